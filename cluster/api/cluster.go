@@ -7,6 +7,7 @@ type Node struct {
 	Address     string   `json:"address" doc:"Where other nodes connect to it"`
 	State       string   `json:"state" doc:"up, down or booting"`
 	Machine     string   `json:"machine,omitempty"`
+	Rack        string   `json:"rack,omitempty"`
 	Release     string   `json:"release,omitempty"`
 	Witness     bool     `json:"witness"`
 	Leader      bool     `json:"leader"`

@@ -31,7 +31,7 @@ type Volume struct {
 	Tolerates      int         `json:"tolerates" doc:"How many more of its disks may fail"`
 	IO             *IO         `json:"io,omitempty" doc:"Omitted by nodes of older releases"`
 	Layout         string      `json:"layout" doc:"Data and parity shards, such as 2+1"`
-	FailureDomain  string      `json:"failure_domain" doc:"machine, node or disk"`
+	FailureDomain  string      `json:"failure_domain" doc:"rack, machine, node or disk"`
 	Health         string      `json:"health" doc:"healthy, degraded, receiving, suspended, down or lost"`
 	Node           string      `json:"node" doc:"The node that serves the volume; empty if there is none"`
 	Access         string      `json:"access" doc:"Who may use the volume: open, hosts or nobody"`
@@ -79,7 +79,7 @@ type VolumeSpec struct {
 	Thin          bool         `json:"thin,omitempty" doc:"Allocate space only when it is written"`
 	Layout        string       `json:"layout,omitempty" doc:"Such as 2+1. Default: what fits the cluster"`
 	Slot          *int         `json:"slot,omitempty" doc:"0 to 254. Default: the first free slot from 1"`
-	FailureDomain string       `json:"failure_domain,omitempty" enum:"machine,node,disk"`
+	FailureDomain string       `json:"failure_domain,omitempty" enum:"rack,machine,node,disk"`
 	Disks         []uint32     `json:"disks,omitempty" maxItems:"2048" doc:"Use only these disks"`
 	Access        string       `json:"access,omitempty" enum:"open,nobody" doc:"Default: see the settings"`
 	Hosts         []string     `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
@@ -110,6 +110,8 @@ type VolumeUpdate struct {
 	FromBytes uint64            `json:"from_bytes,omitempty" doc:"Grow only from this size, and not during a growth"`
 	Disks     []uint32          `json:"disks,omitempty" maxItems:"2048" doc:"Grow only onto these disks"`
 	NoWait    bool              `json:"no_wait,omitempty" doc:"Respond as soon as a growth has begun"`
+
+	FailureDomain string `json:"failure_domain,omitempty" enum:"rack,machine,node,disk" doc:"Shards migrate to fit it"`
 }
 
 // LimitUpdate changes a QoS limit. An omitted value is kept, and 0 removes the limit.

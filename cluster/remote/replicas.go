@@ -86,7 +86,7 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	if err != nil {
 		return nil, err
 	}
-	layout, domain, err := report.ChooseLayout(status, nil, true)
+	layout, domain, err := report.ChooseLayout(status, nil, "")
 	if err != nil {
 		return nil, err
 	}

@@ -58,6 +58,7 @@ type InitOptions struct {
 	Shelf       uint16
 	SectorCount uint8 // as many as fit the SAN interfaces' MTU, at most 16; 2 without interfaces
 	Witness     bool
+	Rack        string // empty: none
 	Config      config.Config
 	Disks       []string
 	DiskBytes   uint64   // size of disk files that do not exist, to make them with; 0: all exist
@@ -132,6 +133,9 @@ func Init(opt InitOptions) (*Prepared, error) {
 		_, err = f.propose(&membership.ClusterInit{Cluster: id.Cluster, Name: opt.Cluster, Shelf: opt.Shelf, SectorCount: opt.SectorCount,
 			Feature: membership.MaxFeatureLevel, NodeName: cfg.Node, NodeKey: id.Key, Witness: opt.Witness, Node: cfg.NodeInfo(len(mtus)),
 			Public: keys.Own().Public})
+	}
+	if err == nil && opt.Rack != "" {
+		_, err = f.propose(&membership.SetRack{Node: id.Node, Rack: opt.Rack})
 	}
 	if err == nil {
 		var c *membership.NodeInvite
@@ -362,6 +366,7 @@ type JoinOptions struct {
 	Dir       string
 	Addr      string // cluster address of any member, or a token
 	Witness   bool
+	Rack      string // empty: that of the other nodes on this machine, if any
 	Config    config.Config
 	Disks     []string
 	DiskBytes uint64 // as in InitOptions
@@ -400,6 +405,10 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
+	if opt.Rack != "" && !membership.CapRacks.At(w.Feature) { // that node would ignore the rack
+		return nil, refusal.New("join without --rack, and name it after clade upgrade finish: clade node set",
+			"the node at %s runs a release that knows no racks", door.addr)
+	}
 	if err := checkMTUs(mtus, cfg.SAN, w.Joined.SectorCount, swappedHere(&cfg)); err != nil {
 		return nil, err
 	}
@@ -420,7 +429,8 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 		return nil, err
 	}
 	defer diskformat.CloseAll(probes)
-	w, err = door.ask(ctx, &membership.NodeJoin{Name: cfg.Node, Key: key, Witness: opt.Witness, Node: cfg.NodeInfo(len(mtus))})
+	w, err = door.ask(ctx, &membership.NodeJoin{Name: cfg.Node, Key: key, Witness: opt.Witness, Rack: opt.Rack,
+		Node: cfg.NodeInfo(len(mtus))})
 	if err != nil {
 		return nil, err
 	}

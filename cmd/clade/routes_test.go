@@ -23,7 +23,7 @@ var commandRoutes = map[string]string{
 	"volume attach": "PATCH volumes/{name}/access", "volume detach": "PATCH volumes/{name}/access",
 	"volume clone": "POST volumes/{name}/clones", "volume flatten": "PUT volumes/{name}/flatten",
 	"volume migrate": "PUT volumes/{name}/migration", "volume scrub": "POST volumes/{name}/scrub",
-	"volume default-access": "GET settings",
+	"volume default-access": "GET settings", "volume domain": "PATCH volumes/{name}",
 
 	"snapshot create": "POST volumes/{name}/snapshots", "snapshot list": "GET volumes/{name}/snapshots",
 	"snapshot schedule": "PUT volumes/{name}/schedule",
@@ -39,7 +39,7 @@ var commandRoutes = map[string]string{
 
 	"node list": "GET nodes", "node show": "GET nodes/{name}", "node invite": "POST node-invitations",
 	"node retire": "PUT nodes/{name}/retirement", "node remove": "DELETE nodes/{name}",
-	"upgrade status": "GET nodes",
+	"upgrade status": "GET nodes", "node set": "PATCH nodes/{name}",
 
 	"host add": "POST hosts", "host list": "GET hosts", "host remove": "DELETE hosts/{name}",
 	"token create": "POST tokens", "token list": "GET tokens", "token revoke": "DELETE tokens/{name}",
@@ -68,7 +68,7 @@ var withoutRoute = map[string][]string{
 	"it is a sequence of steps that ends or begins with the nodes being off": {"site off", "site on"},
 	"it only formats what GET /v1/replications and /v1/volumes return":       {"replication manifests"},
 	"it only updates volumes of earlier releases":                            {"volume widen"},
-	"it is rare, and one low-level request does it": {"volume domain", "snapshot keep", "migration pause",
+	"it is rare, and one low-level request does it": {"snapshot keep", "migration pause",
 		"migration resume", "migration fast", "migration priority", "rebalance on", "rebalance off"},
 }
 

@@ -36,7 +36,7 @@ type (
 		NodePath
 		Machine bool `query:"machine" doc:"Include the other nodes of its machine"`
 	}
-	// NamePath names a host, a peer or a token.
+	// NamePath names a host, a rack, a peer or a token.
 	NamePath struct {
 		Name string `path:"name"`
 	}
@@ -64,6 +64,7 @@ func Routes(s *service.Service) []Route {
 	if s.Replication != nil { // a release that lacks these routes lacks the features too
 		cloneRoutes(r, service.NewClones(s))
 		settingsRoutes(r, service.NewClones(s).Settings())
+		rackRoutes(r, service.NewRacks(s))
 		invitationRoutes(r, s)
 		peerRoutes(r, s)
 		replicationRoutes(r, s)

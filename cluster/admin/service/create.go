@@ -208,8 +208,7 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 		c.Slot = membership.Slot(slot)
 	}
 	if spec.Layout == "" {
-		byMachine := c.Domain == "" || c.Domain == membership.DomainMachine
-		layout, domain, err := report.ChooseLayout(&st.Cluster, c.Disks, byMachine)
+		layout, domain, err := report.ChooseLayout(&st.Cluster, c.Disks, c.Domain)
 		if err != nil {
 			return nil, err
 		}

@@ -31,7 +31,7 @@ func (ref NodeRef) find(st *Status, name string) (*report.NodeStatus, error) {
 func (st *Status) nodeOf(n *report.NodeStatus) api.Node {
 	out := api.Node{
 		ID: uint64(n.ID), Name: n.Name, Address: n.Addr, State: n.State, Machine: n.Machine, Release: n.Release,
-		Witness: n.Witness, Leader: n.ID == st.Cluster.Leader, Draining: n.Draining, Retiring: n.Retiring,
+		Witness: n.Witness, Leader: n.ID == st.Cluster.Leader, Draining: n.Draining, Retiring: n.Retiring, Rack: n.Rack,
 		Volumes: st.namesOfVolumes(func(v *report.VolumeStatus) bool { return v.Owner == n.ID }),
 		Disks:   []uint32{}, MayStop: n.Stop != nil && n.Stop.May, StopWarning: st.Cluster.StopWarning(n),
 	}
@@ -77,6 +77,12 @@ func (s *Service) Drain(ctx context.Context, node NodeRef, machine bool, opt api
 	if m := st.Cluster.MachineOf(n.ID); machine && m != nil {
 		ids, warning = m.Nodes, st.Cluster.MachineWarning(m)
 	}
+	return s.cluster.drain(ctx, st, c, ids, warning, opt)
+}
+
+// drain executes a command that drains the nodes ids. warning says why they must not be stopped.
+func (g gateway) drain(ctx context.Context, st *Status, c *membership.SetDraining, ids []raid.NodeID, warning string,
+	opt api.ActionOptions) (_ *api.Result, err error) {
 	result, after := newResult(opt.DryRun), *st
 	after.Cluster.Nodes = slices.Clone(st.Cluster.Nodes)
 	for _, id := range ids {
@@ -88,12 +94,16 @@ func (s *Service) Drain(ctx context.Context, node NodeRef, machine bool, opt api
 			result.Effects = append(result.Effects, "These volumes are handed off: "+strings.Join(serves, ", ")+".")
 		}
 	}
-	if err := s.cluster.apply(ctx, c, result); err != nil {
+	if err := g.apply(ctx, c, result); err != nil {
 		return nil, err
 	}
 	st = &after
 	if !opt.DryRun {
-		st, _, err = s.cluster.await(ctx, stuckWait, func(st *Status) bool { return len(st.stuckVolumes(n)) == 0 })
+		st, _, err = g.await(ctx, stuckWait, func(st *Status) bool {
+			return !slices.ContainsFunc(ids, func(id raid.NodeID) bool {
+				return len(st.stuckVolumes(after.Cluster.Node(id))) > 0
+			})
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -137,6 +137,9 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 		}
 		commands = append(commands, &membership.SetLabels{Vol: v.ID, Labels: change.Labels})
 	}
+	if domain := membership.FailureDomain(change.FailureDomain); domain != "" {
+		commands = append(commands, &membership.SetDomain{Vol: v.ID, Domain: domain})
+	}
 	switch change.Access {
 	case "":
 	case api.AccessOpen:

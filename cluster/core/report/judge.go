@@ -41,6 +41,7 @@ func Judge(w *View) *Status {
 	out.addHosts(s.Hosts, s.Volumes)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.DefaultClosed})
 	out.machines(s)
+	rackReport{out, s}.list()
 	out.forcings(s)
 	w.unreachable(out)
 	w.origins(out)
@@ -76,7 +77,7 @@ func (w *View) nodes(out *Status) {
 			Leaving: row.Leaving, Term: row.Term,
 			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public,
 			Retiring: row.Retires,
-			Machine:  row.MachineID()}
+			Machine:  row.MachineID(), Rack: row.Rack}
 		if h := w.heard(row.ID); h != nil {
 			x.HeardNs, x.Release = w.NowNs-h.AtNs, h.Said.Release
 			if x.State != "down" { // otherwise its last report says nothing about its paths now

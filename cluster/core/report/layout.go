@@ -5,7 +5,9 @@ import (
 
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/placement"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // ChooseLayout returns the default layout, and the failure domain if that is not the default: on a
@@ -13,8 +15,8 @@ import (
 // count. A volume keeps its layout, so nodes and disks that are down or drained count too. While a
 // node is down, the volume may start degraded, and it may have as many shards on drained nodes as
 // it has parity. If it could not be placed or served, ChooseLayout refuses rather than choose a
-// weaker layout.
-func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
+// weaker layout. asked is the failure domain that the operator has named, if any.
+func ChooseLayout(s *Status, on raid.DiskSet, asked membership.FailureDomain) (
 	raid.Layout, membership.FailureDomain, error) {
 	var all, available, placeable, drained []*DiskStatus
 	for i := range s.Disks {
@@ -48,7 +50,9 @@ func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
 	switch {
 	case nodes == 1 && len(all) > 1:
 		countBy, domain = membership.DomainDisk, membership.DomainDisk
-	case byMachine && machines > 1:
+	case asked == membership.DomainRack && countDomains(s, all, asked) > 1:
+		countBy = asked
+	case (asked == "" || asked.SpansMachines()) && machines > 1:
 		countBy = membership.DomainMachine
 	case nodes > 1 && machines == 1 && len(s.Machines) > 1:
 		domain = membership.DomainNode
@@ -57,7 +61,11 @@ func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
 	if membership.CapDrainedPlacement.At(s.FeatureLevel) && countBy != membership.DomainDisk {
 		placeable = append(placeable, drained...)
 	}
-	if usable >= layout.K && countDomains(s, placeable, countBy) >= layout.Width() {
+	possible := func(l raid.Layout) bool { return usable >= l.K && countDomains(s, placeable, countBy) >= l.Width() }
+	if l, ok := rackLayout(locate(s, all), countBy); ok && len(s.Racks.Names()) > 1 && possible(l) {
+		return l, domain, nil
+	}
+	if possible(layout) {
 		return layout, domain, nil
 	}
 	weaker := DefaultLayout(usable)
@@ -71,11 +79,40 @@ func ChooseLayout(s *Status, on raid.DiskSet, byMachine bool) (
 		layout.K, layout.M, layout.Width(), countBy, usable)
 }
 
+// rackLayout returns the default layout among those that survive the loss of a rack, and whether
+// there is one (P12). It prefers the layout that the disks would have without racks.
+func rackLayout(disks membership.Space, domain membership.FailureDomain) (raid.Layout, bool) {
+	usual := DefaultLayout(domain.Kind().Count(disks))
+	for _, l := range []raid.Layout{usual, {K: 3, M: 2}, {K: 2, M: 1}, {K: 2, M: 2}, {K: 1, M: 1}} {
+		if disks.LeastPerRack(domain, l.Width()) <= l.M && !rule.Off("P12") {
+			return l, true
+		}
+	}
+	return raid.Layout{}, false
+}
+
+// locate returns where the disks are. Without a list of machines, each node has its own.
+func locate(s *Status, disks []*DiskStatus) (out membership.Space) {
+	for _, d := range disks {
+		x := placement.Disk{ID: d.ID, Node: d.Node, Machine: d.Node}
+		if m := s.MachineOf(d.Node); m != nil {
+			x.Machine = m.Nodes[0]
+		}
+		if r := s.Racks.Of(d.Node); r != nil {
+			x.Rack = r.Nodes[0]
+		}
+		out = append(out, x)
+	}
+	return out
+}
+
 // countDomains counts the failure domains that the disks belong to.
 func countDomains(s *Status, disks []*DiskStatus, domain membership.FailureDomain) int {
 	seen := map[any]bool{}
 	for _, d := range disks {
 		switch domain {
+		case membership.DomainRack:
+			seen[s.Racks.Of(d.Node)] = true
 		case membership.DomainMachine:
 			seen[s.MachineOf(d.Node)] = true
 		case membership.DomainNode:

@@ -14,7 +14,7 @@ func TestTheDefaultLayoutLeavesOutDisksThatAreEmptied(t *testing.T) {
 		s.Disks = append(s.Disks, DiskStatus{ID: raid.DiskID(i + 1), Node: raid.NodeID(i + 1), State: "ok"})
 	}
 	for _, want := range []raid.Layout{{K: 4, M: 2}, {K: 3, M: 2}} {
-		if got, _, err := ChooseLayout(&s, nil, false); err != nil || got != want {
+		if got, _, err := ChooseLayout(&s, nil, membership.DomainNode); err != nil || got != want {
 			t.Errorf("%v (%v), want %v", got, err, want)
 		}
 		s.Disks[2].Emptying = true
@@ -39,12 +39,12 @@ func TestAnOutageNeverChangesTheDefaultLayout(t *testing.T) {
 						s.Disks = append(s.Disks, DiskStatus{ID: id, Node: raid.NodeID(n + 1), State: "ok"})
 					}
 				}
-				want, wantDomain, err := ChooseLayout(s, nil, true)
+				want, wantDomain, err := ChooseLayout(s, nil, "")
 				if err != nil {
 					t.Fatal(err)
 				}
 				outage(s)
-				got, domain, err := ChooseLayout(s, nil, true)
+				got, domain, err := ChooseLayout(s, nil, "")
 				refused, spare := refusal.CodeOf(err) == refusal.TooFewNodes, nodes > want.Width()
 				spare = spare || (name == "down" || name == "drained") && nodes > 1 // its parity covers that node
 				if refused && spare || !refused && (got != want || domain != wantDomain) {

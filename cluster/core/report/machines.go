@@ -46,7 +46,7 @@ func (s *Status) machines(state *membership.State) {
 		}
 	}
 	for i, v := range state.Volumes {
-		if v.Domain == membership.DomainMachine && !v.Separating {
+		if v.Domain.SpansMachines() && !v.Separating {
 			continue
 		}
 		if c := v.Concentration(state, membership.DomainMachine); c.Shards > 1 {

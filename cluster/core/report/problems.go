@@ -50,6 +50,8 @@ func (w *View) problems(out *Status) {
 	w.drainProblems(out)
 	out.machineProblems()
 	out.machineNotices(w.State)
+	rackReport{out, w.State}.problems()
+	rackReport{out, w.State}.notices()
 	w.copyProblems(out)
 	w.stopProblems(out)
 	out.explain()

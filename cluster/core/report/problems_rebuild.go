@@ -23,6 +23,9 @@ type lossWatch struct {
 func (t *lossWatch) step(s *membership.State, leader raid.NodeID, nowNs int64) (waiting raid.DiskSet) {
 	since := map[raid.DiskID]int64{}
 	for _, id := range lostDisks(s) {
+		if plan.AwaitsRack(s, s.Disk(id)) {
+			continue // the rack's problem says so
+		}
 		ns, known := t.sinceNs[id]
 		if !known || leader != t.leader {
 			ns = nowNs

@@ -14,8 +14,8 @@ import (
 // layout promises, and the simulator tests it by causing those failures.
 type Protection struct {
 	Disks int // any this many of its disks may fail simultaneously
-	// Domains is the same for whole nodes or machines, as Domain says. It is lower than Disks if
-	// the cluster would lose its quorum first, or its last node that can serve.
+	// Domains is the same for whole nodes, machines or racks, as Domain says. It is lower than
+	// Disks if the cluster would lose its quorum first, or its last node that can serve.
 	Domains int
 	Domain  membership.FailureDomain
 
@@ -31,6 +31,9 @@ type Protection struct {
 // ProtectionOf returns the protection of one of the status's volumes.
 func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	p := Protection{Domain: v.Domain, volume: v, layout: v.parsedLayout()}
+	if p.Domain == membership.DomainRack && len(s.Racks) == 0 {
+		p.Domain = membership.DomainMachine
+	}
 	if p.Domain == membership.DomainMachine && len(s.Machines) == 0 || p.Domain == "" {
 		p.Domain = membership.DomainNode
 	}
@@ -52,8 +55,14 @@ func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	return p
 }
 
-// FailureDomains lists the nodes of each machine, or each node alone.
+// FailureDomains lists the nodes of each rack or machine, or each node alone.
 func FailureDomains(s *Status, domain membership.FailureDomain) (out [][]raid.NodeID) {
+	if domain == membership.DomainRack {
+		for _, r := range s.Racks {
+			out = append(out, r.Nodes)
+		}
+		return out
+	}
 	if domain == membership.DomainMachine {
 		for _, m := range s.Machines {
 			out = append(out, m.Nodes)
@@ -107,7 +116,9 @@ func linkMargin(s *Status, v *VolumeStatus, domain membership.FailureDomain) int
 	stops := func(x *StopStatus) bool { return x != nil && slices.Contains(x.Volumes, v.Address) }
 	if slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return stops(n.Stop) }) ||
 		domain == membership.DomainMachine &&
-			slices.ContainsFunc(s.Machines, func(m MachineStatus) bool { return stops(m.Stop) }) {
+			slices.ContainsFunc(s.Machines, func(m MachineStatus) bool { return stops(m.Stop) }) ||
+		domain == membership.DomainRack &&
+			slices.ContainsFunc(s.Racks, func(r RackStatus) bool { return stops(r.Stop) }) {
 		return 0
 	}
 	return 1

@@ -48,6 +48,7 @@ type Status struct {
 
 	// missing: each node has a machine of its own, and none of these has a name.
 	Machines []MachineStatus `json:"machines,omitempty"`
+	Racks    Racks           `json:"racks,omitempty"` // missing: no rack is named
 }
 
 // NodeStatus is one member.
@@ -58,6 +59,7 @@ type NodeStatus struct {
 	State string      `json:"state"` // up, down, booting
 	// Its name in config.toml, or else the UUID of its firmware; empty: not known.
 	Machine  string `json:"machine,omitempty"`
+	Rack     string `json:"rack,omitempty"`
 	Witness  bool   `json:"witness"`
 	Draining bool   `json:"draining"`
 	Leaving  bool   `json:"leaving"` // it is being removed: clade node remove
@@ -178,6 +180,8 @@ type VolumeStatus struct {
 	Parting bool                     `json:"parting,omitempty"` // shards that share a domain are being moved apart
 	// nil: no machine is known to have two shards of an extent.
 	Crowded *Crowded `json:"crowded,omitempty"`
+	// nil: no rack has two shards of an extent, or no rack is named.
+	InRack *RackShare `json:"in_rack,omitempty"`
 
 	Clients []ClientStatus `json:"clients"` // hosts that use or used it; null: its release does not report them
 

@@ -12,8 +12,8 @@ import (
 	"clade/raid/rule"
 )
 
-// StopStatus says whether a node that is up, or all those of a machine, may be stopped now in the
-// regular way (systemctl stop).
+// StopStatus says whether a node that is up, or all those of a machine or rack, may be stopped
+// now in the regular way (systemctl stop).
 type StopStatus struct {
 	May     bool     `json:"may"`               // every volume that is served now would still be served
 	Volumes []string `json:"volumes,omitempty"` // addresses of the volumes that would stop
@@ -233,6 +233,7 @@ func (w *View) stopProblems(out *Status) {
 			m.Stop.Warning = out.MachineWarning(m)
 		}
 	}
+	rackReport{out, w.State}.verdicts(s)
 }
 
 // outageText names the volumes that would stop with a node or a machine.

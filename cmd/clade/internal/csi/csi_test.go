@@ -80,7 +80,8 @@ func TestParameters(t *testing.T) {
 	if err != nil || p.layout != (raid.Layout{K: 4, M: 2, UnitBytes: 128 << 10}) || !*p.thin {
 		t.Errorf("%+v, %v", p, err)
 	}
-	for _, bad := range []string{"layout=3", "layout=0+1", "layout=30+9", "unit=5KiB", "unit=", "unit=1TiB", "domain=rack", "thin=maybe", "replicas=3"} {
+	for _, bad := range []string{"layout=3", "layout=0+1", "layout=30+9", "unit=5KiB", "unit=", "unit=1TiB",
+		"domain=room", "thin=maybe", "replicas=3"} {
 		key, value, _ := strings.Cut(bad, "=")
 		if _, err := parseParameters(map[string]string{key: value}); err == nil || !strings.Contains(err.Error(), key) {
 			t.Errorf("%s: %v", bad, err)

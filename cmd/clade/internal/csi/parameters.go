@@ -88,7 +88,7 @@ func (p *parameters) placement(s *report.LocalStatus) (raid.Layout, membership.F
 	if p.layout.K != 0 {
 		return p.layout, p.domain, nil
 	}
-	layout, domain, err := report.ChooseLayout(s.Status, nil, p.domain == "" || p.domain == membership.DomainMachine)
+	layout, domain, err := report.ChooseLayout(s.Status, nil, p.domain)
 	return layout, cmp.Or(p.domain, domain), err
 }
 

@@ -167,7 +167,9 @@ func freeByDomain(s *report.LocalStatus, domain membership.FailureDomain) (out [
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		var key any = d.Node
-		if m := s.MachineOf(d.Node); domain == membership.DomainMachine && m != nil {
+		if r := s.Racks.Of(d.Node); domain == membership.DomainRack && r != nil {
+			key = r
+		} else if m := s.MachineOf(d.Node); domain.SpansMachines() && m != nil {
 			key = m
 		} else if domain == membership.DomainDisk {
 			key = d.ID

@@ -44,7 +44,8 @@ func AddCompletions(cmd *cobra.Command) {
 	}
 	completeFlag(cmd, "severity", "info|warning|error")
 	completeFlag(cmd, "role", "metrics|read|admin")
-	completeFlag(cmd, "domain", "machine|node|disk")
+	completeFlag(cmd, "domain", "rack|machine|node|disk")
+	completeFlag(cmd, "rack", "RACK")
 	completeFlag(cmd, "sort", "iops|throughput|latency|name")
 }
 
@@ -123,6 +124,8 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 		for _, p := range s.Peers {
 			add(p.Name, "%s", p.State)
 		}
+	case "RACK":
+		out = s.Racks.Names()
 	case "HOST":
 		for _, h := range s.Hosts {
 			add(h.Name, "%s", strings.Join(h.Volumes, " "))

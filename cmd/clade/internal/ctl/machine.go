@@ -95,14 +95,17 @@ func warnCrowded(cmd *cobra.Command, layout raid.Layout, v *report.VolumeStatus)
 
 func volumeDomainCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
-		Use:   "domain VOLUME machine|node|disk",
+		Use:   "domain VOLUME rack|machine|node|disk",
 		Short: "Change the failure domain of a volume",
 		Long: `Change the failure domain of a volume: no two shards of an extent may share one.
 
 Shards that violate the new rule are migrated to other disks online; clade status shows
 the progress. A weaker domain migrates nothing, but lets new shards be placed closer
-together.`,
-		Example: "  clade volume domain e7.1 machine",
+together.
+
+With named racks, the command also spreads the shards over the racks as evenly as
+possible. If the layout has more shards than there are racks, choose machine for that.`,
+		Example: "  clade volume domain e7.1 machine\n  clade volume domain db rack",
 		Args:    cli.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			domain := membership.FailureDomain(args[1])
@@ -134,6 +137,9 @@ func setDomain(cmd *cobra.Command, t *Target, v *report.VolumeStatus, domain mem
 		fmt.Fprintf(w, "%s has the failure domain %s\n", named(v), domain)
 		if v.Parting {
 			fmt.Fprintf(w, "shards that share a %s are now migrated apart online; see clade status\n", domain)
+		} else if x := v.InRack; x != nil {
+			fmt.Fprintf(w, "rack %s has %d shards of an extent; if the racks allow fewer, shards are now migrated "+
+				"online; see clade status\n", x.Rack, x.Shards)
 		}
 	})
 }

@@ -58,8 +58,8 @@ func NewDrainCommand() *cobra.Command {
 	var t Target
 	var f drainFlags
 	cmd := &cobra.Command{
-		Use:   "drain NODE",
-		Short: "Hand off all volumes of a node or machine, before maintenance",
+		Use:   "drain NODE | --rack RACK",
+		Short: "Hand off all volumes of a node, machine or rack, before maintenance",
 		Long: `Hand off all volumes that a node serves to other nodes before maintenance, and wait
 until it serves none. A drained node serves no volume, and new shards avoid it; its disks
 keep their data and stay in use. Run the command with --undo after the maintenance.
@@ -68,14 +68,32 @@ If the cluster needs the node because another one is down, a warning says what t
 for before you stop the node.
 
 To drain all nodes of a machine together, give the name of the machine, or --machine
-and one of its nodes.`,
-		Example: "  clade drain n2\n  clade drain n2 --undo\n  clade drain --machine n2",
-		Args:    cli.ExactArgs(1),
-		RunE:    about(&t, findNodeOrMachine, f.run(&t)),
+and one of its nodes. To drain a whole rack, give --rack and its name.`,
+		Example: "  clade drain n2\n  clade drain n2 --undo\n  clade drain --machine n2\n  clade drain --rack a",
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case !cmd.Flags().Changed("rack"):
+				return cli.ExactArgs(1)(cmd, args)
+			case len(args) > 0 || f.machine:
+				return cli.WrongUsage(cmd, "--rack cannot be combined with a node or with --machine")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if f.undo && f.DryRun {
+				return cli.WrongUsage(cmd, "--undo cannot be combined with --dry-run")
+			}
+			d, err := f.choose(cmd, &t, args)
+			if err != nil {
+				return err
+			}
+			return f.run(cmd, &t, d)
+		},
 	}
 	t.addFlags(cmd)
 	cmd.Flags().BoolVar(&f.undo, "undo", false, "let the node serve volumes again")
 	cmd.Flags().BoolVar(&f.machine, "machine", false, "drain all nodes on the same machine")
+	cmd.Flags().StringVar(&f.rack, "rack", "", "drain all nodes in this rack")
 	cli.WaitFlags(cmd, &f.noWait, "the node serves no volume")
 	cli.DryRunFlag(cmd, &f.DryRun, "show what would be handed off, and change nothing")
 	return cmd
@@ -85,80 +103,101 @@ and one of its nodes.`,
 type drainFlags struct {
 	api.ActionOptions
 	undo, noWait, machine bool
+	rack                  string
 }
 
-// drained is what 'clade drain' acts on: a node, or all nodes of a machine.
+// drained is what 'clade drain' acts on: a node, or all nodes of a machine or rack.
 type drained struct {
 	node    *report.NodeStatus
-	machine *report.MachineStatus // nil for a single node
+	machine *report.MachineStatus // nil for a single node or a rack
+	rack    *report.RackStatus    // nil for a node or a machine
 	ids     []raid.NodeID
 	text    string         // names it in a message
 	undo    string         // the command that ends the drain
 	json    map[string]any // names it in the result
 }
 
-func (f *drainFlags) choose(cmd *cobra.Command, s *report.LocalStatus, n *report.NodeStatus, arg string) drained {
-	_, notNode := findNode(s, arg)
-	if m := findMachine(s, arg); m != nil && (f.machine || notNode != nil) {
-		names := cli.Texts(m.Nodes, func(id raid.NodeID) string { return s.Node(id).Name })
-		text := fmt.Sprintf("machine %s (%s)", m.Name, strings.Join(names, ", "))
-		return drained{s.Node(m.Nodes[0]), m, m.Nodes, text, refusal.Command("drain", "--machine", names[0], "--undo"),
-			map[string]any{"machine": m.Name, "nodes": names}}
+// choose finds what the arguments name. Without any, --rack names it.
+func (f *drainFlags) choose(cmd *cobra.Command, t *Target, args []string) (drained, error) {
+	if len(args) == 0 {
+		s, r, err := lookUp(cmd.Context(), t, f.rack, findRack)
+		if err != nil {
+			return drained{}, err
+		}
+		names := nodeNames(s, r.Nodes)
+		return drained{node: s.Node(r.Nodes[0]), rack: r, ids: r.Nodes,
+			text: fmt.Sprintf("rack %s (%s)", r.Name, strings.Join(names, ", ")),
+			undo: refusal.Command("drain", "--rack", r.Name, "--undo"),
+			json: map[string]any{"rack": r.Name, "nodes": names}}, nil
+	}
+	s, n, err := lookUp(cmd.Context(), t, args[0], findNodeOrMachine)
+	if err != nil {
+		return drained{}, err
+	}
+	_, notNode := findNode(s, args[0])
+	if m := findMachine(s, args[0]); m != nil && (f.machine || notNode != nil) {
+		names := nodeNames(s, m.Nodes)
+		return drained{node: s.Node(m.Nodes[0]), machine: m, ids: m.Nodes,
+			text: fmt.Sprintf("machine %s (%s)", m.Name, strings.Join(names, ", ")),
+			undo: refusal.Command("drain", "--machine", names[0], "--undo"),
+			json: map[string]any{"machine": m.Name, "nodes": names}}, nil
 	}
 	if f.machine {
 		fmt.Fprintf(cmd.ErrOrStderr(),
 			"no other node is known to share the machine of %s; if one does, see machines.md in the manual\n", n.Name)
-	} else if why := onlyTheNode(s, n, arg); why != "" {
+	} else if why := onlyTheNode(s, n, args[0]); why != "" {
 		warn(cmd, why)
 	}
-	return drained{n, nil, []raid.NodeID{n.ID}, "node " + n.Name, refusal.Command("drain", n.Name, "--undo"),
-		map[string]any{"node": n.Name}}
+	return drained{node: n, ids: []raid.NodeID{n.ID}, text: "node " + n.Name,
+		undo: refusal.Command("drain", n.Name, "--undo"), json: map[string]any{"node": n.Name}}, nil
 }
 
-func (f *drainFlags) run(t *Target) func(*cobra.Command, []string, *report.LocalStatus, *report.NodeStatus) error {
-	return func(cmd *cobra.Command, args []string, s *report.LocalStatus, n *report.NodeStatus) error {
-		if f.undo && f.DryRun {
-			return cli.WrongUsage(cmd, "--undo cannot be combined with --dry-run")
+func (f *drainFlags) run(cmd *cobra.Command, t *Target, d drained) error {
+	ctx := cmd.Context()
+	result, err := ask(t, func(c *client.Client) (*api.Result, error) {
+		name, drain, undrain := d.node.Name, c.Drain, c.Undrain
+		if d.machine != nil {
+			drain, undrain = c.DrainMachine, c.UndrainMachine
+		} else if d.rack != nil {
+			name, drain, undrain = d.rack.Name, c.Racks().Drain, c.Racks().Undrain
 		}
-		ctx, d := cmd.Context(), f.choose(cmd, s, n, args[0])
-		result, err := ask(t, func(c *client.Client) (*api.Result, error) {
-			drain, undrain := c.Drain, c.Undrain
-			if d.machine != nil {
-				drain, undrain = c.DrainMachine, c.UndrainMachine
-			}
-			if f.undo {
-				return nil, undrain(ctx, d.node.Name)
-			}
-			return drain(ctx, d.node.Name, f.ActionOptions)
-		})
-		text := d.text + " can serve volumes again"
-		switch {
-		case err != nil || f.undo:
-		case f.noWait:
-			text = d.text + " is draining; see clade status"
-		default:
-			text = d.text + " serves no volume any more; after the maintenance: " + d.undo
-			err = d.await(cmd, t, result)
+		if f.undo {
+			return nil, undrain(ctx, name)
 		}
-		if err != nil {
-			return err
-		}
-		if f.DryRun {
-			return t.printDryRun(cmd, result)
-		}
-		d.json["draining"] = !f.undo
-		if why := d.stopWarning(ctx, t); why != "" && !f.undo {
-			d.json["warning"] = why
-			fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+why)
-		}
-		return t.Print(cmd, d.json, func(w io.Writer) { fmt.Fprintln(w, text) })
+		return drain(ctx, name, f.ActionOptions)
+	})
+	text := d.text + " can serve volumes again"
+	switch {
+	case err != nil || f.undo:
+	case f.noWait:
+		text = d.text + " is draining; see clade status"
+	default:
+		text = d.text + " serves no volume any more; after the maintenance: " + d.undo
+		err = d.await(cmd, t, result)
 	}
+	if err != nil {
+		return err
+	}
+	if f.DryRun {
+		return t.printDryRun(cmd, result)
+	}
+	d.json["draining"] = !f.undo
+	if why := d.stopWarning(ctx, t); why != "" && !f.undo {
+		d.json["warning"] = why
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+why)
+	}
+	return t.Print(cmd, d.json, func(w io.Writer) { fmt.Fprintln(w, text) })
 }
 
 // stopWarning says why the nodes must not be stopped yet, though they serve nothing.
 func (d drained) stopWarning(ctx context.Context, t *Target) string {
 	switch s, err := t.Status(ctx); {
 	case err != nil || s.Node(d.node.ID) == nil:
+		return ""
+	case d.rack != nil:
+		if r := s.Racks.Of(d.node.ID); r != nil && r.Stop != nil {
+			return r.Stop.Warning
+		}
 		return ""
 	case d.machine != nil && s.MachineOf(d.node.ID) != nil:
 		return s.MachineWarning(s.MachineOf(d.node.ID))

@@ -18,8 +18,8 @@ func NewNodeCommand() *cobra.Command {
 	return t.group(&cobra.Command{
 		Use:   "node",
 		Short: "Manage the nodes of the cluster",
-	}, nodeListCommand(&t), nodeShowCommand(&t), nodeInviteCommand(&t), nodeRetireCommand(&t),
-		nodeRemoveCommand(&t), nodeRekeyCommand(&t), nodeBlockCommand(&t))
+	}, nodeListCommand(&t), nodeShowCommand(&t), nodeSetCommand(&t), nodeInviteCommand(&t),
+		nodeRetireCommand(&t), nodeRemoveCommand(&t), nodeRekeyCommand(&t), nodeBlockCommand(&t))
 }
 
 func nodeListCommand(t *Target) *cobra.Command {

@@ -51,6 +51,9 @@ func printNode(line fieldPrinter, s *report.LocalStatus, n *report.NodeStatus, v
 	if m := s.MachineOf(n.ID); m != nil {
 		line("machine", "%s; other nodes on it: %s", m.Name, listOrNone(neighbours(s, n)))
 	}
+	if n.Rack != "" {
+		line("rack", "%s", n.Rack)
+	}
 	line("release", "%s, up to feature level %d", cmp.Or(n.Release, "unknown"), n.MaxFeature)
 	for i, p := range n.Paths {
 		switch {

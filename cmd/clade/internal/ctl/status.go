@@ -171,6 +171,7 @@ func printStatus(w io.Writer, s *report.LocalStatus, events bool) {
 		fmt.Fprintf(w, "web UI, on this machine: %s\n", s.Page)
 	}
 	printStops(w, s)
+	printRackStops(w, s)
 	printCapacity(w, s)
 	if len(s.Problems) > 0 {
 		fmt.Fprintln(w)
@@ -227,6 +228,7 @@ func printNodes(w io.Writer, s *report.LocalStatus, rowsMax int) {
 	}
 	tw.Render()
 	printMachines(w, s)
+	printRacks(w, s)
 }
 
 func sanText(paths []wire.PathReport) string {

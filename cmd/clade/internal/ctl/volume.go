@@ -59,7 +59,8 @@ func volumeCreateCommand(t *Target) *cobra.Command {
 The layout K+M stores K data shards and M parity shards on the disks of K+M machines,
 so M machines may fail simultaneously. The default layout depends on how many machines
 have disks, including those that are down or drained; while a node is down, the volume
-may start degraded. The default slot is the first free one.
+may start degraded. With named racks, the default layout survives the loss of a rack.
+The default slot is the first free one.
 
 A volume is thick-provisioned unless you add --thin: it reserves its full capacity now.
 
@@ -109,7 +110,8 @@ func (f *createFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.name, "name", "", "name, like the argument (default: vol<slot>)")
 	fl.StringVar(&f.unit, "unit", "64KiB", "stripe unit, a power of two from 4KiB to 1MiB")
 	fl.StringVar(&f.domain, "domain", "",
-		"failure domain: machine, node or disk (default: machine, or node if all nodes run on one machine)")
+		"failure domain: rack, machine, node or disk (default: rack if there are K+M named racks,\n"+
+			"otherwise machine, or node if all nodes run on one machine)")
 	fl.StringVar(&f.extent, "extent", "", "size of an extent (default 1GiB)")
 	fl.UintSliceVar(&f.disks, "disks", nil, "use only these disks")
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: generated)")
@@ -240,6 +242,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	v := byID(s)
 	layout, _ := raid.ParseLayout(v.Layout) // a node has written it
 	warnCrowded(cmd, layout, v)
+	warnInOneRack(cmd, s, layout, v)
 	t.warnIfFull(cmd)
 	f.access.warnIfExposed(cmd, f.source, v)
 	warnAboutParent(cmd, v)

@@ -47,7 +47,7 @@ For a full copy, see clade volume create --from.`,
 		"size":   "size, if larger than the snapshot's" + cli.SizeUnits,
 		"layout": "data+parity, as in 2+1 (default: the parent's)",
 		"unit":   "stripe unit, a power of two from 4KiB to 1MiB (default: the parent's)",
-		"domain": "failure domain: machine, node or disk (default: the parent's, unless --layout is given)",
+		"domain": "failure domain: rack, machine, node or disk (default: the parent's, unless --layout is given)",
 		"thin":   "has no effect: a clone is always thin",
 	} {
 		cmd.Flag(name).Usage = usage

@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -47,6 +48,10 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 	}
 	if v.Crowded != nil {
 		line("domain", "%s; machine %s has %d shards of an extent", v.Domain, v.Crowded.Machine, v.Crowded.Shards)
+	} else if v.InRack != nil {
+		line("domain", "%s; rack %s has %d shards of an extent", v.Domain, v.InRack.Rack, v.InRack.Shards)
+	} else if v.Domain == membership.DomainRack {
+		line("domain", "%s", v.Domain)
 	}
 	if v.OwnerName == "" {
 		line("owner", "none")

@@ -23,6 +23,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/machine"
+	"clade/membership"
 )
 
 // joinAgain is how long 'clade join --serve' waits for a member that did not answer.
@@ -31,7 +32,7 @@ const joinAgain = time.Second
 // nodeFlags are what init and join ask of a new node.
 type nodeFlags struct {
 	dir, node, listen, advertise string
-	machine                      string
+	machine, rack                string
 	admin                        adminFlags
 	san, disks, destroy          []string
 	diskSize                     string
@@ -46,6 +47,7 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory to prepare (also CLADE_DIR)")
 	fl.StringVar(&f.node, "node", cli.HostName(), "name of this node, unique in the cluster")
 	fl.StringVar(&f.machine, "machine", "", "name of this machine, the same for all its nodes (also CLADE_MACHINE;\ndefault: the UUID of its firmware)")
+	fl.StringVar(&f.rack, "rack", "", "rack of this machine: any group of machines that can fail together")
 	fl.StringVar(&f.listen, "listen", "", "cluster address to listen on (default: --advertise)")
 	fl.StringVar(&f.advertise, "advertise", "", "cluster address that other nodes connect to, host:port")
 	fl.StringSliceVar(&f.san, "san", nil, "SAN interface: a name, its MAC, or an IP prefix on it (repeat for several paths)")
@@ -88,7 +90,10 @@ func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
 				flag[0], flag[1], port, host, port, flag[1], config.ClusterPort)
 		}
 	}
-	var err error
+	err := membership.CheckRackName(f.rack)
+	if err != nil {
+		return c, cli.WrongUsage(cmd, "%s", cli.ForPeople(err.Error()))
+	}
 	if f.diskBytes, err = cli.ParseSize(cmd, f.diskSize); err != nil {
 		return c, err
 	}
@@ -141,7 +146,8 @@ start: if the directory is already prepared, the command only runs the node.`,
 			find := func() error { return f.find(cmd, "", name, &shelf) }
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: name, Shelf: uint16(shelf), SectorCount: uint8(sectors),
-					Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force, Destroy: f.destroy})
+					Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
+					Destroy: f.destroy, Rack: f.rack})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
 				}
@@ -192,7 +198,8 @@ only runs the node.`,
 			find := func() error { return f.find(cmd, member, "", nil) }
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := f.join(cmd, setup.JoinOptions{Dir: f.dir, Addr: token, Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes,
-					Force: f.force, Destroy: f.destroy})
+					Force: f.force, Destroy: f.destroy,
+					Rack: f.rack})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
 				}

@@ -1,0 +1,35 @@
+package rest
+
+import (
+	"context"
+
+	"clade/cluster/admin/service"
+	"clade/cluster/api"
+)
+
+func rackRoutes(r *router, s service.Racks) {
+	handle(r, endpoint{"PATCH /v1/nodes/{name}", "updateNode", "Put a node's machine into a rack", statusOK},
+		func(ctx context.Context, in *struct {
+			NodePath
+			Body api.NodeUpdate
+		}) (int, *api.Node, error) {
+			return ok(s.UpdateNode(ctx, in.ref(), in.Body))
+		})
+	handle(r, endpoint{"GET /v1/racks", "listRacks", "List the racks, and whether each may fail", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Rack, error) { return ok(s.List(ctx)) })
+	handle(r, endpoint{"GET /v1/racks/{name}", "getRack", "Get a rack", statusOK},
+		func(ctx context.Context, in *NamePath) (int, *api.Rack, error) { return ok(s.Get(ctx, in.Name)) })
+	handle(r, endpoint{"PUT /v1/racks/{name}/drain", "drainRack",
+		"Hand a rack's volumes off to other racks", statusStarted},
+		func(ctx context.Context, in *struct {
+			NamePath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return started(s.Drain(ctx, in.Name, in.ActionOptions))
+		})
+	handle(r, endpoint{"DELETE /v1/racks/{name}/drain", "undrainRack",
+		"Let the nodes of a rack serve volumes again", statusNoContent},
+		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
+			return noContent(s.Undrain(ctx, in.Name))
+		})
+}

@@ -1,0 +1,158 @@
+package report
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/membership/statetest"
+	"clade/raid"
+)
+
+// rackCluster is a healthy cluster whose node i has disk i, and is in the rack that the i-th letter
+// names. An upper-case letter is a witness.
+type rackCluster struct{ *statetest.Cluster }
+
+func newRackCluster(t *testing.T, racks string, voters ...raid.NodeID) rackCluster {
+	t.Helper()
+	c := rackCluster{statetest.New(t, int(membership.CapMigration)-3, len(racks), 1)}
+	c.State.FeatureLevel = membership.MaxFeatureLevel
+	for i, rack := range racks {
+		if rack >= 'A' && rack <= 'Z' {
+			c.Must(1, &membership.DiskRemove{Disk: raid.DiskID(i + 1)})
+			c.State.Nodes[i].Witness = true
+		}
+	}
+	c.SetRacks(strings.ToLower(racks))
+	if len(voters) > 0 {
+		c.State.Voters.Cur = voters
+	}
+	return c
+}
+
+// serve creates a volume on the given disks, or on any, and lets n1 serve it.
+func (c rackCluster) serve(k, m int, disks ...raid.DiskID) {
+	c.T.Helper()
+	create := statetest.Create(membership.Slot(len(c.State.Volumes)+1), k, m, 2<<10)
+	create.Disks = disks
+	id := c.Must(1, create).Volume
+	c.Must(1, &membership.Takeover{Vol: id, Next: 1, Node: 1, Term: 1})
+	if err := c.Own(id, raid.VolumeCommand{Kind: raid.CmdActivate, F: c.State.Volume(id).Data.Disks()}); err != nil {
+		c.T.Fatal(err)
+	}
+}
+
+func (c rackCluster) status() *Status {
+	return fullStatus(hearAll(&View{State: c.State, Self: 1, Leader: 1, Open: c.State.Working(),
+		Volumes: make([]KnownVolume, len(c.State.Volumes))}))
+}
+
+func mayFail(s *Status) (racks string) {
+	for _, r := range s.Racks {
+		if r.Stop != nil && r.Stop.May {
+			racks += r.Name
+		}
+	}
+	return racks
+}
+
+func TestWhichRacksMayFail(t *testing.T) {
+	for _, c := range []struct {
+		name, racks string
+		voters      []raid.NodeID
+		k, m        int
+		disks       []raid.DiskID
+		may, notice string
+	}{
+		{"2+1 on three racks", "aabbcc", []raid.NodeID{1, 2, 3, 4, 5}, 2, 1, nil, "abc", ""},
+		{"4+2 on three racks", "aabbcc", []raid.NodeID{1, 2, 3, 4, 5}, 4, 2, nil, "abc", ""},
+		{"two rooms and a witness", "aabbW", nil, 2, 2, nil, "abw", ""},
+		{"the votes are in one rack", "aabbcc", []raid.NodeID{1, 2, 3}, 2, 1, nil, "bc", ""},
+		{"two rooms", "aabb", []raid.NodeID{1, 3, 4}, 2, 2, nil, "a", "if rack b fails, the cluster has no quorum"},
+		{"two nodes", "ab", nil, 1, 1, nil, "", "if rack a or rack b fails"},
+		{"too few racks for the layout", "aabbW", nil, 2, 1, []raid.DiskID{1, 2, 3}, "bw",
+			"would stop e7.1 (v1): rack a has 2 shards of an extent of e7.1 (2+1) -> add machines in another rack, " +
+				"or change to a layout that survives: clade volume migrate e7.1 --layout 2+2"},
+		{"placed while rack c was away", "aabbc", nil, 2, 1, []raid.DiskID{1, 2, 3}, "bc",
+			"nothing: its shards are spread automatically"},
+	} {
+		cluster := newRackCluster(t, c.racks, c.voters...)
+		cluster.serve(c.k, c.m, c.disks...)
+		s := cluster.status()
+		notices := noticeText(s, "two-racks") + noticeText(s, "shards-in-one-rack") +
+			noticeText(s, "shards-share-racks")
+		if got := mayFail(s); got != c.may || (notices == "") != (c.notice == "") ||
+			!strings.Contains(notices, c.notice) {
+			t.Errorf("%s: racks %q may fail, want %q; notices %q, want %q", c.name, got, c.may, notices, c.notice)
+		}
+	}
+}
+
+func TestStatusNamesAnOlderVolumeThatARackWouldStop(t *testing.T) {
+	for want, l := range map[string]raid.Layout{"rack": {K: 2, M: 1}, "machine": {K: 2, M: 2}} {
+		c := newRackCluster(t, "-------", 1, 2, 4, 5, 6)
+		c.serve(l.K, l.M, []raid.DiskID{1, 2, 3, 4}[:l.Width()]...)
+		if s := c.status(); len(s.Racks) > 0 || s.Volumes[0].InRack != nil {
+			t.Errorf("without racks: %+v", s.Racks)
+		}
+		c.SetRacks("aaabbcc")
+		s := c.status()
+		if notice := noticeText(s, "shards-in-one-rack"); mayFail(s) != "bc" ||
+			!strings.HasSuffix(notice, "clade volume domain e7.1 "+want) {
+			t.Errorf("%+v: racks %q may fail; %s", l, mayFail(s), notice)
+		}
+	}
+}
+
+func TestALostRackIsOneProblem(t *testing.T) {
+	c := newRackCluster(t, "aabbcc", 1, 2, 3, 4, 5)
+	c.serve(4, 2)
+	c.Must(1, &membership.SetDraining{Node: 6, On: true, Rack: true})
+	if f := Findings(c.status().Problems); len(f) != 1 || f[0].What != "rack c is draining" {
+		t.Errorf("drained: %+v", f)
+	}
+	c.Must(1, &membership.SetDraining{Node: 6, Rack: true})
+	for _, id := range []raid.NodeID{5, 6} {
+		c.Must(1, &membership.NodeDead{Node: id, Term: 1})
+		if err := c.Own(1, raid.VolumeCommand{Kind: raid.CmdStale, Disk: raid.DiskID(id)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := c.status()
+	if f := Findings(s.Problems); len(f) != 1 || f[0].What != "rack c is down" ||
+		!strings.Contains(f[0].Do, "not rebuilt automatically") {
+		t.Errorf("down: %+v", f)
+	}
+	if slices.ContainsFunc(s.Notices, func(p Problem) bool { return strings.HasPrefix(p.Key, "rebuild") }) ||
+		mayFail(s) != "" {
+		t.Errorf("racks %q may fail; notices %+v", mayFail(s), s.Notices)
+	}
+}
+
+func TestTheDefaultLayoutSurvivesARack(t *testing.T) {
+	for racks, want := range map[string]string{"ab": "1+1", "aab": "1+1", "aabb": "2+2", "aaabbbW": "2+2",
+		"abc": "2+1", "aaaabc": "2+1", "aabbcc": "4+2", "abcde": "3+2", "aaaa": "2+1", "aaa---": "4+2"} {
+		c := newRackCluster(t, racks)
+		if l, _, err := ChooseLayout(c.status(), nil, ""); err != nil || layoutText(l) != want {
+			t.Errorf("%s: layout %s, want %s: %v", racks, layoutText(l), want, err)
+		}
+	}
+	c := newRackCluster(t, "aabbcc")
+	if l, _, err := ChooseLayout(c.status(), nil, membership.DomainRack); err != nil || layoutText(l) != "2+1" {
+		t.Errorf("with the failure domain rack: layout %s: %v", layoutText(l), err)
+	}
+	c = newRackCluster(t, "aabb")
+	c.Must(1, &membership.SetDraining{Node: 3, On: true, Rack: true})
+	if l, _, err := ChooseLayout(c.status(), nil, ""); err != nil || layoutText(l) != "2+2" {
+		t.Errorf("with a rack drained: layout %s: %v", layoutText(l), err)
+	}
+	c.serve(2, 2)
+}
+
+func TestAnUnknownRackIsRefusedWithThoseThatExist(t *testing.T) {
+	_, err := newRackCluster(t, "ab-").status().Racks.Find("n3")
+	if err == nil || !strings.Contains(err.Error(), "the racks are: a, b") {
+		t.Errorf("got %v", err)
+	}
+}

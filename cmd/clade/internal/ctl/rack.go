@@ -1,0 +1,162 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+	"clade/raid"
+)
+
+func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
+	r, err := s.Racks.Find(name)
+	return r, LocalError(err)
+}
+
+func nodeNames(s *report.LocalStatus, ids []raid.NodeID) []string {
+	return cli.Texts(ids, func(id raid.NodeID) string { return s.Node(id).Name })
+}
+
+func nodeSetCommand(t *Target) *cobra.Command {
+	var rack string
+	cmd := &cobra.Command{
+		Use:   "set NODE... --rack RACK",
+		Short: "Put nodes into a rack",
+		Long: `Put nodes into a rack: any group of machines that can fail together, such as a
+cabinet, a building or a power feed. The other nodes on their machines are included. A new
+name creates the rack. With --rack "", each machine counts as a rack of its own again.
+
+No data is migrated. New volumes and the votes are spread over the racks. clade status
+says whether a rack may fail, and names the older volumes that its failure would stop.`,
+		Example: "  clade node set n1 --rack a\n  clade node set n3 n4 --rack b",
+		Args:    cli.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("rack") {
+				return cli.WrongUsage(cmd, "give the rack: --rack NAME")
+			}
+			if err := membership.CheckRackName(rack); err != nil {
+				return cli.WrongUsage(cmd, "%s", cli.ForPeople(err.Error()))
+			}
+			return setRack(cmd, t, strings.Split(strings.Join(args, ","), ","), rack)
+		},
+	}
+	cmd.Flags().StringVar(&rack, "rack", "", "name of the rack")
+	return cmd
+}
+
+func setRack(cmd *cobra.Command, t *Target, args []string, rack string) error {
+	var before *report.LocalStatus
+	var names []string
+	for _, arg := range args { // a misspelled node changes nothing
+		s, n, err := lookUp(cmd.Context(), t, arg, findNodeOrMachine)
+		if err != nil {
+			return err
+		}
+		before, names = s, slices.Concat(names, []string{n.Name}, neighbours(s, n))
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	for _, name := range names {
+		err := t.do(func(c *client.Client) error { return errorOf(c.Racks().Assign(cmd.Context(), name, rack)) })
+		if err != nil {
+			return err
+		}
+	}
+	after, err := t.Status(cmd.Context())
+	if err != nil {
+		return err
+	}
+	warnLostRackDomains(cmd, before, after)
+	return t.Print(cmd, map[string]any{"nodes": names, "rack": rack}, func(w io.Writer) {
+		where := "rack " + rack
+		if rack == "" {
+			where = "no rack"
+		}
+		for _, name := range names {
+			fmt.Fprintf(w, "node %s is in %s\n", name, where)
+		}
+		printRacks(w, after)
+		if len(after.Volumes) > 0 && len(after.Racks) > 0 {
+			fmt.Fprintln(w, "no data is migrated; clade status says whether a rack may fail")
+		}
+	})
+}
+
+// warnLostRackDomains names the volumes whose shards no longer are in different racks.
+func warnLostRackDomains(cmd *cobra.Command, before, after *report.LocalStatus) {
+	had := map[raid.VolumeID]bool{}
+	for i := range before.Volumes {
+		had[before.Volumes[i].ID] = before.Volumes[i].Domain == membership.DomainRack
+	}
+	lost := volumesWhere(after, func(v *report.VolumeStatus) bool {
+		return had[v.ID] && v.Domain != membership.DomainRack
+	})
+	if len(lost) > 0 {
+		warn(cmd, fmt.Sprintf("%d of the volumes now have several shards in one rack, so their failure domain is "+
+			"the machine. To restore it: %s", len(lost), refusal.Command("volume", "domain", lost[0].Address, "rack")))
+	}
+}
+
+// printRacks lists the nodes of each rack.
+func printRacks(w io.Writer, s *report.LocalStatus) {
+	var each []string
+	var without []raid.NodeID
+	for _, r := range s.Racks {
+		if r.Unnamed {
+			without = append(without, r.Nodes...)
+		} else {
+			each = append(each, fmt.Sprintf("%s (%s)", r.Name, strings.Join(nodeNames(s, r.Nodes), ", ")))
+		}
+	}
+	if len(each) == 0 {
+		return
+	}
+	text := "racks: " + strings.Join(each, ", ")
+	if len(without) > 0 {
+		text += "; in no rack: " + strings.Join(nodeNames(s, without), ", ")
+	}
+	fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+}
+
+// printRackStops says which racks may fail now.
+func printRackStops(w io.Writer, s *report.LocalStatus) {
+	if len(s.Racks) == 0 || s.LeaderName == "" || s.Health == "down" {
+		return
+	}
+	var may, lines []string
+	for _, r := range s.Racks {
+		switch {
+		case r.Stop == nil:
+		case r.Stop.May:
+			may = append(may, r.Name)
+		default:
+			lines = append(lines, r.Stop.Warning)
+		}
+	}
+	switch lines = lines[:min(len(lines), statusProblemsMax)]; {
+	case len(may) == len(s.Racks):
+		lines = []string{"any one rack may fail or stop now"}
+	case len(may) > 0:
+		lines = slices.Insert(lines, 0, "racks that may fail or stop now, one at a time: "+strings.Join(may, ", "))
+	default:
+		lines = slices.Insert(lines, 0, "no rack may fail or stop now")
+	}
+	for _, line := range lines {
+		fmt.Fprintln(w, cli.Wrap(line, "  ", cli.Columns))
+	}
+}
+
+// warnInOneRack says if the failure of a rack would stop a new volume that has redundancy.
+func warnInOneRack(cmd *cobra.Command, s *report.LocalStatus, layout raid.Layout, v *report.VolumeStatus) {
+	if x := v.InRack; x != nil && len(s.Racks) > 1 && layout.M > 0 && x.Shards > layout.M {
+		warn(cmd, fmt.Sprintf("rack %s has %d shards of an extent, so its failure would stop the volume "+
+			"(layout %s). See: clade status", x.Rack, x.Shards, v.Layout))
+	}
+}
