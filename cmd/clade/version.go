@@ -49,7 +49,8 @@ func newVersionCommand() *cobra.Command {
 			if v.Modified {
 				modified = " (modified)"
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "clade %s, revision %.12s%s, %s\nfeature levels %d to %d, node protocol %d\n", v.Version, v.Revision,
+			fmt.Fprintf(cmd.OutOrStdout(),
+				"clade %s, revision %.12s%s, %s\nfeature levels %d to %d, node protocol %d\n", v.Version, v.Revision,
 				modified, v.Go, v.FeatureMin, v.FeatureMax, v.Protocol)
 			return nil
 		},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"clade/cluster/core/report"
@@ -90,11 +91,20 @@ func (l *Lab) Scrub(ctx context.Context, slot uint8) (raid.ScrubStatus, error) {
 
 // StatusJSON runs `clade status --json` on a node and returns what it printed.
 func (l *Lab) StatusJSON(ctx context.Context, node string) ([]byte, error) {
+	return l.printJSON(ctx, node, "status")
+}
+
+// EventsJSON runs `clade events --json` for some kinds on a node, and returns what it printed.
+func (l *Lab) EventsJSON(ctx context.Context, node string, kinds ...string) ([]byte, error) {
+	return l.printJSON(ctx, node, "events", "--kind="+strings.Join(kinds, ","))
+}
+
+func (l *Lab) printJSON(ctx context.Context, node string, command ...string) ([]byte, error) {
 	i, err := l.index(node)
 	if err != nil {
 		return nil, err
 	}
-	out, err := l.Run(ctx, i, append([]string{"status", "--json"}, l.via(node)...))
+	out, err := l.Run(ctx, i, slices.Concat(command, []string{"--json"}, l.via(node)))
 	return []byte(out), err
 }
 

@@ -33,6 +33,7 @@ type Result struct {
 	Overlaps       int         `json:"overlaps"` // rounds with two faults at a time
 	LongestMs      int         `json:"longest_stall_ms"`
 	LongestLinuxMs int         `json:"longest_stall_linux_timing_ms"`
+	OwnerChanges   int         `json:"owner_changes_in_events"` // the failovers and handoffs that every node lists
 	Violations     []Violation `json:"violations"`
 	Evidence       string      `json:"evidence,omitempty"` // where logs and histories are, if they were kept
 	Events         []Event     `json:"events"`

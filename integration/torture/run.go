@@ -23,6 +23,8 @@ type Config struct {
 	Duration time.Duration // of the faults; the last one is finished, and everything checked, after it
 	Slice    time.Duration // of the history; default 12 s
 	KeepDir  string        // where logs, the result and histories of violations go; default: kept only with violations, in a new directory
+	// CheckEvents ends the run with a check of the events, before and after all nodes restart.
+	CheckEvents bool
 	// Tell, if not nil, is called from time to time with the progress of the run. It must not block.
 	Tell func(Progress)
 }
@@ -166,6 +168,9 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 	end()
 	load.Wait()
 	r.scrub(ctx)
+	if r.cfg.CheckEvents && ctx.Err() == nil {
+		r.checkEvents(ctx)
+	}
 	r.finish()
 	if len(r.result.Violations) > 0 || r.cfg.KeepDir != "" {
 		return errors.Join(r.evidence(), parent.Err())

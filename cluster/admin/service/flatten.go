@@ -44,8 +44,8 @@ func (s *Clones) Flatten(ctx context.Context, name string, opt api.ActionOptions
 }
 
 // checkThickFlatten refuses a new clone whose flatten would not fit, if it inherits from a thick
-// volume. The parent's owner counts the data of thin volumes exactly. Of a thick one, only the disks
-// know what has been written, and some of that may be zeros, which a flatten does not store.
+// volume. The parent's owner counts the data of thin volumes exactly. Of a thick one, only the
+// disks know what was written, and some of that may be zeros, which a flatten does not store.
 func checkThickFlatten(st *Status, parent *report.VolumeStatus, layout raid.Layout) error {
 	base, written := parent, parent.WrittenBytes
 	for base != nil && base.Origin != nil && base.Origin.State != report.OriginIndependent {

@@ -197,8 +197,11 @@ func (d *diff) owner(was, v *membership.Volume) {
 	failed := was.Data.Released != was.Data.Epoch && !d.before.OwnerLives(was.Data)
 	var e *api.Event
 	switch {
-	case was.Data.Owner == 0 || v.Data.Owner == 0 || !failed && from == to:
+	case was.Data.Epoch == 0 || v.Data.Owner == 0 || !failed && from == to:
 		return
+	case was.Data.Owner == 0:
+		from, failed = "", true
+		e = d.addVolume(api.EventFailover, v, "was taken over by %s, after the cluster was recovered", to)
 	case failed && from == to:
 		e = d.addVolume(api.EventFailover, v, "was taken over again by %s, which had gone down", to)
 	case failed:

@@ -274,3 +274,16 @@ func TestAFullLogDoesNotTakeBackWhatItHasDropped(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFirstOwnerAfterARecoveryIsAFailover(t *testing.T) {
+	h := newHouse()
+	h.create(1, 3)
+	h.create(2, 3)
+	h.change(1, func(v *raid.Volume) { v.Owner, v.Active = 0, false })
+	h.change(2, func(v *raid.Volume) { v.Owner, v.Active, v.Epoch = 0, false, 0 }) // it was never served
+	h.diff.Reset(&h.state)
+	h.serve(1, 1)
+	h.serve(2, 1)
+	h.has(t, "failover handoff",
+		"warning clade done: e7.1 (vol1) was taken over by n1, after the cluster was recovered")
+}

@@ -26,8 +26,10 @@ func TestADiskThatRotsIsNamed(t *testing.T) {
 // TestBlocksThatWaitForADisk: the sentence names the volume and the disk.
 func TestBlocksThatWaitForADisk(t *testing.T) {
 	s := Status{}
-	s.awaitedProblem(&VolumeStatus{ID: 1, Address: "e7.1", Name: "db", Awaited: &raid.AwaitedStatus{Blocks: 5, Disks: raid.DiskSet{3}}})
-	if len(s.Problems) != 1 || !strings.HasPrefix(s.Problems[0].What, "e7.1 (db): 5 blocks cannot be read until disk 3 is back") {
+	s.awaitedProblem(&VolumeStatus{ID: 1, Address: "e7.1", Name: "db",
+		Awaited: &raid.AwaitedStatus{Blocks: 5, Disks: raid.DiskSet{3}}})
+	if len(s.Problems) != 1 ||
+		!strings.HasPrefix(s.Problems[0].What, "e7.1 (db): 5 blocks cannot be read until disk 3 is back") {
 		t.Errorf("%+v", s.Problems)
 	}
 }

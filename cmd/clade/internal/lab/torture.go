@@ -125,7 +125,7 @@ func (o *labOptions) torture(ctx context.Context, cmd *cobra.Command, t *torture
 	for i, s := range shapes {
 		s.SANPaths = t.sanPaths // and each shape has a plan of its own
 		s.Name = fmt.Sprintf("torture-%d", os.Getpid())
-		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell}
+		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell, CheckEvents: true}
 		if t.keep != "" {
 			cfg.KeepDir = fmt.Sprintf("%s/%d-%s", t.keep, i+1, torture.Shape(s))
 		}
@@ -188,6 +188,10 @@ func printTorture(w io.Writer, r *torture.Result) {
 	fmt.Fprintf(w, "%s on %d nodes: %d faults in %.0f s; %d operations (%d reads, %d writes, %d flushes, %d control), %d of a sector checked in %d slices; violations: %d\n",
 		r.Shape, r.Nodes+r.Witnesses, len(r.Events), float64(r.DurationMs)/1000, c.Operations(), c.Reads, c.Writes, c.Flushes, c.Controls, c.Checked,
 		c.Slices, len(r.Violations))
+	if len(r.Violations) == 0 {
+		fmt.Fprintf(w, "every node lists the same %d failovers and handoffs, also after a restart of all\n",
+			r.OwnerChanges)
+	}
 	printViolations(w, r.Violations)
 	if r.Evidence != "" {
 		fmt.Fprintf(w, "logs and histories: %s\n", r.Evidence)
