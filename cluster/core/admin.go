@@ -178,11 +178,13 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 // mayDryRun refuses a dry run that an owner might take for the real request.
 func mayDryRun(s *membership.State, r *wire.AdminRequest) error {
 	switch {
-	case r.Kind != "snapshot" || !front.HasDryRun(r.Snapshot):
+	case r.Kind != "delete" && (r.Kind != "snapshot" || !front.HasDryRun(r.Snapshot)):
 		return fmt.Errorf("this request has no dry run: %w", membership.ErrInvalid)
 	case !s.Has(membership.CapDryRun):
 		return fmt.Errorf("this dry run needs %w %d; when all nodes run the new release: clade upgrade finish",
 			membership.ErrFeature, membership.CapDryRun)
+	case r.Kind == "delete":
+		return nil
 	}
 	return mayAskSnapshot(s.FeatureLevel, r.Snapshot)
 }
@@ -372,9 +374,17 @@ func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 	}
 	// Delete checks this too, but only after the owner has released the volume.
 	c, s := &membership.Delete{Vol: mv.ID()}, n.group.State()
-	if err := cmp.Or(c.CheckClones(s), c.CheckGroups(s)); err != nil && !rule.Off("PARENT_STAYS") {
+	err := c.CheckGroups(s)
+	if !a.req.DryRun || !a.req.AfterClones {
+		err = cmp.Or(c.CheckClones(s), err)
+	}
+	if err != nil && !rule.Off("PARENT_STAYS") {
 		n.leader.deleting = slices.DeleteFunc(n.leader.deleting, func(d deletion) bool { return d.vol == mv.ID() })
 		n.adminEnd(a.req, wire.Failed(err))
+		return
+	}
+	if a.req.DryRun {
+		n.adminEnd(a.req, wire.AdminReply{Volume: a.req.Vol})
 		return
 	}
 	if !n.leader.isDeleting(n.now, a.req.Vol) {
@@ -406,7 +416,7 @@ func (n *Node) deletionStep(mv *membership.Volume) {
 		return
 	}
 	for i := range n.admin.open {
-		if a := &n.admin.open[i]; a.req.Kind == "delete" && a.req.Vol == d.ID {
+		if a := &n.admin.open[i]; a.req.Kind == "delete" && !a.req.DryRun && a.req.Vol == d.ID {
 			a.ids = append(a.ids, id)
 		}
 	}

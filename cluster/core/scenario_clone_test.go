@@ -260,13 +260,22 @@ func TestAParentAndItsSnapshotAreNotDeleted(t *testing.T) {
 	for _, r := range []wire.AdminReply{
 		l.snap(2, parent, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: "base"}),
 		l.operate(2, wire.AdminRequest{Kind: "delete", Vol: parent}),
+		l.operate(2, wire.AdminRequest{Kind: "delete", Vol: parent, DryRun: true}),
+		l.operate(2, wire.AdminRequest{Kind: "delete", Vol: parent, AfterClones: true}),
 	} {
 		if r.Code != refusal.InUse || !strings.Contains(r.Err, "c2") {
 			t.Fatalf("%+v", r)
 		}
 	}
+	for _, b := range l.boxes {
+		dry := wire.AdminRequest{Kind: "delete", Vol: parent, DryRun: true, AfterClones: true}
+		if r := l.operate(b.id, dry); r.Err != "" {
+			t.Errorf("a dry run after the clones: %+v", r)
+		}
+	}
+	l.pass(second)
 	if d := l.box(1).node.State().Volume(parent).Data; d.Epoch != epoch || d.Released == epoch {
-		t.Error("the refused deletion has interrupted the parent")
+		t.Error("a refused deletion or a dry run has interrupted the parent")
 	}
 	s.identity(1)
 	l.mustSnap(parent, wire.SnapshotRollback, "base")

@@ -31,9 +31,11 @@ type AdminRequest struct {
 	Snapshot *SnapshotRequest `json:"snapshot,omitempty"`
 	Group    *groups.Request  `json:"group,omitempty"`
 
-	// DryRun makes the owner run the checks of a request about snapshots, and change nothing.
+	// DryRun runs the checks of a deletion or of a request about snapshots, and changes nothing.
 	// Older releases would ignore it, so it needs membership.CapDryRun.
 	DryRun bool `json:"dry_run,omitempty"`
+	// AfterClones makes the dry run of a deletion assume that the volume's clones are gone.
+	AfterClones bool `json:"after_clones,omitempty"`
 
 	// Index is where in Raft's log an attach or detach has applied. Only nodes set it, and only
 	// they send the kind "fence", which waits for that.
