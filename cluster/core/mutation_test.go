@@ -45,10 +45,12 @@ func TestMutations(t *testing.T) {
 		"CACHE_USERS":  "TestTheCacheGoesToTheVolumeInUse",
 		"WAKE_INPUT":   "TestIdleVolumesSleepAndWake",
 		"WAKE_TIMER":   "TestIdleVolumesSleepAndWake",
+		"WAKE_CLOCK":   "TestARequestToASleepingCloneIsNew",
 		"IDLE_STEP":    "TestIdleVolumesSleepAndWake",
 
 		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",
 		"RECLAIM_GAIN":   "TestNoHistoryIsDeletedForNothing",
+		"GROWTH_YIELDS":  "TestAnIdleVolumeReleasesItsMargin",
 		"RECLAIM_ORDER":  "TestAnUnfinishedCopyGivesWayFirst",
 		"RECLAIM_POINTS": "TestPointsGiveWayLast",
 		"REPLICA_HOSTS":  "TestASwitchoverMovesTheHosts",

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // poolGrowth is how the owner of a volume creates and enlarges its pool (membership.Pool).
@@ -137,7 +138,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	case want.MostMiB == 0:
 	case !p.due(out.now, c):
 		return
-	case p.othersShort && !v.Map.NearlyFull():
+	case p.othersShort && !v.Map.NearlyFull() && !rule.Off("GROWTH_YIELDS"):
 		// Growing in advance would take back the space that this volume may just have released.
 	default:
 		if (v.Map.Receiving() || v.Map.Replica() || want.Optional) && p.reservedMiB > 0 {

@@ -52,3 +52,18 @@ func TestIdleVolumesSleepAndWake(t *testing.T) {
 		t.Error("the volumes have lost their last writes")
 	}
 }
+
+// A read of an inherited block waits for the parent only for a second, counted from its arrival.
+func TestARequestToASleepingCloneIsNew(t *testing.T) {
+	l, _, _, s := cloneLab(t)
+	for block := range uint64(3) { // a timer may wake the clone just before one of these
+		l.until("all volumes sleep", l.asleep)
+		l.pass(1700 * ms)
+		read := s.readRequest(2, 8*block)
+		l.transmit(nil, read)
+		l.pass(100 * ms)
+		if s.answer(read) == nil {
+			t.Errorf("the read of block %d was dropped as too old", block)
+		}
+	}
+}

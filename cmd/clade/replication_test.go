@@ -118,7 +118,7 @@ func TestReplicationCommands(t *testing.T) {
 	s.expect("dr", "replication stop e9.20", "e7.1 on prod, keeps its data")
 	s.await("prod", "status", "the other side has stopped replication")
 	s.expect("prod", "peer remove dr", "loses its access")
-	s.await("prod", "status", "replica e7.1 is no longer updated")
+	s.await("prod", "status", "replica e7.1 (db) is no longer updated")
 	s.expect("prod", "peer list", "There are no peers")
 	s.expect("prod", "replication promote db --force", "e7.1 is primary")
 	s.wait("dr", "HEALTHY")
