@@ -190,6 +190,7 @@ const (
 	Temporary                    // deleted automatically as soon as it is not pinned
 	Received                     // a replica's recovery point, which its retention may delete
 	Grouped                      // a member of a set: see Sets
+	Marked                       // a recovery point that all replicas of its group have had
 )
 
 // Snapshot describes one.

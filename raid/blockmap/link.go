@@ -38,6 +38,8 @@ type Link struct {
 	Role Role
 	Keep Schedule // retention of received points
 
+	Group LinkGroup
+
 	Base    [16]byte // the newest point that the replica is known to have
 	Offered [16]byte // the point that the replica may pull
 	Next    [16]byte // the point that is offered after that
@@ -60,6 +62,16 @@ type Link struct {
 	SizeBytes   uint64 // of the point that is being received, or that State is about
 }
 
+// LinkGroup is the part of a Link that only the members of a replicated group use. It needs feature
+// level 11, because earlier releases erase it.
+type LinkGroup struct {
+	ID      [16]byte // the same for all members, on both sides
+	Members uint8
+
+	Complete [16]byte // this volume's point of the newest set that all replicas have
+	Chosen   [16]byte // its point of the set that is being promoted, or was promoted last
+}
+
 // Names reports whether id is one of the link's points, even one that has been deleted.
 func (l *Link) Names(id [16]byte) bool {
 	return id != [16]byte{} && (id == l.Base || id == l.Offered || id == l.Next || id == l.Current)
@@ -67,6 +79,9 @@ func (l *Link) Names(id [16]byte) bool {
 
 // Pins reports whether the link keeps the snapshot with an id from being deleted.
 func (l *Link) Pins(id [16]byte) bool {
+	if l.Role == Replica && id != [16]byte{} && (id == l.Group.Complete || id == l.Group.Chosen) {
+		return true
+	}
 	return l.Names(id) && (!l.Unpinned || id == l.Current) && !rule.Off("LINK_PIN")
 }
 
@@ -84,13 +99,18 @@ const (
 	// Earlier releases ignore and erase Unreadable and Damaged. Both can be found out again.
 	atLinkUnreadable = 144
 	atLinkPromoted   = 160
+
+	atLinkGroup   = 176
+	atLinkMembers = 224
 )
 
-// The following three lists are in the order of the format.
+// The following lists are in the order of the format.
 
 func (l *Link) ids() [5]*[16]byte {
 	return [...]*[16]byte{&l.ID, &l.Base, &l.Offered, &l.Next, &l.Current}
 }
+
+func (g *LinkGroup) ids() [3]*[16]byte { return [...]*[16]byte{&g.ID, &g.Complete, &g.Chosen} }
 
 func (l *Link) times() [4]*int64 {
 	return [...]*int64{&l.SyncedMs, &l.IncomingMs, &l.LastMs, &l.PromotingMs}
@@ -106,6 +126,10 @@ func (l *Link) encode(b []byte) {
 	for i, id := range l.ids() {
 		copy(b[16*i:], id[:])
 	}
+	for i, id := range l.Group.ids() {
+		copy(b[atLinkGroup+16*i:], id[:])
+	}
+	b[atLinkMembers] = l.Group.Members
 	le.PutUint64(b[atLinkNumbers:], l.Gen)
 	le.PutUint64(b[atLinkNumbers+8:], l.SizeBytes)
 	for i, ms := range l.times() {
@@ -127,6 +151,10 @@ func (l *Link) decode(b []byte) {
 	for i, id := range l.ids() {
 		*id = [16]byte(b[16*i:])
 	}
+	for i, id := range l.Group.ids() {
+		*id = [16]byte(b[atLinkGroup+16*i:])
+	}
+	l.Group.Members = b[atLinkMembers]
 	l.Gen, l.SizeBytes = le.Uint64(b[atLinkNumbers:]), le.Uint64(b[atLinkNumbers+8:])
 	for i, ms := range l.times() {
 		*ms = int64(le.Uint64(b[atLinkNumbers+16+8*i:]))
@@ -158,7 +186,7 @@ type Edit struct {
 	To      [16]byte
 	// Begin is the id of a point that the volume begins to receive over Link.Current.
 	Begin [16]byte
-	// Reflag is an existing snapshot, with new values of Flags and ArrivedS.
+	// Reflag is an existing snapshot, with new values of Flags and ArrivedS, and of Name if it has one.
 	Reflag *Snapshot
 }
 
@@ -239,6 +267,7 @@ func (e *Edit) apply(k *Keeper) error {
 	if r := e.Reflag; r != nil {
 		slot := k.slot(r.Gen)
 		k.table[slot].Flags, k.table[slot].ArrivedS = r.Flags&^Pinned, r.ArrivedS
+		k.table[slot].Name = cmp.Or(r.Name, k.table[slot].Name)
 		k.tabled(slot)
 	}
 	h.link = e.Link

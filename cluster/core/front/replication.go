@@ -41,6 +41,10 @@ func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	if local.NowMs == 0 {
 		return nil, blockmap.ErrBusy
 	}
+	if g := c.fr.Known.State.Groups.Of(c.v.ID); r.steps.Group != (replication.ID{}) && g.Busy() != nil {
+		return nil, g.Busy() // the final points would be from before and after the rollback
+	}
+	local.Open = r.steps.Rehearse != "" && len(c.fr.Clients.open(c.v)) > 0
 	if m := c.m; m != nil {
 		room := m.Blocks.Room()
 		local.Short, local.OthersTight = m.short(), m.reclaim.othersTight

@@ -304,6 +304,8 @@ func (c *snapshotCall) remove() {
 		switch s := c.named(r.Snapshots); {
 		case s != nil && c.m.pins.refusal(s) != nil:
 			c.end(nil, c.m.pins.refusal(s))
+		case s != nil && replication.CheckDeletion(&r, s) != nil:
+			c.end(nil, fmt.Errorf("it is %w: %w", membership.ErrInUse, replication.CheckDeletion(&r, s)))
 		case s != nil && c.req.DryRun:
 			c.end(c.reply(), c.m.Blocks.Snapshots.Pin(s))
 		case s != nil:

@@ -123,7 +123,7 @@ func (c *checker) checkSurvivors(s *side, was *blockmap.Result) {
 			failf("snapshot %s on %s has vanished", x.Name, s.name)
 		}
 	}
-	if l := &s.seen.Link; l.Resync && find(&s.seen, l.Current).Flags&^blockmap.Pinned != 0 {
+	if l := &s.seen.Link; l.Resync && find(&s.seen, l.Current).Flags&^(blockmap.Pinned|blockmap.Marked) != 0 {
 		failf("the resync on %s has not kept the contents permanently", s.name)
 	}
 }

@@ -8,5 +8,6 @@
 //
 // Start reading with procedures.go, which has what such a node does. source.go and sink.go decide
 // how points move, roles.go has the operators' commands, and damage.go deals with lost blocks.
-// docs/dev/replication.md explains the rules, to which comments refer as R1 to R26.
+// group.go, group_roles.go and member.go replicate several volumes as one.
+// docs/dev/replication.md explains the rules, to which comments refer as R1 to R26 and G15 to G22.
 package replication

@@ -20,6 +20,11 @@ func TestMutations(t *testing.T) {
 			t.Errorf("%s is not noticed", name)
 		}
 	}
+	for name, story := range groupStories {
+		if rule.SwitchOff(name); tellOfGroup(story) == "" {
+			t.Errorf("%s is not noticed", name)
+		}
+	}
 	for name := range strings.FieldsSeq(simulated) {
 		rule.SwitchOff(name)
 		const most = 200

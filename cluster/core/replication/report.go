@@ -62,6 +62,7 @@ type Report struct {
 	Stopped bool      `json:",omitempty"`
 	Resync  bool      `json:",omitempty"`
 	Damaged bool      `json:",omitempty"`
+	Grouped bool      `json:",omitempty"` // it is replicated as the member of a group
 	Own     bool      `json:",omitempty"` // a replica has the contents from before its demotion or resync
 	Keep    Retention `json:",omitzero"`
 
@@ -93,6 +94,9 @@ func ReportOf(has *blockmap.Result) *Report {
 		Keep: Retention{l.Keep.Hourly, l.Keep.Daily, l.Keep.Weekly}, SyncedMs: l.SyncedMs,
 		Complete: l.Base != none || l.Current != none, Points: received(has), PointsLeft: limit - min(has.Gen, limit),
 		Damaged: l.Damaged, Expendable: len(Expendable(has)) > 0}
+	if r.Grouped = grouped(l); r.Grouped {
+		r.Complete = l.Group.Complete != none
+	}
 	view := viewOf(has, 0, 0)
 	if s := find(has, l.Current); s != nil {
 		r.Current, r.Own = s.Name, view.own()
@@ -117,10 +121,30 @@ func (r *Report) RunsOut(intervalMs int64) bool {
 	return int64(r.PointsLeft)*intervalMs < yearMs
 }
 
+// CommandLine returns a clade replication command for a volume, or for its group if that is given.
+func CommandLine(verb, volume, group string, flags ...any) string {
+	words := []any{"replication", verb, volume}
+	if group != "" {
+		words = []any{"replication", verb, "--group", group}
+	}
+	return refusal.Command(append(words, flags...)...)
+}
+
+// DiscardLine returns the commands that delete a replica.
+func DiscardLine(volume, group string) string {
+	line := refusal.Command("volume", "delete", volume)
+	if group != "" {
+		return CommandLine("stop", volume, group) + ", then " + line
+	}
+	return line
+}
+
 // Explain returns why replication does not proceed, and what an operator can do. Both are empty in
-// the state Running. volume is the local volume's address, and peer the other cluster's name.
-func (r *Report) Explain(volume, peer string) (cause, next string) {
-	resync := refusal.Command("replication", "resync", volume)
+// the state Running. volume is the local volume's address, group the name of its replicated group
+// or empty, and peer the other cluster's name.
+func (r *Report) Explain(volume, group, peer string) (cause, next string) {
+	command := func(verb string, flags ...any) string { return CommandLine(verb, volume, group, flags...) }
+	resync := command("resync")
 	switch r.State {
 	case NoPrimary:
 		next = "run clade replication promote on the side that is to serve hosts"
@@ -132,11 +156,9 @@ func (r *Report) Explain(volume, peer string) (cause, next string) {
 			next = "run clade replication resync for the replica on " + peer
 		}
 	case PeerGone:
-		next = "for a new replica: " + refusal.Command("replication", "start", volume, "--to", peer) +
-			"; otherwise: " + refusal.Command("replication", "stop", volume)
+		next = "for a new replica: " + command("start", "--to", peer) + "; otherwise: " + command("stop")
 		if r.Role == Replica {
-			next = "to use it: " + refusal.Command("replication", "promote", volume, "--force") +
-				"; otherwise: " + refusal.Command("volume", "delete", volume)
+			next = "to use it: " + command("promote", "--force") + "; otherwise: " + DiscardLine(volume, group)
 		}
 	case PointUnreadable:
 		next = "rewrite or restore that data, and replication continues automatically; to find it: " +
@@ -146,8 +168,7 @@ func (r *Report) Explain(volume, peer string) (cause, next string) {
 			next = "run clade replication resync for the replica on " + peer
 		}
 	case ResyncWithoutPrimary:
-		next = "to make it primary again, with that data: " +
-			refusal.Command("replication", "promote", volume, "--force")
+		next = "to make it primary again, with that data: " + command("promote", "--force")
 	case PeerStalled, ReplicaLarger:
 		next = "see clade replication status on " + peer
 	case PrimarySmaller:
@@ -160,7 +181,7 @@ func (r *Report) Explain(volume, peer string) (cause, next string) {
 		if !r.Complete {
 			return "volume " + volume + " does not fit into the capacity that is left for the peer's replicas",
 				"raise the limit: " + refusal.Command("peer", "set", peer, "--capacity", "SIZE") +
-					"; or give up this replica: " + refusal.Command("volume", "delete", volume)
+					"; or give up this replica: " + DiscardLine(volume, group)
 		}
 	case TableFull:
 		next = "delete some; see " + refusal.Command("snapshot", "list", volume)

@@ -1,9 +1,11 @@
 package replication
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"clade/raid/blockmap"
 	"clade/raid/blockmap/transfer"
@@ -13,9 +15,10 @@ import (
 // Op says what a Request asks for.
 type Op string
 
-// The operations. All but the first four are conditional on Request.Gen; see Command.
+// The operations. All but the first five are conditional on Request.Gen; see Command.
 const (
 	OpView    Op = "view"    // changes nothing
+	OpList    Op = "list"    // the same, and lists a member's snapshots
 	OpObserve Op = "observe" // acts on the other side's view; see Exchange and Answer
 	OpEnd     Op = "end"     // all of Pull has been written, and becomes the current point
 
@@ -31,6 +34,10 @@ const (
 	OpAnnounce Op = "announce" // a replica announces its promotion; see Promote
 	OpWithdraw Op = "withdraw" // it takes that back
 	OpPromote  Op = "promote"  // it becomes the primary
+
+	OpOffer  Op = "offer"  // a primary member offers its point of Set
+	OpMark   Op = "mark"   // all replicas of the group have Set
+	OpRecord Op = "record" // all of them have been told so
 )
 
 // Limits of replication.
@@ -93,6 +100,11 @@ type Request struct {
 	Keep  Retention `json:"keep,omitzero"`   // start, set
 	Force bool      `json:"force,omitempty"` // promote: without asking; demote, resync: despite open hosts
 	At    string    `json:"at,omitempty"`    // forced promote: a snapshot's name, instead of the current point
+
+	Group   ID      `json:"group,omitzero"`    // the request is one of those to all of that group's members
+	Members uint8   `json:"members,omitempty"` // start
+	Set     ID      `json:"set,omitzero"`      // list, offer, mark, record, announce
+	Like    *Listed `json:"like,omitempty"`    // the first member's snapshot of Set
 }
 
 // Check returns what is wrong with the request itself.
@@ -132,6 +144,8 @@ type Reply struct {
 	GrowToBytes uint64 `json:"grow_to_bytes,omitempty"` // observe, promote: the volume has to grow first (R19)
 	Pull        *Pull  `json:"pull,omitempty"`          // observe
 	Snapshot    string `json:"snapshot,omitempty"`      // resync: the one that keeps the previous contents
+
+	Listed []Listed `json:"listed,omitempty"` // list
 }
 
 // Local is what the owner knows of a volume besides its block map.
@@ -142,6 +156,7 @@ type Local struct {
 	Tight       bool // the same at the threshold of 90 %
 	OthersTight bool // another volume is tight
 	Fenced      bool // hosts have been fenced as for a rollback; see ErrUnfenced
+	Open        bool // a host has the volume open
 
 	// Name returns an unused snapshot name with a prefix and a time.
 	Name func(have []blockmap.Snapshot, prefix string, nowMs int64) string
@@ -166,7 +181,8 @@ type Call struct {
 	reply Reply
 	pull  bool // the reply is to have a Pull
 	again bool // another commit follows
-	taken ID   // a point that this call has taken, and has yet to name
+	voted Vote
+	taken ID // a point that this call has taken, and has yet to name
 }
 
 var plans = map[Op]func(*Call) error{
@@ -184,12 +200,17 @@ var plans = map[Op]func(*Call) error{
 	OpAnnounce:   (*Call).announce,
 	OpWithdraw:   (*Call).withdraw,
 	OpPromote:    (*Call).promote,
+	OpList:       (*Call).list,
+	OpOffer:      (*Call).offerSet,
+	OpMark:       (*Call).mark,
+	OpRecord:     (*Call).record,
 }
 
 // Plan returns the call's next commit, or nil if it changes nothing.
 func (c *Call) Plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	c.has, c.edit, c.reply, c.pull, c.again = has, blockmap.Edit{Link: has.Link}, Reply{}, false, false
-	conditional := c.Op != OpView && c.Op != OpObserve && c.Op != OpEnd && c.Op != OpUnreadable
+	c.voted = blocked
+	conditional := !slices.Contains([]Op{OpView, OpList, OpObserve, OpEnd, OpUnreadable}, c.Op)
 	switch {
 	case c.Rehearse != "":
 		return nil, c.rehearse()
@@ -198,7 +219,7 @@ func (c *Call) Plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	case conditional && !c.current():
 		c.reply.Obsolete = true
 	default:
-		if err := plans[c.Op](c); err != nil {
+		if err := c.plan(); err != nil {
 			return nil, err
 		}
 	}
@@ -208,11 +229,22 @@ func (c *Call) Plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	return &c.edit, nil
 }
 
+func (c *Call) plan() error {
+	if err := c.checkGroup(); err != nil {
+		return err
+	}
+	return plans[c.Op](c)
+}
+
 // rehearse plans an operation as if hosts were fenced, and returns why it could not be committed.
 func (c *Call) rehearse() error {
 	trial := *c
 	trial.Op, trial.Fenced = c.Rehearse, true
-	if err := plans[trial.Op](&trial); err != nil {
+	// Once a group's first member is closed, the others follow despite their hosts.
+	if closes := trial.Op == OpDemote || trial.Op == OpResync; closes && c.Group != none && c.Open && !c.Force {
+		return ErrUnfenced
+	}
+	if err := trial.plan(); err != nil {
 		return err
 	}
 	return trial.edit.Check(c.has)
@@ -230,6 +262,7 @@ func (c *Call) Done(has *blockmap.Result) *Reply {
 	}
 	reply := c.reply
 	reply.View = viewOf(has, c.NowMs, c.SizeBytes)
+	reply.View.Vote = c.voted
 	if c.pull {
 		reply.Pull = pullOf(has)
 	}
@@ -249,15 +282,18 @@ func (c *Call) view() View { return viewOf(c.has, c.NowMs, c.SizeBytes) }
 func (c *Call) snapshot(prefix string, flags uint32) *blockmap.Snapshot {
 	s := &blockmap.Snapshot{ID: c.Nonce, Name: c.Name(c.has.Snapshots, prefix, c.NowMs), TimeMs: c.NowMs,
 		Size: c.SizeBytes, Flags: flags}
+	s.Name = cmp.Or(c.sharedName(), s.Name)
 	binary.BigEndian.PutUint32(s.ID[len(s.ID)-4:], c.has.Gen)
 	return s
 }
 
 // within reports whether less than a duration has passed since a time. A time in the future is
 // from before a clock step, and must not make anything wait.
-func (c *Call) within(sinceMs, durationMs int64) bool {
-	return sinceMs <= c.NowMs && c.NowMs-sinceMs < durationMs
+func within(nowMs, sinceMs, durationMs int64) bool {
+	return sinceMs <= nowMs && nowMs-sinceMs < durationMs
 }
+
+func (c *Call) within(sinceMs, durationMs int64) bool { return within(c.NowMs, sinceMs, durationMs) }
 
 // roomForPoint reports whether the snapshot table can take another point.
 func (c *Call) roomForPoint() bool {
@@ -286,7 +322,7 @@ func (c *Call) observe() error {
 	if !mine.shares(c.Link) {
 		return nil
 	}
-	if mine.Promoting && !c.within(l.PromotingMs, announcementMs) {
+	if mine.Promoting && !c.within(l.PromotingMs, announcementMs) && (!grouped(l) || rule.Off("G17_EXPIRY")) {
 		return c.withdraw()
 	}
 	switch {

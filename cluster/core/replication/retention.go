@@ -20,6 +20,8 @@ const (
 func Surplus(has *blockmap.Result, nowMs int64) (gen uint32, ok bool) {
 	keep := has.Link.Keep
 	switch {
+	case has.Link.Role == Replica && grouped(&has.Link) && !rule.Off("G16_KEEP"):
+		return surplusOfMember(has)
 	case has.Link.Role == Replica:
 		return keep.SurplusPoint(has.Snapshots)
 	case has.Link.Role == Standalone && keep.Off(): // earlier releases forgot the retention

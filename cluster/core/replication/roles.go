@@ -47,7 +47,7 @@ func (c *Call) start() error {
 		return errors.New("the volume was not created as the replica of this link")
 	}
 	*l = blockmap.Link{ID: c.Link, Gen: l.Gen + 1, Role: c.Role, Keep: c.Keep.schedule(), SyncedMs: c.NowMs,
-		PromotedMs: l.PromotedMs}
+		PromotedMs: l.PromotedMs, Group: blockmap.LinkGroup{ID: c.Group, Members: c.Members}}
 	return nil
 }
 
@@ -57,7 +57,8 @@ func (c *Call) stop() error {
 	if l.ID != c.Link || l.ID == none || l.Stopped {
 		return nil
 	}
-	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: l.PromotedMs}
+	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: l.PromotedMs,
+		Group: l.Group}
 	if l.Role == Replica && !rule.Off("REPL_STOP") {
 		stopped.Role, stopped.Damaged, stopped.Current, stopped.SyncedMs = Replica, l.Damaged, l.Current, l.SyncedMs
 		c.edit.Restore = incoming(c.has) != none
@@ -93,6 +94,10 @@ func (c *Call) becomeReplica(at *blockmap.Snapshot) error {
 		return blockmap.ErrCopying
 	case l.Role == Primary && !c.Fenced:
 		return ErrUnfenced
+	}
+	if l.Group.Chosen = none; l.Role == Primary && grouped(l) {
+		l.Group.Complete = at.ID
+		at.Flags |= blockmap.Marked
 	}
 	c.edit.Take = at
 	l.Role, l.Current, l.Unpinned, l.PromotingMs = Replica, at.ID, false, 0
@@ -159,9 +164,14 @@ func (c *Call) keepAsBase() {
 // announce notes that this side wants to be promoted. It asks the other side only after that has
 // committed, so of two simultaneous promotions at least one sees the other (R15).
 func (c *Call) announce() error {
-	if l := &c.edit.Link; l.Role == Replica {
-		l.PromotingMs = c.NowMs
-		l.Gen++
+	l := &c.edit.Link
+	if l.Role != Replica {
+		return nil
+	}
+	l.PromotingMs = c.NowMs
+	l.Gen++
+	if c.Group != none {
+		return c.choose()
 	}
 	return nil
 }
@@ -169,7 +179,7 @@ func (c *Call) announce() error {
 // withdraw takes an announcement back. The new generation stops the promotion if it is only late.
 func (c *Call) withdraw() error {
 	if l := &c.edit.Link; l.PromotingMs != 0 {
-		l.PromotingMs = 0
+		l.PromotingMs, l.Group.Chosen = 0, none
 		l.Gen++
 	}
 	return nil
@@ -243,8 +253,12 @@ func (c *Call) promote() error {
 	if s := find(c.has, l.Current); s != nil && s != at && s.Flags&blockmap.Temporary != 0 {
 		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen}
 	}
+	if c.Group == none {
+		l.Group.Chosen = none
+	}
+	l.Group.Complete = l.Group.Chosen
 	if l.Stopped {
-		*l = blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: c.NowMs}
+		*l = blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: c.NowMs, Group: l.Group}
 		return nil
 	}
 	l.PromotedMs = c.NowMs
@@ -270,8 +284,12 @@ func (c *Call) promotionTarget(mine *View) (*blockmap.Snapshot, error) {
 			return nil, err
 		}
 	}
+	point := mine.Current
+	if c.Group != none && !rule.Off("G17") {
+		point = mine.Chosen
+	}
 	for i := range c.has.Snapshots {
-		if s := &c.has.Snapshots[i]; c.At == "" && s.ID == mine.Current || s.Name == c.At {
+		if s := &c.has.Snapshots[i]; c.At == "" && s.ID == point || s.Name == c.At {
 			return s, nil
 		}
 	}

@@ -227,6 +227,8 @@ type side struct {
 	newest Newest      // of its leaders
 	lost   map[ID]bool // points that cannot be sent, nor be the base of a stream
 
+	observed *View // in the last reply to OpObserve
+
 	tight, overCapacity, yield bool
 	backup                     *backup
 	restores                   int

@@ -44,7 +44,8 @@ func (c *Call) follow(peer *View) {
 	hasBase := l.Current != none && l.Current == peer.Base.ID
 	// The primary's lag can only improve on what is known here, unless the clock was set back.
 	syncedMs := c.NowMs - peer.LagMs
-	if hasBase && peer.LagMs >= 0 && (syncedMs > l.SyncedMs+PollMs/2 || l.SyncedMs > c.NowMs) {
+	counts := hasBase && (!grouped(l) || l.Current == l.Group.Complete)
+	if counts && peer.LagMs >= 0 && (syncedMs > l.SyncedMs+PollMs/2 || l.SyncedMs > c.NowMs) {
 		l.SyncedMs = syncedMs
 	}
 	c.setState(c.sinkState(peer))
@@ -60,7 +61,7 @@ func (c *Call) follow(peer *View) {
 		}
 	case common != nil:
 		l.Base, l.Offered, l.Next, l.Current = none, none, none, common.ID
-		l.Resync, l.SyncedMs = false, common.TimeMs
+		c.arrive(common.TimeMs)
 		c.discard()
 	case l.Current != none && (l.Current == peer.Offered.ID || l.Current == peer.Next.ID): // not acknowledged yet
 	case peer.Offered.exists():
@@ -158,11 +159,21 @@ func (c *Call) end() error {
 	// A former primary's own point becomes the start of its history. Otherwise the first point from
 	// the other side would replace the only good state.
 	if s := find(c.has, l.Current); s != nil && s.Flags&blockmap.Temporary != 0 {
-		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen, Flags: blockmap.Received, ArrivedS: arrivedS}
+		flags := blockmap.Received | s.Flags&blockmap.Marked
+		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen, Flags: flags, ArrivedS: arrivedS}
 	}
 	l.Base, l.Offered, l.Next, l.Current = none, none, none, point
 	l.Damaged = l.Damaged && !l.Resync
-	l.Resync, l.SyncedMs = false, l.IncomingMs
+	c.arrive(l.IncomingMs)
 	l.Gen++
 	return nil
+}
+
+// arrive notes that the replica has the primary's contents of a time. For the member of a group,
+// that counts only when the set is complete.
+func (c *Call) arrive(takenMs int64) {
+	l := &c.edit.Link
+	if l.Resync = false; !grouped(l) || rule.Off("G16_LAG") {
+		l.SyncedMs = takenMs
+	}
 }

@@ -16,6 +16,7 @@ import (
 func (c *Call) offer(peer *View) {
 	l := &c.edit.Link
 	c.acknowledge(peer.Current)
+	c.noteRecorded(peer)
 	if peer.Current != none && !peer.Resync && !l.Names(peer.Current) {
 		// The view may only have been overtaken by a later one. The replica knows for sure.
 		if peer.State == NeedsResync {
@@ -42,7 +43,11 @@ func (c *Call) offer(peer *View) {
 		} else if peer.State.stalls() {
 			c.setState(PeerStalled)
 		}
-		if l.Offered == none {
+		switch {
+		case l.Offered != none:
+		case grouped(l) && !rule.Off("G15"):
+			c.voted = c.vote(peer)
+		default:
 			c.refresh(peer.Current != none && peer.Current == l.Base)
 		}
 	}
@@ -61,7 +66,7 @@ func (c *Call) acknowledge(point ID) {
 	default:
 		return
 	}
-	if s := find(c.has, point); s != nil {
+	if s := find(c.has, point); s != nil && !grouped(l) {
 		l.SyncedMs = s.TimeMs
 	}
 }
@@ -115,7 +120,7 @@ func (c *Call) namePoint() {
 	switch {
 	case s == nil || !c.current():
 		c.reply.Obsolete = true
-	case s.Gen <= max(mine.Base.Number, mine.Offered.Number, mine.Next.Number): // another call was faster
+	case s.Gen <= mine.newest(): // another call was faster
 	case c.Op == OpSync || mine.Offered.ID == none:
 		c.name(s.ID)
 	}

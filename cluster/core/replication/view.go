@@ -69,7 +69,22 @@ type View struct {
 	Next     Point `json:"next,omitzero"`
 	Current  ID    `json:"current,omitzero"`
 	Incoming ID    `json:"incoming,omitzero"` // the point that is being received
+
+	MemberView
 }
+
+// MemberView is the part of a View that only the members of a group have; see blockmap.LinkGroup.
+type MemberView struct {
+	Group     ID    `json:"group,omitzero"`
+	Members   int   `json:"members,omitempty"`
+	Complete  Point `json:"complete,omitzero"`
+	Chosen    ID    `json:"chosen,omitzero"`
+	Abandoned bool  `json:"abandoned,omitempty"` // the announcement of a promotion has expired
+	Vote      Vote  `json:"vote,omitempty"`      // only in the reply to OpObserve
+}
+
+// newest returns the number of the newest point that a source names.
+func (v *View) newest() uint32 { return max(v.Base.Number, v.Offered.Number, v.Next.Number) }
 
 // Demoted reports whether the volume is a former primary that still offers its final point.
 func (v *View) Demoted() bool {
@@ -113,7 +128,10 @@ func (v *View) Check() error {
 // Arrived reports whether the replica has the newest point that an earlier view of the same primary
 // names, or a later one.
 func (v *View) Arrived(earlier *View) bool {
-	return v.Base.Number >= max(earlier.Base.Number, earlier.Offered.Number, earlier.Next.Number)
+	if v.Group != none {
+		return v.Complete.Number >= earlier.newest()
+	}
+	return v.Base.Number >= earlier.newest()
 }
 
 // streamName stands in a stream's header for the name of the point. Each side names its own points.
@@ -142,6 +160,10 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 	v := View{Link: l.ID, Gen: l.Gen, Role: l.Role, State: State(l.State), Stopped: l.Stopped, Resync: l.Resync,
 		Promoting: l.PromotingMs != 0, SizeBytes: sizeBytes, Points: received(has), Incoming: incoming(has),
 		Base: point(l.Base), Offered: point(l.Offered), Next: point(l.Next), Current: l.Current}
+	if g := &l.Group; grouped(l) {
+		v.MemberView = MemberView{Group: g.ID, Members: int(g.Members), Complete: point(g.Complete), Chosen: g.Chosen,
+			Abandoned: v.Promoting && !within(nowMs, l.PromotingMs, announcementMs)}
+	}
 	// To the replica, an unreadable point looks deleted, so that it discards what it has of it. A
 	// final point cannot be replaced, and stays on offer in case its blocks come back.
 	if v.Damaged, v.Unreadable = l.Damaged, offersUnreadable(l); v.Unreadable && l.Offered != l.Current {

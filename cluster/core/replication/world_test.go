@@ -38,6 +38,8 @@ type world struct {
 	actors []*actor
 	trace  []string
 
+	afterCommit func(*side) // nil: the checker alone looks at commits
+
 	faulty bool // messages are delayed and repeated, and transfers break
 	lying  bool // views and streams from the other side may be made up
 }
@@ -63,10 +65,15 @@ const (
 
 // newWorld returns a started link from side 0 to side 1.
 func newWorld(seed, pool uint64, primary kind) *world {
+	return newLink(seed, pool, 6, primary, Request{})
+}
+
+// newLink is newWorld for a volume of some size. start may name a group.
+func newLink(seed, pool, blocks uint64, primary kind, start Request) *world {
 	w := &world{rnd: rand.New(rand.NewPCG(seed, 1)), nowMs: 1_800_000_000_000}
 	w.checker = checker{points: map[ID]*point{}, pruned: map[ID]bool{}, covered: tally{}}
 	for i, name := range []string{"prod", "dr"} {
-		s := &side{name: name, lost: map[ID]bool{}, stored: stored{blocks: 6},
+		s := &side{name: name, lost: map[ID]bool{}, stored: stored{blocks: blocks},
 			cfg: blockmap.Config{Volume: 1, K: 2, UnitBlocks: 1}}
 		switch {
 		case i == 1:
@@ -82,7 +89,8 @@ func newWorld(seed, pool uint64, primary kind) *world {
 	}
 	w.sides[0].peer, w.sides[1].peer = w.sides[1], w.sides[0]
 	for i, role := range []Role{Primary, Replica} {
-		w.must(w.sides[i], Request{Op: OpStart, Link: link, Role: role, Keep: Retention{Hourly: 2, Daily: 2}})
+		start.Op, start.Link, start.Role, start.Keep = OpStart, link, role, Retention{Hourly: 2, Daily: 2}
+		w.must(w.sides[i], start)
 	}
 	return w
 }
@@ -95,7 +103,11 @@ func (w *world) log(format string, args ...any) {
 func (w *world) boot(s *side, disk map[uint64][]byte) {
 	s.machine, s.fences = newMachine(s.cfg, disk), 0
 	s.m.Snapshots.Hold([][16]byte{s.cloned})
-	s.committed = func() { w.inspect(s) }
+	s.committed = func() {
+		if w.inspect(s); w.afterCommit != nil {
+			w.afterCommit(s)
+		}
+	}
 	if present, ok := s.offline().read(none); ok {
 		s.present = present
 	}
@@ -236,6 +248,9 @@ func (a *actor) execute(s *side, q Request) (Reply, error) {
 			return Reply{}, err
 		default:
 			if reply := c.Done(&has); reply != nil {
+				if q.Op == OpObserve {
+					s.observed = &reply.View
+				}
 				return *reply, nil
 			}
 		}
@@ -447,6 +462,11 @@ func (a *actor) write() {
 	if w.chance(15) {
 		value = 0
 	}
+	a.writeBlock(block, value)
+}
+
+func (a *actor) writeBlock(block uint64, value uint32) {
+	s := a.s
 	io := &raid.IO{Token: s.nextToken(), Offset: block * raid.BlockBytes, Bytes: raid.BlockBytes, Data: blockOf(value)}
 	owner := s.machine
 	s.m.Write(0, io)

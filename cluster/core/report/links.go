@@ -221,7 +221,7 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 			refusal.Command("replication", "stop", r.Address)
 	case l.revoked:
 		orphan := replication.Report{Role: replication.Replica, State: replication.PeerGone}
-		_, next = orphan.Explain(r.Address, r.Peer)
+		_, next = orphan.Explain(r.Address, "", r.Peer)
 		if r.Role == api.RolePrimary {
 			next = refusal.Command("peer", "remove", r.Peer)
 		}
@@ -233,7 +233,7 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 		o.State == replication.NoPrimary && (o.Sending || o.Receiving || l.news.Message != ""):
 		return l.progress(r)
 	}
-	message, next = o.Explain(r.Address, r.Peer)
+	message, next = o.Explain(r.Address, "", r.Peer)
 	return cmp.Or(linkStates[o.State], api.ReplicationStalled), message, next
 }
 
