@@ -94,6 +94,12 @@ var commands = byName(
 	operators[SetLabels]("labels"),
 	operators[Barrier]("barrier"),
 
+	operators[ShelfSeek]("shelf_seek"),
+	core[ShelfClaim]("shelf_claim"),
+	core[ShelfReady]("shelf_ready"),
+	operators[ShelfRetire]("shelf_retire"),
+	operators[SetAutoShelves]("set_auto_shelves"),
+
 	core[VotersBegin]("voters_begin"),
 	core[VotersEnd]("voters_end"),
 	operators[SetFeatureLevel]("feature_level"),

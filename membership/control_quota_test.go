@@ -12,7 +12,7 @@ import (
 // hosts do so, or go mad, the table stays bounded, and another host has its own quota.
 func TestAHostSetsTheStringsOfAllVolumes(t *testing.T) {
 	m := newClusterAt(t, levelTrust, 1, 1)
-	for i := range MaxSlot + 1 {
+	for i := range SlotsPerShelf {
 		m.must(1, createCmd(Slot(i), 1, 0, 1))
 		d := m.s.Volumes[i].Data
 		m.must(1, &Takeover{Vol: d.ID, Epoch: d.Epoch, Next: d.Epoch + 1, Node: 1, Term: m.s.Node(1).Term})
@@ -20,7 +20,7 @@ func TestAHostSetsTheStringsOfAllVolumes(t *testing.T) {
 		m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: d.ID, Epoch: d.Epoch, Ver: d.Ver, F: d.InSync()}))
 	}
 	set := func(mac aoe.MAC, tag byte) (answered int) {
-		for i := range MaxSlot + 1 {
+		for i := range SlotsPerShelf {
 			d := m.s.Volumes[i].Data
 			r := m.apply(1, &Control{Vol: d.ID, Epoch: d.Epoch, Req: setReq(aoe.ControlConfigForce, mac, tag, "boot")})
 			if r.Control != nil && !r.Control.Silent {
@@ -29,8 +29,8 @@ func TestAHostSetsTheStringsOfAllVolumes(t *testing.T) {
 		}
 		return answered
 	}
-	if got := set(macX, 1); got != MaxSlot+1 {
-		t.Errorf("%d of %d requests are answered", got, MaxSlot+1)
+	if got := set(macX, 1); got != SlotsPerShelf {
+		t.Errorf("%d of %d requests are answered", got, SlotsPerShelf)
 	}
 	fill := func(n int) {
 		m.s.Dedupe = nil

@@ -14,7 +14,6 @@ import (
 const (
 	DefaultExtentMiB = 1024
 	MaxExtentMiB     = 1 << 20
-	MaxSlot          = 254
 	maxVolumeBytes   = 1 << 57 // 2^48 sectors
 	defaultBufCount  = 64
 )
@@ -81,6 +80,8 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
+	case c.Slot.needs() == CapShelves:
+		return CapShelves
 	case c.Class != VolumeClass{}:
 		return CapClasses
 	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0, len(c.Labels) > 0:
@@ -135,6 +136,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	Racks(s.Nodes).spreadOverRacks(s, v)
 	v.sumUp()
 	s.NextVolume++
+	s.Shelves.assigned(c.Slot)
 	s.Volumes = append(s.Volumes, v)
 	return Result{Volume: id}
 }
@@ -171,8 +173,8 @@ func (c *Create) Prefer(s *State, work raid.DiskSet) {
 func (c *Create) Valid() error {
 	l, id := c.Layout, c.Identity
 	switch {
-	case c.Slot > MaxSlot:
-		return fmt.Errorf("slot %d, at most %d: %w", c.Slot, MaxSlot, ErrInvalid)
+	case CheckSlot(int(c.Slot)) != nil:
+		return CheckSlot(int(c.Slot))
 	case !validName(c.Name):
 		return fmt.Errorf("volume name %q: letters, digits, '-', '_' and '.', at most %d: %w", c.Name, MaxNameBytes, ErrInvalid)
 	case l.K < 1 || l.K > 32 || l.M < 0 || l.M > 31 || l.Width() > 32:
@@ -217,8 +219,11 @@ func (c *Create) validate(s *State) error {
 		c.needs() == CapCreateOptions && !s.Has(CapCreateOptions) {
 		return FitsLevel(c, s.FeatureLevel)
 	}
-	if len(s.Volumes) >= MaxVolumes {
+	if len(s.Shelves.Further) == 0 && len(s.Volumes) >= SlotsPerShelf {
 		return fmt.Errorf("%d volumes already: %w", len(s.Volumes), ErrNoSpace)
+	}
+	if err := s.Addresses().CheckAssignable(c.Slot, s.Volumes); err != nil {
+		return err
 	}
 	if err := checkNoExport(s.Volumes, c.Slot); err != nil {
 		return err
@@ -257,7 +262,9 @@ func (c *Create) identity(s *State, id raid.VolumeID) Identity {
 	out.Model = cmp.Or(out.Model, "Clade volume")
 	out.Firmware = cmp.Or(out.Firmware, "1")
 	out.BufCount = cmp.Or(out.BufCount, defaultBufCount)
-	if out.MACs == 0 && s.Has(CapMACs) {
+	if out.MACs == 0 && macsScarce(s.Volumes) {
+		out.MACs = 1
+	} else if out.MACs == 0 && s.Has(CapMACs) {
 		out.MACs = usualMACs(s.SectorCount, out.BufCount)
 	}
 	return out

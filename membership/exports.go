@@ -68,7 +68,7 @@ type ExportSnapshot struct {
 // CommandType returns the tag on the wire.
 func (*ExportSnapshot) CommandType() string { return "show" }
 
-func (*ExportSnapshot) needs() Capability { return CapSnapshots }
+func (c *ExportSnapshot) needs() Capability { return max(CapSnapshots, c.Slot.needs()) }
 
 // check returns why the command would have no effect.
 func (c *ExportSnapshot) check(s *State) error {
@@ -81,13 +81,16 @@ func (c *ExportSnapshot) check(s *State) error {
 		return err
 	case c.ID != s.NextVolume && !rule.Off("SHOW_LATE"):
 		return fmt.Errorf("snapshot %q: %w", c.Name, errStale)
-	case c.Slot > MaxSlot:
-		return fmt.Errorf("slot %d, at most %d: %w", c.Slot, MaxSlot, ErrInvalid)
+	case CheckSlot(int(c.Slot)) != nil:
+		return CheckSlot(int(c.Slot))
 	case c.Snapshot == UUID{} || len(c.Name) > MaxNameBytes || c.SizeBytes == 0 || c.SizeBytes > maxVolumeBytes:
 		return fmt.Errorf("snapshot %.64q of %d bytes: %w", c.Name, c.SizeBytes, ErrInvalid)
 	}
 	if x := v.ExportOf(c.Snapshot); x != nil {
 		return fmt.Errorf("another slot is %w for snapshot %q: %s", ErrExists, c.Name, s.Address(x.Slot))
+	}
+	if err := s.Addresses().CheckAssignable(c.Slot, s.Volumes); err != nil {
+		return err
 	}
 	if other := s.Slot(c.Slot); other != nil {
 		return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, other.Name)
@@ -107,6 +110,10 @@ func (c *ExportSnapshot) apply(s *State, h Header) Result {
 	id := s.NextVolume
 	s.NextVolume++
 	like := Create{Identity: Identity{Model: "Clade snapshot", BufCount: w.Identity.BufCount, MACs: w.Identity.MACs}}
+	if macsScarce(s.Volumes) {
+		like.Identity.MACs = 1
+	}
+	s.Shelves.assigned(c.Slot)
 	w.Exports = append(slices.Clip(w.Exports),
 		Export{ID: id, Slot: c.Slot, Snapshot: c.Snapshot, Name: c.Name, SizeBytes: c.SizeBytes,
 			Identity: like.identity(s, id)})
@@ -140,7 +147,8 @@ func (c *UnexportSnapshot) apply(s *State, _ Header) Result {
 func (v *Volume) exportsValid(s *State) bool {
 	for i := range v.Exports {
 		x := &v.Exports[i]
-		if _, first := ExportInSlot(s.Volumes, x.Slot); first != x || x.Slot > MaxSlot || s.Slot(x.Slot) != nil {
+		_, first := ExportInSlot(s.Volumes, x.Slot)
+		if first != x || !s.Addresses().has(x.Slot) || s.Slot(x.Slot) != nil {
 			return false
 		}
 		if x.ID == 0 || x.ID >= s.NextVolume || s.Volume(x.ID) != nil {

@@ -163,14 +163,18 @@ func (r Replication) recovered() Replication {
 }
 
 // check returns an error unless the tables are within their limits, and consistent.
-func (r *Replication) check() error {
+func (r *Replication) check(featureLevel int) error {
+	maxLinks, maxSlot := 4*SlotsPerShelf, MaxMinor
+	if CapShelves.At(featureLevel) {
+		maxLinks, maxSlot = MaxLinks, MaxSlot
+	}
 	switch {
 	case len(r.Peers) > MaxPeers:
 		return fmt.Errorf("a cluster has at most %d peers: %w", MaxPeers, ErrNoSpace)
 	case len(r.Invitations) > MaxPeerInvitations:
 		return fmt.Errorf("%d invitations are unused, and each is valid for a day: %w", MaxPeerInvitations, ErrNoSpace)
-	case len(r.Links) > MaxLinks || len(r.Ports) > MaxNodes:
-		return fmt.Errorf("a cluster has at most %d replication links: %w", MaxLinks, ErrNoSpace)
+	case len(r.Links) > maxLinks || len(r.Ports) > MaxNodes:
+		return fmt.Errorf("a cluster has at most %d replication links: %w", maxLinks, ErrNoSpace)
 	}
 	for _, i := range r.Invitations {
 		if i.Name != "" && !validName(i.Name) {
@@ -183,7 +187,7 @@ func (r *Replication) check() error {
 			return badPeerName(p.Name)
 		case r.PeerNamed(p.Name) != p:
 			return fmt.Errorf("peer name %q is %w", p.Name, ErrExists)
-		case p.Key == Secret{} || len(p.Addresses) > MaxPeerAddresses || int(p.FirstSlot)+int(p.Slots) > MaxSlot+1:
+		case p.Key == Secret{} || len(p.Addresses) > MaxPeerAddresses || int(p.FirstSlot)+int(p.Slots) > maxSlot+1:
 			return fmt.Errorf("key, addresses or slots of peer %s: %w", p.Name, ErrInvalid)
 		}
 	}
@@ -259,6 +263,9 @@ func (c *ReplicationEdit) needs() Capability {
 	if l := c.Link; c.Follow != nil || l != nil && l.PeerName+l.GivenName+l.PeerLabels != "" {
 		return CapFollowPrimary
 	}
+	if p := c.Peer; p != nil && max(int(p.FirstSlot), int(p.Slots)) > SlotsPerShelf { // a byte in earlier releases
+		return CapShelves
+	}
 	if c.Replica != nil {
 		return max(CapReplication, c.Replica.needs())
 	}
@@ -287,7 +294,7 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 		return void("a name without a link: %w", ErrInvalid)
 	}
 	r := c.edited(s)
-	if err := r.check(); err != nil {
+	if err := r.check(s.FeatureLevel); err != nil {
 		return Result{Err: err}
 	}
 	var result Result

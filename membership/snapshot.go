@@ -92,6 +92,7 @@ type snapshotJSON struct {
 
 	Replication   Replication `json:"replication,omitzero"`     // feature level 10
 	DefaultClosed bool        `json:"default_closed,omitempty"` // feature level 11
+	Shelves       Shelves     `json:"shelves,omitzero"`         // feature level 11
 	Groups        Groups      `json:"groups,omitzero"`          // feature level 11
 }
 
@@ -109,7 +110,7 @@ func (s *State) Snapshot() []byte {
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe), Invites: s.Invites, Tokens: s.Tokens, Ancestors: s.Ancestors,
 		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
-		DefaultClosed: s.DefaultClosed, Groups: s.Groups,
+		DefaultClosed: s.DefaultClosed, Shelves: s.Shelves, Groups: s.Groups,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -195,7 +196,7 @@ func Restore(data []byte) (*State, error) {
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens,
 		Recoveries: Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, Founded: j.Founded},
 		Moving:     j.Moving, Hosts: j.Hosts, Replication: j.Replication,
-		DefaultClosed: j.DefaultClosed, Groups: j.Groups,
+		DefaultClosed: j.DefaultClosed, Shelves: j.Shelves, Groups: j.Groups,
 	}
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume
@@ -228,7 +229,7 @@ func (s *State) check() error {
 	bad := func(what string) error { return fmt.Errorf("%w: %s", ErrSnapshot, what) }
 	if len(s.Nodes) > MaxNodes || len(s.Disks) > MaxDisks || len(s.Volumes) > MaxVolumes || len(s.Dedupe) > maxDedupeNow ||
 		len(s.Tokens) > MaxTokens || len(s.Invites) > MaxInvites || !s.Hosts.valid(MaxHosts) ||
-		s.Replication.check() != nil {
+		s.Replication.check(s.FeatureLevel) != nil || !s.Addresses().valid() {
 		return bad("too many rows")
 	}
 	if s.FeatureLevel < 0 || s.TimeMs < 0 || s.TimeMs > maxClockMs {
@@ -267,6 +268,9 @@ func (s *State) checkVolume(v *Volume) error {
 	if len(v.Control.Config) > aoe.StringBytesMax || len(v.Control.Mask) > aoe.MaskMax || len(v.Control.Reserved) > aoe.ReserveMax ||
 		!v.Access.Hosts.valid(MaxAttached) || v.Limit.Valid() != nil {
 		return bad("control")
+	}
+	if v.Slot.ShelfIndex() > len(s.Shelves.Further) {
+		return bad("shelf")
 	}
 	if !v.exportsValid(s) {
 		return bad("shown snapshots")

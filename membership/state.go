@@ -14,7 +14,6 @@ import (
 const (
 	MaxNodes        = 64
 	MaxDisks        = 4096
-	MaxVolumes      = 255 // slots 0..254; 255 is the broadcast address
 	MaxExtents      = 1 << 18
 	MaxNameBytes    = 64
 	MaxAddrBytes    = 256
@@ -251,6 +250,7 @@ type State struct {
 
 	Replication   Replication // feature level 10
 	DefaultClosed bool        // new volumes admit no host unless they say so; feature level 11
+	Shelves       Shelves     // feature level 11
 	Groups        Groups      // feature level 11
 }
 
