@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"clade/aoe/initiator/bench"
@@ -13,8 +14,22 @@ import (
 )
 
 var scaleBenchmark = benchmark{title: "Cost at scale, takeover and resync", each: 2 * time.Second, rounds: 2,
-	rows: append(caseNames(), rowTakeover, rowResync), loads: []string{"r16", "w16"},
-	measure: (*bencher).measureScale, goals: scaleGoals}
+	rows: append(caseNames(), rowTakeover, rowResync, rowVolumes), defaultRows: []string{rowVolumes},
+	loads: []string{"r16", "w16"}, measure: (*bencher).measureScale, goals: measuredGoals}
+
+// measuredGoals leaves out the goals of a part of the benchmark that has not run.
+func measuredGoals(r *record) (goals []goal) {
+	measured := func(tables ...string) bool {
+		return slices.ContainsFunc(r.Cells, func(c *cell) bool { return slices.Contains(tables, c.Table) })
+	}
+	if measured(tableIdle) {
+		goals = volumeGoals(r)
+	}
+	if measured(tableFootprint, tableResync) {
+		goals = append(goals, scaleGoals(r)...)
+	}
+	return goals
+}
 
 // These choices of --rows are parts of the benchmark, not cases.
 const (
@@ -37,7 +52,10 @@ type scaleLab struct {
 }
 
 func (b *bencher) measureScale(ctx context.Context) {
-	if len(b.rows) > 1 || !b.wants(rowResync) {
+	if b.wants(rowVolumes) {
+		b.ok(b.measureVolumeCounts(ctx))
+	}
+	if slices.ContainsFunc(b.rows, func(row string) bool { return row != rowResync && row != rowVolumes }) {
 		b.ok(b.measureCases(ctx))
 	}
 	if b.wants(rowResync) {

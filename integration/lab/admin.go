@@ -21,6 +21,8 @@ type NodeStatus struct {
 	Dir  string `json:"dir"`  // its data directory
 	Page string `json:"page"` // where a browser sees all this
 
+	NowMs int64 `json:"now_ms"` // when it was taken
+
 	Voters       []raid.NodeID `json:"voters"` // nil: its release does not say
 	FormerVoters []raid.NodeID `json:"former_voters"`
 }
