@@ -26,6 +26,8 @@ type leaderDuty struct {
 	planNs   int64
 	deaths   []death // proofs not yet applied
 	deleting []deletion
+
+	ownerLost bool // a command that has just applied has left a volume without an owner
 	groups   groupDuty
 
 	was     raid.NodeID // the leader when this node last looked

@@ -201,6 +201,10 @@ func (n *Node) takeGroup() {
 		for i := range fx.Applied {
 			n.applied(&fx.Applied[i])
 		}
+		if n.leader.ownerLost { // once for all of them: a wave of handoffs releases many volumes
+			n.leader.ownerLost = false
+			n.plan()
+		}
 		if len(fx.Applied) > 0 {
 			n.leader.groups.step(n)
 		}
@@ -254,7 +258,7 @@ func (n *Node) applied(r *membership.Result) {
 	case "volume":
 		if mv := n.group.State().Volume(r.Volume); r.OK() && n.leader.planner != nil && mv != nil && !n.group.State().OwnerLives(mv.Data) {
 			n.deletionStep(mv) // the volume has lost its owner: the leader acts at once
-			n.plan()
+			n.leader.ownerLost = true
 		}
 	case "note": // that node has reported it itself; what was in the log when this process began is old
 		if r.OK() && r.By != n.opt.ID && r.Index > n.heard {

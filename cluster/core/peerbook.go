@@ -13,12 +13,11 @@ import (
 
 // peerBook has what was last heard from each node of the cluster, this one included.
 type peerBook struct {
-	self       raid.NodeID
-	own        ownReports
-	rows       []peerRow // sorted by node
-	loadSentNs int64     // when this node last sent its load
-	firstNs    int64     // and when it first did
-	machine    Machine   // what this node reports about its own machine
+	self    raid.NodeID
+	own     ownReports
+	rows    []peerRow // sorted by node
+	sent    sentLoads
+	machine Machine // what this node reports about its own machine
 }
 
 type peerRow struct {
@@ -84,8 +83,9 @@ func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (bef
 		r.reports.take(hb, before != nil)
 	}
 	r.term, r.heard, r.resets, r.lv, r.hb = hb.Term, nowNs, false, hb.LV, hb
-	if hb.Load != nil {
-		r.before, r.load = r.load, hb.Load
+	load := completeLoad(r.load, hb.Load)
+	if load != nil {
+		r.before, r.load = r.load, load
 		r.load.Node = from
 	}
 	return before, true

@@ -17,6 +17,8 @@ type Load struct {
 	Requests   LoadCounts  `json:"requests"`
 
 	Volumes []VolumeLoad `json:"volumes,omitempty"` // sorted; those in which the node has no share are left out
+	// Partial says that Volumes has only the shares that have changed since the previous load.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // LoadCounts counts requests by how long they took, not cumulatively.
