@@ -28,7 +28,7 @@ type leaderDuty struct {
 	deleting []deletion
 
 	ownerLost bool // a command that has just applied has left a volume without an owner
-	groups   groupDuty
+	groups    groupDuty
 
 	was     raid.NodeID // the leader when this node last looked
 	stoodNs int64       // when this node last stood for election on its own initiative

@@ -157,8 +157,23 @@ func (d *diff) diskChanged(was, x *membership.Disk) {
 	}
 }
 
+// differing returns two lists without their common beginning and end. A failover applies thousands
+// of commands, and each replaces one volume.
+func differing(a, b []*membership.Volume) (_, _ []*membership.Volume) {
+	first, common := 0, min(len(a), len(b))
+	for first < common && a[first] == b[first] {
+		first++
+	}
+	last := 0
+	for first+last < common && a[len(a)-1-last] == b[len(b)-1-last] {
+		last++
+	}
+	return a[first : len(a)-last], b[first : len(b)-last]
+}
+
 func (d *diff) volumes() {
-	for _, v := range d.s.Volumes {
+	before, now := differing(d.before.Volumes, d.s.Volumes)
+	for _, v := range now {
 		switch was := d.before.Volume(v.ID()); {
 		case was == nil:
 			d.addVolume(api.EventVolumeCreated, v, "was created").By = api.ByOperator
@@ -168,7 +183,7 @@ func (d *diff) volumes() {
 			d.migration(was, v)
 		}
 	}
-	for _, v := range d.before.Volumes {
+	for _, v := range before {
 		if d.s.Volume(v.ID()) == nil {
 			d.addVolume(api.EventVolumeDeleted, v, "was deleted").By = api.ByOperator
 			delete(d.moved, v.ID())
