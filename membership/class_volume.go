@@ -205,10 +205,14 @@ func (c *Create) chooseClass(s *State) {
 		return
 	}
 	space, mostMiB := s.Space().Only(s.Eligible(DiskEvacuating|NodeRetiring)), uint64(0)
-	layout, domain := space.defaults(s)
+	layout, domain := space.Defaults(s)
+	survivesRack := func(disks Space) bool {
+		return Racks(s.Nodes).Named() && disks.LeastPerRack(domain, layout.Width()) <= layout.M
+	}
 	for _, name := range names {
 		disks := space.Only(all.Disks(name))
-		if domain.Kind().Count(disks) < layout.Width() && !rule.Off("P2") {
+		weakens := domain.Kind().Count(disks) < layout.Width() || survivesRack(space) && !survivesRack(disks)
+		if weakens && !rule.Off("P2") {
 			continue
 		}
 		mib := disks.UsableMiB(layout, domain)

@@ -1,6 +1,9 @@
 package membership
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // DefaultLayout returns the layout that a new volume gets in a cluster with n failure domains. It
 // leaves a domain out where that tolerates as many failures, so that a rebuild has a destination.
@@ -19,8 +22,20 @@ func DefaultLayout(n int) raid.Layout {
 	return raid.Layout{K: 1}
 }
 
-// defaults returns the layout and the failure domain that a new volume gets on these disks.
-func (s Space) defaults(state *State) (raid.Layout, FailureDomain) {
+// RackLayout returns the default layout among those that survive the loss of a rack on these disks,
+// and whether there is one (P12). It prefers the layout that the disks would have without racks.
+func (s Space) RackLayout(domain FailureDomain) (raid.Layout, bool) {
+	usual := DefaultLayout(domain.Kind().Count(s))
+	for _, l := range []raid.Layout{usual, {K: 3, M: 2}, {K: 2, M: 1}, {K: 2, M: 2}, {K: 1, M: 1}} {
+		if s.LeastPerRack(domain, l.Width()) <= l.M && !rule.Off("P12") {
+			return l, true
+		}
+	}
+	return raid.Layout{}, false
+}
+
+// Defaults returns the layout and the failure domain that a new volume gets on these disks.
+func (s Space) Defaults(state *State) (raid.Layout, FailureDomain) {
 	domain := DomainMachine
 	for _, narrower := range []FailureDomain{DomainNode, DomainDisk} {
 		if domain.Kind().Count(s) < 2 {
@@ -31,7 +46,11 @@ func (s Space) defaults(state *State) (raid.Layout, FailureDomain) {
 	for i := range s {
 		nodes = append(nodes, s[i].Node)
 	}
-	if Racks(state.Nodes).CountNamed(nodes) >= layout.Width() {
+	named := Racks(state.Nodes).CountNamed(nodes)
+	if l, ok := s.RackLayout(domain); ok && named > 1 {
+		layout = l
+	}
+	if named > 1 && named >= layout.Width() {
 		domain = DomainRack
 	}
 	return layout, domain

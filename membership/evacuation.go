@@ -17,8 +17,8 @@ type Moving struct {
 
 	Declined bool `json:"declined,omitempty"` // an operator turned rebalancing off: do not suggest it
 	Now      bool `json:"now,omitempty"`      // rebalance without waiting for more disks, until done
-	// Held suspends rebalancing after disks have changed their class, until an operator turns it on
-	// again or adds a disk. Feature level 11.
+	// Held suspends rebalancing after disks have changed their class or rack, until an operator
+	// turns it on again or adds a disk. Feature level 11.
 	Held bool `json:"held,omitempty"`
 
 	// Said counts changes of this struct, so that a late MovesDone has no effect.

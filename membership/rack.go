@@ -131,6 +131,9 @@ func (c *SetRack) apply(s *State, _ Header) Result {
 	case CheckRackName(c.Rack) != nil:
 		return Result{Err: CheckRackName(c.Rack)}
 	case n.Rack != c.Rack:
+		if n.Rack != "" && len(s.Volumes) > 0 { // its previous rack may have kept shards from being rebalanced
+			s.Moving.holdRebalancing()
+		}
 		Racks(s.Nodes).label(n, c.Rack)
 		n.acceptRacks(s)
 	}

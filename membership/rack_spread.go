@@ -60,19 +60,14 @@ func (s Space) Lasting(state *State, v *Volume) Space {
 // spreadOverRacks asks the leader to keep volume v, which the caller may modify, as evenly spread
 // over the racks as they allow now.
 func (r Racks) spreadOverRacks(s *State, v *Volume) {
-	if r.Named() {
-		v.Choice.PerRack = s.Space().Lasting(s, v).LeastPerRack(v.Domain, v.wantedLayout().Width())
+	if !r.Named() {
+		return
 	}
-}
-
-// wantedLayout returns the layout that the volume has when the operator's request is complete.
-func (v *Volume) wantedLayout() raid.Layout {
-	l := v.Data.Layout
+	width := v.Data.Layout.Width() + v.MissingParity()
 	if v.WantsLayout() {
-		return v.Choice.Layout
+		width = v.Choice.Layout.Width()
 	}
-	l.M += v.MissingParity()
-	return l
+	v.Choice.PerRack = s.Space().Lasting(s, v).LeastPerRack(v.Domain, width)
 }
 
 // prefersRacks reports whether DomainRack is the default for the new volume (P10). If the racks
@@ -121,7 +116,7 @@ func (c *VolumeMove) keepRacks(s *State, v, w *Volume) {
 	}
 }
 
-// SpreadAdvice completes an error about too few domains if they are racks, and otherwise returns "".
+// SpreadAdvice completes an error about too few racks. For other domains it returns "".
 func (d FailureDomain) SpreadAdvice(volume string) string {
 	if d != DomainRack {
 		return ""

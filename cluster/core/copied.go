@@ -62,9 +62,29 @@ func (c *copies) count(all *front.Copies, open raid.DiskSet, others []*wire.Hear
 	slices.SortFunc(all.UpTo, func(a, b uint64) int { return cmp.Compare(b, a) })
 }
 
+// byRack returns the newest backup in each rack that takes any, or nil if no rack is named.
+func (c *copies) byRack(racks membership.Racks, self raid.NodeID, others []*wire.Heartbeat) map[raid.NodeID]uint64 {
+	if c.own == nil || !racks.Named() {
+		return nil
+	}
+	newest := map[raid.NodeID]uint64{}
+	add := func(node raid.NodeID, list []uint64) {
+		if len(list) > 0 && slices.Max(list) > 0 {
+			rack := racks.Of(node)
+			newest[rack] = max(newest[rack], slices.Max(list))
+		}
+	}
+	add(self, c.own)
+	for _, hb := range others {
+		add(hb.Node, hb.Copied)
+	}
+	return newest
+}
+
 func (n *Node) copiesStep() {
-	rosters := n.group.State().Has(membership.CapRecovery)
-	n.copies.count(&n.front.Copies, n.disks.open, n.book.present(n.now, n.opt.ID), rosters)
+	s, others := n.group.State(), n.book.present(n.now, n.opt.ID)
+	n.copies.count(&n.front.Copies, n.disks.open, others, s.Has(membership.CapRecovery))
+	n.front.Copies.Racks = n.copies.byRack(s.Nodes, n.opt.ID, others)
 	n.front.CopyStep()
 	n.takeFront()
 }

@@ -87,7 +87,7 @@ func TestFromOneMachineToThree(t *testing.T) {
 	s.wait("n1", "but not the machine")
 	does("status"+at, "all 3 nodes run on one machine", "machines: a (n1, n2, n3)")
 	does("volume domain e7.1 machine"+at, "there are 1", "[exit 4]")
-	does("volume domain e7.1 rack"+at, "[exit 2]")
+	does("volume domain e7.1 planet"+at, "[exit 2]")
 
 	add(invited(), 4, "b")
 	does("volume create --size 8MiB --layout 2+1"+at, "needs disks on 3 different machines, there are 2", "--domain node", "[exit 4]")

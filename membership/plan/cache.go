@@ -46,7 +46,8 @@ func (opt Options) key(s *membership.State) []uint64 {
 		d := v.Data
 		key = append(key, uint64(d.ID), uint64(len(d.Extents)), uint64(d.Pooled), d.Moved, v.MigrationGen(),
 			flags(d.Swapped, v.Dropped, v.Frozen(), v.Resting(), v.Choice.Moves, v.Separating,
-				v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk, v.Domain == membership.DomainRack))
+				v.Domain == membership.DomainNode, v.Domain == membership.DomainDisk,
+				v.Domain == membership.DomainRack))
 		key = append(key, uint64(v.Choice.PerRack)<<16|uint64(v.Choice.Layout.K)<<8|uint64(v.Choice.Layout.M))
 		class := v.Choice.Class
 		key = append(key, uint64(slices.Index(classes, class.Name)),

@@ -27,6 +27,16 @@ func TestMutations(t *testing.T) {
 		"IN_USE_FIRST":   "TestVolumesInUseAreTakenOverFirst",
 		"WAVE_PENDING":   "TestRebalancingDoesNotOvershoot",
 
+		"P10":         "TestTheRackIsTheDefaultDomain",
+		"P11":         "TestEveryPlacementSpreadsOverRacks",
+		"P11_MOVES":   "TestMigrationsCrowdNoRack",
+		"P11_RELABEL": "TestNamingRacksMovesNoData",
+		"P11_RESTORE": "TestShardsReturnToARackThatWasDrained",
+		"P11_SPARE":   "TestASpareCrowdsNoRack",
+		"P13":         "TestVotesOutliveAnyRack",
+		"P14":         "TestALostRackIsNotRebuiltAutomatically",
+		"P14_RECOVER": "TestRecoveryKeepsRacks",
+
 		"LAYOUT_CANCELLED": "TestARecoveryForgetsACancelledLayout",
 
 		"P1":           "TestAClassIsDetectedOnce",

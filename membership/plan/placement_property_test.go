@@ -49,6 +49,8 @@ var placementOperations = []struct {
 	{"lose", (*placementRun).loseDisk},
 	{"add disk", func(p *placementRun) error { p.addDisk(pick(p.r, p.State.Nodes...).ID); return nil }},
 	{"rebalance", func(p *placementRun) error { return p.request(&SetMoving{Rebalance: new(true)}) }},
+	{"name rack", (*placementRun).setRack},
+	{"domain", (*placementRun).setDomain},
 	{"relabel", func(p *placementRun) error {
 		return p.request(&DiskSetClass{Disks: raid.DiskSet{p.anyDisk().ID}, Class: p.anyClass()})
 	}},
@@ -59,6 +61,10 @@ var placementRules = map[string]func(p *placementRun, operation string, was, v *
 	"P4": (*placementRun).staysInClass,
 	"P5": (*placementRun).isRebuilt,
 	"P7": (*placementRun).staysWhenRelabelled,
+
+	"P10":         (*placementRun).keepsRacksApart,
+	"P11":         (*placementRun).isSpreadOverRacks,
+	"P11 (names)": (*placementRun).staysWhenRacksChange,
 }
 
 func TestPlacementProperties(t *testing.T) {
@@ -77,6 +83,9 @@ func TestPlacementProperties(t *testing.T) {
 					succeeded[op.name]++
 				}
 				p.settle()
+				for _, d := range p.planner.planSeparated(p.State, p.nowNs) {
+					p.Must(1, d.Propose)
+				}
 				p.check(step, op.name)
 			}
 		})
@@ -91,6 +100,7 @@ func TestPlacementProperties(t *testing.T) {
 func newPlacementRun(t *testing.T, seed uint64) *placementRun {
 	r := rand.New(rand.NewPCG(seed, 73))
 	p := &placementRun{classCluster: newClassCluster(t, 3+r.IntN(5), Config{}), r: r}
+	p.nameRacks()
 	for _, n := range p.State.Nodes {
 		for range 1 + r.IntN(4) {
 			p.addDisk(n.ID)
@@ -221,10 +231,17 @@ func (p *placementRun) isRebuilt(_ string, _, v *Volume) error {
 // staysWhenRelabelled checks that a new class of a disk moves only shards that were waiting to
 // move.
 func (p *placementRun) staysWhenRelabelled(operation string, was, v *Volume) error {
-	waiting := len(Migrations(p.before, CurrentOptions(p.before)).Blocked) > 0
-	if operation != "relabel" || waiting || len(was.Choice.Borrowed) > 0 ||
+	if operation != "relabel" || p.wasWaiting() || len(was.Choice.Borrowed) > 0 ||
 		reflect.DeepEqual(was.Data.Extents, v.Data.Extents) {
 		return nil
 	}
 	return fmt.Errorf("it has moved from %v to %v", was.Data.Disks(), v.Data.Disks())
+}
+
+// wasWaiting reports whether migrations were blocked or unfinished before the operation.
+func (p *placementRun) wasWaiting() bool {
+	return len(Migrations(p.before, CurrentOptions(p.before)).Blocked) > 0 ||
+		slices.ContainsFunc(p.before.Volumes, func(v *Volume) bool {
+			return v.Separating || len(v.Destinations()) > 0
+		})
 }

@@ -335,3 +335,13 @@ func TestRecoveryKeepsRacks(t *testing.T) {
 		t.Errorf("racks %q", got)
 	}
 }
+
+func TestAClassInOneRackIsNotTheDefault(t *testing.T) {
+	m := inRacks(t, "aaaabbbb")
+	m.Must(1, &DiskSetClass{Disks: raid.DiskSet{1, 2, 3, 4}, Class: ClassSSD})
+	m.Must(1, &DiskSetClass{Disks: raid.DiskSet{5, 6, 7, 8}, Class: ClassHDD})
+	c := statetest.Create(1, 2, 2, 4<<10)
+	c.Prefer(m.State, m.State.Working())
+	m.Must(1, c)
+	m.wantPerRack("with the class "+string(m.vol().Choice.Class.Name), 2)
+}

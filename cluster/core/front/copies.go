@@ -5,6 +5,7 @@ import (
 
 	"clade/aoe"
 	"clade/membership"
+	"clade/raid"
 	"clade/raid/rule"
 )
 
@@ -21,6 +22,8 @@ const backupWaitMaxNs = 1e9
 type Copies struct {
 	Disks int      // that take backups; 0: this process writes none
 	UpTo  []uint64 // the Raft index of each disk's backup, the newest first
+	// Racks has the newest backup in each rack that takes any. It is empty without named racks.
+	Racks map[raid.NodeID]uint64
 
 	waits []copyAnswer
 	late  backupWait // the last wait that took too long
@@ -31,6 +34,19 @@ type Copies struct {
 func (c *Copies) have(index uint64, fail int) bool {
 	need := min(fail+1, c.Disks)
 	return need == 0 || need <= len(c.UpTo) && c.UpTo[need-1] >= index
+}
+
+// suffice reports whether the backups that w waits for exist. If a disk may fail, so may its rack,
+// and they must be in two racks (P14). Only waits with a time limit ask for that: a rack whose
+// disks hang must not stop the others.
+func (c *Copies) suffice(w backupWait) bool {
+	racks := 0
+	for _, index := range c.Racks {
+		if index >= w.index {
+			racks++
+		}
+	}
+	return c.have(w.index, w.fail) && (racks >= min(w.fail+1, len(c.Racks), 2) || rule.Off("P14_BACKUPS"))
 }
 
 // Know reports whether the state up to index is backed up on fail+1 disks, or on all that take
@@ -61,7 +77,7 @@ func (c *Copies) wait(nowNs int64, index uint64, fail int) backupWait {
 
 // over reports whether a wait is over.
 func (c *Copies) over(nowNs int64, w backupWait) bool {
-	if w.index == 0 || c.have(w.index, w.fail) {
+	if w.index == 0 || c.suffice(w) {
 		return true
 	}
 	if nowNs < w.untilNs {
@@ -79,7 +95,7 @@ func (c *Copies) Late(nowNs, ns int64) bool { return c.lateNs() != 0 && nowNs-c.
 
 // lateNs returns since when that is so; 0: it is not.
 func (c *Copies) lateNs() int64 {
-	if w := c.late; w.index != 0 && c.have(w.index, w.fail) {
+	if w := c.late; w.index != 0 && c.suffice(w) {
 		c.late = backupWait{}
 	}
 	return c.late.untilNs

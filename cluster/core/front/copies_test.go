@@ -1,6 +1,10 @@
 package front
 
-import "testing"
+import (
+	"testing"
+
+	"clade/raid"
+)
 
 // TestAnAnswerWaitsForMoreCopiesThanMayFail, or for those of all disks that take any.
 func TestAnAnswerWaitsForMoreCopiesThanMayFail(t *testing.T) {
@@ -35,5 +39,15 @@ func TestAnAnswerWaitsForMoreCopiesThanMayFail(t *testing.T) {
 	}
 	if c.UpTo = []uint64{8, 8}; c.Late(4*second, 0) {
 		t.Error("the disks have caught up")
+	}
+}
+
+func TestBackupsCountOnlyInTwoRacks(t *testing.T) {
+	c := Copies{Disks: 3, UpTo: []uint64{9, 9, 3}, Racks: map[raid.NodeID]uint64{1: 9, 3: 3}}
+	if c.over(0, backupWait{7, 1, 1}) {
+		t.Error("both backups are in one rack")
+	}
+	if !c.over(0, backupWait{3, 1, 1}) || !c.over(0, backupWait{7, 0, 1}) || !c.Know(7, 1) {
+		t.Error("it waits although both racks have a backup, no disk may fail, or the wait has no time limit")
 	}
 }

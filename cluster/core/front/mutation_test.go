@@ -11,6 +11,8 @@ import (
 // TestMutations: the other rules that can be switched off here are those of the scenarios in package cluster.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
+		"P14_BACKUPS": "TestBackupsCountOnlyInTwoRacks",
+
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
 	})

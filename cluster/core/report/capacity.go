@@ -2,7 +2,6 @@ package report
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/dustin/go-humanize"
 
@@ -137,32 +136,5 @@ func typicalLayout(s *membership.State, disks raid.DiskSet) (raid.Layout, member
 	if best.k > 0 {
 		return raid.Layout{K: best.k, M: best.m}, best.domain
 	}
-	var nodes []raid.NodeID
-	for _, d := range disks {
-		if n := s.Disk(d).Node; !slices.Contains(nodes, n) {
-			nodes = append(nodes, n)
-		}
-	}
-	for _, domain := range []membership.FailureDomain{membership.DomainMachine, membership.DomainNode} {
-		if n := domain.Count(s, nodes); n > 1 {
-			return DefaultLayout(n), domain
-		}
-	}
-	return DefaultLayout(len(disks)), membership.DomainDisk
-}
-
-// DefaultLayout returns the layout that a new volume gets in a cluster with n failure domains. It
-// leaves a domain out where that tolerates as many failures, so that a rebuild has a destination.
-func DefaultLayout(n int) raid.Layout {
-	switch {
-	case n >= 6:
-		return raid.Layout{K: 4, M: 2}
-	case n == 5:
-		return raid.Layout{K: 3, M: 2}
-	case n >= 3:
-		return raid.Layout{K: 2, M: 1}
-	case n == 2:
-		return raid.Layout{K: 1, M: 1}
-	}
-	return raid.Layout{K: 1}
+	return s.Space().Only(disks).Defaults(s)
 }

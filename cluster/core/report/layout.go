@@ -7,7 +7,6 @@ import (
 	"clade/membership"
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // ChooseLayout returns the default layout, and the failure domain if that is not the default: on a
@@ -57,18 +56,19 @@ func ChooseLayout(s *Status, on raid.DiskSet, asked membership.FailureDomain) (
 	case nodes > 1 && machines == 1 && len(s.Machines) > 1:
 		domain = membership.DomainNode
 	}
-	layout, usable := DefaultLayout(countDomains(s, all, countBy)), countDomains(s, available, countBy)
+	layout := membership.DefaultLayout(countDomains(s, all, countBy))
+	usable := countDomains(s, available, countBy)
 	if membership.CapDrainedPlacement.At(s.FeatureLevel) && countBy != membership.DomainDisk {
 		placeable = append(placeable, drained...)
 	}
 	possible := func(l raid.Layout) bool { return usable >= l.K && countDomains(s, placeable, countBy) >= l.Width() }
-	if l, ok := rackLayout(locate(s, all), countBy); ok && len(s.Racks.Names()) > 1 && possible(l) {
+	if l, ok := locate(s, all).RackLayout(countBy); ok && len(s.Racks.Names()) > 1 && possible(l) {
 		return l, domain, nil
 	}
 	if possible(layout) {
 		return layout, domain, nil
 	}
-	weaker := DefaultLayout(usable)
+	weaker := membership.DefaultLayout(usable)
 	next := fmt.Sprintf("wait until they are back (see clade status), or choose a narrower layout "+
 		"with --layout %d+%d", weaker.K, weaker.M)
 	if weaker.M == 0 {
@@ -77,18 +77,6 @@ func ChooseLayout(s *Status, on raid.DiskSet, asked membership.FailureDomain) (
 	return raid.Layout{}, "", refuseTooFew(next,
 		"the default layout %d+%d needs %d %ss, but only %d can take data now: the rest are down or drained",
 		layout.K, layout.M, layout.Width(), countBy, usable)
-}
-
-// rackLayout returns the default layout among those that survive the loss of a rack, and whether
-// there is one (P12). It prefers the layout that the disks would have without racks.
-func rackLayout(disks membership.Space, domain membership.FailureDomain) (raid.Layout, bool) {
-	usual := DefaultLayout(domain.Kind().Count(disks))
-	for _, l := range []raid.Layout{usual, {K: 3, M: 2}, {K: 2, M: 1}, {K: 2, M: 2}, {K: 1, M: 1}} {
-		if disks.LeastPerRack(domain, l.Width()) <= l.M && !rule.Off("P12") {
-			return l, true
-		}
-	}
-	return raid.Layout{}, false
 }
 
 // locate returns where the disks are. Without a list of machines, each node has its own.

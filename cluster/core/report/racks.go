@@ -264,7 +264,7 @@ func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus
 		do = "choose disks in more racks: " + refusal.Command("volume", "migrate", x.Address, "--disks", "LIST")
 	default:
 		do = "add machines in another rack"
-		if layout, ok := rackLayout(space.Lasting(r.state, v), membership.DomainMachine); ok {
+		if layout, ok := space.Lasting(r.state, v).RackLayout(membership.DomainMachine); ok {
 			do += ", or change to a layout that survives: " +
 				refusal.Command("volume", "migrate", x.Address, "--layout", layoutText(layout))
 		}
