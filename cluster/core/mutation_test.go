@@ -71,6 +71,7 @@ func TestMutations(t *testing.T) {
 		"G11":          "TestScheduledSetsGiveWayAsAWhole",
 		"G12":          "TestAGroupIsRolledBackAsAWhole",
 		"G13":          "TestAGroupIsRolledBackAsAWhole",
+		"G13_UNDO":     "TestARollbackWaitsForMetadataBackups",
 		"G13_UNCOPIED": "TestARollbackWaitsForMetadataBackups",
 
 		"PARENT_PIN":      "TestAParentAndItsSnapshotAreNotDeleted",

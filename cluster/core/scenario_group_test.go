@@ -341,9 +341,16 @@ func TestARollbackWaitsForMetadataBackups(t *testing.T) {
 	answer := l.start(2, groups.Request{Op: groups.Rollback, Set: set.ID})
 	l.stored("a")
 	backUp(l.box(1).node.State().Applied)
-	if r := answer(); r.Err != "" {
-		t.Errorf("the answer is %+v", r)
+	r := answer()
+	if r.Err != "" {
+		t.Fatalf("the answer is %+v", r)
 	}
+	// The backups have the decision, but not its end. Only the undo snapshots would show that.
+	l.must(1, &membership.SetDelete{Set: r.Set.ID})
+	l.stored("a", r.Set.Name)
+	backUp(l.box(1).node.State().Applied)
+	l.pass(second)
+	l.stored("a")
 }
 
 // scheduleHours lets a schedule take a set in each of some hours, and returns the names of all.

@@ -38,6 +38,8 @@ type session struct {
 	extra int // operations beyond the depth, whose end starts no other
 	seen  int // done when that was looked at last
 
+	then func() // continues the application when its operation has ended; nil: the load is random
+
 	reserveTag [4]byte // of the last request about the reservation
 }
 
@@ -326,7 +328,10 @@ func (s *session) finished(op *initiator.Op) {
 			}
 		}
 	}
-	if s.extra > 0 {
+	if then := s.then; then != nil && op.Kind != initiator.OpReserve {
+		s.then = nil
+		then()
+	} else if s.extra > 0 {
 		s.extra--
 	} else if !s.stopped {
 		s.later(s.submit)

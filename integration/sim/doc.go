@@ -34,6 +34,12 @@
 // With -clone, an operator builds chains of clones, and flattens, cancels and deletes them
 // (clones.go). A clone's history begins with the contents of its origin (clones_check.go).
 //
+// # Groups
+//
+// With -group, the volumes form a group, and an application's writes depend on each other across
+// them (application.go). An operator takes, clones and rolls back sets (groups.go), and each must
+// show a state that the application has had (groups_check.go).
+//
 // # Attachments and limits
 //
 // In the profile fenced, an operator attaches and detaches the initiators and changes the volume's limit, at any moment (access.go).

@@ -114,6 +114,9 @@ type history struct {
 	uncopied bool               // the sender does not wait for copies of the control state, which take too long
 	sender   *raid.Volume       // the volume as the sender knows it
 	strict   bool               // reads are right whatever the clocks do, so an answer may come out late
+	// rolledBack says that a group was rolled back. The application then judges the reads instead.
+	rolledBack bool
+
 	n        uint64
 	answered uint64
 	lastNs   int64                    // of the newest answer
@@ -393,6 +396,9 @@ func (v *volumeHistory) closing(c *dataCopy, lba uint64) int64 {
 
 // judge checks the history of every sector and returns the number of operations checked.
 func (h *history) judge() int {
+	if h.rolledBack {
+		return 0
+	}
 	checked := 0
 	h.addOrigins()
 	for _, list := range h.slots {

@@ -80,6 +80,9 @@ func (c *invariants) afterStep(p *process, event bool) {
 		cloner.follow(p.node.State())
 	}
 	due := c.steps%checkEverySteps == 0
+	if g := c.w.operator.grouper; g != nil {
+		g.afterStep(p, due)
+	}
 	if due || event {
 		c.owner(p)
 	}

@@ -26,6 +26,7 @@ type mutation struct {
 	tweak   profile
 	always  bool
 	clones  bool // it needs the runs of -clone
+	groups  bool // it needs the runs of -group
 	predict bool // it needs the runs of -predict
 }
 
@@ -123,6 +124,21 @@ var mutations = []mutation{
 	{name: "INHERIT_PART", always: true, clones: true, rule: "a partial write fetches its block"},
 	{name: "INHERIT_ZEROS", clones: true, rule: "zeros over an inherited block are stored"},
 	{name: "FLATTEN_OLDEST", clones: true, rule: "a flatten copies for the oldest tree"},
+	{name: "G1", groups: true, rule: "no hold is released before all members have cut"},
+	{name: "G2", groups: true, rule: "writes that wait in the map are held too"},
+	{name: "G3", groups: true, rule: "an expired hold fails the set"},
+	{name: "G4", groups: true, rule: "a commit names the epochs of the cuts"},
+	{name: "G5", groups: true, rule: "a volume is cut once for each set"},
+	{name: "G6", groups: true, rule: "only sealed members commit"},
+	{name: "G7", groups: true, rule: "a volume is in one unfinished set"},
+	{name: "G7_ABANDONED", groups: true, rule: "a leader aborts abandoned sets"},
+	{name: "HOLD_TIMER", groups: true, rule: "a hold ends by itself"},
+	{name: "G11", groups: true, rule: "sets give way as a whole"},
+	{name: "G12_LATE", groups: true, rule: "a late rollback is void"},
+	{name: "G13", groups: true, rule: "members are closed during a rollback"},
+	{name: "G14", groups: true, rule: "a group is cloned whole or not at all"},
+	{name: "G9", groups: true, tweak: refounded, rule: "forgotten sets keep their snapshots"},
+	{name: "G13_UNCOPIED", groups: true, tweak: refounded, rule: "a rollback waits for metadata backups"},
 	{name: "STOP_SHARDS", always: true, predict: true, first: []uint64{2},
 		rule: "a node may stop only if enough shards remain"},
 	{name: "STOP_QUORUM", always: true, predict: true, first: []uint64{13},
@@ -147,7 +163,8 @@ func TestMutations(t *testing.T) {
 		}
 		t.Run(m.name, func(t *testing.T) {
 			defer owner.MutateAll("")
-			seeds, o := m.first, modes{clone: m.clones, predict: m.predict}.apply(options{profile: m.tweak})
+			mode := modes{clone: m.clones, group: m.groups, recover: m.groups && m.tweak != nil, predict: m.predict}
+			seeds, o := m.first, mode.apply(options{profile: m.tweak})
 			for s := range *mutationSeeds {
 				seeds = append(seeds, *mutationStart+uint64(s))
 			}

@@ -22,7 +22,8 @@ type operator struct {
 	clearing [256]bool              // slots whose mask is being emptied
 	doomed   map[raid.VolumeID]bool // volumes that were to be deleted
 	keepers  []*keeper
-	cloner   *cloner // nil: the run has no clones
+	cloner   *cloner  // nil: the run has no clones
+	grouper  *grouper // nil: the run has no group
 
 	intervened bool
 }

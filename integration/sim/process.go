@@ -395,19 +395,25 @@ func (p *process) sendFrames(frames []front.TxFrame) {
 
 func (p *process) sendPeers(out []core.PeerOut) {
 	for _, m := range out {
-		if m.Msg.Request != nil {
-			p.w.checks.request(m.Msg.Request)
+		if g := p.w.operator.grouper; g == nil || !g.disturb(p, m) {
+			p.sendPeer(m)
 		}
-		reads := wire.ReadsAll
-		reads.Sums = m.To%2 == 1 // the others are of an older version: clusters are upgraded node by node
-		data, err := newPacket(m.Msg, reads)
-		if err != nil {
-			p.w.fail("node %d cannot encode a message: %v", p.index+1, err)
-		}
-		p.w.tl.mix(p.w.sched.nowNs, column(p.index), 'p', data.data)
-		if to := p.w.nodeIn(p.h.cluster, m.To); to != nil {
-			p.w.peers.send(p, to.index, data)
-		}
+	}
+}
+
+func (p *process) sendPeer(m core.PeerOut) {
+	if m.Msg.Request != nil {
+		p.w.checks.request(m.Msg.Request)
+	}
+	reads := wire.ReadsAll
+	reads.Sums = m.To%2 == 1 // the others are of an older version: clusters are upgraded node by node
+	data, err := newPacket(m.Msg, reads)
+	if err != nil {
+		p.w.fail("node %d cannot encode a message: %v", p.index+1, err)
+	}
+	p.w.tl.mix(p.w.sched.nowNs, column(p.index), 'p', data.data)
+	if to := p.w.nodeIn(p.h.cluster, m.To); to != nil {
+		p.w.peers.send(p, to.index, data)
 	}
 }
 

@@ -65,7 +65,8 @@ func (r *recovery) disaster() {
 	w := r.w
 	w.inject.calm = true
 	w.note("disaster")
-	r.accepts = generation(w.shape.seed) >= genSpares && r.rnd.chance(0.5) && !w.shape.volumes[0].snapshots
+	r.accepts = generation(w.shape.seed) >= genSpares && r.rnd.chance(0.5) && !w.shape.volumes[0].snapshots &&
+		!w.shape.volumes[0].grouped
 	spread := pick(r.rnd, 0, 0, 20*ms, 800*ms) // the last ones may go on alone
 	if w.shape.damage {
 		spread = 0

@@ -82,6 +82,9 @@ func (w *world) unwell(patient bool) string {
 	if c := w.operator.cloner; c != nil && !patient && c.unwell() != "" {
 		return c.unwell()
 	}
+	if g := w.operator.grouper; g != nil && !patient && g.unwell() != "" {
+		return g.unwell()
+	}
 	if why := w.operator.busy(); why != "" && !patient {
 		return "an operator waits: " + why
 	}

@@ -20,6 +20,7 @@ type volumeShape struct {
 	thin      bool
 	snapshots bool // an operator takes some
 	tight     bool // the disks have little more room than it needs
+	grouped   bool // it is a member of the group
 	clone     bool // the slot starts empty, and gets clones
 
 	overcommitted bool // the disks have much less space than its size

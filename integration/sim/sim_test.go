@@ -22,13 +22,14 @@ var (
 	moveFlag     = flag.Bool("move", false, "TestSeed, TestManySeeds: shards move to other disks all the time")
 	snapFlag     = flag.Bool("snap", false, "TestSeed, TestManySeeds: volumes may be thin, and have snapshots; also with -recover and -move")
 	cloneFlag    = flag.Bool("clone", false, "TestSeed, TestManySeeds: volumes are cloned; also with -recover")
+	groupFlag    = flag.Bool("group", false, "TestSeed, TestManySeeds: the volumes form a group; also with -recover")
 	machinesFlag = flag.Bool("machines", false, "TestSeed, TestManySeeds: several nodes share a machine")
 	predictFlag  = flag.Bool("predict", false, "TestSeed, TestManySeeds: the predictions of status are tested")
 	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
 // modes are the flags that shape a run.
-type modes struct{ recover, force, move, machines, stand, snap, clone, predict bool }
+type modes struct{ recover, force, move, machines, stand, snap, clone, group, predict bool }
 
 func (m modes) apply(o options) options {
 	if m.recover {
@@ -56,6 +57,12 @@ func (m modes) apply(o options) options {
 			o.profile = stressed
 		}
 	}
+	if m.group {
+		o.tweak, o.script, o.flags = grouping, testGroups(false), " -group -recover"
+		if !m.recover {
+			o.profile, o.flags = stressed, " -group"
+		}
+	}
 	if m.predict {
 		o.quiet, o.profile, o.script, o.flags = true, predictable, testPredictions, " -predict"
 	}
@@ -66,7 +73,7 @@ func (m modes) apply(o options) options {
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
 	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag, *cloneFlag,
-		*predictFlag}.apply(o)
+		*groupFlag, *predictFlag}.apply(o)
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)
 }

@@ -53,7 +53,7 @@ func (s *shape) tightMiB() uint64 {
 	if !v.tight {
 		return 0
 	}
-	if s.clones() { // about enough for their first pools
+	if s.clones() || v.grouped { // about enough for their first pools
 		return uint64(len(s.volumes) * (v.sizeMiB + 2))
 	}
 	return uint64((v.sizeMiB+v.k-1)/v.k + (2+v.k-1)/v.k)

@@ -200,6 +200,11 @@ func (w *world) play() {
 	w.heal()
 	w.live()
 	w.outlivesMachines()
+	if w.operator.grouper != nil { // its checker has read the contents
+		w.rest()
+		w.checks.everything()
+		return
+	}
 	// There are thousands of these runs, and the others show what scrubbing does.
 	if (w.shape.recovers || w.shape.loses || w.shape.clones()) && !w.shape.damage {
 		w.rest()

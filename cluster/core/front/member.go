@@ -50,7 +50,11 @@ func (g *Member) blocks() *blockmap.Sets { return &g.v.Map.Blocks.Snapshots.Sets
 // follow takes a change of the volume's group, or of one of its sets.
 func (g *Member) follow() {
 	group := g.state().Of(g.v.ID)
-	g.rollback.closed = group != nil && group.Rollback != nil
+	closed := group != nil && group.Rollback != nil
+	if g.rollback.closed && !closed {
+		g.rollback.unsaved = g.fr.Known.State.Applied
+	}
+	g.rollback.closed = closed
 	g.v.Map.upkeep.lookedNs = 0
 	if _, holding := g.blocks().HoldEndNs(); holding && g.state().Begun(g.cut.set) == nil {
 		_, _ = g.blocks().Release(g.fr.now) // the set was aborted

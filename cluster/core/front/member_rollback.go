@@ -15,6 +15,11 @@ import (
 type memberRollback struct {
 	closed bool // the group is being rolled back, so the volume refuses hosts (G13)
 
+	// unsaved is a Raft index by which the last rollback had finished, until the metadata backups
+	// reach it. Until then the undo snapshot stays: without it, a recovered cluster would roll this
+	// member back again, and perhaps no other.
+	unsaved uint64
+
 	undo    membership.SetID // identifies the rollback that the following fields are about
 	index   uint64           // of the Raft log, by which the decision had applied
 	running bool
@@ -58,12 +63,15 @@ func (g *Member) checkRollback(o groups.Order) error {
 // that it is done; the undo snapshot shows whether an earlier owner has done it.
 func (g *Member) rollBack() {
 	fr, r := g.fr, &g.rollback
+	if r.unsaved != 0 && fr.Copies.Know(r.unsaved, g.v.Conf.Data.Layout.M) {
+		r.unsaved = 0
+	}
 	if !r.closed || r.running {
 		return
 	}
 	decision := g.state().Of(g.v.ID).Rollback
 	if r.undo != decision.Undo.ID {
-		*r = memberRollback{closed: true, undo: decision.Undo.ID, index: fr.Known.State.Applied}
+		*r = memberRollback{closed: true, unsaved: r.unsaved, undo: decision.Undo.ID, index: fr.Known.State.Applied}
 	}
 	switch {
 	case fr.now < r.againNs || !slices.Contains(decision.Pending, g.v.ID):
@@ -86,14 +94,15 @@ func (g *Member) restore(decision *membership.Restoration) {
 	}
 	undo := blockmap.Snapshot{ID: row.SnapshotID(g.v.ID), Name: row.Name, TimeMs: row.TimeMs,
 		Size: row.Member(g.v.ID).SizeBytes, Flags: blockmap.Temporary | blockmap.Grouped}
+	target := withID(have.Snapshots, decision.Target.SnapshotID(g.v.ID))
 	if earlier := withID(have.Snapshots, undo.ID); earlier != nil {
-		undo.Name = earlier.Name
+		undo.Name, target = earlier.Name, earlier // Rollback only confirms that this has committed
 	} else if slices.ContainsFunc(have.Snapshots, func(s blockmap.Snapshot) bool { return s.Name == undo.Name }) {
 		undo.Name = freeName(have.Snapshots, groups.UndoPrefix, row.TimeMs)
 	}
 	var gen uint32 // 0 is no snapshot, which Rollback reports
-	if s := withID(have.Snapshots, decision.Target.SnapshotID(g.v.ID)); s != nil {
-		gen = s.Gen
+	if target != nil {
+		gen = target.Gen
 	}
 	r.running = true
 	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Rollback(token, gen, undo) }, func(result blockmap.Result) {

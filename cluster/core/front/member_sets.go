@@ -23,7 +23,11 @@ const ofSet = blockmap.Temporary | blockmap.Grouped
 
 // start prepares the member of a new epoch, before the map does anything.
 func (g *Member) start() {
-	g.blocks().Keeps = func(s *blockmap.Snapshot) bool { return g.state().Keeps(g.v.ID, s.ID) || g.forgotten(s) }
+	g.blocks().Keeps = func(s *blockmap.Snapshot) bool {
+		unsavedUndo := s.Flags&(ofSet|blockmap.Undo) == ofSet|blockmap.Undo && g.rollback.unsaved != 0
+		return g.state().Keeps(g.v.ID, s.ID) || g.forgotten(s) || unsavedUndo && !rule.Off("G13_UNDO")
+	}
+	g.rollback.unsaved = g.fr.Known.State.Applied
 	g.sets.unverified = g.fr.Groups.inheritedBy(g.v.ID)
 	g.follow()
 }

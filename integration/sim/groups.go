@@ -1,0 +1,280 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/aoe/initiator"
+	"clade/cluster/core"
+	"clade/cluster/core/front"
+	"clade/cluster/core/groups"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// grouping makes the volumes of a run the members of a group. It suits the profiles stressed and
+// refounded. The runs are short, because there are thousands of them.
+func grouping(s *shape) {
+	r := newRandom(s.seed, "grouping")
+	v := s.volumes[0]
+	if v.tight = !s.recovers && r.chance(0.15); v.tight { // the smallest pools, on disks that all hold the same
+		s.nodes, v.k, v.m = 3, 1, 2
+	}
+	s.volumes = nil
+	for slot := range membership.Slot(pick(r, 2, 2, membersMax)) {
+		v.slot, v.grouped, v.thin, v.extentMiB, v.sizeMiB = slot, true, r.chance(0.6), uint32(v.k), v.k
+		s.volumes = append(s.volumes, v)
+	}
+	s.initiators = slices.Repeat([]initiatorShape{{mode: initiator.ModeLibrary, mtu: 9000}}, 3) // see application
+	s.damage, s.spares, s.spareNs, s.safetyNs, s.afterNs = false, 0, 0, 2*second, 50*ms
+	s.ether.dup, s.ether.late = 0, 0 // AoE executes a late duplicate of a write again, and that is no step
+	s.faultEachNs = r.between(400, 3000) * ms
+	s.rates = [faultKinds]float64{faultCrash: 0.5, faultCrashNoProof: 0.2, faultPower: 0.4, faultPowerAll: 0.05,
+		faultPartition: 0.3, faultCutOneWay: 0.3, faultReset: 0.3, faultPause: 0.6, faultFreeze: 0.3,
+		faultHandoff: 1, faultSlowDisk: 0.2}
+}
+
+// grouper is an operator who takes, deletes, clones and rolls back the sets of the application's
+// group, one request after the other. groups_check.go judges what becomes of the requests.
+type grouper struct {
+	w        *world
+	rnd      random
+	app      *application
+	volumes  []raid.VolumeID
+	separate bool // take a snapshot of each volume instead of a set, which the checker must notice
+
+	number int
+	asked  *process // nil: no request is open
+	// rollback is the target of the rollback for which the application has stopped, until its
+	// outcome is certain.
+	rollback *capture
+	cloned   bool
+
+	groupCheck
+}
+
+const theGroup membership.GroupID = 1
+
+// testGroups returns the script of a run with -group.
+func testGroups(separate bool) func(*world) {
+	return func(w *world) {
+		g := &grouper{w: w, rnd: newRandom(w.shape.seed, "grouper"), separate: separate}
+		g.captures, g.deleted = map[membership.SetID]*capture{}, map[membership.SetID]bool{}
+		w.lasting = map[membership.Slot]uint32{}
+		for slot := range membership.Slot(2 * len(w.shape.volumes)) { // the second half is for clones
+			w.lasting[slot] = 1
+		}
+		w.history.slots = append(w.history.slots, make([][]*volumeHistory, len(w.shape.volumes))...)
+		for _, v := range w.newestState().Volumes {
+			g.volumes = append(g.volumes, v.ID())
+		}
+		w.operate("group_create", &membership.GroupCreate{Name: "app", Volumes: g.volumes})
+		if at := w.newestState().Applied; w.shape.recovers {
+			w.await("each disk has a backup of the group", 5*second, func() bool { return w.copied(at) })
+		}
+		g.app, w.operator.grouper = newApplication(w), g
+		g.tick()
+		w.inject.start()
+		if w.shape.recovers {
+			w.recoveries()
+		} else {
+			w.sleep(w.shape.safetyNs)
+		}
+	}
+}
+
+// tick advances the wall clocks quickly, so that schedules have work, and does what is due.
+func (g *grouper) tick() {
+	w := g.w
+	w.sched.after(g.rnd.delay(30*ms), g.tick)
+	for _, h := range w.hosts {
+		if h.proc != nil && !w.inject.stopped {
+			h.proc.node.Machine().WallNs = 1e18 + 6000*w.sched.nowNs
+		}
+	}
+	s := w.newestState()
+	if s == nil || s.Groups.Group(theGroup) == nil {
+		return
+	}
+	g.app.hurried = false
+	g.inspectNew(s)
+	switch {
+	case g.asked != nil && !g.asked.dead:
+	case w.inject.stopped:
+		g.makeRoom(s)
+	case g.separate:
+		g.takeSeparately(s)
+	default:
+		g.change(s)
+	}
+}
+
+// ask sends a request to any node. then may be nil.
+func (g *grouper) ask(s *membership.State, what string, r wire.AdminRequest, then func(wire.AdminReply)) {
+	p := g.w.operator.anyone(s)
+	if g.asked = p; p == nil {
+		return
+	}
+	p.ask(r, func(reply wire.AdminReply) {
+		g.w.note("grouper: %s: %q", what, reply.Err)
+		if g.asked == p {
+			g.asked = nil
+		}
+		if then != nil {
+			then(reply)
+		}
+	})
+}
+
+// change asks for one thing.
+func (g *grouper) change(s *membership.State) {
+	var target *capture
+	if sets := s.Groups.Sets; len(sets) > 0 {
+		if c := g.captures[pick(g.rnd, sets...).ID]; c != nil && c.sound {
+			target = c
+		}
+	}
+	switch x := g.rnd.IntN(20); {
+	case target != nil && x < 3:
+		g.delete(s, target.set)
+	case target != nil && x < 5 && g.rollback == nil && s.Groups.Set(target.set).Group == theGroup:
+		g.rollBack(target)
+	case target != nil && x < 6 && !g.cloned && !g.w.shape.recovers:
+		g.clone(s, target)
+	case x == 6:
+		keep := membership.SetSchedule{Hourly: uint16(g.rnd.IntN(3)), Wait: g.rnd.chance(0.3)}
+		g.ask(s, "schedule", proposal("group_schedule", &membership.GroupSchedule{Group: theGroup, Schedule: keep}), nil)
+	case x < 16:
+		g.take(s, groups.Request{Group: theGroup})
+	case x == 16: // two sets compete for the volumes
+		g.take(s, groups.Request{Volumes: g.volumes})
+		g.take(s, groups.Request{Group: theGroup})
+	}
+}
+
+func (g *grouper) take(s *membership.State, q groups.Request) {
+	g.number++
+	q.Op, q.Name = groups.Take, fmt.Sprint("s", g.number)
+	g.ask(s, "take "+q.Name, wire.AdminRequest{Kind: wire.KindGroup, Group: &q}, func(r wire.AdminReply) {
+		switch {
+		case r.Err == "" && !g.w.history.uncopied:
+			g.promised = append(g.promised, r.Set)
+		case r.Code == refusal.Exists:
+			g.w.fail("set %s: %s", q.Name, r.Err)
+		case r.Err != "" && r.Code != refusal.NoAnswer:
+			g.refused = append(g.refused, q.Name)
+			g.w.count.hit("set refused")
+		}
+	})
+}
+
+// takeSeparately asks all owners for a snapshot at the same moment.
+func (g *grouper) takeSeparately(s *membership.State) {
+	g.number++
+	name, left := fmt.Sprint("s", g.number), len(g.volumes)
+	c := &capture{name: "the snapshots " + name, snapshot: name, volumes: g.volumes, from: g.app.done}
+	g.app.hurried = true
+	for _, vol := range g.volumes {
+		q := &wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: name}
+		g.ask(s, name, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: q}, func(r wire.AdminReply) {
+			if r.Err != "" {
+				return
+			}
+			if left--; left == 0 {
+				c.to, g.unread = g.app.sent(), append(g.unread, c)
+			}
+		})
+	}
+}
+
+func (g *grouper) delete(s *membership.State, id membership.SetID) {
+	g.deleted[id] = true
+	g.ask(s, "delete "+id.String(), proposal("set_delete", &membership.SetDelete{Set: id}), nil)
+}
+
+// makeRoom deletes sets once the faults are over, in a run whose disks may be full.
+func (g *grouper) makeRoom(s *membership.State) {
+	pins := s.Groups.Pins(s.Volumes)
+	for _, set := range s.Groups.Sets {
+		if g.w.shape.volumes[0].tight && pins[set.ID] == nil {
+			g.delete(s, set.ID)
+			return
+		}
+	}
+}
+
+// rollBack stops the application, and then asks for the rollback. If the request gets no answer, it
+// may take effect at any time, so the application does not write again.
+func (g *grouper) rollBack(target *capture) {
+	g.rollback, g.app.stopped = target, true
+	var wait func()
+	wait = func() {
+		s := g.w.newestState()
+		if g.app.writing > 0 || s == nil || g.asked != nil && !g.asked.dead {
+			g.w.sched.after(20*ms, wait)
+			return
+		}
+		q := &groups.Request{Op: groups.Rollback, Set: target.set, Force: true}
+		g.ask(s, "roll back to "+target.name, wire.AdminRequest{Kind: wire.KindGroup, Group: q}, func(r wire.AdminReply) {
+			if r.Code != refusal.NoAnswer {
+				g.w.sched.after(lateFramesNs, g.resume)
+			}
+		})
+	}
+	g.w.sched.after(lateFramesNs, wait)
+}
+
+// lateFramesNs is how long a retransmitted write may wait for a node, and still be executed.
+const lateFramesNs = front.IntakeAgeNs
+
+func (g *grouper) resume() {
+	g.app.reopen()
+	g.rollback, g.app.stopped = nil, false
+}
+
+func (g *grouper) clone(s *membership.State, of *capture) {
+	c := &membership.GroupClone{Set: of.set, Name: "clones"}
+	for i, vol := range g.volumes {
+		slot := membership.Slot(len(g.volumes) + i)
+		c.Clones = append(c.Clones, membership.MemberClone{Parent: vol,
+			Volume: membership.Create{Slot: slot, Name: fmt.Sprint("c", slot)}})
+	}
+	g.cloned = true
+	g.ask(s, "clone "+of.name, proposal("group_clone", c), nil)
+}
+
+// disturb delays and repeats the coordinator's messages, which a change of relays can do. It
+// reports whether it has taken charge of a message.
+func (g *grouper) disturb(p *process, m core.PeerOut) bool {
+	if m.Msg.GroupOrder == nil && m.Msg.GroupReport == nil || g.w.inject.stopped || !g.rnd.chance(0.15) {
+		return false
+	}
+	p.after(g.rnd.delay(pick(g.rnd, ms, 10*ms, 10*ms, 200*ms)), func() { p.sendPeer(m) })
+	return g.rnd.chance(0.7)
+}
+
+// provoke may cause a fault while a set is taken or a rollback runs.
+func (g *grouper) provoke(chance float64) {
+	g.app.hurried = true
+	j := g.w.inject
+	if g.rnd.chance(chance) {
+		g.w.sched.after(g.rnd.delay(5*(g.w.shape.peerDelayNs+g.w.shape.disk.syncNs)), func() {
+			if kind := j.rnd.weighted(g.w.shape.rates[:]); kind >= 0 && !j.stopped {
+				j.inject(faultKind(kind))
+			}
+		})
+	}
+}
+
+// generationOf returns the number of a volume's snapshot, or 0 for the empty name.
+func generationOf(o *core.OwnerView, name string) (gen uint32, ok bool) {
+	have, _ := o.Map.Blocks.Snapshots.Have()
+	i := slices.IndexFunc(have.Snapshots, func(s blockmap.Snapshot) bool { return s.Name == name })
+	if i < 0 {
+		return 0, name == ""
+	}
+	return have.Snapshots[i].Gen, true
+}

@@ -1,0 +1,187 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid/blockmap"
+)
+
+// groupCheck is what the checker knows about the sets of a run.
+type groupCheck struct {
+	cluster membership.UUID // and applied identify the newest state that it has followed
+	applied uint64
+
+	captures map[membership.SetID]*capture // all sets that were ever begun; only for lookups
+	unread   []*capture
+	undo     *capture // of the rollback that has been decided, until it has finished
+	clones   *capture
+
+	promised []*membership.Set         // reported as taken
+	refused  []string                  // names that were reported as not taken
+	deleted  map[membership.SetID]bool // their deletion was requested
+}
+
+// holdLimitNs is the longest pause that the manual promises.
+const holdLimitNs = 200 * ms
+
+// afterStep follows the state of a process that has just had its turn, and checks its holds.
+func (g *grouper) afterStep(p *process, thorough bool) {
+	if s := p.node.State(); s.Groups.Group(theGroup) != nil && (s.ID() != g.cluster || s.Applied > g.applied) {
+		g.cluster, g.applied = s.ID(), s.Applied
+		g.followSets(s)
+		g.followRollback(s)
+		g.followClones(s)
+	}
+	if !thorough {
+		return
+	}
+	for _, o := range p.node.Owners(p.now()) {
+		if o.Map == nil {
+			continue
+		}
+		endNs, holding := o.Map.Blocks.Snapshots.Sets.HoldEndNs()
+		if heldNs := p.now() - (endNs - blockmap.HoldMaxNs); holding && heldNs > holdLimitNs {
+			g.w.fail("node %d has held the writes of volume %d for %d ms", p.index+1, o.Vol, heldNs/ms)
+		}
+	}
+}
+
+// followSets notes which steps a set may show: it is cut after its row exists, and before it is
+// ready.
+func (g *grouper) followSets(s *membership.State) {
+	for _, set := range slices.Concat(s.Groups.Taking, s.Groups.Sets) {
+		c := g.captures[set.ID]
+		if c == nil && set.Kind != membership.SetUndo {
+			c = g.newCapture(set)
+			g.w.count.hit("set begun")
+			g.provoke(0.15)
+		}
+		if c != nil && c.to < 0 && s.Groups.Set(set.ID) != nil {
+			c.to, g.unread = g.app.sent(), append(g.unread, c)
+			g.w.count.hit(fmt.Sprint("set ready: ", set.Kind))
+		}
+		if !set.Complete() && !g.w.shape.recovers {
+			g.w.fail("set %s is incomplete", set.Name)
+		}
+	}
+}
+
+func (g *grouper) newCapture(set *membership.Set) *capture {
+	c := &capture{name: "set " + set.Name, snapshot: set.Name, set: set.ID, volumes: g.volumes, from: g.app.done, to: -1}
+	g.captures[set.ID] = c
+	return c
+}
+
+// followRollback makes a rollback a step of the application's history.
+func (g *grouper) followRollback(s *membership.State) {
+	a, r := g.app, s.Groups.Group(theGroup).Rollback
+	switch {
+	case r != nil && g.captures[r.Undo.ID] == nil:
+		if g.rollback == nil || g.rollback.set != r.Target {
+			g.w.fail("the group is rolled back although no request for that is open")
+		}
+		g.undo = g.newCapture(r.Undo)
+		g.undo.to, a.images = a.sent(), append(a.images, g.rollback.image)
+		g.w.history.rolledBack = true
+		g.provoke(0.6)
+	case r != nil || g.undo == nil:
+	case s.Groups.Set(g.undo.set) != nil:
+		g.unread, g.undo, a.done = append(g.unread, g.undo), nil, a.sent()
+		g.w.count.hit("group rolled back")
+		a.reopen()
+	default: // no member may have been rolled back
+		g.undo, a.images = nil, append(a.images, a.images[a.done])
+		a.done = a.sent()
+		g.w.count.hit("rollback forgotten by a recovery")
+		a.reopen()
+	}
+}
+
+// followClones checks that there are clones of all members or of none, and has them read.
+func (g *grouper) followClones(s *membership.State) {
+	group, clones := s.Groups.Named("clones"), len(s.Volumes)-len(g.volumes)
+	switch {
+	case clones == 0 && group == nil, g.clones != nil:
+	case group == nil || clones != len(g.volumes):
+		g.w.fail("%d of %d volumes were cloned", clones, len(g.volumes))
+	default:
+		of := g.captures[membership.SetOf(s.Volume(group.Volumes[0]).Origin.Snapshot)]
+		g.clones = &capture{name: "the clone of " + of.name, volumes: group.Volumes, from: of.from, to: of.to}
+		g.unread = append(g.unread, g.clones)
+		g.w.count.hit("group cloned")
+	}
+}
+
+// inspectNew reads the captures that have not been judged, unless they were deleted first.
+func (g *grouper) inspectNew(s *membership.State) {
+	g.unread = slices.DeleteFunc(g.unread, func(c *capture) bool {
+		if c.sound {
+			g.w.count.hit("consistent state read")
+		}
+		return c.sound || c.set != membership.SetID{} && s.Groups.Set(c.set) == nil && s.Applied == g.applied
+	})
+	for _, c := range g.unread {
+		g.app.inspect(s, c)
+	}
+	for _, h := range g.w.hosts {
+		if h.proc == nil {
+			continue
+		}
+		for _, o := range h.proc.node.Owners(h.proc.now()) {
+			if o.Room != nil && o.Room.Full {
+				g.w.count.hit("disks full")
+			}
+		}
+	}
+}
+
+// unwell returns what is still under way or left behind, or "".
+func (g *grouper) unwell() string {
+	s := g.w.newestState()
+	switch {
+	case len(g.unread) > 0:
+		return g.unread[0].name + " cannot be read"
+	case len(s.Groups.Taking) > 0:
+		return "set " + s.Groups.Taking[0].Name + " is still being taken"
+	case s.Groups.Group(theGroup).Rollback != nil:
+		return "the rollback has not finished"
+	}
+	for _, name := range g.refused {
+		if s.Groups.SetNamed(theGroup, name) != nil || s.Groups.SetNamed(0, name) != nil {
+			g.w.fail("set %s exists although its request was refused", name)
+		}
+	}
+	for _, vol := range g.volumes {
+		p := g.w.ownerOf(s.Volume(vol).Data)
+		for _, o := range p.node.Owners(p.now()) {
+			if o.Vol != vol || o.Map == nil {
+				continue
+			}
+			have, known := o.Map.Blocks.Snapshots.Have()
+			if why := g.mismatch(s, s.Volume(vol), have.Snapshots); why != "" || !known {
+				return fmt.Sprintf("volume %d: its snapshots are unknown or wrong: %s", vol, why)
+			}
+		}
+	}
+	return ""
+}
+
+// mismatch compares a volume's snapshots with the sets. Aborted and deleted sets must leave nothing
+// behind, and no recovery may cost the snapshots of a set that was promised.
+func (g *grouper) mismatch(s *membership.State, v *membership.Volume, have []blockmap.Snapshot) string {
+	for _, x := range have {
+		if x.Flags&blockmap.Grouped != 0 && s.Groups.SetWith(v.ID(), x.ID) == nil {
+			return x.Name + " belongs to no set"
+		}
+	}
+	for _, set := range slices.Concat(s.Groups.Sets, g.promised) {
+		id := set.SnapshotID(v.ID())
+		wanted := s.Groups.SetWith(v.ID(), id) != nil || set.Kind == membership.SetManual && !g.deleted[set.ID]
+		if wanted && !slices.ContainsFunc(have, func(x blockmap.Snapshot) bool { return x.ID == id }) {
+			return set.Name + " is missing"
+		}
+	}
+	return ""
+}
