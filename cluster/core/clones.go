@@ -34,7 +34,7 @@ func (p clonePlacement) FitFreeRuns(s *membership.State, runs membership.FreeRun
 	c := p.clone.WithDefaults(p.parent, p.parent.SizeBytes())
 	c.Prefer(s, p.works)
 	err := c.FitFreeRuns(s, runs)
-	p.clone.Disks, p.clone.Domain = c.Disks, c.Domain
+	p.clone.Disks, p.clone.Domain, p.clone.Class = c.Disks, c.Domain, c.Class
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // DiskNotes takes the notes on the local disks, except their pace. It proposes to record the
@@ -67,10 +68,12 @@ func (n *Node) DiskPace(nowNs int64, us map[raid.DiskID]uint32) (leaveOut raid.D
 	return leaveOut
 }
 
-// otherPaces returns the known paces of all disks but one.
+// otherPaces returns the known paces of the other disks of a disk's class. A hard disk is not slow
+// because SSDs are faster (P8).
 func otherPaces(w *report.View, except raid.DiskID) (out []wire.Pace) {
+	own := w.State.Disk(except)
 	for i := range w.State.Disks {
-		if d := &w.State.Disks[i]; d.ID != except {
+		if d := &w.State.Disks[i]; d.ID != except && (own == nil || d.Class == own.Class || rule.Off("P8")) {
 			if x := w.Note(d); x != nil {
 				out = append(out, x.Pace)
 			}

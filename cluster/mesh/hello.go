@@ -83,6 +83,8 @@ type Joined struct {
 	Members     []Peer      `json:"members"`
 
 	Keys []membership.KeyOf `json:"keys,omitempty"` // of the members; empty: the cluster does not go by them yet
+
+	FeatureLevel int `json:"feature_level,omitempty"` // 0: 10 at most
 }
 
 // RefusedError is a peer's own word on why it will not talk.

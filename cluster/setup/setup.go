@@ -6,6 +6,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,6 +66,7 @@ type InitOptions struct {
 	Force       bool     // format disks even if they hold data
 	Destroy     []string // as in DiskAddRequest
 	Transport   mesh.Transport
+	Class       membership.DiskClass // of the disks; empty: the detected one
 	// MTUs replaces the MTUs of the SAN interfaces, for nodes whose ports are injected.
 	MTUs []int
 }
@@ -80,7 +82,7 @@ type Prepared struct {
 // Init founds a cluster of one node and prepares its data directory, so that Start needs nothing else.
 func Init(opt InitOptions) (*Prepared, error) {
 	cfg := opt.Config.WithDefaults()
-	if err := cfg.Validate(); err != nil {
+	if err := cmp.Or(cfg.Validate(), diskformat.CheckClass(opt.Class, membership.MaxFeatureLevel)); err != nil {
 		return nil, err
 	}
 	lock, err := emptyDir(opt.Dir)
@@ -147,6 +149,7 @@ func Init(opt InitOptions) (*Prepared, error) {
 		if err != nil {
 			break
 		}
+		p.Classify(opt.Class, membership.MaxFeatureLevel)
 		out.Disks, err = appendDisk(out.Disks, p, id, f.addDisk)
 	}
 	if cerr := log.Close(); err == nil {
@@ -374,6 +377,8 @@ type JoinOptions struct {
 	Destroy   []string // as in DiskAddRequest
 	Transport mesh.Transport
 	MTUs      []int // as in InitOptions
+
+	Class membership.DiskClass // as in InitOptions
 }
 
 // Join makes this node a member of an existing cluster and prepares its data directory, so that Start needs nothing else. It
@@ -412,6 +417,9 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err := checkMTUs(mtus, cfg.SAN, w.Joined.SectorCount, swappedHere(&cfg)); err != nil {
 		return nil, err
 	}
+	if err := diskformat.CheckClass(opt.Class, max(w.Joined.FeatureLevel, int(membership.CapClasses)-1)); err != nil {
+		return nil, err
+	}
 	if d := time.Until(time.Unix(0, w.RealNs)); d > time.Second || d < -time.Second {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("the wall clock there differs by %s: set both by NTP", d.Round(time.Millisecond)))
 	}
@@ -448,6 +456,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 		return *w.Disk, nil
 	}
 	for _, p := range probes {
+		p.Classify(opt.Class, j.FeatureLevel)
 		if out.Disks, err = appendDisk(out.Disks, p, id, add); err != nil {
 			return nil, err
 		}

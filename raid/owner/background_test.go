@@ -54,12 +54,12 @@ func TestTransfersAndRebuildsDoNotHoldEachOtherBack(t *testing.T) {
 		return ends
 	}
 	p.admitted(now)
-	if !p.may(now, urgencyNoParity, jobResync, 9) {
+	if !p.may(now, urgencyNoParity, jobResync, 9, nil) {
 		t.Fatal("the rebuild may not begin")
 	}
 	first := p.begin(urgencyNoParity, raid.BlocksPerRegion)
 	ends := transfers()
-	if len(ends) != goalsOf("").windowFirst || !p.may(now, urgencyNoParity, jobResync, 8) {
+	if len(ends) != goalsOf("").windowFirst || !p.may(now, urgencyNoParity, jobResync, 8, nil) {
 		t.Fatalf("%d transfers have begun beside a rebuild, or that has to wait", len(ends))
 	}
 	now += 50 * ms // the burst is over

@@ -232,7 +232,7 @@ func (o *Owner) migrationStep() {
 		if role, _ := o.geo.Held(x.id, r.key); !o.shards.disk(r.key.Row(0), role).inSync {
 			u = o.shards.rebuildUrgency(o.v) // it replaces a lost shard
 		}
-		if !o.cfg.Pace.may(o.now, u, jobMigrate, m.left()) {
+		if !o.cfg.Pace.may(o.now, u, jobMigrate, m.left(), o.queue.hosts.disks) {
 			return // choose returns r again
 		}
 		r.job = regionJob(jobMigrate, x, r.key)

@@ -85,7 +85,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs}})
 	}
 	o.shards = newShardMap(v, o.geo, o.disks)
-	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx}
+	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx, hosts: hostActivity{disks: v.Disks()}}
 	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks,
 		queue: &o.queue,
 		local: o.cfg.Local, repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}

@@ -18,6 +18,7 @@ type Pace struct {
 	Priority raid.RebuildPriority
 	Fast     bool // migrations are not throttled
 	Stopped  bool // no copying to another layout begins. Other migrations are rolled back instead
+	Classes  ClassActivity
 
 	nowNs       int64
 	hostUntilNs int64               // hosts count as present until then
@@ -99,6 +100,9 @@ func (p *Pace) stepCycle() {
 type hostActivity struct {
 	lastNs int64 // when a request last arrived or ended
 	streak int   // requests since the last pause
+
+	disks   raid.DiskSet // of the volume
+	notedNs int64        // when Pace.Classes was last told of them
 }
 
 const (
@@ -113,8 +117,13 @@ func (a *hostActivity) admitted(nowNs int64, p *Pace) {
 	}
 	a.lastNs, a.streak = nowNs, min(a.streak+1, hostStreak)
 	p.scrub.hostUntilNs = nowNs + scrubHostsPresentNs
-	if a.streak == hostStreak {
-		p.admitted(nowNs)
+	if a.streak < hostStreak {
+		return
+	}
+	p.admitted(nowNs)
+	if a.notedNs == 0 || nowNs-a.notedNs >= classNoteNs {
+		a.notedNs = nowNs
+		p.Classes.note(nowNs, a.disks)
 	}
 }
 
@@ -137,16 +146,17 @@ func (p *Pace) served(sinceNs int64) {
 	}
 }
 
-// may reports whether a copy may begin, for work that has left regions to go. Call it only when
-// there is something to copy, because asking holds back less urgent work.
-func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int) bool {
+// may reports whether a copy may begin, for work that has left regions to go in a volume on the
+// given disks. Call it only when there is something to copy, because asking holds back less urgent
+// work.
+func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int, disks raid.DiskSet) bool {
 	p.advance(nowNs)
 	p.wantedNs[u] = p.nowNs + wantedForNs
 	window := regionsInFlightMax
 	switch {
 	case p.heldBack(u):
 		window = 0
-	case p.nowNs >= p.hostUntilNs:
+	case p.nowNs >= p.hostUntilNs, u != urgencyRoutine && p.Classes.idle(p.nowNs, disks):
 	case p.Fast && kind != jobResync, p.Priority == raid.PriorityRedundancy && u != urgencyRoutine:
 		p.cycle, p.throttle = cycle{}, throttle{}
 	default:

@@ -74,7 +74,7 @@ func (c *recoder) step(o *Owner) {
 	window := max(o.cfg.Pace.volumeWindow(2*o.cfg.ResyncWindow)/c.code.K, 1)
 	for c.running && !o.cfg.Pace.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window {
 		r := c.choose(o)
-		if r == nil || !o.cfg.Pace.may(o.now, urgencyRoutine, jobRelayout, m.left()) {
+		if r == nil || !o.cfg.Pace.may(o.now, urgencyRoutine, jobRelayout, m.left(), o.queue.hosts.disks) {
 			return
 		}
 		c.begin(o, r)

@@ -123,7 +123,7 @@ func (o *Owner) startCopies(j *join) {
 	u := o.shards.rebuildUrgency(o.v)
 	// A copy may fail immediately, and end the join.
 	for o.now >= j.againNs && j.more(o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
-		if !o.cfg.Pace.may(o.now, u, jobResync, len(j.todo)) {
+		if !o.cfg.Pace.may(o.now, u, jobResync, len(j.todo), o.queue.hosts.disks) {
 			return
 		}
 		c := j.next()

@@ -89,7 +89,7 @@ func (m *model) turn() {
 	under := 0
 	for i := range m.volumes {
 		v := &m.volumes[i]
-		for v.left > 0 && v.under < m.pace.volumeWindow(4) && m.pace.may(m.now, v.urgency, v.kind, v.left) {
+		for v.left > 0 && v.under < m.pace.volumeWindow(4) && m.pace.may(m.now, v.urgency, v.kind, v.left, nil) {
 			v.left, v.under = v.left-1, v.under+1
 			m.copyStep(v, m.pace.begin(v.urgency, raid.BlocksPerRegion), copySteps)
 		}
@@ -259,13 +259,13 @@ func TestManyVolumesShareOneWindow(t *testing.T) {
 // The copies of a dead owner never end, and an urgent rebuild may hang on a disk.
 func TestCopiesThatNeverEndBlockNoOthers(t *testing.T) {
 	var p Pace
-	for p.may(1, urgencyNoParity, jobResync, 1) {
+	for p.may(1, urgencyNoParity, jobResync, 1, nil) {
 		p.begin(urgencyNoParity, raid.BlocksPerRegion)
 	}
-	if p.may(ms, urgencyRoutine, jobMigrate, 1) || p.mayScrub(ms) {
+	if p.may(ms, urgencyRoutine, jobMigrate, 1, nil) || p.mayScrub(ms) {
 		t.Fatal("routine work does not wait for the rebuild")
 	}
-	if now := ticketLifeMinNs + ms; !p.may(now, urgencyRoutine, jobMigrate, 1) || !p.mayScrub(now) {
+	if now := ticketLifeMinNs + ms; !p.may(now, urgencyRoutine, jobMigrate, 1, nil) || !p.mayScrub(now) {
 		t.Fatal("routine work waits for copies that hang")
 	}
 }

@@ -151,6 +151,8 @@ func (d *diff) diskChanged(was, x *membership.Disk) {
 		add("is %s", x.State).Severity = api.SeverityWarning
 	case was.State != x.State:
 		add("is in use again")
+	case was.Class != x.Class && was.Class != "":
+		add("changed its class from %s to %s", was.Class, x.Class).By = api.ByOperator
 	case x.Rebuilding && !was.Rebuilding:
 		e := add("is lost, and is being rebuilt on other disks")
 		e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeStarted
@@ -264,6 +266,7 @@ var purposes = map[membership.MoveReason]struct{ text, by string }{
 	membership.MoveSeparate:  {"to fit its failure domain", api.ByOperator},
 	membership.MoveParity:    {"to add parity", api.ByOperator},
 	membership.MoveLayout:    {"to change its layout", api.ByOperator},
+	membership.MoveReturn:    {"to return to its class", api.ByClade},
 }
 
 // migration adds the events of a batch of shard migrations that has been planned, or has ended.

@@ -65,6 +65,14 @@ type Known struct {
 	FrameBytes []int                // by path: the longest frame that its interface sends; 0: unknown
 }
 
+// classOf returns the class of a disk, or "" if it is not known.
+func (k *Known) classOf(id raid.DiskID) string {
+	if k.State == nil || k.State.Disk(id) == nil {
+		return ""
+	}
+	return string(k.State.Disk(id).Class)
+}
+
 // Front is what the volumes of a group share on their way between initiators and owners.
 type Front struct {
 	Known     Known

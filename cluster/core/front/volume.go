@@ -164,6 +164,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Wake()
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace,
 		writtenBy
+	fr.pace.Classes.Of = fr.Known.classOf
 	if v.Conf.Data.Epoch != v.Epoch+1 {
 		v.Room = nil
 	}

@@ -37,6 +37,8 @@ type AddRequest struct {
 	Attach  uint32   `json:"attach,omitempty"` // it is this disk, moved: use it with all its data
 	// GiveUp names volumes whose data are lost with that disk.
 	GiveUp []raid.VolumeID `json:"give_up,omitempty"`
+
+	Class membership.DiskClass `json:"class,omitempty"` // empty: the detected one
 }
 
 // Add formats a disk, attaches it to this node, and begins to use it. If it is refused, a file that was made for it is removed: it takes up room,
@@ -115,6 +117,13 @@ func (m *Manager) takeNew(ctx context.Context, q AddRequest, others others) (dis
 	if err != nil {
 		return diskformat.Added{}, err
 	}
+	level, err := inbox.Ask(ctx, m.opt.Inbox, func() int { return m.opt.Node.State().FeatureLevel })
+	if err == nil {
+		err = diskformat.CheckClass(q.Class, level)
+	}
+	if err != nil {
+		return diskformat.Added{}, err
+	}
 	old := raid.DiskID(q.Replace)
 	if works { // then the device is added like any other
 		q.Replace = 0
@@ -123,6 +132,7 @@ func (m *Manager) takeNew(ctx context.Context, q AddRequest, others others) (dis
 	if err != nil {
 		return diskformat.Added{}, err
 	}
+	p.Classify(q.Class, level)
 	// Check first what --force would destroy, so that no advice to use it concerns the only copy of data.
 	var lost membership.DiskReplace
 	if err = others.refuse(p); err == nil {
@@ -154,6 +164,7 @@ func (m *Manager) takeNew(ctx context.Context, q AddRequest, others others) (dis
 	reply, err := p.Format(m.opt.ID, func(c *membership.DiskAdd) (wire.AdminReply, error) {
 		if q.Replace != 0 {
 			lost.Node, lost.UUID, lost.CapacityMiB, lost.Label = c.Node, c.UUID, c.CapacityMiB, c.Label
+			lost.Detected = c.Detected
 			return m.proposeDisk(ctx, path, &lost)
 		}
 		return m.proposeDisk(ctx, path, c)

@@ -33,7 +33,7 @@ type driveFacts struct {
 
 // noteDrive adds what is known about the disk's drive to a note. It starts a watch each time that
 // the disk is opened, because the path may then lead to another drive.
-func (x *local) noteDrive(note *wire.DiskNote, row *membership.Disk) {
+func (x *local) noteDrive(note *wire.DiskNote, row *membership.Disk, level int) {
 	if x.State != diskpolicy.Open {
 		return
 	}
@@ -48,8 +48,10 @@ func (x *local) noteDrive(note *wire.DiskNote, row *membership.Disk) {
 		return
 	}
 	note.Smart = facts.smart
-	if facts.hardware != row.Hardware && facts.hardware != (membership.Hardware{}) {
-		note.Hardware = &facts.hardware
+	hardware := facts.hardware
+	hardware.Detected = hardware.Detected.At(level)
+	if hardware != row.Hardware && hardware != (membership.Hardware{}) {
+		note.Hardware = &hardware
 	}
 }
 
@@ -70,19 +72,22 @@ func (x *local) stopDriveWatch() {
 
 func (w *driveWatch) run(ctx context.Context, path string) {
 	drive, isFile := drives.This.Holding(path)
+	unidentified := membership.Hardware{Detected: drives.This.Classify(path)}
+	facts := driveFacts{hardware: unidentified}
 	if drive == "" {
+		w.latest.Store(&facts)
 		return
 	}
-	var facts driveFacts
 	if !isFile { // a file's drive is shared or virtual, and worth naming only when it is failing
 		facts.hardware = drives.This.Identify(drive)
+		facts.hardware.Detected = unidentified.Detected
 	}
 	smartctl := drives.Smartctl{Program: "smartctl", Device: "/dev/" + drive, Timeout: smartTimeout}
 	w.latest.Store(new(facts))
 	for ctx.Err() == nil {
 		facts.update(smartctl.Read(ctx))
 		if isFile && (facts.smart == nil || !facts.smart.Failing) {
-			facts.hardware = membership.Hardware{}
+			facts.hardware = unidentified
 		}
 		w.latest.Store(new(facts))
 		poll.Sleep(ctx, smartEvery)

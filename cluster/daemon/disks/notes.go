@@ -40,7 +40,7 @@ func (m *Manager) noteDisks(now int64) {
 				note.Room = &wire.DiskRoom{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
 				note.Room.UnusedMiB = m.locals[d].size.unusedMiB(now, d.Path, r.FormattedBytes)
 			}
-			m.locals[d].noteDrive(&note, row)
+			m.locals[d].noteDrive(&note, row, s.FeatureLevel)
 			notes = append(notes, note)
 		}
 	}

@@ -45,6 +45,9 @@ type Device struct {
 	lives bool                // this node's cluster uses the volumes in dies, so naming the disk instead does not suffice
 	have  string              // how to use the data instead, if there are any
 	uuid  membership.UUID     // UUID for the new disk; zero: any
+
+	class    membership.DiskClass // see Classify
+	detected membership.Detection
 }
 
 // close closes the device, unless format has done so.

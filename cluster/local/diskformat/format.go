@@ -12,6 +12,7 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/cluster/local/datadir"
+	"clade/cluster/local/drives"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/store"
@@ -25,6 +26,28 @@ type Added struct {
 	UUID        string `json:"uuid"`
 	CapacityMiB uint64 `json:"capacity_mib"`
 	Destroyed   string `json:"destroyed,omitempty"` // what the disk held before
+
+	Class         membership.DiskClass `json:"class,omitempty"`
+	ClassDetected bool                 `json:"class_detected,omitempty"` // nobody has named the class
+	ClassGuessed  bool                 `json:"class_guessed,omitempty"`
+}
+
+// CheckClass refuses a class for new disks that a cluster at a feature level would not accept. An
+// empty class stands for the detected one.
+func CheckClass(class membership.DiskClass, level int) error {
+	if class == "" {
+		return nil
+	}
+	if err := cmp.Or(class.Valid(), membership.FitsLevel(&membership.DiskAdd{Class: class}, level)); err != nil {
+		return refusal.WithCode(refusal.CodeOf(err), refusal.New("", "%v", err))
+	}
+	return nil
+}
+
+// Classify detects the class with which Format will add the disk to a cluster at a feature level.
+// If class is not empty, it takes precedence.
+func (p *Device) Classify(class membership.DiskClass, level int) {
+	p.class, p.detected = class, drives.This.Classify(p.Path).At(level)
 }
 
 // ProbeAll checks the disks of a new node before anything is changed anywhere. With a size it first makes files that do not exist. A disk that
@@ -157,6 +180,8 @@ func noRoom(path string, err error) error {
 func (p *Device) Format(id datadir.Identity, add func(*membership.DiskAdd) (wire.AdminReply, error)) (Added, error) {
 	u := cmp.Or(p.uuid, membership.UUID(uuid.New()))
 	out := Added{Path: p.Path, UUID: uuid.UUID(u).String(), Destroyed: p.Holds}
+	out.Class, out.ClassDetected = cmp.Or(p.class, p.detected.Class), p.class == "" && p.detected.Class != ""
+	out.ClassGuessed = out.ClassDetected && p.detected.Guessed
 	err := p.write(id, u, &out, add)
 	if cerr := p.close(); err == nil {
 		err = cerr
@@ -179,7 +204,8 @@ func (p *Device) write(id datadir.Identity, u membership.UUID, out *Added, add f
 	if out.CapacityMiB, err = store.CapacityMiB(p.Dev); err != nil {
 		return err
 	}
-	reply, err := add(&membership.DiskAdd{Node: id.Node, UUID: u, CapacityMiB: out.CapacityMiB, Label: membership.DiskLabel(p.Path)})
+	reply, err := add(&membership.DiskAdd{Node: id.Node, UUID: u, CapacityMiB: out.CapacityMiB,
+		Label: membership.DiskLabel(p.Path), Class: p.class, Detected: p.detected})
 	if err != nil {
 		return err
 	}

@@ -34,6 +34,12 @@ func (s System) attribute(drive, name string) string {
 // Holding returns the kernel's name, such as sdb, of the drive that holds a block device or a
 // file. It returns "" if there is no single such drive.
 func (s System) Holding(path string) (drive string, isFile bool) {
+	link, isFile := s.deviceOf(path)
+	return s.below(link), isFile
+}
+
+// deviceOf returns the link in sysfs to a block device, or to the one that holds a file.
+func (s System) deviceOf(path string) (link string, isFile bool) {
 	var st unix.Stat_t
 	if unix.Stat(path, &st) != nil {
 		return "", false
@@ -43,17 +49,27 @@ func (s System) Holding(path string) (drive string, isFile bool) {
 	if isFile {
 		number = uint64(st.Dev) //nolint:unconvert // as above
 	}
-	return s.below(s.path("sys/dev/block", fmt.Sprintf("%d:%d", unix.Major(number), unix.Minor(number)))), isFile
+	return s.path("sys/dev/block", fmt.Sprintf("%d:%d", unix.Major(number), unix.Minor(number))), isFile
+}
+
+// wholeDevice returns the sysfs directory of a device, or of the one that it is a partition of. It
+// returns "" if there is none.
+func wholeDevice(link string) string {
+	dir, err := filepath.EvalSymlinks(link)
+	if err != nil || link == "" {
+		return ""
+	}
+	if _, err := os.Stat(filepath.Join(dir, "partition")); err == nil {
+		return filepath.Dir(dir)
+	}
+	return dir
 }
 
 // below follows a device's sysfs directory through partitions and device-mapper layers.
 func (s System) below(link string) string {
-	dir, err := filepath.EvalSymlinks(link)
-	if err != nil {
+	dir := wholeDevice(link)
+	if dir == "" {
 		return ""
-	}
-	if _, err := os.Stat(filepath.Join(dir, "partition")); err == nil {
-		dir = filepath.Dir(dir)
 	}
 	name := filepath.Base(dir)
 	lower, _ := os.ReadDir(filepath.Join(dir, "slaves")) // a drive has none
