@@ -12,6 +12,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/api"
 	"clade/cluster/core/events"
+	"clade/cluster/core/groups"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/membership"
@@ -76,6 +77,8 @@ func describe(st *membership.State, q *wire.AdminRequest) string {
 		return "volume " + q.Kind + " " + st.VolumeName(q.Vol)
 	case "snapshot":
 		return describeSnapshot(st.VolumeName(q.Vol), q.Snapshot)
+	case wire.KindGroup:
+		return describeGroup(st, q.Group)
 	case "control":
 		return describeControl(st.VolumeName(q.Vol), q.Control)
 	}
@@ -85,6 +88,29 @@ func describe(st *membership.State, q *wire.AdminRequest) string {
 		}
 	}
 	return q.Kind + " " + q.Type
+}
+
+func describeGroup(st *membership.State, q *groups.Request) string {
+	switch {
+	case q == nil:
+		return "group"
+	case q.Op == groups.Rollback:
+		text := "group rollback " + q.Set.String()
+		if x := st.Groups.Set(q.Set); x != nil {
+			text = "group rollback " + st.Groups.SetName(x)
+		}
+		if q.Force {
+			text += " --force"
+		}
+		return text
+	case q.Group != 0:
+		return fmt.Sprintf("group snapshot %s %s", st.Groups.Name(q.Group), q.Name)
+	}
+	text := "group snapshot @" + q.Name + " of"
+	for _, vol := range q.Volumes {
+		text += " " + st.VolumeName(vol)
+	}
+	return text
 }
 
 func describeControl(volume string, c *aoe.ControlRequest) string {

@@ -44,6 +44,7 @@ type Volume struct {
 	Operations     []Operation `json:"operations" doc:"Operations in progress on this volume"`
 
 	Replication *Replication      `json:"replication,omitempty" doc:"Omitted if the volume is not replicated"`
+	Group       string            `json:"group,omitempty" doc:"Omitted if the volume is in no group"`
 	Labels      map[string]string `json:"labels,omitempty"`
 }
 

@@ -20,7 +20,7 @@ func (c *Client) Clones() Clones { return Clones{c} }
 func (c Clones) Create(ctx context.Context, parent string, spec api.CloneSpec) (v *api.Volume, _ error) {
 	q := request{method: http.MethodPost, path: path("volumes", parent, "clones"), body: &spec,
 		once: spec.Exclusive || strings.Contains(spec.Name, api.SlotPlaceholder)}
-	q.refs = []reference{{&q.path[1], &spec.Snapshot}}
+	q.refs = []reference{{volume: &q.path[1], snapshot: &spec.Snapshot}}
 	return call[*api.Volume](ctx, c.client, q)
 }
 

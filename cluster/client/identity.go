@@ -15,8 +15,8 @@ import (
 // something that has no id, such as a host, a token, a peer, or a resource unknown to pin. A host
 // that a change only names, as an attach does, is identified by its MACs.
 
-// reference points to the name of a volume, and to that of one of its snapshots or nil.
-type reference struct{ volume, snapshot *string }
+// reference points to the name of a group, or to that of a volume and perhaps one of its snapshots.
+type reference struct{ group, volume, snapshot *string }
 
 // pin makes a change safe to repeat, or sets q.once. It fails only if the node cannot answer, so it
 // also moves the client to a node with quorum before anything is at stake.
@@ -51,6 +51,14 @@ func (q *request) pinPath(ctx context.Context, node *Client) error {
 			r.snapshot = &q.path[3]
 		}
 		return r.pin(ctx, node)
+	case "groups":
+		return reference{group: name}.pin(ctx, node)
+	case "group-snapshots":
+		x, err := GroupsOf(node).Snapshot(ctx, *name)
+		if err == nil {
+			*name = x.ID
+		}
+		return err
 	case "disks": // the replacement of a lost disk takes over its number
 		d, err := node.Disk(ctx, *name)
 		if err == nil {
@@ -69,6 +77,13 @@ func (q *request) pinPath(ctx context.Context, node *Client) error {
 }
 
 func (r reference) pin(ctx context.Context, node *Client) error {
+	if r.group != nil {
+		g, err := GroupsOf(node).Get(ctx, *r.group)
+		if err == nil {
+			*r.group = api.GroupByID(g.ID)
+		}
+		return err
+	}
 	v, err := node.Volume(ctx, *r.volume)
 	if err != nil {
 		return err

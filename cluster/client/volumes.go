@@ -38,7 +38,7 @@ func (c *Client) CreateVolume(ctx context.Context, spec api.VolumeSpec) (*api.Vo
 		once: spec.Exclusive || strings.Contains(spec.Name, api.SlotPlaceholder)}
 	if from := spec.FromSnapshot; from != nil {
 		spec.FromSnapshot = new(*from)
-		q.refs = []reference{{&spec.FromSnapshot.Volume, &spec.FromSnapshot.Snapshot}}
+		q.refs = []reference{{volume: &spec.FromSnapshot.Volume, snapshot: &spec.FromSnapshot.Snapshot}}
 	}
 	return call[*api.Volume](ctx, c, q)
 }

@@ -119,7 +119,7 @@ func (s sites) configuration(at string) string {
 	for _, v := range state.Volumes {
 		out += fmt.Sprintln("volume", v.Name, v.Choice.Disks, v.Rollbacks(), v.Data.ForcedIn)
 	}
-	return out
+	return out + fmt.Sprintln("groups", len(state.Groups.All), len(state.Groups.Sets))
 }
 
 var exitCode = regexp.MustCompile(`\[exit \d+\]`)

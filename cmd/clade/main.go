@@ -45,7 +45,7 @@ Exit codes:
   3  unreachable: no answer from the node
   4  refused by the cluster, or unhealthy; serve: a restart will not help
   5  already exists  | instead of 4, from the commands for hosts, attachments,
-  6  not found       | QoS limits, snapshots, renaming and replication; other
+  6  not found       | QoS limits, snapshots, groups, renaming and replication; other
   7  no space        | commands report these only in the "code" of --json
   8  in use          |
  10  serve: the worker died and --restart was not given`,
@@ -80,7 +80,7 @@ func addCommands(root *cobra.Command) {
 		}
 	}
 	group("Monitoring", ctl.NewStatusCommand(), ctl.NewEventsCommand(), ctl.NewDFCommand(), ctl.NewTopCommand())
-	group("Storage", ctl.NewVolumeCommand(), ctl.NewSnapshotCommand(), ctl.NewDiskCommand(),
+	group("Storage", ctl.NewVolumeCommand(), ctl.NewSnapshotCommand(), ctl.NewGroupCommand(), ctl.NewDiskCommand(),
 		ctl.NewMovesCommand(), ctl.NewSpreadCommand())
 	group("Disaster recovery", ctl.NewPeerCommand(), ctl.NewReplicationCommand())
 	group("Cluster setup", node.NewInitCommand(), node.NewJoinCommand(), node.NewServeCommand(),

@@ -32,6 +32,12 @@ var commandRoutes = map[string]string{
 	"snapshot export":   "PUT volumes/{name}/snapshots/{snapshot}/export",
 	"snapshot unexport": "DELETE volumes/{name}/snapshots/{snapshot}/export",
 
+	"group create": "POST groups", "group list": "GET groups", "group show": "GET groups/{name}",
+	"group add": "PATCH groups/{name}", "group remove": "PATCH groups/{name}", "group delete": "DELETE groups/{name}",
+	"group schedule": "PUT groups/{name}/schedule", "group snapshot": "POST group-snapshots",
+	"group snapshots": "GET group-snapshots", "group delete-snapshot": "DELETE group-snapshots/{id}",
+	"group rollback": "POST group-snapshots/{id}/rollback", "group clone": "POST group-snapshots/{id}/clones",
+
 	"disk add": "POST disks", "disk list": "GET disks", "disk show": "GET disks/{id}",
 	"disk replace": "POST disks/{id}/replace", "disk evacuate": "PUT disks/{id}/evacuation",
 	"disk candidates": "GET disks/candidates",

@@ -69,6 +69,8 @@ func Routes(s *service.Service) []Route {
 		peerRoutes(r, s)
 		replicationRoutes(r, s)
 		eventRoutes(r, s)
+		groupRoutes(r, service.NewGroups(s))
+		groupSnapshotRoutes(r, service.NewGroups(s))
 	}
 	hostRoutes(r, s)
 	nodeRoutes(r, s)

@@ -26,7 +26,7 @@ func first[T any](list []T, match func(*T) bool) *T {
 }
 
 var listCommands = map[string]string{"volume": "see: clade volume list", "host": "see: clade host list",
-	"disk": "see: clade disk list", "node": "see: clade node list"}
+	"disk": "see: clade disk list", "node": "see: clade node list", "group": "see: clade group list"}
 
 func orNotFound[T any](found *T, kind, name string) (*T, error) {
 	if found == nil {

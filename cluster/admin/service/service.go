@@ -17,6 +17,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -75,6 +76,9 @@ type Service struct {
 	Invitations Invitations  // only a node sets it
 	// Events answers a query for events. Only a node sets it.
 	Events func(context.Context, *api.EventQuery) (*api.EventList, error)
+	// State returns the cluster metadata, for the group snapshots, which are too many for a status.
+	// Only a node sets it.
+	State func(context.Context) (*membership.State, error)
 
 	node    Backend
 	cluster gateway

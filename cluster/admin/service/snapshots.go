@@ -16,7 +16,7 @@ import (
 func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snapshot {
 	out := &api.Snapshot{ID: x.ID, Name: x.Name, Volume: v.Name, CreatedMs: x.CreatedMs,
 		SizeBytes: x.SizeBytes, WrittenBytes: x.WrittenBytes, Scheduled: x.Scheduled,
-		Temporary: x.Temporary, Received: x.Received}
+		Temporary: x.Temporary, Received: x.Received, GroupSnapshotID: x.Set, Group: x.Group}
 	out.Clones = append([]string{}, x.Clones...)
 	if x.Slot != nil {
 		out.Export = &api.Export{Slot: *x.Slot, Address: fmt.Sprintf("e%d.%d", st.Cluster.Shelf, *x.Slot)}
@@ -77,11 +77,8 @@ func (s *Service) Snapshot(ctx context.Context, volume, name string) (*api.Snaps
 // CreateSnapshot creates a snapshot, or returns the existing one of that name and false.
 func (s *Service) CreateSnapshot(ctx context.Context, volume string, spec api.SnapshotSpec) (
 	_ *api.Snapshot, created bool, _ error) {
-	if err := blockmap.CheckName(spec.Name); err != nil {
-		return nil, false, invalid("%v", err)
-	}
-	if spec.Name == "." || spec.Name == ".." || addressPattern.MatchString(spec.Name) && spec.Name[0] == 'e' {
-		return nil, false, invalid("the name %q would be mistaken for a path or an address", spec.Name)
+	if err := checkSnapshotName(spec.Name); err != nil {
+		return nil, false, err
 	}
 	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
 	if err != nil {
@@ -96,6 +93,16 @@ func (s *Service) CreateSnapshot(ctx context.Context, volume string, spec api.Sn
 		return nil, false, err
 	}
 	return snapshotOf(st, v, &x), true, nil
+}
+
+func checkSnapshotName(name string) error {
+	if err := blockmap.CheckName(name); err != nil {
+		return invalid("%v", err)
+	}
+	if name == "." || name == ".." || addressPattern.MatchString(name) && name[0] == 'e' {
+		return invalid("the name %q would be mistaken for a path or an address", name)
+	}
+	return nil
 }
 
 func createdText(x *wire.Snapshot) string {

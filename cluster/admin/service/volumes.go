@@ -53,7 +53,7 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 		Layout: v.Layout, FailureDomain: string(v.Domain), Health: v.Health, Node: v.OwnerName,
 		Access: cmp.Or(v.Access, api.AccessOpen), Hosts: append([]string{}, v.Attached...),
 		Origin: originOf(v.Origin), Clones: append([]string{}, v.Clones...),
-		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication,
+		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication, Group: v.Group,
 	}
 	out.Clients = collect(v.Clients, func(c *report.ClientStatus) api.Initiator {
 		return api.Initiator{MAC: c.MAC.String(), Host: c.Host, Open: c.Open, Fenced: c.ShutOut || c.Former}
@@ -250,6 +250,9 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		v.Name, v.Address, humanize.IBytes(v.SizeBytes)))
 	if v.Room != nil && v.Room.Snapshots > 0 {
 		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) are deleted too.", v.Room.Snapshots))
+	}
+	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
+		return nil, err
 	}
 	if warning := DeletionWarning(v); warning != "" {
 		result.Warnings = append(result.Warnings, warning)

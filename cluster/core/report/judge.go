@@ -36,6 +36,7 @@ func Judge(w *View) *Status {
 		out.Volumes = append(out.Volumes, x)
 	}
 	out.addSpace(w)
+	addGroups(w, out)
 	w.addReplication(out)
 	addCapacity(w, out)
 	out.addHosts(s.Hosts, s.Volumes)

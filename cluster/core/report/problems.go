@@ -47,6 +47,7 @@ func (w *View) problems(out *Status) {
 	out.poolProblems()
 	out.cloneProblems(w.State)
 	out.replicationProblems()
+	groupProblems(w, out)
 	w.drainProblems(out)
 	out.machineProblems()
 	out.machineNotices(w.State)

@@ -43,6 +43,8 @@ type Status struct {
 
 	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
 
+	Groups []api.Group `json:"groups,omitempty"` // sorted by name
+
 	Moves  []Move `json:"moves"` // see MoveWatch
 	Moving Moving `json:"moving"`
 
@@ -189,6 +191,8 @@ type VolumeStatus struct {
 	Clones []string      `json:"clones,omitempty"` // names of the clones that depend on it
 
 	Replication *api.Replication `json:"replication,omitempty"` // nil: it is not replicated
+
+	Group string `json:"group,omitempty"` // the name of its volume group
 
 	Shown []ShownStatus `json:"shown,omitempty"` // its exported snapshots
 

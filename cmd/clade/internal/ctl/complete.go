@@ -13,6 +13,7 @@ import (
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 )
@@ -108,6 +109,8 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 			return completeVolume(s, "@", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		}
 		out = completeSnapshot(ctx, &t, s, typed)
+	case "GROUP", "GROUP@NAME":
+		return completeGroup(ctx, &t, s, argument, typed)
 	case "ADDRESS":
 		for i := range s.Volumes {
 			for _, x := range s.Volumes[i].Shown {
@@ -155,6 +158,31 @@ func completeVolume(s *report.LocalStatus, suffix, typed string) (out []cobra.Co
 		}
 	}
 	return out
+}
+
+// completeGroup offers the groups, or the snapshots of the group that stands before the @.
+func completeGroup(ctx context.Context, t *Target, s *report.LocalStatus, argument, typed string) (
+	out []cobra.Completion, directive cobra.ShellCompDirective) {
+	directive = cobra.ShellCompDirectiveNoFileComp
+	if group, _, chosen := strings.Cut(typed, "@"); chosen {
+		list, _ := askGroups(t, func(c client.Groups) ([]api.GroupSnapshot, error) { // else there is nothing to offer
+			return c.Snapshots(ctx, api.GroupSnapshotQuery{Group: group})
+		})
+		for _, x := range list {
+			if word := x.Group + "@" + x.Name; refusal.Quote(word) == word { // see completeSnapshot
+				out = append(out, word)
+			}
+		}
+		return out, directive
+	}
+	suffix := ""
+	if argument != "GROUP" {
+		suffix, directive = "@", directive|cobra.ShellCompDirectiveNoSpace
+	}
+	for _, g := range s.Groups {
+		out = append(out, cobra.CompletionWithDesc(g.Name+suffix, strings.Join(g.Volumes, " ")))
+	}
+	return out, directive
 }
 
 // completeSnapshot offers the snapshots of the volume that stands before the @.

@@ -96,7 +96,7 @@ write. To include data that is still in the host's cache, freeze the file system
 meanwhile (fsfreeze). A snapshot uses space only as the volume is overwritten.
 
 The first snapshot of a volume reserves some space on the disks, and hosts see one slow
-request. For consistent snapshots of several volumes, freeze all their file systems first.`,
+request. For a consistent snapshot of several volumes, see clade group.`,
 		Example: "  clade snapshot create e7.1 before-upgrade",
 		Args:    cli.Args(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -135,8 +135,8 @@ func checkCreate(cmd *cobra.Command, args []string) error {
 		return cli.WrongUsage(cmd, "the name %s would be taken for a volume's address: choose another", args[1])
 	}
 	if len(args) > 2 {
-		return cli.Fail(cli.Usage, "For consistent snapshots of several volumes, freeze their file systems "+
-			"(fsfreeze --freeze), snapshot each, then unfreeze them. Quote a name that contains spaces.",
+		return cli.Fail(cli.Usage, "For a consistent snapshot of several volumes, see: clade group --help. "+
+			"Quote a name that contains spaces.",
 			"a snapshot covers one volume: give one volume and one name")
 	}
 	if err := blockmap.CheckName(args[1]); err != nil {
@@ -145,9 +145,7 @@ func checkCreate(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-func takenText(s *wire.Snapshot) string {
-	return time.UnixMilli(s.CreatedMs).UTC().Format(time.DateTime)
-}
+func takenText(s *wire.Snapshot) string { return utcText(s.CreatedMs) }
 
 func (t *Target) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string) error {
 	return t.do(func(c *client.Client) error {

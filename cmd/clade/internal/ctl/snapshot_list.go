@@ -111,7 +111,7 @@ func printSnapshots(w io.Writer, shelf uint16, rows []listedSnapshot, withVolume
 	for _, s := range rows {
 		kind := "manual"
 		pins := slices.DeleteFunc(slices.Clone(s.PinnedBy), func(by string) bool {
-			return by == "export" || by == "clone" // these are added with their names below
+			return by == "export" || by == "clone" || by == "group" // these are added with their names below
 		})
 		switch {
 		case s.Temporary:
@@ -120,6 +120,9 @@ func printSnapshots(w io.Writer, shelf uint16, rows []listedSnapshot, withVolume
 			kind = "received"
 		case s.Scheduled:
 			kind = "scheduled"
+		}
+		if s.Set != "" {
+			pins = append(pins, "group "+cmp.Or(s.Group, "snapshot"))
 		}
 		if s.Slot != nil {
 			pins = append(pins, fmt.Sprintf("export e%d.%d", shelf, *s.Slot))

@@ -14,7 +14,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
-// scheduleFlags are the flags of snapshot schedule.
+// scheduleFlags are the flags of snapshot schedule and group schedule.
 type scheduleFlags struct {
 	keep     wire.Schedule
 	whenFull string
@@ -23,7 +23,7 @@ type scheduleFlags struct {
 
 func snapshotScheduleCommand(t *Target) *cobra.Command {
 	var f scheduleFlags
-	cmd := &cobra.Command{
+	return f.add(&cobra.Command{
 		Use: "schedule VOLUME", Short: "Set or show the schedule of automatic snapshots", Args: cli.ExactArgs(1),
 		Long: `Set or show the schedule of automatic snapshots.
 
@@ -36,7 +36,6 @@ all of them if necessary. When another volume does, all but the newest may be de
 With --when-full wait, the newest snapshot that is older than a day is also retained (the
 oldest, if none is), and writes that need space wait instead. Each deletion is logged.`,
 		Example: "  clade snapshot schedule e7.1 --hourly 24 --daily 7 --weekly 4\n  clade snapshot schedule e7.1 --off",
-		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.check(cmd) },
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			have, err := t.snapshots(cmd.Context(), v)
 			if err != nil {
@@ -58,7 +57,11 @@ oldest, if none is), and writes that need space wait instead. Each deletion is l
 				fmt.Fprintf(w, "volume %s %s\n", named(v), scheduleText(*have.Schedule))
 			})
 		}),
-	}
+	})
+}
+
+func (f *scheduleFlags) add(cmd *cobra.Command) *cobra.Command {
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return f.check(cmd) }
 	fl := cmd.Flags()
 	fl.Uint16Var(&f.keep.Hourly, "hourly", 0, "number of hourly snapshots to retain")
 	fl.Uint16Var(&f.keep.Daily, "daily", 0, "number of daily snapshots to retain")
@@ -99,17 +102,21 @@ func (f *scheduleFlags) over(cmd *cobra.Command, s wire.Schedule) wire.Schedule 
 	return s
 }
 
-func scheduleText(s wire.Schedule) string {
-	if s.Off() {
-		return "has no schedule"
-	}
+func keptText(s wire.Schedule) string {
 	var parts []string
 	for i, n := range []uint16{s.Hourly, s.Daily, s.Weekly} {
 		if n > 0 {
 			parts = append(parts, fmt.Sprintf("%d %s", n, []string{"hourly", "daily", "weekly"}[i]))
 		}
 	}
-	text := "keeps " + strings.Join(parts, ", ") + " snapshots"
+	return strings.Join(parts, ", ")
+}
+
+func scheduleText(s wire.Schedule) string {
+	if s.Off() {
+		return "has no schedule"
+	}
+	text := "keeps " + keptText(s) + " snapshots"
 	if s.Wait {
 		text += "; when the disks are full, writes wait"
 	}

@@ -60,6 +60,7 @@ ORIGIN is the snapshot that a clone depends on.`,
 // filterKeys maps each key of --filter to a volume's values, one of which has to match.
 var filterKeys = map[string]func(v *report.VolumeStatus) []string{
 	"name":   func(v *report.VolumeStatus) []string { return []string{v.Name, v.Address} },
+	"group":  func(v *report.VolumeStatus) []string { return []string{v.Group} },
 	"health": func(v *report.VolumeStatus) []string { return []string{v.Health} },
 	"owner":  func(v *report.VolumeStatus) []string { return []string{v.OwnerName} },
 	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
@@ -124,6 +125,9 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 	if replicated {
 		head = append(head, "ROLE")
 	}
+	if len(s.Groups) > 0 {
+		head = append(head, "GROUP")
+	}
 	if wide {
 		head = append(head, "THIN", "WRITTEN", "RAW", "SNAPSHOTS", "IN SYNC", "DOMAIN", "SERIAL", "LABELS")
 	}
@@ -141,6 +145,9 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 			cmp.Or(v.OwnerName, "-"), hostsCell(v), limit}
 		if replicated {
 			row = append(row, roleCell(v))
+		}
+		if len(s.Groups) > 0 {
+			row = append(row, cmp.Or(v.Group, "-"))
 		}
 		if wide {
 			row = append(row, yesNo(v.Thin), written, humanize.IBytes(v.DisksBytes), snapshotsCell(v), inSyncCell(v),

@@ -38,6 +38,9 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 	if len(v.Clones) > 0 {
 		line("clones", "%s", strings.Join(v.Clones, ", "))
 	}
+	if v.Group != "" {
+		line("group", "%s", v.Group)
+	}
 	printReplication(line, v.Replication)
 	for _, x := range v.Shown {
 		line("exported", "snapshot %s as %s", x.Name, x.Address)

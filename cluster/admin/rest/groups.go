@@ -1,0 +1,97 @@
+package rest
+
+import (
+	"context"
+
+	"clade/cluster/admin/service"
+	"clade/cluster/api"
+)
+
+// The path parameters of groups.
+type (
+	// GroupPath names a volume group.
+	GroupPath struct {
+		Name string `path:"name" doc:"The group's name, or its id as in id:5"`
+	}
+	// GroupSnapshotPath names a group snapshot.
+	GroupSnapshotPath struct {
+		ID string `path:"id" doc:"The group snapshot's id, or GROUP@NAME"`
+	}
+)
+
+func groupRoutes(r *router, s service.Groups) {
+	handle(r, endpoint{"GET /v1/groups", "listGroups", "List the volume groups", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.Group, error) {
+			return ok(s.List(ctx))
+		})
+	handle(r, endpoint{"POST /v1/groups", "createGroup", "Create a volume group", statusCreated},
+		func(ctx context.Context, in *struct{ Body api.GroupSpec }) (int, *api.Group, error) {
+			return created(s.Create(ctx, in.Body))
+		})
+	handle(r, endpoint{"GET /v1/groups/{name}", "getGroup", "Get a volume group", statusOK},
+		func(ctx context.Context, in *GroupPath) (int, *api.Group, error) {
+			return ok(s.Get(ctx, in.Name))
+		})
+	handle(r, endpoint{"PATCH /v1/groups/{name}", "updateGroup", "Add or remove members", statusOK},
+		func(ctx context.Context, in *struct {
+			GroupPath
+			Body api.GroupUpdate
+		}) (int, *api.Group, error) {
+			return ok(s.Update(ctx, in.Name, in.Body))
+		})
+	handle(r, endpoint{"DELETE /v1/groups/{name}", "deleteGroup", "Delete a group, but not its volumes", statusDeleted},
+		func(ctx context.Context, in *struct {
+			GroupPath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.Delete(ctx, in.Name, in.ActionOptions))
+		})
+	handle(r, endpoint{"PUT /v1/groups/{name}/schedule", "setGroupSchedule",
+		"Set a group's snapshot schedule", statusOK},
+		func(ctx context.Context, in *struct {
+			GroupPath
+			Body api.Schedule
+		}) (int, *api.Schedule, error) {
+			return ok(s.SetSchedule(ctx, in.Name, in.Body))
+		})
+}
+
+func groupSnapshotRoutes(r *router, s service.Groups) {
+	handle(r, endpoint{"GET /v1/group-snapshots", "listGroupSnapshots", "List group snapshots, oldest first", statusOK},
+		func(ctx context.Context, in *api.GroupSnapshotQuery) (int, []api.GroupSnapshot, error) {
+			return ok(s.Snapshots(ctx, *in))
+		})
+	handle(r, endpoint{"POST /v1/group-snapshots", "createGroupSnapshot",
+		"Snapshot a group, or a list of volumes, with write-order consistency", statusCreated},
+		func(ctx context.Context, in *struct{ Body api.GroupSnapshotSpec }) (int, *api.GroupSnapshot, error) {
+			return created(s.CreateSnapshot(ctx, in.Body))
+		})
+	handle(r, endpoint{"GET /v1/group-snapshots/{id}", "getGroupSnapshot", "Get a group snapshot", statusOK},
+		func(ctx context.Context, in *GroupSnapshotPath) (int, *api.GroupSnapshot, error) {
+			return ok(s.Snapshot(ctx, in.ID))
+		})
+	handle(r, endpoint{"DELETE /v1/group-snapshots/{id}", "deleteGroupSnapshot",
+		"Delete a group snapshot with all of its members", statusDeleted},
+		func(ctx context.Context, in *struct {
+			GroupSnapshotPath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.DeleteSnapshot(ctx, in.ID, in.ActionOptions))
+		})
+	handle(r, endpoint{"POST /v1/group-snapshots/{id}/rollback", "rollBackGroup",
+		"Roll all members of a group back", statusOK},
+		func(ctx context.Context, in *struct {
+			GroupSnapshotPath
+			api.RollbackOptions
+		}) (int, *api.Result, error) {
+			return ok(s.Rollback(ctx, in.ID, in.RollbackOptions))
+		})
+	handle(r, endpoint{"POST /v1/group-snapshots/{id}/clones", "cloneGroup",
+		"Create a group of instant clones", statusCreated},
+		func(ctx context.Context, in *struct {
+			GroupSnapshotPath
+			Body api.GroupCloneSpec
+		}) (int, *api.Group, error) {
+			return created(s.Clone(ctx, in.ID, in.Body))
+		})
+}

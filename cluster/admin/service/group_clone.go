@@ -1,0 +1,109 @@
+package service
+
+import (
+	"context"
+	"encoding/hex"
+	"slices"
+	"strings"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Clone creates a group of instant clones from a group snapshot, and reports whether it is new. If
+// a group of that name was already cloned from it, that group is the result.
+func (s Groups) Clone(ctx context.Context, name string, spec api.GroupCloneSpec) (_ *api.Group, created bool, _ error) {
+	if err := checkGroupName(spec.Name); err != nil {
+		return nil, false, err
+	}
+	var taken error
+	var tried []membership.Slot
+	for { // until no concurrent request has taken one of the slots first
+		st, x, err := s.findSet(ctx, s.cluster.latest, name)
+		if err != nil {
+			return nil, false, err
+		}
+		if g, _ := findGroup(st, spec.Name); g != nil {
+			if spec.Exclusive || !isCloneOf(st, g, x) {
+				return nil, false, fail(api.CodeExists, "choose another name", "group %s already exists", g.Name)
+			}
+			return g, false, nil
+		}
+		c, err := cloneCommand(st, x, spec)
+		if err != nil {
+			return nil, false, err
+		}
+		slots := collect(c.Clones, func(m *membership.MemberClone) membership.Slot { return m.Volume.Slot })
+		if slices.Equal(slots, tried) {
+			return nil, false, taken
+		}
+		if _, taken = s.cluster.propose(ctx, c); taken == nil {
+			g, err := s.awaitServed(ctx, spec.Name)
+			return g, true, err
+		}
+		if tried = slots; !rejectedAs(taken, refusal.Exists) {
+			return nil, false, taken
+		}
+	}
+}
+
+func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.GroupClone, error) {
+	c := &membership.GroupClone{Set: x.ID, Name: spec.Name, CreatedMs: time.Now().UnixMilli(), Flatten: spec.Flatten}
+	source, planned := x.resource(), st.Cluster
+	for _, m := range source.Members {
+		if m.Lost {
+			continue // the cluster refuses an incomplete group snapshot
+		}
+		slot, err := FreeSlot(&planned)
+		if err != nil {
+			return nil, err
+		}
+		planned.TakenSlots = append(slices.Clip(planned.TakenSlots), slot)
+		v := membership.Create{Name: cloneName(m.Volume, source.Group, spec.Name), Slot: membership.Slot(slot),
+			Thin: true, Nobody: spec.Access == api.AccessNobody, Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts}
+		if err := checkVolumeName(v.Name); err != nil {
+			return nil, err
+		}
+		c.Clones = append(c.Clones, membership.MemberClone{Parent: raid.VolumeID(m.VolumeID), Volume: v})
+	}
+	return c, nil
+}
+
+// cloneName names the clone of a member. For a group vm1 that is cloned as vm2, the member vm1-os
+// becomes vm2-os, and the member data becomes vm2-data.
+func cloneName(member, group, newGroup string) string {
+	rest, prefixed := strings.CutPrefix(member, group)
+	if prefixed && group != "" && (rest == "" || strings.ContainsAny(rest[:1], "-_.")) {
+		return newGroup + rest
+	}
+	return newGroup + "-" + member
+}
+
+// isCloneOf reports whether a group consists of one clone of each member of a group snapshot.
+func isCloneOf(st *Status, g *api.Group, x foundSet) bool {
+	return len(g.VolumeIDs) == len(x.Members) && !slices.ContainsFunc(g.VolumeIDs, func(id uint64) bool {
+		o := st.volumeByID(raid.VolumeID(id)).Origin
+		if o == nil {
+			return true
+		}
+		want := x.SnapshotID(o.ParentID)
+		return o.SnapshotID != hex.EncodeToString(want[:])
+	})
+}
+
+// awaitServed returns a new group once all members are served, or as it is after serveWait.
+func (s Groups) awaitServed(ctx context.Context, name string) (*api.Group, error) {
+	st, _, err := s.cluster.await(ctx, serveWait, func(st *Status) bool {
+		g, _ := findGroup(st, name)
+		return g == nil || !slices.ContainsFunc(g.VolumeIDs, func(id uint64) bool {
+			return !st.volumeByID(raid.VolumeID(id)).Served()
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return findGroup(st, name)
+}

@@ -1,0 +1,188 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Groups executes the requests about volume groups and their snapshots.
+type Groups struct {
+	service *Service
+	cluster gateway
+}
+
+// NewGroups returns the part of a service that deals with groups. It needs Service.State.
+func NewGroups(s *Service) Groups { return Groups{s, s.cluster} }
+
+// findGroup finds a group by name or id.
+func findGroup(st *Status, name string) (*api.Group, error) {
+	return orNotFound(first(st.Cluster.Groups, func(g *api.Group) bool {
+		return g.Name == name || api.GroupByID(g.ID) == name
+	}), "group", name)
+}
+
+// findMembers finds the volumes of a new group or of a group snapshot. Each counts once.
+func findMembers(st *Status, names []string) (ids []raid.VolumeID, _ error) {
+	if len(names) == 0 {
+		return nil, invalid("name at least one volume")
+	}
+	for _, name := range names {
+		v, err := findVolume(st, name)
+		if err != nil {
+			return nil, err
+		}
+		if !slices.Contains(ids, v.ID) {
+			ids = append(ids, v.ID)
+		}
+	}
+	return ids, nil
+}
+
+// sameVolumes reports whether two lists without duplicates have the same volumes, in any order.
+func sameVolumes(have []uint64, want []raid.VolumeID) bool {
+	lacks := func(id raid.VolumeID) bool { return !slices.Contains(have, uint64(id)) }
+	return len(have) == len(want) && !slices.ContainsFunc(want, lacks)
+}
+
+// List lists the groups by name.
+func (s Groups) List(ctx context.Context) ([]api.Group, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return append([]api.Group{}, st.Cluster.Groups...), nil
+}
+
+// Get returns one group.
+func (s Groups) Get(ctx context.Context, name string) (*api.Group, error) {
+	_, g, err := lookUp(ctx, s.cluster.status, findGroup, name)
+	if rejectedAs(err, refusal.NotFound) { // another node may have created it a moment ago
+		_, g, err = lookUp(ctx, s.cluster.latest, findGroup, name)
+	}
+	return g, err
+}
+
+// Create creates a group, or returns the existing one with the same name and members, and false.
+func (s Groups) Create(ctx context.Context, spec api.GroupSpec) (_ *api.Group, created bool, _ error) {
+	if err := checkGroupName(spec.Name); err != nil {
+		return nil, false, err
+	}
+	st, err := s.cluster.latest(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	c := &membership.GroupCreate{Name: spec.Name, CreatedMs: time.Now().UnixMilli()}
+	if c.Volumes, err = findMembers(st, spec.Volumes); err != nil {
+		return nil, false, err
+	}
+	_, err = s.cluster.propose(ctx, c)
+	created = err == nil
+	if !created && (spec.Exclusive || !rejectedAs(err, refusal.Exists)) {
+		return nil, false, err
+	}
+	g, err := s.Get(ctx, spec.Name)
+	if err == nil && !created && !sameVolumes(g.VolumeIDs, c.Volumes) {
+		return nil, false, fail(api.CodeExists, "choose another name",
+			"group %s already exists with other members", g.Name)
+	}
+	return g, created, err
+}
+
+// checkGroupName rejects the names that the cluster would accept, but that no path can contain.
+func checkGroupName(name string) error {
+	if name == "." || name == ".." {
+		return invalid("the name %q would be mistaken for a path", name)
+	}
+	return nil
+}
+
+// Update adds or removes members.
+func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate) (*api.Group, error) {
+	switch {
+	case len(change.Add) > 0 && len(change.Remove) > 0:
+		return nil, invalid("give either add or remove")
+	case change.Force && len(change.Remove) == 0:
+		return nil, invalid("force is an option of remove")
+	}
+	st, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
+	if err != nil {
+		return nil, err
+	}
+	volumes, err := findMembers(st, slices.Concat(change.Add, change.Remove))
+	if err != nil {
+		return nil, err
+	}
+	var c membership.Body = &membership.GroupAdd{Group: membership.GroupID(g.ID), Volumes: volumes}
+	if len(change.Remove) > 0 {
+		c = &membership.GroupRemove{Group: membership.GroupID(g.ID), Volumes: volumes, Force: change.Force}
+	}
+	if _, err := s.cluster.propose(ctx, c); err != nil {
+		return nil, err
+	}
+	return s.Get(ctx, api.GroupByID(g.ID))
+}
+
+// Delete deletes a group and its group snapshots.
+func (s Groups) Delete(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	_, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
+	if err != nil {
+		return nil, err
+	}
+	result := newResult(opt.DryRun,
+		fmt.Sprintf("Group %s will be deleted. Its volumes and their own snapshots are kept.", g.Name))
+	if g.SnapshotCount > 0 {
+		result.Effects = append(result.Effects,
+			fmt.Sprintf("Its group snapshots (%d) will be permanently deleted.", g.SnapshotCount))
+	}
+	return result, s.cluster.apply(ctx, &membership.GroupDelete{Group: membership.GroupID(g.ID), Sets: true}, result)
+}
+
+// SetSchedule replaces a group's snapshot schedule.
+func (s Groups) SetSchedule(ctx context.Context, name string, x api.Schedule) (*api.Schedule, error) {
+	if x == (api.Schedule{Wait: true}) {
+		return nil, invalid("waiting on full disks needs a schedule: keep hourly, daily or weekly snapshots as well")
+	}
+	_, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
+	if err != nil {
+		return nil, err
+	}
+	c := &membership.GroupSchedule{Group: membership.GroupID(g.ID), Schedule: membership.SetSchedule(x),
+		TimeMs: time.Now().UnixMilli()}
+	if _, err := s.cluster.propose(ctx, c); err != nil {
+		return nil, err
+	}
+	if g, err = s.Get(ctx, api.GroupByID(g.ID)); err != nil {
+		return nil, err
+	}
+	return &g.Schedule, nil
+}
+
+// checkLeavesGroups returns why groups keep a volume from being deleted. Otherwise it adds the
+// effects on them to the result.
+func (s *Service) checkLeavesGroups(ctx context.Context, v *report.VolumeStatus, result *api.Result) error {
+	if s.State == nil {
+		return nil // a release without groups
+	}
+	state, err := s.State(ctx)
+	if err != nil {
+		return err
+	}
+	if err := (&membership.Delete{Vol: v.ID}).CheckGroups(state); err != nil {
+		return fail(api.CodeInUse, "", "%v", err)
+	}
+	if v.Group != "" {
+		result.Effects = append(result.Effects, fmt.Sprintf("It leaves group %s.", v.Group))
+	}
+	if slices.ContainsFunc(state.Groups.Sets, func(x *membership.Set) bool { return x.Member(v.ID) != nil }) {
+		result.Warnings = append(result.Warnings, "The scheduled group snapshots that contain it become incomplete.")
+	}
+	return nil
+}

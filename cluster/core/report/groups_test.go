@@ -1,0 +1,43 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+func TestGroupProblems(t *testing.T) {
+	const minute, noonMs = 60_000, 20_000*24*3600_000 + 12*3600_000
+	hourly := membership.SetSchedule{Hourly: 24}
+	rollback := func(sinceMs int64) *membership.Restoration {
+		return &membership.Restoration{Undo: &membership.Set{TimeMs: sinceMs}, Pending: []raid.VolumeID{1}}
+	}
+	for name, c := range map[string]struct {
+		group   membership.Group
+		nowMs   int64
+		problem string
+	}{
+		"no schedule":  {membership.Group{TakenMs: 1}, noonMs, ""},
+		"just taken":   {membership.Group{Schedule: hourly, TakenMs: noonMs}, noonMs + minute, ""},
+		"not due":      {membership.Group{Schedule: hourly, TakenMs: noonMs}, noonMs + 59*minute, ""},
+		"a bit late":   {membership.Group{Schedule: hourly, TakenMs: noonMs}, noonMs + 64*minute, ""},
+		"overdue":      {membership.Group{Schedule: hourly, TakenMs: noonMs}, noonMs + 66*minute, "for 1h6m"},
+		"just set":     {membership.Group{Schedule: hourly, ScheduledMs: noonMs}, noonMs + minute, ""},
+		"never taken":  {membership.Group{Schedule: hourly, ScheduledMs: noonMs}, noonMs + 6*minute, "for 6m"},
+		"rolling back": {membership.Group{Rollback: rollback(noonMs)}, noonMs + 1000, ""},
+		"stuck":        {membership.Group{Rollback: rollback(noonMs)}, noonMs + minute, "rollback waits for os"},
+	} {
+		c.group.ID, c.group.Name, c.group.Volumes = 1, "vm", []raid.VolumeID{1}
+		state := &membership.State{Groups: membership.Groups{All: []*membership.Group{&c.group}},
+			Volumes: []*membership.Volume{{Name: "os", Data: &raid.Volume{ID: 1}}}}
+		w, out := &View{State: state, WallMs: c.nowMs}, &Status{}
+		addGroups(w, out)
+		groupProblems(w, out)
+		if (len(out.Problems) > 0) != (c.problem != "") || !strings.Contains(fmt.Sprint(out.Problems), c.problem) {
+			t.Errorf("%s: %+v", name, out.Problems)
+		}
+	}
+}

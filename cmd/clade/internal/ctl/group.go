@@ -1,0 +1,238 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// NewGroupCommand returns 'clade group'.
+func NewGroupCommand() *cobra.Command {
+	var t Target
+	return cli.ExitByCode(t.group(&cobra.Command{
+		Use:   "group",
+		Short: "Snapshot, roll back and clone several volumes together",
+		Long: `Snapshot, roll back and clone several volumes together.
+
+A group names the volumes of one application, such as the disks of a virtual machine. A
+group snapshot captures all members at the same point in time, as a power cut would.`,
+	}, groupCreateCommand(&t), groupAddCommand(&t), groupRemoveCommand(&t), groupListCommand(&t), groupShowCommand(&t),
+		groupDeleteCommand(&t), groupSnapshotCommand(&t), groupSnapshotsCommand(&t), groupDeleteSnapshotCommand(&t),
+		groupScheduleCommand(&t), groupRollbackCommand(&t), groupCloneCommand(&t)))
+}
+
+// askGroups is ask for a request about groups.
+func askGroups[T any](t *Target, request func(client.Groups) (T, error)) (T, error) {
+	return ask(t, func(c *client.Client) (T, error) { return request(client.GroupsOf(c)) })
+}
+
+// aboutGroup returns the RunE of a command whose first argument names a group.
+func aboutGroup(t *Target, run func(*cobra.Command, []string, *api.Group) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		g, err := askGroups(t, func(c client.Groups) (*api.Group, error) { return c.Get(cmd.Context(), args[0]) })
+		if err != nil {
+			return err
+		}
+		return run(cmd, args, g)
+	}
+}
+
+// volumeIDs resolves the volumes that arguments name.
+func volumeIDs(cmd *cobra.Command, t *Target, args []string) (ids []string, _ error) {
+	volumes, err := labelSelector{}.volumes(cmd, t, args)
+	for i := range volumes {
+		ids = append(ids, byID(&volumes[i]))
+	}
+	return ids, err
+}
+
+// changeMembers sends a request, and prints the members that the group has afterwards.
+func changeMembers(cmd *cobra.Command, t *Target, request func(client.Groups) (*api.Group, error)) error {
+	g, err := askGroups(t, request)
+	if err != nil {
+		return err
+	}
+	return t.Print(cmd, g, func(w io.Writer) {
+		text := fmt.Sprintf("group %s has %s: %s", g.Name, cli.Plural(len(g.Volumes), "volume"), listOrNone(g.Volumes))
+		fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+	})
+}
+
+func groupCreateCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "create NAME VOLUME...", Short: "Create a group of volumes", Args: cli.Args(cobra.MinimumNArgs(2)),
+		Long: `Create a group of up to 32 volumes. A volume belongs to at most one group.
+
+The volumes stay online, and may be served by different nodes.`,
+		Example: "  clade group create vm1 vm1-os vm1-data",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			ids, err := volumeIDs(cmd, t, args[1:])
+			if err != nil {
+				return err
+			}
+			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
+				return c.Create(cmd.Context(), api.GroupSpec{Name: args[0], Volumes: ids, Exclusive: true})
+			})
+		},
+	}
+}
+
+func groupAddCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "add GROUP VOLUME...", Short: "Add volumes to a group", Args: cli.Args(cobra.MinimumNArgs(2)),
+		Long: `Add volumes to a group. They are part of the group snapshots that are taken from now on.
+
+While they are members, the group cannot be rolled back to an earlier group snapshot.`,
+		Example: "  clade group add vm1 vm1-logs",
+		RunE: aboutGroup(t, func(cmd *cobra.Command, args []string, g *api.Group) error {
+			ids, err := volumeIDs(cmd, t, args[1:])
+			if err != nil {
+				return err
+			}
+			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
+				return c.Update(cmd.Context(), api.GroupByID(g.ID), api.GroupUpdate{Add: ids})
+			})
+		}),
+	}
+}
+
+func groupRemoveCommand(t *Target) *cobra.Command {
+	var force bool
+	cmd := &cobra.Command{
+		Use: "remove GROUP VOLUME...", Short: "Remove volumes from a group", Args: cli.Args(cobra.MinimumNArgs(2)),
+		Long: `Remove volumes from a group. They keep their data, and stay in existing group snapshots.
+
+While a rollback is in progress, no member can be removed. If the rollback cannot finish
+because a member is lost, remove that member with --force: the others then open again.`,
+		Example: "  clade group remove vm1 vm1-logs",
+		RunE: aboutGroup(t, func(cmd *cobra.Command, args []string, g *api.Group) error {
+			ids, err := volumeIDs(cmd, t, args[1:])
+			if err != nil {
+				return err
+			}
+			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
+				return c.Update(cmd.Context(), api.GroupByID(g.ID), api.GroupUpdate{Remove: ids, Force: force})
+			})
+		}),
+	}
+	cmd.Flags().BoolVar(&force, "force", false, "remove a member even if its rollback has not finished")
+	return cmd
+}
+
+func groupListCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the groups", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			groups, err := askGroups(t, func(c client.Groups) ([]api.Group, error) { return c.List(cmd.Context()) })
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, groups, func(w io.Writer) { printGroups(w, groups) })
+		},
+	}
+}
+
+func printGroups(w io.Writer, groups []api.Group) {
+	if len(groups) == 0 {
+		fmt.Fprintln(w, "there are no groups. To create one: clade group create NAME VOLUME...")
+		return
+	}
+	tw := cli.PlainTable(w, "GROUP", "STATE", "SNAPSHOTS", "NEWEST (UTC)", "SCHEDULE", "VOLUMES")
+	for _, g := range groups {
+		state, newest, schedule := "open", "-", "-"
+		if g.Closed != "" {
+			state = "closed"
+		}
+		if g.NewestSnapshotMs != 0 {
+			newest = utcText(g.NewestSnapshotMs)
+		}
+		if keep := wire.Schedule(g.Schedule); !keep.Off() {
+			schedule = keptText(keep)
+		}
+		tw.AppendRow([]any{g.Name, state, g.SnapshotCount, newest, schedule, membership.ShortList(g.Volumes)})
+	}
+	tw.Render()
+}
+
+func utcText(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.DateTime) }
+
+func groupShowCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "show GROUP", Short: "Show the details of a group", Args: cli.ExactArgs(1),
+		RunE: aboutGroup(t, func(cmd *cobra.Command, _ []string, g *api.Group) error {
+			return t.Print(cmd, g, func(w io.Writer) {
+				line := fieldsTo(w)
+				line("group", "%s", g.Name)
+				line("volumes", "%s", listOrNone(g.Volumes))
+				if g.Closed != "" {
+					line("closed", "%s", g.Closed)
+				}
+				line("snapshots", "%d; the group %s", g.SnapshotCount, scheduleText(wire.Schedule(g.Schedule)))
+				if g.NewestSnapshotMs != 0 {
+					line("newest", "%s UTC; see: %s", utcText(g.NewestSnapshotMs),
+						refusal.Command("group", "snapshots", g.Name))
+				}
+			})
+		}),
+	}
+}
+
+// confirmation has the flags of a command that describes its effects before it asks.
+type confirmation struct{ yes, dryRun bool }
+
+func (f *confirmation) add(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "run all checks and show the effects, but change nothing")
+	return cmd
+}
+
+// run sends a request as a dry run, has its effects confirmed, and sends it again for real.
+func (f *confirmation) run(cmd *cobra.Command, t *Target, request func(c client.Groups, dry bool) (*api.Result, error),
+	report func(*api.Result) outcome) error {
+	planned, err := askGroups(t, func(c client.Groups) (*api.Result, error) { return request(c, true) })
+	if err != nil {
+		return err
+	}
+	if f.dryRun {
+		return t.printDryRun(cmd, planned)
+	}
+	for _, warning := range planned.Warnings {
+		warn(cmd, warning)
+	}
+	if err := cli.Confirm(cmd, f.yes, "%s", strings.Join(planned.Effects, "\n")); err != nil {
+		return err
+	}
+	result, err := askGroups(t, func(c client.Groups) (*api.Result, error) { return request(c, false) })
+	if err != nil {
+		return err
+	}
+	done := report(result)
+	return t.Print(cmd, done.json, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(done.text, "  ", cli.Columns)) })
+}
+
+func groupDeleteCommand(t *Target) *cobra.Command {
+	var f confirmation
+	return f.add(&cobra.Command{
+		Use: "delete GROUP", Short: "Delete a group, but not its volumes", Args: cli.ExactArgs(1),
+		Long:    "Delete a group and its group snapshots. The volumes and their own snapshots are kept.",
+		Example: "  clade group delete vm1",
+		RunE: aboutGroup(t, func(cmd *cobra.Command, _ []string, g *api.Group) error {
+			return f.run(cmd, t, func(c client.Groups, dry bool) (*api.Result, error) {
+				return c.Delete(cmd.Context(), api.GroupByID(g.ID), api.ActionOptions{DryRun: dry})
+			}, func(*api.Result) outcome {
+				return outcome{map[string]any{"group": g.Name, "deleted": true},
+					"group " + g.Name + " is deleted; its volumes are kept"}
+			})
+		}),
+	})
+}

@@ -1,0 +1,240 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// aboutGroupSnapshot returns the RunE of a command whose first argument names a group snapshot.
+func aboutGroupSnapshot(t *Target,
+	run func(*cobra.Command, []string, *api.GroupSnapshot) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		x, err := askGroups(t, func(c client.Groups) (*api.GroupSnapshot, error) {
+			return c.Snapshot(cmd.Context(), args[0])
+		})
+		if err != nil {
+			return err
+		}
+		return run(cmd, args, x)
+	}
+}
+
+func memberNames(x *api.GroupSnapshot) []string {
+	return cli.Texts(x.Members, func(m api.GroupMember) string {
+		if m.Lost {
+			return strings.TrimSpace(m.Volume + " (lost)")
+		}
+		return m.Volume
+	})
+}
+
+func groupSnapshotCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "snapshot GROUP NAME", Short: "Take a consistent snapshot of all members while they are in use",
+		Long: `Take a consistent snapshot of all members while they are in use.
+
+The group snapshot is what a power cut could leave: if it contains a write, it contains
+every earlier acknowledged write to any member. Hosts need no agent. Their writes pause
+for one round trip between the nodes, and never for more than 200 ms per attempt.
+
+If a member cannot take part, the command fails and leaves nothing behind.`,
+		Example: "  clade group snapshot vm1 before-upgrade",
+		Args:    cli.Args(cobra.RangeArgs(1, 2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			group, name, _ := strings.Cut(args[0], "@")
+			if len(args) == 2 {
+				group, name = args[0], args[1]
+			}
+			if group == "" || name == "" {
+				return cli.WrongUsage(cmd, "name the group and the snapshot, as in: %s",
+					refusal.Command("group", "snapshot", cmp.Or(group, "vm1"), "before-upgrade"))
+			}
+			x, err := askGroups(t, func(c client.Groups) (*api.GroupSnapshot, error) {
+				return c.CreateSnapshot(cmd.Context(), api.GroupSnapshotSpec{Group: group, Name: name, Exclusive: true})
+			})
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, x, func(w io.Writer) {
+				fmt.Fprintf(w, "group snapshot %s@%s of %s is taken\n", x.Group, x.Name,
+					cli.Plural(len(x.Members), "volume"))
+			})
+		},
+	}
+}
+
+func groupSnapshotsCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "snapshots [GROUP]", Short: "List the group snapshots of one group or all of them, oldest first",
+		Long: `List the group snapshots of one group or all of them, oldest first.
+
+The full list includes those that were taken without a group, as Kubernetes does. They are
+named @NAME. An incomplete group snapshot has lost a member, and cannot be cloned.`,
+		Example: "  clade group snapshots vm1",
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			query := api.GroupSnapshotQuery{Group: cmp.Or(args...)}
+			list, err := askGroups(t, func(c client.Groups) ([]api.GroupSnapshot, error) {
+				return c.Snapshots(cmd.Context(), query)
+			})
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, list, func(w io.Writer) { printGroupSnapshots(w, list, query.Group) })
+		},
+	}
+}
+
+func printGroupSnapshots(w io.Writer, list []api.GroupSnapshot, group string) {
+	if len(list) == 0 {
+		fmt.Fprintln(w, "there are no group snapshots. To take one: "+
+			refusal.Command("group", "snapshot", cmp.Or(group, "GROUP"), "NAME"))
+		return
+	}
+	tw := cli.PlainTable(w, "NAME", "TAKEN (UTC)", "KIND", "STATE", "VOLUMES")
+	for _, x := range list {
+		state := "complete"
+		if !x.Complete {
+			state = "incomplete"
+		}
+		tw.AppendRow([]any{x.Group + "@" + x.Name, utcText(x.CreatedMs), x.Kind, state,
+			membership.ShortList(memberNames(&x))})
+	}
+	tw.Render()
+}
+
+func groupDeleteSnapshotCommand(t *Target) *cobra.Command {
+	var f confirmation
+	return f.add(&cobra.Command{
+		Use: "delete-snapshot GROUP@NAME", Short: "Delete a group snapshot", Args: cli.ExactArgs(1),
+		Long: `Delete a group snapshot from all of its volumes. Their current data is not affected.
+
+The command is refused while the snapshot of any member is exported or has clones.`,
+		Example: "  clade group delete-snapshot vm1@before-upgrade --yes",
+		RunE: aboutGroupSnapshot(t, func(cmd *cobra.Command, _ []string, x *api.GroupSnapshot) error {
+			return f.run(cmd, t, func(c client.Groups, dry bool) (*api.Result, error) {
+				return c.DeleteSnapshot(cmd.Context(), x.ID, api.ActionOptions{DryRun: dry})
+			}, func(*api.Result) outcome {
+				return outcome{map[string]any{"group": x.Group, "name": x.Name, "deleted": true},
+					fmt.Sprintf("group snapshot %s@%s is deleted", x.Group, x.Name)}
+			})
+		}),
+	})
+}
+
+func groupScheduleCommand(t *Target) *cobra.Command {
+	var f scheduleFlags
+	return f.add(&cobra.Command{
+		Use: "schedule GROUP", Short: "Set or show the schedule of automatic group snapshots", Args: cli.ExactArgs(1),
+		Long: `Set or show the schedule of automatic group snapshots.
+
+The group retains the first snapshot of each of the given number of hours, days and weeks,
+in UTC. The first one is taken immediately. Omitted numbers are unchanged. A scheduled group
+snapshot expires, or is deleted when the disks are full, only as a whole.`,
+		Example: "  clade group schedule vm1 --hourly 24 --daily 7\n  clade group schedule vm1 --off",
+		RunE: aboutGroup(t, func(cmd *cobra.Command, _ []string, g *api.Group) error {
+			have := &g.Schedule
+			if want := api.Schedule(f.over(cmd, wire.Schedule(*have))); want != *have {
+				var err error
+				have, err = askGroups(t, func(c client.Groups) (*api.Schedule, error) {
+					return c.SetSchedule(cmd.Context(), api.GroupByID(g.ID), want)
+				})
+				if err != nil {
+					return err
+				}
+			}
+			return t.Print(cmd, have, func(w io.Writer) {
+				fmt.Fprintf(w, "group %s %s\n", g.Name, scheduleText(wire.Schedule(*have)))
+			})
+		}),
+	})
+}
+
+func groupRollbackCommand(t *Target) *cobra.Command {
+	var f confirmation
+	var force bool
+	cmd := f.add(&cobra.Command{
+		Use: "rollback GROUP@NAME", Short: "Roll all members back to a group snapshot", Args: cli.ExactArgs(1),
+		Long: `Roll all members back to a group snapshot, or none of them.
+
+No data is copied or lost: the current contents become the group snapshot
+before-rollback-TIME, so the rollback can be undone. No host can use a member until all
+members have finished. The rollback continues if the command is interrupted or a node fails.
+
+The rollback is refused while a host has a member open: see clade volume clients.
+With --force it proceeds, and that host gets no answers until it has closed the device.`,
+		Example: "  clade group rollback vm1@before-upgrade --yes",
+		RunE: aboutGroupSnapshot(t, func(cmd *cobra.Command, _ []string, x *api.GroupSnapshot) error {
+			return f.run(cmd, t, func(c client.Groups, dry bool) (*api.Result, error) {
+				return c.Rollback(cmd.Context(), x.ID, api.RollbackOptions{Force: force, DryRun: dry})
+			}, func(r *api.Result) outcome {
+				return outcome{map[string]any{"group": x.Group, "name": x.Name, "undo": r.UndoSnapshot},
+					fmt.Sprintf("group %s is rolled back to %s. To undo that: %s", x.Group, x.Name,
+						refusal.Command("group", "rollback", x.Group+"@"+r.UndoSnapshot))}
+			})
+		}),
+	})
+	cmd.Flags().BoolVar(&force, "force", false, "roll back even if a host has a member open")
+	return cmd
+}
+
+func groupCloneCommand(t *Target) *cobra.Command {
+	var access accessFlags
+	var flatten bool
+	cmd := &cobra.Command{
+		Use: "clone GROUP@NAME NEW-GROUP", Short: "Create a new group of instant clones", Args: cli.ExactArgs(2),
+		Long: `Create a new group with an instant clone of each member of a group snapshot, or nothing.
+
+The clones are named after the new group: vm1-os becomes vm2-os, and data becomes vm2-data.
+They depend on the group snapshot until they are flattened: see clade volume flatten.`,
+		Example: "  clade group clone vm1@before-upgrade vm2",
+		RunE: aboutGroupSnapshot(t, func(cmd *cobra.Command, args []string, x *api.GroupSnapshot) error {
+			var each api.VolumeSpec
+			if err := access.enter(cmd, &each); err != nil {
+				return err
+			}
+			spec := api.GroupCloneSpec{Name: args[1], Access: each.Access, Hosts: each.Hosts, Flatten: flatten,
+				Exclusive: true}
+			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
+				g, err := c.Clone(cmd.Context(), x.ID, spec)
+				if err == nil {
+					warnAboutClones(cmd, t, g, &access)
+				}
+				return g, err
+			})
+		}),
+	}
+	access.add(cmd)
+	cmd.Flags().BoolVar(&flatten, "flatten", false, "make the clones independent in the background")
+	return cmd
+}
+
+// warnAboutClones gives the warnings of volume clone for each member of a new group.
+func warnAboutClones(cmd *cobra.Command, t *Target, g *api.Group, access *accessFlags) {
+	s, err := t.Status(cmd.Context())
+	if err != nil {
+		return // the clones exist, which is what the command reports
+	}
+	t.warnIfFull(cmd)
+	for _, name := range g.Volumes {
+		v, err := findVolume(s, name)
+		if err != nil || v.Origin == nil {
+			continue
+		}
+		if parent, err := findVolume(s, v.Origin.Address); err == nil {
+			access.warnIfExposed(cmd, parent, v)
+			warnAboutParent(cmd, v)
+		}
+	}
+}
