@@ -18,6 +18,7 @@ var dryRunStories = map[string]struct {
 }{
 	"volumes":     {threeDisks, volumeStages},
 	"nodes":       {threeNodes, nodeStages},
+	"groups":      {threeDisks, groupStages},
 	"replication": {newSites, replicationStages},
 }
 

@@ -14,8 +14,12 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// controller starts the CSI controller of a site.
 func (s sites) controller(site string) spec.ControllerClient {
+	return spec.NewControllerClient(s.plugin(site))
+}
+
+// plugin starts the CSI controller of a site.
+func (s sites) plugin(site string) *grpc.ClientConn {
 	endpoint := "unix://" + filepath.Join(s.work, site+".sock")
 	root := newRootCommand()
 	root.SetArgs([]string{"csi", "--mode", "controller", "--endpoint", endpoint, "--dir", filepath.Join(s.work, site)})
@@ -32,7 +36,7 @@ func (s sites) controller(site string) spec.ControllerClient {
 		stop()
 		s.t.Log("the controller has ended:", conn.Close(), <-ended)
 	})
-	return spec.NewControllerClient(conn)
+	return conn
 }
 
 func TestAClaimComesUpAtTheOtherSite(t *testing.T) {

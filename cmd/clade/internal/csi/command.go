@@ -145,6 +145,7 @@ func (o *options) run(cmd *cobra.Command) error {
 			c.own = &n.host
 		}
 		spec.RegisterControllerServer(server, c)
+		spec.RegisterGroupControllerServer(server, &groupController{cluster: id.cluster})
 	}
 	l, err := listen(socket)
 	if err != nil {

@@ -27,6 +27,8 @@ func (i *identity) GetPluginInfo(context.Context, *spec.GetPluginInfoRequest) (*
 func (*identity) GetPluginCapabilities(context.Context, *spec.GetPluginCapabilitiesRequest) (*spec.GetPluginCapabilitiesResponse, error) {
 	return &spec.GetPluginCapabilitiesResponse{Capabilities: []*spec.PluginCapability{
 		{Type: &spec.PluginCapability_Service_{Service: &spec.PluginCapability_Service{Type: spec.PluginCapability_Service_CONTROLLER_SERVICE}}},
+		{Type: &spec.PluginCapability_Service_{Service: &spec.PluginCapability_Service{
+			Type: spec.PluginCapability_Service_GROUP_CONTROLLER_SERVICE}}},
 		{Type: &spec.PluginCapability_VolumeExpansion_{
 			VolumeExpansion: &spec.PluginCapability_VolumeExpansion{Type: spec.PluginCapability_VolumeExpansion_ONLINE}}},
 	}}, nil

@@ -36,7 +36,7 @@ func (s *snapshot) id() string { return s.volume + "@" + s.ID }
 
 func (s *snapshot) message() *spec.Snapshot {
 	return &spec.Snapshot{SnapshotId: s.id(), SourceVolumeId: s.volume, SizeBytes: int64(s.SizeBytes), ReadyToUse: true,
-		CreationTime: timestamppb.New(time.UnixMilli(s.CreatedMs))}
+		CreationTime: timestamppb.New(time.UnixMilli(s.CreatedMs)), GroupSnapshotId: s.Set}
 }
 
 // listSnapshots asks a volume's owner: the status may not show yet that a volume has its first snapshot.
@@ -110,10 +110,8 @@ func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapsho
 	if err := required("name", req.GetName(), "source_volume_id", req.GetSourceVolumeId()); err != nil {
 		return nil, err
 	}
-	for key := range req.GetParameters() {
-		if !strings.HasPrefix(key, kubernetesKeys) {
-			return nil, invalid("unknown parameter %q: snapshots have none", key)
-		}
+	if err := checkSnapshotParameters(req.GetParameters()); err != nil {
+		return nil, err
 	}
 	name := cladeName(req.GetName())
 	unlock, err := c.names.lock(ctx, "@"+name)
@@ -144,6 +142,9 @@ func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapsho
 			if all[i].volume != v.Serial {
 				return status.Errorf(codes.AlreadyExists, "volume %q has a snapshot of that name", all[i].volume)
 			}
+			if all[i].Set != "" {
+				return status.Error(codes.AlreadyExists, "a group snapshot has that name")
+			}
 			out.Snapshot = all[i].message()
 			return nil
 		}
@@ -153,6 +154,15 @@ func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapsho
 		}
 		return err
 	})
+}
+
+func checkSnapshotParameters(parameters map[string]string) error {
+	for key := range parameters {
+		if !strings.HasPrefix(key, kubernetesKeys) {
+			return invalid("unknown parameter %q: snapshots have none", key)
+		}
+	}
+	return nil
 }
 
 // takeSnapshot returns the volume's snapshot of a name, which it takes if there is none.
@@ -186,8 +196,30 @@ func (c *controller) DeleteSnapshot(ctx context.Context, req *spec.DeleteSnapsho
 		if err != nil {
 			return err
 		}
-		return a.deleteSnapshot(ctx, v, m[2])
+		refused := a.deleteSnapshot(ctx, v, m[2])
+		if status.Code(refused) != codes.FailedPrecondition {
+			return refused
+		}
+		if _, s, err := a.snapshot(ctx, m[0]); err == nil && s.Set != "" {
+			return invalid("the snapshot is a member of group snapshot %s, and is deleted only with it", s.Set)
+		}
+		return refused
 	}))
+}
+
+// GetSnapshot implements spec.ControllerServer.
+func (c *controller) GetSnapshot(ctx context.Context, req *spec.GetSnapshotRequest) (*spec.GetSnapshotResponse, error) {
+	if err := required("snapshot_id", req.GetSnapshotId()); err != nil {
+		return nil, err
+	}
+	out := &spec.GetSnapshotResponse{}
+	return out, c.cluster.do(ctx, func(a *api) error {
+		_, s, err := a.snapshot(ctx, req.GetSnapshotId())
+		if err == nil {
+			out.Snapshot = s.message()
+		}
+		return err
+	})
 }
 
 // ListSnapshots lists all snapshots, also those of a schedule. A token is the id of the next one.

@@ -34,6 +34,13 @@ volumeSnapshotClass:
   name: clade
   deletionPolicy: Delete
 
+# Snapshots of several claims at the same moment. Enable them only if the cluster has the
+# VolumeGroupSnapshot CRDs: without these, the snapshotter does not start.
+groupSnapshots:
+  enabled: false
+  className: clade
+  deletionPolicy: Delete
+
 controller:
   replicas: 2 # each runs on a different host
   nodeSelector: {}

@@ -34,3 +34,12 @@ metadata:
 driver: {{ .Values.driverName }}
 deletionPolicy: {{ .Values.volumeSnapshotClass.deletionPolicy }}
 {{- end }}
+{{- if .Values.groupSnapshots.enabled }}
+---
+apiVersion: groupsnapshot.storage.k8s.io/v1beta1
+kind: VolumeGroupSnapshotClass
+metadata:
+  name: {{ .Values.groupSnapshots.className }}
+driver: {{ .Values.driverName }}
+deletionPolicy: {{ .Values.groupSnapshots.deletionPolicy }}
+{{- end }}

@@ -56,7 +56,8 @@ spec:
         # It has nothing to do, and says so in its log, unless the cluster has the snapshot controller and its resource definitions.
         - name: snapshotter
           image: {{ .Values.sidecars.snapshotter }}
-          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=2m]
+          args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=2m
+            {{- if .Values.groupSnapshots.enabled }}, --feature-gates=CSIVolumeGroupSnapshot=true{{ end }}]
           volumeMounts:
             - {name: socket, mountPath: /csi}
       volumes:
