@@ -73,7 +73,7 @@ func testCluster(t *testing.T, b *browser) {
 		{"token", c.useToken}, {"retire", c.retire},
 		{"create", c.create}, {"grow", c.grow}, {"limit", c.limit}, {"hand off", c.handOff},
 		{"attach", c.attach}, {"snapshots", c.snapshots}, {"clones", c.clones},
-		{"delete", c.delete}, {"drain", c.drain},
+		{"delete", c.delete}, {"groups", c.groups}, {"drain", c.drain},
 		{"remove a host", c.removeHost}, {"replace a disk", c.replaceDisk}, {"evacuate a disk", c.evacuateDisk},
 	} {
 		if !t.Run(task.name, task.run) {

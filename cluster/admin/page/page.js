@@ -6,6 +6,7 @@ import { disksPage } from "./disks.js";
 import { $, el, update } from "./dom.js";
 import { eventsPage } from "./events.js";
 import { clade, duration, moment } from "./format.js";
+import { groupPage, groupsPage } from "./groups.js";
 import { hostsPage } from "./hosts.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
@@ -20,6 +21,7 @@ const pollMs = () => Math.max(2000, status?.volumes?.length ?? 0);
 const pages = [
   { at: "", title: "Overview", draw: overviewPage },
   { at: "volumes", title: "Volumes", draw: (s, which) => (which ? volumePage(s, which) : volumesPage(s)) },
+  { at: "groups", title: "Groups", draw: (s, which) => (which ? groupPage(s, which) : groupsPage(s)) },
   { at: "nodes", title: "Nodes", draw: nodesPage },
   { at: "disks", title: "Disks", draw: disksPage },
   { at: "hosts", title: "Hosts", draw: hostsPage },

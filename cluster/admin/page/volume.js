@@ -9,7 +9,19 @@ import { migration, problem, progress } from "./problems.js";
 import { isReplica, replicateButton, replicationCard } from "./replication.js";
 import * as change from "./volume_actions.js";
 import { iops, limitText, meanLatency, spaceTone, throughput } from "./volumes.js";
-import { action, actionsColumn, badge, card, command, facts, none, quiet, table, volumeLinks } from "./widgets.js";
+import {
+  action,
+  actionsColumn,
+  badge,
+  card,
+  command,
+  facts,
+  groupLink,
+  none,
+  quiet,
+  table,
+  volumeLinks,
+} from "./widgets.js";
 
 /** @param {Status} s @param {string} which */
 export function volumePage(s, which) {
@@ -86,6 +98,7 @@ function summary(v) {
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
     served && ["Tolerates", count(v.tolerates, "failed disk"), v.tolerates === 0 && "caution"],
     ["Node", v.owner_name || none()],
+    v.group && ["Group", groupLink(v.group)],
     ["IOPS", [whole(iops(v)), quiet(" frames/s")]],
     ["Throughput", rate(throughput(v))],
     ["Latency", iops(v) ? latency(meanLatency(v)) : none()],
@@ -160,10 +173,10 @@ function snapshots(s, v) {
   const { all, usage, error } = snapshotList(v);
   /** @param {api.Snapshot} x */
   const frees = (x) => usage?.find((u) => u.id === x.id)?.frees_bytes;
-  const kept = change.periods.filter((k) => v.room?.schedule?.[k]).map((k) => `${v.room.schedule[k]} ${k}`);
+  const kept = change.keptText(v.room?.schedule);
   return card(
     "snapshots",
-    ["Snapshots ", quiet(kept.length ? `the schedule keeps ${kept.join(", ")}` : "no schedule")],
+    ["Snapshots ", quiet(kept ? `the schedule keeps ${kept}` : "no schedule")],
     !isReplica(v) && [
       action("Schedule", () => change.schedule(v)),
       action("Take snapshot", () => change.snapshot(v), "primary"),
@@ -186,6 +199,11 @@ function snapshots(s, v) {
             sort: (x) => frees(x) ?? -1,
             cell: (x) => (frees(x) === undefined ? none() : bytes(frees(x))),
           },
+          all.some((x) => x.group_snapshot_id) && {
+            title: "Group",
+            look: "wide",
+            cell: (x) => (x.group ? groupLink(x.group) : x.group_snapshot_id ? quiet("a list of volumes") : none()),
+          },
           v.clones?.length > 0 && {
             title: "Clones",
             look: "wide wrap",
@@ -193,13 +211,13 @@ function snapshots(s, v) {
           },
           { title: "Exported as", look: "wide", cell: (x) => x.export?.address ?? none() },
           actionsColumn((x) => [
-            !isReplica(v) && action("Roll back", () => change.rollBack(v, x)),
+            !isReplica(v) && !x.group_snapshot_id && action("Roll back", () => change.rollBack(v, x)),
             action("Clone", () => clone(v, x)),
             action("Copy", () => change.copySnapshot(v, x)),
             x.export
               ? action("Unexport", () => change.unexport(v, x))
               : action("Export", () => change.exportSnapshot(v, x)),
-            action("Delete", () => change.deleteSnapshot(v, x), "plain danger"),
+            !x.group_snapshot_id && action("Delete", () => change.deleteSnapshot(v, x), "plain danger"),
           ]),
         ],
         { key: (x) => x.id, empty: "No snapshots yet." },

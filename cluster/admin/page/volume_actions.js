@@ -209,19 +209,37 @@ export const deleteVolume = (v) =>
     },
   });
 
+/** @returns {Field} */
+export const snapshotNameField = () => ({
+  name: "name",
+  label: "Name",
+  value: `manual-${new Date().toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`,
+});
+
+/** @param {api.Schedule} [now] */
+export const keptText = (now) =>
+  periods
+    .filter((p) => now?.[p])
+    .map((p) => `${now[p]} ${p}`)
+    .join(", ");
+/** @param {api.Schedule} [now] */
+export const scheduleFields = (now) => periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p]));
+/** @param {Values} i */
+export const scheduleFlags = (i) =>
+  periods.some((p) => Number(i[p])) ? periods.flatMap((p) => [`--${p}`, i[p] || 0]) : "--off";
+/** @param {Values} i @param {api.Schedule} [now] */
+export const scheduleOf = (i, now) => ({
+  ...Object.fromEntries(periods.map((p) => [p, Number(i[p])])),
+  wait: now?.wait && periods.some((p) => Number(i[p])),
+});
+
 /** @param {Volume} v */
 export const snapshot = (v) =>
   openDialog({
     title: `Take a snapshot of ${nameOf(v)}`,
     verb: "Take snapshot",
     text: "A snapshot is a crash-consistent, point-in-time image. The volume stays online.",
-    fields: [
-      {
-        name: "name",
-        label: "Name",
-        value: `manual-${new Date().toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-")}`,
-      },
-    ],
+    fields: [snapshotNameField()],
     cli: (i) => clade("snapshot", "create", v.address, i.name || "NAME"),
     run: (i) => request("POST", of(v, "snapshots"), { body: { name: i.name, exclusive: true } }),
   });
@@ -233,18 +251,9 @@ export function schedule(v) {
     title: `Schedule snapshots of ${nameOf(v)}`,
     verb: "Set schedule",
     text: "Enter how many snapshots of each kind to keep. Scheduled snapshots beyond these numbers are deleted.",
-    fields: periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p])),
-    cli: (i) =>
-      clade(
-        "snapshot",
-        "schedule",
-        v.address,
-        periods.some((p) => Number(i[p])) ? periods.flatMap((p) => [`--${p}`, i[p] || 0]) : "--off",
-      ),
-    run: (i) =>
-      request("PUT", of(v, "schedule"), {
-        body: { ...Object.fromEntries(periods.map((p) => [p, Number(i[p])])), wait: now?.wait },
-      }),
+    fields: scheduleFields(now),
+    cli: (i) => clade("snapshot", "schedule", v.address, scheduleFlags(i)),
+    run: (i) => request("PUT", of(v, "schedule"), { body: scheduleOf(i, now) }),
   });
 }
 

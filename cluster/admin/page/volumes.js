@@ -5,7 +5,20 @@ import { el } from "./dom.js";
 import { bytes, latency, rate, whole } from "./format.js";
 import { selectColumn, selectionTools } from "./selection.js";
 import { createVolume } from "./volume_actions.js";
-import { action, badge, card, command, matching, none, quiet, search, severity, table, volumeLink } from "./widgets.js";
+import {
+  action,
+  badge,
+  card,
+  command,
+  groupLink,
+  matching,
+  none,
+  quiet,
+  search,
+  severity,
+  table,
+  volumeLink,
+} from "./widgets.js";
 
 /** @param {Volume} v */
 export const iops = ({ io }) => io.read_iops + io.write_iops;
@@ -102,6 +115,14 @@ const parentColumn = {
   cell: (v) => el("span", { class: "name short" }, parentName(v) || none()),
 };
 
+/** @type {Column<Volume>} */
+const groupColumn = {
+  title: "Group",
+  look: "wide",
+  sort: (v) => v.group ?? "",
+  cell: (v) => (v.group ? groupLink(v.group) : none()),
+};
+
 /** @param {Volume} v */
 const searchText = (v) => [
   v.name,
@@ -111,6 +132,7 @@ const searchText = (v) => [
   kind(v),
   v.owner_name,
   ...(v.attached ?? []),
+  v.group,
   ...Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`),
 ];
 
@@ -131,7 +153,12 @@ export function volumesPage(s) {
     table(
       "volumes",
       volumes,
-      [isAdmin() && selectColumn, ...volumeColumns, volumes.some(dependsOnParent) && parentColumn],
+      [
+        isAdmin() && selectColumn,
+        ...volumeColumns,
+        Boolean(s.groups) && groupColumn,
+        volumes.some(dependsOnParent) && parentColumn,
+      ],
       { key: (v) => v.address, empty: noVolumes(), text: searchText },
     ),
   );

@@ -57,6 +57,9 @@ export const severity = (state) => ["bad", "warn", "none", "good"].indexOf(tone(
 export const volumeLink = (v, text = v.name || v.address) =>
   el("a", { href: `#/volumes/${v.address}`, class: "name", title: v.name }, text);
 
+/** @param {string} name */
+export const groupLink = (name) => el("a", { href: `#/groups/${name}`, class: "name", title: name }, name);
+
 /**
  * volumeLinks lists the first few volumes by name.
  * @param {Volume[]} volumes

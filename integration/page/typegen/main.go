@@ -16,7 +16,7 @@ import (
 
 func main() {
 	d := declarations{}
-	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{},
+	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{}, api.GroupSnapshot{},
 		api.DiskCandidates{}, api.Result{},
 		api.EventList{}} {
 		d.name(reflect.TypeOf(answer))
