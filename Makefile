@@ -30,7 +30,7 @@ SUMMARY = $(GO) run ./integration/need/summary
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators csi kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators csi postgres kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -108,6 +108,9 @@ initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in
 
 csi: ## the CSI plugin: csi-sanity, every fault after every call, 255 volumes, the kernel's drivers in a guest (root; needs what .ci/run installs)
 	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -csi.long
+
+postgres: ## PostgreSQL under pgbench, restored from 20 group snapshots taken while owners are killed; the pause (root, postgresql)
+	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -run TestPostgreSQL -csi.postgres 20 $(ARGS)
 
 kubernetes: build ## the CSI driver on a real Kubernetes cluster in namespaces: the chart, our scenarios, the external storage suite (root, micromamba; RUN=TestTwentyClaims)
 	$(GO) test ./integration/kubernetes -count=1 -v -timeout 3h -run '$(RUN)' -exec "$(CURDIR)/integration/kubernetes/cluster.sh" $(ARGS)

@@ -79,8 +79,9 @@ for host in h1 h2; do
 	done >"$logs/$host" 2>&1 &
 done
 
-for crd in "$cache"/tools/crd/snapshot.*.yaml; do kubectl create -f "$crd"; done
-"$cache/tools/snapshot-controller" --kubeconfig admin.conf >"$logs/snapshot-controller" 2>&1 &
+for crd in "$cache"/tools/crd/{,group}snapshot.*.yaml; do kubectl create -f "$crd"; done
+"$cache/tools/snapshot-controller" --kubeconfig admin.conf --feature-gates CSIVolumeGroupSnapshot=true \
+	>"$logs/snapshot-controller" 2>&1 &
 await kubectl wait --for condition=Ready node/h1 node/h2
 
 clade token create csi --role admin >token

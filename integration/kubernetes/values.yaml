@@ -9,6 +9,7 @@ storageClasses:
     parameters: {csi.storage.k8s.io/fstype: ext4}
   - name: clade-xfs
     parameters: {csi.storage.k8s.io/fstype: xfs, thin: true}
+groupSnapshots: {enabled: true}
 sidecars:
   provisioner: clade.test/csi-provisioner:test
   attacher: clade.test/attacher:test
