@@ -40,8 +40,8 @@ export function openDialog(spec) {
         el(
           "ul",
           {},
+          plan?.warnings?.map((text) => el("li", { class: "warning" }, text)), // first: a long list scrolls
           plan?.effects?.map((text) => el("li", {}, text)),
-          plan?.warnings?.map((text) => el("li", { class: "warning" }, text)),
         ),
       ),
       el(

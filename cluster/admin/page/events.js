@@ -86,6 +86,13 @@ const filterMenus = (s) => [
     ["warning", "Warnings and errors"],
     ["error", "Errors"],
   ]),
+  filter("kind", "Any kind", [
+    ["command", "Commands"],
+    ["failover,handoff", "Failovers and handoffs"],
+    ["problem", "Problems"],
+    ["migration", "Migrations"],
+    ["deletion", "Automatic deletions"],
+  ]),
   filter(
     "volume",
     "Any volume",
@@ -101,13 +108,20 @@ const filterMenus = (s) => [
 /** @type {Record<string, string>} the states whose colors the severities have */
 const looksLike = { warning: "degraded", error: "failed" };
 
+/**
+ * message leaves out the caller and the success of a command, which have columns of their own.
+ * @param {api.Event} e
+ */
+const message = (e) =>
+  e.reporter ? e.message.replace(`; by ${e.by}, through node ${e.reporter}: done`, "") : e.message;
+
 /** @type {Column<api.Event>[]} */
 const columns = [
   { title: "Time", cell: (e) => time(e.time_ms) },
   { title: "Severity", cell: (e) => badge(looksLike[e.severity], e.severity) },
   { title: "Kind", cell: (e) => e.kind.replace("_", " ") },
-  { title: "Event", look: "message", cell: (e) => e.message },
-  { title: "By", look: "message", cell: (e) => e.by },
+  { title: "Event", look: "message", cell: message },
+  { title: "By", cell: (e) => el("span", { class: "name", title: e.by }, e.by) },
   { title: "Outcome", cell: (e) => e.outcome },
 ];
 

@@ -66,7 +66,7 @@ async function forEach(volumes, dry, send) {
     }
   }
   return {
-    effects: results.flatMap((r) => r.effects ?? []),
+    effects: results.map((r) => (r.effects ?? []).join(" ")),
     warnings: results.flatMap((r, i) => (r.warnings ?? []).map((text) => `${volumes[i].name}: ${text}`)),
   };
 }
