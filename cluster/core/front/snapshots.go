@@ -351,7 +351,7 @@ func (c *snapshotCall) rollback() {
 			c.end(nil, blockmap.ErrReplica)
 		case c.m.Member.rollbackRefusal(s) != nil:
 			c.end(nil, c.m.Member.rollbackRefusal(s))
-		case len(r.Snapshots) >= blockmap.SnapshotsMax:
+		case r.Entries >= blockmap.SnapshotsMax: // deleted snapshots may still have theirs
 			c.end(nil, blockmap.ErrMany)
 		default:
 			c.fenceHosts(c.q.Force, "force the rollback", func() { c.rollBackTo(s.Gen, undo) })
