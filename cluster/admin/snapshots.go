@@ -50,8 +50,12 @@ func describeSnapshot(volume string, q *wire.SnapshotRequest) string {
 	case q.Op == wire.SnapshotAbort:
 		return "snapshot receive " + volume + " --abort"
 	case q.Clone != nil:
-		return fmt.Sprintf("volume clone %s --name %s --slot %d --flatten=%t",
-			strings.TrimSuffix(volume+"@"+q.Called(), "@"), q.Clone.Volume.Name, q.Clone.Volume.Slot, q.Clone.Flatten)
+		text := fmt.Sprintf("volume clone %s --name %s --slot %d",
+			strings.TrimSuffix(volume+"@"+q.Called(), "@"), q.Clone.Volume.Name, q.Clone.Volume.Slot)
+		if q.Clone.Flatten {
+			text += " --flatten"
+		}
+		return text
 	case q.Op == wire.SnapshotFlatten && q.Cancel:
 		return "volume flatten " + volume + " --cancel"
 	case q.Op == wire.SnapshotFlatten:

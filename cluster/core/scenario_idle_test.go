@@ -56,12 +56,15 @@ func TestIdleVolumesSleepAndWake(t *testing.T) {
 // A read of an inherited block waits for the parent only for a second, counted from its arrival.
 func TestARequestToASleepingCloneIsNew(t *testing.T) {
 	l, _, _, s := cloneLab(t)
-	for block := range uint64(3) { // a timer may wake the clone just before one of these
+	for block := range int64(3) { // a timer wakes the clone once a second, so try several moments
 		l.until("all volumes sleep", l.asleep)
-		l.pass(1700 * ms)
-		read := s.readRequest(2, 8*block)
+		l.pass((block + 1) * 300 * ms)
+		l.box(2).loses = func(m *wire.PeerMessage) bool { return m.Fetch != nil }
+		read := s.readRequest(2, 8*uint64(block))
 		l.transmit(nil, read)
-		l.pass(100 * ms)
+		l.pass(600 * ms)
+		l.box(2).loses = nil
+		l.pass(350 * ms)
 		if s.answer(read) == nil {
 			t.Errorf("the read of block %d was dropped as too old", block)
 		}

@@ -107,8 +107,9 @@ func (s *Status) origin(volumes []*membership.Volume, v *membership.Volume, said
 			x.Degraded = fmt.Sprintf("volume %s (%s), which it depends on, is degraded", p.Address, p.Name)
 		}
 		if m := a.Data.Layout.M; m < parity {
-			parity, x.Weakness = m, fmt.Sprintf("clone %s has the layout %s, but depends on volume %s (%s) with the "+
-				"layout %s, so it tolerates %s, not %d", v.Name, layoutText(v.Data.Layout), p.Address, p.Name,
+			parity, x.Weakness = m, fmt.Sprintf("clone %s (%s) has the layout %s, but depends on volume %s with the "+
+				"layout %s, so it tolerates %s, not %d", s.Volume(v.ID()).Address, v.Name, layoutText(v.Data.Layout),
+				p.Title(),
 				layoutText(a.Data.Layout), count(uint64(m), "failure"), v.Data.Layout.M)
 		}
 	}
