@@ -102,7 +102,7 @@ func outcome(reply wire.AdminReply, err error) (*wire.AdminReply, error) {
 
 func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service.Formatted, error) {
 	q := disks.AddRequest{Path: r.Path, SizeBytes: r.SizeBytes, Force: r.Force, Destroy: r.Destroy,
-		Replace: uint32(r.Replace), GiveUp: r.GiveUp, DryRun: r.DryRun}
+		Replace: uint32(r.Replace), GiveUp: r.GiveUp, DryRun: r.DryRun, Class: membership.DiskClass(r.Class)}
 	var added diskformat.Added
 	var err error
 	what := describeDisk(&q)

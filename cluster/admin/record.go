@@ -132,6 +132,8 @@ func describeDisk(q *disks.AddRequest) string {
 		return "dry run for disk " + q.Path
 	case q.Replace != 0:
 		return fmt.Sprintf("disk replace %d %s", q.Replace, q.Path)
+	case q.Class != "":
+		return fmt.Sprintf("disk add %s --class %.80q", q.Path, q.Class)
 	case q.Attach != 0:
 		return fmt.Sprintf("disk attach %d %s", q.Attach, q.Path)
 	}

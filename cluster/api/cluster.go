@@ -34,6 +34,11 @@ type Disk struct {
 	NeededBy       []string `json:"needed_by" doc:"Names of the volumes that would stop without it"`
 	Destroyed      string   `json:"destroyed,omitempty" doc:"Only after formatting: what the device held before"`
 
+	Class         string `json:"class,omitempty" doc:"Omitted until the upgrade to release 0.11 is finished"`
+	DetectedClass string `json:"detected_class,omitempty" doc:"ssd or hdd. It is the default for the class"`
+	ClassGuessed  bool   `json:"class_guessed,omitempty" doc:"The detected class is a guess, as for a virtual disk"`
+	UnlikeClass   string `json:"unlike_class,omitempty" doc:"Of a replacement that seems not to be of its class"`
+
 	Model               string  `json:"model,omitempty" doc:"Of the drive. It is remembered while the disk is missing"`
 	Serial              string  `json:"serial,omitempty" doc:"The drive's serial number, remembered likewise"`
 	StablePath          string  `json:"stable_path,omitempty" doc:"The drive in /dev/disk/by-id, remembered likewise"`
@@ -49,6 +54,7 @@ type DiskSpec struct {
 	Force     bool     `json:"force,omitempty" doc:"Overwrite a device that is not blank"`
 	Destroy   []string `json:"destroy,omitempty" maxItems:"1024" doc:"Cluster data to overwrite, as the error lists it"`
 	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject the request if the device is a disk already"`
+	Class     string   `json:"class,omitempty" maxLength:"64" doc:"Default: detected. Not for a replacement"`
 }
 
 // ReplacementSpec describes the replacement for a disk.

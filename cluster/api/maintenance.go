@@ -3,6 +3,7 @@ package api
 // MigrationSpec says where a volume's data should be. It needs at least one of its properties.
 type MigrationSpec struct {
 	Layout string   `json:"layout,omitempty" doc:"The new layout, such as 4+2"`
+	Class  string   `json:"class,omitempty" doc:"Migrate to the disks of this class. With any, no data moves"`
 	Disks  []uint32 `json:"disks,omitempty" maxItems:"2048" doc:"Migrate to these disks, and pin the volume to them"`
 }
 

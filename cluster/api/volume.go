@@ -43,6 +43,10 @@ type Volume struct {
 	SnapshotCount  int         `json:"snapshot_count"`
 	Operations     []Operation `json:"operations" doc:"Operations in progress on this volume"`
 
+	Class        string   `json:"class,omitempty" doc:"The class of its disks, or any"`
+	ClassNamed   bool     `json:"class_named,omitempty" doc:"An operator has named the class, so it is binding"`
+	OutsideClass []uint32 `json:"outside_class,omitempty" doc:"Disks of other classes that hold its shards"`
+
 	Replication *Replication      `json:"replication,omitempty" doc:"Omitted if the volume is not replicated"`
 	Group       string            `json:"group,omitempty" doc:"Omitted if the volume is in no group"`
 	Labels      map[string]string `json:"labels,omitempty"`
@@ -86,7 +90,9 @@ type VolumeSpec struct {
 	Hosts         []string     `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
 	FromSnapshot  *SnapshotRef `json:"from_snapshot,omitempty" doc:"Create a thin, full copy of this snapshot"`
 
-	Labels map[string]string `json:"labels,omitempty" doc:"Up to 8. Lists can be filtered by them"`
+	Class       string            `json:"class,omitempty" doc:"A disk class, or any. Default: the source's, or ssd"`
+	PreferClass string            `json:"prefer_class,omitempty" doc:"Instead of class: use this one if it exists and has space"`
+	Labels      map[string]string `json:"labels,omitempty" doc:"Up to 8. Lists can be filtered by them"`
 
 	UnitBytes   uint64 `json:"unit_bytes,omitempty" doc:"Stripe unit, a power of two up to 1 MiB. Default: 64 KiB"`
 	ExtentBytes uint64 `json:"extent_bytes,omitempty" doc:"A multiple of 1 MiB. Default: 1 GiB"`

@@ -7,10 +7,10 @@ import (
 	"clade/cluster/api"
 )
 
-// Maintenance has a Client's calls about health, migrations, scrubs and invitations.
+// Maintenance has a Client's calls about health, migrations, disk classes, scrubs and invitations.
 type Maintenance struct{ client sender }
 
-// Maintenance returns the calls about health, migrations, scrubs and invitations.
+// Maintenance returns the calls about health, migrations, disk classes, scrubs and invitations.
 func (c *Client) Maintenance() Maintenance { return Maintenance{c} }
 
 // Health returns the cluster's health as the first node that answers sees it, even without quorum.
@@ -23,7 +23,7 @@ func (m Maintenance) Problems(ctx context.Context) ([]api.Problem, error) {
 	return get[[]api.Problem](ctx, m.client, "problems")
 }
 
-// Migrate moves a volume to other disks or to another layout.
+// Migrate moves a volume to another class, to other disks or to another layout.
 func (m Maintenance) Migrate(ctx context.Context, volume string, spec api.MigrationSpec, opt api.ActionOptions) (
 	*api.Result, error) {
 	q := request{method: http.MethodPut, path: path("volumes", volume, "migration"), body: spec, options: opt}

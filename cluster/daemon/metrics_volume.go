@@ -51,9 +51,12 @@ func collectCapacity(s *report.Status) []prometheus.Metric {
 		bytes("clade_capacity_allocated_bytes", "Space reserved for volumes and snapshots.", c.AllocatedBytes),
 		bytes("clade_capacity_written_bytes", "The part of the allocated space that holds data.", c.WrittenBytes),
 		bytes("clade_capacity_provisioned_bytes", "Sum of the sizes of all volumes.", c.ProvisionedBytes),
-		gauge("clade_capacity_rebuild_possible", "1 while any one failed disk could be rebuilt on the other disks.",
-			b2f(c.Rebuild.Possible)),
 	}
+	if !c.Rebuild.Pending {
+		out = append(out, gauge("clade_capacity_rebuild_possible",
+			"1 while any one failed disk could be rebuilt on the other disks.", b2f(c.Rebuild.Possible)))
+	}
+	out = append(out, collectClasses(s)...)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		out = append(out,

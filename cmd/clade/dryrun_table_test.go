@@ -86,6 +86,8 @@ var nodeStages = []stage{
 		refused("volume migrate mirror --layout 3+1", `PUT /v1/volumes/mirror/migration {"layout":"3+1"}`),
 		accepted("volume migrate mirror --disks 1,2", `PUT /v1/volumes/mirror/migration {"disks":[1,2]}`),
 		accepted("volume migrate mirror --undo", ""),
+		refused("volume migrate mirror --class tape", `PUT /v1/volumes/mirror/migration {"class":"tape"}`),
+		accepted("volume migrate mirror --class any", `PUT /v1/volumes/mirror/migration {"class":"any"}`),
 		accepted("drain n1", "PUT /v1/nodes/n1/drain"),
 	}},
 	{at: "n1", prepare: func(s sites) {

@@ -40,8 +40,8 @@ var commandRoutes = map[string]string{
 
 	"disk add": "POST disks", "disk list": "GET disks", "disk show": "GET disks/{id}",
 	"disk replace": "POST disks/{id}/replace", "disk evacuate": "PUT disks/{id}/evacuation",
-	"disk candidates": "GET disks/candidates",
-	"disk remove":     "DELETE disks/{id}", "migration list": "GET operations",
+	"disk candidates": "GET disks/candidates", "disk set": "PATCH disks/{id}",
+	"disk remove": "DELETE disks/{id}", "migration list": "GET operations",
 
 	"node list": "GET nodes", "node show": "GET nodes/{name}", "node invite": "POST node-invitations",
 	"node retire": "PUT nodes/{name}/retirement", "node remove": "DELETE nodes/{name}",

@@ -164,6 +164,10 @@ func newScript(t *testing.T) *script {
 	return &script{t: t, work: work, host: host, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000}), nodes: map[string]*daemon.Runtime{}}
 }
 
+// detectedClass matches the line with the class of a new disk, if that was not named. It depends on
+// the drive below the test's directory.
+var detectedClass = regexp.MustCompile(`(?m)^  class \w+ \((detected|guessed).*\n`)
+
 // run executes one command line and returns what it prints, normalised, and its exit code unless that is 0.
 func (s *script) run(args []string) string {
 	for i := range args {
@@ -176,6 +180,7 @@ func (s *script) run(args []string) string {
 	root.SetIn(strings.NewReader(""))
 	code := cli.Run(root, args)
 	text := strings.NewReplacer(s.work, "$WORK", s.host, "$HOST").Replace(out.String())
+	text = detectedClass.ReplaceAllString(text, "")
 	for _, v := range varying {
 		text = v.re.ReplaceAllString(text, v.with)
 	}

@@ -40,6 +40,7 @@ var newCommands = map[int][]string{
 	10: {"volume rename e7.4 other", "migration priority hosts", "volume clone e7.4", "volume flatten e7.4"},
 	11: {"group create g e7.4",
 		"node set n1 --rack a", "volume create --size 1MiB --domain rack",
+		"disk set 1 --class hdd", "volume create --size 1MiB --class any", "volume migrate e7.4 --class any",
 		"volume default-access nobody", "volume create --size 1MiB --attach h"},
 }
 

@@ -64,6 +64,7 @@ func Routes(s *service.Service) []Route {
 	if s.Replication != nil { // a release that lacks these routes lacks the features too
 		cloneRoutes(r, service.NewClones(s))
 		settingsRoutes(r, service.NewClones(s).Settings())
+		classRoutes(r, service.NewClasses(s))
 		rackRoutes(r, service.NewRacks(s))
 		invitationRoutes(r, s)
 		peerRoutes(r, s)

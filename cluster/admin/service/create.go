@@ -37,6 +37,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return nil, false, err
 		}
 		sourceID, snapshot, copyOf = source.ID, x, x.RawID()
+		spec.PreferClass = cmp.Or(spec.PreferClass, string(source.Class))
 		spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, snapshot.SizeBytes)
 		if spec.SizeBytes < snapshot.SizeBytes {
 			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
@@ -141,6 +142,7 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 		Identity: membership.Identity{Serial: spec.Serial, MACs: spec.MACs},
 		Domain:   membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
 		Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts, Labels: spec.Labels,
+		Class: membership.NamedClass(spec.Class),
 	}
 	if err := checkVolumeName(c.Name); err != nil {
 		return nil, err
@@ -186,6 +188,9 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 	if _, err := st.diskSet(spec.Disks); err != nil {
 		return nil, err
 	}
+	if err := CheckVolumeClass(&st.Cluster, spec.Class); err != nil {
+		return nil, err
+	}
 	switch {
 	case membership.CapCreateOptions.At(st.Cluster.FeatureLevel):
 		c.Chosen = c.Disks
@@ -207,8 +212,9 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 		}
 		c.Slot = membership.Slot(slot)
 	}
+	c.Inherit(membership.DiskClass(spec.PreferClass))
 	if spec.Layout == "" {
-		layout, domain, err := report.ChooseLayout(&st.Cluster, c.Disks, c.Domain)
+		layout, domain, err := report.ChooseLayoutIn(&st.Cluster, c.Class, c.Disks, c.Domain)
 		if err != nil {
 			return nil, err
 		}
@@ -237,6 +243,8 @@ func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = fmt.Sprintf("slot %d", v.Slot)
 	case c.Domain != "" && v.Domain != c.Domain:
 		differs = "failure_domain " + string(v.Domain)
+	case spec.Class != "" && v.Class != c.Class.Name:
+		differs = "class " + string(v.Class)
 	case spec.UnitBytes != 0 && v.UnitBytes != c.Layout.UnitBytes:
 		differs = fmt.Sprintf("unit_bytes %d", v.UnitBytes)
 	case spec.ExtentBytes != 0 && !mayHaveExtents(v, spec.ExtentBytes):

@@ -11,6 +11,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -37,6 +38,9 @@ func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
 		Evacuating: d.Emptying, NeededBy: st.volumeNames(d.NeededBy),
 		Model: d.Model, Serial: d.Serial, StablePath: d.StablePath, Smart: (*api.Smart)(d.Smart),
 		WriteLatencySeconds: float64(d.WriteLatencyUs) / 1e6,
+
+		Class: string(d.Class), DetectedClass: string(d.DetectedClass), ClassGuessed: d.ClassGuessed,
+		UnlikeClass: string(d.UnlikeClass),
 	}
 	if d.WrittenMiB != nil {
 		out.WrittenBytes = new(*d.WrittenMiB << 20)
@@ -63,12 +67,16 @@ func (s *Service) Capacity(ctx context.Context) (*api.Capacity, error) {
 	if c == nil {
 		return nil, fail(api.CodeNeedsUpgrade, "upgrade the node", "this node's release does not report capacity")
 	}
+	return capacityOf(c), nil
+}
+
+func capacityOf(c *report.Capacity) *api.Capacity {
 	return &api.Capacity{
 		RawBytes: c.RawBytes, UsableBytes: c.UsableBytes, ParityBytes: c.ParityBytes, UnusableBytes: c.UnusableBytes,
 		AllocatedBytes: c.AllocatedBytes, FreeBytes: c.FreeBytes, WrittenBytes: c.WrittenBytes,
 		ProvisionedBytes: c.ProvisionedBytes, Overcommit: c.Overcommit, Layout: c.Layout,
 		CanRebuild: c.Rebuild.Possible,
-	}, nil
+	}
 }
 
 // Disk returns one disk, by id or UUID.
@@ -84,6 +92,11 @@ func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
 func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 	if !strings.HasPrefix(spec.Path, "/") {
 		return DiskRequest{}, invalid("disk path %.300q is not absolute", spec.Path)
+	}
+	if spec.Class != "" {
+		if err := checkDiskClass(&st.Cluster, spec.Class); err != nil {
+			return DiskRequest{}, err
+		}
 	}
 	q := DiskRequest{DiskSpec: spec}
 	q.Exclusive, q.Node = false, ""
@@ -124,6 +137,10 @@ func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, 
 		return nil, false, err
 	}
 	if d := st.existing(spec); d != nil {
+		if spec.Class != "" && spec.Class != string(d.Class) {
+			return nil, false, fail(api.CodeExists, "to change it: "+refusal.Command("disk", "set", d.ID, "--class",
+				spec.Class), "%s is disk %d already, with the class %s", spec.Path, d.ID, d.Class)
+		}
 		return new(st.diskOf(d)), false, nil
 	}
 	added, err := s.cluster.format(ctx, q)
@@ -175,6 +192,9 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 	st, old, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err != nil {
 		return nil, err
+	}
+	if spec.Class != "" {
+		return nil, invalid("a replacement takes the class of the old disk; change it afterwards: clade disk set")
 	}
 	q, err := st.diskRequest(spec.DiskSpec)
 	if err != nil {

@@ -11,17 +11,23 @@ import (
 	"clade/raid"
 )
 
-// Migrate moves a volume to other disks or to another layout.
+// Migrate moves a volume to another class, to other disks or to another layout.
 func (s *Service) Migrate(ctx context.Context, name string, spec api.MigrationSpec, opt api.ActionOptions) (
 	*api.Result, error) {
-	if spec.Layout == "" && len(spec.Disks) == 0 {
-		return nil, invalid("give a layout, disks, or both")
+	if spec.Layout == "" && len(spec.Disks) == 0 && spec.Class == "" {
+		return nil, invalid("give a layout, disks or a class")
 	}
 	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
-	c, result := &membership.VolumeMove{Vol: v.ID}, newResult(opt.DryRun)
+	if err := CheckVolumeClass(&st.Cluster, spec.Class); err != nil {
+		return nil, err
+	}
+	c, result := &membership.VolumeMove{Vol: v.ID, Class: membership.DiskClass(spec.Class)}, newResult(opt.DryRun)
+	if c.Class != "" {
+		result.Effects = append(result.Effects, fmt.Sprintf("Volume %s gets the class %s.", v.Name, c.Class))
+	}
 	if c.Disks, err = st.diskSet(spec.Disks); err != nil {
 		return nil, err
 	}
@@ -38,7 +44,7 @@ func (s *Service) Migrate(ctx context.Context, name string, spec api.MigrationSp
 			result.Warnings = append(result.Warnings, sentence(warning))
 		}
 	}
-	if c.Layout.K == 0 && len(c.Disks) == 0 {
+	if c.Layout.K == 0 && len(c.Disks) == 0 && c.Class == "" {
 		return newResult(opt.DryRun, fmt.Sprintf("Volume %s has the layout %s already.", v.Name, v.Layout)), nil
 	}
 	err = s.planMigration(ctx, c, result, func(m *report.Move) bool { return m.Volume == v.Address })

@@ -55,6 +55,10 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 		Origin: originOf(v.Origin), Clones: append([]string{}, v.Clones...),
 		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication, Group: v.Group,
 	}
+	out.Class, out.ClassNamed = string(v.Class), v.ClassNamed
+	for _, id := range v.OutsideClass {
+		out.OutsideClass = append(out.OutsideClass, uint32(id))
+	}
 	out.Clients = collect(v.Clients, func(c *report.ClientStatus) api.Initiator {
 		return api.Initiator{MAC: c.MAC.String(), Host: c.Host, Open: c.Open, Fenced: c.ShutOut || c.Former}
 	})

@@ -35,6 +35,18 @@ type Capacity struct {
 	Rebuild Rebuild `json:"rebuild"`
 
 	Holders []Holder `json:"holders"` // in the order in which they are released
+
+	Classes []ClassCapacity `json:"classes,omitempty"` // only if there are several
+}
+
+// Of returns the capacity of a class. That of the cluster stands for its only class, and for any.
+func (c *Capacity) Of(class membership.DiskClass) *Capacity {
+	for i := range c.Classes {
+		if c.Classes[i].Class == class {
+			return &c.Classes[i].Capacity
+		}
+	}
+	return c
 }
 
 // Text summarizes the capacity in one line.
@@ -50,17 +62,8 @@ func (c *Capacity) Text() string {
 
 // addCapacity fills in the space of each volume and of the cluster. MoveWatch adds Rebuild.
 func addCapacity(w *View, out *Status) {
-	c, disks := &Capacity{}, raid.DiskSet{}
-	for i := range out.Disks {
-		d := &out.Disks[i]
-		c.RawBytes += d.CapacityMiB << 20
-		// A disk that is away, or will be replaced, still counts: a reboot does not change the
-		// capacity.
-		if !d.Emptying && (d.State == "ok" || d.State == "unreachable" || d.UsedMiB > d.KeepsMiB) {
-			disks = append(disks, d.ID)
-		}
-	}
-	taken := uint64(0)
+	c := &Capacity{}
+	disks, taken := c.addDisks(out.Disks), uint64(0)
 	for i, v := range w.State.Volumes {
 		x := &out.Volumes[i]
 		x.AllocatedBytes = allocatedBytes(v)
@@ -71,14 +74,34 @@ func addCapacity(w *View, out *Status) {
 		taken += x.DisksBytes
 	}
 	layout, domain := typicalLayout(w.State, disks)
-	c.Layout, c.FreeBytes = layoutText(layout), freeMiB(w.State, disks, layout, domain)<<20
+	c.addFree(layout, freeMiB(w.State, disks, layout, domain)<<20, taken)
+	c.Holders, out.Capacity = w.holders(out), c
+	w.addClassCapacities(out)
+}
+
+// addDisks adds the raw space of some disks, and returns those that volumes can use.
+func (c *Capacity) addDisks(all []DiskStatus) (usable raid.DiskSet) {
+	for i := range all {
+		d := &all[i]
+		c.RawBytes += d.CapacityMiB << 20
+		// A disk that is away, or will be replaced, still counts: a reboot does not change the
+		// capacity.
+		if !d.Emptying && (d.State == "ok" || d.State == "unreachable" || d.UsedMiB > d.KeepsMiB) {
+			usable = append(usable, d.ID)
+		}
+	}
+	return usable
+}
+
+// addFree computes the figures that follow from the free space and the raw space that is taken.
+func (c *Capacity) addFree(layout raid.Layout, freeBytes, taken uint64) {
+	c.Layout, c.FreeBytes = layoutText(layout), freeBytes
 	c.UsableBytes = c.AllocatedBytes + c.FreeBytes
 	taken = min(taken+c.FreeBytes/uint64(layout.K)*uint64(layout.Width()), c.RawBytes)
 	c.ParityBytes, c.UnusableBytes = taken-min(c.UsableBytes, taken), c.RawBytes-taken
 	if c.UsableBytes > 0 {
 		c.Overcommit = float64(c.ProvisionedBytes) / float64(c.UsableBytes)
 	}
-	c.Holders, out.Capacity = w.holders(out), c
 }
 
 // allocatedBytes returns the space that is reserved for a volume and its snapshots, without parity.

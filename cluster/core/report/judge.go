@@ -112,6 +112,7 @@ func (w *View) disks(out *Status) {
 			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: d.Leaving(s)}
 		x.Opening = x.State == "missing" && w.opening(d)
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
+		x.DiskClassStatus = diskClassStatus(d)
 		if note := w.Note(d); note != nil && note.Room != nil {
 			written := min(note.Room.WrittenMiB, x.UsedMiB)
 			x.WrittenMiB, x.Twice = &written, note.Room.Twice
@@ -184,7 +185,7 @@ func (w *View) volume(i int) VolumeStatus {
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}
-	out.ChosenDisks, out.NextLayout = v.Choice.Disks, nextLayout(v)
+	out.ChosenDisks, out.NextLayout, out.VolumeClassStatus = v.Choice.Pinned(), nextLayout(v), volumeClassStatus(s, v)
 	for _, m := range d.Members {
 		if !m.InSync && (!d.Recodes() || v.UsedMiB(m.Disk) > 0) {
 			// The volume does not depend on the shards of another layout.

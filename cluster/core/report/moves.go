@@ -54,6 +54,7 @@ type Moving struct {
 	Spread  bool `json:"spread"`
 
 	Priority raid.RebuildPriority `json:"priority,omitempty"` // absent: balanced
+	Held     bool                 `json:"held,omitempty"`     // rebalancing is on, but suspended since classes or racks have changed
 }
 
 // The reasons of moves. Those of membership that are not listed keep their own names.
@@ -72,6 +73,7 @@ const (
 var moveTexts = map[string]string{
 	MoveSpread: "data to emptier disks",
 	"room":     "data, to free space for other migrations",
+	"class":    "shards back into their class",
 	"apart":    "shards that share a machine",
 }
 
@@ -288,6 +290,9 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 		return l.entry(MoveVolume, uint64(v.ID()), func(m *Move) {
 			m.Volume, m.TotalMiB = l.address(v), v.Choice.MiB
 			m.What = m.Volume + " to " + v.Choice.Disks.Text()
+			if v.Choice.ToClass {
+				m.What = fmt.Sprintf("%s to class %s", m.Volume, v.Choice.Class.Name)
+			}
 		})
 	case why == membership.MoveParity:
 		return l.entry(MoveParity, uint64(v.ID()), func(m *Move) {

@@ -53,11 +53,18 @@ const (
 // addSpace adds space usage to the volumes that have a pool.
 func (s *Status) addSpace(w *View) {
 	works, space := w.Working(), w.State.Space()
-	rates := 0.0 // bytes of the disks that all pools take in a day
-	lacks := 0.0 // and those that the growing ones can take at most: snapshots have no bound
+	rates := 0.0                                     // bytes of the disks that all pools take in a day
+	lacks := 0.0                                     // and those that the growing ones can take at most: snapshots have no bound
+	classRates := map[membership.DiskClass]float64{} // the part of rates that each class takes
+	anyRate := 0.0                                   // and the part that may go to any
 	for i, v := range w.State.Volumes {
 		if r := w.ownerReport(i); r != nil && r.Pool != nil && r.Pool.DayBytes > 0 && !safe(v, r.Pool) {
 			rates, lacks = rates+onDisks(v, r.Pool.DayBytes), lacks+onDisks(v, v.UnreservedMiB()<<20)
+			if class := v.Choice.Class.Name; class.Specific() {
+				classRates[class] += onDisks(v, r.Pool.DayBytes)
+			} else {
+				anyRate += onDisks(v, r.Pool.DayBytes)
+			}
 			if r.Pool.Snapshots > 0 || !r.Pool.Schedule.Off() {
 				lacks = math.Inf(1)
 			}
@@ -87,7 +94,11 @@ func (s *Status) addSpace(w *View) {
 			p.Schedule, p.Deleting
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
 		if p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
-			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rates, 0.01)
+			rate := rates
+			if v.Choice.Class.Binds() {
+				rate = classRates[v.Choice.Class.Name] + anyRate
+			}
+			x.DaysLeft = max(float64(p.FreeBytes)/float64(p.DayBytes)+onDisks(v, more)/rate, 0.01)
 		}
 	}
 }
@@ -106,8 +117,15 @@ func onDisks(v *membership.Volume, bytes uint64) float64 {
 // notification.
 func (s *Status) poolProblems() {
 	var much, soon []Problem
-	advice := s.Capacity.holderAdvice()
-	capacityProblem(s, advice)
+	advice := map[*Capacity]string{s.Capacity: s.Capacity.holderAdvice()}
+	for i := range s.Capacity.Classes {
+		c := &s.Capacity.Classes[i]
+		advice[&c.Capacity] = c.holderAdvice()
+		capacityProblem(s, c.Class)
+	}
+	if len(s.Capacity.Classes) == 0 {
+		capacityProblem(s, "")
+	}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		r := v.Room
@@ -116,10 +134,16 @@ func (s *Status) poolProblems() {
 			continue
 		}
 		key, do := volumeKey(v.ID)+"-room-", "add disks (clade disk add), or delete a volume"
+		space := s.Capacity
+		if v.ClassNamed && space.Of(v.Class) != space {
+			space = space.Of(v.Class)
+			do = fmt.Sprintf("add disks of class %s (clade disk add), let it use all disks (%s), or delete a volume",
+				v.Class, refusal.Command("volume", "migrate", v.Address, "--class", "any"))
+		}
 		if r.Snapshots > 0 {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
-		do += advice
+		do += advice[space]
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))
 		switch {

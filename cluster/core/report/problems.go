@@ -45,6 +45,7 @@ func (w *View) problems(out *Status) {
 	w.diskProblems(out)
 	w.volumeProblems(out)
 	out.poolProblems()
+	w.classNotices(out)
 	out.cloneProblems(w.State)
 	out.replicationProblems()
 	groupProblems(w, out)

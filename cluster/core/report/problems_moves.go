@@ -33,9 +33,10 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	s := w.State
 	out.Moves, out.Moving = []Move{}, Moving{
 		Stopped: s.Moving.Stopped, Fast: s.Moving.Fast, Spread: s.Moving.Rebalance, Priority: s.Moving.Priority,
+		Held: s.Moving.Held,
 	}
 	if out.Capacity != nil {
-		out.Capacity.Rebuild = t.rebuilds.verdict(s)
+		t.rebuilds.add(s, out.Capacity)
 	}
 	if !s.Has(membership.CapMigration) || s.Former(w.Self) {
 		return
@@ -43,7 +44,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	opt := plan.CurrentOptions(w.State)
 	opt.Rebalance = !s.Moving.Declined
 	schedule := t.memo.Plan(s, opt)
-	if !s.Moving.Rebalance {
+	if !s.Moving.Rebalances() {
 		schedule = out.wouldRebalance(schedule)
 	}
 	out.Moves = listMoves(w, schedule, false)

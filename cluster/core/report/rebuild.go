@@ -19,6 +19,10 @@ type Rebuild struct {
 
 	// Unprotected says that Reason is a lack of redundancy, so spare capacity would not help.
 	Unprotected bool `json:"unprotected,omitempty"`
+	// Pending says that there is no verdict yet, because not all disks have been examined.
+	Pending bool `json:"pending,omitempty"`
+
+	borrowers []string // addresses of the volumes that would be rebuilt in another class
 }
 
 // Summary returns the verdict in a few words.
@@ -26,6 +30,8 @@ func (r *Rebuild) Summary() string {
 	switch {
 	case r.Possible:
 		return r.Subject() + " could be rebuilt"
+	case r.Pending:
+		return r.Text()
 	case r.Unprotected:
 		return r.Subject() + " could not be rebuilt: see clade df"
 	}
@@ -36,6 +42,9 @@ func (r *Rebuild) Summary() string {
 func (r *Rebuild) Text() string {
 	if r.Possible {
 		return r.Subject() + " could be rebuilt on the other disks"
+	}
+	if r.Pending {
+		return "still checking whether " + r.Subject() + " could be rebuilt"
 	}
 	if r.Unprotected {
 		return r.Subject() + " could not be rebuilt: " + r.Reason
@@ -66,7 +75,16 @@ type rebuildTrial struct {
 // planBudget is the number of extents that one call may plan over, summed over its trials.
 const planBudget = 20_000
 
-func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
+// add gives the cluster and each class its verdict.
+func (t *rebuildWatch) add(s *membership.State, c *Capacity) {
+	t.renew(s)
+	c.Rebuild = t.verdict(s, "")
+	for i := range c.Classes {
+		c.Classes[i].Rebuild = t.verdict(s, c.Classes[i].Class)
+	}
+}
+
+func (t *rebuildWatch) renew(s *membership.State) {
 	cost, lost := 1, lostDisks(s)
 	for _, v := range s.Volumes {
 		cost += len(v.Data.Extents) + len(v.Data.Members)
@@ -81,11 +99,25 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 			t.byDisk[d], spent = rebuildTrial{s.Applied, tryRebuild(s, lost.With(d), raid.DiskSet{d})}, spent+cost
 		}
 	}
+}
+
+// verdict sums up the trials of all disks, or those of one class. A class has spare capacity only
+// if it needs no other class (P6).
+func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) Rebuild {
+	lost, pending := lostDisks(s), false
 	holdsData := func(d raid.DiskID) bool { return s.UsedMiB(d) > 0 }
 	out, seen := Rebuild{Possible: true, Further: slices.ContainsFunc(lost, holdsData)}, map[string]bool{}
 	for i := range s.Disks {
 		trial, ok := t.byDisk[s.Disks[i].ID]
-		if !ok || trial.Possible || lost.Has(s.Disks[i].ID) {
+		if class != "" && s.Disks[i].Class != class || lost.Has(s.Disks[i].ID) {
+			continue
+		}
+		if class != "" && trial.Possible && len(trial.borrowers) > 0 {
+			trial.Possible, trial.Volumes = false, trial.borrowers
+			trial.Reason = fmt.Sprintf("if disk %d failed, %s would be rebuilt on disks of another class",
+				s.Disks[i].ID, trial.borrowers[0])
+		}
+		if pending = pending || !ok; !ok || trial.Possible {
 			continue
 		}
 		if out.Possible {
@@ -97,6 +129,9 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 			}
 		}
 	}
+	if out.Possible && pending {
+		out.Possible, out.Pending = false, true
+	}
 	return out
 }
 
@@ -104,7 +139,13 @@ func (t *rebuildWatch) verdict(s *membership.State) Rebuild {
 func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 	out := Rebuild{Possible: true}
 	stuck, left := map[raid.VolumeID]string{}, s.Working().Minus(lost)
-	for _, x := range slices.Backward(plan.Migrations(s, plan.Options{Lost: lost}).Blocked) {
+	schedule, borrows := plan.Migrations(s, plan.Options{Lost: lost}), map[raid.VolumeID]bool{}
+	for _, m := range schedule.Moves {
+		if subject.Has(m.From) && s.Volume(m.Vol).Choice.Suits(s.Disk(m.To)) < membership.Suitable {
+			borrows[m.Vol] = true
+		}
+	}
+	for _, x := range slices.Backward(schedule.Blocked) {
 		if subject.Has(x.Disk) {
 			stuck[x.Vol] = x.Why // the first reason remains
 		}
@@ -123,6 +164,9 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 			reason = fmt.Sprintf("%s (%s) would have too few disks left to rebuild from", address, layout)
 		case blocked:
 			reason, unprotected = why, false
+		case borrows[v.ID()]:
+			out.borrowers = append(out.borrowers, address)
+			continue
 		default:
 			continue
 		}

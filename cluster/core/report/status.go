@@ -99,6 +99,8 @@ type DiskStatus struct {
 	NeededBy []string `json:"needed_by,omitempty"`
 	Emptying bool     `json:"emptying,omitempty"` // its shards move to other disks, and it gets no new ones
 
+	DiskClassStatus
+
 	Opening bool `json:"opening,omitempty"` // it is missing only because its node is still opening it
 
 	// Volumes of which it holds orphaned data since the cluster was recovered.
@@ -168,6 +170,8 @@ type VolumeStatus struct {
 
 	Strict bool   `json:"strict,omitempty"`  // disks confirm the lease before each read
 	CopyOf string `json:"copy_of,omitempty"` // id of the snapshot that it was created to receive
+
+	VolumeClassStatus
 
 	Thin bool        `json:"thin"`
 	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot

@@ -69,22 +69,22 @@ func (a *api) matchOrigin(ctx context.Context, o *order, v *report.VolumeStatus)
 // copyMax only keeps a call without a deadline from waiting for ever.
 const copyMax = 24 * time.Hour
 
-// measure checks the order's source, and makes the order large enough for it.
+// measure checks the order's source, notes its class, and makes the order large enough for it.
 func (a *api) measure(ctx context.Context, o *order) error {
 	var least uint64
 	switch {
 	case o.fromSnapshot != "":
-		_, s, err := a.snapshot(ctx, o.fromSnapshot)
+		v, s, err := a.snapshot(ctx, o.fromSnapshot)
 		if err != nil {
 			return err
 		}
-		least = s.SizeBytes
+		least, o.sourceClass = s.SizeBytes, v.Class
 	case o.fromVolume != "":
 		_, v, err := a.volume(ctx, o.fromVolume)
 		if err != nil {
 			return err
 		}
-		least = v.SizeBytes
+		least, o.sourceClass = v.SizeBytes, v.Class
 	default:
 		return nil
 	}

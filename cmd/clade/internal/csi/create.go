@@ -27,6 +27,7 @@ type order struct {
 	*parameters
 
 	fromSnapshot, fromVolume string // at most one
+	sourceClass              membership.DiskClass
 }
 
 func (o *order) copies() bool { return o.fromSnapshot != "" || o.fromVolume != "" }
@@ -34,8 +35,8 @@ func (o *order) copies() bool { return o.fromSnapshot != "" || o.fromVolume != "
 // spec describes the order's volume. The cluster chooses what the parameters leave out.
 func (o *order) spec(slot membership.Slot) resources.VolumeSpec {
 	v := resources.VolumeSpec{Name: o.name, SizeBytes: o.size, Slot: new(int(slot)), Thin: o.thin != nil && *o.thin,
-		FailureDomain: string(o.domain), UnitBytes: uint64(o.layout.UnitBytes),
-		Access: resources.AccessNobody, Exclusive: true, NoWait: true}
+		FailureDomain: string(o.domain), UnitBytes: uint64(o.layout.UnitBytes), Class: string(o.diskClass),
+		PreferClass: string(o.sourceClass), Access: resources.AccessNobody, Exclusive: true, NoWait: true}
 	if o.layout.K != 0 {
 		v.Layout = fmt.Sprintf("%d+%d", o.layout.K, o.layout.M)
 	}

@@ -18,11 +18,12 @@ import (
 
 // parameters are those of a storage class. They mean what the flags of 'clade volume create' mean; zero: not given.
 type parameters struct {
-	layout raid.Layout
-	domain membership.FailureDomain
-	thin   *bool
-	clone  string // how a volume with a content source gets its data
-	claim  membership.Labels
+	layout    raid.Layout
+	domain    membership.FailureDomain
+	diskClass membership.DiskClass
+	thin      *bool
+	clone     string // how a volume with a content source gets its data
+	claim     membership.Labels
 
 	replication replicationParameters
 }
@@ -50,6 +51,10 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			p.layout.UnitBytes = int(unit)
 		case "domain":
 			p.domain = membership.FailureDomain(value)
+		case "class":
+			if p.diskClass = membership.DiskClass(value); p.diskClass.Specific() && p.diskClass.Valid() != nil {
+				return nil, fmt.Errorf("parameter class: %s", cli.ForPeople(p.diskClass.Valid().Error()))
+			}
 		case "thin":
 			thin, err := strconv.ParseBool(value)
 			if err != nil {
@@ -70,7 +75,7 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			} else if label := claimLabels[key]; label != "" && value != "" {
 				p.claim[label] = value
 			} else if !strings.HasPrefix(key, kubernetesKeys) {
-				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, thin, clone, "+
+				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, class, thin, clone, "+
 					"replicateTo and className", key)
 			}
 		}
@@ -88,7 +93,7 @@ func (p *parameters) placement(s *report.LocalStatus) (raid.Layout, membership.F
 	if p.layout.K != 0 {
 		return p.layout, p.domain, nil
 	}
-	layout, domain, err := report.ChooseLayout(s.Status, nil, p.domain)
+	layout, domain, err := report.ChooseLayout(s.Status, report.Classes(s.Disks).Disks(p.diskClass), p.domain)
 	return layout, cmp.Or(p.domain, domain), err
 }
 
@@ -102,6 +107,9 @@ func (p *parameters) match(v *report.VolumeStatus) error {
 	}
 	if p.domain != "" && p.domain != v.Domain {
 		return fmt.Errorf("%s has the failure domain %s, not %s", v.Address, v.Domain, p.domain)
+	}
+	if p.diskClass != "" && p.diskClass != v.Class {
+		return fmt.Errorf("%s has the class %s, not %s", v.Address, v.Class, p.diskClass)
 	}
 	if p.thin != nil && *p.thin != v.Thin {
 		return fmt.Errorf("%s has thin=%t", v.Address, v.Thin)

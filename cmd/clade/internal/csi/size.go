@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -141,6 +142,12 @@ func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityReque
 	}
 	if _, err := freeSlot(s); err != nil {
 		return none, nil
+	}
+	if err := service.CheckVolumeClass(s.Status, string(p.diskClass)); err != nil {
+		return nil, invalid("parameter class: %v", err)
+	}
+	if p.diskClass.Specific() {
+		s.Disks = slices.DeleteFunc(s.Disks, func(d report.DiskStatus) bool { return d.Class != p.diskClass })
 	}
 	layout, domain, err := p.placement(s)
 	if err != nil {

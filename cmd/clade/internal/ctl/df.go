@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 // spaceUsage is what 'clade df' prints as JSON.
@@ -28,6 +30,8 @@ type volumeSpace struct {
 	AllocatedBytes   uint64 `json:"allocated_bytes"`
 	WrittenBytes     uint64 `json:"written_bytes"`
 	RawBytes         uint64 `json:"raw_bytes"`
+
+	Class membership.DiskClass `json:"class,omitempty"`
 }
 
 // NewDFCommand returns 'clade df'.
@@ -47,6 +51,7 @@ usable space, the cluster is overcommitted, and thin volumes can run out of spac
 
 Free space assumes the layout that most provisioned space has. Unusable space is on
 disks that are being evacuated, or on a node that is much larger than the others.
+If the disks are of several classes, each class has its own figures.
 
 The last table lists what holds space besides live data, in the order in which it is
 released when the disks are full. Its sizes are estimates; clade snapshot list counts
@@ -59,7 +64,7 @@ what deleting a snapshot would free.`,
 			out := spaceUsage{s.Capacity, make([]volumeSpace, len(s.Volumes))}
 			for i, v := range byAddress(s.Volumes) {
 				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
-					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes}
+					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes, v.Class}
 			}
 			return t.Print(cmd, out, out.print)
 		}),
@@ -79,7 +84,8 @@ func notReported(s *report.LocalStatus, what string) error {
 		"the node runs a release that does not report %s", what)
 }
 
-func (u spaceUsage) print(w io.Writer) {
+// printSpace prints the figures of the cluster, or of a class. disks names what they cover.
+func printSpace(w io.Writer, u *report.Capacity, disks string) {
 	overcommit := fmt.Sprintf("%.2fx the usable space: not overcommitted", u.Overcommit)
 	if u.Overcommit > 1 {
 		overcommit = fmt.Sprintf("%.2fx the usable space: overcommitted", u.Overcommit)
@@ -90,7 +96,7 @@ func (u spaceUsage) print(w io.Writer) {
 		bytes uint64
 		note  string
 	}{
-		{"raw", u.RawBytes, "all disks"},
+		{"raw", u.RawBytes, disks},
 		{"  parity", u.ParityBytes, "for allocated and free space"},
 		{"  unusable", u.UnusableBytes, "not available to volumes"},
 		{"  usable", u.UsableBytes, "allocated + free"},
@@ -102,14 +108,30 @@ func (u spaceUsage) print(w io.Writer) {
 		fmt.Fprintf(w, "%-14s%9s  %s\n", row.name, humanize.IBytes(row.bytes), row.note)
 	}
 	fmt.Fprintf(w, "\n%s\n", cli.Wrap(u.Rebuild.Text(), "  ", cli.Columns))
+}
+
+func (u spaceUsage) print(w io.Writer) {
+	if len(u.Classes) == 0 {
+		printSpace(w, u.Capacity, "all disks")
+	}
+	for i := range u.Classes {
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
+		fmt.Fprintln(w, "class", u.Classes[i].Class)
+		printSpace(w, &u.Classes[i].Capacity, "all disks of the class")
+	}
 	if len(u.Volumes) == 0 {
 		return
 	}
 	fmt.Fprintln(w)
-	tw := cli.PlainTable(w, "VOLUME", "NAME", "LAYOUT", "THIN", "PROVISIONED", "ALLOCATED", "WRITTEN", "RAW")
+	classes := classCells(len(u.Classes) > 0)
+	head := []any{"VOLUME", "NAME", "LAYOUT", "THIN", "PROVISIONED", "ALLOCATED", "WRITTEN", "RAW"}
+	tw := cli.PlainTable(w, classes.insert(head, 2, "CLASS")...)
 	for _, v := range u.Volumes {
-		tw.AppendRow([]any{v.Address, v.Name, v.Layout, yesNo(v.Thin), humanize.IBytes(v.ProvisionedBytes),
-			humanize.IBytes(v.AllocatedBytes), humanize.IBytes(v.WrittenBytes), humanize.IBytes(v.RawBytes)})
+		row := []any{v.Address, v.Name, v.Layout, yesNo(v.Thin), humanize.IBytes(v.ProvisionedBytes),
+			humanize.IBytes(v.AllocatedBytes), humanize.IBytes(v.WrittenBytes), humanize.IBytes(v.RawBytes)}
+		tw.AppendRow(classes.insert(row, 2, v.Class))
 	}
 	tw.Render()
 	printHolders(w, u.Holders)
@@ -134,7 +156,7 @@ func (t *Target) warnIfFull(cmd *cobra.Command) {
 		return // the command itself has succeeded
 	}
 	for _, p := range slices.Concat(s.Problems, s.Notices) {
-		if p.Key == report.CapacityKey {
+		if strings.HasPrefix(p.Key, report.CapacityKey) {
 			warn(cmd, p.What+". See: clade df")
 		}
 	}
@@ -146,9 +168,17 @@ func printCapacity(w io.Writer, s *report.LocalStatus) {
 	if c == nil || c.RawBytes == 0 {
 		return
 	}
-	text := "capacity: " + c.Text()
-	if len(s.Volumes) > 0 {
-		text += "; " + c.Rebuild.Summary()
+	line := func(title string, c *report.Capacity) {
+		text := title + ": " + c.Text()
+		if len(s.Volumes) > 0 {
+			text += "; " + c.Rebuild.Summary()
+		}
+		fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
 	}
-	fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+	if len(c.Classes) == 0 {
+		line("capacity", c)
+	}
+	for i := range c.Classes {
+		line("capacity of class "+string(c.Classes[i].Class), &c.Classes[i].Capacity)
+	}
 }

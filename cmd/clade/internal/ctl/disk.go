@@ -33,7 +33,7 @@ func NewDiskCommand() *cobra.Command {
 	}, diskListCommand(&t), diskShowCommand(&t), diskCandidatesCommand(&t), diskAddCommand(&t), diskReplaceCommand(&t),
 		diskAttachCommand(&t), diskDetachCommand(&t), diskRemoveCommand(&t),
 		diskWipeCommand(&t), diskRepairCommand(&t), diskForgetCommand(&t),
-		diskDismissCommand(&t), diskEvacuateCommand(&t))
+		diskDismissCommand(&t), diskEvacuateCommand(&t), diskSetCommand(&t))
 }
 
 func diskListCommand(t *Target) *cobra.Command {
@@ -65,12 +65,14 @@ a durable write takes.`,
 }
 
 func printDisks(w io.Writer, s *report.LocalStatus) {
-	tw := cli.PlainTable(w, "DISK", "NODE", "STATE", "WRITTEN", "ALLOCATED", "FREE", "CAPACITY", "PATH")
+	classes := classColumn(s)
+	head := []any{"DISK", "NODE", "STATE", "WRITTEN", "ALLOCATED", "FREE", "CAPACITY", "PATH"}
+	tw := cli.PlainTable(w, classes.insert(head, 2, "CLASS")...)
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		tw.AppendRow(table.Row{d.ID, d.NodeName, diskState(d), cmp.Or(writtenText(d), "-"),
+		tw.AppendRow(classes.insert(table.Row{d.ID, d.NodeName, diskState(d), cmp.Or(writtenText(d), "-"),
 			humanize.IBytes(d.UsedMiB << 20), humanize.IBytes(d.FreeMiB << 20), humanize.IBytes(d.CapacityMiB << 20),
-			d.Label})
+			d.Label}, 2, d.Class))
 	}
 	tw.Render()
 	printTwice(w, s.Disks)
@@ -135,8 +137,10 @@ func (f *deviceFlags) parse(cmd *cobra.Command, t *Target, path string) (err err
 // added returns a new disk as the commands print it. After a dry run, d is nil.
 func (f *deviceFlags) added(d *api.Disk) *diskformat.Added {
 	d = cmp.Or(d, &api.Disk{})
+	detected := f.Class == "" && d.Class != "" && d.Class == d.DetectedClass
 	return &diskformat.Added{Path: f.Path, Disk: d.ID, UUID: d.UUID, CapacityMiB: d.CapacityBytes >> 20,
-		Destroyed: d.Destroyed}
+		Destroyed: d.Destroyed, Class: membership.DiskClass(d.Class),
+		ClassDetected: detected, ClassGuessed: detected && d.ClassGuessed}
 }
 
 func diskAddCommand(t *Target) *cobra.Command {
@@ -148,7 +152,10 @@ func diskAddCommand(t *Target) *cobra.Command {
 
 A device that is not blank is refused: the command then says what --force would
 destroy. A disk that a cluster may still need is accepted only if --destroy also
-names the data that would be lost. With --size, a missing file is created.`,
+names the data that would be lost. With --size, a missing file is created.
+
+The disk's class is detected: ssd or hdd. Virtual disks and the volumes of RAID
+controllers do not reveal it, and get ssd. See also: clade disk set.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := device.parse(cmd, t, args[0]); err != nil {
@@ -165,6 +172,7 @@ names the data that would be lost. With --size, a missing file is created.`,
 		},
 	}
 	device.add(cmd)
+	ClassFlag(cmd, &device.Class)
 	return cmd
 }
 
@@ -219,6 +227,7 @@ it loses nothing.`,
 			}); err != nil {
 				return SayDestroy(cmd, args, err)
 			}
+			warnIfUnlike(cmd, result.Disk)
 			return printReplaced(cmd, t, device.added(result.Disk), d, f.dryRun)
 		}),
 	}
@@ -261,6 +270,7 @@ func printReplaced(cmd *cobra.Command, t *Target, r *diskformat.Added, old *repo
 // PrintDiskAdded shows a disk that was formatted.
 func PrintDiskAdded(w io.Writer, r *diskformat.Added) {
 	fmt.Fprintf(w, "disk %d: %s, capacity %s\n", r.Disk, r.Path, humanize.IBytes(r.CapacityMiB<<20))
+	printDiskClass(w, r)
 	if r.Destroyed != "" {
 		fmt.Fprintf(w, "destroyed there: %s\n", r.Destroyed)
 	}

@@ -42,6 +42,9 @@ func printDisk(line fieldPrinter, s *report.LocalStatus, d *report.DiskStatus, v
 	}
 	line("node", "%s", d.NodeName)
 	line("path", "%s", d.Label)
+	if d.Class != "" && report.Classes(s.Disks).Matter() {
+		line("class", "%s", d.Class)
+	}
 	printDrive(line, d)
 	line("UUID", "%s", d.UUID)
 	line("capacity", "%s", humanize.IBytes(d.CapacityMiB<<20))

@@ -222,11 +222,14 @@ The command returns immediately. 'clade status' says when you can power the node
 func volumeMoveCommand(t *Target) *cobra.Command {
 	var f moveFlags
 	var disks []uint
-	var layout string
+	var layout, class string
 	cmd := &cobra.Command{
 		Use: "migrate VOLUME", Aliases: []string{"move"},
-		Short: "Migrate a volume to other disks or another layout, online",
-		Long: `Migrate a volume to other disks or another layout, while it stays online.
+		Short: "Migrate a volume to another class, other disks or another layout, online",
+		Long: `Migrate a volume to another class, other disks or another layout, while it stays online.
+
+With --class, the volume is migrated to the disks of that class without losing redundancy,
+and is then bound to it. --class any moves nothing, and lets the volume use all disks.
 
 With --disks, the volume is migrated to those disks without losing redundancy, and is
 then pinned to them: rebalancing skips it, and a rebuild uses other disks only if the
@@ -240,17 +243,21 @@ as degraded until the parity is written.
 The command returns immediately: see 'clade migration'. --undo cancels the migration
 or, if there is none, unpins the volume. To have another node serve a volume, see
 'clade handoff'.`,
-		Example: "  clade volume migrate e7.1 --disks 4,5,6 --dry-run\n  clade volume migrate e7.1 --layout 4+2",
+		Example: "  clade volume migrate e7.1 --class hdd --dry-run\n  clade volume migrate e7.1 --layout 4+2",
 		Args:    cli.ExactArgs(1),
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, v *report.VolumeStatus) error {
 			on, err := diskSet(cmd, disks)
+			if err == nil {
+				err = t.explain(service.CheckVolumeClass(s.Status, class))
+			}
 			if err == nil {
 				err = t.known(cmd.Context(), on)
 			}
-			if err == nil && f.undo == (len(on) > 0 || layout != "") {
-				err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2; or --undo alone")
+			if err == nil && f.undo == (len(on) > 0 || layout != "" || class != "") {
+				err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2, "+
+					"or --class; or --undo alone")
 			}
-			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo}
+			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo, Class: membership.DiskClass(class)}
 			done, gets := "volume "+named(v), ""
 			if err == nil && layout != "" {
 				c.Layout, gets, err = f.newLayout(cmd, v, layout)
@@ -260,6 +267,10 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 				return err
 			case f.undo:
 				done += " stays where it is now"
+			case class != "" && gets != "":
+				done += " has the class " + class + ", and" + gets
+			case class != "":
+				done += " has the class " + class
 			case gets != "":
 				done += gets
 			case len(on) > 0:
@@ -273,7 +284,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 				if f.undo {
 					return nodes.Maintenance().CancelMigration(cmd.Context(), byID(v))
 				}
-				spec := api.MigrationSpec{Layout: layout}
+				spec := api.MigrationSpec{Layout: layout, Class: class}
 				spec.Disks, _ = diskIDs(cmd, disks) // checked above
 				return errorOf(nodes.Maintenance().Migrate(cmd.Context(), byID(v), spec, api.ActionOptions{}))
 			}
@@ -282,6 +293,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 	}
 	cmd.Flags().UintSliceVar(&disks, "disks", nil, "the destination disks, as in 4,5,6")
 	cmd.Flags().StringVar(&layout, "layout", "", "the new layout: data+parity, as in 4+2")
+	cmd.Flags().StringVar(&class, "class", "", "the new disk class, or any")
 	f.add(cmd, "cancel the migration")
 	return cmd
 }

@@ -45,6 +45,7 @@ type received struct {
 func snapshotReceiveCommand(t *Target) *cobra.Command {
 	var where, abort bool
 	var keep int
+	var class string
 	var access accessFlags
 	cmd := &cobra.Command{
 		Use: "receive VOLUME", Args: cli.ExactArgs(1),
@@ -80,13 +81,14 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 			case atTerminal(cmd.InOrStdin()):
 				return cli.Fail(cli.Usage, "Put before it: clade snapshot send VOLUME@NAME |, or add: < FILE", "a snapshot is not read from a terminal")
 			}
-			return t.receive(cmd, args[0], keep, &access)
+			return t.receive(cmd, args[0], keep, class, &access)
 		},
 	}
 	cmd.Flags().BoolVar(&where, "where", false, "only print the byte offset at which an interrupted transfer resumes")
 	cmd.Flags().BoolVar(&abort, "abort", false, "discard the volume's unfinished transfer or copy")
 	cmd.Flags().IntVar(&keep, "keep", 0,
 		"afterwards, delete all but this number of the newest snapshots (default: keep all)")
+	cmd.Flags().StringVar(&class, "class", "", "disk class of the volume, if it is created (default: chosen)")
 	access.add(cmd)
 	return cmd
 }
@@ -151,15 +153,19 @@ func (t *Target) abortReceive(cmd *cobra.Command, arg string) error {
 		func(w io.Writer) { fmt.Fprintln(w, text) })
 }
 
-func (t *Target) receive(cmd *cobra.Command, arg string, keep int, access *accessFlags) error {
-	ctx := cmd.Context()
-	var spec api.VolumeSpec
+func (t *Target) receive(cmd *cobra.Command, arg string, keep int, class string, access *accessFlags) error {
+	ctx, spec := cmd.Context(), api.VolumeSpec{Class: class}
 	if err := access.enter(cmd, &spec); err != nil {
 		return err
 	}
 	v, err := t.receiver(ctx, arg)
 	if err != nil {
 		return err
+	}
+	if v != nil && class != "" && class != string(v.Class) {
+		return cli.Refuse(refusal.Exists, "Leave out --class, or first: "+
+			refusal.Command("volume", "migrate", v.Address, "--class", class),
+			"volume %s exists, and is not of class %q", named(v), class)
 	}
 	stdin := bufio.NewReader(cmd.InOrStdin())
 	if _, err := stdin.Peek(1); errors.Is(err, io.EOF) {
@@ -175,6 +181,9 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int, access *acces
 			return err
 		}
 		out.Layout, out.access = v.Layout, accessText(v)
+		if s, err := t.Status(ctx); err == nil && volumeClassText(s, v) != "" {
+			out.access = "class " + volumeClassText(s, v) + ", " + out.access
+		}
 	} else if access.restricts() && !restricted(v) {
 		warn(cmd, fmt.Sprintf("volume %s exists, so it stays open to all hosts. To restrict it: %s", named(v),
 			refusal.Command("volume", "attach", v.Address, "HOST")))

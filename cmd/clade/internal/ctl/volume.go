@@ -39,7 +39,7 @@ func NewVolumeCommand() *cobra.Command {
 type createFlags struct {
 	slot                             int
 	name, size, layout, unit, domain string
-	extent, serial, from             string
+	extent, serial, from, class      string
 	disks                            []uint
 	macs                             uint8
 	strict, noWait, thin             bool
@@ -61,6 +61,9 @@ so M machines may fail simultaneously. The default layout depends on how many ma
 have disks, including those that are down or drained; while a node is down, the volume
 may start degraded. With named racks, the default layout survives the loss of a rack.
 The default slot is the first free one.
+
+With --class, the volume uses only the disks of that class. Without it, Clade prefers
+one class, ssd if possible, and uses other disks only if that class is full.
 
 A volume is thick-provisioned unless you add --thin: it reserves its full capacity now.
 
@@ -114,6 +117,7 @@ func (f *createFlags) add(cmd *cobra.Command) {
 			"otherwise machine, or node if all nodes run on one machine)")
 	fl.StringVar(&f.extent, "extent", "", "size of an extent (default 1GiB)")
 	fl.UintSliceVar(&f.disks, "disks", nil, "use only these disks")
+	fl.StringVar(&f.class, "class", "", "use only disks of this class, or any (default: chosen, or the source's)")
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: generated)")
 	fl.Uint8Var(&f.macs, "macs", 0,
 		"MAC addresses on each SAN path; Linux queues 64 frames for each (default: enough for 2MiB, at most 8)")
@@ -154,7 +158,7 @@ func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (v *api.Volume
 // spec turns the flags into a specification. The cluster chooses what they leave out.
 func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) {
 	spec = api.VolumeSpec{Name: f.name, Thin: f.thin, FailureDomain: f.domain, Strict: f.strict,
-		Serial: f.serial, MACs: f.macs, Layout: f.layout}
+		Serial: f.serial, MACs: f.macs, Layout: f.layout, Class: f.class}
 	if cmd.Flags().Changed("slot") {
 		if spec.Slot = &f.slot; f.slot < 0 || f.slot > membership.MaxSlot {
 			return spec, cli.WrongUsage(cmd, "--slot %d: 0 to %d", f.slot, membership.MaxSlot)
@@ -243,12 +247,16 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	layout, _ := raid.ParseLayout(v.Layout) // a node has written it
 	warnCrowded(cmd, layout, v)
 	warnInOneRack(cmd, s, layout, v)
+	warnIfOutside(cmd, v)
 	t.warnIfFull(cmd)
 	f.access.warnIfExposed(cmd, f.source, v)
 	warnAboutParent(cmd, v)
 	protection := t.checkProtection(cmd, id, v.Served())
 	return t.Print(cmd, v, func(w io.Writer) {
 		fmt.Fprintf(w, "volume %s, %s, layout %s", named(v), humanize.IBytes(v.SizeBytes), v.Layout)
+		if class := volumeClassText(s, v); class != "" {
+			fmt.Fprintf(w, ", class %s", class)
+		}
 		if v.OwnerName != "" {
 			fmt.Fprintf(w, ", served by %s", v.OwnerName)
 		}

@@ -56,6 +56,7 @@ system. To cancel a growth in progress, give the volume's current size.`,
 			if err != nil {
 				return err
 			}
+			warnIfOutside(cmd, v)
 			return t.Print(cmd, v, func(w io.Writer) {
 				switch {
 				case bytes == former:

@@ -61,6 +61,7 @@ ORIGIN is the snapshot that a clone depends on.`,
 var filterKeys = map[string]func(v *report.VolumeStatus) []string{
 	"name":   func(v *report.VolumeStatus) []string { return []string{v.Name, v.Address} },
 	"group":  func(v *report.VolumeStatus) []string { return []string{v.Group} },
+	"class":  func(v *report.VolumeStatus) []string { return []string{string(v.Class)} },
 	"health": func(v *report.VolumeStatus) []string { return []string{v.Health} },
 	"owner":  func(v *report.VolumeStatus) []string { return []string{v.OwnerName} },
 	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
@@ -131,6 +132,8 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 	if wide {
 		head = append(head, "THIN", "WRITTEN", "RAW", "SNAPSHOTS", "IN SYNC", "DOMAIN", "SERIAL", "LABELS")
 	}
+	classes := classColumn(s)
+	head = classes.insert(head, 5, "CLASS")
 	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
@@ -143,6 +146,7 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 		}
 		row := []any{v.Address, v.Name, humanize.IBytes(v.SizeBytes), allocated, v.Layout, v.Health,
 			cmp.Or(v.OwnerName, "-"), hostsCell(v), limit}
+		row = classes.insert(row, 5, v.Class)
 		if replicated {
 			row = append(row, roleCell(v))
 		}

@@ -15,8 +15,8 @@ import (
 )
 
 func volumeShowCommand(t *Target) *cobra.Command {
-	show := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
-		return t.Print(cmd, v, func(w io.Writer) { printVolume(w, v) })
+	show := func(cmd *cobra.Command, _ []string, s *report.LocalStatus, v *report.VolumeStatus) error {
+		return t.Print(cmd, v, func(w io.Writer) { printVolume(w, s, v) })
 	}
 	return &cobra.Command{
 		Use: "show VOLUME", Short: "Show the details of a volume, given by name, address or slot",
@@ -24,7 +24,7 @@ func volumeShowCommand(t *Target) *cobra.Command {
 	}
 }
 
-func printVolume(w io.Writer, v *report.VolumeStatus) {
+func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	line := fieldsTo(w)
 	line("volume", "%s", named(v))
 	line("health", "%s", v.Health)
@@ -55,6 +55,12 @@ func printVolume(w io.Writer, v *report.VolumeStatus) {
 		line("domain", "%s; rack %s has %d shards of an extent", v.Domain, v.InRack.Rack, v.InRack.Shards)
 	} else if v.Domain == membership.DomainRack {
 		line("domain", "%s", v.Domain)
+	}
+	if class := volumeClassText(s, v); class != "" {
+		line("class", "%s", class)
+	}
+	if len(v.OutsideClass) > 0 {
+		line("", "it has shards outside its class, on %s", v.OutsideClass.Text())
 	}
 	if v.OwnerName == "" {
 		line("owner", "none")

@@ -35,7 +35,7 @@ type nodeFlags struct {
 	machine, rack                string
 	admin                        adminFlags
 	san, disks, destroy          []string
-	diskSize                     string
+	diskSize, class              string
 	diskBytes                    uint64 // what diskSize says
 	witness, force, json, serve  bool
 	service                      bool // the packages' service is to run the node, and this command starts it
@@ -57,6 +57,7 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	fl.BoolVar(&f.witness, "witness", false, "add a node that only votes, without disks and volumes")
 	fl.BoolVar(&f.force, "force", false, "destroy the data on the disks; if a cluster may still need them, --destroy is needed too")
 	ctl.DestroyFlag(cmd, &f.destroy)
+	ctl.ClassFlag(cmd, &f.class)
 	fl.BoolVar(&f.json, "json", false, "print the result as JSON")
 	cli.OtherName(cmd, "size", "disk-size")
 	fl.BoolVar(&f.serve, "serve", false, "then run the node, like 'clade serve'; if the directory is prepared already, only run the node")
@@ -147,7 +148,7 @@ start: if the directory is already prepared, the command only runs the node.`,
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: name, Shelf: uint16(shelf), SectorCount: uint8(sectors),
 					Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
-					Destroy: f.destroy, Rack: f.rack})
+					Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class)})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
 				}
@@ -198,7 +199,7 @@ only runs the node.`,
 			find := func() error { return f.find(cmd, member, "", nil) }
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := f.join(cmd, setup.JoinOptions{Dir: f.dir, Addr: token, Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes,
-					Force: f.force, Destroy: f.destroy,
+					Force: f.force, Destroy: f.destroy, Class: membership.DiskClass(f.class),
 					Rack: f.rack})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)

@@ -75,6 +75,17 @@ groups:
           summary: Less than a tenth of the disks' room is free for new or larger volumes.
           command: clade disk list
 
+      - alert: CladeClassNoRoom
+        expr: |
+          sum by (job, class) (max by (job, disk, class) (clade_disk_class_info) * on (job, disk) group_left max by (job, disk) (clade_disk_used_bytes))
+            / max by (job, class) (clade_class_raw_bytes) > 0.9
+          and on (job) count by (job) (max by (job, class) (clade_class_raw_bytes)) > 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Less than a tenth of the disks of class {{ $labels.class }} is free."
+          command: clade df
+
       - alert: CladeVolumeRoomLow
         expr: max by (job, volume) (clade_volume_room_used_ratio) >= 0.75 < 0.9
         for: 5m

@@ -2,6 +2,22 @@
 rule_files: [alerts.yml]
 evaluation_interval: 1m
 tests:
+  - name: the SSDs are full beside empty hard disks
+    interval: 1m
+    input_series:
+      - {series: 'clade_disk_class_info{instance="a",disk="1",class="ssd"}', values: "1x90"}
+      - {series: 'clade_disk_class_info{instance="a",disk="2",class="hdd"}', values: "1x90"}
+      - {series: 'clade_disk_used_bytes{instance="a",node="n1",disk="1"}', values: "95x90"}
+      - {series: 'clade_disk_used_bytes{instance="a",node="n1",disk="2"}', values: "0x90"}
+      - {series: 'clade_class_raw_bytes{instance="a",class="ssd"}', values: "100x90"}
+      - {series: 'clade_class_raw_bytes{instance="a",class="hdd"}', values: "1000x90"}
+    alert_rule_test:
+      - eval_time: 80m
+        alertname: CladeClassNoRoom
+        exp_alerts:
+          - exp_labels: {severity: warning, class: ssd}
+            exp_annotations: {summary: Less than a tenth of the disks of class ssd is free., command: clade df}
+
   - name: a node dies; neither its disk is reported besides it, nor the volume that is degraded by that
     interval: 1m
     input_series:

@@ -1,0 +1,82 @@
+package service
+
+import (
+	"context"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Classes executes the requests about disk classes.
+type Classes struct{ cluster gateway }
+
+// NewClasses returns the part of a service that deals with disk classes.
+func NewClasses(s *Service) Classes { return Classes{s.cluster} }
+
+// List lists the classes with their capacity. It is empty before the upgrade is finished.
+func (s Classes) List(ctx context.Context) ([]api.Class, error) {
+	st, err := s.cluster.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out, classes := []api.Class{}, report.Classes(st.Cluster.Disks)
+	for _, name := range classes.Names() {
+		class := api.Class{Name: string(name), Capacity: *capacityOf(st.Cluster.Capacity.Of(name))}
+		for _, id := range classes.Disks(name) {
+			class.Disks = append(class.Disks, uint32(id))
+		}
+		out = append(out, class)
+	}
+	return out, nil
+}
+
+// UpdateDisk changes the class of a disk.
+func (s Classes) UpdateDisk(ctx context.Context, id string, change api.DiskUpdate) (*api.Disk, error) {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err == nil {
+		err = checkDiskClass(&st.Cluster, change.Class)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c := &membership.DiskSetClass{Disks: raid.DiskSet{d.ID}, Class: membership.DiskClass(change.Class)}
+	if _, err := s.cluster.propose(ctx, c); err != nil {
+		return nil, err
+	}
+	if st, d, err = lookUp(ctx, s.cluster.latest, findDisk, id); err != nil {
+		return nil, err
+	}
+	return new(st.diskOf(d)), nil
+}
+
+// checkDiskClass returns why a disk cannot be given a class.
+func checkDiskClass(s *report.Status, class string) error {
+	if err := membership.DiskClass(class).Valid(); err != nil {
+		return invalid("%v", err)
+	}
+	return checkHasClasses(s)
+}
+
+// CheckVolumeClass returns why a volume cannot be given a class. An empty class is no request.
+func CheckVolumeClass(s *report.Status, class string) error {
+	if class == "" {
+		return nil
+	}
+	if err := checkHasClasses(s); err != nil {
+		return err
+	}
+	if err := membership.DiskClass(class).Among(report.Classes(s.Disks).Names()); err != nil {
+		return invalid("%v", err)
+	}
+	return nil
+}
+
+func checkHasClasses(s *report.Status) error {
+	if membership.CapClasses.At(s.FeatureLevel) {
+		return nil
+	}
+	return fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
+		"disk classes are available only after the upgrade of the cluster is finished")
+}

@@ -1,0 +1,189 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// DiskClassStatus is the class of a disk. All of it is missing before feature level 11.
+type DiskClassStatus struct {
+	Class membership.DiskClass `json:"class,omitempty"`
+	// What its node finds it to be. That determines Class only when the disk is added.
+	DetectedClass membership.DiskClass `json:"detected_class,omitempty"`
+	ClassGuessed  bool                 `json:"class_guessed,omitempty"` // DetectedClass is only a guess
+	// It took Class from the disk that it replaced, although it seems to be of this class.
+	UnlikeClass membership.DiskClass `json:"unlike_class,omitempty"`
+}
+
+func diskClassStatus(d *membership.Disk) DiskClassStatus {
+	found := d.Hardware.Detected
+	return DiskClassStatus{Class: d.Class, DetectedClass: found.Class, ClassGuessed: found.Guessed, UnlikeClass: d.Unlike}
+}
+
+// VolumeClassStatus is the class of a volume. All of it is missing before feature level 11.
+type VolumeClassStatus struct {
+	Class        membership.DiskClass `json:"class,omitempty"`
+	ClassNamed   bool                 `json:"class_named,omitempty"`   // by an operator, so it binds the volume
+	OutsideClass raid.DiskSet         `json:"outside_class,omitempty"` // disks of other classes with its shards
+}
+
+func volumeClassStatus(s *membership.State, v *membership.Volume) VolumeClassStatus {
+	c := &v.Choice
+	return VolumeClassStatus{Class: c.Class.Name, ClassNamed: c.Class.Named, OutsideClass: c.Outside(s, v)}
+}
+
+// Classes answers questions about the classes of a status's disks.
+type Classes []DiskStatus
+
+// Names returns the classes that exist, sorted.
+func (l Classes) Names() (names []membership.DiskClass) {
+	for i := range l {
+		if class := l[i].Class; class != "" && !slices.Contains(names, class) {
+			names = append(names, class)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Disks returns the disks of a class. It is empty for the class any.
+func (l Classes) Disks(class membership.DiskClass) (out raid.DiskSet) {
+	for i := range l {
+		if class != "" && l[i].Class == class {
+			out = append(out, l[i].ID)
+		}
+	}
+	return out
+}
+
+// Matter reports whether classes are worth showing: there are several, or an operator has named
+// the only one.
+func (l Classes) Matter() bool {
+	names := l.Names()
+	return len(names) > 1 || len(names) == 1 && names[0] != membership.ClassSSD && names[0] != membership.ClassHDD
+}
+
+// ChooseLayoutIn is ChooseLayout for a volume of a class. A class that is only preferred decides
+// the layout only if the volume keeps redundancy over machines with it.
+func ChooseLayoutIn(s *Status, class membership.VolumeClass, on raid.DiskSet, asked membership.FailureDomain) (
+	raid.Layout, membership.FailureDomain, error) {
+	if disks := Classes(s.Disks).Disks(class.Name); len(on) == 0 && len(disks) > 0 {
+		layout, domain, err := ChooseLayout(s, disks, asked)
+		if class.Named || err == nil && layout.M > 0 && domain == "" {
+			return layout, domain, err
+		}
+	}
+	return ChooseLayout(s, on, asked)
+}
+
+// ClassCapacity is the space of the disks of one class. A volume with shards in several classes
+// counts in each with its share.
+type ClassCapacity struct {
+	Class membership.DiskClass `json:"class"`
+	Capacity
+}
+
+// addClassCapacities divides the capacity by class, if there are several (P6).
+func (w *View) addClassCapacities(out *Status) {
+	names := Classes(out.Disks).Names()
+	if len(names) < 2 || rule.Off("P6") {
+		return
+	}
+	for _, class := range names {
+		out.Capacity.Classes = append(out.Capacity.Classes, ClassCapacity{class, w.classCapacity(out, class)})
+	}
+}
+
+func (w *View) classCapacity(out *Status, class membership.DiskClass) (c Capacity) {
+	disks, typical := Classes(out.Disks).Disks(class), *w.State
+	typical.Volumes = nil
+	present, taken := map[string]bool{}, uint64(0)
+	for i, v := range w.State.Volumes {
+		x, share := &out.Volumes[i], shareOn(v, disks)
+		part := func(bytes uint64) uint64 { return uint64(float64(bytes) * share) }
+		c.AllocatedBytes += part(x.AllocatedBytes)
+		c.WrittenBytes += part(x.WrittenBytes)
+		taken += part(x.DisksBytes)
+		present[x.Address] = share > 0
+		if x.Class == class {
+			c.ProvisionedBytes, typical.Volumes = c.ProvisionedBytes+x.SizeBytes, append(typical.Volumes, v)
+		} else if !x.Class.Specific() {
+			c.ProvisionedBytes += part(x.SizeBytes)
+		}
+	}
+	usable := c.addDisks(slices.DeleteFunc(slices.Clone(out.Disks), func(d DiskStatus) bool { return d.Class != class }))
+	layout, domain := typicalLayout(&typical, usable)
+	c.addFree(layout, freeMiB(w.State, usable, layout, domain)<<20, taken)
+	c.Holders = slices.DeleteFunc(slices.Clone(out.Capacity.Holders), func(h Holder) bool { return !present[h.Volume] })
+	return c
+}
+
+// shareOn returns the part of a volume's shards that is on some disks, from 0 to 1.
+func shareOn(v *membership.Volume, disks raid.DiskSet) float64 {
+	var there, all uint64
+	for _, m := range v.Data.Members {
+		mib := v.UsedMiB(m.Disk)
+		if all += mib; disks.Has(m.Disk) {
+			there += mib
+		}
+	}
+	return float64(there) / float64(max(all, 1))
+}
+
+// classNotices names the replacements that seem to be another kind of drive (P9), and the volumes
+// with shards outside their class (P5, P7).
+func (w *View) classNotices(out *Status) {
+	for i := range out.Disks {
+		if d := &out.Disks[i]; d.UnlikeClass != "" {
+			what, do := UnlikeText(d.ID, d.DiskClassStatus)
+			out.notice(DiskKey(d.ID)+"-class", do, "%s", what)
+		}
+	}
+	names := Classes(out.Disks).Names()
+	for i, v := range w.State.Volumes {
+		x := &out.Volumes[i]
+		if len(x.OutsideClass) == 0 || v.Choice.Moves {
+			continue
+		}
+		migrate := func(class membership.DiskClass) string {
+			return refusal.Command("volume", "migrate", x.Address, "--class", string(class))
+		}
+		do, kind := "to move them: "+migrate(x.Class), "volumes have shards outside their class"
+		switch {
+		case !slices.Contains(names, x.Class):
+			do = fmt.Sprintf("no disk has the class %s any more, so choose another: %s", x.Class,
+				migrate(w.State.Disk(x.OutsideClass[0]).Class))
+		case x.OutsideClass.SubsetOf(v.Choice.Borrowed):
+			do = fmt.Sprintf("they return automatically when the class can take them: add a disk of class %s, "+
+				"or free space there", x.Class)
+			kind += ", which could not take them"
+		}
+		out.notice(volumeKey(x.ID)+"-class", do+". To accept other classes: "+migrate(membership.ClassAny),
+			"%s", OutsideText(x)).among(kind, x.Address)
+	}
+}
+
+// OutsideText says that a volume has shards outside its class.
+func OutsideText(v *VolumeStatus) string {
+	return fmt.Sprintf("volume %s (%s) has shards outside its class %s, on %s", v.Address, v.Name, v.Class,
+		v.OutsideClass.Text())
+}
+
+// UnlikeText says that a replacement seems to be of another class than it has, and what to do.
+func UnlikeText(id raid.DiskID, c DiskClassStatus) (what, do string) {
+	set := func(class membership.DiskClass) string {
+		return refusal.Command("disk", "set", id, "--class", string(class))
+	}
+	what = fmt.Sprintf("disk %d took the class %s from the disk that it replaced, but seems to be of class %s",
+		id, c.Class, c.UnlikeClass)
+	if c.ClassGuessed && c.UnlikeClass == c.DetectedClass {
+		what += " (a guess)"
+	}
+	return what, fmt.Sprintf("a slower disk slows down every volume on it, so replace it, or: %s. To keep its class: %s",
+		set(c.UnlikeClass), set(c.Class))
+}

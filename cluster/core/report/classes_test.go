@@ -1,0 +1,76 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// mixedCluster is movingCluster with SSDs of 42 GiB below its volume, and a hard disk of 1 TiB in
+// each of their nodes instead of the fourth disk.
+func mixedCluster() *View {
+	w := movingCluster()
+	s := w.State
+	s.Disks, s.NextDisk, w.Open = s.Disks[:3], 7, raid.NewDiskSet(1, 2, 3, 4, 5, 6)
+	for i := range 3 {
+		s.Disks[i].Class, s.Disks[i].CapacityMiB = membership.ClassSSD, 42<<10
+		hdd := s.Disks[i]
+		hdd.ID, hdd.Class, hdd.CapacityMiB = hdd.ID+3, membership.ClassHDD, 1<<20
+		s.Disks = append(s.Disks, hdd)
+	}
+	s.Volumes[0].Data.Size, s.Volumes[0].Choice.Class = 80*gib, membership.NamedClass("ssd")
+	return hearAll(w)
+}
+
+func TestCapacityIsPerClass(t *testing.T) {
+	s := fullStatus(mixedCluster())
+	ssd, hdd := s.Capacity.Of("ssd"), s.Capacity.Of("hdd")
+	if ssd.Text() != "84 GiB usable of 126 GiB raw: 80 GiB allocated (0 B written), 4.0 GiB free; 80 GiB provisioned" {
+		t.Errorf("ssd: %s", ssd.Text())
+	}
+	if hdd.FreeBytes != 2<<40 || hdd.AllocatedBytes != 0 || hdd.ParityBytes != 1<<40 {
+		t.Errorf("hdd: %s", hdd.Text())
+	}
+	if text := noticeText(s, "capacity-ssd"); !strings.HasPrefix(text, "class ssd is nearly full: 95 %") {
+		t.Errorf("%q among %s", text, keys(s.Notices))
+	}
+	if !s.Capacity.Rebuild.Possible || !hdd.Rebuild.Possible || !strings.Contains(ssd.Rebuild.Text(), "another class") {
+		t.Errorf("cluster: %+v; ssd: %+v; hdd: %+v", s.Capacity.Rebuild, ssd.Rebuild, hdd.Rebuild)
+	}
+}
+
+func TestStatusNamesWhatIsOutsideItsClass(t *testing.T) {
+	w := mixedCluster()
+	want := func(key, text string) {
+		t.Helper()
+		if got := noticeText(fullStatus(w), key); !strings.Contains(got, text) {
+			t.Errorf("%q lacks %q", got, text)
+		}
+	}
+	key := volumeKey(1) + "-class"
+	w.State.Disks[2].Class = membership.ClassHDD
+	want(key, "outside its class ssd, on disk 3 -> to move them: clade volume migrate e7.1 --class ssd")
+	w.State.Volumes[0].Choice.Borrowed = raid.DiskSet{3}
+	want(key, "they return automatically")
+	w.State.Disks[0].Class, w.State.Disks[1].Class = "fast", "fast"
+	want(key, "clade volume migrate e7.1 --class fast")
+	w.State.Disks[0].Unlike = membership.ClassHDD
+	want(DiskKey(1)+"-class", "clade disk set 1 --class hdd")
+}
+
+func TestUnexaminedDisksAreNotCalledRebuildable(t *testing.T) {
+	w, watch := movingCluster(), &MoveWatch{}
+	d := w.State.Volumes[0].Data
+	for d.Extents[0].Regions = 1; len(d.Extents) < planBudget; {
+		d.Extents = append(d.Extents, d.Extents[0])
+	}
+	for examined := 1; examined <= len(w.State.Disks); examined++ {
+		var c Capacity
+		watch.rebuilds.add(w.State, &c)
+		if all := examined == len(w.State.Disks); c.Rebuild.Possible != all || c.Rebuild.Pending == all {
+			t.Errorf("after %d disks: %+v", examined, c.Rebuild)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package main
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// playExample runs the worked example of docs/classes.md, with small files for its drives.
+func (s sites) playExample() {
+	s.t.Helper()
+	steps := regexp.MustCompile("(?s)```sh\n(.*?)\n *```\n\n *```text\n(.*?)\n *```")
+	all := steps.FindAllStringSubmatch(readText(s.t, "../../docs/classes.md"), -1)
+	if len(all) < 5 {
+		s.t.Fatalf("the page has only %d steps", len(all))
+	}
+	drive := regexp.MustCompile(`/dev/sdc --node (\w+)`)
+	for _, step := range all {
+		for line := range strings.Lines(step[1]) {
+			line = drive.ReplaceAllString(line, "$$WORK/hdd-$1 --size 256MiB --node $1")
+			line = strings.Replace(strings.TrimPrefix(strings.TrimSpace(line), "clade "), "2TiB", "8MiB", 1)
+			s.expect("n1", line, strings.TrimSpace(step[2]))
+		}
+	}
+}
+
+func TestDiskClasses(t *testing.T) {
+	t.Parallel()
+	s := clusterOf(t, "init --shelf 7 --disk $WORK/a --class ssd", "join $HOST:7770 --disk $WORK/b --class ssd",
+		"join $HOST:7770 --disk $WORK/c --class ssd")
+	out := s.expect("n1", "volume create db --size 4MiB")
+	for _, command := range []string{"df", "disk list", "disk show 1", "volume list", "volume show db", "status"} {
+		out += s.expect("n1", command)
+	}
+	if strings.Contains(strings.ToLower(strings.ReplaceAll(out, t.Name(), "")), "class") {
+		t.Error("a cluster with one class mentions classes")
+	}
+
+	s.playExample()
+	s.await("n1", "disk show 1", "volumes     none")
+	s.expect("n1", "disk list", "CLASS")
+	s.expect("n1", "volume create x --size 1MiB --class sdd", "the classes are hdd, ssd, any", "[exit 2]")
+	s.expect("n1", "volume migrate db --class sdd --dry-run", "the classes are hdd, ssd, any", "[exit 2]")
+	s.expect("n1", "volume create x --size 200MiB --class ssd", "the other classes are hdd (", "[exit 4]")
+	s.expect("n1", "disk set 4 --class any", "reserved", "[exit 2]")
+	s.expect("n1", "disk set 4,99 --class fast", "no disk", "[exit 6]")
+
+	s.expect("n1", "snapshot create archive a")
+	s.expect("n1", "volume clone archive@a clone", "class hdd (chosen automatically)")
+	s.expect("n1", "volume clone archive@a fast --class ssd", "class ssd,")
+	s.expect("n1", "volume create copy --from archive@a", "class hdd (chosen automatically)")
+
+	s.expect("n1", "volume create big --size 100MiB", "class ssd (chosen", "has shards outside its class ssd")
+	s.await("n1", "status", "they return automatically")
+	s.expect("n1", "volume migrate big --class any", "no data has to be migrated")
+
+	s.expect("n1", "disk set 4 --class tape", "no data is moved", "outside their class: e7.1, e7.2", "is suspended")
+	s.await("n1", "status", "clade volume migrate e7.1 --class hdd")
+	s.await("n1", "events", "changed its class from hdd to tape")
+}
