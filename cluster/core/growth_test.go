@@ -3,23 +3,25 @@ package core
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/cryptotest"
 
 	"clade/cluster/core/front"
 	"clade/cluster/core/report"
 	"clade/membership"
+	"clade/membership/statetest"
 	"clade/raid"
 )
 
 // integration/growth runs TestWorkload with statement counters, for few and for many volumes.
 var (
 	workloadVolumes = flag.Int("workload-volumes", 16, "TestWorkload: number of volumes")
-	workloadStages  = flag.Int("workload-stages", 3, "TestWorkload: number of stages to run")
+	workloadStages  = flag.Int("workload-stages", 4, "TestWorkload: number of stages to run")
 )
 
-// TestWorkload has three stages: a setup, in which node 1 gets all volumes; work that visits each
-// volume; and work that must visit no idle volume.
+// TestWorkload has four stages: a setup, in which node 1 gets all volumes; work that visits each
+// volume; work that must visit no idle volume; and the death of node 1.
 func TestWorkload(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	l := newLab(t, 3)
@@ -27,20 +29,16 @@ func TestWorkload(t *testing.T) {
 	l.found()
 	busy := l.createThin(0, 8<<20)
 	l.moveTo(busy, 0, 1)
-	stages := []func(){func() { l.multiply(busy, *workloadVolumes) }, l.visitAll, l.serveOne}
+	stages := []func(){func() { l.multiply(busy, *workloadVolumes) }, l.visitAll, l.serveOne, l.failOver}
 	for _, stage := range stages[:*workloadStages] {
 		stage()
 	}
 }
 
-// multiply puts copies of a volume directly into every node's state. There are too few slots, so
-// the copies share some, and stay on node 1 to keep their MACs there.
+// multiply puts copies of a volume directly into every node's state. Node 1 gets all of them.
 func (l *lab) multiply(id raid.VolumeID, volumes int) {
 	for _, node := range []raid.NodeID{2, 3} {
 		l.must(1, &membership.SetDraining{Node: node, On: true})
-	}
-	for _, b := range l.boxes {
-		b.old = true // no probes, which would find the shared MACs
 	}
 	l.pass(second)
 	for _, b := range l.boxes {
@@ -48,13 +46,14 @@ func (l *lab) multiply(id raid.VolumeID, volumes int) {
 		for i := range s.Disks {
 			s.Disks[i].CapacityMiB *= uint64(volumes)
 		}
+		addShelves(s, volumes/membership.SlotsPerShelf)
 		for len(s.Volumes) < volumes {
 			v, d := *s.Volume(id), s.Volume(id).Data
 			v.Data = &raid.Volume{ID: s.NextVolume, Layout: d.Layout, Size: d.Size, Extents: d.Extents}
 			for _, m := range d.Members {
 				v.Data.Members = append(v.Data.Members, raid.Member{Disk: m.Disk, InSync: true})
 			}
-			v.Name, v.Slot = fmt.Sprint("copy", s.NextVolume), membership.Slot(1+len(s.Volumes)%254)
+			v.Name, v.Slot = fmt.Sprint("copy", s.NextVolume), statetest.NthSlot(len(s.Volumes))
 			s.Volumes, s.NextVolume = append(s.Volumes, &v), s.NextVolume+1
 		}
 	}
@@ -63,6 +62,15 @@ func (l *lab) multiply(id raid.VolumeID, volumes int) {
 	l.until("all volumes sleep", l.asleep)
 	if owners := l.box(1).node.Owners(l.now); len(owners) != volumes || !owners[volumes-1].Serving {
 		l.t.Fatalf("node 1 owns %d of %d volumes", len(owners), volumes)
+	}
+}
+
+func addShelves(s *membership.State, count int) {
+	for i := range uint16(count) {
+		next, _ := s.DryRun(&membership.ShelfSeek{Number: 100 + i})
+		next, _ = next.DryRun(&membership.ShelfClaim{Search: s.Applied})
+		next, _ = next.DryRun(&membership.ShelfReady{Number: 100 + i})
+		s.Shelves = next.Shelves
 	}
 }
 
@@ -94,4 +102,20 @@ func (l *lab) serveOne() {
 			l.t.Fatal("node 1 does not answer the read, or does not lead")
 		}
 	}
+}
+
+// failOver lets the other nodes take over all volumes.
+func (l *lab) failOver() {
+	began, applied := l.now, l.box(2).node.State().Applied
+	l.box(1).kill()
+	l.box(1).proveDeath()
+	unserved := func(v *membership.Volume) bool { return v.Data.Owner == 1 || !v.Data.Active }
+	for slices.ContainsFunc(l.box(2).node.State().Volumes, unserved) {
+		l.pass(10 * ms)
+		if l.now-began > 3*second {
+			l.t.Fatal("the takeovers take more than three seconds")
+		}
+	}
+	l.t.Logf("the takeovers took %d ms and %d commands", (l.now-began)/ms, l.box(2).node.State().Applied-applied)
+	l.until("all volumes sleep", l.asleep)
 }

@@ -269,18 +269,20 @@ func nodeNote(s *report.LocalStatus, n *report.NodeStatus) string {
 func printVolumes(w io.Writer, s *report.LocalStatus) {
 	head := []any{"VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC"}
 	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
-	volumes := byAddress(s.Volumes)
+	volumes := statusRows(s.Volumes)
 	for i := range volumes {
-		if i == statusRowsMax && len(s.Volumes) > statusRowsMax+1 {
-			tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Volumes)-i), "see clade volume list"})
-			break
-		}
 		v := &volumes[i]
 		row := table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health,
 			cli.Cut(w, cmp.Or(v.OwnerName, "-"), 20), inSyncCell(v)}
 		tw.AppendRow(append(row, originColumn(s.Volumes, v)...))
 	}
+	if len(volumes) < len(s.Volumes) {
+		tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Volumes)-len(volumes)), "see clade volume list"})
+	}
 	tw.Render()
+	if len(s.Volumes) > statusSummaryFrom {
+		fmt.Fprintf(w, "%d volumes: %s\n", len(s.Volumes), healthCounts(s.Volumes))
+	}
 	printLimited(w, s)
 }
 

@@ -88,10 +88,19 @@ func limitValues(l *report.LimitStatus) (values []string) {
 
 // printLimited names the volumes whose limits hold requests back now.
 func printLimited(w io.Writer, s *report.LocalStatus) {
+	throttled := 0
 	for i := range s.Volumes {
-		if v := &s.Volumes[i]; v.Limit != nil && v.Limit.Throttled {
+		v := &s.Volumes[i]
+		if v.Limit == nil || !v.Limit.Throttled {
+			continue
+		}
+		throttled++
+		if throttled <= statusRowsMax {
 			fmt.Fprintf(w, "%s is throttled by its QoS limit of %s\n", named(v),
 				strings.Join(limitValues(v.Limit), " and "))
 		}
+	}
+	if throttled > statusRowsMax {
+		fmt.Fprintf(w, "%d more volumes are throttled\n", throttled-statusRowsMax)
 	}
 }
