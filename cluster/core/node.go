@@ -295,8 +295,8 @@ func (n *Node) syncState(all bool) {
 	}
 	var changed volumes
 	for i, mv := range s.Volumes {
-		if i >= len(n.vols) || n.vols[i].ID != mv.Data.ID {
-			n.vols = slices.Insert(n.vols, i, &volume{Volume: n.front.Add(mv), fresh: true})
+		if i >= len(n.vols) || n.vols[i].id != mv.Data.ID {
+			n.vols = slices.Insert(n.vols, i, &volume{Volume: n.front.Add(mv), id: mv.Data.ID, fresh: true})
 		}
 		if v := n.vols[i]; v.Conf != mv || v.fresh {
 			n.volumeChanged(v, mv)

@@ -29,6 +29,8 @@ import (
 
 const (
 	reclaimEveryNs = 100 * ms
+	// A step looks at all volumes, so with thousands it runs less often: once in this time for each.
+	reclaimVolumeNs = ms / 10
 	// releaseLagNs is how long this node's state may take to show space that a volume has released.
 	releaseLagNs = 500 * ms
 )
@@ -104,7 +106,8 @@ func reclaimStep(n *Node) {
 		return
 	}
 	before := r.pressure
-	r.dueNs, r.pressure = n.now+reclaimEveryNs, anyPressure(n.front, &n.book)
+	r.dueNs = n.now + max(reclaimEveryNs, int64(len(n.vols))*reclaimVolumeNs)
+	r.pressure = anyPressure(n.front, &n.book)
 	if !r.pressure && !before {
 		return
 	}

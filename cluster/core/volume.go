@@ -12,8 +12,9 @@ import (
 // volume is what a node keeps of one volume, besides what initiators see of it.
 type volume struct {
 	*front.Volume
-	fresh     bool       // new: not yet processed
-	freeEpoch raid.Epoch // the epoch that FreeNs is about
+	id        raid.VolumeID // saves each step of a search a cache miss
+	fresh     bool          // new: not yet processed
+	freeEpoch raid.Epoch    // the epoch that FreeNs is about
 
 	fence    raid.Epoch       // highest fence of a disk that refused our owner (B: L7)
 	behind   raid.DiskSet     // disks that were too old for our last owner; none once the volume is served

@@ -19,7 +19,7 @@ type volumes []*volume
 
 // of returns the volume with an id, nil if there is none.
 func (l volumes) of(id raid.VolumeID) *volume {
-	i, ok := slices.BinarySearchFunc(l, id, func(v *volume, id raid.VolumeID) int { return cmp.Compare(v.ID, id) })
+	i, ok := slices.BinarySearchFunc(l, id, func(v *volume, id raid.VolumeID) int { return cmp.Compare(v.id, id) })
 	if !ok {
 		return nil
 	}

@@ -18,7 +18,7 @@ import (
 
 const (
 	few, many = 256, 4096
-	stages    = 3
+	stages    = 4
 	counted   = "clade/cluster/core/...,clade/membership/...,clade/raid/owner,clade/raid/blockmap"
 )
 
@@ -40,6 +40,8 @@ func TestWorkGrowsAtMostLinearly(t *testing.T) {
 	// and for timers that expire at other moments.
 	compare(t, "timers, a command and status", small[1], large[1], 6*many/few, 4*many)
 	compare(t, "turns that serve one volume", small[2], large[2], 2, 100)
+	// The leader scans the volumes for each batch of commands, and each window has a few batches.
+	compare(t, "a failover", small[3], large[3], 6*many/few, 400*many)
 }
 
 // compare reports the blocks whose counts grow by more than a factor and a constant.

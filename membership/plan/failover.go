@@ -8,6 +8,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // planRevoke starts revocations for nodes that hold a term but send no heartbeats. Suspicion alone
@@ -67,6 +68,7 @@ type try struct {
 	epoch  raid.Epoch // of the takeover
 	failed int        // consecutive releases without having become active
 	until  int64      // no retry before this time
+	atNs   int64      // when it was proposed
 }
 
 // planTakeover assigns each volume without a live owner to the best candidate. The target of a
@@ -74,7 +76,7 @@ type try struct {
 // (B: L7). Volumes that are in use get their owners first.
 func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []Decision {
 	var out []Decision
-	owned, pending := maps.Clone(p.census.owned), 0
+	owned, pending, starting := maps.Clone(p.census.owned), 0, p.starting(s, nowNs)
 	for _, v := range h.inUseFirst(p.census.unsettled) {
 		if s.OwnerLives(v.Data) {
 			continue
@@ -85,7 +87,7 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 		}
 		n := p.candidate(s, h, v, owned, nowNs)
 		pending += boolRank(n != nil)
-		if pending > takeoverVolumes {
+		if pending > takeoverVolumes || pending+starting > takeoverVolumes && !h.inUse(v) {
 			break
 		}
 		if n == nil || !p.once(nowNs, keyOf("takeover", v.Data.ID, v.Data.Epoch)) {
@@ -98,11 +100,22 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 		next := v.Data.NextEpoch(fenced)
 		owned[n.ID]++
 		p.tried(v.Data.ID, n.ID, next)
+		p.tryOf(v.Data.ID, n.ID).atNs = nowNs
 		out = append(out, Decision{
 			Propose: &membership.Takeover{Vol: v.Data.ID, Epoch: v.Data.Epoch, Next: next, Node: n.ID, Term: n.Term},
 			Why:     fmt.Sprintf("volume %s has no owner: node %s takes it over", v.Name, n.Name)})
 	}
 	return out
+}
+
+// starting counts the recent takeovers that have applied, but whose volumes are not served yet.
+func (p *Planner) starting(s *membership.State, nowNs int64) (count int) {
+	for _, v := range p.census.unsettled {
+		t := p.tryOf(v.ID(), v.Data.Owner)
+		recent := t != nil && nowNs-t.atNs < takeoverPatienceNs && !rule.Off("TAKEOVER_WINDOW")
+		count += boolRank(recent && s.OwnerLives(v.Data) && !v.Data.Active)
+	}
+	return count
 }
 
 // opening reports whether all live nodes have just started, while a volume lacks disks that may

@@ -13,8 +13,11 @@ import (
 const (
 	waveVolumes = 64
 	waveInUse   = 16 // their hosts pause during the handoff, and the pause grows with the wave
-	// takeoverVolumes bounds the takeovers that have not applied yet. Raft accepts 1,024 proposals.
+	// takeoverVolumes bounds the takeovers in progress, because each turn of a node visits all of
+	// them. Volumes in use wait only for those that have not applied yet.
 	takeoverVolumes = 256
+	// takeoverPatienceNs keeps takeovers that wait for disks from delaying the others for long.
+	takeoverPatienceNs = 500e6
 )
 
 // wave is the last wave of rebalancing. Until it has applied, the counts still show the imbalance.

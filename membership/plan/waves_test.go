@@ -66,3 +66,33 @@ func TestVolumesInUseAreTakenOverFirst(t *testing.T) {
 	w.Must(1, &membership.NodeDead{Node: 1, Term: 1})
 	w.want("n1 is dead", "takeover v3 1->2 n2, takeover v1 1->2 n3, takeover v2 1->2 n2")
 }
+
+func TestAMassTakeoverProceedsInWindows(t *testing.T) {
+	const volumes = 4 * takeoverVolumes
+	w := newWorld(t, 3, 1)
+	first := w.State.Volumes[0]
+	for id := raid.VolumeID(2); id <= volumes; id++ {
+		v, data := *first, *first.Data
+		data.ID, v.Data = id, &data
+		w.State.Volumes = append(w.State.Volumes, &v)
+	}
+	opened := raid.VolumeID(0)
+	w.h.InUse = func(id raid.VolumeID) bool { return id == opened }
+	w.Must(1, &membership.NodeDead{Node: 1, Term: 1})
+	expect := func(when string, afterNs int64, want int) {
+		t.Helper()
+		w.tell(afterNs, 2, 3)
+		decisions := w.p.Plan(w.State, &w.h, &w.v, w.now)
+		if len(decisions) != want {
+			t.Fatalf("%s: %d takeovers, want %d", when, len(decisions), want)
+		}
+		for _, d := range decisions {
+			w.Must(2, d.Propose)
+		}
+	}
+	expect("at first", 20*ms, takeoverVolumes)
+	expect("while none is served", 20*ms, 0)
+	opened = volumes
+	expect("when a host has opened a volume", 20*ms, 1)
+	expect("when the first ones wait for too long", takeoverPatienceNs, takeoverVolumes)
+}

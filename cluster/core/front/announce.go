@@ -17,7 +17,11 @@ type announced struct {
 // announceEveryNs (B: L3).
 var announceAfter = [...]int64{0, 50 * ms, 200 * ms, second}
 
-const announceEveryNs = 5 * second
+const (
+	announceEveryNs = 5 * second
+	// Further shelves have thousands of MACs. This is still far below a switch's usual aging time.
+	announceFurtherEveryNs = 30 * second
+)
 
 // announceBurstMax is how many frames of announcements are sent on a path at a time: more would
 // overflow the network card's queue, and answers behind them would be lost. Other volumes follow a
@@ -70,9 +74,12 @@ func (fr *Front) announce() {
 			continue
 		}
 		t.times++
-		if t.times < len(announceAfter) {
+		switch {
+		case t.times < len(announceAfter):
 			t.nextNs = t.activeNs + announceAfter[t.times]
-		} else {
+		case v.Conf.Slot.ShelfIndex() > 0:
+			t.nextNs = fr.now + announceFurtherEveryNs
+		default:
 			t.nextNs = fr.now + announceEveryNs
 		}
 	}

@@ -7,8 +7,9 @@ import (
 	"clade/raid/blockmap"
 )
 
-// idleLookNs is the time between two looks at the snapshots and the space of an idle mapped volume.
-const idleLookNs = second
+// idleLookNs returns the time between two looks at the snapshots and the space of an idle mapped
+// volume. It is a second, and more in a cluster with so many volumes that the looks would add up.
+func idleLookNs(fr *Front) int64 { return max(second, int64(len(fr.vols))*ms) }
 
 // idleUntilNs returns until when a volume needs no visit, unless it gets an input. It returns 0 if
 // the volume has work in progress. Whoever adds work to a visit has to add its condition here.
@@ -42,7 +43,9 @@ func targetIdleUntilNs(v *Volume) int64 {
 		return never
 	case !v.Serving() || !v.opened || v.handoff.beganNs != 0 || len(v.controls)+len(v.limiter.held) > 0:
 		return 0
-	case v.announcements.times < len(announceAfter): // the first announcements have to be punctual
+	case v.announcements.times < len(announceAfter) && v.Conf.Slot.ShelfIndex() == 0:
+		// The first announcements should be punctual. But thousands of volumes that wait for them
+		// would slow every turn, so those of further shelves rely on their timers.
 		return 0
 	}
 	return v.announcements.nextNs
@@ -62,11 +65,11 @@ func (m *Mapped) idleUntilNs() int64 {
 	case v.Conf.ShrinkStage() != membership.ShrinkNone || v.PoolWant().MostMiB > 0:
 		return 0
 	}
-	snapshotSoon := u.have.Keep.Due(fr.Known.wallMs(u.lookedNs+idleLookNs), u.have.TakenMs, false)
+	snapshotSoon := u.have.Keep.Due(fr.Known.wallMs(u.lookedNs+idleLookNs(fr)), u.have.TakenMs, false)
 	if snapshotSoon || u.lookedNs <= v.scheduled.busyNs { // or its report would stay outdated
 		return u.lookedNs + lookNs
 	}
-	return u.lookedNs + idleLookNs
+	return u.lookedNs + idleLookNs(fr)
 }
 
 // idle reports whether the volume is no clone, or one whose flatten has nothing left to do.
