@@ -4,6 +4,7 @@ import (
 	"clade/cluster/core/front"
 	"clade/cluster/core/lease"
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/membership/consensus"
 	"clade/raid"
 )
@@ -39,4 +40,6 @@ type Effects struct {
 	Stop    error // the process must end: see consensus.Group.Stopped
 	NextNs  int64 // call Tick then, at the latest
 	RestNs  int64 // frames may stay in the kernel for this long, as new writes could not be batched yet
+
+	Addresses *membership.Addresses // the shelves have changed; it takes effect before Link
 }

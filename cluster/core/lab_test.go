@@ -39,6 +39,8 @@ type lab struct {
 	paths int // SAN paths of each node; 0: one
 	level int // feature level at which the cluster is founded; 0: the newest
 
+	shelfSearchNs int64 // 0: the default
+
 	unchecked bool // no scan for missed work follows each turn
 	batching  bool // inputs that arrive simultaneously share a turn, as they do in the daemon
 }
@@ -194,7 +196,7 @@ func (b *box) start(proof bool) {
 	opt := Options{ID: b.id, Cluster: labCluster, Shelf: labShelf, Storage: b.log, Revoked: b.revoked, Clients: b.clients,
 		Paths: max(1, b.lab.paths), PathMACs: []aoe.MAC{b.mac}, Group: b.lab.group,
 		Seed: uint64(b.id)<<48 | uint64(b.life+1)<<40, CacheBytes: 1 << 20,
-		Info: b.info()}
+		Info: b.info(), ShelfSearchNs: b.lab.shelfSearchNs}
 	if proof {
 		opt.ProofTerm = b.fileTerm
 	}
@@ -646,8 +648,10 @@ func (l *lab) server(slot membership.Slot) *box {
 	return out
 }
 
+func shelfOf(slot membership.Slot) uint16 { return []uint16{labShelf, furtherShelf}[slot.ShelfIndex()] }
+
 func (l *lab) servingMAC(slot membership.Slot) aoe.MAC {
-	return aoe.ServingMAC([16]byte(labCluster), labShelf, slot.Minor(), 0, 0)
+	return aoe.ServingMAC([16]byte(labCluster), shelfOf(slot), slot.Minor(), 0, 0)
 }
 
 // leaseValidAt looks at the lease without letting time pass.
@@ -693,7 +697,7 @@ func (s *station) receive(frame []byte) {
 // header names a request to a slot's serving MAC, with a new tag.
 func (s *station) header(slot membership.Slot) aoe.Header {
 	s.tag++
-	return aoe.Header{Dst: s.lab.servingMAC(slot), Src: s.mac, Shelf: labShelf, Slot: slot.Minor(),
+	return aoe.Header{Dst: s.lab.servingMAC(slot), Src: s.mac, Shelf: shelfOf(slot), Slot: slot.Minor(),
 		Tag: [4]byte{0x80, 0, s.mac[5], s.tag}}
 }
 

@@ -26,6 +26,7 @@ type leaderDuty struct {
 	planNs   int64
 	deaths   []death // proofs not yet applied
 	deleting []deletion
+	shelves  shelfDuty
 
 	ownerLost bool // a command that has just applied has left a volume without an owner
 	groups    groupDuty
@@ -77,9 +78,7 @@ func (n *Node) noteHealth(from raid.NodeID, hb *wire.Heartbeat) {
 		n.san.Tell(n.now, hb)
 		return
 	}
-	if n.san.Told(n.now, hb) {
-		n.ready.event(Event{Kind: EventRival, Bad: true, Text: rival(n.opt.Shelf).What})
-	}
+	n.ready.rivalsAppeared(n.san.Told(n.now, hb))
 	for _, d := range hb.Disks {
 		if before == nil || !before.Disks.Has(d) {
 			n.vols.tell(d, func(o *owner.Owner) { o.Opened(n.now, d) })

@@ -44,7 +44,8 @@ type Options struct {
 	HeartbeatNs int64 // default 50 ms
 	CacheBytes  int   // stripe caches of all owned volumes; default 64 MiB
 
-	CacheVolumeBytes int // the largest part of CacheBytes for one volume; 0: no bound
+	ShelfSearchNs    int64 // how long the SAN is searched before a shelf is claimed; default 30 s
+	CacheVolumeBytes int   // the largest part of CacheBytes for one volume; 0: no bound
 	Planner          plan.Config
 	Owner            owner.Config // timing and memory only
 }
@@ -102,6 +103,8 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.front.Known.FrameBytes = make([]int, opt.Paths)
 	n.front.Clients.Load(&opt.Clients, group.State().NextVolume, opt.Cluster)
 	n.san = sanpaths.New(sanpaths.Config{Cluster: opt.Cluster, Node: opt.ID, Shelf: opt.Shelf, Paths: opt.Paths, MACs: opt.PathMACs})
+	n.leader.shelves = shelfDuty{searchNs: cmp.Or(opt.ShelfSearchNs, defaultShelfSearchNs), out: &n.ready,
+		book: &n.book, san: &n.san, copies: &n.front.Copies}
 	n.front.Known.Beacon = n.san.LastBeacon()
 	n.syncState(true)
 	return n, nil
@@ -130,7 +133,11 @@ func (n *Node) Latencies() *front.Latencies { return &n.front.Latencies }
 func (n *Node) ClientChanges() uint64 { return n.front.Clients.Changes() }
 
 // KnownClients returns what Options.Clients should be when this node starts again.
-func (n *Node) KnownClients() front.KnownClients { return n.front.Clients.Known(n.opt.Cluster) }
+func (n *Node) KnownClients() front.KnownClients {
+	known := n.front.Clients.Known(n.opt.Cluster)
+	known.FurtherShelves = n.front.Known.Addresses.Numbers()[1:]
+	return known
+}
 
 func (n *Node) bad(f string, a ...any) {
 	n.front.Stats.BadPeer++
@@ -248,8 +255,8 @@ func (n *Node) applied(r *membership.Result) {
 		if r.OK() {
 			n.diskMoved(r.Disk)
 		}
-	case "move":
-		n.copies.want(n.group.Applied(), &n.ready) // the moves wait for these
+	case "move", "shelf_claim":
+		n.copies.want(n.group.Applied(), &n.ready) // the next step waits for these
 	case "control":
 		n.copies.want(n.group.Applied(), &n.ready)
 		if v := n.vols.of(r.Volume); v != nil && r.By == n.opt.ID {
@@ -315,6 +322,10 @@ func (n *Node) syncState(all bool) {
 // followSettings tells the front what the applied state says to all volumes.
 func (n *Node) followSettings() {
 	s, k := n.group.State(), &n.front.Known
+	if at := s.Addresses(); at.Cluster != k.Addresses.Cluster || !slices.Equal(at.Watched(), k.Addresses.Watched()) ||
+		len(at.Shelves.Further) != len(k.Addresses.Shelves.Further) {
+		n.ready.Addresses = new(at)
+	}
 	k.Addresses, k.SectorCount, k.Applied = s.Addresses(), s.SectorCount, n.group.Applied()
 	k.PassesFrames, k.NextVolume, k.State = s.Has(membership.CapPassFrames), s.NextVolume, s
 	var reticent []raid.NodeID

@@ -1,16 +1,11 @@
 package core
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 
 	"clade/aoe"
 	"clade/cluster/core/front"
-	"clade/cluster/core/report"
-	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
-	"clade/membership"
 )
 
 // PathState says whether a SAN path has carrier, and whether its MTU suffices for the cluster's
@@ -54,14 +49,15 @@ func (n *Node) sanStep() {
 			front.TxFrame{Path: f.Path, Header: f.Data, Payload: n.front.Filling(f.Filling)})
 	}
 	n.front.Known.Beacon = n.san.LastBeacon()
+	if n.leader.planner != nil {
+		n.leader.shelves.step(n.now, n.group.State())
+	}
 }
 
 // nodeFrame takes a beacon or a probe of another node; it reports whether the frame was one.
 func (n *Node) nodeFrame(f *front.SANFrame) bool {
-	ok, other := n.san.Beacon(n.now, f.RxNs, n.group.State(), f.Path, f.Data)
-	if other {
-		n.ready.event(Event{Kind: EventRival, Bad: true, Text: rival(n.opt.Shelf).What})
-	}
+	ok, rivals := n.san.Beacon(n.now, f.RxNs, n.group.State(), f.Path, f.Data)
+	n.ready.rivalsAppeared(rivals)
 	if ok {
 		return true
 	}
@@ -94,28 +90,4 @@ func (n *Node) macLost(path int, mac aoe.MAC) {
 	n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot,
 		Text: fmt.Sprintf("frames to %v do not arrive on SAN path %d: "+
 			"its interface receives everything now (promiscuous mode)", mac, path)})
-}
-
-// rival is the problem that another cluster on the SAN uses our shelf. Initiators take two volumes
-// with one address for one volume with several paths, and send each request to either.
-func rival(shelf uint16) *report.Problem {
-	return &report.Problem{Key: "shelf", Do: "stop one of the two clusters immediately, " +
-		"and create it again with another --shelf",
-		What: fmt.Sprintf("another cluster on this SAN also has shelf number %d: "+
-			"initiators MIX UP the volumes of the two, and their data", shelf)}
-}
-
-// mayCreate returns why no volume may be created in a slot, or nil.
-func mayCreate(w *sanpaths.Watch, nowNs int64, at membership.Addresses, slot membership.Slot) error {
-	if w.Rival(nowNs) {
-		p := rival(at.First)
-		return errors.New(p.What + "; " + p.Do)
-	}
-	all := w.Others(nowNs)
-	if i := slices.IndexFunc(all, func(o sanpaths.Other) bool { return o.Slot == slot }); i >= 0 {
-		return fmt.Errorf("%s is taken: another target on this SAN (MAC %s) has that address; "+
-			"stop it, or leave out --slot to get a free one",
-			at.Text(slot), all[i].MAC)
-	}
-	return nil
 }

@@ -20,9 +20,7 @@ func (n *Node) View(nowNs int64) *report.View {
 		Notes: slices.Clone(n.disks.notes),
 		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
 	w.WallMs, w.News = n.book.machine.wallMs(nowNs), report.News(n.admin.news)
-	if n.san.Rival(n.now) {
-		w.Rival = rival(n.opt.Shelf)
-	}
+	w.Conflicts = shelfConflicts(&n.san, nowNs)
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
 		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard,
@@ -30,9 +28,6 @@ func (n *Node) View(nowNs int64) *report.View {
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs),
 			Beats: x.strain.Beats(), AheadMs: x.aheadMs})
-	}
-	for _, o := range n.san.Others(nowNs) {
-		w.Others = append(w.Others, report.OtherTarget{Slot: o.Slot, MAC: o.MAC})
 	}
 	for _, v := range n.vols { // sorted as State.Volumes are
 		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume), IO: v.IO}

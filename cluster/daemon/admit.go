@@ -39,7 +39,7 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 	err = r.inbox.Do(ctx, func() {
 		s := r.node.State()
 		out.Joined = &mesh.Joined{Node: reply.Node, Name: s.Name, Shelf: s.Shelf, SectorCount: s.SectorCount,
-			Keys: s.Keys(), FeatureLevel: s.FeatureLevel}
+			Keys: s.Keys(), FeatureLevel: s.FeatureLevel, Further: s.Addresses().Numbers()[1:]}
 		for i := range s.Nodes {
 			out.Joined.Members = append(out.Joined.Members, mesh.Peer{Node: s.Nodes[i].ID, Addr: s.Nodes[i].Addr})
 		}

@@ -156,6 +156,9 @@ func (r *Runtime) stored(now int64, d storageDone) {
 
 // execute carries out the effects of one Turn.
 func (r *Runtime) execute(rd *core.Effects) {
+	if rd.Addresses != nil { // first, so that answers to a search pass
+		r.san.Follow(rd.Addresses)
+	}
 	r.san.Send(rd.Frames, rd.UntilNs)
 	r.san.Change(rd.Link)
 	if r.peers.send(rd.Peers) { // before the requests to this node's own disks, which have the shorter way

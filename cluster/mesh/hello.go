@@ -79,6 +79,7 @@ type Joined struct {
 	Node        raid.NodeID `json:"node"`
 	Name        string      `json:"name"` // of the cluster
 	Shelf       uint16      `json:"shelf"`
+	Further     []uint16    `json:"further_shelves,omitempty"`
 	SectorCount uint8       `json:"sector_count"`
 	Members     []Peer      `json:"members"`
 

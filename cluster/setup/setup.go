@@ -424,7 +424,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("the wall clock there differs by %s: set both by NTP", d.Round(time.Millisecond)))
 	}
 	for _, path := range opt.Disks {
-		if err := ownuse.RefuseDisk(path, w.Joined.Shelf); err != nil {
+		if err := ownuse.RefuseDisk(path, append(w.Joined.Further, w.Joined.Shelf)...); err != nil {
 			return nil, err
 		}
 	}

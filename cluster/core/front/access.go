@@ -77,6 +77,9 @@ func (v *Volume) Fenced(fr *Front) bool {
 	if !v.Serving() {
 		return false // an owner that ends abandons writes that the next one may still commit
 	}
+	if t := &v.announcements; len(fr.Known.Addresses.Shelves.Further) > 0 && t.nextNs != 0 && t.times == 0 {
+		return false // the volume may have been silent: a new host must be able to find it
+	}
 	for i := range fr.tokens.rows {
 		t := &fr.tokens.rows[i]
 		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFind ||

@@ -11,6 +11,7 @@ type announced struct {
 	times      int   // since then
 	nextNs     int64 // 0: there is nothing to announce
 	repeatedNs int64 // when another node was last seen to send from our MAC
+	wantedNs   int64 // when a host last addressed the volume, or was detached: see silent
 }
 
 // announceAfter are the times of the first announcements after a takeover; then there is one every
@@ -63,6 +64,11 @@ func (fr *Front) announce() {
 		if v.Owner == nil || t.nextNs == 0 || fr.now < t.nextNs || !v.Serving() {
 			continue
 		}
+		if v.silent(&fr.Known.Addresses, &fr.Clients, fr.now) {
+			// It looks again later, because other nodes may report a host.
+			t.times, t.nextNs = len(announceAfter), fr.now+announceFurtherEveryNs
+			continue
+		}
 		if frames >= announceBurstMax {
 			t.nextNs = fr.now + ms
 			continue
@@ -91,6 +97,9 @@ func (fr *Front) announce() {
 // in one burst. An announcement shows the config string, so switches get node beacons alone until
 // that may be shown.
 func (fr *Front) Announce(v *Volume) {
+	if v.silent(&fr.Known.Addresses, &fr.Clients, fr.now) {
+		return
+	}
 	settled := fr.settled(v)
 	audience, all := v.audience()
 	for p, macs := range v.macs {

@@ -15,6 +15,8 @@ import (
 type KnownClients struct {
 	Cluster membership.UUID `json:"cluster"`
 	Clients []KnownClient   `json:"clients"`
+	// FurtherShelves lets a node that has yet to start recognize its own volumes on its host.
+	FurtherShelves []uint16 `json:"further_shelves,omitempty"`
 }
 
 // KnownClient is the last that was heard of a host and a slot. Hosts that have closed their volume

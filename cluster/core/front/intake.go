@@ -49,7 +49,7 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 	var r aoe.Request
 	err := aoe.ParseRequest(f.Data, &r)
 	if fr.now-f.RxNs > IntakeAgeNs {
-		if err != nil || r.Slot == aoe.SlotWildcard || !fr.joins(fr.slots.get(membership.SlotOn(0, r.Slot)), &r, f) {
+		if err != nil || !fr.joins(fr.slots.addressed(&fr.Known.Addresses, &r), &r, f) {
 			fr.Stats.DropOld++
 		}
 		return Old
@@ -66,8 +66,14 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 		tellOccupant(fr, &r, f)
 		return Request
 	}
+	if r.Slot != aoe.SlotWildcard && r.Shelf == aoe.ShelfWildcard {
+		for shelf := range len(fr.Known.Addresses.Shelves.Further) + 1 {
+			fr.frameFor(fr.slots.get(membership.SlotOn(shelf, r.Slot)), &r, f)
+		}
+		return Request
+	}
 	if r.Slot != aoe.SlotWildcard {
-		fr.frameFor(fr.slots.get(membership.SlotOn(0, r.Slot)), &r, f)
+		fr.frameFor(fr.slots.addressed(&fr.Known.Addresses, &r), &r, f)
 		return Request
 	}
 	fr.heedless.asked(&r, fr.now)
@@ -96,6 +102,9 @@ func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
 		v.heard.calmNs = fr.now
 	}
 	v.heard.spokeNs = fr.now
+	if !r.Wildcard() {
+		v.announcements.wantedNs = fr.now
+	}
 	fr.handle(v, r, f)
 }
 

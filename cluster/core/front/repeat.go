@@ -33,10 +33,10 @@ const repeatNs = 5 * ms
 // executed.
 type tagTable [1024]int
 
-// of returns the entry of a request, by source, slot, command, count and first sector.
+// of returns the entry of a request, by source, address, command, count and first sector.
 func (t *tagTable) of(h *aoe.ATAHeader) *int {
 	sum := binary.LittleEndian.Uint32(h[28:]) ^ binary.BigEndian.Uint32(h[8:])<<8 ^
-		uint32(h[18])<<24 ^ uint32(h[26])<<16 ^ uint32(h[27])<<20
+		uint32(h[18])<<24 ^ uint32(binary.BigEndian.Uint16(h[16:]))*0x85EBCA6B ^ uint32(h[26])<<16 ^ uint32(h[27])<<20
 	return &t[sum*0x9E3779B1>>22]
 }
 

@@ -107,6 +107,7 @@ func (c *snapshotCall) export() {
 			c.end(nil, blockmap.ErrNone)
 			return
 		}
+		refused := c.fr.Known.Addresses.CheckAssignable(slot, c.fr.Known.State.Volumes)
 		switch x, taken := c.v.Conf.ExportOf(s.ID), c.fr.slots.get(slot); {
 		case x != nil && x.Slot == slot:
 			c.end(c.reply(*s), nil)
@@ -115,6 +116,8 @@ func (c *snapshotCall) export() {
 				membership.ErrExists, s.Name, c.fr.Known.Addresses.Text(x.Slot)))
 		case taken != nil:
 			c.end(nil, fmt.Errorf("slot %d is %w by %q", slot, membership.ErrExists, taken.Conf.Name))
+		case refused != nil:
+			c.end(nil, refused)
 		default:
 			c.m.pins.propose(c, s.ID, &membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch,
 				ID: c.fr.Known.NextVolume, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size}, c.export)

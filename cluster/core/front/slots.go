@@ -1,6 +1,9 @@
 package front
 
-import "clade/membership"
+import (
+	"clade/aoe"
+	"clade/membership"
+)
 
 // slotTable holds a value for each slot. It is as long as the highest slot that was written.
 type slotTable[T any] []T
@@ -19,4 +22,17 @@ func (t *slotTable[T]) at(slot membership.Slot) *T {
 		*t = append(*t, make([]T, missing)...)
 	}
 	return &(*t)[slot]
+}
+
+// addressed returns the value of the slot that a request names. The wildcard shelf counts as the
+// first one.
+func (t slotTable[T]) addressed(at *membership.Addresses, r *aoe.Request) (value T) {
+	slot, ours := at.SlotAt(r.Shelf, r.Slot)
+	switch {
+	case ours:
+		return t.get(slot)
+	case r.Shelf == aoe.ShelfWildcard:
+		return t.get(membership.SlotOn(0, r.Slot))
+	}
+	return value
 }

@@ -97,6 +97,9 @@ func (fr *Front) Change(v *Volume, mv *membership.Volume, first bool) {
 	fr.followConf(v, mv, first)
 	was := v.Conf
 	v.Conf = mv
+	if was.Access.ShutOut != mv.Access.ShutOut {
+		v.announcements.wantedNs = fr.now
+	}
 	fr.setMACs(v)
 	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
 	v.followExports(fr, mv.Exports)
@@ -174,7 +177,8 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 		v.Map.Member.start()
 	}
 	fr.cache.stale = true
-	v.early, v.opened, v.announcements = nil, false, announced{repeatedNs: v.announcements.repeatedNs}
+	v.early, v.opened, v.announcements = nil, false, announced{repeatedNs: v.announcements.repeatedNs,
+		wantedNs: v.announcements.wantedNs}
 	v.receive(&fr.Wants, true)
 }
 

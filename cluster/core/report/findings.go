@@ -180,8 +180,13 @@ func ranges(addresses []string) string {
 	return strings.Join(parts, ", ")
 }
 
-// bySlot sorts addresses of one shelf.
-func bySlot(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
+// bySlot sorts addresses by shelf and minor.
+func bySlot(a, b string) int {
+	shelfA, _, _ := strings.Cut(a, ".")
+	shelfB, _, _ := strings.Cut(b, ".")
+	numeric := func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) }
+	return cmp.Or(numeric(shelfA, shelfB), numeric(a, b))
+}
 
 // follows reports whether b is the address of the slot after a's.
 func follows(a, b string) bool {

@@ -22,7 +22,7 @@ func Judge(w *View) *Status {
 		SectorCount: s.SectorCount,
 		Self:        w.Self, Leader: w.Leader, LeaderName: nodeName(s, w.Leader), LeaseValid: w.LeaseValid,
 		LeaseLeastNs: w.LeaseLeastNs, Stats: w.Stats,
-		TakenSlots: w.takenSlots(), Problems: []Problem{}, Notices: []Problem{}}
+		Addressing: w.addressing(s), Problems: []Problem{}, Notices: []Problem{}}
 	w.nodes(out)
 	w.disks(out)
 	working := w.Working()

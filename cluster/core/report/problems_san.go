@@ -12,9 +12,7 @@ import (
 
 // sanProblems reports what is wrong on the SAN.
 func (w *View) sanProblems(out *Status) {
-	if p := w.Rival; p != nil {
-		out.add(p.Key, p.Do, "%s", p.What).urgent()
-	}
+	w.Conflicts.problems(w.State, out)
 	w.otherProblems(out)
 	w.hostProblems(out)
 	paths := 0
@@ -196,15 +194,6 @@ func nodeNames(nodes []*NodeStatus) string {
 		names = append(names, x.Name)
 	}
 	return enumerate(names)
-}
-
-// takenSlots returns the slots of the shelf that targets outside of this cluster answer as.
-func (w *View) takenSlots() (out []int) {
-	for _, o := range w.Others {
-		out = append(out, int(o.Slot))
-	}
-	slices.Sort(out)
-	return out
 }
 
 // otherProblems reports volumes that share their address with a target outside of this cluster.

@@ -30,9 +30,8 @@ type Status struct {
 	Volumes      []VolumeStatus `json:"volumes"`
 	Applied      uint64         `json:"applied"` // index of the last command in Raft's log that this status shows
 	Hosts        []HostStatus   `json:"hosts"`
-	// Other targets on the SAN answer as these slots of the shelf.
-	TakenSlots []int     `json:"taken_slots,omitempty"`
-	Problems   []Problem `json:"problems"` // each breaks HEALTHY
+	Addressing
+	Problems []Problem `json:"problems"` // each breaks HEALTHY
 	// Lasting weaknesses that an operator chose: shown, but HEALTHY.
 	Notices []Problem `json:"notices"`
 	Stats   Stats     `json:"stats"`

@@ -35,9 +35,8 @@ type View struct {
 
 	Paths   int           // number of SAN paths
 	Volumes []KnownVolume // what else is known of each of State.Volumes, in the same order
-	Rival   *Problem      // another cluster on the SAN with the same shelf; nil: none
-	Others  []OtherTarget // targets outside of the cluster with addresses of its shelf
-	Plan9   []aoe.MAC     // hosts that lose data at the next long stall
+	Conflicts
+	Plan9 []aoe.MAC // hosts that lose data at the next long stall
 
 	WallMs int64 // this node's wall clock
 	News   News

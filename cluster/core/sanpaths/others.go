@@ -10,7 +10,7 @@ import (
 )
 
 // If two targets have one address, initiators take them for one volume with several paths and send
-// each request to either. Nodes recognise other clusters by their beacons (see Rival). Other
+// each request to either. Nodes recognise other clusters by their beacons (see Rivals). Other
 // vendors' targets send none, so nodes discover them as initiators do.
 //
 // Not every node hears them: a witness has no SAN, and cables break. So heartbeats report them, and
@@ -33,20 +33,28 @@ const (
 	ToldLaterNs = second
 )
 
-// Other is a target outside of this cluster that answers as a slot of our shelf.
+// Other is a target outside of this cluster that answers as one of our slots.
 type Other struct {
 	Slot membership.Slot
 	MAC  aoe.MAC
 	ns   int64 // when it was heard last
 }
 
-// seek adds a discovery for all slots of this shelf on every path, if one is due.
-func (w *Watch) seek(nowNs int64, out []Frame) []Frame {
+// seek adds a discovery for each of the cluster's shelves on every path, if they are due.
+func (w *Watch) seek(nowNs int64, s *membership.State, out []Frame) []Frame {
 	if w.soughtNs != 0 && nowNs-w.soughtNs < SeekEveryNs {
 		return out
 	}
 	w.soughtNs = nowNs
-	h := aoe.Header{Dst: aoe.Broadcast, Shelf: w.cfg.Shelf, Slot: aoe.SlotWildcard}
+	for _, shelf := range s.Addresses().Numbers() {
+		out = append(out, w.discoveries(shelf)...)
+	}
+	return out
+}
+
+// discoveries returns a discovery for all slots of a shelf on each path that has a carrier.
+func (w *Watch) discoveries(shelf uint16) (out []Frame) {
+	h := aoe.Header{Dst: aoe.Broadcast, Shelf: shelf, Slot: aoe.SlotWildcard}
 	binary.BigEndian.PutUint32(h.Tag[:], SeekTag)
 	for i := range w.ports {
 		if w.sends(i) {
@@ -63,7 +71,7 @@ func Seeks(r *aoe.Request) bool {
 	return r.Slot == aoe.SlotWildcard && r.Command == aoe.CommandConfig && binary.BigEndian.Uint32(r.Tag[:]) == SeekTag
 }
 
-// Response notes a target outside of this cluster that answers as a slot of our shelf, or announces
+// Response notes a target outside of this cluster that answers as one of our slots, or announces
 // itself there.
 func (w *Watch) Response(nowNs int64, s *membership.State, frame []byte) {
 	var r aoe.Response
@@ -71,6 +79,7 @@ func (w *Watch) Response(nowNs int64, s *membership.State, frame []byte) {
 		r.Slot == aoe.SlotWildcard {
 		return
 	}
+	w.shelves.found(r.Shelf, "another target", r.Src)
 	slot, ourShelf := s.Addresses().SlotAt(r.Shelf, r.Slot)
 	if served, ourMAC := s.Addresses().SlotOf(r.Src); !ourShelf || ourMAC && served == slot {
 		return
@@ -79,7 +88,7 @@ func (w *Watch) Response(nowNs int64, s *membership.State, frame []byte) {
 	w.others = append(w.others, Other{slot, r.Src, nowNs})
 }
 
-// Others returns the targets outside of this cluster that answer as slots of our shelf.
+// Others returns the targets outside of this cluster that answer as our slots.
 func (w *Watch) Others(nowNs int64) (out []Other) {
 	for _, o := range w.others {
 		if nowNs-o.ns <= OtherGoneNs {
@@ -89,22 +98,17 @@ func (w *Watch) Others(nowNs int64) (out []Other) {
 	return out
 }
 
-// Rival reports whether there is another cluster on the SAN that uses our shelf.
-func (w *Watch) Rival(nowNs int64) bool { return w.rivalNs != 0 && nowNs-w.rivalNs <= RivalGoneNs }
-
 // Tell adds to a heartbeat what this node knows of other targets and clusters with the addresses of
 // its own.
 func (w *Watch) Tell(nowNs int64, hb *wire.Heartbeat) {
 	for _, o := range w.Others(nowNs) {
 		hb.Others = append(hb.Others, wire.OtherReport{Slot: o.Slot, MAC: o.MAC, Age: nowNs - o.ns})
 	}
-	if w.Rival(nowNs) {
-		hb.Rival = nowNs - w.rivalNs + 1
-	}
+	w.tellShelves(nowNs, hb)
 }
 
-// Told takes over what another node has heard. It reports whether a rival has appeared.
-func (w *Watch) Told(nowNs int64, hb *wire.Heartbeat) (rival bool) {
+// Told takes over what another node has heard. It returns the shelves that have a new rival.
+func (w *Watch) Told(nowNs int64, hb *wire.Heartbeat) (rivals []uint16) {
 	for _, r := range hb.Others {
 		at := nowNs - max(r.Age, 0)
 		if i := slices.IndexFunc(w.others, func(o Other) bool { return o.Slot == r.Slot }); i < 0 {
@@ -113,10 +117,5 @@ func (w *Watch) Told(nowNs int64, hb *wire.Heartbeat) (rival bool) {
 			w.others[i] = Other{r.Slot, r.MAC, at}
 		}
 	}
-	if at := nowNs - hb.Rival; hb.Rival > 0 && at-w.rivalNs > ToldLaterNs {
-		known := w.Rival(nowNs)
-		w.rivalNs = at
-		return !known && w.Rival(nowNs)
-	}
-	return false
+	return w.toldRivals(nowNs, hb)
 }

@@ -44,7 +44,7 @@ type Watch struct {
 	hurryNs  int64 // when a lost probe is repeated; 0: none is lost
 	lost     []lostMAC
 	barred   []lostMAC // see barredOn
-	rivalNs  int64     // last beacon of another cluster that uses our shelf; 0: never
+	shelves  shelves
 	others   []Other
 	soughtNs int64 // when this node last looked for other targets; 0: it is due
 }
@@ -103,6 +103,7 @@ func (w *Watch) Port(path int, carrier, mtuOK bool) (back, lost bool) {
 	back = carrier && !p.carrier
 	if back {
 		w.soughtNs = 0
+		w.shelves.restartSearches()
 	}
 	lost = p.carrier && !carrier
 	p.carrier, p.mtuOK = carrier, mtuOK
@@ -139,14 +140,7 @@ func (w *Watch) Step(nowNs int64, s *membership.State) (out []Frame) {
 	}
 	w.beaconNs = nowNs
 	w.seq++
-	for i := range w.ports {
-		if w.sends(i) {
-			b := w.LastBeacon()
-			b.Path = uint8(i)
-			out = append(out, Frame{Path: i, Data: aoe.AppendNodeBeacon(nil, w.cfg.MACs[i], b)})
-		}
-	}
-	return w.probe(nowNs, s, w.seek(nowNs, out))
+	return w.probe(nowNs, s, w.search(nowNs, s.Shelves.Searches, w.seek(nowNs, s, w.beacons(nowNs, s))))
 }
 
 // LastBeacon returns the beacon that was sent last, without its path. Serving MACs are announced
@@ -157,21 +151,19 @@ func (w *Watch) LastBeacon() aoe.NodeBeacon {
 
 func (w *Watch) sends(path int) bool { return path < len(w.cfg.MACs) && w.ports[path].carrier }
 
-// Beacon takes a frame that may be another node's beacon; ok reports whether it was one. rival
-// reports that another cluster with our shelf number has appeared. rxNs is when the kernel received
-// the frame.
-func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame []byte) (ok, rival bool) {
+// Beacon takes a frame that may be another node's beacon; ok reports whether it was one. rivals are
+// the shelves of ours on which another cluster has appeared. rxNs is when the kernel received the
+// frame.
+func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame []byte) (ok bool, rivals []uint16) {
 	b, ok := aoe.ParseNodeBeacon(frame)
-	if !ok {
-		return false, false
-	}
-	if b.Cluster != [16]byte(w.cfg.Cluster) && b.Shelf == w.cfg.Shelf {
-		rival = !w.Rival(nowNs)
-		w.rivalNs = nowNs
-	}
 	node := raid.NodeID(b.Node)
-	if b.Cluster != [16]byte(w.cfg.Cluster) || node == w.cfg.Node {
-		return true, rival
+	switch {
+	case !ok:
+		return false, nil
+	case b.Cluster != [16]byte(w.cfg.Cluster):
+		return true, w.foreignBeacon(nowNs, s, b.Shelf, frame)
+	case node == w.cfg.Node, b.Shelf != w.cfg.Shelf && slices.Contains(s.Addresses().Numbers(), b.Shelf):
+		return true, nil // beacons for single shelves are meant for other clusters
 	}
 	p := &w.ports[path]
 	if nowNs-p.beaconNs > listenGapNs {
@@ -193,7 +185,7 @@ func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame [
 		// Beacons for masked volumes come from serving MACs.
 		w.links.heard(node, path, mac, w.tests(s, node))
 	}
-	return true, rival
+	return true, nil
 }
 
 // Initiator notes that an initiator was heard on a path.

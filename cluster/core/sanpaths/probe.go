@@ -110,8 +110,10 @@ func (w *Watch) probe(nowNs int64, s *membership.State, out []Frame) []Frame {
 
 // servedBy returns tests for the serving MACs that another node has on a path now.
 func servedBy(s *membership.State, id raid.NodeID, path int) (out []test) {
+	at := s.Addresses()
 	for _, v := range s.Volumes {
-		if d := v.Data; d.Owner == id && d.Active && d.Released < d.Epoch && s.OwnerLives(d) {
+		// An answer would put the MACs of a silent volume into the switches' tables.
+		if d := v.Data; d.Owner == id && d.Active && d.Released < d.Epoch && s.OwnerLives(d) && !at.MayBeSilent(v) {
 			for _, mac := range servingMACs(s, v, path) {
 				out = append(out, test{mac: mac, vol: d.ID, epoch: d.Epoch})
 			}

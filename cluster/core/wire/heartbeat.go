@@ -37,6 +37,8 @@ type Heartbeat struct {
 
 	Others []OtherReport `json:",omitempty"` // targets outside of the cluster that answer at addresses of its shelf
 	Rival  int64         `json:",omitempty"` // ns since another cluster with the same shelf was heard; 0: none is there
+
+	Shelves ShelvesReport `json:",omitzero"`
 }
 
 // Volume returns the report on a volume, or nil if there is none. h may be nil.

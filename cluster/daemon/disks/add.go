@@ -79,7 +79,11 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (diskformat.Added, erro
 			return diskformat.Added{}, err
 		}
 	}
-	if err := ownuse.RefuseDisk(path, m.opt.ID.Shelf); err != nil {
+	var shelves []uint16
+	if err := m.opt.Inbox.Do(ctx, func() { shelves = m.opt.Node.State().Addresses().Numbers() }); err != nil {
+		return diskformat.Added{}, err
+	}
+	if err := ownuse.RefuseDisk(path, append(shelves, m.opt.ID.Shelf)...); err != nil {
 		return diskformat.Added{}, err
 	}
 	// A path that is already in use would fail at its lock, with a message that explains nothing.

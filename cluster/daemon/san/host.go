@@ -18,8 +18,8 @@ type hostUse struct {
 // lookAtHostEvery is how many calls of the watch pass until it looks again.
 const lookAtHostEvery = 25
 
-func lookAtHost(h ownuse.Host, shelf uint16) *hostUse {
-	return &hostUse{h.Volumes(shelf), h.Swaps(shelf)}
+func lookAtHost(h ownuse.Host, shelves []uint16) *hostUse {
+	return &hostUse{h.Volumes(shelves...), h.Swaps(shelves...)}
 }
 
 // problems reports use that stands still while this node serves the volumes. paths are the node's own.

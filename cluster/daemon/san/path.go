@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/front"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/clock"
+	"clade/membership"
 )
 
 const (
@@ -30,10 +31,10 @@ type path struct {
 	next   int // frames[next:have] are received but not yet handed to the node
 	have   int
 	empty  bool // the kernel's queue was seen empty in this turn
-	joined []aoe.MAC
-	slots  *link.Slots // for which the port takes requests; nil: it has not been told
-	again  bool        // the interface has refused one of joined: try again
-	all    bool        // switch it to promiscuous mode
+	joined map[aoe.MAC]bool
+	slots  []link.ShelfSlots // for which the port takes requests; nil: it has not been told
+	again  bool              // the interface has refused one of joined: try again
+	all    bool              // switch it to promiscuous mode
 	tx     []link.TxFrame
 	why    string // the last report of the watch
 	known  bool
@@ -42,6 +43,7 @@ type path struct {
 	host   *link.OwnHost
 
 	sectorCount uint8
+	addresses   membership.Addresses
 	dropJump    uint64         // frames dropped because the wall clock had jumped
 	ownDrops    uint64         // dropped beacons and dropJump, as last reported
 	dropped     func(path int) // Options.Dropped
@@ -182,12 +184,13 @@ func (p *path) forget() { p.next, p.have = 0, 0 }
 
 // change joins or leaves a serving MAC. A port that is not open does so when it is opened.
 func (p *path) change(mac aoe.MAC, join bool) error {
-	at := slices.Index(p.joined, mac)
-	switch {
-	case join && at < 0:
-		p.joined = append(p.joined, mac)
-	case !join && at >= 0:
-		p.joined = slices.Delete(p.joined, at, at+1)
+	if p.joined == nil {
+		p.joined = map[aoe.MAC]bool{}
+	}
+	if join {
+		p.joined[mac] = true
+	} else {
+		delete(p.joined, mac)
 	}
 	if p.port == nil {
 		return nil
@@ -212,7 +215,7 @@ func (p *path) receiveAll() error {
 // rejoin joins all serving MACs again: an interface may have refused one for lack of memory, and would then not receive the initiators' frames.
 func (p *path) rejoin() error {
 	errs := []error{p.filter(nil)}
-	for _, mac := range p.joined {
+	for mac := range p.joined {
 		errs = append(errs, p.port.Join(mac))
 	}
 	if p.all {

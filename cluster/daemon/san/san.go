@@ -21,6 +21,7 @@ import (
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/local/ownuse"
 	"clade/cluster/refusal"
+	"clade/membership"
 )
 
 // Options says which interfaces there are, and where their frames go.
@@ -45,13 +46,17 @@ type SAN struct {
 	arrived bool             // paths have, or may have, frames
 	deaf    bool             // the poller lacks a port that was opened late
 	use     atomic.Pointer[hostUse]
+
+	addresses atomic.Pointer[membership.Addresses] // for the watch
 }
 
 // Open opens the paths. The node starts without those that cannot be opened; Watch tries them again.
 func Open(opt Options) (*SAN, error) {
 	s := &SAN{opt: opt, buf: make([]front.SANFrame, 0, intakeFramesMax)}
+	at := membership.Addresses{First: opt.Shelf}
+	s.addresses.Store(&at)
 	for i, port := range opt.Ports {
-		p := &path{index: i, spec: port.Name(), sectorCount: opt.SectorCount, dropped: opt.Dropped}
+		p := &path{index: i, spec: port.Name(), sectorCount: opt.SectorCount, dropped: opt.Dropped, addresses: at}
 		if err := p.open(port); err != nil {
 			return s, fmt.Errorf("runtime: SAN path %d: %w", i, err)
 		}
@@ -61,7 +66,7 @@ func Open(opt Options) (*SAN, error) {
 		return s, s.newPoller()
 	}
 	for i, spec := range opt.Interfaces {
-		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, dropped: opt.Dropped,
+		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, dropped: opt.Dropped, addresses: at,
 			host: &link.OwnHost{Instance: opt.Node}}
 		s.paths = append(s.paths, p)
 		port, err := s.openPort(p)
@@ -230,7 +235,7 @@ func (s *SAN) Watch(put func(any) bool) (look, glance func()) {
 	looks := 0
 	return func() {
 		if looks%lookAtHostEvery == 0 {
-			s.use.Store(lookAtHost(ownuse.Host{}, s.opt.Shelf))
+			s.use.Store(lookAtHost(ownuse.Host{}, s.addresses.Load().Numbers()))
 		}
 		looks++
 		for i, p := range s.paths {

@@ -28,10 +28,13 @@ type Volume struct {
 	Interfaces []string // over which the driver reaches it
 }
 
-// Volumes returns those of one shelf.
-func (h Host) Volumes(shelf uint16) (out []Volume) {
-	found, _ := filepath.Glob(filepath.Join(h.Root, fmt.Sprintf("/sys/block/etherd!e%d.*", shelf))) // the pattern is good
+// Volumes returns those of the given shelves.
+func (h Host) Volumes(shelves ...uint16) (out []Volume) {
+	found, _ := filepath.Glob(filepath.Join(h.Root, "/sys/block/etherd!e*")) // the pattern is good
 	for _, path := range found {
+		if volumeOn(path, shelves) == "" {
+			continue
+		}
 		netif, _ := os.ReadFile(filepath.Join(path, "netif")) // a device that has just gone: on none
 		out = append(out, Volume{strings.TrimPrefix(filepath.Base(path), "etherd!"),
 			strings.FieldsFunc(strings.TrimSpace(string(netif)), func(r rune) bool { return r == ',' })})
@@ -39,24 +42,25 @@ func (h Host) Volumes(shelf uint16) (out []Volume) {
 	return out
 }
 
-// RefuseDisk refuses a disk of a node, or a file that is to be one, on a volume of the node's own shelf.
-func RefuseDisk(path string, shelf uint16) error { return Host{}.refuseDisk(path, shelf) }
+// RefuseDisk refuses a disk of a node, or a file that is to be one, on a volume of the node's own
+// shelves.
+func RefuseDisk(path string, shelves ...uint16) error { return Host{}.refuseDisk(path, shelves...) }
 
-func (h Host) refuseDisk(path string, shelf uint16) error {
+func (h Host) refuseDisk(path string, shelves ...uint16) error {
 	at := path
 	if _, err := os.Stat(at); err != nil {
 		at = filepath.Dir(at)
 	}
-	if v := h.Under(at, shelf); v != "" {
+	if v := h.Under(at, shelves...); v != "" {
 		return refusal.New("name a disk of this host", "disk %s is stored on %s, a volume of this cluster, "+
 			"which would deadlock", path, v)
 	}
 	return nil
 }
 
-// Under returns the volume of a shelf on which a file, a directory or a block device lies, be it through partitions, LVM, RAID or LUKS.
-// Empty: it lies on none.
-func (h Host) Under(path string, shelf uint16) string {
+// Under returns the volume of the given shelves that stores a file, a directory or a block device,
+// be it through partitions, LVM, RAID or LUKS. It returns "" if there is none.
+func (h Host) Under(path string, shelves ...uint16) string {
 	at := h.device(path)
 	if strings.HasPrefix(at, "0:") { // btrfs and others number their files in their own way
 		at = h.mounted(path)
@@ -64,7 +68,7 @@ func (h Host) Under(path string, shelf uint16) string {
 	if at == "" {
 		return "" // the program that opens it says what is wrong
 	}
-	return h.under("/sys/dev/block/"+at, shelf)
+	return h.under("/sys/dev/block/"+at, shelves...)
 }
 
 func (h Host) device(path string) string {
@@ -101,33 +105,42 @@ func (h Host) mounted(path string) string {
 
 var isVolume = regexp.MustCompile(`^etherd!(e(\d+)\.\d+)(p\d+)?$`)
 
+// volumeOn returns the address of a block device in /sys if it is a volume on one of the shelves.
+func volumeOn(path string, shelves []uint16) string {
+	m := isVolume.FindStringSubmatch(filepath.Base(path))
+	if m == nil || !slices.ContainsFunc(shelves, func(shelf uint16) bool { return m[2] == fmt.Sprint(shelf) }) {
+		return ""
+	}
+	return m[1]
+}
+
 // under follows a block device in /sys down to what it consists of.
-func (h Host) under(path string, shelf uint16) string {
+func (h Host) under(path string, shelves ...uint16) string {
 	real, err := filepath.EvalSymlinks(filepath.Join(h.Root, path))
 	if err != nil {
 		return ""
 	}
-	if m := isVolume.FindStringSubmatch(filepath.Base(real)); m != nil && m[2] == fmt.Sprint(shelf) {
-		return m[1]
+	if v := volumeOn(real, shelves); v != "" {
+		return v
 	}
 	if _, err := os.Stat(filepath.Join(real, "partition")); err == nil {
 		real = filepath.Dir(real)
 	}
 	parts, _ := filepath.Glob(filepath.Join(real, "slaves", "*")) // the pattern is good
 	for _, p := range parts {
-		if v := h.under(strings.TrimPrefix(p, filepath.Clean(h.Root)), shelf); v != "" {
+		if v := h.under(strings.TrimPrefix(p, filepath.Clean(h.Root)), shelves...); v != "" {
 			return v
 		}
 	}
 	return ""
 }
 
-// Swaps returns the volumes of a shelf to which the host swaps.
-func (h Host) Swaps(shelf uint16) (out []string) {
+// Swaps returns the volumes of the given shelves to which the host swaps.
+func (h Host) Swaps(shelves ...uint16) (out []string) {
 	text, _ := os.ReadFile(filepath.Join(h.Root, "/proc/swaps")) // a kernel without swap
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) > 1 && strings.HasPrefix(f[0], "/") {
-			if v := h.Under(f[0], shelf); v != "" && !slices.Contains(out, v) {
+			if v := h.Under(f[0], shelves...); v != "" && !slices.Contains(out, v) {
 				out = append(out, v)
 			}
 		}

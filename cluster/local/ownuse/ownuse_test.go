@@ -50,13 +50,13 @@ func TestUnder(t *testing.T) {
 		"btrfs": {dir: "0:40", "/dev/mapper/vg-data": "253:3", "/": "8:1"},
 	} {
 		h.number = func(path string) string { return number[path] }
-		if got := h.Under(dir, 7); got != "e7.2" {
+		if got := h.Under(dir, 3, 7); got != "e7.2" {
 			t.Errorf("%s: on %q, want e7.2", name, got)
 		}
 		if got := h.Under(dir, 8) + h.Under("/", 7); got != "" {
 			t.Errorf("%s: on %q of another shelf, or another disk", name, got)
 		}
-		if got := h.Swaps(7); fmt.Sprint(got) != "[e7.2]" {
+		if got := h.Swaps(3, 7); fmt.Sprint(got) != "[e7.2]" {
 			t.Errorf("%s: swaps to %v, want e7.2", name, got)
 		}
 		if got := h.Under(filepath.Join(dir, "missing"), 7); got != "" {
@@ -71,7 +71,7 @@ func TestUnder(t *testing.T) {
 			t.Errorf("%s: a disk elsewhere: %v", name, err)
 		}
 	}
-	if got := h.Volumes(7); fmt.Sprint(got) != "[{e7.2 [san0 san1]}]" {
+	if got := h.Volumes(3, 7); fmt.Sprint(got) != "[{e7.2 [san0 san1]}]" {
 		t.Errorf("volumes %v", got)
 	}
 }

@@ -155,9 +155,11 @@ func (p *Plan) heard(b *aoe.NodeBeacon, where string) error {
 	switch {
 	case b.Cluster == [16]byte(p.state.ID()):
 		return refusal.New("stop it first", "a node of cluster %s is heard on %s", p.Name, where)
-	case b.Shelf == p.Shelf:
+	case slices.Contains(p.state.Addresses().Numbers(), b.Shelf):
 		return refusal.New("if cluster "+p.Name+" was recovered there, join it with a token of clade node invite, and attach the disks again: clade disk attach. "+
-			"If it is a different cluster, stop its nodes first: hosts would mix up the volumes of both", "another cluster with shelf %d is heard on %s", p.Shelf, where)
+			"If it is a different cluster, stop its nodes first: hosts would mix up the volumes of both",
+			"another cluster with shelf %d is heard on %s",
+			b.Shelf, where)
 	}
 	return nil
 }

@@ -124,6 +124,8 @@ func Listen(ctx context.Context, nics []NIC) error {
 func (n *NIC) hear(frame []byte, own aoe.MAC) {
 	if b, ok := aoe.ParseNodeBeacon(frame); ok {
 		n.Paths[b.Cluster] = b.Path
+		further := aoe.ParseBeaconShelves(frame)
+		n.shelves = slices.Concat(n.shelves, further.Claimed, further.Sought)
 		if b.Shelf != aoe.ShelfWildcard {
 			n.shelves = append(n.shelves, b.Shelf)
 		}

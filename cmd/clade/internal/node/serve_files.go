@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"syscall"
 
+	"clade/cluster/core/front"
 	"clade/cluster/local/datadir"
 	"clade/cluster/local/ownuse"
 	"clade/cluster/refusal"
@@ -45,7 +46,9 @@ func standsAlone(dir string) error {
 	if err != nil {
 		return nil //nolint:nilerr // the worker says what is wrong
 	}
-	if v := (ownuse.Host{}).Under(dir, id.Shelf); v != "" {
+	var known front.KnownClients
+	_ = datadir.ReadJSON(filepath.Join(dir, datadir.ClientsFile), &known) // it may be missing
+	if v := (ownuse.Host{}).Under(dir, append(known.FurtherShelves, id.Shelf)...); v != "" {
 		return cli.Fail(cli.Refused, "Move the directory to a local disk, and name it with --dir.",
 			"%s is stored on %s, a volume of this node's own cluster", dir, v)
 	}
