@@ -90,6 +90,10 @@ var nodeStages = []stage{
 		accepted("volume migrate mirror --class any", `PUT /v1/volumes/mirror/migration {"class":"any"}`),
 		accepted("drain n1", "PUT /v1/nodes/n1/drain"),
 	}},
+	{at: "n1", prepare: running("n1", "node set n1 --rack a"), actions: []action{
+		refused("drain --rack b", "PUT /v1/racks/b/drain"),
+		accepted("drain --rack a", "PUT /v1/racks/a/drain"),
+	}},
 	{at: "n1", prepare: func(s sites) {
 		running("n1", "volume create during --size 4MiB", "volume delete during --yes", "drain n1 --undo")(s)
 		s.wait("n1", "any one node may stop now")

@@ -32,6 +32,9 @@ func (l *Lab) memberFlags(i int, disks []string) []string {
 	if n.Machine != "" {
 		args = append(args, "--machine", n.Machine)
 	}
+	if n.Rack != "" {
+		args = append(args, "--rack", n.Rack)
+	}
 	for p := range l.Spec.SANPaths {
 		args = append(args, "--san", sanNIC(p))
 	}
@@ -68,6 +71,17 @@ func (l *Lab) serveArgs(i int) []string {
 
 // via are the flags that send an operator's command to a node.
 func (l *Lab) via(node string) []string { return []string{"--dir", l.nodeDir(node)} }
+
+// classArgs returns the commands that give the disks their classes. Disks are numbered in the order
+// in which the nodes have joined.
+func (l *Lab) classArgs(via string) (commands [][]string) {
+	classes := l.Spec.classes()
+	for i := 0; len(classes) > 0 && i < l.Spec.Nodes*l.Spec.Disks; i++ {
+		args := []string{"disk", "set", strconv.Itoa(i + 1), "--class", classes[i%len(classes)]}
+		commands = append(commands, append(args, l.via(via)...))
+	}
+	return commands
+}
 
 func (l *Lab) volumeArgs(via string, slot int) []string {
 	return append([]string{"volume", "create", "--slot", strconv.Itoa(slot), "--size", fmt.Sprintf("%dB", l.Spec.SizeBytes),

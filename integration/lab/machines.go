@@ -22,7 +22,7 @@ const machineStep = 10
 // members returns the nodes of a new lab, witnesses last. Each witness has a machine of its own.
 func (s Spec) members() (out []Member) {
 	for i := range s.Nodes + s.Witnesses {
-		m := Member{Name: fmt.Sprintf("n%d", i+1), Witness: i >= s.Nodes, Host: i + 1}
+		m := Member{Name: fmt.Sprintf("n%d", i+1), Witness: i >= s.Nodes, Host: i + 1, Rack: s.rackOf(i)}
 		if s.PerMachine > 1 && !m.Witness {
 			m.Machine, m.Nth = fmt.Sprintf("m%d", i/s.PerMachine+1), i%s.PerMachine
 			m.Host -= m.Nth
@@ -41,10 +41,12 @@ func (s Spec) machines() int {
 // Place returns the name of a node's machine, after which its namespace and its cables are named: its own if it is alone there.
 func (n *Member) Place() string { return cmp.Or(n.Machine, n.Name) }
 
-// Named returns the indexes of the nodes that a name stands for: that of a node, of a machine, or AllNodes.
+// Named returns the indexes of the nodes that a name stands for: that of a node, a machine or a rack, or
+// AllNodes.
 func Named(nodes []Member, name string) (out []int) {
 	for i := range nodes {
-		if name == AllNodes || nodes[i].Name == name || nodes[i].Place() == name {
+		if name == AllNodes || nodes[i].Name == name || nodes[i].Place() == name ||
+			name != "" && nodes[i].Rack == name {
 			out = append(out, i)
 		}
 	}
@@ -61,18 +63,25 @@ func named(nodes []Member, name string) ([]int, error) {
 		if names = append(names, nodes[i].Name); nodes[i].Machine != "" && nodes[i].Nth == 0 {
 			names = append(names, nodes[i].Machine)
 		}
+		if rack := nodes[i].Rack; rack != "" && !slices.Contains(names, "rack "+rack) {
+			names = append(names, "rack "+rack)
+		}
 	}
 	return nil, &UsageError{fmt.Errorf("the lab has no node %q: it has %s", name, strings.Join(names, ", "))}
 }
 
 // allVote reports whether all nodes vote that shall. One that has just joined does so a moment later: until then the cluster may not bear the loss of
-// another. Of three or more machines, none may have half of the votes.
+// another. Of three or more racks or machines, none may have half of the votes.
 func allVote(s *NodeStatus) bool {
 	switch {
 	case s.Voters == nil:
 		return true
 	case len(s.FormerVoters) > 0:
 		return false
+	case len(s.Racks) >= 3:
+		return !slices.ContainsFunc(s.Racks, func(r report.RackStatus) bool { return 2*r.Votes >= len(s.Voters) })
+	case len(s.Racks) == 2:
+		return len(s.Voters) >= min(len(s.Nodes), 3)
 	case len(s.Machines) < 3 || len(s.Machines) == len(s.Nodes):
 		return len(s.Voters) == min(len(s.Nodes), plan.DefaultMaxVoters)
 	}

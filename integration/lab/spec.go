@@ -48,6 +48,10 @@ type Spec struct {
 	DiskFaults    bool   `json:"disk_faults"`    // Lab.DiskFault works
 	SmallFS       int64  `json:"small_fs"`       // bytes of a file system in memory for the last storage node's files; 0: none
 	Binary        string `json:"binary"`         // the clade program; default: this one
+	// Racks is the number of racks over which the machines with disks are divided; 0: none.
+	Racks int `json:"racks,omitempty"`
+	// Classes lists, with commas, the classes of a node's disks or of all disks; empty: as detected.
+	Classes string `json:"classes,omitempty"`
 	// Connect names a running lab whose cluster network this lab's nodes can reach.
 	Connect string `json:"connect,omitempty"`
 	// Held makes a lab that lives no longer than the process that made it: the next Up or Down of any lab sweeps it away if
@@ -77,7 +81,7 @@ func (s Spec) WithDefaults() Spec {
 	}
 	s.Layout = cmp.Or(s.Layout, "2+1")
 	s.PerMachine = cmp.Or(s.PerMachine, 1)
-	s.Nodes = cmp.Or(s.Nodes, 3*s.PerMachine)
+	s.Nodes = cmp.Or(s.Nodes, max(3, s.Racks)*s.PerMachine)
 	s.Disks = cmp.Or(s.Disks, 1)
 	s.Slots = cmp.Or(s.Slots, 1)
 	s.MTU = cmp.Or(s.MTU, 9000)
@@ -117,6 +121,9 @@ func (s Spec) Validate() error {
 		bad("--layout %s needs %d storage nodes, --nodes gives %d", s.Layout, k+m, s.Nodes)
 	} else if n := s.machines(); k+m > n && n > 1 {
 		bad("--layout %s needs %d machines, --nodes %d with --per-machine %d gives %d", s.Layout, k+m, s.Nodes, s.PerMachine, n)
+	}
+	if err := s.checkRacks(); err != nil {
+		errs = append(errs, err)
 	}
 	if s.SizeBytes < mib || s.SizeBytes > 1<<44 {
 		bad("--size %s: choose 1MiB to 16TiB", humanize.IBytes(s.SizeBytes))

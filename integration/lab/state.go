@@ -60,6 +60,7 @@ type Member struct {
 	Binary  string `json:"binary,omitempty"`  // instead of Spec.Binary: see Install
 	Machine string `json:"machine,omitempty"` // that it shares with others; empty: it has one of its own
 	Nth     int    `json:"nth,omitempty"`     // so many nodes of its machine come before it
+	Rack    string `json:"rack,omitempty"`
 	// Process is the last `clade serve` started for it: the guardian.
 	Process Process `json:"process"`
 }

@@ -23,8 +23,9 @@ type Report struct {
 type NodeReport struct {
 	Name        string   `json:"name"`
 	Machine     string   `json:"machine,omitempty"` // empty: it has one of its own
-	Pid         int      `json:"pid"`               // of the worker that serves; 0 if none runs
-	GuardianPid int      `json:"guardian_pid"`      // 0 if none runs
+	Rack        string   `json:"rack,omitempty"`
+	Pid         int      `json:"pid"`          // of the worker that serves; 0 if none runs
+	GuardianPid int      `json:"guardian_pid"` // 0 if none runs
 	Netns       string   `json:"netns"`
 	Interfaces  []string `json:"interfaces"` // SAN paths in order, then the cluster network's
 	Admin       string   `json:"admin"`      // unix socket
@@ -91,7 +92,8 @@ func (l *Lab) Status(ctx context.Context) (*Report, error) {
 
 func (l *Lab) nodeReport(i int, s *NodeStatus) (NodeReport, error) {
 	n := &l.Nodes[i]
-	out := NodeReport{Name: n.Name, Machine: n.Machine, Netns: l.nodeNamespace(i), Admin: l.adminSocket(n.Name), Log: l.LogPath(n.Name), State: "dead"}
+	out := NodeReport{Name: n.Name, Machine: n.Machine, Rack: n.Rack, Netns: l.nodeNamespace(i),
+		Admin: l.adminSocket(n.Name), Log: l.LogPath(n.Name), State: "dead"}
 	for p := range l.Spec.SANPaths {
 		out.Interfaces = append(out.Interfaces, sanNIC(p))
 	}

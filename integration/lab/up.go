@@ -113,6 +113,11 @@ func (l *Lab) make(ctx context.Context, tell func(string)) error {
 			return err
 		}
 	}
+	for _, args := range l.classArgs(l.Nodes[0].Name) {
+		if _, err := l.Run(ctx, 0, args); err != nil {
+			return err
+		}
+	}
 	for slot := 1; slot <= l.Spec.Slots; slot++ {
 		if _, err := l.Run(ctx, 0, l.volumeArgs(l.Nodes[0].Name, slot)); err != nil {
 			return err

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"time"
 
@@ -147,42 +146,11 @@ func (s siteLink) heal() error {
 	return errors.Join(s.near.killAll(relayName), oneCable(s.near.clusterNamespace(), s.port(), healCable))
 }
 
-// delay replaces the cable with a Relay process, because many kernels lack netem. The relay's TAP
-// devices disappear when it ends.
+// delay replaces the cable with a Relay process.
 func (s siteLink) delay(delay time.Duration) error {
 	if err := s.cut(); err != nil {
 		return err
 	}
-	cmd := s.near.command(relayName, []string{"lab", "relay", delay.String()})
-	for _, l := range []*Lab{s.near, s.far} {
-		tap, err := openTap(l.clusterNamespace(), s.port()+"tap")
-		if err != nil {
-			return fmt.Errorf("lab: delay the link: %w", err)
-		}
-		defer tap.Close() //nolint:errcheck // the relay has its own descriptor
-		cmd.ExtraFiles = append(cmd.ExtraFiles, tap)
-	}
-	if err := cmd.Start(); err != nil {
-		return fmt.Errorf("lab: delay the link: %w", err)
-	}
-	go reap(cmd)
-	return nil
-}
-
-// openTap adds a TAP device to the switch of a cluster network.
-func openTap(namespace, name string) (*os.File, error) {
-	s, err := openSpace(namespace)
-	if err != nil {
-		return nil, err
-	}
-	defer s.close()
-	tap := &netlink.Tuntap{LinkAttrs: netlink.LinkAttrs{Name: name}, Mode: netlink.TUNTAP_MODE_TAP,
-		Flags: netlink.TUNTAP_NO_PI, NonPersist: true, Queues: 1}
-	if err := inside(namespace, func() error { return s.handle.LinkAdd(tap) }); err != nil {
-		return nil, fmt.Errorf("TAP device %s in %s: %w", name, namespace, err)
-	}
-	if err := s.enslave(clusterBridge, name); err != nil {
-		return nil, errors.Join(err, tap.Fds[0].Close())
-	}
-	return tap.Fds[0], nil
+	return s.near.startRelay(relayName, delay, tap{s.near.clusterNamespace(), clusterBridge, s.port() + "tap"},
+		tap{s.far.clusterNamespace(), clusterBridge, s.port() + "tap"})
 }

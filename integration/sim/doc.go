@@ -48,6 +48,10 @@
 //
 // In the profile crowded, several nodes share a machine with its power and its SAN ports (machines.go).
 //
+// # Racks
+//
+// With -racks, whole racks lose power, and disks have classes (racks.go).
+//
 // # Predictions
 //
 // With -predict, the checker does what status calls safe: it stops nodes, fails disks and fills

@@ -143,7 +143,7 @@ func (j *injector) inject(kind faultKind) {
 			d += w.shape.spareNs + j.rnd.between(1000, 3000)*ms
 		}
 		hit("node %d: power lost, back in %d ms", n+1, d/ms)
-		for i, o := range h.machine() {
+		for i, o := range j.powerCircuit(h) {
 			o.powerLoss(d + int64(i)*30*ms)
 		}
 	case faultPowerAll:

@@ -89,22 +89,27 @@ func (w *world) outlivesMachines() {
 		if len(h.machine()) < 2 || h.machine()[0] != h {
 			continue
 		}
-		name := w.shape.machineOf(h.index).Name
 		w.sleep(2 * second) // votes have moved by then
-		w.note("machine %s loses its power", name)
-		for _, o := range h.machine() {
-			o.powerLoss(forever / 2)
-		}
-		w.sleep(2 * second)
-		if why := w.unserved(); why != "" {
-			w.fail("2 s after machine %s has lost its power, %s", name, why)
-		}
-		for _, v := range w.newestState().Volumes {
-			if !v.Data.Suffices(v.Whole().And(w.newestState().Working())) {
-				w.fail("without machine %s the volume of slot %d has too few disks", name, v.Slot)
-			}
-		}
-		w.heal()
-		w.demand(w.sched.nowNs+w.shape.livenessNs, false)
+		w.outlives("machine "+w.shape.machineOf(h.index).Name, h.machine())
 	}
+}
+
+// outlives cuts the power of a machine or rack, demands that the volumes are served without it,
+// and brings it back.
+func (w *world) outlives(what string, hosts []*host) {
+	w.note("%s loses its power", what)
+	for _, o := range hosts {
+		o.powerLoss(forever / 2)
+	}
+	w.sleep(2 * second)
+	if why := w.unserved(); why != "" {
+		w.fail("2 s after %s has lost its power, %s", what, why)
+	}
+	for _, v := range w.newestState().Volumes {
+		if !v.Data.Suffices(v.Whole().And(w.newestState().Working())) {
+			w.fail("without %s the volume of slot %d has too few disks", what, v.Slot)
+		}
+	}
+	w.heal()
+	w.demand(w.sched.nowNs+w.shape.livenessNs, false)
 }

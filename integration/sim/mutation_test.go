@@ -27,6 +27,7 @@ type mutation struct {
 	always  bool
 	clones  bool // it needs the runs of -clone
 	groups  bool // it needs the runs of -group
+	racks   bool // it needs the runs of -racks
 	predict bool // it needs the runs of -predict
 }
 
@@ -139,6 +140,9 @@ var mutations = []mutation{
 	{name: "G14", groups: true, rule: "a group is cloned whole or not at all"},
 	{name: "G9", groups: true, tweak: refounded, rule: "forgotten sets keep their snapshots"},
 	{name: "G13_UNCOPIED", groups: true, tweak: refounded, rule: "a rollback waits for metadata backups"},
+	{name: "P13", always: true, racks: true, first: []uint64{1}, rule: "no rack has half of the votes"},
+	{name: "P15", always: true, racks: true, predict: true, first: []uint64{1},
+		rule: "a rack may fail only if shards and votes survive all its nodes"},
 	{name: "STOP_SHARDS", always: true, predict: true, first: []uint64{2},
 		rule: "a node may stop only if enough shards remain"},
 	{name: "STOP_QUORUM", always: true, predict: true, first: []uint64{13},
@@ -163,7 +167,8 @@ func TestMutations(t *testing.T) {
 		}
 		t.Run(m.name, func(t *testing.T) {
 			defer owner.MutateAll("")
-			mode := modes{clone: m.clones, group: m.groups, recover: m.groups && m.tweak != nil, predict: m.predict}
+			mode := modes{clone: m.clones, group: m.groups, recover: m.groups && m.tweak != nil,
+				racks: m.racks, predict: m.predict}
 			seeds, o := m.first, mode.apply(options{profile: m.tweak})
 			for s := range *mutationSeeds {
 				seeds = append(seeds, *mutationStart+uint64(s))

@@ -72,7 +72,11 @@ func testPredictions(w *world) {
 		p.weaken()
 		if s := p.status(); s != nil {
 			p.checkHealth(s)
-			pick(p.rnd, p.stopNode, p.stopNode, p.failDisks, p.failDomains)(s)
+			if len(s.Racks) > 0 && p.rnd.chance(0.6) {
+				p.failRack(s)
+			} else {
+				pick(p.rnd, p.stopNode, p.stopNode, p.failDisks, p.failDomains)(s)
+			}
 		}
 		for _, undo := range p.undo {
 			undo()
@@ -189,6 +193,22 @@ func (p *predictor) stopNode(s *report.LocalStatus) {
 	p.write(fmt.Sprint("nodes ", nodes, " may stop"), volumesOf(s, (*report.VolumeStatus).Served))
 }
 
+// failRack powers off a rack that may fail.
+func (p *predictor) failRack(s *report.LocalStatus) {
+	may := slices.DeleteFunc(slices.Clone(s.Racks), func(r report.RackStatus) bool {
+		return r.Stop == nil || !r.Stop.May
+	})
+	if len(may) == 0 {
+		return
+	}
+	rack := pick(p.rnd, may...)
+	p.powerOff(rack.Nodes)
+	if p.broken != "" {
+		p.w.count.hit("rack may fail while weakened")
+	}
+	p.write(rack.Text()+" may fail", volumesOf(s, (*report.VolumeStatus).Served))
+}
+
 func (p *predictor) powerOff(nodes []raid.NodeID) {
 	p.w.note("nodes %v lose their power", nodes)
 	for _, id := range nodes {
@@ -217,7 +237,7 @@ func (p *predictor) failDisks(s *report.LocalStatus) {
 		func(shape *volumeShape) bool { return shape.slot == v.Slot })
 }
 
-// failDomains powers off as many nodes or machines as a volume tolerates.
+// failDomains powers off as many nodes, machines or racks as a volume tolerates.
 func (p *predictor) failDomains(s *report.LocalStatus) {
 	v := &s.Volumes[p.rnd.IntN(len(s.Volumes))]
 	protection := report.ProtectionOf(s, v)

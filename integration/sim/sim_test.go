@@ -25,11 +25,12 @@ var (
 	groupFlag    = flag.Bool("group", false, "TestSeed, TestManySeeds: the volumes form a group; also with -recover")
 	machinesFlag = flag.Bool("machines", false, "TestSeed, TestManySeeds: several nodes share a machine")
 	predictFlag  = flag.Bool("predict", false, "TestSeed, TestManySeeds: the predictions of status are tested")
+	racksFlag    = flag.Bool("racks", false, "TestSeed, TestManySeeds: racks and classes; also with -predict")
 	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
 // modes are the flags that shape a run.
-type modes struct{ recover, force, move, machines, stand, snap, clone, group, predict bool }
+type modes struct{ recover, force, move, machines, stand, snap, clone, group, racks, predict bool }
 
 func (m modes) apply(o options) options {
 	if m.recover {
@@ -66,6 +67,11 @@ func (m modes) apply(o options) options {
 	if m.predict {
 		o.quiet, o.profile, o.script, o.flags = true, predictable, testPredictions, " -predict"
 	}
+	if m.racks && m.predict {
+		o.profile, o.flags = func(s *shape) { predictable(s); s.chooseRacks() }, " -racks -predict"
+	} else if m.racks {
+		o.profile, o.flags = racked, " -racks"
+	}
 	return o
 }
 
@@ -73,7 +79,7 @@ func (m modes) apply(o options) options {
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
 	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag, *cloneFlag,
-		*groupFlag, *predictFlag}.apply(o)
+		*groupFlag, *racksFlag, *predictFlag}.apply(o)
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)
 }

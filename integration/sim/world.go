@@ -200,6 +200,7 @@ func (w *world) play() {
 	w.heal()
 	w.live()
 	w.outlivesMachines()
+	w.outlivesRacks()
 	if w.operator.grouper != nil { // its checker has read the contents
 		w.rest()
 		w.checks.everything()

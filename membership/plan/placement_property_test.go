@@ -242,6 +242,7 @@ func (p *placementRun) staysWhenRelabelled(operation string, was, v *Volume) err
 func (p *placementRun) wasWaiting() bool {
 	return len(Migrations(p.before, CurrentOptions(p.before)).Blocked) > 0 ||
 		slices.ContainsFunc(p.before.Volumes, func(v *Volume) bool {
-			return v.Separating || len(v.Destinations()) > 0
+			crowded := v.Choice.PerRack > 0 && mostInRack(p.before, v.Data.Extents) > v.Choice.PerRack
+			return v.Separating || crowded || len(v.Destinations()) > 0
 		})
 }

@@ -4,6 +4,7 @@ import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, clade, part, whole } from "./format.js";
 import { activity } from "./problems.js";
+import { racksCard, setRack } from "./racks.js";
 import { iops } from "./volumes.js";
 import { action, actionsColumn, badge, card, none, quiet, severity, table, volumeLinks } from "./widgets.js";
 
@@ -23,7 +24,7 @@ export function nodesPage(s) {
   const space = (n, key) => s.disks.filter((d) => d.node === n.id).reduce((sum, d) => sum + d[key] * MiB, 0);
   /** @param {ClusterNode} n */
   const roles = (n) =>
-    [n.id === s.leader && "leader", n.witness && "witness", n.id === s.self && "this node"].filter(Boolean);
+    [n.rack && `rack ${n.rack}`, n.id === s.leader && "leader", n.witness && "witness", n.id === s.self && "this node"].filter(Boolean);
   /** @param {ClusterNode} n */
   const paths = (n) => n.paths.filter((p) => p.carrier && p.mtu_ok).length;
   return [
@@ -71,23 +72,25 @@ export function nodesPage(s) {
             look: "wrap",
             cell: (n) => (!n.stop ? none() : n.stop.may ? "yes" : el("span", { class: "warn" }, n.stop.warning)),
           },
-          actionsColumn(buttons),
+          actionsColumn((n) => buttons(s, n)),
         ],
         { key: (n) => n.name, empty: "No nodes." },
       ),
     ),
+    racksCard(s),
     activity(s),
   ];
 }
 
-/** @param {ClusterNode} n */
-function buttons(n) {
+/** @param {Status} s @param {ClusterNode} n */
+function buttons(s, n) {
   if (n.leaving) return null;
   if (n.retiring) return action("Cancel retirement", () => undo(n, "retirement", `Keep ${n.name}`, ["node", "retire"]));
   return [
     n.draining
       ? action("Undrain", () => undo(n, "drain", `Undrain ${n.name}`, ["drain"]))
       : !n.witness && action("Drain", () => drain(n)),
+    action("Rack", () => setRack(s, n)),
     action("Retire", () => retire(n), "plain danger"),
   ];
 }

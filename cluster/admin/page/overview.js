@@ -5,6 +5,7 @@ import { eventList } from "./events.js";
 import { bytes, count, rate, whole } from "./format.js";
 import { nodeState } from "./nodes.js";
 import { activity, problems } from "./problems.js";
+import { rackStops } from "./racks.js";
 import { iops, noVolumes, throughput, volumeColumns } from "./volumes.js";
 import { badge, card, facts, quiet, severity, table, tone } from "./widgets.js";
 
@@ -163,5 +164,6 @@ function stops(s) {
           warnings.length > 3 && el("a", { href: "#/nodes" }, `and ${warnings.length - 3} more`),
         ]
       : el("p", { class: "quiet" }, "Any one node may stop now."),
+    rackStops(s),
   );
 }

@@ -107,3 +107,13 @@ func TestSettingsThatDifferAreNamed(t *testing.T) {
 		t.Errorf("%+v", out.Notices)
 	}
 }
+
+func TestASlowerLinkBetweenRacksIsOnlyANotice(t *testing.T) {
+	for waited, problems := range map[int]int{0: 0, strainTimes: 1} {
+		w, out := linked(map[raid.NodeID][]wire.LinkReport{1: {{Node: 3, MBs: 100, Others: 1000}}}, waited)
+		out.Nodes[0].Rack, out.Nodes[1].Rack, out.Nodes[2].Rack = "a", "a", "b"
+		if w.linkProblems(out); len(out.Problems) != problems || len(out.Notices) != 1-problems {
+			t.Errorf("hosts have waited %d times: problems %+v, notices %+v", waited, out.Problems, out.Notices)
+		}
+	}
+}

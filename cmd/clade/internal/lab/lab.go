@@ -102,7 +102,10 @@ func (o *labOptions) upCommand() *cobra.Command {
 			}
 			spec.Name, spec.SizeBytes, spec.Layout = o.name, bytes, layout
 			if !cmd.Flags().Changed("nodes") && spec.PerMachine > 0 {
-				spec.Nodes *= spec.PerMachine
+				spec.Nodes = max(spec.Nodes, spec.Racks) * spec.PerMachine
+			}
+			if !cmd.Flags().Changed("disks") && strings.Count(spec.Classes, ",")+1 != spec.Nodes {
+				spec.Disks = strings.Count(spec.Classes, ",") + 1
 			}
 			if spec.Slots < 0 {
 				return cli.WrongUsage(cmd, "--slots %d: choose 0 or more", spec.Slots)
@@ -123,6 +126,8 @@ func (o *labOptions) upCommand() *cobra.Command {
 	f.IntVar(&spec.Nodes, "nodes", 3, "storage nodes")
 	f.IntVar(&spec.PerMachine, "per-machine", 1, "nodes that share a machine (m1, m2, ...); without --nodes there are three machines")
 	f.IntVar(&spec.Disks, "disks", 1, "disks per node")
+	f.IntVar(&spec.Racks, "racks", 0, "racks (a, b, ...) that share the machines; each witness gets a further one")
+	f.StringVar(&spec.Classes, "classes", "", "class of each disk of a node, as in ssd,hdd, or of each disk of the lab")
 	f.StringVar(&diskSize, "disk-size", "", "size of each disk, a sparse file (default: twice the volumes, plus 2GiB)")
 	f.StringVar(&layout, "layout", "2+1", "k+m: data and parity")
 	f.StringVar(&size, "size", "1GiB", "size of each volume")
@@ -233,7 +238,8 @@ func (o *labOptions) faultCommand() *cobra.Command {
 		Use:   "fault FAULT [NODE] [TIME]",
 		Short: "Inject or heal a fault of a node, or of 'all'",
 		Long: `Inject or heal a fault of a node of a lab, or of 'all'. In a lab with --per-machine,
-m1 stands for all nodes of the first machine, and they share their cables.
+m1 stands for all nodes of the first machine, and they share their cables. With --racks,
+a stands for all nodes of the first rack.
 
   kill                SIGKILL of the worker; its guardian tells the other nodes
                       that it is dead, and exits. --all-processes also kills the
@@ -253,6 +259,11 @@ m1 stands for all nodes of the first machine, and they share their cables.
   clock-ahead NODE TIME, clock-behind NODE TIME
                       shift its wall clock, as in 1y; 0s corrects it. The clock of
                       this machine is not changed
+
+In a lab with --racks:
+
+  delay-racks TIME    delay the cluster network between rack a and each other rack, in
+                      each direction, as in 5ms; 0s ends it
 
 These faults take no node. They affect the link between labs (lab up --connect):
 
@@ -323,6 +334,15 @@ func printLab(w io.Writer, r *lab.Report) {
 		nodes.AppendRow(table.Row{n.Name, n.State, n.Pid, n.GuardianPid, n.Netns})
 	}
 	nodes.Render()
+	var racks []string
+	for _, n := range r.Nodes {
+		if n.Rack != "" {
+			racks = append(racks, n.Name+" in "+n.Rack)
+		}
+	}
+	if len(racks) > 0 {
+		fmt.Fprintln(w, cli.Wrap("racks: "+strings.Join(racks, ", "), "  ", cli.Columns))
+	}
 	volumes := table.NewWriter()
 	volumes.SetOutputMirror(w)
 	volumes.AppendHeader(table.Row{"volume", "size", "layout", "owner", "epoch", "serving MACs", "health"})

@@ -26,6 +26,9 @@ var siteFaults = map[string]siteFault{
 	"delay-link": {"clade lab fault delay-link TIME", 1, func(l *lab.Lab, args []string) error {
 		return withDuration(args[0], l.DelayLink)
 	}},
+	"delay-racks": {"clade lab fault delay-racks TIME", 1, func(l *lab.Lab, args []string) error {
+		return withDuration(args[0], l.DelayRacks)
+	}},
 	"clock-ahead":  {"clade lab fault clock-ahead NODE TIME", 2, jumpClock(1)},
 	"clock-behind": {"clade lab fault clock-behind NODE TIME", 2, jumpClock(-1)},
 }
@@ -57,7 +60,7 @@ func faultInjector(fault lab.Fault, args []string) (func(*lab.Lab) error, error)
 	return func(l *lab.Lab) error { return f.inject(l, args) }, nil
 }
 
-// relayCommand is the process behind delay-link.
+// relayCommand is the process behind delay-link and delay-racks.
 func relayCommand() *cobra.Command {
 	return &cobra.Command{Use: "relay DELAY", Hidden: true, Args: cli.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return withDuration(args[0], lab.Relay) }}

@@ -1,0 +1,112 @@
+// The table of racks, and the changes that can be made to them.
+import { path, request } from "./api.js";
+import { openDialog } from "./dialog.js";
+import { el } from "./dom.js";
+import { clade } from "./format.js";
+import { action, actionsColumn, badge, card, none, quiet, table } from "./widgets.js";
+
+/** @param {Status} s */
+const namedRacks = (s) => (s.racks ?? []).filter((r) => !r.unnamed);
+
+/**
+ * racksCard lists the racks. A cluster without racks has no such card.
+ * @param {Status} s
+ */
+export function racksCard(s) {
+  const racks = namedRacks(s);
+  if (!racks.length) return null;
+  /** @param {string} rack */
+  const nodes = (rack) => s.nodes.filter((n) => n.rack === rack);
+  /** @param {string} rack */
+  const draining = (rack) => nodes(rack).every((n) => n.draining);
+  return card(
+    "racks",
+    ["Racks ", quiet(String(racks.length))],
+    null,
+    table(
+      "racks",
+      racks,
+      [
+        { title: "Name", sort: (r) => r.name, cell: (r) => el("b", { class: "name short", title: r.name }, r.name) },
+        { title: "State", cell: (r) => badge(r.state === "up" && draining(r.name) ? "draining" : r.state) },
+        {
+          title: "Nodes",
+          look: "wide wrap",
+          cell: (r) =>
+            nodes(r.name)
+              .map((n) => n.name)
+              .join(", "),
+        },
+        { title: "Votes", look: "number wide", sort: (r) => r.votes, cell: (r) => String(r.votes) },
+        {
+          title: "May fail now",
+          look: "wrap",
+          cell: (r) => (!r.stop ? none() : r.stop.may ? "yes" : el("span", { class: "warn" }, r.stop.warning)),
+        },
+        actionsColumn((r) =>
+          draining(r.name) ? action("Undrain", () => undrain(r.name)) : action("Drain", () => drain(r.name)),
+        ),
+      ],
+      { key: (r) => r.name, empty: "No racks." },
+    ),
+  );
+}
+
+/**
+ * rackStops says whether a rack may fail now, as `clade status` does.
+ * @param {Status} s
+ */
+export function rackStops(s) {
+  const racks = s.racks ?? [];
+  if (!racks.length || s.health === "down") return null;
+  if (racks.every((r) => r.stop?.may)) return el("p", { class: "quiet" }, "Any one rack may fail or stop now.");
+  return racks
+    .filter((r) => r.stop && !r.stop.may)
+    .slice(0, 3)
+    .map((r) => el("p", { class: "warning" }, r.stop.warning));
+}
+
+/** @param {Status} s @param {ClusterNode} n */
+export function setRack(s, n) {
+  const names = namedRacks(s).map((r) => r.name);
+  openDialog({
+    title: `Rack of ${n.name}`,
+    verb: "Save",
+    text: "A rack is any group of machines that can fail together. No data is migrated.",
+    fields: [
+      {
+        name: "rack",
+        label: "Rack",
+        value: n.rack ?? "",
+        optional: true,
+        hint: `A new name creates the rack.${names.length ? ` The racks are: ${names.join(", ")}.` : ""}`,
+      },
+    ],
+    cli: (i) => clade("node", "set", n.name, `--rack=${i.rack}`),
+    run: (i) => request("PATCH", path("nodes", n.name), { body: { rack: i.rack } }),
+  });
+}
+
+/** @param {string} rack */
+const drain = (rack) =>
+  openDialog({
+    title: `Drain rack ${rack}`,
+    verb: "Drain",
+    dryRun: true,
+    text: "Other racks take over its volumes, for example before maintenance. Hosts notice a short pause.",
+    cli: () => clade("drain", "--rack", rack),
+    run: async (_, dry) => {
+      const result = await request("PUT", path("racks", rack, "drain"), { query: { dry_run: dry } });
+      return dry ? result : `Draining rack ${rack}`;
+    },
+  });
+
+/** @param {string} rack */
+const undrain = (rack) =>
+  openDialog({
+    title: `Undrain rack ${rack}`,
+    verb: "Confirm",
+    text: "Its nodes can serve volumes again.",
+    cli: () => clade("drain", "--rack", rack, "--undo"),
+    run: () => request("DELETE", path("racks", rack, "drain")),
+  });

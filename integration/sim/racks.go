@@ -1,0 +1,107 @@
+package sim
+
+import (
+	"slices"
+
+	"clade/cluster/core/report"
+	"clade/membership"
+)
+
+// With -racks, the hosts stand in racks that lose power as a whole, and their disks may be of two
+// classes. At the end of a run, every rack that status says may fail does fail.
+
+// topology says what the hosts have in common.
+type topology struct {
+	machines string // a letter for each node, the same for those of a machine; empty: each has its own
+	racks    string // likewise for racks; '-' is none
+	classes  bool   // the first disk of each node is an SSD, and the second one a hard disk
+}
+
+// rackOf returns the name of a host's rack, or "".
+func (t *topology) rackOf(host int) string {
+	if host >= len(t.racks) || t.racks[host] == '-' {
+		return ""
+	}
+	return t.racks[host : host+1]
+}
+
+// classOf returns the class of a node's nth disk. The volumes take turns in the same way.
+func (t *topology) classOf(nth int) membership.DiskClass {
+	if !t.classes {
+		return ""
+	}
+	return [...]membership.DiskClass{membership.ClassSSD, membership.ClassHDD}[nth%2]
+}
+
+// rackShapes lists clusters with a layout that survives the loss of any rack. Rack w is a witness.
+// In some, the first five nodes to join would give one rack half of the votes.
+var rackShapes = []struct {
+	racks string
+	k, m  int
+}{
+	{"abc", 2, 1}, {"aabc", 2, 1}, {"aaabc", 2, 1}, {"aaabbc", 2, 1}, {"aabbcc", 2, 1}, {"aab-", 2, 1},
+	{"aabbcc", 4, 2}, {"aabbc", 3, 2}, {"abw", 1, 1}, {"aabbw", 1, 1}, {"aabbw", 2, 2}, {"aaabbw", 2, 2},
+}
+
+// chooseRacks replaces the nodes and volumes of a shape.
+func (s *shape) chooseRacks() {
+	r := newRandom(s.seed, "racks")
+	x := pick(r, rackShapes...)
+	s.topology = topology{racks: x.racks, classes: r.chance(0.5)}
+	s.nodes, s.witness, s.spares, s.drift = len(x.racks), x.racks[len(x.racks)-1] == 'w', 0, nil
+	v := volumeShape{k: x.k, m: x.m, unitBytes: 4096, sizeMiB: 2 * x.k, extentMiB: uint32(x.k)}
+	s.volumes, s.disksPerNode, s.livenessNs = []volumeShape{v}, 1, 30*second
+	if s.classes {
+		v.slot = 1
+		s.volumes, s.disksPerNode = append(s.volumes, v), 2
+	}
+}
+
+// racked has racks, the faults of stressed, and sometimes an operator who migrates data.
+func racked(s *shape) {
+	stressed(s)
+	s.chooseRacks()
+	r := newRandom(s.seed, "racked")
+	s.safetyNs, s.guardian = 5*second, r.chance(0.7)
+	s.rates[faultPower], s.rates[faultEmpty] = 0.5+r.Float64(), pick(r, 0, 0, 0.3)
+}
+
+// rack returns the hosts in the rack of h.
+func (h *host) rack() []*host {
+	own := h.w.shape.rackOf(h.index)
+	if own == "" {
+		return h.machine()
+	}
+	return slices.DeleteFunc(slices.Clone(h.w.hosts), func(o *host) bool { return h.w.shape.rackOf(o.index) != own })
+}
+
+// powerCircuit returns the hosts that lose power together with h: its machine, or its whole rack.
+func (j *injector) powerCircuit(h *host) []*host {
+	if j.w.shape.racks == "" || j.rnd.chance(0.4) {
+		return h.machine()
+	}
+	j.w.count.hit("rack lost")
+	return h.rack()
+}
+
+// outlivesRacks cuts the power of one rack after the other, when all is well and status says that
+// the rack may fail. The volumes must be served without it. Unless an operator has moved data or
+// retired nodes, status must say so of every rack.
+func (w *world) outlivesRacks() {
+	for _, h := range w.hosts {
+		if w.shape.rackOf(h.index) == "" || h.rack()[0] != h {
+			continue
+		}
+		w.sleep(noticeNs) // votes have moved by then
+		asked := w.operator.anyone(w.newestState())
+		rack := report.Judge(asked.node.View(asked.now())).Racks.Of(h.id())
+		if rack == nil || rack.Stop == nil || !rack.Stop.May {
+			if w.shape.rates[faultEmpty] == 0 {
+				w.fail("all is well, but rack %s may not fail: %+v", w.shape.rackOf(h.index), rack.Stop)
+			}
+			continue
+		}
+		w.count.hit("rack may fail")
+		w.outlives("rack "+rack.Name, h.rack())
+	}
+}
