@@ -7,12 +7,16 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
+	"clade/membership"
 )
 
 func testSearchAndSort(t *testing.T, b *browser) {
 	b.open(t, serveRecorded(t, func(s *report.LocalStatus) {
 		large(s)
 		s.Volumes[204].IO = &report.VolumeIO{WriteIOPS: 1e6}
+		for i, labels := range []membership.Labels{{"env": "test"}, {"env": "test2"}, {"myenv": "test"}} {
+			s.Volumes[i].Labels = labels
+		}
 	}, working))
 	b.visit(t, "volumes")
 	const first = "tbody tr:first-child .name:not(.short)"
@@ -27,6 +31,12 @@ func testSearchAndSort(t *testing.T, b *browser) {
 	sortBy("IOPS")
 	b.shows(t, first, "vm-web204")
 
+	for word, rows := range map[string]int{"env=test": 1, "env": 2, "test": 2} {
+		b.fill(t, "[type=search]", "env=")
+		b.counts(t, "tbody tr", 0)
+		b.fill(t, "[type=search]", word)
+		b.counts(t, "tbody tr", rows)
+	}
 	b.holds(t, `(document.querySelector("[type=search]").focus(), 1)`)
 	b.fill(t, "[type=search]", "MAIL e7.1")
 	b.holds(t, `document.activeElement.value === "MAIL e7.1"`) // drawing keeps the field

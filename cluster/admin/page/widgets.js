@@ -246,7 +246,8 @@ function pager(name, from, count) {
 }
 
 /**
- * matching returns the rows of a table that its search shows.
+ * matching returns the rows of a table that its search shows. A word matches any part of a text,
+ * but only a whole label: its key, its value, or key=value. So env=test never selects env=test2.
  * @template Row
  * @param {string} name
  * @param {Row[]} rows
@@ -254,8 +255,13 @@ function pager(name, from, count) {
  */
 export function matching(name, rows, text) {
   /** @type {string[]} */
-  const words = ((text && queries.get(name)) || "").toLowerCase().split(/\s+/).filter(Boolean);
-  return rows.filter((row) => words.every((w) => text(row).join("\n").toLowerCase().includes(w)));
+  const words = ((text && queries.get(name)) || "").split(/\s+/).filter(Boolean);
+  /** @param {unknown} field a text, or a label as [key, value] @param {string} word */
+  const matches = (field, word) =>
+    Array.isArray(field)
+      ? field.includes(word) || field.join("=") === word
+      : `${field ?? ""}`.toLowerCase().includes(word.toLowerCase());
+  return rows.filter((row) => words.every((word) => text(row).some((field) => matches(field, word))));
 }
 
 /** @param {string} name @param {Column<any>} column */
