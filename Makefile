@@ -30,7 +30,7 @@ SUMMARY = $(GO) run ./integration/need/summary
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators csi postgres kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -105,6 +105,9 @@ initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in
 	  [ -z "$$need" ] || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends $$need; }
 	CI=true $(GO) test ./integration/initiators -count=1 -v
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 80m -guest.long
+
+openapi-client: ## generate a TypeScript client from the OpenAPI description, and use a cluster with it (npm)
+	$(GO) run ./integration/openapi
 
 csi: ## the CSI plugin: csi-sanity, every fault after every call, 255 volumes, the kernel's drivers in a guest (root; needs what .ci/run installs)
 	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -csi.long
