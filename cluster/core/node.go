@@ -65,6 +65,7 @@ type Node struct {
 	admin    adminTable
 	front    *front.Front
 	vols     volumes
+	synced   []*membership.Volume // State.Volumes at the last syncState
 	copies   copies
 	ready    outlet
 	handed   Effects // result of the last Turn
@@ -280,9 +281,10 @@ func (n *Node) applied(r *membership.Result) {
 }
 
 // beyondVolumes reports whether a command may have done more than to replace rows of existing
-// volumes. A failover applies a few commands of the other types for each volume.
+// volumes. A failover applies a few commands of the other types for each volume, and so does a
+// request of the admin API.
 func beyondVolumes(r membership.Result) bool {
-	return r.Type != "takeover" && r.Type != "handoff" && r.Type != "volume"
+	return !slices.Contains([]string{"takeover", "handoff", "volume", "barrier", "note"}, r.Type)
 }
 
 // syncState brings volumes, voters and disks in line with the applied state. Unless all is set, it
@@ -301,7 +303,10 @@ func (n *Node) syncState(all bool) {
 		})
 	}
 	var changed volumes
-	for i, mv := range s.Volumes {
+	head, tail := membership.ChangedSpan(n.synced, s.Volumes)
+	n.synced = slices.Replace(n.synced, head, len(n.synced)-tail, s.Volumes[head:len(s.Volumes)-tail]...)
+	for i := head; i < len(s.Volumes)-tail; i++ {
+		mv := s.Volumes[i]
 		if i >= len(n.vols) || n.vols[i].id != mv.Data.ID {
 			n.vols = slices.Insert(n.vols, i, &volume{Volume: n.front.Add(mv), id: mv.Data.ID, fresh: true})
 		}

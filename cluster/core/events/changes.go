@@ -159,22 +159,9 @@ func (d *diff) diskChanged(was, x *membership.Disk) {
 	}
 }
 
-// differing returns two lists without their common beginning and end. A failover applies thousands
-// of commands, and each replaces one volume.
-func differing(a, b []*membership.Volume) (_, _ []*membership.Volume) {
-	first, common := 0, min(len(a), len(b))
-	for first < common && a[first] == b[first] {
-		first++
-	}
-	last := 0
-	for first+last < common && a[len(a)-1-last] == b[len(b)-1-last] {
-		last++
-	}
-	return a[first : len(a)-last], b[first : len(b)-last]
-}
-
 func (d *diff) volumes() {
-	before, now := differing(d.before.Volumes, d.s.Volumes)
+	head, tail := membership.ChangedSpan(d.before.Volumes, d.s.Volumes)
+	before, now := d.before.Volumes[head:len(d.before.Volumes)-tail], d.s.Volumes[head:len(d.s.Volumes)-tail]
 	for _, v := range now {
 		switch was := d.before.Volume(v.ID()); {
 		case was == nil:

@@ -268,13 +268,14 @@ func nodeNote(s *report.LocalStatus, n *report.NodeStatus) string {
 // printVolumes prints the short table of the status.
 func printVolumes(w io.Writer, s *report.LocalStatus) {
 	head := []any{"VOLUME", "NAME", "SIZE", "LAYOUT", "HEALTH", "OWNER", "IN SYNC"}
-	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
+	origins := originColumnOf(s.Volumes)
+	tw := cli.PlainTable(w, append(head, origins.cell(nil)...)...)
 	volumes := statusRows(s.Volumes)
 	for i := range volumes {
 		v := &volumes[i]
 		row := table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health,
 			cli.Cut(w, cmp.Or(v.OwnerName, "-"), 20), inSyncCell(v)}
-		tw.AppendRow(append(row, originColumn(s.Volumes, v)...))
+		tw.AppendRow(append(row, origins.cell(v)...))
 	}
 	if len(volumes) < len(s.Volumes) {
 		tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Volumes)-len(volumes)), "see clade volume list"})

@@ -149,11 +149,17 @@ func dependsOnParent(v report.VolumeStatus) bool {
 	return v.Origin != nil && v.Origin.State != report.OriginIndependent
 }
 
-// originColumn returns the cell ORIGIN for a row of a table of volumes, or for its header if v is
-// nil. A table without clones has no such column.
-func originColumn(volumes []report.VolumeStatus, v *report.VolumeStatus) []any {
+// originColumn says whether a table of volumes has the column ORIGIN, which only clones need.
+type originColumn bool
+
+func originColumnOf(volumes []report.VolumeStatus) originColumn {
+	return originColumn(slices.ContainsFunc(volumes, dependsOnParent))
+}
+
+// cell returns the column's cell for a row, or for the header if v is nil.
+func (shown originColumn) cell(v *report.VolumeStatus) []any {
 	switch {
-	case !slices.ContainsFunc(volumes, dependsOnParent):
+	case !bool(shown):
 		return nil
 	case v == nil:
 		return []any{"ORIGIN"}

@@ -134,7 +134,8 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 	}
 	classes := classColumn(s)
 	head = classes.insert(head, 5, "CLASS")
-	tw := cli.PlainTable(w, append(head, originColumn(s.Volumes, nil)...)...)
+	origins := originColumnOf(s.Volumes)
+	tw := cli.PlainTable(w, append(head, origins.cell(nil)...)...)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		allocated, written, limit := "-", "-", "-"
@@ -157,7 +158,7 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 			row = append(row, yesNo(v.Thin), written, humanize.IBytes(v.DisksBytes), snapshotsCell(v), inSyncCell(v),
 				v.Domain, v.Serial, cmp.Or(v.Labels.String(), "-"))
 		}
-		tw.AppendRow(append(row, originColumn(s.Volumes, v)...))
+		tw.AppendRow(append(row, origins.cell(v)...))
 	}
 	tw.Render()
 	printLimited(w, s)
