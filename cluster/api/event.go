@@ -27,6 +27,7 @@ const (
 	EventProblem       = "problem"        // a problem of clade status began or ended
 	EventVolume        = "volume"         // anything else about a volume, such as a scrub or a repair
 	EventDisk          = "disk"           // a disk was added, removed or replaced, or changed its state
+	EventShelf         = "shelf"          // a shelf was added, or its number is taken
 	EventNode          = "node"           // anything else about a node
 )
 

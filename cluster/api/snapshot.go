@@ -40,7 +40,7 @@ type SnapshotRef struct {
 
 // ExportSpec describes the export of a snapshot.
 type ExportSpec struct {
-	Slot *int `json:"slot,omitempty" doc:"0 to 254. Default: the first free slot from 1"`
+	Slot *int `json:"slot,omitempty" doc:"See the shelves. Default: the next free slot"`
 }
 
 // RollbackOptions are the query parameters for a rollback.

@@ -83,7 +83,7 @@ type VolumeSpec struct {
 	SizeBytes     uint64       `json:"size_bytes,omitempty" doc:"Rounded up to 4 KiB. Optional for a copy or a clone"`
 	Thin          bool         `json:"thin,omitempty" doc:"Allocate space only when it is written"`
 	Layout        string       `json:"layout,omitempty" doc:"Such as 2+1. Default: what fits the cluster"`
-	Slot          *int         `json:"slot,omitempty" doc:"0 to 254. Default: the first free slot from 1"`
+	Slot          *int         `json:"slot,omitempty" doc:"See the shelves. Default: the next free slot"`
 	FailureDomain string       `json:"failure_domain,omitempty" enum:"rack,machine,node,disk"`
 	Disks         []uint32     `json:"disks,omitempty" maxItems:"2048" doc:"Use only these disks"`
 	Access        string       `json:"access,omitempty" enum:"open,nobody" doc:"Default: see the settings"`

@@ -56,7 +56,7 @@ func (r *Runtime) Status(ctx context.Context) (*report.LocalStatus, error) {
 		s.SinceMs[p.Key] = s.NowMs - p.AgeNs/1e6
 	}
 	history := r.events.Summary()
-	s.Events, s.Past, s.Filling = history.Newest(s.Nodes), history.Past.Stories(s.NowMs), p.filling
+	s.Events, s.Past, s.Filling = history.Newest(s.Status), history.Past.Stories(s.NowMs), p.filling
 	if page := r.page.Load(); page != nil {
 		s.Page = *page
 	}

@@ -183,7 +183,7 @@ func (r *Runtime) execute(rd *core.Effects) {
 	}
 	for i := range rd.Events {
 		e := &rd.Events[i]
-		logEvent(r.log, e)
+		logEvent(r.log, e, r.node.State().Addresses())
 		r.stats.event(e)
 		r.events.observed(e)
 		if e.Kind == core.EventBooted {

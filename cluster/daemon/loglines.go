@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"clade/cluster/core"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -42,10 +43,10 @@ var volumeMessages = map[raid.OwnerEventKind]string{
 }
 
 // logEvent writes an event of the core to the log, with the project's fixed keys.
-func logEvent(log *slog.Logger, e *core.Event) {
-	args := make([]any, 0, 12)
+func logEvent(log *slog.Logger, e *core.Event, at membership.Addresses) {
+	args := make([]any, 0, 14)
 	if e.Volume != 0 {
-		args = append(args, "volume", uint64(e.Volume), "slot", e.Slot)
+		args = append(args, "volume", uint64(e.Volume), "address", at.Text(e.Slot), "slot", e.Slot)
 	}
 	if e.Epoch != 0 {
 		args = append(args, "epoch", uint64(e.Epoch))

@@ -99,7 +99,7 @@ func (r *Runtime) Loads(ctx context.Context) ([]wire.Load, error) {
 // Said adds a command to this node's log, and to the cluster's events.
 func (r *Runtime) Said(e api.Event) {
 	line := &core.Event{Kind: core.EventOperator, Text: e.Message}
-	logEvent(r.log, line)
+	logEvent(r.log, line, membership.Addresses{}) // it names no volume
 	r.stats.event(line)
 	r.events.Record(e)
 }

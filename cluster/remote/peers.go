@@ -245,8 +245,9 @@ func update(p *membership.Peer, change api.PeerUpdate) error {
 		p.CapacityBytes = *change.CapacityBytes
 	}
 	if r := change.Slots; r != nil {
-		if r.First < 0 || r.Last < r.First || r.Last > membership.MaxSlot {
-			return refusal.New("", "slots %d-%d: choose a range within 0-%d", r.First, r.Last, membership.MaxSlot)
+		if r.First < 0 || r.Last < r.First || membership.CheckSlot(r.Last) != nil {
+			return refusal.New("", "slots %d-%d: choose a range within 0-%d, or up to a slot of a further shelf",
+				r.First, r.Last, membership.MaxMinor)
 		}
 		p.FirstSlot, p.Slots = membership.Slot(r.First), uint16(r.Last-r.First+1)
 	}

@@ -38,6 +38,9 @@ var commandRoutes = map[string]string{
 	"group snapshots": "GET group-snapshots", "group delete-snapshot": "DELETE group-snapshots/{id}",
 	"group rollback": "POST group-snapshots/{id}/rollback", "group clone": "POST group-snapshots/{id}/clones",
 
+	"shelf list": "GET shelves", "shelf add": "POST shelves", "shelf retire": "PUT shelves/{number}/retirement",
+	"shelf auto": "PATCH settings",
+
 	"disk add": "POST disks", "disk list": "GET disks", "disk show": "GET disks/{id}",
 	"disk replace": "POST disks/{id}/replace", "disk evacuate": "PUT disks/{id}/evacuation",
 	"disk candidates": "GET disks/candidates", "disk set": "PATCH disks/{id}",

@@ -38,7 +38,7 @@ var newCommands = map[int][]string{
 	9: {"snapshot create e7.4 early", "volume create --thin --size 1GiB", "disk empty 1 --yes", "spread on --yes",
 		"host add h --mac 02:00:00:00:00:01", "volume limit e7.4 --iops 100"},
 	10: {"volume rename e7.4 other", "migration priority hosts", "volume clone e7.4", "volume flatten e7.4"},
-	11: {"group create g e7.4",
+	11: {"group create g e7.4", "shelf add", "shelf retire 7", "shelf auto on",
 		"node set n1 --rack a", "volume create --size 1MiB --domain rack",
 		"disk set 1 --class hdd", "volume create --size 1MiB --class any", "volume migrate e7.4 --class any",
 		"volume default-access nobody", "volume create --size 1MiB --attach h"},

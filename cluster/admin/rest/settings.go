@@ -14,4 +14,5 @@ func settingsRoutes(r *router, s service.Settings) {
 		func(ctx context.Context, in *struct{ Body api.Settings }) (int, *api.Settings, error) {
 			return ok(s.Update(ctx, in.Body))
 		})
+	shelfRoutes(r, s.Shelves())
 }

@@ -109,6 +109,11 @@ func (g gateway) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 				return 0, false, err
 			}
 		}
+		if spec.Slot == nil {
+			if st, err = g.awaitSlot(ctx, st); err != nil {
+				return 0, false, err
+			}
+		}
 		c, err := withDefaults(st, spec, *wanted)
 		if err != nil {
 			return 0, false, err
@@ -136,7 +141,7 @@ func CheckVolumeSpec(spec api.VolumeSpec) error {
 // parseSpec validates a specification. The command has placeholders where defaults are needed.
 func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 	c := &membership.Create{
-		Name: nameInSlot(spec.Name, membership.MaxSlot), SizeBytes: wholeBlocks(spec.SizeBytes), Thin: spec.Thin,
+		Name: nameInSlot(spec.Name, membership.MaxMinor), SizeBytes: wholeBlocks(spec.SizeBytes), Thin: spec.Thin,
 		Layout:    raid.Layout{K: 1, UnitBytes: int(min(cmp.Or(spec.UnitBytes, defaultUnitBytes), 1<<30))},
 		ExtentMiB: uint32(min(spec.ExtentBytes>>20, math.MaxUint32)), Strict: spec.Strict,
 		Identity: membership.Identity{Serial: spec.Serial, MACs: spec.MACs},
@@ -211,6 +216,8 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 			return nil, err
 		}
 		c.Slot = membership.Slot(slot)
+	} else if err := report.SlotsOf(&st.Cluster).Check(*spec.Slot); err != nil {
+		return nil, err
 	}
 	c.Inherit(membership.DiskClass(spec.PreferClass))
 	if spec.Layout == "" {
@@ -306,8 +313,8 @@ func checkVolumeName(name string) error {
 }
 
 func checkSlot(slot int) error {
-	if slot < 0 || slot > membership.MaxSlot {
-		return invalid("slot %d: choose 0 to %d", slot, membership.MaxSlot)
+	if membership.CheckSlot(slot) != nil {
+		return invalid("slot %d: choose 0 to %d, or a slot of a further shelf", slot, membership.MaxMinor)
 	}
 	return nil
 }

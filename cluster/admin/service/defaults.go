@@ -6,7 +6,6 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/membership"
 )
 
 const (
@@ -27,26 +26,6 @@ func (st *Status) settled() bool {
 	return !slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
 		return st.NowMs-st.SinceMs[p.Key] < startup.Milliseconds()
 	})
-}
-
-// FreeSlot returns the lowest free slot from 1 up.
-func FreeSlot(s *report.Status) (int, error) {
-	taken := map[membership.Slot]bool{}
-	for i := range s.Volumes {
-		taken[s.Volumes[i].Slot] = true
-		for _, x := range s.Volumes[i].Shown {
-			taken[x.Slot] = true
-		}
-	}
-	for _, slot := range s.TakenSlots {
-		taken[membership.Slot(slot)] = true
-	}
-	for slot := 1; slot <= membership.MaxSlot; slot++ {
-		if !taken[membership.Slot(slot)] {
-			return slot, nil
-		}
-	}
-	return 0, noRoom("see clade volume list", "all slots from 1 to %d are taken", membership.MaxSlot)
 }
 
 func noRoom(next, format string, args ...any) error {

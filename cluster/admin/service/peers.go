@@ -68,7 +68,7 @@ func suggestLimits(s *report.Status) (capacity uint64, slots *api.SlotRange) {
 	for i := range s.Volumes {
 		capacity += 2 * s.Volumes[i].SizeBytes
 	}
-	last := min(suggestedFirstSlot+max(suggestedSlots, 2*len(s.Volumes))-1, membership.MaxSlot)
+	last := min(suggestedFirstSlot+max(suggestedSlots, 2*len(s.Volumes))-1, membership.MaxMinor)
 	return (capacity/humanize.TiByte + 1) * humanize.TiByte, &api.SlotRange{First: suggestedFirstSlot, Last: last}
 }
 

@@ -20,7 +20,11 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &api.Settings{DefaultAccess: cmp.Or(st.Cluster.DefaultAccess, api.AccessOpen)}, nil
+	out := &api.Settings{DefaultAccess: cmp.Or(st.Cluster.DefaultAccess, api.AccessOpen), AutoShelves: "off"}
+	if st.Cluster.AutoShelves {
+		out.AutoShelves = "on"
+	}
+	return out, nil
 }
 
 // Update changes the settings that are not empty, and returns all of them.
@@ -28,6 +32,11 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 	if change.DefaultAccess != "" {
 		closed := &membership.SetDefaultAccess{Closed: change.DefaultAccess == api.AccessNobody}
 		if _, err := s.cluster.propose(ctx, closed); err != nil {
+			return nil, err
+		}
+	}
+	if change.AutoShelves != "" {
+		if _, err := s.cluster.propose(ctx, &membership.SetAutoShelves{On: change.AutoShelves == "on"}); err != nil {
 			return nil, err
 		}
 	}

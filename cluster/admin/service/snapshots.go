@@ -19,7 +19,7 @@ func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snaps
 		Temporary: x.Temporary, Received: x.Received, GroupSnapshotID: x.Set, Group: x.Group}
 	out.Clones = append([]string{}, x.Clones...)
 	if x.Slot != nil {
-		out.Export = &api.Export{Slot: *x.Slot, Address: fmt.Sprintf("e%d.%d", st.Cluster.Shelf, *x.Slot)}
+		out.Export = &api.Export{Slot: *x.Slot, Address: report.SlotsOf(&st.Cluster).Address(*x.Slot)}
 	}
 	return out
 }
@@ -172,10 +172,15 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 			return nil, err
 		}
 		slot := 0
-		if given := cmp.Or(spec.Slot, x.Slot); given != nil {
-			slot, err = *given, checkSlot(*given)
-		} else {
-			slot, err = FreeSlot(&st.Cluster)
+		switch {
+		case x.Slot != nil && (spec.Slot == nil || *spec.Slot == *x.Slot):
+			slot = *x.Slot
+		case spec.Slot != nil:
+			slot, err = *spec.Slot, report.SlotsOf(&st.Cluster).Check(*spec.Slot)
+		default:
+			if st, err = s.cluster.awaitSlot(ctx, st); err == nil {
+				slot, err = FreeSlot(&st.Cluster)
+			}
 		}
 		if err != nil {
 			return nil, err

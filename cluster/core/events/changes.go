@@ -14,7 +14,7 @@ import (
 
 // Changes derives events by comparing the replicated state before and after each command.
 type Changes struct {
-	before membership.State       // only Nodes, Disks and Volumes
+	before membership.State       // only Nodes, Disks, Volumes and Shelves
 	moved  map[raid.VolumeID]bool // volumes whose new owner has yet to serve them
 }
 
@@ -27,6 +27,7 @@ func (c *Changes) Reset(s *membership.State) {
 
 func (c *Changes) remember(s *membership.State) {
 	b := &c.before
+	b.Shelves = s.Shelves
 	b.Nodes, b.Disks = append(b.Nodes[:0], s.Nodes...), append(b.Disks[:0], s.Disks...)
 	b.Volumes = append(b.Volumes[:0], s.Volumes...) // a command replaces the volumes that it changes
 }
@@ -40,6 +41,7 @@ func (c *Changes) Applied(s *membership.State, r *membership.Result) []api.Event
 	d.nodes()
 	d.disks()
 	d.volumes()
+	d.shelves()
 	// A node of an earlier release has no events: its commands are known only from the audit log.
 	if n := s.Node(r.By); r.Note != nil && n != nil && !membership.CapEvents.At(n.MaxFeature) {
 		d.add(api.EventCommand, api.EventObjects{}, "%s", r.Note.Text).By = api.ByOperator
@@ -156,6 +158,21 @@ func (d *diff) diskChanged(was, x *membership.Disk) {
 	case x.Rebuilding && !was.Rebuilding:
 		e := add("is lost, and is being rebuilt on other disks")
 		e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeStarted
+	}
+}
+
+func (d *diff) shelves() {
+	was, now := &d.before.Shelves, &d.s.Shelves
+	for i, x := range now.Further {
+		if x.Ready && i < len(was.Further) && !was.Further[i].Ready {
+			d.add(api.EventShelf, api.EventObjects{}, "shelf %d was added", x.Number)
+		}
+	}
+	for _, x := range now.Rejected {
+		if !slices.Contains(was.Rejected, x) {
+			e := d.add(api.EventShelf, api.EventObjects{}, "shelf %d was not added: %s", x.Number, x.Conflict)
+			e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeFailed
+		}
 	}
 }
 

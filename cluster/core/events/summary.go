@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/membership"
 )
 
 const (
@@ -35,13 +36,19 @@ func (r Records) Summary() *Summary {
 }
 
 // Newest returns the newest events in the format of the status, which has ids in place of names.
-func (x *Summary) Newest(nodes []report.NodeStatus) []report.HistoryEvent {
+func (x *Summary) Newest(s *report.Status) []report.HistoryEvent {
+	nodes, slots := s.Nodes, report.SlotsOf(s)
 	out := make([]report.HistoryEvent, len(x.newest))
 	for i := range x.newest {
 		e := &x.newest[i]
 		h := report.HistoryEvent{TimeMs: e.TimeMs, Kind: cmp.Or(statusKinds[e.Kind], e.Kind), Volume: e.VolumeID,
 			Epoch: e.Epoch, Text: e.Message}
-		_, _ = fmt.Sscanf(e.Address, "e%d.%d", new(uint16), &h.Slot) // it stays 0 without a volume
+		var shelf uint16
+		var minor uint8
+		if _, err := fmt.Sscanf(e.Address, "e%d.%d", &shelf, &minor); err == nil {
+			slot, _ := slots.At(shelf, minor)
+			h.Slot = membership.Slot(slot)
+		}
 		if len(e.Disks) > 0 {
 			h.Disk = e.Disks[0]
 		}

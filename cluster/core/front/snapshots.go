@@ -74,8 +74,8 @@ func CheckSnapshot(q *wire.SnapshotRequest) error {
 		return q.Replication.Check()
 	case q.Op == wire.SnapshotList, q.Op == wire.SnapshotTransfer, q.Op == wire.SnapshotAbort:
 		return nil
-	case q.Op == wire.SnapshotShow && (q.Slot == nil || *q.Slot < 0 || *q.Slot > membership.MaxSlot):
-		return fmt.Errorf(`the request needs a "slot" from 0 to %d`, membership.MaxSlot)
+	case q.Op == wire.SnapshotShow && (q.Slot == nil || membership.CheckSlot(*q.Slot) != nil):
+		return fmt.Errorf(`the request needs a "slot" from 0 to %d, or on a further shelf`, membership.MaxMinor)
 	case q.Op == wire.SnapshotSchedule && q.Schedule == nil:
 		return errors.New(`the request has no "schedule"`)
 	case q.Op == wire.SnapshotSchedule:

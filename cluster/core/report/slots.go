@@ -165,7 +165,8 @@ func (x *Slots) Check(slot int) error {
 func (x *Slots) exhausted() error {
 	what, next := "no active shelf has a free slot (clade shelf list)", AddShelfAdvice
 	if !x.Several() && x.open(0) {
-		what = fmt.Sprintf("all slots from 1 to %d are taken", membership.MaxMinor)
+		what = fmt.Sprintf("all slots from 1 to %d are taken: one shelf holds at most %d volumes",
+			membership.MaxMinor, membership.SlotsPerShelf)
 	}
 	switch {
 	case x.used >= membership.MaxVolumes:

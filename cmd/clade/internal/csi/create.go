@@ -33,8 +33,8 @@ type order struct {
 func (o *order) copies() bool { return o.fromSnapshot != "" || o.fromVolume != "" }
 
 // spec describes the order's volume. The cluster chooses what the parameters leave out.
-func (o *order) spec(slot membership.Slot) resources.VolumeSpec {
-	v := resources.VolumeSpec{Name: o.name, SizeBytes: o.size, Slot: new(int(slot)), Thin: o.thin != nil && *o.thin,
+func (o *order) spec(slot *int) resources.VolumeSpec {
+	v := resources.VolumeSpec{Name: o.name, SizeBytes: o.size, Slot: slot, Thin: o.thin != nil && *o.thin,
 		FailureDomain: string(o.domain), UnitBytes: uint64(o.layout.UnitBytes), Class: string(o.diskClass),
 		PreferClass: string(o.sourceClass), Access: resources.AccessNobody, Exclusive: true, NoWait: true}
 	if o.layout.K != 0 {
@@ -163,7 +163,7 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *rep
 	}
 	defer unlock()
 	var refused error
-	for range membership.MaxVolumes {
+	for range membership.SlotsPerShelf {
 		s, err := a.status(ctx)
 		if err != nil {
 			return nil, false, err

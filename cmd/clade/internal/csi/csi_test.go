@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"clade/aoe"
+	resources "clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -91,19 +92,24 @@ func TestParameters(t *testing.T) {
 
 func TestEverySlotIsUsedAndRestsAfterwards(t *testing.T) {
 	s := &report.LocalStatus{Status: &report.Status{}}
-	for id := range raid.VolumeID(membership.MaxVolumes) {
+	for id := range raid.VolumeID(membership.SlotsPerShelf) {
 		slot, err := freeSlot(s)
-		if err != nil || int(slot) != int(id+1)%membership.MaxVolumes {
-			t.Fatalf("volume %d gets slot %d, %v", id+1, slot, err)
+		if err != nil || *slot != int(id+1)%membership.SlotsPerShelf {
+			t.Fatalf("volume %d gets another slot: %v", id+1, err)
 		}
-		s.Volumes = append(s.Volumes, report.VolumeStatus{ID: id + 1, Slot: slot})
+		s.Volumes = append(s.Volumes, report.VolumeStatus{ID: id + 1, Slot: membership.Slot(*slot)})
 	}
 	if _, err := freeSlot(s); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("one more: %v", err)
 	}
 	s.Volumes, s.TakenSlots = []report.VolumeStatus{{ID: 9, Slot: 5, Shown: []report.ShownStatus{{Slot: 7}}}, {ID: 2, Slot: 20}}, []int{6}
-	if slot, _ := freeSlot(s); slot != 8 {
-		t.Errorf("slot %d", slot)
+	if slot, _ := freeSlot(s); *slot != 8 {
+		t.Errorf("slot %d", *slot)
+	}
+	active := resources.Shelf{State: resources.ShelfActive, Slots: &resources.SlotRange{}}
+	s.Shelves = []resources.Shelf{active, active}
+	if slot, err := freeSlot(s); slot != nil || err != nil {
+		t.Errorf("with two shelves, the cluster does not choose the slot: %v", err)
 	}
 }
 

@@ -80,29 +80,18 @@ func (a *api) tooLarge(ctx context.Context, size uint64, err error) error {
 	return err
 }
 
-// freeSlot returns the first free slot after that of the newest volume. So a slot rests as long as possible: hosts remember a deleted volume by it.
-func freeSlot(s *report.LocalStatus) (membership.Slot, error) {
-	var taken [membership.MaxSlot + 1]bool
-	newest, from := raid.VolumeID(0), 0
-	for i := range s.Volumes {
-		v := &s.Volumes[i]
-		for _, shown := range v.Shown {
-			taken[shown.Slot] = true
-		}
-		if taken[v.Slot] = true; v.ID > newest {
-			newest, from = v.ID, int(v.Slot)
-		}
+// freeSlot returns the slot to ask for, so that a slot rests as long as possible: hosts remember a
+// deleted volume by it. A cluster with several shelves does that itself, and the result is nil.
+func freeSlot(s *report.LocalStatus) (*int, error) {
+	slots := report.SlotsOf(s.Status)
+	slot, err := slots.Rotate()
+	switch {
+	case err == nil && !slots.Several():
+		return &slot, nil
+	case err == nil || slots.Coming():
+		return nil, nil //nolint:nilnil // the cluster chooses
 	}
-	for _, slot := range s.TakenSlots {
-		taken[slot] = true
-	}
-	for i := range taken {
-		if slot := (from + 1 + i) % len(taken); !taken[slot] {
-			return membership.Slot(slot), nil
-		}
-	}
-	return 0, status.Errorf(codes.ResourceExhausted, "a cluster has at most %d volumes, and all its slots are taken: delete a volume, or use a second cluster",
-		membership.MaxVolumes)
+	return nil, status.Error(codes.ResourceExhausted, err.Error())
 }
 
 // roomMiB returns how much data of a layout fits into failure domains with so much free room. Each row needs room in as many different domains as

@@ -23,7 +23,8 @@ func FuzzVolumeFlags(f *testing.F) {
 		if err != nil || service.CheckVolumeSpec(c) != nil {
 			return
 		}
-		if *c.Slot != slot || slot > membership.MaxSlot || uint64(c.Disks[0]) != uint64(disk) || c.SizeBytes%4096 != 0 {
+		if *c.Slot != slot || membership.CheckSlot(slot) != nil || uint64(c.Disks[0]) != uint64(disk) ||
+			c.SizeBytes%4096 != 0 {
 			t.Fatalf("slot %d and disk %d became %+v", slot, disk, c)
 		}
 		want, err := cli.ParseSize(&cobra.Command{}, extent)

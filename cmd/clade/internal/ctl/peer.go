@@ -17,6 +17,7 @@ import (
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 // NewPeerCommand returns 'clade peer'.
@@ -79,10 +80,10 @@ func (s *slotsFlag) Set(text string) error {
 	if !isRange {
 		to = from
 	}
-	first, err1 := strconv.ParseUint(from, 10, 8)
-	last, err2 := strconv.ParseUint(to, 10, 8)
-	if err1 != nil || err2 != nil || first > last || last > 254 {
-		return errors.New("write a range of slots between 0 and 254, as in 20-39")
+	first, err1 := strconv.ParseUint(from, 10, 16)
+	last, err2 := strconv.ParseUint(to, 10, 16)
+	if err1 != nil || err2 != nil || first > last || membership.CheckSlot(int(last)) != nil {
+		return errors.New("write a range of slots between 0 and 254, as in 20-39, or up to a slot of a further shelf")
 	}
 	s.slots = &api.SlotRange{First: int(first), Last: int(last)}
 	return nil

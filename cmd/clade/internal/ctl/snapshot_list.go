@@ -65,7 +65,7 @@ counted: repeat the command. A snapshot that is PINNED BY something cannot be de
 					fmt.Fprintln(w, none)
 					return
 				}
-				printSnapshots(w, s.Shelf, rows, len(args) == 0)
+				printSnapshots(w, report.SlotsOf(s.Status), rows, len(args) == 0)
 			})
 			return errors.Join(failed, err)
 		},
@@ -95,7 +95,7 @@ func (t *Target) snapshotsOf(ctx context.Context, volumes []report.VolumeStatus)
 	return append([]listedSnapshot{}, slices.Concat(lists...)...), err
 }
 
-func printSnapshots(w io.Writer, shelf uint16, rows []listedSnapshot, withVolume bool) {
+func printSnapshots(w io.Writer, slots *report.Slots, rows []listedSnapshot, withVolume bool) {
 	first := 1
 	if withVolume {
 		first = 0
@@ -125,7 +125,7 @@ func printSnapshots(w io.Writer, shelf uint16, rows []listedSnapshot, withVolume
 			pins = append(pins, "group "+cmp.Or(s.Group, "snapshot"))
 		}
 		if s.Slot != nil {
-			pins = append(pins, fmt.Sprintf("export e%d.%d", shelf, *s.Slot))
+			pins = append(pins, "export "+slots.Address(*s.Slot))
 		}
 		if len(s.Clones) > 0 {
 			pins = append(pins, "clones "+membership.ShortList(s.Clones))

@@ -99,9 +99,10 @@ func (t *Target) receiver(ctx context.Context, arg string) (*report.VolumeStatus
 	if s == nil || refusal.CodeOf(err) != refusal.NotFound {
 		return v, err
 	}
-	if at, err := cli.ParseAddress(arg); err == nil && at.Shelf != s.Shelf {
-		return nil, cli.Refuse(refusal.NotFound, fmt.Sprintf("Is this the right cluster? Then write e%d.%d.", s.Shelf, at.Slot),
-			"%s is not on this cluster's shelf, which is %d", arg, s.Shelf)
+	if at, err := cli.ParseAddress(arg); err == nil {
+		if _, err := slotAt(s, at); err != nil {
+			return nil, err
+		}
 	}
 	return nil, nil //nolint:nilnil // no volume is no error here
 }
@@ -262,6 +263,22 @@ func (r *received) print(w io.Writer) {
 	}
 }
 
+// slotAt returns the slot of an address on one of the cluster's shelves.
+func slotAt(s *report.LocalStatus, at cli.Address) (int, error) {
+	slots := report.SlotsOf(s.Status)
+	slot, ours := slots.At(at.Shelf, at.Slot)
+	switch {
+	case ours:
+		return slot, nil
+	case slots.Several():
+		return 0, cli.Refuse(refusal.NotFound, "Is this the right cluster? See clade shelf list.",
+			"%s is on none of this cluster's shelves", at)
+	}
+	return 0, cli.Refuse(refusal.NotFound, fmt.Sprintf("Is this the right cluster? Then write e%d.%d.", s.Shelf,
+		at.Slot),
+		"%s is not on this cluster's shelf, which is %d", at, s.Shelf)
+}
+
 // likeAddress matches what was meant as an address, and must not become the name of a volume.
 var likeAddress = regexp.MustCompile(`^e\d+\.\d*$`)
 
@@ -276,7 +293,14 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header, 
 	slot, noSlot := strconv.Atoi(arg)
 	switch at, noAddress := cli.ParseAddress(arg); {
 	case noAddress == nil:
-		spec.Slot = new(int(at.Slot))
+		s, err := t.Status(ctx)
+		if err == nil {
+			slot, err = slotAt(s, at)
+		}
+		if err != nil {
+			return nil, err
+		}
+		spec.Slot = &slot
 	case noSlot == nil:
 		spec.Slot = &slot
 	case likeAddress.MatchString(arg):

@@ -16,7 +16,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 // appliedMax is how long the node that is asked may take to learn what a volume's owner has done.
@@ -38,8 +37,9 @@ To mount it, use clade initiator nbd --scratch.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var spec api.ExportSpec
 			if cmd.Flags().Changed("slot") {
-				if spec.Slot = &slot; slot < 0 || slot > membership.MaxSlot {
-					return cli.WrongUsage(cmd, "--slot %d: 0 to %d", slot, membership.MaxSlot)
+				spec.Slot = &slot
+				if err := t.checkSlotFlag(cmd, slot); err != nil {
+					return err
 				}
 			}
 			v, x, err := t.snapshot(cmd.Context(), args[0])
@@ -55,7 +55,7 @@ To mount it, use clade initiator nbd --scratch.`,
 			})
 		},
 	}
-	cmd.Flags().IntVar(&slot, "slot", -1, "slot (AoE minor), 0 to 254 (default: the first free one from 1 up)")
+	cmd.Flags().IntVar(&slot, "slot", -1, slotFlagHelp)
 	return cmd
 }
 

@@ -165,7 +165,7 @@ func printStatus(w io.Writer, s *report.LocalStatus, events bool) {
 	if s.LeaderName != "" {
 		leader = s.LeaderName
 	}
-	fmt.Fprintf(w, "cluster %s, shelf %d: %s\n", s.Name, s.Shelf, strings.ToUpper(s.Health))
+	fmt.Fprintf(w, "cluster %s, %s: %s\n", s.Name, shelvesText(s.Shelf, s.Shelves), strings.ToUpper(s.Health))
 	fmt.Fprintf(w, "leader %s; this node %s\n", leader, lease(s.LeaseValid))
 	if s.Page != "" {
 		fmt.Fprintf(w, "web UI, on this machine: %s\n", s.Page)

@@ -18,7 +18,6 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 	"clade/raid"
 )
 
@@ -60,7 +59,7 @@ The layout K+M stores K data shards and M parity shards on the disks of K+M mach
 so M machines may fail simultaneously. The default layout depends on how many machines
 have disks, including those that are down or drained; while a node is down, the volume
 may start degraded. With named racks, the default layout survives the loss of a rack.
-The default slot is the first free one.
+The default slot is the next free one.
 
 With --class, the volume uses only the disks of that class. Without it, Clade prefers
 one class, ssd if possible, and uses other disks only if that class is full.
@@ -81,6 +80,9 @@ immediately, without copying, see clade volume clone.`,
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := f.takeName(cmd, args); err != nil {
+				return err
+			}
+			if err := t.checkSlotFlag(cmd, max(f.slot, 0)); err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("from") {
@@ -107,7 +109,7 @@ immediately, without copying, see clade volume clone.`,
 // add adds the flags that volume create and volume clone share.
 func (f *createFlags) add(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	fl.IntVar(&f.slot, "slot", -1, "slot (AoE minor), 0 to 254 (default: the first free one from 1 up)")
+	fl.IntVar(&f.slot, "slot", -1, slotFlagHelp)
 	fl.StringVar(&f.size, "size", "", "size, as in 10GiB"+cli.SizeUnits)
 	fl.StringVar(&f.layout, "layout", "", "data+parity, as in 2+1 (default: chosen by the number of nodes)")
 	fl.StringVar(&f.name, "name", "", "name, like the argument (default: vol<slot>)")
@@ -160,8 +162,9 @@ func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) 
 	spec = api.VolumeSpec{Name: f.name, Thin: f.thin, FailureDomain: f.domain, Strict: f.strict,
 		Serial: f.serial, MACs: f.macs, Layout: f.layout, Class: f.class}
 	if cmd.Flags().Changed("slot") {
-		if spec.Slot = &f.slot; f.slot < 0 || f.slot > membership.MaxSlot {
-			return spec, cli.WrongUsage(cmd, "--slot %d: 0 to %d", f.slot, membership.MaxSlot)
+		spec.Slot = &f.slot
+		if err := checkSlotFlag(cmd, f.slot); err != nil {
+			return spec, err
 		}
 	}
 	if cmd.Flags().Changed("layout") && !strings.Contains(f.layout, "+") {

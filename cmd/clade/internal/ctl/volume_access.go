@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -90,15 +91,7 @@ Existing volumes do not change. --access and --attach override the setting for o
 					return cli.WrongUsage(cmd, "unknown access %.40q: choose open or nobody", args[0])
 				}
 			}
-			var now *api.Settings
-			err := t.do(func(c *client.Client) (err error) {
-				if len(args) == 0 {
-					now, err = c.Settings().Get(cmd.Context())
-				} else {
-					now, err = c.Settings().Update(cmd.Context(), change)
-				}
-				return err
-			})
+			now, err := t.changeSettings(cmd.Context(), change)
 			if err != nil {
 				return err
 			}
@@ -109,4 +102,17 @@ Existing volumes do not change. --access and --attach override the setting for o
 			return t.Print(cmd, now, func(w io.Writer) { fmt.Fprintln(w, text) })
 		},
 	})
+}
+
+// changeSettings returns the cluster's settings after a change. An empty change only reads them.
+func (t *Target) changeSettings(ctx context.Context, change api.Settings) (now *api.Settings, _ error) {
+	err := t.do(func(c *client.Client) (err error) {
+		if change == (api.Settings{}) {
+			now, err = c.Settings().Get(ctx)
+		} else {
+			now, err = c.Settings().Update(ctx, change)
+		}
+		return err
+	})
+	return now, err
 }
