@@ -12,7 +12,7 @@ import (
 
 // Each disk has a class, and each volume is stored on the disks of one class. This file has the
 // disks' side, and class_volume.go decides which disks a volume may use. Below CapClasses all
-// classes are empty, and restrict nothing. P1 to P9 are the rules of the developers' documentation.
+// classes are empty, and restrict nothing. docs/dev/classes.md states the rules P1 to P9.
 
 // DiskClass names a kind of disk. It is empty until the disk's node has detected it.
 type DiskClass string
@@ -235,7 +235,9 @@ func (c *DiskSetClass) apply(s *State, _ Header) Result {
 			s.putVolume(&w)
 		}
 	}
-	s.Moving.holdRebalancing()
+	if len(s.Volumes) > 0 {
+		s.Moving.holdRebalancing()
+	}
 	Classes(s.Disks).changed(s)
 	return Result{}
 }

@@ -321,5 +321,6 @@ func (c *Move) borrows(s *State, v *Volume, planned *Migration) (disks raid.Disk
 
 // Competes reports whether the volume with this Choice could use space that another one occupies.
 func (c *Choice) Competes(s *State, other *Volume) bool {
-	return !c.Class.Binds() || rule.Off("P6_RECLAIM") || len(c.Within(s, other.Data.Disks(), Suitable)) > 0
+	return !c.Class.Binds() || c.Class.Name == other.Choice.Class.Name || rule.Off("P6_RECLAIM") ||
+		len(c.Within(s, other.Data.Disks(), Suitable)) > 0
 }

@@ -110,7 +110,7 @@ func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 		return nil, fmt.Errorf("no more parity was requested, or the volume is growing: %w", ErrInUse)
 	}
 	all := s.Space()
-	candidates := all.Only(v.Choice.For.And(s.Eligible(BlocksMigration)))
+	candidates := all.Only(v.Choice.Within(s, v.Choice.For, Fallback).And(s.Eligible(BlocksMigration)))
 	dests := v.PlaceParity(s, all, candidates, func(no int) []raid.DiskID {
 		return ShardDisks(v.Data.Extents[no].Shards)
 	})

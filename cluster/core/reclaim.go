@@ -23,6 +23,9 @@ import (
 //  5. The short volume gives up the recovery points that it holds as a primary.
 //  6. Other primaries do.
 //
+// A volume that is bound to a class gains nothing from other classes, so only the volumes with
+// shards in its class count as others (P6).
+//
 // Each owner lists what its volume holds in that order: see wire.HoldKind. Heartbeats carry each
 // volume's need and offer to all nodes. Every node derives the same order from them and acts only
 // on the volumes that it owns, so no step needs a message or a leader.
@@ -113,8 +116,7 @@ func reclaimStep(n *Node) {
 	}
 	s := n.group.State()
 	pools := n.vols.poolViews(n.now, s, &n.book)
-	needy := neediest(s, pools)
-	giver := nextToGive(pools, needy)
+	needy, giver := neediest(s, pools)
 	tight := slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return p.headroomMiB() == 0 })
 	anyShort := slices.ContainsFunc(pools, func(p poolView) bool { return p.Short })
 	for _, v := range n.vols {
@@ -124,7 +126,7 @@ func reclaimStep(n *Node) {
 			}
 			continue
 		}
-		v.pool.reservedMiB, v.pool.othersShort = reservedMiB(v.Conf, tight), anyShort
+		v.pool.reservedMiB, v.pool.othersShort = reservedMiB(s, v.Conf, tight), anyShort
 		log := func(text string) {
 			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
 				Text: text, Deletes: true})
@@ -134,7 +136,7 @@ func reclaimStep(n *Node) {
 			v.Map.Flatten.Follow(flattenConditions(v, s, n.reach(), said), log)
 		}
 		if v.Map.Short() {
-			v.pool.relieve(n.now, n.front, v.Volume, pools, log)
+			v.pool.relieve(n.now, n.front, v.Volume, rivals(s, v.Conf, pools), log)
 		}
 		if giver != nil && giver.conf.ID() == v.ID {
 			v.GiveWay(n.front, giver.Offer.Step, front.Need{
@@ -159,30 +161,47 @@ func (g *poolGrowth) relieve(nowNs int64, fr *front.Front, v *front.Volume, pool
 	}
 }
 
-// neediest returns a volume for which others have to release space, or nil. One that has no
-// snapshots of its own to delete comes first. A growth that merely waits for a disk affects no
-// other volume.
-func neediest(s *membership.State, pools []poolView) *poolView {
+// rivals returns the volumes whose space v could use.
+func rivals(s *membership.State, v *membership.Volume, pools []poolView) []poolView {
+	if !v.Choice.Class.Binds() {
+		return pools
+	}
+	return slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return !v.Choice.Competes(s, p.conf) })
+}
+
+// neediest returns a volume for which another has to release space, and that other volume, or nil.
+// One that has no snapshots of its own to delete comes first. A growth that merely waits for a disk
+// affects no other volume. A class in which nobody can give does not hold up the others.
+func neediest(s *membership.State, pools []poolView) (needy, giver *poolView) {
+	tried := map[membership.DiskClass]bool{} // "" stands for the volumes that no class binds
 	for _, relieves := range []bool{false, true} {
 		for i := range pools {
 			p := &pools[i]
-			if p.Short && p.Relieves == relieves && p.conf.Growth == nil &&
-				p.conf.PoolHeadroomMiB(s, s.Working()) == 0 {
-				return p
+			var class membership.DiskClass
+			if p.conf.Choice.Class.Binds() {
+				class = p.conf.Choice.Class.Name
+			}
+			if tried[class] || !p.Short || p.Relieves != relieves || p.conf.Growth != nil ||
+				p.conf.PoolHeadroomMiB(s, s.Working()) > 0 {
+				continue
+			}
+			tried[class] = true
+			if giver := nextToGive(rivals(s, p.conf, pools), p); giver != nil {
+				return p, giver
 			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 // nextToGive returns the volume whose turn it is to release space for the needy one, or nil.
 func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
-	if needy == nil || rule.Off("RECLAIM_OTHERS") {
+	if rule.Off("RECLAIM_OTHERS") {
 		return nil
 	}
 	for i := range pools {
 		p := &pools[i]
-		if p == needy || p.Offer.Step == 0 || needy.goesFirst(p.Offer.Step) {
+		if p.conf.ID() == needy.conf.ID() || p.Offer.Step == 0 || needy.goesFirst(p.Offer.Step) {
 			continue
 		}
 		if next == nil ||
@@ -228,9 +247,9 @@ func (p *poolView) headroomMiB() uint64 {
 }
 
 // reservedMiB returns how much of the free space a copy into a volume has to leave to the others.
-func reservedMiB(v *membership.Volume, pools []poolView) (mib uint64) {
+func reservedMiB(s *membership.State, v *membership.Volume, pools []poolView) (mib uint64) {
 	for i := range pools {
-		if p := &pools[i]; p.conf.ID() != v.ID() && !rule.Off("COPY_HEADROOM") {
+		if p := &pools[i]; p.conf.ID() != v.ID() && p.conf.Choice.Competes(s, v) && !rule.Off("COPY_HEADROOM") {
 			mib = max(mib, p.headroomMiB())
 		}
 	}

@@ -38,12 +38,13 @@ func TestDiskClasses(t *testing.T) {
 
 	s.playExample()
 	s.await("n1", "disk show 1", "volumes     none")
+	s.await("n1", "migration", "no migration is in progress")
 	s.expect("n1", "disk list", "CLASS")
-	s.expect("n1", "volume create x --size 1MiB --class sdd", "the classes are hdd, ssd, any", "[exit 2]")
-	s.expect("n1", "volume migrate db --class sdd --dry-run", "the classes are hdd, ssd, any", "[exit 2]")
+	s.expect("n1", "volume create x --size 1MiB --class sdd", "the classes are hdd, ssd, any", "[exit 4]")
+	s.expect("n1", "volume migrate db --class sdd --dry-run", "the classes are hdd, ssd, any", "[exit 4]")
 	s.expect("n1", "volume create x --size 200MiB --class ssd", "the other classes are hdd (", "[exit 4]")
 	s.expect("n1", "disk set 4 --class any", "reserved", "[exit 2]")
-	s.expect("n1", "disk set 4,99 --class fast", "no disk", "[exit 6]")
+	s.expect("n1", "disk set 4,99 --class fast", "no disk", "[exit 4]")
 
 	s.expect("n1", "snapshot create archive a")
 	s.expect("n1", "volume clone archive@a clone", "class hdd (chosen automatically)")

@@ -74,6 +74,10 @@ func (m *mover) command(hit func(string, ...any)) {
 
 func (m *mover) choose(s *membership.State) membership.Command {
 	r, d, v := m.rnd, pick(m.rnd, s.Disks...), pick(m.rnd, s.Volumes...)
+	if m.w.shape.classes && r.chance(0.3) {
+		class := pick(r, membership.ClassSSD, membership.ClassHDD, membership.ClassAny)
+		return &membership.VolumeMove{Vol: v.ID(), Class: class}
+	}
 	stay := m.w.shape.recovers || m.w.shape.loses // such runs take disks and nodes away by themselves
 	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, m.layouts}) {
 	case 0:

@@ -18,9 +18,10 @@ func (x *diskState) suits(v *membership.Volume, replacement raid.DiskID) members
 	return v.Choice.Suits(x.row)
 }
 
-// mayMigrate reports whether the volume's class lets a shard go from one disk to another.
+// mayMigrate reports whether the volume's class lets a shard go from one disk to another. A plan
+// may assume the loss of a disk that still works.
 func (p *scheduler) mayMigrate(v *membership.Volume, from raid.DiskID, to *diskState) bool {
-	return v.Choice.MayMigrate(p.s, p.s.Disk(from), to.row)
+	return p.lost.Has(from) || v.Choice.MayMigrate(p.s, p.s.Disk(from), to.row)
 }
 
 // sameClass is 1 if a shard would stay in the class that it is in, and otherwise 0. That decides

@@ -318,6 +318,18 @@ func TestAReplacementTakesTheClass(t *testing.T) {
 	}
 }
 
+func TestARelabelledReplacementDoesNotBlockAnEvacuation(t *testing.T) {
+	c := mixed(t)
+	c.volume("ssd", 1)
+	c.addDisks(ClassSSD, 4, 1)
+	c.Must(1, &DiskEvacuate{Disk: 1, Gen: 1, Replacement: 4})
+	c.Must(1, &DiskSetClass{Disks: raid.DiskSet{4}, Class: ClassHDD}) // as the note about it advises
+	if c.settle(); c.vol().Uses(1) {
+		t.Error("the disk is not evacuated")
+	}
+	c.wantOn(1, "ssd")
+}
+
 func TestASpareOfTheClassIsPreferred(t *testing.T) {
 	c := mixed(t)
 	c.volume("ssd", 1)

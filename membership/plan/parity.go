@@ -20,7 +20,8 @@ func (p *scheduler) parity(v *membership.Volume) {
 		return
 	}
 	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
-	why, dests := p.whyImmobile(v), v.PlaceParity(p.s, spaceOf(p.disks), spaceOf(p.list).Only(v.Choice.For), at)
+	candidates := spaceOf(p.list).Only(v.Choice.Within(p.s, v.Choice.For, membership.Fallback))
+	why, dests := p.whyImmobile(v), v.PlaceParity(p.s, spaceOf(p.disks), candidates, at)
 	if why != "" || dests == nil {
 		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()),
 			Reason: membership.MoveParity, NoSpace: why == "",

@@ -126,6 +126,7 @@ type scheduler struct {
 	list       []*diskState // the disks that may receive shards, sorted by id
 	groups     []*machineState
 	working    raid.DiskSet
+	lost       raid.DiskSet                // see Options.Lost
 	before     membership.Space            // all disks, before any step
 	racks      int                         // see countRacks
 	moved      map[extentKey][]raid.DiskID // extents whose disks differ from the state
@@ -175,7 +176,7 @@ func spaceOf(disks []*diskState) (out membership.Space) {
 func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 	p := &scheduler{s: s, disks: make([]*diskState, s.NextDisk), moved: map[extentKey][]raid.DiskID{},
 		converting: map[*membership.Volume]bool{}}
-	p.working, p.before = s.Working(), s.Space()
+	p.working, p.lost, p.before = s.Working(), lost, s.Space()
 	p.racks = countRacks(s, p.before)
 	for i, free := range p.before {
 		d := &s.Disks[i]
@@ -420,7 +421,7 @@ func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReas
 	replacement := raid.DiskID(0)
 	if x := p.replacement(from); x != nil && x.away && why != membership.MoveLost {
 		return false
-	} else if x != nil {
+	} else if x != nil && p.mayMigrate(k.vol, from, x) {
 		replacement = x.ID
 	}
 	to := p.best(k, from, replacement)

@@ -1,5 +1,6 @@
 // A volume's origin and clones, and the changes that can be made to them.
 import { request } from "./api.js";
+import { classFields, classFlags, classOf } from "./classes.js";
 import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, bytes, clade } from "./format.js";
@@ -91,10 +92,11 @@ export function clonesCard(s, v) {
 
 /**
  * clone clones a snapshot, or without one the volume's current contents.
+ * @param {Status} s
  * @param {Volume} v
  * @param {api.Snapshot} [snapshot]
  */
-export const clone = (v, snapshot) =>
+export const clone = (s, v, snapshot) =>
   openDialog({
     title: `Clone ${nameOf(v)}${snapshot ? `@${snapshot.name}` : ""}`,
     verb: "Clone",
@@ -108,6 +110,7 @@ export const clone = (v, snapshot) =>
         type: "checkbox",
         label: "Flatten: copy the data in the background, to make the clone independent",
       },
+      ...classFields(s),
       ...accessFields,
     ],
     cli: (i) =>
@@ -117,11 +120,19 @@ export const clone = (v, snapshot) =>
         snapshot ? `${v.address}@${snapshot.name}` : v.address,
         i.name || "NAME",
         i.flatten && "--flatten",
+        classFlags(i),
         accessFlags(i),
       ),
     run: async (i) => {
       const made = await request("POST", of(v, "clones"), {
-        body: { name: i.name, snapshot: snapshot?.id, flatten: i.flatten, exclusive: true, ...accessOf(i) },
+        body: {
+          name: i.name,
+          snapshot: snapshot?.id,
+          flatten: i.flatten,
+          class: classOf(i),
+          exclusive: true,
+          ...accessOf(i),
+        },
       });
       location.hash = `#/volumes/${made.address}`;
       return `Created clone ${made.name} (${made.address}). ${protection(made)}`;

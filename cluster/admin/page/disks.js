@@ -1,5 +1,6 @@
 // The table of disks, and the changes that can be made to them.
 import { path, request } from "./api.js";
+import { classFlags, classOf, classesMatter, setDiskClass } from "./classes.js";
 import { openDialog } from "./dialog.js";
 import { $, el } from "./dom.js";
 import { MiB, bytes, clade, parseSize, whole } from "./format.js";
@@ -47,6 +48,9 @@ const smartColumn = {
       : none(),
 };
 
+/** @type {Column<Disk>} */
+const classColumn = { title: "Class", sort: (d) => d.class ?? "", cell: (d) => d.class ?? none() };
+
 /** @param {Status} s @returns {Column<Disk>[]} */
 export const diskColumns = (s) => [
   { title: "Disk", sort: (d) => d.id, cell: (d) => el("b", {}, String(d.id)) },
@@ -57,6 +61,7 @@ export const diskColumns = (s) => [
     sort: (d) => d.label,
     cell: (d) => el("span", { class: "name", title: d.stable_path ?? d.label }, d.label),
   },
+  ...(classesMatter(s) ? [classColumn] : []),
   ...(s.disks.some((d) => d.serial || d.model) ? [driveColumn] : []),
   ...(s.disks.some((d) => d.smart) ? [smartColumn] : []),
   { title: "State", sort: (d) => severity(diskState(s, d)), cell: (d) => badge(diskState(s, d)) },
@@ -88,6 +93,7 @@ export const diskColumns = (s) => [
 export function disksPage(s) {
   /** @param {Disk} d */
   const buttons = (d) => [
+    classesMatter(s) && action("Class", () => setDiskClass(s, d)),
     d.used_mib > 0 && action("Replace", () => replace(s, d)),
     d.emptying ? action("Keep", () => keep(d)) : d.used_mib > 0 && action("Evacuate", () => evacuate(d)),
     d.used_mib === 0 && action("Remove", () => remove(d), "plain danger"),
@@ -163,10 +169,13 @@ function add(s) {
   openDialog({
     title: "Add a disk",
     verb: "Add disk",
-    fields: newDisk(s, s.self),
+    fields: [
+      ...newDisk(s, s.self),
+      { name: "class", label: "Disk class", optional: true, placeholder: "detected", hint: "ssd, hdd, or a new name." },
+    ],
     text: "Clade formats the disk. It refuses a disk that holds data.",
-    cli: (i) => clade("disk", "add", newDiskWords(i)),
-    run: (i) => request("POST", path("disks"), { body: { ...newDiskBody(i), exclusive: true } }),
+    cli: (i) => clade("disk", "add", newDiskWords(i), classFlags(i)),
+    run: (i) => request("POST", path("disks"), { body: { ...newDiskBody(i), class: classOf(i), exclusive: true } }),
   });
   offerCandidates();
 }

@@ -27,7 +27,13 @@ export function overviewPage(s) {
     el(
       "div",
       { class: "pair", "data-key": "pair" },
-      capacity(s),
+      s.capacity.classes
+        ? el(
+            "div",
+            { class: "classes" },
+            s.capacity.classes.map((c) => capacity(c, c.class)),
+          )
+        : capacity(s.capacity),
       card(
         "picture",
         "Nodes",
@@ -90,13 +96,14 @@ function hero(s) {
 }
 
 /**
- * capacity shows the figures of `clade df`.
- * @param {Status} s
+ * capacity shows the figures of `clade df`, for the cluster or for a disk class.
+ * @param {report.Capacity} c
+ * @param {string} [diskClass]
  */
-function capacity({ capacity: c }) {
+function capacity(c, diskClass) {
   /** @param {string} look @param {number} value */
   const bar = (look, value) => el("progress", { class: look, max: c.usable_bytes || 1, value, "aria-hidden": "true" });
-  const { possible, reason, further, unprotected } = c.rebuild;
+  const { possible, reason, further, unprotected, pending } = c.rebuild;
   const subject = further ? "Another failed disk" : "A failed disk";
   const verdict = possible
     ? `${subject} could be rebuilt on the other disks.`
@@ -104,8 +111,8 @@ function capacity({ capacity: c }) {
       ? `${subject} could not be rebuilt: ${reason}.`
       : `No spare capacity: ${reason}.`;
   return card(
-    "capacity",
-    "Capacity",
+    diskClass ? `capacity-${diskClass}` : "capacity",
+    diskClass ? `Capacity of class ${diskClass}` : "Capacity",
     quiet(`${bytes(c.usable_bytes)} usable with layout ${c.layout}`),
     el("div", { class: "stack" }, bar("allocated", c.allocated_bytes), bar("written", c.written_bytes)),
     facts([
@@ -116,7 +123,7 @@ function capacity({ capacity: c }) {
       ["Provisioned", bytes(c.provisioned_bytes)],
       ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"],
     ]),
-    el("p", { class: "quiet note" }, verdict),
+    el("p", { class: "quiet note" }, pending ? "Still checking whether a failed disk could be rebuilt." : verdict),
   );
 }
 

@@ -1,6 +1,7 @@
 // The page of one volume: its figures, charts, snapshots, hosts and disks.
 import { path, request } from "./api.js";
 import { volumeCharts } from "./charts.js";
+import { classesMatter, migrateToClass } from "./classes.js";
 import { clone, clonesCard, clonesOf, originCard } from "./clones.js";
 import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
@@ -48,14 +49,15 @@ export function volumePage(s, which) {
           { class: "tools" },
           action("Grow", () => change.grow(v)),
           action("Limit", () => change.limit(v)),
-          action("Clone", () => clone(v)),
+          classesMatter(s) && action("Class", () => migrateToClass(s, v)),
+          action("Clone", () => clone(s, v)),
           replicateButton(s, v),
           action("Rename", () => change.rename(v)),
           action("Hand off", () => change.handOff(s, v)),
           action("Delete", () => change.deleteVolume(v), "plain danger"),
         ),
       ),
-      summary(v),
+      summary(s, v),
       v.limit?.iops > 0 &&
         el(
           "p",
@@ -81,8 +83,8 @@ export function volumePage(s, which) {
   ];
 }
 
-/** @param {Volume} v */
-function summary(v) {
+/** @param {Status} s @param {Volume} v */
+function summary(s, v) {
   const served = ["healthy", "degraded", "receiving"].includes(v.health);
   const r = v.room;
   return facts([
@@ -96,6 +98,11 @@ function summary(v) {
         spaceTone(v) && "caution",
       ],
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
+    classesMatter(s) && [
+      "Class",
+      [v.class ?? none(), v.outside_class && quiet(" partly outside")],
+      v.outside_class && "caution",
+    ],
     served && ["Tolerates", count(v.tolerates, "failed disk"), v.tolerates === 0 && "caution"],
     ["Node", v.owner_name || none()],
     v.group && ["Group", groupLink(v.group)],
@@ -212,8 +219,8 @@ function snapshots(s, v) {
           { title: "Exported as", look: "wide", cell: (x) => x.export?.address ?? none() },
           actionsColumn((x) => [
             !isReplica(v) && !x.group_snapshot_id && action("Roll back", () => change.rollBack(v, x)),
-            action("Clone", () => clone(v, x)),
-            action("Copy", () => change.copySnapshot(v, x)),
+            action("Clone", () => clone(s, v, x)),
+            action("Copy", () => change.copySnapshot(s, v, x)),
             x.export
               ? action("Unexport", () => change.unexport(v, x))
               : action("Export", () => change.exportSnapshot(v, x)),

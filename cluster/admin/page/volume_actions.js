@@ -1,6 +1,7 @@
 // The changes that can be made to a volume. Requests name it by id, because its address may belong
 // to a new volume by the time that a dialog is confirmed.
 import { path, request } from "./api.js";
+import { classFields, classFlags, classOf } from "./classes.js";
 import { openDialog } from "./dialog.js";
 import { bytes, clade, count, moment, parseSize } from "./format.js";
 
@@ -86,7 +87,8 @@ export const accessWarning = (source) =>
     ? ""
     : " Warning: the source is restricted, and the new volume does not inherit that. Choose its access below.";
 
-export const createVolume = () =>
+/** @param {Status} s */
+export const createVolume = (s) =>
   openDialog({
     title: "Create a volume",
     verb: "Create",
@@ -100,6 +102,7 @@ export const createVolume = () =>
         placeholder: "automatic",
         hint: "Data and parity shards, such as 2+1.",
       },
+      ...classFields(s),
       { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
       ...accessFields,
     ],
@@ -111,6 +114,7 @@ export const createVolume = () =>
         "--size",
         i.size,
         i.layout ? ["--layout", i.layout] : [],
+        classFlags(i),
         i.thin && "--thin",
         accessFlags(i),
       ),
@@ -120,19 +124,21 @@ export const createVolume = () =>
         size_bytes: parseSize(i.size),
         thin: i.thin,
         layout: i.layout || undefined,
+        class: classOf(i),
         ...accessOf(i),
       }),
   });
 
-/** @param {Volume} v @param {api.Snapshot} x */
-export const copySnapshot = (v, x) =>
+/** @param {Status} s @param {Volume} v @param {api.Snapshot} x */
+export const copySnapshot = (s, v, x) =>
   openDialog({
     title: `Copy ${x.name} to a new volume`,
     verb: "Copy",
     text: "The new volume is a full, independent copy. The copy continues if you leave this page." + accessWarning(v),
-    fields: [{ name: "name", label: "Name of the new volume" }, ...accessFields],
-    cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x), accessFlags(i)),
-    run: (i) => create({ name: i.name, from_snapshot: { volume: v.address, snapshot: x.id }, ...accessOf(i) }),
+    fields: [{ name: "name", label: "Name of the new volume" }, ...classFields(s), ...accessFields],
+    cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x), classFlags(i), accessFlags(i)),
+    run: (i) =>
+      create({ name: i.name, from_snapshot: { volume: v.address, snapshot: x.id }, class: classOf(i), ...accessOf(i) }),
   });
 
 /** @param {Volume} v */

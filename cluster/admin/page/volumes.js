@@ -4,6 +4,7 @@ import { dependsOnParent } from "./clones.js";
 import { el } from "./dom.js";
 import { bytes, latency, rate, whole } from "./format.js";
 import { selectColumn, selectionTools } from "./selection.js";
+import { classesMatter } from "./classes.js";
 import { createVolume } from "./volume_actions.js";
 import {
   action,
@@ -123,6 +124,9 @@ const groupColumn = {
   cell: (v) => (v.group ? groupLink(v.group) : none()),
 };
 
+/** @type {Column<Volume>} */
+const classColumn = { title: "Class", look: "wide", sort: (v) => v.class ?? "", cell: (v) => v.class ?? none() };
+
 /** @param {Volume} v */
 const searchText = (v) => [
   v.name,
@@ -133,7 +137,7 @@ const searchText = (v) => [
   v.owner_name,
   ...(v.attached ?? []),
   v.group,
-  ...Object.entries(v.labels ?? {}),
+  ...Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`),
 ];
 
 /** @param {Volume} v */
@@ -148,7 +152,7 @@ export function volumesPage(s) {
     [
       search("volumes", "Search volumes"),
       selectionTools(matching("volumes", volumes, searchText)),
-      action("Create volume", () => createVolume(), "primary"),
+      action("Create volume", () => createVolume(s), "primary"),
     ],
     table(
       "volumes",
@@ -156,6 +160,7 @@ export function volumesPage(s) {
       [
         isAdmin() && selectColumn,
         ...volumeColumns,
+        classesMatter(s) && classColumn,
         Boolean(s.groups) && groupColumn,
         volumes.some(dependsOnParent) && parentColumn,
       ],
