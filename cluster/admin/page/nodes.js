@@ -24,7 +24,12 @@ export function nodesPage(s) {
   const space = (n, key) => s.disks.filter((d) => d.node === n.id).reduce((sum, d) => sum + d[key] * MiB, 0);
   /** @param {ClusterNode} n */
   const roles = (n) =>
-    [n.rack && `rack ${n.rack}`, n.id === s.leader && "leader", n.witness && "witness", n.id === s.self && "this node"].filter(Boolean);
+    [
+      n.rack && `rack ${n.rack}`,
+      n.id === s.leader && "leader",
+      n.witness && "witness",
+      n.id === s.self && "this node",
+    ].filter(Boolean);
   /** @param {ClusterNode} n */
   const paths = (n) => n.paths.filter((p) => p.carrier && p.mtu_ok).length;
   return [
