@@ -73,7 +73,7 @@ func testCluster(t *testing.T, b *browser) {
 		{"token", c.useToken}, {"retire", c.retire},
 		{"create", c.create}, {"grow", c.grow}, {"limit", c.limit}, {"hand off", c.handOff},
 		{"attach", c.attach}, {"snapshots", c.snapshots}, {"clones", c.clones},
-		{"delete", c.delete}, {"groups", c.groups}, {"drain", c.drain},
+		{"delete", c.delete}, {"groups", c.groups}, {"drain", c.drain}, {"racks", c.racks},
 		{"remove a host", c.removeHost}, {"replace a disk", c.replaceDisk}, {"evacuate a disk", c.evacuateDisk},
 	} {
 		if !t.Run(task.name, task.run) {
@@ -278,6 +278,21 @@ func (c *console) drain(t *testing.T) {
 	c.begin(t, "[data-key=n2]", "Undrain")
 	c.finish(t)
 	c.until(t, "n2 may serve", func(s *report.LocalStatus) bool { return !s.Nodes[1].Draining })
+}
+
+func (c *console) racks(t *testing.T) {
+	c.counts(t, "#racks", 0)
+	c.begin(t, "#nodes [data-key=n2]", "Rack", "rack", "east")
+	c.finish(t)
+	c.shows(t, "#racks .name", "east")
+	c.begin(t, "#racks [data-key=east]", "Drain")
+	c.finish(t)
+	c.until(t, "the rack is drained", func(s *report.LocalStatus) bool { return s.Nodes[1].Draining })
+	c.begin(t, "#racks [data-key=east]", "Undrain")
+	c.finish(t)
+	c.begin(t, "#nodes [data-key=n2]", "Rack", "rack", "")
+	c.finish(t)
+	c.until(t, "n2 is as before", func(s *report.LocalStatus) bool { return len(s.Racks) == 0 && !s.Nodes[1].Draining })
 }
 
 // replaceDisk replaces a disk of another node than the one that serves the web UI.

@@ -13,6 +13,7 @@ const tones = {
   open: "good",
   degraded: "warn",
   booting: "warn",
+  partial: "warn",
   opening: "warn",
   draining: "warn",
   retiring: "warn",
