@@ -323,6 +323,37 @@ func TestVotesOutliveAnyRack(t *testing.T) {
 	}
 }
 
+func TestVotesReturnToARackThatWasLost(t *testing.T) {
+	const racks = "aaabbbw"
+	w := newWorld(t, len(racks), 0)
+	w.State.FeatureLevel, w.p = int(CapRacks), New(Config{})
+	w.SetRacks(racks)
+	w.State.Voters.Cur = w.State.Voters.Cur[:DefaultMaxVoters]
+	for i := range w.v.Members {
+		w.v.Members[i].Learner = i >= DefaultMaxVoters
+	}
+	votes := func() (out string) {
+		w.settleVotes()
+		for _, id := range w.State.Voters.Cur {
+			out += racks[id-1 : id]
+		}
+		return out
+	}
+	before := votes()
+	for id := raid.NodeID(4); id <= 6; id++ {
+		w.Must(1, &NodeDead{Node: id, Term: 1})
+	}
+	if during := votes(); strings.Contains(during, "b") {
+		t.Errorf("the votes are in the racks %s, although b has long been down", during)
+	}
+	for id := raid.NodeID(4); id <= 6; id++ {
+		w.Must(id, &NodeBoot{Node: id, Term: 2, Info: statetest.Info(int(id), int(CapRacks))})
+	}
+	if after := votes(); before != "aabbw" || after != before {
+		t.Errorf("the votes were in the racks %s, and are in %s", before, after)
+	}
+}
+
 func TestRecoveryKeepsRacks(t *testing.T) {
 	m := inRacks(t, "abc")
 	s, err := m.State.Recover(&Recovery{Cluster: UUID{2},

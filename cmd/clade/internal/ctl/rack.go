@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,7 +19,11 @@ import (
 
 func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
 	r, err := s.Racks.Find(name)
-	return r, LocalError(err)
+	if refused, ok := errors.AsType[*refusal.Error](err); ok {
+		next := strings.ToUpper(refused.Next[:1]) + refused.Next[1:]
+		return nil, cli.Refuse(refusal.NotFound, next, "%s", refused.What)
+	}
+	return r, err
 }
 
 func nodeNames(s *report.LocalStatus, ids []raid.NodeID) []string {
@@ -141,6 +146,7 @@ func printRackStops(w io.Writer, s *report.LocalStatus) {
 		}
 	}
 	switch lines = lines[:min(len(lines), statusProblemsMax)]; {
+	case len(may)+len(lines) == 0: // the site is off
 	case len(may) == len(s.Racks):
 		lines = []string{"any one rack may fail or stop now"}
 	case len(may) > 0:
