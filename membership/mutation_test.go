@@ -67,6 +67,10 @@ func TestMutationsOfTables(t *testing.T) {
 		"PARENT_DEPTH":  "TestTheDepthOfClonesIsLimited",
 
 		"TOKEN_TWICE": "TestATokenLetsOneNodeIn",
+
+		"SHELF_RANDOM":  "TestAutomaticShelfNumbersAreHighAndDiffer",
+		"SHELF_PREFIX":  "TestShelvesDoNotShareMACs",
+		"SHELF_RETIRED": "TestAShelfTakesVolumesFromReadyToRetired",
 	})
 }
 

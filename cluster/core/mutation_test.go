@@ -11,6 +11,13 @@ import (
 // TestMutations runs the scenarios once more, each with the rule switched off that it is there for: it must fail.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
+		"SHELF_DEAF":     "TestAShelfThatOthersUseIsNotClaimed",
+		"SHELF_UNSOUGHT": "TestEveryNodeSeeksAShelf",
+		"SHELF_UNCOPIED": "TestAShelfWaitsForBackups",
+		"SHELF_CONFLICT": "TestAConflictStopsCreationOnItsShelf",
+		"SHELF_MATCH":    "TestEqualMinorsOnTwoShelves",
+		"SILENT_OPEN":    "TestAVolumeWithoutHostsIsSilent",
+
 		"READ_ANY_OWNER":  "TestAStoppedOwnerAnswersNothingAfterItsLease",
 		"C30_HEARSAY":     "TestAProofOfDeathComesFromItsOwnGuardian",
 		"C31":             "TestAFrameFromBeforeTheTakeoverIsNotExecuted",

@@ -270,6 +270,7 @@ func TestAGuestLivesThroughFaults(t *testing.T) {
 			if err == nil {
 				w.row("rolling upgrade of three nodes", w.upgrade())
 			}
+			w.clade("shelf add 31207 --no-wait") // the search continues through the faults
 			for _, f := range happens {
 				w.take()
 				f.do(w)
@@ -283,6 +284,7 @@ func TestAGuestLivesThroughFaults(t *testing.T) {
 			if *long {
 				w.row("a node is replaced", w.replaceNode())
 			}
+			w.row("the owner of equal minors on two shelves dies", w.twoShelves())
 			w.end()
 		})
 	}

@@ -58,6 +58,12 @@ export function overviewPage(s) {
 }
 
 /** @param {Status} s */
+function shelvesText(s) {
+  const further = (s.shelves ?? []).filter((x) => x.slots).length - 1;
+  return further > 0 ? `shelf ${s.shelf} and ${further} more` : `shelf ${s.shelf}`;
+}
+
+/** @param {Status} s */
 function hero(s) {
   const self = s.nodes.find((n) => n.id === s.self)?.name ?? "this node";
   const verdict = s.health !== "healthy" ? count(s.findings.length, "problem") : "No problems";
@@ -82,7 +88,7 @@ function hero(s) {
       el("span", { class: "dot" }),
       el("span", { id: "health" }, s.health.toUpperCase()),
       quiet(
-        `${verdict} · shelf ${s.shelf} · ${s.leader_name ? `leader ${s.leader_name}` : "no leader"} · as seen from ${self}`,
+        `${verdict} · ${shelvesText(s)} · ${s.leader_name ? `leader ${s.leader_name}` : "no leader"} · as seen from ${self}`,
       ),
     ),
     facts([

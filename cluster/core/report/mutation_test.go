@@ -11,6 +11,8 @@ import (
 // TestMutations runs the test of a rule once more with the rule switched off: it must fail.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
+		"SLOT_ROTATION": "TestSlotsRotateOnSeveralShelves",
+
 		"P12":         "TestTheDefaultLayoutSurvivesARack",
 		"P14_PROBLEM": "TestALostRackIsOneProblem",
 		"P15":         "TestWhichRacksMayFail",
