@@ -20,8 +20,8 @@ func (x Moves) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, er
 	if err := q.Parse(); err != nil {
 		return nil, refusal.New("", "%v", err)
 	}
-	if q.Kind == "snapshot" || q.Kind == wire.KindGroup {
-		q.DryRun = true // the owner checks it
+	if q.Kind == "snapshot" || q.Kind == wire.KindGroup || q.Kind == "delete" {
+		q.DryRun = true // the owner or the leader checks it
 		return []report.Move{}, refusalIn(x.Node.Admin(ctx, q))
 	}
 	if q.Command == nil {

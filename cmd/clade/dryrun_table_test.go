@@ -72,6 +72,8 @@ var volumeStages = []stage{
 
 const recoverLab = "recover --confirm lab --disk $WORK/a,$WORK/b,$WORK/d --timeout 1ms"
 
+const recoverN3 = "recover --confirm clade --accept-loss mirror --timeout 1ms"
+
 var nodeStages = []stage{
 	{at: "n1", prepare: running("n1", "migration pause", "volume create mirror --size 4MiB --layout 1+1 --disks 2,3",
 		"volume migrate mirror --undo", "disk add $WORK/spare --size 64MiB"), actions: []action{
@@ -94,12 +96,14 @@ var nodeStages = []stage{
 		refused("drain --rack b", "PUT /v1/racks/b/drain"),
 		accepted("drain --rack a", "PUT /v1/racks/a/drain"),
 	}},
-	{at: "n1", prepare: func(s sites) {
+	{at: "n3", prepare: func(s sites) {
 		running("n1", "volume create during --size 4MiB", "volume delete during --yes", "drain n1 --undo")(s)
 		s.wait("n1", "any one node may stop now")
 		stopping("n3")(s)
 		s.wait("n1", "node n3 is down")
-	}, actions: []action{
+		s.expect("n3", recoverN3+" --dry-run", "a node runs at", "[exit 4]")
+	}, actions: []action{refused(recoverN3, "")}}, // n1 and n2 run
+	{at: "n1", actions: []action{
 		refused("", "DELETE /v1/nodes/n1"), // it holds no data, but the quorum needs it
 		refused("node retire n1", "PUT /v1/nodes/n1/retirement"),
 		refused("", "DELETE /v1/nodes/n3"),

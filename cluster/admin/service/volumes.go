@@ -237,7 +237,7 @@ func (s *Service) handOff(ctx context.Context, c *membership.Handoff) error {
 
 // DeleteVolume deletes a volume with its snapshots.
 func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteOptions) (*api.Result, error) {
-	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -265,11 +265,13 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		result.Warnings = append(result.Warnings, "It is attached to "+strings.Join(v.Attached, ", ")+".")
 	}
 	err = s.checkClosed(ctx, v, opt.Force, result, "volume", "delete", v.Address)
-	if err != nil || opt.DryRun {
+	// A leader of an older release has no dry run, but checks nothing more than the above.
+	if err != nil || opt.DryRun && !membership.CapDryRun.At(st.Cluster.FeatureLevel) {
 		return result, err
 	}
-	if _, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID}); err != nil {
-		return nil, err
+	_, err = s.cluster.act(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID, AfterClones: opt.AfterClones}, result)
+	if err != nil || opt.DryRun {
+		return result, err
 	}
 	// The leader has deleted the volume, but this node may still list it.
 	_, gone, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.volumeByID(v.ID) == nil })
