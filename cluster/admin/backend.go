@@ -105,14 +105,12 @@ func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service
 		Replace: uint32(r.Replace), GiveUp: r.GiveUp, DryRun: r.DryRun, Class: membership.DiskClass(r.Class)}
 	var added diskformat.Added
 	var err error
-	what := describeDisk(&q)
 	if r.Node == "" {
 		added, err = b.s.node.Disks().Add(ctx, q)
 	} else {
-		what += " --node " + r.Node
 		added, err = disks.AddOnPeer(ctx, b.s.node.Disks(), r.NodeID, q)
 	}
-	b.s.audit(ctx, what, err)
+	b.s.auditDisk(ctx, &q, r.Node, uint32(added.Disk), err)
 	return service.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
 }
 

@@ -28,6 +28,7 @@ func TestEventsAreSelected(t *testing.T) {
 		{Severity: "warning", Kind: "command", Since: "1h"}:     {"command failed"},
 		{Kind: "command", Limit: 1}:                             {"command failed"},
 		{Node: "n1", Kind: "disk"}:                              {"disk done"},
+		{Node: "n1", Kind: "command"}:                           {"command done"}, // disk add
 		{Since: "2999-01-01T00:00:00Z"}:                         nil,
 	} {
 		var have []string

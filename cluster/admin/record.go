@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"strings"
 	"time"
 
 	"clade/aoe"
@@ -26,11 +27,26 @@ func (s *Server) record(req *http.Request, what string, err error) { s.audit(req
 // about the first volume whose address the text contains.
 func (s *Server) audit(ctx context.Context, what string, err error) {
 	var about api.EventObjects
-	if address := volumeAddress.FindString(what); address != "" {
+	if at := volumeAddress.FindStringIndex(what); at != nil {
 		st := s.stateOrEmpty(context.WithoutCancel(ctx))
-		if v := volumeCalled(st, address); v != nil {
+		if v := volumeCalled(st, what[at[0]:at[1]]); v != nil {
 			about = events.About(st, v.ID(), 0)
+			if rest := what[at[1]:]; !strings.HasPrefix(rest, " (") {
+				what = what[:at[0]] + st.VolumeName(v.ID()) + rest
+			}
 		}
+	}
+	s.auditAbout(ctx, about, what, err)
+}
+
+// auditDisk is audit for a command that formats or attaches a device of a node; "" is this node.
+func (s *Server) auditDisk(ctx context.Context, q *disks.AddRequest, node string, added uint32, err error) {
+	what, about := describeDisk(q), api.EventObjects{Node: cmp.Or(node, s.opt.Config.Node)}
+	if node != "" {
+		what += " --node " + node
+	}
+	if disk := cmp.Or(added, q.Replace, q.Attach); disk != 0 {
+		about.Disks = []uint32{disk}
 	}
 	s.auditAbout(ctx, about, what, err)
 }
