@@ -147,7 +147,7 @@ func (r *run) failovers(ctx context.Context, earlier []api.Event) (first []api.E
 		case !slices.EqualFunc(events[:min(len(events), len(earlier))], earlier, same):
 			return nil, fmt.Errorf("%s lists other events than before the restart", node)
 		case i > 0 && !slices.EqualFunc(events, first, same):
-			return nil, fmt.Errorf("%s lists other events than the first node: %d and %d", node, len(events), len(first))
+			return nil, fmt.Errorf("%s lists other events than the first node", node)
 		}
 		first = events
 	}

@@ -8,21 +8,21 @@ import (
 // Title names a volume in messages, as in "e7.1 (db)": hosts know the address, people the name.
 func (v *VolumeStatus) Title() string { return v.Address + " (" + v.Name + ")" }
 
-// namesByAddress maps the addresses of all volumes to their names.
-func (s *Status) namesByAddress() map[string]string {
-	names := make(map[string]string, len(s.Volumes))
-	for i := range s.Volumes {
-		names[s.Volumes[i].Address] = s.Volumes[i].Name
+// namesByAddress maps the addresses of volumes to their names.
+func namesByAddress(volumes []VolumeStatus) map[string]string {
+	names := make(map[string]string, len(volumes))
+	for i := range volumes {
+		names[volumes[i].Address] = volumes[i].Name
 	}
 	return names
 }
 
 // nameSubjects adds the name to each problem about a volume, so that Findings can list it.
-func (s *Status) nameSubjects() {
+func nameSubjects(s *Status) {
 	if len(s.Problems) == 0 {
 		return
 	}
-	names := s.namesByAddress()
+	names := namesByAddress(s.Volumes)
 	for i := range s.Problems {
 		s.Problems[i].Name = names[s.Problems[i].Of]
 	}

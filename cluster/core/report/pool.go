@@ -190,7 +190,7 @@ func (s *Status) alertOnce(all []Problem) {
 	}
 	what := all[0].What
 	if len(others) > 0 {
-		what += "; likewise " + listVolumes(others, s.namesByAddress())
+		what += "; likewise " + listVolumes(others, namesByAddress(s.Volumes))
 	}
 	s.notice(all[0].Key, all[0].Do, "%s", what).alerts = true
 }

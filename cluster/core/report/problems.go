@@ -32,7 +32,7 @@ func (w *View) problems(out *Status) {
 		out.Health = "down"
 		return
 	}
-	defer out.nameSubjects()
+	defer nameSubjects(out)
 	if w.restProblems(out) {
 		return
 	}

@@ -51,7 +51,7 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 	}
 	first := waiting[0]
 	if !t.outcome.Possible {
-		blocked := listVolumes(t.outcome.Volumes, out.namesByAddress())
+		blocked := listVolumes(t.outcome.Volumes, namesByAddress(out.Volumes))
 		out.notice("rebuild-blocked", fmt.Sprintf("bring %s back, or replace what is lost permanently: %s",
 			waiting.Text(), refusal.Command("disk", "replace", first, "PATH")),
 			"%s cannot be rebuilt on the other disks; %s", blocked, t.outcome.Reason)

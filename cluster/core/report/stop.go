@@ -242,7 +242,7 @@ func (s *Status) outageText(stop *StopStatus) string {
 	case n == 0:
 		return "the cluster"
 	case n == 1:
-		return listVolumes(stop.Volumes, s.namesByAddress())
+		return listVolumes(stop.Volumes, namesByAddress(s.Volumes))
 	case n == len(s.Volumes):
 		return fmt.Sprintf("all %d volumes", n)
 	default:
