@@ -68,9 +68,9 @@ var placementRules = map[string]func(p *placementRun, operation string, was, v *
 }
 
 func TestPlacementProperties(t *testing.T) {
-	succeeded := map[string]int{}
+	succeeded, first := map[string]int{}, need.Seed(t)
 	for i := range uint64(60) {
-		seed := need.Seed(t) + i
+		seed := first + i
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			p := newPlacementRun(t, seed)
 			for step := range 30 {
@@ -194,7 +194,7 @@ func (p *placementRun) staysInClass(_ string, was, v *Volume) error {
 	for _, d := range p.before.Disks {
 		if now := p.State.Disk(d.ID); was != nil && was.Uses(d.ID) {
 			lost = lost || now == nil || now.State != DiskOK
-			strayed = strayed || d.Class != v.Choice.Class.Name
+			strayed = strayed || d.Class != v.Choice.Class.Name || now != nil && now.Class != d.Class
 		}
 	}
 	for _, id := range v.Data.Disks() {
