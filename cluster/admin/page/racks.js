@@ -87,6 +87,30 @@ export function setRack(s, n) {
   });
 }
 
+const domains = ["rack", "machine", "node", "disk"];
+
+/**
+ * domainFields lets a new volume choose its failure domain, in a cluster with racks.
+ * @param {Status} s
+ * @returns {Field[]}
+ */
+export const domainFields = (s) =>
+  s.racks ? [{ name: "domain", label: "Failure domain", options: ["automatic", ...domains], value: "automatic" }] : [];
+
+/** @param {Values} i @returns {string | undefined} */
+export const domainOf = (i) => (domains.includes(i.domain) ? i.domain : undefined);
+
+/** @param {Volume} v */
+export const changeDomain = (v) =>
+  openDialog({
+    title: `Failure domain of ${v.name}`,
+    verb: "Change",
+    text: "Shards are migrated online to fit the failure domain, and are spread evenly over the racks.",
+    fields: [{ name: "domain", label: "Failure domain", options: domains, value: v.domain }],
+    cli: (i) => clade("volume", "domain", v.address, i.domain),
+    run: (i) => request("PATCH", path("volumes", `id:${v.id}`), { body: { failure_domain: i.domain } }),
+  });
+
 /** @param {string} rack */
 const drain = (rack) =>
   openDialog({

@@ -7,6 +7,7 @@ import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, duration, latency, moment, rate, whole } from "./format.js";
 import { migration, problem, progress } from "./problems.js";
+import { changeDomain } from "./racks.js";
 import { isReplica, replicateButton, replicationCard } from "./replication.js";
 import * as change from "./volume_actions.js";
 import { iops, limitText, meanLatency, spaceTone, throughput } from "./volumes.js";
@@ -50,6 +51,7 @@ export function volumePage(s, which) {
           action("Grow", () => change.grow(v)),
           action("Limit", () => change.limit(v)),
           classesMatter(s) && action("Class", () => migrateToClass(s, v)),
+          s.racks && action("Failure domain", () => changeDomain(v)),
           action("Clone", () => clone(s, v)),
           replicateButton(s, v),
           action("Rename", () => change.rename(v)),
@@ -98,6 +100,11 @@ function summary(s, v) {
         spaceTone(v) && "caution",
       ],
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
+    s.racks && [
+      "Failure domain",
+      [v.domain, v.in_rack && quiet(` ${v.in_rack.shards} shards in rack ${v.in_rack.rack}`)],
+      v.in_rack?.shards > Number(v.layout.split("+")[1]) && "caution",
+    ],
     classesMatter(s) && [
       "Class",
       [v.class ?? none(), v.outside_class && quiet(" partly outside")],

@@ -4,6 +4,7 @@ import { path, request } from "./api.js";
 import { classFields, classFlags, classOf } from "./classes.js";
 import { openDialog } from "./dialog.js";
 import { bytes, clade, count, moment, parseSize } from "./format.js";
+import { domainFields, domainOf } from "./racks.js";
 
 export const periods = /** @type {const} */ (["hourly", "daily", "weekly"]);
 
@@ -102,6 +103,7 @@ export const createVolume = (s) =>
         placeholder: "automatic",
         hint: "Data and parity shards, such as 2+1.",
       },
+      ...domainFields(s),
       ...classFields(s),
       { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
       ...accessFields,
@@ -114,6 +116,7 @@ export const createVolume = (s) =>
         "--size",
         i.size,
         i.layout ? ["--layout", i.layout] : [],
+        domainOf(i) ? ["--domain", i.domain] : [],
         classFlags(i),
         i.thin && "--thin",
         accessFlags(i),
@@ -124,6 +127,7 @@ export const createVolume = (s) =>
         size_bytes: parseSize(i.size),
         thin: i.thin,
         layout: i.layout || undefined,
+        failure_domain: domainOf(i),
         class: classOf(i),
         ...accessOf(i),
       }),

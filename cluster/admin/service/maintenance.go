@@ -36,7 +36,7 @@ func (s *Service) Migrate(ctx context.Context, name string, spec api.MigrationSp
 	}
 	if spec.Layout != "" {
 		var warning string
-		if c.Layout, warning, err = LayoutChange(v, spec.Layout); err != nil {
+		if c.Layout, warning, err = LayoutChange(&st.Cluster, v, spec.Layout); err != nil {
 			return nil, err
 		}
 		result.Effects = append(result.Effects, fmt.Sprintf("Volume %s gets the layout %s.", v.Name, spec.Layout))
@@ -56,7 +56,8 @@ func (s *Service) Migrate(ctx context.Context, name string, spec api.MigrationSp
 
 // LayoutChange returns the layout to propose for a volume, and a warning if the volume then
 // tolerates fewer failures. The layout is zero if the volume has it, and is getting no other.
-func LayoutChange(v *report.VolumeStatus, layout string) (_ raid.Layout, warning string, _ error) {
+func LayoutChange(s *report.Status, v *report.VolumeStatus, layout string) (
+	_ raid.Layout, warning string, _ error) {
 	want, err := parseLayout(layout)
 	has, _ := parseLayout(v.Layout) // a node has written it
 	switch {
@@ -66,6 +67,8 @@ func LayoutChange(v *report.VolumeStatus, layout string) (_ raid.Layout, warning
 		warning = "the volume then has no redundancy: if a disk fails, it loses data"
 	case want.M < has.M:
 		warning = fmt.Sprintf("the volume then tolerates fewer disk failures: %d instead of %d", want.M, has.M)
+	case v.Domain == membership.DomainRack && want.Width() > racksWithDisks(s):
+		warning = "the layout has more shards than there are racks, so the volume's failure domain becomes the machine"
 	}
 	return want, warning, nil
 }

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/membership"
+	"clade/raid"
 )
 
 // rackWait is how long an update waits until the status shows the node's new rack.
@@ -103,4 +104,17 @@ func (r Racks) Undrain(ctx context.Context, name string) error {
 		_, err = r.cluster.propose(ctx, &membership.SetDraining{Node: x.Nodes[0], Rack: true})
 	}
 	return err
+}
+
+// racksWithDisks counts the racks that have disks. Without named racks, each node is one.
+func racksWithDisks(s *report.Status) int {
+	racks := map[raid.NodeID]bool{}
+	for i := range s.Disks {
+		first := s.Disks[i].Node
+		if r := s.Racks.Of(first); r != nil {
+			first = r.Nodes[0]
+		}
+		racks[first] = true
+	}
+	return len(racks)
 }

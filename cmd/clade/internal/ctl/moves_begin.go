@@ -260,7 +260,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo, Class: membership.DiskClass(class)}
 			done, gets := "volume "+named(v), ""
 			if err == nil && layout != "" {
-				c.Layout, gets, err = f.newLayout(cmd, v, layout)
+				c.Layout, gets, err = f.newLayout(cmd, s.Status, v, layout)
 			}
 			switch {
 			case err != nil:
@@ -300,8 +300,9 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 
 // newLayout returns the layout that a volume is to get, and says so; the zero value if it has that layout, and is getting no other.
 // It sets the warning if fewer disks may fail then.
-func (f *moveFlags) newLayout(cmd *cobra.Command, v *report.VolumeStatus, layout string) (l raid.Layout, text string, err error) {
-	l, f.warning, err = service.LayoutChange(v, layout)
+func (f *moveFlags) newLayout(cmd *cobra.Command, s *report.Status, v *report.VolumeStatus, layout string) (
+	l raid.Layout, text string, err error) {
+	l, f.warning, err = service.LayoutChange(s, v, layout)
 	switch want := fmt.Sprintf("%d+%d", l.K, l.M); {
 	case err != nil:
 		return l, "", cli.WrongUsage(cmd, "--%w", err)
