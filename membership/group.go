@@ -279,7 +279,7 @@ func (c *GroupAdd) apply(s *State, _ Header) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if err := cmp.Or(g.Busy(), g.join(s, c.Volumes)); err != nil {
+	if err := cmp.Or(g.Busy(), s.Replication.checkNotReplicated(g), g.join(s, c.Volumes)); err != nil {
 		return Result{Err: err}
 	}
 	s.Groups.put(g)
@@ -318,6 +318,9 @@ func (c *GroupRemove) apply(s *State, _ Header) Result {
 			return void("volume %s in group %s: %w", s.VolumeName(vol), g.Name, ErrNotFound)
 		}
 	}
+	if err := s.Replication.checkNotReplicated(g); err != nil {
+		return Result{Err: err}
+	}
 	if g.Rollback != nil && !c.Force {
 		return void("%w; if a member is lost, remove it with --force", g.Busy())
 	}
@@ -341,7 +344,7 @@ func (c *GroupDelete) Text(s *State) string { return "group delete " + s.Groups.
 
 func (c *GroupDelete) apply(s *State, _ Header) Result {
 	g, err := s.Groups.edit(c.Group)
-	if err := cmp.Or(err, g.Busy()); err != nil {
+	if err := cmp.Or(err, g.Busy(), s.Replication.checkNotReplicated(g)); err != nil {
 		return Result{Err: err}
 	}
 	t, pins := &s.Groups, s.Groups.Pins(s.Volumes)

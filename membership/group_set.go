@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -501,7 +502,8 @@ func (t *Groups) lose(vol raid.VolumeID, chosen func(*Set) bool) {
 
 // CheckGroups returns an error if deleting a volume would break a set that an operator has taken.
 func (c *Delete) CheckGroups(s *State) error {
-	if err := s.Groups.Of(c.Vol).Busy(); err != nil {
+	g := s.Groups.Of(c.Vol)
+	if err := cmp.Or(g.Busy(), s.Replication.checkNotReplicated(g)); err != nil {
 		return err
 	}
 	for _, x := range s.Groups.Sets {

@@ -86,6 +86,8 @@ type Link struct {
 	GivenName  string `json:"given_name,omitempty"`  // the replica's, unless an operator has renamed it
 	PeerLabels string `json:"peer_labels,omitempty"` // the keys of the primary's labels, separated by spaces
 
+	Group LinkGroup `json:"group,omitzero"`
+
 	IntervalSeconds int64 `json:"interval_seconds"`
 	AlertSeconds    int64 `json:"alert_seconds,omitempty"` // 0: the default
 
@@ -223,6 +225,12 @@ type ReplicationEdit struct {
 	// Follow changes the volume of Link.
 	Follow *Follow `json:"follow,omitempty"`
 
+	// These need CapGroups. Links is Link for all members of a group, on condition that the group
+	// has GroupVersion, unless that is 0. Join is the name of the group to which Replica belongs.
+	Links        []Link `json:"links,omitempty"`
+	GroupVersion uint64 `json:"group_version,omitempty"`
+	Join         string `json:"join,omitempty"`
+
 	DropInvitations []UUID `json:"drop_invitations,omitempty"`
 	DropPeer        UUID   `json:"drop_peer,omitzero"` // this stops its links
 	DropLink        UUID   `json:"drop_link,omitzero"`
@@ -260,6 +268,9 @@ func (f *Follow) apply(s *State, h Header, vol raid.VolumeID) Result {
 func (*ReplicationEdit) CommandType() string { return "replication" }
 
 func (c *ReplicationEdit) needs() Capability {
+	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || c.Link != nil && c.Link.Group != (LinkGroup{}) {
+		return CapGroups
+	}
 	if l := c.Link; c.Follow != nil || l != nil && l.PeerName+l.GivenName+l.PeerLabels != "" {
 		return CapFollowPrimary
 	}
@@ -294,13 +305,16 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 		return void("a name without a link: %w", ErrInvalid)
 	}
 	r := c.edited(s)
-	if err := r.check(s.FeatureLevel); err != nil {
+	if err := cmp.Or(c.checkGroup(s), r.check(s.FeatureLevel)); err != nil {
 		return Result{Err: err}
 	}
 	var result Result
-	if c.Replica != nil {
+	switch {
+	case c.Replica != nil && c.Join != "":
+		result = c.createMember(s, h)
+	case c.Replica != nil:
 		result = c.Replica.apply(s, h)
-	} else if c.Follow != nil {
+	case c.Follow != nil:
 		result = c.Follow.apply(s, h, c.Link.Vol)
 	}
 	if result.OK() {
@@ -317,6 +331,9 @@ func (c *ReplicationEdit) edited(s *State) Replication {
 		c.DropInvitations...)
 	r.Peers = editRows(r.Peers, c.Peer, func(p *Peer) UUID { return p.ID }, c.DropPeer)
 	r.Links = editRows(r.Links, c.Link, func(l *Link) UUID { return l.ID }, c.DropLink)
+	for i := range c.Links {
+		r.Links = editRows(r.Links, &c.Links[i], func(l *Link) UUID { return l.ID })
+	}
 	r.Ports = editRows(r.Ports, c.Port, func(p *PeerPort) raid.NodeID { return p.Node })
 	r.Ports = normalise(slices.DeleteFunc(r.Ports, func(p PeerPort) bool { return s.Node(p.Node) == nil }))
 	slices.SortFunc(r.Ports, func(a, b PeerPort) int { return cmp.Compare(a.Node, b.Node) })

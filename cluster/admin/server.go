@@ -55,6 +55,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		s := &Server{opt: opt, node: r, work: work, log: log, stop: cancel}
 		service := service.New(backend{s})
 		service.EnableReplication(work.Replicator, s.audit)
+		service.Replication.EnableGroups(work.Replicator.Groups())
 		service.Events, service.State = s.listEvents, r.State
 		service.Invitations = invitations{backend{s}}
 		s.resources = rest.Routes(service)

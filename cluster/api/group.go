@@ -14,6 +14,8 @@ type Group struct {
 
 	VolumeIDs []uint64 `json:"volume_ids" doc:"In the order of volumes"`
 
+	Replication *Replication `json:"replication,omitempty" doc:"Present if the group is replicated"`
+
 	SnapshotCount    int   `json:"snapshot_count"`
 	IncompleteCount  int   `json:"incomplete_count" doc:"Group snapshots that have lost a member"`
 	ScheduleOverdue  bool  `json:"schedule_overdue" doc:"A scheduled group snapshot is more than five minutes late"`

@@ -80,7 +80,8 @@ const (
 	ReplicationSplitBrain  = "split_brain"  // both sides are primaries
 )
 
-// Replication is a volume's side of a replication link.
+// Replication is a volume's side of a replication link, or the sum of these for a group. That has
+// Group, and no Volume, Address or Link.
 type Replication struct {
 	Volume     string `json:"volume" doc:"The volume's name"`
 	Address    string `json:"address" doc:"Its AoE address, such as e7.1"`
@@ -90,6 +91,8 @@ type Replication struct {
 	PeerVolume string `json:"peer_volume,omitempty" doc:"AoE address of the other side, once it is known"`
 	PeerName   string `json:"peer_name,omitempty" doc:"On a replica: the name of its primary, once it is known"`
 	PeerLayout string `json:"peer_layout,omitempty" doc:"Layout of the other side, once it is known"`
+	Group      string `json:"group,omitempty" doc:"The group with which the volume is replicated, as a whole"`
+	PeerGroup  string `json:"peer_group,omitempty" doc:"That group's name on the other side, once it is known"`
 	State      string `json:"state" doc:"Such as idle, sending, receiving, unreachable, stalled or split_brain"`
 	Message    string `json:"message,omitempty" doc:"Why replication does not proceed"`
 	Next       string `json:"next,omitempty" doc:"What to do about it"`
@@ -99,7 +102,7 @@ type Replication struct {
 	LagSeconds      float64   `json:"lag_seconds" doc:"Age of the newest data that the replica holds"`
 	Empty           bool      `json:"empty,omitempty" doc:"No point has arrived yet: a failover would lose all data"`
 	Damaged         bool      `json:"damaged,omitempty" doc:"The replica has lost blocks, or differs from the primary"`
-	Own             bool      `json:"own,omitempty" doc:"A replica still has its data from before a demotion or resync"`
+	Own             bool      `json:"own,omitempty" doc:"A replica still has its own data from before a resync"`
 	AlertSeconds    int64     `json:"alert_seconds" doc:"A greater lag is reported as a problem"`
 	IntervalSeconds int64     `json:"interval_seconds" doc:"Time between recovery points"`
 	Points          int       `json:"points" doc:"Recovery points on the replica"`

@@ -1,10 +1,12 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"clade/cluster/core/groups"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -54,9 +56,23 @@ func (d *groupDuty) ask(n *Node, r wire.AdminRequest, lead raid.NodeID) {
 // step lets the coordinator follow the time and the applied state.
 func (d *groupDuty) step(n *Node) {
 	if d.coordinator != nil && n.State().Has(membership.CapGroups) {
+		if d.coordinator.IsReplica == nil {
+			d.coordinator.IsReplica = func(id raid.VolumeID) bool {
+				return n.vols.isReplica(n.now, &n.book, n.State().Volume(id))
+			}
+		}
 		d.coordinator.Step(groupsNow(n.now, &n.book, n.State()))
 		d.run(n)
 	}
+}
+
+// isReplica reports whether the owner of a volume has last said that it is a replica.
+func (l volumes) isReplica(nowNs int64, book *peerBook, conf *membership.Volume) bool {
+	pool := cmp.Or(book.reported(nowNs, conf.Data), &wire.VolumeReport{}).Pool
+	if v := l.of(conf.ID()); v != nil && v.Owner != nil {
+		pool = v.Room
+	}
+	return pool != nil && pool.Replication != nil && pool.Replication.Role == replication.Replica
 }
 
 // report brings an owner's report to the coordinator on a node, which may be this one.

@@ -3,6 +3,7 @@ package remote
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -88,9 +89,9 @@ func (p *session) shared(st *membership.State, row *membership.Link) bool {
 	})
 }
 
-// checkFits refuses to replicate a volume that is larger than what a peer has left of its capacity.
+// checkFits refuses to replicate volumes that are larger than what a peer has left of its capacity.
 // If the peer cannot tell now, or has granted nothing yet, the status reports any problem later.
-func (s *Service) checkFits(ctx context.Context, vol raid.VolumeID, peer *membership.Peer) error {
+func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *membership.Peer) error {
 	st, err := s.node.State(ctx)
 	if err != nil {
 		return err
@@ -105,13 +106,23 @@ func (s *Service) checkFits(ctx context.Context, vol raid.VolumeID, peer *member
 		}
 	}
 	theirs, err := glance(ctx, st, peer)
-	v := s.volumeStatus(ctx, vol)
-	if err != nil || v == nil || theirs.Grant == nil || theirs.Grant.CapacityBytes == 0 {
+	if err != nil || theirs.Grant == nil || theirs.Grant.CapacityBytes == 0 {
 		return nil //nolint:nilerr // a start does not depend on the peer
 	}
-	needs, g := v.SizeBytes, theirs.Grant
-	if v.Thin && st.Volume(vol) != nil && st.Volume(vol).Origin == nil {
-		needs = min(needs, cmp.Or(v.Room, &report.VolumeRoom{}).UsedBytes)
+	needs, g, what := uint64(0), theirs.Grant, "the group"
+	for _, vol := range volumes {
+		v := s.volumeStatus(ctx, vol)
+		switch {
+		case v == nil:
+			continue
+		case v.Thin && st.Volume(vol) != nil && st.Volume(vol).Origin == nil:
+			needs += min(v.SizeBytes, cmp.Or(v.Room, &report.VolumeRoom{}).UsedBytes)
+		default:
+			needs += v.SizeBytes
+		}
+		if len(volumes) == 1 {
+			what = fmt.Sprintf("volume %s (%s)", v.Address, v.Name)
+		}
 	}
 	left := g.CapacityBytes - min(g.CapacityBytes, g.UsedBytes)
 	if needs <= left {
@@ -119,6 +130,6 @@ func (s *Service) checkFits(ctx context.Context, vol raid.VolumeID, peer *member
 	}
 	return refusal.WithCode(refusal.NoRoom, refusal.New(
 		"raise the limit on "+peer.Name+": "+refusal.Command("peer", "set", st.Name, "--capacity", "SIZE"),
-		"volume %s (%s) needs up to %s, and only %s of the capacity of %s is left on %s", v.Address, v.Name,
+		"%s needs up to %s, and only %s of the capacity of %s is left on %s", what,
 		humanize.IBytes(needs), humanize.IBytes(left), humanize.IBytes(g.CapacityBytes), peer.Name))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"clade/cluster/api"
@@ -30,8 +31,12 @@ func (s *Service) CheckDemote(ctx context.Context, vol raid.VolumeID, force bool
 	if err := s.rehearse(ctx, vol, replication.Request{Op: replication.OpDemote}); err != nil {
 		return nil, err
 	}
+	return s.askBeforeDemotion(ctx, force, vol)
+}
+
+func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...raid.VolumeID) ([]string, error) {
 	for began := time.Now(); ; {
-		peer, view, err := s.otherSide(ctx, vol)
+		peer, views, err := s.otherSide(ctx, volumes...)
 		switch late := time.Since(began) > resyncWait; {
 		case err != nil && (force || !peerIsUp(err)):
 			return []string{fmt.Sprintf("The other side cannot be asked (%v). Until it answers, neither side can be "+
@@ -39,11 +44,11 @@ func (s *Service) CheckDemote(ctx context.Context, vol raid.VolumeID, force bool
 		case err != nil && late:
 			return nil, unanswered(peer, err)
 		case err != nil:
-		case view == nil || view.Stopped:
+		case views == nil:
 			return []string{"The other side has stopped replication, so only a forced promotion can undo this."}, nil
-		case view.NeedsRepair():
+		case slices.ContainsFunc(views, (*replication.View).NeedsRepair):
 			return []string{"The replica is damaged, so it cannot be promoted without force. Resync it first."}, nil
-		case !view.Resync || late && force:
+		case !slices.ContainsFunc(views, func(v *replication.View) bool { return v.Resync }) || late && force:
 			return nil, nil
 		case late:
 			return nil, refusal.New("wait for it with clade replication sync, then repeat the command",
@@ -60,11 +65,16 @@ func (s *Service) CheckResync(ctx context.Context, vol raid.VolumeID, force bool
 	if err := s.rehearse(ctx, vol, replication.Request{Op: replication.OpResync}); err != nil {
 		return nil, err
 	}
-	mine, err := s.view(ctx, vol)
+	return s.askBeforeResync(ctx, force, vol)
+}
+
+// askBeforeResync allows the resync of a group if any member may be resynced.
+func (s *Service) askBeforeResync(ctx context.Context, force bool, volumes ...raid.VolumeID) ([]string, error) {
+	mine, err := s.view(ctx, volumes[0])
 	if err != nil {
 		return nil, err
 	}
-	_, view, err := s.otherSide(ctx, vol)
+	_, views, err := s.otherSide(ctx, volumes...)
 	newest := (mine.Role == replication.Primary || mine.Demoted()) && mine.State != replication.SplitBrain
 	switch {
 	case err != nil && newest && !force:
@@ -74,7 +84,14 @@ func (s *Service) CheckResync(ctx context.Context, vol raid.VolumeID, force bool
 		return []string{fmt.Sprintf("The other side cannot be asked (%v). If it is not primary, no side is; "+
 			"clade replication promote --force then returns to the present contents.", err)}, ctx.Err()
 	}
-	switch err := replication.MayResync(mine, view); {
+	err = replication.MayResync(mine, nil)
+	for i := 0; i < len(views) && err != nil; i++ {
+		if mine, err = s.view(ctx, volumes[i]); err != nil {
+			return nil, err
+		}
+		err = replication.MayResync(mine, views[i])
+	}
+	switch {
 	case errors.Is(err, replication.ErrOnlyPrimary):
 		return nil, refusal.New("for a switchover, use clade replication demote", "%v", err)
 	case err != nil:
@@ -99,26 +116,57 @@ func (s *Service) rehearse(ctx context.Context, vol raid.VolumeID, q replication
 	return replication.Rehearse(s.owner(ctx, vol), q)
 }
 
-// otherSide asks a peer once for its view of a volume's link. Nil says that the link has ended.
-func (s *Service) otherSide(ctx context.Context, vol raid.VolumeID) (*membership.Peer, *replication.View, error) {
+// linksOf returns the links of some volumes, or nil if any of them has ended.
+func linksOf(st *membership.State, volumes []raid.VolumeID) (rows []*membership.Link) {
+	for _, vol := range volumes {
+		row := st.Replication.Link(vol)
+		if row == nil || row.Stopped {
+			return nil
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// otherSide asks a peer once for its views of the links of a volume, or of a group's members. Nil
+// says that a link has ended.
+func (s *Service) otherSide(ctx context.Context, volumes ...raid.VolumeID) (
+	peer *membership.Peer, views []*replication.View, _ error) {
 	st, err := s.node.State(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	row := st.Replication.Link(vol)
-	if row == nil || row.Stopped {
+	rows := linksOf(st, volumes)
+	if rows == nil {
 		return nil, nil, nil
 	}
-	peer := st.Replication.Peer(row.Peer)
-	theirs, err := glance(ctx, st, peer, infoOf(st, row))
+	peer = st.Replication.Peer(rows[0].Peer)
+	theirs, err := glance(ctx, st, peer, infosOf(st, rows, nil)...)
 	if err != nil {
 		return peer, nil, err
 	}
-	if far := theirs.link(row.ID); (far == nil || far.Volume == "" && !far.Ended) && !row.Replica {
-		return peer, nil, errors.New("it has no replica yet")
+	for _, row := range rows {
+		if far := theirs.link(row.ID); (far == nil || far.Volume == "" && !far.Ended) && !row.Replica {
+			return peer, nil, errors.New("it has no replica yet")
+		}
+		view, err := theirs.viewOf(row)
+		if err != nil || view == nil || view.Stopped {
+			return peer, nil, err
+		}
+		views = append(views, view)
 	}
-	view, err := theirs.viewOf(row)
-	return peer, view, err
+	return peer, views, nil
+}
+
+// infosOf describes links for a poll. views may be nil.
+func infosOf(st *membership.State, rows []*membership.Link, views []replication.View) []linkInfo {
+	infos := make([]linkInfo, len(rows))
+	for i, row := range rows {
+		if infos[i] = infoOf(st, row); views != nil {
+			infos[i].View = &views[i]
+		}
+	}
+	return infos
 }
 
 // glance polls a peer about some links, for a command that can do without the answer.
@@ -131,27 +179,25 @@ func glance(ctx context.Context, st *membership.State, peer *membership.Peer, li
 	return ask(ctx, new(transport.Dialer), peer, &poll{Addresses: addresses(st), Links: links, Only: true})
 }
 
-// askAbout exchanges the views of one link with the peer; mine may be nil. It allows for an
-// election there, and waits longer for a peer that is only busy.
-func askAbout(ctx context.Context, d *transport.Dialer, st *membership.State, row *membership.Link,
-	mine *replication.View) (theirs *poll, view *replication.View, err error) {
-	peer := st.Replication.Peer(row.Peer)
+// askAbout exchanges the views of some links with their peer; mine may be nil. It allows for an
+// election there, and waits longer for a peer that is only busy. views has an element for each row.
+func askAbout(ctx context.Context, d *transport.Dialer, st *membership.State, rows []*membership.Link,
+	mine []replication.View) (theirs *poll, views []*replication.View, err error) {
+	peer, views := st.Replication.Peer(rows[0].Peer), make([]*replication.View, len(rows))
 	if err := mayTalk(peer); err != nil {
-		return nil, nil, err
+		return nil, views, err
 	}
-	info := infoOf(st, row)
-	info.View = mine
 	for began := time.Now(); ; {
-		theirs, err = ask(ctx, d, peer, &poll{Addresses: addresses(st), Links: []linkInfo{info}, Only: true})
-		if err == nil {
-			view, err = theirs.viewOf(row)
+		theirs, err = ask(ctx, d, peer, &poll{Addresses: addresses(st), Links: infosOf(st, rows, mine), Only: true})
+		for i := 0; i < len(rows) && err == nil; i++ {
+			views[i], err = theirs.viewOf(rows[i])
 		}
 		wait := stepTimeout
 		if peerIsUp(err) && !errors.Is(err, errNotReady) && !errors.As(err, new(*peerRefusal)) {
 			wait = busyWait // earlier releases close a connection beyond their limit without a word
 		}
 		if err == nil || time.Since(began) > wait || sleep(ctx, lookEvery) != nil {
-			return theirs, view, err
+			return theirs, views, err
 		}
 	}
 }
@@ -164,6 +210,6 @@ func unanswered(peer *membership.Peer, err error) error {
 
 // Ended reports whether a peer says that it has stopped a volume's link, or deleted its volume.
 func (s *Service) Ended(ctx context.Context, vol raid.VolumeID) bool {
-	peer, view, err := s.otherSide(ctx, vol)
-	return peer != nil && err == nil && (view == nil || view.Stopped)
+	peer, views, err := s.otherSide(ctx, vol)
+	return peer != nil && err == nil && views == nil
 }

@@ -49,8 +49,8 @@ func (s *site) lose(block []byte) {
 	}
 }
 
-// withLostMap returns a node's Admin, which answers as an owner does that has lost s.lostMap. Damage
-// to the disk would not do: the journal restores recent blocks of a map.
+// withLostMap returns a node's Admin, which answers as an owner does that has lost s.lostMap.
+// Damage to the disk would not do: the journal restores recent blocks of a map.
 func (s *site) withLostMap(r *daemon.Runtime) func(context.Context, wire.AdminRequest) (wire.AdminReply, error) {
 	return func(ctx context.Context, q wire.AdminRequest) (wire.AdminReply, error) {
 		if lost := s.lostMap.Load(); lost != nil && q.Snapshot != nil && q.Snapshot.Transfer != nil {

@@ -36,23 +36,30 @@ func checkSettings(l *membership.Link) error {
 var errNotReplicated = refusal.WithCode(refusal.NotFound,
 	refusal.New("see clade replication status", "the volume is not replicated"))
 
-// Start makes a volume the primary of a new link. The peer creates the replica at its next poll.
-func (s *Service) Start(ctx context.Context, vol raid.VolumeID, spec api.ReplicationSpec) error {
-	peer, err := s.peerNamed(ctx, spec.Peer)
-	if err != nil {
-		return err
+// checkStart returns the peer and the settings for new links of some volumes.
+func (s *Service) checkStart(ctx context.Context, spec api.ReplicationSpec, volumes ...raid.VolumeID) (
+	peer *membership.Peer, row membership.Link, err error) {
+	if peer, err = s.peerNamed(ctx, spec.Peer); err != nil {
+		return nil, row, err
 	}
-	row := &membership.Link{ID: newID(), Peer: peer.ID, Vol: vol, IntervalSeconds: spec.IntervalSeconds,
-		AlertSeconds: spec.AlertSeconds}
+	row = membership.Link{Peer: peer.ID, IntervalSeconds: spec.IntervalSeconds, AlertSeconds: spec.AlertSeconds}
 	if spec.Retention != nil {
 		row.Retention = membership.Retention(*spec.Retention)
 	}
-	if err := checkSettings(row); err != nil {
+	if err := checkSettings(&row); err != nil {
+		return nil, row, err
+	}
+	return peer, row, s.checkFits(ctx, volumes, peer)
+}
+
+// Start makes a volume the primary of a new link. The peer creates the replica at its next poll.
+func (s *Service) Start(ctx context.Context, vol raid.VolumeID, spec api.ReplicationSpec) error {
+	peer, settings, err := s.checkStart(ctx, spec, vol)
+	if err != nil {
 		return err
 	}
-	if err := s.checkFits(ctx, vol, peer); err != nil {
-		return err
-	}
+	row := &settings
+	row.ID, row.Vol = newID(), vol
 	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		switch old := st.Replication.Link(vol); {
 		case old != nil && old.ID == row.ID:
@@ -135,7 +142,7 @@ func (s *Service) settle(ctx context.Context, id membership.UUID) error {
 		return nil
 	}
 	q := replication.Request{Op: replication.OpStart, Link: replication.ID(id), Role: replication.Primary,
-		Keep: replication.Retention(row.Retention)}
+		Keep: replication.Retention(row.Retention), Group: replication.ID(row.Group.ID), Members: row.Group.Members}
 	if row.Replica {
 		q.Role = replication.Replica
 	}
@@ -177,6 +184,16 @@ func (s *Service) editLink(ctx context.Context, id membership.UUID, change func(
 	})
 }
 
+// applying returns the function that makes a change in a link's row.
+func applying(change api.ReplicationUpdate, now *api.Replication) func(*membership.Link) {
+	return func(l *membership.Link) {
+		l.IntervalSeconds = *cmp.Or(change.IntervalSeconds, &l.IntervalSeconds)
+		l.AlertSeconds = *cmp.Or(change.AlertSeconds, &l.AlertSeconds)
+		l.Retention = membership.Retention{Hourly: *cmp.Or(change.Hourly, &now.Retention.Hourly),
+			Daily: *cmp.Or(change.Daily, &now.Retention.Daily), Weekly: *cmp.Or(change.Weekly, &now.Retention.Weekly)}
+	}
+}
+
 // Set changes this side's settings of a link. The other side has its own.
 func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.ReplicationUpdate) error {
 	st, err := s.latest(ctx)
@@ -187,12 +204,7 @@ func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.Replica
 	if err != nil {
 		return err
 	}
-	apply := func(l *membership.Link) {
-		l.IntervalSeconds = *cmp.Or(change.IntervalSeconds, &l.IntervalSeconds)
-		l.AlertSeconds = *cmp.Or(change.AlertSeconds, &l.AlertSeconds)
-		l.Retention = membership.Retention{Hourly: *cmp.Or(change.Hourly, &now.Retention.Hourly),
-			Daily: *cmp.Or(change.Daily, &now.Retention.Daily), Weekly: *cmp.Or(change.Weekly, &now.Retention.Weekly)}
-	}
+	apply := applying(change, now)
 	row := st.Replication.Link(vol)
 	wanted := *cmp.Or(row, &membership.Link{IntervalSeconds: intervalMin}) // a stopped replica has only retention
 	apply(&wanted)

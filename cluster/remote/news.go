@@ -78,7 +78,7 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	} else if l.sending != nil {
 		news.BytesPerSecond = l.sending.rate()
 	}
-	if err := cmp.Or(l.pullErr, l.viewErr, l.observeErr); err != nil {
+	if err := cmp.Or(l.pullErr, l.viewErr, l.observeErr, l.group.err); err != nil {
 		news.Message, news.Next = explain(err)
 	} else if l.far.Trouble != "" {
 		if news.Message = "the peer reports: " + l.far.Trouble; l.far.Lasting {

@@ -112,7 +112,11 @@ func (p *session) obey(row *membership.Link, reply replication.Reply, err error)
 		defer cancel()
 		err = p.s.propose(ctx, &membership.Grow{Vol: row.Vol, SizeBytes: reply.GrowToBytes})
 	}
-	p.with(row.ID, func(l *linkState) { l.observeErr = err })
+	p.with(row.ID, func(l *linkState) {
+		if l.observeErr = err; err == nil {
+			l.mine, l.mineAt = reply.View, time.Now()
+		}
+	})
 }
 
 // answer executes a peer's request.
@@ -144,6 +148,7 @@ func (p *session) answer(ctx context.Context, c *transport.Conn, q *request) (re
 		})
 	}
 	links.Wait()
+	signal(p.viewed)
 	return reply{Poll: mine}, nil
 }
 
@@ -160,6 +165,7 @@ func answerLink(local replication.Side, far *linkInfo) (replication.View, error)
 func (p *session) describe(st *membership.State) *poll {
 	out := &poll{Addresses: addresses(st), Verifies: true, Grant: &grant{
 		CapacityBytes: st.Replication.Peer(p.id).CapacityBytes, UsedBytes: p.usedBytes(&st.Replication)}}
+	out.Groups = st.Has(membership.CapGroups)
 	for i := range st.Replication.Links {
 		if row := &st.Replication.Links[i]; p.running(st, row) {
 			out.Links = append(out.Links, infoOf(st, row))
@@ -203,7 +209,7 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 	v := st.Volume(row.Vol)
 	info := linkInfo{ID: replication.ID(row.ID), Volume: st.Address(v.Slot),
 		Layout: fmt.Sprintf("%d+%d", v.Data.Layout.K, v.Data.Layout.M)}
-	if v.Resting() {
+	if info.Group = groupOfferOf(st, row); v.Resting() {
 		info.Trouble = "its site is off, until clade site on is run there"
 	}
 	if !row.Replica {

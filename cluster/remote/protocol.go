@@ -76,6 +76,7 @@ type poll struct {
 	// Earlier releases neither send nor read the rest.
 	Only     bool   `json:"only,omitempty"`     // the reply need not describe other links than those listed
 	Verifies bool   `json:"verifies,omitempty"` // the sender understands a verifyRequest
+	Groups   bool   `json:"groups,omitempty"`   // it can replicate groups
 	Grant    *grant `json:"grant,omitempty"`
 
 	byID map[replication.ID]*linkInfo // see index
@@ -93,6 +94,7 @@ type linkInfo struct {
 	Ended bool              `json:"ended,omitempty"`
 	View  *replication.View `json:"view,omitempty"` // nil: it is not known now
 	Offer *offer            `json:"offer,omitempty"`
+	Group *groupOffer       `json:"group,omitempty"`
 	// LabelsSum is the labelsSum of the primary's labels that a replica has. Empty: it wants none.
 	LabelsSum string `json:"labels_sum,omitempty"`
 
@@ -116,6 +118,7 @@ type offer struct {
 
 var (
 	addressPattern = regexp.MustCompile(`^e[0-9]{1,5}\.[0-9]{1,3}$`)
+	namePattern    = regexp.MustCompile(`^[-_.a-zA-Z0-9]{1,64}$`)
 	layoutPattern  = regexp.MustCompile(`^[0-9]{1,2}\+[0-9]{1,2}$`)
 )
 
@@ -131,6 +134,9 @@ func (p *poll) sanitize() error {
 		l := &p.Links[i]
 		if l.Offer != nil {
 			l.Offer.Name = transport.Printable(l.Offer.Name)
+		}
+		if l.Group != nil && !namePattern.MatchString(l.Group.Name) {
+			return errMalformedPoll
 		}
 		if l.Trouble = transport.Printable(l.Trouble); !addressPattern.MatchString(l.Volume) ||
 			!layoutPattern.MatchString(l.Layout) {

@@ -29,7 +29,11 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 				return &membership.ReplicationEdit{DropLink: row.ID}, nil
 			})
 		case far != nil && far.Volume != "" && row.PeerVolume == "":
-			_ = p.s.editLink(ctx, row.ID, func(l *membership.Link) { l.PeerVolume = far.Volume })
+			_ = p.s.editLink(ctx, row.ID, func(l *membership.Link) {
+				if l.PeerVolume = far.Volume; far.Group != nil && l.Group.Members != 0 {
+					l.Group.PeerName = far.Group.Name
+				}
+			})
 		case far != nil && far.Offer != nil && far.View != nil && far.View.Role == replication.Primary && row.Replica:
 			if v := replicationOf(p.s.status.Load(), row.Vol); v != nil && v.Role == api.RoleReplica {
 				p.followPrimary(ctx, st, &row, far.Offer)
@@ -105,6 +109,11 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	}
 	c.Prefer(st, working)
 	edit := &membership.ReplicationEdit{Version: st.Replication.Version, Link: row, Replica: c}
+	if far.Group != nil {
+		if edit.Join, err = planMember(st, peer, row, far.Group); err != nil {
+			return nil, err
+		}
+	}
 	if _, result := st.DryRun(edit); result.Err != nil {
 		return nil, refusal.New("see clade status", "%v", result.Err)
 	}

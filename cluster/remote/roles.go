@@ -24,6 +24,9 @@ const (
 	growthWait = time.Minute
 )
 
+var errNotGrown = refusal.New("see clade status, then repeat the command",
+	"the volume has not grown to the size of its recovery point yet")
+
 // command has a volume's owner execute an operator's request.
 func (s *Service) command(ctx context.Context, vol raid.VolumeID, q replication.Request) (replication.Reply, error) {
 	if _, err := s.latest(ctx); err != nil {
@@ -35,29 +38,54 @@ func (s *Service) command(ctx context.Context, vol raid.VolumeID, q replication.
 
 // Sync takes a recovery point, and waits until the replica has it.
 func (s *Service) Sync(ctx context.Context, vol raid.VolumeID) error {
-	taken, err := s.command(ctx, vol, replication.Request{Op: replication.OpSync})
+	st, err := s.latest(ctx)
+	if err == nil {
+		err = checkResumed(st, vol)
+	}
 	if err != nil {
 		return err
 	}
-	return s.await(ctx, vol, func() (bool, error) {
-		now, err := s.owner(ctx, vol)(replication.Request{Op: replication.OpView})
-		if err == nil && (now.View.Link != taken.View.Link || now.View.Stopped) {
-			err = refusal.New("", "replication was stopped before the recovery point arrived")
+	taken, err := replication.Command(s.owner(ctx, vol), replication.Request{Op: replication.OpSync, Nonce: newNonce()})
+	if err != nil {
+		return err
+	}
+	return s.await(ctx, vol, func() (bool, error) { return arrived(s.owner(ctx, vol), &taken.View) })
+}
+
+// checkResumed refuses to wait for a transfer that cannot begin before an operator resumes the peer.
+func checkResumed(st *membership.State, volumes ...raid.VolumeID) error {
+	for _, row := range linksOf(st, volumes) {
+		if peer := st.Replication.Peer(row.Peer); peer != nil && peer.Suspended {
+			return refusal.New("unless this is a recovery drill: "+refusal.Command("peer", "resume", peer.Name),
+				"replication with peer %s is suspended, because this cluster was recovered", peer.Name)
 		}
-		if err == nil && now.View.State == replication.ReplicaDamaged {
-			return false, nil // await reports it
-		}
-		return now.View.Arrived(&taken.View), err
-	})
+	}
+	return nil
+}
+
+// arrived reports whether the replica has the newest point of an earlier view.
+func arrived(local replication.Owner, earlier *replication.View) (bool, error) {
+	now, err := local(replication.Request{Op: replication.OpView})
+	if err == nil && (now.View.Link != earlier.Link || now.View.Stopped) {
+		err = refusal.New("", "replication was stopped before the recovery point arrived")
+	}
+	if err == nil && now.View.State == replication.ReplicaDamaged {
+		return false, nil // await reports it
+	}
+	return now.View.Arrived(earlier), err
+}
+
+func (s *Service) await(ctx context.Context, vol raid.VolumeID, done func() (bool, error)) error {
+	return await(ctx, func() (*api.Replication, error) { return s.linkStatus(ctx, vol) }, done)
 }
 
 // await waits until a transfer has had an effect, however long that takes, unless the link stalls.
-func (s *Service) await(ctx context.Context, vol raid.VolumeID, done func() (bool, error)) error {
+func await(ctx context.Context, status func() (*api.Replication, error), done func() (bool, error)) error {
 	for fine := time.Now(); ; {
 		if ok, err := done(); ok || err != nil {
 			return err
 		}
-		r, err := s.linkStatus(ctx, vol)
+		r, err := status()
 		switch {
 		case err != nil:
 			return err
@@ -130,8 +158,7 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 		case reply.GrowToBytes == 0:
 			return s.awaitRole(ctx, vol, api.RolePrimary)
 		case time.Since(began) > growthWait:
-			return refusal.New("see clade status, then repeat the command",
-				"the volume has not grown to the size of its recovery point yet")
+			return errNotGrown
 		}
 		grow := &membership.Grow{Vol: vol, SizeBytes: reply.GrowToBytes}
 		if err := cmp.Or(s.propose(ctx, grow), sleep(ctx, lookEvery)); err != nil {
@@ -160,8 +187,8 @@ func (s *Service) switchOver(ctx context.Context, vol raid.VolumeID,
 		if row == nil || row.Stopped || mine.State == replication.PeerGone {
 			return nil, nil
 		}
-		_, view, err := askAbout(ctx, &dialer, st, row, &mine)
-		return view, unconfirmedDemotion(st.Replication.Peer(row.Peer), err)
+		_, views, err := askAbout(ctx, &dialer, st, []*membership.Link{row}, []replication.View{mine})
+		return views[0], unconfirmedDemotion(st.Replication.Peer(row.Peer), err)
 	}
 	err = s.await(ctx, vol, func() (bool, error) {
 		reply, err = promote(s.owner(ctx, vol), askPeer)
@@ -170,11 +197,15 @@ func (s *Service) switchOver(ctx context.Context, vol raid.VolumeID,
 		}
 		return true, err
 	})
-	if refused := (*refusal.Error)(nil); err != nil && !errors.As(err, &refused) && refusal.CodeOf(err) == "" &&
-		ctx.Err() == nil {
-		err = refusal.New("", "%v", err)
+	return reply, asRefusal(ctx, err)
+}
+
+// asRefusal marks the verdict of a procedure as a refusal. Other errors leave the outcome open.
+func asRefusal(ctx context.Context, err error) error {
+	if err != nil && !errors.As(err, new(*refusal.Error)) && refusal.CodeOf(err) == "" && ctx.Err() == nil {
+		return refusal.New("", "%v", err)
 	}
-	return reply, err
+	return err
 }
 
 // unconfirmedDemotion explains why a peer could not be asked. It suggests force only if the peer

@@ -40,6 +40,7 @@ type session struct {
 	cancel context.CancelFunc
 	work   sync.WaitGroup
 	again  chan struct{} // asks for a poll now
+	viewed chan struct{} // tells tendGroups of new views
 	dialer transport.Dialer
 	recent atomic.Pointer[membership.State] // the last result of state
 
@@ -76,6 +77,7 @@ type linkState struct {
 	brokeOffAt       time.Time        // when a transfer that had written data last ended early
 	lost             []wire.Span      // what the last point that could not be sent has lost
 	misfit           misfit
+	group            groupState
 
 	checking bool             // the replica is being read after a scrub
 	checked  raid.ScrubStatus // the findings for which that was last done
@@ -83,7 +85,7 @@ type linkState struct {
 
 func newSession(ctx context.Context, s *Service, id membership.UUID) *session {
 	p := &session{s: s, id: id, again: make(chan struct{}, 1), began: time.Now(),
-		links: map[membership.UUID]*linkState{},
+		viewed: make(chan struct{}, 1), links: map[membership.UUID]*linkState{},
 		slots: semaphore.NewWeighted(transfersMax), fullSlots: semaphore.NewWeighted(fullTransfersMax)}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	return p
@@ -101,6 +103,7 @@ func (p *session) with(id membership.UUID, change func(*linkState)) {
 
 func (p *session) run() {
 	defer p.work.Wait()
+	p.work.Go(p.tendGroups)
 	ticker := time.NewTicker(cmp.Or(p.s.opt.pollEvery, pollEvery))
 	defer ticker.Stop()
 	for {
@@ -114,9 +117,11 @@ func (p *session) run() {
 	}
 }
 
-func (p *session) pollAgain() {
+func (p *session) pollAgain() { signal(p.again) }
+
+func signal(c chan struct{}) {
 	select {
-	case p.again <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -142,6 +147,7 @@ func (p *session) round() {
 		return
 	}
 	p.checkScrubbed(st)
+	defer signal(p.viewed)
 	if theirs := p.exchangeAll(st, peer); theirs != nil {
 		p.reconcile(st, theirs)
 	}

@@ -72,10 +72,12 @@ func (x *verification) agree(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		theirs, view, err := askAbout(ctx, &x.dialer, x.st, x.row, nil)
-		switch {
-		case err != nil:
+		theirs, views, err := askAbout(ctx, &x.dialer, x.st, []*membership.Link{x.row}, nil)
+		if err != nil {
 			return unanswered(peer, err)
+		}
+		view := views[0]
+		switch {
 		case view == nil:
 			return errStopped
 		case !theirs.Verifies:

@@ -22,12 +22,14 @@ type rehearsal struct {
 	page   string
 	suffix string // of the labs' names
 	token  string // of the last invitation
+	point  string // the last recovery point of a group that was listed
 }
 
 var (
 	siteName   = regexp.MustCompile(`\b(prod|dr)\b`)
 	siteOfStep = regexp.MustCompile("On `(prod|dr)`")
 	peerToken  = regexp.MustCompile(`clade peer add (\S+) --capacity \S+ --slots \S+`)
+	groupPoint = regexp.MustCompile(`point-\d{8}-\d{6}\S*`)
 	// changingValue matches what varies: ages, times, and the columns POINTS and STATE.
 	changingValue = regexp.MustCompile(`\b\d+s\b|\d{8}-\d{6}|\d+ +(idle|receiving.*)`)
 )
@@ -56,6 +58,7 @@ func (r *rehearsal) play(steps ...step) {
 		for _, command := range s.commands {
 			command, _, _ = strings.Cut(command, " | ") // there is no Kubernetes here
 			line := strings.Replace(siteName.ReplaceAllString(command, "${1}"+r.suffix), "TOKEN", r.token, 1)
+			line = strings.Replace(line, "POINT", r.point, 1)
 			cmd := exec.CommandContext(within(r.t, ample), r.binary, strings.Fields(line)[1:]...)
 			cmd.Env = append(os.Environ(), "CLADE_DIR="+dir)
 			raw, err := cmd.CombinedOutput()
@@ -65,6 +68,9 @@ func (r *rehearsal) play(steps ...step) {
 			}
 			if !strings.Contains(comparable(out), comparable(s.output)) {
 				r.t.Errorf("the page shows instead:\n%s", s.output)
+			}
+			if strings.HasPrefix(command, "clade group snapshots") {
+				r.point = groupPoint.FindString(out)
 			}
 			if m := peerToken.FindStringSubmatch(string(raw)); m != nil {
 				r.token = m[1]
@@ -109,6 +115,9 @@ func TestDisasterRecoveryManual(t *testing.T) {
 	must(t, err)
 	prod.run("replication start logs --to dr%s", r.suffix)
 	prod.run("replication sync logs")
+	prod.run("volume create vm1-os --size 4MiB --slot 3")
+	prod.run("volume create vm1-data --size 4MiB --slot 4")
+	r.play(r.section("Replicate a group")...)
 	r.play(r.section("Verify and repair a replica")...)
 
 	drill := r.section("Run a drill")

@@ -186,7 +186,7 @@ type Edit struct {
 	To      [16]byte
 	// Begin is the id of a point that the volume begins to receive over Link.Current.
 	Begin [16]byte
-	// Reflag is an existing snapshot, with new values of Flags and ArrivedS, and of Name if it has one.
+	// Reflag is an existing snapshot, with new Flags and ArrivedS, and a new Name if it has one.
 	Reflag *Snapshot
 }
 

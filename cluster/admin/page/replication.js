@@ -1,6 +1,6 @@
 // Replication links: their table, their card on a volume's page, and the changes that can be made
 // to them. A forced promotion and a resync discard writes, so they are left to the command line.
-import { request } from "./api.js";
+import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, clade, duration } from "./format.js";
@@ -25,6 +25,18 @@ const lags = (r) => r.lag_seconds > r.alert_seconds;
 const lagText = (r) => (r.empty ? "no data" : r.lag_seconds < -5 ? "unknown" : duration(r.lag_seconds * 1000));
 /** @param {api.Replication} r */
 const farSide = (r) => [r.peer_volume, r.peer || "a removed peer"].filter(Boolean).join(" on ");
+/**
+ * The members of a group are replicated together, so their dialogs act on the group.
+ * @param {Volume} v
+ */
+const alone = (v) => !(v.replication ?? v).group;
+/** @param {Volume} v */
+const title = (v) => (alone(v) ? nameOf(v) : `group ${v.group}`);
+/** @param {Volume} v */
+const words = (v) => (alone(v) ? [v.address] : ["--group", v.group]);
+/** @param {Volume} v @param {...string} rest */
+const link = (v, ...rest) =>
+  alone(v) ? of(v, "replication", ...rest) : path("groups", v.group, "replication", ...rest);
 /** @param {number} seconds */
 const period = (seconds) => duration(seconds * 1000).replace(/(?<=[hm])0[ms]$/, "");
 
@@ -124,7 +136,7 @@ export function replicationCard(v) {
       action("Stop", () => stop(v), "plain danger"),
     ],
     facts([
-      ["Role", r.role],
+      ["Role", [r.role, r.group && quiet(` with group ${r.group}`)]],
       [isReplica(v) ? "Source" : "Replica", farSide(r)],
       ["Lag", [lagText(r), quiet(` alert at ${period(r.alert_seconds)}`)], lags(r) && "bad"],
       ["Interval", period(r.interval_seconds)],
@@ -144,7 +156,7 @@ export function replicationCard(v) {
         "p",
         { class: "quiet note" },
         "Hosts cannot use a replica. For a planned switchover, demote the primary first. If the primary is lost: ",
-        command(clade("replication", "promote", v.address, "--force")),
+        command(clade("replication", "promote", words(v), "--force")),
       ),
   );
 }
@@ -176,13 +188,13 @@ const linkWords = (i) => [
 function start(s, v) {
   const options = s.peers.map((p) => p.name);
   openDialog({
-    title: `Replicate ${nameOf(v)}`,
+    title: `Replicate ${title(v)}`,
     verb: "Start",
     text: "The peer gets a replica, which receives the whole volume once, and then only the changes.",
     fields: [{ name: "peer", label: "Peer", options, value: options[0] }, ...linkFields(60, { hourly: 24, daily: 7 })],
-    cli: (i) => clade("replication", "start", v.address, "--to", i.peer, linkWords(i)),
+    cli: (i) => clade("replication", "start", words(v), "--to", i.peer, linkWords(i)),
     run: (i) =>
-      request("POST", of(v, "replication"), {
+      request("POST", link(v), {
         body: { peer: i.peer, interval_seconds: Number(i.every), retention: retentionOf(i) },
       }),
   });
@@ -194,57 +206,57 @@ function start(s, v) {
  */
 const settings = (v) =>
   openDialog({
-    title: `Replication of ${nameOf(v)}`,
+    title: `Replication of ${title(v)}`,
     verb: "Save",
     text: isReplica(v)
       ? "Recovery points beyond these numbers are deleted."
       : "Retention is set in the replica's cluster.",
     fields: linkFields(v.replication.interval_seconds, isReplica(v) && v.replication.retention),
-    cli: (i) => clade("replication", "set", v.address, linkWords(i)),
+    cli: (i) => clade("replication", "set", words(v), linkWords(i)),
     run: (i) =>
-      request("PATCH", of(v, "replication"), { body: { interval_seconds: Number(i.every), ...retentionOf(i) } }),
+      request("PATCH", link(v), { body: { interval_seconds: Number(i.every), ...retentionOf(i) } }),
   });
 
 /** @param {Volume} v */
 const sync = (v) =>
   openDialog({
-    title: `Sync ${nameOf(v)}`,
+    title: `Sync ${title(v)}`,
     verb: "Sync",
     text: "Takes a recovery point now, and waits until it has arrived at the peer.",
-    cli: () => clade("replication", "sync", v.address),
-    run: () => request("POST", of(v, "replication", "sync")),
+    cli: () => clade("replication", "sync", words(v)),
+    run: () => request("POST", link(v, "sync")),
   });
 
 /** @param {Volume} v */
 const demote = (v) =>
   openDialog({
-    title: `Demote ${nameOf(v)}`,
+    title: `Demote ${title(v)}`,
     verb: "Demote",
     dryRun: true,
-    confirm: nameOf(v),
+    confirm: alone(v) ? nameOf(v) : v.group,
     text: "This is the first step of a planned switchover. Unmount the volume on its hosts first.",
-    cli: () => clade("replication", "demote", v.address),
-    run: (_, dry) => request("POST", of(v, "replication", "demote"), { query: { dry_run: dry } }),
+    cli: () => clade("replication", "demote", words(v)),
+    run: (_, dry) => request("POST", link(v, "demote"), { query: { dry_run: dry } }),
   });
 
 /** @param {Volume} v */
 const promote = (v) =>
   openDialog({
-    title: `Promote ${nameOf(v)}`,
+    title: `Promote ${title(v)}`,
     verb: "Promote",
     dryRun: true,
     text: "This completes a planned switchover, after the final recovery point has arrived.",
-    cli: () => clade("replication", "promote", v.address),
-    run: (_, dry) => request("POST", of(v, "replication", "promote"), { query: { dry_run: dry } }),
+    cli: () => clade("replication", "promote", words(v)),
+    run: (_, dry) => request("POST", link(v, "promote"), { query: { dry_run: dry } }),
   });
 
 /** @param {Volume} v */
 const stop = (v) =>
   openDialog({
-    title: `Stop replicating ${nameOf(v)}`,
+    title: `Stop replicating ${title(v)}`,
     verb: "Stop replication",
     dryRun: true,
-    confirm: nameOf(v),
-    cli: () => clade("replication", "stop", v.address),
-    run: (_, dry) => request("DELETE", of(v, "replication"), { query: { dry_run: dry } }),
+    confirm: alone(v) ? nameOf(v) : v.group,
+    cli: () => clade("replication", "stop", words(v)),
+    run: (_, dry) => request("DELETE", link(v), { query: { dry_run: dry } }),
   });

@@ -69,6 +69,7 @@ func Routes(s *service.Service) []Route {
 		invitationRoutes(r, s)
 		peerRoutes(r, s)
 		replicationRoutes(r, s)
+		groupReplicationRoutes(r, s)
 		eventRoutes(r, s)
 		groupRoutes(r, service.NewGroups(s))
 		groupSnapshotRoutes(r, service.NewGroups(s))

@@ -23,6 +23,13 @@ func (s Groups) Clone(ctx context.Context, name string, spec api.GroupCloneSpec)
 	var tried []membership.Slot
 	for { // until no concurrent request has taken one of the slots first
 		st, x, err := s.findSet(ctx, s.cluster.latest, name)
+		if rejectedAs(err, refusal.NotFound) {
+			point, err := s.findPoint(ctx, name, err)
+			if err != nil {
+				return nil, false, err
+			}
+			return s.clonePoint(ctx, point, spec)
+		}
 		if err != nil {
 			return nil, false, err
 		}

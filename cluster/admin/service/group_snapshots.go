@@ -1,9 +1,11 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"clade/cluster/api"
@@ -64,6 +66,9 @@ func (s Groups) findSet(ctx context.Context, read func(context.Context) (*Status
 			return nil, foundSet{}, err
 		}
 		x, next = state.Groups.SetNamed(membership.GroupID(g.ID), rest), next+" "+refusal.Quote(g.Name)
+		if g.Replication != nil && g.Replication.Role == api.RoleReplica {
+			next = "a replica's recovery points can only be cloned or promoted; " + next
+		}
 	case qualified:
 		x = state.Groups.SetNamed(0, rest)
 	default:
@@ -96,11 +101,17 @@ func (s Groups) Snapshots(ctx context.Context, query api.GroupSnapshotQuery) ([]
 	}
 	list := []api.GroupSnapshot{}
 	for _, x := range state.Groups.Sets {
-		if (group == nil || uint64(x.Group) == group.ID) && (query.Name == "" || x.Name == query.Name) {
+		// The row of a recovery point exists only for a moment, on the primary.
+		if (group == nil || uint64(x.Group) == group.ID) && x.Kind != membership.SetPoint {
 			list = append(list, *foundSet{x, state}.resource())
 		}
 	}
-	return list, nil
+	points, err := s.recoveryPoints(ctx, group)
+	if len(points) > 0 {
+		list = append(list, points...)
+		slices.SortStableFunc(list, func(a, b api.GroupSnapshot) int { return cmp.Compare(a.CreatedMs, b.CreatedMs) })
+	}
+	return slices.DeleteFunc(list, func(x api.GroupSnapshot) bool { return query.Name != "" && x.Name != query.Name }), err
 }
 
 // Snapshot returns one group snapshot.
@@ -108,6 +119,9 @@ func (s Groups) Snapshot(ctx context.Context, name string) (*api.GroupSnapshot, 
 	_, x, err := s.findSet(ctx, s.cluster.status, name)
 	if rejectedAs(err, refusal.NotFound) { // another node may have taken it a moment ago
 		_, x, err = s.findSet(ctx, s.cluster.latest, name)
+	}
+	if rejectedAs(err, refusal.NotFound) {
+		return s.findPoint(ctx, name, err)
 	}
 	if err != nil {
 		return nil, err

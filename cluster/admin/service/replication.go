@@ -46,6 +46,8 @@ type Replicator interface {
 
 // Replication executes the requests about peers and replicated volumes.
 type Replication struct {
+	Groups GroupReplication // see EnableGroups
+
 	service *Service
 	cluster gateway
 	links   Replicator
@@ -54,7 +56,7 @@ type Replication struct {
 
 // EnableReplication sets s.Replication. audit is called with the outcome of every change.
 func (s *Service) EnableReplication(links Replicator, audit func(ctx context.Context, what string, err error)) {
-	s.Replication = &Replication{s, s.cluster, links, audit}
+	s.Replication = &Replication{service: s, cluster: s.cluster, links: links, audit: audit}
 }
 
 const (
@@ -134,9 +136,7 @@ func (r *Replication) await(ctx context.Context, v *report.VolumeStatus, done fu
 // It waits briefly for the peer to create the replica.
 func (r *Replication) Start(ctx context.Context, volume string, spec api.ReplicationSpec) (
 	_ *api.Replication, created bool, _ error) {
-	spec.IntervalSeconds = cmp.Or(spec.IntervalSeconds, intervalDefault)
-	spec.Retention = cmp.Or(spec.Retention, &defaultRetention)
-	if err := checkSettings(spec.IntervalSeconds, spec.AlertSeconds, *spec.Retention); err != nil {
+	if err := completeSpec(&spec); err != nil {
 		return nil, false, err
 	}
 	st, v, err := lookUp(ctx, r.ready, findVolume, volume)
@@ -145,6 +145,9 @@ func (r *Replication) Start(ctx context.Context, volume string, spec api.Replica
 	}
 	if _, err := findPeer(st, spec.Peer); err != nil {
 		return nil, false, err
+	}
+	if x := v.Replication; v.Group != "" && (x == nil || x.Group != "") {
+		return nil, false, memberOfGroup(v, spec.Peer)
 	}
 	if x := v.Replication; x != nil {
 		if x.Role == api.RoleReplica || x.State != api.ReplicationStopped && !r.links.Ended(ctx, v.ID) {
@@ -166,18 +169,29 @@ func (r *Replication) Start(ctx context.Context, volume string, spec api.Replica
 	return x, true, err
 }
 
+// completeSpec fills in the defaults, and checks the settings.
+func completeSpec(spec *api.ReplicationSpec) error {
+	spec.IntervalSeconds = cmp.Or(spec.IntervalSeconds, intervalDefault)
+	spec.Retention = cmp.Or(spec.Retention, &defaultRetention)
+	return checkSettings(spec.IntervalSeconds, spec.AlertSeconds, *spec.Retention)
+}
+
 func checkRepeatedStart(x *api.Replication, spec api.ReplicationSpec) error {
+	what := "volume " + x.Address
+	if x.Group != "" {
+		what = report.NearSide(x)
+	}
 	switch {
 	case x.Role == api.RoleReplica:
-		return fail(api.CodeExists, "to use it: "+refusal.Command("replication", "promote", x.Address),
-			"volume %s is a replica of %s, and cannot be replicated itself", x.Address, report.FarSide(x))
+		return fail(api.CodeExists, "to use it: "+report.LinkCommand(x, "promote"),
+			"%s is a replica of %s, and cannot be replicated itself", what, report.FarSide(x))
 	case x.Peer != spec.Peer:
-		return fail(api.CodeExists, "to end that: "+refusal.Command("replication", "stop", x.Address),
-			"volume %s already replicates to %s, and can have only one replica", x.Address, x.Peer)
+		return fail(api.CodeExists, "to end that: "+report.LinkCommand(x, "stop"),
+			"%s already replicates to %s, and can have only one replica", what, x.Peer)
 	case x.IntervalSeconds != spec.IntervalSeconds || x.Retention != *spec.Retention ||
 		spec.AlertSeconds != 0 && spec.AlertSeconds != x.AlertSeconds:
-		return fail(api.CodeExists, "to change them: "+refusal.Command("replication", "set", x.Address),
-			"volume %s already replicates to %s, with other settings", x.Address, x.Peer)
+		return fail(api.CodeExists, "to change them: "+report.LinkCommand(x, "set"),
+			"%s already replicates to %s, with other settings", what, x.Peer)
 	}
 	return nil
 }
@@ -198,29 +212,34 @@ func checkSettings(interval, alert int64, keep api.Retention) error {
 // Update changes the settings on this side of a link. The peer's settings are its own.
 func (r *Replication) Update(ctx context.Context, volume string, change api.ReplicationUpdate) (
 	*api.Replication, error) {
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	_, v, err := lookUp(ctx, r.ready, findAlone("set"), volume)
 	if err != nil {
 		return nil, err
 	}
-	old := v.Replication
-	interval, alert := *cmp.Or(change.IntervalSeconds, &old.IntervalSeconds), *cmp.Or(change.AlertSeconds, new(int64))
-	keep := api.Retention{Hourly: *cmp.Or(change.Hourly, &old.Retention.Hourly),
-		Daily: *cmp.Or(change.Daily, &old.Retention.Daily), Weekly: *cmp.Or(change.Weekly, &old.Retention.Weekly)}
-	if err := checkSettings(interval, alert, keep); err != nil {
+	applied, err := checkUpdate(v.Replication, change)
+	if err != nil {
 		return nil, err
 	}
 	err = r.links.Set(ctx, v.ID, change)
 	if r.audit(ctx, "replication set "+v.Address+" "+asJSON(change), err); err != nil {
 		return nil, err
 	}
-	return r.await(ctx, v, func(x *api.Replication) bool {
+	return r.await(ctx, v, applied)
+}
+
+// checkUpdate checks a change of settings, and returns the test for a status that shows it.
+func checkUpdate(old *api.Replication, change api.ReplicationUpdate) (func(*api.Replication) bool, error) {
+	interval, alert := *cmp.Or(change.IntervalSeconds, &old.IntervalSeconds), *cmp.Or(change.AlertSeconds, new(int64))
+	keep := api.Retention{Hourly: *cmp.Or(change.Hourly, &old.Retention.Hourly),
+		Daily: *cmp.Or(change.Daily, &old.Retention.Daily), Weekly: *cmp.Or(change.Weekly, &old.Retention.Weekly)}
+	return func(x *api.Replication) bool {
 		return x.IntervalSeconds == interval && x.Retention == keep && (alert == 0 || x.AlertSeconds == alert)
-	})
+	}, checkSettings(interval, alert, keep)
 }
 
 // Stop ends the replication of a volume on this side. No data is deleted.
 func (r *Replication) Stop(ctx context.Context, volume string, opt api.ActionOptions) (*api.Result, error) {
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	_, v, err := lookUp(ctx, r.ready, findAlone("stop"), volume)
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +269,7 @@ func (r *Replication) Stop(ctx context.Context, volume string, opt api.ActionOpt
 
 // Sync takes a recovery point, and returns when it has arrived at the replica.
 func (r *Replication) Sync(ctx context.Context, volume string) (*api.Result, error) {
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	_, v, err := lookUp(ctx, r.ready, findAlone("sync"), volume)
 	if err != nil {
 		return nil, err
 	}

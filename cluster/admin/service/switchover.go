@@ -10,30 +10,37 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
+	"clade/raid"
 )
 
-// withRole finds a replicated volume whose owner is reporting. During a failover within the
-// cluster, the role and the lag in the status are only estimates.
-func (r *Replication) withRole(ctx context.Context, volume string) (*report.VolumeStatus, error) {
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+// withRole finds the replicated volume for a command, once its owner is reporting.
+func (r *Replication) withRole(ctx context.Context, volume, verb string) (*report.VolumeStatus, error) {
+	_, v, err := lookUp(ctx, r.ready, findAlone(verb), volume)
 	if err != nil {
 		return nil, err
 	}
+	st, err := r.awaitReported(ctx, v.ID)
+	if err != nil {
+		return nil, err
+	}
+	return findAlone(verb)(st, v.Address)
+}
+
+// awaitReported waits for the report of a volume's owner. During a failover within the cluster, the
+// role and the lag in the status are only estimates.
+func (r *Replication) awaitReported(ctx context.Context, id raid.VolumeID) (*Status, error) {
 	reported := func(v *report.VolumeStatus) bool { return v.Active && v.Room != nil && v.Room.Known }
-	st, v, err := r.cluster.awaitVolume(ctx, v.ID, visibleWait, reported)
-	if err != nil {
-		return nil, err
-	}
-	if !reported(v) {
+	st, v, err := r.cluster.awaitVolume(ctx, id, visibleWait, reported)
+	if err == nil && !reported(v) {
 		return nil, fail(api.CodeNoAnswer, "see clade status, then repeat the command",
 			"volume %s is not served, so its role cannot be changed", v.Address)
 	}
-	return findReplicated(st, v.Address)
+	return st, err
 }
 
 // Demote makes a primary a replica, after a final recovery point. Repeating it changes nothing.
 func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteOptions) (*api.Result, error) {
-	v, err := r.withRole(ctx, volume)
+	v, err := r.withRole(ctx, volume, "demote")
 	if err != nil {
 		return nil, err
 	}
@@ -42,8 +49,8 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 		return unchanged(opt.DryRun, x), nil
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf("%s is demoted, and hosts can no longer use it.", v.Address),
-		fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, promoteCommand(x.PeerVolume)),
-		"To undo the demotion, run here: "+promoteCommand(v.Address))
+		fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, report.PeerCommand(x, "promote")),
+		"To undo the demotion, run here: "+report.LinkCommand(x, "promote"))
 	warnings, err := r.links.CheckDemote(ctx, v.ID, opt.Force)
 	if err != nil {
 		return nil, err
@@ -61,16 +68,15 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 	return result, err
 }
 
-func promoteCommand(address string) string {
-	return refusal.Command("replication", "promote", cmp.Or(address, "VOLUME"))
-}
+// subject names the local side of a link at the start of a sentence.
+func subject(x *api.Replication) string { return cmp.Or(x.Address, "Group "+x.Group) }
 
 func hasRole(role string) func(*api.Replication) bool {
 	return func(x *api.Replication) bool { return x.Role == role }
 }
 
 func unchanged(dryRun bool, x *api.Replication) *api.Result {
-	result := newResult(dryRun, fmt.Sprintf("%s is already the %s; nothing changes.", x.Address, x.Role))
+	result := newResult(dryRun, fmt.Sprintf("%s is already the %s; nothing changes.", subject(x), x.Role))
 	result.Replication = x
 	return result
 }
@@ -80,7 +86,7 @@ func (r *Replication) Promote(ctx context.Context, volume string, opt api.Promot
 	if opt.At != "" && !opt.Force {
 		return nil, invalid("promoting an older snapshot discards writes, so it needs force")
 	}
-	v, err := r.withRole(ctx, volume)
+	v, err := r.withRole(ctx, volume, "promote")
 	if err != nil {
 		return nil, err
 	}
@@ -139,16 +145,20 @@ func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus
 			age = max(age, time.Since(time.UnixMilli(snapshot.CreatedMs)).Seconds())
 		}
 	}
-	result.DataAgeSeconds = &age
-	result.Effects = []string{fmt.Sprintf("%s is primary, with the data of %s, which is %s old.",
-		v.Address, source, report.SecondsText(age))}
-	own := x.Own && (at == "" || at == x.CurrentPoint)
+	describeForcedPoint(result, x, source, age, x.Own && (at == "" || at == x.CurrentPoint))
+	return at, nil
+}
+
+// describeForcedPoint describes the forced promotion of data that is not the other side's newest.
+// own says that the data is this side's own, from before its resync.
+func describeForcedPoint(result *api.Result, x *api.Replication, source string, age float64, own bool) {
+	data := fmt.Sprintf("the data of %s, which is %s old.", source, report.SecondsText(age))
 	if own {
-		result.Effects[0] = v.Address + " is primary, with the data that it had before its demotion or resync."
+		data = "the data that it had before its resync."
 	} else if age < 0 {
-		result.Effects[0] = fmt.Sprintf("%s is primary, with the data of %s. Its age is unknown, because a clock "+
-			"was set back.", v.Address, source)
+		data = fmt.Sprintf("the data of %s. Its age is unknown, because a clock was set back.", source)
 	}
+	result.DataAgeSeconds, result.Effects = &age, []string{subject(x) + " is primary, with " + data}
 	if x.Damaged {
 		result.Warnings = append(result.Warnings,
 			"The replica is damaged: some of its blocks cannot be read, or differ from the primary's.")
@@ -158,17 +168,20 @@ func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus
 	case own:
 		result.Warnings = append(result.Warnings, fmt.Sprintf("If %s is primary too, status will show a split brain.",
 			report.FarSide(x)))
+	case x.State == api.ReplicationDemoted || x.State == api.ReplicationSending: // so neither side was primary
+		result.Warnings = append(result.Warnings, fmt.Sprintf("If %s has later writes, they are missing here. If "+
+			"status shows a split brain or asks for a resync, run there: %s", report.FarSide(x),
+			report.PeerCommand(x, "resync")))
 	default:
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Later writes to %s are missing here. Keep hosts away "+
-			"from that volume, and when %s is reachable, run there: %s", report.FarSide(x), x.Peer,
-			refusal.Command("replication", "resync", cmp.Or(x.PeerVolume, "VOLUME"))))
+			"from it, and when %s is reachable, run there: %s", report.FarSide(x), x.Peer,
+			report.PeerCommand(x, "resync")))
 	}
-	return at, nil
 }
 
 // Resync keeps a volume's contents as a snapshot, and makes it a replica of the other side.
 func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteOptions) (*api.Result, error) {
-	v, err := r.withRole(ctx, volume)
+	v, err := r.withRole(ctx, volume, "resync")
 	if err != nil {
 		return nil, err
 	}
@@ -192,31 +205,37 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 	if result.UndoSnapshot != "" {
 		kept = fmt.Sprintf(" Its previous contents are kept as %s@%s.", v.Address, result.UndoSnapshot)
 	}
-	// The other side must stay primary until the common point is found, and the operator's next
-	// command may demote it.
-	following := func(x *api.Replication) bool {
-		return x.Role == api.RoleReplica && (x.State == api.ReplicationIdle || x.State == api.ReplicationReceiving) &&
-			!x.Damaged
-	}
 	x, err := r.await(ctx, v, following)
 	if err != nil {
 		return nil, err
 	}
+	describeResync(result, kept, v.Replication, x)
+	return result, nil
+}
+
+// following reports whether a resync has found its common point, or is receiving. The other side
+// must stay primary until then, and the operator's next command may demote it.
+func following(x *api.Replication) bool {
+	return x.Role == api.RoleReplica && (x.State == api.ReplicationIdle || x.State == api.ReplicationReceiving) &&
+		!x.Damaged
+}
+
+// describeResync says how far a resync has come. kept is a sentence about its snapshot, or empty.
+func describeResync(result *api.Result, kept string, before, x *api.Replication) {
 	progress := "Receiving the differences."
 	switch {
 	case x.Message != "":
 		progress = "Nothing is being received: " + x.Message + "."
 	case x.Damaged:
 		progress = "Its repair needs a full transfer, which continues in the background."
-	case v.Replication.Damaged:
+	case before.Damaged:
 		progress = "It has been repaired."
 	}
-	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s %s", v.Address, kept, progress)}
+	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s %s", subject(x), kept, progress)}
 	if result.Replication = x; !following(x) || x.Transfer != nil && x.Transfer.Full {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Before a switchover, wait for the resync on %s: %s",
-			x.Peer, refusal.Command("replication", "sync", cmp.Or(x.PeerVolume, "VOLUME"))))
+			x.Peer, report.PeerCommand(x, "sync")))
 	}
-	return result, nil
 }
 
 // openOnlyBeforeOutage reports whether a volume counts as open only on hosts that have been silent

@@ -63,6 +63,9 @@ type Event struct {
 
 // Coordinator is the duty of one leader. A node that becomes leader starts with a new one.
 type Coordinator struct {
+	// IsReplica pauses the schedule of a group that replication has closed. It may be nil.
+	IsReplica func(raid.VolumeID) bool
+
 	now      Now
 	seed     string
 	nonces   uint64

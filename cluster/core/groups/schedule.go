@@ -57,6 +57,9 @@ func (s *scheduler) step() {
 		if !due || len(g.Volumes) == 0 || g.Rollback != nil || slices.Contains(running, g.ID) {
 			continue
 		}
+		if s.c.IsReplica != nil && s.c.IsReplica(g.Volumes[0]) {
+			continue
+		}
 		if len(running) == scheduledAtOnce {
 			return
 		}

@@ -192,7 +192,7 @@ func (g *Group) choose(views []View, at string) (*Listed, error) {
 		recorded := some(views, func(v *View) bool { return v.Complete.ID.Set() == set })
 		wanted := set == equal || equal == none && (members[0].Received || recorded)
 		if at != "" {
-			wanted = at == set.SetText() || slices.ContainsFunc(members, func(s Listed) bool { return s.Name == at })
+			wanted = slices.ContainsFunc(members, func(s Listed) bool { return s.Name == at })
 		}
 		if wanted {
 			return &members[0], nil

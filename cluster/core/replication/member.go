@@ -1,7 +1,6 @@
 package replication
 
 import (
-	"encoding/hex"
 	"errors"
 	"slices"
 
@@ -22,9 +21,6 @@ func (id ID) Set() ID {
 	clear(id[setBytes:])
 	return id
 }
-
-// SetText is the id of a point's set, as operators see it.
-func (id ID) SetText() string { return hex.EncodeToString(id[:setBytes]) }
 
 func grouped(l *blockmap.Link) bool { return l.Group.ID != none }
 

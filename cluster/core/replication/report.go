@@ -63,7 +63,6 @@ type Report struct {
 	Resync  bool      `json:",omitempty"`
 	Damaged bool      `json:",omitempty"`
 	Grouped bool      `json:",omitempty"` // it is replicated as the member of a group
-	Own     bool      `json:",omitempty"` // a replica has the contents from before its demotion or resync
 	Keep    Retention `json:",omitzero"`
 
 	// SyncedMs is when the primary had the contents that the replica has, or when the link started.
@@ -97,9 +96,8 @@ func ReportOf(has *blockmap.Result) *Report {
 	if r.Grouped = grouped(l); r.Grouped {
 		r.Complete = l.Group.Complete != none
 	}
-	view := viewOf(has, 0, 0)
 	if s := find(has, l.Current); s != nil {
-		r.Current, r.Own = s.Name, view.own()
+		r.Current = s.Name
 	}
 	switch offered := find(has, l.Offered); {
 	case r.State == PrimarySmaller:
@@ -107,7 +105,7 @@ func ReportOf(has *blockmap.Result) *Report {
 	case incoming(has) != none:
 		r.Receiving, r.Full, r.DoneBytes, r.SizeBytes = true, l.Full, has.Copying.Done, l.SizeBytes
 	case offered != nil && !l.Resync && r.State != PointUnreadable:
-		r.Sending, r.Full, r.SizeBytes = true, !view.Base.exists(), offered.Size
+		r.Sending, r.Full, r.SizeBytes = true, find(has, l.Base) == nil || l.Base == l.Unreadable, offered.Size
 	}
 	return r
 }

@@ -277,7 +277,6 @@ func TestResyncOfTheOnlyPrimary(t *testing.T) {
 		_, err := Promote(a.owner(prod), a.ask)
 		expect(stateOf(prod) == ResyncWithoutPrimary && stateOf(dr) == PeerStalled && errors.Is(err, errLastPrimary),
 			"the advice points to the older data")
-		expect(ReportOf(&prod.seen).Own && !ReportOf(&dr.seen).Own, "its own data passes for a received point")
 		w.must(prod, Request{Op: OpPromote, Force: true})
 		w.rounds(8)
 		expect(prod.present == newest, "the advice loses writes")

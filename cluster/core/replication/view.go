@@ -91,9 +91,6 @@ func (v *View) Demoted() bool {
 	return v.Role == Replica && !v.Resync && (v.Base.ID != none || v.Offered.ID != none || v.Next.ID != none)
 }
 
-// own reports whether a replica has the contents from before its demotion or resync.
-func (v *View) own() bool { return v.Demoted() || v.Resync }
-
 // source reports whether the other side may pull points from this one.
 func (v *View) source() bool { return v.Role == Primary || v.Demoted() }
 

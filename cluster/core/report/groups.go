@@ -31,7 +31,7 @@ func addGroups(w *View, out *Status) {
 	}
 	for _, x := range table.Sets {
 		g := byID[x.Group]
-		if g == nil {
+		if g == nil || x.Kind == membership.SetPoint {
 			continue
 		}
 		g.SnapshotCount++
@@ -82,6 +82,7 @@ func groupProblems(w *View, out *Status) {
 			out.add(key+"-closed", "the rollback continues as soon as its members are served; if one is lost: "+
 				refusal.Command("group", "remove", g.Name, "VOLUME", "--force"),
 				"group %s is closed to hosts: %s", g.Name, g.Closed).urgent().among("groups are closed", g.Name)
+		case g.Replication != nil && g.Replication.Role == api.RoleReplica: // its schedule is paused
 		case g.ScheduleOverdue:
 			out.add(key+"-schedule", "to see the cause, take one manually: "+
 				refusal.Command("group", "snapshot", g.Name, "NAME"),

@@ -85,6 +85,9 @@ func (w *View) addReplication(out *Status) {
 		if l.row == nil && l.owner == nil {
 			continue
 		}
+		if g := w.State.Groups.Of(v.ID); g != nil && l.grouped() {
+			l.group = g.Name
+		}
 		if l.row != nil {
 			if k := slices.IndexFunc(r.Peers, func(p membership.Peer) bool { return p.ID == l.row.Peer }); k >= 0 {
 				l.peer = &out.Peers[k]
@@ -119,6 +122,7 @@ func (w *View) addReplication(out *Status) {
 			l.peer.UsedBytes += v.Room.UsedBytes
 		}
 	}
+	addGroupReplication(out)
 }
 
 func peerStatus(p *membership.Peer, news *ReplicationNews, current bool) api.Peer {
@@ -153,17 +157,24 @@ type linkFacts struct {
 	peer   *api.Peer
 	news   LinkNews
 
+	group string // the name of its replicated group
+
 	off     bool // the volume is switched off
 	revoked bool // see PeerNews
 }
 
+func (l *linkFacts) grouped() bool {
+	return l.row != nil && l.row.Group.Members != 0 || l.owner != nil && l.owner.Grouped
+}
+
 func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	out := &api.Replication{Volume: l.volume.Name, Address: l.volume.Address, PeerLayout: l.news.PeerLayout,
-		Points: l.news.PeerPoints, LagSeconds: float64(l.news.LagMs) / 1000}
+		Points: l.news.PeerPoints, LagSeconds: float64(l.news.LagMs) / 1000, Group: l.group}
 	replica := l.news.Role == replication.Replica
 	if row := l.row; row != nil {
 		out.PeerVolume, out.Retention = cmp.Or(row.PeerVolume, l.news.PeerVolume), api.Retention(row.Retention)
 		out.Link, out.IntervalSeconds, out.PeerName = hex.EncodeToString(row.ID[:]), row.IntervalSeconds, row.PeerName
+		out.PeerGroup = row.Group.PeerName
 		out.AlertSeconds = cmp.Or(row.AlertSeconds, replication.DefaultAlertMs(row.IntervalSeconds*1000)/1000)
 		replica = replica || l.news.Role == replication.Standalone && row.Replica
 	}
@@ -175,7 +186,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 		out.Empty, out.Damaged = !o.Complete, o.Damaged || o.State == replication.ReplicaDamaged
 		replica = o.Role == replication.Replica
 		if replica {
-			out.Points, out.CurrentPoint, out.Own = o.Points, o.Current, o.Own
+			out.Points, out.CurrentPoint, out.Own = o.Points, o.Current, o.Resync
 		}
 	}
 	out.Role = api.RolePrimary
@@ -218,10 +229,10 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 		return api.ReplicationStalled, "the volume's owner is not reporting on the link", ""
 	case row == nil || l.peer == nil || replication.ID(row.ID) != o.Link:
 		return api.ReplicationStalled, "the volume belongs to a link that the cluster metadata does not contain",
-			refusal.Command("replication", "stop", r.Address)
+			LinkCommand(r, "stop")
 	case l.revoked:
 		orphan := replication.Report{Role: replication.Replica, State: replication.PeerGone}
-		_, next = orphan.Explain(r.Address, "", r.Peer)
+		_, next = orphan.Explain(r.Address, r.Group, r.Peer)
 		if r.Role == api.RolePrimary {
 			next = refusal.Command("peer", "remove", r.Peer)
 		}
@@ -233,7 +244,7 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 		o.State == replication.NoPrimary && (o.Sending || o.Receiving || l.news.Message != ""):
 		return l.progress(r)
 	}
-	message, next = o.Explain(r.Address, "", r.Peer)
+	message, next = o.Explain(r.Address, r.Group, r.Peer)
 	return cmp.Or(linkStates[o.State], api.ReplicationStalled), message, next
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/cluster/refusal"
 )
 
@@ -31,6 +32,14 @@ func (s *Status) replicationProblems() {
 	}
 }
 
+// eitherSide returns a command that may have to be run in the other cluster, under another name.
+func eitherSide(r *api.Replication, verb string) string {
+	if r.Group != "" && r.PeerGroup != r.Group {
+		return replication.CommandLine(verb, "", "GROUP")
+	}
+	return replication.CommandLine(verb, "VOLUME", r.Group)
+}
+
 func peerKey(name string) string { return "peer-" + name }
 
 func (s *Status) linkProblem(v *VolumeStatus) {
@@ -39,19 +48,19 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 	switch {
 	case r.State == api.ReplicationSplitBrain:
 		p = s.add(key, "stop the hosts at the site whose changes you give up, and run there: "+
-			refusal.Command("replication", "resync", "VOLUME"),
+			eitherSide(r, "resync"),
 			"split brain: both %s and %s are primary, and nothing is replicated", v.Title(), FarSide(r)).
 			urgent().among("volumes have a split brain", v.Address)
 	case r.State == api.ReplicationStopped && r.Role == api.RolePrimary && r.Next != "":
 		p = s.add(key, r.Next, "%s is no longer replicated: %s", v.Title(), r.Message).
 			among("volumes are no longer replicated", v.Address)
 	case r.State == api.ReplicationStopped:
-		p = s.add(key, "to use it: "+refusal.Command("replication", "promote", v.Address, "--force")+
-			"; otherwise: "+refusal.Command("volume", "delete", v.Address),
+		p = s.add(key, "to use it: "+LinkCommand(r, "promote", "--force")+
+			"; otherwise: "+replication.DiscardLine(v.Address, r.Group),
 			"replica %s is no longer updated: %s", v.Title(), cmp.Or(r.Message, "replication was stopped")).
 			among("replicas are no longer updated", v.Address)
 	case r.State == api.ReplicationNeedsResync:
-		p = s.add(key, cmp.Or(r.Next, "on the replica: "+refusal.Command("replication", "resync", "VOLUME")),
+		p = s.add(key, cmp.Or(r.Next, "on the replica: "+eitherSide(r, "resync")),
 			"replication of %s needs a resync: %s", v.Title(), r.Message).among("volumes need a resync", v.Address)
 	case r.LagSeconds < -clockToleranceSeconds:
 		p = s.add(key, "check the clocks of this cluster: timedatectl",
@@ -88,7 +97,7 @@ func replicaScrubProblem(s *Status, v *VolumeStatus, readable bool) {
 			v.Address, v.Name, lost)
 		return
 	}
-	s.add(key, "to repair it: "+refusal.Command("replication", "resync", v.Address),
+	s.add(key, "to repair it: "+LinkCommand(v.Replication, "resync"),
 		"replica %s (%s) has lost up to %s of data", v.Address, v.Name, lost)
 }
 
@@ -99,7 +108,7 @@ func (s *Status) lagCause(r *api.Replication) (cause, next string) {
 		return "peer " + r.Peer + " cannot be reached",
 			"check the other cluster, and the network to the addresses in: clade peer list"
 	case api.ReplicationDemoted:
-		return "neither side is primary", "on one side: " + refusal.Command("replication", "promote", "VOLUME")
+		return "neither side is primary", "on one side: " + eitherSide(r, "promote")
 	case api.ReplicationSending, api.ReplicationReceiving:
 		if r.Transfer != nil && r.Transfer.Full {
 			return "a full transfer is still running", "watch its progress: clade replication status"
@@ -127,8 +136,18 @@ func (s *Status) Peer(name string) *api.Peer {
 
 // FarSide names the other side of a link, as in "e9.20 on dr".
 func FarSide(r *api.Replication) string {
-	return cmp.Or(r.PeerVolume, "the volume") + " on " + cmp.Or(r.Peer, "a removed peer")
+	far := cmp.Or(r.PeerVolume, "the volume")
+	if r.Address == "" && r.Group != "" {
+		far = "the group"
+		if r.PeerGroup != "" {
+			far = "group " + r.PeerGroup
+		}
+	}
+	return far + " on " + cmp.Or(r.Peer, "a removed peer")
 }
+
+// NearSide names the local side of a link, as in "e7.1" or "group vm1".
+func NearSide(r *api.Replication) string { return cmp.Or(r.Address, "group "+r.Group) }
 
 // SecondsText writes a duration in at most two units, as in 41s, 3m or 2d5h.
 func SecondsText(seconds float64) string {

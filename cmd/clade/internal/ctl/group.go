@@ -182,6 +182,7 @@ func groupShowCommand(t *Target) *cobra.Command {
 					line("newest", "%s UTC; see: %s", utcText(g.NewestSnapshotMs),
 						refusal.Command("group", "snapshots", g.Name))
 				}
+				printReplication(line, g.Replication)
 			})
 		}),
 	}

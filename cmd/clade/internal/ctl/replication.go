@@ -14,7 +14,6 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/local/config"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -34,7 +33,8 @@ the primary. To pair two clusters first, see 'clade peer'.
   failover             promote --force on the replica
   failback             resync on the old primary, then a planned switchover
 
-With --peer instead of a volume, these commands act on a whole site.`,
+With --group instead of a volume, these commands act on a group: its recovery points capture
+all members at the same moment. With --peer, they act on a whole site.`,
 		Example: `  prod# clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30
   dr#   clade replication status`,
 	}, replicationStartCommand(&t), replicationSetCommand(&t), replicationStopCommand(&t),
@@ -89,7 +89,7 @@ func changesRetention(u api.ReplicationUpdate) bool {
 func replicationStartCommand(t *Target) *cobra.Command {
 	var peer string
 	settings := linkSettings{every: 60}
-	start := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+	start := func(cmd *cobra.Command, it replicated) error {
 		if settings.every == 0 { // in the API, 0 is the default
 			return cli.WrongUsage(cmd, "--every 0s: choose 10s to 24h")
 		}
@@ -98,30 +98,39 @@ func replicationStartCommand(t *Target) *cobra.Command {
 		if changesRetention(settings.given(cmd)) {
 			spec.Retention = &settings.keep
 		}
+		if err := it.withStatus(cmd, t); err != nil {
+			return err
+		}
 		x, err := replicate(t, func(r client.Replication) (*api.Replication, error) {
-			return r.Start(cmd.Context(), byID(v), spec)
+			return it.client(r).Start(cmd.Context(), it.ref, spec)
 		})
 		if err != nil {
 			return err
 		}
-		if v.Room == nil {
-			warn(cmd, v.Address+" now has a block map, as after a snapshot, and keeps it permanently. "+
-				"The first write to a block after each recovery point is slower.")
+		for _, v := range it.volumes {
+			if v.Room == nil {
+				warn(cmd, v.Address+" now has a block map, as after a snapshot, and keeps it permanently. "+
+					"The first write to a block after each recovery point is slower.")
+			}
 		}
-		isNew := v.Replication == nil || v.Replication.Link != x.Link
+		isNew := it.link == nil || it.link.Link != x.Link
 		return t.Print(cmd, x, func(w io.Writer) { printSentences(w, startedText(x, isNew)) })
 	}
 	cmd := &cobra.Command{
-		Use: "start VOLUME --to PEER", Short: "Start replicating a volume to a peer", Args: cli.ExactArgs(1),
+		Use: "start VOLUME --to PEER", Short: "Start replicating a volume or a group to a peer",
 		Long: `Start replicating a volume to a peer. Hosts continue to use the volume.
 
 The peer creates a thin replica in one of the slots that it has granted, and pulls the whole
 volume once. After that, only changes are transferred. Without --hourly, --daily and
 --weekly, the replica keeps 24 hourly and 7 daily recovery points. These are only initial
-values: later, each cluster changes its own settings with 'clade replication set'.`,
-		Example: "  clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30",
-		RunE:    about(t, findVolume, start),
+values: later, each cluster changes its own settings with 'clade replication set'.
+
+With --group, all members are replicated together, and a promotion always yields one
+consistent state of them. The group's members cannot change while it is replicated.`,
+		Example: `  clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30
+  clade replication start --group vm1 --to dr --every 1m --hourly 24`,
 	}
+	onOne(t, cmd, findVolume, start)
 	cmd.Flags().StringVar(&peer, "to", "", "the peer that gets the replica")
 	_ = cmd.MarkFlagRequired("to") // fails only for a flag that does not exist
 	completeFlag(cmd, "to", "PEER")
@@ -130,44 +139,48 @@ values: later, each cluster changes its own settings with 'clade replication set
 }
 
 func startedText(x *api.Replication, isNew bool) string {
+	what := report.NearSide(x)
 	switch {
-	case x.PeerVolume == "":
+	case x.PeerVolume == "" && x.PeerGroup == "":
 		return fmt.Sprintf("%s will replicate to %s, but has no replica there yet: %s. Clade keeps trying; %s",
-			x.Address, x.Peer, cmp.Or(x.Message, "the peer has not answered"),
+			what, x.Peer, cmp.Or(x.Message, "the peer has not answered"),
 			cmp.Or(x.Next, "see: clade replication status"))
 	case !isNew:
-		return fmt.Sprintf("%s already replicates to %s.", x.Address, report.FarSide(x))
+		return fmt.Sprintf("%s already replicates to %s.", what, report.FarSide(x))
 	}
 	return fmt.Sprintf("%s replicates to %s (layout %s). The first transfer has started.",
-		x.Address, report.FarSide(x), cmp.Or(x.PeerLayout, "unknown"))
+		what, report.FarSide(x), cmp.Or(x.PeerLayout, "unknown"))
 }
 
 func replicationSetCommand(t *Target) *cobra.Command {
 	var settings linkSettings
-	set := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+	set := func(cmd *cobra.Command, it replicated) error {
 		change := settings.given(cmd)
 		if change == (api.ReplicationUpdate{}) {
 			return cli.WrongUsage(cmd, "give --every, --alert, --hourly, --daily or --weekly")
 		}
+		if err := it.withStatus(cmd, t); err != nil {
+			return err
+		}
 		x, err := replicate(t, func(r client.Replication) (*api.Replication, error) {
-			return r.Update(cmd.Context(), byID(v), change)
+			return it.client(r).Update(cmd.Context(), it.ref, change)
 		})
 		if err != nil {
 			return err
 		}
-		there := fmt.Sprintf("run on %s: %s", x.Peer,
-			refusal.Command("replication", "set", cmp.Or(x.PeerVolume, "VOLUME")))
+		there := fmt.Sprintf("run on %s: %s", x.Peer, report.PeerCommand(x, "set"))
 		if x.Role == api.RolePrimary && changesRetention(change) {
-			warn(cmd, "this retention applies only while "+v.Address+" is a replica. For the present replica, "+there)
+			warn(cmd, "this retention applies only while "+report.NearSide(x)+" is a replica. "+
+				"For the present replica, "+there)
 		}
-		if x.Role == api.RolePrimary && x.IntervalSeconds > v.Replication.IntervalSeconds {
+		if x.Role == api.RolePrimary && it.link != nil && x.IntervalSeconds > it.link.IntervalSeconds {
 			warn(cmd, "the replica's alert threshold does not follow. To raise it, "+there+" --every "+
 				settings.every.String())
 		}
 		return t.Print(cmd, x, func(w io.Writer) { printReplication(fieldsTo(w), x) })
 	}
 	cmd := &cobra.Command{
-		Use: "set VOLUME", Short: "Change the interval, alert threshold or retention", Args: cli.ExactArgs(1),
+		Use: "set VOLUME", Short: "Change the interval, alert threshold or retention",
 		Long: `Change the interval, alert threshold or retention of a replicated volume.
 
 Each cluster has its own settings, and cannot change those of its peer. Set the retention on
@@ -175,8 +188,8 @@ the replica; a lower one deletes the surplus recovery points. Set the interval a
 threshold on both sides: the replica derives its default threshold from its own interval.`,
 		Example: "  prod# clade replication set e7.1 --every 5m\n" +
 			"  dr#   clade replication set e9.20 --every 5m --daily 90",
-		RunE: about(t, findVolume, set),
 	}
+	onOne(t, cmd, findVolume, set)
 	settings.addFlags(cmd)
 	return cmd
 }
@@ -190,7 +203,7 @@ func replicationStopCommand(t *Target) *cobra.Command {
 The replica keeps its recovery points, and its cluster reports a problem until you delete
 the replica or promote it with --force. Stopping is permanent: a later start creates a new
 replica.`,
-	}, func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (*api.Result, error) {
-		return r.Stop(ctx, byID(v), api.ActionOptions{DryRun: dryRun})
+	}, func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		return r.Stop(ctx, it.ref, api.ActionOptions{DryRun: dryRun})
 	})
 }

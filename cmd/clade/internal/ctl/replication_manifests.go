@@ -140,6 +140,7 @@ Apply them to the Kubernetes cluster at this site, in which the namespaces must 
 claims keep their names. The reclaim policy is Retain. The other cluster has chosen the names
 and namespaces, so read the output first if that cluster may be compromised.`,
 		Example: "  clade replication manifests --peer prod | kubectl apply -f -",
+		Args:    cli.ExactArgs(1),
 		RunE:    about(t, findLink, printOne),
 	}
 	cmd.Flags().StringVar(&driver, "driver-name", "csi.clade", "the name of the CSI driver for this cluster")

@@ -59,16 +59,14 @@ func (a *action) run(cmd *cobra.Command, t *Target,
 	return printResult(cmd, t, result)
 }
 
-// onVolume makes cmd an action on the volume that its argument names.
+// onVolume makes cmd an action on the volume that its argument names, or on a group.
 func (a *action) onVolume(t *Target, cmd *cobra.Command, call linkCall) *cobra.Command {
-	run := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
-		return a.run(cmd, t, func(r client.Replication, dryRun bool) (*api.Result, error) {
-			return call(cmd.Context(), r, v, dryRun)
-		})
-	}
-	cmd.Args, cmd.RunE = cli.ExactArgs(1), about(t, findLink, run)
 	a.addFlags(cmd)
-	return cmd
+	return onOne(t, cmd, findLink, func(cmd *cobra.Command, it replicated) error {
+		return a.run(cmd, t, func(r client.Replication, dryRun bool) (*api.Result, error) {
+			return call(cmd.Context(), it.client(r), it, dryRun)
+		})
+	})
 }
 
 // findLink is findVolume, but refuses a name that means different volumes at the two sites.
@@ -110,9 +108,8 @@ func printSentences(w io.Writer, texts ...string) {
 func replicationDemoteCommand(t *Target) *cobra.Command {
 	var a action
 	var force bool
-	demote := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (
-		*api.Result, error) {
-		return r.Demote(ctx, byID(v), api.DemoteOptions{DryRun: dryRun, Force: force})
+	demote := func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		return r.Demote(ctx, it.ref, api.DemoteOptions{DryRun: dryRun, Force: force})
 	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "demote VOLUME", Short: "Make a primary a replica, for a planned switchover",
@@ -133,10 +130,9 @@ write. Then promote the other side. To undo the demotion, promote this side agai
 func replicationPromoteCommand(t *Target) *cobra.Command {
 	var a action
 	var opt api.PromoteOptions
-	promote := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (
-		*api.Result, error) {
+	promote := func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
 		at := opt.At[strings.LastIndex(opt.At, "@")+1:]
-		return r.Promote(ctx, byID(v), api.PromoteOptions{DryRun: dryRun, Force: opt.Force, At: at})
+		return r.Promote(ctx, it.ref, api.PromoteOptions{DryRun: dryRun, Force: opt.Force, At: at})
 	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "promote VOLUME", Short: "Make a replica the primary",
@@ -147,10 +143,13 @@ recovery point, so no write is lost, and replication continues in the other dire
 
 After a disaster, --force promotes the newest recovery point without asking the peer, and
 prints how old its data is. --at chooses an older one, for example from before a ransomware
-attack. If the old primary returns, both sides report a split brain until you resync one.`,
+attack. If the old primary returns, both sides report a split brain until you resync one.
+
+A group is promoted at a recovery point that all of its members have received.`,
 		Example: `  clade replication promote e9.20
   clade replication promote e9.20 --force
   clade replication promote e9.20 --force --at SNAPSHOT
+  clade replication promote --group vm1 --force
   clade replication promote --peer prod --force --dry-run`,
 	}, promote)
 	a.onSite(t, cmd, &siteWide{call: promote, brief: func(result *api.Result) string { return result.Effects[0] },
@@ -167,7 +166,8 @@ attack. If the old primary returns, both sides report a split brain until you re
 		return nil
 	}
 	cmd.Flags().BoolVar(&opt.Force, "force", false, "do not ask the peer; writes that have not arrived are missing")
-	cmd.Flags().StringVar(&opt.At, "at", "", "with --force: the snapshot to promote (see clade snapshot list)")
+	cmd.Flags().StringVar(&opt.At, "at", "",
+		"with --force: the snapshot to promote (see clade snapshot list, or group snapshots)")
 	return cmd
 }
 
@@ -202,16 +202,16 @@ func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (n
 // ifSplitBrain limits a resync to the volumes that are in a split brain. The status may not show
 // that yet when a site has just returned, so a dry run without force asks the peer.
 func ifSplitBrain(resync linkCall) linkCall {
-	return func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (*api.Result, error) {
-		switch x := v.Replication; {
+	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		switch x := it.link; {
 		case x.State == api.ReplicationSplitBrain:
 		case x.State == api.ReplicationNeedsResync || x.State == api.ReplicationStopped:
 			return nil, skipped("it is not in a split brain; see clade replication status")
-		case x.Role == api.RoleReplica:
+		case !slices.ContainsFunc(it.volumes, func(v *report.VolumeStatus) bool { return !v.IsReplica() }):
 			return &api.Result{DryRun: dryRun, Warnings: []string{}, Replication: x,
-				Effects: []string{x.Address + " is already the replica; nothing changes."}}, nil
+				Effects: []string{report.NearSide(x) + " is already the replica; nothing changes."}}, nil
 		default:
-			_, err := r.Resync(ctx, byID(v), api.DemoteOptions{DryRun: true})
+			_, err := r.Resync(ctx, it.ref, api.DemoteOptions{DryRun: true})
 			if api.HasCode(err, api.CodeConflict) && x.State != api.ReplicationUnreachable {
 				return nil, skipped(err.Error())
 			}
@@ -219,16 +219,15 @@ func ifSplitBrain(resync linkCall) linkCall {
 				return nil, err
 			}
 		}
-		return resync(ctx, r, v, dryRun)
+		return resync(ctx, r, it, dryRun)
 	}
 }
 
 func replicationResyncCommand(t *Target) *cobra.Command {
 	var a action
 	var force bool
-	resync := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, dryRun bool) (
-		*api.Result, error) {
-		return r.Resync(ctx, byID(v), api.DemoteOptions{DryRun: dryRun, Force: force})
+	resync := func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		return r.Resync(ctx, it.ref, api.DemoteOptions{DryRun: dryRun, Force: force})
 	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "resync VOLUME", Short: "Make this side follow the other, after a split brain or damage",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,56 +15,90 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
 func replicationStatusCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	show := func(cmd *cobra.Command, it replicated) error {
+		list, err := replicate(t, func(r client.Replication) ([]api.Replication, error) {
+			if it.ref == "" {
+				return r.List(cmd.Context())
+			}
+			x, err := it.client(r).Get(cmd.Context(), it.ref)
+			return []api.Replication{*cmp.Or(x, &api.Replication{})}, err
+		})
+		if err != nil {
+			return err
+		}
+		return t.Print(cmd, list, func(w io.Writer) {
+			if len(list) == 0 {
+				fmt.Fprintln(w, "No volume is replicated. To start: clade replication start VOLUME --to PEER")
+				return
+			}
+			rows := list
+			if it.ref == "" {
+				rows = withGroups(list)
+			}
+			printReplications(w, rows)
+			for _, x := range rows {
+				if x.Message != "" && (x.Group == "" || x.Address == "" || len(rows) == 1) {
+					printSentences(w, strings.TrimSuffix(report.NearSide(&x)+": "+x.Message+"; "+x.Next, "; "))
+				}
+			}
+		})
+	}
+	return orGroup(&cobra.Command{
 		Use: "status [VOLUME]", Aliases: []string{"list", "ls"},
 		Short: "Show the role, lag and state of replicated volumes", Args: cli.Args(cobra.MaximumNArgs(1)),
-		Long: `Show the role, lag and state of replicated volumes.
+		Long: `Show the role, lag and state of replicated volumes. A group is listed above its members.
 
 LAG is the age of the newest data on the replica: what a failover would lose now. It is
 "no data" until the first transfer has finished. Above ALERT AT, 'clade status' reports a
-problem. POINTS counts the replica's recovery points.`,
+problem. POINTS counts the replica's recovery points. For a group, only recovery points that
+all members have received count towards the lag.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			read := func(r client.Replication) ([]api.Replication, error) { return r.List(cmd.Context()) }
-			if len(args) == 1 {
-				v, err := t.volume(cmd.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				read = func(r client.Replication) ([]api.Replication, error) {
-					x, err := r.Get(cmd.Context(), byID(v))
-					return []api.Replication{*cmp.Or(x, &api.Replication{})}, err
-				}
+			if len(args) == 0 {
+				return show(cmd, replicated{})
 			}
-			list, err := replicate(t, read)
+			v, err := t.volume(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			return t.Print(cmd, list, func(w io.Writer) {
-				if len(list) == 0 {
-					fmt.Fprintln(w, "No volume is replicated. To start: clade replication start VOLUME --to PEER")
-					return
-				}
-				printReplications(w, list)
-				for _, x := range list {
-					if x.Message != "" {
-						printSentences(w, strings.TrimSuffix(x.Address+": "+x.Message+"; "+x.Next, "; "))
-					}
-				}
-			})
+			return show(cmd, oneVolume(v))
 		},
+	}, show)
+}
+
+// withGroups returns the links of single volumes, and then each group followed by its members.
+func withGroups(list []api.Replication) (rows []api.Replication) {
+	members := map[string][]*api.Replication{}
+	for i, x := range list {
+		if x.Group == "" {
+			rows = append(rows, x)
+		} else {
+			members[x.Group] = append(members[x.Group], &list[i])
+		}
 	}
+	for _, group := range slices.Sorted(maps.Keys(members)) {
+		rows = append(rows, *report.GroupReplication(members[group]))
+		for _, x := range members[group] {
+			rows = append(rows, *x)
+		}
+	}
+	return rows
 }
 
 func printReplications(w io.Writer, list []api.Replication) {
 	tw := cli.PlainTable(w, "VOLUME", "ROLE", "PEER", "LAG", "ALERT AT", "POINTS", "STATE")
 	for i := range list {
 		x := &list[i]
-		tw.AppendRow(table.Row{x.Address, x.Role, strings.TrimSpace(cmp.Or(x.Peer, "-") + " " + x.PeerVolume),
+		near, far := x.Address, x.PeerVolume
+		if x.Address == "" {
+			near, far = report.NearSide(x), x.PeerGroup
+		} else if x.Group != "" && i > 0 {
+			near = "  " + near
+		}
+		tw.AppendRow(table.Row{near, x.Role, strings.TrimSpace(cmp.Or(x.Peer, "-") + " " + far),
 			lagText(x), report.SecondsText(float64(x.AlertSeconds)), fmt.Sprint(x.Points),
 			replicationState(x)})
 	}
@@ -77,7 +112,7 @@ func printReplicationSummary(w io.Writer, list []api.Replication) {
 	}
 	fmt.Fprintln(w)
 	if len(list) <= statusRowsMax {
-		printReplications(w, list)
+		printReplications(w, withGroups(list))
 		return
 	}
 	empty := slices.DeleteFunc(slices.Clone(list), func(x api.Replication) bool { return !x.Empty })
@@ -120,6 +155,9 @@ func printReplication(line fieldPrinter, x *api.Replication) {
 	} else {
 		line("replication", "replica of %s; hosts cannot use it", report.FarSide(x))
 	}
+	if x.Group != "" && x.Address != "" {
+		line("", "replicated with group %s", x.Group)
+	}
 	if x.PeerName != "" && x.PeerName != x.Volume {
 		line("", "its name on %s is %s", x.Peer, x.PeerName)
 	}
@@ -136,7 +174,7 @@ func printReplication(line fieldPrinter, x *api.Replication) {
 func noteReplica(cmd *cobra.Command, v *report.VolumeStatus) {
 	if v.IsReplica() && v.Access != report.AccessNobody {
 		warn(cmd, fmt.Sprintf("%s is a replica. Hosts can use only its exported snapshots, until you run: %s",
-			v.Address, refusal.Command("replication", "promote", v.Address)))
+			v.Address, report.LinkCommand(v.Replication, "promote")))
 	}
 }
 

@@ -19,10 +19,12 @@ import (
 
 func replicationSyncCommand(t *Target) *cobra.Command {
 	var timeout time.Duration
-	sync := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+	sync := func(cmd *cobra.Command, it replicated) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
 		defer cancel()
-		result, err := replicate(t, func(r client.Replication) (*api.Result, error) { return r.Sync(ctx, byID(v)) })
+		result, err := replicate(t, func(r client.Replication) (*api.Result, error) {
+			return it.client(r).Sync(ctx, it.ref)
+		})
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return refusal.WithCode(refusal.NoAnswer, cli.Fail(cli.Unreachable,
 				"Replication continues. See: clade replication status", "the point has not arrived within %s", timeout))
@@ -32,10 +34,9 @@ func replicationSyncCommand(t *Target) *cobra.Command {
 		}
 		return printResult(cmd, t, result)
 	}
-	cmd := &cobra.Command{
+	cmd := onOne(t, &cobra.Command{
 		Use: "sync VOLUME", Short: "Take a recovery point now, and wait until it has arrived",
-		Args: cli.ExactArgs(1), RunE: about(t, findLink, sync),
-	}
+	}, findLink, sync)
 	cli.TimeoutFlag(cmd, &timeout, 0, "stop waiting after this time; the transfer continues (default: no limit)")
 	site := syncSite()
 	site.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
@@ -48,11 +49,11 @@ func replicationSyncCommand(t *Target) *cobra.Command {
 
 func syncSite() *siteWide { return &siteWide{call: syncPrimary, parallelism: syncParallelism} }
 
-func syncPrimary(ctx context.Context, r client.Replication, v *report.VolumeStatus, _ bool) (*api.Result, error) {
-	if v.IsReplica() {
+func syncPrimary(ctx context.Context, r client.Replication, it replicated, _ bool) (*api.Result, error) {
+	if it.link.Role == api.RoleReplica {
 		return nil, skipped("it is a replica")
 	}
-	result, err := r.Sync(ctx, byID(v))
+	result, err := r.Sync(ctx, it.ref)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		err = errors.New("the recovery point has not arrived in time")
 	}
@@ -84,26 +85,39 @@ func lastTransfer(ctx context.Context, t *Target, limit time.Duration) (lagging 
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	outcomes, err := syncSite().callAll(ctx, t, primaries, false)
+	items := byGroup(primaries)
+	outcomes, err := syncSite().callAll(ctx, t, items, false)
 	for i, o := range outcomes {
-		open := slices.ContainsFunc(primaries[i].Clients, func(c report.ClientStatus) bool { return c.Open })
-		if o.Error == "" && open {
-			o.Result, o.Error = nil, "a host still had it open after the last transfer"
-		}
-		if o.Error != "" {
-			lagging = append(lagging, o)
+		for _, v := range items[i].volumes {
+			why := o.Error
+			if why == "" && slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open }) {
+				why = "a host still had it open after the last transfer"
+			}
+			if why != "" {
+				lagging = append(lagging, linkOutcome{Volume: v.Name, Address: v.Address, Error: why})
+			}
 		}
 	}
 	return lagging, err
 }
 
 func replicationVerifyCommand(t *Target) *cobra.Command {
-	check := func(ctx context.Context, r client.Replication, v *report.VolumeStatus, _ bool) (*api.Result, error) {
-		return r.Verify(ctx, byID(v))
+	check := func(ctx context.Context, r client.Replication, it replicated, _ bool) (*api.Result, error) {
+		return r.Verify(ctx, it.ref)
 	}
-	verify := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+	site := &siteWide{call: check, perVolume: true}
+	verify := func(cmd *cobra.Command, it replicated) error {
+		if err := it.withStatus(cmd, t); err != nil {
+			return err
+		}
+		if it.isGroup && it.link == nil {
+			return cli.Refuse(api.CodeNotFound, "See: clade replication status", "the group is not replicated")
+		}
+		if it.isGroup {
+			return site.run(cmd.Context(), cmd, t, it.volumes, false)
+		}
 		result, err := replicate(t, func(r client.Replication) (*api.Result, error) {
-			return check(cmd.Context(), r, v, false)
+			return check(cmd.Context(), r, it, false)
 		})
 		if err != nil {
 			return err
@@ -118,9 +132,8 @@ Both clusters read the newest recovery point that they have in common, and excha
 hashes. Hosts and replication continue meanwhile. If the replica has lost blocks or differs,
 the command fails, and both clusters report a problem until you resync the replica.`,
 		Example: "  clade replication verify e7.1\n  clade replication verify --peer dr",
-		RunE:    about(t, findLink, verify),
 	}
-	site := &siteWide{call: check}
+	onOne(t, cmd, findLink, verify)
 	site.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
 		return site.run(cmd.Context(), cmd, t, volumes, false)
 	})

@@ -1,0 +1,89 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/cluster/api"
+	"clade/cluster/core/replication"
+)
+
+// urgency orders the states of links. A group has that of its most urgent member.
+var urgency = []string{api.ReplicationIdle, api.ReplicationDemoted, api.ReplicationStarting, api.ReplicationSending,
+	api.ReplicationReceiving, api.ReplicationUnreachable, api.ReplicationStalled, api.ReplicationStopped,
+	api.ReplicationNeedsResync, api.ReplicationSplitBrain}
+
+func moreUrgent(a, b *api.Replication) bool {
+	if a.State == b.State {
+		return a.Next != "" && b.Next == ""
+	}
+	return slices.Index(urgency, a.State) > slices.Index(urgency, b.State)
+}
+
+// addGroupReplication describes the replicated groups, after their members.
+func addGroupReplication(out *Status) {
+	members := map[string][]*api.Replication{}
+	for i := range out.Volumes {
+		if r := out.Volumes[i].Replication; r != nil && r.Group != "" {
+			members[r.Group] = append(members[r.Group], r)
+		}
+	}
+	for i := range out.Groups {
+		if g := &out.Groups[i]; members[g.Name] != nil {
+			g.Replication = GroupReplication(members[g.Name])
+			g.ScheduleOverdue = g.ScheduleOverdue && g.Replication.Role != api.RoleReplica
+		}
+	}
+}
+
+// GroupReplication sums up the links of a group's members. Their lags count only complete sets, so
+// the greatest one is the group's.
+func GroupReplication(members []*api.Replication) *api.Replication {
+	worst := members[0]
+	for _, r := range members {
+		if moreUrgent(r, worst) {
+			worst = r
+		}
+	}
+	out := *worst
+	out.Volume, out.Address, out.Link, out.PeerVolume, out.PeerName, out.Transfer = "", "", "", "", "", nil
+	if out.State == api.ReplicationStalled || out.State == api.ReplicationNeedsResync {
+		out.Message = "volume " + worst.Address + ": " + out.Message
+	}
+	for _, r := range members {
+		out.LagSeconds, out.Points = max(out.LagSeconds, r.LagSeconds), min(out.Points, r.Points)
+		out.Empty, out.Damaged, out.Own = out.Empty || r.Empty, out.Damaged || r.Damaged, out.Own && r.Own
+		if r.CurrentPoint != out.CurrentPoint {
+			out.CurrentPoint = ""
+		}
+		if r.Role == api.RoleReplica { // the group is not primary before its last member is
+			out.Role = api.RoleReplica
+		}
+		out.Transfer = addTransfer(out.Transfer, r.Transfer)
+	}
+	return &out
+}
+
+func addTransfer(a, b *api.Transfer) *api.Transfer {
+	switch {
+	case a == nil:
+		return b
+	case b == nil:
+		return a
+	}
+	return &api.Transfer{Full: a.Full || b.Full, DoneBytes: a.DoneBytes + b.DoneBytes,
+		TotalBytes: a.TotalBytes + b.TotalBytes, BytesPerSecond: a.BytesPerSecond + b.BytesPerSecond}
+}
+
+// LinkCommand returns a clade replication command for a volume, or for its replicated group.
+func LinkCommand(r *api.Replication, verb string, flags ...any) string {
+	return replication.CommandLine(verb, r.Address, r.Group, flags...)
+}
+
+// PeerCommand is LinkCommand for the other side.
+func PeerCommand(r *api.Replication, verb string) string {
+	if r.Group != "" {
+		return replication.CommandLine(verb, "", cmp.Or(r.PeerGroup, "GROUP"))
+	}
+	return replication.CommandLine(verb, cmp.Or(r.PeerVolume, "VOLUME"), "")
+}

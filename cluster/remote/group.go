@@ -1,0 +1,284 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"clade/cluster/api"
+	"clade/cluster/core/groups"
+	"clade/cluster/core/replication"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Groups executes the commands about replicated groups.
+type Groups struct{ s *Service }
+
+// Groups returns the commands about replicated groups.
+func (s *Service) Groups() Groups { return Groups{s} }
+
+// group is a group as one command, or one round of the leader, has found it.
+type group struct {
+	replication.Group
+
+	s       *Service
+	st      *membership.State
+	row     *membership.Group
+	volumes []raid.VolumeID // in the order of Members
+}
+
+var errNoGroup = refusal.WithCode(refusal.NotFound, refusal.New("see clade group list", "the group does not exist"))
+
+// find returns a group from the latest state.
+func (x Groups) find(ctx context.Context, id membership.GroupID) (*group, error) {
+	st, err := x.s.latest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	row := st.Groups.Group(id)
+	if row == nil {
+		return nil, errNoGroup
+	}
+	status, err := x.s.node.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return x.s.group(ctx, st, status, row), nil
+}
+
+func (s *Service) group(ctx context.Context, st *membership.State, status *report.Status,
+	row *membership.Group) *group {
+	g := &group{s: s, st: st, row: row, volumes: slices.Sorted(slices.Values(row.Volumes))}
+	g.Nonce = newNonce
+	g.Take = func(use func(replication.ID) error) error { return g.take(ctx, use) }
+	for _, vol := range g.volumes {
+		v := status.Volume(vol)
+		g.Members = append(g.Members, replication.Member{Name: st.Volume(vol).Name, Owner: s.owner(ctx, vol),
+			Damaged: v != nil && v.Scrub.Lost > 0,
+			Grow:    func(bytes uint64) error { return s.grow(ctx, vol, bytes) }})
+	}
+	return g
+}
+
+// take takes a set, and removes its row as soon as the members' links have had their chance to pin
+// it. The coordinator removes a row that is left behind.
+func (g *group) take(ctx context.Context, use func(replication.ID) error) error {
+	nonce := newNonce() // two points can be taken within a second
+	name := fmt.Sprintf("point-%s-%x", g.s.opt.Wall().UTC().Format("20060102-150405"), nonce[:2])
+	reply, err := g.s.node.Admin(ctx, wire.AdminRequest{Kind: wire.KindGroup,
+		Group: &groups.Request{Op: groups.Take, Group: g.row.ID, Kind: membership.SetPoint, Name: name}})
+	if err = cmp.Or(err, reply.Failure()); err != nil {
+		return fmt.Errorf("the group's recovery point cannot be taken: %w", err)
+	}
+	var set replication.ID
+	copy(set[:], reply.Set.ID[:])
+	err = use(set)
+	_ = g.s.propose(ctx, &membership.SetDelete{Set: reply.Set.ID})
+	return err
+}
+
+// grow enlarges a replica to the size of a point, and waits until its owner knows that.
+func (s *Service) grow(ctx context.Context, vol raid.VolumeID, bytes uint64) error {
+	err := s.propose(ctx, &membership.Grow{Vol: vol, SizeBytes: bytes})
+	for began := time.Now(); err == nil; err = sleep(ctx, lookEvery) {
+		view, err := s.view(ctx, vol)
+		if err != nil || view.SizeBytes >= bytes {
+			return err
+		}
+		if time.Since(began) > growthWait {
+			return errNotGrown
+		}
+	}
+	return fmt.Errorf("the volume has to grow to the size of its recovery point: %w", err)
+}
+
+// status returns the present status of the group's replication.
+func (g *group) status(ctx context.Context) (*api.Replication, error) {
+	status, err := g.s.node.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, x := range status.Groups {
+		if x.ID == uint64(g.row.ID) && x.Replication != nil {
+			return x.Replication, nil
+		}
+	}
+	return nil, refusal.WithCode(refusal.NotFound, refusal.New("", "group %s is not replicated", g.row.Name))
+}
+
+// explain turns an error of package replication into a refusal with the next step.
+func (g *group) explain(ctx context.Context, err error) error {
+	name := g.row.Name
+	switch {
+	case errors.Is(err, replication.ErrMembers), errors.Is(err, replication.ErrMixed):
+		return refusal.New("if replicas are still being created, wait for that. To use the volumes one by one, run "+
+			replication.CommandLine("stop", "", name)+" and "+refusal.Command("group", "delete", name)+
+			", then promote each with --force --at the same recovery point", "%v", err)
+	case errors.Is(err, replication.ErrNoSet):
+		return refusal.WithCode(refusal.NotFound,
+			refusal.New("see "+refusal.Command("group", "snapshots", name), "%v", err))
+	}
+	return asRefusal(ctx, err)
+}
+
+// Start makes all members of a group the primaries of new links, in one step.
+func (x Groups) Start(ctx context.Context, id membership.GroupID, spec api.ReplicationSpec) error {
+	g, err := x.find(ctx, id)
+	if err != nil {
+		return err
+	}
+	peer, settings, err := x.s.checkStart(ctx, spec, g.volumes...)
+	if err != nil {
+		return err
+	}
+	if err := checkKnowsGroups(ctx, x.s, peer.ID); err != nil {
+		return err
+	}
+	settings.Group = membership.LinkGroup{ID: newID(), Members: uint8(len(g.volumes))}
+	rows := make([]membership.Link, len(g.volumes))
+	for i, vol := range g.volumes {
+		rows[i] = settings
+		rows[i].ID, rows[i].Vol = newID(), vol
+	}
+	err = x.s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+		return g.planStart(st, rows)
+	})
+	for i := 0; i < len(rows) && err == nil; i++ {
+		err = x.s.settle(ctx, rows[i].ID)
+		if errors.As(err, new(*refusal.Error)) {
+			_ = x.Stop(ctx, id) // otherwise the status shows the links as stalled
+		}
+	}
+	return err
+}
+
+// checkKnowsGroups refuses a peer that would replicate the members as unrelated volumes.
+func checkKnowsGroups(ctx context.Context, s *Service, id membership.UUID) error {
+	st, err := s.node.State(ctx)
+	if err != nil {
+		return err
+	}
+	peer := st.Replication.Peer(id)
+	if err := mayTalk(peer); err != nil {
+		return refusal.New("", "%v", err)
+	}
+	switch theirs, err := glance(ctx, st, peer); {
+	case err != nil:
+		return unanswered(peer, err)
+	case !theirs.Groups:
+		return refusal.New("upgrade that cluster, and run clade upgrade finish there",
+			"peer %s cannot replicate groups", peer.Name)
+	}
+	return nil
+}
+
+func (g *group) planStart(st *membership.State, rows []membership.Link) (*membership.ReplicationEdit, error) {
+	switch now := st.Groups.Group(g.row.ID); {
+	case len(rows) == 0:
+		return nil, refusal.New("add some with clade group add", "group %s has no volumes", g.row.Name)
+	case st.Replication.LinkWithID(rows[0].ID) != nil:
+		return nil, nil
+	case now == nil || now.Version != g.row.Version:
+		return nil, refusal.New("repeat the command", "group %s has just been changed", g.row.Name)
+	case st.Replication.Peer(rows[0].Peer) == nil:
+		return nil, errPeerGone
+	}
+	for i, row := range rows {
+		if st.Replication.Link(row.Vol) != nil {
+			return nil, refusal.WithCode(refusal.Exists, refusal.New("see clade replication status",
+				"volume %q: %v", g.Members[i].Name, replication.ErrLinked))
+		}
+	}
+	return &membership.ReplicationEdit{Links: rows, GroupVersion: g.row.Version}, nil
+}
+
+// editLinks changes the rows of all members in one step.
+func (g *group) editLinks(ctx context.Context, change func(*membership.Link)) error {
+	return g.s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+		old := st.Replication.GroupLinks(st.Groups.Group(g.row.ID))
+		rows := slices.Clone(old)
+		for i := range rows {
+			change(&rows[i])
+		}
+		if slices.Equal(rows, old) {
+			return nil, nil
+		}
+		return &membership.ReplicationEdit{Links: rows}, nil
+	})
+}
+
+// Stop ends the links of all members. Replicas remain a group, which can be promoted by force.
+func (x Groups) Stop(ctx context.Context, id membership.GroupID) error {
+	g, err := x.find(ctx, id)
+	if err != nil {
+		return err
+	}
+	// After the stop, nothing could complete a demotion. A lost member must not prevent the stop.
+	briefly, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	_ = x.s.group(briefly, g.st, &report.Status{}, g.row).Settle()
+	if err := g.editLinks(ctx, func(l *membership.Link) { l.Stopped = true }); err != nil {
+		return err
+	}
+	for _, vol := range g.volumes {
+		if err := x.s.Stop(ctx, vol); err != nil && !errors.Is(err, errNotReplicated) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Set changes this side's settings of all members.
+func (x Groups) Set(ctx context.Context, id membership.GroupID, change api.ReplicationUpdate) error {
+	g, err := x.find(ctx, id)
+	if err != nil {
+		return err
+	}
+	now, err := g.status(ctx)
+	if err != nil {
+		return err
+	}
+	apply := applying(change, now)
+	wanted := membership.Link{IntervalSeconds: intervalMin}
+	apply(&wanted)
+	if err := checkSettings(&wanted); err != nil {
+		return err
+	}
+	if cmp.Or(change.Hourly, change.Daily, change.Weekly) != nil {
+		if err := g.Keep(replication.Retention(wanted.Retention)); err != nil {
+			return g.explain(ctx, err)
+		}
+	}
+	return g.editLinks(ctx, apply)
+}
+
+// Points lists the recovery points that all members have received, from the oldest to the newest.
+func (x Groups) Points(ctx context.Context, id membership.GroupID) (points []api.GroupSnapshot, _ error) {
+	g, err := x.find(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	sets, err := g.Sets()
+	for _, members := range slices.Backward(sets) {
+		first := members[0]
+		if g.st.Groups.Set(membership.SetOf(first.ID)) != nil { // a group snapshot of this cluster
+			continue
+		}
+		point := api.GroupSnapshot{ID: api.GroupByID(uint64(id)) + "@" + first.Name, Name: first.Name,
+			Group: g.row.Name, CreatedMs: first.TimeMs, Kind: api.GroupSnapshotPoint, Complete: true}
+		for i, s := range members {
+			point.Members = append(point.Members, api.GroupMember{Volume: g.Members[i].Name,
+				VolumeID: uint64(g.volumes[i]), SnapshotID: hex.EncodeToString(s.ID[:]), SizeBytes: s.Bytes})
+		}
+		points = append(points, point)
+	}
+	return points, err
+}

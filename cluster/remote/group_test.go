@@ -1,0 +1,116 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"testing"
+
+	"clade/cluster/api"
+	"clade/cluster/core/replication"
+	"clade/cluster/core/report"
+	"clade/membership"
+	"clade/raid"
+)
+
+func (s *site) awaitGroup(what string, holds func(*api.Replication) bool) {
+	s.t.Helper()
+	s.until(what, func(status *report.Status) bool {
+		return len(status.Groups) == 1 && status.Groups[0].Replication != nil && holds(status.Groups[0].Replication)
+	})
+}
+
+func (s *site) slotOf(name string) membership.Slot {
+	s.t.Helper()
+	for _, v := range s.state().Volumes {
+		if v.Name == name {
+			return v.Slot
+		}
+	}
+	s.t.Fatalf("%s has no volume %s", s.name, name)
+	return 0
+}
+
+// expectMembers compares the volumes v1 and v2.
+func (s *site) expectMembers(data, log []byte) {
+	s.t.Helper()
+	s.expectServed(s.slotOf("v1"), data)
+	s.expectServed(s.slotOf("v2"), log)
+}
+
+// The disaster strikes when only the small member has received the newest point.
+func TestAGroupFailsOverAndBack(t *testing.T) {
+	waitsLong(t)
+	prod, dr := newSite(t, "prod", 1), newSite(t, "dr", 1)
+	pair(prod, dr, 0)
+	data, log := make([]byte, 8*mib), make([]byte, mib)
+	volumes := []raid.VolumeID{prod.create(1, 8*mib, false), prod.create(2, mib, true)}
+	check(t, prod.any().propose(prod.ctx(), &membership.GroupCreate{Name: "vm1", Volumes: volumes}))
+	const id = 1 // in both clusters
+	prod.write(1, data, 0, randomBytes(mib, 1))
+	prod.write(2, log, 0, randomBytes(4096, 2))
+	spec := api.ReplicationSpec{Peer: "dr", IntervalSeconds: 3600, Retention: &api.Retention{Hourly: 24}}
+	check(t, prod.any().Groups().Start(prod.ctx(), id, spec))
+	check(t, prod.any().Groups().Sync(prod.ctx(), id))
+	expectError(t, prod.any().Demote(prod.ctx(), volumes[1], true), "member of a group")
+	expectError(t, prod.any().propose(prod.ctx(), &membership.GroupDelete{Group: id}), "stop --group vm1")
+
+	expectOnlyOwnGroups(t, dr.state())
+
+	oldData, oldLog := bytes.Clone(data), bytes.Clone(log)
+	limit := func(mbps float64) { check(t, dr.any().UpdatePeer(dr.ctx(), "prod", api.PeerUpdate{MBps: &mbps})) }
+	limit(0.05) // the large member's transfer takes minutes
+	prod.write(1, data, 0, randomBytes(8*mib, 3))
+	prod.write(2, log, 0, randomBytes(4096, 4))
+	small, large := dr.state().Slot(dr.slotOf("v2")).ID(), dr.state().Slot(dr.slotOf("v1")).ID()
+	ctx, cancel := context.WithCancel(prod.ctx())
+	synced := make(chan error)
+	go func(groups Groups) { synced <- groups.Sync(ctx, id) }(prod.any().Groups())
+	dr.until("half a set", func(*report.Status) bool {
+		a, errA := dr.any().view(dr.ctx(), small)
+		b, errB := dr.any().view(dr.ctx(), large)
+		return errors.Join(errA, errB) == nil && b.Incoming != replication.ID{} && a.Current.Set() == b.Incoming.Set()
+	})
+	if cancel(); <-synced == nil {
+		t.Fatal("a sync ends before all members have arrived")
+	}
+	prod.nodes[0].kill()
+	_, _, err := dr.any().Groups().Promote(dr.ctx(), id, api.PromoteOptions{Force: true})
+	check(t, err)
+	dr.expectMembers(oldData, oldLog)
+	dr.write(dr.slotOf("v1"), oldData, mib, randomBytes(4096, 5))
+
+	limit(0)
+	prod.nodes[0].start()
+	prod.awaitGroup("split brain", func(r *api.Replication) bool { return r.State == api.ReplicationSplitBrain })
+	kept, _, err := prod.any().Groups().Resync(prod.ctx(), id, api.DemoteOptions{Force: true}, true)
+	check(t, err)
+	prod.expectSnapshot(volumes[0], kept, data)
+	prod.expectSnapshot(volumes[1], kept, log)
+	dr.awaitGroup("no split brain", func(r *api.Replication) bool { return r.Message == "" })
+	check(t, dr.any().Groups().Sync(dr.ctx(), id))
+
+	dr.write(dr.slotOf("v2"), oldLog, 8192, randomBytes(4096, 6))
+	_, err = dr.any().Groups().Demote(dr.ctx(), id, api.DemoteOptions{Force: true})
+	check(t, err)
+	_, _, err = prod.any().Groups().Promote(prod.ctx(), id, api.PromoteOptions{})
+	check(t, err)
+	prod.expectMembers(oldData, oldLog)
+	dr.awaitGroup("a replica again", func(r *api.Replication) bool { return r.State == api.ReplicationIdle })
+}
+
+// expectOnlyOwnGroups tries what a peer could offer to a cluster that has its whole group vm1.
+func expectOnlyOwnGroups(t *testing.T, st *membership.State) {
+	t.Helper()
+	peer, full := &st.Replication.Peers[0], replication.ID(st.Replication.Links[0].Group.ID)
+	for _, far := range []groupOffer{{full, "vm1", 2}, {full, "vm1", 3}, {replication.ID{1}, "vm2", 0},
+		{replication.ID{1}, "vm2", membership.MaxGroupVolumes + 1}, {replication.ID{}, "vm2", 1}} {
+		if name, err := planMember(st, peer, &membership.Link{}, &far); err == nil {
+			t.Errorf("%+v joins group %s", far, name)
+		}
+	}
+	name, err := planMember(st, peer, &membership.Link{}, &groupOffer{replication.ID{1}, "vm1", 2})
+	if err != nil || name != "prod-vm1" {
+		t.Errorf("another group of the same name becomes %q: %v", name, err)
+	}
+}

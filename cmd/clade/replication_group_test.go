@@ -1,0 +1,80 @@
+//go:build linux
+
+package main
+
+import (
+	"path/filepath"
+	"testing"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cmd/clade/internal/ctl"
+)
+
+// newestPoint returns the name of a group's recovery point, whose time a script's output hides.
+func (s sites) newestPoint(site, group string) string {
+	s.t.Helper()
+	c, err := ctl.Connect(filepath.Join(s.work, site), nil, "")
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	points, err := client.GroupsOf(c).Snapshots(s.t.Context(), api.GroupSnapshotQuery{Group: group})
+	if err != nil || len(points) == 0 {
+		s.t.Fatalf("%d recovery points: %v", len(points), err)
+	}
+	return points[len(points)-1].Name
+}
+
+func TestGroupReplicationCommands(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	for _, name := range []string{"os", "data", "alone"} {
+		s.expect("prod", "volume create "+name+" --size 4MiB --thin")
+	}
+	s.expect("prod", "group create vm1 os data")
+	s.expect("prod", "replication start os --to dr", "clade replication start --group vm1 --to dr", "[exit 4]")
+	s.expect("prod", "replication start os --group vm1 --to dr", "replaces the volume", "[exit 2]")
+	s.expect("prod", "replication start --group vm2 --to dr", "[exit 6]")
+	s.expect("prod", "replication sync --group vm1", "group vm1 is not replicated", "[exit 6]")
+	s.expect("prod", "replication start --group vm1 --to dr --every 1h --hourly 24", "replicates to group vm1 on dr")
+	s.expect("prod", "replication start --group vm1 --to dr --every 1h --hourly 24", "already replicates")
+	s.expect("prod", "replication start alone --to dr --every 1h")
+	s.expect("prod", "replication sync --peer dr", "vm1: Everything written to group vm1", "alone: Everything")
+	s.expect("prod", "status", "group vm1")
+	s.expect("prod", "group show vm1", "its replica is group vm1 on dr")
+	for _, command := range []string{"group add vm1 alone", "group remove vm1 os", "group delete vm1 --yes",
+		"volume delete os --yes", "replication stop os"} {
+		s.expect("prod", command, "clade replication stop --group vm1", "[exit")
+	}
+	s.expect("prod", "replication demote os", "clade replication demote --group vm1", "[exit 4]")
+	s.expect("dr", "replication promote os --force", "clade replication promote --group vm1", "[exit 4]")
+	s.expect("dr", "replication set --group vm1 --daily 3", "24 hourly, 3 daily")
+	s.expect("dr", "replication status --group vm1 --json", `"role": "replica"`, `"lag_seconds"`)
+	s.expect("dr", "replication verify --group vm1", "os: ", "data: ", "are identical")
+	s.expect("dr", "group snapshot vm1 now", "replica", "[exit")
+	s.expect("dr", "group snapshots vm1", "vm1@point-")
+	point := s.newestPoint("dr", "vm1")
+	s.expect("dr", "snapshot delete data@"+point+" --yes", "recovery point", "[exit")
+	s.expect("dr", "group delete-snapshot vm1@"+point+" --yes", "can only be cloned or promoted", "[exit")
+	s.expect("dr", "volume create drill-data --size 4MiB --thin")
+	s.expect("dr", "group clone vm1@"+point+" drill", "drill-data", "[exit 5]")
+	s.expect("dr", "volume show drill-os", "no volume", "[exit")
+	s.expect("dr", "group clone vm1@"+point+" test", "test-os", "test-data")
+
+	s.both("dr", "replication promote --group vm1", "still the primary", "[exit 4]")
+	s.both("dr", "replication promote --group vm1 --force --at x", "clade group snapshots vm1", "[exit 6]")
+	s.both("dr", "replication promote --group vm1 --force --at "+point, "the data of recovery point point-",
+		"clade replication resync --group vm1")
+	s.await("prod", "status", "split brain")
+	s.expect("prod", "replication resync --peer dr", "vm1: Group vm1 is now a replica", "alone: e7.3 is skipped")
+	s.await("dr", "replication sync --group vm1", "has arrived")
+	s.both("dr", "replication demote --group vm1", "run on prod: clade replication promote --group vm1")
+	s.both("prod", "replication promote --peer dr", "vm1: Group vm1 is primary. No writes were lost")
+
+	s.expect("prod", "replication stop --group vm1", "no longer replicated")
+	s.await("dr", "status", "clade replication promote --group vm1 --force")
+	s.both("dr", "replication promote --group vm1 --force", "Group vm1 is primary")
+	s.expect("dr", "group delete vm1 --yes")
+	s.wait("dr", "HEALTHY")
+	s.wait("prod", "HEALTHY")
+}
