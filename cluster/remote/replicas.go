@@ -3,7 +3,6 @@ package remote
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
@@ -120,19 +119,14 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	return edit, nil
 }
 
-// freeSlot returns the lowest of a peer's slots that nothing on the SAN uses.
+// freeSlot chooses one of a peer's slots that nothing on the SAN uses.
 func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer) (membership.Slot, error) {
-	taken := slices.Clone(status.TakenSlots)
-	for _, v := range st.Volumes {
-		taken = append(taken, int(v.Slot))
-		for _, x := range v.Exports {
-			taken = append(taken, int(x.Slot))
-		}
+	slots := report.SlotsOf(status)
+	for slot := range membership.UsedSlots(st.Volumes) { // the state may be newer than the status
+		slots.Take(int(slot))
 	}
-	for slot := int(peer.FirstSlot); slot < int(peer.FirstSlot)+int(peer.Slots); slot++ {
-		if !slices.Contains(taken, slot) {
-			return membership.Slot(slot), nil
-		}
+	if slot, err := slots.Within(int(peer.FirstSlot), int(peer.FirstSlot)+int(peer.Slots)-1); err == nil {
+		return membership.Slot(slot), nil
 	}
 	return 0, refusal.New("allow more with "+refusal.Command("peer", "set", peer.Name, "--slots", "FIRST-LAST"),
 		"cluster %s has no free slot for replicas from %s", st.Name, peer.Name)

@@ -52,7 +52,7 @@ func (s *Service) Sync(ctx context.Context, vol raid.VolumeID) error {
 	return s.await(ctx, vol, func() (bool, error) { return arrived(s.owner(ctx, vol), &taken.View) })
 }
 
-// checkResumed refuses to wait for a transfer that cannot begin before an operator resumes the peer.
+// checkResumed refuses to wait for a transfer that needs an operator to resume the peer.
 func checkResumed(st *membership.State, volumes ...raid.VolumeID) error {
 	for _, row := range linksOf(st, volumes) {
 		if peer := st.Replication.Peer(row.Peer); peer != nil && peer.Suspended {

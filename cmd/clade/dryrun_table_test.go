@@ -125,6 +125,7 @@ var nodeStages = []stage{
 const (
 	primary = "/v1/volumes/db/replication"
 	replica = "/v1/volumes/e9.20/replication"
+	linked  = "/v1/groups/vm/replication" // in both clusters
 )
 
 var peerAdd = regexp.MustCompile(`(?m)^clade (peer add .*)`)
@@ -132,29 +133,47 @@ var peerAdd = regexp.MustCompile(`(?m)^clade (peer add .*)`)
 var replicationStages = []stage{
 	{at: "prod", prepare: func(s sites) {
 		s.expect("dr", peerAdd.FindStringSubmatch(s.expect("prod", "peer invite"))[1])
-		running("prod", "volume create db --size 4MiB")(s)
+		running("prod", "volume create db --size 4MiB", "volume create a --size 4MiB --thin",
+			"volume create b --size 4MiB --thin", "group create vm a b")(s)
 	}, actions: []action{
 		refused("replication demote db --yes", "POST "+primary+"/demote"),
 		refused("replication stop db --yes", "DELETE "+primary),
+		refused("replication demote --group vm --yes", "POST "+linked+"/demote"),
+		refused("replication stop --group vm --yes", "DELETE "+linked),
 		refused("peer remove nobody --yes", "DELETE /v1/peers/nobody"),
 	}},
-	{at: "dr", prepare: running("prod", "replication start db --to dr --every 1h", "replication sync db"),
+	{at: "dr", prepare: running("prod", "replication start db --to dr --every 1h",
+		"replication start --group vm --to dr --every 1h", "replication sync --peer dr"),
 		actions: []action{
 			refused("replication promote e9.20 --force --at x --yes", "POST "+replica+"/promote?force=true&at=x"),
 			refused("replication promote e9.20 --yes", "POST "+replica+"/promote"), // prod is primary
 			refused("replication promote --peer prod --yes", ""),
+			refused("replication promote --group vm --yes", "POST "+linked+"/promote"),
+			refused("replication promote --group vm --force --at x --yes", "POST "+linked+"/promote?force=true&at=x"),
+			refused("replication promote a --force --yes", "POST /v1/volumes/a/replication/promote?force=true"),
 		}},
 	{at: "prod", actions: []action{
 		refused("replication resync db --yes", "POST "+primary+"/resync"), // it is the only primary
 		refused("replication resync --peer dr --yes", ""),
+		refused("replication resync --group vm --yes", "POST "+linked+"/resync"),
+		accepted("replication demote --group vm --yes", "POST "+linked+"/demote"),
 		accepted("replication demote db --yes", "POST "+primary+"/demote"),
 		refused("replication resync db --yes", "POST "+primary+"/resync"), // neither side is primary
 	}},
-	{at: "dr", actions: []action{accepted("replication promote e9.20 --yes", "POST "+replica+"/promote")}},
+	{at: "dr", actions: []action{
+		accepted("replication promote e9.20 --yes", "POST "+replica+"/promote"),
+		accepted("replication promote --group vm --yes", "POST "+linked+"/promote"),
+	}},
 	{at: "prod", actions: []action{
 		accepted("replication promote db --force --yes", "POST "+primary+"/promote?force=true"),
+		accepted("replication promote --group vm --force --yes", "POST "+linked+"/promote?force=true"),
 	}},
-	{at: "dr", prepare: func(s sites) { s.await("dr", "status", "split brain") }, actions: []action{
+	{at: "dr", prepare: func(s sites) {
+		s.await("dr", "replication status e9.20", "split brain")
+		s.await("dr", "replication status --group vm", "split brain")
+	}, actions: []action{
+		accepted("replication resync --group vm --yes", "POST "+linked+"/resync"),
+		accepted("replication stop --group vm --yes", "DELETE "+linked),
 		accepted("replication resync e9.20 --yes", "POST "+replica+"/resync"),
 		accepted("replication stop e9.20 --yes", "DELETE "+replica),
 		accepted("peer remove prod --yes", "DELETE /v1/peers/prod"),

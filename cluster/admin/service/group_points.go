@@ -12,7 +12,7 @@ import (
 // A replica's recovery points have no rows in the cluster metadata, so the members' owners are
 // asked for them. Operators can list, clone and promote them like group snapshots.
 
-// recoveryPoints lists the complete recovery points of a group, which may be nil, if it is a replica.
+// recoveryPoints lists the complete recovery points of a replica. g may be nil.
 func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSnapshot, error) {
 	if g == nil || g.Replication == nil || g.Replication.Role != api.RoleReplica {
 		return nil, nil

@@ -111,7 +111,8 @@ func (s Groups) Snapshots(ctx context.Context, query api.GroupSnapshotQuery) ([]
 		list = append(list, points...)
 		slices.SortStableFunc(list, func(a, b api.GroupSnapshot) int { return cmp.Compare(a.CreatedMs, b.CreatedMs) })
 	}
-	return slices.DeleteFunc(list, func(x api.GroupSnapshot) bool { return query.Name != "" && x.Name != query.Name }), err
+	unwanted := func(x api.GroupSnapshot) bool { return query.Name != "" && x.Name != query.Name }
+	return slices.DeleteFunc(list, unwanted), err
 }
 
 // Snapshot returns one group snapshot.
