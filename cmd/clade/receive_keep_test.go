@@ -37,5 +37,7 @@ func TestKeepCountsOnlyBackups(t *testing.T) {
 	n.untilPrints("snapshot list backup", "scheduled")
 	receive("c --from b", "a before b clone auto c")
 	receive("d --from c", "b clone auto c d")
-	receive("e --from d", "clone auto c d e")
+	n.ok(nil, "group create g backup")
+	n.ok(nil, "group snapshot g set")
+	receive("e --from d", "clone auto c d set e")
 }

@@ -361,7 +361,7 @@ func afterReceive(address string, h *transfer.Header, part *wire.Receiving, why 
 func beyondKeep(all []wire.Snapshot, keep int) (old []wire.Snapshot) {
 	for _, x := range slices.Backward(all) {
 		switch {
-		case x.Temporary || x.Scheduled || x.Received:
+		case x.Temporary || x.Scheduled || x.Received || x.Set != "":
 		case keep == 0:
 			old = append(old, x)
 		case !strings.HasPrefix(x.Name, wire.UndoPrefix):
