@@ -1,6 +1,7 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -139,6 +140,11 @@ type site struct {
 
 func newSite(t testing.TB) *site {
 	t.Helper()
+	return newSiteWith(t, lab.Spec{})
+}
+
+func newSiteWith(t testing.TB, shape lab.Spec) *site {
+	t.Helper()
 	need.Namespaces(t)
 	for program, debian := range map[string]string{"nbdfuse": "libnbd-bin", "nsenter": "util-linux", "mkfs.ext4": "e2fsprogs", "mkfs.xfs": "xfsprogs"} {
 		need.Program(t, program, debian)
@@ -147,13 +153,15 @@ func newSite(t testing.TB) *site {
 	shareMounts(t, dir)
 	s := &site{t: t, dir: dir, binary: need.Clade(t)}
 	var err error
-	s.lab, err = lab.Up(within(t), lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Held: true, Binary: s.binary, Slots: -1,
-		DiskBytes: 16 << 30}, nil)
+	shape.Name, shape.Dir, shape.Binary = filepath.Base(dir), filepath.Join(dir, "lab"), s.binary
+	shape.Held, shape.Slots, shape.DiskBytes = true, -1, 16<<30
+	s.lab, err = lab.Up(within(t), shape, nil)
 	must(t, err)
 	t.Cleanup(func() { must(t, s.lab.Down()) })
 	var apis []string
 	for _, n := range s.lab.Nodes {
-		addr, path := fmt.Sprintf("10.77.0.%d:7772", n.Host), filepath.Join(s.lab.DataDir(n.Name), "config.toml")
+		addr := fmt.Sprintf("10.77.%d.%d:7772", cmp.Or(s.lab.Uplink, &lab.Uplink{}).Subnet, n.Host)
+		path := filepath.Join(s.lab.DataDir(n.Name), "config.toml")
 		config, err := os.ReadFile(path)
 		must(t, err)
 		must(t, os.WriteFile(path, regexp.MustCompile(`(?m)^\[admin\]$`).ReplaceAll(config, []byte("[admin]\nhttps = '"+addr+"'")), 0o600))

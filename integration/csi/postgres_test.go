@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -128,7 +129,8 @@ func newDatabase(s *site) *database {
 	d.mount()
 	d.run("initdb --data-checksums --no-locale --wal-segsize 1 --waldir " + d.log.target(d.host) + "/wal")
 	d.host.sh(fmt.Sprintf(`cd %s; printf '%%s\n' "listen_addresses = ''" "unix_socket_directories = '..'" \
-		"shared_buffers = 1MB" "min_wal_size = 2MB" "max_wal_size = 8MB" >> pg/postgresql.conf`, d.data.target(d.host)))
+		"shared_buffers = 1MB" "min_wal_size = 2MB" "max_wal_size = 8MB" >> pg/postgresql.conf
+		sync pg/postgresql.conf`, d.data.target(d.host)))
 	must(s.t, d.start())
 	s.t.Cleanup(d.stop)
 	d.run("pgbench --initialize --quiet")
@@ -161,10 +163,15 @@ func TestPostgreSQL(t *testing.T) {
 	restoresWhileOwnersDie(s, d)
 	separateSnapshotsFail(s, d)
 	measurePauses(s, d)
+	survivesADisaster(s, d)
 }
 
 func restoresWhileOwnersDie(s *site, d *database) {
 	random := rand.New(rand.NewPCG(need.Seed(s.t), 0))
+	began := time.Now()
+	s.clade("group", "snapshot", "db", "timed")
+	usual := time.Since(began)
+	s.clade("group", "delete-snapshot", "db@timed", "--yes")
 	for i := range *postgresSets {
 		s.healthy()
 		if owner := s.status(d.data.id).OwnerName; owner == s.status(d.log.id).OwnerName {
@@ -174,8 +181,8 @@ func restoresWhileOwnersDie(s *site, d *database) {
 		victim := s.status([]*volume{d.data, d.log}[i%2].id).OwnerName
 		fault := []lab.Fault{lab.FaultKill, lab.FaultKillAll}[i/2%2]
 		asked := s.lab.DataDir(map[bool]string{true: "n2", false: "n1"}[victim == "n1"])
-		// The node dies shortly before, during or after the snapshot.
-		killed, delay := make(chan error), time.Duration(random.Int64N(int64(150*time.Millisecond)))
+		// The node dies at any point of the command.
+		killed, delay := make(chan error), time.Duration(random.Int64N(int64(usual)))
 		time.AfterFunc(delay, func() { killed <- s.lab.Do(fault, victim) })
 		commands := 0
 		wait.Until(s.t, "the group snapshot is taken", func() bool {
@@ -212,10 +219,12 @@ func separateSnapshotsFail(s *site, d *database) {
 
 // measurePauses reports for how long members have held writes, as their owners measure it.
 func measurePauses(s *site, d *database) {
-	members := 2
+	var idle []string
+	defer func() { s.clade(append([]string{"volume", "delete", "--yes"}, idle...)...) }()
 	for _, size := range []int{2, membership.MaxGroupVolumes} {
-		for ; members < size; members++ {
-			name := fmt.Sprint("idle", members)
+		for 2+len(idle) < size {
+			name := fmt.Sprint("idle", len(idle))
+			idle = append(idle, name)
 			s.clade("volume", "create", name, "--size", "16MiB", "--thin")
 			s.clade("group", "add", "db", name)
 		}
@@ -230,4 +239,27 @@ func measurePauses(s *site, d *database) {
 		s.t.Logf("pause with %d members in %d group snapshots: median %s, 99th percentile %s, longest %s",
 			size, len(pauses), pauses[len(pauses)/2], pauses[(len(pauses)-1)*99/100], pauses[len(pauses)-1])
 	}
+}
+
+// survivesADisaster kills all nodes during a transfer, and promotes the group at another site.
+func survivesADisaster(prod *site, d *database) {
+	dr := newSiteWith(prod.t, lab.Spec{Shelf: 9, Connect: prod.lab.Spec.Name})
+	add := regexp.MustCompile(`peer add .*`).FindString(prod.clade("peer", "invite", "--name", "dr"))
+	dr.clade(append(strings.Fields(add), "--name", "prod")...)
+	prod.clade("replication", "start", "--group", "db", "--to", "dr", "--every", "10s")
+	committed := d.progresses()
+	prod.clade("replication", "sync", "--group", "db")
+
+	prod.clade("peer", "set", "dr", "--mbps", "1")
+	wait.Until(prod.t, "a transfer runs", func() bool {
+		link := prod.status(d.data.id).Replication
+		return link.Transfer != nil && link.Transfer.DoneBytes > 0
+	})
+	for _, n := range prod.lab.Nodes {
+		must(prod.t, prod.lab.Do(lab.FaultKillAll, n.Name))
+		defer func() { must(prod.t, prod.lab.Do(lab.FaultRestart, n.Name)) }() // so that the server can stop
+	}
+	prod.t.Log(dr.clade("replication", "promote", "--group", "db", "--force", "--yes"))
+	must(prod.t, d.on(dr, dr.host("h2"), "db-data", "db-log").check(committed))
+	prod.t.Logf("the promoted group is consistent, with at least %d transactions", committed)
 }
