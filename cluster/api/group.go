@@ -9,6 +9,7 @@ type Group struct {
 	ID       uint64   `json:"id" doc:"Never reused, unlike the name"`
 	Name     string   `json:"name"`
 	Volumes  []string `json:"volumes" doc:"Names of the members"`
+	Health   string   `json:"health" doc:"That of its least healthy member, or closed"`
 	Schedule Schedule `json:"schedule"`
 	Closed   string   `json:"closed,omitempty" doc:"Why no host can use the members now"`
 

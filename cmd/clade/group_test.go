@@ -89,6 +89,7 @@ func groupRefusals(s sites) {
 	s.await("n1", "group snapshots vm1", "scheduled")
 	expect("volume delete vm1-logs --yes", "become incomplete")
 	s.await("n1", "status", "incomplete group snapshots")
+	s.await("n1", "status", "vm1    healthy")
 	expect("group show vm1", "vm1-os, vm1-data\n")
 	expect("group delete vm1 --yes", "its volumes are kept")
 }

@@ -39,8 +39,10 @@ const ref = (x) => `${x.group ?? ""}@${x.name}`;
 const names = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 /** @param {api.Group} g */
-const stateBadge = (g) =>
-  g.closed ? badge("down", "closed") : g.schedule_overdue ? badge("degraded", "schedule overdue") : badge("open");
+const stateBadge = (g) => [
+  g.closed ? badge("down", "closed") : badge(g.health),
+  g.schedule_overdue && [" ", badge("degraded", "schedule overdue")],
+];
 
 /** @param {Status} s */
 export function groupsPage(s) {
@@ -55,7 +57,7 @@ export function groupsPage(s) {
       groups,
       [
         { title: "Name", sort: (g) => g.name, cell: (g) => groupLink(g.name) },
-        { title: "State", cell: stateBadge },
+        { title: "Health", cell: stateBadge },
         { title: "Volumes", look: "wide wrap", cell: (g) => volumeLinks(g.volume_ids.map((id) => byID.get(id))) },
         { title: "Snapshots", look: "number", sort: (g) => g.snapshot_count, cell: (g) => g.snapshot_count },
         {

@@ -225,7 +225,7 @@ function snapshots(s, v) {
           },
           { title: "Exported as", look: "wide", cell: (x) => x.export?.address ?? none() },
           actionsColumn((x) => [
-            !isReplica(v) && !x.group_snapshot_id && action("Roll back", () => change.rollBack(v, x)),
+            !isReplica(v) && !(x.group && x.group === v.group) && action("Roll back", () => change.rollBack(v, x)),
             action("Clone", () => clone(s, v, x)),
             action("Copy", () => change.copySnapshot(s, v, x)),
             x.export

@@ -17,6 +17,7 @@ var enums = map[string]string{
 	"Volume.failure_domain": "rack machine node disk",
 	"Rack.state":            "up partial down",
 	"Volume.health":         "healthy degraded receiving suspended down lost",
+	"Group.health":          "healthy degraded receiving suspended down lost closed",
 	"GroupSnapshot.kind":    "manual scheduled undo point",
 	"Origin.state":          "linked flattening cancelling independent",
 	"Operation.kind":        "copy flatten grow migrate drain retire evacuate replace rebuild rebalance",

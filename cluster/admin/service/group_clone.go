@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -59,16 +60,15 @@ func (s Groups) Clone(ctx context.Context, name string, spec api.GroupCloneSpec)
 
 func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.GroupClone, error) {
 	c := &membership.GroupClone{Set: x.ID, Name: spec.Name, CreatedMs: time.Now().UnixMilli(), Flatten: spec.Flatten}
-	source, planned := x.resource(), st.Cluster
+	source, free := x.resource(), report.SlotsOf(&st.Cluster)
 	for _, m := range source.Members {
 		if m.Lost {
 			continue // the cluster refuses an incomplete group snapshot
 		}
-		slot, err := FreeSlot(&planned)
+		slot, err := free.Next()
 		if err != nil {
 			return nil, err
 		}
-		planned.TakenSlots = append(slices.Clip(planned.TakenSlots), slot)
 		v := membership.Create{Name: cloneName(m.Volume, source.Group, spec.Name), Slot: membership.Slot(slot),
 			Thin: true, Nobody: spec.Access == api.AccessNobody, Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts}
 		if err := checkVolumeName(v.Name); err != nil {

@@ -181,7 +181,8 @@ func (s *Service) checkLeavesGroups(ctx context.Context, v *report.VolumeStatus,
 	if v.Group != "" {
 		result.Effects = append(result.Effects, fmt.Sprintf("It leaves group %s.", v.Group))
 	}
-	if slices.ContainsFunc(state.Groups.Sets, func(x *membership.Set) bool { return x.Member(v.ID) != nil }) {
+	breaks := func(x *membership.Set) bool { return x.Kind == membership.SetScheduled && x.Member(v.ID) != nil }
+	if slices.ContainsFunc(state.Groups.Sets, breaks) {
 		result.Warnings = append(result.Warnings, "The scheduled group snapshots that contain it become incomplete.")
 	}
 	return nil

@@ -72,6 +72,28 @@ func namesOf(s *membership.State, volumes []raid.VolumeID) []string {
 	return names
 }
 
+// HealthsWorstFirst lists the values of VolumeStatus.Health.
+var HealthsWorstFirst = []string{"lost", "down", "suspended", "degraded", "receiving", "healthy"}
+
+// judgeGroups gives each group the health of its least healthy member.
+func judgeGroups(s *Status) {
+	worst := map[string]string{} // by group
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		known := cmp.Or(worst[v.Group], "healthy")
+		if v.Group != "" && slices.Index(HealthsWorstFirst, v.Health) < slices.Index(HealthsWorstFirst, known) {
+			worst[v.Group] = v.Health
+		}
+	}
+	for i := range s.Groups {
+		g := &s.Groups[i]
+		g.Health = cmp.Or(worst[g.Name], "healthy")
+		if g.Closed != "" {
+			g.Health = "closed"
+		}
+	}
+}
+
 // groupProblems reports groups that hosts cannot use, or that are less protected than they seem.
 func groupProblems(w *View, out *Status) {
 	for i := range out.Groups {

@@ -5,9 +5,22 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/api"
 	"clade/membership"
 	"clade/raid"
 )
+
+func TestAGroupIsAsHealthyAsItsWorstMember(t *testing.T) {
+	s := &Status{Groups: []api.Group{{Name: "a"}, {Name: "b"}, {Name: "c", Closed: "why"}},
+		Volumes: []VolumeStatus{{Group: "a", Health: "down"}, {Group: "a", Health: "degraded"}, {Health: "lost"},
+			{Group: "b", Health: "healthy"}, {Group: "c", Health: "healthy"}}}
+	judgeGroups(s)
+	for i, want := range []string{"down", "healthy", "closed"} {
+		if s.Groups[i].Health != want {
+			t.Errorf("%+v, want %s", s.Groups[i], want)
+		}
+	}
+}
 
 func TestGroupProblems(t *testing.T) {
 	const minute, noonMs = 60_000, 20_000*24*3600_000 + 12*3600_000

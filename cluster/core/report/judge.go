@@ -49,6 +49,7 @@ func Judge(w *View) *Status {
 	w.problems(out)
 	out.inheritHealth(s)
 	markReceiving(out.Volumes)
+	judgeGroups(out)
 	out.upgradeNotice()
 	if s.Has(membership.CapKeys) && s.Open() {
 		out.notice("open", "create the first volume when all machines have joined; "+

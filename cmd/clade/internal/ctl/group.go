@@ -147,21 +147,29 @@ func printGroups(w io.Writer, groups []api.Group) {
 		fmt.Fprintln(w, "there are no groups. To create one: clade group create NAME VOLUME...")
 		return
 	}
-	tw := cli.PlainTable(w, "GROUP", "STATE", "SNAPSHOTS", "NEWEST (UTC)", "SCHEDULE", "VOLUMES")
+	tw := cli.PlainTable(w, "GROUP", "HEALTH", "SNAPSHOTS", "NEWEST (UTC)", "SCHEDULE", "VOLUMES")
 	for _, g := range groups {
-		state, newest, schedule := "open", "-", "-"
-		if g.Closed != "" {
-			state = "closed"
-		}
+		newest, schedule := "-", "-"
 		if g.NewestSnapshotMs != 0 {
 			newest = utcText(g.NewestSnapshotMs)
 		}
 		if keep := wire.Schedule(g.Schedule); !keep.Off() {
 			schedule = keptText(keep)
 		}
-		tw.AppendRow([]any{g.Name, state, g.SnapshotCount, newest, schedule, membership.ShortList(g.Volumes)})
+		tw.AppendRow([]any{g.Name, g.Health, g.SnapshotCount, newest, schedule, membership.ShortList(g.Volumes)})
 	}
 	tw.Render()
+}
+
+// printGroupSummary prints the groups in the status, if there are any and they fit.
+func printGroupSummary(w io.Writer, groups []api.Group) {
+	switch {
+	case len(groups) > statusRowsMax:
+		fmt.Fprintf(w, "\n%d groups: see clade group list\n", len(groups))
+	case len(groups) > 0:
+		fmt.Fprintln(w)
+		printGroups(w, groups)
+	}
 }
 
 func utcText(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.DateTime) }
@@ -174,8 +182,9 @@ func groupShowCommand(t *Target) *cobra.Command {
 				line := fieldsTo(w)
 				line("group", "%s", g.Name)
 				line("volumes", "%s", listOrNone(g.Volumes))
+				line("health", "%s", g.Health)
 				if g.Closed != "" {
-					line("closed", "%s", g.Closed)
+					line("", "%s", g.Closed)
 				}
 				line("snapshots", "%d; the group %s", g.SnapshotCount, scheduleText(wire.Schedule(g.Schedule)))
 				if g.NewestSnapshotMs != 0 {

@@ -190,6 +190,7 @@ func printStatus(w io.Writer, s *report.LocalStatus, events bool) {
 	if len(s.Volumes) > 0 {
 		fmt.Fprintln(w)
 		printVolumes(w, s)
+		printGroupSummary(w, s.Groups)
 		printReplicationSummary(w, service.Replications(s.Status))
 	}
 	if len(s.Nodes) > 0 && len(s.Disks) == 0 {

@@ -11,8 +11,6 @@ import (
 // With more volumes than this, the status counts them by health.
 const statusSummaryFrom = 50
 
-var healthsWorstFirst = []string{"lost", "down", "suspended", "degraded", "receiving", "healthy"}
-
 // statusRows returns the volumes that the status lists: all if they are few, otherwise the worst.
 func statusRows(all []report.VolumeStatus) []report.VolumeStatus {
 	rows := byAddress(all)
@@ -20,14 +18,14 @@ func statusRows(all []report.VolumeStatus) []report.VolumeStatus {
 		return rows
 	}
 	slices.SortStableFunc(rows, func(a, b report.VolumeStatus) int {
-		return slices.Index(healthsWorstFirst, a.Health) - slices.Index(healthsWorstFirst, b.Health)
+		return slices.Index(report.HealthsWorstFirst, a.Health) - slices.Index(report.HealthsWorstFirst, b.Health)
 	})
 	return rows[:statusRowsMax]
 }
 
 // healthCounts returns a text like "3 degraded, 4093 healthy".
 func healthCounts(volumes []report.VolumeStatus) string {
-	counts, order := map[string]int{}, slices.Clone(healthsWorstFirst)
+	counts, order := map[string]int{}, slices.Clone(report.HealthsWorstFirst)
 	for i := range volumes {
 		health := volumes[i].Health
 		counts[health]++
