@@ -174,7 +174,7 @@ func (x *Slots) exhausted() error {
 		next = "delete a volume, or use a second cluster"
 	case x.adding:
 		next = "a shelf is being added; try again when clade shelf list shows it as active"
-	case x.Several():
+	case x.Several() || !x.open(0):
 		next = cmp.Or(x.retiredAdvice(), "to add a shelf: clade shelf add")
 	}
 	return refusal.WithCode(refusal.NoRoom, refusal.New(next, "%s", what))
@@ -183,7 +183,7 @@ func (x *Slots) exhausted() error {
 func (x *Slots) retiredAdvice() string {
 	for _, s := range x.shelves {
 		if s.State == api.ShelfRetired && s.Message == "" && s.Used < membership.SlotsPerShelf {
-			return fmt.Sprintf("add a shelf with clade shelf add, or use a retired one again: clade shelf add %d",
+			return fmt.Sprintf("to get another shelf: clade shelf add; to use a retired one again: clade shelf add %d",
 				s.Number)
 		}
 	}
