@@ -47,6 +47,8 @@ func testSearchAndSort(t *testing.T, b *browser) {
 	b.shows(t, first, "mail197")
 	b.click(t, first)
 	b.shows(t, "#volume .title", "mail197")
+	b.visit(t, "volumes/e7.1")
+	b.shows(t, "#labels", "Labels: env=test")
 }
 
 // testThousandsOfVolumes: the table draws one page, while searching and sorting cover all volumes.

@@ -37,6 +37,7 @@ export function volumePage(s, which) {
     );
   /** @param {report.Problem} p */
   const about = (p) => `${p.key}-`.startsWith(`volume-${v.id}-`) || p.key === `replication-${v.id}`;
+  const labels = Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`);
   return [
     el(
       "section",
@@ -60,6 +61,7 @@ export function volumePage(s, which) {
         ),
       ),
       summary(s, v),
+      labels.length > 0 && el("p", { id: "labels", class: "quiet note" }, `Labels: ${labels.join(", ")}`),
       v.limit?.iops > 0 &&
         el(
           "p",

@@ -137,7 +137,7 @@ const searchText = (v) => [
   v.owner_name,
   ...(v.attached ?? []),
   v.group,
-  ...Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`),
+  ...Object.entries(v.labels ?? {}),
 ];
 
 /** @param {Volume} v */
