@@ -43,23 +43,32 @@ until [ -e /tmp/e7.2.done ] && [ -e /tmp/e31207.2.done ]; do sleep 0.2; done
 `
 )
 
-// twoShelves writes to equal minors on two shelves while the node that serves both dies.
+// twoShelves writes to equal minors on two shelves while the owner of the second dies.
 func (w *work) twoShelves() (longestMs float64) {
 	w.t.Helper()
 	w.clade("shelf add 31207")
 	for _, slot := range []string{"2", "258"} {
 		w.clade("volume create --size 1MiB --slot " + slot)
+		w.lab.Spec.Slots++ // a healthy lab has that many volumes
 	}
 	w.healthy()
 	for _, address := range []string{"e7.2", "e31207.2"} {
-		w.clade("handoff " + address + " n2")
 		w.run(w.m, found(address))
 	}
 	w.run(w.m, startWriters+awaitRounds)
+	victim := ""
+	must(w.t, lab.Await(within(w.t, 10*time.Minute), w.lab, "an owner", func(s *lab.NodeStatus) bool {
+		for _, v := range s.Volumes {
+			if v.Address == "e31207.2" {
+				victim = v.OwnerName
+			}
+		}
+		return victim != ""
+	}))
 	w.take()
-	must(w.t, w.lab.Do(lab.FaultKillAll, "n2"))
+	must(w.t, w.lab.Do(lab.FaultKillAll, victim))
 	w.run(w.m, awaitRounds+stopWriters)
-	must(w.t, w.lab.Do(lab.FaultRestart, "n2"))
+	must(w.t, w.lab.Do(lab.FaultRestart, victim))
 	longestMs = w.progress(30)
 	w.healthy()
 	return longestMs

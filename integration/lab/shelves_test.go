@@ -42,6 +42,7 @@ func TestFurtherShelves(t *testing.T) {
 		must(t, json.Unmarshal([]byte(run("shelf add --json "+number, "active")), &shelf))
 		if number != "7" {
 			run(fmt.Sprintf("volume create --size 64MiB --slot %d", shelf.Slots.First+1), "e"+number+".1")
+			l.Spec.Slots++ // a healthy lab has that many volumes
 		}
 		c, err := h.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: uint16(shelf.Number), Slot: 1})
 		must(t, err)
@@ -58,10 +59,18 @@ func TestFurtherShelves(t *testing.T) {
 			checks[i]()
 		}
 	}
-	run("handoff e31207.1 n2", "")
-	must(t, l.Do(FaultKillAll, "n2"))
+	victim := ""
+	must(t, Await(within(t, ample), l, "an owner", func(s *NodeStatus) bool {
+		for _, v := range s.Volumes {
+			if v.Address == "e31207.1" {
+				victim = v.OwnerName
+			}
+		}
+		return victim != ""
+	}))
+	must(t, l.Do(FaultKillAll, victim))
 	served()
-	must(t, l.Do(FaultRestart, "n2"))
+	must(t, l.Do(FaultRestart, victim))
 	healthyAgain(t, l)
 	must(t, l.AwaitCopies(within(t, ample)))
 	_, err := l.LoseAndRecover(within(t, ample), 1)
