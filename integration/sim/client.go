@@ -58,8 +58,8 @@ func (s *session) look() {
 // close tells the target that the host has closed the device.
 func (s *session) close() {
 	// Sent outside the device, whose window may be full of commands without an answer. The tag is one that no device reaches, of the half that it uses.
-	h := aoe.Header{Dst: broadcastMAC, Src: s.c.mac, Shelf: simShelf, Slot: s.vol.slot.Minor(),
-		Tag: [4]byte{0x7F, 'o', 'p', byte(s.vol.slot)}}
+	h := aoe.Header{Dst: broadcastMAC, Src: s.c.mac, Shelf: shelfOf(s.vol.slot), Slot: s.vol.slot.Minor(),
+		Tag: [4]byte{0x7F, 'o', 'p', byte(position(s.vol.slot))}}
 	if s.c.shape.mode == initiator.ModeLibrary {
 		h.Tag[0] |= 0x80
 	}
@@ -80,8 +80,8 @@ func newClient(w *world, index int, s initiatorShape) *client {
 			mtus[i] = s.mtu
 		}
 		se := &session{c: c, vol: v, dev: initiator.NewDevice(initiator.Config{
-			MAC: c.mac, Shelf: simShelf, Slot: v.slot.Minor(), Mode: s.mode, MTUs: mtus,
-			TagSeed:      uint32(index)<<16 | uint32(v.slot)<<8,
+			MAC: c.mac, Shelf: shelfOf(v.slot), Slot: v.slot.Minor(), Mode: s.mode, MTUs: mtus,
+			TagSeed:      uint32(index)<<16 | uint32(position(v.slot))<<8,
 			IgnoreErrors: s.mode == initiator.ModeLinux, DiscoverEachNs: 500 * ms,
 		})}
 		sectors := uint64(v.sizeMiB) << 20 / sectorBytes
@@ -190,7 +190,7 @@ func (s *session) choose() *initiator.Op {
 		s.identity = 200
 		return &initiator.Op{Kind: initiator.OpIdentify, Data: make([]byte, sectorBytes)}
 	}
-	sectors := uint64(c.w.shape.volumes[s.vol.slot].sizeMiB) << 20 / sectorBytes // it may have grown
+	sectors := uint64(c.w.shape.volumes[position(s.vol.slot)].sizeMiB) << 20 / sectorBytes // it may have grown
 	if c.shape.streams && c.w.streaming() && r.chance(0.8) {
 		lba := s.wrote % sectors
 		n := min(streamSectors, sectors-lba)
@@ -237,7 +237,7 @@ func (s *session) writeOf(lba, n uint64) *initiator.Op {
 		return op
 	}
 	for i := range n {
-		fillSector(op.Data[i*sectorBytes:(i+1)*sectorBytes], value, uint64(s.vol.slot), lba+i)
+		fillSector(op.Data[i*sectorBytes:(i+1)*sectorBytes], value, uint64(position(s.vol.slot)), lba+i)
 	}
 	return op
 }
@@ -322,7 +322,8 @@ func (s *session) finished(op *initiator.Op) {
 	s.c.w.stats.ops++
 	if op.Kind == initiator.OpRead && op.Err == nil {
 		for i := range op.Sectors() {
-			if readSector(op.Data[i*sectorBytes:(i+1)*sectorBytes], uint64(s.vol.slot), op.LBA+uint64(i)) == valueTorn {
+			if readSector(op.Data[i*sectorBytes:(i+1)*sectorBytes], uint64(position(s.vol.slot)),
+				op.LBA+uint64(i)) == valueTorn {
 				s.c.w.fail("initiator %d read a torn sector %d of slot %d", s.c.index, op.LBA+uint64(i), s.vol.slot)
 				return
 			}

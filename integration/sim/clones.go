@@ -93,12 +93,12 @@ func (c *cloner) turn() {
 		return
 	}
 	slot := c.rnd.IntN(len(w.shape.volumes))
-	v, x := s.Slot(membership.Slot(slot)), c.rnd.IntN(20)
+	v, x := s.Slot(w.shape.volumes[slot].slot), c.rnd.IntN(20)
 	switch {
 	case v == nil:
 		c.create(s, slot)
 	case x > 11 && w.shape.volumes[0].tight && len(s.Volumes) > 1:
-		c.fill(s.Slot(membership.Slot(w.shape.seed % 2)))
+		c.fill(s.Slot(w.shape.volumes[w.shape.seed%2].slot))
 	case x < 1 && !w.shape.recovers: // a recovery that revives a deleted volume reports it as lost
 		c.delete(s, v)
 	case x < 6 && v.Origin.Pins() && c.known(v):
@@ -111,12 +111,12 @@ func (c *cloner) turn() {
 
 // fill uses up a volume's pool: it takes a snapshot, and overwrites the volume. v may be nil.
 func (c *cloner) fill(v *membership.Volume) {
-	if v == nil || c.w.clients[0].sessions[v.Slot].extra > 0 {
+	if v == nil || c.w.clients[0].sessions[position(v.Slot)].extra > 0 {
 		return
 	}
 	q := &wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: fmt.Sprint("f", c.w.sched.nowNs)}
 	c.ask("snapshot "+q.Name, wire.AdminRequest{Kind: "snapshot", Vol: v.ID(), Snapshot: q}, func(wire.AdminReply) {})
-	c.w.clients[0].sessions[v.Slot].prefill(0, 2048)
+	c.w.clients[0].sessions[position(v.Slot)].prefill(0, 2048)
 }
 
 // ask sends a request to any node. then gets a reply without an error.
@@ -152,7 +152,7 @@ func (c *cloner) create(s *membership.State, slot int) {
 		c.ask("create slot 0", proposal("create", create), func(wire.AdminReply) {})
 		return
 	}
-	parent := s.Slot(membership.Slot(pick(c.rnd, slot-1, slot-1, c.rnd.IntN(slot))))
+	parent := s.Slot(w.shape.volumes[pick(c.rnd, slot-1, slot-1, c.rnd.IntN(slot))].slot)
 	if parent == nil {
 		return
 	}

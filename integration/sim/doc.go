@@ -57,6 +57,11 @@
 // With -predict, the checker does what status calls safe: it stops nodes, fails disks and fills
 // thin volumes. Writes must then still succeed (predictions.go).
 //
+// # Shelves
+//
+// With -shelves, which combines with all other modes, volumes have equal minors on several shelves,
+// and a shelf is claimed during the faults (shelves.go).
+//
 // # What is checked
 //
 // At every frame that a node emits, with the knowledge of all deliveries, the history per sector must be linearizable, each

@@ -282,7 +282,7 @@ func (j *injector) injectNetwork(kind faultKind, n int, d int64, hit func(string
 		drops := func(frame []byte) bool { return len(frame) > 1514 }
 		if kind == faultMACLost {
 			v := w.shape.volumes[j.rnd.IntN(len(w.shape.volumes))]
-			mac := aoe.ServingMAC(clusterID, simShelf, v.slot.Minor(), uint8(p), 0)
+			mac := aoe.ServingMAC(clusterID, shelfOf(v.slot), v.slot.Minor(), uint8(p), 0)
 			drops = func(frame []byte) bool { return frameDst(frame) == mac }
 		}
 		hit("node %d: SAN port %d: %s for %d ms", n+1, p, faultNames[kind], 4*d/ms)

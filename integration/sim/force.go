@@ -264,7 +264,7 @@ func (w *world) unfilled() string {
 // all reads or writes the whole volume, a frame at a time.
 func (s *session) all(do func(lba, sectors uint64) *initiator.Op) {
 	each := uint64(s.c.w.sectorCount())
-	for lba := uint64(0); lba < uint64(s.c.w.shape.volumes[s.vol.slot].sizeMiB)<<20/sectorBytes; lba += each {
+	for lba := uint64(0); lba < uint64(s.c.w.shape.volumes[position(s.vol.slot)].sizeMiB)<<20/sectorBytes; lba += each {
 		s.begin(do(lba, each))
 	}
 }

@@ -56,6 +56,7 @@ func (w *world) found() {
 			w.await("the disk is open", 20*second, func() bool { return h.proc != nil && h.proc.driver(d) != nil })
 		}
 	}
+	w.foundShelves()
 	for _, v := range w.shape.volumes {
 		if !v.clone {
 			w.operate("create", w.volumeOf(v))

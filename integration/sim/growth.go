@@ -16,17 +16,17 @@ func (w *world) planGrowth() {
 	}
 	for range r.between(1, 2) {
 		slot, by := r.IntN(len(w.shape.volumes)), int(r.between(1, 2))
-		if w.history.grows[membership.Slot(slot)] = true; w.lasting == nil {
+		if w.history.grows[w.shape.volumes[slot].slot] = true; w.lasting == nil {
 			w.lasting = map[membership.Slot]uint32{}
 		}
 		if v := &w.shape.volumes[slot]; !v.snapshots {
-			w.lasting[membership.Slot(slot)] = uint32(v.sizeMiB / int(v.extentMiB))
+			w.lasting[w.shape.volumes[slot].slot] = uint32(v.sizeMiB / int(v.extentMiB))
 		}
 		w.sched.after(r.Int64N(w.shape.safetyNs), func() {
 			if w.operator.busy() == "" && !w.inject.calm { // a larger volume begins an epoch: its owner would not know a liar any more
 				w.operator.grow(slot, by)
 				for r.chance(0.3) {
-					w.sched.after(r.Int64N(second), func() { w.operator.ungrow(membership.Slot(slot)) })
+					w.sched.after(r.Int64N(second), func() { w.operator.ungrow(w.shape.volumes[slot].slot) })
 				}
 			}
 		})
@@ -63,12 +63,12 @@ func (o *operator) grow(slot, extents int) {
 	o.want(&task{
 		what: fmt.Sprintf("the volume of slot %d grows to %d MiB", slot, want>>20),
 		done: func(s *membership.State) bool {
-			mv := s.Slot(membership.Slot(slot))
+			mv := s.Slot(v.slot)
 			return mv != nil && mv.SizeBytes() >= want
 		},
 		next: func(s *membership.State) wire.AdminRequest {
 			g := &membership.Grow{SizeBytes: want}
-			if mv := s.Slot(membership.Slot(slot)); mv != nil {
+			if mv := s.Slot(v.slot); mv != nil {
 				g.Vol = mv.ID()
 			}
 			return proposal("grow", g)

@@ -133,7 +133,7 @@ func newHistory(slots int, fail func(string, ...any)) *history {
 
 // volume returns the history of a volume at a slot, and creates it if there is none.
 func (h *history) volume(slot membership.Slot, vol uint64) *volumeHistory {
-	list := h.slots[slot]
+	list := h.slots[position(slot)]
 	for _, v := range list {
 		if v.vol == vol {
 			return v
@@ -143,8 +143,8 @@ func (h *history) volume(slot membership.Slot, vol uint64) *volumeHistory {
 		slot: slot, vol: vol, ops: map[uint64][]register.Op{}, answers: map[uint64][]sectorAnswer{},
 		byTag: map[tagKey][]*dataCopy{}, like: map[likeKey]*dataCopy{}, said: map[tagKey]answered{}, control: newControlHistory(),
 	}
-	h.slots[slot] = append(list, v)
-	slices.SortFunc(h.slots[slot], func(a, b *volumeHistory) int { return cmp.Compare(a.vol, b.vol) })
+	h.slots[position(slot)] = append(list, v)
+	slices.SortFunc(h.slots[position(slot)], func(a, b *volumeHistory) int { return cmp.Compare(a.vol, b.vol) })
 	return v
 }
 
@@ -185,7 +185,7 @@ func frameLBA(b []byte) uint64 {
 // delivered records that a request has reached a process: its kernel has stamped it.
 func (h *history) delivered(at int64, to server, eligible bool, b []byte) {
 	if len(b) < 24 || frameType(b) != etherTypeAoE || b[offFlags]&flagResponse != 0 ||
-		int(frameSlot(b)) >= len(h.slots) || to.vol == 0 {
+		position(frameSlot(b)) >= len(h.slots) || to.vol == 0 {
 		return
 	}
 	v := h.volume(frameSlot(b), to.vol)
@@ -202,7 +202,7 @@ func (h *history) delivered(at int64, to server, eligible bool, b []byte) {
 	if c.command == ataWrite || c.command == ataWrite28 {
 		for i := range c.sectors {
 			p := b[offATAData+i*sectorBytes:]
-			c.values = append(c.values, readSector(p[:sectorBytes], uint64(v.slot), c.lba+uint64(i)))
+			c.values = append(c.values, readSector(p[:sectorBytes], uint64(position(v.slot)), c.lba+uint64(i)))
 		}
 		v.copies = append(v.copies, c)
 	}
@@ -218,7 +218,7 @@ func (h *history) delivered(at int64, to server, eligible bool, b []byte) {
 
 // emitted checks an answer that a process sent. readyNs is the time at which its content was complete.
 func (h *history) emitted(readyNs int64, from server, b []byte) {
-	if len(b) < 24 || frameType(b) != etherTypeAoE || int(frameSlot(b)) >= len(h.slots) {
+	if len(b) < 24 || frameType(b) != etherTypeAoE || position(frameSlot(b)) >= len(h.slots) {
 		h.fail("a process sent a frame for no slot of ours: % x", b[:min(len(b), 36)])
 		return
 	}
@@ -309,7 +309,7 @@ func (v *volumeHistory) sawEpoch(h *history, at int64, proc int, epoch uint64) {
 	if h.strict {
 		return
 	}
-	if list := h.slots[v.slot]; list[len(list)-1] != v && len(list[len(list)-1].epochs) > 0 {
+	if list := h.slots[position(v.slot)]; list[len(list)-1] != v && len(list[len(list)-1].epochs) > 0 {
 		h.fail("slot %d: process %d answers for volume %d, which was deleted: volume %d has answered (B: C29)", v.slot, proc, v.vol, list[len(list)-1].vol)
 	}
 	if n := len(v.epochs); n > 0 {
@@ -358,7 +358,7 @@ func (v *volumeHistory) record(h *history, at int64, proc int, c *dataCopy, b []
 			op.Value = c.values[i]
 		} else {
 			p := b[offATAData+i*sectorBytes:]
-			op.Value = readSector(p[:sectorBytes], uint64(v.slot), lba)
+			op.Value = readSector(p[:sectorBytes], uint64(position(v.slot)), lba)
 		}
 		if !c.again {
 			v.add(lba, op)
@@ -468,6 +468,3 @@ func (h *history) same(what, value string) {
 		h.fail("%s changed:\n  was % x\n  is  % x", what, old, value)
 	}
 }
-
-// frameSlot returns the slot that a request or a response names.
-func frameSlot(b []byte) membership.Slot { return membership.SlotOn(0, b[offSlot]) }

@@ -122,10 +122,10 @@ func (c *controlHistory) judgeMask(h *history, v *volumeHistory) {
 
 // clearMask admits all initiators again.
 func (o *operator) clearMask(slot membership.Slot) {
-	if o.clearing[slot] {
+	if o.clearing[position(slot)] {
 		return
 	}
-	o.clearing[slot] = true
+	o.clearing[position(slot)] = true
 	var op *register.Op
 	empty := func(s *membership.State) bool {
 		v := s.Slot(slot)
@@ -151,6 +151,6 @@ func (o *operator) clearMask(slot membership.Slot) {
 				op.End, op = o.w.sched.nowNs, nil
 			}
 		},
-		then: func() { o.clearing[slot] = false },
+		then: func() { o.clearing[position(slot)] = false },
 	})
 }

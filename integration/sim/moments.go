@@ -114,7 +114,7 @@ func joined(a, b map[uint64]uint64) map[uint64]uint64 {
 // noteSectors adds the sectors of some data that are not zeros.
 func noteSectors(values map[uint64]uint64, data []byte, slot membership.Slot, lba uint64) {
 	for b := range slices.Chunk(data, sectorBytes) {
-		if value := readSector(b, uint64(slot), lba); value != 0 {
+		if value := readSector(b, uint64(position(slot)), lba); value != 0 {
 			values[lba] = value
 		}
 		lba++
@@ -171,7 +171,7 @@ func (v *volumeHistory) addMoments(h *history) {
 		}
 	}
 	// If the volume was deleted before the keeper looked again, a rollback without an answer may have taken effect.
-	if r, all := v.moments.rolling, h.slots[v.slot]; r != nil && (all[len(all)-1] != v || v.moments.deleted) {
+	if r, all := v.moments.rolling, h.slots[position(v.slot)]; r != nil && (all[len(all)-1] != v || v.moments.deleted) {
 		h.exempt[unansweredRollback]++
 		for _, lba := range v.touched {
 			v.add(lba, register.Op{Start: r.fromNs, End: forever, Optional: true, Write: true, Value: r.to.values[lba], Label: "rollback to " + r.to.name})

@@ -205,19 +205,19 @@ func (o *operator) leave(h *host) {
 // recreate deletes the volume of a slot and makes a new one there.
 func (o *operator) recreate(slot int) {
 	s := o.w.newestState()
-	if s == nil || s.Slot(membership.Slot(slot)) == nil {
+	if s == nil || s.Slot(o.w.shape.volumes[slot].slot) == nil {
 		return
 	}
-	old := s.Slot(membership.Slot(slot)).ID()
+	old := s.Slot(o.w.shape.volumes[slot].slot).ID()
 	o.doomed[old] = true
 	o.want(&task{
 		what: fmt.Sprintf("slot %d gets another volume than %d", slot, old),
 		done: func(s *membership.State) bool {
-			v := s.Slot(membership.Slot(slot))
+			v := s.Slot(o.w.shape.volumes[slot].slot)
 			return v != nil && v.ID() > old
 		},
 		next: func(s *membership.State) wire.AdminRequest {
-			if s.Slot(membership.Slot(slot)) != nil {
+			if s.Slot(o.w.shape.volumes[slot].slot) != nil {
 				return wire.AdminRequest{Kind: "delete", Vol: old}
 			}
 			if i := slices.IndexFunc(s.Disks, func(d membership.Disk) bool { return d.Evacuating }); i >= 0 {
@@ -248,7 +248,7 @@ func (w *world) volumeOf(v volumeShape) *membership.Create {
 func macsOf(v *membership.Volume, path int) []aoe.MAC {
 	macs := make([]aoe.MAC, v.Identity.MACsPerPath())
 	for i := range macs {
-		macs[i] = aoe.ServingMAC([16]byte(clusterID), simShelf, v.Slot.Minor(), uint8(path), uint8(i))
+		macs[i] = aoe.ServingMAC([16]byte(clusterID), shelfOf(v.Slot), v.Slot.Minor(), uint8(path), uint8(i))
 	}
 	return macs
 }

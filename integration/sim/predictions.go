@@ -222,7 +222,7 @@ func (p *predictor) failDisks(s *report.LocalStatus) {
 	v := &s.Volumes[p.rnd.IntN(len(s.Volumes))]
 	n, promise := report.ProtectionOf(s, v).Disks, "tolerates disks"
 	if v.Health == "healthy" {
-		n, promise = p.w.shape.volumes[v.Slot].m, "is healthy"
+		n, promise = p.w.shape.volumes[position(v.Slot)].m, "is healthy"
 	}
 	if n == 0 {
 		return

@@ -68,7 +68,8 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 	p.node, err = core.New(p.now(), core.Options{
 		ID: h.id(), Cluster: h.cluster, Shelf: simShelf, Info: w.nodeInfo(h.index), Storage: h.log, Revoked: h.revoked(),
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
-		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend},
+		ShelfSearchNs: shelfSearchNs,
+		Owner:         owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend},
 		Planner: plan.Config{NoOwnerBalance: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs,
 			RebuildNs: w.shape.healNs()},
 	})

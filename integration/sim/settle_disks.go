@@ -187,7 +187,7 @@ func (w *world) settleBlock(slot membership.Slot, v *raid.Volume, at uint64, b [
 	}
 	for i := 0; i < len(b); i += sectorBytes {
 		lba := (at + uint64(i)) / sectorBytes
-		value := readSector(b[i:i+sectorBytes], uint64(slot), lba)
+		value := readSector(b[i:i+sectorBytes], uint64(position(slot)), lba)
 		if value != 0 || len(h.ops[lba]) > 0 {
 			h.add(lba, register.Op{Start: w.sched.nowNs, End: w.sched.nowNs, Value: value, Label: fmt.Sprintf("slot %d lba %d on disk at the end", slot, lba)})
 		}

@@ -23,6 +23,7 @@ type volumeShape struct {
 	grouped   bool // it is a member of the group
 	clone     bool // the slot starts empty, and gets clones
 
+	shelved       bool // the run has several shelves
 	overcommitted bool // the disks have much less space than its size
 }
 
@@ -114,6 +115,7 @@ type shape struct {
 
 // options change what a seed would choose, for scenario tests and small runs.
 type options struct {
+	shelves  bool // the volumes are on several shelves
 	quiet    bool // no faults at all
 	nodes    int
 	safetyNs int64
@@ -194,6 +196,9 @@ func newShape(seed uint64, o options) shape {
 	}
 	s.maySnapshot(&o)
 	s.dropImpossible()
+	if o.shelves {
+		s.spreadOverShelves()
+	}
 	return s
 }
 

@@ -68,7 +68,7 @@ func (v *viewer) choose() {
 	x := pick(v.rnd, fresh...)
 	v.tried[x.id] = true
 	v.number++
-	slot := viewerSlot + viewerSlots*int(v.slot) + v.number%viewerSlots
+	slot := int(membership.SlotOn(newestShelf(s), uint8(viewerSlot+viewerSlots*position(v.slot)+v.number%viewerSlots)))
 	v.ask(h, wire.SnapshotRequest{Op: wire.SnapshotShow, Name: x.name, ID: x.id, Slot: &slot}, func(r wire.AdminReply) {
 		if r.Code == refusal.NotFound && !x.doomed && !w.operator.doomed[mv.ID()] {
 			w.fail("slot %d: snapshot %s is not found", v.slot, x.name)
@@ -87,8 +87,8 @@ func (v *viewer) open(h *volumeHistory, x *moment, slot membership.Slot, size ui
 	w.count.hit("snapshot shown")
 	v.turn++
 	// A host that has no previous snapshot of the slot open.
-	v.mac = aoe.MAC{0x02, 0x1B, 0, byte(v.slot), byte(v.number >> 8), byte(v.number)}
-	v.dev = initiator.NewDevice(initiator.Config{MAC: v.mac, Shelf: simShelf, Slot: slot.Minor(),
+	v.mac = aoe.MAC{0x02, 0x1B, 0, byte(position(v.slot)), byte(v.number >> 8), byte(v.number)}
+	v.dev = initiator.NewDevice(initiator.Config{MAC: v.mac, Shelf: shelfOf(slot), Slot: slot.Minor(),
 		DiscoverEachNs: 200 * ms,
 		MTUs:           slices.Repeat([]int{w.shape.initiators[0].mtu}, len(v.ports))})
 	var reads []*initiator.Op

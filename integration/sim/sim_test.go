@@ -26,13 +26,15 @@ var (
 	machinesFlag = flag.Bool("machines", false, "TestSeed, TestManySeeds: several nodes share a machine")
 	predictFlag  = flag.Bool("predict", false, "TestSeed, TestManySeeds: the predictions of status are tested")
 	racksFlag    = flag.Bool("racks", false, "TestSeed, TestManySeeds: racks and classes; also with -predict")
+	shelvesFlag  = flag.Bool("shelves", false, "TestSeed, TestManySeeds: volumes are on several shelves")
 	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
 // modes are the flags that shape a run.
-type modes struct{ recover, force, move, machines, stand, snap, clone, group, racks, predict bool }
+type modes struct{ recover, force, move, machines, stand, snap, clone, group, racks, predict, shelves bool }
 
 func (m modes) apply(o options) options {
+	o.shelves = o.shelves || m.shelves
 	if m.recover {
 		o.profile = refounded
 	}
@@ -79,7 +81,7 @@ func (m modes) apply(o options) options {
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
 	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag, *cloneFlag,
-		*groupFlag, *racksFlag, *predictFlag}.apply(o)
+		*groupFlag, *racksFlag, *predictFlag, *shelvesFlag}.apply(o)
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)
 }

@@ -112,6 +112,9 @@ func run(seed uint64, o options) *result {
 		r.flags += " -snap"
 	}
 	r.flags = cmp.Or(o.flags, r.flags)
+	if o.shelves {
+		r.flags += " -shelves"
+	}
 	if r.failure != "" {
 		r.timeline = w.tl.String()
 	}
@@ -177,6 +180,7 @@ func (w *world) play() {
 	}
 	w.planSnapshots()
 	w.planClones()
+	w.planShelves()
 	if w.script != nil {
 		w.script(w)
 	} else if w.shape.recovers {
