@@ -213,8 +213,7 @@ const settings = (v) =>
       : "Retention is set in the replica's cluster.",
     fields: linkFields(v.replication.interval_seconds, isReplica(v) && v.replication.retention),
     cli: (i) => clade("replication", "set", words(v), linkWords(i)),
-    run: (i) =>
-      request("PATCH", link(v), { body: { interval_seconds: Number(i.every), ...retentionOf(i) } }),
+    run: (i) => request("PATCH", link(v), { body: { interval_seconds: Number(i.every), ...retentionOf(i) } }),
   });
 
 /** @param {Volume} v */
