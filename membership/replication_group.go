@@ -28,9 +28,10 @@ func (r *Replication) GroupLinks(g *Group) (links []Link) {
 	return links
 }
 
-// checkNotReplicated returns an error if a group's members cannot change. g may be nil.
+// checkNotReplicated returns an error if a group's members cannot change. g may be nil. A stopped
+// link does not count: that of a lost member is never settled.
 func (r *Replication) checkNotReplicated(g *Group) error {
-	if len(r.GroupLinks(g)) == 0 {
+	if !slices.ContainsFunc(r.GroupLinks(g), func(l Link) bool { return !l.Stopped }) {
 		return nil
 	}
 	return fmt.Errorf("group %s is %w by replication, so its members cannot change; to end that: "+

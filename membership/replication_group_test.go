@@ -27,6 +27,8 @@ func TestTheMembersOfAReplicatedGroupAreFixed(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(back.Replication, m.s.Replication) {
 		t.Errorf("after a snapshot: %v, %v", back, err)
 	}
+	m.must(1, &ReplicationEdit{Version: 1, DropPeer: peer.ID}) // this stops the links
+	m.must(1, &GroupRemove{Group: 1, Volumes: []raid.VolumeID{2}})
 	newClusterAt(t, int(CapReplication), 3, 1).refuses(&ReplicationEdit{Links: links}, ErrFeature, "")
 }
 

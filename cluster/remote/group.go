@@ -229,6 +229,9 @@ func (x Groups) Stop(ctx context.Context, id membership.GroupID) error {
 		return err
 	}
 	for _, vol := range g.volumes {
+		if v := x.s.volumeStatus(ctx, vol); v != nil && (!v.Active || v.Health == "suspended") {
+			continue // the leader tells it, if it is ever served again
+		}
 		if err := x.s.Stop(ctx, vol); err != nil && !errors.Is(err, errNotReplicated) {
 			return err
 		}

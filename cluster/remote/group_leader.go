@@ -90,7 +90,8 @@ func (p *session) tend(st *membership.State, row *membership.Group, rows []*memb
 	}
 	p.with(rows[0].ID, func(l *linkState) {
 		if err != nil && l.group.err == nil && p.ctx.Err() == nil {
-			p.s.opt.Log.Warn("the replication of a group has failed, and will be retried", "group", row.Name, "err", err)
+			p.s.opt.Log.Warn("the replication of a group has failed, and will be retried",
+				"group", row.Name, "err", err)
 		}
 		if l.group = (groupState{err: err}); err != nil {
 			l.group.retryAt = time.Now().Add(groupBackoff)

@@ -115,7 +115,7 @@ func (s GroupReplication) Start(ctx context.Context, group string, spec api.Repl
 	for _, v := range membersOf(st, g) {
 		if x := v.Replication; x != nil && x.Group == "" {
 			return nil, false, fail(api.CodeExists, "to end that: "+report.LinkCommand(x, "stop"),
-				"volume %s (%s) is already replicated by itself", v.Address, v.Name)
+				"volume %s (%s) is already replicated separately", v.Address, v.Name)
 		}
 	}
 	id := membership.GroupID(g.ID)
@@ -210,7 +210,7 @@ func (s GroupReplication) Sync(ctx context.Context, group string) (*api.Result, 
 	return result, nil
 }
 
-// memberOfGroup refuses to replicate a group's member by itself.
+// memberOfGroup refuses to replicate one member of a group.
 func memberOfGroup(v *report.VolumeStatus, peer string) error {
 	return fail(api.CodeConflict, "replicate the whole group: "+refusal.Command("replication", "start", "--group",
 		v.Group, "--to", peer), "volume %s is a member of group %s", v.Address, v.Group)

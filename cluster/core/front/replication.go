@@ -41,8 +41,10 @@ func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	if local.NowMs == 0 {
 		return nil, blockmap.ErrBusy
 	}
-	if g := c.fr.Known.State.Groups.Of(c.v.ID); r.steps.Group != (replication.ID{}) && g.Busy() != nil {
-		return nil, g.Busy() // the final points would be from before and after the rollback
+	if r.steps.Group != (replication.ID{}) && r.steps.Op != replication.OpStop {
+		if err := c.fr.Known.State.Groups.Of(c.v.ID).Busy(); err != nil {
+			return nil, err // the final points would be from before and after the rollback
+		}
 	}
 	local.Open = r.steps.Rehearse != "" && len(c.fr.Clients.open(c.v)) > 0
 	if m := c.m; m != nil {

@@ -91,9 +91,10 @@ func orGroup(cmd *cobra.Command, run func(*cobra.Command, replicated) error) *co
 func onOne(t *Target, cmd *cobra.Command, find func(*report.LocalStatus, string) (*report.VolumeStatus, error),
 	run func(*cobra.Command, replicated) error) *cobra.Command {
 	cmd.Args = cli.ExactArgs(1)
-	cmd.RunE = about(t, find, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+	onVolume := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		return run(cmd, oneVolume(v))
-	})
+	}
+	cmd.RunE = about(t, find, onVolume)
 	return orGroup(cmd, run)
 }
 
