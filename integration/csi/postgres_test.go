@@ -81,8 +81,11 @@ func (d *database) check(committed int) error {
 	d.mount()
 	defer func() {
 		d.stop()
-		d.data.take(d.host)
-		d.log.take(d.host)
+		for _, v := range []*volume{d.data, d.log} {
+			// The server's processes may outlast pg_ctl for a moment.
+			wait.Until(v.t, v.name+" is unmounted", func() bool { return v.unpublish(d.host) == nil })
+			v.take(d.host)
+		}
 	}()
 	if err := d.start(); err != nil {
 		return err
