@@ -88,6 +88,9 @@ type Link struct {
 
 	Group LinkGroup `json:"group,omitzero"`
 
+	// ReplicaClass is the class that the primary's operator has named for the replica. CapClasses.
+	ReplicaClass DiskClass `json:"replica_class,omitempty"`
+
 	IntervalSeconds int64 `json:"interval_seconds"`
 	AlertSeconds    int64 `json:"alert_seconds,omitempty"` // 0: the default
 
@@ -268,6 +271,9 @@ func (f *Follow) apply(s *State, h Header, vol raid.VolumeID) Result {
 func (*ReplicationEdit) CommandType() string { return "replication" }
 
 func (c *ReplicationEdit) needs() Capability {
+	if c.Link != nil && c.Link.ReplicaClass != "" {
+		return CapClasses
+	}
 	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || c.Link != nil && c.Link.Group != (LinkGroup{}) {
 		return CapGroups
 	}

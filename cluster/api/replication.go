@@ -132,6 +132,7 @@ type ReplicationSpec struct {
 	IntervalSeconds int64      `json:"interval_seconds,omitempty" doc:"10 to 86400. Default: 60"`
 	AlertSeconds    int64      `json:"alert_seconds,omitempty" doc:"Default: two intervals plus a minute"`
 	Retention       *Retention `json:"retention,omitempty" doc:"For the replica. Default: 24 hourly, 7 daily"`
+	Class           string     `json:"class,omitempty" doc:"The replica's disk class. Default: the primary's"`
 }
 
 // ReplicationUpdate lists changes to this side of a link. Omitted properties keep their values.

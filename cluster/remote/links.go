@@ -42,7 +42,8 @@ func (s *Service) checkStart(ctx context.Context, spec api.ReplicationSpec, volu
 	if peer, err = s.peerNamed(ctx, spec.Peer); err != nil {
 		return nil, row, err
 	}
-	row = membership.Link{Peer: peer.ID, IntervalSeconds: spec.IntervalSeconds, AlertSeconds: spec.AlertSeconds}
+	row = membership.Link{Peer: peer.ID, IntervalSeconds: spec.IntervalSeconds, AlertSeconds: spec.AlertSeconds,
+		ReplicaClass: membership.DiskClass(spec.Class)}
 	if spec.Retention != nil {
 		row.Retention = membership.Retention(*spec.Retention)
 	}

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -214,7 +215,8 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 	}
 	if !row.Replica {
 		info.Offer = &offer{Name: v.Name, IntervalSeconds: row.IntervalSeconds, AlertSeconds: row.AlertSeconds,
-			Keep: replication.Retention(row.Retention)}
+			Keep: replication.Retention(row.Retention), Class: membership.NamedClass(string(row.ReplicaClass))}
+		info.Offer.Class.Name = cmp.Or(row.ReplicaClass, v.Choice.Class.Name)
 	} else if st.Has(membership.CapFollowPrimary) {
 		info.LabelsSum = labelsSum(inheritedLabels(v, row))
 	}

@@ -114,6 +114,9 @@ type offer struct {
 	Keep            replication.Retention `json:"keep"`
 	// Labels are sent only if the replica has other ones, because a message's size is limited.
 	Labels *membership.Labels `json:"labels,omitempty"`
+
+	// Class is the class that an operator has named for the replica, or else the primary's.
+	Class membership.VolumeClass `json:"class,omitzero"`
 }
 
 var (

@@ -89,7 +89,7 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	if err != nil {
 		return nil, err
 	}
-	layout, domain, err := report.ChooseLayout(status, nil, "")
+	layout, domain, err := report.ChooseLayoutIn(status, far.Offer.Class, nil, "")
 	if err != nil {
 		return nil, err
 	}
@@ -106,6 +106,7 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 			working = working.With(d.ID)
 		}
 	}
+	c.Class = far.Offer.Class // Prefer replaces the primary's class if this cluster lacks it
 	c.Prefer(st, working)
 	edit := &membership.ReplicationEdit{Version: st.Replication.Version, Link: row, Replica: c}
 	if far.Group != nil {

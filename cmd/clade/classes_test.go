@@ -59,3 +59,20 @@ func TestDiskClasses(t *testing.T) {
 	s.await("n1", "status", "clade volume migrate e7.1 --class hdd")
 	s.await("n1", "events", "changed its class from hdd to tape")
 }
+
+func TestTheClassOfAReplica(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "1GiB")
+	s.expect("dr", "disk add $WORK/tape --size 256MiB --class tape")
+	s.expect("prod", "disk set 1 --class tape")
+	s.expect("dr", "disk set 1 --class fast")
+	for _, volume := range []string{"inherits", "named", "misspelled"} {
+		s.expect("prod", "volume create "+volume+" --size 4MiB")
+	}
+	s.expect("prod", "replication start inherits --to dr")
+	s.expect("prod", "replication start named --to dr --class fast")
+	s.await("dr", "volume list --filter class=tape", "inherits")
+	s.await("dr", "volume list --filter class=fast", "named")
+	s.do("prod", "replication start misspelled --to dr --class fats") // the peer may decline after the command
+	s.await("prod", "replication status misspelled", "the classes are fast, tape, any")
+}

@@ -164,9 +164,10 @@ func newScript(t *testing.T) *script {
 	return &script{t: t, work: work, host: host, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000}), nodes: map[string]*daemon.Runtime{}}
 }
 
-// detectedClass matches the line with the class of a new disk, if that was not named. It depends on
-// the drive below the test's directory.
-var detectedClass = regexp.MustCompile(`(?m)^  class \w+ \((detected|guessed).*\n`)
+// detectedClass matches the class of a new disk in text and in JSON, if that was not named. It
+// depends on the drive below the test's directory.
+var detectedClass = regexp.MustCompile(`(?m)^  class \w+ \((detected|guessed).*\n|` +
+	`,\s+"class": "\w+",\s+"class_detected": true(,\s+"class_guessed": true)?`)
 
 // run executes one command line and returns what it prints, normalised, and its exit code unless that is 0.
 func (s *script) run(args []string) string {

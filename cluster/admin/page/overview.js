@@ -27,11 +27,11 @@ export function overviewPage(s) {
     el(
       "div",
       { class: "pair", "data-key": "pair" },
-      s.capacity.classes
+      s.classes
         ? el(
             "div",
             { class: "classes" },
-            s.capacity.classes.map((c) => capacity(c, c.class)),
+            s.classes.map((c) => capacity(c, c.class)),
           )
         : capacity(s.capacity),
       card(

@@ -23,7 +23,8 @@ func (s Classes) List(ctx context.Context) ([]api.Class, error) {
 	}
 	out, classes := []api.Class{}, report.Classes(st.Cluster.Disks)
 	for _, name := range classes.Names() {
-		class := api.Class{Name: string(name), Capacity: *capacityOf(st.Cluster.Capacity.Of(name))}
+		capacity := st.Cluster.Classes.Of(name, st.Cluster.Capacity)
+		class := api.Class{Name: string(name), Capacity: *capacityOf(capacity)}
 		for _, id := range classes.Disks(name) {
 			class.Disks = append(class.Disks, uint32(id))
 		}
@@ -71,6 +72,18 @@ func CheckVolumeClass(s *report.Status, class string) error {
 		return invalid("%v", err)
 	}
 	return nil
+}
+
+// checkReplicaClass is CheckVolumeClass for a class of another cluster, which checks whether
+// the class exists.
+func checkReplicaClass(s *report.Status, class string) error {
+	switch class {
+	case "":
+		return nil
+	case api.ClassAny:
+		return checkHasClasses(s)
+	}
+	return checkDiskClass(s, class)
 }
 
 func checkHasClasses(s *report.Status) error {

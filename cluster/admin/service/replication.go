@@ -146,6 +146,9 @@ func (r *Replication) Start(ctx context.Context, volume string, spec api.Replica
 	if _, err := findPeer(st, spec.Peer); err != nil {
 		return nil, false, err
 	}
+	if err := checkReplicaClass(&st.Cluster, spec.Class); err != nil {
+		return nil, false, err
+	}
 	if x := v.Replication; v.Group != "" && (x == nil || x.Group != "") {
 		return nil, false, memberOfGroup(v, spec.Peer)
 	}

@@ -36,17 +36,7 @@ type Capacity struct {
 
 	Holders []Holder `json:"holders"` // in the order in which they are released
 
-	Classes []ClassCapacity `json:"classes,omitempty"` // only if there are several
-}
-
-// Of returns the capacity of a class. That of the cluster stands for its only class, and for any.
-func (c *Capacity) Of(class membership.DiskClass) *Capacity {
-	for i := range c.Classes {
-		if c.Classes[i].Class == class {
-			return &c.Classes[i].Capacity
-		}
-	}
-	return c
+	Classes ClassCapacities `json:"-"` // Status.Classes, for the verdicts that are added later
 }
 
 // Text summarizes the capacity in one line.

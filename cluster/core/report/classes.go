@@ -88,6 +88,19 @@ type ClassCapacity struct {
 	Capacity
 }
 
+// ClassCapacities lists the capacity of each class, sorted by name.
+type ClassCapacities []ClassCapacity
+
+// Of returns the capacity of a class. That of the cluster stands for its only class, and for any.
+func (l ClassCapacities) Of(class membership.DiskClass, cluster *Capacity) *Capacity {
+	for i := range l {
+		if l[i].Class == class {
+			return &l[i].Capacity
+		}
+	}
+	return cluster
+}
+
 // addClassCapacities divides the capacity by class, if there are several (P6).
 func (w *View) addClassCapacities(out *Status) {
 	names := Classes(out.Disks).Names()
@@ -95,8 +108,9 @@ func (w *View) addClassCapacities(out *Status) {
 		return
 	}
 	for _, class := range names {
-		out.Capacity.Classes = append(out.Capacity.Classes, ClassCapacity{class, w.classCapacity(out, class)})
+		out.Classes = append(out.Classes, ClassCapacity{class, w.classCapacity(out, class)})
 	}
+	out.Capacity.Classes = out.Classes
 }
 
 func (w *View) classCapacity(out *Status, class membership.DiskClass) (c Capacity) {

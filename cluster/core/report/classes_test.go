@@ -26,7 +26,7 @@ func mixedCluster() *View {
 
 func TestCapacityIsPerClass(t *testing.T) {
 	s := fullStatus(mixedCluster())
-	ssd, hdd := s.Capacity.Of("ssd"), s.Capacity.Of("hdd")
+	ssd, hdd := s.Classes.Of("ssd", s.Capacity), s.Classes.Of("hdd", s.Capacity)
 	if ssd.Text() != "84 GiB usable of 126 GiB raw: 80 GiB allocated (0 B written), 4.0 GiB free; 80 GiB provisioned" {
 		t.Errorf("ssd: %s", ssd.Text())
 	}

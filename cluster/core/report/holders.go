@@ -149,7 +149,7 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 	if 100*usedMiB <= roomUrgentPercent*allMiB || allMiB == 0 {
 		return
 	}
-	c, key, subject := s.Capacity.Of(class), CapacityKey, "the cluster"
+	c, key, subject := s.Classes.Of(class, s.Capacity), CapacityKey, "the cluster"
 	do := "add disks (clade disk add), or delete volumes or snapshots"
 	if class != "" {
 		key, subject = key+"-"+string(class), "class "+string(class)

@@ -118,12 +118,12 @@ func onDisks(v *membership.Volume, bytes uint64) float64 {
 func (s *Status) poolProblems() {
 	var much, soon []Problem
 	advice := map[*Capacity]string{s.Capacity: s.Capacity.holderAdvice()}
-	for i := range s.Capacity.Classes {
-		c := &s.Capacity.Classes[i]
+	for i := range s.Classes {
+		c := &s.Classes[i]
 		advice[&c.Capacity] = c.holderAdvice()
 		capacityProblem(s, c.Class)
 	}
-	if len(s.Capacity.Classes) == 0 {
+	if len(s.Classes) == 0 {
 		capacityProblem(s, "")
 	}
 	for i := range s.Volumes {
@@ -135,8 +135,8 @@ func (s *Status) poolProblems() {
 		}
 		key, do := volumeKey(v.ID)+"-room-", "add disks (clade disk add), or delete a volume"
 		space := s.Capacity
-		if v.ClassNamed && space.Of(v.Class) != space {
-			space = space.Of(v.Class)
+		if v.ClassNamed && s.Classes.Of(v.Class, nil) != nil {
+			space = s.Classes.Of(v.Class, nil)
 			do = fmt.Sprintf("add disks of class %s (clade disk add), let it use all disks (%s), or delete a volume",
 				v.Class, refusal.Command("volume", "migrate", v.Address, "--class", "any"))
 		}

@@ -36,7 +36,8 @@ type Status struct {
 	Notices []Problem `json:"notices"`
 	Stats   Stats     `json:"stats"`
 
-	Capacity *Capacity `json:"capacity,omitempty"` // nil: the node's release does not report it
+	Capacity *Capacity       `json:"capacity,omitempty"` // nil: the node's release does not report it
+	Classes  ClassCapacities `json:"classes,omitempty"`  // only if there are several
 
 	DefaultAccess string `json:"default_access,omitempty"` // of new volumes: open or nobody
 

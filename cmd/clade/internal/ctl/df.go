@@ -18,7 +18,8 @@ import (
 // spaceUsage is what 'clade df' prints as JSON.
 type spaceUsage struct {
 	*report.Capacity
-	Volumes []volumeSpace `json:"volumes"`
+	Classes report.ClassCapacities `json:"classes,omitempty"`
+	Volumes []volumeSpace          `json:"volumes"`
 }
 
 type volumeSpace struct {
@@ -61,7 +62,7 @@ what deleting a snapshot would free.`,
 			if s.Capacity == nil {
 				return notReported(s, "capacity")
 			}
-			out := spaceUsage{s.Capacity, make([]volumeSpace, len(s.Volumes))}
+			out := spaceUsage{s.Capacity, s.Classes, make([]volumeSpace, len(s.Volumes))}
 			for i, v := range byAddress(s.Volumes) {
 				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
 					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes, v.Class}
@@ -175,10 +176,10 @@ func printCapacity(w io.Writer, s *report.LocalStatus) {
 		}
 		fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
 	}
-	if len(c.Classes) == 0 {
+	if len(s.Classes) == 0 {
 		line("capacity", c)
 	}
-	for i := range c.Classes {
-		line("capacity of class "+string(c.Classes[i].Class), &c.Classes[i].Capacity)
+	for i := range s.Classes {
+		line("capacity of class "+string(s.Classes[i].Class), &s.Classes[i].Capacity)
 	}
 }

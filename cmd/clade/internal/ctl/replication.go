@@ -87,14 +87,14 @@ func changesRetention(u api.ReplicationUpdate) bool {
 }
 
 func replicationStartCommand(t *Target) *cobra.Command {
-	var peer string
+	var peer, class string
 	settings := linkSettings{every: 60}
 	start := func(cmd *cobra.Command, it replicated) error {
 		if settings.every == 0 { // in the API, 0 is the default
 			return cli.WrongUsage(cmd, "--every 0s: choose 10s to 24h")
 		}
 		spec := api.ReplicationSpec{
-			Peer: peer, IntervalSeconds: int64(settings.every), AlertSeconds: int64(settings.alert)}
+			Peer: peer, Class: class, IntervalSeconds: int64(settings.every), AlertSeconds: int64(settings.alert)}
 		if changesRetention(settings.given(cmd)) {
 			spec.Retention = &settings.keep
 		}
@@ -132,6 +132,7 @@ consistent state of them. The group's members cannot change while it is replicat
 	}
 	onOne(t, cmd, findVolume, start)
 	cmd.Flags().StringVar(&peer, "to", "", "the peer that gets the replica")
+	cmd.Flags().StringVar(&class, "class", "", "the replica's disk class (default: the volume's, if the peer has it)")
 	_ = cmd.MarkFlagRequired("to") // fails only for a flag that does not exist
 	completeFlag(cmd, "to", "PEER")
 	settings.addFlags(cmd)
