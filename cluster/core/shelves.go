@@ -3,7 +3,6 @@ package core
 import (
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 
 	"clade/cluster/core/front"
@@ -53,7 +52,7 @@ func (d *shelfDuty) step(nowNs int64, s *membership.State) {
 	}
 	if shelfConflicts(d.san, nowNs).NeedsShelf(s) {
 		d.nextAutoNs = nowNs + autoShelfAgainNs
-		random := rand.NewPCG(d.out.ids.next(), uint64(nowNs)).Uint64()
+		random := d.out.ids.next() * 0x9E3779B97F4A7C15 >> 32 // the upper half of an id is Options.Seed
 		_, _ = d.out.propose(&membership.ShelfSeek{Number: membership.PickShelf(random, s.Addresses().Watched()),
 			Auto: true})
 	}

@@ -37,7 +37,7 @@ func TestFurtherShelves(t *testing.T) {
 
 	h := openHost(t, l)
 	loads, checks := []*verifyingLoad{}, []func(){}
-	for _, number := range []string{"7", "31207", "8"} {
+	for _, number := range []string{"31207", "8", "7"} {
 		var shelf api.Shelf
 		must(t, json.Unmarshal([]byte(run("shelf add --json "+number, "active")), &shelf))
 		if number != "7" {

@@ -22,7 +22,8 @@ func Judge(w *View) *Status {
 		SectorCount: s.SectorCount,
 		Self:        w.Self, Leader: w.Leader, LeaderName: nodeName(s, w.Leader), LeaseValid: w.LeaseValid,
 		LeaseLeastNs: w.LeaseLeastNs, Stats: w.Stats,
-		Addressing: w.addressing(s), Problems: []Problem{}, Notices: []Problem{}}
+		Problems: []Problem{}, Notices: []Problem{}}
+	w.Conflicts.addShelves(s, out)
 	w.nodes(out)
 	w.disks(out)
 	working := w.Working()

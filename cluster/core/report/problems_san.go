@@ -200,7 +200,7 @@ func nodeNames(nodes []*NodeStatus) string {
 func (w *View) otherProblems(out *Status) {
 	for i := range out.Volumes {
 		v := &out.Volumes[i]
-		for _, o := range w.Others {
+		for _, o := range w.Conflicts.Others {
 			if o.Slot == v.Slot {
 				out.add("taken-"+v.Address, "stop that target immediately, or change its address; to see both from "+
 					"a host: "+

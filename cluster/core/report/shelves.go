@@ -15,17 +15,6 @@ const fewSlots = 32
 const AddShelfAdvice = "update all CSI drivers and fence agents to this release, then run: clade shelf add, " +
 	"or: clade shelf auto on"
 
-// Addressing is the part of the status that says which slots there are. Earlier releases report
-// only TakenSlots: see Slots.
-type Addressing struct {
-	// Other targets on the SAN answer as these slots.
-	TakenSlots []int `json:"taken_slots,omitempty"`
-	// The claimed shelves by index, then those that are being claimed, then rejected ones.
-	Shelves     []api.Shelf     `json:"shelves,omitempty"`
-	AutoShelves bool            `json:"auto_shelves,omitempty"`
-	NewestSlot  membership.Slot `json:"newest_slot,omitempty"` // see membership.Shelves.Newest
-}
-
 // Conflicts says who else on the SAN uses the cluster's shelves.
 type Conflicts struct {
 	Rivals []uint16      // shelves that another cluster has too
@@ -100,8 +89,9 @@ func (c Conflicts) NeedsShelf(s *membership.State) bool {
 	return free < fewSlots && used+free < membership.MaxVolumes && len(shelves) < membership.MaxShelves
 }
 
-func (c Conflicts) addressing(s *membership.State) Addressing {
-	out := Addressing{Shelves: c.shelves(s), AutoShelves: s.Shelves.Auto, NewestSlot: s.Shelves.Newest}
+// addShelves says in a status which slots there are.
+func (c Conflicts) addShelves(s *membership.State, out *Status) {
+	out.Shelves, out.AutoShelves, out.NewestSlot = c.shelves(s), s.Shelves.Auto, s.Shelves.Newest
 	for _, x := range s.Shelves.Searches {
 		out.Shelves = append(out.Shelves, api.Shelf{Number: int(x.Number), State: api.ShelfClaiming})
 	}
@@ -113,7 +103,6 @@ func (c Conflicts) addressing(s *membership.State) Addressing {
 		out.TakenSlots = append(out.TakenSlots, int(o.Slot))
 	}
 	slices.Sort(out.TakenSlots)
-	return out
 }
 
 // problems reports conflicts on shelves, and a shortage of addresses.

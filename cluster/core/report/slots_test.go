@@ -24,7 +24,7 @@ func withVolumes(t *testing.T, further, volumes int) *Status {
 		s.Volumes, s.Shelves.Newest = append(s.Volumes, &membership.Volume{Slot: slot}), slot
 		out.Volumes = append(out.Volumes, VolumeStatus{ID: raid.VolumeID(n + 1), Slot: slot})
 	}
-	out.Addressing = Conflicts{}.addressing(s)
+	Conflicts{}.addShelves(s, out)
 	Conflicts{}.problems(s, out)
 	return out
 }

@@ -30,7 +30,15 @@ type Status struct {
 	Volumes      []VolumeStatus `json:"volumes"`
 	Applied      uint64         `json:"applied"` // index of the last command in Raft's log that this status shows
 	Hosts        []HostStatus   `json:"hosts"`
-	Addressing
+
+	// Other targets on the SAN answer as these slots.
+	TakenSlots []int `json:"taken_slots,omitempty"`
+	// The claimed shelves by index, then those that are being claimed, then rejected ones. Earlier
+	// releases do not report them: see SlotsOf.
+	Shelves     []api.Shelf     `json:"shelves,omitempty"`
+	AutoShelves bool            `json:"auto_shelves,omitempty"`
+	NewestSlot  membership.Slot `json:"newest_slot,omitempty"` // see membership.Shelves.Newest
+
 	Problems []Problem `json:"problems"` // each breaks HEALTHY
 	// Lasting weaknesses that an operator chose: shown, but HEALTHY.
 	Notices []Problem `json:"notices"`

@@ -33,10 +33,10 @@ type View struct {
 
 	BeatsPerSecond int // that nodes send when all is well
 
-	Paths   int           // number of SAN paths
-	Volumes []KnownVolume // what else is known of each of State.Volumes, in the same order
-	Conflicts
-	Plan9 []aoe.MAC // hosts that lose data at the next long stall
+	Paths     int           // number of SAN paths
+	Volumes   []KnownVolume // what else is known of each of State.Volumes, in the same order
+	Conflicts Conflicts
+	Plan9     []aoe.MAC // hosts that lose data at the next long stall
 
 	WallMs int64 // this node's wall clock
 	News   News

@@ -97,8 +97,8 @@ func checkSlotFlag(cmd *cobra.Command, slot int) error {
 	return nil
 }
 
-// checkSlotFlag also refuses a slot of a shelf that this cluster does not have.
-func (t *Target) checkSlotFlag(cmd *cobra.Command, slot int) error {
+// checkClusterSlot also refuses a slot of a shelf that this cluster does not have.
+func checkClusterSlot(cmd *cobra.Command, t *Target, slot int) error {
 	if err := checkSlotFlag(cmd, slot); err != nil || slot <= membership.MaxMinor {
 		return err
 	}
@@ -137,9 +137,9 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 				}
 				spec.Number = &number
 			}
-			shelf, err := t.addShelf(cmd.Context(), spec)
+			shelf, err := addShelf(cmd.Context(), t, spec)
 			if err == nil && shelf.State == api.ShelfClaiming && !noWait {
-				shelf, err = t.awaitShelf(cmd, shelf)
+				shelf, err = awaitShelf(cmd, t, shelf)
 			}
 			if err != nil {
 				return err
@@ -151,7 +151,7 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 	return cmd
 }
 
-func (t *Target) addShelf(ctx context.Context, spec api.ShelfSpec) (shelf *api.Shelf, _ error) {
+func addShelf(ctx context.Context, t *Target, spec api.ShelfSpec) (shelf *api.Shelf, _ error) {
 	err := t.do(func(c *client.Client) (err error) {
 		shelf, err = client.ShelvesOf(c).Add(ctx, spec)
 		return err
@@ -162,13 +162,13 @@ func (t *Target) addShelf(ctx context.Context, spec api.ShelfSpec) (shelf *api.S
 // shelfWaits is how many requests of about half a minute wait for a shelf.
 const shelfWaits = 4
 
-func (t *Target) awaitShelf(cmd *cobra.Command, shelf *api.Shelf) (*api.Shelf, error) {
+func awaitShelf(cmd *cobra.Command, t *Target, shelf *api.Shelf) (*api.Shelf, error) {
 	if !t.JSON {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Searching the SAN for other users of shelf %d. This takes 30 seconds.\n%s\n",
 			shelf.Number, updateClientsFirst)
 	}
 	for range shelfWaits {
-		now, err := t.addShelf(cmd.Context(), api.ShelfSpec{Number: &shelf.Number})
+		now, err := addShelf(cmd.Context(), t, api.ShelfSpec{Number: &shelf.Number})
 		if err != nil || now.State != api.ShelfClaiming {
 			return now, err
 		}
@@ -236,7 +236,7 @@ cluster adds a shelf with a random number whenever fewer than 32 slots are free.
 					return cli.WrongUsage(cmd, "unknown setting %.40q: choose on or off", args[0])
 				}
 			}
-			now, err := t.changeSettings(cmd.Context(), change)
+			now, err := changeSettings(cmd.Context(), t, change)
 			if err != nil {
 				return err
 			}

@@ -91,7 +91,7 @@ Existing volumes do not change. --access and --attach override the setting for o
 					return cli.WrongUsage(cmd, "unknown access %.40q: choose open or nobody", args[0])
 				}
 			}
-			now, err := t.changeSettings(cmd.Context(), change)
+			now, err := changeSettings(cmd.Context(), t, change)
 			if err != nil {
 				return err
 			}
@@ -105,7 +105,7 @@ Existing volumes do not change. --access and --attach override the setting for o
 }
 
 // changeSettings returns the cluster's settings after a change. An empty change only reads them.
-func (t *Target) changeSettings(ctx context.Context, change api.Settings) (now *api.Settings, _ error) {
+func changeSettings(ctx context.Context, t *Target, change api.Settings) (now *api.Settings, _ error) {
 	err := t.do(func(c *client.Client) (err error) {
 		if change == (api.Settings{}) {
 			now, err = c.Settings().Get(ctx)
