@@ -73,9 +73,9 @@ race-build:
 	CGO_ENABLED=1 $(GO) build -race -o bin/clade-race ./cmd/clade
 	@CGO_ENABLED=1 $(GO) list -race -test -export $(packages-io) >/dev/null # compiles the tests without linking them
 
-sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots, CLONE=1: they have clones, SHELVES=1: they have several shelves, RACKS=1: they have racks and classes, PREDICT=1: what status promises is tried
-	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); \
-	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) -start $(START) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); fi
+sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots, CLONE=1: they have clones, GROUP=1: their volumes form a group, SHELVES=1: they have several shelves, RACKS=1: they have racks and classes, PREDICT=1: what status promises is tried
+	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(GROUP),-group) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); \
+	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) -start $(START) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(GROUP),-group) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); fi
 
 sim-hashes: SEEDS = 50
 sim-hashes: ## show that a refactoring changed no behaviour: the simulator's effect hashes at REF=commit against this tree (SEEDS=50)

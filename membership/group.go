@@ -321,8 +321,15 @@ func (c *GroupRemove) apply(s *State, _ Header) Result {
 	if err := s.Replication.checkNotReplicated(g); err != nil {
 		return Result{Err: err}
 	}
-	if g.Rollback != nil && !c.Force {
-		return void("%w; if a member is lost, remove it with --force", g.Busy())
+	for _, vol := range c.Volumes {
+		switch r := g.Rollback; {
+		case r == nil:
+		case !c.Force:
+			return void("%w; if a member is lost, remove it with --force", g.Busy())
+		case !slices.Contains(r.Pending, vol): // it would lose its undo snapshot
+			return void("volume %s has been rolled back, and can be removed when the other members have: %w",
+				s.VolumeName(vol), g.Busy())
+		}
 	}
 	s.Groups.leave(g, c.Volumes)
 	return Result{}

@@ -156,6 +156,7 @@ func TestAGroupStaysClosedUntilAllAreRolledBack(t *testing.T) {
 	m.must(1, &MemberRolledBack{Vol: 1, Undo: undo})
 	for _, c := range []Body{&SetDelete{Set: set}, &GroupDelete{Group: 1, Sets: true}, m.deletion(1),
 		&GroupAdd{Group: 1}, &GroupRemove{Group: 1, Volumes: []raid.VolumeID{2}},
+		&GroupRemove{Group: 1, Volumes: []raid.VolumeID{1}, Force: true},
 		&SetBegin{Volumes: []raid.VolumeID{1}, Name: "b", Kind: SetManual}} {
 		m.refuses(c, ErrInUse, "rollback")
 	}

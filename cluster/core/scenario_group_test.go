@@ -166,6 +166,11 @@ func TestAFailedSetLeavesNothingBehind(t *testing.T) {
 		t.Errorf("with a silent member: %+v", r)
 	}
 	l.stored()
+	epoch := l.box(1).node.State().Volume(l.vols[0]).Data.Epoch
+	l.must(1, &membership.Handoff{Vol: l.vols[0], Epoch: epoch, Rest: true})
+	if r := l.start(2, taking("a"))(); !strings.Contains(r.Err, "clade site on") {
+		t.Errorf("while the site is off: %+v", r)
+	}
 }
 
 // TestAHoldEndsWithoutTheLeader, and the next leader aborts the set and takes another one.

@@ -144,7 +144,7 @@ const copyShift = 24
 
 // fill overwrites the second half of the first member again and again, so that its sets need space.
 func (a *application) fill() {
-	again := func() { a.w.sched.after(a.rnd.delay(30*ms), a.fill) }
+	again := func() { a.w.sched.after(a.rnd.delay(15*ms), a.fill) }
 	switch {
 	case a.w.inject.stopped:
 	case a.stopped:
@@ -178,6 +178,7 @@ type capture struct {
 	image  image
 	copied int // the latest step that a copy in it depends on
 	sound  bool
+	void   bool // it must not become ready
 }
 
 // inspect reads the members of a capture that are still unknown, and judges it when it has all. A

@@ -25,12 +25,13 @@ func grouping(s *shape) {
 	}
 	s.volumes = nil
 	for slot := range membership.Slot(pick(r, 2, 2, membersMax)) {
-		v.slot, v.grouped, v.thin, v.extentMiB, v.sizeMiB = slot, true, r.chance(0.6), uint32(v.k), v.k
+		v.slot, v.grouped, v.thin, v.extentMiB, v.sizeMiB = slot, true, v.tight || r.chance(0.6), uint32(v.k), v.k
 		s.volumes = append(s.volumes, v)
 	}
 	s.initiators = slices.Repeat([]initiatorShape{{mode: initiator.ModeLibrary, mtu: 9000}}, 3) // see application
 	s.damage, s.spares, s.spareNs, s.safetyNs, s.afterNs = false, 0, 0, 2*second, 50*ms
 	s.ether.dup, s.ether.late = 0, 0 // AoE executes a late duplicate of a write again, and that is no step
+	s.cacheBytes = raid.BlockBytes   // so that writes wait in the map for the rest of their blocks
 	s.faultEachNs = r.between(400, 3000) * ms
 	s.rates = [faultKinds]float64{faultCrash: 0.5, faultCrashNoProof: 0.2, faultPower: 0.4, faultPowerAll: 0.05,
 		faultPartition: 0.3, faultCutOneWay: 0.3, faultReset: 0.3, faultPause: 0.6, faultFreeze: 0.3,
@@ -53,6 +54,10 @@ type grouper struct {
 	rollback *capture
 	cloned   bool
 
+	full      bool // writes wait for space
+	takenFull bool // a set was requested then
+
+	messages groupMessages
 	groupCheck
 }
 
@@ -61,7 +66,7 @@ const theGroup membership.GroupID = 1
 // testGroups returns the script of a run with -group.
 func testGroups(separate bool) func(*world) {
 	return func(w *world) {
-		g := &grouper{w: w, rnd: newRandom(w.shape.seed, "grouper"), separate: separate}
+		g := &grouper{w: w, rnd: newRandom(w.shape.seed, "grouper"), separate: separate, messages: newGroupMessages()}
 		g.captures, g.deleted = map[membership.SetID]*capture{}, map[membership.SetID]bool{}
 		w.lasting = map[membership.Slot]uint32{}
 		for slot := range membership.Slot(2 * len(w.shape.volumes)) { // the second half is for clones
@@ -76,6 +81,15 @@ func testGroups(separate bool) func(*world) {
 			w.await("each disk has a backup of the group", 5*second, func() bool { return w.copied(at) })
 		}
 		g.app, w.operator.grouper = newApplication(w), g
+		w.inject.calm = true // a set that begins provokes faults
+		if !separate {
+			g.tryUnforcedRollback()
+		}
+		if w.shape.volumes[0].tight { // there is something to give way
+			w.operate("group_schedule", &membership.GroupSchedule{Group: theGroup,
+				Schedule: membership.SetSchedule{Hourly: 5}})
+		}
+		w.inject.calm = false
 		g.tick()
 		w.inject.start()
 		if w.shape.recovers {
@@ -84,6 +98,27 @@ func testGroups(separate bool) func(*world) {
 			w.sleep(w.shape.safetyNs)
 		}
 	}
+}
+
+// await sends a request while no faults occur, and returns the answer.
+func (g *grouper) await(q groups.Request) (reply wire.AdminReply) {
+	g.ask(g.w.newestState(), string(q.Op), wire.AdminRequest{Kind: wire.KindGroup, Group: &q},
+		func(r wire.AdminReply) { reply = r })
+	g.w.await("an answer", 11*second, func() bool { return g.asked == nil })
+	return reply
+}
+
+// tryUnforcedRollback asks for a rollback while the application runs, which must be refused.
+func (g *grouper) tryUnforcedRollback() {
+	g.w.await("the application has written", 5*second, func() bool { return g.app.done > 0 })
+	set := g.await(groups.Request{Op: groups.Take, Group: theGroup, Name: "first"}).Set
+	if set == nil {
+		return
+	}
+	if r := g.await(groups.Request{Op: groups.Rollback, Set: set.ID}); r.Code != refusal.InUse {
+		g.w.fail("G12: a rollback under a running application ends with %q", r.Err)
+	}
+	g.delete(g.w.newestState(), set.ID)
 }
 
 // tick advances the wall clocks quickly, so that schedules have work, and does what is due.
@@ -101,6 +136,9 @@ func (g *grouper) tick() {
 	}
 	g.app.hurried = false
 	g.inspectNew(s)
+	if g.full = w.shape.volumes[0].tight && w.anyFull(); g.full {
+		w.count.hit("disks full")
+	}
 	switch {
 	case g.asked != nil && !g.asked.dead:
 	case w.inject.stopped:
@@ -138,6 +176,7 @@ func (g *grouper) change(s *membership.State) {
 		}
 	}
 	switch x := g.rnd.IntN(20); {
+	case g.w.shape.volumes[0].tight && !g.rnd.chance(0.1): // scheduled sets fill the disks
 	case target != nil && x < 3:
 		g.delete(s, target.set)
 	case target != nil && x < 5 && g.rollback == nil && s.Groups.Set(target.set).Group == theGroup:
@@ -146,7 +185,8 @@ func (g *grouper) change(s *membership.State) {
 		g.clone(s, target)
 	case x == 6:
 		keep := membership.SetSchedule{Hourly: uint16(g.rnd.IntN(3)), Wait: g.rnd.chance(0.3)}
-		g.ask(s, "schedule", proposal("group_schedule", &membership.GroupSchedule{Group: theGroup, Schedule: keep}), nil)
+		c := &membership.GroupSchedule{Group: theGroup, Schedule: keep}
+		g.ask(s, "schedule", proposal("group_schedule", c), nil)
 	case x < 16:
 		g.take(s, groups.Request{Group: theGroup})
 	case x == 16: // two sets compete for the volumes
@@ -160,7 +200,7 @@ func (g *grouper) take(s *membership.State, q groups.Request) {
 	q.Op, q.Name = groups.Take, fmt.Sprint("s", g.number)
 	g.ask(s, "take "+q.Name, wire.AdminRequest{Kind: wire.KindGroup, Group: &q}, func(r wire.AdminReply) {
 		switch {
-		case r.Err == "" && !g.w.history.uncopied:
+		case r.Err == "":
 			g.promised = append(g.promised, r.Set)
 		case r.Code == refusal.Exists:
 			g.w.fail("set %s: %s", q.Name, r.Err)
@@ -195,8 +235,19 @@ func (g *grouper) delete(s *membership.State, id membership.SetID) {
 	g.ask(s, "delete "+id.String(), proposal("set_delete", &membership.SetDelete{Set: id}), nil)
 }
 
-// makeRoom deletes sets once the faults are over, in a run whose disks may be full.
+// makeRoom deletes sets once the faults are over, in a run whose disks may be full. If they are, it
+// first takes another set.
 func (g *grouper) makeRoom(s *membership.State) {
+	if g.full && !g.takenFull {
+		g.takenFull = true
+		q := &groups.Request{Op: groups.Take, Group: theGroup, Name: "full"}
+		g.ask(s, "take "+q.Name, wire.AdminRequest{Kind: wire.KindGroup, Group: q}, func(r wire.AdminReply) {
+			if r.Err != "" {
+				g.w.fail("G10: on full disks: %s", r.Err)
+			}
+		})
+		return
+	}
 	pins := s.Groups.Pins(s.Volumes)
 	for _, set := range s.Groups.Sets {
 		if g.w.shape.volumes[0].tight && pins[set.ID] == nil {
@@ -218,7 +269,7 @@ func (g *grouper) rollBack(target *capture) {
 			return
 		}
 		q := &groups.Request{Op: groups.Rollback, Set: target.set, Force: true}
-		g.ask(s, "roll back to "+target.name, wire.AdminRequest{Kind: wire.KindGroup, Group: q}, func(r wire.AdminReply) {
+		g.ask(s, "restore "+target.name, wire.AdminRequest{Kind: wire.KindGroup, Group: q}, func(r wire.AdminReply) {
 			if r.Code != refusal.NoAnswer {
 				g.w.sched.after(lateFramesNs, g.resume)
 			}
@@ -242,18 +293,22 @@ func (g *grouper) clone(s *membership.State, of *capture) {
 		c.Clones = append(c.Clones, membership.MemberClone{Parent: vol,
 			Volume: membership.Create{Slot: slot, Name: fmt.Sprint("c", slot)}})
 	}
-	g.cloned = true
+	if g.cloned = g.rnd.chance(0.7); !g.cloned { // the last clone cannot be created
+		c.Clones[len(c.Clones)-1].Volume.Name = "v0"
+	}
 	g.ask(s, "clone "+of.name, proposal("group_clone", c), nil)
 }
 
-// disturb delays and repeats the coordinator's messages, which a change of relays can do. It
-// reports whether it has taken charge of a message.
+// disturb checks a message of the group protocol, and reports whether it is not to be sent now.
 func (g *grouper) disturb(p *process, m core.PeerOut) bool {
-	if m.Msg.GroupOrder == nil && m.Msg.GroupReport == nil || g.w.inject.stopped || !g.rnd.chance(0.15) {
+	if m.Msg.GroupOrder == nil && m.Msg.GroupReport == nil {
 		return false
 	}
-	p.after(g.rnd.delay(pick(g.rnd, ms, 10*ms, 10*ms, 200*ms)), func() { p.sendPeer(m) })
-	return g.rnd.chance(0.7)
+	g.messages.check(p, m)
+	if r := m.Msg.GroupReport; r != nil && r.Order.Step == groups.Release {
+		g.provoke(0.03)
+	}
+	return !g.w.inject.stopped && g.messages.disturb(p, g.rnd, m)
 }
 
 // provoke may cause a fault while a set is taken or a rollback runs.

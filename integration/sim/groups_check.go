@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/core"
 	"clade/membership"
 	"clade/raid/blockmap"
 )
@@ -12,13 +13,14 @@ import (
 type groupCheck struct {
 	cluster membership.UUID // and applied identify the newest state that it has followed
 	applied uint64
+	ready   []*membership.Set // in that state
 
 	captures map[membership.SetID]*capture // all sets that were ever begun; only for lookups
 	unread   []*capture
 	undo     *capture // of the rollback that has been decided, until it has finished
 	clones   *capture
 
-	promised []*membership.Set         // reported as taken
+	promised []*membership.Set         // reported as taken, or ready when a recovery forgot them
 	refused  []string                  // names that were reported as not taken
 	deleted  map[membership.SetID]bool // their deletion was requested
 }
@@ -29,7 +31,13 @@ const holdLimitNs = 200 * ms
 // afterStep follows the state of a process that has just had its turn, and checks its holds.
 func (g *grouper) afterStep(p *process, thorough bool) {
 	if s := p.node.State(); s.Groups.Group(theGroup) != nil && (s.ID() != g.cluster || s.Applied > g.applied) {
-		g.cluster, g.applied = s.ID(), s.Applied
+		for _, set := range g.ready {
+			if s.Groups.Forgotten(set.ID) {
+				g.promised = append(g.promised, set)
+				g.w.count.hit("set forgotten by a recovery")
+			}
+		}
+		g.cluster, g.applied, g.ready = s.ID(), s.Applied, s.Groups.Sets
 		g.followSets(s)
 		g.followRollback(s)
 		g.followClones(s)
@@ -51,6 +59,9 @@ func (g *grouper) afterStep(p *process, thorough bool) {
 // followSets notes which steps a set may show: it is cut after its row exists, and before it is
 // ready.
 func (g *grouper) followSets(s *membership.State) {
+	if len(s.Groups.Taking) > 1 { // all sets have the same volumes
+		g.w.fail("G7: %d sets are being taken", len(s.Groups.Taking))
+	}
 	for _, set := range slices.Concat(s.Groups.Taking, s.Groups.Sets) {
 		c := g.captures[set.ID]
 		if c == nil && set.Kind != membership.SetUndo {
@@ -58,7 +69,12 @@ func (g *grouper) followSets(s *membership.State) {
 			g.w.count.hit("set begun")
 			g.provoke(0.15)
 		}
-		if c != nil && c.to < 0 && s.Groups.Set(set.ID) != nil {
+		if s.Groups.Begun(set.ID) != nil {
+			c.void = c.void || g.messages.moved(s, set)
+		} else if c != nil && c.to < 0 {
+			if c.void {
+				g.w.fail("G4: set %s is ready although a member has changed its owner since the cut", set.Name)
+			}
 			c.to, g.unread = g.app.sent(), append(g.unread, c)
 			g.w.count.hit(fmt.Sprint("set ready: ", set.Kind))
 		}
@@ -69,7 +85,8 @@ func (g *grouper) followSets(s *membership.State) {
 }
 
 func (g *grouper) newCapture(set *membership.Set) *capture {
-	c := &capture{name: "set " + set.Name, snapshot: set.Name, set: set.ID, volumes: g.volumes, from: g.app.done, to: -1}
+	c := &capture{name: "set " + set.Name, snapshot: set.Name, set: set.ID, volumes: g.volumes,
+		from: g.app.done, to: -1}
 	g.captures[set.ID] = c
 	return c
 }
@@ -125,16 +142,14 @@ func (g *grouper) inspectNew(s *membership.State) {
 	for _, c := range g.unread {
 		g.app.inspect(s, c)
 	}
-	for _, h := range g.w.hosts {
-		if h.proc == nil {
-			continue
-		}
-		for _, o := range h.proc.node.Owners(h.proc.now()) {
-			if o.Room != nil && o.Room.Full {
-				g.w.count.hit("disks full")
-			}
-		}
-	}
+}
+
+// anyFull reports whether writes to any volume wait for space.
+func (w *world) anyFull() bool {
+	full := func(o core.OwnerView) bool { return o.Room != nil && o.Room.Full }
+	return slices.ContainsFunc(w.hosts, func(h *host) bool {
+		return h.proc != nil && slices.ContainsFunc(h.proc.node.Owners(h.proc.now()), full)
+	})
 }
 
 // unwell returns what is still under way or left behind, or "".
@@ -178,7 +193,8 @@ func (g *grouper) mismatch(s *membership.State, v *membership.Volume, have []blo
 	}
 	for _, set := range slices.Concat(s.Groups.Sets, g.promised) {
 		id := set.SnapshotID(v.ID())
-		wanted := s.Groups.SetWith(v.ID(), id) != nil || set.Kind == membership.SetManual && !g.deleted[set.ID]
+		lasts := set.Kind == membership.SetManual || s.Groups.Forgotten(set.ID)
+		wanted := s.Groups.SetWith(v.ID(), id) != nil || lasts && !g.deleted[set.ID]
 		if wanted && !slices.ContainsFunc(have, func(x blockmap.Snapshot) bool { return x.ID == id }) {
 			return set.Name + " is missing"
 		}

@@ -13,7 +13,7 @@ func TestGroupSeeds(t *testing.T) {
 	for _, c := range []struct {
 		seed    uint64
 		recover bool
-	}{{1, false}, {2, false}, {11, false}, {73, false}, {1, true}, {2, true}} {
+	}{{5, false}, {6, false}, {7, false}, {8, false}, {9, false}, {36, false}, {1, true}, {2, true}} {
 		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {
 			r := runSeed(t, c.seed, modes{group: true, recover: c.recover}.apply(options{}))
 			total.add(r)

@@ -53,7 +53,10 @@ func (s *shape) tightMiB() uint64 {
 	if !v.tight {
 		return 0
 	}
-	if s.clones() || v.grouped { // about enough for their first pools
+	if v.grouped { // their first pools, and one more part
+		return uint64(len(s.volumes) + 1)
+	}
+	if s.clones() { // about enough for their first pools
 		return uint64(len(s.volumes) * (v.sizeMiB + 2))
 	}
 	return uint64((v.sizeMiB+v.k-1)/v.k + (2+v.k-1)/v.k)
@@ -303,7 +306,7 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 // reopen has the hosts close the volume after a rollback, as they would when they get no answers.
 func (k *keeper) reopen() {
 	for _, c := range k.w.clients {
-		k.w.sched.after(k.rnd.delay(100*ms), c.sessions[k.slot].close)
+		k.w.sched.after(k.rnd.delay(100*ms), c.sessions[position(k.slot)].close)
 	}
 }
 

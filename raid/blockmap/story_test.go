@@ -56,7 +56,8 @@ var stories = map[string]func(t testing.TB) string{
 		s.write(0, filled(1))
 		s.m = New(thin) // it knows its snapshots, but has to read the map for a write
 		s.ask(s.m.Snapshots.List)
-		s.owner.reads = s.late(func() { s.m.Write(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(0)}) }).reads
+		trim := &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(0)}
+		s.owner.reads = s.late(func() { s.m.Write(0, trim) }).reads
 		member := s.ask(func(token uint64) { _ = s.m.Snapshots.Sets.Cut(0, token, Snapshot{Name: "a"}) }).Snapshots[0]
 		if _, answered := s.done[98]; answered {
 			return "a trim that the snapshot lacks is acknowledged during the hold"

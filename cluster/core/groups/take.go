@@ -8,14 +8,14 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/blockmap"
 	"clade/raid/rule"
 )
 
 const (
 	attemptsMax  = 3
-	attemptGapNs = second     // hosts recover from a hold before the next one
-	sealNs       = 2 * second // how long an attempt waits for snapshots to become durable
+	attemptGapNs = second // hosts recover from a hold before the next one
+	// answerNs is how long an attempt waits for a cut or a seal. Holds end by themselves meanwhile.
+	answerNs = 1500 * ms
 )
 
 // take takes a set. Each attempt passes through the phases begin, prepare, cut, seal and commit. If
@@ -58,7 +58,10 @@ func (t *take) begin() {
 	if t.c.now.Ns < t.againNs {
 		return
 	}
-	_, err := t.command.Check(s)
+	volumes, err := t.command.Check(s)
+	if slices.ContainsFunc(volumes, func(vol raid.VolumeID) bool { return s.Volume(vol).Resting() }) {
+		err = errors.New("the site is switched off, so the volumes are not served; to switch it on: clade site on")
+	}
 	switch {
 	case errors.Is(err, membership.ErrTaking) && !t.impatient():
 		t.due(orderAgainNs)
@@ -105,14 +108,14 @@ func (t *take) prepare() {
 // cut waits until all members hold their writes. Only then is any released (G1).
 func (t *take) cut() {
 	answered := slices.ContainsFunc(t.members, func(m member) bool { return m.report != nil })
-	if t.await(blockmap.HoldMaxNs) || rule.Off("G1") && t.order.Step == Cut && answered {
+	if t.await() || rule.Off("G1") && t.order.Step == Cut && answered {
 		t.enter(Release, t.seal)
 	}
 }
 
 // seal waits until all snapshots are durable, and no longer change (G6).
 func (t *take) seal() {
-	if !t.await(sealNs) {
+	if !t.await() {
 		return
 	}
 	command := &membership.SetCommit{Set: t.order.Set}
@@ -129,14 +132,14 @@ func (t *take) seal() {
 }
 
 // await reports whether all owners have taken the phase's step. If one cannot, the attempt fails.
-func (t *take) await(limitNs int64) bool {
+func (t *take) await() bool {
 	if t.rowGone() || t.ownerChanged() {
 		return false
 	}
 	silent, err := t.ask()
-	if err == nil && silent != nil && t.c.now.Ns-t.phaseNs > limitNs {
+	if err == nil && silent != nil && t.c.now.Ns-t.phaseNs > answerNs {
 		err = fmt.Errorf("the owner of volume %s did not answer within %d ms",
-			t.c.now.State.VolumeName(silent.vol), limitNs/ms)
+			t.c.now.State.VolumeName(silent.vol), answerNs/ms)
 	}
 	if err != nil {
 		t.abort(err, true)
