@@ -333,6 +333,10 @@ func (c *console) evacuateDisk(t *testing.T) {
 	c.holds(t, `document.querySelector("#dialog[open] .error").textContent.includes("does not exist")`) // says n3
 	c.fill(t, "#dialog [name=size]", "1GiB")
 	c.finish(t)
+	c.until(t, "the second disk is in use", func(s *report.LocalStatus) bool { // or the dry run is refused
+		healthy, disks := s.Health == "healthy", onN3(s)
+		return healthy && len(disks) == 2 && disks[0].State == "ok" && disks[1].State == "ok"
+	})
 	row := "[data-key='" + old + "']"
 	c.begin(t, row, "Evacuate")
 	c.holds(t, `document.querySelector("#dialog-plan").textContent.includes("Migrating")`)
