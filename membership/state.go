@@ -392,8 +392,8 @@ func (s *State) UsedByDisk() map[raid.DiskID]uint64 {
 	used := make(map[raid.DiskID]uint64, len(s.Disks))
 	for _, v := range s.Volumes {
 		for _, t := range v.totals() {
-			for d, mib := range t.used {
-				used[d] += mib
+			for _, share := range t.shares {
+				used[share.disk] += share.mib
 			}
 		}
 		for _, t := range v.Destinations() {

@@ -2,6 +2,8 @@ package membership
 
 import (
 	"encoding/base64"
+	"maps"
+	"slices"
 
 	"clade/raid"
 )
@@ -12,6 +14,12 @@ type extentTotals struct {
 	of     []raid.Extent
 	packed []byte                 // the extents as in a snapshot's JSON
 	used   map[raid.DiskID]uint64 // MiB; look up only, never depend on the map's order
+	shares []diskShare            // the same as a list, which is much quicker to go through
+}
+
+type diskShare struct {
+	disk raid.DiskID
+	mib  uint64
 }
 
 // totalsOf returns the totals of a list. known is reused if it is of that list.
@@ -24,6 +32,9 @@ func totalsOf(known *extentTotals, list []raid.Extent) *extentTotals {
 		for _, p := range list[i].Shards {
 			t.used[p.Disk] += uint64(list[i].Regions)
 		}
+	}
+	for _, d := range slices.Sorted(maps.Keys(t.used)) {
+		t.shares = append(t.shares, diskShare{d, t.used[d]})
 	}
 	return t
 }
@@ -53,8 +64,8 @@ func (v *Volume) sumUp() {
 // volumes, plus orphaned data, is the cluster's used space.
 func (v *Volume) TakesMiB() (mib uint64) {
 	for _, t := range v.totals() {
-		for _, used := range t.used {
-			mib += used
+		for _, share := range t.shares {
+			mib += share.mib
 		}
 	}
 	for _, t := range v.Destinations() {

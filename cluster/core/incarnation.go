@@ -110,13 +110,17 @@ func (n *Node) beatAfter(ns int64) {
 		Room: m.ScantRoom, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	hb.Sync.Follows = n.book.followed()
 	n.heartbeatFrom(n.opt.ID, hb) // which adds the last fields
+	mayComplete := n.book.own.mayComplete(n.now)
 	for i := range n.group.State().Nodes {
 		id := n.group.State().Nodes[i].ID
 		if id == n.opt.ID {
 			continue
 		}
-		form := n.book.heartbeatFor(n.now, id, hb)
-		if form == hb && !n.peers.up(id) { // a relay of an earlier release would drop hb.Sync
+		form := hb
+		if mayComplete {
+			form = n.book.heartbeatFor(n.now, id, hb)
+		}
+		if mayComplete && form == hb && !n.peers.up(id) { // a relay of an earlier release would drop hb.Sync
 			form = n.book.own.complete(hb)
 		}
 		n.peers.control(n.group.State(), id, &wire.PeerMessage{Heartbeat: form})

@@ -361,7 +361,7 @@ func (n *Node) nodeTermMoved(id raid.NodeID) {
 			case row.Held && id != n.opt.ID:
 				n.front.Announce(v.Volume) // late frames of that node may have led switches back to it (B: L3)
 			case !row.Held:
-				v.Wake()
+				v.WakeSoon()
 				v.Owner.NodeDead(n.now, disks)
 			}
 		}

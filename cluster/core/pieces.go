@@ -4,6 +4,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/raid"
 )
 
 // shardAllocator is a command that makes shards.
@@ -19,12 +20,15 @@ const freeSpaceWaitNs = 4 * second
 // is false if one has yet to make or delete shards, or to report that it has.
 func freeRunsOf(w *report.View) (out membership.FreeRuns, settled bool) {
 	out, settled = membership.FreeRuns{}, true
-	used := w.State.UsedByDisk()
+	var used map[raid.DiskID]uint64 // only disks of an old format need it
 	for i := range w.State.Disks {
 		d := &w.State.Disks[i]
 		x := w.Note(d)
 		if x == nil || len(x.Pieces) == 0 || len(x.Pieces) == wire.PiecesMax {
 			continue
+		}
+		if used == nil {
+			used = w.State.UsedByDisk()
 		}
 		sum := used[d.ID] + d.OrphanedMiB
 		for _, mib := range x.Pieces {

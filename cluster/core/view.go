@@ -10,6 +10,25 @@ import (
 // View returns what this node knows of the cluster now. It is quick. To judge it takes longer, so
 // another goroutine should do that: see Judge.
 func (n *Node) View(nowNs int64) *report.View {
+	w := viewOfNodes(n, nowNs)
+	w.Volumes = make([]report.KnownVolume, 0, len(n.vols))
+	for _, v := range n.vols { // sorted as State.Volumes are
+		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume), IO: v.IO}
+		for _, x := range v.Snapshots() {
+			known.Shown = append(known.Shown, n.front.Clients.Of(nowNs, x))
+		}
+		if v.Owner != nil {
+			r := v.report(n.now, &n.san)
+			known.Owned = &r
+			n.front.Clients.Look(nowNs, v.Volume, &known)
+		}
+		w.Volumes = append(w.Volumes, known)
+	}
+	return w
+}
+
+// viewOfNodes returns a View without the volumes, which take most of the time.
+func viewOfNodes(n *Node, nowNs int64) *report.View {
 	lead, _ := n.group.Leader()
 	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead,
 		Stats:      n.front.Stats,
@@ -28,18 +47,6 @@ func (n *Node) View(nowNs int64) *report.View {
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs),
 			Beats: x.strain.Beats(), AheadMs: x.aheadMs})
-	}
-	for _, v := range n.vols { // sorted as State.Volumes are
-		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume), IO: v.IO}
-		for _, x := range v.Snapshots() {
-			known.Shown = append(known.Shown, n.front.Clients.Of(nowNs, x))
-		}
-		if v.Owner != nil {
-			r := v.report(n.now, &n.san)
-			known.Owned = &r
-			n.front.Clients.Look(nowNs, v.Volume, &known)
-		}
-		w.Volumes = append(w.Volumes, known)
 	}
 	return w
 }

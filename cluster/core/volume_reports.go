@@ -122,6 +122,22 @@ type ownReports struct {
 	// stale lists the volumes that have left the ready list since the last heartbeat, because they
 	// have fallen asleep or were deleted.
 	stale []raid.VolumeID
+
+	wholeNs int64 // when a heartbeat last was allowed to carry the whole set
+}
+
+// More than wholeReportsMax reports need feature level 11, where all peers understand changes.
+const wholeReportsMax, wholeReportsEveryNs = 256, second
+
+// mayComplete reports whether this heartbeat may carry the whole set to the peers that need it. A
+// large set is sent rarely. A peer that is silent because it is overloaded would otherwise get
+// twenty a second, and never recover.
+func (t *ownReports) mayComplete(nowNs int64) bool {
+	if len(t.all) > wholeReportsMax && nowNs-t.wholeNs < wholeReportsEveryNs {
+		return false
+	}
+	t.wholeNs = nowNs
+	return true
 }
 
 // refresh updates the set, and returns what has changed. It skips the sleeping volumes, whose

@@ -41,7 +41,7 @@ func (l volumes) ready(fr *front.Front) iter.Seq[*volume] {
 func (l volumes) tell(d raid.DiskID, tell func(*owner.Owner)) {
 	for _, v := range l {
 		if v.Owner != nil && v.Conf.Data.Member(d) != nil {
-			v.Wake()
+			v.WakeSoon()
 			tell(v.Owner)
 		}
 	}
@@ -58,7 +58,7 @@ func (l volumes) connected(nowNs int64, disks []raid.DiskID, up bool) {
 func (l volumes) alive(nowNs int64, disks raid.DiskSet) {
 	for _, v := range l {
 		if v.Owner != nil {
-			v.Wake()
+			v.WakeSoon()
 			v.Owner.NodeAlive(nowNs, disks)
 		}
 	}

@@ -65,18 +65,14 @@ func (r *Runtime) turn(began int64) bool {
 	more := r.san.Take(began)
 	r.peers.read()
 	r.disks.Collect()
-	for _, item := range r.inbox.Take() {
-		r.feed(item)
-	}
+	feedAll(r, r.inbox.Take())
 	if now := clock.NearBootNs(); now >= r.nextNs {
 		r.node.Tick(now)
 	}
 	r.execute(r.node.Turn(clock.BootNs())) // Turn evaluates the serving rule: nothing may come between it and the sends
 	if items := r.inbox.Take(); len(items) > 0 {
 		// A disk in memory has answered at once.
-		for _, item := range items {
-			r.feed(item)
-		}
+		feedAll(r, items)
 		r.execute(r.node.Turn(clock.BootNs()))
 	}
 	if r.peers.follow(r.node.State()) {
@@ -101,6 +97,27 @@ func (r *Runtime) sleep(more bool) error {
 		r.stats.late(late)
 	}
 	return err
+}
+
+// adminBudgetNs bounds the time for operators' requests in one turn. With thousands of volumes, a
+// creation takes milliseconds, and many simultaneous ones would delay heartbeats and hosts.
+const adminBudgetNs = 10_000_000
+
+// feedAll passes items to the node, and returns requests beyond the budget to the inbox.
+func feedAll(r *Runtime, items []any) {
+	spentNs := int64(0)
+	for _, item := range items {
+		switch _, isCall := item.(*adminCall); {
+		case !isCall:
+			r.feed(item)
+		case spentNs >= adminBudgetNs:
+			r.inbox.Add(item) // if the node is stopping, the caller learns that from quit
+		default:
+			began := clock.BootNs()
+			r.feed(item)
+			spentNs += clock.BootNs() - began
+		}
+	}
 }
 
 // feed passes one item of the inbox to the node.

@@ -11,7 +11,8 @@ import (
 	"clade/membership"
 )
 
-const lookEvery = time.Second
+// A look takes time for each volume, so with more than a thousand volumes the looks are rarer.
+const lookEvery, lookEveryPerVolume = time.Second, time.Millisecond
 
 // looks remembers since when each problem exists, also while no operator looks, and the newest picture.
 type looks struct {
@@ -59,7 +60,7 @@ func (p *picture) lists() [][]report.Problem {
 	return [][]report.Problem{p.own, p.status.Problems, p.notices, p.status.Notices}
 }
 
-// watchProblems looks once a second.
+// watchProblems looks about once a second.
 func (r *Runtime) watchProblems() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -76,6 +77,7 @@ func (r *Runtime) watchProblems() {
 		r.looks.watch.Step(clock.BootNs(), p.lists()...)
 		r.looks.paces.Step(clock.BootNs(), p.status.Volumes)
 		r.looks.mu.Unlock()
+		ticker.Reset(max(lookEvery, time.Duration(len(p.status.Volumes))*lookEveryPerVolume))
 		select {
 		case <-ticker.C:
 		case <-r.quit:

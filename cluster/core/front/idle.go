@@ -88,7 +88,7 @@ func (s *Schedule) MissedWork() error {
 	for _, v := range s.fr.vols {
 		at := &v.scheduled
 		switch {
-		case v.shown.of != nil || at.ready:
+		case v.shown.of != nil || at.ready || at.queued:
 		case at.untilNs <= s.tickedNs:
 			return fmt.Errorf("volume %d sleeps although its timer has expired", v.ID)
 		case idleUntilNs(v) == 0:

@@ -24,6 +24,13 @@ const (
 	// the process once for each volume.
 	timerSlackNs = 50 * ms
 
+	// While readyMax volumes are ready, those that no host uses wait in a queue for news that concern
+	// all volumes. A turn that visited thousands could outlast the node's lease. Each Tick admits at
+	// least admittedMin, and Ticks come every admitEveryNs.
+	readyMax     = 256
+	admittedMin  = 8
+	admitEveryNs = 10 * ms
+
 	never = math.MaxInt64
 )
 
@@ -31,6 +38,7 @@ const (
 type Schedule struct {
 	fr       *Front
 	ready    []*Volume // sorted by id
+	queue    []*Volume // see WakeSoon
 	timers   timerHeap
 	tickedNs int64
 	ticked   bool // since the last Retire
@@ -40,6 +48,7 @@ type Schedule struct {
 type scheduled struct {
 	in      *Schedule // nil: the volume was removed
 	ready   bool
+	queued  bool
 	inputNs int64 // its last input
 	busyNs  int64 // when it was last found to have work
 
@@ -61,6 +70,27 @@ func (v *Volume) Wake() {
 	if !v.scheduled.ready {
 		s.makeReady(v)
 	}
+}
+
+// WakeSoon is Wake for an input that many volumes get simultaneously, such as the loss of a node.
+func (v *Volume) WakeSoon() {
+	at := &v.scheduled
+	switch s := at.in; {
+	case s == nil || at.ready || len(s.ready) < readyMax || s.fr.InUse(v.ID):
+		v.Wake()
+	case !at.queued:
+		at.queued, s.queue = true, append(s.queue, v)
+	}
+}
+
+// admit wakes queued volumes, as far as there is space on the ready list.
+func (s *Schedule) admit() {
+	count := min(len(s.queue), max(readyMax-len(s.ready), admittedMin))
+	for _, v := range s.queue[:count] {
+		v.scheduled.queued = false
+		v.Wake()
+	}
+	s.queue = slices.Delete(s.queue, 0, count)
 }
 
 // wakeParent wakes the volume that a clone was made from, whose pinned snapshots may change.
@@ -141,8 +171,15 @@ func (s *Schedule) targets() iter.Seq[*Volume] {
 func (s *Schedule) Tick() {
 	s.tickedNs, s.ticked = s.fr.now, true
 	for len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now && !rule.Off("WAKE_TIMER") {
-		s.makeReady(s.timers[0])
+		v := s.timers[0]
+		if len(s.ready) < readyMax || s.fr.InUse(v.ID) {
+			s.makeReady(v)
+			continue
+		}
+		s.stopTimer(v)
+		v.WakeSoon()
 	}
+	s.admit()
 }
 
 // Retire lets the idle volumes sleep, and appends their ids to slept. It is called at the end of
@@ -174,6 +211,9 @@ func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 
 // nextNs returns when the timers need a Tick.
 func (s *Schedule) nextNs() int64 {
+	if len(s.queue) > 0 {
+		return s.tickedNs + admitEveryNs
+	}
 	if len(s.timers) == 0 {
 		return never
 	}
