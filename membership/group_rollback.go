@@ -76,7 +76,7 @@ func (c *GroupRollback) apply(s *State, _ Header) Result {
 		return void("group %s has changed since it was checked: %w", checked.Name, errStale)
 	}
 	g := *checked
-	undo := &Set{ID: s.Groups.nextSetID(c.Nonce, len(s.Ancestors)), Group: g.ID, Name: c.Name, Kind: SetUndo,
+	undo := &Set{ID: s.Groups.nextSetID(c.Nonce, len(s.Recoveries.Ancestors)), Group: g.ID, Name: c.Name, Kind: SetUndo,
 		TimeMs: c.TimeMs, Request: c.Request}
 	for _, vol := range g.Volumes {
 		v := *s.Volume(vol)

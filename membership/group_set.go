@@ -351,7 +351,7 @@ func (c *SetBegin) apply(s *State, _ Header) Result {
 		return Result{Err: err}
 	}
 	t := &s.Groups
-	x := &Set{ID: t.nextSetID(c.Nonce, len(s.Ancestors)), Group: c.Group, Name: c.Name, Kind: c.Kind,
+	x := &Set{ID: t.nextSetID(c.Nonce, len(s.Recoveries.Ancestors)), Group: c.Group, Name: c.Name, Kind: c.Kind,
 		TimeMs: c.TimeMs, Request: c.Request}
 	for _, vol := range volumes {
 		x.Members = append(x.Members, SetMember{Vol: vol})

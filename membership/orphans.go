@@ -45,8 +45,8 @@ func (s *State) skipVolumes(old *State, f *Recovery) {
 		}
 	}
 	// An earlier recovery from the same state may have been lost. It began after the same gap.
-	s.NextVolume += skippedVolumes * raid.VolumeID(len(s.Ancestors)-len(old.Ancestors))
-	s.Unknown = slices.Clone(old.Unknown)
+	s.NextVolume += skippedVolumes * raid.VolumeID(len(s.Recoveries.Ancestors)-len(old.Recoveries.Ancestors))
+	s.Recoveries.Unknown = slices.Clone(old.Recoveries.Unknown)
 	from := old.NextVolume
 	for _, x := range old.Fates(f) { // sorted by id
 		if x.Loss == LossVolume {
@@ -59,13 +59,13 @@ func (s *State) skipVolumes(old *State, f *Recovery) {
 
 func (s *State) addUnknown(from, end raid.VolumeID) {
 	if from < end {
-		s.Unknown = append(s.Unknown, Unknown{from, end})
+		s.Recoveries.Unknown = append(s.Recoveries.Unknown, Unknown{from, end})
 	}
 }
 
 // UnknownVolume reports whether the cluster may have had a volume with this id before a recovery.
 func (s *State) UnknownVolume(id raid.VolumeID) bool {
-	return slices.ContainsFunc(s.Unknown, func(u Unknown) bool { return u.From <= id && id < u.End })
+	return slices.ContainsFunc(s.Recoveries.Unknown, func(u Unknown) bool { return u.From <= id && id < u.End })
 }
 
 // skipGrowths records the generations between the newest one that the old state or the found disks
@@ -107,7 +107,7 @@ func (s *State) Orphaned(d raid.DiskID, h *raid.Holding) bool {
 		return false
 	}
 	if h.Vol == 0 { // see Unreadable
-		return len(s.Ancestors) > 0
+		return len(s.Recoveries.Ancestors) > 0
 	}
 	v := s.Volume(h.Vol)
 	if v == nil {

@@ -72,15 +72,15 @@ func (f *Recovery) observed(s *State, id raid.VolumeID) (found raid.Found, whole
 // ID returns the UUID by which nodes and disks know the cluster. State.Cluster is the original
 // UUID, from which the serving MACs are derived: they never change.
 func (s *State) ID() UUID {
-	if n := len(s.Ancestors); n > 0 {
-		return s.Ancestors[n-1]
+	if n := len(s.Recoveries.Ancestors); n > 0 {
+		return s.Recoveries.Ancestors[n-1]
 	}
 	return s.Cluster
 }
 
 // Was reports whether the cluster had the given UUID before a recovery.
 func (s *State) Was(u UUID) bool {
-	return u != s.ID() && (u == s.Cluster || slices.Contains(s.Ancestors, u))
+	return u != s.ID() && (u == s.Cluster || slices.Contains(s.Recoveries.Ancestors, u))
 }
 
 // Recover returns the initial state of the recovered cluster. Initiators find the shelf, slots,
@@ -93,10 +93,10 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	}
 	s, forced := f.catchUp(s)
 	out := s.Clone()
-	out.Ancestors = append(s.ancestorsWith(f), f.Cluster)
+	out.Recoveries.Ancestors = append(s.ancestorsWith(f), f.Cluster)
 	out.FeatureLevel = max(s.FeatureLevel, int(CapRecovery)) // older binaries would serve from other MACs
 	if out.Has(CapRecoveryIndex) {
-		out.Founded = s.Applied
+		out.Recoveries.Founded = s.Applied
 	}
 	if out.Nodes = nil; rule.Off("REFOUND_NODES") {
 		out.NextNode = 1
@@ -109,7 +109,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	out.Invites = nil // their tokens name nodes of the old cluster
 	out.Replication = s.Replication.recovered()
 	if out.Has(CapGroups) {
-		out.Groups = s.Groups.recovered(len(out.Ancestors))
+		out.Groups = s.Groups.recovered(len(out.Recoveries.Ancestors))
 	}
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
 	out.recoverDisks(f, f.listedDisks(s))
@@ -121,7 +121,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		found, _ := f.observed(s, v.ID())
 		found.Accepted = s.fate(v, f).Loss == LossNewer || slices.Contains(forced, v.ID()) ||
 			v.staysForced(found.Roster) && s.mayForce(v, f)
-		found.Lost = len(out.Ancestors) - len(s.Ancestors) - 1
+		found.Lost = len(out.Recoveries.Ancestors) - len(s.Recoveries.Ancestors) - 1
 		w.Data = v.Data.Refound(found)
 		w.skipGrowths(v.Data, found)
 		w.Handoff, w.Placed = 0, 0
@@ -135,7 +135,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 // whose state was lost again: their disks still claim to belong to them, with a later attach
 // generation than the state knows, until they are relabelled.
 func (s *State) ancestorsWith(f *Recovery) []UUID {
-	out := slices.Clone(s.Ancestors)
+	out := slices.Clone(s.Recoveries.Ancestors)
 	for _, d := range f.Disks {
 		if s.DiskUUID(d.UUID) != nil && d.Cluster != (UUID{}) && d.Cluster != s.Cluster &&
 			!slices.Contains(out, d.Cluster) && !rule.Off("RECOVER_LABELS") {

@@ -175,7 +175,8 @@ func TestRefoundKeepsWhatInitiatorsSee(t *testing.T) {
 			!slices.Equal(w.Control.Mask, v.Control.Mask) || !slices.Equal(w.Control.Reserved, v.Control.Reserved) {
 			t.Errorf("founded %d times: initiators see a change: %+v", i+1, w)
 		}
-		if len(b.Ancestors) != i+1 || b.ID() == (UUID{1}) || !b.Was(UUID{1}) || b.Nodes[0].ID <= 3 || !slices.Equal(b.Voters.Cur, []raid.NodeID{b.Nodes[0].ID}) {
+		if len(b.Recoveries.Ancestors) != i+1 || b.ID() == (UUID{1}) || !b.Was(UUID{1}) || b.Nodes[0].ID <= 3 ||
+			!slices.Equal(b.Voters.Cur, []raid.NodeID{b.Nodes[0].ID}) {
 			t.Errorf("founded %d times: nodes of the former cluster would count: %+v", i+1, b)
 		}
 		if d := w.Data; !d.Unsure || d.Epoch < 9 || d.Ver <= 77 || d.Owner != 0 {
@@ -198,7 +199,7 @@ func TestDisksOfALostFoundingAreOurs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if anew.Disk(1).AttachGen <= 9 || anew.ID() != (UUID{3}) || !anew.Was(UUID{2}) || !anew.Was(UUID{1}) || anew.Was(UUID{9}) {
-		t.Errorf("%x, before that %x", anew.ID(), anew.Ancestors)
+		t.Errorf("%x, before that %x", anew.ID(), anew.Recoveries.Ancestors)
 	}
 }
 

@@ -108,8 +108,10 @@ func (s *State) Snapshot() []byte {
 		Applied: s.Applied, Cluster: s.Cluster, Name: s.Name, Shelf: s.Shelf, FeatureLevel: s.FeatureLevel,
 		SectorCount: s.SectorCount, TimeMs: s.TimeMs, NextNode: s.NextNode, NextDisk: s.NextDisk, NextVolume: s.NextVolume,
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
-		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe), Invites: s.Invites, Tokens: s.Tokens, Ancestors: s.Ancestors,
-		Unknown: s.Unknown, Founded: s.Founded, Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
+		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe),
+		Invites: s.Invites, Tokens: s.Tokens,
+		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.Founded,
+		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 		DefaultClosed: s.DefaultClosed, Shelves: s.Shelves, Groups: s.Groups,
 	}
 	for _, v := range s.Volumes {

@@ -246,7 +246,7 @@ type State struct {
 	Tokens       []Token   // tokens of the admin API; a command replaces the slice
 	Hosts        Hosts     // a command replaces the list; feature level 9
 	Moving       Moving    // feature level 9
-	Recoveries
+	Recoveries   Recoveries
 
 	Replication   Replication // feature level 10
 	DefaultClosed bool        // new volumes admit no host unless they say so; feature level 11
@@ -256,12 +256,12 @@ type State struct {
 
 // Recoveries is what a cluster knows about the times that `clade recover` has recreated it.
 type Recoveries struct {
-	// Ancestors has a new id for each recovery. Nodes and disks know the cluster by the last: see ID.
+	// Ancestors has a new id for each recovery. Nodes and disks use the last: see ID.
 	Ancestors []UUID
 	// Unknown has the ids of volumes that may have existed before. A recovery replaces the slice.
 	Unknown []Unknown
-	// Founded is the index of the last command that the latest recovery knew of. It is recorded from
-	// feature level 8 on.
+	// Founded is the index of the last command that the latest recovery knew of. It is recorded
+	// from feature level 8 on.
 	Founded uint64
 }
 

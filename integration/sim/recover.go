@@ -278,7 +278,8 @@ func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State
 				w.history.volume(v.Slot, uint64(v.ID())).control.refounded(&v.Control, w.history.lastNs, w.sched.nowNs, len(there) == len(w.hosts))
 			}
 		}
-		h.directory = directory{node: s.Nodes[i].ID, cluster: id, ancestors: append([]membership.UUID{s.Cluster}, s.Ancestors...), log: log,
+		h.directory = directory{node: s.Nodes[i].ID, cluster: id,
+			ancestors: append([]membership.UUID{s.Cluster}, s.Recoveries.Ancestors...), log: log,
 			fileTerm: h.fileTerm, fileBoot: h.fileBoot}
 		h.lost = false
 		for _, d := range h.disks {

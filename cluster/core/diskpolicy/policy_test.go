@@ -110,7 +110,7 @@ func TestADetachedDiskIsNotMissed(t *testing.T) {
 func TestADiskIsJudgedWhenTheClusterIsKnown(t *testing.T) {
 	x := newTable(t, membership.Disk{ID: 3, Node: 2, UUID: membership.UUID{1}, AttachGen: 1, State: membership.DiskOK})
 	known := x.s
-	known.Cluster, known.Ancestors = membership.UUID{7}, []membership.UUID{cluster}
+	known.Cluster, known.Recoveries.Ancestors = membership.UUID{7}, []membership.UUID{cluster}
 	x.s = &membership.State{}
 	former, strange := ident(1, 3, 1), ident(2, 1, 1)
 	former.Cluster, strange.Cluster = membership.UUID{7}, membership.UUID{8}

@@ -185,7 +185,9 @@ func (r *Recovery) Found() error {
 	all := make([]Recovered, len(r.machines))
 	for i, m := range r.machines {
 		n := &s.Nodes[i]
-		all[i] = Recovered{Keys: s.Keys(), Disks: map[string]store.Identity{}, Identity: datadir.Founded{Ancestors: append([]membership.UUID{s.Cluster}, s.Ancestors...), Log: fmt.Sprintf("raft-%x.db", f.Cluster[:4]),
+		ancestors := append([]membership.UUID{s.Cluster}, s.Recoveries.Ancestors...)
+		all[i] = Recovered{Keys: s.Keys(), Disks: map[string]store.Identity{}, Identity: datadir.Founded{
+			Ancestors: ancestors, Log: fmt.Sprintf("raft-%x.db", f.Cluster[:4]),
 			Identity: datadir.Identity{Cluster: f.Cluster, ClusterName: s.Name, Shelf: s.Shelf, SectorCount: s.SectorCount, Node: n.ID, Name: n.Name, Key: n.Key,
 				Witness: n.Witness, Seeds: seeds}}}
 		for _, d := range m.Disks {
