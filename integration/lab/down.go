@@ -21,6 +21,7 @@ func (l *Lab) Down() error {
 	for i := range l.Nodes {
 		errs = append(errs, l.killAll(l.Nodes[i].Name))
 	}
+	errs = append(errs, l.killAll(rackRelayName))
 	for _, link := range l.siteLinks() {
 		errs = append(errs, link.unplug())
 	}

@@ -17,6 +17,9 @@ func (l *Lab) leftOvers() []string {
 	if _, err := os.Lstat(l.path(stateFileName)); err == nil {
 		out = append(out, l.path(stateFileName))
 	}
+	if ps, _ := l.processesOf(rackRelayName); len(ps) > 0 {
+		out = append(out, fmt.Sprintf("process %d, a relay between racks", ps[0].Pid))
+	}
 	for i := range l.Nodes {
 		if ps, _ := l.processesOf(l.Nodes[i].Name); len(ps) > 0 {
 			out = append(out, fmt.Sprintf("process %d of %s", ps[0].Pid, l.Nodes[i].Name))

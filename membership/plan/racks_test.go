@@ -343,8 +343,8 @@ func TestVotesReturnToARackThatWasLost(t *testing.T) {
 	for id := raid.NodeID(4); id <= 6; id++ {
 		w.Must(1, &NodeDead{Node: id, Term: 1})
 	}
-	if during := votes(); strings.Contains(during, "b") {
-		t.Errorf("the votes are in the racks %s, although b has long been down", during)
+	if during := votes(); !strings.HasPrefix(during, "aaa") {
+		t.Errorf("the votes are in the racks %s: no lost voter of rack b was replaced", during)
 	}
 	for id := raid.NodeID(4); id <= 6; id++ {
 		w.Must(id, &NodeBoot{Node: id, Term: 2, Info: statetest.Info(int(id), int(CapRacks))})
