@@ -61,7 +61,7 @@ interface Column<Row> {
 interface TableOptions<Row> {
   key(row: Row): string | number;
   /** Lists what a search looks at. */
-  text?(row: Row): (string | number)[];
+  text?(row: Row): (string | number | [key: string, value: string])[];
   /** Shown if there are no rows. */
   empty?: Content;
 }
