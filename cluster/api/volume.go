@@ -90,9 +90,10 @@ type VolumeSpec struct {
 	Hosts         []string     `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
 	FromSnapshot  *SnapshotRef `json:"from_snapshot,omitempty" doc:"Create a thin, full copy of this snapshot"`
 
-	Class       string            `json:"class,omitempty" doc:"A disk class, or any. Default: the source's, or ssd"`
-	PreferClass string            `json:"prefer_class,omitempty" doc:"Instead of class: use this one if it exists and has space"`
-	Labels      map[string]string `json:"labels,omitempty" doc:"Up to 8. Lists can be filtered by them"`
+	Class       string `json:"class,omitempty" doc:"A disk class, or any. Default: the source's, or ssd"`
+	PreferClass string `json:"prefer_class,omitempty" doc:"Instead of class: use this one if it exists and has space"`
+
+	Labels map[string]string `json:"labels,omitempty" doc:"Up to 8. Lists can be filtered by them"`
 
 	UnitBytes   uint64 `json:"unit_bytes,omitempty" doc:"Stripe unit, a power of two up to 1 MiB. Default: 64 KiB"`
 	ExtentBytes uint64 `json:"extent_bytes,omitempty" doc:"A multiple of 1 MiB. Default: 1 GiB"`

@@ -125,7 +125,7 @@ func fenceStep(n *Node, a *adminOpen) {
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < backupWaitNs &&
 		!rule.Off("DETACH_UNCOPIED"):
-	case v.fenced(s.OwnerLives(v.Conf.Data)) || v.Fenced(n.front):
+	case fencedByState(s, v.Conf) || v.Fenced(n.front):
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case v.Conf.Data.Owner == n.opt.ID || !s.OwnerLives(v.Conf.Data):
 	case !mine: // the node that has asked will ask the new owner
@@ -137,18 +137,19 @@ func fenceStep(n *Node, a *adminOpen) {
 	}
 }
 
-// fenced reports whether the state alone shows that a volume's access is in force: no owner serves
-// the volume, and each later one applies the change before its own Activate. Writes that a previous
-// owner has left unfinished take effect in the takeover or never, and so before any host can read.
+// fencedByState reports whether the state alone shows that a volume's access is in force: no owner
+// serves the volume, and each later one applies the change before its own Activate. Writes that a
+// previous owner has left unfinished take effect in the takeover or never, and so before any host
+// can read.
 //
 // A strict volume does not trust leases. Its previous owner may continue writing until a takeover
 // has fenced the disks, unless it has released the volume.
-func (v *volume) fenced(ownerLives bool) bool {
-	d := v.Conf.Data
-	if v.Conf.Strict && !rule.Off("DETACH_STRICT") {
+func fencedByState(s *membership.State, v *membership.Volume) bool {
+	d := v.Data
+	if v.Strict && !rule.Off("DETACH_STRICT") {
 		return d.LastActive == 0 || d.Active && d.Released == d.Epoch
 	}
-	return !ownerLives || !d.Active || rule.Off("DETACH_UNASKED")
+	return !s.OwnerLives(d) || !d.Active || rule.Off("DETACH_UNASKED")
 }
 
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.

@@ -34,7 +34,9 @@ func (s *sentLoads) shorten(l *wire.Load) {
 		return
 	}
 	l.Partial = true
-	l.Volumes = slices.DeleteFunc(slices.Clone(all), func(v wire.VolumeLoad) bool { return v == previous.Volume(v.Vol) })
+	l.Volumes = slices.DeleteFunc(slices.Clone(all), func(v wire.VolumeLoad) bool {
+		return v == previous.Volume(v.Vol)
+	})
 }
 
 // completeLoad returns a node's load with all shares, given its previous one. It returns nil if

@@ -68,8 +68,6 @@ type Node struct {
 	synced   []*membership.Volume // State.Volumes at the last syncState
 	copies   copies
 	ready    outlet
-	handed   Effects // result of the last Turn
-	free     lists
 	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
 
 	reclaim reclaimer

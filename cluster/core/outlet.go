@@ -1,6 +1,7 @@
 package core
 
 import (
+	"clade/cluster/core/front"
 	"clade/membership"
 	"clade/membership/consensus"
 	"clade/raid"
@@ -13,6 +14,28 @@ type outlet struct {
 	self    raid.NodeID
 	now     int64
 	group   *consensus.Group
+
+	handed Effects // result of the last Turn
+	free   lists
+}
+
+// lists are those effects of the last Turn whose memory is used again after the next one.
+type lists struct {
+	frames []front.TxFrame
+	peers  []PeerOut
+	disk   []raid.DiskRequest
+}
+
+// flush returns the effects since the last Turn, and starts to collect those of the next one.
+func (o *outlet) flush() *Effects {
+	o.handed = o.Effects
+	last := o.free
+	o.free = lists{o.Frames, o.Peers, o.Disk}
+	clear(last.frames) // so that payloads can be freed
+	clear(last.peers)
+	clear(last.disk)
+	o.Effects = Effects{Frames: last.frames[:0], Peers: last.peers[:0], Disk: last.disk[:0]}
+	return &o.handed
 }
 
 // propose puts a command to the group and returns its id. It may be lost: its part looks at the

@@ -1,17 +1,5 @@
 package core
 
-import (
-	"clade/cluster/core/front"
-	"clade/raid"
-)
-
-// lists are those effects of the last Turn whose memory is used again after the next one.
-type lists struct {
-	frames []front.TxFrame
-	peers  []PeerOut
-	disk   []raid.DiskRequest
-}
-
 // Turn lets the node do what is due, and returns the effects since the last call. nowNs must have
 // been read after the last input returned: for every answer and announcement the serving rule of
 // A.2 is evaluated here, when its content is complete; nothing is checked after that.
@@ -35,20 +23,13 @@ func (n *Node) Turn(nowNs int64) *Effects {
 	n.takeFront()
 	n.book.own.stale = n.front.Schedule.Retire(n.book.own.stale)
 	n.front.HandOver()
-	n.handed = n.ready.Effects
-	out := &n.handed
+	out := n.ready.flush()
 	out.Stop = n.group.Stopped()
 	if n.lease.Valid(n.now) {
 		out.UntilNs = n.lease.EndNs()
 	}
 	out.NextNs = n.nextNs()
 	out.RestNs = n.front.RestNs()
-	last := n.free
-	n.free = lists{out.Frames, out.Peers, out.Disk}
-	clear(last.frames) // so that payloads can be freed
-	clear(last.peers)
-	clear(last.disk)
-	n.ready.Effects = Effects{Frames: last.frames[:0], Peers: last.peers[:0], Disk: last.disk[:0]}
 	return out
 }
 

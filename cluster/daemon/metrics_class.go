@@ -22,7 +22,8 @@ func collectClasses(s *report.Status) (out []prometheus.Metric) {
 				float64(c.ProvisionedBytes), "class", class))
 		if !c.Rebuild.Pending {
 			out = append(out, gauge("clade_class_rebuild_possible",
-				"1 while any one failed disk could be rebuilt within its class.", b2f(c.Rebuild.Possible), "class", class))
+				"1 while any one failed disk could be rebuilt within its class.",
+				b2f(c.Rebuild.Possible), "class", class))
 		}
 	}
 	for i := range s.Disks {

@@ -65,8 +65,8 @@ func TestFromOneMachineToThree(t *testing.T) {
 		}
 		return "join " + said.Token
 	}
-	// The command reports the protection that holds at that moment, and a busy machine can make a node
-	// look unreachable. The volume is then created again.
+	// The command reports the protection that holds at that moment, and a busy machine can make a
+	// node look unreachable. The volume is then created again.
 	creates := func(name string, want ...string) {
 		t.Helper()
 		wait.NoError(t, func() error {

@@ -201,8 +201,8 @@ func (s *script) start(dir string) {
 	if !s.joins {
 		cfg.Listen = "127.0.0.1:0"
 	}
-	// These nodes share a process with other tests, which can delay them for longer than the default
-	// timeouts. Commands would then report failovers that no test has caused.
+	// These nodes share a process with other tests, which can delay them for longer than the
+	// default timeouts. Commands would then report failovers that no test has caused.
 	cfg.Timing.Lease, cfg.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
 	l, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {

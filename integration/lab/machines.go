@@ -41,8 +41,8 @@ func (s Spec) machines() int {
 // Place returns the name of a node's machine, after which its namespace and its cables are named: its own if it is alone there.
 func (n *Member) Place() string { return cmp.Or(n.Machine, n.Name) }
 
-// Named returns the indexes of the nodes that a name stands for: that of a node, a machine or a rack, or
-// AllNodes.
+// Named returns the indexes of the nodes that a name stands for: that of a node, a machine or a
+// rack, or AllNodes.
 func Named(nodes []Member, name string) (out []int) {
 	for i := range nodes {
 		if name == AllNodes || nodes[i].Name == name || nodes[i].Place() == name ||

@@ -50,7 +50,8 @@ type Spec struct {
 	Binary        string `json:"binary"`         // the clade program; default: this one
 	// Racks is the number of racks over which the machines with disks are divided; 0: none.
 	Racks int `json:"racks,omitempty"`
-	// Classes lists, with commas, the classes of a node's disks or of all disks; empty: as detected.
+	// Classes lists, with commas, the classes of a node's disks or of all disks; empty: as
+	// detected.
 	Classes string `json:"classes,omitempty"`
 	// Connect names a running lab whose cluster network this lab's nodes can reach.
 	Connect string `json:"connect,omitempty"`

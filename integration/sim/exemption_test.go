@@ -179,7 +179,7 @@ var finalExemptions = map[exemption]exemptionCase{
 			Dedupe: []membership.Dedupe{{Vol: 1, Src: s.c.mac, Tag: [4]byte{1}}}})
 	}),
 	twoMachines: predicateCase(func(b *badState, legal bool) bool {
-		b.w.shape.machines = "abc"
+		b.w.shape.topology.machines = "abc"
 		nodes := []membership.Node{{ID: 1}, {ID: 2}, {ID: 3}}
 		return b.w.tooFewMachines(&membership.State{Nodes: nodes[:choose(legal, 2, 3)]})
 	}),

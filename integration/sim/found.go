@@ -32,12 +32,12 @@ func (w *world) found() {
 	w.peers.start()
 	w.operate("cluster_init", &membership.ClusterInit{Cluster: clusterID, Name: "sim", Shelf: simShelf, SectorCount: w.sectorCount(),
 		Feature: membership.MaxFeatureLevel, NodeName: "n1", NodeKey: nodeKey(0), Witness: w.isWitness(0), Node: w.nodeInfo(0)})
-	if rack := w.shape.rackOf(0); rack != "" {
+	if rack := w.shape.topology.rackOf(0); rack != "" {
 		w.operate("set_rack", &membership.SetRack{Node: first.id(), Rack: rack})
 	}
 	for n := 1; n < w.shape.nodes; n++ {
 		r := w.operate("node_join", &membership.NodeJoin{Name: fmt.Sprintf("n%d", n+1), Key: nodeKey(n),
-			Witness: w.isWitness(n), Node: w.nodeInfo(n), Rack: w.shape.rackOf(n)})
+			Witness: w.isWitness(n), Node: w.nodeInfo(n), Rack: w.shape.topology.rackOf(n)})
 		if r.Node != w.hosts[n].id() {
 			w.fail("node %d was admitted as %d", n+1, r.Node)
 		}
@@ -73,7 +73,7 @@ func (w *world) found() {
 func (w *world) diskAdd(d *hostDisk) *membership.DiskAdd {
 	mib := cmp.Or(w.shape.tightMiB(), d.capacityMiB)
 	return &membership.DiskAdd{Node: d.h.id(), UUID: d.uuid, CapacityMiB: mib, Label: fmt.Sprintf("disk%d", d.number),
-		Class: w.shape.classOf(slices.Index(d.h.disks, d))}
+		Class: w.shape.topology.classOf(slices.Index(d.h.disks, d))}
 }
 
 func nodeKey(n int) membership.UUID { return membership.UUID{'k', byte(n)} }

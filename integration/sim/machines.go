@@ -15,8 +15,8 @@ import (
 func crowded(s *shape) {
 	stressed(s)
 	r := newRandom(s.seed, "crowded")
-	s.machines = pick(r, "aabc", "aaabc", "aabbc", "aaabbc", "aabbcc", "aaaabc")
-	s.nodes, s.spares, s.drift, s.safetyNs = len(s.machines), 0, nil, 5*second
+	s.topology.machines = pick(r, "aabc", "aaabc", "aabbc", "aaabbc", "aabbcc", "aaaabc")
+	s.nodes, s.spares, s.drift, s.safetyNs = len(s.topology.machines), 0, nil, 5*second
 	s.paths, s.guardian = pick(r, 1, 1, 2), r.chance(0.7)
 	s.rates[faultPower], s.rates[faultHandoff], s.rates[faultPort] = 0.3+r.Float64(), 0.3+r.Float64(), 0.3*r.Float64()
 	s.rates[faultEmpty] = pick(r, 0, 0, 0.3)
@@ -25,10 +25,10 @@ func crowded(s *shape) {
 
 // machineOf returns what the node of a host says of its machine.
 func (s *shape) machineOf(host int) membership.Machine {
-	if host >= len(s.machines) {
+	if host >= len(s.topology.machines) {
 		return membership.Machine{}
 	}
-	return membership.Machine{Name: s.machines[host : host+1], Named: true}
+	return membership.Machine{Name: s.topology.machines[host : host+1], Named: true}
 }
 
 // machine returns the hosts that make up the machine of h, so far as they exist yet.
@@ -82,7 +82,7 @@ func (w *world) tooFewMachines(s *membership.State) bool {
 // outlivesMachines cuts the power of one machine after the other, when all is well. The volumes
 // must be served without that machine.
 func (w *world) outlivesMachines() {
-	if w.shape.machines == "" || w.tooFewMachines(w.newestState()) {
+	if w.shape.topology.machines == "" || w.tooFewMachines(w.newestState()) {
 		return
 	}
 	for _, h := range w.hosts {

@@ -74,7 +74,7 @@ func (m *mover) command(hit func(string, ...any)) {
 
 func (m *mover) choose(s *membership.State) membership.Command {
 	r, d, v := m.rnd, pick(m.rnd, s.Disks...), pick(m.rnd, s.Volumes...)
-	if m.w.shape.classes && r.chance(0.3) {
+	if m.w.shape.topology.classes && r.chance(0.3) {
 		class := pick(r, membership.ClassSSD, membership.ClassHDD, membership.ClassAny)
 		return &membership.VolumeMove{Vol: v.ID(), Class: class}
 	}

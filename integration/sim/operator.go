@@ -235,12 +235,12 @@ func (w *world) volumeOf(v volumeShape) *membership.Create {
 	domain := membership.DomainNode
 	if v.perDisk {
 		domain = membership.DomainDisk
-	} else if w.shape.machines != "" || w.shape.racks != "" {
+	} else if w.shape.topology.machines != "" || w.shape.topology.racks != "" {
 		domain = "" // the default
 	}
 	return &membership.Create{Slot: v.slot, Name: fmt.Sprintf("v%d", v.slot), SizeBytes: uint64(v.sizeMiB) << 20,
 		Layout: raid.Layout{K: v.k, M: v.m, UnitBytes: v.unitBytes}, ExtentMiB: v.extentMiB, Domain: domain, Strict: v.strict, Thin: v.thin,
-		Class:    membership.NamedClass(string(w.shape.classOf(int(v.slot)))),
+		Class:    membership.NamedClass(string(w.shape.topology.classOf(int(v.slot)))),
 		Identity: membership.Identity{MACs: uint8(v.slot % 3)}} // as many as is usual, one, or two
 }
 

@@ -28,17 +28,17 @@ func predictable(s *shape) {
 	s.nodes, s.spares, s.disksPerNode, s.paths = 2+r.IntN(4), 0, pick(r, 1, 1, 2), pick(r, 1, 1, 2)
 	s.witness, s.damage, s.guardian, s.drift = s.nodes > 2 && r.chance(0.3), false, true, nil
 	if r.chance(0.2) {
-		s.machines = pick(r, "aabc", "aabbc")
-		s.nodes, s.witness = len(s.machines), false
+		s.topology.machines = pick(r, "aabc", "aabbc")
+		s.nodes, s.witness = len(s.topology.machines), false
 	}
 	s.volumes, s.livenessNs, s.afterNs = nil, 30*second, 0
-	if s.machines == "" {
+	if s.topology.machines == "" {
 		s.chooseVolumes(r)
 	} else {
 		s.volumes = []volumeShape{{k: 2, m: 1, unitBytes: 4096, sizeMiB: 4, extentMiB: 4}}
 	}
 	s.initiators = []initiatorShape{{mode: initiator.ModeLibrary, mtu: 9000, sectorsMax: 8, hot: 1, thinkNs: 10 * ms}}
-	if s.seed%4 == 0 && s.machines == "" { // the volume is thin, and twice as large as its disks
+	if s.seed%4 == 0 && s.topology.machines == "" { // the volume is thin, and twice as large as its disks
 		s.volumes, s.disksPerNode = s.volumes[:1], 1
 		k, m := 1, 1
 		if s.storageNodes() > 2 {

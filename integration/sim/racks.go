@@ -51,7 +51,7 @@ func (s *shape) chooseRacks() {
 	s.nodes, s.witness, s.spares, s.drift = len(x.racks), x.racks[len(x.racks)-1] == 'w', 0, nil
 	v := volumeShape{k: x.k, m: x.m, unitBytes: 4096, sizeMiB: 2 * x.k, extentMiB: uint32(x.k)}
 	s.volumes, s.disksPerNode, s.livenessNs = []volumeShape{v}, 1, 30*second
-	if s.classes {
+	if s.topology.classes {
 		v.slot = 1
 		s.volumes, s.disksPerNode = append(s.volumes, v), 2
 	}
@@ -68,16 +68,18 @@ func racked(s *shape) {
 
 // rack returns the hosts in the rack of h.
 func (h *host) rack() []*host {
-	own := h.w.shape.rackOf(h.index)
+	own := h.w.shape.topology.rackOf(h.index)
 	if own == "" {
 		return h.machine()
 	}
-	return slices.DeleteFunc(slices.Clone(h.w.hosts), func(o *host) bool { return h.w.shape.rackOf(o.index) != own })
+	return slices.DeleteFunc(slices.Clone(h.w.hosts), func(o *host) bool {
+		return h.w.shape.topology.rackOf(o.index) != own
+	})
 }
 
 // powerCircuit returns the hosts that lose power together with h: its machine, or its whole rack.
 func (j *injector) powerCircuit(h *host) []*host {
-	if j.w.shape.racks == "" || j.rnd.chance(0.4) {
+	if j.w.shape.topology.racks == "" || j.rnd.chance(0.4) {
 		return h.machine()
 	}
 	j.w.count.hit("rack lost")
@@ -89,7 +91,7 @@ func (j *injector) powerCircuit(h *host) []*host {
 // retired nodes, status must say so of every rack.
 func (w *world) outlivesRacks() {
 	for _, h := range w.hosts {
-		if w.shape.rackOf(h.index) == "" || h.rack()[0] != h {
+		if w.shape.topology.rackOf(h.index) == "" || h.rack()[0] != h {
 			continue
 		}
 		w.sleep(noticeNs) // votes have moved by then
@@ -97,7 +99,7 @@ func (w *world) outlivesRacks() {
 		rack := report.Judge(asked.node.View(asked.now())).Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
 			if w.shape.rates[faultEmpty] == 0 {
-				w.fail("all is well, but rack %s may not fail: %+v", w.shape.rackOf(h.index), rack.Stop)
+				w.fail("all is well, but rack %s may not fail: %+v", w.shape.topology.rackOf(h.index), rack.Stop)
 			}
 			continue
 		}

@@ -90,27 +90,27 @@ type shape struct {
 	witness      bool // the last node has no disks
 	spares       int  // hosts that may join and leave, without disks; every other one as a witness
 	disksPerNode int
-	topology
-	paths       int
-	volumes     []volumeShape
-	initiators  []initiatorShape
-	drift       []float64 // clock rate per node
-	guardian    bool
-	safetyNs    int64
-	livenessNs  int64
-	afterNs     int64 // load after the last fault
-	faultEachNs int64 // mean time between faults
-	rates       [faultKinds]float64
-	damage      bool // data of the victims may be damaged; then only their nodes fail
-	ether       etherFaults
-	peerDelayNs int64
-	disk        struct{ opNs, syncNs, sizeMiB int64 } // how long disks take, and how large they are
-	cacheBytes  int                                   // of each owner: small, so that reads and old bytes come from disks
-	lateBytes   int                                   // that each disk leaves in its journal: few, so that records are written in place while others come
-	recovers    bool                                  // it is founded anew, at least once
-	loses       bool                                  // its volumes lose more disks for good than they bear
-	stands      bool                                  // its machines stand still without learning of it
-	spareNs     int64                                 // a disk that is lost for so long gets a spare one in its place; 0: none does
+	topology     topology
+	paths        int
+	volumes      []volumeShape
+	initiators   []initiatorShape
+	drift        []float64 // clock rate per node
+	guardian     bool
+	safetyNs     int64
+	livenessNs   int64
+	afterNs      int64 // load after the last fault
+	faultEachNs  int64 // mean time between faults
+	rates        [faultKinds]float64
+	damage       bool // data of the victims may be damaged; then only their nodes fail
+	ether        etherFaults
+	peerDelayNs  int64
+	disk         struct{ opNs, syncNs, sizeMiB int64 } // how long disks take, and how large they are
+	cacheBytes   int                                   // of each owner: small, so that reads and old bytes come from disks
+	lateBytes    int                                   // that each disk leaves in its journal: few, so that records are written in place while others come
+	recovers     bool                                  // it is founded anew, at least once
+	loses        bool                                  // its volumes lose more disks for good than they bear
+	stands       bool                                  // its machines stand still without learning of it
+	spareNs      int64                                 // a disk that is lost for so long gets a spare one in its place; 0: none does
 }
 
 // options change what a seed would choose, for scenario tests and small runs.
@@ -311,11 +311,11 @@ func (s *shape) chooseInitiators(r random) {
 func (s *shape) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d nodes", s.seed, s.nodes)
-	if s.machines != "" {
-		b.WriteString(" on the machines " + s.machines)
+	if s.topology.machines != "" {
+		b.WriteString(" on the machines " + s.topology.machines)
 	}
-	if s.racks != "" {
-		fmt.Fprintf(&b, " in the racks %s, classes %t", s.racks, s.classes)
+	if s.topology.racks != "" {
+		fmt.Fprintf(&b, " in the racks %s, classes %t", s.topology.racks, s.topology.classes)
 	}
 	if s.witness {
 		b.WriteString(" (one a witness)")

@@ -103,7 +103,7 @@ func run(seed uint64, o options) *result {
 	} else if w.shape.stands {
 		r.flags = " -stand"
 	}
-	if w.shape.machines != "" {
+	if w.shape.topology.machines != "" {
 		r.flags = " -machines"
 	}
 	if w.shape.clones() {

@@ -22,19 +22,8 @@ type DiskClassStatus struct {
 
 func diskClassStatus(d *membership.Disk) DiskClassStatus {
 	found := d.Hardware.Detected
-	return DiskClassStatus{Class: d.Class, DetectedClass: found.Class, ClassGuessed: found.Guessed, UnlikeClass: d.Unlike}
-}
-
-// VolumeClassStatus is the class of a volume. All of it is missing before feature level 11.
-type VolumeClassStatus struct {
-	Class        membership.DiskClass `json:"class,omitempty"`
-	ClassNamed   bool                 `json:"class_named,omitempty"`   // by an operator, so it binds the volume
-	OutsideClass raid.DiskSet         `json:"outside_class,omitempty"` // disks of other classes with its shards
-}
-
-func volumeClassStatus(s *membership.State, v *membership.Volume) VolumeClassStatus {
-	c := &v.Choice
-	return VolumeClassStatus{Class: c.Class.Name, ClassNamed: c.Class.Named, OutsideClass: c.Outside(s, v)}
+	return DiskClassStatus{Class: d.Class, DetectedClass: found.Class, ClassGuessed: found.Guessed,
+		UnlikeClass: d.Unlike}
 }
 
 // Classes answers questions about the classes of a status's disks.
@@ -130,7 +119,8 @@ func (w *View) classCapacity(out *Status, class membership.DiskClass) (c Capacit
 			c.ProvisionedBytes += part(x.SizeBytes)
 		}
 	}
-	usable := c.addDisks(slices.DeleteFunc(slices.Clone(out.Disks), func(d DiskStatus) bool { return d.Class != class }))
+	ofClass := slices.DeleteFunc(slices.Clone(out.Disks), func(d DiskStatus) bool { return d.Class != class })
+	usable := c.addDisks(ofClass)
 	layout, domain := typicalLayout(&typical, usable)
 	c.addFree(layout, freeMiB(w.State, usable, layout, domain)<<20, taken)
 	c.Holders = slices.DeleteFunc(slices.Clone(out.Capacity.Holders), func(h Holder) bool { return !present[h.Volume] })
@@ -198,6 +188,7 @@ func UnlikeText(id raid.DiskID, c DiskClassStatus) (what, do string) {
 	if c.ClassGuessed && c.UnlikeClass == c.DetectedClass {
 		what += " (a guess)"
 	}
-	return what, fmt.Sprintf("a slower disk slows down every volume on it, so replace it, or: %s. To keep its class: %s",
+	return what, fmt.Sprintf(
+		"a slower disk slows down every volume on it, so replace it, or: %s. To keep its class: %s",
 		set(c.UnlikeClass), set(c.Class))
 }

@@ -104,7 +104,7 @@ func (w *View) nodeState(row *membership.Node) string {
 
 func (w *View) disks(out *Status) {
 	s := w.State
-	used, needed := s.UsedByDisk(), w.neededBy()
+	used, needed := s.UsedByDisk(), neededBy(s, w.Working())
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node),
@@ -125,17 +125,17 @@ func (w *View) disks(out *Status) {
 
 // neededBy returns, for each working disk, the addresses of the volumes that could not continue
 // without it: some extent has no more in-sync shards on working disks than it needs.
-func (w *View) neededBy() map[raid.DiskID][]string {
-	out, ok := map[raid.DiskID][]string{}, w.Working()
+func neededBy(s *membership.State, working raid.DiskSet) map[raid.DiskID][]string {
+	out := map[raid.DiskID][]string{}
 	needs := map[raid.VolumeID]raid.DiskSet{}
-	for _, v := range w.State.Volumes { // a parent comes before its clones
-		disks := Needed(v.Data, v.Whole().And(ok))
+	for _, v := range s.Volumes { // a parent comes before its clones
+		disks := Needed(v.Data, v.Whole().And(working))
 		if v.Origin.Pins() {
 			disks = disks.Union(needs[v.Origin.Parent])
 		}
 		needs[v.ID()] = disks
 		for _, id := range disks {
-			out[id] = append(out[id], w.State.Address(v.Slot))
+			out[id] = append(out[id], s.Address(v.Slot))
 		}
 	}
 	return out
@@ -177,7 +177,8 @@ func (w *View) volume(i int) VolumeStatus {
 		SizeBytes:  v.SizeBytes(),
 		DisksBytes: v.TakesMiB() << 20, Layout: layoutText(d.Layout), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch,
 		Active:      d.Active,
-		ServingMACs: w.macs(v), MACsPerPath: v.Identity.MACsPerPath(), InSync: d.InSync(), Serial: v.Identity.Serial,
+		ServingMACs: servingMACs(s, v, w.Paths), MACsPerPath: v.Identity.MACsPerPath(),
+		InSync: d.InSync(), Serial: v.Identity.Serial,
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp,
 		Clients: w.Volumes[i].Clients}
 	out.Domain, out.Parting = v.Domain, v.Separating
@@ -187,7 +188,8 @@ func (w *View) volume(i int) VolumeStatus {
 	if s.OwnerLives(d) {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}
-	out.ChosenDisks, out.NextLayout, out.VolumeClassStatus = v.Choice.Pinned(), nextLayout(v), volumeClassStatus(s, v)
+	out.ChosenDisks, out.NextLayout = v.Choice.Pinned(), nextLayout(v)
+	out.Class, out.ClassNamed, out.OutsideClass = v.Choice.Class.Name, v.Choice.Class.Named, v.Choice.Outside(s, v)
 	for _, m := range d.Members {
 		if !m.InSync && (!d.Recodes() || v.UsedMiB(m.Disk) > 0) {
 			// The volume does not depend on the shards of another layout.
@@ -222,11 +224,11 @@ func (w *View) volume(i int) VolumeStatus {
 	return out
 }
 
-// macs returns a volume's serving MACs, those of the first path first.
-func (w *View) macs(v *membership.Volume) (out []aoe.MAC) {
-	for path := range w.Paths {
+// servingMACs returns a volume's serving MACs, those of the first path first.
+func servingMACs(s *membership.State, v *membership.Volume, paths int) (out []aoe.MAC) {
+	for path := range paths {
 		for i := range v.Identity.MACsPerPath() {
-			out = append(out, w.State.Addresses().MAC(v.Slot, path, i))
+			out = append(out, s.Addresses().MAC(v.Slot, path, i))
 		}
 	}
 	return out

@@ -54,7 +54,8 @@ type Moving struct {
 	Spread  bool `json:"spread"`
 
 	Priority raid.RebuildPriority `json:"priority,omitempty"` // absent: balanced
-	Held     bool                 `json:"held,omitempty"`     // rebalancing is on, but suspended since classes or racks have changed
+	// Held says that rebalancing is on, but suspended since classes or racks have changed.
+	Held bool `json:"held,omitempty"`
 }
 
 // The reasons of moves. Those of membership that are not listed keep their own names.

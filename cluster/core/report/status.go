@@ -179,7 +179,10 @@ type VolumeStatus struct {
 	Strict bool   `json:"strict,omitempty"`  // disks confirm the lease before each read
 	CopyOf string `json:"copy_of,omitempty"` // id of the snapshot that it was created to receive
 
-	VolumeClassStatus
+	// The class is missing before feature level 11.
+	Class        membership.DiskClass `json:"class,omitempty"`
+	ClassNamed   bool                 `json:"class_named,omitempty"`   // by an operator, so it binds the volume
+	OutsideClass raid.DiskSet         `json:"outside_class,omitempty"` // disks of other classes with its shards
 
 	Thin bool        `json:"thin"`
 	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot

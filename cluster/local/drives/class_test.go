@@ -54,10 +54,12 @@ func TestClassesAreDetected(t *testing.T) {
 
 	// Put the file system of the test on the hard disk's partition.
 	link, _ := s.deviceOf(s.path("file"))
-	if err := errors.Join(os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink("../../block/sda/sda1", link)); err != nil {
+	err := errors.Join(os.MkdirAll(filepath.Dir(link), 0o755), os.Symlink("../../block/sda/sda1", link))
+	if err != nil {
 		t.Fatal(err)
 	}
-	if file, loop := s.Classify(s.path("file")), s.classify(s.path("sys/block/loop0"), layersMax); file != hdd || loop != hdd {
+	file, loop := s.Classify(s.path("file")), s.classify(s.path("sys/block/loop0"), layersMax)
+	if file != hdd || loop != hdd {
 		t.Errorf("a file on a hard disk: %+v; its loop device: %+v", file, loop)
 	}
 }
