@@ -34,7 +34,7 @@ until you turn it on again or add a disk.`,
 			if err := membership.DiskClass(class).Valid(); err != nil {
 				return cli.WrongUsage(cmd, "--class: %w", err)
 			}
-			return t.setClass(cmd, strings.Split(strings.Join(args, ","), ","), class)
+			return setDiskClass(cmd, t, strings.Split(strings.Join(args, ","), ","), class)
 		},
 	}
 	cmd.Flags().StringVar(&class, "class", "", "the new class: ssd, hdd, or a name of your choice")
@@ -42,8 +42,8 @@ until you turn it on again or add a disk.`,
 	return cmd
 }
 
-// setClass finds all disks before it changes the first.
-func (t *Target) setClass(cmd *cobra.Command, names []string, class string) error {
+// setDiskClass finds all disks before it changes the first.
+func setDiskClass(cmd *cobra.Command, t *Target, names []string, class string) error {
 	ctx, disks := cmd.Context(), raid.DiskSet(nil)
 	for _, name := range names {
 		_, d, err := lookUp(ctx, t, strings.TrimSpace(name), findDisk)
