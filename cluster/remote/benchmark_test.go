@@ -20,13 +20,13 @@ func BenchmarkTransfer(b *testing.B) {
 	vol := prod.create(1, size, true)
 	prod.write(1, make([]byte, size), 0, randomBytes(size, 1))
 	from, to := prod.any(), dr.any()
-	_, err := from.control.Ask(prod.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: vol,
+	_, err := from.local.control.Ask(prod.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: vol,
 		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: "s"}})
 	check(b, err)
 	header, err := from.data.Describe(prod.ctx(), snapcopy.Source{Vol: vol, Name: "s"})
 	check(b, err)
 	remove := func(vol raid.VolumeID) {
-		_, err := to.control.Ask(dr.ctx(), wire.AdminRequest{Kind: "delete", Vol: vol})
+		_, err := to.local.control.Ask(dr.ctx(), wire.AdminRequest{Kind: "delete", Vol: vol})
 		check(b, err)
 	}
 	var piped, replicated time.Duration

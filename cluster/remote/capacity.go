@@ -92,7 +92,7 @@ func (p *session) shared(st *membership.State, row *membership.Link) bool {
 // checkFits refuses to replicate volumes that are larger than what a peer has left of its capacity.
 // If the peer cannot tell now, or has granted nothing yet, the status reports any problem later.
 func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *membership.Peer) error {
-	st, err := s.node.State(ctx)
+	st, err := s.local.State(ctx)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *
 		if err := sleep(ctx, lookEvery/2); err != nil {
 			return err
 		}
-		if now, err := s.node.State(ctx); err == nil {
+		if now, err := s.local.State(ctx); err == nil {
 			peer = cmp.Or(now.Replication.Peer(peer.ID), peer)
 		}
 	}
@@ -111,7 +111,7 @@ func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *
 	}
 	needs, g, what := uint64(0), theirs.Grant, "the group"
 	for _, vol := range volumes {
-		v := s.volumeStatus(ctx, vol)
+		v := s.local.volumeStatus(ctx, vol)
 		switch {
 		case v == nil:
 			continue

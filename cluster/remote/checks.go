@@ -70,7 +70,7 @@ func (s *Service) CheckResync(ctx context.Context, vol raid.VolumeID, force bool
 
 // askBeforeResync allows the resync of a group if any member may be resynced.
 func (s *Service) askBeforeResync(ctx context.Context, force bool, volumes ...raid.VolumeID) ([]string, error) {
-	mine, err := s.view(ctx, volumes[0])
+	mine, err := s.local.view(ctx, volumes[0])
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +86,7 @@ func (s *Service) askBeforeResync(ctx context.Context, force bool, volumes ...ra
 	}
 	err = replication.MayResync(mine, nil)
 	for i := 0; i < len(views) && err != nil; i++ {
-		if mine, err = s.view(ctx, volumes[i]); err != nil {
+		if mine, err = s.local.view(ctx, volumes[i]); err != nil {
 			return nil, err
 		}
 		err = replication.MayResync(mine, views[i])
@@ -106,14 +106,14 @@ func (s *Service) CheckPromote(ctx context.Context, vol raid.VolumeID, force boo
 		return s.rehearse(ctx, vol, replication.Request{Op: replication.OpPromote, Force: true, At: at})
 	}
 	_, err := s.switchOver(ctx, vol, replication.CheckPromotion, func() bool {
-		r, err := s.linkStatus(ctx, vol)
+		r, err := s.local.linkStatus(ctx, vol)
 		return err == nil && r.State == api.ReplicationReceiving
 	})
 	return err
 }
 
 func (s *Service) rehearse(ctx context.Context, vol raid.VolumeID, q replication.Request) error {
-	return replication.Rehearse(s.owner(ctx, vol), q)
+	return replication.Rehearse(s.local.owner(ctx, vol), q)
 }
 
 // linksOf returns the links of some volumes, or nil if any of them has ended.
@@ -132,7 +132,7 @@ func linksOf(st *membership.State, volumes []raid.VolumeID) (rows []*membership.
 // says that a link has ended.
 func (s *Service) otherSide(ctx context.Context, volumes ...raid.VolumeID) (
 	peer *membership.Peer, views []*replication.View, _ error) {
-	st, err := s.node.State(ctx)
+	st, err := s.local.State(ctx)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -84,7 +84,7 @@ func TestAnUnreadablePointIsReplaced(t *testing.T) {
 	dr.expectCurrent(20, image)
 
 	// Without the base's map, the changes since the base are unknown.
-	view, err := prod.any().view(prod.ctx(), vol)
+	view, err := prod.any().local.view(prod.ctx(), vol)
 	check(t, err)
 	prod.write(1, image, 0, randomBytes(mib, 4))
 	prod.lostMap.Store(&view.Base.ID)
@@ -99,7 +99,7 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 		t.Fatalf("a thick volume and its thin replica: %d bytes, %v", size, err)
 	}
 	dr.lose(image[2*mib:])
-	_, err := dr.any().control.Ask(dr.ctx(), wire.AdminRequest{Kind: "scrub", Vol: replica})
+	_, err := dr.any().local.control.Ask(dr.ctx(), wire.AdminRequest{Kind: "scrub", Vol: replica})
 	check(t, err)
 	prod.awaitState(1, api.ReplicationNeedsResync)
 	_, err = prod.any().Verify(prod.ctx(), vol)

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/groups"
@@ -39,7 +38,7 @@ var errNoGroup = refusal.WithCode(refusal.NotFound, refusal.New("see clade group
 
 // find returns a group from the latest state.
 func (x Groups) find(ctx context.Context, id membership.GroupID) (*group, error) {
-	st, err := x.s.latest(ctx)
+	st, err := x.s.local.latest(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +46,7 @@ func (x Groups) find(ctx context.Context, id membership.GroupID) (*group, error)
 	if row == nil {
 		return nil, errNoGroup
 	}
-	status, err := x.s.node.Status(ctx)
+	status, err := x.s.local.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -61,9 +60,9 @@ func (s *Service) group(ctx context.Context, st *membership.State, status *repor
 	g.Take = func(use func(replication.ID) error) error { return g.take(ctx, use) }
 	for _, vol := range g.volumes {
 		v := status.Volume(vol)
-		g.Members = append(g.Members, replication.Member{Name: st.Volume(vol).Name, Owner: s.owner(ctx, vol),
+		g.Members = append(g.Members, replication.Member{Name: st.Volume(vol).Name, Owner: s.local.owner(ctx, vol),
 			Damaged: v != nil && v.Scrub.Lost > 0,
-			Grow:    func(bytes uint64) error { return s.grow(ctx, vol, bytes) }})
+			Grow:    func(bytes uint64) error { return s.local.grow(ctx, vol, bytes) }})
 	}
 	return g
 }
@@ -73,7 +72,7 @@ func (s *Service) group(ctx context.Context, st *membership.State, status *repor
 func (g *group) take(ctx context.Context, use func(replication.ID) error) error {
 	nonce := newNonce() // two points can be taken within a second
 	name := fmt.Sprintf("point-%s-%x", g.s.opt.Wall().UTC().Format("20060102-150405"), nonce[:2])
-	reply, err := g.s.node.Admin(ctx, wire.AdminRequest{Kind: wire.KindGroup,
+	reply, err := g.s.local.Admin(ctx, wire.AdminRequest{Kind: wire.KindGroup,
 		Group: &groups.Request{Op: groups.Take, Group: g.row.ID, Kind: membership.SetPoint, Name: name}})
 	if err = cmp.Or(err, reply.Failure()); err != nil {
 		return fmt.Errorf("the group's recovery point cannot be taken: %w", err)
@@ -81,28 +80,13 @@ func (g *group) take(ctx context.Context, use func(replication.ID) error) error 
 	var set replication.ID
 	copy(set[:], reply.Set.ID[:])
 	err = use(set)
-	_ = g.s.propose(ctx, &membership.SetDelete{Set: reply.Set.ID})
+	_ = g.s.local.propose(ctx, &membership.SetDelete{Set: reply.Set.ID})
 	return err
-}
-
-// grow enlarges a replica to the size of a point, and waits until its owner knows that.
-func (s *Service) grow(ctx context.Context, vol raid.VolumeID, bytes uint64) error {
-	err := s.propose(ctx, &membership.Grow{Vol: vol, SizeBytes: bytes})
-	for began := time.Now(); err == nil; err = sleep(ctx, lookEvery) {
-		view, err := s.view(ctx, vol)
-		if err != nil || view.SizeBytes >= bytes {
-			return err
-		}
-		if time.Since(began) > growthWait {
-			return errNotGrown
-		}
-	}
-	return fmt.Errorf("the volume has to grow to the size of its recovery point: %w", err)
 }
 
 // status returns the present status of the group's replication.
 func (g *group) status(ctx context.Context) (*api.Replication, error) {
-	status, err := g.s.node.Status(ctx)
+	status, err := g.s.local.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +132,7 @@ func (x Groups) Start(ctx context.Context, id membership.GroupID, spec api.Repli
 		rows[i] = settings
 		rows[i].ID, rows[i].Vol = newID(), vol
 	}
-	err = x.s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	err = x.s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		return g.planStart(st, rows)
 	})
 	for i := 0; i < len(rows) && err == nil; i++ {
@@ -162,7 +146,7 @@ func (x Groups) Start(ctx context.Context, id membership.GroupID, spec api.Repli
 
 // checkKnowsGroups refuses a peer that would replicate the members as unrelated volumes.
 func checkKnowsGroups(ctx context.Context, s *Service, id membership.UUID) error {
-	st, err := s.node.State(ctx)
+	st, err := s.local.State(ctx)
 	if err != nil {
 		return err
 	}
@@ -202,7 +186,7 @@ func (g *group) planStart(st *membership.State, rows []membership.Link) (*member
 
 // editLinks changes the rows of all members in one step.
 func (g *group) editLinks(ctx context.Context, change func(*membership.Link)) error {
-	return g.s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	return g.s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		old := st.Replication.GroupLinks(st.Groups.Group(g.row.ID))
 		rows := slices.Clone(old)
 		for i := range rows {
@@ -229,7 +213,7 @@ func (x Groups) Stop(ctx context.Context, id membership.GroupID) error {
 		return err
 	}
 	for _, vol := range g.volumes {
-		if v := x.s.volumeStatus(ctx, vol); v != nil && (!v.Active || v.Health == "suspended") {
+		if v := x.s.local.volumeStatus(ctx, vol); v != nil && (!v.Active || v.Health == "suspended") {
 			continue // the leader tells it, if it is ever served again
 		}
 		if err := x.s.Stop(ctx, vol); err != nil && !errors.Is(err, errNotReplicated) {

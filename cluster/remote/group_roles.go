@@ -57,7 +57,7 @@ func (x Groups) Demote(ctx context.Context, id membership.GroupID, opt api.Demot
 		return nil, g.explain(ctx, err)
 	}
 	var warnings []string
-	if first, err := x.s.view(ctx, g.volumes[0]); err == nil && first.Role == replication.Primary {
+	if first, err := x.s.local.view(ctx, g.volumes[0]); err == nil && first.Role == replication.Primary {
 		if warnings, err = x.s.askBeforeDemotion(ctx, opt.Force, g.volumes...); err != nil {
 			return nil, err
 		}

@@ -45,7 +45,7 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	pair(prod, dr, 0)
 	data, log := make([]byte, 8*mib), make([]byte, mib)
 	volumes := []raid.VolumeID{prod.create(1, 8*mib, false), prod.create(2, mib, true)}
-	check(t, prod.any().propose(prod.ctx(), &membership.GroupCreate{Name: "vm1", Volumes: volumes}))
+	check(t, prod.any().local.propose(prod.ctx(), &membership.GroupCreate{Name: "vm1", Volumes: volumes}))
 	const id = 1 // in both clusters
 	prod.write(1, data, 0, randomBytes(mib, 1))
 	prod.write(2, log, 0, randomBytes(4096, 2))
@@ -53,7 +53,7 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	check(t, prod.any().Groups().Start(prod.ctx(), id, spec))
 	check(t, prod.any().Groups().Sync(prod.ctx(), id))
 	expectError(t, prod.any().Demote(prod.ctx(), volumes[1], true), "member of a group")
-	expectError(t, prod.any().propose(prod.ctx(), &membership.GroupDelete{Group: id}), "stop --group vm1")
+	expectError(t, prod.any().local.propose(prod.ctx(), &membership.GroupDelete{Group: id}), "stop --group vm1")
 
 	expectOnlyOwnGroups(t, dr.state())
 
@@ -67,8 +67,8 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	synced := make(chan error)
 	go func(groups Groups) { synced <- groups.Sync(ctx, id) }(prod.any().Groups())
 	dr.until("half a set", func(*report.Status) bool {
-		a, errA := dr.any().view(dr.ctx(), small)
-		b, errB := dr.any().view(dr.ctx(), large)
+		a, errA := dr.any().local.view(dr.ctx(), small)
+		b, errB := dr.any().local.view(dr.ctx(), large)
 		return errors.Join(errA, errB) == nil && b.Incoming != replication.ID{} && a.Current.Set() == b.Incoming.Set()
 	})
 	if cancel(); <-synced == nil {

@@ -260,7 +260,7 @@ func TestAPeerReadsOnlyItsOwnLinks(t *testing.T) {
 	t.Parallel()
 	prod := newSite(t, "prod", 1)
 	friend := newMock(prod, 0)
-	check(t, prod.any().editPeer(prod.ctx(), friend.id,
+	check(t, prod.any().local.editPeer(prod.ctx(), friend.id,
 		func(p *membership.Peer) error { p.Name = "friend"; return nil }))
 	nosy, vol := newMock(prod, 0), prod.create(1, mib, true)
 	prod.start(vol, "friend")
@@ -289,7 +289,10 @@ func TestSuspendedAndRemovedPeersGetNothing(t *testing.T) {
 	prod.start(vol, "mock")
 	q := m.pullable(prod.state().Replication.Link(vol))
 
-	check(t, prod.any().editPeer(prod.ctx(), m.id, func(p *membership.Peer) error { p.Suspended = true; return nil }))
+	check(t, prod.any().local.editPeer(prod.ctx(), m.id, func(p *membership.Peer) error {
+		p.Suspended = true
+		return nil
+	}))
 	_, err := m.ask(&request{Pull: q}, discard)
 	expectError(t, err, "suspended")
 	check(t, prod.any().ResumePeer(prod.ctx(), "mock"))

@@ -56,7 +56,7 @@ func (p *session) followPrimary(ctx context.Context, st *membership.State, row *
 	}
 	// Looking first saves a write to the Raft log in the usual case that nothing has changed.
 	if st.Has(membership.CapFollowPrimary) && p.planIdentity(st, row.ID, far) != nil {
-		_ = p.s.edit(ctx, plan)
+		_ = p.s.local.edit(ctx, plan)
 	}
 }
 

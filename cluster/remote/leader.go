@@ -33,8 +33,8 @@ func (s *Service) lead(ctx context.Context, st *membership.State) {
 		s.resign()
 		return
 	}
-	status, err := s.node.Status(ctx)
-	if err != nil || status.Leader != s.node.ID {
+	status, err := s.local.Status(ctx)
+	if err != nil || status.Leader != s.local.ID {
 		s.resign()
 		return
 	}
@@ -49,7 +49,7 @@ func (s *Service) lead(ctx context.Context, st *membership.State) {
 	l.follow(s, st)
 	body, err := json.Marshal(l.news(r))
 	if err == nil {
-		_, _ = s.node.Admin(ctx, wire.AdminRequest{Kind: wire.KindReplicationNews, Body: body}) // status shows a gap
+		_, _ = s.local.Admin(ctx, wire.AdminRequest{Kind: wire.KindReplicationNews, Body: body}) // status shows a gap
 	}
 }
 
@@ -118,7 +118,7 @@ func mayTalk(p *membership.Peer) error {
 // session returns the session with a peer that has connected. It may be just about to start.
 func (s *Service) session(ctx context.Context, id membership.UUID) (*session, error) {
 	for began := time.Now(); time.Since(began) < 3*lookEvery && ctx.Err() == nil; time.Sleep(retryEvery) {
-		st, err := s.node.State(ctx)
+		st, err := s.local.State(ctx)
 		if err == nil {
 			err = mayTalk(st.Replication.Peer(id))
 		}

@@ -39,7 +39,7 @@ var errNotReplicated = refusal.WithCode(refusal.NotFound,
 // checkStart returns the peer and the settings for new links of some volumes.
 func (s *Service) checkStart(ctx context.Context, spec api.ReplicationSpec, volumes ...raid.VolumeID) (
 	peer *membership.Peer, row membership.Link, err error) {
-	if peer, err = s.peerNamed(ctx, spec.Peer); err != nil {
+	if peer, err = s.local.peerNamed(ctx, spec.Peer); err != nil {
 		return nil, row, err
 	}
 	row = membership.Link{Peer: peer.ID, IntervalSeconds: spec.IntervalSeconds, AlertSeconds: spec.AlertSeconds,
@@ -61,7 +61,7 @@ func (s *Service) Start(ctx context.Context, vol raid.VolumeID, spec api.Replica
 	}
 	row := &settings
 	row.ID, row.Vol = newID(), vol
-	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		switch old := st.Replication.Link(vol); {
 		case old != nil && old.ID == row.ID:
 			return nil, nil
@@ -87,7 +87,7 @@ func (s *Service) Start(ctx context.Context, vol raid.VolumeID, spec api.Replica
 
 // Stop ends a volume's link. The other side keeps its volume, and a replica remains one.
 func (s *Service) Stop(ctx context.Context, vol raid.VolumeID) error {
-	st, err := s.latest(ctx)
+	st, err := s.local.latest(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (s *Service) Stop(ctx context.Context, vol raid.VolumeID) error {
 		}
 	}
 	// After a recovery from an old backup, the volume may be in a link that the cluster lacks.
-	local := s.owner(ctx, vol)
+	local := s.local.owner(ctx, vol)
 	mine, err := local(replication.Request{Op: replication.OpView})
 	switch {
 	case err != nil:
@@ -111,13 +111,13 @@ func (s *Service) Stop(ctx context.Context, vol raid.VolumeID) error {
 	if err != nil {
 		return err
 	}
-	return s.awaitLink(ctx, vol, func(r *api.Replication) bool {
+	return s.local.awaitLink(ctx, vol, func(r *api.Replication) bool {
 		return r.State == api.ReplicationStopped && r.Next == "" // with advice, only the other side has stopped
 	})
 }
 
 func (s *Service) stop(ctx context.Context, id membership.UUID) error {
-	if err := s.editLink(ctx, id, func(l *membership.Link) { l.Stopped = true }); err != nil {
+	if err := s.local.editLink(ctx, id, func(l *membership.Link) { l.Stopped = true }); err != nil {
 		return err
 	}
 	return s.settle(ctx, id)
@@ -134,7 +134,7 @@ func unsettled(st *membership.State, row *membership.Link) bool {
 // settle completes a start or a stop in the volume's block map, and then notes that in the link's
 // row. The operator's node and the leader both do this, so it survives the death of either.
 func (s *Service) settle(ctx context.Context, id membership.UUID) error {
-	st, err := s.node.State(ctx)
+	st, err := s.local.State(ctx)
 	if err != nil {
 		return err
 	}
@@ -152,14 +152,14 @@ func (s *Service) settle(ctx context.Context, id membership.UUID) error {
 	}
 	exists := st.Volume(row.Vol) != nil
 	if exists {
-		if _, err := replication.Command(s.owner(ctx, row.Vol), q); err != nil {
+		if _, err := replication.Command(s.local.owner(ctx, row.Vol), q); err != nil {
 			return err
 		}
 	}
 	if exists && !row.Stopped {
-		return s.editLink(ctx, id, func(l *membership.Link) { l.Started = true })
+		return s.local.editLink(ctx, id, func(l *membership.Link) { l.Started = true })
 	}
-	return s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	return s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		if now := st.Replication.LinkWithID(id); now == nil || !unsettled(st, now) {
 			return nil, nil // another node was faster
 		}
@@ -167,21 +167,6 @@ func (s *Service) settle(ctx context.Context, id membership.UUID) error {
 			return &membership.ReplicationEdit{DropLink: id}, nil
 		}
 		return &membership.ReplicationEdit{Link: &membership.Link{ID: id, Peer: row.Peer, Replica: true}}, nil
-	})
-}
-
-// editLink changes a link's row, if that still exists.
-func (s *Service) editLink(ctx context.Context, id membership.UUID, change func(*membership.Link)) error {
-	return s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
-		old := st.Replication.LinkWithID(id)
-		if old == nil {
-			return nil, nil
-		}
-		row := *old
-		if change(&row); row == *old {
-			return nil, nil
-		}
-		return &membership.ReplicationEdit{Link: &row}, nil
 	})
 }
 
@@ -197,11 +182,11 @@ func applying(change api.ReplicationUpdate, now *api.Replication) func(*membersh
 
 // Set changes this side's settings of a link. The other side has its own.
 func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.ReplicationUpdate) error {
-	st, err := s.latest(ctx)
+	st, err := s.local.latest(ctx)
 	if err != nil {
 		return err
 	}
-	now, err := s.linkStatus(ctx, vol)
+	now, err := s.local.linkStatus(ctx, vol)
 	if err != nil {
 		return err
 	}
@@ -214,17 +199,17 @@ func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.Replica
 	}
 	if cmp.Or(change.Hourly, change.Daily, change.Weekly) != nil {
 		q := replication.Request{Op: replication.OpSet, Keep: replication.Retention(wanted.Retention)}
-		if _, err := replication.Command(s.owner(ctx, vol), q); err != nil {
+		if _, err := replication.Command(s.local.owner(ctx, vol), q); err != nil {
 			return err
 		}
-		err = s.awaitLink(ctx, vol, func(r *api.Replication) bool {
+		err = s.local.awaitLink(ctx, vol, func(r *api.Replication) bool {
 			return r.Retention == api.Retention(wanted.Retention)
 		})
 	}
 	if err != nil || row == nil {
 		return err
 	}
-	return s.editLink(ctx, row.ID, apply)
+	return s.local.editLink(ctx, row.ID, apply)
 }
 
 // replicationOf returns what a status says about a volume's link, or nil.
@@ -234,33 +219,4 @@ func replicationOf(status *report.Status, vol raid.VolumeID) *api.Replication {
 		return nil
 	}
 	return v.Replication
-}
-
-// volumeStatus returns the present status of a volume, or nil if it is not known.
-func (s *Service) volumeStatus(ctx context.Context, vol raid.VolumeID) *report.VolumeStatus {
-	status, err := s.node.Status(ctx)
-	if err != nil {
-		return nil
-	}
-	return status.Volume(vol)
-}
-
-// linkStatus returns the present status of a volume's link.
-func (s *Service) linkStatus(ctx context.Context, vol raid.VolumeID) (*api.Replication, error) {
-	status, err := s.node.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if r := replicationOf(status, vol); r != nil {
-		return r, nil
-	}
-	return nil, errNotReplicated
-}
-
-// awaitLink is awaitStatus for a volume's link, which may end meanwhile.
-func (s *Service) awaitLink(ctx context.Context, vol raid.VolumeID, shows func(*api.Replication) bool) error {
-	return s.awaitStatus(ctx, func(status *report.Status) bool {
-		r := replicationOf(status, vol)
-		return r == nil || shows(r)
-	})
 }

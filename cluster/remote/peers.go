@@ -46,7 +46,7 @@ func (s *Service) Invite(ctx context.Context, name string, at []string) (token s
 	}
 	i := &membership.PeerInvitation{ID: newID(), Secret: newSecret(), Name: name,
 		ExpiresMs: s.nowMs() + invitationValidity.Milliseconds()}
-	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		if st.Replication.PeerNamed(name) != nil {
 			return nil, peerExists(name)
 		}
@@ -81,8 +81,8 @@ func (s *Service) Invite(ctx context.Context, name string, at []string) (token s
 // is essential.
 func (s *Service) awaitPorts(ctx context.Context) (*membership.State, error) {
 	for began := time.Now(); ; {
-		status, err := s.node.Status(ctx)
-		st, failed := s.node.State(ctx)
+		status, err := s.local.Status(ctx)
+		st, failed := s.local.State(ctx)
 		if err = cmp.Or(err, failed); err != nil {
 			return nil, err
 		}
@@ -120,7 +120,7 @@ func (s *Service) AddPeer(ctx context.Context, spec api.PeerSpec) (string, error
 	fresh := membership.Peer{ID: t.ID, Name: cmp.Or(spec.Name, t.Cluster), Key: newSecret(), Invitation: t.Secret,
 		Addresses: t.Addresses, Fixed: t.Fixed}
 	var p membership.Peer
-	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		r := &st.Replication
 		switch old := r.Peer(t.ID); {
 		case r.Invitation(t.ID) != nil || old != nil && old.Inviter:
@@ -143,7 +143,7 @@ func (s *Service) AddPeer(ctx context.Context, spec api.PeerSpec) (string, error
 	}
 	sent, err := s.redeem(ctx, &p)
 	if err != nil && !sent && p.Key == fresh.Key { // the other cluster cannot have this key
-		_ = s.edit(context.WithoutCancel(ctx), func(st *membership.State) (*membership.ReplicationEdit, error) {
+		_ = s.local.edit(context.WithoutCancel(ctx), func(st *membership.State) (*membership.ReplicationEdit, error) {
 			if row := st.Replication.Peer(p.ID); row == nil || !row.Pairing() {
 				return nil, nil
 			}
@@ -153,7 +153,7 @@ func (s *Service) AddPeer(ctx context.Context, spec api.PeerSpec) (string, error
 	if err != nil {
 		return "", s.explainPairing(t, err)
 	}
-	return p.Name, s.awaitStatus(ctx, func(status *report.Status) bool {
+	return p.Name, s.local.awaitStatus(ctx, func(status *report.Status) bool {
 		row := status.Peer(p.Name)
 		return row == nil || row.State == api.PeerConnected
 	})
@@ -178,7 +178,7 @@ func (s *Service) explainPairing(t *transport.Token, err error) error {
 // redeem hands a peer's key to the cluster that has invited this one. sent reports whether the key
 // may have arrived there.
 func (s *Service) redeem(ctx context.Context, p *membership.Peer) (sent bool, err error) {
-	st, err := s.node.State(ctx)
+	st, err := s.local.State(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -198,7 +198,7 @@ func (s *Service) redeem(ctx context.Context, p *membership.Peer) (sent bool, er
 	if err != nil {
 		return sent, err
 	}
-	return true, s.editPeer(ctx, p.ID, func(row *membership.Peer) error {
+	return true, s.local.editPeer(ctx, p.ID, func(row *membership.Peer) error {
 		row.Invitation = membership.Secret{}
 		return nil
 	})
@@ -209,7 +209,7 @@ func (s *Service) acceptPeer(ctx context.Context, id membership.UUID, q *pairReq
 	if err := transport.CheckAddresses(q.Addresses); err != nil {
 		return err
 	}
-	return s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	return s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		r := &st.Replication
 		if p := r.Peer(id); p != nil && p.Key == q.Key {
 			return nil, nil
@@ -233,11 +233,11 @@ func (s *Service) acceptPeer(ctx context.Context, id membership.UUID, q *pairReq
 
 // UpdatePeer changes a peer's limits or addresses.
 func (s *Service) UpdatePeer(ctx context.Context, name string, change api.PeerUpdate) error {
-	p, err := s.peerNamed(ctx, name)
+	p, err := s.local.peerNamed(ctx, name)
 	if err != nil {
 		return err
 	}
-	return s.editPeer(ctx, p.ID, func(p *membership.Peer) error { return update(p, change) })
+	return s.local.editPeer(ctx, p.ID, func(p *membership.Peer) error { return update(p, change) })
 }
 
 func update(p *membership.Peer, change api.PeerUpdate) error {
@@ -268,12 +268,12 @@ func update(p *membership.Peer, change api.PeerUpdate) error {
 
 // RemovePeer revokes a peer's key, which ends its transfers, and stops its links.
 func (s *Service) RemovePeer(ctx context.Context, name string) error {
-	p, err := s.peerNamed(ctx, name)
+	p, err := s.local.peerNamed(ctx, name)
 	if err != nil {
 		return err
 	}
 	var before *membership.State
-	err = s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		before = cmp.Or(before, st)
 		return &membership.ReplicationEdit{DropPeer: p.ID}, nil
 	})
@@ -295,39 +295,17 @@ func (s *Service) RemovePeer(ctx context.Context, name string) error {
 
 // ResumePeer ends the suspension of a peer after a recovery.
 func (s *Service) ResumePeer(ctx context.Context, name string) error {
-	p, err := s.peerNamed(ctx, name)
+	p, err := s.local.peerNamed(ctx, name)
 	if err != nil {
 		return err
 	}
-	return s.editPeer(ctx, p.ID, func(p *membership.Peer) error {
+	return s.local.editPeer(ctx, p.ID, func(p *membership.Peer) error {
 		p.Suspended = false
 		return nil
 	})
 }
 
-func (s *Service) peerNamed(ctx context.Context, name string) (*membership.Peer, error) {
-	st, err := s.latest(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if p := st.Replication.PeerNamed(name); p != nil {
-		return p, nil
-	}
-	return nil, refusal.WithCode(refusal.NotFound, refusal.New("see clade peer list", "there is no peer %.80q", name))
-}
-
 var errPeerGone = refusal.WithCode(refusal.NotFound, refusal.New("see clade peer list", "the peer has been removed"))
-
-func (s *Service) editPeer(ctx context.Context, id membership.UUID, change func(*membership.Peer) error) error {
-	return s.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
-		old := st.Replication.Peer(id)
-		if old == nil {
-			return nil, errPeerGone
-		}
-		p := *old
-		return &membership.ReplicationEdit{Peer: &p}, change(&p)
-	})
-}
 
 // target says how to reach a peer.
 func target(p *membership.Peer) transport.Target {

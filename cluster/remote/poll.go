@@ -49,7 +49,7 @@ func (p *session) promptOwner(row *membership.Link) replication.Owner {
 		})
 		ctx, cancel := context.WithTimeout(p.ctx, timeout)
 		defer cancel()
-		reply, err := p.s.owner(ctx, row.Vol)(q)
+		reply, err := p.s.local.owner(ctx, row.Vol)(q)
 		if ctx.Err() != nil && timeout == stepTimeout {
 			p.with(row.ID, func(l *linkState) { l.hungAt = time.Now() })
 		}
@@ -111,7 +111,7 @@ func (p *session) obey(row *membership.Link, reply replication.Reply, err error)
 	if err == nil && reply.GrowToBytes != 0 {
 		ctx, cancel := context.WithTimeout(p.ctx, stepTimeout)
 		defer cancel()
-		err = p.s.propose(ctx, &membership.Grow{Vol: row.Vol, SizeBytes: reply.GrowToBytes})
+		err = p.s.local.propose(ctx, &membership.Grow{Vol: row.Vol, SizeBytes: reply.GrowToBytes})
 	}
 	p.with(row.ID, func(l *linkState) {
 		if l.observeErr = err; err == nil {

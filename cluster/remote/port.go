@@ -27,7 +27,7 @@ type port struct {
 
 // tendPort keeps the port open while there is a peer or an invitation, and publishes its address.
 func (s *Service) tendPort(ctx context.Context, st *membership.State) {
-	r, self := &st.Replication, st.Node(s.node.ID)
+	r, self := &st.Replication, st.Node(s.local.ID)
 	valid := func(i membership.PeerInvitation) bool { return s.nowMs() < i.ExpiresMs }
 	if self == nil || len(r.Peers) == 0 && !slices.ContainsFunc(r.Invitations, valid) {
 		s.port.shut()
@@ -48,7 +48,7 @@ func (s *Service) tendPort(ctx context.Context, st *membership.State) {
 	if addr := s.advertised(self, s.port.listener); r.Port(self.ID) != addr {
 		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		_ = s.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) { // the next look repeats it
+		_ = s.local.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) { // the next look repeats it
 			return &membership.ReplicationEdit{Port: &membership.PeerPort{Node: self.ID, Addr: addr}}, nil
 		})
 	}
@@ -127,7 +127,7 @@ type handler struct{ s *Service }
 
 // Greet implements transport.Handler.
 func (h handler) Greet(ctx context.Context, name transport.Credential) (membership.Secret, transport.Greeting) {
-	st, err := h.s.node.State(ctx)
+	st, err := h.s.local.State(ctx)
 	if err != nil {
 		return membership.Secret{}, transport.Greeting{}
 	}

@@ -24,11 +24,11 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 		switch far := theirs.link(row.ID); {
 		case row.Peer != p.id:
 		case row.Vol == 0 && (far == nil || rule.Off("REPLICA_ONCE")):
-			_ = p.s.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
+			_ = p.s.local.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
 				return &membership.ReplicationEdit{DropLink: row.ID}, nil
 			})
 		case far != nil && far.Volume != "" && row.PeerVolume == "":
-			_ = p.s.editLink(ctx, row.ID, func(l *membership.Link) {
+			_ = p.s.local.editLink(ctx, row.ID, func(l *membership.Link) {
 				if l.PeerVolume = far.Volume; far.Group != nil && l.Group.Members != 0 {
 					l.Group.PeerName = far.Group.Name
 				}
@@ -62,7 +62,7 @@ func (p *session) createReplica(ctx context.Context, st *membership.State, far *
 	if _, err := plan(st); err != nil { // so that a declined offer costs no write to the Raft log
 		return err
 	}
-	if err := p.s.edit(ctx, plan); err != nil {
+	if err := p.s.local.edit(ctx, plan); err != nil {
 		return err
 	}
 	p.s.opt.Log.Info("created a replica for a peer", "name", far.Offer.Name, "primary", far.Volume)

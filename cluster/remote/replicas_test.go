@@ -40,7 +40,7 @@ func TestAReplicaFollowsNameAndLabels(t *testing.T) {
 			})
 		})
 	}
-	propose := func(s *site, c membership.Body) { check(t, s.any().propose(s.ctx(), c)) }
+	propose := func(s *site, c membership.Body) { check(t, s.any().local.propose(s.ctx(), c)) }
 	propose(dr, &membership.SetLabels{Vol: replica, Labels: membership.Labels{"own": "x"}})
 	propose(prod, &membership.SetLabels{Vol: vol, Labels: membership.Labels{"a": "1", "b": "2"}})
 	follows(20, "v1", `a="1" b="2" own="x"`)

@@ -50,7 +50,7 @@ func TestSwitchoverSplitBrainAndResync(t *testing.T) {
 	dr.expectCurrent(20, image)
 	expectError(t, dr.any().Promote(dr.ctx(), replica.ID, false, ""), "still the primary")
 
-	check(t, prod.any().propose(prod.ctx(), &membership.Grow{Vol: vol, SizeBytes: 8 * mib}))
+	check(t, prod.any().local.propose(prod.ctx(), &membership.Grow{Vol: vol, SizeBytes: 8 * mib}))
 	prod.until("grown", func(s *report.Status) bool { return s.Volumes[0].SizeBytes == 8*mib })
 	image = image[:8*mib]
 	prod.write(1, image, 7*mib, randomBytes(mib, 2))
@@ -93,7 +93,7 @@ func TestATransferSurvivesTheLeadersOfBothSides(t *testing.T) {
 	pair(prod, dr, 1)
 	parent, image := prod.create(2, 16*mib, true), make([]byte, 16*mib)
 	prod.write(2, image, 0, randomBytes(16*mib, 1))
-	cloned, err := prod.any().control.Ask(prod.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: parent,
+	cloned, err := prod.any().local.control.Ask(prod.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: parent,
 		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotClone,
 			Clone: &wire.CloneRequest{Volume: membership.Create{Slot: 1, Name: "clone"}}}})
 	check(t, err)
@@ -114,7 +114,7 @@ func TestATransferSurvivesTheLeadersOfBothSides(t *testing.T) {
 	dr.nodes[dr.status().Leader-1].kill()
 	unlimited := 0.0
 	list := wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}}
-	has, err := dr.any().control.Ask(dr.ctx(), list)
+	has, err := dr.any().local.control.Ask(dr.ctx(), list)
 	if check(t, err); has.Receiving == nil || has.Receiving.AtBytes < reached {
 		t.Errorf("the transfer had reached %d, and resumes at %+v", reached, has.Receiving)
 	}
@@ -154,7 +154,7 @@ func TestPairing(t *testing.T) {
 	check(t, add(dr, api.PeerSpec{Token: token}))
 	invitation, err := transport.ParseToken(token)
 	check(t, err)
-	check(t, dr.any().editPeer(dr.ctx(), invitation.ID, func(p *membership.Peer) error {
+	check(t, dr.any().local.editPeer(dr.ctx(), invitation.ID, func(p *membership.Peer) error {
 		p.Invitation = invitation.Secret
 		return nil
 	}))
@@ -183,7 +183,7 @@ func TestADeletedReplicaIsNotCreatedAgain(t *testing.T) {
 	m := newMock(dr, 100*mib)
 	m.offer(1, "db", 1, make([]byte, mib))
 	v := dr.awaitState(20, api.ReplicationIdle)
-	_, err := dr.any().control.Ask(dr.ctx(), wire.AdminRequest{Kind: "delete", Vol: v.ID})
+	_, err := dr.any().local.control.Ask(dr.ctx(), wire.AdminRequest{Kind: "delete", Vol: v.ID})
 	check(t, err)
 	dr.until("the link has ended", func(*report.Status) bool { return dr.state().Replication.Link(v.ID) == nil })
 	m.awaitPolls(2)
@@ -237,7 +237,7 @@ func TestALinkThatTheVolumeHasLeftIsAProblem(t *testing.T) {
 	prod.start(vol, "mock")
 	old := prod.state().Replication.Link(vol)
 	check(t, prod.any().Stop(prod.ctx(), vol))
-	check(t, prod.any().edit(prod.ctx(), func(*membership.State) (*membership.ReplicationEdit, error) {
+	check(t, prod.any().local.edit(prod.ctx(), func(*membership.State) (*membership.ReplicationEdit, error) {
 		return &membership.ReplicationEdit{Link: old}, nil
 	}))
 	prod.until("the problem", func(s *report.Status) bool {

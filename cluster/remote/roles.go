@@ -27,29 +27,21 @@ const (
 var errNotGrown = refusal.New("see clade status, then repeat the command",
 	"the volume has not grown to the size of its recovery point yet")
 
-// command has a volume's owner execute an operator's request.
-func (s *Service) command(ctx context.Context, vol raid.VolumeID, q replication.Request) (replication.Reply, error) {
-	if _, err := s.latest(ctx); err != nil {
-		return replication.Reply{}, err
-	}
-	q.Nonce = newNonce()
-	return replication.Command(s.owner(ctx, vol), q)
-}
-
 // Sync takes a recovery point, and waits until the replica has it.
 func (s *Service) Sync(ctx context.Context, vol raid.VolumeID) error {
-	st, err := s.latest(ctx)
+	st, err := s.local.latest(ctx)
 	if err == nil {
 		err = checkResumed(st, vol)
 	}
 	if err != nil {
 		return err
 	}
-	taken, err := replication.Command(s.owner(ctx, vol), replication.Request{Op: replication.OpSync, Nonce: newNonce()})
+	taken, err := replication.Command(s.local.owner(ctx, vol),
+		replication.Request{Op: replication.OpSync, Nonce: newNonce()})
 	if err != nil {
 		return err
 	}
-	return s.await(ctx, vol, func() (bool, error) { return arrived(s.owner(ctx, vol), &taken.View) })
+	return s.await(ctx, vol, func() (bool, error) { return arrived(s.local.owner(ctx, vol), &taken.View) })
 }
 
 // checkResumed refuses to wait for a transfer that needs an operator to resume the peer.
@@ -76,7 +68,7 @@ func arrived(local replication.Owner, earlier *replication.View) (bool, error) {
 }
 
 func (s *Service) await(ctx context.Context, vol raid.VolumeID, done func() (bool, error)) error {
-	return await(ctx, func() (*api.Replication, error) { return s.linkStatus(ctx, vol) }, done)
+	return await(ctx, func() (*api.Replication, error) { return s.local.linkStatus(ctx, vol) }, done)
 }
 
 // await waits until a transfer has had an effect, however long that takes, unless the link stalls.
@@ -107,25 +99,21 @@ func await(ctx context.Context, status func() (*api.Replication, error), done fu
 
 // Demote makes a primary a replica, with a final recovery point that the other side pulls.
 func (s *Service) Demote(ctx context.Context, vol raid.VolumeID, force bool) error {
-	if _, err := s.command(ctx, vol, replication.Request{Op: replication.OpDemote, Force: force}); err != nil {
+	if _, err := s.local.command(ctx, vol, replication.Request{Op: replication.OpDemote, Force: force}); err != nil {
 		return err
 	}
-	return s.awaitRole(ctx, vol, api.RoleReplica)
+	return s.local.awaitRole(ctx, vol, api.RoleReplica)
 }
 
 // Resync keeps a volume's contents as a snapshot, whose name it returns, and makes the volume a
 // replica of the other side.
 func (s *Service) Resync(ctx context.Context, vol raid.VolumeID, force bool) (kept string, err error) {
-	q := replication.Request{Op: replication.OpResync, Force: force, Damaged: s.scrubFoundLoss(ctx, vol)}
-	reply, err := s.command(ctx, vol, q)
+	q := replication.Request{Op: replication.OpResync, Force: force, Damaged: s.local.scrubFoundLoss(ctx, vol)}
+	reply, err := s.local.command(ctx, vol, q)
 	if err != nil {
 		return "", err
 	}
-	return reply.Snapshot, s.awaitRole(ctx, vol, api.RoleReplica)
-}
-
-func (s *Service) awaitRole(ctx context.Context, vol raid.VolumeID, role string) error {
-	return s.awaitLink(ctx, vol, func(r *api.Replication) bool { return r.Role == role })
+	return reply.Snapshot, s.local.awaitRole(ctx, vol, api.RoleReplica)
 }
 
 // Promote makes a replica the primary. Without force, it waits for the other side's final recovery
@@ -135,7 +123,7 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 	if err := q.Check(); err != nil {
 		return refusal.New("", "%v", err)
 	}
-	before, err := s.view(ctx, vol)
+	before, err := s.local.view(ctx, vol)
 	if err == nil && force && before.State == replication.PeerGone { // so that the link does not outlive the role
 		if err = s.rehearse(ctx, vol, q); err == nil {
 			err = s.Stop(ctx, vol)
@@ -148,7 +136,7 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 		var reply replication.Reply
 		var err error
 		if force {
-			reply, err = s.command(ctx, vol, q)
+			reply, err = s.local.command(ctx, vol, q)
 		} else {
 			reply, err = s.switchOver(ctx, vol, replication.Promote, func() bool { return false })
 		}
@@ -156,12 +144,12 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 		case err != nil:
 			return err
 		case reply.GrowToBytes == 0:
-			return s.awaitRole(ctx, vol, api.RolePrimary)
+			return s.local.awaitRole(ctx, vol, api.RolePrimary)
 		case time.Since(began) > growthWait:
 			return errNotGrown
 		}
 		grow := &membership.Grow{Vol: vol, SizeBytes: reply.GrowToBytes}
-		if err := cmp.Or(s.propose(ctx, grow), sleep(ctx, lookEvery)); err != nil {
+		if err := cmp.Or(s.local.propose(ctx, grow), sleep(ctx, lookEvery)); err != nil {
 			return fmt.Errorf("the volume has to grow to the size of its recovery point: %w", err)
 		}
 	}
@@ -172,12 +160,12 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 func (s *Service) switchOver(ctx context.Context, vol raid.VolumeID,
 	promote func(replication.Owner, replication.Ask) (replication.Reply, error), accept func() bool) (
 	reply replication.Reply, err error) {
-	st, err := s.latest(ctx)
+	st, err := s.local.latest(ctx)
 	if err != nil {
 		return reply, err
 	}
 	row := st.Replication.Link(vol)
-	if row != nil && s.scrubFoundLoss(ctx, vol) {
+	if row != nil && s.local.scrubFoundLoss(ctx, vol) {
 		if err := s.checkReadable(ctx, row); err != nil {
 			return reply, err
 		}
@@ -191,7 +179,7 @@ func (s *Service) switchOver(ctx context.Context, vol raid.VolumeID,
 		return views[0], unconfirmedDemotion(st.Replication.Peer(row.Peer), err)
 	}
 	err = s.await(ctx, vol, func() (bool, error) {
-		reply, err = promote(s.owner(ctx, vol), askPeer)
+		reply, err = promote(s.local.owner(ctx, vol), askPeer)
 		if errors.Is(err, replication.ErrBehind) {
 			return accept(), nil
 		}
@@ -221,9 +209,4 @@ func unconfirmedDemotion(peer *membership.Peer, err error) error {
 	}
 	return refusal.New("if that site is lost, promote with --force, which gives up its latest writes",
 		"peer %s cannot confirm that its volume has been demoted: %v", peer.Name, err)
-}
-
-func (s *Service) scrubFoundLoss(ctx context.Context, vol raid.VolumeID) bool {
-	v := s.volumeStatus(ctx, vol)
-	return v != nil && v.Scrub.Lost > 0
 }

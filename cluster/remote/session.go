@@ -155,7 +155,7 @@ func (p *session) round() {
 
 // state returns the replicated state and the peer's row, or why the session has to end.
 func (p *session) state() (*membership.State, *membership.Peer, error) {
-	st, err := p.s.node.State(p.ctx)
+	st, err := p.s.local.State(p.ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -232,7 +232,7 @@ func (p *session) followAddresses(peer *membership.Peer) {
 	if peer.Fixed || len(named) == 0 || slices.Equal(named, peer.Addresses) {
 		return
 	}
-	_ = p.s.editPeer(p.ctx, p.id, func(row *membership.Peer) error { // the next round repeats it
+	_ = p.s.local.editPeer(p.ctx, p.id, func(row *membership.Peer) error { // the next round repeats it
 		if !row.Fixed {
 			row.Addresses = named
 		}

@@ -164,14 +164,14 @@ func (s *site) any() (found *testNode) {
 
 func (s *site) status() *report.Status {
 	s.t.Helper()
-	status, err := s.any().node.Status(s.t.Context())
+	status, err := s.any().local.Status(s.t.Context())
 	check(s.t, err)
 	return status
 }
 
 func (s *site) state() *membership.State {
 	s.t.Helper()
-	st, err := s.any().latest(s.ctx())
+	st, err := s.any().local.latest(s.ctx())
 	check(s.t, err)
 	return st
 }
@@ -213,7 +213,7 @@ func (s *site) awaitState(slot membership.Slot, state string) *report.VolumeStat
 func (s *site) create(slot membership.Slot, sizeBytes uint64, thin bool) raid.VolumeID {
 	s.t.Helper()
 	layout := raid.Layout{K: max(len(s.nodes)-1, 1), M: min(len(s.nodes)-1, 1), UnitBytes: 64 << 10}
-	check(s.t, s.any().propose(s.ctx(), &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), Thin: thin,
+	check(s.t, s.any().local.propose(s.ctx(), &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), Thin: thin,
 		SizeBytes: sizeBytes, Layout: layout}))
 	return s.state().Slot(slot).ID()
 }
@@ -250,7 +250,7 @@ func (s *site) write(slot membership.Slot, image []byte, offset int, data []byte
 func (s *site) expectServed(slot membership.Slot, want []byte) {
 	s.t.Helper()
 	st := s.state()
-	check(s.t, s.any().propose(s.ctx(), &membership.VolumeAttach{Vol: st.Slot(slot).ID(), Everybody: true,
+	check(s.t, s.any().local.propose(s.ctx(), &membership.VolumeAttach{Vol: st.Slot(slot).ID(), Everybody: true,
 		Seen: st.Applied}))
 	got := make([]byte, len(want))
 	s.host(slot, func(c *initiator.Client) error { return c.ReadAt(s.ctx(), got, 0) })
@@ -261,7 +261,7 @@ func (s *site) expectServed(slot membership.Slot, want []byte) {
 
 func (s *site) snapshots(vol raid.VolumeID) []wire.Snapshot {
 	s.t.Helper()
-	reply, err := s.any().control.Ask(s.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: vol,
+	reply, err := s.any().local.control.Ask(s.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: vol,
 		Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotList}})
 	check(s.t, err)
 	return reply.Snapshots

@@ -132,7 +132,7 @@ func (p *session) send(ctx context.Context, c *transport.Conn, q *pullRequest) e
 	if !p.running(st, row) {
 		return errNoSuchLink
 	}
-	mine, err := p.s.owner(ctx, row.Vol)(replication.Request{Op: replication.OpView})
+	mine, err := p.s.local.owner(ctx, row.Vol)(replication.Request{Op: replication.OpView})
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (p *session) stream(ctx context.Context, row *membership.Link, h transfer.H
 		if len(lost.Spans) == 0 && h.Base != (replication.ID{}) && p.s.data.ProbeMap(ctx, row.Vol, h) == nil {
 			q.Point = h.Base // the lost part of the block map is the base's alone
 		}
-		_, _ = p.s.owner(ctx, row.Vol)(q) // otherwise the next attempt tells it
+		_, _ = p.s.local.owner(ctx, row.Vol)(q) // otherwise the next attempt tells it
 	}
 	return err
 }
@@ -255,7 +255,7 @@ func (p *session) pull(ctx context.Context, row *membership.Link, j *job) error 
 	if err != nil {
 		return err
 	}
-	_, err = p.s.owner(ctx, row.Vol)(replication.Request{Op: replication.OpEnd, Link: q.Link, Pull: &j.pull})
+	_, err = p.s.local.owner(ctx, row.Vol)(replication.Request{Op: replication.OpEnd, Link: q.Link, Pull: &j.pull})
 	return err
 }
 

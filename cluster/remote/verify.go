@@ -33,7 +33,7 @@ type verification struct {
 // Verify compares the newest recovery point that both sides have by hashes, and records on the
 // replica whether it is damaged. It returns the bytes compared, or what is wrong.
 func (s *Service) Verify(ctx context.Context, vol raid.VolumeID) (uint64, error) {
-	st, err := s.latest(ctx)
+	st, err := s.local.latest(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -68,7 +68,7 @@ var errStopped = refusal.New("see clade replication status", "replication has be
 func (x *verification) agree(ctx context.Context) error {
 	peer := x.st.Replication.Peer(x.row.Peer)
 	for began := time.Now(); ; {
-		mine, err := x.s.view(ctx, x.row.Vol)
+		mine, err := x.s.local.view(ctx, x.row.Vol)
 		if err != nil {
 			return err
 		}
@@ -169,12 +169,12 @@ func (x *verification) record(ctx context.Context, damaged bool) (err error) {
 	if err != nil {
 		return err
 	}
-	return x.s.awaitLink(ctx, x.row.Vol, func(r *api.Replication) bool { return r.Damaged == damaged })
+	return x.s.local.awaitLink(ctx, x.row.Vol, func(r *api.Replication) bool { return r.Damaged == damaged })
 }
 
 func (s *Service) recordVerdict(ctx context.Context, row *membership.Link, damaged bool) error {
 	q := replication.Request{Op: replication.OpVerdict, Link: replication.ID(row.ID), Damaged: damaged}
-	_, err := replication.Command(s.owner(ctx, row.Vol), q)
+	_, err := replication.Command(s.local.owner(ctx, row.Vol), q)
 	return err
 }
 
@@ -201,7 +201,7 @@ func (p *session) answerVerify(ctx context.Context, st *membership.State, q *ver
 	if q.Damaged != nil {
 		return reply{}, p.s.recordVerdict(ctx, row, *q.Damaged)
 	}
-	mine, err := p.s.view(ctx, row.Vol)
+	mine, err := p.s.local.view(ctx, row.Vol)
 	switch {
 	case err != nil:
 		return reply{}, err
@@ -218,7 +218,7 @@ func (p *session) answerVerify(ctx context.Context, st *membership.State, q *ver
 // tell that: what it finds may belong to an older point, or to none.
 func (s *Service) checkReadable(ctx context.Context, row *membership.Link) error {
 	for at := uint64(0); ; {
-		mine, err := s.view(ctx, row.Vol)
+		mine, err := s.local.view(ctx, row.Vol)
 		if err != nil || mine.Role != replication.Replica || mine.Damaged || mine.Resync ||
 			mine.Current == (replication.ID{}) || at >= mine.SizeBytes {
 			return err
