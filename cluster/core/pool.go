@@ -84,7 +84,7 @@ func planFirstPart(v *volume, s *membership.State, reach raid.DiskSet, out *outl
 	if v.Conf.Growth != nil || !v.pool.due(out.now, v.Conf) {
 		return nil
 	}
-	err := v.planPart(s, reach, 1<<40, out)
+	err := v.pool.planPart(s, v.Conf, reach, 1<<40, out)
 	if err != nil {
 		v.pool.askedNs = 0 // the next request is answered immediately, too
 	}
@@ -97,9 +97,10 @@ func (g *poolGrowth) due(nowNs int64, mv *membership.Volume) bool {
 }
 
 // planPart proposes the next part of the pool, if there is space for one.
-func (v *volume) planPart(s *membership.State, works raid.DiskSet, mostMiB uint64, out *outlet) error {
-	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
-	c, err := v.Conf.NextPoolPart(s, works, mostMiB)
+func (g *poolGrowth) planPart(s *membership.State, mv *membership.Volume, works raid.DiskSet, mostMiB uint64,
+	out *outlet) error {
+	g.askedNs, g.ver = out.now, mv.Data.Ver
+	c, err := mv.NextPoolPart(s, works, mostMiB)
 	if err == nil {
 		_, _ = out.propose(c) // lost: proposed again
 	}
@@ -133,7 +134,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 			cramped = !v.displaceGrowth(s, reach().Minus(c.Waits()), want, out)
 		case p.due(out.now, c):
 			// Without space elsewhere it keeps waiting.
-			_ = v.planPart(s, reach().Minus(c.Waits()), max(g.MiB(c.Data.Layout)/2, 1), out)
+			_ = p.planPart(s, c, reach().Minus(c.Waits()), max(g.MiB(c.Data.Layout)/2, 1), out)
 		}
 	case want.MostMiB == 0:
 	case !p.due(out.now, c):
@@ -145,7 +146,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 			want.MostMiB = min(want.MostMiB, p.spareMiB(s, c))
 		}
 		p.askedNs, p.ver = out.now, c.Data.Ver
-		cramped = want.MostMiB == 0 || v.planPart(s, reach(), want.MostMiB, out) != nil
+		cramped = want.MostMiB == 0 || p.planPart(s, c, reach(), want.MostMiB, out) != nil
 	}
 	if v.Map != nil {
 		v.Map.Cramped(cramped && !want.Optional)
