@@ -240,7 +240,7 @@ func (n *Node) adminStep() {
 			continue
 		}
 		if c := placementOf(&a.req, n.group.State().Volume(a.req.Vol), n.reach); c != nil && a.sent == 0 {
-			p, settled := freeRunsOf(viewOfNodes(n, n.now))
+			p, settled := freeRunsOf(n.viewOfNodes(n.now))
 			if !settled && n.now-a.atNs < freeSpaceWaitNs {
 				continue
 			}

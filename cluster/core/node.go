@@ -65,13 +65,18 @@ type Node struct {
 	admin    adminTable
 	front    *front.Front
 	vols     volumes
-	synced   []*membership.Volume // State.Volumes at the last syncState
 	copies   copies
 	ready    outlet
 	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
 
 	reclaim reclaimer
-	level   int // the feature level at the last checkOwners
+	synced  syncedState
+}
+
+// syncedState is what a node remembers of the state that it has last followed.
+type syncedState struct {
+	level   int                  // the feature level at the last checkOwners
+	volumes []*membership.Volume // State.Volumes at the last syncState
 }
 
 // New creates a node from its storage. It serves nothing before its own NodeBoot has applied.
@@ -301,8 +306,9 @@ func (n *Node) syncState(all bool) {
 		})
 	}
 	var changed volumes
-	head, tail := membership.ChangedSpan(n.synced, s.Volumes)
-	n.synced = slices.Replace(n.synced, head, len(n.synced)-tail, s.Volumes[head:len(s.Volumes)-tail]...)
+	head, tail := membership.ChangedSpan(n.synced.volumes, s.Volumes)
+	n.synced.volumes = slices.Replace(n.synced.volumes, head, len(n.synced.volumes)-tail,
+		s.Volumes[head:len(s.Volumes)-tail]...)
 	for i := head; i < len(s.Volumes)-tail; i++ {
 		mv := s.Volumes[i]
 		if i >= len(n.vols) || n.vols[i].id != mv.Data.ID {

@@ -32,7 +32,7 @@ import (
 
 const (
 	reclaimEveryNs = 100 * ms
-	// A step looks at all volumes, so with thousands it runs less often: once in this time for each.
+	// A step looks at all volumes, so its interval is at least this time for each volume.
 	reclaimVolumeNs = ms / 10
 	// releaseLagNs is how long this node's state may take to show space that a volume has released.
 	releaseLagNs = 500 * ms

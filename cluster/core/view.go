@@ -10,7 +10,7 @@ import (
 // View returns what this node knows of the cluster now. It is quick. To judge it takes longer, so
 // another goroutine should do that: see Judge.
 func (n *Node) View(nowNs int64) *report.View {
-	w := viewOfNodes(n, nowNs)
+	w := n.viewOfNodes(nowNs)
 	w.Volumes = make([]report.KnownVolume, 0, len(n.vols))
 	for _, v := range n.vols { // sorted as State.Volumes are
 		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume), IO: v.IO}
@@ -28,7 +28,7 @@ func (n *Node) View(nowNs int64) *report.View {
 }
 
 // viewOfNodes returns a View without the volumes, which take most of the time.
-func viewOfNodes(n *Node, nowNs int64) *report.View {
+func (n *Node) viewOfNodes(nowNs int64) *report.View {
 	lead, _ := n.group.Leader()
 	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead,
 		Stats:      n.front.Stats,

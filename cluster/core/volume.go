@@ -88,8 +88,8 @@ func (n *Node) checkOwners(vols volumes) {
 	s := n.group.State()
 	n.front.Known.FastMoves, n.front.Known.MovesStopped = s.Moving.Fast, s.Moving.Stopped
 	n.front.Known.Priority = s.Moving.Priority
-	upgraded := n.level != s.FeatureLevel
-	n.level = s.FeatureLevel
+	upgraded := n.synced.level != s.FeatureLevel
+	n.synced.level = s.FeatureLevel
 	for _, v := range vols {
 		if upgraded { // owners may have in-sync lists to send
 			v.Wake()

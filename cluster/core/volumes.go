@@ -68,7 +68,7 @@ func (l volumes) alive(nowNs int64, disks raid.DiskSet) {
 func (l volumes) reply(nowNs int64, r *raid.DiskReply) {
 	if v := l.of(r.Vol); v != nil && v.Owner != nil {
 		if !rule.Off("WAKE_INPUT") {
-			v.Wake()
+			v.WakeSoon() // a disk that has returned answers thousands of owners simultaneously
 		}
 		v.Owner.Reply(nowNs, r)
 	}

@@ -24,9 +24,9 @@ const (
 	// the process once for each volume.
 	timerSlackNs = 50 * ms
 
-	// While readyMax volumes are ready, those that no host uses wait in a queue for news that concern
-	// all volumes. A turn that visited thousands could outlast the node's lease. Each Tick admits at
-	// least admittedMin, and Ticks come every admitEveryNs.
+	// While readyMax volumes are ready, those that no host uses wait in a queue for news that
+	// concerns all volumes. A turn that visited thousands could outlast the node's lease. Each Tick
+	// admits at least admittedMin, and Ticks come every admitEveryNs.
 	readyMax     = 256
 	admittedMin  = 8
 	admitEveryNs = 10 * ms
