@@ -160,8 +160,11 @@ func (w *View) classNotices(out *Status) {
 		do, kind := "to move them: "+migrate(x.Class), "volumes have shards outside their class"
 		switch {
 		case !slices.Contains(names, x.Class):
-			do = fmt.Sprintf("no disk has the class %s any more, so choose another: %s", x.Class,
-				migrate(w.State.Disk(x.OutsideClass[0]).Class))
+			other := membership.DiskClass("CLASS")
+			if d := w.State.Disk(x.OutsideClass[0]); d != nil && d.Class != "" {
+				other = d.Class
+			}
+			do = fmt.Sprintf("no disk has the class %s any more, so choose another: %s", x.Class, migrate(other))
 		case x.OutsideClass.SubsetOf(v.Choice.Borrowed):
 			do = fmt.Sprintf("they return automatically when the class can take them: add a disk of class %s, "+
 				"or free space there", x.Class)

@@ -56,6 +56,8 @@ func TestStatusNamesWhatIsOutsideItsClass(t *testing.T) {
 	want(key, "they return automatically")
 	w.State.Disks[0].Class, w.State.Disks[1].Class = "fast", "fast"
 	want(key, "clade volume migrate e7.1 --class fast")
+	w.State.Disks[0].Class = ""
+	want(key, "clade volume migrate e7.1 --class CLASS")
 	w.State.Disks[0].Unlike = membership.ClassHDD
 	want(DiskKey(1)+"-class", "clade disk set 1 --class hdd")
 }
