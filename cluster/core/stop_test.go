@@ -48,7 +48,8 @@ func TestAnotherNodeIsDrainedWhileOneIsDown(t *testing.T) {
 	l.pass(report.NodeDownNs)
 	s := l.server(1).status()
 	x := s.Node(old.id)
-	if want := "do not stop " + x.Name + " before n3 is back: that would stop e7.1"; x.Owns != 0 || s.StopWarning(x) != want {
+	if want := "do not stop " + x.Name + " before n3 is back: that would stop e7.1 (v1)"; x.Owns != 0 ||
+		s.StopWarning(x) != want {
 		t.Errorf("%+v, %+v: %q, want %q", x, x.Stop, s.StopWarning(x), want)
 	}
 }

@@ -33,7 +33,7 @@ const (
 	figIdleCPU    = "% of a core"
 	figTraffic    = "cluster traffic kB/s"
 	figTurn       = "99 % of turns below, ms"
-	figHeap       = "live heap MiB"
+	figHeap       = "live heap MiB, with its untouched floor"
 	tableCommands = "Duration of commands, ms"
 	tableBusy     = "One busy volume among idle ones"
 
@@ -71,9 +71,6 @@ func (b *bencher) measureVolumeCounts(ctx context.Context) error {
 			return err
 		}
 		m.nodes = append(m.nodes, node)
-	}
-	if _, err := b.bench(ctx, s, fillTime, s.addresses[0], "--op", "write", "--fill"); err != nil {
-		return err
 	}
 	for _, count := range volumeCounts {
 		m.row = countRow(count)
@@ -234,7 +231,11 @@ func (m *manyVolumes) measureCommands(ctx context.Context) error {
 	return nil
 }
 
+// measureBusy first writes the whole volume, which has lost its cache while it was idle.
 func (m *manyVolumes) measureBusy(ctx context.Context) error {
+	if _, err := m.bench(ctx, m.site, fillTime, m.site.addresses[0], "--op", "write", "--fill"); err != nil {
+		return err
+	}
 	for range m.rounds {
 		for _, l := range m.loads {
 			r, err := m.bench(ctx, m.site, m.each, m.site.addresses[0], "--op", l.op, "--total-depth",

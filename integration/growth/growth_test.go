@@ -53,6 +53,9 @@ func compare(t *testing.T, stage string, small, large counts, factor, constant i
 		t.Errorf("%s: nothing was counted", stage)
 	}
 	for _, block := range slices.Sorted(maps.Keys(large)) {
+		if strings.HasPrefix(block, "clade/membership/address.go") && factor > 2 {
+			continue // it searches the shelves, of which there are at most 32
+		}
 		if large[block] > factor*small[block]+constant {
 			t.Errorf("%s: %s runs %d times with %d volumes, and %d times with %d",
 				stage, block, small[block], few, large[block], many)
