@@ -29,7 +29,7 @@ type Group struct {
 	Name      string          `json:"name"`
 	Volumes   []raid.VolumeID `json:"volumes,omitempty"`
 	CreatedMs int64           `json:"created_ms"` // Unix time; for people
-	Version   uint64          `json:"version"`    // grows with each change of the volumes, and each rollback
+	Version   uint64          `json:"version"`    // grows when the volumes change, or hosts are fenced
 
 	Schedule SetSchedule `json:"schedule,omitzero"`
 	TakenMs  int64       `json:"taken_ms,omitempty"` // of the last scheduled set, even if it was deleted
@@ -58,6 +58,8 @@ type Groups struct {
 	LastSet   uint64   `json:"last_set,omitempty"` // the highest number that a set has had
 	// Skipped lists the numbers of sets whose fate a recovery did not know (G9).
 	Skipped []SetNumbers `json:"skipped,omitempty"`
+	// Detached lists the undo snapshots that volumes may have had when they left a rollback (G13).
+	Detached []DetachedMember `json:"detached,omitempty"`
 
 	byVolume map[raid.VolumeID]GroupID // only for lookups
 }
@@ -205,11 +207,26 @@ func (t *Groups) leave(g *Group, volumes []raid.VolumeID) {
 	g.Volumes = without(g.Volumes, leaves)
 	g.Version++
 	if r := g.Rollback; r != nil {
+		for _, m := range r.Undo.Members {
+			if leaves(m.Vol) { // its owner may have rolled it back without Raft knowing yet
+				t.Detached = append(slices.Clone(t.Detached), DetachedMember{r.Undo.ID, m.Vol})
+			}
+		}
 		undo := *r.Undo
 		undo.Members = without(undo.Members, func(m SetMember) bool { return leaves(m.Vol) })
 		t.continueRollback(g, Restoration{r.Target, &undo, without(r.Pending, leaves)})
 	}
 	t.put(g)
+}
+
+// noteFenced voids a checked rollback of a volume's group (G12). The volume's hosts were fenced,
+// which precedes a demotion or a rollback of that volume alone.
+func (t *Groups) noteFenced(vol raid.VolumeID) {
+	if g := t.Of(vol); g != nil {
+		next := *g
+		next.Version++
+		t.put(&next)
+	}
 }
 
 func (volumes volumeList) text(s *State) string {
@@ -326,7 +343,7 @@ func (c *GroupRemove) apply(s *State, _ Header) Result {
 		case r == nil:
 		case !c.Force:
 			return void("%w; if a member is lost, remove it with --force", g.Busy())
-		case !slices.Contains(r.Pending, vol): // it would lose its undo snapshot
+		case !slices.Contains(r.Pending, vol): // the undo set would be incomplete
 			return void("volume %s has been rolled back, and can be removed when the other members have: %w",
 				s.VolumeName(vol), g.Busy())
 		}

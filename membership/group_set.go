@@ -205,6 +205,18 @@ func (t *Groups) Forgotten(id SetID) bool {
 	return (n > t.LastSet || skipped) && !rule.Off("G9")
 }
 
+// DetachedMember is a volume that was removed from its group while it was pending in a rollback.
+type DetachedMember struct {
+	Undo SetID         `json:"undo"`
+	Vol  raid.VolumeID `json:"vol"`
+}
+
+// Orphaned reports whether a volume's member of a set has lost its row without being deleted. The
+// owner turns it into a manual snapshot.
+func (t *Groups) Orphaned(vol raid.VolumeID, id SetID) bool {
+	return t.Forgotten(id) || slices.Contains(t.Detached, DetachedMember{id, vol})
+}
+
 // setsPerRecovery is how many numbers sets can use between two recoveries.
 const setsPerRecovery = 1 << 36
 
@@ -526,4 +538,5 @@ func (t *Groups) dropVolume(vol raid.VolumeID) {
 		t.leave(new(*g), []raid.VolumeID{vol})
 	}
 	t.lose(vol, func(*Set) bool { return true })
+	t.Detached = without(t.Detached, func(m DetachedMember) bool { return m.Vol == vol })
 }

@@ -321,6 +321,7 @@ func (c *Rollback) apply(s *State, _ Header) Result {
 	w := *v
 	w.Pool = v.Pool.rolledBack()
 	s.putVolume(&w)
+	s.Groups.noteFenced(c.Vol)
 	return Result{Volume: c.Vol}
 }
 

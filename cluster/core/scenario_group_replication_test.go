@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/core/groups"
 	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -52,4 +53,47 @@ func TestAGroupIsNotDemotedDuringARollback(t *testing.T) {
 	if err := g.Demote(true); err == nil || !strings.Contains(err.Error(), "rollback") {
 		t.Errorf("the demotion: %v", err)
 	}
+}
+
+// TestADemotionVoidsACheckedRollback: the group is demoted while the report of a check is delayed.
+func TestADemotionVoidsACheckedRollback(t *testing.T) {
+	l := newGroupLab(t)
+	g, set := l.replicated(), l.take("a")
+	var late []*wire.PeerMessage
+	l.box(3).loses = func(m *wire.PeerMessage) bool {
+		if m.GroupReport != nil {
+			late = append(late, m)
+		}
+		return m.GroupReport != nil
+	}
+	answer := l.start(2, groups.Request{Op: groups.Rollback, Set: set.ID})
+	l.pass(50 * ms)
+	if err := g.Demote(true); err != nil {
+		t.Fatal(err)
+	}
+	l.box(3).loses = nil
+	l.box(3).send(l.box(1), late[0])
+	if l.pass(100 * ms); l.groups().Group(1).Rollback != nil {
+		t.Fatal("the rollback of replicas was decided")
+	}
+	if r := answer(); !strings.Contains(r.Err, "was not rolled back") {
+		t.Errorf("the answer is %+v", r)
+	}
+}
+
+func TestAForgottenPointDoesNotBecomeAManualSnapshot(t *testing.T) {
+	l := newGroupLab(t)
+	l.take("manual")
+	point := taking("point")
+	point.Kind = membership.SetPoint
+	if r := l.start(2, point)(); r.Err != "" {
+		t.Fatal(r.Err)
+	}
+	l.pass(100 * ms)
+	for _, b := range l.boxes { // as after a recovery from a backup without these sets
+		state := &b.node.State().Groups
+		state.Sets, state.Skipped = nil, []membership.SetNumbers{{First: 1, Last: state.LastSet}}
+	}
+	l.must(1, &membership.GroupSchedule{Group: 1}) // wakes the members
+	l.stored("manual")
 }

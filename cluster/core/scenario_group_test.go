@@ -358,6 +358,47 @@ func TestARollbackWaitsForMetadataBackups(t *testing.T) {
 	l.stored("a")
 }
 
+// TestARemovedMemberKeepsItsUndoSnapshot: the second member has been rolled back, but its command
+// does not reach the leader.
+func TestARemovedMemberKeepsItsUndoSnapshot(t *testing.T) {
+	l := newGroupLab(t)
+	l.put(1)
+	set := l.take("a")
+	l.put(2)
+	answer := l.start(2, groups.Request{Op: groups.Rollback, Set: set.ID, Force: true})
+	l.box(3).loses = func(m *wire.PeerMessage) bool { return len(m.Raft.GetEntries()) > 0 }
+	l.pass(100 * ms)
+	l.must(1, &membership.GroupRemove{Group: 1, Volumes: l.vols[1:], Force: true})
+	l.box(3).loses = nil
+	undo := answer().Set
+	l.expect(1, 1, 2)
+	l.stored("a", undo.Name)
+	l.must(1, &membership.SetDelete{Set: undo.ID})
+	l.pass(second)
+	l.mustSnap(l.vols[1], wire.SnapshotRollback, undo.Name)
+	l.expect(2, 2)
+}
+
+func TestSnapshotsCanBeReadDuringARollback(t *testing.T) {
+	l := newGroupLab(t)
+	l.put(1)
+	set := l.take("a")
+	l.put(2)
+	l.snap(1, l.vols[1], showing("a", 8))
+	for _, b := range l.boxes { // the rollback waits for metadata backups
+		b.input(func(now int64) { b.node.Copied(now, []uint64{1}) })
+	}
+	l.start(2, groups.Request{Op: groups.Rollback, Set: set.ID, Force: true})
+	l.until("the member is closed", func() bool { return l.box(3).node.State().Groups.Group(1).Rollback != nil })
+	l.expect(1, 8)
+	q := wire.TransferRequest{Step: wire.StepRead, Spans: []wire.Span{{Bytes: raid.BlockBytes}}}
+	q.Stream.ID = set.SnapshotID(l.vols[1])
+	r := l.snap(1, l.vols[1], wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
+	if r.Err != "" || len(r.Snapshots.Transfer.Data) == 0 || l.groups().Group(1).Rollback == nil {
+		t.Errorf("sending a snapshot: %+v", r)
+	}
+}
+
 // scheduleHours lets a schedule take a set in each of some hours, and returns the names of all.
 func (l *groupLab) scheduleHours(hours byte, keep uint16, write func(hour byte)) (names []string) {
 	for hour := range hours {

@@ -191,6 +191,7 @@ const (
 	Received                     // a replica's recovery point, which its retention may delete
 	Grouped                      // a member of a set: see Sets
 	Marked                       // a recovery point that all replicas of its group have had
+	Point                        // with Grouped: its set was taken for replication
 )
 
 // Snapshot describes one.

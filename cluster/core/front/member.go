@@ -115,6 +115,9 @@ func (g *Member) takeCut(row *membership.Set) (err error) {
 	}
 	m := g.v.Map
 	s := blockmap.Snapshot{ID: row.SnapshotID(g.v.ID), Name: row.Name, TimeMs: row.TimeMs, Size: g.v.Conf.SizeBytes()}
+	if row.Kind == membership.SetPoint {
+		s.Flags = blockmap.Point
+	}
 	token := m.Ask(func(k *blockmap.Keeper, token uint64) { err = k.Sets.Cut(g.fr.now, token, s) },
 		func(r blockmap.Result) {
 			if g.cut.set == row.ID {

@@ -25,16 +25,17 @@ const ofSet = blockmap.Temporary | blockmap.Grouped
 func (g *Member) start() {
 	g.blocks().Keeps = func(s *blockmap.Snapshot) bool {
 		unsavedUndo := s.Flags&(ofSet|blockmap.Undo) == ofSet|blockmap.Undo && g.rollback.unsaved != 0
-		return g.state().Keeps(g.v.ID, s.ID) || g.forgotten(s) || unsavedUndo && !rule.Off("G13_UNDO")
+		return g.state().Keeps(g.v.ID, s.ID) || g.orphaned(s) || unsavedUndo && !rule.Off("G13_UNDO")
 	}
 	g.rollback.unsaved = g.fr.Known.State.Applied
 	g.sets.unverified = g.fr.Groups.inheritedBy(g.v.ID)
 	g.follow()
 }
 
-// forgotten reports whether a snapshot belongs to a set that a recovery has forgotten.
-func (g *Member) forgotten(s *blockmap.Snapshot) bool {
-	return s.Flags&ofSet == ofSet && g.state().Forgotten(membership.SetOf(s.ID))
+// orphaned reports whether a snapshot has lost its set through a recovery (G9) or a forced removal
+// (G13), and must be kept. A recovery point needs no set: its link pins it as long as necessary.
+func (g *Member) orphaned(s *blockmap.Snapshot) bool {
+	return s.Flags&(ofSet|blockmap.Point) == ofSet && g.state().Orphaned(g.v.ID, membership.SetOf(s.ID))
 }
 
 // listed returns the snapshots as operators see them. The member of a ready set is not temporary
@@ -99,8 +100,8 @@ func (g *Member) rollbackRefusal(s *blockmap.Snapshot) error {
 	return g.refusal(s, "rolled back", "rollback")
 }
 
-// reconcile makes the snapshots and the sets agree after a recovery (G9). The members of forgotten
-// sets become manual snapshots, and sets that lack their member become incomplete.
+// reconcile makes the snapshots and the sets agree. Orphaned members become manual snapshots, and
+// sets that lack their member after a recovery become incomplete (G9).
 func (g *Member) reconcile(have *blockmap.Result) {
 	m, vol := g.v.Map, g.v.ID
 	g.sets.unverified = slices.DeleteFunc(g.sets.unverified, func(id membership.SetID) bool {
@@ -111,7 +112,7 @@ func (g *Member) reconcile(have *blockmap.Result) {
 		g.fr.Wants.Commands = append(g.fr.Wants.Commands, &membership.SetLose{Set: id, Vol: vol})
 	}
 	for i := range have.Snapshots {
-		if s := &have.Snapshots[i]; !m.upkeep.busy && g.forgotten(s) && !have.Link.Pins(s.ID) {
+		if s := &have.Snapshots[i]; !m.upkeep.busy && g.orphaned(s) && !have.Link.Pins(s.ID) {
 			m.runJob(func(k *blockmap.Keeper, token uint64) { k.Retain(token, s.Gen) }, func(error) {})
 		}
 	}

@@ -156,7 +156,8 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 	case !ok:
 		c.end(nil, errStep)
 		return
-	case v.handoff.beganNs != 0 || !v.admitting(reads) || v.Owner.Crowded():
+	case v.handoff.beganNs != 0 || v.Owner.Crowded(),
+		reads && !v.admittingSnapshots(true), !reads && !v.admitting(false):
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}

@@ -158,8 +158,15 @@ func (g *Group) ForcePromote(at string) (chosen *Listed, _ error) {
 }
 
 // Sets returns the sets that all members have, from the newest to the oldest. Each lists the
-// members' snapshots in their order.
-func (g *Group) Sets() (sets [][]Listed, _ error) {
+// members' snapshots in their order. It returns ErrMembers if the group lacks a member (G22).
+func (g *Group) Sets() ([][]Listed, error) {
+	if _, err := g.Views(); err != nil {
+		return nil, err
+	}
+	return g.commonSets()
+}
+
+func (g *Group) commonSets() (sets [][]Listed, _ error) {
 	for i := range g.Members {
 		listed, err := g.list(i, none)
 		if err != nil {
@@ -182,7 +189,7 @@ func (g *Group) Sets() (sets [][]Listed, _ error) {
 // choose finds a set that all members have (G17): the one that they equal, or else the newest
 // recovery point.
 func (g *Group) choose(views []View, at string) (*Listed, error) {
-	sets, err := g.Sets()
+	sets, err := g.commonSets()
 	if err != nil {
 		return nil, err
 	}

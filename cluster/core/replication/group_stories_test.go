@@ -189,6 +189,8 @@ var groupStories = map[string]func(g *groupWorld, prod, dr *site){
 		part.Members = part.Members[:2]
 		_, err := part.ForcePromote("")
 		expect(errors.Is(err, ErrMembers), "a part of the group is promoted")
+		_, err = part.Sets()
+		expect(errors.Is(err, ErrMembers), "a part of a set is listed as complete")
 	},
 }
 
