@@ -254,6 +254,9 @@ func (x Groups) Points(ctx context.Context, id membership.GroupID) (points []api
 		return nil, err
 	}
 	sets, err := g.Sets()
+	if errors.Is(err, replication.ErrMembers) { // without all replicas, no point is complete
+		return nil, nil
+	}
 	for _, members := range slices.Backward(sets) {
 		first := members[0]
 		if g.st.Groups.Set(membership.SetOf(first.ID)) != nil { // a group snapshot of this cluster
