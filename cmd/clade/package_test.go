@@ -196,7 +196,10 @@ func TestGenerate(t *testing.T) {
 
 // TestFlagsWithFewValuesOfferThem to a shell, not the files of a directory.
 func TestFlagsWithFewValuesOfferThem(t *testing.T) {
-	for line, want := range map[string]string{"token create x --role": "metrics\nread\nadmin\n:4\n", "volume create --domain": "machine\nnode\ndisk\n:4\n"} {
+	for line, want := range map[string]string{
+		"token create x --role":  "metrics\nread\nadmin\n:4\n",
+		"volume create --domain": "rack\nmachine\nnode\ndisk\n:4\n",
+	} {
 		root := newRootCommand()
 		var out bytes.Buffer
 		root.SetOut(&out)
