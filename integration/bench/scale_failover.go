@@ -110,7 +110,8 @@ func (m *manyVolumes) openVolumes(ctx context.Context, h *lab.Host, node string)
 		if v.OwnerName != node || len(out) == volumesInUse {
 			continue
 		}
-		config := initiator.Config{MAC: initiator.NewMAC()}
+		const repeatNs = int64(100 * time.Millisecond) // a longer back-off would hide the takeover's time
+		config := initiator.Config{MAC: initiator.NewMAC(), RTOStartNs: repeatNs, RTOMaxNs: repeatNs}
 		if _, err := fmt.Sscanf(v.Address, "e%d.%d", &config.Shelf, &config.Slot); err != nil {
 			return nil, err
 		}

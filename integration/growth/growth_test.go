@@ -54,7 +54,7 @@ func compare(t *testing.T, stage string, small, large counts, factor, constant i
 	}
 	for _, block := range slices.Sorted(maps.Keys(large)) {
 		if strings.HasPrefix(block, "clade/membership/address.go") && factor > 2 {
-			continue // it searches the shelves, of which there are at most 32
+			continue // its branches for further shelves hardly run with few volumes
 		}
 		if large[block] > factor*small[block]+constant {
 			t.Errorf("%s: %s runs %d times with %d volumes, and %d times with %d",
