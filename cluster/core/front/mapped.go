@@ -104,18 +104,16 @@ func (m *Mapped) tokenFor(then func(raid.Completion)) uint64 {
 	return m.last | tokenOfNode
 }
 
-// admitting reports whether the volume takes a request of an initiator now.
-func (v *Volume) admitting(read bool) bool {
+// admitting reports whether the volume takes a request of an initiator now. A rollback of its group
+// can last indefinitely, so it does not stop requests for a snapshot (G13).
+func (v *Volume) admitting(read, ofSnapshot bool) bool {
 	if of := v.shown.of; of != nil {
-		return of.handoff.beganNs == 0 && of.admittingSnapshots(read)
+		return of.handoff.beganNs == 0 && of.admitting(read, true)
 	}
-	return v.admittingSnapshots(read) && (v.Map == nil || !v.Map.Member.rollback.closed || rule.Off("G13"))
-}
-
-// admittingSnapshots is admitting for the volume's snapshots. A rollback of its group can last
-// indefinitely, so it closes only the present contents (G13).
-func (v *Volume) admittingSnapshots(read bool) bool {
 	if m := v.Map; m != nil && (m.closed > 0 && !rule.Off("ROLLBACK_OPEN") || m.crowded()) {
+		return false
+	}
+	if m := v.Map; m != nil && m.Member.rollback.closed && !ofSnapshot && !rule.Off("G13") {
 		return false
 	}
 	if read {

@@ -58,7 +58,7 @@ func (t *tokenTable) release(v *Volume) {
 
 // submit passes a read, write, verify or flush to the owner.
 func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action) {
-	if !v.admitting(act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify || act.Kind == aoe.ActionFind) {
+	if !v.admitting(act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify || act.Kind == aoe.ActionFind, false) {
 		fr.Stats.DropClosed++
 		return
 	}

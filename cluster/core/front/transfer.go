@@ -156,8 +156,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 	case !ok:
 		c.end(nil, errStep)
 		return
-	case v.handoff.beganNs != 0 || v.Owner.Crowded(),
-		reads && !v.admittingSnapshots(true), !reads && !v.admitting(false):
+	case v.handoff.beganNs != 0 || !v.admitting(reads, reads) || v.Owner.Crowded(): // it reads only snapshots
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}
