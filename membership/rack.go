@@ -131,7 +131,8 @@ func (c *SetRack) apply(s *State, _ Header) Result {
 	case CheckRackName(c.Rack) != nil:
 		return Result{Err: CheckRackName(c.Rack)}
 	case n.Rack != c.Rack:
-		if n.Rack != "" && len(s.Volumes) > 0 { // its previous rack may have kept shards from being rebalanced
+		// The previous racks, or their number, may have kept shards from being rebalanced.
+		if Racks(s.Nodes).Named() && len(s.Volumes) > 0 {
 			s.Moving.holdRebalancing()
 		}
 		Racks(s.Nodes).label(n, c.Rack)
@@ -168,6 +169,9 @@ func (n *Node) acceptRacks(s *State) {
 	space, racks := s.Space(), DomainRack.Count(s, nodesWith(s.Disks, nil))
 	for _, v := range s.Volumes {
 		w, most := *v, space.MostInRack(v).Shards
+		if len(v.Destinations()) > 0 { // slower, but it also counts where the shards will be
+			most = v.Concentration(s, DomainRack).Shards
+		}
 		if v.Domain == DomainRack && (most > 1 && !v.Separating || racks < v.Data.Layout.Width()) {
 			w.Domain = DomainMachine
 		}

@@ -113,7 +113,12 @@ func (p *scheduler) returnShards(shards []shardKey) {
 		to := p.best(x.extentKey, x.disk, 0)
 		if to == nil || to.suits(x.vol, 0) < membership.Suitable {
 			p.steps += len(p.list)
-		} else if worse, _ := p.concentrates(x.vol, p.at(x.extentKey), x.disk, to); !worse {
+			continue
+		}
+		at := p.at(x.extentKey)
+		// A class that is missing from some racks cannot spread evenly. PerRack allows for that.
+		crowds := p.crowdsRack(at, x.disk, to) && p.shardsInRack(at, x.disk, to) > x.vol.Choice.PerRack
+		if worse, _ := p.concentrates(x.vol, at, x.disk, to); !worse && !crowds {
 			p.move(x.extentKey, x.disk, to.ID, membership.MoveReturn)
 		}
 	}

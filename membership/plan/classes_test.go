@@ -334,7 +334,7 @@ func TestASpareOfTheClassIsPreferred(t *testing.T) {
 	c := mixed(t)
 	c.volume("ssd", 1)
 	c.fail(1)
-	spare := func() *Disk { return spareFor(c.State, c.State.Disk(1)) }
+	spare := func() *Disk { return New(Config{RebuildNs: 1}).spareBeforeRebuild(c.State, c.State.Disk(1)) }
 	if x := spare(); x == nil || x.ID != 4 {
 		t.Errorf("with only a hard disk: %+v", x)
 	}
@@ -344,6 +344,17 @@ func TestASpareOfTheClassIsPreferred(t *testing.T) {
 	}
 	if c.volume("ssd", 1); spare() != nil { // disk 7 is no spare any more, but has space
 		t.Errorf("although the class can rebuild the disk: %+v", spare())
+	}
+	if New(Config{}).spareBeforeRebuild(c.State, c.State.Disk(1)) == nil {
+		t.Error("no spare although automatic rebuilds are off")
+	}
+	c.Must(1, &SetMoving{Stopped: new(true)})
+	if spare() == nil {
+		t.Error("no spare although migrations are paused")
+	}
+	c.Must(1, &SetMoving{Stopped: new(false)})
+	if c.fail(6); spare() == nil {
+		t.Error("no spare although too many disks are lost for a rebuild")
 	}
 }
 

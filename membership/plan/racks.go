@@ -94,13 +94,16 @@ func rackCrowding(s *membership.State, disk raid.DiskID, node raid.NodeID) (sum 
 	return sum
 }
 
-// spareBeforeRebuild returns the spare that replaces a lost disk, or nil. A spare that would crowd
-// a rack is left to the rebuild, which chooses a rack for each shard, unless no rebuild would
-// start.
+// spareBeforeRebuild returns the spare that replaces a lost disk, or nil. If a rebuild would start,
+// it has priority over a spare that would crowd a rack, because it chooses a rack for each shard,
+// and over a spare of another class, provided that it stays in the class (P9).
 func (p *Planner) spareBeforeRebuild(s *membership.State, lost *membership.Disk) *membership.Disk {
 	x := spareFor(s, lost)
-	if x != nil && rackCrowding(s, lost.ID, x.Node) > rackCrowding(s, lost.ID, lost.Node) &&
-		p.opt.RebuildNs > 0 && !s.Moving.Stopped && len(TooManyLost(s)) == 0 {
+	if x == nil || p.opt.RebuildNs <= 0 || s.Moving.Stopped || len(TooManyLost(s)) > 0 {
+		return x
+	}
+	if rackCrowding(s, lost.ID, x.Node) > rackCrowding(s, lost.ID, lost.Node) ||
+		foreign(x, lost) && rebuildsInClass(s, lost.ID) {
 		return nil
 	}
 	return x

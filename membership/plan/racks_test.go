@@ -189,6 +189,57 @@ func TestNamingRacksMovesNoData(t *testing.T) {
 	}
 }
 
+func TestNamingAFurtherRackStartsNoRebalancing(t *testing.T) {
+	m := inRacks(t, "aa--")
+	m.Must(1, statetest.Create(1, 2, 1, 12<<10))
+	m.Must(1, &SetMoving{Rebalance: new(true)})
+	rebalance := func() int { return m.settle(Options{Rebalance: m.State.Moving.Rebalances()}) }
+	rebalance()
+	m.SetRacks("aabb") // rack a may now hold two shards of an extent
+	if moves := rebalance(); moves > 0 {
+		t.Fatalf("%d migrations", moves)
+	}
+	m.Must(1, &SetMoving{Rebalance: new(true)})
+	if rebalance() == 0 {
+		t.Error("rebalancing does not resume")
+	}
+}
+
+func TestRelabellingCountsMigrationsInProgress(t *testing.T) {
+	m := inRacks(t, "abc")
+	m.join("d")
+	m.Must(1, statetest.Create(1, 2, 1, 1<<10))
+	m.Must(1, &DiskAdd{Node: 4, UUID: UUID{4}, CapacityMiB: 10 << 10})
+	m.Must(1, &Move{Vol: 1, Shards: []ShardMove{{From: 3, To: 4}}})
+	m.Must(1, &SetRack{Node: 4, Rack: "a"})
+	if v := m.vol(); v.Domain != DomainMachine || v.Choice.PerRack != 2 {
+		t.Errorf("failure domain %s, %d shards per rack", v.Domain, v.Choice.PerRack)
+	}
+}
+
+func TestAReturningShardCrowdsNoRack(t *testing.T) {
+	// The volume is created on disks 1 to 6. Disk 6 is replaced by one of another class in rack c,
+	// and then the class gets space in the rack of node 8.
+	for racks, returns := range map[string]bool{"aabbccca": false, "aabbcccc": true, "aaabbbcb": true} {
+		m := inRacks(t, racks[:6])
+		m.join(racks[6:])
+		m.Must(1, &DiskSetClass{Disks: raid.DiskSet{1, 2, 3, 4, 5, 6}, Class: ClassSSD})
+		c := statetest.Create(1, 4, 2, 4<<10)
+		c.Class = NamedClass("ssd")
+		m.Must(1, c)
+		m.Must(1, &DiskAdd{Node: 7, UUID: UUID{7}, CapacityMiB: 10 << 10, Class: ClassHDD})
+		m.State.Disk(6).State = DiskFailed
+		m.settle(Options{Lost: raid.DiskSet{6}})
+		if !m.vol().Uses(7) {
+			t.Fatalf("%s: the volume is on %v", racks, m.vol().Data.Disks())
+		}
+		m.Must(1, &DiskAdd{Node: 8, UUID: UUID{8}, CapacityMiB: 10 << 10, Class: ClassSSD})
+		if m.settle(Options{}); m.vol().Uses(7) == returns {
+			t.Errorf("%s: the volume is on %v", racks, m.vol().Data.Disks())
+		}
+	}
+}
+
 func TestAWiderLayoutSharesRacksIfItSurvivesOne(t *testing.T) {
 	m := inRacks(t, "aabbcc")
 	m.Must(1, statetest.Create(1, 2, 1, 4<<10))

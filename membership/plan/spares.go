@@ -99,9 +99,6 @@ func spareFor(s *membership.State, lost *membership.Disk) (best *membership.Disk
 			best = x
 		}
 	}
-	if best != nil && foreign(best, lost) && rebuildsInClass(s, lost.ID) {
-		return nil
-	}
 	return best
 }
 

@@ -91,6 +91,9 @@ func setRack(cmd *cobra.Command, t *Target, args []string, rack string) error {
 		if len(after.Volumes) > 0 && len(after.Racks) > 0 {
 			fmt.Fprintln(w, "no data is migrated; clade status says whether a rack may fail")
 		}
+		if after.Moving.Held {
+			fmt.Fprintln(w, "automatic rebalancing is suspended; to resume it: clade rebalance on")
+		}
 	})
 }
 
