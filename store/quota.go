@@ -84,6 +84,7 @@ func (j *journal) grant(v *volume, anew bool) {
 	j.setExtra(v, extra)
 	v.quota.offered, v.quota.told, v.quota.unsent = extra, offer{}, false
 	v.quota.no++
+	v.quota.firstNo = v.quota.no
 }
 
 // metaBytes is an upper bound of what a request takes in its group's meta part.

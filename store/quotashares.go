@@ -13,8 +13,10 @@ import (
 //
 // Each change is an offer. Offers are numbered, and the newest durable one is repeated in every
 // acknowledgement. A higher extra is logged before it is offered. A lower one takes effect only
-// when the owner confirms the newest offer, which it does once its outstanding records fit (A10).
-// Owners of older releases ignore offers, and keep their extras until the next epoch.
+// when the owner confirms it, which it does once its outstanding records fit (A10). A recall is
+// repeated under a new number, because the owner confirms each number only once, and a confirmation
+// may free just a part. Owners of older releases ignore offers, and keep their extras until the
+// next epoch.
 
 const (
 	busyNs   = 10_000_000_000 // a volume counts as busy for this long after a record
@@ -26,6 +28,7 @@ type volumeQuota struct {
 	extra   uint64 // reserved in the journal
 	offered uint64 // what the owner is to use of it
 	no      uint64 // of the newest offer; a Start counts as one
+	firstNo uint64 // of the first offer since which offered is unchanged
 	told    offer  // for acknowledgements; zero: there was none in this stream
 	usedNs  int64  // time of the newest record
 	unsent  bool   // no acknowledgement has carried told yet
@@ -145,14 +148,16 @@ func (j *journal) share(v *volume, nowNs int64) {
 
 // offer tells the owner a new extra when the group that is being built is durable.
 func (j *journal) offer(v *volume, extra uint64) {
-	v.quota.offered = extra
 	v.quota.no++
+	if extra != v.quota.offered {
+		v.quota.offered, v.quota.firstNo = extra, v.quota.no
+	}
 	if rule.Off("A10") {
 		j.setExtra(v, extra)
 	}
-	stream, o := v.stream, offer{v.quota.no, j.baseQuota(len(j.vols.all)) + extra}
+	epoch, stream, o := v.start, v.stream, offer{v.quota.no, j.baseQuota(len(j.vols.all)) + extra}
 	j.building.done = append(j.building.done, func() []raid.DiskReply {
-		if v.stream == stream {
+		if v.start == epoch && v.stream == stream { // each owner numbers its streams from 1
 			v.quota.told, v.quota.unsent = o, true
 			v.activate()
 		}
@@ -161,9 +166,11 @@ func (j *journal) offer(v *volume, extra uint64) {
 }
 
 // confirmed takes the owner's promise to stay within an offer. Records that it has given up may
-// still be here, so their space remains reserved.
+// still be here, so their space remains reserved. Every offer of the current extra counts: a slow
+// disk repeats a recall before the confirmation can arrive.
 func (j *journal) confirmed(v *volume, no uint64) {
-	if no == 0 || no != v.quota.no && !rule.Off("A10_STALE") {
+	current := v.quota.firstNo <= no && no <= v.quota.no
+	if no == 0 || !current && !rule.Off("A10_STALE") {
 		return
 	}
 	outstanding := uint64(0)

@@ -2,6 +2,7 @@ package store_test
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"clade/raid"
@@ -175,6 +176,46 @@ func TestAQuotaFallsOnlyWhenItsOwnerConfirms(t *testing.T) {
 				t.Fatalf("seed %d: the owners may use %d bytes, at most %d", seed, b.sum(), limit)
 			}
 		}
+	}
+}
+
+// An offer waits for a sync when the next owner starts a stream with the same number. That owner
+// must not get the offer, for which nothing is reserved any more.
+func TestAnOfferDoesNotReachTheNextOwner(t *testing.T) {
+	b := newBorrowers(t, disktest.New(400<<20, 1), 16<<20, 300)
+	b.busy(299, 299) // the idle volumes return their extras
+	next := b.envelope(300)
+	next.From, next.Epoch = 2, 2
+	b.step(&raid.ReqPrepare{Envelope: b.envelope(300), Rec: rec(1, 1, 0, 0)},
+		&raid.ReqStart{Envelope: next, Hist: []raid.HistRange{{From: 1, To: 1}}})
+	b.sync()
+	reserved := b.d.QuotaReserved(300)
+	if !slices.ContainsFunc(b.unread, func(r raid.DiskReply) bool { return r.Kind == raid.RepStarted }) {
+		t.Fatalf("the next owner has not started: %+v", b.unread)
+	}
+	for _, r := range b.unread {
+		if r.Epoch == 2 && r.Quota > reserved {
+			t.Errorf("the next owner may use %d bytes, but %d are reserved", r.Quota, reserved)
+		}
+	}
+}
+
+// A recall succeeds although it is repeated before each confirmation arrives.
+func TestARecallSucceedsOnASlowDisk(t *testing.T) {
+	b := newBorrowers(t, disktest.New(400<<20, 1), 16<<20, 300)
+	b.busy(1, 1)
+	b.busy(2, 2)
+	before := b.d.QuotaReserved(1)
+	b.nowNs += 11e9
+	for range 8 {
+		b.nowNs += 150e6
+		late := len(b.confirms)
+		b.write(3)
+		b.deliver(len(b.unread))
+		b.confirm(late)
+	}
+	if after := b.d.QuotaReserved(1); after > before/2 {
+		t.Errorf("an idle volume keeps %d of %d bytes", after, before)
 	}
 }
 
