@@ -27,6 +27,7 @@ type client struct {
 	resends    uint64
 	changedNs  int64 // when it last opened or closed the volume
 	reportedNs int64 // when the other nodes were last told of it
+	unreported bool  // no heartbeat has carried it since changedNs
 	tags       tagClock
 	tag        [4]byte // of its last read or write
 	counts     int     // how often in a row its tags have passed from one half to the other by counting
@@ -40,8 +41,13 @@ func (t *Clients) noteOpen(c *client, v *Volume, driver, tools, former bool, now
 		c.use.Vol, c.use.Epoch, c.use.Rollbacks = v.ID, v.Epoch, v.Conf.Rollbacks()
 	}
 	c.use.Turn, c.use.Driver, c.use.Tools = c.use.Turn+1, driver, tools
-	c.changedNs = nowNs
+	t.reportSoon(c, nowNs)
 	t.changes++
+}
+
+// reportSoon puts a client ahead of the routine reports.
+func (t *Clients) reportSoon(c *client, nowNs int64) {
+	c.changedNs, c.unreported, t.unreported = nowNs, true, true
 }
 
 // Drivers of Windows count their tags from the first byte on, so that half of them look like those
@@ -95,12 +101,14 @@ type Clients struct {
 
 	silentNodes []raid.NodeID // nodes whose release does not report clients
 	resume      int           // slot at which the next reports start
+	unreported  bool          // some client may be unreported
 	changes     uint64        // see Changes
 }
 
 const (
-	clientsMax     = 64 // of one slot
-	clientsTellMax = 16 // in one heartbeat
+	clientsMax = 64 // of one slot
+	// clientsTellMax limits the reports in one heartbeat. It allows for 5,120 within clientTellNs.
+	clientsTellMax = 128
 	clientTellNs   = 2 * second
 	clientTurnNs   = 500 * ms // after a host has opened or closed a volume, all heartbeats say so for this long
 	// closeTogetherNs is the longest time between the Query Config and the IDENTIFY of a Linux host
@@ -164,7 +172,7 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 		}
 		c.refusedNs = nowNs
 		if nowNs-c.changedNs > clientTellNs {
-			c.changedNs = nowNs // another node may have heard that the host has closed that volume, and then says so
+			t.reportSoon(c, nowNs) // another node may have heard the host close that volume, and then says so
 		}
 		return false
 	}
@@ -249,7 +257,27 @@ func (t *Clients) Follow(trusts bool, reticent []raid.NodeID) {
 // Reports returns the clients to be reported now: each every two seconds, and immediately when it
 // has opened or closed a volume. The owner reports clients of its volumes; every node reports hosts
 // that have a deleted volume open, and those of which it only knows what was kept on disk.
+//
+// Changes go first, and stay due until they are sent: other nodes rely on them to refuse commands
+// that would cut off a host.
 func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
+	if t.unreported {
+		out = t.appendReports(out, nowNs, func(c *client, _ *Volume) bool { return c.unreported })
+		t.unreported = len(out) == clientsTellMax
+	}
+	return t.appendReports(out, nowNs, func(c *client, v *Volume) bool {
+		former := t.complete && c.use.Open() && (v == nil || !v.is(c.use))
+		turned := c.changedNs != 0 && nowNs-c.changedNs <= clientTurnNs
+		kept := t.complete && c.use.Open() && c.ioNs == 0
+		mine := former || kept || v != nil && v.Owner != nil && c.ioNs != 0
+		return turned && c.reportedNs != nowNs || mine && nowNs-c.reportedNs >= clientTellNs
+	})
+}
+
+// appendReports adds the clients that are due, until the heartbeat is full. due also gets the
+// volume of the client's slot, or nil.
+func (t *Clients) appendReports(out []wire.ClientReport, nowNs int64,
+	due func(*client, *Volume) bool) []wire.ClientReport {
 	for i, first := 0, t.resume; i < len(t.slots); i++ {
 		slot := (first + i) % len(t.slots)
 		v := t.vols.get(membership.Slot(slot))
@@ -258,18 +286,14 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		}
 		for i := range t.slots[slot].rows {
 			c := &t.slots[slot].rows[i]
-			former := t.complete && c.use.Open() && (v == nil || !v.is(c.use))
-			turned := c.changedNs != 0 && nowNs-c.changedNs <= clientTurnNs
-			kept := t.complete && c.use.Open() && c.ioNs == 0
-			mine := former || kept || v != nil && v.Owner != nil && c.ioNs != 0
-			if !turned && (!mine || nowNs-c.reportedNs < clientTellNs) {
+			if !due(c, v) {
 				continue
 			}
 			if len(out) == clientsTellMax {
 				t.resume = slot
 				return out
 			}
-			c.reportedNs = nowNs
+			c.reportedNs, c.unreported = nowNs, false
 			r := wire.ClientReport{Slot: membership.Slot(slot), MAC: c.mac, Use: c.use, Early: !t.complete, IO: -1,
 				Paths: c.paths,
 				Reads: c.reads, Writes: c.writes, Resends: c.resends, Plan9: c.tags.fits >= tagFits}
@@ -295,7 +319,8 @@ func (t *Clients) Remind(nowNs int64) (any bool) {
 		v := t.vols.get(membership.Slot(slot))
 		for i := range t.slots[slot].rows {
 			if c := &t.slots[slot].rows[i]; c.use.Open() && (v == nil || !v.is(c.use)) {
-				c.changedNs, any = nowNs, true
+				t.reportSoon(c, nowNs)
+				any = true
 			}
 		}
 	}
@@ -312,7 +337,7 @@ func (t *Clients) Reported(nowNs int64, reports []wire.ClientReport) {
 		c := t.slots.at(r.Slot).row(r.MAC)
 		later := r.Use.Compare(c.use)
 		if later < 0 { // that node has missed what the host did since: tell it
-			c.changedNs = nowNs
+			t.reportSoon(c, nowNs)
 			continue
 		}
 		if later > 0 {

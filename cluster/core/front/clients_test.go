@@ -9,6 +9,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 // TestDriversThatUseAllTags are no tools half of the time: one IDENTIFY closes their volume.
@@ -95,6 +96,51 @@ func TestAClusterFoundedAnewKnowsItsHosts(t *testing.T) {
 		c.Load(&former, 5, cluster)
 		if rows := c.slots[1].rows; len(rows) != want || rows[0].use.Vol != raid.VolumeID(4) {
 			t.Errorf("cluster %x: %+v", cluster[:1], rows)
+		}
+	}
+}
+
+// With a host on each of 4,096 volumes, no change is lost, a change does not wait for routine
+// reports, and these keep their period.
+func TestClientReportsOfManyVolumes(t *testing.T) {
+	const volumes, beatNs = 4096, 50 * ms
+	var vols slotTable[*Volume]
+	own := Clients{vols: &vols, complete: true}
+	nowNs := 10 * second
+	open := func(slot membership.Slot, host byte) {
+		own.mayUse(vols[slot], &aoe.Request{Src: aoe.MAC{2, host}}, 0, true, nowNs)
+	}
+	reportedSlots := func(ns int64) int {
+		seen := map[membership.Slot]bool{}
+		for range ns / beatNs {
+			nowNs += beatNs
+			for _, r := range own.Reports(nowNs) {
+				seen[r.Slot] = true
+			}
+		}
+		return len(seen)
+	}
+	for slot := range membership.Slot(volumes) {
+		*vols.at(slot) = &Volume{ID: raid.VolumeID(slot) + 1, Conf: &membership.Volume{Slot: slot}}
+		open(slot, 1)
+	}
+	// The volumes have no owner here, so only the changes are reported.
+	if n := reportedSlots(clientTellNs); n != volumes {
+		t.Errorf("%d of %d changes were reported", n, volumes)
+	}
+	for _, v := range vols {
+		v.Owner = &owner.Owner{}
+	}
+	nowNs += clientTellNs
+	if n := reportedSlots(clientTellNs); n != volumes {
+		t.Errorf("%d of %d clients were reported again in time", n, volumes)
+	}
+	nowNs += clientTellNs
+	for _, slot := range []membership.Slot{0, volumes / 2, volumes - 1} {
+		open(slot, 2)
+		nowNs += beatNs
+		if r := own.Reports(nowNs)[0]; r.Slot != slot || r.MAC != (aoe.MAC{2, 2}) {
+			t.Errorf("a host has opened slot %d, but the first report is %+v", slot, r)
 		}
 	}
 }
