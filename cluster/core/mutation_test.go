@@ -16,6 +16,7 @@ func TestMutations(t *testing.T) {
 		"SHELF_UNCOPIED": "TestAShelfWaitsForBackups",
 		"SHELF_CONFLICT": "TestAConflictStopsCreationOnItsShelf",
 		"SHELF_MATCH":    "TestEqualMinorsOnTwoShelves",
+		"SILENT_MOVED":   "TestAVolumeWithoutHostsIsSilent",
 		"SILENT_OPEN":    "TestAVolumeWithoutHostsIsSilent",
 
 		"READ_ANY_OWNER":  "TestAStoppedOwnerAnswersNothingAfterItsLease",

@@ -251,4 +251,14 @@ func TestAVolumeWithoutHostsIsSilent(t *testing.T) {
 	if l.pass(30 * second); sends(31 * second) {
 		t.Error("the volume is still on the SAN after the host has closed it")
 	}
+
+	// Switches still remember the owner's port.
+	next := 3 - l.server(furtherSlot).id
+	l.moveTo(id, furtherSlot, next)
+	if !sends(2 * second) {
+		t.Error("the switches are not told that the silent volume has moved")
+	}
+	if l.pass(60 * second); sends(31 * second) {
+		t.Error("the volume stays on the SAN after it has moved")
+	}
 }

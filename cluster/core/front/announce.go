@@ -11,7 +11,7 @@ type announced struct {
 	times      int   // since then
 	nextNs     int64 // 0: there is nothing to announce
 	repeatedNs int64 // when another node was last seen to send from our MAC
-	wantedNs   int64 // when a host last addressed the volume, or was detached: see silent
+	wantedNs   int64 // when a host last addressed the volume or was detached, or it moved: see silent
 }
 
 // announceAfter are the times of the first announcements after a takeover; then there is one every
@@ -36,6 +36,7 @@ const announceRepeatNs = 20 * ms
 // Active says that the volume's owner has ended its takeover.
 func (v *Volume) Active(nowNs int64) {
 	v.announcements.activeNs = nowNs
+	v.announcements.breakSilence(&v.Conf.Access, nowNs)
 	v.startAnnouncing(nowNs)
 }
 
@@ -43,6 +44,7 @@ func (v *Volume) Active(nowNs int64) {
 // so its switches may still send to a previous owner (B: L3).
 func (fr *Front) PathBack() {
 	for _, v := range fr.vols {
+		v.announcements.breakSilence(&v.Conf.Access, fr.now)
 		v.startAnnouncing(fr.now)
 	}
 }

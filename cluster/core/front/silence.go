@@ -24,3 +24,13 @@ func (v *Volume) silent(at *membership.Addresses, clients *Clients, nowNs int64)
 	return !recent(v.announcements.wantedNs) && !slices.ContainsFunc(clients.slots.get(v.Conf.Slot).rows, mayUse) ||
 		rule.Off("SILENT_OPEN")
 }
+
+// breakSilence lets a volume be announced for quietNs, because switches may still send its frames
+// to a previous owner. They remember a MAC for minutes, and a detached host that opens its old
+// device would hang. This node cannot know when previous owners last sent from the MACs, so only
+// a volume from which no host was ever detached stays silent: no host has a device for it.
+func (t *announced) breakSilence(access *membership.Access, nowNs int64) {
+	if access.ShutOut != 0 && !rule.Off("SILENT_MOVED") {
+		t.wantedNs = nowNs
+	}
+}
