@@ -243,7 +243,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	n.expect("POST "+lowlevel.PathRequest+"?dry_run=true", `{"kind":"delete","vol":1}`, 400, "unknown query parameter")
 	n.expect("POST "+lowlevel.PathRequest, `{"kind":"scrub","vol":1,"Kind":"delete"}`, 400, "twice")
 	n.expect("GET "+lowlevel.PathSnapshots+"?volume=1&usage=yes", "", 400)
-	for _, target := range []string{"/v1/volumes?title=db", lowlevel.PathStatus + "?volume=1"} {
+	for _, target := range []string{"/v1/volumes?title=db", lowlevel.PathStatus + "?title=db"} {
 		req := must(http.NewRequestWithContext(t.Context(), "GET", "http://node"+target, nil))
 		req.Header.Set("If-None-Match", "7")
 		resp := must(n.overSocket().Do(req))

@@ -137,11 +137,11 @@ func TestACloneIsAFullVolume(t *testing.T) {
 // finish growing: a part that a busy disk creates too late is replaced by a smaller one.
 func (n *oneNode) fillDisk(leaveMiB uint64) {
 	n.t.Helper()
-	var status report.Status
+	var status *report.LocalStatus
 	n.until("no pool grows", func() string {
 		state, err := n.nodes["n1"].State(n.t.Context())
 		if err == nil {
-			err = json.Unmarshal(n.ok(nil, "status --json"), &status)
+			status, err = n.nodes["n1"].Status(n.t.Context())
 		}
 		if err != nil {
 			n.t.Fatal(err)
