@@ -47,7 +47,7 @@ func (c VolumeClass) check(s *State, chosen raid.DiskSet) error {
 func (c VolumeClass) checkDisks(s *State, chosen raid.DiskSet) error {
 	for _, id := range chosen {
 		if d := s.Disk(id); d != nil && (&Choice{Class: c}).Suits(d) == Forbidden {
-			return fmt.Errorf("disk %d is not of the volume's class %s: %w; choose other disks, or the class any",
+			return fmt.Errorf("disk %d is not of the volume's class %s; choose other disks, or the class any: %w",
 				id, c.Name, ErrInvalid)
 		}
 	}
@@ -164,7 +164,7 @@ func (a allocation) classAdvice(s *State, class VolumeClass, err error) string {
 	for _, name := range Classes(s.Disks).Names() {
 		if name != class.Name {
 			mib := space.Only(Classes(s.Disks).Disks(name)).UsableMiB(a.layout, a.domain)
-			others = append(others, fmt.Sprintf("%s (%s free)", name, humanize.IBytes(mib<<20)))
+			others = append(others, fmt.Sprintf("%s (%s free with this layout)", name, humanize.IBytes(mib<<20)))
 		}
 	}
 	if len(others) == 0 {

@@ -56,6 +56,7 @@ func TestDiskClasses(t *testing.T) {
 	s.expect("n1", "volume migrate big --class any", "no data has to be migrated")
 
 	s.expect("n1", "disk set 4 --class tape", "no data is moved", "outside their class: e7.1, e7.2", "is suspended")
+	s.await("n1", "rebalance", "is suspended")
 	s.await("n1", "status", "clade volume migrate e7.1 --class hdd")
 	s.await("n1", "events", "changed its class from hdd to tape")
 }

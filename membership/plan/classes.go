@@ -145,7 +145,10 @@ func inClass(c *membership.Choice, why string) string {
 		return why
 	}
 	disks := fmt.Sprintf("the disks of class %s", c.Class.Name)
-	cause, _, _ := strings.Cut(why, ": ")
+	cause, remedy, _ := strings.Cut(why, ": ")
+	if strings.HasPrefix(remedy, bringBack) {
+		return fmt.Sprintf("%s: %s, or add a disk of class %s first", cause, bringBack, c.Class.Name)
+	}
 	if strings.Contains(cause, chosenDisks) {
 		cause = strings.Replace(cause, chosenDisks, disks, 1)
 	} else {
@@ -153,6 +156,9 @@ func inClass(c *membership.Choice, why string) string {
 	}
 	return cause + ": add a disk of that class first, or choose another class (clade volume migrate --class)"
 }
+
+// bringBack begins the remedy for a migration that waits for an unavailable disk or node.
+const bringBack = "bring it back"
 
 // chosenDisks is how the reasons of blocked migrations refer to Choice.Disks.
 const chosenDisks = "the chosen disks"

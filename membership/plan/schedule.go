@@ -535,8 +535,8 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 		}
 		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {
 			return fmt.Sprintf("%s needs space on disk %d, but that disk is unavailable, "+
-				"or node %s is down or drained: bring it back, or add a disk first",
-				p.name(v), x.ID, p.s.NodeName(x.Node)), true
+				"or node %s is down or drained: %s, or add a disk first",
+				p.name(v), x.ID, p.s.NodeName(x.Node), bringBack), true
 		}
 		if disks++; !slices.Contains(nodes, x.Node) {
 			nodes = append(nodes, x.Node)

@@ -192,6 +192,6 @@ func UnlikeText(id raid.DiskID, c DiskClassStatus) (what, do string) {
 		what += " (a guess)"
 	}
 	return what, fmt.Sprintf(
-		"a slower disk slows down every volume on it, so replace it, or: %s. To keep its class: %s",
+		"if it is slower, it slows down every volume on it; then replace it, or: %s. To keep its class: %s",
 		set(c.UnlikeClass), set(c.Class))
 }

@@ -80,7 +80,7 @@ func setDiskClass(cmd *cobra.Command, t *Target, names []string, class string) e
 				membership.ShortList(outside)+". clade status has the commands that move them", "  ", cli.Columns))
 		}
 		if s.Moving.Held {
-			fmt.Fprintln(w, "automatic rebalancing is suspended; to resume it: clade rebalance on")
+			fmt.Fprintln(w, rebalancingSuspended)
 		}
 	})
 }

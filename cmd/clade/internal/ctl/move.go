@@ -130,7 +130,7 @@ func (f *drainFlags) choose(cmd *cobra.Command, t *Target, args []string) (drain
 			undo: refusal.Command("drain", "--rack", r.Name, "--undo"),
 			json: map[string]any{"rack": r.Name, "nodes": names}}, nil
 	}
-	s, n, err := lookUp(cmd.Context(), t, args[0], findNodeOrMachine)
+	s, n, err := lookUp(cmd.Context(), t, args[0], findNodeToDrain)
 	if err != nil {
 		return drained{}, err
 	}

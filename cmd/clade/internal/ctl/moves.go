@@ -85,6 +85,10 @@ func setMovingCommand(t *Target, use, short string, c *membership.SetMoving, don
 	}
 }
 
+// rebalancingSuspended is printed while a change of classes or racks keeps rebalancing from
+// starting.
+const rebalancingSuspended = "automatic rebalancing is suspended; to resume it: clade rebalance on"
+
 // NewSpreadCommand returns 'clade rebalance'.
 func NewSpreadCommand() *cobra.Command {
 	var t Target
@@ -116,6 +120,10 @@ pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS
 		&membership.SetMoving{Rebalance: &no}, "automatic rebalancing is off; migrated data stays where it is"))
 	cmd.RunE = t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 		return t.Print(cmd, movesOf(s), func(w io.Writer) {
+			if s.Moving.Held {
+				fmt.Fprintln(w, rebalancingSuspended)
+				return
+			}
 			fmt.Fprintf(w, "automatic rebalancing is %s\n", map[bool]string{true: "on", false: "off"}[s.Moving.Spread])
 		})
 	})

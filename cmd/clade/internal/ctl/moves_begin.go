@@ -94,7 +94,7 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 	if err != nil {
 		return err
 	}
-	if len(out.Moves) > 0 {
+	if slices.ContainsFunc(out.Moves, func(m report.Move) bool { return m.TotalMiB != m.DoneMiB }) {
 		done += "; follow it with: clade migration"
 	}
 	return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+cli.Wrap(done, "  ", cli.Columns)) })

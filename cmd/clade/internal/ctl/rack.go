@@ -26,6 +26,15 @@ func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
 	return r, err
 }
 
+// findNodeToDrain is findNodeOrMachine, which points to --rack if it is given the name of a rack.
+func findNodeToDrain(s *report.LocalStatus, name string) (*report.NodeStatus, error) {
+	n, err := findNodeOrMachine(s, name)
+	if rack, _ := s.Racks.Find(name); err != nil && rack != nil {
+		return nil, cli.Refuse(refusal.NotFound, "For a rack, give --rack "+rack.Name, "there is no node %q", name)
+	}
+	return n, err
+}
+
 func nodeNames(s *report.LocalStatus, ids []raid.NodeID) []string {
 	return cli.Texts(ids, func(id raid.NodeID) string { return s.Node(id).Name })
 }
@@ -92,7 +101,7 @@ func setRack(cmd *cobra.Command, t *Target, args []string, rack string) error {
 			fmt.Fprintln(w, "no data is migrated; clade status says whether a rack may fail")
 		}
 		if after.Moving.Held {
-			fmt.Fprintln(w, "automatic rebalancing is suspended; to resume it: clade rebalance on")
+			fmt.Fprintln(w, rebalancingSuspended)
 		}
 	})
 }
@@ -107,8 +116,9 @@ func warnLostRackDomains(cmd *cobra.Command, before, after *report.LocalStatus) 
 		return had[v.ID] && v.Domain != membership.DomainRack
 	})
 	if len(lost) > 0 {
-		warn(cmd, fmt.Sprintf("%d of the volumes now have several shards in one rack, so their failure domain is "+
-			"the machine. To restore it: %s", len(lost), refusal.Command("volume", "domain", lost[0].Address, "rack")))
+		warn(cmd, fmt.Sprintf("the failure domain of %s is now the machine, because shards share a rack. "+
+			"To restore it when there is a rack for each shard: %s", membership.ShortList(cli.Texts(lost, addressOf)),
+			refusal.Command("volume", "domain", lost[0].Address, "rack")))
 	}
 }
 
