@@ -110,7 +110,7 @@ func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service
 	} else {
 		added, err = disks.AddOnPeer(ctx, b.s.node.Disks(), r.NodeID, q)
 	}
-	b.s.auditDisk(ctx, &q, r.Node, uint32(added.Disk), err)
+	b.s.auditDisk(ctx, &q, r.Node, added.Disk, err)
 	return service.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
 }
 

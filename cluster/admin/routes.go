@@ -318,7 +318,7 @@ func (s *Server) disk(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	reply, err := s.node.Disks().Add(req.Context(), q)
-	s.auditDisk(req.Context(), &q, "", uint32(reply.Disk), err)
+	s.auditDisk(req.Context(), &q, "", reply.Disk, err)
 	conclude(w, reply, err, http.StatusInternalServerError)
 }
 

@@ -109,7 +109,7 @@ func loseOwnersRack(t *testing.T, l *Lab, v *verifyingLoad) {
 	const beyondLoad = 32 * mib
 	p, err := StartProber(t.Context(), openHost(t, l), l.Spec.Shelf, 1, beyondLoad, initiator.ModeLinux)
 	must(t, err)
-	defer p.Close() //nolint:errcheck // its errors have ended Await
+	defer p.Close()
 	began := time.Now()
 	must(t, p.Await(within(t, ample), WarmUpWrites))
 	write := time.Since(began) / WarmUpWrites

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"clade/membership"
 	. "clade/membership"
 	"clade/membership/consensus"
 	"clade/membership/statetest"
@@ -99,7 +98,7 @@ func TestARetiredNodeRemembersThatItHadANeighbour(t *testing.T) {
 func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 	m := newCluster(t, 4, 1)
 	for slot, disks := range []raid.DiskSet{{1, 2, 3}, {2, 3, 4}} {
-		c := statetest.Create(membership.Slot(slot), 2, 1, 4<<10)
+		c := statetest.Create(Slot(slot), 2, 1, 4<<10)
 		c.Disks = disks
 		m.Must(1, c)
 	}

@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"clade/membership"
 	. "clade/membership"
 	"clade/membership/statetest"
 	"clade/raid"
@@ -55,7 +54,7 @@ func fourNodes(t *testing.T) *machine {
 
 func volumesOn(m *machine) *machine {
 	for i := range raid.VolumeID(2) {
-		m.Must(1, statetest.Create(membership.Slot(i+1), 2, 1, 5<<10))
+		m.Must(1, statetest.Create(Slot(i+1), 2, 1, 5<<10))
 		m.Must(1, &Takeover{Vol: i + 1, Next: 1, Node: raid.NodeID(i + 1), Term: 1})
 		d := m.State.Volume(i + 1).Data
 		m.Must(raid.NodeID(i+1),

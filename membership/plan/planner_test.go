@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"clade/membership"
 	. "clade/membership"
 	"clade/membership/consensus"
 	"clade/membership/statetest"
@@ -28,7 +27,7 @@ func newWorld(t *testing.T, n, volumes int) *world {
 	t.Helper()
 	w := &world{machine: newCluster(t, n, 1), now: 1e12, p: New(Config{MaxVoters: 9})}
 	for i := range volumes {
-		w.Must(1, statetest.Create(membership.Slot(i), 2, 1, 64))
+		w.Must(1, statetest.Create(Slot(i), 2, 1, 64))
 		w.own(raid.VolumeID(i+1), 1)
 	}
 	w.h = Health{Self: 1, LeadNs: w.now - 60e9}
