@@ -23,8 +23,8 @@ type Peer struct {
 
 // SlotRange is a range of slots, including both ends.
 type SlotRange struct {
-	First int `json:"first" minimum:"0" maximum:"254"`
-	Last  int `json:"last" minimum:"0" maximum:"254"`
+	First int `json:"first" minimum:"0"`
+	Last  int `json:"last" minimum:"0"`
 }
 
 // InvitationSpec describes an invitation to create.

@@ -55,7 +55,8 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("dr", "group snapshots vm1", "vm1@point-")
 	point := s.newestPoint("dr", "vm1")
 	s.expect("dr", "snapshot delete data@"+point+" --yes", "recovery point", "[exit")
-	s.expect("dr", "group delete-snapshot vm1@"+point+" --yes", "can only be cloned or promoted", "[exit")
+	s.expect("dr", "group delete-snapshot vm1@"+point+" --yes", `"vm1@point-`, "can only be cloned or promoted",
+		"[exit")
 	s.expect("dr", "volume create drill-data --size 4MiB --thin")
 	s.expect("dr", "group clone vm1@"+point+" drill", "drill-data", "[exit 5]")
 	s.expect("dr", "volume show drill-os", "no volume", "[exit")

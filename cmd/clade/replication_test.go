@@ -78,6 +78,11 @@ func TestReplicationCommands(t *testing.T) {
 	s.expect("dr", add+" --mbps 50", "50 MB/s (400 Mbit/s)")
 	s.expect("dr", "peer set prod --capacity 1T", "931 GiB", "write 1TiB")
 	s.expect("dr", "peer set prod --capacity 1TiB")
+	s.expect("dr", "peer set prod --slots 20-300", "only the slots 0-254", "clade shelf add", "[exit 2]")
+	s.expect("dr", "shelf auto on")
+	s.expect("dr", "peer set prod --slots 20-300", "in slots 20-300")
+	s.expect("dr", "peer set prod --slots 20-39")
+	s.expect("dr", "shelf auto off")
 	s.expect("dr", "peer set prod --mbps 0", "1.0 TiB in slots 20-39", "unlimited")
 	s.expect("prod", "peer list --json", `"name": "dr"`, `"capacity_bytes": 0`)
 

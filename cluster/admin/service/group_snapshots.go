@@ -69,6 +69,7 @@ func (s Groups) findSet(ctx context.Context, read func(context.Context) (*Status
 		if g.Replication != nil && g.Replication.Role == api.RoleReplica {
 			next = "a replica's recovery points can only be cloned or promoted; " + next
 		}
+		name = g.Name + "@" + rest // the caller may have given the group's id
 	case qualified:
 		x = state.Groups.SetNamed(0, rest)
 	default:

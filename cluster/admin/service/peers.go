@@ -85,10 +85,25 @@ func checkPeer(name string, slots *api.SlotRange) error {
 	if len(name) > membership.MaxNameBytes {
 		return invalid("a peer's name has at most %d characters", membership.MaxNameBytes)
 	}
-	if slots != nil && slots.First > slots.Last {
+	switch {
+	case slots == nil:
+	case slots.First > slots.Last:
 		return invalid("slots %d-%d: the first slot is above the last", slots.First, slots.Last)
+	case membership.CheckSlot(slots.Last) != nil:
+		return invalid("slots %d-%d: no cluster has a slot %d", slots.First, slots.Last, slots.Last)
 	}
 	return nil
+}
+
+// checkGrant refuses slots of further shelves in a cluster that has none and expects none. In other
+// clusters, a range may include shelves that are added later.
+func checkGrant(st *Status, slots *api.SlotRange) error {
+	x := report.SlotsOf(&st.Cluster)
+	if slots == nil || x.Has(slots.Last) || x.Several() || x.Coming() {
+		return nil
+	}
+	return fail(api.CodeInvalid, "for more slots: clade shelf add",
+		"slots %d-%d: this cluster has only the slots 0-%d", slots.First, slots.Last, membership.MaxMinor)
 }
 
 // AddPeer redeems another cluster's invitation. It may be repeated with the same token.
@@ -96,7 +111,11 @@ func (r *Replication) AddPeer(ctx context.Context, spec api.PeerSpec) (*api.Peer
 	if err := checkPeer(spec.Name, spec.Slots); err != nil {
 		return nil, err
 	}
-	if _, err := r.ready(ctx); err != nil {
+	st, err := r.ready(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkGrant(st, spec.Slots); err != nil {
 		return nil, err
 	}
 	name, err := r.links.AddPeer(ctx, spec)
@@ -109,10 +128,14 @@ func (r *Replication) UpdatePeer(ctx context.Context, name string, change api.Pe
 	if err := checkPeer("", change.Slots); err != nil {
 		return nil, err
 	}
-	if _, _, err := lookUp(ctx, r.ready, findPeer, name); err != nil {
+	st, _, err := lookUp(ctx, r.ready, findPeer, name)
+	if err != nil {
 		return nil, err
 	}
-	err := r.links.UpdatePeer(ctx, name, change)
+	if err := checkGrant(st, change.Slots); err != nil {
+		return nil, err
+	}
+	err = r.links.UpdatePeer(ctx, name, change)
 	r.audit(ctx, "peer set "+name+" "+asJSON(change), err)
 	return r.changedPeer(ctx, name, err)
 }

@@ -268,8 +268,14 @@ func (x *call) due(everyNs int64) bool {
 
 func (x *call) impatient() bool { return x.c.now.Ns-x.startNs > patienceNs }
 
+var errSiteOff = errors.New("the site is switched off, so the volumes are not served; to switch it on: clade site on")
+
 // notReady is the error for a member whose owner has not answered in time.
 func (x *call) notReady(m *member) error {
+	v := x.c.now.State.Volume(m.vol)
+	if v != nil && v.Resting() {
+		return errSiteOff
+	}
 	return fmt.Errorf("volume %s is not accepting writes: it may be suspended, or have no owner; see clade status",
 		x.c.now.State.VolumeName(m.vol))
 }

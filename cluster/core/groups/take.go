@@ -60,7 +60,7 @@ func (t *take) begin() {
 	}
 	volumes, err := t.command.Check(s)
 	if slices.ContainsFunc(volumes, func(vol raid.VolumeID) bool { return s.Volume(vol).Resting() }) {
-		err = errors.New("the site is switched off, so the volumes are not served; to switch it on: clade site on")
+		err = errSiteOff
 	}
 	switch {
 	case errors.Is(err, membership.ErrTaking) && !t.impatient():

@@ -296,7 +296,7 @@ func noVolume(s *report.LocalStatus, arg string) error {
 	if len(addresses) > statusRowsMax {
 		next = "See: clade volume list"
 	} else if len(addresses) > 0 {
-		next = "The volumes are: " + strings.Join(cli.Texts(s.Volumes, func(v report.VolumeStatus) string {
+		next = "The volumes are: " + strings.Join(cli.Texts(byAddress(s.Volumes), func(v report.VolumeStatus) string {
 			return named(&v)
 		}), ", ")
 	}

@@ -80,7 +80,8 @@ func groupSnapshotsCommand(t *Target) *cobra.Command {
 		Long: `List the group snapshots of one group or all of them, oldest first.
 
 The full list includes those that were taken without a group, as Kubernetes does. They are
-named @NAME. An incomplete group snapshot has lost a member, and cannot be cloned.`,
+named @NAME. An incomplete group snapshot has lost a member, and cannot be cloned.
+The recovery points of a replica are listed only if you name its group.`,
 		Example: "  clade group snapshots vm1",
 		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -148,9 +148,11 @@ func startedText(x *api.Replication, isNew bool) string {
 			cmp.Or(x.Next, "see: clade replication status"))
 	case !isNew:
 		return fmt.Sprintf("%s already replicates to %s.", what, report.FarSide(x))
+	case x.PeerLayout == "":
+		return fmt.Sprintf("%s replicates to %s. The first transfer has started.", what, report.FarSide(x))
 	}
 	return fmt.Sprintf("%s replicates to %s (layout %s). The first transfer has started.",
-		what, report.FarSide(x), cmp.Or(x.PeerLayout, "unknown"))
+		what, report.FarSide(x), x.PeerLayout)
 }
 
 func replicationSetCommand(t *Target) *cobra.Command {

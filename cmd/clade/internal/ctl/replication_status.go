@@ -136,7 +136,7 @@ func lagText(x *api.Replication) string {
 
 func replicationState(x *api.Replication) string {
 	state := strings.ReplaceAll(x.State, "_", " ")
-	if transfer := x.Transfer; transfer != nil && x.Message == "" {
+	if transfer := x.Transfer; transfer != nil && x.Message == "" && x.State != api.ReplicationStopped {
 		if transfer.Full && transfer.TotalBytes > 0 {
 			state += fmt.Sprintf(" in full (%d%%)", 100*transfer.DoneBytes/transfer.TotalBytes)
 		}

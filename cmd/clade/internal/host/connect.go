@@ -75,8 +75,9 @@ func (h *hostOptions) connectCommand() *cobra.Command {
 		Use:   "connect VOLUME",
 		Short: connectShort,
 		Long: `Connect a volume to a block device of this host, and print the device. VOLUME is an
-address such as e7.1, a slot, a serial number or a name. A name needs the admin API: run
-the command on a node, or add --api. Connecting a volume again prints the same device.
+address such as e7.1, a slot, a serial number or a name. A slot or a name needs the admin
+API: run the command on a node, or add --api. Connecting a volume again prints the same
+device.
 
 The first transport that the host supports is used: the kernel's AoE driver (aoe), its
 NBD driver (nbd), or FUSE with a loop device (nbdfuse). The device grows with the
