@@ -102,8 +102,8 @@ func checkGrant(st *Status, slots *api.SlotRange) error {
 	if slots == nil || x.Has(slots.Last) || x.Several() || x.Coming() {
 		return nil
 	}
-	return fail(api.CodeInvalid, "for more slots: clade shelf add",
-		"slots %d-%d: this cluster has only the slots 0-%d", slots.First, slots.Last, membership.MaxMinor)
+	return invalid("slots %d-%d: this cluster has only the slots 0-%d; for more: clade shelf add",
+		slots.First, slots.Last, membership.MaxMinor)
 }
 
 // AddPeer redeems another cluster's invitation. It may be repeated with the same token.
