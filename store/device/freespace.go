@@ -6,6 +6,9 @@ import "fmt"
 type NoRoomError struct{ Lacks, Free int64 }
 
 func (e *NoRoomError) Error() string {
+	if e.Free >= e.Lacks { // the file system has refused space that it reports as free
+		return fmt.Sprintf("it still needs %s, and the free space of its file system is reserved", inWords(e.Lacks))
+	}
 	return fmt.Sprintf("it still needs %s, and its file system has %s free", inWords(e.Lacks), inWords(e.Free))
 }
 
