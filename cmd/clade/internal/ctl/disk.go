@@ -228,7 +228,12 @@ it loses nothing.`,
 				return SayDestroy(cmd, args, err)
 			}
 			warnIfUnlike(cmd, result.Disk)
-			return printReplaced(cmd, t, device.added(result.Disk), d, f.dryRun)
+			added := device.added(result.Disk)
+			added.ClassDetected, added.ClassGuessed = false, false // it takes the class of the old disk
+			if device.Class == "" && len(s.Classes) < 2 {
+				added.Class = ""
+			}
+			return printReplaced(cmd, t, added, d, f.dryRun)
 		}),
 	}
 	f.add(cmd, "cancel the replacement of a working disk")
