@@ -4,7 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"clade/membership"
 	. "clade/membership"
 	"clade/membership/statetest"
 	"clade/raid"
@@ -100,7 +99,7 @@ func TestPlanTakesAVolumeFromWhereItsMACsAreFiltered(t *testing.T) {
 	w.want("everywhere", "")
 	w.h.Volumes = nil
 	for _, v := range []raid.VolumeID{2, 3} { // two more for node 3, which has none
-		w.Must(1, statetest.Create(membership.Slot(v-1), 2, 1, 64))
+		w.Must(1, statetest.Create(Slot(v-1), 2, 1, 64))
 		w.own(v, 3)
 	}
 	w.tell(30_000*ms, 1, 2, 3)

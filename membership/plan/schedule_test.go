@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"clade/membership"
 	. "clade/membership"
 	"clade/membership/statetest"
 	"clade/raid"
@@ -22,7 +21,7 @@ func clusterOf(r *rand.Rand, nodes int) *State {
 	}
 	domain := []FailureDomain{DomainNode, DomainNode, DomainNode, DomainDisk}[r.IntN(4)]
 	width := min(2+r.IntN(3), nodes)
-	for slot := range membership.Slot(1 + r.IntN(4)) {
+	for slot := range Slot(1 + r.IntN(4)) {
 		c := statetest.Create(slot, width-1, 1, uint64(1+r.IntN(40))<<10)
 		c.Domain = domain
 		applyTo(s, c) // there may be no room for it

@@ -30,7 +30,7 @@ func TestReplicationProblems(t *testing.T) {
 		{api.ReplicationSplitBrain, 5, "", "both e7.1 (db) and e9.20 on dr are primary", "replication resync"},
 	} {
 		s := &Status{Volumes: []VolumeStatus{{ID: 2}, {ID: 1, Address: "e7.1", Name: "db",
-			Replication: &api.Replication{Peer: "dr", PeerVolume: "e9.20", AlertSeconds: 180,
+			Replication: &api.Replication{Address: "e7.1", Peer: "dr", PeerVolume: "e9.20", AlertSeconds: 180,
 				State: c.state, LagSeconds: c.lag, Message: "the cause", Next: c.next}}}}
 		s.replicationProblems()
 		if c.what == "" && len(s.Problems) == 0 {
