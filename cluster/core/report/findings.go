@@ -3,7 +3,6 @@ package report
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 )
@@ -131,13 +130,17 @@ func around(p *Problem) (parts []string) {
 func merge(all []Problem) Problem {
 	out := all[0]
 	names := map[string]string{} // by subject
+	var subjects []string
 	for _, p := range all {
+		if _, listed := names[p.Of]; !listed {
+			subjects = append(subjects, p.Of)
+		}
 		out.AgeNs, names[p.Of] = max(out.AgeNs, p.AgeNs), p.Name
 	}
 	if len(all) < 2 {
 		return out
 	}
-	out.What = fmt.Sprintf("%d %s: %s", len(names), out.Kind, listVolumes(slices.Collect(maps.Keys(names)), names))
+	out.What = fmt.Sprintf("%d %s: %s", len(names), out.Kind, listVolumes(subjects, names))
 	if len(around(&out)) > 1 {
 		out.Do = "for each, as for " + out.Of + ": " + out.Do
 	}
