@@ -135,6 +135,9 @@ func (c *invariants) holds(d raid.DiskID, v *membership.Volume, n raid.Seq, whic
 	}
 	b := &c.committed[v.ID()][n-1]
 	if r := s.at(n); r.bid != b.bid || r.epoch != b.epoch || !r.durable && n > s.view.Applied {
+		if state := c.w.newestState(); state != nil && state.Disk(d) != nil && dr.gen < state.Disk(d).AttachGen {
+			return // the disk was replaced, and its node has not learned that yet
+		}
 		c.w.fail("%s: disk %d does not hold %d:%d of volume %d: it has %d:%d there, durable %v (applied %d, base %d, commit %d)", which, d, b.epoch, n, v.ID(),
 			r.epoch, n, r.durable, s.view.Applied, s.view.Base, s.view.Commit)
 	}

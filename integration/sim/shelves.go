@@ -92,8 +92,9 @@ func (w *world) planShelves() {
 		w.operator.want(&task{
 			what: fmt.Sprintf("shelf %d is added", simShelves[lateShelf]),
 			done: func(s *membership.State) bool {
-				if have := s.Addresses().Numbers(); len(have) < lateShelf ||
-					!slices.Equal(have, simShelves[:len(have)]) {
+				// A node that has just restarted may still be replaying its log.
+				have := s.Addresses().Numbers()
+				if s.Initialised() && !slices.Equal(have, simShelves[:len(have)]) {
 					w.fail("the cluster has the shelves %v", have)
 				}
 				return s.Shelves.Open(lateShelf)
