@@ -8,6 +8,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"clade/integration/wait"
 )
 
 // A flatten never takes the space of scheduled snapshots, and leaves a working clone.
@@ -24,6 +26,10 @@ func TestAFlattenThatCannotFitBesideASchedule(t *testing.T) {
 		n.untilPrints("snapshot list db", "scheduled")
 		scheduled := n.names("db")
 		n.fillDisk(4)
+		wait.Until(t, "the disks have reported the parent's data", func() bool {
+			s, err := n.nodes["n1"].Status(t.Context())
+			return err == nil && s.Volumes[0].WrittenBytes >= 64*mib
+		})
 		n.fails(nil, "volume clone golden flat --flatten", 7, "clone without flattening")
 		if parent == "--thin" {
 			n.fails(nil, "volume flatten vm", 7, "MiB")

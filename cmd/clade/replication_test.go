@@ -230,6 +230,8 @@ func TestAReplicaWithoutDataCannotBePromoted(t *testing.T) {
 	s.receiveRandom("prod", "db", 8<<20)
 	s.expect("prod", "replication start db --to dr")
 	s.await("dr", "replication status", "no data")
+	// The link is listed a moment before the new volume has stored its role.
+	s.await("dr", "replication promote db --force --dry-run", "no recovery point has arrived")
 	s.both("dr", "replication promote db --force", "no recovery point has arrived", "[exit 4]")
 }
 
