@@ -27,6 +27,7 @@ const (
 	voidEpoch
 	laterMember
 	untrustedDisk
+	supersededDisk
 	leakedBlock
 	orphanedRegions
 	overtakenRelease
@@ -56,6 +57,7 @@ var exemptionNames = [exemptionKinds]string{
 	voidEpoch:            "disk applies a void epoch",
 	laterMember:          "disk joined after the batch",
 	untrustedDisk:        "disk is damaged or replaced",
+	supersededDisk:       "node still has a superseded disk open",
 	leakedBlock:          "block leaked below an unreadable map block",
 	orphanedRegions:      "disk holds orphaned data",
 	overtakenRelease:     "overtaken release of a reservation",

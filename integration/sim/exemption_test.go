@@ -153,6 +153,11 @@ var diskExemptions = map[exemption]exemptionCase{
 		b.prepare(1, 1, 9, 1, 3)
 		b.c.committedTo(b.mv, 1, 1)
 	}),
+	supersededDisk: stateCase("I4", func(b *badState, legal bool) {
+		b.d.gen, b.c.attachGen[diskIn{b.w.cluster, 1}] = 1, choose[uint64](legal, 2, 1)
+		b.prepare(1, 1, 9, 1, 3)
+		b.c.committedTo(b.mv, 1, 1)
+	}),
 	untrustedDisk: stateCase("I4", func(b *badState, legal bool) {
 		b.victim(legal)
 		b.prepare(1, 1, 9, 1, 3)

@@ -25,6 +25,7 @@ type invariants struct {
 	log       []store.LogRecord
 	lying     []*shadow // not found out yet
 	latest    []*membership.Volume
+	attachGen map[diskIn]uint64 // the highest that any process has applied
 	owners    map[ownerKey]ownerOf
 	begun     map[raid.VolumeID]raid.Epoch // of a volume that was forced, or whose cluster was founded anew: the last epoch of before
 	forcedIn  map[raid.VolumeID]raid.Epoch // the last epoch that began with too few disks
@@ -59,7 +60,14 @@ type ownerOf struct {
 func newInvariants(w *world) *invariants {
 	return &invariants{w: w, commits: map[ownerKey]raid.Seq{}, ended: map[ownerKey]raid.Seq{}, known: map[endKey]bool{}, batches: map[batchKey]*batch{}, newest: map[raid.VolumeID]raid.Epoch{},
 		appliedTo: map[ownerKey]raid.Seq{}, committed: map[raid.VolumeID][]committedBatch{}, shadows: map[shadowKey]*shadow{},
-		owners: map[ownerKey]ownerOf{}, forcedIn: map[raid.VolumeID]raid.Epoch{}, wholeNs: map[raid.VolumeID]int64{}}
+		owners: map[ownerKey]ownerOf{}, forcedIn: map[raid.VolumeID]raid.Epoch{}, wholeNs: map[raid.VolumeID]int64{},
+		attachGen: map[diskIn]uint64{}}
+}
+
+// diskIn is a disk's number in a cluster. A recovery starts a new cluster.
+type diskIn struct {
+	cluster membership.UUID
+	disk    raid.DiskID
 }
 
 const (

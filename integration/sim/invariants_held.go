@@ -135,8 +135,8 @@ func (c *invariants) holds(d raid.DiskID, v *membership.Volume, n raid.Seq, whic
 	}
 	b := &c.committed[v.ID()][n-1]
 	if r := s.at(n); r.bid != b.bid || r.epoch != b.epoch || !r.durable && n > s.view.Applied {
-		if state := c.w.newestState(); state != nil && state.Disk(d) != nil && dr.gen < state.Disk(d).AttachGen {
-			return // the disk was replaced, and its node has not learned that yet
+		if c.w.history.exempt.when(supersededDisk, dr.gen < c.attachGen[diskIn{c.w.cluster, d}]) {
+			return // another disk has taken its number, and its node has not learned that yet
 		}
 		c.w.fail("%s: disk %d does not hold %d:%d of volume %d: it has %d:%d there, durable %v (applied %d, base %d, commit %d)", which, d, b.epoch, n, v.ID(),
 			r.epoch, n, r.durable, s.view.Applied, s.view.Base, s.view.Commit)
@@ -145,6 +145,10 @@ func (c *invariants) holds(d raid.DiskID, v *membership.Volume, n raid.Seq, whic
 
 // follow keeps the newest version of every volume that any process has ever applied: those that live may be behind it.
 func (c *invariants) follow(s *membership.State) {
+	for i := range s.Disks {
+		key := diskIn{c.w.cluster, s.Disks[i].ID}
+		c.attachGen[key] = max(c.attachGen[key], s.Disks[i].AttachGen)
+	}
 	for _, v := range s.Volumes {
 		i := slices.IndexFunc(c.latest, func(o *membership.Volume) bool { return o.ID() == v.ID() })
 		switch {

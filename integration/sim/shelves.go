@@ -92,9 +92,11 @@ func (w *world) planShelves() {
 		w.operator.want(&task{
 			what: fmt.Sprintf("shelf %d is added", simShelves[lateShelf]),
 			done: func(s *membership.State) bool {
-				// A node that has just restarted may still be replaying its log.
+				if !s.Initialised() { // the only running node has yet to replay its log
+					return false
+				}
 				have := s.Addresses().Numbers()
-				if s.Initialised() && !slices.Equal(have, simShelves[:len(have)]) {
+				if len(have) < lateShelf || !slices.Equal(have, simShelves[:len(have)]) {
 					w.fail("the cluster has the shelves %v", have)
 				}
 				return s.Shelves.Open(lateShelf)
