@@ -35,8 +35,6 @@ type Capacity struct {
 	Rebuild Rebuild `json:"rebuild"`
 
 	Holders []Holder `json:"holders"` // in the order in which they are released
-
-	Classes ClassCapacities `json:"-"` // Status.Classes, for the verdicts that are added later
 }
 
 // Text summarizes the capacity in one line.

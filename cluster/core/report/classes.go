@@ -99,7 +99,6 @@ func (w *View) addClassCapacities(out *Status) {
 	for _, class := range names {
 		out.Classes = append(out.Classes, ClassCapacity{class, w.classCapacity(out, class)})
 	}
-	out.Capacity.Classes = out.Classes
 }
 
 func (w *View) classCapacity(out *Status, class membership.DiskClass) (c Capacity) {

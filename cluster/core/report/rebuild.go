@@ -76,11 +76,11 @@ type rebuildTrial struct {
 const planBudget = 20_000
 
 // add gives the cluster and each class its verdict.
-func (t *rebuildWatch) add(s *membership.State, c *Capacity) {
+func (t *rebuildWatch) add(s *membership.State, c *Capacity, classes ClassCapacities) {
 	t.renew(s)
 	c.Rebuild = t.verdict(s, "")
-	for i := range c.Classes {
-		c.Classes[i].Rebuild = t.verdict(s, c.Classes[i].Class)
+	for i := range classes {
+		classes[i].Rebuild = t.verdict(s, classes[i].Class)
 	}
 }
 
