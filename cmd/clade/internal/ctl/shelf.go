@@ -40,10 +40,8 @@ func shelfListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the shelves, and how many of their slots are used", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var shelves []api.Shelf
-			err := t.do(func(c *client.Client) (err error) {
-				shelves, err = client.ShelvesOf(c).List(cmd.Context())
-				return err
+			shelves, err := ask(t, func(c *client.Client) ([]api.Shelf, error) {
+				return client.ShelvesOf(c).List(cmd.Context())
 			})
 			if err != nil {
 				return err
@@ -151,12 +149,8 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 	return cmd
 }
 
-func addShelf(ctx context.Context, t *Target, spec api.ShelfSpec) (shelf *api.Shelf, _ error) {
-	err := t.do(func(c *client.Client) (err error) {
-		shelf, err = client.ShelvesOf(c).Add(ctx, spec)
-		return err
-	})
-	return shelf, err
+func addShelf(ctx context.Context, t *Target, spec api.ShelfSpec) (*api.Shelf, error) {
+	return ask(t, func(c *client.Client) (*api.Shelf, error) { return client.ShelvesOf(c).Add(ctx, spec) })
 }
 
 // shelfWaits is how many requests of about half a minute wait for a shelf.
@@ -205,10 +199,8 @@ For a shelf that is still being searched for, this cancels the search.`,
 			if err != nil {
 				return err
 			}
-			var shelf *api.Shelf
-			err = t.do(func(c *client.Client) (err error) {
-				shelf, err = client.ShelvesOf(c).Retire(cmd.Context(), number)
-				return err
+			shelf, err := ask(t, func(c *client.Client) (*api.Shelf, error) {
+				return client.ShelvesOf(c).Retire(cmd.Context(), number)
 			})
 			if err != nil {
 				return err

@@ -105,14 +105,11 @@ Existing volumes do not change. --access and --attach override the setting for o
 }
 
 // changeSettings returns the cluster's settings after a change. An empty change only reads them.
-func changeSettings(ctx context.Context, t *Target, change api.Settings) (now *api.Settings, _ error) {
-	err := t.do(func(c *client.Client) (err error) {
+func changeSettings(ctx context.Context, t *Target, change api.Settings) (*api.Settings, error) {
+	return ask(t, func(c *client.Client) (*api.Settings, error) {
 		if change == (api.Settings{}) {
-			now, err = c.Settings().Get(ctx)
-		} else {
-			now, err = c.Settings().Update(ctx, change)
+			return c.Settings().Get(ctx)
 		}
-		return err
+		return c.Settings().Update(ctx, change)
 	})
-	return now, err
 }
