@@ -26,10 +26,15 @@ func Until(ctx context.Context, limit time.Duration, done func() bool) bool {
 
 // Sleep reports whether the whole duration has passed before ctx ended.
 func Sleep(ctx context.Context, d time.Duration) bool {
+	return Pause(ctx, d) == nil && ctx.Err() == nil
+}
+
+// Pause waits for a duration. If ctx ends first, it returns the context's error.
+func Pause(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
-		return ctx.Err() == nil
+		return nil
 	case <-ctx.Done():
-		return false
+		return ctx.Err()
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
+	polling "clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -98,7 +99,7 @@ func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *
 	}
 	// A cluster that has just redeemed an invitation names its addresses with its first polls.
 	for began := time.Now(); len(peer.Addresses) == 0 && time.Since(began) < stepTimeout; {
-		if err := sleep(ctx, lookEvery/2); err != nil {
+		if err := polling.Pause(ctx, lookEvery/2); err != nil {
 			return err
 		}
 		if now, err := s.local.State(ctx); err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
+	polling "clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/membership"
@@ -54,7 +55,7 @@ func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...
 			return nil, refusal.New("wait for it with clade replication sync, then repeat the command",
 				"the other side has not finished its resync, so it could not be promoted")
 		}
-		if err := sleep(ctx, lookEvery); err != nil {
+		if err := polling.Pause(ctx, lookEvery); err != nil {
 			return nil, err
 		}
 	}
@@ -196,7 +197,7 @@ func askAbout(ctx context.Context, d *transport.Dialer, st *membership.State, ro
 		if peerIsUp(err) && !errors.Is(err, errNotReady) && !errors.As(err, new(*peerRefusal)) {
 			wait = busyWait // earlier releases close a connection beyond their limit without a word
 		}
-		if err == nil || time.Since(began) > wait || sleep(ctx, lookEvery) != nil {
+		if err == nil || time.Since(began) > wait || polling.Pause(ctx, lookEvery) != nil {
 			return theirs, views, err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	polling "clade/cluster/poll"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -95,7 +96,7 @@ func (l *leader) settle(s *Service, id membership.UUID) {
 	}
 	l.mu.Unlock()
 	if err != nil {
-		_ = sleep(l.ctx, replication.PollMs*time.Millisecond) // before the next attempt
+		_ = polling.Pause(l.ctx, replication.PollMs*time.Millisecond) // before the next attempt
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

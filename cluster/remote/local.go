@@ -9,6 +9,7 @@ import (
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	polling "clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
 	"clade/membership"
@@ -127,7 +128,7 @@ func (l *localCluster) command(ctx context.Context, vol raid.VolumeID,
 // grow enlarges a replica to the size of a point, and waits until its owner knows that.
 func (l *localCluster) grow(ctx context.Context, vol raid.VolumeID, bytes uint64) error {
 	err := l.propose(ctx, &membership.Grow{Vol: vol, SizeBytes: bytes})
-	for began := time.Now(); err == nil; err = sleep(ctx, lookEvery) {
+	for began := time.Now(); err == nil; err = polling.Pause(ctx, lookEvery) {
 		view, err := l.view(ctx, vol)
 		if err != nil || view.SizeBytes >= bytes {
 			return err
@@ -146,7 +147,7 @@ func (l *localCluster) awaitStatus(ctx context.Context, shows func(*report.Statu
 		if status, err := l.Status(ctx); err != nil || shows(status) {
 			break
 		}
-		if err := sleep(ctx, retryEvery/4); err != nil {
+		if err := polling.Pause(ctx, retryEvery/4); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
+	polling "clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/membership"
@@ -97,7 +98,7 @@ func (s *Service) awaitPorts(ctx context.Context) (*membership.State, error) {
 			return nil, refusal.New("see its log, and admin.peer in its config.toml",
 				"the leader, node %s, has not opened its port for peers", status.LeaderName)
 		}
-		if err := sleep(ctx, retryEvery); err != nil {
+		if err := polling.Pause(ctx, retryEvery); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
+	polling "clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/membership"
@@ -91,7 +92,7 @@ func await(ctx context.Context, status func() (*api.Replication, error), done fu
 			return refusal.WithCode(refusal.NoAnswer, refusal.New("see clade replication status",
 				"the recovery point has not been transferred yet: %s", r.Message))
 		}
-		if err := sleep(ctx, lookEvery/2); err != nil {
+		if err := polling.Pause(ctx, lookEvery/2); err != nil {
 			return err
 		}
 	}
@@ -149,7 +150,7 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 			return errNotGrown
 		}
 		grow := &membership.Grow{Vol: vol, SizeBytes: reply.GrowToBytes}
-		if err := cmp.Or(s.local.propose(ctx, grow), sleep(ctx, lookEvery)); err != nil {
+		if err := cmp.Or(s.local.propose(ctx, grow), polling.Pause(ctx, lookEvery)); err != nil {
 			return fmt.Errorf("the volume has to grow to the size of its recovery point: %w", err)
 		}
 	}

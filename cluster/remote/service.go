@@ -20,6 +20,7 @@ import (
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	polling "clade/cluster/poll"
 	"clade/cluster/snapcopy"
 	"clade/membership"
 	"clade/raid"
@@ -78,22 +79,13 @@ func (s *Service) Run(ctx context.Context) {
 			s.lead(ctx, st)
 			s.tendPort(ctx, st)
 		}
-		if sleep(ctx, lookEvery) != nil {
+		if polling.Pause(ctx, lookEvery) != nil {
 			return
 		}
 	}
 }
 
 func (s *Service) nowMs() int64 { return s.opt.Wall().UnixMilli() }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 func newNonce() (nonce replication.ID) {
 	_, _ = rand.Read(nonce[:]) // it never fails

@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
+	polling "clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/cluster/snapcopy"
@@ -93,7 +94,7 @@ func (x *verification) agree(ctx context.Context) error {
 		if time.Since(began) > pollEvery { // a point may have arrived between the two views
 			return refusal.New("see clade replication status", "nothing can be compared: %v", err)
 		}
-		if err := sleep(ctx, lookEvery); err != nil {
+		if err := polling.Pause(ctx, lookEvery); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/cluster/core/wire"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -162,7 +163,7 @@ func (x *receiver) begin(ctx context.Context) (had bool, err error) {
 		reply, err := x.runner.step(ctx, x.vol, q)
 		switch {
 		case refusal.CodeOf(err) == refusal.InUse && time.Since(began) < scanMax:
-			err = sleep(ctx, 5*pause)
+			err = poll.Pause(ctx, 5*pause)
 		case err != nil:
 			return false, err
 		case !reply.Small:
@@ -173,7 +174,7 @@ func (x *receiver) begin(ctx context.Context) (had bool, err error) {
 		case time.Since(growing) > patience:
 			err = refusal.New("see clade status, and try again when it has", "the volume has not grown to the snapshot's size yet")
 		default:
-			err = sleep(ctx, 5*pause)
+			err = poll.Pause(ctx, 5*pause)
 		}
 		if err != nil {
 			return false, err

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"clade/cluster/core/wire"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/raid"
 	"clade/raid/backoff"
@@ -65,7 +66,7 @@ func (r *Runner) Ask(ctx context.Context, q wire.AdminRequest) (*wire.SnapshotRe
 		if refusal.CodeOf(err) != refusal.NoAnswer || time.Since(began) > patience {
 			return reply.Snapshots, err
 		}
-		if err := sleep(ctx, wait); err != nil {
+		if err := poll.Pause(ctx, wait); err != nil {
 			return nil, err
 		}
 	}
@@ -77,15 +78,6 @@ func refused(err error) error {
 		return refusal.WithCode(code, refusal.New("", "%v", err))
 	}
 	return err
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // Lost is the error of a step that needs lost blocks. Repeating the step does not help.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator/bench"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -169,23 +170,13 @@ func (b *bencher) fill(ctx context.Context, at *scaleLab) error {
 func (b *bencher) measureIdle(ctx context.Context, at *scaleLab) error {
 	for range b.rounds {
 		before, began := cpuTime(at.pids), time.Now()
-		if err := pause(ctx, b.each); err != nil {
+		if err := poll.Pause(ctx, b.each); err != nil {
 			return err
 		}
 		cores := (cpuTime(at.pids) - before) / time.Since(began).Seconds()
 		b.add(tableFootprint, at.name, "idle, % of a core", 100*cores/float64(at.nodes))
 	}
 	return nil
-}
-
-// pause waits, unless ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // cpuTime returns the CPU seconds that some processes have used, or NaN if one has exited.

@@ -11,6 +11,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -75,7 +76,7 @@ func (m *manyVolumes) measureKill(ctx context.Context, node string) error {
 	if err = errors.Join(err, writeToAll(ctx, clients)); err != nil {
 		return err
 	}
-	if err := pause(ctx, 2*time.Second); err != nil { // the other nodes learn which volumes are in use
+	if err := poll.Pause(ctx, 2*time.Second); err != nil { // the other nodes learn which volumes are in use
 		return err
 	}
 	if err := m.lab.Do(lab.FaultKillAll, node); err != nil {

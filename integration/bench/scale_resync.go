@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -152,7 +153,7 @@ func (s resyncLab) lightResync(ctx context.Context) error {
 		s.add(tableResync, rowLight, figure, median(us))
 		return err
 	}
-	if err := latency(figP50Without, func() error { return pause(ctx, 2*time.Second) }); err != nil {
+	if err := latency(figP50Without, func() error { return poll.Pause(ctx, 2*time.Second) }); err != nil {
 		return err
 	}
 	first, err := s.startResync(ctx)

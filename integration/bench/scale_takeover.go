@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -80,7 +81,7 @@ func (b *bencher) takeover(ctx context.Context, at *scaleLab, probers lab.Prober
 			_, err := b.bench(ctx, &site{netns: at.netns, nic: at.nic}, busyBefore+busyAfter, args...)
 			busy <- err
 		}()
-		if err := pause(ctx, busyBefore); err != nil {
+		if err := poll.Pause(ctx, busyBefore); err != nil {
 			return 0, err
 		}
 	} else {
@@ -134,7 +135,7 @@ func (at *scaleLab) gather(ctx context.Context) (string, error) {
 		if !moved && lab.IsHealthy(at.lab.Shape(), st) {
 			return target, nil
 		}
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := poll.Pause(ctx, 100*time.Millisecond); err != nil {
 			return "", fmt.Errorf("%s: volumes do not stay on %s: %w", at.name, target, err)
 		}
 	}

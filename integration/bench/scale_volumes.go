@@ -18,6 +18,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 	"clade/membership"
 )
@@ -131,12 +132,12 @@ func (m *manyVolumes) run(ctx context.Context, line string) error {
 }
 
 func (m *manyVolumes) measureIdle(ctx context.Context) error {
-	if err := pause(ctx, idleMeasured/2); err != nil { // new owners announce themselves more often
+	if err := poll.Pause(ctx, idleMeasured/2); err != nil { // new owners announce themselves more often
 		return err
 	}
 	turns := m.turns(ctx)
 	cpu, sent, began := cpuTime(m.site.pids), m.sentBytes(), time.Now()
-	if err := pause(ctx, idleMeasured); err != nil {
+	if err := poll.Pause(ctx, idleMeasured); err != nil {
 		return err
 	}
 	nodeSeconds := time.Since(began).Seconds() * float64(len(m.nodes))

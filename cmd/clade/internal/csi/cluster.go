@@ -20,10 +20,10 @@ import (
 	resources "clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 )
 
 // cluster is the admin API of one or several nodes.
@@ -140,7 +140,7 @@ func (a *api) translate(err error) error {
 // If volumes are named, it may list only those: see lowlevel.StatusOf.
 func (a *api) status(ctx context.Context, volumes ...string) (s *report.LocalStatus, err error) {
 	const electionMax = 5 * time.Second
-	if !machine.Await(ctx, electionMax, func() bool {
+	if !poll.Until(ctx, electionMax, func() bool {
 		s = &report.LocalStatus{Status: &report.Status{}}
 		err = a.call(ctx, 10*time.Second, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
 		return err != nil || s.Leader != 0
@@ -192,7 +192,7 @@ func (a *api) volume(ctx context.Context, id string) (*report.LocalStatus, *repo
 // watch returns a volume once it is as wanted. If the time is over before, it returns the volume as it is, and false.
 func (a *api) watch(ctx context.Context, id string, limit time.Duration, wanted func(*report.VolumeStatus) bool) (
 	v *report.VolumeStatus, ok bool, err error) {
-	ok = machine.Await(ctx, limit, func() bool {
+	ok = poll.Until(ctx, limit, func() bool {
 		_, v, err = a.volume(ctx, id)
 		return err != nil || wanted(v)
 	})

@@ -1,14 +1,10 @@
 package machine
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
-	"time"
-
-	"clade/cluster/poll"
 )
 
 // Run runs a program to its end and returns its output. It cannot be canceled, because half a mkfs
@@ -42,20 +38,6 @@ func Exists(path string) bool {
 func Text(path string) string {
 	raw, _ := os.ReadFile(path)
 	return strings.TrimSpace(string(raw))
-}
-
-// Await polls done, often at first, and reports whether it returned true within the limit.
-func Await(ctx context.Context, limit time.Duration, done func() bool) bool {
-	end := time.Now().Add(limit)
-	for pause := 5 * time.Millisecond; !done(); pause = min(2*pause, 200*time.Millisecond) {
-		if time.Now().After(end) {
-			return false
-		}
-		if !poll.Sleep(ctx, pause) {
-			return false
-		}
-	}
-	return true
 }
 
 // InHostNetwork reports whether this process shares the network namespace of the first process.
