@@ -43,7 +43,7 @@ const (
 	CapDatedRosters  Capability = 8 // the number of an on-disk in-sync list tells its age
 	CapRepairCounts  Capability = 8 // Disk.Repairs
 	CapDedupeQuota   Capability = 8 // each host has a quota in the table of control requests
-	CapRecoveryIndex Capability = 8 // State.Founded
+	CapRecoveryIndex Capability = 8 // Recoveries.LastApplied
 
 	CapFormat4       Capability = 9 // disk format 4
 	CapMigration     Capability = 9 // shards move between disks, and volumes change their layout

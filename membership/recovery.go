@@ -96,7 +96,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	out.Recoveries.Ancestors = append(s.ancestorsWith(f), f.Cluster)
 	out.FeatureLevel = max(s.FeatureLevel, int(CapRecovery)) // older binaries would serve from other MACs
 	if out.Has(CapRecoveryIndex) {
-		out.Recoveries.Founded = s.Applied
+		out.Recoveries.LastApplied = s.Applied
 	}
 	if out.Nodes = nil; rule.Off("REFOUND_NODES") {
 		out.NextNode = 1

@@ -160,7 +160,7 @@ func checkDrill(found []Source, newest Source) error {
 		case c.WallMs == 0:
 		case c.State.ID() == s.ID():
 			e.Recovered, last = append(e.Recovered, x), max(last, c.WallMs)
-		case s.Recoveries.Founded == 0 || c.State.Applied > s.Recoveries.Founded:
+		case s.Recoveries.LastApplied == 0 || c.State.Applied > s.Recoveries.LastApplied:
 			e.Former, later = append(e.Former, x), max(later, c.WallMs)
 		}
 	}

@@ -110,7 +110,7 @@ func (s *State) Snapshot() []byte {
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe),
 		Invites: s.Invites, Tokens: s.Tokens,
-		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.Founded,
+		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.LastApplied,
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 		DefaultClosed: s.DefaultClosed, Shelves: s.Shelves, Groups: s.Groups,
 	}
@@ -196,7 +196,7 @@ func Restore(data []byte) (*State, error) {
 		Applied: j.Applied, Cluster: j.Cluster, Name: j.Name, Shelf: j.Shelf, FeatureLevel: j.FeatureLevel,
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens,
-		Recoveries: Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, Founded: j.Founded},
+		Recoveries: Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
 		Moving:     j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		DefaultClosed: j.DefaultClosed, Shelves: j.Shelves, Groups: j.Groups,
 	}

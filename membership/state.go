@@ -260,9 +260,9 @@ type Recoveries struct {
 	Ancestors []UUID
 	// Unknown has the ids of volumes that may have existed before. A recovery replaces the slice.
 	Unknown []Unknown
-	// Founded is the index of the last command that the latest recovery knew of. It is recorded
-	// from feature level 8 on.
-	Founded uint64
+	// LastApplied is the index of the last command that the latest recovery knew of. It is
+	// recorded from feature level 8 on.
+	LastApplied uint64
 }
 
 // Clone returns a copy that is independent of later commands: these replace volumes, and change rows in place. It is quick, and another goroutine may

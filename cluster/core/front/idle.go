@@ -7,8 +7,8 @@ import (
 	"clade/raid/blockmap"
 )
 
-// idleLookNs returns the time between two looks at the snapshots and the space of an idle mapped
-// volume. It is a second, and more in a cluster with so many volumes that the looks would add up.
+// idleLookNs returns the time between two checks of an idle mapped volume's snapshots and space.
+// It is a second, and grows above 1,000 volumes, so that the checks cost no more CPU time in total.
 func idleLookNs(fr *Front) int64 { return max(second, int64(len(fr.vols))*ms) }
 
 // idleUntilNs returns until when a volume needs no visit, unless it gets an input. It returns 0 if
