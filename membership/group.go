@@ -335,7 +335,8 @@ func (c *GroupRemove) apply(s *State, _ Header) Result {
 			return void("volume %s in group %s: %w", s.VolumeName(vol), g.Name, ErrNotFound)
 		}
 	}
-	if err := s.Replication.checkNotReplicated(g); err != nil {
+	links, err := s.Replication.withoutMembers(g, c.Volumes)
+	if err != nil {
 		return Result{Err: err}
 	}
 	for _, vol := range c.Volumes {
@@ -348,6 +349,7 @@ func (c *GroupRemove) apply(s *State, _ Header) Result {
 				s.VolumeName(vol), g.Busy())
 		}
 	}
+	s.Replication = links
 	s.Groups.leave(g, c.Volumes)
 	return Result{}
 }

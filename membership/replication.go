@@ -228,8 +228,9 @@ type ReplicationEdit struct {
 	// Follow changes the volume of Link.
 	Follow *Follow `json:"follow,omitempty"`
 
-	// These need CapGroups. Links is Link for all members of a group, on condition that the group
-	// has GroupVersion, unless that is 0. Join is the name of the group to which Replica belongs.
+	// These need CapGroups. Links is Link for several members of a group, if the group
+	// has GroupVersion, unless that is 0. Join names the group to which Replica, or the volumes of
+	// Links, are added.
 	Links        []Link `json:"links,omitempty"`
 	GroupVersion uint64 `json:"group_version,omitempty"`
 	Join         string `json:"join,omitempty"`
@@ -322,6 +323,8 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 		result = c.Replica.apply(s, h)
 	case c.Follow != nil:
 		result = c.Follow.apply(s, h, c.Link.Vol)
+	case c.Join != "" && len(c.Links) > 0:
+		result.Err = c.addMembers(s)
 	}
 	if result.OK() {
 		s.Replication = r

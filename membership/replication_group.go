@@ -1,20 +1,23 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"clade/raid"
 )
 
-// A group is replicated through one link for each member. Its members are fixed meanwhile, because
-// a recovery point is complete only if it has all of them.
+// A group is replicated through one link for each member. The members with which that was started
+// cannot leave, because a recovery point is complete only if it has all of them. Others can be
+// added together with their links, and removed again (G22).
 
 // LinkGroup is the part of a Link that only the members of a replicated group have. It needs
 // CapGroups.
 type LinkGroup struct {
-	ID       UUID   `json:"id"` // the same for all members, in both clusters
-	Members  uint8  `json:"members"`
+	ID       UUID   `json:"id"`                  // the same for all members, in both clusters
+	Members  uint8  `json:"members"`             // with which the replication was started
+	Added    bool   `json:"added,omitempty"`     // the volume is not one of those
 	PeerName string `json:"peer_name,omitempty"` // the group's name in the other cluster
 }
 
@@ -34,8 +37,43 @@ func (r *Replication) checkNotReplicated(g *Group) error {
 	if !slices.ContainsFunc(r.GroupLinks(g), func(l Link) bool { return !l.Stopped }) {
 		return nil
 	}
-	return fmt.Errorf("group %s is %w by replication, so its members cannot change; to end that: "+
+	return fmt.Errorf("group %s is %w by replication, which needs its members; to end that: "+
 		"clade replication stop --group %s", g.Name, ErrInUse, g.Name)
+}
+
+// withoutMembers returns the tables after volumes have left a group, which stops their links.
+func (r Replication) withoutMembers(g *Group, volumes []raid.VolumeID) (Replication, error) {
+	for _, l := range r.GroupLinks(g) {
+		if l.Stopped || !slices.Contains(volumes, l.Vol) {
+			continue
+		}
+		if !l.Group.Added {
+			return r, r.checkNotReplicated(g)
+		}
+		l.Stopped = true
+		r.Links = editRows(r.Links, &l, func(l *Link) UUID { return l.ID })
+		r.Version++
+	}
+	return r, nil
+}
+
+// addMembers adds the volumes of c.Links to a group that is being replicated.
+func (c *ReplicationEdit) addMembers(s *State) error {
+	old := s.Groups.Named(c.Join)
+	running := without(s.Replication.GroupLinks(old), func(l Link) bool { return l.Stopped })
+	var volumes []raid.VolumeID
+	for _, l := range c.Links {
+		if len(running) == 0 || l.Group.ID != running[0].Group.ID || !l.Group.Added {
+			return fmt.Errorf("the replication of group %.80q: %w", c.Join, ErrNotFound)
+		}
+		volumes = append(volumes, l.Vol)
+	}
+	g := *old
+	if err := cmp.Or(g.Busy(), g.join(s, volumes)); err != nil {
+		return err
+	}
+	s.Groups.put(&g)
+	return nil
 }
 
 // checkGroup returns an error if the group of c.Links has changed since the proposer has read it.
@@ -43,7 +81,7 @@ func (c *ReplicationEdit) checkGroup(s *State) error {
 	if c.GroupVersion == 0 || len(c.Links) == 0 {
 		return nil
 	}
-	if g := s.Groups.Of(c.Links[0].Vol); g == nil || g.Version != c.GroupVersion {
+	if g := cmp.Or(s.Groups.Named(c.Join), s.Groups.Of(c.Links[0].Vol)); g == nil || g.Version != c.GroupVersion {
 		return ErrStale
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"clade/raid"
 )
 
-func TestTheMembersOfAReplicatedGroupAreFixed(t *testing.T) {
+func TestAReplicatedGroupKeepsItsOriginalMembers(t *testing.T) {
 	m := grouped(t)
 	peer, group := &Peer{ID: UUID{1}, Name: "dr", Key: Secret{1}}, LinkGroup{ID: UUID{9}, Members: 2}
 	links := []Link{{ID: UUID{2}, Peer: peer.ID, Vol: 1, Group: group},
@@ -27,7 +27,17 @@ func TestTheMembersOfAReplicatedGroupAreFixed(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(back.Replication, m.s.Replication) {
 		t.Errorf("after a snapshot: %v, %v", back, err)
 	}
-	m.must(1, &ReplicationEdit{Version: 1, DropPeer: peer.ID}) // this stops the links
+	add := &ReplicationEdit{Version: 1, Join: "vm", GroupVersion: version,
+		Links: []Link{{ID: UUID{4}, Peer: peer.ID, Vol: 3, Group: LinkGroup{ID: UUID{8}, Members: 2, Added: true}}}}
+	m.refuses(add, ErrNotFound, "replication of group")
+	add.Links[0].Group.ID = group.ID
+	m.must(1, add)
+	m.refuses(&GroupRemove{Group: 1, Volumes: []raid.VolumeID{3, 2}}, ErrInUse, "stop --group vm")
+	m.must(1, &GroupRemove{Group: 1, Volumes: []raid.VolumeID{3}})
+	if r := m.s.Replication; !r.Link(3).Stopped || r.Link(2).Stopped {
+		t.Errorf("after the removal of an added member: %+v", r.Links)
+	}
+	m.must(1, &ReplicationEdit{Version: 3, DropPeer: peer.ID}) // this stops the links
 	m.must(1, &GroupRemove{Group: 1, Volumes: []raid.VolumeID{2}})
 	newClusterAt(t, int(CapReplication), 3, 1).refuses(&ReplicationEdit{Links: links}, ErrFeature, "")
 }

@@ -80,6 +80,12 @@ const (
 	ReplicationSplitBrain  = "split_brain"  // both sides are primaries
 )
 
+// Values of Replication.Membership, for a volume that was added to a replicated group.
+const (
+	MemberJoining = "joining" // no complete recovery point contains it yet
+	MemberLeft    = "left"    // it is no longer a member on the other side
+)
+
 // Replication is a volume's side of a replication link, or the sum of these for a group. That has
 // Group, and no Volume, Address or Link.
 type Replication struct {
@@ -93,6 +99,7 @@ type Replication struct {
 	PeerLayout string `json:"peer_layout,omitempty" doc:"Layout of the other side, once it is known"`
 	Group      string `json:"group,omitempty" doc:"The group with which the volume is replicated, as a whole"`
 	PeerGroup  string `json:"peer_group,omitempty" doc:"That group's name on the other side, once it is known"`
+	Membership string `json:"membership,omitempty" doc:"joining or left, if the group's new recovery points lack it"`
 	State      string `json:"state" doc:"Such as idle, sending, receiving, unreachable, stalled or split_brain"`
 	Message    string `json:"message,omitempty" doc:"Why replication does not proceed"`
 	Next       string `json:"next,omitempty" doc:"What to do about it"`

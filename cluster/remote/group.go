@@ -55,13 +55,14 @@ func (x Groups) find(ctx context.Context, id membership.GroupID) (*group, error)
 
 func (s *Service) group(ctx context.Context, st *membership.State, status *report.Status,
 	row *membership.Group) *group {
-	g := &group{s: s, st: st, row: row, volumes: slices.Sorted(slices.Values(row.Volumes))}
+	g := &group{s: s, st: st, row: row, volumes: row.Volumes}
 	g.Nonce = newNonce
 	g.Take = func(use func(replication.ID) error) error { return g.take(ctx, use) }
 	for _, vol := range g.volumes {
 		v := status.Volume(vol)
 		g.Members = append(g.Members, replication.Member{Name: st.Volume(vol).Name, Owner: s.local.owner(ctx, vol),
 			Damaged: v != nil && v.Scrub.Lost > 0,
+			Remove:  func() error { return g.remove(ctx, vol) },
 			Grow:    func(bytes uint64) error { return s.local.grow(ctx, vol, bytes) }})
 	}
 	return g
@@ -101,7 +102,10 @@ func (g *group) status(ctx context.Context) (*api.Replication, error) {
 // explain turns an error of package replication into a refusal with the next step.
 func (g *group) explain(ctx context.Context, err error) error {
 	name := g.row.Name
+	var member *replication.MemberError
 	switch {
+	case errors.As(err, &member) && (errors.Is(err, replication.ErrJoining) || errors.Is(err, replication.ErrLeft)):
+		return g.explainAdded(member)
 	case errors.Is(err, replication.ErrMembers), errors.Is(err, replication.ErrMixed):
 		return refusal.New("if replicas are still being created, wait for that. To use the volumes one by one, run "+
 			replication.CommandLine("stop", "", name)+" and "+refusal.Command("group", "delete", name)+
@@ -175,10 +179,10 @@ func (g *group) planStart(st *membership.State, rows []membership.Link) (*member
 	case st.Replication.Peer(rows[0].Peer) == nil:
 		return nil, errPeerGone
 	}
-	for i, row := range rows {
+	for _, row := range rows {
 		if st.Replication.Link(row.Vol) != nil {
 			return nil, refusal.WithCode(refusal.Exists, refusal.New("see clade replication status",
-				"volume %q: %v", g.Members[i].Name, replication.ErrLinked))
+				"volume %s: %v", st.VolumeName(row.Vol), replication.ErrLinked))
 		}
 	}
 	return &membership.ReplicationEdit{Links: rows, GroupVersion: g.row.Version}, nil
@@ -265,6 +269,9 @@ func (x Groups) Points(ctx context.Context, id membership.GroupID) (points []api
 		point := api.GroupSnapshot{ID: api.GroupByID(uint64(id)) + "@" + first.Name, Name: first.Name,
 			Group: g.row.Name, CreatedMs: first.TimeMs, Kind: api.GroupSnapshotPoint, Complete: true}
 		for i, s := range members {
+			if s.ID == (replication.ID{}) { // it was added later
+				continue
+			}
 			point.Members = append(point.Members, api.GroupMember{Volume: g.Members[i].Name,
 				VolumeID: uint64(g.volumes[i]), SnapshotID: hex.EncodeToString(s.ID[:]), SizeBytes: s.Bytes})
 		}

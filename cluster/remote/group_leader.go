@@ -45,7 +45,7 @@ func (p *session) tendGroups() {
 		links := st.Replication.Index()
 		for _, g := range st.Groups.All {
 			var rows []*membership.Link
-			for _, vol := range slices.Sorted(slices.Values(g.Volumes)) {
+			for _, vol := range g.Volumes {
 				if row := links.ByVolume[vol]; p.running(st, row) && row.Group.Members != 0 {
 					rows = append(rows, row)
 				}
@@ -84,6 +84,9 @@ func (p *session) tend(st *membership.State, row *membership.Group, rows []*memb
 			}
 		})
 	}
+	if now := p.recent.Load().Groups.Group(row.ID); now == nil || !slices.Equal(now.Volumes, row.Volumes) {
+		clear(views) // they may be of a set that has other members
+	}
 	acted, err := p.s.group(ctx, st, p.s.status.Load(), row).Tend(views)
 	for i := 0; i < len(rows) && (acted || err != nil); i++ {
 		p.with(rows[i].ID, func(l *linkState) { l.mine.Vote = 0 }) // it was about the previous set
@@ -107,6 +110,7 @@ type groupOffer struct {
 	ID      replication.ID `json:"id"`
 	Name    string         `json:"name"`
 	Members uint8          `json:"members"`
+	Added   bool           `json:"added,omitempty"`
 }
 
 func groupOfferOf(st *membership.State, row *membership.Link) *groupOffer {
@@ -114,7 +118,7 @@ func groupOfferOf(st *membership.State, row *membership.Link) *groupOffer {
 	if g == nil || row.Group.Members == 0 {
 		return nil
 	}
-	return &groupOffer{replication.ID(row.Group.ID), g.Name, row.Group.Members}
+	return &groupOffer{replication.ID(row.Group.ID), g.Name, row.Group.Members, row.Group.Added}
 }
 
 // planMember makes a new replica a member of the group that a peer names, and returns that group's

@@ -88,36 +88,34 @@ func (x Groups) Resync(ctx context.Context, id membership.GroupID, opt api.Demot
 	return kept, warnings, g.explain(ctx, err)
 }
 
-// Promote makes the group the primary, with one complete set. If it is forced, it returns the name
-// and the time of that set.
+// Promote makes the group the primary, with one complete set. If it is forced, it returns that set.
 func (x Groups) Promote(ctx context.Context, id membership.GroupID, opt api.PromoteOptions) (
-	name string, takenMs int64, _ error) {
+	*replication.Promotion, error) {
 	g, err := x.find(ctx, id)
 	if err != nil {
-		return "", 0, err
+		return nil, err
 	}
 	if g.DryRun = opt.DryRun; !opt.Force {
-		return "", 0, g.explain(ctx, g.switchOver(ctx))
+		return nil, g.explain(ctx, g.switchOver(ctx))
 	}
 	views, err := g.Views()
 	if err != nil {
-		return "", 0, g.explain(ctx, err)
+		return nil, g.explain(ctx, err)
 	}
 	chosen, err := g.ForcePromote(opt.At)
-	gone := slices.ContainsFunc(views, func(v replication.View) bool { return v.State == replication.PeerGone })
+	gone := slices.ContainsFunc(views, func(v replication.View) bool {
+		return v.State == replication.PeerGone && !v.Added
+	})
 	if err == nil && gone && !opt.DryRun { // so that the links do not outlive the role
 		err = x.Stop(ctx, id)
 	}
-	if err != nil || chosen == nil {
-		return "", 0, g.explain(ctx, err)
-	}
-	return chosen.Name, chosen.TimeMs, nil
+	return chosen, g.explain(ctx, err)
 }
 
 // switchOver promotes the group with the consent of the other side, once its final set has arrived.
 func (g *group) switchOver(ctx context.Context) error {
-	rows := linksOf(g.st, g.volumes)
-	for i, row := range rows {
+	running := linksOf(g.st, g.volumes)
+	for i, row := range running {
 		if g.Members[i].Damaged {
 			if err := g.s.checkReadable(ctx, row); err != nil {
 				return err
@@ -126,7 +124,11 @@ func (g *group) switchOver(ctx context.Context) error {
 	}
 	var dialer transport.Dialer
 	ask := func(mine []replication.View) ([]*replication.View, error) {
-		if rows == nil || mine[0].State == replication.PeerGone {
+		rows := make([]*membership.Link, len(mine))
+		for i := range mine {
+			rows[i] = g.st.Replication.LinkWithID(membership.UUID(mine[i].Link))
+		}
+		if running == nil || slices.Contains(rows, nil) || mine[0].State == replication.PeerGone {
 			return make([]*replication.View, len(mine)), nil
 		}
 		_, views, err := askAbout(ctx, &dialer, g.st, rows, mine)

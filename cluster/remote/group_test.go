@@ -56,6 +56,7 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	expectError(t, prod.any().local.propose(prod.ctx(), &membership.GroupDelete{Group: id}), "stop --group vm1")
 
 	expectOnlyOwnGroups(t, dr.state())
+	expectNoAdditions(t, prod)
 
 	oldData, oldLog := bytes.Clone(data), bytes.Clone(log)
 	limit := func(mbps float64) { check(t, dr.any().UpdatePeer(dr.ctx(), "prod", api.PeerUpdate{MBps: &mbps})) }
@@ -75,7 +76,7 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 		t.Fatal("a sync ends before all members have arrived")
 	}
 	prod.nodes[0].kill()
-	_, _, err := dr.any().Groups().Promote(dr.ctx(), id, api.PromoteOptions{Force: true})
+	_, err := dr.any().Groups().Promote(dr.ctx(), id, api.PromoteOptions{Force: true})
 	check(t, err)
 	dr.expectMembers(oldData, oldLog)
 	dr.write(dr.slotOf("v1"), oldData, mib, randomBytes(4096, 5))
@@ -93,7 +94,7 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	dr.write(dr.slotOf("v2"), oldLog, 8192, randomBytes(4096, 6))
 	_, err = dr.any().Groups().Demote(dr.ctx(), id, api.DemoteOptions{Force: true})
 	check(t, err)
-	_, _, err = prod.any().Groups().Promote(prod.ctx(), id, api.PromoteOptions{})
+	_, err = prod.any().Groups().Promote(prod.ctx(), id, api.PromoteOptions{})
 	check(t, err)
 	prod.expectMembers(oldData, oldLog)
 	dr.awaitGroup("a replica again", func(r *api.Replication) bool { return r.State == api.ReplicationIdle })
@@ -103,14 +104,28 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 func expectOnlyOwnGroups(t *testing.T, st *membership.State) {
 	t.Helper()
 	peer, full := &st.Replication.Peers[0], replication.ID(st.Replication.Links[0].Group.ID)
-	for _, far := range []groupOffer{{full, "vm1", 2}, {full, "vm1", 3}, {replication.ID{1}, "vm2", 0},
-		{replication.ID{1}, "vm2", membership.MaxGroupVolumes + 1}, {replication.ID{}, "vm2", 1}} {
+	other := replication.ID{1}
+	for _, far := range []groupOffer{{ID: full, Members: 2}, {ID: full, Members: 3}, {ID: other},
+		{ID: other, Members: membership.MaxGroupVolumes + 1}, {Members: 1}} {
 		if name, err := planMember(st, peer, &membership.Link{}, &far); err == nil {
 			t.Errorf("%+v joins group %s", far, name)
 		}
 	}
-	name, err := planMember(st, peer, &membership.Link{}, &groupOffer{replication.ID{1}, "vm1", 2})
+	name, err := planMember(st, peer, &membership.Link{}, &groupOffer{ID: other, Name: "vm1", Members: 2})
 	if err != nil || name != "prod-vm1" {
 		t.Errorf("another group of the same name becomes %q: %v", name, err)
 	}
+}
+
+// expectNoAdditions offers a new member to the site at which the group is primary.
+func expectNoAdditions(t *testing.T, s *site) {
+	t.Helper()
+	status, err := s.any().local.Status(s.ctx())
+	check(t, err)
+	member := s.state().Replication.Links[0]
+	far := &groupOffer{ID: replication.ID(member.Group.ID), Added: true}
+	_, err = planAdded(s.state(), status, &membership.Link{Peer: member.Peer}, far)
+	expectError(t, err, "is not a replica")
+	_, err = planAdded(s.state(), status, &membership.Link{Peer: newID()}, far)
+	expectError(t, err, "no replicas")
 }

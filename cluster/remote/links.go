@@ -143,7 +143,8 @@ func (s *Service) settle(ctx context.Context, id membership.UUID) error {
 		return nil
 	}
 	q := replication.Request{Op: replication.OpStart, Link: replication.ID(id), Role: replication.Primary,
-		Keep: replication.Retention(row.Retention), Group: replication.ID(row.Group.ID), Members: row.Group.Members}
+		Keep: replication.Retention(row.Retention), Group: replication.ID(row.Group.ID), Members: row.Group.Members,
+		Added: row.Group.Added}
 	if row.Replica {
 		q.Role = replication.Replica
 	}

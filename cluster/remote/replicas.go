@@ -109,10 +109,13 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	c.Class = far.Offer.Class // Prefer replaces the primary's class if this cluster lacks it
 	c.Prefer(st, working)
 	edit := &membership.ReplicationEdit{Version: st.Replication.Version, Link: row, Replica: c}
-	if far.Group != nil {
-		if edit.Join, err = planMember(st, peer, row, far.Group); err != nil {
-			return nil, err
-		}
+	if far.Group != nil && far.Group.Added {
+		edit.Join, err = planAdded(st, status, row, far.Group)
+	} else if far.Group != nil {
+		edit.Join, err = planMember(st, peer, row, far.Group)
+	}
+	if err != nil {
+		return nil, err
 	}
 	if _, result := st.DryRun(edit); result.Err != nil {
 		return nil, refusal.New("see clade status", "%v", result.Err)

@@ -42,7 +42,8 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("prod", "replication sync --peer dr", "vm1: Everything written to group vm1", "alone: Everything")
 	s.expect("prod", "status", "group vm1")
 	s.expect("prod", "group show vm1", "its replica is group vm1 on dr")
-	for _, command := range []string{"group add vm1 alone", "group remove vm1 os", "group delete vm1 --yes",
+	s.expect("prod", "group add vm1 alone", "replicated separately", "[exit 5]")
+	for _, command := range []string{"group remove vm1 os", "group delete vm1 --yes",
 		"volume delete os --yes", "replication stop os"} {
 		s.expect("prod", command, "clade replication stop --group vm1", "[exit")
 	}
@@ -78,4 +79,34 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("dr", "group delete vm1 --yes")
 	s.wait("dr", "HEALTHY")
 	s.wait("prod", "HEALTHY")
+}
+
+func TestAVolumeJoinsAReplicatedGroup(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	s.expect("prod", "volume create log --size 4MiB") // it is older than the group's first member
+	s.expect("prod", "volume create os --size 4MiB --thin")
+	s.expect("prod", "group create vm1 os")
+	s.expect("dr", "peer set prod --slots 20-20")
+	s.expect("prod", "replication start --group vm1 --to dr --every 1h")
+	s.expect("prod", "replication sync --group vm1")
+	before := s.newestPoint("dr", "vm1")
+	s.expect("dr", "group clone vm1@"+before+" pin")
+	s.expect("dr", "group add vm1 pin-os", "is a replica", "[exit 4]")
+
+	s.expect("prod", "group add vm1 log", "has 2 volumes", "clade replication sync --group vm1")
+	s.await("prod", "replication status", "joining")
+	s.both("prod", "replication demote --group vm1", "clade group remove vm1 log", "[exit 4]")
+	s.expect("dr", "peer set prod --slots 20-39")
+	s.await("prod", "replication sync --group vm1", "has arrived")
+	s.expect("prod", "group remove vm1 log", "clade replication stop --group vm1", "[exit")
+	s.expect("dr", "group clone vm1@"+s.newestPoint("dr", "vm1")+" test", "test-os", "test-log")
+
+	s.both("dr", "replication promote --group vm1 --force --at "+before, "Volume log is not part of")
+	s.expect("dr", "volume show log", "hosts cannot use it")
+	s.await("prod", "status", "clade group remove vm1 e7.1")
+	s.await("prod", "status", "split brain")
+	s.both("prod", "replication resync --group vm1", "clade group remove vm1 log", "[exit 4]")
+	s.expect("prod", "group remove vm1 log")
+	s.expect("prod", "replication resync --group vm1", "is now a replica")
 }

@@ -66,7 +66,9 @@ type Link struct {
 // level 11, because earlier releases erase it.
 type LinkGroup struct {
 	ID      [16]byte // the same for all members, on both sides
-	Members uint8
+	Members uint8    // with which the group's replication was started
+	Added   bool     // the volume is not one of those
+	Joining bool     // it was added, and has not been part of a set yet
 
 	Complete [16]byte // this volume's point of the newest set that all replicas have
 	Chosen   [16]byte // its point of the set that is being promoted, or was promoted last
@@ -116,8 +118,8 @@ func (l *Link) times() [4]*int64 {
 	return [...]*int64{&l.SyncedMs, &l.IncomingMs, &l.LastMs, &l.PromotingMs}
 }
 
-func (l *Link) flags() [5]*bool {
-	return [...]*bool{&l.Stopped, &l.Resync, &l.Unpinned, &l.Full, &l.Damaged}
+func (l *Link) flags() [7]*bool {
+	return [...]*bool{&l.Stopped, &l.Resync, &l.Unpinned, &l.Full, &l.Damaged, &l.Group.Added, &l.Group.Joining}
 }
 
 // encode writes the link into its zeroed region. The zero Link leaves the region unused.

@@ -17,12 +17,13 @@ import (
 // GroupReplicator is Replicator for groups. Its role commands include their checks and dry runs.
 type GroupReplicator interface {
 	Start(ctx context.Context, id membership.GroupID, spec api.ReplicationSpec) error
+	Add(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) error
 	Set(ctx context.Context, id membership.GroupID, change api.ReplicationUpdate) error
 	Stop(ctx context.Context, id membership.GroupID) error
 	Sync(ctx context.Context, id membership.GroupID) error
 	Demote(ctx context.Context, id membership.GroupID, opt api.DemoteOptions) (warnings []string, err error)
-	// Promote returns the name and the time of the set that a forced promotion has chosen.
-	Promote(ctx context.Context, id membership.GroupID, opt api.PromoteOptions) (name string, takenMs int64, err error)
+	// Promote returns the set that a forced promotion has chosen.
+	Promote(ctx context.Context, id membership.GroupID, opt api.PromoteOptions) (*replication.Promotion, error)
 	Resync(ctx context.Context, id membership.GroupID, opt api.DemoteOptions, despiteHosts bool) (
 		kept string, warnings []string, err error)
 	// Points lists the recovery points that all members have, oldest first.
@@ -113,9 +114,8 @@ func (s GroupReplication) Start(ctx context.Context, group string, spec api.Repl
 		return nil, false, err
 	}
 	for _, v := range membersOf(st, g) {
-		if x := v.Replication; x != nil && x.Group == "" {
-			return nil, false, fail(api.CodeExists, "to end that: "+report.LinkCommand(x, "stop"),
-				"volume %s (%s) is already replicated separately", v.Address, v.Name)
+		if err := checkNotSeparate(v); err != nil {
+			return nil, false, err
 		}
 	}
 	id := membership.GroupID(g.ID)
@@ -140,6 +140,48 @@ func (s GroupReplication) Start(ctx context.Context, group string, spec api.Repl
 		err = fail(api.CodeNotFound, "", "the replication of group %s has just been stopped", g.Name)
 	}
 	return x, true, err
+}
+
+// add adds volumes to a replicated group.
+func (s GroupReplication) add(ctx context.Context, st *Status, g *api.Group, volumes []raid.VolumeID) error {
+	switch x := g.Replication; {
+	case x.Role == api.RoleReplica:
+		return fail(api.CodeConflict, "add volumes where the group is primary", "group %s is a replica", g.Name)
+	case x.State == api.ReplicationStopped, x.State == api.ReplicationSplitBrain:
+		return fail(api.CodeConflict, x.Next, "group %s cannot replicate another volume: %s", g.Name,
+			cmp.Or(x.Message, "its replication is being stopped"))
+	}
+	command := "group add " + g.Name
+	for _, vol := range volumes {
+		v := st.volumeByID(vol)
+		if err := checkNotSeparate(v); err != nil {
+			return err
+		}
+		command += " " + v.Address
+	}
+	err := s.groups.Add(ctx, membership.GroupID(g.ID), volumes)
+	s.r.audit(ctx, command, err)
+	return err
+}
+
+func checkNotSeparate(v *report.VolumeStatus) error {
+	if x := v.Replication; x != nil && x.Group == "" {
+		return fail(api.CodeExists, "to end that: "+report.LinkCommand(x, "stop"),
+			"volume %s (%s) is already replicated separately", v.Address, v.Name)
+	}
+	return nil
+}
+
+// checkRemovable refuses to remove a volume that the recovery points of its group need.
+func checkRemovable(st *Status, g *api.Group, volumes []raid.VolumeID) error {
+	for _, vol := range volumes {
+		x := st.volumeByID(vol).Replication
+		if x != nil && x.Group == g.Name && x.Membership == "" && x.State != api.ReplicationStopped {
+			return fail(api.CodeInUse, "to end the group's replication: "+report.LinkCommand(x, "stop"),
+				"volume %s is part of the recovery points of group %s", x.Address, g.Name)
+		}
+	}
+	return nil
 }
 
 // Update changes the settings of all members on this side.

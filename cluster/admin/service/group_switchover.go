@@ -92,20 +92,25 @@ func (s GroupReplication) Promote(ctx context.Context, group string, opt api.Pro
 	case primary:
 		return unchanged(opt.DryRun, x), nil
 	}
-	name, takenMs, err := s.groups.Promote(ctx, membership.GroupID(g.ID), opt)
+	chosen, err := s.groups.Promote(ctx, membership.GroupID(g.ID), opt)
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("Group %s is primary. No writes were lost. Its replica is now %s.", g.Name, report.FarSide(x)))
 	detail := ""
 	switch {
-	case !allHave(api.RoleReplica, members), opt.Force && name == "":
+	case !allHave(api.RoleReplica, members), opt.Force && chosen == nil:
 		result.Effects[0] = fmt.Sprintf("Group %s is primary: an earlier promotion is completed.", g.Name)
 	case opt.Force:
-		age := time.Since(time.UnixMilli(takenMs)).Seconds()
+		name, age := chosen.Name, time.Since(time.UnixMilli(chosen.TimeMs)).Seconds()
 		if name == x.CurrentPoint && !x.Empty { // the primary may have been unchanged since
 			age = min(age, x.LagSeconds)
 		}
 		describeForcedPoint(result, x, "recovery point "+name, age, x.Own && name == x.CurrentPoint)
 		detail = fmt.Sprintf(" --force, with data that is %s old", report.SecondsText(age))
+		for _, volume := range chosen.Closed {
+			result.Effects[0] += fmt.Sprintf(" Volume %s is not part of that recovery point, "+
+				"because it was added later. It stays closed to hosts, and leaves the group.", volume)
+			members = slices.DeleteFunc(members, func(v *report.VolumeStatus) bool { return v.Name == volume })
+		}
 	}
 	closed := slices.DeleteFunc(members, func(v *report.VolumeStatus) bool { return v.Access != report.AccessNobody })
 	if len(closed) > 0 {
@@ -120,7 +125,7 @@ func (s GroupReplication) Promote(ctx context.Context, group string, opt api.Pro
 	}
 	// Stopped replicas become volumes without a role.
 	result.Replication, err = s.await(ctx, g, func(x *api.Replication) bool {
-		return x == nil || x.Role == api.RolePrimary
+		return x == nil || x.Role == api.RolePrimary || x.Group == ""
 	})
 	return result, err
 }

@@ -120,11 +120,17 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	if err != nil {
 		return nil, err
 	}
-	var c membership.Body = &membership.GroupAdd{Group: membership.GroupID(g.ID), Volumes: volumes}
-	if len(change.Remove) > 0 {
-		c = &membership.GroupRemove{Group: membership.GroupID(g.ID), Volumes: volumes, Force: change.Force}
+	switch id := membership.GroupID(g.ID); {
+	case len(change.Remove) > 0:
+		if err = checkRemovable(st, g, volumes); err == nil || change.Force {
+			_, err = s.cluster.propose(ctx, &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force})
+		}
+	case g.Replication != nil:
+		err = s.service.Replication.Groups.add(ctx, st, g, volumes)
+	default:
+		_, err = s.cluster.propose(ctx, &membership.GroupAdd{Group: id, Volumes: volumes})
 	}
-	if _, err := s.cluster.propose(ctx, c); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	return s.Get(ctx, api.GroupByID(g.ID))

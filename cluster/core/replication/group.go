@@ -15,7 +15,7 @@ import (
 // and changes it first, on condition that it has not changed in between. Whoever then finds members
 // in different roles completes the change.
 type Group struct {
-	Members []Member // in the same order for all callers
+	Members []Member // in the same order for all callers, with added members last
 	Nonce   func() ID
 	// Take takes a set of all members, whose snapshots stay pinned while it calls use.
 	Take func(use func(set ID) error) error
@@ -29,12 +29,13 @@ type Member struct {
 	Owner   Owner
 	Damaged bool                     // see Request.Damaged
 	Grow    func(bytes uint64) error // returns when the volume has that size (R19)
+	Remove  func() error             // takes an added member out of the group, and stops its link
 }
 
 // Errors of groups.
 var (
 	// ErrMembers says that the volumes are not all the members of one replicated group (G22).
-	ErrMembers = errors.New("the group does not have exactly the volumes with which its replication was started")
+	ErrMembers = errors.New("the group does not have exactly the volumes that are replicated together")
 	// ErrInTransit passes when the previous set has arrived, so the caller waits and tries again.
 	ErrInTransit = errors.New("the previous recovery point has not arrived yet")
 
@@ -66,8 +67,12 @@ func some(views []View, so func(*View) bool) bool {
 }
 
 func whole(views []View) bool {
-	return len(views) > 0 && every(views, func(v *View) bool {
-		return v.Group != none && v.Group == views[0].Group && (v.Members == len(views) || rule.Off("G22"))
+	original := slices.IndexFunc(views, func(v View) bool { return v.Added })
+	if original < 0 {
+		original = len(views)
+	}
+	return original > 0 && every(views, func(v *View) bool {
+		return v.Group != none && v.Group == views[0].Group && (v.Members == original || rule.Off("G22"))
 	})
 }
 
@@ -162,15 +167,18 @@ func (g *Group) Settle() error { return g.run(func([]View) error { return nil })
 // Tend does what is due after a poll, given the members' views from the replies to OpObserve. It
 // reports whether it has done anything, which the other side then should hear soon.
 func (g *Group) Tend(views []View) (acted bool, err error) {
+	part, inSets := g.inSets(views)
 	switch abandoned := some(views, func(v *View) bool { return v.Abandoned }); {
 	case !whole(views) || some(views, func(v *View) bool { return v.Stopped }):
 		return false, nil
 	case mixed(views), abandoned:
 		err = g.run(g.withdrawAbandoned)
-	case isReplica(&views[0]) && unrecordedSet(views) != none:
-		err = g.record(views, unrecordedSet(views))
-	case !isReplica(&views[0]) && due(views):
-		err = g.offer(views)
+	case isReplica(&views[0]) && unrecordedSet(inSets) != none:
+		if err = g.confirmOutside(views); err == nil {
+			err = part.record(inSets, unrecordedSet(inSets))
+		}
+	case !isReplica(&views[0]) && due(inSets):
+		err = part.offer(inSets)
 	default:
 		return false, nil
 	}
@@ -227,7 +235,7 @@ func (g *Group) Sync() (offered []View, _ error) {
 		if err := g.rehearseAll(views, Request{Op: OpSync}); err != nil {
 			return err
 		}
-		if some(views, func(v *View) bool { return v.Offered.exists() }) {
+		if some(views, func(v *View) bool { return v.Offered.exists() || outsideSets(v) }) {
 			return ErrInTransit
 		}
 		offered = views
@@ -241,7 +249,14 @@ func (g *Group) Keep(keep Retention) error {
 	return g.run(func(views []View) error { return g.sendAll(views, Request{Op: OpSet, Keep: keep}) })
 }
 
-// memberError names the member that an error is about.
-func (g *Group) memberError(i int, err error) error {
-	return fmt.Errorf("volume %q: %w", g.Members[i].Name, err)
+// MemberError names the member that an error is about.
+type MemberError struct {
+	Volume string
+	Err    error
 }
+
+func (e *MemberError) Error() string { return fmt.Sprintf("volume %q: %v", e.Volume, e.Err) }
+
+func (e *MemberError) Unwrap() error { return e.Err }
+
+func (g *Group) memberError(i int, err error) error { return &MemberError{g.Members[i].Name, err} }

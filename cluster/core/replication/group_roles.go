@@ -33,8 +33,8 @@ func (g *Group) finish(views []View) error {
 	q, err := g.decision(&first)
 	for i := 1; i < len(views) && err == nil; i++ {
 		switch v := &views[i]; {
-		case isReplica(v) == isReplica(&first):
-		case q.Op == OpPromote && (v.Chosen == none || v.Chosen.Set() != first.Chosen.Set()),
+		case isReplica(v) == isReplica(&first), stranded(v, &first):
+		case q.Op == OpPromote && !chosenWith(v, &first),
 			q.Op != OpPromote && (v.Role != Primary || q.Nonce == none):
 			err = ErrMixed
 		default:
@@ -42,8 +42,13 @@ func (g *Group) finish(views []View) error {
 			err = g.sendGrowing(views, i, q)
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return g.removeStranded(views)
 }
+
+func chosenWith(v, first *View) bool { return v.Chosen != none && v.Chosen.Set() == first.Chosen.Set() }
 
 // decision returns the request that makes another member follow the first one. A member that is
 // closed takes no more writes, so final points from different times are still one consistent set,
@@ -94,6 +99,9 @@ func (g *Group) Demote(force bool) error {
 		if isReplica(&views[0]) {
 			return nil
 		}
+		if err := g.checkAdded(views, OpDemote); err != nil {
+			return err
+		}
 		_, err := g.close(views, OpDemote, force)
 		return err
 	})
@@ -107,15 +115,18 @@ func (g *Group) Demote(force bool) error {
 // returns the name of the first member's snapshot.
 func (g *Group) Resync(force bool) (kept string, _ error) {
 	err := g.run(func(views []View) error {
+		if err := g.checkAdded(views, OpResync); err != nil {
+			return err
+		}
 		if !isReplica(&views[0]) {
 			reply, err := g.close(views, OpResync, force)
 			kept = reply.Snapshot
 			return err
 		}
-		q, consistent := Request{Op: OpResync, Nonce: g.Nonce()}, commonSet(views, current) != none
+		q, nonce, equal := Request{Op: OpResync}, g.Nonce(), currentSet(views)
 		for i, m := range g.Members {
-			if q.Damaged = m.Damaged; !consistent { // the kept snapshots must not pass for a set
-				q.Nonce = g.Nonce()
+			if q.Damaged, q.Nonce = m.Damaged, nonce; equal == none || views[i].Current.Set() != equal {
+				q.Nonce = g.Nonce() // the kept snapshot must not pass for part of a set
 			}
 			reply, err := g.send(views, i, q)
 			if err != nil {
@@ -133,10 +144,17 @@ func (g *Group) Resync(force bool) (kept string, _ error) {
 	return kept, g.Settle()
 }
 
-// ForcePromote promotes the newest complete set, or the one that has a snapshot named at, and
-// returns the first member's snapshot of it. That is nil if the group was primary already.
-func (g *Group) ForcePromote(at string) (chosen *Listed, _ error) {
-	err := g.run(func(views []View) (err error) {
+// Promotion describes the set that a forced promotion has chosen.
+type Promotion struct {
+	Listed // the first member's snapshot
+
+	Closed []string // members that were added after the set was taken, and remain replicas (G22)
+}
+
+// ForcePromote promotes the newest complete set, or the one that has a snapshot named at. It
+// returns nil if the group was primary already.
+func (g *Group) ForcePromote(at string) (chosen *Promotion, _ error) {
+	err := g.run(func(views []View) error {
 		if !isReplica(&views[0]) {
 			if chosen != nil && chosen.ID.Set() == views[0].Chosen.Set() {
 				return nil // only the reply was lost
@@ -146,10 +164,18 @@ func (g *Group) ForcePromote(at string) (chosen *Listed, _ error) {
 			}
 			return nil
 		}
-		if chosen, err = g.choose(views, at); err != nil {
+		set, err := g.choose(views, at)
+		if err != nil {
 			return err
 		}
-		return g.promote(views, chosen.ID.Set(), func() error { return nil })
+		chosen = &Promotion{Listed: set[0]}
+		for i, m := range g.Members {
+			if set[i].ID == none {
+				chosen.Closed = append(chosen.Closed, m.Name)
+			}
+		}
+		part, views := g.only(views, func(i int) bool { return set[i].ID != none })
+		return part.promote(views, chosen.ID.Set(), func() error { return nil })
 	})
 	if err != nil {
 		return nil, err
@@ -157,16 +183,18 @@ func (g *Group) ForcePromote(at string) (chosen *Listed, _ error) {
 	return chosen, g.Settle()
 }
 
-// Sets returns the sets that all members have, from the newest to the oldest. Each lists the
-// members' snapshots in their order. It returns ErrMembers if the group lacks a member (G22).
+// Sets returns the complete sets, from the newest to the oldest. Each lists the members' snapshots
+// in their order, with a zero entry for a member that was added later. It returns ErrMembers if the
+// group lacks a member (G22).
 func (g *Group) Sets() ([][]Listed, error) {
-	if _, err := g.Views(); err != nil {
+	views, err := g.Views()
+	if err != nil {
 		return nil, err
 	}
-	return g.commonSets()
+	return g.commonSets(views)
 }
 
-func (g *Group) commonSets() (sets [][]Listed, _ error) {
+func (g *Group) commonSets(views []View) (sets [][]Listed, _ error) {
 	for i := range g.Members {
 		listed, err := g.list(i, none)
 		if err != nil {
@@ -182,18 +210,20 @@ func (g *Group) commonSets() (sets [][]Listed, _ error) {
 			sets[k] = append(sets[k], bySet[sets[k][0].ID.Set()])
 		}
 	}
-	lacking := func(s Listed) bool { return s.ID == none }
-	return slices.DeleteFunc(sets, func(set []Listed) bool { return slices.ContainsFunc(set, lacking) }), nil
+	return completeSets(sets, views), nil
 }
 
 // choose finds a set that all members have (G17): the one that they equal, or else the newest
 // recovery point.
-func (g *Group) choose(views []View, at string) (*Listed, error) {
-	sets, err := g.commonSets()
+func (g *Group) choose(views []View, at string) ([]Listed, error) {
+	sets, err := g.commonSets(views)
 	if err != nil {
 		return nil, err
 	}
-	equal := commonSet(views, current)
+	equal := currentSet(views)
+	if !slices.ContainsFunc(sets, func(set []Listed) bool { return set[0].ID.Set() == equal }) {
+		equal = none // a joining member has only an earlier set
+	}
 	for _, members := range sets {
 		set := members[0].ID.Set()
 		recorded := some(views, func(v *View) bool { return v.Complete.ID.Set() == set })
@@ -202,7 +232,7 @@ func (g *Group) choose(views []View, at string) (*Listed, error) {
 			wanted = slices.ContainsFunc(members, func(s Listed) bool { return s.Name == at })
 		}
 		if wanted {
-			return &members[0], nil
+			return members, nil
 		}
 	}
 	if at != "" {
@@ -242,7 +272,7 @@ func (g *Group) withdrawAbandoned(views []View) error {
 	return g.sendAll(views, Request{Op: OpWithdraw})
 }
 
-// AskAll is Ask for all members.
+// AskAll is Ask for several members.
 type AskAll func([]View) ([]*View, error)
 
 // Promote promotes the group without losing a write, or fails. ErrBehind is as for a volume.
@@ -251,6 +281,7 @@ func (g *Group) Promote(ask AskAll) error {
 		if !isReplica(&views[0]) {
 			return nil
 		}
+		g, views := g.inSets(views)
 		// An announcement would hold up the transfer of the final set, so look first.
 		if err := g.mayPromote(views, ask); err != nil {
 			return g.unlessChanged(views, err)

@@ -11,14 +11,10 @@ import (
 // TestGroupSimulation is TestSimulation for a group of three volumes. After every commit, it also
 // promotes a copy of that site by force, which must yield a prefix of the hosts' history.
 func TestGroupSimulation(t *testing.T) {
-	total := tally{"disasters between the arrivals of a set": 0}
+	total := tally{"disasters between the arrivals of a set": 0, "disasters before a member has joined": 0,
+		"members that have joined": 0}
 	for seed := *firstSeed; seed < *firstSeed+max(*seeds/4, 1); seed++ {
-		g := newGroupWorld(seed)
-		why := caught(func() {
-			defer g.endActors()
-			g.storm(seed%2 == 1)
-			g.heal()
-		})
+		g, why := simulateGroup(seed)
 		if g.tick(0); why != "" {
 			t.Fatalf("%s\nseed %d: %s", strings.Join(g.trace[max(len(g.trace)-60, 0):], "\n"), seed, why)
 		}
@@ -36,6 +32,33 @@ func TestGroupSimulation(t *testing.T) {
 	}
 }
 
+func simulateGroup(seed uint64) (g *groupWorld, why string) {
+	g = newGroupWorld(seed, late+int(seed/2%2))
+	return g, caught(func() {
+		defer g.endActors()
+		g.storm(seed%2 == 1)
+		primary := g.heal()
+		if len(primary.sides) > late && primary.lateSide().seen.Link.Group.Added {
+			g.covered["members that have joined"]++
+		}
+		primary.obstruct()
+	})
+}
+
+// obstruct holds up one member's transfers, or fills its disks. Sets must not pile up meanwhile.
+func (x *site) obstruct() {
+	i, before := x.g.rnd.IntN(len(x.sides)), x.sets
+	if s := x.sides[i]; x.g.chance(50) {
+		s.tight = true
+		s.m.Snapshots.Edit(s.nextToken(), Release)
+	} else {
+		before++ // the set that is held up
+	}
+	x.replicate(x.peer.sides[i])
+	x.replicate(x.peer.sides[i])
+	expect(x.sets <= before, "the group takes sets that cannot become complete")
+}
+
 func (g *groupWorld) storm(disastrous bool) {
 	for _, w := range g.members {
 		w.faulty = true
@@ -47,18 +70,22 @@ func (g *groupWorld) storm(disastrous bool) {
 	for range 15_000 {
 		g.tick(g.rnd.Int64N(100))
 		x, i := g.sites[g.rnd.IntN(2)], g.rnd.IntN(len(g.members))
+		s := g.members[i].sides[slices.Index(g.sites[:], x)]
 		switch n := g.rnd.IntN(1000); {
+		case n == 999:
+			x.add()
+			x.followAdvice()
 		case n < events:
-			g.members[i].fault(x.sides[i], false)
+			g.members[i].fault(s, false)
 		case n < 2*events:
 			operator := g.spawn(nil, func(a *actor) { x.operate(a, disastrous) })
 			if g.chance(30) { // its node dies at some point
 				g.spawn(nil, func(*actor) { operator.stop() }).pausedMs = g.nowMs + g.rnd.Int64N(60_000)
 			}
 		case n < 400 && g.chance(eager):
-			x.sides[i].drain()
+			s.drain()
 		case n < 400:
-			x.sides[i].step(g.rnd)
+			s.step(g.rnd)
 		default:
 			g.run(g.rnd.IntN(len(g.actors)), eager)
 		}
@@ -77,8 +104,12 @@ func (x *site) staff() {
 	repeat(func(a *actor) { x.write(a, x.g.rnd.IntN(len(x.sides))) })
 	repeat(x.tend)
 	repeat(x.tend)
-	for i := range x.sides {
-		repeat(func(a *actor) { x.on(a, i).poll() })
+	for i := range x.g.members {
+		repeat(func(a *actor) {
+			if x.linked(a, i) {
+				x.on(a, i).poll()
+			}
+		})
 		repeat(func(a *actor) { x.on(a, i).upkeep() })
 	}
 }
@@ -87,11 +118,24 @@ func (x *site) staff() {
 func (x *site) operate(a *actor, disastrous bool) {
 	g := x.group(a)
 	switch n := x.g.rnd.IntN(100); {
+	case n < 5: // for one member
+		op := []Op{OpDemote, OpResync, OpPromote}[x.g.rnd.IntN(3)]
+		_, _ = x.on(a, x.g.rnd.IntN(late)).command(Request{Op: op, Force: true})
+	case n < 8: // as if the other replicas had not been created
+		g.Members = g.Members[:1]
+		_, _ = g.ForcePromote("")
 	case n < 25:
 		_, _ = g.Sync()
 	case n < 40:
 		_ = g.Demote(false)
 		x.g.spawn(nil, x.peer.switchOver)
+		if x.g.chance(30) { // and changes its mind just when the other side can be promoted
+			for !x.peer.hasFinalSet() && x.all(Replica) {
+				a.yield()
+			}
+			x.g.spawn(nil, x.peer.switchOver)
+			x.switchOver(a)
+		}
 	case n < 70:
 		x.switchOver(a)
 	case n < 75:
@@ -109,6 +153,10 @@ func (x *site) operate(a *actor, disastrous bool) {
 	}
 }
 
+func (x *site) hasFinalSet() bool {
+	return !slices.ContainsFunc(x.sides, func(s *side) bool { return s.seen.Link.Current != s.peer.seen.Link.Current })
+}
+
 func (x *site) switchOver(a *actor) {
 	for range 10 {
 		if err := x.group(a).Promote(x.ask(a)); !errors.Is(err, ErrBehind) {
@@ -119,7 +167,7 @@ func (x *site) switchOver(a *actor) {
 }
 
 // heal ends the faults and does what status would advise. Then the replica has to catch up.
-func (g *groupWorld) heal() {
+func (g *groupWorld) heal() (primary *site) {
 	released := false
 	for _, w := range g.members {
 		w.endActors()
@@ -130,10 +178,12 @@ func (g *groupWorld) heal() {
 		}
 	}
 	g.tick(announcementMs)
+	g.sites[1].add()
 	g.rounds(12)
-	primary := g.choosePrimary(released)
+	g.followAdvice()
+	primary = g.choosePrimary(released)
 	replica := primary.peer
-	g.rounds(2)
+	g.followAdvice()
 	if slices.ContainsFunc(replica.sides, func(s *side) bool {
 		return stateOf(s) == NeedsResync || stateOf(s) == SplitBrain
 	}) {
@@ -149,6 +199,13 @@ func (g *groupWorld) heal() {
 	primary.replicate()
 	g.rounds(4)
 	primary.checkCaughtUp()
+	return primary
+}
+
+func (g *groupWorld) followAdvice() {
+	g.rounds(2)
+	g.sites[0].followAdvice()
+	g.sites[1].followAdvice()
 }
 
 func (g *groupWorld) choosePrimary(released bool) *site {

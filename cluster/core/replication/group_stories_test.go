@@ -223,12 +223,17 @@ func dropping(owner Owner, op Op) Owner {
 
 func tellOfGroup(story func(g *groupWorld, prod, dr *site)) (why string) {
 	return caught(func() {
-		g := newGroupWorld(1)
+		g := newGroupWorld(1, len(memberBlocks))
 		story(g, g.sites[0], g.sites[1])
 	})
 }
 
 func TestGroupStories(t *testing.T) {
+	for rule, story := range joinStories {
+		if why := tellOfJoin(story); why != "" {
+			t.Errorf("%s: %s", rule, why)
+		}
+	}
 	for rule, story := range groupStories {
 		if why := tellOfGroup(story); why != "" {
 			t.Errorf("%s: %s", rule, why)

@@ -30,28 +30,34 @@ type groupWorld struct {
 // site is one cluster's side of the group.
 type site struct {
 	g       *groupWorld
-	sides   []*side
+	sides   []*side // of the present members
 	peer    *site
 	mounted bool // its host has found all members open
 	taking  bool // a set is being taken
 	holding bool // writes wait for that
 	writing bool
+	removed bool // the late member has left the group
+	joined  bool // all members have recorded a set that contains it
+	sets    int  // that were taken
 }
 
-func newGroupWorld(seed uint64) *groupWorld {
-	g := &groupWorld{history: map[image]bool{{}: true}}
+// newGroupWorld returns a group whose replication has been started with some members.
+func newGroupWorld(seed uint64, members int) *groupWorld {
+	g := &groupWorld{history: map[image]bool{{}: true, image{}.withoutLate(): true}}
 	g.sites = [2]*site{{g: g, mounted: true}, {g: g}}
 	g.sites[0].peer, g.sites[1].peer = g.sites[1], g.sites[0]
 	for i, blocks := range memberBlocks {
 		w := newLink(seed, poolBlocks, blocks, kind(uint64(i)+seed)%clone,
-			Request{Group: ID{0x33}, Members: uint8(len(memberBlocks))})
+			Request{Group: ID{0x33}, Members: uint8(members), Added: i >= members})
 		if g.members[i] = w; i == 0 {
 			g.world = w
 		}
 		w.rnd = g.rnd
 		for k, s := range w.sides {
 			s.name += fmt.Sprint(".", i)
-			g.sites[k].sides = append(g.sites[k].sides, s)
+			if i < members {
+				g.sites[k].sides = append(g.sites[k].sides, s)
+			}
 		}
 		w.afterCommit = func(s *side) { g.sites[slices.Index(w.sides[:], s)].inspect() }
 	}
@@ -77,7 +83,7 @@ func (g *groupWorld) diverge() {
 
 // on returns an actor for one member that waits whenever it makes a wait.
 func (x *site) on(a *actor, i int) *actor {
-	b := &actor{w: x.g.members[i], s: x.sides[i]}
+	b := &actor{w: x.g.members[i], s: x.g.members[i].sides[slices.Index(x.g.sites[:], x)]}
 	b.yield = func() {
 		a.pausedMs = max(a.pausedMs, b.pausedMs)
 		a.yield()
@@ -88,8 +94,9 @@ func (x *site) on(a *actor, i int) *actor {
 // direct returns an actor that runs without interleaving.
 func (x *site) direct() *actor {
 	return &actor{w: x.g.world, yield: func() {
-		for _, s := range slices.Concat(x.sides, x.peer.sides) {
-			s.drain()
+		for _, w := range x.g.members {
+			w.sides[0].drain()
+			w.sides[1].drain()
 		}
 	}}
 }
@@ -105,7 +112,8 @@ func growOf(s *side) func(uint64) error {
 func (x *site) group(a *actor) *Group {
 	g := &Group{Nonce: x.g.nonce, Take: func(use func(ID) error) error { return x.take(a, use) }}
 	for i, s := range x.sides {
-		g.Members = append(g.Members, Member{Name: s.name, Owner: x.on(a, i).owner(s), Grow: growOf(s)})
+		g.Members = append(g.Members, Member{Name: s.name, Owner: x.on(a, i).owner(s), Grow: growOf(s),
+			Remove: x.remove})
 	}
 	return g
 }
@@ -132,10 +140,11 @@ func (x *site) take(a *actor, use func(ID) error) error {
 		s.cloned = id
 		s.m.Snapshots.Hold([][16]byte{id})
 	}
+	sides := x.sides
 	x.taking, x.holding = true, true
 	defer func() {
 		x.taking, x.holding = false, false
-		for _, s := range x.sides {
+		for _, s := range sides {
 			pin(s, none)
 		}
 	}()
@@ -143,7 +152,7 @@ func (x *site) take(a *actor, use func(ID) error) error {
 		a.yield()
 	}
 	set := x.g.nonce().Set()
-	for i, s := range x.sides {
+	for i, s := range sides {
 		if s.seen.Link.Role != Primary || s.fences > 0 {
 			return blockmap.ErrReplica
 		}
@@ -156,6 +165,7 @@ func (x *site) take(a *actor, use func(ID) error) error {
 		}
 	}
 	x.holding = false
+	x.sets++
 	return use(set)
 }
 
@@ -175,6 +185,7 @@ func (x *site) tend(a *actor) {
 }
 
 func (x *site) present() (out image) {
+	out[late] = absent
 	for i, s := range x.sides {
 		out[i] = s.present
 	}
@@ -195,7 +206,11 @@ func (x *site) write(a *actor, i int) {
 	x.g.value++
 	block, after := x.g.rnd.Uint64N(s.blocks), x.present()
 	after[i][block] = x.g.value
-	x.g.history[after], x.writing = true, true
+	x.g.history[after], x.g.history[after.withoutLate()], x.writing = true, true, true
+	if first := x.g.sites[0]; len(first.sides) == late && !first.removed {
+		after[late] = contents{} // as the volume is until it is added
+		x.g.history[after] = true
+	}
 	defer func() { x.writing = false }()
 	x.on(a, i).writeBlock(block, x.g.value)
 }
@@ -210,6 +225,9 @@ func (x *site) inspect() {
 			failf("%s is promoted with %v, which no host has ever had", x.sides[0].name, x.present())
 		}
 	}
+	complete := func(s *side) ID { return ID(s.seen.Link.Group.Complete).Set() }
+	x.joined = x.joined || len(x.sides) > late && complete(x.sides[0]) != none &&
+		!slices.ContainsFunc(x.sides, func(s *side) bool { return complete(s) != complete(x.sides[0]) })
 	if !x.all(Primary) {
 		x.drill()
 	}
@@ -222,7 +240,8 @@ func (x *site) drill() (promoted image, err error) {
 	for _, s := range x.sides {
 		c := &side{machine: newMachine(s.cfg, maps.Clone(s.disk)), stored: stored{blocks: s.blocks}}
 		a := &actor{w: w, s: c, yield: c.drain}
-		g.Members, copies = append(g.Members, Member{Owner: a.owner(c), Grow: growOf(c)}), append(copies, c)
+		copies = append(copies, c)
+		g.Members = append(g.Members, Member{Owner: a.owner(c), Grow: growOf(c), Remove: func() error { return nil }})
 	}
 	if _, err = g.ForcePromote(""); err != nil {
 		recorded := slices.ContainsFunc(x.sides, func(s *side) bool { return s.seen.Link.Group.Complete != none })
@@ -231,7 +250,13 @@ func (x *site) drill() (promoted image, err error) {
 		}
 		return promoted, err
 	}
-	for i, c := range copies {
+	if promoted[late] = absent; len(g.Members) < len(copies) {
+		x.g.covered["disasters before a member has joined"]++
+		if x.joined && x.all(Replica) {
+			failf("after a disaster, %s would be left behind", x.lateSide().name)
+		}
+	}
+	for i, c := range copies[:len(g.Members)] {
 		var open bool
 		if promoted[i], open = c.read(none); !open {
 			failf("after a disaster, %s would stay closed", x.sides[i].name)
@@ -256,14 +281,17 @@ func (g *groupWorld) rounds(n int, skip ...*side) {
 		g.tick(PollMs)
 		for _, x := range g.sites {
 			a := x.direct()
-			for i, s := range x.sides {
+			for i := range g.members {
 				b := x.on(a, i)
-				if slices.Contains(skip, s) {
-					_, _ = Exchange(b.side(s), b.ask)
+				if !x.linked(a, i) {
+					continue
+				}
+				if slices.Contains(skip, b.s) {
+					_, _ = Exchange(b.side(b.s), b.ask)
 				} else {
 					b.poll()
 				}
-				for b.upkeep(); s.m.Snapshots.Deleting(); {
+				for b.upkeep(); b.s.m.Snapshots.Deleting(); {
 					b.upkeep()
 				}
 			}
@@ -292,7 +320,7 @@ func (x *site) checkCaughtUp() {
 	if got, err := x.peer.drill(); err != nil || got != x.present() {
 		failf("in the end the replica has %v, and the primary %v: %v", got, x.present(), err)
 	}
-	for i, w := range x.g.members {
-		w.checkCaughtUp(x.sides[i])
+	for i, s := range x.sides {
+		x.g.members[i].checkCaughtUp(s)
 	}
 }

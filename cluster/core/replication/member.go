@@ -92,7 +92,7 @@ func (c *Call) offerSet() error {
 	}
 	if s, mine := &c.has.Snapshots[i], c.view(); s.Gen > mine.newest() {
 		c.name(s.ID)
-		c.edit.Link.LastMs = c.NowMs
+		c.edit.Link.LastMs, c.edit.Link.Group.Joining = c.NowMs, false
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func (c *Call) mark() error {
 	if like := c.Like; like != nil && s.Flags&blockmap.Received != 0 && like.Received && !rule.Off("G16_STAMP") {
 		marked.ArrivedS, marked.Name = like.ArrivedS, c.sharedName()
 	}
-	c.edit.Reflag = &marked
+	c.edit.Reflag, c.edit.Link.Group.Joining = &marked, false
 	return nil
 }
 

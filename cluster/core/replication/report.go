@@ -63,6 +63,7 @@ type Report struct {
 	Resync  bool      `json:",omitempty"`
 	Damaged bool      `json:",omitempty"`
 	Grouped bool      `json:",omitempty"` // it is replicated as the member of a group
+	Added   bool      `json:",omitempty"` // to that group, after its replication was started
 	Keep    Retention `json:",omitzero"`
 
 	// SyncedMs is when the primary had the contents that the replica has, or when the link started.
@@ -94,7 +95,7 @@ func ReportOf(has *blockmap.Result) *Report {
 		Complete: l.Base != none || l.Current != none, Points: received(has), PointsLeft: limit - min(has.Gen, limit),
 		Damaged: l.Damaged, Expendable: len(Expendable(has)) > 0}
 	if r.Grouped = grouped(l); r.Grouped {
-		r.Complete = l.Group.Complete != none
+		r.Complete, r.Added = l.Group.Complete != none, l.Group.Added
 	}
 	if s := find(has, l.Current); s != nil {
 		r.Current = s.Name

@@ -103,6 +103,7 @@ type Request struct {
 
 	Group   ID      `json:"group,omitzero"`    // the request is one of those to all of that group's members
 	Members uint8   `json:"members,omitempty"` // start
+	Added   bool    `json:"added,omitempty"`   // start
 	Set     ID      `json:"set,omitzero"`      // list, offer, mark, record, announce
 	Like    *Listed `json:"like,omitempty"`    // the first member's snapshot of Set
 }

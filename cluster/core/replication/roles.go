@@ -47,7 +47,8 @@ func (c *Call) start() error {
 		return errors.New("the volume was not created as the replica of this link")
 	}
 	*l = blockmap.Link{ID: c.Link, Gen: l.Gen + 1, Role: c.Role, Keep: c.Keep.schedule(), SyncedMs: c.NowMs,
-		PromotedMs: l.PromotedMs, Group: blockmap.LinkGroup{ID: c.Group, Members: c.Members}}
+		PromotedMs: l.PromotedMs}
+	l.Group = blockmap.LinkGroup{ID: c.Group, Members: c.Members, Added: c.Added, Joining: c.Added}
 	return nil
 }
 
@@ -256,7 +257,7 @@ func (c *Call) promote() error {
 	if c.Group == none {
 		l.Group.Chosen = none
 	}
-	l.Group.Complete = l.Group.Chosen
+	l.Group.Complete, l.Group.Joining = l.Group.Chosen, false
 	if l.Stopped {
 		*l = blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: c.NowMs, Group: l.Group}
 		return nil

@@ -45,6 +45,8 @@ func (c *Call) offer(peer *View) {
 		}
 		switch {
 		case l.Offered != none:
+		case l.Group.Joining && l.Base == none: // its first transfer is not part of a set (G22)
+			c.refresh(false)
 		case grouped(l) && !rule.Off("G15"):
 			c.voted = c.vote(peer)
 		default:

@@ -77,6 +77,8 @@ type View struct {
 type MemberView struct {
 	Group     ID    `json:"group,omitzero"`
 	Members   int   `json:"members,omitempty"`
+	Added     bool  `json:"added,omitempty"`
+	Joining   bool  `json:"joining,omitempty"`
 	Complete  Point `json:"complete,omitzero"`
 	Chosen    ID    `json:"chosen,omitzero"`
 	Abandoned bool  `json:"abandoned,omitempty"` // the announcement of a promotion has expired
@@ -159,7 +161,7 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 		Base: point(l.Base), Offered: point(l.Offered), Next: point(l.Next), Current: l.Current}
 	if g := &l.Group; grouped(l) {
 		v.MemberView = MemberView{Group: g.ID, Members: int(g.Members), Complete: point(g.Complete), Chosen: g.Chosen,
-			Abandoned: v.Promoting && !within(nowMs, l.PromotingMs, announcementMs)}
+			Added: g.Added, Joining: g.Joining, Abandoned: v.Promoting && !within(nowMs, l.PromotingMs, announcementMs)}
 	}
 	// To the replica, an unreadable point looks deleted, so that it discards what it has of it. A
 	// final point cannot be replaced, and stays on offer in case its blocks come back.

@@ -6,6 +6,9 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
 )
 
 // urgency orders the states of links. A group has that of its most urgent member.
@@ -21,11 +24,16 @@ func moreUrgent(a, b *api.Replication) bool {
 }
 
 // addGroupReplication describes the replicated groups, after their members.
-func addGroupReplication(out *Status) {
+func addGroupReplication(out *Status, rows map[raid.VolumeID]*membership.Link) {
 	members := map[string][]*api.Replication{}
 	for i := range out.Volumes {
 		if r := out.Volumes[i].Replication; r != nil && r.Group != "" {
 			members[r.Group] = append(members[r.Group], r)
+		}
+	}
+	for i := range out.Volumes {
+		if v := &out.Volumes[i]; rows[v.ID] != nil && rows[v.ID].Group.Added {
+			noteLeft(v.Replication, members[v.Replication.Group])
 		}
 	}
 	for i := range out.Groups {
@@ -36,8 +44,17 @@ func addGroupReplication(out *Status) {
 	}
 }
 
+// noteLeft explains an added member whose link has ended while those of its group continue.
+func noteLeft(r *api.Replication, members []*api.Replication) {
+	continues := func(m *api.Replication) bool { return m.State != api.ReplicationStopped }
+	if !continues(r) && slices.ContainsFunc(members, continues) {
+		r.Membership, r.State, r.Message = api.MemberLeft, api.ReplicationStalled, replication.ErrLeft.Error()
+		r.Next = "remove it here too, which keeps its data: " + refusal.Command("group", "remove", r.Group, r.Address)
+	}
+}
+
 // GroupReplication sums up the links of a group's members. Their lags count only complete sets, so
-// the greatest one is the group's.
+// the greatest one is the group's. A member that is in no set yet does not count.
 func GroupReplication(members []*api.Replication) *api.Replication {
 	worst := members[0]
 	for _, r := range members {
@@ -50,7 +67,16 @@ func GroupReplication(members []*api.Replication) *api.Replication {
 	if out.State == api.ReplicationStalled || out.State == api.ReplicationNeedsResync {
 		out.Message = "volume " + worst.Address + ": " + out.Message
 	}
+	outside := func(r *api.Replication) bool { return r.Membership != "" && r.Empty }
+	if i := slices.IndexFunc(members, func(r *api.Replication) bool { return !outside(r) }); i >= 0 {
+		r := members[i]
+		out.LagSeconds, out.Points, out.CurrentPoint = r.LagSeconds, r.Points, r.CurrentPoint
+		out.Role, out.Empty, out.Own, out.Membership = r.Role, r.Empty, r.Own, ""
+	}
 	for _, r := range members {
+		if out.Transfer = addTransfer(out.Transfer, r.Transfer); outside(r) {
+			continue
+		}
 		out.LagSeconds, out.Points = max(out.LagSeconds, r.LagSeconds), min(out.Points, r.Points)
 		out.Empty, out.Damaged, out.Own = out.Empty || r.Empty, out.Damaged || r.Damaged, out.Own && r.Own
 		if r.CurrentPoint != out.CurrentPoint {
@@ -59,7 +85,6 @@ func GroupReplication(members []*api.Replication) *api.Replication {
 		if r.Role == api.RoleReplica { // the group is not primary before its last member is
 			out.Role = api.RoleReplica
 		}
-		out.Transfer = addTransfer(out.Transfer, r.Transfer)
 	}
 	return &out
 }

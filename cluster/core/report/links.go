@@ -122,7 +122,7 @@ func (w *View) addReplication(out *Status) {
 			l.peer.UsedBytes += v.Room.UsedBytes
 		}
 	}
-	addGroupReplication(out)
+	addGroupReplication(out, rows)
 }
 
 func peerStatus(p *membership.Peer, news *ReplicationNews, current bool) api.Peer {
@@ -195,6 +195,9 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	}
 	out.State, out.Message, out.Next = l.state(out)
 	out.Empty = out.Empty || l.owner == nil && out.State == api.ReplicationStarting
+	if l.group != "" && out.Empty && (l.row != nil && l.row.Group.Added || l.owner != nil && l.owner.Added) {
+		out.Membership = api.MemberJoining
+	}
 	if o := l.owner; o != nil && (o.Sending || o.Receiving) && out.PeerVolume != "" {
 		out.Transfer = &api.Transfer{Full: o.Full, DoneBytes: min(max(o.DoneBytes, l.news.DoneBytes), o.SizeBytes),
 			TotalBytes: o.SizeBytes, BytesPerSecond: l.news.BytesPerSecond}

@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -65,6 +66,10 @@ func changeMembers(cmd *cobra.Command, t *Target, request func(client.Groups) (*
 	return t.Print(cmd, g, func(w io.Writer) {
 		text := fmt.Sprintf("group %s has %s: %s", g.Name, cli.Plural(len(g.Volumes), "volume"), listOrNone(g.Volumes))
 		fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+		if x := g.Replication; x != nil && cmd.Name() == "add" {
+			printSentences(w, "New members are protected after their first transfer to "+x.Peer+".",
+				"To wait for that: "+report.LinkCommand(x, "sync"))
+		}
 	})
 }
 
@@ -92,7 +97,10 @@ func groupAddCommand(t *Target) *cobra.Command {
 		Use: "add GROUP VOLUME...", Short: "Add volumes to a group", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Add volumes to a group. They are part of the group snapshots that are taken from now on.
 
-While they are members, the group cannot be rolled back to an earlier group snapshot.`,
+While they are members, the group cannot be rolled back to an earlier group snapshot.
+
+If the group is replicated, run this where it is primary. Each volume gets a replica, and is
+part of the group's recovery points after its first full transfer.`,
 		Example: "  clade group add vm1 vm1-logs",
 		RunE: aboutGroup(t, func(cmd *cobra.Command, args []string, g *api.Group) error {
 			ids, err := volumeIDs(cmd, t, args[1:])

@@ -142,6 +142,9 @@ func replicationState(x *api.Replication) string {
 		}
 		state += fmt.Sprintf(", %s/s", humanize.Bytes(uint64(transfer.BytesPerSecond)))
 	}
+	if x.Membership == api.MemberJoining {
+		state += ", joining"
+	}
 	return state
 }
 
