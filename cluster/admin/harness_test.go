@@ -12,60 +12,53 @@ import (
 	"testing"
 	"time"
 
-	"clade/aoe"
-	"clade/aoe/link"
 	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cluster/setup"
+	"clade/integration/inprocess"
 	"clade/integration/need"
 	"clade/integration/wait"
 )
 
 // node is a cluster of one, in this process, with its admin API.
 type node struct {
-	t      *testing.T
-	dir    string
-	cfg    config.Config
-	socket string
-	r      *daemon.Runtime
-	log    bytes.Buffer // to be read when the node has stopped
+	t       *testing.T
+	cluster *inprocess.Cluster
+	dir     string
+	cfg     config.Config
+	socket  string
+	r       *daemon.Runtime
+	log     bytes.Buffer // to be read when the node has stopped
 }
 
 // newNode founds a cluster and starts its node with the admin API that edit asks for.
 func newNode(t *testing.T, edit func(*config.Config)) *node {
 	t.Helper()
-	n := &node{t: t, dir: t.TempDir()}
+	n := &node{t: t, cluster: inprocess.New("lab", 9000), dir: t.TempDir()}
 	n.cfg = config.Config{Node: "n1", Listen: "127.0.0.1:7770", Admin: config.Admin{Socket: filepath.Join(t.TempDir(), "s")}}
 	if edit != nil {
 		edit(&n.cfg)
 	}
-	if _, err := setup.Init(setup.InitOptions{Dir: n.dir, Cluster: "lab", Shelf: 7, SectorCount: 16, Config: n.cfg, MTUs: []int{9000}}); err != nil {
+	if err := n.cluster.Prepare(t.Context(), setup.JoinOptions{Dir: n.dir, Config: n.cfg}); err != nil {
 		t.Fatal(err)
 	}
 	if err := n.start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(n.r.Stop)
+	t.Cleanup(n.cluster.Stop)
 	return n
 }
 
 func (n *node) start() error {
-	cfg, err := config.Load(n.dir)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	n.cfg, n.socket = cfg, config.SocketPath(n.dir, cfg)
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	port, err := link.NewSwitch(link.SwitchConfig{MTU: 9000}).NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, 1}, Beacons: true})
-	if err != nil {
-		return err
-	}
-	log := slog.New(slog.NewTextHandler(&n.log, nil))
-	n.r, err = daemon.Start(daemon.Options{Dir: n.dir, Config: cfg, Listener: l, Ports: []link.Port{port}, Log: log,
-		FaultSocket: true, Admin: Serve(Options{Dir: n.dir, Config: cfg, Log: log, Faults: true})})
+	n.r, err = n.cluster.Start(n.dir, func(opt *daemon.Options) {
+		n.cfg, n.socket = opt.Config, config.SocketPath(n.dir, opt.Config)
+		opt.Listener, opt.Log, opt.FaultSocket = listener, slog.New(slog.NewTextHandler(&n.log, nil)), true
+		opt.Admin = Serve(Options{Dir: n.dir, Config: n.cfg, Log: opt.Log, Faults: true})
+	})
 	return err
 }
 

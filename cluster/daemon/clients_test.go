@@ -26,7 +26,7 @@ func (l *lab) mount() *mount {
 	l.t.Helper()
 	m := &mount{lab: l, mac: aoe.MAC{2, 0, 0, 0, 9, 0xAA}, dst: volumeIn(l.nodes[0].status(), 1).ServingMACs[0]}
 	var err error
-	if m.port, err = l.sw.NewPort(link.SwitchPortConfig{MAC: m.mac}); err != nil {
+	if m.port, err = l.cluster.NewPort(link.SwitchPortConfig{MAC: m.mac}); err != nil {
 		l.t.Fatal(err)
 	}
 	l.t.Cleanup(func() { _ = m.port.Close() })

@@ -1,13 +1,13 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"clade/aoe"
+	"clade/aoe/initiator"
 	"clade/aoe/link"
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/inbox"
 	"clade/cluster/local/clock"
 	"clade/cluster/local/config"
-	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/integration/need"
@@ -30,10 +30,20 @@ import (
 	"clade/store/device"
 )
 
+// InProcess is an inprocess.Cluster. inprocess_test.go sets NewInProcess.
+type InProcess interface {
+	Prepare(context.Context, setup.JoinOptions) error
+	Start(dir string, edit func(*Options)) (*Runtime, error)
+	NewPort(link.SwitchPortConfig) (*link.SwitchPort, error)
+	NewHost(aoe.MAC) (*initiator.Host, error)
+}
+
+var NewInProcess func() InProcess
+
 // lab is a cluster whose nodes all run in this process: SAN frames go through a switch in memory, peers over loopback TCP.
 type lab struct {
 	t        *testing.T
-	sw       *link.Switch
+	cluster  InProcess
 	nodes    []*labNode
 	log      *slog.Logger // of nodes that start from now on; nil: none
 	wrap     func(node int, path string, dev device.Device) device.Device
@@ -51,7 +61,7 @@ type labNode struct {
 	index int
 	dir   string
 	addr  string
-	port  *link.SwitchPort
+	port  link.Port
 	r     *Runtime // nil while stopped
 }
 
@@ -77,7 +87,7 @@ func newLab(t *testing.T, n, disks int) *lab {
 // newLabWith is newLab with a change of the nodes' configurations.
 func newLabWith(t *testing.T, n, disks int, edit func(*config.Config)) *lab {
 	t.Helper()
-	l := &lab{t: t, edit: edit, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	l := &lab{t: t, edit: edit, cluster: NewInProcess()}
 	t.TempDir() // so that the directories are removed after the nodes have stopped
 	t.Cleanup(l.stopAll)
 	for i := range n {
@@ -91,24 +101,14 @@ func (l *lab) add(disk bool) *labNode {
 	l.t.Helper()
 	n := &labNode{lab: l, index: len(l.nodes), dir: l.t.TempDir(), addr: need.Port(l.t, "127.0.0.1")}
 	listener := l.listen(n.addr)
-	cfg := n.config()
-	var paths []string
+	opt := setup.JoinOptions{Dir: n.dir, Witness: !disk, Config: n.config(), DiskBytes: labDiskBytes}
 	if disk {
-		path := filepath.Join(n.dir, "disk")
-		if err := diskformat.MakeFile(path, labDiskBytes); err != nil {
-			l.t.Fatal(err)
-		}
-		paths = append(paths, path)
+		opt.Disks = []string{filepath.Join(n.dir, "disk")}
 	}
-	var err error
-	if len(l.nodes) == 0 {
-		_, err = setup.Init(setup.InitOptions{Dir: n.dir, Cluster: "lab", Shelf: 7, SectorCount: 16, Witness: !disk, Config: cfg, Disks: paths, MTUs: []int{9000}})
-	} else {
-		ctx, cancel := context.WithTimeout(l.t.Context(), patience)
-		defer cancel()
-		_, err = setup.Join(ctx, setup.JoinOptions{Dir: n.dir, Addr: l.door(), Witness: !disk, Config: cfg, Disks: paths, MTUs: []int{9000}})
+	if len(l.nodes) > 0 {
+		opt.Addr = l.door()
 	}
-	if err != nil {
+	if err := l.cluster.Prepare(l.within(patience), opt); err != nil {
 		l.t.Fatalf("node %d: %v", n.index+1, err)
 	}
 	l.nodes = append(l.nodes, n)
@@ -142,33 +142,21 @@ func (n *labNode) start() {
 }
 
 func (n *labNode) run(listener net.Listener) {
-	t := n.lab.t
-	t.Helper()
+	l := n.lab
+	l.t.Helper()
 	var err error
-	n.port, err = n.lab.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, byte(n.index + 1)}, Beacons: true,
-		Filter: &link.Filter{Shelf: 7, Announcements: true}})
+	n.r, err = l.cluster.Start(n.dir, func(opt *Options) {
+		opt.Listener, opt.Log, opt.FaultSocket = listener, cmp.Or(l.log, opt.Log), true
+		n.port = opt.Ports[0]
+		if l.wrapPort != nil {
+			opt.Ports[0] = l.wrapPort(n.port)
+		}
+		if l.wrap != nil {
+			opt.WrapDevice = func(path string, dev device.Device) device.Device { return l.wrap(n.index, path, dev) }
+		}
+	})
 	if err != nil {
-		t.Fatal(err)
-	}
-	cfg, err := config.Load(n.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	opt := Options{Dir: n.dir, Config: cfg, Listener: listener, Ports: []link.Port{n.port}, Log: slog.New(slog.DiscardHandler), FaultSocket: true}
-	if n.lab.wrapPort != nil {
-		opt.Ports[0] = n.lab.wrapPort(n.port)
-	}
-	if os.Getenv("CLADE_TEST_LOG") != "" {
-		opt.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	}
-	if n.lab.log != nil {
-		opt.Log = n.lab.log
-	}
-	if n.lab.wrap != nil {
-		opt.WrapDevice = func(path string, dev device.Device) device.Device { return n.lab.wrap(n.index, path, dev) }
-	}
-	if n.r, err = Start(opt); err != nil {
-		t.Fatalf("node %d: %v", n.index+1, err)
+		l.t.Fatalf("node %d: %v", n.index+1, err)
 	}
 }
 

@@ -69,7 +69,7 @@ func TestACopiedDataDirectoryIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	cfg.Admin.Socket = t.TempDir() + "/s"
-	port, err := l.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, 99}, Beacons: true})
+	port, err := l.cluster.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, 99}, Beacons: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
-	"clade/aoe/link"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
@@ -56,11 +55,7 @@ func volumeIn(s *report.LocalStatus, slot membership.Slot) *report.VolumeStatus 
 func (l *lab) open(slot membership.Slot) *initiator.Client {
 	l.t.Helper()
 	mac := aoe.MAC{2, 0, 0, 0, 9, byte(len(l.t.Name())<<3) | byte(slot)}
-	port, err := l.sw.NewPort(link.SwitchPortConfig{MAC: mac})
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	h, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port}})
+	h, err := l.cluster.NewHost(mac)
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"math/rand/v2"
-	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync/atomic"
@@ -18,16 +15,15 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
-	"clade/aoe/link"
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon"
 	"clade/cluster/local/config"
-	"clade/cluster/local/diskformat"
 	"clade/cluster/setup"
 	"clade/cluster/snapcopy"
+	"clade/integration/inprocess"
 	"clade/integration/need"
 	"clade/integration/wait"
 	"clade/membership"
@@ -42,11 +38,11 @@ const mib = 1 << 20
 
 // site is a cluster whose nodes run in this process, on a SAN in memory.
 type site struct {
-	t     testing.TB
-	name  string
-	san   *link.Switch
-	nodes []*testNode
-	hosts byte
+	t       testing.TB
+	name    string
+	cluster *inprocess.Cluster
+	nodes   []*testNode
+	hosts   byte
 
 	lostMap atomic.Pointer[replication.ID] // a snapshot whose block map cannot be read
 }
@@ -67,13 +63,9 @@ func check(t testing.TB, err error) {
 
 func newSite(t testing.TB, name string, nodes int) *site {
 	t.Helper()
-	s := &site{t: t, name: name, san: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
+	s := &site{t: t, name: name, cluster: inprocess.New(name, 9000)}
 	t.TempDir() // so that the directories are removed after the nodes have stopped
-	t.Cleanup(func() {
-		for _, n := range s.nodes {
-			n.kill()
-		}
-	})
+	t.Cleanup(s.cluster.Stop)
 	for range nodes {
 		s.addNode()
 	}
@@ -89,15 +81,11 @@ func (s *site) addNode() {
 		Admin: config.Admin{Peer: need.Port(t, "127.0.0.1")}}.WithDefaults()
 	// These nodes have no precedence over other tests, which must not cost a lease or a leader.
 	cfg.Timing.Lease, cfg.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
-	err := diskformat.MakeFile(disk, 256*mib)
-	if check(t, err); len(s.nodes) == 0 {
-		_, err = setup.Init(setup.InitOptions{Dir: n.dir, Cluster: s.name, Shelf: 7, SectorCount: 16, Config: cfg,
-			Disks: []string{disk}, MTUs: []int{9000}})
-	} else {
-		_, err = setup.Join(s.ctx(), setup.JoinOptions{Dir: n.dir, Addr: s.nodes[0].r.Addr(), Config: cfg,
-			Disks: []string{disk}, MTUs: []int{9000}})
+	opt := setup.JoinOptions{Dir: n.dir, Config: cfg, Disks: []string{disk}, DiskBytes: 256 * mib}
+	if len(s.nodes) > 0 {
+		opt.Addr = s.nodes[0].r.Addr()
 	}
-	check(t, err)
+	check(t, s.cluster.Prepare(s.ctx(), opt))
 	s.nodes = append(s.nodes, n)
 	n.start()
 }
@@ -108,17 +96,6 @@ func (c closer) Close() error { c(); return nil }
 
 func (n *testNode) start() {
 	t := n.site.t
-	port, err := n.site.san.NewPort(link.SwitchPortConfig{Beacons: true,
-		MAC: aoe.MAC{2, 0, 0, 0, 0, byte(slices.Index(n.site.nodes, n) + 1)}})
-	check(t, err)
-	cfg, err := config.Load(n.dir)
-	check(t, err)
-	listener, err := net.Listen("tcp", cfg.Listen)
-	check(t, err)
-	log := slog.New(slog.DiscardHandler)
-	if os.Getenv("CLADE_TEST_LOG") != "" {
-		log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("site", n.site.name)
-	}
 	serve := func(r *daemon.Runtime) (io.Closer, error) {
 		status := func(ctx context.Context) (*report.Status, error) {
 			st, err := r.Status(ctx)
@@ -128,14 +105,15 @@ func (n *testNode) start() {
 			return st.Status, nil
 		}
 		n.Service = New(Node{ID: r.Identity().Node, Admin: n.site.withLostMap(r), State: r.State, Status: status},
-			Options{Listen: cfg.Admin.Peer, Wall: time.Now, Log: log, pollEvery: 250 * time.Millisecond})
+			Options{Listen: r.Options().Config.Admin.Peer, Wall: time.Now, Log: r.Options().Log,
+				pollEvery: 250 * time.Millisecond})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func(s *Service) { s.Run(ctx); close(done) }(n.Service)
 		return closer(func() { cancel(); <-done }), nil
 	}
-	n.r, err = daemon.Start(daemon.Options{Dir: n.dir, Config: cfg, Listener: listener, Ports: []link.Port{port},
-		Log: log, Admin: serve})
+	var err error
+	n.r, err = n.site.cluster.Start(n.dir, func(opt *daemon.Options) { opt.Admin = serve })
 	check(t, err)
 }
 
@@ -223,9 +201,7 @@ func (s *site) host(slot membership.Slot, use func(*initiator.Client) error) {
 	s.t.Helper()
 	s.hosts++
 	mac := aoe.MAC{2, 0, 0, 0, 9, s.hosts}
-	port, err := s.san.NewPort(link.SwitchPortConfig{MAC: mac})
-	check(s.t, err)
-	h, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port}})
+	h, err := s.cluster.NewHost(mac)
 	check(s.t, err)
 	defer h.Close()
 	c, err := h.NewClient(initiator.Config{MAC: mac, Shelf: 7, Slot: slot.Minor()})

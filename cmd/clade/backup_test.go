@@ -14,21 +14,12 @@ import (
 // TestScheduledBackups runs the command of clade-backup@.service against a node.
 func TestScheduledBackups(t *testing.T) {
 	t.Parallel()
-	bin, s, backups := need.Clade(t), newScript(t), t.TempDir()
-	clade := func(line string) string {
-		t.Helper()
-		out := s.run(strings.Fields(line + " --dir $WORK/n1"))
-		if strings.Contains(out, "[exit") {
-			t.Fatalf("clade %s: %s", line, out)
-		}
-		return out
-	}
-	clade("init --cluster lab --shelf 7 --node n1 --advertise n1.example:7770 --sectors 2 " +
+	bin, s, backups := need.Clade(t), sites{newScript(t)}, t.TempDir()
+	s.expect("n1", "init --cluster lab --shelf 7 --node n1 --advertise n1.example:7770 --sectors 2 "+
 		"--disk $WORK/a --disk-size 256MiB")
 	s.start("n1")
-	t.Cleanup(s.nodes["n1"].Stop)
 	s.wait("n1", "HEALTHY")
-	clade("volume create my-db --size 8MiB --thin")
+	s.expect("n1", "volume create my-db --size 8MiB --thin")
 	env := append(os.Environ(), "PATH="+filepath.Dir(bin)+":"+os.Getenv("PATH"), "CLADE_DIR="+s.work+"/n1",
 		"BACKUP_DIR="+backups, "BACKUP_INCREMENTS=1", "BACKUP_CHAINS=2")
 	shell := func(script string, more ...string) (string, error) {
@@ -40,7 +31,7 @@ func TestScheduledBackups(t *testing.T) {
 	start := regexp.MustCompile(`ExecStart=(.*)`).FindStringSubmatch(readText(t, "package/clade-backup@.service"))[1]
 	start = strings.NewReplacer("/usr/share/clade", "package", "%i", "my-db").Replace(start)
 	snapshots := func(volume string) []string {
-		return regexp.MustCompile(`backup-\d+-\w+`).FindAllString(clade("snapshot list "+volume), -1)
+		return regexp.MustCompile(`backup-\d+-\w+`).FindAllString(s.expect("n1", "snapshot list "+volume), -1)
 	}
 	// backUp checks the counters of the chains and their files, and that only the base remains.
 	backUp := func(want string, succeeds bool, more ...string) {
@@ -56,7 +47,7 @@ func TestScheduledBackups(t *testing.T) {
 	backUp("1/1", true)
 	backUp("1/1 1/2", true)
 	backUp("1/1 1/2 3/3", true)
-	clade("snapshot delete --yes my-db@" + snapshots("my-db")[0])
+	s.expect("n1", "snapshot delete --yes my-db@"+snapshots("my-db")[0])
 	backUp("3/3 4/4", true)
 
 	failing := t.TempDir()

@@ -191,8 +191,7 @@ func running(at string, lines ...string) func(sites) {
 
 func stopping(node string) func(sites) {
 	return func(s sites) {
-		s.nodes[node].Stop()
-		delete(s.nodes, node)
+		s.stop(node)
 	}
 }
 
@@ -212,11 +211,6 @@ func threeNodes(t *testing.T) sites {
 func clusterOf(t *testing.T, setups ...string) sites {
 	s := sites{newScript(t)}
 	s.joins = true
-	t.Cleanup(func() {
-		for _, r := range s.nodes {
-			r.Stop()
-		}
-	})
 	for i, setup := range setups {
 		name := fmt.Sprint("n", i+1)
 		s.expect(name, fmt.Sprintf("%s --node %s --advertise $HOST:%d --disk-size 64MiB", setup, name, 7770+10*i))

@@ -29,11 +29,6 @@ func TestFromOneMachineToThree(t *testing.T) {
 	t.Parallel()
 	s := newScript(t)
 	s.joins = true
-	t.Cleanup(func() {
-		for _, r := range s.nodes {
-			r.Stop()
-		}
-	})
 	does := func(line string, want ...string) string {
 		t.Helper()
 		out := s.run(strings.Fields(line))

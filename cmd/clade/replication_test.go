@@ -31,7 +31,6 @@ func newSites(t *testing.T) sites {
 	s.joins = true
 	for _, name := range []string{"prod", "dr"} {
 		s.start(name)
-		t.Cleanup(s.nodes[name].Stop)
 		s.wait(name, "HEALTHY")
 	}
 	return s

@@ -3,8 +3,6 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -16,12 +14,11 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/spf13/cobra"
 
-	"clade/aoe"
-	"clade/aoe/link"
 	"clade/cluster/daemon"
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/node"
+	"clade/integration/inprocess"
 	"clade/integration/wait"
 )
 
@@ -36,12 +33,12 @@ import (
 //	copy from=x to=y    copies a file
 //	file name=x fill=y  makes a file of 16 MiB that begins with the text
 type script struct {
-	t     *testing.T
-	work  string
-	host  string
-	sw    *link.Switch
-	joins bool // its nodes listen at their addresses, so that others can join
-	nodes map[string]*daemon.Runtime
+	t       *testing.T
+	work    string
+	host    string
+	cluster *inprocess.Cluster
+	joins   bool // its nodes listen at their addresses, so that others can join
+	nodes   map[string]*daemon.Runtime
 }
 
 func TestScripts(t *testing.T) {
@@ -51,11 +48,6 @@ func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/script", func(t *testing.T, path string) {
 		t.Parallel()
 		s := newScript(t)
-		t.Cleanup(func() {
-			for _, r := range s.nodes {
-				r.Stop()
-			}
-		})
 		datadriven.RunTest(t, path, s.step)
 	})
 }
@@ -75,8 +67,7 @@ func (s *script) step(t *testing.T, d *datadriven.TestData) string {
 	case "stop":
 		var dir string
 		d.ScanArgs(t, "dir", &dir)
-		s.nodes[dir].Stop()
-		delete(s.nodes, dir)
+		s.stop(dir)
 	case "wait":
 		var dir, text string
 		d.ScanArgs(t, "dir", &dir)
@@ -162,7 +153,9 @@ func newScript(t *testing.T) *script {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(work) })
-	return &script{t: t, work: work, host: host, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000}), nodes: map[string]*daemon.Runtime{}}
+	cluster := inprocess.New("script", 9000)
+	t.Cleanup(cluster.Stop)
+	return &script{t: t, work: work, host: host, cluster: cluster, nodes: map[string]*daemon.Runtime{}}
 }
 
 // detectedClass matches the class of a new disk in text and in JSON, if that was not named. It
@@ -194,31 +187,24 @@ func (s *script) run(args []string) string {
 
 func (s *script) start(dir string) {
 	s.t.Helper()
-	path := filepath.Join(s.work, dir)
-	cfg, err := config.Load(path)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	if !s.joins {
-		cfg.Listen = "127.0.0.1:0"
-	}
-	// These nodes share a process with other tests, which can delay them for longer than the
-	// default timeouts. Commands would then report failovers that no test has caused.
-	cfg.Timing.Lease, cfg.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
-	l, err := net.Listen("tcp", cfg.Listen)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	port, err := s.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 0, 0, 0, 0, byte(len(s.nodes) + 1)}, Beacons: true})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	r, err := daemon.Start(daemon.Options{Dir: path, Config: cfg, Listener: l, Ports: []link.Port{port}, Log: slog.New(slog.DiscardHandler),
-		Admin: node.OpenAdmin})
+	r, err := s.cluster.Start(filepath.Join(s.work, dir), func(opt *daemon.Options) {
+		if !s.joins {
+			opt.Config.Listen = "127.0.0.1:0"
+		}
+		// These nodes share a process with other tests, which can delay them for longer than the
+		// default timeouts. Commands would then report failovers that no test has caused.
+		opt.Config.Timing.Lease, opt.Config.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
+		opt.Admin = node.OpenAdmin
+	})
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	s.nodes[dir] = r
+}
+
+func (s *script) stop(dir string) {
+	s.nodes[dir].Stop()
+	delete(s.nodes, dir)
 }
 
 func (s *script) wait(dir, text string) {

@@ -10,7 +10,6 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
-	"clade/aoe/link"
 	"clade/cluster/core/wire"
 	"clade/cmd/clade/internal/cli"
 )
@@ -25,13 +24,9 @@ func newOneNode(t *testing.T) *oneNode {
 	n := &oneNode{script: newScript(t)}
 	n.ok(nil, "init --shelf 7 --node n1 --advertise n1.example:7770 --disk "+n.work+"/a --disk-size 4GiB --force")
 	n.start("n1")
-	t.Cleanup(func() { n.nodes["n1"].Stop() })
 	n.wait("n1", "HEALTHY")
-	port, err := n.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 1, 0, 0, 0, 1}})
-	if err == nil {
-		n.san, err = initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port}})
-	}
-	if err != nil {
+	var err error
+	if n.san, err = n.cluster.NewHost(aoe.MAC{2, 1, 0, 0, 0, 1}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(n.san.Close)

@@ -18,7 +18,6 @@ func TestRelativeSizesAddUp(t *testing.T) {
 	do := func(line string) string { return s.run(strings.Fields(line + " --dir $WORK/n1")) }
 	do("init --node n1 --advertise n1.example:7770 --disk $WORK/a --disk-size 128MiB")
 	s.start("n1")
-	t.Cleanup(func() { s.nodes["n1"].Stop() })
 	s.wait("n1", "HEALTHY")
 	if out := do("volume create --slot 1 --size 8MiB --layout 1+0"); !strings.Contains(out, "served by n1") {
 		t.Fatal(out)
@@ -44,7 +43,6 @@ func TestScrubSaysWhatItWaitsFor(t *testing.T) {
 	do := func(line string) string { return s.run(strings.Fields(line + " --dir $WORK/n1")) }
 	do("init --shelf 7 --node n1 --advertise n1.example:7770 --disk $WORK/a,$WORK/b --disk-size 64MiB")
 	s.start("n1")
-	t.Cleanup(func() { s.nodes["n1"].Stop() })
 	s.wait("n1", "HEALTHY")
 	do("volume create --slot 1 --size 8MiB --layout 1+1 --domain disk")
 	do("disk detach 2 --yes")

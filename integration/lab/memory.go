@@ -23,21 +23,24 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/daemon"
 	"clade/cluster/local/config"
-	"clade/cluster/local/diskformat"
 	"clade/cluster/setup"
+	"clade/integration/inprocess"
 )
 
 // Memory is a cluster in this very process: nodes as goroutines, the SAN as a switch in memory, the cluster network as TCP on
 // the loopback address. It needs no privileges. Its faults are weaker than a lab's: a killed node is one whose goroutines
 // end at once, without a word and without proof; a stopped one is a node whose core stands still.
 type Memory struct {
-	spec   Spec
-	fabric *link.Switch
-	log    io.WriteCloser
-	nodes  []*memoryNode
-	mu     sync.Mutex // guards the nodes' fields
-	macs   byte
+	spec    Spec
+	cluster *inprocess.Cluster
+	log     io.WriteCloser
+	nodes   []*memoryNode
+	mu      sync.Mutex // guards the nodes' fields
+	macs    byte
 }
+
+// queueFrames is how many received frames each port holds.
+const queueFrames = 4096
 
 type memoryNode struct {
 	name, dir, addr string
@@ -96,7 +99,12 @@ func NewMemory(ctx context.Context, spec Spec) (*Memory, error) {
 	if err := os.MkdirAll(spec.Dir, 0o755); err != nil {
 		return nil, fmt.Errorf("lab: %w", err)
 	}
-	m := &Memory{spec: spec, fabric: link.NewSwitch(link.SwitchConfig{MTU: spec.MTU})}
+	m := &Memory{spec: spec, cluster: inprocess.New(spec.Name, spec.MTU)}
+	m.cluster.Shelf, m.cluster.SectorCount, m.cluster.Ports = spec.Shelf, 0, nil
+	for p := range spec.SANPaths {
+		m.cluster.Ports = append(m.cluster.Ports, link.SwitchPortConfig{Name: sanNIC(p), Beacons: true,
+			QueueFrames: queueFrames, Filter: &link.Filter{Shelf: spec.Shelf, Announcements: true}})
+	}
 	err := m.make(ctx)
 	if err == nil {
 		return m, nil
@@ -144,23 +152,16 @@ func (m *Memory) addNode(ctx context.Context, name string, witness bool) error {
 	}
 	n := &memoryNode{name: name, addr: addr, dir: filepath.Join(m.spec.Dir, name), gate: newGate()}
 	n.cfg = config.Config{Node: name, Listen: addr, Advertise: addr}
-	var disks []string
+	opt := setup.JoinOptions{Dir: n.dir, Witness: witness, Config: n.cfg, DiskBytes: m.spec.diskBytes()}
 	for d := 0; d < m.spec.Disks && !witness; d++ {
-		path := filepath.Join(m.spec.Dir, fmt.Sprintf("%s-disk%d", name, d+1))
-		if err := diskformat.MakeFile(path, m.spec.diskBytes()); err != nil {
-			return fmt.Errorf("lab: %s: %w", name, err)
-		}
-		disks = append(disks, path)
+		opt.Disks = append(opt.Disks, filepath.Join(m.spec.Dir, fmt.Sprintf("%s-disk%d", name, d+1)))
 	}
-	mtus := slices.Repeat([]int{m.spec.MTU}, m.spec.SANPaths)
+	if len(m.nodes) > 0 {
+		opt.Addr = m.nodes[0].addr
+	}
 	ctx, cancel := context.WithTimeout(ctx, commandMax)
 	defer cancel()
-	if len(m.nodes) == 0 {
-		_, err = setup.Init(setup.InitOptions{Dir: n.dir, Cluster: m.spec.Name, Shelf: m.spec.Shelf, Config: n.cfg, Disks: disks, MTUs: mtus})
-	} else {
-		_, err = setup.Join(ctx, setup.JoinOptions{Dir: n.dir, Addr: m.nodes[0].addr, Witness: witness, Config: n.cfg, Disks: disks, MTUs: mtus})
-	}
-	if err != nil {
+	if err := m.cluster.Prepare(ctx, opt); err != nil {
 		return fmt.Errorf("lab: %s: %w", name, err)
 	}
 	m.nodes = append(m.nodes, n)
@@ -173,13 +174,10 @@ func (m *Memory) addNode(ctx context.Context, name string, witness bool) error {
 }
 
 // port adds a port of the switch with a MAC of its own.
-func (m *Memory) port(name string, node bool) (*link.SwitchPort, error) {
+func (m *Memory) port(name string) (*link.SwitchPort, error) {
 	m.macs++
-	cfg := link.SwitchPortConfig{Name: name, MAC: aoe.MAC{0x02, 0xc1, 0xad, 0xe0, 0, m.macs}, Beacons: node, QueueFrames: 4096}
-	if node {
-		cfg.Filter = &link.Filter{Shelf: m.spec.Shelf, Announcements: true}
-	}
-	return m.fabric.NewPort(cfg)
+	mac := aoe.MAC{0x02, 0xc1, 0xad, 0xe0, 0, m.macs}
+	return m.cluster.NewPort(link.SwitchPortConfig{Name: name, MAC: mac, QueueFrames: queueFrames})
 }
 
 func (m *Memory) start(n *memoryNode) error {
@@ -188,17 +186,14 @@ func (m *Memory) start(n *memoryNode) error {
 	if n.running != nil {
 		return fmt.Errorf("lab: %s runs already", n.name)
 	}
-	log := slog.New(slog.NewTextHandler(m.log, nil))
-	opt := daemon.Options{Dir: n.dir, Config: n.cfg, Log: log, Admin: admin.Serve(admin.Options{Dir: n.dir, Config: n.cfg, Log: log})}
-	n.slow(&opt)
-	for p := range m.spec.SANPaths {
-		port, err := m.port(fmt.Sprintf("%s-%s", n.name, sanNIC(p)), true)
-		if err != nil {
-			return fmt.Errorf("lab: %s: %w", n.name, err)
+	r, err := m.cluster.Start(n.dir, func(opt *daemon.Options) {
+		opt.Config, opt.Log = n.cfg, slog.New(slog.NewTextHandler(m.log, nil))
+		opt.Admin = admin.Serve(admin.Options{Dir: n.dir, Config: n.cfg, Log: opt.Log})
+		n.slow(opt)
+		for p, port := range opt.Ports {
+			opt.Ports[p] = &gatedPort{port, n.gate}
 		}
-		opt.Ports = append(opt.Ports, &gatedPort{port, n.gate})
-	}
-	r, err := daemon.Start(opt)
+	})
 	if err != nil {
 		return fmt.Errorf("lab: %s: %w", n.name, err)
 	}
@@ -326,7 +321,7 @@ func (m *Memory) OpenHost() (*Host, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p := range m.spec.SANPaths {
-		port, err := m.port("ini-"+sanNIC(p), false)
+		port, err := m.port("ini-" + sanNIC(p))
 		if err != nil {
 			return nil, errors.Join(err, h.closePorts())
 		}
@@ -362,5 +357,5 @@ func (m *Memory) Down() error {
 func (m *Memory) OpenPort() (link.Port, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.port("port", false)
+	return m.port("port")
 }
