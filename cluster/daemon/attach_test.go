@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"errors"
 	"io"
 	"log/slog"
@@ -58,8 +57,7 @@ func copyFile(t *testing.T, to, from string) {
 
 func TestANodeStartsWithoutTheDisksThatItMustNotUseAndSaysWhy(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	dir := n.lab.t.TempDir()
 	paths := map[string]string{}
@@ -140,8 +138,7 @@ func TestANodeStartsWithoutTheDisksThatItMustNotUseAndSaysWhy(t *testing.T) {
 
 func TestACopyOfADiskThatIsInUseIsRefused(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	clone := filepath.Join(n.dir, "clone")
 	copyFile(t, clone, filepath.Join(n.dir, "disk"))
@@ -158,14 +155,11 @@ func TestACopyOfADiskThatIsInUseIsRefused(t *testing.T) {
 // restartedWithoutDisk returns a cluster's only node, whose disk has moved from path to path.away.
 func restartedWithoutDisk(t *testing.T) (n *labNode, path string) {
 	t.Helper()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n = l.nodes[0]
 	path = filepath.Join(n.dir, "disk")
 	n.kill()
-	if err := os.Rename(path, path+".away"); err != nil {
-		t.Fatal(err)
-	}
+	rename(t, path, path+".away")
 	n.start()
 	return n, path
 }
@@ -174,9 +168,7 @@ func TestADiskThatComesBackIsUsedAgain(t *testing.T) {
 	t.Parallel()
 	n, path := restartedWithoutDisk(t)
 	n.until("the disk is missed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "absent" && s.Health != "healthy" })
-	if err := os.Rename(path+".away", path); err != nil {
-		t.Fatal(err)
-	}
+	rename(t, path+".away", path)
 	n.until("the disk is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 }
 
@@ -207,9 +199,7 @@ func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	c := l.open(1)
 	data := pattern(1<<20, 11)
-	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 0)
 	path := filepath.Join(n.dir, "disk")
 	n.kill()
 	shrunk.Store(true)
@@ -226,10 +216,8 @@ func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 			t.Fatalf("adding it anew, forced %t: %v", q.Force, err)
 		}
 	}
-	tryNow, tried := func(r *Runtime) { r.disks.Forward(time.Minute) }, tries.Load()
-	if err := n.r.inspect(t.Context(), tryNow); err != nil {
-		t.Fatal(err)
-	}
+	tried := tries.Load()
+	n.forward(time.Minute)
 	n.until("it is refused again", func(s *report.LocalStatus) bool {
 		if d := localDisk(s, path); d.Err == "" || d.Do == "" {
 			t.Fatalf("while it is tried again nothing is said of it: %+v", d)
@@ -237,44 +225,32 @@ func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 		return localDisk(s, path).State == "refused" && tries.Load() > tried
 	})
 	shrunk.Store(false)
-	if err := n.r.inspect(t.Context(), tryNow); err != nil {
-		t.Fatal(err)
-	}
+	n.forward(time.Minute)
 	n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("what it held: %v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(c, data, 0)
 }
 
-// newDetached returns a node alone that has let go of its disk, where that is, and what proposes commands.
-func newDetached(t *testing.T) (n *labNode, path string, propose func(membership.Body)) {
+// newDetached returns a cluster's only node, and the path of the disk that it has released.
+func newDetached(t *testing.T) (n *labNode, path string) {
 	t.Helper()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n = l.nodes[0]
 	path = filepath.Join(n.dir, "disk")
-	propose = func(b membership.Body) {
-		t.Helper()
-		if _, err := n.r.proposeCommand(t.Context(), b); err != nil {
-			t.Fatal(err)
-		}
-	}
-	propose(&membership.DiskSetState{Disk: 1, Gen: 1, State: membership.DiskDetached})
+	n.propose(&membership.DiskSetState{Disk: 1, Gen: 1, State: membership.DiskDetached})
 	n.until("the disk is let go of", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "refused" })
-	return n, path, propose
+	return n, path
 }
 
 // TestADiskOfTheClusterIsAddedAnewOnceItIsRemoved: while it is a member, number and disk belong together.
 func TestADiskOfTheClusterIsAddedAnewOnceItIsRemoved(t *testing.T) {
-	n, path, propose := newDetached(t)
+	n, path := newDetached(t)
 	add := func() (diskformat.Added, error) {
 		return n.r.disks.Add(n.lab.within(patience), disks.AddRequest{Path: path, Force: true})
 	}
 	if _, err := add(); err == nil || !strings.Contains(err.Error(), "clade disk remove 1") {
 		t.Fatalf("a member was formatted: %v", err)
 	}
-	propose(&membership.DiskRemove{Disk: 1})
+	n.propose(&membership.DiskRemove{Disk: 1})
 	if reply, err := add(); err != nil || reply.Disk != 2 {
 		t.Fatalf("%+v, %v", reply, err)
 	}
@@ -283,8 +259,7 @@ func TestADiskOfTheClusterIsAddedAnewOnceItIsRemoved(t *testing.T) {
 
 func TestADiskIsAddedToARunningNodeAndKnownAfterARestart(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "second")
 	reply, err := n.r.disks.Add(t.Context(), disks.AddRequest{Path: path, SizeBytes: 64 << 20})
@@ -300,8 +275,8 @@ func TestADiskIsAddedToARunningNodeAndKnownAfterARestart(t *testing.T) {
 }
 
 func TestADetachedDiskIsLetGoOfAndUsedAgainWhenAttached(t *testing.T) {
-	n, path, propose := newDetached(t)
-	propose(&membership.DiskAttach{Disk: 1, Node: 1, Gen: 1})
+	n, path := newDetached(t)
+	n.propose(&membership.DiskAttach{Disk: 1, Node: 1, Gen: 1})
 	s := n.until("the disk is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 	if s.AttachGens[1] != 2 {
 		t.Fatalf("attach generation %d, want 2", s.AttachGens[1])
@@ -322,8 +297,7 @@ func (d *gated) Close() error {
 // TestADetachedDiskIsAttachedBeforeItsDeviceIsClosed: its own node must not take the lock for somebody else's.
 func TestADetachedDiskIsAttachedBeforeItsDeviceIsClosed(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n, gate := l.nodes[0], make(chan struct{})
 	open := sync.OnceFunc(func() { close(gate) })
 	defer open()
@@ -363,14 +337,12 @@ func TestAStoppedNodeHasNoDiskOpen(t *testing.T) {
 		n.r.begin()
 	}
 	// Each turn of the core looks into the inbox twice: what comes after that is left when it ends there.
-	if err := n.r.inspect(t.Context(), func(r *Runtime) {
+	n.inspect(func(r *Runtime) {
 		go func() { _ = r.inbox.Do(t.Context(), last) }()
 		for !r.inbox.Waiting() {
 			time.Sleep(time.Millisecond)
 		}
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	<-n.r.Done()
 	n.kill()
 	dev, err := device.OpenFile(path)
@@ -386,29 +358,15 @@ func TestAStoppedNodeHasNoDiskOpen(t *testing.T) {
 func TestADiskThatKnowsMoreThanItsNodeIsUsedWhenTheNodeHasHeardOfIt(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "disk")
 	n.kill()
-	dev, err := device.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ident, err := store.ReadIdentity(dev)
-	if err == nil {
-		ident.AttachGen++
-		err = store.SetIdentity(dev, ident)
-	}
-	if err = errors.Join(err, dev.Close()); err != nil {
-		t.Fatal(err)
-	}
+	l.editIdentity(path, func(id *store.Identity) { id.AttachGen++ })
 	n.start()
 	n.until("the disk is refused", func(s *report.LocalStatus) bool { return strings.Contains(localDisk(s, path).Err, "generation 2") })
 	for _, c := range []membership.Body{&membership.DiskSetState{Disk: 1, Gen: 1, State: membership.DiskDetached}, &membership.DiskAttach{Disk: 1, Node: 1, Gen: 1}} {
-		if _, err := n.r.proposeCommand(t.Context(), c); err != nil {
-			t.Fatal(err)
-		}
+		n.propose(c)
 	}
 	n.until("the disk is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
 }
@@ -426,24 +384,18 @@ func TestADiskThatCannotBeReadForAMoment(t *testing.T) {
 	n.until("it is used", func(s *report.LocalStatus) bool {
 		return localDisk(s, path).State == "open" && volumeIn(s, 1).Health == "healthy"
 	})
-	got := make([]byte, len(data))
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("%v, equal %v", err, bytes.Equal(got, data))
-	}
+	l.expectData(l.open(1), data, 0)
 }
 
 // newLoose returns a node that is being started anew while the journal of its disk, with the only copy of a volume that begins with data,
 // cannot be read: a cable is loose.
 func newLoose(t *testing.T) (n *labNode, path string, data []byte, loose *atomic.Bool) {
 	t.Helper()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n, data, loose = l.nodes[0], pattern(64<<10, 5), new(atomic.Bool)
 	path = filepath.Join(n.dir, "disk")
-	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), data, 0)
 	n.kill()
 	loose.Store(true)
 	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
@@ -475,8 +427,7 @@ func (d *slowRecovery) ReadAt(p []byte, off int64) (int, error) {
 // A disk that was recovering when its node stopped is closed once: the second time would be an error.
 func TestANodeStopsWhileADiskRecovers(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n, gate := l.nodes[0], make(chan struct{})
 	n.kill()
 	var log logged
@@ -498,43 +449,21 @@ func TestANodeStopsWhileADiskRecovers(t *testing.T) {
 // A cluster was founded anew and lost again, when it had only told one disk. That was missing at the next founding, so nobody knows the name on it.
 func TestADiskOfALostFoundingIsAttachedByName(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	want := pattern(4096, 1)
-	if err := l.open(1).WriteAt(l.within(patience), want, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), want, 0)
 	l.stopAll()
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "disk")
-	dev, err := device.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	x, err := store.ReadIdentity(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
-	x.Cluster, x.AttachGen = [16]byte{9}, 99
-	if err := store.SetIdentity(dev, x); err != nil {
-		t.Fatal(err)
-	}
-	if err := dev.Close(); err != nil {
-		t.Fatal(err)
-	}
+	l.editIdentity(path, func(id *store.Identity) { id.Cluster, id.AttachGen = [16]byte{9}, 99 })
 	n.start()
 	n.until("the disk is refused, and status says how to use it", func(s *report.LocalStatus) bool {
 		d := localDisk(s, path)
 		return d.State == "refused" && strings.Contains(d.Do, "clade disk attach 1 "+path)
 	})
-	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: path, Attach: 1}); err != nil {
-		t.Fatal(err)
-	}
-	got := make([]byte, len(want))
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("its data are not served: %v", err)
-	}
+	n.useDisk(disks.AddRequest{Path: path, Attach: 1})
+	l.expectData(l.open(1), want, 0)
 	id := n.r.Identity()
 	l.stopAll()
 	if x := n.diskIdentity(); x.Cluster != [16]byte(id.Cluster) {

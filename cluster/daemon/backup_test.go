@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 	"clade/raid"
@@ -32,18 +31,13 @@ func (n *labNode) backUp() (restore func()) {
 // disks tell them.
 func TestDirectoriesFromABackupCatchUpFromTheirDisks(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.stopAll()
 	first, second := l.nodes[0].backUp(), l.nodes[1].backUp()
-	for _, n := range l.nodes {
-		n.start()
-	}
+	l.startAll()
 	l.withDisks(3)
 	l.create(1, layout21, 8<<20)
-	for _, n := range l.nodes {
-		n.copied()
-	}
+	l.awaitBackups()
 	l.stopAll()
 	first()
 	second()
@@ -57,8 +51,7 @@ func TestDirectoriesFromABackupCatchUpFromTheirDisks(t *testing.T) {
 // A directory from before the cluster was founded anew is refused, and says what to do.
 func TestADirectoryFromBeforeARecoveryIsRefused(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	n.copied()
 	l.stopAll()
@@ -77,15 +70,8 @@ func TestADirectoryFromBeforeARecoveryIsRefused(t *testing.T) {
 	l.withDisks(1)
 	n.copied()
 	l.stopAll()
-	cfg, err := config.Load(old)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := Start(Options{Dir: old, Config: cfg, Listener: l.listen("127.0.0.1:0")})
-	if r != nil {
-		r.Stop()
-	}
 	var refused *refusal.Error
+	err := l.tryStart(old)
 	if !errors.As(err, &refused) {
 		t.Errorf("%v", err)
 	}
@@ -94,8 +80,7 @@ func TestADirectoryFromBeforeARecoveryIsRefused(t *testing.T) {
 // A node whose log is damaged does not start, and says how to go on: the only node of a cluster founds it anew from its disks.
 func TestADamagedLog(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n := l.nodes[0]
 	n.copied()
@@ -108,15 +93,8 @@ func TestADamagedLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := config.Load(n.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := Start(Options{Dir: n.dir, Config: cfg, Listener: l.listen("127.0.0.1:0")})
-	if r != nil {
-		r.Stop()
-	}
 	var refused *refusal.Error
+	err = l.tryStart(n.dir)
 	if !errors.As(err, &refused) || refused.Next != "its disks have a metadata backup: clade recover" {
 		t.Errorf("%v", err)
 	}

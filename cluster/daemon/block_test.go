@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 )
@@ -13,8 +12,7 @@ import (
 // TestABlockedNodeIsCutOff: a stolen machine has the node's key, which proves nothing once the cluster knows the node by another one.
 func TestABlockedNodeIsCutOff(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	block := func(key membership.PublicKey) string {
 		c := &membership.NodeKey{Node: 3, Public: key}
 		body, err := json.Marshal(c)
@@ -33,19 +31,5 @@ func TestABlockedNodeIsCutOff(t *testing.T) {
 	if refused := block(membership.PublicKey{1, 2, 3}); refused != "" {
 		t.Fatal(refused)
 	}
-	for _, n := range l.nodes[:2] {
-		n.until("no connection to it", func(*report.LocalStatus) bool {
-			there := true
-			_ = n.r.inspect(t.Context(), func(r *Runtime) { there = r.peers.conns[3] != nil })
-			return !there
-		})
-	}
-	l.nodes[2].until("it knows why", func(s *report.LocalStatus) bool {
-		for _, p := range s.Problems {
-			if strings.Contains(p.What, "another key") {
-				return true
-			}
-		}
-		return false
-	})
+	l.awaitLastCutOff("another key")
 }

@@ -52,8 +52,7 @@ func (m *mount) open(s *report.LocalStatus) bool {
 // TestAnIdleMountIsKnownWhenAllNodesHaveRestarted, also to the node whose file is damaged. When its volume was deleted, it does not write into the next one.
 func TestAnIdleMountIsKnownWhenAllNodesHaveRestarted(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
 	host := l.mount()
 	l.nodes[0].until("the host has it open", func(s *report.LocalStatus) bool {
@@ -65,9 +64,7 @@ func TestAnIdleMountIsKnownWhenAllNodesHaveRestarted(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(l.nodes[0].dir, datadir.ClientsFile), []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		for _, n := range l.nodes {
-			n.start()
-		}
+		l.startAll()
 		l.withDisks(3)
 	}
 	for _, n := range l.nodes {

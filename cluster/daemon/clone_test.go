@@ -14,22 +14,15 @@ import (
 // A clone changes its layout, survives the loss of all metadata, and then outlives its parent.
 func TestACloneThroughALayoutChangeAndARecovery(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
 	n, image := l.nodes[0], pattern(1<<20, 1)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	ask := func(slot membership.Slot, kind string, q *wire.SnapshotRequest) {
 		t.Helper()
 		vol := volumeIn(n.status(), slot).ID
 		reply, err := n.r.Command(l.within(patience), wire.AdminRequest{Kind: kind, Vol: vol, Snapshot: q})
-		must(err)
-		must(reply.Failure())
+		l.must(err)
+		l.must(reply.Failure())
 	}
 	until := func(what string, so func(*report.VolumeStatus) bool) {
 		t.Helper()
@@ -39,17 +32,17 @@ func TestACloneThroughALayoutChangeAndARecovery(t *testing.T) {
 		})
 	}
 	parent := l.open(1)
-	must(parent.WriteAt(l.within(patience), image, 0))
+	l.must(parent.WriteAt(l.within(patience), image, 0))
 	ask(1, "snapshot", &wire.SnapshotRequest{Op: wire.SnapshotClone,
 		Clone: &wire.CloneRequest{Volume: membership.Create{Slot: 2, Name: "clone"}}})
-	must(parent.WriteAt(l.within(patience), pattern(1<<20, 2), 0))
+	l.must(parent.WriteAt(l.within(patience), pattern(1<<20, 2), 0))
 	clone, own := l.open(2), pattern(64<<10, 3)
-	must(clone.WriteAt(l.within(patience), own, 512))
+	l.must(clone.WriteAt(l.within(patience), own, 512))
 	want := slices.Concat(image[:512], own, image[512+len(own):])
 	check := func(when string) {
 		t.Helper()
 		got := make([]byte, len(want))
-		if must(clone.ReadAt(l.within(patience), got, 0)); !bytes.Equal(got, want) {
+		if l.must(clone.ReadAt(l.within(patience), got, 0)); !bytes.Equal(got, want) {
 			t.Fatalf("the clone has wrong data %s", when)
 		}
 	}
@@ -57,17 +50,13 @@ func TestACloneThroughALayoutChangeAndARecovery(t *testing.T) {
 	mirror := raid.Layout{K: 1, M: 1, UnitBytes: layout21.UnitBytes}
 	_, err := n.r.proposeCommand(l.within(patience),
 		&membership.VolumeMove{Vol: volumeIn(n.status(), 2).ID, Layout: mirror})
-	must(err)
+	l.must(err)
 	until("it has its new layout", func(v *report.VolumeStatus) bool { return v.Layout == "1+1" && v.NextLayout == "" })
 	check("after its layout has changed")
 
-	for _, x := range l.nodes {
-		x.copied()
-	}
+	l.awaitBackups()
 	l.stopAll()
-	for _, x := range l.nodes {
-		x.loses()
-	}
+	l.loseDirectories()
 	for _, v := range l.recoverAll(l.nodes[2]).Volumes {
 		if v.Loss != membership.LossNone || v.Parent != "" {
 			t.Errorf("%+v", v)

@@ -237,8 +237,7 @@ func (n *labNode) voters() int {
 
 func TestThreeNodesFormAClusterAndSurviveTheLossOfOne(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	term := l.nodes[0].status().Nodes[2].Term
 	l.nodes[2].kill()
 	l.nodes[0].until("node 3 is down", func(s *report.LocalStatus) bool {
@@ -253,8 +252,7 @@ func TestThreeNodesFormAClusterAndSurviveTheLossOfOne(t *testing.T) {
 
 func TestAKilledLeaderIsReplacedAndItsSuccessorKeepsTheClusterGoing(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	lead := l.nodes[0].until("a leader", func(s *report.LocalStatus) bool { return s.Leader != 0 }).Leader
 	l.nodes[lead-1].kill()
 	rest := l.nodes[lead%3]
@@ -265,8 +263,7 @@ func TestAKilledLeaderIsReplacedAndItsSuccessorKeepsTheClusterGoing(t *testing.T
 
 func TestJoinSaysWhyItIsRefused(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 0)
-	l.allUp()
+	l := readyLab(t, 1, 0)
 	free, silent := need.Port(t, "127.0.0.1"), need.Port(t, "127.0.0.1")
 	for _, test := range []struct {
 		name string
@@ -297,12 +294,8 @@ func TestJoinSaysWhyItIsRefused(t *testing.T) {
 func TestASecondProcessOnTheSameDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, 0)
-	cfg, err := config.Load(l.nodes[0].dir)
-	if err != nil {
-		t.Fatal(err)
-	}
 	var refused *refusal.Error
-	if _, err := Start(Options{Dir: l.nodes[0].dir, Config: cfg, Listener: l.listen("127.0.0.1:0")}); !errors.As(err, &refused) {
+	if err := l.tryStart(l.nodes[0].dir); !errors.As(err, &refused) {
 		t.Fatalf("a second process: %v; want a refusal", err)
 	}
 }
@@ -310,26 +303,21 @@ func TestASecondProcessOnTheSameDirectoryIsRefused(t *testing.T) {
 // TestARemovedNodeIsToldSo: one that runs applies its own removal, one that was down learns of it from those that refuse it.
 func TestARemovedNodeIsToldSo(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 4, 0)
-	l.allUp()
+	l := readyLab(t, 4, 0)
 	running, down := l.nodes[2], l.nodes[3]
 	removed := func(s *report.LocalStatus) bool {
 		return len(s.Problems) > 0 && strings.Contains(s.Problems[0].What, "removed from the cluster") && strings.Contains(s.Problems[0].Do, "clade join")
 	}
 	down.kill()
 	for _, id := range []raid.NodeID{4, 3} {
-		if _, err := l.nodes[0].r.proposeCommand(t.Context(), &membership.NodeLeave{Node: id}); err != nil {
-			t.Fatal(err)
-		}
+		l.nodes[0].propose(&membership.NodeLeave{Node: id})
 		l.nodes[0].until("it is out", func(s *report.LocalStatus) bool {
 			return !slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.ID == id })
 		})
 	}
 	running.until("it has applied its own removal, and says so", func(s *report.LocalStatus) bool {
 		knows := false
-		if err := running.r.inspect(t.Context(), func(r *Runtime) { knows = r.node.Removed() != nil }); err != nil {
-			t.Fatal(err)
-		}
+		running.inspect(func(r *Runtime) { knows = r.node.Removed() != nil })
 		return knows && removed(s)
 	})
 	_, err := setup.Join(l.within(patience), setup.JoinOptions{Dir: t.TempDir(), Addr: running.r.Addr(), Config: config.Config{Node: "late", Listen: "127.0.0.1:1"}})
@@ -352,8 +340,7 @@ func TestARemovedNodeIsToldSo(t *testing.T) {
 // TestNoNodeIsRemovedThatTheQuorumNeeds: the one that is lost goes first.
 func TestNoNodeIsRemovedThatTheQuorumNeeds(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	l.nodes[2].kill()
 	l.nodes[0].until("it is down, and the other one up", func(s *report.LocalStatus) bool { return s.Nodes[2].State == "down" && s.Nodes[1].State == "up" })
 	leaves := func(id raid.NodeID) error {
@@ -374,8 +361,7 @@ func TestNoNodeIsRemovedThatTheQuorumNeeds(t *testing.T) {
 // TestNothingInTheStatusIsNull: scripts go through its lists without asking whether there are any.
 func TestNothingInTheStatusIsNull(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	n := l.nodes[0]
 	all := []*report.LocalStatus{n.until("all is well", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })}
@@ -405,8 +391,7 @@ func TestNothingInTheStatusIsNull(t *testing.T) {
 func TestAProblemThatComesBackIsNew(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	n := l.nodes[0]
 	down := func(s *report.LocalStatus) bool { return s.Nodes[2].State == "down" }
 	age := func(s *report.LocalStatus) time.Duration {

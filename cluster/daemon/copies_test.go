@@ -18,21 +18,16 @@ import (
 func (n *labNode) copied() {
 	n.lab.t.Helper()
 	index := uint64(0)
-	if err := n.r.inspect(n.lab.t.Context(), func(r *Runtime) { index = r.node.Group().Applied() }); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	n.inspect(func(r *Runtime) { index = r.node.Group().Applied() })
 	n.until("its disks have copies of the control state", func(*report.LocalStatus) bool { return n.r.copies.durable.Load() >= index })
 }
 
 // Nobody asks for it: each disk has a copy of the control state soon after that has changed, with what its node needs to be set up as it was.
 func TestEachDiskHasTheControlState(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
-	for _, n := range l.nodes {
-		n.copied()
-	}
+	l.awaitBackups()
 	want := l.nodes[0].r.Identity().Cluster
 	l.stopAll()
 	for _, n := range l.nodes {
@@ -62,18 +57,13 @@ func TestEachDiskHasTheControlState(t *testing.T) {
 
 // TestADecisionIsOnDisksWhenItIsTold: of three disks one may fail, so two know of a config string when its setting is answered.
 func TestADecisionIsOnDisksWhenItIsTold(t *testing.T) {
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
-	for _, n := range l.nodes {
-		n.copied()
-	}
+	l.awaitBackups()
 	for i := range 20 {
 		// The owner waits for disks whose nodes it hears, unless they took too long lately.
 		owner, began, before, waits := l.owner(1), time.Now(), uint64(0), false
-		if err := owner.r.inspect(t.Context(), func(r *Runtime) { before, waits = r.node.Group().Applied(), !r.node.CopiesLate() }); err != nil {
-			t.Fatal(err)
-		}
+		owner.inspect(func(r *Runtime) { before, waits = r.node.Group().Applied(), !r.node.CopiesLate() })
 		for _, x := range owner.status().Nodes {
 			waits = waits && (x.ID == owner.r.id.Node || x.HeardNs >= 0 && x.HeardNs < report.NodeDownNs/2)
 		}
@@ -82,9 +72,7 @@ func TestADecisionIsOnDisksWhenItIsTold(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !waits || time.Since(began) > time.Duration(report.NodeDownNs/2) { // a busy machine: the answer may have left without copies
-			for _, n := range l.nodes {
-				n.copied()
-			}
+			l.awaitBackups()
 			continue
 		}
 		know := 0

@@ -28,13 +28,6 @@ func (n *labNode) addDisk(name string, replace raid.DiskID) (path string, d raid
 	return path, raid.DiskID(reply.Disk)
 }
 
-func (n *labNode) removeDisk(d raid.DiskID) {
-	n.lab.t.Helper()
-	if _, err := n.r.proposeCommand(n.lab.within(patience), &membership.DiskRemove{Disk: d}); err != nil {
-		n.lab.t.Fatal(err)
-	}
-}
-
 // listed returns the paths that a node will look for when it starts again.
 func (n *labNode) listed() (paths []string) {
 	n.lab.t.Helper()
@@ -61,19 +54,18 @@ func (n *labNode) usesJust(paths ...string) {
 func TestAPathIsForgottenWhenTheClusterHasLetGoOfItsDisk(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	n, other := l.nodes[2], l.nodes[0]
 	first := filepath.Join(n.dir, "disk")
 
 	_, d := n.addDisk("removed", 0)
-	n.removeDisk(d)
+	n.propose(&membership.DiskRemove{Disk: d})
 	n.usesJust(first)
 
 	for _, there := range []bool{true, false} {
 		path, d := n.addDisk("removed-while-down", 0)
 		n.kill()
-		other.removeDisk(d)
+		other.propose(&membership.DiskRemove{Disk: d})
 		if !there {
 			if err := os.Remove(path); err != nil {
 				t.Fatal(err)
@@ -116,16 +108,13 @@ func TestAPathIsForgottenWhenTheClusterHasLetGoOfItsDisk(t *testing.T) {
 // TestNoPathIsForgottenWhileADiskIsMissing: it may turn up under that one.
 func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	n := l.nodes[2]
 	first := filepath.Join(n.dir, "disk")
 	second, d := n.addDisk("second", 0)
 	n.kill()
-	l.nodes[0].removeDisk(d)
-	if err := os.Rename(first, first+".away"); err != nil {
-		t.Fatal(err)
-	}
+	l.nodes[0].propose(&membership.DiskRemove{Disk: d})
+	rename(t, first, first+".away")
 	n.start()
 	s := n.until("the disk is missed", func(s *report.LocalStatus) bool {
 		return s.LeaseValid && localDisk(s, first).State == "absent" && len(s.Disks) == 3
@@ -136,9 +125,7 @@ func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
 	if err := os.Remove(second); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Rename(first+".away", second); err != nil {
-		t.Fatal(err)
-	}
+	rename(t, first+".away", second)
 	n.kill()
 	n.start()
 	n.until("the disk is found under the other name", func(s *report.LocalStatus) bool { return localDisk(s, second).State == "open" })
@@ -147,8 +134,7 @@ func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
 // TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand, and it is said where.
 func TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	path, d := n.addDisk("second", 0)
 	n.kill()
@@ -162,7 +148,7 @@ func TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand(t *testing.T) {
 	}
 	n.start()
 	l.withDisks(2)
-	n.removeDisk(d)
+	n.propose(&membership.DiskRemove{Disk: d})
 	n.until("it is said where to take the path out", func(s *report.LocalStatus) bool {
 		return strings.Contains(localDisk(s, path).Do, filepath.Join(n.dir, datadir.ConfigFile))
 	})
@@ -179,8 +165,7 @@ func TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand(t *testing.T) {
 func TestADiskIsMovedToAnotherNode(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	from, to := l.nodes[2], l.nodes[1]
 	for _, down := range []bool{false, true} {
 		old, d := from.addDisk("moves", 0)
@@ -197,14 +182,10 @@ func TestADiskIsMovedToAnotherNode(t *testing.T) {
 			if err := attach(); err == nil || !strings.Contains(err.Error(), "disk 3 of this cluster") {
 				t.Fatalf("another disk was attached: %v", err)
 			}
-			if _, err := from.r.proposeCommand(l.within(patience), &membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached}); err != nil {
-				t.Fatal(err)
-			}
+			from.propose(&membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached})
 			from.until("it is let go of", func(s *report.LocalStatus) bool { return localDisk(s, old).State == "refused" })
 		}
-		if err := os.Rename(old, path); err != nil {
-			t.Fatal(err)
-		}
+		rename(t, old, path)
 		to.until("it may be attached", func(*report.LocalStatus) bool { return attach() == nil })
 		if down {
 			from.start()

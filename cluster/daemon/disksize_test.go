@@ -12,8 +12,7 @@ import (
 
 func TestStatusReportsAnEnlargedDisk(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 2, 2)
-	l.withDisks(2)
+	l := readyLab(t, 2, 2)
 	path := filepath.Join(l.nodes[1].dir, "disk")
 	info, err := os.Stat(path)
 	if err == nil {
@@ -34,8 +33,7 @@ func TestStatusReportsAnEnlargedDisk(t *testing.T) {
 
 func TestADiskKeepsItsPathInStatus(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	path := filepath.Join(t.TempDir(), "Speicher Süd, Platte ä")
 	err := os.WriteFile(path, nil, 0o600)
 	if err == nil {

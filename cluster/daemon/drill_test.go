@@ -3,7 +3,6 @@ package daemon
 import (
 	"bytes"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -19,8 +18,7 @@ import (
 // volume was not served meanwhile. The disk is refused until it was served without; then the disk is filled anew.
 func TestADrillChangesNothingAtHome(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 2)
-	l.withDisks(2)
+	l := readyLab(t, 3, 2)
 	l.create(1, raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, 8<<20)
 	ours, theirs := pattern(1<<20, 1), pattern(1<<20, 2)
 	if err := l.open(1).WriteAt(l.within(20*time.Second), ours, 0); err != nil {
@@ -33,9 +31,7 @@ func TestADrillChangesNothingAtHome(t *testing.T) {
 	away := newLab(t, 0, 0)
 	away.nodes = []*labNode{{lab: away, dir: t.TempDir(), addr: n.addr}}
 	path := filepath.Join(away.nodes[0].dir, "disk")
-	if err := os.Rename(filepath.Join(n.dir, "disk"), path); err != nil {
-		t.Fatal(err)
-	}
+	rename(t, filepath.Join(n.dir, "disk"), path)
 	away.recoverAll(away.nodes[0])
 	if err := away.open(1).WriteAt(l.within(30*time.Second), theirs, 0); err != nil {
 		t.Fatal(err)

@@ -28,8 +28,7 @@ func fakeSmartctl(t *testing.T, script string) {
 
 func TestAFailingDriveIsNamedAndRemembered(t *testing.T) {
 	fakeSmartctl(t, `echo '{"model_name": "M1", "serial_number": "ZA1", "smart_status": {"passed": false}}'; exit 8`)
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}, 4<<20)
 	l.nodes[0].until("it advises to evacuate the drive", func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
@@ -51,15 +50,12 @@ func TestAFailingDriveIsNamedAndRemembered(t *testing.T) {
 func TestANodeServesAndStopsWhileSmartctlHangs(t *testing.T) {
 	started := filepath.Join(t.TempDir(), "started")
 	fakeSmartctl(t, "touch '"+started+"'; sleep 3600")
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.nodes[0].until("smartctl runs", func(*report.LocalStatus) bool {
 		_, err := os.Stat(started)
 		return err == nil
 	})
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
-	if err := l.open(1).WriteAt(l.within(patience), pattern(1<<20, 5), 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), pattern(1<<20, 5), 0)
 	l.stopAll()
 }

@@ -22,8 +22,7 @@ func (n *labNode) eventsOf(kinds ...string) []api.Event {
 
 func TestEveryNodeAccountsForEveryFailoverAndCommand(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	var failed []string
 	for range 3 {
@@ -76,8 +75,6 @@ func TestEveryNodeAccountsForEveryFailoverAndCommand(t *testing.T) {
 	if err := os.Remove(filepath.Join(l.nodes[1].dir, datadir.EventsFile)); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range l.nodes {
-		n.start()
-	}
+	l.startAll()
 	agree()
 }

@@ -44,9 +44,7 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 			t.Errorf("%v: %q", x.err, do)
 		}
 		dev.Load().Set(device.Faults{})
-		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil { // else it takes half a minute
-			t.Fatal(err)
-		}
+		n.forward(time.Minute) // else it takes half a minute
 		n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 		got := make([]byte, len(data))
 		if err := <-wrote; err != nil {
@@ -86,17 +84,11 @@ func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 	path, next := filepath.Join(n.dir, "disk"), filepath.Join(n.dir, "next")
 	first.Load().Set(device.Faults{Write: unix.EIO, Sync: unix.EIO})
 	data := pattern(64<<10, 1)
-	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 0)
 	n.until("the disk has failed", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "failed" })
-	if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil {
-		t.Fatal(err)
-	}
+	n.forward(time.Minute)
 	n.until("it is tried again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "recovering" })
-	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: next, SizeBytes: labDiskBytes, Replace: 3}); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(disks.AddRequest{Path: next, SizeBytes: labDiskBytes, Replace: 3})
 	healthy := func(s *report.LocalStatus) bool {
 		return volumeIn(s, 1).Health == "healthy" && len(volumeIn(s, 1).InSync) == 3
 	}
@@ -104,15 +96,10 @@ func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 	recoverNow()
 	n.until("the first one has recovered", func(s *report.LocalStatus) bool { return localDisk(s, path).State != "recovering" })
 	n.until("this node has forgotten it", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "" })
-	if err := c.WriteAt(l.within(patience), data, 128<<10); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 128<<10)
 	if s := n.status(); !healthy(s) || localDisk(s, next).State != "open" {
 		t.Fatalf("the other disk is %+v, the volume %+v", localDisk(s, next), volumeIn(s, 1))
 	}
 	l.nodes[0].kill() // now the other disk is needed
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 128<<10); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("%v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(c, data, 128<<10)
 }

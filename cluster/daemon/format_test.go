@@ -23,8 +23,7 @@ import (
 // TestForceFormatsNoDiskThatAClusterMayCountOn: neither a new node of that cluster nor the first one of another.
 func TestForceFormatsNoDiskThatAClusterMayCountOn(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	n := l.nodes[2]
 	n.kill()
@@ -75,8 +74,7 @@ func TestForceFormatsNoDiskThatAClusterMayCountOn(t *testing.T) {
 // TestNoDiskIsFormattedWithoutAQuorum, not even by force: what it holds would be lost for nothing.
 func TestNoDiskIsFormattedWithoutAQuorum(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 2, 0)
-	l.allUp()
+	l := readyLab(t, 2, 0)
 	path := filepath.Join(t.TempDir(), "disk")
 	held := append([]byte("XFSB"), make([]byte, 16<<20)...)
 	if err := os.WriteFile(path, held, 0o600); err != nil {
@@ -118,8 +116,7 @@ func TestADiskIsInUseThoughTheCommandWasInterrupted(t *testing.T) {
 // Somebody who waits for the cluster's leader, and gives the command once more.
 func TestADiskFileThatIsAddedTwiceAtOnceStays(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "second")
 	errs := make(chan error)

@@ -18,8 +18,7 @@ import (
 func TestADeadNodesDiskIsAttachedAtOnce(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 5, 5)
-	l.withDisks(5)
+	l := readyLab(t, 5, 5)
 	here := l.nodes[0]
 	here.until("all disks are known", func(s *report.LocalStatus) bool { return len(s.Disks) == 5 })
 	attach := func(d raid.DiskID) (refused string) {

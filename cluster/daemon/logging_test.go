@@ -49,8 +49,7 @@ func (l *logged) lines(part string) (out []string) {
 // TestACopiedDataDirectoryIsRefused: the node that runs goes on undisturbed, and the second process ends. Both are told where the other is.
 func TestACopiedDataDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	dir := t.TempDir()
 	l.nodes[2].kill() // a running node renames files, and writes to its log
 	if err := os.CopyFS(dir, os.DirFS(l.nodes[2].dir)); err != nil {
@@ -122,9 +121,7 @@ func TestWhatStandsStillIsLoggedAsAWarning(t *testing.T) {
 	l.withDisks(3)
 	l.create(1, layout21, 4<<20)
 	set := func(d raid.DiskID, body func(gen uint64) membership.Body) {
-		if _, err := l.nodes[0].r.proposeCommand(l.within(patience), body(l.nodes[0].status().AttachGens[d])); err != nil {
-			t.Fatal(err)
-		}
+		l.nodes[0].propose(body(l.nodes[0].status().AttachGens[d]))
 	}
 	for i, health := range []string{"degraded", "suspended"} {
 		d := raid.DiskID(i + 2)

@@ -15,15 +15,12 @@ import (
 
 func TestMetricsSayWhatTheOwnerDid(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
 	c, data := l.open(1), pattern(1<<20, 1)
 	for began := time.Now(); ; {
 		owner := l.owner(1)
-		if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-			t.Fatal(err)
-		}
+		l.write(c, data, 0)
 		wrong := owner.wrongMetrics(float64(len(data)))
 		if len(wrong) == 0 {
 			if problems, err := testutil.GatherAndLint(owner.r.stats.registry); err != nil || len(problems) > 0 { // two metrics of one name show here

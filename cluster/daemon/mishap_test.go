@@ -32,27 +32,26 @@ import (
 	"clade/store/device"
 )
 
+// replug gives a node's idle disk another path, which it returns, and fails I/O to the old path.
+func (n *labNode) replug() string {
+	n.lab.t.Helper()
+	time.Sleep(5 * time.Second) // it is idle
+	path, again := filepath.Join(n.dir, "disk"), filepath.Join(n.dir, "sdc")
+	n.lab.must(n.r.disks.SetFault(disks.FaultRequest{Path: path, Read: true, Write: true, Sync: true}))
+	copyFile(n.lab.t, again, path) // the same device
+	n.lab.must(os.Remove(path))
+	return again
+}
+
 // A disk that was unplugged for a moment has another name, and the node has not noticed yet that the former one is dead.
 func TestForceSparesADiskThatCameBackUnderAnotherName(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n := l.nodes[0]
-	if err := l.open(1).WriteAt(l.within(patience), pattern(64<<10, 5), 0); err != nil {
-		t.Fatal(err)
-	}
-	time.Sleep(5 * time.Second) // it is idle
-	path, again := filepath.Join(n.dir, "disk"), filepath.Join(n.dir, "sdc")
-	gone := errors.New("no such device")
-	if err := n.r.disks.SetFault(disks.FaultRequest{Path: path, Read: true, Write: true, Sync: true}); err != nil {
-		t.Fatal(gone, err)
-	}
-	copyFile(t, again, path) // the same device
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), pattern(64<<10, 5), 0)
+	again := n.replug()
 	_, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: again, Force: true})
 	var refused *refusal.Error
 	if !errors.As(err, &refused) {
@@ -69,22 +68,13 @@ func TestEachOutageOfADiskIsWaitedFor(t *testing.T) {
 		return strings.Contains(localDisk(s, path).Err, store.ErrUnread.Error())
 	})
 	// Somebody pulls it out to look at its cable.
-	if err := os.Rename(path, path+".out"); err != nil {
-		t.Fatal(err)
-	}
-	pass := func(d time.Duration) {
-		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(d) }); err != nil {
-			t.Fatal(err)
-		}
-	}
-	pass(5 * time.Second)
+	rename(t, path, path+".out")
+	n.forward(5 * time.Second)
 	n.until("it is gone", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "absent" })
 	// An hour later he puts it back. It answers a second later.
-	pass(time.Hour)
-	if err := os.Rename(path+".out", path); err != nil {
-		t.Fatal(err)
-	}
-	pass(5 * time.Second)
+	n.forward(time.Hour)
+	rename(t, path+".out", path)
+	n.forward(5 * time.Second)
 	s := n.until("it was tried", func(s *report.LocalStatus) bool {
 		d := localDisk(s, path)
 		return d.State == "refused" || d.State == "open"
@@ -140,16 +130,13 @@ func TestADiskThatIsSlowToCloseHoldsNobodyUp(t *testing.T) {
 func TestTheClusterHearsThatADiskWorksAgain(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	path := filepath.Join(l.nodes[0].dir, "disk")
 	if err := l.nodes[0].r.disks.SetFault(disks.FaultRequest{Path: path, Sync: true}); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.open(1).WriteAt(l.within(patience), pattern(64<<10, 5), 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), pattern(64<<10, 5), 0)
 	failed := func(s *report.LocalStatus) bool { return len(s.Disks) == 3 && s.Disks[0].State == "failed" }
 	for _, n := range l.nodes {
 		n.until("disk 1 has failed", failed)
@@ -171,9 +158,7 @@ func TestASpareTakesThePlaceOfADiskThatDoesNotComeBack(t *testing.T) {
 	l := newLabWith(t, 4, 4, func(c *config.Config) { c.Spare = config.Duration(5 * time.Second) })
 	l.withDisks(4)
 	create := &membership.Create{Slot: 1, Name: "v1", SizeBytes: 8 << 20, Layout: layout21, Disks: raid.NewDiskSet(1, 2, 3)}
-	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), create); err != nil {
-		t.Fatal(err)
-	}
+	l.nodes[0].propose(create)
 	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { v := volumeIn(s, 1); return v != nil && v.Health == "healthy" })
 	n := l.nodes[2]
 	n.kill()
@@ -195,8 +180,7 @@ func TestASpareTakesThePlaceOfADiskThatDoesNotComeBack(t *testing.T) {
 // The process dies when the cluster has taken a disk, and before its node has written down where it is.
 func TestADiskThatWasBeingAddedIsUsedAfterACrash(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "second")
 	if err := diskformat.MakeFile(path, 64<<20); err != nil {
@@ -243,18 +227,9 @@ func TestThePeersAreKeptForTheGuardianWhenThereIsRoomAgain(t *testing.T) {
 func TestADiskThatCameBackUnderAnotherNameIsAttached(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
-	time.Sleep(5 * time.Second) // it is idle
-	path, again := filepath.Join(n.dir, "disk"), filepath.Join(n.dir, "sdc")
-	if err := n.r.disks.SetFault(disks.FaultRequest{Path: path, Read: true, Write: true, Sync: true}); err != nil {
-		t.Fatal(err)
-	}
-	copyFile(t, again, path) // the same device
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	again := n.replug()
 	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: again, Attach: 1}); err != nil {
 		t.Errorf("%v; do %q", err, localDisk(n.status(), again).Do)
 	}
@@ -263,12 +238,10 @@ func TestADiskThatCameBackUnderAnotherNameIsAttached(t *testing.T) {
 // runner returns the runner of a node's disk.
 func (n *labNode) runner() (w *runner.Disk) {
 	n.lab.t.Helper()
-	if err := n.r.inspect(n.lab.t.Context(), func(r *Runtime) {
+	n.inspect(func(r *Runtime) {
 		for w = range r.disks.Runners {
 		}
-	}); err != nil {
-		n.lab.t.Fatal(err)
-	}
+	})
 	return w
 }
 
@@ -286,19 +259,11 @@ func hold(w *runner.Disk) (release func()) {
 // A full queue must not make the core run in circles.
 func TestAFullQueueDoesNotKeepTheCoreBusy(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n, c := l.nodes[0], l.open(1)
 	w := n.runner()
-	release := hold(w) // its goroutine waits for the device, as for a sector that cannot be read
-	q := make([]raid.DiskRequest, runner.QueueMax)
-	for i := range q {
-		q[i] = &raid.ReqVerify{Envelope: raid.Envelope{Vol: 99, Disk: 1}}
-	}
-	for !w.Enqueue(q[w.Depth():]...) { // the core may have queued something just now
-	}
-	n.hasNoRoomFor(c)
+	release := n.overflow(w, c)
 	time.Sleep(2 * time.Second)
 	full := slices.DeleteFunc(n.status().Events, func(e report.HistoryEvent) bool { return !saysQueueIsFull(e) })
 	release()
@@ -307,14 +272,22 @@ func TestAFullQueueDoesNotKeepTheCoreBusy(t *testing.T) {
 	}
 }
 
-// hasNoRoomFor waits until a node has found no room in its disk's queue for what a client writes.
-func (n *labNode) hasNoRoomFor(c *initiator.Client) {
+// overflow stalls a disk and fills its queue, and waits until a client's write finds it full.
+func (n *labNode) overflow(w *runner.Disk, c *initiator.Client) (release func()) {
 	n.lab.t.Helper()
+	release = hold(w)
+	q := make([]raid.DiskRequest, runner.QueueMax)
+	for i := range q {
+		q[i] = &raid.ReqVerify{Envelope: raid.Envelope{Vol: 99, Disk: 1}}
+	}
+	for !w.Enqueue(q[w.Depth():]...) { // the core may have queued something just now
+	}
 	ctx := n.lab.within(patience)
 	go func() { _ = c.WriteAt(ctx, pattern(4096, 1), 0) }()
 	n.until("the queue is full", func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Events, saysQueueIsFull)
 	})
+	return release
 }
 
 func saysQueueIsFull(e report.HistoryEvent) bool { return e.Text == "disk 1: its queue is full" }
@@ -344,19 +317,11 @@ func TestADiskThatHasFailedIsReplacedWhenItIsClosed(t *testing.T) {
 // A volume that is deleted while a disk's queue is full leaves its room all the same.
 func TestADeletedVolumeLeavesADiskWhoseQueueWasFull(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n, c := l.nodes[0], l.open(1)
 	w := n.runner()
-	release := hold(w) // its goroutine waits for the device
-	q := make([]raid.DiskRequest, runner.QueueMax)
-	for i := range q {
-		q[i] = &raid.ReqVerify{Envelope: raid.Envelope{Vol: 99, Disk: 1}}
-	}
-	for !w.Enqueue(q[w.Depth():]...) { // the core may have queued something just now
-	}
-	n.hasNoRoomFor(c)
+	release := n.overflow(w, c)
 	reply, err := n.r.Admin(l.within(patience), wire.AdminRequest{Kind: "delete", Vol: volumeIn(n.status(), 1).ID})
 	release()
 	if err != nil || reply.Err != "" {
@@ -395,16 +360,14 @@ func TestAServingMACThatWasRefusedIsJoinedLater(t *testing.T) {
 	n.start()
 	port.full.Store(true)
 	joined := n.port.Stats().JoinedMACs
-	if err := n.r.inspect(t.Context(), func(r *Runtime) {
+	n.inspect(func(r *Runtime) {
 		for i := range byte(2) {
 			r.san.Change([]front.LinkChange{{MAC: aoe.MAC{2, 9, 9, 9, 9, i}, Join: true}})
 		}
 		if n.port.Stats().JoinedMACs != joined {
 			t.Error("a full interface takes an address")
 		}
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	port.full.Store(false)
 	n.until("the addresses are joined", func(*report.LocalStatus) bool { return n.port.Stats().JoinedMACs == joined+2 })
 }

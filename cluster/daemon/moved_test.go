@@ -10,8 +10,7 @@ import (
 // TestAllNodesMoveAtOnce: to another site, or by a DHCP server that has forgotten them. Nobody knows where anybody is.
 func TestAllNodesMoveAtOnce(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 4, 0)
-	l.allUp()
+	l := readyLab(t, 4, 0)
 	l.stopAll()
 	var peers []string
 	for _, n := range l.nodes {

@@ -16,8 +16,7 @@ var sizeThatFits = regexp.MustCompile(`--size (\d+)MiB`)
 // room for each shard.
 func TestAVolumeThatFitsInPiecesOnly(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	mib := l.nodes[0].status().Disks[0].CapacityMiB / 5
 	for slot := membership.Slot(1); slot <= 5; slot++ {
 		l.create(slot, layout21, 2*mib<<20)
@@ -38,9 +37,7 @@ func TestAVolumeThatFitsInPiecesOnly(t *testing.T) {
 		if c.SizeBytes = n << 20; n < 2*mib {
 			t.Errorf("%d MiB would fit: %v", 2*mib, err)
 		}
-		if _, err := l.nodes[0].r.proposeCommand(l.within(patience), c); err != nil {
-			t.Fatal(err)
-		}
+		l.nodes[0].propose(c)
 	}
 	l.nodes[0].until("the volume is served", func(s *report.LocalStatus) bool { return volumeIn(s, 9) != nil && volumeIn(s, 9).Health == "healthy" })
 }

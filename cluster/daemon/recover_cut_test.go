@@ -3,7 +3,6 @@ package daemon
 import (
 	"bytes"
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -21,13 +20,10 @@ import (
 // start of the node, goes on.
 func TestRecoverAfterAPowerCut(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 8<<20)
 	c, data := l.open(1), pattern(1<<20, 1)
-	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 0)
 	n := l.nodes[0]
 	disk := filepath.Join(n.dir, "disk")
 	for _, cut := range []string{"before node.json", "before the disk"} {
@@ -45,13 +41,7 @@ func TestRecoverAfterAPowerCut(t *testing.T) {
 		if err := r.Close(); err != nil {
 			t.Fatal(err)
 		}
-		dev, err := device.OpenFile(disk)
-		if err == nil {
-			err = errors.Join(store.SetIdentity(dev, was), dev.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		l.editIdentity(disk, func(id *store.Identity) { *id = was })
 		if cut == "before node.json" {
 			if err := os.Remove(filepath.Join(n.dir, datadir.IdentityFile)); err != nil {
 				t.Fatal(err)
@@ -91,15 +81,10 @@ func (n *labNode) diskIdentity() store.Identity {
 // One of the machines loses its power before it knows that the cluster is founded: the same command on both goes on, and one that knows it stays as it is.
 func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
-	for _, n := range l.nodes {
-		n.copied()
-	}
+	l := readyLab(t, 3, 3)
+	l.awaitBackups()
 	l.stopAll()
-	for _, n := range l.nodes {
-		n.loses()
-	}
+	l.loseDirectories()
 	ctx := l.within(patience)
 	at := l.nodes[0]
 	r, err := recovery.Prepare(at.recovery(nil), false)
@@ -112,14 +97,7 @@ func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	offers := make(chan error, 2)
 	offer := func(ctx context.Context) {
 		for _, n := range l.nodes[1:] {
-			go func() {
-				o, err := recovery.Prepare(n.recovery(at), true)
-				if err == nil {
-					_, err = o.Offer(ctx, at.addr, "secret", func(string) {})
-					err = errors.Join(err, o.Close())
-				}
-				offers <- err
-			}()
+			go func() { offers <- n.offer(ctx, at) }()
 		}
 	}
 	powered, cut := context.WithCancel(ctx)
@@ -176,9 +154,7 @@ func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range l.nodes {
-		n.start()
-	}
+	l.startAll()
 	l.withDisks(3)
 
 	// The power went before the confirmations came. Later the others lose their directories: this is another disaster, not the rest of the first.

@@ -18,19 +18,12 @@ import (
 // its advice brings back the data at the volume's end.
 func TestRecoveryWarnsOfTheSizeOfAThinVolume(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n, file, data := l.nodes[0], filepath.Join(t.TempDir(), "state"), pattern(4096, 1)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	propose := func(c membership.Body, sizeBytes uint64) {
 		t.Helper()
 		_, err := n.r.proposeCommand(l.within(patience), c)
-		must(err)
+		l.must(err)
 		n.until("the volume has its size", func(s *report.LocalStatus) bool {
 			v := volumeIn(s, 1)
 			return v != nil && v.Health == "healthy" && v.SizeBytes == sizeBytes
@@ -40,34 +33,34 @@ func TestRecoveryWarnsOfTheSizeOfAThinVolume(t *testing.T) {
 		Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}}, 8<<20)
 	n.copied()
 	_, err := recovery.ExportState(n.dir, nil, file)
-	must(err)
+	l.must(err)
 	grow := &membership.Grow{Vol: volumeIn(n.status(), 1).ID, SizeBytes: 16 << 20}
 	propose(grow, 16<<20)
-	must(l.open(1).WriteAt(l.within(patience), data, 12<<20))
+	l.must(l.open(1).WriteAt(l.within(patience), data, 12<<20))
 	l.stopAll()
 	n.loses()
 	disk := filepath.Join(n.dir, "disk")
 	raw, err := os.ReadFile(disk)
-	must(err)
-	must(os.WriteFile(disk, bytes.ReplaceAll(raw, []byte("CLADECPY"), make([]byte, 8)), 0o600))
+	l.must(err)
+	l.must(os.WriteFile(disk, bytes.ReplaceAll(raw, []byte("CLADECPY"), make([]byte, 8)), 0o600))
 
 	opt := n.recovery(nil)
 	opt.State, opt.Config = file, n.config()
 	r, err := recovery.Prepare(opt, false)
-	must(err)
+	l.must(err)
 	notes := strings.Join(r.Plan.Notes, "\n")
 	if !strings.Contains(notes, "8.0 MiB") || !strings.Contains(notes, "clade volume grow e7.1") {
 		t.Errorf("no warning in %q", notes)
 	}
-	must(r.Gather(l.within(patience), "secret"))
-	must(r.Found())
+	l.must(r.Gather(l.within(patience), "secret"))
+	l.must(r.Found())
 	_, err = r.Tell()
-	must(errors.Join(err, r.Close()))
+	l.must(errors.Join(err, r.Close()))
 	n.start()
 	l.withDisks(1)
 	propose(grow, 16<<20)
 	got := make([]byte, len(data))
-	if must(l.open(1).ReadAt(l.within(patience), got, 12<<20)); !bytes.Equal(got, data) {
+	if l.must(l.open(1).ReadAt(l.within(patience), got, 12<<20)); !bytes.Equal(got, data) {
 		t.Error("the data at the end of the volume is lost")
 	}
 }

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -21,8 +20,6 @@ import (
 	"clade/cluster/setup/recovery"
 	"clade/membership"
 	"clade/raid"
-	"clade/store"
-	"clade/store/device"
 )
 
 // loses deletes a node's data directory, but for the disk in it.
@@ -53,6 +50,16 @@ func (n *labNode) recovery(at *labNode) recovery.Options {
 	}}}
 }
 
+// offer offers what a node's machine has to the recovery that runs at another node.
+func (n *labNode) offer(ctx context.Context, at *labNode) error {
+	o, err := recovery.Prepare(n.recovery(at), true)
+	if err != nil {
+		return err
+	}
+	_, err = o.Offer(ctx, at.addr, "secret", func(string) {})
+	return errors.Join(err, o.Close())
+}
+
 // recoverAll founds the cluster anew at a node, with what all the others have, and starts it.
 func (l *lab) recoverAll(at *labNode) *recovery.Plan {
 	l.t.Helper()
@@ -70,14 +77,7 @@ func (l *lab) recoverAll(at *labNode) *recovery.Plan {
 		if n == at {
 			continue
 		}
-		go func() {
-			o, err := recovery.Prepare(n.recovery(at), true)
-			if err == nil {
-				_, err = o.Offer(ctx, at.addr, "secret", func(string) {})
-				err = errors.Join(err, o.Close())
-			}
-			offers <- err
-		}()
+		go func() { offers <- n.offer(ctx, at) }()
 	}
 	for len(r.Plan.Machines) < len(l.nodes) {
 		if _, err := r.Await(ctx, time.Minute); err != nil {
@@ -101,28 +101,21 @@ func (l *lab) recoverAll(at *labNode) *recovery.Plan {
 	if err := r.Close(); err != nil {
 		l.t.Fatal(err)
 	}
-	for _, n := range l.nodes {
-		n.start()
-	}
+	l.startAll()
 	return r.Plan
 }
 
 // Two of three directories are lost, then all: each time the data, the address and the MACs are what they were.
 func TestRecoverAfterTheLossOfDirectories(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
 	data := pattern(1<<20, 1)
 	c := l.open(1)
-	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 0)
 	was := volumeIn(l.nodes[0].status(), 1)
 	for _, lost := range [][]*labNode{l.nodes[:2], l.nodes} {
-		for _, n := range l.nodes {
-			n.copied()
-		}
+		l.awaitBackups()
 		l.stopAll()
 		for _, n := range lost {
 			n.loses()
@@ -136,10 +129,7 @@ func TestRecoverAfterTheLossOfDirectories(t *testing.T) {
 		}
 		l.withDisks(3)
 		l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
-		got := make([]byte, len(data))
-		if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-			t.Fatalf("the data are not what they were: %v", err)
-		}
+		l.expectData(c, data, 0)
 		if now := volumeIn(l.nodes[0].status(), 1); !slices.Equal(now.ServingMACs, was.ServingMACs) || now.Serial != was.Serial {
 			t.Errorf("initiators see another device: %+v, was %+v", now, was)
 		}
@@ -149,69 +139,49 @@ func TestRecoverAfterTheLossOfDirectories(t *testing.T) {
 // The half of a mirror that went on alone has burned: once that loss is accepted, the other half is served with what it has.
 func TestAnAcceptedLossIsServed(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 2)
-	l.withDisks(2)
+	l := readyLab(t, 3, 2)
 	l.create(1, raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, 8<<20)
 	c := l.open(1)
 	older, newer := pattern(1<<20, 1), pattern(1<<20, 2)
-	if err := c.WriteAt(l.within(patience), older, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, older, 0)
 	for _, n := range l.nodes[:2] {
 		n.copied()
 	}
 	l.nodes[1].kill()
-	if err := c.WriteAt(l.within(patience), newer, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, newer, 0)
 	l.stopAll()
-	for _, n := range l.nodes {
-		n.loses()
-	}
+	l.loseDirectories()
 	l.nodes = l.nodes[1:2]
 	plan := l.recoverAll(l.nodes[0])
 	if v := plan.Volumes[0]; v.Loss != membership.LossNewer {
 		t.Errorf("%+v", v)
 	}
-	got := make([]byte, len(older))
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, older) {
-		t.Fatalf("the half that is left is not served as it was: %v", err)
-	}
+	l.expectData(l.open(1), older, 0)
 }
 
 // A machine that was away is lost, and its disk is found later: a node that joins the new cluster takes it over.
 func TestANewNodeTakesOverADiskOfTheFormerCluster(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
-	for _, n := range l.nodes {
-		n.copied()
-	}
+	l.awaitBackups()
 	l.stopAll()
-	for _, n := range l.nodes {
-		n.loses()
-	}
+	l.loseDirectories()
 	left := filepath.Join(l.nodes[2].dir, "disk")
 	l.nodes = l.nodes[:2]
 	l.recoverAll(l.nodes[0])
 	l.withDisks(2)
 	n := l.add(true)
-	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(disks.AddRequest{Path: left, Attach: 3})
 	n.until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 }
 
 // Too few disks are left to read a volume, and that is accepted: it is not served, and status says which disks would bring it back.
 func TestAVolumeWithTooFewDisksSaysSo(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
-	for _, n := range l.nodes {
-		n.copied()
-	}
+	l.awaitBackups()
 	l.stopAll()
 	l.nodes = l.nodes[:1]
 	l.nodes[0].loses()
@@ -229,8 +199,7 @@ func TestAVolumeWithTooFewDisksSaysSo(t *testing.T) {
 // An exported state founds the cluster as a copy on a disk does. The disk is in use meanwhile.
 func TestExportedStateFoundsTheCluster(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
 	n.copied()
 	file := filepath.Join(t.TempDir(), "state")
@@ -255,8 +224,7 @@ func TestExportedStateFoundsTheCluster(t *testing.T) {
 // A cluster that is well is not founded anew, nor one of which a node still runs.
 func TestRecoverRefusesALivingCluster(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	var refused *refusal.Error
 	if _, err := recovery.Prepare(l.nodes[0].recovery(nil), false); !errors.As(err, &refused) || !strings.Contains(err.Error(), "is running") {
 		t.Errorf("with its own node: %v", err)
@@ -279,8 +247,7 @@ func TestRecoverRefusesALivingCluster(t *testing.T) {
 // The disks that a new cluster has taken refuse the nodes of the former one.
 func TestRecoveredDisksRefuseFormerNodes(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.nodes[0].copied()
 	was := l.nodes[0].r.Identity()
 	l.stopAll()
@@ -288,12 +255,7 @@ func TestRecoveredDisksRefuseFormerNodes(t *testing.T) {
 	l.recoverAll(l.nodes[0])
 	l.withDisks(1)
 	l.stopAll()
-	dev, err := device.OpenFile(filepath.Join(l.nodes[0].dir, "disk"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dev.Close()
-	if x, err := store.ReadIdentity(dev); err != nil || x.Cluster == [16]byte(was.Cluster) {
-		t.Errorf("%+v, %v", x, err)
+	if x := l.nodes[0].diskIdentity(); x.Cluster == [16]byte(was.Cluster) {
+		t.Errorf("%+v", x)
 	}
 }

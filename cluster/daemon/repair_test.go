@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -38,14 +37,11 @@ func overwriteHead(t *testing.T, path string) {
 // TestAnOverwrittenDiskIsRepaired: no command formats it, status says what to do, and the running node uses it again by itself.
 func TestAnOverwrittenDiskIsRepaired(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	c := l.open(1)
 	data := pattern(1<<20, 5)
-	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 0)
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "disk")
 	n.kill()
@@ -74,14 +70,9 @@ func TestAnOverwrittenDiskIsRepaired(t *testing.T) {
 	if done, err := recovery.Repair(opt); err != nil || len(done) != 1 || asked != 1 {
 		t.Fatalf("%+v, asked %d times, %v", done, asked, err)
 	}
-	if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(time.Minute) }); err != nil { // it would look by itself in a moment
-		t.Fatal(err)
-	}
+	n.forward(time.Minute) // it would look by itself in a moment
 	n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("what it held: %v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(c, data, 0)
 	if done, err := recovery.Repair(opt); err != nil || len(done) != 0 {
 		t.Errorf("a disk that is whole: %+v, %v", done, err)
 	}

@@ -21,20 +21,15 @@ import (
 // lost, never served as zeros, and in nobody's way.
 func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	n := l.nodes[2]
 	plain := &membership.Create{Slot: 2, Name: "plain", SizeBytes: 4 << 20, Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}, Disks: raid.NewDiskSet(3)}
-	if _, err := n.r.proposeCommand(l.within(patience), plain); err != nil {
-		t.Fatal(err)
-	}
+	n.propose(plain)
 	n.until("both volumes are healthy", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 2 })
 	data := pattern(64<<10, 3)
 	for slot := range membership.Slot(2) {
-		if err := l.open(slot+1).WriteAt(l.within(patience), data, 0); err != nil {
-			t.Fatal(err)
-		}
+		l.write(l.open(slot+1), data, 0)
 	}
 	n.kill()
 	if err := os.Remove(filepath.Join(n.dir, "disk")); err != nil {
@@ -73,23 +68,17 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	if now, err := os.ReadFile(small); err != nil || !bytes.Equal(now, foreign) {
 		t.Fatalf("what it held was destroyed before it was refused: %v", err)
 	}
-	if _, err := n.r.disks.Add(l.within(patience), q); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(q)
 	lost := func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
 		return v != nil && v.Health == "healthy" && len(v.InSync) == 3 && volumeIn(s, 2).Health == "lost" && s.LeaseValid
 	}
 	n.until("one volume is whole again, the other lost", lost)
 	l.stopAll()
-	for _, n := range l.nodes {
-		n.start()
-	}
+	l.startAll()
 	s = n.until("that is so after a restart", lost)
+	l.expectData(l.open(1), data, 0)
 	got := make([]byte, len(data))
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("what the other volume held: %v, equal %t", err, bytes.Equal(got, data))
-	}
 	if err := l.open(2).ReadAt(l.within(2*time.Second), got, 0); err == nil {
 		t.Fatalf("lost data were read, as zeros: %t", bytes.Equal(got, make([]byte, len(got))))
 	}
@@ -104,13 +93,10 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 func TestAVolumeLosesMoreDisksThanItCan(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	data := pattern(64<<10, 5)
-	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), data, 0)
 	vol := volumeIn(l.nodes[0].status(), 1).ID
 	disk := func(i int) string { return filepath.Join(l.nodes[i].dir, "disk") }
 	restart := func(change func(from, to string) error) {
@@ -121,17 +107,13 @@ func TestAVolumeLosesMoreDisksThanItCan(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, n := range l.nodes {
-			n.start()
-		}
+		l.startAll()
 		l.allUp()
 	}
 	replace := func(i int) {
 		t.Helper()
 		q := disks.AddRequest{Path: disk(i), SizeBytes: 64 << 20, Replace: uint32(i + 1), GiveUp: []raid.VolumeID{vol}}
-		if _, err := l.nodes[i].r.disks.Add(l.within(patience), q); err != nil {
-			t.Fatal(err)
-		}
+		l.nodes[i].useDisk(q)
 	}
 	healthy := func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(volumeIn(s, 1).InSync) == 3 }
 
@@ -140,19 +122,15 @@ func TestAVolumeLosesMoreDisksThanItCan(t *testing.T) {
 	if v := volumeIn(l.nodes[0].status(), 1); v.Health != "down" {
 		t.Fatalf("one disk is left, and one may come back: %+v", v)
 	}
-	if err := os.Rename(disk(2)+".away", disk(2)); err != nil {
-		t.Fatal(err)
-	}
+	rename(t, disk(2)+".away", disk(2))
 	l.nodes[0].until("it is whole again", healthy)
-	got := make([]byte, len(data))
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("what it held: %v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(l.open(1), data, 0)
 
 	restart(func(from, _ string) error { return os.Remove(from) })
 	replace(1)
 	replace(2)
 	l.nodes[0].until("it is lost", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "lost" })
+	got := make([]byte, len(data))
 	if err := l.open(1).ReadAt(l.within(2*time.Second), got, 0); err == nil {
 		t.Fatalf("lost data were read, as zeros: %t", bytes.Equal(got, make([]byte, len(got))))
 	}
@@ -161,14 +139,11 @@ func TestAVolumeLosesMoreDisksThanItCan(t *testing.T) {
 // TestADiskIsLostBeforeAVolumeHasAnythingOnIt: nobody is told that data are lost, and none are.
 func TestADiskIsLostBeforeAVolumeHasAnythingOnIt(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	n := l.nodes[2]
 	n.kill()
 	c := &membership.Create{Slot: 1, Name: "new", SizeBytes: 4 << 20, Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}, Disks: raid.NewDiskSet(3)}
-	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), c); err != nil {
-		t.Fatal(err)
-	}
+	l.nodes[0].propose(c)
 	if err := os.Remove(filepath.Join(n.dir, "disk")); err != nil {
 		t.Fatal(err)
 	}
@@ -182,12 +157,8 @@ func TestADiskIsLostBeforeAVolumeHasAnythingOnIt(t *testing.T) {
 		t.Fatalf("%v", err)
 	}
 	q.GiveUp = []raid.VolumeID{volumeIn(s, 1).ID}
-	if _, err := n.r.disks.Add(l.within(patience), q); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(q)
 	n.until("it is served", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 	data := pattern(64<<10, 3)
-	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), data, 0)
 }

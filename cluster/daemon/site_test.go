@@ -11,20 +11,15 @@ import (
 // TestASiteIsSwitchedOffAndOn: the nodes stop one after another and come back in another order, and no disk has to be resynced.
 func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })
 	data := pattern(64<<10, 5)
-	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), data, 0)
 	site := func(off bool) {
 		t.Helper()
 		e := l.nodes[1].status().Volumes[0].Epoch
-		if _, err := l.nodes[1].r.proposeCommand(l.within(patience), &membership.Handoff{Vol: 1, Epoch: e, Rest: off}); err != nil {
-			t.Fatal(err)
-		}
+		l.nodes[1].propose(&membership.Handoff{Vol: 1, Epoch: e, Rest: off})
 	}
 	site(true)
 	for _, n := range l.nodes {
@@ -51,8 +46,5 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	if v := s.Volumes[0]; v.Epoch != epoch+1 || len(v.InSync) != 3 || len(v.Resync) > 0 {
 		t.Errorf("after that: %+v", v)
 	}
-	got := make([]byte, len(data))
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || string(got) != string(data) {
-		t.Errorf("the data is another: %v", err)
-	}
+	l.expectData(l.open(1), data, 0)
 }

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"testing"
 	"time"
 
@@ -19,14 +18,10 @@ func TestAnUnusedDiskTakesThePlaceOfALostOne(t *testing.T) {
 	l := newLabWith(t, 5, 4, func(c *config.Config) { c.Spare = config.Duration(5 * time.Second) })
 	l.withDisks(4)
 	create := &membership.Create{Slot: 1, Name: "v1", SizeBytes: 8 << 20, Layout: layout21, Disks: raid.NewDiskSet(1, 2, 3)}
-	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), create); err != nil {
-		t.Fatal(err)
-	}
+	l.nodes[0].propose(create)
 	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { v := volumeIn(s, 1); return v != nil && v.Health == "healthy" })
 	data := pattern(1<<20, 1)
-	if err := l.open(1).WriteAt(l.within(patience), data, 4096); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), data, 4096)
 	l.nodes[2].kill()
 	healthy := func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
@@ -34,10 +29,7 @@ func TestAnUnusedDiskTakesThePlaceOfALostOne(t *testing.T) {
 	}
 	l.nodes[0].until("the volume is whole again", healthy)
 	l.nodes[1].kill() // now what the new disk holds is needed
-	got := make([]byte, len(data))
-	if err := l.open(1).ReadAt(l.within(patience), got, 4096); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("read: %v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(l.open(1), data, 4096)
 	l.nodes[3].kill() // it knows the disk under its new number after a restart, too
 	for _, i := range []int{1, 2, 3} {
 		l.nodes[i].start()

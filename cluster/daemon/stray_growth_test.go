@@ -27,20 +27,12 @@ func TestAVolumeGrowsOntoDisksThatKeptAFormerPart(t *testing.T) {
 }
 
 func growOntoKeepers(t *testing.T, planned bool) {
-	l := newLab(t, 4, 4)
-	l.withDisks(4)
+	l := readyLab(t, 4, 4)
 	first := l.nodes[0]
-	propose := func(b membership.Body) {
-		t.Helper()
-		if _, err := l.nodes[0].r.proposeCommand(l.within(patience), b); err != nil {
-			t.Fatal(err)
-		}
-	}
+	propose := l.nodes[0].propose
 	look := func(do func(s *membership.State)) {
 		t.Helper()
-		if err := l.nodes[0].r.inspect(l.within(patience), func(r *Runtime) { do(r.node.State()) }); err != nil {
-			t.Fatal(err)
-		}
+		l.nodes[0].inspect(func(r *Runtime) { do(r.node.State()) })
 	}
 	rest := func(off bool) {
 		t.Helper()
@@ -58,9 +50,7 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	propose(&membership.Create{Slot: 1, Name: "db", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 2}})
 	first.until("the volume is served", has(8))
 	data := pattern(1<<20, 1)
-	if err := l.open(1).WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), data, 0)
 	if planned {
 		rest(true) // it stays planned until the volume is switched on
 		first.until("it is off", func(*report.LocalStatus) bool {
@@ -82,9 +72,7 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range l.nodes {
-		n.start()
-	}
+	l.startAll()
 	l.withDisks(4)
 	if planned {
 		rest(false)
@@ -92,16 +80,12 @@ func growOntoKeepers(t *testing.T, planned bool) {
 		grow()
 	}
 	first.until("the volume has grown", has(16))
-	if err := l.open(1).WriteAt(l.within(patience), data, 12<<20); err != nil {
-		t.Fatal(err)
-	}
+	l.write(l.open(1), data, 12<<20)
 	l.stopAll()
 	if err := os.WriteFile(path, was, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range l.nodes {
-		n.loses()
-	}
+	l.loseDirectories()
 	left := []string{filepath.Join(l.nodes[2].dir, "disk"), filepath.Join(l.nodes[3].dir, "disk")}
 	l.nodes = l.nodes[:1]
 	l.recoverAll(first)
@@ -112,9 +96,7 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	first.until("the volume is served without them", has(8))
 	for i, path := range left {
 		n := l.add(true)
-		if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: path, Attach: uint32(3 + i)}); err != nil {
-			t.Fatal(err)
-		}
+		n.useDisk(disks.AddRequest{Path: path, Attach: uint32(3 + i)})
 	}
 	l.withDisks(5)
 	if !planned {

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"os"
 	"testing"
 	"time"
 
@@ -13,19 +12,12 @@ import (
 func TestADiskThatIsBackIsNotCalledLost(t *testing.T) {
 	t.Parallel()
 	n, path := restartedWithoutDisk(t)
-	pass := func(d time.Duration) {
-		t.Helper()
-		if err := n.r.inspect(t.Context(), func(r *Runtime) { r.disks.Forward(d) }); err != nil {
-			t.Fatal(err)
-		}
-	}
 	n.until("the disk is missed", func(s *report.LocalStatus) bool { return len(s.Disks) == 1 && s.Disks[0].State == "missing" })
-	pass(time.Minute)
+	n.forward(time.Minute)
 	n.until("the cluster calls it lost", func(s *report.LocalStatus) bool { return s.Disks[0].State == "failed" })
-	if err := os.Rename(path+".away", path); err != nil {
-		t.Fatal(err)
-	}
-	pass(-time.Hour)                                                                      // the cluster was told just now
+	rename(t, path+".away", path)
+	// The cluster was told just now.
+	n.forward(-time.Hour)
 	_, _ = n.r.disks.Add(n.lab.within(patience), disks.AddRequest{Path: path, Attach: 1}) // refused if the node has just found it by itself
 	n.until("it works again", func(s *report.LocalStatus) bool { return s.Disks[0].State == "ok" })
 }

@@ -17,6 +17,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/membership"
+	"clade/raid"
 )
 
 // invite has the cluster let one more machine join, and returns the token.
@@ -93,8 +94,7 @@ func TestStrangersAreRefused(t *testing.T) {
 // TestATokenWorksOnce, and for the node that has made it.
 func TestATokenWorksOnce(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	token := l.invite()
 	join := func(name, token string) error {
@@ -126,16 +126,13 @@ func TestATokenWorksOnce(t *testing.T) {
 // TestAChangedKeyIsFollowed: the node goes on, also after a restart, and who has the former key is refused.
 func TestAChangedKeyIsFollowed(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	n := l.nodes[1]
 	old, err := keyring.LoadKey(filepath.Join(n.dir, datadir.OwnKeyFile)) // somebody steals it
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.r.proposeCommand(l.within(patience), &membership.NodeKey{Node: 2}); err != nil {
-		t.Fatal(err)
-	}
+	n.propose(&membership.NodeKey{Node: 2})
 	if _, err := n.r.proposeCommand(l.within(patience), &membership.NodeKey{Node: 1}); err == nil || !strings.Contains(err.Error(), "clade node rekey") {
 		t.Errorf("a node makes another one's key: %v", err)
 	}
@@ -159,27 +156,10 @@ func TestAChangedKeyIsFollowed(t *testing.T) {
 // TestARemovedNodeIsCutOff at once: it hears nothing more, though it runs.
 func TestARemovedNodeIsCutOff(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 4, 0)
-	l.allUp()
-	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), &membership.NodeLeave{Node: 4}); err != nil {
-		t.Fatal(err)
-	}
+	l := readyLab(t, 4, 0)
+	l.nodes[0].propose(&membership.NodeLeave{Node: 4})
 	l.nodes[0].until("node 4 is gone", func(s *report.LocalStatus) bool { return len(s.Nodes) == 3 })
-	for _, n := range l.nodes[:3] {
-		n.until("no connection to it", func(*report.LocalStatus) bool {
-			there := true
-			_ = n.r.inspect(t.Context(), func(r *Runtime) { there = r.peers.conns[4] != nil })
-			return !there
-		})
-	}
-	l.nodes[3].until("it knows why", func(s *report.LocalStatus) bool {
-		for _, p := range s.Problems {
-			if strings.Contains(p.What, "was removed") {
-				return true
-			}
-		}
-		return false
-	})
+	l.awaitLastCutOff("was removed")
 }
 
 // TestANodeThatJoinsAsAnUpgradeEndsHasItsKey: it was let in when the cluster did not ask for keys yet, and became a member when it did.
@@ -201,4 +181,19 @@ func TestANodeThatJoinsAsAnUpgradeEndsHasItsKey(t *testing.T) {
 			t.Fatalf("%+v", row)
 		}
 	}
+}
+
+// awaitLastCutOff waits until no node is connected to the last one, and the last one reports why.
+func (l *lab) awaitLastCutOff(why string) {
+	l.t.Helper()
+	last := raid.NodeID(len(l.nodes))
+	for _, n := range l.nodes[:last-1] {
+		n.until("no connection to it", func(*report.LocalStatus) (gone bool) {
+			n.inspect(func(r *Runtime) { gone = r.peers.conns[last] == nil })
+			return gone
+		})
+	}
+	l.nodes[last-1].until("it knows why", func(s *report.LocalStatus) bool {
+		return slices.ContainsFunc(s.Problems, func(p report.Problem) bool { return strings.Contains(p.What, why) })
+	})
 }

@@ -49,8 +49,7 @@ func refusedAs(t *testing.T, what string, err error, other string) {
 // TestADiskIsUsedUnderOneNameOnly, whoever insists: two disks that are one would write over each other.
 func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 1, 1)
-	l.withDisks(1)
+	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	n := l.nodes[0]
 	path := filepath.Join(n.dir, "disk")
@@ -98,9 +97,7 @@ func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: luns[0]}); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(disks.AddRequest{Path: luns[0]})
 	refuses(luns[1], luns[0])
 	if s := n.status(); len(s.LocalDisks) != 2 || s.Health != "healthy" {
 		t.Errorf("after all that: %+v, %s", s.LocalDisks, s.Health)

@@ -14,8 +14,7 @@ import (
 // for good, with a reason.
 func TestANodeReturnsBesideAnOldCopyOfItself(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	n := l.nodes[1]
 	n.kill()
 	dir := t.TempDir()

@@ -25,9 +25,8 @@ func TestUndoLeavesWhatIsUsed(t *testing.T) {
 	n := l.nodes[0]
 	n.until("it is there", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
 	refused(n.dir, "node n1 is running")
-	if _, err := n.r.proposeCommand(l.within(patience), &membership.Create{Slot: 1, Name: "db", SizeBytes: 4 << 20, Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}}); err != nil {
-		t.Fatal(err)
-	}
+	n.propose(&membership.Create{Slot: 1, Name: "db", SizeBytes: 4 << 20,
+		Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}})
 	n.kill()
 	refused(n.dir, "has volumes: db")
 	n.start()

@@ -16,28 +16,18 @@ import (
 func TestAReturningDiskKeepsAnUnknownGrowth(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
-	propose := func(b membership.Body) {
-		t.Helper()
-		if _, err := l.nodes[0].r.proposeCommand(l.within(patience), b); err != nil {
-			t.Fatal(err)
-		}
-	}
+	l := readyLab(t, 3, 3)
+	propose := l.nodes[0].propose
 	propose(&membership.Create{Slot: 1, Name: "db", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 3}})
 	l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 	left := l.onlyThirdKnows(func() {
 		propose(&membership.Grow{Vol: 1, SizeBytes: 16 << 20, Disks: raid.DiskSet{1, 3}})
 		l.nodes[0].until("the volume has grown", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).SizeBytes == 16<<20 })
-		if err := l.open(1).WriteAt(l.within(patience), pattern(1<<20, 1), 12<<20); err != nil {
-			t.Fatal(err)
-		}
+		l.write(l.open(1), pattern(1<<20, 1), 12<<20)
 	})
 
 	n := l.add(true)
-	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(disks.AddRequest{Path: left, Attach: 3})
 	keeps := func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "larger version of volume db") })
 	}
@@ -47,9 +37,7 @@ func TestAReturningDiskKeepsAnUnknownGrowth(t *testing.T) {
 		})
 	})
 	var gen uint64
-	if err := l.nodes[0].r.inspect(l.within(patience), func(r *Runtime) { gen = r.node.State().Disk(3).AttachGen }); err != nil {
-		t.Fatal(err)
-	}
+	l.nodes[0].inspect(func(r *Runtime) { gen = r.node.State().Disk(3).AttachGen })
 	propose(&membership.DiskForget{Disk: 3, Gen: gen})
 	l.nodes[0].until("the volume uses the disk again", func(s *report.LocalStatus) bool {
 		return !keeps(s) && volumeIn(s, 1).Health == "healthy" && s.Disks[2].UsedMiB == 8

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -19,16 +18,13 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
-	"clade/store/device"
 )
 
 // onlyThirdKnows has three nodes do something that only the third one's disk still knows afterwards. That disk is missing when the cluster is founded anew. It
 // returns the disk's path.
 func (l *lab) onlyThirdKnows(do func()) string {
 	l.t.Helper()
-	for _, n := range l.nodes {
-		n.copied()
-	}
+	l.awaitBackups()
 	l.stopAll()
 	before := map[string][]byte{}
 	for _, n := range l.nodes[:2] {
@@ -39,9 +35,7 @@ func (l *lab) onlyThirdKnows(do func()) string {
 		}
 		before[path] = image
 	}
-	for _, n := range l.nodes {
-		n.start()
-	}
+	l.startAll()
 	l.withDisks(3)
 	do()
 	l.nodes[2].copied()
@@ -51,9 +45,7 @@ func (l *lab) onlyThirdKnows(do func()) string {
 			l.t.Fatal(err)
 		}
 	}
-	for _, n := range l.nodes {
-		n.loses()
-	}
+	l.loseDirectories()
 	left := filepath.Join(l.nodes[2].dir, "disk")
 	l.nodes = l.nodes[:2]
 	l.recoverAll(l.nodes[0])
@@ -66,8 +58,7 @@ func (l *lab) onlyThirdKnows(do func()) string {
 func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
 	createOn := func(d raid.DiskID) raid.VolumeID {
 		t.Helper()
@@ -84,27 +75,15 @@ func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
 	left := l.onlyThirdKnows(func() {
 		unknown = createOn(3)
 		c = l.open(2)
-		if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-			t.Fatal(err)
-		}
+		l.write(c, data, 0)
 	})
 	if id := createOn(1); id == unknown {
 		t.Errorf("another volume has the id %d", id)
 	}
 
-	dev, err := device.OpenFile(left) // the former cluster has attached it again and again
-	if err != nil {
-		t.Fatal(err)
-	}
-	ident, err := store.ReadIdentity(dev)
-	ident.AttachGen += 10
-	if err := errors.Join(err, store.SetIdentity(dev, ident), dev.Close()); err != nil {
-		t.Fatal(err)
-	}
+	l.editIdentity(left, func(id *store.Identity) { id.AttachGen += 10 }) // the previous cluster attached it often
 	n := l.add(true)
-	if _, err := n.r.disks.Add(l.within(patience), disks.AddRequest{Path: left, Attach: 3}); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(disks.AddRequest{Path: left, Attach: 3})
 	l.nodes[0].until("the known volume is healthy, and status speaks of the other one", func(s *report.LocalStatus) bool {
 		return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" &&
 			slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "holds data of 1 volume") })
@@ -117,16 +96,11 @@ func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
 	})
 	n.keepsUnlessNamed(left, 3)
 	l.stopAll()
-	if err := os.Rename(left, filepath.Join(n.dir, "disk")); err != nil {
-		t.Fatal(err)
-	}
+	rename(t, left, filepath.Join(n.dir, "disk"))
 	n.loses()
 	l.nodes = []*labNode{n}
 	l.recoverAll(n)
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("the volume is not served from its disk: %v", err)
-	}
+	l.expectData(c, data, 0)
 }
 
 // use asks the node what its cluster uses a disk for, as clade disk wipe does.
@@ -140,12 +114,8 @@ func (n *labNode) keepsUnlessNamed(path string, d raid.DiskID) {
 	t, ctx := n.lab.t, n.lab.within(patience)
 	t.Helper()
 	var gen uint64
-	if err := n.r.inspect(ctx, func(r *Runtime) { gen = r.node.State().Disk(d).AttachGen }); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := n.r.proposeCommand(ctx, &membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached}); err != nil {
-		t.Fatal(err)
-	}
+	n.inspect(func(r *Runtime) { gen = r.node.State().Disk(d).AttachGen })
+	n.propose(&membership.DiskSetState{Disk: d, Gen: gen, State: membership.DiskDetached})
 	n.until("the disk is released", func(s *report.LocalStatus) bool {
 		return !slices.ContainsFunc(s.LocalDisks, func(x report.LocalDisk) bool { return x.Path == path && x.State == "open" })
 	})
@@ -164,9 +134,7 @@ func (n *labNode) keepsUnlessNamed(path string, d raid.DiskID) {
 	}
 	_, err := n.r.disks.Add(ctx, disks.AddRequest{Path: path, Force: true, Replace: uint32(d)})
 	refused(err, "clade disk forget 3")
-	if _, err := n.r.disks.Add(ctx, disks.AddRequest{Path: filepath.Join(t.TempDir(), "new"), SizeBytes: 64 << 20, Replace: uint32(d)}); err != nil {
-		t.Fatal(err)
-	}
+	n.useDisk(disks.AddRequest{Path: filepath.Join(t.TempDir(), "new"), SizeBytes: 64 << 20, Replace: uint32(d)})
 	_, err = n.r.disks.Add(ctx, disks.AddRequest{Path: path, Force: true})
 	refused(err, "clade recover")
 	if refused(wipe(), "clade recover"); !slices.Contains(named, "alone") {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,12 +25,8 @@ import (
 // create makes volume e7.<slot> and waits until it is served and healthy.
 func (l *lab) create(slot membership.Slot, layout raid.Layout, sizeBytes uint64) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
-	defer cancel()
-	_, err := l.nodes[0].r.proposeCommand(ctx, &membership.Create{Slot: slot, Name: "v" + string(rune('0'+slot)), SizeBytes: sizeBytes, Layout: layout})
-	if err != nil {
-		l.t.Fatalf("create: %v", err)
-	}
+	name := "v" + string(rune('0'+slot))
+	l.nodes[0].propose(&membership.Create{Slot: slot, Name: name, SizeBytes: sizeBytes, Layout: layout})
 	l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool {
 		return volumeIn(s, slot) != nil && volumeIn(s, slot).Health == "healthy"
 	})
@@ -101,14 +98,11 @@ var layout21 = raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}
 
 func TestAVolumeSurvivesTheLossOfItsOwnerAndOfEachNodeInTurn(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
 	c := l.open(1)
 	data := pattern(1<<20, 1)
-	if err := c.WriteAt(l.within(patience), data, 4096); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 4096)
 	for round := range 3 {
 		n := l.owner(1)
 		n.kill()
@@ -134,31 +128,19 @@ func TestAVolumeSurvivesTheLossOfItsOwnerAndOfEachNodeInTurn(t *testing.T) {
 
 func TestAllNodesRestartAndTheDataAreThere(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
 	c := l.open(1)
 	data := pattern(3<<20, 7)
-	if err := c.WriteAt(l.within(patience), data, 512); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 512)
 	l.stopAll()
-	for _, n := range l.nodes {
-		n.start()
-	}
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 512); err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(got, data) {
-		t.Fatal("the data differ after a restart of all nodes")
-	}
+	l.startAll()
+	l.expectData(c, data, 512)
 }
 
 func TestADrainedNodeHandsItsVolumesOverBeforeItStopsAndTakesThemAgainLater(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	n := l.owner(1)
 	n.until("it is drained", func(*report.LocalStatus) bool {
@@ -180,8 +162,7 @@ func TestADrainedNodeHandsItsVolumesOverBeforeItStopsAndTakesThemAgainLater(t *t
 // TestADrainIsUndoneThoughThatFailsAtFirst: the node has just got its term when the others die, and it has more to do than it takes on.
 func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 0)
-	l.allUp()
+	l := readyLab(t, 3, 0)
 	n := l.nodes[0]
 	if err := n.r.handOver(l.within(patience), false); err != nil {
 		t.Fatal(err)
@@ -202,12 +183,9 @@ func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
 // TestADrainDoesNotWaitForWhatNobodyCanServe: its disk is missing, whoever owns it.
 func TestADrainDoesNotWaitForWhatNobodyCanServe(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	plain := &membership.Create{Slot: 1, Name: "plain", SizeBytes: 4 << 20, Layout: raid.Layout{K: 1, UnitBytes: 64 << 10}, Disks: raid.NewDiskSet(3)}
-	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), plain); err != nil {
-		t.Fatal(err)
-	}
+	l.nodes[0].propose(plain)
 	n := l.nodes[0]
 	n.until("it is served", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 	n.until("it is served here", func(s *report.LocalStatus) bool {
@@ -227,30 +205,16 @@ func TestADrainDoesNotWaitForWhatNobodyCanServe(t *testing.T) {
 // slowDevice delays its syncs while it is told to.
 type slowDevice struct {
 	device.Device
-	mu    sync.Mutex
-	delay time.Duration
-}
-
-func (d *slowDevice) set(delay time.Duration) {
-	d.mu.Lock()
-	d.delay = delay
-	d.mu.Unlock()
-}
-
-func (d *slowDevice) wait() {
-	d.mu.Lock()
-	delay := d.delay
-	d.mu.Unlock()
-	time.Sleep(delay)
+	delayNs atomic.Int64
 }
 
 func (d *slowDevice) Sync() error {
-	d.wait()
+	time.Sleep(time.Duration(d.delayNs.Load()))
 	return d.Device.Sync()
 }
 
 func (d *slowDevice) WriteThrough(p []byte, off int64) (int, error) {
-	d.wait()
+	time.Sleep(time.Duration(d.delayNs.Load()))
 	return d.Device.WriteThrough(p, off)
 }
 
@@ -273,24 +237,20 @@ func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
 	l.create(1, layout21, 4<<20)
 	dev := <-slow
 	c := l.open(1)
-	dev.set(5 * time.Second) // longer than the owner waits
+	dev.delayNs.Store(int64(5 * time.Second)) // longer than the owner waits
 	data := pattern(64<<10, 3)
 	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
 		t.Fatalf("write with a slow disk: %v", err)
 	}
 	l.nodes[0].until("the slow disk is stale", func(s *report.LocalStatus) bool { return len(volumeIn(s, 1).Stale) == 1 })
-	dev.set(0)
+	dev.delayNs.Store(0)
 	l.nodes[0].until("it is in sync again", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "healthy" })
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("read: %v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(c, data, 0)
 }
 
 func TestAFailedDiskIsReportedAndItsVolumeGoesOn(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	c := l.open(1)
 	victim := l.nodes[1]
@@ -305,18 +265,14 @@ func TestAFailedDiskIsReportedAndItsVolumeGoesOn(t *testing.T) {
 	victim.until("the failure is reported", func(s *report.LocalStatus) bool {
 		return s.LocalDisks[0].State == "failed" && s.Disks[1].State == "failed" && len(s.Problems) > 0
 	})
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("read: %v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(c, data, 0)
 	other, _ := victim.addDisk("other", 2)
 	victim.usesJust(other)
 }
 
 func TestOverloadDropsFramesAndNothingElse(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 3)
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 16<<20)
 	var wg sync.WaitGroup
 	c := l.open(1)
@@ -351,8 +307,7 @@ func TestOverloadDropsFramesAndNothingElse(t *testing.T) {
 func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
-	l := newLab(t, 4, 4)
-	l.withDisks(4)
+	l := readyLab(t, 4, 4)
 	_, err := l.nodes[0].r.proposeCommand(l.within(patience), &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: layout21, Disks: raid.NewDiskSet(1, 2, 3)})
 	if err != nil {
 		t.Fatal(err)
@@ -360,9 +315,7 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 	c := l.open(1)
 	data := pattern(1<<20, 7)
-	if err := c.WriteAt(l.within(patience), data, 8192); err != nil {
-		t.Fatal(err)
-	}
+	l.write(c, data, 8192)
 	spare := l.nodes[3]
 	path := filepath.Join(t.TempDir(), "new")
 	q := disks.AddRequest{Path: path, SizeBytes: 128 << 20, Replace: 3}
@@ -382,8 +335,5 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 		return s.LeaseValid && len(s.LocalDisks) == 0 && s.Health == "healthy"
 	})
 	l.nodes[0].kill()
-	got := make([]byte, len(data))
-	if err := c.ReadAt(l.within(patience), got, 8192); err != nil || !bytes.Equal(got, data) {
-		t.Fatalf("read with what was rebuilt: %v, equal %t", err, bytes.Equal(got, data))
-	}
+	l.expectData(c, data, 8192)
 }

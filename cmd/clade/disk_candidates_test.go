@@ -8,8 +8,7 @@ import (
 // The nodes of this test share a machine, so both have the same devices.
 func TestDiskCandidatesOfAllNodes(t *testing.T) {
 	blank, used := loopDevice(t, 0, "\x00"), loopDevice(t, 512, "EFI PART")
-	s := clusterOf(t, "init --shelf 7 --disk $WORK/a", "join $HOST:7770 --disk $WORK/b",
-		"join $HOST:7770 --disk $WORK/c")
+	s := threeNodes(t)
 	s.wait("n1", "any one node may stop now")
 	s.stop("n3")
 	out := strings.Join(strings.Fields(s.run(strings.Fields("disk candidates --dir $WORK/n1"))), " ") + " "

@@ -11,8 +11,7 @@ func TestAFailedNodeRetiresAlthoughOneVolumeNeedsAllNodes(t *testing.T) {
 		t.Skip("three nodes, and a rebuild")
 	}
 	t.Parallel()
-	s := clusterOf(t, "init --shelf 7 --disk $WORK/a", "join $HOST:7770 --disk $WORK/b",
-		"join $HOST:7770 --disk $WORK/c")
+	s := threeNodes(t)
 	run := func(line string) string { return s.run(strings.Fields(line + " --dir $WORK/n1")) }
 	expect := func(line string, want ...string) {
 		t.Helper()

@@ -1,0 +1,120 @@
+package daemon
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"testing"
+	"time"
+
+	"clade/aoe/initiator"
+	"clade/cluster/daemon/disks"
+	"clade/cluster/local/config"
+	"clade/membership"
+	"clade/store"
+	"clade/store/device"
+)
+
+// This file has the steps that many tests share. A step that fails ends the test.
+
+func (l *lab) must(err error) {
+	l.t.Helper()
+	if err != nil {
+		l.t.Fatal(err)
+	}
+}
+
+// readyLab is newLab, but waits until all nodes are up and all disks are open.
+func readyLab(t *testing.T, nodes, withDisk int) *lab {
+	t.Helper()
+	l := newLab(t, nodes, withDisk)
+	l.withDisks(withDisk)
+	return l
+}
+
+func (l *lab) startAll() {
+	for _, n := range l.nodes {
+		n.start()
+	}
+}
+
+func (l *lab) awaitBackups() {
+	l.t.Helper()
+	for _, n := range l.nodes {
+		n.copied()
+	}
+}
+
+func (l *lab) loseDirectories() {
+	for _, n := range l.nodes {
+		n.loses()
+	}
+}
+
+// tryStart returns why the node of a data directory does not start, or nil if it does.
+func (l *lab) tryStart(dir string) error {
+	cfg, err := config.Load(dir)
+	l.must(err)
+	r, err := Start(Options{Dir: dir, Config: cfg, Listener: l.listen("127.0.0.1:0")})
+	if r != nil {
+		r.Stop()
+	}
+	return err
+}
+
+func (l *lab) write(c *initiator.Client, data []byte, offset int64) {
+	l.t.Helper()
+	l.must(c.WriteAt(l.within(patience), data, offset))
+}
+
+func (l *lab) expectData(c *initiator.Client, want []byte, offset int64) {
+	l.t.Helper()
+	got := make([]byte, len(want))
+	l.must(c.ReadAt(l.within(patience), got, offset))
+	if !bytes.Equal(got, want) {
+		l.t.Fatalf("the %d bytes at offset %d differ from what was written", len(want), offset)
+	}
+}
+
+// editIdentity changes the superblock of a disk that no node has open.
+func (l *lab) editIdentity(path string, edit func(*store.Identity)) {
+	l.t.Helper()
+	dev, err := device.OpenFile(path)
+	l.must(err)
+	id, err := store.ReadIdentity(dev)
+	l.must(err)
+	edit(&id)
+	l.must(errors.Join(store.SetIdentity(dev, id), dev.Close()))
+}
+
+// rename unplugs a disk, or plugs it in again.
+func rename(t *testing.T, from, to string) {
+	t.Helper()
+	if err := os.Rename(from, to); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (n *labNode) propose(command membership.Body) {
+	n.lab.t.Helper()
+	_, err := n.r.proposeCommand(n.lab.within(patience), command)
+	n.lab.must(err)
+}
+
+// useDisk adds, attaches or replaces a disk.
+func (n *labNode) useDisk(q disks.AddRequest) {
+	n.lab.t.Helper()
+	_, err := n.r.disks.Add(n.lab.within(patience), q)
+	n.lab.must(err)
+}
+
+func (n *labNode) inspect(look func(*Runtime)) {
+	n.lab.t.Helper()
+	n.lab.must(n.r.inspect(n.lab.within(patience), look))
+}
+
+// forward advances the clock by which the node retries its disks.
+func (n *labNode) forward(d time.Duration) {
+	n.lab.t.Helper()
+	n.inspect(func(r *Runtime) { r.disks.Forward(d) })
+}
