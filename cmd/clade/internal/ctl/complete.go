@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -118,8 +116,7 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 			}
 		}
 	case "TOKEN-NAME":
-		var tokens []api.Token
-		_ = t.call(ctx, http.MethodGet, lowlevel.PathTokens, nil, &tokens) // else there is nothing to offer
+		tokens, _ := ask(&t, func(c *client.Client) ([]api.Token, error) { return c.Tokens(ctx) })
 		for _, x := range tokens {
 			add(x.Name, "%s", x.Role)
 		}

@@ -34,6 +34,5 @@ func (f *VolumeFinder) Find(ctx context.Context, arg string) (*report.VolumeStat
 	if t.addr == "" && t.Dir == cli.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
 		return nil, ErrNoAPI
 	}
-	_, v, err := lookUp(ctx, t, arg, findVolume)
-	return v, err
+	return t.volume(ctx, arg)
 }

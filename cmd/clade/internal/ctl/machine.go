@@ -5,10 +5,10 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -120,16 +120,10 @@ possible. If the layout has more shards than there are racks, choose machine for
 }
 
 func setDomain(cmd *cobra.Command, t *Target, v *report.VolumeStatus, domain membership.FailureDomain) error {
-	if _, err := t.propose(cmd.Context(), &membership.SetDomain{Vol: v.ID, Domain: domain}); err != nil {
+	if err := t.update(cmd.Context(), v, api.VolumeUpdate{FailureDomain: string(domain)}); err != nil {
 		return err
 	}
-	_, err := t.WaitFor(cmd.Context(), 10*time.Second, func(s *report.LocalStatus) bool {
-		now, err := findVolume(s, v.Address)
-		if err == nil {
-			v = now
-		}
-		return v.Domain == domain
-	})
+	v, err := t.changed(cmd.Context(), v)
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
@@ -81,10 +82,8 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 	asked, seen := time.Now(), false
 	well, said := time.Now(), false
 	for tries := 1; ; {
-		select {
-		case <-ctx.Done():
+		if !poll.Sleep(ctx, 200*time.Millisecond) {
 			return nil, ctx.Err()
-		case <-time.After(200 * time.Millisecond):
 		}
 		s, err := t.Status(ctx)
 		if err != nil {
