@@ -41,6 +41,13 @@ var finishBrings = map[int][]string{
 		"the CSI driver records each volume's claim: clade volume show",
 		"new shards are spread over as many machines as possible",
 		"'clade snapshot keep' and 'clade snapshot receive --abort'; unfinished copies give way when space runs out",
+		"instant clones, and replication to another cluster: clade volume clone, clade replication",
+	},
+	11: {
+		"further shelves, for up to 4,096 volumes: clade shelf",
+		"disk classes, and racks as a failure domain: clade disk set, clade node set",
+		"consistent snapshots of several volumes: clade group",
+		"new volumes can be closed to all hosts by default: clade volume default-access",
 	},
 }
 

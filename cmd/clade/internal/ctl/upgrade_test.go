@@ -9,6 +9,12 @@ import (
 	"clade/membership"
 )
 
+func TestUpgradeFinishSaysWhatTheNewestLevelEnables(t *testing.T) {
+	if len(finishBrings[membership.MaxFeatureLevel]) == 0 {
+		t.Errorf("finishBrings lacks level %d", membership.MaxFeatureLevel)
+	}
+}
+
 // A node that is starting with the new release has not said so yet: it is not said to run the former one.
 func TestUpgradeStatusOfABootingNode(t *testing.T) {
 	const former = int(membership.CapFormat4) - 1
