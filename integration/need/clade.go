@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 )
@@ -24,9 +25,11 @@ func Clade(t testing.TB) string {
 	return path
 }
 
-// BuildClade is Clade for TestMain. The program is that of 'make build', so all packages' tests share one, which is linked again only after a
-// change.
-func BuildClade() (string, error) {
+// BuildClade is Clade for TestMain. All packages' tests share the program of 'make build'. Even
+// finding that it is up to date is slow, so a test process does that only once.
+var BuildClade = sync.OnceValues(buildClade)
+
+func buildClade() (string, error) {
 	mod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		return "", fmt.Errorf("go env GOMOD: %w", err)
