@@ -16,8 +16,7 @@ import (
 
 // BenchmarkReadFromCache is one node's whole walk of a burst of reads whose blocks are cached: intake, target, owner, answer.
 func BenchmarkReadFromCache(b *testing.B) {
-	l := newLab(b, 3)
-	l.found()
+	l := runningLab(b, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 7)
@@ -46,8 +45,7 @@ func BenchmarkReadFromCache(b *testing.B) {
 
 // BenchmarkReadyOfIdleOwners is what a turn costs a node that owns many volumes of which nobody wants anything.
 func BenchmarkReadyOfIdleOwners(b *testing.B) {
-	l := newLab(b, 3)
-	l.found()
+	l := runningLab(b, 3)
 	for slot := range membership.Slot(60) {
 		l.create(slot, 1, 1)
 	}

@@ -32,8 +32,7 @@ func (b *box) opens(s *station) bool {
 // mount write into the next one.
 func TestOpenVolumesAreKnownAfterARestartOfAllNodes(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		l := newLab(t, nodes)
-		l.found()
+		l := runningLab(t, nodes)
 		layout := [2]int{1, 0}
 		if nodes == 3 {
 			layout = [2]int{2, 1}
@@ -93,8 +92,7 @@ func TestOpenVolumesAreKnownAfterARestartOfAllNodes(t *testing.T) {
 // TestWhatANodeMissedIsNotTakenFromItsDisk: it was away when the host closed the deleted volume, and mounted the new one. The others know better,
 // also if all of them have just started.
 func TestWhatANodeMissedIsNotTakenFromItsDisk(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	host := l.station(1)
 	host.put(1, 0, 5)
@@ -116,8 +114,7 @@ func TestWhatANodeMissedIsNotTakenFromItsDisk(t *testing.T) {
 
 // TestANodeWithoutItsFileHearsOfOldMountsFirst: all nodes start at once, and it becomes the owner while the old mount keeps writing.
 func TestANodeWithoutItsFileHearsOfOldMountsFirst(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	host, other := l.station(1), l.station(2)
 	host.put(1, 0, 5)

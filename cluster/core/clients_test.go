@@ -31,8 +31,7 @@ func (b *box) clientsOf(slot membership.Slot) []report.ClientStatus {
 
 // TestTheHostsOfAVolumeAreKnown to all nodes, and to the next owner.
 func TestTheHostsOfAVolumeAreKnown(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	a, b := l.station(1), l.station(2)
 	a.put(1, 0, 5)
@@ -56,8 +55,7 @@ func TestTheHostsOfAVolumeAreKnown(t *testing.T) {
 // TestAHostThatDiedIsToldFromAnIdleOne: both have the volume open and read nothing, but the driver of the one looks for volumes each minute. All
 // nodes know, also after they were restarted.
 func TestAHostThatDiedIsToldFromAnIdleOne(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	idle, dead := l.station(1), l.station(2)
 	idle.put(1, 0, 5)
@@ -78,8 +76,7 @@ func TestAHostThatDiedIsToldFromAnIdleOne(t *testing.T) {
 
 // TestAnOldMountWritesIntoNoNewVolume: the host has the deleted volume still open, the slot is used again, and only closing it lets the host in.
 func TestAnOldMountWritesIntoNoNewVolume(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	host, other := l.station(1), l.station(2)
 	host.put(1, 0, 5)
@@ -165,8 +162,7 @@ func TestAHostThatMountedAnewFromAFormerReleaseIsAnswered(t *testing.T) {
 
 // TestAStartedNodeKnowsOldMounts before it can own a volume.
 func TestAStartedNodeKnowsOldMounts(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	host, other := l.station(1), l.station(2)
 	host.put(1, 0, 5)
@@ -190,8 +186,7 @@ func TestAStartedNodeKnowsOldMounts(t *testing.T) {
 
 // TestANodeThatWasAwayLearnsThatAHostHasMountedAnew, although no other node knew the host when it closed the deleted volume.
 func TestANodeThatWasAwayLearnsThatAHostHasMountedAnew(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	host := l.station(1)
 	l.moveTo(vol, 1, 1)
@@ -214,8 +209,7 @@ func TestANodeThatWasAwayLearnsThatAHostHasMountedAnew(t *testing.T) {
 
 // TestAToolClosesNothingThatTheDriverHasOpen: an operator may run one on that very host to see why its mount hangs.
 func TestAToolClosesNothingThatTheDriverHasOpen(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	host, other := l.station(1), l.station(2)
 	tool := func() {
@@ -243,8 +237,7 @@ func TestAToolClosesNothingThatTheDriverHasOpen(t *testing.T) {
 // TestAGuestOverNBDHasItsVolumeOpen until its server closes it: programs of the same host that only ask, and the kernel's driver beside it, close
 // nothing.
 func TestAGuestOverNBDHasItsVolumeOpen(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	server, other := l.station(1), l.station(2)
 	asks := func() {

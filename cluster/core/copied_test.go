@@ -12,8 +12,7 @@ import (
 // TestADecisionIsToldWhenDisksKnowIt: of three disks one may fail, so two have to have a copy that knows of a config string before anybody is told
 // that it is set, or shown it.
 func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	copied := func(b *box, index uint64) {
 		b.node.Copied(l.now, []uint64{index})
@@ -58,8 +57,7 @@ func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
 
 // TestDisksWithoutCopiesStopNobody: two of three disks refuse copies. The first answer comes a little late, later ones at once, and status says why.
 func TestDisksWithoutCopiesStopNobody(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	for _, b := range l.boxes {
 		b.node.Copied(l.now, []uint64{1})
@@ -82,9 +80,7 @@ func TestDisksWithoutCopiesStopNobody(t *testing.T) {
 	if l.pass(backupsLostNs); !reported() {
 		t.Error("status does not say that the disks take no copies")
 	}
-	for _, b := range l.boxes {
-		b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
-	}
+	l.backUpMetadata()
 	if l.pass(100 * ms); reported() {
 		t.Error("the disks have copies, and status says that they have not")
 	}
@@ -94,8 +90,7 @@ func TestDisksWithoutCopiesStopNobody(t *testing.T) {
 // exception.
 func TestADecisionWaitsForNodesThatHaveJustStarted(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		l := newLab(t, nodes)
-		l.found()
+		l := runningLab(t, nodes)
 		l.create(1, 1, nodes/2)
 		for _, b := range l.boxes {
 			b.node.Copied(l.now, []uint64{})
@@ -107,9 +102,7 @@ func TestADecisionWaitsForNodesThatHaveJustStarted(t *testing.T) {
 		if l.pass(100 * ms); s.answer(set) != nil {
 			t.Fatalf("%d nodes: it was told that no disk knows", nodes)
 		}
-		for _, b := range l.boxes {
-			b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
-		}
+		l.backUpMetadata()
 		if l.pass(100 * ms); s.answer(set) == nil {
 			t.Fatalf("%d nodes: all disks know it, and it is not answered", nodes)
 		}
@@ -118,12 +111,9 @@ func TestADecisionWaitsForNodesThatHaveJustStarted(t *testing.T) {
 
 // TestANewPartIsUsedWhenDisksKnowWhereItLies: else a write to it could be answered, and nobody would find it when the cluster is founded anew.
 func TestANewPartIsUsedWhenDisksKnowWhereItLies(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
-	for _, b := range l.boxes {
-		b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
-	}
+	l.backUpMetadata()
 	s := l.station(1)
 	s.put(1, 0, 5)
 	l.growTo(vol, 1, 20)
@@ -136,11 +126,16 @@ func TestANewPartIsUsedWhenDisksKnowWhereItLies(t *testing.T) {
 	if s.answer(write) != nil || s.answer(identify) != nil {
 		t.Fatal("the new part is used, or shown, and no disk knows where it lies")
 	}
-	for _, b := range l.boxes {
-		b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
-	}
+	l.backUpMetadata()
 	if l.pass(100 * ms); s.answer(identify) == nil {
 		t.Error("the new size is not told")
 	}
 	s.put(1, 8<<20/aoe.SectorBytes, 6)
+}
+
+// backUpMetadata tells each node that its disk has a backup of the state that it has applied.
+func (l *lab) backUpMetadata() {
+	for _, b := range l.boxes {
+		b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
+	}
 }

@@ -14,8 +14,7 @@ const countedBurst = 32
 // the answers, and the counters that they go to. This is the fastest request that a node serves, so
 // the counters have their largest share in it.
 func countedReads(t testing.TB) (burst func(), counters *wire.OpCounters) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 7)

@@ -32,8 +32,7 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 		}, "node-1-san-0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			for slot := range membership.Slot(3) {
 				l.create(slot+1, 2, 1)
 			}
@@ -70,8 +69,7 @@ func TestAPulledCable(t *testing.T) {
 		"one cable for everything": {san: true, cluster: true, n1: "node-3", n3: "node-3-san-0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			for slot := range membership.Slot(3) {
 				l.create(slot+1, 2, 1)
 			}

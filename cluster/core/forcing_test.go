@@ -13,8 +13,7 @@ import (
 // TestStatusSaysWhatAForceWouldDo: a volume that is served has nothing to be forced. Once two of three disks are gone, every node says which, and
 // what to type. Afterwards the volume waits for one more disk.
 func TestStatusSaysWhatAForceWouldDo(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	l.station(1).put(1, 8, 5)
 	says := func(b *box) (*report.VolumeStatus, string) {

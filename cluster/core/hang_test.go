@@ -21,8 +21,7 @@ func TestALogThatHangs(t *testing.T) {
 		{"the leader's, which is the owner, and a disk is pulled", 3, 1, func(l *lab) { l.box(1).hung = true; l.box(3).pull(true) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := newLab(t, c.nodes)
-			l.found()
+			l := runningLab(t, c.nodes)
 			l.create(1, 2, 1)
 			if v := l.box(1).node.State().Slot(1); v.Data.Owner != c.owner {
 				l.must(1, &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Target: c.owner})
@@ -47,8 +46,7 @@ func TestALogThatHangs(t *testing.T) {
 // TestLogsThatHangEverywhere: nobody could take anything over, so all go on with what they have.
 func TestLogsThatHangEverywhere(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
-		l := newLab(t, nodes)
-		l.found()
+		l := runningLab(t, nodes)
 		l.create(1, nodes-nodes/2, nodes/2)
 		for _, b := range l.boxes {
 			b.hung = true
@@ -68,8 +66,7 @@ func TestLogsThatHangEverywhere(t *testing.T) {
 // TestLogsThatHangOneAfterTheOther: the owner hears the others, but they cannot write down that they take its volumes over.
 func TestLogsThatHangOneAfterTheOther(t *testing.T) {
 	for _, owner := range []raid.NodeID{1, 2} { // node 1 leads
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		l.create(1, 2, 1)
 		if v := l.box(1).node.State().Slot(1); v.Data.Owner != owner {
 			l.must(1, &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Target: owner})
@@ -97,8 +94,7 @@ func TestLogsThatHangOneAfterTheOther(t *testing.T) {
 
 // TestLogsThatAreSlowEverywhere, as on storage that they share: nobody could take anything over any sooner.
 func TestLogsThatAreSlowEverywhere(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	unserved := 0
 	for i := range 1200 {

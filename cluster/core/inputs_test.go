@@ -14,8 +14,7 @@ import (
 )
 
 func TestADisksMessageIsNotRelayed(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	b := l.box(2)
 	bad := b.node.front.Stats.BadPeer
 	m := &wire.PeerMessage{Relay: &wire.Relay{From: 1, To: 2}, Request: &raid.ReqVerify{Envelope: raid.Envelope{Vol: 1, Disk: b.disks[0], Epoch: 1}}}
@@ -28,8 +27,7 @@ func TestADisksMessageIsNotRelayed(t *testing.T) {
 
 // TestNobodySpeaksToANodeInItsOwnName: one that has no term at that moment would count a promise to nobody.
 func TestNobodySpeaksToANodeInItsOwnName(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	n := l.box(2).node
 	n.termEnded()
 	bad := n.Stats().BadPeer
@@ -45,8 +43,7 @@ func FuzzInputs(f *testing.F) {
 	for _, m := range wiretest.Samples() {
 		f.Add(wiretest.Frame(f, m)[wire.FrameHeaderBytes:], false)
 	}
-	l := newLab(f, 3)
-	l.found()
+	l := runningLab(f, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)

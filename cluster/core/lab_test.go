@@ -583,6 +583,14 @@ func (l *lab) must(id raid.NodeID, c membership.Body) wire.AdminReply {
 	return r
 }
 
+// runningLab is newLab with a cluster that all nodes have joined.
+func runningLab(t testing.TB, n int, witnesses ...raid.NodeID) *lab {
+	t.Helper()
+	l := newLab(t, n, witnesses...)
+	l.found()
+	return l
+}
+
 // found starts every box, makes them a cluster with one disk each, and waits until all are lease voters.
 func (l *lab) found() {
 	l.t.Helper()
@@ -748,6 +756,13 @@ func (s *station) read(slot membership.Slot, lba uint64) byte {
 		}
 	}
 	return data[0]
+}
+
+func (s *station) expectSector(slot membership.Slot, lba uint64, want byte) {
+	s.lab.t.Helper()
+	if got := s.read(slot, lba); got != want {
+		s.lab.t.Errorf("sector %d of slot %d reads %#x, want %#x", lba, slot, got, want)
+	}
 }
 
 // put is write and its answer.

@@ -9,8 +9,7 @@ import (
 
 // TestEveryNodeKnowsTheLoadOfAll whichever of them served it.
 func TestEveryNodeKnowsTheLoadOfAll(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s := l.station(1)
 	for slot := range membership.Slot(3) {
 		l.create(slot, 2, 1)

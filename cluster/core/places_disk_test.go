@@ -13,8 +13,7 @@ import (
 // TestNoDiskIsShownWhereAnotherOneIs: a disk has died, and another one has its name since. Whoever pulled out what is shown would pull the good
 // one. The path stays known while the node is down, which is when disks are pulled out.
 func TestNoDiskIsShownWhereAnotherOneIs(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	b := l.box(2)
 	good := b.disks[0]
 	dead := l.must(2, &membership.DiskAdd{Node: 2, UUID: membership.UUID{0xDE}, CapacityMiB: 1000, Label: "/dev/sdb"}).Disk

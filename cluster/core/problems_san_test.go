@@ -70,8 +70,7 @@ func TestStatusSaysWhatTheSANLoses(t *testing.T) {
 
 // TestASANInTwoParts: every node hears another one, but a host finds the volumes of one half only.
 func TestASANInTwoParts(t *testing.T) {
-	l := newLab(t, 4)
-	l.found()
+	l := runningLab(t, 4)
 	l.createWith(2)
 	l.pass(3 * second)
 	half := func(id raid.NodeID) bool { return id > 2 }

@@ -34,8 +34,7 @@ func (l *lab) rot(vol raid.VolumeID, d raid.DiskID, blocks int) {
 
 // TestRepairsAreCountedByDisk: through takeovers and restarts, until an operator dismisses them.
 func TestRepairsAreCountedByDisk(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	for i := range 8 {
@@ -76,8 +75,7 @@ func TestRepairsAreCountedByDisk(t *testing.T) {
 
 // TestMachinesRestoredFromCopiesOfDifferentTimes: their disks do not fit together, and every node says so instead of asking for others to be started.
 func TestMachinesRestoredFromCopiesOfDifferentTimes(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	copies := map[*box]*raidtest.Disk{}

@@ -68,8 +68,7 @@ func attachedLab(t *testing.T, strict bool) (l *lab, vol raid.VolumeID, x, y *st
 }
 
 func TestAVolumeIsOpenThenAttachedThenNobodysThenOpenAgain(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	x, y, stranger := l.host(1), l.host(2), l.station(3)
 	shows := func(access string, hosts ...string) {
@@ -234,8 +233,7 @@ func TestDetachWithoutAnOwner(t *testing.T) {
 
 // Many controllers change the hosts of a volume at once, through all nodes. None undoes another's change, and one of those that want it alone wins.
 func TestControllersDoNotUndoEachOther(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	shared, single := l.create(1, 2, 1), l.create(2, 2, 1)
 	var names, want []string
 	for i := range 40 {

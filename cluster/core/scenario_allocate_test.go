@@ -8,8 +8,7 @@ import (
 )
 
 func TestZerosCanStayAllocated(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.createThin(1, 1<<30)
 	s := l.station(1)
 	zero := func(feature uint8) {

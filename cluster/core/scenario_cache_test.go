@@ -8,8 +8,7 @@ import (
 
 func TestTheCacheGoesToTheVolumeInUse(t *testing.T) {
 	const blocks, equalShare = 150, 64 // four volumes share the lab's 256 blocks
-	l := newLab(t, 1)
-	l.found()
+	l := runningLab(t, 1)
 	for slot := range membership.Slot(4) {
 		l.create(slot, 1, 0)
 	}

@@ -77,8 +77,7 @@ func problemWith(st *report.Status, suffix string) string {
 // parentLab has a thin parent in slot 1, on the disk of node 3 alone, and owned by that node. Its
 // first three blocks were 1 at the snapshot "base", and are 2 now.
 func parentLab(t *testing.T) (*lab, raid.VolumeID, *station) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	parent := l.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 8 << 20, Thin: true, Disks: l.box(3).disks,
 		Layout: raid.Layout{K: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}).Volume
 	l.until("the volume is served", func() bool { return l.server(1) != nil })
@@ -161,9 +160,7 @@ func TestACloneIsAFullVolume(t *testing.T) {
 	l.must(1, &membership.VolumeRename{Vol: clone, Name: "other"})
 	l.must(1, &membership.SetLimit{Vol: clone, IOPS: new(uint32(1000))})
 	l.until("it has grown", func() bool { return l.box(1).node.State().Volume(clone).SizeBytes() == 16<<20 })
-	if got := s.read(2, 12<<11); got != 0 {
-		t.Errorf("beyond its origin it has %d", got)
-	}
+	s.expectSector(2, 12<<11, 0)
 	s.put(2, 12<<11, 7)
 	l.clone(clone, cloning("", 3))
 	if s.reads(3, 5, 1, 1, 0); s.read(3, 12<<11) != 7 {
@@ -172,8 +169,7 @@ func TestACloneIsAFullVolume(t *testing.T) {
 }
 
 func TestALiveCloneFreesItsSnapshot(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	parent, s := l.create(1, 2, 1), l.station(1)
 	s.put(1, 0, 1)
 	r := l.snap(2, parent, cloning("", 1))
@@ -197,8 +193,7 @@ func TestALiveCloneFreesItsSnapshot(t *testing.T) {
 }
 
 func TestFiftyClonesAreMadeTogether(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	parent, s := l.createThin(1, 8<<20), l.station(1)
 	s.put(1, 0, 1)
 	var replies []func() *wire.AdminReply
@@ -239,8 +234,7 @@ func TestClonesWaitForTheUpgrade(t *testing.T) {
 
 // TestACloneIsMadeOnceThroughAFailover: the parent's owner dies between the commit and its answer.
 func TestACloneIsMadeOnceThroughAFailover(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	parent := l.createThin(1, 8<<20)
 	l.moveTo(parent, 1, 3)
 	reply := l.beginSnap(l.box(1), parent, cloning("", 2))
@@ -529,8 +523,7 @@ func TestASuspendedParentSaysWhereItHasData(t *testing.T) {
 
 // TestACloneIsJudgedWithItsParent: the clone has parity, and its parent has none.
 func TestACloneIsJudgedWithItsParent(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	parent, q := l.create(1, 1, 0), cloning("", 2)
 	q.Clone.Volume.Layout = raid.Layout{K: 2, M: 1}
 	l.clone(parent, q)

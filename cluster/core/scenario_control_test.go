@@ -15,8 +15,7 @@ import (
 func TestOneOf64InitiatorsSetsTheConfigString(t *testing.T) {
 	for _, kill := range []bool{false, true} {
 		t.Run(fmt.Sprintf("the owner dies: %v", kill), func(t *testing.T) {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			l.create(1, 2, 1)
 			var stas []*station
 			var sets [][]byte
@@ -81,8 +80,7 @@ func TestOneOf64InitiatorsSetsTheConfigString(t *testing.T) {
 // TestAForcedReservationIsAFence: it is not answered while a write of somebody it excludes is in flight, and none is executed
 // afterwards (docs/dev/architecture.md, what must always hold, 6).
 func TestAForcedReservationIsAFence(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 1, 2) // every disk is part of every write
 	x, y := l.station(1), l.station(2)
 	x.put(1, 0, 1)
@@ -129,8 +127,7 @@ func TestAForcedReservationIsAFence(t *testing.T) {
 
 // TestLostControlRequestsDoNotFillTheTable: requests whose proposals were lost and whose senders gave up are forgotten.
 func TestLostControlRequestsDoNotFillTheTable(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	lead, _ := l.box(1).node.group.Leader()
 	owner := l.box(lead%3 + 1)
@@ -158,8 +155,7 @@ func TestLostControlRequestsDoNotFillTheTable(t *testing.T) {
 
 // TestAMaskHidesTheVolumeFromOthers: who is not on the list gets no answer at all, not even an announcement.
 func TestAMaskHidesTheVolumeFromOthers(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	in, out := l.station(1), l.station(2)
 	in.ask(aoe.AppendMaskRequest(nil, in.header(1), aoe.MaskEdit, []aoe.Directive{{Command: aoe.MaskAdd, MAC: in.mac}}))
@@ -178,8 +174,7 @@ func TestAMaskHidesTheVolumeFromOthers(t *testing.T) {
 
 // TestAnOperatorsReservationIsAFenceToo, at whatever node it is asked for (B: C19).
 func TestAnOperatorsReservationIsAFenceToo(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 1, 2) // every disk is part of every write
 	x, y := l.station(1), l.station(2)
 	x.put(1, 0, 1)

@@ -89,8 +89,7 @@ func TestOtherInitiatorsNoticeNoFault(t *testing.T) {
 		t.Skip("takes many seconds")
 	}
 	for mtu, names := range map[int][]string{1500: {"winvblock", "9front", "macos"}, 9000: {"winaoe", "plan9", "illumos", "linux", "ipxe"}} {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		vol := l.create(1, 2, 1)
 		f := l.newFleet(1, mtu, names...)
 		f.frames()
@@ -189,8 +188,7 @@ func TestStallsOfOtherInitiators(t *testing.T) {
 		}
 		line := fmt.Sprintf("%-10s", k.Name)
 		for _, fault := range []string{"kill -9", "drain", "host death"} {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			vol := l.create(1, 2, 1)
 			f := l.newFleet(1, 9000, k.Name)
 			f.frames()
@@ -228,8 +226,7 @@ func TestStallsOfOtherInitiators(t *testing.T) {
 // TestAForbiddenWriteIsNotDone: Windows' drivers take a refusal for success. They get none, wait, and go on when they may, also under another owner.
 func TestAForbiddenWriteIsNotDone(t *testing.T) {
 	for _, name := range []string{"winaoe", "winvblock"} {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		vol := l.create(1, 2, 1)
 		f := l.newFleet(1, 1500, name)
 		m, admin := f.machines[0], l.station(1)
@@ -258,8 +255,7 @@ func TestAForbiddenWriteIsNotDone(t *testing.T) {
 // TestPlan9WritesNothingToTheWrongPlace: with large frames its driver sends parts of a request to the address of the first after a long stall. They
 // are not executed, the host is told an error in the end, and the operator who it is.
 func TestPlan9WritesNothingToTheWrongPlace(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	for _, b := range l.boxes {
 		b.node.PathInterface(0, 9000, "", "")
@@ -308,8 +304,7 @@ func TestPlan9WritesNothingToTheWrongPlace(t *testing.T) {
 
 // TestATagMayBeUsedAgain as soon as its answer is there: tools count from 1 at each start, or have one tag for all.
 func TestATagMayBeUsedAgain(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	for _, b := range l.boxes {
 		b.node.PathInterface(0, 9000, "", "")

@@ -11,8 +11,7 @@ import (
 // TestAVolumeWaitsForTheDisksThatItGrowsOnto: both have made room, and are gone before the owner takes them in. With them the whole volume would
 // stop.
 func TestAVolumeWaitsForTheDisksThatItGrowsOnto(t *testing.T) {
-	l := newLab(t, 5)
-	l.found()
+	l := runningLab(t, 5)
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, ExtentMiB: 4,
 		Identity: membership.Identity{MACs: 1}, Disks: raid.NewDiskSet(1, 2)}).Volume
 	l.until("the volume is served", func() bool { return l.server(1) != nil })
@@ -41,7 +40,5 @@ func TestAVolumeWaitsForTheDisksThatItGrowsOnto(t *testing.T) {
 	s.put(1, 8, 6)
 	l.box(3).start(true)
 	l.until("the volume has grown", func() bool { return mv().Data.Size == 20<<20 && l.server(1) != nil })
-	if got := s.read(1, 8); got != 6 {
-		t.Errorf("sector 8 reads %#x", got)
-	}
+	s.expectSector(1, 8, 6)
 }

@@ -21,8 +21,7 @@ func (l *lab) growTo(vol raid.VolumeID, slot membership.Slot, mib uint64) {
 
 // TestAVolumeGrowsInUse: what it holds stays, what is new is zeros and can be written, the owner is the same, and nobody waits for long.
 func TestAVolumeGrowsInUse(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 8, 5)
@@ -50,8 +49,7 @@ func TestAVolumeGrowsInUse(t *testing.T) {
 
 // TestAVolumeWaitsForEveryDiskToGrow, says so, and can be told to leave it.
 func TestAVolumeWaitsForEveryDiskToGrow(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	owner := l.server(1)
 	full := l.box(owner.id%3 + 1)
@@ -75,8 +73,7 @@ func TestAVolumeWaitsForEveryDiskToGrow(t *testing.T) {
 
 // TestAReplacedDiskIsNotTakenForTheOneThatMadeRoom, though its node has not closed that one yet.
 func TestAReplacedDiskIsNotTakenForTheOneThatMadeRoom(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	owner := l.server(1)
 	full, lost := l.box(owner.id%3+1), l.box((owner.id+1)%3+1)
@@ -94,8 +91,7 @@ func TestAReplacedDiskIsNotTakenForTheOneThatMadeRoom(t *testing.T) {
 
 // TestAVolumeGrowsWhenItsDisksAreFilled: another owner would begin anew with a disk that is just being refilled.
 func TestAVolumeGrowsWhenItsDisksAreFilled(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	owner := l.server(1)
@@ -115,8 +111,7 @@ func TestAVolumeGrowsWhenItsDisksAreFilled(t *testing.T) {
 
 // TestAVolumeGrowsWithoutADisk that is gone, at once, though its node is there.
 func TestAVolumeGrowsWithoutADisk(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	owner := l.server(1)
 	l.box(owner.id%3 + 1).pull(true)
@@ -129,8 +124,7 @@ func TestAVolumeGrowsWithoutADisk(t *testing.T) {
 
 // TestAVolumeThatIsSuspendedDoesNotGrow: what can still be read of it could not, with another owner.
 func TestAVolumeThatIsSuspendedDoesNotGrow(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	const bytes = 8 << 20
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: bytes - 4096, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume
 	l.until("the volume is served", func() bool { return l.server(1) != nil })

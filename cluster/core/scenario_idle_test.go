@@ -16,8 +16,7 @@ func (l *lab) asleep() bool {
 
 // The lab fails a test as soon as a sleeping volume has work, so this test only has to cause some.
 func TestIdleVolumesSleepAndWake(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	l.mustSnap(l.createThin(2, 8<<20), wire.SnapshotCreate, "first")
 	l.until("all volumes sleep", l.asleep)

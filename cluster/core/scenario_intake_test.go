@@ -42,8 +42,7 @@ func TestFramesOfTheTakeoverAreExecutedAtOnce(t *testing.T) {
 	}
 	for name, at := range states {
 		t.Run(name, func(t *testing.T) {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			l.create(1, 2, 1)
 			s := l.station(1)
 			s.put(1, 0, 1)
@@ -69,8 +68,7 @@ func TestFramesOfTheTakeoverAreExecutedAtOnce(t *testing.T) {
 // TestAFrameFromBeforeTheTakeoverIsNotExecuted: the former owner may have executed and answered it, and later ones after it
 // (B: C31). It has waited in the successor's socket until that was active.
 func TestAFrameFromBeforeTheTakeoverIsNotExecuted(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	late := s.write(1, 0, 1)
@@ -85,14 +83,11 @@ func TestAFrameFromBeforeTheTakeoverIsNotExecuted(t *testing.T) {
 	if s.answer(late) != nil {
 		t.Error("it was answered")
 	}
-	if got := s.read(1, 0); got != 2 {
-		t.Errorf("read %#x where an acknowledged write put 2", got)
-	}
+	s.expectSector(1, 0, 2)
 }
 
 func TestFramesThatHaveWaitedAreDropped(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -114,8 +109,7 @@ func TestFramesThatHaveWaitedAreDropped(t *testing.T) {
 
 // TestAClockThatWasSetCostsNothing: the voters say that no time was lost, and what came meanwhile is answered a moment later.
 func TestAClockThatWasSetCostsNothing(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -145,8 +139,7 @@ func TestAClockThatWasSetCostsNothing(t *testing.T) {
 
 // TestAClockThatIsInDoubtAnswersNothing: nobody can say whether it has stood still, so the node is as one that has lost its lease.
 func TestAClockThatIsInDoubtAnswersNothing(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -164,8 +157,7 @@ func TestAClockThatIsInDoubtAnswersNothing(t *testing.T) {
 
 // TestAnInitiatorHasAtMostBufcntFramesQueued: the rest is dropped, and what is queued is answered.
 func TestAnInitiatorHasAtMostBufcntFramesQueued(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s, other := l.station(1), l.station(2)
 	owner := l.server(1)
@@ -201,8 +193,7 @@ func TestAnInitiatorHasAtMostBufcntFramesQueued(t *testing.T) {
 
 // TestOnlyTheServingMACIsAnsweredFrom: every AoE response that any node ever sends has the serving MAC as its source.
 func TestOnlyTheServingMACIsAnsweredFrom(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	l.create(2, 1, 1)
 	s := l.station(1)
@@ -225,8 +216,7 @@ func TestOnlyTheServingMACIsAnsweredFrom(t *testing.T) {
 
 // TestAnnouncementsFollowTheirTimes: at 0, 50, 200 ms, 1 s, then every 5 s, and when somebody else sends from our MAC (B: L3).
 func TestAnnouncementsFollowTheirTimes(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	next := l.takeoverOf(func(v *volume) bool { return v.Owner.State() == raid.OwnerActive })
 	from := l.now
@@ -274,8 +264,7 @@ func (h heard) response() bool {
 
 // TestAnAnnouncementFollowsTheReturnOfALink: the volume may have come here while it was down.
 func TestAnAnnouncementFollowsTheReturnOfALink(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	l.pass(1500 * ms)
 	owner := l.server(1)
@@ -291,8 +280,7 @@ func TestAnAnnouncementFollowsTheReturnOfALink(t *testing.T) {
 
 // TestAnAnnouncementFollowsTheReturnOfAStoppedNode: what its interface still sent may have led the switches back to it (B: L3).
 func TestAnAnnouncementFollowsTheReturnOfAStoppedNode(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	old := l.server(1)
 	old.pause(3 * second)
@@ -313,8 +301,7 @@ func TestAWriteThatIsRolledForwardIsAnsweredByTheSuccessor(t *testing.T) {
 		want   bool
 	}{{"at once", 0, true}, {"after 150 ms", 150 * ms, false}} {
 		t.Run(c.what, func(t *testing.T) {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			l.create(1, 1, 2)
 			s := l.station(1)
 			s.put(1, 0, 1)
@@ -356,8 +343,7 @@ func TestAWriteThatIsRolledForwardIsAnsweredByTheSuccessor(t *testing.T) {
 // TestAWriteFromBeforeALongSuspensionIsAnsweredByNobody: the owner's own disk gets the Prepare only when it is back, and the volume has another epoch
 // at once, as it is to grow. That node has received the Prepare just now, but the write is old (A.4.12).
 func TestAWriteFromBeforeALongSuspensionIsAnsweredByNobody(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	const bytes = 8 << 20
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: bytes - 4096, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume
 	l.until("the volume is served", func() bool { return l.server(1) != nil })

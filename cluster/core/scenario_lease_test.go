@@ -17,8 +17,7 @@ import (
 // TestAnOwnerThatIsCutOffFallsSilent: its lease runs out, it answers nothing and leaves the serving MAC; the others revoke its
 // term and take over; when it is back it has a new term and what it did not commit is not seen.
 func TestAnOwnerThatIsCutOffFallsSilent(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -39,25 +38,20 @@ func TestAnOwnerThatIsCutOffFallsSilent(t *testing.T) {
 	if took := l.now - cutNs; took > 1200*ms {
 		t.Errorf("the takeover took %d ms", took/ms)
 	}
-	if got := s.read(1, 0); got != 1 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 1)
 	s.put(1, 8, 3)
 	l.isolate(old, false)
 	l.until("it has a lease again", func() bool { return old.node.leaseValidAt(l.now) })
 	if ids := l.answersSince(overNs, 1); slices.Contains(ids, old.id) {
 		t.Errorf("answers from %v after node %d had lost its lease", ids, old.id)
 	}
-	if got := s.read(1, 8); got != 3 {
-		t.Errorf("read %#x where the last acknowledged write put 3", got)
-	}
+	s.expectSector(1, 8, 3)
 }
 
 // TestALeaderThatIsCutOffEndsNobodysTerm: it hears none of the others and suspects them all. What its own voter revokes then stays revoked,
 // and would end their terms as soon as it is back.
 func TestALeaderThatIsCutOffEndsNobodysTerm(t *testing.T) {
-	l := newLab(t, 5)
-	l.found()
+	l := runningLab(t, 5)
 	for i := range int64(10) {
 		lead, _ := l.box(1).node.group.Leader()
 		old := l.box(lead)
@@ -80,8 +74,7 @@ func TestALeaderThatIsCutOffEndsNobodysTerm(t *testing.T) {
 
 // TestNodesBeatTogether: whatever their phases were, after a while all ask for their leases within a moment of each other.
 func TestNodesBeatTogether(t *testing.T) {
-	l := newLab(t, 5)
-	l.found()
+	l := runningLab(t, 5)
 	l.pass(500 * ms)
 	for range 20 {
 		l.pass(37 * ms)
@@ -100,8 +93,7 @@ func TestNodesBeatTogether(t *testing.T) {
 // TestAStoppedOwnerAnswersNothingAfterItsLease stops the owner between a frame's arrival and Turn, where a read from its cache
 // would be complete: what it then finds to be over its lease must not leave.
 func TestAStoppedOwnerAnswersNothingAfterItsLease(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -121,9 +113,7 @@ func TestAStoppedOwnerAnswersNothingAfterItsLease(t *testing.T) {
 	if ids := l.answersSince(stopNs, 1); slices.Contains(ids, old.id) {
 		t.Errorf("answers from %v, node %d was stopped beyond its lease", ids, old.id)
 	}
-	if got := s.read(1, 0); got != 2 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 2)
 	l.until("the woken node has a new lease", func() bool { return old.node.leaseValidAt(l.now) })
 }
 
@@ -144,8 +134,7 @@ func (l *lab) server2(slot membership.Slot, stopped *box) *box {
 
 // TestFramesMayLeaveUntilTheLeaseEnds: without a lease there are beacons only, which may leave at any time.
 func TestFramesMayLeaveUntilTheLeaseEnds(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.pass(second)
 	b := l.boxes[0]
 	if left := b.untilNs - l.now; left <= 0 || !b.node.leaseValidAt(b.untilNs-1) || b.node.leaseValidAt(b.untilNs) {
@@ -159,8 +148,7 @@ func TestFramesMayLeaveUntilTheLeaseEnds(t *testing.T) {
 }
 
 func TestWithoutQuorumThereIsSilenceAndStatusSaysWhy(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	owner := l.server(1)
@@ -237,8 +225,7 @@ func TestANodeIsForgottenThoughASnapshotSaysThatItLeft(t *testing.T) {
 
 // TestAProofOfDeathComesFromItsOwnGuardian: nobody else's word ends a term.
 func TestAProofOfDeathComesFromItsOwnGuardian(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	victim := l.box(2)
 	at := victim.node.lease.Term()
 	for _, to := range l.boxes {
@@ -255,8 +242,7 @@ func TestAProofOfDeathComesFromItsOwnGuardian(t *testing.T) {
 // TestARestartedNodeUsesItsProof: with the lock of its state file in hand it needs not wait for a revocation.
 func TestARestartedNodeUsesItsProof(t *testing.T) {
 	for _, proof := range []bool{true, false} {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		l.create(1, 2, 1)
 		b := l.box(2)
 		before := b.node.lease.Term()
@@ -278,8 +264,7 @@ func TestARestartedNodeUsesItsProof(t *testing.T) {
 // TestAClusterThatHasStartedServesSoon: nobody waits for an election time-out, which is 300 to 600 ms, nor to ask for a term again; and the
 // owner has all disks, though some are open later than others.
 func TestAClusterThatHasStartedServesSoon(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	for range 5 {
 		for _, b := range l.boxes {
@@ -302,8 +287,7 @@ func TestAClusterThatHasStartedServesSoon(t *testing.T) {
 
 // TestASingleNodeComesBackWithoutProof: it revokes its former term itself, which takes the longest promise there may be.
 func TestASingleNodeComesBackWithoutProof(t *testing.T) {
-	l := newLab(t, 1)
-	l.found()
+	l := runningLab(t, 1)
 	l.create(1, 1, 0)
 	s := l.station(1)
 	s.put(1, 0, 3)
@@ -315,15 +299,12 @@ func TestASingleNodeComesBackWithoutProof(t *testing.T) {
 	if took := l.now - at; took < lease.MaxPromiseNs || took > lease.MaxPromiseNs+second {
 		t.Errorf("it took %d ms", took/ms)
 	}
-	if got := s.read(1, 0); got != 3 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 3)
 }
 
 // TestAVolumeThatLacksDisksIsServedAsSoonAsOneIsBack: nobody is made its owner in vain meanwhile, to be waited for then.
 func TestAVolumeThatLacksDisksIsServedAsSoonAsOneIsBack(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	owner := l.server(1)
 	other, third := l.box(owner.id%3+1), l.box((owner.id+1)%3+1)
@@ -347,8 +328,7 @@ func TestAVolumeThatLacksDisksIsServedAsSoonAsOneIsBack(t *testing.T) {
 
 // TestAVoterFromABackupRenewsNoTermThatIsOver: it has forgotten what it has revoked since, and the former owner hears nobody but it.
 func TestAVoterFromABackupRenewsNoTermThatIsOver(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	old := l.server(1)
 	term := old.node.lease.Term()
@@ -371,8 +351,7 @@ func TestAVoterFromABackupRenewsNoTermThatIsOver(t *testing.T) {
 
 // TestADiskThatOpensDuringATakeoverIsAskedAgain: it was not open when it was fenced, and the new owner cannot do without it.
 func TestADiskThatOpensDuringATakeoverIsAskedAgain(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	owner := l.server(1)
 	first, second := l.box(min(owner.id%3+1, (owner.id+1)%3+1)), l.box(max(owner.id%3+1, (owner.id+1)%3+1)) // the first takes over
@@ -394,8 +373,7 @@ func TestADiskThatOpensDuringATakeoverIsAskedAgain(t *testing.T) {
 // TestADiskThatOpensBeforeItsNodeSpeaksIsAskedAgain: the first heartbeat of a process that was started anew names the disk, as the last one of the
 // former process did. In between it was not open, and the new owner was told so.
 func TestADiskThatOpensBeforeItsNodeSpeaksIsAskedAgain(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	owner := l.server(1)
 	first, second := l.box(min(owner.id%3+1, (owner.id+1)%3+1)), l.box(max(owner.id%3+1, (owner.id+1)%3+1)) // the first takes over
@@ -420,8 +398,7 @@ func TestADiskThatOpensBeforeItsNodeSpeaksIsAskedAgain(t *testing.T) {
 // TestALinkThatIsDownToTheLeaderIsGoneRound: nodes 2 and 3 have lost the leader but reach node 4, which reaches it and passes Raft
 // and lease messages on (B: L2). Nobody loses a lease, and a disk that fails meanwhile is marked stale.
 func TestALinkThatIsDownToTheLeaderIsGoneRound(t *testing.T) {
-	l := newLab(t, 4, 1)
-	l.found()
+	l := runningLab(t, 4, 1)
 	vol := l.create(1, 2, 1)
 	l.moveTo(vol, 1, 2)
 	if lead, _ := l.box(2).node.group.Leader(); lead != 1 {
@@ -440,9 +417,7 @@ func TestALinkThatIsDownToTheLeaderIsGoneRound(t *testing.T) {
 	l.box(3).pull(true)
 	s := l.station(1)
 	s.put(1, 0, 9)
-	if got := s.read(1, 0); got != 9 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 9)
 	if r := l.operate(2, wire.AdminRequest{Kind: "delete", Vol: vol}); r.Err != "" {
 		t.Errorf("a request at a node without a link to the leader: %s", r.Err)
 	}
@@ -456,8 +431,7 @@ func TestAWriteThatOutlivesALongLossOfTheLeaseIsNotAnswered(t *testing.T) {
 		ns       int64
 		answered bool
 	}{{600 * ms, true}, {2500 * ms, false}} {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		l.create(1, 2, 1)
 		s := l.station(1)
 		s.put(1, 0, 1)
@@ -490,8 +464,7 @@ func TestAWriteThatOutlivesALongLossOfTheLeaseIsNotAnswered(t *testing.T) {
 
 // TestLostVotersAreReplaced: there are at most five, but the loss of three machines, one after the other, leaves a majority of seven.
 func TestLostVotersAreReplaced(t *testing.T) {
-	l := newLab(t, 7)
-	l.found()
+	l := runningLab(t, 7)
 	l.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 8 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},
 		Disks: raid.NewDiskSet(l.box(5).disks[0], l.box(6).disks[0], l.box(7).disks[0])})
 	for _, b := range l.boxes[:3] {
@@ -517,8 +490,7 @@ func TestALostVoterDoesNotCountForEver(t *testing.T) {
 		t.Skip("takes many seconds")
 	}
 	for n := 4; n <= 5; n++ {
-		l := newLab(t, n)
-		l.found()
+		l := runningLab(t, n)
 		last := l.boxes[n-3:]
 		l.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 8 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},
 			Disks: raid.NewDiskSet(last[0].disks[0], last[1].disks[0], last[2].disks[0])})
@@ -541,8 +513,7 @@ func TestALostVoterDoesNotCountForEver(t *testing.T) {
 // TestWhatAMajorityHasForgottenIsNotLost: one node was away and another one comes from a backup, so both have not heard of the third one's epoch,
 // which is down now. Its writes are on disks that tell of that epoch.
 func TestWhatAMajorityHasForgottenIsNotLost(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -567,7 +538,5 @@ func TestWhatAMajorityHasForgottenIsNotLost(t *testing.T) {
 	}
 	now.start(false)
 	l.isolate(now, false)
-	if got := s.read(1, 0); got != 2 {
-		t.Errorf("read %d", got)
-	}
+	s.expectSector(1, 0, 2)
 }

@@ -100,8 +100,7 @@ func TestAVolumeGetsItsLimit(t *testing.T) {
 		{"an impatient host", 200, 100, pressure{depth: 64, sectors: 8, stride: 40, writes: true, timeoutNs: 30 * ms}, 200},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			vol := l.create(1, 2, 1)
 			l.limit(vol, c.iops, c.mbps)
 			p := &c.load
@@ -126,8 +125,7 @@ func TestAVolumeGetsItsLimit(t *testing.T) {
 
 // A trim over NBD becomes requests for zeros. If their repeats counted, no answer would reach the host in time.
 func TestRepeatedZerosCostNothingOfALimit(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.limit(l.createThin(1, 8<<20), 200, 0)
 	p := &pressure{station: l.station(1), depth: 64, sectors: 8, stride: 40, zeros: true, timeoutNs: 30 * ms}
 	if got := p.rate(2 * second); got < 190 || got > 210 || p.failed > 0 {
@@ -136,8 +134,7 @@ func TestRepeatedZerosCostNothingOfALimit(t *testing.T) {
 }
 
 func TestALimitOutlivesItsOwnerAndEnds(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	l.limit(vol, 200, 0)
 	p := &pressure{station: l.station(1), depth: 16, sectors: 8, stride: 40, writes: true, timeoutNs: 10 * second}
@@ -229,8 +226,7 @@ func TestNothingOvertakesARequestThatWaits(t *testing.T) {
 }
 
 func TestARollbackEndsWritesThatWaitForTheLimit(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.create(1, 2, 1), l.station(1)
 	s.fill(0, 1, 1)
 	l.mustSnap(vol, wire.SnapshotCreate, "one")

@@ -13,8 +13,7 @@ import (
 
 // A volume that has several MACs is found at all of them, and served at each of them by whoever owns it; and so is one that gets them in use.
 func TestEachMACOfAVolumeServesIt(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1) // with one
 	macs := make([]aoe.MAC, 4)
 	for i := range macs {
@@ -66,15 +65,12 @@ func TestEachMACOfAVolumeServesIt(t *testing.T) {
 	l.until("another node serves the volume", func() bool { b := l.server(1); return b != nil && b != first })
 	l.pass(second)
 	look("after a takeover")
-	if got := s.read(1, 16); got != 0xA2 {
-		t.Errorf("the third block holds %#x", got)
-	}
+	s.expectSector(1, 16, 0xA2)
 }
 
 // Tools that list volumes, such as aoecfg and aoe-sancheck, take each answer for a volume or a path of it. Their tags have bit 31 set.
 func TestToolsListAVolumeOnce(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.createWith(3)
 	for _, c := range []struct {
 		tag  byte
@@ -113,8 +109,7 @@ func (l *lab) createWith(macs uint8) {
 // each MAC: it would have thousands of frames to send at once, every five seconds, and answers would wait behind them or be dropped.
 func TestAMaskDoesNotMultiplyAnnouncements(t *testing.T) {
 	const macs, masked = 8, 100
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.createWith(macs)
 	s := l.station(1)
 	mask := []aoe.Directive{{Command: aoe.MaskAdd, MAC: s.mac}}
@@ -149,8 +144,7 @@ func TestAMaskDoesNotMultiplyAnnouncements(t *testing.T) {
 
 // What one initiator sends during a takeover does not take the place of others' frames: each would wait for its time-out.
 func TestOneInitiatorDoesNotFillATakeover(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.createWith(8)
 	busy, other := l.station(1), l.station(2)
 	other.put(1, 0, 1)
@@ -167,8 +161,7 @@ func TestOneInitiatorDoesNotFillATakeover(t *testing.T) {
 
 // Initiators whose windows are full, of which there are as many as there are MACs, take no room from one that sends a frame now and then.
 func TestFullWindowsLeaveRoomForOthers(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.createWith(8)
 	other := l.station(100)
 	other.put(1, 0, 1)
@@ -216,8 +209,7 @@ func TestAnInitiatorHasItsWindowsOnEachPath(t *testing.T) {
 
 // The announcements of many volumes are spread over time: a card's queue holds some hundred frames, and answers stand behind them.
 func TestManyVolumesAreNotAnnouncedAtOnce(t *testing.T) {
-	l := newLab(t, 1)
-	l.found()
+	l := runningLab(t, 1)
 	const volumes, macs = 40, 16
 	for slot := range membership.Slot(volumes) {
 		l.must(1, &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: 1 << 20, Layout: raid.Layout{K: 1, UnitBytes: 4096},
@@ -246,8 +238,7 @@ func TestManyVolumesAreNotAnnouncedAtOnce(t *testing.T) {
 
 // TestAFormerOwnerIsNotBusy with announcements that are not its own, once its link has come back.
 func TestAFormerOwnerIsNotBusy(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	old := l.server(1)
 	l.moveTo(vol, 1, old.id%3+1)

@@ -17,8 +17,7 @@ import (
 
 // TestADrainMovesEveryVolumeAway quickly and one at a time, and nothing comes back until it is undone.
 func TestADrainMovesEveryVolumeAway(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s := l.station(1)
 	for slot := range membership.Slot(4) {
 		l.create(slot, 2, 1)
@@ -47,8 +46,7 @@ func TestADrainMovesEveryVolumeAway(t *testing.T) {
 
 // TestAHandoffTakesNoLeaseWait and costs the former owner nothing.
 func TestAHandoffTakesNoLeaseWait(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 5)
@@ -61,9 +59,7 @@ func TestAHandoffTakesNoLeaseWait(t *testing.T) {
 	if took := l.now - at; took > 50*ms {
 		t.Errorf("the handoff took %d ms", took/ms)
 	}
-	if got := s.read(1, 0); got != 5 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 5)
 	if !from.node.leaseValidAt(l.now) {
 		t.Error("the former owner has lost its lease")
 	}
@@ -71,8 +67,7 @@ func TestAHandoffTakesNoLeaseWait(t *testing.T) {
 
 // TestAnOwnerWithoutCarrierHandsOff: its cluster side is in order, its SAN side is not (B: L1).
 func TestAnOwnerWithoutCarrierHandsOff(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 5)
@@ -80,9 +75,7 @@ func TestAnOwnerWithoutCarrierHandsOff(t *testing.T) {
 	old := l.server(1)
 	old.plug(false)
 	l.until("another node serves", func() bool { b := l.server(1); return b != nil && b != old })
-	if got := s.read(1, 0); got != 5 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 5)
 	st := l.server(1).status()
 	if !slices.ContainsFunc(st.Problems, func(p report.Problem) bool { return strings.Contains(p.What, "carrier") && p.Do != "" }) {
 		t.Errorf("problems: %+v", st.Problems)
@@ -91,8 +84,7 @@ func TestAnOwnerWithoutCarrierHandsOff(t *testing.T) {
 
 // TestAnOwnerThatCannotBeHeardHandsOff: it hears all, its link is up, and nothing that it sends arrives.
 func TestAnOwnerThatCannotBeHeardHandsOff(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 5)
@@ -104,15 +96,12 @@ func TestAnOwnerThatCannotBeHeardHandsOff(t *testing.T) {
 	if took := l.now - muteNs; took > 3500*ms {
 		t.Errorf("the handoff took %d ms", took/ms)
 	}
-	if got := s.read(1, 0); got != 5 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 5)
 }
 
 // TestASwitchThatComesBackMovesNothing: for a moment some nodes hear and others are not heard yet.
 func TestASwitchThatComesBackMovesNothing(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	l.pass(5 * second)
 	old := l.server(1)
@@ -136,8 +125,7 @@ func TestASwitchThatComesBackMovesNothing(t *testing.T) {
 // TestADeletedVolumeIsGoneEverywhere, also from a disk that was away and from a node that learned of its life and its death at
 // once.
 func TestADeletedVolumeIsGoneEverywhere(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	away := l.server(1)
 	away = l.box(away.id%3 + 1)
@@ -172,8 +160,7 @@ func TestADeletedVolumeIsGoneEverywhere(t *testing.T) {
 // TestShardsOfUnknownVolumesAreLeftAlone until the applied state has got as far as them: only then it can be said that they were
 // deleted.
 func TestShardsOfUnknownVolumesAreLeftAlone(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	b := l.box(2)
 	later := raid.VolumeID(1)
 	b.volumes[volumeAt{b.disks[0], later}] = raidtest.New(b.disks[0])
@@ -202,8 +189,7 @@ func TestShardsOfUnknownVolumesAreLeftAlone(t *testing.T) {
 }
 
 func TestWhatCannotBeCreatedIsRefusedWithAReason(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	layout := func(k, m int) raid.Layout { return raid.Layout{K: k, M: m, UnitBytes: 4096} }
 	for _, c := range []struct {
@@ -237,8 +223,7 @@ func TestWhatCannotBeCreatedIsRefusedWithAReason(t *testing.T) {
 
 // TestADiskThatIsMovedToAnotherNodeIsFoundThere: its volume's owner opens a new stream to the node that it is attached to now.
 func TestADiskThatIsMovedToAnotherNodeIsFoundThere(t *testing.T) {
-	l := newLab(t, 4)
-	l.found()
+	l := runningLab(t, 4)
 	from, to := l.box(3), l.box(4)
 	d := from.disks[0]
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 8 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},
@@ -265,16 +250,13 @@ func TestADiskThatIsMovedToAnotherNodeIsFoundThere(t *testing.T) {
 	owner.kill()
 	owner.proveDeath()
 	l.until("another node serves", func() bool { return l.server(1) != nil })
-	if got := s.read(1, 0); got != 2 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 2)
 }
 
 // TestADiskThatFailsAndComesBackIsResynced, whether it is the owner's own or another's.
 func TestADiskThatFailsAndComesBackIsResynced(t *testing.T) {
 	for _, own := range []bool{true, false} {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		l.create(1, 1, 2) // every disk is part of every write
 		s := l.station(1)
 		s.put(1, 0, 1)
@@ -300,8 +282,7 @@ func TestADiskThatFailsAndComesBackIsResynced(t *testing.T) {
 // TestANodeLeaves: the leader takes it out of the voters and then out of the cluster, and nobody keeps anything of it. A later
 // node gets another id.
 func TestANodeLeaves(t *testing.T) {
-	l := newLab(t, 4, 4)
-	l.found()
+	l := runningLab(t, 4, 4)
 	l.create(1, 2, 1)
 	l.must(2, &membership.NodeLeave{Node: 4})
 	l.until("it is out", func() bool { return l.box(1).node.State().Node(4) == nil && l.box(2).node.State().Node(4) == nil })
@@ -343,8 +324,7 @@ func TestANodeLeaves(t *testing.T) {
 
 // TestARequestSurvivesTheLeader: its first proposal goes down with the leader, it is made again.
 func TestARequestSurvivesTheLeader(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	lead, _ := l.box(1).node.group.Leader()
 	b := l.box(lead%3 + 1)
 	body, err := json.Marshal(&membership.Create{Slot: 1, Name: "v1", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}})
@@ -370,8 +350,7 @@ func TestARequestSurvivesTheLeader(t *testing.T) {
 // TestARequestIsNotTakenForOneOfADeadProcess: the driver of each process numbers its requests from one, and the owner still has the
 // dead one's.
 func TestARequestIsNotTakenForOneOfADeadProcess(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 1, 1)
 	owner := l.server(1)
 	asked, other := l.box(owner.id%3+1), l.box((owner.id+1)%3+1)
@@ -399,8 +378,7 @@ func TestARequestIsNotTakenForOneOfADeadProcess(t *testing.T) {
 
 // TestOperatorsMayNotSayWhatMachinesKnow: a death without proof would let two nodes serve.
 func TestOperatorsMayNotSayWhatMachinesKnow(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	at := l.box(2).node.lease.Term()
 	for _, c := range []membership.Body{&membership.NodeDead{Node: 2, Term: at}, &membership.NodeBoot{Node: 2, Term: at, Proof: true},
 		&membership.NodeRevoke{Node: 2, Term: at, Yes: []raid.NodeID{1, 2, 3}}, &membership.VotersEnd{}, &membership.Takeover{}} {
@@ -421,8 +399,7 @@ func TestOperatorsMayNotSayWhatMachinesKnow(t *testing.T) {
 
 // TestANodeThatIsNotAdmittedSaysWhy: once in the log, and in the status for as long as it lasts.
 func TestANodeThatIsNotAdmittedSaysWhy(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	b := l.box(3)
 	b.kill()
 	l.pass(second)
@@ -452,8 +429,7 @@ func TestANodeThatIsNotAdmittedSaysWhy(t *testing.T) {
 
 // TestTheStatusSaysWhatADiskIsNeededFor, before anybody lets go of it, and names a detached disk before the volumes that miss it.
 func TestTheStatusSaysWhatADiskIsNeededFor(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	for slot := range membership.Slot(3) {
 		l.create(slot, 2, 1)
 	}
@@ -489,8 +465,7 @@ func TestAVolumeThatCouldNotBeDeletedIsServed(t *testing.T) {
 }
 
 func failedDeletionEnds(t *testing.T) bool {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	lead, _ := l.box(1).node.group.Leader()
 	b := l.box(lead)
@@ -518,8 +493,7 @@ func failedDeletionEnds(t *testing.T) bool {
 
 // TestANewVolumeGoesWhereDisksWork as long as there is room enough: else it would lack a shard from its first write on.
 func TestANewVolumeGoesWhereDisksWork(t *testing.T) {
-	l := newLab(t, 4)
-	l.found()
+	l := runningLab(t, 4)
 	create := func(slot membership.Slot, m int) raid.DiskSet {
 		r := l.must(2, &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: 8 << 20, Layout: raid.Layout{K: 2, M: m, UnitBytes: 4096}})
 		return l.box(2).node.State().Volume(r.Volume).Data.Disks()
@@ -543,8 +517,7 @@ func TestANewVolumeGoesWhereDisksWork(t *testing.T) {
 
 // TestNoHandoffToANodeThatReachesTooFewDisks: its owner would let go of the volume first, and nobody serve it for seconds.
 func TestNoHandoffToANodeThatReachesTooFewDisks(t *testing.T) {
-	l := newLab(t, 5)
-	l.found()
+	l := runningLab(t, 5)
 	vol := l.create(1, 4, 1)
 	lead, _ := l.box(1).node.group.Leader()
 	l.moveTo(vol, 1, lead)
@@ -573,8 +546,7 @@ func TestNoHandoffToANodeThatReachesTooFewDisks(t *testing.T) {
 
 // TestAnOwnerThatHasLostTheWayToItsDisksHandsOver: it still has its lease, by way of the one node that it reaches.
 func TestAnOwnerThatHasLostTheWayToItsDisksHandsOver(t *testing.T) {
-	l := newLab(t, 4)
-	l.found()
+	l := runningLab(t, 4)
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},
 		Disks: raid.NewDiskSet(l.box(1).disks[0], l.box(2).disks[0], l.box(3).disks[0])}).Volume
 	l.until("the volume is served", func() bool { return l.server(1) != nil })
@@ -585,16 +557,13 @@ func TestAnOwnerThatHasLostTheWayToItsDisksHandsOver(t *testing.T) {
 	l.setCut(4, 2, true)
 	l.pass(200 * ms)
 	l.until("another node serves it", func() bool { return l.server(1) != nil })
-	if got := s.read(1, 0); got != 1 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 1)
 }
 
 // TestADiskThatIsOpenedAgainAtOnce: what a remote owner has asked of it just before does not reach it any more. The owner has been told that it is
 // gone, and would not hear of the next time.
 func TestADiskThatIsOpenedAgainAtOnce(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	b := l.box(2)
 	d := b.disks[0]
@@ -610,8 +579,7 @@ func TestADiskThatIsOpenedAgainAtOnce(t *testing.T) {
 
 // TestADiskThatHasFoundRoom is asked again for the shards that it had no room for, while it serves its other volumes.
 func TestADiskThatHasFoundRoom(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	b := l.box(2)
 	b.node.DiskHasRoom(l.now, b.disks[0])

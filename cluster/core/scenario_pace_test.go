@@ -38,8 +38,7 @@ func (l *lab) windows(n int, slow raid.DiskID, us uint32) {
 // TestASlowDiskIsNamedAndLeftOut where volumes bear the loss of another disk without it; it comes back when it is well, or needed.
 func TestASlowDiskIsNamedAndLeftOut(t *testing.T) {
 	for _, m := range []int{1, 2} {
-		l := newLab(t, 2+m)
-		l.found()
+		l := runningLab(t, 2+m)
 		vol := l.create(1, 2, m)
 		s := l.station(1)
 		s.put(1, 0, 5)

@@ -11,8 +11,7 @@ import (
 // TestAHandoffLosesNoRequest: some drivers send a lost frame again only after seconds. What comes to the former owner after its last request is
 // executed by the next one.
 func TestAHandoffLosesNoRequest(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	f := l.newFleet(1, 9000, "illumos", "linux")
 	f.frames()
@@ -43,8 +42,7 @@ func TestAHandoffLosesNoRequest(t *testing.T) {
 
 // TestAFrameThatIsPassedOnLateIsNotExecuted: its initiator may have sent it again and written anew.
 func TestAFrameThatIsPassedOnLateIsNotExecuted(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)

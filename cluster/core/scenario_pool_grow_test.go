@@ -10,8 +10,7 @@ import (
 
 // TestAGrowthThatHangsDoesNotStopThePool: it stays as long as the pool has room, and then gives way.
 func TestAGrowthThatHangsDoesNotStopThePool(t *testing.T) {
-	l := newLab(t, 4)
-	l.found()
+	l := runningLab(t, 4)
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 4 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},
 		Identity: membership.Identity{MACs: 1}, Disks: raid.NewDiskSet(1, 2, 3)}).Volume
 	l.conf(vol)

@@ -33,8 +33,7 @@ func (l *lab) spareParts(s *station) raid.VolumeID {
 }
 
 func TestRoomGoesBackToOtherVolumes(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s := l.station(1)
 	vol := l.spareParts(s)
 	before := l.room().PoolBytes
@@ -59,23 +58,18 @@ func TestRoomGoesBackToOtherVolumes(t *testing.T) {
 
 // TestAPartComesAndGoesWhenCopiesKnowIt: a cluster that is founded anew from a copy of the control state has to find the pool as that says.
 func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s := l.station(1)
 	vol := l.spareParts(s)
 	waits := func(what string, parts int) {
 		if l.pass(2 * second); len(l.conf(vol).Pool.Parts) != parts {
 			t.Fatalf("a part %s that no copy knows", what)
 		}
-		for _, b := range l.boxes {
-			b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
-		}
+		l.backUpMetadata()
 		l.until("a part "+what, func() bool { return len(l.box(1).node.State().Volume(vol).Pool.Parts) != parts })
 	}
 	l.room()
-	for _, b := range l.boxes {
-		b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
-	}
+	l.backUpMetadata()
 	l.setWall(1e12 + 120_000)
 	waits("goes", len(l.conf(vol).Pool.Parts))
 	s.fill(0, 500, 1)
@@ -84,13 +78,10 @@ func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
 
 // TestASizeAndARollbackWaitForCopies: a cluster that is founded anew would hide what lies behind the former size, and admit hosts with old caches.
 func TestASizeAndARollbackWaitForCopies(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.createThin(1, 4<<20), l.station(1)
 	copied := func() {
-		for _, b := range l.boxes {
-			b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
-		}
+		l.backUpMetadata()
 	}
 	waits := func(what string, frame []byte) {
 		l.transmit(nil, frame)
@@ -119,8 +110,7 @@ func TestASizeAndARollbackWaitForCopies(t *testing.T) {
 
 // TestADiskThatMissesAPartKeepsWhatItHas: it is not refilled from nothing.
 func TestADiskThatMissesAPartKeepsWhatItHas(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.createThin(1, 4<<20), l.station(1)
 	s.fill(0, 100, 1)
 	away := l.box(l.server(1).id%3 + 1)

@@ -18,8 +18,7 @@ func (b *box) droppedTo(mac aoe.MAC) func([]byte) bool {
 
 // reachLab has a volume that is served, and known by all for a while.
 func reachLab(t *testing.T) (*lab, *box) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.createWith(4)
 	l.pass(3 * second)
 	return l, l.server(1)

@@ -86,8 +86,7 @@ func (l *lab) copyInto(vol raid.VolumeID, size, announced uint64) (r wire.AdminR
 // and no more than necessary.
 func TestOtherVolumesScheduledSnapshotsGiveWay(t *testing.T) {
 	for gone := range 2 {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		s, other := l.station(1), l.createThin(2, 4<<20)
 		l.createThin(1, 8<<20)
 		names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 900, 1+hour) })
@@ -104,17 +103,14 @@ func TestOtherVolumesScheduledSnapshotsGiveWay(t *testing.T) {
 		if len(log) != 1 || !strings.Contains(log[0], names[gone]) || !strings.Contains(log[0], "e7.1") {
 			t.Errorf("the log says %q", log)
 		}
-		if got := s.read(2, 8*899); got != 3 {
-			t.Errorf("the other volume has %d", got)
-		}
+		s.expectSector(2, 8*899, 3)
 	}
 }
 
 // TestNoHistoryIsDeletedForNothing: the snapshots of a volume that is only appended to hold no
 // space.
 func TestNoHistoryIsDeletedForNothing(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, other := l.station(1), l.createThin(2, 4<<20)
 	l.createThin(1, 2<<20)
 	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 340*uint64(hour), 340*uint64(hour+1), 1) })
@@ -131,8 +127,7 @@ func TestNoHistoryIsDeletedForNothing(t *testing.T) {
 }
 
 func TestAnUnfinishedCopyGivesWayFirst(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, vol, target := l.station(1), l.createThin(1, 4<<20), l.createThin(2, 16<<20)
 	names := l.hourly(vol, func(hour byte) { s.fill(0, 100, 1+hour) })
 	if r := l.copyInto(target, 14<<20, 0); r.Err != "" {
@@ -150,8 +145,7 @@ func TestAnUnfinishedCopyGivesWayFirst(t *testing.T) {
 }
 
 func TestACopyThatCannotFitIsRefused(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	target := l.createThin(1, 16<<20)
 	l.crowd(1)
 	r := l.copyInto(target, 0, 15<<20)
@@ -163,8 +157,7 @@ func TestACopyThatCannotFitIsRefused(t *testing.T) {
 
 // TestACopyLeavesHeadroom: it stops before it pushes another volume past the 90 % alert.
 func TestACopyLeavesHeadroom(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	busy, target := l.createThin(1, 64<<20), l.createThin(2, 16<<20)
 	spacer := l.must(1, &membership.Create{Slot: 3, Name: "spacer", SizeBytes: 4 << 20,
 		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume
@@ -189,8 +182,7 @@ func TestACopyLeavesHeadroom(t *testing.T) {
 
 // TestACopyDeletesNoSnapshot, not even a scheduled one of the volume that receives it.
 func TestACopyDeletesNoSnapshot(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.createThin(1, 16<<20)
 	names := l.hourly(vol, func(byte) {})
 	l.crowd(0)
@@ -200,8 +192,7 @@ func TestACopyDeletesNoSnapshot(t *testing.T) {
 }
 
 func TestATrimIsNotChargedByItsLength(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.limit(l.createThin(1, 8<<20), 0, 1)
 	p := &pressure{station: l.station(1), depth: 8, sectors: 128, stride: 128, zeros: true, timeoutNs: second}
 	if mbps := p.rate(200*ms) * 128 * aoe.SectorBytes / 1e6; mbps < 100 || p.failed > 0 {
@@ -210,8 +201,7 @@ func TestATrimIsNotChargedByItsLength(t *testing.T) {
 }
 
 func TestADeletionRunsWithoutPauses(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, vol := l.station(1), l.createThin(1, 1<<40)
 	const leaves, stepLeaves = 1280, 64
 	scatter := func(value byte) {
@@ -237,8 +227,7 @@ func TestADeletionRunsWithoutPauses(t *testing.T) {
 }
 
 func TestADeletionLeavesTimeForHosts(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, vol := l.station(1), l.createThin(1, 1<<40)
 	const leaves, stepLeaves = 640, 64
 	scatter := func(value byte) {
@@ -264,8 +253,7 @@ func TestADeletionLeavesTimeForHosts(t *testing.T) {
 }
 
 func TestRetentionWaitsForATransfer(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.createThin(1, 4<<20)
 	names := l.hourly(vol, func(byte) {})
 	q := wire.TransferRequest{Step: wire.StepChanges}
@@ -301,8 +289,7 @@ func TestDiscardingWaitsForTheUpgrade(t *testing.T) {
 // TestAVolumeForACopyStartsClosed: hosts would take its zeros for the snapshot, and a write would
 // make the copy fail.
 func TestAVolumeForACopyStartsClosed(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	c := &membership.Create{Slot: 1, Name: "copy", SizeBytes: 4 << 20, Thin: true,
 		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}
 	if c.SetCopyOf(membership.UUID{1}, 9); membership.LevelOf(c) != 9 {
@@ -342,8 +329,7 @@ func (l *lab) endCopy(vol raid.VolumeID, clone bool) {
 
 // TestACompletedCopyDeletesNoSnapshot: only writes of hosts make a volume short of space.
 func TestACompletedCopyDeletesNoSnapshot(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.createThin(1, 16<<20)
 	names := l.hourly(vol, func(byte) {})
 	l.crowd(0)
@@ -361,8 +347,7 @@ func TestACompletedCopyDeletesNoSnapshot(t *testing.T) {
 
 // TestStatusNamesWhatHoldsTheSpace, in the order of release, including what is never released.
 func TestStatusNamesWhatHoldsTheSpace(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, vol, other := l.station(1), l.createThin(1, 1<<40), l.createThin(2, 4<<20)
 	l.mustSnap(vol, wire.SnapshotCreate, "mine")
 	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 10, 1+hour) })
@@ -393,8 +378,7 @@ func TestStatusNamesWhatHoldsTheSpace(t *testing.T) {
 
 // TestAnIdleVolumeReleasesItsMargin: it has grown in advance, and its data fits in its first part.
 func TestAnIdleVolumeReleasesItsMargin(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, busy := l.station(1), l.createThin(1, 8<<20)
 	names := l.hourly(busy, func(byte) {})
 	idle := l.createThin(2, 10<<20)
@@ -408,7 +392,5 @@ func TestAnIdleVolumeReleasesItsMargin(t *testing.T) {
 	if got := l.listed(busy); !slices.Equal(got, names) || parts() != 1 {
 		t.Errorf("of %v, %v are left; the idle volume has %d parts", names, got, parts())
 	}
-	if got := s.read(2, 8*899); got != 1 {
-		t.Errorf("the idle volume has %d", got)
-	}
+	s.expectSector(2, 8*899, 1)
 }

@@ -21,8 +21,7 @@ func (l *lab) holdUp(owner *box) {
 // TestOfAWriteThatIsSentAgainOnlyTheNewestCopyIsAnswered: a disk's node stands still, and an initiator repeats its write every 100 ms
 // under a new tag. It is executed once. Answers to the older tags would ruin the initiator's estimate of the round trip.
 func TestOfAWriteThatIsSentAgainOnlyTheNewestCopyIsAnswered(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 1, 2)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -53,17 +52,14 @@ func TestOfAWriteThatIsSentAgainOnlyTheNewestCopyIsAnswered(t *testing.T) {
 	if n := owner.node.Stats().Writes - before.Writes; n != 1 {
 		t.Errorf("the write was executed %d times", n)
 	}
-	if got := s.read(1, 0); got != 2 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 0, 2)
 }
 
 // TestACopyFromDuringAPauseIsTheOneThatIsAnswered: the owner stands still, too, longer than its lease lasts. What comes meanwhile is too old, or
 // comes when it has no lease, and is not let in; but the initiator waits for an answer to the newest copy.
 func TestACopyFromDuringAPauseIsTheOneThatIsAnswered(t *testing.T) {
 	for _, ageNs := range []int64{20 * ms, 150 * ms} { // of the newest copy, when the owner goes on
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		l.create(1, 1, 2)
 		s := l.station(1)
 		s.put(1, 0, 1)
@@ -90,8 +86,7 @@ func TestACopyFromDuringAPauseIsTheOneThatIsAnswered(t *testing.T) {
 // TestAWriteThatIsSentAgainNeedsNoRoom: an initiator has as many frames in flight as it may, and repeats one. Without an answer to that copy it
 // would wait for one more time-out after all others are answered.
 func TestAWriteThatIsSentAgainNeedsNoRoom(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 1, 2)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -115,8 +110,7 @@ func TestAWriteThatIsSentAgainNeedsNoRoom(t *testing.T) {
 // TestRequestsThatAreAlikeAreNotConfused: writes to one place with other data, and requests of others, are executed and answered for
 // themselves, and so is what only looks like a copy.
 func TestRequestsThatAreAlikeAreNotConfused(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 1, 2)
 	s, other := l.station(1), l.station(2)
 	s.put(1, 0, 1)
@@ -140,9 +134,7 @@ func TestRequestsThatAreAlikeAreNotConfused(t *testing.T) {
 		t.Errorf("answered: the first %v, another after it %v, another initiator's %v", s.answer(first) != nil, s.answer(second) != nil,
 			other.answer(theirs) != nil)
 	}
-	if got := s.read(1, 0); got != 3 {
-		t.Errorf("read %#x where the last write put 3", got)
-	}
+	s.expectSector(1, 0, 3)
 }
 
 // TestOfAStrictVolumeNothingIsTakenForACopy: a machine stands still, and its clock with it, while what disks have answered it waits to be read.
@@ -152,8 +144,7 @@ func TestOfAStrictVolumeNothingIsTakenForACopy(t *testing.T) {
 		"read":  func(s *station) []byte { return s.readRequest(1, 0) },
 		"write": func(s *station) []byte { return s.write(1, 0, 3) },
 	} {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}, Strict: true})
 		l.until("the volume is served", func() bool { return l.server(1) != nil })
 		s := l.station(1)
@@ -187,8 +178,7 @@ func TestOfAStrictVolumeNothingIsTakenForACopy(t *testing.T) {
 
 // TestWritesThatWouldWaitHereAreLeftInTheKernel, but for a moment, and only while nobody asks for anything else.
 func TestWritesThatWouldWaitHereAreLeftInTheKernel(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 1, 2)
 	l.create(2, 1, 2)
 	s := l.station(1)

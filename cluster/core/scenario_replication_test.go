@@ -117,8 +117,7 @@ func (k *linked) pull(side int) {
 // TestASwitchoverMovesTheHosts: a plain volume is replicated, demoted under a host, and its replica
 // takes over with the last write, although the owner dies in between.
 func TestASwitchoverMovesTheHosts(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	k, s := l.link(l.create(1, 2, 1), 2), l.station(1)
 	s.put(1, 0, 1)
 	k.pull(1)
@@ -154,8 +153,7 @@ func TestASwitchoverMovesTheHosts(t *testing.T) {
 // TestAReplicaKeepsItsHistory: only its retention and operators delete points, and hosts read them
 // through exports.
 func TestAReplicaKeepsItsHistory(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	k, s := l.link(l.createThin(1, 4<<20), 2), l.station(1)
 	for value := range byte(3) {
 		s.put(1, 0, 1+value)
@@ -178,16 +176,13 @@ func TestAReplicaKeepsItsHistory(t *testing.T) {
 		}
 	}
 	k.request(1, wire.SnapshotRequest{Op: wire.SnapshotShow, Name: points[0].Name, Slot: new(3)})
-	if got := s.read(3, 0); got != 1 {
-		t.Errorf("the first point of the hour has %d", got)
-	}
+	s.expectSector(3, 0, 1)
 }
 
 // TestClonesOnBothSides: a clone is replicated with what it inherits, and a clone of the replica
 // keeps its point through the retention, a promotion and a resync.
 func TestClonesOnBothSides(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, image := l.station(1), l.createThin(4, 4<<20)
 	s.put(4, 8, 7)
 	k := l.link(l.clone(image, cloning("", 1)), 2)
@@ -217,8 +212,7 @@ func TestClonesOnBothSides(t *testing.T) {
 // TestPointsGiveWayLast: a primary gives up its points after the other volumes' scheduled
 // snapshots, and replication continues once there is space.
 func TestPointsGiveWayLast(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, other, vol := l.station(1), l.createThin(2, 4<<20), l.createThin(1, 8<<20)
 	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 300, 1+hour) })
 	k := l.link(vol, 3)
@@ -241,8 +235,7 @@ func TestPointsGiveWayLast(t *testing.T) {
 }
 
 func TestPointsGiveWayToAnotherVolume(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	s, primary := l.station(1), l.createThin(2, 4<<20)
 	l.createThin(1, 8<<20)
 	k := l.link(primary, 3)
@@ -260,8 +253,7 @@ func TestPointsGiveWayToAnotherVolume(t *testing.T) {
 // hosts' writes, and otherwise expire.
 func TestReceivedPointsEndAfterAFailback(t *testing.T) {
 	for _, full := range []bool{true, false} {
-		l := newLab(t, 3)
-		l.found()
+		l := runningLab(t, 3)
 		k := l.link(l.createThin(1, 8<<20), 3)
 		l.station(1).fill(0, 2048, 1)
 		k.pull(1)

@@ -12,8 +12,7 @@ import (
 // TestANodeReturnsWhileAStrangerLeads: a node that was off has no key for a member that joined meanwhile, so the two have no connection until the log
 // has named that member. When the new member leads, the log comes from there, over another node.
 func TestANodeReturnsWhileAStrangerLeads(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	away := l.box(3)
 	away.kill()
 	stranger := &box{lab: l, id: 4, mac: aoe.MAC{2, 0xEE, 0, 0, 0, 4}, log: raftlog.NewMemory(), volumes: map[volumeAt]*raidtest.Disk{}, carrier: true}

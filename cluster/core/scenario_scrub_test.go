@@ -15,8 +15,7 @@ func (b *box) scrubAt(nowNs int64) raid.ScrubStatus {
 
 // Any node takes the wish to scrub a volume, and tells how it went; the next owner goes on where the former one was.
 func TestAVolumeIsScrubbedThroughAnyNode(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 7)

@@ -12,8 +12,7 @@ import (
 
 // TestTwoClustersWithOneShelf: initiators mix up their volumes, so each says so until the other is gone, and makes no new ones.
 func TestTwoClustersWithOneShelf(t *testing.T) {
-	l := newLab(t, 1)
-	l.found()
+	l := runningLab(t, 1)
 	b := l.box(1)
 	hear := func(shelf uint16) {
 		other := aoe.NodeBeacon{Cluster: [16]byte{9}, Node: 1, Shelf: shelf}

@@ -60,8 +60,7 @@ func smallVolume(slot membership.Slot, name string) *membership.Create {
 }
 
 func TestAShelfIsSoughtForThirtySeconds(t *testing.T) {
-	l := newLab(t, 1)
-	l.found()
+	l := runningLab(t, 1)
 	l.must(1, &membership.ShelfSeek{Number: furtherShelf})
 	l.pass(30 * second)
 	if x := l.shelf(); x.State != api.ShelfClaiming || x.Slots != nil {

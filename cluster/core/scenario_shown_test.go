@@ -19,8 +19,7 @@ func showing(name string, slot int) wire.SnapshotRequest {
 
 // shownLab has a volume in slot 1 whose first block was 1 at the snapshot "one", 2 at "two", and is 3 now. "one" is shown in slot 8.
 func shownLab(t *testing.T) (*lab, raid.VolumeID, *station) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.create(1, 2, 1), l.station(1)
 	for i, name := range []string{"one", "two"} {
 		s.put(1, 0, byte(1+i))
@@ -140,8 +139,7 @@ func TestASnapshotThatIsBeingShownIsNotDeleted(t *testing.T) {
 }
 
 func TestZerosNeedNoPayloadOnAThinVolume(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.createThin(1, 1<<40)
 	s := l.station(1)
 	next := func(lba uint64) aoe.DataRange {
@@ -166,8 +164,7 @@ func TestZerosNeedNoPayloadOnAThinVolume(t *testing.T) {
 
 // TestAPieceWithoutRoomIsNotTakenForWritten: a transfer goes faster than the pool grows, until the disks are full.
 func TestAPieceWithoutRoomIsNotTakenForWritten(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 2, Name: "rest", SizeBytes: 1936 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}})
 	vol := l.createThin(1, 1<<30)
 	h := transfer.Header{ID: [16]byte{1}, Name: "far", Size: 1 << 30}

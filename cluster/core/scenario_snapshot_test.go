@@ -101,8 +101,7 @@ func snapshotNames(list []wire.Snapshot) (out []string) {
 }
 
 func TestARollbackCanBeUndone(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.create(1, 2, 1), l.station(1)
 	if list := l.mustSnap(vol, wire.SnapshotList, ""); len(list) != 0 || l.server(1).node.State().Volume(vol).Pool != nil {
 		t.Fatalf("a plain volume lists %v, or has got a pool for that", list)
@@ -145,8 +144,7 @@ func TestARollbackCanBeUndone(t *testing.T) {
 
 // TestAHostThatMissedARollbackStaysOut, also at the next owner, until it has closed the volume.
 func TestAHostThatMissedARollbackStaysOut(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.create(1, 2, 1), l.station(1)
 	s.fill(0, 1, 1)
 	l.mustSnap(vol, wire.SnapshotCreate, "one")
@@ -168,8 +166,7 @@ func TestAHostThatMissedARollbackStaysOut(t *testing.T) {
 
 // TestNoHostSeesTheVolumeDuringARollback: one that begins to read when Raft has noted the rollback would keep what it reads.
 func TestNoHostSeesTheVolumeDuringARollback(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.create(1, 2, 1), l.station(1)
 	s.fill(0, 1, 1)
 	l.mustSnap(vol, wire.SnapshotCreate, "one")
@@ -184,8 +181,7 @@ func TestNoHostSeesTheVolumeDuringARollback(t *testing.T) {
 }
 
 func TestAThinVolumeTakesRoomAsItIsWritten(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol, s := l.createThin(1, 4<<20), l.station(1)
 	first := l.room().PoolBytes
 	s.expect(0, 2, 0)
@@ -243,8 +239,7 @@ func (l *lab) roomProblem() string {
 }
 
 func TestFullDisksHarmNothing(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.setWall(1e12)
 	vol, s := l.createThin(1, 4<<20), l.station(1)
 	other := l.crowd(0)
@@ -281,8 +276,7 @@ func TestFullDisksHarmNothing(t *testing.T) {
 }
 
 func TestAScheduleKeepsItsNumberAndGivesWay(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.setWall(1e12)
 	vol, s := l.create(1, 2, 1), l.station(1)
 	l.mustSnap(vol, wire.SnapshotCreate, "mine")
@@ -322,8 +316,7 @@ func TestAScheduleKeepsItsNumberAndGivesWay(t *testing.T) {
 
 // TestAPartThatADiskRefusesGoesElsewhere, and snapshots are refused at once where there is no room, or before the upgrade is finished.
 func TestAPartThatADiskRefusesGoesElsewhere(t *testing.T) {
-	l := newLab(t, 4)
-	l.found()
+	l := runningLab(t, 4)
 	l.createThin(1, 4<<20)
 	l.box(4).refuse = "no room" // the emptiest disk
 	l.station(1).fill(0, 1024, 1)

@@ -12,8 +12,7 @@ import (
 // TestAFormerReservationRefusesNobody (C18): a machine stands still, and its clock with it, while another host takes the reservation of a
 // strict volume from the next owner. What the machine then says of the reservation, from what it knows, the disks have to confirm.
 func TestAFormerReservationRefusesNobody(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}, Strict: true})
 	l.until("the volume is served", func() bool { return l.server(1) != nil })
 	x, y := l.station(1), l.station(2)
@@ -37,8 +36,7 @@ func TestAFormerReservationRefusesNobody(t *testing.T) {
 // TestAFormerSizeRefusesNobody (C18): the volume grows while the machine stands still, and a host uses the new room.
 func TestAFormerSizeRefusesNobody(t *testing.T) {
 	const sectors = 8 << 20 / 512
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Strict: true})
 	l.until("the volume is served", func() bool { return l.server(1) != nil })
 	x := l.station(1)

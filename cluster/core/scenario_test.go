@@ -12,8 +12,7 @@ import (
 )
 
 func TestAVolumeIsCreatedDiscoveredWrittenAndRead(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	q := aoe.AppendConfigRequest(nil, aoe.Header{Dst: aoe.Broadcast, Src: s.mac, Shelf: aoe.ShelfWildcard, Slot: aoe.SlotWildcard, Tag: [4]byte{1}},
@@ -33,9 +32,7 @@ func TestAVolumeIsCreatedDiscoveredWrittenAndRead(t *testing.T) {
 		t.Errorf("%d answers to discovery", answers)
 	}
 	s.put(1, 8, 0xAB)
-	if got := s.read(1, 8); got != 0xAB {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 8, 0xAB)
 	if got := s.read(1, 16); got != 0 {
 		t.Errorf("a block never written reads %#x", got)
 	}
@@ -55,8 +52,7 @@ func count(l *front.Latency) (sum uint64) {
 func TestAProvenDeathFailsOverWithoutLeaseWait(t *testing.T) {
 	for _, dead := range []string{"an owner that follows", "an owner that leads"} {
 		t.Run(dead, func(t *testing.T) {
-			l := newLab(t, 3)
-			l.found()
+			l := runningLab(t, 3)
 			vol := l.create(1, 2, 1)
 			lead, _ := l.boxes[0].node.group.Leader()
 			want := lead
@@ -108,8 +104,7 @@ func (l *lab) handoff(vol raid.VolumeID, to raid.NodeID) {
 // TestARemoteOwnerIsToldOfADiskThatIsGone: the connection to a node goes on when one of its disks has to be opened anew, so nothing
 // else tells the owner that what it has asked is lost; a resync waited for ever.
 func TestARemoteOwnerIsToldOfADiskThatIsGone(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -125,7 +120,5 @@ func TestARemoteOwnerIsToldOfADiskThatIsGone(t *testing.T) {
 		return len(owner.node.State().Volumes[0].Data.InSync()) == 3 && owner.status().Health == "healthy"
 	})
 	s.put(1, 8, 2)
-	if got := s.read(1, 8); got != 2 {
-		t.Errorf("read %#x", got)
-	}
+	s.expectSector(1, 8, 2)
 }

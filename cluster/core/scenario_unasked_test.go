@@ -44,8 +44,7 @@ func (w *winAoE) receive(f []byte) {
 // TestNoUnaskedFrameIsAnAnswer: a write that was never sent would be reported as done. What nobody has asked for has a tag of its own, which
 // Linux reads and no initiator gives to a request.
 func TestNoUnaskedFrameIsAnAnswer(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	s := l.station(1)
 	s.ask(aoe.AppendMaskRequest(nil, s.header(1), aoe.MaskEdit, []aoe.Directive{{Command: aoe.MaskAdd, MAC: s.mac}}))

@@ -12,8 +12,7 @@ import (
 
 // TestTwoNodesThatDoNotReachEachOtherAreAProblem: all works over the third, until that stops.
 func TestTwoNodesThatDoNotReachEachOtherAreAProblem(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	l.pass(2 * second)
 	status := func() *report.Status { return l.box(3).status() }
@@ -36,8 +35,7 @@ func TestTwoNodesThatDoNotReachEachOtherAreAProblem(t *testing.T) {
 
 // TestAnotherNodeIsDrainedWhileOneIsDown: it serves nothing in the end, and must not be stopped all the same.
 func TestAnotherNodeIsDrainedWhileOneIsDown(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	l.pass(2 * second)
 	l.box(3).kill()
@@ -56,8 +54,7 @@ func TestAnotherNodeIsDrainedWhileOneIsDown(t *testing.T) {
 
 // TestTheNodesThatAreThereAreCountedWithoutALeader: they were started anew, and have no term, so they send no heartbeats.
 func TestTheNodesThatAreThereAreCountedWithoutALeader(t *testing.T) {
-	l := newLab(t, 5)
-	l.found()
+	l := runningLab(t, 5)
 	l.pass(2 * second)
 	for _, b := range l.boxes {
 		b.kill()
@@ -77,8 +74,7 @@ func TestTheNodesThatAreThereAreCountedWithoutALeader(t *testing.T) {
 
 // TestAllNodesHaveNewAddresses: to start those that run is no help. What is missing is the line with their addresses.
 func TestAllNodesHaveNewAddresses(t *testing.T) {
-	l := newLab(t, 3)
-	l.found()
+	l := runningLab(t, 3)
 	l.pass(2 * second)
 	for _, b := range l.boxes {
 		b.kill()
