@@ -23,10 +23,7 @@ func TestABlankDiskIsTakenBack(t *testing.T) {
 			wiped = wiped || r.Kind == raid.RepWiped
 		}
 		for range 100 {
-			more, err := u.d.Background(0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			more := u.background(0)
 			for u.d.SyncWanted() {
 				j := u.d.BeginSync()
 				for _, r := range u.d.EndSync(j, j.Run()) {

@@ -11,10 +11,7 @@ import (
 // TestAFailedSyncIsNotBelievedLater: a node that starts again, or that is told to use the disk again, finds in the kernel's memory what a
 // failed sync has not written. If it counts on that, a power cut while it writes the other copy costs both.
 func TestAFailedSyncIsNotBelievedLater(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	lost, zeros, cuts := 0, 0, 0
 	for seed := uint64(1); seed <= 200; seed++ {
 		drive := disktest.New(64<<20, seed)

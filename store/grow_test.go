@@ -67,10 +67,7 @@ func TestHugeRequestsTinyJournal(t *testing.T) {
 // A volume of very many shards is made, narrowed and wiped in pieces on a disk whose journal is full of what cannot be applied. What
 // that logs in the end waits until there is room.
 func TestManyShardsFullJournal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	const most = 12_000
 	refs := make([]raid.ShardRef, most)
 	for i := range refs {
@@ -110,9 +107,7 @@ func TestManyShardsFullJournal(t *testing.T) {
 			if i == 100 { // it commits at last
 				u.do(&raid.ReqCommit{Envelope: raid.Envelope{Vol: 1, Epoch: 1, Stream: 1}, Commit: n, Touch: n})
 			}
-			if _, err := u.d.Background(1); err != nil {
-				t.Fatal(err)
-			}
+			u.background(1)
 			out = u.do(&raid.ReqVerify{Envelope: raid.Envelope{Vol: 2, Epoch: 1}})
 		}
 		t.Fatalf("%T is not answered", r)

@@ -94,16 +94,28 @@ func (u *user) prepare(vol raid.VolumeID, c, touch raid.Seq, r *raid.Record) []r
 	return u.do(&raid.ReqPrepare{Envelope: raid.Envelope{Vol: vol, Epoch: r.Epoch, Stream: 1}, Rec: r, Commit: c, Touch: touch})
 }
 
+// background runs one step of the disk's background work, and reports whether there is more.
+func (u *user) background(nowNs int64) bool {
+	u.t.Helper()
+	more, err := u.d.Background(nowNs)
+	if err != nil {
+		u.t.Fatal(err)
+	}
+	return more
+}
+
+func (u *user) syncAll() {
+	for u.d.SyncWanted() {
+		j := u.d.BeginSync()
+		u.d.EndSync(j, j.Run())
+	}
+}
+
 func (u *user) quiesce() {
 	u.t.Helper()
 	for i := range int64(20) {
-		if _, err := u.d.Background(1e9 * (i + 10)); err != nil {
-			u.t.Fatal(err)
-		}
-		for u.d.SyncWanted() {
-			j := u.d.BeginSync()
-			u.d.EndSync(j, j.Run())
-		}
+		u.background(1e9 * (i + 10))
+		u.syncAll()
 	}
 }
 
@@ -134,10 +146,7 @@ func pagesAt(t *testing.T, dev device.Device, what []byte) (at []int64) {
 
 // A group torn at the journal's end and the next one at its start: the stale header must not hide what was acknowledged.
 func TestTornThenWrapped(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	tried, lost := 0, 0
 	for seed := uint64(1); seed < 40; seed++ {
 		dev := disktest.New(64<<20, seed)
@@ -351,10 +360,7 @@ func TestRottenPage(t *testing.T) {
 
 // Batches that nobody commits must not fill the journal beyond what can be handled.
 func TestNoCommit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	for _, vols := range []int{1, 4, 40} {
 		func() {
 			defer func() {
@@ -388,10 +394,7 @@ func TestNoCommit(t *testing.T) {
 
 // The quotas are all used up at every position of the head, then another volume goes on.
 func TestPinned(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	for lead := range 12 {
 		func() {
 			defer func() {
@@ -585,4 +588,13 @@ func TestNoStreamAfterOpen(t *testing.T) {
 			}
 		}
 	}
+}
+
+// slowAndAlone is alone for a test that -short skips.
+func slowAndAlone(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("takes many seconds")
+	}
+	alone(t)
 }

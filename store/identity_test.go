@@ -18,9 +18,7 @@ func TestADiskMovesAfterAPowerCut(t *testing.T) {
 		u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 1, Touch: 1})
 		left := mem.Clone(1) // what the power cut leaves
 		for i, before := int64(10), u.d.Status().Checkpoints; u.d.Status().Checkpoints == before; i++ {
-			if _, err := u.d.Background(i * 1e9); err != nil {
-				t.Fatal(err)
-			}
+			u.background(i * 1e9)
 		}
 		supers := make([]byte, 8192)
 		_, _ = mem.ReadAt(supers, 0)

@@ -13,14 +13,8 @@ import (
 func (u *user) after(ns int64) {
 	u.t.Helper()
 	for range 50 {
-		more, err := u.d.Background(ns)
-		if err != nil {
-			u.t.Fatal(err)
-		}
-		for u.d.SyncWanted() {
-			j := u.d.BeginSync()
-			u.d.EndSync(j, j.Run())
-		}
+		more := u.background(ns)
+		u.syncAll()
 		if !more {
 			return
 		}
@@ -41,10 +35,7 @@ func journalAt(t *testing.T, dev device.Device) int64 {
 // The last group of a disk that has been idle for a moment is not taken for a torn one when it rots: what was acknowledged is there, or
 // the disk says that it is damaged. With commits that came and without, when nothing can be applied.
 func TestLastGroupRots(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	for _, blocks := range []int{1, 40} {
 		for _, commit := range []bool{false, true} {
 			dev := disktest.New(64<<20, 1)
@@ -96,9 +87,7 @@ func TestSealAfterHalfASecond(t *testing.T) {
 		ns    int64
 		seals bool
 	}{{0, false}, {50e6, false}, {499e6, false}, {500e6, true}} {
-		if _, err := u.d.Background(c.ns); err != nil {
-			t.Fatal(err)
-		}
+		u.background(c.ns)
 		if u.d.SyncWanted() != c.seals {
 			t.Fatalf("after %d ms: sealing is %v", c.ns/1e6, !c.seals)
 		}

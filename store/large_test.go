@@ -50,9 +50,7 @@ func TestLargeVolumesAreMadeAtOnce(t *testing.T) {
 		dev.written = 0
 		out := u.do(step.req)
 		for _, now := range []int64{1e9, 9e9, 18e9} { // it has its checkpoint, too
-			if _, err := u.d.Background(now); err != nil {
-				t.Fatal(err)
-			}
+			u.background(now)
 		}
 		if len(out) != 1 || out[0].Kind != step.want || dev.written > 4<<20 {
 			t.Errorf("%s: %+v, with %d bytes", step.does, out, dev.written)

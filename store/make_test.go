@@ -35,9 +35,7 @@ func TestShardsToGrowBy(t *testing.T) {
 			t.Fatalf("a write meanwhile: %+v", out)
 		}
 		for range 10 {
-			if _, err := u.d.Background(0); err != nil {
-				t.Fatal(err)
-			}
+			u.background(0)
 			count(u.do(&raid.ReqVerify{Envelope: raid.Envelope{Epoch: 2}}))
 		}
 		if made != 1 {
@@ -87,9 +85,7 @@ func TestNobodyWaitsForThePagesOfNewShards(t *testing.T) {
 	began, flushed := u.d.Status().Checkpoints, false
 	for now := int64(1e9); u.d.Status().Checkpoints == began; now += 1e9 {
 		syncs := dev.Syncs()
-		if _, err := u.d.Background(now); err != nil {
-			t.Fatal(err)
-		}
+		u.background(now)
 		if dev.Syncs() > syncs && !flushed {
 			t.Fatal("a checkpoint waits for them")
 		}
@@ -115,9 +111,7 @@ func TestADiskAppliesWhileItMakesShards(t *testing.T) {
 	for n := raid.Seq(1); !made; n++ {
 		syncs := dev.Syncs()
 		u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Rec: rec(2, n, n-1, uint32(n)%1000), Commit: n - 1, Touch: n - 1})
-		if _, err := u.d.Background(0); err != nil {
-			t.Fatal(err)
-		}
+		u.background(0)
 		for u.d.SyncWanted() {
 			j := u.d.BeginSync()
 			if !j.Group() {

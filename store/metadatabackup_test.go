@@ -28,9 +28,7 @@ func (u *user) keepCopy(data []byte) {
 func (u *user) quiesceAt(at int64) {
 	u.t.Helper()
 	for i := range int64(20) {
-		if _, err := u.d.Background(1e9 * (at + i)); err != nil {
-			u.t.Fatal(err)
-		}
+		u.background(1e9 * (at + i))
 	}
 }
 

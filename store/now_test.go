@@ -108,10 +108,7 @@ func nowRequests(rng *rand.Rand, n int) []raid.DiskRequest {
 // TestAHurriedStepIsAStep gives one history to two disks, to one of them in a hurry: the answers must be the same, in the same order, and the device
 // not be touched before somebody comes who may wait.
 func TestAHurriedStepIsAStep(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	at, all := 0, 0
 	for seed := range uint64(40) {
 		rng := rand.New(rand.NewPCG(seed, 1))

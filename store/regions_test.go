@@ -71,9 +71,7 @@ func TestRegionsInPieces(t *testing.T) {
 		}
 		write(i*11%regions, true) // commits, and so lets apply, what the answers cover
 		dev.bytes = 0
-		if _, err := u.d.Background(1e9); err != nil { // idle: it applies all that it may
-			t.Fatal(err)
-		}
+		u.background(1e9) // idle: it applies all that it may
 		if dev.bytes > 2*4096*(atOnce+raid.BlocksPerRegion*4) {
 			t.Fatalf("%d bytes in one piece", dev.bytes)
 		}

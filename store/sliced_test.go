@@ -39,9 +39,7 @@ func TestCheckpointInPieces(t *testing.T) {
 		if n%89 == 0 {
 			u.cut(dev.Clone(uint64(n)), newest, n, n)
 		}
-		if _, err := u.d.Background(0); err != nil {
-			t.Fatal(err)
-		}
+		u.background(0)
 		if k := dev.Syncs() - syncs; k != 0 {
 			t.Fatalf("group %d waited for %d syncs", n, k)
 		}
@@ -74,9 +72,7 @@ func TestCheckpointsWriteNothingTwice(t *testing.T) {
 			j := u.d.BeginSync()
 			u.d.EndSync(j, j.Run())
 		}
-		if _, err := u.d.Background(0); err != nil {
-			t.Fatal(err)
-		}
+		u.background(0)
 	}
 	made := u.d.Status().Checkpoints - began
 	if more := int64(dev.Ops()-ops) - groups; made < 5 || more > 12*int64(made) {
@@ -128,9 +124,7 @@ func TestIdleCheckpointSyncsBeside(t *testing.T) {
 	}
 	background := func(ns int64) {
 		t.Helper()
-		if _, err := u.d.Background(ns); err != nil {
-			t.Fatal(err)
-		}
+		u.background(ns)
 	}
 	for range 12 {
 		j := prepare()
@@ -160,10 +154,7 @@ func TestIdleCheckpointSyncsBeside(t *testing.T) {
 			u.d.Status().Checkpoints-checkpoints, dev.Syncs()-syncs, u.d.SyncWanted())
 	}
 	for ns := int64(30e9); ns < 40e9; ns += 50e6 {
-		for u.d.SyncWanted() {
-			j := u.d.BeginSync()
-			u.d.EndSync(j, j.Run())
-		}
+		u.syncAll()
 		background(ns)
 	}
 	if u.d.Status().Checkpoints == checkpoints {

@@ -372,13 +372,8 @@ func TestAHurriedEndSyncLeavesWhatTakesLong(t *testing.T) {
 		t.Fatalf("after %d records: asked for help %v, %d checkpoints made", seq, asked, s.Checkpoints-began.Checkpoints)
 	}
 	for range 1000 {
-		if _, err := u.d.Background(int64(seq) * 1_000_000); err != nil {
-			t.Fatal(err)
-		}
-		for u.d.SyncWanted() {
-			j := u.d.BeginSync()
-			u.d.EndSync(j, j.Run())
-		}
+		u.background(int64(seq) * 1_000_000)
+		u.syncAll()
 	}
 	if u.d.Status().Checkpoints == began.Checkpoints {
 		t.Error("nobody has made a checkpoint")
@@ -424,9 +419,7 @@ func TestStartedHistory(t *testing.T) {
 				}
 				u.d.EndSync(job, job.Run())
 			}
-			if _, err := u.d.Background(int64(seq) * 4e6); err != nil {
-				t.Fatal(err)
-			}
+			u.background(int64(seq) * 4e6)
 		}
 		groups := int(u.d.Status().Groups - began.Groups)
 		t.Logf("%s: of %d groups %d were started, %d of them had not ended at once, %d were written again", name, groups, started, waited, again)

@@ -23,9 +23,7 @@ func TestReadsFailForAWhile(t *testing.T) {
 			now += ns
 			u.d.Step(now, []raid.DiskRequest{&raid.ReqVerify{Envelope: raid.Envelope{Vol: 7, Disk: 3, Epoch: 2}}})
 			for i := range int64(3) { // the first one sees only that it is idle
-				if _, err := u.d.Background(now + (i+1)*1e9); err != nil {
-					t.Fatal(err)
-				}
+				u.background(now + (i+1)*1e9)
 			}
 		}
 		step(0)
@@ -108,9 +106,7 @@ func TestAnOutageCostsNoBlocks(t *testing.T) {
 		}
 		if n%100 == 0 {
 			now += 1e6
-			if _, err := u.d.Background(now); err != nil {
-				t.Fatal(err)
-			}
+			u.background(now)
 		}
 	}
 	if s := u.d.Status(); s.JournalBytes < s.JournalSize/2 {
@@ -120,9 +116,7 @@ func TestAnOutageCostsNoBlocks(t *testing.T) {
 	last := n - 2
 	for range 4 {
 		now += 1e9
-		if _, err := u.d.Background(now); err != nil {
-			t.Fatal(err)
-		}
+		u.background(now)
 	}
 	for region := range uint32(4) {
 		for i, b := range u.read(7, 2, last, region*raid.BlocksPerRegion, raid.BlocksPerRegion) {
@@ -213,9 +207,7 @@ func TestAnIdleDiskDoesNotWriteForEver(t *testing.T) {
 	u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Commit: 2, Touch: 2})
 	before := mem.Ops()
 	for ms := int64(1); ms <= 120_000; ms++ { // two minutes
-		if _, err := u.d.Background(ms * 1e6); err != nil {
-			t.Fatal(err)
-		}
+		u.background(ms * 1e6)
 	}
 	if n := mem.Ops() - before; n > 1000 {
 		t.Errorf("%d writes of one block", n)
@@ -227,10 +219,7 @@ func TestAnIdleDiskDoesNotWriteForEver(t *testing.T) {
 
 // TestChecksumsThatAreJustNotReadableAreNotMadeAnew: both copies of them would be written at once, and a power cut could tear both (S5).
 func TestChecksumsThatAreJustNotReadableAreNotMadeAnew(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes many seconds")
-	}
-	alone(t)
+	slowAndAlone(t)
 	for _, asked := range []bool{false, true} {
 		lost := 0
 		for seed := uint64(1); seed <= 300; seed++ {

@@ -38,9 +38,7 @@ func TestARefillWaitsForNoCheckpoint(t *testing.T) {
 			now += 1e6
 			read := &raid.ReqRead{Envelope: raid.Envelope{Vol: 7, Disk: 3, From: 1, Epoch: 1, Stream: 1}, S: n, Gen: 1, First: 1, Count: 1}
 			take(u.d.Step(now, []raid.DiskRequest{read}))
-			if _, err := u.d.Background(now); err != nil {
-				t.Fatal(err)
-			}
+			u.background(now)
 			take(u.do(&raid.ReqVerify{Envelope: raid.Envelope{Vol: 99}}))
 		}
 		if !filled {
@@ -70,14 +68,9 @@ func TestRecordsBehindCopiedOnes(t *testing.T) {
 		u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Vol: vol, Epoch: 1, Stream: 1}, Rec: rec(1, n, n-1, nos...), Commit: c, Touch: c})
 		j := u.d.BeginSync()
 		u.d.EndSync(j, j.Run())
-		if _, err := u.d.Background(0); err != nil {
-			t.Fatal(err)
-		}
+		u.background(0)
 		syncs += dev.Syncs() - before
-		for u.d.SyncWanted() {
-			j := u.d.BeginSync()
-			u.d.EndSync(j, j.Run())
-		}
+		u.syncAll()
 	}
 	for syncs == 0 { // nobody commits what volume 7 writes
 		write(7, 0, 1)
@@ -105,9 +98,7 @@ func TestRecordsDuringACheckpoint(t *testing.T) {
 		u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Rec: rec(1, n, n-1, no), Commit: n - 1, Touch: n - 1})
 		j := u.d.BeginSync()
 		u.d.EndSync(j, j.Run())
-		if _, err := u.d.Background(0); err != nil {
-			t.Fatal(err)
-		}
+		u.background(0)
 		if k := dev.Syncs() - before; k != 0 {
 			t.Fatalf("write %d has waited for %d syncs of a checkpoint", n, k)
 		}

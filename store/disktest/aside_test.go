@@ -33,8 +33,7 @@ func TestReadWhileApplied(t *testing.T) { readWhileApplied(t) }
 
 func readWhileApplied(t testing.TB) {
 	for _, written := range []bool{false, true} {
-		r := newRig(t, memory())
-		r.create(1)
+		r := rigWithVolume(t, memory())
 		r.write(1, 1, 5, 1, 0)
 		r.commit(1, 1)
 		r.rest()
@@ -61,8 +60,7 @@ func readWhileApplied(t testing.TB) {
 func TestWritesWhileApplied(t *testing.T) {
 	for cut := range 3 {
 		dev := memory()
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		for n := raid.Seq(1); n <= 20; n++ {
 			r.write(1, n, uint32(n), 1, n-1)
 		}
@@ -97,8 +95,7 @@ func TestWritesWhileApplied(t *testing.T) {
 // A disk that cannot write in place has failed, and has lost nothing when it can again.
 func TestFailureWhileApplied(t *testing.T) {
 	dev := device.NewFaultDevice(memory())
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 5, 1, 0)
 	r.commit(1, 1)
 	job := r.aside()

@@ -36,8 +36,7 @@ func TestBlankRots(t *testing.T) { blankRots(t) }
 
 func blankRots(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, raid.BlocksPerRegion, 1, 0) // elsewhere
 	r.commit(1, 1)
 	r.rest()
@@ -61,8 +60,7 @@ func blankRots(t testing.TB) {
 func TestUnreadCopyIsCured(t *testing.T) {
 	for which := range int64(2) {
 		dev := memory()
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		r.write(1, 1, 5, 1, 0)
 		r.commit(1, 1)
 		r.rest()

@@ -180,8 +180,7 @@ func deletedMeanwhile(t testing.TB) {
 
 // TestNoConversionDuringAWipe: what makes the pages of format 2 must not go on in format 3. A Wipe of many regions begins when its mark is durable.
 func TestNoConversionDuringAWipe(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.disk = r.opened(store.Config{Node: 1, BootID: raid.BootID{2}, AtOnce: 1})
 	r.strm[1]++
 	r.want(&raid.ReqStart{}, raid.RepStarted)

@@ -16,8 +16,7 @@ func TestAVoidEpochIsDamage(t *testing.T) { voidEpoch(t) }
 func voidEpoch(t testing.TB) {
 	void := []raid.HistRange{{From: 1, To: 1, End: 2}, {From: 2, To: 8, End: 0}, {From: 9, To: 9, End: 2}}
 	for _, at := range []raid.Epoch{1, 2} {
-		r := newRig(t, memory())
-		r.create(1)
+		r := rigWithVolume(t, memory())
 		if at == 2 {
 			r.takeover(1, 1, []raid.HistRange{{From: 1, To: 1, End: 0}}, 0)
 		}
@@ -45,8 +44,7 @@ func forgottenEpoch(t testing.TB) {
 			no      uint64
 			damaged bool
 		}{{1, 1, true}, {2, 1, false}, {1, 1<<32 | 9, true}, {1, 2, false}, {1, 2<<32 | 9, false}} { // the last two were about to be in sync again
-			r := newRig(t, memory())
-			r.create(1)
+			r := rigWithVolume(t, memory())
 			r.takeover(1, 1, []raid.HistRange{{From: 1, To: 1, End: 0}}, 0) // epoch 2
 			r.write(1, 1, 0, 1, 0)
 			r.commit(1, 1)
@@ -66,8 +64,7 @@ func TestAnEmptiedDiskIsNotStale(t *testing.T) { emptiedDisk(t) }
 
 func emptiedDisk(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 4, 0)
 	r.commit(1, 1)
 	r.want(&raid.ReqWipe{Shards: rigShards}, raid.RepWiped)
@@ -89,8 +86,7 @@ func TestADeafDiskHasNoBadBlocks(t *testing.T) { deafDisk(t) }
 
 func deafDisk(t testing.TB) {
 	dev := device.NewFaultDevice(memory())
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 4, 0)
 	r.commit(1, 1)
 	r.rest()

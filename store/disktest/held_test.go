@@ -9,8 +9,7 @@ import (
 
 // A disk knows what an unfinished resync has filled, for the next owner to go on: until it has ended.
 func TestHeldRegions(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.write(1, 1, 0, 4, 0)
 	r.commit(1, 1)
 	held := func(stale raid.Seq, want ...raid.Seq) {
@@ -74,8 +73,7 @@ func TestHeldOutlivesAPowerCut(t *testing.T) {
 		{"force", func(r *rig) { r.takeover(1, 1, hist(6), 6) }, make([]raid.Seq, 4)},
 	} {
 		dev := memory()
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		r.want(refillOf(1, 5, 0), raid.RepFilled)
 		r.want(refillOf(1, 6, 2), raid.RepFilled)
 		r.write(1, 7, 0, 1, 6)
@@ -107,8 +105,7 @@ func TestWhatWasGivenUpIsNotHeld(t *testing.T) {
 		{forced, {From: 2, To: 2, End: 9}},
 		{{From: 2, To: 2, End: 9}}, // what was before is forgotten
 	} {
-		r := newRig(t, memory())
-		r.create(1)
+		r := rigWithVolume(t, memory())
 		r.want(&raid.ReqWipe{Shards: rigShards}, raid.RepWiped)
 		r.want(refillOf(1, 5, 0), raid.RepFilled)
 		r.write(1, 6, 0, 1, 5)
@@ -132,8 +129,7 @@ func TestWhatWritesHaveBroughtIsNotLost(t *testing.T) {
 		reopen bool
 		kept   bool
 	}{{8, false, true}, {9, false, false}, {0, false, false}, {8, true, true}, {9, true, false}} {
-		r := newRig(t, memory())
-		r.create(1)
+		r := rigWithVolume(t, memory())
 		r.write(1, 1, 0, 20, 0)
 		begin := func() {
 			t.Helper()
@@ -180,8 +176,7 @@ func TestWhatIsFilledBesideLostBlocksIsNotLost(t *testing.T) {
 		late bool // the first Fill is in place when its stream is over, and the region has changed at 7
 		kept bool
 	}{{false, true}, {true, false}} {
-		r := newRig(t, memory())
-		r.create(1)
+		r := rigWithVolume(t, memory())
 		r.write(1, 1, 0, 20, 0)
 		join := func() {
 			t.Helper()
@@ -233,8 +228,7 @@ func TestWhatWritesHaveBroughtOutlivesAPowerCut(t *testing.T) {
 		kept  bool
 	}{{false, 7, true}, {false, 8, false}, {true, 7, true}} {
 		dev := memory()
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		stale := raid.Seq(1)
 		if c.wiped {
 			stale = 0
@@ -276,8 +270,7 @@ func TestWhatWritesHaveBroughtOutlivesAPowerCut(t *testing.T) {
 
 // A disk that was wiped and given writes, but is not filled yet, reports the writes: otherwise it would be wiped again.
 func TestAWipedDiskTellsOfWrites(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.want(&raid.ReqWipe{Shards: rigShards}, raid.RepWiped)
 	r.write(1, 6, raid.BlocksPerRegion, 1, 5)
 	r.takeover(1, 1, []raid.HistRange{{From: 0, To: 1, End: 6}}, 6)
@@ -291,8 +284,7 @@ func TestAWipedDiskTellsOfWrites(t *testing.T) {
 
 // A region that was filled stays whole as long as the disk takes part. Who fills it again needs sources that may have rotted since.
 func TestAFilledRegionKeepsUp(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	held := func(want ...raid.Seq) {
 		t.Helper()
 		got := r.want(&raid.ReqHeld{Gen: 1, Stale: 3}, raid.RepRegions).Regions
@@ -318,8 +310,7 @@ func TestAFilledRegionKeepsUp(t *testing.T) {
 // The end of a resync may take so long that its owner has given the disk up: the next attempt finds what was filled. A disk that is read from is
 // in-sync, and needs none of it.
 func TestAResyncThatHasEndedInVain(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.want(&raid.ReqWipe{Shards: rigShards}, raid.RepWiped)
 	r.want(refillOf(1, 5, 0), raid.RepFilled)
 	for _, want := range []raid.Seq{5, 0} {

@@ -47,8 +47,7 @@ func newToTheVolume(t testing.TB) {
 	make := func(e raid.Epoch) *raid.ReqMake {
 		return &raid.ReqMake{Envelope: raid.Envelope{Epoch: e}, Shards: twin, New: true}
 	}
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.write(1, 1, 0, 1, 0)
 	r.want(make(6), raid.RepShards)
 	r.open()

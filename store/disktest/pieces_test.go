@@ -11,8 +11,7 @@ func TestGroupsCoverNothingElse(t *testing.T) { groupsCover(t) }
 
 func groupsCover(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	newest := map[uint32]raid.Seq{}
 	for n := raid.Seq(1); n <= 1200; n++ {
 		no := uint32(n * 37 % 1000)

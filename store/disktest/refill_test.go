@@ -75,8 +75,7 @@ func TestNobodyWaitsForTheEndOfAResync(t *testing.T) {
 func TestARefillOutlivesTheNewestCheckpoint(t *testing.T) {
 	for _, super := range []int64{0, 4096} {
 		dev := memory()
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		r.want(&raid.ReqWipe{Envelope: raid.Envelope{Vol: 1}, Shards: rigShards}, raid.RepWiped)
 		r.want(refillOf(1, 5, 0), raid.RepFilled)
 		r.rest()
@@ -121,8 +120,7 @@ func (r *rig) whileRefilled(vol raid.VolumeID, what string, f func(), done func(
 
 // Who is refilled without a pause does not keep another volume from the end of its resync.
 func TestTheEndOfAResyncBesideAnother(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.create(2)
 	r.want(refillOf(1, 5, 0), raid.RepFilled)
 	r.whileRefilled(2, "the last Fill", func() {
@@ -167,8 +165,7 @@ func TestARecordAfterARefillStays(t *testing.T) {
 
 // An owner's credit for what a last Fill says is committed does not wait for the checkpoint that it waits for.
 func TestCreditAtTheEndOfAResync(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.want(refillOf(1, 5, 0), raid.RepFilled)
 	r.write(1, 6, 0, 1, 5)
 	out := r.all(&raid.ReqFill{Envelope: raid.Envelope{Vol: 1}, S: 6, Last: true})
@@ -232,8 +229,7 @@ func TestARefillBesidePages(t *testing.T) {
 func TestATakeoverAtTheEndOfAResync(t *testing.T) {
 	for _, q := range []raid.DiskRequest{&raid.ReqFence{}, &raid.ReqStart{}, &raid.ReqDelete{}} {
 		dev := memory()
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		r.want(&raid.ReqWipe{Shards: rigShards}, raid.RepWiped)
 		r.want(refillOf(1, 5, 0), raid.RepFilled)
 		r.post(&raid.ReqFill{S: 5, Last: true})
@@ -283,8 +279,7 @@ func TestATakeoverAtTheEndOfAResync(t *testing.T) {
 func TestWhatIsTornWhileItIsRefilledInPart(t *testing.T) {
 	for _, seed := range []uint64{1, 229} { // those of which it is true
 		dev := New(testBytes, seed)
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		r.write(1, 1, 100, 100, 0)
 		r.commit(1, 1)
 		r.rest()
@@ -317,8 +312,7 @@ func TestWhatIsTornWhileItIsRefilledInPart(t *testing.T) {
 func TestACheckpointThatWasBegunBeforeARefillDoesNotCoverIt(t *testing.T) {
 	for _, super := range []int64{0, 4096} {
 		dev := memory()
-		r := newRig(t, dev)
-		r.create(1)
+		r := rigWithVolume(t, dev)
 		r.create(2)
 		r.write(1, 1, 0, 1, 0)
 		r.commit(1, 1)

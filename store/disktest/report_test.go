@@ -9,8 +9,7 @@ import (
 // Hundreds of thousands of writes may wait to be written in place when a volume is taken over. Their headers serve to answer writes that were not, so a report
 // has none of batches that the disk knows to be committed. With all of them it would be longer than a message may be.
 func TestAReportNamesNoWritesThatWereAnswered(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	for n := raid.Seq(1); n <= 3; n++ {
 		rec := r.record(1, n, uint32(n), 1)
 		rec.Reqs = make([]raid.ReqHeader, 5)

@@ -37,6 +37,14 @@ func newRig(t testing.TB, dev device.Device) *rig {
 	return r
 }
 
+// rigWithVolume is newRig with volume 1.
+func rigWithVolume(t testing.TB, dev device.Device) *rig {
+	t.Helper()
+	r := newRig(t, dev)
+	r.create(1)
+	return r
+}
+
 func (r *rig) open() {
 	r.t.Helper()
 	cfg := store.Config{Node: 1, BootID: raid.BootID{1}}

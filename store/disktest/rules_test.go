@@ -26,8 +26,7 @@ func TestFailureIsFinal(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dev := memory()
 			faulty := device.NewFaultDevice(dev)
-			r := newRig(t, faulty)
-			r.create(1)
+			r := rigWithVolume(t, faulty)
 			r.write(1, 1, 0, 2, 0)
 			faulty.Set(c.fault)
 			out := r.all(&raid.ReqPrepare{Rec: r.record(1, 2, 0, 2), Commit: 1})
@@ -109,8 +108,7 @@ func TestPinnedRecords(t *testing.T) { pinnedRecords(t) }
 
 func pinnedRecords(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.create(2)
 	used := 0
 	_, st := r.takeover(1, 1, []raid.HistRange{{From: 0, To: 1, End: 0}}, 0)
@@ -145,8 +143,7 @@ func pinnedRecords(t testing.TB) {
 
 // When the durable commit point has risen and there is no other reply, the owner gets one: it needs its credit back (B: L4).
 func TestCommitIsAcknowledged(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.write(1, 1, 0, 1, 0)
 	if a := r.commit(1, 1); a.Commit != 1 || a.Seq != 1 || a.Epoch != 1 || a.Stream != 1 {
 		t.Fatalf("%+v", a)
@@ -157,8 +154,7 @@ func TestCommitIsAcknowledged(t *testing.T) {
 // bad, in part cured by what is written (S6, B: C27).
 func TestRot(t *testing.T) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 8, 0)
 	r.commit(1, 1)
 	r.rest()
@@ -197,8 +193,7 @@ func inPlace(dev *Device, want []byte) int64 {
 // rolledBack is a rig whose device is as it was before its newest record was acknowledged.
 func rolledBack(t testing.TB) *rig {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 1, 0)
 	old := dev.Clone(2)
 	r.write(1, 2, 0, 1, 1)
@@ -289,8 +284,7 @@ func holeBeforeLast(t testing.TB) {
 // hole spoils blocks of five groups in the journal and asks both volumes whether they are damaged.
 func hole(t testing.TB, spoil func(dev *Device, at []int64), damaged bool) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.create(2)
 	for n := raid.Seq(1); n <= 5; n++ {
 		r.write(1, n, uint32(n), 1, 0)
@@ -323,8 +317,7 @@ func hole(t testing.TB, spoil func(dev *Device, at []int64), damaged bool) {
 func TestFormerStream(t *testing.T) { formerStream(t) }
 
 func formerStream(t testing.TB) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.write(1, 1, 0, 1, 0)
 	r.strm[1] = 2
 	r.want(&raid.ReqStart{Envelope: raid.Envelope{Stream: 2}, Acked: 1}, raid.RepStarted)
@@ -345,8 +338,7 @@ func formerStream(t testing.TB) {
 func TestVerifyNeedsAStart(t *testing.T) { verifyNeedsAStart(t) }
 
 func verifyNeedsAStart(t testing.TB) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.write(1, 1, 0, 1, 0)
 	r.want(&raid.ReqVerify{}, raid.RepVerified)
 	r.open()
@@ -364,8 +356,7 @@ func TestLastFillCommits(t *testing.T) { lastFillCommits(t) }
 
 func lastFillCommits(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 1, 1)
 	for region := range uint32(3) {
 		r.want(fillOf(1, 9, 7, region, 0, 2), raid.RepFilled)
@@ -383,8 +374,7 @@ func TestRepairKeepsRecords(t *testing.T) { repairKeeps(t) }
 
 func repairKeeps(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 5, 1, 0)
 	r.write(1, 2, 6, 2, 1)
 	r.want(&raid.ReqFill{S: 2, R: 2, Gen: 1, Blocks: []raid.Block{{Gen: 1, No: 6, Data: data(1, 2, 6)}}}, raid.RepFilled)
@@ -401,8 +391,7 @@ func repairKeeps(t testing.TB) {
 
 // A Fill is refused when the region has changed since what it was made from (B: C13).
 func TestFillGuard(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.write(1, 1, 5, 1, 0)
 	r.write(1, 2, 6, 1, 1)
 	refused := func(when string) {
@@ -423,8 +412,7 @@ func TestFence(t *testing.T) { fence(t, false); fence(t, true) }
 
 func fence(t testing.TB, crash bool) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 1, 0)
 	r.want(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 5}, Since: 1, Shards: rigShards}, raid.RepReport)
 	if crash {
@@ -446,8 +434,7 @@ func fence(t testing.TB, crash bool) {
 func TestLateReturner(t *testing.T) { lateReturner(t) }
 
 func lateReturner(t testing.TB) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	for n := raid.Seq(1); n <= 3; n++ {
 		r.write(1, n, uint32(n), 1, 0)
 	}
@@ -464,8 +451,7 @@ func lateReturner(t testing.TB) {
 
 // A record of an epoch that history does not know is worth nothing: the disk is damaged.
 func TestUnknownEpoch(t *testing.T) {
-	r := newRig(t, memory())
-	r.create(1)
+	r := rigWithVolume(t, memory())
 	r.write(1, 1, 0, 1, 0)
 	if _, st := r.takeover(1, 1, []raid.HistRange{{From: 0, To: 0, End: 0}}, 1); !st.Damaged {
 		t.Fatalf("%+v", st)
@@ -478,8 +464,7 @@ func TestLostPage(t *testing.T) { lostPage(t) }
 
 func lostPage(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.rest()
 	before := dev.Clone(3)
 	r.write(1, 1, 0, 4, 0)
@@ -526,8 +511,7 @@ func TestApplyWaitsForCommit(t *testing.T) { applyWaits(t) }
 
 func applyWaits(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 1, 0)
 	r.post(&raid.ReqCommit{Commit: 1})
 	for range 20 {
@@ -551,8 +535,7 @@ func TestLargeShard(t *testing.T) { largeShard(t) }
 
 func largeShard(t testing.TB) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	large := []raid.ShardRef{{Extent: 0, Gen: 1, Regions: 20}}
 	r.disk = r.opened(store.Config{Node: 1, AtOnce: 4})
 	r.strm[1] = 2
@@ -611,8 +594,7 @@ func largeShard(t testing.TB) {
 // What a Fill calls lost is a BadBlock, also after a restart at any time, until somebody writes it.
 func TestFillOfALostBlock(t *testing.T) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	r.write(1, 1, 0, 4, 0)
 	r.commit(1, 1)
 	q := fillOf(1, 1, 1, 0, 0, 3)

@@ -12,8 +12,7 @@ import (
 // older copy is whole, but knows nothing of a block that was written after it.
 func TestATornPageInPlaceOfARottenOne(t *testing.T) {
 	dev := memory()
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	for n := range raid.Seq(2) { // each into another copy
 		r.write(1, n+1, 5+uint32(n), 1, n)
 		r.commit(1, n+1)
@@ -59,8 +58,7 @@ func TestATornGroupIsNotWhole(t *testing.T) { tornGroup(t) }
 
 func tornGroup(t testing.TB) {
 	dev := New(testBytes, 1)
-	r := newRig(t, dev)
-	r.create(1)
+	r := rigWithVolume(t, dev)
 	n := raid.Seq(0)
 	for r.disk.Status().Checkpoints < 8 { // the journal has been written several times
 		n++
@@ -102,8 +100,7 @@ func TestACheckpointInPlaceOfARottenOne(t *testing.T) {
 		place := i % 4
 		for n := 1; ; n++ {
 			dev := New(testBytes, uint64(i))
-			r := newRig(t, dev)
-			r.create(1)
+			r := rigWithVolume(t, dev)
 			r.write(1, 1, 5, 1, 0)
 			r.commit(1, 1)
 			r.rest()
