@@ -34,9 +34,7 @@ func TestADeadOwnerSendsNothing(t *testing.T) {
 
 // Blocks that come from another disk than the one that was asked are not taken for its own: they are another role's.
 func TestBlocksOfAnotherDiskAreNotTaken(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 2)
 	tr.pass(second)
 	w.kill()

@@ -41,9 +41,7 @@ func (tr *trace) returnsC(w *tracedOwner, want ...uint32) {
 
 // missedIsWhatWasUnderWay (A.4.5): C is given up while a batch is on its way to it, which commits without C. That is the first that it lacks.
 func missedIsWhatWasUnderWay(t testing.TB) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 1)
 	tr.pass(second)
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
@@ -68,9 +66,7 @@ func TestAReturningDiskIsGivenWhatItHasMissed(t *testing.T) {
 
 // TestATakeoverKnowsWhatTheDeadHasMissed: what its former owner had under way when it died with C.
 func TestATakeoverKnowsWhatTheDeadHasMissed(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	tr.pass(second)
 	w.mute = func(r *DiskReply) bool { return r.Kind == RepAck }
 	w.begin(60, 2)

@@ -9,9 +9,7 @@ import (
 // Two disks are lost, and only one may be. The volume stands still either way, and goes on with whichever comes back: the other one may never do so.
 
 func eitherWillDo(t *testing.T, back DiskID, lose func(*trace, *tracedOwner)) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 1)
 	lose(tr, w)
 	tr.pass(10 * second)
@@ -50,9 +48,7 @@ func TestEitherOfTwoDisksLostInTurnWillDo(t *testing.T) {
 func TestADiskThatHasMissedNothingStandsInForALostOne(t *testing.T) {
 	for _, killed := range []bool{false, true} { // the owner, with A
 		for _, written := range []bool{false, true} { // something of A's, while it is away
-			tr := newTrace21(t)
-			w := tr.serve()
-			w.write(0, 1)
+			tr, w := writtenTrace(t)
 			w.write(1, 1)
 			tr.pass(second)
 			if killed {
@@ -83,9 +79,7 @@ func TestADiskThatHasMissedNothingStandsInForALostOne(t *testing.T) {
 
 // A read that has waited through a long suspension is not answered: its initiator may have been started anew, and use the tag for another read.
 func TestAReadDoesNotOutliveALongSuspension(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(2, 1)
 	w.kill()
 	w = tr.serve() // its cache is empty

@@ -10,9 +10,7 @@ import (
 // A volume has grown onto new disks, which are lost before anybody is served with them. Nothing was ever written there, so blank ones in their places
 // do: all that it held before is still there.
 func TestDisksThatAVolumeHasJustGrownOntoCanBeReplaced(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 2)
 	w.kill()
 	v := tr.v.Clone()

@@ -24,9 +24,7 @@ func (w *tracedOwner) waits(block int, val byte) int64 {
 
 // The first time, the volume stands still for a second. A disk that does it again soon is slow, and is not thrown out so lightly.
 func TestADiskThatHangsIsGivenUpSoon(t *testing.T) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	for i, limit := range []int64{1100 * ms, 3100 * ms} {
 		o.mute = silent(diskC)
 		took := o.waits(0, byte(2+i))
@@ -73,9 +71,7 @@ func TestOnlyOneDiskHangs(t *testing.T) {
 
 // A disk that is behind and gets on does not hang.
 func TestASlowDiskGetsOn(t *testing.T) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	takes := o.o.Committed()
 	o.held = func(r DiskRequest) bool {
 		return r.Env().Disk == diskC && is[*ReqPrepare](r) && r.(*ReqPrepare).Rec.Seq > takes
@@ -100,9 +96,7 @@ func TestASlowDiskGetsOn(t *testing.T) {
 // An owner that has slept finds the answers of some disks before those of others.
 func TestAnOwnerThatSleptBlamesNoDisk(t *testing.T) {
 	for _, slept := range []int64{2 * second, 4 * second} {
-		tr := newTrace21(t)
-		o := tr.serve()
-		o.write(0, 1)
+		tr, o := writtenTrace(t)
 		o.mute = silent(diskA, diskB, diskC)
 		token := o.begin(0, 2)
 		tr.run()

@@ -54,9 +54,7 @@ func TestReadLeavesADiskThatHangs(t *testing.T) {
 
 // Two of three disks are lost: what the third one has can be read, whoever waits for what it has not.
 func TestAReadDoesNotWaitForALostNeighbour(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 2)
 	tr.pass(second)
 	w.kill()

@@ -80,9 +80,7 @@ func TestWhatHealsARowSavesTheWritesBeforeIt(t *testing.T) {
 // A disk that is replaced by a blank one after it was fenced counts for nothing, though the owner has its report: the others may suffice, once
 // they are all back.
 func TestADiskThatIsReplacedAfterItsReportDoesNotCount(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 2)
 	w.kill()
 	tr.lose(diskB)

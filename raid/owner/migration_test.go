@@ -23,9 +23,7 @@ func (w *tracedOwner) reads() map[DiskID]int {
 
 // begun is the volume of moving before anything is copied.
 func begun(t testing.TB) (*trace, *tracedOwner) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(2, 2)
 	w.write(3, 3)
 	tr.pass(second)
@@ -101,9 +99,7 @@ func aTwinIsNoneOfK(t testing.TB) {
 
 // While shards move, a disk that is back is refilled first.
 func TestARefillGoesBeforeAMove(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(3*BlocksPerRegion, 2)
 	tr.lose(diskB)
 	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC) })

@@ -47,9 +47,7 @@ func TestAShortRegionTableIsNotBelieved(t *testing.T) {
 
 // A disk that answers a Read with a wrong number of blocks is left alone for a second, and others are asked.
 func TestAWrongNumberOfBlocksIsNotAskedForAgainAtOnce(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	tr.pass(second)
 	w.kill()
 	w = tr.serve() // with an empty cache
@@ -113,9 +111,7 @@ func TestNothingIsAnsweredInALongSuspension(t *testing.T) {
 
 // Of a row that has lost more than its parities can bear, a part cannot be written; all of it can, and then it is good again.
 func TestARowThatIsOverwrittenWholeNeedsNothingOld(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	tr.pass(second)
 	tr.applyOn(diskA)
 	tr.applyOn(diskC)

@@ -70,9 +70,7 @@ func TestADiskFallsBackBehindItsRefill(t *testing.T) {
 
 // TestADiskFallsBackBehindItsReport: it loses what the new owner counts on before it is started.
 func TestADiskFallsBackBehindItsReport(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 1)
 	tr.pass(second)
 	w.write(0, 2) // 3
@@ -103,9 +101,7 @@ func mustReadWithoutA(tr *trace, w *tracedOwner) {
 
 // TestABlipDoesNotRestartARebuild: a source that is away for a moment costs the regions that it was asked for, not all that was copied.
 func TestABlipDoesNotRestartARebuild(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(512, 1) // region 1
 	tr.pass(second)
 	tr.lose(diskC)
@@ -161,9 +157,7 @@ func TestWhatMemoryCanRebuildIsReadAtOnce(t *testing.T) {
 
 // TestAFlappingDiskIsGivenUp: its connection carries small messages only (MTU), so it breaks again and again, and is there again at once.
 func TestAFlappingDiskIsGivenUp(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqPrepare](r) }
 	token := w.begin(0, 2)
 	for range 100 {
@@ -201,9 +195,7 @@ func TestAFlappingNodeIsGivenUp(t *testing.T) {
 
 // TestADiskThatIsNeverStartedIsGivenUp: Start names all shards and the history, and may be too large for the connection, too.
 func TestADiskThatIsNeverStartedIsGivenUp(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
 	token := w.begin(0, 2)
 	for range 100 {

@@ -71,9 +71,7 @@ func TestNeededDiskIsTriedAgain(t *testing.T) {
 
 // A Read that was sent elsewhere long ago is refused: no reason to give the disk up.
 func TestLateRefusalOfAReadIsNothing(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	tr.pass(second)
 	w.kill()
 	w = tr.serve() // with an empty cache
@@ -93,9 +91,7 @@ func TestLateRefusalOfAReadIsNothing(t *testing.T) {
 
 // A Prepare that is refused while a repair of the same disk waits for its sources is not taken for the repair's refusal.
 func TestRefusedPrepareIsNoRefusedRepair(t *testing.T) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	tr.pass(second)
 	tr.applyOn(diskA)
 	tr.disk(diskA).Spoil(0)
@@ -173,9 +169,7 @@ func init() { stories = append(stories, story{"EARLY_ACK", ackBeforeStarted}) }
 // ackBeforeStarted: A acknowledges its old records on the new stream, then loses power before the
 // Start is durable. It has lost nothing, so it must not count as damaged.
 func ackBeforeStarted(t testing.TB) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.kill()
 	w = tr.takeover()
 	w.held = toA[*ReqStart]

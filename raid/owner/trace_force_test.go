@@ -156,9 +156,7 @@ func whatIsWholeAfterAGapCounts(t testing.TB) {
 // seqsGoOnAboveWhatIsKnown (FORCE_SEQ): B and C have written up to 4, and C is stale as of then. A has heard of no more than 2. Were 3 and 4 given
 // anew, C would not be told what they change.
 func seqsGoOnAboveWhatIsKnown(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	tr.pass(second)
 	for val := byte(1); val < 5; val++ {
 		o.write(1, val)
@@ -196,9 +194,7 @@ func nothingIsWrittenToTooFew(t testing.TB) {
 // whoIsGivenUpComesBackEmpty (FORCE_RETURN): B is stale when its block changes, so that C alone has that, in the parity. C is given up, and B keeps
 // the old block. When C comes back, its parity fits nothing any more.
 func whoIsGivenUpComesBackEmpty(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	o.write(1, 1)
 	tr.pass(second)
 	tr.lose(diskB)

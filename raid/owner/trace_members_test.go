@@ -31,9 +31,7 @@ func staleC(t testing.TB) (*trace, *tracedOwner) {
 
 // leftC brings C to be stale as of 2, the last batch.
 func leftC(t testing.TB) (*trace, *tracedOwner) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	o.write(1, 1)
 	tr.pass(second)
 	tr.lose(diskC)
@@ -63,9 +61,7 @@ func only(k CommandKind) func(VolumeCommand) bool {
 // on the states that Raft applied, in their order, so the former one cannot acknowledge on the strength of it; what is lost
 // without the guard is redundancy.
 func lateStaleIsVoid(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	o.shelve = only(CmdStale)
 	o.cut(diskB)
 	tr.pass(second)
@@ -103,9 +99,7 @@ func lateInSyncIsVoid(t testing.TB) {
 
 // commitWaitsForStale (C8): C is silent and Raft has not said yet that it is stale: a takeover may still believe it.
 func commitWaitsForStale(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	tr.pass(second)
 	o.shelve = only(CmdStale)
 	o.cut(diskC)
@@ -204,9 +198,7 @@ func fillKeepsItsPlace(t testing.TB) {
 // copyIsNoMix (C14): the copy for B is read from A as of 3 and from C as of 4. The lock forbids it; without it the seq in the
 // reply still does, so it takes both to be missing.
 func copyIsNoMix(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	o.write(1, 1)
 	tr.pass(second)
 	tr.lose(diskB)

@@ -18,9 +18,7 @@ func init() {
 
 // readsSeeWhatIsCommitted (C14): a read must not show what a takeover may still cut.
 func readsSeeWhatIsCommitted(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	tr.pass(second)
 	o.held = func(DiskRequest) bool { return true }
 	o.begin(0, 2)
@@ -59,9 +57,7 @@ func barrierWaitsForThePipeline(t testing.TB) {
 
 // parityThatStaysTakesPart (C24): a batch that changes no byte of the parity is known to C all the same, so that it survives A.
 func parityThatStaysTakesPart(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	tr.pass(second)
 	o.mute = func(r *DiskReply) bool { return r.Disk == diskA }
 	token := o.begin(0, 1)

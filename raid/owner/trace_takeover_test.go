@@ -45,9 +45,7 @@ func unreachedIsNotKept(t testing.TB) {
 
 // staleAsOfCommitted (C2a): C has acknowledged 2, which nobody else gets; the next owner gives the name 2 to another batch.
 func staleAsOfCommitted(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	tr.pass(second)
 	o.held = func(r DiskRequest) bool { return r.Env().Disk != diskC }
 	o.begin(0, 2)
@@ -65,9 +63,7 @@ func staleAsOfCommitted(t testing.TB) {
 
 // staleAsOfC0 (C2b): the takeover keeps 2, which C never had.
 func staleAsOfC0(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	tr.pass(second)
 	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
 	o.begin(0, 2)
@@ -82,9 +78,7 @@ func staleAsOfC0(t testing.TB) {
 // voidStaysVoid (C10b): epoch 2 has declared 2 void, but A, the only disk that has it, has not heard. Epoch 3 must not keep it,
 // nor tell its initiator that it is written.
 func voidStaysVoid(t testing.TB) {
-	tr := newTrace21(t)
-	o := tr.serve()
-	o.write(0, 1)
+	tr, o := writtenTrace(t)
 	tr.pass(second)
 	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
 	o.begin(0, 2)

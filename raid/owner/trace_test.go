@@ -85,6 +85,14 @@ func newTrace(t testing.TB, l Layout) *trace {
 // newTrace21 is the volume of the stories.
 func newTrace21(t testing.TB) *trace { return newTrace(t, Layout{K: 2, M: 1, UnitBytes: 4096}) }
 
+// writtenTrace returns a 2+1 volume, and its first owner, which has written 1 to block 0.
+func writtenTrace(t testing.TB) (*trace, *tracedOwner) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	w.write(0, 1)
+	return tr, w
+}
+
 func (tr *trace) disk(d DiskID) *raidtest.Disk { return tr.disks[d-1] }
 
 func (tr *trace) set(v *Volume) { tr.v, tr.versions = v, append(tr.versions, v) }

@@ -15,9 +15,7 @@ func init() {
 
 // badWithoutB brings a volume to that state. Its owner has nothing in its cache.
 func badWithoutB(t testing.TB) (*trace, *tracedOwner) {
-	tr := newTrace21(t)
-	w := tr.serve()
-	w.write(0, 1)
+	tr, w := writtenTrace(t)
 	w.write(1, 2)
 	w.write(2, 3)
 	tr.pass(second)
