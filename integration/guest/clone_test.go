@@ -14,9 +14,7 @@ import (
 // TestAGuestBootsFromAClone: a diskless machine boots Linux from a clone with iPXE, although the
 // parent has been overwritten since. It boots again after a flatten, without the parent.
 func TestAGuestBootsFromAClone(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	if _, err := os.Stat(firmware); err != nil {
 		need.Missing(t, "Debian package ipxe")
 	}

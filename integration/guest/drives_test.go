@@ -12,9 +12,7 @@ import (
 
 // TestDrivesAreIdentified runs a node on QEMU's ATA and NVMe disks, with the real smartctl.
 func TestDrivesAreIdentified(t *testing.T) {
-	if !*long {
-		t.Skip("boots another guest: -guest.long")
-	}
+	needLong(t)
 	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 16 << 20, Slots: 1})
 	var qemu []string
 	for name, device := range map[string]string{

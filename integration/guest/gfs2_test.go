@@ -117,9 +117,7 @@ func (s *site) gfs2Mount(m *Machine) {
 // gfs2Pair returns two guests that have mounted one GFS2, and their MACs.
 func gfs2Pair(t *testing.T) (s *site, guests []*Machine, macs []string) {
 	t.Helper()
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	s = newSite(t, lab.Spec{Nodes: 3, SizeBytes: 512 << 20})
 	for _, name := range []string{"g1", "g2"} {
 		m := s.boot(name, Features{GFS2: true})

@@ -26,6 +26,13 @@ func must(t testing.TB, err error) {
 	}
 }
 
+func needLong(t testing.TB) {
+	t.Helper()
+	if !*long {
+		t.Skip("takes minutes: -guest.long")
+	}
+}
+
 // needPrograms ends a test on a machine that lacks one of some programs. The value of each is its Debian package.
 func needPrograms(t testing.TB, programs map[string]string) {
 	t.Helper()

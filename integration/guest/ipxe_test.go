@@ -17,9 +17,7 @@ const firmware = "/usr/lib/ipxe/ipxe.lkrn"
 // TestIPXEBootsFromAVolume: a machine without a disk boots Linux over AoE with iPXE, again after the volume has moved, and once
 // more with the owner dying in the middle.
 func TestIPXEBootsFromAVolume(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	if _, err := os.Stat(firmware); err != nil {
 		need.Missing(t, "Debian package ipxe")
 	}

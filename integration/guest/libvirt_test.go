@@ -116,9 +116,7 @@ func (s *site) bootLibvirt(img Image, name, socket string) *Machine {
 // TestLibvirtSharesAVolume: two machines of libvirt, each with a libvirt and an NBD server of its own, have the same volume as a shareable disk.
 // Each reads what the other has written, also after the volume's owner has died while one of them was writing.
 func TestLibvirtSharesAVolume(t *testing.T) {
-	if !*long {
-		t.Skip("takes a minute: -guest.long")
-	}
+	needLong(t)
 	needPrograms(t, map[string]string{"virt-qemu-run": "libvirt-daemon-driver-qemu"})
 	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 64 << 20})
 	must(t, os.Chmod(s.dir, 0o755))

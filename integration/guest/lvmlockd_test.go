@@ -50,9 +50,7 @@ func (s *site) lockedOut(m *Machine, volume string) {
 // TestTwoGuestsShareAVolumeGroup: each of two guests uses a logical volume of one volume group. Neither can activate or remove the other's, also while
 // the owner of Clade's volume dies, until the other has deactivated it or is dead.
 func TestTwoGuestsShareAVolumeGroup(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	s := newSite(t, lab.Spec{Nodes: 3, SizeBytes: 512 << 20})
 	one, two := s.boot("g1", Features{LVM: true}), s.boot("g2", Features{LVM: true})
 	s.lockLVM(one, 1)

@@ -36,9 +36,7 @@ func (s *site) serveNBD(volume, socket string) (kill func()) {
 // TestQEMUOverNBD: a machine boots from a volume over NBD while the owner dies. Then it has the volume beside another one that the
 // kernel's own driver serves: both stand still for the same fault, and the waits are compared. The server dies, too, and QEMU goes on.
 func TestQEMUOverNBD(t *testing.T) {
-	if !*long {
-		t.Skip("takes a minute: -guest.long")
-	}
+	needLong(t)
 	needPrograms(t, bootTools)
 	const size = 128 << 20
 	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: size, Slots: 2})

@@ -31,9 +31,7 @@ o2cb register-cluster clade`, number, number+1, strings.ReplaceAll(strings.Repla
 // TestTwoGuestsShareOCFS2: OCFS2 on one volume, mounted by two guests that write at the same time while the volume's
 // owner dies. Neither fences itself, locks hold, and both see the same.
 func TestTwoGuestsShareOCFS2(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	s := newSite(t, lab.Spec{Nodes: 3, SizeBytes: 512 << 20})
 	guests := []*Machine{s.boot("g0", Features{OCFS2: true}), s.boot("g1", Features{OCFS2: true})}
 	for i, m := range guests {

@@ -192,9 +192,7 @@ func TestAHostThatIsANode(t *testing.T) {
 
 // TestANodeStandsShortMemory: a host whose memory is full of what it has yet to write to a volume needs its own node to get rid of that.
 func TestANodeStandsShortMemory(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SANPaths: 1, SizeBytes: 512 << 20})
 	s.beSlow()
 	g := s.joinGuest("g", Features{Node: true, XFS: true})

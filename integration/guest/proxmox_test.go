@@ -13,9 +13,7 @@ import (
 // TestAGroupAsProxmoxSharesIt types the LVM commands of docs/proxmox.md on two hosts that have system ids. Proxmox itself is not there: the test
 // activates disks as it would, and takes its lock by doing one thing at a time. "vgchange -aay" is what a boot does.
 func TestAGroupAsProxmoxSharesIt(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	page, err := os.ReadFile("../../docs/proxmox.md")
 	must(t, err)
 	lines := regexp.MustCompile(`(?m)^ *(vgc\w+ --s[ye].*)`).FindAllStringSubmatch(string(page), -1)

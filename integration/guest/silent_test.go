@@ -13,9 +13,7 @@ import (
 // TestSilentVolume: a host has a device of a volume that was deleted. What clade host check says to type has the driver forget it, and leaves a mounted
 // volume alone. A program that waits for a silent volume is named.
 func TestSilentVolume(t *testing.T) {
-	if !*long {
-		t.Skip("takes half a minute: -guest.long")
-	}
+	needLong(t)
 	s := newSite(t, lab.Spec{Nodes: 3, SizeBytes: 64 << 20, Slots: 3})
 	img := imageWith(t, Features{})
 	m, err := Boot(within(t, 10*time.Minute), Spec{Image: img, Drive: built(t), Dir: s.dir, Name: "silent", Space: s.lab.SANNamespace(), Nics: []Nic{{s.lab.SANBridge(0), 9000}}})

@@ -31,9 +31,7 @@ echo 0 >/done
 // TestADatabaseInAGuestIsRestored: SQLite runs on ext4 over the kernel's driver while a snapshot is taken, and the volume's owner dies. A copy of
 // the snapshot and the volume after a rollback have every transaction that had ended before, and none that began afterwards.
 func TestADatabaseInAGuestIsRestored(t *testing.T) {
-	if !*long {
-		t.Skip("takes a minute: -guest.long")
-	}
+	needLong(t)
 	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 128 << 20})
 	w := &work{site: s, m: s.boot("db", Features{SQL: true})}
 	clade := func(line string) {

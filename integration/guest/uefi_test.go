@@ -24,9 +24,7 @@ const (
 
 // TestUEFIBootsFromAVolume: a UEFI machine boots Linux over AoE with iPXE, also while the owner dies.
 func TestUEFIBootsFromAVolume(t *testing.T) {
-	if !*long {
-		t.Skip("takes minutes: -guest.long")
-	}
+	needLong(t)
 	for file, pkg := range map[string]string{ovmf: "ovmf", ipxeEFI: "ipxe", systemdBoot: "systemd-boot-efi"} {
 		if _, err := os.Stat(file); err != nil {
 			need.Missing(t, "Debian package "+pkg)

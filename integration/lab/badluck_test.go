@@ -3,14 +3,15 @@ package lab
 import (
 	crand "crypto/rand"
 	"crypto/sha256"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/integration/wait"
 )
 
 // mishap is the failure that a procedure of docs/recovery.md recovers from.
@@ -101,7 +102,7 @@ func (d *dialogue) awaitSymptom(section string) {
 			messages = append(messages, m[2])
 		}
 	}
-	for began := time.Now(); ; {
+	wait.NoError(d.t, func() error {
 		said := ""
 		for _, c := range commands {
 			text, _ := d.try(c[0], c[1]) // most tell of the mishap by an error
@@ -115,12 +116,10 @@ func (d *dialogue) awaitSymptom(section string) {
 			text = plain(text + "\n" + said)
 			return slices.ContainsFunc(messages, func(m string) bool { return !strings.Contains(text, plain(m)) })
 		}) {
-			return
+			return nil
 		}
-		if time.Since(began) > ample {
-			d.t.Fatalf("the page says %q; the program says\n%s\n%s", messages, strings.Join(texts, "\n"), said)
-		}
-	}
+		return fmt.Errorf("the page says %q; the program says\n%s\n%s", messages, strings.Join(texts, "\n"), said)
+	})
 }
 
 func (m *mishap) comesTrue(t *testing.T, section string) {

@@ -13,6 +13,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/integration/wait"
 	"clade/raid"
 )
 
@@ -72,10 +73,8 @@ func (n *numbered) progress(more int) {
 		defer n.mu.Unlock()
 		return n.writes
 	}
-	ctx := within(n.t, ample)
-	for until := done() + more; done() < until; time.Sleep(5 * time.Millisecond) {
-		must(n.t, ctx.Err())
-	}
+	until := done() + more
+	wait.Until(n.t, "more writes are answered", func() bool { return done() >= until })
 }
 
 // check reads all blocks: what is there was written last. It returns how many are errors.

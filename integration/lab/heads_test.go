@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // writeOldTable writes a partition table to both ends of a disk, as sgdisk restores it from the backup of one that the disk had long ago.
@@ -76,13 +77,10 @@ var repairAdvice = regexp.MustCompile(`write it back: clade (disk repair \S+[^.\
 // repairs types at a node what a command there advises.
 func (d *dialogue) repairs(node, look string) {
 	d.t.Helper()
-	text := ""
-	for began := time.Now(); time.Since(began) < bootMax; {
-		text, _ = d.try(node, look)
-		if says := repairAdvice.FindStringSubmatch(strings.Join(strings.Fields(text), " ")); says != nil { // its lines end anywhere
-			d.t.Logf("%s# clade %s\n%s", node, says[1], d.run(node, says[1]))
-			return
-		}
-	}
-	d.t.Fatalf("%s# clade %s does not say how to repair the disk:\n%s", node, look, text)
+	text := wait.For(d.t, node+"# clade "+look+" says how to repair the disk", func() string {
+		text, _ := d.try(node, look)
+		return strings.Join(strings.Fields(text), " ") // its lines end anywhere
+	}, repairAdvice.MatchString)
+	repair := repairAdvice.FindStringSubmatch(text)[1]
+	d.t.Logf("%s# clade %s\n%s", node, repair, d.run(node, repair))
 }

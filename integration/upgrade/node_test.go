@@ -3,15 +3,16 @@ package upgrade
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"clade/integration/lab"
+	"clade/integration/wait"
 )
 
 // node is a node on this machine's loopback interface, without a SAN: what the cluster agrees on needs none.
@@ -136,25 +137,18 @@ func (s *status) up() (n int) {
 	return n
 }
 
-// awaitMax is for a machine that does much else.
-const awaitMax = 3 * time.Minute
-
 // await waits until the node's status, as a program prints it, is as wanted.
 func (n *node) await(program, what string, wanted func(*status) bool) {
 	n.t.Helper()
-	deadline := time.Now().Add(awaitMax)
-	for {
+	wait.NoError(n.t, func() error {
 		out, _ := exec.Command(program, "status", "--json", "--dir", n.dir).Output()
 		var s status
 		if json.Unmarshal(out, &s) == nil && wanted(&s) {
-			return
+			return nil
 		}
-		if time.Now().After(deadline) {
-			log, _ := os.ReadFile(n.dir + ".log")
-			n.t.Fatalf("%s: not %s after %s:\n%s\n--- its log:\n%s", n.name, what, awaitMax, out, log)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		log, _ := os.ReadFile(n.dir + ".log")
+		return fmt.Errorf("%s: not %s:\n%s\n--- its log:\n%s", n.name, what, out, log)
+	})
 }
 
 // allUp reports whether that many nodes are there, and up.
