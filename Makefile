@@ -19,7 +19,7 @@ export CGO_ENABLED = 0
 # The tests form three suites. "pure" only computes, so it can run at idle priority beside the others. "io" runs nodes
 # and sockets in the test process, and "labs" runs the program. Those two mostly wait, so they run more tests at a time
 # than there are cores, but not so many that nodes miss their deadlines. The slowest packages start first.
-PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|tidy|portability))
+PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|growth|tidy|portability))
 packages-pure = ./integration/sim $$($(GO) list ./... | grep -xE '$(PURE)')
 packages-io   = ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
 packages-labs = ./integration/lab ./integration/guest ./integration/upgrade $$($(GO) list ./integration/... | grep -vxE '$(PURE)')

@@ -91,8 +91,10 @@ func countStages(t *testing.T, binary string, volumes int) (out [stages]counts) 
 
 func run(binary string, volumes, stages int) (counts, error) {
 	profile := fmt.Sprintf("%s.%d.%d", binary, volumes, stages)
-	out, err := exec.Command(binary, "-test.run=^TestWorkload$", "-test.coverprofile="+profile,
-		fmt.Sprint("-workload-volumes=", volumes), fmt.Sprint("-workload-stages=", stages)).CombinedOutput()
+	cmd := exec.Command(binary, "-test.run=^TestWorkload$", "-test.coverprofile="+profile,
+		fmt.Sprint("-workload-volumes=", volumes), fmt.Sprint("-workload-stages=", stages))
+	cmd.Env = append(os.Environ(), "GOGC=100") // CI raises it, but all stages share the memory
+	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return nil, fmt.Errorf("%w\n%s", err, out)
 	}

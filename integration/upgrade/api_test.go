@@ -24,7 +24,7 @@ func TestPublicPackagesStayCompatible(t *testing.T) {
 	}
 	for _, r := range releases {
 		t.Run(r.name, func(t *testing.T) {
-			for _, change := range apidiff.ModuleChanges(loadPublic(t, sourceOf(t, r)), now).Changes {
+			for _, change := range apidiff.ModuleChanges(loadPublic(t, fromHistory(t, r.source)), now).Changes {
 				if !change.Compatible {
 					t.Error(change.Message)
 				}

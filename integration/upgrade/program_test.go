@@ -14,30 +14,33 @@ func skipIfShort(t testing.TB) {
 	}
 }
 
-// sourceOf returns the directory with the source of a release.
-func sourceOf(t testing.TB, r release) string {
+// fromHistory returns the path that get builds from git. Without the project's history the test is
+// skipped, also in CI: no package has it.
+func fromHistory(t testing.TB, get func() (string, error)) string {
 	t.Helper()
 	skipIfShort(t)
-	dir, err := r.source()
+	path, err := get()
 	if errors.Is(err, ErrNoHistory) {
 		t.Skip(err)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	return dir
+	return path
 }
 
-// programs returns the programs of a release and of this tree. Without the project's history the test is skipped, also in CI: no package has it.
+// programs returns the programs of a release and of this tree.
 func programs(t testing.TB, release func() (string, error)) (before, now string) {
 	t.Helper()
-	skipIfShort(t)
-	before, err := release()
-	if errors.Is(err, ErrNoHistory) {
-		t.Skip(err)
+	return fromHistory(t, release), need.Clade(t)
+}
+
+// TestEveryReleaseBuilds also fills the cache. CI runs it early, so that no lab waits for a build.
+func TestEveryReleaseBuilds(t *testing.T) {
+	t.Parallel()
+	for _, r := range releases {
+		if err := run("", fromHistory(t, r.program), "version"); err != nil {
+			t.Errorf("%s: %v", r.name, err)
+		}
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return before, need.Clade(t)
 }
