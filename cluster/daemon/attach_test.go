@@ -188,6 +188,7 @@ func (d *shrunkDevice) Size() int64 {
 // TestADiskThatCannotBeOpenedKeepsWhatItHolds: nothing that a node says of it destroys the only copy, force does not either, and when its
 // device is what it was it is used again, without a restart.
 func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
+	t.Parallel()
 	shrunk, tries := new(atomic.Bool), new(atomic.Int64)
 	l := newLab(t, 0, 0)
 	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
@@ -243,6 +244,7 @@ func newDetached(t *testing.T) (n *labNode, path string) {
 
 // TestADiskOfTheClusterIsAddedAnewOnceItIsRemoved: while it is a member, number and disk belong together.
 func TestADiskOfTheClusterIsAddedAnewOnceItIsRemoved(t *testing.T) {
+	t.Parallel()
 	n, path := newDetached(t)
 	add := func() (diskformat.Added, error) {
 		return n.r.disks.Add(n.lab.within(patience), disks.AddRequest{Path: path, Force: true})
@@ -275,6 +277,7 @@ func TestADiskIsAddedToARunningNodeAndKnownAfterARestart(t *testing.T) {
 }
 
 func TestADetachedDiskIsLetGoOfAndUsedAgainWhenAttached(t *testing.T) {
+	t.Parallel()
 	n, path := newDetached(t)
 	n.propose(&membership.DiskAttach{Disk: 1, Node: 1, Gen: 1})
 	s := n.until("the disk is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })

@@ -106,6 +106,7 @@ func TestADamagedLog(t *testing.T) {
 
 // A disk of another cluster among a node's own says nothing of its directory.
 func TestCopiesOfAnotherClusterAreIgnored(t *testing.T) {
+	t.Parallel()
 	own, other := newLab(t, 1, 1), newLab(t, 1, 1)
 	var paths []string
 	for _, l := range []*lab{other, own} {

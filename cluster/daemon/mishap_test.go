@@ -105,6 +105,7 @@ func (d *slowClose) Close() error {
 
 // A node must not stand still because a disk that cannot be used takes long to close.
 func TestADiskThatIsSlowToCloseHoldsNobodyUp(t *testing.T) {
+	t.Parallel()
 	shrunk, closing, end := new(atomic.Bool), new(atomic.Bool), make(chan struct{})
 	l := newLab(t, 0, 0)
 	l.wrap = func(_ int, _ string, dev device.Device) device.Device {

@@ -220,6 +220,7 @@ func (d *slowDevice) WriteThrough(p []byte, off int64) (int, error) {
 
 func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
 	waitsLong(t)
+	t.Parallel()
 	slow := make(chan *slowDevice, 8)
 	l := newLab(t, 0, 0)
 	l.wrap = func(node int, _ string, dev device.Device) device.Device {
