@@ -258,31 +258,12 @@ func TestLostSuperblock(t *testing.T) {
 }
 
 // What a life has written whose superblock is lost damages the disk once, not each time that it is opened until all of that is overwritten.
-func TestLostSuperblockDamagesOnce(t *testing.T) {
-	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
-	u.open()
-	u.takeover(7, 2, 1, nil, 0)
-	for n := raid.Seq(1); n <= 50; n++ {
-		u.prepare(7, 0, 0, rec(2, n, n-1, 5))
-	}
-	dev.Rot(4096, 512)
-	u.open()
-	hist := []raid.HistRange{{From: 1, To: 2, End: 50}}
-	if rep, _ := u.takeover(7, 3, 2, hist, 50); !rep.Damaged {
-		t.Fatalf("another superblock is the newest: %+v", rep)
-	}
-	u.do(&raid.ReqWipe{Envelope: raid.Envelope{Epoch: 3, Stream: 1}, Shards: fourRegions})
-	u.do(&raid.ReqFill{Envelope: raid.Envelope{Epoch: 3, Stream: 1}, S: 50, R: 50, Gen: 1, Last: true})
-	u.open()
-	if rep, _ := u.takeover(7, 4, 3, append(hist, raid.HistRange{From: 3, To: 3, End: 50}), 50); rep.Damaged {
-		t.Errorf("damaged once more: %+v", rep)
-	}
-}
+func TestLostSuperblockDamagesOnce(t *testing.T) { lostSuperblockDamagesOnce(t, false) }
 
 // Nor if its journal cannot be read either.
-func TestLostSuperblockAndJournalDamageOnce(t *testing.T) {
+func TestLostSuperblockAndJournalDamageOnce(t *testing.T) { lostSuperblockDamagesOnce(t, true) }
+
+func lostSuperblockDamagesOnce(t *testing.T, journalToo bool) {
 	dev := disktest.New(64<<20, 1)
 	u := newUser(t, dev, 8<<20)
 	u.make(7)
@@ -296,9 +277,13 @@ func TestLostSuperblockAndJournalDamageOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	dev.Rot(4096, 512)
-	dev.Latent(areas.Journal.Offset, 512)
+	if journalToo {
+		dev.Latent(areas.Journal.Offset, 512)
+	}
 	u.open()
-	u.do(&raid.ReqShards{Since: 2, Shards: fourRegions}) // as its node does first
+	if journalToo {
+		u.do(&raid.ReqShards{Since: 2, Shards: fourRegions}) // as its node does first
+	}
 	hist := []raid.HistRange{{From: 1, To: 2, End: 50}}
 	if rep, _ := u.takeover(7, 3, 2, hist, 50); !rep.Damaged {
 		t.Fatalf("another superblock is the newest: %+v", rep)

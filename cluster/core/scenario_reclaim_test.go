@@ -200,18 +200,22 @@ func TestATrimIsNotChargedByItsLength(t *testing.T) {
 	}
 }
 
+// scatterAroundSnapshot writes a block of each leaf, takes the snapshot "one", and overwrites them.
+func (s *station) scatterAroundSnapshot(vol raid.VolumeID, leaves uint64) {
+	for i := range leaves {
+		s.fill(512*i, 512*i+1, 1)
+	}
+	s.lab.mustSnap(vol, wire.SnapshotCreate, "one")
+	for i := range leaves {
+		s.fill(512*i, 512*i+1, 2)
+	}
+}
+
 func TestADeletionRunsWithoutPauses(t *testing.T) {
 	l := runningLab(t, 3)
 	s, vol := l.station(1), l.createThin(1, 1<<40)
 	const leaves, stepLeaves = 1280, 64
-	scatter := func(value byte) {
-		for i := range uint64(leaves) {
-			s.fill(512*i, 512*i+1, value)
-		}
-	}
-	scatter(1)
-	l.mustSnap(vol, wire.SnapshotCreate, "one")
-	scatter(2)
+	s.scatterAroundSnapshot(vol, leaves)
 	list := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotList, Usage: true}).Snapshots.Snapshots[0]
 	used := l.room().UsedBytes
 	l.mustSnap(vol, wire.SnapshotDelete, "one")
@@ -230,14 +234,7 @@ func TestADeletionLeavesTimeForHosts(t *testing.T) {
 	l := runningLab(t, 3)
 	s, vol := l.station(1), l.createThin(1, 1<<40)
 	const leaves, stepLeaves = 640, 64
-	scatter := func(value byte) {
-		for i := range uint64(leaves) {
-			s.fill(512*i, 512*i+1, value)
-		}
-	}
-	scatter(1)
-	l.mustSnap(vol, wire.SnapshotCreate, "one")
-	scatter(2)
+	s.scatterAroundSnapshot(vol, leaves)
 	l.mustSnap(vol, wire.SnapshotDelete, "one")
 	blocks := l.server(1).node.vols.of(vol).Map.Blocks
 	undisturbed := 0 // writes during which no step freed blocks

@@ -163,18 +163,24 @@ func newScript(t *testing.T) *script {
 var detectedClass = regexp.MustCompile(`(?m)^  class \w+ \((detected|guessed).*\n|` +
 	`,\s+"class": "\w+",\s+"class_detected": true(,\s+"class_guessed": true)?`)
 
-// run executes one command line and returns what it prints, normalised, and its exit code unless that is 0.
-func (s *script) run(args []string) string {
-	for i := range args {
-		args[i] = strings.NewReplacer("$WORK", s.work, "$HOST", s.host).Replace(args[i])
-	}
+// execute runs a command without input, and returns all that it prints, and its exit code.
+func execute(args ...string) (string, int) {
 	root := newRootCommand()
 	var out bytes.Buffer
 	root.SetOut(&out)
 	root.SetErr(&out)
 	root.SetIn(strings.NewReader(""))
 	code := cli.Run(root, args)
-	text := strings.NewReplacer(s.work, "$WORK", s.host, "$HOST").Replace(out.String())
+	return out.String(), code
+}
+
+// run executes one command line and returns what it prints, normalised, and its exit code unless that is 0.
+func (s *script) run(args []string) string {
+	for i := range args {
+		args[i] = strings.NewReplacer("$WORK", s.work, "$HOST", s.host).Replace(args[i])
+	}
+	text, code := execute(args...)
+	text = strings.NewReplacer(s.work, "$WORK", s.host, "$HOST").Replace(text)
 	text = detectedClass.ReplaceAllString(text, "")
 	for _, v := range varying {
 		text = v.re.ReplaceAllString(text, v.with)

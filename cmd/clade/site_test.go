@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -21,13 +20,9 @@ func TestASiteInUseStaysOn(t *testing.T) {
 			{"address": "e7.2", "shown": [{"address": "e7.8", "clients": [{"mac": "02:00:00:00:00:03", "open": true}]}]}]}`))
 	}))
 	defer node.Close()
-	root := newRootCommand()
-	var out bytes.Buffer
-	root.SetOut(&out)
-	root.SetErr(&out)
-	code := cli.Run(root, []string{"site", "off", "--yes", "--api", strings.TrimPrefix(node.URL, "http://")})
-	said := strings.Join(strings.Fields(out.String()), " ")
+	out, code := execute("site", "off", "--yes", "--api", strings.TrimPrefix(node.URL, "http://"))
+	said := strings.Join(strings.Fields(out), " ")
 	if code != cli.Refused || asked != "" || !strings.Contains(said, "e7.1 by 02:00:00:00:00:01; e7.8 by 02:00:00:00:00:03") {
-		t.Errorf("code %d, asked for %q:\n%s", code, asked, out.String())
+		t.Errorf("code %d, asked for %q:\n%s", code, asked, out)
 	}
 }

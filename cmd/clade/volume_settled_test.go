@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -11,7 +10,6 @@ import (
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
 )
@@ -51,14 +49,11 @@ func TestANodeThatHasJustStartedChoosesNoPoorLayout(t *testing.T) {
 		})
 		srv := httptest.NewServer(mux)
 		t.Cleanup(srv.Close)
-		root := newRootCommand()
-		var out bytes.Buffer
-		root.SetOut(&out)
-		root.SetErr(&out)
-		cli.Run(root, []string{"volume", "create", "--size", "4MiB", "--slot", "1", "--api", strings.TrimPrefix(srv.URL, "http://")})
-		refused := made.Layout.K == 0 && strings.Contains(out.String(), "default layout 2+1 needs 3 nodes")
+		out, _ := execute("volume", "create", "--size", "4MiB", "--slot", "1",
+			"--api", strings.TrimPrefix(srv.URL, "http://"))
+		refused := made.Layout.K == 0 && strings.Contains(out, "default layout 2+1 needs 3 nodes")
 		if refused != (lateMs > 0) || !refused && (made.Layout.K != 2 || made.Layout.M != 1) {
-			t.Errorf("others away for %d ms: layout %+v\n%s", lateMs, made.Layout, out.String())
+			t.Errorf("others away for %d ms: layout %+v\n%s", lateMs, made.Layout, out)
 		}
 	}
 }

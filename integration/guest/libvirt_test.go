@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"clade/integration/lab"
+	"clade/integration/wait"
 )
 
 // Debian's user without rights, and its group: libvirt and QEMU run as that here, without a daemon and without a user of their own.
@@ -60,13 +61,10 @@ func (s *site) serveLibvirt(mac, socket string) {
 		_ = cmd.Process.Kill() // ip has become the program
 		_ = cmd.Wait()
 	})
-	for limit := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if _, err := os.Stat(socket); err == nil {
-			return
-		} else if time.Now().After(limit) {
-			s.t.Fatalf("clade initiator nbd does not listen: %v", err)
-		}
-	}
+	wait.NoError(s.t, func() error {
+		_, err := os.Stat(socket)
+		return err
+	})
 }
 
 // bootLibvirt has libvirt start a machine whose disk is an NBD server's e7.1. The files of the image must be open to all users.

@@ -19,6 +19,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // capture writes all that a namespace's switch carries to a file until stop.
@@ -145,9 +146,7 @@ func TestAlteredTrafficIsNotTaken(t *testing.T) {
 		}
 		return n
 	}
-	for ctx := within(t, ample); noticed() < 3; time.Sleep(50 * time.Millisecond) {
-		must(t, ctx.Err())
-	}
+	wait.Until(t, "three altered records are noticed", func() bool { return noticed() >= 3 })
 	must(t, l.Do(FaultHeal, AllNodes))
 	v.progress(300)
 	healthyAgain(t, l)
