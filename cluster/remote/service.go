@@ -8,6 +8,7 @@
 //
 // Start with service.go, then leader.go and session.go. poll.go and transfer.go have the two
 // exchanges with a peer, and peers.go, links.go and roles.go the operators' commands.
+// transfer.go enforces a peer's bandwidth limit, and capacity.go its limit on space.
 package remote
 
 import (

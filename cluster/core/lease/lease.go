@@ -10,6 +10,8 @@
 // revoke.go, in which the leader ends a term. lease.go combines them for one process. beat.go
 // times heartbeats, need.go decides how long a promise to ask for, record.go is what the data path
 // checks, and log.go detects a Raft log that hangs.
+//
+// When the leader starts to revoke a lease is decided in membership/plan/failover.go.
 package lease
 
 import (

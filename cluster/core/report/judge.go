@@ -4,6 +4,7 @@
 //
 // Start with view.go, status.go and judge.go. problems.go lists the checks, which are in
 // problems_*.go by topic, and findings.go groups problems by their cause.
+// problems_capacity.go warns of a full cluster or class, and pool.go of a volume that lacks space.
 // If a disk's node reports an error, the advice comes from cluster/daemon/disks/remedy.go.
 package report
 

@@ -1,5 +1,5 @@
 // Package drives describes the physical drives of this machine: what is printed on their labels,
-// what SMART says about them, and which of them are blank.
+// what SMART says about them, their disk class (class.go), and which of them are blank.
 package drives
 
 import (
