@@ -4,7 +4,7 @@ import "clade/raid"
 
 const (
 	applyBlocks = 1024 // in one piece of Background
-	// A checkpoint on an idle disk syncs at most so many bytes itself, since writers wait for it;
+	// A checkpoint on an idle disk syncs at most unsyncedMax bytes itself, since writers wait;
 	// more is synced beforehand by a job.
 	unsyncedMax  = 1 << 20
 	idleNs       = 20_000_000

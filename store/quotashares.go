@@ -165,7 +165,7 @@ func (j *journal) offer(v *volume, extra uint64) {
 	})
 }
 
-// confirmed takes the owner's promise to stay within an offer. Records that it has given up may
+// confirmed takes the owner's promise to stay within an offer. Records that it has discarded may
 // still be here, so their space remains reserved. Every offer of the current extra counts: a slow
 // disk repeats a recall before the confirmation can arrive.
 func (j *journal) confirmed(v *volume, no uint64) {

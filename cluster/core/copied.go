@@ -39,13 +39,13 @@ func (n *Node) Copied(nowNs int64, own []uint64) {
 
 // count records how far the backups on all disks reach. Nodes of earlier releases do not report
 // this.
-func (c *copies) count(all *front.Copies, open raid.DiskSet, others []*wire.Heartbeat, rosters bool) {
+func (c *copies) count(all *front.Copies, open raid.DiskSet, others []*wire.Heartbeat, keepsLists bool) {
 	all.Disks, all.UpTo = 0, all.UpTo[:0]
 	if c.own == nil {
 		return // this process writes no backups
 	}
 	count := func(list []uint64, disks raid.DiskSet) {
-		if len(list) == 0 && rosters { // it has just started: no node runs an earlier release any more
+		if len(list) == 0 && keepsLists { // it has just started: no node runs an earlier release any more
 			all.Disks += len(disks)
 		}
 		for _, i := range list {

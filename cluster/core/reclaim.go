@@ -20,7 +20,7 @@ import (
 //  2. Unfinished copies are discarded, and flattens are cancelled.
 //  3. The short volume's own scheduled snapshots are deleted.
 //  4. Other volumes' scheduled snapshots are deleted, the oldest first.
-//  5. The short volume gives up the recovery points that it holds as a primary.
+//  5. The short volume discards the recovery points that it holds as a primary.
 //  6. Other primaries do.
 //
 // A volume that is bound to a class gains nothing from other classes, so only the volumes with

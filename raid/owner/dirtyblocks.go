@@ -45,7 +45,7 @@ func (x *disk) trackMissed(commit raid.Seq, inflight []*batch, at *shardMap) {
 }
 
 // trackLeftOut starts to record the missed blocks of a disk that a takeover has left out. The
-// reports contain the requests (kept) of all batches from the disk's S to the end of the former
+// reports contain the requests (kept) of all batches from the disk's S to the end of the previous
 // epoch; written finds out what they have changed. A disk that was stale before may have whole
 // regions that a power cut has torn, and gets whole regions again. If the choice is unsure, the end
 // of the last epoch that the disk knows may be forgotten.

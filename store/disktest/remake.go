@@ -10,9 +10,9 @@ import (
 // vol returns the volume with this id, or the one that has replaced it.
 func (h *History) vol(id raid.VolumeID) *volume { return h.vols[(int(id)-1)%h.Volumes] }
 
-// remake deletes a volume and makes another one: on a disk of format 3 in all the room that is left, which lies in pieces.
+// remake deletes a volume and creates another. In format 3, it takes all the fragmented free space.
 func (h *History) remake(old *volume) error {
-	if h.rng.IntN(2) == 0 { // else whatever is under way goes on, and may be about the volume
+	if h.rng.IntN(2) == 0 { // otherwise the work in progress continues, and may concern the volume
 		if err := h.settle(); err != nil {
 			return err
 		}

@@ -380,7 +380,7 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 	case row.State == membership.DiskDetached:
 		d.Err, d.Do = "it is detached", fmt.Sprintf("to use it again: clade disk attach %d", row.ID)
 		return
-	// Generations of a former cluster say nothing: this one may have been recovered from an older
+	// Generations of a previous cluster say nothing: this one may have been recovered from an older
 	// state.
 	case d.Ident.Cluster == [16]byte(p.opt.Cluster) && d.Ident.AttachGen > row.AttachGen,
 		d.Ident.Disk != 0 && d.Ident.Disk != row.ID && d.Ident.Disk != row.Former:

@@ -71,7 +71,7 @@ func heldBlocks(snapshots []blockmap.Snapshot, room blockmap.Room, home uint64) 
 	return held
 }
 
-// expendableKinds returns the kinds of the snapshots that their schedule or link would give up, by
+// expendableKinds returns the kinds of the snapshots that their schedule or link would delete, by
 // generation.
 func expendableKinds(have *blockmap.Result, nowMs int64) map[uint32]wire.HoldKind {
 	kinds := map[uint32]wire.HoldKind{}
@@ -82,7 +82,7 @@ func expendableKinds(have *blockmap.Result, nowMs int64) map[uint32]wire.HoldKin
 	return kinds
 }
 
-// addScheduled adds the snapshots of a list that a schedule would give up to kinds.
+// addScheduled adds the snapshots of a list that a schedule would delete to kinds.
 func addScheduled(kinds map[uint32]wire.HoldKind, keep blockmap.Schedule, list []blockmap.Snapshot, nowMs int64) {
 	for _, s := range keep.Expendable(nowMs, list, false) {
 		kinds[s.Gen] = wire.HoldNewest

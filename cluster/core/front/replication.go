@@ -96,7 +96,7 @@ func (v *Volume) prunePoints(fr *Front) bool {
 	return true
 }
 
-// ReleasePoints gives up a primary's recovery points to make space for its own writes. log is as
+// ReleasePoints discards a primary's recovery points to make space for its own writes. log is as
 // for Volume.Relieve.
 func (m *Mapped) ReleasePoints(log func(string)) {
 	if have, ok := m.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {

@@ -158,7 +158,7 @@ const (
 	ReclaimUnused   ReclaimStep = iota + 1 // return the parts of its pool that are free, or are becoming free
 	ReclaimCopy                            // discard its unfinished copy, or cancel its flatten
 	ReclaimSnapshot                        // delete its oldest scheduled snapshot
-	ReclaimPoints                          // give up the recovery points that it holds as a primary
+	ReclaimPoints                          // discard the recovery points that it holds as a primary
 )
 
 // Offer is the next step that a volume could take for another one that is short of space.
