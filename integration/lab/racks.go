@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,7 +12,7 @@ import (
 )
 
 // With Spec.Racks the machines stand in the racks a, b, c and so on. A fault can hit a whole rack,
-// and the cluster network between the racks can be slow.
+// and the networks between the racks can be slow.
 
 // racksMax is the number of names for racks.
 const racksMax = 26
@@ -66,9 +65,9 @@ func (l *Lab) racks() (names []string) {
 	return names
 }
 
-// DelayRacks delays the cluster network between the first rack and each of the others, in each
-// direction. Frames between two of the others pass through the first. The SAN is not delayed. A
-// delay of 0 ends that.
+// DelayRacks delays the cluster network and the SAN between the first rack and each of the others,
+// in each direction. The initiator is in the first rack, and frames between two of the others pass
+// through it. A delay of 0 ends that.
 func (l *Lab) DelayRacks(delay time.Duration) error {
 	racks := l.racks()
 	switch {
@@ -78,44 +77,73 @@ func (l *Lab) DelayRacks(delay time.Duration) error {
 	case delay < 0 || delay > delayMax:
 		return &UsageError{fmt.Errorf("a delay must be at most %s; 0s ends it", delayMax)}
 	}
-	s, err := openSpace(l.clusterNamespace())
-	if err != nil {
+	networks := []rackNetwork{{l, l.clusterNamespace(), clusterBridge, -1, clusterMTU}}
+	for path := range l.Spec.SANPaths {
+		networks = append(networks, rackNetwork{l, l.SANNamespace(), sanBridge(path), path, l.Spec.MTU})
+	}
+	for _, n := range networks { // the racks stay connected while their relays are replaced
+		if err := n.plug(racks, n.bridge); err != nil {
+			return err
+		}
+	}
+	if err := l.killAll(rackRelayName); err != nil || delay == 0 {
 		return err
 	}
-	defer s.close()
-	// The racks stay connected while their relays are replaced.
-	if err := errors.Join(l.plugRacks(s, racks, clusterBridge), l.killAll(rackRelayName)); err != nil || delay == 0 {
-		return err
-	}
-	for _, rack := range racks[1:] {
-		bridge := "brrack-" + rack
-		if _, err := s.handle.LinkByName(bridge); err != nil {
-			if err := s.addBridge(bridge, clusterMTU); err != nil {
+	for _, n := range networks {
+		for _, rack := range racks[1:] {
+			if err := n.delay(rack, delay); err != nil {
 				return err
 			}
-		}
-		err := l.startRelay(rackRelayName, delay, tap{l.clusterNamespace(), clusterBridge, "to-" + rack},
-			tap{l.clusterNamespace(), bridge, "from-" + rack})
-		if err == nil {
-			err = l.plugRacks(s, []string{rack}, bridge)
-		}
-		if err != nil {
-			return err
 		}
 	}
 	return nil
 }
 
-// plugRacks moves the cluster cables of the machines in some racks to a switch. A cable that a
-// fault has pulled stays pulled.
-func (l *Lab) plugRacks(s *space, racks []string, bridge string) error {
-	master, err := s.handle.LinkByName(bridge)
-	for i := 0; err == nil && i < len(l.Nodes); i++ {
-		if n := &l.Nodes[i]; n.Nth == 0 && slices.Contains(racks, n.Rack) {
-			err = oneCable(s.name, switchPort(n.Place(), -1), func(s *space, port netlink.Link) error {
-				return s.handle.LinkSetMaster(port, master)
-			})
+// rackNetwork is the cluster network or one SAN path.
+type rackNetwork struct {
+	lab               *Lab
+	namespace, bridge string // the switch of the first rack
+	path              int    // as for switchPort
+	mtu               int
+}
+
+// delay gives a rack its own switch, and joins that to the first rack's with a relay.
+func (n rackNetwork) delay(rack string, delay time.Duration) error {
+	s, err := openSpace(n.namespace)
+	if err != nil {
+		return err
+	}
+	defer s.close()
+	bridge := n.bridge + "-" + rack
+	if _, err := s.handle.LinkByName(bridge); err != nil {
+		if err := s.addBridge(bridge, n.mtu); err != nil {
+			return err
 		}
 	}
-	return err
+	err = n.lab.startRelay(rackRelayName, delay, n.mtu, tap{n.namespace, n.bridge, "to-" + bridge},
+		tap{n.namespace, bridge, "from-" + bridge})
+	if err != nil {
+		return err
+	}
+	return n.plug([]string{rack}, bridge)
+}
+
+// plug moves the cables of the machines in some racks to a switch. A cable that a fault has pulled
+// stays pulled.
+func (n rackNetwork) plug(racks []string, bridge string) error {
+	move := func(s *space, port netlink.Link) error {
+		master, err := s.handle.LinkByName(bridge)
+		if err != nil {
+			return err
+		}
+		return s.handle.LinkSetMaster(port, master)
+	}
+	for i := range n.lab.Nodes {
+		if node := &n.lab.Nodes[i]; node.Nth == 0 && slices.Contains(racks, node.Rack) {
+			if err := oneCable(n.namespace, switchPort(node.Place(), n.path), move); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

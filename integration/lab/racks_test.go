@@ -120,7 +120,7 @@ func loseOwnersRack(t *testing.T, l *Lab, v *verifyingLoad) {
 	rack := rackOf(owner(t, l, 1))
 	p.Reset()
 	// A machine without power resets no connection, as killed processes do.
-	must(t, faults(FaultStop, FaultCutCluster, FaultPowerLoss)(t, l, rack))
+	must(t, faults(FaultStop, FaultCutCluster, FaultCutSAN, FaultPowerLoss)(t, l, rack))
 	v.progress(200)
 	must(t, p.Await(within(t, ample), 50))
 	t.Logf("STALL %s without rack %s (it had the leader: %t); a write took %s before",

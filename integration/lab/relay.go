@@ -15,11 +15,14 @@ import (
 // relayFrames is how many frames can be in transit in one direction: 480 MB/s at 50 ms.
 const relayFrames = 1 << 14
 
+// relayFrameBytes exceeds the largest frame of a TAP device.
+const relayFrameBytes = 1 << 16
+
 // tap names a TAP device that is a port of a switch.
 type tap struct{ namespace, bridge, name string }
 
 // open creates the device, which disappears when its last descriptor is closed.
-func (t tap) open() (*os.File, error) {
+func (t tap) open(mtu int) (*os.File, error) {
 	s, err := openSpace(t.namespace)
 	if err != nil {
 		return nil, err
@@ -30,7 +33,7 @@ func (t tap) open() (*os.File, error) {
 	if err := inside(t.namespace, func() error { return s.handle.LinkAdd(device) }); err != nil {
 		return nil, fmt.Errorf("TAP device %s in %s: %w", t.name, t.namespace, err)
 	}
-	if err := s.enslave(t.bridge, t.name); err != nil {
+	if err := errors.Join(s.handle.LinkSetMTU(device, mtu), s.enslave(t.bridge, t.name)); err != nil {
 		return nil, errors.Join(err, device.Fds[0].Close())
 	}
 	return device.Fds[0], nil
@@ -38,10 +41,10 @@ func (t tap) open() (*os.File, error) {
 
 // startRelay joins two switches with a Relay process, because many kernels lack netem. name marks
 // the process, as a node's name does.
-func (l *Lab) startRelay(name string, delay time.Duration, ends ...tap) error {
+func (l *Lab) startRelay(name string, delay time.Duration, mtu int, ends ...tap) error {
 	cmd := l.command(name, []string{"lab", "relay", delay.String()})
 	for _, end := range ends {
-		device, err := end.open()
+		device, err := end.open(mtu)
 		if err != nil {
 			return fmt.Errorf("lab: delay the link: %w", err)
 		}
@@ -85,7 +88,7 @@ func forward(from io.Reader, to io.Writer, delay time.Duration) error {
 			_, _ = to.Write(f.data) // a link may lose frames
 		}
 	}()
-	for buffer := make([]byte, 2*clusterMTU); ; {
+	for buffer := make([]byte, relayFrameBytes); ; {
 		n, err := from.Read(buffer)
 		if err != nil {
 			return err

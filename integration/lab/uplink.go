@@ -151,6 +151,7 @@ func (s siteLink) delay(delay time.Duration) error {
 	if err := s.cut(); err != nil {
 		return err
 	}
-	return s.near.startRelay(relayName, delay, tap{s.near.clusterNamespace(), clusterBridge, s.port() + "tap"},
+	return s.near.startRelay(relayName, delay, clusterMTU,
+		tap{s.near.clusterNamespace(), clusterBridge, s.port() + "tap"},
 		tap{s.far.clusterNamespace(), clusterBridge, s.port() + "tap"})
 }

@@ -262,8 +262,8 @@ a stands for all nodes of the first rack.
 
 In a lab with --racks:
 
-  delay-racks TIME    delay the cluster network between rack a and each other rack, in
-                      each direction, as in 5ms; 0s ends it
+  delay-racks TIME    delay the cluster network and the SAN between rack a, which has the
+                      initiator, and each other rack, in each direction; 0s ends it
 
 These faults take no node. They affect the link between labs (lab up --connect):
 
