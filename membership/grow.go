@@ -255,7 +255,8 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 		short.fitsMiB -= min(short.fitsMiB, mapMiB(short.fitsMiB<<20))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w%s%s", err, a.classAdvice(s, v.Choice.Class, err), drainedAdvice(s))
+		return nil, fmt.Errorf("%w%s%s%s", err, a.classAdvice(s, v.Choice.Class, err), drainedAdvice(s),
+			a.rackAdvice(s, v.Name, err))
 	}
 	if len(extents)+len(d.Extents) > MaxExtents {
 		return nil, fmt.Errorf("%d extents, at most %d: %w", len(extents)+len(d.Extents), MaxExtents, ErrInvalid)

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"slices"
 
 	"clade/membership/placement"
@@ -122,4 +123,16 @@ func (d FailureDomain) SpreadAdvice(volume string) string {
 		return ""
 	}
 	return ", or let shards share racks, as few as possible: clade volume domain " + volume + " machine"
+}
+
+// rackAdvice completes the error of a growth that would fit if shards could share a rack.
+func (a allocation) rackAdvice(s *State, volume string, err error) string {
+	short, full := errors.AsType[*noSpaceError](err)
+	sharing := a
+	sharing.domain = DomainMachine
+	if !full || a.domain != DomainRack || !sharing.possible(s) {
+		return ""
+	}
+	return "; each shard needs a rack of its own: add a disk to " + DomainRack.Text(s, short.limit.Node) +
+		DomainRack.SpreadAdvice(volume)
 }

@@ -77,6 +77,9 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 		p.plan.Blocked = append(p.plan.Blocked, x)
 		return from > 0
 	}
+	for shards := range slices.Chunk(dests, v.Choice.Layout.Width()) {
+		p.noteWeakened(v, raid.TwinDisks(shards), v.Choice.Layout.M)
+	}
 	gets := map[raid.DiskID]uint64{}
 	for _, t := range dests {
 		gets[t.Disk] += uint64(t.Regions)

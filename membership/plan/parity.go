@@ -30,6 +30,9 @@ func (p *scheduler) parity(v *membership.Volume) {
 				p.name(v), v.Choice.For.Text()))})
 		return
 	}
+	for added := range slices.Chunk(dests, v.MissingParity()) {
+		p.noteWeakened(v, append(raid.TwinDisks(added), at(int(added[0].Extent))...), v.Choice.Parity)
+	}
 	for _, t := range dests {
 		mib := p.mib(extentKey{v, int(t.Extent)})
 		p.take(t.Disk, mib)

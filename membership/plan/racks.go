@@ -50,6 +50,19 @@ func (p *scheduler) crowdsRack(at []raid.DiskID, from raid.DiskID, to *diskState
 	return p.shardsInRack(at, from, to) > max(even, p.shardsInRack(at, from, p.disk(from)))
 }
 
+// noteWeakened updates Schedule.Weakened for an extent that will be on the given disks, with the
+// given number of parity shards.
+func (p *scheduler) noteWeakened(v *membership.Volume, disks []raid.DiskID, parity int) {
+	crowded := func(d raid.DiskID) bool { return p.shardsInRack(disks, d, p.disk(d)) > parity }
+	if _, judged := p.plan.Weakened[v.ID()]; judged || p.racks < 2 || !slices.ContainsFunc(disks, crowded) {
+		return
+	}
+	if p.plan.Weakened == nil {
+		p.plan.Weakened = map[raid.VolumeID]bool{}
+	}
+	p.plan.Weakened[v.ID()] = p.before.MostInRack(v).Shards <= v.Data.Layout.M
+}
+
 // spreadOverRacks schedules migrations for the shards that exceed the volume's Choice.PerRack, as
 // far as the disks that work now allow.
 func (p *scheduler) spreadOverRacks(v *membership.Volume) {

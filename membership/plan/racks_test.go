@@ -103,6 +103,12 @@ func TestARackDomainIsAGuarantee(t *testing.T) {
 			t.Errorf("%s would put two shards into a rack: %v", c.CommandType(), err)
 		}
 	}
+	for gib, sharingHelps := range map[uint64]bool{22: true, 99: false} {
+		_, err := DryRun(m.State, &Grow{Vol: 1, SizeBytes: gib << 30})
+		if err == nil || strings.Contains(err.Error(), "add a disk to rack c, or let shards share") != sharingHelps {
+			t.Errorf("growth to %d GiB: %v", gib, err)
+		}
+	}
 	if err := m.State.CheckDomains(5, 2); err == nil || !strings.Contains(err.Error(), "rack a") {
 		t.Errorf("the disk of rack c may move to rack a: %v", err)
 	}

@@ -52,6 +52,8 @@ type Schedule struct {
 	Moves    []Step
 	Blocked  []Blocked
 	Deferred []Deferred
+	// Weakened is true for the volumes that survive the loss of a rack now, but not afterwards.
+	Weakened map[raid.VolumeID]bool
 }
 
 // Rebuilds reports whether the plan rebuilds shards of a volume that are on a lost disk.
@@ -115,6 +117,11 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 	if opt.Rebalance && len(p.plan.Blocked) == 0 && !p.enough() && !p.detecting() {
 		p.releaseOldLayouts()
 		newRebalancer(p).rebalance(opt.Rebalancing)
+	}
+	for k, disks := range p.moved {
+		if k.vol.MissingParity() == 0 && !p.converting[k.vol] {
+			p.noteWeakened(k.vol, disks, k.vol.Data.Layout.M)
+		}
 	}
 	return &p.plan
 }

@@ -147,31 +147,50 @@ func (w *View) classNotices(out *Status) {
 			out.notice(DiskKey(d.ID)+"-class", do, "%s", what)
 		}
 	}
-	names := Classes(out.Disks).Names()
-	for i, v := range w.State.Volumes {
-		x := &out.Volumes[i]
-		if len(x.OutsideClass) == 0 || v.Choice.Moves {
-			continue
-		}
-		migrate := func(class membership.DiskClass) string {
-			return refusal.Command("volume", "migrate", x.Address, "--class", string(class))
-		}
-		do, kind := "to move them: "+migrate(x.Class), "volumes have shards outside their class"
-		switch {
-		case !slices.Contains(names, x.Class):
-			other := membership.DiskClass("CLASS")
-			if d := w.State.Disk(x.OutsideClass[0]); d != nil && d.Class != "" {
-				other = d.Class
-			}
-			do = fmt.Sprintf("no disk has the class %s any more, so choose another: %s", x.Class, migrate(other))
-		case x.OutsideClass.SubsetOf(v.Choice.Borrowed):
-			do = fmt.Sprintf("they return automatically when the class can take them: add a disk of class %s, "+
-				"or free space there", x.Class)
-			kind += ", which could not take them"
-		}
-		out.notice(volumeKey(x.ID)+"-class", do+". To accept other classes: "+migrate(membership.ClassAny),
-			"%s", OutsideText(x)).among(kind, x.Address)
+	// One relabelled disk may concern every volume, so volumes with the same remedy share a note.
+	type remedy struct {
+		class   membership.DiskClass
+		returns bool
 	}
+	var remedies []remedy
+	volumes := map[remedy][]*VolumeStatus{}
+	for i, v := range w.State.Volumes {
+		if x := &out.Volumes[i]; len(x.OutsideClass) > 0 && !v.Choice.Moves {
+			r := remedy{x.Class, x.OutsideClass.SubsetOf(v.Choice.Borrowed)}
+			if volumes[r] = append(volumes[r], x); len(volumes[r]) == 1 {
+				remedies = append(remedies, r)
+			}
+		}
+	}
+	for _, r := range remedies {
+		first, others := volumes[r][0], volumes[r][1:]
+		what := OutsideText(first)
+		if len(others) > 0 {
+			what += "; likewise " + addresses(others)
+		}
+		out.notice(volumeKey(first.ID)+"-class", outsideAdvice(w.State, first, r.returns), "%s", what)
+	}
+}
+
+// outsideAdvice says how the shards of a volume get back into its class. returns says that the
+// class could not take them.
+func outsideAdvice(s *membership.State, v *VolumeStatus, returns bool) string {
+	migrate := func(class membership.DiskClass) string {
+		return refusal.Command("volume", "migrate", v.Address, "--class", string(class))
+	}
+	do := "to move them: " + migrate(v.Class)
+	switch {
+	case len(membership.Classes(s.Disks).Disks(v.Class)) == 0:
+		other := membership.DiskClass("CLASS")
+		if d := s.Disk(v.OutsideClass[0]); d != nil && d.Class != "" {
+			other = d.Class
+		}
+		do = fmt.Sprintf("no disk has the class %s any more, so choose another: %s", v.Class, migrate(other))
+	case returns:
+		do = fmt.Sprintf("they return automatically when the class can take them: add a disk of class %s, "+
+			"or free space there", v.Class)
+	}
+	return do + ". To accept other classes: " + migrate(membership.ClassAny)
 }
 
 // OutsideText says that a volume has shards outside its class.

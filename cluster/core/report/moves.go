@@ -31,12 +31,22 @@ type Move struct {
 	Waits        string  `json:"waits"`          // what it waits for; empty: it is running
 	Held         bool    `json:"held"`           // it needs an operator's action to continue
 	Ways         []Way   `json:"ways,omitempty"` // only in the answer to a dry run
+	// Weakens lists the volumes that then no longer survive the loss of a rack. Dry runs only.
+	Weakens []string `json:"weakens,omitempty"`
 
 	leftMiB uint64
 	owners  []raid.NodeID
 	runs    bool // one of its volumes is migrating
 	filling bool // it has become a resync, which no operator stops
 	heals   bool // shards of a disk that does not work are among it
+}
+
+// RackWarning describes Weakens, or returns "" if that is empty.
+func (m *Move) RackWarning() string {
+	if len(m.Weakens) == 0 {
+		return ""
+	}
+	return "after the migration, the failure of one rack would stop " + membership.ShortList(m.Weakens)
 }
 
 // Way is how much of a volume has yet to move from one disk to another.
@@ -122,6 +132,9 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 		v := s.Volume(p.Vol)
 		m := l.of(v, p.From, p.Why)
 		l.add(m, v, p.From, p.To, p.MiB)
+		if ways && plan.Weakened[p.Vol] && !slices.Contains(m.Weakens, l.address(v)) {
+			m.Weakens = append(m.Weakens, l.address(v))
+		}
 		if p.Why == membership.MoveRebalance {
 			m.TotalMiB += p.MiB
 		}
@@ -309,6 +322,8 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 		return l.entry(MoveSpread, 0, func(m *Move) {
 			m.What, m.TotalMiB = moveTexts[MoveSpread], s.Moving.RebalancedMiB
 		})
+	case why == membership.MoveSeparate && membership.Racks(s.Nodes).Named():
+		return l.entry(string(why), 0, func(m *Move) { m.What = "shards that share a rack or a machine" })
 	case d == nil || why != membership.MoveLost && why != membership.MoveEvacuate:
 		return l.entry(string(why), 0, func(m *Move) { m.What = cmp.Or(moveTexts[m.Reason], "data") })
 	case d.Leaving(s) && !d.Evacuating:

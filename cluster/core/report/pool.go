@@ -41,6 +41,7 @@ type VolumeRoom struct {
 
 	scheduled, dayOld int    // as in wire.PoolReport
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
+	rackBound         bool   // it would have more space if its shards could share a rack
 }
 
 // When status warns of a volume's space.
@@ -92,6 +93,11 @@ func (s *Status) addSpace(w *View) {
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs,
 			p.Schedule, p.Deleting
+		if v.Domain == membership.DomainRack {
+			sharing := *v
+			sharing.Domain = membership.DomainMachine
+			x.rackBound = sharing.PoolHeadroomIn(w.State, space, works)<<20 > more
+		}
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
 		if p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			rate := rates
@@ -142,6 +148,10 @@ func (s *Status) poolProblems() {
 		}
 		if r.Snapshots > 0 {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
+		}
+		if r.rackBound {
+			do += ". Each shard needs a rack of its own, so add the disks to the fullest racks" +
+				v.Domain.SpreadAdvice(v.Address)
 		}
 		do += advice[space]
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,

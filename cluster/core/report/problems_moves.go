@@ -87,9 +87,14 @@ func (s *Status) wouldRebalance(schedule *plan.Schedule) *plan.Schedule {
 	for _, m := range schedule.Moves[i:] {
 		mib += m.MiB
 	}
+	held := ""
+	if s.Moving.Held {
+		held = ", but has been suspended since a class or a rack changed"
+	}
 	s.notice("spread", "to see which volumes would move: clade rebalance on --dry-run; to leave them where they "+
 		"are: clade rebalance off",
-		"some disks are much fuller than others: rebalancing would move %s to the emptier ones", mibText(mib))
+		"some disks are much fuller than others: rebalancing would move %s to the emptier ones%s",
+		mibText(mib), held)
 	return &plan.Schedule{Moves: schedule.Moves[:i], Blocked: schedule.Blocked, Deferred: schedule.Deferred}
 }
 

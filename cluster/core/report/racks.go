@@ -255,7 +255,8 @@ func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus
 	case v.WantsLayout() || v.MissingParity() > 0:
 		do = "wait until its layout has changed"
 	case least <= l.M && limit > 0 && limit <= l.M && limit < x.InRack.Shards:
-		do = "nothing: its shards are spread automatically as soon as all racks are in service and have free space"
+		do = "its shards are spread automatically as soon as all racks are in service and have free space. " +
+			"If a rack is full (clade disk list), add a disk there"
 	case least == 1:
 		do = spread + refusal.Command("volume", "domain", x.Address, "rack")
 	case least <= l.M:
@@ -264,6 +265,9 @@ func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus
 		do = "choose disks in more racks: " + refusal.Command("volume", "migrate", x.Address, "--disks", "LIST")
 	default:
 		do = "add machines in another rack"
+		if x.Class.Specific() && len(r.out.Classes) > 0 && space.LeastPerRack(v.Domain, l.Width()) <= l.M {
+			do = fmt.Sprintf("add disks of class %s to the machines that have none", x.Class)
+		}
 		if layout, ok := space.Lasting(r.state, v).RackLayout(membership.DomainMachine); ok {
 			do += ", or change to a layout that survives: " +
 				refusal.Command("volume", "migrate", x.Address, "--layout", layoutText(layout))

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/membership/statetest"
 	"clade/raid"
 )
@@ -43,10 +45,12 @@ func (c rackCluster) serve(k, m int, disks ...raid.DiskID) {
 	}
 }
 
-func (c rackCluster) status() *Status {
-	return fullStatus(hearAll(&View{State: c.State, Self: 1, Leader: 1, Open: c.State.Working(),
-		Volumes: make([]KnownVolume, len(c.State.Volumes))}))
+func (c rackCluster) view() *View {
+	return hearAll(&View{State: c.State, Self: 1, Leader: 1, Open: c.State.Working(),
+		Volumes: make([]KnownVolume, len(c.State.Volumes))})
 }
+
+func (c rackCluster) status() *Status { return fullStatus(c.view()) }
 
 func mayFail(s *Status) (racks string) {
 	for _, r := range s.Racks {
@@ -75,7 +79,7 @@ func TestWhichRacksMayFail(t *testing.T) {
 			"would stop e7.1 (v1): rack a has 2 shards of an extent of e7.1 (2+1) -> add machines in another rack, " +
 				"or change to a layout that survives: clade volume migrate e7.1 --layout 2+2"},
 		{"placed while rack c was away", "aabbc", nil, 2, 1, []raid.DiskID{1, 2, 3}, "bc",
-			"nothing: its shards are spread automatically"},
+			"its shards are spread automatically"},
 	} {
 		cluster := newRackCluster(t, c.racks, c.voters...)
 		cluster.serve(c.k, c.m, c.disks...)
@@ -154,5 +158,79 @@ func TestAnUnknownRackIsRefusedWithThoseThatExist(t *testing.T) {
 	_, err := newRackCluster(t, "ab-").status().Racks.Find("n3")
 	if err == nil || !strings.Contains(err.Error(), "the racks are: a, b") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestADryRunWarnsIfARackCouldNoLongerFail(t *testing.T) {
+	type move = membership.VolumeMove
+	spread, crowded := raid.DiskSet{1, 4, 6}, raid.DiskSet{1, 2, 4}
+	for _, x := range []struct {
+		on      raid.DiskSet
+		command membership.Body
+		warns   bool
+	}{
+		{spread, &move{Vol: 1, Class: "hdd"}, true},
+		{spread, &move{Vol: 1, Disks: crowded}, true},
+		{spread, &move{Vol: 1, Disks: raid.DiskSet{2, 5, 6}}, false},
+		{spread, &move{Vol: 1, Layout: raid.Layout{K: 3, M: 1}}, true},
+		{spread, &move{Vol: 1, Layout: raid.Layout{K: 3, M: 2}}, false},
+		{spread, &move{Vol: 1, Parity: 2, Disks: raid.DiskSet{1, 2, 3, 4}}, true},
+		{spread, &move{Vol: 1, Parity: 2, Disks: raid.DiskSet{1, 2, 4, 5}}, false},
+		{spread, &membership.DiskEvacuate{Disk: 6, Gen: 1}, true},
+		{spread, &membership.DiskEvacuate{Disk: 4, Gen: 1}, false},
+		{spread, &membership.NodeRetire{Node: 6}, true},
+		{crowded, &move{Vol: 1, Class: "hdd"}, false},
+	} {
+		c := newRackCluster(t, "------", 1, 4, 6)
+		c.serve(2, 1, x.on...)
+		c.SetRacks("aaabbc")
+		c.Must(1, &membership.DiskSetClass{Disks: raid.DiskSet{2, 3, 5}, Class: "hdd"})
+		after, err := plan.DryRun(c.State, x.command)
+		if err != nil {
+			t.Fatalf("%+v: %v", x.command, err)
+		}
+		c.State = after
+		moves := Foreseen(c.view())
+		warns := func(m Move) bool { return strings.HasSuffix(m.RackWarning(), "one rack would stop e7.1") }
+		if len(moves) == 0 || slices.ContainsFunc(moves, warns) != x.warns {
+			t.Errorf("from %v, %+v: %+v", x.on, x.command, moves)
+		}
+	}
+}
+
+func TestAFullRackIsNamedAsTheCauseOfAFullVolume(t *testing.T) {
+	for racks, sharingHelps := range map[string]bool{"cabab": true, "cab": false} {
+		c := newRackCluster(t, racks)
+		c.serve(2, 1)
+		c.State.Disk(1).CapacityMiB = c.State.UsedMiB(1)
+		c.State.Volumes[0].Pool = &membership.Pool{Parts: []uint64{256}}
+		w := c.view()
+		w.Volumes[0].Owned = &wire.VolumeReport{Pool: &wire.PoolReport{Full: true}}
+		problems := fullStatus(w).Problems
+		i := slices.IndexFunc(problems, func(p Problem) bool { return p.Key == "volume-1-room-full" })
+		if i < 0 || strings.Contains(problems[i].Do, "clade volume domain e7.1 machine") != sharingHelps {
+			t.Errorf("%s: %+v", racks, problems)
+		}
+	}
+}
+
+func TestNotesAfterARelabelling(t *testing.T) {
+	c := newRackCluster(t, "-----")
+	c.Must(1, &membership.DiskSetClass{Disks: c.State.Working(), Class: "hdd"})
+	c.Must(1, &membership.SetMoving{Rebalance: new(true)})
+	for range 8 {
+		c.serve(2, 1, 1, 2, 5)
+	}
+	c.SetRacks("aabbc")
+	c.Must(1, &membership.DiskSetClass{Disks: raid.DiskSet{5}, Class: "ssd"})
+	s, notes := c.status(), map[string]string{"volume-1-class": "on disk 5; likewise e7.2 to e7.8",
+		"shards-in-one-rack": "add disks of class hdd", "spread": "has been suspended"}
+	for key, want := range notes {
+		if got := noticeText(s, key); !strings.Contains(got, want) {
+			t.Errorf("%s: %q lacks %q", key, got, want)
+		}
+	}
+	if got := noticeText(s, "volume-2-class"); got != "" {
+		t.Errorf("each volume has its own note: %s", got)
 	}
 }

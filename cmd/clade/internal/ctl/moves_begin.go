@@ -124,6 +124,9 @@ func printPlan(w io.Writer, moves []report.Move) {
 		}
 		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s of %s to migrate. That takes %s if hosts are busy, and less if not.",
 			humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)), "  ", cli.Columns))
+		if warning := m.RackWarning(); warning != "" {
+			fmt.Fprintln(w, cli.Wrap("warning: "+warning, "  ", cli.Columns))
+		}
 		placedMiB := uint64(0)
 		for _, x := range m.Ways {
 			placedMiB += x.MiB

@@ -172,8 +172,9 @@ func printRackStops(w io.Writer, s *report.LocalStatus) {
 	}
 }
 
-// warnInOneRack says if the failure of a rack would stop a new volume that has redundancy.
-func warnInOneRack(cmd *cobra.Command, s *report.LocalStatus, layout raid.Layout, v *report.VolumeStatus) {
+// warnInOneRack says if the failure of a rack would stop a volume that has got new shards.
+func warnInOneRack(cmd *cobra.Command, s *report.LocalStatus, v *report.VolumeStatus) {
+	layout, _ := raid.ParseLayout(v.Layout) // a node has written it
 	if x := v.InRack; x != nil && len(s.Racks) > 1 && layout.M > 0 && x.Shards > layout.M {
 		warn(cmd, fmt.Sprintf("rack %s has %d shards of an extent, so its failure would stop the volume "+
 			"(layout %s). See: clade status", x.Rack, x.Shards, v.Layout))

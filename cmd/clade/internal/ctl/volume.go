@@ -249,7 +249,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	v := byID(s)
 	layout, _ := raid.ParseLayout(v.Layout) // a node has written it
 	warnCrowded(cmd, layout, v)
-	warnInOneRack(cmd, s, layout, v)
+	warnInOneRack(cmd, s, v)
 	warnIfOutside(cmd, v)
 	t.warnIfFull(cmd)
 	f.access.warnIfExposed(cmd, f.source, v)

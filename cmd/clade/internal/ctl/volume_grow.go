@@ -28,7 +28,8 @@ The added space is allocated on the disks with the most free space. Hosts see on
 request, and can then use it: on Linux, run aoe-revalidate e7.1, then grow the file
 system. To cancel a growth in progress, give the volume's current size.`,
 		Example: "  clade volume grow e7.1 --size 20GiB\n  clade volume grow e7.1 --size +10GiB --disks 4,5,6",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
+			v *report.VolumeStatus) error {
 			bytes, err := cli.ParseBytes(cmd, strings.TrimPrefix(size, "+"))
 			switch {
 			case err != nil:
@@ -56,6 +57,7 @@ system. To cancel a growth in progress, give the volume's current size.`,
 			if err != nil {
 				return err
 			}
+			warnInOneRack(cmd, s, v)
 			warnIfOutside(cmd, v)
 			return t.Print(cmd, v, func(w io.Writer) {
 				switch {
