@@ -89,6 +89,7 @@ type GroupSnapshotQuery struct {
 type GroupCloneSpec struct {
 	Name      string   `json:"name" doc:"Of the new group. The names of the clones begin with it"`
 	Flatten   bool     `json:"flatten,omitempty" doc:"Make the clones independent in the background"`
+	Class     string   `json:"class,omitempty" doc:"Disk class of the clones. Default: that of each parent"`
 	Access    string   `json:"access,omitempty" enum:"open,nobody" doc:"Default: see the settings"`
 	Hosts     []string `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
 	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject the request if the group exists"`

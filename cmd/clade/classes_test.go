@@ -43,6 +43,7 @@ func TestDiskClasses(t *testing.T) {
 	s.expect("n1", "volume create x --size 1MiB --class sdd", "the classes are hdd, ssd, any", "[exit 4]")
 	s.expect("n1", "volume migrate db --class sdd --dry-run", "the classes are hdd, ssd, any", "[exit 4]")
 	s.expect("n1", "volume create x --size 200MiB --class ssd", "the other classes are hdd (", "[exit 4]")
+	s.expect("n1", "volume list --filter class=sdd", "the classes are hdd, ssd, any", "[exit 4]")
 	s.expect("n1", "disk set 4 --class any", "reserved", "[exit 2]")
 	s.expect("n1", "disk set 4,99 --class fast", "no disk", "[exit 4]")
 
@@ -50,6 +51,11 @@ func TestDiskClasses(t *testing.T) {
 	s.expect("n1", "volume clone archive@a clone", "class hdd (chosen automatically)")
 	s.expect("n1", "volume clone archive@a fast --class ssd", "class ssd,")
 	s.expect("n1", "volume create copy --from archive@a", "class hdd (chosen automatically)")
+	s.expect("n1", "group create vm archive")
+	s.expect("n1", "group snapshot vm b")
+	s.expect("n1", "group clone vm@b vm2 --class sdd", "the classes are hdd, ssd, any", "[exit 4]")
+	s.expect("n1", "group clone vm@b vm2 --class ssd")
+	s.await("n1", "volume list --filter class=ssd", "vm2-archive")
 
 	s.expect("n1", "volume create big --size 100MiB", "class ssd (chosen", "has shards outside its class ssd")
 	s.await("n1", "status", "they return automatically")
@@ -76,4 +82,30 @@ func TestTheClassOfAReplica(t *testing.T) {
 	s.await("dr", "volume list --filter class=fast", "named")
 	s.do("prod", "replication start misspelled --to dr --class fats") // the peer may decline after the command
 	s.await("prod", "replication status misspelled", "the classes are fast, tape, any")
+}
+
+func TestARestoreInheritsTheClassOfItsSource(t *testing.T) {
+	t.Parallel()
+	n := newOneNode(t)
+	n.ok(nil, "disk set 1 --class ssd")
+	n.ok(nil, "disk add "+n.work+"/b --size 256MiB --class hdd")
+	n.wait("n1", "HEALTHY")
+	for _, class := range []string{"ssd", "hdd"} {
+		n.ok(nil, "volume create "+class+" --size 4MiB --class "+class)
+		n.ok(nil, "snapshot create "+class+" a")
+	}
+	out := n.ok(n.ok(nil, "snapshot send hdd@a"), "snapshot receive restored")
+	if !strings.Contains(string(out), "class hdd") {
+		t.Errorf("%s", out)
+	}
+}
+
+func TestInitKeepsTheDetectedClassOutOfItsResult(t *testing.T) {
+	t.Parallel()
+	n := &oneNode{script: newScript(t)}
+	out, said, code := n.pipe(nil,
+		"init --shelf 7 --node n1 --advertise n1.example:7770 --disk-size 64MiB --disk "+n.work+"/a")
+	if code != 0 || strings.Contains(string(out), " class ") || !strings.Contains(said, "class ") {
+		t.Errorf("exit %d, standard output %q, standard error %q", code, out, said)
+	}
 }

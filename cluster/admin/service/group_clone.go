@@ -59,6 +59,9 @@ func (s Groups) Clone(ctx context.Context, name string, spec api.GroupCloneSpec)
 }
 
 func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.GroupClone, error) {
+	if err := CheckVolumeClass(&st.Cluster, spec.Class); err != nil {
+		return nil, err
+	}
 	c := &membership.GroupClone{Set: x.ID, Name: spec.Name, CreatedMs: time.Now().UnixMilli(), Flatten: spec.Flatten}
 	source, free := x.resource(), report.SlotsOf(&st.Cluster)
 	for _, m := range source.Members {
@@ -70,7 +73,8 @@ func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.
 			return nil, err
 		}
 		v := membership.Create{Name: cloneName(m.Volume, source.Group, spec.Name), Slot: membership.Slot(slot),
-			Thin: true, Nobody: spec.Access == api.AccessNobody, Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts}
+			Thin: true, Nobody: spec.Access == api.AccessNobody, Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts,
+			Class: membership.NamedClass(spec.Class)}
 		if err := checkVolumeName(v.Name); err != nil {
 			return nil, err
 		}

@@ -193,6 +193,7 @@ With --force it proceeds, and that host gets no answers until it has closed the 
 func groupCloneCommand(t *Target) *cobra.Command {
 	var access accessFlags
 	var flatten bool
+	var class string
 	cmd := &cobra.Command{
 		Use: "clone GROUP@NAME NEW-GROUP", Short: "Create a new group of instant clones", Args: cli.ExactArgs(2),
 		Long: `Create a new group with an instant clone of each member of a group snapshot, or nothing.
@@ -206,7 +207,7 @@ They depend on the group snapshot until they are flattened: see clade volume fla
 				return err
 			}
 			spec := api.GroupCloneSpec{Name: args[1], Access: each.Access, Hosts: each.Hosts, Flatten: flatten,
-				Exclusive: true}
+				Class: class, Exclusive: true}
 			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
 				g, err := c.Clone(cmd.Context(), x.ID, spec)
 				if err == nil {
@@ -217,6 +218,7 @@ They depend on the group snapshot until they are flattened: see clade volume fla
 		}),
 	}
 	access.add(cmd)
+	cmd.Flags().StringVar(&class, "class", "", "disk class of the clones (default: that of each parent)")
 	cmd.Flags().BoolVar(&flatten, "flatten", false, "make the clones independent in the background")
 	return cmd
 }

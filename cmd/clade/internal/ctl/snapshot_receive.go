@@ -88,7 +88,8 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 	cmd.Flags().BoolVar(&abort, "abort", false, "discard the volume's unfinished transfer or copy")
 	cmd.Flags().IntVar(&keep, "keep", 0,
 		"afterwards, delete all but this number of the newest snapshots (default: keep all)")
-	cmd.Flags().StringVar(&class, "class", "", "disk class of the volume, if it is created (default: chosen)")
+	cmd.Flags().StringVar(&class, "class", "",
+		"disk class of a new volume (default: the source's if that is in this cluster, or chosen)")
 	access.add(cmd)
 	return cmd
 }
@@ -290,6 +291,9 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header, 
 			"there is no volume %q, and the stream has only a part of snapshot %q", arg, h.Name)
 	}
 	spec.SizeBytes, spec.Thin, spec.Receives = h.Size, true, hex.EncodeToString(h.ID[:])
+	if spec.Class == "" {
+		spec.PreferClass = string(classOfSnapshot(ctx, t, spec.Receives, h.Size))
+	}
 	slot, noSlot := strconv.Atoi(arg)
 	switch at, noAddress := cli.ParseAddress(arg); {
 	case noAddress == nil:

@@ -13,7 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 func volumeListCommand(t *Target) *cobra.Command {
@@ -38,6 +40,9 @@ ORIGIN is the snapshot that a clone depends on.`,
 			}
 			s, err := t.Status(cmd.Context())
 			if err != nil {
+				return err
+			}
+			if err := filter.checkClasses(s); err != nil {
 				return err
 			}
 			if s.Volumes, err = labels.filter(cmd, s.Volumes); err != nil {
@@ -106,6 +111,22 @@ func parseVolumeFilter(terms []string) (volumeFilter, error) {
 		filter[i].key, filter[i].glob = key, glob
 	}
 	return filter, nil
+}
+
+// checkClasses refuses a class that no disk and no volume has: an empty list would hide the typo.
+func (f volumeFilter) checkClasses(s *report.LocalStatus) error {
+	classes := report.Classes(s.Disks).Names()
+	for _, term := range f {
+		meant := func(class membership.DiskClass) bool { return strings.EqualFold(string(class), term.glob) }
+		if term.key != "class" || strings.ContainsAny(term.glob, "*?[") || slices.ContainsFunc(classes, meant) ||
+			slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return meant(v.Class) }) {
+			continue
+		}
+		if err := membership.DiskClass(term.glob).Among(classes); err != nil {
+			return cli.Refuse(refusal.Invalid, "", "%w", err)
+		}
+	}
+	return nil
 }
 
 func (f volumeFilter) matches(v *report.VolumeStatus) bool {
