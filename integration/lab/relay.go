@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+
+	"clade/cluster/local/guardian"
 )
 
 // relayFrames is how many frames can be in transit in one direction: 480 MB/s at 50 ms.
@@ -69,6 +71,9 @@ func Relay(delay time.Duration) error {
 		}
 		taps[i] = os.NewFile(uintptr(firstExtraFile+i), "tap")
 	}
+	// With less priority than the nodes, a busy machine would delay frames until leases expire. If
+	// the system refuses, it has refused the nodes too.
+	_ = guardian.RaisePriority()
 	failed := make(chan error, len(taps))
 	go func() { failed <- forward(taps[0], taps[1], delay) }()
 	go func() { failed <- forward(taps[1], taps[0], delay) }()

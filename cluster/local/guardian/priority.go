@@ -20,13 +20,16 @@ const highNice = -10
 // goFirst raises the priority of this process and its future children, and logs what the system does not permit. On an overloaded host, a process
 // that waits for half a second loses its lease. Threads with a higher priority keep it.
 func goFirst(log *slog.Logger) {
-	err := errors.Join(goFirstAmongAll(), goFirstAmongSessions())
+	err := RaisePriority()
 	if err == nil {
 		return
 	}
 	log.Warn("this node cannot raise its priority, so it may lose its lease when the host is busy", "err", err,
 		"hint", "grant CAP_SYS_NICE or LimitNICE=-10, or set priority to "+config.PriorityAsStarted+" in config.toml")
 }
+
+// RaisePriority gives this process and its session the priority of a node.
+func RaisePriority() error { return errors.Join(goFirstAmongAll(), goFirstAmongSessions()) }
 
 // goFirstAmongAll sets the nice value of every thread. In Linux each thread has its own, and new threads inherit it.
 func goFirstAmongAll() error {
