@@ -23,7 +23,7 @@ func newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "clade",
 		Short: "A clustered ATA-over-Ethernet target",
-		Long: `Clade presents one ATA-over-Ethernet shelf from several nodes. Every volume is
+		Long: `Clade presents ATA-over-Ethernet volumes from several nodes. Every volume is
 erasure coded across the nodes' disks, and fails over to another node so quickly
 that an initiator sees a slow request, never a lost disk.
 

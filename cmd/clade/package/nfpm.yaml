@@ -10,7 +10,7 @@ maintainer: The Clade maintainers <maintainers@clade.invalid>
 license: none chosen yet
 description: |
   clustered ATA-over-Ethernet target
-  Several nodes present one ATA-over-Ethernet shelf. Every volume is erasure
+  Several nodes present ATA-over-Ethernet volumes. Every volume is erasure
   coded across the disks of the nodes, and moves to another node when its node
   fails, so fast that an initiator sees a slow disk and never a lost one.
 scripts:

@@ -7,8 +7,9 @@ import (
 	"errors"
 	"os"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"clade/aoe"
 	"clade/aoe/initiator"
@@ -171,6 +172,9 @@ func (d *Device) EndUse(ctx context.Context, forDriver bool) bool {
 	return true
 }
 
+// identifyingMax bounds the sessions of Discover, because each session sees the frames of all.
+const identifyingMax = 64
+
 // Discover returns the address and serial number of each volume that answers.
 func Discover(ctx context.Context, interfaces []string) ([]*Device, error) {
 	s, err := openSAN(interfaces, nil)
@@ -178,33 +182,35 @@ func Discover(ctx context.Context, interfaces []string) ([]*Device, error) {
 		return nil, err
 	}
 	defer s.close()
-	ctx, cancel := context.WithTimeout(ctx, AnswerMax)
-	defer cancel()
 	scanning, scanned := context.WithTimeout(ctx, time.Second)
 	defer scanned()
 	found, err := s.Scan(scanning, s.ports[0].MAC(), aoe.ShelfWildcard, aoe.SlotWildcard)
 	if err != nil {
 		return nil, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, AnswerMax+time.Duration(len(found)/identifyingMax)*time.Second)
+	defer cancel()
 	var all []*Device
-	var identifying sync.WaitGroup
-	defer identifying.Wait()
+	var identifying errgroup.Group
+	identifying.SetLimit(identifyingMax)
+	known := map[cli.Address]bool{}
 	for _, f := range found {
 		d := &Device{Address: cli.Address{Shelf: f.Shelf, Slot: f.Slot}}
-		if slices.ContainsFunc(all, func(known *Device) bool { return known.Address == d.Address }) {
+		if known[d.Address] {
 			continue
 		}
-		c, err := s.client(d.Address)
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, d)
-		identifying.Go(func() {
+		known[d.Address], all = true, append(all, d)
+		identifying.Go(func() error {
+			c, err := s.client(d.Address)
+			if err != nil {
+				return err
+			}
 			id, _ := c.Identify(ctx) // a volume that has gone silent keeps an empty serial number
 			d.Volume = id.Serial
+			return c.Close()
 		})
 	}
-	return all, nil
+	return all, identifying.Wait()
 }
 
 // Locate finds the address of the volume with a serial number.

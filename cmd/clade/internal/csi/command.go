@@ -57,7 +57,7 @@ The node service makes volumes block devices of this host, formats blank ones, a
 mounts them. It needs root and an interface on the SAN, but no admin API. Mounted
 volumes keep working while the plugin is restarted.
 
-The id of a volume is its serial number. A cluster has at most 255 volumes.`,
+The id of a volume is its serial number. For more than 255 volumes, see 'clade shelf'.`,
 		Example: `  clade csi --endpoint unix:///run/csi.sock -i eth1
   clade csi --endpoint unix:///csi/csi.sock --mode node -i 10.7.0.0/24
   CLADE_TOKEN_FILE=token clade csi --endpoint unix:///csi/csi.sock --mode controller \

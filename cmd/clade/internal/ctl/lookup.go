@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,11 +29,21 @@ func NewVolumeFinder(cmd *cobra.Command) *VolumeFinder {
 // JSON reports whether --json was given.
 func (f *VolumeFinder) JSON() bool { return f.target.JSON }
 
-// Find looks a volume up as all commands do.
+// Find looks a volume up as all commands do, or else by its serial number.
 func (f *VolumeFinder) Find(ctx context.Context, arg string) (*report.VolumeStatus, error) {
 	t := &f.target
 	if t.addr == "" && t.Dir == cli.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
 		return nil, ErrNoAPI
 	}
-	return t.volume(ctx, arg)
+	_, v, err := lookUp(ctx, t, arg, findVolumeOrSerial)
+	return v, err
+}
+
+func findVolumeOrSerial(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
+	v, err := findVolume(s, arg)
+	i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Serial == arg })
+	if err != nil && i >= 0 {
+		return &s.Volumes[i], nil
+	}
+	return v, err
 }

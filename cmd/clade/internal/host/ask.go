@@ -28,8 +28,9 @@ type hostAnswer struct {
 
 // Frames may be lost: each question is asked so often, and its answer waited for so long.
 const (
-	askTimes = 5
-	askEach  = 100 * time.Millisecond
+	askTimes   = 5
+	askEach    = 100 * time.Millisecond
+	askEachMax = 5 * time.Second // while answers keep coming
 )
 
 // fits is how many sectors a frame carries, as the driver counts.
@@ -44,36 +45,53 @@ type question struct {
 	done   bool
 }
 
+// askWindow bounds the open questions, so that their answers fit into the port's queue.
+const askWindow = 64
+
 // askAll sends the questions until all are answered, or have been asked often enough.
 func askAll(ports []link.Port, questions []question) {
-	salt := initiator.NewMAC()
-	for i := range questions { // bit 31: a tool asks, so the driver on this host ignores the answers
-		binary.BigEndian.PutUint32(questions[i].frame[20:], 1<<31|uint32(salt[1])<<16|uint32(i))
+	tag := 1<<31 | uint32(initiator.NewMAC()[1])<<16 // bit 31 makes this host's driver ignore the answers
+	for window := range slices.Chunk(questions, askWindow) {
+		askSome(ports, window, tag)
+		tag += askWindow
 	}
+}
+
+// askSome is askAll for one window, whose tags begin at firstTag.
+func askSome(ports []link.Port, questions []question, firstTag uint32) {
 	frames := make([]link.RxFrame, 64)
-	open := true
-	for try := 0; try < askTimes && open; try++ {
-		for i := range questions {
-			if q := &questions[i]; !q.done {
-				_, _ = ports[q.port].Send([]link.TxFrame{{Header: q.frame}}) // one that cannot send is heard to be silent
+	receive := func(port int) (answered bool) {
+		n, _ := ports[port].Receive(frames) // an interface that goes down is silent
+		for _, f := range frames[:n] {
+			var r aoe.Response
+			if aoe.ParseResponse(f.Data, &r) != nil || r.Dst != ports[port].MAC() {
+				continue
+			}
+			k := binary.BigEndian.Uint32(r.Tag[:]) - firstTag
+			if k < uint32(len(questions)) && questions[k].port == port && !questions[k].done {
+				questions[k].answer(&r, port)
+				questions[k].done, answered = !questions[k].many, true
 			}
 		}
-		for until := time.Now().Add(askEach); open && time.Now().Before(until); time.Sleep(time.Millisecond) {
-			for i, p := range ports {
-				n, _ := p.Receive(frames) // an interface that goes down is silent
-				for _, f := range frames[:n] {
-					var r aoe.Response
-					if aoe.ParseResponse(f.Data, &r) != nil || r.Dst != p.MAC() {
-						continue
-					}
-					tag := binary.BigEndian.Uint32(r.Tag[:])
-					if k := int(tag & 0xFFFF); tag&^0xFFFF == 1<<31|uint32(salt[1])<<16 && k < len(questions) && questions[k].port == i && !questions[k].done {
-						questions[k].answer(&r, i)
-						questions[k].done = !questions[k].many
-					}
+		return answered
+	}
+	open := func() bool { return slices.ContainsFunc(questions, func(q question) bool { return !q.done }) }
+	for range askTimes {
+		for i, q := range questions {
+			if !q.done {
+				binary.BigEndian.PutUint32(q.frame[20:], firstTag+uint32(i))
+				_, _ = ports[q.port].Send([]link.TxFrame{{Header: q.frame}}) // a failure shows as silence
+			}
+		}
+		// Thousands of volumes take a while to answer a discovery, so each answer extends the wait.
+		began := time.Now()
+		inTime := func() bool { return time.Since(began) < askEachMax }
+		for heard := began; open() && time.Since(heard) < askEach && inTime(); time.Sleep(time.Millisecond) {
+			for port := range ports {
+				for receive(port) && inTime() {
+					heard = time.Now()
 				}
 			}
-			open = slices.ContainsFunc(questions, func(q question) bool { return !q.done })
 		}
 	}
 }
@@ -82,17 +100,19 @@ func askAll(ports []link.Port, questions []question) {
 func askVolumes(ports []link.Port) []*hostAnswer {
 	var found []*hostAnswer
 	var discover []question
+	known := map[hostAnswer]bool{}
 	for i, p := range ports {
 		discover = append(discover, question{port: i, many: true,
 			frame: aoe.AppendConfigRequest(nil, aoe.Header{Dst: aoe.Broadcast, Src: p.MAC(), Shelf: aoe.ShelfWildcard, Slot: aoe.SlotWildcard},
 				aoe.ConfigRead, nil),
 			answer: func(r *aoe.Response, port int) {
 				a := &hostAnswer{volume: fmt.Sprintf("e%d.%d", r.Shelf, r.Slot), nic: p.Name(), mac: r.Src}
+				if known[*a] {
+					return
+				}
+				known[*a], found = true, append(found, a)
 				if c, ok := aoe.ParseConfig(r.Frame); ok {
 					a.most = max(1, int(c.SectorCount))
-				}
-				if !slices.ContainsFunc(found, func(b *hostAnswer) bool { return b.volume == a.volume && b.nic == a.nic && b.mac == a.mac }) {
-					found = append(found, a)
 				}
 			}})
 	}
