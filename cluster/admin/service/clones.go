@@ -38,7 +38,7 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	full := spec.VolumeSpec
 	full.Thin, full.Layout = true, cmp.Or(spec.Layout, parent.Layout)
 	full.SizeBytes = cmp.Or(spec.SizeBytes, parent.SizeBytes)
-	id, created, err := s.cluster.ensureVolume(ctx, full, creation{
+	id, created, err := s.service.creations.ensureVolume(ctx, s.cluster, full, creation{
 		same: func(st *Status, v *report.VolumeStatus) error { return checkSameClone(st, v, parent, spec) },
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
 			if err := checkThickFlatten(st, parent, c.Layout); err != nil && spec.Flatten {

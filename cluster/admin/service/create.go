@@ -43,13 +43,13 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
 		}
 	}
-	id, created, err := s.cluster.ensureVolume(ctx, spec, creation{
+	id, created, err := s.creations.ensureVolume(ctx, s.cluster, spec, creation{
 		same: func(st *Status, v *report.VolumeStatus) error {
 			return cmp.Or(checkSameOrigin(st, v, copyOf), checkSame(st, v, spec))
 		},
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
 			c.SetCopyFrom(sourceID, copyOf, st.Cluster.FeatureLevel)
-			reply, err := s.cluster.propose(ctx, c)
+			reply, err := s.creations.propose(ctx, s.cluster, c)
 			if err != nil {
 				return 0, err
 			}
@@ -88,12 +88,13 @@ type creation struct {
 
 // ensureVolume creates the volume unless it exists. It starts over whenever a concurrent request
 // has taken the name or the slot first.
-func (g gateway) ensureVolume(ctx context.Context, spec api.VolumeSpec,
+func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.VolumeSpec,
 	steps creation) (_ raid.VolumeID, created bool, _ error) {
 	wanted, err := parseSpec(spec)
 	if err != nil {
 		return 0, false, err
 	}
+	defer x.forget(wanted)
 	var taken error
 	for triedSlot := -1; ; {
 		st, err := g.latest(ctx)
@@ -114,7 +115,7 @@ func (g gateway) ensureVolume(ctx context.Context, spec api.VolumeSpec,
 				return 0, false, err
 			}
 		}
-		c, err := withDefaults(st, spec, *wanted)
+		c, err := x.withDefaults(st, spec, wanted)
 		if err != nil {
 			return 0, false, err
 		}
@@ -189,7 +190,9 @@ func nameInSlot(name string, slot membership.Slot) string {
 }
 
 // withDefaults fills in what the specification has left to the cluster.
-func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *membership.Create, err error) {
+func (x *creations) withDefaults(st *Status, spec api.VolumeSpec,
+	wanted *membership.Create) (*membership.Create, error) {
+	c := *wanted
 	if _, err := st.diskSet(spec.Disks); err != nil {
 		return nil, err
 	}
@@ -211,7 +214,7 @@ func withDefaults(st *Status, spec api.VolumeSpec, c membership.Create) (_ *memb
 		c.Open = false // every new volume is
 	}
 	if spec.Slot == nil {
-		slot, err := FreeSlot(&st.Cluster)
+		slot, err := x.chooseSlot(&st.Cluster, wanted)
 		if err != nil {
 			return nil, err
 		}

@@ -80,13 +80,15 @@ type Service struct {
 	// Only a node sets it.
 	State func(context.Context) (*membership.State, error)
 
-	node    Backend
-	cluster gateway
+	node      Backend
+	cluster   gateway
+	creations *creations
 }
 
 // New returns a Service for a node.
 func New(node Backend) *Service {
-	return &Service{Monitoring: Monitoring{gateway{node}}, node: node, cluster: gateway{node}}
+	return &Service{Monitoring: Monitoring{gateway{node}}, node: node, cluster: gateway{node},
+		creations: newCreations()}
 }
 
 // Sync returns when the node knows of every change that was committed before the call.
