@@ -24,6 +24,7 @@ type peerRow struct {
 	id      raid.NodeID
 	term    raid.Term
 	heard   int64
+	stall   plan.Stall
 	voteNs  int64 // when its voter last answered a request to end a term
 	termNs  int64 // when its present term was applied here
 	resets  bool
@@ -82,6 +83,9 @@ func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (bef
 	if from != b.self {
 		r.reports.take(hb, before != nil)
 	}
+	if r.hb != nil {
+		r.stall.Note(nowNs, nowNs-r.heard)
+	}
 	r.term, r.heard, r.resets, r.lv, r.hb = hb.Term, nowNs, false, hb.LV, hb
 	load := completeLoad(r.load, hb.Load)
 	if load != nil {
@@ -128,7 +132,7 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 	for i := range b.rows {
 		x := &b.rows[i]
 		m := plan.NodeHealth{Node: x.id, Term: x.term, HeartbeatNs: x.heard, TermNs: x.termNs, Resets: x.resets,
-			LV: x.lv}
+			LV: x.lv, Stall: x.stall}
 		if x.hb != nil {
 			m.Reach, m.Starved, m.Prompt = x.hb.Reach, x.strain.Starving(), x.strain.Prompt()
 			for _, p := range x.hb.Paths {

@@ -205,7 +205,8 @@ func (g *Group) IsLeader() bool { return g.rn.BasicStatus().RaftState == raft.St
 func (g *Group) Applied() uint64 { return g.applied }
 
 // Tick advances Raft's clock to nowNs. After a pause of this process, Raft sees at most one
-// election timeout.
+// election timeout. A leader sees only a third of that: it has sent no heartbeats meanwhile, and
+// would step down before the followers could answer the next one.
 func (g *Group) Tick(nowNs int64) {
 	if g.stop != nil {
 		return
@@ -215,7 +216,11 @@ func (g *Group) Tick(nowNs int64) {
 		return
 	}
 	g.lastNs += ticks * g.opt.TickNs
-	g.ticks(min(ticks, int64(g.opt.ElectionTicks)))
+	most := g.opt.ElectionTicks
+	if g.IsLeader() {
+		most = max(most/3, g.opt.HeartbeatTicks)
+	}
+	g.ticks(min(ticks, int64(most)))
 	g.resendSnapshots(nowNs)
 	g.pump()
 }
@@ -560,13 +565,15 @@ func (g *Group) apply(e *raftpb.Entry) {
 	g.applied, g.term = e.GetIndex(), e.GetTerm()
 }
 
-// snapshotIfDue bounds the log.
+// snapshotIfDue bounds the log. The bounds grow with the number of volumes, as do the cost of a
+// snapshot and the number of commands in a failover.
 func (g *Group) snapshotIfDue() {
-	if g.applied-g.snap < g.opt.SnapshotEntries {
+	scale := uint64(1 + len(g.state.Volumes)/1024)
+	if g.applied-g.snap < scale*g.opt.SnapshotEntries {
 		return
 	}
 	g.snap = g.applied
-	compact := g.applied - min(g.opt.KeepEntries, g.applied)
+	compact := g.applied - min(scale*g.opt.KeepEntries, g.applied)
 	g.write(StorageWrite{CompactTo: compact, state: g.state.Clone(), meta: g.snapshotMeta()})
 }
 

@@ -45,7 +45,7 @@ func (h *Health) suspicion(s *membership.State, n *membership.Node, nowNs int64)
 	switch {
 	case nh != nil && nh.Resets && nh.HeartbeatNs < nowNs:
 		return "connections to node " + n.Name + " were reset"
-	case nowNs-heard >= SuspectNs:
+	case nowNs-heard >= suspectAfterNs(s, n, nh):
 		return "no heartbeat from node " + n.Name
 	}
 	return ""
@@ -76,7 +76,8 @@ type try struct {
 // (B: L7). Volumes that are in use get their owners first.
 func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []Decision {
 	var out []Decision
-	owned, pending, starting := maps.Clone(p.census.owned), 0, p.starting(s, nowNs)
+	window, patienceNs := idleWindow(s, h, nowNs)
+	owned, pending, starting := maps.Clone(p.census.owned), 0, p.starting(s, nowNs-patienceNs)
 	for _, v := range h.inUseFirst(p.census.unsettled) {
 		if s.OwnerLives(v.Data) {
 			continue
@@ -87,10 +88,10 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 		}
 		n := p.candidate(s, h, v, owned, nowNs)
 		pending += boolRank(n != nil)
-		if pending > takeoverVolumes || pending+starting > takeoverVolumes && !h.inUse(v) {
+		if pending > takeoverVolumes || pending+starting > window && !h.inUse(v) {
 			break
 		}
-		if n == nil || !p.once(nowNs, keyOf("takeover", v.Data.ID, v.Data.Epoch)) {
+		if n == nil || !p.oncePerEpoch(nowNs, "takeover", v) {
 			continue
 		}
 		fenced := h.volume(v.Data.ID).FenceSeen
@@ -108,11 +109,11 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 	return out
 }
 
-// starting counts the recent takeovers that have applied, but whose volumes are not served yet.
-func (p *Planner) starting(s *membership.State, nowNs int64) (count int) {
+// starting counts the takeovers after sinceNs that have applied, but are not served yet.
+func (p *Planner) starting(s *membership.State, sinceNs int64) (count int) {
 	for _, v := range p.census.unsettled {
 		t := p.tryOf(v.ID(), v.Data.Owner)
-		recent := t != nil && nowNs-t.atNs < takeoverPatienceNs && !rule.Off("TAKEOVER_WINDOW")
+		recent := t != nil && t.atNs > sinceNs && !rule.Off("TAKEOVER_WINDOW")
 		count += boolRank(recent && s.OwnerLives(v.Data) && !v.Data.Active)
 	}
 	return count

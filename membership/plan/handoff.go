@@ -9,6 +9,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // handoffRule is a reason to hand a volume off. Rules that may flap wait for the volume's hold-off,
@@ -41,7 +42,7 @@ func (p *Planner) handoffRules(s *membership.State, h *Health, nowNs int64) []ha
 		{choose: p.betterSAN, concerns: func(o node) bool { return outdone(s, h, o, nowNs) }, flaps: true},
 		{choose: p.otherPort, concerns: func(o node) bool { return guessed(h, o.ID, nowNs) }, flaps: true},
 		{choose: p.offDraining, concerns: func(o node) bool { return o.Draining }, waves: true},
-		{choose: p.offWeak, concerns: func(o node) bool { return p.weak.shuns(o.ID, nowNs) }},
+		{choose: p.offWeak, concerns: func(o node) bool { return p.weak.ailing(o.ID) }},
 		{choose: p.balanceOwners, concerns: func(o node) bool { return p.overloaded(s, o, nowNs) },
 			flaps: true, evens: true, waves: true},
 	}
@@ -52,8 +53,11 @@ func (p *Planner) handoffRules(s *membership.State, h *Health, nowNs int64) []ha
 func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Decision {
 	p.forgetOutdated(s, h, nowNs)
 	owned := maps.Clone(p.census.owned)
-	if out := p.rescue(s, h, owned, nowNs); len(out) > 0 {
+	switch out, full := p.rescue(s, h, owned, nowNs); {
+	case len(out) > 0:
 		return out
+	case full:
+		return p.recall(s, h, nowNs)
 	}
 	for _, v := range p.census.unsettled {
 		if p.moving(s, h, v, owned, nowNs) {
@@ -112,7 +116,7 @@ func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *
 		return nil, false
 	}
 	target, why := cause.choose(s, h, v, o, owned, nowNs)
-	if target == nil || !p.once(nowNs, keyOf("handoff", d.ID, d.Epoch)) {
+	if target == nil || !p.oncePerEpoch(nowNs, "handoff", v) {
 		return nil, target != nil
 	}
 	if cause.flaps {
@@ -145,7 +149,7 @@ func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) (out []Dec
 			continue
 		}
 		n := s.Node(v.Handoff)
-		if (n == nil || !eligible(s, h, v, n, nowNs)) && p.once(nowNs, keyOf("recall", v.Data.ID, v.Data.Epoch)) {
+		if (n == nil || !eligible(s, h, v, n, nowNs)) && p.oncePerEpoch(nowNs, "recall", v) {
 			out = append(out, Decision{Propose: &membership.Handoff{Vol: v.Data.ID, Epoch: v.Data.Epoch, Auto: true},
 				Why: fmt.Sprintf("handoff of volume %s is cancelled: node %d cannot serve it", v.Name, v.Handoff)})
 		}
@@ -223,7 +227,7 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 		return nil, ""
 	}
 	oh := h.node(o.ID) // an owner that has never reported cannot object
-	if oh != nil && !p.sure(v.Data.ID, oh.HeartbeatNs, nowNs) {
+	if oh != nil && !p.sure(s, v.Data.ID, oh, own, nowNs) {
 		return nil, ""
 	}
 	return n, "that node has more working SAN paths"
@@ -243,10 +247,16 @@ const (
 	cutOffNs      = 1e9   // a returning disk is reached by its own node first
 )
 
-// sure reports whether the owner's heartbeat at toldNs was sent after another node was found to be
-// better connected. When a switch fails or returns, some node reports it before the others.
-func (p *Planner) sure(v raid.VolumeID, toldNs, nowNs int64) bool {
-	return toldNs > p.doubts.since(v, nowNs)+doubtFlightNs
+// sure reports whether the owner's last heartbeat was sent after another node was found to be
+// better connected. When a switch fails or returns, some node reports it before the others. An
+// owner that lags sends and reads beacons late, so it gets time to catch up.
+func (p *Planner) sure(s *membership.State, v raid.VolumeID, owner *NodeHealth, san sanView, nowNs int64) bool {
+	waitNs := int64(doubtFlightNs)
+	lags := owner.Stall.within(seenDeadNs, nowNs) || large(s) && !owner.Prompt
+	if lags && san.carriers == len(owner.Paths) && !rule.Off("STALL_NOT_SAN") {
+		waitNs = 2 * seenDeadNs
+	}
+	return owner.HeartbeatNs > p.doubts.since(v, nowNs)+waitNs
 }
 
 // since notes that a volume is in doubt now, and returns since when it has been without
@@ -302,7 +312,8 @@ func (p *Planner) overloaded(s *membership.State, o *membership.Node, nowNs int6
 		return false
 	}
 	return slices.ContainsFunc(s.Nodes, func(n membership.Node) bool {
-		return n.Held && !n.Witness && !n.Draining && p.census.served[o.ID]-p.census.served[n.ID] >= 2
+		return n.Held && !n.Witness && !n.Draining && !p.weak.shuns(n.ID, nowNs) &&
+			p.census.served[o.ID]-p.census.served[n.ID] >= 2
 	})
 }
 

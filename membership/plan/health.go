@@ -31,7 +31,8 @@ type NodeHealth struct {
 	Node        raid.NodeID
 	Term        raid.Term // of the heartbeat
 	HeartbeatNs int64     // when the last heartbeat arrived; 0: never
-	TermNs      int64     // when the leader applied the node's term; 0: before it became leader
+	Stall       Stall
+	TermNs      int64 // when the leader applied the node's term; 0: before it became leader
 	// Resets says that its connections were reset and its port refuses new ones: a suspicion, but
 	// no proof of death (B: C4).
 	Resets   bool

@@ -73,7 +73,8 @@ func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
 // no longer wanted, and completes finished operations.
 func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decision) {
 	m := &p.moves
-	if !s.Has(membership.CapMigration) || nowNs-m.lookedNs < movesEveryNs {
+	everyNs := movesEveryNs * int64(1+len(s.Volumes)/1024) // each look visits all volumes
+	if !s.Has(membership.CapMigration) || nowNs-m.lookedNs < everyNs {
 		return nil
 	}
 	m.lookedNs = nowNs

@@ -25,6 +25,9 @@ func TestMutations(t *testing.T) {
 		"WEAK_FORGOTTEN":  "TestAWeakOwnerGivesUpItsVolumes",
 		"WAVE_IN_USE":     "TestADrainMovesWavesWithVolumesInUseFirst",
 		"TAKEOVER_WINDOW": "TestAMassTakeoverProceedsInWindows",
+		"STALL_GRACE":     "TestALargeClusterWaitsForANodeThatStalls",
+		"STALL_NOT_SAN":   "TestAStallIsNotBlamedOnTheSAN",
+		"REPEAT_BACKLOG":  "TestTakeoversInTheLogAreNotRepeated",
 		"IN_USE_FIRST":    "TestVolumesInUseAreTakenOverFirst",
 		"WAVE_PENDING":    "TestRebalancingDoesNotOvershoot",
 

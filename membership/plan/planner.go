@@ -2,7 +2,6 @@ package plan
 
 import (
 	"cmp"
-	"maps"
 
 	"clade/membership"
 	"clade/membership/consensus"
@@ -59,7 +58,7 @@ type Config struct {
 type Planner struct {
 	opt         Config
 	census      census
-	made        map[string]int64 // when each recent decision was made: see once
+	made        map[string]*made // the recent decisions: see once
 	holds       map[raid.VolumeID]hold
 	losing      map[raid.VolumeID]bool // its owners have lost large frames since before its last handoff
 	tries       map[raid.VolumeID][]try
@@ -87,7 +86,7 @@ type hold struct {
 // New returns the planner of a node that has just become leader.
 func New(opt Config) *Planner {
 	opt.MaxVoters = cmp.Or(opt.MaxVoters, DefaultMaxVoters)
-	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]int64{},
+	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]*made{},
 		holds: map[raid.VolumeID]hold{}, losing: map[raid.VolumeID]bool{}, tries: map[raid.VolumeID][]try{},
 		doubts: doubts{}, cutOff: doubts{}, guesses: doubts{}, unreached: map[raid.VolumeID][]unreached{}}
 }
@@ -98,7 +97,7 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 	if !s.Initialised() {
 		return nil
 	}
-	maps.DeleteFunc(p.made, func(_ string, atNs int64) bool { return nowNs-atNs >= proposeAgainNs })
+	p.forgetDecisions(v, nowNs)
 	p.takeCensus(s)
 	h.indexVolumes()
 	h.shareFrames(s, nowNs)
@@ -115,13 +114,4 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 	out = append(out, p.planMigrations(s, nowNs)...)
 	out = append(out, p.planSeparated(s, nowNs)...)
 	return out
-}
-
-// once reports whether a decision was not made in the last proposeAgainNs, and remembers it.
-func (p *Planner) once(nowNs int64, key string) bool {
-	_, repeated := p.made[key]
-	if !repeated {
-		p.made[key] = nowNs
-	}
-	return !repeated
 }

@@ -31,7 +31,7 @@ func newWorld(t *testing.T, n, volumes int) *world {
 		w.own(raid.VolumeID(i+1), 1)
 	}
 	w.h = Health{Self: 1, LeadNs: w.now - 60e9}
-	w.v = consensus.View{Leader: 1, Lead: true, Last: 100}
+	w.v = consensus.View{Leader: 1, Lead: true, Last: 100, Applied: 100}
 	for i := 1; i <= n; i++ {
 		id := raid.NodeID(i)
 		w.v.Members = append(w.v.Members, consensus.Member{Node: id, Match: 100, Active: true})

@@ -129,21 +129,29 @@ func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
 }
 
 // rescue hands off all volumes of owners whose SAN paths are all dead. Their hosts are already
-// waiting, and waiting for other handoffs would delay the last ones by seconds.
-func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]int, nowNs int64) (out []Decision) {
+// waiting, and waiting for other handoffs would delay the last ones by seconds. Only idle volumes
+// wait while takeoverVolumes are moving; full says that they do.
+func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]int,
+	nowNs int64) (out []Decision, full bool) {
 	for i := range s.Nodes {
 		o := &s.Nodes[i]
 		if owned[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 || !outdone(s, h, o, nowNs) {
 			continue
 		}
+		moving := 0
+		for _, v := range p.census.unsettled {
+			moving += boolRank(p.moving(s, h, v, owned, nowNs))
+		}
 		for _, v := range s.Volumes {
-			if v.Data.Owner == o.ID && v.Handoff == 0 {
-				move, _ := p.handOff(handoffRule{choose: p.betterSAN, flaps: true}, s, h, v, owned, nowNs)
+			if v.Data.Owner == o.ID && v.Handoff == 0 && (moving < takeoverVolumes || h.inUse(v)) {
+				move, wanted := p.handOff(handoffRule{choose: p.betterSAN, flaps: true}, s, h, v, owned, nowNs)
 				out = append(out, move...)
+				moving += boolRank(wanted || p.made[epochKey("handoff", v)] != nil)
 			}
 		}
+		full = full || moving >= takeoverVolumes
 	}
-	return out
+	return out, full
 }
 
 // noteUnreached records that frames to a volume's serving MACs do not reach its owner.

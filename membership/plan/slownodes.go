@@ -71,6 +71,12 @@ func (all *weakNodes) judge(h *Health, nowNs int64) {
 	}
 }
 
+// ailing reports whether a node is weak now.
+func (all *weakNodes) ailing(n raid.NodeID) bool {
+	w := all.of(n)
+	return w != nil && w.why != ""
+}
+
 // shuns reports whether a node should get a volume only if no other node can take it.
 func (all *weakNodes) shuns(n raid.NodeID, nowNs int64) bool {
 	w := all.of(n)

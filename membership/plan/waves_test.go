@@ -67,15 +67,23 @@ func TestVolumesInUseAreTakenOverFirst(t *testing.T) {
 	w.want("n1 is dead", "takeover v3 1->2 n2, takeover v1 1->2 n3, takeover v2 1->2 n2")
 }
 
-func TestAMassTakeoverProceedsInWindows(t *testing.T) {
-	const volumes = 4 * takeoverVolumes
+const manyVolumes = 4 * takeoverVolumes
+
+// newLargeWorld returns three nodes, of which the first owns manyVolumes.
+func newLargeWorld(t *testing.T) *world {
 	w := newWorld(t, 3, 1)
 	first := w.State.Volumes[0]
-	for id := raid.VolumeID(2); id <= volumes; id++ {
+	for id := raid.VolumeID(2); id <= manyVolumes; id++ {
 		v, data := *first, *first.Data
 		data.ID, v.Data = id, &data
 		w.State.Volumes = append(w.State.Volumes, &v)
 	}
+	w.p.opt.NoOwnerBalance = true
+	return w
+}
+
+func TestAMassTakeoverProceedsInWindows(t *testing.T) {
+	w := newLargeWorld(t)
 	opened := raid.VolumeID(0)
 	w.h.InUse = func(id raid.VolumeID) bool { return id == opened }
 	w.Must(1, &membership.NodeDead{Node: 1, Term: 1})
@@ -92,7 +100,7 @@ func TestAMassTakeoverProceedsInWindows(t *testing.T) {
 	}
 	expect("at first", 20*ms, takeoverVolumes)
 	expect("while none is served", 20*ms, 0)
-	opened = volumes
+	opened = manyVolumes
 	expect("when a host has opened a volume", 20*ms, 1)
 	expect("when the first ones wait for too long", takeoverPatienceNs, takeoverVolumes)
 }
