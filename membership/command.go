@@ -112,13 +112,13 @@ func Decode(data []byte) (Header, Body, error) {
 		return h, nil, err
 	}
 	b := c.empty()
-	if err := json.Unmarshal(e.Body, b); err != nil {
-		return h, nil, fmt.Errorf("%s: body is not JSON of the expected structure: %w", e.Type, ErrInvalid)
-	}
 	d := json.NewDecoder(bytes.NewReader(e.Body))
 	d.DisallowUnknownFields()
-	if err := d.Decode(c.empty()); err != nil { // it parses otherwise, so a field is unknown
-		return h, nil, fmt.Errorf("%s: a field: %w", e.Type, errUnknown)
+	if d.Decode(b) != nil {
+		if json.Unmarshal(e.Body, c.empty()) != nil {
+			return h, nil, fmt.Errorf("%s: body is not JSON of the expected structure: %w", e.Type, ErrInvalid)
+		}
+		return h, nil, fmt.Errorf("%s: a field: %w", e.Type, errUnknown) // it parses otherwise
 	}
 	switch b := b.(type) { // kinds within a type can be unknown too
 	case *VolumeCommand:

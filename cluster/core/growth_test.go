@@ -119,3 +119,39 @@ func (l *lab) failOver() {
 	l.t.Logf("the takeovers took %d ms and %d commands", (l.now-began)/ms, l.box(2).node.State().Applied-applied)
 	l.until("all volumes sleep", l.asleep)
 }
+
+func TestIdleVolumesYieldWhenANodeIsLost(t *testing.T) {
+	const volumes = 300
+	l := newLab(t, 3)
+	l.unchecked, l.batching = true, true
+	l.found()
+	first := l.createThin(0, 8<<20)
+	l.moveTo(first, 0, 1)
+	l.multiply(first, volumes)
+	degraded := func() int {
+		whole := func(v *membership.Volume) bool { return len(v.Whole()) == 3 }
+		return len(slices.DeleteFunc(slices.Clone(l.box(1).node.State().Volumes), whole))
+	}
+	l.box(3).kill()
+	l.box(3).proveDeath()
+	l.pass(200 * ms)
+	l.box(1).node.front.SetCacheBytes(32 << 20) // each takeover divides the cache again, too
+	l.pass(800 * ms)
+	if got := degraded(); got > volumes/2 {
+		t.Errorf("%d idle volumes have dropped the disk in the first second", got)
+	}
+	l.until("all volumes have dropped the disk", func() bool { return degraded() == volumes })
+
+	l.until("all volumes sleep", l.asleep)
+	l.box(2).kill()
+	n := l.box(1).node
+	for range 100 {
+		l.pass(10 * ms)
+		if ready := n.front.Schedule.Len(); ready > volumes/2 {
+			t.Fatalf("the loss of the lease has woken %d volumes simultaneously", ready)
+		}
+	}
+	if n.lease.Valid(l.now) {
+		t.Error("node 1 has kept its lease without a quorum")
+	}
+}

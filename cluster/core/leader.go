@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"clade/cluster/core/front"
 	"clade/cluster/core/lease"
 	"clade/cluster/core/wire"
 	"clade/membership"
@@ -259,7 +260,8 @@ func (l *leaderDuty) leaderDeadlineNs(s *membership.State, own *lease.Lease) int
 	if l.was == l.peers.self || !heardInTerm || h.heard == l.quietNs {
 		return 0
 	}
-	return max(h.heard, own.WokeNs()) + cmp.Or(h.hb.NeedNs, max(own.MostNs(), lease.DefaultPromiseNs)) - electionNs
+	promiseNs := cmp.Or(h.hb.NeedNs, max(own.MostNs(), lease.DefaultPromiseNs))
+	return max(h.heard, own.WokeNs()) + max(promiseNs, h.stall.GraceNs(s)) - electionNs
 }
 
 // follow notes that Raft has another leader, or none. If the previous leader has long been silent,
@@ -355,11 +357,14 @@ func (n *Node) nodeTermMoved(id raid.NodeID) {
 	}
 	if row != nil {
 		disks := s.DisksOf(id)
+		if !row.Held {
+			n.front.Schedule.Yield()
+		}
 		for _, v := range n.vols {
 			switch {
 			case v.Owner == nil:
 			case row.Held && id != n.opt.ID:
-				n.front.Announce(v.Volume) // late frames of that node may have led switches back to it (B: L3)
+				front.AnnounceSoon(n.front, v.Volume) // that node's late frames may have misled switches (B: L3)
 			case !row.Held:
 				v.WakeSoon()
 				v.Owner.NodeDead(n.now, disks)

@@ -283,11 +283,11 @@ func (n *Node) applied(r *membership.Result) {
 	}
 }
 
-// beyondVolumes reports whether a command may have done more than to replace rows of existing
+// beyondVolumes reports whether a command may have done more than to add or replace rows of
 // volumes. A failover applies a few commands of the other types for each volume, and so does a
 // request of the admin API.
 func beyondVolumes(r membership.Result) bool {
-	return !slices.Contains([]string{"takeover", "handoff", "volume", "barrier", "note"}, r.Type)
+	return !slices.Contains([]string{"takeover", "handoff", "volume", "barrier", "note", "create"}, r.Type)
 }
 
 // syncState brings volumes, voters and disks in line with the applied state. Unless all is set, it

@@ -38,6 +38,7 @@ func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
 		n.peers.conn = slices.Delete(n.peers.conn, i, i+1)
 		n.front.Known.Peers = n.peers.conn
 	}
+	n.front.Schedule.Yield()
 	n.vols.connected(n.now, n.group.State().DisksOf(id), false)
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
 	n.group.Unreachable(id)

@@ -14,7 +14,7 @@ func (n *Node) Turn(nowNs int64) *Effects {
 			text = "the lease is not valid: this node answers no host"
 		}
 		n.ready.event(Event{Kind: EventLease, Text: text})
-		for _, v := range n.vols {
+		for v := range n.vols.ready(n.front) {
 			if v.Owner != nil && !valid {
 				n.runOwner(v) // the owner keeps running, so its requests and proposals must be sent
 			}

@@ -123,7 +123,8 @@ type ownReports struct {
 	// have fallen asleep or were deleted.
 	stale []raid.VolumeID
 
-	wholeNs int64 // when a heartbeat last was allowed to carry the whole set
+	wholeNs int64  // when a heartbeat last was allowed to carry the whole set
+	round   uint64 // counts the calls of refresh
 }
 
 // More than wholeReportsMax reports need feature level 11, where all peers understand changes.
@@ -140,12 +141,19 @@ func (t *ownReports) mayComplete(nowNs int64) bool {
 	return true
 }
 
+// refreshedMax bounds the ready volumes that a heartbeat looks at besides the notable ones. If
+// there are more, as when thousands wait for a resync, they take turns.
+const refreshedMax = 256
+
 // refresh updates the set, and returns what has changed. It skips the sleeping volumes, whose
 // reports cannot have changed unless they are notable.
 func (t *ownReports) refresh(nowNs int64, vols volumes, fr *front.Front, san *sanpaths.Watch) wire.ReportSync {
-	ids := t.stale
+	ids, rounds := t.stale, uint64(1+fr.Schedule.Len()/refreshedMax)
+	t.round++
 	for v := range fr.Schedule.Ready() {
-		ids = append(ids, v.ID)
+		if (uint64(v.ID)+t.round)%rounds == 0 {
+			ids = append(ids, v.ID)
+		}
 	}
 	for _, r := range t.notable {
 		ids = append(ids, r.Vol)

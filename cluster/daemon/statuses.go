@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"clade/cluster/core/report"
@@ -12,16 +13,29 @@ import (
 // after statusPauseMin. Heartbeats change no state, so it gets one after statusPauseMax anyway.
 const statusPauseMin, statusPauseMax = 5 * time.Millisecond, 100 * time.Millisecond
 
+// statusPausePerVolume lengthens the pause in a large cluster. Otherwise a request that waits for a
+// drain would keep a core busy with statuses.
+const statusPausePerVolume = 25 * time.Microsecond
+
 // Statuses lets concurrent requests share a node's status, whose cost grows with the number of
 // volumes and delays host I/O. Callers must not change the status.
 type Statuses struct {
-	Node   *Runtime
-	shared poll.Shared[*report.LocalStatus]
+	Node    *Runtime
+	shared  poll.Shared[*report.LocalStatus]
+	volumes atomic.Int64 // in the last status
 }
 
 // Now returns a status that was taken after the call began.
 func (s *Statuses) Now(ctx context.Context) (*report.LocalStatus, error) {
-	return s.shared.Get(ctx, time.Now(), s.Node.Status)
+	return s.shared.Get(ctx, time.Now(), s.read)
+}
+
+func (s *Statuses) read(ctx context.Context) (*report.LocalStatus, error) {
+	st, err := s.Node.Status(ctx)
+	if err == nil {
+		s.volumes.Store(int64(len(st.Volumes)))
+	}
+	return st, err
 }
 
 // Next returns the status that follows the one with the given log index.
@@ -29,7 +43,7 @@ func (s *Statuses) Next(ctx context.Context, applied uint64) (*report.LocalStatu
 	began := time.Now()
 	pause, cancel := context.WithTimeout(ctx, statusPauseMax)
 	defer cancel()
-	poll.Sleep(pause, statusPauseMin)
+	poll.Sleep(pause, max(statusPauseMin, time.Duration(s.volumes.Load())*statusPausePerVolume))
 	_ = s.Node.inbox.Until(pause, func() bool { return s.Node.node.State().Applied > applied })
-	return s.shared.Get(ctx, began, s.Node.Status)
+	return s.shared.Get(ctx, began, s.read)
 }

@@ -29,7 +29,8 @@ func (c *Changes) remember(s *membership.State) {
 	b := &c.before
 	b.Shelves = s.Shelves
 	b.Nodes, b.Disks = append(b.Nodes[:0], s.Nodes...), append(b.Disks[:0], s.Disks...)
-	b.Volumes = append(b.Volumes[:0], s.Volumes...) // a command replaces the volumes that it changes
+	head, tail := membership.ChangedSpan(b.Volumes, s.Volumes) // a command replaces the volumes that it changes
+	b.Volumes = slices.Replace(b.Volumes, head, len(b.Volumes)-tail, s.Volumes[head:len(s.Volumes)-tail]...)
 }
 
 // Applied returns the events of the command that has just led to s. They have no time yet.

@@ -53,7 +53,7 @@ func (v *Volume) startAnnouncing(nowNs int64) {
 	if v.announcements.activeNs == 0 {
 		return
 	}
-	v.Wake()
+	v.WakeSoon()
 	v.announcements.activeNs, v.announcements.times, v.announcements.nextNs = nowNs, 0, nowNs
 }
 
@@ -122,6 +122,17 @@ func (fr *Front) Announce(v *Volume) {
 				say(announcement(v, macs[0], dst))
 			}
 		}
+	}
+}
+
+// AnnounceSoon is Announce for all volumes simultaneously. Those of further shelves, which may be
+// thousands, take turns.
+func AnnounceSoon(fr *Front, v *Volume) {
+	if v.Conf.Slot.ShelfIndex() == 0 {
+		fr.Announce(v)
+	} else if v.announcements.nextNs != 0 {
+		v.WakeSoon()
+		v.announcements.nextNs = fr.now
 	}
 }
 

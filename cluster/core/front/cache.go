@@ -80,6 +80,6 @@ func setCache(v *Volume, bytes int) {
 	}
 	v.Owner.SetCacheBytes(bytes - maps)
 	if !v.scheduled.ready && idleUntilNs(v) == 0 { // it has blocks to evict
-		v.Wake()
+		v.WakeSoon()
 	}
 }

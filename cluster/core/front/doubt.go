@@ -115,13 +115,14 @@ func (fr *Front) FollowLease() (valid, changed bool) {
 	}
 	d.valid, d.sinceNs = valid, fr.now
 	for _, v := range fr.vols {
-		v.Wake()
-		switch {
-		case v.Owner == nil:
-		case valid:
+		if v.Owner == nil {
+			continue
+		}
+		v.WakeSoon() // a turn that visited all of them could cost the lease again
+		if valid {
 			v.receive(&fr.Wants, true)
 			v.startAnnouncing(fr.now)
-		default:
+		} else {
 			v.dropQueued(fr.now)
 			v.early = nil // an invalid lease empties the queue (A.4.1)
 			v.receive(&fr.Wants, false)

@@ -25,11 +25,12 @@ const (
 	timerSlackNs = 50 * ms
 
 	// While readyMax volumes are ready, those that no host uses wait in a queue for news that
-	// concerns all volumes. A turn that visited thousands could outlast the node's lease. Each Tick
-	// admits at least admittedMin, and Ticks come every admitEveryNs.
+	// concerns all volumes. A turn that visited thousands could outlast the node's lease. The queue
+	// advances every admitEveryNs if there is space, and by at least one volume if there is none.
 	readyMax     = 256
-	admittedMin  = 8
 	admitEveryNs = 10 * ms
+	// yieldNs is how long idle volumes leave the CPU to the takeovers when a node is lost.
+	yieldNs = 2 * second
 
 	never = math.MaxInt64
 )
@@ -42,6 +43,9 @@ type Schedule struct {
 	timers   timerHeap
 	tickedNs int64
 	ticked   bool // since the last Retire
+
+	admittedNs int64 // when the queue last advanced
+	yieldsToNs int64 // see Yield
 }
 
 // scheduled is a volume's place in the Schedule.
@@ -74,18 +78,48 @@ func (v *Volume) Wake() {
 
 // WakeSoon is Wake for an input that many volumes get simultaneously, such as the loss of a node.
 func (v *Volume) WakeSoon() {
+	if v.shown.of != nil {
+		v = v.shown.of
+	}
 	at := &v.scheduled
 	switch s := at.in; {
-	case s == nil || at.ready || len(s.ready) < readyMax || s.fr.InUse(v.ID):
+	case s == nil || at.ready || s.hasSpace() || s.fr.InUse(v.ID):
 		v.Wake()
 	case !at.queued:
 		at.queued, s.queue = true, append(s.queue, v)
 	}
 }
 
-// admit wakes queued volumes, as far as there is space on the ready list.
+func (s *Schedule) hasSpace() bool { return len(s.ready) < readyMax && s.fr.now >= s.yieldsToNs }
+
+// Yield says that a node may be lost. In a large cluster, the idle volumes then wait for a moment
+// before they mark its disks as stale, which would delay the takeovers that hosts are waiting for.
+func (s *Schedule) Yield() {
+	if len(s.fr.vols) > readyMax {
+		s.yieldsToNs = s.fr.now + yieldNs
+	}
+}
+
+// Len returns the number of ready volumes.
+func (s *Schedule) Len() int { return len(s.ready) }
+
+// admit wakes queued volumes, as far as there is space on the ready list. Volumes that hosts keep
+// busy take no space, or they could hold up the queue indefinitely.
 func (s *Schedule) admit() {
-	count := min(len(s.queue), max(readyMax-len(s.ready), admittedMin))
+	nowNs, space := s.fr.now, 0
+	if len(s.queue) == 0 || nowNs-s.admittedNs < admitEveryNs {
+		return
+	}
+	s.admittedNs = nowNs
+	if nowNs >= s.yieldsToNs {
+		space = readyMax
+	}
+	for _, v := range s.ready {
+		if v.CalmNs(nowNs) == 0 {
+			space--
+		}
+	}
+	count := min(len(s.queue), max(space, 1))
 	for _, v := range s.queue[:count] {
 		v.scheduled.queued = false
 		v.Wake()
@@ -172,7 +206,7 @@ func (s *Schedule) Tick() {
 	s.tickedNs, s.ticked = s.fr.now, true
 	for len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now && !rule.Off("WAKE_TIMER") {
 		v := s.timers[0]
-		if len(s.ready) < readyMax || s.fr.InUse(v.ID) {
+		if s.hasSpace() || s.fr.InUse(v.ID) {
 			s.makeReady(v)
 			continue
 		}
@@ -212,7 +246,7 @@ func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 // nextNs returns when the timers need a Tick.
 func (s *Schedule) nextNs() int64 {
 	if len(s.queue) > 0 {
-		return s.tickedNs + admitEveryNs
+		return s.admittedNs + admitEveryNs
 	}
 	if len(s.timers) == 0 {
 		return never

@@ -70,7 +70,7 @@ func TestUnexaminedDisksAreNotCalledRebuildable(t *testing.T) {
 	}
 	for examined := 1; examined <= len(w.State.Disks); examined++ {
 		var c Capacity
-		watch.rebuilds.add(w.State, &c, nil)
+		watch.rebuilds.add(w.State, w.NowNs, &c, nil)
 		if all := examined == len(w.State.Disks); c.Rebuild.Possible != all || c.Rebuild.Pending == all {
 			t.Errorf("after %d disks: %+v", examined, c.Rebuild)
 		}

@@ -36,7 +36,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 		Held: s.Moving.Held,
 	}
 	if out.Capacity != nil {
-		t.rebuilds.add(s, out.Capacity, out.Classes)
+		t.rebuilds.add(s, w.NowNs, out.Capacity, out.Classes)
 	}
 	if !s.Has(membership.CapMigration) || s.Former(w.Self) {
 		return

@@ -64,7 +64,8 @@ func (r *Rebuild) Subject() string {
 // cluster, so the answers are kept, and each call renews only as many as planBudget allows.
 type rebuildWatch struct {
 	byDisk map[raid.DiskID]rebuildTrial
-	next   int // index of the disk to try first
+	next   int   // index of the disk to try first
+	restNs int64 // no trial is repeated before this time
 }
 
 type rebuildTrial struct {
@@ -75,16 +76,20 @@ type rebuildTrial struct {
 // planBudget is the number of extents that one call may plan over, summed over its trials.
 const planBudget = 20_000
 
+// planRestNs is the pause after a call that has used half of its budget. Without it, a burst of
+// commands would have each status repeat the trials.
+const planRestNs = 1e9
+
 // add gives the cluster and each class its verdict.
-func (t *rebuildWatch) add(s *membership.State, c *Capacity, classes ClassCapacities) {
-	t.renew(s)
+func (t *rebuildWatch) add(s *membership.State, nowNs int64, c *Capacity, classes ClassCapacities) {
+	t.renew(s, nowNs)
 	c.Rebuild = t.verdict(s, "")
 	for i := range classes {
 		classes[i].Rebuild = t.verdict(s, classes[i].Class)
 	}
 }
 
-func (t *rebuildWatch) renew(s *membership.State) {
+func (t *rebuildWatch) renew(s *membership.State, nowNs int64) {
 	cost, lost := 1, lostDisks(s)
 	for _, v := range s.Volumes {
 		cost += len(v.Data.Extents) + len(v.Data.Members)
@@ -92,12 +97,16 @@ func (t *rebuildWatch) renew(s *membership.State) {
 	if t.byDisk == nil {
 		t.byDisk = map[raid.DiskID]rebuildTrial{}
 	}
-	for spent, n := 0, 0; n < len(s.Disks) && spent < planBudget; n++ {
+	spent := 0
+	for n := 0; n < len(s.Disks) && spent < planBudget; n++ {
 		t.next = (t.next + 1) % len(s.Disks)
 		d := s.Disks[t.next].ID
-		if was, ok := t.byDisk[d]; !ok || was.applied != s.Applied {
+		if was, ok := t.byDisk[d]; !ok || was.applied != s.Applied && nowNs >= t.restNs {
 			t.byDisk[d], spent = rebuildTrial{s.Applied, tryRebuild(s, lost.With(d), raid.DiskSet{d})}, spent+cost
 		}
+	}
+	if spent >= planBudget/2 {
+		t.restNs = nowNs + planRestNs
 	}
 }
 

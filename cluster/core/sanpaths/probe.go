@@ -55,6 +55,9 @@ type link struct {
 	macs     []test
 	at       int // where the next round begins in macs
 	fullSize int // index in macs of the one that gets a full-size probe
+
+	serving []test // servedBy, for the state with the index applied
+	applied uint64
 }
 
 // tests reports whether this node tests another's ports. It tests the few after it in order of id,
@@ -95,7 +98,10 @@ func (w *Watch) probe(nowNs int64, s *membership.State, out []Frame) []Frame {
 		if p := &w.ports[l.path]; !p.carrier || !p.mtuOK || nowNs-l.askedNs < reachEveryNs && !l.doubtful() {
 			continue
 		}
-		for _, q := range l.ask(nowNs, servedBy(s, l.node, l.path)) {
+		if l.serving == nil || l.applied != s.Applied {
+			l.serving, l.applied = servedBy(s, l.node, l.path), s.Applied
+		}
+		for _, q := range l.ask(nowNs, l.serving) {
 			p := aoe.Probe{Cluster: w.cfg.Cluster, Kind: q.kind, Path: uint8(l.path), From: uint64(w.cfg.Node),
 				To: uint64(l.node), Seq: l.round, MAC: q.about}
 			f := Frame{Path: l.path, Data: aoe.AppendProbe(nil, q.to, w.cfg.MACs[l.path], &p)}
@@ -145,7 +151,7 @@ type question struct {
 }
 
 // ask begins a round and returns its probes, with the small one to the port's own address last.
-// serving are fresh tests for the peer's serving MACs.
+// serving are tests for the peer's serving MACs: fresh ones, or those of the previous call.
 func (l *link) ask(nowNs int64, serving []test) (out []question) {
 	l.askedNs = nowNs
 	l.round++

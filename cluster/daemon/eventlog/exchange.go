@@ -104,6 +104,7 @@ func (l *Log) exchangeWith(id raid.NodeID, poke <-chan struct{}) {
 			}
 			continue
 		}
+		began := time.Now()
 		more, err := l.exchange(id, out.Events)
 		members := l.opt.Members()
 		idle := idleExchange * time.Duration(max(1, len(members)-1))
@@ -117,7 +118,11 @@ func (l *Log) exchangeWith(id raid.NodeID, poke <-chan struct{}) {
 			due, retry = false, backoff.New(2*batchPause, idle).Next(retry)
 			timer.Reset(retry)
 		}
-		if !more && !out.More && !l.sleep(batchPause, nil) {
+		pause := batchPause
+		if more || out.More { // a mass failover has thousands of events, and needs the CPU itself
+			pause = min(4*time.Since(began), time.Second)
+		}
+		if !l.sleep(pause, nil) {
 			return
 		}
 	}

@@ -105,9 +105,16 @@ func (b *Inbox) Until(ctx context.Context, done func() bool) error {
 	defer ticker.Stop()
 	for {
 		yes := false
-		if err := b.Do(ctx, func() { yes = done() }); err != nil || yes {
+		var took time.Duration
+		err := b.Do(ctx, func() {
+			began := time.Now()
+			yes = done()
+			took = time.Since(began)
+		})
+		if err != nil || yes {
 			return err
 		}
+		ticker.Reset(min(max(untilLooks, 20*took), 10*untilLooks)) // done may visit thousands of volumes
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
