@@ -95,8 +95,7 @@ func valueWrite(value, lba, sectors uint64) *initiator.Op {
 // valueAt returns the value in the first sector of some data.
 func valueAt(data []byte, lba uint64) uint64 { return readSector(data, 0, lba) &^ inheritable }
 
-// write makes the next step of the chain. Some writes are shorter than a block, and have to wait in
-// the block map for the rest of it.
+// write makes the next step of the chain. Some writes are shorter than a block.
 func (a *application) write() {
 	if a.stopped {
 		a.later(a.write)
@@ -121,7 +120,15 @@ func (a *application) write() {
 func (a *application) read() {
 	member, block, from := a.rnd.IntN(a.members), a.rnd.IntN(chainBlocks), max(a.done, a.seen)
 	op := &initiator.Op{Kind: initiator.OpRead, LBA: uint64(block) * sectorsEach, Data: make([]byte, sectorBytes)}
+	g := a.w.operator.grouper
+	var closedFor *capture // the rollback that the member's owner knows to be in progress
+	if p := g.owner(member); p != nil {
+		closedFor = g.undoIn(p.node.State())
+	}
 	a.request(1, member, op, func() {
+		if closedFor != nil && closedFor == g.undo {
+			a.w.fail("G13: slot %d is read before all members have been rolled back", member)
+		}
 		value := valueAt(op.Data, op.LBA)
 		i := slices.IndexFunc(a.images[from:], func(x image) bool { return x[member*chainBlocks+block] == value })
 		if i < 0 {
@@ -179,6 +186,8 @@ type capture struct {
 	copied int // the latest step that a copy in it depends on
 	sound  bool
 	void   bool // it must not become ready
+
+	backedUp bool // of an undo set: a metadata backup has the decision to roll back
 }
 
 // inspect reads the members of a capture that are still unknown, and judges it when it has all. A

@@ -81,7 +81,11 @@ func (d *driver) keepCopy(c *membership.Backup) {
 	if early {
 		err = job.Run()
 	}
-	d.after(d.rnd().delay(d.p.w.shape.disk.syncNs)*d.hd.slow, func() {
+	g, takesNs := d.p.w.operator.grouper, d.rnd().delay(d.p.w.shape.disk.syncNs)*d.hd.slow
+	if g != nil && g.rollback != nil { // otherwise a backup is faster than any rollback
+		takesNs += d.rnd().between(50, 200) * ms
+	}
+	d.after(takesNs, func() {
 		if d.failed {
 			k.Left(d)
 			return
@@ -91,6 +95,9 @@ func (d *driver) keepCopy(c *membership.Backup) {
 		}
 		if d.disk.EndCopy(job, err); err == nil {
 			d.copied = c.Index
+			if g != nil {
+				g.backedUp(c.State)
+			}
 		}
 		k.End(d.p.now(), d, c.Index, false, err)
 		d.p.tellCopies()

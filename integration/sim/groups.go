@@ -31,7 +31,7 @@ func grouping(s *shape) {
 	s.initiators = slices.Repeat([]initiatorShape{{mode: initiator.ModeLibrary, mtu: 9000}}, 3) // see application
 	s.damage, s.spares, s.spareNs, s.safetyNs, s.afterNs = false, 0, 0, 2*second, 50*ms
 	s.ether.dup, s.ether.late = 0, 0 // AoE executes a late duplicate of a write again, and that is no step
-	s.cacheBytes = raid.BlockBytes   // so that writes wait in the map for the rest of their blocks
+	s.cacheBytes = raid.BlockBytes   // the minimum, so that reads come from disks
 	s.faultEachNs = r.between(400, 3000) * ms
 	s.rates = [faultKinds]float64{faultCrash: 0.5, faultCrashNoProof: 0.2, faultPower: 0.4, faultPowerAll: 0.05,
 		faultPartition: 0.3, faultCutOneWay: 0.3, faultReset: 0.3, faultPause: 0.6, faultFreeze: 0.3,
@@ -51,13 +51,15 @@ type grouper struct {
 	asked  *process // nil: no request is open
 	// rollback is the target of the rollback for which the application has stopped, until its
 	// outcome is certain.
-	rollback *capture
-	cloned   bool
+	rollback    *capture
+	rollbackDue bool // roll back as soon as there is a target
+	cloned      bool
 
 	full      bool // writes wait for space
 	takenFull bool // a set was requested then
 
 	messages groupMessages
+	race     cutRace
 	groupCheck
 }
 
@@ -80,7 +82,8 @@ func testGroups(separate bool) func(*world) {
 		if at := w.newestState().Applied; w.shape.recovers {
 			w.await("each disk has a backup of the group", 5*second, func() bool { return w.copied(at) })
 		}
-		g.app, w.operator.grouper = newApplication(w), g
+		w.operator.grouper = g
+		g.app = newApplication(w)
 		w.inject.calm = true // a set that begins provokes faults
 		if !separate {
 			g.tryUnforcedRollback()
@@ -175,11 +178,12 @@ func (g *grouper) change(s *membership.State) {
 			target = c
 		}
 	}
+	mayRollBack := target != nil && g.rollback == nil && s.Groups.Set(target.set).Group == theGroup
 	switch x := g.rnd.IntN(20); {
 	case g.w.shape.volumes[0].tight && !g.rnd.chance(0.1): // scheduled sets fill the disks
-	case target != nil && x < 3:
+	case target != nil && x < 3 && (target != g.rollback || g.rnd.chance(0.1)):
 		g.delete(s, target.set)
-	case target != nil && x < 5 && g.rollback == nil && s.Groups.Set(target.set).Group == theGroup:
+	case mayRollBack && (x < 5 || g.rollbackDue):
 		g.rollBack(target)
 	case target != nil && x < 6 && !g.cloned && !g.w.shape.recovers:
 		g.clone(s, target)
@@ -260,7 +264,7 @@ func (g *grouper) makeRoom(s *membership.State) {
 // rollBack stops the application, and then asks for the rollback. If the request gets no answer, it
 // may take effect at any time, so the application does not write again.
 func (g *grouper) rollBack(target *capture) {
-	g.rollback, g.app.stopped = target, true
+	g.rollback, g.rollbackDue, g.app.stopped = target, false, true
 	var wait func()
 	wait = func() {
 		s := g.w.newestState()
@@ -284,6 +288,30 @@ const lateFramesNs = front.IntakeAgeNs
 func (g *grouper) resume() {
 	g.app.reopen()
 	g.rollback, g.app.stopped = nil, false
+	if s := g.w.newestState(); s != nil && g.late != nil {
+		g.proposeLate(g.w.operator.anyone(s), g.late)
+	}
+}
+
+// proposeLate delivers a decision that an earlier leader has proposed for a request that has ended.
+// Raft forwards proposals, so they can be delayed for any time.
+func (g *grouper) proposeLate(p *process, decision *membership.GroupRollback) {
+	if p == nil {
+		return
+	}
+	g.w.count.hit("late rollback proposed")
+	p.input(func(int64) { _ = p.node.Group().Propose(membership.Header{}, decision) }) // or it is lost
+}
+
+// awaitUnsaved runs until a moment at which a recovery is likely to forget something: a set has
+// just become ready, or a member has just been rolled back.
+func (g *grouper) awaitUnsaved() {
+	event := "set ready: manual"
+	if g.rollbackDue = g.rnd.chance(0.5); g.rollbackDue {
+		event = "member rolled back"
+	}
+	before := g.w.count.counts[event]
+	g.w.runUntil(g.w.sched.nowNs+lateFramesNs+2*second, func() bool { return g.w.count.counts[event] > before })
 }
 
 func (g *grouper) clone(s *membership.State, of *capture) {
@@ -308,7 +336,7 @@ func (g *grouper) disturb(p *process, m core.PeerOut) bool {
 	if r := m.Msg.GroupReport; r != nil && r.Order.Step == groups.Release {
 		g.provoke(0.03)
 	}
-	return !g.w.inject.stopped && g.messages.disturb(p, g.rnd, m)
+	return !g.w.inject.stopped && (g.raceCut(p, m) || g.messages.disturb(p, g.rnd, m))
 }
 
 // provoke may cause a fault while a set is taken or a rollback runs.

@@ -20,6 +20,9 @@ type groupCheck struct {
 	undo     *capture // of the rollback that has been decided, until it has finished
 	clones   *capture
 
+	pending int                       // members that the rollback in progress has not finished
+	late    *membership.GroupRollback // a second decision for the last rollback of this cluster
+
 	promised []*membership.Set         // reported as taken, or ready when a recovery forgot them
 	refused  []string                  // names that were reported as not taken
 	deleted  map[membership.SetID]bool // their deletion was requested
@@ -31,11 +34,8 @@ const holdLimitNs = 200 * ms
 // afterStep follows the state of a process that has just had its turn, and checks its holds.
 func (g *grouper) afterStep(p *process, thorough bool) {
 	if s := p.node.State(); s.Groups.Group(theGroup) != nil && (s.ID() != g.cluster || s.Applied > g.applied) {
-		for _, set := range g.ready {
-			if s.Groups.Forgotten(set.ID) {
-				g.promised = append(g.promised, set)
-				g.w.count.hit("set forgotten by a recovery")
-			}
+		if s.ID() != g.cluster {
+			g.followRecovery(s)
 		}
 		g.cluster, g.applied, g.ready = s.ID(), s.Applied, s.Groups.Sets
 		g.followSets(s)
@@ -54,6 +54,40 @@ func (g *grouper) afterStep(p *process, thorough bool) {
 			g.w.fail("node %d has held the writes of volume %d for %d ms", p.index+1, o.Vol, heldNs/ms)
 		}
 	}
+}
+
+// followRecovery notes the sets that were ready, and that the recovered state lacks.
+func (g *grouper) followRecovery(s *membership.State) {
+	g.late = nil // no message of the previous cluster reaches this one
+	for _, set := range g.ready {
+		if s.Groups.Set(set.ID) == nil {
+			g.promised = append(g.promised, set)
+			g.w.count.hit("set forgotten by a recovery")
+		}
+	}
+}
+
+// owner returns the process that owns a member, or nil.
+func (g *grouper) owner(member int) *process {
+	if s := g.w.newestState(); s != nil && s.Volume(g.volumes[member]) != nil {
+		return g.w.ownerOf(s.Volume(g.volumes[member]).Data)
+	}
+	return nil
+}
+
+// backedUp takes a state that a disk has stored as a metadata backup.
+func (g *grouper) backedUp(s *membership.State) {
+	if c := g.undoIn(s); c != nil {
+		c.backedUp = true
+	}
+}
+
+// undoIn returns the undo set of the rollback that is in progress in a state, or nil.
+func (g *grouper) undoIn(s *membership.State) *capture {
+	if group := s.Groups.Group(theGroup); group != nil && group.Rollback != nil {
+		return g.captures[group.Rollback.Undo.ID]
+	}
+	return nil
 }
 
 // followSets notes which steps a set may show: it is cut after its row exists, and before it is
@@ -102,9 +136,15 @@ func (g *grouper) followRollback(s *membership.State) {
 		g.undo = g.newCapture(r.Undo)
 		g.undo.to, a.images = a.sent(), append(a.images, g.rollback.image)
 		g.w.history.rolledBack = true
+		g.pending = len(g.volumes)
+		g.late = &membership.GroupRollback{Set: r.Target, Version: s.Groups.Group(theGroup).Version - 1, Name: "late"}
 		g.provoke(0.6)
+	case r != nil && len(r.Pending) < g.pending:
+		g.pending = len(r.Pending)
+		g.memberRolledBack(g.undoIn(s))
 	case r != nil || g.undo == nil:
 	case s.Groups.Set(g.undo.set) != nil:
+		g.memberRolledBack(g.undo)
 		g.unread, g.undo, a.done = append(g.unread, g.undo), nil, a.sent()
 		g.w.count.hit("group rolled back")
 		a.reopen()
@@ -114,6 +154,13 @@ func (g *grouper) followRollback(s *membership.State) {
 		g.w.count.hit("rollback forgotten by a recovery")
 		a.reopen()
 	}
+}
+
+func (g *grouper) memberRolledBack(undo *capture) {
+	if g.w.shape.recovers && !undo.backedUp {
+		g.w.fail("G13: a member is rolled back, but no metadata backup has the decision")
+	}
+	g.w.count.hit("member rolled back")
 }
 
 // followClones checks that there are clones of all members or of none, and has them read.

@@ -39,6 +39,9 @@ func (w *world) recoveries() {
 	r.backUp()
 	w.runUntil(w.sched.nowNs+r.rnd.between(100, 1500)*ms, nil)
 	for again := true; again; again = r.founded < 4 && r.rnd.chance(0.35) {
+		if g := w.operator.grouper; g != nil && r.rnd.chance(0.7) {
+			g.awaitUnsaved()
+		}
 		r.disaster()
 		w.runUntil(w.sched.nowNs+r.rnd.between(1, 1500)*ms, nil)
 	}
