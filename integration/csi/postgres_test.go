@@ -25,7 +25,7 @@ import (
 
 var (
 	postgresSets = flag.Int("csi.postgres", 0, "restore PostgreSQL from this many group snapshots")
-	pauseSamples = flag.Int("csi.pauses", 200, "with -csi.postgres: group snapshots for each measurement of the pause")
+	pauseSamples = flag.Int("csi.pauses", 0, "measure the pause with this many group snapshots of each size")
 )
 
 // database is PostgreSQL on two mounted volumes. It has no TCP port.
@@ -156,6 +156,21 @@ func (d *database) progresses() (committed int) {
 	return committed
 }
 
+func otherNode(name string) string {
+	if name == "n1" {
+		return "n2"
+	}
+	return "n1"
+}
+
+// separateOwners has different nodes serve the tables and the log.
+func (d *database) separateOwners(s *site) {
+	s.healthy()
+	if owner := s.status(d.data.id).OwnerName; owner == s.status(d.log.id).OwnerName {
+		s.clade("handoff", "db-log", otherNode(owner))
+	}
+}
+
 // TestPostgreSQL restores a busy database whose log is on a second volume: make postgres.
 func TestPostgreSQL(t *testing.T) {
 	if *postgresSets == 0 {
@@ -165,7 +180,6 @@ func TestPostgreSQL(t *testing.T) {
 	d := newDatabase(s)
 	restoresWhileOwnersDie(s, d)
 	separateSnapshotsFail(s, d)
-	measurePauses(s, d)
 	survivesADisaster(s, d)
 }
 
@@ -176,14 +190,11 @@ func restoresWhileOwnersDie(s *site, d *database) {
 	usual := time.Since(began)
 	s.clade("group", "delete-snapshot", "db@timed", "--yes")
 	for i := range *postgresSets {
-		s.healthy()
-		if owner := s.status(d.data.id).OwnerName; owner == s.status(d.log.id).OwnerName {
-			s.clade("handoff", "db-log", map[bool]string{true: "n2", false: "n1"}[owner == "n1"])
-		}
+		d.separateOwners(s)
 		name, committed := fmt.Sprint("set", i), d.progresses()
 		victim := s.status([]*volume{d.data, d.log}[i%2].id).OwnerName
 		fault := []lab.Fault{lab.FaultKill, lab.FaultKillAll}[i/2%2]
-		asked := s.lab.DataDir(map[bool]string{true: "n2", false: "n1"}[victim == "n1"])
+		asked := s.lab.DataDir(otherNode(victim))
 		// The node dies at any point of the command.
 		killed, delay := make(chan error), time.Duration(random.Int64N(int64(usual)))
 		time.AfterFunc(delay, func() { killed <- s.lab.Do(fault, victim) })
@@ -220,14 +231,19 @@ func separateSnapshotsFail(s *site, d *database) {
 	s.clade("volume", "delete", "apart-data", "apart-log", "--yes")
 }
 
-// measurePauses reports for how long members have held writes, as their owners measure it.
-func measurePauses(s *site, d *database) {
-	var idle []string
-	defer func() { s.clade(append([]string{"volume", "delete", "--yes"}, idle...)...) }()
+// TestGroupPause reports for how long members have held writes, as their owners measure it. Two
+// members are under pgbench, and have different owners.
+func TestGroupPause(t *testing.T) {
+	if *pauseSamples == 0 {
+		t.Skip("a measurement for an idle machine: -csi.pauses 200")
+	}
+	s := newSite(t)
+	d := newDatabase(s)
+	d.separateOwners(s)
+	members := 2
 	for _, size := range []int{2, membership.MaxGroupVolumes} {
-		for 2+len(idle) < size {
-			name := fmt.Sprint("idle", len(idle))
-			idle = append(idle, name)
+		for ; members < size; members++ {
+			name := fmt.Sprint("idle", members)
 			s.clade("volume", "create", name, "--size", "16MiB", "--thin")
 			s.clade("group", "add", "db", name)
 		}
@@ -253,7 +269,7 @@ func survivesADisaster(prod *site, d *database) {
 	committed := d.progresses()
 	prod.clade("replication", "sync", "--group", "db")
 
-	prod.clade("peer", "set", "dr", "--mbps", "1")
+	prod.clade("peer", "set", "dr", "--mbps", "0.05") // the changes are small, and must take seconds
 	wait.Until(prod.t, "a transfer runs", func() bool {
 		link := prod.status(d.data.id).Replication
 		return link.Transfer != nil && link.Transfer.DoneBytes > 0
