@@ -39,7 +39,7 @@ remove() {
 }
 
 remove
-"$here/prepare.sh" "$cache"
+"$here/prepare.sh" "$cache" "$(printf '%s\n' "$@" | sed -n 's/^-test.run=//p')"
 trap remove EXIT
 rm -rf "$logs" && mkdir -p "$run/bin" "$logs"
 [ -e /dev/termination-log ] || touch "$run/no-termination-log"

@@ -1,8 +1,8 @@
 #!/bin/bash
-# prepare.sh CACHE downloads and builds what cluster.sh needs. Nothing is installed on the machine,
-# and each step runs again only when its inputs change.
+# prepare.sh CACHE [PATTERN] downloads and builds what the tests that match the pattern need. Nothing
+# is installed on the machine, and each step runs again only when its inputs change.
 set -euo pipefail
-cache=$1 here=$(cd "$(dirname "$0")" && pwd)
+cache=$1 pattern=${2:-.} here=$(cd "$(dirname "$0")" && pwd)
 package=$here/../../cmd/clade/package
 cd "$cache"
 
@@ -52,4 +52,5 @@ step debian containerd runc containernetworking-plugins busybox-static
 step tools "$(checksum "$here"/tools/{go.mod,attacher/*.go,agnhost/*.go})"
 step registrar github.com/kubernetes-csi/node-driver-registrar@v1.3.1-0.20261123145223-94d9281501c9
 step driver "$(checksum "$package"/{csi-image.sh,csi/Dockerfile})"
+[[ TestExternalSuite =~ $pattern ]] || exit 0 # the suite takes minutes to compile
 step suite "$(checksum "$here"/tools/{go.mod,suite/*.go})"
