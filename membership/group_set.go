@@ -282,7 +282,11 @@ func (p SetPins) Refusal(s *State, x *Set) error {
 		return fmt.Errorf("group snapshot %q is %w: its snapshot of volume %s is exported; unexport that first",
 			s.Groups.SetName(x), ErrInUse, v.Name)
 	}
-	return Clones{v}.Refusal(fmt.Sprintf("group snapshot %q", s.Groups.SetName(x)))
+	var clones Clones
+	for _, m := range x.Members {
+		clones = append(clones, ClonesOf(s.Volumes, m.Vol).Of(x.SnapshotID(m.Vol))...)
+	}
+	return clones.Refusal(fmt.Sprintf("group snapshot %q", s.Groups.SetName(x)))
 }
 
 // SetBegin adds the row of a set that is about to be taken. The leader proposes it.

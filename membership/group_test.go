@@ -143,7 +143,7 @@ func TestAGroupIsClonedWholeOrNotAtAll(t *testing.T) {
 			t.Errorf("clone %d has the origin %+v", i, o)
 		}
 	}
-	m.refuses(&SetDelete{Set: set}, ErrInUse, "clade volume flatten")
+	m.refuses(&SetDelete{Set: set}, ErrInUse, "flatten them") // it names all clones
 	m.refuses(&GroupDelete{Group: 1, Sets: true}, ErrInUse, "clade volume flatten")
 }
 

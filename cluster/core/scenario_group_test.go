@@ -173,6 +173,19 @@ func TestAFailedSetLeavesNothingBehind(t *testing.T) {
 	}
 }
 
+func TestARollbackDoesNotWaitForASiteThatIsOff(t *testing.T) {
+	l := newGroupLab(t)
+	set := l.take("a")
+	epoch := l.box(1).node.State().Volume(l.vols[0]).Data.Epoch
+	l.must(1, &membership.Handoff{Vol: l.vols[0], Epoch: epoch, Rest: true})
+	l.pass(second)
+	began := l.now
+	r := l.start(2, groups.Request{Op: groups.Rollback, Set: set.ID, Force: true})()
+	if !strings.Contains(r.Err, "clade site on") || l.now-began > second {
+		t.Errorf("after %d simulated ms: %+v", (l.now-began)/ms, r)
+	}
+}
+
 // TestAHoldEndsWithoutTheLeader, and the next leader aborts the set and takes another one.
 func TestAHoldEndsWithoutTheLeader(t *testing.T) {
 	l := newGroupLab(t)
@@ -431,7 +444,7 @@ func TestScheduledSetsGiveWayAsAWhole(t *testing.T) {
 	l.host.fillSlot(3, 0, 1600, 1)
 	l.pass(second)
 	l.stored(names[1:]...)
-	if log := l.reclaimed(); len(log) != 1 || !strings.Contains(log[0], names[0]) {
+	if log := l.reclaimed(); len(log) != 1 || !strings.Contains(log[0], "@"+names[0]) {
 		t.Errorf("the log says %q", log)
 	}
 }

@@ -84,6 +84,17 @@ func groupRefusals(s sites) {
 	expect("volume delete vm2-data --yes")
 	expect("events", "group snapshot vm1 a", "group rollback vm1@a", "group create vm1")
 
+	expect("volume rename vm1-logs data")
+	expect("group add vm1 data")
+	expect("group snapshot vm1 b")
+	expect("group clone vm1@b vm2", "vm2-vm1-os, vm2-vm1-data, vm2-data")
+	expect("group delete vm2 --yes")
+	expect("volume delete vm2-vm1-os vm2-vm1-data vm2-data --yes")
+	expect("group remove vm1 data")
+	expect("group rollback vm1@b --dry-run", "warning: Volume data", "clade group add vm1 data")
+	expect("group delete-snapshot vm1@b --yes")
+	expect("volume rename data vm1-logs")
+
 	expect("group add vm1 vm1-logs")
 	expect("group schedule vm1 --daily 1", "keeps 1 daily")
 	s.await("n1", "group snapshots vm1", "scheduled")

@@ -72,7 +72,7 @@ func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.
 		if err != nil {
 			return nil, err
 		}
-		v := membership.Create{Name: cloneName(m.Volume, source.Group, spec.Name), Slot: membership.Slot(slot),
+		v := membership.Create{Name: cloneName(m.Volume, source, spec.Name), Slot: membership.Slot(slot),
 			Thin: true, Nobody: spec.Access == api.AccessNobody, Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts,
 			Class: membership.NamedClass(spec.Class)}
 		if err := checkVolumeName(v.Name); err != nil {
@@ -84,10 +84,16 @@ func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.
 }
 
 // cloneName names the clone of a member. For a group vm1 that is cloned as vm2, the member vm1-os
-// becomes vm2-os, and the member data becomes vm2-data.
-func cloneName(member, group, newGroup string) string {
-	rest, prefixed := strings.CutPrefix(member, group)
-	if prefixed && group != "" && (rest == "" || strings.ContainsAny(rest[:1], "-_.")) {
+// becomes vm2-os, and the member data becomes vm2-data. If the group has both data and vm1-data,
+// all members keep their full names, because those two clones would otherwise share a name.
+func cloneName(member string, source *api.GroupSnapshot, newGroup string) string {
+	ambiguous := slices.ContainsFunc(source.Members, func(short api.GroupMember) bool {
+		return slices.ContainsFunc(source.Members, func(long api.GroupMember) bool {
+			return long.Volume == source.Group+"-"+short.Volume
+		})
+	})
+	rest, prefixed := strings.CutPrefix(member, source.Group)
+	if prefixed && !ambiguous && source.Group != "" && (rest == "" || strings.ContainsAny(rest[:1], "-_.")) {
 		return newGroup + rest
 	}
 	return newGroup + "-" + member

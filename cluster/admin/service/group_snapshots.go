@@ -218,6 +218,13 @@ func (s Groups) Rollback(ctx context.Context, name string, opt api.RollbackOptio
 				return nil, err
 			}
 		}
+		for _, m := range x.Members {
+			if v := x.state.Volume(m.Vol); v != nil && !m.Lost && !slices.Contains(g.Volumes, m.Vol) {
+				result.Warnings = append(result.Warnings, fmt.Sprintf("Volume %s is in this group snapshot, but has "+
+					"left the group, and is not rolled back. To include it: %s",
+					v.Name, refusal.Command("group", "add", g.Name, v.Name)))
+			}
+		}
 	}
 	result.Effects = []string{
 		fmt.Sprintf("The volumes %s return to group snapshot %s.", strings.Join(members, ", "), x.described()),

@@ -134,6 +134,14 @@ func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Re
 	}
 }
 
+// title names what is deleted when a snapshot expires.
+func (g *Member) title(s *blockmap.Snapshot) string {
+	if set := g.state().SetWith(g.v.ID, s.ID); set != nil {
+		return fmt.Sprintf("group snapshot %q", g.state().SetName(set))
+	}
+	return fmt.Sprintf("snapshot %q", s.Name)
+}
+
 // expire deletes the whole set if a snapshot is a member of one (G11), and reports whether it is.
 func (g *Member) expire(s *blockmap.Snapshot) bool {
 	set := g.state().SetWith(g.v.ID, s.ID)

@@ -98,7 +98,8 @@ func (v *Volume) Relieve(fr *Front, log func(string)) {
 	case h.Kind == wire.HoldFlatten:
 		v.Map.Flatten.giveWay("the volume is running out of space", log)
 	default:
-		log(fmt.Sprintf("deleting scheduled snapshot %q: the volume is running out of space", h.Oldest))
+		log(fmt.Sprintf("deleting scheduled %s: the volume is running out of space",
+			v.Map.Member.title(&h.snapshots[0])))
 		v.Map.expire(&h.snapshots[0])
 	}
 }
@@ -193,8 +194,8 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 		}
 	case wire.HoldScheduled:
 		if freed, known := m.freedBy(fr, h.snapshots); known && gains(freed) {
-			log(fmt.Sprintf("deleting scheduled snapshot %q: volume %s is running out of space",
-				h.Oldest, need.Address))
+			log(fmt.Sprintf("deleting scheduled %s: volume %s is running out of space",
+				m.Member.title(&h.snapshots[0]), need.Address))
 			r.beginGiving()
 			m.expire(&h.snapshots[0])
 		}

@@ -67,7 +67,7 @@ func (r *rollback) check() {
 		r.end(nil, nil)
 	case silent == nil:
 		r.enter(0, r.decide)
-	case r.impatient():
+	case r.impatient(), r.c.now.State.Volume(silent.vol).Resting():
 		r.end(nil, r.notReady(silent))
 	}
 }

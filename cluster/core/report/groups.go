@@ -35,7 +35,10 @@ func addGroups(w *View, out *Status) {
 			continue
 		}
 		g.SnapshotCount++
-		g.NewestSnapshotMs, g.NewestPauseUs = x.TimeMs, x.PauseUs
+		g.NewestSnapshotMs = x.TimeMs
+		if x.Kind != membership.SetUndo { // a rollback measures no pause
+			g.NewestPauseUs = x.PauseUs
+		}
 		if !x.Complete() {
 			g.IncompleteCount++
 		}

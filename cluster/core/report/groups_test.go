@@ -22,6 +22,15 @@ func TestAGroupIsAsHealthyAsItsWorstMember(t *testing.T) {
 	}
 }
 
+func TestARollbackDoesNotResetThePause(t *testing.T) {
+	state, out := &membership.State{}, &Status{}
+	state.Groups.All = []*membership.Group{{ID: 1}}
+	state.Groups.Sets = []*membership.Set{{Group: 1, PauseUs: 700}, {Group: 1, Kind: membership.SetUndo}}
+	if addGroups(&View{State: state}, out); out.Groups[0].NewestPauseUs != 700 {
+		t.Errorf("%+v", out.Groups[0])
+	}
+}
+
 func TestGroupProblems(t *testing.T) {
 	const minute, noonMs = 60_000, 20_000*24*3600_000 + 12*3600_000
 	hourly := membership.SetSchedule{Hourly: 24}
