@@ -187,7 +187,9 @@ type capture struct {
 	sound  bool
 	void   bool // it must not become ready
 
-	backedUp bool // of an undo set: a metadata backup has the decision to roll back
+	released [membersMax]bool // the order has been sent
+	expired  bool             // a hold had ended before that
+	backedUp bool             // of an undo set: a metadata backup has the decision to roll back
 }
 
 // inspect reads the members of a capture that are still unknown, and judges it when it has all. A

@@ -333,6 +333,9 @@ func (g *grouper) disturb(p *process, m core.PeerOut) bool {
 		return false
 	}
 	g.messages.check(p, m)
+	if o := m.Msg.GroupOrder; o != nil && o.Step == groups.Release {
+		g.releasing(o)
+	}
 	if r := m.Msg.GroupReport; r != nil && r.Order.Step == groups.Release {
 		g.provoke(0.03)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/cluster/core"
+	"clade/cluster/core/groups"
 	"clade/membership"
 	"clade/raid/blockmap"
 )
@@ -75,6 +76,17 @@ func (g *grouper) owner(member int) *process {
 	return nil
 }
 
+// releasing notes whether a member's hold has ended before its release is first sent.
+func (g *grouper) releasing(o *groups.Order) {
+	c, member := g.captures[o.Set], slices.Index(g.volumes, o.Vol)
+	if c == nil || c.released[member] {
+		return
+	}
+	p := g.owner(member)
+	c.released[member] = true
+	c.expired = c.expired || p != nil && p.recipient(o) != nil && !p.holdsFor(o)
+}
+
 // backedUp takes a state that a disk has stored as a metadata backup.
 func (g *grouper) backedUp(s *membership.State) {
 	if c := g.undoIn(s); c != nil {
@@ -106,6 +118,9 @@ func (g *grouper) followSets(s *membership.State) {
 		if s.Groups.Begun(set.ID) != nil {
 			c.void = c.void || g.messages.moved(s, set)
 		} else if c != nil && c.to < 0 {
+			if c.expired {
+				g.w.fail("G3: set %s is ready although a hold had ended before its release", set.Name)
+			}
 			if c.void {
 				g.w.fail("G4: set %s is ready although a member has changed its owner since the cut", set.Name)
 			}

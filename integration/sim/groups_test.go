@@ -2,29 +2,31 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
 
 // TestGroupSeeds takes, clones and rolls back the sets of a group while owners and leaders fail,
-// disks fill up and the cluster is recovered.
+// disks fill up and the cluster is recovered. Any change of the protocol changes what a seed does,
+// so the test continues until each of these events has occurred.
 func TestGroupSeeds(t *testing.T) {
-	var total totals
-	for _, c := range []struct {
-		seed    uint64
-		recover bool
-	}{{5, false}, {6, false}, {7, false}, {8, false}, {9, false}, {36, false}, {1, true}, {2, true}} {
-		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {
-			r := runSeed(t, c.seed, modes{group: true, recover: c.recover}.apply(options{}))
-			total.add(r)
+	runUntilSeen(t, modes{group: true}, 6, "set ready: manual", "set ready: scheduled", "group rolled back",
+		"late rollback proposed", "group cloned", "consistent state read", "disks full")
+	runUntilSeen(t, modes{group: true, recover: true}, 2, "founded anew", "member rolled back")
+}
+
+func runUntilSeen(t *testing.T, m modes, minSeeds uint64, events ...string) {
+	const maxSeeds = 60
+	for seed := uint64(1); seed <= minSeeds || len(events) > 0; seed++ {
+		if seed > maxSeeds {
+			t.Fatalf("%d seeds never have: %q", maxSeeds, events)
+		}
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r := runSeed(t, seed, m.apply(options{}))
+			events = slices.DeleteFunc(events, func(event string) bool { return r.faults.counts[event] > 0 })
 			printRun(t, r)
 		})
-	}
-	for _, what := range []string{"set ready: manual", "set ready: scheduled", "group rolled back", "group cloned",
-		"consistent state read", "disks full", "founded anew"} {
-		if total.faults[what] == 0 {
-			t.Errorf("these seeds never have: %s", what)
-		}
 	}
 }
 
