@@ -32,7 +32,8 @@ compile() {
 	CGO_ENABLED=0 go "$1" -C "$2" -trimpath -buildvcs=false -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' "${@:3}"
 }
 
-module() { go -C "$here/tools" mod download -json "$1" | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p'; }
+# module downloads a Go module, and prints its directory.
+module() { go -C "$here/tools" mod download "$1" && go -C "$here/tools" list -m -f '{{.Dir}}' "$1"; }
 
 tools() {
 	compile build "$here/tools" -o "$PWD/" tool ./attacher ./agnhost
