@@ -185,7 +185,7 @@ func (g *grouper) change(s *membership.State) {
 		g.delete(s, target.set)
 	case mayRollBack && (x < 5 || g.rollbackDue):
 		g.rollBack(target)
-	case target != nil && x < 6 && !g.cloned && !g.w.shape.recovers:
+	case target != nil && (x < 6 || x > 16) && !g.cloned && !g.w.shape.recovers:
 		g.clone(s, target)
 	case x == 6:
 		keep := membership.SetSchedule{Hourly: uint16(g.rnd.IntN(3)), Wait: g.rnd.chance(0.3)}
@@ -321,7 +321,7 @@ func (g *grouper) clone(s *membership.State, of *capture) {
 		c.Clones = append(c.Clones, membership.MemberClone{Parent: vol,
 			Volume: membership.Create{Slot: slot, Name: fmt.Sprint("c", slot)}})
 	}
-	if g.cloned = g.rnd.chance(0.7); !g.cloned { // the last clone cannot be created
+	if g.cloned = g.rnd.chance(0.4); !g.cloned { // the last clone cannot be created
 		c.Clones[len(c.Clones)-1].Volume.Name = "v0"
 	}
 	g.ask(s, "clone "+of.name, proposal("group_clone", c), nil)
