@@ -36,6 +36,7 @@ type application struct {
 	hurried bool // a set is being taken, so the hosts do not wait between requests
 	stopped bool // no host writes
 	writing int  // writes in progress
+	race    cutRace
 }
 
 func newApplication(w *world) *application {
@@ -126,7 +127,7 @@ func (a *application) read() {
 		closedFor = g.undoIn(p.node.State())
 	}
 	a.request(1, member, op, func() {
-		if closedFor != nil && closedFor == g.undo {
+		if closedFor != nil && closedFor == g.decided.undo {
 			a.w.fail("G13: slot %d is read before all members have been rolled back", member)
 		}
 		value := valueAt(op.Data, op.LBA)

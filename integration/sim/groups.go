@@ -59,7 +59,6 @@ type grouper struct {
 	takenFull bool // a set was requested then
 
 	messages groupMessages
-	race     cutRace
 	groupCheck
 }
 
@@ -288,8 +287,8 @@ const lateFramesNs = front.IntakeAgeNs
 func (g *grouper) resume() {
 	g.app.reopen()
 	g.rollback, g.app.stopped = nil, false
-	if s := g.w.newestState(); s != nil && g.late != nil {
-		g.proposeLate(g.w.operator.anyone(s), g.late)
+	if s := g.w.newestState(); s != nil && g.decided.late != nil {
+		g.proposeLate(g.w.operator.anyone(s), g.decided.late)
 	}
 }
 

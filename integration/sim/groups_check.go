@@ -18,15 +18,19 @@ type groupCheck struct {
 
 	captures map[membership.SetID]*capture // all sets that were ever begun; only for lookups
 	unread   []*capture
-	undo     *capture // of the rollback that has been decided, until it has finished
 	clones   *capture
-
-	pending int                       // members that the rollback in progress has not finished
-	late    *membership.GroupRollback // a second decision for the last rollback of this cluster
+	decided  decidedRollback
 
 	promised []*membership.Set         // reported as taken, or ready when a recovery forgot them
 	refused  []string                  // names that were reported as not taken
 	deleted  map[membership.SetID]bool // their deletion was requested
+}
+
+// decidedRollback is the last rollback that Raft has decided.
+type decidedRollback struct {
+	undo    *capture                  // nil: it has finished
+	pending int                       // members that have not been rolled back
+	late    *membership.GroupRollback // a second decision for the same request
 }
 
 // holdLimitNs is the longest pause that the manual promises.
@@ -59,7 +63,7 @@ func (g *grouper) afterStep(p *process, thorough bool) {
 
 // followRecovery notes the sets that were ready, and that the recovered state lacks.
 func (g *grouper) followRecovery(s *membership.State) {
-	g.late = nil // no message of the previous cluster reaches this one
+	g.decided.late = nil // no message of the previous cluster reaches this one
 	for _, set := range g.ready {
 		if s.Groups.Set(set.ID) == nil {
 			g.promised = append(g.promised, set)
@@ -148,23 +152,24 @@ func (g *grouper) followRollback(s *membership.State) {
 		if g.rollback == nil || g.rollback.set != r.Target {
 			g.w.fail("the group is rolled back although no request for that is open")
 		}
-		g.undo = g.newCapture(r.Undo)
-		g.undo.to, a.images = a.sent(), append(a.images, g.rollback.image)
+		g.decided.undo = g.newCapture(r.Undo)
+		g.decided.undo.to, a.images = a.sent(), append(a.images, g.rollback.image)
 		g.w.history.rolledBack = true
-		g.pending = len(g.volumes)
-		g.late = &membership.GroupRollback{Set: r.Target, Version: s.Groups.Group(theGroup).Version - 1, Name: "late"}
+		g.decided.pending = len(g.volumes)
+		g.decided.late = &membership.GroupRollback{Set: r.Target, Version: s.Groups.Group(theGroup).Version - 1,
+			Name: "late"}
 		g.provoke(0.6)
-	case r != nil && len(r.Pending) < g.pending:
-		g.pending = len(r.Pending)
+	case r != nil && len(r.Pending) < g.decided.pending:
+		g.decided.pending = len(r.Pending)
 		g.memberRolledBack(g.undoIn(s))
-	case r != nil || g.undo == nil:
-	case s.Groups.Set(g.undo.set) != nil:
-		g.memberRolledBack(g.undo)
-		g.unread, g.undo, a.done = append(g.unread, g.undo), nil, a.sent()
+	case r != nil || g.decided.undo == nil:
+	case s.Groups.Set(g.decided.undo.set) != nil:
+		g.memberRolledBack(g.decided.undo)
+		g.unread, g.decided.undo, a.done = append(g.unread, g.decided.undo), nil, a.sent()
 		g.w.count.hit("group rolled back")
 		a.reopen()
 	default: // no member may have been rolled back
-		g.undo, a.images = nil, append(a.images, a.images[a.done])
+		g.decided.undo, a.images = nil, append(a.images, a.images[a.done])
 		a.done = a.sent()
 		g.w.count.hit("rollback forgotten by a recovery")
 		a.reopen()

@@ -23,7 +23,7 @@ const raceBlocks = 200
 
 // raceCut may take over the delivery of a message, and reports whether it has.
 func (g *grouper) raceCut(from *process, m core.PeerOut) bool {
-	r, o := &g.race, m.Msg.GroupOrder
+	r, o := &g.app.race, m.Msg.GroupOrder
 	if report := m.Msg.GroupReport; report != nil && report.Order == r.order {
 		r.order = groups.Order{}
 		return true
