@@ -18,7 +18,7 @@ func twoVolumes(name, data, log, script string) string {
 }
 
 // logFirst appends each number to the log, and then to the data. Both are durable before the next.
-const logFirst = `for i in $(seq 1000000); do for f in /log/n /data/n; do echo $i >>$f; fsync $f; done; echo $i; done`
+const logFirst = `for i in $(seq 1000000); do for f in /log/n /data/n; do echo $i >>$f; sync $f; done; echo $i; done`
 
 func TestGroupSnapshot(t *testing.T) {
 	c := newCluster(t)
