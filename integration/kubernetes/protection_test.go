@@ -90,7 +90,9 @@ func TestClaimReturnsFromItsReplica(t *testing.T) {
 	c := newCluster(t)
 	dr := c.startSite()
 	c.Cleanup(func() { // the reclaim policy of a promoted claim is Retain
-		c.sh("k delete pods,pvc --all; kubectl delete pv --all; kubectl delete storageclass replicated")
+		c.sh("k delete pods,pvc --all")
+		c.await(`[ -z "$(kubectl get volumeattachments -o name)" ]`) // a detach needs the PV and the driver
+		c.sh("kubectl delete pv --all; kubectl delete storageclass replicated")
 	})
 	c.create(`{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: replicated}, provisioner: csi.clade,
   parameters: {replicateTo: dr, className: replicated}}`,
