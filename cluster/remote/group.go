@@ -251,19 +251,21 @@ func (x Groups) Set(ctx context.Context, id membership.GroupID, change api.Repli
 	return g.editLinks(ctx, apply)
 }
 
-// Points lists the recovery points that all members have received, from the oldest to the newest.
-func (x Groups) Points(ctx context.Context, id membership.GroupID) (points []api.GroupSnapshot, _ error) {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return nil, err
+// Points lists the recovery points that are complete, from the oldest to the newest. Those of a
+// group that is not a replica are from its time as one.
+func (x Groups) Points(ctx context.Context, id membership.GroupID, replica bool) (points []api.GroupSnapshot, _ error) {
+	st, err := x.s.local.State(ctx)
+	if err != nil || st.Groups.Group(id) == nil {
+		return nil, cmp.Or(err, errNoGroup)
 	}
+	g := x.s.group(ctx, st, &report.Status{}, st.Groups.Group(id))
 	sets, err := g.Sets()
 	if errors.Is(err, replication.ErrMembers) { // without all replicas, no point is complete
 		return nil, nil
 	}
 	for _, members := range slices.Backward(sets) {
 		first := members[0]
-		if g.st.Groups.Set(membership.SetOf(first.ID)) != nil { // a group snapshot of this cluster
+		if listed := st.Groups.Set(membership.SetOf(first.ID)) != nil; listed || !replica && !first.History {
 			continue
 		}
 		point := api.GroupSnapshot{ID: api.GroupByID(uint64(id)) + "@" + first.Name, Name: first.Name,

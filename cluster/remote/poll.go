@@ -196,7 +196,8 @@ func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 			info.View, l.mine, l.mineAt = &v, v, time.Now()
 		}
 		if err == nil && v.Role == replication.Standalone {
-			l.viewErr = refusal.New(refusal.Command("replication", "stop", info.Volume),
+			group := cmp.Or(info.Group, &groupOffer{}).Name
+			l.viewErr = refusal.New(replication.CommandLine("stop", info.Volume, group),
 				"the cluster metadata contains a link that the volume has left")
 		}
 		if l.pulling != nil {

@@ -139,11 +139,12 @@ func (x *verification) call(ctx context.Context, q *verifyRequest) (*hashed, err
 // reject returns the error for a range that is not the same on both sides.
 func (x *verification) reject(ctx context.Context, at uint64, mine, theirs *hashed) error {
 	replica, primary := mine, theirs
-	resync := refusal.Command("replication", "resync", infoOf(x.st, x.row).Volume)
+	info := infoOf(x.st, x.row)
+	resync := replication.CommandLine("resync", info.Volume, cmp.Or(info.Group, &groupOffer{}).Name)
 	if !x.replica {
 		replica, primary = theirs, mine
 		resync = fmt.Sprintf("on %s: %s", x.st.Replication.Peer(x.row.Peer).Name,
-			refusal.Command("replication", "resync", cmp.Or(x.row.PeerVolume, "VOLUME")))
+			replication.CommandLine("resync", cmp.Or(x.row.PeerVolume, "VOLUME"), x.row.Group.PeerName))
 	}
 	if primary.Lost {
 		return refusal.New("see clade volume scrub there, and restore that data from a clone of the replica",

@@ -56,8 +56,10 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("dr", "group snapshots vm1", "vm1@point-")
 	point := s.newestPoint("dr", "vm1")
 	s.expect("dr", "snapshot delete data@"+point+" --yes", "recovery point", "[exit")
-	s.expect("dr", "group delete-snapshot vm1@"+point+" --yes", `"vm1@point-`, "can only be cloned or promoted",
-		"[exit")
+	s.expect("dr", "group delete-snapshot vm1@"+point+" --yes", "lower the retention", "[exit 8]")
+	for _, command := range []string{"group rollback vm1@", "snapshot rollback data@"} {
+		s.expect("dr", command+point+" --yes", "clade replication promote --group vm1 --force --at", "[exit 4]")
+	}
 	s.expect("dr", "volume create drill-data --size 4MiB --thin")
 	s.expect("dr", "group clone vm1@"+point+" drill", "drill-data", "[exit 5]")
 	s.expect("dr", "volume show drill-os", "no volume", "[exit")
@@ -67,6 +69,7 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.both("dr", "replication promote --group vm1 --force --at x", "clade group snapshots vm1", "[exit 6]")
 	s.both("dr", "replication promote --group vm1 --force --at "+point, "the data of recovery point point-",
 		"clade replication resync --group vm1")
+	s.expectUsableHistory(point)
 	s.await("prod", "status", "split brain")
 	s.expect("prod", "replication resync --peer dr", "vm1: Group vm1 is now a replica", "alone: e7.3 is skipped")
 	s.await("dr", "replication sync --group vm1", "has arrived")
@@ -76,9 +79,27 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("prod", "replication stop --group vm1", "no longer replicated")
 	s.await("dr", "status", "clade replication promote --group vm1 --force")
 	s.both("dr", "replication promote --group vm1 --force", "Group vm1 is primary")
+	s.expect("dr", "volume delete test-os later-os later-data --yes")
+	s.both("dr", "group delete-snapshot vm1@"+point+" --yes", "test-data", "[exit 8]")
+	s.expect("dr", "volume delete test-data --yes")
+	s.await("dr", "group delete-snapshot vm1@"+point+" --yes", "is deleted")
+	s.expect("dr", "snapshot keep data@"+point, "[exit 6]")
+	s.expect("prod", "group snapshots vm1", "vm1@diverged-")
 	s.expect("dr", "group delete vm1 --yes")
 	s.wait("dr", "HEALTHY")
 	s.wait("prod", "HEALTHY")
+}
+
+// expectUsableHistory uses a recovery point of the promoted group vm1 on dr.
+func (s sites) expectUsableHistory(point string) {
+	s.expect("dr", "group clone vm1@"+point+" later", "later-os", "later-data")
+	s.expect("dr", "snapshot keep data@"+point, "on all members")
+	s.expect("dr", "snapshot delete os@"+point+" --yes", "clade group delete-snapshot vm1@", "[exit 8]")
+	for _, command := range []string{"group rollback vm1@", "snapshot rollback data@"} {
+		s.expect("dr", command+point+" --yes", "clade replication demote --group vm1", "[exit")
+	}
+	s.expect("dr", "replication demote --group vm1")
+	s.expect("dr", "replication promote --group vm1 --force --at "+point, "Group vm1 is primary")
 }
 
 func TestAVolumeJoinsAReplicatedGroup(t *testing.T) {

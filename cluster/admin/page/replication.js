@@ -136,7 +136,7 @@ export function replicationCard(v) {
       action("Stop", () => stop(v), "plain danger"),
     ],
     facts([
-      ["Role", [r.role, r.group && quiet(` with group ${r.group}`)]],
+      ["Role", [r.role, r.group && quiet(` with group ${r.group}`), r.membership && quiet(` (${r.membership})`)]],
       [isReplica(v) ? "Source" : "Replica", farSide(r)],
       ["Lag", [lagText(r), quiet(` alert at ${period(r.alert_seconds)}`)], lags(r) && "bad"],
       ["Interval", period(r.interval_seconds)],

@@ -3,21 +3,43 @@ package service
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
+	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/core/report"
 	"clade/membership"
 )
 
 // A replica's recovery points have no rows in the cluster metadata, so the members' owners are
 // asked for them. Operators can list, clone and promote them like group snapshots.
 
-// recoveryPoints lists the complete recovery points of a replica. g may be nil.
+// historyWait is how long a list waits for the owners of a group that is not replicated.
+const historyWait = 3 * time.Second
+
+// recoveryPoints lists the complete recovery points of a group that is or was a replica. g may be
+// nil. Unless it is a replica, an unserved member must not hide its group snapshots.
 func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSnapshot, error) {
-	if g == nil || g.Replication == nil || g.Replication.Role != api.RoleReplica {
+	if g == nil || s.service.Replication == nil {
 		return nil, nil
 	}
-	return s.service.Replication.Groups.groups.Points(ctx, membership.GroupID(g.ID))
+	groups, id := s.service.Replication.Groups.groups, membership.GroupID(g.ID)
+	if g.Replication != nil && g.Replication.Role == api.RoleReplica {
+		return groups.Points(ctx, id, true)
+	}
+	st, err := s.cluster.status(ctx)
+	unserved := func(v *report.VolumeStatus) bool { return v == nil || !v.Served() }
+	if err != nil || slices.ContainsFunc(membersOf(st, g), unserved) {
+		return nil, err
+	}
+	if g.Replication != nil {
+		return groups.Points(ctx, id, false)
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyWait)
+	defer cancel()
+	points, _ := groups.Points(ctx, id, false)
+	return points, nil
 }
 
 // findPoint returns the recovery point GROUP@NAME, or else notFound.

@@ -27,7 +27,7 @@ type GroupReplicator interface {
 	Resync(ctx context.Context, id membership.GroupID, opt api.DemoteOptions, despiteHosts bool) (
 		kept string, warnings []string, err error)
 	// Points lists the recovery points that all members have, oldest first.
-	Points(ctx context.Context, id membership.GroupID) ([]api.GroupSnapshot, error)
+	Points(ctx context.Context, id membership.GroupID, replica bool) ([]api.GroupSnapshot, error)
 }
 
 // GroupReplication executes the requests about replicated groups.

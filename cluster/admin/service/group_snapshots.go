@@ -66,9 +66,6 @@ func (s Groups) findSet(ctx context.Context, read func(context.Context) (*Status
 			return nil, foundSet{}, err
 		}
 		x, next = state.Groups.SetNamed(membership.GroupID(g.ID), rest), next+" "+refusal.Quote(g.Name)
-		if g.Replication != nil && g.Replication.Role == api.RoleReplica {
-			next = "a replica's recovery points can only be cloned or promoted; " + next
-		}
 		name = g.Name + "@" + rest // the caller may have given the group's id
 	case qualified:
 		x = state.Groups.SetNamed(0, rest)
@@ -186,6 +183,9 @@ func (s Groups) takeRequest(ctx context.Context, spec api.GroupSnapshotSpec) (*g
 // DeleteSnapshot deletes a group snapshot with all of its members.
 func (s Groups) DeleteSnapshot(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
 	_, x, err := s.findSet(ctx, s.cluster.latest, name)
+	if rejectedAs(err, refusal.NotFound) {
+		return s.deletePoint(ctx, name, opt, err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -202,6 +202,9 @@ func (s Groups) DeleteSnapshot(ctx context.Context, name string, opt api.ActionO
 // another group snapshot.
 func (s Groups) Rollback(ctx context.Context, name string, opt api.RollbackOptions) (*api.Result, error) {
 	st, x, err := s.findSet(ctx, s.cluster.latest, name)
+	if rejectedAs(err, refusal.NotFound) {
+		return nil, s.refusePointRollback(ctx, name, err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -87,8 +86,7 @@ func (s GroupReplication) Promote(ctx context.Context, group string, opt api.Pro
 	x := g.Replication
 	switch primary := allHave(api.RolePrimary, members); {
 	case primary && opt.At != "":
-		return nil, fail(api.CodeConflict, "see "+refusal.Command("group", "snapshots", g.Name),
-			"group %s is already primary", g.Name)
+		return nil, fail(api.CodeConflict, returnTo(x, opt.At), "group %s is already primary", g.Name)
 	case primary:
 		return unchanged(opt.DryRun, x), nil
 	}

@@ -115,6 +115,14 @@ func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt a
 	if err != nil {
 		return nil, err
 	}
+	if err := NewGroups(s).checkDeletesNoPoint(ctx, st, v, x); err != nil {
+		return nil, err
+	}
+	return deleteSnapshot(ctx, s.cluster, st, v, x, opt)
+}
+
+func deleteSnapshot(ctx context.Context, cluster gateway, st *Status, v *report.VolumeStatus, x *wire.Snapshot,
+	opt api.ActionOptions) (*api.Result, error) {
 	if err := CheckNoClones(fmt.Sprintf("snapshot %q", x.Name), x.Clones); err != nil {
 		return nil, err
 	}
@@ -127,20 +135,23 @@ func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt a
 		fmt.Sprintf("Snapshot %s@%s of %s is permanently deleted.", v.Name, x.Name, createdText(x)),
 		"The volume and its other snapshots are not affected.")
 	q := wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: x.Name, ID: x.ID}
-	_, err = s.cluster.act(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q}, result)
+	_, err := cluster.act(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q}, result)
 	return result, err
 }
 
 // Rollback returns a volume to a snapshot. The previous contents become another snapshot.
 func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.RollbackOptions) (*api.Result, error) {
-	_, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+	st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err != nil {
 		return nil, err
 	}
 	if v.IsReplica() {
 		return nil, fail(api.CodeConflict, "to use this snapshot in a failover: "+
-			refusal.Command("replication", "promote", v.Address, "--force", "--at", x.Name),
+			report.LinkCommand(v.Replication, "promote", "--force", "--at", x.Name),
 			"volume %s is a replica, which only replication may change", v.Address)
+	}
+	if err := NewGroups(s).checkRestoresNoPoint(ctx, st, v, x); err != nil {
+		return nil, err
 	}
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("Volume %s (%s) returns to snapshot %s of %s.", v.Name, v.Address, x.Name, createdText(x)),

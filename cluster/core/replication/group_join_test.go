@@ -3,6 +3,7 @@ package replication
 import (
 	"errors"
 	"slices"
+	"testing"
 )
 
 // late is the member that some histories add while the group is replicated: the largest one.
@@ -121,4 +122,21 @@ func tellOfJoin(story func(g *groupWorld, prod, dr *site)) (why string) {
 		g.sites[0].replicate()
 		story(g, g.sites[0], g.sites[1])
 	})
+}
+
+func TestAnAddedMemberKeepsTheSameSetsForAMonth(t *testing.T) {
+	if why := tellOfJoin(func(g *groupWorld, prod, dr *site) {
+		g.addLate()
+		for range 30 {
+			g.tick(dayMs)
+			prod.replicate()
+		}
+		sets, _ := dr.do().Sets()
+		for i, s := range dr.sides {
+			expect(len(s.seen.Snapshots) == len(sets) && len(sets) <= 5, "a replica keeps other points than the sets")
+			expect(len(prod.sides[i].seen.Snapshots) == 1, "points pile up on the primary")
+		}
+	}); why != "" {
+		t.Error(why)
+	}
 }

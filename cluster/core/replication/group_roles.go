@@ -13,7 +13,7 @@ var (
 	// ErrMixed says that members have different roles, and no unfinished command explains that.
 	ErrMixed = errors.New("only some of the group's volumes are replicas")
 	// ErrNoSet says that the set which an operator has named does not exist on all members.
-	ErrNoSet = errors.New("the group has no complete recovery point or snapshot of that name")
+	ErrNoSet = errors.New("the group has no complete recovery point of that name")
 
 	errNoCompleteSet = errors.New("no recovery point has arrived for all of the group's volumes yet, " +
 		"so there is nothing to promote")

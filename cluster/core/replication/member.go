@@ -175,6 +175,8 @@ type Listed struct {
 	Bytes    uint64 `json:"bytes"`
 	Received bool   `json:"received,omitempty"`
 	ArrivedS uint32 `json:"arrived_s,omitempty"`
+	// History says that it was received, or has been kept from a demotion or a resync.
+	History bool `json:"history,omitempty"`
 }
 
 // promotable reports whether a snapshot can be part of a consistent set. A temporary one that the
@@ -188,7 +190,8 @@ func (c *Call) list() error {
 	for _, s := range slices.Backward(c.has.Snapshots) {
 		if promotable(c.has, &s) && (c.Set == none || ID(s.ID).Set() == c.Set) {
 			c.reply.Listed = append(c.reply.Listed, Listed{ID: s.ID, Name: s.Name, TimeMs: s.TimeMs, Bytes: s.Size,
-				Received: s.Flags&blockmap.Received != 0, ArrivedS: s.ArrivedS})
+				Received: s.Flags&blockmap.Received != 0, ArrivedS: s.ArrivedS,
+				History: s.ArrivedS != 0 || s.Flags&(blockmap.Marked|blockmap.Temporary) == blockmap.Marked})
 		}
 	}
 	return nil

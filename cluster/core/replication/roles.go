@@ -252,7 +252,7 @@ func (c *Call) promote() error {
 	c.edit.Restore = at.ID != l.Current || c.has.Copying.Unfinished() && !rule.Off("REPL_TORN")
 	// A demoted volume's final point may be the only copy of its last writes.
 	if s := find(c.has, l.Current); s != nil && s != at && s.Flags&blockmap.Temporary != 0 {
-		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen}
+		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen, Flags: s.Flags & blockmap.Marked}
 	}
 	if c.Group == none {
 		l.Group.Chosen = none

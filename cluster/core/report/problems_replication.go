@@ -55,8 +55,11 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 		p = s.add(key, r.Next, "%s is no longer replicated: %s", v.Title(), r.Message).
 			among("volumes are no longer replicated", v.Address)
 	case r.State == api.ReplicationStopped:
-		p = s.add(key, "to use it: "+LinkCommand(r, "promote", "--force")+
-			"; otherwise: "+replication.DiscardLine(v.Address, r.Group),
+		next := "to use it: " + LinkCommand(r, "promote", "--force") + "; otherwise: "
+		if r.Empty && r.Points == 0 {
+			next = "it has no recovery point, so delete it: "
+		}
+		p = s.add(key, next+replication.DiscardLine(v.Address, r.Group),
 			"replica %s is no longer updated: %s", v.Title(), cmp.Or(r.Message, "replication was stopped")).
 			among("replicas are no longer updated", v.Address)
 	case r.State == api.ReplicationNeedsResync:

@@ -173,9 +173,15 @@ A group is promoted at a recovery point that all of its members have received.`,
 
 // afterPromotion says what is left to do for the volumes of a site, given their previous status.
 func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (next []string) {
-	var closed, damaged []string
+	var closed, damaged, unlinked []string
 	diverge := false
 	for _, v := range volumes {
+		if v.Replication.Membership != "" { // the group's line says whether it was promoted
+			continue
+		}
+		if v.Replication.State == api.ReplicationStopped && v.IsReplica() && v.Labels[LabelClaim] != "" {
+			unlinked = append(unlinked, v.Address)
+		}
 		if v.Access == report.AccessNobody {
 			closed = append(closed, v.Address)
 		}
@@ -190,6 +196,10 @@ func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (n
 	}
 	if len(closed) > 0 {
 		next = append(next, "No host may use these yet (see clade volume attach): "+strings.Join(closed, ", "))
+	}
+	if len(unlinked) > 0 {
+		next = append(next, "These hold Kubernetes claims but no longer have a peer, so run clade replication "+
+			"manifests for each of them: "+strings.Join(unlinked, ", "))
 	}
 	if diverge {
 		next = append(next, fmt.Sprintf("Later writes at %s are missing here. Keep hosts away from that site, "+

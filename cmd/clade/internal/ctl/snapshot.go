@@ -256,11 +256,15 @@ func snapshotKeepCommand(t *Target) *cobra.Command {
 		Long: `Exempt a scheduled snapshot from automatic deletion.
 
 The snapshot becomes a manual one. Neither the schedule's retention nor a shortage of
-space deletes it; only clade snapshot delete does.`,
+space deletes it; only clade snapshot delete does. A recovery point of a replicated group
+is kept on all members.`,
 		Example: "  clade snapshot keep e7.1@auto-20261225-180000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, s, err := t.snapshot(cmd.Context(), args[0])
 			if err != nil {
+				return err
+			}
+			if err := keepOnOtherMembers(cmd, t, v, s); err != nil {
 				return err
 			}
 			q := wire.SnapshotRequest{Op: wire.SnapshotKeep, Name: s.Name, ID: s.ID}
