@@ -14,7 +14,7 @@ func TestFailoverOfAHundredVolumes(t *testing.T) {
 		t.Skip("measures, with -lab.long")
 	}
 	const volumes = 100
-	prod, dr := pairedSites(t, Spec{Slots: volumes, SizeBytes: 4 * mib, DiskBytes: 4 * gib})
+	prod, dr := pairedSites(t, Spec{SizeBytes: 4 * mib, DiskBytes: 4 * gib})
 	timed := func(s *site, command, eachSays string) {
 		t.Helper()
 		began := time.Now()
@@ -31,6 +31,7 @@ func TestFailoverOfAHundredVolumes(t *testing.T) {
 	var starts errgroup.Group
 	starts.SetLimit(10)
 	for slot := 2; slot <= volumes; slot++ {
+		prod.run("volume create v%d --slot %d --size 4MiB", slot, slot)
 		starts.Go(prod.command("replication start %d --to dr --every 1h", slot).Run)
 	}
 	must(t, starts.Wait())
