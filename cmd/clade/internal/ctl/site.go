@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
@@ -94,7 +96,7 @@ The command names those whose replicas may still lack writes.`,
 				Lagging []linkOutcome `json:"lagging,omitempty"`
 			}{Site: "off"}
 			if len(s.Volumes) > 0 && !siteIsOff(s) {
-				err := confirmSiteOff(cmd, s, opt)
+				err := t.confirmSiteOff(cmd, s, opt)
 				if err == nil {
 					out.Lagging, err = lastTransfer(cmd.Context(), t, opt.syncTimeout)
 				}
@@ -124,8 +126,12 @@ The command names those whose replicas may still lack writes.`,
 	return cmd
 }
 
-func confirmSiteOff(cmd *cobra.Command, s *report.LocalStatus, opt siteOffOptions) error {
-	if used := siteUsers(s); len(used) > 0 && !opt.force {
+func (t *Target) confirmSiteOff(cmd *cobra.Command, s *report.LocalStatus, opt siteOffOptions) error {
+	used, err := t.siteUsers(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if len(used) > 0 && !opt.force {
 		return cli.Refuse(refusal.InUse, "Unmount them there, and stop any 'clade initiator nbd'. Then try again. "+
 			"To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
@@ -272,26 +278,41 @@ func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text st
 	return nodes, strings.Join(parts, ", ")
 }
 
-// siteUsers names the volumes and exported snapshots that hosts have open, and those hosts.
-func siteUsers(s *report.LocalStatus) (out []string) {
-	var targets []report.ShownStatus
-	for i := range s.Volumes {
-		v := &s.Volumes[i]
-		targets = append(targets, report.ShownStatus{Address: v.Address, Clients: v.Clients})
-		targets = append(targets, v.Shown...)
+// usedSlot is what the status says of the hosts of a volume, or of a shown snapshot.
+type usedSlot struct {
+	Address string `json:"address"`
+	Clients []struct {
+		MAC        string `json:"mac"`
+		Open       bool   `json:"open"`
+		HeardAgeNs int64  `json:"heard_age_ns"`
+	} `json:"clients"`
+	Shown []usedSlot `json:"shown"`
+}
+
+// siteUsers names the volumes and shown snapshots that hosts have open, and these hosts.
+func (t *Target) siteUsers(ctx context.Context) (out []string, err error) {
+	var s struct {
+		Volumes []usedSlot `json:"volumes"`
 	}
-	for _, target := range targets {
+	if err := t.call(ctx, http.MethodGet, lowlevel.PathStatus, nil, &s); err != nil {
+		return nil, err
+	}
+	var slots []usedSlot
+	for _, v := range s.Volumes {
+		slots = append(append(slots, v), v.Shown...)
+	}
+	for _, v := range slots {
 		var hosts []string
-		for _, c := range target.Clients {
+		for _, c := range v.Clients {
 			if why := service.Silence(c.HeardAgeNs); c.Open && why != "" {
 				hosts = append(hosts, fmt.Sprintf("%s (%s)", c.MAC, why))
 			} else if c.Open {
-				hosts = append(hosts, c.MAC.String())
+				hosts = append(hosts, c.MAC)
 			}
 		}
 		if len(hosts) > 0 {
-			out = append(out, target.Address+" by "+strings.Join(hosts, ", "))
+			out = append(out, v.Address+" by "+strings.Join(hosts, ", "))
 		}
 	}
-	return out
+	return out, nil
 }
