@@ -112,7 +112,7 @@ openapi-client: ## generate a TypeScript client from the OpenAPI description, an
 csi: ## the CSI plugin: csi-sanity, every fault after every call, 255 volumes, the kernel's drivers in a guest (root; needs what .ci/run installs)
 	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -csi.long
 
-postgres: ## PostgreSQL under pgbench, restored from 20 group snapshots taken while owners are killed; the pause (root, postgresql)
+postgres: ## PostgreSQL under pgbench, restored from 20 group snapshots taken while owners are killed (root, postgresql)
 	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -run TestPostgreSQL -csi.postgres 20 $(ARGS)
 
 kubernetes: build ## the CSI driver on a real Kubernetes cluster in namespaces: the chart, our scenarios, the external storage suite (root, micromamba; RUN=TestTwentyClaims)
