@@ -20,6 +20,7 @@ type pendingRead struct {
 
 const (
 	readNowBytesMax  = 64 << 10 // longer ones are executed by a goroutine that may take its time
+	streamBytesMin   = 64 << 10 // such reads bypass the page cache: caching them would read them twice
 	onceReadBitsMax  = 1 << 25  // 4 MiB for 128 GiB
 	onceReadBitsWord = 64
 )
@@ -62,7 +63,7 @@ func (d *Disk) ReadAsync(bell int) {
 // kept returns n bytes at off if the page cache has them, otherwise nil. It is called for places that the device read by itself not long ago, as
 // these are wanted often. Asking makes the kernel read them into its cache for the next time (Linux 5.10); this time the device is faster.
 func (a *reader) kept(off int64, n int) *raid.Loan {
-	if a.async == nil || a.wait || a.have != nil || !a.once.has(off) {
+	if a.async == nil || a.wait || a.have != nil || n >= streamBytesMin || !a.once.has(off) {
 		return nil
 	}
 	loan := Lend(n)

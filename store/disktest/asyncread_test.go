@@ -155,3 +155,21 @@ func TestOldChecksumsAreNotTaken(t *testing.T) {
 		}
 	}
 }
+
+// Asking the page cache makes the kernel read the data, too. A stream would be read twice.
+func TestARepeatedStreamBypassesThePageCache(t *testing.T) {
+	r, dev := asyncRig(t, rigShards...)
+	r.write(1, 2, 0, 16, 1)
+	r.commit(1, 2)
+	r.rest()
+	for pass := range 10 {
+		q := readOf(2, 0)
+		q.Count = 16
+		if out := r.post(q); len(out) > 0 {
+			t.Fatalf("pass %d was answered from the page cache", pass)
+		}
+		if rep := r.asked(dev, q, nil); !bytes.Equal(rep.Blocks[15], data(1, 2, 15)) {
+			t.Fatalf("pass %d: %+v", pass, rep)
+		}
+	}
+}
