@@ -96,9 +96,15 @@ func (a *aioWrite) open() bool {
 // or a full queue, immediately or by way of the event. So on a block device the call never blocks,
 // and the Go runtime need not be told of a system call. It returns false if no write has begun.
 func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) bool {
+	// A file refuses RWF_NOWAIT for space that was never written, where long writes often go.
+	// The submitter of a file may block instead.
+	long, rwFlags := len(writes) > 1, uint32(unix.RWF_NOWAIT)
+	if a.freezable && long {
+		rwFlags = 0
+	}
 	for i, w := range writes {
 		a.cbs[i] = iocb{
-			data: uint64(i), rwFlags: unix.RWF_NOWAIT, opcode: iocbPwrite, fd: uint32(fd),
+			data: uint64(i), rwFlags: rwFlags, opcode: iocbPwrite, fd: uint32(fd),
 			buf: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(w.Bytes)))), bytes: uint64(len(w.Bytes)), offset: w.Off,
 			flags: iocbEventfd, eventfd: uint32(bell),
 		}

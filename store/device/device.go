@@ -285,3 +285,11 @@ func ForgetPartitions(dev Device) {
 		d.forgetPartitions()
 	}
 }
+
+// SubmitWith chooses how a disk in a file submits its journal writes to the kernel. run must call
+// submit soon, in a goroutine that may block. By default, or if run is nil, a new goroutine does.
+func SubmitWith(dev Device, run func(submit func())) {
+	if d, ok := dev.(interface{ submitWith(run func(func())) }); ok {
+		d.submitWith(run)
+	}
+}

@@ -4,20 +4,26 @@ package device
 
 import (
 	"encoding/binary"
+	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// submitter calls io_submit in a goroutine of its own. On a frozen file system (fsfreeze, an LVM or
-// VM snapshot) the call blocks despite RWF_NOWAIT, and no system call tells beforehand. The caller
-// of StartThrough is the core of the node, which has to keep serving the other disks and its lease.
+// submitter keeps io_submit out of StartThrough. On a frozen file system (fsfreeze, an LVM or VM
+// snapshot) the call blocks despite RWF_NOWAIT, and no system call tells beforehand. The caller of
+// StartThrough is the core of the node, which has to keep serving the other disks and its lease.
 // Completions still signal the eventfd directly. The zero value is ready for use.
 type submitter struct {
+	run     func(submit func()) // see SubmitWith
+	call    func()              // submit, allocated once
 	work    chan submission
-	results chan submitted // closed when the goroutine has ended
+	results chan submitted
+	active  sync.WaitGroup // submissions that may still signal the eventfd
 	pending bool           // a result has not been taken yet
 }
+
+func (d *fileDevice) submitWith(run func(func())) { d.aio.submitter.run = run }
 
 // submission is one call of io_submit. The kernel may read list until the result has been taken.
 type submission struct {
@@ -36,24 +42,33 @@ type submitted struct {
 func (s *submitter) start(w submission) {
 	if s.work == nil {
 		s.work, s.results = make(chan submission, 1), make(chan submitted, 1)
-		go submitAll(s.work, s.results)
+		s.call = s.submit
 	}
 	s.pending = true
+	s.active.Add(1)
 	s.work <- w
+	if s.run != nil {
+		s.run(s.call)
+		return
+	}
+	go s.call()
 }
 
-func submitAll(work <-chan submission, results chan<- submitted) {
-	defer close(results)
-	for w := range work {
+// submit executes the waiting submission, unless another goroutine has taken it.
+func (s *submitter) submit() {
+	select {
+	case w := <-s.work:
+		defer s.active.Done()
 		n, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, w.ctx, uintptr(len(w.list)),
 			uintptr(unsafe.Pointer(&w.list[0])))
 		if errno != 0 {
 			n = 0
 		}
-		results <- submitted{int(n), errno}
+		s.results <- submitted{int(n), errno}
 		if int(n) < len(w.list) { // the caller is waiting for completions that will not come
 			_, _ = unix.Write(w.bell, binary.NativeEndian.AppendUint64(nil, 1))
 		}
+	default:
 	}
 }
 
@@ -62,16 +77,13 @@ func (s *submitter) result(wait bool) (r submitted, ok bool) {
 	if !s.pending || !wait && len(s.results) == 0 {
 		return r, false
 	}
+	s.submit() // the goroutine that run has chosen may be this one, or may be waiting for it
 	s.pending = false
 	return <-s.results, true
 }
 
-// stop waits until the goroutine has ended.
+// stop waits until no submission is in progress.
 func (s *submitter) stop() {
-	if s.work != nil {
-		close(s.work)
-		for range s.results { // a result that nobody has taken
-		}
-		*s = submitter{}
-	}
+	s.result(true)
+	s.active.Wait()
 }

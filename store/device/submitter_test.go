@@ -119,3 +119,24 @@ func TestARefusedSubmissionIsRepeatedAndReportedOnce(t *testing.T) {
 		}
 	}
 }
+
+// The core loop may need the outcome of a write before it has submitted it.
+func TestWaitingForADeferredWriteSubmitsIt(t *testing.T) {
+	d, bell := writtenFile(t, t.TempDir())
+	var deferred func()
+	SubmitWith(d, func(submit func()) { deferred = submit })
+	p := AlignedBytes(PageBytes)[:PageBytes]
+	if !d.StartThrough(p, 0, bell) || deferred == nil {
+		t.Fatal("not started")
+	}
+	if _, err := d.EndThrough(false); !errors.Is(err, ErrUnderWay) {
+		t.Fatalf("before the submission: %v", err)
+	}
+	if n, err := d.EndThrough(true); !errors.Is(err, ErrAgain) && (err != nil || n != len(p)) {
+		t.Fatalf("%d bytes, %v", n, err)
+	}
+	deferred()
+	if len(d.aio.submitter.results) > 0 {
+		t.Error("the write was submitted twice")
+	}
+}
