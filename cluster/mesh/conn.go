@@ -208,15 +208,8 @@ func (p *Conn) receive(put func(any) bool) error {
 	for {
 		n, err := p.c.Read(p.room())
 		batch, derr := p.got(n)
-		if len(batch.Msgs) > 0 {
-			full := p.inbox.Add(int64(batch.Bytes)) > inboxBytesMax
-			if !put(batch) {
-				return net.ErrClosed
-			}
-			for full {
-				<-p.drain // the core empties its inbox also while it stops
-				full = p.inbox.Load() > inboxBytesMax
-			}
+		if !p.deliver(put, batch, nil) { // the core empties its inbox also while it stops
+			return net.ErrClosed
 		}
 		if err == nil {
 			err = derr

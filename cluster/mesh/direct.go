@@ -40,13 +40,13 @@ func (p *Conn) Read(take func(Frames)) error {
 }
 
 func (p *Conn) read(take func(Frames)) error {
-	for taken := 0; taken < batchBytes; {
+	for p.sock.lastRead = 0; p.sock.lastRead < batchBytes; {
 		room := p.room()
 		n, err := p.sock.read(room)
 		if err != nil || n == 0 {
 			return err
 		}
-		taken += n
+		p.sock.lastRead += n
 		batch, err := p.got(n)
 		take(batch)
 		if err != nil || n < len(room) {

@@ -21,8 +21,8 @@
 //	listener   accepts connections, with at most handshakesMax handshakes in progress.
 //	dialer     one per peer: keeps the connection up. The node with the higher id connects
 //	           immediately, and the other one waits a moment.
-//	reader     one per connection that the core cannot read itself. It blocks when the core falls
-//	           behind, so that TCP slows the peer down.
+//	reader     one per connection: reads while the core does not (receiver.go). It blocks when the
+//	           core falls behind, so that TCP slows the peer down.
 //	writer     one per connection: sends what the core could not send without blocking.
 //	           If its queue exceeds queueBytesMax, the connection breaks.
 //

@@ -315,7 +315,7 @@ func (m *Mesh) serve(p *Conn) {
 	})
 	var err error
 	if p.sock != nil {
-		err = <-p.ended
+		err = p.assist(m.opt.Put, m.ctx.Done())
 	} else {
 		err = p.receive(m.opt.Put)
 	}

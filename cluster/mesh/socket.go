@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"errors"
 	"io"
 	"net"
 	"sync/atomic"
@@ -18,6 +19,9 @@ type socket struct {
 	fd     int
 	iovs   []unix.Iovec  // of write
 	writes atomic.Uint64 // begun: orders what was read for them before what follows an answer. Only the kernels know that it was
+
+	lastRead int           // bytes that the last Conn.read took
+	lent     chan struct{} // capacity 1: see Conn.Lend
 }
 
 // takeSocket takes a connection over, which is closed in any case.
@@ -27,7 +31,7 @@ func takeSocket(c *net.TCPConn) (*socket, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{fd: -1}
+	s := &socket{fd: -1, lent: make(chan struct{}, 1)}
 	var derr error
 	if err := raw.Control(func(fd uintptr) { s.fd, derr = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) }); err != nil {
 		return nil, err
@@ -87,7 +91,7 @@ func (s *socket) write(bufs net.Buffers) (int, error) {
 		if err != nil {
 			return all, err
 		}
-		if all += n; n == 0 && !s.awaitRoom() {
+		if all += n; n == 0 && !s.ready(unix.POLLOUT, -1) {
 			return all, io.ErrClosedPipe
 		}
 		bufs = skip(bufs, n)
@@ -95,12 +99,13 @@ func (s *socket) write(bufs net.Buffers) (int, error) {
 	return all, nil
 }
 
-// awaitRoom waits until something can be written, or the connection is over.
-func (s *socket) awaitRoom() bool {
-	p := []unix.PollFd{{Fd: int32(s.fd), Events: unix.POLLOUT}}
+// ready waits for one of the events, or the end of the connection. It returns false after a
+// timeout; -1 means none.
+func (s *socket) ready(events int16, timeoutMs int) bool {
+	p := []unix.PollFd{{Fd: int32(s.fd), Events: events}}
 	for {
-		if _, err := unix.Poll(p, -1); err != unix.EINTR {
-			return err == nil
+		if n, err := unix.Poll(p, timeoutMs); !errors.Is(err, unix.EINTR) {
+			return n > 0
 		}
 	}
 }
