@@ -31,6 +31,7 @@
 //  3. Time enters only as nowNs, which is CLOCK_BOOTTIME and never decreases. Turn's nowNs must be
 //     read after the last input has returned, because Turn evaluates the serving rule (A.2) when
 //     all answers are complete. Frames that have not been sent by Effects.UntilNs are dropped.
+//     A driver that queues frames obeys Effects.Flush and calls Unsent: see package sendqueue.
 //  4. A connection to a peer delivers in order, or breaks. Messages may be lost only together with
 //     a PeerDown, which precedes the next PeerUp, and no message of the old connection arrives
 //     after it. A local disk answers in order.

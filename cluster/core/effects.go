@@ -29,17 +29,20 @@ type Effects struct {
 	// When the lease that covers Frames ends: frames that are unsent by then are dropped; 0: there
 	// is none.
 	UntilNs int64
-	Peers   []PeerOut
-	Disk    []raid.DiskRequest // to local disks
-	Raft    []consensus.StorageWrite
-	Meta    []MetaWrite
-	Link    []front.LinkChange
-	Admin   []wire.AdminReply
-	Events  []Event
-	Copy    bool  // answers wait for metadata backups: write them now, then call Copied
-	Stop    error // the process must end: see consensus.Group.Stopped
-	NextNs  int64 // call Tick then, at the latest
-	RestNs  int64 // frames may stay in the kernel for this long, as new writes could not be batched yet
+	// Ownership or access may change: all frames so far must have been sent or dropped before any
+	// other effect is executed.
+	Flush  bool
+	Peers  []PeerOut
+	Disk   []raid.DiskRequest // to local disks
+	Raft   []consensus.StorageWrite
+	Meta   []MetaWrite
+	Link   []front.LinkChange
+	Admin  []wire.AdminReply
+	Events []Event
+	Copy   bool  // answers wait for metadata backups: write them now, then call Copied
+	Stop   error // the process must end: see consensus.Group.Stopped
+	NextNs int64 // call Tick then, at the latest
+	RestNs int64 // frames may stay in the kernel for this long, as new writes could not be batched yet
 
 	Addresses *membership.Addresses // the shelves have changed; it takes effect before Link
 }

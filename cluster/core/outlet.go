@@ -1,6 +1,8 @@
 package core
 
 import (
+	"slices"
+
 	"clade/cluster/core/front"
 	"clade/membership"
 	"clade/membership/consensus"
@@ -15,8 +17,10 @@ type outlet struct {
 	now     int64
 	group   *consensus.Group
 
-	handed Effects // result of the last Turn
-	free   lists
+	handed  Effects // result of the last Turn
+	free    lists
+	applied uint64 // index of the state at the last Turn
+	sent    sentFrames
 }
 
 // lists are those effects of the last Turn whose memory is used again after the next one.
@@ -28,6 +32,11 @@ type lists struct {
 
 // flush returns the effects since the last Turn, and starts to collect those of the next one.
 func (o *outlet) flush() *Effects {
+	applied := o.group.State().Applied
+	o.Flush = o.Flush || applied != o.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
+		slices.ContainsFunc(o.Peers, func(p PeerOut) bool { return p.Msg.AdminReply != nil })
+	o.applied = applied
+	o.sent.endTurn(len(o.Frames))
 	o.handed = o.Effects
 	last := o.free
 	o.free = lists{o.Frames, o.Peers, o.Disk}
@@ -42,6 +51,7 @@ func (o *outlet) flush() *Effects {
 // applied state, and proposes it again.
 func (o *outlet) propose(b membership.Body) (uint64, error) {
 	id := o.ids.next()
+	o.Flush = true // other nodes may apply it first
 	return id, o.group.Propose(membership.Header{ID: id, By: o.self, ClockMs: o.now / ms}, b)
 }
 

@@ -11,6 +11,7 @@ const (
 	genFailingDisk              // disks that fail and return, slow disk recovery
 	genSnapshots                // thin volumes and snapshots in half of the runs, without -snap
 	genBursts                   // long writes in bursts, full disks during data migration
+	genSendQueue                // frames that wait for a sender on another core
 )
 
 // firstSeeds holds the first seed of each generation.
@@ -21,6 +22,7 @@ var firstSeeds = [...]uint64{
 	genFailingDisk: 3_000_000,
 	genSnapshots:   5_000_000,
 	genBursts:      9_000_000,
+	genSendQueue:   10_000_000,
 }
 
 // generation returns the generation of a seed. It includes all earlier generations.

@@ -36,11 +36,12 @@ type process struct {
 	inbox   []func(nowNs int64)
 	sockets [][]front.SANFrame
 	joined  [][]aoe.MAC
-	all     []bool // by path: it takes every frame
-	stampNs int64  // last kernel receive timestamp
-	queued  bool   // a step is planned
-	between bool   // inputs are in, Turn is to come
-	nextNs  int64  // local time of the next Tick
+	all     []bool                          // by path: it takes every frame
+	last    struct{ stampNs, linkNs int64 } // kernel receive timestamp; change of the NIC's filter
+	sender  *sender                         // nil: all frames leave in their turn
+	queued  bool                            // a step is planned
+	between bool                            // inputs are in, Turn is to come
+	nextNs  int64                           // local time of the next Tick
 
 	drivers        []*driver
 	disks          diskKeeper
@@ -49,7 +50,6 @@ type process struct {
 	onDeath        func()
 	rafts          []consensus.StorageWrite // being written
 	raftBusy       bool
-	linkNs         int64
 	copies         copyKeeper
 	admin          map[uint64]func(wire.AdminReply)
 	nextAdmin      uint64
@@ -62,6 +62,9 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 	p := &process{h: h, w: w, index: h.index, number: number, rnd: newRandom(w.shape.seed, fmt.Sprint("process", number)),
 		admin: map[uint64]func(wire.AdminReply){}}
 	p.disks = newDiskKeeper(p)
+	if generation(w.shape.seed) >= genSendQueue {
+		p.sender = newSender(p)
+	}
 	p.sockets = make([][]front.SANFrame, w.shape.paths)
 	p.joined, p.all = make([][]aoe.MAC, w.shape.paths), make([]bool, w.shape.paths)
 	var err error
@@ -204,8 +207,8 @@ func (p *process) frame(path int, b []byte) {
 	if len(p.sockets[path]) >= socketFramesMax {
 		return
 	}
-	p.stampNs = max(p.stampNs+1, p.now())
-	p.sockets[path] = append(p.sockets[path], front.SANFrame{Path: path, RxNs: p.stampNs, Data: b})
+	p.last.stampNs = max(p.last.stampNs+1, p.now())
+	p.sockets[path] = append(p.sockets[path], front.SANFrame{Path: path, RxNs: p.last.stampNs, Data: b})
 	if frameType(b) == etherTypeAoE && len(b) >= 24 {
 		to, eligible := p.mayExecute(frameSlot(b))
 		p.w.history.delivered(p.w.sched.nowNs, to, eligible, b)
@@ -305,6 +308,10 @@ func (p *process) ready() {
 		func() { p.raft(r.Raft) },
 		func() { p.meta(r.Meta) },
 		func() { p.link(r.Link) },
+	}
+	if p.sender != nil {
+		p.sender.offer(r)
+		effects = effects[1:]
 	}
 	p.rnd.Shuffle(len(effects), func(i, j int) { effects[i], effects[j] = effects[j], effects[i] })
 	n := len(effects)
@@ -493,8 +500,8 @@ func (p *process) meta(ws []core.MetaWrite) {
 
 func (p *process) link(changes []front.LinkChange) {
 	for _, c := range changes {
-		p.linkNs = max(p.linkNs, p.w.sched.nowNs+p.rnd.delay(10*us)) // in order
-		p.w.sched.at(p.linkNs, func() {
+		p.last.linkNs = max(p.last.linkNs, p.w.sched.nowNs+p.rnd.delay(10*us)) // in order
+		p.w.sched.at(p.last.linkNs, func() {
 			p.do(func() {
 				if c.All {
 					p.all[c.Path] = true

@@ -62,9 +62,12 @@ func (fr *Front) ClockJumped(asked bool) {
 }
 
 // Begin begins a turn. It releases or drops what has waited once the voters have answered, or
-// should have, and returns the frames to be taken now.
-func (fr *Front) Begin() []SANFrame {
-	fr.blocks.Turn()
+// should have, and returns the frames to be taken now. sent says that the frames have left, up to
+// and including those of the last turn for which it was true.
+func (fr *Front) Begin(sent bool) []SANFrame {
+	if sent {
+		fr.blocks.Turn()
+	}
 	if fr.cache.stale {
 		fr.cache.divide(fr)
 	}
