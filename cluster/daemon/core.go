@@ -18,15 +18,13 @@ import (
 
 // core is the goroutine that owns the node. In each turn it notes the time, passes on the frames that the kernel had received by then and the
 // messages of other goroutines, lets time pass, calls Turn with a fresh clock reading, and executes the effects.
+// When the node stops, core shuts it down.
 func (r *Runtime) core() {
-	var watch clock.Watch
-	watch.Look()
-	lookedNs := clock.NearBootNs()
 	for !r.stop.Load() {
 		began := clock.NearBootNs()
-		if began-lookedNs >= jumpLookNs {
-			lookedNs = began
-			if d := watch.Look(); d != 0 {
+		if began-r.clock.lookedNs >= jumpLookNs {
+			r.clock.lookedNs = began
+			if d := r.clock.watch.Look(); d != 0 {
 				r.log.Warn("wall clock jumped or host was paused; checking the lease with peers",
 					"by", time.Duration(d))
 				r.node.ClockJumped(clock.BootNs())
@@ -40,33 +38,54 @@ func (r *Runtime) core() {
 			r.clients.follow(began)
 		}
 		more := r.turn(began)
+		if !r.loop.End() {
+			return // another goroutine has continued the loop
+		}
 		r.stats.turn(clock.NearBootNs() - began)
 		if err := r.sleep(more); err != nil {
 			r.fail(err)
 		}
 	}
+	r.shutdown()
+	close(r.done)
+}
+
+// clockChecks holds the results of the core loop's last checks of the host's clock.
+type clockChecks struct {
+	watch    clock.Watch
+	lookedNs int64
+	slew     int64 // clock.SlewPercent
+}
+
+// nextSleep is what the last turns have decided about the core loop's next sleep.
+type nextSleep struct {
+	tickNs int64 // Effects.NextNs
+	restNs int64 // Effects.RestNs
+	woke   bool  // other goroutines were woken since the core last slept
 }
 
 // followSlew tells the node when the host's clock is slewed by more than leases allow for.
 func (r *Runtime) followSlew(percent int64) {
-	if percent == r.slew {
+	if percent == r.clock.slew {
 		return
 	}
-	if r.slew == 0 {
+	if r.clock.slew == 0 {
 		r.log.Warn("clock is slewing fast; leases are shortened",
 			"hint", "set maxslewrate 5000 in chrony.conf", "percent", percent)
 	}
-	r.slew = percent
+	r.clock.slew = percent
 	r.node.ClockSlewed(clock.BootNs(), percent)
 }
 
 // turn does one turn. It returns whether there is more to do at once.
 func (r *Runtime) turn(began int64) bool {
 	more := r.san.Take(began)
-	r.peers.read()
+	if r.peers.read() {
+		r.next.woke = true
+	}
 	r.disks.Collect()
 	feedAll(r, r.inbox.Take())
-	if now := clock.NearBootNs(); now >= r.nextNs {
+	if now := clock.NearBootNs(); now >= r.next.tickNs {
 		r.node.Tick(now)
 	}
 	r.execute(r.node.Turn(clock.BootNs())) // Turn evaluates the serving rule: nothing may come between it and the sends
@@ -84,15 +103,15 @@ func (r *Runtime) turn(began int64) bool {
 // sleep waits for frames, peers, the inbox, or the node's next tick. If there is more to do at once it does not wait, and only looks for input.
 func (r *Runtime) sleep(more bool) error {
 	now := clock.NearBootNs()
-	wait := min(r.nextNs-now, sleepMaxNs)
+	wait := min(r.next.tickNs-now, sleepMaxNs)
 	if more || wait < 0 {
 		wait = 0
 	}
-	if r.woke && wait > 0 {
-		r.woke = false
+	if r.next.woke && wait > 0 {
+		r.next.woke = false
 		goruntime.Gosched() // let them run first
 	}
-	err := r.san.Sleep(now, wait, r.restNs)
+	err := r.san.Sleep(now, wait, r.next.restNs)
 	if late := clock.NearBootNs() - now - wait; wait > 0 && late > 0 {
 		r.stats.late(late)
 	}
@@ -134,6 +153,8 @@ func (r *Runtime) feed(item any) {
 	case mesh.Up:
 		r.peers.up(now, x.Conn)
 		r.events.PeerUp(x.Conn.ID)
+	case mesh.Returned:
+		r.san.Poller().Watch(x.Conn.Source())
 	case mesh.Down:
 		r.peers.down(now, x)
 	case mesh.Death:
@@ -176,16 +197,20 @@ func (r *Runtime) execute(rd *core.Effects) {
 	if rd.Addresses != nil { // first, so that answers to a search pass
 		r.san.Follow(rd.Addresses)
 	}
-	r.san.Send(rd.Frames, rd.UntilNs)
+	r.san.Send(rd) // before all that other nodes or operators can see: see Effects.Flush
+	unsent := r.san.Unsent()
+	r.node.Unsent(unsent)
+	r.next.woke = r.next.woke || unsent > 0
 	r.san.Change(rd.Link)
 	if r.peers.send(rd.Peers) { // before the requests to this node's own disks, which have the shorter way
-		r.woke = true
+		r.next.woke = true
 	}
+	r.loop.Begin() // not earlier, or journal writes would wait for the whole turn
 	if len(rd.Disk) > 0 && r.disks.Enqueue(rd.Disk) {
-		r.woke = true
+		r.next.woke = true
 	}
 	if len(rd.Raft) > 0 || len(rd.Meta) > 0 {
-		r.woke = true
+		r.next.woke = true
 		r.store.enqueue(rd.Raft, rd.Meta)
 	}
 	if rd.Copy {
@@ -195,7 +220,7 @@ func (r *Runtime) execute(rd *core.Effects) {
 		if c := r.calls[a.ID]; c != nil {
 			delete(r.calls, a.ID)
 			c.end(a, nil)
-			r.woke = true
+			r.next.woke = true
 		}
 	}
 	for i := range rd.Events {
@@ -210,7 +235,7 @@ func (r *Runtime) execute(rd *core.Effects) {
 	if rd.Stop != nil {
 		r.fail(rd.Stop)
 	}
-	r.nextNs, r.restNs = rd.NextNs, rd.RestNs
+	r.next.tickNs, r.next.restNs = rd.NextNs, rd.RestNs
 }
 
 // adminCall is an operator's request that waits for its reply.

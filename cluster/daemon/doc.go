@@ -12,7 +12,7 @@
 //   - Time. All times are CLOCK_BOOTTIME in nanoseconds. Frames carry the kernel's receive time,
 //     converted by link.Clock. A jump of CLOCK_REALTIME is reported to the node (B: C18).
 //   - Fresh clock. Turn gets a clock reading that was taken after the last input (A.2 Serving
-//     rule). Nothing is checked between Turn and sending the frames.
+//     rule). After Turn, only the lease's end is checked, before each system call that sends.
 //   - Intake. Each turn takes the frames that the kernel had received on all SAN ports before the
 //     turn began, merged by receive time. Later frames wait for the next turn (A.4.1).
 //   - In order or broken. Requests to a disk or a peer arrive in order. If a stream breaks, the
@@ -24,6 +24,8 @@
 //
 //	core       owns core.Node. It sleeps in a link.Poller over the SAN ports and the connections
 //	           to other nodes, which it reads itself. Each of the following can wake it.
+//	           If a system call blocks it, a new goroutine continues: see package unblock.
+//	sender     sends frames while the node is busy: see package sendqueue.
 //	storage    writes the Raft log and small durable values, in one bbolt transaction for all that
 //	           is queued. Raft's limit of uncommitted bytes bounds the queue.
 //	disk       one per disk: passes its queue to store.Disk.Step. The owners' credit bounds the

@@ -89,16 +89,21 @@ func (p *peers) drop(c *mesh.Conn) {
 	c.Drop()
 }
 
-// read reads the connections that the poller has reported.
-func (p *peers) read() {
+// read reads the connections that the poller has reported, and returns whether it woke a goroutine.
+func (p *peers) read() (woke bool) {
 	for _, c := range p.direct {
 		if s := c.Source(); s.Readable && !c.Over() {
 			s.Readable = false
 			if c.Read(p.heard) != nil {
 				p.san.Poller().Unwatch(s) // a broken connection stays readable for ever
+			} else if c.Streaming() && p.san.Unsent() > 0 { // writes wait for their replies, and would slow down
+				p.san.Poller().Unwatch(s)
+				c.Lend()
+				woke = true
 			}
 		}
 	}
+	return woke
 }
 
 // frames passes a connection's messages to the node.

@@ -22,6 +22,7 @@ import (
 	"clade/cluster/daemon/inbox"
 	"clade/cluster/daemon/notify"
 	"clade/cluster/daemon/san"
+	"clade/cluster/daemon/unblock"
 	"clade/cluster/local/clock"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
@@ -84,10 +85,9 @@ type Runtime struct {
 	san    *san.SAN
 	calls  map[uint64]*adminCall
 	callID uint64
-	nextNs int64
-	restNs int64 // RestNs of the last Turn
-	woke   bool  // other goroutines were woken since the core last slept
-	slew   int64 // last result of clock.SlewPercent
+	next   nextSleep
+	clock  clockChecks
+	loop   unblock.Loop
 
 	startedMs int64 // CLOCK_REALTIME
 
@@ -190,7 +190,7 @@ func (r *Runtime) open() error {
 	r.store = newStorage(r.raft, r.state, r.id, r.inbox.Put)
 	r.disks = disks.New(disks.Options{Dir: r.opt.Dir, ID: r.id, Config: r.cfg, BootID: r.state.BootID, Log: r.log, Node: r.node, Inbox: &r.inbox, Poller: r.san.Poller(),
 		Stats: r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut, Mesh: r.mesh,
-		WrapDevice: r.opt.WrapDevice, Faults: r.opt.FaultSocket, VolatileCache: r.opt.VolatileCache})
+		WrapDevice: r.opt.WrapDevice, Faults: r.opt.FaultSocket, VolatileCache: r.opt.VolatileCache, Go: r.loop.Go})
 	if r.opt.Admin == nil {
 		return nil
 	}
@@ -250,11 +250,9 @@ func (r *Runtime) start() {
 		o := notify.Operator{Command: r.cfg.Notify, Node: r.id.Name, Log: r.log, Look: r.looks.problems}
 		r.wg.Go(func() { o.Notify(r.quit) })
 	}
-	go func() {
-		defer close(r.done)
-		r.core()
-		r.shutdown()
-	}()
+	r.clock.watch.Look()
+	r.clock.lookedNs, r.loop.Resume = clock.NearBootNs(), r.core
+	go r.core()
 }
 
 // Done is closed when the node has stopped, by itself or by Stop.

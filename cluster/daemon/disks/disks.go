@@ -80,6 +80,7 @@ type Options struct {
 	Node   *core.Node // the core's goroutine only
 	Inbox  *inbox.Inbox
 	Poller *link.Poller
+	Go     func(call func()) // see device.SubmitWith; may be nil
 
 	Stats   func(disk string) runner.Stats
 	Propose func(context.Context, membership.Body) (wire.AdminReply, error) // commits a command

@@ -29,6 +29,7 @@ func (m *Manager) openDevice(path string) (device.Device, error) {
 	if err != nil {
 		return nil, err
 	}
+	device.SubmitWith(dev, m.opt.Go)
 	device.OnFallback(dev, func(f device.Fallback) {
 		m.opt.Log.Warn("disk uses a slower I/O path",
 			"path", path, "unavailable", f.Lacks, "instead", f.Instead, "error", f.Err)

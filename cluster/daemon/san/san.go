@@ -1,7 +1,7 @@
 // Package san connects a node to the SAN. It opens one interface per path, watches it, and reopens
 // it if necessary. It delivers the frames of all paths in the order of their arrival.
 //
-// Start with san.go, which receives and sends frames, then path.go, which manages one interface.
+// Start with san.go, which receives frames, and sender.go. path.go manages one interface.
 package san
 
 import (
@@ -19,6 +19,7 @@ import (
 	"clade/cluster/core/front"
 	"clade/cluster/core/report"
 	"clade/cluster/core/sanpaths"
+	"clade/cluster/core/sendqueue"
 	"clade/cluster/local/ownuse"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -45,6 +46,7 @@ type SAN struct {
 	buf     []front.SANFrame // for the frames of a turn
 	arrived bool             // paths have, or may have, frames
 	deaf    bool             // the poller lacks a port that was opened late
+	sender  sender
 	use     atomic.Pointer[hostUse]
 
 	addresses atomic.Pointer[membership.Addresses] // for the watch
@@ -53,6 +55,7 @@ type SAN struct {
 // Open opens the paths. The node starts without those that cannot be opened; Watch tries them again.
 func Open(opt Options) (*SAN, error) {
 	s := &SAN{opt: opt, buf: make([]front.SANFrame, 0, intakeFramesMax)}
+	s.sender.transmit = s.transmit
 	at := membership.Addresses{First: opt.Shelf}
 	s.addresses.Store(&at)
 	for i, port := range opt.Ports {
@@ -122,6 +125,9 @@ func (s *SAN) Wake() {
 
 // Sleep waits for frames and for what else the poller watches, for at most waitNs. For restNs frames may be left in the kernel.
 func (s *SAN) Sleep(nowNs, waitNs, restNs int64) error {
+	if s.Unsent() > sendqueue.BatchFrames {
+		restNs = max(restNs, backlogRestNs)
+	}
 	arrived, err := true, error(nil)
 	if poller := s.poller.Load(); waitNs > 0 && restNs > 0 {
 		err = poller.Rest(min(waitNs, restNs))
@@ -158,33 +164,6 @@ func (s *SAN) Take(untilNs int64) (more bool) {
 func (s *SAN) count(err error) {
 	if err != nil && !errors.Is(err, link.ErrDown) && !errors.Is(err, link.ErrGone) {
 		s.opt.Errors.Inc()
-	}
-}
-
-// Send sends frames, in one batch per path, unless this process has stood still until untilNs. Until then requests of this host to serving
-// MACs stay on it, so call it in each turn.
-func (s *SAN) Send(frames []front.TxFrame, untilNs int64) {
-	for _, p := range s.paths {
-		if p.host != nil {
-			p.host.Renew(untilNs)
-		}
-	}
-	if len(frames) == 0 {
-		return
-	}
-	for i := range frames {
-		f := &frames[i]
-		if f.Path < len(s.paths) {
-			p := s.paths[f.Path]
-			if p.late && [6]byte(f.Header[6:12]) == [6]byte{} {
-				mac := p.port.MAC() // the port was opened after the node was made, so the node does not know its MAC
-				copy(f.Header[6:12], mac[:])
-			}
-			p.tx = append(p.tx, link.TxFrame{Header: f.Header, Payload: f.Payload})
-		}
-	}
-	for _, p := range s.paths {
-		s.count(p.send(untilNs))
 	}
 }
 
@@ -272,6 +251,7 @@ func (s *SAN) Report(x State) {
 
 // add begins to use an interface that was missing at the start.
 func (s *SAN) add(p *path) {
+	s.sender.flush() // the sender uses the paths
 	p.late = true
 	if err := p.open(p.found); err != nil {
 		s.opt.Log.Error("cannot update the MAC filter of a SAN interface", "path", p.index, "err", err)
@@ -348,6 +328,7 @@ func (s *SAN) Problems(cause func(path int) string) (out []report.Problem) {
 
 // Close closes all interfaces.
 func (s *SAN) Close() {
+	s.sender.flush()
 	if p := s.poller.Swap(nil); p != nil {
 		p.Close()
 	}
