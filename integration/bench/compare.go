@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"time"
-
-	"clade/aoe/initiator/bench"
 )
 
 var compareBenchmark = benchmark{title: "Two builds by turns", each: 2 * time.Second, rounds: 7,
@@ -15,6 +13,7 @@ var compareBenchmark = benchmark{title: "Two builds by turns", each: 2 * time.Se
 const (
 	figRateRatio = "rate" + withRange
 	figCPURatio  = "CPU time per operation" + withRange
+	figCoreRatio = "core loop time per operation" + withRange
 )
 
 // compare measures two builds in pairs. Both clusters stay up and are used by the same initiator,
@@ -43,7 +42,7 @@ func (b *bencher) compareRow(ctx context.Context, row string) (err error) {
 	table := fmt.Sprintf("%s: %s relative to %s", row, filepath.Base(b.binary), filepath.Base(b.against))
 	for _, l := range b.loads {
 		for round := 0; round < b.rounds && l.appliesTo(row); round++ {
-			results := map[*site]*bench.Result{}
+			results := map[*site]*measurement{}
 			for _, s := range byTurns(round, baseline, current) {
 				if r, err := b.measure(ctx, s, l); b.ok(err) {
 					results[s] = r
@@ -52,6 +51,7 @@ func (b *bencher) compareRow(ctx context.Context, row string) (err error) {
 			if now, before := results[current], results[baseline]; now != nil && before != nil {
 				b.add(table, l.title, figRateRatio, now.IOPS/before.IOPS)
 				b.add(table, l.title, figCPURatio, known(now.TargetUsPerIO)/before.TargetUsPerIO)
+				b.add(table, l.title, figCoreRatio, now.coreUs/before.coreUs)
 			}
 		}
 	}

@@ -5,30 +5,39 @@ import (
 	"math"
 )
 
-// timesCeph lists the wanted multiples of Ceph's rates. rate is what Ceph had on the machine on
-// which the goals were set, and stands in if Ceph is not measured.
+// timesCeph lists the wanted multiples of Ceph's rates. In a run without Ceph, its rate is
+// estimated from that run's ceiling. share is the part of the ceiling that Ceph had in the run of
+// docs/dev/performance-table.md.
 var timesCeph = []struct {
-	load        string
-	times, rate float64
+	load         string
+	times, share float64
 }{
-	{"w1", 6, 158}, {"w16", 20, 343}, {"w64", 40, 520}, {"r1", 24, 777}, {"r16", 30, 1723}, {"r64", 27, 2380},
-	{"sw", 2, 143}, {"sr", 2, 412},
+	{"w1", 6, 0.049}, {"w16", 20, 0.034}, {"w64", 40, 0.047}, {"sw", 2, 0.32},
+	{"r1", 24, 0.037}, {"r16", 30, 0.026}, {"r64", 27, 0.039}, {"sr", 2, 0.75},
 }
 
-// ofWire is the wanted share of the null target's reads. On that machine ggaoed, the fastest other
-// AoE target, had 0.94, 0.60 and 0.80 at the depths 1, 16 and 64.
+// ceiling returns the rate of what limits a load: the disk for writes, and the network for reads.
+func (l *load) ceiling(r *record) (iops float64, name string) {
+	if l.op == "write" {
+		return r.get(tableDisk, diskLimits[l.name].title, figIOPS), "the disk"
+	}
+	return r.get(l.title, rowNull, figIOPS), "the null target"
+}
+
+// ofWire is the wanted share of the null target's reads. ggaoed, the fastest other AoE target,
+// had 0.94, 0.60 and 0.80 at the depths 1, 16 and 64.
 const ofWire = 0.75
 
-// targetGoals judges the benchmark "targets". The limits were set about a fifth below the measured
-// values, so that a regression shows.
+// targetGoals judges the benchmark "targets". Each goal is a ratio within one run.
 func targetGoals(r *record) (goals []goal) {
 	for _, c := range timesCeph {
 		l := findLoad(c.load)
-		ceph, source := r.get(l.title, rowCeph, l.rate()), "in this run"
+		ceph, source := r.get(l.title, rowCeph, figIOPS), "in this run"
 		if math.IsNaN(ceph) {
-			ceph, source = c.rate, "on another machine"
+			limit, name := l.ceiling(r)
+			ceph, source = c.share*limit, "as estimated from "+name
 		}
-		goals = append(goals, atLeast(c.times*ceph, r.get(l.title, row21, l.rate()), l.rate(),
+		goals = append(goals, atLeast(c.times, r.get(l.title, row21, figIOPS)/ceph, "x",
 			fmt.Sprintf("%s: %s, %g times Ceph's rate %s", row21, l.title, c.times, source)))
 	}
 	share := func(row, reference, load string, least float64) goal {
@@ -36,20 +45,23 @@ func targetGoals(r *record) (goals []goal) {
 		return atLeast(least, r.ratio(l.title, row, reference, l.rate()), "x",
 			fmt.Sprintf("%s: %s, relative to %s", row, l.title, reference))
 	}
-	cpu := func(load string, most float64) goal {
-		l := findLoad(load)
-		return atMost(most, r.get(l.title, row21, figCPU), "µs", row21+": CPU of all processes for a "+l.title)
+	cpu := func(load, reference string, most float64) goal {
+		title, wire := findLoad(load).title, r.get(findLoad(reference).title, rowNull, figCPU)
+		return atMost(most, r.get(title, row21, figCPU)/wire, "x",
+			row21+": CPU of all processes for a "+title+", relative to the null target")
 	}
 	return append(goals,
 		share(row21Small, row21, "w1", 0.75), share(row21Small, row21, "w16", 0.75),
 		share(row21Small, row21, "w64", 0.75),
-		atMost(1.5*r.get(tableDisk, probeAppend3.title, figP50), r.get(findLoad("w1").title, row21, figP50), "µs",
-			row21+": latency of a 4 KiB write at qd 1, against 1.5 appends with fdatasync, three in parallel"),
+		atMost(1.5, r.get(findLoad("w1").title, row21, figP50)/r.get(tableDisk, probeAppend3.title, figP50), "x",
+			row21+": latency of a 4 KiB write at qd 1, relative to appends with fdatasync, three in parallel"),
 		share(rowRAM, rowVblade, "r1", 1), share(rowRAM, rowVblade, "r16", 1.6), share(rowRAM, rowVblade, "r64", 2),
 		share(rowRAM, rowNull, "r1", ofWire), share(rowRAM, rowNull, "r16", ofWire),
 		share(rowRAM, rowNull, "r64", ofWire),
 		share(rowRAM, rowVblade, "w16", 1), share(rowRAM, rowVblade, "w64", 1.2),
-		cpu("w64", 40), cpu("r64", 5), cpu("d64", 26),
+		cpu("w64", "w64", 13), cpu("r64", "r64", 1.6), cpu("d64", "r64", 8.5),
+		atMost(1.1, r.get(findLoad(loadRepeated).title, row21, figRead), "x",
+			row21+": bytes read from disk for each byte of a repeated stream"),
 		share(row42, row12, "w1", 0.85), share(row42, row12, "w64", 0.6),
 		tailGoal(r, rowRAM, "w16"), tailGoal(r, rowRAM, "r16"), tailGoal(r, row21, "w16"), tailGoal(r, row21, "r16"))
 }

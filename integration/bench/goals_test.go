@@ -23,6 +23,9 @@ func targetsRecord() *record {
 		}
 		r.set(l.title, rowVblade, figIOPS, 40_000)
 	}
+	r.set(findLoad("sr").title, row21, figIOPS, 200_000)
+	r.set(findLoad("r64").title, row21, figIOPS, 200_000)
+	r.set(findLoad(loadRepeated).title, row21, figRead, 1)
 	for _, p := range diskProbes {
 		r.set(tableDisk, p.title, figIOPS, 50_000)
 		r.set(tableDisk, p.title, figP50, 200)
@@ -102,21 +105,22 @@ func checkGoals(t *testing.T, good func() *record, judge func(*record) []goal, b
 
 func TestTargetGoals(t *testing.T) {
 	checkGoals(t, targetsRecord, targetGoals, []boundary{
-		{"write, qd 1, 6 times .* another machine", "w1", row21, figIOPS, 948, 947},
-		{"write, qd 16, 20 times", "w16", row21, figIOPS, 6860, 6859},
+		{"write, qd 1, 6 times .* from the disk", "w1", row21, figIOPS, 14_701, 14_699},
+		{"write, qd 16, 20 times", "w16", row21, figIOPS, 34_001, 33_999},
 		{"write, qd 16, 20 times .* this run", "w16", rowCeph, figIOPS, 5000, 5001},
-		{"write, qd 64, 40 times", "w64", row21, figIOPS, 20_800, 20_799},
-		{"memory, qd 16, 30 times", "r16", row21, figIOPS, 51_690, 51_689},
-		{"sequential write", "sw", row21, figMBps, 286, 285},
-		{"sequential read", "sr", row21, figMBps, 824, 823},
+		{"write, qd 64, 40 times", "w64", row21, figIOPS, 94_001, 93_999},
+		{"memory, qd 16, 30 times .* null target", "r16", row21, figIOPS, 78_001, 77_999},
+		{"sequential write", "sw", row21, figIOPS, 32_001, 31_999},
+		{"sequential read", "sr", row21, figIOPS, 150_000, 149_999},
+		{"repeated stream", loadRepeated, row21, figRead, 1.1, 1.11},
 		{"MTU 1500: 4 KiB write, qd 64", "w64", row21Small, figIOPS, 75_000, 74_999},
 		{"latency .* fdatasync", "w1", row21, figP50, 300, 301},
 		{"memory, qd 1, relative to vblade", "r1", rowRAM, figIOPS, 40_000, 39_999},
 		{"memory, qd 1, relative to null", "r1", rowRAM, figIOPS, 75_000, 74_999},
 		{"write, qd 64, relative to vblade", "w64", rowRAM, figIOPS, 48_000, 47_999},
-		{"CPU .* write, qd 64", "w64", row21, figCPU, 40, 41},
-		{"CPU .* memory, qd 64", "r64", row21, figCPU, 5, 6},
-		{"CPU .* disk, qd 64", "d64", row21, figCPU, 26, 27},
+		{"CPU .* write, qd 64", "w64", row21, figCPU, 52, 53},
+		{"CPU .* memory, qd 64", "r64", row21, figCPU, 6.4, 6.5},
+		{"CPU .* disk, qd 64", "d64", row21, figCPU, 34, 35},
 		{`4\+2: 4 KiB write, qd 1,`, "w1", row42, figIOPS, 85_000, 84_999},
 		{`4\+2: 4 KiB write, qd 64,`, "w64", row42, figIOPS, 60_000, 59_999},
 		{`2\+1: p99.9 .* write`, "w16", row21, figP999, 1000, 1001},

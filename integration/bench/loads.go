@@ -17,6 +17,9 @@ const (
 	warmTime  = 1500 * time.Millisecond // of load before a measurement
 	newTime   = 5 * time.Second         // likewise on a new target: virtual machines fault in memory slowly
 	coldTries = 3
+
+	// loadRepeated does not restart the nodes, so they remember what they have read before.
+	loadRepeated = "sa"
 )
 
 // load is one way to use a volume.
@@ -42,6 +45,8 @@ var loads = []*load{
 	{"d1", "4 KiB read from disk, qd 1", "read", true, false, 1},
 	{"d16", "4 KiB read from disk, qd 16", "read", true, false, 16},
 	{"d64", "4 KiB read from disk, qd 64", "read", true, false, 64},
+	{"sd", "1 MiB sequential read from disk", "read", true, true, 4},
+	{loadRepeated, "1 MiB sequential read from disk, repeated", "read", true, true, 4},
 }
 
 func loadNames() (names []string) {
@@ -79,40 +84,68 @@ func (l *load) args(volume string, span uint64, warmUp time.Duration) []string {
 // fromDisk reports whether at least half of what was read came from a disk.
 func fromDisk(r *bench.Result) bool { return r.DiskReadPerIO >= float64(r.SizeBytes)/2 }
 
+// span returns the part of the volume that the load uses. A stream from disk has to outlast the
+// measurement.
+func (l *load) span() uint64 {
+	if l.cold && l.large {
+		return volumeBytes
+	}
+	return spanBytes
+}
+
+// emptyCaches prepares a site for a measurement, if the load reads from disk.
+func (l *load) emptyCaches(ctx context.Context, s *site) error {
+	switch {
+	case l.name == loadRepeated:
+		return s.syncDisks(true)
+	case l.cold:
+		return s.emptyCaches(ctx)
+	}
+	return nil
+}
+
+// measurement is the result of one load.
+type measurement struct {
+	*bench.Result
+	coreUs float64 // for each operation, in the busiest core loop
+}
+
 // measure runs a load on a site, and records the result.
-func (b *bencher) measure(ctx context.Context, s *site, l *load) (*bench.Result, error) {
-	if !s.filled {
-		args := append(l.args(s.addresses[0], spanBytes, newTime), "--fill")
+func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, error) {
+	if s.filled < l.span() {
+		args := append(l.args(s.addresses[0], l.span(), newTime), "--fill")
 		if _, err := b.bench(ctx, s, fillTime, args...); err != nil {
 			return nil, err
 		}
-		s.filled = true
+		s.filled = l.span()
 	}
 	each, warmUp := b.each, warmTime
-	if l.cold {
+	if l.name == loadRepeated {
+		warmUp = coldTime / 3
+	} else if l.cold {
 		each = min(each, coldTime)
 		warmUp = each / 3
 	}
 	for range coldTries {
-		if l.cold {
-			if err := s.emptyCaches(ctx); err != nil {
-				return nil, fmt.Errorf("%s: restart for empty caches: %w", s.row, err)
-			}
+		if err := l.emptyCaches(ctx, s); err != nil {
+			return nil, fmt.Errorf("%s: emptying the caches: %w", s.row, err)
 		}
-		before := s.readHeaps(ctx)
-		r, err := b.bench(ctx, s, each, l.args(s.addresses[0], spanBytes, warmUp)...)
+		before := s.readCounters(ctx)
+		r, err := b.bench(ctx, s, each, l.args(s.addresses[0], l.span(), warmUp)...)
 		if err != nil {
 			return nil, err
 		}
-		if l.cold && !fromDisk(r) { // pages that were being written have stayed in memory
+		if l.cold && l.name != loadRepeated && !fromDisk(r) { // pages that were being written have stayed in memory
 			continue
 		}
-		after := s.readHeaps(ctx)
+		after := s.readCounters(ctx)
 		seconds := after.at.Sub(before.at).Seconds()
 		b.note(l, s.row, r)
 		b.add(l.title, s.row, "bytes allocated", (after.bytes-before.bytes)/(r.IOPS*seconds))
 		b.add(l.title, s.row, "GCs per second", (after.collections-before.collections)/seconds)
-		return r, nil
+		coreUs := known(after.busiestCore(before)) * 1e6 / (r.IOPS * (each + warmUp).Seconds())
+		b.add(l.title, s.row, "core loop µs", coreUs)
+		return &measurement{r, coreUs}, nil
 	}
 	return nil, fmt.Errorf("%s: %s: most reads were answered from memory", s.row, l.title)
 }

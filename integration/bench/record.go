@@ -39,6 +39,7 @@ const (
 	figP50     = "p50 µs"
 	figP99     = "p99 µs"
 	figP999    = "p99.9 µs"
+	figRead    = "disk reads per byte"
 	figWritten = "disk writes per byte"
 	figOthers  = "other cores"
 )
@@ -78,7 +79,7 @@ func (r *record) addRun(table, row string, res *bench.Result) {
 	add(figP999, res.Latency.P999)
 	add("longest gap ms", known(res.LongestGapUs/1e3))
 	add("frames resent ‰", 1000*float64(res.Resent)/float64(res.FramesSent))
-	add("disk reads per byte", known(res.DiskReadPerIO)/float64(res.SizeBytes))
+	add(figRead, known(res.DiskReadPerIO)/float64(res.SizeBytes))
 	add(figWritten, known(res.DiskWritePerIO)/float64(res.SizeBytes))
 	add(figOthers, res.Others)
 }

@@ -34,7 +34,7 @@ type site struct {
 	pids      []int
 	lab       *lab.Lab // nil: the target is no Clade
 	disks     []string // files whose pages are thrown away before a cold read
-	filled    bool     // the span was written once
+	filled    uint64   // bytes at the start of the volume that have been written
 	down      func() error
 }
 

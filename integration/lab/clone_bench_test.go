@@ -88,6 +88,7 @@ func BenchmarkClones(b *testing.B) {
 				b.Run(p.name, func(b *testing.B) { c.compare(b, p) })
 			}
 			b.Run("flatten", c.flatten)
+			b.Run("copy", c.copy)
 			b.Run("create", c.create)
 		})
 	}
@@ -132,6 +133,27 @@ func (c cloneBench) flatten(b *testing.B) {
 		c.clade(b, "volume delete clone --yes")
 	}
 	b.ReportMetric(float64(b.N)*goldenBytes/1e6/took.Seconds(), "flattened-MB/s")
+}
+
+// copy compares `volume create --from` with creating a volume and filling it from a host, by turns.
+func (c cloneBench) copy(b *testing.B) {
+	var copying, writing time.Duration
+	for b.Loop() {
+		began := time.Now()
+		c.clade(b, "volume create copy --from golden@v1 --slot 2 --thin")
+		copying += time.Since(began)
+		began = time.Now()
+		c.clade(b, "volume create thin --slot 3 --size 1TiB --thin")
+		writing += time.Since(began)
+		client := clientOf(b, c.h, c.l, 3)
+		must(b, client.ReadAt(b.Context(), make([]byte, 512), 0)) // discovery is not measured
+		writing += accessPattern{bytes: 1 << 20, count: goldenBytes >> 20, write: true}.run(b, client)
+		must(b, client.Close())
+		c.clade(b, "volume delete copy --yes --force")
+		c.clade(b, "volume delete thin --yes --force")
+	}
+	b.ReportMetric(float64(b.N)*goldenBytes/1e6/copying.Seconds(), "copied-MB/s")
+	b.ReportMetric(writing.Seconds()/copying.Seconds(), "copy/host")
 }
 
 // create runs 50 commands one after the other. Each returns when its clone is served.
