@@ -30,11 +30,18 @@ type Host struct {
 	running  sync.WaitGroup
 }
 
-// routeTable maps a MAC to the receiver of its frames. Broadcasts go to all.
+// routeTable maps a MAC to the receiver of its frames. A broadcast goes only to the clients of its
+// sender, because a failover announces thousands of volumes.
 type routeTable struct {
-	byMAC map[aoe.MAC][]*Client
-	all   []*Client
-	taps  []*tap
+	byMAC    map[aoe.MAC][]*Client
+	byTarget map[targetAddress][]*Client
+	all      []*Client
+	taps     []*tap
+}
+
+type targetAddress struct {
+	shelf uint16
+	slot  uint8
 }
 
 // tap sees all frames for one MAC and all broadcasts.
@@ -181,7 +188,10 @@ func (h *Host) dispatch(iface int, frames []link.RxFrame, dirty []*Client) []*Cl
 		dst := aoe.MAC(data[:6])
 		to := routes.byMAC[dst]
 		if dst == aoe.Broadcast {
-			to = routes.all
+			var r aoe.Response
+			if aoe.ParseResponse(data, &r) == nil {
+				to = routes.byTarget[targetAddress{r.Shelf, r.Slot}]
+			}
 		}
 		for _, c := range to {
 			if c.receive(iface, data) {
@@ -240,6 +250,12 @@ func (h *Host) change(edit func(t *routeTable)) {
 		t.byMAC[mac] = append([]*Client(nil), list...)
 	}
 	edit(t)
+	t.byTarget = make(map[targetAddress][]*Client, len(t.all))
+	for _, c := range t.all {
+		var at targetAddress
+		at.shelf, at.slot = c.Address()
+		t.byTarget[at] = append(t.byTarget[at], c)
+	}
 	h.routes.Store(t)
 }
 
