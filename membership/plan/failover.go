@@ -83,7 +83,7 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 			continue
 		}
 		p.noteFailure(v, nowNs)
-		if opening(s, h, v, nowNs) {
+		if opening(s, h, v, nowNs) || nowNs < p.idleFromNs && v.Handoff == 0 && !h.inUse(v) {
 			continue
 		}
 		n := p.candidate(s, h, v, owned, nowNs)
@@ -100,6 +100,9 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 		}
 		next := v.Data.NextEpoch(fenced)
 		owned[n.ID]++
+		if large(s) && h.inUse(v) && !rule.Off("HEAD_START") {
+			p.idleFromNs = max(p.idleFromNs, nowNs) + headStartNs
+		}
 		p.tried(v.Data.ID, n.ID, next)
 		p.tryOf(v.Data.ID, n.ID).atNs = nowNs
 		out = append(out, Decision{

@@ -227,7 +227,7 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 		return nil, ""
 	}
 	oh := h.node(o.ID) // an owner that has never reported cannot object
-	if oh != nil && !p.sure(s, v.Data.ID, oh, own, nowNs) {
+	if oh != nil && !p.sure(v.Data.ID, oh, own, h.lags(s, oh, nowNs), nowNs) {
 		return nil, ""
 	}
 	return n, "that node has more working SAN paths"
@@ -248,11 +248,10 @@ const (
 )
 
 // sure reports whether the owner's last heartbeat was sent after another node was found to be
-// better connected. When a switch fails or returns, some node reports it before the others. An
-// owner that lags sends and reads beacons late, so it gets time to catch up.
-func (p *Planner) sure(s *membership.State, v raid.VolumeID, owner *NodeHealth, san sanView, nowNs int64) bool {
+// better connected. When a switch fails or returns, some node reports it before the others. A node
+// that lags sends and reads beacons late, so it gets time to catch up.
+func (p *Planner) sure(v raid.VolumeID, owner *NodeHealth, san sanView, lags bool, nowNs int64) bool {
 	waitNs := int64(doubtFlightNs)
-	lags := owner.Stall.within(seenDeadNs, nowNs) || large(s) && !owner.Prompt
 	if lags && san.carriers == len(owner.Paths) && !rule.Off("STALL_NOT_SAN") {
 		waitNs = 2 * seenDeadNs
 	}

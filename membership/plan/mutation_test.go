@@ -27,6 +27,7 @@ func TestMutations(t *testing.T) {
 		"TAKEOVER_WINDOW": "TestAMassTakeoverProceedsInWindows",
 		"STALL_GRACE":     "TestALargeClusterWaitsForANodeThatStalls",
 		"STALL_NOT_SAN":   "TestAStallIsNotBlamedOnTheSAN",
+		"HEAD_START":      "TestVolumesInUseGetAHeadStart",
 		"REPEAT_BACKLOG":  "TestTakeoversInTheLogAreNotRepeated",
 		"IN_USE_FIRST":    "TestVolumesInUseAreTakenOverFirst",
 		"WAVE_PENDING":    "TestRebalancingDoesNotOvershoot",

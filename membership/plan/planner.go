@@ -59,6 +59,7 @@ type Planner struct {
 	opt         Config
 	census      census
 	made        map[string]*made // the recent decisions: see once
+	idleFromNs  int64            // see headStartNs
 	holds       map[raid.VolumeID]hold
 	losing      map[raid.VolumeID]bool // its owners have lost large frames since before its last handoff
 	tries       map[raid.VolumeID][]try

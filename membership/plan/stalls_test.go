@@ -81,3 +81,34 @@ func TestAStallIsNotBlamedOnTheSAN(t *testing.T) {
 	pass()
 	w.wantCount("before those have applied", "handoff", 0)
 }
+
+func TestAnotherNodesStallIsNotBlamedOnTheOwnersSAN(t *testing.T) {
+	for stalled, want := range map[bool]int{false: takeoverVolumes, true: 0} {
+		w, handoffs := newLargeWorld(t), 0
+		if stalled {
+			w.node(2).Stall.Note(w.now, seenDeadNs)
+		}
+		for range 3 {
+			w.tell(50*ms, 1, 2, 3)
+			w.node(1).Prompt, w.node(2).Prompt, w.node(3).Prompt = true, true, true
+			w.node(1).Paths[0].BeaconNs = w.now - 2*seenDeadNs
+			handoffs += strings.Count(w.plan(), "handoff")
+		}
+		if handoffs != want {
+			t.Errorf("stalled %v: %d handoffs, want %d", stalled, handoffs, want)
+		}
+	}
+}
+
+func TestVolumesInUseGetAHeadStart(t *testing.T) {
+	const inUse = 100
+	w := newLargeWorld(t)
+	w.h.InUse = func(id raid.VolumeID) bool { return id <= inUse }
+	w.Must(1, &membership.NodeDead{Node: 1, Term: 1})
+	w.wantCount("at first", "takeover", inUse)
+	w.v.Last = w.v.Applied + 1
+	w.tell(inUse*headStartNs-ms, 2, 3)
+	w.wantCount("during the head start", "takeover", 0)
+	w.tell(ms, 2, 3)
+	w.wantCount("after it", "takeover", takeoverVolumes-inUse)
+}

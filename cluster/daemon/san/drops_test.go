@@ -32,3 +32,15 @@ func TestDropsAreReportedBeforeLaterFrames(t *testing.T) {
 		t.Errorf("got %v, want %v", seen, want)
 	}
 }
+
+func TestAnOldBacklogIsReportedLikeDrops(t *testing.T) {
+	for ageNs, want := range map[int64]bool{backlogNs: false, backlogNs + 1: true} {
+		reported := false
+		p := &path{frames: make([]link.RxFrame, intakeFramesMax+1), have: intakeFramesMax + 1,
+			dropped: func(int) { reported = true }}
+		intake([]*path{p}, ageNs, nil, func([]front.SANFrame) {})
+		if reported != want {
+			t.Errorf("frames of age %d ns: reported %v, want %v", ageNs, reported, want)
+		}
+	}
+}

@@ -19,6 +19,8 @@ const (
 	// their receive times.
 	intakeFramesMax = 1024
 	receiveFrames   = 64
+	// backlogNs is the age of unread frames from which the beacons behind them are overdue.
+	backlogNs = 100_000_000
 )
 
 // path is one path to the SAN. The core's goroutine uses it, except where a comment says that the watch does.
@@ -131,6 +133,14 @@ func (p *path) reportDrops() {
 	p.ownDrops = drops
 }
 
+// reportBacklog tells the node that beacons may be waiting behind frames that it has yet to read.
+// As with dropped beacons, their absence says nothing about the SAN.
+func (p *path) reportBacklog(nowNs int64) {
+	if p.next < p.have && nowNs-p.frames[p.next].TimeNs > backlogNs && p.dropped != nil {
+		p.dropped(p.index)
+	}
+}
+
 // intake passes on the frames that the kernel had received by untilNs on all ports, in order of receive time (A.4.1). The frames that hand gets are
 // valid during the call only. It returns whether frames may be left for another turn, and the errors of ports.
 func intake(ports []*path, untilNs int64, buf []front.SANFrame, hand func([]front.SANFrame)) (more bool, errs []error) {
@@ -160,6 +170,7 @@ func intake(ports []*path, untilNs int64, buf []front.SANFrame, hand func([]fron
 				hand(buf)
 			}
 			for _, p := range ports {
+				p.reportBacklog(untilNs)
 				p.release()
 			}
 			return first != nil || slices.ContainsFunc(ports, func(p *path) bool { return p.next < p.have }), errs
