@@ -79,10 +79,10 @@ func (m *manyVolumes) measureKill(ctx context.Context, node string) error {
 	if err := poll.Pause(ctx, 2*time.Second); err != nil { // the other nodes learn which volumes are in use
 		return err
 	}
+	began := time.Now()
 	if err := m.lab.Do(lab.FaultKillAll, node); err != nil {
 		return err
 	}
-	began := time.Now()
 	if err := writeToAll(ctx, clients); err != nil {
 		return err
 	}

@@ -184,7 +184,9 @@ func sumOf(pattern *regexp.Regexp, text string) (sum float64) {
 
 // sentBytes returns what all nodes have sent on the cluster network.
 func (m *manyVolumes) sentBytes() (sum float64) {
-	for i := 0; i < len(m.site.pids); i += 2 { // a worker, then its guardian
+	// Every second process is a guardian. A worker's first thread may have left the node's network
+	// namespace to serve the web UI.
+	for i := 1; i < len(m.site.pids); i += 2 {
 		devices, _ := os.ReadFile(fmt.Sprintf("/proc/%d/net/dev", m.site.pids[i]))
 		sum += sumOf(sentPattern, string(devices))
 	}
