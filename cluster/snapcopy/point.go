@@ -43,7 +43,7 @@ func (r *Runner) ReceivePoint(ctx context.Context, vol raid.VolumeID, pull *repl
 	from := in.Header.From
 	x := &receiver{runner: r, vol: vol, header: in.Header, gen: pull.Gen, over: pull.Over, progress: progress,
 		done: from, noted: from, notedAt: time.Now()}
-	return x.write(ctx, in)
+	return x.write(ctx, x.stream(in))
 }
 
 // overlay receives a full stream into a volume that holds an older snapshot. It writes only the

@@ -59,77 +59,8 @@ func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reade
 	if had, err := x.begin(ctx); had || err != nil {
 		return x.result(had), err
 	}
-	err = x.fill(ctx, in)
+	err = x.fill(ctx, x.stream(in))
 	return x.result(false), err
-}
-
-// Copy copies a snapshot into a thin volume of the same cluster that was never written, and leaves
-// that volume without a snapshot. If it is repeated, it resumes, or finds that all is done.
-//
-// A copy that is known not to fit is refused before it writes. One that runs out of space, loses
-// its source or meets lost blocks is discarded: it would only hold space that other volumes need.
-func (r *Runner) Copy(ctx context.Context, vol raid.VolumeID, from raid.VolumeID, name string) (Received, error) {
-	h, err := r.Describe(ctx, Source{Vol: from, Name: name})
-	if err != nil {
-		return Received{}, err
-	}
-	has, err := r.list(ctx, vol)
-	if err != nil {
-		return Received{}, err
-	}
-	if part := has.Receiving; part != nil && part.ID == hex.EncodeToString(h.ID[:]) {
-		h.From = part.AtBytes
-	}
-	x := &receiver{runner: r, vol: vol, header: h, clone: true}
-	if had, err := x.begin(ctx); had || err != nil { // first, because it closes the volume to hosts
-		return x.result(had), err
-	}
-	err = x.copyFrom(ctx, from)
-	if code := refusal.CodeOf(err); code == refusal.NoRoom || code == refusal.NotFound || IsLost(err) {
-		abort := &wire.SnapshotRequest{Op: wire.SnapshotAbort, ID: hex.EncodeToString(h.ID[:])}
-		_, failed := r.Ask(ctx, wire.AdminRequest{Kind: "snapshot", Vol: vol, Snapshot: abort})
-		if stopped := (*Stopped)(nil); failed == nil && errors.As(err, &stopped) {
-			stopped.AtBytes = 0
-		}
-	}
-	return x.result(false), err
-}
-
-// copyFrom fills a volume that has begun to receive a snapshot of the volume from.
-func (x *receiver) copyFrom(ctx context.Context, from raid.VolumeID) (err error) {
-	h := x.header
-	if x.need, err = x.runner.dataBytes(ctx, from, h); err != nil {
-		return &Stopped{h.From, err}
-	}
-	if x.need > 0 { // now the owner can tell whether the data fits
-		if had, err := x.begin(ctx); had || err != nil {
-			return err
-		}
-	}
-	stream, w := io.Pipe()
-	defer stream.Close() //nolint:errcheck // it ends the sender, and never fails
-	go func() { _ = w.CloseWithError(x.runner.Send(ctx, from, h, w)) }()
-	in, err := transfer.NewReader(stream)
-	if err != nil {
-		return &Stopped{h.From, err}
-	}
-	return x.fill(context.WithoutCancel(ctx), in)
-}
-
-// dataBytes returns how much data a full stream has. It returns 0 if only reading all of it would
-// tell, as with a thick volume, whose blocks may be zeros.
-func (r *Runner) dataBytes(ctx context.Context, vol raid.VolumeID, h transfer.Header) (sum uint64, err error) {
-	for h.From < h.Size {
-		changes, err := r.step(ctx, vol, &wire.TransferRequest{Step: wire.StepChanges, Stream: h})
-		if err != nil || !changes.Exact {
-			return 0, err
-		}
-		for _, s := range changes.Spans {
-			sum += s.Bytes
-		}
-		h.From = changes.Next
-	}
-	return sum, nil
 }
 
 // receiver is one transfer into a volume.
@@ -194,8 +125,21 @@ func (x *receiver) grow(ctx context.Context) error {
 	return nil
 }
 
-// fill writes the records of a stream, and ends the transfer.
-func (x *receiver) fill(ctx context.Context, in *transfer.Reader) error {
+// feed passes all data of a transfer to a pipeline, and returns nil when it has been written.
+type feed func(ctx context.Context, to *pipeline) error
+
+// stream returns a feed of a stream's records.
+func (x *receiver) stream(in *transfer.Reader) feed {
+	return func(ctx context.Context, to *pipeline) error {
+		if x.over != [16]byte{} {
+			return x.records(ctx, in, newOverlay(ctx, x, to))
+		}
+		return x.records(ctx, in, to)
+	}
+}
+
+// fill writes all data, and ends the transfer.
+func (x *receiver) fill(ctx context.Context, in feed) error {
 	if err := x.write(ctx, in); err != nil {
 		return err
 	}
@@ -211,8 +155,8 @@ type sink interface {
 	finish(ctx context.Context, end uint64) error
 }
 
-// write writes the records of a stream. It returns nil if the stream has ended as it should.
-func (x *receiver) write(ctx context.Context, in *transfer.Reader) error {
+// write writes all data, and records how far it has come.
+func (x *receiver) write(ctx context.Context, in feed) error {
 	pieces, cancel := context.WithCancel(ctx) // ends those that are under way after an error
 	defer cancel()
 	p := &pipeline{runner: x.runner, vol: x.vol,
@@ -222,11 +166,7 @@ func (x *receiver) write(ctx context.Context, in *transfer.Reader) error {
 		x.written += uint64(len(c.Data))
 		return x.advance(ctx, last.Offset+last.Bytes, c.bytes)
 	}
-	var to sink = p
-	if x.over != [16]byte{} {
-		to = newOverlay(pieces, x, p)
-	}
-	err := x.records(pieces, in, to)
+	err := in(pieces, p)
 	cancel()
 	return x.stopped(ctx, err)
 }

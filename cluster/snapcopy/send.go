@@ -57,14 +57,28 @@ func (r *Runner) Describe(ctx context.Context, s Source) (h transfer.Header, err
 
 // Send writes the stream that a header describes. After an error the stream lacks its end, so no receiver takes it for whole.
 func (r *Runner) Send(ctx context.Context, vol raid.VolumeID, h transfer.Header, w io.Writer) error {
-	ctx, cancel := context.WithCancel(ctx) // ends the pieces that are under way after an error
-	defer cancel()
 	out, err := transfer.NewWriter(w, h)
 	if err != nil {
 		return err
 	}
-	p := &pipeline{runner: r, vol: vol, kind: wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: h.ID}}}
-	p.take = func(x *piece) error { return writePiece(out, x) }
+	if err := r.read(ctx, vol, h, func(x *piece) error { return writePiece(out, x) }); err != nil {
+		return err
+	}
+	return out.Close()
+}
+
+// read passes on the pieces that a header describes, in order. A piece without data is all zeros.
+func (r *Runner) read(ctx context.Context, vol raid.VolumeID, h transfer.Header, take func(*piece) error) error {
+	ctx, cancel := context.WithCancel(ctx) // ends the pieces that are under way after an error
+	defer cancel()
+	p := &pipeline{runner: r, vol: vol,
+		kind: wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: h.ID}}}
+	p.take = func(x *piece) error {
+		if n := uint64(len(x.reply.Data)); n != 0 && n != x.bytes {
+			return io.ErrUnexpectedEOF
+		}
+		return take(x)
+	}
 	for at := h; at.From < h.Size; {
 		changes, err := r.step(ctx, vol, &wire.TransferRequest{Step: wire.StepChanges, Stream: at})
 		if err != nil {
@@ -77,18 +91,12 @@ func (r *Runner) Send(ctx context.Context, vol raid.VolumeID, h transfer.Header,
 		}
 		at.From = changes.Next
 	}
-	if err := p.flush(ctx, 0); err != nil {
-		return err
-	}
-	return out.Close()
+	return p.flush(ctx, 0)
 }
 
 // writePiece adds what was read to a stream.
 func writePiece(out *transfer.Writer, x *piece) (err error) {
 	data := x.reply.Data
-	if len(data) != 0 && uint64(len(data)) != x.bytes {
-		return io.ErrUnexpectedEOF
-	}
 	for i := 0; i < len(x.Spans) && err == nil; i++ {
 		if s := x.Spans[i]; len(data) == 0 {
 			err = out.Zeros(s.Offset, s.Bytes)

@@ -4,7 +4,7 @@
 // them in flight, and repeats them after a failover. So it needs no SAN access, and its memory use
 // does not depend on the volume's size.
 //
-// Start with transfers.go, then send.go and receive.go.
+// Start with transfers.go, then send.go, receive.go and copy.go.
 // supervisor.go runs full copies, and resumes them after the copying node has failed.
 package snapcopy
 
