@@ -44,3 +44,34 @@ func TestAnOldBacklogIsReportedLikeDrops(t *testing.T) {
 		}
 	}
 }
+
+// twoQueues is a port that returns beacons only when no AoE frame is waiting, as a Linux port
+// mostly does.
+type twoQueues struct {
+	link.Port
+	queues [2][]link.RxFrame
+}
+
+func (p *twoQueues) Receive(frames []link.RxFrame) (int, error) {
+	for i, queue := range p.queues {
+		if n := copy(frames, queue); n > 0 {
+			p.queues[i] = queue[n:]
+			return n, nil
+		}
+	}
+	return 0, nil
+}
+
+func TestASlowTurnReadsTheBeaconsBehindAoEFrames(t *testing.T) {
+	arrivedNs := link.RealtimeNs() - backlogNs
+	port := &twoQueues{queues: [2][]link.RxFrame{
+		{{TimeNs: arrivedNs, Data: []byte("announcement")}}, {{TimeNs: arrivedNs, Data: []byte("beacon")}}}}
+	p := &path{port: port, frames: make([]link.RxFrame, receiveFrames), clock: link.Clock{Boottime: clock.NearBootNs}}
+	var seen []string
+	intake([]*path{p}, clock.BootNs(), nil, func(frames []front.SANFrame) {
+		seen = append(seen, string(frames[0].Data))
+	})
+	if want := []string{"announcement", "beacon"}; !slices.Equal(seen, want) {
+		t.Errorf("got %v, want %v", seen, want)
+	}
+}

@@ -21,6 +21,8 @@ const (
 	receiveFrames   = 64
 	// backlogNs is the age of unread frames from which the beacons behind them are overdue.
 	backlogNs = 100_000_000
+	// slowTurnNs is the age of a frame that shows that turns are too slow to leave beacons unread.
+	slowTurnNs = 5_000_000
 )
 
 // path is one path to the SAN. The core's goroutine uses it, except where a comment says that the watch does.
@@ -116,7 +118,10 @@ func (p *path) refill() error {
 		p.dropJump += uint64(n)
 		return nil // the next refill takes the rest of the queue: the clock trusts no frame until the queue was seen empty
 	}
-	if p.empty = n < len(p.frames); p.empty { // later frames belong to the next turn
+	// After a short batch, later frames belong to the next turn. But beacons have a queue of their
+	// own, which the port rarely reads while AoE frames wait. Slow turns may always find some.
+	p.empty = n == 0 || n < len(p.frames) && asked-p.frames[0].TimeNs < slowTurnNs
+	if p.empty {
 		p.clock.Emptied(asked)
 	}
 	p.have = n
