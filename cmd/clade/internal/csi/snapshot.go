@@ -48,9 +48,13 @@ func (a *api) listSnapshots(ctx context.Context, v *report.VolumeStatus) (*wire.
 	return reply, a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", lowlevel.PathSnapshots, v.ID), nil, reply)
 }
 
-// In a cluster with more volumes, the search for a snapshot's name skips those that have no
-// snapshot according to the status, which may lag by a moment.
 const askedVolumesMax = 256
+
+// worthAsking reports whether a search of a number of volumes asks this one for its snapshots.
+// Asking thousands takes seconds, so a large search trusts the status, which may lag by a moment.
+func worthAsking(v *report.VolumeStatus, volumes int) bool {
+	return volumes <= askedVolumesMax || v.Room != nil && (!v.Room.Known || v.Room.Snapshots > 0)
+}
 
 // snapshots returns those of some volumes.
 func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]snapshot, error) {
@@ -131,8 +135,7 @@ func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapsho
 		}
 		// Names are unique in CSI, and in Clade only within a volume. One that is not served must not hold up the snapshots of all others.
 		served := slices.DeleteFunc(slices.Clone(s.Volumes), func(o report.VolumeStatus) bool {
-			empty := len(s.Volumes) > askedVolumesMax && o.Room != nil && o.Room.Known && o.Room.Snapshots == 0
-			return (!o.Active || empty) && o.ID != v.ID
+			return (!o.Active || !worthAsking(&o, len(s.Volumes))) && o.ID != v.ID
 		})
 		all, err := a.snapshots(ctx, served...)
 		if err != nil {
@@ -149,8 +152,13 @@ func (c *controller) CreateSnapshot(ctx context.Context, req *spec.CreateSnapsho
 			return nil
 		}
 		made, err := a.takeSnapshot(ctx, v, name)
-		if err == nil {
-			out.Snapshot = made.message()
+		if err != nil {
+			return err
+		}
+		out.Snapshot = made.message()
+		listed := func(v *report.VolumeStatus) bool { return worthAsking(v, len(s.Volumes)) }
+		if !listed(v) {
+			_, _, err = a.watch(ctx, v.Serial, clusterMax, listed)
 		}
 		return err
 	})
@@ -222,6 +230,14 @@ func (c *controller) GetSnapshot(ctx context.Context, req *spec.GetSnapshotReque
 	})
 }
 
+// listedVolumes keeps the volumes to ask for a list of snapshots. Each filter may be empty.
+func listedVolumes(all []report.VolumeStatus, id, source string) []report.VolumeStatus {
+	matching := slices.DeleteFunc(all, func(v report.VolumeStatus) bool {
+		return source != "" && v.Serial != source || id != "" && !strings.HasPrefix(id, v.Serial+"@")
+	})
+	return slices.DeleteFunc(matching, func(v report.VolumeStatus) bool { return !worthAsking(&v, len(matching)) })
+}
+
 // ListSnapshots lists all snapshots, also those of a schedule. A token is the id of the next one.
 func (c *controller) ListSnapshots(ctx context.Context, req *spec.ListSnapshotsRequest) (*spec.ListSnapshotsResponse, error) {
 	from := req.GetStartingToken()
@@ -238,9 +254,7 @@ func (c *controller) ListSnapshots(ctx context.Context, req *spec.ListSnapshotsR
 			return err
 		}
 		id, source := req.GetSnapshotId(), req.GetSourceVolumeId()
-		all, err := a.snapshots(ctx, slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool {
-			return source != "" && v.Serial != source || id != "" && !strings.HasPrefix(id, v.Serial+"@")
-		})...)
+		all, err := a.snapshots(ctx, listedVolumes(s.Volumes, id, source)...)
 		if err != nil {
 			return err
 		}
