@@ -243,8 +243,13 @@ func (h *hostOptions) check(ctx context.Context) (*hostReport, error) {
 	return r, nil
 }
 
+const printedVolumesMax = 64
+
 func (r *hostReport) print(w io.Writer) {
-	if len(r.Volumes) > 0 {
+	if len(r.Volumes) > printedVolumesMax {
+		fmt.Fprintf(w, "%d volumes answer on %s; --json lists them.\n", len(r.Volumes),
+			strings.Join(r.Interfaces, ", "))
+	} else if len(r.Volumes) > 0 {
 		fmt.Fprintf(w, "Volumes that answer on %s: %s\n", strings.Join(r.Interfaces, ", "), strings.Join(r.Volumes, " "))
 	}
 	if len(r.Problems) == 0 {
