@@ -121,6 +121,12 @@ func TestAShelfWaitsForBackups(t *testing.T) {
 	}
 	l.must(1, &membership.ShelfSeek{Number: furtherShelf})
 	l.pass(4 * second)
+	for _, want := range []string{api.ShelfRetired, api.ShelfClaiming} {
+		l.must(1, &membership.ShelfRetire{Number: furtherShelf, Undo: want == api.ShelfClaiming})
+		if x := l.shelf(); x.State != want {
+			t.Fatalf("got %+v, want %s", x, want)
+		}
+	}
 	for _, b := range l.boxes[:2] {
 		if r := l.command(1, smallVolume(furtherSlot, "v")); !strings.Contains(r.Err, "still being added") {
 			t.Fatalf("before node %d has a backup: %+v", b.id, r)

@@ -36,6 +36,9 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 		}
 	}
 	if change.AutoShelves != "" {
+		if _, err := s.Shelves().latest(ctx); err != nil {
+			return nil, err
+		}
 		if _, err := s.cluster.propose(ctx, &membership.SetAutoShelves{On: change.AutoShelves == "on"}); err != nil {
 			return nil, err
 		}

@@ -51,6 +51,9 @@ func (s Shelves) Add(ctx context.Context, spec api.ShelfSpec) (_ *api.Shelf, isN
 	case known == nil || known.State == api.ShelfRejected:
 		isNew = true
 		_, err = s.cluster.propose(ctx, &membership.ShelfSeek{Number: number})
+	case known.State == api.ShelfRetired && known.Message != "":
+		err = fail(api.CodeConflict, "end that conflict first, or choose another number",
+			"shelf %d stays retired: %s", number, known.Message)
 	case known.State == api.ShelfRetired:
 		_, err = s.cluster.propose(ctx, &membership.ShelfRetire{Number: number, Undo: true})
 	}

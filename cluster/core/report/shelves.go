@@ -59,7 +59,7 @@ func (c Conflicts) shelves(s *membership.State) (out []api.Shelf) {
 			row.State, row.Message = api.ShelfConflict, p.What
 		}
 		switch {
-		case i > 0 && !s.Shelves.Further[i-1].Ready:
+		case i > 0 && !s.Shelves.Further[i-1].Ready && !s.Shelves.Further[i-1].Retired:
 			row.State = api.ShelfClaiming
 		case !s.Shelves.Open(i):
 			row.State = api.ShelfRetired
