@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -28,7 +29,7 @@ const (
 	othersWait = 20 * time.Millisecond  // for further MACs of one volume
 	scanQuiet  = 200 * time.Millisecond // after the last new answer
 	scanEach   = scanQuiet / 2          // a frame that was lost is made up for before that is over
-	maxFound   = 4096                   // of a flood of answers
+	maxFound   = 8 * 4096               // of a flood of answers; 4,096 volumes on 8 paths fit
 )
 
 // Discover broadcasts a Query Config from a MAC for a shelf and slot (0xFFFF and 0xFF for all), and again after each third of the context's time (one
@@ -109,14 +110,22 @@ type survey struct {
 	news    chan struct{} // has one after a path that was not known
 
 	mu    sync.Mutex
-	found []Found
+	found map[foundPath]Found
+}
+
+// foundPath identifies a Found.
+type foundPath struct {
+	shelf uint16
+	slot  uint8
+	mac   aoe.MAC
+	iface int
 }
 
 func (h *Host) newSurvey(mac aoe.MAC, shelf uint16, slot uint8) (*survey, error) {
 	tag := userTag | randomSeed()
 	to := aoe.Header{Dst: aoe.Broadcast, Src: mac, Shelf: shelf, Slot: slot}
 	binary.BigEndian.PutUint32(to.Tag[:], tag)
-	s := &survey{host: h, request: appendDiscover(nil, to), news: make(chan struct{}, 1)}
+	s := &survey{host: h, request: appendDiscover(nil, to), news: make(chan struct{}, 1), found: map[foundPath]Found{}}
 	s.tap = &tap{mac: mac, take: func(iface int, frame []byte) {
 		f, ok := parseFound(frame, mac, tag)
 		f.Interface = iface
@@ -142,14 +151,13 @@ func (s *survey) ask() {
 func (s *survey) add(f Found) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range s.found {
-		if o := &s.found[i]; o.Shelf == f.Shelf && o.Slot == f.Slot && o.MAC == f.MAC && o.Interface == f.Interface {
-			*o = f
-			return
-		}
+	path := foundPath{f.Shelf, f.Slot, f.MAC, f.Interface}
+	_, known := s.found[path]
+	if known || len(s.found) < maxFound {
+		s.found[path] = f
 	}
-	if len(s.found) < maxFound {
-		s.found = append(s.found, f)
+	if known {
+		return
 	}
 	select {
 	case s.news <- struct{}{}:
@@ -161,7 +169,7 @@ func (s *survey) add(f Found) {
 func (s *survey) list() []Found {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all := slices.Clone(s.found) // late answers still come to found
+	all := slices.Collect(maps.Values(s.found))
 	slices.SortFunc(all, func(a, b Found) int {
 		return cmp.Or(cmp.Compare(a.Shelf, b.Shelf), cmp.Compare(a.Slot, b.Slot), slices.Compare(a.MAC[:], b.MAC[:]), cmp.Compare(a.Interface, b.Interface))
 	})
