@@ -75,7 +75,7 @@ func Choose(sources []Source) (*Chosen, error) {
 		Why: "the newest remaining Raft log; no disk has a newer backup"}, nil
 }
 
-// HasQuorum returns the number of the cluster's logs among the sources, and reports whether
+// HasQuorum returns the number of the voters' logs among the sources, and reports whether
 // recovery is unnecessary: the logs are a majority of the voters, and no disk knows more than they
 // do.
 func (c *Chosen) HasQuorum(sources []Source) (logs int, lives bool) {
@@ -86,7 +86,12 @@ func (c *Chosen) HasQuorum(sources []Source) (logs int, lives bool) {
 			newest = newest || x.Where == c.Where
 		}
 	}
-	return len(have), newest && c.Copy.State.Voters.Majority(func(n raid.NodeID) bool { return have[n] })
+	for _, n := range c.Copy.State.Voters.Cur {
+		if have[n] {
+			logs++
+		}
+	}
+	return logs, newest && c.Copy.State.Voters.Majority(func(n raid.NodeID) bool { return have[n] })
 }
 
 // Recover returns the initial state of the recovered cluster, and the snapshot that starts the log

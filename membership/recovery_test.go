@@ -218,6 +218,7 @@ func TestLives(t *testing.T) {
 		lives   bool
 	}{
 		{"two of three logs", []Source{of(1, 1), of(2, 1)}, 2, true},
+		{"two voters and another node", []Source{of(1, 1), of(2, 1), of(4, 1)}, 2, true},
 		{"one of three", []Source{of(1, 1)}, 1, false},
 		{"one, and a copy of it", []Source{of(1, 1), of(1, 1)}, 1, false},
 		{"one, and one of a former cluster", []Source{of(1, 1), of(2, 7)}, 1, false},
