@@ -99,10 +99,13 @@ func (c *Choice) Tiers(s *State, disks raid.DiskSet) []raid.DiskSet {
 }
 
 // MayMigrate reports whether a shard may go from one disk to another if no better one can take it.
-// Redundancy comes first, so a lost shard may go anywhere (P5). So may a shard that is outside its
-// class already.
+// Redundancy comes first, so the shard of a lost or detached disk may go anywhere (P5). So may a
+// shard that is outside its class already.
 func (c *Choice) MayMigrate(s *State, from, to *Disk) bool {
-	return c.Suits(to) > Forbidden || from != nil && (s.Lost(from) && !rule.Off("P5") || c.Suits(from) < Suitable)
+	if c.Suits(to) > Forbidden {
+		return true
+	}
+	return from != nil && ((s.Lost(from) || from.State == DiskDetached) && !rule.Off("P5") || c.Suits(from) < Suitable)
 }
 
 // Outside returns the disks outside the volume's class that hold its shards.

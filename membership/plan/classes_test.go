@@ -96,9 +96,11 @@ func (c *classCluster) wantOn(id raid.VolumeID, classes string) {
 }
 
 // fail fails a disk, and lets the volumes continue without it.
-func (c *classCluster) fail(id raid.DiskID) {
+func (c *classCluster) fail(id raid.DiskID) { c.takeOut(id, DiskFailed) }
+
+func (c *classCluster) takeOut(id raid.DiskID, state DiskState) {
 	c.T.Helper()
-	c.Must(1, &DiskSetState{Disk: id, Gen: c.State.Disk(id).AttachGen, State: DiskFailed})
+	c.Must(1, &DiskSetState{Disk: id, Gen: c.State.Disk(id).AttachGen, State: state})
 	for _, v := range slices.Clone(c.State.Volumes) {
 		if v.Data.InSync().Has(id) {
 			if err := c.Own(v.ID(), raid.VolumeCommand{Kind: raid.CmdStale, Disk: id}); err != nil {
@@ -162,6 +164,25 @@ func TestANamedClassBinds(t *testing.T) {
 	if mib := v.PoolHeadroomMiB(c.State, c.State.Working()); mib != 6<<10 {
 		t.Errorf("its snapshots could take %d MiB", mib)
 	}
+}
+
+func TestADetachedDiskIsEvacuatedToAnotherClass(t *testing.T) {
+	c := mixed(t)
+	c.volume("ssd", 2)
+	c.takeOut(3, DiskDetached)
+	if n := c.settle(); n > 0 {
+		t.Fatalf("%d migrations without a request", n)
+	}
+	evacuate := &DiskEvacuate{Disk: 3, Gen: c.State.Disk(3).AttachGen}
+	if _, err := DryRun(c.State, evacuate); err != nil {
+		t.Fatal(err)
+	}
+	c.Must(1, evacuate)
+	c.settle()
+	c.wantOn(1, "hdd ssd")
+	c.addDisks(ClassSSD, 4, 3)
+	c.settle()
+	c.wantOn(1, "ssd")
 }
 
 func TestAChosenClassIsAPreference(t *testing.T) {
