@@ -31,6 +31,8 @@ type Choice struct {
 	// PerRack is the most shards of an extent that a rack should have. The leader migrates any
 	// excess. 0: no limit. Feature level 11; see rack_spread.go.
 	PerRack int `json:"per_rack,omitempty"`
+	// HadRackDomain says that a relabelling has lowered DomainRack, so another may restore it.
+	HadRackDomain bool `json:"had_rack_domain,omitempty"`
 }
 
 // Busy reports whether the operator's request is still in progress.

@@ -172,8 +172,11 @@ func (n *Node) acceptRacks(s *State) {
 		if len(v.Destinations()) > 0 { // slower, but it also counts where the shards will be
 			most = v.Concentration(s, DomainRack).Shards
 		}
-		if v.Domain == DomainRack && (most > 1 && !v.Separating || racks < v.Data.Layout.Width()) {
-			w.Domain = DomainMachine
+		switch tooFew := racks < v.Data.Layout.Width(); {
+		case v.Domain == DomainRack && (most > 1 && !v.Separating || tooFew):
+			w.Domain, w.Choice.HadRackDomain = DomainMachine, true
+		case v.Choice.HadRackDomain && most == 1 && !tooFew && !v.Choice.Busy():
+			w.Domain, w.Choice.HadRackDomain = DomainRack, false
 		}
 		if w.Choice.PerRack = 0; Racks(s.Nodes).Named() {
 			w.Choice.PerRack = most

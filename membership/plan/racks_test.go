@@ -195,6 +195,24 @@ func TestNamingRacksMovesNoData(t *testing.T) {
 	}
 }
 
+func TestCorrectingARackRestoresTheDomain(t *testing.T) {
+	m := inRacks(t, "abc")
+	m.Must(1, statetest.Create(1, 2, 1, 1<<10))
+	relabel := func(racks string, want FailureDomain) {
+		t.Helper()
+		m.SetRacks(racks)
+		if moves := m.settle(Options{}); moves > 0 || m.vol().Domain != want {
+			t.Fatalf("%s: %d migrations, failure domain %s", racks, moves, m.vol().Domain)
+		}
+	}
+	relabel("aaa", DomainMachine)
+	relabel("abb", DomainMachine)
+	relabel("abc", DomainRack)
+	relabel("abb", DomainMachine)
+	m.Must(1, &SetDomain{Vol: 1, Domain: DomainMachine})
+	relabel("abc", DomainMachine)
+}
+
 func TestNamingAFurtherRackStartsNoRebalancing(t *testing.T) {
 	m := inRacks(t, "aa--")
 	m.Must(1, statetest.Create(1, 2, 1, 12<<10))

@@ -117,7 +117,8 @@ func warnLostRackDomains(cmd *cobra.Command, before, after *report.LocalStatus) 
 	})
 	if len(lost) > 0 {
 		warn(cmd, fmt.Sprintf("the failure domain of %s is now the machine, because shards share a rack. "+
-			"To restore it when there is a rack for each shard: %s", membership.ShortList(cli.Texts(lost, addressOf)),
+			"To restore it, correct the rack, or when there is a rack for each shard: %s",
+			membership.ShortList(cli.Texts(lost, addressOf)),
 			refusal.Command("volume", "domain", lost[0].Address, "rack")))
 	}
 }
