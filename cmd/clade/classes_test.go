@@ -87,7 +87,10 @@ func TestTheClassOfAReplica(t *testing.T) {
 func TestARestoreInheritsTheClassOfItsSource(t *testing.T) {
 	t.Parallel()
 	n := newOneNode(t)
-	n.ok(nil, "disk set 1 --class ssd")
+	if out := n.ok(nil, "disk add "+n.work+"/alike --size 256MiB"); strings.Count(string(out), "\n") != 1 {
+		t.Errorf("with one class, the standard output is %s", out)
+	}
+	n.ok(nil, "disk set 1,2 --class ssd")
 	n.ok(nil, "disk add "+n.work+"/b --size 256MiB --class hdd")
 	n.wait("n1", "HEALTHY")
 	for _, class := range []string{"ssd", "hdd"} {

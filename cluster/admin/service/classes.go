@@ -2,9 +2,12 @@ package service
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -92,4 +95,29 @@ func checkHasClasses(s *report.Status) error {
 	}
 	return fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
 		"disk classes are available only after the upgrade of the cluster is finished")
+}
+
+// sourceSearchMax bounds the search for the source of a stream, which asks volume by volume.
+const sourceSearchMax = 5 * time.Second
+
+// ofSnapshot returns the class of the oldest volume that has a snapshot (P3), because a stream
+// records no class. It returns "" if it finds none: the restore proceeds anyway.
+func (s Classes) ofSnapshot(ctx context.Context, id string, sizeBytes uint64) membership.DiskClass {
+	ctx, cancel := context.WithTimeout(ctx, sourceSearchMax)
+	defer cancel()
+	st, err := s.cluster.status(ctx)
+	if err != nil || len(st.Cluster.Classes) == 0 {
+		return ""
+	}
+	for i := 0; i < len(st.Cluster.Volumes) && ctx.Err() == nil; i++ {
+		v := &st.Cluster.Volumes[i]
+		if v.Room == nil || !v.Active || v.SizeBytes < sizeBytes {
+			continue
+		}
+		has, err := s.cluster.node.Snapshots(ctx, v.ID)
+		if err == nil && slices.ContainsFunc(has.Snapshots, func(x wire.Snapshot) bool { return x.ID == id }) {
+			return v.Class
+		}
+	}
+	return ""
 }

@@ -43,6 +43,9 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return nil, false, invalid("size_bytes is less than the snapshot's %d bytes", snapshot.SizeBytes)
 		}
 	}
+	if spec.Receives != "" && spec.Class == "" && spec.PreferClass == "" {
+		spec.PreferClass = string(NewClasses(s).ofSnapshot(ctx, spec.Receives, spec.SizeBytes))
+	}
 	id, created, err := s.creations.ensureVolume(ctx, s.cluster, spec, creation{
 		same: func(st *Status, v *report.VolumeStatus) error {
 			return cmp.Or(checkSameOrigin(st, v, copyOf), checkSame(st, v, spec))

@@ -168,7 +168,13 @@ controllers do not reveal it, and get ssd. See also: clade disk set.`,
 			}); err != nil {
 				return SayDestroy(cmd, args, err)
 			}
-			return t.Print(cmd, device.added(d), func(w io.Writer) { PrintDiskAdded(w, device.added(d)) })
+			return t.Print(cmd, device.added(d), func(w io.Writer) {
+				remarks := cmd.ErrOrStderr()
+				if s, err := t.Status(cmd.Context()); err == nil && report.Classes(s.Disks).Matter() {
+					remarks = w
+				}
+				PrintNewDisk(w, remarks, *device.added(d))
+			})
 		},
 	}
 	device.add(cmd)

@@ -2,19 +2,16 @@ package ctl
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/local/diskformat"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -107,9 +104,9 @@ func printDiskClass(w io.Writer, d *diskformat.Added) {
 	}
 }
 
-// PrintFirstDisk is PrintDiskAdded for init and join. A class that nobody has named is only a
-// remark, so their standard output does not depend on the hardware.
-func PrintFirstDisk(w, remarks io.Writer, d diskformat.Added) {
+// PrintNewDisk is PrintDiskAdded for those who may not use classes. A class that nobody has named
+// is only a remark, so the standard output does not depend on the hardware.
+func PrintNewDisk(w, remarks io.Writer, d diskformat.Added) {
 	if !d.ClassDetected {
 		PrintDiskAdded(w, &d)
 		return
@@ -118,32 +115,6 @@ func PrintFirstDisk(w, remarks io.Writer, d diskformat.Added) {
 	plain.Class = ""
 	PrintDiskAdded(w, &plain)
 	printDiskClass(remarks, &d)
-}
-
-// sourceSearchMax bounds the search for the source of a stream, which asks volume by volume.
-const sourceSearchMax = 10 * time.Second
-
-// classOfSnapshot returns the class of a volume in this cluster that has a snapshot (P3), because a
-// stream records no class. It returns "" if it finds none: the restore proceeds anyway.
-func classOfSnapshot(ctx context.Context, t *Target, id string, sizeBytes uint64) membership.DiskClass {
-	ctx, cancel := context.WithTimeout(ctx, sourceSearchMax)
-	defer cancel()
-	s, err := t.Status(ctx)
-	if err != nil || len(s.Classes) == 0 {
-		return ""
-	}
-	candidates := volumesWhere(s, func(v *report.VolumeStatus) bool {
-		return v.Room != nil && v.Active && v.SizeBytes >= sizeBytes
-	})
-	// The source is older than its copies.
-	slices.SortFunc(candidates, func(a, b *report.VolumeStatus) int { return cmp.Compare(a.ID, b.ID) })
-	for _, v := range candidates {
-		has, err := t.snapshots(ctx, v)
-		if err == nil && slices.ContainsFunc(has.Snapshots, func(x wire.Snapshot) bool { return x.ID == id }) {
-			return v.Class
-		}
-	}
-	return ""
 }
 
 // warnIfUnlike warns if a replacement seems to be of another class than it has taken over (P9).

@@ -291,9 +291,6 @@ func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header, 
 			"there is no volume %q, and the stream has only a part of snapshot %q", arg, h.Name)
 	}
 	spec.SizeBytes, spec.Thin, spec.Receives = h.Size, true, hex.EncodeToString(h.ID[:])
-	if spec.Class == "" {
-		spec.PreferClass = string(classOfSnapshot(ctx, t, spec.Receives, h.Size))
-	}
 	slot, noSlot := strconv.Atoi(arg)
 	switch at, noAddress := cli.ParseAddress(arg); {
 	case noAddress == nil:

@@ -288,7 +288,7 @@ func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) er
 	return t.Print(cmd, readablePrepared(p), func(w io.Writer) {
 		fmt.Fprintln(w, done)
 		for i := range p.Disks {
-			ctl.PrintFirstDisk(w, cmd.ErrOrStderr(), p.Disks[i])
+			ctl.PrintNewDisk(w, cmd.ErrOrStderr(), p.Disks[i])
 		}
 		switch {
 		case f.service:
