@@ -17,6 +17,7 @@ import (
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/rest"
+	"clade/cluster/admin/service"
 	"clade/cluster/admin/token"
 	"clade/cluster/api"
 	"clade/cluster/core/wire"
@@ -263,7 +264,18 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 		refuse(w, http.StatusForbidden, err)
 		return
 	}
+	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
+	defer cancel()
+	alsoKept, err := s.groups.ProtectPoint(ctx, q.Vol, q.Snapshot)
+	if err != nil {
+		failure := service.AsError(err)
+		answer(w, failure.Status, failure)
+		return
+	}
 	reply, err := s.execute(req.Context(), &q)
+	if len(alsoKept) > 0 && reply.Snapshots != nil {
+		reply.Snapshots = &wire.SnapshotReply{Snapshots: slices.Concat(reply.Snapshots.Snapshots, alsoKept)}
+	}
 	failed := reply.Failure()
 	var refused *refusal.Error
 	switch {

@@ -43,6 +43,7 @@ type Server struct {
 	known     knownTokens
 	work      *background.Work
 	resources []rest.Route
+	groups    service.Groups
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
 }
@@ -53,12 +54,12 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 	return background.With(log, func(r *daemon.Runtime, work *background.Work) (io.Closer, error) {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &Server{opt: opt, node: r, work: work, log: log, stop: cancel}
-		service := service.New(backend{s})
-		service.EnableReplication(work.Replicator, s.audit)
-		service.Replication.EnableGroups(work.Replicator.Groups())
-		service.Events, service.State = s.listEvents, r.State
-		service.Invitations = invitations{backend{s}}
-		s.resources = rest.Routes(service)
+		manager := service.New(backend{s})
+		manager.EnableReplication(work.Replicator, s.audit)
+		manager.Replication.EnableGroups(work.Replicator.Groups())
+		manager.Events, manager.State = s.listEvents, r.State
+		manager.Invitations = invitations{backend{s}}
+		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())
 		}

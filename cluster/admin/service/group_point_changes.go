@@ -1,28 +1,81 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/raid"
 )
 
-// A group's recovery point is deleted, or returned to, only as a whole.
+// A group's recovery point is kept, deleted, or returned to, only as a whole.
 
 // pointWith returns the complete recovery point of a group that contains a snapshot, or nil.
 func (s Groups) pointWith(ctx context.Context, st *Status, v *report.VolumeStatus, x *wire.Snapshot) (
 	*api.GroupSnapshot, error) {
-	if v.Group == "" || x.Set != "" || x.Scheduled {
+	if v.Group == "" || x.Set != "" || !x.History {
 		return nil, nil
 	}
-	g, _ := findGroup(st, v.Group)
+	g, err := findGroup(st, v.Group)
+	if err != nil {
+		return nil, err
+	}
 	points, err := s.recoveryPoints(ctx, g)
 	return first(points, func(point *api.GroupSnapshot) bool {
 		return first(point.Members, func(m *api.GroupMember) bool { return m.SnapshotID == x.ID }) != nil
 	}), err
+}
+
+// ProtectPoint precedes a low-level request, which reaches only one volume's owner. It refuses to
+// delete or restore part of a recovery point. For a request to keep such a part, it keeps the
+// snapshots of the other members, and returns them.
+func (s Groups) ProtectPoint(ctx context.Context, vol raid.VolumeID, q *wire.SnapshotRequest) ([]wire.Snapshot, error) {
+	if q == nil || !slices.Contains([]string{wire.SnapshotDelete, wire.SnapshotRollback, wire.SnapshotKeep}, q.Op) {
+		return nil, nil
+	}
+	if state, err := s.service.State(ctx); err != nil || state.Groups.Of(vol) == nil {
+		return nil, err
+	}
+	st, v, x, err := s.service.findSnapshot(ctx, s.cluster.latest, api.VolumeByID(uint64(vol)), cmp.Or(q.ID, q.Name))
+	switch {
+	case rejectedAs(err, refusal.NotFound): // the owner decides whether that is an error
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case q.Op == wire.SnapshotDelete:
+		return nil, s.checkDeletesNoPoint(ctx, st, v, x)
+	case q.Op == wire.SnapshotRollback:
+		return nil, s.checkRestoresNoPoint(ctx, st, v, x)
+	}
+	return s.keepRestOfPoint(ctx, st, v, x)
+}
+
+func (s Groups) keepRestOfPoint(ctx context.Context, st *Status, v *report.VolumeStatus, x *wire.Snapshot) (
+	kept []wire.Snapshot, _ error) {
+	point, err := s.pointWith(ctx, st, v, x)
+	if point == nil {
+		return nil, err
+	}
+	for _, m := range point.Members {
+		other, err := findVolume(st, api.VolumeByID(m.VolumeID))
+		if err != nil {
+			return nil, err
+		}
+		if other.ID == v.ID {
+			continue
+		}
+		part, err := s.service.askOwner(ctx, other, wire.SnapshotRequest{Op: wire.SnapshotKeep, ID: m.SnapshotID})
+		if err != nil {
+			return nil, err
+		}
+		kept = append(kept, part)
+	}
+	return kept, nil
 }
 
 // checkDeletesNoPoint refuses to delete one member's snapshot of a recovery point. The owner itself

@@ -9,43 +9,66 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/membership"
 )
 
 // A replica's recovery points have no rows in the cluster metadata, so the members' owners are
 // asked for them. Operators can list, clone and promote them like group snapshots.
 
-// historyWait is how long a list waits for the owners of a group that is not replicated.
+// historyWait is how long a request waits for a member without an owner.
 const historyWait = 3 * time.Second
 
-// recoveryPoints lists the complete recovery points of a group that is or was a replica. g may be
-// nil. Unless it is a replica, an unserved member must not hide its group snapshots.
+func isReplicaGroup(g *api.Group) bool {
+	return g.Replication != nil && g.Replication.Role == api.RoleReplica
+}
+
+func allServed(st *Status, g *api.Group) bool {
+	return !slices.ContainsFunc(membersOf(st, g), func(v *report.VolumeStatus) bool { return v == nil || !v.Served() })
+}
+
+// recoveryPoints lists the complete recovery points of a group that is or was a replica. It fails
+// unless every member answers.
 func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSnapshot, error) {
-	if g == nil || s.service.Replication == nil {
+	if s.service.Replication == nil {
 		return nil, nil
 	}
-	groups, id := s.service.Replication.Groups.groups, membership.GroupID(g.ID)
-	if g.Replication != nil && g.Replication.Role == api.RoleReplica {
-		return groups.Points(ctx, id, true)
-	}
-	st, err := s.cluster.status(ctx)
-	unserved := func(v *report.VolumeStatus) bool { return v == nil || !v.Served() }
-	if err != nil || slices.ContainsFunc(membersOf(st, g), unserved) {
+	switch _, served, err := s.cluster.await(ctx, historyWait, func(st *Status) bool { return allServed(st, g) }); {
+	case err != nil:
 		return nil, err
+	case !served:
+		return nil, fail(api.CodeConflict, "see clade status. If the member is lost permanently: "+
+			refusal.Command("group", "remove", g.Name, "VOLUME", "--force"),
+			"the recovery points of group %s are unknown while one of its members is not served", g.Name)
 	}
-	if g.Replication != nil {
-		return groups.Points(ctx, id, false)
+	return s.service.Replication.Groups.groups.Points(ctx, membership.GroupID(g.ID), isReplicaGroup(g))
+}
+
+// listedPoints is recoveryPoints for a list, in which an unserved member must not hide the group
+// snapshots of a primary. No change may be based on the result. g may be nil.
+func (s Groups) listedPoints(ctx context.Context, st *Status, g *api.Group) ([]api.GroupSnapshot, error) {
+	switch {
+	case g == nil, !isReplicaGroup(g) && !allServed(st, g):
+		return nil, nil
+	case g.Replication != nil:
+		return s.recoveryPoints(ctx, g)
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyWait)
 	defer cancel()
-	points, _ := groups.Points(ctx, id, false)
+	points, _ := s.recoveryPoints(ctx, g)
 	return points, nil
 }
 
 // findPoint returns the recovery point GROUP@NAME, or else notFound.
 func (s Groups) findPoint(ctx context.Context, name string, notFound error) (*api.GroupSnapshot, error) {
 	group, rest, _ := strings.Cut(name, "@")
-	g, _ := s.Get(ctx, group)
+	g, err := s.Get(ctx, group)
+	if err != nil && AsError(err).Refused {
+		return nil, notFound
+	}
+	if err != nil {
+		return nil, err
+	}
 	points, err := s.recoveryPoints(ctx, g)
 	if err != nil {
 		return nil, err

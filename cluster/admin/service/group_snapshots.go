@@ -104,7 +104,7 @@ func (s Groups) Snapshots(ctx context.Context, query api.GroupSnapshotQuery) ([]
 			list = append(list, *foundSet{x, state}.resource())
 		}
 	}
-	points, err := s.recoveryPoints(ctx, group)
+	points, err := s.listedPoints(ctx, st, group)
 	if len(points) > 0 {
 		list = append(list, points...)
 		slices.SortStableFunc(list, func(a, b api.GroupSnapshot) int { return cmp.Compare(a.CreatedMs, b.CreatedMs) })

@@ -212,6 +212,7 @@ func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 		WrittenBytes: s.Blocks * raid.BlockBytes,
 		Scheduled:    s.Flags&blockmap.Scheduled != 0, State: "ready"}
 	out.Temporary, out.Received = s.Flags&blockmap.Temporary != 0, s.Flags&blockmap.Received != 0
+	out.History = replication.InHistory(s)
 	if x := v.Conf.ExportOf(s.ID); x != nil {
 		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
 	}

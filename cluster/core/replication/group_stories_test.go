@@ -241,6 +241,18 @@ func TestGroupStories(t *testing.T) {
 	}
 }
 
+func TestAReplicasDivergedSetStaysInTheHistory(t *testing.T) {
+	why := tellOfGroup(func(_ *groupWorld, prod, dr *site) {
+		prod.replicate()
+		kept, _ := dr.do().Resync(false)
+		sets, err := dr.do().Sets()
+		expect(err == nil && sets[0][0].Name == kept && sets[0][0].History, "a promotion would hide it")
+	})
+	if why != "" {
+		t.Error(why)
+	}
+}
+
 // TestAGroupsDryRunHasTheVerdictOfItsCommand tries every command in every role.
 func TestAGroupsDryRunHasTheVerdictOfItsCommand(t *testing.T) {
 	for name, command := range map[string]func(*site, *Group) error{

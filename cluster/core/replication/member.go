@@ -175,8 +175,13 @@ type Listed struct {
 	Bytes    uint64 `json:"bytes"`
 	Received bool   `json:"received,omitempty"`
 	ArrivedS uint32 `json:"arrived_s,omitempty"`
-	// History says that it was received, or has been kept from a demotion or a resync.
-	History bool `json:"history,omitempty"`
+	History  bool   `json:"history,omitempty"` // see InHistory
+}
+
+// InHistory reports whether a snapshot was received, or has been kept from a group's demotion or
+// resync. Only such a snapshot can be part of a group's recovery point.
+func InHistory(s *blockmap.Snapshot) bool {
+	return s.ArrivedS != 0 || s.Flags&(blockmap.Marked|blockmap.Temporary) == blockmap.Marked
 }
 
 // promotable reports whether a snapshot can be part of a consistent set. A temporary one that the
@@ -191,7 +196,7 @@ func (c *Call) list() error {
 		if promotable(c.has, &s) && (c.Set == none || ID(s.ID).Set() == c.Set) {
 			c.reply.Listed = append(c.reply.Listed, Listed{ID: s.ID, Name: s.Name, TimeMs: s.TimeMs, Bytes: s.Size,
 				Received: s.Flags&blockmap.Received != 0, ArrivedS: s.ArrivedS,
-				History: s.ArrivedS != 0 || s.Flags&(blockmap.Marked|blockmap.Temporary) == blockmap.Marked})
+				History: InHistory(&s)})
 		}
 	}
 	return nil

@@ -98,6 +98,8 @@ func (c *Call) becomeReplica(at *blockmap.Snapshot) error {
 	}
 	if l.Group.Chosen = none; l.Role == Primary && grouped(l) {
 		l.Group.Complete = at.ID
+	}
+	if grouped(l) {
 		at.Flags |= blockmap.Marked
 	}
 	c.edit.Take = at

@@ -88,6 +88,7 @@ type Snapshot struct {
 
 	Temporary bool `json:"temporary,omitempty"` // it is deleted as soon as nothing pins it
 	Received  bool `json:"received,omitempty"`  // a replica's recovery point, subject to its retention
+	History   bool `json:"history,omitempty"`   // it stems from replication, even if it is manual now
 
 	Set   string `json:"set,omitempty"`   // the id of the set that it is a member of
 	Group string `json:"group,omitempty"` // the name of that set's group, if it has one
@@ -138,6 +139,7 @@ type PoolReport struct {
 	Full      bool     `json:",omitempty"` // writes that need space wait, or fail
 
 	Replication *replication.Report `json:",omitempty"` // nil: it is neither a primary nor a replica
+	Promoted    bool                `json:",omitempty"` // it has ever been promoted
 
 	Parts    int   `json:",omitempty"` // of the pool when this was reported
 	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow

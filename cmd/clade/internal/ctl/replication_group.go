@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -9,7 +8,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -117,30 +115,4 @@ func (x *replicated) withStatus(cmd *cobra.Command, t *Target) error {
 	}
 	x.ref, x.link = api.GroupByID(g.ID), g.Replication
 	return err
-}
-
-// keepOnOtherMembers keeps the rest of a group's recovery point, which would otherwise expire.
-func keepOnOtherMembers(cmd *cobra.Command, t *Target, v *report.VolumeStatus, s *wire.Snapshot) error {
-	if v.Group == "" || !s.Received {
-		return nil
-	}
-	points, err := askGroups(t, func(c client.Groups) ([]api.GroupSnapshot, error) {
-		return c.Snapshots(cmd.Context(), api.GroupSnapshotQuery{Group: v.Group})
-	})
-	named := func(m api.GroupMember) bool { return m.VolumeID == uint64(v.ID) && m.SnapshotID == s.ID }
-	i := slices.IndexFunc(points, func(x api.GroupSnapshot) bool { return slices.ContainsFunc(x.Members, named) })
-	if i < 0 {
-		return err
-	}
-	for _, m := range slices.DeleteFunc(points[i].Members, named) {
-		other, err := t.volume(cmd.Context(), m.Volume)
-		if err == nil {
-			_, err = t.askSnapshot(cmd.Context(), other, wire.SnapshotRequest{Op: wire.SnapshotKeep, ID: m.SnapshotID})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	warn(cmd, "it is part of a recovery point of group "+v.Group+", and is kept on all members")
-	return nil
 }

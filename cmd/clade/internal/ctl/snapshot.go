@@ -264,13 +264,13 @@ is kept on all members.`,
 			if err != nil {
 				return err
 			}
-			if err := keepOnOtherMembers(cmd, t, v, s); err != nil {
-				return err
-			}
 			q := wire.SnapshotRequest{Op: wire.SnapshotKeep, Name: s.Name, ID: s.ID}
 			kept, err := t.askSnapshot(cmd.Context(), v, q)
 			if err != nil {
 				return err
+			}
+			if len(kept.Snapshots) > 1 {
+				warn(cmd, "it is part of a recovery point of group "+v.Group+", and is kept on all members")
 			}
 			return t.Print(cmd, kept.Snapshots[0], func(w io.Writer) {
 				fmt.Fprintf(w, "snapshot %s is kept until you delete it\n", namedSnapshot(v, s.Name))
