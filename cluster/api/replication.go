@@ -100,6 +100,7 @@ type Replication struct {
 	Group      string `json:"group,omitempty" doc:"The group with which the volume is replicated, as a whole"`
 	PeerGroup  string `json:"peer_group,omitempty" doc:"That group's name on the other side, once it is known"`
 	Membership string `json:"membership,omitempty" doc:"joining or left, if the group's new recovery points lack it"`
+	Added      bool   `json:"added,omitempty" doc:"It was added to a replicated group, so older points lack it"`
 	State      string `json:"state" doc:"Such as idle, sending, receiving, unreachable, stalled or split_brain"`
 	Message    string `json:"message,omitempty" doc:"Why replication does not proceed"`
 	Next       string `json:"next,omitempty" doc:"What to do about it"`

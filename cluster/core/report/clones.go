@@ -225,7 +225,8 @@ func (s *Status) inheritHealth(state *membership.State) {
 		unhealthy := v.Origin.Unavailable != "" || v.Origin.Degraded != ""
 		if parent := s.Volume(v.Origin.ParentID); parent != nil && state.Volumes[i].Origin.Pins() {
 			v.Tolerates = min(v.Tolerates, parent.Tolerates)
-			unhealthy = unhealthy || parent.Origin != nil && parent.Origin.Unavailable != ""
+			off := parent.Health == "down" && !parent.Unreached // on purpose, it is not a fault
+			unhealthy = unhealthy || off || parent.Origin != nil && parent.Origin.Unavailable != ""
 		}
 		if unhealthy && v.Health == "healthy" {
 			v.Health = "degraded"

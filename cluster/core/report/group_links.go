@@ -68,16 +68,19 @@ func GroupReplication(members []*api.Replication) *api.Replication {
 		out.Message = "volume " + worst.Address + ": " + out.Message
 	}
 	outside := func(r *api.Replication) bool { return r.Membership != "" && r.Empty }
-	if i := slices.IndexFunc(members, func(r *api.Replication) bool { return !outside(r) }); i >= 0 {
+	if i := slices.IndexFunc(members, func(r *api.Replication) bool { return !outside(r) && !r.Added }); i >= 0 {
 		r := members[i]
 		out.LagSeconds, out.Points, out.CurrentPoint = r.LagSeconds, r.Points, r.CurrentPoint
-		out.Role, out.Empty, out.Own, out.Membership = r.Role, r.Empty, r.Own, ""
+		out.Role, out.Empty, out.Own, out.Membership, out.Added = r.Role, r.Empty, r.Own, "", false
 	}
 	for _, r := range members {
 		if out.Transfer = addTransfer(out.Transfer, r.Transfer); outside(r) {
 			continue
 		}
-		out.LagSeconds, out.Points = max(out.LagSeconds, r.LagSeconds), min(out.Points, r.Points)
+		out.LagSeconds = max(out.LagSeconds, r.LagSeconds)
+		if !r.Added { // the points from before a member was added are complete without it
+			out.Points = min(out.Points, r.Points)
+		}
 		out.Empty, out.Damaged, out.Own = out.Empty || r.Empty, out.Damaged || r.Damaged, out.Own && r.Own
 		if r.CurrentPoint != out.CurrentPoint {
 			out.CurrentPoint = ""

@@ -22,6 +22,24 @@ func TestAGroupIsAsHealthyAsItsWorstMember(t *testing.T) {
 	}
 }
 
+func TestAGroupCountsThePointsFromBeforeAJoin(t *testing.T) {
+	g := GroupReplication([]*api.Replication{{Points: 1, Added: true}, {Points: 4}, {Points: 3}})
+	if g.Points != 3 || g.Added {
+		t.Errorf("%+v", g)
+	}
+}
+
+func TestAClonedGroupIsNotHealthyWhileItsParentIsOff(t *testing.T) {
+	state := &membership.State{Volumes: []*membership.Volume{{}, {Origin: &membership.Origin{Parent: 1}}}}
+	s := &Status{Groups: []api.Group{{Name: "a"}}, Volumes: []VolumeStatus{{ID: 1, Health: "down"},
+		{ID: 2, Health: "healthy", Group: "a", Origin: &OriginStatus{}}}}
+	s.Volumes[1].Origin.ParentID = 1
+	s.inheritHealth(state)
+	if judgeGroups(s); s.Groups[0].Health != "degraded" {
+		t.Errorf("%+v", s.Groups[0])
+	}
+}
+
 func TestARollbackDoesNotResetThePause(t *testing.T) {
 	state, out := &membership.State{}, &Status{}
 	state.Groups.All = []*membership.Group{{ID: 1}}

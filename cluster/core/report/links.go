@@ -195,7 +195,8 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	}
 	out.State, out.Message, out.Next = l.state(out)
 	out.Empty = out.Empty || l.owner == nil && out.State == api.ReplicationStarting
-	if l.group != "" && out.Empty && (l.row != nil && l.row.Group.Added || l.owner != nil && l.owner.Added) {
+	out.Added = l.group != "" && (l.row != nil && l.row.Group.Added || l.owner != nil && l.owner.Added)
+	if out.Added && out.Empty {
 		out.Membership = api.MemberJoining
 	}
 	if o := l.owner; o != nil && (o.Sending || o.Receiving) && out.PeerVolume != "" {
