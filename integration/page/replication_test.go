@@ -27,6 +27,10 @@ func withReplication(s *report.LocalStatus) {
 		r.Retention = api.Retention{Hourly: 24, Daily: 7}
 		s.Volumes[i].Replication = &r
 	}
+	member := &s.Volumes[1]
+	member.Group, member.Replication.Group = "vm", "vm"
+	s.Groups = []api.Group{{ID: 1, Name: "vm", Health: "healthy", Volumes: []string{member.Name},
+		VolumeIDs: []uint64{uint64(member.ID)}, Replication: member.Replication}}
 	s.Problems = []report.Problem{{Key: "replication-2", What: "the replication lag of e7.2 is 2h5m",
 		Do: "watch its progress: clade replication status"}}
 }
@@ -46,6 +50,9 @@ func testReplicationStates(t *testing.T, b *browser) {
 	b.counts(t, "#snapshots [data-action='Roll back']", 0)
 	b.visit(t, "volumes/e7.3")
 	b.shows(t, "#replication .warning", markup)
+	b.visit(t, "groups/vm")
+	b.shows(t, "#group .title", "vm")
+	b.shows(t, "#replication .badge", "receiving")
 }
 
 // testReplication pairs two clusters, replicates a volume and switches over, all in the browser.

@@ -5,6 +5,7 @@ import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, latency, moment } from "./format.js";
 import { problem } from "./problems.js";
+import { replicateButton, replicationCard } from "./replication.js";
 import {
   accessFields,
   accessFlags,
@@ -41,6 +42,7 @@ const names = (text) => text.split(/[\s,]+/).filter(Boolean);
 /** @param {api.Group} g */
 const stateBadge = (g) => [
   g.closed ? badge("down", "closed") : badge(g.health),
+  g.replication?.role === "replica" && quiet(" replica"),
   g.schedule_overdue && [" ", badge("degraded", "schedule overdue")],
 ];
 
@@ -105,6 +107,7 @@ export function groupPage(s, name) {
         el(
           "div",
           { class: "tools" },
+          members.length > 0 && replicateButton(s, members[0]),
           action("Delete", () => deleteGroup(g), "plain danger"),
         ),
       ),
@@ -116,6 +119,7 @@ export function groupPage(s, name) {
       s.problems.filter(about).map((p) => problem(s, p, "problem")),
       s.notices.filter(about).map((p) => problem(s, p, "notice")),
     ),
+    g.replication && replicationCard({ ...members[0], replication: g.replication }),
     membersCard(g, members),
     snapshotsCard(g, members),
   ];
@@ -189,14 +193,11 @@ function snapshotsCard(g, members) {
           { title: "Kind", look: "wide", sort: (x) => x.kind, cell: (x) => x.kind },
           { title: "Volumes", look: "number wide", cell: (x) => x.members.filter((m) => !m.lost).length },
           { title: "Pause", look: "number wide", cell: (x) => (x.pause_us ? latency(x.pause_us * 1000) : none()) },
-          actionsColumn(
-            (x) =>
-              x.kind !== "point" && [
-                action("Roll back", () => rollBack(x)),
-                x.complete && action("Clone", () => clone(x, members)),
-                action("Delete", () => deleteSnapshot(x), "plain danger"),
-              ],
-          ),
+          actionsColumn((x) => [
+            x.kind !== "point" && action("Roll back", () => rollBack(x)),
+            x.complete && action("Clone", () => clone(x, members)),
+            action("Delete", () => deleteSnapshot(x), "plain danger"),
+          ]),
         ],
         { key: (x) => x.id, empty: "No group snapshots yet." },
       ),
@@ -332,5 +333,9 @@ const deleteSnapshot = (x) =>
     confirm: x.name,
     text: "This cannot be undone.",
     cli: () => clade("group", "delete-snapshot", ref(x)),
-    run: (_, dry) => request("DELETE", path("group-snapshots", x.id), { query: { dry_run: dry } }),
+    run: async (_, dry) => {
+      const result = await request("DELETE", path("group-snapshots", x.id), { query: { dry_run: dry } });
+      listed.version = undefined; // the status does not count recovery points
+      return result;
+    },
   });
