@@ -85,6 +85,8 @@ type Link struct {
 	PeerName   string `json:"peer_name,omitempty"`   // the primary's name
 	GivenName  string `json:"given_name,omitempty"`  // the replica's, unless an operator has renamed it
 	PeerLabels string `json:"peer_labels,omitempty"` // the keys of the primary's labels, separated by spaces
+	// ReplicaName is the operator's name for the replica, as the original volume last saw it.
+	ReplicaName string `json:"replica_name,omitempty"`
 
 	Group LinkGroup `json:"group,omitzero"`
 
@@ -278,7 +280,7 @@ func (c *ReplicationEdit) needs() Capability {
 	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || c.Link != nil && c.Link.Group != (LinkGroup{}) {
 		return CapGroups
 	}
-	if l := c.Link; c.Follow != nil || l != nil && l.PeerName+l.GivenName+l.PeerLabels != "" {
+	if l := c.Link; c.Follow != nil || l != nil && l.PeerName+l.GivenName+l.PeerLabels+l.ReplicaName != "" {
 		return CapFollowPrimary
 	}
 	if p := c.Peer; p != nil && max(int(p.FirstSlot), int(p.Slots)) > SlotsPerShelf { // a byte in earlier releases

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/membership"
 	"clade/raid"
 )
@@ -87,6 +89,30 @@ func (p *session) planIdentity(st *membership.State, id membership.UUID, far *of
 		return nil
 	}
 	return &membership.ReplicationEdit{Link: &row, Follow: follow}
+}
+
+// followRename gives the original volume a name that its replica got while that was the primary.
+// A name from before the promotion is the other site's own, and is only noted.
+func (p *session) followRename(ctx context.Context, st *membership.State, row *membership.Link, far *linkInfo) {
+	promoted, mine := far.View.Role == replication.Primary, replicationOf(p.s.status.Load(), row.Vol)
+	switch {
+	case !st.Has(membership.CapFollowPrimary) || !p.running(st, row),
+		far.OwnName != "" && (&membership.VolumeRename{Name: far.OwnName}).Valid() != nil,
+		promoted && (mine == nil || mine.Role != api.RoleReplica): // a peer never renames a primary
+		return
+	}
+	_ = p.s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+		old := st.Replication.LinkWithID(row.ID)
+		if !p.running(st, old) || old.ReplicaName == far.OwnName {
+			return nil, nil
+		}
+		v, edit := st.Volume(old.Vol), &membership.ReplicationEdit{Link: new(*old)}
+		edit.Link.ReplicaName = far.OwnName
+		if promoted && replicaName(st, "", far.OwnName, old.Vol) == far.OwnName {
+			edit.Follow = &membership.Follow{Name: far.OwnName, Labels: v.Labels, WasName: v.Name, WasLabels: v.Labels}
+		}
+		return edit, nil
+	})
 }
 
 // replicaName returns the primary's name, unless another volume than self has it, or it could pass

@@ -220,6 +220,9 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 		info.Offer.Class.Name = cmp.Or(row.ReplicaClass, v.Choice.Class.Name)
 	} else if st.Has(membership.CapFollowPrimary) {
 		info.LabelsSum = labelsSum(inheritedLabels(v, row))
+		if row.GivenName != "" && v.Name != row.GivenName {
+			info.OwnName = v.Name
+		}
 	}
 	return info
 }

@@ -97,6 +97,8 @@ type linkInfo struct {
 	Group *groupOffer       `json:"group,omitempty"`
 	// LabelsSum is the labelsSum of the primary's labels that a replica has. Empty: it wants none.
 	LabelsSum string `json:"labels_sum,omitempty"`
+	// OwnName is the name that an operator has given to a volume that was created as a replica.
+	OwnName string `json:"own_name,omitempty"`
 
 	// The rest is only shown in the status.
 	Volume    string `json:"volume,omitempty"`

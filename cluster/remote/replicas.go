@@ -37,6 +37,8 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			if v := replicationOf(p.s.status.Load(), row.Vol); v != nil && v.Role == api.RoleReplica {
 				p.followPrimary(ctx, st, &row, far.Offer)
 			}
+		case far != nil && far.View != nil && !row.Replica && far.OwnName != row.ReplicaName:
+			p.followRename(ctx, st, &row, far)
 		}
 	}
 	declined, links := map[membership.UUID]error{}, st.Replication.Index()

@@ -59,6 +59,25 @@ func TestAReplicaFollowsNameAndLabels(t *testing.T) {
 	follows(20, "mine", `own="x"`)
 }
 
+func TestARenameAfterAFailoverReachesTheOriginal(t *testing.T) {
+	waitsLong(t)
+	prod, dr, vol, replica, _ := linkedSites(t)
+	prod.create(5, mib, true)
+	rename := func(name, want string) {
+		t.Helper()
+		check(t, dr.any().local.propose(dr.ctx(), &membership.VolumeRename{Vol: replica, Name: name}))
+		prod.until(name+" is noted, and the original is "+want, func(*report.Status) bool {
+			st, err := prod.any().local.State(prod.ctx())
+			return err == nil && st.Replication.Link(vol).ReplicaName == name && st.Volume(vol).Name == want
+		})
+	}
+	rename("standby", "v1")
+	check(t, prod.any().Demote(prod.ctx(), vol, true))
+	check(t, dr.any().Promote(dr.ctx(), replica, false, ""))
+	rename("v5", "v1")
+	rename("db", "db")
+}
+
 func TestANewLimitReachesARunningTransfer(t *testing.T) {
 	waitsLong(t)
 	prod, dr := newSite(t, "prod", 1), newSite(t, "dr", 1)
