@@ -49,6 +49,9 @@ func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...
 			return []string{"The other side has stopped replication, so only a forced promotion can undo this."}, nil
 		case slices.ContainsFunc(views, (*replication.View).NeedsRepair):
 			return []string{"The replica is damaged, so it cannot be promoted without force. Resync it first."}, nil
+		case slices.ContainsFunc(views, func(v *replication.View) bool { return v.State == replication.NeedsResync }):
+			return []string{"The replica needs a resync, so neither side can be promoted without force. " +
+				"Resync it first."}, nil
 		case !slices.ContainsFunc(views, func(v *replication.View) bool { return v.Resync }) || late && force:
 			return nil, nil
 		case late:

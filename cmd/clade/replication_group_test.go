@@ -131,3 +131,15 @@ func TestAVolumeJoinsAReplicatedGroup(t *testing.T) {
 	s.expect("prod", "group remove vm1 log")
 	s.expect("prod", "replication resync --group vm1", "is now a replica")
 }
+
+func TestAFailbackAfterADemotionThatNeverArrived(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	s.expect("prod", "volume create db --size 4MiB --thin")
+	s.expect("prod", "replication start db --to dr --every 1h")
+	s.expect("prod", "replication sync db")
+	s.expect("dr", "replication promote db --force")
+	s.expect("prod", "replication demote db --force")
+	s.await("prod", "replication resync --peer dr --dry-run", "clade replication resync e7.1")
+	s.await("dr", "replication demote db --dry-run", "The replica needs a resync")
+}

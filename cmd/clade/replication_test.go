@@ -216,8 +216,12 @@ func TestReplicationWhenOneSideGoesAway(t *testing.T) {
 	s.both("dr", "replication resync logs", "[exit 4]")
 	s.both("dr", "replication promote logs --force", "e9.21 is primary")
 	s.wait("dr", "HEALTHY")
+	s.label("dr", "logs", "kubernetes.claim", "logs", "kubernetes.namespace", "shop")
+	s.await("dr", "replication manifests --peer prod", "e9.21 (logs) is no longer replicated")
 	s.expect("prod", "peer remove dr")
 	s.await("dr", "replication status db", "stopped")
+	s.expect("dr", "peer remove prod")
+	s.expect("dr", "replication manifests --peer prod", `name: "logs"`)
 }
 
 // At this bandwidth, the first transfer takes minutes.

@@ -259,7 +259,7 @@ func (v *Volume) report(fr *Front) *wire.PoolReport {
 	reportHoldings(fr, v, out)
 	out.Clone = m.Origin.report()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && fr.now-m.reclaim.wroteNs < writingNs
-	out.Replication = replication.ReportOf(&u.have)
+	out.Replication, out.Promoted = replication.ReportOf(&u.have), u.have.Link.PromotedMs != 0
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]
 		if s.Flags&blockmap.Temporary == 0 {

@@ -38,6 +38,8 @@ type VolumeRoom struct {
 	Deleting  bool          `json:"deleting"` // deleted snapshots still take space
 	// It has a part of a snapshot that is being received or copied, and takes no writes of hosts.
 	Receiving bool `json:"receiving"`
+	// It was created as a replica, and has been promoted. This outlasts its replication.
+	FormerReplica bool `json:"former_replica,omitempty"`
 
 	scheduled, dayOld int    // as in wire.PoolReport
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
@@ -90,6 +92,7 @@ func (s *Status) addSpace(w *View) {
 		}
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes,
 			p.FreeBytes+more
+		x.FormerReplica = p.Promoted && v.Pool.CopyOf != [16]byte{} && v.Pool.CopyFrom == 0
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs,
 			p.Schedule, p.Deleting

@@ -145,10 +145,18 @@ and namespaces, so read the output first if that cluster may be compromised.`,
 	}
 	cmd.Flags().StringVar(&driver, "driver-name", "csi.clade", "the name of the CSI driver for this cluster")
 	cmd.Flags().StringVar(&class, "storage-class", "", "the claims' storage class (default: the recorded one, or none)")
-	new(siteWide).addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
+	ended := func(v *report.VolumeStatus) bool {
+		return v.Replication == nil && v.Room != nil && v.Room.FormerReplica && v.Labels[LabelClaim] != ""
+	}
+	(&siteWide{also: ended}).addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
+		for _, v := range volumes {
+			if ended(v) {
+				warn(cmd, named(v)+" is no longer replicated, so it may have come from another peer")
+			}
+		}
 		// A volume that was created here has its claim here already.
 		return printAll(cmd, slices.DeleteFunc(volumes, func(v *report.VolumeStatus) bool {
-			return v.Replication.PeerName == ""
+			return !ended(v) && v.Replication.PeerName == ""
 		}))
 	})
 	return cmd

@@ -173,14 +173,11 @@ A group is promoted at a recovery point that all of its members have received.`,
 
 // afterPromotion says what is left to do for the volumes of a site, given their previous status.
 func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (next []string) {
-	var closed, damaged, unlinked []string
+	var closed, damaged []string
 	diverge := false
 	for _, v := range volumes {
 		if v.Replication.Membership != "" { // the group's line says whether it was promoted
 			continue
-		}
-		if v.Replication.State == api.ReplicationStopped && v.IsReplica() && v.Labels[LabelClaim] != "" {
-			unlinked = append(unlinked, v.Address)
 		}
 		if v.Access == report.AccessNobody {
 			closed = append(closed, v.Address)
@@ -197,10 +194,6 @@ func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (n
 	if len(closed) > 0 {
 		next = append(next, "No host may use these yet (see clade volume attach): "+strings.Join(closed, ", "))
 	}
-	if len(unlinked) > 0 {
-		next = append(next, "These hold Kubernetes claims but no longer have a peer, so run clade replication "+
-			"manifests for each of them: "+strings.Join(unlinked, ", "))
-	}
 	if diverge {
 		next = append(next, fmt.Sprintf("Later writes at %s are missing here. Keep hosts away from that site, "+
 			"and when it is reachable, run there: %s", w.peer,
@@ -215,6 +208,9 @@ func ifSplitBrain(resync linkCall) linkCall {
 	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
 		switch x := it.link; {
 		case x.State == api.ReplicationSplitBrain:
+		case x.State == api.ReplicationNeedsResync && x.Role == api.RoleReplica:
+			return nil, skipped("it is not in a split brain, but needs a resync. If the other side has the " +
+				"better data: " + report.LinkCommand(x, "resync"))
 		case x.State == api.ReplicationNeedsResync || x.State == api.ReplicationStopped:
 			return nil, skipped("it is not in a split brain; see clade replication status")
 		case !slices.ContainsFunc(it.volumes, func(v *report.VolumeStatus) bool { return !v.IsReplica() }):

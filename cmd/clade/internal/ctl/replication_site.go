@@ -57,6 +57,8 @@ type siteWide struct {
 	brief func(*api.Result) string
 	// next returns what to do afterwards, and may be nil.
 	next func(w *siteWide, volumes []*report.VolumeStatus) []string
+
+	also func(*report.VolumeStatus) bool // selects further volumes, even if the peer is gone
 }
 
 // addTo lets a command take --peer instead of its VOLUME. run is called with the peer's volumes.
@@ -83,7 +85,10 @@ func (w *siteWide) addTo(t *Target, cmd *cobra.Command, run func(*cobra.Command,
 			return err
 		}
 		volumes, err := volumesOfPeer(s, w.peer)
-		if err != nil {
+		if w.also != nil {
+			volumes = append(volumes, volumesWhere(s, w.also)...)
+		}
+		if len(volumes) == 0 {
 			return err
 		}
 		w.cluster = s.Name
