@@ -117,7 +117,7 @@ func (o *Owner) sourcesReplied(c *fillJob) {
 	case n > 0 && (o.moreSources(c, n) || c.wait > 0):
 	case n > 0 && c.kind == jobResync && c.join.missedNothing(c.key):
 		o.copied(c)
-	case n > 0 && !c.lostPermanently(&o.shards, o.now):
+	case n > 0 && !c.lostPermanently(&o.shards, o.now) && !c.repairsFromCache(&o.shards, o.code, o.cache):
 		o.copyFailed(c)
 	default:
 		o.sendFill(c)

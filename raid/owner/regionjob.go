@@ -252,6 +252,15 @@ func (c *fillJob) shortBy(k int) (worst int) {
 	return worst
 }
 
+// repairsFromCache reports whether this is a repair, and the cache has all that its sources lack.
+func (c *fillJob) repairsFromCache(at *shardMap, code *raid.Coder, cache *cache) bool {
+	if c.kind != jobRepair {
+		return false
+	}
+	_, lost := c.fill(at, code, cache, nil)
+	return len(lost) == 0
+}
+
 var lostData = make([]byte, raid.BlockBytes)
 
 // fill returns the message that brings the disk its blocks, rebuilt from what was read and from the

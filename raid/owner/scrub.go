@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Scrub asks for a pass over the whole volume, now.
@@ -78,7 +79,7 @@ func (o *Owner) compare(c *fillJob) {
 		o.passEnded(o.scrub.end(o.now, false, 0)) // a disk did not answer
 		return
 	}
-	wrong, found := c.check(o.code)
+	wrong, found := c.check(o.code, o.cache)
 	c.forgetRead()
 	if o.scrub.count(found) {
 		o.fx.Events = append(o.fx.Events, scrubEvents(&found, c.key, o.geo)...)
@@ -105,8 +106,9 @@ type wrongBlocks struct {
 
 // check returns what is wrong in a region that was read from all disks, and by role the blocks to
 // rebuild. Parities that do not fit are computed from the data: that is what initiators read now,
-// and they would read something else after the loss of a disk.
-func (c *fillJob) check(code *raid.Coder) (wrong []wrongBlocks, found raid.ScrubStatus) {
+// and they would read something else after the loss of a disk. What the disks have lost is
+// restored from the cache if possible. Otherwise reads would succeed until the next eviction.
+func (c *fillJob) check(code *raid.Coder, cache *cache) (wrong []wrongBlocks, found raid.ScrubStatus) {
 	width := code.K + code.M
 	wrong = make([]wrongBlocks, width)
 	row, buffer := make([][]byte, width), make([]byte, code.M*raid.BlockBytes)
@@ -119,17 +121,21 @@ func (c *fillJob) check(code *raid.Coder) (wrong []wrongBlocks, found raid.Scrub
 				missing++
 			}
 		}
+		known, lost := row, missing > code.M
+		if lost && !rule.Off("SCRUB_CACHED") {
+			known = slices.Clone(row)
+			lost = missing-addCached(known, cache.rows[raid.RowKey{Extent: c.key.Extent, Block: c.first + i}]) > code.M
+		}
 		switch {
-		case missing > code.M:
+		case lost:
 			found.Lost++
-			continue
 		case missing == 0:
 			found.Odd += code.TakeMisfits(row, buffer)
 		default:
 			found.Bad += uint64(missing)
 		}
 		for role, block := range row {
-			if block == nil {
+			if block == nil && (!lost || known[role] != nil) {
 				w := &wrong[role]
 				w.blocks = append(w.blocks, c.first+i)
 				if missing > 0 {

@@ -11,7 +11,7 @@ import (
 )
 
 // scrubbedTrace is a volume RS(2+1) of two regions with a few blocks in each, all of it in place.
-func scrubbedTrace(t *testing.T) (*trace, *tracedOwner) {
+func scrubbedTrace(t testing.TB) (*trace, *tracedOwner) {
 	tr := newTrace21(t)
 	w := tr.serve()
 	for i := range 6 {
@@ -133,6 +133,8 @@ func TestScrubbingWaitsForAllDisks(t *testing.T) {
 // What cannot be rebuilt is told, and does not keep the others from being looked at.
 func TestScrubbingTellsWhatIsLost(t *testing.T) {
 	tr, w := scrubbedTrace(t)
+	w.kill() // its cache would restore the blocks
+	w = tr.serve()
 	tr.disk(diskA).Spoil(0)
 	tr.disk(diskB).Spoil(0)
 	tr.disk(diskB).Spoil(5)
@@ -223,6 +225,8 @@ func TestScrubbingWaitsForSlowAnswers(t *testing.T) {
 // What is found is told also if a disk has not answered at first.
 func TestScrubbingTellsWhatItFindsLater(t *testing.T) {
 	tr, w := scrubbedTrace(t)
+	w.kill() // its cache would restore the blocks
+	w = tr.serve()
 	tr.disk(diskA).Spoil(0)
 	tr.disk(diskB).Spoil(0)
 	var lost DiskRequest

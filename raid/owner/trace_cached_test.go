@@ -1,0 +1,32 @@
+package owner_test
+
+import "testing"
+
+func init() { stories = append(stories, story{"SCRUB_CACHED", aScrubRestoresLostBlocksFromTheCache}) }
+
+// A block that hosts can read after a scrub is still readable after the next failover.
+func aScrubRestoresLostBlocksFromTheCache(t testing.TB) {
+	for _, c := range []struct {
+		damagedDisks, readable int
+		lostRows               uint64
+	}{{2, 2, 0}, {3, 1, 1}} {
+		tr, w := scrubbedTrace(t)
+		w.kill()
+		w = tr.serve()
+		w.mustRead(0, 1) // now the only cached block of its row
+		for _, d := range tr.disks[:c.damagedDisks] {
+			d.Spoil(0)
+		}
+		w.o.Scrub(tr.now)
+		tr.until("the pass is over", func() bool { return w.o.Status().Scrub.Left == 0 })
+		if s := w.o.Status().Scrub; s.Lost != c.lostRows {
+			t.Fatalf("%d damaged disks: %+v", c.damagedDisks, s)
+		}
+		tr.pass(second)
+		w.kill()
+		w = tr.serve()
+		for block := range c.readable {
+			w.mustRead(block, byte(block+1))
+		}
+	}
+}
