@@ -90,9 +90,11 @@ func (p *session) shared(st *membership.State, row *membership.Link) bool {
 	})
 }
 
-// checkFits refuses to replicate volumes that are larger than what a peer has left of its capacity.
-// If the peer cannot tell now, or has granted nothing yet, the status reports any problem later.
-func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *membership.Peer) error {
+// checkFits refuses to replicate volumes that are larger than what a peer has left of its capacity,
+// or to a class that the peer lacks. If the peer cannot tell now, or has granted nothing yet, the
+// status reports any problem later.
+func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *membership.Peer,
+	class membership.DiskClass) error {
 	st, err := s.local.State(ctx)
 	if err != nil {
 		return err
@@ -107,10 +109,22 @@ func (s *Service) checkFits(ctx context.Context, volumes []raid.VolumeID, peer *
 		}
 	}
 	theirs, err := glance(ctx, st, peer)
-	if err != nil || theirs.Grant == nil || theirs.Grant.CapacityBytes == 0 {
+	if err != nil {
 		return nil //nolint:nilerr // a start does not depend on the peer
 	}
-	needs, g, what := uint64(0), theirs.Grant, "the group"
+	if err := class.Among(theirs.Classes); err != nil && class != "" && len(theirs.Classes) > 0 {
+		return refusal.New("see clade disk list on "+peer.Name, "on %s: %v", peer.Name, err)
+	}
+	return s.checkGrant(ctx, st, volumes, peer, theirs.Grant)
+}
+
+// checkGrant is the part of checkFits that concerns space. g may be nil.
+func (s *Service) checkGrant(ctx context.Context, st *membership.State, volumes []raid.VolumeID,
+	peer *membership.Peer, g *grant) error {
+	if g == nil || g.CapacityBytes == 0 {
+		return nil
+	}
+	needs, what := uint64(0), "the group"
 	for _, vol := range volumes {
 		v := s.local.volumeStatus(ctx, vol)
 		switch {

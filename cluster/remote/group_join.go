@@ -29,7 +29,7 @@ func (x Groups) Add(ctx context.Context, id membership.GroupID, volumes []raid.V
 		return refusal.New("repeat the command", "the replication of group %s has just been stopped", g.row.Name)
 	}
 	first := links[0]
-	if err := x.s.checkFits(ctx, volumes, g.st.Replication.Peer(first.Peer)); err != nil {
+	if err := x.s.checkFits(ctx, volumes, g.st.Replication.Peer(first.Peer), first.ReplicaClass); err != nil {
 		return err
 	}
 	rows := make([]membership.Link, len(volumes))

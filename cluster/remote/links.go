@@ -50,7 +50,7 @@ func (s *Service) checkStart(ctx context.Context, spec api.ReplicationSpec, volu
 	if err := checkSettings(&row); err != nil {
 		return nil, row, err
 	}
-	return peer, row, s.checkFits(ctx, volumes, peer)
+	return peer, row, s.checkFits(ctx, volumes, peer, row.ReplicaClass)
 }
 
 // Start makes a volume the primary of a new link. The peer creates the replica at its next poll.

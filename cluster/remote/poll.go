@@ -166,7 +166,7 @@ func answerLink(local replication.Side, far *linkInfo) (replication.View, error)
 func (p *session) describe(st *membership.State) *poll {
 	out := &poll{Addresses: addresses(st), Verifies: true, Grant: &grant{
 		CapacityBytes: st.Replication.Peer(p.id).CapacityBytes, UsedBytes: p.usedBytes(&st.Replication)}}
-	out.Groups = st.Has(membership.CapGroups)
+	out.Groups, out.Classes = st.Has(membership.CapGroups), membership.Classes(st.Disks).Names()
 	for i := range st.Replication.Links {
 		if row := &st.Replication.Links[i]; p.running(st, row) {
 			out.Links = append(out.Links, infoOf(st, row))

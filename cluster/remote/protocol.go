@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"clade/cluster/core/replication"
 	"clade/cluster/remote/transport"
@@ -79,6 +80,8 @@ type poll struct {
 	Groups   bool   `json:"groups,omitempty"`   // it can replicate groups
 	Grant    *grant `json:"grant,omitempty"`
 
+	Classes []membership.DiskClass `json:"classes,omitempty"` // of the sender's disks
+
 	byID map[replication.ID]*linkInfo // see index
 }
 
@@ -134,6 +137,7 @@ func (p *poll) sanitize() error {
 		return errMalformedPoll
 	}
 	p.index()
+	p.Classes = slices.DeleteFunc(p.Classes, func(c membership.DiskClass) bool { return c.Valid() != nil })
 	p.Unreachable = transport.Printable(p.Unreachable)
 	for i := range p.Links {
 		l := &p.Links[i]

@@ -80,8 +80,8 @@ func TestTheClassOfAReplica(t *testing.T) {
 	s.expect("prod", "replication start named --to dr --class fast")
 	s.await("dr", "volume list --filter class=tape", "inherits")
 	s.await("dr", "volume list --filter class=fast", "named")
-	s.do("prod", "replication start misspelled --to dr --class fats") // the peer may decline after the command
-	s.await("prod", "replication status misspelled", "the classes are fast, tape, any")
+	s.expect("prod", "replication start misspelled --to dr --class fats", "[exit", "the classes are fast, tape, any")
+	s.expect("prod", "replication start misspelled --to dr --class fast")
 }
 
 func TestARestoreInheritsTheClassOfItsSource(t *testing.T) {
