@@ -55,8 +55,12 @@ func (o *Owner) readCopy(c *fillJob) {
 			n = 1 // the shard itself, instead of k others
 		}
 	}
-	if !o.moreSources(c, n) {
+	switch {
+	case o.moreSources(c, n):
+	case c.kind != jobRepair:
 		o.copyFailed(c)
+	case c.wait == 0: // the cache may have the blocks
+		o.sourcesReplied(c)
 	}
 }
 

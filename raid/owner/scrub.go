@@ -79,7 +79,11 @@ func (o *Owner) compare(c *fillJob) {
 		o.passEnded(o.scrub.end(o.now, false, 0)) // a disk did not answer
 		return
 	}
-	wrong, found := c.check(o.code, o.cache)
+	cached := o.cache.rows
+	if o.scrub.current.reported || rule.Off("SCRUB_CACHED") { // what one attempt has not restored is lost
+		cached = nil
+	}
+	wrong, found := c.check(o.code, cached)
 	c.forgetRead()
 	if o.scrub.count(found) {
 		o.fx.Events = append(o.fx.Events, scrubEvents(&found, c.key, o.geo)...)
@@ -108,7 +112,7 @@ type wrongBlocks struct {
 // rebuild. Parities that do not fit are computed from the data: that is what initiators read now,
 // and they would read something else after the loss of a disk. What the disks have lost is
 // restored from the cache if possible. Otherwise reads would succeed until the next eviction.
-func (c *fillJob) check(code *raid.Coder, cache *cache) (wrong []wrongBlocks, found raid.ScrubStatus) {
+func (c *fillJob) check(code *raid.Coder, cached map[raid.RowKey]*row) (wrong []wrongBlocks, found raid.ScrubStatus) {
 	width := code.K + code.M
 	wrong = make([]wrongBlocks, width)
 	row, buffer := make([][]byte, width), make([]byte, code.M*raid.BlockBytes)
@@ -122,9 +126,9 @@ func (c *fillJob) check(code *raid.Coder, cache *cache) (wrong []wrongBlocks, fo
 			}
 		}
 		known, lost := row, missing > code.M
-		if lost && !rule.Off("SCRUB_CACHED") {
+		if lost {
 			known = slices.Clone(row)
-			lost = missing-addCached(known, cache.rows[raid.RowKey{Extent: c.key.Extent, Block: c.first + i}]) > code.M
+			lost = missing-addCached(known, cached[raid.RowKey{Extent: c.key.Extent, Block: c.first + i}]) > code.M
 		}
 		switch {
 		case lost:

@@ -30,10 +30,11 @@ type scrubber struct {
 // regionScrub is the state of one region's scrub until the region is undamaged.
 type regionScrub struct {
 	key      raid.RegionKey
-	tries    int   // immediate retries
-	reported bool  // its problems have been reported
-	dueNs    int64 // not before: see again
-	rounds   int   // of unsuccessful tries
+	tries    int    // immediate retries
+	reported bool   // its problems have been reported
+	lost     uint64 // rows that were reported as lost
+	dueNs    int64  // not before: see again
+	rounds   int    // of unsuccessful tries
 }
 
 // reset forgets all but the region: its problems are reported again.
@@ -198,11 +199,13 @@ func (s *scrubber) broken() bool { return s.job != nil && s.job.ended }
 // operator has yet to be told.
 func (s *scrubber) count(found raid.ScrubStatus) bool {
 	l := s.current
+	newlyLost := found.Lost - min(found.Lost, l.lost) // also rows whose repair has failed
+	s.Lost, l.lost = s.Lost+newlyLost, l.lost+newlyLost
 	if l.reported {
-		return false
+		return newlyLost > 0
 	}
 	l.reported = found != raid.ScrubStatus{}
-	s.Bad, s.Odd, s.Lost = s.Bad+found.Bad, s.Odd+found.Odd, s.Lost+found.Lost
+	s.Bad, s.Odd = s.Bad+found.Bad, s.Odd+found.Odd
 	return l.reported
 }
 

@@ -1,6 +1,10 @@
 package owner_test
 
-import "testing"
+import (
+	"testing"
+
+	"clade/raid"
+)
 
 func init() { stories = append(stories, story{"SCRUB_CACHED", aScrubRestoresLostBlocksFromTheCache}) }
 
@@ -27,6 +31,31 @@ func aScrubRestoresLostBlocksFromTheCache(t testing.TB) {
 		w = tr.serve()
 		for block := range c.readable {
 			w.mustRead(block, byte(block+1))
+		}
+	}
+}
+
+// Without redundancy, a scrub either restores a cached block or reports its loss.
+func TestAScrubNeverHidesALossBehindTheCache(t *testing.T) {
+	for k := 1; k <= 2; k++ {
+		for lasts, lostRows := range map[bool]uint64{true: 0, false: 1} {
+			tr := newTrace(t, raid.Layout{K: k, UnitBytes: 4096})
+			w := tr.serve()
+			w.write(0, 1)
+			tr.pass(second)
+			tr.applyOn(diskA)
+			tr.disk(diskA).Spoil(0)
+			w.held = func(r raid.DiskRequest) bool {
+				if !lasts && is[*raid.ReqRead](r) {
+					tr.disk(diskA).Spoil(0)
+				}
+				return false
+			}
+			w.o.Scrub(tr.now)
+			tr.until("the pass is over", func() bool { return w.o.Status().Scrub.Left == 0 })
+			if s := w.o.Status().Scrub; s.Lost != lostRows || tr.disk(diskA).Spoilt() == lasts {
+				t.Errorf("%d+0, the repair lasts: %v: %+v", k, lasts, s)
+			}
 		}
 	}
 }
