@@ -33,7 +33,7 @@ func TestReport(t *testing.T) {
 	}
 	r.addRatios()
 	text := r.markdown("title", targetGoals(r))
-	for _, want := range []string{"some CPU", "29 of 29 met", "- one line and another", "| 1.00 | 2.50 | 2.00 |",
+	for _, want := range []string{"some CPU", "30 of 30 met", "- one line and another", "| 1.00 | 2.50 | 2.00 |",
 		"| row | 12,346 | 0.00 | 54.3 | 3.21 | 1,234 | 2,345 | 98,765 | 7.70 | 5.00 | 0.00 | - |",
 		"| - | 4.50 (1.00 to 9.00) |"} {
 		if !strings.Contains(text, want) {
