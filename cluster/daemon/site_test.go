@@ -5,13 +5,16 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
+	"clade/cluster/local/config"
 	"clade/membership"
 )
 
 // TestASiteIsSwitchedOffAndOn: the nodes stop one after another and come back in another order, and no disk has to be resynced.
 func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	t.Parallel()
-	l := readyLab(t, 3, 3)
+	// The test counts epochs, so a busy machine must not end a lease.
+	l := newLabWith(t, 3, 3, func(c *config.Config) { c.Timing.Lease = config.Duration(time.Second) })
+	l.withDisks(3)
 	l.create(1, layout21, 4<<20)
 	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })
 	data := pattern(64<<10, 5)
@@ -37,7 +40,7 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 		l.nodes[i].start()
 		time.Sleep(300 * time.Millisecond)
 	}
-	l.allUp()
+	l.withDisks(3) // as clade site on does
 	if v := l.nodes[0].status().Volumes[0]; v.Owner != 0 || v.Epoch != epoch || len(v.InSync) != 3 {
 		t.Errorf("while the site is off: %+v", v)
 	}
