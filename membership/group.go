@@ -37,6 +37,9 @@ type Group struct {
 	ScheduledMs int64 `json:"scheduled_ms,omitempty"`
 
 	Rollback *Restoration `json:"rollback,omitempty"` // while it is set, no member serves hosts (G13)
+	// RolledBack has the requests of the last rollbacks, oldest first. A copy of such a request can
+	// reach a later leader when the undo set, which also names it, has been deleted.
+	RolledBack []uint64 `json:"rolled_back,omitempty"`
 }
 
 // SetSchedule says how many sets of a group are taken and kept automatically. It converts to

@@ -67,6 +67,9 @@ func (c *GroupRollback) Check(s *State) (*Group, error) {
 	return g, s.Groups.checkNewSet(g.ID, c.Name)
 }
 
+// rememberedRollbacks bounds Group.RolledBack.
+const rememberedRollbacks = 16
+
 func (c *GroupRollback) apply(s *State, _ Header) Result {
 	checked, err := c.Check(s)
 	if err != nil {
@@ -85,6 +88,7 @@ func (c *GroupRollback) apply(s *State, _ Header) Result {
 		s.putVolume(&v)
 	}
 	g.Version++
+	g.RolledBack = slices.Concat(g.RolledBack[max(len(g.RolledBack)+1-rememberedRollbacks, 0):], []uint64{c.Request})
 	g.Rollback = &Restoration{Target: c.Set, Undo: undo, Pending: g.Volumes}
 	s.Groups.put(&g)
 	return Result{}

@@ -150,7 +150,7 @@ func TestAGroupIsClonedWholeOrNotAtAll(t *testing.T) {
 func TestAGroupStaysClosedUntilAllAreRolledBack(t *testing.T) {
 	m := grouped(t)
 	set := m.takeSet("a", SetManual)
-	decision := &GroupRollback{Set: set, Version: m.s.Groups.Group(1).Version, Name: "undo"}
+	decision := &GroupRollback{Set: set, Version: m.s.Groups.Group(1).Version, Name: "undo", Request: 7}
 	m.must(1, decision)
 	undo := m.s.Groups.Group(1).Rollback.Undo.ID
 	m.must(1, &MemberRolledBack{Vol: 1, Undo: undo})
@@ -170,6 +170,9 @@ func TestAGroupStaysClosedUntilAllAreRolledBack(t *testing.T) {
 	}
 	m.must(1, &SetDelete{Set: undo})
 	m.refuses(decision, errStale, "changed") // a late duplicate
+	if got := m.s.Groups.Group(1).RolledBack; len(got) != 1 || got[0] != decision.Request {
+		t.Errorf("the group remembers the requests %v", got)
+	}
 	m.must(1, &GroupAdd{Group: 1, Volumes: []raid.VolumeID{3}})
 	m.refuses(decision, ErrInvalid, "clade group remove vm v3")
 }

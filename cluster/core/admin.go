@@ -37,6 +37,10 @@ type adminOpen struct {
 
 func (a *adminOpen) is(r *wire.AdminRequest) bool { return a.req.From == r.From && a.req.ID == r.ID }
 
+func (t *adminTable) forget(r wire.AdminRequest) {
+	t.open = slices.DeleteFunc(t.open, func(a adminOpen) bool { return a.is(&r) })
+}
+
 // ended returns the request that another node has answered.
 func (t *adminTable) ended(self raid.NodeID, out wire.AdminReply) (r wire.AdminRequest, ok bool) {
 	i := slices.IndexFunc(t.open, func(a adminOpen) bool { return a.is(&wire.AdminRequest{From: self, ID: out.ID}) })
@@ -206,7 +210,7 @@ func (n *Node) Removed() error {
 
 // adminEnd replies to a request and forgets it.
 func (n *Node) adminEnd(r wire.AdminRequest, out wire.AdminReply) {
-	n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
+	n.admin.forget(r)
 	if r.Index != 0 && out.Err != "" {
 		out = unfenced(n.group.State(), &r)
 	}
@@ -327,7 +331,7 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 			n.peers.control(n.group.State(), mv.Data.Owner, &wire.PeerMessage{Admin: &r})
 		} else if r.Kind == "snapshot" {
 			// The next owner executes it; if the volume came back, it would be executed again.
-			n.admin.open = slices.DeleteFunc(n.admin.open, func(a adminOpen) bool { return a.is(&r) })
+			n.admin.forget(r)
 		}
 	default:
 		v := n.vols.of(r.Vol)

@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // groupDuty connects the coordinator of groups, which runs on the leader, with operators, Raft and
@@ -50,6 +51,9 @@ func (d *groupDuty) ask(n *Node, r wire.AdminRequest, lead raid.NodeID) {
 		d.run(n)
 	case r.From == n.opt.ID:
 		n.peers.control(n.State(), lead, &wire.PeerMessage{Admin: &r})
+	case !rule.Off("G12_ONCE"):
+		// The next leader executes it; if this node were elected, it would be executed again.
+		n.admin.forget(r)
 	}
 }
 

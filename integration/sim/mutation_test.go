@@ -147,6 +147,8 @@ var mutations = []mutation{
 	{name: "HOLD_TIMER", always: true, groups: true, rule: "a hold ends by itself"},
 	{name: "G11", always: true, groups: true, first: []uint64{7}, rule: "sets give way as a whole"},
 	{name: "G12_LATE", always: true, groups: true, rule: "a late rollback is void"},
+	{name: "G12_ONCE", always: true, groups: true, first: []uint64{repeatedRollbackSeed},
+		rule: "a later leader does not repeat a request"},
 	{name: "G13", always: true, groups: true, rule: "members are closed during a rollback"},
 	{name: "G14", always: true, groups: true, first: []uint64{11}, rule: "a group is cloned whole or not at all"},
 	{name: "G9", always: true, groups: true, tweak: refounded, rule: "forgotten sets keep their snapshots"},

@@ -49,7 +49,7 @@ type Addressed struct {
 // Result ends a request.
 type Result struct {
 	Request uint64
-	Set     *membership.Set // the new set, or the undo set of a rollback; nil after a dry run
+	Set     *membership.Set // the new set, or the undo set of a rollback; nil if there is none
 	Err     error
 }
 

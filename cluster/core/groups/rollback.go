@@ -3,6 +3,7 @@ package groups
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"clade/membership"
 	"clade/raid/blockmap"
@@ -97,11 +98,16 @@ func (r *rollback) decided() bool {
 			undo = set
 		}
 	}
-	if g := groups.Group(r.group); g != nil && g.Rollback != nil && g.Rollback.Undo.Request == r.id {
+	g := groups.Group(r.group)
+	if g != nil && g.Rollback != nil && g.Rollback.Undo.Request == r.id {
 		undo = g.Rollback.Undo
 	}
 	if undo == nil {
-		return false
+		finished := g != nil && slices.Contains(g.RolledBack, r.id) && !rule.Off("G12_ONCE")
+		if finished {
+			r.end(nil, nil)
+		}
+		return finished
 	}
 	r.enter(0, func() {
 		if g := r.c.now.State.Groups.Group(r.group); g == nil || g.Rollback == nil || g.Rollback.Undo.ID != undo.ID {
