@@ -19,8 +19,8 @@ const (
 	// takeoverPatienceNs keeps takeovers that wait for disks from delaying the others for long.
 	takeoverPatienceNs = 500e6
 	// headStartNs is how long a large cluster's idle volumes wait for each takeover of a volume in
-	// use. That is about the CPU time which its activation and first requests take.
-	headStartNs = 2e6
+	// use. Its activation and first requests take 3 ms on a slow CPU.
+	headStartNs = 4e6
 )
 
 // wave is the last wave of rebalancing. Until it has applied, the counts still show the imbalance.
