@@ -164,7 +164,7 @@ compose-down: ## remove the containers, their disks, and the engine if it was st
 bench: build ## speed against vblade, the wire alone and the disk, and the goals (root; about 15 minutes; ARGS="--rows 2+1")
 	$(GO) run ./integration/bench $(ARGS)
 
-bench-scale: build ## the cost of more volumes, nodes, bytes and initiators; takeover and resync (root; about 20 minutes; ARGS="--rows resync")
+bench-scale: build ## the cost of more volumes, nodes, bytes and initiators; takeover and resync (root; about 5 minutes; ARGS="--rows all" adds 20)
 	$(GO) run ./integration/bench scale $(ARGS)
 
 bench-sustained: build ## long runs of writes to whole volumes, also thin and with snapshots (root; about 8 minutes; ARGS="--loads sw")
