@@ -1,6 +1,7 @@
 package drives
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -155,7 +156,7 @@ func isBlank(f io.ReaderAt, size int64) (bool, error) {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return false, fmt.Errorf("read it: %w", err)
 		}
-		return !slices.ContainsFunc(piece[:n], func(b byte) bool { return b != 0 }), nil
+		return bytes.Count(piece[:n], []byte{0}) == n, nil
 	}
 	for at := int64(0); at < size; {
 		if blank, err := look(at); err != nil || !blank {
