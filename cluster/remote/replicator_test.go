@@ -88,9 +88,12 @@ func TestSwitchoverSplitBrainAndResync(t *testing.T) {
 
 // The primary is a clone, so its full stream also has to include inherited blocks.
 func TestATransferSurvivesTheLeadersOfBothSides(t *testing.T) {
-	waitsLong(t)
-	prod, dr := newSite(t, "prod", 3), newSite(t, "dr", 3)
-	pair(prod, dr, 1)
+	// Under the race detector, six idle nodes can take half a core. So this test is not parallel,
+	// and starts the second cluster late.
+	if testing.Short() {
+		t.Skip("waits for many polls")
+	}
+	prod := newSite(t, "prod", 3)
 	parent, image := prod.create(2, 16*mib, true), make([]byte, 16*mib)
 	prod.write(2, image, 0, randomBytes(16*mib, 1))
 	cloned, err := prod.any().local.control.Ask(prod.ctx(), wire.AdminRequest{Kind: "snapshot", Vol: parent,
@@ -98,6 +101,8 @@ func TestATransferSurvivesTheLeadersOfBothSides(t *testing.T) {
 			Clone: &wire.CloneRequest{Volume: membership.Create{Slot: 1, Name: "clone"}}}})
 	check(t, err)
 	prod.write(1, image, 9*mib, randomBytes(mib, 2))
+	dr := newSite(t, "dr", 3)
+	pair(prod, dr, 1)
 	prod.start(cloned.Clone, "dr")
 	beyond := func(offset uint64) *report.VolumeStatus {
 		return dr.awaitLink(20, "progress", func(r *api.Replication) bool {
