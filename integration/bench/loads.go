@@ -68,6 +68,9 @@ func (l *load) rate() string {
 
 // appliesTo reports whether a row is measured under this load. Ceph's caches cannot be emptied.
 func (l *load) appliesTo(row string) bool {
+	if l.name == loadRepeated && row == row10 { // it needs a second node
+		return false
+	}
 	return !l.cold || !slices.Contains([]string{rowNull, rowVblade, rowCeph, rowRAM, row21Small}, row)
 }
 
@@ -97,7 +100,7 @@ func (l *load) span() uint64 {
 func (l *load) emptyCaches(ctx context.Context, s *site) error {
 	switch {
 	case l.name == loadRepeated:
-		return s.syncDisks(true)
+		return s.emptyCachesOnline(ctx)
 	case l.cold:
 		return s.emptyCaches(ctx)
 	}
@@ -120,9 +123,7 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		s.filled = l.span()
 	}
 	each, warmUp := b.each, warmTime
-	if l.name == loadRepeated {
-		warmUp = coldTime / 3
-	} else if l.cold {
+	if l.cold {
 		each = min(each, coldTime)
 		warmUp = each / 3
 	}
@@ -135,7 +136,7 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		if err != nil {
 			return nil, err
 		}
-		if l.cold && l.name != loadRepeated && !fromDisk(r) { // pages that were being written have stayed in memory
+		if l.cold && !fromDisk(r) { // pages that were being written have stayed in memory
 			continue
 		}
 		after := s.readCounters(ctx)

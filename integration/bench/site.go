@@ -207,6 +207,19 @@ func (s *site) emptyCaches(ctx context.Context) error {
 	return errors.Join(lab.AwaitHealthy(ctx, s.lab), s.look(ctx), s.syncDisks(true))
 }
 
+// emptyCachesOnline empties the caches without a restart. A new owner has cached nothing.
+func (s *site) emptyCachesOnline(ctx context.Context) error {
+	st, err := s.lab.AskCluster(ctx)
+	if err != nil {
+		return err
+	}
+	target := st.Nodes[0].Name
+	if target == st.Volumes[0].OwnerName {
+		target = st.Nodes[1].Name
+	}
+	return errors.Join(s.lab.Handoff(ctx, 1, target), s.syncDisks(true))
+}
+
 // look notes which volumes, processes and files the site's lab has.
 func (s *site) look(ctx context.Context) error {
 	report, err := s.lab.Status(ctx)
