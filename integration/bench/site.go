@@ -229,6 +229,9 @@ func (s *site) look(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(report.Volumes) == 0 {
+		return fmt.Errorf("%s: no node has listed the volumes", s.row)
+	}
 	s.nic, s.addresses, s.pids, s.disks = report.Initiator.Interface, nil, nil, nil
 	for i := range report.Volumes {
 		s.addresses = append(s.addresses, report.Volumes[i].Address)
