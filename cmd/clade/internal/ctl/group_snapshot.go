@@ -180,9 +180,12 @@ With --force it proceeds, and that host gets no answers until it has closed the 
 			return f.run(cmd, t, func(c client.Groups, dry bool) (*api.Result, error) {
 				return c.Rollback(cmd.Context(), x.ID, api.RollbackOptions{Force: force, DryRun: dry})
 			}, func(r *api.Result) outcome {
+				next := "To undo that: " + refusal.Command("group", "rollback", x.Group+"@"+r.UndoSnapshot)
+				if r.UndoSnapshot == "" {
+					next = "The snapshot of its previous contents has already been deleted."
+				}
 				return outcome{map[string]any{"group": x.Group, "name": x.Name, "undo": r.UndoSnapshot},
-					fmt.Sprintf("group %s is rolled back to %s. To undo that: %s", x.Group, x.Name,
-						refusal.Command("group", "rollback", x.Group+"@"+r.UndoSnapshot))}
+					fmt.Sprintf("group %s is rolled back to %s. %s", x.Group, x.Name, next)}
 			})
 		}),
 	})
