@@ -44,7 +44,7 @@ dd if=/dev/zero of=/mnt/probe bs=64k count=16 conv=fsync 2>/dev/null`)
 	return w
 }
 
-// row is a line of the table of docs/dev/initiators.md.
+// row logs a figure for the tables of docs/dev/initiators.md.
 func (w *work) row(what string, longestMs float64) {
 	w.t.Logf("| Linux %s | MTU %d, %d paths | %s | %.0f ms |", w.kernel, w.lab.Spec.MTU, w.lab.Spec.SANPaths, what, longestMs)
 }
