@@ -33,15 +33,11 @@ func (n *node) NodePublishVolume(ctx context.Context, req *spec.NodePublishVolum
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
-	unlock, err := n.volumes.lock(ctx, volume)
+	all, unlock, err := n.lockSessions(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	all, err := n.sessions(volume)
-	if err != nil {
-		return nil, err
-	}
 	if s := n.current(all); s != nil && u.alone && s.Works() {
 		if err := s.forgetUnmounted(); err != nil {
 			return nil, err
@@ -132,15 +128,11 @@ func (n *node) NodeUnpublishVolume(ctx context.Context, req *spec.NodeUnpublishV
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := n.volumes.lock(ctx, volume)
+	all, unlock, err := n.lockSessions(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	all, err := n.sessions(volume)
-	if err != nil {
-		return nil, err
-	}
 	for _, s := range all {
 		if _, has := s.Targets[target]; has {
 			if err := n.unpublish(context.WithoutCancel(ctx), s, target); err != nil {

@@ -45,15 +45,11 @@ func (n *node) NodeStageVolume(ctx context.Context, req *spec.NodeStageVolumeReq
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
-	unlock, err := n.volumes.lock(ctx, volume)
+	all, unlock, err := n.lockSessions(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	all, err := n.sessions(volume)
-	if err != nil {
-		return nil, err
-	}
 	at, err := cli.ParseAddress(req.GetPublishContext()[addressKey])
 	if err != nil {
 		if at, err = blockdev.Locate(ctx, n.interfaces, volume); err != nil {
@@ -64,6 +60,18 @@ func (n *node) NodeStageVolume(ctx context.Context, req *spec.NodeStageVolumeReq
 		return nil, err
 	}
 	return &spec.NodeStageVolumeResponse{}, nil
+}
+
+// lockSessions locks a volume and returns its sessions. After an error, the volume is not locked.
+func (n *node) lockSessions(ctx context.Context, volume string) (all []*session, unlock func(), err error) {
+	if unlock, err = n.volumes.lock(ctx, volume); err != nil {
+		return nil, nil, err
+	}
+	if all, err = n.sessions(volume); err != nil {
+		unlock()
+		return nil, nil, err
+	}
+	return all, unlock, nil
 }
 
 // current returns the session of this boot that is not retired; nil: there is none.
@@ -218,15 +226,11 @@ func (n *node) NodeUnstageVolume(ctx context.Context, req *spec.NodeUnstageVolum
 	if err != nil {
 		return nil, err
 	}
-	unlock, err := n.volumes.lock(ctx, req.GetVolumeId())
+	all, unlock, err := n.lockSessions(ctx, req.GetVolumeId())
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	all, err := n.sessions(req.GetVolumeId())
-	if err != nil {
-		return nil, err
-	}
 	for _, s := range all {
 		if s.Staging != staging {
 			continue

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
@@ -88,11 +89,13 @@ func repairText(r *recovery.DiskRepair) string {
 
 // awaitUse waits until the node uses the disks again.
 func awaitUse(ctx context.Context, t *Target, done []recovery.DiskRepair) {
-	for began := time.Now(); len(done) > 0 && time.Since(began) < usedAgainMax && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
-		if s, err := t.Status(ctx); err != nil || !slices.ContainsFunc(done, func(r recovery.DiskRepair) bool { return !inUse(s, r.UUID) }) {
-			return
-		}
+	if len(done) == 0 {
+		return
 	}
+	poll.Until(ctx, usedAgainMax, func() bool {
+		s, err := t.Status(ctx)
+		return err != nil || !slices.ContainsFunc(done, func(r recovery.DiskRepair) bool { return !inUse(s, r.UUID) })
+	})
 }
 
 func inUse(s *report.LocalStatus, uuid string) bool {

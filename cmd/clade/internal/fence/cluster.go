@@ -14,6 +14,7 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/ctl"
 )
 
@@ -88,12 +89,7 @@ func statusOf(ctx context.Context, node *client.Client, volumes []string) (*repo
 // insist is ask, again and again until the context ends: an election or a restart takes a moment.
 func (c *Cluster) insist(ctx context.Context, volumes []string, do step) error {
 	err := c.ask(ctx, volumes, do)
-	for client.Temporary(err) {
-		select {
-		case <-ctx.Done():
-			return err
-		case <-time.After(againAfter):
-		}
+	for client.Temporary(err) && poll.Sleep(ctx, againAfter) {
 		// The end of the context is not the cause, so it does not replace the previous error.
 		if next := c.ask(ctx, volumes, do); ctx.Err() == nil || !client.Temporary(next) {
 			err = next

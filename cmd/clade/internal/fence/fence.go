@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/poll"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -89,10 +90,7 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	if o.action == actionOff {
-		select {
-		case <-time.After(time.Duration(o.delay) * time.Second):
-		case <-ctx.Done():
-		}
+		poll.Sleep(ctx, time.Duration(o.delay)*time.Second)
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(o.timeout)*time.Second)
 	defer cancel()
