@@ -84,7 +84,7 @@ type Options struct {
 // Mesh keeps one connection to every peer. The core owns which connection is current; the mesh makes and accepts them.
 type Mesh struct {
 	opt          Options
-	run          string // of this process: see twin.go, as for the next three
+	run          string // of this process: see duplicate.go, as for the next three
 	began        int64
 	met, applied atomic.Uint64
 	next         atomic.Uint64 // the lowest node id that was not given yet, as applied here; 0: not known
