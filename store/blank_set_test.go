@@ -54,7 +54,8 @@ func TestChunkSet(t *testing.T) {
 	}
 }
 
-// Shards get neighbouring chunks where there are enough. Otherwise they lie in pieces: all room can be used.
+// Shards get neighbouring chunks where there are enough. Otherwise they are fragmented: all space
+// can be used.
 func TestShardsInPieces(t *testing.T) {
 	ref := func(extent, regions uint32) raid.ShardRef {
 		return raid.ShardRef{Extent: extent, Gen: 1, Regions: regions}

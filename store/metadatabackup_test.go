@@ -10,7 +10,7 @@ import (
 	"clade/store/disktest"
 )
 
-// keepCopy puts a copy of the control state onto the disk.
+// keepCopy puts a metadata backup onto the disk.
 func (u *user) keepCopy(data []byte) {
 	u.t.Helper()
 	job, err := u.d.BeginCopy(data)

@@ -184,7 +184,8 @@ func TestABackupTableIsCleared(t *testing.T) {
 	check(2)
 }
 
-// badSectors is a device with pages that cannot be read until they are written anew. Like the kernel, it reads a page before it writes a part of it.
+// badSectors is a device with pages that cannot be read until they are written again. Like the
+// kernel, it reads a page before it writes a part of it.
 type badSectors struct {
 	device.Device
 	bad map[int64]bool // by page

@@ -48,7 +48,8 @@ func TestLook(t *testing.T) {
 	}
 }
 
-// A volume's shards are in a part of the journal that has rotted, and the journal goes on after that: the disk does not pass for an empty one.
+// A volume's shards are in a part of the journal that has rotted, and the journal continues after
+// that: the disk does not pass for an empty one.
 func TestADamagedJournalIsNoEmptyDisk(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
 	u := newUser(t, dev, 8<<20)

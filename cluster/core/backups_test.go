@@ -55,7 +55,8 @@ func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
 	}
 }
 
-// TestDisksWithoutCopiesStopNobody: two of three disks refuse copies. The first answer comes a little late, later ones at once, and status says why.
+// TestDisksWithoutCopiesStopNobody: two of three disks refuse copies. The first answer comes a
+// little late, later ones immediately, and status says why.
 func TestDisksWithoutCopiesStopNobody(t *testing.T) {
 	l := runningLab(t, 3)
 	l.create(1, 2, 1)
@@ -109,7 +110,8 @@ func TestADecisionWaitsForNodesThatHaveJustStarted(t *testing.T) {
 	}
 }
 
-// TestANewPartIsUsedWhenDisksKnowWhereItLies: else a write to it could be answered, and nobody would find it when the cluster is founded anew.
+// TestANewPartIsUsedWhenDisksKnowWhereItLies: else a write to it could be answered, and nobody
+// would find it when the cluster is recovered.
 func TestANewPartIsUsedWhenDisksKnowWhereItLies(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)

@@ -10,7 +10,7 @@ import (
 	"clade/raid"
 )
 
-// restartAll ends all nodes at once, and starts them again.
+// restartAll ends all nodes simultaneously, and starts them again.
 func (l *lab) restartAll() {
 	l.t.Helper()
 	for _, b := range l.boxes {
@@ -112,7 +112,8 @@ func TestWhatANodeMissedIsNotTakenFromItsDisk(t *testing.T) {
 	}
 }
 
-// TestANodeWithoutItsFileHearsOfOldMountsFirst: all nodes start at once, and it becomes the owner while the old mount keeps writing.
+// TestANodeWithoutItsFileHearsOfOldMountsFirst: all nodes start simultaneously, and it becomes the
+// owner while the old mount keeps writing.
 func TestANodeWithoutItsFileHearsOfOldMountsFirst(t *testing.T) {
 	l := runningLab(t, 3)
 	l.create(1, 2, 1)
@@ -129,7 +130,7 @@ func TestANodeWithoutItsFileHearsOfOldMountsFirst(t *testing.T) {
 		}
 		without.clients = front.KnownClients{}
 		l.pass(second)
-		for j := range l.boxes { // the others follow at once, or some ms later
+		for j := range l.boxes { // the others follow immediately, or some ms later
 			l.boxes[(int(without.id)-1+j)%3].start(true)
 			l.pass(int64(i/3) * 7 * ms)
 		}

@@ -112,7 +112,7 @@ func TestAnOldMountWritesIntoNoNewVolume(t *testing.T) {
 	}
 }
 
-// again makes a volume in a slot whose former volume is deleted.
+// again makes a volume in a slot whose previous volume is deleted.
 func (l *lab) again(at raid.NodeID, slot membership.Slot) raid.VolumeID {
 	l.t.Helper()
 	if r := l.operate(at, wire.AdminRequest{Kind: "delete", Vol: l.box(at).node.State().Slot(slot).ID()}); r.Err != "" {

@@ -49,10 +49,10 @@ func (n *Node) termApplied(r *membership.Result) {
 
 // whyRefused says why the cluster does not admit this node and what to do about it; nil if it does,
 // or has not answered.
-func whyRefused(former bool, err error) *report.Problem {
+func whyRefused(removed bool, err error) *report.Problem {
 	p := &report.Problem{Key: "refused"}
 	switch {
-	case former:
+	case removed:
 		p.What = "this node was removed from the cluster"
 		p.Do = "to use this machine again, join with a new data directory: clade join"
 		return p

@@ -75,9 +75,9 @@ func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front, vols vol
 	for _, v := range vols {
 		share := wire.VolumeLoad{Vol: v.ID, IO: v.IO}
 		for i := range notes {
-			if room := notes[i].Room; room != nil {
-				share.ShardsMiB += room.ByVolume[v.ID].MiB
-				share.WrittenMiB += room.ByVolume[v.ID].WrittenMiB
+			if space := notes[i].Room; space != nil {
+				share.ShardsMiB += space.ByVolume[v.ID].MiB
+				share.WrittenMiB += space.ByVolume[v.ID].WrittenMiB
 			}
 		}
 		if share != (wire.VolumeLoad{Vol: v.ID}) {

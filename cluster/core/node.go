@@ -35,7 +35,7 @@ type Options struct {
 	Storage     raft.Storage       // reads only; Effects.Raft is executed against the same store
 	Revoked     []lease.Revoked    // durable, from earlier processes
 	Clients     front.KnownClients // the same
-	ProofTerm   raid.Term          // proof of death for this term of the former process; 0: none (A.2)
+	ProofTerm   raid.Term          // the previous process's term, if its death is proven; 0: none (A.2)
 	Paths       int                // SAN paths
 	PathMACs    []aoe.MAC          // source addresses for node beacons, by path
 	Seed        uint64             // random, differs between processes
@@ -177,7 +177,7 @@ func (n *Node) Tick(nowNs int64) {
 	}
 }
 
-// UnknownOn returns the volumes of which a local disk holds data that the cluster does not know since it was founded anew.
+// UnknownOn returns the volumes of which a local disk holds data that a recovery has orphaned.
 func (n *Node) UnknownOn(d raid.DiskID) []raid.VolumeID { return n.disks.unknownOn(n.group.State(), d) }
 
 // RaftStored says that all StorageWrites up to seq are durable.
@@ -268,7 +268,7 @@ func (n *Node) applied(r *membership.Result) {
 		}
 	case "volume":
 		if mv := n.group.State().Volume(r.Volume); r.OK() && n.leader.planner != nil && mv != nil && !n.group.State().OwnerLives(mv.Data) {
-			n.deletionStep(mv) // the volume has lost its owner: the leader acts at once
+			n.deletionStep(mv) // the volume has lost its owner: the leader acts immediately
 			n.leader.ownerLost = true
 		}
 	case "note": // that node has reported it itself; what was in the log when this process began is old

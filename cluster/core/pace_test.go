@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// paced steps one disk through windows in which its writes, and those of three others, take so many microseconds.
+// paced steps one disk through windows in which its writes, and those of three others, take the
+// given microseconds.
 func paced(p *diskPace, windows int, us func() uint32, others func() uint32) (slow int) {
 	for range windows {
 		var o []wire.Pace

@@ -11,7 +11,8 @@ import (
 	"clade/raid/raidtest"
 )
 
-// rot makes so many blocks of a disk unreadable, and has the volume scrubbed through a node. It returns when they are rebuilt.
+// rot makes some blocks of a disk unreadable, and has the volume scrubbed through a node. It
+// returns when they are rebuilt.
 func (l *lab) rot(vol raid.VolumeID, d raid.DiskID, blocks int) {
 	l.t.Helper()
 	var m interface{ Spoilt() bool }

@@ -211,7 +211,8 @@ func TestDetachWhileTheOwnerFails(t *testing.T) {
 	}
 }
 
-// A volume that lacks its disks has no owner that could be asked. A strict one may still have a former owner whose clock has stopped.
+// A volume that lacks its disks has no owner that could be asked. A strict one may still have a
+// previous owner whose clock has stopped.
 func TestDetachWithoutAnOwner(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		l, vol, x, y, owner, leader, third := attachedLab(t, strict)
@@ -231,7 +232,8 @@ func TestDetachWithoutAnOwner(t *testing.T) {
 	}
 }
 
-// Many controllers change the hosts of a volume at once, through all nodes. None undoes another's change, and one of those that want it alone wins.
+// Many controllers change the hosts of a volume simultaneously, through all nodes. None undoes
+// another's change, and one of those that want it alone wins.
 func TestControllersDoNotUndoEachOther(t *testing.T) {
 	l := runningLab(t, 3)
 	shared, single := l.create(1, 2, 1), l.create(2, 2, 1)
@@ -284,7 +286,7 @@ func TestAnAttachFromAnOldStatusIsRefused(t *testing.T) {
 	x.put(1, 0, 2)
 }
 
-// clade recover starts from the copies of the control state on the disks, so a detach waits for these.
+// clade recover starts from the metadata backups on the disks, so a detach waits for these.
 func TestDetachReturnsWhenDisksKnowIt(t *testing.T) {
 	l, vol, _, _, _, leader, _ := attachedLab(t, false)
 	copied := func() {

@@ -223,7 +223,8 @@ func TestStallsOfOtherInitiators(t *testing.T) {
 	}
 }
 
-// TestAForbiddenWriteIsNotDone: Windows' drivers take a refusal for success. They get none, wait, and go on when they may, also under another owner.
+// TestAForbiddenWriteIsNotDone: Windows' drivers take a refusal for success. They get none, wait,
+// and continue when they may, also under another owner.
 func TestAForbiddenWriteIsNotDone(t *testing.T) {
 	for _, name := range []string{"winaoe", "winvblock"} {
 		l := runningLab(t, 3)

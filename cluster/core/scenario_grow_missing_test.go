@@ -8,8 +8,8 @@ import (
 	"clade/raid"
 )
 
-// TestAVolumeWaitsForTheDisksThatItGrowsOnto: both have made room, and are gone before the owner takes them in. With them the whole volume would
-// stop.
+// TestAVolumeWaitsForTheDisksThatItGrowsOnto: both have allocated space, and are gone before the
+// owner takes them in. With them the whole volume would stop.
 func TestAVolumeWaitsForTheDisksThatItGrowsOnto(t *testing.T) {
 	l := runningLab(t, 5)
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, ExtentMiB: 4,

@@ -165,7 +165,8 @@ func TestALimitOutlivesItsOwnerAndEnds(t *testing.T) {
 	}
 }
 
-// waitingWrites has a host write block 0 with the bytes 1 to n, all at once, under a limit that makes nearly all of them wait.
+// waitingWrites has a host write block 0 with the bytes 1 to n, simultaneously, under a limit that
+// makes nearly all of them wait.
 func waitingWrites(l *lab, vol raid.VolumeID, s *station, n byte) (last []byte) {
 	l.limit(vol, 10, 0)
 	for fill := range n {

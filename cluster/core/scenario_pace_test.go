@@ -10,8 +10,8 @@ import (
 	"clade/raid"
 )
 
-// windows lets durable writes to the disks take 0.5 ms, and those to one of them so many microseconds, for so many windows. It does what a driver
-// does with the outcome.
+// windows lets durable writes to the disks take 0.5 ms, and those to one of them the given
+// microseconds, for some windows. It does what a driver does with the outcome.
 func (l *lab) windows(n int, slow raid.DiskID, us uint32) {
 	for range n {
 		for _, b := range l.boxes {
@@ -35,7 +35,8 @@ func (l *lab) windows(n int, slow raid.DiskID, us uint32) {
 	}
 }
 
-// TestASlowDiskIsNamedAndLeftOut where volumes bear the loss of another disk without it; it comes back when it is well, or needed.
+// TestASlowDiskIsNamedAndLeftOut where volumes tolerate the loss of another disk without it; it
+// comes back when it is well, or needed.
 func TestASlowDiskIsNamedAndLeftOut(t *testing.T) {
 	for _, m := range []int{1, 2} {
 		l := runningLab(t, 2+m)

@@ -8,8 +8,8 @@ import (
 	"clade/raid"
 )
 
-// TestAHandoffLosesNoRequest: some drivers send a lost frame again only after seconds. What comes to the former owner after its last request is
-// executed by the next one.
+// TestAHandoffLosesNoRequest: some drivers send a lost frame again only after seconds. What comes
+// to the previous owner after its last request is executed by the next one.
 func TestAHandoffLosesNoRequest(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
@@ -40,7 +40,7 @@ func TestAHandoffLosesNoRequest(t *testing.T) {
 	}
 }
 
-// TestAFrameThatIsPassedOnLateIsNotExecuted: its initiator may have sent it again and written anew.
+// TestAFrameThatIsPassedOnLateIsNotExecuted: its initiator may have resent it, and written since.
 func TestAFrameThatIsPassedOnLateIsNotExecuted(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)

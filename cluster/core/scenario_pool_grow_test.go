@@ -8,7 +8,8 @@ import (
 	"clade/raid"
 )
 
-// TestAGrowthThatHangsDoesNotStopThePool: it stays as long as the pool has room, and then gives way.
+// TestAGrowthThatHangsDoesNotStopThePool: it stays as long as the pool has space, and then gives
+// way.
 func TestAGrowthThatHangsDoesNotStopThePool(t *testing.T) {
 	l := runningLab(t, 4)
 	vol := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 4 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096},

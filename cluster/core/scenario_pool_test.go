@@ -56,7 +56,8 @@ func TestRoomGoesBackToOtherVolumes(t *testing.T) {
 	s.expect(0, 900, 4)
 }
 
-// TestAPartComesAndGoesWhenCopiesKnowIt: a cluster that is founded anew from a copy of the control state has to find the pool as that says.
+// TestAPartComesAndGoesWhenCopiesKnowIt: a cluster that is recovered from a metadata backup has to
+// find the pool as that says.
 func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
 	l := runningLab(t, 3)
 	s := l.station(1)
@@ -76,7 +77,8 @@ func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
 	waits("comes", 1)
 }
 
-// TestASizeAndARollbackWaitForCopies: a cluster that is founded anew would hide what lies behind the former size, and admit hosts with old caches.
+// TestASizeAndARollbackWaitForCopies: a cluster that is recovered would hide what lies behind the
+// previous size, and admit hosts with old caches.
 func TestASizeAndARollbackWaitForCopies(t *testing.T) {
 	l := runningLab(t, 3)
 	vol, s := l.createThin(1, 4<<20), l.station(1)
@@ -108,7 +110,7 @@ func TestASizeAndARollbackWaitForCopies(t *testing.T) {
 	s.expect(1024, 1025, 0)
 }
 
-// TestADiskThatMissesAPartKeepsWhatItHas: it is not refilled from nothing.
+// TestADiskThatMissesAPartKeepsWhatItHas: it is not resynced from scratch.
 func TestADiskThatMissesAPartKeepsWhatItHas(t *testing.T) {
 	l := runningLab(t, 3)
 	vol, s := l.createThin(1, 4<<20), l.station(1)

@@ -47,7 +47,7 @@ func (l *lab) setWall(nowMs int64) {
 	}
 }
 
-// room returns the room of the first volume, once its owner has looked again.
+// room returns the space of the first volume, once its owner has looked again.
 func (l *lab) room() *report.VolumeRoom {
 	l.t.Helper()
 	l.pass(400 * ms)
@@ -216,7 +216,7 @@ func TestAThinVolumeTakesRoomAsItIsWritten(t *testing.T) {
 	s.expect(last, last+1, 7)
 }
 
-// crowd fills the disks with another volume, but for so many MiB of each.
+// crowd fills the disks with another volume, except for the given MiB of each.
 func (l *lab) crowd(leftMiB uint64) raid.VolumeID {
 	l.t.Helper()
 	free := l.box(1).status().Disks[0].FreeMiB
@@ -308,13 +308,14 @@ func TestAScheduleKeepsItsNumberAndGivesWay(t *testing.T) {
 	s.fill(0, half, 1)
 	l.setWall(1e12 + 4*3600_000)
 	l.pass(second)
-	s.fill(0, half, 2) // there is no room for both
+	s.fill(0, half, 2) // there is no space for both
 	if names := snapshotNames(l.mustSnap(vol, wire.SnapshotList, "")); names[0] != "mine" || len(names) != 1 {
 		t.Errorf("with full disks: %v", names)
 	}
 }
 
-// TestAPartThatADiskRefusesGoesElsewhere, and snapshots are refused at once where there is no room, or before the upgrade is finished.
+// TestAPartThatADiskRefusesGoesElsewhere, and snapshots are refused immediately where there is no
+// space, or before the upgrade is finished.
 func TestAPartThatADiskRefusesGoesElsewhere(t *testing.T) {
 	l := runningLab(t, 4)
 	l.createThin(1, 4<<20)

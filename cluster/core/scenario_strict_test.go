@@ -33,7 +33,8 @@ func TestAFormerReservationRefusesNobody(t *testing.T) {
 	l.wakeUnaware(owner, stood, y.readRequest(1, 0), y.write(1, 0, 3), aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveRead, nil))
 }
 
-// TestAFormerSizeRefusesNobody (C18): the volume grows while the machine stands still, and a host uses the new room.
+// TestAFormerSizeRefusesNobody (C18): the volume grows while the machine stands still, and a host
+// uses the new space.
 func TestAFormerSizeRefusesNobody(t *testing.T) {
 	const sectors = 8 << 20 / 512
 	l := runningLab(t, 3)
@@ -53,7 +54,8 @@ func TestAFormerSizeRefusesNobody(t *testing.T) {
 	l.wakeUnaware(owner, stood, x.readRequest(1, sectors), x.write(1, sectors, 3))
 }
 
-// wakeUnaware lets a former owner go on as if no time had passed since it stood still, and gives it requests. It must answer none.
+// wakeUnaware lets a previous owner continue as if no time had passed since it stood still, and
+// gives it requests. It must answer none.
 func (l *lab) wakeUnaware(owner *box, stoodNs int64, late ...[]byte) {
 	l.t.Helper()
 	now := l.now

@@ -9,8 +9,9 @@ import (
 	"clade/membership"
 )
 
-// winAoE takes answers as WinAoE and WinVBlock do: by tag, shelf and slot alone. Tags are numbers whose low byte comes first. A request gets one
-// when it is sent, and has 0 until then; the drivers send no more than 64 at once, and queue the rest.
+// winAoE takes answers as WinAoE and WinVBlock do: by tag, shelf and slot alone. Tags are numbers
+// whose low byte comes first. A request gets one when it is sent, and has 0 until then; the drivers
+// send no more than 64 at a time, and queue the rest.
 type winAoE struct {
 	queued []uint32 // tags of the requests for e7.1 that are not answered
 	next   uint32

@@ -52,7 +52,8 @@ func TestAnotherNodeIsDrainedWhileOneIsDown(t *testing.T) {
 	}
 }
 
-// TestTheNodesThatAreThereAreCountedWithoutALeader: they were started anew, and have no term, so they send no heartbeats.
+// TestTheNodesThatAreThereAreCountedWithoutALeader: they were started again, and have no term, so
+// they send no heartbeats.
 func TestTheNodesThatAreThereAreCountedWithoutALeader(t *testing.T) {
 	l := runningLab(t, 5)
 	l.pass(2 * second)

@@ -32,8 +32,8 @@ type volume struct {
 
 // volumeChanged updates a volume from its replicated state.
 func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
-	old, anew := v.Conf, v.fresh || shardSetChanged(v.Conf, mv)
-	if anew {
+	old, shardsChanged := v.Conf, v.fresh || shardSetChanged(v.Conf, mv)
+	if shardsChanged {
 		for _, d := range n.disks.open { // it may have left the volume, or not join it after all
 			if v.Conf.AllocatesOn(d) || v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil {
 				n.disks.odd = append(n.disks.odd, strayShards{disk: d, Holding: raid.Holding{Vol: v.ID}})
@@ -47,7 +47,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	} else if v.growsNs == 0 {
 		v.growsNs = max(n.now, 1)
 	}
-	if anew {
+	if shardsChanged {
 		for _, d := range n.disks.open {
 			n.disks.sendShards(n.group.State(), mv, d)
 		}

@@ -29,7 +29,7 @@ func TestTheLastCopyIsNotEmptied(t *testing.T) {
 				t.Fatalf("the block that was written while B was away reads as %d (%v)", got, ok)
 			}
 			delete(tr.want, 0)
-			tr.restore(diskA) // its newer data are not wanted any more
+			tr.restore(diskA) // its newer data is no longer wanted
 			tr.heal()
 			continue
 		}

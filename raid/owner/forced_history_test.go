@@ -9,8 +9,9 @@ import (
 	. "clade/raid"
 )
 
-// A disaster is a trace by chance: a volume is written while disks come and go, loses more than m of them for good, and is forced. Whatever is read then must
-// be what was written last, or an error.
+// A disaster is a trace by chance: a volume is written while disks come and go, loses more than m
+// of them permanently, and is forced. Whatever is read then must be what was written last, or an
+// error.
 type disaster struct {
 	*trace
 	rng  *rand.Rand
@@ -84,7 +85,7 @@ func (h *disaster) takeover() {
 	h.say("takeover %d", h.v.Epoch)
 }
 
-// live lets things happen; disks that are gone for good stay away.
+// live lets things happen; disks that are gone permanently stay away.
 func (h *disaster) live(steps int, gone DiskSet) {
 	for range steps {
 		d := h.v.Members[h.rng.IntN(len(h.v.Members))].Disk
@@ -128,7 +129,8 @@ func (h *disaster) settled(what string, disks DiskSet) {
 	}
 }
 
-// strike has as many in-sync disks lost for good as the volume cannot do without. Others are stale by then, or not.
+// strike has as many in-sync disks lost permanently as the volume cannot do without. Others are
+// stale by then, or not.
 func (h *disaster) strike() {
 	for _, i := range h.rng.Perm(h.v.Layout.Width())[:h.rng.IntN(h.v.Layout.M+1)] {
 		if len(h.gone) < h.v.Layout.M {

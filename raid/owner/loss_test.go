@@ -6,14 +6,15 @@ import (
 	. "clade/raid"
 )
 
-// lose takes Raft's state away, with all nodes, and goes on with an older one and the disks that are there, as a cluster does that is founded anew.
-// Where marked is false nobody has noticed: a majority of nodes came back from a backup.
+// lose takes Raft's state away, with all nodes, and continues with an older one and the disks that
+// are there, as a cluster does that is recovered. Where marked is false nobody has noticed: a
+// majority of nodes came back from a backup.
 func (h *history) lose(marked bool) {
 	for _, w := range h.worlds {
 		w.dead, w.links, w.old = true, map[DiskID]*link{}, nil
 	}
 	h.pending = nil
-	clear(h.byToken) // their initiators go on waiting
+	clear(h.byToken) // their initiators continue to wait
 	clear(h.down)
 	var f Found
 	for _, m := range h.disks {

@@ -52,7 +52,7 @@ func TestAMoveRebuildsBadBlocks(t *testing.T) {
 	tr.moved(w)
 }
 
-// The disk of a shard that moves dies: the move goes on with the others.
+// The disk of a shard that moves dies: the migration continues with the others.
 func TestAMoveOutlivesTheOldDisk(t *testing.T) {
 	tr, w := begun(t)
 	tr.lose(diskC)
@@ -85,7 +85,8 @@ func whatCannotBeReadDoesNotMove(t testing.TB) {
 	tr.moved(w)
 }
 
-// A twin that is half full does not make up for a disk: with A alone besides it, a write would be in one shard of which it takes two (T5).
+// A destination shard that is half full does not make up for a disk: with A alone besides it, a
+// write would be in one shard of which it takes two (T5).
 func aTwinIsNoneOfK(t testing.TB) {
 	tr, w := moving(t, 1)
 	tr.lose(diskB)
@@ -97,7 +98,7 @@ func aTwinIsNoneOfK(t testing.TB) {
 	}
 }
 
-// While shards move, a disk that is back is refilled first.
+// While shards move, a disk that is back is resynced first.
 func TestARefillGoesBeforeAMove(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.write(3*BlocksPerRegion, 2)
@@ -130,7 +131,8 @@ func TestAMoveDoesNotChangeARegion(t *testing.T) {
 	}
 }
 
-// While a twin's disk is refilled, a block of the twin cannot be read anywhere: it is not lost, as its shard may be readable again.
+// While a destination shard's disk is resynced, a block of the destination shard cannot be read
+// anywhere: it is not lost, as its shard may be readable again.
 func TestARefillCallsNothingLostInATwin(t *testing.T) {
 	tr, w := begun(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
@@ -151,7 +153,8 @@ func TestARefillCallsNothingLostInATwin(t *testing.T) {
 	tr.moved(w)
 }
 
-// A suspended volume does not wait for a refill that cannot end, if the exchange gives it enough disks.
+// A suspended volume does not wait for a resync that cannot end, if the cutover gives it enough
+// disks.
 func TestTheExchangeEndsASuspension(t *testing.T) {
 	tr, w := begun(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })

@@ -40,8 +40,9 @@ func anOldCopyIsNoDisk(t testing.TB) {
 	tr.heal()
 }
 
-// aReplacedDiskIsAnOldCopy: B is lost, misses a few writes within one step, and a blank disk takes its number. Then the cluster goes on from a state that does not
-// know of that, and finds the lost disk again.
+// aReplacedDiskIsAnOldCopy: B is lost, misses a few writes within one step, and a blank disk takes
+// its number. Then the cluster continues from a state that does not know of that, and finds the
+// lost disk again.
 func aReplacedDiskIsAnOldCopy(t testing.TB) {
 	tr := newTrace21(t)
 	tr.rosters = true

@@ -34,7 +34,7 @@ type Owner struct {
 	lastID uint64
 
 	forced bool     // this epoch began with a forced Activate (A.4)
-	end    raid.Seq // end of the former epoch
+	end    raid.Seq // end of the previous epoch
 	next   raid.Seq // of the next batch
 
 	cache   *cache

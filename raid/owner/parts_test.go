@@ -38,7 +38,7 @@ func newParts(l raid.Layout) *parts {
 	return p
 }
 
-// write admits a write of so many sectors.
+// write admits a write of the given sectors.
 func (p *parts) write(token, sector uint64, sectors int) *request {
 	io := &raid.IO{Token: token, Offset: sector * raid.SectorBytes, Bytes: sectors * raid.SectorBytes, Data: make([]byte, sectors*raid.SectorBytes)}
 	r := p.queue.admit(p.now, io, true)
@@ -168,7 +168,7 @@ func TestWhatCommitsWaitFor(t *testing.T) {
 	}
 }
 
-// What a sequence reads ahead grows with it, and goes on when half of it is used up.
+// What a sequence reads ahead grows with it, and continues when half of it is used up.
 func TestWhatIsReadAhead(t *testing.T) {
 	q := sequences{}
 	for n := range 4 {

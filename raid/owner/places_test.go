@@ -11,7 +11,8 @@ func init() {
 	stories = append(stories, story{"TWINS_ALONE", missingDisksMayHaveTwins}, story{"PLACES_MOVING", theRosterNamesTheRound}, story{"PLACES_OLD", nothingIsServedFromFormerPlaces})
 }
 
-// missingDisksMayHaveTwins (TWINS_ALONE): with the twin on disk 4 in place, disks 1 and 4 have two of three shards, though disk 4 has none yet.
+// missingDisksMayHaveTwins (TWINS_ALONE): with the destination shard on disk 4 in place, disks 1
+// and 4 have two of three shards, though disk 4 has none yet.
 func missingDisksMayHaveTwins(t testing.TB) {
 	v := raidtest.MigratingVolume()
 	if v.EveryExtentKeeps(DiskSet{1, 4}) || !v.MayGoOn(DiskSet{1, 4}) || v.MayGoOn(DiskSet{3, 4}) {

@@ -2,7 +2,8 @@ package owner
 
 import "testing"
 
-// In a volume that has lost too many disks, the stale disk that has missed the least is refilled first.
+// In a volume that has lost too many disks, the stale disk that has missed the least is resynced
+// first.
 func TestShortVolumeRefillsTheNewestDiskFirst(t *testing.T) {
 	v, l, _ := threeDisks(1)
 	old, newer := l[1], l[2]

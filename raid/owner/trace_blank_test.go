@@ -12,8 +12,9 @@ import (
 
 func init() { stories = append(stories, story{"BLANK_VERIFIES", aBlankDiskConfirmsNothing}) }
 
-// pausedOwner tells how it comes to that: O serves without the last disk of the layout, and is paused. N fences the others, has the last one
-// refilled, loses disk A, and overwrites what O has in its cache. Then O goes on, cut off from Raft, with the blank disk alone.
+// pausedOwner tells how it comes to that: O serves without the last disk of the layout, and is
+// paused. N fences the others, has the last one resynced, loses disk A, and overwrites what O has
+// in its cache. Then O continues, cut off from Raft, with the blank disk alone.
 func pausedOwner(t testing.TB, l Layout, strict bool) (*trace, *tracedOwner) {
 	tr := newTrace(t, l)
 	tr.strict = strict

@@ -8,7 +8,8 @@ import (
 	"clade/raid/raidtest"
 )
 
-// Stories of volumes that have lost more than m disks for good (docs/dev/lost-state.md). What is read then is right, or an error.
+// Stories of volumes that have lost more than m disks permanently (docs/dev/lost-state.md). What is
+// read then is right, or an error.
 
 func init() {
 	stories = append(stories, []story{
@@ -24,7 +25,7 @@ func init() {
 	}...)
 }
 
-// giveUp says that disks are gone for good, and lets another owner take over.
+// giveUp says that disks are gone permanently, and lets another owner take over.
 func (tr *trace) giveUp(oldData bool, gone ...DiskID) *tracedOwner {
 	tr.t.Helper()
 	for _, d := range gone {
@@ -85,13 +86,13 @@ func (tr *trace) rightOrLost(w *tracedOwner) (lost int) {
 	return lost
 }
 
-// again writes everything anew: nothing is lost any more.
+// again rewrites everything: nothing is lost any more.
 func (tr *trace) again(w *tracedOwner) {
 	tr.t.Helper()
 	for block := range tr.want {
 		tr.want[block]++
 	}
-	for range 2 { // whole rows at once: a block beside a lost one cannot be written alone
+	for range 2 { // whole rows: a block beside a lost one cannot be written alone
 		tokens := map[int]uint64{}
 		for block := range int(tr.v.Size / BlockBytes) {
 			if val, written := tr.want[block]; written {
@@ -111,8 +112,9 @@ func (tr *trace) serves(w *tracedOwner) {
 	tr.until("the volume takes writes", func() bool { return w.o.State() == OwnerActive && w.o.Admitting() })
 }
 
-// nobodyKnowsWhatHasChanged (FORCE_MIX): C is stale, then B's block changes, of which B alone has the new one. B is lost for good. A has seen no
-// change, and with C's parity it gives the old block.
+// nobodyKnowsWhatHasChanged (FORCE_MIX): C is stale, then B's block changes, of which B alone has
+// the new one. B is lost permanently. A has seen no change, and with C's parity it gives the old
+// block.
 func nobodyKnowsWhatHasChanged(t testing.TB) {
 	tr, o := leftC(t)
 	o.write(1, 2)
@@ -153,8 +155,8 @@ func whatIsWholeAfterAGapCounts(t testing.TB) {
 	}
 }
 
-// seqsGoOnAboveWhatIsKnown (FORCE_SEQ): B and C have written up to 4, and C is stale as of then. A has heard of no more than 2. Were 3 and 4 given
-// anew, C would not be told what they change.
+// seqsGoOnAboveWhatIsKnown (FORCE_SEQ): B and C have written up to 4, and C is stale as of then. A
+// has heard of no more than 2. Were 3 and 4 given again, C would not be told what they change.
 func seqsGoOnAboveWhatIsKnown(t testing.TB) {
 	tr, o := writtenTrace(t)
 	tr.pass(second)
@@ -323,7 +325,8 @@ func parityBesideHolesIsLost(t testing.TB) {
 	tr.until("it has no holes", func() bool { return !tr.v.Holes })
 }
 
-// Of a mirror that is lost but for a stale copy nothing is known. Old data are all that can be had, and only on demand.
+// Of a mirror that is lost but for a stale copy nothing is known. Old data is all that can be had,
+// and only on demand.
 func TestAStaleMirrorIsOldData(t *testing.T) {
 	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	o := tr.serve()
@@ -343,7 +346,7 @@ func TestAStaleMirrorIsOldData(t *testing.T) {
 	w.mustRead(0, 1)
 	w.mustRead(1, 1)
 	w.write(0, 3)
-	tr.restore(diskA) // its newer data are not wanted any more
+	tr.restore(diskA) // its newer data is no longer wanted
 	tr.heal()
 }
 
@@ -373,7 +376,8 @@ func TestAnEmptyDiskHasNoOldData(t *testing.T) {
 	tr.heal()
 }
 
-// The owner that has seen C leave knows which blocks C has missed. The next one in the same process goes on with that, and calls nothing else lost.
+// The owner that has seen C leave knows which blocks C has missed. The next one in the same process
+// continues with that, and calls nothing else lost.
 func TestOnlyWhatWasMissedIsLost(t *testing.T) {
 	for _, memory := range []bool{false, true} {
 		tr := newTrace21(t)

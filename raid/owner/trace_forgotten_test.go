@@ -37,14 +37,16 @@ func onlyAKeepsTwo(t testing.TB, tr *trace, o *tracedOwner) *tracedOwner {
 	if n.o.State() != OwnerActive || len(n.forward) > 0 {
 		t.Fatalf("not what was to be told: %+v", n.o.Status())
 	}
-	// C was about to be in sync again. By the epoch's first roster A would show that the epoch is forgotten (SAME_EPOCH).
+	// C was about to be in sync again. By the epoch's first in-sync list A would show that the
+	// epoch is forgotten (SAME_EPOCH).
 	r := tr.disk(diskA).Roster()
 	tr.disk(diskA).LearnRoster(&Roster{Epoch: r.Epoch, No: r.No + 1, In: r.In.With(diskC)})
 	return n
 }
 
-// whatWasForgottenIsNotKept (VOID): a takeover keeps 2, which A has, and C, that takes part as well, is away. A applies it. Raft forgets that
-// takeover while A is away, so 2 never was: the volume goes on with B and C, and nobody there knows that A's region 0 has changed.
+// whatWasForgottenIsNotKept (VOID): a takeover keeps 2, which A has, and C, that takes part as
+// well, is away. A applies it. Raft forgets that takeover while A is away, so 2 never was: the
+// volume continues with B and C, and nobody there knows that A's region 0 has changed.
 func whatWasForgottenIsNotKept(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 	onlyAKeepsTwo(t, tr, o)
@@ -56,9 +58,9 @@ func whatWasForgottenIsNotKept(t testing.TB) {
 	tr.heal()
 }
 
-// whatAnotherHistoryHasFilledIsNotKept (VOID): of three copies, B has 2 and 3 of epoch 1, which A and C never had. A goes on without them, and has
-// filled C anew as of
-// 3. Then A and C are given up, and B goes on with its own 2 and 3.
+// whatAnotherHistoryHasFilledIsNotKept (VOID): of three copies, B has 2 and 3 of epoch 1, which A
+// and C never had. A continues without them, and has resynced C from scratch as of 3. Then A and C
+// are abandoned, and B continues with its own 2 and 3.
 func whatAnotherHistoryHasFilledIsNotKept(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
 	o.held = func(r DiskRequest) bool { return r.Env().Disk != diskB }
@@ -137,8 +139,9 @@ func staleDiskKeepsWhatItHas(t testing.TB) {
 	tr.heal()
 }
 
-// A and C have gone on without B, and C has left as of 2. Then both are given up, and B goes on. The state of that cluster is lost, too: the
-// newest one that is left knows C as stale, but what C has up to 2 is not what B has.
+// A and C have continued without B, and C has left as of 2. Then both are abandoned, and B
+// continues. The state of that cluster is lost, too: the newest one that is left knows C as stale,
+// but what C has up to 2 is not what B has.
 func TestWhatWasGivenUpStaysSo(t *testing.T) {
 	tr, o := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
 	tr.lose(diskB)
@@ -187,8 +190,8 @@ func TestAnEmptiedDiskIsNotStale(t *testing.T) {
 	}
 }
 
-// goesOnWithout has the volume go on from a state that does not know the last writes. They are only on disks that are away, and are void. Region 1
-// is written.
+// goesOnWithout has the volume continue from a state that does not know the last writes. They are
+// only on disks that are away, and are void. Region 1 is written.
 func (tr *trace) goesOnWithout(known *Volume, away ...DiskID) *tracedOwner {
 	tr.want = map[int]byte{0: 1, 1: 1}
 	tr.gone = NewDiskSet(away...)
@@ -203,9 +206,10 @@ func (tr *trace) goesOnWithout(known *Volume, away ...DiskID) *tracedOwner {
 	return n
 }
 
-// whatADrillHasWrittenIsNotKept (VOID_SKIPPED): B has left a mirror. A cluster is founded from B alone, elsewhere, gets a new disk in A's place, and
-// writes. It is discarded, and B attached at home again, where A has gone on. B's roster is not the first of its epoch, so it does not show that the
-// epoch is forgotten (SAME_EPOCH).
+// whatADrillHasWrittenIsNotKept (VOID_SKIPPED): B has left a mirror. A cluster is recovered from B
+// alone, elsewhere, gets a new disk in A's place, and writes. It is discarded, and B attached at
+// home again, where A has continued. B's in-sync list is not the first of its epoch, so it does not
+// show that the epoch is forgotten (SAME_EPOCH).
 func whatADrillHasWrittenIsNotKept(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	o.write(1, 1)
@@ -289,8 +293,9 @@ func forgottenEpochHadTheSameNumber(t testing.TB) {
 	}
 }
 
-// forgottenEpochWasLonger (STEPS_OUTRANK): the same with three copies. B and C have served the forgotten epoch 2 for longer than A serves the other
-// one. B is refilled while C stays away. The next owner must take A's word, not what B was told in the forgotten epoch.
+// forgottenEpochWasLonger (STEPS_OUTRANK): the same with three copies. B and C have served the
+// forgotten epoch 2 for longer than A serves the other one. B is resynced while C stays away. The
+// next owner must take A's word, not what B was told in the forgotten epoch.
 func forgottenEpochWasLonger(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
 	o.write(1, 1)

@@ -18,7 +18,7 @@ func (w *tracedOwner) part(block int, val byte) uint64 {
 	return w.tr.tokens
 }
 
-// A write of a part of a lost block needs the rest: it fails at once, whatever else goes on.
+// A write of a part of a lost block needs the rest: it fails immediately, whatever else happens.
 func TestAPartOfALostBlockCannotBeWritten(t *testing.T) {
 	for _, m := range []int{1, 3} {
 		tr := newTrace(t, Layout{K: 1, M: m, UnitBytes: 4096})
@@ -55,8 +55,8 @@ func TestAPartOfALostBlockCannotBeWritten(t *testing.T) {
 	}
 }
 
-// joinsAlone is half of a mirror that is being filled again when the other half is lost for good: it has taken part in everything since, and knows
-// that.
+// joinsAlone is half of a mirror that is being filled again when the other half is lost
+// permanently: it has taken part in everything since, and knows that.
 func joinsAlone(t *testing.T, writes int) (tr *trace, commit Seq) {
 	tr = newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	o := tr.serve()
@@ -77,7 +77,8 @@ func joinsAlone(t *testing.T, writes int) (tr *trace, commit Seq) {
 	return tr, o.o.Committed()
 }
 
-// A disk that was being filled has heard of more commits than of those that it is stale as of. No seq below them may be given anew.
+// A disk that was being filled has heard of more commits than of those that it is stale as of. No
+// seq below them may be given again.
 func TestSeqsGoOnAboveWhatAJoiningDiskHasHeard(t *testing.T) {
 	tr, commit := joinsAlone(t, 9)
 	w := tr.giveUp(true, diskA)
@@ -107,8 +108,9 @@ func TestAWipedDiskOwesWhatItIsSentSince(t *testing.T) {
 	}
 }
 
-// Of RS(2+2) disk 3 has missed the least, and its connection breaks again and again. Disk 4 needs longer to be filled than disk 3 is there. It must
-// not have to begin anew each time, or the volume would never take writes.
+// Of RS(2+2) disk 3 has missed the least, and its connection breaks again and again. Disk 4 needs
+// longer to be filled than disk 3 is there. It must not have to start over each time, or the
+// volume would never take writes.
 func TestADiskThatComesAndGoesHoldsUpNobody(t *testing.T) {
 	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
 	o := tr.serve()

@@ -7,7 +7,8 @@ import (
 	. "clade/raid"
 )
 
-// Stories of Raft's state that is lost, and what the disks' rosters say then (docs/dev/lost-state.md).
+// Stories of Raft's state that is lost, and what the disks' in-sync lists say then
+// (docs/dev/lost-state.md).
 
 func init() {
 	stories = append(stories, []story{

@@ -10,8 +10,9 @@ func init() {
 	stories = append(stories, story{"FORCE_WITNESS", oldParitiesAreNoWitnesses})
 }
 
-// TestAnInterruptedResyncIsRemembered: the owner's term ends while it refills C, and its node owns the volume again. The new owner knows from the
-// last one what C lacks, also what had not been copied yet.
+// TestAnInterruptedResyncIsRemembered: the owner's term ends while it resyncs C, and its node owns
+// the volume again. The new owner knows from the last one what C lacks, also what had not been
+// copied yet.
 func TestAnInterruptedResyncIsRemembered(t *testing.T) {
 	tr, w := leftC(t)
 	tr.memory = true
@@ -70,9 +71,10 @@ func TestALostDiskThatIsBackReplacesNone(t *testing.T) {
 	}
 }
 
-// oldParitiesAreNoWitnesses (FORCE_WITNESS): of RS(2+2) the disks 3 and 4 are stale as of the same batch, then disk 2's block changes, of which no
-// other disk has anything. Disk 2 is lost for good. The parity on 3 is called lost, and that on 4 must not give the old block, whichever owner fills
-// it.
+// oldParitiesAreNoWitnesses (FORCE_WITNESS): of RS(2+2) the disks 3 and 4 are stale as of the same
+// batch, then disk 2's block changes, of which no other disk has anything. Disk 2 is lost
+// permanently. The parity on 3 is called lost, and that on 4 must not give the old block, whichever
+// owner fills it.
 func oldParitiesAreNoWitnesses(t testing.TB) {
 	for _, another := range []bool{false, true} {
 		tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})

@@ -24,7 +24,8 @@ func init() {
 
 const diskD DiskID = 4
 
-// moves begins an epoch in which C's shard has a twin on disk D, which is new to the volume.
+// moves begins an epoch in which C's shard has a destination shard on disk D, which is new to the
+// volume.
 func (tr *trace) moves(gen uint64) *tracedOwner {
 	v := tr.v.Clone()
 	if len(tr.disks) < int(diskD) {
@@ -60,8 +61,8 @@ func moving(t testing.TB, held ...uint32) (*trace, *tracedOwner) {
 	return tr, w
 }
 
-// handOver has an owner release the volume to itself. The next epoch begins with the exchange if all is copied. If that epoch does not become active, the
-// one after it has the former places.
+// handOver has an owner release the volume to itself. The next epoch begins with the cutover if
+// all is copied. If that epoch does not become active, the one after it has the previous places.
 func (tr *trace) handOver(w *tracedOwner) *tracedOwner {
 	w.o.Release(tr.now)
 	tr.until("it is released", func() bool { return tr.v.Released == tr.v.Epoch })
@@ -127,7 +128,8 @@ func writesGoToTheTwin(t testing.TB) {
 	tr.moved(w)
 }
 
-// whatIsOnItsWayIsNotCopied (T2): D falls out with a Fill in its queue, and the next owner goes on after the regions that are full.
+// whatIsOnItsWayIsNotCopied (T2): D falls out with a Fill in its queue, and the next owner
+// continues after the regions that are full.
 func whatIsOnItsWayIsNotCopied(t testing.TB) {
 	tr, w := moving(t, 1)
 	tr.pass(15 * second)
@@ -147,7 +149,7 @@ func nothingMovesHalfCopied(t testing.TB) {
 	tr.livesWithoutA(w)
 }
 
-// theTwinOfADiskThatWasAway (T4): D misses a write for the twin, and is in sync again.
+// theTwinOfADiskThatWasAway (T4): D misses a write for the destination shard, and is in sync again.
 func theTwinOfADiskThatWasAway(t testing.TB) {
 	tr, w := moving(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
@@ -176,8 +178,9 @@ func theNewDiskDiesAtTheExchange(t testing.TB) {
 	tr.livesWithoutA(w)
 }
 
-// theDiskThatCameBackAsNew (T9): D is cut off while a write is on its way to its twin. The write is answered without D, and the owner dies before any
-// disk hears that it has committed. The next epoch begins another round, with D as a new disk.
+// theDiskThatCameBackAsNew (T9): D is cut off while a write is on its way to its destination shard.
+// The write is answered without D, and the owner dies before any disk hears that it has committed.
+// The next epoch begins another round, with D as a new disk.
 func theDiskThatCameBackAsNew(t testing.TB) {
 	tr, w := moving(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })

@@ -135,7 +135,7 @@ func theOtherLayoutOfADiskThatWasAway(t testing.TB) {
 	tr.recoded(w)
 }
 
-// A cluster that is founded anew from an older state does not know what disks have missed since.
+// A cluster that is recovered from an older state does not know what disks have missed since.
 func anUnsureVolumeCopiesAnew(t testing.TB) {
 	tr, _ := recoding(t, 3, 1)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
@@ -147,7 +147,8 @@ func anUnsureVolumeCopiesAnew(t testing.TB) {
 	}
 }
 
-// A disk is refilled while no other can read the region at the end of an extent. Of its blocks only those are lost that a host can write again.
+// A disk is resynced while no other can read the region at the end of an extent. Of its blocks only
+// those are lost that a host can write again.
 func whatHasNoAddressIsNeverLost(t testing.TB) {
 	tr, w := recoding(t, 3, 1)
 	tr.until("all is copied", func() bool { return tr.v.Full() })

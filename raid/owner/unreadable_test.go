@@ -34,7 +34,8 @@ func (w *tracedOwner) ends(token uint64) DoneKind {
 	return w.done[token].Kind
 }
 
-// aDiskThatIsAwayIsWaitedFor: hosts are told nothing, and so ask again until B is back. Reads and writes of other rows go on.
+// aDiskThatIsAwayIsWaitedFor: hosts are told nothing, and so ask again until B is back. Reads and
+// writes of other rows continue.
 func aDiskThatIsAwayIsWaitedFor(t testing.TB) {
 	tr, w := badWithoutB(t)
 	for range 3 {
@@ -97,7 +98,8 @@ func hostsAreToldInTime(t testing.TB) {
 	tr.heal()
 }
 
-// TestABlankDiskEndsTheWait: B is lost for good, and replaced. Now it is an error, as no disk has the block any more.
+// TestABlankDiskEndsTheWait: B is lost permanently, and replaced. Now it is an error, as no disk
+// has the block any more.
 func TestABlankDiskEndsTheWait(t *testing.T) {
 	tr, w := badWithoutB(t)
 	w.read(0)
@@ -112,7 +114,7 @@ func TestABlankDiskEndsTheWait(t *testing.T) {
 	w.mustRead(2, 3)
 }
 
-// TestAWriteEndsTheWait: the host overwrites the block, which heals the sector.
+// TestAWriteEndsTheWait: the host overwrites the block, which repairs the sector.
 func TestAWriteEndsTheWait(t *testing.T) {
 	tr, w := badWithoutB(t)
 	delete(tr.want, 0)
@@ -141,7 +143,7 @@ func TestWhatADiskHasMissedIsNotAwaited(t *testing.T) {
 	w.write(0, 2)
 	tr.pass(second)
 	tr.applyOn(1)
-	for block := range 300 { // more than the cache has room for
+	for block := range 300 { // more than the cache holds
 		w.write(1+block, 1)
 	}
 	tr.disk(1).Spoil(0)

@@ -12,7 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestALookAtADiskIsWaitedFor, as udev's, which takes a shared lock; a process that uses the disk is reported at once.
+// TestALookAtADiskIsWaitedFor, as udev's, which takes a shared lock; a process that uses the disk
+// is reported immediately.
 func TestALookAtADiskIsWaitedFor(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	if err := CreateFile(path, 1<<20); err != nil {

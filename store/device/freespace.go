@@ -20,8 +20,8 @@ func inWords(bytes int64) string {
 	return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
 }
 
-// roomy is a Device whose space may be taken by others: see the Room of a file.
-type roomy interface {
+// sparse is a Device whose space may be taken by others: see the Room of a file.
+type sparse interface {
 	Room() (lacks, free int64, on uint64, err error)
 }
 
@@ -30,7 +30,7 @@ type roomy interface {
 func Fit(devs []Device) (int, error) {
 	used := map[uint64]int64{}
 	for i, dev := range devs {
-		d, ok := dev.(roomy)
+		d, ok := dev.(sparse)
 		if !ok {
 			continue
 		}

@@ -17,7 +17,7 @@ func (r *rig) pageOf(region int64) int64 {
 	return areas.Pages.Offset + region*2*4096
 }
 
-// again opens the disk anew and goes on with the same owner.
+// again reopens the disk and continues with the same owner.
 func (r *rig) again(acked raid.Seq) {
 	r.t.Helper()
 	r.open()
@@ -30,8 +30,9 @@ func (r *rig) askRegions(s raid.Seq) []raid.Seq {
 	return r.want(&raid.ReqRegions{Envelope: raid.Envelope{Vol: 1}, S: s, Gen: 1}, raid.RepRegions).Regions
 }
 
-// TestBlankRots: scrubbing skips regions that have never changed. If checksums rot there, the region must count as changed: otherwise its blocks stay bad for
-// good, and are lost with the next disk.
+// TestBlankRots: scrubbing skips regions that have never changed. If checksums rot there, the
+// region must count as changed: otherwise its blocks stay bad permanently, and are lost with the
+// next disk.
 func TestBlankRots(t *testing.T) { blankRots(t) }
 
 func blankRots(t testing.TB) {

@@ -18,7 +18,7 @@ func (r *rig) with(dev *Device) *rig {
 	return &q
 }
 
-// reopen opens the disk anew, and goes on with the same owners.
+// reopen opens the disk again, and continues with the same owners.
 func (r *rig) reopen() {
 	r.t.Helper()
 	r.open()
@@ -42,7 +42,8 @@ func former(dev *Device, format uint32) *Device {
 	return view
 }
 
-// TestHalfConverted: the power may fail at any write of a conversion. Then this release finds everything, and a former one finds everything, or refuses the disk.
+// TestHalfConverted: the power may fail at any write of a conversion. Then this release finds
+// everything, and a previous one finds everything, or refuses the disk.
 func TestHalfConverted(t *testing.T) {
 	halfConverted(t)
 	halfConvertedTo(t, store.FormatLong)
@@ -143,8 +144,9 @@ func fillOfACheckpoint(t testing.TB) {
 	}
 }
 
-// TestDeletedDuringACheckpoint: a volume is deleted, and its room given to another one, while a checkpoint is being made. If the power fails before that is
-// durable, the volume has its data, not zeros.
+// TestDeletedDuringACheckpoint: a volume is deleted, and its space given to another one, while a
+// checkpoint is being made. If the power fails before that is durable, the volume has its data, not
+// zeros.
 func TestDeletedDuringACheckpoint(t *testing.T) { deletedMeanwhile(t) }
 
 func deletedMeanwhile(t testing.TB) {
@@ -178,7 +180,8 @@ func deletedMeanwhile(t testing.TB) {
 	r.expect(1, 1, 5, 1)
 }
 
-// TestNoConversionDuringAWipe: what makes the pages of format 2 must not go on in format 3. A Wipe of many regions begins when its mark is durable.
+// TestNoConversionDuringAWipe: what makes the pages of format 2 must not continue in format 3. A
+// Wipe of many regions begins when its mark is durable.
 func TestNoConversionDuringAWipe(t *testing.T) {
 	r := rigWithVolume(t, memory())
 	r.disk = r.opened(store.Config{Node: 1, BootID: raid.BootID{2}, AtOnce: 1})

@@ -50,7 +50,7 @@ func (r *rig) placing() *store.SyncJob {
 	return nil
 }
 
-// moved fails the test unless so many regions have moved since the disk was opened.
+// moved fails the test unless the given number of regions have moved since the disk was opened.
 func (r *rig) moved(n uint64) {
 	r.t.Helper()
 	if is := r.disk.Status().Moved; is != n {
@@ -456,8 +456,8 @@ func rottenLong(t testing.TB) {
 	finds(at)
 }
 
-// TestStreamsKeepApart: two volumes are written from end to end at once. Their regions do not come to lie by turns: checkpoints
-// have room for only so many pieces.
+// TestStreamsKeepApart: two volumes are written from end to end simultaneously. Their regions do
+// not end up interleaved: checkpoints hold only a limited number of pieces.
 func TestStreamsKeepApart(t *testing.T) { twoStreams(t) }
 
 func twoStreams(t testing.TB) {

@@ -13,8 +13,9 @@ func TestShardsThatMove(t *testing.T) {
 	t.Run("new to the volume", func(t *testing.T) { newToTheVolume(t) })
 }
 
-// givenAway (T8): a cluster is back at an older state, whose epochs are raised above all fences, and the disk has given a shard away since, and got
-// another one. Its list must not damage the disk for good, and deletes nothing: a newer state may be found.
+// givenAway (T8): a cluster is back at an older state, whose epochs are raised above all fences,
+// and the disk has given a shard away since, and got another one. Its list must not damage the disk
+// permanently, and deletes nothing: a newer state may be found.
 func givenAway(t testing.TB) {
 	at := func(e raid.Epoch) raid.Envelope { return raid.Envelope{Epoch: e} }
 	old := append([]raid.ShardRef{{Extent: 1, Gen: 1, Regions: 2}}, rigShards...)
@@ -41,7 +42,8 @@ func givenAway(t testing.TB) {
 	}
 }
 
-// newToTheVolume (T12): no former owner takes the disk's word, and what it has from before counts for nothing.
+// newToTheVolume (T12): no previous owner takes the disk's word, and what it has from before counts
+// for nothing.
 func newToTheVolume(t testing.TB) {
 	twin := []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 1}}
 	make := func(e raid.Epoch) *raid.ReqMake {

@@ -22,7 +22,7 @@ func readFiles(t *testing.T, path string) (f files) {
 		t.Fatal(err)
 	}
 	m := readMetas(bytes.NewReader(f.log))
-	f.log = f.log[:(m.newest().end()+1)*4096] // the rest is room to grow
+	f.log = f.log[:(m.newest().end()+1)*4096] // the rest is space to grow
 	if f.newest, err = os.ReadFile(path + NewestSuffix); err != nil && !os.IsNotExist(err) {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func readFiles(t *testing.T, path string) (f files) {
 func (f files) opened(t *testing.T) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
-	defer os.RemoveAll(dir) // a log takes room ahead, a thousand of them 17 GB
+	defer os.RemoveAll(dir) // a log allocates space in advance, a thousand of them 17 GB
 	path := filepath.Join(dir, "raft.db")
 	if err := os.WriteFile(path, f.log, 0o600); err != nil {
 		t.Fatal(err)

@@ -98,7 +98,7 @@ func readRecord(path string) (*record, error) {
 
 // write writes the record of a transaction that is durable. It returns before the record is, and
 // before the log has space for the next.
-func (n *newest) write(r *record, sync bool, room func()) error {
+func (n *newest) write(r *record, sync bool, reserve func()) error {
 	_, err := n.f.WriteAt(r.encode(), int64(r.metas.newest().transaction()%2)*recordSpace)
 	if errors.Is(err, syscall.ENOSPC) {
 		// The log continues without a record, as those of older releases do. An older record must
@@ -112,7 +112,7 @@ func (n *newest) write(r *record, sync bool, room func()) error {
 		done := make(chan error, 1)
 		n.syncing = done
 		go func() {
-			room()
+			reserve()
 			done <- n.f.Sync()
 		}()
 	}

@@ -105,8 +105,9 @@ func TestADetachedDiskIsNotMissed(t *testing.T) {
 	x.expect(0, "recover a")
 }
 
-// TestADiskIsJudgedWhenTheClusterIsKnown: a machine that joins a recovered cluster reads its disks before it has the control state, which says
-// that they are of this cluster's past. They are used as soon as they are attached, without a restart; one of a strange cluster is refused.
+// TestADiskIsJudgedWhenTheClusterIsKnown: a machine that joins a recovered cluster reads its disks
+// before it has the cluster metadata, which says that they are of this cluster's past. They are
+// used as soon as they are attached, without a restart; one of a strange cluster is refused.
 func TestADiskIsJudgedWhenTheClusterIsKnown(t *testing.T) {
 	x := newTable(t, membership.Disk{ID: 3, Node: 2, UUID: membership.UUID{1}, AttachGen: 1, State: membership.DiskOK})
 	known := x.s
@@ -145,7 +146,7 @@ func TestOfTwoCopiesNeitherIsUsed(t *testing.T) {
 	}
 }
 
-// TestADiskThatKeepsFailingIsTriedMoreAndMoreSeldom, and one that only lacks room soon.
+// TestADiskThatKeepsFailingIsTriedMoreAndMoreSeldom, and one that only lacks space soon.
 func TestADiskThatKeepsFailingIsTriedMoreAndMoreSeldom(t *testing.T) {
 	x := newTable(t, membership.Disk{ID: 3, Node: 1, UUID: membership.UUID{1}, AttachGen: 1, State: membership.DiskFailed})
 	d := x.open("a", ident(1, 3, 1))

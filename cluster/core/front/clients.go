@@ -36,8 +36,8 @@ type client struct {
 
 // noteOpen notes that a host has opened or closed a volume. It is the one that is owned here,
 // unless the host still has a previous one open.
-func (t *Clients) noteOpen(c *client, v *Volume, driver, tools, former bool, nowNs int64) {
-	if !former {
+func (t *Clients) noteOpen(c *client, v *Volume, driver, tools, previous bool, nowNs int64) {
+	if !previous {
 		c.use.Vol, c.use.Epoch, c.use.Rollbacks = v.ID, v.Epoch, v.Conf.Rollbacks()
 	}
 	c.use.Turn, c.use.Driver, c.use.Tools = c.use.Turn+1, driver, tools
@@ -227,12 +227,12 @@ func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 			continue
 		}
 		driver, tools := c.use.Driver && tool && a.Feature != aoe.FeatureForDriver, c.use.Tools && !tool
-		former := c.use.Open() && !v.is(c.use)
-		if driver == c.use.Driver && tools == c.use.Tools && (former || v.is(c.use)) {
+		previous := c.use.Open() && !v.is(c.use)
+		if driver == c.use.Driver && tools == c.use.Tools && (previous || v.is(c.use)) {
 			continue
 		}
-		tell = tell || former
-		t.noteOpen(c, v, driver, tools, former && (driver || tools), nowNs)
+		tell = tell || previous
+		t.noteOpen(c, v, driver, tools, previous && (driver || tools), nowNs)
 	}
 	return tell
 }
@@ -266,10 +266,10 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		t.unreported = len(out) == clientsTellMax
 	}
 	return t.appendReports(out, nowNs, func(c *client, v *Volume) bool {
-		former := t.complete && c.use.Open() && (v == nil || !v.is(c.use))
+		previous := t.complete && c.use.Open() && (v == nil || !v.is(c.use))
 		turned := c.changedNs != 0 && nowNs-c.changedNs <= clientTurnNs
 		kept := t.complete && c.use.Open() && c.ioNs == 0
-		mine := former || kept || v != nil && v.Owner != nil && c.ioNs != 0
+		mine := previous || kept || v != nil && v.Owner != nil && c.ioNs != 0
 		return turned && c.reportedNs != nowNs || mine && nowNs-c.reportedNs >= clientTellNs
 	})
 }
@@ -362,11 +362,11 @@ func (t *Clients) Reported(nowNs int64, reports []wire.ClientReport) {
 func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 	out := []report.ClientStatus{}
 	for _, c := range t.slots.get(v.Conf.Slot).rows {
-		former := !v.is(c.use)
-		if !c.use.Open() && c.ioNs == 0 || former && !(t.complete && c.use.Open()) {
+		previous := !v.is(c.use)
+		if !c.use.Open() && c.ioNs == 0 || previous && !(t.complete && c.use.Open()) {
 			continue
 		}
-		x := report.ClientStatus{MAC: c.mac, Open: c.use.Open(), Former: former, IOAgeNs: -1, HeardAgeNs: -1,
+		x := report.ClientStatus{MAC: c.mac, Open: c.use.Open(), Former: previous, IOAgeNs: -1, HeardAgeNs: -1,
 			Paths: []int{}, Reads: c.reads,
 			Writes: c.writes, Resends: c.resends}
 		if c.ioNs != 0 {

@@ -31,9 +31,9 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 	if have.Copying.Unfinished() && !have.Copying.Discarded {
 		add(wire.HoldCopy, have.Written)
 	}
-	if room := m.Blocks.Room(); m.Flatten.expendable() {
+	if space := m.Blocks.Room(); m.Flatten.expendable() {
 		// The map does not count the copied blocks, so this is the most that they can be.
-		add(wire.HoldFlatten, min(m.Flatten.copied(), room.Pool-min(room.Free, room.Pool)))
+		add(wire.HoldFlatten, min(m.Flatten.copied(), space.Pool-min(space.Free, space.Pool)))
 	}
 	expendable, held := expendableKinds(have, nowMs), heldBlocks(have.Snapshots, m.Blocks.Room(), v.Conf.Pool.Home)
 	m.Member.addExpendable(expendable, have, nowMs)
@@ -55,8 +55,8 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 
 // heldBlocks estimates how many blocks each snapshot keeps alive: those written after it, but no
 // more than the volume had then, because appending to a volume replaces nothing.
-func heldBlocks(snapshots []blockmap.Snapshot, room blockmap.Room, home uint64) []uint64 {
-	held, used := make([]uint64, len(snapshots)), room.Pool-min(room.Free, room.Pool)
+func heldBlocks(snapshots []blockmap.Snapshot, space blockmap.Room, home uint64) []uint64 {
+	held, used := make([]uint64, len(snapshots)), space.Pool-min(space.Free, space.Pool)
 	var before, after uint64
 	for i := range snapshots {
 		after += snapshots[i].BlocksAfter

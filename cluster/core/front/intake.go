@@ -128,9 +128,9 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 		return
 	}
 	fr.openIntake(v)
-	room := fr.tx.header(replyBytesMax(v))
+	buf := fr.tx.header(replyBytesMax(v))
 	v.target.FrameBytes = fr.Known.FrameBytes[f.Path]
-	act := v.decide(r, v.self(f.Path, r.Dst), room)
+	act := v.decide(r, v.self(f.Path, r.Dst), buf)
 	if act.Kind != aoe.ActionWrite {
 		v.heard.askedNs = fr.now
 	}
@@ -138,7 +138,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 		act.Kind = aoe.ActionDrop
 	}
 	if act.Kind != aoe.ActionReply {
-		fr.tx.giveBack(room)
+		fr.tx.giveBack(buf)
 	}
 	switch act.Kind {
 	case aoe.ActionReply:
@@ -204,10 +204,10 @@ func (fr *Front) joins(v *Volume, r *aoe.Request, f *SANFrame) bool {
 
 // wanted returns what a request asks of a volume, without the answer that its target would give.
 func (fr *Front) wanted(v *Volume, r *aoe.Request, path int) aoe.Action {
-	room := fr.tx.header(replyBytesMax(v))
+	buf := fr.tx.header(replyBytesMax(v))
 	v.target.FrameBytes = fr.Known.FrameBytes[path]
-	act := v.decide(r, v.self(path, r.Dst), room)
-	fr.tx.giveBack(room)
+	act := v.decide(r, v.self(path, r.Dst), buf)
+	fr.tx.giveBack(buf)
 	act.Reply = nil
 	return act
 }

@@ -84,7 +84,8 @@ func (v *Volume) request(lba uint64, command uint8) []byte {
 	return f
 }
 
-// TestAPassedWriteGivesWayToOneThatCameHere: the one that came here may be a copy of a write that the former owner had answered, or the newer one.
+// TestAPassedWriteGivesWayToOneThatCameHere: the one that came here may be a copy of a write that
+// the previous owner had answered, or the newer one.
 func TestAPassedWriteGivesWayToOneThatCameHere(t *testing.T) {
 	fr, v := served(t, 1, &lease.Record{})
 	frame := func(lba uint64) earlyFrame { return earlyFrame{rxNs: fr.now, data: v.request(lba, aoe.ATAWriteExt)} }
@@ -115,8 +116,8 @@ func TestAReadThatIsSentAgainSeesWhatWasCommittedSince(t *testing.T) {
 	fr.tokens.give(i)
 }
 
-// TestGroupsOfVolumesShareOnlyTheLease: a node may have a Front for each of several processors. What one counts and knows is no other's, but all fall
-// silent with the lease.
+// TestGroupsOfVolumesShareOnlyTheLease: a node may have a Front for each of several CPUs. What one
+// counts and knows is no other's, but all fall silent with the lease.
 func TestGroupsOfVolumesShareOnlyTheLease(t *testing.T) {
 	l := leased(t, 10*second)
 	first, one := served(t, 1, &l.Record)

@@ -99,5 +99,5 @@ func (l *Lease) Stored(id uint64) (to raid.NodeID, reply RevokeReply, ok bool) {
 	return 0, reply, false
 }
 
-// ForgetFormer forgets what was promised to nodes that have left the cluster.
+// ForgetFormer forgets the lease promises to nodes that have left the cluster.
 func (l *Lease) ForgetFormer(s *membership.State) { l.voter.ForgetFormer(s) }

@@ -2,7 +2,7 @@ package report
 
 import "testing"
 
-// TestAProblemIsAsOldAsItsFirstLook, however often it is asked for, and a new one begins anew.
+// TestAProblemIsAsOldAsItsFirstLook, however often it is asked for, and a new one begins again.
 func TestAProblemIsAsOldAsItsFirstLook(t *testing.T) {
 	var w Watch
 	age := func(nowNs int64, key string) int64 {

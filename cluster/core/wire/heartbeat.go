@@ -53,7 +53,7 @@ func (h *Heartbeat) Volume(id raid.VolumeID) *VolumeReport {
 	return &h.Volumes[i]
 }
 
-// Room is what is left on the file system of a node's data directory.
+// Room is the free space on the file system of a node's data directory.
 type Room struct {
 	Dir string
 	MiB int64
