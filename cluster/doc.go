@@ -14,6 +14,9 @@
 //	0  poll      waiting for conditions that nothing announces
 //	0  refusal   errors that name a cause and the next command
 //
+// The leader's policies are not here, but in membership/plan: failover, the handoffs of a drain,
+// voters, and data migrations.
+//
 // Start with core, which holds the rules, and then daemon, which carries them out.
 // docs/dev/architecture.md traces a write, a command and a replication transfer through the floors.
 package cluster

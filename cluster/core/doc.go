@@ -9,7 +9,7 @@
 //   - package front: volumes as initiators see them. intake.go carries out what it requests.
 //   - volume.go, volumes.go: takeovers, and the owners of the volumes that this node serves
 //   - disks.go, keeps.go, grow.go: the shards that this node's disks have to hold
-//   - leader.go: elections, and the leader's decisions
+//   - leader.go: elections, and the leader's decisions, which package membership/plan makes
 //   - peers.go, peerbook.go: the connected nodes, and their latest heartbeats
 //   - admin.go: operators' requests; access.go: those that attach and fence hosts
 //   - groups.go, package groups: snapshots and rollbacks of several volumes

@@ -1,5 +1,8 @@
 package daemon
 
+// This file drains a node that is about to stop. The leader decides where the volumes go, and how
+// many are handed off simultaneously: see membership/plan/waves.go.
+
 import (
 	"context"
 	"errors"

@@ -1,4 +1,5 @@
-// Package poll waits for conditions that nothing announces.
+// Package poll waits for conditions that nothing announces. Start with Until in poll.go.
+// shared.go lets concurrent waiters share one expensive read.
 package poll
 
 import (

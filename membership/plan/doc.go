@@ -9,6 +9,7 @@
 // Read planner.go first, then health.go for its input.
 //
 //   - Owners: failover.go and handoff.go, with reachability.go and slownodes.go as evidence.
+//     waves.go limits how many volumes a drain or a takeover moves simultaneously.
 //   - Quorum: voters.go.
 //   - Data: schedule.go plans all migrations to the end; rebalance.go, layout.go, parity.go,
 //     domains.go and headroom.go each add one concern. migrations.go turns the schedule into
