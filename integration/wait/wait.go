@@ -15,17 +15,18 @@ const limit = 5 * time.Minute
 // NoError calls try until it returns nil. At the time limit, the test fails with the last error.
 func NoError(t testing.TB, try func() error) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); ; {
+	for start := time.Now(); ; {
 		began := time.Now()
 		err := try()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(start) > limit {
 			t.Fatalf("gave up after %s: %v", limit, err)
 		}
-		// An expensive check, such as running a command, must leave CPU time for what it waits for.
-		time.Sleep(min(max(time.Since(began), 5*time.Millisecond), 200*time.Millisecond))
+		// Checks must leave CPU time for what they wait for. So the pause grows with the cost of a
+		// check, such as running a command, and with the time already waited.
+		time.Sleep(min(max(2*time.Since(began), time.Since(start)/20, 5*time.Millisecond), 200*time.Millisecond))
 	}
 }
 
