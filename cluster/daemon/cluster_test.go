@@ -128,7 +128,8 @@ func (l *lab) listen(addr string) net.Listener {
 func (n *labNode) config() config.Config {
 	c := config.Config{Node: fmt.Sprintf("n%d", n.index+1), Listen: n.addr, Advertise: n.addr,
 		Admin: config.Admin{Socket: filepath.Join(n.lab.t.TempDir(), "s")}}.WithDefaults()
-	c.Timing.Lease = config.Duration(600 * time.Millisecond) // always in full: these nodes have no precedence over other tests
+	// These nodes have no precedence over other tests, which must not cost a lease or a leader.
+	c.Timing.Lease, c.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
 	if n.lab.edit != nil {
 		n.lab.edit(&c)
 	}

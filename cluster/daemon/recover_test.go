@@ -144,6 +144,7 @@ func TestAnAcceptedLossIsServed(t *testing.T) {
 	c := l.open(1)
 	older, newer := pattern(1<<20, 1), pattern(1<<20, 2)
 	l.write(c, older, 0)
+	l.awaitInSync(1)
 	for _, n := range l.nodes[:2] {
 		n.copied()
 	}

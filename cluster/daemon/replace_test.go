@@ -31,6 +31,7 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	for slot := range membership.Slot(2) {
 		l.write(l.open(slot+1), data, 0)
 	}
+	l.awaitInSync(1)
 	n.kill()
 	if err := os.Remove(filepath.Join(n.dir, "disk")); err != nil {
 		t.Fatal(err)

@@ -5,16 +5,13 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
-	"clade/cluster/local/config"
 	"clade/membership"
 )
 
 // TestASiteIsSwitchedOffAndOn: the nodes stop one after another and come back in another order, and no disk has to be resynced.
 func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	t.Parallel()
-	// The test counts epochs, so a busy machine must not end a lease.
-	l := newLabWith(t, 3, 3, func(c *config.Config) { c.Timing.Lease = config.Duration(time.Second) })
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 4<<20)
 	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })
 	data := pattern(64<<10, 5)

@@ -22,6 +22,7 @@ func TestAnUnusedDiskTakesThePlaceOfALostOne(t *testing.T) {
 	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { v := volumeIn(s, 1); return v != nil && v.Health == "healthy" })
 	data := pattern(1<<20, 1)
 	l.write(l.open(1), data, 4096)
+	l.awaitInSync(1)
 	l.nodes[2].kill()
 	healthy := func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
+	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/config"
 	"clade/membership"
@@ -65,6 +66,16 @@ func (l *lab) tryStart(dir string) error {
 func (l *lab) write(c *initiator.Client, data []byte, offset int64) {
 	l.t.Helper()
 	l.must(c.WriteAt(l.within(patience), data, offset))
+}
+
+// awaitInSync belongs between a write and the loss of a node. On a busy machine, a write can leave
+// a slow disk stale, and the volume would then lose one disk more than it tolerates.
+func (l *lab) awaitInSync(slot membership.Slot) {
+	l.t.Helper()
+	l.owner(slot).until("all disks are in sync", func(s *report.LocalStatus) bool {
+		v := volumeIn(s, slot)
+		return v != nil && v.Health == "healthy" && len(v.InSync) > 0 && len(v.Stale) == 0
+	})
 }
 
 func (l *lab) expectData(c *initiator.Client, want []byte, offset int64) {

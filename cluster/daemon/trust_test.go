@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"clade/cluster/core/report"
 	"clade/cluster/local/config"
@@ -56,8 +55,7 @@ func stranger(t *testing.T) mesh.Caller {
 // TestStrangersAreRefused: with the cluster's id, and in a node's name.
 func TestStrangersAreRefused(t *testing.T) {
 	t.Parallel()
-	l := newLabWith(t, 3, 3, func(c *config.Config) { c.Timing.Lease = config.Duration(time.Second) }) // a busy machine must not end a term, either
-	l.withDisks(3)
+	l := readyLab(t, 3, 3)
 	at, term := l.nodes[0].addr, l.nodes[0].status().Nodes[1].Term
 	as := func(purpose string) mesh.Hello {
 		id := l.nodes[1].r.id

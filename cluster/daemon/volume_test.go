@@ -103,6 +103,7 @@ func TestAVolumeSurvivesTheLossOfItsOwnerAndOfEachNodeInTurn(t *testing.T) {
 	c := l.open(1)
 	data := pattern(1<<20, 1)
 	l.write(c, data, 4096)
+	l.awaitInSync(1)
 	for round := range 3 {
 		n := l.owner(1)
 		n.kill()
@@ -119,10 +120,7 @@ func TestAVolumeSurvivesTheLossOfItsOwnerAndOfEachNodeInTurn(t *testing.T) {
 		}
 		n.start()
 		l.withDisks(3)
-		l.nodes[0].until("in sync again", func(s *report.LocalStatus) bool {
-			v := volumeIn(s, 1)
-			return v != nil && v.Health == "healthy" && len(v.InSync) == 3
-		})
+		l.awaitInSync(1)
 	}
 }
 
@@ -320,6 +318,7 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	spare := l.nodes[3]
 	path := filepath.Join(t.TempDir(), "new")
 	q := disks.AddRequest{Path: path, SizeBytes: 128 << 20, Replace: 3}
+	l.awaitInSync(1)
 	l.nodes[2].kill()
 	spare.until("its disk is stale, and its node's term over", func(s *report.LocalStatus) bool {
 		held, v := true, volumeIn(s, 1)
