@@ -58,6 +58,8 @@ type Create struct {
 	Chosen raid.DiskSet `json:"chosen,omitempty"`
 	Labels Labels       `json:"labels,omitempty"`
 	Class  VolumeClass  `json:"class,omitzero"` // empty: that of the disks that the volume gets
+	// DefaultRack says that Domain is DomainRack only because that is the default.
+	DefaultRack bool `json:"default_rack,omitempty"`
 }
 
 // SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
@@ -86,7 +88,7 @@ func (c *Create) needs() Capability {
 		return CapClasses
 	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0, len(c.Labels) > 0:
 		return CapCreateOptions
-	case c.Domain == DomainRack:
+	case c.Domain == DomainRack, c.DefaultRack:
 		return CapRacks
 	case c.CopyOf != UUID{}, c.CopyFrom != 0:
 		return CapDiscardCopy
@@ -124,6 +126,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	}
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
 	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(s), Strict: c.Strict, CreatedMs: c.CreatedMs}
+	v.Choice.DefaultRack = c.defaultsToRack(v.Domain)
 	c.pooled(v)
 	v.Access = c.access(s)
 	if len(c.Labels) > 0 {
@@ -153,6 +156,7 @@ func (c *Create) Prefer(s *State, work raid.DiskSet) {
 	}
 	narrow := *c
 	narrow.Disks, narrow.Domain = work, c.domain(s) // fewer disks must not weaken the default
+	narrow.DefaultRack = c.defaultsToRack(narrow.Domain)
 	if narrow.validate(s) != nil {
 		return
 	}

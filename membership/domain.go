@@ -239,7 +239,7 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 	w := *v
 	w.Domain, w.Separating = c.Domain, v.Concentration(s, c.Domain).Shards > 1
 	if c.Was == "" {
-		w.Choice.HadRackDomain = false
+		w.Choice.HadRackDomain, w.Choice.DefaultRack = false, false
 		Racks(s.Nodes).spreadOverRacks(s, &w)
 	}
 	s.putVolume(&w)

@@ -207,7 +207,7 @@ func (c *Grow) apply(s *State, h Header) Result {
 		s.putVolume(w)
 		return Result{Volume: c.Vol}
 	}
-	extents, err := c.place(s, v)
+	v, extents, err := c.placeOrShareRacks(s, v)
 	if err != nil {
 		return Result{Err: fmt.Errorf("volume %q: %w", v.Name, err)}
 	}

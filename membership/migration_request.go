@@ -33,6 +33,9 @@ type Choice struct {
 	PerRack int `json:"per_rack,omitempty"`
 	// HadRackDomain says that a relabelling has lowered DomainRack, so another may restore it.
 	HadRackDomain bool `json:"had_rack_domain,omitempty"`
+	// DefaultRack says that the volume got DomainRack by default, and not from an operator. That
+	// domain then yields to a growth that needs more space.
+	DefaultRack bool `json:"default_rack,omitempty"`
 }
 
 // Busy reports whether the operator's request is still in progress.

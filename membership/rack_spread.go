@@ -83,6 +83,26 @@ func (c *Create) prefersRacks(s *State, nodes []raid.NodeID) bool {
 	return trial.allocation(s).possible(s)
 }
 
+// defaultsToRack reports whether the new volume, whose failure domain is d, has DomainRack although
+// no operator has asked for it.
+func (c *Create) defaultsToRack(d FailureDomain) bool {
+	return d == DomainRack && (c.Domain == "" || c.DefaultRack)
+}
+
+// placeOrShareRacks is place, and also returns the volume with the failure domain that the extents
+// need. A default must not make a growth fail that would have succeeded without racks.
+// Choice.PerRack stays, so the leader separates the shards when the racks have space.
+func (c *Grow) placeOrShareRacks(s *State, v *Volume) (*Volume, []raid.Extent, error) {
+	extents, err := c.place(s, v)
+	if !errors.Is(err, ErrNoSpace) || v.Domain != DomainRack || !v.Choice.DefaultRack {
+		return v, extents, err
+	}
+	sharing := *v
+	sharing.Domain = DomainMachine
+	extents, err = c.place(s, &sharing)
+	return &sharing, extents, err
+}
+
 // DomainAfter returns the failure domain that volume v has with the request. DomainRack yields to a
 // layout with more shards than there are racks, provided that the volume still survives the loss of
 // a rack, as 4+2 does on three.
@@ -108,6 +128,7 @@ func (c *VolumeMove) DomainAfter(s *State, v *Volume) FailureDomain {
 // keepRacks updates what concerns racks in w, which is volume v with the request.
 func (c *VolumeMove) keepRacks(s *State, v, w *Volume) {
 	w.Domain, w.Choice.PerRack = c.DomainAfter(s, v), v.Choice.PerRack
+	w.Choice.DefaultRack = v.Choice.DefaultRack
 	switch racks := Racks(s.Nodes); {
 	case !racks.Named() || c.Add:
 	case c.Undo: // cancelling starts no migration

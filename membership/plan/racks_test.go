@@ -95,6 +95,7 @@ func TestTheRackIsTheDefaultDomain(t *testing.T) {
 func TestARackDomainIsAGuarantee(t *testing.T) {
 	m := inRacks(t, "aabbc")
 	m.Must(1, statetest.Create(1, 2, 1, 8<<10))
+	m.Must(1, &SetDomain{Vol: 1, Domain: DomainRack})
 	m.wantPerRack("created", 1)
 	wide := statetest.Create(2, 2, 2, 1<<10)
 	wide.Domain = DomainRack
@@ -119,6 +120,23 @@ func TestRacksMakeNoCreationFail(t *testing.T) {
 	m.Must(1, statetest.Create(1, 2, 1, 30<<10)) // rack c has space for two thirds of it
 	if m.vol().Domain != DomainMachine {
 		t.Errorf("failure domain %s", m.vol().Domain)
+	}
+}
+
+func TestOnlyADefaultRackDomainYieldsToGrowth(t *testing.T) {
+	for _, asked := range []FailureDomain{"", DomainRack} {
+		m, create := inRacks(t, "aabbc"), statetest.Create(1, 2, 1, 8<<10)
+		create.Domain = asked
+		create.Prefer(m.State, raid.DiskSet{1, 2, 3, 5})
+		m.Must(1, create)
+		for gib, want := range map[uint64]FailureDomain{12: DomainRack, 22: DomainMachine} {
+			after, err := DryRun(m.State, &Grow{Vol: 1, SizeBytes: gib << 30})
+			if refused := asked == DomainRack && want != DomainRack; refused != (err != nil) {
+				t.Errorf("domain %q, growth to %d GiB: %v", asked, gib, err)
+			} else if !refused && (after.Volume(1).Domain != want || after.Volume(1).Choice.PerRack != 1) {
+				t.Errorf("domain %q, growth to %d GiB: %+v", asked, gib, after.Volume(1))
+			}
+		}
 	}
 }
 
