@@ -126,6 +126,13 @@ func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.Volume
 			return 0, false, taken
 		}
 		id, err := steps.create(st, c)
+		if rejectedAs(err, refusal.NoRoom) {
+			if usual := withoutRacks(st, spec, c); usual != nil {
+				if other, otherErr := steps.create(st, usual); !rejectedAs(otherErr, refusal.NoRoom) {
+					id, err = other, otherErr
+				}
+			}
+		}
 		if err == nil {
 			return id, true, nil
 		}
@@ -235,6 +242,23 @@ func (x *creations) withDefaults(st *Status, spec api.VolumeSpec,
 	}
 	c.Name, c.CreatedMs = nameInSlot(spec.Name, c.Slot), time.Now().UnixMilli()
 	return &c, nil
+}
+
+// withoutRacks returns creation c with the default layout that it would have if no rack were named,
+// or nil if that is no alternative. A layout that survives a rack may take more space, and naming
+// racks must not make a creation fail that would have succeeded.
+func withoutRacks(st *Status, spec api.VolumeSpec, c *membership.Create) *membership.Create {
+	if spec.Layout != "" || spec.Class != "" || c.Thin || spec.FailureDomain == string(membership.DomainRack) {
+		return nil
+	}
+	unnamed, usual := st.Cluster, *c
+	unnamed.Racks = nil
+	l, _, err := report.ChooseLayout(&unnamed, c.Disks, c.Domain)
+	if err != nil || len(st.Cluster.Racks.Names()) < 2 || l.K == c.Layout.K && l.M == c.Layout.M {
+		return nil
+	}
+	usual.Layout.K, usual.Layout.M = l.K, l.M
+	return &usual
 }
 
 // checkSame returns an error unless the request that created a volume may have been this one.

@@ -1,10 +1,13 @@
 package service
 
 import (
+	"fmt"
 	"testing"
 
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/membership"
+	"clade/raid"
 )
 
 func TestSimultaneousCreationsTryDifferentSlots(t *testing.T) {
@@ -22,4 +25,30 @@ func TestSimultaneousCreationsTryDifferentSlots(t *testing.T) {
 	expect(0, 1) // only the cluster's state can say that no slot is free
 	x.forget(&requests[9])
 	expect(0, 9)
+}
+
+func TestTwoRacksMakeNoCreationFail(t *testing.T) {
+	node := newFakeNode()
+	s := &node.status.Cluster
+	s.Racks = report.Racks{{Name: "a", Nodes: []raid.NodeID{1, 2}}, {Name: "b", Nodes: []raid.NodeID{3, 4}}}
+	for id := raid.NodeID(1); id <= 4; id++ {
+		s.Nodes = append(s.Nodes, report.NodeStatus{ID: id, State: "up"})
+		s.Disks = append(s.Disks, report.DiskStatus{ID: raid.DiskID(id), Node: id, State: "ok"})
+	}
+	for _, x := range []struct{ layout, domain, tried string }{
+		{tried: " 2+2 2+1"}, {layout: "2+2", tried: " 2+2"}, {domain: "rack", tried: " 1+1"},
+	} {
+		tried := ""
+		steps := creation{create: func(_ *Status, c *membership.Create) (raid.VolumeID, error) {
+			if tried += fmt.Sprintf(" %d+%d", c.Layout.K, c.Layout.M); c.Layout.K > c.Layout.M {
+				return 2, nil
+			}
+			return 0, noRoom("", "full")
+		}}
+		spec := api.VolumeSpec{Name: "big", SizeBytes: 1 << 30, Layout: x.layout, FailureDomain: x.domain}
+		_, created, err := newCreations().ensureVolume(t.Context(), gateway{node: node}, spec, steps)
+		if tried != x.tried || created != (x.layout+x.domain == "") {
+			t.Errorf("%+v: tried%s, created %t: %v", x, tried, created, err)
+		}
+	}
 }
