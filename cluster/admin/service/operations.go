@@ -143,7 +143,7 @@ func (s *Service) planMigration(ctx context.Context, c membership.Body, result *
 		if m := &moves[i]; caused(m) && m.TotalMiB > m.DoneMiB {
 			result.Effects = append(result.Effects, fmt.Sprintf("Migrating %s of %s takes %s under load.",
 				humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)))
-			if warning := m.RackWarning(); warning != "" {
+			for _, warning := range m.Warnings() {
 				result.Warnings = append(result.Warnings, sentence(warning))
 			}
 			if m.Held {

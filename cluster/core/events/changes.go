@@ -266,7 +266,7 @@ var purposes = map[membership.MoveReason]struct{ text, by string }{
 	membership.MoveLost:      {"to rebuild a lost disk", api.ByClade},
 	membership.MoveEvacuate:  {"to evacuate a disk", api.ByOperator},
 	membership.MoveMakeSpace: {"to free space for another migration", api.ByClade},
-	membership.MoveChosen:    {"to use the chosen disks", api.ByOperator},
+	membership.MoveChosen:    {"to use the chosen class or disks", api.ByOperator},
 	membership.MoveRebalance: {"to rebalance", api.ByClade},
 	membership.MoveSeparate:  {"to fit its failure domain", api.ByOperator},
 	membership.MoveParity:    {"to add parity", api.ByOperator},

@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -179,8 +180,9 @@ func outsideAdvice(s *membership.State, v *VolumeStatus, returns bool) string {
 		return refusal.Command("volume", "migrate", v.Address, "--class", string(class))
 	}
 	do := "to move them: " + migrate(v.Class)
-	switch {
-	case len(membership.Classes(s.Disks).Disks(v.Class)) == 0:
+	disks, width := membership.Classes(s.Disks).Disks(v.Class), s.Volume(v.ID).Data.Layout.Width()
+	switch domains := v.Domain.Kind().Count(s.Space().Only(disks)); {
+	case len(disks) == 0:
 		other := membership.DiskClass("CLASS")
 		if d := s.Disk(v.OutsideClass[0]); d != nil && d.Class != "" {
 			other = d.Class
@@ -189,8 +191,22 @@ func outsideAdvice(s *membership.State, v *VolumeStatus, returns bool) string {
 	case returns:
 		do = fmt.Sprintf("they return automatically when the class can take them: add a disk of class %s, "+
 			"or free space there", v.Class)
+	case domains < width:
+		do = fmt.Sprintf("%s needs disks on %d %ss, but class %s provides %d: correct the classes with "+
+			"clade disk set, or add a disk of that class and then, %s",
+			v.Address, width, v.Domain, v.Class, domains, do)
 	}
 	return do + ". To accept other classes: " + migrate(membership.ClassAny)
+}
+
+// leavesClass reports whether a step puts a shard outside the volume's class that is not outside
+// already.
+func leavesClass(s *membership.State, v *membership.Volume, step plan.Step) bool {
+	outside := func(id raid.DiskID) bool {
+		d := s.Disk(id)
+		return d != nil && v.Choice.Suits(d) < membership.Suitable
+	}
+	return outside(step.To) && !outside(step.From)
 }
 
 // OutsideText says that a volume has shards outside its class.

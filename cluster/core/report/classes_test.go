@@ -50,8 +50,10 @@ func TestStatusNamesWhatIsOutsideItsClass(t *testing.T) {
 		}
 	}
 	key := volumeKey(1) + "-class"
-	w.State.Disks[2].Class = membership.ClassHDD
+	w.State.Disks[2].Class, w.State.Disks[5].Class = membership.ClassHDD, membership.ClassSSD
 	want(key, "outside its class ssd, on disk 3 -> to move them: clade volume migrate e7.1 --class ssd")
+	w.State.Disks[5].Class = membership.ClassHDD
+	want(key, "but class ssd provides 2: correct the classes")
 	w.State.Volumes[0].Choice.Borrowed = raid.DiskSet{3}
 	want(key, "they return automatically")
 	w.State.Disks[0].Class, w.State.Disks[1].Class = "fast", "fast"
@@ -60,6 +62,19 @@ func TestStatusNamesWhatIsOutsideItsClass(t *testing.T) {
 	want(key, "clade volume migrate e7.1 --class CLASS")
 	w.State.Disks[0].Unlike = membership.ClassHDD
 	want(DiskKey(1)+"-class", "clade disk set 1 --class hdd")
+}
+
+func TestADryRunWarnsIfShardsLeaveTheirClass(t *testing.T) {
+	for class, warns := range map[membership.DiskClass]bool{"ssd": false, "hdd": true} {
+		c := newRackCluster(t, "----")
+		c.Must(1, &membership.DiskSetClass{Disks: raid.DiskSet{1, 2, 3}, Class: "ssd"})
+		c.Must(1, &membership.DiskSetClass{Disks: raid.DiskSet{4}, Class: class})
+		c.serve(2, 1, 1, 2, 3)
+		c.Must(1, &membership.DiskEvacuate{Disk: 3, Gen: 1})
+		if moves := Foreseen(c.view()); len(moves) != 1 || len(moves[0].Warnings()) > 0 != warns {
+			t.Errorf("to class %s: %+v", class, moves)
+		}
+	}
 }
 
 func TestUnexaminedDisksAreNotCalledRebuildable(t *testing.T) {

@@ -62,10 +62,18 @@ func ChooseLayout(s *Status, on raid.DiskSet, asked membership.FailureDomain) (
 		placeable = append(placeable, drained...)
 	}
 	possible := func(l raid.Layout) bool { return usable >= l.K && countDomains(s, placeable, countBy) >= l.Width() }
-	if l, ok := locate(s, all).RackLayout(countBy); ok && len(s.Racks.Names()) > 1 && possible(l) {
+	survivor := func(disks []*DiskStatus) (raid.Layout, bool) {
+		l, ok := locate(s, disks).RackLayout(countBy)
+		return l, ok && len(s.Racks.Names()) > 1 && possible(l)
+	}
+	if l, ok := survivor(all); ok {
 		return l, domain, nil
 	}
 	if possible(layout) {
+		// A failed disk may rule out 2+2 on two racks. 1+1 then survives a rack, and 2+1 does not.
+		if l, ok := survivor(placeable); ok && l.M >= layout.M {
+			return l, domain, nil
+		}
 		return layout, domain, nil
 	}
 	weaker := membership.DefaultLayout(usable)

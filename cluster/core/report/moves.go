@@ -33,6 +33,8 @@ type Move struct {
 	Ways         []Way   `json:"ways,omitempty"` // only in the answer to a dry run
 	// Weakens lists the volumes that then no longer survive the loss of a rack. Dry runs only.
 	Weakens []string `json:"weakens,omitempty"`
+	// LeaveClass lists the volumes with shards that migrate out of their class. Dry runs only.
+	LeaveClass []string `json:"leave_class,omitempty"`
 
 	leftMiB uint64
 	owners  []raid.NodeID
@@ -41,12 +43,16 @@ type Move struct {
 	heals   bool // shards of a disk that does not work are among it
 }
 
-// RackWarning describes Weakens, or returns "" if that is empty.
-func (m *Move) RackWarning() string {
-	if len(m.Weakens) == 0 {
-		return ""
+// Warnings describes Weakens and LeaveClass.
+func (m *Move) Warnings() (out []string) {
+	if len(m.Weakens) > 0 {
+		out = append(out, "after the migration, the failure of one rack would stop "+membership.ShortList(m.Weakens))
 	}
-	return "after the migration, the failure of one rack would stop " + membership.ShortList(m.Weakens)
+	if len(m.LeaveClass) > 0 {
+		out = append(out, "shards of "+membership.ShortList(m.LeaveClass)+" go to disks of another class, "+
+			"which may be slower, because their own class cannot take them")
+	}
+	return out
 }
 
 // Way is how much of a volume has yet to move from one disk to another.
@@ -134,6 +140,9 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 		l.add(m, v, p.From, p.To, p.MiB)
 		if ways && plan.Weakened[p.Vol] && !slices.Contains(m.Weakens, l.address(v)) {
 			m.Weakens = append(m.Weakens, l.address(v))
+		}
+		if ways && leavesClass(s, v, p) && !slices.Contains(m.LeaveClass, l.address(v)) {
+			m.LeaveClass = append(m.LeaveClass, l.address(v))
 		}
 		if p.Why == membership.MoveRebalance {
 			m.TotalMiB += p.MiB

@@ -248,7 +248,7 @@ func micros(us uint32) string {
 // automatically otherwise.
 func (w *View) spareProblem(out *Status, d *DiskStatus) {
 	spare, why := plan.UnfitSpare(w.State, d.ID)
-	if spare == 0 {
+	if spare == 0 || plan.AwaitsRack(w.State, w.State.Disk(d.ID)) {
 		return
 	}
 	out.notice(fmt.Sprintf("spare-%d", d.ID),

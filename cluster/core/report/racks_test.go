@@ -112,6 +112,7 @@ func TestStatusNamesAnOlderVolumeThatARackWouldStop(t *testing.T) {
 func TestALostRackIsOneProblem(t *testing.T) {
 	c := newRackCluster(t, "aabbcc", 1, 2, 3, 4, 5)
 	c.serve(4, 2)
+	c.Must(1, &membership.DiskAdd{Node: 1, UUID: membership.UUID{99}, CapacityMiB: 10 << 10}) // a spare
 	c.Must(1, &membership.SetDraining{Node: 6, On: true, Rack: true})
 	if f := Findings(c.status().Problems); len(f) != 1 || f[0].What != "rack c is draining" {
 		t.Errorf("drained: %+v", f)
@@ -128,8 +129,7 @@ func TestALostRackIsOneProblem(t *testing.T) {
 		!strings.Contains(f[0].Do, "not rebuilt automatically") {
 		t.Errorf("down: %+v", f)
 	}
-	if slices.ContainsFunc(s.Notices, func(p Problem) bool { return strings.HasPrefix(p.Key, "rebuild") }) ||
-		mayFail(s) != "" {
+	if len(s.Notices) > 0 || mayFail(s) != "" {
 		t.Errorf("racks %q may fail; notices %+v", mayFail(s), s.Notices)
 	}
 }
@@ -152,6 +152,11 @@ func TestTheDefaultLayoutSurvivesARack(t *testing.T) {
 		t.Errorf("with a rack drained: layout %s: %v", layoutText(l), err)
 	}
 	c.serve(2, 2)
+	s := newRackCluster(t, "aabb").status()
+	s.Disks[0].State = "failed"
+	if l, _, err := ChooseLayout(s, nil, ""); err != nil || layoutText(l) != "1+1" {
+		t.Errorf("with a failed disk: layout %s: %v", layoutText(l), err)
+	}
 }
 
 func TestAnUnknownRackIsRefusedWithThoseThatExist(t *testing.T) {
@@ -191,7 +196,9 @@ func TestADryRunWarnsIfARackCouldNoLongerFail(t *testing.T) {
 		}
 		c.State = after
 		moves := Foreseen(c.view())
-		warns := func(m Move) bool { return strings.HasSuffix(m.RackWarning(), "one rack would stop e7.1") }
+		warns := func(m Move) bool {
+			return slices.Contains(m.Warnings(), "after the migration, the failure of one rack would stop e7.1")
+		}
 		if len(moves) == 0 || slices.ContainsFunc(moves, warns) != x.warns {
 			t.Errorf("from %v, %+v: %+v", x.on, x.command, moves)
 		}

@@ -124,7 +124,7 @@ func printPlan(w io.Writer, moves []report.Move) {
 		}
 		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("%s of %s to migrate. That takes %s if hosts are busy, and less if not.",
 			humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)), "  ", cli.Columns))
-		if warning := m.RackWarning(); warning != "" {
+		for _, warning := range m.Warnings() {
 			fmt.Fprintln(w, cli.Wrap("warning: "+warning, "  ", cli.Columns))
 		}
 		placedMiB := uint64(0)
