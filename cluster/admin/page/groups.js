@@ -301,7 +301,9 @@ const rollBack = (x) =>
       const result = await request("POST", path("group-snapshots", x.id, "rollback"), {
         query: { force: i.force, dry_run: dry },
       });
-      return dry ? result : `Rolled back. Group snapshot ${result.undo_snapshot} holds the previous state.`;
+      if (dry) return result;
+      const undo = result.undo_snapshot; // it may have been deleted already
+      return undo ? `Rolled back. Group snapshot ${undo} holds the previous state.` : "Rolled back.";
     },
   });
 
