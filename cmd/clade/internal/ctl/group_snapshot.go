@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -92,7 +93,25 @@ The recovery points of a replica are listed only if you name its group.`,
 			if err != nil {
 				return err
 			}
-			return t.Print(cmd, list, func(w io.Writer) { printGroupSnapshots(w, list, query.Group) })
+			groups, err := askGroups(t, func(c client.Groups) ([]api.Group, error) { return c.List(cmd.Context()) })
+			if err != nil {
+				return err
+			}
+			replica := slices.IndexFunc(groups, func(g api.Group) bool {
+				return isReplicaGroup(&g) && (query.Group == "" || query.Group == g.Name)
+			})
+			return t.Print(cmd, list, func(w io.Writer) {
+				if len(list) > 0 || replica < 0 {
+					printGroupSnapshots(w, list, query.Group)
+				}
+				switch {
+				case replica >= 0 && query.Group == "":
+					fmt.Fprintln(w, "to list the recovery points of a replica, name its group, as in: "+
+						refusal.Command("group", "snapshots", groups[replica].Name))
+				case replica >= 0 && len(list) == 0:
+					fmt.Fprintln(w, "no recovery point has arrived for all members; see: clade replication status")
+				}
+			})
 		},
 	}
 }
