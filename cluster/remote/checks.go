@@ -47,6 +47,9 @@ func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...
 		case err != nil:
 		case views == nil:
 			return []string{"The other side has stopped replication, so only a forced promotion can undo this."}, nil
+		case slices.ContainsFunc(views, func(v *replication.View) bool { return v.Role == replication.Primary }):
+			return []string{"The other side is primary too, and will not receive the writes that were made here. " +
+				"Afterwards this side needs a resync, and only a forced promotion can undo the demotion."}, nil
 		case slices.ContainsFunc(views, (*replication.View).NeedsRepair):
 			return []string{"The replica is damaged, so it cannot be promoted without force. Resync it first."}, nil
 		case slices.ContainsFunc(views, func(v *replication.View) bool { return v.State == replication.NeedsResync }):

@@ -217,7 +217,7 @@ func (x Groups) Stop(ctx context.Context, id membership.GroupID) error {
 		return err
 	}
 	for _, vol := range g.volumes {
-		if v := x.s.local.volumeStatus(ctx, vol); v != nil && (!v.Active || v.Health == "suspended") {
+		if v := x.s.local.volumeStatus(ctx, vol); v != nil && !v.Served() {
 			continue // the leader tells it, if it is ever served again
 		}
 		if err := x.s.Stop(ctx, vol); err != nil && !errors.Is(err, errNotReplicated) {

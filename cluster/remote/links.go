@@ -92,6 +92,10 @@ func (s *Service) Stop(ctx context.Context, vol raid.VolumeID) error {
 		return err
 	}
 	row := st.Replication.Link(vol)
+	if v := s.local.volumeStatus(ctx, vol); row != nil && v != nil && !v.Served() {
+		// The leader tells the owner, if the volume is ever served again.
+		return s.local.editLink(ctx, row.ID, func(l *membership.Link) { l.Stopped = true })
+	}
 	if row != nil {
 		if err := s.stop(ctx, row.ID); err != nil {
 			return err

@@ -27,19 +27,38 @@ func allServed(st *Status, g *api.Group) bool {
 	return !slices.ContainsFunc(membersOf(st, g), func(v *report.VolumeStatus) bool { return v == nil || !v.Served() })
 }
 
+// ifMemberIsLost says how a group continues without one of its members.
+func ifMemberIsLost(v *report.VolumeStatus) string {
+	next := refusal.Command("group", "remove", v.Group, v.Address, "--force")
+	switch x := v.Replication; {
+	case x == nil || x.Group == "" || x.Added:
+	case x.Role == api.RolePrimary:
+		next = report.LinkCommand(x, "stop") + ", then " + next
+	default:
+		next = report.LinkCommand(x, "stop") + ", then " + refusal.Command("group", "delete", v.Group) +
+			", then promote each of the other members with --force --at the same recovery point"
+	}
+	return "If it is lost permanently: " + next
+}
+
 // recoveryPoints lists the complete recovery points of a group that is or was a replica. It fails
 // unless every member answers.
 func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSnapshot, error) {
 	if s.service.Replication == nil {
 		return nil, nil
 	}
-	switch _, served, err := s.cluster.await(ctx, historyWait, func(st *Status) bool { return allServed(st, g) }); {
-	case err != nil:
+	st, _, err := s.cluster.await(ctx, historyWait, func(st *Status) bool { return allServed(st, g) })
+	if err != nil {
 		return nil, err
-	case !served:
-		return nil, fail(api.CodeConflict, "see clade status. If the member is lost permanently: "+
-			refusal.Command("group", "remove", g.Name, "VOLUME", "--force"),
-			"the recovery points of group %s are unknown while one of its members is not served", g.Name)
+	}
+	for _, v := range membersOf(st, g) {
+		switch {
+		case v == nil:
+			return nil, fail(api.CodeConflict, "repeat the command", "group %s has just been changed", g.Name)
+		case !v.Served():
+			return nil, fail(api.CodeConflict, "see clade status. "+ifMemberIsLost(v),
+				"the recovery points of group %s are unknown while volume %s is not served", g.Name, v.Title())
+		}
 	}
 	return s.service.Replication.Groups.groups.Points(ctx, membership.GroupID(g.ID), isReplicaGroup(g))
 }

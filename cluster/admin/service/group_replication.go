@@ -119,11 +119,14 @@ func (s GroupReplication) Start(ctx context.Context, group string, spec api.Repl
 		}
 	}
 	id := membership.GroupID(g.ID)
-	if x := g.Replication; x != nil {
-		if x.Role == api.RoleReplica ||
-			x.State != api.ReplicationStopped && !s.r.links.Ended(ctx, raid.VolumeID(g.VolumeIDs[0])) {
-			return x, false, checkRepeatedStart(x, spec)
-		}
+	if x := g.Replication; x != nil && (x.Role == api.RoleReplica ||
+		x.State != api.ReplicationStopped && !s.r.links.Ended(ctx, raid.VolumeID(g.VolumeIDs[0]))) {
+		return x, false, checkRepeatedStart(x, spec)
+	}
+	if err := s.r.awaitServed(ctx, membersOf(st, g)...); err != nil {
+		return nil, false, err
+	}
+	if g.Replication != nil {
 		err = s.groups.Stop(ctx, id) // ended links cannot continue
 		if s.audit(ctx, "stop", g, "", err); err != nil {
 			return nil, false, err
@@ -187,11 +190,14 @@ func checkRemovable(st *Status, g *api.Group, volumes []raid.VolumeID) error {
 // Update changes the settings of all members on this side.
 func (s GroupReplication) Update(ctx context.Context, group string, change api.ReplicationUpdate) (
 	*api.Replication, error) {
-	_, g, err := lookUp(ctx, s.r.ready, findReplicatedGroup, group)
+	st, g, err := lookUp(ctx, s.r.ready, findReplicatedGroup, group)
 	if err != nil {
 		return nil, err
 	}
 	applied, err := checkUpdate(g.Replication, change)
+	if err == nil && changesRetention(change) {
+		err = s.r.awaitServed(ctx, membersOf(st, g)...)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -230,13 +236,16 @@ func (s GroupReplication) Stop(ctx context.Context, group string, opt api.Action
 
 // Sync takes a recovery point of all members, and returns when it is complete on the replica.
 func (s GroupReplication) Sync(ctx context.Context, group string) (*api.Result, error) {
-	_, g, err := lookUp(ctx, s.r.ready, findReplicatedGroup, group)
+	st, g, err := lookUp(ctx, s.r.ready, findReplicatedGroup, group)
 	if err != nil {
 		return nil, err
 	}
 	if x := g.Replication; x.Role != api.RolePrimary {
 		return nil, fail(api.CodeConflict, "run the command on the primary, "+report.FarSide(x),
 			"group %s is a replica", g.Name)
+	}
+	if err := s.r.awaitServed(ctx, membersOf(st, g)...); err != nil {
+		return nil, err
 	}
 	err = s.groups.Sync(ctx, membership.GroupID(g.ID))
 	if s.audit(ctx, "sync", g, "", err); err != nil {

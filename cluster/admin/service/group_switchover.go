@@ -55,9 +55,7 @@ func (s GroupReplication) Demote(ctx context.Context, group string, opt api.Demo
 	if allHave(api.RoleReplica, members) {
 		return unchanged(opt.DryRun, x), nil
 	}
-	result := newResult(opt.DryRun, fmt.Sprintf("Group %s is demoted, and hosts can no longer use it.", g.Name),
-		fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, report.PeerCommand(x, "promote")),
-		"To undo the demotion, run here: "+report.LinkCommand(x, "promote"))
+	result := demotion(opt.DryRun, x)
 	if err := s.checkClosed(ctx, members, opt.Force, result, "demote"); err != nil {
 		return nil, err
 	}

@@ -65,6 +65,8 @@ const (
 	pointsMax                                 = 1000
 	// peerWait is how long it may take until this node shows what a reachable peer has done.
 	peerWait = 8 * time.Second
+	// ownerWait outlasts a failover within the cluster, and ends before a client's timeout.
+	ownerWait = 20 * time.Second
 )
 
 var defaultRetention = api.Retention{Hourly: 24, Daily: 7}
@@ -152,10 +154,14 @@ func (r *Replication) Start(ctx context.Context, volume string, spec api.Replica
 	if x := v.Replication; v.Group != "" && (x == nil || x.Group != "") {
 		return nil, false, memberOfGroup(v, spec.Peer)
 	}
-	if x := v.Replication; x != nil {
-		if x.Role == api.RoleReplica || x.State != api.ReplicationStopped && !r.links.Ended(ctx, v.ID) {
-			return x, false, checkRepeatedStart(x, spec)
-		}
+	if x := v.Replication; x != nil &&
+		(x.Role == api.RoleReplica || x.State != api.ReplicationStopped && !r.links.Ended(ctx, v.ID)) {
+		return x, false, checkRepeatedStart(x, spec)
+	}
+	if err := r.awaitServed(ctx, v); err != nil {
+		return nil, false, err
+	}
+	if v.Replication != nil {
 		// The replica is gone, and an ended link cannot continue.
 		err = r.links.Stop(ctx, v.ID)
 		if r.audit(ctx, "replication stop "+v.Address, err); err != nil {
@@ -220,6 +226,9 @@ func (r *Replication) Update(ctx context.Context, volume string, change api.Repl
 		return nil, err
 	}
 	applied, err := checkUpdate(v.Replication, change)
+	if err == nil && changesRetention(change) {
+		err = r.awaitServed(ctx, v)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -228,6 +237,11 @@ func (r *Replication) Update(ctx context.Context, volume string, change api.Repl
 		return nil, err
 	}
 	return r.await(ctx, v, applied)
+}
+
+// changesRetention reports whether a change needs the owner, which stores the retention.
+func changesRetention(change api.ReplicationUpdate) bool {
+	return cmp.Or(change.Hourly, change.Daily, change.Weekly) != nil
 }
 
 // checkUpdate checks a change of settings, and returns the test for a status that shows it.
@@ -280,6 +294,9 @@ func (r *Replication) Sync(ctx context.Context, volume string) (*api.Result, err
 		return nil, fail(api.CodeConflict, "run the command on the primary, "+report.FarSide(x),
 			"volume %s is a replica", v.Address)
 	}
+	if err := r.awaitServed(ctx, v); err != nil {
+		return nil, err
+	}
 	err = r.links.Sync(ctx, v.ID)
 	if r.audit(ctx, "replication sync "+v.Address, err); err != nil {
 		return nil, err
@@ -298,6 +315,9 @@ func (r *Replication) Sync(ctx context.Context, volume string) (*api.Result, err
 func (r *Replication) Verify(ctx context.Context, volume string) (*api.Result, error) {
 	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
 	if err != nil {
+		return nil, err
+	}
+	if err := r.awaitServed(ctx, v); err != nil {
 		return nil, err
 	}
 	bytes, err := r.links.Verify(ctx, v.ID)

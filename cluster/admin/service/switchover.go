@@ -29,13 +29,41 @@ func (r *Replication) withRole(ctx context.Context, volume, verb string) (*repor
 // awaitReported waits for the report of a volume's owner. During a failover within the cluster, the
 // role and the lag in the status are only estimates.
 func (r *Replication) awaitReported(ctx context.Context, id raid.VolumeID) (*Status, error) {
-	reported := func(v *report.VolumeStatus) bool { return v.Active && v.Room != nil && v.Room.Known }
-	st, v, err := r.cluster.awaitVolume(ctx, id, visibleWait, reported)
-	if err == nil && !reported(v) {
-		return nil, fail(api.CodeNoAnswer, "see clade status, then repeat the command",
-			"volume %s is not served, so its role cannot be changed", v.Address)
+	reported := func(v *report.VolumeStatus) bool { return v.Served() && v.Room != nil && v.Room.Known }
+	return r.awaitOwner(ctx, id, reported)
+}
+
+// awaitServed precedes a command that needs the owners of some volumes. Without an owner, the
+// command would wait for longer than its client does.
+func (r *Replication) awaitServed(ctx context.Context, volumes ...*report.VolumeStatus) (err error) {
+	for i := 0; i < len(volumes) && err == nil; i++ {
+		_, err = r.awaitOwner(ctx, volumes[i].ID, (*report.VolumeStatus).Served)
 	}
-	return st, err
+	return err
+}
+
+func (r *Replication) awaitOwner(ctx context.Context, id raid.VolumeID, ready func(*report.VolumeStatus) bool) (
+	*Status, error) {
+	st, v, err := r.cluster.awaitVolume(ctx, id, ownerWait, ready)
+	if err != nil || ready(v) {
+		return st, err
+	}
+	next := "see clade status, then repeat the command"
+	if v.Group != "" {
+		next += ". " + ifMemberIsLost(v)
+	}
+	return nil, fail(api.CodeNoAnswer, next, "volume %s is not served", v.Title())
+}
+
+// demotion describes the demotion of a volume or group. In a split brain, no promotion can follow.
+func demotion(dryRun bool, x *api.Replication) *api.Result {
+	result := newResult(dryRun, subject(x)+" is demoted, and hosts can no longer use it.")
+	if x.State != api.ReplicationSplitBrain {
+		result.Effects = append(result.Effects,
+			fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, report.PeerCommand(x, "promote")),
+			"To undo the demotion, run here: "+report.LinkCommand(x, "promote"))
+	}
+	return result
 }
 
 // Demote makes a primary a replica, after a final recovery point. Repeating it changes nothing.
@@ -48,9 +76,7 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 	if x.Role == api.RoleReplica {
 		return unchanged(opt.DryRun, x), nil
 	}
-	result := newResult(opt.DryRun, fmt.Sprintf("%s is demoted, and hosts can no longer use it.", v.Address),
-		fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, report.PeerCommand(x, "promote")),
-		"To undo the demotion, run here: "+report.LinkCommand(x, "promote"))
+	result := demotion(opt.DryRun, x)
 	warnings, err := r.links.CheckDemote(ctx, v.ID, opt.Force)
 	if err != nil {
 		return nil, err
@@ -78,6 +104,10 @@ func hasRole(role string) func(*api.Replication) bool {
 func unchanged(dryRun bool, x *api.Replication) *api.Result {
 	result := newResult(dryRun, fmt.Sprintf("%s is already the %s; nothing changes.", subject(x), x.Role))
 	result.Replication = x
+	if x.State == api.ReplicationSplitBrain || x.State == api.ReplicationNeedsResync && !x.Damaged {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("It may lack writes that were made on %s, because the "+
+			"two sides have diverged. See: clade replication status", x.Peer))
+	}
 	return result
 }
 
