@@ -54,6 +54,9 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("dr", "replication verify --group vm1", "os: ", "data: ", "are identical")
 	s.expect("dr", "group snapshot vm1 now", "replica", "[exit")
 	s.expect("dr", "group snapshots vm1", "vm1@point-")
+	for _, command := range []string{"group snapshots", "group show vm1"} {
+		s.expect("dr", command, "clade group snapshots vm1")
+	}
 	point := s.newestPoint("dr", "vm1")
 	s.expect("dr", "snapshot delete data@"+point+" --yes", "recovery point", "[exit")
 	s.expect("dr", "group delete-snapshot vm1@"+point+" --yes", "lower the retention", "[exit 8]")
@@ -71,6 +74,9 @@ func TestGroupReplicationCommands(t *testing.T) {
 		"clade replication resync --group vm1")
 	s.expectUsableHistory(point)
 	s.await("prod", "status", "split brain")
+	s.expect("prod", "replication demote --group vm1 --dry-run", "The other side is primary too")
+	s.expect("prod", "replication promote --group vm1", "may lack writes that were made on dr")
+	s.expect("prod", "replication promote --peer dr", "group vm1 FAILED", "[exit 4]")
 	s.expect("prod", "replication resync --peer dr", "vm1: Group vm1 is now a replica", "alone: e7.3 is skipped")
 	s.await("dr", "replication sync --group vm1", "has arrived")
 	s.both("dr", "replication demote --group vm1", "run on prod: clade replication promote --group vm1")

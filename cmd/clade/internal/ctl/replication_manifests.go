@@ -13,6 +13,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -40,6 +41,8 @@ type claim struct {
 
 	Driver, Serial, Address string
 	SizeBytes               uint64
+
+	replicated bool
 }
 
 // A peer has chosen the labels, so only what Kubernetes allows in a name gets into a manifest.
@@ -52,7 +55,8 @@ var (
 func claimOf(v *report.VolumeStatus, driver, class string) (*claim, error) {
 	c := &claim{Name: v.Labels[LabelClaim], Namespace: v.Labels[LabelNamespace],
 		Class:  cmp.Or(class, v.Labels[LabelClass]),
-		Driver: driver, Serial: v.Serial, Address: v.Address, SizeBytes: v.SizeBytes}
+		Driver: driver, Serial: v.Serial, Address: v.Address, SizeBytes: v.SizeBytes,
+		replicated: v.Replication != nil && v.Replication.State != api.ReplicationStopped}
 	use := cmp.Or(v.Labels[LabelUse], UseDefault+" ReadWriteOnce")
 	if !kubernetesName.MatchString(c.Name) || !kubernetesName.MatchString(c.Namespace) ||
 		!kubernetesName.MatchString(cmp.Or(c.Class, "none")) || !kubernetesUse.MatchString(use) {
@@ -63,6 +67,29 @@ func claimOf(v *report.VolumeStatus, driver, class string) (*claim, error) {
 		c.FileSystem = words[0]
 	}
 	return c, nil
+}
+
+// oneVolumePerClaim leaves out volumes that would compete for a claim, which Kubernetes would bind
+// to whichever comes first. A replica outlives its replication, so a claim that was recreated, or
+// whose replication was restarted, has several. Only one that is still replicated is known to be
+// current.
+func oneVolumePerClaim(all []*claim) (chosen []*claim, warnings []string) {
+	holders := map[string][]*claim{}
+	key := func(c *claim) string { return c.Namespace + "/" + c.Name }
+	for _, c := range all {
+		holders[key(c)] = append(holders[key(c)], c)
+	}
+	for _, c := range all {
+		same := holders[key(c)]
+		rival := slices.IndexFunc(same, func(x *claim) bool { return x != c && (x.replicated || !c.replicated) })
+		if rival < 0 {
+			chosen = append(chosen, c)
+			continue
+		}
+		warnings = append(warnings, fmt.Sprintf("%s is left out: %s holds the claim %s too. To use %[1]s: %[4]s",
+			c.Address, same[rival].Address, key(c), refusal.Command("replication", "manifests", c.Address)))
+	}
+	return chosen, warnings
 }
 
 var manifests = template.Must(template.New("").Funcs(template.FuncMap{"lower": strings.ToLower}).Parse(
@@ -121,6 +148,13 @@ func replicationManifestsCommand(t *Target) *cobra.Command {
 		}
 		if len(claims) == 0 {
 			return cli.Refuse(api.CodeNotFound, "See: clade replication status", "no promoted volume holds a claim")
+		}
+		claims, warnings := oneVolumePerClaim(claims)
+		for _, warning := range warnings {
+			warn(cmd, warning)
+		}
+		if len(claims) == 0 {
+			return cli.Fail(cli.Refused, "Name the volume to use.", "every claim is held by several volumes")
 		}
 		for _, c := range claims {
 			if err := manifests.Execute(cmd.OutOrStdout(), c); err != nil {
