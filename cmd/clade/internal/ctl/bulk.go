@@ -15,6 +15,10 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
+// simultaneousChanges is how many requests a command for many volumes has in flight. In a large
+// cluster each waits for a fresh status, which simultaneous requests share.
+const simultaneousChanges = 32
+
 // labelSelector is the flag --label of the commands that select volumes.
 type labelSelector []string
 

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,15 +12,18 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
-	"clade/raid"
 )
 
 // NewSiteCommand returns 'clade site'.
@@ -46,30 +50,72 @@ func siteIsOff(s *report.LocalStatus) bool {
 	return slices.ContainsFunc(s.Problems, func(p report.Problem) bool { return p.Key == report.SiteOffKey })
 }
 
-// volumeIsOff reports whether a volume is switched off. After a power cut during site off, only some may be.
-func volumeIsOff(s *report.LocalStatus, id raid.VolumeID) bool {
-	return slices.ContainsFunc(s.Problems, func(p report.Problem) bool { return p.Key == report.SiteOffKey || p.Key == report.RestKey(id) })
+// unswitched returns the volumes that still have to be switched off or on. After a power cut during
+// site off, only some may be off.
+func unswitched(s *report.LocalStatus, off bool) (out []*report.VolumeStatus) {
+	keys := map[string]bool{}
+	for _, p := range s.Problems {
+		keys[p.Key] = true
+	}
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; (keys[report.SiteOffKey] || keys[report.RestKey(v.ID)]) != off {
+			out = append(out, v)
+		}
+	}
+	return out
 }
 
-// switchVolumes switches all volumes off or on. If the owner of a volume changes meanwhile, the request must be repeated.
-func (t *Target) switchVolumes(ctx context.Context, s *report.LocalStatus, off bool) error {
-	for i := range s.Volumes {
-		v := &s.Volumes[i]
-		if volumeIsOff(s, v.ID) == off {
-			continue
+// switchVolumes switches volumes off or on. If the owner of a volume changes meanwhile, the request
+// must be repeated.
+func (t *Target) switchVolumes(ctx context.Context, volumes []*report.VolumeStatus, off bool) error {
+	errs := make([]error, len(volumes))
+	first := t.do(func(c *client.Client) error {
+		// After a request without an answer, the remaining ones would only wait for their timeouts.
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(simultaneousChanges)
+		for i, v := range volumes {
+			group.Go(func() error {
+				errs[i] = switchVolume(ctx, c, v, off)
+				if e, ok := errors.AsType[*api.Error](errs[i]); ok && e.Refused {
+					return nil
+				}
+				return errs[i]
+			})
 		}
-		if _, err := t.propose(ctx, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: off}); err != nil {
-			now, serr := t.volume(ctx, v.Address)
-			if serr != nil || now.Epoch == v.Epoch {
-				return err
+		return cmp.Or(group.Wait(), cmp.Or(errs...))
+	})
+	if first == nil {
+		return nil
+	}
+	now, err := t.Status(ctx)
+	if err != nil {
+		return first
+	}
+	for i, v := range volumes {
+		if x := now.Volume(v.ID); errs[i] != nil && x != nil && x.Epoch == v.Epoch {
+			if errors.Is(errs[i], context.Canceled) {
+				return first
 			}
+			return t.explain(errs[i])
 		}
 	}
 	return nil
 }
 
-// siteStopMax is how long volumes may take to finish writes in flight.
-const siteStopMax = 30 * time.Second
+func switchVolume(ctx context.Context, c *client.Client, v *report.VolumeStatus, off bool) error {
+	q, err := service.Proposal(&membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: off})
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	return c.Do(ctx, http.MethodPost, lowlevel.PathRequest, q, &wire.AdminReply{})
+}
+
+// siteWait is how long volumes may take to finish writes in flight, or to be served again.
+func siteWait(s *report.LocalStatus) time.Duration {
+	return 30*time.Second + time.Duration(len(s.Volumes))*25*time.Millisecond
+}
 
 type siteOffOptions struct {
 	yes, force  bool
@@ -101,7 +147,7 @@ The command names those whose replicas may still lack writes.`,
 					out.Lagging, err = lastTransfer(cmd.Context(), t, opt.syncTimeout)
 				}
 				if err == nil {
-					err = t.stopSite(cmd)
+					err = t.stopSite(cmd, siteWait(s))
 				}
 				if err != nil {
 					return err
@@ -140,11 +186,11 @@ func (t *Target) confirmSiteOff(cmd *cobra.Command, s *report.LocalStatus, opt s
 		"The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name, len(s.Volumes))
 }
 
-func (t *Target) stopSite(cmd *cobra.Command) error {
+func (t *Target) stopSite(cmd *cobra.Command, limit time.Duration) error {
 	var refused error
-	last, err := t.WaitFor(cmd.Context(), siteStopMax, func(s *report.LocalStatus) bool {
+	last, err := t.WaitFor(cmd.Context(), limit, func(s *report.LocalStatus) bool {
 		if !siteIsOff(s) {
-			refused = t.switchVolumes(cmd.Context(), s, true)
+			refused = t.switchVolumes(cmd.Context(), unswitched(s, true), true)
 			return refused != nil
 		}
 		return !slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Owner != 0 })
@@ -161,7 +207,7 @@ func (t *Target) stopSite(cmd *cobra.Command) error {
 		}
 		return cli.Fail(cli.Failed,
 			"They stop automatically: run this command again. To keep the site on: clade site on",
-			"volumes that have not stopped yet: %s", strings.Join(still, ", "))
+			"volumes that have not stopped yet: %s", membership.ShortList(still))
 	}
 	return err
 }
@@ -184,9 +230,9 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 				return err
 			}
 			var refused error
-			s, err = t.WaitFor(cmd.Context(), siteStopMax, func(s *report.LocalStatus) bool {
-				if slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return volumeIsOff(s, v.ID) }) {
-					refused = t.switchVolumes(cmd.Context(), s, false)
+			s, err = t.WaitFor(cmd.Context(), siteWait(s), func(s *report.LocalStatus) bool {
+				if off := unswitched(s, false); len(off) > 0 {
+					refused = t.switchVolumes(cmd.Context(), off, false)
 					return refused != nil
 				}
 				return !slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Health == "down" })

@@ -2,12 +2,14 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -35,19 +37,13 @@ with them, or after they have been flattened.`,
 		if err != nil {
 			return err
 		}
-		remove := func(v *report.VolumeStatus, dryRun bool) (*api.Result, error) {
-			return ask(t, func(c *client.Client) (*api.Result, error) {
-				return c.DeleteVolume(cmd.Context(), byID(v), api.DeleteOptions{Force: force, DryRun: dryRun,
-					AfterClones: dryRun && clonesAmong(v, volumes)})
-			})
+		plans, err := planDeletions(cmd.Context(), t, volumes, force)
+		if err != nil {
+			return err
 		}
 		var losses []string
-		for i := range volumes {
+		for i, planned := range plans {
 			v := &volumes[i]
-			planned, err := remove(v, true)
-			if err != nil {
-				return err
-			}
 			for _, warning := range planned.Warnings {
 				warn(cmd, v.Name+": "+warning)
 			}
@@ -59,15 +55,61 @@ with them, or after they have been flattened.`,
 		}
 		// A clone is newer than its parent, and has to go first.
 		slices.SortFunc(volumes, func(a, b report.VolumeStatus) int { return cmp.Compare(b.ID, a.ID) })
+		c, err := t.client()
+		if err != nil {
+			return err
+		}
+		queue := deletions{waiting: volumes, remove: func(v *report.VolumeStatus) error {
+			return errorOf(c.DeleteVolume(cmd.Context(), byID(v), api.DeleteOptions{Force: force}))
+		}}
 		return forEach(cmd, t, volumes, func(v *report.VolumeStatus) (outcome, error) {
 			return outcome{map[string]any{"volume": v.Address, "deleted": true}, "volume " + named(v) + " is deleted"},
-				errorOf(remove(v, false))
+				t.do(func(*client.Client) error { return queue.next() })
 		})
 	}
 	labels.add(cmd)
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&force, "force", false, "delete it even if a host has it open")
 	return cmd
+}
+
+// planDeletions returns the dry run for each volume, or the refusal of the first that has one.
+func planDeletions(ctx context.Context, t *Target, volumes []report.VolumeStatus, force bool) ([]*api.Result, error) {
+	plans, errs := make([]*api.Result, len(volumes)), make([]error, len(volumes))
+	return plans, t.do(func(c *client.Client) error {
+		group, failed := errgroup.WithContext(ctx)
+		group.SetLimit(simultaneousChanges)
+		for i := 0; i < len(volumes) && failed.Err() == nil; i++ {
+			group.Go(func() error {
+				plans[i], errs[i] = c.DeleteVolume(ctx, byID(&volumes[i]),
+					api.DeleteOptions{Force: force, DryRun: true, AfterClones: clonesAmong(&volumes[i], volumes)})
+				return errs[i]
+			})
+		}
+		_ = group.Wait()
+		return cmp.Or(cmp.Or(errs...), ctx.Err())
+	})
+}
+
+// deletions deletes several volumes simultaneously, and reports on them in their order. A volume
+// with clones waits until all volumes before it are done.
+type deletions struct {
+	remove  func(*report.VolumeStatus) error
+	waiting []report.VolumeStatus
+	running []chan error
+}
+
+// next returns the result for the next volume.
+func (d *deletions) next() error {
+	for len(d.waiting) > 0 && len(d.running) < simultaneousChanges &&
+		(len(d.running) == 0 || len(d.waiting[0].Clones) == 0) {
+		v, done := &d.waiting[0], make(chan error, 1)
+		d.waiting, d.running = d.waiting[1:], append(d.running, done)
+		go func() { done <- d.remove(v) }()
+	}
+	done := d.running[0]
+	d.running = d.running[1:]
+	return <-done
 }
 
 // clonesAmong reports whether a volume has clones, and all of them are among the volumes.

@@ -1,0 +1,43 @@
+package ctl
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"clade/cluster/core/report"
+)
+
+// TestVolumesAreSwitchedSimultaneously: the node refuses all requests, but only when it has all of
+// them. A refusal counts unless the volume's epoch has changed.
+func TestVolumesAreSwitchedSimultaneously(t *testing.T) {
+	for epoch, fails := range map[int]bool{1: true, 2: false} {
+		volumes := []*report.VolumeStatus{{ID: 1, Epoch: 1}, {ID: 2, Epoch: 1}}
+		var asked atomic.Int32
+		all := make(chan struct{})
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if req.Method == http.MethodGet {
+				fmt.Fprintf(w, `{"volumes": [{"id": 1, "epoch": 2}, {"id": 2, "epoch": %d}]}`, epoch)
+				return
+			}
+			if int(asked.Add(1)) == len(volumes) {
+				close(all)
+			}
+			select {
+			case <-all:
+			case <-t.Context().Done():
+			}
+			w.WriteHeader(http.StatusConflict)
+			fmt.Fprint(w, `{"err": "not now", "refused": true}`)
+		}))
+		t.Cleanup(node.Close)
+		target := Target{addr: strings.TrimPrefix(node.URL, "http://")}
+		err := target.switchVolumes(t.Context(), volumes, true)
+		if (err != nil) != fails || fails && !strings.Contains(err.Error(), "not now") {
+			t.Errorf("at epoch %d: %v", epoch, err)
+		}
+	}
+}
