@@ -21,7 +21,18 @@ type creations struct {
 	// chosen has the slot that each request is trying. Without it, all would try the same slot, and
 	// all but one would start over.
 	chosen map[*membership.Create]int
+	// recent has the slots of the latest creations, for requests that have read the status before.
+	recent []usedSlot
 }
+
+// usedSlot is a slot that a status with a lower Raft index may show as free.
+type usedSlot struct {
+	slot    int
+	applied uint64
+}
+
+// recentSlotsMax is far more than the creations that end while one request chooses its slot.
+const recentSlotsMax = 256
 
 func newCreations() *creations {
 	return &creations{proposed: make(chan struct{}, proposedCreationsMax), chosen: map[*membership.Create]int{}}
@@ -37,6 +48,11 @@ func (x *creations) chooseSlot(s *report.Status, request *membership.Create) (in
 	for _, slot := range x.chosen {
 		slots.Take(slot)
 	}
+	for _, used := range x.recent {
+		if s.Applied < used.applied {
+			slots.Take(used.slot)
+		}
+	}
 	slot, err := slots.Next()
 	if err != nil {
 		return FreeSlot(s) // the other requests may fail
@@ -51,11 +67,25 @@ func (x *creations) forget(request *membership.Create) {
 	delete(x.chosen, request)
 }
 
+// created notes that a volume has got its slot. Call it before forget.
+func (x *creations) created(ctx context.Context, cluster gateway, slot membership.Slot) {
+	st, err := cluster.node.Status(ctx, nil)
+	if err != nil {
+		return // at worst, another request tries the slot and starts over
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.recent = append(x.recent[max(0, len(x.recent)+1-recentSlotsMax):], usedSlot{int(slot), st.Cluster.Applied})
+}
+
 func (x *creations) propose(ctx context.Context, cluster gateway, c *membership.Create) (*wire.AdminReply, error) {
 	select {
 	case x.proposed <- struct{}{}:
-		defer func() { <-x.proposed }()
-		return cluster.propose(ctx, c)
+		reply, err := cluster.propose(ctx, c)
+		if <-x.proposed; err == nil {
+			x.created(ctx, cluster, c.Slot)
+		}
+		return reply, err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -40,6 +40,9 @@ func (s Groups) Clone(ctx context.Context, name string, spec api.GroupCloneSpec)
 			}
 			return g, false, nil
 		}
+		if st, err = s.cluster.awaitSlots(ctx, st, len(x.resource().Members)); err != nil {
+			return nil, false, err
+		}
 		c, err := cloneCommand(st, x, spec)
 		if err != nil {
 			return nil, false, err

@@ -91,7 +91,7 @@ func (g gateway) drain(ctx context.Context, st *Status, c *membership.SetDrainin
 		result.Effects = append(result.Effects,
 			fmt.Sprintf("Node %s serves no volumes until the drain is ended.", x.Name))
 		if serves := st.nodeOf(x).Volumes; len(serves) > 0 {
-			result.Effects = append(result.Effects, "These volumes are handed off: "+strings.Join(serves, ", ")+".")
+			result.Effects = append(result.Effects, "These volumes are handed off: "+membership.ShortList(serves)+".")
 		}
 	}
 	if err := g.apply(ctx, c, result); err != nil {

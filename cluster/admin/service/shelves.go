@@ -138,10 +138,19 @@ func FreeSlot(s *report.Status) (int, error) { return report.SlotsOf(s).Next() }
 
 // awaitSlot returns st, unless it has no free slot while a shelf is being added. Then it waits.
 func (g gateway) awaitSlot(ctx context.Context, st *Status) (*Status, error) {
+	return g.awaitSlots(ctx, st, 1)
+}
+
+// awaitSlots is awaitSlot for several slots.
+func (g gateway) awaitSlots(ctx context.Context, st *Status, count int) (*Status, error) {
 	settled := func(st *Status) bool {
 		slots := report.SlotsOf(&st.Cluster)
-		_, err := slots.Next()
-		return err == nil || !slots.Coming()
+		for range count {
+			if _, err := slots.Next(); err != nil {
+				return !slots.Coming()
+			}
+		}
+		return true
 	}
 	if settled(st) {
 		return st, nil

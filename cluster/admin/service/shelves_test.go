@@ -2,8 +2,12 @@ package service
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/membership"
 )
 
 func TestRefusedShelfCommandsChangeNothing(t *testing.T) {
@@ -20,4 +24,33 @@ func TestRefusedShelfCommandsChangeNothing(t *testing.T) {
 	if !api.HasCode(err, api.CodeConflict) || len(n.executed) > 0 {
 		t.Errorf("a retired shelf with a conflict: %v, executed %v", err, n.executed)
 	}
+}
+
+func TestAnOlderStatusDoesNotOfferAUsedSlot(t *testing.T) {
+	n, x := newFakeNode(), newCreations()
+	n.status.Cluster.Applied = 10
+	if _, err := x.propose(t.Context(), gateway{node: n}, &membership.Create{Slot: 1}); err != nil {
+		t.Fatal(err)
+	}
+	for applied, want := range map[uint64]int{9: 2, 11: 1} { // the volume is deleted at 11
+		request := &membership.Create{}
+		if got, err := x.chooseSlot(&report.Status{Applied: applied}, request); got != want || err != nil {
+			t.Errorf("at index %d: slot %d (%v), want %d", applied, got, err, want)
+		}
+		x.forget(request)
+	}
+}
+
+func TestSeveralVolumesWaitForAComingShelf(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newFakeNode()
+		n.status.Cluster.AutoShelves = true
+		for count, waits := range map[int]bool{membership.MaxMinor: false, membership.MaxMinor + 1: true} {
+			began := time.Now()
+			_, err := gateway{node: n}.awaitSlots(t.Context(), &n.status, count)
+			if err != nil || time.Since(began) >= shelfWait != waits {
+				t.Errorf("%d slots: waited for %s: %v", count, time.Since(began), err)
+			}
+		}
+	})
 }
