@@ -22,6 +22,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/machine"
+	"clade/membership"
 )
 
 // recoverFlags are those of clade recover.
@@ -179,6 +180,9 @@ func (f *recoverFlags) accepts(p *recovery.Plan) error {
 	return nil
 }
 
+// plannedVolumesMax is up to how many volumes a plan also lists those that lose nothing.
+const plannedVolumesMax = 50
+
 func printPlan(w io.Writer, p *recovery.Plan) {
 	line := func(format string, args ...any) {
 		fmt.Fprintln(w, cli.Wrap(fmt.Sprintf(format, args...), "  ", cli.Columns))
@@ -194,8 +198,18 @@ func printPlan(w io.Writer, p *recovery.Plan) {
 	for _, m := range p.Missing {
 		line("Missing: %s (%s), with %s.", m.Name, m.Addr, cli.Plural(len(m.Disks), "disk"))
 	}
+	// A loss must not scroll away among thousands of lines that report none.
+	whole := 0
 	for i := range p.Volumes {
-		line("%s: %s.", p.Volumes[i].Title(), p.Volumes[i].Says)
+		v := &p.Volumes[i]
+		if len(p.Volumes) > plannedVolumesMax && v.Loss == membership.LossNone && v.Parent == "" {
+			whole++
+			continue
+		}
+		line("%s: %s.", v.Title(), v.Says)
+	}
+	if whole > 0 {
+		line("Nothing is lost on %d of the %d volumes.", whole, len(p.Volumes))
 	}
 	for _, n := range p.Notes {
 		line("Note: %s.", n)
