@@ -131,9 +131,17 @@ func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer
 	for slot := range membership.UsedSlots(st.Volumes) { // the state may be newer than the status
 		slots.Take(int(slot))
 	}
-	if slot, err := slots.Within(int(peer.FirstSlot), int(peer.FirstSlot)+int(peer.Slots)-1); err == nil {
+	first, last := int(peer.FirstSlot), int(peer.FirstSlot)+int(peer.Slots)-1
+	slot, err := slots.Within(first, last)
+	if err == nil {
 		return membership.Slot(slot), nil
 	}
-	return 0, refusal.New("allow more with "+refusal.Command("peer", "set", peer.Name, "--slots", "FIRST-LAST"),
-		"cluster %s has no free slot for replicas from %s", st.Name, peer.Name)
+	why, next := "", "allow more with "+refusal.Command("peer", "set", peer.Name, "--slots", "FIRST-LAST")
+	switch {
+	case slots.AtLimit():
+		why, next = fmt.Sprintf(": it has reached the limit of %d volumes", membership.MaxVolumes), "delete a volume"
+	case slots.Several():
+		why = fmt.Sprintf(": slots %d-%d are used, or are not on an active shelf (clade shelf list)", first, last)
+	}
+	return 0, refusal.New(next, "cluster %s has no free slot for replicas from %s%s", st.Name, peer.Name, why)
 }

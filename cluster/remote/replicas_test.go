@@ -12,6 +12,20 @@ import (
 	"clade/raid/blockmap/transfer"
 )
 
+func TestALackOfSlotsNamesItsCause(t *testing.T) {
+	status := &report.Status{Shelves: []api.Shelf{{Slots: &api.SlotRange{}, State: api.ShelfActive},
+		{Slots: &api.SlotRange{}, State: api.ShelfRetired}}}
+	for _, want := range []string{"slots 300-309 are used, or are not on an active shelf", "limit of 4096 volumes"} {
+		_, err := freeSlot(&membership.State{}, status, &membership.Peer{FirstSlot: 300, Slots: 10})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		for slot := range membership.Slot(membership.MaxVolumes) {
+			status.Volumes = append(status.Volumes, report.VolumeStatus{Slot: slot})
+		}
+	}
+}
+
 func TestAFirstTransferThatDoesNotFitStallsAlone(t *testing.T) {
 	waitsLong(t)
 	dr := newSite(t, "dr", 1)

@@ -85,4 +85,6 @@ func TestACopyThatDoesNotFitLeavesNothing(t *testing.T) {
 	if list := string(n.ok(nil, "volume list")); strings.Contains(list, "e7.4") {
 		t.Errorf("a volume is left:\n%s", list)
 	}
+	n.ok(nil, "shelf retire 7")
+	n.fails(nil, "volume create --from e7.1@a", 4, "clade: no active shelf") // without the advice for full disks
 }

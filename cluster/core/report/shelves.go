@@ -11,9 +11,15 @@ import (
 // fewSlots is the number of free slots below which a cluster needs another shelf.
 const fewSlots = 32
 
-// AddShelfAdvice says how a cluster gets more addresses.
-const AddShelfAdvice = "update all CSI drivers and fence agents to this release, then run: clade shelf add, " +
-	"or: clade shelf auto on"
+// addShelfAdvice says how a cluster at a feature level gets more addresses.
+func addShelfAdvice(level int) string {
+	const advice = "update all CSI drivers and fence agents to this release, then run: clade shelf add, " +
+		"or: clade shelf auto on"
+	if !membership.CapShelves.At(level) {
+		return "upgrade all nodes and run clade upgrade finish; " + advice
+	}
+	return advice
+}
 
 // Conflicts says who else on the SAN uses the cluster's shelves.
 type Conflicts struct {
@@ -37,7 +43,8 @@ func (c Conflicts) Of(at membership.Addresses, index int) *Problem {
 	switch {
 	case rival && index == 0:
 		return &Problem{Key: "shelf", What: RivalText(shelf), Urgent: true,
-			Do: "stop one of the two clusters immediately, and create it again with another --shelf"}
+			Do: "stop one of the two clusters immediately, and create it again with another --shelf; if the other " +
+				"cluster got this number from clade shelf add, follow its clade status instead"}
 	case rival:
 		return &Problem{Key: key, What: RivalText(shelf), Urgent: true,
 			Do: fmt.Sprintf("disconnect one of the two clusters from the SAN immediately; to give the shelf up, "+
@@ -68,6 +75,11 @@ func (c Conflicts) shelves(s *membership.State) (out []api.Shelf) {
 	}
 	for slot := range membership.UsedSlots(s.Volumes) {
 		out[slot.ShelfIndex()].Used++
+	}
+	for i := 1; i < len(out); i++ { // a shelf that is retired and empty has no volumes to mix up
+		if x := &out[i]; x.State == api.ShelfRetired && x.Used == 0 && slices.Contains(c.Rivals, uint16(x.Number)) {
+			x.Message = fmt.Sprintf("another cluster on this SAN uses shelf number %d", x.Number)
+		}
 	}
 	return out
 }
@@ -125,10 +137,9 @@ func (c Conflicts) problems(s *membership.State, out *Status) {
 		out.notice("volume-limit", "delete volumes that you no longer need, or set up a second cluster",
 			"the cluster has %d volumes and exported snapshots, and can have %d", used, membership.MaxVolumes)
 	case s.Shelves.Auto || s.Shelves.Adding() || len(c.Rivals) > 0 || !c.NeedsShelf(s):
-	case !s.Has(membership.CapShelves):
-		out.notice("slots", "upgrade all nodes and run clade upgrade finish; "+AddShelfAdvice, fewSlotsText, fewSlots)
 	default:
-		out.notice("slots", AddShelfAdvice, fewSlotsText, fewSlots)
+		out.notice("slots", addShelfAdvice(s.FeatureLevel), "fewer than %d addresses are left for new volumes",
+			fewSlots)
 	}
 	if open > membership.SlotsPerShelf {
 		out.notice("open-volumes", "attach each volume to the hosts that use it: clade volume attach VOLUME HOST; "+
@@ -137,5 +148,3 @@ func (c Conflicts) problems(s *membership.State, out *Status) {
 			open)
 	}
 }
-
-const fewSlotsText = "fewer than %d addresses are left for new volumes"

@@ -21,11 +21,12 @@ type Slots struct {
 	newest   int             // the slot that was assigned last
 	reserved []api.SlotRange // for replicas
 	adding   bool
+	level    int // the cluster's feature level
 }
 
 // SlotsOf returns the slots of a cluster.
 func SlotsOf(s *Status) *Slots {
-	x := &Slots{taken: map[int]bool{}}
+	x := &Slots{taken: map[int]bool{}, level: s.FeatureLevel}
 	for _, shelf := range s.Shelves {
 		if shelf.Slots != nil {
 			x.shelves = append(x.shelves, shelf)
@@ -120,7 +121,7 @@ func (x *Slots) Within(first, last int) (int, error) {
 
 // choose takes a free slot from first to last. It begins at from, and wraps around.
 func (x *Slots) choose(first, last, from int, avoid []api.SlotRange) (int, error) {
-	if x.used >= membership.MaxVolumes {
+	if x.AtLimit() {
 		return 0, x.exhausted()
 	}
 	count := min(last, int(membership.SlotOn(len(x.shelves)-1, membership.MaxMinor))) - first + 1
@@ -143,8 +144,11 @@ func (x *Slots) open(slot int) bool {
 	return state == api.ShelfActive || state == api.ShelfConflict && !x.Several()
 }
 
+// AtLimit reports whether the cluster has as many volumes and exports as it can have.
+func (x *Slots) AtLimit() bool { return x.used >= membership.MaxVolumes }
+
 // Coming reports whether the cluster is about to get more slots that it may use.
-func (x *Slots) Coming() bool { return x.adding && x.used < membership.MaxVolumes }
+func (x *Slots) Coming() bool { return x.adding && !x.AtLimit() }
 
 // Check returns an error if a slot that an operator has named cannot get a volume, whether the slot
 // is free or not.
@@ -163,13 +167,13 @@ func (x *Slots) Check(slot int) error {
 
 // exhausted says why there is no slot.
 func (x *Slots) exhausted() error {
-	what, next := "no active shelf has a free slot (clade shelf list)", AddShelfAdvice
+	what, next := "no active shelf has a free slot (clade shelf list)", addShelfAdvice(x.level)
 	if !x.Several() && x.open(0) {
 		what = fmt.Sprintf("all slots from 1 to %d are taken: one shelf holds at most %d volumes",
 			membership.MaxMinor, membership.SlotsPerShelf)
 	}
 	switch {
-	case x.used >= membership.MaxVolumes:
+	case x.AtLimit():
 		what = fmt.Sprintf("a cluster has at most %d volumes, including exported snapshots", membership.MaxVolumes)
 		next = "delete a volume, or use a second cluster"
 	case x.adding:

@@ -18,7 +18,7 @@ func withVolumes(t *testing.T, further, volumes int) *Status {
 	for i := range further {
 		c.AddShelf(uint16(100 + i))
 	}
-	s, out := c.State, &Status{}
+	s, out := c.State, &Status{FeatureLevel: c.State.FeatureLevel}
 	for n := range volumes {
 		slot := statetest.NthSlot(n)
 		s.Volumes, s.Shelves.Newest = append(s.Volumes, &membership.Volume{Slot: slot}), slot
@@ -84,6 +84,28 @@ func TestTheEndOfAddressesIsAnnounced(t *testing.T) {
 				err != nil && (refusal.CodeOf(err) != refusal.NoRoom || !strings.Contains(err.Error(), c.refusal)) {
 				t.Errorf("%d volumes: got %v, want %q", c.volumes, err, c.refusal)
 			}
+		}
+	}
+}
+
+func TestAddressAdviceFitsTheCluster(t *testing.T) {
+	s := withVolumes(t, 0, 255)
+	for _, s.FeatureLevel = range []int{10, 11} {
+		_, err := SlotsOf(s).Next()
+		if strings.Contains(err.Error(), "clade upgrade finish") != (s.FeatureLevel == 10) {
+			t.Errorf("at feature level %d: %v", s.FeatureLevel, err)
+		}
+	}
+	c := statetest.New(t, membership.MaxFeatureLevel, 1, 1)
+	c.AddShelf(100)
+	c.State.Shelves.Further[0].Retired = true
+	for _, used := range []bool{false, true} {
+		if used {
+			c.State.Volumes = append(c.State.Volumes, &membership.Volume{Slot: 256})
+		}
+		got := Conflicts{Rivals: []uint16{100}}.shelves(c.State)[1].Message
+		if got == "" || strings.Contains(got, "MIX UP") != used {
+			t.Errorf("a retired shelf, used %t: %q", used, got)
 		}
 	}
 }

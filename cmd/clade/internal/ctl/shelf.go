@@ -184,7 +184,8 @@ func printShelf(w io.Writer, x *api.Shelf) {
 	case x.State == api.ShelfRejected:
 		fmt.Fprintf(w, "Shelf %d was not added: %s.\n", x.Number, x.Message)
 	default:
-		fmt.Fprintf(w, "Shelf %d is being added. To see when it is active: clade shelf list\n", x.Number)
+		fmt.Fprintf(w, "Shelf %d is being added. To see when it is active: clade shelf list\n%s\n", x.Number,
+			updateClientsFirst)
 	}
 }
 
