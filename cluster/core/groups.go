@@ -51,10 +51,17 @@ func (d *groupDuty) ask(n *Node, r wire.AdminRequest, lead raid.NodeID) {
 		d.run(n)
 	case r.From == n.opt.ID:
 		n.peers.control(n.State(), lead, &wire.PeerMessage{Admin: &r})
-	case !rule.Off("G12_ONCE"):
-		// The next leader executes it; if this node were elected, it would be executed again.
-		n.admin.forget(r)
+	default:
+		n.admin.forgetForwardedGroupRequests(n.opt.ID)
 	}
+}
+
+// forgetForwardedGroupRequests is for a node that does not lead. The next leader executes or
+// refuses such a request, so this node must not execute it after a later election.
+func (t *adminTable) forgetForwardedGroupRequests(self raid.NodeID) {
+	t.open = slices.DeleteFunc(t.open, func(a adminOpen) bool {
+		return a.req.Kind == wire.KindGroup && a.req.From != self && !rule.Off("G12_ONCE")
+	})
 }
 
 // step lets the coordinator follow the time and the applied state.

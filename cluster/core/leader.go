@@ -99,6 +99,7 @@ func (n *Node) leaderChanged(lead raid.NodeID) {
 		n.leader.leadNs = n.now
 	} else if lead != n.opt.ID {
 		n.leader.planner = nil
+		n.admin.forgetForwardedGroupRequests(n.opt.ID)
 		n.leader.revoke.Stop(func(membership.NodeTerm) bool { return false })
 	}
 	n.leader.groups.follow(lead == n.opt.ID, n.group.State(), &n.ready)

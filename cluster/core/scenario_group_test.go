@@ -186,6 +186,21 @@ func TestARollbackDoesNotWaitForASiteThatIsOff(t *testing.T) {
 	}
 }
 
+func TestADeposedLeaderForgetsForwardedRequests(t *testing.T) {
+	l := newGroupLab(t)
+	l.loseOrders(groups.Prepare)
+	answer, deposed := l.start(2, taking("a")), l.box(1).node
+	l.until("the leader has the request", func() bool { return len(deposed.admin.open) > 0 })
+	l.isolate(l.box(1), true)
+	l.until("it has stepped down", func() bool { return deposed.leader.groups.coordinator == nil })
+	if len(deposed.admin.open) > 0 {
+		t.Error("it would execute the request after another election, whatever its successor answers")
+	}
+	if r := answer(); r.Err != "" {
+		t.Errorf("its successor answers: %+v", r)
+	}
+}
+
 // TestAHoldEndsWithoutTheLeader, and the next leader aborts the set and takes another one.
 func TestAHoldEndsWithoutTheLeader(t *testing.T) {
 	l := newGroupLab(t)
