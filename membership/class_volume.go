@@ -204,7 +204,8 @@ func (c *Create) chooseClass(s *State) {
 	if c.Class.Named || len(names) > 0 && c.Class.Name.Among(names) == nil {
 		return
 	}
-	if c.Class.Name = ""; len(names) == 0 {
+	c.Class.Name = ""
+	if len(names) == 0 {
 		return
 	}
 	space, mostMiB := s.Space().Only(s.Eligible(DiskEvacuating|NodeRetiring)), uint64(0)
@@ -255,7 +256,8 @@ func (c *VolumeMove) reclassify(s *State, w *Volume, old *Choice) {
 	case !s.Has(CapClasses):
 		return
 	case c.Undo && old.Moves:
-		if x.Class = old.Former; old.ToClass {
+		x.Class = old.Former
+		if old.ToClass {
 			x.Disks = nil
 		}
 		x.settle(s.Disks, Classes(s.Disks).Names(), w)
@@ -304,7 +306,8 @@ func (c *Choice) inClassFirst(s *State, choices []raid.DiskSet, own raid.DiskSet
 	for _, disks := range choices {
 		out = append(out, c.Within(s, disks, Suitable))
 	}
-	if out = append(out, suitable.Union(own)); c.Class.Named {
+	out = append(out, suitable.Union(own))
+	if c.Class.Named {
 		return out
 	}
 	return append(out, choices...)

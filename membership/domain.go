@@ -176,7 +176,8 @@ func (v *Volume) Concentration(s *State, d FailureDomain) Concentration {
 					n++
 				}
 			}
-			if places = append(places, at); at != 0 && n > most.Shards {
+			places = append(places, at)
+			if at != 0 && n > most.Shards {
 				most = Concentration{n, at}
 			}
 		}

@@ -122,7 +122,8 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 		case !works.Has(m.Disk):
 			out.Missing = append(out.Missing, m.Disk)
 		default:
-			if there = append(there, m.Disk); m.Stale > 0 {
+			there = append(there, m.Disk)
+			if m.Stale > 0 {
 				out.Behind = append(out.Behind, m.Disk)
 			}
 		}
@@ -137,7 +138,8 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 		whole, data, all := 0, 0, 0
 		for at, p := range d.Extents[i].Shards {
 			if isWhole.Has(p.Disk) {
-				if whole++; at < int(width) { // the other positions hold only parity
+				whole++
+				if at < int(width) { // the other positions hold only parity
 					data++
 				}
 			}

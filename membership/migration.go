@@ -303,7 +303,8 @@ func (v *Volume) dropsMigration() bool {
 // active owner hands the volume off to itself. Only then is a cutover allowed: any other previous
 // owner may be paused, and when it resumes, enough of the disks that it knows must reject it.
 func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
-	if d.Recoding.Halted = false; d.Swapped { // that epoch was never active: a destination disk was missing
+	d.Recoding.Halted = false
+	if d.Swapped { // that epoch was never active: a destination disk was missing
 		v.undoCutover(d)
 		return
 	}

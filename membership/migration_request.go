@@ -122,7 +122,8 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 	if x := &w.Choice; c.Layout.K > 0 {
 		x.Parity, x.For, x.ParityMiB, x.Layout = 0, nil, 0, c.layout(v)
 	} else if more {
-		if x.Parity, x.For, x.ParityMiB = c.Parity, raid.NewDiskSet(c.For...), c.MiB; len(x.Disks) > 0 {
+		x.Parity, x.For, x.ParityMiB = c.Parity, raid.NewDiskSet(c.For...), c.MiB
+		if len(x.Disks) > 0 {
 			x.Disks = x.Disks.Union(x.For)
 		}
 	}
@@ -181,7 +182,8 @@ func (v *Volume) arrived() (c Choice, ended bool) {
 		c.Parity, c.For, c.ParityMiB, ended = 0, nil, 0, true
 	}
 	if c.Layout.K > 0 && !v.WantsLayout() && !v.ChangingLayout() {
-		if c.Layout, ended = (raid.Layout{}), true; len(c.Disks) > 0 && !c.Moves {
+		c.Layout, ended = (raid.Layout{}), true
+		if len(c.Disks) > 0 && !c.Moves {
 			// the layout may have needed more than the chosen disks
 			c.Disks = c.Disks.Union(v.Data.Disks())
 		}

@@ -121,7 +121,8 @@ func (v *Volume) addPoolPart(d *raid.Volume, g *Growth, late raid.DiskSet) {
 	if v.Pool != nil {
 		p = *v.Pool
 	}
-	if p.SizeBytes = g.SizeBytes; len(g.Extents) > 0 {
+	p.SizeBytes = g.SizeBytes
+	if len(g.Extents) > 0 {
 		p.Parts, d.Pooled = append(slices.Clip(p.Parts), d.Size/raid.BlockBytes), uint32(g.Gen)
 	}
 	p.Deferred = stillDeferred(append(slices.Clip(p.Deferred), DeferredShards{g.Gen, late}), d)

@@ -110,7 +110,8 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 	w, p := *v, *v.Pool
 	w.Data, w.Pool = v.Data.Clone(), &p
 	w.Data.Ver++
-	if p.Shrink = nil; c.Stage != ShrinkNone {
+	p.Shrink = nil
+	if c.Stage != ShrinkNone {
 		p.Shrink = &Shrink{Parts: c.Parts, Stage: c.Stage, Index: s.Applied}
 	}
 	s.putVolume(&w)

@@ -178,7 +178,8 @@ func (n *Node) acceptRacks(s *State) {
 		case v.Choice.HadRackDomain && most == 1 && !tooFew && !v.Choice.Busy():
 			w.Domain, w.Choice.HadRackDomain = DomainRack, false
 		}
-		if w.Choice.PerRack = 0; Racks(s.Nodes).Named() {
+		w.Choice.PerRack = 0
+		if Racks(s.Nodes).Named() {
 			w.Choice.PerRack = most
 		}
 		if w.Domain != v.Domain || w.Choice.PerRack != v.Choice.PerRack {

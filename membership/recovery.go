@@ -98,7 +98,8 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	if out.Has(CapRecoveryIndex) {
 		out.Recoveries.LastApplied = s.Applied
 	}
-	if out.Nodes = nil; rule.Off("REFOUND_NODES") {
+	out.Nodes = nil
+	if rule.Off("REFOUND_NODES") {
 		out.NextNode = 1
 	}
 	for i, n := range f.Nodes { // with new ids, because terms and votes of the old ones may be in flight
@@ -158,7 +159,8 @@ func (s *State) recoverDisks(f *Recovery, named raid.DiskSet) {
 		if x != nil && !rule.Off("RECOVER_LABELS") {
 			d.AttachGen = max(d.AttachGen, x.Gen)
 		}
-		if d.AttachGen++; x != nil {
+		d.AttachGen++
+		if x != nil {
 			d.Node, d.State, d.Label = s.Nodes[x.Node].ID, DiskOK, cmp.Or(x.Label, d.Label)
 		} else {
 			d.Node, d.State = 0, DiskDetached
@@ -223,7 +225,8 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	d := v.Data
 	may, in := d.Disks(), d.InSync()
 	if found.Roster != nil {
-		if may = mayBeInSync(d, found.Roster); found.Roster.Places.Extents > 0 {
+		may = mayBeInSync(d, found.Roster)
+		if found.Roster.Places.Extents > 0 {
 			may = may.And(d.Disks()) // the others are previous members
 		}
 		in = may

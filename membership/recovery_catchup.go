@@ -153,7 +153,8 @@ func (f *Recovery) dropCancelledMigration(s *State, v *Volume) (forced bool) {
 	w.Data.DropTwins()
 	w.updateMembers(w.Data, 0)
 	if forced = r.Epoch > w.Data.LastActive; forced {
-		if w.Data.Forced = true; !s.mayForce(&w, f) {
+		w.Data.Forced = true
+		if !s.mayForce(&w, f) {
 			return false
 		}
 	}

@@ -263,7 +263,8 @@ func (f *Follow) apply(s *State, h Header, vol raid.VolumeID) Result {
 		return result
 	}
 	w := *s.Volume(vol)
-	if w.Labels = nil; len(f.Labels) > 0 {
+	w.Labels = nil
+	if len(f.Labels) > 0 {
 		w.Labels = f.Labels
 	}
 	s.putVolume(&w)

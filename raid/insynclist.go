@@ -104,7 +104,8 @@ func (v *Volume) Refound(f Found) *Volume {
 	if !rule.Off("REFOUND_EPOCH") {
 		n.Epoch = max(n.Epoch, f.Fence) + skippedEpochs*Epoch(f.Lost) // a disk of a lost founding must not seem to be of a later one
 	}
-	if n.Ver++; !rule.Off("REFOUND_GEN") {
+	n.Ver++
+	if !rule.Off("REFOUND_GEN") {
 		n.Ver = max(n.Ver, f.Gen+1) + skippedVersions*uint64(1+f.Lost) // each of them began after the same gap
 	}
 	if f.Roster == nil || rule.Off("REFOUND_SINCE") {

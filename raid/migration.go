@@ -66,7 +66,8 @@ func (v *Volume) EndsBy(s DiskSet) bool {
 
 // Exchange puts each twin in its shard's place, and the other way round. Done twice it changes nothing. v must be a Clone.
 func (v *Volume) Exchange() {
-	if v.Swapped = !v.Swapped; v.Recodes() {
+	v.Swapped = !v.Swapped
+	if v.Recodes() {
 		v.exchangeLayout()
 		return
 	}

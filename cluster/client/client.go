@@ -136,7 +136,8 @@ func failover(ctx context.Context, c *Client, tryNext func(error) bool, job func
 			return err
 		}
 		c.preferred.Store(int32((at + 1) % len(c.nodes))) // also for the next call, if ctx has ended
-		if failures = append(failures, err); ctx.Err() != nil {
+		failures = append(failures, err)
+		if ctx.Err() != nil {
 			break
 		}
 	}

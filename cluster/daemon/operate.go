@@ -159,7 +159,8 @@ func mayLeave(w *report.View, id raid.NodeID) error {
 		case x.ID == id:
 			name = x.Name
 		case slices.Contains(voters, x.ID):
-			if rest++; !w.Up(x.ID) {
+			rest++
+			if !w.Up(x.ID) {
 				down = append(down, x.Name)
 			}
 		}

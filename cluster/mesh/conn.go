@@ -93,7 +93,8 @@ func (p *Conn) secure(s *secure.Session, plain bool) (err error) {
 	if s == nil {
 		return nil
 	}
-	if p.Key = s.Peer; plain {
+	p.Key = s.Peer
+	if plain {
 		return nil
 	}
 	p.sealer, p.opener, err = s.Records()
@@ -185,7 +186,8 @@ func (p *Conn) sealAll(bufs net.Buffers) (int, error) {
 	for len(bufs) > 0 {
 		p.sealed, bufs = p.sealer.Seal(p.sealed[:0], bufs, directBytesMax)
 		n, err := p.writeAll(net.Buffers{p.sealed})
-		if all += n; err != nil {
+		all += n
+		if err != nil {
 			return all, err
 		}
 	}

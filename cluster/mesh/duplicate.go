@@ -176,7 +176,8 @@ func (m *Mesh) refusedAsTwin(err *RefusedError) {
 	if now-m.twinLast > int64(twinEnds) {
 		m.twinSince = now
 	}
-	if m.twinLast = now; now-m.twinSince >= int64(twinEnds) {
+	m.twinLast = now
+	if now-m.twinSince >= int64(twinEnds) {
 		m.opt.Put(Copied{err.Why, len(m.conns) > 0})
 	}
 }

@@ -35,7 +35,8 @@ func newIncoming(n int, head []byte) *wire.Incoming {
 		in = &incoming{}
 		in.Done = func() {
 			in.Reset()
-			if in.Body = nil; in.loan != nil {
+			in.Body = nil
+			if in.loan != nil {
 				in.loan.Done()
 				in.loan = nil
 			}

@@ -57,7 +57,8 @@ func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
 	if stop(); err != nil {
 		return nil, err
 	}
-	if h.Addr = c.RemoteAddr().String(); session != nil {
+	h.Addr = c.RemoteAddr().String()
+	if session != nil {
 		h.From = session.Peer
 	}
 	w := Welcome{Hello: m.hello(h.Purpose)}

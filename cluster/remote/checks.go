@@ -169,7 +169,8 @@ func (s *Service) otherSide(ctx context.Context, volumes ...raid.VolumeID) (
 func infosOf(st *membership.State, rows []*membership.Link, views []replication.View) []linkInfo {
 	infos := make([]linkInfo, len(rows))
 	for i, row := range rows {
-		if infos[i] = infoOf(st, row); views != nil {
+		infos[i] = infoOf(st, row)
+		if views != nil {
 			infos[i].View = &views[i]
 		}
 	}

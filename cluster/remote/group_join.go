@@ -49,7 +49,8 @@ func (x Groups) Add(ctx context.Context, id membership.GroupID, volumes []raid.V
 	}
 	for _, row := range rows {
 		failed := x.s.settle(ctx, row.ID)
-		if err = cmp.Or(err, failed); errors.As(failed, new(*refusal.Error)) {
+		err = cmp.Or(err, failed)
+		if errors.As(failed, new(*refusal.Error)) {
 			_ = g.remove(ctx, row.Vol) // otherwise the status shows the link as stalled
 		}
 	}

@@ -96,7 +96,8 @@ func (p *session) tend(st *membership.State, row *membership.Group, rows []*memb
 			p.s.opt.Log.Warn("the replication of a group has failed, and will be retried",
 				"group", row.Name, "err", err)
 		}
-		if l.group = (groupState{err: err}); err != nil {
+		l.group = (groupState{err: err})
+		if err != nil {
 			l.group.retryAt = time.Now().Add(groupBackoff)
 		}
 	})
@@ -142,7 +143,8 @@ func planMember(st *membership.State, peer *membership.Peer, row *membership.Lin
 	}
 	name := far.Name
 	for n := 1; st.Groups.Named(name) != nil || name == "." || name == ".."; n++ {
-		if name = fmt.Sprintf("%.20s-%.36s", peer.Name, far.Name); n > 1 {
+		name = fmt.Sprintf("%.20s-%.36s", peer.Name, far.Name)
+		if n > 1 {
 			name = fmt.Sprintf("%s-%d", name, n)
 		}
 	}

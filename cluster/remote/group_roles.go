@@ -62,7 +62,8 @@ func (x Groups) Demote(ctx context.Context, id membership.GroupID, opt api.Demot
 			return nil, err
 		}
 	}
-	if g.DryRun = opt.DryRun; opt.DryRun {
+	g.DryRun = opt.DryRun
+	if opt.DryRun {
 		return warnings, nil
 	}
 	return warnings, g.explain(ctx, g.Demote(opt.Force))
@@ -81,7 +82,8 @@ func (x Groups) Resync(ctx context.Context, id membership.GroupID, opt api.Demot
 		return "", nil, g.explain(ctx, err)
 	}
 	warnings, err = x.s.askBeforeResync(ctx, opt.Force, g.volumes...)
-	if g.DryRun = opt.DryRun; err != nil || opt.DryRun {
+	g.DryRun = opt.DryRun
+	if err != nil || opt.DryRun {
 		return "", warnings, err
 	}
 	kept, err = g.Resync(despiteHosts)
@@ -95,7 +97,8 @@ func (x Groups) Promote(ctx context.Context, id membership.GroupID, opt api.Prom
 	if err != nil {
 		return nil, err
 	}
-	if g.DryRun = opt.DryRun; !opt.Force {
+	g.DryRun = opt.DryRun
+	if !opt.Force {
 		return nil, g.explain(ctx, g.switchOver(ctx))
 	}
 	views, err := g.Views()

@@ -85,7 +85,8 @@ func (p *session) planIdentity(st *membership.State, id membership.UUID, far *of
 			follow.Labels, row.PeerLabels = labels, strings.Join(slices.Sorted(maps.Keys(*far.Labels)), " ")
 		}
 	}
-	if row.PeerName = far.Name; row == *old && follow.Name == v.Name && maps.Equal(follow.Labels, v.Labels) {
+	row.PeerName = far.Name
+	if row == *old && follow.Name == v.Name && maps.Equal(follow.Labels, v.Labels) {
 		return nil
 	}
 	return &membership.ReplicationEdit{Link: &row, Follow: follow}

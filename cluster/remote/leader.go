@@ -91,7 +91,8 @@ func (l *leader) follow(s *Service, st *membership.State) {
 func (l *leader) settle(s *Service, id membership.UUID) {
 	err := s.settle(l.ctx, id)
 	l.mu.Lock()
-	if l.failures[id] = err; err == nil {
+	l.failures[id] = err
+	if err == nil {
 		delete(l.failures, id)
 	}
 	l.mu.Unlock()

@@ -61,7 +61,8 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 		return news
 	}
 	news.PeerVolume, news.PeerLayout, news.DoneBytes = l.far.Volume, l.far.Layout, l.far.DoneBytes
-	if news.Role = l.mine.Role; !l.mineAt.IsZero() {
+	news.Role = l.mine.Role
+	if !l.mineAt.IsZero() {
 		news.LagMs = l.mine.LagMs + time.Since(l.mineAt).Milliseconds()
 	}
 	if !l.checking && !l.mine.Damaged {
@@ -81,7 +82,8 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	if err := cmp.Or(l.pullErr, l.viewErr, l.observeErr, l.group.err); err != nil {
 		news.Message, news.Next = explain(err)
 	} else if l.far.Trouble != "" {
-		if news.Message = "the peer reports: " + l.far.Trouble; l.far.Lasting {
+		news.Message = "the peer reports: " + l.far.Trouble
+		if l.far.Lasting {
 			news.Next = "correct that in the other cluster; replication then continues automatically"
 		}
 	}

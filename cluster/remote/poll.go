@@ -114,7 +114,8 @@ func (p *session) obey(row *membership.Link, reply replication.Reply, err error)
 		err = p.s.local.propose(ctx, &membership.Grow{Vol: row.Vol, SizeBytes: reply.GrowToBytes})
 	}
 	p.with(row.ID, func(l *linkState) {
-		if l.observeErr = err; err == nil {
+		l.observeErr = err
+		if err == nil {
 			l.mine, l.mineAt = reply.View, time.Now()
 		}
 	})
@@ -192,7 +193,8 @@ func (p *session) describe(st *membership.State) *poll {
 // noteView completes the description of a link with its owner's view, or notes why there is none.
 func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 	p.with(membership.UUID(info.ID), func(l *linkState) {
-		if l.viewErr = err; err == nil {
+		l.viewErr = err
+		if err == nil {
 			info.View, l.mine, l.mineAt = &v, v, time.Now()
 		}
 		if err == nil && v.Role == replication.Standalone {
@@ -211,7 +213,8 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 	v := st.Volume(row.Vol)
 	info := linkInfo{ID: replication.ID(row.ID), Volume: st.Address(v.Slot),
 		Layout: fmt.Sprintf("%d+%d", v.Data.Layout.K, v.Data.Layout.M)}
-	if info.Group = groupOfferOf(st, row); v.Resting() {
+	info.Group = groupOfferOf(st, row)
+	if v.Resting() {
 		info.Trouble = "its site is off, until clade site on is run there"
 	}
 	if !row.Replica {
@@ -236,7 +239,8 @@ func (p *session) hear(st *membership.State, theirs *poll) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.heard, p.addresses = time.Now(), theirs.Addresses; !theirs.Only {
+	p.heard, p.addresses = time.Now(), theirs.Addresses
+	if !theirs.Only {
 		p.farErr = theirs.Unreachable
 	}
 }

@@ -147,7 +147,8 @@ func (p *poll) sanitize() error {
 		if l.Group != nil && !namePattern.MatchString(l.Group.Name) {
 			return errMalformedPoll
 		}
-		if l.Trouble = transport.Printable(l.Trouble); !addressPattern.MatchString(l.Volume) ||
+		l.Trouble = transport.Printable(l.Trouble)
+		if !addressPattern.MatchString(l.Volume) ||
 			!layoutPattern.MatchString(l.Layout) {
 			l.Volume, l.Layout = "", ""
 		}

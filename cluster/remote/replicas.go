@@ -29,7 +29,8 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			})
 		case far != nil && far.Volume != "" && row.PeerVolume == "":
 			_ = p.s.local.editLink(ctx, row.ID, func(l *membership.Link) {
-				if l.PeerVolume = far.Volume; far.Group != nil && l.Group.Members != 0 {
+				l.PeerVolume = far.Volume
+				if far.Group != nil && l.Group.Members != 0 {
 					l.Group.PeerName = far.Group.Name
 				}
 			})

@@ -213,7 +213,8 @@ func (p *session) notePoll(peer *membership.Peer, err error) {
 	case err == nil && p.pollErr != nil:
 		p.s.opt.Log.Info("a replication peer answers again", "peer", peer.Name)
 	}
-	if p.pollErr = err; err == nil {
+	p.pollErr = err
+	if err == nil {
 		p.polled = time.Now()
 	}
 }

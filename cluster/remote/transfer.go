@@ -191,7 +191,8 @@ func (p *session) steer(row *membership.Link, pull *replication.Pull) {
 			l.pulling, l.pullErr, l.backoff = nil, nil, 0
 			return
 		}
-		if l.pulling = nil; time.Now().Before(l.retryAt) {
+		l.pulling = nil
+		if time.Now().Before(l.retryAt) {
 			return
 		}
 		ctx, cancel := context.WithCancel(p.ctx)
@@ -294,7 +295,8 @@ func (p *session) pulled(row *membership.Link, j *job, err error) {
 		if l.pulling != j || p.ctx.Err() != nil { // it was cancelled
 			return
 		}
-		if l.pulling = nil; err == nil {
+		l.pulling = nil
+		if err == nil {
 			l.finished, l.pullErr, l.backoff = j.pull, nil, 0
 			p.pollAgain() // the primary may release its previous point
 			return

@@ -253,7 +253,8 @@ func (p *session) checkScrubbed(st *membership.State) {
 			p.work.Go(func() {
 				err := p.s.checkReadable(p.ctx, row)
 				p.with(row.ID, func(l *linkState) {
-					if l.checking = false; err == nil {
+					l.checking = false
+					if err == nil {
 						l.checked = found
 					}
 				})

@@ -15,7 +15,8 @@ func forManPages(cmd *cobra.Command) {
 	cmd.Use, cmd.Short, cmd.Long = markdown(cmd.Use), markdown(cmd.Short), markdown(cmd.Long)
 	for _, flags := range []*pflag.FlagSet{cmd.NonInheritedFlags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
-			if f.Usage = markdown(f.Usage); f.DefValue == cli.HostName() { // of the machine where the package is built
+			f.Usage = markdown(f.Usage)
+			if f.DefValue == cli.HostName() { // of the machine where the package is built
 				f.DefValue = "HOSTNAME"
 			}
 		})
@@ -32,7 +33,8 @@ func markdown(text string) string {
 	indented := false
 	for line := range strings.SplitSeq(text, "\n") {
 		if line != "" && strings.HasPrefix(line, " ") != indented {
-			if indented = !indented; len(out) > 0 {
+			indented = !indented
+			if len(out) > 0 {
 				out = append(out, "")
 			}
 		}

@@ -221,7 +221,8 @@ func (r *run) step(ctx context.Context, f fault) error {
 	poll.Sleep(ctx, time.Second)
 	r.await(ctx, calmMax, func(m *drivers.Machine) bool { return m.Waiting() < calmNs })
 	r.fleet.each(func(i int, m *drivers.Machine) {
-		if r.clients[i].Stalls = append(r.clients[i].Stalls, Stall{f.name, m.Longest() / int64(time.Millisecond)}); m.Count().Requests == 0 {
+		r.clients[i].Stalls = append(r.clients[i].Stalls, Stall{f.name, m.Longest() / int64(time.Millisecond)})
+		if m.Count().Requests == 0 {
 			r.clients[i].Stalls = []Stall{}
 		}
 	})

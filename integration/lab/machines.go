@@ -60,7 +60,8 @@ func named(nodes []Member, name string) ([]int, error) {
 	}
 	var names []string
 	for i := range nodes {
-		if names = append(names, nodes[i].Name); nodes[i].Machine != "" && nodes[i].Nth == 0 {
+		names = append(names, nodes[i].Name)
+		if nodes[i].Machine != "" && nodes[i].Nth == 0 {
 			names = append(names, nodes[i].Machine)
 		}
 		if rack := nodes[i].Rack; rack != "" && !slices.Contains(names, "rack "+rack) {

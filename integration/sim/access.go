@@ -147,7 +147,8 @@ func (f *fencer) insist(c membership.Body) {
 	done := false
 	var again func(bool)
 	again = func(ok bool) {
-		if done = ok; !ok {
+		done = ok
+		if !ok {
 			f.w.sched.after(50*ms, func() { f.ask(c, again) })
 		}
 	}

@@ -136,7 +136,8 @@ func (a *application) read() {
 			a.w.fail("slot %d block %d has the value %d, which it had in none of the steps %d to %d",
 				member, block, value, from, a.sent())
 		}
-		if a.seen = from + i; a.stopped {
+		a.seen = from + i
+		if a.stopped {
 			a.w.clients[1].sessions[member].close()
 			a.later(a.read)
 			return
@@ -225,7 +226,8 @@ func (a *application) judge(c *capture, member int, data []byte) {
 		c.image[member*chainBlocks+block] = valueAt(data[block*raid.BlockBytes:], uint64(block)*sectorsEach)
 	}
 	c.copied = max(c.copied, int(valueAt(data[copyLBA*sectorBytes:], copyLBA)%(1<<copyShift)))
-	if c.read[member] = true; slices.Contains(c.read[:a.members], false) {
+	c.read[member] = true
+	if slices.Contains(c.read[:a.members], false) {
 		return
 	}
 	from := max(c.from, c.copied)

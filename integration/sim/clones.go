@@ -277,7 +277,8 @@ func (c *cloner) follow(s *membership.State) {
 			o.flattened = true
 			w.count.hit("clone flattened")
 		case now.Changes > o.changes:
-			if o.changes = now.Changes; now.State == membership.Linked {
+			o.changes = now.Changes
+			if now.State == membership.Linked {
 				w.count.hit("flatten cancelled")
 			}
 		}

@@ -164,7 +164,8 @@ func (f *forcer) look() {
 		f.asking = true
 		w.note("operator: slot %d goes on without disks %v, old data %v", status.Volumes[i].Slot, c.Gone, c.OldData)
 		p.ask(proposal("force", c), func(r wire.AdminReply) {
-			if f.asking = false; r.Err != "" {
+			f.asking = false
+			if r.Err != "" {
 				w.note("operator: %s", r.Err)
 				return
 			}

@@ -155,7 +155,8 @@ func (g *grouper) tick() {
 // ask sends a request to any node. then may be nil.
 func (g *grouper) ask(s *membership.State, what string, r wire.AdminRequest, then func(wire.AdminReply)) {
 	p := g.w.operator.anyone(s)
-	if g.asked = p; p == nil {
+	g.asked = p
+	if p == nil {
 		return
 	}
 	p.ask(r, func(reply wire.AdminReply) {

@@ -155,7 +155,8 @@ func (v *volumeHistory) addMoments(h *history) {
 		from := x.fromNs
 		for _, lba := range slices.Sorted(maps.Keys(x.values)) {
 			at := firstNs[written{lba, x.values[lba]}]
-			if from = max(from, at); at == 0 || at > x.toNs {
+			from = max(from, at)
+			if at == 0 || at > x.toNs {
 				h.fail("slot %d: sector %d of snapshot %s has %s, which was not written before", v.slot, lba, x.name, valueName(x.values[lba]))
 			}
 		}

@@ -66,7 +66,8 @@ func (m *mover) command(hit func(string, ...any)) {
 	m.asked = append(m.asked, p)
 	p.ask(proposal(c.CommandType(), c), func(r wire.AdminReply) {
 		i := slices.Index(m.asked, p)
-		if m.asked = slices.Delete(m.asked, i, i+1); r.Err == "" {
+		m.asked = slices.Delete(m.asked, i, i+1)
+		if r.Err == "" {
 			m.w.count.hit(c.CommandType())
 		}
 	})

@@ -93,7 +93,8 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 	if len(out) > 0 {
 		return out
 	}
-	if out = completions(s); s.Moving.Stopped {
+	out = completions(s)
+	if s.Moving.Stopped {
 		return out
 	}
 	plan := m.memo.Plan(s, Options{Lost: lost, Avoid: m.avoid, Rebalance: rebalance,

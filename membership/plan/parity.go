@@ -109,7 +109,8 @@ func reserveParityAmong(c *membership.VolumeMove, s *membership.State, candidate
 				used = used.With(cmp.Or(m.From, m.To))
 			}
 		}
-		if c.MiB = max(c.MiB, mib); len(used) > 0 { // otherwise the migration is already planned
+		c.MiB = max(c.MiB, mib)
+		if len(used) > 0 { // otherwise the migration is already planned
 			c.For = used
 		}
 		return nil

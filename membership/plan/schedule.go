@@ -545,7 +545,8 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 				"or node %s is down or drained: %s, or add a disk first",
 				p.name(v), x.ID, p.s.NodeName(x.Node), bringBack), true
 		}
-		if disks++; !slices.Contains(nodes, x.Node) {
+		disks++
+		if !slices.Contains(nodes, x.Node) {
 			nodes = append(nodes, x.Node)
 		}
 	}

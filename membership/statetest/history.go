@@ -105,7 +105,8 @@ func (h *history) join() *membership.NodeJoin {
 
 func (h *history) boot(n *membership.Node) *membership.NodeBoot {
 	c := &membership.NodeBoot{Node: n.ID, Term: n.Term, Proof: h.oneIn(2), Info: h.info(n.ID)}
-	if c.Info.Machine = n.Machine; n.Term == 0 && h.s.FeatureLevel >= 9 {
+	c.Info.Machine = n.Machine
+	if n.Term == 0 && h.s.FeatureLevel >= 9 {
 		c.Info.Machine = h.machine()
 	}
 	return c

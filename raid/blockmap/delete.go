@@ -131,7 +131,8 @@ func (k *Keeper) step() bool {
 		return true
 	}
 	k.m.change.begin()
-	if k.m.head.cursor = to; to >= k.m.shape.end(0, 0) {
+	k.m.head.cursor = to
+	if to >= k.m.shape.end(0, 0) {
 		k.remove(s)
 	}
 	for _, x := range gone {
@@ -168,7 +169,8 @@ func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 			return
 		}
 		d.missing = k.m.block(bitmap) == nil || d.missing
-		if pages[bitmap] = true; x.baseLeaf != nil {
+		pages[bitmap] = true
+		if x.baseLeaf != nil {
 			pages[x.baseLeaf.place] = true // it is written too
 		}
 		gone = append(gone, x)

@@ -103,7 +103,8 @@ func (c *Clone) ask(f Fetch, flatten bool) attempt {
 	if !known || now-a.atNs >= resendNs {
 		a.atNs, a.lost = now, false
 		c.m.fx.Fetches = t.queue(c.m.fx.Fetches, sent, !f.Ranges && !flatten && !a.alone)
-		if t.lastNs = now; !t.unanswered {
+		t.lastNs = now
+		if !t.unanswered {
 			t.unanswered, t.firstNs = true, now
 		}
 	}

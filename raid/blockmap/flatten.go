@@ -169,7 +169,8 @@ func (s *flattenStep) add(l uint64, inherited bool) {
 			s.fetch()
 			s.missing.From = l
 		}
-		if s.missing.To = l + 1; !s.closed {
+		s.missing.To = l + 1
+		if !s.closed {
 			s.to, s.closed = l, true
 		}
 	case s.closed:
@@ -185,12 +186,14 @@ func (s *flattenStep) add(l uint64, inherited bool) {
 // fetch asks for the run of missing blocks.
 func (s *flattenStep) fetch() {
 	r := s.missing
-	if s.missing = (Range{}); r.From == r.To || s.fetches == flattenFetches {
+	s.missing = (Range{})
+	if r.From == r.To || s.fetches == flattenFetches {
 		return
 	}
 	s.fetches++
 	if s.c.ask(Fetch{From: r.From, To: r.To}, true).lost && r.From == s.to {
-		if s.lost = true; rule.Off("FLATTEN_LOST") {
+		s.lost = true
+		if rule.Off("FLATTEN_LOST") {
 			s.to = r.To
 		}
 	}

@@ -112,7 +112,8 @@ func (c *Clone) nextInOrigin(within Range) Range {
 	}
 	r := within
 	if w, _, ok := c.parentRanges(within.From); ok {
-		if r = (Range{w.To, w.To}); len(w.allocated) > 0 {
+		r = (Range{w.To, w.To})
+		if len(w.allocated) > 0 {
 			r = w.allocated[0].clip(w.Range)
 		}
 		r = r.clip(within)

@@ -216,7 +216,8 @@ func (k *Keeper) Edit(token uint64, plan func(has *Result) (*Edit, error)) {
 			return j.fail(err)
 		}
 		has, _ = k.Have()
-		if has.Token = token; closes {
+		has.Token = token
+		if closes {
 			k.settleClosed(has)
 		} else {
 			k.settle(has, nil)
@@ -249,7 +250,8 @@ func (e *Edit) apply(k *Keeper) error {
 		if err := k.keep(&s); err != nil {
 			return err
 		}
-		if h.parent = s.Gen; h.copying.ID == s.ID {
+		h.parent = s.Gen
+		if h.copying.ID == s.ID {
 			h.copying = Copy{}
 		}
 	case e.Restore:

@@ -41,7 +41,8 @@ func (a *mapArea) find(m *Map, o *op, data, maps int) (ok, full bool) {
 		r.forgetFound()
 		return false, full
 	}
-	if a.next = next; a.found < maps {
+	a.next = next
+	if a.found < maps {
 		a.open(m)
 	}
 	return true, false

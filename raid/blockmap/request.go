@@ -28,7 +28,8 @@ func (m *Map) Barrier(token uint64) {
 
 func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 	o := m.ops.take(kind)
-	if o.of.gen = snapshot; snapshot == 0 {
+	o.of.gen = snapshot
+	if snapshot == 0 {
 		m.ops.hosts++
 	}
 	o.token, o.bytes, o.data, o.sent = io.Token, io.Bytes, io.Data, arrival{io.Req, m.now, io.Background}
@@ -171,7 +172,8 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 	if c.Stuck == 0 || m.room.stuck[place] {
 		return c.Kind
 	}
-	if m.room.stuck[place] = true; other { // the host sends it again, and it gets by without that block (V13)
+	m.room.stuck[place] = true
+	if other { // the host sends it again, and it gets by without that block (V13)
 		return raid.DoneDropped
 	}
 	return c.Kind

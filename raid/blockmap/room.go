@@ -112,7 +112,8 @@ func (m *Map) find(n int) (ok, full bool) {
 				m.load(bitmap, 1, m.cached(bitmap), func(raid.DoneKind) { m.head.next = uint64(page+1) << 32 })
 				return false, false
 			}
-			if i = m.room.search(page, b, i, math.MaxUint64, n); len(r.found) == n {
+			i = m.room.search(page, b, i, math.MaxUint64, n)
+			if len(r.found) == n {
 				m.head.next = uint64(page)<<32 | i
 				return true, false
 			}

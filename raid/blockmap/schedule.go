@@ -122,7 +122,8 @@ func (s Schedule) Expendable(nowMs int64, have []Snapshot, forOther bool) (out [
 	last := uint32(0)
 	if s.Wait {
 		for _, x := range list {
-			if last = x.Gen; nowMs-x.TimeMs > dayMs {
+			last = x.Gen
+			if nowMs-x.TimeMs > dayMs {
 				break
 			}
 		}

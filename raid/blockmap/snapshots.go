@@ -247,7 +247,8 @@ func (k *Keeper) create(j *job, s Snapshot) bool {
 	if s.Flags&Scheduled != 0 {
 		k.m.head.takenMs = s.TimeMs
 	}
-	if k.m.head.parent = s.Gen; k.m.head.copying.ID == s.ID {
+	k.m.head.parent = s.Gen
+	if k.m.head.copying.ID == s.ID {
 		k.m.head.copying = Copy{}
 	}
 	k.settle(Result{Token: j.token, Snapshots: []Snapshot{s}}, nil)
@@ -379,7 +380,8 @@ func (k *Keeper) Have() (r Result, ok bool) {
 		if s.Gen == 0 {
 			continue
 		}
-		if r.Entries++; s.Flags&Deleted != 0 && k.successors(s) <= 1 {
+		r.Entries++
+		if s.Flags&Deleted != 0 && k.successors(s) <= 1 {
 			r.Deletions++
 		}
 		if s.Flags&(Undo|Deleted) != Undo|Deleted {
@@ -389,7 +391,8 @@ func (k *Keeper) Have() (r Result, ok bool) {
 	for i := range k.table {
 		if s := k.table[i]; s.Gen != 0 && s.Flags&Deleted == 0 {
 			s.Same = s.root == h.root // the first write since would have copied the root
-			if s.BlocksAfter = after[s.Gen]; k.Pin(&s) != nil {
+			s.BlocksAfter = after[s.Gen]
+			if k.Pin(&s) != nil {
 				s.Flags |= Pinned
 			}
 			r.Snapshots = append(r.Snapshots, s)

@@ -77,7 +77,8 @@ func (m *Map) write(o *op) bool {
 			changes = true
 			place := m.take(forData)
 			m.set(&m.head.root, m.head.gen, x.l, at(m.head.gen, place))
-			if m.head.written++; x.leaves {
+			m.head.written++
+			if x.leaves {
 				m.release(x.place)
 			}
 			c.write(place*raid.BlockBytes+uint64(x.from), x.data)
@@ -290,7 +291,8 @@ func (m *Map) read(o *op) bool {
 		}
 		var s source
 		e := p[m.shape.levels]
-		if s.place, s.has = m.where(e, l); l < m.head.clone.blocks {
+		s.place, s.has = m.where(e, l)
+		if l < m.head.clone.blocks {
 			if e == 0 {
 				if s, ok = m.Clone.locate(l); !ok {
 					return false

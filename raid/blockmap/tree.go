@@ -110,7 +110,8 @@ func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
 			}
 			place = m.take(forMap)
 			m.change.touch(m.cache.put(place, old))
-			if ptr = at(gen, place); above == nil {
+			ptr = at(gen, place)
+			if above == nil {
 				*root = ptr
 			} else {
 				above.setEntry(slot, ptr)

@@ -123,7 +123,8 @@ func (t *throttle) adjust(g goals, peak int) {
 		t.copying.logSum, t.copying.latencies = 0, 0 // they say nothing about the next window
 	}
 	t.window = min(max(t.window, 1), windowMax)
-	if t.duty = duty; t.slow {
+	t.duty = duty
+	if t.slow {
 		t.duty = g.slowDutyMax
 	}
 	loss := t.loss()

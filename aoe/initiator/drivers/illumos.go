@@ -211,7 +211,8 @@ func (d *illumos) answered(nowNs int64, port, i int, frame []byte) {
 	d.rtt = max(d.rtt+(rtt-d.rtt)>>2, illumosRTTMin)
 	bad := frame[atStatus]&ataBad != 0
 	if t := f.of; t != nil {
-		if t.bad = t.bad || bad; !bad && !t.req.Write {
+		t.bad = t.bad || bad
+		if !bad && !t.req.Write {
 			copy(f.data, data)
 		}
 		if t.left--; t.left == 0 {

@@ -74,7 +74,8 @@ func (m *Machine) Receive(nowNs int64, port int, frame []byte) {
 
 // Tick lets time pass; it is called every TickNs.
 func (m *Machine) Tick(nowNs int64) {
-	if m.now = nowNs; m.bornNs < 0 {
+	m.now = nowNs
+	if m.bornNs < 0 {
 		m.bornNs = nowNs
 	}
 	m.driver.Tick(nowNs)

@@ -159,7 +159,8 @@ func handle[In, Out any](r *router, e endpoint, serve func(context.Context, *In)
 	responses["default"].Content = map[string]*huma.MediaType{mediaJSON: {Schema: failure}}
 	for status, meaning := range e.statuses {
 		x := &huma.Response{Description: meaning}
-		if responses[strconv.Itoa(status)] = x; status != http.StatusNoContent {
+		responses[strconv.Itoa(status)] = x
+		if status != http.StatusNoContent {
 			x.Content = content
 		}
 	}

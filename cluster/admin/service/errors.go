@@ -32,7 +32,8 @@ func invalid(format string, args ...any) error { return fail(api.CodeInvalid, ""
 func AsError(err error) *api.Error {
 	out := api.Error{Message: err.Error(), Code: string(refusal.CodeOf(err))}
 	if e, ok := errors.AsType[*api.Error](err); ok {
-		if out = *e; e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
+		out = *e
+		if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
 			return e
 		}
 	} else if e, ok := errors.AsType[*refusal.Error](err); ok {

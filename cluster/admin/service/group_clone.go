@@ -55,7 +55,8 @@ func (s Groups) Clone(ctx context.Context, name string, spec api.GroupCloneSpec)
 			g, err := s.awaitServed(ctx, spec.Name)
 			return g, true, err
 		}
-		if tried = slots; !rejectedAs(taken, refusal.Exists) {
+		tried = slots
+		if !rejectedAs(taken, refusal.Exists) {
 			return nil, false, taken
 		}
 	}

@@ -120,7 +120,8 @@ func (s Groups) clonePoint(ctx context.Context, point *api.GroupSnapshot, spec a
 		if err != nil {
 			return nil, false, err
 		}
-		if clones = append(clones, api.VolumeByID(v.ID)); isNew {
+		clones = append(clones, api.VolumeByID(v.ID))
+		if isNew {
 			fresh = append(fresh, api.VolumeByID(v.ID))
 		}
 	}

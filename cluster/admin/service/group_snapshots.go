@@ -71,7 +71,8 @@ func (s Groups) findSet(ctx context.Context, read func(context.Context) (*Status
 		x = state.Groups.SetNamed(0, rest)
 	default:
 		id, notID := membership.ParseSetID(name)
-		if x = state.Groups.Set(id); notID != nil {
+		x = state.Groups.Set(id)
+		if notID != nil {
 			x, next = state.Groups.SetNamed(0, name), "write GROUP@NAME; "+next
 		}
 	}

@@ -60,7 +60,8 @@ func (s GroupReplication) Demote(ctx context.Context, group string, opt api.Demo
 		return nil, err
 	}
 	warnings, err := s.groups.Demote(ctx, membership.GroupID(g.ID), opt)
-	if result.Warnings = append(result.Warnings, warnings...); opt.DryRun {
+	result.Warnings = append(result.Warnings, warnings...)
+	if opt.DryRun {
 		return result, err
 	}
 	if s.audit(ctx, "demote", g, "", err); err != nil {

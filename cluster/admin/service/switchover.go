@@ -262,7 +262,8 @@ func describeResync(result *api.Result, kept string, before, x *api.Replication)
 		progress = "It has been repaired."
 	}
 	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s %s", subject(x), kept, progress)}
-	if result.Replication = x; !following(x) || x.Transfer != nil && x.Transfer.Full {
+	result.Replication = x
+	if !following(x) || x.Transfer != nil && x.Transfer.Full {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Before a switchover, wait for the resync on %s: %s",
 			x.Peer, report.PeerCommand(x, "sync")))
 	}

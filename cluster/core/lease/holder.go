@@ -103,7 +103,8 @@ func (h *Holder) Ack(nowNs int64, a HeartbeatAck) (again bool) {
 	if left := h.leaseEnd - nowNs; end > h.leaseEnd && left > 0 && (h.leastNs == 0 || left < h.leastNs) {
 		h.leastNs = left
 	}
-	if h.leaseEnd = max(h.leaseEnd, end); end != 0 {
+	h.leaseEnd = max(h.leaseEnd, end)
+	if end != 0 {
 		h.sinceNs = max(h.sinceNs, s.atNs)
 	}
 	return false

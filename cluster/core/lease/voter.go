@@ -157,7 +157,8 @@ func (v *Voter) Heartbeat(nowNs int64, hb Heartbeat) (HeartbeatAck, bool) {
 	case hb.Term <= r.writing: // undecided until the write completes
 		return ack, false
 	}
-	if ack.PromiseNs = v.opt.PromiseNs; hb.NeedNs > 0 {
+	ack.PromiseNs = v.opt.PromiseNs
+	if hb.NeedNs > 0 {
 		ack.PromiseNs = min(ack.PromiseNs, hb.NeedNs)
 	}
 	if rule.Off("SHORTEN_PROMISE") {

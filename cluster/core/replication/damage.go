@@ -37,7 +37,8 @@ func (c *Call) verdict() error {
 	if l.Role != Replica || l.ID != c.Link {
 		return nil
 	}
-	if l.Damaged = c.Damaged && l.Current != none; needsRepair(l) && State(l.State) == Running {
+	l.Damaged = c.Damaged && l.Current != none
+	if needsRepair(l) && State(l.State) == Running {
 		c.setState(ReplicaDamaged)
 	} else if !l.Damaged && State(l.State) == ReplicaDamaged {
 		c.setState(Running)

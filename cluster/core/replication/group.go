@@ -94,7 +94,8 @@ func current(v *View) ID { return v.Current }
 // send has a member execute a request, on condition that it has not changed since views[i], which
 // send updates.
 func (g *Group) send(views []View, i int, q Request) (Reply, error) {
-	if q.Group, q.Gen = views[i].Group, views[i].Gen; g.DryRun {
+	q.Group, q.Gen = views[i].Group, views[i].Gen
+	if g.DryRun {
 		return Reply{}, Rehearse(g.Members[i].Owner, q)
 	}
 	reply, err := g.Members[i].Owner(q)

@@ -125,7 +125,8 @@ func (g *Group) Resync(force bool) (kept string, _ error) {
 		}
 		q, nonce, equal := Request{Op: OpResync}, g.Nonce(), currentSet(views)
 		for i, m := range g.Members {
-			if q.Damaged, q.Nonce = m.Damaged, nonce; equal == none || views[i].Current.Set() != equal {
+			q.Damaged, q.Nonce = m.Damaged, nonce
+			if equal == none || views[i].Current.Set() != equal {
 				q.Nonce = g.Nonce() // the kept snapshot must not pass for part of a set
 			}
 			reply, err := g.send(views, i, q)
@@ -159,7 +160,8 @@ func (g *Group) ForcePromote(at string) (chosen *Promotion, _ error) {
 			if chosen != nil && chosen.ID.Set() == views[0].Chosen.Set() {
 				return nil // only the reply was lost
 			}
-			if chosen = nil; at != "" {
+			chosen = nil
+			if at != "" {
 				return errPromoted
 			}
 			return nil
@@ -202,7 +204,8 @@ func (g *Group) commonSets(views []View) (sets [][]Listed, _ error) {
 		}
 		bySet := map[ID]Listed{}
 		for _, s := range listed {
-			if bySet[s.ID.Set()] = s; i == 0 {
+			bySet[s.ID.Set()] = s
+			if i == 0 {
 				sets = append(sets, []Listed{s})
 			}
 		}

@@ -151,7 +151,8 @@ func (r *Report) Explain(volume, group, peer string) (cause, next string) {
 		next = fmt.Sprintf("run clade replication resync on the side whose writes you give up (here: %s); "+
 			"its contents are kept as a snapshot", resync)
 	case NeedsResync:
-		if next = resync + " (its contents are kept as a snapshot)"; r.Role == Primary {
+		next = resync + " (its contents are kept as a snapshot)"
+		if r.Role == Primary {
 			next = "run clade replication resync for the replica on " + peer
 		}
 	case PeerGone:
@@ -163,7 +164,8 @@ func (r *Report) Explain(volume, group, peer string) (cause, next string) {
 		next = "rewrite or restore that data, and replication continues automatically; to find it: " +
 			refusal.Command("volume", "scrub", volume)
 	case ReplicaDamaged:
-		if next = resync; r.Role == Primary {
+		next = resync
+		if r.Role == Primary {
 			next = "run clade replication resync for the replica on " + peer
 		}
 	case ResyncWithoutPrimary:

@@ -96,7 +96,8 @@ func (c *Call) becomeReplica(at *blockmap.Snapshot) error {
 	case l.Role == Primary && !c.Fenced:
 		return ErrUnfenced
 	}
-	if l.Group.Chosen = none; l.Role == Primary && grouped(l) {
+	l.Group.Chosen = none
+	if l.Role == Primary && grouped(l) {
 		l.Group.Complete = at.ID
 	}
 	if grouped(l) {

@@ -173,7 +173,8 @@ func (c *Call) end() error {
 // that counts only when the set is complete.
 func (c *Call) arrive(takenMs int64) {
 	l := &c.edit.Link
-	if l.Resync = false; !grouped(l) || rule.Off("G16_LAG") {
+	l.Resync = false
+	if !grouped(l) || rule.Off("G16_LAG") {
 		l.SyncedMs = takenMs
 	}
 }

@@ -131,7 +131,8 @@ func (c *Call) namePoint() {
 // name makes a point the newest one of the link.
 func (c *Call) name(point ID) {
 	l := &c.edit.Link
-	if l.Unpinned = false; l.Offered == none || rule.Off("REPL_OFFER_STAYS") {
+	l.Unpinned = false
+	if l.Offered == none || rule.Off("REPL_OFFER_STAYS") {
 		l.Offered = point
 	} else {
 		l.Next = point

@@ -132,7 +132,8 @@ func shareOn(v *membership.Volume, disks raid.DiskSet) float64 {
 	var there, all uint64
 	for _, m := range v.Data.Members {
 		mib := v.UsedMiB(m.Disk)
-		if all += mib; disks.Has(m.Disk) {
+		all += mib
+		if disks.Has(m.Disk) {
 			there += mib
 		}
 	}

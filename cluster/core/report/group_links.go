@@ -74,7 +74,8 @@ func GroupReplication(members []*api.Replication) *api.Replication {
 		out.Role, out.Empty, out.Own, out.Membership, out.Added = r.Role, r.Empty, r.Own, "", false
 	}
 	for _, r := range members {
-		if out.Transfer = addTransfer(out.Transfer, r.Transfer); outside(r) {
+		out.Transfer = addTransfer(out.Transfer, r.Transfer)
+		if outside(r) {
 			continue
 		}
 		out.LagSeconds = max(out.LagSeconds, r.LagSeconds)

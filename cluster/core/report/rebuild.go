@@ -126,7 +126,8 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 			trial.Reason = fmt.Sprintf("if disk %d failed, %s would be rebuilt on disks of another class",
 				s.Disks[i].ID, trial.borrowers[0])
 		}
-		if pending = pending || !ok; !ok || trial.Possible {
+		pending = pending || !ok
+		if !ok || trial.Possible {
 			continue
 		}
 		if out.Possible {

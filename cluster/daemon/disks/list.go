@@ -78,7 +78,8 @@ func (l *list) hold(path string, x store.Identity) (save func() error) {
 	if l.held[path] == x {
 		return nil
 	}
-	if l.held[path] = x; x == (store.Identity{}) {
+	l.held[path] = x
+	if x == (store.Identity{}) {
 		delete(l.held, path)
 	}
 	l.change++

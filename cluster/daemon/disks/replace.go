@@ -112,7 +112,8 @@ func (m *Manager) countOn(s *membership.State, d raid.DiskID, q *AddRequest) (gi
 			} else {
 				needy = append(needy, v.Name)
 			}
-			if wait = max(wait, stateSettles); v.Data.EveryExtentKeeps(others) { // those disks may be reachable again in a moment
+			wait = max(wait, stateSettles)
+			if v.Data.EveryExtentKeeps(others) { // those disks may be reachable again in a moment
 				wait = deathSettles
 			}
 		}

@@ -75,7 +75,8 @@ func (n *notifier) step(nowNs int64, problems []report.Problem) (out []notificat
 	for key, root := range report.Roots(all) {
 		k := n.known[key]
 		if explained := root != key; explained != k.explained {
-			if k.explained = explained; !explained {
+			k.explained = explained
+			if !explained {
 				k.dueNs, k.in = nowNs, ""
 			}
 		}

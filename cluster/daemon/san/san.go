@@ -289,7 +289,8 @@ func (s *SAN) List() (out []report.LocalPath) {
 		}
 		if p.port != nil && p.host != nil {
 			err := p.host.Err()
-			if x.OwnHost = err == nil; err != nil {
+			x.OwnHost = err == nil
+			if err != nil {
 				x.OwnHostErr = err.Error()
 			}
 		}

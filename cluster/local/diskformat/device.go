@@ -53,7 +53,8 @@ type Device struct {
 // close closes the device, unless format has done so.
 func (p *Device) close() error {
 	dev := p.Dev
-	if p.Dev = nil; dev == nil {
+	p.Dev = nil
+	if dev == nil {
 		return nil
 	}
 	return dev.Close()

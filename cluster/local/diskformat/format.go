@@ -76,7 +76,8 @@ func ProbeAll(paths []string, sizeBytes uint64, cluster, key membership.UUID, ma
 			return out, err
 		}
 		out = append(out, p)
-		if p.uuid = newDiskUUID(key, path); p.begunBefore() {
+		p.uuid = newDiskUUID(key, path)
+		if p.begunBefore() {
 			p.Holds = ""
 			continue
 		}

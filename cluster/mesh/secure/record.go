@@ -80,7 +80,8 @@ func (d *direction) derive(what string, n int) []byte {
 
 // next returns the nonce of the next record.
 func (d *direction) next() []byte {
-	if d.nonce = d.iv; rule.Off("SAME_NONCE") {
+	d.nonce = d.iv
+	if rule.Off("SAME_NONCE") {
 		return d.nonce[:]
 	}
 	at := d.nonce[nonceBytes-8:]

@@ -127,7 +127,8 @@ func (s *server) count(id membership.UUID, change int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := s.open[id] + change
-	if s.open[id] = n; n == 0 {
+	s.open[id] = n
+	if n == 0 {
 		delete(s.open, id)
 	}
 	return n

@@ -196,7 +196,8 @@ func (r *Recovery) Found() error {
 			}
 		}
 	}
-	if r.pending = (pendingRecovery{f.Cluster, all[1:]}); len(all) > 1 {
+	r.pending = (pendingRecovery{f.Cluster, all[1:]})
+	if len(all) > 1 {
 		if err := os.MkdirAll(r.opt.Dir, 0o700); err != nil {
 			return fmt.Errorf("runtime: data directory: %w", err)
 		}

@@ -115,7 +115,8 @@ func (w *Disk) StepNow(reqs []raid.DiskRequest) (rest []raid.DiskRequest, begun 
 	w.stepped = true
 	begun = w.startJobs(w.PostNow)
 	rests := w.look.rest > backgroundIdle
-	if w.look.rest = 0; rests || w.over() {
+	w.look.rest = 0
+	if rests || w.over() {
 		w.ring()
 	}
 	return nil, begun || w.disk.Left()
@@ -180,7 +181,8 @@ func (w *Disk) outcome(post func(*Event)) bool {
 		return false
 	}
 	job := w.started
-	if w.started = nil; again {
+	w.started = nil
+	if again {
 		w.jobs <- job
 		return true
 	}
@@ -480,7 +482,8 @@ func (w *Disk) turn() (wait time.Duration, over bool, err error) {
 	w.stepped = false
 	if now := clock.NearBootNs(); ok && look.more && (len(reqs) == 0 || now-look.lastNs > int64(backgroundEvery)) {
 		more, job := w.background(now)
-		if look.more = more; job != nil {
+		look.more = more
+		if job != nil {
 			w.jobs <- job
 		}
 	}
@@ -522,7 +525,8 @@ func (w *Disk) reply(replies []raid.DiskReply, post func(*Event)) {
 		return
 	}
 	e := w.event
-	if w.event = nil; e == nil {
+	w.event = nil
+	if e == nil {
 		e = &Event{}
 	}
 	*e = Event{Runner: w, Replies: replies}

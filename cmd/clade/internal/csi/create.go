@@ -76,7 +76,8 @@ func orderOf(req *spec.CreateVolumeRequest) (*order, error) {
 		o.claim[ctl.LabelUse] = useLabel(req.GetVolumeCapabilities())
 	}
 	if source := req.GetVolumeContentSource(); source != nil {
-		if o.fromSnapshot, o.fromVolume = source.GetSnapshot().GetSnapshotId(), source.GetVolume().GetVolumeId(); !o.copies() {
+		o.fromSnapshot, o.fromVolume = source.GetSnapshot().GetSnapshotId(), source.GetVolume().GetVolumeId()
+		if !o.copies() {
 			return nil, invalid("volume_content_source names neither a snapshot nor a volume")
 		}
 		o.thin = new(true) // the cluster copies only into thin volumes

@@ -93,7 +93,8 @@ func (n *node) monitor(ctx context.Context) {
 		problems := make([]error, len(all))
 		var probes sync.WaitGroup
 		for i, s := range all {
-			if all[i] = nil; s.Staged && !s.Retired && s.Boot == n.boot {
+			all[i] = nil
+			if s.Staged && !s.Retired && s.Boot == n.boot {
 				all[i] = s
 				probes.Go(func() { _, problems[i] = s.Ask(ctx, silenceMax, nil) })
 			}

@@ -62,7 +62,8 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			}
 			p.thin = &thin
 		case "clone":
-			if p.clone = value; value != cloneCopy && value != cloneLinked && value != cloneFlatten {
+			p.clone = value
+			if value != cloneCopy && value != cloneLinked && value != cloneFlatten {
 				return nil, fmt.Errorf("parameter clone %q: choose copy, linked or flatten", value)
 			}
 		case "className": // Kubernetes does not pass it on

@@ -128,7 +128,8 @@ func (n *node) sweepOne(ctx context.Context, dir string) error {
 	if err != nil || !n.hasEnded(s) { // a call was quicker
 		return nil
 	}
-	if s.Interfaces = n.interfaces; s.Boot != n.boot {
+	s.Interfaces = n.interfaces
+	if s.Boot != n.boot {
 		s.Staged = false
 	}
 	if s.Retired || s.Boot != n.boot {

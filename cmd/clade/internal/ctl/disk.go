@@ -125,7 +125,8 @@ func (f *deviceFlags) parse(cmd *cobra.Command, t *Target, path string) (err err
 	if f.Node == "" && strings.Contains(t.addr, ",") {
 		return cli.UsageError("--api lists several nodes: name the one that has the device with --node")
 	}
-	if f.Path, f.Exclusive = path, true; f.Node == "" { // another node has another working directory
+	f.Path, f.Exclusive = path, true
+	if f.Node == "" { // another node has another working directory
 		if f.Path, err = filepath.Abs(path); err != nil {
 			return cli.Fail(cli.Usage, "", "%w", err)
 		}

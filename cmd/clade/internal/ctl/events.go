@@ -132,7 +132,8 @@ func followEvents(cmd *cobra.Command, t *Target, q api.EventQuery) error {
 		return err
 	}
 	interrupted := func(err error) { fmt.Fprintf(cmd.ErrOrStderr(), "waiting for the node to answer again: %v\n", err) }
-	if err = c.Events().Follow(ctx, q, emit, interrupted); ctx.Err() != nil {
+	err = c.Events().Follow(ctx, q, emit, interrupted)
+	if ctx.Err() != nil {
 		return nil //nolint:nilerr // an interrupt is how following ends
 	}
 	return t.explain(err)

@@ -336,7 +336,8 @@ func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
 	err = json.NewDecoder(resp.Body).Decode(&got)
-	if _, _ = io.Copy(io.Discard, stream); err == nil && one.Broken() != nil {
+	_, _ = io.Copy(io.Discard, stream)
+	if err == nil && one.Broken() != nil {
 		err = cli.Fail(cli.Failed, "Whatever was to follow it has not been received.",
 			"snapshot %s@%s was there already, but %w", v.Address, got.Name, one.Broken())
 	}

@@ -49,7 +49,8 @@ same --from, and pass the offset that clade snapshot receive --where prints as -
 				return err
 			}
 			if volume, name, ok := strings.Cut(from, "@"); ok {
-				if from = name; volume != "" {
+				from = name
+				if volume != "" {
 					if of, err := t.volume(cmd.Context(), volume); err != nil || of.ID != v.ID {
 						return cli.WrongUsage(cmd, "--from %s@%s: name a snapshot of %s", volume, name, v.Address)
 					}

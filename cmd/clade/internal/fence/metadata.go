@@ -49,7 +49,8 @@ func parameterOf(f *pflag.Flag) parameter {
 	p := parameter{Name: strings.ReplaceAll(f.Name, "-", "_")}
 	p.Short.Lang, p.Short.Text = "en", f.Usage
 	p.Content.Type = map[string]string{"string": "string", "uint": "second", "bool": "boolean"}[f.Value.Type()]
-	if p.Getopt.Mixed = "--" + f.Name; f.Shorthand != "" {
+	p.Getopt.Mixed = "--" + f.Name
+	if f.Shorthand != "" {
 		p.Getopt.Mixed = "-" + f.Shorthand + ", " + p.Getopt.Mixed
 	}
 	if p.Content.Type != "boolean" {
