@@ -114,7 +114,7 @@ func FitsLevel(b Body, level int) error {
 	if needs > autoLevel {
 		next = "; when all nodes run the new release: clade upgrade finish"
 	}
-	return fmt.Errorf("%s needs %w %d, the cluster is at %d%s", b.CommandType(), ErrFeature, needs, level, next)
+	return fmt.Errorf("this change needs %w %d, the cluster is at %d%s", ErrFeature, needs, level, next)
 }
 
 // LevelFor returns the lowest feature level, starting from that of s, at which a command takes
