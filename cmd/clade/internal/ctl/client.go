@@ -266,6 +266,14 @@ func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error)
 	return nil, noVolume(s, arg)
 }
 
+// findAgain finds a volume in a later status, where its address may belong to another volume.
+func findAgain(s *report.LocalStatus, v *report.VolumeStatus) (*report.VolumeStatus, error) {
+	if now := s.Volume(v.ID); now != nil {
+		return now, nil
+	}
+	return nil, cli.Refuse(refusal.NotFound, "See: clade events", "volume %s has been deleted", named(v))
+}
+
 // FindVolume finds a volume as all commands do.
 func FindVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
 	return findVolume(s, arg)

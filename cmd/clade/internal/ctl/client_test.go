@@ -156,3 +156,15 @@ func TestANodeThatHasJustJoinedIsGivenTimeToHearOfADisk(t *testing.T) {
 		t.Errorf("a disk that does not exist: %v after %d requests", err, asked.Load()-before)
 	}
 }
+
+func TestAWaitDoesNotFollowAnAddressToAnotherVolume(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"volumes": [{"id": 2, "address": "e7.1", "scrub": {"asked": 1}}]}`))
+	}))
+	defer node.Close()
+	c := Target{addr: strings.TrimPrefix(node.URL, "http://")}
+	v, err := c.awaitScrub(t.Context(), io.Discard, &report.VolumeStatus{ID: 1, Address: "e7.1", Name: "db"})
+	if err == nil || !strings.Contains(err.Error(), "e7.1 (db) has been deleted") {
+		t.Errorf("the scrub of a deleted volume ends with %+v, %v", v, err)
+	}
+}

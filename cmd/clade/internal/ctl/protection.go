@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,9 +23,8 @@ func (t *Target) checkProtection(cmd *cobra.Command, id raid.VolumeID, wasServed
 	var v *report.VolumeStatus
 	// After a timeout, the last status is still the best that is known.
 	_, _ = t.WaitFor(cmd.Context(), protectionSettles, func(s *report.LocalStatus) bool {
-		i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.ID == id })
-		if i >= 0 {
-			v, p = &s.Volumes[i], report.ProtectionOf(s, &s.Volumes[i])
+		if now := s.Volume(id); now != nil {
+			v, p = now, report.ProtectionOf(s, now)
 		}
 		failingOver := wasServed && v != nil && !v.Served()
 		return !p.Settling && !failingOver

@@ -230,23 +230,15 @@ func (t *Target) known(ctx context.Context, disks raid.DiskSet) error {
 
 // await waits until a volume is there and, unless told not to, served; then it prints it.
 func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.VolumeID) error {
-	byID := func(s *report.LocalStatus) *report.VolumeStatus {
-		for i := range s.Volumes {
-			if s.Volumes[i].ID == id {
-				return &s.Volumes[i]
-			}
-		}
-		return nil
-	}
 	s, err := t.WaitFor(cmd.Context(), 15*time.Second, func(s *report.LocalStatus) bool {
-		v := byID(s)
+		v := s.Volume(id)
 		return v != nil && (f.noWait || v.Served())
 	})
 	if err != nil {
 		return cli.Fail(cli.Failed, "This may take a while. See what is wrong: clade status",
 			"volume %q exists but is not served yet: %w", name, err)
 	}
-	v := byID(s)
+	v := s.Volume(id)
 	layout, _ := raid.ParseLayout(v.Layout) // a node has written it
 	warnCrowded(cmd, layout, v)
 	warnInOneRack(cmd, s, v)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -97,11 +96,7 @@ func (t *Target) changed(ctx context.Context, v *report.VolumeStatus) (*report.V
 	if err != nil {
 		return nil, fmt.Errorf("the change is made, but the result cannot be shown: %w", err)
 	}
-	i := slices.IndexFunc(s.Volumes, func(x report.VolumeStatus) bool { return x.ID == v.ID })
-	if i < 0 {
-		return nil, noVolume(s, v.Address)
-	}
-	return &s.Volumes[i], nil
+	return findAgain(s, v)
 }
 
 // accessText says who may use a volume.

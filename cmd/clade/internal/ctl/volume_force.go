@@ -238,7 +238,7 @@ func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (*repo
 		if !poll.Sleep(ctx, 200*time.Millisecond) {
 			return nil, ctx.Err()
 		}
-		now, err := t.volume(ctx, v.Address)
+		now, err := t.changed(ctx, v)
 		switch {
 		case err != nil && time.Since(began) > forcedWait:
 			return nil, err

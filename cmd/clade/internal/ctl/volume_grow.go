@@ -126,7 +126,7 @@ func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes u
 		return err
 	case op.State == api.StateDone: // the owner now takes the volume over again, which takes a moment
 		_, _ = t.WaitFor(cmd.Context(), appliedMax, func(s *report.LocalStatus) bool {
-			now, err := findVolume(s, v.Address)
+			now, err := findAgain(s, v)
 			return err != nil || now.Active && now.Growing == "" || now.SizeBytes > bytes || now.GrowsToBytes > bytes
 		})
 		return nil

@@ -92,7 +92,7 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 			}
 			return nil, err
 		}
-		v, err := findVolume(s, before.Address)
+		v, err := findAgain(s, before)
 		if err != nil {
 			return nil, err
 		}
