@@ -22,7 +22,8 @@ type oneNode struct {
 
 func newOneNode(t *testing.T) *oneNode {
 	n := &oneNode{script: newScript(t)}
-	n.ok(nil, "init --shelf 7 --node n1 --advertise n1.example:7770 --disk "+n.work+"/a --disk-size 4GiB --force")
+	n.ok(nil, "init --shelf 7 --node n1 --advertise n1.example:7770 --sectors 16 "+
+		"--disk "+n.work+"/a --disk-size 4GiB --force")
 	n.start("n1")
 	n.wait("n1", "HEALTHY")
 	var err error
