@@ -41,13 +41,20 @@ func MayBelongTo(device, prefix string) bool {
 		strings.Contains(attribute(device, "loop/backing_file"), "/"+fusePrefix+prefix)
 }
 
+// fuseCommand lets the kernel cache the file's attributes. mkfs.ext4, e2fsck and resize2fs inspect
+// every mounted loop device, and would otherwise wait for any other volume whose I/O is stalled.
+func fuseCommand(file, socket string) *exec.Cmd {
+	const tenYears = "315360000"
+	return exec.Command("nbdfuse", "-o", "attr_timeout="+tenYears, file, "--unix", socket)
+}
+
 // connectFUSE starts nbdfuse and puts a loop device on its file. Neither may cache, since another host may write to the volume.
 func (d *Device) connectFUSE(ctx context.Context, size int64) (connected, error) {
 	if err := os.Mkdir(fuseDir, 0o700); err != nil {
 		return connected{}, err
 	}
 	file := filepath.Join(d.file(fuseDir), d.fuseName())
-	cmd := exec.Command("nbdfuse", file, "--unix", socketFile)
+	cmd := fuseCommand(file, socketFile)
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return connected{}, err
