@@ -191,6 +191,7 @@ func shareMounts(t testing.TB, dir string) {
 // healthy waits until all nodes are up and all volumes healthy.
 func (s *site) healthy() {
 	s.t.Helper()
+	must(s.t, lab.AwaitLeases(within(s.t), s.lab))
 	must(s.t, lab.Await(within(s.t), s.lab, "all is well", func(st *lab.NodeStatus) bool {
 		ok := st.Leader != 0
 		for _, n := range st.Nodes {

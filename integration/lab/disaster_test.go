@@ -116,7 +116,7 @@ func (r *disasterRun) killEachNode(s *site) {
 
 func (s *site) awaitHealthy() {
 	s.t.Helper()
-	must(s.t, awaitLeases(within(s.t, ample), s.l))
+	must(s.t, AwaitLeases(within(s.t, ample), s.l))
 	s.await("health", func(st *NodeStatus) bool { return st.Health == "healthy" && allVote(st) })
 }
 

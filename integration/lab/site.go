@@ -165,16 +165,16 @@ func await(ctx context.Context, interval time.Duration, what string, ok func(*No
 
 // AwaitHealthy waits until all nodes are up and all volumes are served and complete, so that the cluster bears the next loss.
 func AwaitHealthy(ctx context.Context, s Site) error {
-	if err := awaitLeases(ctx, s); err != nil {
+	if err := AwaitLeases(ctx, s); err != nil {
 		return err
 	}
 	spec := s.Shape()
 	return Await(ctx, s, "health", func(st *NodeStatus) bool { return IsHealthy(spec, st) })
 }
 
-// awaitLeases waits until every node reports a lease of its own. The others' view is not enough:
+// AwaitLeases waits until every node reports a lease of its own. The others' view is not enough:
 // for half a second they consider a dead node alive.
-func awaitLeases(ctx context.Context, s Site) error {
+func AwaitLeases(ctx context.Context, s Site) error {
 	for _, name := range s.NodeNames() {
 		if err := awaitAt(ctx, s, name, "a lease", func(st *NodeStatus) bool { return st.LeaseValid }); err != nil {
 			return err
