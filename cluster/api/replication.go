@@ -155,7 +155,7 @@ type ReplicationUpdate struct {
 // DemoteOptions are the query parameters for a demotion or a resync.
 type DemoteOptions struct {
 	DryRun bool `query:"dry_run" doc:"Only check the request and describe its effects"`
-	Force  bool `query:"force" doc:"Proceed even if a host has the volume open"`
+	Force  bool `query:"force" doc:"Proceed despite hosts that have the volume open, or a split brain"`
 }
 
 // PromoteOptions are the query parameters for a promotion.

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -106,35 +105,18 @@ func printSentences(w io.Writer, texts ...string) {
 	}
 }
 
-// unlessSplitBrain keeps the switchover of a site from closing the side that has the newest data.
-func unlessSplitBrain(demote linkCall) linkCall {
-	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		if it.link.State == api.ReplicationSplitBrain {
-			return nil, errors.New("both sides are primary; first run clade replication resync on the side whose " +
-				"writes you give up")
-		}
-		return demote(ctx, r, it, dryRun)
-	}
-}
-
-// unlessDiverged keeps the switchover of a site from reporting success for a primary that has never
-// received the other side's writes. A forced promotion makes no such promise.
-func unlessDiverged(promote linkCall, force *bool) linkCall {
-	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		if x := it.link; !*force && x.Role == api.RolePrimary &&
-			(x.State == api.ReplicationSplitBrain || x.State == api.ReplicationNeedsResync && !x.Damaged) {
-			return nil, fmt.Errorf("it is already primary, but may lack writes that were made on %s, because the "+
-				"two sides have diverged; see clade replication status", x.Peer)
-		}
-		return promote(ctx, r, it, dryRun)
-	}
-}
-
 func replicationDemoteCommand(t *Target) *cobra.Command {
 	var a action
 	var force bool
-	demote := func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		return r.Demote(ctx, it.ref, api.DemoteOptions{DryRun: dryRun, Force: force})
+	var site siteWide
+	site.call = func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		// A failback may need --force for a dead host, but must not override a split brain unnoticed.
+		forced := force && (site.peer == "" || it.link.State != api.ReplicationSplitBrain)
+		return r.Demote(ctx, it.ref, api.DemoteOptions{DryRun: dryRun, Force: forced})
+	}
+	site.next = func(w *siteWide, _ []*report.VolumeStatus) []string {
+		return []string{"To complete the switchover, run on " + w.peer + ": " +
+			refusal.Command("replication", "promote", "--peer", w.cluster)}
 	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "demote VOLUME", Short: "Make a primary a replica, for a planned switchover",
@@ -143,13 +125,10 @@ func replicationDemoteCommand(t *Target) *cobra.Command {
 The command fences all hosts, and takes a final recovery point with every acknowledged
 write. Then promote the other side. To undo the demotion, promote this side again.`,
 		Example: "  prod# clade replication demote e7.1\n  dr#   clade replication promote e9.20",
-	}, demote)
-	a.onSite(t, cmd, &siteWide{call: unlessSplitBrain(demote),
-		next: func(w *siteWide, _ []*report.VolumeStatus) []string {
-			return []string{"To complete the switchover, run on " + w.peer + ": " +
-				refusal.Command("replication", "promote", "--peer", w.cluster)}
-		}})
-	cmd.Flags().BoolVar(&force, "force", false, "demote it even if a host has it open")
+	}, site.call)
+	a.onSite(t, cmd, &site)
+	cmd.Flags().BoolVar(&force, "force", false,
+		"demote it even if a host has it open or, without --peer, if both sides are primary")
 	return cmd
 }
 
@@ -178,7 +157,7 @@ A group is promoted at a recovery point that all of its members have received.`,
   clade replication promote --group vm1 --force
   clade replication promote --peer prod --force --dry-run`,
 	}, promote)
-	a.onSite(t, cmd, &siteWide{call: unlessDiverged(promote, &opt.Force),
+	a.onSite(t, cmd, &siteWide{call: promote,
 		brief: func(result *api.Result) string { return result.Effects[0] },
 		next: func(w *siteWide, volumes []*report.VolumeStatus) []string {
 			return afterPromotion(w, volumes, opt.Force)
