@@ -120,10 +120,15 @@ func (s Monitoring) StartScrub(ctx context.Context, name string) (*api.Scrub, er
 	if err != nil {
 		return nil, err
 	}
-	begun := func(v *report.VolumeStatus) bool { return v.Scrub.Left > 0 || v.Scrub.Asked != before.Scrub.Asked }
-	_, v, err := s.cluster.awaitVolume(ctx, before.ID, visibleWait, begun)
+	begun := func(v *report.VolumeStatus) bool { return v.Scrub.Left > 0 || v.Scrub.Asked > before.Scrub.Asked }
+	_, v, err := s.cluster.awaitVolume(ctx, before.ID, visibleWait, func(v *report.VolumeStatus) bool {
+		return begun(v) || v.Epoch != before.Epoch
+	})
 	if err != nil {
 		return nil, err
+	}
+	if !begun(v) && v.Epoch != before.Epoch { // the new owner knows nothing of the request
+		return s.StartScrub(ctx, api.VolumeByID(uint64(v.ID)))
 	}
 	if !begun(v) {
 		return nil, fail(api.CodeNoAnswer, "repeat the request", "the scrub of volume %s has not begun", v.Name)

@@ -89,7 +89,7 @@ func TestAScrubGoesOnWhereAVolumeHasMovedTo(t *testing.T) {
 	}))
 	defer node.Close()
 	c := Target{addr: strings.TrimPrefix(node.URL, "http://")}
-	before := &report.VolumeStatus{Address: "e7.1"}
+	before := &report.VolumeStatus{Address: "e7.1", Scrub: raid.ScrubStatus{Asked: 1}} // by the previous owner
 	if _, err := c.awaitScrub(t.Context(), io.Discard, before); err == nil || asked.Load() != scrubTries-1 {
 		t.Errorf("asked again %d times: %v", asked.Load(), err)
 	}

@@ -79,7 +79,7 @@ func (t *Target) askScrub(ctx context.Context, v *report.VolumeStatus) error {
 func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.VolumeStatus) (*report.VolumeStatus, error) {
 	p := cli.NewRegionProgress(w, "scrub")
 	defer p.Finish()
-	asked, seen := time.Now(), false
+	asked := time.Now()
 	well, said := time.Now(), false
 	for tries := 1; ; {
 		if !poll.Sleep(ctx, 200*time.Millisecond) {
@@ -104,10 +104,10 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 				named(v), v.Health)
 		}
 		switch {
-		case v.Scrub.Asked != before.Scrub.Asked, seen && v.Scrub.Left == 0 && v.Scrub.Total > 0:
+		case v.Scrub.Asked > before.Scrub.Asked: // a new owner counts from 0
 			return v, nil
 		case v.Scrub.Left > 0:
-			asked, seen = time.Now(), true
+			asked = time.Now()
 			p.SetRegions(v.Scrub.Total-v.Scrub.Left, v.Scrub.Total)
 		case time.Since(asked) <= scrubSilence:
 		case tries == scrubTries:
@@ -119,7 +119,7 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 			if err := t.askScrub(ctx, v); err != nil {
 				return nil, err
 			}
-			before, asked, seen = v, time.Now(), false
+			before, asked = v, time.Now()
 			tries++
 		}
 	}
