@@ -184,12 +184,26 @@ func apiError(e *api.Error) error {
 	return refusal.WithCode(refusal.Code(e.Code), cli.Fail(code, next, "%s", what))
 }
 
-// Status asks the node for the cluster's status.
-func (t *Target) Status(ctx context.Context) (*report.LocalStatus, error) {
+// Status asks the node for the cluster's status. Commands look names up in it, and print from it:
+// it needs no quorum, every release has it, and scripts know its JSON keys. If volumes are given,
+// the status may list only these.
+func (t *Target) Status(ctx context.Context, volumes ...string) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	s := &report.LocalStatus{}
-	return s, t.call(ctx, http.MethodGet, lowlevel.PathStatus, nil, s)
+	return s, t.call(ctx, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
+}
+
+// reread returns the present status of a volume, whose address may belong to another volume by now.
+func (t *Target) reread(ctx context.Context, v *report.VolumeStatus) (*report.VolumeStatus, error) {
+	s, err := t.Status(ctx, byID(v))
+	if err != nil {
+		return nil, err
+	}
+	if now := s.Volume(v.ID); now != nil {
+		return now, nil
+	}
+	return nil, cli.Refuse(refusal.NotFound, "See: clade events", "volume %s has been deleted", named(v))
 }
 
 // volume asks the node for one volume, as findVolume names it.
@@ -264,14 +278,6 @@ func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error)
 		return found, nil
 	}
 	return nil, noVolume(s, arg)
-}
-
-// findAgain finds a volume in a later status, where its address may belong to another volume.
-func findAgain(s *report.LocalStatus, v *report.VolumeStatus) (*report.VolumeStatus, error) {
-	if now := s.Volume(v.ID); now != nil {
-		return now, nil
-	}
-	return nil, cli.Refuse(refusal.NotFound, "See: clade events", "volume %s has been deleted", named(v))
 }
 
 // FindVolume finds a volume as all commands do.

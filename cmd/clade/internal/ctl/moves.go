@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -181,36 +180,28 @@ func printMoveTable(w io.Writer, s *report.LocalStatus) {
 
 // A move may be held for a moment, as while a node restarts. So may a node be silent.
 const (
-	movesHeldMax   = 30 * time.Second
-	movesSayEvery  = 10 * time.Second
-	movesLookEvery = 250 * time.Millisecond
+	movesHeldMax  = 30 * time.Second
+	movesSayEvery = 10 * time.Second
 )
 
 // awaitMoves waits until nothing moves, and prints the progress from time to time.
-func (t *Target) awaitMoves(cmd *cobra.Command) (*report.LocalStatus, error) {
-	went, said := time.Now(), time.Now()
-	for {
-		s, err := t.Status(cmd.Context())
-		if err == nil {
-			if len(s.Moves) == 0 {
-				return s, nil
-			}
-			if i := slices.IndexFunc(s.Moves, func(m report.Move) bool { return !m.Held }); i >= 0 {
-				went = time.Now()
-			} else {
-				err = cli.Fail(cli.Refused, "See: clade status",
-					"the migration of %s is blocked: %s", s.Moves[0].What, s.Moves[0].Waits)
-			}
-			if time.Since(said) >= movesSayEvery {
-				said = time.Now()
-				fmt.Fprintln(cmd.ErrOrStderr(), s.Moves[0].Text())
-			}
+func (t *Target) awaitMoves(cmd *cobra.Command) (s *report.LocalStatus, err error) {
+	moved, printed := time.Now(), time.Now()
+	poll.Until(cmd.Context(), poll.Forever, func() bool {
+		if s, err = t.Status(cmd.Context()); err != nil || len(s.Moves) == 0 {
+			return err == nil || time.Since(moved) > movesHeldMax
 		}
-		if err != nil && (time.Since(went) > movesHeldMax || s.Status != nil && s.Moving.Stopped) {
-			return nil, err
+		if time.Since(printed) >= movesSayEvery {
+			printed = time.Now()
+			fmt.Fprintln(cmd.ErrOrStderr(), s.Moves[0].Text())
 		}
-		if !poll.Sleep(cmd.Context(), movesLookEvery) {
-			return nil, context.Cause(cmd.Context())
+		if slices.ContainsFunc(s.Moves, func(m report.Move) bool { return !m.Held }) {
+			moved = time.Now()
+		} else if s.Moving.Stopped || time.Since(moved) > movesHeldMax {
+			err = cli.Fail(cli.Refused, "See: clade status",
+				"the migration of %s is blocked: %s", s.Moves[0].What, s.Moves[0].Waits)
 		}
-	}
+		return err != nil
+	})
+	return s, cmp.Or(cmd.Context().Err(), err)
 }

@@ -255,55 +255,49 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 
 // awaitSite waits until all nodes of a site that is off are there, with their disks, and says what it waits for when that changes. A node
 // that does not answer may be booting.
-func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Duration) (*report.LocalStatus, error) {
+func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Duration) (
+	s *report.LocalStatus, err error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), wait)
 	defer cancel()
-	said, nodes := "", []string{}
-	for {
-		s, err := t.Status(ctx)
-		now := "this node to answer"
-		if err == nil {
+	said, next := "", "Is the node running? systemctl status clade"
+	if poll.Until(ctx, poll.Forever, func() bool {
+		lacking, nodes := "this node to answer", []string(nil)
+		if s, err = t.Status(ctx); err == nil {
 			if !siteIsOff(s) && s.Leader != 0 {
-				return s, nil
+				return true
 			}
-			for _, name := range without {
-				if _, err := findNode(s, name); err != nil {
-					return nil, err
-				}
-			}
-			if nodes, now = siteLacks(s, without); now == "" {
-				return s, nil
+			if nodes, lacking, err = siteLacks(s, without); lacking == "" {
+				return true
 			}
 		}
-		if now != said && ctx.Err() == nil {
-			said = now
-			fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("waiting for "+now, "  ", cli.Columns))
+		if err == nil && s.Leader == 0 {
+			next = "Power them on: a majority of the nodes must run."
+		} else if len(nodes) > 0 {
+			next = "Power them on. To continue without them: " +
+				refusal.Command("site", "on", "--without", strings.Join(nodes, ","))
 		}
-		if !poll.Sleep(ctx, 200*time.Millisecond) {
-			if errors.Is(cmd.Context().Err(), context.Canceled) {
-				return nil, cmd.Context().Err()
-			}
-			next := "Is the node running? systemctl status clade"
-			if len(nodes) > 0 {
-				next = "Power them on. To continue without them: " +
-					refusal.Command("site", "on", "--without", strings.Join(nodes, ","))
-			}
-			if s != nil && err == nil && s.Leader == 0 {
-				next = "Power them on: a majority of the nodes must run."
-			}
-			return nil, cli.Fail(cli.Unreachable, next, "the site stays off: after %s it still waits for %s", wait, said)
+		if lacking != said && ctx.Err() == nil {
+			said = lacking
+			fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("waiting for "+lacking, "  ", cli.Columns))
 		}
+		return false
+	}) {
+		return s, err
 	}
+	return nil, cmp.Or(cmd.Context().Err(),
+		cli.Fail(cli.Unreachable, next, "the site stays off: after %s it still waits for %s", wait, said))
 }
 
 // siteLacks says which nodes and disks of the site are not there yet.
-func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text string) {
+func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text string, _ error) {
 	var parts []string
 	excused := map[string]bool{}
 	for _, name := range without {
-		if n, err := findNode(s, name); err == nil {
-			excused[n.Name] = true
+		n, err := findNode(s, name)
+		if err != nil {
+			return nil, "", err
 		}
+		excused[n.Name] = true
 	}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.State != "up" && !excused[n.Name] && (n.ID != s.Self || s.Leader != 0) {
@@ -321,7 +315,7 @@ func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text st
 	if s.Leader == 0 && len(parts) == 0 {
 		parts = append(parts, "a majority of the voters")
 	}
-	return nodes, strings.Join(parts, ", ")
+	return nodes, strings.Join(parts, ", "), nil
 }
 
 // usedSlot is what the status says of the hosts of a volume, or of a shown snapshot.

@@ -92,11 +92,11 @@ func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []s
 
 // changed returns the status of a volume that a command has just changed.
 func (t *Target) changed(ctx context.Context, v *report.VolumeStatus) (*report.VolumeStatus, error) {
-	s, err := t.Status(ctx)
+	v, err := t.reread(ctx, v)
 	if err != nil {
 		return nil, fmt.Errorf("the change is made, but the result cannot be shown: %w", err)
 	}
-	return findAgain(s, v)
+	return v, nil
 }
 
 // accessText says who may use a volume.

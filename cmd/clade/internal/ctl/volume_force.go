@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -233,25 +234,19 @@ func AskName(cmd *cobra.Command, question, name string) (string, error) {
 const forcedWait = 40 * time.Second
 
 // awaitForced waits until a forced volume is served, or is being filled up.
-func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (*report.VolumeStatus, error) {
-	for began := time.Now(); ; {
-		if !poll.Sleep(ctx, 200*time.Millisecond) {
-			return nil, ctx.Err()
-		}
-		now, err := t.changed(ctx, v)
-		switch {
-		case err != nil && time.Since(began) > forcedWait:
-			return nil, err
-		case err != nil:
-		case now.Forcing == nil, now.Forcing.Refilling && now.Forcing.Empty > 0, time.Since(began) > forcedWait && now.Active:
-			return now, nil
-		case time.Since(began) > forcedWait && now.Forcing.Unsure:
-			return nil, cli.Fail(cli.Failed, fmt.Sprintf("Bring back one of %s: clade disk attach", v.Forcing.Gone.Text()),
-				"volume %s is not served: probably no working disk has all writes. The disks keep their data", named(v))
-		case time.Since(began) > forcedWait:
-			return nil, cli.Fail(cli.Failed, "See: clade status", "volume %s is not served yet", named(v))
-		}
+func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (now *report.VolumeStatus, err error) {
+	done := poll.Until(ctx, forcedWait, func() bool {
+		now, err = t.changed(ctx, v)
+		return err == nil && (now.Forcing == nil || now.Forcing.Refilling && now.Forcing.Empty > 0)
+	})
+	switch err = cmp.Or(ctx.Err(), err); {
+	case err != nil || done || now.Active:
+		return now, err
+	case now.Forcing.Unsure:
+		return nil, cli.Fail(cli.Failed, fmt.Sprintf("Bring back one of %s: clade disk attach", v.Forcing.Gone.Text()),
+			"volume %s is not served: probably no working disk has all writes. The disks keep their data", named(v))
 	}
+	return nil, cli.Fail(cli.Failed, "See: clade status", "volume %s is not served yet", named(v))
 }
 
 func forcedText(v *report.VolumeStatus) string {

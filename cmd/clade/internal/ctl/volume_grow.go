@@ -126,8 +126,8 @@ func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes u
 		return err
 	case op.State == api.StateDone: // the owner now takes the volume over again, which takes a moment
 		_, _ = t.WaitFor(cmd.Context(), appliedMax, func(s *report.LocalStatus) bool {
-			now, err := findAgain(s, v)
-			return err != nil || now.Active && now.Growing == "" || now.SizeBytes > bytes || now.GrowsToBytes > bytes
+			now := s.Volume(v.ID)
+			return now == nil || now.Active && now.Growing == "" || now.SizeBytes > bytes || now.GrowsToBytes > bytes
 		})
 		return nil
 	case op.State == api.StateCancelled:

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -8,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -71,58 +72,46 @@ Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 }
 
 func (t *Target) askScrub(ctx context.Context, v *report.VolumeStatus) error {
-	_, err := t.request(ctx, wire.AdminRequest{Kind: "scrub", Vol: v.ID})
-	return err
+	return t.do(func(c *client.Client) error { return errorOf(c.Maintenance().StartScrub(ctx, byID(v))) })
 }
 
-// awaitScrub shows the progress of a requested pass until it ends. before is the volume's status when the pass was requested.
-func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.VolumeStatus) (*report.VolumeStatus, error) {
+// awaitScrub shows the progress of a requested pass until it ends. before is the volume's status
+// when the pass was requested. It reads the status, because that is what the command prints.
+func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.VolumeStatus) (
+	v *report.VolumeStatus, err error) {
 	p := cli.NewRegionProgress(w, "scrub")
 	defer p.Finish()
-	asked := time.Now()
-	well, said := time.Now(), false
-	for tries := 1; ; {
-		if !poll.Sleep(ctx, 200*time.Millisecond) {
-			return nil, ctx.Err()
-		}
-		s, err := t.Status(ctx)
-		if err != nil {
-			if ctx.Err() == nil && time.Since(asked) < scrubSilence {
-				continue // perhaps a node is restarting
-			}
-			return nil, err
-		}
-		v, err := findAgain(s, before)
-		if err != nil {
-			return nil, err
+	progressed, healthy, warned, tries := time.Now(), time.Now(), false, 1
+	poll.Until(ctx, poll.Forever, func() bool {
+		if v, err = t.reread(ctx, before); err != nil { // perhaps a node is restarting
+			return refusal.CodeOf(err) == refusal.NotFound || time.Since(progressed) > scrubSilence
 		}
 		if v.Health == "healthy" {
-			well = time.Now()
-		} else if !said && time.Since(well) > scrubHeld {
-			said = true
+			healthy = time.Now()
+		} else if !warned && time.Since(healthy) > scrubHeld {
+			warned = true
 			fmt.Fprintf(w, "scrub: volume %s is %s, and waits until it is healthy again: see clade status\n",
 				named(v), v.Health)
 		}
 		switch {
 		case v.Scrub.Asked > before.Scrub.Asked: // a new owner counts from 0
-			return v, nil
+			return true
 		case v.Scrub.Left > 0:
-			asked = time.Now()
+			progressed = time.Now()
 			p.SetRegions(v.Scrub.Total-v.Scrub.Left, v.Scrub.Total)
-		case time.Since(asked) <= scrubSilence:
+		case time.Since(progressed) <= scrubSilence:
 		case tries == scrubTries:
-			return nil, cli.Fail(cli.Failed,
+			err = cli.Fail(cli.Failed,
 				"Try again when it stays on one node: "+refusal.Command("volume", "scrub", v.Address),
 				"the volume keeps failing over between nodes, and each node restarts the scrub")
 		default:
 			fmt.Fprintf(w, "scrub: volume %s has moved to another node, which restarts the scrub\n", named(v))
-			if err := t.askScrub(ctx, v); err != nil {
-				return nil, err
-			}
-			before, asked = v, time.Now()
-			tries++
+			err = t.askScrub(ctx, v)
+			before, progressed, tries = v, time.Now(), tries+1
 		}
-	}
+		return err != nil
+	})
+	return v, cmp.Or(ctx.Err(), err)
 }
 
 // scrubText describes the progress and the findings of scrubbing.
