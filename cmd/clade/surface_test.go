@@ -54,6 +54,8 @@ func surface(t *testing.T) (out []string) {
 	jsonKeys("json status", reflect.TypeFor[report.LocalStatus](), &out)
 	configKeys("config ", reflect.TypeFor[config.Config](), &out)
 	literals(t, &out)
+	// Commands only read these from the status, whose paths above keep them.
+	out = append(out, "json key heard_age_ns", "json key shown")
 	for _, pkg := range []string{"aoe", "aoe/link", "aoe/initiator", "cluster/api", "cluster/client"} {
 		exported(t, pkg, &out)
 	}

@@ -22,7 +22,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
@@ -33,6 +32,9 @@ import (
 
 // fullMiB is how little room on the file system of its directory may be why a node does not run.
 const fullMiB = 16
+
+// requestTimeout limits a low-level request that involves other nodes.
+const requestTimeout = 20 * time.Second
 
 // Target says which node a command talks to, and how it prints.
 type Target struct {
@@ -103,16 +105,18 @@ func apiToken(file string) (string, error) {
 	return strings.TrimSpace(string(raw)), nil
 }
 
-// call sends a request to the node. The error has exit code 4 if the node refuses it, and 3 if the node does not answer.
-func (t *Target) call(ctx context.Context, method, path string, in, out any) error {
+// get reads a low-level route. It does not report a slow node, because commands poll with it.
+func (t *Target) get(ctx context.Context, path string, out any) error {
 	c, err := t.client()
 	if err != nil {
 		return err
 	}
-	if method == http.MethodPost && t.cmd != nil {
-		defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "waiting for the cluster")()
-	}
-	return t.explain(c.Do(ctx, method, path, in, out))
+	return t.explain(c.Do(ctx, http.MethodGet, path, nil, out))
+}
+
+// post sends a request to a low-level route.
+func (t *Target) post(ctx context.Context, path string, in, out any) error {
+	return t.request(func(c *client.Client) error { return c.Do(ctx, http.MethodPost, path, in, out) })
 }
 
 // open sends a request whose body or response is a stream. The caller closes the response, and
@@ -191,7 +195,7 @@ func (t *Target) Status(ctx context.Context, volumes ...string) (*report.LocalSt
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	s := &report.LocalStatus{}
-	return s, t.call(ctx, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
+	return s, t.get(ctx, lowlevel.StatusOf(volumes...), s)
 }
 
 // reread returns the present status of a volume, whose address may belong to another volume by now.
@@ -212,21 +216,20 @@ func (t *Target) volume(ctx context.Context, arg string) (*report.VolumeStatus, 
 	return v, err
 }
 
-// request puts a request to the cluster.
-func (t *Target) request(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	reply := &wire.AdminReply{}
-	return reply, t.call(ctx, http.MethodPost, lowlevel.PathRequest, q, reply)
+// propose commits a command that has no route in the resource API. withoutRoute in
+// cmd/clade/routes_test.go has the reason for each.
+func (t *Target) propose(ctx context.Context, b membership.Body) error {
+	return t.request(func(c *client.Client) error { return sendProposal(ctx, c, b) })
 }
 
-// propose commits a command.
-func (t *Target) propose(ctx context.Context, b membership.Body) (*wire.AdminReply, error) {
+func sendProposal(ctx context.Context, c *client.Client, b membership.Body) error {
 	q, err := service.Proposal(b)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return t.request(ctx, q)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return c.Do(ctx, http.MethodPost, lowlevel.PathRequest, q, nil)
 }
 
 // Print writes v as JSON, or what text writes.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -306,7 +305,8 @@ or if config.toml names it.`,
 			if !slices.ContainsFunc(s.LocalDisks, func(x report.LocalDisk) bool { return x.UUID == d.UUID && x.State != "absent" }) {
 				return cli.Fail(cli.Refused, fmt.Sprintf("Say where it is: clade disk attach %d PATH", d.ID), "this node does not find disk %d", d.ID)
 			}
-			if _, err := t.propose(cmd.Context(), &membership.DiskAttach{Disk: d.ID, Node: s.Self, Gen: s.AttachGens[d.ID]}); err != nil {
+			c := &membership.DiskAttach{Disk: d.ID, Node: s.Self, Gen: s.AttachGens[d.ID]}
+			if err := t.propose(cmd.Context(), c); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"disk": d.ID, "attached": true},
@@ -325,7 +325,8 @@ func attachPath(cmd *cobra.Command, t *Target, d *report.DiskStatus, path string
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
 	var r diskformat.Added
-	if err := t.call(cmd.Context(), http.MethodPost, lowlevel.PathDisk, disks.AddRequest{Path: path, Attach: uint32(d.ID)}, &r); err != nil {
+	q := disks.AddRequest{Path: path, Attach: uint32(d.ID)} // the resource API only formats devices
+	if err := t.post(cmd.Context(), lowlevel.PathDisk, q, &r); err != nil {
 		return err
 	}
 	return t.Print(cmd, r, func(w io.Writer) { fmt.Fprintf(w, "disk %d now belongs to this node: %s\n", d.ID, path) })
@@ -346,7 +347,8 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 				stopText(d.NeededBy)); err != nil {
 				return err
 			}
-			if _, err := t.propose(cmd.Context(), &membership.DiskSetState{Disk: d.ID, Gen: s.AttachGens[d.ID], State: membership.DiskDetached}); err != nil {
+			c := &membership.DiskSetState{Disk: d.ID, Gen: s.AttachGens[d.ID], State: membership.DiskDetached}
+			if err := t.propose(cmd.Context(), c); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"disk": d.ID, "detached": true}, func(w io.Writer) {

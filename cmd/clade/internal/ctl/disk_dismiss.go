@@ -23,7 +23,8 @@ or dismiss the warning.`,
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if d.BadBlocks > 0 {
-				if _, err := t.propose(cmd.Context(), &membership.DiskDismiss{Disk: d.ID, Gen: s.AttachGens[d.ID]}); err != nil {
+				c := &membership.DiskDismiss{Disk: d.ID, Gen: s.AttachGens[d.ID]}
+				if err := t.propose(cmd.Context(), c); err != nil {
 					return err
 				}
 			}

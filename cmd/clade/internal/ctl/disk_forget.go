@@ -33,7 +33,8 @@ clade status reports it. This command deletes the orphaned data and nothing else
 				s.KeptText(d.Keeps)); err != nil {
 				return err
 			}
-			if _, err := t.propose(cmd.Context(), &membership.DiskForget{Disk: d.ID, Gen: s.AttachGens[d.ID]}); err != nil {
+			c := &membership.DiskForget{Disk: d.ID, Gen: s.AttachGens[d.ID]}
+			if err := t.propose(cmd.Context(), c); err != nil {
 				return err
 			}
 			if err := t.awaitForgotten(cmd.Context(), d); err != nil {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -42,7 +41,7 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			if _, err := t.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
 				opt.Ask = func(q diskformat.UseRequest) (*diskformat.Use, error) {
 					u := &diskformat.Use{}
-					return u, t.call(cmd.Context(), http.MethodPost, lowlevel.PathDiskUse, q, u)
+					return u, t.post(cmd.Context(), lowlevel.PathDiskUse, q, u) // the device may be no disk
 				}
 			}
 			held, err := diskformat.Wipe(opt)

@@ -98,7 +98,7 @@ func completeEventQuery(cmd *cobra.Command, q *api.EventQuery, follow bool) erro
 
 func listEvents(cmd *cobra.Command, t *Target, q api.EventQuery) error {
 	var list *api.EventList
-	if err := t.doWith(cli.Unreachable, func(c *client.Client) (err error) {
+	if err := t.request(func(c *client.Client) (err error) {
 		list, err = c.Events().List(cmd.Context(), q)
 		return err
 	}); err != nil {

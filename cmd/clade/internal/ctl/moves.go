@@ -72,7 +72,7 @@ func setMovingCommand(t *Target, use, short string, c *membership.SetMoving, don
 	return &cobra.Command{
 		Use: use, Short: short, Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := t.propose(cmd.Context(), c); err != nil {
+			if err := t.propose(cmd.Context(), c); err != nil {
 				return err
 			}
 			s, err := t.Status(cmd.Context())

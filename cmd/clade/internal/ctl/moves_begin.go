@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -48,13 +47,14 @@ type begun struct {
 	Moves  []report.Move `json:"moves"` // those that it begins, with their ways
 }
 
-// plan asks the node which moves there would be after a command.
+// plan asks the node which moves there would be after a command. A dry run of the resource API only
+// sums them up in sentences, but --json lists their sources and destinations.
 func (t *Target) plan(ctx context.Context, c membership.Body) (moves []report.Move, err error) {
 	q, err := service.Proposal(c)
 	if err != nil {
 		return nil, err
 	}
-	return moves, t.call(ctx, http.MethodPost, lowlevel.PathPlan, q, &moves)
+	return moves, t.post(ctx, lowlevel.PathPlan, q, &moves)
 }
 
 // run plans a command, proposes it unless this is a dry run, and says what moves. its picks the command's moves; done says what holds from now on.
@@ -89,7 +89,7 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 	if f.request != nil {
 		err = t.do(f.request)
 	} else {
-		_, err = t.propose(cmd.Context(), c)
+		err = t.propose(cmd.Context(), c)
 	}
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ The node stays in the list, and its disks count as failed, until you replace the
 			}
 			key := &membership.NodeKey{Node: n.ID}
 			_, _ = rand.Read(key.Public[:]) // never fails; no private key belongs to it
-			if _, err := t.propose(cmd.Context(), key); err != nil {
+			if err := t.propose(cmd.Context(), key); err != nil {
 				return err
 			}
 			out, what := map[string]any{"node": n.Name, "blocked": true}, "the machine of node "

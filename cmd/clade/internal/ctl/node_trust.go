@@ -46,12 +46,12 @@ joins through the node that prints the command; that node must be running.`,
 			}
 			out := map[string]any{"token": self.Addr, "command": refusal.Command("join", self.Addr)}
 			note := "Any machine can join until the upgrade of this cluster is finished: clade upgrade finish"
-			if self.PublicKey != (membership.PublicKey{}) {
+			if self.PublicKey != (membership.PublicKey{}) { // older nodes have no route for invitations
 				token, c, err := setup.NewInvite(self.Addr, self.PublicKey)
 				if err != nil {
 					return err
 				}
-				if _, err := t.propose(cmd.Context(), c); err != nil {
+				if err := t.propose(cmd.Context(), c); err != nil {
 					return err
 				}
 				out = map[string]any{"token": token, "command": refusal.Command("join", token), "until_ms": c.UntilMs}
@@ -81,7 +81,7 @@ immediately.`,
 			if err != nil {
 				return err
 			}
-			if _, err := t.propose(cmd.Context(), &membership.NodeKey{Node: self.ID}); err != nil {
+			if err := t.propose(cmd.Context(), &membership.NodeKey{Node: self.ID}); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"node": self.Name, "rekeyed": true}, func(w io.Writer) {

@@ -91,16 +91,13 @@ func (s *slotsFlag) Set(text string) error {
 
 // replicate runs one of the client's replication calls, and gives its error an exit code.
 func replicate[T any](t *Target, call func(client.Replication) (T, error)) (out T, _ error) {
-	c, err := t.client()
-	if err != nil {
-		return out, err
-	}
-	defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "waiting for the clusters")()
-	out, err = call(c.Replication())
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeInvalid {
-		return out, cli.UsageError("%s", e.Message)
-	}
-	return out, t.explain(err)
+	err := t.request(func(c *client.Client) (err error) {
+		if out, err = call(c.Replication()); api.HasCode(err, api.CodeInvalid) {
+			return cli.UsageError("%v", err)
+		}
+		return err
+	})
+	return out, err
 }
 
 func peerInviteCommand(t *Target) *cobra.Command {

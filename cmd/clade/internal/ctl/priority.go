@@ -47,7 +47,7 @@ whole cluster until it is changed.`,
 					return cli.Fail(cli.Usage, "Choose hosts, balanced or redundancy.",
 						"unknown priority %.40q", chosen)
 				}
-				if _, err := t.propose(cmd.Context(), c); err != nil {
+				if err := t.propose(cmd.Context(), c); err != nil {
 					return err
 				}
 			}

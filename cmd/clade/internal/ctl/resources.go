@@ -11,6 +11,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -18,14 +19,8 @@ import (
 // time that the user has confirmed.
 func byID(v *report.VolumeStatus) string { return api.VolumeByID(uint64(v.ID)) }
 
-// do runs requests of the resource API, and gives their error its exit code. A change that the
-// cluster has not answered counts as refused, because scripts rely on that code.
-func (t *Target) do(requests func(*client.Client) error) error {
-	return t.doWith(cli.Refused, requests)
-}
-
-// doWith is do with the exit code for a change that the cluster has not answered.
-func (t *Target) doWith(noAnswer int, requests func(*client.Client) error) error {
+// request calls the client, and gives the error its exit code.
+func (t *Target) request(requests func(*client.Client) error) error {
 	c, err := t.client()
 	if err != nil {
 		return err
@@ -33,12 +28,17 @@ func (t *Target) doWith(noAnswer int, requests func(*client.Client) error) error
 	if t.cmd != nil {
 		defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "waiting for the cluster")()
 	}
-	err = requests(c)
-	explained := t.explain(err)
-	if e, ok := errors.AsType[*cli.Error](explained); ok && api.HasCode(err, api.CodeNoAnswer) {
-		e.Code = noAnswer
+	return t.explain(requests(c))
+}
+
+// do is request for the commands whose scripts rely on exit code 4, refused, for a change that the
+// cluster has not answered.
+func (t *Target) do(requests func(*client.Client) error) error {
+	err := t.request(requests)
+	if e, ok := errors.AsType[*cli.Error](err); ok && refusal.CodeOf(err) == refusal.NoAnswer {
+		e.Code = cli.Refused
 	}
-	return explained
+	return err
 }
 
 // update changes a volume.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -14,12 +13,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -75,7 +72,7 @@ func (t *Target) switchVolumes(ctx context.Context, volumes []*report.VolumeStat
 		group.SetLimit(simultaneousChanges)
 		for i, v := range volumes {
 			group.Go(func() error {
-				errs[i] = switchVolume(ctx, c, v, off)
+				errs[i] = sendProposal(ctx, c, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: off})
 				if e, ok := errors.AsType[*api.Error](errs[i]); ok && e.Refused {
 					return nil
 				}
@@ -100,16 +97,6 @@ func (t *Target) switchVolumes(ctx context.Context, volumes []*report.VolumeStat
 		}
 	}
 	return nil
-}
-
-func switchVolume(ctx context.Context, c *client.Client, v *report.VolumeStatus, off bool) error {
-	q, err := service.Proposal(&membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: off})
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	return c.Do(ctx, http.MethodPost, lowlevel.PathRequest, q, &wire.AdminReply{})
 }
 
 // siteWait is how long volumes may take to finish writes in flight, or to be served again.
@@ -142,7 +129,7 @@ The command names those whose replicas may still lack writes.`,
 				Lagging []linkOutcome `json:"lagging,omitempty"`
 			}{Site: "off"}
 			if len(s.Volumes) > 0 && !siteIsOff(s) {
-				err := t.confirmSiteOff(cmd, s, opt)
+				err := confirmSiteOff(cmd, s, opt)
 				if err == nil {
 					out.Lagging, err = lastTransfer(cmd.Context(), t, opt.syncTimeout)
 				}
@@ -172,12 +159,8 @@ The command names those whose replicas may still lack writes.`,
 	return cmd
 }
 
-func (t *Target) confirmSiteOff(cmd *cobra.Command, s *report.LocalStatus, opt siteOffOptions) error {
-	used, err := t.siteUsers(cmd.Context())
-	if err != nil {
-		return err
-	}
-	if len(used) > 0 && !opt.force {
+func confirmSiteOff(cmd *cobra.Command, s *report.LocalStatus, opt siteOffOptions) error {
+	if used := siteUsers(s); len(used) > 0 && !opt.force {
 		return cli.Refuse(refusal.InUse, "Unmount them there, and stop any 'clade initiator nbd'. Then try again. "+
 			"To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
@@ -318,41 +301,23 @@ func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text st
 	return nodes, strings.Join(parts, ", "), nil
 }
 
-// usedSlot is what the status says of the hosts of a volume, or of a shown snapshot.
-type usedSlot struct {
-	Address string `json:"address"`
-	Clients []struct {
-		MAC        string `json:"mac"`
-		Open       bool   `json:"open"`
-		HeardAgeNs int64  `json:"heard_age_ns"`
-	} `json:"clients"`
-	Shown []usedSlot `json:"shown"`
-}
-
-// siteUsers names the volumes and shown snapshots that hosts have open, and these hosts.
-func (t *Target) siteUsers(ctx context.Context) (out []string, err error) {
-	var s struct {
-		Volumes []usedSlot `json:"volumes"`
-	}
-	if err := t.call(ctx, http.MethodGet, lowlevel.PathStatus, nil, &s); err != nil {
-		return nil, err
-	}
-	var slots []usedSlot
-	for _, v := range s.Volumes {
-		slots = append(append(slots, v), v.Shown...)
-	}
-	for _, v := range slots {
-		var hosts []string
-		for _, c := range v.Clients {
-			if why := service.Silence(c.HeardAgeNs); c.Open && why != "" {
-				hosts = append(hosts, fmt.Sprintf("%s (%s)", c.MAC, why))
-			} else if c.Open {
-				hosts = append(hosts, c.MAC)
+// siteUsers names the volumes and exported snapshots that hosts have open, and these hosts.
+func siteUsers(s *report.LocalStatus) (out []string) {
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		for _, target := range append([]report.ShownStatus{{Address: v.Address, Clients: v.Clients}}, v.Shown...) {
+			var hosts []string
+			for _, c := range target.Clients {
+				if why := service.Silence(c.HeardAgeNs); c.Open && why != "" {
+					hosts = append(hosts, fmt.Sprintf("%s (%s)", c.MAC, why))
+				} else if c.Open {
+					hosts = append(hosts, c.MAC.String())
+				}
+			}
+			if len(hosts) > 0 {
+				out = append(out, target.Address+" by "+strings.Join(hosts, ", "))
 			}
 		}
-		if len(hosts) > 0 {
-			out = append(out, v.Address+" by "+strings.Join(hosts, ", "))
-		}
 	}
-	return out, nil
+	return out
 }

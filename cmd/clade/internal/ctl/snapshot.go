@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -33,10 +31,12 @@ func NewSnapshotCommand() *cobra.Command {
 		snapshotSendCommand(&t), snapshotReceiveCommand(&t)))
 }
 
-// askSnapshot puts a request to a volume's owner.
+// askSnapshot sends a request that has no route in the resource API to a volume's owner.
 func (t *Target) askSnapshot(ctx context.Context, v *report.VolumeStatus, q wire.SnapshotRequest) (*wire.SnapshotReply, error) {
-	reply, err := t.request(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
-	if err != nil {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	request, reply := wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q}, &wire.AdminReply{}
+	if err := t.post(ctx, lowlevel.PathRequest, request, reply); err != nil {
 		return nil, err
 	}
 	if reply.Snapshots == nil {
@@ -51,12 +51,14 @@ func (t *Target) snapshots(ctx context.Context, v *report.VolumeStatus) (*wire.S
 }
 
 // listSnapshots is like snapshots. With usage, it also asks what deleting each snapshot would free.
+// The resource API lacks that figure, the pins and the unfinished receive, and builds a status for
+// each volume that is listed.
 func (t *Target) listSnapshots(ctx context.Context, v *report.VolumeStatus, usage bool) (*wire.SnapshotReply, error) {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	out := &wire.SnapshotReply{Schedule: &wire.Schedule{}}
 	path := fmt.Sprintf("%s?volume=%d&usage=%t", lowlevel.PathSnapshots, v.ID, usage)
-	return out, t.call(ctx, http.MethodGet, path, nil, out)
+	return out, t.get(ctx, path, out)
 }
 
 // snapshot finds the snapshot that VOLUME@NAME names.

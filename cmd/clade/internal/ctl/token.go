@@ -86,7 +86,7 @@ func tokenListCommand(t *Target) *cobra.Command {
 		Use: "list", Short: "List tokens, without their secrets", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var tokens []api.Token
-			if err := t.doWith(cli.Unreachable, func(c *client.Client) (err error) {
+			if err := t.request(func(c *client.Client) (err error) {
 				tokens, err = c.Tokens(cmd.Context())
 				return err
 			}); err != nil {

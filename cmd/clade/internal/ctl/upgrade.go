@@ -118,7 +118,7 @@ and no machine that runs the previous release can join.`,
 					u.brings(), s.Name); err != nil {
 					return err
 				}
-				if _, err := t.propose(cmd.Context(), &membership.SetFeatureLevel{Level: u.Highest}); err != nil {
+				if err := t.propose(cmd.Context(), &membership.SetFeatureLevel{Level: u.Highest}); err != nil {
 					return err
 				}
 				u.FeatureLevel, u.Finished = u.Highest, true

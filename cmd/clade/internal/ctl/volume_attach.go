@@ -75,7 +75,7 @@ func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []s
 	run := func(cmd *cobra.Command, args []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		ctx := cmd.Context()
 		change.Hosts = args[1:]
-		err := t.doWith(cli.Unreachable, func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })
+		err := t.request(func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })
 		if err == nil {
 			v, err = t.changed(ctx, v)
 		}

@@ -74,7 +74,7 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 			if name != v.Name {
 				return cli.Fail(cli.Refused, "", "the volume is called %s, not %s; nothing was done", v.Name, name)
 			}
-			if _, err := t.propose(cmd.Context(), c); err != nil {
+			if err := t.propose(cmd.Context(), c); err != nil {
 				return err
 			}
 			v, err := t.awaitForced(cmd.Context(), v)

@@ -30,7 +30,7 @@ automatically. The number cannot be reduced, because initiators never forget an 
 			if err != nil {
 				return err
 			}
-			if _, err := t.propose(cmd.Context(), &membership.Widen{Vol: v.ID, MACs: macs}); err != nil {
+			if err := t.propose(cmd.Context(), &membership.Widen{Vol: v.ID, MACs: macs}); err != nil {
 				return err
 			}
 			if v, err = t.volume(cmd.Context(), args[0]); err != nil {
