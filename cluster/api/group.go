@@ -24,6 +24,9 @@ type Group struct {
 	NewestSnapshotMs int64 `json:"newest_snapshot_ms,omitempty" doc:"When the newest group snapshot was taken"`
 }
 
+// IsReplica reports whether the group is the replica of a group in another cluster.
+func (g *Group) IsReplica() bool { return g.Replication != nil && g.Replication.Role == RoleReplica }
+
 // GroupSpec describes a group to create.
 type GroupSpec struct {
 	Name      string   `json:"name" doc:"Letters, digits, dashes, dots and underscores"`

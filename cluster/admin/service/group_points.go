@@ -19,10 +19,6 @@ import (
 // historyWait is how long a request waits for a member without an owner.
 const historyWait = 3 * time.Second
 
-func isReplicaGroup(g *api.Group) bool {
-	return g.Replication != nil && g.Replication.Role == api.RoleReplica
-}
-
 func allServed(st *Status, g *api.Group) bool {
 	return !slices.ContainsFunc(membersOf(st, g), func(v *report.VolumeStatus) bool { return v == nil || !v.Served() })
 }
@@ -60,14 +56,14 @@ func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSn
 				"the recovery points of group %s are unknown while volume %s is not served", g.Name, v.Title())
 		}
 	}
-	return s.service.Replication.Groups.groups.Points(ctx, membership.GroupID(g.ID), isReplicaGroup(g))
+	return s.service.Replication.Groups.groups.Points(ctx, membership.GroupID(g.ID), g.IsReplica())
 }
 
 // listedPoints is recoveryPoints for a list, in which an unserved member must not hide the group
 // snapshots of a primary. No change may be based on the result. g may be nil.
 func (s Groups) listedPoints(ctx context.Context, st *Status, g *api.Group) ([]api.GroupSnapshot, error) {
 	switch {
-	case g == nil, !isReplicaGroup(g) && !allServed(st, g):
+	case g == nil, !g.IsReplica() && !allServed(st, g):
 		return nil, nil
 	case g.Replication != nil:
 		return s.recoveryPoints(ctx, g)

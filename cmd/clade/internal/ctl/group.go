@@ -180,10 +180,6 @@ func printGroupSummary(w io.Writer, groups []api.Group) {
 	}
 }
 
-func isReplicaGroup(g *api.Group) bool {
-	return g.Replication != nil && g.Replication.Role == api.RoleReplica
-}
-
 func utcText(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.DateTime) }
 
 func groupShowCommand(t *Target) *cobra.Command {
@@ -203,7 +199,7 @@ func groupShowCommand(t *Target) *cobra.Command {
 					line("newest", "%s UTC; see: %s", utcText(g.NewestSnapshotMs),
 						refusal.Command("group", "snapshots", g.Name))
 				}
-				if isReplicaGroup(g) {
+				if g.IsReplica() {
 					line("points", "%d; see: %s", g.Replication.Points, refusal.Command("group", "snapshots", g.Name))
 				}
 				printReplication(line, g.Replication)

@@ -93,14 +93,12 @@ The recovery points of a replica are listed only if you name its group.`,
 			if err != nil {
 				return err
 			}
-			groups, err := askGroups(t, func(c client.Groups) ([]api.Group, error) { return c.List(cmd.Context()) })
-			if err != nil {
-				return err
-			}
-			replica := slices.IndexFunc(groups, func(g api.Group) bool {
-				return isReplicaGroup(&g) && (query.Group == "" || query.Group == g.Name)
-			})
 			return t.Print(cmd, list, func(w io.Writer) {
+				// The groups only supply a hint, so an error is no reason to withhold the list.
+				groups, _ := askGroups(t, func(c client.Groups) ([]api.Group, error) { return c.List(cmd.Context()) })
+				replica := slices.IndexFunc(groups, func(g api.Group) bool {
+					return g.IsReplica() && (query.Group == "" || query.Group == g.Name)
+				})
 				if len(list) > 0 || replica < 0 {
 					printGroupSnapshots(w, list, query.Group)
 				}

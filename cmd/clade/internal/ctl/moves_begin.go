@@ -253,8 +253,8 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 			if err == nil {
 				err = t.explain(service.CheckVolumeClass(s.Status, class))
 			}
-			if err == nil {
-				err = t.known(cmd.Context(), on)
+			for i := 0; i < len(on) && err == nil; i++ {
+				_, err = findDisk(s, fmt.Sprint(on[i]))
 			}
 			if err == nil && f.undo == (len(on) > 0 || layout != "" || class != "") {
 				err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2, "+

@@ -149,9 +149,9 @@ func checkCreate(cmd *cobra.Command, args []string) error {
 
 func takenText(s *wire.Snapshot) string { return utcText(s.CreatedMs) }
 
-func (t *Target) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string) error {
+func (t *Target) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string, dryRun bool) error {
 	return t.do(func(c *client.Client) error {
-		return errorOf(c.DeleteSnapshot(ctx, byID(v), id, api.ActionOptions{}))
+		return errorOf(c.DeleteSnapshot(ctx, byID(v), id, api.ActionOptions{DryRun: dryRun}))
 	})
 }
 
@@ -175,9 +175,7 @@ is exported, has clones, or is the base of an unfinished receive cannot be delet
 			for _, arg := range args {
 				v, x, err := t.snapshot(cmd.Context(), arg)
 				if err == nil {
-					err = t.do(func(c *client.Client) error {
-						return errorOf(c.DeleteSnapshot(cmd.Context(), byID(v), x.ID, api.ActionOptions{DryRun: true}))
-					})
+					err = t.deleteSnapshot(cmd.Context(), v, x.ID, true)
 				}
 				if err != nil {
 					return err
@@ -194,7 +192,7 @@ is exported, has clones, or is the base of an unfinished receive cannot be delet
 			return forEach(cmd, t, list, func(d *doomed) (outcome, error) {
 				done := outcome{map[string]any{"volume": d.v.Address, "name": d.x.Name, "deleted": true},
 					"snapshot " + namedSnapshot(d.v, d.x.Name) + " is deleted"}
-				return done, t.deleteSnapshot(cmd.Context(), d.v, d.x.ID)
+				return done, t.deleteSnapshot(cmd.Context(), d.v, d.x.ID, false)
 			})
 		},
 	}

@@ -145,16 +145,12 @@ func (f *createFlags) takeName(cmd *cobra.Command, args []string) error {
 }
 
 // create creates a volume that must not exist yet. It does not wait until the volume is served.
-func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (v *api.Volume, _ error) {
+func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (*api.Volume, error) {
 	spec.Name, spec.Exclusive, spec.NoWait = cmp.Or(spec.Name, "vol"+api.SlotPlaceholder), true, true
 	if err := service.CheckVolumeSpec(spec); err != nil {
 		return nil, cli.UsageError("%w", err)
 	}
-	err := t.do(func(c *client.Client) (err error) {
-		v, err = c.CreateVolume(ctx, spec)
-		return err
-	})
-	return v, err
+	return ask(t, func(c *client.Client) (*api.Volume, error) { return c.CreateVolume(ctx, spec) })
 }
 
 // spec turns the flags into a specification. The cluster chooses what they leave out.
@@ -212,20 +208,6 @@ func diskSet(cmd *cobra.Command, numbers []uint) (out raid.DiskSet, err error) {
 		out = out.With(raid.DiskID(d))
 	}
 	return out, nil
-}
-
-// known refuses disks that the cluster does not have.
-func (t *Target) known(ctx context.Context, disks raid.DiskSet) error {
-	if len(disks) == 0 {
-		return nil
-	}
-	s, err := t.Status(ctx)
-	for _, d := range disks {
-		if err == nil {
-			_, err = findDisk(s, fmt.Sprint(d))
-		}
-	}
-	return err
 }
 
 // await waits until a volume is there and, unless told not to, served; then it prints it.

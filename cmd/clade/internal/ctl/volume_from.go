@@ -3,6 +3,7 @@ package ctl
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -51,7 +52,9 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 		again := api.VolumeSpec{Name: stopped.Name, SizeBytes: stopped.SizeBytes, FromSnapshot: spec.FromSnapshot}
 		v, err = ask(t, func(c *client.Client) (*api.Volume, error) { return c.CreateVolume(ctx, again) })
 	}
-	if next := afterRefusedCopy[refusal.CodeOf(err)]; next != "" && stopped == nil && !outOfSlots(ctx, t) {
+	// A lack of slots has the same code as a lack of space, but comes with its own advice.
+	next := afterRefusedCopy[refusal.CodeOf(err)]
+	if e, ok := errors.AsType[*cli.Error](err); ok && e.Next == "" && next != "" && stopped == nil {
 		return cli.Refuse(refusal.CodeOf(err), next, "no volume was created: %v", err)
 	} else if err != nil {
 		return err
@@ -66,17 +69,6 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 var afterRefusedCopy = map[refusal.Code]string{
 	refusal.NoRoom:   "Free some space or add disks. To read the snapshot without copying it: clade snapshot export",
 	refusal.NotFound: "Choose another snapshot: clade snapshot list",
-}
-
-// outOfSlots reports whether the cluster has no address for a new volume. That refusal has the same
-// code as a lack of space, but neither more disks nor an export would help.
-func outOfSlots(ctx context.Context, t *Target) bool {
-	s, err := t.Status(ctx)
-	if err != nil {
-		return false
-	}
-	_, err = report.SlotsOf(s.Status).Next()
-	return err != nil
 }
 
 // awaitCopy waits until the copy into a volume is complete. If the copy can never complete, a
