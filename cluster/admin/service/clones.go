@@ -44,11 +44,7 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 			if err := checkThickFlatten(st, parent, c.Layout); err != nil && spec.Flatten {
 				return 0, err
 			}
-			id, err := s.askParent(ctx, parent, spec, *c)
-			if err == nil {
-				s.service.creations.created(ctx, s.cluster, c.Slot)
-			}
-			return id, err
+			return s.askParent(ctx, parent, spec, *c)
 		},
 	})
 	if err != nil {

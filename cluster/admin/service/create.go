@@ -100,6 +100,7 @@ func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.Volume
 	defer x.forget(wanted)
 	var taken error
 	for triedSlot := -1; ; {
+		asOf := time.Now()
 		st, err := g.latest(ctx)
 		if err != nil {
 			return 0, false, err
@@ -118,7 +119,7 @@ func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.Volume
 				return 0, false, err
 			}
 		}
-		c, err := x.withDefaults(st, spec, wanted)
+		c, err := x.withDefaults(st, asOf, spec, wanted)
 		if err != nil {
 			return 0, false, err
 		}
@@ -134,6 +135,7 @@ func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.Volume
 			}
 		}
 		if err == nil {
+			x.created(c.Slot)
 			return id, true, nil
 		}
 		if !rejectedAs(err, refusal.Exists) {
@@ -200,7 +202,7 @@ func nameInSlot(name string, slot membership.Slot) string {
 }
 
 // withDefaults fills in what the specification has left to the cluster.
-func (x *creations) withDefaults(st *Status, spec api.VolumeSpec,
+func (x *creations) withDefaults(st *Status, asOf time.Time, spec api.VolumeSpec,
 	wanted *membership.Create) (*membership.Create, error) {
 	c := *wanted
 	if _, err := st.diskSet(spec.Disks); err != nil {
@@ -224,7 +226,7 @@ func (x *creations) withDefaults(st *Status, spec api.VolumeSpec,
 		c.Open = false // every new volume is
 	}
 	if spec.Slot == nil {
-		slot, err := x.chooseSlot(&st.Cluster, wanted)
+		slot, err := x.chooseSlot(&st.Cluster, asOf, wanted)
 		if err != nil {
 			return nil, err
 		}
@@ -246,7 +248,8 @@ func (x *creations) withDefaults(st *Status, spec api.VolumeSpec,
 
 // withoutRacks returns creation c with the default layout that it would have if no rack were named,
 // or nil if that is no alternative. A layout that survives a rack may take more space, and naming
-// racks must not make a creation fail that would have succeeded.
+// racks must not make a creation fail that would have succeeded. report.ChooseLayout cannot
+// decide this, because only the planner knows whether a volume fits.
 func withoutRacks(st *Status, spec api.VolumeSpec, c *membership.Create) *membership.Create {
 	if spec.Layout != "" || spec.Class != "" || c.Thin || spec.FailureDomain == string(membership.DomainRack) {
 		return nil

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"sync"
+	"time"
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -25,10 +26,10 @@ type creations struct {
 	recent []usedSlot
 }
 
-// usedSlot is a slot that a status with a lower Raft index may show as free.
+// usedSlot is a slot that a status from before its creation shows as free.
 type usedSlot struct {
 	slot    int
-	applied uint64
+	created time.Time
 }
 
 // recentSlotsMax is far more than the creations that end while one request chooses its slot.
@@ -38,9 +39,9 @@ func newCreations() *creations {
 	return &creations{proposed: make(chan struct{}, proposedCreationsMax), chosen: map[*membership.Create]int{}}
 }
 
-// chooseSlot returns a free slot, if possible one that no other request is trying. Call forget when
-// the request ends.
-func (x *creations) chooseSlot(s *report.Status, request *membership.Create) (int, error) {
+// chooseSlot returns a free slot, if possible one that no other request is trying. s has all
+// changes from before asOf. Call forget when the request ends.
+func (x *creations) chooseSlot(s *report.Status, asOf time.Time, request *membership.Create) (int, error) {
 	slots := report.SlotsOf(s)
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -49,13 +50,13 @@ func (x *creations) chooseSlot(s *report.Status, request *membership.Create) (in
 		slots.Take(slot)
 	}
 	for _, used := range x.recent {
-		if s.Applied < used.applied {
+		if used.created.After(asOf) {
 			slots.Take(used.slot)
 		}
 	}
 	slot, err := slots.Next()
 	if err != nil {
-		return FreeSlot(s) // the other requests may fail
+		return report.SlotsOf(s).Next() // the other requests may fail
 	}
 	x.chosen[request] = slot
 	return slot, nil
@@ -68,24 +69,17 @@ func (x *creations) forget(request *membership.Create) {
 }
 
 // created notes that a volume has got its slot. Call it before forget.
-func (x *creations) created(ctx context.Context, cluster gateway, slot membership.Slot) {
-	st, err := cluster.node.Status(ctx, nil)
-	if err != nil {
-		return // at worst, another request tries the slot and starts over
-	}
+func (x *creations) created(slot membership.Slot) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.recent = append(x.recent[max(0, len(x.recent)+1-recentSlotsMax):], usedSlot{int(slot), st.Cluster.Applied})
+	x.recent = append(x.recent[max(0, len(x.recent)+1-recentSlotsMax):], usedSlot{int(slot), time.Now()})
 }
 
 func (x *creations) propose(ctx context.Context, cluster gateway, c *membership.Create) (*wire.AdminReply, error) {
 	select {
 	case x.proposed <- struct{}{}:
-		reply, err := cluster.propose(ctx, c)
-		if <-x.proposed; err == nil {
-			x.created(ctx, cluster, c.Slot)
-		}
-		return reply, err
+		defer func() { <-x.proposed }()
+		return cluster.propose(ctx, c)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

@@ -3,6 +3,7 @@ package service
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
@@ -14,7 +15,7 @@ func TestSimultaneousCreationsTryDifferentSlots(t *testing.T) {
 	x, requests := newCreations(), make([]membership.Create, membership.MaxMinor+1)
 	expect := func(request, want int) {
 		t.Helper()
-		if got, err := x.chooseSlot(&report.Status{}, &requests[request]); got != want || err != nil {
+		if got, err := x.chooseSlot(&report.Status{}, time.Now(), &requests[request]); got != want || err != nil {
 			t.Fatalf("request %d tries slot %d (%v), want %d", request, got, err, want)
 		}
 	}

@@ -133,9 +133,6 @@ func (s Shelves) latest(ctx context.Context) (*Status, error) {
 	return st, err
 }
 
-// FreeSlot chooses the slot of a new volume or export.
-func FreeSlot(s *report.Status) (int, error) { return report.SlotsOf(s).Next() }
-
 // awaitSlot returns st, unless it has no free slot while a shelf is being added. Then it waits.
 func (g gateway) awaitSlot(ctx context.Context, st *Status) (*Status, error) {
 	return g.awaitSlots(ctx, st, 1)

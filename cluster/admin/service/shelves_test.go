@@ -27,15 +27,12 @@ func TestRefusedShelfCommandsChangeNothing(t *testing.T) {
 }
 
 func TestAnOlderStatusDoesNotOfferAUsedSlot(t *testing.T) {
-	n, x := newFakeNode(), newCreations()
-	n.status.Cluster.Applied = 10
-	if _, err := x.propose(t.Context(), gateway{node: n}, &membership.Create{Slot: 1}); err != nil {
-		t.Fatal(err)
-	}
-	for applied, want := range map[uint64]int{9: 2, 11: 1} { // the volume is deleted at 11
+	x := newCreations()
+	x.created(1)
+	for age, want := range map[time.Duration]int{time.Hour: 2, 0: 1} { // the volume was deleted again
 		request := &membership.Create{}
-		if got, err := x.chooseSlot(&report.Status{Applied: applied}, request); got != want || err != nil {
-			t.Errorf("at index %d: slot %d (%v), want %d", applied, got, err, want)
+		if got, err := x.chooseSlot(&report.Status{}, time.Now().Add(-age), request); got != want || err != nil {
+			t.Errorf("a status that is %s old: slot %d (%v), want %d", age, got, err, want)
 		}
 		x.forget(request)
 	}

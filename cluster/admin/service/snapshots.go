@@ -190,7 +190,7 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 			slot, err = *spec.Slot, report.SlotsOf(&st.Cluster).Check(*spec.Slot)
 		default:
 			if st, err = s.cluster.awaitSlot(ctx, st); err == nil {
-				slot, err = FreeSlot(&st.Cluster)
+				slot, err = report.SlotsOf(&st.Cluster).Next()
 			}
 		}
 		if err != nil {
