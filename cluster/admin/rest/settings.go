@@ -14,5 +14,4 @@ func settingsRoutes(r *router, s service.Settings) {
 		func(ctx context.Context, in *struct{ Body api.Settings }) (int, *api.Settings, error) {
 			return ok(s.Update(ctx, in.Body))
 		})
-	shelfRoutes(r, s.Shelves())
 }

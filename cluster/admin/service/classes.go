@@ -15,9 +15,6 @@ import (
 // Classes executes the requests about disk classes.
 type Classes struct{ cluster gateway }
 
-// NewClasses returns the part of a service that deals with disk classes.
-func NewClasses(s *Service) Classes { return Classes{s.cluster} }
-
 // List lists the classes with their capacity. It is empty before the upgrade is finished.
 func (s Classes) List(ctx context.Context) ([]api.Class, error) {
 	st, err := s.cluster.status(ctx)

@@ -16,12 +16,9 @@ import (
 
 // Clones executes the requests that create and flatten instant clones.
 type Clones struct {
-	service *Service
-	cluster gateway
+	cluster   gateway
+	creations *creations
 }
-
-// NewClones returns the part of a service that deals with clones.
-func NewClones(s *Service) *Clones { return &Clones{s, s.cluster} }
 
 // Create creates an instant clone and reports whether it is new. If a clone of that name
 // already matches the specification, that clone is the result.
@@ -38,7 +35,7 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	full := spec.VolumeSpec
 	full.Thin, full.Layout = true, cmp.Or(spec.Layout, parent.Layout)
 	full.SizeBytes = cmp.Or(spec.SizeBytes, parent.SizeBytes)
-	id, created, err := s.service.creations.ensureVolume(ctx, s.cluster, full, creation{
+	id, created, err := s.creations.ensureVolume(ctx, s.cluster, full, creation{
 		same: func(st *Status, v *report.VolumeStatus) error { return checkSameClone(st, v, parent, spec) },
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
 			if err := checkThickFlatten(st, parent, c.Layout); err != nil && spec.Flatten {
@@ -50,7 +47,7 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	if err != nil {
 		return nil, false, err
 	}
-	v, err := s.service.awaitServed(ctx, id, spec.NoWait)
+	v, err := s.cluster.awaitServed(ctx, id, spec.NoWait)
 	return v, created, err
 }
 
@@ -69,7 +66,7 @@ func (s *Clones) askParent(ctx context.Context, parent *report.VolumeStatus, spe
 	q := wire.SnapshotRequest{Op: wire.SnapshotClone, Clone: &wire.CloneRequest{Volume: c, Flatten: spec.Flatten}}
 	if spec.Snapshot != "" {
 		source := api.VolumeByID(uint64(parent.ID))
-		_, _, x, err := s.service.findSnapshot(ctx, s.cluster.status, source, spec.Snapshot)
+		_, _, x, err := s.cluster.findSnapshot(ctx, s.cluster.status, source, spec.Snapshot)
 		if err != nil {
 			return 0, err
 		}

@@ -52,16 +52,16 @@ func (s *Service) discardCopy(ctx context.Context, vol raid.VolumeID, cause erro
 }
 
 // copyOperation describes the copy into a volume. It returns nil if there has never been one.
-func (s *Service) copyOperation(ctx context.Context, v *report.VolumeStatus) (*api.Operation, error) {
+func (g gateway) copyOperation(ctx context.Context, v *report.VolumeStatus) (*api.Operation, error) {
 	op := volumeOperation(api.KindCopy, v, "Copy a snapshot into volume "+v.Name)
 	op.TotalBytes = v.SizeBytes
-	running, _, _ := s.node.ObserveCopy(v.ID, nil) // first: the copy may end at any moment
-	has, err := s.node.Snapshots(ctx, v.ID)
+	running, _, _ := g.node.ObserveCopy(v.ID, nil) // first: the copy may end at any moment
+	has, err := g.node.Snapshots(ctx, v.ID)
 	if err != nil {
 		op.Message = "its progress is unknown: " + err.Error()
 		return op, err
 	}
-	_, idle, failure := s.node.ObserveCopy(v.ID, has.Receiving)
+	_, idle, failure := g.node.ObserveCopy(v.ID, has.Receiving)
 	if has.Receiving != nil {
 		op.DoneBytes = has.Receiving.AtBytes
 	}

@@ -32,7 +32,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 	var snapshot *wire.Snapshot
 	copyOf := (&wire.Snapshot{ID: spec.Receives}).RawID()
 	if from := spec.FromSnapshot; from != nil {
-		_, source, x, err := s.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot)
+		_, source, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot)
 		if err != nil {
 			return nil, false, err
 		}
@@ -44,7 +44,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 		}
 	}
 	if spec.Receives != "" && spec.Class == "" && spec.PreferClass == "" {
-		spec.PreferClass = string(NewClasses(s).ofSnapshot(ctx, spec.Receives, spec.SizeBytes))
+		spec.PreferClass = string(s.Classes.ofSnapshot(ctx, spec.Receives, spec.SizeBytes))
 	}
 	id, created, err := s.creations.ensureVolume(ctx, s.cluster, spec, creation{
 		same: func(st *Status, v *report.VolumeStatus) error {
@@ -67,19 +67,19 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return nil, false, err
 		}
 	}
-	v, err := s.awaitServed(ctx, id, spec.NoWait)
+	v, err := s.cluster.awaitServed(ctx, id, spec.NoWait)
 	return v, created, err
 }
 
 // awaitServed returns a new volume once it is served, or as it is after serveWait.
-func (s *Service) awaitServed(ctx context.Context, id raid.VolumeID, noWait bool) (*api.Volume, error) {
-	st, v, err := s.cluster.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
+func (g gateway) awaitServed(ctx context.Context, id raid.VolumeID, noWait bool) (*api.Volume, error) {
+	st, v, err := g.awaitVolume(ctx, id, serveWait, func(v *report.VolumeStatus) bool {
 		return noWait || v.Served()
 	})
 	if err != nil {
 		return nil, err
 	}
-	return volumeOf(v, s.operations(ctx, st)), nil
+	return volumeOf(v, g.operations(ctx, st)), nil
 }
 
 // creation has the steps in which creating a clone differs from creating another volume.

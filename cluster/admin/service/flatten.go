@@ -37,8 +37,8 @@ func (s *Clones) Flatten(ctx context.Context, name string, opt api.ActionOptions
 	if _, err = s.cluster.act(ctx, q, result); err != nil || opt.DryRun {
 		return result, err
 	}
-	if _, err = s.cluster.latest(ctx); err == nil { // the owner may be ahead of this node
-		result.Operation, err = s.service.Operation(ctx, operationID(api.KindFlatten, uint64(v.ID)))
+	if v, err = s.findClone(ctx, api.VolumeByID(uint64(v.ID))); err == nil { // the owner may be ahead of this node
+		result.Operation = flattenOperation(v)
 	}
 	return result, err
 }
@@ -76,7 +76,7 @@ func (s *Clones) CancelFlatten(ctx context.Context, name string) error {
 	v, err := s.findClone(ctx, name)
 	if err == nil && v.Origin.State != report.OriginIndependent {
 		cancel := wire.SnapshotRequest{Op: wire.SnapshotFlatten, Cancel: true}
-		if _, err = s.service.askOwner(ctx, v, cancel); err == nil {
+		if _, err = s.cluster.askOwner(ctx, v, cancel); err == nil {
 			_, v, err = s.cluster.awaitVolume(ctx, v.ID, cancelWait, func(v *report.VolumeStatus) bool {
 				return v.Origin.State == report.OriginLinked || v.Origin.State == report.OriginIndependent
 			})

@@ -41,7 +41,7 @@ func (s Groups) ProtectPoint(ctx context.Context, vol raid.VolumeID, q *wire.Sna
 	if state, err := s.service.State(ctx); err != nil || state.Groups.Of(vol) == nil {
 		return nil, err
 	}
-	st, v, x, err := s.service.findSnapshot(ctx, s.cluster.latest, api.VolumeByID(uint64(vol)), cmp.Or(q.ID, q.Name))
+	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, api.VolumeByID(uint64(vol)), cmp.Or(q.ID, q.Name))
 	switch {
 	case rejectedAs(err, refusal.NotFound): // the owner decides whether that is an error
 		return nil, nil
@@ -69,7 +69,7 @@ func (s Groups) keepRestOfPoint(ctx context.Context, st *Status, v *report.Volum
 		if other.ID == v.ID {
 			continue
 		}
-		part, err := s.service.askOwner(ctx, other, wire.SnapshotRequest{Op: wire.SnapshotKeep, ID: m.SnapshotID})
+		part, err := s.cluster.askOwner(ctx, other, wire.SnapshotRequest{Op: wire.SnapshotKeep, ID: m.SnapshotID})
 		if err != nil {
 			return nil, err
 		}
@@ -141,7 +141,7 @@ func (s Groups) deletePoint(ctx context.Context, name string, opt api.ActionOpti
 	}
 	deleteAll := func(opt api.ActionOptions) error {
 		for _, m := range point.Members {
-			st, v, x, err := s.service.findSnapshot(ctx, s.cluster.status, api.VolumeByID(m.VolumeID), m.SnapshotID)
+			st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.status, api.VolumeByID(m.VolumeID), m.SnapshotID)
 			if err == nil {
 				_, err = deleteSnapshot(ctx, s.cluster, st, v, x, opt)
 			}

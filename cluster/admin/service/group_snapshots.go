@@ -218,7 +218,7 @@ func (s Groups) Rollback(ctx context.Context, name string, opt api.RollbackOptio
 				continue
 			}
 			members = append(members, v.Name)
-			if err := s.service.checkClosed(ctx, v, opt.Force, result, "group", "rollback", x.name()); err != nil {
+			if err := s.cluster.checkClosed(ctx, v, opt.Force, result, "group", "rollback", x.name()); err != nil {
 				return nil, err
 			}
 		}

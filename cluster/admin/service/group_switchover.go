@@ -38,7 +38,7 @@ func allHave(role string, members []*report.VolumeStatus) bool {
 func (s GroupReplication) checkClosed(ctx context.Context, members []*report.VolumeStatus, force bool,
 	result *api.Result, verb string) error {
 	for _, v := range members {
-		if err := s.r.service.checkClosed(ctx, v, force, result, "replication", verb, "--group", v.Group); err != nil {
+		if err := s.r.cluster.checkClosed(ctx, v, force, result, "replication", verb, "--group", v.Group); err != nil {
 			return err
 		}
 	}

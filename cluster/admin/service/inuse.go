@@ -18,11 +18,11 @@ const closeWait = time.Second
 
 // checkClosed rejects a command while a host has the volume open. With force, it adds a warning to
 // the result instead. command has the words of the command line, for the advice.
-func (s *Service) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
+func (g gateway) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
 	command ...any) error {
 	var address string
 	var open []report.ClientStatus
-	_, _, err := s.cluster.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
+	_, _, err := g.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
 		address, open = openClients(v, slices.Contains(command, any("delete")))
 		return force || len(open) == 0
 	})

@@ -40,10 +40,10 @@ func (s *Service) Operations(ctx context.Context) ([]api.Operation, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.operations(ctx, st), nil
+	return s.cluster.operations(ctx, st), nil
 }
 
-func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
+func (g gateway) operations(ctx context.Context, st *Status) []api.Operation {
 	ctx, cancel := context.WithTimeout(ctx, progressWait)
 	defer cancel()
 	out := []api.Operation{}
@@ -56,9 +56,9 @@ func (s *Service) operations(ctx context.Context, st *Status) []api.Operation {
 	}
 	for i := range st.Cluster.Volumes {
 		v := &st.Cluster.Volumes[i]
-		copying, _, failure := s.node.ObserveCopy(v.ID, nil)
+		copying, _, failure := g.node.ObserveCopy(v.ID, nil)
 		if v.Room != nil && v.Room.Receiving && !v.IsReplica() || copying || failure != nil {
-			op, _ := s.copyOperation(ctx, v) // the operation's message has the error
+			op, _ := g.copyOperation(ctx, v) // the operation's message has the error
 			add(op)
 		}
 		if v.Growing != "" {
@@ -94,7 +94,7 @@ func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, err
 	var op *api.Operation
 	switch {
 	case kind == api.KindCopy && v != nil && v.Thin:
-		if op, err = s.copyOperation(ctx, v); err != nil {
+		if op, err = s.cluster.copyOperation(ctx, v); err != nil {
 			return nil, err
 		}
 	case kind == api.KindGrow && v != nil:

@@ -16,9 +16,6 @@ const rackWait = 5 * time.Second
 // Racks executes the requests about racks.
 type Racks struct{ cluster gateway }
 
-// NewRacks returns the part of a Service that is about racks.
-func NewRacks(s *Service) Racks { return Racks{s.cluster} }
-
 func findRack(st *Status, name string) (*report.RackStatus, error) {
 	return st.Cluster.Racks.Find(name)
 }

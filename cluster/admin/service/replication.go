@@ -48,7 +48,6 @@ type Replicator interface {
 type Replication struct {
 	Groups GroupReplication // see EnableGroups
 
-	service *Service
 	cluster gateway
 	links   Replicator
 	audit   func(ctx context.Context, what string, err error)
@@ -56,7 +55,7 @@ type Replication struct {
 
 // EnableReplication sets s.Replication. audit is called with the outcome of every change.
 func (s *Service) EnableReplication(links Replicator, audit func(ctx context.Context, what string, err error)) {
-	s.Replication = &Replication{service: s, cluster: s.cluster, links: links, audit: audit}
+	s.Replication = &Replication{cluster: s.cluster, links: links, audit: audit}
 }
 
 const (

@@ -72,6 +72,11 @@ type Invitations interface {
 // Service executes requests of the resource API. It is safe for concurrent use.
 type Service struct {
 	Monitoring  Monitoring
+	Clones      *Clones
+	Classes     Classes
+	Racks       Racks
+	Settings    Settings
+	Shelves     Shelves
 	Replication *Replication // nil until EnableReplication
 	Invitations Invitations  // only a node sets it
 	// Events answers a query for events. Only a node sets it.
@@ -87,8 +92,9 @@ type Service struct {
 
 // New returns a Service for a node.
 func New(node Backend) *Service {
-	return &Service{Monitoring: Monitoring{gateway{node}}, node: node, cluster: gateway{node},
-		creations: newCreations()}
+	g, x := gateway{node}, newCreations()
+	return &Service{Monitoring: Monitoring{g}, Clones: &Clones{g, x}, Classes: Classes{g}, Racks: Racks{g},
+		Settings: Settings{g}, Shelves: Shelves{g}, node: node, cluster: g, creations: x}
 }
 
 // Sync returns when the node knows of every change that was committed before the call.

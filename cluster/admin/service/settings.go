@@ -11,9 +11,6 @@ import (
 // Settings executes the requests about the cluster's settings.
 type Settings struct{ cluster gateway }
 
-// Settings returns the part of the service that deals with settings.
-func (s *Clones) Settings() Settings { return Settings{s.cluster} }
-
 // Get returns the settings.
 func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 	st, err := s.cluster.status(ctx)
@@ -36,7 +33,7 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 		}
 	}
 	if change.AutoShelves != "" {
-		if _, err := s.Shelves().latest(ctx); err != nil {
+		if _, err := Shelves(s).latest(ctx); err != nil {
 			return nil, err
 		}
 		if _, err := s.cluster.propose(ctx, &membership.SetAutoShelves{On: change.AutoShelves == "on"}); err != nil {

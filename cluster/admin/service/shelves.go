@@ -19,9 +19,6 @@ const shelfWait = 36 * time.Second
 // Shelves executes the requests about the cluster's AoE shelves.
 type Shelves struct{ cluster gateway }
 
-// Shelves returns the part of the service that deals with shelves.
-func (s Settings) Shelves() Shelves { return Shelves(s) }
-
 // List returns the shelves in the order of their slots, then those that are being claimed.
 func (s Shelves) List(ctx context.Context) ([]api.Shelf, error) {
 	st, err := s.cluster.status(ctx)

@@ -20,7 +20,7 @@ func TestRefusedShelfCommandsChangeNothing(t *testing.T) {
 	}
 	n.status.Cluster.FeatureLevel = 11
 	n.status.Cluster.Shelves = []api.Shelf{{Number: number, State: api.ShelfRetired, Message: "another target answers"}}
-	_, _, err = settings.Shelves().Add(t.Context(), api.ShelfSpec{Number: &number})
+	_, _, err = Shelves(settings).Add(t.Context(), api.ShelfSpec{Number: &number})
 	if !api.HasCode(err, api.CodeConflict) || len(n.executed) > 0 {
 		t.Errorf("a retired shelf with a conflict: %v, executed %v", err, n.executed)
 	}

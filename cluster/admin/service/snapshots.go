@@ -25,13 +25,13 @@ func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snaps
 }
 
 // findSnapshot finds a volume, and its snapshot by name or else by id.
-func (s *Service) findSnapshot(ctx context.Context, read func(context.Context) (*Status, error),
+func (g gateway) findSnapshot(ctx context.Context, read func(context.Context) (*Status, error),
 	volume, name string) (*Status, *report.VolumeStatus, *wire.Snapshot, error) {
 	st, v, err := lookUp(ctx, read, findVolume, volume)
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	has, err := s.node.Snapshots(ctx, v.ID)
+	has, err := g.node.Snapshots(ctx, v.ID)
 	if err != nil {
 		return nil, nil, nil, err
 	}
@@ -44,8 +44,8 @@ func (s *Service) findSnapshot(ctx context.Context, read func(context.Context) (
 }
 
 // askOwner has the volume's owner execute a request, and returns the snapshot that it has created.
-func (s *Service) askOwner(ctx context.Context, v *report.VolumeStatus, q wire.SnapshotRequest) (wire.Snapshot, error) {
-	reply, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
+func (g gateway) askOwner(ctx context.Context, v *report.VolumeStatus, q wire.SnapshotRequest) (wire.Snapshot, error) {
+	reply, err := g.execute(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q})
 	if err != nil || reply.Snapshots == nil || len(reply.Snapshots.Snapshots) == 0 {
 		return wire.Snapshot{}, err
 	}
@@ -67,7 +67,7 @@ func (s *Service) Snapshots(ctx context.Context, volume string) ([]api.Snapshot,
 
 // Snapshot returns one snapshot.
 func (s *Service) Snapshot(ctx context.Context, volume, name string) (*api.Snapshot, error) {
-	st, v, x, err := s.findSnapshot(ctx, s.cluster.status, volume, name)
+	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.status, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, volume string, spec api.Sn
 	if err != nil {
 		return nil, false, err
 	}
-	x, err := s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: spec.Name})
+	x, err := s.cluster.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: spec.Name})
 	if rejectedAs(err, refusal.Exists) && !spec.Exclusive {
 		existing, err := s.Snapshot(ctx, volume, spec.Name)
 		return existing, false, err
@@ -111,7 +111,7 @@ func createdText(x *wire.Snapshot) string {
 
 // DeleteSnapshot deletes a snapshot.
 func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func deleteSnapshot(ctx context.Context, cluster gateway, st *Status, v *report.
 
 // Rollback returns a volume to a snapshot. The previous contents become another snapshot.
 func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.RollbackOptions) (*api.Result, error) {
-	st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 	if v.Room != nil && v.Room.Receiving {
 		result.Effects[1] = "The unfinished copy that it is receiving is discarded."
 	}
-	err = s.checkClosed(ctx, v, opt.Force, result, "snapshot", "rollback", v.Address+"@"+x.Name)
+	err = s.cluster.checkClosed(ctx, v, opt.Force, result, "snapshot", "rollback", v.Address+"@"+x.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 func (s *Service) Export(ctx context.Context, volume, name string, spec api.ExportSpec) (*api.Snapshot, error) {
 	var taken error
 	for triedSlot := -1; ; {
-		st, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+		st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, volume, name)
 		if err != nil {
 			return nil, err
 		}
@@ -199,8 +199,8 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 		if slot == triedSlot {
 			return nil, taken
 		}
-		_, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotShow, Name: x.Name, ID: x.ID, Slot: &slot})
-		if err == nil {
+		q := wire.SnapshotRequest{Op: wire.SnapshotShow, Name: x.Name, ID: x.ID, Slot: &slot}
+		if _, err = s.cluster.askOwner(ctx, v, q); err == nil {
 			x.Slot = &slot
 			return snapshotOf(st, v, x), nil
 		}
@@ -213,9 +213,9 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 
 // Unexport frees the slot of a snapshot. It succeeds if the snapshot is not exported.
 func (s *Service) Unexport(ctx context.Context, volume, name string) error {
-	_, v, x, err := s.findSnapshot(ctx, s.cluster.latest, volume, name)
+	_, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, volume, name)
 	if err == nil {
-		_, err = s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.ID})
+		_, err = s.cluster.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.ID})
 	}
 	return err
 }
@@ -240,8 +240,8 @@ func (s *Service) SetSchedule(ctx context.Context, volume string, x api.Schedule
 	if err != nil {
 		return nil, err
 	}
-	schedule := &wire.Schedule{Hourly: x.Hourly, Daily: x.Daily, Weekly: x.Weekly, Wait: x.Wait}
-	if _, err := s.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: schedule}); err != nil {
+	q := wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: new(wire.Schedule(x))}
+	if _, err := s.cluster.askOwner(ctx, v, q); err != nil {
 		return nil, err
 	}
 	return s.Schedule(ctx, volume)

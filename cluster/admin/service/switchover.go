@@ -82,7 +82,7 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 		return nil, err
 	}
 	result.Warnings = append(result.Warnings, warnings...)
-	err = r.service.checkClosed(ctx, v, opt.Force, result, "replication", "demote", v.Address)
+	err = r.cluster.checkClosed(ctx, v, opt.Force, result, "replication", "demote", v.Address)
 	if err != nil || opt.DryRun {
 		return result, err
 	}
@@ -172,7 +172,7 @@ func (r *Replication) describeForced(ctx context.Context, v *report.VolumeStatus
 	x := v.Replication
 	age, source := x.LagSeconds, "its newest recovery point"
 	if at != "" {
-		_, _, snapshot, err := r.service.findSnapshot(ctx, r.cluster.status, v.Address, at)
+		_, _, snapshot, err := r.cluster.findSnapshot(ctx, r.cluster.status, v.Address, at)
 		if err != nil {
 			return "", err
 		}
@@ -229,7 +229,7 @@ func (r *Replication) Resync(ctx context.Context, volume string, opt api.DemoteO
 	result := newResult(opt.DryRun, fmt.Sprintf("%s becomes a replica, and receives the contents of %s. "+
 		"Its present contents are kept as a snapshot.", v.Address, report.FarSide(v.Replication)))
 	result.Warnings = append(result.Warnings, warnings...)
-	err = r.service.checkClosed(ctx, v, opt.Force, result, "replication", "resync", v.Address)
+	err = r.cluster.checkClosed(ctx, v, opt.Force, result, "replication", "resync", v.Address)
 	if err != nil || opt.DryRun {
 		return result, err
 	}

@@ -32,7 +32,7 @@ func (s *Service) Volumes(ctx context.Context, opt api.ListOptions) ([]api.Volum
 	if err != nil {
 		return nil, err
 	}
-	running := s.operations(ctx, st)
+	running := s.cluster.operations(ctx, st)
 	return collect(selected, func(v *report.VolumeStatus) api.Volume { return *volumeOf(v, running) }), nil
 }
 
@@ -42,7 +42,7 @@ func (s *Service) Volume(ctx context.Context, name string) (*api.Volume, error) 
 	if err != nil {
 		return nil, err
 	}
-	return volumeOf(v, s.operations(ctx, st)), nil
+	return volumeOf(v, s.cluster.operations(ctx, st)), nil
 }
 
 func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
@@ -114,7 +114,7 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 	if st, v, err = s.cluster.awaitVolume(ctx, v.ID, limit, finished); err != nil {
 		return nil, err
 	}
-	return volumeOf(v, s.operations(ctx, st)), nil
+	return volumeOf(v, s.cluster.operations(ctx, st)), nil
 }
 
 // updateCommands validates a change. A growth comes last, because it would overtake a handoff.
@@ -264,7 +264,7 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if len(v.Attached) > 0 {
 		result.Warnings = append(result.Warnings, "It is attached to "+strings.Join(v.Attached, ", ")+".")
 	}
-	err = s.checkClosed(ctx, v, opt.Force, result, "volume", "delete", v.Address)
+	err = s.cluster.checkClosed(ctx, v, opt.Force, result, "volume", "delete", v.Address)
 	// A leader of an older release has no dry run, but checks nothing more than the above.
 	if err != nil || opt.DryRun && !membership.CapDryRun.At(st.Cluster.FeatureLevel) {
 		return result, err
