@@ -161,11 +161,10 @@ controllers do not reveal it, and get ssd. See also: clade disk set.`,
 			if err := device.parse(cmd, t, args[0]); err != nil {
 				return err
 			}
-			var d *api.Disk
-			if err := t.do(func(c *client.Client) (err error) {
-				d, err = c.AddDisk(cmd.Context(), device.DiskSpec)
-				return err
-			}); err != nil {
+			d, err := ask(t, func(c *client.Client) (*api.Disk, error) {
+				return c.AddDisk(cmd.Context(), device.DiskSpec)
+			})
+			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
 			return t.Print(cmd, device.added(d), func(w io.Writer) {
@@ -226,11 +225,10 @@ it loses nothing.`,
 				}
 				spec.GiveUp = append(spec.GiveUp, byID(v))
 			}
-			var result *api.Result
-			if err := t.do(func(c *client.Client) (err error) {
-				result, err = c.ReplaceDisk(cmd.Context(), d.UUID, spec, api.ActionOptions{DryRun: f.dryRun})
-				return err
-			}); err != nil {
+			result, err := ask(t, func(c *client.Client) (*api.Result, error) {
+				return c.ReplaceDisk(cmd.Context(), d.UUID, spec, api.ActionOptions{DryRun: f.dryRun})
+			})
+			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
 			warnIfUnlike(cmd, result.Disk)

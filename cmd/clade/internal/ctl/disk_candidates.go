@@ -22,13 +22,9 @@ func diskCandidatesCommand(t *Target) *cobra.Command {
 no partitions, nothing uses it, and it contains only zeros at both ends and at 128 places
 between them. The command changes nothing.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			found, err := ask(t, func(c *client.Client) (*api.DiskCandidates, error) {
+			return show(cmd, t, printCandidates, func(c *client.Client) (*api.DiskCandidates, error) {
 				return c.DiskCandidates(cmd.Context())
 			})
-			if err != nil {
-				return err
-			}
-			return t.Print(cmd, found, func(w io.Writer) { printCandidates(w, found) })
 		},
 	}
 }

@@ -141,11 +141,9 @@ func groupListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the groups", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			groups, err := askGroups(t, func(c client.Groups) ([]api.Group, error) { return c.List(cmd.Context()) })
-			if err != nil {
-				return err
-			}
-			return t.Print(cmd, groups, func(w io.Writer) { printGroups(w, groups) })
+			return show(cmd, t, printGroups, func(c *client.Client) ([]api.Group, error) {
+				return client.GroupsOf(c).List(cmd.Context())
+			})
 		},
 	}
 }

@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
@@ -80,7 +78,7 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 		return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+"this was a dry run: nothing was changed") })
 	}
 	// Nothing is lost, and it can be taken back: so scripts need no --yes.
-	if in, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(in.Fd())) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
+	if atTerminal(cmd.InOrStdin()) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
 		if err := cli.Confirm(cmd, false, "%s", strings.TrimSpace(plan.String())); err != nil {
 			return err
 		}

@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -27,10 +25,7 @@ func (a *action) addFlags(cmd *cobra.Command) {
 	cli.DryRunFlag(cmd, &a.dryRun, "only show what would happen")
 }
 
-func (a *action) mayAsk(cmd *cobra.Command) bool {
-	input, _ := cmd.InOrStdin().(*os.File)
-	return !a.yes && input != nil && term.IsTerminal(int(input.Fd()))
-}
+func (a *action) mayAsk(cmd *cobra.Command) bool { return !a.yes && atTerminal(cmd.InOrStdin()) }
 
 // run shows the result of a dry run, and asks if that has warnings. Then it executes the action.
 func (a *action) run(cmd *cobra.Command, t *Target,
@@ -110,7 +105,7 @@ func replicationDemoteCommand(t *Target) *cobra.Command {
 	var force bool
 	var site siteWide
 	site.call = func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		// A failback may need --force for a dead host, but must not override a split brain unnoticed.
+		// A site may need --force for a dead host. That must not override a split brain.
 		forced := force && (site.peer == "" || it.link.State != api.ReplicationSplitBrain)
 		return r.Demote(ctx, it.ref, api.DemoteOptions{DryRun: dryRun, Force: forced})
 	}

@@ -100,11 +100,9 @@ func volumesOfPeer(s *report.LocalStatus, peer string) (volumes []*report.Volume
 	if s.Peer(peer) == nil {
 		return nil, cli.Refuse(api.CodeNotFound, "See: clade peer list", "there is no peer %.80q", peer)
 	}
-	for i := range s.Volumes {
-		if v := &s.Volumes[i]; v.Replication != nil && v.Replication.Peer == peer {
-			volumes = append(volumes, v)
-		}
-	}
+	volumes = volumesWhere(s, func(v *report.VolumeStatus) bool {
+		return v.Replication != nil && v.Replication.Peer == peer
+	})
 	if len(volumes) == 0 {
 		return nil, cli.Refuse(api.CodeNotFound, "See: clade replication status",
 			"no volume is replicated with %s", peer)

@@ -59,6 +59,16 @@ func ask[T any](t *Target, request func(*client.Client) (T, error)) (out T, _ er
 	return out, err
 }
 
+// show sends one request, and prints its response: as JSON, or with text.
+func show[T any](cmd *cobra.Command, t *Target, text func(io.Writer, T),
+	request func(*client.Client) (T, error)) error {
+	out, err := ask(t, request)
+	if err != nil {
+		return err
+	}
+	return t.Print(cmd, out, func(w io.Writer) { text(w, out) })
+}
+
 // printDryRun prints what the cluster says that a command would do.
 func (t *Target) printDryRun(cmd *cobra.Command, result *api.Result) error {
 	return t.Print(cmd, result, func(w io.Writer) {

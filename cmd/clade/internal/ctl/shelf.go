@@ -40,13 +40,9 @@ func shelfListCommand(t *Target) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the shelves, and how many of their slots are used", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			shelves, err := ask(t, func(c *client.Client) ([]api.Shelf, error) {
+			return show(cmd, t, printShelves, func(c *client.Client) ([]api.Shelf, error) {
 				return client.ShelvesOf(c).List(cmd.Context())
 			})
-			if err != nil {
-				return err
-			}
-			return t.Print(cmd, shelves, func(w io.Writer) { printShelves(w, shelves) })
 		},
 	}
 }
@@ -200,13 +196,9 @@ For a shelf that is still being searched for, this cancels the search.`,
 			if err != nil {
 				return err
 			}
-			shelf, err := ask(t, func(c *client.Client) (*api.Shelf, error) {
+			return show(cmd, t, printShelf, func(c *client.Client) (*api.Shelf, error) {
 				return client.ShelvesOf(c).Retire(cmd.Context(), number)
 			})
-			if err != nil {
-				return err
-			}
-			return t.Print(cmd, shelf, func(w io.Writer) { printShelf(w, shelf) })
 		},
 	}
 }

@@ -49,17 +49,14 @@ func siteIsOff(s *report.LocalStatus) bool {
 
 // unswitched returns the volumes that still have to be switched off or on. After a power cut during
 // site off, only some may be off.
-func unswitched(s *report.LocalStatus, off bool) (out []*report.VolumeStatus) {
+func unswitched(s *report.LocalStatus, off bool) []*report.VolumeStatus {
 	keys := map[string]bool{}
 	for _, p := range s.Problems {
 		keys[p.Key] = true
 	}
-	for i := range s.Volumes {
-		if v := &s.Volumes[i]; (keys[report.SiteOffKey] || keys[report.RestKey(v.ID)]) != off {
-			out = append(out, v)
-		}
-	}
-	return out
+	return volumesWhere(s, func(v *report.VolumeStatus) bool {
+		return (keys[report.SiteOffKey] || keys[report.RestKey(v.ID)]) != off
+	})
 }
 
 // switchVolumes switches volumes off or on. If the owner of a volume changes meanwhile, the request

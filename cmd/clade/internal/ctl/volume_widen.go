@@ -33,7 +33,7 @@ automatically. The number cannot be reduced, because initiators never forget an 
 			if err := t.propose(cmd.Context(), &membership.Widen{Vol: v.ID, MACs: macs}); err != nil {
 				return err
 			}
-			if v, err = t.volume(cmd.Context(), args[0]); err != nil {
+			if v, err = t.changed(cmd.Context(), v); err != nil {
 				return err
 			}
 			return t.Print(cmd, v, func(w io.Writer) {
