@@ -186,12 +186,13 @@ func TestAnInitiatorHasItsWindowsOnEachPath(t *testing.T) {
 	l := newLab(t, 3)
 	l.paths = 2
 	l.found()
-	l.createWith(2)
+	const macs = 8 // the default at MTU 1500
+	l.createWith(macs)
 	s, owner := l.station(1), l.server(1)
 	s.put(1, 0, 1)
 	var frames []front.SANFrame
 	for path := range 2 {
-		for mac := range byte(2) {
+		for mac := range byte(macs) {
 			for range 64 {
 				f := s.write(1, 8*uint64(len(frames)), 2)
 				dst := aoe.ServingMAC([16]byte(labCluster), labShelf, 1, uint8(path), mac)

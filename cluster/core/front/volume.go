@@ -133,16 +133,11 @@ func (v *Volume) self(path int, dst aoe.MAC) aoe.MAC {
 // MACs returns the serving MACs by path.
 func (v *Volume) MACs() [][]aoe.MAC { return v.macs }
 
-// linuxFramesMax is how many frames Linux' driver keeps in flight per device, whatever its windows
-// allow.
-const linuxFramesMax = 512
-
 // framesMax returns how many frames of one initiator may wait: its windows for all MACs of all
 // paths, which may share one wire. A time-out closes the window of one MAC only, so the others may
 // fill again while the timed-out frames are still here.
 func (v *Volume) framesMax() int {
-	window := int(v.target.Identity.BufCount)
-	return min(window*(2*v.Conf.Identity.MACsPerPath()*len(v.macs)-1), max(window, linuxFramesMax))
+	return int(v.target.Identity.BufCount) * (2*v.Conf.Identity.MACsPerPath()*len(v.macs) - 1)
 }
 
 // Serving is the serving rule (A.2) without the lease: this node owns the volume in the active
