@@ -146,6 +146,9 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		b.add(l.title, s.row, "GCs per second", (after.collections-before.collections)/seconds)
 		coreUs := known(after.busiestCore(before)) * 1e6 / (r.IOPS * (each + warmUp).Seconds())
 		b.add(l.title, s.row, "core loop µs", coreUs)
+		if l.op == "write" {
+			b.add(l.title, s.row, "disks busy %", 100*(after.diskSeconds-before.diskSeconds)/(each+warmUp).Seconds())
+		}
 		return &measurement{r, coreUs}, nil
 	}
 	return nil, fmt.Errorf("%s: %s: most reads were answered from memory", s.row, l.title)
