@@ -33,13 +33,8 @@ func (d *cachedDevice) ReadCached(p []byte, off int64) bool {
 // BenchmarkRead is a read of one block that is in place, of a device that has it in memory; each time 64 of them come together.
 func BenchmarkRead(b *testing.B) {
 	dev := &cachedDevice{sliceDevice{make([]byte, 64<<20)}}
-	if err := Format(dev, Identity{Disk: 3}, FormatOptions{JournalBytes: 16 << 20}); err != nil {
-		b.Fatal(err)
-	}
-	d, err := Open(dev, Config{})
-	if err != nil {
-		b.Fatal(err)
-	}
+	MustFormat(b, dev, Identity{Disk: 3}, FormatOptions{JournalBytes: 16 << 20})
+	d := MustOpen(b, dev, Config{})
 	step := func(reqs ...raid.DiskRequest) {
 		for _, r := range reqs {
 			r.Env().Vol, r.Env().Epoch, r.Env().Disk = 1, 1, 3
@@ -90,13 +85,8 @@ func BenchmarkRead(b *testing.B) {
 func groupAllocations(t *testing.T, records int) float64 {
 	const groups = 1500
 	dev := &sliceDevice{make([]byte, 256<<20)}
-	if err := Format(dev, Identity{Disk: 3}, FormatOptions{JournalBytes: 64 << 20}); err != nil {
-		t.Fatal(err)
-	}
-	d, err := Open(dev, Config{LateBytes: 1 << 20}) // what is measured comes after the first that is in place
-	if err != nil {
-		t.Fatal(err)
-	}
+	MustFormat(t, dev, Identity{Disk: 3}, FormatOptions{JournalBytes: 64 << 20})
+	d := MustOpen(t, dev, Config{LateBytes: 1 << 20}) // what is measured comes after the first that is in place
 	now := int64(1)
 	step := func(reqs ...raid.DiskRequest) {
 		d.Step(now, reqs)

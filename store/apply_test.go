@@ -18,7 +18,7 @@ func TestOverwrittenBlocksAreWrittenInPlaceOnce(t *testing.T) {
 		u.Step(1, []raid.DiskRequest{&raid.ReqPrepare{Envelope: raid.Envelope{Vol: 7, Disk: 3, From: 1, Epoch: 1, Stream: 1}, Commit: seq - 1, Rec: &raid.Record{
 			Epoch: 1, Seq: seq, Prev: seq - 1, BID: uint64(seq), Parts: raid.DiskSet{3}, Blocks: []raid.Block{{Gen: 1, No: 5, Data: block(seq)}},
 		}}})
-		u.sync()
+		u.SyncAll()
 	}
 	read := func(epoch raid.Epoch) []byte {
 		t.Helper()
@@ -53,7 +53,7 @@ func TestOverwrittenBlocksAreWrittenInPlaceOnce(t *testing.T) {
 	for _, r := range []raid.DiskRequest{&raid.ReqFence{Envelope: raid.Envelope{Epoch: 2}}, &raid.ReqStart{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, End: records, Hist: []raid.HistRange{{From: 1, To: 1, End: records}}}} {
 		r.Env().Vol, r.Env().Disk = 7, 3
 		u.Step(0, []raid.DiskRequest{r})
-		u.sync()
+		u.SyncAll()
 	}
 	if got := read(2); !bytes.Equal(got, block(records)) {
 		t.Errorf("after a power cut the block is that of record %d", got[0])

@@ -12,13 +12,8 @@ func TestAreasFollowEachOtherAndEndOnTheDevice(t *testing.T) {
 	if _, err := store.Areas(dev); err == nil {
 		t.Fatal("a blank device has areas")
 	}
-	if err := store.Format(dev, store.Identity{Disk: 1}, store.FormatOptions{JournalBytes: 8 << 20}); err != nil {
-		t.Fatal(err)
-	}
-	a, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	store.MustFormat(t, dev, store.Identity{Disk: 1}, store.FormatOptions{JournalBytes: 8 << 20})
+	a := store.MustAreas(t, dev)
 	end := int64(8192)
 	for _, x := range []store.Area{a.Image, a.Journal, a.Pages, a.Data} {
 		if x.Bytes <= 0 || x.Offset < end {

@@ -2,7 +2,6 @@ package store_test
 
 import (
 	"fmt"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -22,23 +21,10 @@ func BenchmarkPrepare(b *testing.B) {
 
 // benchPrepare writes to so many places.
 func benchPrepare(b *testing.B, records, blocks int, places uint32) {
-	path := filepath.Join(b.TempDir(), "disk")
-	if err := device.CreateFile(path, 512<<20); err != nil {
-		b.Fatal(err)
-	}
-	dev, err := device.OpenFile(path)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer func() { _ = dev.Close() }()
+	dev := store.OpenTempFile(b, 512<<20)
 	raw := rawTime(b, dev, records*(blocks*raid.BlockBytes)+4096)
-	if err := store.Format(dev, store.Identity{Disk: 3}, store.FormatOptions{Force: true}); err != nil {
-		b.Fatal(err)
-	}
-	d, err := store.Open(dev, store.Config{})
-	if err != nil {
-		b.Fatal(err)
-	}
+	store.MustFormat(b, dev, store.Identity{Disk: 3}, store.FormatOptions{Force: true})
+	d := store.MustOpen(b, dev, store.Config{})
 	step := func(now int64, reqs ...raid.DiskRequest) (out []raid.DiskReply) {
 		for _, r := range reqs {
 			r.Env().Vol, r.Env().Epoch, r.Env().Disk = 1, 1, 3

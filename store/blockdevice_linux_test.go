@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -20,10 +19,7 @@ import (
 // blockDevice returns the path of a block device over a file in a temporary directory.
 func blockDevice(t *testing.T, bytes int64) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "image")
-	if err := device.CreateFile(path, bytes); err != nil {
-		t.Fatal(err)
-	}
+	path := CreateTempFile(t, bytes)
 	out, err := exec.Command("losetup", "--direct-io=on", "-f", "--show", path).CombinedOutput()
 	if err != nil {
 		need.Missing(t, fmt.Sprintf("a loop device, which takes root and losetup: %v %s", err, out))
@@ -39,10 +35,7 @@ func blockDevice(t *testing.T, bytes int64) string {
 
 func TestBlockDeviceThatIsInUse(t *testing.T) {
 	path := blockDevice(t, 1<<20)
-	dev, err := device.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dev := mustOpenFile(t, path)
 	if _, err := device.OpenFile(path); !errors.Is(err, device.ErrLocked) {
 		t.Errorf("opened twice: %v", err)
 	}
@@ -66,17 +59,9 @@ const blockRegions = 16
 
 func newBlockDisk(t *testing.T) *blockDisk {
 	t.Helper()
-	u := &blockDisk{t: t, now: 1, newest: map[uint32]raid.Seq{}}
-	var err error
-	if u.dev, err = device.OpenFile(blockDevice(t, 256<<20)); err != nil {
-		t.Fatal(err)
-	}
-	if err := Format(u.dev, Identity{UUID: [16]byte{2}, Disk: 3}, FormatOptions{JournalBytes: 64 << 20, Force: true}); err != nil {
-		t.Fatal(err)
-	}
-	if u.Disk, err = Open(u.dev, Config{}); err != nil {
-		t.Fatal(err)
-	}
+	u := &blockDisk{t: t, dev: mustOpenFile(t, blockDevice(t, 256<<20)), now: 1, newest: map[uint32]raid.Seq{}}
+	MustFormat(t, u.dev, Identity{UUID: [16]byte{2}, Disk: 3}, FormatOptions{JournalBytes: 64 << 20, Force: true})
+	u.Disk = MustOpen(t, u.dev, Config{})
 	t.Cleanup(func() { _ = u.Close() }) // before the device goes
 	u.ask(&raid.ReqShards{Shards: []raid.ShardRef{{Gen: 1, Regions: blockRegions}}})
 	u.ask(&raid.ReqFence{})
@@ -87,11 +72,7 @@ func newBlockDisk(t *testing.T) *blockDisk {
 func (u *blockDisk) ask(r raid.DiskRequest) []raid.DiskReply {
 	r.Env().Vol, r.Env().Disk, r.Env().From, r.Env().Epoch = 7, 3, 1, 1
 	out := u.Step(u.now, []raid.DiskRequest{r})
-	for u.SyncWanted() {
-		j := u.BeginSync()
-		out = append(out, u.EndSync(j, j.Run())...)
-	}
-	return out
+	return append(out, u.SyncAll()...)
 }
 
 // numbered returns a block full of a record's number. It ends with its own checksum, as what initiators write may: all such blocks have the same CRC32C.
@@ -125,6 +106,13 @@ func (u *blockDisk) places() *SyncJob {
 	return nil
 }
 
+// placeAll writes in place all that has been committed.
+func (u *blockDisk) placeAll() {
+	for job := u.places(); job != nil; job = u.places() {
+		u.EndSync(job, job.Run())
+	}
+}
+
 // read reads everything in long stretches, as a copy does, and counts the blocks that the disk does not give out, and those of which it gives an old one.
 func (u *blockDisk) read() (bad, old int) {
 	const stretch = 32
@@ -143,10 +131,7 @@ func (u *blockDisk) read() (bad, old int) {
 
 // A block device is not in memory, although its name is in /dev: otherwise code that must not wait for a disk would write to it.
 func TestABlockDeviceIsNotInMemory(t *testing.T) {
-	dev, err := device.OpenFile(blockDevice(t, 16<<20))
-	if err != nil {
-		t.Fatal(err)
-	}
+	dev := mustOpenFile(t, blockDevice(t, 16<<20))
 	defer func() { _ = dev.Close() }()
 	if device.InMemory(dev) {
 		t.Error("it is taken for memory")
@@ -167,9 +152,7 @@ func TestGoodBlocksOfABlockDeviceAreNotBad(t *testing.T) {
 		}
 		u.write(nos)
 	}
-	for job := u.places(); job != nil; job = u.places() {
-		u.EndSync(job, job.Run())
-	}
+	u.placeAll()
 	for round := range uint32(60) {
 		device.Uncache(u.dev, 0, u.dev.Size()) // memory is short now and then
 		var nos []uint32
@@ -199,9 +182,7 @@ func TestACopiedRegionIsNotKept(t *testing.T) {
 		nos[i] = uint32(i)
 	}
 	u.write(nos)
-	for job := u.places(); job != nil; job = u.places() {
-		u.EndSync(job, job.Run())
-	}
+	u.placeAll()
 	chunk, _, _ := u.vols.find(7).chunkOf(blockID{gen: 1})
 	for _, test := range []struct {
 		blocks uint32
@@ -239,9 +220,7 @@ func (k *keeper) ReadPast(p []byte, off int64) error { return device.ReadPast(k.
 func TestNoContentIsTakenForABadSector(t *testing.T) {
 	u := newBlockDisk(t)
 	u.write([]uint32{0})
-	for job := u.places(); job != nil; job = u.places() {
-		u.EndSync(job, job.Run())
-	}
+	u.placeAll()
 	chunk, _, _ := u.vols.find(7).chunkOf(blockID{gen: 1})
 	u.Disk.dev = &keeper{u.dev, u.super.dataOffset(chunk)}
 	b := u.ask(&raid.ReqRead{Envelope: raid.Envelope{Stream: 1}, S: u.seq, Gen: 1, Count: 1})[0].Blocks[0]
@@ -255,19 +234,10 @@ func TestWritesThatAreStartedTogether(t *testing.T) {
 	const size = 4 << 20
 	for name, create := range map[string]func(*testing.T) string{
 		"block device": func(t *testing.T) string { return blockDevice(t, size) },
-		"file": func(t *testing.T) string {
-			path := filepath.Join(t.TempDir(), "disk")
-			if err := device.CreateFile(path, size); err != nil {
-				t.Fatal(err)
-			}
-			return path
-		},
+		"file":         func(t *testing.T) string { return CreateTempFile(t, size) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			dev, err := device.OpenFile(create(t))
-			if err != nil {
-				t.Fatal(err)
-			}
+			dev := mustOpenFile(t, create(t))
 			defer func() { _ = dev.Close() }()
 			if _, err := dev.WriteThrough(device.AlignedBytes(size)[:size], 0); err != nil {
 				t.Fatal(err)

@@ -81,9 +81,7 @@ func TestFormatRefuses(t *testing.T) {
 				t.Fatalf("%v", err)
 			}
 			opt.Force = true
-			if err := store.Format(dev, store.Identity{Disk: 5}, opt); err != nil {
-				t.Fatal(err)
-			}
+			store.MustFormat(t, dev, store.Identity{Disk: 5}, opt)
 			if got, err := store.ReadIdentity(dev); err != nil || got.Disk != 5 {
 				t.Fatalf("%+v, %v", got, err)
 			}

@@ -13,22 +13,13 @@ import (
 func TestALifeOfADisk(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
 	id := store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}
-	if err := store.Format(dev, id, store.FormatOptions{JournalBytes: 8 << 20}); err != nil {
-		t.Fatal(err)
-	}
-	d, err := store.Open(dev, store.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	store.MustFormat(t, dev, id, store.FormatOptions{JournalBytes: 8 << 20})
+	d := store.MustOpen(t, dev, store.Config{})
 	shards := []raid.ShardRef{{Extent: 0, Gen: 1, Regions: 4}}
 	do := func(r raid.DiskRequest) []raid.DiskReply {
 		r.Env().Vol, r.Env().Disk, r.Env().From = 7, 3, 1
 		out := d.Step(0, []raid.DiskRequest{r})
-		for d.SyncWanted() {
-			j := d.BeginSync()
-			out = append(out, d.EndSync(j, j.Run())...)
-		}
-		return out
+		return append(out, d.SyncAll()...)
 	}
 	do(&raid.ReqShards{Shards: shards})
 	if out := do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 1}, Shards: shards}); len(out) != 1 || out[0].Report.Damaged {
@@ -48,6 +39,7 @@ func TestALifeOfADisk(t *testing.T) {
 		}
 		if n%50 == 0 {
 			for more := true; more; {
+				var err error
 				if more, err = d.Background(int64(n) * 1e9); err != nil {
 					t.Fatal(err)
 				}
@@ -75,9 +67,7 @@ func TestALifeOfADisk(t *testing.T) {
 	}
 	check(500)
 	dev.Crash()
-	if d, err = store.Open(dev, store.Config{}); err != nil {
-		t.Fatal(err)
-	}
+	d = store.MustOpen(t, dev, store.Config{})
 	out := do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 2}, Since: 1, Shards: shards})
 	if len(out) != 1 || out[0].Report == nil || out[0].Report.Damaged || out[0].Report.EndSeq != 500 || out[0].Report.Commit != 499 || len(out[0].Report.Records) != 1 {
 		t.Fatalf("%+v %+v", out, out[0].Report)
@@ -95,13 +85,8 @@ func TestALifeOfADisk(t *testing.T) {
 
 func TestCheckFindsWhatWasSpoilt(t *testing.T) {
 	dev := disktest.New(64<<20, 2)
-	if err := store.Format(dev, store.Identity{UUID: [16]byte{9}, Disk: 1}, store.FormatOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	d, err := store.Open(dev, store.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	store.MustFormat(t, dev, store.Identity{UUID: [16]byte{9}, Disk: 1}, store.FormatOptions{})
+	d := store.MustOpen(t, dev, store.Config{})
 	shards := []raid.ShardRef{{Gen: 1, Regions: 2}}
 	block := bytes.Repeat([]byte{0x5A}, 4096)
 	for _, r := range []raid.DiskRequest{
@@ -111,14 +96,9 @@ func TestCheckFindsWhatWasSpoilt(t *testing.T) {
 	} {
 		r.Env().Vol, r.Env().Disk = 7, 1
 		d.Step(0, []raid.DiskRequest{r})
-		for d.SyncWanted() {
-			j := d.BeginSync()
-			d.EndSync(j, j.Run())
-		}
+		d.SyncAll()
 	}
-	if d, err = store.Open(dev, store.Config{}); err != nil { // applies and checkpoints
-		t.Fatal(err)
-	}
+	store.MustOpen(t, dev, store.Config{}) // applies and checkpoints
 	rep, err := store.Check(dev, nil)
 	if err != nil || len(rep.Damage) != 0 || rep.Blocks != 1 || rep.Shards != 1 {
 		t.Fatalf("a sound disk: %+v, %v", rep, err)
@@ -131,7 +111,6 @@ func TestCheckFindsWhatWasSpoilt(t *testing.T) {
 	if err != nil || len(rep.Damage) != 1 || rep.Damage[0].Place != "block" || rep.Damage[0].Block != 5 || rep.Damage[0].Offset != at {
 		t.Fatalf("a spoilt block: %+v, %v", rep, err)
 	}
-	_ = d
 }
 
 // find returns where the block lies in the data area: its last copy on the device.
@@ -149,8 +128,7 @@ func find(t *testing.T, dev device.Device, block []byte) int64 {
 
 // An owner finds out with an empty Fill whether a disk can write: it is answered when something is durable.
 func TestAnEmptyFillIsDurable(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	if out := u.send(&raid.ReqFill{Envelope: raid.Envelope{ID: 9, Epoch: 1, Stream: 1}}); len(out) > 0 || !u.d.SyncWanted() {
 		t.Fatalf("answered at once: %+v", out)
 	}

@@ -3,7 +3,6 @@
 package store
 
 import (
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,15 +13,7 @@ import (
 // TestADeviceWithALabelAtItsEndIsNotBlank, though its first MiB is.
 func TestADeviceWithALabelAtItsEndIsNotBlank(t *testing.T) {
 	const size = 70<<20 + 5*512
-	path := filepath.Join(t.TempDir(), "disk")
-	if err := device.CreateFile(path, size); err != nil {
-		t.Fatal(err)
-	}
-	dev, err := device.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer dev.Close()
+	dev := OpenTempFile(t, size)
 	labels := slices.Concat(endLabels(size), []label{
 		{-1<<20 + 4, "\x20LVM2\x20x[5A%r0N*>", "LVM"}, {size/(256<<10)*(256<<10) - 128<<10 + 5<<10, "\x0c\xb1\xba\x00\x00\x00\x00\x00", "ZFS"},
 	})
@@ -74,14 +65,7 @@ func TestLabelsLieWhereOtherToolsWriteThem(t *testing.T) {
 		{2098176, 0x200000, "\x5e\xf1\xab\x2f", "VMware"},
 		{2483200, 0x100000, "\x0d\xd0\x01\xc0", "VMware"},
 	} {
-		path := filepath.Join(t.TempDir(), "disk")
-		if err := device.CreateFile(path, x.size); err != nil {
-			t.Fatal(err)
-		}
-		dev, err := device.OpenFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		dev := mustOpenFile(t, CreateTempFile(t, x.size))
 		if err := device.WriteFull(dev, []byte(x.bytes), x.at); err != nil {
 			t.Fatal(err)
 		}

@@ -16,8 +16,7 @@ func TestAFailedSyncIsNotBelievedLater(t *testing.T) {
 	for seed := uint64(1); seed <= 200; seed++ {
 		drive := disktest.New(64<<20, seed)
 		kernel := store.NewPageCache(drive)
-		u := newUser(t, kernel, 8<<20)
-		u.make(7)
+		u := newVolume(t, kernel)
 		seq := raid.Seq(0)
 		write := func(no uint32) {
 			seq++

@@ -23,6 +23,15 @@ func (d *noPages) WriteAt(p []byte, off int64) (int, error) {
 	return d.Device.WriteAt(p, off)
 }
 
+// newHugeDisk returns a user of a disk that keeps only the first checksum pages, to save memory.
+func newHugeDisk(t *testing.T, dev *disktest.Device, atOnce int) *user {
+	u := newUser(t, dev, 8<<20)
+	pages := store.MustAreas(t, dev).Pages
+	u.dev = &noPages{dev, pages.Offset + 8*8192, pages.Offset + pages.Bytes}
+	u.d = store.MustOpen(t, u.dev, store.Config{CacheBytes: 1, AtOnce: atOnce})
+	return u
+}
+
 // pin fills the journal with records that nobody commits until it takes no more.
 func (u *user) pin(vol raid.VolumeID, from raid.Seq) raid.Seq {
 	u.t.Helper()
@@ -74,18 +83,7 @@ func TestManyShardsFullJournal(t *testing.T) {
 		refs[i] = raid.ShardRef{Extent: uint32(i), Gen: 1, Regions: 1}
 	}
 	dev := disktest.New(most<<20+400<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
-	u.dev = &noPages{dev, areas.Pages.Offset + 8*8192, areas.Pages.Offset + areas.Pages.Bytes}
-	open := func() {
-		if u.d, err = store.Open(u.dev, store.Config{CacheBytes: 1, AtOnce: 500}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	open()
+	u := newHugeDisk(t, dev, 500)
 	u.make(1)
 	u.do(&raid.ReqShards{Envelope: raid.Envelope{Vol: 2}, Shards: []raid.ShardRef{{Gen: 1, Regions: 1}}})
 	u.do(&raid.ReqFence{Envelope: raid.Envelope{Vol: 2, Epoch: 1}})
@@ -123,7 +121,7 @@ func TestManyShardsFullJournal(t *testing.T) {
 	commit(want(raid.RepWiped, &raid.ReqWipe{Envelope: raid.Envelope{Epoch: 1, Stream: 1}}, n+1))
 	u.do(&raid.ReqShards{Envelope: raid.Envelope{Vol: 3, Epoch: 1}, Shards: refs[:1], Gen: 1})
 	dev.Crash()
-	open()
+	u.d = store.MustOpen(t, u.dev, store.Config{CacheBytes: 1, AtOnce: 500})
 	if used := u.d.Status().RegionsUsed; used != 4+1+1 {
 		t.Errorf("%d regions are in use", used)
 	}
@@ -136,16 +134,7 @@ func TestManyShardsToGrowBy(t *testing.T) {
 	for i := range refs {
 		refs[i] = raid.ShardRef{Extent: uint32(i), Gen: 1 + uint64(i)/(most/2), Regions: 1}
 	}
-	dev := disktest.New(most<<20+800<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
-	u.dev = &noPages{dev, areas.Pages.Offset + 8*8192, areas.Pages.Offset + areas.Pages.Bytes}
-	if u.d, err = store.Open(u.dev, store.Config{CacheBytes: 1, AtOnce: most}); err != nil {
-		t.Fatal(err)
-	}
+	u := newHugeDisk(t, disktest.New(most<<20+800<<20, 1), most)
 	u.do(&raid.ReqShards{Shards: refs[:most/2]})
 	u.do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 1}})
 	u.do(&raid.ReqMake{Envelope: raid.Envelope{Epoch: 1}, Shards: refs[most/2:]})

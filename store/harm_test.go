@@ -23,9 +23,22 @@ type user struct {
 func newUser(t *testing.T, dev device.Device, journal int64) *user {
 	t.Helper()
 	id := store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}
-	if err := store.Format(dev, id, store.FormatOptions{JournalBytes: journal}); err != nil {
-		t.Fatal(err)
-	}
+	store.MustFormat(t, dev, id, store.FormatOptions{JournalBytes: journal})
+	u := reopened(t, dev)
+	return u
+}
+
+// newVolume returns a user of a disk with a journal of 8 MiB, on which volume 7 is in epoch 1.
+func newVolume(t *testing.T, dev device.Device) *user {
+	t.Helper()
+	u := newUser(t, dev, 8<<20)
+	u.make(7)
+	return u
+}
+
+// reopened returns a user of the disk that dev already holds.
+func reopened(t *testing.T, dev device.Device) *user {
+	t.Helper()
 	u := &user{t: t, dev: dev}
 	u.open()
 	return u
@@ -33,10 +46,7 @@ func newUser(t *testing.T, dev device.Device, journal int64) *user {
 
 func (u *user) open() {
 	u.t.Helper()
-	var err error
-	if u.d, err = store.Open(u.dev, store.Config{CacheBytes: 1}); err != nil {
-		u.t.Fatal(err)
-	}
+	u.d = store.MustOpen(u.t, u.dev, store.Config{CacheBytes: 1})
 }
 
 func (u *user) send(r raid.DiskRequest) []raid.DiskReply {
@@ -49,11 +59,7 @@ func (u *user) send(r raid.DiskRequest) []raid.DiskReply {
 
 func (u *user) do(r raid.DiskRequest) []raid.DiskReply {
 	out := u.send(r)
-	for u.d.SyncWanted() {
-		j := u.d.BeginSync()
-		out = append(out, u.d.EndSync(j, j.Run())...)
-	}
-	return out
+	return append(out, u.d.SyncAll()...)
 }
 
 func (u *user) make(vol raid.VolumeID) {
@@ -104,18 +110,11 @@ func (u *user) background(nowNs int64) bool {
 	return more
 }
 
-func (u *user) syncAll() {
-	for u.d.SyncWanted() {
-		j := u.d.BeginSync()
-		u.d.EndSync(j, j.Run())
-	}
-}
-
 func (u *user) quiesce() {
 	u.t.Helper()
 	for i := range int64(20) {
 		u.background(1e9 * (i + 10))
-		u.syncAll()
+		u.d.SyncAll()
 	}
 }
 
@@ -150,8 +149,7 @@ func TestTornThenWrapped(t *testing.T) {
 	tried, lost := 0, 0
 	for seed := uint64(1); seed < 40; seed++ {
 		dev := disktest.New(64<<20, seed)
-		u := newUser(t, dev, 8<<20)
-		u.make(7)
+		u := newVolume(t, dev)
 		n := raid.Seq(0)
 		for u.d.JournalHead() != 8<<20-16<<10 { // groups of 8 KiB, commits of 4 KiB
 			if u.d.JournalHead() > 8<<20-24<<10 {
@@ -175,16 +173,12 @@ func TestTornThenWrapped(t *testing.T) {
 		_ = j.Run()
 		dev.PowerOn()
 		hist := []raid.HistRange{{From: 1, To: 1, End: n}}
-		probe := &user{t: t, dev: dev.Clone(1)}
-		probe.open()
+		probe := reopened(t, dev.Clone(1))
 		if rep, _ := probe.takeover(7, 2, 1, hist, n); rep.EndSeq != n {
 			continue // it is whole
 		}
 		u.open()
-		var nos []uint32
-		for i := range uint32(40) {
-			nos = append(nos, i)
-		}
+		nos := blocksFrom(0, 40)
 		var out []raid.DiskReply // one group that does not fit behind the torn one
 		out = append(out, u.send(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 2}, Since: 1, Shards: fourRegions})...)
 		out = append(out, u.send(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Hist: hist, End: n})...)
@@ -209,8 +203,7 @@ func TestTornThenWrapped(t *testing.T) {
 // What the last Fill covers is not acknowledged before it is durable.
 func TestBaseTooEarly(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Rec: rec(1, 1, 0, 1)})
 	j := u.d.BeginSync()
 	u.send(&raid.ReqFill{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, S: 9, R: 9, Gen: 1, Last: true})
@@ -230,8 +223,7 @@ func TestLostSuperblock(t *testing.T) {
 					continue // of the images, where they begin
 				}
 				dev := disktest.New(64<<20, 1)
-				u := newUser(t, dev, 8<<20)
-				u.make(7)
+				u := newVolume(t, dev)
 				for range lives {
 					u.open()
 				}
@@ -265,17 +257,13 @@ func TestLostSuperblockAndJournalDamageOnce(t *testing.T) { lostSuperblockDamage
 
 func lostSuperblockDamagesOnce(t *testing.T, journalToo bool) {
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	u.open()
 	u.takeover(7, 2, 1, nil, 0)
 	for n := raid.Seq(1); n <= 50; n++ {
 		u.prepare(7, 0, 0, rec(2, n, n-1, 5))
 	}
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	areas := store.MustAreas(t, dev)
 	dev.Rot(4096, 512)
 	if journalToo {
 		dev.Latent(areas.Journal.Offset, 512)
@@ -299,11 +287,7 @@ func lostSuperblockDamagesOnce(t *testing.T, journalToo bool) {
 // A page whose newest copy has rotted: what the older one calls never written is damage, not zeros.
 func TestRottenPage(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
-	u.prepare(7, 0, 0, rec(1, 1, 0, 5))
-	u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 1, Touch: 1})
-	u.quiesce()
+	u := newWritten(t, dev, 5)
 	u.prepare(7, 1, 1, rec(1, 2, 1, 6))
 	u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 2, Touch: 2})
 	u.quiesce()
@@ -430,11 +414,7 @@ func TestWipeTorn(t *testing.T) {
 	alone(t)
 	for seed := uint64(1); seed < 40; seed++ {
 		dev := disktest.New(64<<20, seed)
-		u := newUser(t, dev, 8<<20)
-		u.make(7)
-		u.prepare(7, 0, 0, rec(1, 1, 0, 5))
-		u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 1, Touch: 1})
-		u.quiesce()
+		u := newWritten(t, dev, 5)
 		u.send(&raid.ReqWipe{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Shards: fourRegions})
 		dev.Crash()
 		u.open()
@@ -535,8 +515,7 @@ func TestAWriteDoesNotHideThatARegionIsDamaged(t *testing.T) {
 
 // What a node says of a volume's shards before it has caught up with its log deletes nothing; later it does.
 func TestOldViewDeletesNothing(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	more := append([]raid.ShardRef{{Extent: 1, Gen: 5, Regions: 2}}, fourRegions...)
 	u.do(&raid.ReqShards{Envelope: raid.Envelope{Epoch: 1}, Shards: more})
 	u.takeover(7, 2, 0, nil, 0)
@@ -561,8 +540,7 @@ func TestOldViewDeletesNothing(t *testing.T) {
 // A disk that was just opened knows no stream, and refuses late requests of former ones, whatever their number. It answers them, because an owner
 // whose connection still stands would otherwise wait for ever.
 func TestNoStreamAfterOpen(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	u.open()
 	for sigma := range raid.Stream(2) {
 		for _, r := range []raid.DiskRequest{
@@ -582,4 +560,12 @@ func slowAndAlone(t *testing.T) {
 		t.Skip("takes many seconds")
 	}
 	alone(t)
+}
+
+// blocksFrom returns the numbers of n blocks.
+func blocksFrom(first, n int) (nos []uint32) {
+	for i := range n {
+		nos = append(nos, uint32(first+i))
+	}
+	return nos
 }

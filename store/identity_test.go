@@ -12,8 +12,7 @@ import (
 func TestADiskMovesAfterAPowerCut(t *testing.T) {
 	for _, attach := range []bool{false, true} {
 		mem := disktest.New(64<<20, 1)
-		u := newUser(t, mem, 8<<20)
-		u.make(7)
+		u := newVolume(t, mem)
 		u.prepare(7, 0, 0, rec(1, 1, 0, 1))
 		u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 1, Touch: 1})
 		left := mem.Clone(1) // what the power cut leaves

@@ -24,8 +24,7 @@ func (u *user) roster(e raid.Epoch) *raid.Roster {
 // A disk knows who was in sync after a power cut, whether the journal says it or a checkpoint, and an older word never counts.
 func TestARosterStays(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	first := &raid.Roster{Epoch: 2, No: 1, In: raid.DiskSet{3, 4, 9}}
 	u.do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 2}})
 	u.do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Roster: first})

@@ -14,7 +14,7 @@ func (u *user) after(ns int64) {
 	u.t.Helper()
 	for range 50 {
 		more := u.background(ns)
-		u.syncAll()
+		u.d.SyncAll()
 		if !more {
 			return
 		}
@@ -39,17 +39,12 @@ func TestLastGroupRots(t *testing.T) {
 	for _, blocks := range []int{1, 40} {
 		for _, commit := range []bool{false, true} {
 			dev := disktest.New(64<<20, 1)
-			u := newUser(t, dev, 8<<20)
-			u.make(7)
+			u := newVolume(t, dev)
 			base := journalAt(t, dev)
 			n := raid.Seq(0)
 			for range 5 {
 				n++
-				var nos []uint32
-				for i := range uint32(blocks) {
-					nos = append(nos, uint32(n)*50+i)
-				}
-				u.prepare(7, 0, 0, rec(1, n, n-1, nos...))
+				u.prepare(7, 0, 0, rec(1, n, n-1, blocksFrom(int(n)*50, blocks)...))
 			}
 			if commit {
 				u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 2, Touch: 2})
@@ -65,8 +60,7 @@ func TestLastGroupRots(t *testing.T) {
 						d.Erase(at, 512)
 					}
 					d.Crash()
-					w := &user{t: t, dev: d}
-					w.open()
+					w := reopened(t, d)
 					w.do(&raid.ReqShards{Since: 1, Shards: fourRegions}) // as its node does first
 					rep, _ := w.takeover(7, 2, 1, []raid.HistRange{{From: 1, To: 1, End: n}}, 0)
 					if !rep.Damaged && (rep.EndSeq != n || commit && rep.Commit != 2) {
@@ -80,8 +74,7 @@ func TestLastGroupRots(t *testing.T) {
 
 // An idle disk seals half a second after the last request, and not before: whoever writes while it does waits for its sync, too.
 func TestSealAfterHalfASecond(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	u.prepare(7, 0, 0, rec(1, 1, 0, 5))
 	for _, c := range []struct {
 		ns    int64
@@ -97,8 +90,7 @@ func TestSealAfterHalfASecond(t *testing.T) {
 // An idle disk writes nothing more once the last group is vouched for.
 func TestIdleIsQuiet(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	u.prepare(7, 0, 0, rec(1, 1, 0, 5)) // never committed
 	for _, ns := range []int64{30e6, 60e6, 1e9, 3e9, 6e9} {
 		u.after(ns)
@@ -116,8 +108,7 @@ func TestIdleIsQuiet(t *testing.T) {
 func TestUnreadableFreeJournal(t *testing.T) {
 	for _, rest := range []bool{false, true} {
 		dev := disktest.New(64<<20, 1)
-		u := newUser(t, dev, 8<<20)
-		u.make(7)
+		u := newVolume(t, dev)
 		base := journalAt(t, dev)
 		for n := raid.Seq(1); n <= 5; n++ {
 			u.prepare(7, n-1, n-1, rec(1, n, n-1, uint32(n)))
@@ -136,8 +127,7 @@ func TestUnreadableFreeJournal(t *testing.T) {
 			if err != nil {
 				t.Errorf("check, %d unreadable: %v", at, err)
 			}
-			w := &user{t: t, dev: d}
-			w.open()
+			w := reopened(t, d)
 			w.do(&raid.ReqShards{Since: 1, Shards: fourRegions}) // as its node does first
 			report, st := w.takeover(7, 2, 1, []raid.HistRange{{From: 1, To: 1, End: 5}}, 5)
 			switch {

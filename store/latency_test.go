@@ -23,13 +23,8 @@ func BenchmarkCheckpointBump(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer func() { _ = dev.Close() }()
-	if err := store.Format(dev, store.Identity{Disk: 3}, store.FormatOptions{Force: true, JournalBytes: 256 << 20}); err != nil {
-		b.Fatal(err)
-	}
-	d, err := store.Open(dev, store.Config{})
-	if err != nil {
-		b.Fatal(err)
-	}
+	store.MustFormat(b, dev, store.Identity{Disk: 3}, store.FormatOptions{Force: true, JournalBytes: 256 << 20})
+	d := store.MustOpen(b, dev, store.Config{})
 	const regions = 2048
 	now := func() int64 { return time.Now().UnixNano() }
 	commit := func(reqs ...raid.DiskRequest) {

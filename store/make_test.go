@@ -15,8 +15,7 @@ func TestShardsToGrowBy(t *testing.T) {
 	more := []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 3}}
 	for _, atOnce := range []int{0, 1} {
 		dev := disktest.New(64<<20, 1)
-		u := newUser(t, dev, 8<<20)
-		u.make(7)
+		u := newVolume(t, dev)
 		u.d, _ = store.Open(u.dev, store.Config{CacheBytes: 1, AtOnce: atOnce})
 		u.takeover(7, 2, 0, nil, 0)
 		made := 0
@@ -79,8 +78,7 @@ func TestAVolumeGrowsWhileItIsMade(t *testing.T) {
 // volumes waiting.
 func TestNobodyWaitsForThePagesOfNewShards(t *testing.T) {
 	dev := disktest.New(400<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	u.do(&raid.ReqMake{Envelope: raid.Envelope{Epoch: 1}, Shards: []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 200}}})
 	began, flushed := u.d.Status().Checkpoints, false
 	for now := int64(1e9); u.d.Status().Checkpoints == began; now += 1e9 {
@@ -101,8 +99,7 @@ func TestNobodyWaitsForThePagesOfNewShards(t *testing.T) {
 func TestADiskAppliesWhileItMakesShards(t *testing.T) {
 	const regions = 3000
 	dev := disktest.New((regions+200)<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	u.d, _ = store.Open(u.dev, store.Config{CacheBytes: 1, AtOnce: 1})
 	u.takeover(7, 2, 0, nil, 0)
 	u.do(&raid.ReqMake{Envelope: raid.Envelope{Epoch: 2, ID: 9}, Shards: []raid.ShardRef{{Extent: 1, Gen: 5, Regions: regions}}})
@@ -133,8 +130,7 @@ func TestADiskAppliesWhileItMakesShards(t *testing.T) {
 }
 
 func TestNoRoomToGrow(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	out := u.do(&raid.ReqMake{Envelope: raid.Envelope{Epoch: 1}, Shards: []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 1000}}})
 	if len(out) != 1 || out[0].Kind != raid.RepNack || out[0].Err == "" {
 		t.Fatalf("%+v", out)
@@ -149,8 +145,7 @@ func TestNoRoomToGrow(t *testing.T) {
 func TestAWipeGoesOnWhenAGrowthIsTakenBack(t *testing.T) {
 	more := []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 3}}
 	for _, begun := range []bool{false, true} {
-		u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-		u.make(7)
+		u := newVolume(t, disktest.New(64<<20, 1))
 		u.d, _ = store.Open(u.dev, store.Config{CacheBytes: 1, AtOnce: 1})
 		u.takeover(7, 2, 0, nil, 0)
 		wiped := 0

@@ -135,9 +135,7 @@ func TestAnImageComesBeforeACopy(t *testing.T) {
 func TestACopyOfAFormerLife(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
 	newUser(t, dev, 8<<20).keepCopy([]byte("old"))
-	if err := store.Format(dev, store.Identity{UUID: [16]byte{9}}, store.FormatOptions{JournalBytes: 8 << 20, Force: true}); err != nil {
-		t.Fatal(err)
-	}
+	store.MustFormat(t, dev, store.Identity{UUID: [16]byte{9}}, store.FormatOptions{JournalBytes: 8 << 20, Force: true})
 	if got, err := store.ReadCopies(dev); err != nil || len(got) != 0 {
 		t.Errorf("%q, %v", got, err)
 	}

@@ -39,31 +39,17 @@ type nowDisk struct {
 func newNowDisk(t *testing.T) *nowDisk {
 	t.Helper()
 	u := &nowDisk{dev: &touched{Device: disktest.New(64<<20, 1)}}
-	if err := store.Format(u.dev, store.Identity{UUID: [16]byte{2}, Disk: 3}, store.FormatOptions{JournalBytes: 8 << 20}); err != nil {
-		t.Fatal(err)
-	}
-	var err error
-	if u.Disk, err = store.Open(u.dev, store.Config{CacheBytes: 4096}); err != nil {
-		t.Fatal(err)
-	}
+	store.MustFormat(t, u.dev, store.Identity{UUID: [16]byte{2}, Disk: 3}, store.FormatOptions{JournalBytes: 8 << 20})
+	u.Disk = store.MustOpen(t, u.dev, store.Config{CacheBytes: 4096})
 	shards := []raid.ShardRef{{Gen: 1, Regions: nowRegions}}
 	for _, r := range []raid.DiskRequest{
 		&raid.ReqShards{Shards: shards}, &raid.ReqFence{Envelope: raid.Envelope{Epoch: 1}, Shards: shards}, &raid.ReqStart{Envelope: raid.Envelope{Epoch: 1, Stream: 1}},
 	} {
 		r.Env().Vol, r.Env().Disk = 7, 3
 		u.Step(0, []raid.DiskRequest{r})
-		u.sync()
+		u.SyncAll()
 	}
 	return u
-}
-
-func (u *nowDisk) sync() []raid.DiskReply {
-	var out []raid.DiskReply
-	for u.SyncWanted() {
-		j := u.BeginSync()
-		out = append(out, u.EndSync(j, j.Run())...)
-	}
-	return out
 }
 
 // nowRequests makes requests such as an owner sends, one history by seed.
@@ -127,7 +113,7 @@ func TestAHurriedStepIsAStep(t *testing.T) {
 			at, all = at+n-quick.RequestsLeft(), all+n
 			got = append(got, quick.Step(now, nil)...)
 			if rng.IntN(3) == 0 {
-				want, got = append(want, slow.sync()...), append(got, quick.sync()...)
+				want, got = append(want, slow.SyncAll()...), append(got, quick.SyncAll()...)
 			}
 			if rng.IntN(8) == 0 {
 				for _, d := range []*nowDisk{slow, quick} {
@@ -175,11 +161,8 @@ func TestAHurriedEndSyncLeavesACheckpoint(t *testing.T) {
 	n := raid.Seq(0)
 	group := func(now bool) {
 		n++
-		var nos []uint32
-		for k := range uint32(40) {
-			nos = append(nos, uint32(n)*7%900+k)
-		}
-		u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Rec: rec(1, n, n-1, nos...), Commit: n - 1, Touch: n - 1})
+		r := rec(1, n, n-1, blocksFrom(int(n)*7%900, 40)...)
+		u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Rec: r, Commit: n - 1, Touch: n - 1})
 		j := u.d.BeginSync()
 		u.d.Hurry(now)
 		u.d.EndSync(j, j.Run())
@@ -207,8 +190,7 @@ func TestAHurriedEndSyncLeavesACheckpoint(t *testing.T) {
 
 // After a failed sync the disk is not used, even if the one who hears of it has no time: a second sync would report success (S7).
 func TestAHurriedEndSyncLeavesNoFailure(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	u.send(&raid.ReqFill{Envelope: raid.Envelope{Epoch: 1, Stream: 1}}) // such a group is ended by whoever has the time
 	job := u.d.BeginSync()
 	u.d.Hurry(true)

@@ -56,21 +56,18 @@ func TestReadsOfAStepAreUnderWayTogether(t *testing.T) {
 		return r
 	}
 	u.Step(1, []raid.DiskRequest{request(&raid.ReqPrepare{Rec: rec}), request(&raid.ReqCommit{Commit: 1})})
-	u.sync()
+	u.SyncAll()
 	for now := int64(1e9); u.Status().Applied == 0 || u.Status().Checkpoints < 2; now += 1e9 {
 		if _, err := u.Background(now); err != nil || now > 1e11 {
 			t.Fatal(now, err, u.Status())
 		}
-		u.sync()
+		u.SyncAll()
 	}
 	dev := &aheadDevice{Device: u.dev.Device, said: map[int64]bool{}}
-	var err error
-	if u.Disk, err = store.Open(dev, store.Config{}); err != nil {
-		t.Fatal(err)
-	}
+	u.Disk = store.MustOpen(t, dev, store.Config{})
 	step := func(reqs ...raid.DiskRequest) []raid.DiskReply {
 		out := u.Step(2, reqs)
-		return append(out, u.sync()...)
+		return append(out, u.SyncAll()...)
 	}
 	stream++
 	step(request(&raid.ReqStart{}))

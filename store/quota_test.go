@@ -85,10 +85,7 @@ func TestQuotasInSum(t *testing.T) {
 				}
 				t.Logf("quotas of %d KiB in sum, journal %d KiB", sum>>10, c.journal>>10)
 				dev.Crash()
-				var err error
-				if u.d, err = store.Open(dev, store.Config{}); err != nil {
-					t.Fatal(err)
-				}
+				u.d = store.MustOpen(t, dev, store.Config{})
 			})
 		}
 	}

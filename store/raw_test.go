@@ -9,9 +9,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"clade/store/device"
 )
 
 // BenchmarkRaw measures what the file system under TMPDIR can do at most: the figures that BenchmarkStream is to be compared with, of
@@ -85,7 +86,7 @@ func benchRaw(b *testing.B, files []*os.File, size int, fsync, appends bool) {
 	b.ResetTimer()
 	for _, f := range files {
 		wg.Go(func() {
-			buf := alignedBytes(size)
+			buf := device.AlignedBytes(size)[:size]
 			at := int64(0)
 			for left.Add(-1) >= 0 {
 				if _, err := unix.Pwrite(int(f.Fd()), buf, at); err != nil {
@@ -107,11 +108,4 @@ func benchRaw(b *testing.B, files []*os.File, size int, fsync, appends bool) {
 	wg.Wait()
 	b.ReportMetric(float64(b.Elapsed())*float64(len(files))/float64(b.N)/1e3, "us/write")
 	b.ReportMetric(float64(cpuTime()-cpu)/float64(b.N)/1e3, "cpu-us/write")
-}
-
-// AlignedBytes returns n bytes at an address that O_DIRECT takes.
-func alignedBytes(n int) []byte {
-	b := make([]byte, n+4096)
-	skip := -int(uintptr(unsafe.Pointer(&b[0]))) & 4095
-	return b[skip : skip+n : skip+n]
 }

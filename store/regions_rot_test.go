@@ -17,7 +17,7 @@ func TestARottenPageIsWrittenAnew(t *testing.T) {
 	stream := raid.Stream(1)
 	ask := func(r raid.DiskRequest) []raid.DiskReply {
 		r.Env().Vol, r.Env().Disk, r.Env().From, r.Env().Epoch, r.Env().Stream = 7, 3, 1, 1, stream
-		return append(u.Step(1, []raid.DiskRequest{r}), u.sync()...)
+		return append(u.Step(1, []raid.DiskRequest{r}), u.SyncAll()...)
 	}
 	now := int64(1e9)
 	write := func(seq raid.Seq, no uint32) { // and has a checkpoint made
@@ -28,20 +28,15 @@ func TestARottenPageIsWrittenAnew(t *testing.T) {
 			if _, err := u.Background(now); err != nil || now > 1e12 {
 				t.Fatal(now, err, u.Status())
 			}
-			u.sync()
+			u.SyncAll()
 		}
 	}
 	write(1, 1)
-	areas, err := store.Areas(u.dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	areas := store.MustAreas(t, u.dev)
 	u.dev.Rot(areas.Pages.Offset, 512)
 	ask(&raid.ReqRegions{Gen: 1, S: 1})
 	write(2, raid.BlocksPerRegion) // of another region
-	if u.Disk, err = store.Open(u.dev, store.Config{}); err != nil {
-		t.Fatal(err)
-	}
+	u.Disk = store.MustOpen(t, u.dev, store.Config{})
 	stream++
 	ask(&raid.ReqStart{})
 	if b := ask(&raid.ReqRead{Gen: 1, S: 2, First: 1, Count: 1})[0].Blocks[0]; len(b) == 0 || b[0] != 1 {
@@ -70,10 +65,7 @@ func TestARottenPageSaysWhenItsRegionChanged(t *testing.T) {
 		}
 		apply(2, 2)
 		apply(3, raid.BlocksPerRegion) // of another region
-		areas, err := store.Areas(u.dev)
-		if err != nil {
-			t.Fatal(err)
-		}
+		areas := store.MustAreas(t, u.dev)
 		versions := make([]byte, 8192)
 		if _, err := u.dev.ReadAt(versions, areas.Pages.Offset); err != nil {
 			t.Fatal(err)

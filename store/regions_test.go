@@ -25,10 +25,7 @@ func TestRegionsInPieces(t *testing.T) {
 	const regions, extents, atOnce = 300, 3, 64
 	dev := &reads{Device: disktest.New(1200<<20, 1)}
 	u := newUser(t, dev, 8<<20)
-	var err error
-	if u.d, err = store.Open(dev, store.Config{CacheBytes: 1, AtOnce: atOnce}); err != nil {
-		t.Fatal(err)
-	}
+	u.d = store.MustOpen(t, dev, store.Config{CacheBytes: 1, AtOnce: atOnce})
 	var shards []raid.ShardRef
 	for x := range uint32(extents) {
 		shards = append(shards, raid.ShardRef{Extent: x, Gen: 1, Regions: regions})
@@ -100,10 +97,7 @@ func TestRegionsInPieces(t *testing.T) {
 func TestRegionsOfManyShards(t *testing.T) {
 	dev := &reads{Device: disktest.New(400<<20, 1)}
 	u := newUser(t, dev, 8<<20)
-	var err error
-	if u.d, err = store.Open(dev, store.Config{CacheBytes: 1, AtOnce: 16}); err != nil {
-		t.Fatal(err)
-	}
+	u.d = store.MustOpen(t, dev, store.Config{CacheBytes: 1, AtOnce: 16})
 	var shards []raid.ShardRef
 	var reqs []raid.DiskRequest
 	for x := range uint32(20) {

@@ -27,15 +27,8 @@ func (d *hardSector) ReadAt(p []byte, off int64) (int, error) {
 // A drive may try for seconds to read a bad sector, while all volumes of the disk wait. So it is read only twice: together with others, then alone.
 func TestABadSectorIsReadTwice(t *testing.T) {
 	dev := &hardSector{Device: disktest.New(64<<20, 1)}
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
-	u.prepare(7, 0, 0, rec(1, 1, 0, 0, 1, 2))
-	u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 1, Touch: 1})
-	u.quiesce()
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	u := newWritten(t, dev, 0, 1, 2)
+	areas := store.MustAreas(t, dev)
 	dev.at = areas.Data.Offset + raid.BlockBytes + 512
 	for _, n := range []uint32{3, raid.BlocksPerRegion} {
 		dev.tries = 0

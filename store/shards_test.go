@@ -23,8 +23,7 @@ func TestShardsOfAVolumeThatIsNewHere(t *testing.T) {
 // TestAFillOfADeletedVolume that is on its way to the journal touches nothing of the volume that gets its room.
 func TestAFillOfADeletedVolume(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	u.prepare(7, 0, 0, rec(1, 1, 0, 1))
 	u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 1, Touch: 1})
 	u.quiesce()
@@ -45,8 +44,7 @@ func TestAFillOfADeletedVolume(t *testing.T) {
 
 // A disk that is ahead of its node's state keeps shards that this no longer names, and says when the node has to ask again.
 func TestADiskSaysThatItHasKeptShards(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	u.do(&raid.ReqMake{Envelope: raid.Envelope{Epoch: 1}, Shards: []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 3}}})
 	u.do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 3}})
 	u.do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 3, Stream: 1}})

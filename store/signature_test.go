@@ -40,10 +40,7 @@ func TestNoSignatureIsLeft(t *testing.T) {
 			if tool(t, "", "wipefs", "-n", path) == "" {
 				t.Fatalf("%s has left nothing to remove", made[0])
 			}
-			dev, err := device.OpenFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			dev := mustOpenFile(t, path)
 			if err := errors.Join(again(dev), dev.Close()); err != nil {
 				t.Fatal(err)
 			}
@@ -56,26 +53,16 @@ func TestNoSignatureIsLeft(t *testing.T) {
 
 // TestADiskThatGdiskHasRepaired: from a backup table at its end, which the release before this one left there.
 func TestADiskThatGdiskHasRepaired(t *testing.T) {
-	path := t.TempDir() + "/disk"
-	if err := device.CreateFile(path, 64<<20); err != nil {
-		t.Fatal(err)
-	}
+	path := CreateTempFile(t, 64<<20)
 	tool(t, "", "sgdisk", "-n", "1:0:0", path)
 	old, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dev, err := device.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dev := mustOpenFile(t, path)
 	id := Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}
-	if err := Format(dev, id, FormatOptions{Force: true}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Open(dev, Config{}); err != nil {
-		t.Fatal(err)
-	}
+	MustFormat(t, dev, id, FormatOptions{Force: true})
+	MustOpen(t, dev, Config{})
 	end := dev.Size() - 33*512
 	if _, err := dev.WriteAt(old[end:], end); err != nil {
 		t.Fatal(err)
@@ -84,9 +71,7 @@ func TestADiskThatGdiskHasRepaired(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := tool(t, "1\nr\nb\nc\nY\nw\nY\n", "gdisk", path)
-	if dev, err = device.OpenFile(path); err != nil {
-		t.Fatal(err)
-	}
+	dev = mustOpenFile(t, path)
 	defer dev.Close()
 	left := FindRemains(dev)
 	if left == nil || left.Identity != id || left.Covered != "a partition table" {

@@ -14,8 +14,7 @@ import (
 func TestCheckpointInPieces(t *testing.T) {
 	alone(t)
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	began := u.d.Status().Checkpoints
 	newest := map[uint32]raid.Seq{}
 	var flush *store.SyncJob
@@ -84,8 +83,7 @@ func TestCheckpointsWriteNothingTwice(t *testing.T) {
 func (u *user) cut(dev *disktest.Device, newest map[uint32]raid.Seq, acked, n raid.Seq) {
 	u.t.Helper()
 	dev.Crash()
-	w := &user{t: u.t, dev: dev}
-	w.open()
+	w := reopened(u.t, dev)
 	rep, _ := w.takeover(7, 2, 1, []raid.HistRange{{From: 1, To: 1, End: n}}, 0)
 	if rep.Damaged || rep.EndSeq < acked || rep.Commit+2 < acked {
 		u.t.Fatalf("acknowledged %d: %+v", acked, rep)
@@ -110,21 +108,13 @@ func (u *user) cut(dev *disktest.Device, newest map[uint32]raid.Seq, acked, n ra
 // much applied, that is synced by a job beside it, not while everybody waits.
 func TestIdleCheckpointSyncsBeside(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	n := raid.Seq(0)
 	prepare := func() *store.SyncJob {
 		n++
-		var nos []uint32
-		for i := range uint32(16) {
-			nos = append(nos, uint32(n)*16+i)
-		}
-		u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Rec: rec(1, n, n-1, nos...), Commit: n - 1, Touch: n - 1})
+		r := rec(1, n, n-1, blocksFrom(int(n)*16, 16)...)
+		u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Rec: r, Commit: n - 1, Touch: n - 1})
 		return u.d.BeginSync()
-	}
-	background := func(ns int64) {
-		t.Helper()
-		u.background(ns)
 	}
 	for range 12 {
 		j := prepare()
@@ -132,9 +122,9 @@ func TestIdleCheckpointSyncsBeside(t *testing.T) {
 	}
 	j := prepare()
 	applied := u.d.Status().Applied
-	background(10e9) // the job takes ten seconds
+	u.background(10e9) // the job takes ten seconds
 	u.d.EndSync(j, j.Run())
-	background(10e9)
+	u.background(10e9)
 	if got := u.d.Status().Applied; got != applied {
 		t.Fatalf("applied %d records while a group was being written", got-applied)
 	}
@@ -144,7 +134,7 @@ func TestIdleCheckpointSyncsBeside(t *testing.T) {
 	}
 	checkpoints, syncs := u.d.Status().Checkpoints, dev.Syncs()
 	for ns := int64(20e9); ns < 30e9; ns += 50e6 {
-		background(ns)
+		u.background(ns)
 		if u.d.SyncWanted() {
 			break
 		}
@@ -154,8 +144,8 @@ func TestIdleCheckpointSyncsBeside(t *testing.T) {
 			u.d.Status().Checkpoints-checkpoints, dev.Syncs()-syncs, u.d.SyncWanted())
 	}
 	for ns := int64(30e9); ns < 40e9; ns += 50e6 {
-		u.syncAll()
-		background(ns)
+		u.d.SyncAll()
+		u.background(ns)
 	}
 	if u.d.Status().Checkpoints == checkpoints {
 		t.Fatal("no checkpoint was made at last")

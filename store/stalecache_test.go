@@ -4,7 +4,6 @@ package store
 
 import (
 	"bytes"
-	"path/filepath"
 	"testing"
 
 	"clade/raid"
@@ -38,32 +37,15 @@ func (d *staleDevice) Uncache(off, n int64) {
 
 // A block whose kept copy is an old one is not damaged: it is read again.
 func TestStaleCopiesAreReadAgain(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "disk")
-	if err := device.CreateFile(path, 64<<20); err != nil {
-		t.Fatal(err)
-	}
-	file, err := device.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dev := &staleDevice{Device: file, kept: map[int64][]byte{}}
-	if err := Format(dev, Identity{UUID: [16]byte{2}, Disk: 3}, FormatOptions{JournalBytes: 8 << 20, Force: true}); err != nil {
-		t.Fatal(err)
-	}
+	dev := &staleDevice{Device: mustOpenFile(t, CreateTempFile(t, 64<<20)), kept: map[int64][]byte{}}
+	MustFormat(t, dev, Identity{UUID: [16]byte{2}, Disk: 3}, FormatOptions{JournalBytes: 8 << 20, Force: true})
 	clear(dev.kept)
-	d, err := Open(dev, Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := MustOpen(t, dev, Config{})
 	defer func() { _ = d.Close() }()
 	ask := func(r raid.DiskRequest) []raid.DiskReply {
 		r.Env().Vol, r.Env().Disk, r.Env().From, r.Env().Epoch = 7, 3, 1, 1
 		out := d.Step(0, []raid.DiskRequest{r})
-		for d.SyncWanted() {
-			j := d.BeginSync()
-			out = append(out, d.EndSync(j, j.Run())...)
-		}
-		return out
+		return append(out, d.SyncAll()...)
 	}
 	ask(&raid.ReqShards{Shards: []raid.ShardRef{{Gen: 1, Regions: 4}}})
 	ask(&raid.ReqFence{})

@@ -173,18 +173,9 @@ func (d *late) EndThrough(wait bool) (int, error) {
 func newLate(t *testing.T) (*late, *user) {
 	t.Helper()
 	dev := &late{Device: disktest.New(64<<20, 1), t: t}
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	dev.through.Store(0)
 	return dev, u
-}
-
-// blocksFrom returns the numbers of n blocks.
-func blocksFrom(first, n int) (nos []uint32) {
-	for i := range n {
-		nos = append(nos, uint32(first+i))
-	}
-	return nos
 }
 
 // logRecord has a record of n blocks logged.
@@ -212,8 +203,7 @@ func (u *user) wantAcked(out []raid.DiskReply, seq raid.Seq) {
 // wantEnd opens the disk again, on dev, and looks how far it has come.
 func wantEnd(t *testing.T, dev device.Device, seq raid.Seq) {
 	t.Helper()
-	u := &user{t: t, dev: dev}
-	u.open()
+	u := reopened(t, dev)
 	u.do(&raid.ReqShards{Since: 1, Shards: fourRegions})
 	if rep, _ := u.takeover(7, 2, 1, []raid.HistRange{{From: 1, To: 1, End: seq}}, 0); rep.Damaged || rep.EndSeq != seq {
 		t.Fatalf("of %d records there are %d, damaged %v", seq, rep.EndSeq, rep.Damaged)
@@ -286,10 +276,7 @@ func TestStartedJobAgain(t *testing.T) {
 					t.Fatalf("ended %v, again %v after that", ended, again)
 				}
 				out = append(out, u.d.EndSync(job, <-run)...)
-				for u.d.SyncWanted() {
-					j := u.d.BeginSync()
-					out = append(out, u.d.EndSync(j, j.Run())...)
-				}
+				out = append(out, u.d.SyncAll()...)
 			}
 			u.wantAcked(out, seq)
 			if n := dev.through.Load(); dev.starts != 1 || n != int64(seq) {
@@ -303,8 +290,7 @@ func TestStartedJobAgain(t *testing.T) {
 // A request that has to make room waits for the group that was started, before the memory is used for the next one.
 func TestFlushOfStartedGroup(t *testing.T) {
 	_, file := startingFile(t, 64<<20)
-	onFile := newUser(t, file, 8<<20)
-	onFile.make(7)
+	onFile := newVolume(t, file)
 	_, onLate := newLate(t)
 	for name, u := range map[string]*user{"late": onLate, "file": onFile} {
 		bell := newBell(t)
@@ -373,7 +359,7 @@ func TestAHurriedEndSyncLeavesWhatTakesLong(t *testing.T) {
 	}
 	for range 1000 {
 		u.background(int64(seq) * 1_000_000)
-		u.syncAll()
+		u.d.SyncAll()
 	}
 	if u.d.Status().Checkpoints == began.Checkpoints {
 		t.Error("nobody has made a checkpoint")
@@ -383,8 +369,7 @@ func TestAHurriedEndSyncLeavesWhatTakesLong(t *testing.T) {
 // Jobs that empty the device's cache are not started. Checkpoints go on beside groups that are.
 func TestStartedHistory(t *testing.T) {
 	_, file := startingFile(t, 64<<20)
-	onFile := newUser(t, file, 8<<20)
-	onFile.make(7)
+	onFile := newVolume(t, file)
 	lateDev, onLate := newLate(t)
 	for name, u := range map[string]*user{"late": onLate, "file": onFile} {
 		bell := newBell(t)
@@ -438,8 +423,7 @@ func TestStartWithFaults(t *testing.T) {
 		for _, after := range []bool{false, true} {
 			inner, _ := newLate(t)
 			dev := device.NewFaultDevice(inner)
-			u := &user{t: t, dev: dev}
-			u.open()
+			u := reopened(t, dev)
 			u.takeover(7, 2, 1, nil, 0)
 			u.send(&raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Rec: rec(2, 1, 0, 1)})
 			job := u.d.BeginSync()

@@ -70,9 +70,7 @@ func TestStateRoom(t *testing.T) {
 		{32 << 20, 8 << 20}, {400 << 20, 64 << 20}, {1 << 30, 256 << 20}, {4 << 30, 1 << 30}, {1 << 40, 0}, {100 << 40, 0},
 	} {
 		dev := disktest.New(c.disk, 1)
-		if err := store.Format(dev, store.Identity{}, store.FormatOptions{JournalBytes: c.journal}); err != nil {
-			t.Fatal(err)
-		}
+		store.MustFormat(t, dev, store.Identity{}, store.FormatOptions{JournalBytes: c.journal})
 		volumes, shards, err := store.StateRoom(dev)
 		t.Logf("disk of %d MiB: %d volumes or %d shards", c.disk>>20, volumes, shards)
 		if err != nil || volumes < 256 || shards < uint64(c.disk>>25) {

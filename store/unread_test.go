@@ -156,8 +156,7 @@ func TestAnAnswerSaysWhyItGoesWithoutABlock(t *testing.T) {
 
 // newWritten returns a disk with a volume of which some blocks are in place.
 func newWritten(t *testing.T, dev device.Device, blocks ...uint32) *user {
-	u := newUser(t, dev, 8<<20)
-	u.make(7)
+	u := newVolume(t, dev)
 	u.prepare(7, 0, 0, rec(1, 1, 0, blocks...))
 	u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 1, Touch: 1})
 	u.quiesce()
@@ -180,11 +179,7 @@ func TestEachOutageIsWaitedFor(t *testing.T) {
 	at := func(now int64, r raid.DiskRequest) []raid.DiskReply {
 		r.Env().Vol, r.Env().Disk, r.Env().From = 7, 3, 1
 		out := u.d.Step(now, []raid.DiskRequest{r})
-		for u.d.SyncWanted() {
-			j := u.d.BeginSync()
-			out = append(out, u.d.EndSync(j, j.Run())...)
-		}
-		return out
+		return append(out, u.d.SyncAll()...)
 	}
 	read := func(now int64) [][]byte {
 		return at(now, &raid.ReqRead{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, S: 1, Gen: 1, First: 1, Count: 3})[0].Blocks
@@ -263,10 +258,7 @@ func TestAPatientOpen(t *testing.T) {
 			u := newWritten(t, dev, 1, 2, 3)
 			u.prepare(7, 1, 1, rec(1, 2, 1, 1))
 			u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 2, Touch: 2})
-			areas, err := store.Areas(dev)
-			if err != nil {
-				t.Fatal(err)
-			}
+			areas := store.MustAreas(t, dev)
 			a := areas.Pages
 			if what == "journal" {
 				a = areas.Journal

@@ -11,8 +11,7 @@ import (
 // A Fill of a resync that waits for records to be written in place before it does not wait where there are none, though more than a quarter of the
 // journal is used, reads keep the disk from being idle, and nobody writes.
 func TestARefillWaitsForNoCheckpoint(t *testing.T) {
-	u := newUser(t, disktest.New(64<<20, 1), 8<<20)
-	u.make(7)
+	u := newVolume(t, disktest.New(64<<20, 1))
 	n := raid.Seq(0)
 	for u.d.Status().JournalBytes <= u.d.Status().JournalSize/4 {
 		n++
@@ -70,7 +69,7 @@ func TestRecordsBehindCopiedOnes(t *testing.T) {
 		u.d.EndSync(j, j.Run())
 		u.background(0)
 		syncs += dev.Syncs() - before
-		u.syncAll()
+		u.d.SyncAll()
 	}
 	for syncs == 0 { // nobody commits what volume 7 writes
 		write(7, 0, 1)

@@ -23,14 +23,7 @@ func writtenFile(t *testing.T, dir string) (d *fileDevice, bell int) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Close(bell) })
-	path := filepath.Join(dir, "disk")
-	if err := CreateFile(path, 1<<20); err != nil {
-		t.Fatal(err)
-	}
-	dev, err := OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	_, dev := newFile(t, dir, 1<<20)
 	t.Cleanup(func() { _ = dev.Close() })
 	d = dev.(*fileDevice)
 	if err := d.Prewrite(0, d.size); err != nil {
