@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -139,15 +138,9 @@ func TestAccessAndLimitSurviveACopyAndAFounding(t *testing.T) {
 	closed := createCmd(4, 2, 1, 2048)
 	closed.Name, closed.Nobody = "closed", true
 	m.must(1, closed)
-	restored, err := Restore(m.s.Snapshot())
-	if err != nil || !bytes.Equal(restored.Snapshot(), m.s.Snapshot()) {
-		t.Fatalf("the snapshot is not restored as it was: %v", err)
-	}
+	restored := roundTrip(t, m.s)
 	nodes := []RecoveryNode{{Name: "n9", Info: infoAt(9, levelMoves)}}
-	s, err := restored.Recover(&Recovery{Cluster: UUID{9}, Nodes: nodes})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustRecover(t, restored, &Recovery{Cluster: UUID{9}, Nodes: nodes})
 	m.s = s
 	if v := s.Volume(1); m.admitted() != "x" || v.Limit != (Limit{iops, mbps}) || !slices.Equal(s.Hosts.Names(), []string{"x", "y"}) {
 		t.Errorf("access %+v, limit %+v, hosts %v", v.Access, v.Limit, s.Hosts)

@@ -136,9 +136,7 @@ func TestTheTableOutlivesTheOwnerAndForgetsAfterAMinute(t *testing.T) {
 	m.must(2, &NodeDead{Node: 1, Term: 1})
 	m.must(2, &Takeover{Vol: 1, Epoch: 1, Next: 2, Node: 2, Term: 1})
 	req := setReq(aoe.ControlConfigSet, macX, 7, "X")
-	if r := m.apply(1, &Control{Vol: 1, Epoch: 1, Req: req}); !errors.Is(r.Err, raid.ErrEpoch) {
-		t.Errorf("the former owner: %v", r.Err)
-	}
+	m.rejects(&Control{Vol: 1, Epoch: 1, Req: req}, raid.ErrEpoch) // the former owner
 	if r := m.apply(2, &Control{Vol: 1, Epoch: 2, Req: req}); !errors.Is(r.Err, raid.ErrNotActive) {
 		t.Errorf("before Activate: %v", r.Err)
 	}

@@ -56,7 +56,5 @@ func TestWiden(t *testing.T) {
 			t.Errorf("%d were asked for: %d MACs, want %d", c.asked, got, c.want)
 		}
 	}
-	if r := m.apply(1, &Widen{Vol: 99}); !errors.Is(r.Err, ErrNotFound) {
-		t.Errorf("of no volume: %v", r.Err)
-	}
+	m.rejects(&Widen{Vol: 99}, ErrNotFound) // of no volume
 }

@@ -185,11 +185,8 @@ func TestARecoveryTellsDeletedSetsFromForgottenOnes(t *testing.T) {
 	backup := m.s.Clone()
 	m.must(1, begun)
 	later := m.takeSet("later", SetManual)
-	var err error
-	m.s, err = backup.Recover(&Recovery{Cluster: UUID{9}, Nodes: []RecoveryNode{{Name: "n1", Info: testInfo(1)}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	nodes := []RecoveryNode{{Name: "n1", Info: testInfo(1)}}
+	m.s = mustRecover(t, backup, &Recovery{Cluster: UUID{9}, Nodes: nodes})
 	fresh := m.takeSet("fresh", SetManual)
 	for id, want := range map[SetID]bool{kept: false, deleted: false, fresh: false, begun.Set: true, later: true} {
 		if m.s.Groups.Forgotten(id) != want {

@@ -80,9 +80,7 @@ func TestAStaleDiskMissesTheGrowth(t *testing.T) {
 
 func TestWhatCannotGrow(t *testing.T) {
 	m := served(t)
-	if r := m.apply(1, &Grow{Vol: 1, SizeBytes: 3 << 30}); !errors.Is(r.Err, ErrNotRelease) {
-		t.Errorf("at feature level 1: %v", r.Err)
-	}
+	m.rejects(&Grow{Vol: 1, SizeBytes: 3 << 30}, ErrNotRelease) // at feature level 1
 	if l, err := LevelFor(m.s.Clone(), &Grow{Vol: 1, SizeBytes: 3 << 30}); err != nil || l != levelGrow || m.s.FeatureLevel != 1 {
 		t.Errorf("it would be possible at a higher one, not %d: %v", l, err)
 	}
@@ -106,18 +104,14 @@ func TestWhatCannotGrow(t *testing.T) {
 	}
 	m.must(1, &Grow{Vol: 1, SizeBytes: 3 << 30})
 	m.must(1, &Grow{Vol: 1, SizeBytes: 3 << 30})
-	if r := m.apply(1, &Grow{Vol: 1, SizeBytes: 4 << 30}); !errors.Is(r.Err, ErrExists) {
-		t.Errorf("while it grows: %v", r.Err)
-	}
+	m.rejects(&Grow{Vol: 1, SizeBytes: 4 << 30}, ErrExists) // while it grows
 	m.grown(1)
 	gen := m.s.Volume(1).Growth.Gen
 	m.must(1, &Grow{Vol: 1, SizeBytes: 2 << 30})
 	if v := m.s.Volume(1); v.Growth != nil || v.Data.Size != 2<<30 || m.s.UsedMiB(1) != 1024 {
 		t.Errorf("taken back: %+v, %d MiB used", v.Growth, m.s.UsedMiB(1))
 	}
-	if r := m.apply(1, &Grown{Vol: 1, Gen: gen, Disk: 2, UUID: m.s.Disk(2).UUID}); !errors.Is(r.Err, ErrNotFound) {
-		t.Errorf("a disk is late: %v", r.Err)
-	}
+	m.rejects(&Grown{Vol: 1, Gen: gen, Disk: 2, UUID: m.s.Disk(2).UUID}, ErrNotFound) // a disk is late
 	m.must(1, &Grow{Vol: 1, SizeBytes: 3 << 30})
 	if v := m.s.Volume(1); v.Growth.Gen <= gen || len(v.Growth.Made) != 0 {
 		t.Errorf("once more: %+v, generation %d before", v.Growth, gen)
@@ -150,9 +144,7 @@ func TestAVolumeGrowsOntoOtherDisks(t *testing.T) {
 	if d := v.Growth.Disks; !d.Has(4) || d.Has(5) || v.Data.Member(4) != nil {
 		t.Fatalf("it grows onto disks %v", d)
 	}
-	if r := m.apply(1, &DiskRemove{Disk: 4}); !errors.Is(r.Err, ErrInUse) {
-		t.Errorf("a disk that is to come to a volume is removed: %v", r.Err)
-	}
+	m.rejects(&DiskRemove{Disk: 4}, ErrInUse) // a disk that is to come to a volume is removed
 	for _, d := range v.Growth.Disks {
 		m.grown(d)
 	}

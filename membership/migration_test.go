@@ -33,11 +33,16 @@ func (m *machine) do(c raid.VolumeCommand) error {
 	return m.apply(d.Owner, volCmd(c)).Err
 }
 
-func (m *machine) activate(disks ...raid.DiskID) {
+func (m *machine) mustDo(c raid.VolumeCommand) {
 	m.t.Helper()
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdActivate, F: raid.NewDiskSet(disks...)}); err != nil {
+	if err := m.do(c); err != nil {
 		m.t.Fatal(err)
 	}
+}
+
+func (m *machine) activate(disks ...raid.DiskID) {
+	m.t.Helper()
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdActivate, F: raid.NewDiskSet(disks...)})
 }
 
 func (m *machine) makeRound(d raid.DiskID) {
@@ -48,9 +53,7 @@ func (m *machine) makeRound(d raid.DiskID) {
 // release has the owner hand the volume over, to itself if there is a reason.
 func (m *machine) release() {
 	m.t.Helper()
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdRelease}); err != nil {
-		m.t.Fatal(err)
-	}
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdRelease})
 }
 
 // full is a volume whose twins on disk 4 are full.
@@ -59,9 +62,7 @@ func full(t *testing.T) *machine {
 	m.makeRound(4)
 	m.release()
 	m.activate(1, 2, 3, 4)
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil {
-		t.Fatal(err)
-	}
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()})
 	return m
 }
 
@@ -114,9 +115,7 @@ func TestShardsMove(t *testing.T) {
 		t.Fatalf("disk 3 is empty: %+v", v.Data)
 	}
 	m.must(3, &DiskRemove{Disk: 3})
-	if restored, err := Restore(m.s.Snapshot()); err != nil || !bytes.Equal(restored.Snapshot(), m.s.Snapshot()) {
-		t.Fatalf("a snapshot: %v", err)
-	}
+	roundTrip(t, m.s)
 }
 
 // TestTheExchangeNeedsAHandover: the former owner of any other epoch may be asleep, and ask disks of which none was fenced.
@@ -136,9 +135,7 @@ func TestNoExchangeBeforeAllIsCopied(t *testing.T) {
 	m.makeRound(4)
 	m.release()
 	m.activate(1, 2, 3, 4)
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions() - 1}); err != nil {
-		t.Fatal(err)
-	}
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions() - 1})
 	if m.vol().NeedsNewEpoch(m.s) {
 		t.Error("the owner is to hand over")
 	}
@@ -185,9 +182,7 @@ func TestACandidateThatDiesTakesTheExchangeBack(t *testing.T) {
 // TestForceUsesFullTwins: disk 2 is stale, disk 3 is lost with the owner, and its twin on disk 4 is full. Disk 1 alone would be too few.
 func TestForceUsesFullTwins(t *testing.T) {
 	m := full(t)
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 2}); err != nil {
-		t.Fatal(err)
-	}
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 2})
 	m.must(2, &NodeDead{Node: 1, Term: 1})
 	m.must(1, &NodeBoot{Node: 1, Term: 2, Info: infoAt(1, levelMoves)})
 	m.must(1, &DiskSetState{Disk: 3, Gen: 1, State: DiskFailed})
@@ -217,9 +212,7 @@ func TestForceTakesNoHalfTwinForAWholeDisk(t *testing.T) {
 	m.makeRound(3)
 	m.release()
 	m.activate(1, 2, 3)
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 1}); err != nil {
-		t.Fatal(err)
-	}
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 1})
 	m.must(1, &DiskSetState{Disk: 2, Gen: 1, State: DiskFailed})
 	f := m.vol().Forcing(m.s.Working())
 	if !f.OldDataOnly || len(f.Whole) > 0 || !slices.Equal(f.Gone, raid.DiskSet{2}) {
@@ -276,9 +269,7 @@ func TestWhereShardsMayMove(t *testing.T) {
 		}
 	}
 	m.s.FeatureLevel = levelMoves - 1
-	if r := m.apply(1, &Move{Vol: 1, Shards: []ShardMove{{0, 1, 5}}}); !errors.Is(r.Err, ErrNotRelease) {
-		t.Errorf("beside former releases: %v", r.Err)
-	}
+	m.rejects(&Move{Vol: 1, Shards: []ShardMove{{0, 1, 5}}}, ErrNotRelease) // beside former releases
 }
 
 // TestADiskWithTwinsIsUsed: planned ones too. It is no spare, is not forgotten, and does not come to a node that has another shard of the extent.
@@ -309,9 +300,7 @@ func TestMovesAreTakenBack(t *testing.T) {
 	m = full(t)
 	gen := m.vol().MigrationGen()
 	m.must(1, &MoveDrop{Vol: 1, Gen: gen})
-	if r := m.apply(1, &MoveDrop{Vol: 1, Gen: gen}); !errors.Is(r.Err, ErrNotFound) {
-		t.Errorf("twice: %v", r.Err)
-	}
+	m.rejects(&MoveDrop{Vol: 1, Gen: gen}, ErrNotFound) // twice
 	if !m.vol().NeedsNewEpoch(m.s) {
 		t.Error("the owner is not to hand over")
 	}

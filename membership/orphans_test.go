@@ -56,10 +56,7 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 	}
 	do := func(b Body) {
 		t.Helper()
-		data, err := Encode(Header{ID: 1, By: 4}, b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := encode(t, Header{ID: 1, By: 4}, b)
 		if r := s.Apply(s.Applied+1, data); !r.OK() {
 			t.Fatalf("%s: %v %v", b.CommandType(), r.Err, r.Stop)
 		}
@@ -88,16 +85,10 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 // Founded twice from the same state, as the first founding was lost: its generations are not given again.
 func TestALostFoundingsGenerationsAreNotGivenAgain(t *testing.T) {
 	old := recoverState(t, 1, "db")
-	first, err := old.Recover(founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	first := mustRecover(t, old, founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
 	f := founding(3, map[byte]FoundVolume{1: {}, 2: {}})
 	f.Disks[0].Cluster = UUID{2}
-	second, err := old.Recover(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	second := mustRecover(t, old, f)
 	grown := raid.Holding{Vol: 1, Gen: first.Volumes[0].Data.Ver + 1, Start: 99}
 	if second.Volumes[0].Data.Ver <= grown.Gen || !second.Orphaned(3, &grown) {
 		t.Errorf("generation %d is given again, after %d", grown.Gen, second.Volumes[0].Data.Ver)
@@ -113,10 +104,7 @@ func TestDisksThatAVolumeHasGrownOntoAreMissed(t *testing.T) {
 	if x := s.Fates(f)[0]; x.Loss != LossGrowth || !slices.Equal(x.Missing, raid.DiskSet{4, 7}) {
 		t.Errorf("loss %q, missing %v", x.Loss, x.Missing)
 	}
-	anew, err := s.Recover(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	anew := mustRecover(t, s, f)
 	if anew.Disk(4) == nil || anew.NextDisk <= 7 {
 		t.Errorf("disks %+v, the next is %d", anew.Disks, anew.NextDisk)
 	}
@@ -125,10 +113,7 @@ func TestDisksThatAVolumeHasGrownOntoAreMissed(t *testing.T) {
 // The old state knows a growth as planned. If the disks have taken it in since, what was written to it stays; else disks make it as ever.
 func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
 	s := recoverState(t, 1, "db")
-	data, err := Encode(Header{ID: 1, By: 1}, &Grow{Vol: 1, SizeBytes: 4 << 30})
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := encode(t, Header{ID: 1, By: 1}, &Grow{Vol: 1, SizeBytes: 4 << 30})
 	if r := s.Apply(s.Applied+1, data); !r.OK() {
 		t.Fatal(r.Err)
 	}

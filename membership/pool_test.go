@@ -143,9 +143,7 @@ func TestAMappedVolumeGrowsByRoomOfItsOwn(t *testing.T) {
 	if v := m.vol(); v.SizeBytes() != 5<<30 || v.UnreservedMiB() != 0 || v.PartsNeeded(1<<40) != 2 {
 		t.Errorf("%d bytes, of which it lacks %d MiB: %+v", v.SizeBytes(), v.UnreservedMiB(), v.Pool)
 	}
-	if r := m.apply(1, &Grow{Vol: 1, SizeBytes: MappedBytesMax + 4096}); !errors.Is(r.Err, ErrInvalid) {
-		t.Errorf("beyond what a map covers: %v", r.Err)
-	}
+	m.rejects(&Grow{Vol: 1, SizeBytes: MappedBytesMax + 4096}, ErrInvalid) // beyond what a map covers
 }
 
 // TestAPoolGrowsOnDisksThatHaveFailed, and on nodes that are drained, if there are no others.

@@ -42,9 +42,7 @@ func history(t *testing.T) (all []moment) {
 		note("handed over for the twins")
 		m.activate(m.vol().Data.InSync()...)
 		note("with twins")
-		if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil {
-			t.Fatal(err)
-		}
+		m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()})
 		note("full")
 		if !exchange {
 			m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().MigrationGen()})

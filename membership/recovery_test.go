@@ -15,32 +15,40 @@ import (
 func recoverState(t *testing.T, cluster byte, volumes ...string) *State {
 	t.Helper()
 	s := &State{}
-	do := func(b Body) {
-		t.Helper()
-		data, err := Encode(Header{ID: 1, By: 1}, b)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if r := s.Apply(s.Applied+1, data); !r.OK() {
-			t.Fatalf("%s: %v %v", b.CommandType(), r.Err, r.Stop)
-		}
-	}
 	info := func(n byte) NodeInfo {
 		return NodeInfo{Addr: "10.0.0." + string('0'+n) + ":7770", MaxFeature: MaxFeatureLevel}
 	}
-	do(&ClusterInit{Cluster: UUID{cluster}, Name: "prod", Shelf: 7, SectorCount: 16, Feature: MaxFeatureLevel, NodeName: "n1", Node: info(1)})
+	applyNext(t, s, &ClusterInit{Cluster: UUID{cluster}, Name: "prod", Shelf: 7, SectorCount: 16,
+		Feature: MaxFeatureLevel, NodeName: "n1", Node: info(1)})
 	for i := byte(2); i <= 3; i++ {
-		do(&NodeJoin{Name: "n" + string('0'+i), Key: UUID{i}, Node: info(i)})
+		applyNext(t, s, &NodeJoin{Name: "n" + string('0'+i), Key: UUID{i}, Node: info(i)})
 	}
 	for i := byte(1); i <= 3; i++ {
-		do(&DiskAdd{Node: raid.NodeID(i), UUID: UUID{0xD, i}, CapacityMiB: 1 << 20, Label: "/dev/sdb"})
-		do(&NodeBoot{Node: raid.NodeID(i), Info: info(i)})
+		applyNext(t, s, &DiskAdd{Node: raid.NodeID(i), UUID: UUID{0xD, i}, CapacityMiB: 1 << 20, Label: "/dev/sdb"})
+		applyNext(t, s, &NodeBoot{Node: raid.NodeID(i), Info: info(i)})
 	}
 	for i, name := range volumes {
-		do(&Create{Slot: Slot(i + 1), Name: name, SizeBytes: 1 << 30,
+		applyNext(t, s, &Create{Slot: Slot(i + 1), Name: name, SizeBytes: 1 << 30,
 			Layout: raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}})
 	}
 	return s
+}
+
+// applyNext applies a command that must take effect.
+func applyNext(t *testing.T, s *State, b Body) {
+	t.Helper()
+	if r := s.Apply(s.Applied+1, encode(t, Header{ID: 1, By: 1}, b)); !r.OK() {
+		t.Fatalf("%s: %v %v", b.CommandType(), r.Err, r.Stop)
+	}
+}
+
+func mustRecover(t *testing.T, s *State, f *Recovery) *State {
+	t.Helper()
+	recovered, err := s.Recover(f)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return recovered
 }
 
 // logOf returns a log that begins with a state and has further commands, each of a Raft term. The first committed ones are known to be committed.
@@ -49,10 +57,7 @@ func logOf(t *testing.T, s *State, term uint64, committed int, more ...Body) *Lo
 	at := s.Applied
 	l := &Log{Commit: at + uint64(committed), Snapshot: &raftpb.Snapshot{Data: s.Snapshot(), Metadata: &raftpb.SnapshotMetadata{Index: &at, Term: new(uint64(1))}}}
 	for i, b := range more {
-		data, err := Encode(Header{ID: 1, By: 1}, b)
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := encode(t, Header{ID: 1, By: 1}, b)
 		l.Entries = append(l.Entries, &raftpb.Entry{Index: new(at + uint64(i) + 1), Term: &term, Data: data})
 	}
 	return l
@@ -77,23 +82,13 @@ func TestChoose(t *testing.T) {
 	}
 	v := old.Volumes[0].Data
 	remove := &Delete{Vol: v.ID, Epoch: v.Epoch, Ver: v.Ver}
-	anew, err := old.Recover(&Recovery{Cluster: UUID{2},
-		Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	oneNode := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
+	anew := roundTrip(t, mustRecover(t, old, oneNode))
 	before := old.Clone()
 	before.FeatureLevel = levelTrust
-	silent, err := before.Recover(&Recovery{Cluster: UUID{2},
-		Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	silent := mustRecover(t, before, oneNode)
 	if bytes.Contains(silent.Snapshot(), []byte(`"founded"`)) {
 		t.Error("nodes of the former release do not know what the state has")
-	}
-	if anew, err = Restore(anew.Snapshot()); err != nil {
-		t.Fatal(err)
 	}
 	for _, c := range []struct {
 		name    string
@@ -156,20 +151,11 @@ func TestRefoundKeepsWhatInitiatorsSee(t *testing.T) {
 	f := &Recovery{Cluster: UUID{2},
 		Nodes: []RecoveryNode{{Name: "n3", Info: NodeInfo{Addr: "a:1"}}, {Name: "new", Info: NodeInfo{Addr: "a:2"}}},
 		Disks: []FoundDisk{{UUID: UUID{0xD, 1}, Node: 1, Volumes: []FoundVolume{{ID: 1, Fence: 9, Gen: 77}}}, {UUID: UUID{0xD, 3}}}}
-	once, err := s.Recover(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	once := mustRecover(t, s, f)
 	f.Cluster = UUID{3}
-	twice, err := once.Recover(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	twice := mustRecover(t, once, f)
 	for i, a := range []*State{once, twice} {
-		b, err := Restore(a.Snapshot())
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := roundTrip(t, a)
 		w := b.Volumes[0]
 		if b.Cluster != (UUID{1}) || b.Shelf != 7 || w.Slot != v.Slot || w.Identity != v.Identity || string(w.Control.Config) != "boot" ||
 			!slices.Equal(w.Control.Mask, v.Control.Mask) || !slices.Equal(w.Control.Reserved, v.Control.Reserved) {
@@ -194,10 +180,7 @@ func TestDisksOfALostFoundingAreOurs(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	f := &Recovery{Cluster: UUID{3}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}},
 		Disks: []FoundDisk{{UUID: UUID{0xD, 1}, Cluster: UUID{2}, Gen: 9}, {UUID: UUID{0xD, 2}, Cluster: UUID{1}}, {UUID: UUID{0xE}, Cluster: UUID{9}}}}
-	anew, err := s.Recover(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	anew := mustRecover(t, s, f)
 	if anew.Disk(1).AttachGen <= 9 || anew.ID() != (UUID{3}) || !anew.Was(UUID{2}) || !anew.Was(UUID{1}) || anew.Was(UUID{9}) {
 		t.Errorf("%x, before that %x", anew.ID(), anew.Recoveries.Ancestors)
 	}
@@ -237,13 +220,7 @@ func TestLives(t *testing.T) {
 func TestFates(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	mirror := &Create{Slot: 2, Name: "mirror", SizeBytes: 1 << 30, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 2}}
-	data, err := Encode(Header{ID: 1, By: 1}, mirror)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r := s.Apply(s.Applied+1, data); !r.OK() {
-		t.Fatal(r.Err)
-	}
+	applyNext(t, s, mirror)
 	in := func(e raid.Epoch, disks ...raid.DiskID) *raid.Roster { return &raid.Roster{Epoch: e, In: disks} }
 	for _, c := range []struct {
 		name   string

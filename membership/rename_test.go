@@ -23,9 +23,7 @@ func TestRenameChangesOnlyTheName(t *testing.T) {
 			t.Errorf("%q: %v, want %v and no change", name, r.Err, err)
 		}
 	}
-	if r := m.apply(1, &VolumeRename{Vol: 9, Name: "new"}); !errors.Is(r.Err, ErrNotFound) {
-		t.Errorf("an unknown volume: %v", r.Err)
-	}
+	m.rejects(&VolumeRename{Vol: 9, Name: "new"}, ErrNotFound) // an unknown volume
 	m.must(1, &VolumeRename{Vol: 1, Name: "new"})
 	m.must(1, &VolumeRename{Vol: 1, Name: "new"}) // a repeated request
 	if want.Name = "new"; !reflect.DeepEqual(m.s.Volume(1), &want) || before.Name != previous {

@@ -77,10 +77,7 @@ func TestInvalidReplicationEditsChangeNothing(t *testing.T) {
 func TestRecoverySuspendsPeers(t *testing.T) {
 	m, p := paired(t)
 	m.must(1, &ReplicationEdit{Version: 1, Invitation: &PeerInvitation{ID: UUID{5}, Secret: Secret{5}}})
-	s, err := m.s.Recover(&Recovery{Cluster: UUID{9}, Nodes: []RecoveryNode{{Name: "n9", Info: testInfo(9)}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := mustRecover(t, m.s, &Recovery{Cluster: UUID{9}, Nodes: []RecoveryNode{{Name: "n9", Info: testInfo(9)}}})
 	if r := s.Replication; !r.Peer(p.ID).Suspended || len(r.Invitations)+len(r.Ports) != 0 {
 		t.Errorf("after a recovery: %+v", r)
 	}

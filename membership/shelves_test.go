@@ -1,22 +1,11 @@
 package membership
 
-import (
-	"bytes"
-	"errors"
-	"testing"
-)
+import "testing"
 
 func (m *machine) addShelf(number uint16) {
 	m.must(1, &ShelfSeek{Number: number})
 	m.must(1, &ShelfClaim{Search: m.s.Applied})
 	m.must(1, &ShelfReady{Number: number})
-}
-
-func (m *machine) rejects(b Body, want error) {
-	m.t.Helper()
-	if r := m.apply(1, b); !errors.Is(r.Err, want) {
-		m.t.Errorf("%s %+v: got %v, want %v", b.CommandType(), b, r.Err, want)
-	}
 }
 
 func TestAShelfTakesVolumesFromReadyToRetired(t *testing.T) {
@@ -43,10 +32,7 @@ func TestAShelfTakesVolumesFromReadyToRetired(t *testing.T) {
 		m.must(1, &ShelfRetire{Number: number, Undo: true})
 		m.must(1, next)
 	}
-	restored, err := Restore(m.s.Snapshot())
-	if err != nil || !bytes.Equal(restored.Snapshot(), m.s.Snapshot()) {
-		t.Fatalf("the snapshot does not restore the state: %v", err)
-	}
+	restored := roundTrip(t, m.s)
 	at := restored.Addresses()
 	for slot, want := range map[Slot]string{5: "e7.5", 261: "e31207.5"} {
 		served, ours := at.SlotOf(at.MAC(slot, 1, 3))

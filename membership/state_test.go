@@ -22,10 +22,7 @@ type machine struct {
 func (m *machine) apply(by raid.NodeID, b Body) Result {
 	m.t.Helper()
 	m.clock += 10
-	data, err := Encode(Header{ID: uint64(len(m.log)), By: by, ClockMs: m.clock}, b)
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	data := encode(m.t, Header{ID: uint64(len(m.log)), By: by, ClockMs: m.clock}, b)
 	m.log = append(m.log, data)
 	return m.s.Apply(uint64(len(m.log)), data)
 }
@@ -37,6 +34,32 @@ func (m *machine) must(by raid.NodeID, b Body) Result {
 		m.t.Fatalf("%s: %v %v", b.CommandType(), r.Err, r.Stop)
 	}
 	return r
+}
+
+func (m *machine) rejects(b Body, want error) {
+	m.t.Helper()
+	if r := m.apply(1, b); !errors.Is(r.Err, want) {
+		m.t.Errorf("%s %+v: got %v, want %v", b.CommandType(), b, r.Err, want)
+	}
+}
+
+func encode(t testing.TB, h Header, b Body) []byte {
+	t.Helper()
+	data, err := Encode(h, b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// roundTrip returns s as restored from its snapshot, and checks that nothing has changed.
+func roundTrip(t testing.TB, s *State) *State {
+	t.Helper()
+	restored, err := Restore(s.Snapshot())
+	if err != nil || !bytes.Equal(restored.Snapshot(), s.Snapshot()) {
+		t.Fatalf("the snapshot does not restore the state: %v", err)
+	}
+	return restored
 }
 
 func testInfo(i int) NodeInfo { return infoAt(i, 1) }
@@ -274,9 +297,7 @@ func TestAttachMovesADiskThatWasLetGo(t *testing.T) {
 	m := newCluster(t, 4, 1)
 	m.must(1, &Create{Slot: 1, Name: "v", SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Disks: raid.NewDiskSet(1, 2, 3)})
 	m.must(1, &DiskSetState{Disk: 1, Gen: 1, State: DiskDetached})
-	if r := m.apply(1, &DiskAttach{Disk: 1, Node: 2, Gen: 1}); !errors.Is(r.Err, ErrInUse) {
-		t.Errorf("two shards of an extent on one node: %v", r.Err)
-	}
+	m.rejects(&DiskAttach{Disk: 1, Node: 2, Gen: 1}, ErrInUse) // two shards of an extent on one node
 	m.must(1, &DiskAttach{Disk: 1, Node: 4, Gen: 1})
 	if d := m.s.Disk(1); d.Node != 4 || d.AttachGen != 2 || d.State != DiskOK {
 		t.Errorf("%+v", d)
@@ -369,10 +390,7 @@ func TestUnknownCommandsStopTheNodeAndReservedOnesAreRefused(t *testing.T) {
 func TestLogTimeCountsOnlyWhatOneNodeHasSeenPass(t *testing.T) {
 	m := newCluster(t, 2, 0)
 	at := func(by raid.NodeID, clockMs int64) int64 {
-		data, err := Encode(Header{By: by, ClockMs: clockMs}, &SetDraining{Node: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := encode(t, Header{By: by, ClockMs: clockMs}, &SetDraining{Node: 1})
 		m.s.Apply(m.s.Applied+1, data)
 		return m.s.TimeMs
 	}
@@ -412,10 +430,7 @@ func TestSnapshotIsTheState(t *testing.T) {
 		for i := range cut {
 			s.Apply(uint64(i+1), m.log[i])
 		}
-		s, err := Restore(s.Snapshot())
-		if err != nil {
-			t.Fatalf("after %d commands: %v", cut, err)
-		}
+		s = roundTrip(t, s)
 		for i := cut; i < len(m.log); i++ {
 			s.Apply(uint64(i+1), m.log[i])
 		}
@@ -535,13 +550,7 @@ func FuzzRestore(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := Restore(s.Snapshot())
-		if err != nil {
-			t.Fatalf("what was restored does not restore: %v", err)
-		}
-		if !bytes.Equal(again.Snapshot(), s.Snapshot()) {
-			t.Fatal("a state has two snapshots")
-		}
+		roundTrip(t, s)
 		for i, d := range served(t).log {
 			s.Apply(s.Applied+uint64(i)+1, d)
 		}

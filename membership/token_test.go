@@ -83,10 +83,7 @@ func TestTokensOutliveASnapshot(t *testing.T) {
 	if r := newTestToken("ops", 7).apply(s, Header{}); r.Err != nil {
 		t.Fatal(r.Err)
 	}
-	again, err := Restore(s.Snapshot())
-	if err != nil {
-		t.Fatal(err)
-	}
+	again := roundTrip(t, s)
 	if len(again.Tokens) != 1 || again.Tokens[0].Name != "ops" || !bytes.Equal(again.Tokens[0].Hash, s.Tokens[0].Hash) {
 		t.Errorf("restored: %+v", again.Tokens)
 	}

@@ -149,9 +149,7 @@ func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
 		t.Errorf("after the moves: parting %v, %d shards on one machine", v.Separating, mostOnOne(m.State, v))
 	}
 	m.SetMachines("aabb")
-	if r := m.Apply(1, &SetDomain{Vol: 1, Domain: DomainMachine}); !errors.Is(r.Err, ErrNoSpace) {
-		t.Errorf("three shards on two machines: %v", r.Err)
-	}
+	m.Rejects(&SetDomain{Vol: 1, Domain: DomainMachine}, ErrNoSpace) // three shards on two machines
 }
 
 func TestClonesAreMachinesOfTheirOwn(t *testing.T) {
@@ -182,9 +180,7 @@ func TestClonesAreMachinesOfTheirOwn(t *testing.T) {
 			t.Fatalf("%s: %s, want %s", c.what, got, c.want)
 		}
 	}
-	if r := m.Apply(1, &NodeMachine{Node: 1, Term: 1, Machine: Machine{Name: "a b"}}); !errors.Is(r.Err, ErrInvalid) {
-		t.Errorf("a name with a space: %v", r.Err)
-	}
+	m.Rejects(&NodeMachine{Node: 1, Term: 1, Machine: Machine{Name: "a b"}}, ErrInvalid) // a name with a space
 }
 
 // machineWorld is a healthy cluster on machines, with volumes of node 1.

@@ -303,9 +303,7 @@ func TestTheNodesOfAMachineShareTheirRack(t *testing.T) {
 	m.Must(1, &SetRack{Node: 4, Rack: "b"})
 	c := &NodeJoin{Name: "n5", Public: PublicKey{5}, Node: statetest.Info(5, int(CapRacks)), Rack: "a"}
 	c.Node.Machine = m.State.Node(3).Machine
-	if r := m.Apply(1, c); !errors.Is(r.Err, ErrInvalid) {
-		t.Errorf("a machine is in two racks: %v", r.Err)
-	}
+	m.Rejects(c, ErrInvalid) // a machine is in two racks
 	c.Rack = ""
 	m.Must(1, c)
 	racks := ""

@@ -1,6 +1,7 @@
 package statetest
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -76,6 +77,14 @@ func (c *Cluster) Must(by raid.NodeID, b membership.Body) membership.Result {
 		c.T.Fatalf("%s: %v %v", b.CommandType(), r.Err, r.Stop)
 	}
 	return r
+}
+
+// Rejects fails the test unless a command of node 1 is void for the given reason.
+func (c *Cluster) Rejects(b membership.Body, want error) {
+	c.T.Helper()
+	if r := c.Apply(1, b); !errors.Is(r.Err, want) {
+		c.T.Errorf("%s %+v: got %v, want %v", b.CommandType(), b, r.Err, want)
+	}
 }
 
 // Own applies a command of a volume's owner, at the volume's present epoch and version.
