@@ -2,7 +2,6 @@ package guest
 
 import (
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,11 +16,6 @@ func TestHostConnectPersistent(t *testing.T) {
 		t.Skip("takes ten minutes: -guest.debian")
 	}
 	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 32 << 20, Slots: 3})
-	clade := func(args string) {
-		t.Helper()
-		_, err := s.lab.Run(within(t, 5*time.Minute), 0, append(strings.Fields(args), "--dir", s.lab.DataDir("n1")))
-		must(t, err)
-	}
 	awaitAllocated := func(what string, ok func(bytes uint64) bool) {
 		t.Helper()
 		if err := lab.Await(within(t, 2*time.Minute), s.lab, what, func(st *lab.NodeStatus) bool {
@@ -32,8 +26,8 @@ func TestHostConnectPersistent(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	clade("volume delete e7.2 --yes")
-	clade("volume create --slot 2 --size 128MiB --thin")
+	s.clade("volume delete e7.2 --yes")
+	s.clade("volume create --slot 2 --size 128MiB --thin")
 	i := s.install()
 	i.on()
 	defer func() {
@@ -47,7 +41,7 @@ func TestHostConnectPersistent(t *testing.T) {
 	i.sh(`set -e
 [ $(clade host connect -i eth0 e7.3 --persistent) = /dev/clade/e7.3 ]; clade host devices | grep 'aoe.*connected'
 [ $(readlink -f /dev/clade/e7.3) = /dev/etherd/e7.3 ]`)
-	clade("volume grow e7.3 --size 48MiB")
+	s.clade("volume grow e7.3 --size 48MiB")
 	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.3) = 50331648 ]")
 	i.sh(`set -e
 clade host disconnect e7.3; rmmod aoe; echo 'install aoe /bin/false' > /etc/modprobe.d/no-aoe.conf
@@ -103,14 +97,11 @@ clade host connect -i eth0 e7.2; clade host connect -i eth0 e7.3; [ "$(servers)"
 	progresses()
 	i.sh("journalctl -b -u clade-volume-e7.2")
 
-	clade("volume grow e7.2 --size 256MiB")
+	s.clade("volume grow e7.2 --size 256MiB")
 	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.2) = 268435456 ]")
 	i.sh("resize2fs /dev/clade/e7.2")
 	progresses()
-	m, err := i.m.Stop(ctx, "files")
-	if must(t, err); len(m.Errors) > 0 {
-		t.Error(m.Errors)
-	}
+	s.stopLoad(ctx, i.m, "files")
 	i.sh("! dmesg | grep 'I/O error' && umount /srv && e2fsck -fn /dev/clade/e7.2 && mount /srv")
 
 	t.Log("discard")
@@ -120,7 +111,7 @@ clade host connect -i eth0 e7.2; clade host connect -i eth0 e7.3; [ "$(servers)"
 	awaitAllocated("the file's space is free", func(bytes uint64) bool { return bytes < 48<<20 })
 
 	t.Log("nbdfuse: growth, and a killed server")
-	clade("volume grow e7.3 --size 64MiB")
+	s.clade("volume grow e7.3 --size 64MiB")
 	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.3) = 67108864 ]")
 	i.sh("echo synced > /mnt/file; sync /mnt/file; systemctl kill -s KILL clade-volume-e7.3")
 	i.eventually(2*time.Minute, "clade host devices | grep 'e7.3.*failed'")
@@ -129,8 +120,8 @@ umount /mnt; clade host connect -i eth0 e7.3; mount /mnt; grep -x synced /mnt/fi
 umount /mnt; clade host disconnect e7.3; [ -z "$(losetup)" ]`)
 
 	t.Log("a fence")
-	clade("host add other --mac 02:00:00:00:02:01")
-	clade("volume attach e7.2 other --force")
+	s.clade("host add other --mac 02:00:00:00:02:01")
+	s.clade("volume attach e7.2 other --force")
 	i.eventually(2*time.Minute, "clade host devices | grep 'e7.2.*failed'")
 	i.sh(`set -e
 if dd if=/dev/zero of=/srv/late bs=4k count=1 conv=fsync; then exit 1; fi

@@ -54,9 +54,7 @@ func (w *work) take() *Measure {
 	w.t.Helper()
 	m, err := w.m.Take(within(w.t, 10*time.Minute), "probe")
 	must(w.t, err)
-	for _, e := range m.Errors {
-		w.t.Errorf("the probe: %s", e)
-	}
+	w.reportErrors(w.m, "probe", m)
 	return m
 }
 
@@ -80,18 +78,6 @@ func (w *work) progress(n int) float64 {
 	}
 }
 
-func (w *work) owner() string {
-	w.t.Helper()
-	name, err := lab.OwnerOf(within(w.t, 10*time.Minute), w.lab, 1)
-	must(w.t, err)
-	return name
-}
-
-func (w *work) healthy() {
-	w.t.Helper()
-	must(w.t, lab.AwaitHealthy(within(w.t, 10*time.Minute), w.lab))
-}
-
 // trouble is what a kernel says of a volume that does not work.
 var trouble = regexp.MustCompile(`I/O error|EXT4-fs error|XFS.*[Ee]rror|device no longer|hung`)
 
@@ -101,19 +87,13 @@ func (w *work) end() {
 	for limit, files := time.Now().Add(progressMax), 0; files < 50; time.Sleep(200 * time.Millisecond) {
 		m, err := w.m.Take(within(w.t, 10*time.Minute), "files")
 		must(w.t, err)
-		for _, e := range m.Errors {
-			w.t.Errorf("load files: %s", e)
-		}
+		w.reportErrors(w.m, "files", m)
 		if files = m.Operations; files < 50 && time.Now().After(limit) {
 			w.t.Fatalf("load files has done only %d operations", files)
 		}
 	}
 	for _, name := range []string{"probe", "files"} {
-		m, err := w.m.Stop(within(w.t, 10*time.Minute), name)
-		must(w.t, err)
-		for _, e := range m.Errors {
-			w.t.Errorf("load %s: %s", name, e)
-		}
+		m := w.stopLoad(within(w.t, 10*time.Minute), w.m, name)
 		w.t.Logf("load %s: %d operations, %d MiB written, all as expected", name, m.Operations, m.Bytes>>20)
 	}
 	w.run(w.m, "umount /mnt")
@@ -132,38 +112,28 @@ type fault struct {
 	do   func(w *work)
 }
 
+// onOwner returns a fault that injects a failure on the owner, and undoes it after some progress.
+func onOwner(failure, undo lab.Fault) func(*work) {
+	return func(w *work) {
+		n := w.owner()
+		must(w.t, w.lab.Do(failure, n))
+		w.progress(30)
+		must(w.t, w.lab.Do(undo, n))
+	}
+}
+
 // faults each leave a healthy cluster.
 var faults = []fault{
-	{"kill -9 of the owner", func(w *work) {
-		n := w.owner()
-		must(w.t, w.lab.Do(lab.FaultKill, n))
-		w.progress(30)
-		must(w.t, w.lab.Do(lab.FaultRestart, n))
-	}},
-	{"the owner's host dies", func(w *work) {
-		n := w.owner()
-		must(w.t, w.lab.Do(lab.FaultKillAll, n))
-		w.progress(30)
-		must(w.t, w.lab.Do(lab.FaultRestart, n))
-	}},
+	{"kill -9 of the owner", onOwner(lab.FaultKill, lab.FaultRestart)},
+	{"the owner's host dies", onOwner(lab.FaultKillAll, lab.FaultRestart)},
 	{"SIGSTOP of the owner for 3 s", func(w *work) {
 		n := w.owner()
 		must(w.t, w.lab.Do(lab.FaultStop, n))
 		time.Sleep(3 * time.Second)
 		must(w.t, w.lab.Do(lab.FaultCont, n))
 	}},
-	{"the owner's SAN cables are pulled", func(w *work) {
-		n := w.owner()
-		must(w.t, w.lab.Do(lab.FaultCutSAN, n))
-		w.progress(30)
-		must(w.t, w.lab.Do(lab.FaultHeal, n))
-	}},
-	{"the owner's cluster cable is pulled", func(w *work) {
-		n := w.owner()
-		must(w.t, w.lab.Do(lab.FaultCutCluster, n))
-		w.progress(30)
-		must(w.t, w.lab.Do(lab.FaultHeal, n))
-	}},
+	{"the owner's SAN cables are pulled", onOwner(lab.FaultCutSAN, lab.FaultHeal)},
+	{"the owner's cluster cable is pulled", onOwner(lab.FaultCutCluster, lab.FaultHeal)},
 	{"drain of the owner", func(w *work) {
 		n := w.owner()
 		must(w.t, w.lab.Drain(within(w.t, 10*time.Minute), n, false))
@@ -184,8 +154,7 @@ func (w *work) upgrade() (longestMs float64) {
 		longestMs = max(longestMs, w.progress(30))
 		w.healthy()
 	}
-	_, err := w.lab.Run(within(w.t, 10*time.Minute), 0, []string{"upgrade", "finish", "--yes", "--dir", w.lab.DataDir("n1")})
-	must(w.t, err)
+	w.clade("upgrade finish --yes")
 	return max(longestMs, w.progress(30))
 }
 

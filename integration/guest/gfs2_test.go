@@ -206,18 +206,13 @@ func TestAHungGuestIsFenced(t *testing.T) {
 	if now := s.members(one); !strings.HasSuffix(now, "e7.1 is reserved for "+macs[0]) {
 		t.Errorf("the frozen guest is not fenced:\n%s", now)
 	}
-	w := &work{site: s}
-	n := w.owner()
+	n := s.owner()
 	must(t, s.lab.Do(lab.FaultKill, n))
 	s.awaitOperations(one, 20)
 	must(t, s.lab.Do(lab.FaultRestart, n))
-	w.healthy()
-	r, err := one.Stop(within(t, 3*time.Minute), "files")
-	must(t, err)
+	s.healthy()
+	r := s.stopLoad(within(t, 3*time.Minute), one, "files")
 	t.Logf("g1: %d operations, %d MiB written", r.Operations, r.Bytes>>20)
-	for _, e := range r.Errors {
-		t.Errorf("g1: %s", e)
-	}
 	before := s.run(one, sums)
 	must(t, two.Thaw())
 	s.run(two, "for i in $(seq 300); do dmesg | grep 'aoe: error packet from 7.1' && exit; sleep 0.2; done; dmesg; exit 1")
@@ -232,9 +227,7 @@ func TestAHungGuestIsFenced(t *testing.T) {
 	if after := s.run(two, sums); after != before {
 		t.Errorf("the guest that is back sees other files:\n%s\n\n%s", before, after)
 	}
-	if log := s.run(one, "dmesg"); strings.Contains(log, "I/O error") || strings.Contains(log, "withdr") {
-		t.Errorf("g1's log:\n%s", log)
-	}
+	s.expectNotLogged(one, "I/O error", "withdr")
 	for _, m := range []*Machine{two, one} {
 		s.run(m, "umount /mnt")
 	}

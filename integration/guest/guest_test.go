@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -142,4 +143,48 @@ func (s *site) run(m *Machine, script string) string {
 	out, err := m.Run(within(s.t, 15*time.Minute), script)
 	must(s.t, err)
 	return out
+}
+
+// clade runs a command on the first node.
+func (s *site) clade(line string) {
+	s.t.Helper()
+	_, err := s.lab.Run(within(s.t, 10*time.Minute), 0, append(strings.Fields(line), "--dir", s.lab.DataDir("n1")))
+	must(s.t, err)
+}
+
+func (s *site) owner() string {
+	s.t.Helper()
+	name, err := lab.OwnerOf(within(s.t, 10*time.Minute), s.lab, 1)
+	must(s.t, err)
+	return name
+}
+
+func (s *site) healthy() {
+	s.t.Helper()
+	must(s.t, lab.AwaitHealthy(within(s.t, 10*time.Minute), s.lab))
+}
+
+// stopLoad stops a guest's load and reports the errors that it has seen.
+func (s *site) stopLoad(ctx context.Context, m *Machine, name string) *Measure {
+	s.t.Helper()
+	r, err := m.Stop(ctx, name)
+	must(s.t, err)
+	s.reportErrors(m, name, r)
+	return r
+}
+
+func (s *site) reportErrors(m *Machine, load string, r *Measure) {
+	s.t.Helper()
+	for _, e := range r.Errors {
+		s.t.Errorf("%s, load %s: %s", m.spec.Name, load, e)
+	}
+}
+
+// expectNotLogged fails the test if a guest's kernel log contains one of the texts.
+func (s *site) expectNotLogged(m *Machine, texts ...string) {
+	s.t.Helper()
+	log := s.run(m, "dmesg")
+	if slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(log, text) }) {
+		s.t.Errorf("%s's log:\n%s", m.spec.Name, log)
+	}
 }

@@ -3,7 +3,6 @@ package guest
 import (
 	"cmp"
 	"flag"
-	"strings"
 	"testing"
 	"time"
 
@@ -38,11 +37,6 @@ func TestNBDNeverHangsTheHost(t *testing.T) {
 		Name: "hang", Space: s.lab.SANNamespace(), Nics: []Nic{{s.lab.SANBridge(0), 9000}}, MiB: 1024})
 	must(t, err)
 	t.Cleanup(func() { must(t, m.Close()) })
-	clade := func(args string) {
-		t.Helper()
-		_, err := s.lab.Run(within(t, 5*time.Minute), 0, append(strings.Fields(args), "--dir", s.lab.DataDir("n1")))
-		must(t, err)
-	}
 	sh := func(what, script string) {
 		t.Helper()
 		began := time.Now()
@@ -55,18 +49,18 @@ func TestNBDNeverHangsTheHost(t *testing.T) {
 	sh("Linux "+img.Version, `ip link set eth0 up mtu 9000; cp /dev/vda /bin/clade; chmod +x /bin/clade
 		connect 1; connect 2; connect 3`)
 
-	clade("volume limit e7.1 --mbps 1")
+	s.clade("volume limit e7.1 --mbps 1")
 	sh("one request begins to zero e7.1", `background zeroed "/sbin/blkdiscard -fz $(dev 1)"; await 'in_flight 1'`)
 	sh("the server of e7.2 dies with a request", `pid=$(server 2); kill -STOP $pid
 		background stranded 'read_block 2'; await 'in_flight 2'; kill -9 $pid`)
 	sh("e7.3 gets a request while it has no server", `kill -9 $(server 3); await '[ -z "$(server 3)" ]'
 		background waited 'read_block 3'`)
 	for _, volume := range []string{"e7.1", "e7.2", "e7.3"} {
-		clade("volume grow " + volume + " --size 48MiB")
+		s.clade("volume grow " + volume + " --size 48MiB")
 	}
 	sh("both are connected again", `connect 2; connect 3; [ $(result waited) = 0 ]; await 'has_grown 3'`)
 
-	clade("volume delete e7.3 --yes --force")
+	s.clade("volume delete e7.3 --yes --force")
 	sh("a read of a deleted volume fails", `if read_block 3; then exit 1; fi
 		await 'clade host devices | grep "e7.3.*deleted"'; clade host disconnect e7.3`)
 

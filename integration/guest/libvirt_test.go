@@ -159,11 +159,7 @@ sha256sum < /tmp/new`, mib)))
 	must(t, s.lab.Do(lab.FaultKill, w.owner()))
 	t.Logf("| two machines of libvirt, QEMU over NBD | MTU 9000, 1 path | both use one volume, kill -9 of the owner | %.0f ms |", w.progress(100))
 	exchange()
-	end, err := w.m.Stop(within(t, time.Minute), "probe")
-	must(t, err)
-	for _, e := range end.Errors {
-		t.Errorf("the probe: %s", e)
-	}
+	s.stopLoad(within(t, time.Minute), w.m, "probe")
 	written[0] = read(guests[0], 0)
 	for mib, want := range written {
 		for _, m := range guests {
@@ -173,8 +169,6 @@ sha256sum < /tmp/new`, mib)))
 		}
 	}
 	for _, m := range guests {
-		if log := s.run(m, "dmesg"); strings.Contains(log, "I/O error") {
-			t.Errorf("%s's log:\n%s", m.spec.Name, log)
-		}
+		s.expectNotLogged(m, "I/O error")
 	}
 }

@@ -81,7 +81,7 @@ func TestEncryptedDisk(t *testing.T) {
 		t.Fatalf("the recipe has %d lines: %q", len(lines), lines)
 	}
 
-	dir := shortDir(t)
+	dir := need.ShortDir(t, "ck-")
 	imageWith(t, Features{}) // with it comes the agent
 	system, err := BuildDebian(within(t, 25*time.Minute), cacheDir(t))
 	if err == nil {
@@ -162,13 +162,4 @@ systemctl restart networking`)
 		t.Error("the volume has other data after a boot")
 	}
 	i.off()
-}
-
-// shortDir makes a directory whose name can also be that of a network namespace.
-func shortDir(t *testing.T) string {
-	t.Helper()
-	dir, err := os.MkdirTemp("", "ck-") //nolint:usetesting // short, for the paths of sockets
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) }) // in the directory for temporary files
-	return dir
 }

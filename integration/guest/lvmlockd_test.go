@@ -66,8 +66,7 @@ func TestTwoGuestsShareAVolumeGroup(t *testing.T) {
 	s.lockedOut(one, "vg/g2")
 	s.lockedOut(two, "vg/g1")
 
-	w := &work{site: s}
-	n := w.owner()
+	n := s.owner()
 	must(t, s.lab.Do(lab.FaultKill, n))
 	s.lvm(one, "lvcreate -y -L 16M -n spare vg")
 	s.lockedOut(two, "vg/spare")
@@ -78,18 +77,12 @@ func TestTwoGuestsShareAVolumeGroup(t *testing.T) {
 		t.Logf("%s: the longest operation on a file took %.0f ms", m.spec.Name, s.awaitOperations(m, 20))
 	}
 	must(t, s.lab.Do(lab.FaultRestart, n))
-	w.healthy()
+	s.healthy()
 
 	for _, m := range []*Machine{one, two} {
-		r, err := m.Stop(within(t, 3*time.Minute), "files")
-		must(t, err)
+		r := s.stopLoad(within(t, 3*time.Minute), m, "files")
 		t.Logf("%s: %d operations, %d MiB written", m.spec.Name, r.Operations, r.Bytes>>20)
-		for _, e := range r.Errors {
-			t.Errorf("%s: %s", m.spec.Name, e)
-		}
-		if log := s.run(m, "dmesg"); strings.Contains(log, "I/O error") || strings.Contains(log, "EXT4-fs error") {
-			t.Errorf("%s's log:\n%s", m.spec.Name, log)
-		}
+		s.expectNotLogged(m, "I/O error", "EXT4-fs error")
 	}
 	before := s.run(one, sums)
 	must(t, one.Close())

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -21,14 +22,10 @@ func (s *site) serveNBD(volume, socket string) (kill func()) {
 	if _, err := out.Read(make([]byte, 200)); err != nil {
 		s.t.Fatalf("clade initiator nbd prints nothing: %v", err)
 	}
-	done := false
-	kill = func() {
-		if !done {
-			done = true
-			_ = cmd.Process.Signal(syscall.SIGKILL) // ip has become the program
-			_ = cmd.Wait()
-		}
-	}
+	kill = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGKILL) // ip has become the program
+		_ = cmd.Wait()
+	})
 	s.t.Cleanup(kill)
 	return kill
 }
@@ -38,12 +35,9 @@ func (s *site) serveNBD(volume, socket string) (kill func()) {
 func TestQEMUOverNBD(t *testing.T) {
 	needLong(t)
 	needPrograms(t, bootTools)
-	const size = 128 << 20
-	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: size, Slots: 2})
-	img := imageWith(t, Features{})
-	disk, socket := filepath.Join(s.dir, "boot"), filepath.Join(s.dir, "nbd")
-	must(t, BuildBootDisk(within(t, 10*time.Minute), img, disk, size))
-	s.write(disk)
+	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 128 << 20, Slots: 2})
+	s.writeBootDisk(imageWith(t, Features{}))
+	socket := filepath.Join(s.dir, "nbd")
 	kill := s.serveNBD("e7.1", socket)
 
 	w := &work{site: s}
@@ -81,9 +75,7 @@ func TestQEMUOverNBD(t *testing.T) {
 			for m := first; m.Operations < first.Operations+n; time.Sleep(50 * time.Millisecond) {
 				m, err = w.m.Take(ctx, name)
 				must(t, err)
-				for _, e := range m.Errors {
-					t.Errorf("%s: %s", name, e)
-				}
+				s.reportErrors(w.m, name, m)
 				ms[i] = max(ms[i], m.LongestMs)
 			}
 		}
@@ -104,11 +96,7 @@ func TestQEMUOverNBD(t *testing.T) {
 	s.serveNBD("e7.1", socket)
 	t.Logf("| QEMU over NBD | MTU 9000, 1 path | kill -9 of clade initiator nbd, restarted at once | %.0f ms |", longest(100)[0])
 	for _, name := range append(names, "files") {
-		m, err := w.m.Stop(ctx, name)
-		must(t, err)
-		for _, e := range m.Errors {
-			t.Errorf("%s: %s", name, e)
-		}
+		s.stopLoad(ctx, w.m, name)
 	}
 	t.Log(s.run(w.m, "umount /mnt/nbd /mnt/aoe; e2fsck -fn /dev/vda; e2fsck -fn /dev/etherd/e7.2"))
 	must(t, w.m.Close()) // before the server ends, for which QEMU would wait

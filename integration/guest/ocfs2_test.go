@@ -57,33 +57,26 @@ func (s *site) share(guests []*Machine) {
 	var wg sync.WaitGroup
 	for i, m := range guests {
 		must(s.t, m.Start(within(s.t, time.Minute), Load{Name: "files", Kind: "files", Path: fmt.Sprintf("/mnt/of%d", i), Bytes: 16 << 20, Seed: uint64(i)}))
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			_, counted[i] = m.Run(within(s.t, 4*time.Minute), fmt.Sprintf(
 				`for i in $(seq %d); do flock /mnt/lock sh -c 'read n < /mnt/count; echo $((n+1)) > /mnt/count' || exit 1; done`, rounds))
-		}()
+		})
 	}
-	w := &work{site: s}
 	write := func() {
 		for _, m := range guests {
 			s.awaitOperations(m, 10)
 		}
 	}
 	write()
-	n := w.owner()
+	n := s.owner()
 	must(s.t, s.lab.Do(lab.FaultKill, n))
 	write()
 	must(s.t, s.lab.Do(lab.FaultRestart, n))
 	wg.Wait()
 	for i, m := range guests {
 		must(s.t, counted[i])
-		r, err := m.Stop(within(s.t, 3*time.Minute), "files")
-		must(s.t, err)
+		r := s.stopLoad(within(s.t, 3*time.Minute), m, "files")
 		s.t.Logf("%s: %d operations, %d MiB written, longest %.0f ms", m.spec.Name, r.Operations, r.Bytes>>20, r.LongestMs)
-		for _, e := range r.Errors {
-			s.t.Errorf("%s: %s", m.spec.Name, e)
-		}
 		if r.Operations < 20 {
 			s.t.Errorf("%s did only %d operations", m.spec.Name, r.Operations)
 		}
@@ -100,8 +93,6 @@ func (s *site) share(guests []*Machine) {
 		s.t.Errorf("the counter that both raised under a lock is %s instead of %d", count, len(guests)*rounds)
 	}
 	for _, m := range guests {
-		if log := s.run(m, "dmesg"); strings.Contains(log, "I/O error") || strings.Contains(log, "fenc") || strings.Contains(log, "withdr") {
-			s.t.Errorf("%s's log:\n%s", m.spec.Name, log)
-		}
+		s.expectNotLogged(m, "I/O error", "fenc", "withdr")
 	}
 }

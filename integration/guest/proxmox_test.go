@@ -56,7 +56,7 @@ global { system_id_source = "uname" }' > /etc/lvm/lvm.conf`, m.spec.Name)+found(
 	expect(two, sees, "guests")
 	expect(two, boot, "0")
 	s.lvm(one, start+" && mkfs.ext4 -q /dev/guests/vm-1-disk-0 && mount /dev/guests/vm-1-disk-0 /mnt")
-	must(t, s.lab.Do(lab.FaultKill, (&work{site: s}).owner()))
+	must(t, s.lab.Do(lab.FaultKill, s.owner()))
 	s.lvm(two, "lvcreate -y -L 16M -n vm-2-disk-0 guests")
 	sum := s.run(one, "head -c 4000000 /dev/urandom > /mnt/data; md5sum < /mnt/data")
 	s.lvm(one, "umount /mnt && lvchange -an guests/vm-1-disk-0")

@@ -1,18 +1,10 @@
 package guest
 
 import (
-	"strings"
 	"time"
 
 	"clade/integration/lab"
 )
-
-// clade runs a command on the first node.
-func (w *work) clade(line string) {
-	w.t.Helper()
-	_, err := w.lab.Run(within(w.t, 10*time.Minute), 0, append(strings.Fields(line), "--dir", w.lab.DataDir("n1")))
-	must(w.t, err)
-}
 
 // The guest fills both volumes with new random data, again and again, and compares every byte
 // after each round. Closing a block device empties its page cache.
