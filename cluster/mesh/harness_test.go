@@ -25,15 +25,33 @@ func newTestMesh(t *testing.T, id Self, put func(any) bool) *Mesh {
 // newKeyedMesh is newTestMesh for a node that has keys; without, its connections are plain.
 func newKeyedMesh(t *testing.T, id Self, put func(any) bool, keys *Keys) *Mesh {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := New(Options{Self: id, Keys: keys, Listener: l, Log: slog.New(slog.DiscardHandler), Put: put,
+	m := New(Options{Self: id, Keys: keys, Listener: listen(t), Log: slog.New(slog.DiscardHandler), Put: put,
 		Join: func(context.Context, *Hello, *Welcome) error { return errors.New("nobody joins here") }})
 	m.Start(nil, nil)
 	t.Cleanup(m.Close)
 	return m
+}
+
+// listen listens on a free port until the test ends.
+func listen(t *testing.T) net.Listener {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	return l
+}
+
+// connect returns a connection that is closed when the test ends.
+func connect(t *testing.T, addr string) net.Conn {
+	t.Helper()
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	return c
 }
 
 // collected is a put that remembers.
@@ -73,4 +91,10 @@ func (c *collected) until(t *testing.T, what string, cond func([]any) bool) []an
 			t.Fatalf("%s: never; items: %#v", what, items)
 		}
 	}
+}
+
+// firstConn waits for a connection and returns it.
+func (c *collected) firstConn(t *testing.T) *Conn {
+	t.Helper()
+	return ups(c.until(t, "a connection", func(x []any) bool { return len(ups(x)) > 0 }))[0]
 }

@@ -53,7 +53,7 @@ func TestANetworkInMemoryDoesAsWell(t *testing.T) {
 	a.Start([]Peer{{2, "anywhere"}}, nil)
 	defer b.Close()
 	defer a.Close()
-	conn := ups(ca.until(t, "connection", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+	conn := ca.firstConn(t)
 	for i := range 100 {
 		if !conn.Add(request(i + 1)) {
 			t.Fatal("queue full")

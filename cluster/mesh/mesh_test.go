@@ -23,11 +23,17 @@ import (
 
 func pair(t *testing.T) (a, b *Mesh, ca, cb *collected) {
 	t.Helper()
-	id := Self{Cluster: newUUID()}
+	return keyedPair(t, nil, nil)
+}
+
+// keyedPair returns nodes 1 and 2 of one cluster, and what each of them reports.
+func keyedPair(t *testing.T, ka, kb *Keys) (a, b *Mesh, ca, cb *collected) {
+	t.Helper()
+	id := newUUID()
 	ca, cb = newCollected(), newCollected()
-	one, two := id, id
-	one.Node, one.Name, two.Node, two.Name = 1, "n1", 2, "n2"
-	return newTestMesh(t, one, ca.put), newTestMesh(t, two, cb.put), ca, cb
+	a = newKeyedMesh(t, Self{Cluster: id, Node: 1, Name: "n1"}, ca.put, ka)
+	b = newKeyedMesh(t, Self{Cluster: id, Node: 2, Name: "n2"}, cb.put, kb)
+	return a, b, ca, cb
 }
 
 func ups(items []any) (out []*Conn) {
@@ -65,8 +71,8 @@ func ack(n int) *wire.PeerMessage {
 func TestPeersMeetAndSpeakInOrder(t *testing.T) {
 	a, b, ca, cb := pair(t)
 	a.SetPeers([]Peer{{2, b.Addr()}})
-	conn := ups(ca.until(t, "connection at n1", func(x []any) bool { return len(ups(x)) > 0 }))[0]
-	cb.until(t, "connection at n2", func(x []any) bool { return len(ups(x)) > 0 })
+	conn := ca.firstConn(t)
+	cb.firstConn(t)
 	const n = 500
 	for i := 1; i <= n; i++ {
 		for _, m := range []*wire.PeerMessage{request(i), ack(i)} {
@@ -127,8 +133,8 @@ func TestABrokenConnectionIsReportedOnceAndMadeAgain(t *testing.T) {
 	a, b, ca, cb := pair(t)
 	a.SetPeers([]Peer{{2, b.Addr()}})
 	b.SetPeers([]Peer{{1, a.Addr()}})
-	first := ups(cb.until(t, "first connection", func(x []any) bool { return len(ups(x)) > 0 }))[0]
-	ca.until(t, "first connection", func(x []any) bool { return len(ups(x)) > 0 })
+	first := cb.firstConn(t)
+	ca.firstConn(t)
 	first.Kill()
 	items := cb.until(t, "a second connection", func(x []any) bool {
 		for _, c := range ups(x) {
@@ -159,11 +165,7 @@ func TestABrokenConnectionIsReportedOnceAndMadeAgain(t *testing.T) {
 // A peer may end each connection right after the handshake, as one does that a copy of this node talks to as well.
 func TestAPeerThatKeepsHangingUpIsNotDialledWithoutPause(t *testing.T) {
 	id := Self{Cluster: newUUID(), Node: 1}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
+	l := listen(t)
 	dials := make(chan struct{})
 	go func() {
 		for {
@@ -226,10 +228,7 @@ func TestHandshakeRefusesWithAReason(t *testing.T) {
 func TestGarbageOnTheClusterPortCostsNothing(t *testing.T) {
 	a, _, ca, _ := pair(t)
 	for _, garbage := range []string{"", "x", "GET / HTTP/1.1\r\n\r\n", strings.Repeat("\xff", 4096), "\x00\x00\x00\x05\x00\x00\x00\x00hello"} {
-		c, err := net.Dial("tcp", a.Addr())
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := connect(t, a.Addr())
 		if _, err := c.Write([]byte(garbage)); err != nil {
 			t.Fatal(err)
 		}
@@ -239,7 +238,6 @@ func TestGarbageOnTheClusterPortCostsNothing(t *testing.T) {
 		if _, err := bufio.NewReader(c).ReadByte(); err == nil {
 			t.Errorf("%q got an answer", garbage)
 		}
-		_ = c.Close()
 	}
 	ca.mu.Lock()
 	defer ca.mu.Unlock()
@@ -253,11 +251,7 @@ func TestIdleConnectionsKeepNoPeerOut(t *testing.T) {
 	a, _, _, _ := pair(t)
 	addr := a.Addr()
 	for range 2 * handshakesMax {
-		c, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
+		connect(t, addr)
 	}
 	if _, err := (Caller{}).Call(t.Context(), addr, Hello{Hello: NewHello(ForDeath, Self{Cluster: a.opt.Self.Cluster, Node: 2}), To: 1}); err != nil {
 		t.Error(err)
@@ -266,11 +260,7 @@ func TestIdleConnectionsKeepNoPeerOut(t *testing.T) {
 
 func TestMalformedMessageBreaksTheConnection(t *testing.T) {
 	a, _, ca, _ := pair(t)
-	c, err := net.Dial("tcp", a.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := connect(t, a.Addr())
 	if _, err := greet(c, Hello{Hello: NewHello(ForPeer, Self{Cluster: a.opt.Self.Cluster, Node: 2}), To: 1}); err != nil {
 		t.Fatal(err)
 	}
@@ -309,15 +299,8 @@ func TestCrossedConnectionsKeepTheSameOneOnBothSides(t *testing.T) {
 
 // What the core sends itself and what it leaves to the writer arrive as one stream, also when the kernel takes a part only.
 func TestTheCoreAndTheWriterSendOneStream(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	near, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := listen(t)
+	near := connect(t, l.Addr().String())
 	far, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -472,7 +455,7 @@ func TestMessagesArriveHoweverTheStreamIsCut(t *testing.T) {
 func TestAStoppedReaderHoldsThePeerBack(t *testing.T) {
 	a, b, ca, cb := pair(t)
 	a.SetPeers([]Peer{{2, b.Addr()}})
-	conn := ups(ca.until(t, "connection", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+	conn := ca.firstConn(t)
 	big := request(1)
 	for range 300 { // 1 MiB each, more than the reader may have in the inbox
 		recordOf(big).Blocks = append(recordOf(big).Blocks, recordOf(big).Blocks[0])

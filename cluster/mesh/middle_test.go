@@ -104,14 +104,11 @@ func (m *middle) pass(from io.Reader, to io.Writer) {
 // knowing returns two meshes that know each other by their keys, as in a cluster after 'upgrade finish'.
 func knowing(t *testing.T) (a, b *Mesh, ca, cb *collected) {
 	t.Helper()
-	one, two := Self{Cluster: newUUID(), Node: 1, Name: "n1"}, Self{Node: 2, Name: "n2"}
-	two.Cluster = one.Cluster
-	ca, cb = newCollected(), newCollected()
 	ka, kb := newKeys(t), newKeys(t)
 	s := &membership.State{FeatureLevel: membership.MaxFeatureLevel, Nodes: []membership.Node{{ID: 1, Public: ka.Own().Public}, {ID: 2, Public: kb.Own().Public}}}
 	ka.Follow(s, 1)
 	kb.Follow(s, 2)
-	return newKeyedMesh(t, one, ca.put, ka), newKeyedMesh(t, two, cb.put, kb), ca, cb
+	return keyedPair(t, ka, kb)
 }
 
 func isDown(x any) bool {
@@ -162,7 +159,7 @@ func TestNothingIsTakenOfWhatTheMiddleChanges(t *testing.T) {
 			})
 			a.opt.Transport.Dial = between.dial
 			a.SetPeers([]Peer{{2, b.Addr()}})
-			conn := ups(ca.until(t, "connection", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+			conn := ca.firstConn(t)
 			for i := 1; i <= messagesSent && conn.Add(request(i)); i++ {
 				conn.Flush()
 				select {
@@ -198,18 +195,14 @@ func TestARecordedConnectionIsWorthNothing(t *testing.T) {
 	between := newMiddle(t, b.Addr(), nil)
 	a.opt.Transport.Dial = between.dial
 	a.SetPeers([]Peer{{2, b.Addr()}})
-	conn := ups(ca.until(t, "connection", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+	conn := ca.firstConn(t)
 	conn.Add(request(1))
 	conn.Flush()
 	cb.until(t, "the message", func(x []any) bool { return len(messages(x)) == 1 })
 	between.mu.Lock()
 	said := bytes.Clone(between.said)
 	between.mu.Unlock()
-	again, err := net.Dial("tcp", b.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer again.Close()
+	again := connect(t, b.Addr())
 	_, _ = again.Write(said)          // it may be hung up on meanwhile
 	_, _ = io.Copy(io.Discard, again) // until the node hangs up
 	items := cb.until(t, "anything", func([]any) bool { return true })
@@ -222,11 +215,7 @@ func TestARecordedConnectionIsWorthNothing(t *testing.T) {
 func TestNobodyIsTalkedIntoPlainText(t *testing.T) {
 	for _, own := range []bool{false, true} {
 		a, b, ca, _ := knowing(t)
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
+		l := listen(t)
 		first := make(chan byte, 1000)
 		key := newKeys(t).Own()
 		go func() {

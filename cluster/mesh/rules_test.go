@@ -54,9 +54,8 @@ func TestPlainTextIsRefusedOnceTheClusterGoesByKeys(t *testing.T) {
 func TestARemovedNodeIsCutOffAtOnce(t *testing.T) {
 	a, b, ca, cb := knowing(t)
 	a.SetPeers([]Peer{{2, b.Addr()}})
-	up := func(x []any) bool { return len(ups(x)) > 0 }
-	ca.until(t, "connection at n1", up)
-	cb.until(t, "connection at n2", up)
+	ca.firstConn(t)
+	cb.firstConn(t)
 	a.SetPeers(nil)
 	a.Follow(&membership.State{FeatureLevel: membership.MaxFeatureLevel, NextNode: 3, Nodes: []membership.Node{{ID: 1, Public: a.opt.Keys.Own().Public}}})
 	ca.until(t, "its end", func(x []any) bool { return slices.ContainsFunc(x, isDown) })
@@ -70,9 +69,8 @@ func meetCopy(t *testing.T) (a *Mesh, key *secure.Key) {
 	a.applied.Store(200)
 	b.opt.LogEnd = 100
 	a.SetPeers([]Peer{{2, b.Addr()}})
-	up := func(x []any) bool { return len(ups(x)) > 0 }
-	ca.until(t, "connection at n1", up)
-	conn := ups(cb.until(t, "connection at n2", up))[0]
+	ca.firstConn(t)
+	conn := cb.firstConn(t)
 	stop, stopped := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(stopped)

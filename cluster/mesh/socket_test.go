@@ -10,13 +10,10 @@ import (
 // socketPair returns the two ends of a TCP connection.
 func socketPair(t *testing.T) (one, two *socket) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
+	l := listen(t)
 	for _, s := range []**socket{&one, &two} {
 		var c net.Conn
+		var err error
 		if s == &one {
 			c, err = net.Dial("tcp", l.Addr().String())
 		} else {

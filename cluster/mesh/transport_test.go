@@ -21,14 +21,7 @@ import (
 // retransmitMin returns the least retransmission time-out of a connection in µs.
 func retransmitMin(t *testing.T, c net.Conn) int {
 	t.Helper()
-	raw, err := c.(*net.TCPConn).SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
-	us := 0
-	if cerr := raw.Control(func(fd uintptr) { us, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_RTO_MIN_US) }); cerr != nil {
-		t.Fatal(cerr)
-	}
+	us, err := tcpOption(t, c, unix.TCP_RTO_MIN_US)
 	if errors.Is(err, unix.ENOPROTOOPT) {
 		need.Missing(t, "a kernel with TCP_RTO_MIN_US (Linux 6.11)")
 	}
@@ -36,6 +29,19 @@ func retransmitMin(t *testing.T, c net.Conn) int {
 		t.Fatal(err)
 	}
 	return us
+}
+
+func tcpOption(t *testing.T, c net.Conn, option int) (value int, err error) {
+	t.Helper()
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
+	get := func(fd uintptr) { value, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, option) }
+	if cerr := raw.Control(get); cerr != nil {
+		t.Fatal(cerr)
+	}
+	return value, err
 }
 
 func TestALostHeartbeatIsRepeatedBeforeTheNextOne(t *testing.T) {
@@ -66,13 +72,9 @@ func TestALostHeartbeatIsRepeatedBeforeTheNextOne(t *testing.T) {
 // segmentMax returns how much one segment of a peer's connection carries.
 func segmentMax(t *testing.T, c *Conn) int {
 	t.Helper()
-	raw, err := c.c.(*net.TCPConn).SyscallConn()
+	n, err := tcpOption(t, c.c, unix.TCP_MAXSEG)
 	if err != nil {
 		t.Fatal(err)
-	}
-	n := 0
-	if cerr := raw.Control(func(fd uintptr) { n, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG) }); cerr != nil || err != nil {
-		t.Fatal(cerr, err)
 	}
 	return n
 }
@@ -119,16 +121,8 @@ func TestWhichConnectionsAreFollowedBySmallSegments(t *testing.T) {
 }
 
 func TestAPeersConnectionIsNotPaced(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	c, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	l := listen(t)
+	c := connect(t, l.Addr().String())
 	raw, err := c.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)

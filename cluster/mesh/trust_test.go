@@ -17,17 +17,14 @@ import (
 
 // TestAnAlteredStreamEndsTheConnection, and nothing of what was altered arrives.
 func TestAnAlteredStreamEndsTheConnection(t *testing.T) {
-	one, two := Self{Cluster: newUUID(), Node: 1, Name: "n1"}, Self{Node: 2, Name: "n2"}
-	two.Cluster = one.Cluster
-	ca, cb := newCollected(), newCollected()
-	a, b := newKeyedMesh(t, one, ca.put, newKeys(t)), newKeyedMesh(t, two, cb.put, newKeys(t))
+	a, b, ca, cb := keyedPair(t, newKeys(t), newKeys(t))
 	var on atomic.Bool
 	a.opt.Transport.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 		c, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 		return &altering{Conn: c, on: &on}, err
 	}
 	a.SetPeers([]Peer{{2, b.Addr()}})
-	conn := ups(ca.until(t, "connection at n1", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+	conn := ca.firstConn(t)
 	send := func(m *wire.PeerMessage) { conn.out.put(m, messageBytes(m), isControl(m)) }
 	send(request(1))
 	cb.until(t, "a message", func(x []any) bool { return len(messages(x)) == 1 })
@@ -56,15 +53,11 @@ func (a *altering) Write(p []byte) (int, error) {
 // TestPlainTextNeedsBothSides: the setting is for a cable between two hosts. The nodes still prove who they are.
 func TestPlainTextNeedsBothSides(t *testing.T) {
 	for _, both := range []bool{true, false} {
-		one, two := Self{Cluster: newUUID(), Node: 1}, Self{Node: 2}
-		two.Cluster = one.Cluster
-		ca, cb := newCollected(), newCollected()
 		ka, kb := newKeys(t), newKeys(t)
 		ka.Plain, kb.Plain = true, both
-		a, b := newKeyedMesh(t, one, ca.put, ka), newKeyedMesh(t, two, cb.put, kb)
+		a, b, ca, cb := keyedPair(t, ka, kb)
 		a.SetPeers([]Peer{{2, b.Addr()}})
-		up := func(x []any) bool { return len(ups(x)) > 0 }
-		near, far := ups(ca.until(t, "connection at n1", up))[0], ups(cb.until(t, "connection at n2", up))[0]
+		near, far := ca.firstConn(t), cb.firstConn(t)
 		if (near.sealer == nil) != both || (far.opener == nil) != both || near.Key == (membership.PublicKey{}) || far.Key == (membership.PublicKey{}) {
 			t.Errorf("both want plain text: %t; sealed there: %t, back: %t", both, near.sealer != nil, far.sealer != nil)
 		}
@@ -77,15 +70,8 @@ func TestPlainTextNeedsBothSides(t *testing.T) {
 // TestANodeThatHungUpOnceStillProvesItsKey: only the former release speaks plainly. A node that was just being restarted has a key, which the cluster
 // needs before it can go by keys.
 func TestANodeThatHungUpOnceStillProvesItsKey(t *testing.T) {
-	one, two := Self{Cluster: newUUID(), Node: 1}, Self{Node: 2}
-	two.Cluster = one.Cluster
-	ca, cb := newCollected(), newCollected()
-	a, b := newKeyedMesh(t, one, ca.put, newKeys(t)), newKeyedMesh(t, two, cb.put, newKeys(t))
-	ending, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ending.Close()
+	a, b, ca, _ := keyedPair(t, newKeys(t), newKeys(t))
+	ending := listen(t)
 	go func() {
 		if c, err := ending.Accept(); err == nil {
 			_, _ = c.Read(make([]byte, 1))
@@ -100,7 +86,7 @@ func TestANodeThatHungUpOnceStillProvesItsKey(t *testing.T) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
 	}
 	a.SetPeers([]Peer{{2, b.Addr()}})
-	conn := ups(ca.until(t, "connection at n1", func(x []any) bool { return len(ups(x)) > 0 }))[0]
+	conn := ca.firstConn(t)
 	if conn.Key != b.opt.Keys.Own().Public || dials < 3 {
 		t.Errorf("after %d calls node 2 has proven the key %x", dials, conn.Key)
 	}

@@ -102,14 +102,21 @@ func listenAs(t *testing.T, id datadir.Identity) (string, <-chan any) {
 	return m.Addr(), items
 }
 
-func TestGuardianProvesTheDeathOfAKilledWorkerToItsPeers(t *testing.T) {
-	peerID := datadir.Identity{Node: 2, Name: "n2"}
+// newDirWithPeer returns a data directory whose peer listens, and what that peer hears. The peer
+// is listed after any others.
+func newDirWithPeer(t *testing.T, others ...mesh.Peer) (string, <-chan any) {
+	t.Helper()
 	dir, id := newDir(t)
-	peerID.Cluster = id.Cluster
-	addr, items := listenAs(t, peerID)
-	if err := datadir.WriteJSON(filepath.Join(dir, datadir.PeersFile), []mesh.Peer{{Node: 1, Addr: "127.0.0.1:1"}, {Node: 2, Addr: addr}}); err != nil {
+	addr, items := listenAs(t, datadir.Identity{Node: 2, Name: "n2", Cluster: id.Cluster})
+	peers := append(others, mesh.Peer{Node: 2, Addr: addr})
+	if err := datadir.WriteJSON(filepath.Join(dir, datadir.PeersFile), peers); err != nil {
 		t.Fatal(err)
 	}
+	return dir, items
+}
+
+func TestGuardianProvesTheDeathOfAKilledWorkerToItsPeers(t *testing.T) {
+	dir, items := newDirWithPeer(t, mesh.Peer{Node: 1, Addr: "127.0.0.1:1"})
 	t.Setenv(workerEnv, "die "+dir)
 	code, err := Guard(Options{Dir: dir, Command: []string{os.Args[0]}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil || code != ExitWorkerDied {
@@ -121,11 +128,7 @@ func TestGuardianProvesTheDeathOfAKilledWorkerToItsPeers(t *testing.T) {
 }
 
 func TestGuardianWithoutATermProvesNothing(t *testing.T) {
-	dir, id := newDir(t)
-	addr, items := listenAs(t, datadir.Identity{Node: 2, Name: "n2", Cluster: id.Cluster})
-	if err := datadir.WriteJSON(filepath.Join(dir, datadir.PeersFile), []mesh.Peer{{Node: 2, Addr: addr}}); err != nil {
-		t.Fatal(err)
-	}
+	dir, items := newDirWithPeer(t)
 	t.Setenv(workerEnv, "none "+dir)
 	code, err := Guard(Options{Dir: dir, Command: []string{os.Args[0]}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil || code != ExitWorkerDied {
@@ -159,11 +162,7 @@ func TestGuardianRestartsAWorkerAsSoonAsThatCanBe(t *testing.T) {
 }
 
 func TestGuardianPassesTheFirstSignalOnAndProvesAnAskedEndAsWell(t *testing.T) {
-	dir, id := newDir(t)
-	addr, items := listenAs(t, datadir.Identity{Node: 2, Name: "n2", Cluster: id.Cluster})
-	if err := datadir.WriteJSON(filepath.Join(dir, datadir.PeersFile), []mesh.Peer{{Node: 2, Addr: addr}}); err != nil {
-		t.Fatal(err)
-	}
+	dir, items := newDirWithPeer(t)
 	t.Setenv(workerEnv, "term "+dir)
 	signals := make(chan os.Signal)
 	go func() {
@@ -187,12 +186,7 @@ func TestGuardianPassesTheFirstSignalOnAndProvesAnAskedEndAsWell(t *testing.T) {
 // Only the lock is proof. A new process waits until the previous one has released everything.
 func TestADeathIsAnnouncedWhenTheLockIsFree(t *testing.T) {
 	for what, patience := range map[string]time.Duration{"lingers": time.Minute, "lives": 10 * earlyLockWait} {
-		dir, id := newDir(t)
-		addr, items := listenAs(t, datadir.Identity{Node: 2, Name: "n2", Cluster: id.Cluster})
-		peers := []mesh.Peer{{Node: 2, Addr: addr}}
-		if err := datadir.WriteJSON(filepath.Join(dir, datadir.PeersFile), peers); err != nil {
-			t.Fatal(err)
-		}
+		dir, items := newDirWithPeer(t)
 		t.Setenv(workerEnv, what+" "+dir)
 		signals, ended := make(chan os.Signal), make(chan error)
 		opt := Options{Dir: dir, Command: []string{os.Args[0]}, Log: slog.New(slog.DiscardHandler), Signals: signals}

@@ -17,10 +17,7 @@ func TestADiskInUseIsNotedUnlessItWasNamed(t *testing.T) {
 	if err := device.CreateFile(path, 64<<20); err != nil {
 		t.Fatal(err)
 	}
-	dev, err := device.OpenFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dev := openDisk(t, path)
 	defer dev.Close()
 	m := &remains{}
 	if _, err := m.readDisk(path, seenDisk, time.Time{}); err != nil || len(m.Notes) != 1 || len(m.Disks) != 0 {
@@ -58,4 +55,25 @@ func TestADiskThatIsAboutToBeFreeIsWaitedFor(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+// formatDisk creates a file and formats it as a disk.
+func formatDisk(t *testing.T, path string, id store.Identity) {
+	t.Helper()
+	if err := device.CreateFile(path, 64<<20); err != nil {
+		t.Fatal(err)
+	}
+	dev := openDisk(t, path)
+	if err := errors.Join(store.Format(dev, id, store.FormatOptions{}), dev.Close()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openDisk(t *testing.T, path string) device.Device {
+	t.Helper()
+	dev, err := device.OpenFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dev
 }

@@ -15,7 +15,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
-	"clade/store/device"
 )
 
 // A machine offers its disks, loses power, and starts again with other device names: each disk stays the one that it was.
@@ -27,20 +26,7 @@ func TestDisksAreToldByWhatTheyAre(t *testing.T) {
 	x := Recovered{Disks: map[string]store.Identity{}, Identity: datadir.Founded{Log: "raft-02.db", Identity: datadir.Identity{Cluster: now, Node: 2, Name: "n2"}}}
 	for i, path := range paths {
 		id := store.Identity{Cluster: former, UUID: membership.UUID{byte(10 + i)}, Disk: raid.DiskID(i + 1)}
-		err := device.CreateFile(path, 64<<20)
-		if err != nil {
-			t.Fatal(err)
-		}
-		dev, err := device.OpenFile(path)
-		if err == nil {
-			err = store.Format(dev, id, store.FormatOptions{})
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := dev.Close(); err != nil {
-			t.Fatal(err)
-		}
+		formatDisk(t, path, id)
 		id.Cluster, id.AttachGen = now, 1
 		x.Disks[paths[1-i]] = id // it had the other's name when it was offered
 	}
@@ -54,10 +40,7 @@ func TestDisksAreToldByWhatTheyAre(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, path := range paths {
-		dev, err := device.OpenFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		dev := openDisk(t, path)
 		got, err := store.ReadIdentity(dev)
 		if want := x.Disks[paths[1-i]]; err != nil || got != want {
 			t.Errorf("%s is %+v, and should be %+v: %v", path, got, want, err)

@@ -14,7 +14,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/store"
-	"clade/store/device"
 )
 
 // founder is a clade recover on a machine of a cluster of two, which listens.
@@ -121,16 +120,7 @@ func TestADiskThatWasTakenIsNotTakenAgain(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "disk")
-	if err := device.CreateFile(path, 64<<20); err != nil {
-		t.Fatal(err)
-	}
-	dev, err := device.OpenFile(path)
-	if err == nil {
-		err = errors.Join(store.Format(dev, store.Identity{Cluster: membership.UUID{1}, UUID: membership.UUID{9}, Disk: 1}, store.FormatOptions{}), dev.Close())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	formatDisk(t, path, store.Identity{Cluster: membership.UUID{1}, UUID: membership.UUID{9}, Disk: 1})
 	var both []*Recovery
 	for _, name := range []string{"n1", "n2"} {
 		opt := Options{Dir: filepath.Join(dir, name), Disks: []string{path}, Config: config.Config{Node: name, Listen: "127.0.0.1:7770", Advertise: "127.0.0.1:7770"}}
@@ -155,9 +145,7 @@ func TestADiskThatWasTakenIsNotTakenAgain(t *testing.T) {
 	if id := datadir.LoadFounded(filepath.Join(dir, "n2")); id.Node != 0 {
 		t.Errorf("its directory belongs to %+v", id)
 	}
-	if dev, err = device.OpenFile(path); err != nil {
-		t.Fatal(err)
-	}
+	dev := openDisk(t, path)
 	defer dev.Close()
 	if now, err := store.ReadIdentity(dev); err != nil || now.Cluster != (membership.UUID{2}) {
 		t.Errorf("the disk is of %+v, %v", now, err)
