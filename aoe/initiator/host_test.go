@@ -31,26 +31,40 @@ func newSAN(t *testing.T, fault func(frame []byte, answer bool) int) (*initiator
 func newSANOf(t *testing.T, real bool, fault func(frame []byte, answer bool) int) (*initiator.Host, *initiatortest.Target) {
 	t.Helper()
 	sw := link.NewSwitch(link.SwitchConfig{MTU: 9000})
-	port := func(cfg link.SwitchPortConfig) link.Port {
-		p, err := sw.NewPort(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { p.Close() })
-		return p
+	target := &initiatortest.Target{MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1}, Fault: fault, Real: real}
+	startTarget(t, newPort(t, sw, aoe.MAC{2, 2, 0, 0, 0, 1}), target)
+	return newHost(t, newPort(t, sw, hostMAC)), target
+}
+
+func newPort(t *testing.T, sw *link.Switch, mac aoe.MAC) link.Port {
+	t.Helper()
+	p, err := sw.NewPort(link.SwitchPortConfig{MAC: mac})
+	if err != nil {
+		t.Fatal(err)
 	}
-	target := &initiatortest.Target{Port: port(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, 1}}), MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1},
-		Shelf: 7, Slot: 1, Sectors: 8192, BufferCount: 32, SectorCount: 16, Fault: fault, Real: real}
+	t.Cleanup(func() { p.Close() })
+	return p
+}
+
+// startTarget serves a target as e7.1, with 4 MiB, until the test ends.
+func startTarget(t *testing.T, port link.Port, target *initiatortest.Target) {
+	t.Helper()
+	target.Port, target.Shelf, target.Slot = port, 7, 1
+	target.Sectors, target.BufferCount, target.SectorCount = 8192, 32, 16
 	if err := target.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(target.Stop)
-	host, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port(link.SwitchPortConfig{MAC: hostMAC})}})
+}
+
+func newHost(t *testing.T, port link.Port) *initiator.Host {
+	t.Helper()
+	host, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(host.Close)
-	return host, target
+	return host
 }
 
 // steady is for tests that count requests, on networks that lose nothing: however late answers come on a busy machine, no request is sent again.
@@ -137,14 +151,12 @@ func TestClientSurvivesLossAndDuplication(t *testing.T) {
 	rand.NewChaCha8([32]byte{2}).Read(want)
 	var wait sync.WaitGroup
 	for i := range 16 {
-		wait.Add(1)
-		go func() {
-			defer wait.Done()
+		wait.Go(func() {
 			off := int64(i) << 16
 			if err := c.WriteAt(ctx, want[off:off+1<<16], off); err != nil {
 				t.Errorf("write at %d: %v", off, err)
 			}
-		}()
+		})
 	}
 	wait.Wait()
 	if !bytes.Equal(target.Disk()[:len(want)], want) {
@@ -215,26 +227,11 @@ func TestDiscover(t *testing.T) {
 // A volume that is asked for by its address is found with all its MACs, not only with that whose answer came first.
 func TestDiscoverFindsAllMACsOfAVolume(t *testing.T) {
 	sw := link.NewSwitch(link.SwitchConfig{MTU: 9000})
-	port := func(last byte) link.Port {
-		p, err := sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, last}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { p.Close() })
-		return p
-	}
 	for i := range byte(8) {
-		target := &initiatortest.Target{Port: port(i), MAC: aoe.MAC{2, 0xae, 0, 0, 0, i}, Shelf: 7, Slot: 1, Sectors: 8192, BufferCount: 32, SectorCount: 16}
-		if err := target.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(target.Stop)
+		target := &initiatortest.Target{MAC: aoe.MAC{2, 0xae, 0, 0, 0, i}}
+		startTarget(t, newPort(t, sw, aoe.MAC{2, 2, 0, 0, 0, i}), target)
 	}
-	host, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{port(100)}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(host.Close)
+	host := newHost(t, newPort(t, sw, aoe.MAC{2, 2, 0, 0, 0, 100}))
 	most, shortest := 0, time.Hour // on a busy machine some answer late
 	for try := 0; try < 100 && (most < 8 || shortest > 10*time.Second); try++ {
 		began := time.Now()
@@ -375,7 +372,6 @@ func TestLoadRunFindsCorruption(t *testing.T) {
 		}
 		return 1
 	})
-	_ = target
 	sum, err := load.Run(timeout(t, time.Minute), load.RunConfig{Host: h, Shelf: 7, Slot: 1, Clients: 1, Client: steady, Operations: 1000, Seed: 1,
 		Workload: load.WorkloadConfig{Sectors: 16, MaxSectors: 8, ReadPercent: 80}})
 	if err != nil {
@@ -399,7 +395,6 @@ func TestLoadRunReadsWhatItWrote(t *testing.T) {
 		}
 		return 1
 	})
-	_ = target
 	sum, err := load.Run(timeout(t, time.Minute), load.RunConfig{Host: h, Shelf: 7, Slot: 1, Clients: 1, Client: steady, Operations: 100, Seed: 1,
 		Workload: load.WorkloadConfig{Sectors: 16, MaxSectors: 8, ReadPercent: -1}})
 	if err != nil {
@@ -483,16 +478,9 @@ func (p *countedPort) Receive(frames []link.RxFrame) (int, error) {
 
 // A host whose port was closed before it waits for its own end.
 func TestHostOfAClosedPortDoesNotSpin(t *testing.T) {
-	port, err := link.NewSwitch(link.SwitchConfig{}).NewPort(link.SwitchPortConfig{MAC: initiator.NewMAC()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	port := newPort(t, link.NewSwitch(link.SwitchConfig{}), initiator.NewMAC())
 	p := &countedPort{Port: port}
-	h, err := initiator.NewHost(initiator.HostConfig{Ports: []link.Port{p}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer h.Close()
+	newHost(t, p)
 	if err := port.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -535,15 +523,12 @@ func TestScan(t *testing.T) {
 		asked++
 		return min(asked-1, 1) // the first question is lost
 	})
-	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
-	defer cancel()
+	ctx := timeout(t, time.Hour)
 	found, err := h.Scan(ctx, hostMAC, 0xFFFF, 0xFF)
 	if err != nil || len(found) != 1 || found[0].MAC != target.MAC || found[0].Slot != 1 {
 		t.Errorf("found %+v, %v", found, err)
 	}
-	short, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
-	defer cancel()
-	if found, err := h.Scan(short, hostMAC, 8, 1); err != nil || len(found) != 0 {
+	if found, err := h.Scan(timeout(t, 10*time.Millisecond), hostMAC, 8, 1); err != nil || len(found) != 0 {
 		t.Errorf("another shelf: %+v, %v", found, err)
 	}
 }

@@ -23,22 +23,41 @@ type rig struct {
 
 func newRig(t *testing.T, mtu int) *rig {
 	t.Helper()
-	sw := link.NewSwitch(link.SwitchConfig{MTU: mtu})
-	p, err := sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 1, 0, 0, 0, 1}})
+	r := &rig{sw: link.NewSwitch(link.SwitchConfig{MTU: mtu})}
+	r.port = r.newPort(t, aoe.MAC{2, 1, 0, 0, 0, 1})
+	return r
+}
+
+func (r *rig) newPort(t *testing.T, mac aoe.MAC) link.Port {
+	t.Helper()
+	p, err := r.sw.NewPort(link.SwitchPortConfig{MAC: mac})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &rig{sw, p}
+	return p
+}
+
+// run runs a benchmark of e9.1, which must succeed.
+func (r *rig) run(t *testing.T, cfg Config) *Result {
+	t.Helper()
+	cfg.Ports, cfg.Shelf, cfg.Slot = []link.Port{r.port}, 9, 1
+	res, err := Run(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return res
 }
 
 // null starts a null target e9.1.
 func (r *rig) null(t *testing.T, sizeBytes uint64) *Null {
 	t.Helper()
-	p, err := r.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, 1}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := NewNull(p, 9, 1, sizeBytes)
+	return serveNull(t, r.newPort(t, aoe.MAC{2, 2, 0, 0, 0, 1}), 1, sizeBytes)
+}
+
+// serveNull serves a null target on shelf 9 until the test ends.
+func serveNull(t *testing.T, p link.Port, slot uint8, sizeBytes uint64) *Null {
+	t.Helper()
+	n, err := NewNull(p, 9, slot, sizeBytes)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,10 +81,7 @@ func (r *rig) disk(t *testing.T, sectors uint64) *initiatortest.Target {
 // faulty is disk with a network that loses what fault says.
 func (r *rig) faulty(t *testing.T, sectors uint64, fault func(frame []byte, answer bool) int) *initiatortest.Target {
 	t.Helper()
-	p, err := r.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, 2}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := r.newPort(t, aoe.MAC{2, 2, 0, 0, 0, 2})
 	target := &initiatortest.Target{Port: p, MAC: aoe.MAC{2, 2, 0, 0, 0, 2}, Shelf: 9, Slot: 1, Sectors: sectors, BufferCount: 32, SectorCount: 16, Fault: fault}
 	if err := target.Start(); err != nil {
 		t.Fatal(err)
@@ -88,9 +104,7 @@ func TestRunLeavesNoVolumeOpen(t *testing.T) {
 		}
 		return 1
 	})
-	if _, err := Run(Config{Ports: []link.Port{r.port}, Shelf: 9, Slot: 1, Op: Read, MACs: macs(3), MeasureNs: testNs}); err != nil {
-		t.Fatal(err)
-	}
+	r.run(t, Config{Op: Read, MACs: macs(3), MeasureNs: testNs})
 	if open.Load() != 0 {
 		t.Errorf("open afterwards: %b", open.Load())
 	}
@@ -116,11 +130,8 @@ func TestRunCountsWhatTheNullTargetAnswers(t *testing.T) {
 			r := newRig(t, tc.mtu)
 			null := r.null(t, 64<<20)
 			cfg := tc.cfg
-			cfg.Ports, cfg.Shelf, cfg.Slot, cfg.MeasureNs, cfg.WarmUpNs = []link.Port{r.port}, 9, 1, testNs, testNs/10
-			res, err := Run(cfg)
-			if err != nil {
-				t.Fatal(err)
-			}
+			cfg.MeasureNs, cfg.WarmUpNs = testNs, testNs/10
+			res := r.run(t, cfg)
 			if res.Ops == 0 || res.Ops != res.Reads+res.Writes {
 				t.Fatalf("%d operations: %d reads, %d writes", res.Ops, res.Reads, res.Writes)
 			}
@@ -158,11 +169,8 @@ func TestWritesStayInTheSpan(t *testing.T) {
 	for _, sequential := range []bool{false, true} {
 		r := newRig(t, 9000)
 		target := r.disk(t, 8*mib/512)
-		res, err := Run(Config{Ports: []link.Port{r.port}, Shelf: 9, Slot: 1, Op: Write, Depth: 8, MACs: macs(3), Fill: true, Sequential: sequential,
+		res := r.run(t, Config{Op: Write, Depth: 8, MACs: macs(3), Fill: true, Sequential: sequential,
 			StartBytes: 2 * mib, SpanBytes: 3*mib + 512, MeasureNs: testNs})
-		if err != nil {
-			t.Fatal(err)
-		}
 		if res.SpanBytes != 3*mib {
 			t.Errorf("the span is %d bytes", res.SpanBytes)
 		}
@@ -182,9 +190,7 @@ func TestFillReachesEverything(t *testing.T) {
 	for _, tc := range []struct{ macs, size int }{{1, 4096}, {7, 512}, {3, 1 << 20}} {
 		r := newRig(t, 9000)
 		target := r.disk(t, 10<<20/512)
-		if _, err := Run(Config{Ports: []link.Port{r.port}, Shelf: 9, Slot: 1, Op: Read, SizeBytes: tc.size, MACs: macs(tc.macs), Fill: true, MeasureNs: secondNs / 100}); err != nil {
-			t.Fatal(err)
-		}
+		r.run(t, Config{Op: Read, SizeBytes: tc.size, MACs: macs(tc.macs), Fill: true, MeasureNs: secondNs / 100})
 		disk := target.Disk()
 		for at := 0; at < len(disk); at += 512 {
 			if bytes.Equal(disk[at:at+512], make([]byte, 512)) {
@@ -197,9 +203,7 @@ func TestFillReachesEverything(t *testing.T) {
 func TestReadsWriteNothing(t *testing.T) {
 	r := newRig(t, 9000)
 	target := r.disk(t, 2048)
-	if _, err := Run(Config{Ports: []link.Port{r.port}, Shelf: 9, Slot: 1, Op: Read, Depth: 4, MeasureNs: testNs}); err != nil {
-		t.Fatal(err)
-	}
+	r.run(t, Config{Op: Read, Depth: 4, MeasureNs: testNs})
 	if !bytes.Equal(target.Disk(), make([]byte, 2048*512)) {
 		t.Error("a read has written")
 	}
@@ -326,10 +330,7 @@ func TestAStallAtTheEndIsSeen(t *testing.T) {
 		}
 		return 1
 	})
-	res, err := Run(Config{Op: Read, Depth: 4, Ports: []link.Port{r.port}, Shelf: 9, Slot: 1, MeasureNs: 600e6})
-	if err != nil {
-		t.Fatal(err)
-	}
+	res := r.run(t, Config{Op: Read, Depth: 4, MeasureNs: 600e6})
 	if res.LongestGapUs < 200e3 || res.Latency.Max < 200e3 {
 		t.Errorf("nothing was answered for %.0f µs, and the longest operation took %.0f µs", res.LongestGapUs, res.Latency.Max)
 	}

@@ -13,23 +13,7 @@ func (r *rig) nulls(t *testing.T, n int) []*Null {
 	t.Helper()
 	var out []*Null
 	for i := range n {
-		p, err := r.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 1, byte(i)}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		null, err := NewNull(p, 9, uint8(1+i), 64<<20)
-		if err != nil {
-			t.Fatal(err)
-		}
-		ended := make(chan error, 1)
-		go func() { ended <- null.Serve() }()
-		t.Cleanup(func() {
-			null.Stop()
-			if err := <-ended; err != nil {
-				t.Error(err)
-			}
-		})
-		out = append(out, null)
+		out = append(out, serveNull(t, r.newPort(t, aoe.MAC{2, 2, 0, 0, 1, byte(i)}), uint8(1+i), 64<<20))
 	}
 	return out
 }
@@ -39,10 +23,8 @@ func TestAllVolumesAndInitiatorsGetTheirShare(t *testing.T) {
 	r := newRig(t, 9000)
 	nulls := r.nulls(t, 3)
 	also := []Volume{{9, 2}, {9, 3}}
-	res, err := Run(Config{Ports: []link.Port{r.port}, Shelf: 9, Slot: 1, Also: also, Op: Read, TotalDepth: 5, MACs: macs(4), Fill: true, SpanBytes: 1 << 20, MeasureNs: testNs})
-	if err != nil {
-		t.Fatal(err)
-	}
+	res := r.run(t, Config{Also: also, Op: Read, TotalDepth: 5, MACs: macs(4), Fill: true, SpanBytes: 1 << 20,
+		MeasureNs: testNs})
 	if res.Volumes != 3 || res.Initiators != 4 || res.TotalDepth != 5 || res.Address != "e9.1 and 2 more" || res.SpanBytes != 1<<20 {
 		t.Errorf("%+v", res)
 	}
@@ -92,10 +74,8 @@ func TestPlacesAreSpread(t *testing.T) {
 	const mib, places = 1 << 20, 16
 	r := newRig(t, 9000)
 	target := r.disk(t, 10*mib/512)
-	res, err := Run(Config{Ports: []link.Port{r.port}, Shelf: 9, Slot: 1, Op: Write, Depth: 4, Fill: true, StartBytes: mib, SpanBytes: 8 * mib, Places: places, MACs: macs(3), MeasureNs: testNs})
-	if err != nil {
-		t.Fatal(err)
-	}
+	res := r.run(t, Config{Op: Write, Depth: 4, Fill: true, StartBytes: mib, SpanBytes: 8 * mib, Places: places,
+		MACs: macs(3), MeasureNs: testNs})
 	if res.Places != places || res.SpanBytes != places*4096 {
 		t.Errorf("%d places, %d bytes", res.Places, res.SpanBytes)
 	}

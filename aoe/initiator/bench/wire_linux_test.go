@@ -58,12 +58,7 @@ func TestNothingIsAllocatedForAnOperation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			mine, its := openCable(t, 9000)
-			null, err := NewNull(its, 9, 1, 1<<30)
-			if err != nil {
-				t.Fatal(err)
-			}
-			ended := make(chan error, 1)
-			go func() { ended <- null.Serve() }()
+			null := serveNull(t, its, 1, 1<<30)
 			cfg.Ports, cfg.Shelf, cfg.Slot = []link.Port{mine}, 9, 1
 			cfg = cfg.withDefaults()
 			e, err := newEngine(cfg)
@@ -86,10 +81,6 @@ func TestNothingIsAllocatedForAnOperation(t *testing.T) {
 			frames := null.Served()
 			if err := e.drain(); err != nil {
 				t.Fatal(err)
-			}
-			null.Stop()
-			if err := <-ended; err != nil {
-				t.Error(err)
 			}
 			allocated := after.Mallocs - before.Mallocs
 			t.Logf("%d operations, %d frames since the beginning, %d allocations", e.ops, frames, allocated)

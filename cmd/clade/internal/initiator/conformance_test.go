@@ -6,28 +6,15 @@ import (
 	"testing"
 	"time"
 
-	"clade/aoe"
 	"clade/aoe/initiator/conformance"
 	"clade/aoe/initiator/initiatortest"
-	"clade/aoe/link"
 	"clade/cmd/clade/internal/cli"
 )
 
 // newConformingBench is the bench with a target that decides as Clade does; it listens to silence for a moment only, since it
 // answers in order.
 func newConformingBench(t *testing.T) *initiatorBench {
-	b := &initiatorBench{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	port, err := b.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, 1}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.target = &initiatortest.Target{Port: port, MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1}, Shelf: 7, Slot: 1, Sectors: 2048, BufferCount: 32,
-		SectorCount: 16, Real: true}
-	if err := b.target.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { b.target.Stop() })
-	return b
+	return newBenchWith(t, &initiatortest.Target{Real: true})
 }
 
 func TestConformanceOfAGoodTarget(t *testing.T) {

@@ -20,10 +20,7 @@ func TestAFailedWriteNamesItsCause(t *testing.T) {
 		{false, cli.NotFound, "the cluster is full", "right interface"},
 		{true, cli.Refused, "not attached", "--force"},
 	} {
-		b := newInitiatorBench(t)
-		b.target.Stop()
-		target := &initiatortest.Target{Port: b.target.Port, MAC: b.target.MAC, Shelf: 7, Slot: 1, Sectors: 2048,
-			BufferCount: 32, SectorCount: 16}
+		target := &initiatortest.Target{}
 		target.Fault = func(frame []byte, answer bool) int {
 			var r aoe.Request
 			a, ok := aoe.ParseATA(frame)
@@ -36,10 +33,7 @@ func TestAFailedWriteNamesItsCause(t *testing.T) {
 			}
 			return 0
 		}
-		b.target = target
-		if err := target.Start(); err != nil {
-			t.Fatal(err)
-		}
+		b := newBenchWith(t, target)
 		b.stdin = strings.NewReader("data")
 		_, code, err := b.run("copy", "-i", "san", "-", "e7.1", "--timeout", "2s")
 		if code != c.code || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), c.wrong) {

@@ -2,6 +2,7 @@ package initiator
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -39,19 +40,29 @@ func (b *initiatorBench) openPort(cfg link.Config) (link.Port, error) {
 	return b.sw.NewPort(link.SwitchPortConfig{Name: cfg.Interface, MAC: aoe.MAC{2, 1, 0, 0, 0, byte(b.ports.Add(1))}})
 }
 
-func newInitiatorBench(t *testing.T) *initiatorBench {
-	sw := link.NewSwitch(link.SwitchConfig{MTU: 9000})
-	port, err := sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, 1}})
+func newInitiatorBench(t *testing.T) *initiatorBench { return newBenchWith(t, &initiatortest.Target{}) }
+
+// newBenchWith serves target as the volume. It has the usual size unless target sets another.
+func newBenchWith(t *testing.T, target *initiatortest.Target) *initiatorBench {
+	b := &initiatorBench{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000}), target: target}
+	port, err := b.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, 1}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &initiatorBench{t: t, sw: sw, target: &initiatortest.Target{Port: port, MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1}, Shelf: 7, Slot: 1,
-		Sectors: 2048, BufferCount: 32, SectorCount: 16}}
-	if err := b.target.Start(); err != nil {
+	target.Port, target.MAC, target.Shelf, target.Slot = port, aoe.MAC{2, 0xae, 0, 0, 0, 1}, 7, 1
+	target.Sectors, target.BufferCount, target.SectorCount = cmp.Or(target.Sectors, 2048), 32, 16
+	if err := target.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { b.target.Stop() })
+	t.Cleanup(target.Stop)
 	return b
+}
+
+func writeFile(t *testing.T, path string, data []byte) {
+	t.Helper()
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // run runs a command as a process would and returns its output and exit code.
@@ -158,9 +169,7 @@ func TestInitiatorCopiesAndVerifies(t *testing.T) {
 	image, back := filepath.Join(dir, "image"), filepath.Join(dir, "back")
 	data := make([]byte, 700_001) // not a whole number of sectors
 	rand.NewChaCha8([32]byte{1}).Read(data)
-	if err := os.WriteFile(image, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, image, data)
 	var r transferred
 	out := b.want(0, "copy", "-i", "san", image, "e7.1", "--verify", "--json", "--chunk", "64KiB")
 	if err := json.Unmarshal([]byte(out), &r); err != nil || !r.Verified || r.Bytes != int64(len(data)) || len(r.SHA256) != 64 || r.LongestStallMs <= 0 {
@@ -181,9 +190,7 @@ func TestInitiatorCopiesAndVerifies(t *testing.T) {
 	if !bytes.Equal(b.target.Disk()[512<<10:][:5000], data[:5000]) {
 		t.Error("write from a pipe wrote something else")
 	}
-	if err := os.WriteFile(image, make([]byte, 2<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, image, make([]byte, 2<<20))
 	b.want(2, "copy", "-i", "san", image, "e7.1")
 	b.stdin = bytes.NewReader(bytes.Repeat([]byte{7}, 2<<20))
 	b.want(1, "write", "-i", "san", "e7.1", "--chunk", "300KiB") // of which the last one fits in part
@@ -195,14 +202,10 @@ func TestInitiatorCopiesAndVerifies(t *testing.T) {
 }
 
 func TestInitiatorCopyFindsCorruption(t *testing.T) {
-	b := newInitiatorBench(t)
 	image := filepath.Join(t.TempDir(), "image")
-	if err := os.WriteFile(image, make([]byte, 8192), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, image, make([]byte, 8192))
 	written, corrupted := false, false
-	b.target.Stop()
-	fresh := &initiatortest.Target{Port: b.target.Port, MAC: b.target.MAC, Shelf: 7, Slot: 1, Sectors: 2048, BufferCount: 32, SectorCount: 16}
+	fresh := &initiatortest.Target{}
 	fresh.Fault = func(frame []byte, answer bool) int {
 		if !answer && frame[19] == 0 {
 			written = written || frame[27] == 0x34
@@ -213,10 +216,7 @@ func TestInitiatorCopyFindsCorruption(t *testing.T) {
 		}
 		return 1
 	}
-	if err := fresh.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer fresh.Stop()
+	b := newBenchWith(t, fresh)
 	_, code, err := b.run("copy", "-i", "san", image, "e7.1", "--verify")
 	if code != cli.Failed || !strings.Contains(fmt.Sprint(err), "differ") {
 		t.Fatalf("exit code %d: %v", code, err)
@@ -226,9 +226,7 @@ func TestInitiatorCopyFindsCorruption(t *testing.T) {
 // TestAnInterruptedTransferSaysHowFarItCame, and what it has left.
 func TestAnInterruptedTransferSaysHowFarItCame(t *testing.T) {
 	image := filepath.Join(t.TempDir(), "image")
-	if err := os.WriteFile(image, make([]byte, 1<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, image, make([]byte, 1<<20))
 	back := filepath.Join(t.TempDir(), "back")
 	for _, c := range []struct {
 		ata  byte // its command
@@ -240,10 +238,8 @@ func TestAnInterruptedTransferSaysHowFarItCame(t *testing.T) {
 		{0x34, []string{"write", "-i", "san", "e7.1", "--input", image}, "e7.1 holds a part"},
 	} {
 		t.Run(c.args[0], func(t *testing.T) {
-			b := newInitiatorBench(t)
-			b.target.Stop()
 			var interrupt sync.Once
-			fresh := &initiatortest.Target{Port: b.target.Port, MAC: b.target.MAC, Shelf: 7, Slot: 1, Sectors: 2048, BufferCount: 32, SectorCount: 16}
+			fresh := &initiatortest.Target{}
 			first := map[string]bool{} // by LBA; a busy machine may have frames repeated
 			fresh.Fault = func(frame []byte, answer bool) int {
 				if answer || frame[19] != 0 || frame[27] != c.ata || frame[26] == 1 { // one sector: it looks whether it gets answers
@@ -264,10 +260,7 @@ func TestAnInterruptedTransferSaysHowFarItCame(t *testing.T) {
 				})
 				return 0
 			}
-			if err := fresh.Start(); err != nil {
-				t.Fatal(err)
-			}
-			defer fresh.Stop()
+			b := newBenchWith(t, fresh)
 			_, code, err := b.run(append(c.args, "--chunk", "64KiB", "--depth", "1")...)
 			for _, want := range []string{"interrupted", "320 KiB of 1.0 MiB", c.left} {
 				if code != cli.Failed || !strings.Contains(fmt.Sprint(err), want) {

@@ -99,16 +99,12 @@ func TestNBDClients(t *testing.T) {
 			t.Errorf("%s: other bytes came back (%v)", what, err)
 		}
 	}
-	if err := os.WriteFile(image, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, image, data)
 	other(t, "nbdcopy", "--connections=4", "--flush", image, uri)
 	other(t, "nbdcopy", "--connections=4", uri, back)
 	same("nbdcopy")
 	data[5000]++
-	if err := os.WriteFile(image, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, image, data)
 	other(t, "qemu-img", "convert", "-n", "-f", "raw", "-O", "raw", image, uri)
 	other(t, "qemu-img", "convert", "-f", "raw", "-O", "raw", uri, back)
 	same("qemu-img")
@@ -132,9 +128,7 @@ func TestNBDClients(t *testing.T) {
 func TestNBDWrongUsage(t *testing.T) {
 	b := newInitiatorBench(t)
 	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, []byte("precious"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, file, []byte("precious"))
 	for _, tc := range []struct {
 		code int
 		args string

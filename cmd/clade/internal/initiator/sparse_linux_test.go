@@ -10,7 +10,6 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator/initiatortest"
-	"clade/aoe/link"
 )
 
 func TestCopySkipsHoles(t *testing.T) {
@@ -21,15 +20,9 @@ func TestCopySkipsHoles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	b := &initiatorBench{t: t, sw: link.NewSwitch(link.SwitchConfig{MTU: 9000})}
-	port, err := b.sw.NewPort(link.SwitchPortConfig{MAC: aoe.MAC{2, 2, 0, 0, 0, 1}})
-	check(err)
 	var frames atomic.Int64
-	b.target = &initiatortest.Target{Port: port, MAC: aoe.MAC{2, 0xae, 0, 0, 0, 1}, Shelf: 7, Slot: 1,
-		Sectors: size / 512, BufferCount: 32, SectorCount: 16, Real: true, Features: aoe.Features{Thin: true},
-		Fault: func([]byte, bool) int { frames.Add(1); return 1 }}
-	check(b.target.Start())
-	t.Cleanup(b.target.Stop)
+	b := newBenchWith(t, &initiatortest.Target{Sectors: size / 512, Real: true, Features: aoe.Features{Thin: true},
+		Fault: func([]byte, bool) int { frames.Add(1); return 1 }})
 	sparsely := func(args ...string) string {
 		t.Helper()
 		frames.Store(0)
