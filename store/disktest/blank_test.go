@@ -4,17 +4,11 @@ import (
 	"testing"
 
 	"clade/raid"
-	"clade/store"
 )
 
 // pageOf returns where both copies of the checksums of a region of the rig's first volume are.
 func (r *rig) pageOf(region int64) int64 {
-	r.t.Helper()
-	areas, err := store.Areas(r.dev)
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	return areas.Pages.Offset + region*2*4096
+	return r.areas().Pages.Offset + region*2*4096
 }
 
 // again reopens the disk and continues with the same owner.

@@ -54,9 +54,7 @@ func halfConverted(t testing.TB) { halfConvertedTo(t, store.FormatBlank) }
 func halfConvertedTo(t testing.TB, format uint32) {
 	base := memory()
 	r := newRig(t, base)
-	if _, err := r.disk.Convert(format - 1); err != nil {
-		t.Fatal(err)
-	}
+	r.convert(format - 1)
 	r.create(1)
 	r.write(1, 1, 0, 3, 0)
 	r.commit(1, 1)
@@ -113,9 +111,7 @@ func TestFirstWriteIsACheckpointsFill(t *testing.T) { fillOfACheckpoint(t) }
 func fillOfACheckpoint(t testing.TB) {
 	base := memory()
 	r := newRig(t, base)
-	if _, err := r.disk.Convert(store.FormatBlank); err != nil {
-		t.Fatal(err)
-	}
+	r.convert(store.FormatBlank)
 	for vol := raid.VolumeID(1); vol <= 2; vol++ {
 		r.create(vol)
 		r.write(vol, 1, raid.BlocksPerRegion, 1, 0)
@@ -152,9 +148,7 @@ func TestDeletedDuringACheckpoint(t *testing.T) { deletedMeanwhile(t) }
 func deletedMeanwhile(t testing.TB) {
 	dev := memory()
 	r := newRig(t, dev)
-	if _, err := r.disk.Convert(store.FormatBlank); err != nil {
-		t.Fatal(err)
-	}
+	r.convert(store.FormatBlank)
 	for vol := raid.VolumeID(1); vol <= 2; vol++ {
 		r.create(vol)
 		r.write(vol, 1, 5, 1, 0)

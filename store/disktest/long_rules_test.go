@@ -338,9 +338,7 @@ func (r *rig) checkpoint() {
 	r.t.Helper()
 	for made := r.disk.Status().Checkpoints; r.disk.Status().Checkpoints == made; {
 		r.now += 3_000_000_000
-		if _, err := r.disk.Background(r.now); err != nil {
-			r.t.Fatal(err)
-		}
+		r.background()
 	}
 }
 
@@ -426,10 +424,7 @@ func TestCheckFindsARottenLongWrite(t *testing.T) { rottenLong(t) }
 
 func rottenLong(t testing.TB) {
 	r, dev := longRig(t)
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	areas := r.areas()
 	finds := func(offsets ...int64) {
 		t.Helper()
 		rep, err := store.Check(dev, nil)
@@ -467,10 +462,7 @@ func twoStreams(t testing.TB) {
 		r.write(1, n, uint32(n-1)*whole, whole, n-1)
 		r.write(2, n, uint32(n-1)*whole, whole, n-1)
 	}
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	areas := r.areas()
 	for vol := raid.VolumeID(1); vol <= 2; vol++ {
 		has := func(off int64, n raid.Seq) bool {
 			b := make([]byte, raid.BlockBytes)
@@ -513,11 +505,7 @@ func TestLongWritesDoNotWaitInMemory(t *testing.T) {
 			r.write(vol, n, uint32(n-1)*whole, whole, n-1)
 		}
 		r.commit(vol, 4)
-		for more := true; more; {
-			var err error
-			if more, err = r.disk.Background(r.now); err != nil {
-				t.Fatal(err)
-			}
+		for r.background() {
 		}
 	}
 	if n := r.disk.Status().Moved; n < regions/2 || n == regions {

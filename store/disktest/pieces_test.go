@@ -19,9 +19,7 @@ func groupsCover(t testing.TB) {
 		r.post(&raid.ReqPrepare{Envelope: raid.Envelope{Vol: 1}, Rec: r.record(1, n, no, 2), Commit: n - 1})
 		job := r.disk.BeginSync()
 		r.disk.EndSync(job, job.Run())
-		if _, err := r.disk.Background(r.now); err != nil {
-			t.Fatal(err)
-		}
+		r.background()
 		if n%100 > 0 {
 			continue
 		}

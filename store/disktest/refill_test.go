@@ -22,9 +22,7 @@ func (r *rig) lastFill(vol raid.VolumeID, s raid.Seq) {
 		if slices.ContainsFunc(out, func(rep raid.DiskReply) bool { return rep.Kind == raid.RepFilled }) {
 			return
 		}
-		if _, err := r.disk.Background(r.now); err != nil {
-			r.t.Fatal(err)
-		}
+		r.background()
 		out = append(r.disk.Step(r.now, nil), r.sync()...)
 	}
 	r.t.Fatal("the last Fill is not answered")
@@ -214,9 +212,7 @@ func TestARefillBesidePages(t *testing.T) {
 	r.all(&raid.ReqShards{Envelope: raid.Envelope{Vol: 1}, Shards: large})
 	out := r.all(refillOf(2, 6, 1))
 	for range 3 {
-		if _, err := r.disk.Background(r.now); err != nil {
-			t.Fatal(err)
-		}
+		r.background()
 		out = append(append(out, r.disk.Step(r.now, nil)...), r.sync()...)
 	}
 	if !slices.ContainsFunc(out, func(rep raid.DiskReply) bool { return rep.Kind == raid.RepFilled }) {

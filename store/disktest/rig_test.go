@@ -178,14 +178,38 @@ func (r *rig) expectBad(vol raid.VolumeID, s raid.Seq, no uint32) {
 	}
 }
 
+// background runs one step of the disk's background work, and reports whether more is due.
+func (r *rig) background() bool {
+	r.t.Helper()
+	more, err := r.disk.Background(r.now)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return more
+}
+
+func (r *rig) areas() store.DiskAreas {
+	r.t.Helper()
+	areas, err := store.Areas(r.dev)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	return areas
+}
+
+func (r *rig) convert(format uint32) {
+	r.t.Helper()
+	if _, err := r.disk.Convert(format); err != nil {
+		r.t.Fatal(err)
+	}
+}
+
 // rest lets the disk apply all it may and checkpoint.
 func (r *rig) rest() {
 	r.t.Helper()
 	for range 200 {
 		r.now += 3_000_000_000
-		if _, err := r.disk.Background(r.now); err != nil {
-			r.t.Fatal(err)
-		}
+		r.background()
 		r.sync()
 	}
 }

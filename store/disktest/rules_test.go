@@ -124,9 +124,7 @@ func pinnedRecords(t testing.TB) {
 		}
 		if n%5 == 0 {
 			r.now += 1e9
-			if _, err := r.disk.Background(r.now); err != nil {
-				t.Fatal(err)
-			}
+			r.background()
 		}
 	}
 	dev.Crash()
@@ -558,9 +556,7 @@ func largeShard(t testing.TB) {
 			if !acked {
 				t.Fatalf("the other volume waits: %+v", out)
 			}
-			if _, err := r.disk.Background(r.now); err != nil {
-				t.Fatal(err)
-			}
+			r.background()
 		}
 		t.Fatalf("no answer %d", kind)
 	}

@@ -18,10 +18,7 @@ func TestATornPageInPlaceOfARottenOne(t *testing.T) {
 		r.commit(1, n+1)
 		r.rest()
 	}
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	areas := r.areas()
 	for copies := range int64(2) {
 		at := areas.Pages.Offset + 4096*copies
 		whole := dev.Clone(1)
@@ -67,10 +64,7 @@ func tornGroup(t testing.TB) {
 	before := dev.Clone(1)
 	n++
 	r.write(1, n, 5, 1, n-1)
-	areas, err := store.Areas(dev)
-	if err != nil {
-		t.Fatal(err)
-	}
+	areas := r.areas()
 	at, b := areas.Journal.Offset, make([]byte, raid.BlockBytes)
 	for ; !bytes.Equal(b, data(1, n, 5)); at += raid.BlockBytes {
 		if _, err := dev.ReadAt(b, at); err != nil {
@@ -106,11 +100,8 @@ func TestACheckpointInPlaceOfARottenOne(t *testing.T) {
 			r.rest()
 			at := place * 4096
 			if place > 1 {
-				areas, err := store.Areas(dev)
-				if err != nil {
-					t.Fatal(err)
-				}
-				at = areas.Image.Offset + (place-2)*areas.Image.Bytes/2
+				image := r.areas().Image
+				at = image.Offset + (place-2)*image.Bytes/2
 			}
 			dev.Rot(at, sectorBytes)
 			r.now += 3600_000_000_000

@@ -30,22 +30,42 @@ func eachStore(t *testing.T, f func(t *testing.T, s store, reopen func(store) st
 	})
 	t.Run("bbolt", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "raft.db")
-		l, err := Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		last := l
-		t.Cleanup(func() { _ = last.Close() })
-		f(t, l, func(s store) store {
-			if err := s.(*Log).Close(); err != nil {
-				t.Fatal(err)
-			}
-			if last, err = Open(path); err != nil {
-				t.Fatal(err)
-			}
-			return last
+		l := mustOpen(t, path)
+		t.Cleanup(func() { _ = l.Close() })
+		f(t, l, func(store) store {
+			l = reopenLog(t, l, path)
+			return l
 		})
 	})
+}
+
+func mustOpen(t *testing.T, path string) *Log {
+	t.Helper()
+	l, err := Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+func mustClose(t *testing.T, l *Log) {
+	t.Helper()
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func reopenLog(t *testing.T, l *Log, path string) *Log {
+	t.Helper()
+	mustClose(t, l)
+	return mustOpen(t, path)
+}
+
+func mustWrite(t *testing.T, s store, batches ...Batch) {
+	t.Helper()
+	if err := s.Write(batches...); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func entry(i, term uint64) *raftpb.Entry {
@@ -135,9 +155,7 @@ func TestStoreKeepsWhatItWasGiven(t *testing.T) {
 
 func TestStoreRefusesReadsItCannotServe(t *testing.T) {
 	eachStore(t, func(t *testing.T, s store, _ func(store) store) {
-		if err := s.Write(Batch{Snapshot: snapshot(5, 1)}, Batch{Entries: entries(6, 9, 1)}); err != nil {
-			t.Fatal(err)
-		}
+		mustWrite(t, s, Batch{Snapshot: snapshot(5, 1)}, Batch{Entries: entries(6, 9, 1)})
 		if _, err := s.Entries(5, 7, 100); !errors.Is(err, raft.ErrCompacted) {
 			t.Errorf("entries from 5: %v", err)
 		}
@@ -158,17 +176,13 @@ func TestStoreRefusesReadsItCannotServe(t *testing.T) {
 
 func TestEntriesHandedOutDoNotChange(t *testing.T) {
 	eachStore(t, func(t *testing.T, s store, _ func(store) store) {
-		if err := s.Write(Batch{Snapshot: snapshot(1, 1), Entries: entries(2, 5, 1)}); err != nil {
-			t.Fatal(err)
-		}
+		mustWrite(t, s, Batch{Snapshot: snapshot(1, 1), Entries: entries(2, 5, 1)})
 		old, err := s.Entries(2, 6, 1<<20)
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = append(old, entry(99, 9)) // raft may append to what it got
-		if err := s.Write(Batch{Entries: entries(3, 4, 2)}); err != nil {
-			t.Fatal(err)
-		}
+		mustWrite(t, s, Batch{Entries: entries(3, 4, 2)})
 		if string(old[1].GetData()) != "e1.3" {
 			t.Errorf("entry 3 became %q", old[1].GetData())
 		}
@@ -180,9 +194,7 @@ func TestEntriesHandedOutDoNotChange(t *testing.T) {
 
 func TestAWriteThatFailsIsFinal(t *testing.T) {
 	eachStore(t, func(t *testing.T, s store, _ func(store) store) {
-		if err := s.Write(Batch{Snapshot: snapshot(1, 1), Entries: entries(2, 3, 1)}); err != nil {
-			t.Fatal(err)
-		}
+		mustWrite(t, s, Batch{Snapshot: snapshot(1, 1), Entries: entries(2, 3, 1)})
 		before := dump(t, s)
 		err := s.Write(Batch{Entries: entries(4, 4, 1)}, Batch{Entries: entries(9, 9, 1)})
 		if err == nil {
@@ -201,10 +213,7 @@ func TestTwinsAgreeOnRandomHistories(t *testing.T) {
 	for seed := range uint64(30) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		path := filepath.Join(t.TempDir(), "raft.db")
-		l, err := Open(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := mustOpen(t, path)
 		l.db.NoSync = true // this test is about contents
 		m := NewMemory()
 		for i := range 60 {
@@ -213,30 +222,21 @@ func TestTwinsAgreeOnRandomHistories(t *testing.T) {
 			tmp.im = m.im
 			for range 1 + r.IntN(3) {
 				b := randomBatch(r, tmp)
-				if err := tmp.Write(b); err != nil {
-					t.Fatal(err)
-				}
+				mustWrite(t, tmp, b)
 				bs = append(bs, b)
 			}
 			if err := errors.Join(l.Write(bs...), m.Write(bs...)); err != nil {
 				t.Fatalf("seed %d step %d: %v", seed, i, err)
 			}
 			if r.IntN(8) == 0 {
-				if err := l.Close(); err != nil {
-					t.Fatal(err)
-				}
-				if l, err = Open(path); err != nil {
-					t.Fatalf("seed %d step %d: %v", seed, i, err)
-				}
+				l = reopenLog(t, l, path)
 				l.db.NoSync = true
 			}
 			if a, b := dump(t, l), dump(t, m); a != b {
 				t.Fatalf("seed %d step %d: file\n%s\nmemory\n%s", seed, i, a, b)
 			}
 		}
-		if err := l.Close(); err != nil {
-			t.Fatal(err)
-		}
+		mustClose(t, l)
 	}
 }
 
@@ -269,9 +269,7 @@ func randomBatch(r *rand.Rand, m *Memory) Batch {
 func TestMemoryCrashLosesWhatWasNotComplete(t *testing.T) {
 	for survivors := range 4 {
 		m := NewMemory()
-		if err := m.Write(Batch{Snapshot: snapshot(1, 1)}); err != nil {
-			t.Fatal(err)
-		}
+		mustWrite(t, m, Batch{Snapshot: snapshot(1, 1)})
 		for i := uint64(2); i <= 4; i++ {
 			m.Begin(Batch{Entries: entries(i, i, 1)})
 		}
@@ -292,13 +290,9 @@ func TestMemoryCrashLosesWhatWasNotComplete(t *testing.T) {
 
 func TestOpenRefusesDamage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
-	l, err := Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Write(Batch{Snapshot: snapshot(1, 1), Entries: entries(2, 9, 1), HardState: hard(1, 1, 2), Meta: []KV{{"revoked/1", []byte{1}}}}); err != nil {
-		t.Fatal(err)
-	}
+	l := mustOpen(t, path)
+	mustWrite(t, l, Batch{Snapshot: snapshot(1, 1), Entries: entries(2, 9, 1), HardState: hard(1, 1, 2),
+		Meta: []KV{{"revoked/1", []byte{1}}}})
 	damage := []struct {
 		name   string
 		bucket []byte
@@ -307,9 +301,7 @@ func TestOpenRefusesDamage(t *testing.T) {
 		{"entry", bucketLog, indexKey(5)}, {"hard state", bucketState, keyHard}, {"snapshot", bucketState, keySnapshot},
 		{"base", bucketState, keyBase}, {"meta", bucketMeta, []byte("revoked/1")},
 	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	mustClose(t, l)
 	flip := func(bucket, key []byte) {
 		db, err := bbolt.Open(path, 0o600, nil)
 		if err != nil {
@@ -331,13 +323,11 @@ func TestOpenRefusesDamage(t *testing.T) {
 		}
 		flip(d.bucket, d.key)
 	}
-	l, err = Open(path)
+	l, err := Open(path)
 	if err != nil {
 		t.Fatalf("repaired file: %v", err)
 	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	mustClose(t, l)
 	if err := os.Truncate(path, 100); err != nil {
 		t.Fatal(err)
 	}

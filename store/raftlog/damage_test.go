@@ -55,19 +55,14 @@ func (f files) opened(t *testing.T) (string, error) {
 func voted(t *testing.T) (path string, l *Log) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "raft.db")
-	l, err := Open(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	l = mustOpen(t, path)
 	big := entries(2, 60, 1)
 	for _, e := range big {
 		e.Data = bytes.Repeat([]byte{7}, 600) // several pages, with a branch above
 	}
 	for _, b := range []Batch{{Snapshot: snapshot(1, 1)}, {Entries: big, HardState: hard(1, 1, 2)},
 		{Entries: entries(61, 61, 1), Meta: []KV{{"revoked/1", []byte{1}}}}, {HardState: hard(2, 3, 2)}} {
-		if err := l.Write(b); err != nil {
-			t.Fatal(err)
-		}
+		mustWrite(t, l, b)
 	}
 	return path, l
 }
@@ -122,9 +117,7 @@ func damages(r *rand.Rand, log []byte, at int) map[string][]byte {
 func TestNoDamageIsForgotten(t *testing.T) {
 	path, l := voted(t)
 	want := dump(t, l)
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	mustClose(t, l)
 	was, r, refused := readFiles(t, path), rand.New(rand.NewPCG(1, 1)), 0
 	for at := 0; at < len(was.log); at += 4096 {
 		for name, page := range damages(r, was.log, at) {
@@ -158,9 +151,7 @@ func TestPowerCutsWhileALogIsWritten(t *testing.T) {
 			t.Fatal(err)
 		}
 		was, before := readFiles(t, path), dump(t, l)
-		if err := l.Write(Batch{Entries: entries(62+i, 62+i, 2), HardState: hard(3+i, 1, 2)}); err != nil {
-			t.Fatal(err)
-		}
+		mustWrite(t, l, Batch{Entries: entries(62+i, 62+i, 2), HardState: hard(3+i, 1, 2)})
 		now, after := readFiles(t, path), dump(t, l)
 		m := readMetas(l.file)
 		written := int(m.newest().transaction()%2) * 4096
@@ -198,9 +189,7 @@ func TestPowerCutsWhileALogIsWritten(t *testing.T) {
 // TestALogOfAReleaseWithoutRecords opens. If one of its meta pages is damaged, it may be the newest, so the node does not start.
 func TestALogOfAReleaseWithoutRecords(t *testing.T) {
 	path, l := voted(t)
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	mustClose(t, l)
 	olderWrites(t, path, Batch{Entries: entries(62, 62, 2)}, Batch{HardState: hard(5, 2, 2)})
 	was := readFiles(t, path)
 	for name, newest := range map[string][]byte{"never": nil, "before": was.newest} {

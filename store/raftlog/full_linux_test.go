@@ -2,7 +2,6 @@ package raftlog
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -48,21 +47,23 @@ func TestAFileSystemThatWasFullAtTheFirstStart(t *testing.T) {
 	}
 }
 
-// TestALogGoesOnWhileItsFileSystemIsFull: it has allocated its room before.
-func TestALogGoesOnWhileItsFileSystemIsFull(t *testing.T) {
+// smallFileSystem mounts 48 MiB until the test ends, and returns the directory.
+func smallFileSystem(t *testing.T) string {
+	t.Helper()
 	need.Root(t, "to mount a small file system")
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=48m"); err != nil {
 		t.Fatal(err)
 	}
-	defer unix.Unmount(dir, unix.MNT_DETACH)
-	l, err := Open(filepath.Join(dir, "raft.db"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Write(Batch{Snapshot: snapshot(1, 1)}); err != nil {
-		t.Fatal(err)
-	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	return dir
+}
+
+// TestALogGoesOnWhileItsFileSystemIsFull: it has allocated its room before.
+func TestALogGoesOnWhileItsFileSystemIsFull(t *testing.T) {
+	dir := smallFileSystem(t)
+	l := mustOpen(t, filepath.Join(dir, "raft.db"))
+	mustWrite(t, l, Batch{Snapshot: snapshot(1, 1)})
 	if err := os.WriteFile(filepath.Join(dir, "syslog"), make([]byte, 48<<20), 0o600); err == nil {
 		t.Fatal("the file system is not full")
 	}
@@ -73,38 +74,22 @@ func TestALogGoesOnWhileItsFileSystemIsFull(t *testing.T) {
 			t.Fatalf("entry %d: %v", i, err)
 		}
 	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if l, err = Open(filepath.Join(dir, "raft.db")); err != nil {
-		t.Fatal(err)
-	}
+	l = reopenLog(t, l, filepath.Join(dir, "raft.db"))
 	if last, _ := l.LastIndex(); last != 101 {
 		t.Errorf("the log ends at %d", last)
 	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	mustClose(t, l)
 }
 
 // TestALogWithoutRoomForItsRecord: one that an older release has written has none yet.
 func TestALogWithoutRoomForItsRecord(t *testing.T) {
-	need.Root(t, "to mount a small file system")
-	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=48m"); err != nil {
-		t.Fatal(err)
-	}
-	defer unix.Unmount(dir, unix.MNT_DETACH)
+	dir := smallFileSystem(t)
 	path := filepath.Join(dir, "raft.db")
 	write := func(b Batch) {
 		t.Helper()
-		l, err := Open(path)
-		if err == nil {
-			err = errors.Join(l.Write(b), l.Close())
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := mustOpen(t, path)
+		mustWrite(t, l, b)
+		mustClose(t, l)
 	}
 	write(Batch{Snapshot: snapshot(1, 1)})
 	if err := os.Remove(path + NewestSuffix); err != nil {
