@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"errors"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -38,19 +37,11 @@ func localDisk(s *report.LocalStatus, path string) report.LocalDisk {
 
 func copyFile(t *testing.T, to, from string) {
 	t.Helper()
-	src, err := os.Open(from)
+	data, err := os.ReadFile(from)
+	if err == nil {
+		err = os.WriteFile(to, data, 0o600)
+	}
 	if err != nil {
-		t.Fatal(err)
-	}
-	defer src.Close()
-	dst, err := os.Create(to)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := io.Copy(dst, src); err != nil {
-		t.Fatal(err)
-	}
-	if err := dst.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -190,13 +181,11 @@ func (d *shrunkDevice) Size() int64 {
 func TestADiskThatCannotBeOpenedKeepsWhatItHolds(t *testing.T) {
 	t.Parallel()
 	shrunk, tries := new(atomic.Bool), new(atomic.Int64)
-	l := newLab(t, 0, 0)
-	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
+	l := readyLabWrapping(t, 1, func(_ int, _ string, dev device.Device) device.Device {
 		tries.Add(1)
 		return &shrunkDevice{dev, shrunk}
-	}
-	n := l.add(true)
-	l.withDisks(1)
+	})
+	n := l.nodes[0]
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	c := l.open(1)
 	data := pattern(1<<20, 11)

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -12,28 +11,13 @@ import (
 	"clade/raid"
 )
 
-// backUp copies a stopped node's log, and returns what puts the copy in its place.
-func (n *labNode) backUp() (restore func()) {
-	n.lab.t.Helper()
-	path := datadir.LogPath(n.dir)
-	was, err := os.ReadFile(path)
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
-	return func() {
-		if err := os.WriteFile(path, was, 0o600); err != nil {
-			n.lab.t.Fatal(err)
-		}
-	}
-}
-
 // Two of three directories are restored from a backup, and the third node is down: the two would be a majority that has forgotten a volume, but their
 // disks tell them.
 func TestDirectoriesFromABackupCatchUpFromTheirDisks(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
 	l.stopAll()
-	first, second := l.nodes[0].backUp(), l.nodes[1].backUp()
+	first, second := l.saveFile(datadir.LogPath(l.nodes[0].dir)), l.saveFile(datadir.LogPath(l.nodes[1].dir))
 	l.startAll()
 	l.withDisks(3)
 	l.create(1, layout21, 8<<20)
@@ -57,13 +41,7 @@ func TestADirectoryFromBeforeARecoveryIsRefused(t *testing.T) {
 	l.stopAll()
 	old := t.TempDir()
 	for _, name := range []string{datadir.IdentityFile, datadir.RaftFile, datadir.DisksFile, datadir.ConfigFile} {
-		raw, err := os.ReadFile(filepath.Join(n.dir, name))
-		if err == nil {
-			err = os.WriteFile(filepath.Join(old, name), raw, 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		copyFile(t, filepath.Join(old, name), filepath.Join(n.dir, name))
 	}
 	n.loses()
 	l.recoverAll(n)
@@ -85,16 +63,11 @@ func TestADamagedLog(t *testing.T) {
 	n := l.nodes[0]
 	n.copied()
 	l.stopAll()
-	path := datadir.LogPath(n.dir)
-	raw, err := os.ReadFile(path)
-	if err == nil {
-		err = os.WriteFile(path, append(raw[:8192:8192], make([]byte, len(raw)-8192)...), 0o600) // all but the meta pages
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	l.editFile(datadir.LogPath(n.dir), func(raw []byte) []byte {
+		return append(raw[:8192:8192], make([]byte, len(raw)-8192)...) // all but the meta pages
+	})
 	var refused *refusal.Error
-	err = l.tryStart(n.dir)
+	err := l.tryStart(n.dir)
 	if !errors.As(err, &refused) || refused.Next != "its disks have a metadata backup: clade recover" {
 		t.Errorf("%v", err)
 	}

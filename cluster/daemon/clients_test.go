@@ -100,8 +100,5 @@ func TestAnIdleMountIsKnownWhenAllNodesHaveRestarted(t *testing.T) {
 		host.write()
 		return slices.ContainsFunc(l.nodes, func(n *labNode) bool { return slices.ContainsFunc(n.status().Notices, refused) })
 	})
-	got := make([]byte, 8*aoe.SectorBytes)
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || slices.Max(got) != 0 {
-		t.Fatalf("the new volume has what the old mount wrote: %v, %x", err, got[:8])
-	}
+	l.expectData(l.open(1), make([]byte, 8*aoe.SectorBytes), 0) // not what the old mount wrote
 }

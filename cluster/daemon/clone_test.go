@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"slices"
 	"testing"
 
@@ -41,16 +40,12 @@ func TestACloneThroughALayoutChangeAndARecovery(t *testing.T) {
 	want := slices.Concat(image[:512], own, image[512+len(own):])
 	check := func(when string) {
 		t.Helper()
-		got := make([]byte, len(want))
-		if l.must(clone.ReadAt(l.within(patience), got, 0)); !bytes.Equal(got, want) {
-			t.Fatalf("the clone has wrong data %s", when)
-		}
+		t.Log("reading the clone", when)
+		l.expectData(clone, want, 0)
 	}
 
 	mirror := raid.Layout{K: 1, M: 1, UnitBytes: layout21.UnitBytes}
-	_, err := n.r.proposeCommand(l.within(patience),
-		&membership.VolumeMove{Vol: volumeIn(n.status(), 2).ID, Layout: mirror})
-	l.must(err)
+	n.propose(&membership.VolumeMove{Vol: volumeIn(n.status(), 2).ID, Layout: mirror})
 	until("it has its new layout", func(v *report.VolumeStatus) bool { return v.Layout == "1+1" && v.NextLayout == "" })
 	check("after its layout has changed")
 

@@ -219,7 +219,7 @@ func (l *lab) allUp() {
 func (n *labNode) voters() int {
 	n.lab.t.Helper()
 	count := 0
-	err := n.r.inspect(n.lab.t.Context(), func(r *Runtime) {
+	n.inspect(func(r *Runtime) {
 		view := r.node.Group().View()
 		for _, m := range view.Members {
 			if !m.Learner {
@@ -230,9 +230,6 @@ func (n *labNode) voters() int {
 			count = 0
 		}
 	})
-	if err != nil {
-		n.lab.t.Fatal(err)
-	}
 	return count
 }
 

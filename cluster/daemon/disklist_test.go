@@ -138,25 +138,15 @@ func TestAConfiguredPathWhoseDiskIsRemovedIsToBeTakenOutByHand(t *testing.T) {
 	n := l.nodes[0]
 	path, d := n.addDisk("second", 0)
 	n.kill()
-	cfg, err := config.Load(n.dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg.Disks = []string{path}
-	if err := config.Save(n.dir, cfg); err != nil {
-		t.Fatal(err)
-	}
+	n.editConfig(func(c *config.Config) { c.Disks = []string{path} })
 	n.start()
 	l.withDisks(2)
 	n.propose(&membership.DiskRemove{Disk: d})
 	n.until("it is said where to take the path out", func(s *report.LocalStatus) bool {
 		return strings.Contains(localDisk(s, path).Do, filepath.Join(n.dir, datadir.ConfigFile))
 	})
-	cfg.Disks = nil
 	n.kill()
-	if err := config.Save(n.dir, cfg); err != nil {
-		t.Fatal(err)
-	}
+	n.editConfig(func(c *config.Config) { c.Disks = nil })
 	n.start()
 	n.usesJust(filepath.Join(n.dir, "disk"))
 }
@@ -207,14 +197,9 @@ func TestStatusSaysHowTheConfigurationWasRead(t *testing.T) {
 	l := newLab(t, 1, 0)
 	n := l.nodes[0]
 	n.kill()
-	path := filepath.Join(n.dir, datadir.ConfigFile)
-	raw, err := os.ReadFile(path)
-	if err == nil {
-		err = os.WriteFile(path, regexp.MustCompile(`(?m)^scrub = .*`).ReplaceAll(raw, []byte("scrub = 30")), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	l.editFile(filepath.Join(n.dir, datadir.ConfigFile), func(raw []byte) []byte {
+		return regexp.MustCompile(`(?m)^scrub = .*`).ReplaceAll(raw, []byte("scrub = 30"))
+	})
 	n.start()
 	s := n.until("it leads", func(s *report.LocalStatus) bool { return s.Leader != 0 })
 	if !slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "scrub = 30 has no unit") }) {

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,16 +36,8 @@ func TestADiskKeepsItsPathInStatus(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
 	path := filepath.Join(t.TempDir(), "Speicher Süd, Platte ä")
-	err := os.WriteFile(path, nil, 0o600)
-	if err == nil {
-		err = os.Truncate(path, 64<<20)
-	}
-	if err == nil {
-		_, err = l.nodes[2].r.disks.Add(l.within(patience), disks.AddRequest{Path: path})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	l.must(errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, 64<<20)))
+	l.nodes[2].useDisk(disks.AddRequest{Path: path})
 	shown := func(s *report.LocalStatus) bool { return len(s.Disks) == 4 && s.Disks[3].Label == path }
 	l.nodes[0].until("it shows the path", shown)
 	l.stopAll()

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -20,14 +19,12 @@ import (
 // TestADiskThatHasFailedComesBackByItself when what ailed it is over; nobody is told to replace one that only lacks room.
 func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 	var dev atomic.Pointer[device.FaultDevice]
-	l := newLab(t, 0, 0)
-	l.wrap = func(_ int, _ string, d device.Device) device.Device {
+	l := readyLabWrapping(t, 1, func(_ int, _ string, d device.Device) device.Device {
 		f := device.NewFaultDevice(d)
 		dev.Store(f)
 		return f
-	}
-	n := l.add(true)
-	l.withDisks(1)
+	})
+	n := l.nodes[0]
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
 	c := l.open(1)
 	path := filepath.Join(n.dir, "disk")
@@ -46,13 +43,8 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 		dev.Load().Set(device.Faults{})
 		n.forward(time.Minute) // else it takes half a minute
 		n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
-		got := make([]byte, len(data))
-		if err := <-wrote; err != nil {
-			t.Fatal(err)
-		}
-		if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-			t.Fatalf("what was written meanwhile: %v, equal %t", err, bytes.Equal(got, data))
-		}
+		l.must(<-wrote)
+		l.expectData(c, data, 0)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
@@ -48,14 +47,11 @@ func TestForceFormatsNoDiskThatAClusterMayCountOn(t *testing.T) {
 	refused(join(), `disk 3 of this cluster, with data of volumes "v1"`, "clade disk attach 3")
 	refused(found(), "with data of 1 of its volumes", "start the node")
 
-	reply, err := l.nodes[0].r.Admin(l.within(patience), wire.AdminRequest{Kind: "delete", Vol: volumeIn(l.nodes[0].status(), 1).ID})
-	if err != nil || reply.Err != "" {
-		t.Fatalf("delete: %+v, %v", reply, err)
-	}
+	l.nodes[0].deleteVolume(1)
 	refused(join(), "disk 3 of this cluster", "clade disk remove 3")
 
 	wipe := diskformat.WipeOptions{Dir: t.TempDir(), Path: path, Agreed: func(string) error { return nil }} // as --yes does
-	_, err = diskformat.Wipe(wipe)
+	_, err := diskformat.Wipe(wipe)
 	refused(err, "disk 3", "start the node")
 	refused(found(), "with data of 1 of its volumes", "start the node")
 	var r *refusal.Error

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -84,10 +83,7 @@ func TestEachOutageOfADiskIsWaitedFor(t *testing.T) {
 		t.Errorf("it was not waited for: %+v", d)
 	}
 	n.until("it is used", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" })
-	got := make([]byte, len(data))
-	if err := l.open(1).ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("what it held: %v, equal %v; %+v", err, bytes.Equal(got, data), volumeIn(n.status(), 1))
-	}
+	l.expectData(l.open(1), data, 0)
 }
 
 // slowClose is a block device whose last user has to wait until what is in its cache is written, or given up: until end is closed.
@@ -107,15 +103,13 @@ func (d *slowClose) Close() error {
 func TestADiskThatIsSlowToCloseHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
 	shrunk, closing, end := new(atomic.Bool), new(atomic.Bool), make(chan struct{})
-	l := newLab(t, 0, 0)
-	l.wrap = func(_ int, _ string, dev device.Device) device.Device {
+	l := readyLabWrapping(t, 1, func(_ int, _ string, dev device.Device) device.Device {
 		if !shrunk.Load() {
 			return dev
 		}
 		return &slowClose{&shrunkDevice{dev, shrunk}, closing, end}
-	}
-	n := l.add(true)
-	l.withDisks(1)
+	})
+	n := l.nodes[0]
 	n.kill()
 	shrunk.Store(true)
 	n.start()
@@ -295,11 +289,11 @@ func saysQueueIsFull(e report.HistoryEvent) bool { return e.Text == "disk 1: its
 
 // A disk that has failed may take long to close. Until then nobody else can have it, but this node must not take itself for somebody else.
 func TestADiskThatHasFailedIsReplacedWhenItIsClosed(t *testing.T) {
-	l := newLab(t, 0, 0)
 	closing, end := new(atomic.Bool), make(chan struct{})
-	l.wrap = func(_ int, _ string, dev device.Device) device.Device { return &slowClose{dev, closing, end} }
-	n := l.add(true)
-	l.withDisks(1)
+	l := readyLabWrapping(t, 1, func(_ int, _ string, dev device.Device) device.Device {
+		return &slowClose{dev, closing, end}
+	})
+	n := l.nodes[0]
 	path := filepath.Join(n.dir, "disk")
 	if err := n.r.disks.SetFault(disks.FaultRequest{Path: path, Sync: true}); err != nil {
 		t.Fatal(err)

@@ -18,14 +18,7 @@ func TestAllNodesMoveAtOnce(t *testing.T) {
 		peers = append(peers, n.addr)
 	}
 	for _, n := range l.nodes {
-		cfg, err := config.Load(n.dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.Listen, cfg.Advertise, cfg.Peers = n.addr, n.addr, peers
-		if err := config.Save(n.dir, cfg); err != nil {
-			t.Fatal(err)
-		}
+		n.editConfig(func(c *config.Config) { c.Listen, c.Advertise, c.Peers = n.addr, n.addr, peers })
 		n.start()
 	}
 	l.allUp()

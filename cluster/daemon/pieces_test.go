@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/membership"
 )
 
@@ -22,10 +21,7 @@ func TestAVolumeThatFitsInPiecesOnly(t *testing.T) {
 		l.create(slot, layout21, 2*mib<<20)
 	}
 	for _, slot := range []membership.Slot{1, 3} {
-		vol := volumeIn(l.nodes[0].status(), slot).ID
-		if r, err := l.nodes[0].r.Admin(l.within(patience), wire.AdminRequest{Kind: "delete", Vol: vol}); err != nil || r.Err != "" {
-			t.Fatal(err, r.Err)
-		}
+		l.nodes[0].deleteVolume(slot)
 	}
 	c := &membership.Create{Slot: 9, Name: "v9", SizeBytes: 2 * (mib + 5) << 20, Layout: layout21}
 	if _, err := l.nodes[0].r.proposeCommand(l.within(patience), c); err != nil {

@@ -60,12 +60,20 @@ func TestAJoinGoesOnWhereAnEarlierOneEnded(t *testing.T) {
 	}
 }
 
-// TestAReleaseThatIsTooOldIsRefused: starting it again and again would not help.
-func TestAReleaseThatIsTooOldIsRefused(t *testing.T) {
-	opt := setup.InitOptions{Dir: t.TempDir(), Cluster: "c", Shelf: 1, Config: config.Config{Node: "n1", Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1"}}
+// initDir prepares the data directory of a cluster of one node.
+func initDir(t *testing.T) setup.InitOptions {
+	t.Helper()
+	opt := setup.InitOptions{Dir: t.TempDir(), Cluster: "c", Shelf: 1,
+		Config: config.Config{Node: "n1", Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1"}}
 	if _, err := setup.Init(opt); err != nil {
 		t.Fatal(err)
 	}
+	return opt
+}
+
+// TestAReleaseThatIsTooOldIsRefused: starting it again and again would not help.
+func TestAReleaseThatIsTooOldIsRefused(t *testing.T) {
+	opt := initDir(t)
 	log, err := raftlog.Open(filepath.Join(opt.Dir, datadir.RaftFile))
 	if err != nil {
 		t.Fatal(err)
@@ -88,10 +96,7 @@ func TestAReleaseThatIsTooOldIsRefused(t *testing.T) {
 
 // TestADamagedLogIsRefused, and it is said how the node's disks can be used without it.
 func TestADamagedLogIsRefused(t *testing.T) {
-	opt := setup.InitOptions{Dir: t.TempDir(), Cluster: "c", Shelf: 1, Config: config.Config{Node: "n1", Listen: "127.0.0.1:0", Advertise: "127.0.0.1:1"}}
-	if _, err := setup.Init(opt); err != nil {
-		t.Fatal(err)
-	}
+	opt := initDir(t)
 	if err := os.Truncate(filepath.Join(opt.Dir, datadir.RaftFile), 100); err != nil {
 		t.Fatal(err)
 	}

@@ -87,10 +87,7 @@ func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	l.loseDirectories()
 	ctx := l.within(patience)
 	at := l.nodes[0]
-	r, err := recovery.Prepare(at.recovery(nil), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := at.prepareRecovery()
 	if err := r.Gather(ctx, "secret"); err != nil {
 		t.Fatal(err)
 	}
@@ -123,13 +120,11 @@ func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if r, err = recovery.Prepare(at.recovery(nil), false); err != nil || len(r.Left()) != 2 {
+	r, err := recovery.Prepare(at.recovery(nil), false)
+	if err != nil || len(r.Left()) != 2 {
 		t.Fatalf("%v, %v", r, err)
 	}
-	unheard, err := os.ReadFile(filepath.Join(at.dir, "recover.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	forgetConfirmations := l.saveFile(filepath.Join(at.dir, "recover.json"))
 	if err := r.Gather(ctx, "secret"); err != nil {
 		t.Fatal(err)
 	}
@@ -160,9 +155,7 @@ func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	// The power went before the confirmations came. Later the others lose their directories: this is another disaster, not the rest of the first.
 	at.until("all nodes vote", func(*report.LocalStatus) bool { return at.voters() == 3 })
 	l.stopAll()
-	if err := os.WriteFile(filepath.Join(at.dir, "recover.json"), unheard, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	forgetConfirmations()
 	if r, err = recovery.Prepare(at.recovery(nil), false); err != nil || r.Plan == nil {
 		t.Fatalf("no plan, but %v are to be told: %v", r.Left(), err)
 	}

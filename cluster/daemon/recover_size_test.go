@@ -3,7 +3,6 @@ package daemon
 import (
 	"bytes"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -22,8 +21,7 @@ func TestRecoveryWarnsOfTheSizeOfAThinVolume(t *testing.T) {
 	n, file, data := l.nodes[0], filepath.Join(t.TempDir(), "state"), pattern(4096, 1)
 	propose := func(c membership.Body, sizeBytes uint64) {
 		t.Helper()
-		_, err := n.r.proposeCommand(l.within(patience), c)
-		l.must(err)
+		n.propose(c)
 		n.until("the volume has its size", func(s *report.LocalStatus) bool {
 			v := volumeIn(s, 1)
 			return v != nil && v.Health == "healthy" && v.SizeBytes == sizeBytes
@@ -39,10 +37,9 @@ func TestRecoveryWarnsOfTheSizeOfAThinVolume(t *testing.T) {
 	l.must(l.open(1).WriteAt(l.within(patience), data, 12<<20))
 	l.stopAll()
 	n.loses()
-	disk := filepath.Join(n.dir, "disk")
-	raw, err := os.ReadFile(disk)
-	l.must(err)
-	l.must(os.WriteFile(disk, bytes.ReplaceAll(raw, []byte("CLADECPY"), make([]byte, 8)), 0o600))
+	l.editFile(filepath.Join(n.dir, "disk"), func(raw []byte) []byte {
+		return bytes.ReplaceAll(raw, []byte("CLADECPY"), make([]byte, 8))
+	})
 
 	opt := n.recovery(nil)
 	opt.State, opt.Config = file, n.config()
@@ -59,8 +56,5 @@ func TestRecoveryWarnsOfTheSizeOfAThinVolume(t *testing.T) {
 	n.start()
 	l.withDisks(1)
 	propose(grow, 16<<20)
-	got := make([]byte, len(data))
-	if l.must(l.open(1).ReadAt(l.within(patience), got, 12<<20)); !bytes.Equal(got, data) {
-		t.Error("the data at the end of the volume is lost")
-	}
+	l.expectData(l.open(1), data, 12<<20)
 }

@@ -50,6 +50,14 @@ func (n *labNode) recovery(at *labNode) recovery.Options {
 	}}}
 }
 
+// prepareRecovery begins a recovery on a node's machine.
+func (n *labNode) prepareRecovery() *recovery.Recovery {
+	n.lab.t.Helper()
+	r, err := recovery.Prepare(n.recovery(nil), false)
+	n.lab.must(err)
+	return r
+}
+
 // offer offers what a node's machine has to the recovery that runs at another node.
 func (n *labNode) offer(ctx context.Context, at *labNode) error {
 	o, err := recovery.Prepare(n.recovery(at), true)
@@ -65,10 +73,7 @@ func (l *lab) recoverAll(at *labNode) *recovery.Plan {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
 	defer cancel()
-	r, err := recovery.Prepare(at.recovery(nil), false)
-	if err != nil {
-		l.t.Fatal(err)
-	}
+	r := at.prepareRecovery()
 	if err := r.Gather(ctx, "secret"); err != nil {
 		l.t.Fatal(err)
 	}
@@ -233,10 +238,7 @@ func TestRecoverRefusesALivingCluster(t *testing.T) {
 	l.nodes[0].copied()
 	l.nodes[0].kill()
 	l.nodes[0].loses()
-	r, err := recovery.Prepare(l.nodes[0].recovery(nil), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := l.nodes[0].prepareRecovery()
 	if err := r.Alone(t.Context()); !errors.As(err, &refused) {
 		t.Errorf("while others run: %v", err)
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -83,10 +82,7 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	if err := l.open(2).ReadAt(l.within(2*time.Second), got, 0); err == nil {
 		t.Fatalf("lost data were read, as zeros: %t", bytes.Equal(got, make([]byte, len(got))))
 	}
-	reply, err := n.r.Admin(l.within(patience), wire.AdminRequest{Kind: "delete", Vol: volumeIn(s, 2).ID})
-	if err != nil || reply.Err != "" {
-		t.Fatalf("delete: %+v, %v", reply, err)
-	}
+	n.deleteVolume(2)
 	n.usesJust(path)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/config"
 	"clade/membership"
@@ -30,6 +31,18 @@ func readyLab(t *testing.T, nodes, withDisk int) *lab {
 	t.Helper()
 	l := newLab(t, nodes, withDisk)
 	l.withDisks(withDisk)
+	return l
+}
+
+// readyLabWrapping returns a ready lab whose nodes each open one disk through wrap.
+func readyLabWrapping(t *testing.T, nodes int, wrap func(node int, path string, dev device.Device) device.Device) *lab {
+	t.Helper()
+	l := newLab(t, 0, 0)
+	l.wrap = wrap
+	for range nodes {
+		l.add(true)
+	}
+	l.withDisks(nodes)
 	return l
 }
 
@@ -96,6 +109,37 @@ func (l *lab) editIdentity(path string, edit func(*store.Identity)) {
 	l.must(err)
 	edit(&id)
 	l.must(errors.Join(store.SetIdentity(dev, id), dev.Close()))
+}
+
+func (l *lab) editFile(path string, edit func([]byte) []byte) {
+	l.t.Helper()
+	raw, err := os.ReadFile(path)
+	l.must(err)
+	l.must(os.WriteFile(path, edit(raw), 0o600))
+}
+
+// saveFile returns a function that restores a file's present contents.
+func (l *lab) saveFile(path string) (restore func()) {
+	l.t.Helper()
+	raw, err := os.ReadFile(path)
+	l.must(err)
+	return func() { l.must(os.WriteFile(path, raw, 0o600)) }
+}
+
+func (n *labNode) editConfig(edit func(*config.Config)) {
+	n.lab.t.Helper()
+	cfg, err := config.Load(n.dir)
+	n.lab.must(err)
+	edit(&cfg)
+	n.lab.must(config.Save(n.dir, cfg))
+}
+
+func (n *labNode) deleteVolume(slot membership.Slot) {
+	n.lab.t.Helper()
+	q := wire.AdminRequest{Kind: "delete", Vol: volumeIn(n.status(), slot).ID}
+	if reply, err := n.r.Admin(n.lab.within(patience), q); err != nil || reply.Err != "" {
+		n.lab.t.Fatalf("delete: %+v, %v", reply, err)
+	}
 }
 
 // rename unplugs a disk, or plugs it in again.

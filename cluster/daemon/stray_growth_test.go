@@ -1,10 +1,7 @@
 package daemon
 
 import (
-	"bytes"
-	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -67,11 +64,7 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	}
 	first.copied()
 	l.stopAll()
-	path := filepath.Join(first.dir, "disk")
-	was, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	restoreDisk := l.saveFile(filepath.Join(first.dir, "disk"))
 	l.startAll()
 	l.withDisks(4)
 	if planned {
@@ -82,9 +75,7 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	first.until("the volume has grown", has(16))
 	l.write(l.open(1), data, 12<<20)
 	l.stopAll()
-	if err := os.WriteFile(path, was, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	restoreDisk()
 	l.loseDirectories()
 	left := []string{filepath.Join(l.nodes[2].dir, "disk"), filepath.Join(l.nodes[3].dir, "disk")}
 	l.nodes = l.nodes[:1]
@@ -119,10 +110,7 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	first.until("the volume has grown once more", has(16))
 	c := l.open(1)
 	for at, want := range map[int64][]byte{0: data, 12 << 20: make([]byte, len(data))} {
-		got := slices.Clone(data)
-		if err := c.ReadAt(l.within(patience), got, at); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("at %d: not what it should be: %v", at, err)
-		}
+		l.expectData(c, want, at)
 	}
 	if err := c.WriteAt(l.within(patience), data, 12<<20); err != nil {
 		t.Error(err)

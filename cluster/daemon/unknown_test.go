@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,25 +25,15 @@ func (l *lab) onlyThirdKnows(do func()) string {
 	l.t.Helper()
 	l.awaitBackups()
 	l.stopAll()
-	before := map[string][]byte{}
-	for _, n := range l.nodes[:2] {
-		path := filepath.Join(n.dir, "disk")
-		image, err := os.ReadFile(path)
-		if err != nil {
-			l.t.Fatal(err)
-		}
-		before[path] = image
-	}
+	first := l.saveFile(filepath.Join(l.nodes[0].dir, "disk"))
+	second := l.saveFile(filepath.Join(l.nodes[1].dir, "disk"))
 	l.startAll()
 	l.withDisks(3)
 	do()
 	l.nodes[2].copied()
 	l.stopAll()
-	for path, image := range before {
-		if err := os.WriteFile(path, image, 0o600); err != nil {
-			l.t.Fatal(err)
-		}
-	}
+	first()
+	second()
 	l.loseDirectories()
 	left := filepath.Join(l.nodes[2].dir, "disk")
 	l.nodes = l.nodes[:2]
@@ -140,17 +129,12 @@ func (n *labNode) keepsUnlessNamed(path string, d raid.DiskID) {
 	if refused(wipe(), "clade recover"); !slices.Contains(named, "alone") {
 		t.Errorf("the volume that dies is not named: %q", named)
 	}
-	before, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	restoreDisk := n.lab.saveFile(path)
 	overwriteHead(t, path)
 	if refused(wipe(), "clade disk repair"); len(named) != 1 {
 		t.Errorf("%q is to be named", named)
 	}
-	if err := os.WriteFile(path, before, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	restoreDisk()
 	_, err = setup.Join(ctx, setup.JoinOptions{Dir: t.TempDir(), Addr: n.lab.invite(), Disks: []string{path}, Force: true,
 		Config: config.Config{Node: "new", Listen: "127.0.0.1:1", Advertise: "127.0.0.1:1"}, MTUs: []int{9000}})
 	refused(err, "clade recover")

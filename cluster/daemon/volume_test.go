@@ -107,17 +107,9 @@ func TestAVolumeSurvivesTheLossOfItsOwnerAndOfEachNodeInTurn(t *testing.T) {
 	for round := range 3 {
 		n := l.owner(1)
 		n.kill()
-		got := make([]byte, len(data))
-		if err := c.ReadAt(l.within(patience), got, 4096); err != nil {
-			t.Fatalf("round %d: read after the owner's death: %v", round, err)
-		}
-		if !bytes.Equal(got, data) {
-			t.Fatalf("round %d: the data differ after a takeover", round)
-		}
+		l.expectData(c, data, 4096)
 		data = pattern(1<<20, uint64(round)+2)
-		if err := c.WriteAt(l.within(patience), data, 4096); err != nil {
-			t.Fatalf("round %d: write without the former owner: %v", round, err)
-		}
+		l.write(c, data, 4096)
 		n.start()
 		l.withDisks(3)
 		l.awaitInSync(1)
@@ -220,27 +212,20 @@ func TestASlowDiskIsLeftOutAndComesBack(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
 	slow := make(chan *slowDevice, 8)
-	l := newLab(t, 0, 0)
-	l.wrap = func(node int, _ string, dev device.Device) device.Device {
+	l := readyLabWrapping(t, 3, func(node int, _ string, dev device.Device) device.Device {
 		if node != 2 {
 			return dev
 		}
 		d := &slowDevice{Device: dev}
 		slow <- d
 		return d
-	}
-	for range 3 {
-		l.add(true)
-	}
-	l.withDisks(3)
+	})
 	l.create(1, layout21, 4<<20)
 	dev := <-slow
 	c := l.open(1)
 	dev.delayNs.Store(int64(5 * time.Second)) // longer than the owner waits
 	data := pattern(64<<10, 3)
-	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatalf("write with a slow disk: %v", err)
-	}
+	l.write(c, data, 0)
 	l.nodes[0].until("the slow disk is stale", func(s *report.LocalStatus) bool { return len(volumeIn(s, 1).Stale) == 1 })
 	dev.delayNs.Store(0)
 	l.nodes[0].until("it is in sync again", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "healthy" })
@@ -258,9 +243,7 @@ func TestAFailedDiskIsReportedAndItsVolumeGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	data := pattern(256<<10, 5)
-	if err := c.WriteAt(l.within(patience), data, 0); err != nil {
-		t.Fatalf("write with a failed disk: %v", err)
-	}
+	l.write(c, data, 0)
 	victim.until("the failure is reported", func(s *report.LocalStatus) bool {
 		return s.LocalDisks[0].State == "failed" && s.Disks[1].State == "failed" && len(s.Problems) > 0
 	})
@@ -307,10 +290,8 @@ func TestALostDiskIsReplacedByAnEmptyOneOfAnotherNode(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
 	l := readyLab(t, 4, 4)
-	_, err := l.nodes[0].r.proposeCommand(l.within(patience), &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: layout21, Disks: raid.NewDiskSet(1, 2, 3)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l.nodes[0].propose(&membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: layout21,
+		Disks: raid.NewDiskSet(1, 2, 3)})
 	l.nodes[0].until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 	c := l.open(1)
 	data := pattern(1<<20, 7)
