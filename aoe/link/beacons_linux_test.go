@@ -16,8 +16,6 @@ func TestBeaconsAreQueuedOrCounted(t *testing.T) {
 		w := newWire(t, 1500)
 		from := w.open(t, 0, link.Open, link.Config{})
 		to := w.open(t, 1, link.Open, link.Config{Beacons: true, RcvBufBytes: bufBytes})
-		defer from.Close()
-		defer to.Close()
 		if !drops && to.Stats().RcvBufBytes < 4<<20 {
 			continue // net.core.rmem_max limits this process
 		}

@@ -10,10 +10,7 @@ import (
 // verdict runs the filter's program on a frame.
 func verdict(t testing.TB, f *Filter, frame []byte) bool {
 	t.Helper()
-	vm, err := bpf.NewVM(f.Instructions())
-	if err != nil {
-		t.Fatal(err)
-	}
+	vm := newVM(t, f.Instructions())
 	n, err := vm.Run(frame)
 	if err != nil {
 		t.Fatal(err)
@@ -86,10 +83,7 @@ func TestOwnVLANProgram(t *testing.T) {
 		t.Fatalf("does not ask for the packet type but %v", prog[2])
 	}
 	prog[2] = bpf.LoadAbsolute{Off: 1, Size: 1}
-	vm, err := bpf.NewVM(append(prog, bpf.RetConstant{Val: 1}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	vm := newVM(t, append(prog, bpf.RetConstant{Val: 1}))
 	for frame, want := range map[[2]byte]int{
 		{2, 0}: 1, {2, 3}: 1, {0xff, 1}: 1, {1, 2}: 1, {0xff, 3}: 0, {1, 3}: 0,
 	} {
@@ -137,4 +131,13 @@ func TestFilterAnswers(t *testing.T) {
 			}
 		}
 	}
+}
+
+func newVM(t testing.TB, program []bpf.Instruction) *bpf.VM {
+	t.Helper()
+	vm, err := bpf.NewVM(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return vm
 }

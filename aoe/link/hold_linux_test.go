@@ -12,11 +12,7 @@ func TestHoldersLeaveAProcessor(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(3))
 	var open []*Poller
 	for i, want := range []bool{true, true, false, false} {
-		p, err := NewHoldingPoller()
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer p.Close()
+		p := holdingPoller(t)
 		open = append(open, p)
 		for _, p := range open {
 			if p.mayHold() != want {
@@ -42,11 +38,7 @@ func TestHoldersLeaveAProcessor(t *testing.T) {
 // A container may be left with one processor while it runs. Sleepers that went on holding it would leave nothing for anybody else.
 func TestHoldersFollowTheNumberOfProcessors(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	p, err := NewHoldingPoller()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	p := holdingPoller(t)
 	for _, want := range []int{2, 1, 2} {
 		runtime.GOMAXPROCS(want)
 		for range freeForSleeps + 1 {
@@ -63,11 +55,7 @@ func TestHoldersFollowTheNumberOfProcessors(t *testing.T) {
 // Who mostly finds something soon after it went to sleep looks for a while before it does, until that is in vain.
 func TestASleeperLooksWhereThatHelps(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
-	p, err := NewHoldingPoller()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	p := holdingPoller(t)
 	var pipe [2]int
 	if err := unix.Pipe(pipe[:]); err != nil {
 		t.Fatal(err)
@@ -102,11 +90,7 @@ func TestASleeperLooksWhereThatHelps(t *testing.T) {
 
 // The ring of a Wake can come after another cause has ended the Wait that it was for. It may cost one turn, not all that follow.
 func TestALateRingIsHeardOnce(t *testing.T) {
-	p, err := NewHoldingPoller()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer p.Close()
+	p := holdingPoller(t)
 	p.ring() // the state says nothing of it any more
 	if _, err := p.Wait(-1); err != nil {
 		t.Fatal(err)
@@ -114,4 +98,15 @@ func TestALateRingIsHeardOnce(t *testing.T) {
 	if _, err := p.Wait(0); err != nil || p.rings() {
 		t.Fatalf("the bell is not silent after a Wait that it has ended (%v)", err)
 	}
+}
+
+// holdingPoller returns a poller that is closed when the test ends.
+func holdingPoller(t *testing.T) *Poller {
+	t.Helper()
+	p, err := NewHoldingPoller()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { p.Close() })
+	return p
 }

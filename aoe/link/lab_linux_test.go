@@ -132,7 +132,7 @@ func (w *wire) link(t testing.TB, end int, name string) netlink.Link {
 
 type openFunc func(link.Config) (link.Port, error)
 
-// open opens a port at one end; cfg.Interface may name another one than san0.
+// open opens a port at one end until the test ends; cfg.Interface may name another one than san0.
 func (w *wire) open(t testing.TB, end int, open openFunc, cfg link.Config) link.Port {
 	t.Helper()
 	if cfg.Interface == "" {
@@ -144,6 +144,7 @@ func (w *wire) open(t testing.TB, end int, open openFunc, cfg link.Config) link.
 	if err != nil {
 		t.Fatalf("open: %v", err)
 	}
+	t.Cleanup(func() { _ = port.Close() })
 	return port
 }
 

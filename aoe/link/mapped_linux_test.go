@@ -16,7 +16,6 @@ import (
 func mappedPair(t *testing.T, w *wire) (from, to link.Port, frame []byte, batch []link.RxFrame) {
 	t.Helper()
 	from, to = w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, openMapped, link.Config{})
-	t.Cleanup(func() { _, _ = from.Close(), to.Close() })
 	frame = linktest.Frame(to.MAC(), from.MAC(), 0, 7, 1, 1000)
 	sendAll(t, from, frame)
 	batch = make([]link.RxFrame, 8)
@@ -72,8 +71,6 @@ func TestReopenRepeatsNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWire(t, 1500)
 			from, to := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, open, link.Config{Beacons: true})
-			defer from.Close()
-			defer to.Close()
 			over := make(chan struct{})
 			defer func() { <-over }()
 			go func() {
@@ -112,8 +109,6 @@ func TestReopenRepeatsNothing(t *testing.T) {
 func TestMappedLongestMTU(t *testing.T) {
 	w := newWire(t, 65535)
 	from, to := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, link.Open, link.Config{Mapped: true})
-	defer from.Close()
-	defer to.Close()
 	for n := range 500 {
 		sendAll(t, from, linktest.Frame(to.MAC(), from.MAC(), 0, 7, uint32(n), 60))
 	}
@@ -145,8 +140,6 @@ func TestMappedGrows(t *testing.T) {
 	must(t, err)
 	must(t, w.handles[1].AddrAdd(san, addr))
 	from, to := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, openMapped, link.Config{Interface: "10.7.3.0/24"})
-	defer from.Close()
-	defer to.Close()
 	must(t, w.handles[1].AddrDel(san, addr))
 	for end := range 2 {
 		must(t, w.handles[end].LinkSetMTU(w.link(t, end, "san0"), 9000))

@@ -60,9 +60,6 @@ func testOwnHost(t *testing.T) {
 	own := &link.OwnHost{}
 	node := w.open(t, 0, openMapped, link.Config{OwnHost: own})
 	host, wire, last := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, link.Open, link.Config{}), w.open(t, 1, link.Open, link.Config{})
-	for _, p := range []link.Port{node, host, wire, last} {
-		defer p.Close()
-	}
 	must(t, own.Err())
 	all := []listener{{"node", node}, {"host", host}, {"wire", wire}}
 	serving, elsewhere := aoe.MAC{2, 0xAE, 0, 0, 0, 1}, aoe.MAC{2, 0xAE, 0, 0, 0, 2}
@@ -110,8 +107,7 @@ func testOwnHost(t *testing.T) {
 // TestOwnHostNeedsAMappedQueue: see OwnHost's attach.
 func TestOwnHostNeedsAMappedQueue(t *testing.T) {
 	own := &link.OwnHost{}
-	node := newWire(t, 1500).open(t, 0, link.Open, link.Config{OwnHost: own})
-	defer node.Close()
+	newWire(t, 1500).open(t, 0, link.Open, link.Config{OwnHost: own})
 	if own.Err() == nil {
 		t.Error("requests are turned round to a port that may change their data")
 	}

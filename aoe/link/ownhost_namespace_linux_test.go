@@ -19,7 +19,6 @@ func TestOwnHostHearsAnotherInterfaceOfItsNamespace(t *testing.T) {
 	for _, name := range []string{"a", "b"} {
 		must(t, w.handles[0].LinkSetUp(w.link(t, 0, name)))
 		port := w.open(t, 0, openMapped, link.Config{Interface: name, OwnHost: &link.OwnHost{}})
-		defer port.Close()
 		ports = append(ports, port)
 	}
 	batch := make([]link.RxFrame, 8)

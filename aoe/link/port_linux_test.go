@@ -74,8 +74,6 @@ func TestForeignVLAN(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWire(t, 1500)
 			a, b := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, open, link.Config{Filter: &link.Filter{Shelf: 7}})
-			defer a.Close()
-			defer b.Close()
 			frame := func(n uint32) []byte { return linktest.Frame(aoe.Broadcast, a.MAC(), 0, 7, n, 64) }
 			sendAll(t, a, tagged(frame(1), 100), tagged(frame(2), 0x6000), tagged(frame(3), 0x6001), frame(4))
 			for _, want := range []uint32{2, 4} {
@@ -103,9 +101,7 @@ func TestVLANDevice(t *testing.T) {
 				must(t, err)
 				must(t, w.handles[end].LinkSetUp(w.link(t, end, "san0.100")))
 				vlans[end] = w.open(t, end, open, link.Config{Interface: "san0.100"})
-				defer vlans[end].Close()
 				parents[end] = w.open(t, end, open, link.Config{})
-				defer parents[end].Close()
 			}
 			if mtu := vlans[0].MTU(); mtu != 9000 {
 				t.Fatalf("MTU %d", mtu)
@@ -133,8 +129,6 @@ func TestVLANDevice(t *testing.T) {
 func TestMTUGrows(t *testing.T) {
 	w := newWire(t, 1500)
 	a, b := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, link.Open, link.Config{})
-	defer a.Close()
-	defer b.Close()
 	for end := range w.handles {
 		must(t, w.handles[end].LinkSetMTU(w.link(t, end, "san0"), 9000))
 	}
@@ -162,8 +156,6 @@ func TestReceiveQueue(t *testing.T) {
 			t.Run(fmt.Sprintf("mtu=%d/buffer=%d", mtu, rcvBuf), func(t *testing.T) {
 				w := newWire(t, mtu)
 				a, b := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, link.Open, link.Config{RcvBufBytes: rcvBuf})
-				defer a.Close()
-				defer b.Close()
 				s := b.Stats()
 				if s.RcvBufBytes != rcvBuf {
 					t.Errorf("granted %d", s.RcvBufBytes)
@@ -215,7 +207,6 @@ func TestReopenFindsRenamedInterface(t *testing.T) {
 	must(t, err)
 	must(t, w.handles[1].AddrAdd(w.link(t, 1, "san0"), addr))
 	port := w.open(t, 1, link.Open, link.Config{Interface: "10.7.3.0/24"})
-	defer port.Close()
 	old := port.Stats().InterfaceIndex
 	must(t, w.handles[1].LinkDel(w.link(t, 1, "san0")))
 	w.plug(t)
@@ -230,7 +221,6 @@ func TestReopenFindsRenamedInterface(t *testing.T) {
 		t.Errorf("on %s, %v, index %d (was %d)", port.Name(), port.State(), port.Stats().InterfaceIndex, old)
 	}
 	a := w.open(t, 0, link.Open, link.Config{})
-	defer a.Close()
 	frame := linktest.Frame(port.MAC(), a.MAC(), 0, 7, 1, 60)
 	sendAll(t, a, frame)
 	if got := next(t, port); string(got) != string(frame) {
@@ -245,8 +235,6 @@ func TestPeerUnplugged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWire(t, 1500)
 			a, b := w.open(t, 0, open, link.Config{}), w.open(t, 1, link.Open, link.Config{})
-			defer a.Close()
-			defer b.Close()
 			must(t, w.handles[1].LinkSetDown(w.link(t, 1, "san0")))
 			if state := a.State(); state != link.StateDown {
 				t.Errorf("state %v", state)
@@ -354,9 +342,6 @@ func TestUpperDevice(t *testing.T) {
 			must(t, err)
 			must(t, w.handles[1].LinkSetUp(w.link(t, 1, "upper")))
 			a, lower, upper := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, open, link.Config{}), w.open(t, 1, open, link.Config{Interface: "upper"})
-			defer a.Close()
-			defer lower.Close()
-			defer upper.Close()
 			sendAll(t, a, linktest.Frame(upper.MAC(), a.MAC(), 0, 7, 1, 60), linktest.Frame(lower.MAC(), a.MAC(), 0, 7, 2, 60))
 			if got := next(t, upper); aoe.MAC(got[:6]) != upper.MAC() {
 				t.Errorf("the upper device received % x", got[:24])
@@ -374,8 +359,6 @@ func TestALongFrameDoesNotTakeTheOthersWithIt(t *testing.T) {
 	w := newWire(t, 9000)
 	must(t, w.handles[1].LinkSetMTU(w.link(t, 1, "san0"), 1500))
 	a, b := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, link.Open, link.Config{})
-	defer a.Close()
-	defer b.Close()
 	frame := func(n uint32, bytes int) link.TxFrame {
 		return link.TxFrame{Header: linktest.Frame(b.MAC(), a.MAC(), 0, 7, n, bytes)}
 	}

@@ -20,8 +20,6 @@ func TestTargetsShareAnInterface(t *testing.T) {
 func testSharedInterface(t *testing.T) {
 	w := newWire(t, 1500)
 	host, wire := w.open(t, 0, link.Open, link.Config{}), w.open(t, 1, link.Open, link.Config{})
-	defer host.Close()
-	defer wire.Close()
 	serving := func(slot uint8) aoe.MAC { return aoe.MAC{2, 0xAE, 0, 0, 0, slot} }
 	serve := func(p link.Port, slot uint8) {
 		var slots link.Slots
@@ -33,7 +31,6 @@ func testSharedInterface(t *testing.T) {
 	for i, name := range []string{"a", "b"} {
 		own := &link.OwnHost{Instance: uint32(i + 1)}
 		p := w.open(t, 0, openMapped, link.Config{OwnHost: own, Filter: &link.Filter{Shelf: 7}})
-		defer p.Close()
 		must(t, own.Err())
 		own.Renew(link.BoottimeNs() + 600e9)
 		serve(p, uint8(i+1))

@@ -17,10 +17,7 @@ func TestSlotsGuard(t *testing.T) {
 			in[slot] = true
 			slots.Add(slot)
 		}
-		vm, err := bpf.NewVM(append(shelfSets{{shelfAll, slots}}.guard(), bpf.RetConstant{Val: snapBytes}))
-		if err != nil {
-			t.Fatal(err)
-		}
+		vm := newVM(t, append(shelfSets{{shelfAll, slots}}.guard(), bpf.RetConstant{Val: snapBytes}))
 		for slot := range 256 {
 			for _, c := range []struct {
 				what  string
@@ -48,10 +45,7 @@ func TestShelvesFilter(t *testing.T) {
 			in[[2]int{int(sets[i].Shelf), slot}], in[[2]int{shelfAll, slot}] = true, true
 		}
 	}
-	vm, err := bpf.NewVM(append(sets.guard(), filter.instructions(sets)...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	vm := newVM(t, append(sets.guard(), filter.instructions(sets)...))
 	for _, x := range append(sets, ShelfSlots{Shelf: shelfAll}, ShelfSlots{Shelf: 8}) {
 		for slot := range 256 {
 			frame := aoeHeader(2, 0, x.Shelf)

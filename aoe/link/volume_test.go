@@ -7,10 +7,7 @@ import (
 )
 
 func TestVolumeGuard(t *testing.T) {
-	vm, err := bpf.NewVM(append((&Volume{Shelf: 0x107, Slot: 3}).guard(), bpf.RetConstant{Val: snapBytes}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	vm := newVM(t, append((&Volume{Shelf: 0x107, Slot: 3}).guard(), bpf.RetConstant{Val: snapBytes}))
 	for address, want := range map[[3]byte]bool{{1, 7, 3}: true, {0, 7, 3}: false, {1, 7, 4}: false} {
 		frame := make([]byte, 60)
 		copy(frame[offsetShelf:], address[:])
