@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"os/exec"
-	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -19,18 +16,7 @@ import (
 // blockDevice returns the path of a block device over a file in a temporary directory.
 func blockDevice(t *testing.T, bytes int64) string {
 	t.Helper()
-	path := CreateTempFile(t, bytes)
-	out, err := exec.Command("losetup", "--direct-io=on", "-f", "--show", path).CombinedOutput()
-	if err != nil {
-		need.Missing(t, fmt.Sprintf("a loop device, which takes root and losetup: %v %s", err, out))
-	}
-	device := strings.TrimSpace(string(out))
-	t.Cleanup(func() {
-		if out, err := exec.Command("losetup", "-d", device).CombinedOutput(); err != nil {
-			t.Errorf("losetup -d %s: %v %s", device, err, out)
-		}
-	})
-	return device
+	return need.LoopDevice(t, CreateTempFile(t, bytes), "--direct-io=on")
 }
 
 func TestBlockDeviceThatIsInUse(t *testing.T) {

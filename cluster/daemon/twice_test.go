@@ -3,7 +3,6 @@ package daemon
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,25 +16,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 )
-
-// loopDevices returns the paths of n block devices on one file.
-func loopDevices(t *testing.T, file string, n int) (paths []string) {
-	t.Helper()
-	for range n {
-		out, err := exec.Command("losetup", "-f", "--show", file).CombinedOutput()
-		if err != nil {
-			need.Missing(t, "a loop device, which takes root and losetup: "+string(out))
-		}
-		path := strings.TrimSpace(string(out))
-		t.Cleanup(func() {
-			if out, err := exec.Command("losetup", "-d", path).CombinedOutput(); err != nil {
-				t.Errorf("losetup -d %s: %v %s", path, err, out)
-			}
-		})
-		paths = append(paths, path)
-	}
-	return paths
-}
 
 // refusedAs checks that an error is a refusal which names the other path.
 func refusedAs(t *testing.T, what string, err error, other string) {
@@ -67,7 +47,7 @@ func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 	}
 	refuses(link, path)
 	refuses(hard, path)
-	refuses(loopDevices(t, path, 1)[0], path)
+	refuses(need.LoopDevice(t, path), path)
 
 	n.kill() // somebody writes the second path to the list
 	if err := datadir.WriteJSON(filepath.Join(n.dir, datadir.DisksFile), []string{path, link}); err != nil {
@@ -93,7 +73,7 @@ func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 	if err := diskformat.MakeFile(file, 64<<20); err != nil {
 		t.Fatal(err)
 	}
-	luns := loopDevices(t, file, 2)
+	luns := []string{need.LoopDevice(t, file), need.LoopDevice(t, file)}
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)
 	}
@@ -119,7 +99,7 @@ func TestADiskIsGivenTwice(t *testing.T) {
 		return err
 	}
 	refusedAs(t, "a link", probe(file, link), file)
-	luns := loopDevices(t, file, 2)
+	luns := []string{need.LoopDevice(t, file), need.LoopDevice(t, file)}
 	refusedAs(t, "a file and a loop device", probe(file, luns[0]), file)
 	refusedAs(t, "two loop devices", probe(luns...), luns[0])
 	if err := os.Remove(file); err != nil {

@@ -33,17 +33,7 @@ func loopDevice(t *testing.T, at int64, data string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command("losetup", "--find", "--show", file).CombinedOutput()
-	if err != nil {
-		need.Missing(t, "loop devices: "+string(out))
-	}
-	device := strings.TrimSpace(string(out))
-	t.Cleanup(func() {
-		if out, err := exec.Command("losetup", "--detach", device).CombinedOutput(); err != nil {
-			t.Errorf("%v: %s", err, out)
-		}
-	})
-	return device
+	return need.LoopDevice(t, file)
 }
 
 // TestOnlyDisksThatHoldNothingAreProposed: whatever a disk holds, and whoever uses it.
