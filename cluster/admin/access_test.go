@@ -28,19 +28,26 @@ import (
 	"clade/membership"
 )
 
+// insecure is a client that accepts any certificate.
+var insecure = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+
 // propose commits a command through the unix socket.
 func (n *node) propose(b membership.Body) {
 	n.t.Helper()
-	body, err := json.Marshal(b)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	q, err := json.Marshal(wire.AdminRequest{Kind: "propose", Type: b.CommandType(), Body: body})
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	if code, text := ask(n.t, n.overSocket(), "POST", "http://node"+lowlevel.PathRequest, string(q)); code != http.StatusOK {
-		n.t.Fatalf("%s: %d %s", b.CommandType(), code, text)
+	n.post(lowlevel.PathRequest, proposal(b))
+}
+
+// proposal returns the body of a request that proposes a command.
+func proposal(b membership.Body) string {
+	q := wire.AdminRequest{Kind: "propose", Type: b.CommandType(), Body: must(json.Marshal(b))}
+	return string(must(json.Marshal(q)))
+}
+
+// post sends a request that must succeed through the unix socket.
+func (n *node) post(path, body string) {
+	n.t.Helper()
+	if code, text := ask(n.t, n.overSocket(), "POST", "http://node"+path, body); code != http.StatusOK {
+		n.t.Fatalf("%s %s: %d %s", path, body, code, text)
 	}
 }
 
@@ -65,7 +72,6 @@ func TestEachAddressGivesWhatItsCallersMayHave(t *testing.T) {
 	admin, read, scrape := n.token("ops", membership.RoleAdmin, time.Time{}), n.token("wall", membership.RoleRead, time.Time{}), n.token("prom", membership.RoleMetrics, time.Time{})
 	old, gone := n.token("old", membership.RoleAdmin, time.Now().Add(-time.Minute)), n.token("gone", membership.RoleAdmin, time.Time{})
 	n.propose(&membership.TokenRevoke{Name: "gone"})
-	insecure := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	const scrub = `{"kind":"scrub","vol":9}` // there is no such volume: 409 is the cluster's own answer
 	for _, c := range []struct {
 		who, base, token                             string
@@ -111,9 +117,8 @@ func TestEachAddressGivesWhatItsCallersMayHave(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []membership.Body{&membership.TokenCreate{}, &membership.TokenRevoke{Name: "ops"}, invite} {
-		body, _ := json.Marshal(c)
-		q, _ := json.Marshal(wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
-		if code, text := ask(t, http.DefaultClient, "POST", "http://"+open+lowlevel.PathRequest, string(q)); code != http.StatusForbidden {
+		code, text := ask(t, http.DefaultClient, "POST", "http://"+open+lowlevel.PathRequest, proposal(c))
+		if code != http.StatusForbidden {
 			t.Errorf("admin.tcp takes %s: %d %s", c.CommandType(), code, text)
 		}
 	}
@@ -138,8 +143,7 @@ func TestATokenIsToldToNodesOnly(t *testing.T) {
 	heard := ""
 	between := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		heard += req.Header.Get("Authorization")
-		c := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-		resp, err := c.Get("https://" + at + req.URL.String())
+		resp, err := insecure.Get("https://" + at + req.URL.String())
 		if err != nil {
 			t.Error(err)
 			return
@@ -236,11 +240,8 @@ func TestWhoDidWhatIsLogged(t *testing.T) {
 	n := newNode(t, func(c *config.Config) { c.Admin.HTTPS = at })
 	n.ready()
 	token := n.token("ops", membership.RoleAdmin, time.Time{})
-	body, _ := json.Marshal(membership.Create{Name: "a\nb\x1b[31m", Slot: 1})
-	q, _ := json.Marshal(wire.AdminRequest{Kind: "propose", Type: "create", Body: body})
-	insecure := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
-	code, text := ask(t, insecure, "POST", "https://"+at+lowlevel.PathRequest, string(q),
-		"Authorization", "Bearer "+token)
+	create := proposal(&membership.Create{Name: "a\nb\x1b[31m", Slot: 1})
+	code, text := ask(t, insecure, "POST", "https://"+at+lowlevel.PathRequest, create, "Authorization", "Bearer "+token)
 	if code != http.StatusConflict {
 		t.Errorf("a volume with such a name: %d %s", code, text)
 	}
@@ -280,9 +281,9 @@ func TestOnlyAWrongTokenIsUnauthorized(t *testing.T) {
 	local := newClient(t, "", "unix:"+n.socket)
 	secret := must(local.CreateToken(t.Context(), api.TokenSpec{Name: "a", Role: "read"})).Secret
 	must(newClient(t, secret, at).Nodes(t.Context())) // an address without a scheme
-	c := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	for scheme, want := range map[string]int{"bearer ": 200, "Bearer x": 401, "Basic ": 401} {
-		if got, text := ask(t, c, "GET", "https://"+at+"/v1/nodes", "", "Authorization", scheme+secret); got != want {
+		got, text := ask(t, insecure, "GET", "https://"+at+"/v1/nodes", "", "Authorization", scheme+secret)
+		if got != want {
 			t.Errorf("%q: %d %s", scheme, got, text)
 		}
 	}

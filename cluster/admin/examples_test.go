@@ -85,13 +85,7 @@ func TestExamplesOfTheAdminAPI(t *testing.T) {
 // addDisk makes a file and uses it as a disk.
 func (n *node) addDisk(path string) {
 	n.t.Helper()
-	body, err := json.Marshal(disks.AddRequest{Path: path, SizeBytes: 4 << 30})
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	if code, text := ask(n.t, n.overSocket(), http.MethodPost, "http://node"+lowlevel.PathDisk, string(body)); code != http.StatusOK {
-		n.t.Fatalf("%s: %d %s", path, code, text)
-	}
+	n.post(lowlevel.PathDisk, string(must(json.Marshal(disks.AddRequest{Path: path, SizeBytes: 4 << 30}))))
 }
 
 func keysOf(t *testing.T, text string) []string {

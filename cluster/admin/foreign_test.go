@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"crypto/tls"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -66,9 +65,10 @@ func TestThePageHasTheNamesOfItsCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	newNode(t, func(c *config.Config) { c.Admin.HTTPS, c.Admin.Cert, c.Admin.Key = at, cert, key })
-	browser := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	for host, want := range map[string]int{"storage.example.org": 200, "a.san.example.org:7772": 200, "evil.example": 403, "a.b.san.example.org": 403} {
-		if code, text := ask(t, browser, "GET", "https://"+at+"/", "", "Host", host, "User-Agent", "Mozilla/5.0", "Accept-Language", "en"); code != want {
+		code, text := ask(t, insecure, "GET", "https://"+at+"/", "",
+			"Host", host, "User-Agent", "Mozilla/5.0", "Accept-Language", "en")
+		if code != want {
 			t.Errorf("%s: %d, not %d: %.200s", host, code, want, text)
 		}
 	}
