@@ -1,11 +1,12 @@
 package main
 
 import (
-	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -131,19 +132,8 @@ func TestInstalledManualHasNoDeadLinks(t *testing.T) {
 // Readers search the troubleshooting page for the message that they see. It quotes messages in its
 // headings and in the first column of its tables, with "…" for a name or a number.
 func TestTroubleshootingQuotesRealMessages(t *testing.T) {
-	var source strings.Builder
-	for _, dir := range []string{"../../cluster", "internal"} {
-		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
-				source.WriteString(readText(t, path))
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	program := regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(source.String(), "")
+	source := strings.Join(slices.Collect(maps.Values(productSources(t, "../../cluster", "internal"))), "\n")
+	program := regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(source, "")
 	quote, quotes := regexp.MustCompile("`([^`]+)`"), 0
 	page := readText(t, "../../docs/troubleshooting.md")
 	for _, place := range regexp.MustCompile("(?m)^(?:### |\\| )`[^|\n]*").FindAllString(page, -1) {

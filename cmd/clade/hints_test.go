@@ -18,36 +18,26 @@ import (
 // name or a path would make it another command. refusal.Command quotes each argument. Package
 // membership is below refusal, and exempt: its names contain only letters, digits and "-_.".
 func TestSuggestedCommandsAreQuoted(t *testing.T) {
-	root, files := newRootCommand(), 0
-	for _, dir := range []string{".", "../../cluster"} {
-		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-				return err
-			}
-			set := token.NewFileSet()
-			file, err := parser.ParseFile(set, path, nil, parser.SkipObjectResolution)
-			if err != nil {
-				return err
-			}
-			files++
-			ast.Inspect(file, func(n ast.Node) bool {
-				switch e := n.(type) {
-				case *ast.BasicLit, *ast.BinaryExpr:
-					if command := unquotedCommand(root, formatOf(e.(ast.Expr))); command != "" {
-						t.Errorf("%s: build %q with refusal.Command", set.Position(n.Pos()), command)
-						return false
-					}
-				}
-				return true
-			})
-			return nil
-		})
+	root, sources := newRootCommand(), productSources(t, ".", "../../cluster")
+	for path, text := range sources {
+		set := token.NewFileSet()
+		file, err := parser.ParseFile(set, path, text, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			switch e := n.(type) {
+			case *ast.BasicLit, *ast.BinaryExpr:
+				if command := unquotedCommand(root, formatOf(e.(ast.Expr))); command != "" {
+					t.Errorf("%s: build %q with refusal.Command", set.Position(n.Pos()), command)
+					return false
+				}
+			}
+			return true
+		})
 	}
-	if files < 100 {
-		t.Errorf("only %d files were checked", files)
+	if len(sources) < 100 {
+		t.Errorf("only %d files were checked", len(sources))
 	}
 }
 
@@ -116,4 +106,22 @@ func unquotedCommand(root *cobra.Command, format string) string {
 		}
 	}
 	return ""
+}
+
+// productSources returns the text, by path, of the Go files below dirs that are not tests.
+func productSources(t *testing.T, dirs ...string) map[string]string {
+	t.Helper()
+	sources := map[string]string{}
+	for _, dir := range dirs {
+		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+			if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") {
+				sources[path] = readText(t, path)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return sources
 }

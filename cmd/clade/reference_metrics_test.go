@@ -8,9 +8,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io/fs"
 	"maps"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -29,26 +27,21 @@ func metricReference(t *testing.T) string {
 	t.Helper()
 	rows, literal := map[string]string{}, regexp.MustCompile(`"(clade_[a-z_]+)"`)
 	var mentioned []string
-	err := filepath.WalkDir("../../cluster", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-			return err
-		}
-		source := &metricSource{text: readText(t, path), values: map[string]ast.Expr{}, rows: rows}
+	sources := productSources(t, "../../cluster")
+	for _, path := range slices.Sorted(maps.Keys(sources)) {
+		source := &metricSource{text: sources[path], values: map[string]ast.Expr{}, rows: rows}
 		names := literal.FindAllStringSubmatch(source.text, -1)
 		if len(names) == 0 {
-			return nil
+			continue
 		}
 		for _, name := range names {
 			mentioned = append(mentioned, name[1])
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, source.text, parser.SkipObjectResolution)
-		if err == nil {
-			source.read(file)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
+		source.read(file)
 	}
 	for _, name := range mentioned {
 		if rows[name] == "" {

@@ -1,9 +1,6 @@
 package tidy
 
 import (
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,28 +15,19 @@ func TestProtocolLabelsResolve(t *testing.T) {
 			t.Fatalf("%s is not found in docs/dev/protocol.md", want)
 		}
 	}
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command("git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.md", "*.go").Output()
-	if err != nil {
-		t.Skipf("no git checkout to look at: %v", err)
-	}
 	// A letter and a number alone may be anything, so only labels that are marked as such are looked up.
 	section := regexp.MustCompile(`\bA\.[1-9](?:\.\d+)?\b`)
 	reason := regexp.MustCompile(`\bB: ([CLM]\d+(?:, (?:B: )?[CLM]\d+)*)`)
 	part := regexp.MustCompile(`docs/dev/protocol\.md, (part [A-Z])\b`)
-	for name := range strings.FieldsSeq(string(out)) {
-		raw, err := os.ReadFile(filepath.Join(root, name))
-		if err != nil || strings.HasSuffix(name, "labels_test.go") {
-			continue // deleted, not committed yet; or this file
+	for name, text := range trackedFiles(t, "*.md", "*.go") {
+		if strings.HasSuffix(name, "labels_test.go") {
+			continue // this file
 		}
-		used := section.FindAllString(string(raw), -1)
-		for _, m := range reason.FindAllStringSubmatch(string(raw), -1) {
+		used := section.FindAllString(text, -1)
+		for _, m := range reason.FindAllStringSubmatch(text, -1) {
 			used = append(used, strings.Split(strings.ReplaceAll(m[1], "B: ", ""), ", ")...)
 		}
-		for _, m := range part.FindAllStringSubmatch(string(raw), -1) {
+		for _, m := range part.FindAllStringSubmatch(text, -1) {
 			used = append(used, m[1])
 		}
 		for _, label := range used {

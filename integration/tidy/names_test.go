@@ -4,10 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os"
-	"os/exec"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,25 +14,13 @@ import (
 // TestNamesExist: what pages and comments call by name is there: files, and identifiers of our packages such as owner.Owner or owner.Owner.Turn.
 // A reader looks for them.
 func TestNamesExist(t *testing.T) {
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command("git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard").Output()
-	if err != nil {
-		t.Skipf("no git checkout to look at: %v", err)
-	}
 	names := dictionary{files: map[string]bool{}, packages: map[string]bool{}, declared: map[string]bool{}}
 	texts := map[string]*text{}
-	for name := range strings.FieldsSeq(string(out)) {
-		src, err := os.ReadFile(filepath.Join(root, name))
-		if err != nil {
-			continue // deleted, not committed yet
-		}
+	for name, src := range trackedFiles(t) {
 		names.addFile(name)
 		switch path.Ext(name) {
 		case ".md":
-			texts[name] = &text{parts: []string{string(src)}}
+			texts[name] = &text{parts: []string{src}}
 		case ".go":
 			file, err := parser.ParseFile(token.NewFileSet(), name, src, parser.ParseComments|parser.SkipObjectResolution)
 			if err != nil {

@@ -2,7 +2,6 @@ package tidy
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -11,18 +10,8 @@ import (
 
 // What a text refers to has to be in the tree: links and paths of the docs, targets of the Makefile, pages that comments name.
 func TestReferencesResolve(t *testing.T) {
-	root, err := filepath.Abs("../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := exec.Command("git", "-C", root, "ls-files", "--cached", "--others", "--exclude-standard", "*.md", "*.go").Output()
-	if err != nil {
-		t.Skipf("no git checkout to look at: %v", err)
-	}
-	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	const root = "../.."
+	makefile := read(t, "Makefile")
 	exists := func(path string) bool {
 		found, err := filepath.Glob(path)
 		return err == nil && len(found) > 0
@@ -32,15 +21,10 @@ func TestReferencesResolve(t *testing.T) {
 	target := regexp.MustCompile("(?m)(?:^    |`)make ([a-z-]+)")
 	page := regexp.MustCompile(`\b(docs/[\w/.-]+\.(?:md|pml))\b`)
 	elsewhere := regexp.MustCompile(`\b(DESIGN|PROTOCOL\.md|facts: |facts M?\d|traps? \d)`) // documents that are in nobody's checkout
-	for name := range strings.FieldsSeq(string(out)) {
+	for name, text := range trackedFiles(t, "*.md", "*.go") {
 		if strings.HasSuffix(name, "references_test.go") {
 			continue
 		}
-		raw, err := os.ReadFile(filepath.Join(root, name))
-		if err != nil {
-			continue // deleted, not committed yet
-		}
-		text := string(raw)
 		if m := elsewhere.FindString(text); m != "" {
 			t.Errorf("%s refers to %q, which is not in the tree", name, m)
 		}
@@ -72,7 +56,7 @@ func TestReferencesResolve(t *testing.T) {
 			}
 		}
 		for _, m := range target.FindAllStringSubmatch(text, -1) {
-			if !strings.Contains(string(makefile), "\n"+m[1]+":") {
+			if !strings.Contains(makefile, "\n"+m[1]+":") {
 				t.Errorf("%s names make %s, which does not exist", name, m[1])
 			}
 		}

@@ -58,15 +58,11 @@ func packages(t *testing.T) []pkg {
 func TestPackagesExplainThemselves(t *testing.T) {
 	for _, p := range packages(t) {
 		n := 0
-		for _, f := range p.GoFiles {
-			file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, f), nil, parser.ParseComments|parser.PackageClauseOnly)
-			if err != nil {
-				t.Fatal(err)
-			}
+		eachFile(t, p, func(_ *token.FileSet, file *ast.File, _ []byte) {
 			if file.Doc != nil {
 				n++
 			}
-		}
+		})
 		if n != 1 && len(p.GoFiles) > 0 {
 			t.Errorf("package %s has %d package comments: it needs exactly one", p.ImportPath, n)
 		}
@@ -109,12 +105,26 @@ func eachFile(t *testing.T, p pkg, f func(*token.FileSet, *ast.File, []byte)) {
 	}
 }
 
-func TestTopLevelIsFixed(t *testing.T) {
-	root, err := filepath.Abs("../..")
+// trackedFiles returns the contents, by path, of the files that git tracks or would add. Without
+// patterns it returns all of them.
+func trackedFiles(t *testing.T, patterns ...string) map[string]string {
+	t.Helper()
+	args := append([]string{"-C", "../..", "ls-files", "--cached", "--others", "--exclude-standard"}, patterns...)
+	out, err := exec.Command("git", args...).Output()
 	if err != nil {
-		t.Fatal(err)
+		t.Skipf("no git checkout to look at: %v", err)
 	}
-	out, err := exec.Command("git", "-C", root, "ls-tree", "--name-only", "HEAD").Output()
+	files := map[string]string{}
+	for name := range strings.FieldsSeq(string(out)) {
+		if raw, err := os.ReadFile(filepath.Join("../..", name)); err == nil { // or deleted, but not committed yet
+			files[name] = string(raw)
+		}
+	}
+	return files
+}
+
+func TestTopLevelIsFixed(t *testing.T) {
+	out, err := exec.Command("git", "-C", "../..", "ls-tree", "--name-only", "HEAD").Output()
 	if err != nil {
 		t.Skipf("no git checkout to look at: %v", err)
 	}
