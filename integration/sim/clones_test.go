@@ -1,9 +1,6 @@
 package sim
 
-import (
-	"fmt"
-	"testing"
-)
+import "testing"
 
 // TestCloneSeeds builds chains of clones, and flattens, cancels and deletes them, while nodes fail,
 // disks fill up and the cluster is recovered.
@@ -13,16 +10,8 @@ func TestCloneSeeds(t *testing.T) {
 		seed    uint64
 		recover bool
 	}{{4, false}, {5, false}, {8, false}, {9, false}, {742, false}, {1, true}, {3, true}} {
-		t.Run(fmt.Sprint(c.seed), func(t *testing.T) {
-			r := runSeed(t, c.seed, modes{clone: true, recover: c.recover}.apply(options{}))
-			total.add(r)
-			printRun(t, r)
-		})
+		total.run(t, c.seed, modes{clone: true, recover: c.recover}.apply(options{}))
 	}
-	for _, what := range []string{"clone with 2 ancestors", "live volume cloned", "crossed owners", "clone flattened",
-		"flatten cancelled", "volume deleted", "disks full", "founded anew"} {
-		if total.faults[what] == 0 {
-			t.Errorf("these seeds never have: %s", what)
-		}
-	}
+	total.expect(t, "clone with 2 ancestors", "live volume cloned", "crossed owners", "clone flattened",
+		"flatten cancelled", "volume deleted", "disks full", "founded anew")
 }

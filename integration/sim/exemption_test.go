@@ -235,10 +235,7 @@ func recoveryCase(violation string, k int, harm func(w *world, d *hostDisk, lega
 		r := runSeed(t, 1, options{quiet: true, nodes: 3, tweak: tweak, script: func(w *world) {
 			w.sleep(300 * ms)
 			d := w.called[w.newestState().Slot(0).Data.Members[1].Disk]
-			for _, h := range w.hosts {
-				h.halt(true)
-				h.lost = true
-			}
+			w.loseAllLogs()
 			later := harm(w, d, legal)
 			if !(&recovery{w: w, rnd: newRandom(w.shape.seed, "recover")}).recover(w.hosts) {
 				w.fail("the cluster is not recovered")

@@ -23,19 +23,12 @@ func TestEveryGeneration(t *testing.T) {
 			continue
 		}
 		for i, m := range []modes{{snap: true, move: true}, {machines: true}, {snap: true, move: true, recover: true}} {
-			seed := first + 1 + uint64(i)
-			t.Run(fmt.Sprint(seed), func(t *testing.T) {
-				r := runSeed(t, seed, m.apply(options{}))
-				total.add(r)
-				printRun(t, r)
-			})
+			total.run(t, first+1+uint64(i), m.apply(options{}))
 		}
 	}
 	t.Log("exemptions:", &total.exempt)
-	for _, what := range []string{"snapshot taken", "founded anew", "shards moved"} {
-		if total.faults[what] == 0 && !testing.Short() {
-			t.Errorf("these seeds never have: %s", what)
-		}
+	if !testing.Short() {
+		total.expect(t, "snapshot taken", "founded anew", "shards moved")
 	}
 }
 

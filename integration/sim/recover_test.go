@@ -27,10 +27,7 @@ func TestAnAnsweredSettingOutlivesAllLogs(t *testing.T) {
 			op := &initiator.Op{Kind: initiator.OpConfig, Request: body}
 			s.begin(op)
 			w.await("the string is set", 5*second, func() bool { return !slices.Contains(s.out, op) })
-			for _, h := range w.hosts {
-				h.halt(true)
-				h.lost = true
-			}
+			w.loseAllLogs()
 			if !r.recover(w.hosts) {
 				w.fail("all disks are there, and the cluster is not founded anew")
 			}

@@ -50,6 +50,14 @@ func (w *world) served(within int64) {
 	w.await("the volume is served again", within, func() bool { return w.unserved() == "" })
 }
 
+// loseAllLogs halts all hosts, and loses their data directories.
+func (w *world) loseAllLogs() {
+	for _, h := range w.hosts {
+		h.halt(true)
+		h.lost = true
+	}
+}
+
 func TestAnUnreachableDiskIsStaleAfterATakeover_C1(t *testing.T) {
 	scenario(t, calm(5, 2, 1), func(w *world) {
 		w.sleep(200 * ms)
@@ -293,16 +301,8 @@ func TestAHoldUpIsNoLongerForTheLinuxDriver(t *testing.T) {
 	}
 	scenario(t, linux, func(w *world) {
 		w.sleep(6 * second) // the driver's timer begins at 16 s, and needs a thousand answers to settle
-		session := w.clients[0].sessions[0]
 		w.others(w.owner())[0].pause(900 * ms)
-		longest := int64(0)
-		w.runUntil(w.sched.nowNs+5*second, func() bool {
-			for _, op := range session.out {
-				longest = max(longest, w.sched.nowNs-op.SubmitNs)
-			}
-			return false
-		})
-		if longest > 700*ms {
+		if longest := w.longestWait(5 * second); longest > 700*ms {
 			w.fail("a write took %d ms", longest/ms)
 		}
 	})

@@ -175,12 +175,7 @@ func TestManySeeds(t *testing.T) {
 	var total totals
 	began := time.Now()
 	for i := range *seedsFlag {
-		seed := *startFlag + uint64(i)**stepFlag
-		ok := t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			r := runSeed(t, seed, options{})
-			total.add(r)
-			printRun(t, r)
-		})
+		ok := total.run(t, *startFlag+uint64(i)**stepFlag, options{})
 		if !ok || (i+1)%50 == 0 || i+1 == *seedsFlag {
 			fmt.Fprintln(os.Stderr, total.line(time.Since(began)))
 		}
@@ -198,35 +193,55 @@ type totals struct {
 	failedExamples []uint64
 }
 
-func (t *totals) add(r *result) {
-	t.seeds++
-	for e, n := range r.exempt {
-		t.exempt[e] += n
-	}
-	t.virtualNs += r.virtualNs
-	t.ops += uint64(r.stats.ops)
-	t.checked += uint64(r.checked)
-	if r.failure != "" {
-		t.failed++
-		t.failedExamples = append(t.failedExamples, r.seed)
-	}
-	if t.faults == nil {
-		t.faults = map[string]int{}
-	}
-	for _, k := range r.faults.kinds {
-		if t.faults[k] == 0 {
-			t.kinds = append(t.kinds, k)
+// run runs a seed as a subtest, adds its result, and reports whether it has passed.
+func (total *totals) run(t *testing.T, seed uint64, o options) bool {
+	return t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		r := runSeed(t, seed, o)
+		total.add(r)
+		printRun(t, r)
+	})
+}
+
+// expect fails the test unless each of the events has occurred in some run.
+func (total *totals) expect(t *testing.T, events ...string) {
+	t.Helper()
+	for _, what := range events {
+		if total.faults[what] == 0 {
+			t.Errorf("these seeds never have: %s", what)
 		}
-		t.faults[k] += r.faults.counts[k]
 	}
 }
 
-func (t *totals) line(wall time.Duration) string {
+func (total *totals) add(r *result) {
+	total.seeds++
+	for e, n := range r.exempt {
+		total.exempt[e] += n
+	}
+	total.virtualNs += r.virtualNs
+	total.ops += uint64(r.stats.ops)
+	total.checked += uint64(r.checked)
+	if r.failure != "" {
+		total.failed++
+		total.failedExamples = append(total.failedExamples, r.seed)
+	}
+	if total.faults == nil {
+		total.faults = map[string]int{}
+	}
+	for _, k := range r.faults.kinds {
+		if total.faults[k] == 0 {
+			total.kinds = append(total.kinds, k)
+		}
+		total.faults[k] += r.faults.counts[k]
+	}
+}
+
+func (total *totals) line(wall time.Duration) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%d seeds, %d failed %v, %.1f seeds/min, %.2f virtual hours, %d operations, %d register operations checked; faults:",
-		t.seeds, t.failed, t.failedExamples, float64(t.seeds)/wall.Minutes(), float64(t.virtualNs)/3600e9, t.ops, t.checked)
-	for _, k := range t.kinds {
-		fmt.Fprintf(&b, " %s %d,", k, t.faults[k])
+		total.seeds, total.failed, total.failedExamples, float64(total.seeds)/wall.Minutes(),
+		float64(total.virtualNs)/3600e9, total.ops, total.checked)
+	for _, k := range total.kinds {
+		fmt.Fprintf(&b, " %s %d,", k, total.faults[k])
 	}
-	return b.String() + " exemptions: " + t.exempt.String()
+	return b.String() + " exemptions: " + total.exempt.String()
 }

@@ -12,18 +12,10 @@ import (
 func TestSnapshotSeeds(t *testing.T) {
 	var total totals
 	for _, seed := range []uint64{5, 10} {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			r := runSeed(t, seed, options{tweak: snapshotted})
-			total.add(r)
-			printRun(t, r)
-		})
+		total.run(t, seed, options{tweak: snapshotted})
 	}
-	for _, what := range []string{"snapshot taken", "snapshot read", "shown snapshot read",
-		"snapshot deleted", "rolled back", "scheduled snapshot", "disks full"} {
-		if total.faults[what] == 0 {
-			t.Errorf("these seeds never have: %s", what)
-		}
-	}
+	total.expect(t, "snapshot taken", "snapshot read", "shown snapshot read", "snapshot deleted", "rolled back",
+		"scheduled snapshot", "disks full")
 }
 
 // slowestWrite keeps 16 writes of 4 KiB in flight for a time, and returns how long the slowest one took.
