@@ -17,8 +17,7 @@ func BenchmarkTakeover(b *testing.B) {
 				tr.run()
 			}
 			for b.Loop() {
-				w.kill()
-				w = tr.serve()
+				w = w.restart()
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/record")
 		})

@@ -12,8 +12,7 @@ func TestTheLastCopyIsNotEmptied(t *testing.T) {
 	for _, oldData := range []bool{false, true} {
 		tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 		o.write(1, 1)
-		tr.lose(diskB)
-		tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+		tr.leaveOut(diskB, DiskSet{diskA})
 		o.write(0, 2)
 		o.held = func(r DiskRequest) bool { return r.Env().Disk == diskB && last(r) }
 		tr.restore(diskB)

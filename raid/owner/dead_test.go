@@ -37,8 +37,7 @@ func TestBlocksOfAnotherDiskAreNotTaken(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.write(1, 2)
 	tr.pass(second)
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	w.held = func(r DiskRequest) bool { return is[*ReqRead](r) }
 	w.read(0)
 	id := tr.tokens
@@ -85,8 +84,7 @@ func TestAnImpossibleSeqIsNotReadForEver(t *testing.T) {
 	tr.pass(second)
 	tr.applyOn(1)
 	tr.disk(1).Spoil(0)
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	asked := 0
 	w.mute = func(r *DiskReply) bool {
 		if r.Kind == RepRead && r.Disk == 2 {

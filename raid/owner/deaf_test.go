@@ -11,8 +11,7 @@ func TestAReadWaitsForTheLastDisk(t *testing.T) {
 	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	tr.serve().write(0, 1)
 	tr.pass(second)
-	tr.lose(diskB)
-	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	tr.leaveOut(diskB, DiskSet{diskA})
 	tr.owners[0].kill()
 	w := tr.serve() // that has nothing in its cache
 	w.refuse = is[*ReqRead]

@@ -31,8 +31,7 @@ func (w *tracedOwner) filled() map[uint32]int {
 func (tr *trace) returnsC(w *tracedOwner, want ...uint32) {
 	tr.t.Helper()
 	got := w.filled()
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
 	if blocks := slices.Sorted(maps.Keys(got)); !slices.Equal(blocks, want) {
 		tr.t.Fatalf("C is given the blocks %v, not %v", blocks, want)
 	}
@@ -47,8 +46,7 @@ func missedIsWhatWasUnderWay(t testing.TB) {
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
 	token := w.begin(0, 2)
 	tr.run()
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	w.mustAck(token, 0, 2)
 	tr.returnsC(w, 0)
 }
@@ -105,8 +103,7 @@ func TestARefusedBlockBringsTheRegion(t *testing.T) {
 		}
 		return false
 	}
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
 	if refused != 1 {
 		t.Fatalf("it was refused %d times", refused)
 	}
@@ -123,8 +120,7 @@ func TestMuchMissedIsARegion(t *testing.T) {
 		w.write(2*BlocksPerRegion+1+2*6*i, 2) // of which C has all
 	}
 	got := w.filled()
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
 	n := [2]int{}
 	for no := range got {
 		n[no/BlocksPerRegion]++
@@ -141,8 +137,7 @@ func leftLastOfFour(t testing.TB) (*trace, *tracedOwner) {
 	w := tr.serve()
 	w.write(0, 1)
 	tr.pass(second)
-	tr.lose(4)
-	tr.until("it is stale", func() bool { return tr.inSync(1, 2, 3) })
+	tr.leaveOut(4, DiskSet{1, 2, 3})
 	return tr, w
 }
 
@@ -153,19 +148,16 @@ func TestARangeElsewhere(t *testing.T) {
 	w.write(40, 3)
 	w.write(80, 4)
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == 1 && is[*ReqRead](r) && r.(*ReqRead).First == 20 } // for ever
-	tr.restore(4)
-	tr.until("all are in-sync", func() bool { return tr.inSync(1, 2, 3, 4) })
+	tr.bringBack(4, DiskSet{1, 2, 3, 4})
 	tr.heal()
 }
 
 // TestATakeoverDoesNotKnowWhatOthersHaveCopied: a disk that was stale before may have been given whole regions, and have lost some of that with its power.
 func TestATakeoverDoesNotKnowWhatOthersHaveCopied(t *testing.T) {
 	tr, w := staleC(t) // A and B have not heard that its write is committed
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	got := w.filled()
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
 	if len(got) != BlocksPerRegion {
 		t.Fatalf("%d blocks are copied", len(got))
 	}
@@ -186,8 +178,7 @@ func TestAWholeRegionIsCopiedWholeAgain(t *testing.T) {
 		w.write(2*(6*i+3), 3)
 	}
 	got := w.filled()
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
 	if len(got) != BlocksPerRegion {
 		t.Fatalf("%d blocks are copied", len(got))
 	}
@@ -215,20 +206,16 @@ func TestAHangingSourceIsLeftWithAllItsRanges(t *testing.T) {
 func TestWhatIsCopiedWithTheMissedIsNotLost(t *testing.T) {
 	for _, whole := range []bool{false, true} {
 		tr, w := scrubbedTrace(t)
-		w.kill()
-		w = tr.serve() // one that has nothing in memory
-		tr.lose(diskC)
-		tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+		w = w.restart() // one that has nothing in memory
+		tr.leaveOut(diskC, DiskSet{diskA, diskB})
 		w.write(0, 7)
 		w.write(4, 8)
 		for i := 0; whole && i < 40; i++ {
 			w.write(100+10*i, 9)
 		}
 		tr.disk(diskA).Spoil(1)
-		tr.restore(diskC)
-		tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
-		w.kill()
-		w = tr.serve()
+		tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
+		w = w.restart()
 		w.mustRead(2, 3)
 		tr.heal()
 	}
@@ -238,10 +225,8 @@ func TestWhatIsCopiedWithTheMissedIsNotLost(t *testing.T) {
 // without that all the same.
 func TestARegionThatTwoDisksHaveLost(t *testing.T) {
 	tr, w := scrubbedTrace(t)
-	w.kill()
-	w = tr.serve() // one that has nothing in memory
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	w = w.restart() // one that has nothing in memory
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	w.write(0, 7)
 	tr.pass(second)
 	tr.applyOn(diskA)

@@ -81,8 +81,7 @@ func TestADiskThatHasMissedNothingStandsInForALostOne(t *testing.T) {
 func TestAReadDoesNotOutliveALongSuspension(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.write(2, 1)
-	w.kill()
-	w = tr.serve() // its cache is empty
+	w = w.restart() // its cache is empty
 	tr.lose(diskA)
 	tr.lose(diskC)
 	tr.pass(second)

@@ -45,8 +45,7 @@ func TestAForcedVolumeServes(t *testing.T) {
 		t.Fatalf("forced in Raft: %v, status: %+v", tr.v.Forced, w.o.Status())
 	}
 	w.write(0, 5)
-	w.kill()
-	w = tr.serve() // A is as good as any other now
+	w = w.restart() // A is as good as any other now
 	if w.o.Status().Forced {
 		t.Fatal("a takeover that nobody has forced says that it was")
 	}

@@ -37,8 +37,7 @@ func TestReadLeavesADiskThatHangs(t *testing.T) {
 	w := tr.serve()
 	w.write(0, 1)
 	tr.pass(second)
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	w.held = func(r DiskRequest) bool { return is[*ReqRead](r) }
 	w.read(0)
 	id := tr.tokens
@@ -57,8 +56,7 @@ func TestAReadDoesNotWaitForALostNeighbour(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.write(1, 2)
 	tr.pass(second)
-	w.kill()
-	w = tr.serve() // one that has nothing in memory
+	w = w.restart() // one that has nothing in memory
 	tr.lose(diskB)
 	tr.lose(diskC)
 	tr.until("the volume is suspended", func() bool { return w.o.Status().Suspended != "" })

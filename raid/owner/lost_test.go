@@ -36,8 +36,7 @@ func TestALostBlockIsHealedByWritingIt(t *testing.T) {
 	tr.heal()
 	tr.lose(2) // the parity is good, too
 	tr.until("disk 2 is stale", func() bool { return tr.inSync(1, 3, 4, 5) })
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	w.mustRead(1, 1)
 	tr.heal()
 }
@@ -117,8 +116,7 @@ const secondRegion = 2 * BlocksPerRegion
 // missedByC is a volume of which C has missed a write there; what A and B have of it is in place.
 func missedByC(t *testing.T) (*trace, *tracedOwner) {
 	tr, w := scrubbedTrace(t)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	w.write(secondRegion+2, 7)
 	tr.pass(second)
 	tr.applyOn(diskA)
@@ -129,8 +127,7 @@ func missedByC(t *testing.T) (*trace, *tracedOwner) {
 // What has rotted on a source while another disk was away keeps that disk from nothing but the block that is lost.
 func TestARottenBlockDoesNotHoldUpAResync(t *testing.T) {
 	tr, w := missedByC(t)
-	w.kill()
-	w = tr.serve() // one that has nothing in memory
+	w = w.restart() // one that has nothing in memory
 	tr.disk(diskA).Spoil(3)
 	tr.restore(diskC)
 	tr.pass(20 * second)
@@ -143,8 +140,7 @@ func TestARottenBlockDoesNotHoldUpAResync(t *testing.T) {
 	tr.applyOn(diskA)
 	tr.disk(diskA).Spoil(5)
 	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	w.mustRead(secondRegion, 11)
 	w.mustRead(secondRegion+3, 14)
 	w.mustRead(secondRegion+4, 8)
@@ -165,8 +161,7 @@ func TestTheNeighboursOfARottenBlockAreCopiedForGood(t *testing.T) {
 		tr.pass(second)
 		tr.applyOn(diskA)
 		tr.applyOn(diskB)
-		w.kill()
-		w = tr.serve() // one that has nothing in memory
+		w = w.restart() // one that has nothing in memory
 		tr.disk(diskA).Spoil(3)
 		fills := 0
 		w.held = func(r DiskRequest) bool {
@@ -181,13 +176,11 @@ func TestTheNeighboursOfARottenBlockAreCopiedForGood(t *testing.T) {
 			tr.lose(diskC)
 			tr.pass(second)
 			tr.disk(diskA).Spoil(4)
-			w.kill()
-			w = tr.serve()
+			w = w.restart()
 			tr.restore(diskC)
 		}
 		tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
-		w.kill()
-		w = tr.serve()
+		w = w.restart()
 		w.mustNotRead(secondRegion + 1)
 		w.mustRead(secondRegion+3, 7)
 	}
@@ -196,8 +189,7 @@ func TestTheNeighboursOfARottenBlockAreCopiedForGood(t *testing.T) {
 // A source that was away for long is given the same time to read its blocks as any other before they are called lost.
 func TestASourceThatComesBackIsWaitedFor(t *testing.T) {
 	tr, w := missedByC(t)
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	w.held = func(r DiskRequest) bool { return is[*ReqRead](r) }
 	tr.restore(diskC)
 	tr.pass(second) // C is being refilled
@@ -220,10 +212,8 @@ func TestASourceThatComesBackIsWaitedFor(t *testing.T) {
 func TestWhatIsCachedIsNotLost(t *testing.T) {
 	tr, w := missedByC(t)
 	tr.disk(diskA).Spoil(3)
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
-	w.kill()
-	w = tr.serve()
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
+	w = w.restart()
 	w.mustRead(secondRegion+1, 12)
 	tr.heal()
 }
@@ -245,8 +235,7 @@ func TestTheNextOwnerDoesNotLoseWhatAJoiningDiskHas(t *testing.T) {
 	for i := range 4 {
 		missed, wiped := i&1 != 0, i&2 != 0
 		tr, w := missedByC(t)
-		w.kill()
-		w = tr.serve() // one that has nothing in memory
+		w = w.restart() // one that has nothing in memory
 		tr.disk(diskA).Spoil(3)
 		if wiped { // and nothing will be filled: it looks as if the disk had to be wiped once more
 			tr.disk(diskA).Spoil(0)
@@ -264,8 +253,7 @@ func TestTheNextOwnerDoesNotLoseWhatAJoiningDiskHas(t *testing.T) {
 		tr.pass(second)
 		tr.applyOn(diskA)
 		tr.disk(diskA).Spoil(5)
-		w.kill()
-		w = tr.serve()
+		w = w.restart()
 		w.mute = func(r *DiskReply) bool { return r.Disk == diskB && r.Kind == RepAck }
 		before := w.begin(3, 5)
 		tr.run()
@@ -278,8 +266,7 @@ func TestTheNextOwnerDoesNotLoseWhatAJoiningDiskHas(t *testing.T) {
 		w.mustAck(before, 3, 5)
 		w.mustAck(since, secondRegion+7, 6)
 		tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
-		w.kill()
-		w = tr.serve()
+		w = w.restart()
 		w.mustRead(secondRegion+4, 8)
 		if missed {
 			w.mustNotRead(secondRegion + 5)
@@ -294,22 +281,18 @@ func TestTheNextOwnerDoesNotLoseWhatAJoiningDiskHas(t *testing.T) {
 func TestWhatADiskHasNotMissedIsNotLost(t *testing.T) {
 	for _, missed := range []bool{false, true} {
 		tr, w := scrubbedTrace(t)
-		tr.lose(diskC)
-		tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+		tr.leaveOut(diskC, DiskSet{diskA, diskB})
 		if missed {
 			w.write(secondRegion+1, 7)
 			tr.pass(second)
 			tr.applyOn(diskA)
 			tr.applyOn(diskB)
 		}
-		w.kill()
-		w = tr.serve() // one that has nothing in memory
+		w = w.restart() // one that has nothing in memory
 		w.write(0, 5)
 		tr.disk(diskB).SpoilPage(0, 1) // A has the parity there
-		tr.restore(diskC)
-		tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
-		w.kill()
-		w = tr.serve()
+		tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
+		w = w.restart()
 		if missed {
 			w.mustNotRead(secondRegion + 3)
 			continue
@@ -324,8 +307,7 @@ func TestWhatADiskHasNotMissedIsNotLost(t *testing.T) {
 // A drive tries for seconds to read a bad sector, each time that it is asked. Who is refilled from it waits for its answer, in the end.
 func TestASlowSourceIsHeard(t *testing.T) {
 	tr, w := missedByC(t)
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	w.held = func(r DiskRequest) bool {
 		return is[*ReqRead](r) && r.Env().Disk == diskA && r.(*ReqRead).Count == BlocksPerRegion
 	}

@@ -55,8 +55,7 @@ func TestAMoveRebuildsBadBlocks(t *testing.T) {
 // The disk of a shard that moves dies: the migration continues with the others.
 func TestAMoveOutlivesTheOldDisk(t *testing.T) {
 	tr, w := begun(t)
-	tr.lose(diskC)
-	tr.until("C is out", func() bool { return tr.inSync(diskA, diskB, diskD) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB, diskD})
 	w.write(0, 9)
 	tr.moved(w)
 }
@@ -89,8 +88,7 @@ func whatCannotBeReadDoesNotMove(t testing.TB) {
 // write would be in one shard of which it takes two (T5).
 func aTwinIsNoneOfK(t testing.TB) {
 	tr, w := moving(t, 1)
-	tr.lose(diskB)
-	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC, diskD) })
+	tr.leaveOut(diskB, DiskSet{diskA, diskC, diskD})
 	tr.lose(diskC)
 	tr.pass(5 * second)
 	if !tr.inSync(diskA, diskC, diskD) || w.o.Status().Suspended == "" {
@@ -102,15 +100,13 @@ func aTwinIsNoneOfK(t testing.TB) {
 func TestARefillGoesBeforeAMove(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.write(3*BlocksPerRegion, 2)
-	tr.lose(diskB)
-	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC) })
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
 	w.write(0, 3)
 	w.write(1, 4)
 	w.kill()
 	w = tr.moves(2)
 	w.held = func(r DiskRequest) bool { f, ok := r.(*ReqFill); return ok && f.Disk == diskD }
-	tr.restore(diskB)
-	tr.until("B is back", func() bool { return tr.inSync(diskA, diskB, diskC, diskD) })
+	tr.bringBack(diskB, DiskSet{diskA, diskB, diskC, diskD})
 	w.held = nil
 	tr.moved(w)
 }
@@ -136,14 +132,12 @@ func TestAMoveDoesNotChangeARegion(t *testing.T) {
 func TestARefillCallsNothingLostInATwin(t *testing.T) {
 	tr, w := begun(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
-	tr.lose(diskD)
-	tr.until("D is out", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.leaveOut(diskD, DiskSet{diskA, diskB, diskC})
 	tr.disks[diskD-1] = raidtest.New(diskD)
 	tr.disk(diskD).Damage()
 	tr.disk(diskA).Spoil(0)
 	tr.disk(diskC).Spoil(0)
-	tr.restore(diskD)
-	tr.until("D is back", func() bool { return tr.inSync(diskA, diskB, diskC, diskD) })
+	tr.bringBack(diskD, DiskSet{diskA, diskB, diskC, diskD})
 	if tr.v.Full() {
 		t.Fatal("the twin counts as full, without that block")
 	}
@@ -158,8 +152,7 @@ func TestARefillCallsNothingLostInATwin(t *testing.T) {
 func TestTheExchangeEndsASuspension(t *testing.T) {
 	tr, w := begun(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
-	tr.lose(diskB)
-	tr.until("B is out", func() bool { return tr.inSync(diskA, diskC, diskD) })
+	tr.leaveOut(diskB, DiskSet{diskA, diskC, diskD})
 	if w.o.Settled(false) != true {
 		t.Error("without B it could be handed over")
 	}

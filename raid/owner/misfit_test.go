@@ -39,8 +39,7 @@ func TestAShortRegionTableIsNotBelieved(t *testing.T) {
 	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
 	tr.lose(diskA) // only with C is there what was written
 	tr.until("A is stale", func() bool { return tr.inSync(diskB, diskC) })
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	w.mustRead(0, 7)
 	tr.heal()
 }
@@ -49,8 +48,7 @@ func TestAShortRegionTableIsNotBelieved(t *testing.T) {
 func TestAWrongNumberOfBlocksIsNotAskedForAgainAtOnce(t *testing.T) {
 	tr, w := writtenTrace(t)
 	tr.pass(second)
-	w.kill()
-	w = tr.serve() // with an empty cache
+	w = w.restart() // with an empty cache
 	asked := 0
 	w.mute = func(r *DiskReply) bool {
 		if r.Kind == RepRead && r.Disk == diskA {
@@ -117,8 +115,7 @@ func TestARowThatIsOverwrittenWholeNeedsNothingOld(t *testing.T) {
 	tr.applyOn(diskC)
 	tr.disk(diskA).Spoil(0)
 	tr.disk(diskC).Spoil(0)
-	w.kill()
-	w = tr.serve() // with an empty cache: two of three blocks of the row are lost
+	w = w.restart() // with an empty cache: two of three blocks of the row are lost
 	part := w.begin(1, 3)
 	tr.run()
 	if w.done[part].Kind != DoneUnreadable {

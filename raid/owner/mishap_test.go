@@ -59,8 +59,7 @@ func TestAnIdleOwnerIsNotCalledAtOnce(t *testing.T) {
 func TestADiskFallsBackBehindItsRefill(t *testing.T) {
 	tr, w := staleC(t)
 	before := tr.disk(diskC).Copy()
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
 	tr.pass(second)
 	w.cut(diskC)
 	tr.disks[diskC-1] = before
@@ -92,10 +91,8 @@ func TestADiskFallsBackBehindItsReport(t *testing.T) {
 func mustReadWithoutA(tr *trace, w *tracedOwner) {
 	tr.pass(10 * second)
 	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
-	tr.lose(diskA)
-	tr.until("A is stale", func() bool { return tr.inSync(diskB, diskC) })
-	w.kill()
-	w = tr.serve()
+	tr.leaveOut(diskA, DiskSet{diskB, diskC})
+	w = w.restart()
 	w.mustRead(0, 2)
 }
 
@@ -104,8 +101,7 @@ func TestABlipDoesNotRestartARebuild(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.write(512, 1) // region 1
 	tr.pass(second)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	w.write(0, 2)
 	w.write(512, 2)
 	tr.pass(second)
@@ -141,10 +137,8 @@ func TestWhatMemoryCanRebuildIsReadAtOnce(t *testing.T) {
 		w.write(i, 1)
 	}
 	tr.pass(second)
-	w.kill()
-	w = tr.serve()
-	tr.lose(1)
-	tr.until("A is stale", func() bool { return tr.inSync(2, 3, 4, 5) })
+	w = w.restart()
+	tr.leaveOut(1, DiskSet{2, 3, 4, 5})
 	w.write(1, 2)
 	w.write(2, 2)
 	w.write(3, 2)

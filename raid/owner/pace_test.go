@@ -89,8 +89,7 @@ func TestScrubbingYieldsToResync(t *testing.T) {
 	tr.pace, tr.now = &p, first.now
 	w := tr.serve()
 	w.write(0, 1)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	w.write(2, 2)
 	w.write(2*BlocksPerRegion+2, 3)
 	tr.restore(diskC)

@@ -84,8 +84,7 @@ func TestPiecesCommitTogether(t *testing.T) {
 		if answered != (len(missed) == 0) {
 			t.Fatalf("without %v: answered: %v", missed, answered)
 		}
-		w.kill()
-		w = tr.serve()
+		w = w.restart()
 		if got := w.gather(); !bytes.Equal(got, fresh) && (answered || !bytes.Equal(got, old)) {
 			t.Errorf("without %v the next owner has a mix of two writes, or an old one", missed)
 		}
@@ -118,8 +117,7 @@ func whatReliesOnADroppedWrite(t testing.TB) {
 		o.write(block, 1)
 	}
 	tr.pass(second)
-	tr.lose(diskB)
-	tr.until("the other is stale", func() bool { return tr.inSync(diskA) })
+	tr.leaveOut(diskB, DiskSet{diskA})
 	o.write(0, 2)
 	tr.pass(second)
 	w := tr.giveUp(true, diskA)

@@ -73,8 +73,7 @@ func TestNeededDiskIsTriedAgain(t *testing.T) {
 func TestLateRefusalOfAReadIsNothing(t *testing.T) {
 	tr, w := writtenTrace(t)
 	tr.pass(second)
-	w.kill()
-	w = tr.serve() // with an empty cache
+	w = w.restart() // with an empty cache
 	w.held = toA[*ReqRead]
 	w.read(0)
 	tr.pass(second)
@@ -95,8 +94,7 @@ func TestRefusedPrepareIsNoRefusedRepair(t *testing.T) {
 	tr.pass(second)
 	tr.applyOn(diskA)
 	tr.disk(diskA).Spoil(0)
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	rebuilt := false // the second Read of B is the repair's
 	w.held = func(r DiskRequest) bool {
 		if toA[*ReqPrepare](r) || rebuilt && is[*ReqRead](r) && r.(*ReqRead).First == 0 {

@@ -16,8 +16,7 @@ func TestTwoResyncsEndTogether(t *testing.T) {
 	w.write(0, 1)
 	tr.pass(second)
 	tr.lose(3)
-	tr.lose(4)
-	tr.until("two are stale", func() bool { return tr.inSync(1, 2) })
+	tr.leaveOut(4, DiskSet{1, 2}) // two are stale
 	w.write(0, 2)
 	tr.pass(5 * second) // no hold-off is left
 	var first, start DiskRequest
@@ -96,8 +95,7 @@ func TestGapBeginsResyncAnew(t *testing.T) {
 func TestDiskIsGoneWhileWiped(t *testing.T) {
 	tr := newTrace21(t)
 	w := tr.serve()
-	tr.lose(diskC)
-	tr.until("C is stale as of 0", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB}) // C is stale as of 0
 	w.write(0, 1)
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqWipe](r) }
 	tr.restore(diskC)
@@ -145,8 +143,7 @@ func TestAResyncOutlivesItsOwner(t *testing.T) {
 		}
 		w.write(0, 2)
 		w.write(2*BlocksPerRegion, 2)
-		w.kill()
-		w = tr.serve() // which does not know what C has missed
+		w = w.restart() // which does not know what C has missed
 		w.held = func(r DiskRequest) bool { return is[*ReqRead](r) && r.(*ReqRead).First >= BlocksPerRegion }
 		tr.restore(diskC)
 		tr.until("one of two regions is filled", func() bool { s := w.o.Status().Resync; return len(s) == 1 && s[0].Done == 1 })

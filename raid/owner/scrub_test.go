@@ -106,8 +106,7 @@ func TestScrubbingTakesItsTime(t *testing.T) {
 	}
 	was := w.o.Status().Scrub.Next
 	tr.scrub = w.o.Status().Scrub
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	if next := w.o.Status().Scrub.Next; next != was {
 		t.Errorf("the next owner begins with region %d, not %d", next, was)
 	}
@@ -133,8 +132,7 @@ func TestScrubbingWaitsForAllDisks(t *testing.T) {
 // What cannot be rebuilt is told, and does not keep the others from being looked at.
 func TestScrubbingTellsWhatIsLost(t *testing.T) {
 	tr, w := scrubbedTrace(t)
-	w.kill() // its cache would restore the blocks
-	w = tr.serve()
+	w = w.restart() // its cache would restore the blocks
 	tr.disk(diskA).Spoil(0)
 	tr.disk(diskB).Spoil(0)
 	tr.disk(diskB).Spoil(5)
@@ -225,8 +223,7 @@ func TestScrubbingWaitsForSlowAnswers(t *testing.T) {
 // What is found is told also if a disk has not answered at first.
 func TestScrubbingTellsWhatItFindsLater(t *testing.T) {
 	tr, w := scrubbedTrace(t)
-	w.kill() // its cache would restore the blocks
-	w = tr.serve()
+	w = w.restart() // its cache would restore the blocks
 	tr.disk(diskA).Spoil(0)
 	tr.disk(diskB).Spoil(0)
 	var lost DiskRequest
@@ -347,8 +344,7 @@ func TestScrubbingOutlivesAFailedTakeover(t *testing.T) {
 	w.kill()
 	w = tr.takeover()
 	tr.scrub = w.o.Status().Scrub
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	tr.until("the pass is over", func() bool { return w.o.Status().Scrub.Asked == 1 })
 }
 
@@ -393,8 +389,7 @@ func TestScrubbingLetsWritesGoBetweenItsTries(t *testing.T) {
 // Whoever reads one bad block has the whole region looked at, without being asked: its neighbours may have gone with it.
 func TestABadBlockMakesItsRegionSuspect(t *testing.T) {
 	tr, w := scrubbedTrace(t)
-	w.kill()
-	w = tr.serve() // its cache is empty
+	w = w.restart() // its cache is empty
 	for i := range 3 {
 		tr.disk(diskA).Spoil(i)
 	}

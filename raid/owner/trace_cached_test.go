@@ -15,8 +15,7 @@ func aScrubRestoresLostBlocksFromTheCache(t testing.TB) {
 		lostRows               uint64
 	}{{2, 2, 0}, {3, 1, 1}} {
 		tr, w := scrubbedTrace(t)
-		w.kill()
-		w = tr.serve()
+		w = w.restart()
 		w.mustRead(0, 1) // now the only cached block of its row
 		for _, d := range tr.disks[:c.damagedDisks] {
 			d.Spoil(0)
@@ -27,8 +26,7 @@ func aScrubRestoresLostBlocksFromTheCache(t testing.TB) {
 			t.Fatalf("%d damaged disks: %+v", c.damagedDisks, s)
 		}
 		tr.pass(second)
-		w.kill()
-		w = tr.serve()
+		w = w.restart()
 		for block := range c.readable {
 			w.mustRead(block, byte(block+1))
 		}

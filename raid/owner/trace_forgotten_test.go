@@ -123,8 +123,7 @@ func staleDiskKeepsWhatItHas(t testing.TB) {
 		o.write(2*BlocksPerRegion+i, 1) // there B and C have the data
 	}
 	tr.pass(second)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	o.write(1, 2)
 	tr.pass(second)
 	tr.forget(len(tr.versions)-1, diskB).kill()
@@ -144,12 +143,10 @@ func staleDiskKeepsWhatItHas(t testing.TB) {
 // but what C has up to 2 is not what B has.
 func TestWhatWasGivenUpStaysSo(t *testing.T) {
 	tr, o := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
-	tr.lose(diskB)
-	tr.until("B is stale", func() bool { return tr.inSync(diskA, diskC) })
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
 	o.write(0, 7)
 	tr.pass(second)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA) })
+	tr.leaveOut(diskC, DiskSet{diskA})
 	old := len(tr.versions) - 1
 	tr.accepted = true
 	n := tr.forget(0, diskA, diskC)
@@ -168,8 +165,7 @@ func TestAnEmptiedDiskIsNotStale(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 		o.write(1, 1)
-		tr.lose(diskC)
-		tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+		tr.leaveOut(diskC, DiskSet{diskA, diskB})
 		old := len(tr.versions) - 1
 		closing := false
 		o.held = func(r DiskRequest) bool {
@@ -214,8 +210,7 @@ func whatADrillHasWrittenIsNotKept(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	o.write(1, 1)
 	tr.pass(second)
-	tr.lose(diskB)
-	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	tr.leaveOut(diskB, DiskSet{diskA})
 	home := tr.v
 	tr.accepted = true
 	drill := tr.forget(len(tr.versions)-1, diskA)
@@ -223,8 +218,7 @@ func whatADrillHasWrittenIsNotKept(t testing.TB) {
 	drill.write(0, 9)
 	atHome := tr.disk(diskA)
 	tr.disks[diskA-1] = raidtest.New(diskA)
-	tr.restore(diskA)
-	tr.until("a new disk is in sync in A's place", func() bool { return tr.inSync(diskA, diskB) })
+	tr.bringBack(diskA, DiskSet{diskA, diskB}) // a new disk is in sync in A's place
 	tr.pass(second)
 	tr.applyOn(diskB)
 	drill.kill()
@@ -309,8 +303,7 @@ func forgottenEpochWasLonger(t testing.TB) {
 	o.kill()
 	o.pending = nil
 	n := tr.goesOnWithout(backup, diskB, diskC)
-	tr.restore(diskB)
-	tr.until("B is refilled", func() bool { return tr.inSync(diskA, diskB) })
+	tr.bringBack(diskB, DiskSet{diskA, diskB}) // B is refilled
 	n.write(0, 2)
 	n.kill()
 	n = tr.takeover()

@@ -62,8 +62,7 @@ func joinsAlone(t *testing.T, writes int) (tr *trace, commit Seq) {
 	o := tr.serve()
 	o.write(0, 1)
 	tr.pass(second)
-	tr.lose(diskB)
-	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
+	tr.leaveOut(diskB, DiskSet{diskA})
 	o.write(0, 2)
 	tr.pass(second)
 	o.shelve = func(c VolumeCommand) bool { return c.Kind == CmdInSync }
@@ -97,8 +96,7 @@ func TestAWipedDiskOwesWhatItIsSentSince(t *testing.T) {
 	w := tr.giveUp(true, diskA)
 	tr.blank(diskB)
 	tr.serves(w)
-	tr.restore(diskA)
-	tr.until("A is filled", func() bool { return tr.inSync(diskA, diskB) })
+	tr.bringBack(diskA, DiskSet{diskA, diskB})
 	if at := w.o.Committed(); at >= commit {
 		t.Fatalf("seqs go on at %d, above %d", at, commit)
 	}

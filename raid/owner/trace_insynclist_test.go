@@ -103,8 +103,7 @@ func namedWhenCaughtUp(t testing.TB) {
 func othersAreToldFirst(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskB && is[*ReqRoster](r) }
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	token := o.begin(0, 2)
 	tr.run()
 	if o.acked(token) {

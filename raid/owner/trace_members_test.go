@@ -34,8 +34,7 @@ func leftC(t testing.TB) (*trace, *tracedOwner) {
 	tr, o := writtenTrace(t)
 	o.write(1, 1)
 	tr.pass(second)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	return tr, o
 }
 
@@ -201,8 +200,7 @@ func copyIsNoMix(t testing.TB) {
 	tr, o := writtenTrace(t)
 	o.write(1, 1)
 	tr.pass(second)
-	tr.lose(diskB)
-	tr.until("B is stale", func() bool { return tr.inSync(diskA, diskC) })
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
 	o.write(1, 2)
 	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqRead](r) }
 	tr.restore(diskB)
@@ -223,22 +221,17 @@ func rebuiltDiskRemembersChanges(t testing.TB) {
 	o := tr.serve()
 	o.write(0, 1)
 	tr.pass(second)
-	tr.lose(diskC)
-	tr.until("C is stale", func() bool { return tr.inSync(diskA, diskB) })
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	o.write(0, 2)
 	tr.pass(second)
-	tr.lose(diskA)
-	tr.until("A is stale", func() bool { return tr.inSync(diskB) })
+	tr.leaveOut(diskA, DiskSet{diskB})
 	v := tr.v.Clone() // what Damaged does: A is copied whole
 	v.Member(diskA).Stale = 0
 	v.Ver++
 	tr.set(v)
-	tr.restore(diskA)
-	tr.until("A is rebuilt", func() bool { return tr.inSync(diskA, diskB) })
-	tr.lose(diskB)
-	tr.until("B is stale", func() bool { return tr.inSync(diskA) })
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskC) })
+	tr.bringBack(diskA, DiskSet{diskA, diskB}) // A is rebuilt
+	tr.leaveOut(diskB, DiskSet{diskA})
+	tr.bringBack(diskC, DiskSet{diskA, diskC})
 	tr.lose(diskA)
 	o.kill()
 	n := tr.takeover()
@@ -252,8 +245,7 @@ func rebuiltDiskRemembersChanges(t testing.TB) {
 // lastFillKeepsTheChain (L10): the records of the last batches are not C's; the last Fill carries it past them.
 func lastFillKeepsTheChain(t testing.TB) {
 	tr, o := staleC(t)
-	tr.restore(diskC)
-	tr.until("C is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
 	ver := tr.v.Ver
 	for val := byte(5); val < 9; val++ {
 		token := o.begin(0, val)

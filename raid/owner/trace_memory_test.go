@@ -39,16 +39,13 @@ func TestLostWhileADiskWasAway(t *testing.T) {
 	for _, m := range tr.disks {
 		tr.applyOn(m.ID())
 	}
-	w.kill()
-	w = tr.serve() // with an empty cache
-	tr.lose(diskB)
-	tr.until("B is stale", func() bool { return tr.inSync(diskA, diskC) })
+	w = w.restart() // with an empty cache
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
 	tr.disk(diskA).Spoil(0)
 	if _, ok := w.look(0); ok {
 		t.Fatal("a block is read that is corrupt")
 	}
-	tr.restore(diskB)
-	tr.until("B is in-sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskB, DiskSet{diskA, diskB, diskC})
 	w.begin(1, 3)
 	tr.pass(second)
 	w.mustRead(1, 3)
@@ -83,19 +80,16 @@ func oldParitiesAreNoWitnesses(t testing.TB) {
 		o.write(1, 1)
 		tr.pass(second)
 		tr.lose(3)
-		tr.lose(4)
-		tr.until("both are stale", func() bool { return tr.inSync(1, 2) })
+		tr.leaveOut(4, DiskSet{1, 2})                                  // both are stale
 		o.held = func(r DiskRequest) bool { return r.Env().Disk == 1 } // it does not hear that this is committed
 		o.write(1, 2)
 		w := tr.giveUp(false, 2)
 		tr.restore(3)
 		tr.serves(w)
 		if another {
-			w.kill()
-			w = tr.serve()
+			w = w.restart()
 		}
-		tr.restore(4)
-		tr.until("both are filled", func() bool { return tr.inSync(1, 3, 4) })
+		tr.bringBack(4, DiskSet{1, 3, 4}) // both are filled
 		tr.rightOrLost(w)
 	}
 }
@@ -109,8 +103,7 @@ func TestAHalfFilledParityIsNoWitness(t *testing.T) {
 	o.write(1, 1)
 	tr.pass(second)
 	tr.lose(3)
-	tr.lose(4)
-	tr.until("both are stale", func() bool { return tr.inSync(1, 2) })
+	tr.leaveOut(4, DiskSet{1, 2}) // both are stale
 	o.write(0, 2)
 	o.mute = func(r *DiskReply) bool { return r.Disk == 4 && r.Kind == RepFilled }
 	tr.restore(4)
@@ -121,7 +114,6 @@ func TestAHalfFilledParityIsNoWitness(t *testing.T) {
 	o.held = func(r DiskRequest) bool { return r.Env().Disk != 2 }
 	o.write(1, 3)
 	w := tr.giveUp(false, 2)
-	tr.restore(3)
-	tr.until("all are filled", func() bool { return tr.inSync(1, 3, 4) })
+	tr.bringBack(3, DiskSet{1, 3, 4}) // all are filled
 	tr.rightOrLost(w)
 }

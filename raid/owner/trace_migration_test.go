@@ -136,8 +136,7 @@ func whatIsOnItsWayIsNotCopied(t testing.TB) {
 	if n := tr.v.Copied; n > 1 {
 		t.Logf("%d regions count, though one is on its way", n)
 	}
-	w.kill()
-	w = tr.serve()
+	w = w.restart()
 	tr.moved(w)
 }
 
@@ -153,12 +152,10 @@ func nothingMovesHalfCopied(t testing.TB) {
 func theTwinOfADiskThatWasAway(t testing.TB) {
 	tr, w := moving(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
-	tr.lose(diskD)
-	tr.until("D is out", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.leaveOut(diskD, DiskSet{diskA, diskB, diskC})
 	w.write(0, 60)
 	w.write(2*BlocksPerRegion+1, 61)
-	tr.restore(diskD)
-	tr.until("D is back", func() bool { return tr.inSync(diskA, diskB, diskC, diskD) })
+	tr.bringBack(diskD, DiskSet{diskA, diskB, diskC, diskD})
 	tr.moved(w)
 }
 

@@ -151,8 +151,28 @@ func (w *tracedOwner) cut(d DiskID) {
 // kill ends an owner's process; what it had sent is lost, what it has proposed is not.
 func (w *tracedOwner) kill() { w.over, w.wires = true, nil }
 
+// restart kills an owner and returns the next one, which is active and has nothing in memory.
+func (w *tracedOwner) restart() *tracedOwner {
+	w.kill()
+	return w.tr.serve()
+}
+
 // asleep reports whether an owner does and hears nothing, for now or for ever.
 func (w *tracedOwner) asleep() bool { return w.over || w.paused }
+
+// leaveOut loses a disk and waits until exactly the disks of inSync are in-sync.
+func (tr *trace) leaveOut(d DiskID, inSync DiskSet) {
+	tr.t.Helper()
+	tr.lose(d)
+	tr.until("the lost disk is stale", func() bool { return tr.inSync(inSync...) })
+}
+
+// bringBack restores a disk and waits until exactly the disks of inSync are in-sync.
+func (tr *trace) bringBack(d DiskID, inSync DiskSet) {
+	tr.t.Helper()
+	tr.restore(d)
+	tr.until("the restored disk is in-sync", func() bool { return tr.inSync(inSync...) })
+}
 
 // lose takes a disk away from everybody, together with its node; restore brings it back.
 func (tr *trace) lose(d DiskID) {

@@ -30,8 +30,7 @@ func TestADiskThatRefusesLateIsTriedAgain(t *testing.T) {
 // A resync goes on though one answer to what has changed is lost.
 func TestAResyncAsksAgainWhatHasChanged(t *testing.T) {
 	tr, w := staleC(t)
-	w.kill()
-	w = tr.serve() // one that does not know what C has missed
+	w = w.restart() // one that does not know what C has missed
 	var lost *DiskReply
 	w.mute = func(r *DiskReply) bool {
 		if lost == nil && r.Kind == RepRegions && r.Disk == diskA {

@@ -53,8 +53,7 @@ func aDiskThatIsAwayIsWaitedFor(t testing.TB) {
 	}
 	w.mustRead(2, 3)
 	w.write(4, 5)
-	tr.restore(diskB)
-	tr.until("B is in sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskB, DiskSet{diskA, diskB, diskC})
 	w.mustRead(0, 1)
 	w.write(1, 9)
 	if s := w.o.Status().Awaited; s.Blocks != 0 {
@@ -91,8 +90,7 @@ func hostsAreToldInTime(t testing.TB) {
 		tr.pass(5 * second)
 	}
 	w.mustRead(2, 3)
-	tr.restore(diskB)
-	tr.until("B is in sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.bringBack(diskB, DiskSet{diskA, diskB, diskC})
 	w.mustRead(0, 1)
 	w.write(1, 9)
 	tr.heal()
@@ -138,8 +136,7 @@ func TestWhatADiskHasMissedIsNotAwaited(t *testing.T) {
 	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	w := tr.serve()
 	w.write(0, 1)
-	tr.lose(2)
-	tr.until("disk 2 is stale", func() bool { return tr.inSync(1) })
+	tr.leaveOut(2, DiskSet{1})
 	w.write(0, 2)
 	tr.pass(second)
 	tr.applyOn(1)
