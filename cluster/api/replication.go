@@ -119,6 +119,11 @@ type Replication struct {
 	Transfer        *Transfer `json:"transfer,omitempty" doc:"Present while a point is in transit"`
 }
 
+// Diverged reports whether each side may hold writes that the other lacks.
+func (r *Replication) Diverged() bool {
+	return r.State == ReplicationSplitBrain || r.State == ReplicationNeedsResync && !r.Damaged
+}
+
 // Retention says how many recovery points a replica keeps besides the newest one.
 type Retention struct {
 	Hourly uint16 `json:"hourly" required:"false"`
@@ -155,7 +160,7 @@ type ReplicationUpdate struct {
 // DemoteOptions are the query parameters for a demotion or a resync.
 type DemoteOptions struct {
 	DryRun bool `query:"dry_run" doc:"Only check the request and describe its effects"`
-	Force  bool `query:"force" doc:"Proceed despite hosts that have the volume open, or a split brain"`
+	Force  bool `query:"force" doc:"Proceed even if a host has the volume open"`
 }
 
 // PromoteOptions are the query parameters for a promotion.

@@ -26,13 +26,8 @@ const (
 	busyWait = time.Minute
 )
 
-// errSplitBrain keeps a failback from closing the side that has the newest data. The outdated
-// primary would then stop reporting the split brain for a moment, and its promotion would succeed.
-var errSplitBrain = refusal.New("first run clade replication resync on the side whose writes you discard. "+
-	"To demote a single volume or group anyway, add --force", "both sides are primary")
-
 // CheckDemote checks a demotion. A resync of the other side needs a primary, so a demotion would
-// leave both sides waiting. Apart from that and a split brain, it does not depend on the peer.
+// leave both sides waiting. Apart from that, a demotion does not depend on the peer.
 func (s *Service) CheckDemote(ctx context.Context, vol raid.VolumeID, force bool) (warnings []string, _ error) {
 	if err := s.rehearse(ctx, vol, replication.Request{Op: replication.OpDemote}); err != nil {
 		return nil, err
@@ -41,17 +36,9 @@ func (s *Service) CheckDemote(ctx context.Context, vol raid.VolumeID, force bool
 }
 
 func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...raid.VolumeID) ([]string, error) {
-	mine, err := s.local.view(ctx, volumes[0])
-	if err != nil {
-		return nil, err
-	}
 	for began := time.Now(); ; {
 		peer, views, err := s.otherSide(ctx, volumes...)
-		splitBrain := err != nil && mine.State == replication.SplitBrain ||
-			slices.ContainsFunc(views, func(v *replication.View) bool { return v.Role == replication.Primary })
 		switch late := time.Since(began) > resyncWait; {
-		case splitBrain && !force:
-			return nil, errSplitBrain
 		case err != nil && (force || !peerIsUp(err)):
 			return []string{fmt.Sprintf("The other side cannot be asked (%v). Until it answers, neither side can be "+
 				"promoted without force.", err)}, ctx.Err()
@@ -60,7 +47,7 @@ func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...
 		case err != nil:
 		case views == nil:
 			return []string{"The other side has stopped replication, so only a forced promotion can undo this."}, nil
-		case splitBrain:
+		case slices.ContainsFunc(views, func(v *replication.View) bool { return v.Role == replication.Primary }):
 			return []string{"The other side is primary too, and will not receive the writes that were made here. " +
 				"Afterwards this side needs a resync, and only a forced promotion can undo the demotion."}, nil
 		case slices.ContainsFunc(views, (*replication.View).NeedsRepair):

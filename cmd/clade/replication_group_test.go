@@ -74,10 +74,8 @@ func TestGroupReplicationCommands(t *testing.T) {
 		"clade replication resync --group vm1")
 	s.expectUsableHistory(point)
 	s.await("prod", "status", "split brain")
-	s.expect("prod", "replication demote --group vm1", "both sides are primary", "[exit 4]")
-	s.expect("prod", "replication demote --group vm1 --force --dry-run", "The other side is primary too")
-	s.expect("prod", "replication promote --group vm1", "may lack writes that were made on dr", "[exit 4]")
-	s.expect("prod", "replication promote --group vm1 --force", "already the primary", "may lack writes")
+	s.expect("prod", "replication demote --group vm1 --dry-run", "The other side is primary too")
+	s.expect("prod", "replication promote --group vm1", "may lack writes that were made on dr")
 	s.expect("prod", "replication promote --peer dr", "group vm1 FAILED", "[exit 4]")
 	s.expect("prod", "replication resync --peer dr", "vm1: Group vm1 is now a replica", "alone: e7.3 is skipped")
 	s.await("dr", "replication sync --group vm1", "has arrived")
@@ -106,7 +104,7 @@ func (s sites) expectUsableHistory(point string) {
 	for _, command := range []string{"group rollback vm1@", "snapshot rollback data@"} {
 		s.expect("dr", command+point+" --yes", "clade replication demote --group vm1", "[exit")
 	}
-	s.expect("dr", "replication demote --group vm1 --force") // prod is primary too
+	s.expect("dr", "replication demote --group vm1")
 	s.expect("dr", "replication promote --group vm1 --force --at "+point, "Group vm1 is primary")
 }
 

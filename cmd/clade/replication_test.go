@@ -115,9 +115,6 @@ func TestReplicationCommands(t *testing.T) {
 	for _, site := range []string{"prod", "dr"} {
 		s.await(site, "status", "split brain: both")
 	}
-	s.expect("prod", "replication demote db", "both sides are primary", "[exit 4]")
-	s.expect("prod", "replication demote --peer dr --force", "e7.1 FAILED: both sides are primary", "[exit 4]")
-	s.expect("dr", "replication promote e9.20", "may lack writes that were made on prod", "[exit 4]")
 	s.expect("dr", "replication resync e9.20", "kept as e9.20@diverged-")
 	s.expect("prod", "replication demote db") // immediately after the resync
 	s.expect("dr", "replication promote e9.20", "No writes were lost")

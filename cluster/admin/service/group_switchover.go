@@ -53,7 +53,7 @@ func (s GroupReplication) Demote(ctx context.Context, group string, opt api.Demo
 	}
 	x := g.Replication
 	if allHave(api.RoleReplica, members) {
-		return unchanged(x, opt.DryRun, false)
+		return unchanged(opt.DryRun, x), nil
 	}
 	result := demotion(opt.DryRun, x)
 	if err := s.checkClosed(ctx, members, opt.Force, result, "demote"); err != nil {
@@ -87,7 +87,7 @@ func (s GroupReplication) Promote(ctx context.Context, group string, opt api.Pro
 	case primary && opt.At != "":
 		return nil, fail(api.CodeConflict, returnTo(x, opt.At), "group %s is already primary", g.Name)
 	case primary:
-		return unchanged(x, opt.DryRun, !opt.Force)
+		return unchanged(opt.DryRun, x), nil
 	}
 	chosen, err := s.groups.Promote(ctx, membership.GroupID(g.ID), opt)
 	result := newResult(opt.DryRun,

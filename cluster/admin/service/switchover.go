@@ -74,7 +74,7 @@ func (r *Replication) Demote(ctx context.Context, volume string, opt api.DemoteO
 	}
 	x := v.Replication
 	if x.Role == api.RoleReplica {
-		return unchanged(x, opt.DryRun, false)
+		return unchanged(opt.DryRun, x), nil
 	}
 	result := demotion(opt.DryRun, x)
 	warnings, err := r.links.CheckDemote(ctx, v.ID, opt.Force)
@@ -101,20 +101,14 @@ func hasRole(role string) func(*api.Replication) bool {
 	return func(x *api.Replication) bool { return x.Role == role }
 }
 
-// unchanged answers a request for the role that a volume or group already has. A promotion without
-// force promises that no write is lost, so it sets lossless.
-func unchanged(x *api.Replication, dryRun, lossless bool) (*api.Result, error) {
+func unchanged(dryRun bool, x *api.Replication) *api.Result {
 	result := newResult(dryRun, fmt.Sprintf("%s is already the %s; nothing changes.", subject(x), x.Role))
 	result.Replication = x
-	if x.State == api.ReplicationSplitBrain || x.State == api.ReplicationNeedsResync && !x.Damaged {
-		risk := fmt.Sprintf("may lack writes that were made on %s, because the two sides have diverged", x.Peer)
-		if lossless {
-			return nil, fail(api.CodeConflict, "see: clade replication status",
-				"%s is already primary, but %s", report.NearSide(x), risk)
-		}
-		result.Warnings = append(result.Warnings, "It "+risk+". See: clade replication status")
+	if x.Diverged() {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("It may lack writes that were made on %s, because the "+
+			"two sides have diverged. See: clade replication status", x.Peer))
 	}
-	return result, nil
+	return result
 }
 
 // Promote makes a replica the primary. Without force, the other side must have been demoted.
@@ -132,7 +126,7 @@ func (r *Replication) Promote(ctx context.Context, volume string, opt api.Promot
 		return nil, fail(api.CodeConflict, "to return to a snapshot: "+
 			refusal.Command("snapshot", "rollback", v.Address+"@"+opt.At), "volume %s is already primary", v.Address)
 	case x.Role == api.RolePrimary:
-		return unchanged(x, opt.DryRun, !opt.Force)
+		return unchanged(opt.DryRun, x), nil
 	}
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("%s is primary. No writes were lost. %s is now its replica.", v.Address, report.FarSide(x)))

@@ -10,21 +10,6 @@ import (
 	"clade/membership"
 )
 
-func TestADivergedPrimaryIsNotReportedAsPromoted(t *testing.T) {
-	for x, diverged := range map[*api.Replication]bool{
-		{State: api.ReplicationIdle}:                       false,
-		{State: api.ReplicationSplitBrain}:                 true,
-		{State: api.ReplicationNeedsResync}:                true,
-		{State: api.ReplicationNeedsResync, Damaged: true}: false,
-	} {
-		_, refused := unchanged(x, false, true)
-		forced, err := unchanged(x, false, false)
-		if (refused != nil) != diverged || err != nil || (len(forced.Warnings) > 0) != diverged {
-			t.Errorf("%+v: %v; with force: %+v, %v", x, refused, forced, err)
-		}
-	}
-}
-
 // The fake replicator panics if a command reaches it.
 func TestAGroupCommandNamesTheMemberThatIsNotServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

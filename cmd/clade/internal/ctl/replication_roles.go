@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -100,18 +101,35 @@ func printSentences(w io.Writer, texts ...string) {
 	}
 }
 
+// unlessSplitBrain keeps the switchover of a site from closing the side that has the newest data.
+// The node itself only warns, because scripts demote a single volume to resolve a split brain.
+func unlessSplitBrain(demote linkCall) linkCall {
+	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		if it.link.State == api.ReplicationSplitBrain {
+			return nil, errors.New("both sides are primary; first run clade replication resync on the side whose " +
+				"writes you discard")
+		}
+		return demote(ctx, r, it, dryRun)
+	}
+}
+
+// unlessDiverged keeps the switchover of a site from reporting success for a primary that has never
+// received the other side's writes. A forced promotion makes no such promise.
+func unlessDiverged(promote linkCall, force *bool) linkCall {
+	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		if x := it.link; !*force && x.Role == api.RolePrimary && x.Diverged() {
+			return nil, fmt.Errorf("it is already primary, but may lack writes that were made on %s, because the "+
+				"two sides have diverged; see clade replication status", x.Peer)
+		}
+		return promote(ctx, r, it, dryRun)
+	}
+}
+
 func replicationDemoteCommand(t *Target) *cobra.Command {
 	var a action
 	var force bool
-	var site siteWide
-	site.call = func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		// A site may need --force for a dead host. That must not override a split brain.
-		forced := force && (site.peer == "" || it.link.State != api.ReplicationSplitBrain)
-		return r.Demote(ctx, it.ref, api.DemoteOptions{DryRun: dryRun, Force: forced})
-	}
-	site.next = func(w *siteWide, _ []*report.VolumeStatus) []string {
-		return []string{"To complete the switchover, run on " + w.peer + ": " +
-			refusal.Command("replication", "promote", "--peer", w.cluster)}
+	demote := func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
+		return r.Demote(ctx, it.ref, api.DemoteOptions{DryRun: dryRun, Force: force})
 	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "demote VOLUME", Short: "Make a primary a replica, for a planned switchover",
@@ -120,10 +138,13 @@ func replicationDemoteCommand(t *Target) *cobra.Command {
 The command fences all hosts, and takes a final recovery point with every acknowledged
 write. Then promote the other side. To undo the demotion, promote this side again.`,
 		Example: "  prod# clade replication demote e7.1\n  dr#   clade replication promote e9.20",
-	}, site.call)
-	a.onSite(t, cmd, &site)
-	cmd.Flags().BoolVar(&force, "force", false,
-		"demote it even if a host has it open or, without --peer, if both sides are primary")
+	}, demote)
+	a.onSite(t, cmd, &siteWide{call: unlessSplitBrain(demote),
+		next: func(w *siteWide, _ []*report.VolumeStatus) []string {
+			return []string{"To complete the switchover, run on " + w.peer + ": " +
+				refusal.Command("replication", "promote", "--peer", w.cluster)}
+		}})
+	cmd.Flags().BoolVar(&force, "force", false, "demote it even if a host has it open")
 	return cmd
 }
 
@@ -152,7 +173,7 @@ A group is promoted at a recovery point that all of its members have received.`,
   clade replication promote --group vm1 --force
   clade replication promote --peer prod --force --dry-run`,
 	}, promote)
-	a.onSite(t, cmd, &siteWide{call: promote,
+	a.onSite(t, cmd, &siteWide{call: unlessDiverged(promote, &opt.Force),
 		brief: func(result *api.Result) string { return result.Effects[0] },
 		next: func(w *siteWide, volumes []*report.VolumeStatus) []string {
 			return afterPromotion(w, volumes, opt.Force)
