@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
@@ -128,8 +129,12 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 
 // freeSlot chooses one of a peer's slots that nothing on the SAN uses.
 func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer) (membership.Slot, error) {
-	slots := report.SlotsOf(status)
-	for slot := range membership.UsedSlots(st.Volumes) { // the state may be newer than the status
+	current := *status // it may lag behind the state's creations and deletions
+	current.Volumes = slices.DeleteFunc(slices.Clone(status.Volumes), func(v report.VolumeStatus) bool {
+		return st.Volume(v.ID) == nil
+	})
+	slots := report.SlotsOf(&current)
+	for slot := range membership.UsedSlots(st.Volumes) {
 		slots.Take(int(slot))
 	}
 	first, last := int(peer.FirstSlot), int(peer.FirstSlot)+int(peer.Slots)-1

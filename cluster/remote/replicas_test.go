@@ -9,20 +9,31 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/membership"
+	"clade/raid"
 	"clade/raid/blockmap/transfer"
 )
 
 func TestALackOfSlotsNamesItsCause(t *testing.T) {
 	status := &report.Status{Shelves: []api.Shelf{{Slots: &api.SlotRange{}, State: api.ShelfActive},
 		{Slots: &api.SlotRange{}, State: api.ShelfRetired}}}
+	st := &membership.State{}
 	for _, want := range []string{"slots 300-309 are used, or are not on an active shelf", "limit of 4096 volumes"} {
-		_, err := freeSlot(&membership.State{}, status, &membership.Peer{FirstSlot: 300, Slots: 10})
+		_, err := freeSlot(st, status, &membership.Peer{FirstSlot: 300, Slots: 10})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 		for slot := range membership.Slot(membership.MaxVolumes) {
+			st.Volumes = append(st.Volumes, &membership.Volume{Slot: slot, Data: &raid.Volume{}})
 			status.Volumes = append(status.Volumes, report.VolumeStatus{Slot: slot})
 		}
+	}
+}
+
+func TestTheSlotOfADeletedReplicaIsFreeImmediately(t *testing.T) {
+	lagging := &report.Status{Volumes: []report.VolumeStatus{{ID: 1, Slot: 20}}}
+	slot, err := freeSlot(&membership.State{}, lagging, &membership.Peer{FirstSlot: 20, Slots: 1})
+	if slot != 20 || err != nil {
+		t.Errorf("slot %d, %v", slot, err)
 	}
 }
 
