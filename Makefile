@@ -13,19 +13,21 @@ PREFIX ?= /usr/local
 BENCH ?= .
 PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster/core ./cluster/core/wire
 SUITES ?= pure io labs
+TIMEOUT ?= 40m
 # Everything is built with the same settings, so that Go compiles each package once. Only the race detector needs C.
 export CGO_ENABLED = 0
 
 # The tests form three suites. "pure" only computes, so it can run at idle priority beside the others. "io" runs nodes
 # and sockets in the test process, and "labs" runs the program. Those two mostly wait, so they run more tests at a time
-# than there are cores, but not so many that nodes miss their deadlines. The slowest packages start first.
+# than there are cores, but not so many that nodes miss their deadlines. The slowest packages start first,
+# except for upgrade: CI builds the earlier releases meanwhile.
 PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|growth|tidy|portability))
 packages-pure = ./integration/sim $$($(GO) list ./... | grep -xE '$(PURE)')
 packages-io   = ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
-packages-labs = ./integration/lab ./integration/guest ./integration/upgrade $$($(GO) list ./integration/... | grep -vxE '$(PURE)')
+packages-labs = $(addprefix ./integration/,lab guest initiators csi bench upgrade) $$($(GO) list ./integration/... | grep -vxE '$(PURE)')
 flags-io   := -p 4 -parallel 4
-flags-labs := -p 2 -parallel 2
-TEST    = $(GO) test -json -vet=off -timeout 40m
+flags-labs := -p 3 -parallel 2
+TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
 GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
