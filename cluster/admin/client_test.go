@@ -103,7 +103,7 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 	}
-	disk := must(c.AddDisk(ctx, api.DiskSpec{Path: dir + "/d1.img", SizeBytes: 2 << 30, Node: "n1"}))
+	disk := must(c.AddDisk(ctx, api.DiskSpec{Path: dir + "/d1.img", SizeBytes: diskBytes, Node: "n1"}))
 	equal(must(c.Disk(ctx, disk.UUID)).ID, must(c.Disks(ctx))[0].ID)
 	spec := api.VolumeSpec{Name: "db", SizeBytes: 16 << 20, Thin: true}
 	equal(must(c.CreateVolume(ctx, spec)).ID, must(c.CreateVolume(ctx, spec)).ID)
@@ -143,7 +143,7 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 	must(c.Drain(ctx, "n1", dryRun))
 	equal(must(c.Node(ctx, "n1")).Draining, false)
 	equal(errors.Join(c.Undrain(ctx, "n1"), c.CancelRetirement(ctx, "n1"), c.CancelEvacuation(ctx, "1")), nil)
-	replacement := api.ReplacementSpec{DiskSpec: api.DiskSpec{Path: dir + "/d2.img", SizeBytes: 2 << 30, Node: "n1"}}
+	replacement := api.ReplacementSpec{DiskSpec: api.DiskSpec{Path: dir + "/d2.img", SizeBytes: diskBytes, Node: "n1"}}
 	equal(must(c.ReplaceDisk(ctx, "1", replacement, dryRun)).DryRun, true)
 	_, err = c.DeleteDisk(ctx, "1", dryRun)
 	equal(api.HasCode(err, api.CodeInUse), true)

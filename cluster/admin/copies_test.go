@@ -141,7 +141,7 @@ func TestACopyOfADamagedSnapshotIsDiscarded(t *testing.T) {
 	disk := must(os.OpenFile(n.dir+"/d1.img", os.O_RDWR, 0))
 	defer disk.Close()
 	block, intact := make([]byte, raid.BlockBytes), bytes.Repeat([]byte("data"), raid.BlockBytes/4)
-	for at := int64(0); at < 512<<20; at += raid.BlockBytes {
+	for at := int64(0); at < diskBytes; at += raid.BlockBytes {
 		if must(disk.ReadAt(block, at)); bytes.Equal(block, intact) {
 			must(disk.WriteAt([]byte("lost"), at))
 		}

@@ -62,6 +62,9 @@ func (n *node) start() error {
 	return err
 }
 
+// diskBytes is small, because formatting writes the whole journal and opening a disk reads it.
+const diskBytes = 256 << 20
+
 // patience is how long tests wait for what must come. Reaching it is a failure, so it is only long.
 const patience = 2 * time.Minute
 

@@ -14,7 +14,7 @@ func TestHealthMigrationsScrubsAndInvitations(t *testing.T) {
 	n := newStorageNode(t, nil)
 	ctx, c := t.Context(), newClient(t, "", "unix:"+n.socket)
 	m := c.Maintenance()
-	n.expect("POST /v1/disks", fmt.Sprintf(`{"path":%q,"size_bytes":%d}`, n.dir+"/d2.img", 2<<30), 201)
+	n.expect("POST /v1/disks", fmt.Sprintf(`{"path":%q,"size_bytes":%d}`, n.dir+"/d2.img", diskBytes), 201)
 	n.expect("POST /v1/volumes", `{"name":"db","size_bytes":4194304,"layout":"1+0","failure_domain":"disk"}`, 201)
 	n.eventually("/v1/health", `{"health":"healthy","cluster":"lab","node":"n1","quorum":true,"problems":0}`)
 

@@ -23,7 +23,7 @@ func newStorageNode(t *testing.T, edit func(*config.Config)) *node {
 	t.Helper()
 	n := newNode(t, edit)
 	n.ready()
-	n.expect("POST /v1/disks", fmt.Sprintf(`{"path":%q,"size_bytes":%d}`, n.dir+"/d1.img", 2<<30), 201, `"id":1`)
+	n.expect("POST /v1/disks", fmt.Sprintf(`{"path":%q,"size_bytes":%d}`, n.dir+"/d1.img", diskBytes), 201, `"id":1`)
 	return n
 }
 
@@ -177,7 +177,7 @@ func TestSnapshotsAndCopies(t *testing.T) {
 func TestDisksAndNodes(t *testing.T) {
 	t.Parallel()
 	n := newStorageNode(t, nil)
-	device := func(name string) string { return fmt.Sprintf(`{"path":%q,"size_bytes":%d}`, n.dir+"/"+name, 2<<30) }
+	device := func(name string) string { return fmt.Sprintf(`{"path":%q,"size_bytes":%d}`, n.dir+"/"+name, diskBytes) }
 	n.expect("POST /v1/disks", device("d1.img"), 200, `"id":1`)
 	n.expect("POST /v1/volumes", dbSpec, 201)
 	n.expect("GET /v1/nodes/n1", "", 200, `"leader":true`, `"volumes":["db"]`, `"disks":[1]`, `"may_stop":false`)

@@ -17,7 +17,7 @@ func TestAFlattenThatCannotFitBesideASchedule(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
 	for _, parent := range []string{"--thin", "--thin=false"} {
-		n, image := newOneNode(t), make([]byte, 96*mib)
+		n, image := newOneNodeWith(t, "4GiB"), make([]byte, 96*mib)
 		n.ok(nil, "volume create golden --size 96MiB "+parent)
 		n.change(1, image, 0, len(image), false)
 		n.ok(nil, "volume clone golden vm --slot 2")

@@ -20,10 +20,13 @@ type oneNode struct {
 	san *initiator.Host
 }
 
-func newOneNode(t *testing.T) *oneNode {
+// newOneNode has a small disk, because formatting writes the whole journal and a start reads it.
+func newOneNode(t *testing.T) *oneNode { return newOneNodeWith(t, "512MiB") }
+
+func newOneNodeWith(t *testing.T, diskSize string) *oneNode {
 	n := &oneNode{script: newScript(t)}
 	n.ok(nil, "init --shelf 7 --node n1 --advertise n1.example:7770 --sectors 16 "+
-		"--disk "+n.work+"/a --disk-size 4GiB --force")
+		"--disk "+n.work+"/a --force --disk-size "+diskSize)
 	n.start("n1")
 	n.wait("n1", "HEALTHY")
 	var err error

@@ -84,7 +84,7 @@ func killServers(serial string) (n int) {
 
 func TestHostConnect(t *testing.T) {
 	t.Parallel()
-	c := connector{newSite(t)}
+	c := connector{newSiteWith(t, lab.Spec{DiskBytes: lab.SmallDiskBytes})}
 	serial, dir := filepath.Base(c.dir), filepath.Join(c.dir, "mnt")
 	c.clade("volume", "create", "--slot", "1", "--size", "32MiB", "--thin", "--serial", serial, "--name", "db")
 	const connect = "connect -i san0 --transport NBDfuse "

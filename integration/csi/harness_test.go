@@ -154,7 +154,7 @@ func newSiteWith(t testing.TB, shape lab.Spec) *site {
 	s := &site{t: t, dir: dir, binary: need.Clade(t)}
 	var err error
 	shape.Name, shape.Dir, shape.Binary = filepath.Base(dir), filepath.Join(dir, "lab"), s.binary
-	shape.Held, shape.Slots, shape.DiskBytes = true, -1, 16<<30
+	shape.Held, shape.Slots, shape.DiskBytes = true, -1, cmp.Or(shape.DiskBytes, 16<<30)
 	s.lab, err = lab.Up(within(t), shape, nil)
 	must(t, err)
 	t.Cleanup(func() { must(t, s.lab.Down()) })

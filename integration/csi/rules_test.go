@@ -11,13 +11,14 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"clade/cluster/core/report"
+	"clade/integration/lab"
 	"clade/integration/wait"
 )
 
 // TestRules runs its cases on one lab, which takes longer to make than most of them take.
 func TestRules(t *testing.T) {
 	t.Parallel()
-	s := newSite(t)
+	s := newSiteWith(t, lab.Spec{DiskBytes: lab.SmallDiskBytes})
 	one, two := s.host("h1"), s.host("h2")
 	for _, c := range []struct {
 		name string

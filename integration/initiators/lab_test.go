@@ -18,7 +18,7 @@ func newLab(t testing.TB, mtu int) *lab.Lab {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	l, err := lab.Up(ctx, lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Binary: program, Held: true, Nodes: 1, Layout: "1+0", Slots: 1,
-		Shelf: 7, MTU: mtu, SizeBytes: 64 << 20}, nil)
+		Shelf: 7, MTU: mtu, SizeBytes: 64 << 20}.WithSmallDisks(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

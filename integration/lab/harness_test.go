@@ -48,6 +48,10 @@ func newLab(t testing.TB, spec Spec) *Lab {
 	if spec.SizeBytes == 0 {
 		spec.SizeBytes = 64 * mib
 	}
+	// Measurements and long runs keep the default disks.
+	if _, isTest := t.(*testing.T); isTest && !*long && !*measureLimit && *snapshotsFor == 0 {
+		spec = spec.WithSmallDisks()
+	}
 	l, err := Up(context.Background(), spec, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -37,7 +37,7 @@ func awaitOutput(t *testing.T, l *Lab, command, want string) {
 func TestTwoRoomsOfTheManual(t *testing.T) {
 	t.Parallel()
 	spec := twoRooms
-	spec.Slots = -1
+	spec.Slots, spec.DiskBytes = -1, 2*gib
 	l := newLab(t, spec)
 	steps := stepsOf(manualPage(t, "docs/racks.md"))
 	if len(steps) < 5 {

@@ -165,6 +165,21 @@ func (s Spec) diskBytes() uint64 {
 	return max(2*share, gib/uint64(k)*2) + 2*gib
 }
 
+// SmallDiskBytes is the disk size for tests. Formatting writes the whole journal, and every start
+// of a node reads it: 64 MiB on such a disk, but 256 MiB on a default one.
+const SmallDiskBytes = 512 * mib
+
+// WithSmallDisks returns s with disks of SmallDiskBytes, or of four times their share of the
+// volumes if that is more. It keeps a size that s names.
+func (s Spec) WithSmallDisks() Spec {
+	full := s.WithDefaults()
+	if k, m, err := full.shape(); err == nil { // Up reports the error
+		share := full.SizeBytes * uint64(full.Slots*(k+m)) / uint64(k*full.Nodes*full.Disks)
+		s.DiskBytes = cmp.Or(s.DiskBytes, max(SmallDiskBytes, 4*share))
+	}
+	return s
+}
+
 // blankMax bounds the time in which the pages of new volumes are written, 8 KiB for each MiB of a shard, to a slow disk that all share.
 func (s Spec) blankMax() time.Duration {
 	const slowest = 50 << 20 // bytes a second

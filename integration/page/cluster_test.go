@@ -28,7 +28,7 @@ const name = "db.eu-1"
 func openConsole(t *testing.T, b *browser, spec lab.Spec) (*console, *lab.Memory) {
 	t.Helper()
 	spec.Dir, spec.SizeBytes = filepath.Join(t.TempDir(), "l"), 64<<20
-	m, err := lab.NewMemory(t.Context(), spec)
+	m, err := lab.NewMemory(t.Context(), spec.WithSmallDisks())
 	if err != nil {
 		t.Fatal(err)
 	}

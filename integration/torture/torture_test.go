@@ -22,6 +22,7 @@ func spec(t testing.TB, s lab.Spec) lab.Spec {
 	need.Root(t, "for network namespaces")
 	dir := need.ShortDir(t, "tt-")
 	s.Name, s.Dir, s.Binary = filepath.Base(dir), filepath.Join(dir, "lab"), need.Clade(t)
+	s.DiskBytes = lab.SmallDiskBytes
 	return s
 }
 

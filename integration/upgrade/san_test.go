@@ -44,7 +44,8 @@ func upgradeUnderLoad(t *testing.T, before, now string, level int) {
 	need.Root(t, "for network namespaces")
 	dir := need.ShortDir(t, "up-")
 	cfg := torture.Config{Seed: need.Seed(t), Slice: 4 * time.Second, KeepDir: filepath.Join(t.TempDir(), "evidence"),
-		Spec: lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Binary: before, Nodes: 3, Witnesses: 1, Slots: keptSlot}}
+		Spec: lab.Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab"), Binary: before, Nodes: 3, Witnesses: 1,
+			Slots: keptSlot, DiskBytes: lab.SmallDiskBytes}}
 	res, err := torture.Operate(t.Context(), cfg, func(ctx context.Context, o *torture.Operator) error {
 		u := &upgrading{t: t, o: o, before: before, now: now, level: level}
 		return u.work(ctx)
@@ -187,7 +188,7 @@ func (u *upgrading) halfWay(ctx context.Context) error {
 	}
 	dir := u.o.Lab.DataDir("n1")
 	spare := filepath.Join(filepath.Dir(dir), "spare")
-	if err := errors.Join(os.WriteFile(spare, nil, 0o600), os.Truncate(spare, 3<<30)); err != nil {
+	if err := errors.Join(os.WriteFile(spare, nil, 0o600), os.Truncate(spare, lab.SmallDiskBytes)); err != nil {
 		return err
 	}
 	_, err := u.o.Lab.Run(ctx, 0, []string{"disk", "add", spare, "--dir", dir})

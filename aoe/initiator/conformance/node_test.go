@@ -22,7 +22,7 @@ func TestNodePasses(t *testing.T) {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 			defer cancel()
 			m, err := lab.NewMemory(ctx, lab.Spec{Name: "conform", Dir: filepath.Join(t.TempDir(), "lab"), Nodes: c.nodes, Layout: c.layout, Slots: 1, MTU: c.mtu,
-				SizeBytes: 16 << 20})
+				SizeBytes: 16 << 20}.WithSmallDisks())
 			if err != nil {
 				t.Fatal(err)
 			}
