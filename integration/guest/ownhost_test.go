@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -55,7 +56,7 @@ func (s *site) joinGuest(name string, f Features) *member {
 	for _, d := range []string{"data", "disk"} {
 		path := filepath.Join(s.dir, d)
 		must(s.t, os.WriteFile(path, nil, 0o600))
-		must(s.t, os.Truncate(path, 2<<30))
+		must(s.t, os.Truncate(path, cmp.Or(int64(s.lab.Spec.DiskBytes), 2<<30)))
 		disks = append(disks, path)
 	}
 	m, err := Boot(within(s.t, 15*time.Minute), Spec{Image: imageWith(s.t, f), Drive: built(s.t), Dir: s.dir,
@@ -157,7 +158,7 @@ nbd-client -d /dev/nbd0`))
 // TestAHostThatIsANode: a file system on a volume lives through it when the host's own node serves the volume, no longer does, and does again.
 // The driver builds its frames in another way than clade initiator, which matters to what turns them round.
 func TestAHostThatIsANode(t *testing.T) {
-	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SANPaths: 1, SizeBytes: 256 << 20})
+	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SANPaths: 1, SizeBytes: 256 << 20}.WithSmallDisks())
 	s.beSlow()
 	g := s.joinGuest("g", Features{Node: true})
 	w := s.mountAndLoad(g.m)
