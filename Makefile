@@ -62,7 +62,8 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 	$(GO) test ./integration/tidy -lower
 
 # The pure suite has no goroutines. A block device's server is a detached process, so it reports races in files.
-race: export GORACE = atexit_sleep_ms=0
+# By default the detector maps the shadow memory of each large allocation again, which quadruples the page faults.
+race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
 race: race-build ## the io suite and the server of block devices, under the race detector
 	@rm -f bin/race-report.*; set -o pipefail; { failed=0; \
 	  CGO_ENABLED=1 $(TEST) -race -p 3 -parallel 3 $(packages-io) || failed=1; \
