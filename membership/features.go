@@ -40,18 +40,18 @@ const (
 	CapLargeDedupe Capability = 7 // a larger table of recent control requests
 
 	CapFormat3       Capability = 8 // disk format 3
-	CapDatedRosters  Capability = 8 // the number of an on-disk in-sync list tells its age
+	CapDatedLists    Capability = 8 // the number of an on-disk in-sync list tells its age
 	CapRepairCounts  Capability = 8 // Disk.Repairs
 	CapDedupeQuota   Capability = 8 // each host has a quota in the table of control requests
 	CapRecoveryIndex Capability = 8 // Recoveries.LastApplied
 
-	CapFormat4       Capability = 9 // disk format 4
-	CapMigration     Capability = 9 // shards move between disks, and volumes change their layout
-	CapPlacedRosters Capability = 9 // an on-disk in-sync list says where the shards are
-	CapSnapshots     Capability = 9 // snapshots and thin volumes
-	CapMachines      Capability = 9 // Node.Machine, DomainMachine
-	CapHosts         Capability = 9 // hosts and attachments
-	CapLimits        Capability = 9 // QoS limits
+	CapFormat4     Capability = 9 // disk format 4
+	CapMigration   Capability = 9 // shards move between disks, and volumes change their layout
+	CapPlacedLists Capability = 9 // an on-disk in-sync list says where the shards are
+	CapSnapshots   Capability = 9 // snapshots and thin volumes
+	CapMachines    Capability = 9 // Node.Machine, DomainMachine
+	CapHosts       Capability = 9 // hosts and attachments
+	CapLimits      Capability = 9 // QoS limits
 
 	CapDiscardCopy     Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
 	CapMachineSpread   Capability = 10 // every placement spreads an extent's shards over machines

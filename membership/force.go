@@ -93,7 +93,7 @@ type Forcing struct {
 	DoubtBytes  uint64 `json:"doubt_bytes"`             // the rest: lost blocks return errors until rewritten
 	Empty       int    `json:"disks_to_fill,omitempty"` // disks to add before the volume accepts writes
 	Needless    bool   `json:"needless,omitempty"`      // enough disks are present
-	Refilling   bool   `json:"refilling,omitempty"`     // forced already; too few disks are resynced
+	Resyncing   bool   `json:"refilling,omitempty"`     // forced already; too few disks are resynced
 	OldDataOnly bool   `json:"old_data_only,omitempty"` // no disk holds every write
 	// Unsure says that the cluster metadata was lost, so only the disks know which are in sync.
 	Unsure bool `json:"unsure,omitempty"`
@@ -110,7 +110,7 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	out := Forcing{Epoch: d.Epoch, Ver: d.Ver, Whole: v.Whole().And(works), Unsure: d.Unsure}
 	out.Gone = d.InSync().Minus(out.Whole)
 	if !d.Unsure {
-		out.Whole = out.Whole.Minus(raid.TwinsOnly(d.Twins, d.Extents))
+		out.Whole = out.Whole.Minus(raid.DestOnlyDisks(d.Dests, d.Extents))
 	}
 	if d.Unsure { // only the disks know which of them are in sync
 		out.Gone = d.Disks().Minus(works).Union(v.GivenUp)
@@ -130,7 +130,7 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	}
 	out.Needless = len(out.Gone) == 0 || !d.Unsure && d.EveryExtentKeeps(out.Whole)
 	out.OldDataOnly = len(out.Whole) == 0
-	out.Refilling = out.Needless && d.Active && d.Short()
+	out.Resyncing = out.Needless && d.Active && d.Short()
 	there = there.Union(out.Whole).Union(out.Gone.And(works)) // the last are replacements for lost disks
 	k, width := uint64(d.Layout.K), uint64(d.Layout.Width()-d.Unrotated)
 	isWhole, isThere := out.Whole.Table(), there.Table()

@@ -54,7 +54,7 @@ func TestWhatAForceWouldMean(t *testing.T) {
 		f.SafeBytes == 0 || f.SafeBytes > v.Data.Size/2 {
 		t.Errorf("%+v", f)
 	}
-	if f = v.Forcing(raid.NewDiskSet(1, 2)); !f.Needless || f.Refilling {
+	if f = v.Forcing(raid.NewDiskSet(1, 2)); !f.Needless || f.Resyncing {
 		t.Errorf("two of three are there: %+v", f)
 	}
 	if f = v.Forcing(nil); !f.OldDataOnly || f.SafeBytes != 0 {

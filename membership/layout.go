@@ -58,7 +58,7 @@ func (v *Volume) layoutReady() bool {
 // Follows reports whether a planned layout migration matches the destination shards of d: it is the
 // first one, or extends them.
 func (r *Migration) Follows(d *raid.Volume) bool {
-	if len(d.Twins) == 0 {
+	if len(d.Dests) == 0 {
 		return r.Shards[0].Extent == 0
 	}
 	return !d.Swapped && d.Recoding.Layout == r.Layout && int(r.Shards[0].Extent) == d.Recoded()
@@ -67,14 +67,14 @@ func (r *Migration) Follows(d *raid.Volume) bool {
 // begin adds the migration's destination shards to d, which must be a clone.
 func (r *Migration) begin(d *raid.Volume) {
 	if r.Shards[0].Extent == 0 || r.Layout.K == 0 {
-		d.DropTwins()
+		d.DropDests()
 	}
-	d.Twins, d.Recoding.Layout = slices.Concat(d.Twins, r.Shards), r.Layout
+	d.Dests, d.Recoding.Layout = slices.Concat(d.Dests, r.Shards), r.Layout
 }
 
 // validLayoutShards reports whether dests are all the shards of layout l for consecutive extents,
 // starting at extent from.
-func (v *Volume) validLayoutShards(dests []raid.Twin, l raid.Layout, from int) bool {
+func (v *Volume) validLayoutShards(dests []raid.DestShard, l raid.Layout, from int) bool {
 	d := v.Data
 	if l.Validate() != nil || len(dests) == 0 || len(dests)%l.Width() != 0 ||
 		from+len(dests)/l.Width() > len(d.Extents) {
@@ -96,7 +96,7 @@ func (v *Volume) layoutChangeValid() bool {
 	if l := v.Choice.Layout; l != (raid.Layout{}) && l.Validate() != nil {
 		return false
 	}
-	if d.Recodes() && (!v.validLayoutShards(d.Twins, d.Recoding.Layout, 0) || d.Swapped && !d.Exchangeable() ||
+	if d.Recodes() && (!v.validLayoutShards(d.Dests, d.Recoding.Layout, 0) || d.Swapped && !d.Exchangeable() ||
 		d.Recoding.Unrotated < 0 || d.Recoding.Unrotated > d.Recoding.Layout.M) {
 		return false
 	}
@@ -116,7 +116,7 @@ func (v *Volume) MiBWith(l raid.Layout) (mib uint64) {
 // PlaceLayout chooses disks for the shards of the requested layout, starting at extent from, as for
 // a new volume. free lists the candidates. The shards stay on the operator's chosen disks if they
 // can, and must if the volume is migrating there. It returns nil if there is not enough space.
-func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.Twin {
+func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.DestShard {
 	c := &v.Choice
 	if len(c.Disks) > 0 {
 		if dests := v.placeLayoutOn(s, from, free.Only(c.Within(s, c.Disks, Fallback))); dests != nil || c.Moves {
@@ -131,7 +131,7 @@ func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.Twin {
 	return nil
 }
 
-func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin) {
+func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.DestShard) {
 	d, l := v.Data, v.Choice.Layout
 	if from >= len(d.Extents) || len(d.Extents)*l.Width() > MaxLayoutShards {
 		return nil
@@ -154,15 +154,15 @@ func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.Twin)
 		no := from + i
 		for pos := range disks {
 			at := raid.Placement{Disk: disks[(pos+no)%len(disks)]}
-			out = append(out, raid.Twin{Extent: uint32(no), Position: pos, Placement: at, Regions: sizes[no]})
+			out = append(out, raid.DestShard{Extent: uint32(no), Position: pos, Placement: at, Regions: sizes[no]})
 		}
 	}
 	return out
 }
 
 // layoutShards returns the shards of the next layout migration, or why none may be planned now.
-func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.Twin, error) {
-	if !v.WantsLayout() || v.Planned != nil || len(v.Data.Twins) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
+func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.DestShard, error) {
+	if !v.WantsLayout() || v.Planned != nil || len(v.Data.Dests) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
 		return nil, fmt.Errorf("no layout change was requested, or a migration is already running: %w", ErrExists)
 	}
 	dests := v.PlaceLayout(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))

@@ -11,7 +11,7 @@ import (
 )
 
 // The shards of a volume migrate in batches, so that only a few of them at a time need space for a
-// destination shard (raid.Twin):
+// destination shard (raid.DestShard):
 //
 //  1. Move plans a migration. The disks allocate empty shards, and confirm with Grown.
 //  2. The next epoch includes the destination shards. Its owner copies the data.
@@ -24,11 +24,11 @@ import (
 
 // Migration is a planned batch of shard migrations of one volume.
 type Migration struct {
-	Gen    uint64       `json:"gen"`             // of the new shards: the volume's version when planned
-	Shards []raid.Twin  `json:"twins"`           // the destination shards, sorted by extent
-	Made   raid.DiskSet `json:"made,omitempty"`  // the disks that have allocated their shards
-	Index  uint64       `json:"index,omitempty"` // a metadata backup up to this Raft index has the migration
-	Why    MoveReason   `json:"why,omitempty"`
+	Gen    uint64           `json:"gen"`             // of the new shards: the volume's version when planned
+	Shards []raid.DestShard `json:"twins"`           // the destination shards, sorted by extent
+	Made   raid.DiskSet     `json:"made,omitempty"`  // the disks that have allocated their shards
+	Index  uint64           `json:"index,omitempty"` // a metadata backup up to this Raft index has the migration
+	Why    MoveReason       `json:"why,omitempty"`
 
 	Parity int `json:"parity,omitempty"` // if above 0, Shards are added parity, for this total (parity.go)
 
@@ -55,11 +55,11 @@ const (
 const MaxMigrationShards = 512
 
 // Disks returns the destination disks.
-func (r *Migration) Disks() raid.DiskSet { return raid.TwinDisks(r.Shards) }
+func (r *Migration) Disks() raid.DiskSet { return raid.DestDisks(r.Shards) }
 
 // ShardsOn returns the shards of v that the migration places on a disk.
 func (r *Migration) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
-	return (&raid.Volume{Extents: v.Extents, Twins: r.Shards}).TwinsOn(d)
+	return (&raid.Volume{Extents: v.Extents, Dests: r.Shards}).DestsOn(d)
 }
 
 // Move plans a Migration. The leader proposes it.
@@ -91,7 +91,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case v.Planned != nil || len(v.Data.Twins) > 0 && c.Why != MoveLayout:
+	case v.Planned != nil || len(v.Data.Dests) > 0 && c.Why != MoveLayout:
 		// a backup that has a migration must also know how the previous one ended
 		return void("volume %q is already being migrated: %w", v.Name, ErrExists)
 	case s.Moving.Stopped:
@@ -121,9 +121,9 @@ func (c *Move) apply(s *State, _ Header) Result {
 			return void("volume %q: disk %d has no space for extent %d: %w", v.Name, m.To, m.Extent, ErrNoSpace)
 		}
 		w.Planned.Shards = append(w.Planned.Shards,
-			raid.Twin{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Planned.Gen}})
+			raid.DestShard{Extent: m.Extent, Position: p, Placement: raid.Placement{Disk: m.To, Gen: w.Planned.Gen}})
 	}
-	slices.SortFunc(w.Planned.Shards, func(a, b raid.Twin) int { return cmp.Compare(a.Extent, b.Extent) })
+	slices.SortFunc(w.Planned.Shards, func(a, b raid.DestShard) int { return cmp.Compare(a.Extent, b.Extent) })
 	for i := 1; i < len(w.Planned.Shards); i++ {
 		if w.Planned.Shards[i-1].Extent == w.Planned.Shards[i].Extent {
 			// their destinations would have to be checked against each other
@@ -167,7 +167,7 @@ func (c *Move) count(s *State, v *Volume) {
 }
 
 // ShardsMiB returns the total size of the given destination shards.
-func (v *Volume) ShardsMiB(dests []raid.Twin) (mib uint64) {
+func (v *Volume) ShardsMiB(dests []raid.DestShard) (mib uint64) {
 	for _, t := range dests {
 		mib += uint64(t.MiB(v.Data))
 	}
@@ -176,14 +176,14 @@ func (v *Volume) ShardsMiB(dests []raid.Twin) (mib uint64) {
 
 // CurrentMigration returns the destination shards that are planned or being copied, and the reason.
 // It returns none if the migration was dropped or has reached its cutover.
-func (v *Volume) CurrentMigration() (dests []raid.Twin, why MoveReason) {
+func (v *Volume) CurrentMigration() (dests []raid.DestShard, why MoveReason) {
 	switch {
 	case v.Planned != nil:
 		return v.Planned.Shards, v.Planned.Why
 	case v.Dropped || v.Data.Swapped:
 		return nil, ""
 	}
-	return v.Data.Twins, v.MovesFor
+	return v.Data.Dests, v.MovesFor
 }
 
 // Check returns the position of the shard in its extent, or why it must not migrate to m.To.
@@ -194,7 +194,7 @@ func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 	position = slices.IndexFunc(v.Data.Extents[m.Extent].Shards, func(p raid.Placement) bool {
 		return p.Disk == m.From
 	})
-	if position < 0 || slices.ContainsFunc(v.Data.Twins, func(t raid.Twin) bool { return t.Extent == m.Extent }) {
+	if position < 0 || slices.ContainsFunc(v.Data.Dests, func(t raid.DestShard) bool { return t.Extent == m.Extent }) {
 		return 0, fmt.Errorf("the shard is not on that disk, or is already migrating: %w", ErrExists)
 	}
 	to := s.Disk(m.To)
@@ -242,11 +242,11 @@ func (v *Volume) Frozen() bool {
 
 // Destinations returns the volume's destination shards, including planned ones. They take space,
 // and their disks count as used.
-func (v *Volume) Destinations() []raid.Twin {
+func (v *Volume) Destinations() []raid.DestShard {
 	if v.Planned == nil || rule.Off("TWIN_USES") {
-		return v.Data.Twins
+		return v.Data.Dests
 	}
-	return slices.Concat(v.Data.Twins, v.Planned.Shards)
+	return slices.Concat(v.Data.Dests, v.Planned.Shards)
 }
 
 // DestinationMiB returns the space that the volume's destination shards take on a disk.
@@ -263,7 +263,7 @@ func (v *Volume) DestinationMiB(d raid.DiskID) (mib uint64) {
 func (v *Volume) migrationStarts(s *State) bool {
 	r := v.Planned
 	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds()) ||
-		r.Layout.K == 0 && len(v.Data.Twins) > 0 || r.Layout.K > 0 && !r.Follows(v.Data) ||
+		r.Layout.K == 0 && len(v.Data.Dests) > 0 || r.Layout.K > 0 && !r.Follows(v.Data) ||
 		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}
@@ -277,13 +277,13 @@ func (v *Volume) migrationStarts(s *State) bool {
 // hands the volume off to itself.
 func (v *Volume) ReadyForCutover(s *State) bool {
 	d := v.Data
-	if (!d.Full() && !rule.Off("SWAP_EARLY")) || len(d.Twins) == 0 || d.Swapped || v.Dropped || v.Frozen() {
+	if (!d.Full() && !rule.Off("SWAP_EARLY")) || len(d.Dests) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
 	}
 	if d.Recodes() && (!d.Exchangeable() || !v.layoutReady()) {
 		return false
 	}
-	return raid.TwinDisks(d.Twins).SubsetOf(d.InSync().And(s.Working()))
+	return raid.DestDisks(d.Dests).SubsetOf(d.InSync().And(s.Working()))
 }
 
 // NeedsNewEpoch reports whether the next epoch would advance a migration, so that the owner should
@@ -296,7 +296,7 @@ func (v *Volume) NeedsNewEpoch(s *State) bool {
 // is frozen, they may hold the last copy of a shard. Those of a new layout are useless then, unless
 // only the disks know where the data is.
 func (v *Volume) dropsMigration() bool {
-	return v.Dropped && len(v.Data.Twins) > 0 && (!v.Frozen() || v.Data.Recodes() && !v.Data.Unsure)
+	return v.Dropped && len(v.Data.Dests) > 0 && (!v.Frozen() || v.Data.Recodes() && !v.Data.Unsure)
 }
 
 // advanceMigration carries the volume's migration into the next epoch, d. handed says that the
@@ -314,7 +314,7 @@ func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 	}
 	switch {
 	case v.dropsMigration():
-		d.DropTwins()
+		d.DropDests()
 		v.Dropped, v.Retries = false, 0
 	case v.Frozen():
 		return
@@ -370,7 +370,7 @@ func (v *Volume) forgetAllocations(disks raid.DiskSet) {
 // updateMembers removes the disks from d that no longer have a shard of the volume, and adds those
 // that have a destination shard or are new in its extents.
 func (v *Volume) updateMembers(d *raid.Volume, came raid.Epoch) {
-	used, dests := totalsOf(v.known, d.Extents).used, raid.TwinDisks(d.Twins)
+	used, dests := totalsOf(v.known, d.Extents).used, raid.DestDisks(d.Dests)
 	d.Members = slices.DeleteFunc(d.Members, func(m raid.Member) bool {
 		return used[m.Disk] == 0 && !dests.Has(m.Disk)
 	})
@@ -441,5 +441,5 @@ func (v *Volume) MigrationGen() uint64 {
 	if v.Data.Swapped {
 		return 0
 	}
-	return raid.NewestGen(v.Data.Twins)
+	return raid.NewestGen(v.Data.Dests)
 }

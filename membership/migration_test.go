@@ -62,7 +62,7 @@ func full(t *testing.T) *machine {
 	m.makeRound(4)
 	m.release()
 	m.activate(1, 2, 3, 4)
-	m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()})
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.DestRegions()})
 	return m
 }
 
@@ -94,7 +94,7 @@ func TestShardsMove(t *testing.T) {
 	}
 	m.release()
 	v := m.vol()
-	if row := v.Data.Member(4); v.Data.Epoch != 2 || v.Data.Owner != 1 || len(v.Data.Twins) != 2 ||
+	if row := v.Data.Member(4); v.Data.Epoch != 2 || v.Data.Owner != 1 || len(v.Data.Dests) != 2 ||
 		v.Planned != nil || row == nil || !row.InSync || row.Came != 2 {
 		t.Fatalf("the next epoch: %+v", v.Data)
 	}
@@ -103,7 +103,7 @@ func TestShardsMove(t *testing.T) {
 	if m.vol().NeedsNewEpoch(m.s) {
 		t.Fatal("nothing is copied yet")
 	}
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil ||
+	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.DestRegions()}); err != nil ||
 		!m.vol().NeedsNewEpoch(m.s) {
 		t.Fatalf("all is copied: %v, turns %v", err, m.vol().NeedsNewEpoch(m.s))
 	}
@@ -111,7 +111,7 @@ func TestShardsMove(t *testing.T) {
 	m.lies("exchanged", 1, 2, 4)
 	m.activate(1, 2, 3, 4)
 	v = m.vol()
-	if len(v.Data.Twins) != 0 || v.Data.Swapped || v.Uses(3) || m.s.UsedMiB(3) != 0 {
+	if len(v.Data.Dests) != 0 || v.Data.Swapped || v.Uses(3) || m.s.UsedMiB(3) != 0 {
 		t.Fatalf("disk 3 is empty: %+v", v.Data)
 	}
 	m.must(3, &DiskRemove{Disk: 3})
@@ -135,7 +135,7 @@ func TestNoExchangeBeforeAllIsCopied(t *testing.T) {
 	m.makeRound(4)
 	m.release()
 	m.activate(1, 2, 3, 4)
-	m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions() - 1})
+	m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.DestRegions() - 1})
 	if m.vol().NeedsNewEpoch(m.s) {
 		t.Error("the owner is to hand over")
 	}
@@ -306,7 +306,7 @@ func TestMovesAreTakenBack(t *testing.T) {
 	}
 	m.release()
 	m.lies("dropped", 1, 2, 3)
-	if v := m.vol(); len(v.Data.Twins) != 0 || v.Data.Copied != 0 || v.Dropped || v.Data.Epoch != 3 {
+	if v := m.vol(); len(v.Data.Dests) != 0 || v.Data.Copied != 0 || v.Dropped || v.Data.Epoch != 3 {
 		t.Errorf("%+v", v.Data)
 	}
 }
@@ -361,8 +361,8 @@ func TestRandomMoves(t *testing.T) {
 			case 7:
 				_ = m.do(raid.VolumeCommand{Kind: []raid.CommandKind{raid.CmdStale, raid.CmdInSync}[r.IntN(2)], Disk: disk})
 			case 8:
-				if len(d.Twins) > 0 {
-					_ = m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: d.TwinRegions()})
+				if len(d.Dests) > 0 {
+					_ = m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: d.DestRegions()})
 				}
 			case 9:
 				if _ = m.do(raid.VolumeCommand{Kind: raid.CmdRelease}); d.Swapped && !m.vol().Data.Swapped {

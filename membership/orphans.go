@@ -142,8 +142,8 @@ func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 // strayed reports whether a disk holds an orphaned growth of a volume. Its epochs are from before a
 // recovery, so its in-sync list says nothing about this cluster.
 func (s *State) strayed(d raid.DiskID, v *FoundVolume) bool {
-	return v.Roster != nil && s.Volume(v.ID) != nil &&
-		s.Orphaned(d, &raid.Holding{Vol: v.ID, Gen: v.Gen, Start: v.Roster.Epoch})
+	return v.InSyncList != nil && s.Volume(v.ID) != nil &&
+		s.Orphaned(d, &raid.Holding{Vol: v.ID, Gen: v.Gen, Start: v.InSyncList.Epoch})
 }
 
 // OrphanedMiB returns the space that orphaned data takes on a disk beyond what the state places

@@ -100,7 +100,8 @@ func TestDisksThatAVolumeHasGrownOntoAreMissed(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	s.Disks = append(s.Disks, Disk{ID: 4, UUID: UUID{0xD, 4}, Node: 3, AttachGen: 1, CapacityMiB: 1 << 20, State: DiskOK})
 	s.NextDisk = 5
-	f := founding(2, map[byte]FoundVolume{1: {Roster: &raid.Roster{Epoch: 5, In: raid.DiskSet{1, 2, 3, 4, 7}}}, 2: {}, 3: {}})
+	list := &raid.InSyncList{Epoch: 5, In: raid.DiskSet{1, 2, 3, 4, 7}}
+	f := founding(2, map[byte]FoundVolume{1: {InSyncList: list}, 2: {}, 3: {}})
 	if x := s.Fates(f)[0]; x.Loss != LossGrowth || !slices.Equal(x.Missing, raid.DiskSet{4, 7}) {
 		t.Errorf("loss %q, missing %v", x.Loss, x.Missing)
 	}
@@ -118,15 +119,16 @@ func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	gen := s.Volumes[0].Growth.Gen
-	in := func(e raid.Epoch) *raid.Roster { return &raid.Roster{Epoch: e, In: raid.DiskSet{1, 2, 3}} }
+	in := func(e raid.Epoch) *raid.InSyncList { return &raid.InSyncList{Epoch: e, In: raid.DiskSet{1, 2, 3}} }
 	for _, c := range []struct {
 		name  string
 		disks map[byte]FoundVolume
 		taken bool
 	}{
-		{"an epoch has begun since", map[byte]FoundVolume{1: {Gen: gen, Roster: in(5)}, 2: {Gen: gen}}, true},
-		{"none has", map[byte]FoundVolume{1: {Gen: gen, Roster: in(0)}, 2: {Gen: gen}}, false},
-		{"one has, but a disk has not made its shards", map[byte]FoundVolume{1: {Gen: gen, Roster: in(5)}, 2: {Gen: gen - 1}}, false},
+		{"an epoch has begun since", map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(5)}, 2: {Gen: gen}}, true},
+		{"none has", map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(0)}, 2: {Gen: gen}}, false},
+		{"one has, but a disk has not made its shards",
+			map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(5)}, 2: {Gen: gen - 1}}, false},
 		{"nobody knows", map[byte]FoundVolume{1: {Gen: gen}, 2: {Gen: gen}}, false},
 	} {
 		anew, err := s.Recover(founding(2, c.disks))
@@ -214,7 +216,7 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 	m.release()
 	m.activate(m.vol().Data.InSync()...)
 	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdCopied, Vol: 1, Epoch: m.vol().Data.Epoch, Ver: m.vol().Data.Ver,
-		Copied: m.vol().Data.TwinRegions()}))
+		Copied: m.vol().Data.DestRegions()}))
 	gen := m.vol().MigrationGen()
 	if m.release(); !m.vol().Data.Swapped {
 		t.Fatal("no exchange")
@@ -229,7 +231,7 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := s.Volume(1)
-	v.Data.DropTwins()
+	v.Data.DropDests()
 	v.updateMembers(v.Data, 0)
 	v.Data.Moved = v.Data.Ver // any round has ended, before or since
 	if v.Data.Member(6) != nil {

@@ -52,7 +52,7 @@ func (v *Volume) awayFromParity(s *State, disks raid.DiskSet) raid.DiskSet {
 
 // SourceDisk returns the disk of the shard that t replaces, or 0 if t is added parity or belongs to
 // a new layout.
-func (v *Volume) SourceDisk(t raid.Twin) raid.DiskID {
+func (v *Volume) SourceDisk(t raid.DestShard) raid.DiskID {
 	if shards := v.Data.Extents[t.Extent].Shards; t.Position < len(shards) && t.Regions == 0 {
 		return shards[t.Position].Disk
 	}
@@ -60,7 +60,7 @@ func (v *Volume) SourceDisk(t raid.Twin) raid.DiskID {
 }
 
 // shardsAfter returns the shards that t's extent will have after the cutover.
-func (v *Volume) shardsAfter(t raid.Twin) []raid.Placement {
+func (v *Volume) shardsAfter(t raid.DestShard) []raid.Placement {
 	shards := slices.Clone(v.Data.Extents[t.Extent].Shards)
 	if t.Regions > 0 { // a new layout keeps none of them
 		shards = nil
@@ -68,9 +68,9 @@ func (v *Volume) shardsAfter(t raid.Twin) []raid.Placement {
 		shards[t.Position] = t.Placement
 		return shards
 	}
-	all := raid.TwinsOf(v.Data.Twins, t.Extent) // the extent may get several
+	all := raid.DestsOf(v.Data.Dests, t.Extent) // the extent may get several
 	if len(all) == 0 {
-		all = raid.TwinsOf(v.Planned.Shards, t.Extent)
+		all = raid.DestsOf(v.Planned.Shards, t.Extent)
 	}
 	for i := range all {
 		shards = append(shards, all[i].Placement)
@@ -80,7 +80,9 @@ func (v *Volume) shardsAfter(t raid.Twin) []raid.Placement {
 
 // PlaceParity chooses a disk for each missing parity shard among candidates, or returns nil if a
 // shard does not fit. all locates the existing shards, and at returns the disks of an extent.
-func (v *Volume) PlaceParity(s *State, all, candidates Space, at func(extent int) []raid.DiskID) (out []raid.Twin) {
+func (v *Volume) PlaceParity(
+	s *State, all, candidates Space, at func(extent int,
+	) []raid.DiskID) (out []raid.DestShard) {
 	for no, x := range v.Data.Extents {
 		var siblings []*placement.Disk
 		for _, d := range at(no) {
@@ -92,7 +94,7 @@ func (v *Volume) PlaceParity(s *State, all, candidates Space, at func(extent int
 				return nil
 			}
 			at := raid.Placement{Disk: d.ID}
-			out = append(out, raid.Twin{Extent: uint32(no), Position: len(siblings), Placement: at})
+			out = append(out, raid.DestShard{Extent: uint32(no), Position: len(siblings), Placement: at})
 			siblings = append(siblings, d)
 		}
 	}
@@ -100,7 +102,7 @@ func (v *Volume) PlaceParity(s *State, all, candidates Space, at func(extent int
 }
 
 // parityShards returns the shards of a migration that adds parity, or why none may be planned now.
-func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
+func (v *Volume) parityShards(s *State) ([]raid.DestShard, error) {
 	for _, id := range v.Choice.For {
 		if v.Uses(id) {
 			return nil, fmt.Errorf("disk %d has shards of the volume: %w", id, ErrInUse)
@@ -121,8 +123,8 @@ func (v *Volume) parityShards(s *State) ([]raid.Twin, error) {
 }
 
 // hasParity reports whether t may be one of the migration's new parity shards. r may be nil.
-func (r *Migration) hasParity(d *raid.Volume, t raid.Twin) bool {
-	return r != nil && len(d.Twins) == 0 && t.Position-d.Layout.K < r.Parity && r.Parity <= raid.ShardsMax-d.Layout.K
+func (r *Migration) hasParity(d *raid.Volume, t raid.DestShard) bool {
+	return r != nil && len(d.Dests) == 0 && t.Position-d.Layout.K < r.Parity && r.Parity <= raid.ShardsMax-d.Layout.K
 }
 
 // ParityPlanHolds reports whether the volume and the request are unchanged since the migration that

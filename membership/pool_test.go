@@ -31,7 +31,8 @@ func poolHistory(t *testing.T) (all []moment, parts [][]uint64) {
 		x, ends := moment{what: what, state: m.s.Clone(), least: least}, []uint64(nil)
 		if n := len(all); !v.Data.Active {
 			x.roster, ends = all[n-1].roster, parts[n-1]
-		} else if x.roster = (&raid.Roster{Epoch: v.Data.Epoch, No: 1, In: v.Data.InSync(), Places: v.Data.Places()}); v.Pool != nil {
+		} else if x.roster = (&raid.InSyncList{Epoch: v.Data.Epoch, No: 1, In: v.Data.InSync(),
+			Places: v.Data.Places()}); v.Pool != nil {
 			ends = v.Pool.Parts
 		}
 		if back, err := Restore(m.s.Snapshot()); err != nil || !bytes.Equal(back.Snapshot(), m.s.Snapshot()) {
@@ -77,7 +78,8 @@ func TestAFoundingFindsThePoolOrServesNothing(t *testing.T) {
 		for i, was := range all[:j+1] {
 			f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 			for d := range was.state.Disks {
-				f.Disks = append(f.Disks, FoundDisk{UUID: was.state.Disks[d].UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1, Roster: now.roster}}})
+				f.Disks = append(f.Disks, FoundDisk{UUID: was.state.Disks[d].UUID,
+					Volumes: []FoundVolume{{ID: 1, Shards: 1, InSyncList: now.roster}}})
 			}
 			name := fmt.Sprintf("state %d (%s), disks %d (%s)", i, was.what, j, now.what)
 			s, err := was.state.Recover(f)

@@ -37,12 +37,12 @@ type FoundDisk struct {
 
 // FoundVolume is what a disk holds of a volume.
 type FoundVolume struct {
-	ID      raid.VolumeID
-	Fence   raid.Epoch
-	Damaged bool // it may have lost acknowledged writes
-	Shards  int
-	Gen     uint64 // the highest generation of its shards
-	Roster  *raid.Roster
+	ID         raid.VolumeID
+	Fence      raid.Epoch
+	Damaged    bool // it may have lost acknowledged writes
+	Shards     int
+	Gen        uint64           // the highest generation of its shards
+	InSyncList *raid.InSyncList `json:"Roster"`
 }
 
 // observed combines what the disks report about a volume, and returns which of them are undamaged.
@@ -58,8 +58,8 @@ func (f *Recovery) observed(s *State, id raid.VolumeID) (found raid.Found, whole
 			if s.strayed(row.ID, &v) {
 				continue
 			}
-			if v.Roster.Compare(found.Roster) > 0 {
-				found.Roster = v.Roster
+			if v.InSyncList.Compare(found.InSyncList) > 0 {
+				found.InSyncList = v.InSyncList
 			}
 			if !v.Damaged {
 				whole = whole.With(row.ID)
@@ -121,7 +121,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		w := *v
 		found, _ := f.observed(s, v.ID())
 		found.Accepted = s.fate(v, f).Loss == LossNewer || slices.Contains(forced, v.ID()) ||
-			v.staysForced(found.Roster) && s.mayForce(v, f)
+			v.staysForced(found.InSyncList) && s.mayForce(v, f)
 		found.Lost = len(out.Recoveries.Ancestors) - len(s.Recoveries.Ancestors) - 1
 		w.Data = v.Data.Refound(found)
 		w.skipGrowths(v.Data, found)
@@ -224,36 +224,36 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	found, whole := f.observed(s, v.ID())
 	d := v.Data
 	may, in := d.Disks(), d.InSync()
-	if found.Roster != nil {
-		may = mayBeInSync(d, found.Roster)
-		if found.Roster.Places.Extents > 0 {
+	if found.InSyncList != nil {
+		may = mayBeInSync(d, found.InSyncList)
+		if found.InSyncList.Places.Extents > 0 {
 			may = may.And(d.Disks()) // the others are previous members
 		}
 		in = may
 	}
-	out := Fate{ID: v.ID(), Volume: v, Found: whole, Missing: may.Minus(whole), Exact: found.Roster != nil}
+	out := Fate{ID: v.ID(), Volume: v, Found: whole, Missing: may.Minus(whole), Exact: found.InSyncList != nil}
 	switch {
 	case len(d.Extents) == 0:
-	case found.Roster != nil && found.Roster.Epoch > d.LastActive && d.LacksPool(found.Roster.Places):
+	case found.InSyncList != nil && found.InSyncList.Epoch > d.LastActive && d.LacksPool(found.InSyncList.Places):
 		out.Loss = LossPool // whichever disks were found, as with LossMoved
-	case found.Roster != nil && found.Roster.Epoch > d.LastActive && found.Roster.Places.Extents > 0 &&
-		found.Roster.Places.Moved != d.Moved:
+	case found.InSyncList != nil && found.InSyncList.Epoch > d.LastActive && found.InSyncList.Places.Extents > 0 &&
+		found.InSyncList.Places.Moved != d.Moved:
 		out.Loss = LossMoved // whichever disks were found: a newer state is missing
 	case !d.EveryExtentKeeps(in.And(whole)):
 		out.Loss = LossData
 	case len(out.Missing) > 0 && d.MayGoOn(out.Missing) && !rule.Off("RECOVER_ALONE"):
 		out.Loss = LossNewer
-	case found.Roster != nil && found.Roster.Epoch > d.LastActive && d.Elsewhere(found.Roster.Places):
+	case found.InSyncList != nil && found.InSyncList.Epoch > d.LastActive && d.Elsewhere(found.InSyncList.Places):
 		out.Loss = LossMoved
-	case found.Roster != nil && found.Roster.Places.Extents > 0: // the list records the number of extents
-		if n, told := v.extentsSince(found.Roster); told && n > len(d.Extents) && d.Pooled == 0 {
+	case found.InSyncList != nil && found.InSyncList.Places.Extents > 0: // the list records the number of extents
+		if n, told := v.extentsSince(found.InSyncList); told && n > len(d.Extents) && d.Pooled == 0 {
 			// otherwise they are empty parts of its pool
 			out.Loss = LossGrowth
 		}
-	case found.Roster != nil && len(found.Roster.In.Minus(d.Disks())) > 0 && !rule.Off("RECOVER_GROWN"):
+	case found.InSyncList != nil && len(found.InSyncList.In.Minus(d.Disks())) > 0 && !rule.Off("RECOVER_GROWN"):
 		// it has grown onto those disks
 		out.Loss = LossGrowth
-	case found.Gen > d.Ver && (found.Roster == nil || found.Roster.Epoch > d.Epoch): // a growth begins an epoch
+	case found.Gen > d.Ver && (found.InSyncList == nil || found.InSyncList.Epoch > d.Epoch): // a growth begins an epoch
 		out.Loss = LossGrowth
 	}
 	return out
@@ -262,7 +262,7 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 // mayBeInSync returns the disks that may hold every acknowledged write: those in the newest on-disk
 // in-sync list, and those that Raft has listed as in sync since then, because the on-disk list does
 // not name the disks onto which a volume has just grown.
-func mayBeInSync(v *raid.Volume, r *raid.Roster) raid.DiskSet {
+func mayBeInSync(v *raid.Volume, r *raid.InSyncList) raid.DiskSet {
 	out := r.In
 	for _, m := range v.Members {
 		if m.InSync && v.LastActive >= r.Epoch && (m.Since == 0 || m.Since > r.Epoch) {

@@ -20,7 +20,7 @@ import (
 func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 	out = s
 	for i, v := range s.Volumes {
-		if v.Growth == nil && v.Planned == nil && len(v.Data.Twins) == 0 && v.ShrinkStage() < ShrinkEmpty {
+		if v.Growth == nil && v.Planned == nil && len(v.Data.Dests) == 0 && v.ShrinkStage() < ShrinkEmpty {
 			continue
 		}
 		if out == s {
@@ -31,9 +31,9 @@ func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 		if v.ShrinkStage() >= ShrinkEmpty && !rule.Off("REFOUND_SHRUNK") { // disks may have deleted them
 			w.dropParts(w.Data)
 		}
-		if v.Planned != nil || len(v.Data.Twins) > 0 {
+		if v.Planned != nil || len(v.Data.Dests) > 0 {
 			found, _ := f.observed(s, v.ID())
-			w.catchUpMigration(found.Roster)
+			w.catchUpMigration(found.InSyncList)
 		}
 		if w.Growth == nil {
 		} else if f.growthCommitted(s, v) && !rule.Off("REFOUND_PLANNED") {
@@ -61,19 +61,19 @@ func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 func (f *Recovery) growthCommitted(s *State, v *Volume) bool {
 	g := v.Growth
 	found, _ := f.observed(s, v.ID())
-	if n, told := v.extentsSince(found.Roster); told {
+	if n, told := v.extentsSince(found.InSyncList); told {
 		if g.Mapped { // another part may have been planned instead
-			return len(g.Extents) > 0 && found.Roster.Places.Pooled == uint32(g.Gen)
+			return len(g.Extents) > 0 && found.InSyncList.Places.Pooled == uint32(g.Gen)
 		}
 		return n > len(v.Data.Extents)
 	}
-	if found.Roster == nil || found.Roster.Epoch <= v.Data.Epoch ||
-		!(&raid.Volume{Layout: v.Data.Layout, Extents: g.Extents}).EveryExtentKeeps(found.Roster.In) {
+	if found.InSyncList == nil || found.InSyncList.Epoch <= v.Data.Epoch ||
+		!(&raid.Volume{Layout: v.Data.Layout, Extents: g.Extents}).EveryExtentKeeps(found.InSyncList.In) {
 		return false
 	}
 	return !slices.ContainsFunc(f.Disks, func(d FoundDisk) bool {
 		row := s.DiskUUID(d.UUID)
-		return row != nil && g.Disks.Has(row.ID) && found.Roster.In.Has(row.ID) &&
+		return row != nil && g.Disks.Has(row.ID) && found.InSyncList.In.Has(row.ID) &&
 			!slices.ContainsFunc(d.Volumes, func(x FoundVolume) bool { return x.ID == v.ID() && x.Gen >= g.Gen })
 	})
 }
@@ -81,8 +81,8 @@ func (f *Recovery) growthCommitted(s *State, v *Volume) bool {
 // listedDisks returns the disks that the in-sync lists of the found disks name.
 func (f *Recovery) listedDisks(s *State) (out raid.DiskSet) {
 	for _, v := range s.Volumes {
-		if found, _ := f.observed(s, v.ID()); found.Roster != nil {
-			out = out.Union(found.Roster.In)
+		if found, _ := f.observed(s, v.ID()); found.InSyncList != nil {
+			out = out.Union(found.InSyncList.In)
 		}
 	}
 	return out
@@ -95,7 +95,7 @@ func (f *Recovery) listedDisks(s *State) (out raid.DiskSet) {
 
 // catchUpMigration brings the migration that an old state knows up to date. r is the volume's
 // newest in-sync list, or nil. A migration that never started is forgotten.
-func (v *Volume) catchUpMigration(r *raid.Roster) {
+func (v *Volume) catchUpMigration(r *raid.InSyncList) {
 	d := v.Data // a clone
 	planned, told := v.Planned, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0 && !rule.Off("MOVED_SINCE")
 	v.Planned, v.Dropped, v.Retries = nil, false, 0
@@ -114,12 +114,12 @@ func (v *Volume) catchUpMigration(r *raid.Roster) {
 			planned.begin(d)
 			v.MovesFor = planned.Why
 		}
-		if gen == r.Places.Moved && d.Exchangeable() && raid.NewestGen(d.Twins) == gen {
+		if gen == r.Places.Moved && d.Exchangeable() && raid.NewestGen(d.Dests) == gen {
 			v.commitCutover()
 		}
 	}
 	if r.Places.Moving == 0 {
-		d.DropTwins()
+		d.DropDests()
 	}
 	v.updateMembers(d, 0)
 }
@@ -133,12 +133,12 @@ func (v *Volume) catchUpMigration(r *raid.Roster) {
 // That risks nothing unless the missing disks may have served the volume alone, and then the
 // operator has to accept LossNewer anyway.
 func (f *Recovery) dropCancelledMigration(s *State, v *Volume) (forced bool) {
-	if len(v.Data.Twins) == 0 || rule.Off("LAYOUT_CANCELLED") {
+	if len(v.Data.Dests) == 0 || rule.Off("LAYOUT_CANCELLED") {
 		return false
 	}
 	found, whole := f.observed(s, v.ID())
-	r := found.Roster
-	if r == nil || r.Places.Moving != raid.NewestGen(v.Data.Twins) {
+	r := found.InSyncList
+	if r == nil || r.Places.Moving != raid.NewestGen(v.Data.Dests) {
 		return false
 	}
 	if !slices.ContainsFunc(f.Disks, func(disk FoundDisk) bool {
@@ -150,7 +150,7 @@ func (f *Recovery) dropCancelledMigration(s *State, v *Volume) (forced bool) {
 	}
 	w := *v
 	w.Data = v.Data.Clone()
-	w.Data.DropTwins()
+	w.Data.DropDests()
 	w.updateMembers(w.Data, 0)
 	if forced = r.Epoch > w.Data.LastActive; forced {
 		w.Data.Forced = true
@@ -169,10 +169,10 @@ func (f *Recovery) dropCancelledMigration(s *State, v *Volume) (forced bool) {
 // never had the destination shards. Generations are compared with the disk's own destination
 // shards, because the disk may have none in the last batch of a new layout.
 func (x *FoundVolume) provesCancellation(d *raid.Volume, disk raid.DiskID) bool {
-	if x.ID != d.ID || x.Roster == nil || x.Roster.Places.Moving != raid.NewestGen(d.Twins) {
+	if x.ID != d.ID || x.InSyncList == nil || x.InSyncList.Places.Moving != raid.NewestGen(d.Dests) {
 		return false
 	}
-	dests := d.TwinsOn(disk)
+	dests := d.DestsOn(disk)
 	sources := len(d.ShardsOn(disk)) - len(dests)
 	return sources > 0 && x.Shards == sources &&
 		slices.ContainsFunc(dests, func(dest raid.ShardRef) bool { return dest.Gen > x.Gen })
@@ -187,22 +187,22 @@ func (s *State) mayForce(v *Volume, f *Recovery) bool {
 
 // staysForced reports whether an earlier recovery has forced a volume that has not been active
 // since, and whose newest in-sync list, r, still names a migration that the state has forgotten.
-func (v *Volume) staysForced(r *raid.Roster) bool {
+func (v *Volume) staysForced(r *raid.InSyncList) bool {
 	d := v.Data
 	return d.Unsure && d.Forced && r != nil && d.LastActive < r.Epoch && r.Epoch <= d.Epoch &&
-		r.Places.Moving != 0 && len(d.Twins) == 0
+		r.Places.Moving != 0 && len(d.Dests) == 0
 }
 
 // commitCutover permanently replaces the source shards with the destination shards. v.Data must be
 // a clone.
 func (v *Volume) commitCutover() {
 	d := v.Data
-	gen := raid.NewestGen(d.Twins)
+	gen := raid.NewestGen(d.Dests)
 	if g := v.Growth; g != nil && len(g.Extents) > 0 && d.Recodes() {
 		v.Growth = nil // its extents have the old layout (T19)
 	}
 	d.Exchange()
-	d.DropTwins()
+	d.DropDests()
 	d.Moved = gen
 }
 
@@ -214,7 +214,7 @@ func (v *Volume) adoptPlaces(p raid.Places) {
 	}
 	v.Data = v.Data.Clone()
 	was := v.Data.Places()
-	v.catchUpMigration(&raid.Roster{Epoch: v.Data.LastActive + 1, Places: p})
+	v.catchUpMigration(&raid.InSyncList{Epoch: v.Data.LastActive + 1, Places: p})
 	if v.Data.Places() != was {
 		v.Data.Released = v.Data.Epoch
 	}
@@ -222,7 +222,7 @@ func (v *Volume) adoptPlaces(p raid.Places) {
 
 // extentsSince returns the number of extents that the newest in-sync list records. told is false if
 // the list does not record it, or is not from a later epoch than the state.
-func (v *Volume) extentsSince(r *raid.Roster) (n int, told bool) {
+func (v *Volume) extentsSince(r *raid.InSyncList) (n int, told bool) {
 	if r == nil || r.Epoch <= v.Data.LastActive || r.Places.Extents == 0 {
 		return 0, false
 	}

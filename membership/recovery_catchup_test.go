@@ -12,7 +12,7 @@ import (
 type moment struct {
 	what   string
 	state  *State
-	roster *raid.Roster
+	roster *raid.InSyncList
 	places []raid.DiskSet
 	twins  string
 	least  int // the oldest moment whose state enough disks have: that in which the last round was planned
@@ -28,8 +28,8 @@ func history(t *testing.T) (all []moment) {
 			x.roster, x.places, x.twins = all[n-1].roster, all[n-1].places, all[n-1].twins
 		}
 		if v.Data.Active {
-			x.roster = &raid.Roster{Epoch: v.Data.Epoch, No: 1, In: v.Data.InSync(), Places: v.Data.Places()}
-			x.places, x.twins = places(v), fmt.Sprint(v.Data.Twins)
+			x.roster = &raid.InSyncList{Epoch: v.Data.Epoch, No: 1, In: v.Data.InSync(), Places: v.Data.Places()}
+			x.places, x.twins = places(v), fmt.Sprint(v.Data.Dests)
 		}
 		all = append(all, x)
 	}
@@ -42,7 +42,7 @@ func history(t *testing.T) (all []moment) {
 		note("handed over for the twins")
 		m.activate(m.vol().Data.InSync()...)
 		note("with twins")
-		m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()})
+		m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.DestRegions()})
 		note("full")
 		if !exchange {
 			m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().MigrationGen()})
@@ -75,7 +75,8 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 		for i, was := range all[:j+1] {
 			f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
 			for d := range was.state.Disks {
-				f.Disks = append(f.Disks, FoundDisk{UUID: was.state.Disks[d].UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1, Roster: now.roster}}})
+				f.Disks = append(f.Disks, FoundDisk{UUID: was.state.Disks[d].UUID,
+					Volumes: []FoundVolume{{ID: 1, Shards: 1, InSyncList: now.roster}}})
 			}
 			name := fmt.Sprintf("state %d (%s), disks %d (%s)", i, was.what, j, now.what)
 			fate := was.state.Fates(f)[0]
@@ -101,7 +102,8 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 			if got := places(v)[:len(now.places)]; fmt.Sprint(got) != fmt.Sprint(now.places) || v.Data.Swapped {
 				t.Errorf("%s: on %v, not %v", name, got, now.places)
 			}
-			if got := fmt.Sprint(v.Data.Twins); got != now.twins && was.roster != nil && now.roster.Epoch > was.roster.Epoch {
+			if got := fmt.Sprint(v.Data.Dests); got != now.twins &&
+				was.roster != nil && now.roster.Epoch > was.roster.Epoch {
 				t.Errorf("%s: twins %v, not %v", name, got, now.twins)
 			}
 			if err := soundPlaces(was.state, v); err != nil {
@@ -128,7 +130,7 @@ func TestMissingDisksMayHaveGoneOnWithTheTwins(t *testing.T) {
 	f := &Recovery{}
 	for _, d := range []raid.DiskID{1, 2, 3} { // disks 4 and 5 have two of the four shards once the twin is in place
 		f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1,
-			Roster: &raid.Roster{Epoch: v.Epoch, No: 1, In: v.InSync(), Places: v.Places()}}}})
+			InSyncList: &raid.InSyncList{Epoch: v.Epoch, No: 1, In: v.InSync(), Places: v.Places()}}}})
 	}
 	if fate := m.s.Fates(f)[0]; fate.Loss != LossNewer || !slices.Equal(fate.Missing, raid.DiskSet{4, 5}) {
 		t.Errorf("loss %q, missing %v", fate.Loss, fate.Missing)

@@ -221,7 +221,9 @@ func TestFates(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	mirror := &Create{Slot: 2, Name: "mirror", SizeBytes: 1 << 30, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 2}}
 	applyNext(t, s, mirror)
-	in := func(e raid.Epoch, disks ...raid.DiskID) *raid.Roster { return &raid.Roster{Epoch: e, In: disks} }
+	in := func(e raid.Epoch, disks ...raid.DiskID) *raid.InSyncList {
+		return &raid.InSyncList{Epoch: e, In: disks}
+	}
 	for _, c := range []struct {
 		name   string
 		vol    raid.VolumeID
@@ -233,10 +235,12 @@ func TestFates(t *testing.T) {
 		{"one of 2+1 is missing", 1, map[byte]FoundVolume{1: {}, 2: {}}, LossNone, raid.DiskSet{3}},
 		{"one is there", 1, map[byte]FoundVolume{1: {}}, LossData, raid.DiskSet{2, 3}},
 		{"one of the two that are there is damaged", 1, map[byte]FoundVolume{1: {}, 2: {Damaged: true}}, LossData, raid.DiskSet{2, 3}},
-		{"the disks that are there were not in sync", 1, map[byte]FoundVolume{1: {Roster: in(5, 2, 3)}, 2: {}}, LossData, raid.DiskSet{3}},
+		{"the disks that are there were not in sync", 1,
+			map[byte]FoundVolume{1: {InSyncList: in(5, 2, 3)}, 2: {}}, LossData, raid.DiskSet{3}},
 		{"half of a mirror", 2, map[byte]FoundVolume{1: {}}, LossNewer, raid.DiskSet{2}},
-		{"the half that went on alone", 2, map[byte]FoundVolume{1: {Roster: in(5, 1)}}, LossNone, nil},
-		{"the half that was left behind", 2, map[byte]FoundVolume{2: {Roster: in(5, 1)}}, LossData, raid.DiskSet{1}},
+		{"the half that went on alone", 2, map[byte]FoundVolume{1: {InSyncList: in(5, 1)}}, LossNone, nil},
+		{"the half that was left behind", 2,
+			map[byte]FoundVolume{2: {InSyncList: in(5, 1)}}, LossData, raid.DiskSet{1}},
 		{"grown since", 1, map[byte]FoundVolume{1: {Gen: 99}, 2: {}, 3: {}}, LossGrowth, nil},
 		{"made since", 9, map[byte]FoundVolume{1: {Shards: 1}}, LossVolume, nil},
 	} {

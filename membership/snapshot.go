@@ -300,7 +300,7 @@ func (s *State) checkVolume(v *Volume) error {
 	if v.Pool != nil && !v.Pool.fits(d) {
 		return bad("pool")
 	}
-	misplaced := func(t raid.Twin) bool {
+	misplaced := func(t raid.DestShard) bool {
 		return int(t.Extent) >= len(d.Extents) || t.Position < 0 ||
 			t.Position >= d.Layout.Width() && !v.Planned.hasParity(d, t) ||
 			t.Disk == 0 || t.Regions > 0

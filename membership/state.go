@@ -157,7 +157,7 @@ type Volume struct {
 	// Unknown are the generations of growths that a former self may have had; a founding replaces the slice; feature level 7.
 	Unknown []UnknownGrowth `json:"unknown,omitempty"`
 
-	// Planned is the migration that has not started yet; one in progress is in Data.Twins. This and
+	// Planned is the migration that has not started yet; one in progress is in Data.Dests. This and
 	// the following fields need feature level 9.
 	Planned  *Migration `json:"round,omitempty"`
 	MovesFor MoveReason `json:"moves_for,omitempty"` // why the moves under way were planned

@@ -14,7 +14,7 @@ import "slices"
 // disks keep their old data where newer data are lost, instead of errors. The present owner ends its epoch: if one of the disks is back, the next
 // owner finds it.
 func (v *Volume) Force(gone DiskSet, oldData bool) (*Volume, error) {
-	left := v.InSync().Minus(gone).Minus(TwinsOnly(v.Twins, v.Extents))
+	left := v.InSync().Minus(gone).Minus(DestOnlyDisks(v.Dests, v.Extents))
 	if v.Unsure { // the disks know better which of them are in sync
 		left = v.Disks().Minus(gone)
 	}

@@ -64,8 +64,8 @@ type Geometry struct {
 	Starts  []uint64 // first byte of each extent, and the end of the last
 	Firsts  []uint64 // likewise the number of its first region, over all extents
 	Extents []Extent
-	Twins   []Twin // those that batches go to as they are
-	rotated int    // so many positions take turns with their roles
+	Dests   []DestShard // those that batches go to as they are
+	rotated int         // so many positions take turns with their roles
 }
 
 // NewGeometry returns the geometry of v. It keeps v.Extents, which is immutable.
@@ -79,7 +79,7 @@ func NewGeometry(v *Volume) *Geometry {
 		g.Firsts[i+1] = g.Firsts[i] + uint64(x.Regions)
 	}
 	if !v.Swapped && !v.Recodes() {
-		g.Twins = v.Twins
+		g.Dests = v.Dests
 	}
 	return g
 }
@@ -201,7 +201,7 @@ func (g *Geometry) Held(d DiskID, k RegionKey) (role int, gen uint64) {
 			return g.roleOf(k.Region, pos), p.Gen
 		}
 	}
-	for _, t := range g.Twins {
+	for _, t := range g.Dests {
 		if t.Disk == d && t.Extent == k.Extent {
 			return g.roleOf(k.Region, t.Position), t.Gen
 		}

@@ -6,11 +6,11 @@ import (
 	"clade/raid/rule"
 )
 
-// Roster is a disk's copy of its volume's in-sync set: the list that the owner sent in Epoch of disks with every acknowledged write. Normally
+// InSyncList is a disk's copy of its volume's in-sync set: the list that the owner sent in Epoch of disks with every acknowledged write. Normally
 // Raft decides this. Rosters are used when Raft's log is lost or comes from a backup (A.4 Unsure).
 //
 // No counts the lists of the epoch. If it is 1<<32 or more, its upper half does, and the lower one counts the steps since (rosters.date).
-type Roster struct {
+type InSyncList struct {
 	Epoch Epoch   `json:"epoch"`
 	No    uint64  `json:"no"`
 	In    DiskSet `json:"in"`
@@ -19,7 +19,7 @@ type Roster struct {
 }
 
 // list returns which list of its epoch the roster is; the first one is 1.
-func (r *Roster) list() uint64 {
+func (r *InSyncList) list() uint64 {
 	if r.No < 1<<32 {
 		return r.No
 	}
@@ -27,7 +27,7 @@ func (r *Roster) list() uint64 {
 }
 
 // Steps returns how often the owner had dated its rosters in this epoch.
-func (r *Roster) Steps() uint64 {
+func (r *InSyncList) Steps() uint64 {
 	if r.No < 1<<32 {
 		return 0
 	}
@@ -36,7 +36,7 @@ func (r *Roster) Steps() uint64 {
 
 // Compare orders the rosters of one volume by age; nil is the oldest. A later list is newer however many steps another one has: those may be of a
 // forgotten epoch with the same number, in which the volume was written to for longer (Forgotten).
-func (r *Roster) Compare(s *Roster) int {
+func (r *InSyncList) Compare(s *InSyncList) int {
 	switch {
 	case r == nil && s == nil:
 		return 0
@@ -53,7 +53,7 @@ func (r *Roster) Compare(s *Roster) int {
 }
 
 // NextList returns the number of the next list.
-func (r *Roster) NextList() uint64 {
+func (r *InSyncList) NextList() uint64 {
 	if r.No < 1<<32 {
 		return r.No + 1
 	}
@@ -61,11 +61,11 @@ func (r *Roster) NextList() uint64 {
 }
 
 // NextStep returns the number of the same list after one more step.
-func (r *Roster) NextStep() uint64 { return r.list()<<32 | (r.Steps() + 1) }
+func (r *InSyncList) NextStep() uint64 { return r.list()<<32 | (r.Steps() + 1) }
 
 // Outdated reports whether disk d, which has roster r, has missed what was written before the newest roster of the same epoch: an owner makes a
 // step only when all disks of W have the last one. The disk was restored from an old copy, and no record may be left that shows it.
-func (r *Roster) Outdated(d DiskID, newest *Roster) bool {
+func (r *InSyncList) Outdated(d DiskID, newest *InSyncList) bool {
 	return r != nil && newest != nil && r.Epoch == newest.Epoch && newest.In.Has(d) &&
 		newest.Steps() >= r.Steps()+2 && !rule.Off("OLD_COPY")
 }
@@ -73,17 +73,17 @@ func (r *Roster) Outdated(d DiskID, newest *Roster) bool {
 // Forgotten reports whether disk d was in sync when an epoch began of which Raft knows nothing: Raft has last listed it in epoch since. That epoch is forgotten, and
 // another one may have its number. What the disk was given there may have changed any region. Later lists of an epoch do not count: they name a disk shortly
 // before Raft lists it.
-func (r *Roster) Forgotten(d DiskID, since Epoch) bool {
+func (r *InSyncList) Forgotten(d DiskID, since Epoch) bool {
 	return r != nil && r.list() == 1 && r.Epoch > since && r.In.Has(d) && !rule.Off("SAME_EPOCH")
 }
 
 // Found is what the disks know about a volume when its cluster is founded anew. Every readable disk counts, in sync or not.
 type Found struct {
-	Fence    Epoch   // the highest fence of any disk
-	Gen      uint64  // the highest generation of any shard
-	Roster   *Roster // the newest; nil: no disk has one, as the cluster never reached feature level 7
-	Accepted bool    // an operator accepts that missing disks may have gone on alone, and that their writes are lost
-	Lost     int     // number of clusters that were founded from the same state before, and lost
+	Fence      Epoch       // the highest fence of any disk
+	Gen        uint64      // the highest generation of any shard
+	InSyncList *InSyncList // the newest; nil: no disk has one, as the cluster never reached feature level 7
+	Accepted   bool        // an operator accepts that missing disks may have gone on alone, and that their writes are lost
+	Lost       int         // number of clusters that were founded from the same state before, and lost
 }
 
 // skippedVersions is more than a volume has while a copy of the control state gets old.
@@ -108,12 +108,12 @@ func (v *Volume) Refound(f Found) *Volume {
 	if !rule.Off("REFOUND_GEN") {
 		n.Ver = max(n.Ver, f.Gen+1) + skippedVersions*uint64(1+f.Lost) // each of them began after the same gap
 	}
-	if f.Roster == nil || rule.Off("REFOUND_SINCE") {
+	if f.InSyncList == nil || rule.Off("REFOUND_SINCE") {
 		return n
 	}
-	for _, d := range f.Roster.In {
+	for _, d := range f.InSyncList.In {
 		if m := n.Member(d); m != nil {
-			m.Since = max(m.Since, f.Roster.Epoch)
+			m.Since = max(m.Since, f.InSyncList.Epoch)
 		}
 	}
 	return n
@@ -132,7 +132,7 @@ type Places struct {
 func (v *Volume) Places() Places {
 	p := Places{Extents: uint32(len(v.Extents)), Moved: v.Moved, Pooled: v.Pooled}
 	if !rule.Off("PLACES_MOVING") {
-		p.Moving = NewestGen(v.Twins)
+		p.Moving = NewestGen(v.Dests)
 	}
 	return p
 }
@@ -166,7 +166,7 @@ func (v *Volume) LacksPool(p Places) bool {
 }
 
 // PlacesAfter returns the places in the roster if it is of a later epoch than e.
-func (r *Roster) PlacesAfter(e Epoch) Places {
+func (r *InSyncList) PlacesAfter(e Epoch) Places {
 	if r == nil || r.Epoch <= e {
 		return Places{}
 	}

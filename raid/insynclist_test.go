@@ -42,7 +42,8 @@ func TestAnUnsureVolumeIsActivatedWithWhomTheDisksName(t *testing.T) {
 }
 
 func TestRostersAreOrderedByEpochThenListThenStep(t *testing.T) {
-	list := []*Roster{nil, {Epoch: 3, No: 9<<32 | 9}, {Epoch: 4, No: 1}, {Epoch: 4, No: 1<<32 | 1}, {Epoch: 4, No: 1<<32 | 7200}, {Epoch: 4, No: 2},
+	list := []*InSyncList{nil, {Epoch: 3, No: 9<<32 | 9}, {Epoch: 4, No: 1}, {Epoch: 4, No: 1<<32 | 1},
+		{Epoch: 4, No: 1<<32 | 7200}, {Epoch: 4, No: 2},
 		{Epoch: 4, No: 2<<32 | 5}, {Epoch: 4, No: 3}}
 	for i, a := range list {
 		for j, b := range list {
@@ -55,7 +56,7 @@ func TestRostersAreOrderedByEpochThenListThenStep(t *testing.T) {
 
 // Below feature level 8 numbers have no steps. From the first step on they count as later ones of the same list.
 func TestARosterIsDatedInTheMiddleOfAnEpoch(t *testing.T) {
-	r := Roster{Epoch: 4, No: 1}
+	r := InSyncList{Epoch: 4, No: 1}
 	r.No = r.NextList()
 	old := r
 	for range 3 {

@@ -96,16 +96,16 @@ const (
 
 // Report describes the state of a fenced disk (A.3 Fence). Records lists all records > applied, by (seq, epoch).
 type Report struct {
-	Start     Epoch
-	Commit    Seq
-	Applied   Seq
-	EndSeq    Seq
-	Base      Seq
-	Damaged   bool
-	Records   []RecordID
-	Roster    *Roster // the newest that the disk was told; nil: none
-	BootStart BootID  // boot id when Start was accepted
-	BootNow   BootID
+	Start      Epoch
+	Commit     Seq
+	Applied    Seq
+	EndSeq     Seq
+	Base       Seq
+	Damaged    bool
+	Records    []RecordID
+	InSyncList *InSyncList // the newest that the disk was told; nil: none
+	BootStart  BootID      // boot id when Start was accepted
+	BootNow    BootID
 }
 
 // DiskReply is one message from (Disk, Vol) to the owner that asked.

@@ -11,8 +11,8 @@ import (
 // blocks that the shard gets, and the owner copies the older ones. When all twins are full, the next epoch begins with each of them in its shard's place
 // (Exchange). Until then nothing depends on a twin: it does not count as one of the extent's k+m shards.
 
-// Twin is the future copy of the shard at a position of an extent.
-type Twin struct {
+// DestShard is the future copy of the shard at a position of an extent.
+type DestShard struct {
 	Extent   uint32 `json:"extent"`
 	Position int    `json:"position"` // index in Extent.Shards
 	Placement
@@ -21,36 +21,36 @@ type Twin struct {
 }
 
 // MiB returns the size of a twin of volume v.
-func (t *Twin) MiB(v *Volume) uint32 { return cmp.Or(t.Regions, v.Extents[t.Extent].Regions) }
+func (t *DestShard) MiB(v *Volume) uint32 { return cmp.Or(t.Regions, v.Extents[t.Extent].Regions) }
 
 // NewestGen returns the generation of the newest twins of a volume, 0 if there are none.
-func NewestGen(twins []Twin) uint64 {
-	if len(twins) == 0 {
+func NewestGen(dests []DestShard) uint64 {
+	if len(dests) == 0 {
 		return 0
 	}
-	return twins[len(twins)-1].Gen
+	return dests[len(dests)-1].Gen
 }
 
-// DropTwins forgets the twins. v must be a Clone.
-func (v *Volume) DropTwins() { v.Twins, v.Copied, v.Swapped, v.Recoding = nil, 0, false, Recoding{} }
+// DropDests forgets the twins. v must be a Clone.
+func (v *Volume) DropDests() { v.Dests, v.Copied, v.Swapped, v.Recoding = nil, 0, false, Recoding{} }
 
 // Exchangeable reports whether the volume has twins, and would be whole with these in place: with another layout every extent needs them.
 func (v *Volume) Exchangeable() bool {
-	return len(v.Twins) > 0 && (!v.Recodes() || v.Recoded() == len(v.Extents))
+	return len(v.Dests) > 0 && (!v.Recodes() || v.Recoded() == len(v.Extents))
 }
 
-// TwinRegions returns how many regions the twins have together. Volume.Copied counts them in this order: by twin, then by region. With another
+// DestRegions returns how many regions the twins have together. Volume.Copied counts them in this order: by twin, then by region. With another
 // layout, the twins of an extent count as one.
-func (v *Volume) TwinRegions() (n uint32) {
-	for i := 0; i < len(v.Twins); i += v.Recoding.GroupSize() {
-		n += v.Twins[i].MiB(v)
+func (v *Volume) DestRegions() (n uint32) {
+	for i := 0; i < len(v.Dests); i += v.Recoding.GroupSize() {
+		n += v.Dests[i].MiB(v)
 	}
 	return n
 }
 
 // Full reports whether the volume has twins that could take the places of their shards.
 func (v *Volume) Full() bool {
-	return v.Exchangeable() && !v.Swapped && (v.Copied == v.TwinRegions() || rule.Off("T3"))
+	return v.Exchangeable() && !v.Swapped && (v.Copied == v.DestRegions() || rule.Off("T3"))
 }
 
 // EndsBy reports whether the exchange gives a volume that has too few disks enough of them; s are
@@ -71,19 +71,19 @@ func (v *Volume) Exchange() {
 		v.exchangeLayout()
 		return
 	}
-	extents, twins := slices.Clone(v.Extents), slices.Clone(v.Twins) // others share them
-	for i := range twins {
-		t := &twins[i]
+	extents, dests := slices.Clone(v.Extents), slices.Clone(v.Dests) // others share them
+	for i := range dests {
+		t := &dests[i]
 		x := &extents[t.Extent]
 		x.Shards = slices.Clone(x.Shards)
 		t.Placement, x.Shards[t.Position] = x.Shards[t.Position], t.Placement
 	}
-	v.Extents, v.Twins = extents, twins
+	v.Extents, v.Dests = extents, dests
 }
 
-// TwinsOn returns the twins that v places on disk d, or after an exchange the shards that twins have replaced there, in order of extent.
-func (v *Volume) TwinsOn(d DiskID) (out []ShardRef) {
-	for _, t := range v.Twins {
+// DestsOn returns the twins that v places on disk d, or after an exchange the shards that twins have replaced there, in order of extent.
+func (v *Volume) DestsOn(d DiskID) (out []ShardRef) {
+	for _, t := range v.Dests {
 		if t.Disk == d {
 			out = append(out, ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: t.MiB(v)})
 		}
@@ -99,7 +99,7 @@ func (v *Volume) CutoverDisks() (s DiskSet) {
 	if !v.Swapped || rule.Off("T7") {
 		return nil
 	}
-	for _, t := range v.Twins {
+	for _, t := range v.Dests {
 		shards := v.Extents[t.Extent].Shards
 		if !v.Recodes() {
 			shards = shards[t.Position:][:1]
@@ -122,7 +122,7 @@ func (v *Volume) Emptied() map[DiskID]bool {
 		return nil
 	}
 	left := map[DiskID]bool{}
-	for _, t := range v.Twins {
+	for _, t := range v.Dests {
 		left[t.Disk] = true
 	}
 	for i := range v.Extents {
@@ -137,12 +137,12 @@ func (v *Volume) Emptied() map[DiskID]bool {
 func (v *Volume) moved() {
 	left := v.Emptied()
 	v.Members = slices.DeleteFunc(v.Members, func(m Member) bool { return left[m.Disk] })
-	t := v.Twins[len(v.Twins)-1]
+	t := v.Dests[len(v.Dests)-1]
 	if v.Recodes() {
 		t.Position = 0 // all shards are new, and they may be fewer
 	}
 	v.Moved = v.Extents[t.Extent].Shards[t.Position].Gen
-	v.DropTwins()
+	v.DropDests()
 }
 
 // HadDiskIn reports whether disk d was the volume's when epoch e began. If it came later, it has
@@ -155,7 +155,7 @@ func (v *Volume) HadDiskIn(d DiskID, e Epoch) bool {
 // copied is the effect of Copied: so many regions of the twins are full. The number falls when one has to be copied again. With another
 // layout it may stay, too: that makes an earlier proposal void.
 func (v *Volume) copied(n uint32) (*Volume, error) {
-	if len(v.Twins) == 0 || v.Swapped || n == v.Copied && !v.Recodes() || n > v.TwinRegions() ||
+	if len(v.Dests) == 0 || v.Swapped || n == v.Copied && !v.Recodes() || n > v.DestRegions() ||
 		n > v.Copied && v.Recodes() && !v.MayRecode() {
 		return nil, ErrSet
 	}
@@ -165,9 +165,9 @@ func (v *Volume) copied(n uint32) (*Volume, error) {
 	return c, nil
 }
 
-// TwinsOnly returns the disks that have twins, and no shard. They count as in sync, but none of the volume's data can be read from them.
-func TwinsOnly(twins []Twin, extents []Extent) DiskSet {
-	only := TwinDisks(twins)
+// DestOnlyDisks returns the disks that have twins, and no shard. They count as in sync, but none of the volume's data can be read from them.
+func DestOnlyDisks(dests []DestShard, extents []Extent) DiskSet {
+	only := DestDisks(dests)
 	for i := 0; i < len(extents) && len(only) > 0; i++ {
 		for _, p := range extents[i].Shards {
 			if only.Has(p.Disk) {

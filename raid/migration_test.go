@@ -17,7 +17,7 @@ func TestExchangeIsItsOwnInverse(t *testing.T) {
 	v := raidtest.MigratingVolume()
 	n := v.Clone()
 	n.Exchange()
-	if !n.Swapped || n.Extents[1].Shards[2].Disk != 4 || n.Twins[1].Disk != 3 || v.Extents[1].Shards[2].Disk != 3 {
+	if !n.Swapped || n.Extents[1].Shards[2].Disk != 4 || n.Dests[1].Disk != 3 || v.Extents[1].Shards[2].Disk != 3 {
 		t.Fatalf("exchanged: %+v; before: %+v", n, v)
 	}
 	if got := n.ShardsOn(3); len(got) != 2 || got[0].Gen != 1 {
@@ -42,7 +42,7 @@ func TestCopied(t *testing.T) {
 			t.Errorf("%d after %d: copied %d, full %v", c.now, c.had, n.Copied, n.Full())
 		}
 	}
-	v.Twins = nil
+	v.Dests = nil
 	if _, err := v.Apply(VolumeCommand{Kind: CmdCopied, Epoch: 5, Ver: 7, Copied: 1}); !errors.Is(err, ErrSet) {
 		t.Errorf("without twins: %v", err)
 	}
@@ -51,7 +51,7 @@ func TestCopied(t *testing.T) {
 // TestVolumeWithoutTwinsIsWrittenAsBefore: earlier releases refuse fields that they do not know.
 func TestVolumeWithoutTwinsIsWrittenAsBefore(t *testing.T) {
 	v := raidtest.MigratingVolume()
-	v.Twins, v.Members = nil, v.Members[:3]
+	v.Dests, v.Members = nil, v.Members[:3]
 	text, err := json.Marshal(v)
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestFurtherParityChangesNoShard(t *testing.T) {
 	}
 	v := raidtest.MigratingVolume()
 	before := NewGeometry(v)
-	v.Layout.M, v.Unrotated, v.Twins = 2, 1, nil
+	v.Layout.M, v.Unrotated, v.Dests = 2, 1, nil
 	v.Extents = []Extent{{Regions: 7, Shards: []Placement{{Disk: 1}, {Disk: 2}, {Disk: 3}, {Disk: 4}}}}
 	after := NewGeometry(v)
 	for region := range uint32(7) {

@@ -47,15 +47,15 @@ func (v *Volume) Recoded() int {
 	if !v.Recodes() {
 		return 0
 	}
-	return len(v.Twins) / v.Recoding.Layout.Width()
+	return len(v.Dests) / v.Recoding.Layout.Width()
 }
 
-// TwinExtents returns the extents that the twins make up.
-func (v *Volume) TwinExtents() []Extent {
+// DestExtents returns the extents that the twins make up.
+func (v *Volume) DestExtents() []Extent {
 	l := v.Recoding.Layout
-	extents, shards := make([]Extent, v.Recoded()), make([]Placement, len(v.Twins))
-	for i := range v.Twins {
-		shards[i] = v.Twins[i].Placement
+	extents, shards := make([]Extent, v.Recoded()), make([]Placement, len(v.Dests))
+	for i := range v.Dests {
+		shards[i] = v.Dests[i].Placement
 	}
 	for i := range extents {
 		extents[i] = v.Extents[i].As(v.Layout, l)
@@ -66,45 +66,45 @@ func (v *Volume) TwinExtents() []Extent {
 
 // exchangeLayout is Volume.Exchange for these twins, which all extents must have.
 func (v *Volume) exchangeLayout() {
-	twins := make([]Twin, 0, len(v.Extents)*v.Layout.Width())
+	dests := make([]DestShard, 0, len(v.Extents)*v.Layout.Width())
 	for i, x := range v.Extents {
 		for pos, p := range x.Shards {
-			twins = append(twins, Twin{Extent: uint32(i), Position: pos, Placement: p, Regions: x.Regions})
+			dests = append(dests, DestShard{Extent: uint32(i), Position: pos, Placement: p, Regions: x.Regions})
 		}
 	}
 	r := &v.Recoding
-	v.Extents, v.Twins = v.TwinExtents(), twins
+	v.Extents, v.Dests = v.DestExtents(), dests
 	v.Layout, r.Layout = r.Layout, v.Layout
 	v.Unrotated, r.Unrotated = r.Unrotated, v.Unrotated
 }
 
-// TwinDisks returns the disks that have twins.
-func TwinDisks(twins []Twin) (s DiskSet) {
-	for i := range twins {
-		if d := twins[i].Disk; !s.Has(d) {
+// DestDisks returns the disks that have twins.
+func DestDisks(dests []DestShard) (s DiskSet) {
+	for i := range dests {
+		if d := dests[i].Disk; !s.Has(d) {
 			s = s.With(d)
 		}
 	}
 	return s
 }
 
-// TwinsOf returns those of some twins, which are sorted by extent, that belong to one extent.
-func TwinsOf(twins []Twin, extent uint32) []Twin {
-	byExtent := func(t Twin, x uint32) int { return cmp.Compare(t.Extent, x) }
-	from, _ := slices.BinarySearchFunc(twins, extent, byExtent)
-	to, _ := slices.BinarySearchFunc(twins, extent+1, byExtent)
-	return twins[from:to]
+// DestsOf returns those of some twins, which are sorted by extent, that belong to one extent.
+func DestsOf(dests []DestShard, extent uint32) []DestShard {
+	byExtent := func(t DestShard, x uint32) int { return cmp.Compare(t.Extent, x) }
+	from, _ := slices.BinarySearchFunc(dests, extent, byExtent)
+	to, _ := slices.BinarySearchFunc(dests, extent+1, byExtent)
+	return dests[from:to]
 }
 
 // MayRecode reports whether the twins may be filled now: their disks take part in every batch, and
 // have done so throughout this epoch.
 func (v *Volume) MayRecode() bool {
-	return !v.Recoding.Halted && TwinDisks(v.Twins).SubsetOf(v.InSync())
+	return !v.Recoding.Halted && DestDisks(v.Dests).SubsetOf(v.InSync())
 }
 
 // rewind is called when disk d is in sync again, and was complete up to s. If it has such twins, these lack all that came later (T18).
 func (v *Volume) rewind(d DiskID, s Seq) {
-	if !v.Recodes() || !TwinDisks(v.Twins).Has(d) || rule.Off("T18") {
+	if !v.Recodes() || !DestDisks(v.Dests).Has(d) || rule.Off("T18") {
 		return
 	}
 	r := &v.Recoding

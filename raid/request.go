@@ -29,13 +29,13 @@ type ReqFence struct {
 // ReqStart begins an active epoch on the disk, or a new stream in it.
 type ReqStart struct {
 	Envelope
-	Since  Epoch      // since[d]
-	Shards []ShardRef // the live shards of the volume on this disk
-	Acked  Seq        // what the disk has acknowledged in this epoch
-	Hist   []HistRange
-	End    Seq     // end of the former epoch, committed
-	Forced bool    // the volume was forced; clears damaged
-	Roster *Roster // who may be in sync from now on; nil: below feature level 7
+	Since      Epoch      // since[d]
+	Shards     []ShardRef // the live shards of the volume on this disk
+	Acked      Seq        // what the disk has acknowledged in this epoch
+	Hist       []HistRange
+	End        Seq         // end of the former epoch, committed
+	Forced     bool        // the volume was forced; clears damaged
+	InSyncList *InSyncList // who may be in sync from now on; nil: below feature level 7
 }
 
 // ReqPrepare brings the disk's part of a batch.
@@ -72,11 +72,11 @@ type ReqFill struct {
 	Done   func() // Resync: as in ReqPrepare
 }
 
-// ReqRoster tells the disk who may be in sync from now on. It needs feature level 7, and is answered like a ReqFill.
-type ReqRoster struct {
+// ReqInSyncList tells the disk who may be in sync from now on. It needs feature level 7, and is answered like a ReqFill.
+type ReqInSyncList struct {
 	Envelope
-	Roster *Roster
-	S      Seq // the commit point; disks do not need it
+	InSyncList *InSyncList
+	S          Seq // the commit point; disks do not need it
 }
 
 // ReqRegions asks for the last change <= S of each region of a shard.

@@ -76,12 +76,14 @@ type Volume struct {
 	Holes       bool    `json:"holes,omitempty"`         // it was forced once: rows may have lost more blocks than their parities bear
 	ForcedIn    Epoch   `json:"forced_in,omitempty"`     // with it: the last epoch that began with too few disks
 
-	Twins   []Twin `json:"twins,omitempty"`   // shards that are moving to other disks: see Twin; feature level 9. They change only between epochs
-	Copied  uint32 `json:"copied,omitempty"`  // regions of the twins that are full, see TwinRegions
-	Moved   uint64 `json:"moved,omitempty"`   // generation of the twins that have taken their shards' places last
-	Swapped bool   `json:"swapped,omitempty"` // this epoch is to begin with the exchange: until Activate, Twins are the former places
+	// Dests are the destinations of migrating shards, and change only between epochs. Feature level 9.
+	Dests  []DestShard `json:"twins,omitempty"`
+	Copied uint32      `json:"copied,omitempty"` // regions of Dests that are full, see DestRegions
+	Moved  uint64      `json:"moved,omitempty"`  // generation of the shards of the last cutover
+	// Swapped says that this epoch begins with the cutover: until Activate, Dests are the old shards.
+	Swapped bool `json:"swapped,omitempty"`
 
-	Recoding Recoding `json:"recoding,omitzero"` // if set, Twins are all the shards of another layout; feature level 9
+	Recoding Recoding `json:"recoding,omitzero"` // if set, Dests are all the shards of another layout; feature level 9
 
 	// Unrotated is how many parities the volume has got after it was created. They are the last shards of each extent, and have the same role in all
 	// regions, so that the others keep theirs. Feature level 9.
@@ -94,7 +96,7 @@ type Volume struct {
 // has hundreds of thousands, and is copied with every command.
 func (v *Volume) Clone() *Volume {
 	c := *v
-	c.Extents, c.Twins = slices.Clip(v.Extents), slices.Clip(v.Twins)
+	c.Extents, c.Dests = slices.Clip(v.Extents), slices.Clip(v.Dests)
 	c.Members = slices.Clone(v.Members)
 	c.Hist = slices.Clone(v.Hist)
 	return &c
@@ -154,7 +156,8 @@ func (v *Volume) EveryExtentKeeps(s DiskSet) bool {
 				n++
 			}
 		}
-		if rule.Off("T5") && slices.ContainsFunc(v.Twins, func(t Twin) bool { return int(t.Extent) == i && s.Has(t.Disk) }) {
+		if rule.Off("T5") &&
+			slices.ContainsFunc(v.Dests, func(t DestShard) bool { return int(t.Extent) == i && s.Has(t.Disk) }) {
 			n++ // a twin is half full, and so none of the k
 		}
 		if n < v.Layout.K {
@@ -191,7 +194,7 @@ type ShardRef struct {
 // ShardsOn returns the live shards and twins that v places on disk d, in order of extent. Only twins with another layout share a disk with a shard of
 // their extent.
 func (v *Volume) ShardsOn(d DiskID) []ShardRef {
-	out := v.TwinsOn(d)
+	out := v.DestsOn(d)
 	for i, x := range v.Extents {
 		for _, p := range x.Shards {
 			if p.Disk == d {
@@ -199,7 +202,7 @@ func (v *Volume) ShardsOn(d DiskID) []ShardRef {
 			}
 		}
 	}
-	if len(v.Twins) > 0 {
+	if len(v.Dests) > 0 {
 		slices.SortFunc(out, func(a, b ShardRef) int { return cmp.Compare(a.Extent, b.Extent) })
 	}
 	return out

@@ -16,8 +16,8 @@ func CapacityMiB(dev device.Device) (uint64, error) {
 	return all[0].regions, nil
 }
 
-// Room returns what CapacityMiB will be once Format has made a device a disk.
-func Room(dev device.Device) (uint64, error) {
+// CapacityOf returns what CapacityMiB will be once Format has made a device a disk.
+func CapacityOf(dev device.Device) (uint64, error) {
 	s, err := plan(dev.Size(), 0)
 	if err != nil {
 		return 0, err

@@ -2,13 +2,13 @@ package store
 
 import "clade/raid"
 
-// An in-sync list (raid.Roster) names the disks that may be in sync. In the journal it is a record
-// without blocks, whose volume id has inSyncListBit set: older releases know no such volume and
-// skip it. A checkpoint stores all lists after its image.
+// An in-sync list (raid.InSyncList) names the disks that may be in sync. In the journal it is a
+// record without blocks, whose volume id has inSyncListBit set: older releases know no such volume
+// and skip it. A checkpoint stores all lists after its image.
 const inSyncListBit raid.VolumeID = 1 << 63
 
 // logInSyncList stores the in-sync list of a request, if it has a newer one.
-func (j *journal) logInSyncList(v *volume, r *raid.Roster) {
+func (j *journal) logInSyncList(v *volume, r *raid.InSyncList) {
 	if r.Compare(v.inSyncList) <= 0 {
 		return
 	}
@@ -26,7 +26,7 @@ func (vs *volumes) redoInSyncList(e *entry) bool {
 	if e.rec == nil || e.vol&inSyncListBit == 0 {
 		return false
 	}
-	r := &raid.Roster{Epoch: e.rec.Epoch, No: uint64(e.rec.Seq), In: e.rec.Parts,
+	r := &raid.InSyncList{Epoch: e.rec.Epoch, No: uint64(e.rec.Seq), In: e.rec.Parts,
 		Places: raid.Places{Extents: uint32(e.rec.BID), Pooled: uint32(e.rec.BID >> 32), Moved: uint64(e.rec.Prev),
 			Moving: uint64(e.rec.Commit)}}
 	if v := vs.find(e.vol &^ inSyncListBit); v != nil && r.Compare(v.inSyncList) > 0 {
@@ -88,7 +88,7 @@ func (vs *volumes) restoreLists(names []listEntry) {
 			continue
 		}
 		if v.inSyncList == nil {
-			v.inSyncList = &raid.Roster{Epoch: n.epoch, No: n.no}
+			v.inSyncList = &raid.InSyncList{Epoch: n.epoch, No: n.no}
 		}
 		if n.disk != heldNoDisk {
 			v.inSyncList.In = v.inSyncList.In.With(n.disk)

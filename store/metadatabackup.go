@@ -31,9 +31,9 @@ const (
 	copyLastBytes = 48
 )
 
-// ErrCopyRoom says that a disk has no space for a metadata backup: it is small, and the cluster
-// large.
-var ErrCopyRoom = errors.New("no space for a metadata backup")
+// ErrNoBackupSpace says that a disk has no space for a metadata backup: the disk is small, and the
+// cluster is large.
+var ErrNoBackupSpace = errors.New("no space for a metadata backup")
 
 // savedBackup is one of a disk's two metadata backups.
 type savedBackup struct {
@@ -95,8 +95,8 @@ func (d *Disk) BeginCopy(data []byte) (*FillJob, error) {
 	}
 	takes, free := backupBytes(len(data)), int64(d.super.imageBytes)-int64(d.space.stateBytes(0, 0))
 	if takes > free {
-		return nil, fmt.Errorf("store: disk %d has %w: that takes %d KiB, and there are %d", d.super.Disk, ErrCopyRoom,
-			takes>>10, max(free, 0)>>10)
+		return nil, fmt.Errorf("store: disk %d has %w: that takes %d KiB, and there are %d",
+			d.super.Disk, ErrNoBackupSpace, takes>>10, max(free, 0)>>10)
 	}
 	job := &FillJob{dev: d.dev, data: data, uuid: d.super.UUID, seq: 1 + max(copies[0].seq, copies[1].seq),
 		end: d.super.backupEnd(at), which: at}

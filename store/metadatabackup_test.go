@@ -125,7 +125,7 @@ func TestAnImageComesBeforeACopy(t *testing.T) {
 	if n := len(u.d.Volumes()); n != 250 {
 		t.Errorf("%d volumes are left", n)
 	}
-	if _, err := u.d.BeginCopy(data); !errors.Is(err, store.ErrCopyRoom) {
+	if _, err := u.d.BeginCopy(data); !errors.Is(err, store.ErrNoBackupSpace) {
 		t.Errorf("room for a copy: %v", err)
 	}
 	u.keepCopy(data[:700<<10])

@@ -98,9 +98,9 @@ func metaBytes(r raid.DiskRequest) int64 {
 	case *raid.ReqFence:
 		return int64(least + 24*len(r.Shards))
 	case *raid.ReqStart:
-		return int64(least+24*len(r.Hist)+24*len(r.Shards)) + inSyncListBytes(r.Roster)
-	case *raid.ReqRoster:
-		return least + inSyncListBytes(r.Roster)
+		return int64(least+24*len(r.Hist)+24*len(r.Shards)) + inSyncListBytes(r.InSyncList)
+	case *raid.ReqInSyncList:
+		return least + inSyncListBytes(r.InSyncList)
 	case *raid.ReqWipe:
 		return int64(least + 24*len(r.Shards))
 	case *raid.ReqShards:
@@ -124,7 +124,7 @@ func named(r raid.DiskRequest) []raid.ShardRef {
 	return nil
 }
 
-func inSyncListBytes(r *raid.Roster) int64 {
+func inSyncListBytes(r *raid.InSyncList) int64 {
 	if r == nil {
 		return 0
 	}

@@ -29,10 +29,10 @@ func newBorrowers(t *testing.T, dev *disktest.Device, journal int64, n int) *bor
 	if done, err := b.d.Convert(store.FormatBlank); err != nil || !done {
 		t.Fatal("not converted", err)
 	}
-	list := &raid.Roster{Epoch: 1, No: 1, In: raid.DiskSet{1, 2, 3}, Places: raid.Places{Extents: 1}}
+	list := &raid.InSyncList{Epoch: 1, No: 1, In: raid.DiskSet{1, 2, 3}, Places: raid.Places{Extents: 1}}
 	for v := range raid.VolumeID(n) {
 		b.step(&raid.ReqShards{Envelope: raid.Envelope{Vol: v + 1}, Shards: []raid.ShardRef{{Gen: 1, Regions: 1}}},
-			&raid.ReqStart{Envelope: b.envelope(v + 1), Roster: list})
+			&raid.ReqStart{Envelope: b.envelope(v + 1), InSyncList: list})
 	}
 	b.sync()
 	b.deliver(len(b.unread))
@@ -253,7 +253,7 @@ func TestTheSmallestDiskWithAllVolumes(t *testing.T) {
 		}
 		b.open()
 		report := b.do(&raid.ReqFence{Envelope: raid.Envelope{Vol: n, Epoch: raid.Epoch(2 + round)}})[0].Report
-		if report.Damaged || report.Roster == nil || len(report.Roster.In) != 3 {
+		if report.Damaged || report.InSyncList == nil || len(report.InSyncList.In) != 3 {
 			t.Fatalf("round %d: the last volume reports %+v", round, report)
 		}
 	}

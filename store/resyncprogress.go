@@ -339,12 +339,12 @@ func (vs *volumes) heldRuns() (out []heldRun) {
 }
 
 // encodeHeld returns the lists behind an image, as far as there is room: streams and rosters completely or not at all.
-func encodeHeld(h heldState, s *super, room int) []byte {
-	if room < h.bytes() {
+func encodeHeld(h heldState, s *super, space int) []byte {
+	if space < h.bytes() {
 		return nil
 	}
 	last := h.bytes() - 2*heldHeaderBytes
-	out := encodeHeldList(h.runs, heldRunBytes, s, room-heldHeaderBytes-last, func(w *buf, r *heldRun) {
+	out := encodeHeldList(h.runs, heldRunBytes, s, space-heldHeaderBytes-last, func(w *buf, r *heldRun) {
 		w.u64(uint64(r.vol))
 		w.u32(r.shard.extent)
 		w.u64(r.shard.gen)
@@ -353,7 +353,7 @@ func encodeHeld(h heldState, s *super, room int) []byte {
 		w.u64(uint64(r.seq))
 		w.flag(r.wiped)
 	})
-	out = append(out, encodeHeldList(h.blocks, heldBlocksBytes, s, room-len(out)-last, func(w *buf, b *heldBlocks) {
+	out = append(out, encodeHeldList(h.blocks, heldBlocksBytes, s, space-len(out)-last, func(w *buf, b *heldBlocks) {
 		w.u64(uint64(b.vol))
 		w.u32(b.region.extent)
 		w.u64(b.region.gen)
@@ -380,8 +380,8 @@ func encodeHeld(h heldState, s *super, room int) []byte {
 }
 
 // encodeHeldList returns a header and as many entries of a list as there is room for.
-func encodeHeldList[T any](list []T, bytes int, s *super, room int, put func(*buf, *T)) []byte {
-	n := min(len(list), (room-heldHeaderBytes)/bytes)
+func encodeHeldList[T any](list []T, bytes int, s *super, space int, put func(*buf, *T)) []byte {
+	n := min(len(list), (space-heldHeaderBytes)/bytes)
 	w := buf{make([]byte, 4, heldHeaderBytes+n*bytes)}
 	w.u64(s.seq)
 	w.u32(s.imageCRC)
@@ -416,14 +416,14 @@ func readHeld(dev device.Device, s *super) (out heldState) {
 // readHeldList returns the entries of a list, and where it ends. An invalid list is nil, and then nothing follows.
 func readHeldList[T any](dev device.Device, s *super, at, bytes int64, get func(*view) T) (out []T, end int64) {
 	end = s.imageAt(s.image) + int64(s.imageBytes)
-	room := end - at - heldHeaderBytes
+	space := end - at - heldHeaderBytes
 	b := make([]byte, heldHeaderBytes)
-	if room < 0 || device.ReadFull(dev, b, at) != nil {
+	if space < 0 || device.ReadFull(dev, b, at) != nil {
 		return nil, end
 	}
 	r := view{b: b}
 	crc, seq, imageCRC, n := r.u32(), r.u64(), r.u32(), int64(r.u32())
-	if seq != s.seq || imageCRC != s.imageCRC || n > room/bytes {
+	if seq != s.seq || imageCRC != s.imageCRC || n > space/bytes {
 		return nil, end
 	}
 	b = make([]byte, heldHeaderBytes+n*bytes)

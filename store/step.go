@@ -161,8 +161,8 @@ func (d *Disk) request(out []raid.DiskReply, q raid.DiskRequest) []raid.DiskRepl
 		d.jrn.confirmed(v, r.ID)
 	case *raid.ReqFill:
 		return d.doFill(out, v, r)
-	case *raid.ReqRoster:
-		d.jrn.logInSyncList(v, r.Roster)
+	case *raid.ReqInSyncList:
+		d.jrn.logInSyncList(v, r.InSyncList)
 		d.jrn.hold(&out, func() []raid.DiskReply { return []raid.DiskReply{d.reply(r, raid.RepFilled)} })
 	case *raid.ReqRegions:
 		return d.doRegions(out, v, r)
@@ -242,7 +242,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 		}
 		d.jrn.grant(v, false)
 	}
-	d.jrn.logInSyncList(v, r.Roster)
+	d.jrn.logInSyncList(v, r.InSyncList)
 	d.space.cancel(v.id, true)
 	v.stream, v.owner, v.acked, v.told = r.Stream, r.From, 0, 0
 	v.activate()

@@ -19,11 +19,11 @@ type Survey struct {
 
 // VolumeFound describes a volume on a disk.
 type VolumeFound struct {
-	ID      raid.VolumeID
-	Fence   raid.Epoch
-	Damaged bool
-	Shards  []raid.ShardRef
-	Roster  *raid.Roster // the disk's newest in-sync list; nil: it was only used below feature level 7
+	ID         raid.VolumeID
+	Fence      raid.Epoch
+	Damaged    bool
+	Shards     []raid.ShardRef
+	InSyncList *raid.InSyncList // the disk's newest in-sync list; nil: it was only used below feature level 7
 }
 
 // Look surveys a disk that is not open, from the newest checkpoint and the journal since. It writes
@@ -40,7 +40,8 @@ func Look(dev device.Device) (*Survey, error) {
 	_, whole := d.look(img)
 	out.Damaged = !whole
 	for _, v := range d.vols.all {
-		f := VolumeFound{ID: v.id, Fence: v.fence, Damaged: v.damaged || v.wiping || out.Damaged, Roster: v.inSyncList}
+		f := VolumeFound{ID: v.id, Fence: v.fence, Damaged: v.damaged || v.wiping || out.Damaged,
+			InSyncList: v.inSyncList}
 		for _, s := range v.shards {
 			f.Shards = append(f.Shards, s.ShardRef)
 		}

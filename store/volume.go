@@ -40,14 +40,14 @@ type volume struct {
 	quota      volumeQuota
 	coverage   coverage
 	held       held
-	inSyncList *raid.Roster // immutable; nil: none yet
-	filledTo   raid.Seq     // seq of the newest Fill
+	inSyncList *raid.InSyncList // immutable; nil: none yet
+	filledTo   raid.Seq         // seq of the newest Fill
 	long       longWrites
 
-	log      []*record // not applied, ascending seq
-	logRoom  []*record // the memory behind log
-	overlay  overlay
-	logBytes int64 // bytes that log takes when it is copied forward
+	log       []*record // not applied, ascending seq
+	logMemory []*record // the memory behind log
+	overlay   overlay
+	logBytes  int64 // bytes that log takes when it is copied forward
 
 	stream raid.Stream // σ
 	owner  raid.NodeID // sender of Start: gets unsolicited acknowledgements
@@ -117,13 +117,13 @@ func (v *volume) chunkOf(b blockID) (chunk uint64, block uint32, ok bool) {
 
 // push appends a record. The caller has checked the chain.
 func (v *volume) push(r *record) {
-	if n := len(v.log); n == cap(v.log) && n <= len(v.logRoom)/2 { // reuse the memory of records that are gone
-		copy(v.logRoom, v.log)
-		clear(v.logRoom[n:])
-		v.log = v.logRoom[:n]
+	if n := len(v.log); n == cap(v.log) && n <= len(v.logMemory)/2 { // reuse the memory of records that are gone
+		copy(v.logMemory, v.log)
+		clear(v.logMemory[n:])
+		v.log = v.logMemory[:n]
 	}
-	if v.log = append(v.log, r); cap(v.log) > len(v.logRoom) {
-		v.logRoom = v.log[:cap(v.log)]
+	if v.log = append(v.log, r); cap(v.log) > len(v.logMemory) {
+		v.logMemory = v.log[:cap(v.log)]
 	}
 	v.pin(recordBytes(r.Record))
 	v.activate()
@@ -274,8 +274,8 @@ func (v *volume) redoWipe() {
 
 // report returns the disk's reply to a Fence.
 func (v *volume) report(now raid.BootID) *raid.Report {
-	out := &raid.Report{Roster: v.inSyncList, Start: v.start, Commit: v.durable, Applied: v.applied, EndSeq: v.endseq(),
-		Base: v.base, Damaged: v.damaged || v.held.emptied(),
+	out := &raid.Report{InSyncList: v.inSyncList, Start: v.start, Commit: v.durable, Applied: v.applied,
+		EndSeq: v.endseq(), Base: v.base, Damaged: v.damaged || v.held.emptied(),
 		BootStart: v.bootStart, BootNow: now}
 	for _, r := range v.log {
 		if r.Seq <= v.applied {

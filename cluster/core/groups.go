@@ -81,7 +81,7 @@ func (d *groupDuty) step(n *Node) {
 func (l volumes) isReplica(nowNs int64, book *peerBook, conf *membership.Volume) bool {
 	pool := cmp.Or(book.reported(nowNs, conf.Data), &wire.VolumeReport{}).Pool
 	if v := l.of(conf.ID()); v != nil && v.Owner != nil {
-		pool = v.Room
+		pool = v.Space
 	}
 	return pool != nil && pool.Replication != nil && pool.Replication.Role == replication.Replica
 }

@@ -105,9 +105,9 @@ func (n *Node) beatAfter(ns int64) {
 	hb := &wire.Heartbeat{Heartbeat: n.lease.Beat(n.now), Release: n.opt.Release, LogSlow: n.lease.Log.Slow(n.now),
 		Paths: n.san.Report(n.now, n.group.State()), Silent: n.san.Silence(n.now, n.group.State()),
 		Disks: n.disks.open, Reach: n.reach(), Copied: n.copies.own, Peers: slices.Clone(n.peers.conn),
-		Sync: n.book.own.refresh(n.now, n.vols, n.front, &n.san), NoRoom: n.vols.noRoom(n.front),
+		Sync: n.book.own.refresh(n.now, n.vols, n.front, &n.san), NoSpace: n.vols.noSpace(n.front),
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
-		Room: m.ScantRoom, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
+		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	hb.Sync.Follows = n.book.followed()
 	n.heartbeatFrom(n.opt.ID, hb) // which adds the last fields
 	mayComplete := n.book.own.mayComplete(n.now)

@@ -17,7 +17,7 @@ type OwnerView struct {
 	Term    raid.Term // of the node, under which it owns the volume
 	Status  raid.OwnerStatus
 	Map     *front.Mapped // nil: it has none
-	Room    *wire.PoolReport
+	Space   *wire.PoolReport
 	Serving bool // the serving rule of A.2 holds now: an answer would be emitted
 }
 
@@ -28,7 +28,7 @@ func (n *Node) Owners(nowNs int64) []OwnerView {
 	for _, v := range n.vols {
 		if v.Owner != nil {
 			out = append(out, OwnerView{Vol: v.ID, Epoch: v.Epoch, Term: n.lease.Term(), Status: v.Owner.Status(), Serving: valid && v.Serving(),
-				Map: v.Map, Room: v.Room})
+				Map: v.Map, Space: v.Space})
 		}
 	}
 	return out

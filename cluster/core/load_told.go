@@ -75,7 +75,7 @@ func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front, vols vol
 	for _, v := range vols {
 		share := wire.VolumeLoad{Vol: v.ID, IO: v.IO}
 		for i := range notes {
-			if space := notes[i].Room; space != nil {
+			if space := notes[i].Space; space != nil {
 				share.ShardsMiB += space.ByVolume[v.ID].MiB
 				share.WrittenMiB += space.ByVolume[v.ID].WrittenMiB
 			}

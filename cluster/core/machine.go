@@ -10,10 +10,12 @@ import (
 // Machine is what a node reports to the others about its machine. The runtime keeps it up to date,
 // in the node's goroutine.
 type Machine struct {
-	ScantRoom *wire.Room // what is left for the node's own files, nil if that is enough: a node without space may end
-	WallNs    int64      // how far CLOCK_REALTIME is ahead of CLOCK_BOOTTIME; 0: not known yet
-	Settings  *wire.Settings
-	Links     []wire.LinkReport // replaced, never changed
+	// LowSpace is the space left for the node's own files, or nil if that is enough. A node without
+	// space may exit.
+	LowSpace *wire.DirSpace
+	WallNs   int64 // how far CLOCK_REALTIME is ahead of CLOCK_BOOTTIME; 0: not known yet
+	Settings *wire.Settings
+	Links    []wire.LinkReport // replaced, never changed
 
 	// CacheBytes replaces Options.CacheBytes while the machine has 1, 2, ... nodes; empty: that
 	// option applies to any number of nodes.

@@ -52,7 +52,7 @@ func (l volumes) poolViews(nowNs int64, s *membership.State, book *peerBook) (ou
 		if c.Pool == nil {
 			continue
 		}
-		view, r := poolView{conf: c}, v.Room
+		view, r := poolView{conf: c}, v.Space
 		if v.Owner == nil {
 			r = cmp.Or(book.reported(nowNs, c.Data), &wire.VolumeReport{}).Pool
 		}
@@ -156,7 +156,7 @@ func (g *poolGrowth) relieve(nowNs int64, fr *front.Front, v *front.Volume, pool
 	}
 	// A growth that waits for a disk is no reason for a full transfer.
 	waits := g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil
-	if v.Room != nil && !v.Room.Relieves && (stalled || !waits || rule.Off("RECLAIM_POINTS")) {
+	if v.Space != nil && !v.Space.Relieves && (stalled || !waits || rule.Off("RECLAIM_POINTS")) {
 		v.Map.ReleasePoints(log)
 	}
 }
@@ -258,15 +258,15 @@ func reservedMiB(s *membership.State, v *membership.Volume, pools []poolView) (m
 
 // spareMiB returns by how much the pool may grow for a copy of a snapshot.
 func (g *poolGrowth) spareMiB(s *membership.State, v *membership.Volume) uint64 {
-	room := v.PoolHeadroomMiB(s, s.Working())
-	return room - min(room, g.reservedMiB)
+	space := v.PoolHeadroomMiB(s, s.Working())
+	return space - min(space, g.reservedMiB)
 }
 
 // noteTightness tells a volume's map whether the disks can keep it and the other volumes below
 // 90 %. That matters only if one of them is above, and finding out takes a search of the disks.
 func (g *poolGrowth) noteTightness(s *membership.State, v *front.Volume) {
-	spareMiB, room := uint64(0), v.Map.Blocks.Room()
-	if g.reservedMiB > 0 || room.Free < room.Pool/10 {
+	spareMiB, space := uint64(0), v.Map.Blocks.Space()
+	if g.reservedMiB > 0 || space.Free < space.Pool/10 {
 		spareMiB = g.spareMiB(s, v.Conf)
 		v.Map.SetSpare(spareMiB << 20)
 	}

@@ -68,9 +68,9 @@ func (n *Node) diskMoved(d raid.DiskID) {
 // reach returns the disks that this node can use now.
 func (n *Node) reach() raid.DiskSet { return n.peers.reach(n.disks.open, n.group.State()) }
 
-// DiskHasRoom says that a local disk may now have space for shards that it has refused. If volumes
+// DiskHasSpace says that a local disk may now have space for shards that it has refused. If volumes
 // do without the disk at the moment, they ask it when it is used again.
-func (n *Node) DiskHasRoom(nowNs int64, d raid.DiskID) {
+func (n *Node) DiskHasSpace(nowNs int64, d raid.DiskID) {
 	n.tick(nowNs)
 	if n.disks.open.Has(d) {
 		n.disks.sendAll(n.group.State(), d)

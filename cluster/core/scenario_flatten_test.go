@@ -175,8 +175,8 @@ func TestACancellationWaitsForHealthyAncestors(t *testing.T) {
 	l.box(1).pull(false)
 	l.until("the copies are discarded", func() bool { return l.server(2) != nil && l.cursor(clone) == 0 })
 	_, v := l.volumeStatus(2)
-	if s.reads(2, 1, 1); v.Origin.State != report.OriginLinked || v.Room.UsedBytes > before.Room.UsedBytes+64<<10 {
-		t.Errorf("the clone uses %d bytes, and its origin is %+v", v.Room.UsedBytes, v.Origin)
+	if s.reads(2, 1, 1); v.Origin.State != report.OriginLinked || v.Space.UsedBytes > before.Space.UsedBytes+64<<10 {
+		t.Errorf("the clone uses %d bytes, and its origin is %+v", v.Space.UsedBytes, v.Origin)
 	}
 	l.snap(1, clone, startFlatten)
 	l.untilIndependent(clone)
@@ -229,8 +229,8 @@ func TestAFlattenDeletesNoSnapshot(t *testing.T) {
 	l.crowd(0)
 	resume()
 	l.pass(2 * second)
-	if _, v := l.volumeStatus(2); v.Origin.Waiting == "" || v.Room.Percent > 90 {
-		t.Errorf("it has used %d %%, and its origin is %+v", v.Room.Percent, v.Origin)
+	if _, v := l.volumeStatus(2); v.Origin.Waiting == "" || v.Space.Percent > 90 {
+		t.Errorf("it has used %d %%, and its origin is %+v", v.Space.Percent, v.Origin)
 	}
 	l.until("it gives way", func() bool { return l.origin(clone).OutOfSpace && l.cursor(clone) == 0 })
 	st, _ := l.volumeStatus(2)

@@ -582,7 +582,7 @@ func TestADiskThatHasFoundRoom(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	b := l.box(2)
-	b.node.DiskHasRoom(l.now, b.disks[0])
+	b.node.DiskHasSpace(l.now, b.disks[0])
 	reqs := b.node.Turn(l.now).Disk
 	if len(reqs) != 1 {
 		t.Fatalf("%d requests", len(reqs))
@@ -592,7 +592,7 @@ func TestADiskThatHasFoundRoom(t *testing.T) {
 	}
 	b.node.DiskState(l.now, b.disks[0], false, nil, "slow")
 	b.node.Turn(l.now)
-	b.node.DiskHasRoom(l.now, b.disks[0])
+	b.node.DiskHasSpace(l.now, b.disks[0])
 	if reqs := b.node.Turn(l.now).Disk; len(reqs) > 0 || b.node.disks.open.Has(b.disks[0]) {
 		t.Errorf("volumes use a disk again that they do without: %+v", reqs)
 	}

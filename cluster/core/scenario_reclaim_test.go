@@ -121,8 +121,8 @@ func TestNoHistoryIsDeletedForNothing(t *testing.T) {
 		l.pass(5 * ms)
 	}
 	l.pass(5 * second)
-	if got := l.listed(other); !slices.Equal(got, names) || !l.box(1).status().Volumes[1].Room.Full {
-		t.Errorf("of %v, %v are left; the full volume has %+v", names, got, l.box(1).status().Volumes[1].Room)
+	if got := l.listed(other); !slices.Equal(got, names) || !l.box(1).status().Volumes[1].Space.Full {
+		t.Errorf("of %v, %v are left; the full volume has %+v", names, got, l.box(1).status().Volumes[1].Space)
 	}
 }
 
@@ -239,8 +239,8 @@ func TestADeletionLeavesTimeForHosts(t *testing.T) {
 	blocks := l.server(1).node.vols.of(vol).Map.Blocks
 	undisturbed := 0 // writes during which no step freed blocks
 	for blocks.Snapshots.Deleting() {
-		free := blocks.Room().Free
-		if s.fill(0, 1, 3); blocks.Room().Free == free {
+		free := blocks.Space().Free
+		if s.fill(0, 1, 3); blocks.Space().Free == free {
 			undisturbed++
 		}
 	}

@@ -48,10 +48,10 @@ func (l *lab) setWall(nowMs int64) {
 }
 
 // room returns the space of the first volume, once its owner has looked again.
-func (l *lab) room() *report.VolumeRoom {
+func (l *lab) room() *report.VolumeSpace {
 	l.t.Helper()
 	l.pass(400 * ms)
-	r := l.server(1).status().Volumes[0].Room
+	r := l.server(1).status().Volumes[0].Space
 	if r == nil || !r.Known {
 		l.t.Fatalf("the status has no room: %+v", r)
 	}

@@ -68,7 +68,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 // that the new part cannot do without.
 func (n *Node) handOffToGrow(v *volume) {
 	c := v.Conf
-	turns := (c.Planned != nil || len(c.Data.Twins) > 0) && c.NeedsNewEpoch(n.group.State())
+	turns := (c.Planned != nil || len(c.Data.Dests) > 0) && c.NeedsNewEpoch(n.group.State())
 	if !turns {
 		v.turnsNs = 0
 	} else if v.turnsNs == 0 {
@@ -114,12 +114,12 @@ func (n *Node) checkOwners(vols volumes) {
 			n.takeOver(v)
 		}
 		if v.Owner != nil && s.Has(membership.CapRecovery) {
-			v.Owner.KeepRosters(n.now)
-			if s.Has(membership.CapDatedRosters) {
-				v.Owner.DateRosters()
+			v.Owner.KeepInSyncLists(n.now)
+			if s.Has(membership.CapDatedLists) {
+				v.Owner.DateInSyncLists()
 			}
-			if s.Has(membership.CapPlacedRosters) {
-				v.Owner.PlaceRosters()
+			if s.Has(membership.CapPlacedLists) {
+				v.Owner.PlaceInSyncLists()
 			}
 		}
 	}

@@ -24,7 +24,7 @@ func TestIdleVolumesAreNotInHeartbeats(t *testing.T) {
 		return false
 	}
 	l.pass(6 * second)
-	if !peer.status().Volumes[0].Room.Known {
+	if !peer.status().Volumes[0].Space.Known {
 		t.Error("the peer has no report")
 	}
 }

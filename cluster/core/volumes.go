@@ -82,13 +82,13 @@ func (l volumes) release(nowNs int64, m wire.ReleaseVolume) {
 	}
 }
 
-// noRoom returns the volumes for which local disks refuse to make shards.
-func (l volumes) noRoom(fr *front.Front) []wire.NoRoomReport {
-	var out []wire.NoRoomReport
+// noSpace returns the volumes for which local disks refuse to make shards.
+func (l volumes) noSpace(fr *front.Front) []wire.NoSpaceReport {
+	var out []wire.NoSpaceReport
 	for v := range l.ready(fr) {
 		for i := range v.making {
 			if why := v.making[i].why; why != "" {
-				out = append(out, wire.NoRoomReport{Vol: v.ID, Why: why})
+				out = append(out, wire.NoSpaceReport{Vol: v.ID, Why: why})
 			}
 		}
 	}
@@ -104,7 +104,7 @@ func (v *volume) report(nowNs int64, san *sanpaths.Watch) wire.VolumeReport {
 		s := v.Owner.Status()
 		r.State, r.Suspended, r.Resync, r.Scrub, r.Commit, r.Awaited = s.State, s.Suspended, s.Resync, s.Scrub,
 			s.Commit, s.Awaited
-		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.Room
+		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.Space
 		r.Move = s.Move
 		r.Throttle = v.Throttle(nowNs)
 	}

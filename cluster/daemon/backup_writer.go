@@ -117,7 +117,7 @@ func (k *copyKeeper) keep() {
 
 // end takes the outcome of a copy.
 func (k *copyKeeper) end(e copyEnded) {
-	tight := errors.Is(e.err, store.ErrCopyRoom)
+	tight := errors.Is(e.err, store.ErrNoBackupSpace)
 	switch {
 	case errors.Is(e.err, runner.ErrOver):
 		k.policy.Left(e.w)

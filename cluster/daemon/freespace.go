@@ -37,15 +37,15 @@ func (k *roomKeeper) look(r *Runtime) {
 	if k.told != 0 {
 		limit = enoughMiB
 	}
-	var left *wire.Room
+	var left *wire.DirSpace
 	if free >= 0 && free < limit {
-		left = &wire.Room{Dir: r.opt.Dir, MiB: free}
+		left = &wire.DirSpace{Dir: r.opt.Dir, MiB: free}
 	}
 	now := free + 1
 	if left == nil {
 		now = 0
 	}
-	if now != k.told && r.inbox.Do(context.Background(), func() { r.node.Machine().ScantRoom = left }) == nil {
+	if now != k.told && r.inbox.Do(context.Background(), func() { r.node.Machine().LowSpace = left }) == nil {
 		if k.told == 0 {
 			r.log.Warn("low free space in the data directory", "dir", r.opt.Dir, "mib", free)
 		}

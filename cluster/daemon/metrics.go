@@ -248,7 +248,7 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 			"1 while a volume is unhealthy for a cause that has its own alert.",
 			b2f(explained(v)), "volume", v.Address))
 		out = append(out, gauge("clade_volume_size_bytes", "Size of a volume.", float64(v.SizeBytes), "volume", v.Address))
-		out = append(out, collectRoom(v)...)
+		out = append(out, collectSpace(v)...)
 	}
 	return slices.Concat(out, collectRacks(s), collectReplication(s), collectGroups(s))
 }

@@ -6,9 +6,9 @@ import (
 	"clade/cluster/core/report"
 )
 
-// collectRoom returns the metrics of a volume that is thin, or has had snapshots.
-func collectRoom(v *report.VolumeStatus) []prometheus.Metric {
-	r := v.Room
+// collectSpace returns the metrics of a volume that is thin, or has had snapshots.
+func collectSpace(v *report.VolumeStatus) []prometheus.Metric {
+	r := v.Space
 	if r == nil || !r.Known {
 		return nil
 	}

@@ -193,7 +193,7 @@ func (p *peers) problems() (out []report.Problem) {
 		what, do := cutAdvice(why)
 		out = append(out, report.Problem{Key: fmt.Sprintf("refused-by-%d", id), What: fmt.Sprintf("node %d refuses this node: %s", id, what), Do: do, Urgent: true})
 	}
-	for id, why := range p.mesh.Twins() {
+	for id, why := range p.mesh.Duplicates() {
 		what, do := cutAdvice(why)
 		out = append(out, report.Problem{Key: fmt.Sprintf("twin-%d", id), What: what, Do: do, Urgent: true})
 	}

@@ -18,14 +18,16 @@ import (
 // random run id in its hello, by which peers tell the two apart. They keep the process to which they have a working connection, and refuse the other
 // one, which then ends.
 const (
-	// twinDrains is how long a peer waits for the end of its present connection when another process connects as the same node: a process that has died
-	// leaves its connection behind for a moment, with the last messages that it sent.
-	twinDrains = 150 * time.Millisecond
-	// twinSpeaks is how long the peer then waits for a new message. A process that runs sends one every 50 ms, unless its machine is very busy.
-	twinSpeaks = time.Second
-	// twinEnds is how long a process is refused as a second one before it ends.
-	twinEnds  = 2 * time.Second
-	twinShown = int64(time.Minute) // in status, after the last attempt
+	// duplicateDrains is how long a peer waits for its current connection to close when another
+	// process connects as the same node: a process that has died leaves its connection behind for a
+	// moment, with the last messages that it sent.
+	duplicateDrains = 150 * time.Millisecond
+	// duplicateSpeaks is how long the peer then waits for a new message. A running process sends
+	// one every 50 ms, unless its machine is very busy.
+	duplicateSpeaks = time.Second
+	// duplicateEnds is how long a process is refused as a second one before it ends.
+	duplicateEnds  = 2 * time.Second
+	duplicateShown = int64(time.Minute) // in status, after the last attempt
 )
 
 // newNs is how long after its start a process can be replaced by one with a newer log.
@@ -74,7 +76,7 @@ func (m *Mesh) alone(h *Hello, from string) error {
 	if old == nil || rule.Off("TWINS") {
 		return nil
 	}
-	if old.endsWithin(twinDrains) || !old.speaksWithin(twinSpeaks) {
+	if old.endsWithin(duplicateDrains) || !old.speaksWithin(duplicateSpeaks) {
 		return nil
 	}
 	if h.continues(old) {
@@ -84,27 +86,28 @@ func (m *Mesh) alone(h *Hello, from string) error {
 		<-old.done
 		return nil
 	}
-	err := twinError(fmt.Sprintf("node %q runs on %s already, and a second process on %s has the same identity: its data directory is a copy; "+
+	err := duplicateError(fmt.Sprintf("node %q runs on %s already, and a second process on %s "+
+		"has the same identity: its data directory is a copy; "+
 		"stop the wrong one of the two, and make that machine a node of its own with a new directory (clade join); if the right one has ended, start it again: systemctl start clade", h.Name, place(old.host, old.Remote), place(h.Host, from)))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.twins == nil {
-		m.twins = map[raid.NodeID]twin{}
+	if m.duplicates == nil {
+		m.duplicates = map[raid.NodeID]duplicate{}
 	}
-	if link.BoottimeNs()-m.twins[h.Node].atNs > twinShown {
+	if link.BoottimeNs()-m.duplicates[h.Node].atNs > duplicateShown {
 		m.opt.Log.Error("two processes run as the same node", "peer", h.Node, "err", err)
 	}
-	m.twins[h.Node] = twin{link.BoottimeNs(), err}
+	m.duplicates[h.Node] = duplicate{link.BoottimeNs(), err}
 	return err
 }
 
-// twinError refuses a second process.
-type twinError string
+// duplicateError refuses a second process.
+type duplicateError string
 
-func (e twinError) Error() string { return string(e) }
+func (e duplicateError) Error() string { return string(e) }
 
-// twin is a second process that was refused.
-type twin struct {
+// duplicate is a second process that was refused.
+type duplicate struct {
 	atNs int64
 	err  error
 }
@@ -148,13 +151,13 @@ func (p *Conn) endsWithin(d time.Duration) bool {
 	}
 }
 
-// Twins returns the nodes of which a second process was refused lately, and why.
-func (m *Mesh) Twins() map[raid.NodeID]string {
+// Duplicates returns the nodes of which a second process was refused lately, and why.
+func (m *Mesh) Duplicates() map[raid.NodeID]string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out := map[raid.NodeID]string{}
-	for id, t := range m.twins {
-		if link.BoottimeNs()-t.atNs < twinShown {
+	for id, t := range m.duplicates {
+		if link.BoottimeNs()-t.atNs < duplicateShown {
 			out[id] = t.err.Error()
 		}
 	}
@@ -168,16 +171,17 @@ type Copied struct {
 	Connected bool
 }
 
-// refusedAsTwin notes that a peer takes this process for a copy of the node. If that lasts, the process ends.
-func (m *Mesh) refusedAsTwin(err *RefusedError) {
+// refusedAsDuplicate notes that a peer takes this process for a copy of the node. If that persists,
+// the process exits.
+func (m *Mesh) refusedAsDuplicate(err *RefusedError) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := link.BoottimeNs()
-	if now-m.twinLast > int64(twinEnds) {
-		m.twinSince = now
+	if now-m.duplicateLast > int64(duplicateEnds) {
+		m.duplicateSince = now
 	}
-	m.twinLast = now
-	if now-m.twinSince >= int64(twinEnds) {
+	m.duplicateLast = now
+	if now-m.duplicateSince >= int64(duplicateEnds) {
 		m.opt.Put(Copied{err.Why, len(m.conns) > 0})
 	}
 }

@@ -56,11 +56,11 @@ type Hello struct {
 // Welcome is what the listening side answers. Err says why it closes the connection, fit for an operator.
 type Welcome struct {
 	wire.Hello
-	Err    string           `json:"err,omitempty"`
-	Twin   bool             `json:"twin,omitempty"` // Err is that another process lives with the same identity
-	Joined *Joined          `json:"joined,omitempty"`
-	Disk   *wire.AdminReply `json:"disk,omitempty"`
-	Use    *DiskUse         `json:"use,omitempty"` // of the disk that Formats names; older binaries say nothing
+	Err       string           `json:"err,omitempty"`
+	Duplicate bool             `json:"twin,omitempty"` // Err is that another process lives with the same identity
+	Joined    *Joined          `json:"joined,omitempty"`
+	Disk      *wire.AdminReply `json:"disk,omitempty"`
+	Use       *DiskUse         `json:"use,omitempty"` // of the disk that Formats names; older binaries say nothing
 
 	Reply json.RawMessage `json:"reply,omitempty"` // to Hello.Request
 }
@@ -90,8 +90,8 @@ type Joined struct {
 
 // RefusedError is a peer's own word on why it will not talk.
 type RefusedError struct {
-	Why  string
-	Twin bool // another process lives with the same identity
+	Why       string
+	Duplicate bool // another process lives with the same identity
 }
 
 func (e *RefusedError) Error() string { return e.Why }
@@ -164,7 +164,7 @@ func greet(c net.Conn, h Hello) (Welcome, error) {
 	}
 	switch {
 	case w.Err != "":
-		return w, &RefusedError{w.Err, w.Twin}
+		return w, &RefusedError{w.Err, w.Duplicate}
 	case h.Cluster != membership.UUID{} && w.Cluster != h.Cluster:
 		return w, &RefusedError{Why: "the node there belongs to another cluster"}
 	case h.To != 0 && w.Node != h.To:

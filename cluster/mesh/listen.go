@@ -77,7 +77,7 @@ func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
 	}
 	if err != nil {
 		w.Err = err.Error()
-		_, w.Twin = err.(twinError) //nolint:errorlint // alone has made it
+		_, w.Duplicate = err.(duplicateError) //nolint:errorlint // alone has made it
 	}
 	if werr := writeHello(said, w); werr != nil || err != nil {
 		return nil, errors.Join(err, werr)

@@ -93,17 +93,18 @@ type Mesh struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu    sync.Mutex
-	peers map[raid.NodeID]*member
-	conns map[*Conn]bool
-	twins map[raid.NodeID]twin
+	mu         sync.Mutex
+	peers      map[raid.NodeID]*member
+	conns      map[*Conn]bool
+	duplicates map[raid.NodeID]duplicate
 
-	twinSince, twinLast int64 // when this process was first and last refused as a second one
+	duplicateSince, duplicateLast int64 // when this process was first and last refused as a second one
 }
 
 // New returns a mesh that has no connections yet, and takes none.
 func New(o Options) *Mesh {
-	m := &Mesh{opt: o, run: rand.Text(), began: link.BoottimeNs(), peers: map[raid.NodeID]*member{}, conns: map[*Conn]bool{}, twins: map[raid.NodeID]twin{}}
+	m := &Mesh{opt: o, run: rand.Text(), began: link.BoottimeNs(), peers: map[raid.NodeID]*member{},
+		conns: map[*Conn]bool{}, duplicates: map[raid.NodeID]duplicate{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
@@ -216,8 +217,8 @@ func (m *Mesh) dialer(ctx context.Context, p *member) {
 		}
 		var refused *RefusedError
 		if errors.As(err, &refused) {
-			if m.refused(p, addr, refused.Why); refused.Twin {
-				m.refusedAsTwin(refused)
+			if m.refused(p, addr, refused.Why); refused.Duplicate {
+				m.refusedAsDuplicate(refused)
 			}
 			pause = redialMax
 		}
@@ -274,7 +275,7 @@ func (m *Mesh) connect(ctx context.Context, id raid.NodeID, addr string, small b
 	with := m.opt.Keys.Caller(m.opt.Transport, id)
 	c, err := with.reach(ctx, addr, small, h)
 	for _, key := range m.opt.Keys.Spare() {
-		if refused := new(RefusedError); !errors.As(err, &refused) || refused.Twin {
+		if refused := new(RefusedError); !errors.As(err, &refused) || refused.Duplicate {
 			break
 		}
 		with.Key = key

@@ -33,8 +33,8 @@ func (p *session) usedBytes(r *membership.Replication) (sum uint64) {
 			continue
 		}
 		p.with(row.ID, func(l *linkState) {
-			if v.Room != nil && v.Room.Known && time.Since(l.brokeOffAt) > statusLag {
-				l.usedBytes = v.Room.UsedBytes
+			if v.Space != nil && v.Space.Known && time.Since(l.brokeOffAt) > statusLag {
+				l.usedBytes = v.Space.UsedBytes
 			}
 			if l.pulling != nil { // the status does not have its latest writes
 				sum += max(l.usedBytes, l.pulling.usedBytes.Load())
@@ -131,7 +131,7 @@ func (s *Service) checkGrant(ctx context.Context, st *membership.State, volumes 
 		case v == nil:
 			continue
 		case v.Thin && st.Volume(vol) != nil && st.Volume(vol).Origin == nil:
-			needs += min(v.SizeBytes, cmp.Or(v.Room, &report.VolumeRoom{}).UsedBytes)
+			needs += min(v.SizeBytes, cmp.Or(v.Space, &report.VolumeSpace{}).UsedBytes)
 		default:
 			needs += v.SizeBytes
 		}

@@ -227,8 +227,8 @@ func TestAPeerCannotExceedItsCapacity(t *testing.T) {
 	v := dr.awaitLink(20, "stalled", func(r *api.Replication) bool {
 		return strings.Contains(r.Next, "--capacity") || r.CurrentPoint != ""
 	})
-	if v.Room.UsedBytes > 12*mib || v.Replication.CurrentPoint != "" {
-		t.Fatalf("the replica uses %d bytes: %+v", v.Room.UsedBytes, v.Replication)
+	if v.Space.UsedBytes > 12*mib || v.Replication.CurrentPoint != "" {
+		t.Fatalf("the replica uses %d bytes: %+v", v.Space.UsedBytes, v.Replication)
 	}
 	capacity := uint64(64 * mib)
 	check(t, dr.any().UpdatePeer(dr.ctx(), "mock", api.PeerUpdate{CapacityBytes: &capacity}))

@@ -30,7 +30,8 @@ func TestKeepCountsOnlyBackups(t *testing.T) {
 	receive("b --from a", "a before b")
 	n.ok(nil, "volume clone backup restore-test")
 	n.untilPrints("volume show backup --json", `"snapshots": 4`)
-	if got, want := n.volume("volume show backup").Room.NewestMs, n.volume("volume show db").Room.NewestMs; got > want {
+	got, want := n.volume("volume show backup").Space.NewestMs, n.volume("volume show db").Space.NewestMs
+	if got > want {
 		t.Errorf("the clone's temporary snapshot counts as the newest backup: %d, after %d", got, want)
 	}
 	n.ok(nil, "snapshot schedule backup --daily 3")

@@ -119,7 +119,7 @@ func TestHostConnect(t *testing.T) {
 	says(c.run(6, "disconnect db"), "add --api")
 
 	t.Log("discard")
-	allocated := func() uint64 { return c.status(serial).Room.UsedBytes }
+	allocated := func() uint64 { return c.status(serial).Space.UsedBytes }
 	c.sh("yes | dd of=" + device + " bs=1M count=8 iflag=fullblock oflag=direct")
 	wait.Until(t, "the data is allocated", func() bool { return allocated() >= 8*mib })
 	c.sh("blkdiscard " + device)

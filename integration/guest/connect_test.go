@@ -20,7 +20,7 @@ func TestHostConnectPersistent(t *testing.T) {
 		t.Helper()
 		if err := lab.Await(within(t, 2*time.Minute), s.lab, what, func(st *lab.NodeStatus) bool {
 			return slices.ContainsFunc(st.Volumes, func(v report.VolumeStatus) bool {
-				return v.Address == "e7.2" && v.Room != nil && ok(v.Room.UsedBytes)
+				return v.Address == "e7.2" && v.Space != nil && ok(v.Space.UsedBytes)
 			})
 		}); err != nil {
 			t.Fatal(err)

@@ -196,7 +196,7 @@ func (r *disasterRun) fillPrimarySite() {
 	free, data := r.prod.fill(), newImage(256*mib)
 	data.change(r.prod, 64*mib, 192*mib)
 	r.prod.await("the points to give way", func(st *NodeStatus) bool {
-		return st.Volumes[0].Room.Known && st.Volumes[0].Room.Snapshots == 0
+		return st.Volumes[0].Space.Known && st.Volumes[0].Space.Snapshots == 0
 	})
 	r.prod.awaitProblem("replication")
 	must(r.t, r.dr.l.HealLink())

@@ -113,7 +113,7 @@ func (v *agedVolume) deleteSnapshot(b *testing.B, name string) time.Duration {
 	for ; ; time.Sleep(20 * time.Millisecond) {
 		s, err := v.l.AskNode(b.Context(), "n1")
 		must(b, err)
-		if r := s.Volumes[0].Room; r.Known && r.Snapshots == others && !r.Deleting {
+		if r := s.Volumes[0].Space; r.Known && r.Snapshots == others && !r.Deleting {
 			return time.Since(began)
 		}
 	}

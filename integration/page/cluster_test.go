@@ -226,7 +226,7 @@ func (c *console) snapshots(t *testing.T) {
 	const snapshot = `it's <i>früh? #1 "%`
 	count := func(n int) {
 		t.Helper()
-		c.volume(t, fmt.Sprint(n, " snapshots"), func(v *report.VolumeStatus) bool { return v.Room.Snapshots == n })
+		c.volume(t, fmt.Sprint(n, " snapshots"), func(v *report.VolumeStatus) bool { return v.Space.Snapshots == n })
 		c.counts(t, "#snapshots tbody tr", n)
 	}
 	const oldest = "#snapshots tbody tr:last-child"
@@ -254,8 +254,8 @@ func (c *console) snapshots(t *testing.T) {
 	c.finish(t)
 	c.shows(t, "#volume .title", "copy")
 	c.until(t, "the copy is complete", func(s *report.LocalStatus) bool {
-		return len(s.Volumes) == 3 && s.Volumes[2].Room != nil && s.Volumes[2].Room.Known &&
-			!s.Volumes[2].Room.Receiving
+		return len(s.Volumes) == 3 && s.Volumes[2].Space != nil && s.Volumes[2].Space.Known &&
+			!s.Volumes[2].Space.Receiving
 	})
 	c.visit(t, "volumes/e7.2")
 	c.begin(t, "#snapshots", "Schedule", "daily", "7")

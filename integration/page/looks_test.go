@@ -61,7 +61,7 @@ func large(s *report.LocalStatus) {
 	first := &s.Volumes[0]
 	first.Thin, first.Access, first.Attached = true, report.AccessHosts, []string{"db1"}
 	first.Limit = &report.LimitStatus{IOPS: 5000, MBps: 200}
-	first.Room = &report.VolumeRoom{Known: true, AvailableBytes: 21 << 30, Percent: 79, Snapshots: 12, DaysLeft: 11.5,
+	first.Space = &report.VolumeSpace{Known: true, AvailableBytes: 21 << 30, Percent: 79, Snapshots: 12, DaysLeft: 11.5,
 		Schedule: wire.Schedule{Hourly: 24, Daily: 7}}
 	mac := aoe.MAC{2, 0, 0, 0, 0, 1}
 	first.Clients = []report.ClientStatus{{MAC: mac, Host: "db1", Open: true}, {MAC: aoe.MAC{2, 1}, ShutOut: true}}

@@ -69,7 +69,7 @@ func (d *driver) keepCopy(c *membership.Backup) {
 		d.p.w.fail("node %d: %v", d.p.index+1, err)
 	}
 	job, err := d.disk.BeginCopy(data)
-	if errors.Is(err, store.ErrCopyRoom) {
+	if errors.Is(err, store.ErrNoBackupSpace) {
 		d.p.w.fail("disk %d: %v", d.hd.number, err)
 	}
 	k := &d.p.copies.policy

@@ -213,7 +213,7 @@ func (g *grouper) inspectNew(s *membership.State) {
 
 // anyFull reports whether writes to any volume wait for space.
 func (w *world) anyFull() bool {
-	full := func(o core.OwnerView) bool { return o.Room != nil && o.Room.Full }
+	full := func(o core.OwnerView) bool { return o.Space != nil && o.Space.Full }
 	return slices.ContainsFunc(w.hosts, func(h *host) bool {
 		return h.proc != nil && slices.ContainsFunc(h.proc.node.Owners(h.proc.now()), full)
 	})

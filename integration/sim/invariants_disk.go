@@ -219,7 +219,7 @@ func (c *invariants) beforeStep(d *driver, reqs []raid.DiskRequest) []asked {
 		switch r := r.(type) {
 		case *raid.ReqStart:
 			out[i].start = true
-		case *raid.ReqFill, *raid.ReqRoster:
+		case *raid.ReqFill, *raid.ReqInSyncList:
 			out[i].fill = true
 		case *raid.ReqShards:
 			if mv := d.p.node.State().Volume(r.Vol); len(r.Shards) == 0 && mv != nil && mv.Data.Member(r.Disk) == nil {

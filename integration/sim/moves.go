@@ -170,7 +170,7 @@ func (m *mover) finish() {
 				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
 				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Rebuilding }) &&
 				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
-					return v.Choice.Busy() || v.Planned != nil || len(v.Data.Twins) > 0
+					return v.Choice.Busy() || v.Planned != nil || len(v.Data.Dests) > 0
 				})
 		},
 		next: func(s *membership.State) wire.AdminRequest {

@@ -57,7 +57,9 @@ func TestNoRoundBeginsBeforeCopiesKnowIt(t *testing.T) {
 		}) {
 			w.fail("the round begins, and one disk at most has a copy of the control state that knows it")
 		}
-		w.await("the round is under way", 10*second, func() bool { return len(volume().Data.Twins) > 0 && volume().Data.Active })
+		w.await("the round is under way", 10*second, func() bool {
+			return len(volume().Data.Dests) > 0 && volume().Data.Active
+		})
 		w.loseAllLogs()
 		if r := (&recovery{w: w, rnd: newRandom(w.shape.seed, "recover")}); !r.recover(w.hosts) {
 			w.fail("the cluster is not founded anew")

@@ -270,7 +270,7 @@ func (p *predictor) fillDisks() {
 	}
 	for {
 		p.w.sleep(noticeNs)
-		available := p.status().Volumes[0].Room.AvailableBytes
+		available := p.status().Volumes[0].Space.AvailableBytes
 		if available < overheadBytes+stepBytes {
 			break
 		}
@@ -284,7 +284,7 @@ func (p *predictor) fillDisks() {
 	for write() {
 		p.w.note("%d KiB are written", written>>10)
 	}
-	if s := p.status(); s.Health == "healthy" || !s.Volumes[0].Room.Full {
-		p.w.fail("prediction: a write waits for space, but the cluster is %s: %+v", s.Health, s.Volumes[0].Room)
+	if s := p.status(); s.Health == "healthy" || !s.Volumes[0].Space.Full {
+		p.w.fail("prediction: a write waits for space, but the cluster is %s: %+v", s.Health, s.Volumes[0].Space)
 	}
 }

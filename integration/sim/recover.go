@@ -176,7 +176,8 @@ func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membersh
 		}
 		x := membership.FoundDisk{UUID: found.Identity.UUID, Cluster: found.Identity.Cluster, Gen: found.Identity.AttachGen, Node: at}
 		for _, v := range found.Volumes {
-			y := membership.FoundVolume{ID: v.ID, Fence: v.Fence, Damaged: v.Damaged, Roster: v.Roster, Shards: len(v.Shards)}
+			y := membership.FoundVolume{ID: v.ID, Fence: v.Fence, Damaged: v.Damaged,
+				InSyncList: v.InSyncList, Shards: len(v.Shards)}
 			for _, s := range v.Shards {
 				y.Gen = max(y.Gen, s.Gen)
 			}

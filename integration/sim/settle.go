@@ -65,7 +65,7 @@ func (w *world) unwell(patient bool) string {
 			w.operator.clearMask(v.Slot)
 			return fmt.Sprintf("slot %d: a mask shuts initiators out", v.Slot)
 		}
-		if v.Planned != nil || len(v.Data.Twins) > 0 {
+		if v.Planned != nil || len(v.Data.Dests) > 0 {
 			return fmt.Sprintf("slot %d: shards move", v.Slot)
 		}
 		for _, m := range v.Data.Members {

@@ -323,7 +323,7 @@ func (k *keeper) room() *wire.PoolReport {
 	}
 	for _, o := range p.node.Owners(p.now()) {
 		if o.Vol == mv.ID() {
-			return o.Room
+			return o.Space
 		}
 	}
 	return nil

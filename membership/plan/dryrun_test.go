@@ -146,7 +146,7 @@ func TestTwinsThatMayHaveTheLastCopyStay(t *testing.T) {
 		m.Must(1, &DiskSetState{Disk: at.Disk, Gen: 1, State: DiskFailed})
 	}
 	m.Must(1, &SetMoving{Stopped: &yes})
-	if out := p.planMigrations(m.State, 20e9); len(out) > 0 || len(m.State.Volume(c.Vol).Data.Twins) == 0 {
+	if out := p.planMigrations(m.State, 20e9); len(out) > 0 || len(m.State.Volume(c.Vol).Data.Dests) == 0 {
 		t.Errorf("the leader decides %+v", out)
 	}
 }

@@ -21,7 +21,7 @@ const starvedShare = 8
 // starvedPool returns why v must not have the destination shards dests, or "". They must not leave
 // a pool both less space than its next part needs and a small share of what it would have
 // otherwise. free is the free space without dests.
-func starvedPool(v *membership.Volume, s *membership.State, free membership.Space, dests []raid.Twin) string {
+func starvedPool(v *membership.Volume, s *membership.State, free membership.Space, dests []raid.DestShard) string {
 	left := slices.Clone(free)
 	for _, t := range dests {
 		left.Disk(t.Disk).FreeMiB -= int64(t.Regions)
@@ -46,7 +46,9 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 
 // starvedPoolWith is starvedPool for the shards in kept, which are already deducted from free, and
 // those in more. It modifies free.
-func starvedPoolWith(v *membership.Volume, s *membership.State, free membership.Space, kept, more []raid.Twin) string {
+func starvedPoolWith(
+	v *membership.Volume, s *membership.State, free membership.Space, kept, more []raid.DestShard,
+) string {
 	for i := range free {
 		free[i].FreeMiB = max(free[i].FreeMiB, 0)
 	}

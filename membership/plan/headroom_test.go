@@ -64,9 +64,9 @@ func TestStarvedPoolNamesBothVolumes(t *testing.T) {
 	m.Must(1, statetest.Create(2, 2, 1, 4<<10))
 	s := m.State
 	m.Must(1, &VolumeMove{Vol: s.Slot(2).ID(), Layout: raid.Layout{K: 3, M: 1}})
-	var all []raid.Twin
+	var all []raid.DestShard
 	for _, d := range s.Space() {
-		all = append(all, raid.Twin{Placement: raid.Placement{Disk: d.ID}, Regions: uint32(d.FreeMiB)})
+		all = append(all, raid.DestShard{Placement: raid.Placement{Disk: d.ID}, Regions: uint32(d.FreeMiB)})
 	}
 	why := starvedPool(s.Slot(2), s, s.Space(), all)
 	if !strings.HasPrefix(why, fmt.Sprintf("e%d.2 as 3+1 ", s.Shelf)) ||

@@ -25,12 +25,12 @@ func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.D
 
 // RetainedLayoutShards returns the destination shards of the requested layout that will be kept:
 // those being copied, then the planned ones.
-func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.Twin {
+func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.DestShard {
 	all := v.Destinations()
 	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped ||
 		v.Data.Recodes() && !v.KeepsNewLayout() ||
 		v.Planned != nil && v.Planned.Layout != v.Choice.Layout ||
-		slices.ContainsFunc(raid.TwinDisks(all), func(d raid.DiskID) bool {
+		slices.ContainsFunc(raid.DestDisks(all), func(d raid.DiskID) bool {
 			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
 		}) {
 		return nil
@@ -78,13 +78,13 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 		return from > 0
 	}
 	for shards := range slices.Chunk(dests, v.Choice.Layout.Width()) {
-		p.noteWeakened(v, raid.TwinDisks(shards), v.Choice.Layout.M)
+		p.noteWeakened(v, raid.DestDisks(shards), v.Choice.Layout.M)
 	}
 	gets := map[raid.DiskID]uint64{}
 	for _, t := range dests {
 		gets[t.Disk] += uint64(t.Regions)
 	}
-	for _, d := range raid.TwinDisks(dests) {
+	for _, d := range raid.DestDisks(dests) {
 		p.take(d, int64(gets[d]))
 		p.plan.Moves = append(p.plan.Moves, Step{membership.ShardMove{To: d}, v.ID(), gets[d], membership.MoveLayout})
 	}

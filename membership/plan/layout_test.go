@@ -47,7 +47,7 @@ func (m *machine) beginsLayout() {
 
 func (m *machine) copies() {
 	m.T.Helper()
-	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.TwinRegions()}); err != nil {
+	if err := m.do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.DestRegions()}); err != nil {
 		m.T.Fatal(err)
 	}
 }
@@ -187,13 +187,13 @@ func TestARecoveryForgetsACancelledLayout(t *testing.T) {
 	d := m.vol().Data
 	for _, cancelled := range []bool{false, true} {
 		f := &Recovery{Cluster: UUID{9}, Nodes: []RecoveryNode{{Name: "n1"}}}
-		roster := &raid.Roster{Epoch: d.Epoch + 1, In: d.InSync(), Places: d.Places()}
+		roster := &raid.InSyncList{Epoch: d.Epoch + 1, In: d.InSync(), Places: d.Places()}
 		for _, id := range d.Disks() {
 			shards := d.ShardsOn(id)
 			if cancelled {
 				shards = before.ShardsOn(id)
 			}
-			x := FoundVolume{ID: d.ID, Fence: roster.Epoch, Roster: roster, Shards: len(shards)}
+			x := FoundVolume{ID: d.ID, Fence: roster.Epoch, InSyncList: roster, Shards: len(shards)}
 			for _, shard := range shards {
 				x.Gen = max(x.Gen, shard.Gen)
 			}

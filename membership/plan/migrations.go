@@ -187,7 +187,7 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 	}
 	w, working := &m.waits[i], s.Working()
 	if w.gen != dests[0].Gen || v.Planned == nil &&
-		!slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+		!slices.ContainsFunc(dests, func(t raid.DestShard) bool { return !working.Has(t.Disk) }) {
 		w.gen, w.sinceNs = dests[0].Gen, nowNs
 	}
 	// the shards of a new layout are useful only when they are complete
@@ -197,7 +197,7 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		return "" // a destination shard may hold the last copy
 	}
 	some := func(bad func(from, to *membership.Disk) bool) bool {
-		return slices.ContainsFunc(dests, func(t raid.Twin) bool {
+		return slices.ContainsFunc(dests, func(t raid.DestShard) bool {
 			from, to := s.Disk(v.SourceDisk(t)), s.Disk(t.Disk)
 			return to != nil && (from != nil || why == membership.MoveParity || why == membership.MoveLayout) &&
 				bad(from, to)
@@ -306,7 +306,7 @@ func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (ou
 			continue
 		}
 		if dests, why := v.CurrentMigration(); len(v.Destinations()) > 0 &&
-			!slices.ContainsFunc(dests, func(t raid.Twin) bool { return !working.Has(t.Disk) }) {
+			!slices.ContainsFunc(dests, func(t raid.DestShard) bool { return !working.Has(t.Disk) }) {
 			busy[v.Data.Owner], urgent[v.Data.Owner] = true, urgent[v.Data.Owner] || why == membership.MoveLost
 		}
 	}

@@ -41,8 +41,8 @@ func (m *machine) runRound(id raid.VolumeID) {
 	for m.State.Volume(id).NeedsNewEpoch(m.State) {
 		do(raid.VolumeCommand{Kind: raid.CmdRelease})
 		do(raid.VolumeCommand{Kind: raid.CmdActivate, F: m.State.Volume(id).Data.InSync()})
-		if d := m.State.Volume(id).Data; len(d.Twins) > 0 && !d.Full() {
-			do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: d.TwinRegions()})
+		if d := m.State.Volume(id).Data; len(d.Dests) > 0 && !d.Full() {
+			do(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: d.DestRegions()})
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (p *scheduler) parity(v *membership.Volume) {
 		return
 	}
 	for added := range slices.Chunk(dests, v.MissingParity()) {
-		p.noteWeakened(v, append(raid.TwinDisks(added), at(int(added[0].Extent))...), v.Choice.Parity)
+		p.noteWeakened(v, append(raid.DestDisks(added), at(int(added[0].Extent))...), v.Choice.Parity)
 	}
 	for _, t := range dests {
 		mib := p.mib(extentKey{v, int(t.Extent)})

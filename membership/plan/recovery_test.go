@@ -12,11 +12,11 @@ import (
 // missing ones. Their in-sync lists are those of the epoch of served.
 func (m *machine) foundWith(served, stored *raid.Volume, missing ...raid.DiskID) *Recovery {
 	f := &Recovery{Cluster: UUID{9}, Nodes: []RecoveryNode{{Name: "n1"}}}
-	roster := &raid.Roster{Epoch: served.Epoch, No: 1, In: served.InSync(), Places: served.Places()}
+	roster := &raid.InSyncList{Epoch: served.Epoch, No: 1, In: served.InSync(), Places: served.Places()}
 	for _, id := range served.Disks().Minus(raid.NewDiskSet(missing...)) {
 		disk := FoundDisk{UUID: m.State.Disk(id).UUID}
 		if shards := stored.ShardsOn(id); len(shards) > 0 {
-			x := FoundVolume{ID: served.ID, Fence: roster.Epoch, Roster: roster, Shards: len(shards)}
+			x := FoundVolume{ID: served.ID, Fence: roster.Epoch, InSyncList: roster, Shards: len(shards)}
 			for _, shard := range shards {
 				x.Gen = max(x.Gen, shard.Gen)
 			}
@@ -96,9 +96,9 @@ func TestARecoveryForgetsACancelledMigration(t *testing.T) {
 			s = recovered(t, s, f)
 			got := s.Volume(1).Data
 			if ok := servable(got, served, c.stored, c.missing...); !ok || loss != LossNone ||
-				(len(got.Twins) == 0) != c.dropped || got.Forced != c.forced {
+				(len(got.Dests) == 0) != c.dropped || got.Forced != c.forced {
 				t.Errorf("%s, recovery %d: servable %v, loss %q, %d destination shards, forced %v",
-					c.name, attempt+1, ok, loss, len(got.Twins), got.Forced)
+					c.name, attempt+1, ok, loss, len(got.Dests), got.Forced)
 			}
 		}
 	}
@@ -119,7 +119,7 @@ func TestACutoverIsNoCancellation(t *testing.T) {
 		return backup, served, m.vol().Data
 	}
 	keepsDestinations := func(t *testing.T, backup *State, f *Recovery) {
-		if got := recovered(t, backup, f).Volume(1).Data; len(got.Twins) == 0 {
+		if got := recovered(t, backup, f).Volume(1).Data; len(got.Dests) == 0 {
 			t.Error("the destination shards were dropped")
 		}
 	}

@@ -216,7 +216,7 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 			}
 		}
 		if len(dests) == 0 { // dropped destinations and old sources are deleted shortly
-			for _, t := range v.Data.Twins {
+			for _, t := range v.Data.Dests {
 				p.take(t.Disk, -p.mib(extentKey{v, int(t.Extent)}))
 			}
 		}

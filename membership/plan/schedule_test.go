@@ -57,9 +57,9 @@ func carryOut(t *testing.T, s *State, plan *Schedule) *State {
 		}
 		w := *s.Volume(m.Vol)
 		w.Data = w.Data.Clone()
-		w.Data.Twins, w.Planned = w.Planned.Shards, nil
+		w.Data.Dests, w.Planned = w.Planned.Shards, nil
 		w.Data.Exchange()
-		w.Data.Twins, w.Data.Swapped = nil, false
+		w.Data.Dests, w.Data.Swapped = nil, false
 		if w.Data.Member(m.To) == nil {
 			w.Data.Members = append(w.Data.Members, raid.Member{Disk: m.To, InSync: true})
 			slices.SortFunc(w.Data.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })

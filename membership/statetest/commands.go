@@ -84,7 +84,7 @@ func (h *history) ownerCommand(d *raid.Volume) *membership.VolumeCommand {
 	case c.Kind == raid.CmdHistTrim:
 		c.Upto = d.Epoch / 2
 	case c.Kind == raid.CmdCopied:
-		c.Copied = d.TwinRegions() / 2
+		c.Copied = d.DestRegions() / 2
 	}
 	return &membership.VolumeCommand{VolumeCommand: c}
 }
@@ -115,7 +115,7 @@ func (h *history) volumeCommand(v *membership.Volume) membership.Body {
 		if v.Planned != nil {
 			return &membership.MoveDrop{Vol: id, Gen: v.Planned.Gen}
 		}
-		return &membership.MoveDrop{Vol: id, Gen: raid.NewestGen(d.Twins)}
+		return &membership.MoveDrop{Vol: id, Gen: raid.NewestGen(d.Dests)}
 	case 14, 15, 16:
 		return h.choice(v)
 	case 17:

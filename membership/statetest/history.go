@@ -151,9 +151,9 @@ func (h *history) advance(v *membership.Volume) {
 		return
 	case len(stale) > 0 && h.oneIn(3):
 		c.Kind, c.Disk = raid.CmdInSync, stale[0]
-	case len(d.Twins) > 0 && d.Copied < d.TwinRegions():
-		c.Kind, c.Copied = raid.CmdCopied, d.TwinRegions()
-	case v.Planned == nil && len(d.Twins) == 0 && v.Choice.Busy():
+	case len(d.Dests) > 0 && d.Copied < d.DestRegions():
+		c.Kind, c.Copied = raid.CmdCopied, d.DestRegions()
+	case v.Planned == nil && len(d.Dests) == 0 && v.Choice.Busy():
 		h.apply(d.Owner, h.migration(v))
 		return
 	case v.Pool != nil && v.Pool.Shrink != nil && h.oneIn(2):

@@ -66,7 +66,7 @@ func (c *change) request(fx *Effects) (io raid.IO) {
 func (m *Map) commit(o *op) {
 	c := &m.change
 	m.head.changes++
-	m.head.parts = max(m.head.parts, uint32(m.room.usable()))
+	m.head.parts = max(m.head.parts, uint32(m.space.usable()))
 	if !rule.Off("V2") || m.rooted() {
 		b := m.cache.put(m.cfg.Home, nil)
 		m.head.encode(b.data, &m.cfg)
@@ -80,8 +80,8 @@ func (m *Map) commit(o *op) {
 		m.handChange(first)
 		c.data, c.pieces, c.blocks = data, pieces, nil
 	}
-	o.fresh = append(o.fresh, m.room.found[:m.room.taken]...)
-	m.room.forgetFound()
+	o.fresh = append(o.fresh, m.space.found[:m.space.taken]...)
+	m.space.forgetFound()
 	m.handChange(o)
 }
 
@@ -121,7 +121,7 @@ func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 		io.Req.AgeUs += uint32(min((m.now-o.sent.atNs)/1000, 1<<30))
 	}
 	if kind == Read {
-		o.read.active, o.read.half = true, m.room.rest.begin()
+		o.read.active, o.read.half = true, m.space.rest.begin()
 		if o.of.gen != 0 {
 			m.readers[o.of.gen]++
 		}

@@ -197,10 +197,10 @@ func (r *run) checkRoom(h *head, table []Snapshot) {
 	}
 	m, taken := newMap(r.cfg, small), int64(0)
 	for place := range r.cfg.Parts[len(r.cfg.Parts)-1] {
-		if p := m.room.of(place); place >= p.meta && place < p.start {
+		if p := m.space.of(place); place >= p.meta && place < p.start {
 			continue
 		}
-		_, bitmap, bit := m.room.page(place)
+		_, bitmap, bit := m.space.page(place)
 		b := r.owner.disk[bitmap]
 		used := (b != nil && (&block{data: b}).bit(bit)) == (place >= r.cfg.Home)
 		if _, ok := named[place]; used != ok {

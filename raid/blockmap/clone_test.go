@@ -146,8 +146,8 @@ var cloneStories = map[string]func(t testing.TB) string{
 		a := c.create("a")
 		c.write(0, filled(2))
 		c.ask(func(t uint64) { c.m.Snapshots.Delete(t, a) })
-		free := c.m.Room().Free
-		if c.flatten(); c.m.Room().Free != free {
+		free := c.m.Space().Free
+		if c.flatten(); c.m.Space().Free != free {
 			return "a block is copied for a tree that is being freed, and the deletion may have passed it"
 		}
 		return ""
@@ -157,7 +157,7 @@ var cloneStories = map[string]func(t testing.TB) string{
 		c.cfg.Parts = []uint64{100, 200}
 		c.m = New(c.cfg)
 		c.create("a")
-		c.m.head.next = uint64(c.m.room.parts[1].page) << 32
+		c.m.head.next = uint64(c.m.space.parts[1].page) << 32
 		c.flatten()
 		c.m.Confine(1)
 		var r Result
@@ -270,22 +270,22 @@ func TestFlatteningASparseParent(t *testing.T) {
 		data[gib+l] = byte(1 + l%200)
 	}
 	c := newCloned(t, size, data)
-	free := c.m.Room().Free
+	free := c.m.Space().Free
 	for range 10 {
 		c.ask(c.m.Clone.Flatten)
 	}
-	if r := c.ask(c.m.Clone.CancelFlatten); r.Err != nil || !r.More || c.m.Room().Free == free {
+	if r := c.ask(c.m.Clone.CancelFlatten); r.Err != nil || !r.More || c.m.Space().Free == free {
 		t.Fatalf("cancelling ends with %+v", r)
 	}
 	for c.m.Snapshots.Deleting() {
 		c.m.Snapshots.Step(true)
 		c.settle()
 	}
-	if got := c.m.Room().Free; got != free {
+	if got := c.m.Space().Free; got != free {
 		t.Errorf("%d blocks stay allocated after a cancellation", free-got)
 	}
 	c.fetches = 0
-	if steps, used := c.flatten(), free-c.m.Room().Free; steps > 30 || used > 1010 || c.fetches > 70 {
+	if steps, used := c.flatten(), free-c.m.Space().Free; steps > 30 || used > 1010 || c.fetches > 70 {
 		t.Errorf("1001 blocks take %d steps, %d fetches and %d blocks", steps, c.fetches, used)
 	}
 	c.cfg.Origin, c.parent = Origin{}, nil // the head decides what is inherited

@@ -160,11 +160,11 @@ func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 	d = &difference{m: k.m, from: k.m.head.cursor, floor: s.Parent, maps: size.stepMaps, full: func() bool { return len(pages) >= size.stepPages }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
 		x := unused{d.named(depth, l, mine), l}
-		if !x.has || x.baseLeaf != nil && k.m.room.stuck[x.baseLeaf.place] {
+		if !x.has || x.baseLeaf != nil && k.m.space.stuck[x.baseLeaf.place] {
 			return
 		}
-		_, bitmap, _ := k.m.room.page(x.place)
-		if k.m.lost[bitmap] || k.m.room.stuck[bitmap] { // it stays in use for good
+		_, bitmap, _ := k.m.space.page(x.place)
+		if k.m.lost[bitmap] || k.m.space.stuck[bitmap] { // it stays in use for good
 			d.lost = true
 			return
 		}

@@ -64,7 +64,7 @@ func (s *discardStep) free() {
 	m, pages := s.m, map[uint64]bool{}
 	var gone, slots []uint64
 	add := func(place uint64) {
-		_, bitmap, _ := m.room.page(place)
+		_, bitmap, _ := m.space.page(place)
 		s.load(bitmap)
 		pages[bitmap], gone = true, append(gone, place)
 	}
@@ -82,7 +82,7 @@ func (s *discardStep) free() {
 		add(s.place)
 		changed, slots = s.above, []uint64{s.slot}
 	}
-	if s.waits = s.waits || changed != nil && m.room.stuck[changed.place]; s.waits || s.unread {
+	if s.waits = s.waits || changed != nil && m.space.stuck[changed.place]; s.waits || s.unread {
 		return
 	}
 	m.change.begin()

@@ -122,7 +122,7 @@ func newRun(seed int64) *run {
 	if pool > logical+treeMaps+50 && rnd.IntN(2) == 0 {
 		r.owner.bad = map[uint64]bool{}
 		for range 4 {
-			r.owner.bad[r.m.room.parts[0].start+uint64(rnd.IntN(40))] = true
+			r.owner.bad[r.m.space.parts[0].start+uint64(rnd.IntN(40))] = true
 		}
 	}
 	return r
@@ -414,7 +414,7 @@ func (r *run) shrink() {
 		maps.DeleteFunc(r.owner.disk, func(place uint64, _ []byte) bool { return place >= end })
 		r.count["shrunk"]++
 	case r.keep == 0 && r.rnd.IntN(3) > 0: // so that the last part gets blocks
-		r.m.head.next = uint64(r.m.room.parts[len(r.cfg.Parts)-1].page) << 32
+		r.m.head.next = uint64(r.m.space.parts[len(r.cfg.Parts)-1].page) << 32
 	case r.keep == 0 || r.rnd.IntN(20) == 0:
 		r.keep = r.rnd.IntN(len(r.cfg.Parts))
 		r.m.Confine(r.keep)

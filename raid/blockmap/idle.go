@@ -6,7 +6,7 @@ func Idle(m *Map) bool {
 	fetching := m.head.clone.dependent() && len(m.Clone.fetches.recent) > 0
 	return m.known && !fetching && !k.Deleting() && !k.advanced && !k.Sets.holding &&
 		len(m.cache.ring) <= m.cache.limit &&
-		len(m.ops.unused) == len(m.ops.list) && len(m.waiting)+len(k.jobs)+len(m.room.rest.blocks) == 0 &&
+		len(m.ops.unused) == len(m.ops.list) && len(m.waiting)+len(k.jobs)+len(m.space.rest.blocks) == 0 &&
 		len(fx.Requests)+len(fx.Done)+len(fx.Results)+len(fx.Fetches) == 0
 }
 

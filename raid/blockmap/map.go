@@ -31,7 +31,7 @@ type Map struct {
 	cache   cache
 	head    head
 	known   bool // the head has been read
-	room    room
+	space   freeSpace
 	change  change
 	wiped   wiped
 	readers map[uint32]int // reads that are under way, by snapshot
@@ -62,7 +62,8 @@ func New(cfg Config) *Map { return newMap(cfg, fullShape) }
 
 func newMap(cfg Config, s shape) *Map {
 	m := &Map{
-		cfg: cfg, shape: s, cache: newCache(max(cfg.CacheBlocks, cacheMin)), room: newRoom(&cfg, &s), readers: map[uint32]int{},
+		cfg: cfg, shape: s, cache: newCache(max(cfg.CacheBlocks, cacheMin)),
+		space: newFreeSpace(&cfg, &s), readers: map[uint32]int{},
 		admits: true, busy: map[uint64]bool{}, loading: map[uint64]bool{}, lost: map[uint64]bool{}, fx: &Effects{}, out: &Effects{},
 	}
 	m.Snapshots.m, m.Snapshots.Sets.k, m.Clone.m = m, &m.Snapshots, m
@@ -240,7 +241,7 @@ func (m *Map) load(place, n uint64, take func(i uint64, data []byte), fail func(
 		case raid.DoneRead:
 			for i, b := range data {
 				take(uint64(i), b)
-				m.room.loaded(place+uint64(i), b)
+				m.space.loaded(place+uint64(i), b)
 			}
 			return
 		case raid.DoneUnreadable:
@@ -258,7 +259,7 @@ func (m *Map) load(place, n uint64, take func(i uint64, data []byte), fail func(
 // count reads the next pages whose free blocks nobody has counted, if possible several at a time.
 func (m *Map) count() {
 	const most = 64
-	r := &m.room
+	r := &m.space
 	page := max(r.lookAt, int(m.head.next>>32))
 	for page < len(r.pages) && r.pages[page] >= 0 {
 		page++
@@ -293,10 +294,10 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false
 	clear(m.loading)
-	clear(m.room.vacate.staged)
+	clear(m.space.vacate.staged)
 	clear(m.lost)
-	for i := range m.room.pages {
-		m.room.pages[i] = -1
+	for i := range m.space.pages {
+		m.space.pages[i] = -1
 	}
 	for _, o := range m.waiting {
 		o.need, o.old = 0, [2][]byte{}

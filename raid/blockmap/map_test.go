@@ -135,7 +135,7 @@ func TestWhatIsWritten(t *testing.T) {
 	if got := s.read(0, 1000*perBlock, 2*raid.BlockBytes); !bytes.Equal(got, append(filled(4), filled(3)...)) {
 		t.Errorf("the volume has %d and %d", got[0], got[raid.BlockBytes])
 	}
-	free := s.m.Room().Free
+	free := s.m.Space().Free
 	if r := s.ask(func(t uint64) { s.m.Snapshots.Delete(t, g) }); r.Err != nil {
 		t.Fatal(r.Err)
 	}
@@ -146,7 +146,7 @@ func TestWhatIsWritten(t *testing.T) {
 	if want := []int{1, 2, 7, 4, 1, 2, 3}; !slices.Equal(s.blocks, want) {
 		t.Errorf("blocks in each write: %v, want %v", s.blocks, want)
 	}
-	if got := s.m.Room().Free; got != free+2 || s.m.Snapshots.Deleting() {
+	if got := s.m.Space().Free; got != free+2 || s.m.Snapshots.Deleting() {
 		t.Errorf("%d blocks became free, want 2; there is more to delete: %v", got-free, s.m.Snapshots.Deleting())
 	}
 }
@@ -155,18 +155,18 @@ func TestWhatIsWritten(t *testing.T) {
 func TestAThinVolume(t *testing.T) {
 	s := newStraight(t, thin)
 	far := uint64(10<<40) / raid.SectorBytes
-	all := s.m.Room().Free
+	all := s.m.Space().Free
 	s.write(far-perBlock, filled(0))
 	s.write(far-3*perBlock+3, filled(5))
 	want := slices.Concat(make([]byte, 3*raid.SectorBytes), filled(5), make([]byte, 5*raid.SectorBytes))
 	if got := s.read(0, far-3*perBlock, 2*raid.BlockBytes); !bytes.Equal(got, want) {
 		t.Error("a write over parts of two blocks reads as something else")
 	}
-	if used := all - s.m.Room().Free; used != 6 {
+	if used := all - s.m.Space().Free; used != 6 {
 		t.Errorf("%d blocks are used, want 2 and 4 of the map", used)
 	}
 	s.write(far-3*perBlock, append(filled(0), filled(0)...))
-	if used := all - s.m.Room().Free; used != 4 {
+	if used := all - s.m.Space().Free; used != 4 {
 		t.Errorf("%d blocks are used after all was overwritten with zeros, want 4 of the map", used)
 	}
 	if got := s.read(0, far-3*perBlock, 3*raid.BlockBytes); !isZero(got) {
@@ -185,8 +185,8 @@ func TestAFullPool(t *testing.T) {
 			t.Fatal("the pool is never full")
 		}
 	}
-	if n != 6 || s.m.Room().Free != 0 {
-		t.Errorf("%d blocks were written, and %d are free", n, s.m.Room().Free)
+	if n != 6 || s.m.Space().Free != 0 {
+		t.Errorf("%d blocks were written, and %d are free", n, s.m.Space().Free)
 	}
 	for _, w := range []struct {
 		l uint64
@@ -385,7 +385,7 @@ func TestABadBitmapBlock(t *testing.T) {
 	c.Parts = []uint64{4 * fullShape.pageBits}
 	for _, name := range []string{"read", "write"} {
 		s := newStraight(t, c)
-		bad := map[uint64]bool{s.m.room.bitmapOf(0): true, s.m.room.bitmapOf(1): true}
+		bad := map[uint64]bool{s.m.space.bitmapOf(0): true, s.m.space.bitmapOf(1): true}
 		if name == "read" {
 			s.owner.lost = bad
 		} else {

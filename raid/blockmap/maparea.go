@@ -23,7 +23,7 @@ const streamGap = 256
 
 // find is Map.find for a write that needs blocks for its data and for the map.
 func (a *mapArea) find(m *Map, o *op, data, maps int) (ok, full bool) {
-	r := &m.room
+	r := &m.space
 	sequential := max(o.first, a.streamAt)-min(o.first, a.streamAt) <= streamGap
 	if data > 0 {
 		a.streamAt = o.last + 1
@@ -50,7 +50,7 @@ func (a *mapArea) find(m *Map, o *op, data, maps int) (ok, full bool) {
 
 // open gives the map the rest of the region in which the search for free blocks stands.
 func (a *mapArea) open(m *Map) {
-	r := &m.room
+	r := &m.space
 	a.page, a.next = int(m.head.next>>32), m.head.next&(1<<32-1)
 	_, from, _ := r.bounds(a.page)
 	stripe, region := uint64(r.cfg.K*r.cfg.UnitBlocks), uint64(r.cfg.K)*raid.BlocksPerRegion

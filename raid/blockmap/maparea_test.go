@@ -34,7 +34,7 @@ func TestDataGetsTheMapAreaOfAFullPool(t *testing.T) {
 	for s.write(l*perBlock, filled(1)) == raid.DoneWrite {
 		l++
 	}
-	if free := s.m.Room().Free; free > 1 { // the last write may have needed a leaf, too
+	if free := s.m.Space().Free; free > 1 { // the last write may have needed a leaf, too
 		t.Errorf("writes wait while %d blocks are free", free)
 	}
 }

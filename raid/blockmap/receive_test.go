@@ -121,7 +121,7 @@ func init() {
 				s.m.Snapshots.Step(true)
 				s.settle()
 			}
-			if room := s.m.Room(); room.Free != room.Pool {
+			if room := s.m.Space(); room.Free != room.Pool {
 				return "a discarded copy keeps blocks"
 			}
 			s.begin(one, [16]byte{})

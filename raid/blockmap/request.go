@@ -130,7 +130,7 @@ func (m *Map) unreadable() bool {
 func (m *Map) Ended(c *raid.Completion) {
 	o, kind := m.ops.list[c.Token], c.Kind
 	if o.read.active {
-		m.room.rest.end(o.read.half)
+		m.space.rest.end(o.read.half)
 		if o.of.gen != 0 {
 			if m.readers[o.of.gen]--; m.readers[o.of.gen] == 0 {
 				delete(m.readers, o.of.gen)
@@ -169,10 +169,10 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 	if o.round == m.round {
 		m.forget()
 	}
-	if c.Stuck == 0 || m.room.stuck[place] {
+	if c.Stuck == 0 || m.space.stuck[place] {
 		return c.Kind
 	}
-	m.room.stuck[place] = true
+	m.space.stuck[place] = true
 	if other { // the host sends it again, and it gets by without that block (V13)
 		return raid.DoneDropped
 	}
@@ -181,10 +181,10 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 
 // RefuseFull says whether writes that find no room end with errors, instead of being dropped. A host that gets no answer for three minutes gives up
 // the whole device, and with it the writes and reads that need no room; so the caller begins with errors before that.
-func (m *Map) RefuseFull(yes bool) { m.room.refuses = yes }
+func (m *Map) RefuseFull(yes bool) { m.space.refuses = yes }
 
 // Retry is called when a disk is back: blocks that could not be written may be written again.
-func (m *Map) Retry() { clear(m.room.stuck) }
+func (m *Map) Retry() { clear(m.space.stuck) }
 
 // Repeats reports whether a waiting write has these data. If the owner has that write, ask is true: owner.Owner.Repeats tells, by the token inner.
 func (m *Map) Repeats(token uint64, data []byte) (same bool, inner uint64, ask bool) {
@@ -246,7 +246,7 @@ const memoryKept = 4 << 20
 func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	m.now, m.admits = nowNs, admits
 	m.Snapshots.Sets.expire(nowNs)
-	m.room.rest.turn()
+	m.space.rest.turn()
 	if m.head.clone.dependent() {
 		m.Clone.expire()
 	}

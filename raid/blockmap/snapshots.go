@@ -484,8 +484,8 @@ func (k *Keeper) SetSchedule(token uint64, keep Schedule) {
 	})
 }
 
-// Room is how much room a volume has.
-type Room struct {
+// Space describes the capacity and the free space of a volume.
+type Space struct {
 	Known bool
 	Pool  uint64 // blocks of the pool that data can have
 	Free  uint64 // blocks that new data can have now, at home and in the pool
@@ -493,7 +493,8 @@ type Room struct {
 	Lost  uint64 // how often blocks were given up because parts of the map could not be read
 }
 
-// Room returns how much room there is.
-func (m *Map) Room() Room {
-	return Room{Known: m.known, Pool: uint64(m.room.pool), Free: uint64(max(m.free(), 0)), Full: m.full, Lost: m.head.missed}
+// Space returns the volume's capacity and free space.
+func (m *Map) Space() Space {
+	return Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.free(), 0)),
+		Full: m.full, Lost: m.head.missed}
 }

@@ -76,7 +76,7 @@ var stories = map[string]func(t testing.TB) string{
 		s.write(0, filled(1))
 		s.write(perBlock, filled(2))
 		s.ask(s.m.Snapshots.List)
-		if err := s.m.Snapshots.Sets.Cut(0, 99, Snapshot{Name: "a"}); err != nil || !s.m.Room().Full {
+		if err := s.m.Snapshots.Sets.Cut(0, 99, Snapshot{Name: "a"}); err != nil || !s.m.Space().Full {
 			return "a full volume cannot take its member"
 		}
 		s.settle()
@@ -110,7 +110,7 @@ var stories = map[string]func(t testing.TB) string{
 		if why := s.has(a, 1) + s.has(0, 1); why != "" {
 			return why
 		}
-		if s.ask(func(t uint64) { s.m.Snapshots.Delete(t, a) }); s.m.Room().Free != s.m.Room().Pool-10 {
+		if s.ask(func(t uint64) { s.m.Snapshots.Delete(t, a) }); s.m.Space().Free != s.m.Space().Pool-10 {
 			return "the block was moved for each tree"
 		}
 		return ""
@@ -145,7 +145,7 @@ func (s *straight) vacate() {
 		}
 	}
 	c := s.m.cfg
-	c.Parts = c.Parts[:s.m.room.vacate.parts]
+	c.Parts = c.Parts[:s.m.space.vacate.parts]
 	for place := range s.owner.disk {
 		if place >= c.Parts[len(c.Parts)-1] {
 			delete(s.owner.disk, place)

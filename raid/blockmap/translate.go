@@ -44,12 +44,12 @@ func (m *Map) write(o *op) bool {
 	if !ok {
 		return false
 	}
-	ok, full := m.room.area.find(m, o, data, maps)
+	ok, full := m.space.area.find(m, o, data, maps)
 	if data+maps > 0 {
 		m.full = full
 	}
 	if !ok {
-		if full && m.room.refuses {
+		if full && m.space.refuses {
 			m.answer(o, DoneNoSpace, nil)
 		} else if full { // as in a suspension: the host sends it again
 			m.answer(o, raid.DoneDropped, nil)
@@ -117,9 +117,9 @@ func (m *Map) look(o *op) bool {
 		}
 		x.mine = x.has && e.gen() >= m.since(l+1)
 		if x.mine && x.baseLeaf != nil && !rule.Off("BASE_IN_PLACE") {
-			x.mine, x.leaves = false, !m.room.stuck[x.baseLeaf.place]
+			x.mine, x.leaves = false, !m.space.stuck[x.baseLeaf.place]
 		}
-		if x.mine && m.room.leaves(x.place) && !rule.Off("V15") {
+		if x.mine && m.space.leaves(x.place) && !rule.Off("V15") {
 			x.mine, x.leaves = false, true
 		}
 		if (!x.mine || m.cfg.Thin()) && !o.keep && isZero(x.data) {
@@ -224,7 +224,8 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 			}
 		}
 		if x.mine || x.leaves {
-			if _, bitmap, _ := m.room.page(x.place); m.block(bitmap) == nil && !m.lost[bitmap] && !rule.Off("V11") { // it will become free
+			// The block will become free.
+			if _, bitmap, _ := m.space.page(x.place); m.block(bitmap) == nil && !m.lost[bitmap] && !rule.Off("V11") {
 				return 0, 0, false
 			}
 		}

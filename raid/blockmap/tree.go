@@ -83,7 +83,7 @@ func (m *Map) owns(p *path, depth int, l uint64) bool {
 // ownsMap is the same for an entry. One that cannot be written where it is gets a new place, too.
 func (m *Map) ownsMap(e entry, depth int, l uint64) bool {
 	place, mapped := e.place()
-	return mapped && e.gen() >= m.since(m.shape.end(depth, l)) && !m.room.stuck[place]
+	return mapped && e.gen() >= m.since(m.shape.end(depth, l)) && !m.space.stuck[place]
 }
 
 // says returns the block of the map by which l is known to be zeros.

@@ -26,13 +26,13 @@ const (
 
 // Confine says that only the first parts of the pool get blocks from now on; 0: all do.
 func (m *Map) Confine(parts int) {
-	if parts != m.room.vacate.parts {
-		m.room.vacate = vacating{parts: parts, staged: map[uint64][]byte{}}
+	if parts != m.space.vacate.parts {
+		m.space.vacate = vacating{parts: parts, staged: map[uint64][]byte{}}
 	}
 }
 
 // usable returns how many parts get blocks.
-func (r *room) usable() int {
+func (r *freeSpace) usable() int {
 	if r.vacate.parts != 0 {
 		return r.vacate.parts
 	}
@@ -40,7 +40,7 @@ func (r *room) usable() int {
 }
 
 // leaves reports whether a block lies in a part that is being vacated.
-func (r *room) leaves(place uint64) bool {
+func (r *freeSpace) leaves(place uint64) bool {
 	return r.vacate.parts != 0 && place >= r.cfg.Parts[r.vacate.parts-1]
 }
 
@@ -52,7 +52,7 @@ func (k *Keeper) Vacate(token, from uint64) {
 		switch {
 		case !k.snapshots():
 			return false
-		case m.room.vacate.parts == 0 || m.head.deleting != 0: // a tree that is half deleted names blocks that are free
+		case m.space.vacate.parts == 0 || m.head.deleting != 0: // a half-deleted tree refers to free blocks
 			return j.fail(ErrBusy)
 		}
 		if from == 0 {
@@ -62,7 +62,7 @@ func (k *Keeper) Vacate(token, from uint64) {
 			}
 			if empty {
 				m.change.begin()
-				m.head.parts = uint32(m.room.vacate.parts)
+				m.head.parts = uint32(m.space.vacate.parts)
 				k.settle(Result{Token: token, Empty: true}, nil)
 				return true
 			}
@@ -74,8 +74,8 @@ func (k *Keeper) Vacate(token, from uint64) {
 
 // vacated reports whether the bitmaps of the parts that are being vacated have no block in use. ok is false if some have to be read first.
 func (k *Keeper) vacated() (empty, ok bool) {
-	m, r := k.m, &k.m.room
-	for page := r.parts[m.room.vacate.parts].page; page < len(r.pages); page++ {
+	m, r := k.m, &k.m.space
+	for page := r.parts[m.space.vacate.parts].page; page < len(r.pages); page++ {
 		p, from, to := r.bounds(page)
 		if place := r.bitmapOf(page); r.pages[page] < 0 {
 			m.load(place, min(p.start-place, 64), func(uint64, []byte) {}, nil)
@@ -148,7 +148,7 @@ func placed(entries []entry) []entry {
 
 func (s *vacateStep) leaves(e entry) bool {
 	place, has := e.place()
-	return has && s.m.room.leaves(place)
+	return has && s.m.space.leaves(place)
 }
 
 // blocks returns the map blocks that entries name. Those that are missing are read.
@@ -214,7 +214,7 @@ func (s *vacateStep) begin(moves []move) (ok, done bool) {
 	m := s.m
 	for _, x := range moves {
 		place, _ := x.from.place()
-		if _, bitmap, _ := m.room.page(place); m.block(bitmap) == nil {
+		if _, bitmap, _ := m.space.page(place); m.block(bitmap) == nil {
 			return false, false
 		}
 	}
@@ -281,7 +281,7 @@ func (s *vacateStep) moveMap(above []*block, depth int, e entry) bool {
 
 // moveData reads data, then moves them.
 func (s *vacateStep) moveData(above []*block, moves []move) bool {
-	m, staged, ok := s.m, s.m.room.vacate.staged, true
+	m, staged, ok := s.m, s.m.space.vacate.staged, true
 	for _, x := range moves {
 		if place, _ := x.from.place(); staged[place] == nil {
 			ok = false

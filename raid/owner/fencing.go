@@ -257,7 +257,7 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 		}
 	}
 	for _, r := range in {
-		if lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestList(in)) {
+		if lacksCommitted(v, in, r, c0) || r.rep.InSyncList.Outdated(r.disk, newestList(in)) {
 			out = append(out, r.disk)
 		}
 	}
@@ -277,7 +277,8 @@ func liars(v *raid.Volume, in []diskReport, c0 raid.Seq) raid.DiskSet {
 	known := v.Unsure && newestList(in) != nil // then the in-sync list tells which disks have missed it
 	for _, r := range in {
 		missed := forgotten > v.LastActive && r.rep.Start < forgotten && !known
-		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) || r.rep.Roster.Outdated(r.disk, newestList(in)) {
+		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) ||
+			r.rep.InSyncList.Outdated(r.disk, newestList(in)) {
 			out = append(out, r.disk)
 		}
 	}

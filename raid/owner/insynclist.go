@@ -7,9 +7,9 @@ import (
 	"clade/raid/rule"
 )
 
-// Each disk stores a list of the in-sync disks (raid.Roster), for takeovers after Raft's state was
-// lost (docs/dev/lost-state.md). It must never name a disk that lacks an answered write, as far as
-// any remaining disk can tell. Three rules ensure that:
+// Each disk stores a list of the in-sync disks (raid.InSyncList), for takeovers after Raft's state
+// was lost (docs/dev/lost-state.md). It must never name a disk that lacks an answered write, as far
+// as any remaining disk can tell. Three rules ensure that:
 //
 //	R1  Start carries the first list of an epoch. Nothing is answered before all of W has started.
 //	R2  A disk is named once it has acknowledged every batch up to the commit point as a member
@@ -22,7 +22,7 @@ import (
 // inSyncLists is the owner's list of in-sync disks, and which version of it the disks have stored.
 type inSyncLists struct {
 	enabled       bool
-	current       raid.Roster
+	current       raid.InSyncList
 	lastRemoval   uint64               // number of the newest list that removes a disk
 	removalStored bool                 // all of W has that list or a later one
 	forward       []raid.RolledForward // the previous epoch's writes: answered when all of W has started
@@ -35,7 +35,7 @@ type inSyncLists struct {
 
 // listDelivery tracks which list one disk was sent, and which it has stored.
 type listDelivery struct {
-	named    bool   // named by the newest list, or by the first that KeepRosters would make
+	named    bool   // named by the newest list, or by the first that KeepInSyncLists would make
 	storedNo uint64 // number of the newest in-sync list that it has stored
 	sentNo   uint64 // number of the last list that it was sent
 	sentNs   int64
@@ -47,7 +47,7 @@ func (c *listDelivery) stored() { c.storedNo = max(c.storedNo, c.sentNo) }
 
 // first makes the first in-sync list of an epoch.
 func (r *inSyncLists) first(v *raid.Volume, in raid.DiskSet) {
-	r.current, r.lastRemoval, r.removalStored = raid.Roster{Epoch: v.Epoch, No: 1, In: in}, 1, false
+	r.current, r.lastRemoval, r.removalStored = raid.InSyncList{Epoch: v.Epoch, No: 1, In: in}, 1, false
 	if r.places {
 		r.current.Places = v.Places()
 	}
@@ -59,7 +59,7 @@ func (r *inSyncLists) change(in raid.DiskSet) {
 		return
 	}
 	left := !r.current.In.SubsetOf(in)
-	r.current = raid.Roster{Epoch: r.current.Epoch, No: r.current.NextList(), In: in, Places: r.current.Places}
+	r.current = raid.InSyncList{Epoch: r.current.Epoch, No: r.current.NextList(), In: in, Places: r.current.Places}
 	if left {
 		r.lastRemoval, r.removalStored = r.current.No, false
 	}
@@ -67,7 +67,7 @@ func (r *inSyncLists) change(in raid.DiskSet) {
 
 // stepIfDue adds a step to the list's number while the volume is being written, if all of W has the
 // current list. The disks of W are therefore never two steps apart. A disk that is further behind
-// was restored from an old image (see raid.Roster.Outdated).
+// was restored from an old image (see raid.InSyncList.Outdated).
 func (r *inSyncLists) stepIfDue(l disks, t *progress) bool {
 	due := t.commit != r.steppedAt && t.now-r.steppedNs >= stepEveryNs || r.current.Steps() < r.stepsOwed
 	if !r.enabled || !r.aging || !due || !r.storedByAll(l, r.current.No) {
@@ -92,7 +92,7 @@ const stepEveryNs = 500 * ms
 
 // sendTo returns the in-sync list that a disk is sent now, in the request with this id; nil if
 // in-sync lists are not in use.
-func (r *inSyncLists) sendTo(x *disk, id uint64, nowNs int64) *raid.Roster {
+func (r *inSyncLists) sendTo(x *disk, id uint64, nowNs int64) *raid.InSyncList {
 	if !r.enabled {
 		return nil
 	}
@@ -149,9 +149,9 @@ func (r *inSyncLists) answerable(l disks) (out []raid.RolledForward) {
 	return out
 }
 
-// KeepRosters starts the use of in-sync lists: the cluster has reached feature level 7. Nothing
+// KeepInSyncLists starts the use of in-sync lists: the cluster has reached feature level 7. Nothing
 // commits until all of W has the first one.
-func (o *Owner) KeepRosters(nowNs int64) {
+func (o *Owner) KeepInSyncLists(nowNs int64) {
 	o.tick(nowNs)
 	if o.lists.enabled {
 		return
@@ -163,13 +163,13 @@ func (o *Owner) KeepRosters(nowNs int64) {
 	}
 }
 
-// DateRosters makes the lists reveal disks that were restored from old images: the cluster has
+// DateInSyncLists makes the lists reveal disks that were restored from old images: the cluster has
 // reached feature level 8.
-func (o *Owner) DateRosters() { o.lists.aging = true }
+func (o *Owner) DateInSyncLists() { o.lists.aging = true }
 
-// PlaceRosters makes the lists of this epoch record the placement of the shards: the cluster has
-// reached feature level 9, which introduced migrations.
-func (o *Owner) PlaceRosters() { o.lists.places = true }
+// PlaceInSyncLists makes the lists of this epoch record the placement of the shards: the cluster
+// has reached feature level 9, which introduced migrations.
+func (o *Owner) PlaceInSyncLists() { o.lists.places = true }
 
 // sendInSyncList sends the current list to every reachable disk that has an older one. That
 // includes stale disks, because any disk may be the only one to survive. A disk must learn that it
@@ -180,7 +180,7 @@ func (o *Owner) sendInSyncList() {
 		if o.lists.enabled && x.link.started && x.list.sentNo < o.lists.current.No &&
 			(x.inW || !rule.Off("WIPED_EARLY")) {
 			id := o.newID()
-			o.ask(x, id, &raid.ReqRoster{S: o.commit, Roster: o.lists.sendTo(x, id, o.now)})
+			o.ask(x, id, &raid.ReqInSyncList{S: o.commit, InSyncList: o.lists.sendTo(x, id, o.now)})
 		}
 	}
 }

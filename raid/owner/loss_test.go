@@ -23,8 +23,8 @@ func (h *history) lose(marked bool) {
 			continue
 		}
 		f.Fence = max(f.Fence, m.Fence())
-		if r := m.Roster(); r.Compare(f.Roster) > 0 {
-			f.Roster = r
+		if r := m.InSyncList(); r.Compare(f.InSyncList) > 0 {
+			f.InSyncList = r
 		}
 	}
 	at := len(h.versions) - 1 - h.rng.IntN(min(len(h.versions), 1+h.rng.IntN(12)))
@@ -32,7 +32,8 @@ func (h *history) lose(marked bool) {
 	v.Ver = h.v.Ver + 1
 	v.Unsure = marked
 	h.losses++
-	h.logf("Raft is back at version %d of %d, disks %v are away, the newest roster is %+v", at, len(h.versions)-1, h.down, f.Roster)
+	h.logf("Raft is back at version %d of %d, disks %v are away, the newest roster is %+v",
+		at, len(h.versions)-1, h.down, f.InSyncList)
 	h.set(v)
 	h.takeover()
 }

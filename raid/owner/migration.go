@@ -13,7 +13,7 @@ import (
 // is served. The destination shards get all new writes as well, so nothing has to be copied twice.
 // Regions count as in Volume.Copied.
 type migrator struct {
-	destinations []raid.Twin
+	destinations []raid.DestShard
 	ends         []uint32         // by destination shard: the number after its last region
 	next         uint32           // the first region that was not looked at
 	pending      []*pendingRegion // earlier regions that have yet to be copied, or copied again, in order
@@ -49,13 +49,13 @@ var moveRetries = backoff.New(recopyAfterNs, 64*recopyAfterNs)
 
 // newMigrator returns nil if the volume has no destination shards to fill.
 func newMigrator(v *raid.Volume) *migrator {
-	if len(v.Twins) == 0 || v.Swapped {
+	if len(v.Dests) == 0 || v.Swapped {
 		return nil
 	}
-	m := &migrator{destinations: v.Twins, next: v.Copied}
+	m := &migrator{destinations: v.Dests, next: v.Copied}
 	n := uint32(0)
-	for i := 0; i < len(v.Twins); i += v.Recoding.GroupSize() {
-		n += v.Twins[i].MiB(v)
+	for i := 0; i < len(v.Dests); i += v.Recoding.GroupSize() {
+		n += v.Dests[i].MiB(v)
 		m.ends = append(m.ends, n)
 	}
 	if v.Recodes() {

@@ -140,8 +140,8 @@ func (h *history) takeover() {
 	w.o = New(Config{Node: v.Owner, Strict: h.strict, Seed: h.rng.Uint64(), CacheBytes: 1 << 18, AheadAfter: 4096,
 		ResyncWindow: 2, HistKept: 2, AckTimeoutNs: second, ScrubNs: 2 * second, Written: written}, v, h.now)
 	if h.rosters {
-		w.o.KeepRosters(h.now)
-		w.o.DateRosters()
+		w.o.KeepInSyncLists(h.now)
+		w.o.DateInSyncLists()
 	}
 	w.seen, w.epoch = len(h.versions), v.Epoch
 	h.worlds = append(h.worlds, w)
@@ -388,8 +388,8 @@ func (h *history) stepOnce() {
 	if h.step == 700 && h.seed%2 == 0 && !h.rosters { // an upgrade is finished
 		h.rosters = true
 		for _, w := range h.worlds {
-			w.o.KeepRosters(h.now)
-			w.o.DateRosters()
+			w.o.KeepInSyncLists(h.now)
+			w.o.DateInSyncLists()
 		}
 	}
 	if !h.healthy {

@@ -21,7 +21,7 @@ func refoundIsAboveItsDisks(t testing.TB) {
 		Extents: []Extent{{Regions: 1, Shards: []Placement{{Disk: 1, Gen: 1}, {Disk: 2, Gen: 1}, {Disk: 3, Gen: 1}}}},
 		Members: []Member{{Disk: 1, InSync: true, Since: 4}, {Disk: 2, InSync: true, Since: 4}, {Disk: 3, Stale: 7}},
 		Epoch:   4, Ver: 9, Owner: 2, OwnerTerm: 3, Released: 3, Active: true, LastActive: 4, Forced: true, Hist: []HistRange{{From: 1, To: 3, End: 7}}}
-	v := old.Refound(Found{Fence: 11, Gen: 30, Roster: &Roster{Epoch: 10, No: 2, In: DiskSet{2, 3}}})
+	v := old.Refound(Found{Fence: 11, Gen: 30, InSyncList: &InSyncList{Epoch: 10, No: 2, In: DiskSet{2, 3}}})
 	if !v.Unsure || v.Forced || v.Active || v.Owner != 0 || v.Released != 0 || v.Epoch != 11 || v.Ver < 1000 {
 		t.Fatalf("%+v", v)
 	}

@@ -10,10 +10,10 @@ import (
 
 // newestList returns the newest in-sync list in reports, nil if there is none. A damaged disk's
 // list counts too, because no other disk may have it.
-func newestList(reports []diskReport) (out *raid.Roster) {
+func newestList(reports []diskReport) (out *raid.InSyncList) {
 	for _, r := range reports {
-		if !r.gone && r.rep != nil && r.rep.Roster.Compare(out) > 0 {
-			out = r.rep.Roster
+		if !r.gone && r.rep != nil && r.rep.InSyncList.Compare(out) > 0 {
+			out = r.rep.InSyncList
 		}
 	}
 	return out

@@ -39,7 +39,7 @@ type recodeLock struct {
 // newRecoder returns the recoder for an owner that has just become active.
 func newRecoder(v *raid.Volume, old *raid.Geometry, cache *cache, disks disks, moves *migrator) *recoder {
 	l := v.Recoding.Layout
-	geo := raid.NewGeometry(&raid.Volume{Layout: l, Extents: v.TwinExtents()})
+	geo := raid.NewGeometry(&raid.Volume{Layout: l, Extents: v.DestExtents()})
 	c := &recoder{rewriter: rewriter{
 		old: old, geo: geo, code: raid.NewCoder(l), cache: cache, disks: disks, moves: moves,
 		seen: map[raid.RowKey]bool{},

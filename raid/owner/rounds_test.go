@@ -22,15 +22,16 @@ func (r *rounds) next(h *history, v *Volume) {
 	case v.Swapped: // it was never active
 		v.Exchange()
 		return
-	case released && v.Full() && !slices.ContainsFunc(v.Twins, func(t Twin) bool { return !v.Member(t.Disk).InSync }):
+	case released && v.Full() &&
+		!slices.ContainsFunc(v.Dests, func(t DestShard) bool { return !v.Member(t.Disk).InSync }):
 		v.Exchange()
 		r.swaps++
 		return
-	case len(v.Twins) > 0 && h.rng.IntN(6) == 0:
-		v.Twins, v.Copied = nil, 0
+	case len(v.Dests) > 0 && h.rng.IntN(6) == 0:
+		v.Dests, v.Copied = nil, 0
 		v.Members = slices.DeleteFunc(v.Members, func(m Member) bool { return len(v.ShardsOn(m.Disk)) == 0 })
 	}
-	if len(v.Twins) == 0 && !r.over && h.rng.IntN(3) > 0 {
+	if len(v.Dests) == 0 && !r.over && h.rng.IntN(3) > 0 {
 		r.begin(h, v)
 	}
 }
@@ -48,10 +49,11 @@ func (r *rounds) begin(h *history, v *Volume) {
 			v.Members = append(v.Members, Member{Disk: d, InSync: true, Came: v.Epoch})
 			slices.SortFunc(v.Members, func(a, b Member) int { return int(a.Disk) - int(b.Disk) })
 		}
-		v.Twins = append(v.Twins, Twin{Extent: uint32(i), Position: h.rng.IntN(len(x.Shards)), Placement: Placement{Disk: d, Gen: v.Ver + 1}})
+		v.Dests = append(v.Dests, DestShard{Extent: uint32(i), Position: h.rng.IntN(len(x.Shards)),
+			Placement: Placement{Disk: d, Gen: v.Ver + 1}})
 	}
 	v.Copied = 0
-	h.logf("epoch %d begins with the twins %+v", v.Epoch, v.Twins)
+	h.logf("epoch %d begins with the twins %+v", v.Epoch, v.Dests)
 }
 
 // moveAround is a history in which shards move. In the end all rounds are finished.
@@ -63,7 +65,7 @@ func moveAround(t testing.TB, seed uint64) int {
 	}
 	h.live()
 	h.rounds.over = true
-	for i := 0; len(h.v.Twins) > 0; i++ {
+	for i := 0; len(h.v.Dests) > 0; i++ {
 		if i == 20 {
 			t.Fatalf("a round does not end: %+v, %+v", h.v, h.current().o.Status())
 		}

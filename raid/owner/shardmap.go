@@ -43,10 +43,10 @@ func newShardMap(v *raid.Volume, g *raid.Geometry, l disks) shardMap {
 			}
 		}
 	}
-	if len(g.Twins) > 0 {
+	if len(g.Dests) > 0 {
 		m.destinations = make([]*destination, len(m.at))
 	}
-	for _, t := range g.Twins { // a disk's resync includes its destination shards (T4)
+	for _, t := range g.Dests { // a disk's resync includes its destination shards (T4)
 		x := byID[t.Disk]
 		m.destinations[int(t.Extent)*w+t.Position] = &destination{x, t.Gen}
 		if !rule.Off("T4") {
@@ -58,7 +58,7 @@ func newShardMap(v *raid.Volume, g *raid.Geometry, l disks) shardMap {
 		x.resyncShards = x.shards
 	}
 	if v.Recodes() && !v.Swapped { // these count for damage, and are wiped, but a resync leaves them out (T18)
-		for _, t := range v.Twins {
+		for _, t := range v.Dests {
 			x := byID[t.Disk]
 			x.shards = append(x.shards, raid.ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: t.Regions})
 		}

@@ -39,8 +39,8 @@ func onlyAKeepsTwo(t testing.TB, tr *trace, o *tracedOwner) *tracedOwner {
 	}
 	// C was about to be in sync again. By the epoch's first in-sync list A would show that the
 	// epoch is forgotten (SAME_EPOCH).
-	r := tr.disk(diskA).Roster()
-	tr.disk(diskA).LearnRoster(&Roster{Epoch: r.Epoch, No: r.No + 1, In: r.In.With(diskC)})
+	r := tr.disk(diskA).InSyncList()
+	tr.disk(diskA).LearnInSyncList(&InSyncList{Epoch: r.Epoch, No: r.No + 1, In: r.In.With(diskC)})
 	return n
 }
 

@@ -34,8 +34,8 @@ func (tr *trace) forget(version int, away ...DiskID) *tracedOwner {
 			continue
 		}
 		f.Fence = max(f.Fence, m.Fence())
-		if r := m.Roster(); r.Compare(f.Roster) > 0 {
-			f.Roster = r
+		if r := m.InSyncList(); r.Compare(f.InSyncList) > 0 {
+			f.InSyncList = r
 		}
 	}
 	v := tr.versions[version].Refound(f)
@@ -102,7 +102,7 @@ func namedWhenCaughtUp(t testing.TB) {
 // othersAreToldFirst (R3): C has left, 2 changes A alone, and B has not heard of that. Then A is lost.
 func othersAreToldFirst(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
-	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskB && is[*ReqRoster](r) }
+	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskB && is[*ReqInSyncList](r) }
 	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	token := o.begin(0, 2)
 	tr.run()
@@ -122,7 +122,7 @@ func wipedDiskKnowsThatItIsOut(t testing.TB) {
 	wiped := false
 	o.held = func(r DiskRequest) bool {
 		wiped = wiped || is[*ReqWipe](r)
-		return r.Env().Disk == diskB && is[*ReqRoster](r) || r.Env().Disk == diskC && is[*ReqFill](r)
+		return r.Env().Disk == diskB && is[*ReqInSyncList](r) || r.Env().Disk == diskC && is[*ReqFill](r)
 	}
 	tr.disk(diskC).Damage()
 	tr.disk(diskC).Trust()

@@ -34,7 +34,7 @@ func (tr *trace) moves(gen uint64) *tracedOwner {
 	if v.Member(diskD) == nil {
 		v.Members = append(v.Members, Member{Disk: diskD, InSync: true, Came: v.Epoch + 1})
 	}
-	v.Twins, v.Copied = []Twin{{Extent: 0, Position: 2, Placement: Placement{Disk: diskD, Gen: gen}}}, 0
+	v.Dests, v.Copied = []DestShard{{Extent: 0, Position: 2, Placement: Placement{Disk: diskD, Gen: gen}}}, 0
 	tr.set(v)
 	return tr.takeover()
 }
@@ -89,7 +89,7 @@ func (tr *trace) handOver(w *tracedOwner) *tracedOwner {
 func (tr *trace) moved(w *tracedOwner) {
 	tr.until("all is copied", func() bool { return tr.v.Full() })
 	w = tr.handOver(w)
-	if tr.v.Extents[0].Shards[2].Disk != diskD || tr.v.Member(diskC) != nil || len(tr.v.Twins) > 0 {
+	if tr.v.Extents[0].Shards[2].Disk != diskD || tr.v.Member(diskC) != nil || len(tr.v.Dests) > 0 {
 		tr.t.Fatalf("after the exchange: %+v", tr.v)
 	}
 	tr.livesWithoutA(w)
@@ -189,7 +189,7 @@ func theDiskThatCameBackAsNew(t testing.TB) {
 	w.mustAck(token, 0, 70)
 	w.kill()
 	v := tr.v.Clone()
-	v.Members, v.Twins, v.Copied = v.Members[:3], nil, 0
+	v.Members, v.Dests, v.Copied = v.Members[:3], nil, 0
 	tr.set(v)
 	tr.disks[diskD-1] = raidtest.New(diskD)
 	tr.restore(diskD)

@@ -43,7 +43,8 @@ func recoding(t testing.TB, k, m int) (*trace, *tracedOwner) {
 		d := diskD + DiskID(pos)
 		tr.disks = append(tr.disks, raidtest.New(d))
 		v.Members = append(v.Members, Member{Disk: d, InSync: true, Came: v.Epoch + 1})
-		v.Twins = append(v.Twins, Twin{Position: pos, Placement: Placement{Disk: d, Gen: 2}, Regions: v.Extents[0].As(v.Layout, v.Recoding.Layout).Regions})
+		v.Dests = append(v.Dests, DestShard{Position: pos, Placement: Placement{Disk: d, Gen: 2},
+			Regions: v.Extents[0].As(v.Layout, v.Recoding.Layout).Regions})
 	}
 	tr.set(v)
 	return tr, tr.serve()
@@ -62,7 +63,7 @@ func (tr *trace) anew(w *tracedOwner) *tracedOwner {
 func (tr *trace) recoded(w *tracedOwner) {
 	want := tr.v.Recoding.Layout
 	tr.until("all is copied", func() bool { return tr.v.Full() })
-	if w = tr.handOver(w); tr.v.Layout != want || tr.v.Member(diskA) != nil || len(tr.v.Twins) > 0 || tr.v.Moved != 2 {
+	if w = tr.handOver(w); tr.v.Layout != want || tr.v.Member(diskA) != nil || len(tr.v.Dests) > 0 || tr.v.Moved != 2 {
 		tr.t.Fatalf("after the exchange: %+v", tr.v)
 	}
 	for block, val := range tr.want {
@@ -179,7 +180,7 @@ func TestAVolumeDoesNotDependOnItsNextLayout(t *testing.T) {
 	}
 	tr.until("only B and C are left", func() bool { return tr.inSync(diskB, diskC) })
 	w.write(1, 77)
-	for _, d := range TwinDisks(tr.v.Twins) {
+	for _, d := range DestDisks(tr.v.Dests) {
 		tr.restore(d)
 	}
 	tr.until("the new disks are back", func() bool { return len(tr.v.InSync()) == 6 })
@@ -246,7 +247,8 @@ func TestAnExchangeIsNoSlowerWithManyDisks(t *testing.T) {
 		v.Members = append(v.Members, Member{Disk: DiskID(i + 1), InSync: true})
 		v.Extents = append(v.Extents, Extent{Regions: 2, Shards: []Placement{{Disk: DiskID(i + 1)}}})
 		for pos := range 2 {
-			v.Twins = append(v.Twins, Twin{Extent: uint32(i), Position: pos, Placement: Placement{Disk: DiskID(pos + 1), Gen: 2}, Regions: 1})
+			v.Dests = append(v.Dests, DestShard{Extent: uint32(i), Position: pos,
+				Placement: Placement{Disk: DiskID(pos + 1), Gen: 2}, Regions: 1})
 		}
 	}
 	v.Exchange()

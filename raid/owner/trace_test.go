@@ -112,8 +112,8 @@ func (tr *trace) takeover() *tracedOwner {
 	}
 	w.o = New(cfg, v, tr.now)
 	if tr.rosters {
-		w.o.KeepRosters(tr.now)
-		w.o.DateRosters()
+		w.o.KeepInSyncLists(tr.now)
+		w.o.DateInSyncLists()
 	}
 	tr.owners = append(tr.owners, w)
 	for _, m := range tr.disks {

@@ -32,7 +32,7 @@ type Disk struct {
 	came                  []*raid.Record        // on this stream; a Fill that does not bring a whole region is one, too
 	kept                  map[blockKey]raid.Seq // what came on former ones, as of when it counts; nil: no resync
 	shards                []raid.ShardRef       // as the last Start named them
-	roster                *raid.Roster
+	inSyncList            *raid.InSyncList
 }
 
 type regionAt struct{ ext, region uint32 }
@@ -102,8 +102,8 @@ func (m *Disk) Handle(q raid.DiskRequest) *raid.DiskReply {
 		rep.Kind, rep.Seq, rep.Commit = raid.RepAck, m.endseq(), m.commit
 	case *raid.ReqFill:
 		return m.fill(r, rep)
-	case *raid.ReqRoster:
-		m.LearnRoster(r.Roster)
+	case *raid.ReqInSyncList:
+		m.LearnInSyncList(r.InSyncList)
 		rep.Kind = raid.RepFilled
 	case *raid.ReqRegions:
 		m.regions(r, rep)
@@ -119,7 +119,8 @@ func (m *Disk) Handle(q raid.DiskRequest) *raid.DiskReply {
 		*m = *New(m.id)
 		m.fence, m.start, m.stream = r.Epoch, r.Epoch, r.Stream
 		m.shards = r.Shards
-		m.boots, m.bootStart, m.trusting, m.roster, m.wiped = was.boots, was.bootStart, was.trusting, was.roster, true
+		m.boots, m.bootStart, m.trusting = was.boots, was.bootStart, was.trusting
+		m.inSyncList, m.wiped = was.inSyncList, true
 		m.kept = map[blockKey]raid.Seq{}
 		rep.Kind = raid.RepWiped
 	case *raid.ReqRead:
@@ -129,7 +130,8 @@ func (m *Disk) Handle(q raid.DiskRequest) *raid.DiskReply {
 }
 
 func (m *Disk) report() *raid.Report {
-	out := &raid.Report{Roster: m.roster, Start: m.start, Commit: m.commit, Applied: m.applied, EndSeq: m.endseq(), Base: m.base, Damaged: m.damaged || m.wiped && !m.trusting,
+	out := &raid.Report{InSyncList: m.inSyncList, Start: m.start, Commit: m.commit, Applied: m.applied,
+		EndSeq: m.endseq(), Base: m.base, Damaged: m.damaged || m.wiped && !m.trusting,
 		BootStart: raid.BootID{m.bootStart}, BootNow: raid.BootID{m.boots}}
 	for _, rec := range m.log {
 		if rec.Seq > m.applied {
@@ -141,7 +143,7 @@ func (m *Disk) report() *raid.Report {
 
 func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 	upto := m.commit
-	m.damaged = m.damaged || m.roster.Forgotten(m.id, r.Since)
+	m.damaged = m.damaged || m.inSyncList.Forgotten(m.id, r.Since)
 	switch {
 	case r.Epoch > m.start:
 		m.damaged = (m.damaged || m.fence < r.Since || r.Acked > 0 || (m.commit > 0 || m.kept != nil) && raid.Void(r.Hist, m.start)) && !r.Forced
@@ -173,7 +175,7 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 		}
 	}
 	m.stream, m.shards, m.came, m.first = r.Stream, r.Shards, nil, 0
-	m.LearnRoster(r.Roster)
+	m.LearnInSyncList(r.InSyncList)
 	rep.Kind, rep.EndSeq, rep.Damaged, rep.Commit, rep.Quota = raid.RepStarted, m.endseq(), m.damaged, m.commit, 1<<20
 	return rep
 }
@@ -224,15 +226,15 @@ func (m *Disk) ApplyOne() {
 	m.applied = max(m.applied, rec.Seq)
 }
 
-// LearnRoster has the disk keep a roster, if that is newer than the one it has.
-func (m *Disk) LearnRoster(r *raid.Roster) {
-	if r.Compare(m.roster) > 0 {
-		m.roster = r
+// LearnInSyncList makes the disk store an in-sync list, if it is newer than the stored one.
+func (m *Disk) LearnInSyncList(r *raid.InSyncList) {
+	if r.Compare(m.inSyncList) > 0 {
+		m.inSyncList = r
 	}
 }
 
-// Roster returns the newest roster that the disk was told.
-func (m *Disk) Roster() *raid.Roster { return m.roster }
+// InSyncList returns the newest in-sync list that the disk has received.
+func (m *Disk) InSyncList() *raid.InSyncList { return m.inSyncList }
 
 func (m *Disk) fill(r *raid.ReqFill, rep *raid.DiskReply) *raid.DiskReply {
 	reg := regionAt{r.Extent, r.Region}

@@ -11,7 +11,7 @@ func MigratingVolume() *raid.Volume {
 		ID: 1, Layout: raid.Layout{K: 2, M: 1, UnitBytes: raid.BlockBytes}, Size: 10 << 20,
 		Epoch: 5, Ver: 7, Active: true,
 		Extents: []raid.Extent{{Regions: 2, Shards: shards}, {Regions: 3, Shards: shards}},
-		Twins:   []raid.Twin{{Extent: 0, Position: 2, Placement: to}, {Extent: 1, Position: 2, Placement: to}},
+		Dests:   []raid.DestShard{{Extent: 0, Position: 2, Placement: to}, {Extent: 1, Position: 2, Placement: to}},
 	}
 	for d := raid.DiskID(1); d <= 4; d++ {
 		v.Members = append(v.Members, raid.Member{Disk: d, InSync: true, Since: 5})

@@ -193,16 +193,17 @@ func lockFile(f *os.File) (*fileDevice, error) {
 	return &fileDevice{f: f, size: size, memory: memory}, nil
 }
 
-// Room returns how much room the file of a disk still needs on its file system to be written everywhere, and how much that has: a file may have a
-// size and no room at all. on is the same for files on one file system. A block device needs none.
-func (d *fileDevice) Room() (lacks, free int64, on uint64, err error) {
+// Space returns how much space a disk file still needs on its file system to be fully allocated,
+// and how much is free there: the file may be sparse. on is the same for all files on one file
+// system. A block device needs no space.
+func (d *fileDevice) Space() (lacks, free int64, on uint64, err error) {
 	if d.placed.block {
 		return 0, 0, 0, nil
 	}
-	return room(d.f, d.size)
+	return spaceOf(d.f, d.size)
 }
 
-func room(f *os.File, sizeBytes int64) (lacks, free int64, on uint64, err error) {
+func spaceOf(f *os.File, sizeBytes int64) (lacks, free int64, on uint64, err error) {
 	var st unix.Stat_t
 	var fs unix.Statfs_t
 	if err := errors.Join(unix.Fstat(int(f.Fd()), &st), unix.Fstatfs(int(f.Fd()), &fs)); err != nil {
@@ -216,7 +217,7 @@ func room(f *os.File, sizeBytes int64) (lacks, free int64, on uint64, err error)
 
 // reserve gives a new file a size, with its room.
 func reserve(f *os.File, sizeBytes int64) error {
-	lacks, free, _, err := room(f, sizeBytes)
+	lacks, free, _, err := spaceOf(f, sizeBytes)
 	if err != nil {
 		return err
 	}
@@ -227,7 +228,7 @@ func reserve(f *os.File, sizeBytes int64) error {
 		}
 	}
 	if lacks > free || errors.Is(err, unix.ENOSPC) {
-		return &NoRoomError{lacks, free}
+		return &NoSpaceError{lacks, free}
 	}
 	return err
 }

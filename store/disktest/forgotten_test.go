@@ -48,7 +48,8 @@ func forgottenEpoch(t testing.TB) {
 			r.takeover(1, 1, []raid.HistRange{{From: 1, To: 1, End: 0}}, 0) // epoch 2
 			r.write(1, 1, 0, 1, 0)
 			r.commit(1, 1)
-			r.want(&raid.ReqRoster{Roster: &raid.Roster{Epoch: 2, No: x.no, In: raid.DiskSet{diskID}}}, raid.RepFilled)
+			r.want(&raid.ReqInSyncList{InSyncList: &raid.InSyncList{Epoch: 2, No: x.no, In: raid.DiskSet{diskID}}},
+				raid.RepFilled)
 			r.open()
 			r.epoch[1] = epoch
 			r.strm[1]++

@@ -108,7 +108,7 @@ func (s Classes) ofSnapshot(ctx context.Context, id string, sizeBytes uint64) me
 	}
 	for i := 0; i < len(st.Cluster.Volumes) && ctx.Err() == nil; i++ {
 		v := &st.Cluster.Volumes[i]
-		if v.Room == nil || !v.Active || v.SizeBytes < sizeBytes {
+		if v.Space == nil || !v.Active || v.SizeBytes < sizeBytes {
 			continue
 		}
 		has, err := s.cluster.node.Snapshots(ctx, v.ID)

@@ -156,7 +156,7 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("Volume %s (%s) returns to snapshot %s of %s.", v.Name, v.Address, x.Name, createdText(x)),
 		"Its previous contents are kept as a new snapshot, and newer snapshots remain.")
-	if v.Room != nil && v.Room.Receiving {
+	if v.Space != nil && v.Space.Receiving {
 		result.Effects[1] = "The unfinished copy that it is receiving is discarded."
 	}
 	err = s.cluster.checkClosed(ctx, v, opt.Force, result, "snapshot", "rollback", v.Address+"@"+x.Name)

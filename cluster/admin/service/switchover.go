@@ -29,7 +29,7 @@ func (r *Replication) withRole(ctx context.Context, volume, verb string) (*repor
 // awaitReported waits for the report of a volume's owner. During a failover within the cluster, the
 // role and the lag in the status are only estimates.
 func (r *Replication) awaitReported(ctx context.Context, id raid.VolumeID) (*Status, error) {
-	reported := func(v *report.VolumeStatus) bool { return v.Served() && v.Room != nil && v.Room.Known }
+	reported := func(v *report.VolumeStatus) bool { return v.Served() && v.Space != nil && v.Space.Known }
 	return r.awaitOwner(ctx, id, reported)
 }
 

@@ -18,7 +18,7 @@ func TestAGroupCommandNamesTheMemberThatIsNotServed(t *testing.T) {
 		cluster.FeatureLevel, cluster.Groups[0].Replication = membership.MaxFeatureLevel, link
 		for i := range cluster.Volumes {
 			v := &cluster.Volumes[i]
-			v.Replication, v.Active, v.Room = link, true, &report.VolumeRoom{Known: true}
+			v.Replication, v.Active, v.Space = link, true, &report.VolumeSpace{Known: true}
 		}
 		cluster.Volumes[1].Health = "down" // the status keeps the last report of a dead owner
 

@@ -71,8 +71,8 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 	if l := v.Limit; l != nil {
 		out.Limit = api.Limit{IOPS: l.IOPS, MBps: l.MBps, Throttled: l.Throttled}
 	}
-	if v.Room != nil {
-		out.SnapshotCount = v.Room.Snapshots
+	if v.Space != nil {
+		out.SnapshotCount = v.Space.Snapshots
 	}
 	for _, op := range running {
 		if op.Volume == v.Name {
@@ -252,8 +252,8 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s (%s, %s) and all its data will be permanently deleted.",
 		v.Name, v.Address, humanize.IBytes(v.SizeBytes)))
-	if v.Room != nil && v.Room.Snapshots > 0 {
-		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) are deleted too.", v.Room.Snapshots))
+	if v.Space != nil && v.Space.Snapshots > 0 {
+		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) are deleted too.", v.Space.Snapshots))
 	}
 	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
 		return nil, err

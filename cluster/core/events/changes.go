@@ -276,14 +276,14 @@ var purposes = map[membership.MoveReason]struct{ text, by string }{
 
 // migration adds the events of a batch of shard migrations that has been planned, or has ended.
 func (d *diff) migration(was, v *membership.Volume) {
-	add := func(outcome, verb string, why membership.MoveReason, shards []raid.Twin) *api.Event {
+	add := func(outcome, verb string, why membership.MoveReason, shards []raid.DestShard) *api.Event {
 		purpose, known := purposes[why]
 		if !known {
 			purpose.text, purpose.by = "of shards", api.ByClade
 		}
 		e := d.addVolume(api.EventMigration, v, "%s a migration %s", verb, purpose.text)
 		e.Outcome, e.By = outcome, purpose.by
-		if disks := raid.TwinDisks(shards); len(disks) > 0 {
+		if disks := raid.DestDisks(shards); len(disks) > 0 {
 			e.Disks = About(d.s, 0, 0, disks...).Disks
 			e.Message += fmt.Sprintf(": %s to %s", humanize.IBytes(v.ShardsMiB(shards)<<20), disks.Text())
 		}
@@ -303,4 +303,4 @@ func (d *diff) migration(was, v *membership.Volume) {
 	}
 }
 
-func migrating(v *membership.Volume) bool { return v.Planned != nil || len(v.Data.Twins) > 0 }
+func migrating(v *membership.Volume) bool { return v.Planned != nil || len(v.Data.Dests) > 0 }

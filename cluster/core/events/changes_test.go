@@ -195,15 +195,15 @@ func TestAMigrationEndsWithItsCutoverOrIsCancelled(t *testing.T) {
 	h := newHouse()
 	h.create(1, 1)
 	h.step(1)
-	shards := []raid.Twin{{Placement: raid.Placement{Disk: 3}, Regions: 5}}
+	shards := []raid.DestShard{{Placement: raid.Placement{Disk: 3}, Regions: 5}}
 	for _, cutover := range []bool{true, false} {
 		h.change(1, func(v *raid.Volume) { v.Extents = make([]raid.Extent, 1) })
 		h.state.Volumes[0].Planned = &membership.Migration{Shards: shards, Why: membership.MoveRebalance}
 		h.step(1)
-		h.change(1, func(v *raid.Volume) { v.Twins, v.Swapped = shards, cutover })
+		h.change(1, func(v *raid.Volume) { v.Dests, v.Swapped = shards, cutover })
 		h.state.Volumes[0].Planned, h.state.Volumes[0].MovesFor = nil, membership.MoveRebalance
 		h.step(1)
-		h.change(1, (*raid.Volume).DropTwins)
+		h.change(1, (*raid.Volume).DropDests)
 		h.step(1)
 	}
 	const started = "info clade started: e7.1 (vol1) started a migration to rebalance: 5.0 MiB to disk 3"

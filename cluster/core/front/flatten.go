@@ -64,13 +64,13 @@ func (f *Flattener) Unfinished() bool { return f.copying() || f.copied() > 0 }
 // starved reports whether the pool must grow before the next step. A flatten leaves a tenth of the
 // pool to hosts, so it never makes the volume short of space, which would delete snapshots.
 func (f *Flattener) starved() bool {
-	r := f.v.Map.Blocks.Room()
+	r := f.v.Map.Blocks.Space()
 	return f.copying() && !f.copiesNone && r.Free < r.Pool/10+flattenMargin && !rule.Off("FLATTEN_RESERVE")
 }
 
 // poolWant adds a flatten's needs to what the pool wants anyway.
 func (f *Flattener) poolWant(w PoolWant) PoolWant {
-	r := f.v.Map.Blocks.Room()
+	r := f.v.Map.Blocks.Space()
 	if !f.copying() || w.MostMiB == 0 && !f.starved() {
 		return w
 	}

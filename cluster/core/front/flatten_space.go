@@ -48,8 +48,8 @@ func checkFlatten(c *snapshotCall, then func()) {
 	n := &census{call: c, step: m.Blocks.Clone.Inherited, sizeBytes: c.v.Conf.Origin.SizeBytes,
 		untilNs: c.fr.now + censusPatienceNs}
 	n.run(0, func() {
-		c.when(func() bool { return m.Blocks.Room().Known }, func() {
-			r := m.Blocks.Room()
+		c.when(func() bool { return m.Blocks.Space().Known }, func() {
+			r := m.Blocks.Space()
 			used := (r.Pool - min(r.Free, r.Pool)) * raid.BlockBytes
 			if m.Blocks.Snapshots.Deleting() { // an unknown amount is about to be freed
 				used = 0

@@ -31,11 +31,11 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 	if have.Copying.Unfinished() && !have.Copying.Discarded {
 		add(wire.HoldCopy, have.Written)
 	}
-	if space := m.Blocks.Room(); m.Flatten.expendable() {
+	if space := m.Blocks.Space(); m.Flatten.expendable() {
 		// The map does not count the copied blocks, so this is the most that they can be.
 		add(wire.HoldFlatten, min(m.Flatten.copied(), space.Pool-min(space.Free, space.Pool)))
 	}
-	expendable, held := expendableKinds(have, nowMs), heldBlocks(have.Snapshots, m.Blocks.Room(), v.Conf.Pool.Home)
+	expendable, held := expendableKinds(have, nowMs), heldBlocks(have.Snapshots, m.Blocks.Space(), v.Conf.Pool.Home)
 	m.Member.addExpendable(expendable, have, nowMs)
 	for i := range have.Snapshots {
 		s := &have.Snapshots[i]
@@ -55,7 +55,7 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 
 // heldBlocks estimates how many blocks each snapshot keeps alive: those written after it, but no
 // more than the volume had then, because appending to a volume replaces nothing.
-func heldBlocks(snapshots []blockmap.Snapshot, space blockmap.Room, home uint64) []uint64 {
+func heldBlocks(snapshots []blockmap.Snapshot, space blockmap.Space, home uint64) []uint64 {
 	held, used := make([]uint64, len(snapshots)), space.Pool-min(space.Free, space.Pool)
 	var before, after uint64
 	for i := range snapshots {

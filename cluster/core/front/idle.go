@@ -15,7 +15,7 @@ func idleLookNs(fr *Front) int64 { return max(second, int64(len(fr.vols))*ms) }
 // the volume has work in progress. Whoever adds work to a visit has to add its condition here.
 func idleUntilNs(v *Volume) int64 {
 	c := v.Conf
-	if c.Growth != nil || c.Planned != nil || len(c.Data.Twins) > 0 || len(c.PendingShards()) > 0 {
+	if c.Growth != nil || c.Planned != nil || len(c.Data.Dests) > 0 || len(c.PendingShards()) > 0 {
 		return 0
 	}
 	untilNs := targetIdleUntilNs(v)

@@ -57,7 +57,7 @@ func (m *Mapped) Short() bool {
 
 // NearlyFull reports whether the pool has to grow now, and not merely in advance.
 func (m *Mapped) NearlyFull() bool {
-	r := m.Blocks.Room()
+	r := m.Blocks.Space()
 	return r.Known && r.Free < max(r.Pool/20, fullBlocks)
 }
 
@@ -140,7 +140,7 @@ func reportHoldings(fr *Front, v *Volume, out *wire.PoolReport) {
 
 // partsNeededAfter returns the fewest parts that the pool could do with if more blocks were free.
 func (v *Volume) partsNeededAfter(freed uint64) int {
-	free, parts := (v.Map.Blocks.Room().Free+freed)*raid.BlockBytes, 1
+	free, parts := (v.Map.Blocks.Space().Free+freed)*raid.BlockBytes, 1
 	for parts < len(v.Conf.Pool.Parts) && !v.Conf.FitsInParts(parts, free) {
 		parts++
 	}

@@ -48,9 +48,9 @@ func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	}
 	local.Open = r.steps.Rehearse != "" && len(c.fr.Clients.open(c.v)) > 0
 	if m := c.m; m != nil {
-		room := m.Blocks.Room()
+		space := m.Blocks.Space()
 		local.Short, local.OthersTight = m.short(), m.reclaim.othersTight
-		local.Tight = room.Free+m.upkeep.spareBytes/raid.BlockBytes < room.Pool/10
+		local.Tight = space.Free+m.upkeep.spareBytes/raid.BlockBytes < space.Pool/10
 	}
 	return r.steps.Plan(has)
 }

@@ -41,7 +41,7 @@ func confined(mv *membership.Volume) int {
 func (v *Volume) shrinkStep(fr *Front) {
 	m, c, s, nowMs := v.Map, v.Conf, &v.Map.shrink, fr.Known.wallMs(fr.now)
 	m.Blocks.Confine(confined(c))
-	free := m.Blocks.Room().Free * raid.BlockBytes
+	free := m.Blocks.Space().Free * raid.BlockBytes
 	switch c.ShrinkStage() {
 	case membership.ShrinkNone:
 		s.passes = 0

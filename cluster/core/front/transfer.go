@@ -121,7 +121,7 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 // fits refuses a copy that would run out of space, before it takes any.
 func (m *Mapped) fits(dataBytes uint64) error {
 	need := dataBytes + dataBytes/500 // with its block map
-	available := m.Blocks.Room().Free*raid.BlockBytes + m.upkeep.spareBytes
+	available := m.Blocks.Space().Free*raid.BlockBytes + m.upkeep.spareBytes
 	if need <= available || m.Blocks.Snapshots.Deleting() { // deletions will free an unknown amount
 		return nil
 	}

@@ -87,7 +87,7 @@ func (v *Volume) maintain(fr *Front) {
 		u.fullNs = fr.now
 	}
 	m.Blocks.RefuseFull(u.fullNs != 0 && fr.now-u.fullNs > fullWaitNs)
-	if u.known && m.Blocks.Room().Known {
+	if u.known && m.Blocks.Space().Known {
 		v.shrinkStep(fr)
 	}
 	m.Flatten.step()
@@ -104,7 +104,7 @@ func (v *Volume) maintain(fr *Front) {
 		m.noteCopyEnd()
 		v.withdrawOrphanedExports(fr)
 		m.Member.reconcile(&u.have)
-		v.Room = v.report(fr)
+		v.Space = v.report(fr)
 		switch {
 		case u.busy, v.prunePoints(fr), m.Replica():
 		default:
@@ -118,7 +118,7 @@ func (m *Mapped) short() bool { return m.upkeep.cannotGrow && m.NearlyFull() }
 
 // full reports whether writes find no space.
 func (m *Mapped) full() bool {
-	r := m.Blocks.Room()
+	r := m.Blocks.Space()
 	return r.Full && (!r.Known || r.Free < fullBlocks)
 }
 
@@ -227,7 +227,7 @@ type PoolWant struct {
 // needs no more space than its size.
 func (v *Volume) PoolWant() PoolWant {
 	m, p := v.Map, v.Conf.Pool
-	r := m.Blocks.Room()
+	r := m.Blocks.Space()
 	if !r.Known || !m.upkeep.known {
 		return PoolWant{}
 	}
@@ -250,7 +250,7 @@ func (m *Mapped) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
 // report returns what status and the other nodes learn of the volume's space.
 func (v *Volume) report(fr *Front) *wire.PoolReport {
 	m, nowMs := v.Map, fr.Known.wallMs(fr.now)
-	r, u := m.Blocks.Room(), &m.upkeep
+	r, u := m.Blocks.Space(), &m.upkeep
 	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes,
 		DayBytes:  m.Blocks.Trend(nowMs) * raid.BlockBytes,
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting,

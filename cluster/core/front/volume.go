@@ -19,9 +19,9 @@ type Volume struct {
 	Epoch  raid.Epoch         // of Owner, or of the last one here
 	FreeNs int64              // when the previous owner's end applied here; 0: the volume has a living owner
 
-	Map  *Mapped          // nil: the volume has no pool, or no Owner
-	Room *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
-	IO   wire.IOCounters  // what this process has served, in all epochs
+	Map   *Mapped          // nil: the volume has no pool, or no Owner
+	Space *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
+	IO    wire.IOCounters  // what this process has served, in all epochs
 
 	access    access
 	limiter   limiter
@@ -164,7 +164,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 		writtenBy
 	fr.pace.Classes.Of = fr.Known.classOf
 	if v.Conf.Data.Epoch != v.Epoch+1 {
-		v.Room = nil
+		v.Space = nil
 	}
 	v.Owner, v.Epoch, v.Map = owner.New(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(fr, v)
 	if v.Map != nil {

@@ -296,8 +296,8 @@ func within(nowMs, sinceMs, durationMs int64) bool {
 
 func (c *Call) within(sinceMs, durationMs int64) bool { return within(c.NowMs, sinceMs, durationMs) }
 
-// roomForPoint reports whether the snapshot table can take another point.
-func (c *Call) roomForPoint() bool {
+// spaceForPoint reports whether the snapshot table can take another point.
+func (c *Call) spaceForPoint() bool {
 	switch {
 	case c.has.Gen > blockmap.GenerationMax-reservedGenerations:
 		c.setState(Exhausted)

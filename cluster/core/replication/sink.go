@@ -117,7 +117,7 @@ func (c *Call) begin(p *Point, full bool) {
 	case find(c.has, p.ID) != nil: // an id must not come to mean other contents
 		c.setState(NeedsResync)
 	case p.SizeBytes < c.SizeBytes && !rule.Off("REPL_SMALLER"): // the primary replaces it once it has grown
-	case c.paused(), !c.roomForPoint(), c.pointDelayed():
+	case c.paused(), !c.spaceForPoint(), c.pointDelayed():
 	case p.SizeBytes > c.SizeBytes && !rule.Off("REPL_GROW"):
 		c.reply.GrowToBytes = p.SizeBytes
 	default:

@@ -102,7 +102,7 @@ func (c *Call) mayTakePoint() bool {
 	case c.has.Copying.Unfinished():
 		c.setState(LocalReceive)
 	default:
-		return c.roomForPoint()
+		return c.spaceForPoint()
 	}
 	return false
 }

@@ -107,8 +107,8 @@ func allocatedBytes(v *membership.Volume) uint64 {
 // writtenBytes returns how much of a volume's allocated space holds data. The block map of a thin
 // volume knows that exactly. For the others, the disks know which 1 MiB regions they have written.
 func writtenBytes(heard []Heard, v *VolumeStatus) uint64 {
-	if v.Thin && v.Room.Known {
-		return v.Room.UsedBytes
+	if v.Thin && v.Space.Known {
+		return v.Space.UsedBytes
 	}
 	var shards, written uint64
 	for i := range heard {

@@ -78,7 +78,7 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath strin
 	if v.Health == "healthy" || v.Health == "lost" || s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)) != 0 {
 		return ""
 	}
-	if v.Forcing != nil && v.Forcing.Refilling {
+	if v.Forcing != nil && v.Forcing.Resyncing {
 		// It continues without the disks that it has lost, and waits for others.
 		return ""
 	}

@@ -37,12 +37,12 @@ func (v *KnownVolume) shown(at membership.Addresses, list []membership.Export) (
 // receivingNotice tells why a volume is closed to hosts, if it holds an unfinished copy. The notice
 // stays if the transfer was interrupted.
 func (s *Status) receivingNotice(v *VolumeStatus) {
-	if v.Room == nil || !v.Room.Receiving || v.IsReplica() {
+	if v.Space == nil || !v.Space.Receiving || v.IsReplica() {
 		return
 	}
 	do := "if the transfer has stopped, repeat it, or discard it: " +
 		refusal.Command("snapshot", "receive", v.Address, "--abort") + "; a volume that was new can simply be deleted"
-	if from := v.Room.copyFrom; from != "" {
+	if from := v.Space.copyFrom; from != "" {
 		do = "an interrupted copy resumes automatically. If the log says that it was discarded, start it again: " +
 			refusal.Command("volume", "create", v.Name, "--from", from+"@SNAPSHOT") + "; to abort it: " +
 			refusal.Command("volume", "delete", v.Address)
@@ -57,7 +57,8 @@ func (s *Status) receivingNotice(v *VolumeStatus) {
 func markReceiving(volumes []VolumeStatus) {
 	for i := range volumes {
 		v := &volumes[i]
-		if v.Health == "healthy" && v.Room != nil && v.Room.Receiving && (!v.IsReplica() || v.Replication.Points == 0) {
+		if v.Health == "healthy" && v.Space != nil && v.Space.Receiving &&
+			(!v.IsReplica() || v.Replication.Points == 0) {
 			v.Health = "receiving"
 		}
 	}

@@ -35,7 +35,7 @@ func (s *Status) mayForce(v *VolumeStatus) bool {
 	if f == nil || f.Needless {
 		return false
 	}
-	hasUsableData := !f.OldDataOnly || len(f.Behind) > 0 && v.Room == nil
+	hasUsableData := !f.OldDataOnly || len(f.Behind) > 0 && v.Space == nil
 	return hasUsableData && membership.CapRecovery.At(s.FeatureLevel)
 }
 

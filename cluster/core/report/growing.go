@@ -15,7 +15,7 @@ func (w *View) growing(v *membership.Volume, r *wire.VolumeReport) (text string,
 		if h.Said == nil || w.NowNs-h.AtNs >= NodeDownNs {
 			continue
 		}
-		for _, r := range h.Said.NoRoom {
+		for _, r := range h.Said.NoSpace {
 			if r.Vol == v.Data.ID {
 				return r.Why, true
 			}

@@ -116,9 +116,9 @@ func (w *View) disks(out *Status) {
 		x.Opening = x.State == "missing" && w.opening(d)
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
 		x.DiskClassStatus = diskClassStatus(d)
-		if note := w.Note(d); note != nil && note.Room != nil {
-			written := min(note.Room.WrittenMiB, x.UsedMiB)
-			x.WrittenMiB, x.Twice = &written, note.Room.Twice
+		if note := w.Note(d); note != nil && note.Space != nil {
+			written := min(note.Space.WrittenMiB, x.UsedMiB)
+			x.WrittenMiB, x.Twice = &written, note.Space.Twice
 		}
 		out.Disks = append(out.Disks, x)
 	}

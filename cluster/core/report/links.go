@@ -118,8 +118,8 @@ func (w *View) addReplication(out *Status) {
 				v.Address, l.owner.PointsLeft).alerts = true
 		}
 		l.peer.Volumes = append(l.peer.Volumes, v.Name)
-		if l.row.Replica && v.Replication.Role == api.RoleReplica && v.Room != nil {
-			l.peer.UsedBytes += v.Room.UsedBytes
+		if l.row.Replica && v.Replication.Role == api.RoleReplica && v.Space != nil {
+			l.peer.UsedBytes += v.Space.UsedBytes
 		}
 	}
 	addGroupReplication(out, rows)

@@ -229,8 +229,8 @@ func voteNeeded(s *membership.State, id raid.NodeID) bool {
 // layout counts the data still to be written to those shards of a volume's new layout that have
 // been placed. r is as for parity.
 func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
-	m, twins := l.of(v, 0, membership.MoveLayout), plan.RetainedLayoutShards(v, l.w.State)
-	if len(twins) == 0 {
+	m, dests := l.of(v, 0, membership.MoveLayout), plan.RetainedLayoutShards(v, l.w.State)
+	if len(dests) == 0 {
 		return
 	}
 	full := uint64(v.Data.Copied)
@@ -238,17 +238,17 @@ func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
 		full = max(full, uint64(r.Move.Full))
 	}
 	left := map[raid.DiskID]uint64{}
-	for shards := range slices.Chunk(twins, v.Choice.Layout.Width()) { // those of an extent are filled together
+	for shards := range slices.Chunk(dests, v.Choice.Layout.Width()) { // those of an extent are filled together
 		done := min(full, uint64(shards[0].Regions))
 		full -= done
 		for _, t := range shards {
 			left[t.Disk] += uint64(t.Regions) - done
 		}
 	}
-	for _, d := range raid.TwinDisks(twins) {
+	for _, d := range raid.DestDisks(dests) {
 		l.add(m, v, 0, d, left[d])
 	}
-	m.Waits, m.Held = l.w.migrationWaits(v, twins, r)
+	m.Waits, m.Held = l.w.migrationWaits(v, dests, r)
 	if m.Waits == "" && v.Data.Full() && v.Growth != nil {
 		m.Waits = fmt.Sprintf("volume %s grows first", v.Name)
 	}
@@ -386,16 +386,16 @@ func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib 
 // migration counts the migration of volume i of the state, if it has one.
 func (l *moveList) migration(i int) {
 	v := l.w.State.Volumes[i]
-	twins, why := v.CurrentMigration()
-	if len(twins) == 0 || why == membership.MoveLayout {
+	dests, why := v.CurrentMigration()
+	if len(dests) == 0 || why == membership.MoveLayout {
 		return
 	}
 	r, full := l.w.ownerReport(i), uint64(v.Data.Copied)
 	if r != nil && v.Planned == nil {
 		full = max(full, uint64(r.Move.Full)) // Raft hears of it every ten seconds only
 	}
-	waits, held := l.w.migrationWaits(v, twins, r)
-	for _, t := range twins {
+	waits, held := l.w.migrationWaits(v, dests, r)
+	for _, t := range dests {
 		x := &v.Data.Extents[t.Extent]
 		done, from := min(full, uint64(x.Regions)), v.SourceDisk(t)
 		full -= done
@@ -414,16 +414,19 @@ func (l *moveList) migration(i int) {
 
 // migrationWaits says what a migration waits for, and whether an operator has to act. r is the
 // report of the volume's owner, nil if there is none.
-func (w *View) migrationWaits(v *membership.Volume, twins []raid.Twin, r *wire.VolumeReport) (text string, held bool) {
-	for _, t := range twins {
+func (w *View) migrationWaits(
+	v *membership.Volume, dests []raid.DestShard, r *wire.VolumeReport,
+) (text string, held bool) {
+	for _, t := range dests {
 		if row := w.State.Disk(t.Disk); row != nil && w.DiskState(row) != "ok" {
 			return fmt.Sprintf("destination disk %d %s", t.Disk, stateText(w.DiskState(row))), false
 		}
 	}
 	for i := range w.Heard {
 		if h := &w.Heard[i]; v.Planned != nil && h.Said != nil && w.NowNs-h.AtNs < NodeDownNs {
-			if k := slices.IndexFunc(h.Said.NoRoom, func(x wire.NoRoomReport) bool { return x.Vol == v.ID() }); k >= 0 {
-				return h.Said.NoRoom[k].Why, false // it may be about to delete shards that have moved
+			sameVolume := func(x wire.NoSpaceReport) bool { return x.Vol == v.ID() }
+			if k := slices.IndexFunc(h.Said.NoSpace, sameVolume); k >= 0 {
+				return h.Said.NoSpace[k].Why, false // it may be about to delete shards that have moved
 			}
 		}
 	}

@@ -12,7 +12,8 @@ func TestAStaleDiskOfAnotherLayoutDegradesNothing(t *testing.T) {
 	w := movingCluster()
 	d := w.State.Volumes[0].Data
 	w.LeaseValid, d.Recoding.Layout = true, raid.Layout{K: 1}
-	d.Twins, d.Members = []raid.Twin{{Placement: raid.Placement{Disk: 4, Gen: 2}, Regions: 2048}}, append(d.Members, raid.Member{Disk: 4})
+	d.Dests = []raid.DestShard{{Placement: raid.Placement{Disk: 4, Gen: 2}, Regions: 2048}}
+	d.Members = append(d.Members, raid.Member{Disk: 4})
 	if v := w.volume(0); v.Health != "healthy" {
 		t.Errorf("it is %s without %v", v.Health, v.Stale)
 	}

@@ -41,7 +41,7 @@ func TestAMoveSaysHowFarItIs(t *testing.T) {
 	w.Self, w.State.Disks[3].Node = 3, 3
 	old, d := &w.State.Disks[2], w.State.Volumes[0].Data
 	old.Evacuating, old.Replacement, old.Removes, old.EvacuationMiB = true, 4, true, 50<<10
-	d.Twins, w.State.Volumes[0].MovesFor = []raid.Twin{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}},
+	d.Dests, w.State.Volumes[0].MovesFor = []raid.DestShard{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}},
 		membership.MoveEvacuate
 	for _, c := range []struct {
 		copied uint32
@@ -114,7 +114,8 @@ func TestAnotherLayoutSaysHowFarItIs(t *testing.T) {
 	}
 	for i := range 40 * 4 {
 		at := raid.Placement{Disk: raid.DiskID(i%4 + 1)}
-		v.Data.Twins = append(v.Data.Twins, raid.Twin{Extent: uint32(i / 4), Position: i % 4, Placement: at, Regions: 683})
+		v.Data.Dests = append(v.Data.Dests,
+			raid.DestShard{Extent: uint32(i / 4), Position: i % 4, Placement: at, Regions: 683})
 	}
 	v.Data.Recoding.Layout, v.Data.Copied, v.MovesFor = v.Choice.Layout, 10*683, membership.MoveLayout
 	says("26.7 of 106.7 GiB, about 34 minutes left")

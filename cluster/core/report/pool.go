@@ -13,9 +13,9 @@ import (
 	"clade/raid/rule"
 )
 
-// VolumeRoom is the space usage of a volume that is thin, or has had snapshots. Bytes are counted
+// VolumeSpace is the space usage of a volume that is thin, or has had snapshots. Bytes are counted
 // as hosts count them, without parity.
-type VolumeRoom struct {
+type VolumeSpace struct {
 	// Allocated on the disks: for all of a thin volume, otherwise for its snapshots.
 	PoolBytes uint64 `json:"pool_bytes"`
 	Known     bool   `json:"known"` // its owner has reported the following fields
@@ -48,9 +48,9 @@ type VolumeRoom struct {
 
 // When status warns of a volume's space.
 const (
-	roomWarnPercent   = 75
-	roomUrgentPercent = 90
-	roomWarnDays      = 14
+	spaceWarnPercent   = 75
+	spaceUrgentPercent = 90
+	spaceWarnDays      = 14
 )
 
 // addSpace adds space usage to the volumes that have a pool.
@@ -77,8 +77,8 @@ func (s *Status) addSpace(w *View) {
 		if v.Pool == nil {
 			continue
 		}
-		x := &VolumeRoom{PoolBytes: v.Pool.MiB() << 20}
-		s.Volumes[i].Thin, s.Volumes[i].Room = v.Thin(), x
+		x := &VolumeSpace{PoolBytes: v.Pool.MiB() << 20}
+		s.Volumes[i].Thin, s.Volumes[i].Space = v.Thin(), x
 		if source := w.State.Volume(v.Pool.CopyFrom); source != nil {
 			x.copyFrom = source.Name
 		}
@@ -137,7 +137,7 @@ func (s *Status) poolProblems() {
 	}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		r := v.Room
+		r := v.Space
 		s.receivingNotice(v)
 		if r == nil || !r.Known || r.Safe && !r.Full {
 			continue
@@ -164,12 +164,12 @@ func (s *Status) poolProblems() {
 			s.add(key+"full", do, "volume %s (%s) is out of space: writes that need more wait, and fail after two "+
 				"minutes; what was written is safe",
 				v.Address, v.Name).urgent().among("volumes are out of space", v.Address)
-		case r.Percent >= roomUrgentPercent:
+		case r.Percent >= spaceUrgentPercent:
 			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().
 				among("volumes have used 90 % of their space", v.Address)
-		case r.Percent >= roomWarnPercent:
+		case r.Percent >= spaceWarnPercent:
 			much = append(much, Problem{Key: key + "75", Do: do, What: left, Of: v.Address})
-		case r.DaysLeft > 0 && r.DaysLeft <= roomWarnDays:
+		case r.DaysLeft > 0 && r.DaysLeft <= spaceWarnDays:
 			soon = append(soon, Problem{Key: key + "soon", Do: do, Of: v.Address, What: fmt.Sprintf(
 				"volume %s (%s) will run out of space in %.1f days at the recent rate of growth", v.Address, v.Name,
 				r.DaysLeft)})
@@ -209,7 +209,7 @@ func (s *Status) alertOnce(all []Problem) {
 }
 
 // relief says what becomes of scheduled snapshots when the space is used up.
-func (r *VolumeRoom) relief() string {
+func (r *VolumeSpace) relief() string {
 	switch {
 	case r.scheduled == 0:
 		return ""

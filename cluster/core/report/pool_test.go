@@ -26,8 +26,8 @@ func TestThinVolumesRunOutOfRoomTogether(t *testing.T) {
 			w.State.Disks[i].Node = 1
 		}
 		s := &Status{Volumes: make([]VolumeStatus, volumes)}
-		if s.addSpace(w); int(s.Volumes[0].Room.DaysLeft) != days {
-			t.Errorf("%d volumes: %+v, want %d days", volumes, s.Volumes[0].Room, days)
+		if s.addSpace(w); int(s.Volumes[0].Space.DaysLeft) != days {
+			t.Errorf("%d volumes: %+v, want %d days", volumes, s.Volumes[0].Space, days)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 			usedMiB, allMiB = usedMiB+d.UsedMiB, allMiB+d.CapacityMiB
 		}
 	}
-	if 100*usedMiB <= roomUrgentPercent*allMiB || allMiB == 0 {
+	if 100*usedMiB <= spaceUrgentPercent*allMiB || allMiB == 0 {
 		return
 	}
 	c, key, subject := s.Classes.Of(class, s.Capacity), CapacityKey, "the cluster"

@@ -17,14 +17,14 @@ const noSpaceMiB = 16
 func (w *View) dataDirProblems(out *Status) {
 	for _, h := range w.Heard {
 		i := slices.IndexFunc(out.Nodes, func(x NodeStatus) bool { return x.ID == h.Node })
-		if h.Said == nil || h.Said.Room == nil || i < 0 {
+		if h.Said == nil || h.Said.Space == nil || i < 0 {
 			continue
 		}
-		out.dataDirProblem(&out.Nodes[i], h.Said.Room)
+		out.dataDirProblem(&out.Nodes[i], h.Said.Space)
 	}
 }
 
-func (s *Status) dataDirProblem(x *NodeStatus, left *wire.Room) {
+func (s *Status) dataDirProblem(x *NodeStatus, left *wire.DirSpace) {
 	key, place := fmt.Sprintf("node-%d-room", x.ID), fmt.Sprintf("the file system of %s on node %s", left.Dir, x.Name)
 	do := "free up space there: " + refusal.Shell("du", "-xh", left.Dir, "/var/log") + " | sort -h shows what is large"
 	if x.State == "up" {

@@ -174,14 +174,14 @@ func (s *Status) diskProblem(d *DiskStatus, x *wire.DiskNote, unused bool) {
 
 // enlarged reports a device that has grown since it was formatted.
 func (s *Status) enlarged(d *DiskStatus, x *wire.DiskNote) {
-	if x == nil || x.Room == nil || x.Room.UnusedMiB == 0 || d.State != "ok" || d.Emptying {
+	if x == nil || x.Space == nil || x.Space.UnusedMiB == 0 || d.State != "ok" || d.Emptying {
 		return
 	}
 	do := fmt.Sprintf("on node %s, migrate its data online to a new, larger device: clade disk replace %d PATH; "+
 		"or, if the other disks have enough free space: clade disk remove %d, then %s",
 		d.NodeName, d.ID, d.ID, refusal.Command("disk", "add", d.Label))
 	s.notice(DiskKey(d.ID)+"-enlarged", do, "disk %d (%s) was enlarged by %s, but a formatted disk cannot grow",
-		d.ID, d.location(), humanize.IBytes(x.Room.UnusedMiB<<20))
+		d.ID, d.location(), humanize.IBytes(x.Space.UnusedMiB<<20))
 }
 
 // stateText puts the state of a disk that cannot be used into a sentence.

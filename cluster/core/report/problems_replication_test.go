@@ -55,7 +55,7 @@ func TestASuspendedPeerExplainsItsLag(t *testing.T) {
 
 func TestAReplicaInATransferIsNoInterruptedCopy(t *testing.T) {
 	s := &Status{}
-	s.receivingNotice(&VolumeStatus{Room: &VolumeRoom{Receiving: true},
+	s.receivingNotice(&VolumeStatus{Space: &VolumeSpace{Receiving: true},
 		Replication: &api.Replication{Role: api.RoleReplica}})
 	if len(s.Notices) > 0 {
 		t.Errorf("%+v", s.Notices)

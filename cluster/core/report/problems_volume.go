@@ -40,7 +40,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		downProblem(s, v)
 	case "suspended":
 		do := "bring that disk back; hosts can then use the volume again" + s.forceHint(v)
-		if f := v.Forcing; f != nil && f.Refilling {
+		if f := v.Forcing; f != nil && f.Resyncing {
 			do = "nothing: it accepts writes again when enough disks have been resynced"
 			if f.Empty > 0 {
 				do = fmt.Sprintf("disks that it still needs: %d. Bring lost ones back, "+
@@ -154,7 +154,7 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 func (s *Status) scrubProblem(v *VolumeStatus) {
 	if v.Scrub.Lost > 0 && !v.IsReplica() { // see replicaScrubProblem
 		where := "the log names the blocks"
-		if v.Room != nil { // the log has offsets in the allocated space, which hosts cannot use
+		if v.Space != nil { // the log has offsets in the allocated space, which hosts cannot use
 			where = "to find it, read the whole volume on a host; snapshots may have lost it too"
 		}
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup ("+where+"), then: "+

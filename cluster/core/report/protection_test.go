@@ -73,8 +73,8 @@ func TestAnUnopenedDisk(t *testing.T) {
 }
 
 func TestAPartialCopyIsNotHealthy(t *testing.T) {
-	volumes := []VolumeStatus{{Health: "healthy", Room: &VolumeRoom{Receiving: true}}, {Health: "healthy"},
-		{Health: "down", Room: &VolumeRoom{Receiving: true}}}
+	volumes := []VolumeStatus{{Health: "healthy", Space: &VolumeSpace{Receiving: true}}, {Health: "healthy"},
+		{Health: "down", Space: &VolumeSpace{Receiving: true}}}
 	markReceiving(volumes)
 	for i, want := range []string{"receiving", "healthy", "down"} {
 		if volumes[i].Health != want {

@@ -184,8 +184,8 @@ type VolumeStatus struct {
 	ClassNamed   bool                 `json:"class_named,omitempty"`   // by an operator, so it binds the volume
 	OutsideClass raid.DiskSet         `json:"outside_class,omitempty"` // disks of other classes with its shards
 
-	Thin bool        `json:"thin"`
-	Room *VolumeRoom `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot
+	Thin  bool         `json:"thin"`
+	Space *VolumeSpace `json:"room,omitempty"` // nil: it is not thin, and never had a snapshot
 
 	Access   string       `json:"access"`          // who may use it: AccessOpen, AccessHosts or AccessNobody
 	Attached []string     `json:"attached"`        // names of the hosts that may

@@ -200,20 +200,20 @@ func (r *reader) flags() (a, b bool) {
 	return v&1 != 0, v&2 != 0
 }
 
-func (w *writer) roster(p *raid.Roster) {
+func (w *writer) inSyncList(p *raid.InSyncList) {
 	if p == nil {
 		return
 	}
 	no := p.No
 	if p.Places != (raid.Places{}) { // from feature level 9 on: all nodes know it
-		no |= placedRoster
+		no |= placedList
 	}
 	w.u64(uint64(p.Epoch))
 	w.u64(no)
 	w.disks(p.In)
 	if no != p.No {
 		if p.Places.Pooled != 0 {
-			w.u32(p.Places.Extents | pooledRoster)
+			w.u32(p.Places.Extents | pooledList)
 			w.u32(p.Places.Pooled)
 		} else {
 			w.u32(p.Places.Extents)
@@ -223,18 +223,18 @@ func (w *writer) roster(p *raid.Roster) {
 	}
 }
 
-// placedRoster is set in the number of a roster that says where the data lie.
-const placedRoster = 1 << 63
+// placedList is set in the number of an in-sync list that records where the data is stored.
+const placedList = 1 << 63
 
-// pooledRoster is set in its number of extents if Places.Pooled follows.
-const pooledRoster = 1 << 31
+// pooledList is set in its number of extents if Places.Pooled follows.
+const pooledList = 1 << 31
 
-func (r *reader) roster() *raid.Roster {
-	p := &raid.Roster{Epoch: raid.Epoch(r.u64()), No: r.u64(), In: r.disks(nil)}
-	if p.No&placedRoster != 0 {
-		p.No &^= placedRoster
-		if p.Places.Extents = r.u32(); p.Places.Extents&pooledRoster != 0 {
-			p.Places.Extents, p.Places.Pooled = p.Places.Extents&^pooledRoster, r.u32()
+func (r *reader) inSyncList() *raid.InSyncList {
+	p := &raid.InSyncList{Epoch: raid.Epoch(r.u64()), No: r.u64(), In: r.disks(nil)}
+	if p.No&placedList != 0 {
+		p.No &^= placedList
+		if p.Places.Extents = r.u32(); p.Places.Extents&pooledList != 0 {
+			p.Places.Extents, p.Places.Pooled = p.Places.Extents&^pooledList, r.u32()
 		}
 		p.Places.Moved, p.Places.Moving = r.u64(), r.u64()
 	}
@@ -283,7 +283,7 @@ func (w *writer) report(p *raid.Report) {
 	w.u64(uint64(p.Applied))
 	w.u64(uint64(p.EndSeq))
 	w.u64(uint64(p.Base))
-	w.flags(p.Damaged, p.Roster != nil)
+	w.flags(p.Damaged, p.InSyncList != nil)
 	w.b = append(w.b, p.BootStart[:]...)
 	w.b = append(w.b, p.BootNow[:]...)
 	w.u32(uint32(len(p.Records)))
@@ -295,21 +295,21 @@ func (w *writer) report(p *raid.Report) {
 		w.disks(id.Parts)
 		w.reqs(id.Reqs)
 	}
-	w.roster(p.Roster)
+	w.inSyncList(p.InSyncList)
 }
 
 func (r *reader) report() *raid.Report {
 	p := &raid.Report{Start: raid.Epoch(r.u64()), Commit: raid.Seq(r.u64()), Applied: raid.Seq(r.u64()), EndSeq: raid.Seq(r.u64()),
 		Base: raid.Seq(r.u64())}
-	damaged, rostered := r.flags()
+	damaged, hasList := r.flags()
 	p.Damaged = damaged
 	copy(p.BootStart[:], r.take(16))
 	copy(p.BootNow[:], r.take(16))
 	for range r.count(32) {
 		p.Records = append(p.Records, raid.RecordID{Epoch: raid.Epoch(r.u64()), Seq: raid.Seq(r.u64()), BID: r.u64(), Parts: r.disks(nil), Reqs: r.reqs(nil)})
 	}
-	if rostered {
-		p.Roster = r.roster()
+	if hasList {
+		p.InSyncList = r.inSyncList()
 	}
 	return p
 }

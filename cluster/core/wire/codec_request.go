@@ -11,7 +11,7 @@ const (
 	wireStart
 	wirePrepare
 	wireCommit
-	wireFill    // ReqFill and ReqRoster
+	wireFill    // ReqFill and ReqInSyncList
 	wireRegions // ReqRegions and ReqHeld
 	wireWipe
 	wireRead
@@ -30,12 +30,12 @@ type requestForm struct {
 	extent, region, first, count uint32
 	last                         bool
 	// ReqStart: Forced; ReqPrepare: Late; ReqFill: Resync; wireRegions: it is a ReqHeld.
-	flag   bool
-	shards []raid.ShardRef
-	hist   []raid.HistRange
-	blocks []raid.Block
-	rec    *raid.Record
-	roster *raid.Roster
+	flag       bool
+	shards     []raid.ShardRef
+	hist       []raid.HistRange
+	blocks     []raid.Block
+	rec        *raid.Record
+	inSyncList *raid.InSyncList
 }
 
 // heldTouch makes disks of the first release refuse a ReqHeld, which they take for a ReqRegions: no
@@ -56,13 +56,13 @@ func (f *requestForm) take(q raid.DiskRequest) {
 	case *raid.ReqFill:
 		f.kind, f.s, f.r, f.touch, f.extent, f.gen, f.region = wireFill, q.S, q.R, q.Touch, q.Extent, q.Gen, q.Region
 		f.blocks, f.last, f.flag = q.Blocks, q.Last, q.Resync
-	case *raid.ReqRoster:
-		f.kind, f.s, f.roster = wireFill, q.S, q.Roster
+	case *raid.ReqInSyncList:
+		f.kind, f.s, f.inSyncList = wireFill, q.S, q.InSyncList
 	case *raid.ReqFence:
 		f.kind, f.since, f.shards = wireFence, q.Since, q.Shards
 	case *raid.ReqStart:
 		f.kind, f.since, f.shards, f.acked, f.hist, f.end = wireStart, q.Since, q.Shards, q.Acked, q.Hist, q.End
-		f.flag, f.roster = q.Forced, q.Roster
+		f.flag, f.inSyncList = q.Forced, q.InSyncList
 	case *raid.ReqRegions:
 		f.kind, f.s, f.touch, f.extent, f.gen = wireRegions, q.S, q.Touch, q.Extent, q.Gen
 	case *raid.ReqHeld:
@@ -94,8 +94,8 @@ func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 			First: f.first, Count: f.count}
 		return &in.reqs.read
 	case wireFill:
-		if f.roster != nil {
-			return &raid.ReqRoster{Envelope: f.env, S: f.s, Roster: f.roster}
+		if f.inSyncList != nil {
+			return &raid.ReqInSyncList{Envelope: f.env, S: f.s, InSyncList: f.inSyncList}
 		}
 		in.reqs.fill = raid.ReqFill{Envelope: f.env, S: f.s, R: f.r, Touch: f.touch, Extent: f.extent, Gen: f.gen,
 			Region: f.region,
@@ -105,7 +105,7 @@ func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 		return &raid.ReqFence{Envelope: f.env, Since: f.since, Shards: f.shards}
 	case wireStart:
 		return &raid.ReqStart{Envelope: f.env, Since: f.since, Shards: f.shards, Acked: f.acked, Hist: f.hist,
-			End: f.end, Forced: f.flag, Roster: f.roster}
+			End: f.end, Forced: f.flag, InSyncList: f.inSyncList}
 	case wireRegions:
 		if f.flag {
 			return &raid.ReqHeld{Envelope: f.env, Stale: f.r, Extent: f.extent, Gen: f.gen}
@@ -151,7 +151,7 @@ func (w *writer) request(q raid.DiskRequest) {
 	w.u32(f.region)
 	w.u32(f.first)
 	w.u32(f.count)
-	w.flags(f.last, f.roster != nil)
+	w.flags(f.last, f.inSyncList != nil)
 	w.flag(f.flag)
 	w.u32(uint32(len(f.shards)))
 	for _, s := range f.shards {
@@ -177,7 +177,7 @@ func (w *writer) request(q raid.DiskRequest) {
 		w.reqs(f.rec.Reqs)
 		w.blocks(f.rec.Blocks)
 	}
-	w.roster(f.roster)
+	w.inSyncList(f.inSyncList)
 }
 
 func (r *reader) request() raid.DiskRequest {
@@ -188,7 +188,7 @@ func (r *reader) request() raid.DiskRequest {
 		commit: raid.Seq(r.u64()), touch: raid.Seq(r.u64()), s: raid.Seq(r.u64()), r: raid.Seq(r.u64()), gen: r.u64(),
 		extent: r.u32(),
 		region: r.u32(), first: r.u32(), count: r.u32()}
-	last, rostered := r.flags()
+	last, hasList := r.flags()
 	f.last, f.flag = last, r.flag()
 	for range r.count(16) {
 		f.shards = append(f.shards, raid.ShardRef{Extent: r.u32(), Gen: r.u64(), Regions: r.u32()})
@@ -205,8 +205,8 @@ func (r *reader) request() raid.DiskRequest {
 			Commit: raid.Seq(r.u64()),
 			Parts:  r.disks(parts), Reqs: r.reqs(reqs), Blocks: r.blocks(blocks)}
 	}
-	if rostered {
-		f.roster = r.roster()
+	if hasList {
+		f.inSyncList = r.inSyncList()
 	}
 	r.data(f.blocks)
 	if f.rec != nil {

@@ -21,12 +21,12 @@ type Heartbeat struct {
 	Peers   []raid.NodeID   // connected peers: they can relay messages to it (B: L2)
 	Volumes []VolumeReport  // sorted by volume; see Sync
 	Sync    ReportSync      `json:",omitzero"`
-	NoRoom  []NoRoomReport  `json:",omitempty"` // volumes that cannot grow because a disk of the node refuses
-	Notes   []DiskNote      `json:",omitempty"` // about the node's own disks
-	LogSlow bool            `json:",omitempty"` // its Raft log takes seconds for a write, or longer
-	Room    *Room           `json:",omitempty"` // for its own files, if that is little
-	WallMs  int64           `json:",omitempty"` // its wall clock, since 1970; 0: unknown
-	Release string          `json:",omitempty"` // Options.Release; for people
+	NoSpace []NoSpaceReport `json:"NoRoom,omitempty"` // volumes that cannot grow because a disk of the node refuses
+	Notes   []DiskNote      `json:",omitempty"`       // about the node's own disks
+	LogSlow bool            `json:",omitempty"`       // its Raft log takes seconds for a write, or longer
+	Space   *DirSpace       `json:"Room,omitempty"`   // for its own files, if that is little
+	WallMs  int64           `json:",omitempty"`       // its wall clock, since 1970; 0: unknown
+	Release string          `json:",omitempty"`       // Options.Release; for people
 
 	Settings *Settings    `json:",omitempty"` // nil: its release does not report them
 	Links    []LinkReport `json:",omitempty"` // bad connections to other nodes
@@ -53,14 +53,14 @@ func (h *Heartbeat) Volume(id raid.VolumeID) *VolumeReport {
 	return &h.Volumes[i]
 }
 
-// Room is the free space on the file system of a node's data directory.
-type Room struct {
+// DirSpace is the free space on the file system of a node's data directory.
+type DirSpace struct {
 	Dir string
 	MiB int64
 }
 
-// NoRoomReport says why a disk refuses to make shards for a volume that grows.
-type NoRoomReport struct {
+// NoSpaceReport says why a disk refuses to make shards for a volume that grows.
+type NoSpaceReport struct {
 	Vol raid.VolumeID
 	Why string
 }
@@ -146,16 +146,16 @@ type DiskNote struct {
 
 	Opening bool `json:",omitempty"` // the node is opening it, and has found nothing wrong
 
-	Unknown []raid.VolumeID `json:",omitempty"` // see UnknownOn
-	Pieces  []uint64        `json:",omitempty"` // see membership.FreeRuns
-	Room    *DiskRoom       `json:",omitempty"` // nil: its node has yet to report it, or is of an older release
+	Unknown []raid.VolumeID `json:",omitempty"`     // see UnknownOn
+	Pieces  []uint64        `json:",omitempty"`     // see membership.FreeRuns
+	Space   *DiskSpace      `json:"Room,omitempty"` // nil: its node has yet to report it, or is of an older release
 
 	Hardware *membership.Hardware `json:",omitempty"` // only while it differs from the replicated state
 	Smart    *Smart               `json:",omitempty"` // nil: smartctl is not installed, or has not run yet
 }
 
-// DiskRoom is what only the disk itself knows of its space.
-type DiskRoom struct {
+// DiskSpace is what only the disk itself knows of its space.
+type DiskSpace struct {
 	WrittenMiB uint64 `json:",omitempty"` // how much of its shards was ever written
 	UnusedMiB  uint64 `json:",omitempty"` // by how much its device was enlarged after formatting
 	Twice      string `json:",omitempty"` // why long writes are written twice; empty: they are not

@@ -220,7 +220,8 @@ func (m *Manager) convert(x *local, format uint32, now int64) {
 			m.opt.Inbox.Put(func() {
 				if x.runner == w && x.State == diskpolicy.Open {
 					x.use.format, x.use.convertNs = format, 0
-					m.opt.Node.DiskHasRoom(clock.BootNs(), x.ID) // volumes that fit in pieces only may have waited for this
+					// Volumes that fit in pieces only may have waited for this.
+					m.opt.Node.DiskHasSpace(clock.BootNs(), x.ID)
 				}
 			})
 		}

@@ -37,8 +37,8 @@ func (m *Manager) noteDisks(now int64) {
 			note.Unknown = m.opt.Node.UnknownOn(row.ID)
 			if r := m.locals[d].look(s.UsedMiB(row.ID)); r != nil {
 				note.Pieces = r.Pieces
-				note.Room = &wire.DiskRoom{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
-				note.Room.UnusedMiB = m.locals[d].size.unusedMiB(now, d.Path, r.FormattedBytes)
+				note.Space = &wire.DiskSpace{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
+				note.Space.UnusedMiB = m.locals[d].size.unusedMiB(now, d.Path, r.FormattedBytes)
 			}
 			m.locals[d].noteDrive(&note, row, s.FeatureLevel)
 			notes = append(notes, note)

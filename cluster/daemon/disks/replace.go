@@ -27,7 +27,7 @@ const (
 // awaitReplaceable calls replaceable until it agrees or refuses for good, and raises the cluster's feature level if the request needs that. After a
 // node's death it takes a moment until its disks have left the in-sync sets. The operator should not have to repeat the command for that.
 func (m *Manager) awaitReplaceable(ctx context.Context, q *AddRequest, dev device.Device) (c membership.DiskReplace, err error) {
-	room, err := store.Room(dev)
+	room, err := store.CapacityOf(dev)
 	if err != nil {
 		return c, err
 	}

@@ -39,7 +39,7 @@ func working(w *report.View, d raid.DiskID) bool {
 // mayInherit returns the command that has the shards of a disk move to a device, without the number that the device will get. It is called before
 // anything is destroyed.
 func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Device) (*membership.DiskEvacuate, error) {
-	room, err := store.Room(dev)
+	room, err := store.CapacityOf(dev)
 	if err != nil {
 		return nil, err
 	}

@@ -152,7 +152,7 @@ func MakeFile(path string, sizeBytes uint64) error {
 		return refusal.New("give it 16MiB at least", "a disk of %d bytes is too small", sizeBytes)
 	}
 	err := device.CreateFile(path, int64(sizeBytes))
-	var lacks *device.NoRoomError
+	var lacks *device.NoSpaceError
 	if errors.As(err, &lacks) {
 		return refusal.New("free up space there, or give a smaller size", "disk %s: %v", path, lacks)
 	}
@@ -169,7 +169,7 @@ func (p *Device) Fits() error {
 }
 
 func noRoom(path string, err error) error {
-	var lacks *device.NoRoomError
+	var lacks *device.NoSpaceError
 	if !errors.As(err, &lacks) {
 		return fmt.Errorf("disk %s: %w", path, err)
 	}

@@ -246,7 +246,8 @@ func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*member
 	}
 	d := remainingDisk{Path: path, Ident: found.Identity}
 	for _, v := range found.Volumes {
-		x := membership.FoundVolume{ID: v.ID, Fence: v.Fence, Damaged: v.Damaged, Roster: v.Roster, Shards: len(v.Shards)}
+		x := membership.FoundVolume{ID: v.ID, Fence: v.Fence, Damaged: v.Damaged, InSyncList: v.InSyncList,
+			Shards: len(v.Shards)}
 		for _, s := range v.Shards {
 			x.Gen = max(x.Gen, s.Gen)
 		}

@@ -42,7 +42,7 @@ func (s *snapshot) message() *spec.Snapshot {
 // listSnapshots asks a volume's owner: the status may not show yet that a volume has its first snapshot.
 func (a *api) listSnapshots(ctx context.Context, v *report.VolumeStatus) (*wire.SnapshotReply, error) {
 	reply := &wire.SnapshotReply{}
-	if v.Room == nil && !v.Active {
+	if v.Space == nil && !v.Active {
 		return reply, nil
 	}
 	return reply, a.call(ctx, 20*time.Second, http.MethodGet, fmt.Sprintf("%s?volume=%d", lowlevel.PathSnapshots, v.ID), nil, reply)
@@ -53,7 +53,7 @@ const askedVolumesMax = 256
 // worthAsking reports whether a search of a number of volumes asks this one for its snapshots.
 // Asking thousands takes seconds, so a large search trusts the status, which may lag by a moment.
 func worthAsking(v *report.VolumeStatus, volumes int) bool {
-	return volumes <= askedVolumesMax || v.Room != nil && (!v.Room.Known || v.Room.Snapshots > 0)
+	return volumes <= askedVolumesMax || v.Space != nil && (!v.Space.Known || v.Space.Snapshots > 0)
 }
 
 // snapshots returns those of some volumes.
@@ -62,7 +62,7 @@ func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]
 	asking, ctx := errgroup.WithContext(ctx)
 	asking.SetLimit(16)
 	for i := range volumes {
-		if len(volumes) > 1 && volumes[i].Room == nil { // it never had one
+		if len(volumes) > 1 && volumes[i].Space == nil { // it never had one
 			continue
 		}
 		asking.Go(func() error {
@@ -180,7 +180,7 @@ func (a *api) takeSnapshot(ctx context.Context, v *report.VolumeStatus, name str
 		return nil, a.translate(err)
 	}
 	// Lists of all volumes skip those whose status shows no snapshot yet.
-	_, _, err = a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Room != nil })
+	_, _, err = a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Space != nil })
 	made := wire.Snapshot{Name: s.Name, ID: s.ID, CreatedMs: s.CreatedMs, SizeBytes: s.SizeBytes}
 	return &snapshot{v.Serial, made}, err
 }

@@ -13,9 +13,9 @@ import (
 func TestALargeListAsksOnlyVolumesThatMayHaveSnapshots(t *testing.T) {
 	all := make([]report.VolumeStatus, 4096)
 	for i := range all {
-		all[i].Serial, all[i].Room = fmt.Sprint(i), &report.VolumeRoom{Known: i != 1}
+		all[i].Serial, all[i].Space = fmt.Sprint(i), &report.VolumeSpace{Known: i != 1}
 	}
-	all[2].Room.Snapshots = 1
+	all[2].Space.Snapshots = 1
 	for _, c := range []struct {
 		volumes          int
 		id, source, want string

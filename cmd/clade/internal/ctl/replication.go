@@ -108,7 +108,7 @@ func replicationStartCommand(t *Target) *cobra.Command {
 			return err
 		}
 		for _, v := range it.volumes {
-			if v.Room == nil {
+			if v.Space == nil {
 				warn(cmd, v.Address+" now has a block map, as after a snapshot, and keeps it permanently. "+
 					"The first write to a block after each recovery point is slower.")
 			}

@@ -180,7 +180,7 @@ and namespaces, so read the output first if that cluster may be compromised.`,
 	cmd.Flags().StringVar(&driver, "driver-name", "csi.clade", "the name of the CSI driver for this cluster")
 	cmd.Flags().StringVar(&class, "storage-class", "", "the claims' storage class (default: the recorded one, or none)")
 	ended := func(v *report.VolumeStatus) bool {
-		return v.Replication == nil && v.Room != nil && v.Room.FormerReplica && v.Labels[LabelClaim] != ""
+		return v.Replication == nil && v.Space != nil && v.Space.FormerReplica && v.Labels[LabelClaim] != ""
 	}
 	(&siteWide{also: ended}).addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
 		for _, v := range volumes {

@@ -45,7 +45,7 @@ counted: repeat the command. A snapshot that is PINNED BY something cannot be de
 				return err
 			}
 			// Only a volume with a pool can have snapshots.
-			volumes := slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Room == nil })
+			volumes := slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Space == nil })
 			none := "there are no snapshots. To take one: clade snapshot create VOLUME NAME"
 			if len(args) == 1 {
 				v, err := t.volume(cmd.Context(), args[0])

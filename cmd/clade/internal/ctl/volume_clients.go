@@ -44,7 +44,7 @@ func printClients(w io.Writer, v *report.VolumeStatus) {
 	for _, c := range v.Clients {
 		state := "closed"
 		switch {
-		case c.Former && v.Room != nil:
+		case c.Former && v.Space != nil:
 			state = "open since before a rollback, or has a deleted volume open"
 		case c.Former:
 			state = "has a deleted volume open"

@@ -122,7 +122,7 @@ func clonesAmong(v *report.VolumeStatus, volumes []report.VolumeStatus) bool {
 // withSnapshots names the snapshots that are lost with a volume.
 func withSnapshots(v *report.VolumeStatus) string {
 	list := refusal.Command("snapshot", "list", v.Address)
-	switch r := v.Room; {
+	switch r := v.Space; {
 	case r == nil || r.Known && r.Snapshots == 0:
 		return ""
 	case !r.Known:

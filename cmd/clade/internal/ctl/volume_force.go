@@ -103,7 +103,7 @@ func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error
 		return cli.Fail(cli.Refused, "See what is missing: clade upgrade status", "volumes can be forced only when the cluster's upgrade is finished")
 	case f == nil:
 		return cli.Fail(cli.Refused, "", "volume %s is served, so it need not be forced", named(v))
-	case f.Refilling:
+	case f.Resyncing:
 		return cli.Fail(cli.Refused, "", "%s", forcedText(v))
 	case f.Needless:
 		return cli.Fail(cli.Refused, "See why it is not served: clade status",
@@ -111,11 +111,11 @@ func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error
 	case f.OldDataOnly && len(f.Behind) == 0:
 		return cli.Fail(cli.Refused, bringBack(),
 			"no working disk has data of volume %s", named(v))
-	case f.OldDataOnly && v.Room != nil:
+	case f.OldDataOnly && v.Space != nil:
 		return cli.Fail(cli.Refused, bringBack(),
 			"no working disk has all writes of volume %s, and a thin or snapshotted volume cannot use old data",
 			named(v))
-	case oldData && v.Room != nil:
+	case oldData && v.Space != nil:
 		return cli.Fail(cli.Refused, "Omit --old-data.",
 			"volume %s is thin or has had snapshots, so it cannot use old data", named(v))
 	case f.OldDataOnly && !oldData:
@@ -237,7 +237,7 @@ const forcedWait = 40 * time.Second
 func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (now *report.VolumeStatus, err error) {
 	done := poll.Until(ctx, forcedWait, func() bool {
 		now, err = t.changed(ctx, v)
-		return err == nil && (now.Forcing == nil || now.Forcing.Refilling && now.Forcing.Empty > 0)
+		return err == nil && (now.Forcing == nil || now.Forcing.Resyncing && now.Forcing.Empty > 0)
 	})
 	switch err = cmp.Or(ctx.Err(), err); {
 	case err != nil || done || now.Active:

@@ -26,7 +26,8 @@ func TestAForcePlanPromisesNothingThatOnlyDisksKnow(t *testing.T) {
 func TestOldDataAreNotOfferedForAVolumeWithAPool(t *testing.T) {
 	s := &report.LocalStatus{Status: &report.Status{FeatureLevel: membership.MaxFeatureLevel}}
 	for _, c := range []struct{ only, asked, may bool }{{true, false, false}, {true, true, false}, {false, true, false}, {false, false, true}} {
-		v := &report.VolumeStatus{Room: &report.VolumeRoom{}, Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, OldDataOnly: c.only}}
+		v := &report.VolumeStatus{Space: &report.VolumeSpace{},
+			Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, OldDataOnly: c.only}}
 		if err := mayForce(s, v, c.asked); (err == nil) != c.may || err != nil &&
 			!strings.Contains(err.Error(), "cannot use old data") {
 			t.Errorf("%+v: %v", c, err)

@@ -197,12 +197,12 @@ func hostsCell(v *report.VolumeStatus) string {
 
 func snapshotsCell(v *report.VolumeStatus) string {
 	switch {
-	case v.Room == nil:
+	case v.Space == nil:
 		return "0"
-	case !v.Room.Known:
+	case !v.Space.Known:
 		return "?"
 	}
-	return fmt.Sprint(v.Room.Snapshots)
+	return fmt.Sprint(v.Space.Snapshots)
 }
 
 func inSyncCell(v *report.VolumeStatus) string {

@@ -93,7 +93,7 @@ func printVolumeSpace(line fieldPrinter, v *report.VolumeStatus) {
 		line("allocated", "%s, of which %s written", humanize.IBytes(v.AllocatedBytes), humanize.IBytes(v.WrittenBytes))
 	}
 	line("raw", "%s, with parity", humanize.IBytes(v.DisksBytes))
-	if r := v.Room; r != nil && r.Known {
+	if r := v.Space; r != nil && r.Known {
 		line("free", "%s, shared with other volumes", humanize.IBytes(r.AvailableBytes))
 		if r.Deleting {
 			line("", "the space of deleted snapshots is being freed")

@@ -18,8 +18,8 @@ type part struct {
 	page        int    // number of its first page
 }
 
-// room keeps account of free blocks. A page is what one block of the bitmap covers.
-type room struct {
+// freeSpace keeps account of free blocks. A page is what one block of the bitmap covers.
+type freeSpace struct {
 	cfg    *Config
 	shape  *shape
 	parts  []part
@@ -37,8 +37,8 @@ type room struct {
 	refuses bool // writes that find no room end with errors
 }
 
-func newRoom(cfg *Config, s *shape) room {
-	r := room{cfg: cfg, shape: s, stuck: map[uint64]bool{}, rest: resting{blocks: map[uint64]uint64{}}}
+func newFreeSpace(cfg *Config, s *shape) freeSpace {
+	r := freeSpace{cfg: cfg, shape: s, stuck: map[uint64]bool{}, rest: resting{blocks: map[uint64]uint64{}}}
 	from := uint64(0)
 	for i, end := range cfg.Parts {
 		n := (end - from + s.pageBits - 1) / s.pageBits
@@ -58,7 +58,7 @@ func newRoom(cfg *Config, s *shape) room {
 }
 
 // of returns the part that has a block.
-func (r *room) of(place uint64) *part {
+func (r *freeSpace) of(place uint64) *part {
 	i := len(r.parts) - 1
 	for r.parts[i].from > place {
 		i--
@@ -67,14 +67,14 @@ func (r *room) of(place uint64) *part {
 }
 
 // page returns the number of a block's page, the block of the bitmap for it, and the bit in that.
-func (r *room) page(place uint64) (n int, bitmap, bit uint64) {
+func (r *freeSpace) page(place uint64) (n int, bitmap, bit uint64) {
 	p := r.of(place)
 	i := (place - p.from) / r.shape.pageBits
 	return p.page + int(i), p.bitmap + i, (place - p.from) % r.shape.pageBits
 }
 
 // free returns how many blocks are free.
-func (m *Map) free() int64 { return m.room.pool - m.head.taken }
+func (m *Map) free() int64 { return m.space.pool - m.head.taken }
 
 // nearPages is how many pages find reads itself that nobody has counted. Then it has them counted, many at a time.
 const nearPages = 3
@@ -82,7 +82,7 @@ const nearPages = 3
 // find looks for n free blocks, which take returns then. ok is false if a block of the bitmap is missing, or if there is no room: then full is true.
 // They are taken row by row: first all blocks of a row, then the next row, so that first writes share their parities.
 func (m *Map) find(n int) (ok, full bool) {
-	r := &m.room
+	r := &m.space
 	r.found, r.taken = r.found[:r.area.found], 0
 	if n == len(r.found) {
 		return true, false
@@ -91,7 +91,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		return false, true
 	}
 	if m.head.next == 0 {
-		first, _, _ := m.room.page(r.parts[0].start)
+		first, _, _ := m.space.page(r.parts[0].start)
 		m.head.next = uint64(first) << 32
 	}
 	page, i := int(m.head.next>>32), m.head.next&(1<<32-1)
@@ -102,7 +102,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		}
 		bitmap := r.bitmapOf(page)
 		switch {
-		case r.stuck[bitmap] || m.room.leaves(bitmap) && !rule.Off("V18"):
+		case r.stuck[bitmap] || m.space.leaves(bitmap) && !rule.Off("V18"):
 		case r.pages[page] > 0 || r.pages[page] < 0 && turn < nearPages:
 			b := m.cache.get(bitmap)
 			if b == nil && m.lost[bitmap] { // the blocks of this page are out of reach; there are others
@@ -112,7 +112,7 @@ func (m *Map) find(n int) (ok, full bool) {
 				m.load(bitmap, 1, m.cached(bitmap), func(raid.DoneKind) { m.head.next = uint64(page+1) << 32 })
 				return false, false
 			}
-			i = m.room.search(page, b, i, math.MaxUint64, n)
+			i = m.space.search(page, b, i, math.MaxUint64, n)
 			if len(r.found) == n {
 				m.head.next = uint64(page)<<32 | i
 				return true, false
@@ -130,12 +130,12 @@ func (m *Map) find(n int) (ok, full bool) {
 }
 
 // bitmapOf returns the block of the bitmap for a page.
-func (r *room) bitmapOf(page int) uint64 {
+func (r *freeSpace) bitmapOf(page int) uint64 {
 	p := r.partOf(page)
 	return p.bitmap + uint64(page-p.page)
 }
 
-func (r *room) partOf(page int) *part {
+func (r *freeSpace) partOf(page int) *part {
 	i := len(r.parts) - 1
 	for r.parts[i].page > page {
 		i--
@@ -144,7 +144,7 @@ func (r *room) partOf(page int) *part {
 }
 
 // bounds returns the blocks of a page.
-func (r *room) bounds(page int) (p *part, from, to uint64) {
+func (r *freeSpace) bounds(page int) (p *part, from, to uint64) {
 	p = r.partOf(page)
 	from = p.from + uint64(page-p.page)*r.shape.pageBits
 	return p, from, min(from+r.shape.pageBits, p.end)
@@ -152,7 +152,7 @@ func (r *room) bounds(page int) (p *part, from, to uint64) {
 
 // search adds free blocks of a page to those found, until there are n. It goes from the i-th in the
 // order of rows to the one before end at most, and returns where it has ended.
-func (r *room) search(page int, b *block, i, end uint64, n int) uint64 {
+func (r *freeSpace) search(page int, b *block, i, end uint64, n int) uint64 {
 	p, from, to := r.bounds(page)
 	k, unit := uint64(r.cfg.K), uint64(r.cfg.UnitBlocks)
 	stripe := k * unit
@@ -174,7 +174,7 @@ func (r *room) search(page int, b *block, i, end uint64, n int) uint64 {
 	return i
 }
 
-func (r *room) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
+func (r *freeSpace) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
 
 // blockUse says what a block is taken for.
 type blockUse int
@@ -186,7 +186,7 @@ const (
 
 // take returns one of the free blocks that find has found, and marks it as used.
 func (m *Map) take(use blockUse) uint64 {
-	r := &m.room
+	r := &m.space
 	if other := r.taken + r.area.found; use == forData && other < len(r.found) { // the area's come first
 		r.found[r.taken], r.found[other] = r.found[other], r.found[r.taken]
 	} else {
@@ -203,33 +203,33 @@ func (m *Map) take(use blockUse) uint64 {
 
 // release marks a block as free. It rests until the reads have ended that may be under way to it (V6).
 func (m *Map) release(place uint64) {
-	if _, bitmap, _ := m.room.page(place); m.room.stuck[bitmap] || m.cache.get(bitmap) == nil {
+	if _, bitmap, _ := m.space.page(place); m.space.stuck[bitmap] || m.cache.get(bitmap) == nil {
 		m.head.missed++
 		return // it stays in use for good
 	}
 	m.flip(place, -1)
-	m.room.rest.add(place)
+	m.space.rest.add(place)
 }
 
 // flip changes a block's bit. Its page is in memory.
 func (m *Map) flip(place uint64, taken int64) {
-	n, bitmap, bit := m.room.page(place)
+	n, bitmap, bit := m.space.page(place)
 	b := m.cache.get(bitmap)
 	m.change.touch(b)
 	b.flip(bit)
 	m.head.taken += taken
-	m.room.pages[n] -= int32(taken)
+	m.space.pages[n] -= int32(taken)
 }
 
 // loaded counts the free blocks of a page.
-func (r *room) loaded(place uint64, b []byte) {
+func (r *freeSpace) loaded(place uint64, b []byte) {
 	if p := r.of(place); place >= p.bitmap && place < p.start {
 		r.counted(p.page+int(place-p.bitmap), b)
 	}
 }
 
 // counted notes the free blocks of a page whose bits have been read.
-func (r *room) counted(page int, bitmap []byte) {
+func (r *freeSpace) counted(page int, bitmap []byte) {
 	if r.pages[page] >= 0 {
 		return
 	}
