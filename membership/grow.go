@@ -37,7 +37,8 @@ func (g *Growth) ShardsOn(v *raid.Volume, d raid.DiskID) []raid.ShardRef {
 	return out
 }
 
-// Uses reports whether a disk has shards of the volume, twins of them, or shards of its Growth.
+// Uses reports whether a disk holds shards of the volume, destination shards, or shards of its
+// Growth.
 func (v *Volume) Uses(d raid.DiskID) bool {
 	return v.Data.Member(d) != nil || v.Growth != nil && v.Growth.Disks.Has(d) || v.DestinationMiB(d) > 0
 }
@@ -64,8 +65,9 @@ func (v *Volume) Waits() raid.DiskSet {
 	return out
 }
 
-// Grows reports whether the next epoch begins with the new size. While a volume is unsure, its disks' rosters say who has all data: a disk that is new to the volume would
-// be taken for one that has missed everything.
+// Grows reports whether the next epoch begins with the new size. While a volume is unsure, its
+// disks' in-sync lists say who has all data: a disk that is new to the volume would be taken for
+// one that has missed everything.
 func (v *Volume) Grows() bool {
 	g := v.Growth
 	if g == nil || v.Data.Unsure && !rule.Off("GROW_UNSURE") || len(v.Waits()) > 0 && !rule.Off("C27_GROW") {

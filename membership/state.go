@@ -162,7 +162,7 @@ type Volume struct {
 	Planned  *Migration `json:"round,omitempty"`
 	MovesFor MoveReason `json:"moves_for,omitempty"` // why the moves under way were planned
 	Dropped  bool       `json:"dropped,omitempty"`   // the moves under way end with the next epoch, without effect
-	Retries  uint8      `json:"retries,omitempty"`   // so many epochs were to begin with the twins in the places of their shards, and a new disk was missing
+	Retries  uint8      `json:"retries,omitempty"`   // cutovers that failed because a destination disk was missing
 	Choice   Choice     `json:"choice,omitzero"`     // the disks that an operator has chosen for it
 
 	Pool *Pool `json:"pool,omitempty"` // nil: it is not thin, and never had a snapshot; feature level 9

@@ -65,9 +65,9 @@ type VolumeCommand struct {
 	Upto  Epoch       `json:"upto,omitempty"`  // HistTrim
 	Begun []Epoch     `json:"begun,omitempty"` // Activate, from feature level 7 on: the epochs that disks of F have started last
 
-	Places Places `json:"places,omitzero"` // Unsure: where the data lie, as the newest roster says; feature level 9
+	Places Places `json:"places,omitzero"` // Unsure: from the newest in-sync list; feature level 9
 
-	Copied uint32 `json:"copied,omitempty"` // Copied: regions of the twins that are full
+	Copied uint32 `json:"copied,omitempty"` // Copied: regions of the destination shards that are full
 }
 
 // The reasons why a command has no effect.
@@ -197,7 +197,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	}
 	if n.Short() {
 		n.Holes, n.ForcedIn = true, v.Epoch
-		n.Copied = 0 // a twin's disk may have missed what only lost disks had
+		n.Copied = 0 // a destination disk may have missed what only lost disks had
 	} else {
 		n.OldData = false
 	}
@@ -205,7 +205,8 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	return n, nil
 }
 
-// doubt marks the volume as unsure: the roster of an in-sync disk contradicts Members, so Raft has forgotten something.
+// doubt marks the volume as unsure: the on-disk list of an in-sync disk contradicts Members, so
+// Raft has forgotten something.
 func (v *Volume) doubt() (*Volume, error) {
 	if v.Active {
 		return nil, ErrActive

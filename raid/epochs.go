@@ -6,29 +6,34 @@ import (
 	"clade/raid/rule"
 )
 
-// When Raft's state was lost (A.4 Unsure), a volume continues with the contents of the disks in F. Other disks may have been used in epochs that F
-// does not know: after a takeover that was forgotten, or for writes that an operator has given up. Such epochs are void. In the history they end at
-// seq 0, unlike any epoch in which something was written. If a disk has started a void epoch last and holds any data, it calls itself damaged, and is
-// refilled.
+// When Raft's state was lost (A.4 Unsure), a volume continues with the contents of the disks in F.
+// Other disks may have been used in epochs that F does not know: after a forgotten takeover, or for
+// writes that an operator has discarded. Such epochs are void. In the history they end at seq 0,
+// unlike any epoch in which something was written. A disk that holds data and whose last started
+// epoch is void reports itself as damaged, and is resynced.
 
-// skippedEpochs is more than the number of epochs that missing disks can have started since the old state was written.
+// skippedEpochs exceeds the number of epochs that missing disks can have started since the old
+// state was written.
 const skippedEpochs = 1 << 20
 
-// apartEpochs is the distance between the first epochs of two clusters that were founded from the same state and do not know of each other.
+// apartEpochs is the distance between the first epochs of two clusters that were recovered
+// independently from the same state.
 const apartEpochs = 1 << 10
 
-// SkipEpochs prepares a volume for a newly founded cluster, before that uses it: its first epoch is above all epochs that missing disks may know.
-// Otherwise these disks could take the new owner for their last one, or have newer rosters than the disks in use. founding is a number that differs
-// between foundings, so that disks of a lost founding have started other epochs.
+// SkipEpochs prepares a volume for its first use in a recovered cluster: its first epoch is above
+// all epochs that missing disks may know. Otherwise those disks could mistake the new owner for
+// their last owner, or hold newer in-sync lists than the disks in use. founding differs between
+// recoveries, so that the disks of a lost recovery have started different epochs.
 func (v *Volume) SkipEpochs(founding uint16) {
 	if !rule.Off("REFOUND_EPOCH") {
 		v.Epoch += skippedEpochs + Epoch(founding%1024)*apartEpochs
 	}
 }
 
-// NextEpoch returns the epoch of a volume's next takeover. fenced is the highest epoch for which a disk is known to be fenced. If Raft does not know
-// that epoch, it has forgotten some, and missing disks may have started the last of them. Then the epoch after it is skipped, so that a new history
-// can end with an epoch that no disk has started.
+// NextEpoch returns the epoch of a volume's next takeover. fenced is the highest epoch for which a
+// disk is known to be fenced. If Raft does not know that epoch, it has forgotten some epochs, and
+// missing disks may have started the last of them. The following epoch is then skipped, so that a
+// new history can end with an epoch that no disk has started.
 func (v *Volume) NextEpoch(fenced Epoch) Epoch {
 	switch {
 	case fenced <= v.Epoch:
@@ -39,8 +44,10 @@ func (v *Volume) NextEpoch(fenced Epoch) Epoch {
 	return fenced + 2
 }
 
-// forgetEpochs writes the history of an unsure volume anew: it has gone on from end. Epochs that Raft has not seen the end of count only if a disk of
-// F has started them. If an operator has given up what missing disks may hold, Raft may have seen some of it, and nothing else counts.
+// forgetEpochs rewrites the history of an unsure volume that has continued from end. An epoch whose
+// end Raft has not seen counts only if a disk of F has started it. If an operator has discarded the
+// writes that missing disks may hold, Raft may have seen some of those writes, so only epochs that
+// a disk of F has started count.
 func (v *Volume) forgetEpochs(begun []Epoch, e Epoch, end Seq) {
 	old, from := v.Hist, Epoch(1)
 	v.Hist = nil
@@ -73,9 +80,10 @@ func (v *Volume) forgetEpochs(begun []Epoch, e Epoch, end Seq) {
 	upto(e-1, end) // no disk has started it: see SkipEpochs and NextEpoch
 }
 
-// voidSkipped makes the epochs between the last active one and the one before e void, except those that a disk of F has started. Normally no disk has
-// started any of them. But Raft may have forgotten such an epoch, or a cluster that is now lost may have been founded from the disk. begun is empty
-// below feature level 7.
+// voidSkipped voids the epochs between the last active epoch and e-1, except those that a disk of F
+// has started. Normally no disk has started any of them. But Raft may have forgotten such an epoch,
+// or a cluster that is now lost may have been recovered from the disk. begun is empty below feature
+// level 7.
 func (v *Volume) voidSkipped(begun []Epoch, e Epoch, end Seq) {
 	if len(begun) == 0 || e < v.LastActive+2 || rule.Off("VOID_SKIPPED") {
 		return
@@ -90,26 +98,27 @@ func (v *Volume) voidSkipped(begun []Epoch, e Epoch, end Seq) {
 	v.closeEpochs(e-1, 0)
 }
 
-// Void reports whether an epoch has ended without anything that was written in it.
+// Void reports whether an epoch is closed and none of its writes count.
 func Void(hist []HistRange, e Epoch) bool {
 	end, closed := EndOf(hist, e)
 	return closed && end == 0
 }
 
-// FoundedSince reports whether the cluster was founded anew after Raft's state was written, and
-// that founding is lost as well. Writes may have been given up then.
+// FoundedSince reports whether the cluster was recovered after Raft's state was written, and that
+// recovery is lost as well. The recovery may have discarded writes.
 func (v *Volume) FoundedSince(begun []Epoch) bool {
 	return len(begun) > 0 && slices.Max(begun) >= v.LastActive+skippedEpochs
 }
 
-// AnyStale reports whether one of the disks is not in sync, and Raft's state says up to which seq
-// it is complete.
+// AnyStale reports whether any of the disks is out of sync, and complete up to a seq that Raft's
+// state records.
 func (v *Volume) AnyStale(disks DiskSet) bool {
 	return slices.ContainsFunc(v.Members, func(m Member) bool { return !m.InSync && m.Stale > 0 && disks.Has(m.Disk) })
 }
 
-// trim is the effect of HistTrim: the history begins after upto. A disk that was last in sync in a forgotten epoch cannot tell which records of its
-// journal count, so it is refilled from nothing.
+// trim applies the HistTrim command: the history then begins after upto. A disk that was last in
+// sync in a trimmed epoch cannot tell which of its journal records count, so it is resynced from
+// scratch.
 func (v *Volume) trim(upto Epoch) (*Volume, error) {
 	if n := len(v.Hist); n == 0 || upto < v.Hist[0].From || upto >= v.Hist[n-1].To { // ranges are adjacent
 		return nil, ErrSet

@@ -2,20 +2,25 @@ package raid
 
 import "slices"
 
-// A volume that has lost more than m disks for good goes on without them if an operator says so (A.4 Forced volumes). Some extents then have fewer
-// than k in-sync disks, and are refilled before anything is written:
+// A volume that has permanently lost more than m disks continues without them if an operator forces
+// it (A.4 Forced volumes). Some extents then have fewer than k in-sync disks, and are resynced
+// before anything is written:
 //
-//   - The next takeover may do without the disks that were given up. They are stale as of 0, so nothing that they hold counts, should one come back.
-//   - While some extent has fewer than k in-sync disks the volume is suspended. Whatever needs no more than the disks that are left can be read.
-//   - Disks join one after another, those that have missed the least first. What no disk has any more is filled as lost: it reads as an error until it is
-//     written. A region counts as changed if no disk is left that would know.
+//   - The next takeover does not need the abandoned disks. They are stale as of 0, so their
+//     contents are ignored if they return.
+//   - The volume is suspended while any extent has fewer than k in-sync disks. Data that needs only
+//     the remaining disks can still be read.
+//   - Disks are resynced one at a time, starting with those that have missed the least. Blocks that
+//     no disk holds are marked as lost: reading them fails until they are rewritten. A region
+//     counts as changed if no remaining disk can tell whether it has changed.
 
-// Force returns the volume with an operator's word that these disks are gone for good: the next Activate may do without them. With oldData, stale
-// disks keep their old data where newer data are lost, instead of errors. The present owner ends its epoch: if one of the disks is back, the next
-// owner finds it.
+// Force returns the volume after an operator has declared the disks in gone permanently lost: the
+// next Activate does not need them. With oldData, stale disks keep their old data where the newer
+// data is lost, instead of returning errors. The current owner ends its epoch, so that the next
+// owner notices if one of the disks has returned.
 func (v *Volume) Force(gone DiskSet, oldData bool) (*Volume, error) {
 	left := v.InSync().Minus(gone).Minus(DestOnlyDisks(v.Dests, v.Extents))
-	if v.Unsure { // the disks know better which of them are in sync
+	if v.Unsure { // only the on-disk lists say which disks are in sync
 		left = v.Disks().Minus(gone)
 	}
 	switch {
@@ -32,11 +37,12 @@ func (v *Volume) Force(gone DiskSet, oldData bool) (*Volume, error) {
 	return n, nil
 }
 
-// Suffices reports whether the volume can go on with the in-sync disks of s: the guard of Activate, Stale and Damaged (B: C17). These must have k
-// shards of every extent, or all that are left of an extent that has lost more for good.
+// Suffices reports whether the volume can continue with the in-sync disks in s. It guards Activate,
+// Stale and Damaged (B: C17). The disks must hold k shards of every extent, or all remaining shards
+// of an extent that has permanently lost more than m.
 func (v *Volume) Suffices(s DiskSet) bool { return v.SufficesOf(v.InSync(), s) }
 
-// SufficesOf is like Suffices; in are the disks that hold every acknowledged write.
+// SufficesOf is like Suffices, with in as the set of disks that hold every acknowledged write.
 func (v *Volume) SufficesOf(in, s DiskSet) bool {
 	if v.EveryExtentKeeps(s) {
 		return true
@@ -59,12 +65,14 @@ func (v *Volume) SufficesOf(in, s DiskSet) bool {
 				away++
 			}
 		}
-		if have < v.Layout.K && (there >= v.Layout.K || away > 0) { // a lost disk that is back does not replace one that is merely away
+		// A lost disk that has returned does not replace a disk that is merely unavailable.
+		if have < v.Layout.K && (there >= v.Layout.K || away > 0) {
 			return false
 		}
 	}
 	return true
 }
 
-// Short reports whether some extent has fewer than k in-sync disks: the volume was forced and is not refilled yet.
+// Short reports whether any extent has fewer than k in-sync disks: the volume was forced and has
+// not been resynced yet.
 func (v *Volume) Short() bool { return !v.EveryExtentKeeps(v.InSync()) }

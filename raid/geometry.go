@@ -64,7 +64,7 @@ type Geometry struct {
 	Starts  []uint64 // first byte of each extent, and the end of the last
 	Firsts  []uint64 // likewise the number of its first region, over all extents
 	Extents []Extent
-	Dests   []DestShard // those that batches go to as they are
+	Dests   []DestShard // destination shards that receive batches unchanged
 	rotated int         // so many positions take turns with their roles
 }
 
@@ -193,8 +193,8 @@ func (g *Geometry) RoleOn(d DiskID, ext, region uint32) int {
 	return -1
 }
 
-// Held returns what disk d has of a region of an extent, in its shard or twin: which role, and the
-// generation; role -1: nothing.
+// Held returns what disk d has of a region of an extent, in its shard or destination shard: which
+// role, and the generation; role -1: nothing.
 func (g *Geometry) Held(d DiskID, k RegionKey) (role int, gen uint64) {
 	for pos, p := range g.Extents[k.Extent].Shards {
 		if p.Disk == d {

@@ -1,23 +1,27 @@
 package raid
 
-// IO is one admitted request of an initiator. The caller has checked mask, reservation and range.
+// IO is one admitted request from an initiator. The caller has checked the mask, the reservation
+// and the range.
 type IO struct {
 	Token  uint64 // returned in the Completion
 	Offset uint64 // bytes from the start of the volume; multiple of SectorBytes
 	Bytes  int    // multiple of SectorBytes, > 0; Offset+Bytes <= Size
 	Data   []byte // Write: Bytes long; copied by the call, the caller keeps its buffer
 	Req    ReqHeader
-	Pieces []Piece // if any: where the bytes lie, in their order, instead of at Offset, which is 0 then
-	Base   bool    // Write: later IOs of its blocks rely on it. If it is dropped, so is all that has no seq, and all that comes later in its era
-	Mapped bool    // Write: Req does not say where the bytes lie
-	Era    uint32  // the caller begins a new one when it hears that such a write was dropped
+	Pieces []Piece // if set: the locations of the bytes, in order; Offset is then 0
+	// Base marks a write on which later IOs to its blocks depend. If it is dropped, so is every IO
+	// that has no seq yet, and every later IO of its era.
+	Base   bool
+	Mapped bool   // Write: Req does not give the location of the bytes
+	Era    uint32 // the caller starts a new era when it learns that a Base write was dropped
 
 	// Background says that no host waits for the request: it belongs to a flatten, a transfer or
 	// the block map. Rebuilds are not throttled for it.
 	Background bool
 }
 
-// Piece is a part of an IO that lies elsewhere than the others. All pieces of a write commit together or not at all, and they do not overlap.
+// Piece is one contiguous part of a scattered IO. The pieces of a write commit atomically, and do
+// not overlap.
 type Piece struct {
 	Offset uint64 // as in IO
 	Bytes  int
@@ -26,7 +30,7 @@ type Piece struct {
 // DoneKind says how an IO or Barrier ended.
 type DoneKind uint8
 
-// How a request ends. A dropped request was never executed and never will be; nothing is sent for it.
+// How a request ends. A dropped request was never executed and never will be, and gets no response.
 const (
 	DoneRead DoneKind = iota + 1
 	DoneWrite
@@ -40,12 +44,16 @@ const (
 type Completion struct {
 	Token uint64
 	Kind  DoneKind
-	Stuck uint64   // a write that a row has ended which cannot be written now: 1 + the offset of its block there
-	Data  [][]byte // DoneRead: slices that concatenate to the bytes read; shared with the cache: valid until the owners' Blocks have turned twice
+	// Stuck is set for a write that failed because a row cannot be written now. It is 1 + the
+	// offset of the write's block in that row.
+	Stuck uint64
+	// Data is set for DoneRead: slices that concatenate to the bytes read. They are shared with the
+	// cache, and valid until the owners' Blocks have turned twice.
+	Data [][]byte
 }
 
-// RolledForward is a write of the former epoch that the takeover has committed. A node that received its Prepare itself may answer it while it is
-// young enough (A.4.12).
+// RolledForward is a write of the previous epoch that the takeover has committed. A node that
+// received the write's Prepare itself may acknowledge the write while it is recent enough (A.4.12).
 type RolledForward struct {
 	ID  RecordID
 	Req ReqHeader

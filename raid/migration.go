@@ -7,23 +7,25 @@ import (
 	"clade/raid/rule"
 )
 
-// A shard moves to another disk while it is served. A twin is its future copy there: from the epoch that begins with it on, every batch brings it the
-// blocks that the shard gets, and the owner copies the older ones. When all twins are full, the next epoch begins with each of them in its shard's place
-// (Exchange). Until then nothing depends on a twin: it does not count as one of the extent's k+m shards.
+// A shard migrates to another disk while it is being served. Its future copy there is the
+// destination shard. From the first epoch that has the destination shard, every batch writes the
+// same blocks to both shards, and the owner copies the older blocks. When all destination shards
+// are full, the next epoch begins with the cutover, in which each replaces its source (Exchange).
+// Until then nothing depends on a destination shard: it is not one of the extent's k+m shards.
 
-// DestShard is the future copy of the shard at a position of an extent.
+// DestShard is a destination shard: the future copy of the shard at one position of an extent.
 type DestShard struct {
 	Extent   uint32 `json:"extent"`
 	Position int    `json:"position"` // index in Extent.Shards
 	Placement
 
-	Regions uint32 `json:"regions,omitempty"` // of a twin with another layout (Recoding); 0: as many as its extent has
+	Regions uint32 `json:"regions,omitempty"` // set in a layout change (Recoding); 0: the same as its extent
 }
 
-// MiB returns the size of a twin of volume v.
+// MiB returns the size of a destination shard of volume v.
 func (t *DestShard) MiB(v *Volume) uint32 { return cmp.Or(t.Regions, v.Extents[t.Extent].Regions) }
 
-// NewestGen returns the generation of the newest twins of a volume, 0 if there are none.
+// NewestGen returns the generation of the newest destination shards, or 0 if there are none.
 func NewestGen(dests []DestShard) uint64 {
 	if len(dests) == 0 {
 		return 0
@@ -31,16 +33,18 @@ func NewestGen(dests []DestShard) uint64 {
 	return dests[len(dests)-1].Gen
 }
 
-// DropDests forgets the twins. v must be a Clone.
+// DropDests discards the destination shards. v must be a Clone.
 func (v *Volume) DropDests() { v.Dests, v.Copied, v.Swapped, v.Recoding = nil, 0, false, Recoding{} }
 
-// Exchangeable reports whether the volume has twins, and would be whole with these in place: with another layout every extent needs them.
+// Exchangeable reports whether the volume has destination shards and would be complete after a
+// cutover. In a layout change, every extent needs destination shards.
 func (v *Volume) Exchangeable() bool {
 	return len(v.Dests) > 0 && (!v.Recodes() || v.Recoded() == len(v.Extents))
 }
 
-// DestRegions returns how many regions the twins have together. Volume.Copied counts them in this order: by twin, then by region. With another
-// layout, the twins of an extent count as one.
+// DestRegions returns the total number of regions in the destination shards. Volume.Copied counts
+// them by shard, then by region. In a layout change, the destination shards of an extent count as a
+// single shard.
 func (v *Volume) DestRegions() (n uint32) {
 	for i := 0; i < len(v.Dests); i += v.Recoding.GroupSize() {
 		n += v.Dests[i].MiB(v)
@@ -48,13 +52,13 @@ func (v *Volume) DestRegions() (n uint32) {
 	return n
 }
 
-// Full reports whether the volume has twins that could take the places of their shards.
+// Full reports whether the volume has destination shards that are ready for the cutover.
 func (v *Volume) Full() bool {
 	return v.Exchangeable() && !v.Swapped && (v.Copied == v.DestRegions() || rule.Off("T3"))
 }
 
-// EndsBy reports whether the exchange gives a volume that has too few disks enough of them; s are
-// those that answer.
+// EndsBy reports whether the cutover gives enough disks to a volume that has too few. s is the set
+// of disks that respond.
 func (v *Volume) EndsBy(s DiskSet) bool {
 	if !v.Full() {
 		return false
@@ -64,14 +68,15 @@ func (v *Volume) EndsBy(s DiskSet) bool {
 	return n.CutoverDisks().SubsetOf(s) && n.EveryExtentKeeps(s)
 }
 
-// Exchange puts each twin in its shard's place, and the other way round. Done twice it changes nothing. v must be a Clone.
+// Exchange performs the cutover: it swaps each destination shard with its source. A second call
+// undoes the first. v must be a Clone.
 func (v *Volume) Exchange() {
 	v.Swapped = !v.Swapped
 	if v.Recodes() {
 		v.exchangeLayout()
 		return
 	}
-	extents, dests := slices.Clone(v.Extents), slices.Clone(v.Dests) // others share them
+	extents, dests := slices.Clone(v.Extents), slices.Clone(v.Dests) // shared with other versions of the volume
 	for i := range dests {
 		t := &dests[i]
 		x := &extents[t.Extent]
@@ -81,7 +86,8 @@ func (v *Volume) Exchange() {
 	v.Extents, v.Dests = extents, dests
 }
 
-// DestsOn returns the twins that v places on disk d, or after an exchange the shards that twins have replaced there, in order of extent.
+// DestsOn returns the destination shards on disk d, in order of extent. After a cutover, it returns
+// the replaced shards on that disk.
 func (v *Volume) DestsOn(d DiskID) (out []ShardRef) {
 	for _, t := range v.Dests {
 		if t.Disk == d {
@@ -92,9 +98,9 @@ func (v *Volume) DestsOn(d DiskID) (out []ShardRef) {
 	return out
 }
 
-// CutoverDisks returns the disks onto which shards move with this epoch. It begins only with all of
-// them (T7): else the former places, which were complete until now, would be given up for a disk
-// that has just failed.
+// CutoverDisks returns the disks to which shards move in this epoch. The epoch begins only if all
+// of them are available (T7). Otherwise the source shards, which were complete until now, would be
+// abandoned for a disk that has just failed.
 func (v *Volume) CutoverDisks() (s DiskSet) {
 	if !v.Swapped || rule.Off("T7") {
 		return nil
@@ -115,8 +121,7 @@ func (v *Volume) CutoverDisks() (s DiskSet) {
 	return s
 }
 
-// Emptied returns the disks that have no shard any more once this epoch has begun with the
-// exchange.
+// Emptied returns the disks that hold no shard once this epoch has begun with the cutover.
 func (v *Volume) Emptied() map[DiskID]bool {
 	if !v.Swapped {
 		return nil
@@ -133,27 +138,30 @@ func (v *Volume) Emptied() map[DiskID]bool {
 	return left
 }
 
-// moved ends the exchange when the epoch has begun: disks without a shard are the volume's no more. v must be a Clone.
+// moved completes the cutover once the epoch has begun: disks without a shard leave the volume. v
+// must be a Clone.
 func (v *Volume) moved() {
 	left := v.Emptied()
 	v.Members = slices.DeleteFunc(v.Members, func(m Member) bool { return left[m.Disk] })
 	t := v.Dests[len(v.Dests)-1]
 	if v.Recodes() {
-		t.Position = 0 // all shards are new, and they may be fewer
+		t.Position = 0 // all shards are new, and there may be fewer
 	}
 	v.Moved = v.Extents[t.Extent].Shards[t.Position].Gen
 	v.DropDests()
 }
 
-// HadDiskIn reports whether disk d was the volume's when epoch e began. If it came later, it has
-// none of that epoch's batches, though another round may have named it in them (T9).
+// HadDiskIn reports whether disk d belonged to the volume when epoch e began. A disk that was added
+// later holds none of that epoch's batches, even if they name it because of an earlier migration
+// (T9).
 func (v *Volume) HadDiskIn(d DiskID, e Epoch) bool {
 	m := v.Member(d)
 	return m == nil || e >= m.Came || rule.Off("T9")
 }
 
-// copied is the effect of Copied: so many regions of the twins are full. The number falls when one has to be copied again. With another
-// layout it may stay, too: that makes an earlier proposal void.
+// copied applies the Copied command: n regions of the destination shards are full. The count falls
+// when a region has to be copied again. In a layout change it may also stay the same, which
+// invalidates an earlier proposal.
 func (v *Volume) copied(n uint32) (*Volume, error) {
 	if len(v.Dests) == 0 || v.Swapped || n == v.Copied && !v.Recodes() || n > v.DestRegions() ||
 		n > v.Copied && v.Recodes() && !v.MayRecode() {
@@ -165,7 +173,8 @@ func (v *Volume) copied(n uint32) (*Volume, error) {
 	return c, nil
 }
 
-// DestOnlyDisks returns the disks that have twins, and no shard. They count as in sync, but none of the volume's data can be read from them.
+// DestOnlyDisks returns the disks that hold only destination shards. They count as in sync, but
+// none of the volume's data can be read from them.
 func DestOnlyDisks(dests []DestShard, extents []Extent) DiskSet {
 	only := DestDisks(dests)
 	for i := 0; i < len(extents) && len(only) > 0; i++ {

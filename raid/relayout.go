@@ -7,42 +7,45 @@ import (
 	"clade/raid/rule"
 )
 
-// A volume gets another layout while it is served. Each extent gets a twin for every shard of the
-// new layout, so that it is there twice, and holds the same addresses both times. The exchange then
-// replaces all shards and the layout at once. Until then these twins are only written, never read:
-// all that they get is computed from the present shards (raid/owner/relayoutwrite.go,
-// raid/owner/relayoutcopy.go). So the volume does not depend on them, however many of their disks
-// fail.
+// A volume changes its layout while it is being served. Each extent gets a destination shard for
+// every shard of the new layout, so the extent exists twice, with the same addresses. The cutover
+// then replaces all shards and the layout atomically. Until then the destination shards are only
+// written, never read: their contents are computed from the current shards
+// (raid/owner/relayoutwrite.go, raid/owner/relayoutcopy.go). So the volume does not depend on them,
+// however many of their disks fail.
 
-// Recoding is a volume's way to another layout. Feature level 9.
+// Recoding is the state of a layout change. Feature level 9.
 type Recoding struct {
-	Layout    Layout `json:"layout"`              // of the twins; after the exchange, and until Activate, the former one
+	// Layout is the new layout. Between the cutover and Activate, it is the previous layout.
+	Layout    Layout `json:"layout"`
 	Unrotated int    `json:"unrotated,omitempty"` // as in Volume, for that layout
 
-	// A resync leaves these twins out. Instead the copying begins anew when their disk is in sync again, and skips what that disk cannot have missed.
-	Had    uint32 `json:"had,omitempty"`    // regions, counted as in Volume.Copied, that are full unless they have changed after AsOf
-	AsOf   Seq    `json:"as_of,omitempty"`  // with it
-	Halted bool   `json:"halted,omitempty"` // such a disk has returned in this epoch: the copying goes on in the next one
+	// A resync skips these destination shards. Instead, copying restarts when their disk is in sync
+	// again, and skips the regions that the disk cannot have missed.
+	Had    uint32 `json:"had,omitempty"`    // regions (as in Volume.Copied) that are full unless changed after AsOf
+	AsOf   Seq    `json:"as_of,omitempty"`  // see Had
+	Halted bool   `json:"halted,omitempty"` // such a disk returned in this epoch; copying resumes in the next epoch
 }
 
-// GroupSize returns how many twins that follow each other are filled together: one, or all of an
-// extent if they have another layout.
+// GroupSize returns how many consecutive destination shards are filled together: one, or in a
+// layout change all those of an extent.
 func (r *Recoding) GroupSize() int { return max(r.Layout.Width(), 1) }
 
-// Recodes reports whether the volume's twins are the shards of another layout.
+// Recodes reports whether the volume's destination shards belong to a layout change.
 func (v *Volume) Recodes() bool { return v.Recoding.Layout.K > 0 }
 
-// MiB returns how much of a volume with layout l the extent holds.
+// MiB returns how much volume data the extent holds with layout l.
 func (x *Extent) MiB(l Layout) uint64 { return uint64(x.Regions)*uint64(l.K) - uint64(x.Unused) }
 
-// As returns an extent without shards that holds with layout to what x holds with layout from.
+// As converts x from one layout to another: the result holds the same data, and has no shards.
 func (x *Extent) As(from, to Layout) Extent {
 	mib, k := x.MiB(from), uint64(to.K)
 	regions := (mib + k - 1) / k
 	return Extent{Regions: uint32(regions), Unused: uint8(regions*k - mib)}
 }
 
-// Recoded returns how many extents have twins with another layout. They are the first ones: the others are those by which the volume has grown since.
+// Recoded returns how many extents have destination shards for the new layout. These extents come
+// first; the others were added by growth since the layout change began.
 func (v *Volume) Recoded() int {
 	if !v.Recodes() {
 		return 0
@@ -50,7 +53,7 @@ func (v *Volume) Recoded() int {
 	return len(v.Dests) / v.Recoding.Layout.Width()
 }
 
-// DestExtents returns the extents that the twins make up.
+// DestExtents returns the extents that the destination shards form.
 func (v *Volume) DestExtents() []Extent {
 	l := v.Recoding.Layout
 	extents, shards := make([]Extent, v.Recoded()), make([]Placement, len(v.Dests))
@@ -64,7 +67,7 @@ func (v *Volume) DestExtents() []Extent {
 	return extents
 }
 
-// exchangeLayout is Volume.Exchange for these twins, which all extents must have.
+// exchangeLayout is Volume.Exchange for a layout change. Every extent must have destination shards.
 func (v *Volume) exchangeLayout() {
 	dests := make([]DestShard, 0, len(v.Extents)*v.Layout.Width())
 	for i, x := range v.Extents {
@@ -78,7 +81,7 @@ func (v *Volume) exchangeLayout() {
 	v.Unrotated, r.Unrotated = r.Unrotated, v.Unrotated
 }
 
-// DestDisks returns the disks that have twins.
+// DestDisks returns the disks that hold the destination shards.
 func DestDisks(dests []DestShard) (s DiskSet) {
 	for i := range dests {
 		if d := dests[i].Disk; !s.Has(d) {
@@ -88,7 +91,7 @@ func DestDisks(dests []DestShard) (s DiskSet) {
 	return s
 }
 
-// DestsOf returns those of some twins, which are sorted by extent, that belong to one extent.
+// DestsOf returns the destination shards of one extent. dests must be sorted by extent.
 func DestsOf(dests []DestShard, extent uint32) []DestShard {
 	byExtent := func(t DestShard, x uint32) int { return cmp.Compare(t.Extent, x) }
 	from, _ := slices.BinarySearchFunc(dests, extent, byExtent)
@@ -96,13 +99,14 @@ func DestsOf(dests []DestShard, extent uint32) []DestShard {
 	return dests[from:to]
 }
 
-// MayRecode reports whether the twins may be filled now: their disks take part in every batch, and
-// have done so throughout this epoch.
+// MayRecode reports whether the destination shards may be filled now: their disks take part in
+// every batch, and have done so throughout this epoch.
 func (v *Volume) MayRecode() bool {
 	return !v.Recoding.Halted && DestDisks(v.Dests).SubsetOf(v.InSync())
 }
 
-// rewind is called when disk d is in sync again, and was complete up to s. If it has such twins, these lack all that came later (T18).
+// rewind is called when disk d, which was complete up to s, is in sync again. Any destination
+// shards of a layout change on that disk lack all later writes (T18).
 func (v *Volume) rewind(d DiskID, s Seq) {
 	if !v.Recodes() || !DestDisks(v.Dests).Has(d) || rule.Off("T18") {
 		return

@@ -1,22 +1,23 @@
 package raid
 
-// DiskRequest is one message to a disk's part of a volume: one of the types below, each with the fields that this kind of request needs.
+// DiskRequest is one message to a disk's part of a volume. It is one of the types below.
 //
-// All slices reachable from a request are immutable once it was sent, and the receiver may keep them. Exceptions: a ReqPrepare or ReqCommit belongs to
-// the sender again when the disk has acknowledged it, and a ReqRead when it is answered.
+// All slices reachable from a request are immutable once it has been sent, and the receiver may
+// keep them. There are two exceptions: a ReqPrepare or ReqCommit belongs to the sender again once
+// the disk has acknowledged it, and a ReqRead once it has been answered.
 type DiskRequest interface{ Env() *Envelope }
 
-// Envelope is the part that all requests have: where a request goes, and who gets the reply.
+// Envelope is the part that all requests share: the destination, and who gets the reply.
 type Envelope struct {
 	Vol    VolumeID
 	Disk   DiskID
 	Epoch  Epoch
-	Stream Stream // 0: it belongs to none, as it comes before ReqStart, or from the disk's own node
-	ID     uint64 // chosen by the sender, comes back in the reply; 0 for ReqPrepare; see ReqCommit
+	Stream Stream // 0: none, because the request precedes ReqStart or comes from the disk's own node
+	ID     uint64 // chosen by the sender and returned in the reply; 0 for ReqPrepare; see ReqCommit
 	From   NodeID // where the reply goes; set by the node that routes
 }
 
-// Env returns the envelope of the request that it is a part of.
+// Env returns the envelope of the request that embeds it.
 func (e *Envelope) Env() *Envelope { return e }
 
 // ReqFence makes the disk refuse all older epochs, and asks for its state.
@@ -33,23 +34,23 @@ type ReqStart struct {
 	Shards     []ShardRef // the live shards of the volume on this disk
 	Acked      Seq        // what the disk has acknowledged in this epoch
 	Hist       []HistRange
-	End        Seq         // end of the former epoch, committed
+	End        Seq         // end of the previous epoch, committed
 	Forced     bool        // the volume was forced; clears damaged
-	InSyncList *InSyncList // who may be in sync from now on; nil: below feature level 7
+	InSyncList *InSyncList // the disks that may be in sync from now on; nil: below feature level 7
 }
 
-// ReqPrepare brings the disk's part of a batch.
+// ReqPrepare carries the disk's part of a batch.
 type ReqPrepare struct {
 	Envelope
 	Rec    *Record
 	Commit Seq    // the commit point
 	Touch  Seq    // last seq <= Commit that was sent to this disk
-	Late   bool   // sent again or late, so the ages in the record's request headers are too low (A.4.12)
-	Done   func() // called when the disk has executed it, and refers to nothing of it; nil: nobody waits for that
+	Late   bool   // resent or delayed, so the ages in the record's request headers are too low (A.4.12)
+	Done   func() // optional; called when the disk has executed the request and no longer refers to it
 }
 
-// ReqCommit tells the disk the commit point alone. An ID other than 0 is the number of a quota that
-// the disk has offered, and promises that the owner stays within that quota.
+// ReqCommit carries only the commit point. A nonzero ID is the number of a quota that the disk has
+// offered, and confirms that the owner stays within that quota.
 type ReqCommit struct {
 	Envelope
 	Commit Seq
@@ -57,7 +58,8 @@ type ReqCommit struct {
 	Done   func() // as in ReqPrepare
 }
 
-// ReqFill brings blocks of one region as of S, for a repair or a resync. One without blocks only has to become durable.
+// ReqFill carries blocks of one region as of S, for a repair or a resync. A ReqFill without blocks
+// only has to become durable.
 type ReqFill struct {
 	Envelope
 	S      Seq
@@ -66,13 +68,14 @@ type ReqFill struct {
 	Gen    uint64
 	Region uint32 // number in the shard
 	Blocks []Block
-	Resync bool   // it need not be durable before the one with Last is answered
-	Touch  Seq    // Resync: the region's last change before the disk joined
+	Resync bool   // need not be durable until the request with Last is answered
+	Touch  Seq    // Resync: the region's last change before the resync began
 	Last   bool   // the resync has ended: base := S
 	Done   func() // Resync: as in ReqPrepare
 }
 
-// ReqInSyncList tells the disk who may be in sync from now on. It needs feature level 7, and is answered like a ReqFill.
+// ReqInSyncList tells the disk which disks may be in sync from now on. It needs feature level 7,
+// and is answered like a ReqFill.
 type ReqInSyncList struct {
 	Envelope
 	InSyncList *InSyncList
@@ -88,10 +91,11 @@ type ReqRegions struct {
 	Gen    uint64
 }
 
-// ReqHeld asks which regions of a shard an interrupted resync has filled, and as of when (A.4.5). It is answered like a ReqRegions.
+// ReqHeld asks which regions of a shard an interrupted resync has filled, and as of which seq
+// (A.4.5). It is answered like a ReqRegions.
 type ReqHeld struct {
 	Envelope
-	Stale  Seq // since when the disk is stale
+	Stale  Seq // the disk is stale as of this seq
 	Extent uint32
 	Gen    uint64
 }
@@ -117,28 +121,33 @@ type ReqRead struct {
 // ReqVerify asks the disk to confirm the epoch.
 type ReqVerify struct{ Envelope }
 
-// The requests below do not come from an owner: a node sends them to its own disks, from applied Raft state (A.3 Shards). They are answered with
-// RepShards.
+// The requests below do not come from an owner: a node derives them from the applied Raft state,
+// and sends them to its own disks (A.3 Shards). They are answered with RepShards.
 
 // ReqShards makes the disk hold exactly the live shards of a volume.
 type ReqShards struct {
 	Envelope
 	Since  Epoch      // since[d]
 	Shards []ShardRef // the live shards
-	Gen    uint64     // shards of later generations stay, named or not
-	Active Epoch      // the last epoch that the state knows as active: a disk that was started later deletes nothing (T8); 0: none is too old
+	Gen    uint64     // shards of later generations are kept even if they are not listed
+	// Active is the last epoch that the state knows as active. A disk that was started in a later
+	// epoch deletes nothing (T8). 0 disables this check.
+	Active Epoch
 }
 
 // ReqDelete deletes all that the disk holds of a volume.
 type ReqDelete struct{ Envelope }
 
-// ReqMake makes empty shards for a volume that grows, or twins.
+// ReqMake creates empty shards for a growing volume, or destination shards.
 type ReqMake struct {
 	Envelope
 	Shards []ShardRef // the new ones
-	New    bool       // the disk is none of the volume's yet: what it has of it is left over, and it is fenced for Epoch (T12)
-	Active Epoch      // as in ReqShards
+	// New says that the disk does not belong to the volume yet. Anything that it holds of the
+	// volume is left over, and it is fenced for Epoch (T12).
+	New    bool
+	Active Epoch // as in ReqShards
 }
 
-// MissedBlocksMax is the most blocks of a region that are copied individually. A Fill with more is of the whole region, except for lost blocks.
+// MissedBlocksMax is the maximum number of blocks of a region that are copied individually. A Fill
+// with more blocks covers the whole region, except for lost blocks.
 const MissedBlocksMax = BlocksPerRegion / 2

@@ -13,14 +13,14 @@ const (
 	EventRejoin                               // a disk's resync began: Disk
 	EventInSync                               // a disk is in-sync again: Disk
 	EventSuspended                            // nothing is admitted: Text says what is missing
-	EventResumed                              // admitted again
-	EventRepaired                             // blocks were rebuilt: Disk, Text; Blocks of them were bad, the others are parities that did not fit
+	EventResumed                              // requests are admitted again
+	EventRepaired                             // blocks were rebuilt: Disk, Text; Blocks excludes mismatched parity
 	EventUnreadable                           // a row has fewer than k good blocks: Text
 	EventReleased                             // a planned handoff finished its pipeline
-	EventOdd                                  // parities did not fit their data, and were computed again: Text
+	EventOdd                                  // parity did not match its data and was recomputed: Text
 	EventScrubbed                             // a requested pass has ended: Text says what was found
-	EventBehind                               // too many disks lack what others know was committed: Disks, Text
-	EventFenced                               // a disk is fenced for the later epoch Fence: take over with a larger one (B: L7)
+	EventBehind                               // too many disks lack writes known to be committed: Disks, Text
+	EventFenced                               // a disk is fenced for the later epoch Fence: take over above it (B: L7)
 )
 
 // OwnerEvent is an event for the operator.
@@ -74,41 +74,44 @@ type OwnerStatus struct {
 	Forced    bool // this epoch began with a forced Activate: writes may be lost
 }
 
-// ResyncStatus is the progress of one joining disk.
+// ResyncStatus is the progress of one disk's resync.
 type ResyncStatus struct {
 	Disk  DiskID `json:"disk"`
 	Done  int    `json:"done"`  // regions that are complete again
-	Total int    `json:"total"` // regions of which the disk had missed anything
+	Total int    `json:"total"` // regions in which the disk had missed writes
 }
 
-// MoveStatus is how far an owner has come with the twins of its volume.
+// MoveStatus is an owner's progress in filling its volume's destination shards.
 type MoveStatus struct {
-	Full       uint32 `json:",omitempty"` // regions, counted as in Volume.Copied
-	Unreadable int    `json:",omitempty"` // regions that could not be read, not even from the other disks, though that was tried for a while (T14)
+	Full uint32 `json:",omitempty"` // regions, counted as in Volume.Copied
+	// Unreadable counts regions that could be neither read nor reconstructed, despite retries
+	// (T14).
+	Unreadable int `json:",omitempty"`
 }
 
-// AwaitedStatus says how many blocks of data cannot be read until one of some disks is in sync again.
+// AwaitedStatus says how many data blocks are unreadable until one of Disks is in sync again.
 type AwaitedStatus struct {
 	Blocks int     `json:"blocks"`
 	Disks  DiskSet `json:"disks"`
 }
 
-// Scrubbing finds silent corruption while the other disks can still repair it (A.4.7): the regions that the scrubber chooses are read from all disks
-// and compared. A volume that lacks a disk is not scrubbed.
+// Scrubbing finds silent corruption while the other disks can still repair it (A.4.7): the regions
+// that the scrubber chooses are read from all disks and compared. A degraded volume is not
+// scrubbed.
 
-// ScrubStatus is the progress of scrubbing, and what it has found since a pass was last requested.
+// ScrubStatus is the progress of scrubbing, and its findings since a pass was last requested.
 type ScrubStatus struct {
-	Next  uint64 `json:"next"`  // number of the region that is next, over all extents
+	Next  uint64 `json:"next"`  // number of the next region, counted over all extents
 	Total uint64 `json:"total"` // regions of the volume, each over all its disks
 	Left  uint64 `json:"left"`  // regions left in the requested pass; 0: none
 	Asked uint64 `json:"asked"` // requested passes that have ended
-	Bad   uint64 `json:"bad"`   // blocks that could not be read, or were not what had been written
-	Odd   uint64 `json:"odd"`   // parity blocks that did not fit their data, though each was what had been written
+	Bad   uint64 `json:"bad"`   // blocks that were unreadable, or differed from what was written
+	Odd   uint64 `json:"odd"`   // parity blocks that did not match their data, although every block was intact
 	Lost  uint64 `json:"lost"`  // rows with too few good blocks
-	Kept  uint64 `json:"kept"`  // blocks of Bad and Odd that could not be repaired, as their disks refused
+	Kept  uint64 `json:"kept"`  // blocks of Bad and Odd that were not repaired because their disks refused
 }
 
-// Found describes for an operator what was found.
+// Found describes the findings for an operator.
 func (s *ScrubStatus) Found() string {
 	if s.Bad+s.Odd+s.Lost == 0 {
 		return "nothing was wrong"

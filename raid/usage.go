@@ -1,6 +1,6 @@
 package raid
 
-// ShardUsage is the space that one volume has on a disk.
+// ShardUsage is the space that one volume occupies on a disk.
 type ShardUsage struct {
 	MiB        uint64
 	WrittenMiB uint64 // the part that has ever been written

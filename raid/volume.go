@@ -55,32 +55,33 @@ type Member struct {
 // Volume is the part of a volume's replicated state that the data path obeys (A.1). It is immutable once the data path has it: the control plane
 // replaces it.
 type Volume struct {
-	ID         VolumeID    `json:"id"`
-	Layout     Layout      `json:"layout"`
-	Size       uint64      `json:"size_bytes"` // multiple of 4 KiB
-	Extents    []Extent    `json:"extents"`
-	Members    []Member    `json:"members"` // sorted by disk
-	Epoch      Epoch       `json:"epoch"`
-	Ver        uint64      `json:"ver"`
-	Owner      NodeID      `json:"owner"`      // 0: none
-	OwnerTerm  Term        `json:"owner_term"` // oterm
-	Released   Epoch       `json:"released"`
-	Active     bool        `json:"active"`
-	LastActive Epoch       `json:"last_active"`
-	Forced     bool        `json:"forced"`
-	Unsure     bool        `json:"unsure,omitempty"` // the disks' rosters, not Members, say which disks are in sync: see Refound; feature level 7
-	Hist       []HistRange `json:"hist"`             // sorted, disjoint, all closed epochs >= 1
+	ID         VolumeID `json:"id"`
+	Layout     Layout   `json:"layout"`
+	Size       uint64   `json:"size_bytes"` // multiple of 4 KiB
+	Extents    []Extent `json:"extents"`
+	Members    []Member `json:"members"` // sorted by disk
+	Epoch      Epoch    `json:"epoch"`
+	Ver        uint64   `json:"ver"`
+	Owner      NodeID   `json:"owner"`      // 0: none
+	OwnerTerm  Term     `json:"owner_term"` // oterm
+	Released   Epoch    `json:"released"`
+	Active     bool     `json:"active"`
+	LastActive Epoch    `json:"last_active"`
+	Forced     bool     `json:"forced"`
+	// Unsure: the on-disk lists, not Members, say which disks are in sync (Refound). Level 7.
+	Unsure bool        `json:"unsure,omitempty"`
+	Hist   []HistRange `json:"hist"` // sorted, disjoint, all closed epochs >= 1
 
 	GoneForGood DiskSet `json:"gone_for_good,omitempty"` // the next Activate may do without these, on an operator's word: see Force; feature level 7
 	OldData     bool    `json:"old_data,omitempty"`      // with it: stale disks keep what they have where data are lost; until the volume is filled up
 	Holes       bool    `json:"holes,omitempty"`         // it was forced once: rows may have lost more blocks than their parities bear
 	ForcedIn    Epoch   `json:"forced_in,omitempty"`     // with it: the last epoch that began with too few disks
 
-	// Dests are the destinations of migrating shards, and change only between epochs. Feature level 9.
+	// Dests are the destination shards, which change only between epochs. Feature level 9.
 	Dests  []DestShard `json:"twins,omitempty"`
 	Copied uint32      `json:"copied,omitempty"` // regions of Dests that are full, see DestRegions
 	Moved  uint64      `json:"moved,omitempty"`  // generation of the shards of the last cutover
-	// Swapped says that this epoch begins with the cutover: until Activate, Dests are the old shards.
+	// Swapped: this epoch begins with the cutover, so Dests are the old shards until Activate.
 	Swapped bool `json:"swapped,omitempty"`
 
 	Recoding Recoding `json:"recoding,omitzero"` // if set, Dests are all the shards of another layout; feature level 9
@@ -92,8 +93,9 @@ type Volume struct {
 	Pooled uint32 `json:"pooled,omitempty"` // lower half of the generation of the newest extents that it got for a block map; feature level 9
 }
 
-// Clone returns a copy that the control plane can change, except for its extents and twins. These are shared and never change in place: a large volume
-// has hundreds of thousands, and is copied with every command.
+// Clone returns a copy that the control plane can change, except for its extents and destination
+// shards. These are shared and never change in place: a large volume has hundreds of thousands, and
+// is copied with every command.
 func (v *Volume) Clone() *Volume {
 	c := *v
 	c.Extents, c.Dests = slices.Clip(v.Extents), slices.Clip(v.Dests)
@@ -158,7 +160,7 @@ func (v *Volume) EveryExtentKeeps(s DiskSet) bool {
 		}
 		if rule.Off("T5") &&
 			slices.ContainsFunc(v.Dests, func(t DestShard) bool { return int(t.Extent) == i && s.Has(t.Disk) }) {
-			n++ // a twin is half full, and so none of the k
+			n++ // a destination shard is incomplete, so it is not one of the k
 		}
 		if n < v.Layout.K {
 			return false
@@ -191,8 +193,8 @@ type ShardRef struct {
 	Regions uint32 `json:"regions"`
 }
 
-// ShardsOn returns the live shards and twins that v places on disk d, in order of extent. Only twins with another layout share a disk with a shard of
-// their extent.
+// ShardsOn returns the live shards and destination shards that v places on disk d, in order of
+// extent. Only destination shards with another layout share a disk with a shard of their extent.
 func (v *Volume) ShardsOn(d DiskID) []ShardRef {
 	out := v.DestsOn(d)
 	for i, x := range v.Extents {

@@ -246,7 +246,8 @@ const noSeq raid.Seq = 1<<64 - 1
 //	12  crc u32 of the image                or blocks: volume u64, extent u32, generation u64,
 //	16  how many u32                        region u32, seq u64, wiped u8, a bit for each;
 //	                                        or a stream: volume u64, first u64, from u64, wiped u8;
-//	                                        or a name in a roster: volume u64, epoch u64, number u64, disk u32
+//	                                        or a name in an in-sync list: volume u64, epoch u64,
+//	                                        number u64, disk u32
 const (
 	heldHeaderBytes = 20
 	heldRunBytes    = 37
@@ -338,7 +339,8 @@ func (vs *volumes) heldRuns() (out []heldRun) {
 	return out
 }
 
-// encodeHeld returns the lists behind an image, as far as there is room: streams and rosters completely or not at all.
+// encodeHeld returns the lists behind an image, as far as there is space: streams and in-sync lists
+// completely or not at all.
 func encodeHeld(h heldState, s *super, space int) []byte {
 	if space < h.bytes() {
 		return nil
