@@ -6,12 +6,13 @@ import (
 	"clade/raid"
 )
 
-// block is a block of the map in memory, as the last change left it. Changes are handed to the owner at once, and a read of the owner sees all
-// earlier writes, so the cache may give up any block at any time.
+// block is a cached map block, as the last change left it. Changes are handed to the owner
+// immediately, and a read from the owner sees all earlier writes, so the cache may evict any block
+// at any time.
 type block struct {
 	place uint64
 	data  []byte
-	used  bool   // since the cache last looked for one to give up
+	used  bool   // since the last eviction scan
 	mark  uint64 // the last change that it is a part of
 }
 
@@ -29,7 +30,8 @@ type cache struct {
 	free  [][]byte
 }
 
-// CacheBytesFor returns the memory beyond which a map gains little: it holds the whole tree of a volume of this size, and that of a snapshot.
+// CacheBytesFor returns the cache size beyond which a map gains little: enough for the whole tree
+// of a volume of this size, and for the tree of one snapshot.
 func CacheBytesFor(sizeBytes uint64) uint64 {
 	return 2*sizeBytes>>fullShape.fanBits + cacheMin*raid.BlockBytes
 }
@@ -45,7 +47,7 @@ func (c *cache) get(place uint64) *block {
 	return b
 }
 
-// put returns the block for new contents of a place: those of from, or zeros.
+// put returns the cache block for a place, initialized with from, or with zeros.
 func (c *cache) put(place uint64, from []byte) *block {
 	b := c.known[place]
 	if b == nil {
@@ -63,7 +65,8 @@ func (c *cache) put(place uint64, from []byte) *block {
 	return b
 }
 
-// trim gives up the blocks above the limit that were not used lately. No block that get has returned may be in use.
+// trim evicts blocks that were not used recently, down to the limit. No block that get has returned
+// may be in use.
 func (c *cache) trim() {
 	for len(c.ring) > c.limit {
 		if c.hand >= len(c.ring) {

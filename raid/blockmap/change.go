@@ -5,7 +5,8 @@ import (
 	"clade/raid/rule"
 )
 
-// change collects what one request changes: data of hosts, and blocks of the map. All of it goes to the owner as one request (V1).
+// change collects the host data and the map blocks that one request changes. They go to the owner
+// as a single request (V1).
 type change struct {
 	no     uint64   // of the change that is being made
 	blocks []*block // of the map, each once
@@ -30,7 +31,7 @@ func (c *change) touch(b *block) {
 	}
 }
 
-// add says where the next bytes lie.
+// add records where the next bytes are stored.
 func (c *change) add(offset uint64, bytes int) {
 	if n := len(c.pieces); n > 0 && c.pieces[n-1].Offset+uint64(c.pieces[n-1].Bytes) == offset {
 		c.pieces[n-1].Bytes += bytes
@@ -85,7 +86,8 @@ func (m *Map) commit(o *op) {
 	m.handChange(o)
 }
 
-// rooted reports whether the head says something new besides counters, without which a mutation leaves it out.
+// rooted reports whether the head has changed in more than its counters. If it has not, a mutation
+// omits the head.
 func (m *Map) rooted() bool {
 	b, old := m.cache.get(m.cfg.Home), head{}
 	return b == nil || old.decode(b.data, &m.cfg) != nil || old.root != m.head.root || old.gen != m.head.gen || old.deleting != m.head.deleting ||
@@ -99,7 +101,7 @@ func (m *Map) handChange(o *op) {
 	}
 	io := c.request(fx)
 	if cap(fx.memory)-len(fx.memory) < io.Bytes {
-		fx.memory = make([]byte, 0, max(2*cap(fx.memory), io.Bytes, 64<<10)) // requests that were made before keep the former one
+		fx.memory = make([]byte, 0, max(2*cap(fx.memory), io.Bytes, 64<<10)) // earlier requests keep the old buffer
 	}
 	from := len(fx.memory)
 	for _, b := range c.data {
@@ -112,7 +114,7 @@ func (m *Map) handChange(o *op) {
 
 // hand adds a request for the owner.
 func (m *Map) hand(kind Kind, o *op, io raid.IO) {
-	o.round = m.round // it may have waited while the map forgot
+	o.round = m.round // the map may have discarded its state while o waited
 	io.Token, io.Req, io.Era, io.Mapped = o.id, o.sent.req, o.round, true
 	io.Background = o.sent.background || o.then != nil
 	if o.then != nil {

@@ -9,12 +9,13 @@ import (
 // Range is a part of a volume, in blocks.
 type Range struct{ From, To uint64 }
 
-// rangesMax is the most ranges that one answer has.
+// rangesMax is the maximum number of ranges in one answer.
 const rangesMax = 4096
 
-// Changes returns where two snapshots may differ, from a logical block on, and where to go on. older may be 0: then it returns all that newer has.
-// For a clone, that includes what it inherits. A suspended volume answers too, so that its clones
-// can still be flattened and sent.
+// Changes returns the ranges in which two snapshots may differ, starting at a logical block, and
+// the block at which to resume. If older is 0, it returns all data of newer. For a clone, that
+// includes inherited data. A suspended volume answers too, so that its clones can still be
+// flattened and sent.
 func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 	beganNs := k.m.now
 	k.jobs = append(k.jobs, &job{token: token, readOnly: true, run: func(j *job) bool {
@@ -26,7 +27,7 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		if b == nil || older != 0 && a == nil {
 			return j.fail(ErrNone)
 		}
-		if home := k.m.cfg.Home; older == 0 && from < home { // blocks that were never mapped are there, too
+		if home := k.m.cfg.Home; older == 0 && from < home { // unmapped home blocks hold data too
 			k.result(Result{Token: token, Ranges: []Range{{from, home}}, Next: home})
 			return true
 		}

@@ -2,10 +2,11 @@ package blockmap
 
 import "clade/raid/rule"
 
-// A deletion walks over the maps of the snapshot and of the one that follows it, in small steps, and frees what only the deleted one has. The head
-// says how far it has come, so the next owner goes on.
+// A deletion walks the trees of the snapshot and of its child in small steps, and frees the blocks
+// that only the deleted snapshot refers to. The head records the progress, so the next owner
+// resumes the deletion.
 
-// Delete deletes a snapshot. It is hidden at once; its room is given back by Step.
+// Delete deletes a snapshot. The snapshot is hidden immediately, and Step frees its space.
 func (k *Keeper) Delete(token uint64, gen uint32) { k.deleteIf(token, gen, 0) }
 
 // Expire deletes a scheduled snapshot. It fails if Retain has made the snapshot manual since the
@@ -35,8 +36,9 @@ func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 	})
 }
 
-// beginDeletion says in the head that s is being deleted, if that may begin. One that two others go back to stays until only one does: each of them
-// would take its blocks for its own (V9).
+// beginDeletion records in the head that s is being deleted, if the deletion may start. A snapshot
+// with two children stays until it has only one, because each child would treat the shared blocks
+// as its own (V9).
 func (k *Keeper) beginDeletion(s *Snapshot) bool {
 	if k.m.head.deleting != 0 || k.successors(s) > 1 && !rule.Off("V9") {
 		return false
@@ -51,8 +53,9 @@ func (k *Keeper) settleMark(r Result, mark bool) {
 	k.settle(r, func() { k.marking, k.advanced = k.marking && !mark, true })
 }
 
-// Step goes on with deletions. The caller calls it whenever it has time for that. whole says that no disk of the volume is away: then a part of the
-// map that cannot be read is lost for good, and passed over. Otherwise the deletion waits.
+// Step advances deletions. The caller calls it whenever it has time. whole says that all of the
+// volume's disks are available: an unreadable part of the map is then permanently lost, and is
+// skipped. Otherwise the deletion waits.
 func (k *Keeper) Step(whole bool) {
 	if !k.steps {
 		k.steps, k.whole = true, whole
@@ -74,7 +77,7 @@ func (k *Keeper) Deleting() bool {
 		k.abandoned() != nil
 }
 
-// next returns a deleted snapshot that can go.
+// next returns a deleted snapshot that can be freed.
 func (k *Keeper) next() *Snapshot {
 	for i := range k.table {
 		if s := &k.table[i]; s.Gen != 0 && s.Flags&Deleted != 0 && k.successors(s) <= 1 {
@@ -147,13 +150,13 @@ func (k *Keeper) step() bool {
 	return true
 }
 
-// unused is a block that a deletion frees. l is the first logical block that it is about.
+// unused is a block that a deletion frees. l is the first logical block that it covers.
 type unused struct {
 	source
 	l uint64
 }
 
-// onlyIn returns some blocks that only a deleted snapshot has, and how far it has looked.
+// onlyIn returns some blocks that only a deleted snapshot refers to, and how far it has scanned.
 func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 	pages := map[uint64]bool{}
 	size := &k.m.shape
@@ -164,7 +167,7 @@ func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 			return
 		}
 		_, bitmap, _ := k.m.space.page(x.place)
-		if k.m.lost[bitmap] || k.m.space.stuck[bitmap] { // it stays in use for good
+		if k.m.lost[bitmap] || k.m.space.stuck[bitmap] { // the block is leaked
 			d.lost = true
 			return
 		}
@@ -179,7 +182,7 @@ func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 	return gone, d.to, d
 }
 
-// successorRoot returns the root of the one that goes back to s; 0: there is none.
+// successorRoot returns the root of the child of s, or 0 if there is none.
 func (k *Keeper) successorRoot(s *Snapshot) entry {
 	if k.m.head.parent == s.Gen {
 		return k.m.head.root
@@ -192,7 +195,7 @@ func (k *Keeper) successorRoot(s *Snapshot) entry {
 	return 0
 }
 
-// remove takes a snapshot out of the table: all that only it had is free.
+// remove removes a snapshot from the table, after all of its exclusive blocks have been freed.
 func (k *Keeper) remove(s *Snapshot) {
 	gen, parent := s.Gen, s.Parent
 	for i := range k.table {

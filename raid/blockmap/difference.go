@@ -1,16 +1,16 @@
 package blockmap
 
-// difference walks over two trees, and shows the entries in which they differ. Parts that both have are passed over.
+// difference walks two trees and visits the entries in which they differ. It skips shared subtrees.
 type difference struct {
 	m       *Map
 	from    uint64 // the first logical block that matters
 	to      uint64 // the first one that was not compared
-	floor   uint32 // what is not younger than this snapshot does not matter; 0: all does
+	floor   uint32 // ignore entries that are not newer than this snapshot; 0: ignore none
 	maps    int    // blocks that it may still look at
 	full    func() bool
-	visit   func(depth int, l uint64, mine, theirs entry) // those below an entry come before it
+	visit   func(depth int, l uint64, mine, theirs entry) // children before their parent
 	missing bool                                          // blocks that are being read now
-	lost    bool                                          // blocks that cannot be read: what is below them was passed over
+	lost    bool                                          // some blocks are unreadable, and their subtrees were skipped
 
 	baseEnd uint64 // the end of the last leaf of the base tree that named has looked at
 }
@@ -20,7 +20,8 @@ func (d *difference) run(mine, theirs entry) {
 	d.tree(0, 0, mine, theirs)
 }
 
-// tree compares the trees below two entries for the logical blocks from l on. It returns false when it has done enough.
+// tree compares the subtrees of two entries, which start at logical block l. It returns false when
+// it has done enough for one step.
 func (d *difference) tree(depth int, l uint64, mine, theirs entry) bool {
 	s := &d.m.shape
 	end := s.end(depth, l)
@@ -85,7 +86,8 @@ func (d *difference) named(depth int, l uint64, e entry) (s source) {
 	return s
 }
 
-// entries returns the map block that an entry names; nil: all below is as at first.
+// entries returns the map block that an entry refers to, or nil if the whole subtree is in its
+// initial state.
 func (d *difference) entries(e entry) (b *block, ok bool) {
 	place, mapped := e.place()
 	if !mapped {

@@ -1,35 +1,48 @@
-// Package blockmap lets a volume keep snapshots, and take room only for what was written. It stands between the requests of hosts and the volume's
-// owner, and translates their addresses.
+// Package blockmap implements snapshots and thin provisioning. It sits between the hosts' requests
+// and the volume's owner, and translates addresses.
 //
-// A volume with a map has more blocks of 4 KiB than hosts see. Its home blocks, 0 to Home-1, are those that it had before its first snapshot; a thin
-// volume has none. The pool follows. It holds the map itself, and the data that no longer lie at home. Map and data are ordinary blocks of the
-// volume, so parity, journal, resync and takeover treat them alike.
+// A volume with a map has more 4 KiB blocks than hosts see. Its home blocks, 0 to Home-1, are the
+// blocks that it had before its first snapshot; a thin volume has none. The pool follows them. It
+// holds the map itself, and the data that is no longer stored in its home block. Map and data are
+// ordinary blocks of the volume, so parity, journal, resync and takeover treat them alike.
 //
-// The map is a tree: 512 entries in a block, four levels. An entry says in which block the data lie, and in which generation they were written there.
-// Each snapshot ends a generation and keeps the root of the tree. So a block belongs to the present alone if it is younger than the snapshot that the
-// present goes back to. Then it is overwritten in place, which is the steady state. Otherwise the write takes a free block, and the map changes.
+// The map is a tree of four levels, with 512 entries per block. An entry gives the block that holds
+// the data, and the generation in which the data was written there. Each snapshot ends a generation
+// and keeps the root of the tree. So a block belongs to the live volume alone if it is newer than
+// the live volume's parent snapshot. Such a block is overwritten in place, which is the steady
+// state. Any other write allocates a free block, and changes the map.
 //
-// The rules. Each can be switched off as a mutation, and TestHistories notices.
+// Each of the following rules can be disabled as a mutation, which TestHistories detects.
 //
-//	V1   The data of a write and all blocks of the map that it changes are one request, which commits whole or not at all.
-//	V2   Each change of the map writes the head, too. Requests that share a block keep their order, so all changes commit in the order in which
-//	     they were made.
+//	V1   A write's data and all map blocks that it changes form one request, which commits
+//	     atomically.
+//	V2   Every change of the map also writes the head. Requests that share a block keep their
+//	     order, so changes commit in the order in which they were made.
 //	V3   Each snapshot begins a new generation.
-//	V4   The steps of a deletion begin when its mark has committed, and when all reads of the snapshot have ended: from then on the present
-//	     overwrites in place what both had.
-//	V5   A new snapshot is reported when all writes have ended that were under way: some of them still change blocks that it has.
-//	V6   A freed block is not used while a read lasts that was admitted before.
-//	V7   A read that finds no block, and so zeros, reads the block of the map that says so. Thus it waits for the changes of that block.
-//	V8   If a write that changes the map is dropped, the owner drops all that rely on it (raid.IO.Era), and the map forgets what it knows.
-//	V9   A snapshot that two others go back to stays, hidden, until only one does.
-//	V10  A new place is written whole. For a part of a block, the old block is read first.
-//	V11  A change of the map begins only if there is room for all of it, and all that it needs is in memory. Deleting takes no room.
-//	V12  Requests for the same block leave in the order of admission, and a barrier waits for the writes that wait here.
-//	V13  A free block that cannot be written, because its row has lost too many blocks, is passed over.
-//	V15  Data in a part of the pool that is being vacated are not overwritten in place: they may have been read for their move.
-//	V16  A block that moves is changed in all trees that name it, at once.
+//	V4   A deletion starts only when its mark has committed and all reads of the snapshot have
+//	     ended, because from then on the live volume overwrites the blocks that they shared in
+//	     place.
+//	V5   A new snapshot is reported only when all writes that were in flight have ended, because
+//	     some of them still change its blocks.
+//	V6   A freed block is not reused while a read that was admitted earlier is in flight.
+//	V7   A read of an unmapped block, which returns zeros, reads the map block that says so. It
+//	     thus waits for pending changes of that map block.
+//	V8   If a write that changes the map is dropped, the owner drops all writes that depend on
+//	     it (raid.IO.Era), and the map discards its cached state.
+//	V9   A deleted snapshot with two children stays, hidden, until it has only one.
+//	V10  A newly allocated block is written in full. A partial write reads the old block first.
+//	V11  A change of the map begins only if there is space for all of it, and everything that it
+//	     needs is in memory. Deleting needs no space.
+//	V12  Requests for the same block leave in order of admission, and a barrier waits for the
+//	     writes that are queued here.
+//	V13  A free block that cannot be written, because its row has lost too many blocks, is
+//	     skipped.
+//	V15  Data in a part of the pool that is being vacated is not overwritten in place, because
+//	     it may already have been read for relocation.
+//	V16  A relocated block is updated atomically in all trees that refer to it.
 //	V17  Parts count as vacated when their bitmaps say so.
-//	V18  No block is taken there. Every owner knows that from the replicated state, before its first write.
+//	V18  No block is allocated in a part that is being vacated. Every owner learns of such parts
+//	     from the replicated state before its first write.
 //
 // A clone (clone.go) inherits blocks from its parent, and has further rules. Their mutations are
 // named in parentheses.

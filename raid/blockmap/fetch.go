@@ -212,7 +212,7 @@ func (c *Clone) SilentNs() int64 {
 }
 
 // stall is the end of a job's attempt that lacks an answer of the parent. It returns false while
-// the job may go on waiting.
+// the job may keep waiting.
 func (c *Clone) stall(j *job, beganNs int64, lost bool) bool {
 	switch {
 	case !lost && c.m.now-beganNs < patienceNs:

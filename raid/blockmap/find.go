@@ -8,10 +8,12 @@ import (
 // findSteps bounds the blocks of the map that one Find looks at.
 const findSteps = 256
 
-// Find admits a host's question where a thin volume has data, in the logical blocks of within. It ends like a read, with the data that answer makes
-// of the next such range: the blocks before that are zeros. The range may include zeros, too, and is empty if Find has stopped looking there.
+// Find admits a host's query for the next range of within in which a thin volume holds data. It
+// completes like a read, and returns that range as encoded by answer. The blocks before the range
+// are zeros. The range may also contain zeros, and is empty if Find stopped searching there.
 //
-// As in V7, the host must not learn of zeros that a crash takes back. So Find reads the head, which each change of the map writes.
+// As in V7, the host must not learn of zeros that a crash would undo. So Find reads the head, which
+// every change of the map writes.
 func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	o := m.ops.take(Read)
 	m.ops.hosts++
@@ -25,7 +27,7 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 		}
 	}
 	o.token, o.sent.atNs, o.data = token, m.now, answer(r)
-	if m.known && m.head.incomplete() { // a backup would take the blocks that have yet to arrive for holes
+	if m.known && m.head.incomplete() { // a backup would mistake blocks that have not arrived for holes
 		m.answer(o, DoneIncomplete, nil)
 		return
 	}
@@ -36,8 +38,8 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	m.hand(Read, o, raid.IO{Offset: m.cfg.Home * raid.BlockBytes, Bytes: raid.SectorBytes})
 }
 
-// nextData returns the first range in which a tree has data, within one leaf. It waits for nothing:
-// where the map is not in memory, all may be data.
+// nextData returns the first range in which a tree has data, within one leaf. It never waits: where
+// the map is not cached, it assumes data.
 func (m *Map) nextData(root entry, within Range) Range {
 	s, l := &m.shape, within.From
 	for step := 0; step < findSteps && l < within.To; step++ {
@@ -60,7 +62,7 @@ func (m *Map) nextData(root entry, within Range) Range {
 	return Range{l, l}
 }
 
-// dataIn narrows a range of a leaf to its first and last block with a place.
+// dataIn narrows a range of a leaf to its first and last mapped block.
 func (s *shape) dataIn(leaf *block, r Range) Range {
 	placed := func(l uint64) bool {
 		_, has := leaf.entry(s.index(s.levels-1, l)).place()

@@ -8,7 +8,8 @@ import (
 	"clade/raid"
 )
 
-// The format. Numbers are little-endian. The first part of the pool begins with the head, then come tableBlocks blocks of snapshots, then the bitmap.
+// The on-disk format. Numbers are little-endian. The first part of the pool begins with the head,
+// followed by tableBlocks blocks of snapshots and then the bitmap.
 const (
 	tableBlocks   = 63
 	snapshotBytes = 128
@@ -24,8 +25,9 @@ const (
 
 var magic = [8]byte([]byte("CLADEMAP"))
 
-// entry says where a block is, and in which generation it was written there: generation<<40 | place+1. A whole entry of 0 means "as at first": the
-// home block, or zeros if there is none. A generation without a place means zeros.
+// entry gives the location of a block, and the generation in which it was written there:
+// generation<<40 | place+1. An entry of 0 means the initial state: the home block, or zeros if
+// there is none. A generation without a place means zeros.
 type entry uint64
 
 const generationMax = 1<<24 - 1
@@ -45,23 +47,23 @@ func (e entry) place() (uint64, bool) {
 
 // head is the first block of the map.
 type head struct {
-	gen      uint32 // of what is written now
-	parent   uint32 // the snapshot that the present goes back to; 0: none
-	root     entry  // of the present
+	gen      uint32 // of current writes
+	parent   uint32 // the live volume's parent snapshot; 0: none
+	root     entry  // of the live volume
 	deleting uint32 // the snapshot that is being deleted; 0: none
-	below    uint32 // the snapshot that it goes back to
+	below    uint32 // that snapshot's parent
 	cursor   uint64 // the first logical block that the deletion has not passed
 	changes  uint64 // of the map, since it was made (V2)
 	next     uint64 // where to look for free blocks: page and place in it
-	taken    int64  // blocks in use besides the home blocks. Those that became free count as -1
-	written  uint64 // places taken since the newest snapshot
+	taken    int64  // blocks in use besides the home blocks; a freed home block counts as -1
+	written  uint64 // blocks allocated since the newest snapshot
 	keep     Schedule
 	copying  Copy
-	missed   uint64 // how often blocks, or parts of the map, were passed over that could not be read: some stay in use for good
+	missed   uint64 // how often unreadable blocks or subtrees were skipped, which may leak blocks
 	tables   uint32 // blocks of the table that were ever used
 	takenMs  int64  // when the last scheduled snapshot was taken, deleted or not
 	trend    trend
-	parts    uint32 // of the pool, in which blocks may lie
+	parts    uint32 // parts of the pool that may hold blocks
 	clone    cloneHead
 	link     Link
 }
@@ -70,7 +72,7 @@ type head struct {
 // write the volume.
 type Copy struct {
 	ID   [16]byte // 0: none is
-	Base [16]byte // the snapshot of which it has the changes; 0: it is whole. Without ID: see Cloned
+	Base [16]byte // base of an incremental copy; 0: a full copy. Without ID: see Cloned
 	Done uint64   // bytes
 
 	// Discarded says that the received data was dropped and that there was no base to return to.
@@ -149,7 +151,7 @@ func (h *head) encode(b []byte, c *Config) {
 	sealFeatures(b)
 }
 
-// decode reads the head. A block that was never written is the head of a map without changes.
+// decode parses the head. A block that was never written is the head of an unchanged map.
 func (h *head) decode(b []byte, c *Config) error {
 	le := binary.LittleEndian
 	if isZero(b) {
@@ -175,7 +177,8 @@ func (h *head) decode(b []byte, c *Config) error {
 	if h.clone.decode(b[atClone:]); c.Origin.Blocks != 0 && c.Origin.Blocks != h.clone.blocks {
 		return errNoMap
 	}
-	if h.parts = le.Uint32(b[atParts:]); int(h.parts) > len(c.Parts) { // the disks and the control state are from different times
+	// The disks and the cluster metadata may be from different points in time.
+	if h.parts = le.Uint32(b[atParts:]); int(h.parts) > len(c.Parts) {
 		return errNoMap
 	}
 	return nil
@@ -184,8 +187,8 @@ func (h *head) decode(b []byte, c *Config) error {
 // Flags of a snapshot.
 const (
 	Scheduled uint32 = 1 << iota // taken by the schedule, which may delete it
-	Undo                         // the present before a rollback
-	Deleted                      // hidden, and gone as soon as possible
+	Undo                         // the live volume before a rollback
+	Deleted                      // hidden, and freed as soon as possible
 	Pinned                       // in lists only, never stored: see Keeper.pin
 	Temporary                    // deleted automatically as soon as it is not pinned
 	Received                     // a replica's recovery point, which its retention may delete
@@ -194,21 +197,21 @@ const (
 	Point                        // with Grouped: its set was taken for replication
 )
 
-// Snapshot describes one.
+// Snapshot describes a snapshot.
 type Snapshot struct {
 	Gen    uint32 // its number: the generation that it ended; 0: none
-	Parent uint32 // the snapshot that it goes back to; 0: none
+	Parent uint32 // its parent snapshot; 0: none
 	ID     [16]byte
 	Name   string
 	TimeMs int64  // since 1970
-	Size   uint64 // what hosts saw then, in bytes
-	Blocks uint64 // places taken since the snapshot before it
+	Size   uint64 // the volume's size at that time, in bytes
+	Blocks uint64 // blocks allocated since the previous snapshot
 	Flags  uint32
-	Same   bool // List: the volume is as it was then
+	Same   bool // List: the volume has not changed since
 
 	ArrivedS uint32 // when it arrived by replication, in seconds since 1970; 0: it did not
 
-	BlocksAfter uint64 // List: places taken after it, until the next snapshot or until now
+	BlocksAfter uint64 // List: blocks allocated after it, until the next snapshot or until now
 
 	root entry
 }
@@ -240,7 +243,7 @@ func (s *Snapshot) decode(b []byte) {
 	}
 }
 
-// isZero reports whether b has only zeros. Most data differ in their first bytes.
+// isZero reports whether b is all zeros. Most other data shows in its first bytes.
 func isZero(b []byte) bool {
 	for len(b) >= 8 {
 		if binary.LittleEndian.Uint64(b) != 0 {

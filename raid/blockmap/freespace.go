@@ -9,8 +9,9 @@ import (
 	"clade/raid/rule"
 )
 
-// part is a part of the volume with a bitmap of its own: the home blocks with the first part of the pool, or a later part. A bit says that a block
-// differs from its first state: home blocks begin in use, all others free. So a bitmap that was never written is right.
+// part is a range of the volume with its own bitmap: the home blocks together with the first part
+// of the pool, or a later part. A set bit means that a block differs from its initial state: home
+// blocks start in use, and all others free. So a bitmap that was never written is valid.
 type part struct {
 	from, end   uint64 // blocks
 	bitmap      uint64 // its first block
@@ -18,23 +19,23 @@ type part struct {
 	page        int    // number of its first page
 }
 
-// freeSpace keeps account of free blocks. A page is what one block of the bitmap covers.
+// freeSpace tracks the free blocks. A page is the range that one bitmap block covers.
 type freeSpace struct {
 	cfg    *Config
 	shape  *shape
 	parts  []part
-	pages  []int32 // free blocks of each page; -1: nobody has counted them
+	pages  []int32 // free blocks of each page; -1: not counted yet
 	pool   int64   // blocks of the pool for data and for blocks of the map
 	rest   resting
 	stuck  map[uint64]bool // blocks that cannot be written now (V13)
-	lookAt int             // the page at which count goes on
-	single int             // so many pages are counted one by one, as they could not be read together
+	lookAt int             // the page at which count resumes
+	single int             // pages left to count one by one, after a combined read failed
 	found  []uint64        // free blocks for the change that is being made
 	taken  int             // of found
 	vacate vacating
 	area   mapArea
 
-	refuses bool // writes that find no room end with errors
+	refuses bool // writes that find no space fail with an error
 }
 
 func newFreeSpace(cfg *Config, s *shape) freeSpace {
@@ -57,7 +58,7 @@ func newFreeSpace(cfg *Config, s *shape) freeSpace {
 	return r
 }
 
-// of returns the part that has a block.
+// of returns the part that contains a block.
 func (r *freeSpace) of(place uint64) *part {
 	i := len(r.parts) - 1
 	for r.parts[i].from > place {
@@ -66,7 +67,7 @@ func (r *freeSpace) of(place uint64) *part {
 	return &r.parts[i]
 }
 
-// page returns the number of a block's page, the block of the bitmap for it, and the bit in that.
+// page returns the number of a block's page, its bitmap block, and its bit in that bitmap block.
 func (r *freeSpace) page(place uint64) (n int, bitmap, bit uint64) {
 	p := r.of(place)
 	i := (place - p.from) / r.shape.pageBits
@@ -76,11 +77,12 @@ func (r *freeSpace) page(place uint64) (n int, bitmap, bit uint64) {
 // free returns how many blocks are free.
 func (m *Map) free() int64 { return m.space.pool - m.head.taken }
 
-// nearPages is how many pages find reads itself that nobody has counted. Then it has them counted, many at a time.
+// nearPages is how many uncounted pages find reads itself before it has pages counted in bulk.
 const nearPages = 3
 
-// find looks for n free blocks, which take returns then. ok is false if a block of the bitmap is missing, or if there is no room: then full is true.
-// They are taken row by row: first all blocks of a row, then the next row, so that first writes share their parities.
+// find looks for n free blocks, which take then returns. ok is false if a bitmap block has to be
+// read first, or if there is not enough space; in the latter case full is true. Blocks are
+// allocated row by row, so that first writes share their parity blocks.
 func (m *Map) find(n int) (ok, full bool) {
 	r := &m.space
 	r.found, r.taken = r.found[:r.area.found], 0
@@ -105,7 +107,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		case r.stuck[bitmap] || m.space.leaves(bitmap) && !rule.Off("V18"):
 		case r.pages[page] > 0 || r.pages[page] < 0 && turn < nearPages:
 			b := m.cache.get(bitmap)
-			if b == nil && m.lost[bitmap] { // the blocks of this page are out of reach; there are others
+			if b == nil && m.lost[bitmap] { // skip this page; there are others
 				break
 			}
 			if b == nil {
@@ -122,7 +124,7 @@ func (m *Map) find(n int) (ok, full bool) {
 		}
 		page, i = page+1, 0
 	}
-	if unknown { // those that are known do not have enough
+	if unknown { // the counted pages do not have enough free blocks
 		m.count()
 		return false, false
 	}
@@ -150,8 +152,8 @@ func (r *freeSpace) bounds(page int) (p *part, from, to uint64) {
 	return p, from, min(from+r.shape.pageBits, p.end)
 }
 
-// search adds free blocks of a page to those found, until there are n. It goes from the i-th in the
-// order of rows to the one before end at most, and returns where it has ended.
+// search adds free blocks of a page to r.found until that holds n. It scans positions [i, end) in
+// row order, and returns the position at which it stopped.
 func (r *freeSpace) search(page int, b *block, i, end uint64, n int) uint64 {
 	p, from, to := r.bounds(page)
 	k, unit := uint64(r.cfg.K), uint64(r.cfg.UnitBlocks)
@@ -176,7 +178,7 @@ func (r *freeSpace) search(page int, b *block, i, end uint64, n int) uint64 {
 
 func (r *freeSpace) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
 
-// blockUse says what a block is taken for.
+// blockUse says what a block is allocated for.
 type blockUse int
 
 const (
@@ -201,11 +203,12 @@ func (m *Map) take(use blockUse) uint64 {
 	return place
 }
 
-// release marks a block as free. It rests until the reads have ended that may be under way to it (V6).
+// release marks a block as free. The block is not reused until all reads that may be in flight to
+// it have ended (V6).
 func (m *Map) release(place uint64) {
 	if _, bitmap, _ := m.space.page(place); m.space.stuck[bitmap] || m.cache.get(bitmap) == nil {
 		m.head.missed++
-		return // it stays in use for good
+		return // the block is leaked
 	}
 	m.flip(place, -1)
 	m.space.rest.add(place)
@@ -228,7 +231,7 @@ func (r *freeSpace) loaded(place uint64, b []byte) {
 	}
 }
 
-// counted notes the free blocks of a page whose bits have been read.
+// counted records the number of free blocks in a page whose bitmap has been read.
 func (r *freeSpace) counted(page int, bitmap []byte) {
 	if r.pages[page] >= 0 {
 		return
@@ -245,7 +248,7 @@ func (r *freeSpace) counted(page int, bitmap []byte) {
 
 func clamp(x, from, to uint64) uint64 { return min(max(x, from), to) }
 
-// ones counts the bits that are set from one to another.
+// ones counts the set bits in [from, to).
 func ones(b []byte, from, to uint64) (n uint64) {
 	for from < to && from%8 != 0 {
 		n += uint64(b[from/8] >> (from % 8) & 1)
@@ -260,10 +263,10 @@ func ones(b []byte, from, to uint64) (n uint64) {
 	return n
 }
 
-// resting are freed blocks that may not be used yet, in two halves: the reads that were under way when a block was freed belong to its own half or to
-// the former one.
+// resting holds freed blocks that may not be reused yet, in two halves. The reads that were in
+// flight when a block was freed belong to the block's half or to the previous half.
 type resting struct {
-	blocks map[uint64]uint64 // the number of the last time when each was freed
+	blocks map[uint64]uint64 // sequence number of each block's latest release
 	lists  [2][]freed
 	reads  [2]int
 	now    int
@@ -272,14 +275,15 @@ type resting struct {
 
 type freed struct{ place, number uint64 }
 
-// add notes that a block was freed. It may be in the lists already: a change that freed it may have been dropped.
+// add records that a block was freed. The block may already be listed, if an earlier change that
+// freed it was dropped.
 func (r *resting) add(place uint64) {
 	r.number++
 	r.blocks[place] = r.number
 	r.lists[r.now] = append(r.lists[r.now], freed{place, r.number})
 }
 
-// begin notes a read, and returns what end has to be told.
+// begin records the start of a read, and returns the argument for end.
 func (r *resting) begin() int {
 	r.reads[r.now]++
 	return r.now
@@ -287,7 +291,7 @@ func (r *resting) begin() int {
 
 func (r *resting) end(half int) { r.reads[half]-- }
 
-// turn lets those blocks be used for which no read is left.
+// turn makes those blocks reusable for which no read is in flight any more.
 func (r *resting) turn() {
 	for range 2 {
 		other := 1 - r.now

@@ -77,7 +77,7 @@ func (c *Clone) withInherited(j *job, beganNs int64, own window) (all window, ok
 	return all, true, false
 }
 
-// nextInherited is Map.nextData for the blocks that the present inherits.
+// nextInherited is Map.nextData for the blocks that the live volume inherits.
 func (c *Clone) nextInherited(within Range) Range {
 	m := c.m
 	rest := Range{within.From, min(within.To, m.head.clone.blocks)}
@@ -97,7 +97,7 @@ func (c *Clone) nextInherited(within Range) Range {
 	return Range{within.To, within.To}
 }
 
-// overwritten reports whether the present is known to have an entry of its own for l.
+// overwritten reports whether the live volume is known to have an entry of its own for l.
 func (c *Clone) overwritten(l uint64) bool {
 	p, _ := c.m.walk(c.m.head.root, l)
 	return p[c.m.shape.levels] != 0

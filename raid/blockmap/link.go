@@ -178,11 +178,11 @@ func (k *Keeper) Role() Role { return k.m.head.link.Role }
 type Edit struct {
 	Link Link // replaces the volume's
 
-	// Take makes the present contents a snapshot. With the id of the unfinished copy, it completes
+	// Take makes the current contents a snapshot. With the id of the unfinished copy, it completes
 	// that copy.
 	Take *Snapshot
-	// Restore replaces the present contents with those of Link.Current, or of To if that is set.
-	// It discards an unfinished copy, and keeps no undo snapshot. A volume without either is left
+	// Restore replaces the current contents with those of Link.Current, or of To if that is set. It
+	// discards an unfinished copy, and keeps no undo snapshot. A volume without either is left
 	// empty and closed.
 	Restore bool
 	To      [16]byte

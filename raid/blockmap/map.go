@@ -7,7 +7,7 @@ import (
 	"clade/raid/rule"
 )
 
-// Config says what is known of a volume without reading it.
+// Config is what is known about a volume without reading it.
 type Config struct {
 	Volume      raid.VolumeID
 	Home        uint64   // blocks that the volume had before it got its map; 0: it is thin
@@ -15,15 +15,16 @@ type Config struct {
 	K           int      // data blocks in a row
 	UnitBlocks  int      // blocks in a stripe unit
 	CacheBlocks int      // blocks of the map that are kept in memory; at least 64
-	CopyOf      [16]byte // the volume was created to receive this snapshot, and starts closed; 0: no
+	CopyOf      [16]byte // the snapshot that the volume was created, closed, to receive; 0: none
 	Origin      Origin   // of a clone, even after it was flattened
 }
 
-// Thin reports whether the volume takes room only for what was written.
+// Thin reports whether the volume allocates space only for data that was written.
 func (c *Config) Thin() bool { return c.Home == 0 }
 
-// Map translates the requests for one volume, for one epoch. It has no goroutine, clock or I/O: after each call, or several, the caller does what
-// Take returns, and tells Ended how the owner's requests have ended.
+// Map translates the requests for one volume during one epoch. It has no goroutine, clock or I/O.
+// After one or more calls, the caller carries out what Take returns, and passes the owner's
+// completions to Ended.
 type Map struct {
 	cfg   Config
 	shape shape
@@ -34,20 +35,20 @@ type Map struct {
 	space   freeSpace
 	change  change
 	wiped   wiped
-	readers map[uint32]int // reads that are under way, by snapshot
+	readers map[uint32]int // reads in flight, by snapshot
 
 	Snapshots Keeper
 	Clone     Clone
 
 	ops     opTable
-	waiting []*op           // requests of hosts that need something first, in order of admission
+	waiting []*op           // blocked host requests, in order of admission
 	busy    map[uint64]bool // logical blocks of the waiting requests in this pass; false: reads may pass
 	loading map[uint64]bool
 	lost    map[uint64]bool // blocks that could not be read
-	lack    uint64          // what the last attempt lacked, +1
-	round   uint32          // grows when the map forgets what it knows: raid.IO.Era
+	lack    uint64          // the block that the last attempt was missing, +1
+	round   uint32          // incremented when the map discards its cached state: raid.IO.Era
 	rolling int             // uncommitted changes that replace the volume's contents: hosts wait
-	full    bool            // the last write that needed room found none
+	full    bool            // the last write that needed space found none
 
 	now    int64
 	admits bool // the owner admits writes
@@ -55,7 +56,7 @@ type Map struct {
 	fx, out *Effects
 }
 
-const cacheMin = 256 // blocks: a step of a deletion needs up to 2*stepMaps + stepPages at once
+const cacheMin = 256 // blocks: a deletion step needs up to 2*stepMaps + stepPages simultaneously
 
 // New returns the map of a volume whose owner has just become active.
 func New(cfg Config) *Map { return newMap(cfg, fullShape) }
@@ -70,12 +71,12 @@ func newMap(cfg Config, s shape) *Map {
 	return m
 }
 
-// opTable has all requests that are under way.
+// opTable holds all requests in flight.
 type opTable struct {
 	list   []*op // by token of the owner's request
 	unused []*op
 	number uint64 // of the last one
-	hosts  int    // how many are those of hosts
+	hosts  int    // number of host requests
 }
 
 // Effects are what the caller has to do, in this order. They are valid until the next Take.
@@ -106,13 +107,13 @@ const (
 	Barrier // only its token counts
 )
 
-// Request is a request for the owner. It has to be handed over before the memory of the host's data is reused.
+// Request is a request for the owner. It must be handed over before the host's buffer is reused.
 type Request struct {
 	Kind Kind
 	IO   raid.IO
 }
 
-// op is a request of a host, or one of the map itself.
+// op is a request from a host, or from the map itself.
 type op struct {
 	id     uint64 // its token for the owner
 	number uint64 // of all ops
@@ -120,23 +121,23 @@ type op struct {
 	token  uint64                        // the host's
 	then   func(raid.DoneKind, [][]byte) // the map's own; nil: a host's
 	round  uint32
-	always bool // then is called even if the map has forgotten since what a read was for
+	always bool // call then even if the map has since discarded its cached state
 
 	of          subject
 	first, last uint64 // logical blocks
-	off         int    // where the data begin in the first one
+	off         int    // where the data begins in the first block
 	bytes       int
 	data        []byte
 	sent        arrival
-	old         [2][]byte // what the first and the last block had, if only a part of them is written (V10)
+	old         [2][]byte // previous contents of a partially written first and last block (V10)
 	need        uint64    // waits for this block, +1
 
 	keep  bool // write: blocks of zeros are stored like data
 	read  reading
 	base  bool     // it changes the map
-	idle  bool     // write: zeros where there are some; the owner only reads
-	gaps  bool     // write: some of its blocks are zeros and have no place, or have left theirs since
-	fresh []uint64 // places that it has taken
+	idle  bool     // write: zeros over zeros; the owner only reads
+	gaps  bool     // write: some of its blocks are unmapped zeros, or have been relocated since
+	fresh []uint64 // blocks that it has allocated
 
 	inherit inheritance
 }
@@ -155,7 +156,7 @@ type reading struct {
 	parts  []int // bytes that are stored, then bytes that are not, and so on; empty: all are stored
 }
 
-// subject is the snapshot that a request is about; zero: the present.
+// subject is the snapshot that a request refers to. The zero value is the live volume.
 type subject struct {
 	gen   uint32   // read: its number
 	id    [16]byte // its id, for Receive and ReadOf
@@ -175,8 +176,9 @@ func (t *opTable) take(kind Kind) *op {
 	return o
 }
 
-// pass notes that a write changes where its blocks lie. It may commit before earlier writes to their former places, so no new request counts as a
-// repeat of those: it would be answered last, and yet be overwritten.
+// pass records that a write relocates its blocks. It may commit before earlier writes to the
+// previous locations, so no new request may count as a retransmission of those writes: it would be
+// acknowledged last, and yet be overwritten.
 func (t *opTable) pass(o *op) {
 	for _, x := range t.list {
 		if x.kind == Write && x.number < o.number && x.first <= o.last && o.first <= x.last && x.number != 0 && !rule.Off("REPEAT_PASSED") {
@@ -200,7 +202,7 @@ func (m *Map) ready() bool {
 	if b == nil {
 		return false
 	}
-	if m.head.decode(b.data, &m.cfg) != nil { // what it says is lost
+	if m.head.decode(b.data, &m.cfg) != nil { // its contents are lost
 		m.lost[m.cfg.Home], m.lack = true, m.cfg.Home+1
 		m.cache.clear()
 		return false
@@ -209,7 +211,8 @@ func (m *Map) ready() bool {
 	return true
 }
 
-// block returns a block of the map. If it is not in memory, it is read, and m.lack says so.
+// block returns a map block. If the block is not cached, block starts a read, sets m.lack and
+// returns nil.
 func (m *Map) block(place uint64) *block {
 	if b := m.cache.get(place); b != nil {
 		return b
@@ -218,7 +221,7 @@ func (m *Map) block(place uint64) *block {
 	return nil
 }
 
-// cached returns what keeps a block that was read, unless it is known meanwhile.
+// cached returns a callback that caches a block that was read, unless it is already cached.
 func (m *Map) cached(place uint64) func(uint64, []byte) {
 	return func(_ uint64, data []byte) {
 		if m.cache.known[place] == nil {
@@ -227,7 +230,8 @@ func (m *Map) cached(place uint64) func(uint64, []byte) {
 	}
 }
 
-// load reads n blocks, and gives each to take. If they cannot be read, or not now, fail is called, if there is one.
+// load reads n blocks and passes each to take. If the read fails or is dropped, load calls fail,
+// which may be nil.
 func (m *Map) load(place, n uint64, take func(i uint64, data []byte), fail func(raid.DoneKind)) {
 	m.lack = place + 1
 	if m.loading[place] || m.lost[place] {
@@ -256,7 +260,7 @@ func (m *Map) load(place, n uint64, take func(i uint64, data []byte), fail func(
 	m.hand(Read, o, raid.IO{Offset: place * raid.BlockBytes, Bytes: int(n) * raid.BlockBytes})
 }
 
-// count reads the next pages whose free blocks nobody has counted, if possible several at a time.
+// count reads the next pages whose free blocks are uncounted, several at a time if possible.
 func (m *Map) count() {
 	const most = 64
 	r := &m.space
@@ -280,12 +284,13 @@ func (m *Map) count() {
 		case n > 1:
 			r.lookAt, r.single = page, n
 		case kind == raid.DoneUnreadable:
-			r.pages[page] = 0 // the blocks of this page are out of reach
+			r.pages[page] = 0 // the blocks of this page cannot be allocated
 		}
 	})
 }
 
-// forget gives up all that is known: a change that it relies on was dropped (V8). Requests that the owner has not got yet end here.
+// forget discards the cached state, because a change on which it depends was dropped (V8). Requests
+// that have not reached the owner yet are dropped here.
 func (m *Map) forget() {
 	if rule.Off("V8") {
 		return

@@ -13,7 +13,7 @@ import "clade/raid"
 type mapArea struct {
 	page      int
 	next, end uint64
-	found     int    // blocks of room.found that are from here and not taken yet
+	found     int    // blocks of freeSpace.found that are from this area and not allocated yet
 	streamAt  uint64 // the logical block after the last write that needed space
 }
 

@@ -32,8 +32,8 @@ func (h *head) receives(id [16]byte, began uint32) bool {
 	return h.copying.ID == id && (id == [16]byte{} || began == h.gen || rule.Off("COPY_AGAIN"))
 }
 
-// Receive admits a write of the snapshot that is being received. It fails if the volume receives another one, or none: a request that comes late
-// must not change what follows.
+// Receive admits a write of the snapshot that is being received. It fails if the volume receives
+// another one, or none: a request that comes late must not change what follows.
 func (m *Map) Receive(nowNs int64, io *raid.IO, id [16]byte, began uint32) {
 	m.now = nowNs
 	o := m.host(Write, io, 0)
@@ -159,7 +159,7 @@ func (k *Keeper) discard(r Result, to *Snapshot) error {
 	return nil
 }
 
-// replace begins a change that drops the present contents. Their tree enters the table as a
+// replace begins a change that drops the current contents. Their tree enters the table as a
 // snapshot that is already deleted, so the usual deletion frees it, and the new generation stops
 // late writers.
 func (k *Keeper) replace(to *Snapshot) error {

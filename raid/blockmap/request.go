@@ -7,18 +7,18 @@ import (
 	"clade/raid/rule"
 )
 
-// Write admits a write of a host. The data are copied if it has to wait.
+// Write admits a host's write. The data is copied if the write has to wait.
 func (m *Map) Write(nowNs int64, io *raid.IO) {
 	m.now = nowNs
 	m.admit(m.host(Write, io, 0))
 }
 
-// Read admits a read of a host: of a snapshot, or of the present (0).
+// Read admits a host's read of a snapshot, or of the live volume (0).
 func (m *Map) Read(io *raid.IO, snapshot uint32) {
 	m.admit(m.host(Read, io, snapshot))
 }
 
-// Barrier admits a barrier: it ends when all writes have that were admitted before it (V12).
+// Barrier admits a barrier, which completes after all writes that were admitted before it (V12).
 func (m *Map) Barrier(token uint64) {
 	o := m.ops.take(Barrier)
 	o.token = token
@@ -38,7 +38,7 @@ func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 	return o
 }
 
-// admit lets a request go, or keeps it until it can.
+// admit dispatches a request, or queues it until it can be dispatched.
 func (m *Map) admit(o *op) {
 	if len(m.waiting) == 0 && m.rolling == 0 && !m.Snapshots.Sets.holds(o) && m.attempt(o) {
 		return
@@ -47,7 +47,8 @@ func (m *Map) admit(o *op) {
 	m.waiting = append(m.waiting, o)
 }
 
-// pump lets go what can go. Requests for the same block leave in the order of admission (V12).
+// pump dispatches the queued requests that are ready. Requests for the same block leave in order of
+// admission (V12).
 func (m *Map) pump() {
 	if len(m.waiting) == 0 {
 		return
@@ -93,7 +94,8 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	return true
 }
 
-// attempt translates a request and hands it to the owner. It returns false if something has to be read first.
+// attempt translates a request and hands it to the owner. It returns false if something has to be
+// read first.
 func (m *Map) attempt(o *op) bool {
 	m.lack, o.inherit.waits = 0, false
 	ok := true
@@ -117,7 +119,8 @@ func (m *Map) attempt(o *op) bool {
 	return ok
 }
 
-// unreadable reports whether the block that the last attempt lacked could not be read. The next one tries again.
+// unreadable reports whether the block that the last attempt was missing could not be read. The
+// next attempt reads it again.
 func (m *Map) unreadable() bool {
 	if m.lack == 0 || !m.lost[m.lack-1] {
 		return false
@@ -126,7 +129,7 @@ func (m *Map) unreadable() bool {
 	return true
 }
 
-// Ended takes how a request has ended that Take returned.
+// Ended processes the completion of a request that Take returned.
 func (m *Map) Ended(c *raid.Completion) {
 	o, kind := m.ops.list[c.Token], c.Kind
 	if o.read.active {
@@ -158,7 +161,7 @@ func (m *Map) Ended(c *raid.Completion) {
 	}
 }
 
-// changed takes how a change of the map has ended, and returns what the host is told.
+// changed processes the completion of a map change, and returns the outcome for the host.
 func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 	if committed(c.Kind) {
 		return c.Kind
@@ -173,20 +176,22 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 		return c.Kind
 	}
 	m.space.stuck[place] = true
-	if other { // the host sends it again, and it gets by without that block (V13)
+	if other { // the host resends the write, which then avoids that block (V13)
 		return raid.DoneDropped
 	}
 	return c.Kind
 }
 
-// RefuseFull says whether writes that find no room end with errors, instead of being dropped. A host that gets no answer for three minutes gives up
-// the whole device, and with it the writes and reads that need no room; so the caller begins with errors before that.
+// RefuseFull sets whether writes that find no space fail with an error instead of being dropped. A
+// host that gets no response for three minutes fails the whole device, including the reads and
+// writes that need no space, so the caller switches to errors before then.
 func (m *Map) RefuseFull(yes bool) { m.space.refuses = yes }
 
-// Retry is called when a disk is back: blocks that could not be written may be written again.
+// Retry is called when a disk has returned: blocks that could not be written may be writable again.
 func (m *Map) Retry() { clear(m.space.stuck) }
 
-// Repeats reports whether a waiting write has these data. If the owner has that write, ask is true: owner.Owner.Repeats tells, by the token inner.
+// Repeats reports whether a queued write has this data. If the write has reached the owner, ask is
+// true, and the caller asks owner.Owner.Repeats with the token inner.
 func (m *Map) Repeats(token uint64, data []byte) (same bool, inner uint64, ask bool) {
 	for _, o := range m.waiting {
 		if o.kind == Write && o.token == token {
@@ -201,16 +206,19 @@ func (m *Map) Repeats(token uint64, data []byte) (same bool, inner uint64, ask b
 	return false, 0, false
 }
 
-// Waiting returns how many requests wait here. While any do, a new one waits too, and its data are copied.
+// Waiting returns the number of queued requests. While there are any, a new request is queued too,
+// and its data is copied.
 func (m *Map) Waiting() int { return len(m.waiting) }
 
 // SetCacheBlocks says how many blocks of the map are kept in memory from now on.
 func (m *Map) SetCacheBlocks(n int) { m.cache.limit = max(n, cacheMin) }
 
-// Drop drops the requests of hosts that wait here, as owner.Owner.DropQueued does with the others.
+// Drop drops the host requests that are queued here, as owner.Owner.DropQueued does with those in
+// the owner.
 func (m *Map) Drop() { m.refuseAll(func(*op) bool { return true }) }
 
-// refuse ends what waits for a block that the owner does not read now. Hosts send their requests again.
+// refuse drops the requests that wait for a block that the owner cannot read now. Hosts resend
+// them.
 func (m *Map) refuse(place uint64) {
 	m.refuseAll(func(o *op) bool { return o.need == place+1 })
 	for _, j := range m.Snapshots.jobs {
@@ -238,11 +246,11 @@ func (m *Map) answer(o *op, kind raid.DoneKind, data [][]byte) {
 	m.ops.give(o)
 }
 
-// memoryKept bounds the memory for data of requests that is kept for the next ones.
+// memoryKept limits the size of the request buffer that is kept for reuse.
 const memoryKept = 4 << 20
 
-// Take returns what the caller has to do now. admits says whether the owner admits writes: a change of the map that it dropped would cost all that
-// the map knows.
+// Take returns what the caller has to do now. admits says whether the owner admits writes: if the
+// owner dropped a change, the map would lose all of its cached state.
 func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	m.now, m.admits = nowNs, admits
 	m.Snapshots.Sets.expire(nowNs)

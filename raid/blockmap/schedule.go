@@ -7,10 +7,10 @@ import (
 	"clade/raid/rule"
 )
 
-// Schedule says how many snapshots are taken and kept without an operator. The zero value takes none.
+// Schedule says how many snapshots are taken and kept automatically. The zero value takes none.
 type Schedule struct {
 	Hourly, Daily, Weekly uint16
-	Wait                  bool // keep the last one older than a day when there is no room, and let writes wait
+	Wait                  bool // when space runs out, keep the newest snapshot older than a day, and let writes wait
 }
 
 const (
@@ -36,7 +36,7 @@ func (s *Schedule) decode(b []byte) {
 	*s = Schedule{binary.LittleEndian.Uint16(b), binary.LittleEndian.Uint16(b[2:]), binary.LittleEndian.Uint16(b[4:]), b[6] == 1}
 }
 
-// period returns the hour, day or week (UTC) that a time lies in.
+// period returns the hour, day or week (UTC) that contains a time.
 func period(ms, length int64) int64 {
 	if length == weekMs {
 		ms -= monday
@@ -59,15 +59,17 @@ func (s Schedule) shortest() int64 {
 	return weekMs
 }
 
-// Due reports whether a snapshot is to be taken now: the last scheduled one, which may be deleted again, is of another period. After a pause it is
-// one, not all that were missed. While there is no room, a new one would have to be deleted at once.
+// Due reports whether a snapshot is due: the last scheduled snapshot, even if it has been deleted,
+// belongs to another period. After a pause only one snapshot is taken, not all that were missed.
+// None is due while the volume is full, because it would have to be deleted immediately.
 func (s Schedule) Due(nowMs, lastMs int64, full bool) bool {
 	return !s.Off() && !full && (lastMs == 0 || period(lastMs, s.shortest()) != period(nowMs, s.shortest()))
 }
 
-// Surplus returns the scheduled snapshot that is to be deleted after one was taken; ok is false if there is none. The schedule keeps the first
-// snapshot of each of the last hours, days and weeks that have any. It counts each of these once, and returns one snapshot at most, so
-// neither a clock that jumps nor owners whose clocks differ can empty the list.
+// Surplus returns the scheduled snapshot to delete after a new one was taken; ok is false if there
+// is none. The schedule keeps the first snapshot of each of the most recent hours, days and weeks
+// that have snapshots. It counts each period once and returns at most one snapshot, so neither a
+// clock jump nor clock skew between owners can empty the list.
 func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 	return s.surplus(scheduled(have))
 }
@@ -136,7 +138,7 @@ func (s Schedule) Expendable(nowMs int64, have []Snapshot, forOther bool) (out [
 	return out
 }
 
-// scheduled returns the snapshots that the schedule has taken and may delete, from the newest to the oldest.
+// scheduled returns the snapshots that the schedule has taken and may delete, newest first.
 func scheduled(have []Snapshot) (list []Snapshot) {
 	for i := len(have) - 1; i >= 0; i-- {
 		if f := have[i].Flags; f&Scheduled != 0 && f&(Pinned|Deleted) == 0 {

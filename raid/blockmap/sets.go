@@ -6,7 +6,7 @@ import (
 	"clade/raid/rule"
 )
 
-// HoldMaxNs is when a hold ends by itself. Hosts must not be paused for more than 200 ms, and a
+// HoldMaxNs is when a hold ends automatically. Hosts must not be paused for more than 200 ms, and a
 // timer fires a little late.
 const HoldMaxNs = 180_000_000
 
@@ -31,7 +31,7 @@ type Sets struct {
 	lastOp  uint64 // the last request that was admitted before the hold
 }
 
-// CheckCut returns why the volume cannot take a member of that name now. ErrBusy ends by itself.
+// CheckCut returns why the volume cannot take a member of that name now. ErrBusy is temporary.
 func (s *Sets) CheckCut(name string) error {
 	k, h := s.k, &s.k.m.head
 	if !k.m.admits || k.table == nil || k.m.rolling > 0 || s.holding || k.m.full && rule.Off("G10") {
@@ -85,7 +85,7 @@ func (s *Sets) Release(nowNs int64) (heldNs int64, err error) {
 	return nowNs - s.sinceNs, nil
 }
 
-// HoldEndNs returns when the hold ends by itself, in the next Take. ok is false without a hold.
+// HoldEndNs returns when the hold ends automatically, in the next Take. ok is false without a hold.
 func (s *Sets) HoldEndNs() (ns int64, ok bool) { return s.sinceNs + HoldMaxNs, s.holding }
 
 func (s *Sets) expire(nowNs int64) {

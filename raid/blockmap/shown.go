@@ -7,8 +7,8 @@ import (
 	"clade/raid/rule"
 )
 
-// Hold says which snapshots are shown, or about to be, by their ids. These cannot be deleted. The map keeps the list, and stores nothing of it: the
-// caller gives it to each new map before anything else.
+// Hold sets the ids of the snapshots that are exported, or about to be. They cannot be deleted. The
+// list is kept only in memory, so the caller passes it to each new map before any other call.
 func (k *Keeper) Hold(ids [][16]byte) { k.held = ids }
 
 // Pin returns why a snapshot cannot be deleted, or nil. It is the only such check: operators, the
@@ -27,18 +27,20 @@ func (k *Keeper) Pin(s *Snapshot) error {
 	return nil
 }
 
-// unnumbered is the number of no snapshot.
+// unnumbered is a number that no snapshot has.
 const unnumbered = generationMax + 1
 
-// ReadOf admits a read of the snapshot with an id. It fails if there is none. Other than its number, an id means the same to all owners, even if
-// the snapshot had not committed when it was named.
+// ReadOf admits a read of the snapshot with the given id, and fails if there is none. Unlike a
+// number, an id means the same to all owners, even if the snapshot had not committed when it was
+// named.
 func (m *Map) ReadOf(io *raid.IO, id [16]byte) {
 	o := m.host(Read, io, unnumbered)
 	o.of.id = id
 	m.admit(o)
 }
 
-// number gives a read of ReadOf the number of its snapshot. It returns false if the table has to be read first.
+// number resolves the snapshot id of a ReadOf to a number. It returns false if the table has to be
+// read first.
 func (k *Keeper) number(o *op) bool {
 	if o.of.id == [16]byte{} {
 		return true
@@ -53,7 +55,8 @@ func (k *Keeper) number(o *op) bool {
 	return true
 }
 
-// withID returns the snapshot with an id; nil: there is none, or it is deleted. The table has to be known.
+// withID returns the snapshot with the given id, or nil if it does not exist or is deleted. The
+// table must have been read.
 func (k *Keeper) withID(id [16]byte) *Snapshot {
 	for i := range k.table {
 		if s := &k.table[i]; s.ID == id && s.Gen != 0 && s.Flags&Deleted == 0 {

@@ -37,15 +37,15 @@ type Result struct {
 	Keep      Schedule   // List
 	TakenMs   int64      // List: when the last scheduled snapshot was taken, deleted or not
 	Copying   Copy       // List; Rollback, Discard: the unfinished copy that was discarded, if any
-	Written   uint64     // List: places taken since the newest snapshot
-	Gen       uint32     // List: the generation of the present
+	Written   uint64     // List: blocks allocated since the newest snapshot
+	Gen       uint32     // List: the generation of the live volume
 	Empty     bool       // List: nothing was ever written; Vacate: see there
 	Link      Link       // List
 	Entries   int        // List: entries of the table in use, including those of deleted snapshots
 	Deletions int        // List: deleted snapshots whose blocks are waiting to be freed
 	More      bool       // Vacate: the pass is not over
 	Ranges    []Range    // Changes
-	Next      uint64     // Changes, Vacate: where to go on
+	Next      uint64     // Changes, Vacate: where to resume
 }
 
 // Keeper takes, lists and deletes the snapshots of a volume.
@@ -57,14 +57,15 @@ type Keeper struct {
 	jobs    []*job
 	held    [][16]byte // see Hold
 	marking bool       // the mark of a deletion has not committed
-	steps   bool       // a step of a deletion is on its way
-	whole   bool       // for that step, no disk is away
+	steps   bool       // a deletion step is in flight
+	whole   bool       // during that step, all disks are available
 
 	advanced bool // see Advanced
 	fences   int  // results that wait for earlier writes to end
 }
 
-// job is a request of an operator, or a step of what goes on by itself. run returns false if it has to read something first.
+// job is an operator's request, or a step of background work. run returns false if it has to read
+// something first.
 type job struct {
 	token uint64
 	need  uint64 // waits for this block, +1
@@ -78,12 +79,12 @@ func (k *Keeper) do(token uint64, run func(*job) bool) {
 	k.jobs = append(k.jobs, &job{token: token, run: run})
 }
 
-// Cancel forgets a request that has not changed anything yet. One that has is still answered.
+// Cancel discards a request that has not changed anything yet. Any other request is still answered.
 func (k *Keeper) Cancel(token uint64) {
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool { return j.token == token && token != 0 })
 }
 
-// work lets the jobs go on. They wait during a hold, because some change what hosts read.
+// work advances the jobs. They wait during a hold, because some change what hosts read.
 func (k *Keeper) work() {
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool {
 		if (!k.m.admits || k.Sets.holding) && !j.readOnly || j.need != 0 && k.m.loading[j.need-1] {
@@ -104,7 +105,7 @@ func (k *Keeper) work() {
 	})
 }
 
-// result answers an operator. What the map does by itself, a step of a deletion, has no token.
+// result answers an operator. Background work, such as a deletion step, has no token.
 func (k *Keeper) result(r Result) {
 	if r.Token == 0 {
 		k.steps = false
@@ -144,12 +145,13 @@ func (k *Keeper) snapshots() bool {
 	return k.table != nil
 }
 
-// slot returns the place of a snapshot in the table, or of a free one (0); -1: there is none.
+// slot returns the table index of a snapshot, or of a free slot if gen is 0; -1: there is none.
 func (k *Keeper) slot(gen uint32) int {
 	return slices.IndexFunc(k.table, func(s Snapshot) bool { return s.Gen == gen })
 }
 
-// snapshot returns the snapshot with a number, or nil if there is none or it is deleted. ok is false if the table has to be read first.
+// snapshot returns the snapshot with the given number, or nil if it does not exist or is deleted.
+// ok is false if the table has to be read first.
 func (k *Keeper) snapshot(gen uint32) (s *Snapshot, ok bool) {
 	if !k.snapshots() {
 		return nil, false
@@ -160,7 +162,7 @@ func (k *Keeper) snapshot(gen uint32) (s *Snapshot, ok bool) {
 	return nil, true
 }
 
-// tabled makes the block of the table with a snapshot a part of the change.
+// tabled adds the table block that holds a slot to the change.
 func (k *Keeper) tabled(slot int) {
 	first := slot / perTable * perTable
 	b := k.m.cache.put(k.m.cfg.Home+1+uint64(slot/perTable), nil)
@@ -171,7 +173,7 @@ func (k *Keeper) tabled(slot int) {
 	k.m.head.tables = max(k.m.head.tables, uint32(slot/perTable+1))
 }
 
-// successors returns how many snapshots, and the present, go back to s.
+// successors returns the number of children of s, including the live volume.
 func (k *Keeper) successors(s *Snapshot) (n int) {
 	for i := range k.table {
 		if k.table[i].Gen != 0 && k.table[i].Parent == s.Gen {
@@ -201,29 +203,31 @@ func CheckName(name string) error {
 	return nil
 }
 
-// Create takes a snapshot. Tokens are never 0. Name, ID, TimeMs, Size and Flags of s are the caller's. It may be repeated: if there is one with the
-// same name and ID, that is the answer.
+// Create takes a snapshot. Tokens are never 0. The caller sets Name, ID, TimeMs, Size and Flags of
+// s. Create is idempotent: if a snapshot with the same name and ID exists, it is the result.
 func (k *Keeper) Create(token uint64, s Snapshot) {
 	k.do(token, func(j *job) bool { return k.snapshots() && k.create(j, s) })
 }
 
-// Take is Create for an operator's request, which may come again after its snapshot was deleted. See numbered for what becomes of the ID.
+// Take is Create for an operator's request, which may be retried after its snapshot was deleted.
+// See numbered for how the ID changes.
 func (k *Keeper) Take(token uint64, s Snapshot) {
 	k.do(token, func(j *job) bool { return k.snapshots() && k.create(j, k.numbered(s)) })
 }
 
-// requestBytes of an ID follow from the operator's request.
+// requestBytes is how many bytes of an ID are derived from the operator's request.
 const requestBytes = 12
 
-// SameRequest reports whether Take or Rollback has made s for the request that asks for another.
+// SameRequest reports whether Take or Rollback created s for the same request as another.
 func (s *Snapshot) SameRequest(another *Snapshot) bool {
 	return [requestBytes]byte(s.ID[:]) == [requestBytes]byte(another.ID[:])
 }
 
-// numbered ends the ID of a snapshot with its generation. So what a repeated request takes after its first snapshot was deleted does not pass for
-// that one, of which another cluster may have a copy.
+// numbered puts the generation at the end of a snapshot's ID. If a request is retried after its
+// snapshot was deleted, the new snapshot then cannot be mistaken for the deleted one, of which
+// another cluster may hold a copy.
 func (k *Keeper) numbered(s Snapshot) Snapshot {
-	if s.Flags&Grouped != 0 { // its set has chosen the ID, and keeps the snapshot while the request may be repeated
+	if s.Flags&Grouped != 0 { // its set chose the ID, and keeps the snapshot while retries are possible
 		return s
 	}
 	gen := k.m.head.gen
@@ -255,7 +259,8 @@ func (k *Keeper) create(j *job, s Snapshot) bool {
 	return true
 }
 
-// repeated answers a request that has made its snapshot before. Another one must not have its name.
+// repeated answers a request that has already created its snapshot. No other snapshot may have the
+// same name.
 func (k *Keeper) repeated(token uint64, s *Snapshot) (again bool, err error) {
 	for _, t := range k.table {
 		if t.Gen == 0 || t.Name != s.Name || t.Flags&Deleted != 0 {
@@ -270,7 +275,7 @@ func (k *Keeper) repeated(token uint64, s *Snapshot) (again bool, err error) {
 	return false, nil
 }
 
-// keep begins a change by which the present becomes a snapshot, too.
+// keep begins a change that preserves the live volume as a snapshot.
 func (k *Keeper) keep(s *Snapshot) error {
 	if err := CheckName(s.Name); err != nil {
 		return err
@@ -300,7 +305,8 @@ func (k *Keeper) keep(s *Snapshot) error {
 
 func committed(kind raid.DoneKind) bool { return kind == raid.DoneWrite || kind == raid.DoneMuted }
 
-// settle commits a change, and answers the operator when all writes have ended that the owner has got before (V5).
+// settle commits a change, and answers the operator once all writes that the owner received earlier
+// have ended (V5).
 func (k *Keeper) settle(r Result, then func()) {
 	o, round, failed := k.m.ops.take(Write), k.m.round, new(bool)
 	o.then = func(kind raid.DoneKind, _ [][]byte) {
@@ -320,8 +326,10 @@ func (k *Keeper) settle(r Result, then func()) {
 	}
 }
 
-// fence answers the operator when all writes have ended that the owner has got before. failed says whether the change was dropped, and the operator
-// told; nil: an earlier request has made it. A barrier is dropped when the owner ends: then nobody knows what the next one keeps.
+// fence answers the operator once all writes that the owner received earlier have ended. failed
+// says whether the change was dropped and the operator was told so; it is nil if an earlier request
+// made the change. A barrier is dropped when the owner ends, and it is then unknown what the next
+// owner keeps.
 func (k *Keeper) fence(r Result, failed *bool) {
 	o, round := k.m.ops.take(Barrier), k.m.round
 	k.fences++
@@ -338,7 +346,7 @@ func (k *Keeper) fence(r Result, failed *bool) {
 	k.m.hand(Barrier, o, raid.IO{})
 }
 
-// List returns the snapshots and the schedule, when all changes have committed that the answer shows.
+// List returns the snapshots and the schedule, once all changes in the answer have committed.
 func (k *Keeper) List(token uint64) {
 	k.do(token, func(*job) bool {
 		if !k.snapshots() {
@@ -351,8 +359,8 @@ func (k *Keeper) List(token uint64) {
 	})
 }
 
-// confirm answers the operator when the head has been read. That waits for all changes that were made so far (V2), and on a strict volume for the
-// disks' word that there is no later owner.
+// confirm answers the operator once the head has been read. The read waits for all changes made so
+// far (V2), and on a strict volume for the disks to confirm that there is no later owner.
 func (k *Keeper) confirm(r Result) {
 	o, round := k.m.ops.take(Read), k.m.round
 	o.always = true
@@ -365,7 +373,8 @@ func (k *Keeper) confirm(r Result) {
 	k.m.hand(Read, o, raid.IO{Offset: k.m.cfg.Home * raid.BlockBytes, Bytes: raid.SectorBytes})
 }
 
-// Have returns at once what List would, with changes that have yet to commit. ok is false if it is not in memory.
+// Have immediately returns what List would, including uncommitted changes. ok is false if the
+// information is not in memory.
 func (k *Keeper) Have() (r Result, ok bool) {
 	if k.table == nil {
 		return r, false
@@ -402,8 +411,9 @@ func (k *Keeper) Have() (r Result, ok bool) {
 	return r, true
 }
 
-// Rollback makes the present what a snapshot is. The former present stays as the snapshot undo, so that this can be undone. No host may have the
-// volume open: its cache would be written over the old state. It may be repeated like Take.
+// Rollback reverts the live volume to a snapshot. The previous contents are kept as the snapshot
+// undo, so that the rollback can be undone. No host may have the volume open, because it would
+// write its cache over the restored state. Like Take, Rollback may be retried.
 //
 // An unfinished copy is discarded instead of kept. The result then names the last complete state:
 // the copy's base, or else the target.
@@ -476,7 +486,7 @@ func (k *Keeper) SetSchedule(token uint64, keep Schedule) {
 		}
 		k.m.change.begin()
 		if k.m.head.keep.Off() {
-			k.m.head.takenMs = 0 // the first snapshot is due at once
+			k.m.head.takenMs = 0 // the first snapshot is due immediately
 		}
 		k.m.head.keep = keep
 		k.settle(Result{Token: token}, nil)
@@ -487,10 +497,10 @@ func (k *Keeper) SetSchedule(token uint64, keep Schedule) {
 // Space describes the capacity and the free space of a volume.
 type Space struct {
 	Known bool
-	Pool  uint64 // blocks of the pool that data can have
-	Free  uint64 // blocks that new data can have now, at home and in the pool
-	Full  bool   // the last write that needed room found none: it was dropped, and hosts send such writes again
-	Lost  uint64 // how often blocks were given up because parts of the map could not be read
+	Pool  uint64 // blocks of the pool that can hold data
+	Free  uint64 // blocks available for new data, at home and in the pool
+	Full  bool   // the last write that needed space found none; it was dropped, and the host resends it
+	Lost  uint64 // how often blocks were leaked because parts of the map were unreadable
 }
 
 // Space returns the volume's capacity and free space.

@@ -6,7 +6,7 @@ import "slices"
 // a deletion would, in the small steps of Keeper.Count, and changes nothing.
 type Tally struct {
 	Blocks uint64 // counted so far
-	Live   bool   // the count also depends on the present, so it grows as hosts write
+	Live   bool   // the count also depends on the live volume, so it grows as hosts write
 
 	gens   []uint32
 	at     int    // index into gens

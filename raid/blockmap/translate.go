@@ -13,15 +13,16 @@ type item struct {
 
 	l        uint64
 	path     path
-	mine     bool // the present alone has that place
-	leaves   bool // the same, but it is not written in place: it is being vacated (V15), or a base block
-	zeros    bool // it needs no place any more
+	mine     bool // only the live volume refers to that block
+	leaves   bool // likewise, but it must be relocated: it is being vacated (V15), or a base block
+	zeros    bool // it no longer needs a block
 	from, to int  // the bytes of the block that are written
 	data     []byte
 	old      int // which of op.old, if only a part is written
 }
 
-// write hands a write to the owner. First it sees that it has all that is needed: nothing may be half changed (V11).
+// write hands a write to the owner. It first checks that everything it needs is available, so that
+// no change is left half done (V11).
 func (m *Map) write(o *op) bool {
 	if !m.ready() {
 		return false
@@ -51,7 +52,7 @@ func (m *Map) write(o *op) bool {
 	if !ok {
 		if full && m.space.refuses {
 			m.answer(o, DoneNoSpace, nil)
-		} else if full { // as in a suspension: the host sends it again
+		} else if full { // as in a suspension: the host resends the write
 			m.answer(o, raid.DoneDropped, nil)
 		}
 		return full
@@ -97,7 +98,7 @@ func (m *Map) write(o *op) bool {
 	return true
 }
 
-// look finds out where the blocks of a write are.
+// look resolves the locations of a write's blocks.
 func (m *Map) look(o *op) bool {
 	m.change.items = m.change.items[:0]
 	data, from := o.data, o.off
@@ -132,12 +133,13 @@ func (m *Map) look(o *op) bool {
 	return true
 }
 
-// wiped remembers blocks whose first part was overwritten with zeros lately, by their numbers +1. Where frames are smaller than a block, zeros come in
-// parts.
+// wiped remembers, by number +1, blocks whose first part was recently overwritten with zeros. If
+// frames are smaller than a block, the zeros arrive in parts.
 type wiped [64]uint64
 
-// allZeros reports whether a block has only zeros once a write has put zeros into it. ok is false if its other parts have to be read first. That is
-// worth it for the last part of a block whose first part was zeros too.
+// allZeros reports whether a block is all zeros after a partial write of zeros. ok is false if the
+// rest of the block has to be read first. That read is worthwhile for the last part of a block
+// whose first part was zeros too.
 func (w *wiped) allZeros(m *Map, o *op, x *item) (yes, ok bool) {
 	last := &w[x.l%uint64(len(w))]
 	switch {
@@ -158,7 +160,8 @@ func (w *wiped) allZeros(m *Map, o *op, x *item) (yes, ok bool) {
 	return isZero(o.old[x.old][:x.from]), true
 }
 
-// readOld reports whether it is known what a block has of which a write changes a part. If not, it is read.
+// readOld reports whether the previous contents of a partially written block are known. If not, it
+// starts reading them.
 func (o *op) readOld(m *Map, x *item) bool {
 	if o.old[x.old] != nil {
 		return true
@@ -178,7 +181,8 @@ func (o *op) readOld(m *Map, x *item) bool {
 	return false
 }
 
-// nothing deals with a write of zeros where there are some. It waits for the change that has made them, as a read does (V7).
+// nothing handles a write of zeros over zeros. Like a read, the write waits for the change that
+// created the zeros (V7).
 func (m *Map) nothing(o *op) bool {
 	m.change.said = m.change.said[:0]
 	for i := range m.change.items {
@@ -200,7 +204,7 @@ func (m *Map) saidBy(place uint64) {
 	}
 }
 
-// askSaid adds a sector of each block of the map that says where zeros are.
+// askSaid adds a read of one sector of each map block that records the zeros.
 func (m *Map) askSaid() raid.IO {
 	for _, place := range m.change.said {
 		m.change.add(place*raid.BlockBytes, raid.SectorBytes)
@@ -243,7 +247,7 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 
 var zeroBlock [raid.BlockBytes]byte
 
-// fill completes new places of which the host writes only a part.
+// fill completes newly allocated blocks of which the host writes only a part.
 func (m *Map) fill(o *op) {
 	for i := range m.change.items {
 		x := &m.change.items[i]

@@ -16,10 +16,11 @@ var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, st
 
 const levelsMax = 4
 
-// bits returns the logarithm of the logical blocks below an entry at a depth: 0 is the root, levels the data.
+// bits returns log2 of the number of logical blocks below an entry at a depth. Depth 0 is the root,
+// and depth levels is the data.
 func (s *shape) bits(depth int) int { return s.fanBits * (s.levels - depth) }
 
-// end returns the first logical block behind those of the entry at a depth that covers l.
+// end returns the first logical block after the range of the entry at a depth that covers l.
 func (s *shape) end(depth int, l uint64) uint64 { return (l>>s.bits(depth) + 1) << s.bits(depth) }
 
 // index returns the place of l's entry in the map block at a depth.
@@ -27,16 +28,16 @@ func (s *shape) index(depth int, l uint64) uint64 {
 	return l >> s.bits(depth+1) & (1<<s.fanBits - 1)
 }
 
-// path has the entries on the way from a root to a logical block: those of its map blocks, then its own.
+// path holds the entries from a root to a logical block: those of its map blocks, then its own.
 type path [levelsMax + 1]entry
 
-// walk returns the way to l. ok is false if a map block is missing: m.lack says which one.
+// walk returns the path to l. ok is false if a map block is not cached; m.lack says which.
 func (m *Map) walk(root entry, l uint64) (p path, ok bool) {
 	p[0] = root
 	for d := range m.shape.levels {
 		place, mapped := p[d].place()
 		if !mapped {
-			break // as at first, and so is all below
+			break // the whole subtree is in its initial state
 		}
 		b := m.block(place)
 		if b == nil {
@@ -47,7 +48,7 @@ func (m *Map) walk(root entry, l uint64) (p path, ok bool) {
 	return p, true
 }
 
-// where returns the block that has the data of l, by its entry; ok is false if they are zeros.
+// where returns the block that holds the data of l, given its entry. ok is false for zeros.
 func (m *Map) where(e entry, l uint64) (place uint64, ok bool) {
 	if e == 0 {
 		return l, l < m.cfg.Home
@@ -63,11 +64,12 @@ func (m *Map) named(depth int, l uint64, e entry) (place uint64, ok bool) {
 	return e.place()
 }
 
-// since returns the generation from which on a block belongs to the present alone. end is the first logical block behind what is asked about.
+// since returns the first generation whose blocks belong to the live volume alone. end is the first
+// logical block after the range in question.
 func (m *Map) since(end uint64) uint32 {
 	p := m.head.parent
 	if p != 0 && p == m.head.deleting && end <= m.head.cursor {
-		p = m.head.below // the deleted one has given that up
+		p = m.head.below // the deleted snapshot has released that range
 	}
 	if p == 0 {
 		return 0
@@ -75,18 +77,18 @@ func (m *Map) since(end uint64) uint32 {
 	return p + 1
 }
 
-// owns reports whether the present alone has the map block of p at a depth, which covers l.
+// owns reports whether only the live volume refers to p's map block at a depth, which covers l.
 func (m *Map) owns(p *path, depth int, l uint64) bool {
 	return m.ownsMap(p[depth], depth, l)
 }
 
-// ownsMap is the same for an entry. One that cannot be written where it is gets a new place, too.
+// ownsMap is owns for an entry. A block that cannot be written in place is relocated too.
 func (m *Map) ownsMap(e entry, depth int, l uint64) bool {
 	place, mapped := e.place()
 	return mapped && e.gen() >= m.since(m.shape.end(depth, l)) && !m.space.stuck[place]
 }
 
-// says returns the block of the map by which l is known to be zeros.
+// says returns the map block that records that the path ends in zeros.
 func (m *Map) says(p *path) uint64 {
 	said := m.cfg.Home // the head
 	for d := range m.shape.levels {
@@ -97,8 +99,8 @@ func (m *Map) says(p *path) uint64 {
 	return said
 }
 
-// set changes the entry of l in the present's tree or the base tree. Map blocks on the way that a
-// snapshot has, too, are copied to new places, in generation gen.
+// set changes the entry of l in the live tree or the base tree. Map blocks on the path that are
+// shared with a snapshot are copied to new blocks, in generation gen.
 func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
 	ptr, above, slot := *root, (*block)(nil), uint64(0)
 	for d := range m.shape.levels {

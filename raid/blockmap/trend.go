@@ -2,7 +2,8 @@ package blockmap
 
 import "encoding/binary"
 
-// trend has two samples of how many blocks were in use, a day apart. It is a part of the head, so the next owner knows it.
+// trend holds two samples of the number of blocks in use, a day apart. It is stored in the head, so
+// the next owner has it too.
 type trend [2]struct{ ms, taken int64 }
 
 func (t *trend) encode(b []byte) {
@@ -18,12 +19,14 @@ func (t *trend) decode(b []byte) {
 	}
 }
 
-// freedShare: when more than such a part of all blocks in use was freed, the samples begin anew. They would hide the growth for two days
-// otherwise. Less is what a schedule frees in any case, and a trend from there would be too steep.
+// Sampling restarts when more than 1/freedShare of the blocks in use was freed; otherwise the old
+// samples would hide growth for two days. A schedule routinely frees less than that, and a trend
+// measured from that low point would be too steep.
 const freedShare = 8
 
-// Trend returns by how many blocks a day the room in use has grown over the last one or two days; 0: it has not, or less than an hour is known. It
-// takes its samples when it is called, and they are written with the next change of the map.
+// Trend returns the growth of the used space over the last one or two days, in blocks per day. It
+// returns 0 if there was no growth, or if the samples cover less than an hour. Trend takes its
+// samples when it is called, and they are written with the next change of the map.
 func (m *Map) Trend(nowMs int64) (blocksPerDay uint64) {
 	t := &m.head.trend
 	switch {

@@ -7,31 +7,32 @@ import (
 	"clade/raid/rule"
 )
 
-// A pool gives its last parts back when nothing lies in them. So the map is first confined to the others, and then moves the blocks that are left.
-// The data there never change meanwhile: a write to such a block takes a new place (V15). All trees that name a block are changed at once, so entries
-// that were equal stay equal (V16).
+// A pool releases its last parts once they are empty. So the map is first confined to the other
+// parts, and then relocates the remaining blocks. Data in the last parts never changes meanwhile,
+// because a write to such a block allocates a new block (V15). All trees that refer to a block are
+// updated atomically, so equal entries stay equal (V16).
 
-// vacating is the state of that.
+// vacating is the state of that relocation.
 type vacating struct {
-	parts  int               // the map is confined to so many; 0: it is not
-	staged map[uint64][]byte // data that are about to move, by place
+	parts  int               // number of parts to which the map is confined; 0: not confined
+	staged map[uint64][]byte // data that is about to be relocated, by place
 }
 
-// What one step does at most.
+// Limits of one step.
 const (
 	vacateBlocks = 64  // blocks that it changes, besides the bitmap and the head
 	vacateData   = 32  // of these, data
 	vacateLooks  = 256 // places in the trees that it looks at
 )
 
-// Confine says that only the first parts of the pool get blocks from now on; 0: all do.
+// Confine restricts allocation to the first parts of the pool; 0 lifts the restriction.
 func (m *Map) Confine(parts int) {
 	if parts != m.space.vacate.parts {
 		m.space.vacate = vacating{parts: parts, staged: map[uint64][]byte{}}
 	}
 }
 
-// usable returns how many parts get blocks.
+// usable returns the number of parts in which blocks may be allocated.
 func (r *freeSpace) usable() int {
 	if r.vacate.parts != 0 {
 		return r.vacate.parts
@@ -39,13 +40,14 @@ func (r *freeSpace) usable() int {
 	return len(r.cfg.Parts)
 }
 
-// leaves reports whether a block lies in a part that is being vacated.
+// leaves reports whether a block is in a part that is being vacated.
 func (r *freeSpace) leaves(place uint64) bool {
 	return r.vacate.parts != 0 && place >= r.cfg.Parts[r.vacate.parts-1]
 }
 
-// Vacate moves some blocks out of the parts that the map is not confined to, from a logical block on. If the result has More, Next says where
-// to go on. Empty says that these parts have no block any more, and that this has committed. Blocks that too many snapshots have stay.
+// Vacate relocates some blocks out of the parts that are being vacated, starting at a logical
+// block. If the result has More, Next says where to resume. Empty says that these parts hold no
+// blocks any more, and that this has committed. Blocks that are shared by too many snapshots stay.
 func (k *Keeper) Vacate(token, from uint64) {
 	k.do(token, func(j *job) bool {
 		m := k.m
@@ -72,7 +74,8 @@ func (k *Keeper) Vacate(token, from uint64) {
 	})
 }
 
-// vacated reports whether the bitmaps of the parts that are being vacated have no block in use. ok is false if some have to be read first.
+// vacated reports whether the bitmaps of the parts that are being vacated show no block in use. ok
+// is false if bitmap blocks have to be read first.
 func (k *Keeper) vacated() (empty, ok bool) {
 	m, r := k.m, &k.m.space
 	for page := r.parts[m.space.vacate.parts].page; page < len(r.pages); page++ {
@@ -96,7 +99,8 @@ type vacateStep struct {
 	at  uint64 // logical block
 }
 
-// run follows all trees to the next blocks that leave, and moves them. It returns false if something has to be read first.
+// run walks all trees to the next blocks that have to be relocated, and relocates them. It returns
+// false if something has to be read first.
 func (s *vacateStep) run() bool {
 	shape, roots := &s.m.shape, []entry{s.m.head.root}
 	for i := range s.k.table {
@@ -106,7 +110,7 @@ func (s *vacateStep) run() bool {
 		roots = append(roots, s.m.head.clone.base)
 	}
 	roots = placed(roots)
-	if len(roots) > s.m.cache.limit/(levelsMax+1) { // the cache could not hold one way through all of them
+	if len(roots) > s.m.cache.limit/(levelsMax+1) { // the cache could not hold one path through every tree
 		return s.job.fail(ErrMany)
 	}
 	for looks := 0; looks < vacateLooks && s.at < shape.end(0, 0); looks++ {
@@ -171,13 +175,13 @@ func (s *vacateStep) below(blocks []*block, i uint64) (out []entry) {
 	return placed(out)
 }
 
-// move is a block that leaves, and the index by which map blocks name it.
+// move is a block to relocate, and the index at which map blocks refer to it.
 type move struct {
 	index uint64
 	from  entry
 }
 
-// namers returns how many of some map blocks name a block that moves.
+// namers returns how many of the given map blocks refer to the block.
 func (x move) namers(above []*block) (n int) {
 	for _, b := range above {
 		if b.entry(x.index) == x.from {
@@ -187,7 +191,8 @@ func (x move) namers(above []*block) (n int) {
 	return n
 }
 
-// leaving returns the next data of some leaves that leave, and goes on to where more may be.
+// leaving returns the next data blocks of the given leaves that have to be relocated, and advances
+// to where there may be more.
 func (s *vacateStep) leaving(above []*block) (out []move) {
 	shape := &s.m.shape
 	for end := shape.end(shape.levels-1, s.at); s.at < end; s.at++ {
@@ -209,7 +214,8 @@ func (s *vacateStep) leaving(above []*block) (out []move) {
 	return out
 }
 
-// begin begins a change that moves some blocks, if there is room and their bitmaps are in memory. Otherwise done says whether the job is over.
+// begin begins a change that relocates some blocks, if there is space and their bitmaps are cached.
+// Otherwise done says whether the job has ended.
 func (s *vacateStep) begin(moves []move) (ok, done bool) {
 	m := s.m
 	for _, x := range moves {
@@ -228,7 +234,7 @@ func (s *vacateStep) begin(moves []move) (ok, done bool) {
 	return ok, false
 }
 
-// shift gives a block a new place, and has all map blocks name that which have named the old one.
+// shift allocates a new location for a block, and updates all map blocks that refer to it.
 func (s *vacateStep) shift(above []*block, x move) (to entry) {
 	old, _ := x.from.place()
 	to = at(x.from.gen(), s.m.take(forData))
@@ -279,7 +285,7 @@ func (s *vacateStep) moveMap(above []*block, depth int, e entry) bool {
 	return true
 }
 
-// moveData reads data, then moves them.
+// moveData reads data blocks, and then relocates them.
 func (s *vacateStep) moveData(above []*block, moves []move) bool {
 	m, staged, ok := s.m, s.m.space.vacate.staged, true
 	for _, x := range moves {
