@@ -38,6 +38,15 @@ func TestOlderNamesAreRead(t *testing.T) {
 	}
 }
 
+func TestHeartbeatsKeepTheirReleasedKeys(t *testing.T) {
+	const released = `{"NoRoom":[{}],"Room":{},"Notes":[{"Room":{}}]}`
+	var h wire.Heartbeat
+	err := json.Unmarshal([]byte(released), &h)
+	if err != nil || len(h.NoSpace) != 1 || h.Space == nil || h.Notes[0].Space == nil {
+		t.Errorf("%+v, %v", h, err)
+	}
+}
+
 // versions are what peers can read that there may be.
 var versions = []wire.Reads{{}, {CBOR: true}, {CBOR: true, Sums: true}, wire.ReadsAll}
 
