@@ -112,6 +112,8 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 	limit := api.VolumeUpdate{Limit: &api.LimitUpdate{IOPS: new(uint32(50))}}
 	equal(must(c.UpdateVolume(ctx, "db", limit)).Limit, api.Limit{IOPS: 50})
 
+	must(c.Maintenance().StartScrub(ctx, "db"))
+
 	const name = "a b?%"
 	must(c.CreateSnapshot(ctx, "db", api.SnapshotSpec{Name: name}))
 	equal(must(c.Export(ctx, "db", name, api.ExportSpec{Slot: new(9)})).Export.Address, "e7.9")
