@@ -20,6 +20,9 @@ func ParseLayout(text string) (l Layout, ok bool) {
 	return Layout{K: int(k), M: int(m)}, errK == nil && errM == nil
 }
 
+// Shards returns the shard counts as ParseLayout reads them.
+func (l Layout) Shards() string { return fmt.Sprintf("%d+%d", l.K, l.M) }
+
 // Validate returns why l is not a valid layout, or nil.
 func (l Layout) Validate() error {
 	switch {

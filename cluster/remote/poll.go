@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -212,7 +211,7 @@ func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 func infoOf(st *membership.State, row *membership.Link) linkInfo {
 	v := st.Volume(row.Vol)
 	info := linkInfo{ID: replication.ID(row.ID), Volume: st.Address(v.Slot),
-		Layout: fmt.Sprintf("%d+%d", v.Data.Layout.K, v.Data.Layout.M)}
+		Layout: v.Data.Layout.Shards()}
 	info.Group = groupOfferOf(st, row)
 	if v.Resting() {
 		info.Trouble = "its site is off, until clade site on is run there"

@@ -277,7 +277,7 @@ func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = fmt.Sprintf("size_bytes %d", v.SizeBytes)
 	case v.Thin != c.Thin:
 		differs = fmt.Sprintf("thin %t", v.Thin)
-	case spec.Layout != "" && v.Layout != fmt.Sprintf("%d+%d", c.Layout.K, c.Layout.M):
+	case spec.Layout != "" && v.Layout != c.Layout.Shards():
 		differs = "layout " + v.Layout
 	case spec.Slot != nil && v.Slot != c.Slot:
 		differs = fmt.Sprintf("slot %d", v.Slot)

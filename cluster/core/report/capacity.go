@@ -83,7 +83,7 @@ func (c *Capacity) addDisks(all []DiskStatus) (usable raid.DiskSet) {
 
 // addFree computes the figures that follow from the free space and the raw space that is taken.
 func (c *Capacity) addFree(layout raid.Layout, freeBytes, taken uint64) {
-	c.Layout, c.FreeBytes = layoutText(layout), freeBytes
+	c.Layout, c.FreeBytes = layout.Shards(), freeBytes
 	c.UsableBytes = c.AllocatedBytes + c.FreeBytes
 	taken = min(taken+c.FreeBytes/uint64(layout.K)*uint64(layout.Width()), c.RawBytes)
 	c.ParityBytes, c.UnusableBytes = taken-min(c.UsableBytes, taken), c.RawBytes-taken

@@ -108,9 +108,9 @@ func (s *Status) origin(volumes []*membership.Volume, v *membership.Volume, said
 		}
 		if m := a.Data.Layout.M; m < parity {
 			parity, x.Weakness = m, fmt.Sprintf("clone %s (%s) has the layout %s, but depends on volume %s with the "+
-				"layout %s, so it tolerates %s, not %d", s.Volume(v.ID()).Address, v.Name, layoutText(v.Data.Layout),
+				"layout %s, so it tolerates %s, not %d", s.Volume(v.ID()).Address, v.Name, v.Data.Layout.Shards(),
 				p.Title(),
-				layoutText(a.Data.Layout), count(uint64(m), "failure"), v.Data.Layout.M)
+				a.Data.Layout.Shards(), count(uint64(m), "failure"), v.Data.Layout.M)
 		}
 	}
 	switch {

@@ -176,7 +176,7 @@ func (w *View) volume(i int) VolumeStatus {
 	d := v.Data
 	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: s.Address(v.Slot),
 		SizeBytes:  v.SizeBytes(),
-		DisksBytes: v.TakesMiB() << 20, Layout: layoutText(d.Layout), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch,
+		DisksBytes: v.TakesMiB() << 20, Layout: d.Layout.Shards(), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch,
 		Active:      d.Active,
 		ServingMACs: servingMACs(s, v, w.Paths), MACsPerPath: v.Identity.MACsPerPath(),
 		InSync: d.InSync(), Serial: v.Identity.Serial,

@@ -325,7 +325,7 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 	case why == membership.MoveLayout:
 		return l.entry(MoveLayout, uint64(v.ID()), func(m *Move) {
 			m.Volume, m.TotalMiB = l.address(v), v.MiBWith(v.Choice.Layout)
-			m.What = m.Volume + " to layout " + layoutText(v.Choice.Layout)
+			m.What = m.Volume + " to layout " + v.Choice.Layout.Shards()
 		})
 	case why == membership.MoveRebalance:
 		return l.entry(MoveSpread, 0, func(m *Move) {
@@ -515,15 +515,13 @@ func About(ns int64) string {
 	return "about " + count(seconds, "second")
 }
 
-func layoutText(l raid.Layout) string { return fmt.Sprintf("%d+%d", l.K, l.M) }
-
 // nextLayout returns the layout that an operator has asked for, if the volume does not have it yet.
 func nextLayout(v *membership.Volume) string {
 	switch {
 	case v.WantsLayout():
-		return layoutText(v.Choice.Layout)
+		return v.Choice.Layout.Shards()
 	case v.Choice.Parity > v.Data.Layout.M:
-		return layoutText(raid.Layout{K: v.Data.Layout.K, M: v.Choice.Parity})
+		return raid.Layout{K: v.Data.Layout.K, M: v.Choice.Parity}.Shards()
 	}
 	return ""
 }

@@ -30,7 +30,8 @@ type Protection struct {
 
 // ProtectionOf returns the protection of one of the status's volumes.
 func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
-	p := Protection{Domain: v.Domain, volume: v, layout: v.parsedLayout()}
+	layout, _ := raid.ParseLayout(v.Layout) // Judge has written it
+	p := Protection{Domain: v.Domain, volume: v, layout: layout}
 	if p.Domain == membership.DomainRack && len(s.Racks) == 0 {
 		p.Domain = membership.DomainMachine
 	}
@@ -159,9 +160,4 @@ func (p Protection) Text() string {
 // Served reports whether a node serves the volume with enough disks.
 func (v *VolumeStatus) Served() bool {
 	return v.Health == "healthy" || v.Health == "degraded" || v.Health == "receiving"
-}
-
-func (v *VolumeStatus) parsedLayout() (l raid.Layout) {
-	_, _ = fmt.Sscanf(v.Layout, "%d+%d", &l.K, &l.M) // layoutText has written it
-	return l
 }

@@ -270,7 +270,7 @@ func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus
 		}
 		if layout, ok := space.Lasting(r.state, v).RackLayout(membership.DomainMachine); ok {
 			do += ", or change to a layout that survives: " +
-				refusal.Command("volume", "migrate", x.Address, "--layout", layoutText(layout))
+				refusal.Command("volume", "migrate", x.Address, "--layout", layout.Shards())
 		}
 	}
 	if len(volumes) > 1 {

@@ -164,7 +164,7 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 		if !slices.ContainsFunc(subject, v.Uses) {
 			continue
 		}
-		address, layout, reason := s.Address(v.Slot), layoutText(v.Data.Layout), ""
+		address, layout, reason := s.Address(v.Slot), v.Data.Layout.Shards(), ""
 		why, blocked := stuck[v.ID()]
 		unprotected := true
 		switch {

@@ -5,7 +5,6 @@ package csi
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -38,7 +37,7 @@ func (o *order) spec(slot *int) resources.VolumeSpec {
 		FailureDomain: string(o.domain), UnitBytes: uint64(o.layout.UnitBytes), Class: string(o.diskClass),
 		PreferClass: string(o.sourceClass), Access: resources.AccessNobody, Exclusive: true, NoWait: true}
 	if o.layout.K != 0 {
-		v.Layout = fmt.Sprintf("%d+%d", o.layout.K, o.layout.M)
+		v.Layout = o.layout.Shards()
 	}
 	return v
 }

@@ -100,7 +100,7 @@ func (p *parameters) placement(s *report.LocalStatus) (raid.Layout, membership.F
 
 // match says how a volume differs from what the parameters ask for.
 func (p *parameters) match(v *report.VolumeStatus) error {
-	if layout := fmt.Sprintf("%d+%d", p.layout.K, p.layout.M); p.layout.K != 0 && layout != v.Layout {
+	if layout := p.layout.Shards(); p.layout.K != 0 && layout != v.Layout {
 		return fmt.Errorf("%s has the layout %s, not %s", v.Address, v.Layout, layout)
 	}
 	if p.layout.UnitBytes != 0 && p.layout.UnitBytes != v.UnitBytes {

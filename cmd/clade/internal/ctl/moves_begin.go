@@ -304,7 +304,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 func (f *moveFlags) newLayout(cmd *cobra.Command, s *report.Status, v *report.VolumeStatus, layout string) (
 	l raid.Layout, text string, err error) {
 	l, f.warning, err = service.LayoutChange(s, v, layout)
-	switch want := fmt.Sprintf("%d+%d", l.K, l.M); {
+	switch want := l.Shards(); {
 	case err != nil:
 		return l, "", cli.WrongUsage(cmd, "--%w", err)
 	case l.K == 0:
