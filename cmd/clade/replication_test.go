@@ -26,7 +26,7 @@ func newSites(t *testing.T) sites {
 	s := sites{newScript(t)}
 	for name, shelf := range map[string]string{"prod": "7", "dr": "9"} {
 		s.expect(name, fmt.Sprintf("init --cluster %[1]s --shelf %[2]s --node n1 --advertise $HOST:77%[2]s0 "+
-			"--disk $WORK/%[1]s.img --disk-size 1GiB", name, shelf), "is created")
+			"--disk $WORK/%[1]s.img --disk-size 512MiB", name, shelf), "is created")
 	}
 	s.joins = true
 	for _, name := range []string{"prod", "dr"} {

@@ -91,6 +91,9 @@ func newSite(t testing.TB, spec lab.Spec) *site {
 	if spec.Binary == "" {
 		spec.Binary = built(t)
 	}
+	if !*long {
+		spec = spec.WithSmallDisks()
+	}
 	l, err := lab.Up(within(t, 10*time.Minute), spec, nil)
 	must(t, err)
 	t.Cleanup(func() {
