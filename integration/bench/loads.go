@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"time"
 
@@ -146,6 +147,8 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		b.add(l.title, s.row, "GCs per second", (after.collections-before.collections)/seconds)
 		coreUs := known(after.busiestCore(before)) * 1e6 / (r.IOPS * (each + warmUp).Seconds())
 		b.add(l.title, s.row, "core loop µs", coreUs)
+		busyCores := (known(r.TargetUsPerIO)+r.ClientUsPerIO)*r.IOPS/1e6 + r.Others
+		b.add(l.title, s.row, "cores busy %", 100*busyCores/float64(runtime.NumCPU()))
 		if l.op == "write" {
 			b.add(l.title, s.row, "disks busy %", 100*(after.diskSeconds-before.diskSeconds)/(each+warmUp).Seconds())
 		}

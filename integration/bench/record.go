@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"math"
-	"runtime"
 	"slices"
 
 	"clade/aoe/initiator/bench"
@@ -83,8 +82,6 @@ func (r *record) addRun(table, row string, res *bench.Result) {
 	add(figRead, known(res.DiskReadPerIO)/float64(res.SizeBytes))
 	add(figWritten, known(res.DiskWritePerIO)/float64(res.SizeBytes))
 	add(figOthers, res.Others)
-	busyCores := (known(res.TargetUsPerIO)+res.ClientUsPerIO)*res.IOPS/1e6 + res.Others
-	add("cores busy %", 100*busyCores/float64(runtime.NumCPU()))
 }
 
 // known turns zero into "not measured". fio reports fewer figures than `clade bench`, and the
