@@ -76,7 +76,7 @@ func TestALostDiskIsReplacedForAllVolumesAtOnce(t *testing.T) {
 	n.until("one volume is whole again, the other lost", lost)
 	l.stopAll()
 	l.startAll()
-	s = n.until("that is so after a restart", lost)
+	n.until("that is so after a restart", lost)
 	l.expectData(l.open(1), data, 0)
 	got := make([]byte, len(data))
 	if err := l.open(2).ReadAt(l.within(2*time.Second), got, 0); err == nil {
