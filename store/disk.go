@@ -20,6 +20,8 @@ type Config struct {
 	Format     uint32      // the newest format that every release knows which may have to open the disk: see Disk.Convert; 0: that of the disk
 	LongBlocks int         // fewer neighbouring blocks always go to the journal; default 32
 	AttachGen  uint64      // 0, or the generation that the cluster knows: a disk with an older one is a copy (B: M7)
+
+	justFormatted bool // see FinishFormat
 }
 
 // Disk is an open disk. One goroutine at a time, the holder of the disk, calls its methods. Only SyncJob.Run may run in others.

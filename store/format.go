@@ -99,6 +99,14 @@ func SetIdentity(dev device.Device, id Identity) error {
 	return err
 }
 
+// FinishFormat is SetIdentity for a disk that was not opened since Format. It does not search the
+// whole journal for lost groups, because no group was written. Groups from before Format are found
+// by the next Open, before the disk appends anything.
+func FinishFormat(dev device.Device, id Identity) error {
+	_, err := Open(dev, Config{Identity: &id, justFormatted: true})
+	return err
+}
+
 // VolumesOn returns how many volumes have shards on a disk that is not open.
 func VolumesOn(dev device.Device) (int, error) {
 	has, err := HoldingsOn(dev)

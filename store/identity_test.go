@@ -32,3 +32,23 @@ func TestADiskMovesAfterAPowerCut(t *testing.T) {
 		}
 	}
 }
+
+// A creation that is repeated formats the disk with the same UUID, so the journal's old groups
+// still look like its own.
+func TestOldGroupsDoNotDamageAFormattedDisk(t *testing.T) {
+	mem := disktest.New(64<<20, 1)
+	u := newVolume(t, mem)
+	for id := range raid.VolumeID(4) {
+		u.open()
+		u.make(8 + id)
+	}
+	id := u.d.Identity()
+	store.MustFormat(t, mem, id, store.FormatOptions{JournalBytes: 8 << 20, Force: true})
+	if err := store.FinishFormat(mem, id); err != nil {
+		t.Fatal(err)
+	}
+	reopened(t, mem).make(7)
+	if volumes := reopened(t, mem).d.Inspect(nil); len(volumes) != 1 || volumes[0].Damaged {
+		t.Errorf("%+v", volumes)
+	}
+}

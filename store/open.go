@@ -173,6 +173,9 @@ func (d *Disk) replay(img *imageState) (damaged bool, err error) {
 		p = next
 	}
 	d.jrn.head = p
+	if d.cfg.justFormatted {
+		return false, nil
+	}
 	later, _ := d.jrn.laterThan(p.lsn)
 	return later || p.lsn <= img.lsn || len(img.alive) > 0, nil // or records that the checkpoint relies on are missing
 }

@@ -211,5 +211,5 @@ func (p *Device) write(id datadir.Identity, u membership.UUID, out *Added, add f
 		return err
 	}
 	out.Disk, ident.Disk, ident.AttachGen = uint32(reply.Disk), reply.Disk, reply.Gen
-	return store.SetIdentity(p.Dev, ident)
+	return store.FinishFormat(p.Dev, ident)
 }
