@@ -22,14 +22,16 @@ export CGO_ENABLED = 0
 # than there are cores, but not so many that nodes miss their deadlines. The slowest packages start first,
 # except for upgrade: CI builds the earlier releases meanwhile.
 PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|growth|tidy|portability))
-packages-pure = ./integration/sim $$($(GO) list ./... | grep -xE '$(PURE)')
+packages-pure = ./integration/sim ./cluster/core ./raid/owner $$($(GO) list ./... | grep -xE '$(PURE)')
 packages-io   = ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
 packages-labs = $(addprefix ./integration/,lab guest initiators csi bench upgrade) $$($(GO) list ./integration/... | grep -vxE '$(PURE)')
 flags-io   := -p 4 -parallel 4
 flags-labs := -p 3 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
-GOLANGCI := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+# .ci/run reads the version, and sets GOLANGCI if it can install that version without compiling it.
+GOLANGCI_VERSION := 2.12.2
+GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
 .PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
