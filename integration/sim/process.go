@@ -429,7 +429,11 @@ func (p *process) disk(reqs []raid.DiskRequest) {
 	for _, r := range reqs {
 		p.w.checks.request(r)
 		e := r.Env()
-		k := append(make([]byte, 0, 64), reflect.TypeOf(r).String()...)
+		kind := reflect.TypeOf(r).String()
+		if _, ok := r.(*raid.ReqInSyncList); ok {
+			kind = "*raid.ReqRoster" // its name in the releases, so that their hashes stay comparable
+		}
+		k := append(make([]byte, 0, 64), kind...)
 		for _, v := range []uint64{uint64(e.Vol)<<32 | uint64(e.Disk), uint64(e.Epoch), e.ID, uint64(e.Stream)} {
 			k = binary.BigEndian.AppendUint64(k, v)
 		}
