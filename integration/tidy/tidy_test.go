@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"clade/integration/need"
 )
 
 const module = "clade"
@@ -112,7 +114,7 @@ func trackedFiles(t *testing.T, patterns ...string) map[string]string {
 	args := append([]string{"-C", "../..", "ls-files", "--cached", "--others", "--exclude-standard"}, patterns...)
 	out, err := exec.Command("git", args...).Output()
 	if err != nil {
-		t.Skipf("no git checkout to look at: %v", err)
+		need.Missing(t, "a git checkout: "+err.Error())
 	}
 	files := map[string]string{}
 	for name := range strings.FieldsSeq(string(out)) {
@@ -126,7 +128,7 @@ func trackedFiles(t *testing.T, patterns ...string) map[string]string {
 func TestTopLevelIsFixed(t *testing.T) {
 	out, err := exec.Command("git", "-C", "../..", "ls-tree", "--name-only", "HEAD").Output()
 	if err != nil {
-		t.Skipf("no git checkout to look at: %v", err)
+		need.Missing(t, "a git checkout: "+err.Error())
 	}
 	allowed := strings.Fields("cmd cluster raid store aoe membership integration docs " +
 		"go.mod go.sum Makefile README.md LICENSE")
