@@ -105,9 +105,9 @@ func TestDisksThatAVolumeHasGrownOntoAreMissed(t *testing.T) {
 	if x := s.Fates(f)[0]; x.Loss != LossGrowth || !slices.Equal(x.Missing, raid.DiskSet{4, 7}) {
 		t.Errorf("loss %q, missing %v", x.Loss, x.Missing)
 	}
-	anew := mustRecover(t, s, f)
-	if anew.Disk(4) == nil || anew.NextDisk <= 7 {
-		t.Errorf("disks %+v, the next is %d", anew.Disks, anew.NextDisk)
+	recovered := mustRecover(t, s, f)
+	if recovered.Disk(4) == nil || recovered.NextDisk <= 7 {
+		t.Errorf("disks %+v, the next is %d", recovered.Disks, recovered.NextDisk)
 	}
 }
 
@@ -131,11 +131,11 @@ func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
 			map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(5)}, 2: {Gen: gen - 1}}, false},
 		{"nobody knows", map[byte]FoundVolume{1: {Gen: gen}, 2: {Gen: gen}}, false},
 	} {
-		anew, err := s.Recover(founding(2, c.disks))
+		recovered, err := s.Recover(founding(2, c.disks))
 		if err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
-		if v := anew.Volumes[0]; (v.Growth == nil) != c.taken || (v.Data.Size == 4<<30) != c.taken {
+		if v := recovered.Volumes[0]; (v.Growth == nil) != c.taken || (v.Data.Size == 4<<30) != c.taken {
 			t.Errorf("%s: %d bytes, growth %+v", c.name, v.Data.Size, v.Growth)
 		}
 	}

@@ -68,7 +68,7 @@ type Geometry struct {
 	Firsts  []uint64 // likewise the number of its first region, over all extents
 	Extents []Extent
 	Dests   []DestShard // destination shards that receive batches unchanged
-	rotated int         // so many positions take turns with their roles
+	rotated int         // number of positions whose roles rotate
 }
 
 // NewGeometry returns the geometry of v. It keeps v.Extents, which is immutable.

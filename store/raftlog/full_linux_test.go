@@ -59,7 +59,7 @@ func smallFileSystem(t *testing.T) string {
 	return dir
 }
 
-// TestALogGoesOnWhileItsFileSystemIsFull: it has allocated its room before.
+// TestALogGoesOnWhileItsFileSystemIsFull: it has preallocated its space.
 func TestALogGoesOnWhileItsFileSystemIsFull(t *testing.T) {
 	dir := smallFileSystem(t)
 	l := mustOpen(t, filepath.Join(dir, "raft.db"))
