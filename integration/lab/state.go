@@ -147,9 +147,9 @@ func claim(spec Spec, uplink *Uplink, tell func(string)) (*Lab, error) {
 		return nil, fmt.Errorf("lab %s: %w", spec.Name, err)
 	}
 	l.lock = f
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	err = unix.Flock(int(f.Fd()), unix.LOCK_EX) // only a sweep can hold the lock of a new entry
 	if err == nil {
-		// A sweep may have taken the new entry, still empty and not locked, for a dead one.
+		// That sweep has taken the entry, still empty, for a dead one, and removed it.
 		var same bool
 		if same, err = sameFile(f, registryPath(spec.Name)); err == nil && !same {
 			l.release()
