@@ -61,7 +61,11 @@ Exit codes:
 	cli.AddSynonyms(root)
 	cli.AcceptSpellings(root)
 	clientsOnly(root)
-	ctl.AddCompletions(root)
+	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
+		if cmd.Name() == cobra.ShellCompRequestCmd { // adding them takes longer than building all commands
+			ctl.AddCompletions(root)
+		}
+	}
 	root.InitDefaultCompletionCmd()
 	if c, _, err := root.Find([]string{"completion"}); err == nil { // cobra's takes any name for a shell, and prints its help
 		c.Args, c.RunE = cli.Args(cobra.NoArgs), func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
