@@ -21,7 +21,7 @@ type work struct {
 }
 
 // mountAndLoad makes a file system, warms the driver's estimate of the round trip up (a cold one waits 16 s for its first lost
-// frame), and starts a probe and a load of hashed files.
+// frame), and starts a probe and a load of files.
 func (s *site) mountAndLoad(m *Machine) *work {
 	s.t.Helper()
 	return s.mountAndLoadAs(m, "mkfs.ext4 -q", "e2fsck -fn")

@@ -55,7 +55,8 @@ func missing(programs map[string]string) []string {
 
 // contents returns the Debian packages of an image, and the modules and programs taken from them.
 func (f Features) contents() (packages, modules, programs []string) {
-	packages = []string{"busybox-static", "e2fsprogs", "aoetools", "util-linux"}
+	// With nbd-client here, the usual images share one unpacked tree.
+	packages = []string{"busybox-static", "e2fsprogs", "aoetools", "util-linux", "nbd-client"}
 	modules = []string{"aoe", "ext4", "crc32c_generic", "crc32c_intel", "virtio_net",
 		"virtio_pci", "virtio_blk", "af_packet"}
 	programs = []string{"mkfs.ext4", "e2fsck", "resize2fs", "aoe-discover", "aoe-stat",
@@ -76,7 +77,6 @@ func (f Features) contents() (packages, modules, programs []string) {
 		programs = append(programs, "lvm", "lvmlockd", "lvmlockctl", "sanlock", "wdmd")
 	}
 	if f.Node {
-		packages = append(packages, "nbd-client")
 		modules = append(modules, "sch_ingress", "cls_bpf", "nbd")
 		programs = append(programs, "nbd-client", "blkdiscard")
 	}

@@ -85,6 +85,7 @@ type job struct {
 	Start   *Load  `json:"start,omitempty"`
 	Measure string `json:"measure,omitempty"`
 	Stop    string `json:"stop,omitempty"`
+	Pause   *bool  `json:"pause,omitempty"`
 	Off     bool   `json:"off,omitempty"`
 	Seconds int    `json:"seconds,omitempty"`
 }
@@ -104,6 +105,9 @@ const lifeMax = "40m"
 // and the self-tests of ciphers only make an emulated CPU slower.
 const kernelArgs = "console=ttyS0 panic=-1 loglevel=5 rdinit=/init mitigations=off no5lvl cryptomgr.notests"
 
+// cpuModel lacks the features that QEMU emulates more slowly than the code which they replace.
+const cpuModel = "max,erms=off,avx=off,avx2=off"
+
 // accelerators lets QEMU try KVM before it emulates. Some virtual machines have a /dev/kvm that
 // opens but cannot run a guest, so the CPU's flags decide.
 func accelerators() string {
@@ -121,7 +125,7 @@ func Boot(ctx context.Context, spec Spec) (*Machine, error) {
 	m := &Machine{spec: spec, exit: make(chan struct{}), waiting: map[int]chan result{}}
 	// A test run that is killed leaves nothing for longer than lifeMax.
 	args := []string{lifeMax, "ip", "netns", "exec", spec.Space, "qemu-system-x86_64",
-		"-machine", "pc,accel=" + accelerators(), "-cpu", "max", "-smp", "1",
+		"-machine", "pc,accel=" + accelerators(), "-cpu", cpuModel, "-smp", "1",
 		"-m", strconv.Itoa(spec.MiB), "-nodefaults", "-display", "none", "-no-reboot", "-serial", "file:" + m.ConsolePath(), "-serial", "unix:" + m.socket() + ",server=on,wait=off"}
 	if spec.Disk != "" {
 		args = append(args, "-drive", "if=virtio,format=raw,"+spec.Disk)
@@ -309,6 +313,12 @@ func (m *Machine) Run(ctx context.Context, script string) (string, error) {
 // Start starts a load.
 func (m *Machine) Start(ctx context.Context, l Load) error {
 	_, err := m.do(ctx, job{Start: &l})
+	return err
+}
+
+// Pause suspends or resumes all loads. A load keeps a core of the host busy.
+func (m *Machine) Pause(ctx context.Context, pause bool) error {
+	_, err := m.do(ctx, job{Pause: &pause})
 	return err
 }
 

@@ -90,8 +90,10 @@ func closure(ctx context.Context, packages []string) ([]string, error) {
 
 // modules returns the files of some modules and of all that they need, in the order of loading.
 func (t *tree) modules(ctx context.Context, names []string) ([]string, error) {
-	if _, err := output(ctx, "", "depmod", "-b", t.root, t.kernel); err != nil {
-		return nil, err
+	if _, err := os.Stat(filepath.Join(t.root, "lib/modules", t.kernel, "modules.dep.bin")); err != nil {
+		if _, err := output(ctx, "", "depmod", "-b", t.root, t.kernel); err != nil {
+			return nil, err
+		}
 	}
 	var files []string
 	for _, m := range names {

@@ -38,7 +38,9 @@ until [ -e /tmp/e7.2.done ] && [ -e /tmp/e31207.2.done ]; do sleep 0.2; done
 // twoShelves writes to equal minors on two shelves while the owner of the second dies.
 func (w *work) twoShelves() (longestMs float64) {
 	w.t.Helper()
-	w.clade("shelf add 31207")
+	must(w.t, w.m.Pause(w.t.Context(), true))
+	w.clade("shelf add 31207") // waits for the end of the search
+	must(w.t, w.m.Pause(w.t.Context(), false))
 	for _, slot := range []string{"2", "258"} {
 		w.clade("volume create --size 1MiB --slot " + slot)
 		w.lab.Spec.Slots++ // a healthy lab has that many volumes

@@ -1,13 +1,14 @@
 package main
 
 import (
-	"crypto/sha256"
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unsafe"
 
@@ -93,8 +94,14 @@ func (l *load) take() measure {
 	return m
 }
 
+// paused makes all loads wait before their next operation.
+var paused atomic.Bool
+
 // timed does one operation.
-func (l *load) timed(bytes int, op func() error) bool {
+func (l *load) timed(size int, op func() error) bool {
+	for paused.Load() {
+		time.Sleep(100 * time.Millisecond)
+	}
 	l.mu.Lock()
 	l.from = time.Now()
 	l.mu.Unlock()
@@ -104,7 +111,7 @@ func (l *load) timed(bytes int, op func() error) bool {
 	l.m.LongestMs = max(l.m.LongestMs, float64(time.Since(l.from))/1e6)
 	l.from = time.Time{}
 	l.m.Operations++
-	l.m.Bytes += int64(bytes)
+	l.m.Bytes += int64(size)
 	if err != nil && len(l.m.Errors) < 20 {
 		l.m.Errors = append(l.m.Errors, err.Error())
 	}
@@ -152,30 +159,38 @@ func (l *load) probe(f *os.File) {
 	}
 }
 
+// file is a file of pseudo-random bytes. On an emulated CPU, computing them again is faster than
+// hashing them.
+type file struct {
+	path string
+	seed uint64
+	size int
+}
+
+func (f file) contents() []byte {
+	body, rnd := make([]byte, f.size), rand.NewPCG(f.seed, 1)
+	for i := 0; i+8 <= f.size; i += 8 {
+		binary.LittleEndian.PutUint64(body[i:], rnd.Uint64())
+	}
+	return body
+}
+
 // files writes files and compares them, the oldest make room for new ones.
 func (l *load) files() {
 	rnd := rand.New(rand.NewPCG(l.job.Seed, 1))
-	type file struct {
-		path string
-		sum  [32]byte
-		size int
-	}
 	var all []file
 	var sum int64
 	for n := 0; !l.stopped(); n++ {
 		size := 1 + rnd.IntN(1<<20)
-		body := make([]byte, size)
-		for i := 0; i+8 <= size; i += 8 {
-			binary.LittleEndian.PutUint64(body[i:], rnd.Uint64())
-		}
-		f := file{filepath.Join(l.job.Path, fmt.Sprintf("f%06d", n)), sha256.Sum256(body), size}
+		f := file{filepath.Join(l.job.Path, fmt.Sprintf("f%06d", n)), rnd.Uint64(), size}
+		body := f.contents()
 		if !l.timed(size, func() error { return writeSynced(f.path, body) }) {
 			continue
 		}
 		all = append(all, f)
 		sum += int64(size)
 		old := all[rnd.IntN(len(all))]
-		l.timed(0, func() error { return compare(old.path, old.sum) })
+		l.timed(0, old.compare)
 		for sum > l.job.Bytes && len(all) > 1 {
 			l.timed(0, func() error { return os.Remove(all[0].path) })
 			sum -= int64(all[0].size)
@@ -184,7 +199,7 @@ func (l *load) files() {
 	}
 	_ = os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0) // what cannot be dropped was just written
 	for _, f := range all {
-		l.timed(0, func() error { return compare(f.path, f.sum) })
+		l.timed(0, f.compare)
 	}
 }
 
@@ -206,13 +221,13 @@ func writeSynced(path string, body []byte) error {
 	return err
 }
 
-func compare(path string, want [32]byte) error {
-	body, err := os.ReadFile(path)
+func (f file) compare() error {
+	body, err := os.ReadFile(f.path)
 	if err != nil {
 		return err
 	}
-	if sha256.Sum256(body) != want {
-		return fmt.Errorf("%s: other bytes than were written", path)
+	if !bytes.Equal(body, f.contents()) {
+		return fmt.Errorf("%s: other bytes than were written", f.path)
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ type job struct {
 	Start   *loadJob `json:"start,omitempty"`   // a load
 	Measure string   `json:"measure,omitempty"` // what a load has seen since it was asked last
 	Stop    string   `json:"stop,omitempty"`    // ends a load, verifies what it wrote, and measures
+	Pause   *bool    `json:"pause,omitempty"`   // suspends or resumes all loads
 	Off     bool     `json:"off,omitempty"`     // switches the machine off
 	Seconds int      `json:"seconds,omitempty"` // limit of a script
 }
@@ -78,6 +79,9 @@ func serve() error {
 		case j.Off:
 			replies <- result{ID: j.ID}
 			return nil
+		case j.Pause != nil:
+			paused.Store(*j.Pause)
+			replies <- result{ID: j.ID}
 		case j.Start != nil:
 			l, err := startLoad(*j.Start)
 			if err == nil {
@@ -121,7 +125,12 @@ func run(j *job) result {
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	cmd.WaitDelay = 10 * time.Second // an emulated guest on a busy host may pause for seconds
-	err := cmd.Run()
+	err := cmd.Start()
+	if err == nil {
+		// The loads use all CPU time that they get, and would slow down what the test waits for.
+		_ = unix.Setpriority(unix.PRIO_PROCESS, cmd.Process.Pid, -5) // fails only if the script has ended
+		err = cmd.Wait()
+	}
 	r := outcome(j.ID, nil, err)
 	r.Output = out.String()
 	if err != nil && cmd.ProcessState != nil {
