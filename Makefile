@@ -12,19 +12,24 @@ COUNT ?= 6
 PREFIX ?= /usr/local
 BENCH ?= .
 PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster/core ./cluster/core/wire
-SUITES ?= pure io labs
+SUITES ?= pure disk io labs
 TIMEOUT ?= 40m
 # Everything is built with the same settings, so that Go compiles each package once. Only the race detector needs C.
 export CGO_ENABLED = 0
 
-# The tests form three suites. "pure" only computes, so it can run at idle priority beside the others. "io" runs nodes
-# and sockets in the test process, and "labs" runs the program. Those two mostly wait, so they run more tests at a time
-# than there are cores, but not so many that nodes miss their deadlines. The slowest packages start first,
-# except for upgrade: CI builds the earlier releases meanwhile.
+# The tests form four suites. "pure" only computes, so it can run at idle priority beside the others. "disk" needs the
+# timing of a real disk. "io" runs nodes and sockets in the test process, and "labs" runs the program. Those three often
+# wait, so they run more tests at a time than there are cores, but not so many that nodes miss their deadlines.
+# The slowest packages start first, except for upgrade: CI builds the earlier releases meanwhile.
 PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|growth|tidy|portability))
+DISK := clade/(store|store/(device|raftlog)|cluster/daemon/disks/runner|cluster/local/diskformat|integration/torture)
+SLOW := ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote
 packages-pure = ./integration/sim ./cluster/core ./raid/owner $$($(GO) list ./... | grep -xE '$(PURE)')
-packages-io   = ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
-packages-labs = $(addprefix ./integration/,lab guest initiators csi bench upgrade) $$($(GO) list ./integration/... | grep -vxE '$(PURE)')
+packages-disk = ./store $$($(GO) list ./... | grep -xE '$(DISK)')
+packages-io   = $(SLOW) $$($(GO) list ./... | grep -vxE '$(PURE)|$(DISK)|clade/integration/.*')
+packages-race = $(SLOW) ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
+packages-labs = $(addprefix ./integration/,lab guest initiators csi bench upgrade) $$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)')
+flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
 flags-labs := -p 3 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
@@ -51,7 +56,7 @@ uninstall: ## remove what make install has installed
 	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
 
 # All suites feed one summary, so that the list of skipped tests is complete and comes last.
-test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure io labs")
+test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure disk io labs")
 	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
 	  $(foreach s,$(SUITES),$(TEST) $(if $(ALL),,-short) $(flags-$s) $(packages-$s) || failed=1;) \
 	  exit $$failed; } | $(SUMMARY) $(if $(ALL),-slowest 30)
@@ -66,9 +71,9 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 # The pure suite has no goroutines. A block device's server is a detached process, so it reports races in files.
 # By default the detector maps the shadow memory of each large allocation again, which quadruples the page faults.
 race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
-race: race-build ## the io suite and the server of block devices, under the race detector
+race: race-build ## the disk and io suites, except torture, and the server of block devices, under the race detector
 	@rm -f bin/race-report.*; set -o pipefail; { failed=0; \
-	  CGO_ENABLED=1 $(TEST) -race -p 3 -parallel 3 $(packages-io) || failed=1; \
+	  CGO_ENABLED=1 $(TEST) -race -p 3 -parallel 3 $(packages-race) || failed=1; \
 	  GORACE="$$GORACE log_path=$(CURDIR)/bin/race-report" \
 	    $(TEST) -count=1 ./integration/csi -run 'TestHostConnect$$' -csi.host-program $(CURDIR)/bin/clade-race || failed=1; \
 	  ! cat bin/race-report.* 2>/dev/null || failed=1; \
@@ -76,7 +81,7 @@ race: race-build ## the io suite and the server of block devices, under the race
 
 race-build:
 	CGO_ENABLED=1 $(GO) build -race -o bin/clade-race ./cmd/clade
-	@CGO_ENABLED=1 $(GO) list -race -test -export $(packages-io) >/dev/null # compiles the tests without linking them
+	@CGO_ENABLED=1 $(GO) list -race -test -export $(packages-race) >/dev/null # compiles the tests without linking them
 
 sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots, CLONE=1: they have clones, GROUP=1: their volumes form a group, SHELVES=1: they have several shelves, RACKS=1: they have racks and classes, PREDICT=1: what status promises is tried
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(GROUP),-group) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); \
