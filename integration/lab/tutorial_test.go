@@ -20,7 +20,7 @@ var tutorialFact = regexp.MustCompile(
 // tutorialPrelude defines what the script of the tutorial needs. A reader takes a moment before
 // each look at the status, so the script repeats that command until it shows the expected state.
 const tutorialPrelude = `set -eo pipefail
-await() { until { clade status || true; } | grep -w "$1" > /dev/null; do sleep 0.2; done; clade status || true; }
+await() { until shown=$(clade status || true); grep -qw "$1" <<< "$shown"; do sleep 0.2; done; echo "$shown"; }
 `
 
 // TestTutorial runs the commands of docs/tutorial.md in one shell, as a reader does.
