@@ -350,10 +350,10 @@ func (v *volumeHistory) record(h *history, at int64, proc int, c *dataCopy, b []
 	} else if c.write() {
 		end = min(end, fence)
 	}
+	label := fmt.Sprintf("slot %d lba %d+%d tag %08x process %d", v.slot, c.lba, c.sectors, c.tag, proc)
 	for i := range c.sectors {
 		lba := c.lba + uint64(i)
-		op := register.Op{Start: c.at, End: end, Write: c.write()}
-		op.Label = fmt.Sprintf("slot %d lba %d tag %08x process %d", v.slot, lba, c.tag, proc)
+		op := register.Op{Start: c.at, End: end, Write: c.write(), Label: label}
 		if op.Write {
 			op.Value = c.values[i]
 		} else {

@@ -78,6 +78,7 @@ type history struct {
 	worlds   []*world
 	pending  []VolumeCommand
 	ops      []*op
+	bySector map[uint64][]*op
 	byToken  map[uint64]*op
 	sectors  uint64
 	readTo   uint64 // the sector behind the last read
@@ -259,17 +260,11 @@ func (h *history) done(w *world, d Completion) {
 // checkRead holds a read against what is known: its value was written, not dropped, not overwritten before the read began, and
 // no earlier read had seen a newer one.
 func (h *history) checkRead(r *op) {
-	var overlapping []*op
-	for _, x := range h.ops {
-		if x.sector < r.sector+uint64(r.n) && r.sector < x.sector+uint64(x.n) {
-			overlapping = append(overlapping, x)
-		}
-	}
 	for i, id := range r.got {
 		s := r.sector + uint64(i)
 		w := h.writeOf(id, s)
-		for _, x := range overlapping {
-			if s < x.sector || s >= x.sector+uint64(x.n) || x == r || x.dropped {
+		for _, x := range h.bySector[s] {
+			if x == r || x.dropped {
 				continue
 			}
 			switch {
@@ -296,6 +291,17 @@ func (h *history) writeOf(id, sector uint64) *op {
 		h.t.Fatalf("step %d: sector %d holds %d, which is no write of it that may have happened: %+v", h.step, sector, id, w)
 	}
 	return w
+}
+
+// begin adds an open operation to the history.
+func (h *history) begin(o *op) {
+	h.ops, h.byToken[o.id] = append(h.ops, o), o
+	if h.bySector == nil {
+		h.bySector = map[uint64][]*op{}
+	}
+	for s := o.sector; s < o.sector+uint64(o.n); s++ {
+		h.bySector[s] = append(h.bySector[s], o)
+	}
 }
 
 func (h *history) submit(w *world) {
@@ -325,8 +331,7 @@ func (h *history) submit(w *world) {
 			binary.LittleEndian.PutUint64(io.Data[i*SectorBytes:], o.id)
 		}
 	}
-	h.ops = append(h.ops, o)
-	h.byToken[o.id] = o
+	h.begin(o)
 	if o.write {
 		w.o.Write(h.now, io)
 	} else {
@@ -542,8 +547,7 @@ func (h *history) heal() {
 func (h *history) readBack(w *world) {
 	for s := uint64(0); s+8 <= h.sectors; s += 8 {
 		o := &op{id: uint64(len(h.ops) + 1), sector: s, n: 8, start: h.step}
-		h.ops = append(h.ops, o)
-		h.byToken[o.id] = o
+		h.begin(o)
 		w.o.Read(h.now, &IO{Token: o.id, Offset: h.offset(s), Bytes: 8 * SectorBytes})
 		for i := 0; i < 20000 && o.end == 0; i++ {
 			h.step++

@@ -350,8 +350,16 @@ func (m *Disk) read(r *raid.ReqRead, rep *raid.DiskReply) *raid.DiskReply {
 		return nil
 	}
 	rep.Kind, rep.Extent, rep.First = raid.RepRead, r.Extent, r.First
+	logged := map[uint32][]*raid.Record{} // searching the whole log for each block is too slow
+	for _, rec := range m.log {
+		for i := range rec.Blocks {
+			if no := keyOf(rec.Blocks[i]).no; r.First <= no && no < r.First+r.Count {
+				logged[no] = append(logged[no], rec)
+			}
+		}
+	}
 	for no := r.First; no < r.First+r.Count; no++ {
-		b := slices.Clone(m.block(blockKey{r.Extent, no, r.Gen}, r.S))
+		b := slices.Clone(m.block(logged[no], blockKey{r.Extent, no, r.Gen}, r.S))
 		if rep.Blocks = append(rep.Blocks, b); b == nil {
 			rep.Err = "it has rotted"
 		}
@@ -365,9 +373,10 @@ func (m *Disk) read(r *raid.ReqRead, rep *raid.DiskReply) *raid.DiskReply {
 	return rep
 }
 
-func (m *Disk) block(k blockKey, s raid.Seq) []byte {
-	for i := len(m.log) - 1; i >= 0; i-- {
-		if rec := m.log[i]; rec.Seq <= s {
+// block returns a block as of s. log must include all of the disk's records that contain the block.
+func (m *Disk) block(log []*raid.Record, k blockKey, s raid.Seq) []byte {
+	for i := len(log) - 1; i >= 0; i-- {
+		if rec := log[i]; rec.Seq <= s {
 			for j := range rec.Blocks {
 				if b := &rec.Blocks[j]; keyOf(*b) == k && !m.dead[deadKey{rec.Seq, k}] {
 					if b.Lost() {
@@ -449,7 +458,7 @@ func (m *Disk) ApplyAll(commit raid.Seq) {
 
 // BlockNow returns a block's newest bytes, nil if it is unreadable.
 func (m *Disk) BlockNow(extent, no uint32, gen uint64) []byte {
-	return m.block(blockKey{extent, no, gen}, 1<<62)
+	return m.block(m.log, blockKey{extent, no, gen}, 1<<62)
 }
 
 // Trust makes the disk take every Fill, also one that is older than what it holds, and never say that it was emptied: the owner's order has to suffice.
