@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -35,11 +36,18 @@ func localDisk(s *report.LocalStatus, path string) report.LocalDisk {
 	return report.LocalDisk{}
 }
 
-func copyFile(t *testing.T, to, from string) {
+// copyFile lets the kernel copy, because a disk's worth of memory is slow under the race detector.
+func copyFile(t testing.TB, to, from string) {
 	t.Helper()
-	data, err := os.ReadFile(from)
+	source, err := os.Open(from)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer source.Close()
+	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err == nil {
-		err = os.WriteFile(to, data, 0o600)
+		_, err = io.Copy(target, source)
+		err = errors.Join(err, target.Close())
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -121,9 +122,9 @@ func (l *lab) editFile(path string, edit func([]byte) []byte) {
 // saveFile returns a function that restores a file's present contents.
 func (l *lab) saveFile(path string) (restore func()) {
 	l.t.Helper()
-	raw, err := os.ReadFile(path)
-	l.must(err)
-	return func() { l.must(os.WriteFile(path, raw, 0o600)) }
+	saved := filepath.Join(l.t.TempDir(), "saved")
+	copyFile(l.t, saved, path)
+	return func() { copyFile(l.t, path, saved) }
 }
 
 func (n *labNode) editConfig(edit func(*config.Config)) {

@@ -11,8 +11,8 @@ import (
 	"clade/aoe/link"
 )
 
-// ringsAtOnce is how often a ring and the beginning of a wait are brought together.
-const ringsAtOnce = 20_000
+// WakeRaces is how often the suite lets a Wake coincide with the beginning of a Wait.
+var WakeRaces = 20_000
 
 func testPoller(t *testing.T, seg *Segment) { pollerOf(t, seg, link.NewPoller) }
 
@@ -43,7 +43,7 @@ func pollerOf(t *testing.T, seg *Segment, newPoller func(...link.Port) (*link.Po
 		go poller.Wake()
 		wait(-1, false)
 	}
-	rings := int64(ringsAtOnce)
+	rings := int64(WakeRaces)
 	if testing.Short() {
 		rings /= 20
 	}

@@ -67,6 +67,9 @@ type modelRead struct {
 }
 
 // data ends with its own checksum, as what initiators write may: so all versions of a block have the same (B: C33).
+// Its memory is new, so the race detector would spend much time here and find nothing.
+//
+//go:norace
 func (b modelBlock) data() []byte {
 	out := make([]byte, raid.BlockBytes)
 	clear(out)
@@ -101,11 +104,10 @@ func (v *modelVolume) block(no uint32) raid.Block {
 }
 
 func spoilt(blocks []raid.Block) func() {
+	garbage := bytes.Repeat([]byte{0xDB}, raid.BlockBytes)
 	return func() {
 		for i := range blocks {
-			for k := range blocks[i].Data {
-				blocks[i].Data[k] = 0xDB
-			}
+			copy(blocks[i].Data, garbage)
 		}
 	}
 }
