@@ -28,9 +28,13 @@ packages-pure = ./integration/sim ./cluster/core ./raid/owner $$($(GO) list ./..
 packages-disk = ./store $$($(GO) list ./... | grep -xE '$(DISK)')
 packages-io   = $(SLOW) $$($(GO) list ./... | grep -vxE '$(PURE)|$(DISK)|clade/integration/.*')
 packages-race = $(SLOW) ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
+# CI runs "io" under the race detector. "norace" is the part of it whose tests skip or do less there.
+packages-norace = $$(grep -rlE --include='*_test.go' 'need\.(NoRace|Clade)\(|^//go:build.*race' ./cmd ./cluster ./aoe \
+	| xargs dirname | sort -u)
 packages-labs = $(addprefix ./integration/,lab guest initiators csi bench upgrade) $$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)')
 flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
+flags-norace := $(flags-io)
 flags-labs := -p 3 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
@@ -68,20 +72,23 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 	$(GO) test -short $(flags-io) $$($(GO) list ./... | grep -v /integration/)
 	$(GO) test ./integration/tidy -lower
 
+# The arithmetic of TLS handshakes shares no variables, and would be ten times slower with the detector.
+RACE := -race $(foreach p,edwards25519 mlkem,-gcflags='crypto/internal/fips140/$p/...=-race=false -dwarf=false')
+
 # The pure suite has no goroutines. A block device's server is a detached process, so it reports races in files.
 # By default the detector maps the shadow memory of each large allocation again, which quadruples the page faults.
 race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
 race: race-build ## the disk and io suites, except torture, and the server of block devices, under the race detector
 	@rm -f bin/race-report.*; set -o pipefail; { failed=0; \
-	  CGO_ENABLED=1 $(TEST) -race -p 3 -parallel 3 $(packages-race) || failed=1; \
+	  CGO_ENABLED=1 $(TEST) $(RACE) -p 3 -parallel 3 $(packages-race) || failed=1; \
 	  GORACE="$$GORACE log_path=$(CURDIR)/bin/race-report" \
 	    $(TEST) -count=1 ./integration/csi -run 'TestHostConnect$$' -csi.host-program $(CURDIR)/bin/clade-race || failed=1; \
 	  ! cat bin/race-report.* 2>/dev/null || failed=1; \
 	  exit $$failed; } | $(SUMMARY) -slowest 30
 
 race-build:
-	CGO_ENABLED=1 $(GO) build -race -o bin/clade-race ./cmd/clade
-	@CGO_ENABLED=1 $(GO) list -race -test -export $(packages-race) >/dev/null # compiles the tests without linking them
+	CGO_ENABLED=1 $(GO) build $(RACE) -o bin/clade-race ./cmd/clade
+	@CGO_ENABLED=1 $(GO) list $(RACE) -test -export $(packages-race) >/dev/null # compiles the tests without linking them
 
 sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots, CLONE=1: they have clones, GROUP=1: their volumes form a group, SHELVES=1: they have several shelves, RACKS=1: they have racks and classes, PREDICT=1: what status promises is tried
 	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(GROUP),-group) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); \

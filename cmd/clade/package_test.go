@@ -43,6 +43,7 @@ func TestAlertRules(t *testing.T) {
 	if testing.Short() {
 		t.Skip("promtool takes ten seconds")
 	}
+	need.NoRace(t, "only runs promtool")
 	t.Parallel()
 	cmd := exec.Command(need.Program(t, "promtool", "prometheus"), "test", "rules", "alerts_test.yml")
 	cmd.Dir = "package/monitoring"

@@ -11,13 +11,19 @@ import (
 	"testing"
 )
 
-// Clade returns the program of this tree, for tests that run it as processes of its own. Under the race detector these are skipped: the
-// program is built without it, so that nothing would be found that they do not find anyway.
-func Clade(t testing.TB) string {
+// NoRace skips a test under the race detector. The Makefile looks for calls of NoRace and Clade,
+// to find the packages that CI must also test without the detector.
+func NoRace(t testing.TB, why string) {
 	t.Helper()
 	if underRace {
-		t.Skip("runs the program, which is built without the race detector")
+		t.Skip(why)
 	}
+}
+
+// Clade returns the program of this tree, for tests that run it as a separate process.
+func Clade(t testing.TB) string {
+	t.Helper()
+	NoRace(t, "runs the program, which is built without the race detector")
 	path, err := BuildClade()
 	if err != nil {
 		t.Fatal(err)
