@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -122,6 +123,25 @@ func TestSweep(t *testing.T) {
 	}))
 	if left := l.leftOvers(); len(left) > 0 {
 		t.Errorf("swept, but there are still %v", left)
+	}
+}
+
+// A sweep briefly locks every entry of the registry, also one that a new lab has just created.
+func TestClaimDuringSweeps(t *testing.T) {
+	need.Root(t, "for the registry of labs")
+	dir := need.ShortDir(t, "cl-")
+	spec := Spec{Name: filepath.Base(dir), Dir: filepath.Join(dir, "lab")}.WithDefaults()
+	var sweeper sync.WaitGroup
+	t.Cleanup(sweeper.Wait)
+	sweeper.Go(func() {
+		for t.Context().Err() == nil {
+			_, _ = sweepOne(spec.Name) // the entry may vanish at any moment
+		}
+	})
+	for range 500 {
+		l, err := claim(spec, nil, func(string) {})
+		must(t, err)
+		l.unclaim()
 	}
 }
 

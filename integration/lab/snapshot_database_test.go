@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"clade/integration/need"
@@ -41,13 +42,13 @@ clade volume create --slot 1 --size 200GiB --thin --layout 2+1 >/dev/null
 attach e7.1
 mkfs.ext4 -q -J size=16 e7.1/nbd
 mount -o loop,noinit_itable e7.1/nbd e7.1.mnt
-empty=$(used)
-head -c 32M /dev/urandom | dd of=e7.1.mnt/large bs=1M conv=fsync status=none
-until [ $(used) -gt $((empty + 30000000)) ]; do sleep 0.1; done
-full=$(used)
+head -c 48M /dev/urandom | dd of=e7.1.mnt/large bs=1M conv=fsync status=none
+# Reports lag behind the writes, so this one may not include all of them.
+until full=$(used); [ $full -ge $((48 << 20)) ]; do sleep 0.1; done
+echo "with a file, the volume uses $full bytes"
 rm e7.1.mnt/large; sync -f e7.1.mnt; fstrim e7.1.mnt
-until [ $(used) -lt $((full - 30000000)) ]; do sleep 0.1; done
-echo "a new file system uses $empty bytes; $full with a file, $(used) after fstrim"
+until [ $(used) -lt $((full - 40000000)) ]; do sleep 0.1; done
+echo "after fstrim, it uses $(used)"
 
 sqlite3 e7.1.mnt/bank.db 'create table accounts(id integer primary key, cents); create table moves(note);
 	insert into accounts select value, 0 from generate_series(1, 2000)'
@@ -91,6 +92,7 @@ func TestADatabaseIsRestoredFromASnapshot(t *testing.T) {
 	need.Namespaces(t)
 	cmd := exec.CommandContext(within(t, ample), "ip", "netns", "exec", l.InitiatorNamespace(), "bash", "-c", databaseScript)
 	cmd.Dir, cmd.WaitDelay = t.TempDir(), ample/10
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // so that its trap runs
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(l.Spec.Binary)+":"+os.Getenv("PATH"), "NIC="+sanNIC(0), "CLADE_DIR="+l.nodeDir(l.Nodes[0].Name))
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); !strings.Contains(string(out), "\nall is there\n") {
