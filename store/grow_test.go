@@ -129,6 +129,7 @@ func TestManyShardsFullJournal(t *testing.T) {
 
 // A volume of very many shards may grow, and that may be taken back, while all that the disk serves is in use: nobody waits for that for long.
 func TestManyShardsToGrowBy(t *testing.T) {
+	alone(t)
 	const most = 36_000
 	refs := make([]raid.ShardRef, most)
 	for i := range refs {

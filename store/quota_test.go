@@ -46,6 +46,7 @@ func (u *user) useUpIn(e raid.Epoch, vol raid.VolumeID, quota, blocks int) raid.
 // Volumes come one after the other, and each uses up the quota that it was told: nothing is ever refused, and a further volume that
 // commits goes on (A.3 Shared log). An owner drops a disk that refuses.
 func TestQuotasInSum(t *testing.T) {
+	alone(t)
 	for _, c := range []struct {
 		journal int64
 		vols    int

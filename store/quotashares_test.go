@@ -113,6 +113,7 @@ func (b *borrowers) sum() (n uint64) {
 // A volume that writes gets a large quota, however many idle ones there are and whoever wrote
 // before. Its requests visit no idle volume.
 func TestQuotasFollowTheLoad(t *testing.T) {
+	alone(t)
 	const journal = 16 << 20
 	limit := uint64(store.PinnedMaxOf(journal))
 	for _, n := range []int{40, 256, 4096} {

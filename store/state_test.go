@@ -11,6 +11,7 @@ import (
 
 // More volumes and shards than a checkpoint can hold are refused; those that are there go on, and what goes makes room.
 func TestStateFull(t *testing.T) {
+	alone(t)
 	dev := disktest.New(64<<20, 1)
 	u := newUser(t, dev, 8<<20)
 	u.make(1)
