@@ -43,11 +43,11 @@ attach e7.1
 mkfs.ext4 -q -J size=16 e7.1/nbd
 mount -o loop,noinit_itable e7.1/nbd e7.1.mnt
 head -c 48M /dev/urandom | dd of=e7.1.mnt/large bs=1M conv=fsync status=none
-# Reports lag behind the writes, so this one may not include all of them.
-until full=$(used); [ $full -ge $((48 << 20)) ]; do sleep 0.1; done
-echo "with a file, the volume uses $full bytes"
+# Reports lag behind the writes, so the bounds are absolute. The empty file system uses about 7 MB.
+until [ $(used) -ge $((48 << 20)) ]; do sleep 0.1; done
+echo "with a file, the volume uses $(used) bytes"
 rm e7.1.mnt/large; sync -f e7.1.mnt; fstrim e7.1.mnt
-until [ $(used) -lt $((full - 40000000)) ]; do sleep 0.1; done
+until [ $(used) -lt 10000000 ]; do sleep 0.1; done
 echo "after fstrim, it uses $(used)"
 
 sqlite3 e7.1.mnt/bank.db 'create table accounts(id integer primary key, cents); create table moves(note);
