@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -35,6 +36,28 @@ func TestStatusSaysHowToGoOnWithoutDetachedDisks(t *testing.T) {
 		s.volumeProblem(&VolumeStatus{Address: "e7.1", Health: "down", InSync: raid.DiskSet{2}, Forcing: &f})
 		if do := s.Problems[0].Do; !strings.HasSuffix(do, want) && !strings.Contains(do, want+",") {
 			t.Errorf("%q, not %q", do, want)
+		}
+	}
+}
+
+// A volume whose owner has just died does not need that node, unless disks or the quorum do.
+func TestAFailoverIsExpectedOnlyIfItCanSucceed(t *testing.T) {
+	for name, c := range map[string]struct {
+		leader   raid.NodeID
+		forcing  membership.Forcing
+		failover bool
+	}{
+		"enough disks":          {1, membership.Forcing{Needless: true}, true},
+		"too few disks":         {1, membership.Forcing{}, false},
+		"unknown in-sync disks": {1, membership.Forcing{Needless: true, Unsure: true}, false},
+		"no quorum":             {0, membership.Forcing{Needless: true}, false},
+	} {
+		up := NodeStatus{State: "up", Paths: make([]wire.PathReport, 1)}
+		s := Status{Leader: c.leader, Nodes: []NodeStatus{up, {State: "down"}}}
+		s.volumeProblem(&VolumeStatus{Address: "e7.1", Health: "down", Forcing: &c.forcing})
+		do := s.Problems[0].Do
+		if strings.Contains(do, "failover") != c.failover || !strings.Contains(do, "start the nodes that are down") {
+			t.Errorf("%s: %q", name, do)
 		}
 	}
 }

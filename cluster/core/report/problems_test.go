@@ -16,7 +16,7 @@ func TestAVolumeWithoutASAN(t *testing.T) {
 	s.volumeProblem(&down)
 	s.Nodes[0].Paths = []wire.PathReport{{Carrier: true}}
 	s.volumeProblem(&down)
-	if !strings.Contains(s.Problems[0].Do, "SAN interface") || !strings.Contains(s.Problems[1].Do, "in-sync disks") {
+	if !strings.Contains(s.Problems[0].Do, "SAN interface") || !strings.Contains(s.Problems[1].Do, "start the nodes") {
 		t.Errorf("%+v", s.Problems)
 	}
 }

@@ -77,10 +77,13 @@ func downProblem(s *Status, v *VolumeStatus) {
 			v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
 		return
 	}
-	do := "start the nodes that are down: they have its in-sync disks. Hosts can then use it again automatically"
+	do := "start the nodes that are down. Hosts can then use it again automatically"
 	allUp := !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State != "up" })
 	if allUp {
 		do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
+	} else if f := v.Forcing; s.Leader != 0 && f != nil && f.Needless && !f.Unsure {
+		do = "enough of its disks are available, so a failover should end this in a moment; " +
+			"if not, start the nodes that are down"
 	}
 	if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
 		do += ". If the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
