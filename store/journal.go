@@ -416,10 +416,13 @@ func (j *journal) parse(h *header, blocksAt int64) (entries []entry, ok bool, er
 // all that were found, so that it does not take their groups for its own.
 func (j *journal) laterThan(lsn uint64) (later bool, unread int) {
 	const chunk = 1 << 20
-	b, mine := make([]byte, chunk), j.incarnation
+	b, release := device.Scratch(chunk)
+	defer release()
+	mine := j.incarnation
 	for off := int64(0); off < j.size; off += chunk {
 		part := b[:min(chunk, j.size-off)]
-		each := device.ReadFull(j.dev, part, j.base+off) != nil
+		// Through the page cache, this would evict up to 1 GiB for data that is read only once.
+		each := device.ReadPast(j.dev, part, j.base+off) != nil
 		for at := 0; at < len(part); at += pageBytes {
 			page := part[at : at+pageBytes]
 			if each && device.ReadFull(j.dev, page, j.base+off+int64(at)) != nil {

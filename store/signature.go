@@ -20,7 +20,9 @@ const (
 // for a tool or firmware to restore the table one day, over the data.
 func clearEnds(dev device.Device) error {
 	size := dev.Size()
-	zeros, now := make([]byte, 1<<20), make([]byte, 1<<20)
+	buffer, release := device.Scratch(2 << 20)
+	defer release()
+	zeros, now := buffer[:1<<20], buffer[1<<20:]
 	for _, r := range [][2]int64{{0, min(headBytes, size)}, {max(size-tailBytes, 0), size}} {
 		for at := r[0]; at < r[1]; at += int64(len(zeros)) {
 			n := min(int64(len(zeros)), r[1]-at)

@@ -355,7 +355,8 @@ func (d *fileDevice) Prewrite(off, n int64) error {
 		return err
 	}
 	const chunk = 4 << 20
-	zeros := AlignedBytes(chunk)[:chunk]
+	zeros, release := Scratch(chunk)
+	defer release()
 	for ; n > 0; off, n = off+chunk, n-chunk {
 		if _, err := d.WriteThrough(zeros[:min(chunk, n)], off); err != nil {
 			return err

@@ -24,3 +24,6 @@ func Overlap(string, string) bool { return false }
 
 // HeldAs needs Linux.
 func HeldAs(string) string { return "" }
+
+// Scratch returns memory from Go's heap.
+func Scratch(n int) ([]byte, func()) { return AlignedBytes(n)[:n], func() {} }
