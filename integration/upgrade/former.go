@@ -73,8 +73,15 @@ func (r release) program() (string, error) {
 		if err != nil {
 			return err
 		}
-		return run(source, "go", "build", "-trimpath", "-buildvcs=false", "-o", path, "./cmd/clade")
+		return build(source, "./cmd/clade", path)
 	})
+}
+
+// build compiles a main package against the source of a release. Without inlining, that takes a
+// quarter less time. Libraries keep their flags, so that they are shared with the current tree.
+func build(source, main, program string) error {
+	return run(source, "go", "build", "-trimpath", "-buildvcs=false", "-gcflags=clade/...=-l -dwarf=false",
+		"-o", program, main)
 }
 
 // source returns a directory with the release's source. Its path is always the same, so that Go

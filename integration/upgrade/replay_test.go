@@ -59,7 +59,7 @@ func buildReplay(t *testing.T, r release) string {
 	main, err := filepath.Abs("testdata/replay/main.go")
 	replay := filepath.Join(t.TempDir(), "replay")
 	if err == nil {
-		err = run(fromHistory(t, r.source), "go", "build", "-trimpath", "-buildvcs=false", "-o", replay, main)
+		err = build(fromHistory(t, r.source), main, replay)
 	}
 	if err != nil {
 		t.Fatal(err)
