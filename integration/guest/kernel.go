@@ -20,8 +20,8 @@ const (
 )
 
 // findPackage returns the package of the kernel.
-func (k Kernel) findPackage(ctx context.Context) (string, error) {
-	names, err := output(ctx, "", "apt-cache", "pkgnames", "linux-image-")
+func (k Kernel) findPackage(ctx context.Context, cache string) (string, error) {
+	names, err := aptCache(ctx, cache, "pkgnames", "linux-image-")
 	if err != nil {
 		return "", err
 	}

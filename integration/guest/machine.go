@@ -124,8 +124,7 @@ func Boot(ctx context.Context, spec Spec) (*Machine, error) {
 	spec.Append = cmp.Or(spec.Append, kernelArgs)
 	m := &Machine{spec: spec, exit: make(chan struct{}), waiting: map[int]chan result{}}
 	// A test run that is killed leaves nothing for longer than lifeMax.
-	// A guest needs a core for minutes, and everything in it is slow if it has to share that core.
-	args := []string{lifeMax, "nice", "-n", "-5", "ip", "netns", "exec", spec.Space, "qemu-system-x86_64",
+	args := []string{lifeMax, "ip", "netns", "exec", spec.Space, "qemu-system-x86_64",
 		"-machine", "pc,accel=" + accelerators(), "-cpu", cpuModel, "-smp", "1",
 		"-m", strconv.Itoa(spec.MiB), "-nodefaults", "-display", "none", "-no-reboot", "-serial", "file:" + m.ConsolePath(), "-serial", "unix:" + m.socket() + ",server=on,wait=off"}
 	if spec.Disk != "" {

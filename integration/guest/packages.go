@@ -23,22 +23,23 @@ type tree struct {
 
 // unpack returns the tree of some packages and of a kernel, from the cache or from Debian.
 func unpack(ctx context.Context, cache string, k Kernel, packages []string) (*tree, error) {
-	kernel, err := k.findPackage(ctx)
+	kernel, err := k.findPackage(ctx, cache)
 	if err != nil {
 		return nil, err
 	}
-	all, err := closure(ctx, packages)
+	all, err := closure(ctx, cache, packages)
 	if err != nil {
 		return nil, err
 	}
 	all = append(all, kernel)
 	slices.Sort(all)
-	versions, err := output(ctx, "", "apt-cache", append([]string{"show", "--no-all-versions"}, all...)...)
+	versions, err := aptCache(ctx, cache, append([]string{"show", "--no-all-versions"}, all...)...)
 	if err != nil {
 		return nil, err
 	}
 	sum := sha256.Sum256([]byte(versions))
-	t := &tree{root: filepath.Join(cache, "tree-"+hex.EncodeToString(sum[:8])), kernel: strings.TrimPrefix(kernel, "linux-image-")}
+	t := &tree{root: filepath.Join(cache, "root-"+hex.EncodeToString(sum[:8])),
+		kernel: strings.TrimPrefix(kernel, "linux-image-")}
 	if _, err := os.Stat(t.root); err == nil {
 		return t, nil
 	}
@@ -63,16 +64,26 @@ func unpack(ctx context.Context, cache string, k Kernel, packages []string) (*tr
 			return nil, err
 		}
 	}
+	if _, err := output(ctx, "", "depmod", "-b", root, t.kernel); err != nil {
+		return nil, err
+	}
 	if err := os.Rename(root, t.root); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("guest: cache: %w", err)
 	}
 	return t, nil
 }
 
+// aptCache runs apt-cache with an index in the cache directory. Container images turn apt's own
+// index off, and then each call parses all package lists.
+func aptCache(ctx context.Context, cache string, args ...string) (string, error) {
+	index := "-oDir::Cache::pkgcache=" + filepath.Join(cache, "pkgcache.bin")
+	return output(ctx, "", "apt-cache", append([]string{index}, args...)...)
+}
+
 // closure returns the packages and all that they depend on.
-func closure(ctx context.Context, packages []string) ([]string, error) {
+func closure(ctx context.Context, cache string, packages []string) ([]string, error) {
 	args := []string{"depends", "--recurse", "--no-recommends", "--no-suggests", "--no-conflicts", "--no-breaks", "--no-replaces", "--no-enhances"}
-	out, err := output(ctx, "", "apt-cache", append(args, packages...)...)
+	out, err := aptCache(ctx, cache, append(args, packages...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -90,11 +101,6 @@ func closure(ctx context.Context, packages []string) ([]string, error) {
 
 // modules returns the files of some modules and of all that they need, in the order of loading.
 func (t *tree) modules(ctx context.Context, names []string) ([]string, error) {
-	if _, err := os.Stat(filepath.Join(t.root, "lib/modules", t.kernel, "modules.dep.bin")); err != nil {
-		if _, err := output(ctx, "", "depmod", "-b", t.root, t.kernel); err != nil {
-			return nil, err
-		}
-	}
 	var files []string
 	for _, m := range names {
 		out, err := output(ctx, "", "modprobe", "-d", t.root, "-S", t.kernel, "--show-depends", m)
