@@ -104,13 +104,14 @@ func (v *modelVolume) block(no uint32) raid.Block {
 }
 
 func spoilt(blocks []raid.Block) func() {
-	garbage := bytes.Repeat([]byte{0xDB}, raid.BlockBytes)
 	return func() {
 		for i := range blocks {
 			copy(blocks[i].Data, garbage)
 		}
 	}
 }
+
+var garbage = bytes.Repeat([]byte{0xDB}, raid.BlockBytes)
 
 // open begins a life of the disk; the returned function ends it.
 func (u *diskUser) open(path string) (end func()) {
