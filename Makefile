@@ -28,13 +28,9 @@ packages-pure = ./integration/sim ./cluster/core ./raid/owner $$($(GO) list ./..
 packages-disk = ./store $$($(GO) list ./... | grep -xE '$(DISK)')
 packages-io   = $(SLOW) $$($(GO) list ./... | grep -vxE '$(PURE)|$(DISK)|clade/integration/.*')
 packages-race = $(SLOW) ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
-# CI runs "io" under the race detector. "norace" is the part of it whose tests skip or do less there.
-packages-norace = $$(grep -rlE --include='*_test.go' 'need\.(NoRace|Clade)\(|^//go:build.*race' ./cmd ./cluster ./aoe \
-	| xargs dirname | sort -u)
 packages-labs = $(addprefix ./integration/,lab guest initiators csi bench upgrade) $$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)')
 flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
-flags-norace := $(flags-io)
 flags-labs := -p 3 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
@@ -75,12 +71,17 @@ check: ## a quick look between commits: format, vet, and short tests of all pack
 # The arithmetic of TLS handshakes shares no variables, and would be ten times slower with the detector.
 RACE := -race $(foreach p,edwards25519 mlkem,-gcflags='crypto/internal/fips140/$p/...=-race=false -dwarf=false')
 
+# race-skips prints the package (1) or the top-level test (2) of each skip in the io suite under the race detector.
+race-skips = sed -nE '\,"$(DISK)",d; s,.*"Action":"skip".*"Package":"([^"]+)".*"Test":"([^"/]+).*,\$1,p' bin/race.json \
+	| sort -u
+
 # The pure suite has no goroutines. A block device's server is a detached process, so it reports races in files.
 # By default the detector maps the shadow memory of each large allocation again, which quadruples the page faults.
 race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
-race: race-build ## the disk and io suites, except torture, and the server of block devices, under the race detector
+race: race-build ## the disk and io suites, except torture, and the server of block devices, under the race detector; then what io skipped there, without it
 	@rm -f bin/race-report.*; set -o pipefail; { failed=0; \
-	  CGO_ENABLED=1 $(TEST) $(RACE) -p 3 -parallel 3 $(packages-race) || failed=1; \
+	  CGO_ENABLED=1 $(TEST) $(RACE) -p 3 -parallel 3 $(packages-race) | tee bin/race.json || failed=1; \
+	  $(TEST) $(flags-io) -run "^($$($(call race-skips,2) | paste -sd '|'))$$" $$($(call race-skips,1)) || failed=1; \
 	  GORACE="$$GORACE log_path=$(CURDIR)/bin/race-report" \
 	    $(TEST) -count=1 ./integration/csi -run 'TestHostConnect$$' -csi.host-program $(CURDIR)/bin/clade-race || failed=1; \
 	  ! cat bin/race-report.* 2>/dev/null || failed=1; \

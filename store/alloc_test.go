@@ -1,17 +1,15 @@
-//go:build !race
-
-// With the race detector a sync.Pool drops some of what it is given, so counting allocations says nothing.
-
 package store
 
 import (
 	"testing"
 
+	"clade/integration/need"
 	"clade/raid"
 )
 
 // Steady load allocates nothing per request: a group of many costs its answers, and no more than one of a single one does.
 func TestAllocations(t *testing.T) {
+	need.NoRace(t, "the race detector makes sync.Pool drop items, which changes the allocations")
 	if testing.CoverMode() != "" {
 		t.Skip("instrumented code allocates")
 	}

@@ -1,8 +1,14 @@
-//go:build !race
-
 package store_test
 
-import "testing"
+import (
+	"testing"
 
-// alone begins a long test that has one goroutine. The race detector has nothing to see in it, and makes it ten times as long: there it is skipped.
-func alone(*testing.T) {}
+	"clade/integration/need"
+)
+
+// alone begins a long test that has one goroutine. The race detector can find nothing in it, and
+// makes it ten times slower.
+func alone(t *testing.T) {
+	t.Helper()
+	need.NoRace(t, "it has one goroutine")
+}

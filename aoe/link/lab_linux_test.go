@@ -173,7 +173,7 @@ func TestConformanceMapped(t *testing.T)  { conformance(t, openMapped) }
 func conformance(t *testing.T, open openFunc) {
 	for _, mtu := range []int{1500, 9000} {
 		t.Run(fmt.Sprintf("mtu=%d", mtu), func(t *testing.T) {
-			linktest.Run(t, func(t *testing.T) *linktest.Segment {
+			runSuite(t, func(t *testing.T) *linktest.Segment {
 				seg := newWire(t, mtu).segment(open)
 				seg.KernelTime, seg.NoAllocations = true, true
 				return seg
@@ -183,7 +183,7 @@ func conformance(t *testing.T, open openFunc) {
 }
 
 func TestConformanceRaw(t *testing.T) {
-	linktest.Run(t, func(t *testing.T) *linktest.Segment {
+	runSuite(t, func(t *testing.T) *linktest.Segment {
 		return newWire(t, 9000).segment(link.OpenRaw)
 	})
 }

@@ -6,10 +6,23 @@ import (
 	"clade/aoe"
 	"clade/aoe/link"
 	"clade/aoe/link/linktest"
+	"clade/integration/need"
 )
 
+// runSuite tests one kind of port.
+func runSuite(t *testing.T, newSegment func(*testing.T) *linktest.Segment) {
+	linktest.Run(t, newSegment)
+	t.Run("stress", func(t *testing.T) {
+		need.NoRace(t, "the race detector needs few wake-ups, and is slow at them")
+		if testing.Short() {
+			t.Skip("it takes thousands of wake-ups")
+		}
+		linktest.StressPollers(t, newSegment)
+	})
+}
+
 func TestConformanceSwitch(t *testing.T) {
-	linktest.Run(t, func(t *testing.T) *linktest.Segment {
+	runSuite(t, func(t *testing.T) *linktest.Segment {
 		sw := link.NewSwitch(link.SwitchConfig{MTU: 9000})
 		var ports [2]*link.SwitchPort
 		return &linktest.Segment{

@@ -1,7 +1,6 @@
-//go:build linux && !race
+//go:build linux
 
-// These rows of the table in dryrun_table_test.go fill a disk and a snapshot table, which takes
-// minutes under the race detector.
+// These rows of the table in dryrun_table_test.go fill a disk and a snapshot table.
 
 package main
 
@@ -10,10 +9,12 @@ import (
 	"sync"
 	"testing"
 
+	"clade/integration/need"
 	"clade/raid/blockmap"
 )
 
 func TestDryRunsPredictThatSpaceIsShort(t *testing.T) {
+	need.NoRace(t, "filling disks takes minutes under the race detector")
 	t.Parallel()
 	n, image := newOneNode(t), make([]byte, 24<<20)
 	n.ok(nil, "volume create golden --size 24MiB --thin")
@@ -28,6 +29,7 @@ func TestDryRunsPredictThatSpaceIsShort(t *testing.T) {
 
 // A rollback keeps the previous contents as another snapshot.
 func TestDryRunsPredictTheSnapshotLimit(t *testing.T) {
+	need.NoRace(t, "thousands of snapshots take minutes under the race detector")
 	if testing.Short() {
 		t.Skip("it takes thousands of snapshots")
 	}

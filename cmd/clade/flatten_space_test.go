@@ -1,19 +1,16 @@
-//go:build !race
-
-// This test fills disks. Under the race detector that takes minutes, and starves the nodes of the
-// tests that run beside it.
-
 package main
 
 import (
 	"strings"
 	"testing"
 
+	"clade/integration/need"
 	"clade/integration/wait"
 )
 
 // A flatten never takes the space of scheduled snapshots, and leaves a working clone.
 func TestAFlattenThatCannotFitBesideASchedule(t *testing.T) {
+	need.NoRace(t, "filling disks takes minutes under the race detector")
 	t.Parallel()
 	const mib = 1 << 20
 	for _, parent := range []string{"--thin", "--thin=false"} {

@@ -11,8 +11,7 @@ import (
 	"testing"
 )
 
-// NoRace skips a test under the race detector. The Makefile looks for calls of NoRace and Clade,
-// to find the packages that CI must also test without the detector.
+// NoRace skips a test under the race detector. 'make race' then runs it without the detector.
 func NoRace(t testing.TB, why string) {
 	t.Helper()
 	if underRace {

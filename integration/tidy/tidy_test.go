@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -160,5 +161,16 @@ func TestNothingLeftOpen(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// CI runs the io suite under the race detector, and without it only the tests that skipped there.
+// A file that a build constraint hides from the detector would never run.
+func TestNoFileDependsOnTheRaceDetector(t *testing.T) {
+	constraint := regexp.MustCompile(`(?m)^//go:build .*\brace\b`)
+	for name, text := range trackedFiles(t, "*.go") {
+		if constraint.MatchString(text) && !within(name, "integration/need") {
+			t.Errorf("%s: call need.NoRace instead of using a build constraint", name)
+		}
 	}
 }

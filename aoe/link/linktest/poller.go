@@ -11,14 +11,20 @@ import (
 	"clade/aoe/link"
 )
 
-// WakeRaces is how often the suite lets a Wake coincide with the beginning of a Wait.
-var WakeRaces = 20_000
+// How often a Wake coincides with the beginning of a Wait: in Run, and in StressPollers.
+const quickRings, stressRings = 1000, 20_000
 
-func testPoller(t *testing.T, seg *Segment) { pollerOf(t, seg, link.NewPoller) }
+func testPoller(t *testing.T, seg *Segment) { pollerOf(t, seg, link.NewPoller, quickRings) }
 
-func testHoldingPoller(t *testing.T, seg *Segment) { pollerOf(t, seg, link.NewHoldingPoller) }
+func testHoldingPoller(t *testing.T, seg *Segment) { pollerOf(t, seg, link.NewHoldingPoller, quickRings) }
 
-func pollerOf(t *testing.T, seg *Segment, newPoller func(...link.Port) (*link.Poller, error)) {
+// StressPollers repeats the poller tests of Run with enough attempts to expose a lost wake-up.
+func StressPollers(t *testing.T, newSegment func(*testing.T) *Segment) {
+	t.Run("poller", func(t *testing.T) { pollerOf(t, newSegment(t), link.NewPoller, stressRings) })
+	t.Run("holding poller", func(t *testing.T) { pollerOf(t, newSegment(t), link.NewHoldingPoller, stressRings) })
+}
+
+func pollerOf(t *testing.T, seg *Segment, newPoller func(...link.Port) (*link.Poller, error), rings int64) {
 	p := open(t, seg)
 	poller, err := newPoller(p.ports[0], p.ports[1])
 	if err != nil {
@@ -42,10 +48,6 @@ func pollerOf(t *testing.T, seg *Segment, newPoller func(...link.Port) (*link.Po
 	for range 20 { // during the wait, or before it
 		go poller.Wake()
 		wait(-1, false)
-	}
-	rings := int64(WakeRaces)
-	if testing.Short() {
-		rings /= 20
 	}
 	var begun atomic.Int64
 	rung := make(chan struct{})

@@ -33,7 +33,7 @@ type testID struct{ pkg, name string }
 type summary struct {
 	out     io.Writer
 	pending map[testID][]string // output of the tests and packages that are still running
-	skipped map[string][]string // test names by reason
+	skipped map[string]string   // reasons by test name
 	failed  []string
 	timings []timing
 }
@@ -67,8 +67,9 @@ func (s *summary) add(e event) {
 		if lines := s.pending[id]; e.Test == "" && len(lines) > 0 {
 			fmt.Fprint(s.out, lines[len(lines)-1]) // the package's verdict
 		} else if e.Test != "" && e.Action == "skip" {
-			reason := skipReason(lines)
-			s.skipped[reason] = append(s.skipped[reason], name)
+			s.skipped[name] = skipReason(lines)
+		} else {
+			delete(s.skipped, name) // it ran at the second attempt
 		}
 		delete(s.pending, id)
 	}
@@ -112,7 +113,7 @@ func skipReason(output []string) string {
 
 // summarize copies the events of in to out as text, and reports whether all packages have passed.
 func summarize(in io.Reader, out io.Writer, slowest int) bool {
-	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string][]string{}}
+	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string]string{}}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 16<<20)
 	for lines.Scan() {
@@ -135,9 +136,12 @@ func summarize(in io.Reader, out io.Writer, slowest int) bool {
 	} else {
 		fmt.Fprintln(out, "\nSkipped tests, by reason:")
 	}
-	for _, reason := range slices.Sorted(maps.Keys(s.skipped)) {
-		slices.Sort(s.skipped[reason])
-		fmt.Fprintf(out, "  %s\n    %s\n", reason, strings.Join(s.skipped[reason], "\n    "))
+	byReason := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(s.skipped)) {
+		byReason[s.skipped[name]] = append(byReason[s.skipped[name]], name)
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		fmt.Fprintf(out, "  %s\n    %s\n", reason, strings.Join(byReason[reason], "\n    "))
 	}
 	return len(s.failed) == 0
 }

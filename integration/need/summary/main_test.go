@@ -25,6 +25,14 @@ func TestSkippedTestsAreListedLast(t *testing.T) {
 	}
 }
 
+func TestATestThatRanLaterIsNotListedAsSkipped(t *testing.T) {
+	var out strings.Builder
+	summarize(strings.NewReader(passing+`{"Action":"pass","Package":"clade/a","Test":"TestLab"}`), &out, 0)
+	if !strings.HasSuffix(out.String(), "No tests were skipped.\n") {
+		t.Error(out.String())
+	}
+}
+
 func TestFailuresAreShown(t *testing.T) {
 	for want, events := range map[string]string{
 		"wrong sum": `{"Action":"output","Package":"clade/b","Test":"TestSum","Output":"    b_test.go:3: wrong sum\n"}
