@@ -16,7 +16,9 @@ const quickRings, stressRings = 1000, 20_000
 
 func testPoller(t *testing.T, seg *Segment) { pollerOf(t, seg, link.NewPoller, quickRings) }
 
-func testHoldingPoller(t *testing.T, seg *Segment) { pollerOf(t, seg, link.NewHoldingPoller, quickRings) }
+func testHoldingPoller(t *testing.T, seg *Segment) {
+	pollerOf(t, seg, link.NewHoldingPoller, quickRings)
+}
 
 // StressPollers repeats the poller tests of Run with enough attempts to expose a lost wake-up.
 func StressPollers(t *testing.T, newSegment func(*testing.T) *Segment) {
