@@ -12,14 +12,15 @@ COUNT ?= 6
 PREFIX ?= /usr/local
 BENCH ?= .
 PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster/core ./cluster/core/wire
-SUITES ?= pure disk io labs
+SUITES ?= pure disk io guests labs
 TIMEOUT ?= 40m
 # Everything is built with the same settings, so that Go compiles each package once. Only the race detector needs C.
 export CGO_ENABLED = 0
 
-# The tests form four suites. "pure" only computes, so it can run at idle priority beside the others. "disk" needs the
+# The tests form five suites. "pure" only computes, so it can run at idle priority beside the others. "disk" needs the
 # timing of a real disk. "io" runs nodes and sockets in the test process, and "labs" runs the program. Those three often
 # wait, so they run more tests at a time than there are cores, but not so many that nodes miss their deadlines.
+# "guests" runs alone: a starved emulator spends its share of a core on the guest's timers, and needs twice the CPU time.
 # The slowest packages start first, except for upgrade: CI builds the earlier releases meanwhile.
 PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|growth|tidy|portability))
 DISK := clade/(store|store/(device|raftlog)|cluster/daemon/disks/runner|cluster/local/diskformat|integration/torture)
@@ -28,9 +29,12 @@ packages-pure = ./integration/sim ./cluster/core ./raid/owner $$($(GO) list ./..
 packages-disk = ./store $$($(GO) list ./... | grep -xE '$(DISK)')
 packages-io   = $(SLOW) $$($(GO) list ./... | grep -vxE '$(PURE)|$(DISK)|clade/integration/.*')
 packages-race = $(SLOW) ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
-packages-labs = $(addprefix ./integration/,lab guest initiators csi bench upgrade) $$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)')
+packages-guests = ./integration/guest
+packages-labs = $(addprefix ./integration/,lab initiators csi bench upgrade) \
+	$$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)|clade/integration/guest')
 flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
+flags-guests := -parallel 2
 flags-labs := -p 3 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
@@ -56,7 +60,7 @@ uninstall: ## remove what make install has installed
 	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
 
 # All suites feed one summary, so that the list of skipped tests is complete and comes last.
-test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure disk io labs")
+test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure disk io guests labs")
 	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
 	  $(foreach s,$(SUITES),$(TEST) $(if $(ALL),,-short) $(flags-$s) $(packages-$s) || failed=1;) \
 	  exit $$failed; } | $(SUMMARY) $(if $(ALL),-slowest 30)
