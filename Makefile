@@ -20,7 +20,7 @@ export CGO_ENABLED = 0
 # The tests form five suites. "pure" only computes, so it can run at idle priority beside the others. "disk" needs the
 # timing of a real disk. "io" runs nodes and sockets in the test process, and "labs" runs the program. Those three often
 # wait, so they run more tests at a time than there are cores, but not so many that nodes miss their deadlines.
-# "guests" runs alone: a starved emulator spends its share of a core on the guest's timers, and needs twice the CPU time.
+# "guests" runs alone: a starved emulator spends its share of a core on the guest's timers, which doubles its CPU time.
 # The slowest packages start first, except for upgrade: CI builds the earlier releases meanwhile.
 PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|growth|tidy|portability))
 DISK := clade/(store|store/(device|raftlog)|cluster/daemon/disks/runner|cluster/local/diskformat|integration/torture)
