@@ -40,7 +40,7 @@ func TestStatusSaysHowToGoOnWithoutDetachedDisks(t *testing.T) {
 	}
 }
 
-// A volume whose owner has just died does not need that node, unless disks or the quorum do.
+// A failover needs a quorum and enough disks. Without them, status must not suggest waiting.
 func TestAFailoverIsExpectedOnlyIfItCanSucceed(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader   raid.NodeID

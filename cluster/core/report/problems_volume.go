@@ -82,8 +82,7 @@ func downProblem(s *Status, v *VolumeStatus) {
 	if allUp {
 		do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
 	} else if f := v.Forcing; s.Leader != 0 && f != nil && f.Needless && !f.Unsure {
-		do = "enough of its disks are available, so a failover should end this in a moment; " +
-			"if not, start the nodes that are down"
+		do = "a failover should end this in a moment; if not, start the nodes that are down, and see the other problems"
 	}
 	if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
 		do += ". If the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
