@@ -421,7 +421,7 @@ func (j *journal) laterThan(lsn uint64) (later bool, unread int) {
 	mine := j.incarnation
 	for off := int64(0); off < j.size; off += chunk {
 		part := b[:min(chunk, j.size-off)]
-		// Through the page cache, this would evict up to 1 GiB for data that is read only once.
+		// Bypass the page cache: the journal holds up to 1 GiB, and is read only once.
 		each := device.ReadPast(j.dev, part, j.base+off) != nil
 		for at := 0; at < len(part); at += pageBytes {
 			page := part[at : at+pageBytes]

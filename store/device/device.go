@@ -8,12 +8,12 @@ import (
 
 // Device stores a disk. WriteAt may be volatile until Sync returns. A write of 512 aligned bytes is
 // never torn. Sync may run beside ReadAt and WriteAt; what they write meanwhile need not be
-// durable. Errors are final.
+// durable. Errors are final. These methods must not keep p, and writes must not change it.
 //
 // WriteThrough writes p durably, as with O_DSYNC, and makes nothing else durable. Until it returns,
 // any part of p may have been written. It may run beside all other methods, but not beside a write
-// to the same place. p should be whole pages at multiples of a page, in memory from AlignedBytes;
-// otherwise it may have to be copied.
+// to the same place. p should be whole pages at multiples of a page, in memory from AlignedBytes
+// or Scratch; otherwise it may have to be copied.
 type Device interface {
 	ReadAt(p []byte, off int64) (int, error)
 	WriteAt(p []byte, off int64) (int, error)
@@ -149,7 +149,7 @@ func Uncache(dev Device, off, n int64) {
 }
 
 // pastReader is a Device with a cache of what was read. ReadPast is like ReadFull, but ignores the
-// cache for whole pages that are read into memory from AlignedBytes or Lend.
+// cache for whole pages that are read into memory from AlignedBytes, Scratch or Lend.
 type pastReader interface {
 	ReadPast(p []byte, off int64) error
 }
