@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// NoRace skips a test under the race detector. 'make race' then runs it without the detector.
+// NoRace skips a test under the race detector. CI runs it without the detector instead: in the disk
+// suite, or at the end of 'make race'.
 func NoRace(t testing.TB, why string) {
 	t.Helper()
 	if underRace {
