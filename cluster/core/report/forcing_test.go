@@ -41,7 +41,7 @@ func TestStatusSaysHowToGoOnWithoutDetachedDisks(t *testing.T) {
 }
 
 // A failover needs a quorum and enough disks. Without them, status must not suggest waiting.
-func TestAFailoverIsExpectedOnlyIfItCanSucceed(t *testing.T) {
+func TestFailoverAdviceNeedsAQuorumAndEnoughDisks(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader   raid.NodeID
 		forcing  membership.Forcing

@@ -16,7 +16,8 @@ func TestAVolumeWithoutASAN(t *testing.T) {
 	s.volumeProblem(&down)
 	s.Nodes[0].Paths = []wire.PathReport{{Carrier: true}}
 	s.volumeProblem(&down)
-	if !strings.Contains(s.Problems[0].Do, "SAN interface") || !strings.Contains(s.Problems[1].Do, "start the nodes") {
+	if !strings.Contains(s.Problems[0].Do, "SAN interface") ||
+		!strings.HasPrefix(s.Problems[1].Do, "start the nodes that are down") {
 		t.Errorf("%+v", s.Problems)
 	}
 }
