@@ -34,7 +34,6 @@ packages-labs = $(addprefix ./integration/,lab initiators csi bench upgrade) \
 	$$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)|clade/integration/guest')
 flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
-flags-guests := -parallel 2
 flags-labs := -p 3 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
