@@ -111,27 +111,32 @@ func (s Monitoring) Scrub(ctx context.Context, name string) (*api.Scrub, error) 
 	return scrubOf(v), nil
 }
 
+// scrubRequests limits how often StartScrub asks the owners of a volume that keeps failing over.
+const scrubRequests = 3
+
 // StartScrub starts a pass over a volume, and returns when this node shows it as running or done.
+// After a failover it repeats the request, which only the previous owner has received.
 func (s Monitoring) StartScrub(ctx context.Context, name string) (*api.Scrub, error) {
-	_, before, err := lookUp(ctx, s.cluster.latest, findVolume, name)
-	if err == nil {
-		_, err = s.cluster.execute(ctx, wire.AdminRequest{Kind: "scrub", Vol: before.ID})
+	for request := 1; ; request++ {
+		_, before, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+		if err == nil {
+			_, err = s.cluster.execute(ctx, wire.AdminRequest{Kind: "scrub", Vol: before.ID})
+		}
+		if err != nil {
+			return nil, err
+		}
+		begun := func(v *report.VolumeStatus) bool { return v.Scrub.Left > 0 || v.Scrub.Asked > before.Scrub.Asked }
+		_, v, err := s.cluster.awaitVolume(ctx, before.ID, visibleWait, func(v *report.VolumeStatus) bool {
+			return begun(v) || v.Epoch != before.Epoch
+		})
+		switch {
+		case err != nil:
+			return nil, err
+		case begun(v):
+			return scrubOf(v), nil
+		case v.Epoch == before.Epoch || request == scrubRequests:
+			return nil, fail(api.CodeNoAnswer, "repeat the request", "the scrub of volume %s has not begun", v.Name)
+		}
+		name = api.VolumeByID(uint64(v.ID))
 	}
-	if err != nil {
-		return nil, err
-	}
-	begun := func(v *report.VolumeStatus) bool { return v.Scrub.Left > 0 || v.Scrub.Asked > before.Scrub.Asked }
-	_, v, err := s.cluster.awaitVolume(ctx, before.ID, visibleWait, func(v *report.VolumeStatus) bool {
-		return begun(v) || v.Epoch != before.Epoch
-	})
-	if err != nil {
-		return nil, err
-	}
-	if !begun(v) && v.Epoch != before.Epoch { // the new owner knows nothing of the request
-		return s.StartScrub(ctx, api.VolumeByID(uint64(v.ID)))
-	}
-	if !begun(v) {
-		return nil, fail(api.CodeNoAnswer, "repeat the request", "the scrub of volume %s has not begun", v.Name)
-	}
-	return scrubOf(v), nil
 }

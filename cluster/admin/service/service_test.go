@@ -24,6 +24,7 @@ type fakeNode struct {
 	snapshots wire.SnapshotReply
 	executed  []string
 	onBarrier func()
+	onExecute func()
 	copies    *snapcopy.Supervisor
 }
 
@@ -66,6 +67,9 @@ func (n *fakeNode) Barrier(context.Context) error {
 func (n *fakeNode) Execute(_ context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
 	if n.executed = append(n.executed, q.Kind); q.Kind == "delete" {
 		n.status.Cluster.Volumes = nil
+	}
+	if n.onExecute != nil {
+		n.onExecute()
 	}
 	return &wire.AdminReply{}, nil
 }
