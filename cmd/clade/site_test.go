@@ -1,11 +1,15 @@
 package main
 
 import (
+	"fmt"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -24,5 +28,28 @@ func TestASiteInUseStaysOn(t *testing.T) {
 	said := strings.Join(strings.Fields(out), " ")
 	if code != cli.Refused || asked != "" || !strings.Contains(said, "e7.1 by 02:00:00:00:00:01; e7.8 by 02:00:00:00:00:03") {
 		t.Errorf("code %d, asked for %q:\n%s", code, asked, out)
+	}
+}
+
+// TestSiteOnAdvisesOnItsLastObservation: the node reports that n2 is down. In one case the node
+// then stops answering, and starting n2 no longer helps.
+func TestSiteOnAdvisesOnItsLastObservation(t *testing.T) {
+	for advice, answers := range map[string]int32{"site on --without n2": math.MaxInt32, "systemctl status clade": 1} {
+		var requests atomic.Int32
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if requests.Add(1) > answers {
+				panic(http.ErrAbortHandler)
+			}
+			fmt.Fprintf(w, `{"self": 1, "leader": 1, "problems": [{"key": %q}],
+				"nodes": [{"id": 1, "name": "n1", "state": "up"}, {"id": 2, "name": "n2", "state": "down"}]}`,
+				report.SiteOffKey)
+		}))
+		t.Cleanup(node.Close)
+		out, code := execute("site", "on", "--timeout", "2s", "--api", strings.TrimPrefix(node.URL, "http://"))
+		said := strings.Join(strings.Fields(out), " ")
+		if code != cli.Unreachable || !strings.Contains(said, "waiting for node n2") ||
+			!strings.Contains(said, advice) {
+			t.Errorf("exit code %d, want the advice %q:\n%s", code, advice, out)
+		}
 	}
 }

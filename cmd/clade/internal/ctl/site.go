@@ -233,13 +233,13 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 	return cmd
 }
 
-// awaitSite waits until all nodes of a site that is off are there, with their disks, and says what it waits for when that changes. A node
-// that does not answer may be booting.
+// awaitSite waits for all nodes and disks of a site that is off, and prints what is missing when
+// that changes. A node that does not answer may be booting.
 func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Duration) (
 	s *report.LocalStatus, err error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), wait)
 	defer cancel()
-	said, next := "", "Is the node running? systemctl status clade"
+	var said, next string
 	if poll.Until(ctx, poll.Forever, func() bool {
 		lacking, nodes := "this node to answer", []string(nil)
 		if s, err = t.Status(ctx); err == nil {
@@ -250,13 +250,19 @@ func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Durat
 				return true
 			}
 		}
-		if err == nil && s.Leader == 0 {
+		if ctx.Err() != nil && said != "" { // the timeout interrupted the request, so it says nothing about the node
+			return false
+		}
+		switch {
+		case err != nil:
+			next = "Is the node running? systemctl status clade"
+		case s.Leader == 0:
 			next = "Power them on: a majority of the nodes must run."
-		} else if len(nodes) > 0 {
+		default:
 			next = "Power them on. To continue without them: " +
 				refusal.Command("site", "on", "--without", strings.Join(nodes, ","))
 		}
-		if lacking != said && ctx.Err() == nil {
+		if lacking != said {
 			said = lacking
 			fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("waiting for "+lacking, "  ", cli.Columns))
 		}
