@@ -41,7 +41,7 @@ func TestAnUnsureVolumeIsActivatedWithWhomTheDisksName(t *testing.T) {
 	}
 }
 
-func TestRostersAreOrderedByEpochThenListThenStep(t *testing.T) {
+func TestInSyncListsAreOrderedByEpochThenListThenStep(t *testing.T) {
 	list := []*InSyncList{nil, {Epoch: 3, No: 9<<32 | 9}, {Epoch: 4, No: 1}, {Epoch: 4, No: 1<<32 | 1},
 		{Epoch: 4, No: 1<<32 | 7200}, {Epoch: 4, No: 2},
 		{Epoch: 4, No: 2<<32 | 5}, {Epoch: 4, No: 3}}

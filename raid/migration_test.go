@@ -44,12 +44,13 @@ func TestCopied(t *testing.T) {
 	}
 	v.Dests = nil
 	if _, err := v.Apply(VolumeCommand{Kind: CmdCopied, Epoch: 5, Ver: 7, Copied: 1}); !errors.Is(err, ErrSet) {
-		t.Errorf("without twins: %v", err)
+		t.Errorf("without destination shards: %v", err)
 	}
 }
 
-// TestVolumeWithoutTwinsIsWrittenAsBefore: earlier releases refuse fields that they do not know.
-func TestVolumeWithoutTwinsIsWrittenAsBefore(t *testing.T) {
+// TestVolumeWithoutDestinationsIsWrittenAsBefore: earlier releases refuse fields that they do not
+// know.
+func TestVolumeWithoutDestinationsIsWrittenAsBefore(t *testing.T) {
 	v := raidtest.MigratingVolume()
 	v.Dests, v.Members = nil, v.Members[:3]
 	text, err := json.Marshal(v)

@@ -119,7 +119,7 @@ func (r *run) check(answered uint32, crash bool) {
 				delete(r.fixed, g)
 			}
 		}
-		r.checkRoom(&h, table)
+		r.checkAllocation(&h, table)
 	}
 }
 
@@ -148,8 +148,8 @@ func (r *run) moment(gen uint32, got []int64) {
 	}
 }
 
-// checkRoom: exactly the blocks that some tree names are in use.
-func (r *run) checkRoom(h *head, table []Snapshot) {
+// checkAllocation: exactly the blocks that some tree names are in use.
+func (r *run) checkAllocation(h *head, table []Snapshot) {
 	named := map[uint64][2]uint64{}
 	name := func(place uint64, depth int, l uint64) {
 		as := [2]uint64{uint64(depth), l}

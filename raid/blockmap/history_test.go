@@ -403,7 +403,8 @@ func (r *run) grow() {
 	r.count["grown"]++
 }
 
-// shrink begins to vacate the last parts of the pool, or goes on with that, or sometimes gives it up.
+// shrink begins to vacate the last parts of the pool, or continues with that, or sometimes aborts
+// it.
 func (r *run) shrink() {
 	switch {
 	case r.vacating || len(r.cfg.Parts) == 1 || len(r.owner.bad) > 0:
@@ -484,7 +485,7 @@ func (r *run) rolled(to, undo uint32, now []int64) {
 	}
 }
 
-// relieve: when all snapshots are deleted, there is room for each write.
+// relieve: when all snapshots are deleted, there is space for each write.
 func (r *run) relieve() {
 	r.finish()
 	r.keep, r.emptied = 0, false
@@ -500,7 +501,7 @@ func (r *run) relieve() {
 		if r.finish(); o.ended == raid.DoneWrite {
 			failed = 0
 		} else if failed++; failed > 2*len(r.owner.bad) {
-			panic("there is no snapshot, and yet no room")
+			panic("there is no snapshot, and yet no space")
 		}
 	}
 }

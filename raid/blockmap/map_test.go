@@ -12,7 +12,7 @@ import (
 	"clade/raid"
 )
 
-// straight is a map over an owner that executes everything at once.
+// straight is a map over an owner that executes every request immediately.
 type straight struct {
 	t       testing.TB
 	m       *Map
@@ -151,7 +151,8 @@ func TestWhatIsWritten(t *testing.T) {
 	}
 }
 
-// TestAThinVolume takes room for what was written, and for no zeros. Each part of a block keeps the rest.
+// TestAThinVolume allocates space for written data, but not for zeros. Each part of a block keeps
+// the rest.
 func TestAThinVolume(t *testing.T) {
 	s := newStraight(t, thin)
 	far := uint64(10<<40) / raid.SectorBytes
@@ -174,7 +175,7 @@ func TestAThinVolume(t *testing.T) {
 	}
 }
 
-// TestAFullPool refuses what needs room, and nothing else. Deleting a snapshot gives room.
+// TestAFullPool refuses what needs space, and nothing else. Deleting a snapshot frees space.
 func TestAFullPool(t *testing.T) {
 	c := thin
 	c.Parts = []uint64{1 + tableBlocks + 1 + 10}
@@ -193,7 +194,7 @@ func TestAFullPool(t *testing.T) {
 		c byte
 	}{{3, 2}, {4, 0}, {n, 3}} {
 		if s.write(w.l*perBlock, filled(w.c)) != raid.DoneWrite {
-			t.Errorf("block %d is not written: it needs no room, or zeros made some", w.l)
+			t.Errorf("block %d is not written: it needs no space, or zeros freed some", w.l)
 		}
 	}
 }
@@ -344,7 +345,8 @@ func TestADamagedHead(t *testing.T) {
 	}
 }
 
-// TestALostMapBlock: what it maps cannot be read or written until the block is back. All else goes on, and snapshots can be deleted.
+// TestALostMapBlock: what it maps cannot be read or written until the block is back. All else
+// continues, and snapshots can be deleted.
 func TestALostMapBlock(t *testing.T) {
 	s := newStraight(t, hundred)
 	s.write(0, filled(1))
@@ -375,11 +377,12 @@ func TestALostMapBlock(t *testing.T) {
 	}
 	s.owner.lost = nil
 	if got := s.read(0, 512*perBlock, raid.BlockBytes); !bytes.Equal(got, filled(3)) {
-		t.Error("data are lost when their part of the map is back")
+		t.Error("data is lost when its part of the map is back")
 	}
 }
 
-// TestABadBitmapBlock: first writes go on elsewhere, whether a block of the bitmap cannot be read or not be written.
+// TestABadBitmapBlock: first writes continue elsewhere, whether a block of the bitmap cannot be
+// read or not be written.
 func TestABadBitmapBlock(t *testing.T) {
 	c := thin
 	c.Parts = []uint64{4 * fullShape.pageBits}
@@ -413,7 +416,7 @@ func TestABadLeaf(t *testing.T) {
 		t.Errorf("a write ends with %d, and when it is sent again with %d", a, b)
 	}
 	if got := s.read(0, 0, 2*raid.BlockBytes); !bytes.Equal(got, append(filled(1), filled(2)...)) {
-		t.Error("data are lost with the old place")
+		t.Error("data is lost with the old place")
 	}
 }
 

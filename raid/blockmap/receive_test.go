@@ -92,7 +92,7 @@ func init() {
 			end := s.ask(func(t uint64) { s.m.Snapshots.EndCopy(t, former, Snapshot{ID: two, Name: "two"}) })
 			if s.done[98].Kind != DoneIncomplete || !errors.Is(note.Err, ErrGivenUp) ||
 				!errors.Is(end.Err, ErrGivenUp) {
-				return "a sender that was given up goes on with the next copy of the same snapshot"
+				return "a sender that was aborted continues with the next copy of the same snapshot"
 			}
 			s.receive(two, 3)
 			return s.has(s.end(two, "two").Snapshots[0].Gen, 3)
@@ -121,7 +121,7 @@ func init() {
 				s.m.Snapshots.Step(true)
 				s.settle()
 			}
-			if room := s.m.Space(); room.Free != room.Pool {
+			if space := s.m.Space(); space.Free != space.Pool {
 				return "a discarded copy keeps blocks"
 			}
 			s.begin(one, [16]byte{})
@@ -175,7 +175,8 @@ func init() {
 	})
 }
 
-// TestFindMissesNoData, also with a map that is not in memory. Its steps depend on where data are, not on the size.
+// TestFindMissesNoData, also with a map that is not in memory. Its steps depend on where data is,
+// not on the size.
 func TestFindMissesNoData(t *testing.T) {
 	const size, places = 10 << 10 * gib, 40
 	s, r, has := newStraight(t, thin), rand.New(rand.NewPCG(3, 4)), map[uint64]bool{}

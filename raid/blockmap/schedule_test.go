@@ -53,7 +53,7 @@ func TestSchedule(t *testing.T) {
 		t.Errorf("a clock that was set back has deleted %d snapshots", len(have)-len(jumped))
 	}
 	if (Schedule{}).Due(start, 0, false) || s.Due(start, 0, true) {
-		t.Error("without a schedule, or without room, a snapshot is taken")
+		t.Error("without a schedule, or without space, a snapshot is taken")
 	}
 }
 
@@ -113,7 +113,7 @@ func TestWaitingKeepsASnapshotOnTheFirstDay(t *testing.T) {
 	}
 }
 
-func TestAScheduleThatIsSwitchedOnAgainBeginsAtOnce(t *testing.T) {
+func TestAReenabledScheduleStartsImmediately(t *testing.T) {
 	s, weekly := newStraight(t, hundred), Schedule{Weekly: 4}
 	set := func(keep Schedule) (due bool) {
 		s.ask(func(t uint64) { s.m.Snapshots.SetSchedule(t, keep) })

@@ -32,7 +32,7 @@ var stories = map[string]func(t testing.TB) string{
 	},
 	"V6": func(t testing.TB) string {
 		c := thin
-		c.Parts = []uint64{1 + tableBlocks + 1 + 6} // room for four blocks of the map, and two of data
+		c.Parts = []uint64{1 + tableBlocks + 1 + 6} // space for four blocks of the map, and two of data
 		s := newStraight(t, c)
 		s.write(0, filled(1))
 		s.write(perBlock, filled(2))
@@ -117,7 +117,8 @@ var stories = map[string]func(t testing.TB) string{
 	},
 }
 
-// newSpilt returns a thin volume whose first block lies in the second part of its pool. The first part has its map, and room.
+// newSpilt returns a thin volume whose first block is in the second part of its pool. The first
+// part holds its map and free space.
 func newSpilt(t testing.TB) *straight {
 	c := thin
 	c.Parts = []uint64{1 + tableBlocks + 1 + 20, 200}
@@ -132,7 +133,7 @@ func newSpilt(t testing.TB) *straight {
 	return s
 }
 
-// vacate empties the parts that the map is not confined to, and goes on without them.
+// vacate empties the parts that the map is not confined to, and continues without them.
 func (s *straight) vacate() {
 	s.t.Helper()
 	var r Result
@@ -154,7 +155,8 @@ func (s *straight) vacate() {
 	s.m = New(c)
 }
 
-// TestAMapKnowsHowManyPartsItNeeds: with a control state that has fewer, it reads nothing rather than zeros.
+// TestAMapKnowsHowManyPartsItNeeds: with cluster metadata that has fewer, it reads nothing rather
+// than zeros.
 func TestAMapKnowsHowManyPartsItNeeds(t *testing.T) {
 	s := newSpilt(t)
 	c := s.m.cfg

@@ -2,8 +2,9 @@ package blockmap
 
 import "testing"
 
-// TestTheTrendReturnsSoonAfterRoomWasFreed, as it is after a warning. Hosts go on writing 240 blocks a day.
-func TestTheTrendReturnsSoonAfterRoomWasFreed(t *testing.T) {
+// TestTheTrendReturnsSoonAfterSpaceWasFreed, as it is after a warning. Hosts continue writing 240
+// blocks a day.
+func TestTheTrendReturnsSoonAfterSpaceWasFreed(t *testing.T) {
 	m, now := &Map{known: true}, start
 	m.head.taken = 9000
 	grows := func(hours int) (perDay uint64) {

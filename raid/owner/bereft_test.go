@@ -33,7 +33,7 @@ func TestTheLastCopyIsNotEmptied(t *testing.T) {
 			continue
 		}
 		if w.o.State() == OwnerActive {
-			t.Fatalf("B is made anew: %+v", w.o.Status())
+			t.Fatalf("B is created again: %+v", w.o.Status())
 		}
 		w.kill()
 		tr.restore(diskA) // it is found after all

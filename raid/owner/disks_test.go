@@ -66,11 +66,11 @@ func TestDiskIsTakenBackLaterEachTime(t *testing.T) {
 	}
 	x.away.inSyncNs = 1
 	if x.away.backOff(2*steadyNs, second, 5*second); x.away.rejoinNs != 2*steadyNs+second {
-		t.Error("a disk that was in sync for long starts anew")
+		t.Error("a disk that was in sync for long starts from scratch")
 	}
 }
 
-func TestRosterPrecedesWhatComesAfterALoss(t *testing.T) {
+func TestTheInSyncListPrecedesWhatComesAfterALoss(t *testing.T) {
 	a, b, c := &disk{id: 1, inW: true}, &disk{id: 2, inW: true}, &disk{id: 3, inW: true}
 	l, r := disks{a, b, c}, &inSyncLists{enabled: true}
 	r.first(&raid.Volume{Epoch: 9}, raid.DiskSet{1, 2, 3})
@@ -81,10 +81,10 @@ func TestRosterPrecedesWhatComesAfterALoss(t *testing.T) {
 		}
 	}
 	if tell(a, b); r.mayCommit(l) {
-		t.Fatal("disk 3 has no roster yet")
+		t.Fatal("disk 3 has no in-sync list yet")
 	}
 	if tell(c); !r.mayCommit(l) {
-		t.Fatal("all have the first roster")
+		t.Fatal("all have the first in-sync list")
 	}
 	c.inW = false
 	if r.change(raid.DiskSet{1, 2}); r.mayCommit(l) {

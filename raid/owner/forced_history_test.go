@@ -199,7 +199,7 @@ func (h *disaster) end() {
 	}
 	for block := range h.may {
 		if h.read(block) {
-			h.fatal("block %d is lost though it was written anew", block)
+			h.fatal("block %d is lost though it was rewritten", block)
 		}
 	}
 	parityFits(h.t, h.v, h.disks, h.w.o.Status().Commit)

@@ -32,7 +32,7 @@ func (h *history) lose(marked bool) {
 	v.Ver = h.v.Ver + 1
 	v.Unsure = marked
 	h.losses++
-	h.logf("Raft is back at version %d of %d, disks %v are away, the newest roster is %+v",
+	h.logf("Raft is back at version %d of %d, disks %v are away, the newest in-sync list is %+v",
 		at, len(h.versions)-1, h.down, f.InSyncList)
 	h.set(v)
 	h.takeover()

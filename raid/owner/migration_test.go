@@ -86,13 +86,13 @@ func whatCannotBeReadDoesNotMove(t testing.TB) {
 
 // A destination shard that is half full does not make up for a disk: with A alone besides it, a
 // write would be in one shard of which it takes two (T5).
-func aTwinIsNoneOfK(t testing.TB) {
+func aDestinationIsNoneOfK(t testing.TB) {
 	tr, w := moving(t, 1)
 	tr.leaveOut(diskB, DiskSet{diskA, diskC, diskD})
 	tr.lose(diskC)
 	tr.pass(5 * second)
 	if !tr.inSync(diskA, diskC, diskD) || w.o.Status().Suspended == "" {
-		t.Fatalf("it goes on with %v", tr.v.InSync())
+		t.Fatalf("it continues with %v", tr.v.InSync())
 	}
 }
 
@@ -139,7 +139,7 @@ func TestARefillCallsNothingLostInATwin(t *testing.T) {
 	tr.disk(diskC).Spoil(0)
 	tr.bringBack(diskD, DiskSet{diskA, diskB, diskC, diskD})
 	if tr.v.Full() {
-		t.Fatal("the twin counts as full, without that block")
+		t.Fatal("the destination shard counts as full, without that block")
 	}
 	for _, d := range []DiskID{diskA, diskC} {
 		tr.disk(d).Mend()

@@ -84,7 +84,7 @@ func TestWhichBatchIsFull(t *testing.T) {
 	}
 	for _, c := range []struct{ rows, bytes, want int }{{1, 1, 1}, {5, 1 << 20, 2}, {8, 1 << 20, 4}, {8, 6 * raid.BlockBytes, 3}} {
 		if got := len(p.queue.first(c.rows, c.bytes)); got != c.want {
-			t.Errorf("%d rows and %d bytes have room for %d writes, want %d", c.rows, c.bytes, got, c.want)
+			t.Errorf("%d rows and %d bytes have space for %d writes, want %d", c.rows, c.bytes, got, c.want)
 		}
 	}
 	if rows, ok := batchCapacity(p.disks); rows != rowsPerBatchMax || !ok {

@@ -8,20 +8,24 @@ import (
 )
 
 func init() {
-	stories = append(stories, story{"TWINS_ALONE", missingDisksMayHaveTwins}, story{"PLACES_MOVING", theRosterNamesTheRound}, story{"PLACES_OLD", nothingIsServedFromFormerPlaces})
+	stories = append(stories,
+		story{"TWINS_ALONE", missingDisksMayHoldDestinations},
+		story{"PLACES_MOVING", theInSyncListNamesTheMigration},
+		story{"PLACES_OLD", nothingIsServedFromFormerPlaces})
 }
 
-// missingDisksMayHaveTwins (TWINS_ALONE): with the destination shard on disk 4 in place, disks 1
-// and 4 have two of three shards, though disk 4 has none yet.
-func missingDisksMayHaveTwins(t testing.TB) {
+// missingDisksMayHoldDestinations (TWINS_ALONE): with the destination shard on disk 4 in place,
+// disks 1 and 4 have two of three shards, though disk 4 has none yet.
+func missingDisksMayHoldDestinations(t testing.TB) {
 	v := raidtest.MigratingVolume()
 	if v.EveryExtentKeeps(DiskSet{1, 4}) || !v.MayGoOn(DiskSet{1, 4}) || v.MayGoOn(DiskSet{3, 4}) {
 		t.Fatal("disks 1 and 4 cannot have gone on alone, or disks 3 and 4 can")
 	}
 }
 
-// theRosterNamesTheRound (PLACES_MOVING): else a founding from a state that knows it as planned would take the old shards for all there is.
-func theRosterNamesTheRound(t testing.TB) {
+// theInSyncListNamesTheMigration (PLACES_MOVING): otherwise a recovery from a backup in which the
+// migration is only planned would use the old shards alone.
+func theInSyncListNamesTheMigration(t testing.TB) {
 	if p := raidtest.MigratingVolume().Places(); p != (Places{Extents: 2, Moving: 6}) {
 		t.Fatalf("%+v", p)
 	}
@@ -39,7 +43,7 @@ func nothingIsServedFromFormerPlaces(t testing.TB) {
 }
 
 func TestPlaces(t *testing.T) {
-	missingDisksMayHaveTwins(t)
-	theRosterNamesTheRound(t)
+	missingDisksMayHoldDestinations(t)
+	theInSyncListNamesTheMigration(t)
 	nothingIsServedFromFormerPlaces(t)
 }

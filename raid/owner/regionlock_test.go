@@ -29,7 +29,7 @@ func TestLocksAreGrantedInOrder(t *testing.T) {
 	ask(3)
 	for n := 2; n <= 3; n++ {
 		if l.unlock(k) {
-			t.Errorf("writes go on before %d, which has asked for the lock", n)
+			t.Errorf("writes continue before %d, which has asked for the lock", n)
 		}
 		expect("after an unlock", []int{1, 2, 3}[:n]...)
 	}

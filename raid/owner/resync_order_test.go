@@ -4,7 +4,7 @@ import "testing"
 
 // In a volume that has lost too many disks, the stale disk that has missed the least is resynced
 // first.
-func TestShortVolumeRefillsTheNewestDiskFirst(t *testing.T) {
+func TestShortVolumeResyncsTheNewestDiskFirst(t *testing.T) {
 	v, l, _ := threeDisks(1)
 	old, newer := l[1], l[2]
 	for _, x := range []*disk{old, newer} {

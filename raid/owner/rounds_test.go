@@ -53,7 +53,7 @@ func (r *rounds) begin(h *history, v *Volume) {
 			Placement: Placement{Disk: d, Gen: v.Ver + 1}})
 	}
 	v.Copied = 0
-	h.logf("epoch %d begins with the twins %+v", v.Epoch, v.Dests)
+	h.logf("epoch %d begins with the destination shards %+v", v.Epoch, v.Dests)
 }
 
 // moveAround is a history in which shards move. In the end all rounds are finished.

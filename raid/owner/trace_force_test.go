@@ -15,7 +15,7 @@ func init() {
 	stories = append(stories, []story{
 		{"FORCE_MIX", nobodyKnowsWhatHasChanged},
 		{"FORCE_GAP", whatIsWholeAfterAGapCounts},
-		{"FORCE_SEQ", seqsGoOnAboveWhatIsKnown},
+		{"FORCE_SEQ", seqsContinueAboveWhatIsKnown},
 		{"FORCE_EARLY", nothingIsWrittenToTooFew},
 		{"FORCE_RETURN", whoIsGivenUpComesBackEmpty},
 		{"FORCE_ORDER", whoHasMissedLeastGoesFirst},
@@ -39,7 +39,7 @@ func (tr *trace) giveUp(oldData bool, gone ...DiskID) *tracedOwner {
 	tr.run()
 	for _, w := range tr.owners {
 		if !w.over && w.o.State() == OwnerActive {
-			tr.t.Fatal("the owner goes on as if nothing had been said")
+			tr.t.Fatal("the owner continues as if nothing had been said")
 		}
 		w.kill()
 	}
@@ -102,7 +102,7 @@ func (tr *trace) again(w *tracedOwner) {
 		tr.pass(second)
 	}
 	if n := tr.rightOrLost(w); n > 0 {
-		tr.t.Fatalf("%d blocks are lost though they were written anew", n)
+		tr.t.Fatalf("%d blocks are lost though they were rewritten", n)
 	}
 }
 
@@ -155,9 +155,10 @@ func whatIsWholeAfterAGapCounts(t testing.TB) {
 	}
 }
 
-// seqsGoOnAboveWhatIsKnown (FORCE_SEQ): B and C have written up to 4, and C is stale as of then. A
-// has heard of no more than 2. Were 3 and 4 given again, C would not be told what they change.
-func seqsGoOnAboveWhatIsKnown(t testing.TB) {
+// seqsContinueAboveWhatIsKnown (FORCE_SEQ): B and C have written up to 4, and C is stale as of
+// then. A has heard of no more than 2. Were 3 and 4 given again, C would not be told what they
+// change.
+func seqsContinueAboveWhatIsKnown(t testing.TB) {
 	tr, o := writtenTrace(t)
 	tr.pass(second)
 	for val := byte(1); val < 5; val++ {
@@ -166,9 +167,9 @@ func seqsGoOnAboveWhatIsKnown(t testing.TB) {
 	tr.leaveOut(diskC, DiskSet{diskA, diskB})
 	s := tr.v.Member(diskC).Stale
 	w := tr.giveUp(false, diskB)
-	tr.until("A goes on", func() bool { return w.o.State() == OwnerActive })
+	tr.until("A continues", func() bool { return w.o.State() == OwnerActive })
 	if at := w.o.Committed(); at < s {
-		t.Fatalf("C is stale as of %d, and seqs go on at %d", s, at+1)
+		t.Fatalf("C is stale as of %d, and seqs continue at %d", s, at+1)
 	}
 	tr.restore(diskC)
 	tr.serves(w)
@@ -179,7 +180,7 @@ func seqsGoOnAboveWhatIsKnown(t testing.TB) {
 func nothingIsWrittenToTooFew(t testing.TB) {
 	tr, _ := leftC(t)
 	w := tr.giveUp(false, diskB)
-	tr.until("A goes on", func() bool { return w.o.State() == OwnerActive })
+	tr.until("A continues", func() bool { return w.o.State() == OwnerActive })
 	tr.pass(second)
 	w.mustRead(0, 1)
 	token := w.begin(1, 9)
@@ -248,7 +249,7 @@ func (tr *trace) mustLackNothing(w *tracedOwner) {
 func noErrorBeforeAllHaveTheirSay(t testing.TB) {
 	tr, _ := leftC(t)
 	w := tr.giveUp(false, diskB)
-	tr.until("A goes on", func() bool { return w.o.State() == OwnerActive })
+	tr.until("A continues", func() bool { return w.o.State() == OwnerActive })
 	w.o.Read(tr.now, &IO{Token: 999, Offset: BlockBytes, Bytes: BlockBytes})
 	tr.pass(second)
 	if kind := w.done[999].Kind; kind != 0 {

@@ -303,7 +303,7 @@ func forgottenEpochWasLonger(t testing.TB) {
 	o.kill()
 	o.pending = nil
 	n := tr.goesOnWithout(backup, diskB, diskC)
-	tr.bringBack(diskB, DiskSet{diskA, diskB}) // B is refilled
+	tr.bringBack(diskB, DiskSet{diskA, diskB}) // B is resynced
 	n.write(0, 2)
 	n.kill()
 	n = tr.takeover()

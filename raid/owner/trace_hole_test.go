@@ -78,12 +78,12 @@ func joinsAlone(t *testing.T, writes int) (tr *trace, commit Seq) {
 
 // A disk that was being filled has heard of more commits than of those that it is stale as of. No
 // seq below them may be given again.
-func TestSeqsGoOnAboveWhatAJoiningDiskHasHeard(t *testing.T) {
+func TestSeqsContinueAboveWhatAResyncingDiskHasSeen(t *testing.T) {
 	tr, commit := joinsAlone(t, 9)
 	w := tr.giveUp(true, diskA)
 	tr.serves(w)
 	if at := w.o.Committed(); at < commit {
-		t.Fatalf("B knows that %d is committed, and seqs go on at %d", commit, at+1)
+		t.Fatalf("B knows that %d is committed, and seqs continue at %d", commit, at+1)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestAWipedDiskOwesWhatItIsSentSince(t *testing.T) {
 	tr.serves(w)
 	tr.bringBack(diskA, DiskSet{diskA, diskB})
 	if at := w.o.Committed(); at >= commit {
-		t.Fatalf("seqs go on at %d, above %d", at, commit)
+		t.Fatalf("seqs continue at %d, above %d", at, commit)
 	}
 	for i := range 500 {
 		w.write(i%7, byte(i))

@@ -143,7 +143,7 @@ func whoWentOnAloneIsWaitedFor(t testing.TB) {
 	n := tr.forget(0, diskA)
 	tr.pass(6 * second)
 	if n.o.State() == OwnerActive {
-		t.Fatal("old data are served")
+		t.Fatal("old data is served")
 	}
 	tr.heal()
 }

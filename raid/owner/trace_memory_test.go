@@ -63,7 +63,7 @@ func TestALostDiskThatIsBackReplacesNone(t *testing.T) {
 	for _, f := range []DiskSet{{diskB}, {diskA}, {diskA, diskB}} {
 		_, err := v.Apply(VolumeCommand{Kind: CmdActivate, Epoch: v.Epoch, Ver: v.Ver, F: f, End: 9})
 		if ok := f.Has(diskA); ok != (err == nil) {
-			t.Errorf("the volume goes on with disks %v: %v", f, err)
+			t.Errorf("the volume continues with disks %v: %v", f, err)
 		}
 	}
 }

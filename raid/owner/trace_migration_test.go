@@ -12,11 +12,11 @@ import (
 
 func init() {
 	stories = append(stories,
-		story{"T1", writesGoToTheTwin},
+		story{"T1", writesGoToTheDestination},
 		story{"T2", whatIsOnItsWayIsNotCopied},
 		story{"T3", nothingMovesHalfCopied},
-		story{"T4", theTwinOfADiskThatWasAway},
-		story{"T5", aTwinIsNoneOfK},
+		story{"T4", theDestinationOnADiskThatWasAway},
+		story{"T5", aDestinationIsNoneOfK},
 		story{"T7", theNewDiskDiesAtTheExchange},
 		story{"T9", theDiskThatCameBackAsNew},
 		story{"T14", whatCannotBeReadDoesNotMove})
@@ -119,8 +119,8 @@ func TestAShardMoves(t *testing.T) {
 	tr.moved(w)
 }
 
-// writesGoToTheTwin (T1): a block is written after its region was copied.
-func writesGoToTheTwin(t testing.TB) {
+// writesGoToTheDestination (T1): a block is written after its region was copied.
+func writesGoToTheDestination(t testing.TB) {
 	tr, w := moving(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
 	w.write(0, 50)
@@ -148,8 +148,9 @@ func nothingMovesHalfCopied(t testing.TB) {
 	tr.livesWithoutA(w)
 }
 
-// theTwinOfADiskThatWasAway (T4): D misses a write for the destination shard, and is in sync again.
-func theTwinOfADiskThatWasAway(t testing.TB) {
+// theDestinationOnADiskThatWasAway (T4): D misses a write for the destination shard, and is in sync
+// again.
+func theDestinationOnADiskThatWasAway(t testing.TB) {
 	tr, w := moving(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
 	tr.leaveOut(diskD, DiskSet{diskA, diskB, diskC})

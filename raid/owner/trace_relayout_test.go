@@ -19,7 +19,7 @@ func init() {
 		story{"LOST_BY_TURNS", twoNeighboursCannotBeRead},
 		story{"T18", theOtherLayoutOfADiskThatWasAway},
 		story{"UNUSED_LOST", whatHasNoAddressIsNeverLost},
-		story{"RECODE_UNSURE", anUnsureVolumeCopiesAnew})
+		story{"RECODE_UNSURE", anUnsureVolumeCopiesAgain})
 }
 
 // lastBlock is the last one of the stories' volume. With three data shards its row has two blocks without an address.
@@ -50,8 +50,8 @@ func recoding(t testing.TB, k, m int) (*trace, *tracedOwner) {
 	return tr, tr.serve()
 }
 
-// anew ends an owner's process. The next one has an empty cache.
-func (tr *trace) anew(w *tracedOwner) *tracedOwner {
+// restartOwner ends an owner's process. The next one has an empty cache.
+func (tr *trace) restartOwner(w *tracedOwner) *tracedOwner {
 	w.kill()
 	v := tr.v.Clone()
 	v.Recoding.Halted = false
@@ -77,7 +77,7 @@ func writesGoToTheOtherLayout(t testing.TB) {
 	for _, l := range []Layout{{K: 3, M: 1}, {K: 1, M: 2}, {K: 2, M: 0}, {K: 5, M: 2}} {
 		tr, w := recoding(t, l.K, l.M)
 		tr.until("all is copied", func() bool { return tr.v.Full() })
-		w = tr.anew(w)
+		w = tr.restartOwner(w)
 		w.write(0, 77)
 		w.write(lastBlock, 78)
 		w.write(lastBlock-2*BlocksPerRegion, 79)
@@ -90,15 +90,15 @@ func writesGoToTheOtherLayout(t testing.TB) {
 func aNeighbourCannotBeRead(t testing.TB) {
 	tr, w := recoding(t, 3, 1)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
-	w = tr.anew(w)
+	w = tr.restartOwner(w)
 	tr.disk(diskA).Spoil(1)
 	tr.disk(diskC).Spoil(1)
 	w.shelve = func(c VolumeCommand) bool { return c.Kind == CmdCopied }
 	token := w.begin(0, 77)
 	if tr.pass(second); w.acked(token) {
-		t.Fatal("the write has left out twins that Raft counts as full")
+		t.Fatal("the write has left out destination shards that Raft counts as full")
 	}
-	w = tr.anew(w)
+	w = tr.restartOwner(w)
 	token = w.begin(0, 78)
 	tr.pass(second)
 	w.mustAck(token, 0, 78)
@@ -137,7 +137,7 @@ func theOtherLayoutOfADiskThatWasAway(t testing.TB) {
 }
 
 // A cluster that is recovered from an older state does not know what disks have missed since.
-func anUnsureVolumeCopiesAnew(t testing.TB) {
+func anUnsureVolumeCopiesAgain(t testing.TB) {
 	tr, _ := recoding(t, 3, 1)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
 	v := tr.v.Refound(Found{})
@@ -184,7 +184,7 @@ func TestAVolumeDoesNotDependOnItsNextLayout(t *testing.T) {
 		tr.restore(d)
 	}
 	tr.until("the new disks are back", func() bool { return len(tr.v.InSync()) == 6 })
-	tr.recoded(tr.anew(w))
+	tr.recoded(tr.restartOwner(w))
 }
 
 // An exchange can be taken back, whatever the sizes are.
@@ -211,7 +211,7 @@ func twoNeighboursCannotBeRead(t testing.TB) {
 	v := tr.v.Clone()
 	v.Member(diskC).Stale = 0 // nothing is awaited of it
 	tr.set(v)
-	w = tr.anew(w)
+	w = tr.restartOwner(w)
 	tr.disk(diskA).Spoil(1)
 	tr.disk(diskB).Spoil(1)
 	reads := 0
@@ -227,7 +227,7 @@ func twoNeighboursCannotBeRead(t testing.TB) {
 }
 
 // A scrub that an operator waits for is not taken for finished when the exchange has replaced the shards that it was to read.
-func TestAScrubGoesOnWithAnotherLayout(t *testing.T) {
+func TestAScrubContinuesWithAnotherLayout(t *testing.T) {
 	tr, w := recoding(t, 4, 1)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
 	tr.scrub = ScrubStatus{Total: 2, Left: 2, Asked: 3}

@@ -23,7 +23,7 @@ func badWithoutB(t testing.TB) (*trace, *tracedOwner) {
 	w.kill()
 	tr.lose(diskB)
 	w = tr.takeover()
-	tr.until("the volume goes on without B", func() bool { return w.o.State() == OwnerActive })
+	tr.until("the volume continues without B", func() bool { return w.o.State() == OwnerActive })
 	tr.disk(diskA).Spoil(0)
 	return tr, w
 }

@@ -18,7 +18,7 @@ var ErrForeign = errors.New("this is not a stream from clade snapshot send")
 
 // Interrupted is the error for a stream that ends too early, or is damaged. All records before it are good.
 type Interrupted struct {
-	Next  uint64 // where the copy can go on, in bytes
+	Next  uint64 // where the copy can resume, in bytes
 	Cause error
 }
 

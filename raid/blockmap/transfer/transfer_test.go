@@ -75,7 +75,7 @@ func TestACopyIsTheSame(t *testing.T) {
 		v, got := volume(seed), bytes.Repeat([]byte{7}, sizeOfVolume)
 		s := send(t, v, 0)
 		if len(s) > len(v) {
-			t.Errorf("%d bytes became %d: zeros take room", len(v), len(s))
+			t.Errorf("%d bytes became %d: zeros use space", len(v), len(s))
 		}
 		if _, err := receive(bytes.NewReader(s), got); err != nil || !bytes.Equal(got, v) {
 			t.Fatalf("volume %d arrives as another one: %v", seed, err)
@@ -104,7 +104,7 @@ func TestInterrupted(t *testing.T) {
 				t.Fatal(err)
 			}
 			if next < from {
-				t.Fatalf("a copy that went on at %d would go on at %d", from, next)
+				t.Fatalf("a copy that resumed at %d would resume at %d", from, next)
 			}
 			from = next
 			cuts++
@@ -127,7 +127,7 @@ func TestDamaged(t *testing.T) {
 		got := make([]byte, sizeOfVolume)
 		next, err := receive(bytes.NewReader(s), got)
 		if err == nil {
-			t.Fatalf("byte %d of %d is damaged, and the copy is taken for good", at, len(s))
+			t.Fatalf("byte %d of %d is damaged, and the copy is accepted", at, len(s))
 		}
 		if !bytes.Equal(got[:next], v[:next]) {
 			t.Fatalf("byte %d is damaged, and the copy is wrong before %d", at, next)
@@ -138,7 +138,7 @@ func TestDamaged(t *testing.T) {
 	second := headerBytes + recordBytes + len(first.Data)
 	lacking := append(bytes.Clone(good[:headerBytes]), good[second:]...)
 	if next, err := receive(bytes.NewReader(lacking), make([]byte, sizeOfVolume)); err == nil || next != 0 {
-		t.Errorf("a record is missing, and the copy would go on at %d: %v", next, err)
+		t.Errorf("a record is missing, and the copy would resume at %d: %v", next, err)
 	}
 }
 

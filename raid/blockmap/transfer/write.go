@@ -114,7 +114,7 @@ func (s *Writer) seek(offset, n uint64) error {
 	return nil
 }
 
-// Zeros is Data for so many bytes of zeros.
+// Zeros is Data for n bytes of zeros.
 func (s *Writer) Zeros(offset, n uint64) error {
 	if err := s.seek(offset, n); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (s *Writer) Zeros(offset, n uint64) error {
 	return nil
 }
 
-// Data adds bytes of the volume. Offsets rise. Blocks of zeros take no room.
+// Data adds bytes of the volume. Offsets rise. Blocks of zeros use no space.
 func (s *Writer) Data(offset uint64, data []byte) error {
 	if err := s.seek(offset, uint64(len(data))); err != nil {
 		return err
