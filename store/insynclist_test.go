@@ -9,8 +9,8 @@ import (
 	"clade/store/disktest"
 )
 
-// roster is what a disk says to a Fence, which is durable by then.
-func (u *user) roster(e raid.Epoch) *raid.InSyncList {
+// inSyncList is what a disk says to a Fence, which is durable by then.
+func (u *user) inSyncList(e raid.Epoch) *raid.InSyncList {
 	u.t.Helper()
 	for _, r := range u.do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: e}}) {
 		if r.Report != nil {
@@ -47,18 +47,18 @@ func TestARosterStays(t *testing.T) {
 			dev.Crash()
 			if s, err := store.Look(dev); err != nil || len(s.Volumes) != 1 ||
 				!reflect.DeepEqual(s.Volumes[0].InSyncList, r) {
-				t.Errorf("roster %d, checkpoint %v: a survey tells %+v, %v", i, checkpoint, s, err)
+				t.Errorf("list %d, checkpoint %v: a survey tells %+v, %v", i, checkpoint, s, err)
 			}
 			u.open()
-			if got := u.roster(2); !reflect.DeepEqual(got, r) {
-				t.Errorf("roster %d, checkpoint %v: %+v, want %+v", i, checkpoint, got, r)
+			if got := u.inSyncList(2); !reflect.DeepEqual(got, r) {
+				t.Errorf("list %d, checkpoint %v: %+v, want %+v", i, checkpoint, got, r)
 			}
 			u.do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 2, Stream: 1}})
 		}
 	}
 	u.do(&raid.ReqDelete{}) // deleted
 	u.make(7)
-	if got := u.roster(1); got != nil {
-		t.Errorf("a volume that was made anew has the roster of the former one: %+v", got)
+	if got := u.inSyncList(1); got != nil {
+		t.Errorf("a volume that was created again has the previous in-sync list: %+v", got)
 	}
 }

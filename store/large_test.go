@@ -25,8 +25,9 @@ func (c *counter) WriteThrough(p []byte, off int64) (int, error) {
 	return c.Device.WriteThrough(p, off)
 }
 
-// TestLargeVolumesAreMadeAtOnce: a disk's part of a volume of 10 TiB is made, emptied and deleted with a few megabytes.
-func TestLargeVolumesAreMadeAtOnce(t *testing.T) {
+// TestLargeVolumesAreCreatedImmediately: a disk's part of a volume of 10 TiB is made, emptied and
+// deleted with a few megabytes.
+func TestLargeVolumesAreCreatedImmediately(t *testing.T) {
 	dev := &counter{Device: disktest.New(6<<40, 1)}
 	u := newUser(t, dev, 16<<20)
 	if done, err := u.d.Convert(store.FormatBlank); err != nil || !done {

@@ -265,7 +265,7 @@ func TestUnreadableSectorsHealWhereADiskWritesItsState(t *testing.T) {
 				u.open()
 			}
 			if len(bad.bad) > 0 {
-				t.Errorf("these pages were not healed: %v", bad.bad)
+				t.Errorf("these pages were not repaired: %v", bad.bad)
 			}
 		})
 	}

@@ -267,9 +267,9 @@ type Read struct {
 // AsyncReadsMax is the number of asynchronous reads that may be in flight on one device.
 const AsyncReadsMax = 128
 
-// AsyncReader is a Device that reads by itself, past its cache. StartReads starts the first reads
-// of list and returns their number; 0 if it cannot do that at all. Each rings bell, an eventfd, at
-// its end. EndedReads appends those that have ended, in any order, and does not wait.
+// AsyncReader is a Device that reads asynchronously, bypassing its cache. StartReads starts the
+// first reads of list and returns their number; 0 if it cannot do that at all. Each rings bell, an
+// eventfd, at its end. EndedReads appends those that have ended, in any order, and does not wait.
 type AsyncReader interface {
 	StartReads(list []*Read, bell int) int
 	EndedReads(list []*Read) []*Read

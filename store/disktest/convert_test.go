@@ -121,9 +121,9 @@ func fillOfACheckpoint(t testing.TB) {
 	for n, crashed := 1, true; crashed; n++ {
 		dev := base.Clone(uint64(n))
 		q := r.with(dev)
-		refill := fillOf(2, 1, 5, 0, 0, raid.BlocksPerRegion)
-		refill.Resync = true
-		q.want(refill, raid.RepFilled)
+		resync := fillOf(2, 1, 5, 0, 0, raid.BlocksPerRegion)
+		resync.Resync = true
+		q.want(resync, raid.RepFilled)
 		q.post(&raid.ReqFill{Envelope: raid.Envelope{Vol: 2}, S: 1, R: 1, Gen: 1, Resync: true, Last: true}) // waits for a checkpoint
 		dev.CrashAt(n)
 		answered := false
@@ -155,9 +155,9 @@ func deletedMeanwhile(t testing.TB) {
 		r.commit(vol, 1)
 	}
 	r.rest()
-	refill := fillOf(2, 1, 5, 0, 0, raid.BlocksPerRegion)
-	refill.Resync = true
-	r.want(refill, raid.RepFilled)
+	resync := fillOf(2, 1, 5, 0, 0, raid.BlocksPerRegion)
+	resync.Resync = true
+	r.want(resync, raid.RepFilled)
 	r.post(&raid.ReqFill{Envelope: raid.Envelope{Vol: 2}, S: 1, R: 1, Gen: 1, Resync: true, Last: true}) // begins a checkpoint
 	made := r.disk.Status().Checkpoints
 	cut := r.disk.BeginSync()

@@ -54,7 +54,7 @@ func forgottenEpoch(t testing.TB) {
 			r.epoch[1] = epoch
 			r.strm[1]++
 			if st := r.want(&raid.ReqStart{Since: x.since, Hist: []raid.HistRange{{From: 1, To: epoch - 1, End: 1}}}, raid.RepStarted); st.Damaged != x.damaged {
-				t.Errorf("in sync since %d, roster %d, epoch %d: %+v", x.since, x.no, epoch, st)
+				t.Errorf("in sync since %d, list %d, epoch %d: %+v", x.since, x.no, epoch, st)
 			}
 		}
 	}

@@ -305,9 +305,9 @@ func resyncAfterLong(t testing.TB, rots bool) {
 	if rots {
 		r.checkpoint()
 	}
-	refill := fillOf(1, 1, 5, 0, 0, whole)
-	refill.Resync = true
-	r.want(refill, raid.RepFilled)
+	resync := fillOf(1, 1, 5, 0, 0, whole)
+	resync.Resync = true
+	r.want(resync, raid.RepFilled)
 	if rots {
 		if err := dev.Sync(); err != nil {
 			t.Fatal(err)
@@ -401,9 +401,9 @@ func checkpointsWhileMoving(t testing.TB) {
 	r.write(1, 1, 0, whole/2, 0)
 	r.commit(1, 1)
 	r.apply()
-	refill := fillOf(2, 1, 1, 2, 0, 1)
-	refill.Resync = true
-	r.want(refill, raid.RepFilled)
+	resync := fillOf(2, 1, 1, 2, 0, 1)
+	resync.Resync = true
+	r.want(resync, raid.RepFilled)
 	r.post(&raid.ReqPrepare{Rec: r.record(1, 2, 0, whole)})
 	r.post(&raid.ReqPrepare{Rec: r.record(1, 3, 7, 1)}) // a block twice in a group: all goes to the journal
 	r.sync()

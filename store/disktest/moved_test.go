@@ -45,9 +45,9 @@ func givenAway(t testing.TB) {
 // newToTheVolume (T12): no previous owner takes the disk's word, and what it has from before counts
 // for nothing.
 func newToTheVolume(t testing.TB) {
-	twin := []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 1}}
+	destination := []raid.ShardRef{{Extent: 1, Gen: 5, Regions: 1}}
 	make := func(e raid.Epoch) *raid.ReqMake {
-		return &raid.ReqMake{Envelope: raid.Envelope{Epoch: e}, Shards: twin, New: true}
+		return &raid.ReqMake{Envelope: raid.Envelope{Epoch: e}, Shards: destination, New: true}
 	}
 	r := rigWithVolume(t, memory())
 	r.write(1, 1, 0, 1, 0)
@@ -56,7 +56,7 @@ func newToTheVolume(t testing.TB) {
 	if out := r.all(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 5}}); len(out) != 1 || out[0].Nack != raid.NackFence {
 		t.Fatalf("an owner of epoch 5: %+v", out)
 	}
-	rep := r.want(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 7}, Shards: twin}, raid.RepReport).Report
+	rep := r.want(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 7}, Shards: destination}, raid.RepReport).Report
 	if rep.Damaged || len(rep.Records) > 0 || rep.EndSeq > 0 {
 		t.Fatalf("it reports %+v", rep)
 	}

@@ -20,19 +20,19 @@ func (h *History) remake(old *volume) error {
 	h.Counts["remake"]++
 	regions := []uint32{3, 2}
 	if h.Format == Converted && (!h.Long || h.rng.IntN(3) == 0) {
-		room, err := store.CapacityMiB(h.Dev)
+		freeMiB, err := store.CapacityMiB(h.Dev)
 		if err != nil {
 			return err
 		}
 		for _, v := range h.vols {
 			for _, n := range v.regions {
 				if v != old {
-					room -= uint64(n)
+					freeMiB -= uint64(n)
 				}
 			}
 		}
-		first := 1 + uint32(h.rng.IntN(int(room)-1))
-		regions = []uint32{first, uint32(room) - first}
+		first := 1 + uint32(h.rng.IntN(int(freeMiB)-1))
+		regions = []uint32{first, uint32(freeMiB) - first}
 	}
 	v := newVolume(old.id+raid.VolumeID(h.Volumes), regions...)
 	h.vols[slices.Index(h.vols, old)] = v
