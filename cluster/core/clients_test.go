@@ -121,9 +121,10 @@ func (l *lab) again(at raid.NodeID, slot membership.Slot) raid.VolumeID {
 	return l.createAt(at, slot, 2, 1)
 }
 
-// TestAHostThatMountedAnewFromAFormerReleaseIsAnswered by all nodes: that owner heard the host close the deleted volume, and told nobody. Nor does
-// what was noted before the end of the upgrade count after it.
-func TestAHostThatMountedAnewFromAFormerReleaseIsAnswered(t *testing.T) {
+// TestAHostThatRemountedUnderAnEarlierReleaseIsAnswered by all nodes: that owner heard the host
+// close the deleted volume, and told nobody. Nor does what was noted before the end of the upgrade
+// count after it.
+func TestAHostThatRemountedUnderAnEarlierReleaseIsAnswered(t *testing.T) {
 	l := newLab(t, 3)
 	l.level, l.box(3).former = formerLevel, true
 	l.found()
@@ -184,8 +185,9 @@ func TestAStartedNodeKnowsOldMounts(t *testing.T) {
 	}
 }
 
-// TestANodeThatWasAwayLearnsThatAHostHasMountedAnew, although no other node knew the host when it closed the deleted volume.
-func TestANodeThatWasAwayLearnsThatAHostHasMountedAnew(t *testing.T) {
+// TestANodeThatWasAwayLearnsThatAHostHasRemounted, although no other node knew the host when it
+// closed the deleted volume.
+func TestANodeThatWasAwayLearnsThatAHostHasRemounted(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	host := l.station(1)

@@ -47,7 +47,7 @@ func TestStatusSaysWhatAForceWouldDo(t *testing.T) {
 		}
 	}
 	l.must(1, &membership.Force{Vol: vol, Epoch: f.Epoch, Ver: f.Ver, Gone: f.Gone})
-	l.until("the volume goes on, and waits for a disk", func() bool {
+	l.until("the volume continues, and waits for a disk", func() bool {
 		v, do := says(owner)
 		return v.Active && v.Forcing != nil && v.Forcing.Resyncing && v.Forcing.Empty == 1 &&
 			strings.Contains(do, "disks that it still needs: 1.")

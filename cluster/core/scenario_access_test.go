@@ -40,12 +40,13 @@ func (l *lab) begin(b *box, c membership.Body) func() *wire.AdminReply {
 	return func() *wire.AdminReply { return l.calls[r.ID] }
 }
 
-// mustBeShutOut fails unless a host's reads and writes are refused.
-func (s *station) mustBeShutOut(slot membership.Slot) {
+// mustBeFenced fails unless a host's reads and writes are refused.
+func (s *station) mustBeFenced(slot membership.Slot) {
 	s.lab.t.Helper()
 	for _, f := range [][]byte{s.write(slot, 0, 0xEE), s.readRequest(slot, 0)} {
 		if r := s.ask(f); !r.Failed || r.Error != aoe.ErrorReserved {
-			s.lab.t.Errorf("%s is shut out, and its command %#x is answered: failed %v, error %d", s.name(), f[27], r.Failed, r.Error)
+			s.lab.t.Errorf("%s is fenced, and its command %#x is answered: failed %v, error %d",
+				s.name(), f[27], r.Failed, r.Error)
 		}
 	}
 }
@@ -96,8 +97,8 @@ func TestAVolumeIsOpenThenAttachedThenNobodysThenOpenAgain(t *testing.T) {
 
 	l.must(2, &membership.VolumeAttach{Vol: vol, Hosts: []string{"h1"}, Force: true})
 	shows(report.AccessHosts, "h1")
-	y.mustBeShutOut(1)
-	stranger.mustBeShutOut(1)
+	y.mustBeFenced(1)
+	stranger.mustBeFenced(1)
 	x.put(1, 0, 3)
 	l.must(2, attach(vol, "h2")) // not the first: it asks no one
 	y.put(1, 8, 4)
@@ -107,7 +108,7 @@ func TestAVolumeIsOpenThenAttachedThenNobodysThenOpenAgain(t *testing.T) {
 	l.must(2, detach(vol, "h2"))
 	shows(report.AccessNobody)
 	for _, s := range []*station{x, y, stranger} {
-		s.mustBeShutOut(1)
+		s.mustBeFenced(1)
 	}
 	if s := l.box(2).status(); s.Health != "healthy" || !s.Volumes[0].Clients[0].ShutOut {
 		t.Errorf("health %s, clients %+v", s.Health, s.Volumes[0].Clients)
@@ -136,7 +137,7 @@ func TestADetachedHostCannotLetItselfIn(t *testing.T) {
 	}
 	y.ask(aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveForce, []aoe.MAC{x.mac, y.mac}))
 	y.ask(aoe.AppendMaskRequest(nil, y.header(1), aoe.MaskEdit, []aoe.Directive{{Command: aoe.MaskAdd, MAC: x.mac}, {Command: aoe.MaskAdd, MAC: y.mac}}))
-	x.mustBeShutOut(1)
+	x.mustBeFenced(1)
 	y.put(1, 0, 2)
 
 	x.got, y.got = nil, nil
@@ -146,7 +147,7 @@ func TestADetachedHostCannotLetItselfIn(t *testing.T) {
 	if len(x.got) != 0 || len(y.got) == 0 {
 		t.Errorf("the detached host got %d frames, the attached one %d", len(x.got), len(y.got))
 	}
-	x.mustBeShutOut(1)
+	x.mustBeFenced(1)
 }
 
 func TestDetachWaitsForAWriteInFlight(t *testing.T) {
@@ -171,7 +172,7 @@ func TestDetachWaitsForAWriteInFlight(t *testing.T) {
 		if got := y.read(1, 0); reply().Err != "" || got != 2 {
 			t.Errorf("%+v; read %#x, want what was in flight", reply(), got)
 		}
-		x.mustBeShutOut(1)
+		x.mustBeFenced(1)
 	}
 }
 
@@ -205,7 +206,7 @@ func TestDetachWhileTheOwnerFails(t *testing.T) {
 				if later := y.read(1, 0); first == 0xEE || later != first {
 					t.Errorf("read %#x after the detach, and %#x later", first, later)
 				}
-				x.mustBeShutOut(1)
+				x.mustBeFenced(1)
 			})
 		}
 	}
@@ -227,7 +228,7 @@ func TestDetachWithoutAnOwner(t *testing.T) {
 		leader.pull(false)
 		third.pull(false)
 		owner.start(true)
-		x.mustBeShutOut(1)
+		x.mustBeFenced(1)
 		y.put(1, 0, 2)
 	}
 }
@@ -277,10 +278,10 @@ func TestAnAttachFromAnOldStatusIsRefused(t *testing.T) {
 	third.pause(2 * second)
 	reply := l.begin(third, late)
 	l.must(leader.id, detach(vol, "h1"))
-	if l.until("the node goes on", func() bool { return reply() != nil }); reply().Code != refusal.Changed {
+	if l.until("the node continues", func() bool { return reply() != nil }); reply().Code != refusal.Changed {
 		t.Errorf("the late attach: %+v", reply())
 	}
-	x.mustBeShutOut(1)
+	x.mustBeFenced(1)
 	late.After(leader.status().Applied)
 	l.must(third.id, late)
 	x.put(1, 0, 2)

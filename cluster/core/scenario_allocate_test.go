@@ -17,11 +17,11 @@ func TestZerosCanStayAllocated(t *testing.T) {
 		s.expect(16, 32, 0)
 	}
 	s.fill(16, 24, 1)
-	used := l.room().UsedBytes
-	if zero(aoe.ZeroAllocate); l.room().UsedBytes != used+8*raid.BlockBytes {
-		t.Errorf("%d bytes were allocated before, and %d are now", used, l.room().UsedBytes)
+	used := l.space().UsedBytes
+	if zero(aoe.ZeroAllocate); l.space().UsedBytes != used+8*raid.BlockBytes {
+		t.Errorf("%d bytes were allocated before, and %d are now", used, l.space().UsedBytes)
 	}
-	if zero(0); l.room().UsedBytes > used-8*raid.BlockBytes {
-		t.Errorf("ordinary zeros leave %d of %d bytes allocated", l.room().UsedBytes, used)
+	if zero(0); l.space().UsedBytes > used-8*raid.BlockBytes {
+		t.Errorf("ordinary zeros leave %d of %d bytes allocated", l.space().UsedBytes, used)
 	}
 }

@@ -151,14 +151,15 @@ func TestZerosNeedNoPayloadOnAThinVolume(t *testing.T) {
 		return d
 	}
 	s.fill(16, 32, 1)
-	used := l.room().UsedBytes
+	used := l.space().UsedBytes
 	if d := next(3); d != (aoe.DataRange{From: 128, To: 256}) || !aoe.ParseFeatures(s.identity(1)).Thin {
-		t.Errorf("the data are at %+v", d)
+		t.Errorf("the data is at %+v", d)
 	}
 	s.ask(aoe.AppendATARequest(nil, s.header(1), aoe.ATA{Sectors: 120, Command: aoe.ATAZeroExt, LBA: 128}))
 	s.expect(16, 31, 0)
-	if d, freed := next(3), used-l.room().UsedBytes; d != (aoe.DataRange{From: 248, To: 256}) || freed != 15*raid.BlockBytes {
-		t.Errorf("the data are at %+v, and %d bytes were freed", d, freed)
+	d, freed := next(3), used-l.space().UsedBytes
+	if d != (aoe.DataRange{From: 248, To: 256}) || freed != 15*raid.BlockBytes {
+		t.Errorf("the data is at %+v, and %d bytes were freed", d, freed)
 	}
 }
 

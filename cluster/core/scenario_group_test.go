@@ -252,7 +252,7 @@ func TestNoHoldEndsBeforeAllHaveBegun(t *testing.T) {
 	}
 }
 
-// TestALateReleaseFailsTheAttempt: the hold has ended by itself, and a new set is taken.
+// TestALateReleaseFailsTheAttempt: the hold has expired, and a new set is taken.
 func TestALateReleaseFailsTheAttempt(t *testing.T) {
 	l := newGroupLab(t)
 	l.take("a")

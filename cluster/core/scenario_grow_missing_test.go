@@ -17,18 +17,18 @@ func TestAVolumeWaitsForTheDisksThatItGrowsOnto(t *testing.T) {
 	l.until("the volume is served", func() bool { return l.server(1) != nil })
 	s := l.station(1)
 	s.put(1, 8, 5)
-	l.box(4).refuse = "no room"
+	l.box(4).refuse = "no space"
 	l.must(1, &membership.Grow{Vol: vol, SizeBytes: 20 << 20, Disks: raid.NewDiskSet(3, 4)})
 	owner := l.server(1)
 	mv := func() *membership.Volume { return owner.node.State().Volume(vol) }
-	l.until("disk 3 has made room", func() bool { return mv().Growth.Made.Has(3) })
+	l.until("disk 3 has allocated space", func() bool { return mv().Growth.Made.Has(3) })
 	l.box(3).kill()
 	l.box(4).kill()
 	owner.input(func(int64) {
 		// it was under way
 		_, _ = owner.node.ready.propose(&membership.Grown{Vol: vol, Gen: mv().Growth.Gen, Disk: 4, UUID: owner.node.State().Disk(4).UUID})
 	})
-	l.until("disk 4 has made room", func() bool { return mv().Grows() })
+	l.until("disk 4 has allocated space", func() bool { return mv().Grows() })
 	l.pass(15 * second)
 	if got := s.read(1, 8); got != 5 || mv().Data.Epoch != 1 {
 		t.Errorf("epoch %d, sector 8 reads %#x", mv().Data.Epoch, got)

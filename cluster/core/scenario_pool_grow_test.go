@@ -22,7 +22,7 @@ func TestAGrowthThatHangsDoesNotStopThePool(t *testing.T) {
 	l.must(1, &membership.Grow{Vol: vol, SizeBytes: 20 << 20, Disks: raid.NewDiskSet(2, 3, 4)})
 	l.box(4).kill()
 	if l.pass(2 * partWaitNs); !l.conf(vol).Enlarges() {
-		t.Fatal("the growth is over, though the pool has room")
+		t.Fatal("the growth is over, though the pool has space")
 	}
 	s.fill(0, 1024, 2)
 	l.mustSnap(vol, wire.SnapshotCreate, "two")

@@ -32,18 +32,18 @@ func (l *lab) spareParts(s *station) raid.VolumeID {
 	return vol
 }
 
-func TestRoomGoesBackToOtherVolumes(t *testing.T) {
+func TestFreedSpaceGoesBackToOtherVolumes(t *testing.T) {
 	l := runningLab(t, 3)
 	s := l.station(1)
 	vol := l.spareParts(s)
-	before := l.room().PoolBytes
+	before := l.space().PoolBytes
 	l.setWall(1e12 + 120_000)
 	for i := uint64(0); len(l.conf(vol).Pool.Parts) > 1; i++ {
 		if s.fill(990+i%10, 991+i%10, 2); i == 5000 {
 			t.Fatalf("the pool keeps its parts: %+v", l.conf(vol).Pool)
 		}
 	}
-	if r, used := l.room(), l.box(1).status().Disks[0].UsedMiB; r.PoolBytes > before/2 || used != r.PoolBytes>>20/2 {
+	if r, used := l.space(), l.box(1).status().Disks[0].UsedMiB; r.PoolBytes > before/2 || used != r.PoolBytes>>20/2 {
 		t.Errorf("the pool had %d bytes, and has %+v; a disk has %d MiB of it", before, r, used)
 	}
 	s.expect(890, 900, 0)
@@ -69,7 +69,7 @@ func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
 		l.backUpMetadata()
 		l.until("a part "+what, func() bool { return len(l.box(1).node.State().Volume(vol).Pool.Parts) != parts })
 	}
-	l.room()
+	l.space()
 	l.backUpMetadata()
 	l.setWall(1e12 + 120_000)
 	waits("goes", len(l.conf(vol).Pool.Parts))

@@ -162,20 +162,20 @@ func TestACopyLeavesHeadroom(t *testing.T) {
 	spacer := l.must(1, &membership.Create{Slot: 3, Name: "spacer", SizeBytes: 4 << 20,
 		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume
 	l.crowd(0)
-	l.copyInto(busy, l.room().AvailableBytes-512<<10, 0) // the quickest way to fill it
+	l.copyInto(busy, l.space().AvailableBytes-512<<10, 0) // the quickest way to fill it
 	end := wire.TransferRequest{Step: wire.StepEnd, Gen: 1,
 		Stream: transfer.Header{ID: [16]byte{1}, Name: "full", Size: 64 << 20}}
 	if r := l.snap(2, busy, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &end}); r.Err != "" {
 		t.Fatal(r.Err)
 	}
-	l.room()
+	l.space()
 	l.server(1).node.vols.of(busy).pool.askedNs = l.now + 100*second // the copy asks for the space first
 	l.operate(1, wire.AdminRequest{Kind: "delete", Vol: spacer})
 	l.pass(second)
 	if r := l.copyInto(target, 16<<20, 0); r.Code != refusal.NoRoom {
 		t.Fatalf("the copy ends with %+v", r)
 	}
-	if r := l.room(); r.AvailableBytes < 2<<20 {
+	if r := l.space(); r.AvailableBytes < 2<<20 {
 		t.Errorf("the copy has left the other volume %+v", r)
 	}
 }
@@ -217,14 +217,14 @@ func TestADeletionRunsWithoutPauses(t *testing.T) {
 	const leaves, stepLeaves = 1280, 64
 	s.scatterAroundSnapshot(vol, leaves)
 	list := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotList, Usage: true}).Snapshots.Snapshots[0]
-	used := l.room().UsedBytes
+	used := l.space().UsedBytes
 	l.mustSnap(vol, wire.SnapshotDelete, "one")
 	began := l.now
 	l.until("it is freed", func() bool { return !l.server(1).node.vols.of(vol).Map.Blocks.Snapshots.Deleting() })
 	if took := l.now - began; took >= leaves/stepLeaves*10*ms/2 {
 		t.Errorf("the deletion took %d ms of simulated time", took/ms)
 	}
-	freed, written := used-l.room().UsedBytes, *list.WrittenAfterBytes
+	freed, written := used-l.space().UsedBytes, *list.WrittenAfterBytes
 	if *list.FreesBytes != freed || written != leaves*raid.BlockBytes {
 		t.Errorf("%d bytes were freed; the list said %d, and %d written", freed, *list.FreesBytes, written)
 	}

@@ -209,7 +209,7 @@ func TestClonesOnBothSides(t *testing.T) {
 	}
 }
 
-// TestPointsGiveWayLast: a primary gives up its points after the other volumes' scheduled
+// TestPointsGiveWayLast: a primary discards its points after the other volumes' scheduled
 // snapshots, and replication continues once there is space.
 func TestPointsGiveWayLast(t *testing.T) {
 	l := runningLab(t, 3)

@@ -47,13 +47,13 @@ func (l *lab) setWall(nowMs int64) {
 	}
 }
 
-// room returns the space of the first volume, once its owner has looked again.
-func (l *lab) room() *report.VolumeSpace {
+// space returns the space of the first volume, once its owner has looked again.
+func (l *lab) space() *report.VolumeSpace {
 	l.t.Helper()
 	l.pass(400 * ms)
 	r := l.server(1).status().Volumes[0].Space
 	if r == nil || !r.Known {
-		l.t.Fatalf("the status has no room: %+v", r)
+		l.t.Fatalf("the status does not report space: %+v", r)
 	}
 	return r
 }
@@ -136,7 +136,7 @@ func TestARollbackCanBeUndone(t *testing.T) {
 	for _, x := range l.mustSnap(vol, wire.SnapshotList, "") {
 		l.mustSnap(vol, wire.SnapshotDelete, x.Name)
 	}
-	if r := l.room(); r.Snapshots != 0 || r.Deleting || r.UsedBytes > 4*raid.BlockBytes || !r.Safe {
+	if r := l.space(); r.Snapshots != 0 || r.Deleting || r.UsedBytes > 4*raid.BlockBytes || !r.Safe {
 		t.Errorf("without snapshots, and with four blocks of map: %+v", r)
 	}
 	s.expect(2, 6, 2)
@@ -180,17 +180,17 @@ func TestNoHostSeesTheVolumeDuringARollback(t *testing.T) {
 	l.station(2).expect(0, 1, 1)
 }
 
-func TestAThinVolumeTakesRoomAsItIsWritten(t *testing.T) {
+func TestAThinVolumeAllocatesSpaceAsItIsWritten(t *testing.T) {
 	l := runningLab(t, 3)
 	vol, s := l.createThin(1, 4<<20), l.station(1)
-	first := l.room().PoolBytes
+	first := l.space().PoolBytes
 	s.expect(0, 2, 0)
 	s.fill(0, 300, 1)
 	away := l.box(l.server(1).id%3 + 1)
 	away.kill()
 	away.proveDeath()
 	s.fill(300, 1024, 1)
-	if r := l.room(); r.PoolBytes <= first || r.PoolBytes > 6<<20 || r.UsedBytes < 4<<20 || !r.Safe {
+	if r := l.space(); r.PoolBytes <= first || r.PoolBytes > 6<<20 || r.UsedBytes < 4<<20 || !r.Safe {
 		t.Errorf("written all over while a disk is away: %+v; it began with %d bytes", r, first)
 	}
 	away.start(true)
@@ -206,7 +206,7 @@ func TestAThinVolumeTakesRoomAsItIsWritten(t *testing.T) {
 	old.proveDeath()
 	s.expect(0, 1024, 1)
 	s.fill(0, 1000, 0)
-	if r := l.room(); r.UsedBytes > 32*raid.BlockBytes {
+	if r := l.space(); r.UsedBytes > 32*raid.BlockBytes {
 		t.Errorf("after zeros: %+v", r)
 	}
 	l.must(away.id, &membership.Grow{Vol: vol, SizeBytes: 10 << 40})
@@ -224,8 +224,8 @@ func (l *lab) crowd(leftMiB uint64) raid.VolumeID {
 		Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume
 }
 
-func (l *lab) roomProblem() string {
-	l.room()
+func (l *lab) spaceProblem() string {
+	l.space()
 	s := l.box(1).status()
 	for _, p := range s.Alerts() {
 		if _, stage, ok := strings.Cut(p.Key, "-room-"); ok {
@@ -243,7 +243,7 @@ func TestFullDisksHarmNothing(t *testing.T) {
 	l.setWall(1e12)
 	vol, s := l.createThin(1, 4<<20), l.station(1)
 	other := l.crowd(0)
-	blocks := l.room().AvailableBytes / raid.BlockBytes
+	blocks := l.space().AvailableBytes / raid.BlockBytes
 	from := uint64(0)
 	for _, stage := range []struct {
 		percent uint64
@@ -253,25 +253,25 @@ func TestFullDisksHarmNothing(t *testing.T) {
 		if s.fill(from, to, 1); stage.says == "soon" {
 			l.setWall(1e12 + 20*3600_000)
 		}
-		if from = to; l.roomProblem() != stage.says {
-			t.Errorf("at %d %% the status says %q: %+v", stage.percent, l.roomProblem(), l.room())
+		if from = to; l.spaceProblem() != stage.says {
+			t.Errorf("at %d %% the status says %q: %+v", stage.percent, l.spaceProblem(), l.space())
 		}
 	}
 	s.fill(from, blocks-5, 1) // five blocks have the map
 	next := s.write(1, 8*(blocks-5), 1)
-	if !s.unanswered(next) || l.roomProblem() != "full" {
-		t.Fatalf("a write without room is answered, or the status says %q: %+v", l.roomProblem(), l.room())
+	if !s.unanswered(next) || l.spaceProblem() != "full" {
+		t.Fatalf("a write without space is answered, or the status says %q: %+v", l.spaceProblem(), l.space())
 	}
 	s.fill(0, 1, 2)
 	s.expect(1, blocks-5, 1)
 	l.pass(125 * second)
 	if s.got = nil; s.ask(next).Frame[27] == aoe.StatusReady {
-		t.Error("after two minutes a write without room succeeds")
+		t.Error("after two minutes a write without space succeeds")
 	}
 	l.operate(1, wire.AdminRequest{Kind: "delete", Vol: other})
 	l.until("the pool has grown", func() bool { return len(l.box(1).node.State().Volume(vol).Pool.Parts) > 1 })
-	if s.fill(blocks-5, 1024, 1); l.roomProblem() != "" {
-		t.Errorf("with room the status says %q", l.roomProblem())
+	if s.fill(blocks-5, 1024, 1); l.spaceProblem() != "" {
+		t.Errorf("with space the status says %q", l.spaceProblem())
 	}
 }
 
@@ -304,7 +304,7 @@ func TestAScheduleKeepsItsNumberAndGivesWay(t *testing.T) {
 		t.Errorf("the retention's deletions are reported as %q", deleted)
 	}
 	l.crowd(0)
-	half := l.room().AvailableBytes / raid.BlockBytes * 6 / 10
+	half := l.space().AvailableBytes / raid.BlockBytes * 6 / 10
 	s.fill(0, half, 1)
 	l.setWall(1e12 + 4*3600_000)
 	l.pass(second)
@@ -319,7 +319,7 @@ func TestAScheduleKeepsItsNumberAndGivesWay(t *testing.T) {
 func TestAPartThatADiskRefusesGoesElsewhere(t *testing.T) {
 	l := runningLab(t, 4)
 	l.createThin(1, 4<<20)
-	l.box(4).refuse = "no room" // the emptiest disk
+	l.box(4).refuse = "no space" // the emptiest disk
 	l.station(1).fill(0, 1024, 1)
 
 	l = newLab(t, 3)
@@ -327,7 +327,7 @@ func TestAPartThatADiskRefusesGoesElsewhere(t *testing.T) {
 	vol := l.create(1, 2, 1)
 	l.crowd(0)
 	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: "a"}); r.Code != refusal.NoRoom {
-		t.Errorf("without room: %+v", r)
+		t.Errorf("without space: %+v", r)
 	}
 
 	l = newLab(t, 3)

@@ -39,7 +39,7 @@ func TestAnotherNodeIsDrainedWhileOneIsDown(t *testing.T) {
 	l.create(1, 2, 1)
 	l.pass(2 * second)
 	l.box(3).kill()
-	l.until("the volume goes on", func() bool { b := l.server(1); return b != nil && b.id != 3 })
+	l.until("the volume continues", func() bool { b := l.server(1); return b != nil && b.id != 3 })
 	old := l.server(1)
 	l.must(1, &membership.SetDraining{Node: old.id, On: true})
 	l.until("the volume is elsewhere", func() bool { b := l.server(1); return b != nil && b != old })

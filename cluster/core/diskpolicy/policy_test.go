@@ -162,7 +162,7 @@ func TestADiskThatKeepsFailingIsTriedMoreAndMoreSeldom(t *testing.T) {
 		x.p.Opened(x.now, x.s, d, nil)
 		x.s.Disks[0].State = membership.DiskOK
 	}
-	x.p.Failed(x.now, d, &Trouble{Err: errors.New("no room"), Soon: true})
+	x.p.Failed(x.now, d, &Trouble{Err: errors.New("no space"), Soon: true})
 	x.s.Disks[0].State = membership.DiskFailed
 	x.expect(probeAgainNs, "probe a")
 }

@@ -86,8 +86,9 @@ func TestClientsTakeBoundedMemory(t *testing.T) {
 	}
 }
 
-// TestAClusterFoundedAnewKnowsItsHosts, but not those of volumes that it has forgotten: it gives their numbers to others.
-func TestAClusterFoundedAnewKnowsItsHosts(t *testing.T) {
+// TestARecoveredClusterKnowsItsHosts, but not those of volumes that it has forgotten: it gives
+// their numbers to others.
+func TestARecoveredClusterKnowsItsHosts(t *testing.T) {
 	former := KnownClients{Cluster: membership.UUID{1}, Clients: []KnownClient{
 		{Slot: 1, MAC: aoe.MAC{2, 1}, Use: wire.ClientUse{Vol: 4, Epoch: 9, Turn: 1, Driver: true}},
 		{Slot: 1, MAC: aoe.MAC{2, 2}, Use: wire.ClientUse{Vol: 5, Epoch: 9, Turn: 1, Driver: true}}}}

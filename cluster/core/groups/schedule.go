@@ -15,7 +15,7 @@ const scheduledPrefix = "auto-set-"
 const (
 	lookNs          = second
 	scheduleRetryNs = 30 * second
-	scheduledAtOnce = 8 // many groups are due at the full hour
+	maxScheduled    = 8 // many groups are due at the full hour
 	// pointLifeNs is how long the row of a recovery point stays if replication leaves it.
 	pointLifeNs = 60 * second
 )
@@ -60,7 +60,7 @@ func (s *scheduler) step() {
 		if s.c.IsReplica != nil && s.c.IsReplica(g.Volumes[0]) {
 			continue
 		}
-		if len(running) == scheduledAtOnce {
+		if len(running) == maxScheduled {
 			return
 		}
 		running = append(running, g.ID)

@@ -14,7 +14,7 @@ import (
 const (
 	attemptsMax  = 3
 	attemptGapNs = second // hosts recover from a hold before the next one
-	// answerNs is how long an attempt waits for a cut or a seal. Holds end by themselves meanwhile.
+	// answerNs is how long an attempt waits for a cut or a seal. Holds expire meanwhile.
 	answerNs = 1500 * ms
 )
 

@@ -25,7 +25,7 @@ func (c *Call) unreadable() error {
 	return nil
 }
 
-// replacesUnreadable reports whether it is time to give up an unreadable point for a newer one.
+// replacesUnreadable reports whether it is time to discard an unreadable point for a newer one.
 func (c *Call) replacesUnreadable() bool {
 	l := &c.edit.Link
 	return offersUnreadable(l) && (l.Next != none || !c.within(l.LastMs, min(c.IntervalMs, unreadableRetryMs)))

@@ -80,7 +80,7 @@ type Report struct {
 	DoneBytes uint64 `json:",omitempty"` // Receiving: the offset that is known to be reached
 	SizeBytes uint64 `json:",omitempty"` // of the point in transit; PrimarySmaller: of the replica
 
-	Expendable bool `json:",omitempty"` // a primary has points that it can give up for space
+	Expendable bool `json:",omitempty"` // a primary has points that it can discard to free space
 }
 
 // ReportOf returns nil for a volume that is neither a primary nor a replica.

@@ -155,7 +155,7 @@ func (c *Call) sync() error {
 	return nil
 }
 
-// Expendable returns the points that a volume may give up when the disks are full: those that a
+// Expendable returns the points that a volume may discard when the disks are full: those that a
 // primary holds for its link, and those that it received while it was a replica (R25).
 func Expendable(has *blockmap.Result) (points []blockmap.Snapshot) {
 	for _, s := range has.Snapshots {
@@ -171,7 +171,7 @@ func releasable(has *blockmap.Result, s *blockmap.Snapshot) bool {
 	return has.Link.Role == Primary && s.Flags&(blockmap.Temporary|blockmap.Received) != 0 && has.Link.Pins(s.ID)
 }
 
-// Release is a plan for blockmap.Keeper.Edit that gives up the points that a primary holds for its
+// Release is a plan for blockmap.Keeper.Edit that discards the points that a primary holds for its
 // link. The head goes on naming them, so that replication can continue with a full transfer (R11).
 func Release(has *blockmap.Result) (*blockmap.Edit, error) {
 	if !slices.ContainsFunc(has.Snapshots, func(s blockmap.Snapshot) bool { return releasable(has, &s) }) {

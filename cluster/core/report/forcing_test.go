@@ -22,9 +22,9 @@ func TestNobodyIsToldToForceBelowLevel7(t *testing.T) {
 	}
 }
 
-// TestStatusSaysHowToGoOnWithoutDetachedDisks: so are those that were missing when the cluster was
-// recovered. What is left may be an old copy alone.
-func TestStatusSaysHowToGoOnWithoutDetachedDisks(t *testing.T) {
+// TestStatusSaysHowToContinueWithoutDetachedDisks: so are those that were missing when the cluster
+// was recovered. What is left may be an old copy alone.
+func TestStatusSaysHowToContinueWithoutDetachedDisks(t *testing.T) {
 	for want, f := range map[string]membership.Forcing{
 		"to continue with what is left: clade volume force e7.1": {Whole: raid.DiskSet{1},
 			Gone: raid.DiskSet{2}},

@@ -8,8 +8,9 @@ import (
 	"clade/raid"
 )
 
-// TestThinVolumesRunOutOfRoomTogether: each of them alone could be written full. The disks have 260 GiB for them, and each takes 4 GiB a day.
-func TestThinVolumesRunOutOfRoomTogether(t *testing.T) {
+// TestThinVolumesRunOutOfSpaceTogether: each of them alone could be written full. The disks have
+// 260 GiB for them, and each takes 4 GiB a day.
+func TestThinVolumesRunOutOfSpaceTogether(t *testing.T) {
 	for volumes, days := range map[int]int{2: 0, 10: 6} {
 		w := movingCluster()
 		like := w.State.Volumes[0]

@@ -45,7 +45,7 @@ func TestStrain(t *testing.T) {
 		"short waits":                 {beats: 20, waits: 30, tookNs: 9e8},
 		"the volume moves about":      {beats: 20, waits: 30, tookNs: 2e9, moves: true},
 		"long waits":                  {beats: 20, waits: 4, tookNs: 2e9, problem: "node-1-waits"},
-		"too little processor time":   {beats: 8, notice: "node-1-starved"},
+		"too little CPU time":         {beats: 8, notice: "node-1-starved"},
 		"so little that hosts notice": {beats: 8, waits: 4, tookNs: 2e9, problem: "node-1-starved"},
 	} {
 		s, now := strained(c.beats, c.waits, c.tookNs, c.moves)

@@ -56,7 +56,7 @@ func TestClientsShowWhetherLargeFramesPass(t *testing.T) {
 		ask  func(i int) *aoe.Action
 		want int
 	}{
-		"reads go on":          {func(i int) *aoe.Action { return read(uint64(i * 8)) }, 1},
+		"reads continue":       {func(i int) *aoe.Action { return read(uint64(i * 8)) }, 1},
 		"writes come":          {func(i int) *aoe.Action { return []*aoe.Action{read(0), write}[i%2] }, 1},
 		"reads are sent again": {func(int) *aoe.Action { return read(0) }, -1},
 		"small requests alone": {func(i int) *aoe.Action { return &aoe.Action{Kind: aoe.ActionRead, LBA: uint64(i), Sectors: 2} }, 0},

@@ -7,11 +7,11 @@ func TestLoss(t *testing.T) {
 		arrives func(seq uint64) bool
 		want    uint8
 	}{
-		"all arrive":         {func(uint64) bool { return true }, 0},
-		"a fifth is lost":    {func(seq uint64) bool { return seq%5 != 0 }, 20},
-		"silence, no loss":   {func(seq uint64) bool { return seq < 100 || seq > 600 }, 0},
-		"two short pauses":   {func(seq uint64) bool { return seq%150 >= 20 }, 0},
-		"a node starts anew": {func(seq uint64) bool { return seq%400 > 50 }, 0},
+		"all arrive":       {func(uint64) bool { return true }, 0},
+		"a fifth is lost":  {func(seq uint64) bool { return seq%5 != 0 }, 20},
+		"silence, no loss": {func(seq uint64) bool { return seq < 100 || seq > 600 }, 0},
+		"two short pauses": {func(seq uint64) bool { return seq%150 >= 20 }, 0},
+		"a node restarts":  {func(seq uint64) bool { return seq%400 > 50 }, 0},
 	} {
 		var l loss
 		for seq := range uint64(2000) {
