@@ -2,16 +2,15 @@ package remote
 
 import (
 	"bytes"
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/daemon"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
 	"clade/raid"
@@ -49,17 +48,15 @@ func (s *site) lose(block []byte) {
 	}
 }
 
-// withLostMap returns a node's Admin, which answers as an owner does that has lost s.lostMap.
-// Damage to the disk would not do: the journal restores recent blocks of a map.
-func (s *site) withLostMap(r *daemon.Runtime) func(context.Context, wire.AdminRequest) (wire.AdminReply, error) {
-	return func(ctx context.Context, q wire.AdminRequest) (wire.AdminReply, error) {
-		if lost := s.lostMap.Load(); lost != nil && q.Snapshot != nil && q.Snapshot.Transfer != nil {
-			if h := &q.Snapshot.Transfer.Stream; h.ID == *lost || h.Base == *lost {
-				return wire.Failed(refusal.WithCode(refusal.Damaged, blockmap.ErrLost)), nil
-			}
+// loseMap makes the owners answer as if a snapshot's block map were lost. Damage to the disk would
+// not do: the journal restores recent blocks of a map.
+func (s *site) loseMap(lost replication.ID) {
+	s.inject(func(q *wire.SnapshotRequest) error {
+		if q.Transfer != nil && (q.Transfer.Stream.ID == lost || q.Transfer.Stream.Base == lost) {
+			return refusal.WithCode(refusal.Damaged, blockmap.ErrLost)
 		}
-		return r.Admin(ctx, q)
-	}
+		return nil
+	})
 }
 
 // linkedSites returns two sites, with a volume in slot 1 whose image has arrived in slot 20.
@@ -87,7 +84,7 @@ func TestAnUnreadablePointIsReplaced(t *testing.T) {
 	view, err := prod.any().local.view(prod.ctx(), vol)
 	check(t, err)
 	prod.write(1, image, 0, randomBytes(mib, 4))
-	prod.lostMap.Store(&view.Base.ID)
+	prod.loseMap(view.Base.ID)
 	check(t, prod.any().Sync(prod.ctx(), vol))
 	dr.expectCurrent(20, image)
 }

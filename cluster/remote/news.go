@@ -79,7 +79,11 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	} else if l.sending != nil {
 		news.BytesPerSecond = l.sending.rate()
 	}
-	if err := cmp.Or(l.pullErr, l.viewErr, l.observeErr, l.group.err); err != nil {
+	pullErr := l.pullErr
+	if l.far.View == nil && l.far.Trouble != "" { // no transfer is attempted until that is resolved
+		pullErr = nil
+	}
+	if err := cmp.Or(pullErr, l.viewErr, l.observeErr, l.group.err); err != nil {
 		news.Message, news.Next = explain(err)
 	} else if l.far.Trouble != "" {
 		news.Message = "the peer reports: " + l.far.Trouble

@@ -81,10 +81,13 @@ func (p *session) exchangeAll(st *membership.State, peer *membership.Peer) (thei
 				}
 				return theirs.viewOf(row)
 			})
-			if !asked {
+			switch {
+			case !asked:
 				p.noteView(mine.link(row.ID), reply.View, err)
 				gathered.Done()
-			} else if !errors.Is(err, errNotReady) && !reply.Obsolete {
+			case errors.Is(err, errNotReady): // the owner has just answered, and is asked nothing else
+				p.with(row.ID, func(l *linkState) { l.observeErr = nil })
+			case !reply.Obsolete:
 				p.obey(row, reply, err)
 			}
 		})

@@ -16,7 +16,6 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator"
 	"clade/cluster/api"
-	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon"
@@ -44,7 +43,24 @@ type site struct {
 	nodes   []*testNode
 	hosts   byte
 
-	lostMap atomic.Pointer[replication.ID] // a snapshot whose block map cannot be read
+	fault atomic.Pointer[fault]
+}
+
+// A fault returns the error with which a volume's owner fails a request, or nil to execute it.
+type fault func(*wire.SnapshotRequest) error
+
+func (s *site) inject(f fault) { s.fault.Store(&f) }
+
+// withFault returns a node's Admin, which is subject to the injected fault.
+func (s *site) withFault(r *daemon.Runtime) func(context.Context, wire.AdminRequest) (wire.AdminReply, error) {
+	return func(ctx context.Context, q wire.AdminRequest) (wire.AdminReply, error) {
+		if f := s.fault.Load(); f != nil && q.Snapshot != nil {
+			if err := (*f)(q.Snapshot); err != nil {
+				return wire.Failed(err), nil
+			}
+		}
+		return r.Admin(ctx, q)
+	}
 }
 
 type testNode struct {
@@ -104,7 +120,7 @@ func (n *testNode) start() {
 			}
 			return st.Status, nil
 		}
-		n.Service = New(Node{ID: r.Identity().Node, Admin: n.site.withLostMap(r), State: r.State, Status: status},
+		n.Service = New(Node{ID: r.Identity().Node, Admin: n.site.withFault(r), State: r.State, Status: status},
 			Options{Listen: r.Options().Config.Admin.Peer, Wall: time.Now, Log: r.Options().Log,
 				pollEvery: 250 * time.Millisecond})
 		ctx, cancel := context.WithCancel(t.Context())
