@@ -2,21 +2,14 @@ package remote
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
-	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/membership"
 )
 
 var errInjected = errors.New("injected failure")
-
-func (s *site) awaitMessage(slot membership.Slot, part string) {
-	s.t.Helper()
-	s.awaitLink(slot, part, func(r *api.Replication) bool { return strings.Contains(r.Message, part) })
-}
 
 // switchOff does what clade site off does, for a site with one volume.
 func (s *site) switchOff() {
@@ -30,7 +23,7 @@ func TestAnOldPollErrorDoesNotHideThatThePeerIsOff(t *testing.T) {
 	waitsLong(t)
 	prod, dr, _, _, _ := linkedSites(t)
 	prod.inject(func(q *wire.SnapshotRequest) error {
-		// Without a generation, it answers the peer's poll.
+		// Only this side's own polls name a generation. Answers to the peer's polls must succeed.
 		if r := q.Replication; r != nil && r.Op == replication.OpObserve && r.Gen != 0 {
 			return errInjected
 		}

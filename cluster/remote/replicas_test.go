@@ -47,9 +47,7 @@ func TestAFirstTransferThatDoesNotFitStallsAlone(t *testing.T) {
 		m.links = append(m.links, offered(2, "large", 1, 32*mib))
 		m.stream = func(w io.Writer, h transfer.Header) error { return streamOf(randomBytes(int(h.Size), 2))(w, h) }
 	})
-	dr.awaitLink(21, "named", func(r *api.Replication) bool {
-		return strings.Contains(r.Message, "e7.21 does not fit")
-	})
+	dr.awaitMessage(21, "e7.21 does not fit")
 	m.change(func() { m.links[0] = offered(1, "small", 2, mib) })
 	dr.awaitLink(20, "the next point", func(r *api.Replication) bool { return r.CurrentPoint != first })
 }

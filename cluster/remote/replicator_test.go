@@ -78,9 +78,7 @@ func TestSwitchoverSplitBrainAndResync(t *testing.T) {
 	dr.expectCurrent(20, image)
 
 	check(t, prod.any().Stop(prod.ctx(), vol))
-	dr.awaitLink(20, "the end is reported", func(r *api.Replication) bool {
-		return strings.Contains(r.Message, "stopped")
-	})
+	dr.awaitMessage(20, "stopped")
 	if err := prod.any().Stop(prod.ctx(), vol); refusal.CodeOf(err) != refusal.NotFound {
 		t.Errorf("a second stop: %v", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -202,6 +203,11 @@ func (s *site) awaitLink(slot membership.Slot, what string,
 func (s *site) awaitState(slot membership.Slot, state string) *report.VolumeStatus {
 	s.t.Helper()
 	return s.awaitLink(slot, state, func(r *api.Replication) bool { return r.State == state })
+}
+
+func (s *site) awaitMessage(slot membership.Slot, part string) {
+	s.t.Helper()
+	s.awaitLink(slot, part, func(r *api.Replication) bool { return strings.Contains(r.Message, part) })
 }
 
 func (s *site) create(slot membership.Slot, sizeBytes uint64, thin bool) raid.VolumeID {
