@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"math"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -31,14 +30,21 @@ func TestASiteInUseStaysOn(t *testing.T) {
 	}
 }
 
-// TestSiteOnAdvisesOnItsLastObservation: the node reports that n2 is down. In one case the node
-// then stops answering, and starting n2 no longer helps.
+// TestSiteOnAdvisesOnItsLastObservation: the node reports that n2 is down. If later requests
+// fail, starting n2 no longer helps. A request that the command's timeout interrupts says nothing.
 func TestSiteOnAdvisesOnItsLastObservation(t *testing.T) {
-	for advice, answers := range map[string]int32{"site on --without n2": math.MaxInt32, "systemctl status clade": 1} {
+	for _, c := range []struct {
+		advice string
+		later  func(*http.Request)
+	}{
+		{"site on --without n2", func(*http.Request) {}},
+		{"site on --without n2", func(req *http.Request) { <-req.Context().Done() }},
+		{"systemctl status clade", func(*http.Request) { panic(http.ErrAbortHandler) }},
+	} {
 		var requests atomic.Int32
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			if requests.Add(1) > answers {
-				panic(http.ErrAbortHandler)
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if requests.Add(1) > 1 {
+				c.later(req)
 			}
 			fmt.Fprintf(w, `{"self": 1, "leader": 1, "problems": [{"key": %q}],
 				"nodes": [{"id": 1, "name": "n1", "state": "up"}, {"id": 2, "name": "n2", "state": "down"}]}`,
@@ -48,8 +54,8 @@ func TestSiteOnAdvisesOnItsLastObservation(t *testing.T) {
 		out, code := execute("site", "on", "--timeout", "2s", "--api", strings.TrimPrefix(node.URL, "http://"))
 		said := strings.Join(strings.Fields(out), " ")
 		if code != cli.Unreachable || !strings.Contains(said, "waiting for node n2") ||
-			!strings.Contains(said, advice) {
-			t.Errorf("exit code %d, want the advice %q:\n%s", code, advice, out)
+			!strings.Contains(said, c.advice) {
+			t.Errorf("exit code %d, want the advice %q:\n%s", code, c.advice, out)
 		}
 	}
 }
