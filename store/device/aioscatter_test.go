@@ -36,8 +36,8 @@ func newFile(t *testing.T, dir string, sizeBytes int64) (path string, dev Device
 	return path, dev
 }
 
-// What is written at many places simultaneously is what reads see, also where they have seen what
-// was there before, whoever else writes.
+// Reads return the data of a scattered write, even if they have read those blocks before, and while
+// another goroutine writes.
 func TestPlacesOfAFile(t *testing.T) {
 	for _, dir := range []string{t.TempDir(), "/dev/shm"} {
 		dir, err := os.MkdirTemp(dir, "places") //nolint:usetesting // one of them on a tmpfs
