@@ -140,9 +140,9 @@ const changedAgainNs = 10 * second
 
 var changedRetries = backoff.New(changedAgainNs, 64*changedAgainNs)
 
-// asksMax is how many questions of a join are open at a time: a disk's queue is limited, and may
-// get a hundred thousand of a large volume.
-const asksMax = 1 << 12
+// asksMax is how many questions of a join are open at a time. The replies for all disks of a node
+// must fit into the queue of one connection.
+const asksMax = 64
 
 // ask returns the questions to be asked now.
 func (j *join) ask() []regionsAsk {
