@@ -1,7 +1,8 @@
 //go:build !mutation
 
 // Package rule lets tests switch off single rules of the protocol, to prove that some test fails
-// without each of them. docs/dev/mutations.md lists the rules. Every package may import this one.
+// without each of them. docs/dev/mutations.md lists the rules. Assert checks invariants.
+// Every package may import this one.
 package rule
 
 // Off reports whether the named rule is switched off. Without the build tag "mutation" it is a

@@ -10,7 +10,11 @@ import (
 var off []string
 
 // SwitchOff switches the named rules off, and all others on. Several names are joined by "+".
-func SwitchOff(names string) { off = strings.Split(names, "+") }
+// Assertions are off meanwhile, because it is the tests that must notice the missing rule.
+func SwitchOff(names string) {
+	off = strings.Split(names, "+")
+	asserting = names == ""
+}
 
 // Off reports whether the named rule is switched off.
 func Off(name string) bool { return slices.Contains(off, name) }
