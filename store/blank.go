@@ -30,22 +30,42 @@ func (s chunkSet) keep(other chunkSet) {
 	}
 }
 
-// next returns the first chunk from `from` on that is in the set, or not in it; beyond the last one
-// if there is none.
-func (s chunkSet) next(from uint64, in bool) uint64 {
-	for i := from / 64; i < uint64(len(s)); i++ {
+// words iterates over the words that hold the chunks of a run: the index of each, and the run's
+// bits in it.
+func (r run) words(yield func(i, mask uint64) bool) {
+	for at, end := r.at, r.at+r.n; at < end; {
+		n := min(64-at%64, end-at)
+		if !yield(at/64, ^uint64(0)>>(64-n)<<(at%64)) {
+			return
+		}
+		at += n
+	}
+}
+
+// count returns how many chunks of a run are in the set.
+func (s chunkSet) count(r run) (n uint64) {
+	if s == nil {
+		return 0
+	}
+	for i, mask := range r.words {
+		n += uint64(bits.OnesCount64(s[i] & mask))
+	}
+	return n
+}
+
+// next returns the first chunk in [from, end) that is in the set, or not in it; end if there is
+// none.
+func (s chunkSet) next(from, end uint64, in bool) uint64 {
+	for i, mask := range (run{from, end - from}).words {
 		w := s[i]
 		if !in {
 			w = ^w
 		}
-		if i == from/64 {
-			w &= ^uint64(0) << (from % 64)
-		}
-		if w != 0 {
-			return i*64 + uint64(bits.TrailingZeros64(w))
+		if w&mask != 0 {
+			return i*64 + uint64(bits.TrailingZeros64(w&mask))
 		}
 	}
-	return uint64(len(s)) * 64
+	return end
 }
 
 // How a set is encoded: as runs, which are uvarints, alternating between the chunks that are not in
@@ -64,7 +84,7 @@ func (s chunkSet) encode(b []byte) []byte {
 	b = append(le.AppendUint32(b, 0), chunkRuns)
 	end := uint64(len(s)) * 64
 	for from, in := uint64(0), true; from < end; in = !in {
-		to := s.next(from, in)
+		to := s.next(from, end, in)
 		b, from = binary.AppendUvarint(b, to-from), to
 		if len(b)-at > 5+8*len(s) {
 			b = append(b[:at+4], chunkBits)
@@ -107,13 +127,7 @@ func decodeChunkSet(b []byte, chunks uint64) (s chunkSet, ok bool) {
 
 // addRun adds neighbouring chunks.
 func (s chunkSet) addRun(r run) {
-	for ; r.n > 0 && r.at%64 != 0; r.at, r.n = r.at+1, r.n-1 {
-		s.add(r.at)
-	}
-	for ; r.n >= 64; r.at, r.n = r.at+64, r.n-64 {
-		s[r.at/64] = ^uint64(0)
-	}
-	for ; r.n > 0; r.at, r.n = r.at+1, r.n-1 {
-		s.add(r.at)
+	for i, mask := range r.words {
+		s[i] |= mask
 	}
 }

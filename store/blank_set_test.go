@@ -54,6 +54,33 @@ func TestChunkSet(t *testing.T) {
 	}
 }
 
+// A question about a run visits only the words of that run. A disk asks once for each shard, so
+// a search to the end of the set would be quadratic in the disk's size.
+func TestChunkSetStaysWithinARun(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
+	s := newChunkSet(2000)
+	for range 2000 {
+		s.add(rng.Uint64N(500))
+		r := run{rng.Uint64N(1000), rng.Uint64N(300)}
+		end := r.at + r.n
+		count, first := uint64(0), end
+		for chunk := r.at; chunk < end; chunk++ {
+			if s.has(chunk) {
+				count++
+				first = min(first, chunk)
+			}
+		}
+		if s.count(r) != count || s.next(r.at, end, true) != first {
+			t.Fatalf("%v: %d chunks from %d, want %d from %d", r, s.count(r), s.next(r.at, end, true), count, first)
+		}
+		for i := range r.words {
+			if i < r.at/64 || i > (end-1)/64 {
+				t.Fatalf("%v visits word %d", r, i)
+			}
+		}
+	}
+}
+
 // Shards get neighbouring chunks where there are enough. Otherwise they are fragmented: all space
 // can be used.
 func TestShardsInPieces(t *testing.T) {

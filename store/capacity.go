@@ -48,25 +48,12 @@ func (d *Disk) Usage() Usage {
 		var sum raid.ShardUsage
 		for _, r := range runs {
 			sum.MiB += r.n
-			sum.WrittenMiB += r.written(d.pages.blank)
+			sum.WrittenMiB += r.n - d.pages.blank.count(r)
 		}
 		u.ByVolume[v.id] = sum
 		u.WrittenMiB += sum.WrittenMiB
 	}
 	return u
-}
-
-// written returns how many chunks of a run are not blank. If blank is nil, any may hold data.
-func (r run) written(blank chunkSet) (n uint64) {
-	if blank == nil {
-		return r.n
-	}
-	for at, end := r.at, r.at+r.n; at < end; {
-		from := min(blank.next(at, false), end)
-		at = min(max(blank.next(from, true), from), end)
-		n += at - from
-	}
-	return n
 }
 
 // twice returns why long writes do not gain from format 4.

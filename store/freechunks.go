@@ -112,8 +112,8 @@ func (g *reusableChunks) allocatable(free []run) (out []run) {
 	}
 	for _, r := range free {
 		for at, end := r.at, r.at+r.n; at < end; {
-			from := min(g.quarantined.next(at, false), end)
-			to := min(g.quarantined.next(from, true), end)
+			from := g.quarantined.next(at, end, false)
+			to := g.quarantined.next(from, end, true)
 			if from < to {
 				out = append(out, run{from, to - from})
 			}
