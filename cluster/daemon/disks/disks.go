@@ -92,6 +92,7 @@ type Options struct {
 	WrapDevice    func(path string, dev device.Device) device.Device
 	Faults        bool
 	VolatileCache bool
+	HardDisks     bool
 }
 
 // Manager brings this node's disks into use and takes failed ones out. The core's goroutine owns it, but any other may call methods with a context.

@@ -43,6 +43,9 @@ func (m *Manager) openDevice(path string) (device.Device, error) {
 	if m.opt.VolatileCache {
 		dev = device.VolatileCache(dev)
 	}
+	if m.opt.HardDisks {
+		dev = device.NewHardDisk(dev)
+	}
 	return dev, nil
 }
 
