@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"clade/aoe"
-	"clade/cluster/core/front"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -182,7 +182,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 // mayDryRun refuses a dry run that an owner might take for the real request.
 func mayDryRun(s *membership.State, r *wire.AdminRequest) error {
 	switch {
-	case r.Kind != "delete" && (r.Kind != "snapshot" || !front.HasDryRun(r.Snapshot)):
+	case r.Kind != "delete" && (r.Kind != "snapshot" || !mapped.HasDryRun(r.Snapshot)):
 		return fmt.Errorf("this request has no dry run: %w", membership.ErrInvalid)
 	case !s.Has(membership.CapDryRun):
 		return fmt.Errorf("this dry run needs %w %d; when all nodes run the new release: clade upgrade finish",
@@ -344,7 +344,7 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 		switch {
 		case v == nil || !v.Serving() || !n.lease.Valid(n.now):
 		case r.Kind == "snapshot":
-			if err := v.askSnapshot(n.front, r, n.group.State(), n.reach(), &n.ready); err != nil {
+			if err := v.askSnapshot(r, n.group.State(), n.reach(), &n.ready); err != nil {
 				n.adminEnd(r, wire.Failed(err))
 			}
 			n.takeFront()

@@ -3,7 +3,7 @@ package core
 import (
 	"slices"
 
-	"clade/cluster/core/front"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -62,7 +62,7 @@ func (p groupPlacement) FitFreeRuns(s *membership.State, runs membership.FreeRun
 // flattenConditions returns what a flatten of a volume has to respect. said returns the last report
 // of a volume's owner, or nil.
 func flattenConditions(v *volume, s *membership.State, works raid.DiskSet,
-	said func(*raid.Volume) *wire.VolumeReport) front.FlattenConditions {
+	said func(*raid.Volume) *wire.VolumeReport) mapped.FlattenConditions {
 	unhealthy := func(a *membership.Volume) bool {
 		d, r := a.Data, said(a.Data)
 		if r == nil || !d.Active || !s.OwnerLives(d) {
@@ -74,7 +74,7 @@ func flattenConditions(v *volume, s *membership.State, works raid.DiskSet,
 		return degraded || unreadable || badOrigin
 	}
 	ancestors := membership.Ancestors(s.Volumes, v.Conf)
-	return front.FlattenConditions{
+	return mapped.FlattenConditions{
 		AncestorsHealthy: len(ancestors) > 0 && !slices.ContainsFunc(ancestors, unhealthy),
 		Paused:           v.pool.reservedMiB > 0 && v.pool.spareMiB(s, v.Conf) == 0,
 		DisksFull:        v.Conf.Growth == nil && v.Conf.PoolHeadroomMiB(s, s.Working()) == 0,

@@ -7,6 +7,7 @@
 // fields, and that collect their effects in one outlet:
 //
 //   - package front: volumes as initiators see them. intake.go carries out what it requests.
+//   - package mapped: their block maps, with snapshots, clones and groups.
 //   - volume.go, volumes.go: takeovers, and the owners of the volumes that this node serves
 //   - disks.go, keeps.go, grow.go: the shards that this node's disks have to hold
 //   - leader.go: elections, and the leader's decisions, which package membership/plan makes
@@ -43,5 +44,5 @@
 //
 // docs/dev/architecture.md traces a write and an operator's command through the packages.
 //
-// reclaim.go decides which volume frees space when the disks are full; front/reclaim.go frees it.
+// reclaim.go decides which volume frees space when the disks are full; mapped/reclaim.go frees it.
 package core

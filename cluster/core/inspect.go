@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"clade/cluster/core/front"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/wire"
 	"clade/raid"
 )
@@ -16,7 +16,7 @@ type OwnerView struct {
 	Epoch   raid.Epoch
 	Term    raid.Term // of the node, under which it owns the volume
 	Status  raid.OwnerStatus
-	Map     *front.Mapped // nil: it has none
+	Map     *mapped.Map // nil: it has none
 	Space   *wire.PoolReport
 	Serving bool // the serving rule of A.2 holds now: an answer would be emitted
 }

@@ -324,7 +324,7 @@ func (n *Node) syncState(all bool) {
 		changed = n.vols
 	}
 	n.checkOwners(changed)
-	n.front.Groups.Follow()
+	n.front.Mapped.Groups.Follow()
 	n.takeFront()
 }
 

@@ -3,7 +3,7 @@ package core
 import (
 	"fmt"
 
-	"clade/cluster/core/front"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -53,12 +53,12 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 		return fmt.Errorf("clones need %w %d, the cluster is at %d; when all nodes run the new release: "+
 			"clade upgrade finish", membership.ErrFeature, needs, level)
 	}
-	return front.CheckSnapshot(q)
+	return mapped.CheckSnapshot(q)
 }
 
 // askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool;
 // the error says why there will be none.
-func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership.State, reach raid.DiskSet,
+func (v *volume) askSnapshot(r wire.AdminRequest, s *membership.State, reach raid.DiskSet,
 	out *outlet) error {
 	t := r.Snapshot.Transfer
 	if v.Map != nil && (t != nil && t.NeedBytes > 0 || r.Snapshot.Op == wire.SnapshotFlatten) {
@@ -67,12 +67,12 @@ func (v *volume) askSnapshot(fr *front.Front, r wire.AdminRequest, s *membership
 	if v.Map != nil && r.Snapshot.Op == wire.SnapshotReplicate {
 		v.pool.noteTightness(s, v.Volume)
 	}
-	if v.Map != nil || !front.NeedsPool(r.Snapshot) {
-		v.Snapshot(fr, r)
+	if v.Map != nil || !mapped.NeedsPool(r.Snapshot) {
+		v.Snapshot(r)
 		return nil
 	}
 	if r.Snapshot.Op == wire.SnapshotClone {
-		if err := front.CheckFirstClone(s, v.Conf, r.Snapshot.Clone); err != nil {
+		if err := mapped.CheckFirstClone(s, v.Conf, r.Snapshot.Clone); err != nil {
 			return err
 		}
 	}
@@ -115,7 +115,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	if c.Pool == nil && c.Growth == nil || !v.Serving() {
 		return
 	}
-	var want front.PoolWant
+	var want mapped.PoolWant
 	if v.Map != nil {
 		want = v.PoolWant()
 	}
@@ -157,7 +157,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 // operator's growth hangs. A volume has one Growth at a time, so the part takes that one's place
 // before writes have to wait: the operator can ask again, but snapshots that are deleted to free
 // space do not come back.
-func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want front.PoolWant, out *outlet) bool {
+func (v *volume) displaceGrowth(s *membership.State, works raid.DiskSet, want mapped.PoolWant, out *outlet) bool {
 	v.pool.askedNs, v.pool.ver = out.now, v.Conf.Data.Ver
 	c, err := v.Conf.NextPoolPart(s, works, want.MostMiB)
 	if err == nil && want.Urgent {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/cluster/core/front"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -136,10 +137,10 @@ func reclaimStep(n *Node) {
 			v.Map.Flatten.Follow(flattenConditions(v, s, n.reach(), said), log)
 		}
 		if v.Map.Short() {
-			v.pool.relieve(n.now, n.front, v.Volume, rivals(s, v.Conf, pools), log)
+			v.pool.relieve(n.now, v.Volume, rivals(s, v.Conf, pools), log)
 		}
 		if giver != nil && giver.conf.ID() == v.ID {
-			v.GiveWay(n.front, giver.Offer.Step, front.Need{
+			v.GiveWay(giver.Offer.Step, mapped.Need{
 				Address: s.Address(needy.conf.Slot),
 				Helps:   func(parts int) bool { return needy.conf.GrowsIfShrunk(s, v.Conf, parts) },
 			}, log)
@@ -149,10 +150,10 @@ func reclaimStep(n *Node) {
 
 // relieve lets a short volume take its own steps, each when no other volume has an earlier one.
 // Writes that have waited for too long do not wait for other volumes.
-func (g *poolGrowth) relieve(nowNs int64, fr *front.Front, v *front.Volume, pools []poolView, log func(string)) {
+func (g *poolGrowth) relieve(nowNs int64, v *front.Volume, pools []poolView, log func(string)) {
 	stalled := v.Map.Stalled(nowNs)
 	if stalled || !g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimSnapshot) {
-		v.Relieve(fr, log)
+		v.Relieve(log)
 	}
 	// A growth that waits for a disk is no reason for a full transfer.
 	waits := g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil

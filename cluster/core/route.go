@@ -5,7 +5,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"clade/cluster/core/front"
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/owner"
@@ -278,11 +277,11 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 	case m.ReleaseVolume != nil:
 		n.vols.release(n.now, *m.ReleaseVolume)
 	case m.Fetch != nil:
-		if parent := front.MapOf(n.front, m.Fetch.Parent); parent != nil {
+		if parent := n.front.Mapped.MapOf(m.Fetch.Parent); parent != nil {
 			parent.Fetches.Take(from, *m.Fetch)
 		}
 	case m.Fetched != nil:
-		if clone := front.MapOf(n.front, m.Fetched.Clone); clone != nil {
+		if clone := n.front.Mapped.MapOf(m.Fetched.Clone); clone != nil {
 			clone.Origin.Fetched(m.Fetched)
 		}
 	case m.Passed != nil:

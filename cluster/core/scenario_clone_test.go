@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"clade/aoe"
-	"clade/cluster/core/front"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -434,7 +433,7 @@ func TestAClonesFetchesAreBounded(t *testing.T) {
 	if len(got) != 1024+1 || !slices.ContainsFunc(got, other) {
 		t.Errorf("%d fetches are answered; or not that of the other clone", len(got))
 	}
-	if s.reads(1, 2); front.MapOf(owner.node.front, parent).Fetches.Open() != 0 {
+	if s.reads(1, 2); owner.node.front.Mapped.MapOf(parent).Fetches.Open() != 0 {
 		t.Error("fetches stay open")
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"clade/aoe"
-	"clade/cluster/core/front"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
@@ -67,8 +66,8 @@ func (l *lab) origin(clone raid.VolumeID) *membership.Origin {
 // cursor returns how far the flatten of a clone has come, as its owner knows.
 func (l *lab) cursor(clone raid.VolumeID) uint64 {
 	for _, b := range l.boxes {
-		if b.node != nil && front.MapOf(b.node.front, clone) != nil {
-			p, _ := front.MapOf(b.node.front, clone).Blocks.Clone.Progress()
+		if b.node != nil && b.node.front.Mapped.MapOf(clone) != nil {
+			p, _ := b.node.front.Mapped.MapOf(clone).Blocks.Clone.Progress()
 			return p.Done
 		}
 	}

@@ -160,7 +160,7 @@ func (n *Node) dropOwner(v *volume) {
 	v.Owner.SetVolume(n.now, v.Conf.Data)
 	v.Owner.DropQueued(n.now)
 	for _, c := range v.Owner.Turn().Done { // of its last effects, only the ends of requests matter
-		n.front.Finish(v.Volume, c)
+		v.Completed(c)
 	}
 	v.scrubbed, v.missed = v.Owner.Status().Scrub, v.Owner.Missed()
 	n.front.Drop(v.Volume)
@@ -212,11 +212,11 @@ const mapTurnsMax = 8
 // runOwner executes the effects of one owner, and of its block map.
 func (n *Node) runOwner(v *volume) {
 	if v.Map != nil {
-		v.Pump(n.front)
+		v.Pump()
 	}
 	for range mapTurnsMax {
 		n.ownerTurn(v)
-		if v.Map == nil || !v.Pump(n.front) {
+		if v.Map == nil || !v.Pump() {
 			break
 		}
 	}
@@ -239,7 +239,7 @@ func (n *Node) ownerTurn(v *volume) {
 		n.ownerEvent(v, e)
 	}
 	for _, c := range fx.Done {
-		n.front.Finish(v.Volume, c)
+		v.Completed(c)
 	}
 	for _, f := range fx.Forward {
 		if at, ok := n.peers.receipts.at(v.ID, f.ID); ok {

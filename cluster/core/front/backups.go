@@ -89,6 +89,12 @@ func (c *Copies) over(nowNs int64, w backupWait) bool {
 	return true
 }
 
+// Await begins a wait for backups of the state up to index on fail+1 disks.
+func (c *Copies) Await(nowNs int64, index uint64, fail int) (over func(nowNs int64) bool) {
+	w := c.wait(nowNs, index, fail)
+	return func(nowNs int64) bool { return c.over(nowNs, w) }
+}
+
 // Late reports whether answers have been sent without backups for longer than ns, because disks
 // took too long to write them.
 func (c *Copies) Late(nowNs, ns int64) bool { return c.lateNs() != 0 && nowNs-c.lateNs() > ns }

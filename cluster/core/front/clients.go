@@ -401,3 +401,19 @@ func (t *Clients) Look(nowNs int64, v *Volume, out *report.KnownVolume) {
 		}
 	}
 }
+
+// open returns the hosts that have a volume open.
+func (t *Clients) open(v *Volume) (out []string) {
+	for i := range t.slots.get(v.Conf.Slot).rows {
+		if c := &t.slots[v.Conf.Slot].rows[i]; c.use.Open() && v.is(c.use) {
+			out = append(out, c.mac.String())
+		}
+	}
+	return out
+}
+
+// is reports whether what a host has opened is this volume as it is now: not a previous one of its
+// slot, nor this one before a rollback.
+func (v *Volume) is(u wire.ClientUse) bool {
+	return u.Vol == v.ID && (u.Rollbacks >= v.Conf.Rollbacks() || rule.Off("ROLLBACK_CACHES"))
+}

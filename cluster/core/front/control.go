@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
@@ -38,12 +39,6 @@ type Proposal struct {
 
 // Proposed says which id the proposal got. Applied finds its result by that.
 func (p *Proposal) Proposed(id uint64) { p.of.id = id }
-
-// EndedControl is the answer to an operator's request.
-type EndedControl struct {
-	Request *wire.AdminRequest
-	Reply   wire.AdminReply
-}
 
 // control takes an initiator's control request: set a config string, edit a mask, reserve.
 func (fr *Front) control(v *Volume, r *aoe.Request, f *SANFrame, req aoe.ControlRequest) {
@@ -113,9 +108,9 @@ func (fr *Front) Applied(v *Volume, r *membership.Result) {
 		t := &fr.tokens.rows[i]
 		t.v, t.epoch, t.kind, t.ctl = v, v.Epoch, aoe.ActionControl, c
 		if v.Map != nil {
-			v.Map.Origin.dropWaiting()
+			v.Map.Origin.DropWaiting()
 		}
-		v.barrier(fr.now, uint64(i))
+		v.Barrier(uint64(i))
 		return
 	}
 }
@@ -155,7 +150,7 @@ func (fr *Front) answerControl(v *Volume, c *pendingControl, now *aoe.Control) {
 	v.endControl(c)
 	if c.admin != nil {
 		fr.Wants.Ended = append(fr.Wants.Ended,
-			EndedControl{c.admin, wire.AdminReply{Volume: v.ID, Err: refusal(c.done.Result, now)}})
+			mapped.Answer{Request: c.admin, Reply: wire.AdminReply{Volume: v.ID, Err: refusal(c.done.Result, now)}})
 	} else {
 		f := aoe.AppendControlReply(fr.tx.header(replyBytesMax(v)), c.frame, v.self(int(c.path), aoe.MAC(c.frame[0:6])),
 			&v.target.Identity, now, c.done.Result)

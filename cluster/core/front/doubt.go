@@ -126,7 +126,7 @@ func (fr *Front) FollowLease() (valid, changed bool) {
 			v.receive(&fr.Wants, true)
 			v.startAnnouncing(fr.now)
 		} else {
-			v.dropQueued(fr.now)
+			v.DropQueued()
 			v.early = nil // an invalid lease empties the queue (A.4.1)
 			v.receive(&fr.Wants, false)
 		}

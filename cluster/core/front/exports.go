@@ -1,13 +1,10 @@
 package front
 
 import (
-	"encoding/hex"
-	"fmt"
 	"slices"
 
 	"clade/aoe"
 	"clade/membership"
-	"clade/raid/blockmap"
 	"clade/raid/rule"
 )
 
@@ -68,7 +65,7 @@ func (v *Volume) followExports(fr *Front, list []membership.Export) {
 		v.shown.slots = append(v.shown.slots, x)
 	}
 	if v.Map != nil {
-		v.Map.pins.update()
+		v.Map.UpdatePins()
 	}
 }
 
@@ -86,69 +83,4 @@ func (v *Volume) openExports(fr *Front) (opened bool) {
 		opened = fr.Open(x) || opened
 	}
 	return opened
-}
-
-// withdrawOrphanedExports frees the slots of exports whose snapshot no longer exists. A
-// recovery from older metadata can leave such an export, and so can an owner of an earlier release.
-func (v *Volume) withdrawOrphanedExports(fr *Front) {
-	for _, x := range v.Conf.Exports {
-		exists := func(s blockmap.Snapshot) bool { return s.ID == x.Snapshot }
-		if !slices.ContainsFunc(v.Map.upkeep.have.Snapshots, exists) {
-			fr.Wants.Commands = append(fr.Wants.Commands, &membership.UnexportSnapshot{Vol: v.ID, ID: x.ID})
-		}
-	}
-}
-
-// export proposes a slot for a snapshot, and answers when that has applied.
-func (c *snapshotCall) export() {
-	c.list(func(r blockmap.Result) {
-		s, slot := c.named(r.Snapshots), membership.Slot(*c.q.Slot)
-		if s == nil || !c.m.has(s.ID) { // a deletion may have come after the list
-			c.end(nil, blockmap.ErrNone)
-			return
-		}
-		refused := c.fr.Known.Addresses.CheckAssignable(slot, c.fr.Known.State.Volumes)
-		switch x, taken := c.v.Conf.ExportOf(s.ID), c.fr.slots.get(slot); {
-		case x != nil && x.Slot == slot:
-			c.end(c.reply(*s), nil)
-		case x != nil:
-			c.end(nil, fmt.Errorf("another slot is %w for snapshot %q: %s; unexport that first",
-				membership.ErrExists, s.Name, c.fr.Known.Addresses.Text(x.Slot)))
-		case taken != nil:
-			c.end(nil, fmt.Errorf("slot %d is %w by %q", slot, membership.ErrExists, taken.Conf.Name))
-		case refused != nil:
-			c.end(nil, refused)
-		default:
-			c.m.pins.propose(c, s.ID, &membership.ExportSnapshot{Vol: c.v.ID, Epoch: c.v.Epoch,
-				ID: c.fr.Known.NextVolume, Slot: slot, Snapshot: s.ID, Name: s.Name, SizeBytes: s.Size}, c.export)
-		}
-	})
-}
-
-// unexport frees the slot of a snapshot, if it has one. The owner does it, so that a deletion that
-// follows the answer finds the snapshot free.
-func (c *snapshotCall) unexport() {
-	for _, x := range c.v.Conf.Exports {
-		if c.m != nil && (c.q.ID == "" && x.Name == c.q.Name || c.q.ID == hex.EncodeToString(x.Snapshot[:])) {
-			c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.UnexportSnapshot{Vol: c.v.ID, ID: x.ID})
-			c.when(func() bool { return !slices.Contains(c.v.Conf.Exports, x) }, func() { c.end(c.reply(), nil) })
-			return
-		}
-	}
-	c.end(c.reply(), nil)
-}
-
-// when continues a call once a condition holds.
-func (c *snapshotCall) when(condition func() bool, then func()) {
-	if condition() {
-		then()
-		return
-	}
-	c.next = func() { c.when(condition, then) }
-}
-
-// has reports whether the volume has a snapshot, as far as the map knows now.
-func (m *Mapped) has(id [16]byte) bool {
-	r, known := m.Blocks.Snapshots.Have()
-	return !known || slices.ContainsFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == id })
 }

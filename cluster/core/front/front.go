@@ -7,7 +7,7 @@
 // that volumes could be divided among several Fronts on different CPUs.
 //
 // Start with intake.go, which takes a frame, then serve.go, which passes it to the volume's owner
-// and answers it. mapped.go adds thin provisioning and snapshots.
+// and answers it. Package mapped adds thin provisioning and snapshots.
 package front
 
 import (
@@ -16,6 +16,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/lease"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/report"
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
@@ -48,16 +49,13 @@ type Config struct {
 
 // Known is what a Front has to know of its node and of the cluster. The node keeps it up to date.
 type Known struct {
-	Addresses   membership.Addresses
+	mapped.Known
+
 	SectorCount uint8
 
-	WallNs       int64             // how far the wall clock is ahead of the node's; 0: not known yet
-	Applied      uint64            // index of Raft's log up to which the volumes are as agreed
-	NextVolume   raid.VolumeID     // see membership.State
-	State        *membership.State // as applied; read only
-	PassesFrames bool              // see membership.CapPassFrames
-	FastMoves    bool              // migrations run as fast as they can, at the cost of initiators
-	MovesStopped bool              // an operator has stopped all migrations
+	PassesFrames bool // see membership.CapPassFrames
+	FastMoves    bool // migrations run as fast as they can, at the cost of initiators
+	MovesStopped bool // an operator has stopped all migrations
 
 	Priority   raid.RebuildPriority // of background copying
 	Peers      []raid.NodeID        // nodes that are connected, sorted
@@ -82,7 +80,7 @@ type Front struct {
 	Copies    Copies
 	Clients   Clients
 	Schedule  Schedule
-	Groups    Groups
+	Mapped    *mapped.Node
 
 	cfg    Config
 	now    int64
@@ -97,7 +95,6 @@ type Front struct {
 	heedless errorBlindHosts
 	strays   strays
 	doubt    doubt
-	clones   cloneIndex
 	cache    cacheShares
 }
 
@@ -105,25 +102,25 @@ type Front struct {
 func New(cfg Config, record *lease.Record) *Front {
 	fr := &Front{cfg: cfg, lease: record}
 	fr.Clients.vols, fr.Schedule.fr = &fr.slots, fr
-	fr.Groups.fr = fr
+	fr.Mapped = mapped.NewNode(mapped.Config{ID: cfg.Node, Cluster: cfg.Cluster, Known: &fr.Known.Known,
+		Wants: &fr.Wants.Wants, Lease: record, Backups: &fr.Copies, Pace: &fr.pace, Lend: cfg.Lend})
 	return fr
 }
 
 // Tick says what time it is for all that follows.
-func (fr *Front) Tick(nowNs int64) { fr.now = nowNs }
+func (fr *Front) Tick(nowNs int64) {
+	fr.now = nowNs
+	fr.Mapped.Tick(nowNs)
+}
 
 // Wants are what a Front has requested since the node last carried them out and called Done.
 type Wants struct {
+	mapped.Wants
+
 	Links    []LinkChange
 	Controls []Proposal
-	Commands []membership.Body // to be proposed; the volumes' state shows their outcome
 	Passed   []PassedFrame
-	Fetches  []FetchOut
-	Ended    []EndedControl
 	Shown    []Shown
-	Notices  []Notice
-	Reports  []Reported
-	Copies   bool // metadata backups should be written immediately
 	Tell     bool // the other nodes should hear immediately who uses the volumes
 }
 
@@ -148,27 +145,17 @@ type Shown struct {
 	What sanpaths.Passage
 }
 
-// Notice reports a snapshot that a retention rule has deleted, or a failure in the background.
-type Notice struct {
-	Volume *membership.Volume
-	Text   string
-	Failed bool
-}
-
 // Any reports whether there are requests.
 func (w *Wants) Any() bool {
-	return len(w.Links)+len(w.Controls)+len(w.Commands)+len(w.Passed)+len(w.Fetches)+len(w.Ended)+len(w.Shown) > 0 ||
-		len(w.Notices)+len(w.Reports) > 0 || w.Copies || w.Tell
+	return len(w.Links)+len(w.Controls)+len(w.Passed)+len(w.Shown) > 0 || w.Wants.Any() || w.Tell
 }
 
 // Done forgets the requests.
 func (w *Wants) Done() {
 	clear(w.Controls)
 	clear(w.Passed)
-	clear(w.Fetches)
-	clear(w.Ended)
-	*w = Wants{Links: w.Links[:0], Controls: w.Controls[:0], Passed: w.Passed[:0], Fetches: w.Fetches[:0],
-		Ended: w.Ended[:0], Shown: w.Shown[:0]}
+	w.Wants.Done()
+	*w = Wants{Wants: w.Wants, Links: w.Links[:0], Controls: w.Controls[:0], Passed: w.Passed[:0], Shown: w.Shown[:0]}
 }
 
 // index returns where a volume is in vols, or should be.

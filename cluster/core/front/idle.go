@@ -1,11 +1,6 @@
 package front
 
-import (
-	"fmt"
-
-	"clade/membership"
-	"clade/raid/blockmap"
-)
+import "fmt"
 
 // idleLookNs returns the time between two checks of an idle mapped volume's snapshots and space.
 // It is a second, and grows above 1,000 volumes, so that the checks cost no more CPU time in total.
@@ -29,7 +24,7 @@ func idleUntilNs(v *Volume) int64 {
 		untilNs = min(untilNs, v.Owner.IdleUntilNs())
 	}
 	if v.Map != nil && untilNs != 0 {
-		untilNs = min(untilNs, v.Map.idleUntilNs())
+		untilNs = min(untilNs, v.Map.IdleUntilNs(v.scheduled.busyNs, idleLookNs(v.scheduled.in.fr)))
 	}
 	return untilNs
 }
@@ -49,37 +44,6 @@ func targetIdleUntilNs(v *Volume) int64 {
 		return 0
 	}
 	return v.announcements.nextNs
-}
-
-// idleUntilNs returns until when the block map and its upkeep need no visit, or 0.
-func (m *Mapped) idleUntilNs() int64 {
-	fr, v, u := m.pins.fr, m.pins.v, &m.upkeep
-	calls := len(m.asks) + len(m.ios) + len(m.calls) + len(m.pins.proposals) + m.Fetches.Open()
-	switch {
-	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !blockmap.Idle(m.Blocks) || !m.Flatten.idle():
-		return 0
-	case !m.Member.idle():
-		return 0
-	case !u.known || u.lookedNs == 0 || u.deleting || u.cannotGrow || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
-		return 0
-	case v.Conf.ShrinkStage() != membership.ShrinkNone || v.PoolWant().MostMiB > 0:
-		return 0
-	}
-	snapshotSoon := u.have.Keep.Due(fr.Known.wallMs(u.lookedNs+idleLookNs(fr)), u.have.TakenMs, false)
-	if snapshotSoon || u.lookedNs <= v.scheduled.busyNs { // or its report would stay outdated
-		return u.lookedNs + lookNs
-	}
-	return u.lookedNs + idleLookNs(fr)
-}
-
-// idle reports whether the volume is no clone, or one whose flatten has nothing left to do.
-func (f *Flattener) idle() bool {
-	o := f.v.Conf.Origin
-	if o == nil {
-		return true
-	}
-	p, known := f.v.Map.Blocks.Clone.Progress()
-	return known && (o.State == membership.Linked && p.Done == 0 || !o.Pins() && p.Done >= p.Blocks)
 }
 
 // MissedWork scans all volumes, as turns would without the ready list, and returns an error if a

@@ -41,7 +41,7 @@ func (v *Volume) releaseWhenDrained(nowNs int64, passes bool) {
 	if v.handoff.beganNs == 0 {
 		v.handoff.beganNs, v.handoff.passed = max(nowNs, 1), 0
 	}
-	if v.drained() || nowNs-v.handoff.beganNs >= finishMaxNs || !passes {
+	if v.Drained() || nowNs-v.handoff.beganNs >= finishMaxNs || !passes {
 		v.Owner.Release(nowNs)
 	}
 }

@@ -63,7 +63,7 @@ func (fr *Front) repeats(row int, v *Volume, f *SANFrame, act *aoe.Action) bool 
 	}
 	switch {
 	case act.Kind == aoe.ActionRead && t.seen == v.Owner.Committed():
-	case act.Kind == aoe.ActionWrite && v.waitsWith(uint64(row-1), act.Data):
+	case act.Kind == aoe.ActionWrite && v.WaitsWith(uint64(row-1), act.Data):
 	default:
 		return false
 	}

@@ -58,7 +58,7 @@ func (t *tokenTable) release(v *Volume) {
 
 // submit passes a read, write, verify or flush to the owner.
 func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action) {
-	if !v.admitting(act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify || act.Kind == aoe.ActionFind, false) {
+	if !v.admitting(act.Kind == aoe.ActionRead || act.Kind == aoe.ActionVerify || act.Kind == aoe.ActionFind) {
 		fr.Stats.DropClosed++
 		return
 	}
@@ -87,7 +87,7 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 	switch act.Kind {
 	case aoe.ActionFlush:
 		fr.Stats.Flushes++
-		v.barrier(fr.now, uint64(i))
+		v.Barrier(uint64(i))
 	case aoe.ActionFind:
 		v.find(io.Token, io.Offset)
 	case aoe.ActionWrite:
@@ -96,13 +96,13 @@ func (fr *Front) submit(v *Volume, r *aoe.Request, f *SANFrame, act *aoe.Action)
 		v.counters(act.Kind).Admit(io.Bytes)
 		io.Data = act.Data
 		io.Req = raid.ReqHeader{Path: t.path, AgeUs: uint32((fr.now - f.RxNs) / 1000), Header: t.header}
-		v.write(fr, &io)
+		v.Write(&io, aoe.Allocates(&io.Req.Header))
 	default:
 		fr.Stats.Reads++
 		fr.Stats.ReadBytes += uint64(io.Bytes)
 		v.counters(act.Kind).Admit(io.Bytes)
 		t.seen = v.Owner.Committed()
-		v.read(fr.now, &io)
+		v.read(&io)
 	}
 }
 
@@ -113,12 +113,8 @@ var errorRegisters = map[raid.DoneKind]uint8{
 	blockmap.DoneIncomplete: aoe.ErrRegIncomplete,
 }
 
-// Finish answers a request that the owner has completed, or drops it.
-func (fr *Front) Finish(v *Volume, c raid.Completion) {
-	if c.Token&tokenOfMap != 0 {
-		v.Map.ended(c)
-		return
-	}
+// finish answers a request that the owner has completed, or drops it.
+func (fr *Front) finish(v *Volume, c raid.Completion) {
 	i := int(c.Token)
 	if i < len(fr.tokens.rows) && fr.tokens.rows[i].v != nil && fr.tokens.rows[i].v.shown.of == v {
 		v = fr.tokens.rows[i].v

@@ -125,8 +125,8 @@ func (fr *Front) NextNs() (tickNs, formNs int64) {
 			}
 		}
 		if m := v.Map; m != nil {
-			tickNs = min(tickNs, m.nextNs())
-			if m.again {
+			tickNs = min(tickNs, m.NextNs())
+			if m.Woken() {
 				formNs = fr.now
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/cluster/core/mapped"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -13,15 +14,11 @@ import (
 // Volume is one volume as initiators see it. All volumes of the cluster are here, because frames
 // for one that moves may come to any node.
 type Volume struct {
-	ID     raid.VolumeID
-	Conf   *membership.Volume // as applied
-	Owner  *owner.Owner       // nil: another node owns the volume
-	Epoch  raid.Epoch         // of Owner, or of the last one here
-	FreeNs int64              // when the previous owner's end applied here; 0: the volume has a living owner
+	mapped.Volume
 
-	Map   *Mapped          // nil: the volume has no pool, or no Owner
-	Space *wire.PoolReport // what its map has told last, in this epoch or the one before; nil: nothing
-	IO    wire.IOCounters  // what this process has served, in all epochs
+	FreeNs int64 // when the previous owner's end applied here; 0: the volume has a living owner
+
+	IO wire.IOCounters // what this process has served, in all epochs
 
 	access    access
 	limiter   limiter
@@ -55,7 +52,8 @@ type heard struct {
 
 // Add makes a volume known. Change has to follow.
 func (fr *Front) Add(mv *membership.Volume) *Volume {
-	v := &Volume{ID: mv.Data.ID, Conf: mv, queued: map[aoe.MAC]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
+	v := &Volume{queued: map[aoe.MAC]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
+	v.Volume = fr.Mapped.NewVolume(mv, &frontend{fr, v})
 	v.target.Identity = aoe.Identity{Shelf: fr.Known.Addresses.Shelf(mv.Slot), Slot: mv.Slot.Minor(),
 		Sectors: mv.SizeBytes() / raid.SectorBytes,
 		Serial:  mv.Identity.Serial,
@@ -75,7 +73,7 @@ func (fr *Front) Remove(v *Volume) {
 	v.followExports(fr, nil)
 	if v.Owner != nil {
 		fr.tokens.release(v)
-		v.Owner, v.Map = nil, nil
+		v.Stop()
 		fr.cache.stale = true
 	}
 	v.receive(&fr.Wants, false)
@@ -87,7 +85,7 @@ func (fr *Front) Remove(v *Volume) {
 		fr.slots[v.Conf.Slot] = nil
 	}
 	fr.Schedule.wakeParent(v)
-	followFamily(fr, v, v.Conf)
+	v.FollowFamily(v.Conf)
 }
 
 // Change takes a volume's new replicated state; first says that this process hears of the volume
@@ -104,7 +102,7 @@ func (fr *Front) Change(v *Volume, mv *membership.Volume, first bool) {
 	v.target.Identity.Sectors, v.target.Identity.Features = mv.SizeBytes()/raid.SectorBytes, v.features()
 	v.followExports(fr, mv.Exports)
 	fr.Schedule.wakeParent(v)
-	followFamily(fr, v, was)
+	v.FollowFamily(was)
 }
 
 // setMACs updates the serving MACs. MACs are only ever added.
@@ -140,14 +138,6 @@ func (v *Volume) framesMax() int {
 	return int(v.target.Identity.BufCount) * (2*v.Conf.Identity.MACsPerPath()*len(v.macs) - 1)
 }
 
-// Serving is the serving rule (A.2) without the lease: this node owns the volume in the active
-// epoch and has not released it.
-func (v *Volume) Serving() bool {
-	return v.Owner != nil && v.Owner.State() == raid.OwnerActive && v.Conf.Data.Active &&
-		v.Conf.Data.Epoch == v.Epoch &&
-		v.Conf.Data.Released < v.Epoch
-}
-
 // CalmNs returns for how long initiators have been heard without a gap; 0: none is heard now.
 func (v *Volume) CalmNs(nowNs int64) int64 {
 	if v.heard.spokeNs == 0 || nowNs-v.heard.spokeNs >= 3*second {
@@ -163,14 +153,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace,
 		writtenBy
 	fr.pace.Classes.Of = fr.Known.classOf
-	if v.Conf.Data.Epoch != v.Epoch+1 {
-		v.Space = nil
-	}
-	v.Owner, v.Epoch, v.Map = owner.New(cfg, v.Conf.Data, fr.now), v.Conf.Data.Epoch, newMapped(fr, v)
-	if v.Map != nil {
-		v.Map.pins.update()
-		v.Map.Member.start()
-	}
+	v.Start(owner.New(cfg, v.Conf.Data, fr.now))
 	fr.cache.stale = true
 	v.early, v.opened, v.announcements = nil, false, announced{repeatedNs: v.announcements.repeatedNs,
 		wantedNs: v.announcements.wantedNs}
@@ -184,7 +167,9 @@ func (fr *Front) Drop(v *Volume) {
 		fr.Drop(x)
 	}
 	fr.tokens.release(v)
-	v.Owner, v.Map, v.early, v.announcements.nextNs = nil, nil, nil, 0
+	v.Stop()
+	v.early = nil
+	v.announcements.nextNs = 0
 	fr.cache.stale = true
 	v.controls = nil
 	v.limiter.clear()
@@ -206,6 +191,6 @@ func (fr *Front) Step(v *Volume) {
 	}
 	v.Owner.Tick(fr.now)
 	if v.Map != nil {
-		v.maintain(fr)
+		v.Maintain()
 	}
 }

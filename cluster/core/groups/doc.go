@@ -3,7 +3,7 @@
 // state, time and the owners' reports come in; orders, Raft commands and results come out.
 //
 // A Coordinator keeps nothing that another leader would need. Package membership has the rows and
-// commands, cluster/core/front the owners' part, and raid/blockmap the hold. docs/dev/groups.md
+// commands, cluster/core/mapped the owners' part, and raid/blockmap the hold. docs/dev/groups.md
 // explains the rules G1 to G14.
 //
 // Start with messages.go, then take.go.

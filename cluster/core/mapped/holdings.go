@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"slices"

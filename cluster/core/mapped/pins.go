@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"slices"
@@ -13,8 +13,8 @@ import (
 // pins tells a volume's map which snapshots must not be deleted: those that the replicated state
 // names, and those that a command in flight may yet make it name.
 type pins struct {
-	fr *Front
-	v  *Volume
+	node *Node
+	v    *Volume
 
 	clones    membership.Clones
 	proposals []proposal
@@ -39,14 +39,17 @@ type cloneSource struct {
 // proposalPatienceNs is when a proposal that has not applied is taken to be lost or refused.
 const proposalPatienceNs = second
 
+// UpdatePins is called when the volume's exports have changed.
+func (m *Map) UpdatePins() { m.pins.update() }
+
 // update passes the current pins to the map.
 func (p *pins) update() {
-	k := &p.fr.Known
+	k := p.node.Known
 	p.proposals = slices.DeleteFunc(p.proposals, func(x proposal) bool {
-		return x.id < k.NextVolume || rule.Off("HOLD_EXPIRES") && p.fr.now-x.sentNs > 30*second
+		return x.id < k.NextVolume || rule.Off("HOLD_EXPIRES") && p.node.now-x.sentNs > 30*second
 	})
 	p.sources = slices.DeleteFunc(p.sources, func(x cloneSource) bool { return x.call.over })
-	p.clones = membership.ClonesOf(p.fr.clones.of(k.State, p.v.ID), p.v.ID)
+	p.clones = membership.ClonesOf(p.node.clones.of(k.State, p.v.ID), p.v.ID)
 	var ids [][16]byte
 	for i := range p.v.Conf.Exports {
 		ids = append(ids, p.v.Conf.Exports[i].Snapshot)
@@ -70,13 +73,13 @@ func (p *pins) update() {
 // propose pins a snapshot, proposes a command that names the next volume id, and resumes the call
 // when that id is used up. Only one such command can apply, so further calls just wait their turn.
 func (p *pins) propose(c *snapshotCall, snapshot [16]byte, command membership.Body, then func()) {
-	id := p.fr.Known.NextVolume
+	id := p.node.Known.NextVolume
 	if !slices.ContainsFunc(p.proposals, func(x proposal) bool { return x.id == id }) {
-		p.proposals = append(p.proposals, proposal{snapshot, id, command, p.fr.now})
+		p.proposals = append(p.proposals, proposal{snapshot, id, command, p.node.now})
 		p.update()
-		p.fr.Wants.Commands = append(p.fr.Wants.Commands, command)
+		p.node.Wants.Commands = append(p.node.Wants.Commands, command)
 	}
-	c.when(func() bool { return p.fr.Known.NextVolume != id }, then)
+	c.when(func() bool { return p.node.Known.NextVolume != id }, then)
 }
 
 // step updates the pins, and uses up the id of a proposal that has not applied. Before
@@ -85,14 +88,14 @@ func (p *pins) step() {
 	p.update()
 	for i := range p.proposals {
 		x := &p.proposals[i]
-		if p.fr.now-x.sentNs < proposalPatienceNs || rule.Off("HOLD_EXPIRES") {
+		if p.node.now-x.sentNs < proposalPatienceNs || rule.Off("HOLD_EXPIRES") {
 			continue
 		}
 		command := x.command
-		if p.fr.Known.State.Has(membership.CapClones) {
+		if p.node.Known.State.Has(membership.CapClones) {
 			command = &membership.SkipVolumeID{ID: x.id}
 		}
-		x.sentNs, p.fr.Wants.Commands = p.fr.now, append(p.fr.Wants.Commands, command)
+		x.sentNs, p.node.Wants.Commands = p.node.now, append(p.node.Wants.Commands, command)
 	}
 }
 

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"fmt"
@@ -33,7 +33,7 @@ func (n *census) run(from uint64, then func()) {
 			n.bytes += (x.To - x.From) * raid.BlockBytes
 		}
 		n.complete = r.Err == nil && r.Next*raid.BlockBytes >= n.sizeBytes
-		if n.complete || r.Err != nil || r.Next <= from || c.fr.now > n.untilNs {
+		if n.complete || r.Err != nil || r.Next <= from || c.node.now > n.untilNs {
 			then()
 			return
 		}
@@ -46,7 +46,7 @@ func (n *census) run(from uint64, then func()) {
 func checkFlatten(c *snapshotCall, then func()) {
 	m := c.m
 	n := &census{call: c, step: m.Blocks.Clone.Inherited, sizeBytes: c.v.Conf.Origin.SizeBytes,
-		untilNs: c.fr.now + censusPatienceNs}
+		untilNs: c.node.now + censusPatienceNs}
 	n.run(0, func() {
 		c.when(func() bool { return m.Blocks.Space().Known }, func() {
 			r := m.Blocks.Space()
@@ -67,18 +67,18 @@ func checkFlatten(c *snapshotCall, then func()) {
 // checkFlatClone is checkFlatten for a clone that is yet to be created, and is to be flattened
 // immediately. The parent's owner counts the snapshot's data.
 func checkFlatClone(c cloneCall, s *blockmap.Snapshot, then func()) {
-	if !c.q.Clone.Flatten || !thinBase(c.fr.Known.State, c.v.Conf) {
+	if !c.q.Clone.Flatten || !thinBase(c.node.Known.State, c.v.Conf) {
 		then()
 		return
 	}
-	n := &census{call: c.snapshotCall, sizeBytes: s.Size, untilNs: c.fr.now + censusPatienceNs,
+	n := &census{call: c.snapshotCall, sizeBytes: s.Size, untilNs: c.node.now + censusPatienceNs,
 		step: func(token, from uint64) { c.m.Blocks.Snapshots.Changes(token, 0, s.Gen, from) }}
 	n.run(0, func() {
 		command := c.command(s)
 		if command == nil {
 			return
 		}
-		if err := flattenFits(n.bytes, 0, command.SpaceMiB(c.fr.Known.State)<<20); err != nil {
+		if err := flattenFits(n.bytes, 0, command.SpaceMiB(c.node.Known.State)<<20); err != nil {
 			c.end(nil, cloneError{fmt.Errorf("%w, or clone without flattening", err)})
 			return
 		}

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"clade/cluster/core/wire"
@@ -11,8 +11,8 @@ import (
 // Origin connects the map of a clone to the owner of its parent. The map decides what to fetch,
 // repeats fetches, and gives up on them; Origin routes them, and notes how the parent does.
 type Origin struct {
-	fr *Front
-	v  *Volume
+	node *Node
+	v    *Volume
 
 	missing      bool  // the last reply said that the snapshot does not exist
 	unreadableNs int64 // the last reply that a block is lost; 0: none
@@ -30,29 +30,21 @@ const (
 	unreadableNs = 60 * second
 )
 
-// MapOf returns the map of a volume that is owned here, or nil.
-func MapOf(fr *Front, id raid.VolumeID) *Mapped {
-	if i, ok := fr.index(id); ok {
-		return fr.vols[i].Map
-	}
-	return nil
-}
-
 // send sends a fetch to the parent's owner. If there is none, the map will repeat it.
 func (o *Origin) send(f blockmap.Fetch) {
 	origin := o.v.Conf.Origin
 	q := wire.Fetch{Clone: o.v.ID, Parent: origin.Parent, Snapshot: origin.Snapshot, From: f.From, To: f.To,
-		Ranges: f.Ranges, Background: f.Background && o.fr.Known.State.Has(membership.CapBackgroundFetch)}
-	parent := o.fr.Known.State.Volume(origin.Parent)
+		Ranges: f.Ranges, Background: f.Background && o.node.Known.State.Has(membership.CapBackgroundFetch)}
+	parent := o.node.Known.State.Volume(origin.Parent)
 	if parent == nil {
 		o.Fetched(&wire.Fetched{Fetch: q, Outcome: wire.FetchMissing})
 		return
 	}
 	q.Epoch = parent.Data.Epoch
-	if m := MapOf(o.fr, origin.Parent); m != nil {
-		m.Fetches.Take(o.fr.cfg.Node, q)
-	} else if to := parent.Data.Owner; to != 0 && to != o.fr.cfg.Node {
-		o.fr.Wants.Fetches = append(o.fr.Wants.Fetches, FetchOut{to, &wire.PeerMessage{Fetch: new(q)}})
+	if m := o.node.MapOf(origin.Parent); m != nil {
+		m.Fetches.Take(o.node.ID, q)
+	} else if to := parent.Data.Owner; to != 0 && to != o.node.ID {
+		o.node.Wants.Fetches = append(o.node.Wants.Fetches, FetchOut{to, &wire.PeerMessage{Fetch: new(q)}})
 	}
 }
 
@@ -63,10 +55,10 @@ func (o *Origin) Fetched(r *wire.Fetched) {
 		!r.Ranges && blocks > blockmap.FetchBlocksMax {
 		return
 	}
-	o.answeredNs = o.fr.now
+	o.answeredNs = o.node.now
 	o.missing = r.Outcome == wire.FetchMissing
 	if r.Outcome == wire.FetchUnreadable {
-		o.unreadableNs = o.fr.now
+		o.unreadableNs = o.node.now
 	}
 	out := blockmap.Reply{Fetch: blockmap.Fetch{From: r.From, To: r.To, Ranges: r.Ranges}, Data: r.Data, Next: r.Next,
 		Lost: r.Outcome != wire.FetchOK && !rule.Off("FETCH_ZEROS")}
@@ -94,7 +86,7 @@ func (o *Origin) inherits() bool {
 // forward sends the fetches of the map.
 func (o *Origin) forward(fetches []blockmap.Fetch) {
 	for _, f := range fetches {
-		o.fetchedNs = o.fr.now
+		o.fetchedNs = o.node.now
 		o.send(f)
 	}
 }
@@ -106,8 +98,8 @@ func (o *Origin) probe() {
 	if o.answeredNs < o.probedNs {
 		every = second
 	}
-	if o.inherits() && (o.probedNs == 0 || o.fr.now-o.probedNs >= every) {
-		o.probedNs = o.fr.now
+	if o.inherits() && (o.probedNs == 0 || o.node.now-o.probedNs >= every) {
+		o.probedNs = o.node.now
 		o.send(blockmap.Fetch{})
 	}
 }
@@ -124,37 +116,37 @@ func (o *Origin) report() *wire.CloneReport {
 	}
 	silent := clone.SilentNs() >= silentNs && o.answeredNs < o.fetchedNs
 	return &wire.CloneReport{CopiedBytes: p.Done * raid.BlockBytes, Silent: silent,
-		Missing: o.missing, Unreadable: o.unreadableNs != 0 && o.fr.now-o.unreadableNs < unreadableNs,
+		Missing: o.missing, Unreadable: o.unreadableNs != 0 && o.node.now-o.unreadableNs < unreadableNs,
 		NoSpace: o.v.Map.Flatten.starved() || o.v.Map.Flatten.cond.Paused}
 }
 
-// dropWaiting drops the requests that wait for the parent, because a fence waits for them and the
+// DropWaiting drops the requests that wait for the parent, because a fence waits for them and the
 // parent may never answer. Hosts that are still admitted send theirs again.
-func (o *Origin) dropWaiting() {
+func (o *Origin) DropWaiting() {
 	if o.v.Conf.Origin != nil && !rule.Off("FETCH_FENCE") {
 		o.v.Map.Blocks.Clone.DropWaiting()
 		o.v.Map.wake()
 	}
 }
 
-// followFamily tells the parent and the clones of a volume, as far as they are owned here, that its
+// FollowFamily tells the parent and the clones of a volume, as far as they are owned here, that its
 // state has changed from was. A deleted volume keeps its last state.
-func followFamily(fr *Front, v *Volume, was *membership.Volume) {
+func (v *Volume) FollowFamily(was *membership.Volume) {
 	now := v.Conf
 	if now.Origin != nil {
-		if m := MapOf(fr, now.Origin.Parent); m != nil {
+		if m := v.node.MapOf(now.Origin.Parent); m != nil {
 			m.pins.update()
 			m.upkeep.lookedNs = 0
 		}
 	}
 	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
-		v.Map.Origin.dropWaiting()
+		v.Map.Origin.DropWaiting()
 	}
 	if !now.Data.Active || was.Data.Active && was.Data.Epoch == now.Data.Epoch || rule.Off("FETCH_RESEND") {
 		return
 	}
-	for _, c := range fr.clones.of(fr.Known.State, v.ID) {
-		m := MapOf(fr, c.ID())
+	for _, c := range v.node.clones.of(v.node.Known.State, v.ID) {
+		m := v.node.MapOf(c.ID())
 		if m != nil {
 			m.Blocks.Clone.Resend()
 			m.Origin.probedNs = 0

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"errors"
@@ -19,7 +19,7 @@ type usageCache struct {
 }
 
 // talliesFor returns a tally for each snapshot of a list. Some may be complete already.
-func (m *Mapped) talliesFor(have *blockmap.Result) []*blockmap.Tally {
+func (m *Map) talliesFor(have *blockmap.Result) []*blockmap.Tally {
 	u := &m.usage
 	if !u.final || u.gen != have.Gen || u.snapshots != len(have.Snapshots) {
 		*u = usageCache{gen: have.Gen, snapshots: len(have.Snapshots), final: !m.Blocks.Snapshots.Deleting()}
@@ -40,7 +40,7 @@ func (c *snapshotCall) count(tallies []*blockmap.Tally, untilNs int64, then func
 	for len(tallies) > 0 && tallies[0].Done() {
 		tallies = tallies[1:]
 	}
-	if len(tallies) == 0 || c.fr.now > untilNs {
+	if len(tallies) == 0 || c.node.now > untilNs {
 		then()
 		return
 	}

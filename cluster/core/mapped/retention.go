@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"fmt"
@@ -9,13 +9,13 @@ import (
 
 // deleteSurplus deletes a snapshot that a retention rule no longer keeps, and reports that when it
 // is done. remove is the Keeper's method for the kind of snapshot, and what names that kind.
-func (v *Volume) deleteSurplus(fr *Front, gen uint32, what string, remove func(*blockmap.Keeper, uint64, uint32)) {
+func (v *Volume) deleteSurplus(gen uint32, what string, remove func(*blockmap.Keeper, uint64, uint32)) {
 	list := v.Map.upkeep.have.Snapshots
 	name := list[slices.IndexFunc(list, func(s blockmap.Snapshot) bool { return s.Gen == gen })].Name
 	v.Map.runJob(func(k *blockmap.Keeper, token uint64) { remove(k, token, gen) }, func(err error) {
 		if err == nil {
 			text := fmt.Sprintf("deleted %s %q, which is past its retention", what, name)
-			fr.Wants.Notices = append(fr.Wants.Notices, Notice{Volume: v.Conf, Text: text})
+			v.node.Wants.Notices = append(v.node.Wants.Notices, Notice{Volume: v.Conf, Text: text})
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"slices"
@@ -41,33 +41,25 @@ const (
 	fullBlocks = 64 // with more free blocks a write that found no space will find some when it is sent again
 )
 
-// wallMs returns the time in ms since 1970; 0: it is not known yet.
-func (k *Known) wallMs(nowNs int64) int64 {
-	if k.WallNs == 0 {
-		return 0
-	}
-	return (k.WallNs + nowNs) / ms
-}
-
-// maintain does what is due for a mapped volume.
-func (v *Volume) maintain(fr *Front) {
+// Maintain does what is due for a mapped volume.
+func (v *Volume) Maintain() {
 	m, u := v.Map, &v.Map.upkeep
-	if fr.now < u.nextNs {
+	if v.node.now < u.nextNs {
 		return
 	}
-	u.nextNs = fr.now + upkeepNs
+	u.nextNs = v.node.now + upkeepNs
 	if len(m.pins.proposals) > 0 {
 		m.pins.step()
 	}
 	for _, c := range m.calls {
-		if next := c.next; fr.now > c.untilNs {
+		if next := c.next; v.node.now > c.untilNs {
 			c.end(nil, blockmap.ErrBusy)
 		} else if next != nil {
 			c.next = nil
 			next()
 		}
 	}
-	if !v.opened || !m.admits {
+	if !v.front.Opened() || !m.admits {
 		return
 	}
 	k, d := &m.Blocks.Snapshots, v.Conf.Data
@@ -77,23 +69,23 @@ func (v *Volume) maintain(fr *Front) {
 	}
 	u.deleting = k.Deleting()
 	if u.deleting {
-		v.deletionStep(fr.now)
+		v.deletionStep(v.node.now)
 	} else {
 		u.deletion = deletionPace{}
 	}
 	if !m.full() {
 		u.fullNs = 0
 	} else if u.fullNs == 0 {
-		u.fullNs = fr.now
+		u.fullNs = v.node.now
 	}
-	m.Blocks.RefuseFull(u.fullNs != 0 && fr.now-u.fullNs > fullWaitNs)
+	m.Blocks.RefuseFull(u.fullNs != 0 && v.node.now-u.fullNs > fullWaitNs)
 	if u.known && m.Blocks.Space().Known {
-		v.shrinkStep(fr)
+		v.shrinkStep()
 	}
 	m.Flatten.step()
 	m.Member.rollBack()
-	if u.lookedNs == 0 || !u.known || fr.now-u.lookedNs >= lookNs {
-		u.lookedNs = fr.now
+	if u.lookedNs == 0 || !u.known || v.node.now-u.lookedNs >= lookNs {
+		u.lookedNs = v.node.now
 		m.pins.update()
 		m.Fetches.forgetIdle()
 		m.Origin.probe()
@@ -102,28 +94,28 @@ func (v *Volume) maintain(fr *Front) {
 			return
 		}
 		m.noteCopyEnd()
-		v.withdrawOrphanedExports(fr)
+		v.withdrawOrphanedExports()
 		m.Member.reconcile(&u.have)
-		v.Space = v.report(fr)
+		v.Space = v.report()
 		switch {
-		case u.busy, v.prunePoints(fr), m.Replica():
+		case u.busy, v.prunePoints(), m.Replica():
 		default:
-			v.followSchedule(fr)
+			v.followSchedule()
 		}
 	}
 }
 
 // short reports whether the pool is nearly used up, and cannot grow.
-func (m *Mapped) short() bool { return m.upkeep.cannotGrow && m.NearlyFull() }
+func (m *Map) short() bool { return m.upkeep.cannotGrow && m.NearlyFull() }
 
 // full reports whether writes find no space.
-func (m *Mapped) full() bool {
+func (m *Map) full() bool {
 	r := m.Blocks.Space()
 	return r.Full && (!r.Known || r.Free < fullBlocks)
 }
 
 // runJob takes or deletes a snapshot in the background. Only one such job runs at a time.
-func (m *Mapped) runJob(start func(k *blockmap.Keeper, token uint64), then func(error)) {
+func (m *Map) runJob(start func(k *blockmap.Keeper, token uint64), then func(error)) {
 	u := &m.upkeep
 	u.busy = true
 	m.Ask(start, func(r blockmap.Result) {
@@ -133,7 +125,7 @@ func (m *Mapped) runJob(start func(k *blockmap.Keeper, token uint64), then func(
 }
 
 // expire deletes a scheduled snapshot, or the set that it is a member of.
-func (m *Mapped) expire(s *blockmap.Snapshot) {
+func (m *Map) expire(s *blockmap.Snapshot) {
 	if !m.Member.expire(s) {
 		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Expire(token, s.Gen) }, func(error) {})
 	}
@@ -173,18 +165,18 @@ func (u *upkeep) isSending(nowNs int64, gen uint32) bool {
 
 // followSchedule takes the snapshot that is due, or deletes a scheduled one that is past its
 // retention. Manual snapshots always stay.
-func (v *Volume) followSchedule(fr *Front) {
-	m, u, nowMs := v.Map, &v.Map.upkeep, fr.Known.wallMs(fr.now)
+func (v *Volume) followSchedule() {
+	m, u, nowMs := v.Map, &v.Map.upkeep, v.node.nowMs()
 	keep, gen, drop := u.have.Keep, uint32(0), false
 	if u.prune && !keep.Off() {
 		gen, drop = keep.Surplus(u.have.Snapshots)
 		u.prune = drop
 	}
 	switch {
-	case drop && !u.isSending(fr.now, gen):
-		v.deleteSurplus(fr, gen, "scheduled snapshot", (*blockmap.Keeper).Expire)
+	case drop && !u.isSending(v.node.now, gen):
+		v.deleteSurplus(gen, "scheduled snapshot", (*blockmap.Keeper).Expire)
 	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(nowMs, u.have.TakenMs, m.short()):
-		s := v.newSnapshot(fr, freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
+		s := v.newSnapshot(freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
 		s.Flags = blockmap.Scheduled
 		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
 			u.prune = true
@@ -200,20 +192,6 @@ func freeName(have []blockmap.Snapshot, prefix string, nowMs int64) string {
 	return blockmap.TimedName(prefix, nowMs, func(name string) bool {
 		return slices.ContainsFunc(have, func(s blockmap.Snapshot) bool { return s.Name == name })
 	})
-}
-
-// nextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's
-// ticks.
-func (m *Mapped) nextNs() int64 {
-	next := m.Blocks.Clone.NextNs()
-	if endNs, holding := m.Blocks.Snapshots.Sets.HoldEndNs(); holding {
-		next = min(next, endNs)
-	}
-	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying()) || m.closed > 0 ||
-		len(m.calls) > 0 || m.Member.rollback.closed {
-		return min(next, m.upkeep.nextNs)
-	}
-	return next
 }
 
 // PoolWant says whether a volume's pool is to grow.
@@ -242,23 +220,23 @@ func (v *Volume) PoolWant() PoolWant {
 }
 
 // Cramped says whether the disks have no space for the part that the pool wants.
-func (m *Mapped) Cramped(yes bool) { m.upkeep.cannotGrow = yes }
+func (m *Map) Cramped(yes bool) { m.upkeep.cannotGrow = yes }
 
 // SetSpare says by how much the pool could grow for a copy or flatten that is about to begin.
-func (m *Mapped) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
+func (m *Map) SetSpare(bytes uint64) { m.upkeep.spareBytes = bytes }
 
 // report returns what status and the other nodes learn of the volume's space.
-func (v *Volume) report(fr *Front) *wire.PoolReport {
-	m, nowMs := v.Map, fr.Known.wallMs(fr.now)
+func (v *Volume) report() *wire.PoolReport {
+	m, nowMs := v.Map, v.node.nowMs()
 	r, u := m.Blocks.Space(), &m.upkeep
 	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes,
 		DayBytes:  m.Blocks.Trend(nowMs) * raid.BlockBytes,
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting,
 		Full: m.full() && u.cannotGrow}
 	out.Receiving, out.Parts = m.Receiving(), len(v.Conf.Pool.Parts)
-	reportHoldings(fr, v, out)
+	reportHoldings(v, out)
 	out.Clone = m.Origin.report()
-	out.Short = m.Short() && m.reclaim.wroteNs != 0 && fr.now-m.reclaim.wroteNs < writingNs
+	out.Short = m.Short() && m.reclaim.wroteNs != 0 && v.node.now-m.reclaim.wroteNs < writingNs
 	out.Replication, out.Promoted = replication.ReportOf(&u.have), u.have.Link.PromotedMs != 0
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"errors"
@@ -38,8 +38,8 @@ func confined(mv *membership.Volume) int {
 }
 
 // shrinkStep does what is due.
-func (v *Volume) shrinkStep(fr *Front) {
-	m, c, s, nowMs := v.Map, v.Conf, &v.Map.shrink, fr.Known.wallMs(fr.now)
+func (v *Volume) shrinkStep() {
+	m, c, s, nowMs := v.Map, v.Conf, &v.Map.shrink, v.node.nowMs()
 	m.Blocks.Confine(confined(c))
 	free := m.Blocks.Space().Free * raid.BlockBytes
 	switch c.ShrinkStage() {
@@ -51,7 +51,7 @@ func (v *Volume) shrinkStep(fr *Front) {
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
 			s.sinceMs = nowMs
 		case nowMs-s.sinceMs >= spareMs && !s.backsOff(nowMs):
-			v.proposeShrink(fr, parts, membership.ShrinkLeaving)
+			v.proposeShrink(parts, membership.ShrinkLeaving)
 		}
 	case membership.ShrinkLeaving:
 		s.sinceMs = 0
@@ -60,23 +60,23 @@ func (v *Volume) shrinkStep(fr *Front) {
 			s.restMs = nowMs + restMs
 			fallthrough
 		case !c.FitsInParts(c.Pool.Shrink.Parts, free) || !c.MayShrink():
-			v.proposeShrink(fr, c.Pool.Shrink.Parts, membership.ShrinkNone)
+			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkNone)
 		case !s.busy && !m.upkeep.deleting:
 			s.busy = true
-			v.vacate(fr, c.Pool.Shrink.Parts, 0)
+			v.vacate(c.Pool.Shrink.Parts, 0)
 		}
 	case membership.ShrinkEmpty:
-		if fr.Copies.Know(c.Pool.Shrink.Index, c.Data.Layout.M) || rule.Off("SHRINK_UNCOPIED") {
-			v.proposeShrink(fr, c.Pool.Shrink.Parts, membership.ShrinkKnown)
+		if v.node.Backups.Know(c.Pool.Shrink.Index, c.Data.Layout.M) || rule.Off("SHRINK_UNCOPIED") {
+			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkKnown)
 		} else {
-			fr.Wants.Copies = true
+			v.node.Wants.Copies = true
 		}
 	case membership.ShrinkKnown: // the node hands the volume over
 	}
 }
 
 // vacate moves blocks out of the parts to be returned, one step after the other.
-func (v *Volume) vacate(fr *Front, parts int, from uint64) {
+func (v *Volume) vacate(parts int, from uint64) {
 	m, s, began := v.Map, &v.Map.shrink, *v.Conf.Pool.Shrink
 	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Vacate(token, from) }, func(r blockmap.Result) {
 		switch now := v.Conf.Pool.Shrink; {
@@ -85,9 +85,9 @@ func (v *Volume) vacate(fr *Front, parts int, from uint64) {
 		case r.Err != nil:
 			s.passes = passesMax
 		case r.Empty:
-			v.proposeShrink(fr, parts, membership.ShrinkEmpty)
+			v.proposeShrink(parts, membership.ShrinkEmpty)
 		case r.More:
-			v.vacate(fr, parts, r.Next)
+			v.vacate(parts, r.Next)
 			return
 		default:
 			s.passes++
@@ -97,10 +97,10 @@ func (v *Volume) vacate(fr *Front, parts int, from uint64) {
 }
 
 // proposeShrink asks for a stage, once a second for each version of the volume.
-func (v *Volume) proposeShrink(fr *Front, parts int, stage membership.ShrinkStage) {
-	if s := &v.Map.shrink; s.ver != v.Conf.Data.Ver || fr.now-s.askedNs >= second {
-		s.ver, s.askedNs = v.Conf.Data.Ver, fr.now
-		fr.Wants.Commands = append(fr.Wants.Commands,
+func (v *Volume) proposeShrink(parts int, stage membership.ShrinkStage) {
+	if s := &v.Map.shrink; s.ver != v.Conf.Data.Ver || v.node.now-s.askedNs >= second {
+		s.ver, s.askedNs = v.Conf.Data.Ver, v.node.now
+		v.node.Wants.Commands = append(v.node.Wants.Commands,
 			&membership.ShrinkPool{Vol: v.ID, Ver: s.ver, Parts: parts, Stage: stage})
 	}
 }

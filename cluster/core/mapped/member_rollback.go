@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"errors"
@@ -42,7 +42,7 @@ func withID(list []blockmap.Snapshot, id [16]byte) *blockmap.Snapshot {
 // checkRollback returns why the volume could not be rolled back to its member of a set (G12).
 func (g *Member) checkRollback(o groups.Order) error {
 	have, known := g.v.Map.Blocks.Snapshots.Have()
-	set, open := g.state().Set(o.Set), g.fr.Clients.open(g.v)
+	set, open := g.state().Set(o.Set), g.v.front.OpenHosts()
 	switch {
 	case !known || set == nil || !g.working():
 		return blockmap.ErrBusy
@@ -62,8 +62,8 @@ func (g *Member) checkRollback(o groups.Order) error {
 // rollBack does the volume's part of its group's rollback. Every owner repeats it until Raft knows
 // that it is done; the undo snapshot shows whether an earlier owner has done it.
 func (g *Member) rollBack() {
-	fr, r := g.fr, &g.rollback
-	if r.unsaved != 0 && fr.Copies.Know(r.unsaved, g.v.Conf.Data.Layout.M) {
+	node, r := g.node, &g.rollback
+	if r.unsaved != 0 && node.Backups.Know(r.unsaved, g.v.Conf.Data.Layout.M) {
 		r.unsaved = 0
 	}
 	if !r.closed || r.running {
@@ -71,16 +71,16 @@ func (g *Member) rollBack() {
 	}
 	decision := g.state().Of(g.v.ID).Rollback
 	if r.undo != decision.Undo.ID {
-		*r = memberRollback{closed: true, unsaved: r.unsaved, undo: decision.Undo.ID, index: fr.Known.State.Applied}
+		*r = memberRollback{closed: true, unsaved: r.unsaved, undo: decision.Undo.ID, index: node.Known.State.Applied}
 	}
 	switch {
-	case fr.now < r.againNs || !slices.Contains(decision.Pending, g.v.ID):
-	case !fr.Copies.Know(r.index, g.v.Conf.Data.Layout.M) && !rule.Off("G13_UNCOPIED"):
+	case node.now < r.againNs || !slices.Contains(decision.Pending, g.v.ID):
+	case !node.Backups.Know(r.index, g.v.Conf.Data.Layout.M) && !rule.Off("G13_UNCOPIED"):
 		// A cluster that was recovered without the decision would serve a half-restored group.
-		r.againNs, fr.Wants.Copies = fr.now+proposeAgainNs/10, true
+		r.againNs, node.Wants.Copies = node.now+proposeAgainNs/10, true
 	case r.done:
-		r.againNs = fr.now + proposeAgainNs
-		fr.Wants.Commands = append(fr.Wants.Commands, &membership.MemberRolledBack{Vol: g.v.ID, Undo: r.undo})
+		r.againNs = node.now + proposeAgainNs
+		node.Wants.Commands = append(node.Wants.Commands, &membership.MemberRolledBack{Vol: g.v.ID, Undo: r.undo})
 	default:
 		g.restore(decision)
 	}
@@ -113,8 +113,8 @@ func (g *Member) restore(decision *membership.Restoration) {
 		}
 		if !r.warned {
 			text := fmt.Sprintf("cannot be rolled back, so its group stays closed to hosts: %v", result.Err)
-			g.fr.Wants.Notices = append(g.fr.Wants.Notices, Notice{Volume: g.v.Conf, Text: text, Failed: true})
+			g.node.Wants.Notices = append(g.node.Wants.Notices, Notice{Volume: g.v.Conf, Text: text, Failed: true})
 		}
-		r.warned, r.againNs = true, g.fr.now+second
+		r.warned, r.againNs = true, g.node.now+second
 	})
 }

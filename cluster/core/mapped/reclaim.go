@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"errors"
@@ -43,11 +43,11 @@ type Need struct {
 }
 
 // Receiving reports whether the volume holds an unfinished copy.
-func (m *Mapped) Receiving() bool { return m.upkeep.have.Copying.Unfinished() }
+func (m *Map) Receiving() bool { return m.upkeep.have.Copying.Unfinished() }
 
 // Short reports whether the volume needs space for hosts' writes and cannot grow. A copy is
 // optional work, which never causes a deletion, even after it has completed.
-func (m *Mapped) Short() bool {
+func (m *Map) Short() bool {
 	if !m.short() || rule.Off("COPY_OPTIONAL") {
 		return m.short()
 	}
@@ -56,14 +56,14 @@ func (m *Mapped) Short() bool {
 }
 
 // NearlyFull reports whether the pool has to grow now, and not merely in advance.
-func (m *Mapped) NearlyFull() bool {
+func (m *Map) NearlyFull() bool {
 	r := m.Blocks.Space()
 	return r.Known && r.Free < max(r.Pool/20, fullBlocks)
 }
 
 // noteCopyEnd resets what was observed during a copy. Writes of hosts were refused then, and the
 // pool may have stopped growing only to leave headroom for other volumes.
-func (m *Mapped) noteCopyEnd() {
+func (m *Map) noteCopyEnd() {
 	if m.reclaim.copying && !m.Receiving() {
 		m.reclaim.wroteNs, m.upkeep.cannotGrow = 0, false
 	}
@@ -71,12 +71,12 @@ func (m *Mapped) noteCopyEnd() {
 }
 
 // Stalled reports whether writes have waited too long for other volumes to release space.
-func (m *Mapped) Stalled(nowNs int64) bool {
+func (m *Map) Stalled(nowNs int64) bool {
 	return m.upkeep.fullNs != 0 && nowNs-m.upkeep.fullNs > stalledNs
 }
 
 // idleForReclaim returns the volume's snapshots, if it can begin another step now.
-func (m *Mapped) idleForReclaim() (have blockmap.Result, ok bool) {
+func (m *Map) idleForReclaim() (have blockmap.Result, ok bool) {
 	k := &m.Blocks.Snapshots
 	if !m.upkeep.known || !m.admits || m.upkeep.busy || k.Deleting() || m.Member.expiring() {
 		return have, false
@@ -87,9 +87,9 @@ func (m *Mapped) idleForReclaim() (have blockmap.Result, ok bool) {
 // Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to free
 // space for its own writes. log gets a sentence before each step, so that no crash can hide a
 // deletion.
-func (v *Volume) Relieve(fr *Front, log func(string)) {
+func (v *Volume) Relieve(log func(string)) {
 	have, ok := v.Map.idleForReclaim()
-	nowMs := fr.Known.wallMs(fr.now)
+	nowMs := v.node.nowMs()
 	if !ok || nowMs == 0 || rule.Off("RELIEF") {
 		return
 	}
@@ -106,8 +106,8 @@ func (v *Volume) Relieve(fr *Front, log func(string)) {
 
 // offer returns the first of the volume's holdings that it might release for another volume, or
 // nil. After a release, the freed space has to go back to the disks first.
-func (v *Volume) offer(fr *Front, list []holding) *holding {
-	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, fr.Known.wallMs(fr.now)
+func (v *Volume) offer(list []holding) *holding {
+	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, v.node.nowMs()
 	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable() || m.Member.expiring())
 	switch {
 	case len(v.Conf.Pool.Parts) == 1 || !v.Conf.MayShrink() || m.shrink.backsOff(nowMs):
@@ -118,7 +118,7 @@ func (v *Volume) offer(fr *Front, list []holding) *holding {
 	for i := range list {
 		step := list[i].Kind.Step()
 		at, declined := r.declinedNs[step]
-		if step != 0 && (!declined || fr.now-at > declineNs) && (step != wire.ReclaimSnapshot || nowMs != 0) {
+		if step != 0 && (!declined || v.node.now-at > declineNs) && (step != wire.ReclaimSnapshot || nowMs != 0) {
 			return &list[i]
 		}
 	}
@@ -126,14 +126,14 @@ func (v *Volume) offer(fr *Front, list []holding) *holding {
 }
 
 // reportHoldings tells status and the other nodes what the volume holds, and would release next.
-func reportHoldings(fr *Front, v *Volume, out *wire.PoolReport) {
+func reportHoldings(v *Volume, out *wire.PoolReport) {
 	u := &v.Map.upkeep
-	list := holdings(v, &u.have, fr.Known.wallMs(fr.now))
+	list := holdings(v, &u.have, v.node.nowMs())
 	for i := range list {
 		out.Holds = append(out.Holds, list[i].Holding)
 	}
 	out.Relieves = u.deleting || u.busy || ownRelief(list) != nil
-	if h := v.offer(fr, list); h != nil {
+	if h := v.offer(list); h != nil {
 		out.Offer = wire.Offer{Step: h.Kind.Step(), OldestMs: h.OldestMs}
 	}
 }
@@ -149,15 +149,15 @@ func (v *Volume) partsNeededAfter(freed uint64) int {
 
 // GiveWay takes a step that the volume has offered, unless the volume in need would gain nothing by
 // it. The node calls it repeatedly while it is this volume's turn. log is as for Relieve.
-func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(string)) {
-	v.Wake()
+func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
+	v.front.Wake()
 	m, r := v.Map, &v.Map.reclaim
 	have, ok := v.Map.idleForReclaim()
 	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone {
 		return
 	}
 	m.upkeep.have, m.upkeep.deleting = have, false
-	h := v.offer(fr, holdings(v, &have, fr.Known.wallMs(fr.now)))
+	h := v.offer(holdings(v, &have, v.node.nowMs()))
 	if h == nil || h.Kind.Step() != step { // the offer is outdated
 		return
 	}
@@ -166,7 +166,7 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 		if parts < len(v.Conf.Pool.Parts) && need.Helps(parts) || freed > 0 && rule.Off("RECLAIM_GAIN") {
 			return true
 		}
-		r.declinedNs[step] = fr.now
+		r.declinedNs[step] = v.node.now
 		return false
 	}
 	m.upkeep.lookedNs = 0
@@ -175,7 +175,7 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 		if r.giving && m.Flatten.expendable() { // the cancellation is under way, or its proposal was lost
 			m.Flatten.giveWay("volume "+need.Address+" is running out of space", log)
 		} else if gains(0) {
-			v.proposeShrink(fr, v.partsNeededAfter(0), membership.ShrinkLeaving)
+			v.proposeShrink(v.partsNeededAfter(0), membership.ShrinkLeaving)
 		}
 	case wire.HoldFlatten:
 		if gains(h.Bytes / raid.BlockBytes) {
@@ -188,19 +188,19 @@ func (v *Volume) GiveWay(fr *Front, step wire.ReclaimStep, need Need, log func(s
 			r.beginGiving()
 			m.runJob(func(k *blockmap.Keeper, token uint64) { k.Discard(token, id) }, func(err error) {
 				if err != nil && !errors.Is(err, blockmap.ErrBusy) {
-					r.declinedNs[step] = fr.now
+					r.declinedNs[step] = v.node.now
 				}
 			})
 		}
 	case wire.HoldScheduled:
-		if freed, known := m.freedBy(fr, h.snapshots); known && gains(freed) {
+		if freed, known := m.freedBy(h.snapshots); known && gains(freed) {
 			log(fmt.Sprintf("deleting scheduled %s: volume %s is running out of space",
 				m.Member.title(&h.snapshots[0]), need.Address))
 			r.beginGiving()
 			m.expire(&h.snapshots[0])
 		}
 	case wire.HoldPoints:
-		if freed, known := m.freedBy(fr, h.snapshots); known && gains(freed) {
+		if freed, known := m.freedBy(h.snapshots); known && gains(freed) {
 			r.beginGiving()
 			m.releasePoints("volume "+need.Address, log)
 		}
@@ -216,7 +216,7 @@ func (r *reclaiming) beginGiving() {
 
 // freedBy returns how many blocks deleting some snapshots would free. The first call starts to
 // count them in the background, and a later call gets the result, once.
-func (m *Mapped) freedBy(fr *Front, list []blockmap.Snapshot) (blocks uint64, known bool) {
+func (m *Map) freedBy(list []blockmap.Snapshot) (blocks uint64, known bool) {
 	r := &m.reclaim
 	switch t := r.tally; {
 	case t == nil:
@@ -225,25 +225,25 @@ func (m *Mapped) freedBy(fr *Front, list []blockmap.Snapshot) (blocks uint64, kn
 			gens = append(gens, list[i].Gen)
 		}
 		r.tally, r.talliedNs = blockmap.NewTally(gens...), 0
-		m.continueTally(fr)
+		m.continueTally()
 	case r.talliedNs != 0:
 		r.tally = nil
-		return t.Blocks, fr.now-r.talliedNs < second // an older count is from an earlier shortage
+		return t.Blocks, m.v.node.now-r.talliedNs < second // an older count is from an earlier shortage
 	}
 	return 0, false
 }
 
 // continueTally completes the tally. After an error, the blocks counted so far have to do.
-func (m *Mapped) continueTally(fr *Front) {
+func (m *Map) continueTally() {
 	r := &m.reclaim
 	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Count(token, r.tally) }, func(result blockmap.Result) {
 		switch {
 		case errors.Is(result.Err, blockmap.ErrBusy):
 			r.tally = nil
 		case result.Err != nil || r.tally.Done():
-			r.talliedNs = fr.now
+			r.talliedNs = m.v.node.now
 		default:
-			m.continueTally(fr)
+			m.continueTally()
 		}
 	})
 }

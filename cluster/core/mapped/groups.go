@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"bytes"
@@ -10,7 +10,7 @@ import (
 
 // Groups tells the volumes how their groups and sets have changed. Each volume has a Member.
 type Groups struct {
-	fr   *Front
+	node *Node
 	seen membership.Groups // as of the last Follow
 
 	pins      membership.SetPins
@@ -23,12 +23,12 @@ type Groups struct {
 // Follow wakes the members of all groups and sets that have changed. It is called after commands
 // have applied, once the volumes are up to date.
 func (t *Groups) Follow() {
-	was, now := t.seen, t.fr.Known.State.Groups
+	was, now := t.seen, t.node.Known.State.Groups
 	t.seen = now
 	setOrder := func(a, b *membership.Set) int { return bytes.Compare(a.ID[:], b.ID[:]) }
 	followSet := func(x *membership.Set) {
 		// Operators rely on these sets, so they are answered once the metadata backups have them.
-		t.fr.Wants.Copies = t.fr.Wants.Copies ||
+		t.node.Wants.Copies = t.node.Wants.Copies ||
 			now.Set(x.ID) == x && (x.Kind == membership.SetManual || x.Kind == membership.SetUndo)
 		for _, m := range x.Members {
 			t.follow(m.Vol)
@@ -38,7 +38,7 @@ func (t *Groups) Follow() {
 	differences(was.Sets, now.Sets, setOrder, followSet)
 	groupOrder := func(a, b *membership.Group) int { return int(a.ID) - int(b.ID) }
 	differences(was.All, now.All, groupOrder, func(g *membership.Group) {
-		t.fr.Wants.Copies = t.fr.Wants.Copies || g.Rollback != nil
+		t.node.Wants.Copies = t.node.Wants.Copies || g.Rollback != nil
 		for _, vol := range g.Volumes {
 			t.follow(vol)
 		}
@@ -46,10 +46,9 @@ func (t *Groups) Follow() {
 }
 
 func (t *Groups) follow(vol raid.VolumeID) {
-	i, ok := t.fr.index(vol)
-	if ok && t.fr.vols[i].Map != nil {
-		t.fr.vols[i].Map.wake()
-		t.fr.vols[i].Map.Member.follow()
+	if m := t.node.MapOf(vol); m != nil {
+		m.wake()
+		m.Member.follow()
 	}
 }
 
@@ -78,7 +77,7 @@ func differences[T any](a, b []*T, order func(a, b *T) int, visit func(*T)) {
 
 // expendable reports whether a set may be deleted to free space.
 func (t *Groups) expendable(x *membership.Set) bool {
-	s := t.fr.Known.State
+	s := t.node.Known.State
 	if t.pinsIndex != s.Applied {
 		t.pins, t.pinsIndex = s.Groups.Pins(s.Volumes), s.Applied
 	}
@@ -90,7 +89,7 @@ func (t *Groups) expendable(x *membership.Set) bool {
 func (t *Groups) inheritedBy(vol raid.VolumeID) []membership.SetID {
 	if t.inherited == nil {
 		t.inherited = map[raid.VolumeID][]membership.SetID{}
-		for _, x := range t.fr.Known.State.Groups.Inherited() {
+		for _, x := range t.node.Known.State.Groups.Inherited() {
 			for _, m := range x.Members {
 				t.inherited[m.Vol] = append(t.inherited[m.Vol], x.ID)
 			}

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"fmt"
@@ -27,8 +27,8 @@ func (g *Member) start() {
 		unsavedUndo := s.Flags&(ofSet|blockmap.Undo) == ofSet|blockmap.Undo && g.rollback.unsaved != 0
 		return g.state().Keeps(g.v.ID, s.ID) || g.orphaned(s) || unsavedUndo && !rule.Off("G13_UNDO")
 	}
-	g.rollback.unsaved = g.fr.Known.State.Applied
-	g.sets.unverified = g.fr.Groups.inheritedBy(g.v.ID)
+	g.rollback.unsaved = g.node.Known.State.Applied
+	g.sets.unverified = g.node.Groups.inheritedBy(g.v.ID)
 	g.follow()
 }
 
@@ -109,7 +109,7 @@ func (g *Member) reconcile(have *blockmap.Result) {
 		return g.state().SetWith(vol, snapshot) == nil || withID(have.Snapshots, snapshot) != nil
 	})
 	for _, id := range g.sets.unverified {
-		g.fr.Wants.Commands = append(g.fr.Wants.Commands, &membership.SetLose{Set: id, Vol: vol})
+		g.node.Wants.Commands = append(g.node.Wants.Commands, &membership.SetLose{Set: id, Vol: vol})
 	}
 	for i := range have.Snapshots {
 		if s := &have.Snapshots[i]; !m.upkeep.busy && g.orphaned(s) && !have.Link.Pins(s.ID) {
@@ -124,7 +124,7 @@ func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Re
 	byGroup := map[membership.GroupID][]blockmap.Snapshot{}
 	for _, s := range have.Snapshots {
 		set := g.state().SetWith(g.v.ID, s.ID)
-		if set != nil && s.Flags&blockmap.Scheduled != 0 && g.fr.Groups.expendable(set) {
+		if set != nil && s.Flags&blockmap.Scheduled != 0 && g.node.Groups.expendable(set) {
 			s.Flags &^= blockmap.Pinned // by the set
 			byGroup[set.Group] = append(byGroup[set.Group], s)
 		}
@@ -152,12 +152,12 @@ func (g *Member) expire(s *blockmap.Snapshot) bool {
 	if rule.Off("G11") {
 		command = &membership.SetLose{Set: set.ID, Vol: g.v.ID}
 	}
-	g.sets.deleting, g.sets.deletingNs = set.ID, g.fr.now
-	g.fr.Wants.Commands = append(g.fr.Wants.Commands, command)
+	g.sets.deleting, g.sets.deletingNs = set.ID, g.node.now
+	g.node.Wants.Commands = append(g.node.Wants.Commands, command)
 	return true
 }
 
 // expiring reports whether the command of expire is still expected to apply.
 func (g *Member) expiring() bool {
-	return g.state().Set(g.sets.deleting) != nil && g.fr.now-g.sets.deletingNs < proposalPatienceNs
+	return g.state().Set(g.sets.deleting) != nil && g.node.now-g.sets.deletingNs < proposalPatienceNs
 }

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"errors"
@@ -13,8 +13,8 @@ import (
 // the origin is flattening, and discards the copies when the flatten is cancelled. The map's head
 // has the progress, so each owner resumes where the last one stopped.
 type Flattener struct {
-	fr *Front
-	v  *Volume
+	node *Node
+	v    *Volume
 
 	cond       FlattenConditions
 	jobs       int   // steps or a cancellation that the map has
@@ -87,7 +87,7 @@ func (f *Flattener) step() {
 	o := v.Conf.Origin
 	p, known := clone.Progress()
 	switch {
-	case o == nil || !known || f.fr.now < f.retryNs || v.handoff.beganNs != 0:
+	case o == nil || !known || f.node.now < f.retryNs || v.front.HandingOff():
 	case p.Done >= p.Blocks && !o.Pins():
 	case f.committed || p.Done >= p.Blocks && rule.Off("FLATTENED_EARLY"):
 		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
@@ -101,7 +101,7 @@ func (f *Flattener) step() {
 		}
 	default:
 		for f.jobs < flattenJobs && !f.cond.Paused && !f.starved() && !v.Owner.Crowded() {
-			end, ok := f.fr.pace.BeginTransfer(f.fr.now, flattenStepBlocks)
+			end, ok := f.node.Pace.BeginTransfer(f.node.now, flattenStepBlocks)
 			if !ok {
 				return
 			}
@@ -115,11 +115,11 @@ func (f *Flattener) run(job func(token uint64), end func(nowNs int64)) {
 	f.jobs++
 	f.v.Map.Ask(func(_ *blockmap.Keeper, token uint64) { job(token) }, func(r blockmap.Result) {
 		if end != nil {
-			end(f.fr.now)
+			end(f.node.now)
 		}
 		f.jobs--
 		if r.Err != nil {
-			f.retryNs = f.fr.now + flattenRetryNs
+			f.retryNs = f.node.now + flattenRetryNs
 		}
 		f.committed = f.committed || r.Err == nil && !r.More
 		f.step()
@@ -128,10 +128,10 @@ func (f *Flattener) run(job func(token uint64), end func(nowNs int64)) {
 
 // propose proposes a command, once a second at most. It reports whether it did.
 func (f *Flattener) propose(c membership.Body) bool {
-	if f.proposedNs != 0 && f.fr.now-f.proposedNs < second {
+	if f.proposedNs != 0 && f.node.now-f.proposedNs < second {
 		return false
 	}
-	f.proposedNs, f.fr.Wants.Commands = f.fr.now, append(f.fr.Wants.Commands, c)
+	f.proposedNs, f.node.Wants.Commands = f.node.now, append(f.node.Wants.Commands, c)
 	return true
 }
 
@@ -165,8 +165,8 @@ func (f *Flattener) Follow(cond FlattenConditions, log func(string)) {
 	case !cond.DisksFull || !f.starved():
 		f.stuckNs = 0
 	case f.stuckNs == 0:
-		f.stuckNs = f.fr.now
-	case f.fr.now-f.stuckNs > flattenStuckNs && f.mayDiscard():
+		f.stuckNs = f.node.now
+	case f.node.now-f.stuckNs > flattenStuckNs && f.mayDiscard():
 		f.giveWay("the disks have no space for the rest", log)
 	}
 }
@@ -182,7 +182,7 @@ func flatten(c *snapshotCall) {
 	case !o.Pins(), c.q.Cancel && o.State == membership.Linked && !o.OutOfSpace,
 		!c.q.Cancel && o.State == membership.Flattening:
 		c.end(c.reply(), nil)
-	case c.q.Cancel || !thinBase(c.fr.Known.State, c.v.Conf):
+	case c.q.Cancel || !thinBase(c.node.Known.State, c.v.Conf):
 		proposeFlatten(c, o)
 	default:
 		checkFlatten(c, func() { proposeFlatten(c, o) })
@@ -194,7 +194,7 @@ func proposeFlatten(c *snapshotCall, o *membership.Origin) {
 		c.end(c.reply(), nil)
 		return
 	}
-	c.fr.Wants.Commands = append(c.fr.Wants.Commands,
+	c.node.Wants.Commands = append(c.node.Wants.Commands,
 		&membership.Flatten{Vol: c.v.ID, Changes: o.Changes, Cancel: c.q.Cancel})
 	c.when(func() bool { return c.v.Conf.Origin != o }, func() {
 		c.m.upkeep.lookedNs = 0

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import "clade/raid/rule"
 
@@ -25,7 +25,7 @@ func (v *Volume) continueDeletion(nowNs int64) {
 		}
 		p.beganNs, p.ready = 0, true
 	}
-	if p.ready && v.handoff.beganNs == 0 && !v.Owner.Crowded() && !rule.Off("DELETE_PACE") {
+	if p.ready && !v.front.HandingOff() && !v.Owner.Crowded() && !rule.Off("DELETE_PACE") {
 		v.deletionStep(nowNs)
 	}
 }

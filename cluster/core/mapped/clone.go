@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"cmp"
@@ -78,7 +78,7 @@ func (c cloneCall) start() {
 
 // answered ends the call if its clone exists, which an earlier owner may have proposed.
 func (c cloneCall) answered(have []blockmap.Snapshot) bool {
-	for _, v := range c.fr.Known.State.Volumes {
+	for _, v := range c.node.Known.State.Volumes {
 		o := v.Origin
 		if o == nil || o.Parent != c.v.ID || o.Request != c.request || rule.Off("PARENT_ONCE") {
 			continue
@@ -106,8 +106,8 @@ func (c cloneCall) live(have *blockmap.Result) {
 		}
 	}
 	// Each attempt has an id of its own, so that no id ever stands for two different contents.
-	name := freeName(have.Snapshots, sourcePrefix, c.fr.Known.wallMs(c.fr.now))
-	s := c.v.newSnapshot(c.fr, name, c.req.From, c.request^uint64(c.fr.now))
+	name := freeName(have.Snapshots, sourcePrefix, c.node.nowMs())
+	s := c.v.newSnapshot(name, c.req.From, c.request^uint64(c.node.now))
 	s.Flags = blockmap.Temporary
 	if c.command(&s) == nil {
 		return
@@ -129,9 +129,9 @@ func (c cloneCall) live(have *blockmap.Result) {
 // command returns the command that clones a snapshot. If it would be refused, the call ends and the
 // result is nil.
 func (c cloneCall) command(s *blockmap.Snapshot) *membership.Clone {
-	state := c.fr.Known.State
+	state := c.node.Known.State
 	command := cloneCommand(state, c.v.Conf, c.q.Clone, s)
-	command.Origin.Request, command.Epoch, command.ID = c.request, c.v.Epoch, c.fr.Known.NextVolume
+	command.Origin.Request, command.Epoch, command.ID = c.request, c.v.Epoch, c.node.Known.NextVolume
 	if err := cmp.Or(state.CheckSnapshotSize(command), command.Check(state)); err != nil {
 		c.end(nil, cloneError{err})
 		return nil

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"cmp"
@@ -18,8 +18,8 @@ import (
 // the coordinator while a set is taken. member_rollback.go rolls the volume back, and
 // member_sets.go looks after the snapshots that belong to sets.
 type Member struct {
-	fr *Front
-	v  *Volume
+	node *Node
+	v    *Volume
 
 	cut      cut
 	rollback memberRollback
@@ -43,7 +43,7 @@ type Reported struct {
 	groups.Report
 }
 
-func (g *Member) state() *membership.Groups { return &g.fr.Known.State.Groups }
+func (g *Member) state() *membership.Groups { return &g.node.Known.State.Groups }
 
 func (g *Member) blocks() *blockmap.Sets { return &g.v.Map.Blocks.Snapshots.Sets }
 
@@ -52,12 +52,12 @@ func (g *Member) follow() {
 	group := g.state().Of(g.v.ID)
 	closed := group != nil && group.Rollback != nil
 	if g.rollback.closed && !closed {
-		g.rollback.unsaved = g.fr.Known.State.Applied
+		g.rollback.unsaved = g.node.Known.State.Applied
 	}
 	g.rollback.closed = closed
 	g.v.Map.upkeep.lookedNs = 0
 	if _, holding := g.blocks().HoldEndNs(); holding && g.state().Begun(g.cut.set) == nil {
-		_, _ = g.blocks().Release(g.fr.now) // the set was aborted
+		_, _ = g.blocks().Release(g.node.now) // the set was aborted
 	}
 }
 
@@ -85,14 +85,14 @@ func (g *Member) Obey(from raid.NodeID, o groups.Order) {
 		return
 	}
 	if !errors.Is(err, blockmap.ErrBusy) || o.Step == groups.Cut { // during a cut, the other members' hosts wait
-		g.fr.Wants.Reports = append(g.fr.Wants.Reports, Reported{from, o.Answer(g.explain(err))})
+		g.node.Wants.Reports = append(g.node.Wants.Reports, Reported{from, o.Answer(g.explain(err))})
 	}
 }
 
 // working reports whether the volume commits changes now, and is expected to continue.
 func (g *Member) working() bool {
 	v := g.v
-	return v.opened && v.Owner.Admitting() && v.handoff.beganNs == 0 && v.Map.closed == 0
+	return v.front.Opened() && v.Owner.Admitting() && !v.front.HandingOff() && v.Map.closed == 0
 }
 
 func (g *Member) prepare(row *membership.Set) error {
@@ -118,7 +118,7 @@ func (g *Member) takeCut(row *membership.Set) (err error) {
 	if row.Kind == membership.SetPoint {
 		s.Flags = blockmap.Point
 	}
-	token := m.Ask(func(k *blockmap.Keeper, token uint64) { err = k.Sets.Cut(g.fr.now, token, s) },
+	token := m.Ask(func(k *blockmap.Keeper, token uint64) { err = k.Sets.Cut(g.node.now, token, s) },
 		func(r blockmap.Result) {
 			if g.cut.set == row.ID {
 				g.cut.sealed, g.cut.err = true, cmp.Or(g.cut.err, r.Err)
@@ -135,7 +135,7 @@ func (g *Member) takeCut(row *membership.Set) (err error) {
 
 func (g *Member) release(from raid.NodeID, order groups.Order) {
 	if c := &g.cut; c.leader == 0 {
-		pauseNs, err := g.blocks().Release(g.fr.now)
+		pauseNs, err := g.blocks().Release(g.node.now)
 		c.leader, c.release, c.pauseNs, c.err = from, order, pauseNs, cmp.Or(c.err, err)
 	}
 	g.reportSeal()
@@ -150,7 +150,7 @@ func (g *Member) reportSeal() {
 	}
 	r := c.release.Answer(g.explain(c.err))
 	r.SizeBytes, r.PauseNs = c.sizeBytes, c.pauseNs
-	g.fr.Wants.Reports = append(g.fr.Wants.Reports, Reported{c.leader, r})
+	g.node.Wants.Reports = append(g.node.Wants.Reports, Reported{c.leader, r})
 }
 
 // explain turns a refusal of the map into one that names the volume, and has a code.

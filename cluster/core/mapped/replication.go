@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"errors"
@@ -37,16 +37,16 @@ func (r *replicationCall) next() {
 
 func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	c, local := r.call, &r.steps.Local
-	local.NowMs, local.SizeBytes, local.Fenced = c.fr.Known.wallMs(c.fr.now), c.v.Conf.SizeBytes(), c.closes
+	local.NowMs, local.SizeBytes, local.Fenced = c.node.nowMs(), c.v.Conf.SizeBytes(), c.closes
 	if local.NowMs == 0 {
 		return nil, blockmap.ErrBusy
 	}
 	if r.steps.Group != (replication.ID{}) && r.steps.Op != replication.OpStop {
-		if err := c.fr.Known.State.Groups.Of(c.v.ID).Busy(); err != nil {
+		if err := c.node.Known.State.Groups.Of(c.v.ID).Busy(); err != nil {
 			return nil, err // the final points would be from before and after the rollback
 		}
 	}
-	local.Open = r.steps.Rehearse != "" && len(c.fr.Clients.open(c.v)) > 0
+	local.Open = r.steps.Rehearse != "" && len(c.v.front.OpenHosts()) > 0
 	if m := c.m; m != nil {
 		space := m.Blocks.Space()
 		local.Short, local.OthersTight = m.short(), m.reclaim.othersTight
@@ -74,31 +74,31 @@ func (r *replicationCall) committed(has blockmap.Result) {
 		return
 	}
 	if r.steps.Op == replication.OpPromote {
-		c.v.startAnnouncing(c.fr.now)
+		c.v.front.Announce()
 	}
 	c.end(&wire.SnapshotReply{Replication: reply}, nil)
 }
 
 // Replica reports whether the volume is a replica. A nil map is that of a volume that is not.
-func (m *Mapped) Replica() bool { return m != nil && m.Blocks.Snapshots.Role() == blockmap.Replica }
+func (m *Map) Replica() bool { return m != nil && m.Blocks.Snapshots.Role() == blockmap.Replica }
 
 // SetOthersTight says whether another volume is past 90 % and cannot get the space that it needs.
-func (m *Mapped) SetOthersTight(yes bool) { m.reclaim.othersTight = yes }
+func (m *Map) SetOthersTight(yes bool) { m.reclaim.othersTight = yes }
 
 // prunePoints deletes a received point that the retention no longer keeps, if there is one.
-func (v *Volume) prunePoints(fr *Front) bool {
+func (v *Volume) prunePoints() bool {
 	u := &v.Map.upkeep
-	gen, ok := replication.Surplus(&u.have, fr.Known.wallMs(fr.now))
-	if !ok || u.isSending(fr.now, gen) {
+	gen, ok := replication.Surplus(&u.have, v.node.nowMs())
+	if !ok || u.isSending(v.node.now, gen) {
 		return false
 	}
-	v.deleteSurplus(fr, gen, "recovery point", (*blockmap.Keeper).Prune)
+	v.deleteSurplus(gen, "recovery point", (*blockmap.Keeper).Prune)
 	return true
 }
 
 // ReleasePoints discards a primary's recovery points to make space for its own writes. log is as
 // for Volume.Relieve.
-func (m *Mapped) ReleasePoints(log func(string)) {
+func (m *Map) ReleasePoints(log func(string)) {
 	if have, ok := m.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {
 		m.releasePoints("the volume", log)
 	}
@@ -106,7 +106,7 @@ func (m *Mapped) ReleasePoints(log func(string)) {
 
 // releasePoints deletes a point from the volume's time as a replica, for a volume in need. Without
 // one, it unpins a primary's points, and the map then deletes them.
-func (m *Mapped) releasePoints(needy string, log func(string)) {
+func (m *Map) releasePoints(needy string, log func(string)) {
 	have, _ := m.Blocks.Snapshots.Have()
 	if s := replication.Leftover(&have); s != nil {
 		log(fmt.Sprintf("deleting recovery point %q, which it received as a replica: %s is running out of space",

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"crypto/sha256"
@@ -7,22 +7,20 @@ import (
 	"fmt"
 	"slices"
 
-	"clade/aoe"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	coded "clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // snapshotCall is an operator's request about snapshots, while the owner executes it. It ends
 // without an answer if the owner does, or cannot take it now; then the node asks again.
 type snapshotCall struct {
-	fr      *Front
+	node    *Node
 	v       *Volume
-	m       *Mapped
+	m       *Map
 	req     wire.AdminRequest
 	q       *wire.SnapshotRequest
 	untilNs int64
@@ -104,11 +102,11 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 
 // Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until
 // it is answered by one of Wants.Ended.
-func (v *Volume) Snapshot(fr *Front, r wire.AdminRequest) {
-	c := &snapshotCall{fr: fr, v: v, m: v.Map, req: r, q: r.Snapshot, untilNs: fr.now + callLifeNs}
+func (v *Volume) Snapshot(r wire.AdminRequest) {
+	c := &snapshotCall{node: v.node, v: v, m: v.Map, req: r, q: r.Snapshot, untilNs: v.node.now + callLifeNs}
 	if c.m != nil {
 		same := func(x *snapshotCall) bool { return x.req.From == r.From && x.req.ID == r.ID }
-		if !v.opened || !v.Owner.Admitting() || slices.ContainsFunc(c.m.calls, same) {
+		if !v.front.Opened() || !v.Owner.Admitting() || slices.ContainsFunc(c.m.calls, same) {
 			return
 		}
 		c.m.calls = append(c.m.calls, c)
@@ -131,7 +129,7 @@ func (c *snapshotCall) end(reply *wire.SnapshotReply, err error) {
 			c.m.closed--
 		}
 	}
-	if errors.Is(err, blockmap.ErrBusy) || !c.v.Serving() || !c.fr.lease.Valid(c.fr.now) {
+	if errors.Is(err, blockmap.ErrBusy) || !c.v.Serving() || !c.node.Lease.Valid(c.node.now) {
 		return
 	}
 	out := wire.AdminReply{Volume: c.v.ID, Snapshots: reply}
@@ -140,7 +138,7 @@ func (c *snapshotCall) end(reply *wire.SnapshotReply, err error) {
 	} else if reply.Snapshots == nil {
 		reply.Snapshots = []wire.Snapshot{}
 	}
-	c.fr.Wants.Ended = append(c.fr.Wants.Ended, EndedControl{&c.req, out})
+	c.node.Wants.Ended = append(c.node.Wants.Ended, Answer{&c.req, out})
 }
 
 // explain turns a refusal of the map into one that names the volume, and has a code.
@@ -177,6 +175,15 @@ func (c *snapshotCall) ask(start func(k *blockmap.Keeper, token uint64), then fu
 		}
 		then(r)
 	})
+}
+
+// when continues a call once a condition holds.
+func (c *snapshotCall) when(condition func() bool, then func()) {
+	if condition() {
+		then()
+		return
+	}
+	c.next = func() { c.when(condition, then) }
 }
 
 // list finds out which snapshots there are. A volume without a map has none.
@@ -226,14 +233,14 @@ func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 
 // newSnapshot describes a snapshot that is taken now. Its id follows from what it is taken for, so
 // a request that is repeated finds its own.
-func (v *Volume) newSnapshot(fr *Front, name string, by raid.NodeID, request uint64) blockmap.Snapshot {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%x %d %d %d", fr.cfg.Cluster, v.ID, by, request))
-	return blockmap.Snapshot{ID: [16]byte(sum[:]), Name: name, TimeMs: fr.Known.wallMs(fr.now),
+func (v *Volume) newSnapshot(name string, by raid.NodeID, request uint64) blockmap.Snapshot {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %d %d %d", v.node.Cluster, v.ID, by, request))
+	return blockmap.Snapshot{ID: [16]byte(sum[:]), Name: name, TimeMs: v.node.nowMs(),
 		Size: v.Conf.SizeBytes()}
 }
 
 func (c *snapshotCall) create() {
-	s := c.v.newSnapshot(c.fr, c.q.Name, c.req.From, c.req.ID)
+	s := c.v.newSnapshot(c.q.Name, c.req.From, c.req.ID)
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.Take(token, s) },
 		func(r blockmap.Result) { c.end(c.reply(r.Snapshots...), nil) })
 }
@@ -258,7 +265,7 @@ func (c *snapshotCall) listAll() {
 			return
 		}
 		tallies := c.m.talliesFor(&r)
-		c.count(tallies, c.fr.now+usagePatienceNs, func() {
+		c.count(tallies, c.node.now+usagePatienceNs, func() {
 			for i, t := range tallies {
 				if t.Done() {
 					out.Snapshots[i].FreesBytes = new(t.Blocks * raid.BlockBytes)
@@ -339,8 +346,8 @@ func (c *snapshotCall) schedule() {
 // rollback replaces the contents with those of a snapshot, while no host can use the volume.
 func (c *snapshotCall) rollback() {
 	c.list(func(r blockmap.Result) {
-		name := freeName(r.Snapshots, wire.UndoPrefix, c.fr.Known.wallMs(c.fr.now))
-		undo := c.v.newSnapshot(c.fr, name, c.req.From, c.req.ID)
+		name := freeName(r.Snapshots, wire.UndoPrefix, c.node.nowMs())
+		undo := c.v.newSnapshot(name, c.req.From, c.req.ID)
 		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.SameRequest(&undo) })
 		s := c.named(r.Snapshots)
 		switch {
@@ -364,11 +371,11 @@ func (c *snapshotCall) rollback() {
 // rollback, so that every later owner refuses the hosts that have the volume open now. Without
 // force, the call fails if there are any, and the error suggests the alternative.
 func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
-	if err := c.fr.Known.State.Groups.Of(c.v.ID).Busy(); err != nil {
+	if err := c.node.Known.State.Groups.Of(c.v.ID).Busy(); err != nil {
 		c.end(nil, err)
 		return
 	}
-	if open := c.fr.Clients.open(c.v); len(open) > 0 && !force {
+	if open := c.v.front.OpenHosts(); len(open) > 0 && !force {
 		c.end(nil, fmt.Errorf("it is %w by %v; close it on these hosts first, or %s",
 			membership.ErrInUse, open, alternative))
 		return
@@ -380,17 +387,17 @@ func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
 	c.closes = true
 	c.m.closed++
 	count := c.v.Conf.Rollbacks()
-	c.fr.Wants.Commands = append(c.fr.Wants.Commands, &membership.Rollback{Vol: c.v.ID, Epoch: c.v.Epoch, Count: count})
+	c.node.Wants.Commands = append(c.node.Wants.Commands,
+		&membership.Rollback{Vol: c.v.ID, Epoch: c.v.Epoch, Count: count})
 	c.when(func() bool { return c.v.Conf.Rollbacks() != count }, func() { c.afterBackups(then) })
 }
 
 // afterBackups continues a call once the applied state is in metadata backups, so that a recovered
 // cluster knows it too.
 func (c *snapshotCall) afterBackups(then func()) {
-	fr := c.fr
-	fr.Wants.Copies = true
-	w := fr.Copies.wait(fr.now, fr.Known.Applied, c.v.Conf.Data.Layout.M)
-	c.when(func() bool { return fr.Copies.over(fr.now, w) }, then)
+	c.node.Wants.Copies = true
+	over := c.node.Backups.Await(c.node.now, c.node.Known.Applied, c.v.Conf.Data.Layout.M)
+	c.when(func() bool { return over(c.node.now) }, then)
 }
 
 // rollBackTo rolls the volume back once the requests of hosts have ended.
@@ -407,20 +414,4 @@ func (c *snapshotCall) rollBackTo(gen uint32, undo blockmap.Snapshot) {
 			c.end(out, r.Err)
 		}
 	})
-}
-
-// open returns the hosts that have a volume open.
-func (t *Clients) open(v *Volume) (out []aoe.MAC) {
-	for i := range t.slots.get(v.Conf.Slot).rows {
-		if c := &t.slots[v.Conf.Slot].rows[i]; c.use.Open() && v.is(c.use) {
-			out = append(out, c.mac)
-		}
-	}
-	return out
-}
-
-// is reports whether what a host has opened is this volume as it is now: not a previous one of its
-// slot, nor this one before a rollback.
-func (v *Volume) is(u wire.ClientUse) bool {
-	return u.Vol == v.ID && (u.Rollbacks >= v.Conf.Rollbacks() || rule.Off("ROLLBACK_CACHES"))
 }

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"bytes"
@@ -17,8 +17,8 @@ import (
 // Each clone has a bounded queue and a share of the reads in progress. So neither a busy clone nor
 // a silent grandparent can lock out the other clones, or the volume's own hosts.
 type FetchServer struct {
-	fr *Front
-	v  *Volume
+	node *Node
+	v    *Volume
 
 	queues  []*fetchQueue
 	running int // fetches that the map has
@@ -74,7 +74,7 @@ func (s *FetchServer) Open() (n int) {
 // start gives the map the fetches whose turn has come. A suspended volume still serves reads.
 func (s *FetchServer) start() {
 	v := s.v
-	if len(s.queues) == 0 || !v.Serving() || v.handoff.beganNs != 0 || !v.Owner.AdmittingReads() {
+	if len(s.queues) == 0 || !v.Serving() || v.front.HandingOff() || !v.Owner.AdmittingReads() {
 		return
 	}
 	share := uint64(max(fetchBlocksMax/len(s.queues), fetchBlocksMin))
@@ -133,10 +133,10 @@ func (s *FetchServer) withData(to raid.NodeID, data [][]byte, size int) *wire.Fe
 	switch {
 	case !slices.ContainsFunc(data, func(b []byte) bool { return !bytes.HasPrefix(zeroPiece[:], b) }):
 		return &wire.Fetched{}
-	case to == s.fr.cfg.Node || s.fr.cfg.Lend == nil:
+	case to == s.node.ID || s.node.Lend == nil:
 		return &wire.Fetched{Data: bytes.Join(data, nil)}
 	}
-	loan := s.fr.cfg.Lend(size)
+	loan := s.node.Lend(size)
 	reply := &wire.Fetched{Data: loan.Bytes[:0], Done: loan.Done}
 	for _, b := range data {
 		reply.Data = append(reply.Data, b...)
@@ -181,9 +181,9 @@ func (s *FetchServer) look(f wire.Fetch, end func(*wire.Fetched)) {
 }
 
 func (s *FetchServer) reply(to raid.NodeID, r *wire.Fetched) {
-	if to != s.fr.cfg.Node {
-		s.fr.Wants.Fetches = append(s.fr.Wants.Fetches, FetchOut{to, &wire.PeerMessage{Fetched: r}})
-	} else if m := MapOf(s.fr, r.Clone); m != nil {
+	if to != s.node.ID {
+		s.node.Wants.Fetches = append(s.node.Wants.Fetches, FetchOut{to, &wire.PeerMessage{Fetched: r}})
+	} else if m := s.node.MapOf(r.Clone); m != nil {
 		m.Origin.Fetched(r)
 	}
 }

@@ -1,4 +1,4 @@
-package front
+package mapped
 
 import (
 	"bytes"
@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"clade/aoe"
 	"clade/cluster/core/wire"
 	coded "clade/cluster/refusal"
 	"clade/membership"
@@ -76,7 +75,7 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 		c.end(nil, errDeleted)
 		return
 	}
-	c.m.upkeep.noteSending(c.fr.now, h.ID, h.Base)
+	c.m.upkeep.noteSending(c.node.now, h.ID, h.Base)
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.Changes(token, older, newer, h.From/raid.BlockBytes) },
 		func(r blockmap.Result) {
 			out := &wire.TransferReply{Next: r.Next * raid.BlockBytes, Exact: older == 0 && c.v.Conf.Thin() &&
@@ -95,7 +94,7 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 func (c *snapshotCall) begin(t *wire.TransferRequest) {
 	h, out := &t.Stream, &wire.TransferReply{}
 	begins := func(has *blockmap.Result) (yes bool, err error) {
-		open := c.fr.Clients.open(c.v)
+		open := c.v.front.OpenHosts()
 		if t.NeedBytes > 0 && has.Copying.ID == h.ID {
 			open = nil // the sender has just closed the volume, and hosts have had only errors since
 		}
@@ -119,7 +118,7 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 }
 
 // fits refuses a copy that would run out of space, before it takes any.
-func (m *Mapped) fits(dataBytes uint64) error {
+func (m *Map) fits(dataBytes uint64) error {
 	need := dataBytes + dataBytes/500 // with its block map
 	available := m.Blocks.Space().Free*raid.BlockBytes + m.upkeep.spareBytes
 	if need <= available || m.Blocks.Snapshots.Deleting() { // deletions will free an unknown amount
@@ -156,20 +155,20 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 	case !ok:
 		c.end(nil, errStep)
 		return
-	case v.handoff.beganNs != 0 || !v.admitting(reads, reads) || v.Owner.Crowded(): // it reads only snapshots
+	case v.front.HandingOff() || !v.Admitting(reads, reads) || v.Owner.Crowded(): // it reads only snapshots
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}
-	endStep, ok := c.fr.pace.BeginTransfer(c.fr.now, int((size+raid.BlockBytes-1)/raid.BlockBytes))
+	endStep, ok := c.node.Pace.BeginTransfer(c.node.now, int((size+raid.BlockBytes-1)/raid.BlockBytes))
 	if !ok {
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}
 	p := &pieceCall{snapshotCall: c, reads: reads, size: size, left: 1, endStep: endStep}
 	if reads {
-		c.m.upkeep.noteRead(c.fr.now, t.Stream.ID)
+		c.m.upkeep.noteRead(c.node.now, t.Stream.ID)
 	}
-	v.Pump(c.fr) // so that the map knows whether the owner admits writes
+	v.Pump() // so that the map knows whether the owner admits writes
 	at, data := uint64(0), t.Data
 	for _, s := range t.Spans {
 		for end := s.Offset + s.Bytes; s.Offset < end; {
@@ -185,12 +184,12 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 				io.Data, data = data[:n], data[n:]
 				fallthrough
 			default:
-				c.m.Blocks.Receive(c.fr.now, &io, t.Stream.ID, t.Gen)
+				c.m.Blocks.Receive(c.node.now, &io, t.Stream.ID, t.Gen)
 			}
 			s.Offset, at = s.Offset+n, at+n
 		}
 	}
-	v.Pump(c.fr)
+	v.Pump()
 	p.ended()
 }
 
@@ -238,7 +237,7 @@ func (p *pieceCall) ended() {
 	if p.left > 0 {
 		return
 	}
-	p.endStep(p.fr.now)
+	p.endStep(p.node.now)
 	if err := p.failure(); err != nil {
 		p.end(nil, err)
 		return
@@ -256,7 +255,7 @@ func (p *pieceCall) failure() error {
 	switch {
 	case p.failed == 0 && !p.again:
 		return nil
-	case !p.reads && p.m.full() && u.cannotGrow && !u.deleting && u.fullNs != 0 && p.fr.now-u.fullNs > spaceWaitNs:
+	case !p.reads && p.m.full() && u.cannotGrow && !u.deleting && u.fullNs != 0 && p.node.now-u.fullNs > spaceWaitNs:
 		return fmt.Errorf("%w on the disks; delete snapshots or volumes, or add disks", membership.ErrNoSpace)
 	case p.failed == 0:
 		return nil
@@ -281,14 +280,4 @@ func receiving(c blockmap.Copy, gen uint32) (part *wire.Receiving, clonedFrom st
 		return nil, hex.EncodeToString(c.Base[:])
 	}
 	return nil, ""
-}
-
-// find admits an initiator's question where a thin volume has data, from a byte on.
-func (v *Volume) find(token, offset uint64) {
-	const sectors = raid.BlockBytes / raid.SectorBytes
-	lba := offset / raid.SectorBytes
-	v.Map.Blocks.Find(token, blockmap.Range{From: offset / raid.BlockBytes, To: v.Conf.SizeBytes() / raid.BlockBytes},
-		func(r blockmap.Range) []byte {
-			return aoe.DataRange{From: max(r.From*sectors, lba), To: r.To * sectors}.Sector()
-		})
 }
