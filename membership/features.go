@@ -9,7 +9,7 @@ import "fmt"
 // to the previous release.
 const (
 	MinFeatureLevel = 1
-	MaxFeatureLevel = 11
+	MaxFeatureLevel = 12
 	autoLevel       = 6
 )
 

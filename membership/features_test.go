@@ -112,6 +112,7 @@ func TestWhatIsNewNeedsTheNewLevel(t *testing.T) {
 		{"fields-level8.txt", levelMoves, nil},
 		{"fields-level9.txt", levelMoves + 1, nil},
 		{"fields-level10.txt", int(CapClones) + 1, nil},
+		{"fields-level11.txt", int(CapGroups) + 1, nil},
 	} {
 		text, err := os.ReadFile("testdata/" + c.file)
 		if err != nil {

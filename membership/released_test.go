@@ -30,7 +30,7 @@ var errorKinds = []error{
 // apply the same log. Any difference in their results would split the cluster without an error.
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	effective := map[string]int{}
-	for _, c := range []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}} {
+	for _, c := range []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}} {
 		var digests []string
 		for seed := range c.seeds {
 			sum := sha256.New()
@@ -63,7 +63,7 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 				"Never regenerate these digests: put the change behind a capability of a new feature level.")
 		})
 	}
-	fields, err := os.ReadFile("testdata/fields-level10.txt")
+	fields, err := os.ReadFile("testdata/fields-level11.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

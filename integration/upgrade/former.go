@@ -23,6 +23,7 @@ var releases = []release{
 	{"6c6bec4", "6c6bec45c2e79654d92e96733bf784949f309f71", 7, "upgrade it first"},
 	{"e6853411", "e685341167ebfc8d2ae9ba7a39c19e5040e762db", 9, "upgrade it first"},
 	{"4d454e2c", "4d454e2c08672a5a4004ccf39e872d9a0595da64", 10, "upgrade it first"},
+	{"862e91eb", "862e91eb5dda587ff215076d8f0bd36fba0e0a8d", 11, "upgrade it first"},
 }
 
 // ErrNoHistory says that git's history lacks the former release, as in a shallow clone.

@@ -36,6 +36,8 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 	for h.s.Applied < uint64(length) {
 		v := h.volume()
 		switch n := r.IntN(100); {
+		case maxLevel >= 11 && h.oneIn(4):
+			h.apply(h.node().ID, h.level11Command(v))
 		case maxLevel >= 10 && h.oneIn(6):
 			by := h.node().ID
 			if v != nil && v.Data.Owner != 0 {
@@ -62,6 +64,9 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 func (h *history) apply(by raid.NodeID, b membership.Body) {
 	if h.s.Initialised() && membership.LevelOf(b) > h.s.FeatureLevel {
 		return
+	}
+	if h.s.FeatureLevel >= 11 && h.oneIn(2) {
+		h.addLevel11Fields(b)
 	}
 	h.clockMs += h.r.Int64N(4000)
 	index := h.s.Applied + 1
