@@ -91,6 +91,7 @@ type Forcing struct {
 
 	SafeBytes   uint64 `json:"safe_bytes"`              // certainly readable
 	DoubtBytes  uint64 `json:"doubt_bytes"`             // the rest: lost blocks return errors until rewritten
+	OldBytes    uint64 `json:"old_bytes,omitempty"`     // the part of DoubtBytes that old data keeps readable
 	Empty       int    `json:"disks_to_fill,omitempty"` // disks to add before the volume accepts writes
 	Needless    bool   `json:"needless,omitempty"`      // enough disks are present
 	Resyncing   bool   `json:"refilling,omitempty"`     // forced already; too few disks are resynced
@@ -132,32 +133,22 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 	out.OldDataOnly = len(out.Whole) == 0
 	out.Resyncing = out.Needless && d.Active && d.Short()
 	there = there.Union(out.Whole).Union(out.Gone.And(works)) // the last are replacements for lost disks
-	k, width := uint64(d.Layout.K), uint64(d.Layout.Width()-d.Unrotated)
-	isWhole, isThere := out.Whole.Table(), there.Table()
+	isThere := there.Table()
 	for i := range d.Extents {
-		whole, data, all := 0, 0, 0
-		for at, p := range d.Extents[i].Shards {
-			if isWhole.Has(p.Disk) {
-				whole++
-				if at < int(width) { // the other positions hold only parity
-					data++
-				}
-			}
+		lacking := d.Layout.K
+		for _, p := range d.Extents[i].Shards {
 			if isThere.Has(p.Disk) {
-				all++
+				lacking--
 			}
 		}
-		out.Empty = max(out.Empty, int(k)-all)
-		bytes := d.Extents[i].MiB(d.Layout) * raid.RegionBytes
-		if whole < int(k) { // each disk has data in k of every width regions, and parity in the others
-			bytes = d.Extents[i].MiB(d.Layout) / width * uint64(data) * raid.RegionBytes
-		}
-		out.SafeBytes += bytes
+		out.Empty = max(out.Empty, lacking)
 	}
-	if v.Pool != nil && out.SafeBytes < d.Size { // any block may depend on a lost part of the map
-		out.SafeBytes = 0
+	out.DoubtBytes = d.AtRisk(out.Whole, nil)
+	if v.Pool != nil && out.DoubtBytes > 0 { // any block may depend on a lost part of the map
+		out.DoubtBytes = v.SizeBytes()
+	} else if len(out.Behind) > 0 {
+		out.OldBytes = out.DoubtBytes - d.AtRisk(out.Whole, out.Behind)
 	}
-	out.SafeBytes = min(out.SafeBytes, v.SizeBytes())
-	out.DoubtBytes = v.SizeBytes() - out.SafeBytes
+	out.SafeBytes = v.SizeBytes() - out.DoubtBytes
 	return out
 }

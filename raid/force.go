@@ -76,3 +76,51 @@ func (v *Volume) SufficesOf(in, s DiskSet) bool {
 // Short reports whether any extent has fewer than k in-sync disks: the volume was forced and has
 // not been resynced yet.
 func (v *Volume) Short() bool { return !v.EveryExtentKeeps(v.InSync()) }
+
+// ReadableAlone reports whether the block with a role in its row is of use without k-1 matching
+// blocks. That is true of data, and of every copy in a mirror.
+func (l Layout) ReadableAlone(role int) bool { return l.K == 1 || role < l.K }
+
+// AtRisk returns how many bytes at most become unreadable if the volume is forced to continue with
+// the disks in whole, which have every write, and the stale disks in old keep their contents.
+//
+// Stale disks keep their blocks only until an extent has k in-sync disks again. The others are
+// resynced from those, so only as many stale disks count as the extent lacks.
+func (v *Volume) AtRisk(whole, old DiskSet) (bytes uint64) {
+	geo := NewGeometry(v)
+	isWhole, isOld := whole.Table(), old.Table()
+	var kept, stale []uint64 // for each disk, the MiB that are readable without other disks
+	for _, x := range v.Extents {
+		kept, stale = kept[:0], stale[:0]
+		for position, p := range x.Shards {
+			if isWhole.Has(p.Disk) {
+				kept = append(kept, geo.regionsReadableAlone(x.Regions, position))
+			} else if isOld.Has(p.Disk) {
+				stale = append(stale, geo.regionsReadableAlone(x.Regions, position))
+			}
+		}
+		lacking := v.Layout.K - len(kept)
+		if lacking <= 0 {
+			continue
+		}
+		slices.Sort(stale) // any of them may be resynced first
+		kept = append(kept, stale[:min(lacking, len(stale))]...)
+		lostMiB := uint64(v.Layout.K) * uint64(x.Regions)
+		for _, mib := range kept {
+			lostMiB -= mib
+		}
+		bytes += min(lostMiB, x.MiB(v.Layout)) * RegionBytes
+	}
+	return min(bytes, v.Size)
+}
+
+// regionsReadableAlone counts the regions of the shard at a position whose role is ReadableAlone.
+func (g *Geometry) regionsReadableAlone(regions uint32, position int) (count uint64) {
+	period := uint32(g.rotated)
+	for first := range min(period, regions) {
+		if g.Layout.ReadableAlone(g.roleOf(first, position)) {
+			count += uint64((regions - first + period - 1) / period)
+		}
+	}
+	return count
+}

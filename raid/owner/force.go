@@ -108,7 +108,7 @@ func (m *shardMap) sourceless(ext uint32, x *disk) bool {
 // since.
 func (c *fillJob) keepsOld(v *raid.Volume, g *raid.Geometry) bool {
 	role, _ := g.Held(c.x.id, c.key)
-	return v.OldData && c.join.stale != 0 && (v.Layout.K == 1 || role < v.Layout.K)
+	return v.OldData && c.join.stale != 0 && v.Layout.ReadableAlone(role)
 }
 
 // keepOld leaves a joining disk its blocks, and marks every parity of their rows as lost. Parities

@@ -12,6 +12,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
@@ -25,7 +27,7 @@ type forcePlan struct {
 	Volume string `json:"volume"`
 	Name   string `json:"name"`
 	*membership.Forcing
-	BehindSinceMs int64                 `json:"behind_since_ms,omitempty"` // as far as the node knows that was asked
+	BehindSinceMs int64                 `json:"behind_since_ms,omitempty"` // when the first of Behind was dropped
 	GoneSinceMs   map[raid.DiskID]int64 `json:"gone_since_ms,omitempty"`
 	Clones        []string              `json:"clones,omitempty"` // that inherit blocks from it, directly or not
 }
@@ -54,6 +56,7 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 				return err
 			}
 			p := planForce(s, v)
+			p.BehindSinceMs = droppedAtMs(t.redundancyEvents(cmd.Context(), v), p.Behind)
 			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: oldData}
 			if plan && membership.CapDryRun.At(s.FeatureLevel) {
 				if _, err := t.plan(cmd.Context(), c); err != nil {
@@ -141,9 +144,6 @@ func planForce(s *report.LocalStatus, v *report.VolumeStatus) *forcePlan {
 			p.Clones = append(p.Clones, x.Clones...)
 		}
 	}
-	if len(p.Behind) > 0 {
-		p.BehindSinceMs = s.SinceMs[fmt.Sprintf("volume-%d", v.ID)]
-	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if !p.Gone.Has(d.ID) {
@@ -156,6 +156,38 @@ func planForce(s *report.LocalStatus, v *report.VolumeStatus) *forcePlan {
 		}
 	}
 	return p
+}
+
+// redundancyEvents returns when the disks of a volume were dropped and resynced. It returns nothing
+// if the node cannot tell, which must not prevent a rescue.
+func (t *Target) redundancyEvents(ctx context.Context, v *report.VolumeStatus) (events []api.Event) {
+	q := api.EventQuery{Volume: fmt.Sprintf("id:%d", v.ID), Kind: api.EventDegraded + "," + api.EventInSync}
+	_ = t.request(func(c *client.Client) error {
+		list, err := c.Events().List(ctx, q)
+		if err == nil {
+			events = list.Events
+		}
+		return err
+	})
+	return events
+}
+
+// droppedAtMs returns when the first of some stale disks was dropped, or 0 unless the events say
+// that of each disk.
+func droppedAtMs(events []api.Event, stale raid.DiskSet) (firstMs int64) {
+	last := map[raid.DiskID]api.Event{}
+	for _, e := range events {
+		for _, d := range e.Disks {
+			last[raid.DiskID(d)] = e
+		}
+	}
+	for _, d := range stale {
+		if last[d].Kind != api.EventDegraded {
+			return 0
+		}
+		firstMs = min(cmp.Or(firstMs, last[d].TimeMs), last[d].TimeMs)
+	}
+	return firstMs
 }
 
 func sinceText(ms int64) string {
@@ -175,7 +207,8 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 		says = append(says, fmt.Sprintf("Disk %d has all writes.", d))
 	}
 	for _, d := range p.Behind {
-		says = append(says, fmt.Sprintf("Disk %d lacks writes%s.", d, sinceText(p.BehindSinceMs)))
+		says = append(says, fmt.Sprintf("Disk %d lacks writes%s.", d,
+			cmp.Or(sinceText(p.BehindSinceMs), " since an unknown time")))
 	}
 	for _, d := range p.Missing {
 		says = append(says, fmt.Sprintf("Disk %d had missed writes, and is missing.", d))
@@ -192,11 +225,8 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 			"have missed writes are erased, and data that only they had is lost. "+
 			"If no disk has all writes, nothing is changed%s.",
 			map[bool]string{true: ", unless a disk of the first kind works"}[oldData])
-	case p.OldDataOnly:
-		line("The whole volume will have the contents that it had when %s missed the first write.", p.Behind.Text())
 	case oldData:
-		line("%s are safe. Of the other %s, lost parts get old data if a disk has any; otherwise reading them fails until they are written again.",
-			humanize.IBytes(p.SafeBytes), humanize.IBytes(p.DoubtBytes))
+		line("%s", p.oldDataText())
 	default:
 		line("%s are safe. Of the other %s, some may be lost: reading lost data fails until they are written again.", humanize.IBytes(p.SafeBytes),
 			humanize.IBytes(p.DoubtBytes))
@@ -207,6 +237,22 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 	if p.Empty > 0 {
 		line("The volume accepts writes again when %s.", moreDisks(p.Empty))
 	}
+}
+
+// oldDataText says what is left of the volume if its stale disks keep their contents.
+func (p *forcePlan) oldDataText() string {
+	var says []string
+	if p.SafeBytes > 0 {
+		says = append(says, humanize.IBytes(p.SafeBytes)+" are safe.")
+	}
+	if p.OldBytes > 0 {
+		says = append(says, humanize.IBytes(p.OldBytes)+" may return old data, possibly from different times.")
+	}
+	if lost := p.DoubtBytes - p.OldBytes; lost > 0 {
+		says = append(says, fmt.Sprintf("Up to %s of %s will be unreadable until they are written again, "+
+			"in small pieces throughout the volume.", humanize.IBytes(lost), humanize.IBytes(p.SafeBytes+p.DoubtBytes)))
+	}
+	return strings.Join(says, " ")
 }
 
 // moreDisks completes "the volume takes writes again when ...", for a volume with too few disks.

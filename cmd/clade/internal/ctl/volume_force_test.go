@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/membership"
 	"clade/raid"
@@ -13,10 +14,10 @@ import (
 func TestAForcePlanPromisesNothingThatOnlyDisksKnow(t *testing.T) {
 	for _, unsure := range []bool{false, true} {
 		p := forcePlan{Volume: "e7.1", Name: "vol1", Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, Gone: raid.DiskSet{2}, OldDataOnly: true,
-			Unsure: unsure}}
+			Unsure: unsure, DoubtBytes: 16 << 20, OldBytes: 8 << 20}}
 		var out strings.Builder
 		p.write(&out, true)
-		if got := strings.Contains(out.String(), "The whole volume will have"); got == unsure {
+		if got := strings.Contains(out.String(), "Up to 8.0 MiB of 16 MiB"); got == unsure {
 			t.Errorf("unsure %v: %s", unsure, &out)
 		}
 	}
@@ -44,5 +45,21 @@ func TestForceNamesTheClonesThatItAffects(t *testing.T) {
 	var out strings.Builder
 	if planForce(s, &s.Volumes[0]).write(&out, false); !strings.HasSuffix(out.String(), "vm2.\n") {
 		t.Errorf("the plan says %q", out.String())
+	}
+}
+
+func TestOldDataIsDatedByTheLastDropOfEachDisk(t *testing.T) {
+	event := func(atMs int64, kind string, disks ...uint32) api.Event {
+		return api.Event{TimeMs: atMs, Kind: kind, EventObjects: api.EventObjects{Disks: disks}}
+	}
+	events := []api.Event{event(10, api.EventDegraded, 1, 3), event(20, api.EventInSync, 1, 3),
+		event(30, api.EventDegraded, 2), event(40, api.EventDegraded, 1)}
+	for _, c := range []struct {
+		stale raid.DiskSet
+		want  int64
+	}{{raid.DiskSet{1}, 40}, {raid.DiskSet{1, 2}, 30}, {raid.DiskSet{1, 3}, 0}, {raid.DiskSet{1, 4}, 0}} {
+		if got := droppedAtMs(events, c.stale); got != c.want {
+			t.Errorf("disks %v: %d, want %d", c.stale, got, c.want)
+		}
 	}
 }
