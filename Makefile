@@ -165,13 +165,13 @@ demo: build ## three nodes, real data, two deaths: what Clade is for, in under t
 	@KEEP=$(KEEP) bin/clade lab demo
 
 lab: build ## a cluster in namespaces that stays up: NODES=3 LAYOUT=2+1
-	bin/clade lab up --nodes $(NODES) --layout $(LAYOUT)
+	bin/clade lab up --nodes $(NODES) --layout $(LAYOUT) $(ARGS)
 
 torture: build ## kill, pause, cut and rob nodes of real labs under a verifying load, MINUTES=10 over four shapes (SEED=n again; root)
-	bin/clade lab torture --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) --svg bin/torture.svg
+	bin/clade lab torture --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) --svg bin/torture.svg $(ARGS)
 
 calm: build ## busy processors and 1 % lost frames for MINUTES=10: no volume may change its owner (root)
-	bin/clade lab calm --minutes $(MINUTES) $(if $(SEED),--seed $(SEED))
+	bin/clade lab calm --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
 compose-up: build ## three nodes and an initiator in containers; starts a Docker engine of its own if none runs (docs/compose.md)
 	@$(GO) run ./integration/compose up

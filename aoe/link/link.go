@@ -165,6 +165,9 @@ type Config struct {
 	// net.core.rmem_max.
 	RcvBufBytes int
 	SndBufBytes int
+	// SocketBytesMax, if positive, caps each socket buffer as a system with a lower
+	// net.core.rmem_max and wmem_max would. Like those, it does not cap a mapped queue.
+	SocketBytesMax int
 
 	shelves *shelfSets // see ReceiveShelves; nil: all slots of Filter.Shelf
 }

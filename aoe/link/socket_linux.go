@@ -40,10 +40,10 @@ func openSocket(cfg *Config, ifindex int, etherType uint16) (int, error) {
 
 func setUpSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 	if etherType == EtherTypeAoE {
-		growBuffer(fd, unix.SO_RCVBUFFORCE, unix.SO_RCVBUF, cfg.RcvBufBytes)
-		growBuffer(fd, unix.SO_SNDBUFFORCE, unix.SO_SNDBUF, cfg.SndBufBytes)
+		cfg.growBuffer(fd, unix.SO_RCVBUFFORCE, unix.SO_RCVBUF, cfg.RcvBufBytes)
+		cfg.growBuffer(fd, unix.SO_SNDBUFFORCE, unix.SO_SNDBUF, cfg.SndBufBytes)
 	} else {
-		growBuffer(fd, unix.SO_RCVBUFFORCE, unix.SO_RCVBUF, min(cfg.RcvBufBytes, beaconBufBytes))
+		cfg.growBuffer(fd, unix.SO_RCVBUFFORCE, unix.SO_RCVBUF, min(cfg.RcvBufBytes, beaconBufBytes))
 	}
 	if err := filterSocket(fd, cfg, ifindex, etherType); err != nil {
 		return err
@@ -95,7 +95,7 @@ func bindSocket(fd, ifindex int, etherType uint16) error {
 // cannot have that option, which would also change the frames that it receives. fd is bound to no
 // protocol, so it receives nothing.
 func sendLike(fd, rx int, cfg *Config, ifindex int) error {
-	growBuffer(fd, unix.SO_SNDBUFFORCE, unix.SO_SNDBUF, cfg.SndBufBytes)
+	cfg.growBuffer(fd, unix.SO_SNDBUFFORCE, unix.SO_SNDBUF, cfg.SndBufBytes)
 	mark, err := unix.GetsockoptInt(rx, unix.SOL_SOCKET, unix.SO_MARK)
 	if err == nil && mark != 0 {
 		err = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MARK, mark)
@@ -113,7 +113,10 @@ func sendLike(fd, rx int, cfg *Config, ifindex int) error {
 // process may (CAP_NET_ADMIN). The kernel doubles what it is told and counts
 // its overhead in; n means the doubled number. What came of it is read back for
 // Stats: a small buffer loses frames but is no reason not to start.
-func growBuffer(fd, force, plain, n int) {
+func (c *Config) growBuffer(fd, force, plain, n int) {
+	if c.SocketBytesMax > 0 {
+		n = min(n, c.SocketBytesMax)
+	}
 	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, force, n/2) != nil {
 		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, plain, n/2)
 	}

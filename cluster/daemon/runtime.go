@@ -46,6 +46,8 @@ type Options struct {
 	Log    *slog.Logger
 	// Ports replaces the interfaces of Config.SAN, one per path. The runtime closes them.
 	Ports []link.Port
+	// SocketBytesMax caps the socket buffers of the SAN interfaces; 0: only the system does.
+	SocketBytesMax int
 	// Listener replaces Config.Listen. The runtime closes it.
 	Listener  net.Listener
 	Transport mesh.Transport // how to reach the other nodes; the zero value is TCP
@@ -53,6 +55,8 @@ type Options struct {
 	WrapDevice func(path string, dev device.Device) device.Device
 	// VolatileCache keeps unsynced writes in memory, so that a killed process loses them as in a power cut.
 	VolatileCache bool
+	// HardDisks gives all disks the timing of a hard disk.
+	HardDisks bool
 	// FaultSocket lets the admin API inject faults into disks.
 	FaultSocket bool
 	// Admin opens the node's admin API, once the node holds its lock. The result is closed when the node ends.
@@ -168,7 +172,8 @@ func (r *Runtime) open() error {
 	}
 	r.san, err = san.Open(san.Options{Interfaces: r.cfg.SAN, Ports: r.opt.Ports, Shelf: r.id.Shelf, SectorCount: r.id.SectorCount, Log: r.log, Errors: r.stats.sanErrors,
 		Node: uint32(r.id.Node), Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) },
-		Dropped: func(path int) { r.node.PathDropped(clock.NearBootNs(), path) }})
+		SocketBytesMax: r.opt.SocketBytesMax,
+		Dropped:        func(path int) { r.node.PathDropped(clock.NearBootNs(), path) }})
 	if err != nil {
 		return err
 	}
@@ -189,7 +194,8 @@ func (r *Runtime) open() error {
 	r.peers = newPeers(r)
 	r.store = newStorage(r.raft, r.state, r.id, r.inbox.Put)
 	r.disks = disks.New(disks.Options{Dir: r.opt.Dir, ID: r.id, Config: r.cfg, BootID: r.state.BootID, Log: r.log, Node: r.node, Inbox: &r.inbox, Poller: r.san.Poller(),
-		Stats: r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut, Mesh: r.mesh,
+		HardDisks: r.opt.HardDisks,
+		Stats:     r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut, Mesh: r.mesh,
 		WrapDevice: r.opt.WrapDevice, Faults: r.opt.FaultSocket, VolatileCache: r.opt.VolatileCache, Go: r.loop.Go})
 	if r.opt.Admin == nil {
 		return nil

@@ -25,6 +25,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
 	"clade/integration/lab"
@@ -59,7 +60,8 @@ type bencher struct {
 	rows            []string
 	loads           []*load
 	limitMBps       uint64
-	labs            int // created so far
+	hardware        lab.Spec // as the flags choose it
+	labs            int      // created so far
 	began           time.Time
 	log             io.Writer
 }
@@ -89,6 +91,9 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	f.DurationVar(&b.each, "each", kind.each, "duration of one measurement")
 	f.IntVar(&b.rounds, "rounds", kind.rounds, "how often each measurement is made")
 	f.Uint64Var(&b.limitMBps, "limit", 0, "limit the disk's writes to this many MB/s, for all nodes together")
+	var hardware pflag.FlagSet
+	b.hardware.HardwareFlags(&hardware)
+	hardware.VisitAll(func(h *pflag.Flag) { f.Var(h.Value, h.Name, h.Usage) })
 	if kind == &compareBenchmark {
 		f.StringVar(&b.against, "against", "", "the program to compare with, such as an earlier release")
 	}
@@ -144,6 +149,9 @@ func (b *bencher) session(ctx context.Context, root string, kind *benchmark) (er
 		}
 		defer func() { b.ok(undo()) }()
 		b.Machine += fmt.Sprintf(" Its writes were limited to %d MB/s.", b.limitMBps)
+	}
+	if args := b.hardware.HardwareArgs(); args != "" {
+		b.Machine += " Clade's labs, but no other targets, ran with" + args + "."
 	}
 	kind.measure(b, ctx)
 	b.Machine += fmt.Sprintf(" Rounds: %d, in %.1f minutes.", b.rounds, time.Since(b.began).Minutes())

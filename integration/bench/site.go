@@ -183,7 +183,7 @@ func (b *bencher) startLab(ctx context.Context, row string, spec lab.Spec) (*sit
 	spec.Name = fmt.Sprintf("b%d-%d", os.Getpid(), b.labs)
 	spec.Dir = filepath.Join(cmp.Or(spec.Dir, b.dir), spec.Name)
 	spec.Binary, spec.Held = cmp.Or(spec.Binary, b.binary), true
-	l, err := lab.Up(ctx, spec, nil)
+	l, err := lab.Up(ctx, spec.WithHardwareOf(b.hardware), nil)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", row, err)
 	}

@@ -12,13 +12,16 @@ import (
 const imageSuffix = ".img" // of the file behind a block device
 
 // makeBlockDevice makes a block device out of a disk's file: path becomes a link to it.
-func makeBlockDevice(path string) error {
+func makeBlockDevice(path string, sizeBytes uint64) error {
 	if err := os.Rename(path, path+imageSuffix); err != nil {
 		return fmt.Errorf("lab: %w", err)
 	}
 	device, err := losetup("--find", "--show", path+imageSuffix)
 	if err != nil {
 		return err
+	}
+	if sizeBytes >= largeDiskBytes { // reading its holes would fill the page cache with zeros
+		_, _ = losetup("--direct-io=on", device) // not every file system supports that
 	}
 	if err := os.Symlink(device, path); err != nil {
 		_, derr := losetup("--detach", device)

@@ -63,6 +63,9 @@ func (l *Lab) serveArgs(i int) []string {
 	if l.Spec.VolatileCache {
 		args = append(args, "--volatile-cache")
 	}
+	if l.Spec.HardDisks {
+		args = append(args, "--hard-disks")
+	}
 	if l.Spec.DiskFaults {
 		args = append(args, "--fault-socket")
 	}

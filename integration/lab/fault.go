@@ -110,7 +110,7 @@ func (l *Lab) doOne(f Fault, i int, node string) error {
 	case FaultSmallFrames:
 		return l.eachCable(i, true, false, l.narrowCable)
 	case FaultHeal:
-		return l.eachCable(i, true, true, healCable)
+		return errors.Join(l.eachCable(i, true, true, healCable), l.eachCable(i, true, true, l.Spec.limitLink))
 	}
 	panic(fmt.Sprintf("lab: fault %q is listed but not done", f))
 }
@@ -222,10 +222,7 @@ const deafBytes = 8
 // smaller than any frame.
 func deafenCable(s *space, link netlink.Link) error {
 	const rate = 1000 // bytes a second; it never comes to that
-	return s.handle.QdiscReplace(&netlink.Tbf{
-		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: link.Attrs().Index, Handle: netlink.MakeHandle(1, 0), Parent: netlink.HANDLE_ROOT},
-		Rate:       rate, Limit: deafBytes, Buffer: netlink.Xmittime(rate, deafBytes),
-	})
+	return s.tokenBucket(link, rate, deafBytes, deafBytes)
 }
 
 func healCable(s *space, link netlink.Link) error {

@@ -144,6 +144,9 @@ func (l *Lab) plugSAN(san *space, namespace, member string) error {
 		if err := san.plug(sanBridge(p), switchPort(member, p), far, sanNIC(p), l.Spec.MTU); err != nil {
 			return err
 		}
+		if err := l.Spec.limitCable(san, switchPort(member, p), far, sanNIC(p)); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -156,6 +159,9 @@ func (l *Lab) plugCluster(cluster *space, i int) error {
 	defer far.close()
 	port := switchPort(l.Nodes[i].Place(), -1)
 	if err := cluster.plug(clusterBridge, port, far, clusterNIC, clusterMTU); err != nil {
+		return err
+	}
+	if err := l.Spec.limitCable(cluster, port, far, clusterNIC); err != nil {
 		return err
 	}
 	link, err := far.handle.LinkByName(clusterNIC)

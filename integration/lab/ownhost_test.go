@@ -16,7 +16,7 @@ func TestAHostThatIsANode(t *testing.T) {
 	for _, paths := range []int{1, 2} {
 		t.Run(fmt.Sprintf("paths=%d", paths), func(t *testing.T) {
 			t.Parallel()
-			l := newLab(t, Spec{Nodes: 3, SANPaths: paths})
+			l := newLab(t, Spec{Nodes: 3, SANPaths: paths, Hardware: Hardware{Privileged: true}})
 			const own = "n1"
 			h, err := openHostIn(l.nodeNamespace(0), paths) // n1 is the first
 			must(t, err)

@@ -18,7 +18,7 @@ import (
 // Bounds of a lab. They keep one machine alive, not the cluster.
 const (
 	nodesMax    = 32
-	disksMax    = 16
+	disksMax    = 64
 	slotsMax    = 64
 	sanPathsMax = 4
 )
@@ -58,6 +58,8 @@ type Spec struct {
 	// Held makes a lab that lives no longer than the process that made it: the next Up or Down of any lab sweeps it away if
 	// its maker was killed.
 	Held bool `json:"held"`
+
+	Hardware
 }
 
 var (
@@ -90,6 +92,10 @@ func (s Spec) WithDefaults() Spec {
 	s.Slots = max(s.Slots, 0)
 	s.SizeBytes = cmp.Or(s.SizeBytes, gib)
 	s.Shelf = cmp.Or(s.Shelf, 7)
+	s.BlockDevices = s.BlockDevices || s.DiskBytes >= largeDiskBytes
+	if s.HardDisks {
+		s.Classes = cmp.Or(s.Classes, "hdd")
+	}
 	return s
 }
 
@@ -123,11 +129,11 @@ func (s Spec) Validate() error {
 	} else if n := s.machines(); k+m > n && n > 1 {
 		bad("--layout %s needs %d machines, --nodes %d with --per-machine %d gives %d", s.Layout, k+m, s.Nodes, s.PerMachine, n)
 	}
-	if err := s.checkRacks(); err != nil {
+	if err := errors.Join(s.checkRacks(), s.checkLinks()); err != nil {
 		errs = append(errs, err)
 	}
-	if s.SizeBytes < mib || s.SizeBytes > 1<<44 {
-		bad("--size %s: choose 1MiB to 16TiB", humanize.IBytes(s.SizeBytes))
+	if s.SizeBytes < mib || s.SizeBytes > 1<<50 {
+		bad("--size %s: choose 1MiB to 1PiB", humanize.IBytes(s.SizeBytes))
 	}
 	// A unix socket's path is limited; the longest is that of an admin socket.
 	if n := len(filepath.Join(s.Dir, "n32", "data", "admin.sock")); n > 100 {

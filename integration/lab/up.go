@@ -163,7 +163,7 @@ func (l *Lab) makeFiles(i int) error {
 			return fmt.Errorf("lab: disk %d of %s: %w", d+1, n.Name, err)
 		}
 		if l.Spec.BlockDevices {
-			if err := makeBlockDevice(l.diskPath(n.Name, d)); err != nil {
+			if err := makeBlockDevice(l.diskPath(n.Name, d), l.Spec.diskBytes()); err != nil {
 				return err
 			}
 		}
@@ -199,9 +199,11 @@ func (l *Lab) Serve(i int) error {
 	}
 	defer log.Close() //nolint:errcheck // the node has it
 	cmd := l.command(n.Name, l.serveArgs(i))
-	cmd.Env = append(cmd.Env, outside.Environment(), outside.ClockVariable+"="+l.clockPath(n.Name))
+	cmd.Env = append(cmd.Env, outside.ClockVariable+"="+l.clockPath(n.Name))
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := inside(l.nodeNamespace(i), cmd.Start); err != nil {
+	release := outside.PassPageListener(cmd)
+	defer release()
+	if err := l.startNode(i, cmd); err != nil {
 		return fmt.Errorf("lab: start %s: %w", n.Name, err)
 	}
 	go reap(cmd)

@@ -114,6 +114,9 @@ func newRun(cfg Config) (*run, error) {
 	}
 	s := &cfg.Spec
 	s.Held, s.DiskFaults, s.SmallFS = true, true, smallFSBytes
+	if s.Disks > 1 || s.DiskBytes > 8*smallFSBytes {
+		s.SmallFS = 0 // the journals alone could fill it
+	}
 	s.VolatileCache = !s.BlockDevices // it would stand before all that a device does by itself
 	s.Slots, s.SizeBytes = max(s.Slots, loadedSlots+1), slotBytes
 	*s = s.WithDefaults()

@@ -36,6 +36,8 @@ type Options struct {
 	Errors      prometheus.Counter     // counts errors besides link loss
 	Hand        func([]front.SANFrame) // takes frames, which are valid during the call only
 	Dropped     func(path int)         // called when a port has dropped beacons or probes; may be nil
+
+	SocketBytesMax int // see link.Config
 }
 
 // SAN is all paths. The core's goroutine uses it, except for Wake and what Watch returns.
@@ -91,7 +93,8 @@ func Open(opt Options) (*SAN, error) {
 func (s *SAN) openPort(p *path) (link.Port, error) {
 	// Room for the 64 frames that each of 28 initiators may have in flight while this process does not run.
 	return link.Open(link.Config{Interface: p.spec, Beacons: true, Mapped: true, OwnHost: p.host, RcvBufBytes: 16 << 20,
-		Filter: &link.Filter{Shelf: s.opt.Shelf, Announcements: true, Answers: sanpaths.SeekTag}})
+		SocketBytesMax: s.opt.SocketBytesMax,
+		Filter:         &link.Filter{Shelf: s.opt.Shelf, Announcements: true, Answers: sanpaths.SeekTag}})
 }
 
 // newPoller makes the poller over all open ports. A goroutine that wakes the core loads the poller after putting an item into the inbox, and the core

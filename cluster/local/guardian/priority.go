@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"strconv"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -73,7 +74,13 @@ func goFirstAmongSessions() error {
 	if sid, err := unix.Getsid(0); err != nil || sid != os.Getpid() {
 		return nil
 	}
-	err := os.WriteFile("/proc/self/autogroup", []byte(strconv.Itoa(highNice)), 0)
+	set := func() error { return os.WriteFile("/proc/self/autogroup", []byte(strconv.Itoa(highNice)), 0) }
+	err := set()
+	// Without CAP_SYS_ADMIN, the kernel accepts one such change in 100 ms for the whole machine.
+	for tries := 0; errors.Is(err, unix.EAGAIN) && tries < 40; tries++ {
+		time.Sleep(50 * time.Millisecond)
+		err = set()
+	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // a kernel without autogroups
 		return nil
 	}

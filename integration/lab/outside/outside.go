@@ -1,46 +1,58 @@
 // Package outside is all that a node knows of labs. It serves the node's web UI outside of its
-// network namespace, where the lab's creator has a browser, and applies injected clock jumps.
+// network namespace, where the lab's creator has a browser, and applies injected clock jumps and
+// the lab's limit of socket buffers.
 package outside
 
 import (
-	"fmt"
 	"net"
 	"os"
-	"runtime"
-
-	"github.com/vishvananda/netns"
+	"os/exec"
+	"strconv"
 
 	"clade/cluster/admin"
 )
 
-// variable tells a lab's node where its maker's network is.
-const variable = "CLADE_LAB_OUTSIDE"
+// SocketBytesVariable holds the size of the largest socket buffer that a lab's node may ask for.
+const SocketBytesVariable = "CLADE_LAB_SOCKET_BYTES"
 
-// Environment is the entry for the environment of a lab's node. This process is the maker.
-func Environment() string { return fmt.Sprintf("%s=/proc/%d/ns/net", variable, os.Getpid()) }
+// SocketBytesMax returns that size, or 0 for no limit.
+func SocketBytesMax() int {
+	bytes, _ := strconv.Atoi(os.Getenv(SocketBytesVariable)) // not set outside of labs
+	return bytes
+}
 
-// PageListener returns the listener for the page of a node that a lab has started, on the loopback address of the lab's maker; nil for any
-// other node, and where that network cannot be entered.
+const (
+	// pageVariable is set if the node has inherited a listener as pageFD.
+	pageVariable = "CLADE_LAB_PAGE"
+	// pageFD is above the descriptors that a guardian assigns, so that its worker inherits it.
+	pageFD = 240
+)
+
+// PassPageListener gives the node that cmd starts a listener on this process's loopback address,
+// if a port is free. Call release after the start.
+func PassPageListener(cmd *exec.Cmd) (release func()) {
+	l, err := admin.FreePage()
+	if err != nil {
+		return func() {}
+	}
+	defer l.Close() //nolint:errcheck // the file keeps the socket open
+	file, err := l.(*net.TCPListener).File()
+	if err != nil {
+		return func() {}
+	}
+	const firstExtraFD = 3
+	cmd.ExtraFiles = append(make([]*os.File, pageFD-firstExtraFD), file)
+	cmd.Env = append(cmd.Env, pageVariable+"=1")
+	return func() { _ = file.Close() }
+}
+
+// PageListener returns the listener of PassPageListener, or nil. Call it once.
 func PageListener() net.Listener {
-	path := os.Getenv(variable)
-	if path == "" {
+	if os.Getenv(pageVariable) == "" {
 		return nil
 	}
-	result := make(chan net.Listener, 1)
-	go func() {
-		runtime.LockOSThread() // without an unlock, the thread ends with the goroutine
-		ns, err := netns.GetFromPath(path)
-		if err != nil {
-			result <- nil
-			return
-		}
-		defer ns.Close() //nolint:errcheck // only read
-		if netns.Set(ns) != nil {
-			result <- nil
-			return
-		}
-		l, _ := admin.FreePage() // nil: no port is free
-		result <- l
-	}()
-	return <-result
+	file := os.NewFile(pageFD, "web UI")
+	defer file.Close()             //nolint:errcheck // the listener has its own descriptor
+	l, _ := net.FileListener(file) // nil: the node listens inside its namespace
+	return l
 }

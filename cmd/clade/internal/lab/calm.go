@@ -58,6 +58,7 @@ A filter on the switches' ports drops the frames, so netem is not needed.`,
 	f.IntVar(&cfg.Spec.Nodes, "nodes", 3, "storage nodes")
 	f.IntVar(&cfg.Spec.Witnesses, "witness", 0, "witness nodes, without disks")
 	f.IntVar(&cfg.Spec.SANPaths, "san-paths", 2, "SAN switches, and interfaces of each node")
+	cfg.Spec.HardwareFlags(f)
 	f.Float64Var(&cfg.Loss, "loss", 1, "percentage of frames to drop")
 	f.IntVar(&cfg.Busy, "busy", runtime.NumCPU(), "number of busy processes")
 	f.Uint64Var(&cfg.Seed, "seed", 0, "seed of the load (default: random)")

@@ -46,6 +46,7 @@ memory.`,
   clade lab fault kill n1
   clade lab fault restart n1
   clade lab up --name dr --shelf 9 --connect lab
+  clade lab up --name big --disks 12 --disk-size 15TB --link-rate 1Gbit
   clade lab down`,
 		SilenceUsage: true, SilenceErrors: true,
 		Args: cobra.NoArgs,
@@ -83,7 +84,7 @@ func labContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 
 func (o *labOptions) upCommand() *cobra.Command {
 	spec := lab.Spec{}
-	var size, diskSize, layout string
+	var size, layout string
 	cmd := &cobra.Command{
 		Use: "up", Short: "Create a lab and wait until its volumes are healthy", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -97,9 +98,6 @@ func (o *labOptions) upCommand() *cobra.Command {
 				return fmt.Errorf("--size: %w", err)
 			}
 			bytes = cli.WholeBlocks(cmd, size, bytes)
-			if spec.DiskBytes, err = cli.ParseSize(cmd, diskSize); err != nil {
-				return fmt.Errorf("--disk-size: %w", err)
-			}
 			spec.Name, spec.SizeBytes, spec.Layout = o.name, bytes, layout
 			if !cmd.Flags().Changed("nodes") && spec.PerMachine > 0 {
 				spec.Nodes = max(spec.Nodes, spec.Racks) * spec.PerMachine
@@ -125,10 +123,9 @@ func (o *labOptions) upCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.IntVar(&spec.Nodes, "nodes", 3, "storage nodes")
 	f.IntVar(&spec.PerMachine, "per-machine", 1, "nodes that share a machine (m1, m2, ...); without --nodes there are three machines")
-	f.IntVar(&spec.Disks, "disks", 1, "disks per node")
+	spec.HardwareFlags(f)
 	f.IntVar(&spec.Racks, "racks", 0, "racks (a, b, ...) that share the machines; each witness gets a further one")
 	f.StringVar(&spec.Classes, "classes", "", "class of each disk of a node, as in ssd,hdd, or of each disk of the lab")
-	f.StringVar(&diskSize, "disk-size", "", "size of each disk, a sparse file (default: twice the volumes, plus 2GiB)")
 	f.StringVar(&layout, "layout", "2+1", "k+m: data and parity")
 	f.StringVar(&size, "size", "1GiB", "size of each volume")
 	f.IntVar(&spec.Witnesses, "witness", 0, "witness nodes, without disks")

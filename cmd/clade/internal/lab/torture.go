@@ -34,6 +34,7 @@ type tortureOptions struct {
 	block      bool
 	seed       uint64
 	svg, keep  string
+	hardware   lab.Spec
 }
 
 // tortureShapes are what a run without --layout goes through.
@@ -76,6 +77,7 @@ witness, and 2+1 on block devices; --minutes is the time for all of them togethe
 	f.IntVar(&t.witnesses, "witness", 0, "witness nodes, without disks")
 	f.IntVar(&t.sanPaths, "san-paths", 2, "SAN switches, and interfaces of each node")
 	f.BoolVar(&t.block, "block-devices", false, "disks are loop devices (with --layout)")
+	t.hardware.HardwareFlags(f)
 	f.Uint64Var(&t.seed, "seed", 0, "seed of the fault plan (default: random)")
 	f.StringVar(&t.svg, "svg", "", "write a picture of throughput and faults to this file")
 	f.StringVar(&t.keep, "keep", "", "keep logs and results in this directory (default: only after a violation, "+
@@ -123,6 +125,7 @@ func (o *labOptions) torture(ctx context.Context, cmd *cobra.Command, t *torture
 	results := []*torture.Result{}
 	show := newTortureProgress(cmd.ErrOrStderr())
 	for i, s := range shapes {
+		s = s.WithHardwareOf(t.hardware)
 		s.SANPaths = t.sanPaths // and each shape has a plan of its own
 		s.Name = fmt.Sprintf("torture-%d", os.Getpid())
 		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell, CheckEvents: true}
@@ -136,7 +139,7 @@ func (o *labOptions) torture(ctx context.Context, cmd *cobra.Command, t *torture
 		}
 		results = append(results, res)
 		if !o.json && len(res.Events) > 0 {
-			printTorture(cmd.OutOrStdout(), res)
+			printTorture(cmd.OutOrStdout(), res, t.hardware.HardwareArgs())
 		}
 		if err = rerr; err != nil {
 			break
@@ -171,7 +174,7 @@ func writeSVG(file string, results []*torture.Result) error {
 }
 
 // printTorture prints one run.
-func printTorture(w io.Writer, r *torture.Result) {
+func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 	t := cli.LinedTable(w, "fault ("+r.Shape+")", "times", "longest stall ms", "median stall ms", "longest, Linux timing ms")
 	t.SetColumnConfigs([]table.ColumnConfig{{Number: 2, Align: text.AlignRight}, {Number: 3, Align: text.AlignRight},
 		{Number: 4, Align: text.AlignRight},
@@ -207,7 +210,7 @@ func printTorture(w io.Writer, r *torture.Result) {
 	if r.BlockDevices {
 		rerun += " --block-devices"
 	}
-	fmt.Fprintf(w, "the same plan again: %s\n\n", rerun)
+	fmt.Fprintf(w, "the same plan again: %s\n\n", rerun+hardwareArgs)
 }
 
 func printViolations(w io.Writer, list []torture.Violation) {

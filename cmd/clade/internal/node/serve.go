@@ -20,6 +20,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
+	"clade/integration/lab/outside"
 )
 
 // serveFlags are the flags of serve. The worker gets the same ones as the guardian.
@@ -27,6 +28,7 @@ type serveFlags struct {
 	dir                        string
 	worker, restart            bool
 	volatileCache, faultSocket bool
+	hardDisks                  bool
 	logLevel, logFormat        string
 	admin                      adminFlags
 	listen, advertise          string
@@ -75,7 +77,8 @@ SIGHUP, so it outlives the terminal from which it was started.`,
 	fl.BoolVar(&f.worker, "worker", false, "be the worker, without a guardian")
 	fl.BoolVar(&f.volatileCache, "volatile-cache", false, "lose unsynced writes when killed, as in a power cut")
 	fl.BoolVar(&f.faultSocket, "fault-socket", false, "let the admin API inject disk faults")
-	for _, name := range []string{"worker", "volatile-cache", "fault-socket"} {
+	fl.BoolVar(&f.hardDisks, "hard-disks", false, "give all disks the timing of a hard disk")
+	for _, name := range []string{"worker", "hard-disks", "volatile-cache", "fault-socket"} {
 		_ = fl.MarkHidden(name) // fails only for a flag that does not exist
 	}
 	return cmd
@@ -202,6 +205,9 @@ func (f *serveFlags) workerArgs() []string {
 	if f.volatileCache {
 		args = append(args, "--volatile-cache")
 	}
+	if f.hardDisks {
+		args = append(args, "--hard-disks")
+	}
 	if f.faultSocket {
 		args = append(args, "--fault-socket")
 	}
@@ -234,7 +240,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	}
 	systemd := takeServiceManager()
 	r, err := daemon.Start(daemon.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
-		Admin: OpenAdmin})
+		HardDisks: f.hardDisks, SocketBytesMax: outside.SocketBytesMax(), Admin: OpenAdmin})
 	if err != nil {
 		return ctl.LocalError(err)
 	}
