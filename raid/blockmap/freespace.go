@@ -199,6 +199,7 @@ func (m *Map) take(use blockUse) uint64 {
 	}
 	place := r.found[r.taken]
 	r.taken++
+	rule.Assert(r.rest.blocks[place] == 0, "no read is in flight to a newly allocated block (V6)")
 	m.flip(place, 1)
 	return place
 }
@@ -218,10 +219,18 @@ func (m *Map) release(place uint64) {
 func (m *Map) flip(place uint64, taken int64) {
 	n, bitmap, bit := m.space.page(place)
 	b := m.cache.get(bitmap)
+	p := m.space.of(place)
+	allocatable := place < p.meta || (place >= p.start && place < p.end)
+	used := b.bit(bit) == (place >= m.cfg.Home)
+	if !rule.Assert(allocatable, "the map's fixed blocks are never allocated or released") ||
+		!rule.Assert(used == (taken < 0), "a block is not allocated or released twice") {
+		return
+	}
 	m.change.touch(b)
 	b.flip(bit)
 	m.head.taken += taken
 	m.space.pages[n] -= int32(taken)
+	rule.Assert(m.space.pages[n] >= 0, "a page's count of free blocks is not negative")
 }
 
 // loaded counts the free blocks of a page.
@@ -289,7 +298,10 @@ func (r *resting) begin() int {
 	return r.now
 }
 
-func (r *resting) end(half int) { r.reads[half]-- }
+func (r *resting) end(half int) {
+	rule.Assert(r.reads[half] > 0, "a read ends only once")
+	r.reads[half]--
+}
 
 // turn makes those blocks reusable for which no read is in flight any more.
 func (r *resting) turn() {

@@ -1,6 +1,9 @@
 package owner
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // row is a row in the stripe cache. comm is the committed view, pend the newest version of each block among the batches above the commit point.
 // Blocks never change once they are here: reads and messages share them.
@@ -122,6 +125,7 @@ func (c *cache) give(r *row) {
 
 // install stores a committed block; ours says that it comes from the pool, and that nothing else refers to it.
 func (c *cache) install(r *row, role int, block []byte, ours bool) {
+	rule.Assert(r.prev != nil, "a row is not used after its eviction")
 	bit := raid.Roles(0).With(role)
 	c.drop(r, role)
 	c.blocks++
@@ -196,6 +200,7 @@ func (c *cache) shrink(commit raid.Seq) {
 }
 
 func (c *cache) forget(r *row) {
+	rule.Assert(r.refs == 0 && r.fetch == nil && len(r.queued) == 0, "no request refers to an evicted row")
 	for role := range r.comm {
 		c.drop(r, role)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // settle commits batch commit+1, and so on, when every participant that is in W now has acknowledged it (A.4.3).
@@ -67,6 +68,7 @@ func (o *Owner) committed(b *batch) {
 				o.cache.install(br.row, role, block, done)
 			}
 		}
+		rule.Assert(br.row.commSeq < b.seq && b.seq <= br.row.pendSeq, "the batches of a row commit in order")
 		br.row.commSeq = b.seq
 		if br.row.pendSeq == b.seq {
 			clear(br.row.pend)

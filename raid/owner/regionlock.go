@@ -1,6 +1,9 @@
 package owner
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // locks are the region locks. While a region is locked or its lock is requested, no new batch
 // touches it. The lock is granted when no batch that touches it is between Prepare and commit
@@ -44,6 +47,7 @@ func (l *locks) grant(k raid.RegionKey) {
 // of it is waiting.
 func (l *locks) unlock(k raid.RegionKey) bool {
 	x := l.held[k]
+	rule.Assert(x.granted, "only a granted region lock is released")
 	x.granted = false
 	if len(x.waiters) == 0 {
 		delete(l.held, k)
@@ -55,6 +59,7 @@ func (l *locks) unlock(k raid.RegionKey) bool {
 
 // committed is called when a row of a batch has committed.
 func (l *locks) committed(k raid.RegionKey) {
+	rule.Assert(l.inflight[k] > 0, "a committed row was in flight")
 	l.inflight[k]--
 	if l.inflight[k] == 0 {
 		delete(l.inflight, k)
