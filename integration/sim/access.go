@@ -72,6 +72,14 @@ type fencer struct {
 
 // fencing is the safety phase of the profile fenced.
 func (w *world) fencing() {
+	f := w.startFencer()
+	w.inject.start()
+	w.sleep(w.shape.safetyNs)
+	f.finish()
+}
+
+// startFencer attaches all hosts to the first volume, and starts to detach and limit them.
+func (w *world) startFencer() *fencer {
 	vol := w.newestState().Slot(0).ID()
 	f := &fencer{w: w, rnd: newRandom(w.shape.seed, "fencer"), vol: vol, known: &w.history.volume(0, uint64(vol)).access}
 	var names []string
@@ -86,8 +94,12 @@ func (w *world) fencing() {
 	if w.shape.seed%2 == 0 {
 		f.limit()
 	}
-	w.inject.start()
-	w.sleep(w.shape.safetyNs)
+	return f
+}
+
+// finish ends the faults, admits all hosts and removes the limit.
+func (f *fencer) finish() {
+	w := f.w
 	f.stopped = true
 	w.inject.stop()
 	w.heal()
@@ -97,8 +109,8 @@ func (w *world) fencing() {
 			c.to = min(c.to, w.sched.nowNs)
 		}
 	}
-	f.insist(&membership.VolumeAttach{Vol: vol, Everybody: true})
-	f.insist(&membership.SetLimit{Vol: vol, IOPS: new(uint32), MBps: new(float64)})
+	f.insist(&membership.VolumeAttach{Vol: f.vol, Everybody: true})
+	f.insist(&membership.SetLimit{Vol: f.vol, IOPS: new(uint32), MBps: new(float64)})
 }
 
 func hostName(c *client) string { return fmt.Sprint("i", c.index) }

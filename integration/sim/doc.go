@@ -15,52 +15,20 @@
 // faults stop, everything is healed, and the liveness phase gives the cluster ten virtual seconds: every volume must be served
 // and in-sync and all load must complete.
 //
-// # Recovery
+// # Features
 //
-// Clusters of the profile refounded lose data directories, or take older ones or another node's for them, and are founded anew by the code of clade recover
-// (recover.go); their nodes keep copies of the control state on the disks (copies.go). What speaks of epochs begins anew then (refounded.go).
+// A seed of the newest generation draws a subset of the table in features.go, and combined.go runs
+// it. Earlier seeds have one profile (profile.go). docs/dev/testing.md describes the features.
 //
-// # Lost disks
+//	recover   recover.go, copies.go, refounded.go
+//	force     force.go, lost.go
+//	move      moves.go
+//	snap      snapshots.go, shown.go, moments.go
+//	clone     clones.go, clones_check.go
+//	group     groups*.go, application.go
+//	predict   predictions.go
 //
-// In the profile bereft, volumes lose more disks than their layout tolerates, and an operator forces them (force.go). What they may have lost is in lost.go.
-//
-// # Snapshots
-//
-// Any profile can be snapshotted: an operator takes, deletes and rolls back snapshots (snapshots.go), and their contents are a part of the history
-// (moments.go).
-//
-// # Clones
-//
-// With -clone, an operator builds chains of clones, and flattens, cancels and deletes them
-// (clones.go). A clone's history begins with the contents of its origin (clones_check.go).
-//
-// # Groups
-//
-// With -group, the volumes form a group, and an application's writes depend on each other across
-// them (application.go). An operator takes, clones and rolls back sets (groups.go), and each must
-// show a state that the application has had (groups_check.go).
-//
-// # Attachments and limits
-//
-// In the profile fenced, an operator attaches and detaches the initiators and changes the volume's limit, at any moment (access.go).
-//
-// # Machines
-//
-// In the profile crowded, several nodes share a machine with its power and its SAN ports (machines.go).
-//
-// # Racks
-//
-// With -racks, whole racks lose power, and disks have classes (racks.go).
-//
-// # Predictions
-//
-// With -predict, the checker does what status calls safe: it stops nodes, fails disks and fills
-// thin volumes. Writes must then still succeed (predictions.go).
-//
-// # Shelves
-//
-// With -shelves, which combines with all other modes, volumes have equal minors on several shelves,
-// and a shelf is claimed during the faults (shelves.go).
+// Most other features have a file of their name.
 //
 // # What is checked
 //

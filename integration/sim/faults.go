@@ -144,7 +144,9 @@ func (j *injector) inject(kind faultKind) {
 		}
 		hit("node %d: power lost, back in %d ms", n+1, d/ms)
 		for i, o := range j.powerCircuit(h) {
-			o.powerLoss(d + int64(i)*30*ms)
+			if !w.shape.damage || w.atlas.victim(o.index) {
+				o.powerLoss(d + int64(i)*30*ms)
+			}
 		}
 	case faultPowerAll:
 		if w.shape.damage {

@@ -12,6 +12,7 @@ const (
 	genSnapshots                // thin volumes and snapshots in half of the runs, without -snap
 	genBursts                   // long writes in bursts, full disks during data migration
 	genSendQueue                // frames that wait for a sender on another core
+	genCombined                 // each seed draws a subset of the feature table
 )
 
 // firstSeeds holds the first seed of each generation.
@@ -23,6 +24,7 @@ var firstSeeds = [...]uint64{
 	genSnapshots:   5_000_000,
 	genBursts:      9_000_000,
 	genSendQueue:   10_000_000,
+	genCombined:    100_000_000,
 }
 
 // generation returns the generation of a seed. It includes all earlier generations.

@@ -15,11 +15,11 @@ func TestGenerationOfASeed(t *testing.T) {
 }
 
 // TestEveryGeneration runs fixed seeds of each generation with snapshots, data migration, shared
-// machines and recovery. A new generation is included automatically.
+// machines and recovery. TestCombinedSeeds does that for genCombined.
 func TestEveryGeneration(t *testing.T) {
 	var total totals
-	for g, first := range firstSeeds {
-		if testing.Short() && g < len(firstSeeds)-1 {
+	for g, first := range firstSeeds[:genCombined] {
+		if testing.Short() && generationID(g) < genSendQueue {
 			continue
 		}
 		for i, m := range []modes{{snap: true, move: true}, {machines: true}, {snap: true, move: true, recover: true}} {

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"clade/aoe/initiator"
 	"clade/cluster/core"
 	"clade/cluster/core/front"
 	"clade/cluster/core/groups"
@@ -28,10 +27,8 @@ func grouping(s *shape) {
 		v.slot, v.grouped, v.thin, v.extentMiB, v.sizeMiB = slot, true, v.tight || r.chance(0.6), uint32(v.k), v.k
 		s.volumes = append(s.volumes, v)
 	}
-	s.initiators = slices.Repeat([]initiatorShape{{mode: initiator.ModeLibrary, mtu: 9000}}, 3) // see application
+	s.runApplication()
 	s.damage, s.spares, s.spareNs, s.safetyNs, s.afterNs = false, 0, 0, 2*second, 50*ms
-	s.ether.dup, s.ether.late = 0, 0 // AoE executes a late duplicate of a write again, and that is no step
-	s.cacheBytes = raid.BlockBytes   // the minimum, so that reads come from disks
 	s.faultEachNs = r.between(400, 3000) * ms
 	s.rates = [faultKinds]float64{faultCrash: 0.5, faultCrashNoProof: 0.2, faultPower: 0.4, faultPowerAll: 0.05,
 		faultPartition: 0.3, faultCutOneWay: 0.3, faultReset: 0.3, faultPause: 0.6, faultFreeze: 0.3,
@@ -67,32 +64,7 @@ const theGroup membership.GroupID = 1
 // testGroups returns the script of a run with -group.
 func testGroups(separate bool) func(*world) {
 	return func(w *world) {
-		g := &grouper{w: w, rnd: newRandom(w.shape.seed, "grouper"), separate: separate, messages: newGroupMessages()}
-		g.captures, g.deleted = map[membership.SetID]*capture{}, map[membership.SetID]bool{}
-		w.lasting = map[membership.Slot]uint32{}
-		for slot := range membership.Slot(2 * len(w.shape.volumes)) { // the second half is for clones
-			w.lasting[slot] = 1
-		}
-		w.history.slots = append(w.history.slots, make([][]*volumeHistory, len(w.shape.volumes))...)
-		for _, v := range w.newestState().Volumes {
-			g.volumes = append(g.volumes, v.ID())
-		}
-		w.operate("group_create", &membership.GroupCreate{Name: "app", Volumes: g.volumes})
-		if at := w.newestState().Applied; w.shape.recovers {
-			w.await("each disk has a backup of the group", 5*second, func() bool { return w.copied(at) })
-		}
-		w.operator.grouper = g
-		g.app = newApplication(w)
-		w.inject.calm = true // a set that begins provokes faults
-		if !separate {
-			g.tryUnforcedRollback()
-		}
-		if w.shape.volumes[0].tight { // there is something to give way
-			w.operate("group_schedule", &membership.GroupSchedule{Group: theGroup,
-				Schedule: membership.SetSchedule{Hourly: 5}})
-		}
-		w.inject.calm = false
-		g.tick()
+		w.startGrouper(separate)
 		w.inject.start()
 		if w.shape.recovers {
 			w.recoveries()
@@ -100,6 +72,37 @@ func testGroups(separate bool) func(*world) {
 			w.sleep(w.shape.safetyNs)
 		}
 	}
+}
+
+// startGrouper creates the group, and starts the application and the grouper.
+func (w *world) startGrouper(separate bool) {
+	g := &grouper{w: w, rnd: newRandom(w.shape.seed, "grouper"), separate: separate, messages: newGroupMessages()}
+	g.captures, g.deleted = map[membership.SetID]*capture{}, map[membership.SetID]bool{}
+	w.lasting = map[membership.Slot]uint32{}
+	for slot := range membership.Slot(2 * len(w.shape.volumes)) { // the second half is for clones
+		w.lasting[slot] = 1
+	}
+	w.history.slots = append(w.history.slots, make([][]*volumeHistory, len(w.shape.volumes))...)
+	for _, v := range w.newestState().Volumes {
+		g.volumes = append(g.volumes, v.ID())
+		w.lasting[v.Slot] = 1
+	}
+	w.operate("group_create", &membership.GroupCreate{Name: "app", Volumes: g.volumes})
+	if at := w.newestState().Applied; w.shape.recovers {
+		w.await("each disk has a backup of the group", 5*second, func() bool { return w.copied(at) })
+	}
+	w.operator.grouper = g
+	g.app = newApplication(w)
+	w.inject.calm = true // a set that begins provokes faults
+	if !separate {
+		g.tryUnforcedRollback()
+	}
+	if w.shape.volumes[0].tight { // there is something to give way
+		w.operate("group_schedule", &membership.GroupSchedule{Group: theGroup,
+			Schedule: membership.SetSchedule{Hourly: 5}})
+	}
+	w.inject.calm = false
+	g.tick()
 }
 
 // await sends a request while no faults occur, and returns the answer.

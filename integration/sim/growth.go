@@ -14,12 +14,16 @@ func (w *world) planGrowth() {
 	if w.script != nil || w.shape.faultEachNs <= 0 || !r.chance(0.4) || w.shape.tightMiB() > 0 {
 		return
 	}
+	w.scheduleGrowth(r)
+}
+
+func (w *world) scheduleGrowth(r random) {
 	for range r.between(1, 2) {
 		slot, by := r.IntN(len(w.shape.volumes)), int(r.between(1, 2))
 		if w.history.grows[w.shape.volumes[slot].slot] = true; w.lasting == nil {
 			w.lasting = map[membership.Slot]uint32{}
 		}
-		if v := &w.shape.volumes[slot]; !v.snapshots {
+		if v := &w.shape.volumes[slot]; !v.snapshots && !v.grouped {
 			w.lasting[w.shape.volumes[slot].slot] = uint32(v.sizeMiB / int(v.extentMiB))
 		}
 		w.sched.after(r.Int64N(w.shape.safetyNs), func() {

@@ -90,6 +90,7 @@ func (w *world) outlivesMachines() {
 			continue
 		}
 		w.sleep(2 * second) // votes have moved by then
+		w.count.hit("machine may fail")
 		w.outlives("machine "+w.shape.machineOf(h.index).Name, h.machine())
 	}
 }

@@ -60,31 +60,41 @@ type predictor struct {
 	undo   []func() // repairs what world.heal does not
 }
 
+func newPredictor(w *world) *predictor {
+	return &predictor{w: w, rnd: newRandom(w.shape.seed, "predictor")}
+}
+
 // testPredictions is the script of a run with -predict.
 func testPredictions(w *world) {
-	p := &predictor{w: w, rnd: newRandom(w.shape.seed, "predictor")}
+	p := newPredictor(w)
 	if w.shape.volumes[0].overcommitted {
 		p.fillDisks()
 		return
 	}
 	for range predictionRounds {
-		p.write("all is well", func(*volumeShape) bool { return true })
-		p.weaken()
-		if s := p.status(); s != nil {
-			p.checkHealth(s)
-			if len(s.Racks) > 0 && p.rnd.chance(0.6) {
-				p.failRack(s)
-			} else {
-				pick(p.rnd, p.stopNode, p.stopNode, p.failDisks, p.failDomains)(s)
-			}
-		}
-		for _, undo := range p.undo {
-			undo()
-		}
-		p.undo = nil
-		w.heal()
-		w.demand(w.sched.nowNs+w.shape.livenessNs, false)
+		p.round()
 	}
+}
+
+// round weakens the cluster, tries one promise of status, and repairs everything.
+func (p *predictor) round() {
+	w := p.w
+	p.write("all is well", func(*volumeShape) bool { return true })
+	p.weaken()
+	if s := p.status(); s != nil {
+		p.checkHealth(s)
+		if len(s.Racks) > 0 && p.rnd.chance(0.6) {
+			p.failRack(s)
+		} else {
+			pick(p.rnd, p.stopNode, p.stopNode, p.failDisks, p.failDomains)(s)
+		}
+	}
+	for _, undo := range p.undo {
+		undo()
+	}
+	p.undo = nil
+	w.heal()
+	w.demand(w.sched.nowNs+w.shape.livenessNs, false)
 }
 
 // weaken causes one lasting fault, or none, and gives status the time to notice it.
@@ -94,11 +104,18 @@ func (p *predictor) weaken() {
 	h, other := w.hosts[n], (n+1+p.rnd.IntN(w.shape.nodes-1))%w.shape.nodes
 	p.broken = pick(p.rnd, "", "is down", "is down", "has lost a disk", "has lost a disk", "has no carrier",
 		"is cut off from a node", "is drained")
+	if s := w.newestState(); s.Node(h.id()) == nil || s.Node(w.hosts[other].id()) == nil { // it has retired
+		p.broken = ""
+	}
 	switch p.broken {
 	case "is down":
 		h.powerLoss(forever / 2)
 	case "has lost a disk":
-		p.pull(pick(p.rnd, h.disks...))
+		d := pick(p.rnd, h.disks...)
+		p.pull(d)
+		if w.newestState().DiskUUID(d.uuid) == nil { // it was removed from the cluster
+			p.broken = ""
+		}
 	case "has no carrier":
 		h.carrier(0, false)
 		p.undo = append(p.undo, func() { h.carrier(0, true) })
@@ -140,7 +157,8 @@ func (p *predictor) status() *report.LocalStatus {
 // write fails the run unless the chosen volumes accept a write in time.
 func (p *predictor) write(promise string, chosen func(*volumeShape) bool) {
 	for _, s := range p.w.clients[0].sessions {
-		if chosen(&s.vol) && !p.accepts(s, 8*p.rnd.Uint64N(16), 8) {
+		exists := !p.w.shape.clones() || p.w.newestState().Slot(s.vol.slot) != nil
+		if exists && chosen(&s.vol) && !p.accepts(s, 8*p.rnd.Uint64N(16), 8) {
 			p.w.fail("prediction: %s, but slot %d accepts no write (weakness: %q)", promise, s.vol.slot, p.broken)
 		}
 	}
@@ -212,7 +230,7 @@ func (p *predictor) failRack(s *report.LocalStatus) {
 func (p *predictor) powerOff(nodes []raid.NodeID) {
 	p.w.note("nodes %v lose their power", nodes)
 	for _, id := range nodes {
-		p.w.hosts[id-1].powerLoss(forever / 2)
+		p.w.nodeIn(p.w.cluster, id).powerLoss(forever / 2)
 	}
 }
 
@@ -222,7 +240,7 @@ func (p *predictor) failDisks(s *report.LocalStatus) {
 	v := &s.Volumes[p.rnd.IntN(len(s.Volumes))]
 	n, promise := report.ProtectionOf(s, v).Disks, "tolerates disks"
 	if v.Health == "healthy" {
-		n, promise = p.w.shape.volumes[position(v.Slot)].m, "is healthy"
+		n, promise = p.w.newestState().Slot(v.Slot).Data.Layout.M, "is healthy"
 	}
 	if n == 0 {
 		return
@@ -245,7 +263,7 @@ func (p *predictor) failDomains(s *report.LocalStatus) {
 		return
 	}
 	up := slices.DeleteFunc(report.FailureDomains(s.Status, protection.Domain), func(nodes []raid.NodeID) bool {
-		return !slices.ContainsFunc(nodes, func(id raid.NodeID) bool { return p.w.hosts[id-1].proc != nil })
+		return !slices.ContainsFunc(nodes, func(id raid.NodeID) bool { return p.w.nodeIn(p.w.cluster, id).proc != nil })
 	})
 	for _, i := range p.rnd.Perm(len(up))[:min(protection.Domains, len(up))] {
 		p.powerOff(up[i])

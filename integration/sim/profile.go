@@ -74,7 +74,6 @@ func leased(s *shape) {
 // clocksStand stops machines for any time without their learning of it. All volumes are strict, since no lease is worth anything.
 func clocksStand(s *shape) {
 	stressed(s)
-	s.stands = true
 	for i := range s.volumes {
 		s.volumes[i].strict = true
 	}

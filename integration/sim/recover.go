@@ -317,8 +317,25 @@ func (r *recovery) reunite() {
 			h.directory = directory{cluster: w.cluster, log: raftlog.NewMemory(), fileTerm: h.fileTerm, fileBoot: h.fileBoot}
 			h.off, h.lost = true, false
 			r.join(h)
+		} else if rack := w.shape.topology.rackOf(h.index); rack != "" {
+			r.label(h, rack)
 		}
 	}
+}
+
+// label gives a machine its rack again. The metadata no longer knows the rack of a machine that was
+// missing in an earlier recovery; any other machine must have kept its rack.
+func (r *recovery) label(h *host, rack string) {
+	r.w.operator.want(&task{
+		what: fmt.Sprintf("machine %d is in rack %s", h.index+1, rack),
+		done: func(s *membership.State) bool { return s.Node(h.id()) != nil && s.Node(h.id()).Rack == rack },
+		next: func(*membership.State) wire.AdminRequest {
+			if r.founded == 1 {
+				r.w.fail("the recovery has lost the rack of machine %d", h.index+1)
+			}
+			return proposal("set_rack", &membership.SetRack{Node: h.id(), Rack: rack})
+		},
+	})
 }
 
 func (r *recovery) join(h *host) {
@@ -345,7 +362,9 @@ func (r *recovery) join(h *host) {
 			if s.Invited(secret, 0) != nil {
 				return proposal("node_invite", &membership.NodeInvite{Invite: membership.Invite{Secret: secret, UntilMs: 1}})
 			}
-			return proposal("node_join", &membership.NodeJoin{Name: fmt.Sprintf("m%d", h.index+1), Key: key, Witness: h.witness, Node: r.w.nodeInfo(h.index), Secret: secret})
+			return proposal("node_join", &membership.NodeJoin{Name: fmt.Sprintf("m%d", h.index+1), Key: key,
+				Witness: h.witness, Node: r.w.nodeInfo(h.index), Secret: secret,
+				Rack: r.w.shape.topology.rackOf(h.index)})
 		},
 		then: func() {
 			h.off = false

@@ -63,7 +63,9 @@ func (w *world) settleVolumes() {
 		}
 		w.history.volume(mv.Slot, uint64(mv.ID())).moments.image = map[uint64][]byte{}
 		w.settleVolume(mv.Slot, mv.Data)
-		w.settleMap(mv)
+		if w.operator.grouper == nil || mv.Origin == nil { // the grouper has read its clones
+			w.settleMap(mv)
+		}
 	}
 }
 

@@ -109,7 +109,7 @@ type shape struct {
 	lateBytes    int                                   // that each disk leaves in its journal: few, so that records are written in place while others come
 	recovers     bool                                  // it is founded anew, at least once
 	loses        bool                                  // its volumes lose more disks for good than they bear
-	stands       bool                                  // its machines stand still without learning of it
+	features     featureSet                            // from genCombined on
 	spareNs      int64                                 // a disk that is lost for so long gets a spare one in its place; 0: none does
 }
 
@@ -124,6 +124,14 @@ type options struct {
 	script   func(*world) // scripted faults instead of random ones
 	flags    string       // that a replay needs, if the shape does not show them
 	echo     func(string) // every line of the timeline as it happens
+
+	features featureSet // that a seed of genCombined must have
+	only     bool       // the seed draws no others
+}
+
+// combines reports whether the feature table shapes a run, instead of a profile or a test.
+func (o options) combines(seed uint64) bool {
+	return generation(seed) >= genCombined && o.profile == nil && o.tweak == nil && o.script == nil
 }
 
 func newShape(seed uint64, o options) shape {
@@ -172,12 +180,25 @@ func newShape(seed uint64, o options) shape {
 	}
 	s.rates[faultPowerAll] *= 0.3
 	s.rates[faultRecreate] *= 0.3
+	switch {
+	case !o.combines(seed):
+		s.applyProfile(r, o)
+	case o.only:
+		s.combine(o.features)
+	default:
+		s.combine(drawFeatures(seed, o.features))
+	}
+	return s
+}
+
+// applyProfile finishes the shape of a run that does not use the feature table.
+func (s *shape) applyProfile(r random, o options) {
 	bend := o.profile
 	if bend == nil {
-		bend = profileOf(seed)
+		bend = profileOf(s.seed)
 	}
 	if o.nodes == 0 {
-		bend(&s)
+		bend(s)
 	}
 	s.chooseNewer()
 	s.afterNs = pick(r, second, second, second, 2*second, 5*second)
@@ -192,14 +213,13 @@ func newShape(seed uint64, o options) shape {
 		s.ether.loss, s.ether.dup, s.ether.late = 0, 0, 0
 	}
 	if o.tweak != nil {
-		o.tweak(&s)
+		o.tweak(s)
 	}
 	s.maySnapshot(&o)
 	s.dropImpossible()
 	if o.shelves {
 		s.spreadOverShelves()
 	}
-	return s
 }
 
 // dropImpossible takes the faults out that the rest of the shape rules out.

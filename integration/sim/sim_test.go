@@ -12,25 +12,14 @@ import (
 )
 
 var (
-	seedFlag     = flag.Int64("seed", -1, "TestSeed: run this seed and print its timeline with -v")
-	seedsFlag    = flag.Int("seeds", 0, "TestManySeeds: run so many seeds")
-	startFlag    = flag.Uint64("start", 1, "TestManySeeds: the first seed")
-	stepFlag     = flag.Uint64("step", 1, "TestManySeeds: from one seed to the next; with 6 all have the same profile")
-	recoverFlag  = flag.Bool("recover", false, "TestSeed, TestManySeeds: the cluster loses what makes it one, and is founded anew")
-	forceFlag    = flag.Bool("force", false, "TestSeed, TestManySeeds: volumes lose more disks for good than they bear, and are forced")
-	standFlag    = flag.Bool("stand", false, "TestSeed, TestManySeeds: machines stand still without learning of it, and all volumes are strict")
-	moveFlag     = flag.Bool("move", false, "TestSeed, TestManySeeds: shards move to other disks all the time")
-	snapFlag     = flag.Bool("snap", false, "TestSeed, TestManySeeds: volumes may be thin, and have snapshots; also with -recover and -move")
-	cloneFlag    = flag.Bool("clone", false, "TestSeed, TestManySeeds: volumes are cloned; also with -recover")
-	groupFlag    = flag.Bool("group", false, "TestSeed, TestManySeeds: the volumes form a group; also with -recover")
-	machinesFlag = flag.Bool("machines", false, "TestSeed, TestManySeeds: several nodes share a machine")
-	predictFlag  = flag.Bool("predict", false, "TestSeed, TestManySeeds: the predictions of status are tested")
-	racksFlag    = flag.Bool("racks", false, "TestSeed, TestManySeeds: racks and classes; also with -predict")
-	shelvesFlag  = flag.Bool("shelves", false, "TestSeed, TestManySeeds: volumes are on several shelves")
-	linesFlag    = flag.Int("lines", 400, "lines of timeline to print for a failure")
+	seedFlag  = flag.Int64("seed", -1, "TestSeed: run this seed and print its timeline with -v")
+	seedsFlag = flag.Int("seeds", 0, "TestManySeeds: run so many seeds")
+	startFlag = flag.Uint64("start", 1, "TestManySeeds: the first seed")
+	stepFlag  = flag.Uint64("step", 1, "TestManySeeds: from one seed to the next; with 6 all have the same profile")
+	linesFlag = flag.Int("lines", 400, "lines of timeline to print for a failure")
 )
 
-// modes are the flags that shape a run.
+// modes shape a run of a seed before genCombined. Only earlierCombinations work together.
 type modes struct{ recover, force, move, machines, stand, snap, clone, group, racks, predict, shelves bool }
 
 func (m modes) apply(o options) options {
@@ -80,8 +69,11 @@ func (m modes) apply(o options) options {
 // runSeed runs one seed with all randomness under its control.
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
-	o = modes{*recoverFlag, *forceFlag, *moveFlag, *machinesFlag, *standFlag, *snapFlag, *cloneFlag,
-		*groupFlag, *racksFlag, *predictFlag, *shelvesFlag}.apply(o)
+	o.only = o.only || *onlyFlag
+	o, err := o.require(seed, flaggedFeatures())
+	if err != nil {
+		t.Fatal(err)
+	}
 	cryptotest.SetGlobalRandom(t, seed)
 	return run(seed, o)
 }
@@ -169,6 +161,9 @@ func TestManySeeds(t *testing.T) {
 	if *seedsFlag == 0 {
 		t.Skip("no -seeds given")
 	}
+	if _, err := (options{}).require(*startFlag, flaggedFeatures()); err != nil {
+		t.Fatal(err)
+	}
 	// A seed leaves little behind: to collect garbage seldom costs memory that is there, and saves a third of the time.
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
@@ -179,6 +174,12 @@ func TestManySeeds(t *testing.T) {
 		if !ok || (i+1)%50 == 0 || i+1 == *seedsFlag {
 			fmt.Fprintln(os.Stderr, total.line(time.Since(began)))
 		}
+	}
+	if len(total.met) > 0 {
+		fmt.Fprintln(os.Stderr, total.met)
+	}
+	if missing := total.met.missing(); *pairsFlag && len(missing) > 0 {
+		t.Errorf("%d permitted pairs of features never met", len(missing))
 	}
 }
 
@@ -191,6 +192,7 @@ type totals struct {
 	faults         map[string]int
 	exempt         exemptions
 	failedExamples []uint64
+	met            meetings
 }
 
 // run runs a seed as a subtest, adds its result, and reports whether it has passed.
@@ -198,6 +200,9 @@ func (total *totals) run(t *testing.T, seed uint64, o options) bool {
 	return t.Run(fmt.Sprint(seed), func(t *testing.T) {
 		r := runSeed(t, seed, o)
 		total.add(r)
+		if r.exercised != 0 {
+			t.Logf("%.1f virtual seconds; took effect: %s", float64(r.virtualNs)/1e9, r.exercised)
+		}
 		printRun(t, r)
 	})
 }
@@ -223,6 +228,8 @@ func (total *totals) add(r *result) {
 	if r.failure != "" {
 		total.failed++
 		total.failedExamples = append(total.failedExamples, r.seed)
+	} else if r.exercised != 0 {
+		total.met = append(total.met, r.exercised)
 	}
 	if total.faults == nil {
 		total.faults = map[string]int{}

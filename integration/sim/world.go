@@ -65,6 +65,7 @@ type result struct {
 	faults    faultCount
 	exempt    *exemptions
 	checked   int
+	exercised featureSet
 }
 
 // summary is one line about a run.
@@ -100,8 +101,6 @@ func run(seed uint64, o options) *result {
 	}
 	if w.shape.rates[faultEmpty] > 0 {
 		r.flags += " -move"
-	} else if w.shape.stands {
-		r.flags = " -stand"
 	}
 	if w.shape.topology.machines != "" {
 		r.flags = " -machines"
@@ -114,6 +113,10 @@ func run(seed uint64, o options) *result {
 	r.flags = cmp.Or(o.flags, r.flags)
 	if o.shelves {
 		r.flags += " -shelves"
+	}
+	if o.combines(seed) {
+		r.flags = " -only " + w.shape.features.String()
+		r.exercised = w.shape.features.exercised(&w.count)
 	}
 	if r.failure != "" {
 		r.timeline = w.tl.String()
@@ -181,6 +184,10 @@ func (w *world) play() {
 	w.planSnapshots()
 	w.planClones()
 	w.planShelves()
+	if w.shape.features != 0 {
+		w.playCombined()
+		return
+	}
 	if w.script != nil {
 		w.script(w)
 	} else if w.shape.recovers {
@@ -196,13 +203,7 @@ func (w *world) play() {
 		}
 		w.runUntil(w.sched.nowNs+w.shape.safetyNs, nil)
 	}
-	if s := w.newestState(); s != nil && slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Data.Moved > 0 }) {
-		w.count.hit("shards moved")
-	}
-	w.note("safety phase over, everything heals")
-	w.inject.stop()
-	w.heal()
-	w.live()
+	w.endFaults()
 	w.outlivesMachines()
 	w.outlivesRacks()
 	if w.operator.grouper != nil { // its checker has read the contents
@@ -211,13 +212,30 @@ func (w *world) play() {
 		return
 	}
 	// There are thousands of these runs, and the others show what scrubbing does.
-	if (w.shape.recovers || w.shape.loses || w.shape.clones()) && !w.shape.damage {
-		w.rest()
-		w.checks.everything()
-		w.settleVolumes()
+	short := w.shape.recovers || w.shape.loses || w.shape.clones()
+	w.verifyDisks(w.shape.damage || !short)
+}
+
+// endFaults ends the safety phase, and demands that the cluster becomes healthy.
+func (w *world) endFaults() {
+	if s := w.newestState(); s != nil && slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Data.Moved > 0 }) {
+		w.count.hit("shards moved")
+	}
+	w.note("safety phase over, everything heals")
+	w.inject.stop()
+	w.heal()
+	w.live()
+}
+
+// verifyDisks checks what the disks hold at rest.
+func (w *world) verifyDisks(scrub bool) {
+	if scrub {
+		w.settle()
 		return
 	}
-	w.settle()
+	w.rest()
+	w.checks.everything()
+	w.settleVolumes()
 }
 
 func (w *world) sleep(ns int64) { w.runUntil(w.sched.nowNs+ns, nil) }
