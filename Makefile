@@ -3,7 +3,7 @@ SHELL := /bin/bash
 GO    ?= go
 SEED  ?=
 SEEDS ?= 200
-START ?= 10000000
+START ?= 100000000
 MINUTES ?= 10
 LAYOUT ?= 2+1
 NODES ?= 3
@@ -94,9 +94,12 @@ race-build:
 	CGO_ENABLED=1 $(GO) build $(RACE) -o bin/clade-race ./cmd/clade
 	@CGO_ENABLED=1 $(GO) list $(RACE) -test -export $(packages-race) >/dev/null # compiles the tests without linking them
 
-sim: ## simulated clusters: SEED=n replays one with its timeline, else SEEDS=n from START (the newest generation); RECOVER=1: they are recovered, FORCE=1: they lose too many disks, MOVE=1: their shards move, SNAP=1: they have snapshots, CLONE=1: they have clones, GROUP=1: their volumes form a group, SHELVES=1: they have several shelves, RACKS=1: they have racks and classes, PREDICT=1: what status promises is tried
-	@if [ -n "$(SEED)" ]; then $(GO) test ./integration/sim -count=1 -run 'TestSeed$$' -v -seed $(SEED) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(GROUP),-group) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); \
-	else $(GO) test ./integration/sim -count=1 -timeout 0 -run TestManySeeds -seeds $(SEEDS) -start $(START) $(if $(RECOVER),-recover) $(if $(FORCE),-force) $(if $(MOVE),-move) $(if $(SNAP),-snap) $(if $(CLONE),-clone) $(if $(GROUP),-group) $(if $(SHELVES),-shelves) $(if $(RACKS),-racks) $(if $(PREDICT),-predict); fi
+# MOVE=1 is short for WITH=move, and so on.
+sim-short = $(foreach f,RECOVER FORCE MOVE SNAP CLONE GROUP SHELVES RACKS PREDICT,$(if $($(f)),$(f)))
+sim-flags = $(addprefix -,$(WITH) $(shell echo $(sim-short) | tr A-Z a-z)) $(if $(ONLY),-only) $(if $(PAIRS),-pairs)
+sim: ## simulated clusters: SEEDS=n from START, or SEED=n with its timeline; WITH="clone move" requires features
+	cd integration/sim && $(GO) test -timeout 0 $(sim-flags) \
+	  $(if $(SEED),-run 'TestSeed$$' -v -seed $(SEED),-run TestManySeeds -seeds $(SEEDS) -start $(START))
 
 sim-hashes: SEEDS = 50
 sim-hashes: ## show that a refactoring changed no behaviour: the simulator's effect hashes at REF=commit against this tree (SEEDS=50)
@@ -106,7 +109,7 @@ sim-hashes: ## show that a refactoring changed no behaviour: the simulator's eff
 soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	$(GO) test -c -o bin/sim.test ./integration/sim
 	@cd integration/sim; for core in $$(seq $$(nproc)); do \
-	  timeout -s INT $(MINUTES)m ../../bin/sim.test -test.run TestManySeeds -test.timeout 0 -seeds 100000000 -start $$((RANDOM * 1000000 + RANDOM * 10)) 2>&1 & \
+	  timeout -s INT $(MINUTES)m ../../bin/sim.test -test.run TestManySeeds -test.timeout 0 -seeds 100000000 -start $$(($(START) + RANDOM * 1000000 + RANDOM * 10)) 2>&1 & \
 	done; wait
 
 mutations: ## switch the protocol's rules off one by one: the tests must notice each

@@ -14,7 +14,11 @@ hashes() { # SOURCE NAME
 	cd "$1/integration/sim"
 	CGO_ENABLED=0 go test -c -o "$tmp/$2.test"
 	for flags in "" -move "-snap -move" -machines -recover; do
-		for seed in $(seq 1 "$seeds") $(seq 9000000 $((9000000 + seeds - 1))); do
+		combined= # these seeds draw their own features
+		if [ -z "$flags" ] && [ -f "$tmp/src/integration/sim/features.go" ]; then
+			combined=$(seq 100000000 $((100000000 + seeds - 1)))
+		fi
+		for seed in $(seq 1 "$seeds") $(seq 9000000 $((9000000 + seeds - 1))) $combined; do
 			# shellcheck disable=SC2086 # flags has several words
 			hash=$("$tmp/$2.test" -test.run 'TestSeed$' -test.v -seed "$seed" $flags | grep -oE 'hash [0-9a-f]{16}') ||
 				{ echo "seed $seed $flags fails in the $2 tree" >&2; return 1; }
