@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -33,3 +34,15 @@ func (d *Duration) UnmarshalText(text []byte) error {
 
 // MarshalText writes time.Duration's form.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
+
+var capitalM = regexp.MustCompile(`^[0-9. ]+M *$`)
+
+// MonthNote explains how a duration such as 1M was read, which is a month in systemd and elsewhere.
+// It returns "" for other texts.
+func MonthNote(text string) string {
+	if !capitalM.MatchString(text) {
+		return ""
+	}
+	n := strings.Trim(text, " M")
+	return fmt.Sprintf(`%q is ambiguous, and was read as %s minute(s): write "%[2]sm", or "30d" for a month`, text, n)
+}

@@ -255,6 +255,9 @@ func (c *Config) checkValues(tree map[string]any) {
 		if !ok || value == nil {
 			return
 		}
+		if text, _ := value.(string); MonthNote(text) != "" {
+			note("%s = %s", key, MonthNote(text))
+		}
 		canBeOff := key == "scrub" || key == "spare" || key == "timing.drain"
 		switch n, bare := value.(int64); {
 		case *p == 0 && canBeOff:

@@ -29,7 +29,12 @@ func AcceptSpellings(cmd *cobra.Command) {
 		case kind == "duration":
 			// Where the default is hours, a bare 24 does not mean seconds.
 			usual, _ := time.ParseDuration(f.DefValue)
-			f.Value = respelled{f.Value, func(text string) string { return goDuration(text, usual < time.Hour) }}
+			f.Value = respelled{f.Value, func(text string) string {
+				if note := config.MonthNote(text); note != "" {
+					cmd.PrintErrf("warning: --%s %s\n", f.Name, note)
+				}
+				return goDuration(text, usual < time.Hour)
+			}}
 			if f.DefValue == "0s" {
 				f.DefValue = "0" // which the help omits
 			}
