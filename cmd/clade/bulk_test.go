@@ -48,3 +48,23 @@ func TestCommandsForManyVolumes(t *testing.T) {
 	n.ok([]byte("y\n"), "volume delete --label env=test")
 	expect("volume list", "keep")
 }
+
+func TestLabelSelectorsAsInKubectl(t *testing.T) {
+	t.Parallel()
+	n := newOneNode(t)
+	n.ok(nil, "volume create image --size 1MiB -l a=b -l note=x,y")
+	n.ok(nil, "snapshot create image s")
+	n.ok(nil, "volume clone image@s guest")
+	n.ok(nil, "volume label guest a=b c=d")
+	for selector, want := range map[string]string{"a=b,c=d": "e7.2", "a==b,c": "e7.2", "note=x,y": "e7.1"} {
+		if out := string(n.ok(nil, "volume list -l "+selector)); strings.Count(out, "e7.") != 1 ||
+			!strings.Contains(out, want) {
+			t.Errorf("%s: %s", selector, out)
+		}
+	}
+	n.fails(nil, "volume list -l a=b,c!=d", 2, "write KEY=VALUE")
+	n.fails(nil, "volume list --filter thin=no,owner=n1", 2, "repeat --filter")
+	n.fails(nil, "volume flatten -l note", 4, "none of the selected volumes is a clone")
+	n.ok(nil, "volume flatten -l a=b --dry-run")
+	n.prints("volume flatten -l a=b", "independent")
+}

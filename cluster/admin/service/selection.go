@@ -16,6 +16,12 @@ import (
 // selection needs of a volume.
 func Select[V any](volumes []V, opt api.ListOptions,
 	describe func(*V) (name, address string, labels map[string]string)) ([]V, error) {
+	opt.Label = splitSelectors(opt.Label, func(key, value string) bool {
+		return slices.ContainsFunc(volumes, func(v V) bool {
+			_, _, labels := describe(&v)
+			return value != "" && labels[key] == value
+		})
+	})
 	if err := checkListOptions(opt); err != nil {
 		return nil, err
 	}
@@ -38,6 +44,24 @@ func Select[V any](volumes []V, opt api.ListOptions,
 	}
 	slices.SortStableFunc(out, func(a, b V) int { return cmp.Compare(rank(a), rank(b)) })
 	return out[:min(len(out), cmp.Or(opt.Limit, len(out)))], nil
+}
+
+// splitSelectors turns selectors as kubectl takes them, such as a=b,c==d, into single terms. A
+// value may contain any character, so a selector stays whole if exactly that label exists.
+func splitSelectors(selectors []string, exists func(key, value string) bool) (terms []string) {
+	for _, selector := range selectors {
+		if key, value, _ := strings.Cut(selector, "="); exists(key, value) {
+			terms = append(terms, selector)
+			continue
+		}
+		for term := range strings.SplitSeq(selector, ",") {
+			if key, value, ok := strings.Cut(term, "="); ok {
+				term = key + "=" + strings.TrimPrefix(value, "=")
+			}
+			terms = append(terms, strings.TrimLeft(term, " "))
+		}
+	}
+	return terms
 }
 
 // SelectStatus is Select for the volumes of a status.

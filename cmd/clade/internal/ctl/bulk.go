@@ -24,7 +24,7 @@ type labelSelector []string
 
 func (l *labelSelector) add(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVarP((*[]string)(l), "label", "l", nil,
-		"select the volumes with this label, KEY=VALUE or KEY (repeatable: all must match)")
+		"select the volumes with all of these labels: KEY=VALUE or KEY, separated by commas (repeatable)")
 }
 
 // args requires either volumes or labels.

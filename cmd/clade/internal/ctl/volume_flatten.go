@@ -9,6 +9,7 @@ import (
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -17,6 +18,9 @@ func volumeFlattenCommand(t *Target) *cobra.Command {
 	var labels labelSelector
 	run := func(cmd *cobra.Command, args []string) error {
 		volumes, err := labels.volumes(cmd, t, args)
+		if err == nil && len(args) == 0 {
+			volumes, err = onlyClones(cmd, volumes, cancel)
+		}
 		if err != nil {
 			return err
 		}
@@ -70,6 +74,28 @@ is short, and is cancelled automatically if hosts need the space.
 	cli.WaitFlags(cmd, &noWait, "the clone is independent")
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the flatten in progress")
 	return cli.ExitByCode(cmd)
+}
+
+// onlyClones drops the volumes that labels have selected although the command does not apply to
+// them: an image often has the labels of its clones.
+func onlyClones(cmd *cobra.Command, selected []report.VolumeStatus, cancel bool) ([]report.VolumeStatus, error) {
+	var clones []report.VolumeStatus
+	var skipped []string
+	for _, v := range selected {
+		if v.Origin == nil || (cancel && v.Origin.State == report.OriginIndependent) {
+			skipped = append(skipped, v.Name)
+		} else {
+			clones = append(clones, v)
+		}
+	}
+	if len(clones) == 0 {
+		return nil, cli.Refuse(refusal.Conflict, "See: clade volume list --wide",
+			"none of the selected volumes is a clone: %s", membership.ShortList(skipped))
+	}
+	if len(skipped) > 0 {
+		warn(cmd, "skipping the volumes that are not clones: "+membership.ShortList(skipped))
+	}
+	return clones, nil
 }
 
 // planFlatten is the dry run of volume flatten.

@@ -46,6 +46,9 @@ func parseLabels(cmd *cobra.Command, terms []string) (map[string]string, error) 
 		if _, twice := labels[key]; !ok || twice {
 			return nil, cli.WrongUsage(cmd, "label %q: write KEY=VALUE, with each key once", term)
 		}
+		if _, rest, _ := strings.Cut(value, ","); strings.Contains(rest, "=") {
+			warn(cmd, "the value of label "+key+" includes the comma and what follows; give several labels separately")
+		}
 		labels[key] = value
 	}
 	return labels, nil
