@@ -11,7 +11,7 @@ import (
 )
 
 // Obstacles is a set of reasons why a disk might not receive shards.
-type Obstacles uint8
+type Obstacles uint16
 
 // The obstacles.
 const (
@@ -23,12 +23,13 @@ const (
 	NodeDraining
 	NodeRetiring
 	NodeLeaving
+	NodeNeedsRack
 )
 
 // The obstacles that each kind of placement respects. Apply uses them, so they never change.
 const (
 	// BlocksExtents lets new extents go to a node that is down: the proposer narrows the choice.
-	BlocksExtents = DiskUnusable | DiskEvacuating | NodeDraining | NodeRetiring
+	BlocksExtents = DiskUnusable | DiskEvacuating | NodeDraining | NodeRetiring | NodeNeedsRack
 	// BlocksMigration is for migrated shards, a new layout and added parity.
 	BlocksMigration = BlocksExtents | DiskOrphaned | NodeDown | NodeLeaving
 	// BlocksSpare is for a disk that replaces a lost one.
@@ -47,6 +48,7 @@ func (s *State) Blocked(d *Disk, by Obstacles) bool {
 		by&NodeDraining != 0 && n.Draining ||
 		by&NodeRetiring != 0 && n.Retires ||
 		by&NodeLeaving != 0 && n.Leaving ||
+		(by&NodeNeedsRack != 0 && n.NeedsRack) ||
 		by&DiskReserved != 0 && slices.ContainsFunc(s.Disks, replaces)
 }
 

@@ -170,6 +170,26 @@ func (d *Disk) detected(s *State) {
 	Classes(s.Disks).changed(s)
 }
 
+// keepsOwnClass reports whether a replacement is known to be another kind of drive than the old
+// disk (P9): an operator has named its class, or its node has detected a different one.
+func (d *Disk) keepsOwnClass(s *State, old Disk) bool {
+	found := d.Hardware.Detected
+	differs := !found.Guessed && found.Class != old.Hardware.Detected.Class
+	return s.Has(CapOwnClass) && d.Class != "" && (d.Class != found.Class || differs) && !rule.Off("P9_OWN")
+}
+
+// lendSpace marks the shards that a replacement of another class has taken over as borrowed, so
+// that they return to their class when it can take them (P9).
+func (d *Disk) lendSpace(s *State, old Disk) {
+	for _, v := range s.Volumes {
+		if v.Uses(d.ID) && v.Choice.Suits(&old) == Suitable && v.Choice.Suits(d) < Suitable {
+			w := *v
+			w.Choice.Borrowed = v.Choice.Borrowed.With(d.ID)
+			s.putVolume(&w)
+		}
+	}
+}
+
 // inheritClass gives a replacement the class of the old disk (P9), and remembers if it seems to be
 // another kind of drive. A class that an operator has defined says nothing about the kind, so the
 // two drives are compared instead.

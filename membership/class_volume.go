@@ -100,9 +100,10 @@ func (c *Choice) Tiers(s *State, disks raid.DiskSet) []raid.DiskSet {
 
 // MayMigrate reports whether a shard may go from one disk to another if no better one can take it.
 // Redundancy comes first, so the shard of a lost or detached disk may go anywhere (P5). So may a
-// shard that is outside its class already.
+// shard that is outside its class already. A disk's replacement takes its shards in any case (P9).
 func (c *Choice) MayMigrate(s *State, from, to *Disk) bool {
-	if c.Suits(to) > Forbidden {
+	replaces := from != nil && from.Replacement == to.ID && s.Has(CapOwnClass)
+	if c.Suits(to) > Forbidden || replaces {
 		return true
 	}
 	return from != nil && ((s.Lost(from) || from.State == DiskDetached) && !rule.Off("P5") || c.Suits(from) < Suitable)
@@ -208,19 +209,24 @@ func (c *Create) chooseClass(s *State) {
 	if len(names) == 0 {
 		return
 	}
-	space, mostMiB := s.Space().Only(s.Eligible(DiskEvacuating|NodeRetiring)), uint64(0)
+	if s.DefaultClass.Among(names) == nil {
+		c.Class.Name = s.DefaultClass
+		return
+	}
+	space, mostMiB := s.Space().Only(s.Eligible(DiskEvacuating|NodeRetiring|NodeNeedsRack)), uint64(0)
 	layout, domain := space.Defaults(s)
-	survivesRack := func(disks Space) bool {
+	toleratesRack := func(disks Space) bool {
 		return Racks(s.Nodes).Named() && disks.LeastPerRack(domain, layout.Width()) <= layout.M
 	}
 	for _, name := range names {
 		disks := space.Only(all.Disks(name))
-		weakens := domain.Kind().Count(disks) < layout.Width() || survivesRack(space) && !survivesRack(disks)
+		weakens := domain.Kind().Count(disks) < layout.Width() || toleratesRack(space) && !toleratesRack(disks)
 		if weakens && !rule.Off("P2") {
 			continue
 		}
 		mib := disks.UsableMiB(layout, domain)
-		if c.Class.Name == "" || name == ClassSSD || c.Class.Name != ClassSSD && mib > mostMiB {
+		better := cmp.Or(all.preference(name)-all.preference(c.Class.Name), cmp.Compare(mib, mostMiB)) > 0
+		if c.Class.Name == "" || better {
 			c.Class.Name, mostMiB = name, mib
 		}
 	}

@@ -214,7 +214,11 @@ func (c *DiskReplace) apply(s *State, h Header) Result {
 	d.Node, d.UUID, d.State, d.CapacityMiB, d.Label, d.Former = c.Node, c.UUID, DiskOK, c.CapacityMiB, c.Label, 0
 	d.OrphanedMiB, d.Repairs, d.Hardware = 0, Repairs{}, Hardware{Detected: c.Detected}
 	d.Class, d.Unlike = c.Detected.Class, ""
-	d.inheritClass(old)
+	if d.keepsOwnClass(s, old) {
+		d.lendSpace(s, old)
+	} else {
+		d.inheritClass(old)
+	}
 	Classes(s.Disks).changed(s)
 	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen++

@@ -157,6 +157,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 	n.Public, n.Rack = c.Public, c.Rack
 	s.Nodes = append(s.Nodes, n)
 	s.Node(id).runsOn(s, c.Node.Machine)
+	s.Node(id).askForRack(s)
 	return Result{Node: id}
 }
 
@@ -393,6 +394,7 @@ func (c *SetFeatureLevel) apply(s *State, h Header) Result {
 		c.raiseDomains(s)
 	}
 	s.FeatureLevel = c.Level
+	Racks(s.Nodes).recordTolerance(s)
 	return Result{}
 }
 

@@ -90,6 +90,7 @@ var commands = byName(
 	operators[VolumeAttach]("attach"),
 	operators[VolumeDetach]("detach"),
 	operators[SetDefaultAccess]("set_default_access"),
+	operators[SetDefaultClass]("set_default_class"),
 	operators[SetLimit]("limit"),
 	operators[SetLabels]("labels"),
 	operators[Barrier]("barrier"),

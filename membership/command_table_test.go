@@ -53,7 +53,7 @@ func TestOperatorsCommands(t *testing.T) {
 		"volume_rename", "set_rebuild_priority", "labels", "barrier", "set_default_access")))
 	want = slices.Sorted(slices.Values(append(want, "group_create", "group_add", "group_remove", "group_delete",
 		"group_schedule", "group_clone", "set_delete")))
-	want = slices.Sorted(slices.Values(append(want, "disk_class", "set_rack")))
+	want = slices.Sorted(slices.Values(append(want, "disk_class", "set_default_class", "set_rack")))
 	page, err := os.ReadFile("../docs/reference-low-level.md")
 	if err != nil {
 		t.Fatal(err)

@@ -137,6 +137,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	}
 	c.classify(s, v)
 	Racks(s.Nodes).spreadOverRacks(s, v)
+	v.Choice.SurvivedRack = survivesRack(s, v)
 	v.sumUp()
 	s.NextVolume++
 	s.Shelves.assigned(c.Slot)

@@ -241,6 +241,7 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 	w.Domain, w.Separating = c.Domain, v.Concentration(s, c.Domain).Shards > 1
 	if c.Was == "" {
 		w.Choice.HadRackDomain, w.Choice.DefaultRack = false, false
+		w.Choice.SurvivedRack = survivesRack(s, &w)
 		Racks(s.Nodes).spreadOverRacks(s, &w)
 	}
 	s.putVolume(&w)

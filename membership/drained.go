@@ -29,8 +29,8 @@ func (a *allocation) chooseFrom(s *State, allowed raid.DiskSet) {
 	}
 }
 
-// drainedAdvice completes the error of a placement if a node is drained for maintenance, and
-// otherwise returns "".
+// drainedAdvice completes the error of a placement if a node is drained for maintenance or needs a
+// rack, and otherwise returns "".
 func drainedAdvice(s *State) string {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Draining && !n.Leaving && !n.Retires && len(s.DisksOf(n.ID)) > 0 {
@@ -38,5 +38,5 @@ func drainedAdvice(s *State) string {
 				n.Name)
 		}
 	}
-	return ""
+	return Racks(s.Nodes).MissingAdvice()
 }

@@ -88,7 +88,7 @@ func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	}
 	d.startEvacuation(s)
 	d.Evacuating, d.Replacement, d.Removes = true, c.Replacement, c.Remove
-	if replacement != nil && s.Has(CapClasses) && !s.DiskInUse(replacement.ID) {
+	if replacement != nil && s.Has(CapClasses) && !s.DiskInUse(replacement.ID) && !replacement.keepsOwnClass(s, *d) {
 		replacement.inheritClass(*d)
 		Classes(s.Disks).changed(s)
 	}

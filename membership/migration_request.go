@@ -36,6 +36,9 @@ type Choice struct {
 	// DefaultRack says that the volume got DomainRack by default, and not from an operator. That
 	// domain then yields to a growth that needs more space.
 	DefaultRack bool `json:"default_rack,omitempty"`
+	// SurvivedRack says that the volume has tolerated the failure of any one rack since an operator
+	// last placed it. Feature level 12; see rack_tolerance.go.
+	SurvivedRack bool `json:"survived_rack,omitempty"`
 }
 
 // Busy reports whether the operator's request is still in progress.

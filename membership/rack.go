@@ -91,6 +91,7 @@ func (r Racks) label(n *Node, rack string) {
 	for i := range r {
 		if r[i].Beside(n) {
 			r[i].Rack = rack
+			r[i].NeedsRack = r[i].NeedsRack && rack == ""
 		}
 	}
 }
@@ -130,6 +131,8 @@ func (c *SetRack) apply(s *State, _ Header) Result {
 		return void("node %d: %w", c.Node, ErrNotFound)
 	case CheckRackName(c.Rack) != nil:
 		return Result{Err: CheckRackName(c.Rack)}
+	case n.NeedsRack && !n.machineInUse(s): // as if it had joined with that rack
+		Racks(s.Nodes).label(n, c.Rack)
 	case n.Rack != c.Rack:
 		// The previous racks, or their number, may have kept shards from being rebalanced.
 		if Racks(s.Nodes).Named() && len(s.Volumes) > 0 {
@@ -138,6 +141,8 @@ func (c *SetRack) apply(s *State, _ Header) Result {
 		Racks(s.Nodes).label(n, c.Rack)
 		n.acceptRacks(s)
 	}
+	Racks(s.Nodes).stopAsking(n)
+	Racks(s.Nodes).recordTolerance(s)
 	return Result{Node: n.ID}
 }
 

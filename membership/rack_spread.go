@@ -54,7 +54,7 @@ func (s Space) LeastPerRack(d FailureDomain, width int) int {
 func (s Space) Lasting(state *State, v *Volume) Space {
 	return slices.DeleteFunc(slices.Clone(s), func(d placement.Disk) bool {
 		return len(v.Choice.Disks) > 0 && !v.Choice.Disks.Has(d.ID) || v.Choice.Suits(state.Disk(d.ID)) < Suitable ||
-			state.Blocked(state.Disk(d.ID), DiskEvacuating|NodeRetiring)
+			state.Blocked(state.Disk(d.ID), DiskEvacuating|NodeRetiring|NodeNeedsRack)
 	})
 }
 
@@ -129,6 +129,7 @@ func (c *VolumeMove) DomainAfter(s *State, v *Volume) FailureDomain {
 func (c *VolumeMove) keepRacks(s *State, v, w *Volume) {
 	w.Domain, w.Choice.PerRack = c.DomainAfter(s, v), v.Choice.PerRack
 	w.Choice.DefaultRack = v.Choice.DefaultRack
+	w.Choice.SurvivedRack = v.Choice.SurvivedRack && !w.Choice.Busy() // the request warns if it weakens the volume
 	switch racks := Racks(s.Nodes); {
 	case !racks.Named() || c.Add:
 	case c.Undo: // cancelling starts no migration

@@ -94,6 +94,8 @@ type snapshotJSON struct {
 	DefaultClosed bool        `json:"default_closed,omitempty"` // feature level 11
 	Shelves       Shelves     `json:"shelves,omitzero"`         // feature level 11
 	Groups        Groups      `json:"groups,omitzero"`          // feature level 11
+
+	DefaultClass DiskClass `json:"default_class,omitempty"` // feature level 12
 }
 
 type snapshotVolume struct {
@@ -112,7 +114,7 @@ func (s *State) Snapshot() []byte {
 		Invites: s.Invites, Tokens: s.Tokens,
 		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.LastApplied,
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
-		DefaultClosed: s.DefaultClosed, Shelves: s.Shelves, Groups: s.Groups,
+		DefaultClosed: s.DefaultClosed, DefaultClass: s.DefaultClass, Shelves: s.Shelves, Groups: s.Groups,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -198,7 +200,8 @@ func Restore(data []byte) (*State, error) {
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens,
 		Recoveries: Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
 		Moving:     j.Moving, Hosts: j.Hosts, Replication: j.Replication,
-		DefaultClosed: j.DefaultClosed, Shelves: j.Shelves, Groups: j.Groups,
+		VolumeDefaults: VolumeDefaults{DefaultClosed: j.DefaultClosed, DefaultClass: j.DefaultClass},
+		Shelves:        j.Shelves, Groups: j.Groups,
 	}
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume

@@ -45,7 +45,11 @@ func (c *UseSpare) apply(s *State, h Header) Result {
 	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen, d.Former = max(d.AttachGen, spare.AttachGen)+1, spare.ID
 	d.Class, d.Unlike = spare.Class, spare.Unlike
-	d.inheritClass(old)
+	if s.Has(CapOwnClass) && d.Class != "" { // the operator has seen its class
+		d.lendSpace(s, old)
+	} else {
+		d.inheritClass(old)
+	}
 	Classes(s.Disks).changed(s)
 	return Result{Disk: d.ID, Node: d.Node}
 }

@@ -65,6 +65,9 @@ type Node struct {
 	Clone   raid.NodeID `json:"clone,omitempty"`  // differs between machines with equal firmware: see cloneOf; feature level 9
 
 	Rack string `json:"rack,omitempty"` // the same for all nodes of a machine; feature level 11
+	// NeedsRack says that the node has joined a cluster with racks without naming its own. Its
+	// disks get no shards until it has one. Feature level 12.
+	NeedsRack bool `json:"needs_rack,omitempty"`
 }
 
 // DiskState says whether a disk can be used.
@@ -247,11 +250,11 @@ type State struct {
 	Hosts        Hosts     // a command replaces the list; feature level 9
 	Moving       Moving    // feature level 9
 	Recoveries   Recoveries
+	VolumeDefaults
 
-	Replication   Replication // feature level 10
-	DefaultClosed bool        // new volumes admit no host unless they say so; feature level 11
-	Shelves       Shelves     // feature level 11
-	Groups        Groups      // feature level 11
+	Replication Replication // feature level 10
+	Shelves     Shelves     // feature level 11
+	Groups      Groups      // feature level 11
 }
 
 // Recoveries is what a cluster knows about the times that `clade recover` has recreated it.
@@ -410,5 +413,6 @@ func (s *State) putVolume(v *Volume) {
 		panic("membership: putVolume of a volume that is not there")
 	}
 	v.sumUp()
+	v.Choice.followRackTolerance(s, s.Volumes[i], v)
 	s.Volumes[i] = v
 }

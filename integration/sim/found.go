@@ -41,6 +41,9 @@ func (w *world) found() {
 		if r.Node != w.hosts[n].id() {
 			w.fail("node %d was admitted as %d", n+1, r.Node)
 		}
+		if w.newestState().Node(r.Node).NeedsRack {
+			w.operate("set_rack", &membership.SetRack{Node: r.Node})
+		}
 	}
 	w.await("all nodes have booted", 20*second, func() bool {
 		for _, h := range w.hosts {

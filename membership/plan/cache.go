@@ -30,7 +30,8 @@ func (opt Options) key(s *membership.State) []uint64 {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		key = append(key, uint64(n.ID), uint64(membership.Machines(s.Nodes).Of(n.ID)),
-			uint64(membership.Racks(s.Nodes).Of(n.ID)), flags(n.Rack != "", n.Held, n.Draining, n.Leaving, n.Retires))
+			uint64(membership.Racks(s.Nodes).Of(n.ID)),
+			flags(n.Rack != "", n.Held, n.Draining, n.Leaving, n.Retires, n.NeedsRack))
 	}
 	classes := membership.Classes(s.Disks).Names()
 	for _, name := range classes { // the reasons of blocked migrations contain them

@@ -309,7 +309,7 @@ func TestAnUpgradeClassifiesWithoutMovingData(t *testing.T) {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-func TestAReplacementTakesTheClass(t *testing.T) {
+func TestAReplacementOfAnotherKindKeepsItsClassAndLendsSpace(t *testing.T) {
 	for name, replace := range map[string]func(c *classCluster) raid.DiskID{
 		"of a lost disk": func(c *classCluster) raid.DiskID {
 			c.fail(1)
@@ -330,13 +330,54 @@ func TestAReplacementTakesTheClass(t *testing.T) {
 		c := mixed(t)
 		c.volume("ssd", 1)
 		id := replace(c)
-		if d := c.State.Disk(id); d.Class != ClassSSD || d.Unlike != ClassHDD {
-			t.Errorf("%s: %+v", name, d)
+		if c.settle(); c.State.Disk(id).Class != ClassHDD || !c.vol().Uses(id) || !c.vol().Choice.Borrowed.Has(id) {
+			t.Errorf("%s: %+v, %+v", name, c.State.Disk(id), c.vol().Choice)
 		}
-		if c.Must(1, &DiskSetClass{Disks: raid.DiskSet{id}, Class: ClassSSD}); c.State.Disk(id).Unlike != "" {
-			t.Errorf("%s: the note stays after the operator has confirmed the class", name)
+		if _, err := c.create(c.spec("ssd", 1)); !errors.Is(err, ErrNoSpace) {
+			t.Errorf("%s: a new volume of class ssd: %v", name, err)
+		}
+		c.addDisks(ClassSSD, 4, 1)
+		if moves := Migrations(c.State, Options{}).Moves; len(moves) != 1 || moves[0].Why != MoveReturn {
+			t.Errorf("%s: with a new SSD: %+v", name, moves)
 		}
 	}
+}
+
+func TestAReplacementTakesTheClass(t *testing.T) {
+	for id, x := range map[raid.DiskID]struct {
+		found         Detection
+		class, unlike DiskClass
+	}{
+		1: {Detection{Class: ClassSSD}, "fast", ""},
+		4: {Detection{Class: ClassSSD, Guessed: true}, ClassHDD, ClassSSD},
+	} {
+		c := mixed(t)
+		c.Must(1, &DiskSetClass{Disks: raid.DiskSet{1}, Class: "fast"})
+		c.Must(1, &DiskReplace{Disk: id, Gen: 1, Node: 1, UUID: UUID{9}, CapacityMiB: 9 << 10, Detected: x.found})
+		if d := c.State.Disk(id); d.Class != x.class || d.Unlike != x.unlike {
+			t.Errorf("%+v", d)
+		}
+		if c.Must(1, &DiskSetClass{Disks: raid.DiskSet{id}, Class: x.class}); c.State.Disk(id).Unlike != "" {
+			t.Errorf("disk %d: the note stays after the operator has confirmed the class", id)
+		}
+	}
+}
+
+func TestTheDefaultClass(t *testing.T) {
+	c := mixed(t)
+	for _, flash := range []DiskClass{"nvme", "fast"} {
+		c.Must(1, &DiskSetClass{Disks: raid.DiskSet{1, 2, 3}, Class: flash})
+		c.wantOn(c.volume("", 1).ID(), string(flash))
+	}
+	c.Rejects(&SetDefaultClass{Class: "tape"}, ErrNotFound)
+	c.Must(1, &SetDefaultClass{Class: ClassHDD})
+	c.wantOn(c.volume("", 1).ID(), "hdd")
+	c.wantOn(c.volume("fast", 1).ID(), "fast")
+	if s, err := Restore(c.State.Snapshot()); err != nil || s.DefaultClass != ClassHDD {
+		t.Errorf("a snapshot loses the default class: %v", err)
+	}
+	c.Must(1, &DiskSetClass{Disks: raid.DiskSet{4, 5, 6}, Class: "archive"})
+	c.wantOn(c.volume("", 1).ID(), "fast")
 }
 
 func TestARelabelledReplacementDoesNotBlockAnEvacuation(t *testing.T) {

@@ -54,6 +54,8 @@ func TestMutations(t *testing.T) {
 		"P7":           "TestRelabellingMovesNoData",
 		"P7_REBALANCE": "TestRelabellingMovesNoData",
 		"P9":           "TestAReplacementTakesTheClass",
+		"P9_OWN":       "TestAReplacementOfAnotherKindKeepsItsClassAndLendsSpace",
+		"RACK_UNKNOWN": "TestANewMachineGetsNoShardsUntilItHasARack",
 		"P9_SPARE":     "TestASpareOfTheClassIsPreferred",
 	})
 }

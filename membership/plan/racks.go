@@ -22,7 +22,7 @@ func countRacks(s *membership.State, space membership.Space) int {
 	if !membership.Racks(s.Nodes).Named() || rule.Off("P11_MOVES") {
 		return 0
 	}
-	return placement.ByRack.Count(space)
+	return placement.ByRack.Count(space.Only(s.Eligible(membership.NodeNeedsRack)))
 }
 
 // shardsInRack returns how many shards of an extent would be in the rack of disk to if the shard on

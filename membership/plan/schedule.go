@@ -402,6 +402,9 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 					if blocked[from].NoSpace && why != membership.MoveLost {
 						blocked[from].Why = inClass(&v.Choice, blocked[from].Why)
 					}
+					if blocked[from].NoSpace {
+						blocked[from].Why += membership.Racks(p.s.Nodes).MissingAdvice()
+					}
 				}
 			}
 			blocked[from].MiB += uint64(p.mib(k))
