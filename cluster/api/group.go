@@ -6,10 +6,13 @@ func GroupByID(id uint64) string { return VolumeByID(id) }
 
 // Group is a named list of volumes that are snapshotted, rolled back and cloned together.
 type Group struct {
-	ID       uint64   `json:"id" doc:"Never reused, unlike the name"`
-	Name     string   `json:"name"`
-	Volumes  []string `json:"volumes" doc:"Names of the members"`
-	Health   string   `json:"health" doc:"That of its least healthy member, or closed"`
+	ID      uint64   `json:"id" doc:"Never reused, unlike the name"`
+	Name    string   `json:"name"`
+	Volumes []string `json:"volumes" doc:"Names of the members"`
+	Health  string   `json:"health" doc:"That of its least healthy member, or closed"`
+
+	Condition string `json:"condition,omitempty" doc:"Of a member: damaged or full"`
+
 	Schedule Schedule `json:"schedule"`
 	Closed   string   `json:"closed,omitempty" doc:"Why no host can use the members now"`
 

@@ -4,4 +4,8 @@ package api
 type Settings struct {
 	DefaultAccess string `json:"default_access,omitempty" enum:"open,nobody" doc:"Who may use a new volume"`
 	AutoShelves   string `json:"auto_shelves,omitempty" enum:"on,off" doc:"Add a shelf when few slots are free"`
+	DefaultClass  string `json:"default_class,omitempty" doc:"The disk class of new volumes, or auto"`
 }
+
+// ClassAuto is the default class with which Clade chooses the class of each new volume.
+const ClassAuto = "auto"

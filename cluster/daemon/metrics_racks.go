@@ -24,5 +24,12 @@ func collectRacks(s *report.Status) (out []prometheus.Metric) {
 				"node", s.Node(id).Name, "rack", r.Name))
 		}
 	}
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; len(s.Racks) > 0 {
+			out = append(out, gauge("clade_volume_rack_tolerance_lost",
+				"1 while the failure of one rack would stop a volume that used to tolerate it.",
+				b2f(v.InRack != nil && v.InRack.Weakened), "volume", v.Address))
+		}
+	}
 	return out
 }

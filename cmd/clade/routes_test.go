@@ -23,6 +23,7 @@ var commandRoutes = map[string]string{
 	"volume attach": "PATCH volumes/{name}/access", "volume detach": "PATCH volumes/{name}/access",
 	"volume clone": "POST volumes/{name}/clones", "volume flatten": "PUT volumes/{name}/flatten",
 	"volume migrate": "PUT volumes/{name}/migration", "volume scrub": "POST volumes/{name}/scrub",
+	"volume default-class":  "GET settings",
 	"volume default-access": "GET settings", "volume domain": "PATCH volumes/{name}",
 
 	"snapshot create": "POST volumes/{name}/snapshots", "snapshot list": "GET volumes/{name}/snapshots",

@@ -24,6 +24,7 @@ import {
   card,
   command,
   groupLink,
+  healthBadge,
   none,
   quiet,
   search,
@@ -41,7 +42,7 @@ const names = (text) => text.split(/[\s,]+/).filter(Boolean);
 
 /** @param {api.Group} g */
 const stateBadge = (g) => [
-  g.closed ? badge("down", "closed") : badge(g.health),
+  g.closed ? badge("down", "closed") : healthBadge(g),
   g.replication?.role === "replica" && quiet(" replica"),
   g.schedule_overdue && [" ", badge("degraded", "schedule overdue")],
 ];
@@ -137,7 +138,7 @@ const membersCard = (g, members) =>
       [
         { title: "Name", sort: (v) => v.name, cell: (v) => volumeLink(v) },
         { title: "Address", look: "wide", cell: (v) => v.address },
-        { title: "Health", cell: (v) => badge(v.health) },
+        { title: "Health", cell: (v) => healthBadge(v) },
         { title: "Size", look: "number", sort: (v) => v.size_bytes, cell: (v) => bytes(v.size_bytes) },
         { title: "Node", look: "wide", cell: (v) => v.owner_name || none() },
         actionsColumn((v) => action("Remove", () => remove(g, v))),

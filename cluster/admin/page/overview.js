@@ -94,7 +94,7 @@ function hero(s) {
     facts([
       share("Nodes up", s.nodes, (n) => n.state === "up"),
       share("Disks working", s.disks, (d) => d.state === "ok"),
-      share("Volumes healthy", s.volumes, (v) => v.health === "healthy"),
+      share("Volumes healthy", s.volumes, (v) => v.health === "healthy" && !v.condition),
       ["IOPS", whole(sum(iops))],
       ["Throughput", rate(sum(throughput))],
     ]),

@@ -19,6 +19,7 @@ import {
   command,
   facts,
   groupLink,
+  healthBadge,
   none,
   quiet,
   table,
@@ -45,7 +46,7 @@ export function volumePage(s, which) {
       el(
         "div",
         { class: "head" },
-        el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), badge(v.health)),
+        el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), healthBadge(v)),
         el(
           "div",
           { class: "tools" },

@@ -8,10 +8,10 @@ import { classesMatter } from "./classes.js";
 import { createVolume } from "./volume_actions.js";
 import {
   action,
-  badge,
   card,
   command,
   groupLink,
+  healthBadge,
   matching,
   none,
   quiet,
@@ -68,7 +68,7 @@ const figure = (title, of, format, look) => ({ title, look, sort: of, cell: (v) 
 export const volumeColumns = [
   { title: "Name", overview: true, sort: (v) => v.name, cell: (v) => volumeLink(v) },
   { title: "Address", overview: true, look: "wide", sort: (v) => addressRank(v), cell: (v) => v.address },
-  { title: "Health", overview: true, sort: (v) => severity(v.health), cell: (v) => badge(v.health) },
+  { title: "Health", overview: true, sort: (v) => severity(v.health), cell: (v) => healthBadge(v) },
   { ...figure("Size", (v) => v.size_bytes, bytes, "number"), overview: true },
   figure("Allocated", (v) => v.allocated_bytes, bytes, "number wide"),
   {

@@ -44,6 +44,9 @@ const tones = {
 export const tone = (state) => tones[state] ?? "none";
 /** @param {string} state @param {string} text */
 export const badge = (state, text = state) => el("span", { class: `badge ${tone(state)}` }, text);
+/** @param {{health: string, condition?: string}} of a volume or a group */
+export const healthBadge = ({ health, condition }) =>
+  condition ? badge("failed", health === "healthy" ? condition : `${health}, ${condition}`) : badge(health);
 /** @param {...Content} text */
 export const quiet = (...text) => el("span", { class: "quiet" }, text);
 export const none = () => quiet("–");

@@ -194,7 +194,7 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 		return nil, err
 	}
 	if spec.Class != "" {
-		return nil, invalid("a replacement takes the class of the old disk; change it afterwards: clade disk set")
+		return nil, invalid("a replacement gets its class automatically; change it afterwards: clade disk set")
 	}
 	q, err := st.diskRequest(spec.DiskSpec)
 	if err != nil {

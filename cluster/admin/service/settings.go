@@ -18,6 +18,7 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 		return nil, err
 	}
 	out := &api.Settings{DefaultAccess: cmp.Or(st.Cluster.DefaultAccess, api.AccessOpen), AutoShelves: "off"}
+	out.DefaultClass = cmp.Or(string(st.Cluster.DefaultClass), api.ClassAuto)
 	if st.Cluster.AutoShelves {
 		out.AutoShelves = "on"
 	}
@@ -26,6 +27,11 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 
 // Update changes the settings that are not empty, and returns all of them.
 func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Settings, error) {
+	if change.DefaultClass != "" { // first, so that an unknown class changes nothing
+		if err := s.setDefaultClass(ctx, change.DefaultClass); err != nil {
+			return nil, err
+		}
+	}
 	if change.DefaultAccess != "" {
 		closed := &membership.SetDefaultAccess{Closed: change.DefaultAccess == api.AccessNobody}
 		if _, err := s.cluster.propose(ctx, closed); err != nil {
@@ -41,4 +47,19 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 		}
 	}
 	return s.Get(ctx)
+}
+
+func (s Settings) setDefaultClass(ctx context.Context, class string) error {
+	if class == api.ClassAuto {
+		class = ""
+	}
+	st, err := s.cluster.latest(ctx)
+	if err != nil {
+		return err
+	}
+	if err := CheckVolumeClass(&st.Cluster, class); err != nil {
+		return err
+	}
+	_, err = s.cluster.propose(ctx, &membership.SetDefaultClass{Class: membership.DiskClass(class)})
+	return err
 }

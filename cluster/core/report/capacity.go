@@ -35,6 +35,8 @@ type Capacity struct {
 	Rebuild Rebuild `json:"rebuild"`
 
 	Holders []Holder `json:"holders"` // in the order in which they are released
+
+	tooFewDomains bool // for Layout, so nothing counts as free even on empty disks
 }
 
 // Text summarizes the capacity in one line.
@@ -63,6 +65,7 @@ func addCapacity(w *View, out *Status) {
 	}
 	layout, domain := typicalLayout(w.State, disks)
 	c.addFree(layout, freeMiB(w.State, disks, layout, domain)<<20, taken)
+	c.tooFewDomains = domain.Kind().Count(w.State.Space().Only(disks)) < layout.Width()
 	c.Holders, out.Capacity = w.holders(out), c
 	w.addClassCapacities(out)
 }
@@ -74,7 +77,7 @@ func (c *Capacity) addDisks(all []DiskStatus) (usable raid.DiskSet) {
 		c.RawBytes += d.CapacityMiB << 20
 		// A disk that is away, or will be replaced, still counts: a reboot does not change the
 		// capacity.
-		if !d.Emptying && (d.State == "ok" || d.State == "unreachable" || d.UsedMiB > d.KeepsMiB) {
+		if !d.Emptying && !d.NeedsRack && (d.State == "ok" || d.State == "unreachable" || d.UsedMiB > d.KeepsMiB) {
 			usable = append(usable, d.ID)
 		}
 	}

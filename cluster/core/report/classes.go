@@ -123,6 +123,7 @@ func (w *View) classCapacity(out *Status, class membership.DiskClass) (c Capacit
 	usable := c.addDisks(ofClass)
 	layout, domain := typicalLayout(&typical, usable)
 	c.addFree(layout, freeMiB(w.State, usable, layout, domain)<<20, taken)
+	c.tooFewDomains = domain.Kind().Count(w.State.Space().Only(usable)) < layout.Width()
 	c.Holders = slices.DeleteFunc(slices.Clone(out.Capacity.Holders), func(h Holder) bool { return !present[h.Volume] })
 	return c
 }
@@ -170,7 +171,7 @@ func (w *View) classNotices(out *Status) {
 		if len(others) > 0 {
 			what += "; likewise " + addresses(others)
 		}
-		out.notice(volumeKey(first.ID)+"-class", outsideAdvice(w.State, first, r.returns), "%s", what)
+		out.notice(volumeKey(first.ID)+"-class", outsideAdvice(w.State, first, r.returns), "%s", what).alerts = true
 	}
 }
 

@@ -91,3 +91,13 @@ func TestUnexaminedDisksAreNotCalledRebuildable(t *testing.T) {
 		}
 	}
 }
+
+func TestAClassThatLacksAMachineIsNotCalledFull(t *testing.T) {
+	c := newRackCluster(t, "---")
+	c.Must(1, &membership.DiskSetClass{Disks: raid.DiskSet{1, 2, 3}, Class: "ssd"})
+	c.serve(2, 1)
+	c.Must(1, &membership.DiskSetClass{Disks: raid.DiskSet{3}, Class: "hdd"})
+	if s := c.status(); alertText(s, "capacity-ssd") != "" || alertText(s, "volume-1-class") == "" {
+		t.Errorf("%+v", s.Alerts())
+	}
+}

@@ -181,6 +181,7 @@ func (s *Status) cloneProblems(state *membership.State) {
 				refusal.Command("volume", "delete", v.Address),
 				"clone %s (%s) has LOST the blocks that it never wrote%s: %s", v.Address, v.Name,
 				alsoClones(clones.Descendants(v.ID)), o.Unavailable).urgent()
+		case !v.Served(): // none of its blocks can be read, which is its own problem
 		default:
 			if affected[o.culprit] == nil {
 				causes = append(causes, o)

@@ -60,3 +60,14 @@ func TestAFullParentNamesWhatPinsItsSpace(t *testing.T) {
 		t.Errorf("the advice is %q", do)
 	}
 }
+
+func TestNothingIsPromisedOfACloneThatIsNotServed(t *testing.T) {
+	s := family(func(v *VolumeStatus) { v.Health = "down" })
+	s.Problems = nil
+	for i := range s.Volumes {
+		s.Volumes[i].Health = "down"
+	}
+	if s.cloneProblems(&membership.State{}); len(s.Problems) > 0 {
+		t.Errorf("%+v", s.Problems)
+	}
+}

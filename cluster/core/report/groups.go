@@ -81,8 +81,10 @@ var HealthsWorstFirst = []string{"lost", "down", "suspended", "degraded", "recei
 // judgeGroups gives each group the health of its least healthy member.
 func judgeGroups(s *Status) {
 	worst := map[string]string{} // by group
+	conditions := map[string]string{}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
+		conditions[v.Group] = cmp.Or(conditions[v.Group], v.Condition)
 		known := cmp.Or(worst[v.Group], "healthy")
 		if v.Group != "" && slices.Index(HealthsWorstFirst, v.Health) < slices.Index(HealthsWorstFirst, known) {
 			worst[v.Group] = v.Health
@@ -91,6 +93,7 @@ func judgeGroups(s *Status) {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		g.Health = cmp.Or(worst[g.Name], "healthy")
+		g.Condition = conditions[g.Name]
 		if g.Closed != "" {
 			g.Health = "closed"
 		}

@@ -43,6 +43,7 @@ func Judge(w *View) *Status {
 	addCapacity(w, out)
 	out.addHosts(s.Hosts, s.Volumes)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.DefaultClosed})
+	out.DefaultClass = s.DefaultClass
 	out.machines(s)
 	rackReport{out, s}.list()
 	out.forcings(s)
@@ -51,6 +52,7 @@ func Judge(w *View) *Status {
 	w.problems(out)
 	out.inheritHealth(s)
 	markReceiving(out.Volumes)
+	markConditions(out.Volumes)
 	judgeGroups(out)
 	out.upgradeNotice()
 	if s.Has(membership.CapKeys) && s.Open() {
@@ -116,6 +118,7 @@ func (w *View) disks(out *Status) {
 		x.Opening = x.State == "missing" && w.opening(d)
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
 		x.DiskClassStatus = diskClassStatus(d)
+		x.NeedsRack = s.Node(d.Node) != nil && s.Node(d.Node).NeedsRack
 		if note := w.Note(d); note != nil && note.Space != nil {
 			written := min(note.Space.WrittenMiB, x.UsedMiB)
 			x.WrittenMiB, x.Twice = &written, note.Space.Twice

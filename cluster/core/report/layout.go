@@ -20,7 +20,7 @@ func ChooseLayout(s *Status, on raid.DiskSet, asked membership.FailureDomain) (
 	var all, available, placeable, drained []*DiskStatus
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if d.Emptying || len(on) > 0 && !on.Has(d.ID) {
+		if d.Emptying || d.NeedsRack || len(on) > 0 && !on.Has(d.ID) {
 			continue
 		}
 		all = append(all, d)

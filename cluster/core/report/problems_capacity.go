@@ -12,26 +12,34 @@ import (
 // several classes, it is followed by a dash and the class.
 const CapacityKey = "capacity"
 
-// capacityProblem warns when the disks are more than 90 % allocated, as the alert rule CladeNoRoom
+// capacityProblem warns when more than 90 % of the usable space is allocated, as CladeNoRoom
 // does. The thresholds of single volumes miss that, because a thin volume with little data has used
 // little of its space. It is only a notice unless the volumes are much larger than the space that
 // exists.
 func capacityProblem(s *Status, class membership.DiskClass) {
-	var usedMiB, allMiB uint64
-	for i := range s.Disks {
-		if d := &s.Disks[i]; class == "" || d.Class == class {
-			usedMiB, allMiB = usedMiB+d.UsedMiB, allMiB+d.CapacityMiB
-		}
+	c, key, subject := s.Classes.Of(class, s.Capacity), CapacityKey, "the cluster"
+	usedMiB, allMiB := c.AllocatedBytes>>20, c.UsableBytes>>20
+	if c.tooFewDomains { // that has its own advice
+		usedMiB, allMiB = (c.RawBytes-c.UnusableBytes)>>20, c.RawBytes>>20
 	}
-	if 100*usedMiB <= spaceUrgentPercent*allMiB || allMiB == 0 {
+	if 100*usedMiB <= spaceUrgentPercent*allMiB {
 		return
 	}
-	c, key, subject := s.Classes.Of(class, s.Capacity), CapacityKey, "the cluster"
 	do := "add disks (clade disk add), or delete volumes or snapshots"
 	if class != "" {
 		key, subject = key+"-"+string(class), "class "+string(class)
 		do = "add disks of that class (clade disk add), move volumes to another one " +
 			"(clade volume migrate --class), or delete volumes or snapshots"
+	}
+	if c.UnusableBytes > c.RawBytes/10 {
+		do += fmt.Sprintf(". The layout %s cannot use %s of raw space, so add the disks to the fullest machines "+
+			"or racks", c.Layout, humanize.IBytes(c.UnusableBytes))
+	}
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; v.Space != nil && v.Space.rackBound && (class == "" || v.Class == class) {
+			do += v.Domain.SpreadAdvice(v.Address)
+			break
+		}
 	}
 	do += c.holderAdvice()
 	what := fmt.Sprintf("%s is nearly full: %d %% of its capacity is allocated, and %s is free", subject,

@@ -36,6 +36,8 @@ func (r *RackStatus) Text() string {
 type RackShare struct {
 	Rack   string `json:"rack"`
 	Shards int    `json:"shards"` // 2 or more
+	// Weakened says that this rack's failure would stop the volume, which used to tolerate that.
+	Weakened bool `json:"weakened,omitempty"`
 }
 
 // Racks lists the racks of a cluster. It is empty unless an operator has named one.
@@ -109,7 +111,8 @@ func (r rackReport) list() {
 	space := r.state.Space()
 	for i, v := range r.state.Volumes {
 		if most := space.MostInRack(v); most.Shards > 1 {
-			out.Volumes[i].InRack = &RackShare{Rack: out.Racks.Of(most.Node).Name, Shards: most.Shards}
+			out.Volumes[i].InRack = &RackShare{Rack: out.Racks.Of(most.Node).Name, Shards: most.Shards,
+				Weakened: v.Choice.SurvivedRack && most.Shards > v.Data.Layout.M}
 		}
 	}
 }
@@ -121,6 +124,7 @@ func (r rackReport) every(rack *RackStatus, is func(*NodeStatus) bool) bool {
 // problems reports as one problem what affects a whole rack (P14). The problems of its machines and
 // nodes become effects.
 func (r rackReport) problems() {
+	r.toleranceProblems()
 	for i := range r.out.Racks {
 		x := &r.out.Racks[i]
 		if x.Unnamed || r.out.Leader == 0 || rule.Off("P14_PROBLEM") {
@@ -195,6 +199,7 @@ func (r rackReport) notices() {
 	if len(r.out.Racks) >= 2 {
 		r.shardNotices()
 	}
+	r.missingRackNotices()
 }
 
 // twoRacksNotice names the racks that have half of the votes or more (P13).
@@ -223,7 +228,7 @@ func (r rackReport) shardNotices() {
 	for i, v := range r.state.Volumes {
 		x, l := &r.out.Volumes[i], v.Data.Layout
 		switch {
-		case x.InRack == nil || l.M == 0 || v.Separating:
+		case x.InRack == nil || l.M == 0 || v.Separating || x.InRack.Weakened:
 		case x.InRack.Shards > l.M:
 			stops = append(stops, x)
 		case x.InRack.Shards > (l.Width()+len(r.out.Racks)-1)/len(r.out.Racks) &&

@@ -48,6 +48,8 @@ type Status struct {
 	Classes  ClassCapacities `json:"classes,omitempty"`  // only if there are several
 
 	DefaultAccess string `json:"default_access,omitempty"` // of new volumes: open or nobody
+	// The class of new volumes; missing: Clade chooses.
+	DefaultClass membership.DiskClass `json:"default_class,omitempty"`
 
 	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
 
@@ -107,6 +109,8 @@ type DiskStatus struct {
 	NeededBy []string `json:"needed_by,omitempty"`
 	Emptying bool     `json:"emptying,omitempty"` // its shards move to other disks, and it gets no new ones
 
+	NeedsRack bool `json:"needs_rack,omitempty"` // it gets no shards until its node has a rack
+
 	DiskClassStatus
 
 	Opening bool `json:"opening,omitempty"` // it is missing only because its node is still opening it
@@ -155,6 +159,8 @@ type VolumeStatus struct {
 	ChosenDisks raid.DiskSet `json:"chosen_disks,omitempty"`
 	NextLayout  string       `json:"next_layout,omitempty"` // the layout that it is changing to
 	Health      string       `json:"health"`                // see docs/concepts.md
+	// Why some I/O waits or fails although the volume is served: see HealthText.
+	Condition string `json:"condition,omitempty"`
 	// It is served, but no host can reach it; then its health is down.
 	Unreached bool         `json:"unreached,omitempty"`
 	GivenUp   raid.DiskSet `json:"given_up,omitempty"` // disks that were replaced although it needed them

@@ -241,13 +241,10 @@ func (s *Status) outageText(stop *StopStatus) string {
 	switch n := len(stop.Volumes); {
 	case n == 0:
 		return "the cluster"
-	case n == 1:
-		return listVolumes(stop.Volumes, namesByAddress(s.Volumes))
-	case n == len(s.Volumes):
+	case n > 1 && n == len(s.Volumes):
 		return fmt.Sprintf("all %d volumes", n)
-	default:
-		return fmt.Sprintf("%d volumes", n)
 	}
+	return listVolumes(stop.Volumes, namesByAddress(s.Volumes))
 }
 
 // StopWarning says why a node should not be stopped now, and for how long; "" if it may.

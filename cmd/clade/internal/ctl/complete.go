@@ -146,7 +146,7 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 func completeVolume(s *report.LocalStatus, suffix, typed string) (out []cobra.Completion) {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		facts := fmt.Sprintf(", %s, %s", humanize.IBytes(v.SizeBytes), v.Health)
+		facts := fmt.Sprintf(", %s, %s", humanize.IBytes(v.SizeBytes), v.HealthText())
 		if strings.HasPrefix(v.Name, typed) {
 			out = append(out, cobra.CompletionWithDesc(v.Name+suffix, v.Address+facts))
 		}

@@ -231,9 +231,9 @@ it loses nothing.`,
 			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
-			warnIfUnlike(cmd, result.Disk)
+			warnIfUnlike(cmd, result.Disk, d.Class)
 			added := device.added(result.Disk)
-			added.ClassDetected, added.ClassGuessed = false, false // it takes the class of the old disk
+			added.ClassDetected, added.ClassGuessed = false, false // it may have the class of the old disk
 			if device.Class == "" && len(s.Classes) < 2 {
 				added.Class = ""
 			}

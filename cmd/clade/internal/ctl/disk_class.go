@@ -85,6 +85,33 @@ func setDiskClass(cmd *cobra.Command, t *Target, names []string, class string) e
 	})
 }
 
+func volumeDefaultClassCommand(t *Target) *cobra.Command {
+	return cli.ExitByCode(&cobra.Command{
+		Use: "default-class [CLASS]", Short: "Show or set the disk class of new volumes",
+		Long: `Show or set the disk class that new volumes prefer. With auto, the default, Clade chooses
+flash before hard disks.
+
+Existing volumes do not change. --class overrides the setting for one volume, and clones
+and copies prefer the class of their source.`,
+		Example: "  clade volume default-class hdd\n  clade volume default-class auto",
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if slices.Contains(args, "") {
+				return cli.WrongUsage(cmd, "the class is empty: name one, or auto")
+			}
+			now, err := changeSettings(cmd.Context(), t, api.Settings{DefaultClass: cmp.Or(args...)})
+			if err != nil {
+				return err
+			}
+			text := now.DefaultClass + ": new volumes prefer this class"
+			if cmp.Or(now.DefaultClass, api.ClassAuto) == api.ClassAuto {
+				text = "auto: Clade chooses the class of a new volume, flash before hard disks"
+			}
+			return t.Print(cmd, now, func(w io.Writer) { fmt.Fprintln(w, text) })
+		},
+	})
+}
+
 // ClassFlag gives a command that formats disks the flag --class.
 func ClassFlag(cmd *cobra.Command, class *string) {
 	cmd.Flags().StringVar(class, "class", "", "disk class: ssd, hdd, or a name of your choice (default: detected)")
@@ -117,8 +144,13 @@ func PrintNewDisk(w, remarks io.Writer, d diskformat.Added) {
 	printDiskClass(remarks, &d)
 }
 
-// warnIfUnlike warns if a replacement seems to be of another class than it has taken over (P9).
-func warnIfUnlike(cmd *cobra.Command, d *api.Disk) {
+// warnIfUnlike warns if a replacement is of another class than the old disk, or seems to be (P9).
+func warnIfUnlike(cmd *cobra.Command, d *api.Disk, old membership.DiskClass) {
+	if d != nil && old != "" && d.Class != string(old) {
+		warn(cmd, fmt.Sprintf("disk %d has the class %s, and the old disk had %s. It holds the shards of that class "+
+			"only until the class has space for them. To use it as %[3]s: %s", d.ID, d.Class, old,
+			refusal.Command("disk", "set", d.ID, "--class", string(old))))
+	}
 	if d == nil || d.UnlikeClass == "" {
 		return
 	}

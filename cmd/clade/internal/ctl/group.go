@@ -162,7 +162,8 @@ func printGroups(w io.Writer, groups []api.Group) {
 		if keep := wire.Schedule(g.Schedule); !keep.Off() {
 			schedule = keptText(keep)
 		}
-		tw.AppendRow([]any{g.Name, g.Health, g.SnapshotCount, newest, schedule, membership.ShortList(g.Volumes)})
+		tw.AppendRow([]any{g.Name, report.HealthText(g.Health, g.Condition), g.SnapshotCount, newest, schedule,
+			membership.ShortList(g.Volumes)})
 	}
 	tw.Render()
 }
@@ -188,7 +189,7 @@ func groupShowCommand(t *Target) *cobra.Command {
 				line := fieldsTo(w)
 				line("group", "%s", g.Name)
 				line("volumes", "%s", listOrNone(g.Volumes))
-				line("health", "%s", g.Health)
+				line("health", "%s", report.HealthText(g.Health, g.Condition))
 				if g.Closed != "" {
 					line("", "%s", g.Closed)
 				}

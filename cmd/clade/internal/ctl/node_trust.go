@@ -58,6 +58,9 @@ joins through the node that prints the command; that node must be running.`,
 				note = "Run this on the new machine. It works once, until " +
 					time.UnixMilli(c.UntilMs).Format("2006-01-02 15:04") + "."
 			}
+			if self.Rack != "" {
+				note += "\nThis cluster has racks, so add the machine's: --rack NAME"
+			}
 			return t.Print(cmd, out, func(w io.Writer) {
 				fmt.Fprintln(w, out["command"])
 				fmt.Fprintln(cmd.ErrOrStderr(), note)

@@ -97,7 +97,12 @@ func setRack(cmd *cobra.Command, t *Target, args []string, rack string) error {
 			fmt.Fprintf(w, "node %s is in %s\n", name, where)
 		}
 		printRacks(w, after)
-		if len(after.Volumes) > 0 && len(after.Racks) > 0 {
+		admitted := slices.ContainsFunc(before.Disks, func(d report.DiskStatus) bool {
+			return d.NeedsRack && slices.Contains(names, d.NodeName)
+		})
+		if admitted {
+			fmt.Fprintln(w, "the new disks can now get shards")
+		} else if len(after.Volumes) > 0 && len(after.Racks) > 0 {
 			fmt.Fprintln(w, "no data is migrated; clade status says whether a rack may fail")
 		}
 		if after.Moving.Held {

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,7 +19,8 @@ func statusRows(all []report.VolumeStatus) []report.VolumeStatus {
 		return rows
 	}
 	slices.SortStableFunc(rows, func(a, b report.VolumeStatus) int {
-		return slices.Index(report.HealthsWorstFirst, a.Health) - slices.Index(report.HealthsWorstFirst, b.Health)
+		worse := slices.Index(report.HealthsWorstFirst, a.Health) - slices.Index(report.HealthsWorstFirst, b.Health)
+		return cmp.Or(worse, cmp.Compare(b.Condition, a.Condition))
 	})
 	return rows[:statusRowsMax]
 }
@@ -27,7 +29,7 @@ func statusRows(all []report.VolumeStatus) []report.VolumeStatus {
 func healthCounts(volumes []report.VolumeStatus) string {
 	counts, order := map[string]int{}, slices.Clone(report.HealthsWorstFirst)
 	for i := range volumes {
-		health := volumes[i].Health
+		health := volumes[i].HealthText()
 		counts[health]++
 		if !slices.Contains(order, health) {
 			order = append(order, health)

@@ -67,7 +67,7 @@ var filterKeys = map[string]func(v *report.VolumeStatus) []string{
 	"name":   func(v *report.VolumeStatus) []string { return []string{v.Name, v.Address} },
 	"group":  func(v *report.VolumeStatus) []string { return []string{v.Group} },
 	"class":  func(v *report.VolumeStatus) []string { return []string{string(v.Class)} },
-	"health": func(v *report.VolumeStatus) []string { return []string{v.Health} },
+	"health": func(v *report.VolumeStatus) []string { return strings.Split(v.HealthText(), ", ") },
 	"owner":  func(v *report.VolumeStatus) []string { return []string{v.OwnerName} },
 	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
 	"label":  labelTerms,
@@ -99,6 +99,9 @@ func parseVolumeFilter(terms []string) (volumeFilter, error) {
 		}
 		if filterKeys[key] == nil {
 			return nil, fmt.Errorf("filter %q: the keys are %s", term, strings.Join(filterKeyNames(), ", "))
+		}
+		if _, rest, _ := strings.Cut(glob, ","); key != "label" && strings.Contains(rest, "=") {
+			return nil, fmt.Errorf("filter %q: repeat --filter for each condition", term)
 		}
 		if _, err := path.Match(glob, ""); err != nil {
 			return nil, fmt.Errorf("filter %q: %w", term, err)
@@ -166,7 +169,7 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 		if v.Limit != nil {
 			limit = strings.Join(limitValues(v.Limit), ", ")
 		}
-		row := []any{v.Address, v.Name, humanize.IBytes(v.SizeBytes), allocated, v.Layout, v.Health,
+		row := []any{v.Address, v.Name, humanize.IBytes(v.SizeBytes), allocated, v.Layout, v.HealthText(),
 			cmp.Or(v.OwnerName, "-"), hostsCell(v), limit}
 		row = classes.insert(row, 5, v.Class)
 		if replicated {

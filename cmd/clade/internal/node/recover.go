@@ -256,6 +256,9 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 			if f.accepts(r.Plan) == nil {
 				wait = min(wait, recoverLate)
 				text += fmt.Sprintf("; nothing would be lost without these machines, so the recovery continues in %s", recoverLate)
+			} else {
+				text += fmt.Sprintf(", for up to %s. If they are lost permanently, run this command again with "+
+					"--timeout 10s", max(wait, 0).Round(time.Second))
 			}
 			say(text + ".")
 			came, err = r.Await(ctx, max(wait, 0))

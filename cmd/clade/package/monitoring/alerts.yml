@@ -44,6 +44,34 @@ groups:
           summary: "Volume {{ $labels.volume }} has had less than its full redundancy for half an hour."
           command: "clade volume show {{ $labels.volume }}"
 
+      - alert: CladeVolumeRackToleranceLost
+        expr: max by (job, volume) (clade_volume_rack_tolerance_lost) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Volume {{ $labels.volume }} no longer tolerates the failure of a rack."
+          command: clade status
+
+      # With fewer than three racks, one of them always holds the quorum.
+      - alert: CladeRackMustNotFail
+        expr: >-
+          max by (job, rack) (clade_rack_may_fail) == 0
+          unless on (job) count by (job) (max by (job, rack) (clade_rack_votes)) < 3
+          unless on (job) max by (job, node) (clade_node_up) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The failure of rack {{ $labels.rack }} would stop volumes."
+          command: clade status
+
+      - alert: CladeVolumeOutsideClass
+        expr: max by (job, volume, class) (clade_volume_outside_class) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Volume {{ $labels.volume }} has shards outside its class {{ $labels.class }}."
+          command: clade status
+
       - alert: CladeNodeDown
         expr: max by (job, node) (clade_node_up) == 0
         for: 2m
@@ -68,7 +96,7 @@ groups:
           command: "clade disk evacuate {{ $labels.disk }}"
 
       - alert: CladeNoRoom
-        expr: sum by (job) (max by (job, disk) (clade_disk_used_bytes)) / sum by (job) (max by (job, disk) (clade_disk_capacity_bytes)) > 0.9
+        expr: max by (job) (clade_capacity_allocated_bytes / clade_capacity_usable_bytes) > 0.9
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -77,8 +105,7 @@ groups:
 
       - alert: CladeClassNoRoom
         expr: |
-          sum by (job, class) (max by (job, disk, class) (clade_disk_class_info) * on (job, disk) group_left max by (job, disk) (clade_disk_used_bytes))
-            / max by (job, class) (clade_class_raw_bytes) > 0.9
+          max by (job, class) (clade_class_allocated_bytes / clade_class_usable_bytes) > 0.9
           and on (job) count by (job) (max by (job, class) (clade_class_raw_bytes)) > 1
         for: 1h
         labels: {severity: warning}

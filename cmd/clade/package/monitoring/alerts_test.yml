@@ -5,10 +5,10 @@ tests:
   - name: the SSDs are full beside empty hard disks
     interval: 1m
     input_series:
-      - {series: 'clade_disk_class_info{instance="a",disk="1",class="ssd"}', values: "1x90"}
-      - {series: 'clade_disk_class_info{instance="a",disk="2",class="hdd"}', values: "1x90"}
-      - {series: 'clade_disk_used_bytes{instance="a",node="n1",disk="1"}', values: "95x90"}
-      - {series: 'clade_disk_used_bytes{instance="a",node="n1",disk="2"}', values: "0x90"}
+      - {series: 'clade_class_allocated_bytes{instance="a",class="ssd"}', values: "48x90"}
+      - {series: 'clade_class_allocated_bytes{instance="a",class="hdd"}', values: "0x90"}
+      - {series: 'clade_class_usable_bytes{instance="a",class="ssd"}', values: "50x90"}
+      - {series: 'clade_class_usable_bytes{instance="a",class="hdd"}', values: "600x90"}
       - {series: 'clade_class_raw_bytes{instance="a",class="ssd"}', values: "100x90"}
       - {series: 'clade_class_raw_bytes{instance="a",class="hdd"}', values: "1000x90"}
     alert_rule_test:
@@ -102,9 +102,8 @@ tests:
   - name: the disks are nearly full, and a scrub has found damage
     interval: 1m
     input_series:
-      - {series: 'clade_disk_used_bytes{instance="a",disk="1"}', values: "95x150"}
-      - {series: 'clade_disk_used_bytes{instance="b",disk="1"}', values: "95x150"}
-      - {series: 'clade_disk_capacity_bytes{instance="a",disk="1"}', values: "100x150"}
+      - {series: 'clade_capacity_allocated_bytes{instance="a"}', values: "95x150"}
+      - {series: 'clade_capacity_usable_bytes{instance="a"}', values: "100x150"}
       - {series: 'clade_scrub_bad_blocks{instance="a",volume="e7.1"}', values: "3x150"}
       - {series: 'clade_scrub_lost_rows{instance="a",volume="e7.1"}', values: "1x150"}
       - {series: 'clade_problems{instance="a"}', values: "2x150"}
@@ -285,3 +284,29 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, node: n3, disk: "3"}
             exp_annotations: {summary: Disk 3 of node n3 predicts its own failure., command: clade disk evacuate 3}
+
+  - name: a rebuild crowds a rack and borrows space; another cluster has a single rack
+    interval: 1m
+    input_series:
+      - {series: 'clade_volume_rack_tolerance_lost{volume="e7.1"}', values: "1x70"}
+      - {series: 'clade_volume_outside_class{volume="e7.1",class="ssd"}', values: "1x70"}
+      - {series: 'clade_rack_may_fail{rack="a"}', values: "0x70"}
+      - {series: 'clade_rack_may_fail{rack="b"}', values: "1x70"}
+      - {series: 'clade_rack_may_fail{job="small",rack="a"}', values: "0x70"}
+      - {series: 'clade_rack_votes{job="small",rack="a"}', values: "3x70"}
+    alert_rule_test:
+      - eval_time: 65m
+        alertname: CladeVolumeRackToleranceLost
+        exp_alerts:
+          - exp_labels: {severity: warning, volume: e7.1}
+            exp_annotations: {summary: Volume e7.1 no longer tolerates the failure of a rack., command: clade status}
+      - eval_time: 65m
+        alertname: CladeRackMustNotFail
+        exp_alerts:
+          - exp_labels: {severity: warning, rack: a}
+            exp_annotations: {summary: The failure of rack a would stop volumes., command: clade status}
+      - eval_time: 65m
+        alertname: CladeVolumeOutsideClass
+        exp_alerts:
+          - exp_labels: {severity: warning, volume: e7.1, class: ssd}
+            exp_annotations: {summary: Volume e7.1 has shards outside its class ssd., command: clade status}
