@@ -7,7 +7,7 @@ imagePullSecrets: []
 # The admin API (admin.https) of several Clade nodes, such as [https://10.0.0.1:7772, https://10.0.0.2:7772].
 api: []
 # The hosts' SAN interface: a name or an IP prefix on it. For several paths, give a list: [eth1, eth2].
-# If both api and interface are empty, create the ConfigMap "clade" with these two keys yourself.
+# Set both api and interface. If both are empty, create the ConfigMap "clade" with these two keys yourself.
 interface: ""
 # An existing Secret whose key "token" holds a token with the role admin.
 tokenSecret: clade
@@ -38,6 +38,7 @@ volumeSnapshotClass:
 # VolumeGroupSnapshot CRDs: without these, the snapshotter does not start.
 groupSnapshots:
   enabled: false
+  apiVersion: "" # v1, v1beta2 or v1beta1; default: the newest that the cluster serves, or else v1
   className: clade
   deletionPolicy: Delete
 
@@ -54,5 +55,5 @@ sidecars:
   provisioner: registry.k8s.io/sig-storage/csi-provisioner:v5.3.0
   attacher: registry.k8s.io/sig-storage/csi-attacher:v4.9.0
   resizer: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
-  snapshotter: registry.k8s.io/sig-storage/csi-snapshotter:v8.3.0
+  snapshotter: "" # default: the release that matches groupSnapshots.apiVersion
   registrar: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.14.0

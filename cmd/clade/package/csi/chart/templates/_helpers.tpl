@@ -23,3 +23,23 @@ tolerations: {{ toJson $pod.tolerations }}
 api: {{ join "," .Values.api | quote }}
 interface: {{ join "," .Values.interface | quote }}
 {{- end }}
+
+{{/* The version of the group snapshot API. Newer CRDs still serve v1beta1, but drop its list of members. */}}
+{{- define "clade.groupVersion" -}}
+{{- $newest := "v1" }}
+{{- range list "v1beta1" "v1beta2" "v1" }}
+{{- if $.Capabilities.APIVersions.Has (print "groupsnapshot.storage.k8s.io/" .) }}{{ $newest = . }}{{ end }}
+{{- end }}
+{{- .Values.groupSnapshots.apiVersion | default $newest }}
+{{- end }}
+
+{{/* Each release of the snapshotter uses exactly one version of that API. */}}
+{{- define "clade.snapshotter" -}}
+{{- $version := ternary (include "clade.groupVersion" .) "v1beta1" .Values.groupSnapshots.enabled }}
+{{- $tag := get (dict "v1beta1" "v8.3.0" "v1beta2" "v8.4.0" "v1" "v8.6.0") $version }}
+{{- $image := .Values.sidecars.snapshotter | default (print "registry.k8s.io/sig-storage/csi-snapshotter:" $tag) }}
+{{- if and (ne $version "v1beta1") (regexMatch ":v8\\.[0-3]\\." $image) }}
+{{- fail (printf "sidecars.snapshotter: %s cannot take group snapshots of version %s: use %s, or --set sidecars.snapshotter=" $image $version $tag) }}
+{{- end }}
+{{- $image }}
+{{- end }}

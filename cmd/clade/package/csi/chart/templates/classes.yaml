@@ -36,7 +36,7 @@ deletionPolicy: {{ .Values.volumeSnapshotClass.deletionPolicy }}
 {{- end }}
 {{- if .Values.groupSnapshots.enabled }}
 ---
-apiVersion: groupsnapshot.storage.k8s.io/v1beta1
+apiVersion: groupsnapshot.storage.k8s.io/{{ include "clade.groupVersion" . }}
 kind: VolumeGroupSnapshotClass
 metadata:
   name: {{ .Values.groupSnapshots.className }}

@@ -55,7 +55,7 @@ spec:
             - {name: socket, mountPath: /csi}
         # It has nothing to do, and says so in its log, unless the cluster has the snapshot controller and its resource definitions.
         - name: snapshotter
-          image: {{ .Values.sidecars.snapshotter }}
+          image: {{ include "clade.snapshotter" . }}
           args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=2m
             {{- if .Values.groupSnapshots.enabled }}, --feature-gates=CSIVolumeGroupSnapshot=true{{ end }}]
           volumeMounts:

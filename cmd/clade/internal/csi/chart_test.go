@@ -1,0 +1,36 @@
+//go:build linux
+
+package csi
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"clade/integration/need"
+)
+
+func TestTheChartRendersWhatTheClusterNeeds(t *testing.T) {
+	if _, err := exec.LookPath("helm"); err != nil {
+		need.MissingInCI(t, "helm")
+	}
+	const serves = " --api-versions groupsnapshot.storage.k8s.io/"
+	const beta1 = "--set groupSnapshots.enabled=true" + serves + "v1beta1"
+	const current = beta1 + serves + "v1beta2" + serves + "v1"
+	for _, c := range [][]string{
+		{beta1, "snapshotter:v8.3.0", "groupsnapshot.storage.k8s.io/v1beta1\n"},
+		{beta1 + serves + "v1beta2", "snapshotter:v8.4.0", "groupsnapshot.storage.k8s.io/v1beta2\n"},
+		{current, "snapshotter:v8.6.0", "groupsnapshot.storage.k8s.io/v1\n"},
+		{current + " --set sidecars.snapshotter=mirror/snapshotter:v8.3.0", "Error", "use v8.6.0"},
+		{"--set api=https://n1:7772", "Error", "set both api and interface"},
+		{"--set api=https://n1:7772 --set interface={eth1,eth2}", `interface: "eth1,eth2"`},
+	} {
+		args := strings.Fields("template ../../package/csi/chart --kube-version 1.34.0 " + c[0])
+		out, err := exec.Command("helm", args...).CombinedOutput()
+		for _, want := range c[1:] {
+			if !strings.Contains(string(out), want) {
+				t.Errorf("%s: no %q: %v\n%.500s", c[0], want, err, out)
+			}
+		}
+	}
+}
