@@ -133,6 +133,11 @@ func TestKernelDrivers(t *testing.T) {
 			if left := g.sh(mounts + "; ls /csi/state; cat /sys/block/nbd*/pid 2> /dev/null || true"); left != "0" {
 				t.Fatalf("left in the guest: %s", left)
 			}
+			if c.args == "" && v.block() {
+				wait.Until(t, "the dead device is removed", func() bool {
+					return !strings.Contains(g.sh("ls /dev/etherd"), "e7.")
+				})
+			}
 			v.bring(other)
 			v.holds(other, 0, "before")
 			v.holds(other, 63, "after")

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
@@ -32,6 +33,7 @@ type node struct {
 	cgroup     string             // of servers; empty: the plugin's
 	boot       string
 	volumes    locks
+	flushing   sync.Mutex // no session begins while a device of the AoE driver is being removed
 }
 
 func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {

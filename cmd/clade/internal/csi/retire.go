@@ -74,6 +74,9 @@ func (n *node) release(ctx context.Context, s *session) error {
 	repeats := driver && s.Boot == n.boot && blockdev.AoEIsBusy(s.Address)
 	s.Closed = s.Closed || followed || !repeats && s.EndUse(ctx, driver && s.Boot != n.boot)
 	if s.Closed && !s.Staged && len(s.Targets) == 0 {
+		if driver && !followed {
+			go n.flushWhenDetached(context.WithoutCancel(ctx), s.Device)
+		}
 		return s.remove()
 	}
 	return s.save()

@@ -167,7 +167,10 @@ func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) er
 	}
 	s.Transport, s.Interfaces, s.MACs, s.Boot = n.transport, n.interfaces, n.host.macs, n.boot
 	s.Kind, s.Block, s.Targets = u.kind(), u.block, map[string]bool{}
-	if err := n.create(s); err != nil {
+	n.flushing.Lock()
+	err = n.create(s)
+	n.flushing.Unlock()
+	if err != nil {
 		return err
 	}
 	size, err := n.ask(ctx, s, blockdev.Open)
