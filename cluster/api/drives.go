@@ -5,6 +5,10 @@ type Smart struct {
 	Health      string `json:"health" enum:"passed,failing,unknown" doc:"failing: the drive predicts its own failure"`
 	WearPercent *int   `json:"wear_percent,omitempty" doc:"Of an SSD's rated endurance. It may exceed 100"`
 	Error       string `json:"error,omitempty" doc:"Why the last query failed"`
+	TooHot      bool   `json:"too_hot,omitempty"`
+
+	Defects    map[string]uint64 `json:"defects,omitempty" doc:"The counters that are not 0, such as pending_sectors"`
+	NewDefects uint64            `json:"new_defects,omitempty" doc:"By how much they have grown recently"`
 }
 
 // DiskCandidates lists the devices that could be added as disks.

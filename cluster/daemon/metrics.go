@@ -250,7 +250,7 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 		out = append(out, gauge("clade_volume_size_bytes", "Size of a volume.", float64(v.SizeBytes), "volume", v.Address))
 		out = append(out, collectSpace(v)...)
 	}
-	return slices.Concat(out, collectRacks(s), collectReplication(s), collectGroups(s))
+	return slices.Concat(out, collectRacks(s), collectSmart(s), collectReplication(s), collectGroups(s))
 }
 
 // collectProgress returns the progress of resyncs and the scrub of a volume that is served here.

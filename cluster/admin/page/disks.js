@@ -44,6 +44,8 @@ const smartColumn = {
           { class: smart.health === "failing" && "warn", title: smart.error },
           smart.health,
           smart.wear_percent !== undefined && `, ${smart.wear_percent}% worn`,
+          smart.too_hot && ", too hot",
+          ...Object.entries(smart.defects ?? {}).map(([kind, n]) => `, ${n} ${kind.replace("_", " ")}`),
         )
       : none(),
 };

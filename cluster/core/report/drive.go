@@ -3,6 +3,9 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"clade/cluster/core/wire"
 	"clade/membership"
@@ -13,6 +16,19 @@ type SmartStatus struct {
 	Health      string `json:"health"`                 // passed, failing or unknown
 	WearPercent *int   `json:"wear_percent,omitempty"` // of an SSD's rated endurance; may exceed 100
 	Error       string `json:"error,omitempty"`        // why the last query failed
+	TooHot      bool   `json:"too_hot,omitempty"`
+
+	Defects    map[string]uint64 `json:"defects,omitempty"` // see wire.Smart
+	NewDefects uint64            `json:"new_defects,omitempty"`
+}
+
+// DefectsText lists the counters of damaged media, as in "8 pending sectors".
+func (s *SmartStatus) DefectsText() string {
+	var parts []string
+	for _, kind := range slices.Sorted(maps.Keys(s.Defects)) {
+		parts = append(parts, count(s.Defects[kind], strings.TrimSuffix(strings.ReplaceAll(kind, "_", " "), "s")))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // describeDrive fills in the physical drive. note is nil if the disk's node is silent.
@@ -22,7 +38,8 @@ func (d *DiskStatus) describeDrive(row *membership.Disk, note *wire.DiskNote) {
 		hardware = cmp.Or(note.Hardware, hardware)
 		d.WriteLatencyUs = cmp.Or(note.NowUs, note.UsualUs)
 		if s := note.Smart; s != nil {
-			d.Smart = &SmartStatus{Health: s.Health(), WearPercent: s.WearPercent, Error: s.Err}
+			d.Smart = &SmartStatus{Health: s.Health(), WearPercent: s.WearPercent, Error: s.Err,
+				TooHot: s.TooHot, Defects: s.Defects, NewDefects: s.NewDefects}
 		}
 	}
 	d.Model, d.Serial, d.StablePath = hardware.Model, hardware.Serial, hardware.StablePath
@@ -49,9 +66,16 @@ func (d *DiskStatus) smartProblem(s *Status) {
 		do = fmt.Sprintf("migrate its data while it still works: clade disk evacuate %d; if the other disks cannot "+
 			"take the data, on node %s: clade disk replace %[1]d PATH", d.ID, d.NodeName)
 	}
+	if d.Smart.TooHot {
+		s.add(DiskKey(d.ID)+"-hot", "check the fans and the airflow of its machine",
+			"disk %d (%s) is too hot, and may throttle", d.ID, d.location())
+	}
 	if d.PredictsFailure() {
 		s.add(DiskKey(d.ID)+"-smart", do, "disk %d (%s) predicts its own failure in its SMART health check",
 			d.ID, d.location())
+	} else if n := d.Smart.NewDefects; n > 0 {
+		s.notice(DiskKey(d.ID)+"-defects", do, "disk %d (%s) has %s in its SMART data, and now counts %s",
+			d.ID, d.location(), count(n, "new defect"), cmp.Or(d.Smart.DefectsText(), "none")).alerts = true
 	} else if wear := d.Smart.WearPercent; wear != nil && *wear >= wornPercent {
 		s.notice(DiskKey(d.ID)+"-worn", do, "disk %d (%s) has used %d%% of its rated write endurance",
 			d.ID, d.location(), *wear)

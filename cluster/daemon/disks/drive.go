@@ -82,15 +82,18 @@ func (w *driveWatch) run(ctx context.Context, path string) {
 		facts.hardware = drives.This.Identify(drive)
 		facts.hardware.Detected = unidentified.Detected
 	}
-	smartctl := drives.Smartctl{Program: "smartctl", Device: "/dev/" + drive, Timeout: smartTimeout}
+	smartctl := drives.Smartctl{Program: "smartctl", Device: "/dev/" + drive, Timeout: smartTimeout,
+		Report: drives.This.SmartReport(drive)}
+	var trend drives.DefectTrend
 	w.latest.Store(new(facts))
-	for ctx.Err() == nil {
+	for pause := smartTimeout; ctx.Err() == nil; pause = smartEvery { // the first report may not be there yet
 		facts.update(smartctl.Read(ctx))
+		trend.Add(facts.smart, time.Now())
 		if isFile && (facts.smart == nil || !facts.smart.Failing) {
 			facts.hardware = unidentified
 		}
 		w.latest.Store(new(facts))
-		poll.Sleep(ctx, smartEvery)
+		poll.Sleep(ctx, pause)
 	}
 }
 

@@ -1,7 +1,6 @@
 package drives
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,13 +36,13 @@ func (s System) classify(link string, layers int) membership.Detection {
 	if file := strings.TrimSpace(s.attribute(name, "loop/backing_file")); file != "" {
 		return s.classifyPath(s.path(file), layers-1)
 	}
-	lower, _ := os.ReadDir(filepath.Join(dir, "slaves")) // a drive has none
+	lower := lowerDevices(dir)
 	if len(lower) == 0 {
 		return s.classifyDrive(name)
 	}
 	found := membership.Detection{Class: membership.ClassSSD}
 	for _, entry := range lower {
-		below := s.classify(filepath.Join(dir, "slaves", entry.Name()), layers-1)
+		below := s.classify(entry, layers-1)
 		if below.Class == membership.ClassHDD {
 			return below
 		}

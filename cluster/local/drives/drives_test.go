@@ -2,7 +2,9 @@ package drives
 
 import (
 	"context"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"clade/aoe"
+	"clade/cluster/core/wire"
 	"clade/membership"
 )
 
@@ -73,7 +76,20 @@ func TestDrivesAreIdentified(t *testing.T) {
 
 func TestSmartctlOutputIsUnderstood(t *testing.T) {
 	passed := func(more string) string { return `{"smart_status": {"passed": true}` + more + `}` }
+	ata := func(fields string) string { return `, "ata_smart_attributes": {"table": [{` + fields + `}]}` }
+	const warning = `{"smart_status": {"passed": false}, "nvme_smart_health_information_log": {"critical_warning": `
 	for _, c := range [][2]string{
+		{passed(ata(`"id": 230, "name": "Media_Wearout_Indicator", "value": 1`)), "passed 1"},
+		{passed(ata(`"id": 233, "name": "Media_Wearout_Indicator", "value": 1`)), "passed 99"},
+		{passed(ata(`"name": "SSD_Life_Left", "value": 100, "raw": {"value": 74}`)), "passed 26"},
+		{passed(ata(`"name": "SSD_Life_Left", "value": 100, "raw": {"value": 0}`)), "passed 0"},
+		{passed(ata(`"name": "SSD_Life_Left", "value": 50`) + `, "ata_device_statistics": {"pages": [{"table": [
+			{"name": "Percentage Used Endurance Indicator", "value": 3}]}]}`), "passed 3"},
+		{warning + "2}}", "passed hot"},
+		{warning + "6}}", "failing hot"},
+		{passed(ata(`"name": "Current_Pending_Sector", "raw": {"value": 2000}`)), "passed map[pending_sectors:2000]"},
+		{passed(`, "scsi_grown_defect_list": 5`), "passed map[grown_defects:5]"},
+		{passed(`, "nvme_smart_health_information_log": {"media_errors": 9}`), "passed map[media_errors:9]"},
 		{passed(""), "passed"},
 		{`{"smart_status": {"passed": false}}`, "failing"},
 		{passed(`, "nvme_smart_health_information_log": {"percentage_used": 0}`), "passed 0"},
@@ -89,6 +105,10 @@ func TestSmartctlOutputIsUnderstood(t *testing.T) {
 		if smart.WearPercent != nil {
 			got += strconv.Itoa(*smart.WearPercent)
 		}
+		if smart.TooHot {
+			got += "hot"
+		}
+		got += fmt.Sprint(smart.Defects)
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q, want %q", output, got, want)
 		}
@@ -131,5 +151,57 @@ echo '{"serial_number": "ZA1", "smart_status": {"passed": false}}'; exit 8
 	}
 	if smart, _ := (&Smartctl{Program: "no-such-smartctl"}).Read(t.Context()); smart != nil {
 		t.Errorf("without the program: %+v", smart)
+	}
+}
+
+func TestOnlyGrowingDefectsAreNew(t *testing.T) {
+	var trend DefectTrend
+	for _, x := range []struct{ day, pending, want uint64 }{{0, 20, 0}, {1, 20, 0}, {2, 28, 8}, {8, 0, 8}, {10, 0, 0}} {
+		now, s := time.Unix(int64(x.day)*86400, 0), &wire.Smart{Defects: map[string]uint64{"pending": x.pending}}
+		trend.Add(&wire.Smart{Err: "timeout"}, now)
+		if trend.Add(s, now); s.NewDefects != x.want {
+			t.Errorf("%+v: %d", x, s.NewDefects)
+		}
+	}
+}
+
+func TestANodeReadsTheReportsOfThePackagedService(t *testing.T) {
+	s := fakeSystem(t, map[string]string{"sys/block/sdb/diskseq": "9\n", "run/clade-smart/sdb-8.json": "{}",
+		"bin/smartctl": "#!/bin/sh\necho '{\"smart_status\": {\"passed\": false}}'; exit 8"})
+	service := exec.Command("../../../cmd/clade/package/clade-smart", s.path("sys/block"), s.path("run/clade-smart"))
+	service.Env = []string{"PATH=" + s.path("bin") + ":" + os.Getenv("PATH")}
+	if out, err := service.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	c := &Smartctl{Program: "no-such-smartctl", Report: s.SmartReport("sdb")}
+	if smart, _ := c.Read(t.Context()); smart == nil || !smart.Failing {
+		t.Errorf("a new report: %+v", smart)
+	}
+	if err := os.Chtimes(c.Report, time.Time{}, time.Now().Add(-time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	if smart, _ := c.Read(t.Context()); smart != nil {
+		t.Errorf("an old report: %+v", smart)
+	}
+}
+
+func TestAFileOnBtrfsHasADrive(t *testing.T) {
+	s := fakeSystem(t, map[string]string{
+		"proc/self/mountinfo": "1 0 0:30 / / rw - btrfs /dev/sda1 rw\n" +
+			"2 1 0:31 / /two\\040drives rw shared:2 - btrfs /dev/sdb rw\n3 1 0:32 / /tmp rw - tmpfs none rw\n",
+		"sys/block/sda/sda1/partition":   "1",
+		"sys/block/sda/queue/rotational": "1",
+		"sys/block/sdb/queue/rotational": "0",
+		"sys/block/sdc/queue/rotational": "1",
+		"sys/fs/btrfs/a/devices/sda1":    "-> ../../../../block/sda/sda1",
+		"sys/fs/btrfs/b/devices/sdb":     "-> ../../../../block/sdb",
+		"sys/fs/btrfs/b/devices/sdc":     "-> ../../../../block/sdc",
+		"tmp2/disk":                      "", "two drives/disk": "", "tmp/disk": "",
+	})
+	for dir, want := range map[string]string{"tmp2": "sda hdd", "two drives": " hdd", "tmp": " ssd"} {
+		drive, _ := s.Holding(s.path(dir, "disk"))
+		if got := drive + " " + string(s.Classify(s.path(dir, "disk")).Class); got != want {
+			t.Errorf("%s: %q, want %q", dir, got, want)
+		}
 	}
 }

@@ -47,6 +47,9 @@ func (s System) deviceOf(path string) (link string, isFile bool) {
 	number := uint64(st.Rdev) //nolint:unconvert // narrower on some systems
 	isFile = st.Mode&unix.S_IFMT != unix.S_IFBLK
 	if isFile {
+		if dir := s.btrfsOf(path); dir != "" {
+			return dir, true
+		}
 		number = uint64(st.Dev) //nolint:unconvert // as above
 	}
 	return s.path("sys/dev/block", fmt.Sprintf("%d:%d", unix.Major(number), unix.Minor(number))), isFile
@@ -65,6 +68,17 @@ func wholeDevice(link string) string {
 	return dir
 }
 
+// lowerDevices returns the links to what a stacked device or a btrfs file system consists of.
+func lowerDevices(dir string) (links []string) {
+	for _, list := range []string{"slaves", "devices"} {
+		entries, _ := os.ReadDir(filepath.Join(dir, list)) // a drive has none
+		for _, entry := range entries {
+			links = append(links, filepath.Join(dir, list, entry.Name()))
+		}
+	}
+	return links
+}
+
 // below follows a device's sysfs directory through partitions and device-mapper layers.
 func (s System) below(link string) string {
 	dir := wholeDevice(link)
@@ -72,12 +86,12 @@ func (s System) below(link string) string {
 		return ""
 	}
 	name := filepath.Base(dir)
-	lower, _ := os.ReadDir(filepath.Join(dir, "slaves")) // a drive has none
+	lower := lowerDevices(dir)
 	switch {
 	case len(lower) == 0:
 		return name
 	case len(lower) == 1 || strings.HasPrefix(s.attribute(name, "dm/uuid"), "mpath-"):
-		return s.below(filepath.Join(dir, "slaves", lower[0].Name()))
+		return s.below(lower[0])
 	}
 	return ""
 }

@@ -2,13 +2,12 @@ package drives
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
-	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -21,6 +20,9 @@ type Smartctl struct {
 	Program string        // a path, or a name in PATH
 	Device  string        // such as /dev/sdb
 	Timeout time.Duration // of one run
+	// Report is preferred to running the program, for which a node usually lacks the privileges.
+	// See SmartReport.
+	Report string
 
 	running chan struct{} // gets the result of a run that has not been waited for; nil: there is none
 }
@@ -31,13 +33,16 @@ type Smartctl struct {
 // A process that waits for a hung drive cannot be killed. Read does not wait for such a process,
 // and starts no other until it has exited.
 func (c *Smartctl) Read(ctx context.Context) (*wire.Smart, membership.Hardware) {
+	if raw := c.recentReport(); len(raw) > 0 {
+		return parseSmart(raw)
+	}
 	timedOut := &wire.Smart{Err: fmt.Sprintf("smartctl did not answer within %s", c.Timeout)}
 	if c.running != nil && len(c.running) == 0 {
 		return timedOut, membership.Hardware{}
 	}
 	c.running = nil
 	var out bytes.Buffer
-	cmd := exec.Command(c.Program, "--json", "--info", "--health", "--attributes", c.Device)
+	cmd := exec.Command(c.Program, "--json", "--info", "--health", "--attributes", "--log=devstat,7", c.Device)
 	cmd.Stdout, cmd.SysProcAttr = &out, &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); errors.Is(err, exec.ErrNotFound) {
 		return nil, membership.Hardware{}
@@ -61,49 +66,20 @@ func (c *Smartctl) Read(ctx context.Context) (*wire.Smart, membership.Hardware) 
 	}
 }
 
-// smartOutput is the part of smartctl's JSON that Clade reads.
-type smartOutput struct {
-	Smartctl struct {
-		Messages []struct{ String string }
-	}
-	Model  string `json:"model_name"`
-	Serial string `json:"serial_number"`
-	Status struct {
-		Passed *bool
-	} `json:"smart_status"`
-	NVMe struct {
-		Used *int `json:"percentage_used"`
-	} `json:"nvme_smart_health_information_log"`
-	SCSIUsed *int `json:"scsi_percentage_used_endurance_indicator"`
-	ATA      struct {
-		Table []struct {
-			Name  string
-			Value int
-		}
-	} `json:"ata_smart_attributes"`
+// reportAgeMax is when a report of clade-smart.service is too old. That runs every five minutes.
+const reportAgeMax = 20 * time.Minute
+
+// SmartReport returns the file in which clade-smart.service leaves the output of smartctl for a
+// drive. The sequence number distinguishes it from an earlier drive with the same name.
+func (s System) SmartReport(drive string) string {
+	return s.path("run/clade-smart", drive+"-"+strings.TrimSpace(s.attribute(drive, "diskseq"))+".json")
 }
 
-// lifeLeft are the ATA attributes whose normalized value falls from 100 as an SSD wears out.
-var lifeLeft = []string{"Wear_Leveling_Count", "SSD_Life_Left", "Media_Wearout_Indicator", "Percent_Lifetime_Remain"}
-
-func parseSmart(raw []byte) (*wire.Smart, membership.Hardware) {
-	var o smartOutput
-	if json.Unmarshal(raw, &o) != nil {
-		return &wire.Smart{Err: "smartctl printed no JSON; it must be version 7 or newer"}, membership.Hardware{}
+// recentReport returns the contents of Report, or nil if there is no recent one.
+func (c *Smartctl) recentReport() []byte {
+	if info, err := os.Stat(c.Report); err != nil || time.Since(info.ModTime()) > reportAgeMax {
+		return nil
 	}
-	smart := &wire.Smart{WearPercent: cmp.Or(o.NVMe.Used, o.SCSIUsed)}
-	for _, a := range o.ATA.Table {
-		if smart.WearPercent == nil && slices.Contains(lifeLeft, a.Name) && a.Value <= 100 {
-			smart.WearPercent = new(100 - a.Value)
-		}
-	}
-	switch {
-	case o.Status.Passed != nil:
-		smart.Failing = !*o.Status.Passed
-	case len(o.Smartctl.Messages) > 0:
-		smart.Err = firstText(o.Smartctl.Messages[0].String, "smartctl failed")
-	default:
-		smart.Err = "the drive reports no health status"
-	}
-	return smart, membership.Hardware{Model: firstText(o.Model), Serial: firstText(o.Serial)}
+	raw, _ := os.ReadFile(c.Report) // without it, the node runs smartctl
+	return raw
 }

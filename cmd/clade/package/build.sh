@@ -42,7 +42,7 @@ for arch; do
 	debian=$stage/debian other=$stage/other # what only Debian has, and what it has in another place
 	mkdir -p "$usr/bin" "$usr/lib/systemd/system" "$doc/examples" "$usr/share/man/man1" "$debian/share/lintian/overrides" "$debian/share/doc/clade"
 	build "$arch" "$usr/bin/clade"
-	cp "$here/clade.service" "$here/clade@.service" "$here"/clade-backup@.{service,timer} "$usr/lib/systemd/system/"
+	cp "$here/clade.service" "$here/clade@.service" "$here"/clade-{backup@,smart}.{service,timer} "$usr/lib/systemd/system/"
 	cp "$here/needrestart.conf" "$stage/"
 	cp "$here/lintian-overrides" "$debian/share/lintian/overrides/clade"
 	cp "$work"/generated/man/*.1 "$usr/share/man/man1/"
@@ -61,7 +61,7 @@ for arch; do
 	find "$stage" -type f -exec chmod 644 {} +
 	chmod 755 "$usr/bin/clade"
 	install -d -m 755 "$usr/sbin" "$usr/share/clade"
-	install -m 755 "$here/fence_clade_check" "$here/clade-backup" "$usr/share/clade/"
+	install -m 755 "$here/fence_clade_check" "$here/clade-backup" "$here/clade-smart" "$usr/share/clade/"
 	ln -s ../bin/clade "$usr/sbin/fence_clade" # Pacemaker looks for its agents there
 	ln -s clade-fence.1.gz "$usr/share/man/man1/fence_clade.1.gz"
 	find "$stage" -exec touch -hd "@$epoch" {} +

@@ -39,9 +39,10 @@ contents:
 overrides:
   deb:
     depends: [passwd]
-    recommends: [iproute2]
+    recommends: [iproute2, smartmontools]
   rpm:
     depends: [shadow-utils]
+    recommends: [smartmontools]
 rpm:
   group: System Environment/Daemons
   summary: clustered ATA-over-Ethernet target

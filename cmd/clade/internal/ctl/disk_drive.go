@@ -46,13 +46,20 @@ func writeLatencyText(d *report.DiskStatus) string {
 	return latencyText(int64(d.WriteLatencyUs) * 1000)
 }
 
-// smartText returns a drive's health and wear, or "" if smartctl has not run.
+// smartText returns a drive's health, wear and defects, or "" if smartctl has not run.
 func smartText(d *report.DiskStatus) string {
-	switch {
-	case d.Smart == nil:
+	if d.Smart == nil {
 		return ""
-	case d.Smart.WearPercent == nil:
-		return d.Smart.Health
 	}
-	return fmt.Sprintf("%s, %d%% worn", d.Smart.Health, *d.Smart.WearPercent)
+	text := d.Smart.Health
+	if d.Smart.TooHot {
+		text += ", too hot"
+	}
+	if d.Smart.WearPercent != nil {
+		text += fmt.Sprintf(", %d%% worn", *d.Smart.WearPercent)
+	}
+	if len(d.Smart.Defects) > 0 {
+		text += ", " + d.Smart.DefectsText()
+	}
+	return text
 }

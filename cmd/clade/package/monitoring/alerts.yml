@@ -95,6 +95,13 @@ groups:
           summary: "Disk {{ $labels.disk }} of node {{ $labels.node }} predicts its own failure."
           command: "clade disk evacuate {{ $labels.disk }}"
 
+      - alert: CladeDiskDefectsGrow
+        expr: max by (job, disk, node) (delta(clade_disk_smart_defects[1d])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Disk {{ $labels.disk }} of node {{ $labels.node }} counts new defects."
+          command: "clade disk show {{ $labels.disk }}"
+
       - alert: CladeNoRoom
         expr: max by (job) (clade_capacity_allocated_bytes / clade_capacity_usable_bytes) > 0.9
         for: 1h

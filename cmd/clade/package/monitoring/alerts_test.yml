@@ -310,3 +310,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, volume: e7.1, class: ssd}
             exp_annotations: {summary: Volume e7.1 has shards outside its class ssd., command: clade status}
+
+  - name: the defects of one drive grow, and those of another are constant
+    interval: 1m
+    input_series:
+      - {series: 'clade_disk_smart_defects{node="n1",disk="1"}', values: "50x10"}
+      - {series: 'clade_disk_smart_defects{node="n3",disk="3"}', values: "0x5 8x5"}
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: CladeDiskDefectsGrow
+        exp_alerts:
+          - exp_labels: {severity: warning, node: n3, disk: "3"}
+            exp_annotations: {summary: Disk 3 of node n3 counts new defects., command: clade disk show 3}
