@@ -75,6 +75,10 @@ const (
 	CapClasses          Capability = 11 // disks and volumes have a class
 	CapRacks            Capability = 11 // machines have a rack, which is a failure domain
 	CapGroups           Capability = 11 // volume groups and their snapshot sets
+
+	CapRackTolerance Capability = 12 // Node.NeedsRack, Choice.SurvivedRack
+	CapOwnClass      Capability = 12 // a replacement of another kind keeps its class
+	CapDefaultClass  Capability = 12 // SetDefaultClass
 )
 
 // At reports whether a cluster at the given feature level has the capability.
