@@ -19,7 +19,7 @@ func (r Racks) several() bool {
 	return slices.ContainsFunc(r, func(n Node) bool { return n.Rack != "" && n.Rack != r[first].Rack })
 }
 
-// askForRack keeps shards off a node that has just joined, if it may be in any of the racks.
+// askForRack keeps shards off a new or recovered node, if it may be in any of the racks.
 func (n *Node) askForRack(s *State) {
 	n.NeedsRack = s.Has(CapRackTolerance) && n.Rack == "" && !n.Witness && Racks(s.Nodes).several() &&
 		!n.machineInUse(s) && !rule.Off("RACK_UNKNOWN")

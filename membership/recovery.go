@@ -129,6 +129,9 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		w.sumUp()
 		out.Volumes[i] = &w
 	}
+	for i := range out.Nodes {
+		out.Nodes[i].askForRack(out)
+	}
 	return out, out.check()
 }
 

@@ -127,7 +127,7 @@ func TestTheClassOfANewVolume(t *testing.T) {
 		"ssd,hdd ssd,hdd ssd,hdd":    ClassSSD,
 		"ssd,hdd ssd,hdd hdd":        ClassHDD,
 		"ssd ssd hdd":                ClassAny,
-		"fast,hdd fast,hdd fast,hdd": "fast", // it has more space
+		"fast,hdd fast,hdd fast,hdd": "fast",
 	} {
 		c := newClassCluster(t, 3, Config{})
 		for i, ofNode := range strings.Fields(disks) {

@@ -49,6 +49,10 @@ var finishBrings = map[int][]string{
 		"consistent snapshots of several volumes: clade group",
 		"new volumes can be closed to all hosts by default: clade volume default-access",
 	},
+	12: {
+		"a default disk class, and spares that keep their class: clade volume default-class",
+		"a new machine gets no shards until it has a rack, and lost rack tolerance is a problem in clade status",
+	},
 }
 
 // upgradeStatus is what 'clade upgrade status' prints as JSON.

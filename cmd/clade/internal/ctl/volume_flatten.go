@@ -89,7 +89,7 @@ func onlyClones(cmd *cobra.Command, selected []report.VolumeStatus, cancel bool)
 		}
 	}
 	if len(clones) == 0 {
-		return nil, cli.Refuse(refusal.Conflict, "See: clade volume list --wide",
+		return nil, cli.Refuse(api.CodeConflict, "See: clade volume list --wide",
 			"none of the selected volumes is a clone: %s", membership.ShortList(skipped))
 	}
 	if len(skipped) > 0 {
