@@ -47,7 +47,7 @@ func TestDiskClasses(t *testing.T) {
 	s.expect("n1", "disk set 4 --class any", "reserved", "[exit 2]")
 	s.expect("n1", "disk set 4,99 --class fast", "no disk", "[exit 4]")
 
-	s.expect("n1", "volume default-class sdd", "the classes are hdd, ssd, any", "[exit 2]")
+	s.expect("n1", "volume default-class sdd", "the classes are hdd, ssd, any", "[exit 4]")
 	s.expect("n1", "volume default-class hdd", "hdd: new volumes prefer")
 	s.expect("n1", "volume create cold --size 1MiB", "class hdd")
 	s.expect("n1", "volume default-class auto", "auto: Clade chooses")
