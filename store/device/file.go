@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -46,6 +47,10 @@ func OpenFile(path string) (Device, error) {
 	switch {
 	case block:
 		flags |= unix.O_EXCL
+		number := info.Sys().(*syscall.Stat_t).Rdev
+		if err := checkZones(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(number), unix.Minor(number))); err != nil {
+			return nil, fmt.Errorf("store: %s is %w", path, err)
+		}
 	case !info.Mode().IsRegular():
 		return nil, fmt.Errorf("store: %s is neither a file nor a block device", path)
 	}

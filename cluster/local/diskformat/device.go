@@ -70,6 +70,10 @@ func Probe(path string, cluster membership.UUID) (*Device, error) {
 		return nil, refusal.New("name a block device or a file; to create a file, give its size too",
 			"disk %s does not exist", path)
 	}
+	if errors.Is(err, device.ErrZoned) {
+		return nil, refusal.New("use a conventional (CMR) hard disk or an SSD; lsblk -o NAME,ZONED shows the kind",
+			"disk %s is %v", path, device.ErrZoned)
+	}
 	if errors.Is(err, device.ErrLocked) {
 		return nil, refusal.New(refusal.EndUse(path), "disk %s is %v", path, device.ErrLocked)
 	}
