@@ -129,12 +129,16 @@ type DiskReply struct {
 	Quota   uint64 // Started, Ack: bytes of records that the disk takes above its durable commit point; 0: no change
 	Extent  uint32
 	Regions []Seq    // Regions: per region of the shard, last change <= S
-	First   uint32   // Read
+	First   uint32   // Read: the first block; Started, Ack: the disk's traits
 	Blocks  [][]byte // Read: one per block asked for; nil = BadBlock; immutable
 	R       Seq      // Read: seq of the last change applied in place in that region
 
 	Done func() // Read: to be called when nobody refers to its blocks any more; nil: nobody waits for that
 }
+
+// TraitHardDisk is set in DiskReply.First by a disk that seeks. It answers more slowly under load,
+// and may report a Commit below its durable commit point until its write-back has caught up.
+const TraitHardDisk uint32 = 1
 
 // Holding describes what a disk has of a volume when its node begins to use it.
 type Holding struct {

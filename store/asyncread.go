@@ -45,6 +45,9 @@ type reader struct {
 	have  *pendingRead       // data that were read for the current Read; nil: none
 	once  onceRead
 
+	streams streamReads
+	queued  []*raid.ReqRead // see mustQueue
+
 	slices [][]byte   // for the blocks of the next answers
 	bad    uint64     // blocks that were missing in replies
 	why    string     // what is wrong with the first one that is missing in the reply to the current Read
@@ -63,7 +66,7 @@ func (d *Disk) ReadAsync(bell int) {
 // kept returns n bytes at off if the page cache has them, otherwise nil. It is called for places that the device read by itself not long ago, as
 // these are wanted often. Asking makes the kernel read them into its cache for the next time (Linux 5.10); this time the device is faster.
 func (a *reader) kept(off int64, n int) *raid.Loan {
-	if a.async == nil || a.wait || a.have != nil || n >= streamBytesMin || !a.once.has(off) {
+	if a.async == nil || a.wait || a.have != nil || a.streams.current || !a.once.has(off) || a.mustQueue(off) {
 		return nil
 	}
 	loan := Lend(n)
@@ -80,12 +83,16 @@ func (a *reader) mayLeave() bool {
 }
 
 // leave lets the device read n bytes at off for r. It returns false if that is not possible or not worthwhile.
-func (a *reader) leave(r *raid.ReqRead, off int64, n int, whole bool) bool {
+func (a *reader) leave(r *raid.ReqRead, off int64, n int) bool {
 	if !a.mayLeave() {
 		return false
 	}
+	if a.mustQueue(off) {
+		a.queued = append(a.queued, r)
+		return true
+	}
 	loan := Lend(n)
-	if !whole {
+	if !a.streams.current {
 		a.once.add(off, a.dev.Size(), a.cache)
 	}
 	if len(a.free) == 0 {
@@ -150,30 +157,77 @@ func (a *reader) passed(off int64, n int) {
 	}
 }
 
-// gotPage returns a region's checksums if that needs no waiting: the page cache has them, or they were read for the current Read, and no pages were
-// written since.
-func (a *reader) gotPage(chunk uint64, id pageID) *page {
+// gotPage returns a region's checksums if that needs no waiting: the page cache has them, or they
+// were read for the current Read and are still current.
+func (a *reader) gotPage(s *shard, id pageID) *page {
+	chunk := s.at(id.region)
 	off := a.super.pageOffset(chunk, 0)
-	b := a.got(off, 2*pageBytes)
 	if loan := a.kept(off, 2*pageBytes); loan != nil {
-		defer loan.Done()
-		b = loan.Bytes
-	} else if b == nil || a.have.written != a.pages.written {
-		return nil
+		a.pages.adoptRun(loan.Bytes, s, id, a.pages.written)
+		loan.Done()
+	} else if a.have != nil && a.have.io.Off == off {
+		a.pages.adoptRun(a.have.io.P, s, id, a.have.written)
 	}
-	p := decodePages(b, chunk, id, 0)
-	if p.bad {
-		return nil
+	return a.pages.cached(chunk, id)
+}
+
+// mustQueue reports whether a read at off has to wait before a hard disk gets it: enough reads are
+// in flight, or one of them is bringing these checksums.
+func (a *reader) mustQueue(off int64) bool {
+	if !a.pages.vols.hardDisk {
+		return false
 	}
-	a.pages.put(p)
-	a.have = nil // the blocks are to be read next
-	return p
+	brings := func(r *device.Read) bool { return r.Off <= off && off < r.Off+int64(len(r.P)) }
+	bringing := slices.ContainsFunc(a.next, brings) ||
+		slices.ContainsFunc(a.begun, func(x *pendingRead) bool { return brings(&x.io) })
+	return a.atDepth() || (bringing && off < a.super.dataOffset(0))
+}
+
+func (a *reader) atDepth() bool { return a.under+len(a.next) >= hardDiskDepth }
+
+// resumeReads executes queued Reads, the oldest first, while the device can take more.
+func (d *Disk) resumeReads(out []raid.DiskReply) []raid.DiskReply {
+	a := &d.reads
+	queued, n := a.queued, 0
+	a.queued = nil
+	for ; n < len(queued) && !a.atDepth(); n++ {
+		out = d.step(out, queued[n])
+		if d.left.waits {
+			d.left.waits = false
+			a.again = append(a.again, queued[n])
+		}
+	}
+	n -= len(a.queued) // those that were queued again keep their turn
+	copy(queued[n:], a.queued)
+	a.queued = queued[n:]
+	return out
+}
+
+// streamReads recognizes the Reads of sequential streams, including the short ones at the edges of
+// regions and of the owner's read-ahead.
+type streamReads struct {
+	after   [8]uint64 // the chunks that follow those of the latest long Reads
+	next    int
+	current bool // the current Read belongs to a stream
+}
+
+func (s *streamReads) note(chunk uint64, blocks uint32) {
+	long := blocks*raid.BlockBytes >= streamBytesMin
+	known := slices.Contains(s.after[:], chunk+1)
+	s.current = long || known || (chunk > 0 && slices.Contains(s.after[:], chunk))
+	if long && !known {
+		s.after[s.next] = chunk + 1
+		s.next = (s.next + 1) % len(s.after)
+	}
 }
 
 // start starts the reads that were left to the device.
 func (a *reader) start() {
 	if len(a.next) == 0 {
 		return
+	}
+	if a.pages.vols.hardDisk {
+		slices.SortStableFunc(a.next, func(x, y *device.Read) int { return cmp.Compare(x.Off, y.Off) })
 	}
 	n := a.async.StartReads(a.next, a.bell)
 	a.under += n
@@ -225,6 +279,7 @@ func (d *Disk) endReads(out []raid.DiskReply) []raid.DiskReply {
 		}
 		a.giveBack(x)
 	}
+	out = d.resumeReads(out)
 	a.late = false
 	clear(a.ended[len(left):])
 	a.ended = left

@@ -37,6 +37,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	if d.failed != nil {
 		return false, nil, d.failed
 	}
+	defer d.driveBacklog()
 	closing, err := d.continueClosing()
 	if err != nil {
 		return false, nil, err
@@ -53,12 +54,16 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 		// A disk that waits for a slow device is not idle, nor one whose write has only just ended.
 		d.busy.ns, d.busy.settled = nowNs, false
 	}
-	idle := nowNs-max(d.lastNs, d.busy.ns) >= idleNs
+	quietNs := nowNs - max(d.lastNs, d.busy.ns)
+	idle := quietNs >= hardDiskIdleNs || (quietNs >= idleNs && !d.vols.hardDisk)
 	reading := d.regionsOn(idle) || making || closing
 	if d.applier.job != nil || nowNs < d.applier.pauseNs {
 		return reading, nil, nil
 	}
-	if idle || full || d.applier.backlogged() || d.applier.streamed() {
+	if err := d.copyBacklog(); err != nil {
+		return false, nil, d.fail(err)
+	}
+	if idle || full || d.applier.backlogged() || d.applier.streamed() || d.vols.batchDue() {
 		n := d.applier.piece(idle, full)
 		if d.applier.memory() { // waking a goroutine would take longer
 			more, err = d.apply(n)
@@ -74,8 +79,14 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 		}
 	}
 	quiet := d.jrn.idle()
-	if quiet && idle && len(d.closing) == 0 && (d.saved.lsn < d.jrn.head.lsn-1 || d.saved.filled > 0) &&
-		(full || nowNs-d.checkNs >= checkpointNs) {
+	changed := d.saved.lsn < d.jrn.head.lsn-1 || d.saved.filled > 0 || (d.vols.hardDisk && d.vols.budget.wrote)
+	if quiet && idle && len(d.closing) == 0 && changed && (full || nowNs-d.checkNs >= checkpointNs) {
+		if d.vols.hardDisk { // in steps, or the next request could wait for seconds
+			d.checkNs = nowNs
+			d.saved.asked = d.saved.cp == nil
+			d.saved.ask()
+			return reading, nil, nil
+		}
 		d.saved.flushAsked = d.pages.unsynced > unsyncedMax
 		if d.saved.flushAsked || d.saved.flushing != nil {
 			// A job syncs first, so that a write that comes now does not wait for everything that

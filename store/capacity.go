@@ -36,6 +36,18 @@ type Usage struct {
 	ByVolume map[raid.VolumeID]raid.ShardUsage
 }
 
+// UsageVersion identifies a state of the disk: Usage is unchanged while it is.
+type UsageVersion struct {
+	groups, applied, checkpoints uint64
+	filled, jobs                 int
+	idle                         bool
+}
+
+// UsageVersion returns the present version, at a cost that does not depend on the disk's size.
+func (d *Disk) UsageVersion() UsageVersion {
+	return UsageVersion{d.jrn.formed, d.stats.Applied, d.saved.made, d.saved.filled, len(d.space.jobs), d.jrn.idle()}
+}
+
 // Usage looks at all shards of the disk.
 func (d *Disk) Usage() Usage {
 	u := Usage{Pieces: d.Pieces(), Twice: d.saved.twice(), ByVolume: map[raid.VolumeID]raid.ShardUsage{}}
@@ -70,6 +82,8 @@ func (c *checkpoints) twice() string {
 	switch {
 	case device.InMemory(c.dev):
 		return "the disk is in memory"
+	case c.vols.hardDisk:
+		return "" // writing twice is faster there
 	case c.super.version < formatLong && c.pages.blank == nil && c.space.stateBytes(0, 0)+chunkSetBytes(c.super.regions) > c.super.imageBytes:
 		return "its checkpoint area is full: delete a volume"
 	case c.super.version < formatLong:

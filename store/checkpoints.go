@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -60,28 +61,35 @@ type checkpoints struct {
 	imageBuf   []byte         // for the next image
 	backups    [2]savedBackup // of the cluster metadata, one after each image
 	flushing   *SyncJob       // flushes the device's cache
+	asked      bool           // a checkpoint is to begin with the next group
 	flushAsked bool           // a flush is wanted
 	filled     int            // regions that resyncs have filled since the last checkpoint
 }
 
-// begin begins a checkpoint as of the group that was just written, if it is wanted, or many regions
-// were resynced, or the journal is filling up and a checkpoint would free enough of it. The
-// volumes' state was logged up to this group, and its Fills are in place when it is durable.
-func (c *checkpoints) begin(wanted bool) {
+// due reports whether a checkpoint should begin: recovery would have much to do, or many regions
+// were resynced, or the journal is filling up and a checkpoint would free enough of it.
+func (c *checkpoints) due() bool {
 	used := c.jrn.used()
-	if c.cp != nil || !wanted && c.filled < resyncedRegionsMax && (used <= c.jrn.size/4 || !c.jrn.frees(used)) {
-		return
-	}
-	c.cut(c.jrn.oldestStart())
+	return c.asked || c.long.due(c.jrn.size) || c.vols.checkpointDue() || c.filled >= resyncedRegionsMax ||
+		(used > c.jrn.size/4 && c.jrn.frees(used))
 }
 
-// cut begins a checkpoint as of the group that was formed last. It will free the journal up to
-// tail.
+// large reports whether non-blocking holders must leave cut and assign to others, because both go
+// through all chunks of the disk.
+func (c *checkpoints) large() bool { return c.super.regions > 16<<10 }
+
+// awaitsGroup reports whether a checkpoint has begun with the group in flight.
+func (c *checkpoints) awaitsGroup() bool { return c.cp != nil && c.cp.phase == phaseCut }
+
+// cut begins a checkpoint as of the group that was formed last. The volumes' state was logged up to
+// this group, and its Fills are in place when it is durable. It will free the journal up to tail.
 func (c *checkpoints) cut(tail position) {
 	lsn := c.jrn.head.lsn - 1
 	c.cp = &checkpoint{lsn: lsn, tail: tail, held: c.vols.heldState(), blank: slices.Clone(c.pages.blank),
 		image: encodeImage(&imageState{version: c.super.version, lsn: lsn, vols: c.vols.all, buf: c.imageBuf})}
 	c.imageBuf = nil
+	c.asked = false
+	c.vols.checkpointBegins()
 	c.long.checkpointBegins(c.space)
 	for _, v := range c.vols.all {
 		// Fills from now on are not covered: the image still has records that they replace.
@@ -138,6 +146,9 @@ func (c *checkpoints) durable(g *group) {
 // since its cut is not blank there: that may not be durable yet, and the journal says it again.
 func (c *checkpoints) assign() {
 	c.pages.begin()
+	if c.vols.hardDisk {
+		slices.SortFunc(c.pages.writing, func(a, b *page) int { return cmp.Compare(a.chunk, b.chunk) })
+	}
 	switch {
 	case rule.Off("BLANK_SINCE"):
 		c.cp.blank = slices.Clone(c.pages.blank)
@@ -153,6 +164,13 @@ func (c *checkpoints) next(covered checkpointPhase, nowNs int64) (done bool, err
 	switch cp := c.cp; {
 	case cp == nil:
 	case cp.phase == phasePages:
+		if c.vols.hardDisk { // one sync of all pages would hold up the journal for seconds
+			if c.flushAsked || c.flushing != nil {
+				break
+			}
+			cp.slice = pagesWithinDepth(c.pages.writing)
+			c.flushAsked = true
+		}
 		if err := c.pages.write(cp.slice); err != nil {
 			return false, err
 		}
@@ -179,6 +197,7 @@ func (c *checkpoints) end(nowNs int64) {
 		}
 	}
 	c.long.end(cp.next.image)
+	c.vols.budget.checkpointEnded()
 	*c.super = *cp.next
 	c.jrn.trim(cp.tail)
 	c.lsn, c.madeNs = cp.lsn, nowNs
@@ -246,6 +265,7 @@ func (c *checkpoints) write(nowNs int64) error {
 // writeImage writes the volumes' state, the lists on unfinished resyncs, and the superblock that
 // names the state and the tail. The checkpoint counts when that is durable.
 func (c *checkpoints) writeImage(nowNs int64) error {
+	rule.Assert(len(c.pages.writing) == 0, "a checkpoint's pages are written before its image (S4)")
 	img, next := c.cp.image, *c.super
 	if c.cp.blank != nil {
 		if rule.Off("BLANK_LATE") {

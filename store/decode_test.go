@@ -117,7 +117,7 @@ func formed(j *journal, g *group) error {
 // A group comes back as it was written.
 func TestGroupRoundTrip(t *testing.T) {
 	dev := &sliceDevice{make([]byte, 1<<20)}
-	j := journal{dev: dev, size: 1 << 20, uuid: [16]byte{1}, incarnation: 2}
+	j := journal{dev: dev, vols: &volumes{}, size: 1 << 20, uuid: [16]byte{1}, incarnation: 2}
 	j.head.lsn, j.tail.lsn = 1, 1
 	g := someGroup()
 	at := j.head
@@ -136,7 +136,7 @@ func TestGroupRoundTrip(t *testing.T) {
 // Whatever the journal holds, reading it neither panics nor takes more memory than it has bytes.
 func FuzzGroup(f *testing.F) {
 	dev := &sliceDevice{make([]byte, 64<<10)}
-	j := journal{dev: dev, size: 64 << 10, uuid: [16]byte{1}, incarnation: 2}
+	j := journal{dev: dev, vols: &volumes{}, size: 64 << 10, uuid: [16]byte{1}, incarnation: 2}
 	j.head.lsn, j.tail.lsn = 1, 1
 	if err := formed(&j, someGroup()); err != nil {
 		f.Fatal(err)
@@ -145,7 +145,7 @@ func FuzzGroup(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, whole bool) {
 		dev := &sliceDevice{make([]byte, 64<<10)}
 		copy(dev.b, b)
-		j := journal{dev: dev, size: 64 << 10, uuid: [16]byte{1}, incarnation: 2}
+		j := journal{dev: dev, vols: &volumes{}, size: 64 << 10, uuid: [16]byte{1}, incarnation: 2}
 		if whole {
 			resum(dev.b[:pageBytes], 4, 8)
 		}

@@ -20,6 +20,9 @@ type Config struct {
 	Format     uint32      // the newest format that every release knows which may have to open the disk: see Disk.Convert; 0: that of the disk
 	LongBlocks int         // fewer neighbouring blocks always go to the journal; default 32
 	AttachGen  uint64      // 0, or the generation that the cluster knows: a disk with an older one is a copy (B: M7)
+	HardDisk   bool        // the device seeks: see harddisk.go
+	ReplayNs   int64       // disk time for which a hard disk may write in place after a crash; default 8 s
+	Progress   Progress    // of Open; may be nil
 
 	justFormatted bool // see FinishFormat
 }
@@ -58,6 +61,8 @@ type busy struct {
 	ns      int64 // when Background last found that one was being written
 	settled bool  // one has become durable since
 	trimmed bool  // memory was freed since the last request
+
+	keptAliveNs int64 // see keepAliveNs
 }
 
 // Stats counts what a disk has done. Counters only grow.
@@ -122,7 +127,17 @@ func (d *Disk) fail(err error) error {
 // SyncWanted reports whether BeginSync has something to do: a group to write and none under way, or a checkpoint that waits for the
 // device's cache and no job that empties it under way. With one from BeginBackground there are at most three jobs at a time.
 func (d *Disk) SyncWanted() bool {
-	return d.failed == nil && (d.jrn.groupWanted(d.left.hurried) || d.resyncFillWanted() || d.saved.flushWanted())
+	return d.failed == nil && (d.groupWanted() || d.resyncFillWanted() || d.saved.flushWanted())
+}
+
+// groupWanted reports whether the present holder should begin a group.
+func (d *Disk) groupWanted() bool {
+	return d.jrn.groupWanted() && (!d.left.hurried || !d.groupIsSlow())
+}
+
+// checkpointWanted reports whether a checkpoint begins with the next group.
+func (d *Disk) checkpointWanted() bool {
+	return d.saved.cp == nil && (len(d.closing) > 0 || d.saved.due())
 }
 
 func (d *Disk) resyncFillWanted() bool {
@@ -135,9 +150,12 @@ func (d *Disk) BeginSync() *SyncJob {
 	switch {
 	case d.failed != nil:
 		return &SyncJob{}
-	case d.jrn.groupWanted(d.left.hurried):
+	case d.groupWanted():
 		job := d.jrn.beginGroup()
-		d.saved.begin(len(d.closing) > 0 || d.long.due(d.jrn.size))
+		job.contention = d.contention(job.g)
+		if (!d.left.hurried || !d.saved.large()) && d.checkpointWanted() {
+			d.saved.cut(d.jrn.oldestStart())
+		}
 		return job
 	case d.resyncFillWanted():
 		return d.applier.beginResyncFills()
@@ -148,7 +166,7 @@ func (d *Disk) BeginSync() *SyncJob {
 // EndSync takes the outcome of a job and returns the replies that are valid now. A holder in a hurry ends jobs that have failed (S7), and groups without
 // Fills, which are written in place when they are durable. It leaves all others.
 func (d *Disk) EndSync(job *SyncJob, err error) []raid.DiskReply {
-	if d.left.hurried && err == nil && (job.g == nil || job.g.fills) {
+	if d.left.hurried && err == nil && (job.g == nil || job.g.fills || (d.saved.large() && d.saved.awaitsGroup())) {
 		d.left.jobs = append(d.left.jobs, job)
 	} else {
 		d.endSync(job, err)
@@ -218,6 +236,7 @@ func (d *Disk) afterSync(covered checkpointPhase) {
 func (d *Disk) settle() {
 	g := d.jrn.inflight
 	d.jrn.inflight, d.busy.settled = nil, true
+	d.vols.budget.releaseEnded()
 	for i := range g.job.beside {
 		d.reads.passed(g.job.beside[i].Off, len(g.job.beside[i].Bytes))
 	}

@@ -7,8 +7,9 @@
 //
 //	journal     journal.go, entry.go, record.go, overlay.go, quota.go, quotashares.go, syncjob.go
 //	write-back  background.go, writeback.go, checkpoints.go, resync.go, resyncprogress.go
+//	hard disks  harddisk.go, parking.go, replaybudget.go
 //	write once  longwrites.go, regionmove.go, freechunks.go
-//	reads       read.go, asyncread.go, checksums.go, page.go, regionscan.go
+//	reads       read.go, asyncread.go, checksums.go, page.go, pageloads.go, regionscan.go
 //	allocation  volume.go, volumeset.go, shards.go, shard.go, shardinit.go, space.go, blank.go,
 //	            capacity.go
 //	format      super.go, format.go, convert.go, mirror.go, insynclist.go, metadatabackup.go
@@ -136,6 +137,12 @@
 //	S21 A region moves when the journal has a live version of each of its blocks, and none that may yet be undone; not while a void one may be on its way.
 //	    One of them must lie in the new chunk: its record makes checkpoints name the chunk until the move has ended.
 //	S22 Recovery moves nothing. It writes what the journal names to the chunks that the checkpoint knows, so it can be interrupted and begin again.
+//
+//	S23 A parked record is not written in place until a durable group has released it. So it has
+//	    torn no block and no page, and recovery leaves it in the journal. Recovery writes all other
+//	    committed records (parking.go).
+//	S24 A page that was read in the background is used only if no page that was written meanwhile
+//	    has left the cache.
 //
 // # Long work
 //

@@ -1,6 +1,10 @@
 package store
 
-import "clade/raid/rule"
+import (
+	"math/bits"
+
+	"clade/raid/rule"
+)
 
 // reusableChunks tracks the chunks that a long write may overwrite: those to which recovery after a
 // power cut cannot refer. That holds once both checkpoints on the disk were begun after the chunk's
@@ -11,6 +15,10 @@ type reusableChunks struct {
 	// Chunks that long writes have used or regions have vacated; no new shard gets them while a
 	// checkpoint may still name them.
 	quarantined chunkSet
+
+	// The words at which the searches for a free chunk and a free run continue. The node's core may
+	// take a chunk for every MiB, and must not pass over all allocated space each time.
+	freeFrom, runFrom uint64
 }
 
 // newReusableChunks is for a disk that was just opened: its checkpoints and its journal may name
@@ -45,17 +53,12 @@ func (g *reusableChunks) take(near, chunks uint64, stream bool) (chunk uint64, o
 		near = g.freeRun(chunks)
 	}
 	if near >= chunks || !g.free(near) {
-		for near = 0; near < chunks && !g.free(near); {
-			if near%64 == 0 && g.word(near/64) == ^uint64(0) {
-				near += 64
-			} else {
-				near++
-			}
-		}
+		near = g.firstFree()
 	}
 	if near >= chunks {
 		return 0, false
 	}
+	rule.Assert(g.free(near), "no checkpoint names the chunk of a long write (S18)")
 	g.use(run{near, 1})
 	g.quarantined.add(near)
 	return near, true
@@ -63,12 +66,22 @@ func (g *reusableChunks) take(near, chunks uint64, stream bool) (chunk uint64, o
 
 // freeRun returns the first of 64 neighbouring chunks that are free; `chunks` if there are none.
 func (g *reusableChunks) freeRun(chunks uint64) uint64 {
-	for i := range chunks / 64 {
-		if g.word(i) == 0 {
-			return i * 64
+	for ; g.runFrom < chunks/64; g.runFrom++ {
+		if g.word(g.runFrom) == 0 {
+			return g.runFrom * 64
 		}
 	}
 	return chunks
+}
+
+// firstFree returns the first free chunk, or a number beyond the last chunk.
+func (g *reusableChunks) firstFree() uint64 {
+	for ; g.freeFrom < uint64(len(g.quarantined)); g.freeFrom++ {
+		if w := ^g.word(g.freeFrom); w != 0 {
+			return g.freeFrom*64 + uint64(bits.TrailingZeros64(w))
+		}
+	}
+	return g.freeFrom * 64
 }
 
 // word returns the bitmap of 64 chunks, with a bit set for each that is not reusable.
@@ -92,7 +105,10 @@ func (g *reusableChunks) vacated(chunk uint64) { g.quarantined.add(chunk) }
 func (g *reusableChunks) begin(names chunkSet) { g.pending = names }
 
 // drop forgets the checkpoint in progress, which was aborted.
-func (g *reusableChunks) drop() { g.pending = nil }
+func (g *reusableChunks) drop() {
+	g.pending = nil
+	g.freeFrom, g.runFrom = 0, 0
+}
 
 // end notes that the checkpoint in progress is complete, with its image in the given slot.
 func (g *reusableChunks) end(image uint32) {
@@ -103,6 +119,8 @@ func (g *reusableChunks) end(image uint32) {
 	for i := range g.quarantined {
 		g.quarantined[i] &= g.named[0][i] | g.named[1][i]
 	}
+	g.freeFrom = 0
+	g.runFrom = g.firstFree() / 64
 }
 
 // allocatable returns the parts of free runs that are not quarantined.

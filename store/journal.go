@@ -66,6 +66,7 @@ type journal struct {
 	super       *super     // says where chunks are, for what lies beside the journal; nil: nothing does
 	long        *longWriter
 	patient     bool // what cannot be read now is not given up
+	progress    Progress
 
 	// Group commit: what is logged while a group is being written becomes the next one.
 	building *group
@@ -122,20 +123,22 @@ func (j *journal) newGroup() *group {
 // seal requests an empty group if there is nothing to log. As at most one group is not synced (S1), it proves that the one before it was durable.
 func (j *journal) seal() { j.sealing = j.sealing || j.fits(0, j.reserve()) }
 
-// groupWanted reports whether to begin a group. A holder in a hurry leaves those that take long to form.
-func (j *journal) groupWanted(hurried bool) bool {
-	return j.inflight == nil && (len(j.building.entries) > 0 || j.sealing) && !(hurried && j.building.large())
+// groupWanted reports whether to begin a group.
+func (j *journal) groupWanted() bool {
+	return j.inflight == nil && (len(j.building.entries) > 0 || j.sealing)
 }
 
 // beginGroup makes building inflight. Its job is yet to be run.
 func (j *journal) beginGroup() *SyncJob {
+	rule.Assert(j.inflight == nil, "at most one group is not synced (S1)")
+	j.release()
 	g := j.building
 	j.building = j.newGroup()
 	g.job = SyncJob{dev: j.dev, g: g}
 	if _, ok := j.dev.(device.Gatherer); ok && device.InMemory(j.dev) {
 		g.job.apart = j.formApart(g)
 	} else {
-		if j.long != nil && !device.InMemory(j.dev) {
+		if j.long != nil && !device.InMemory(j.dev) && !j.vols.hardDisk {
 			g.job.beside = j.long.plan(g, j.vols, j.size)
 		}
 		g.job.bytes, g.job.off = j.form(g)
@@ -175,6 +178,8 @@ func (j *journal) distance(p position) int64 {
 
 // trim moves the tail.
 func (j *journal) trim(tail position) {
+	rule.Assert(j.tail.lsn <= tail.lsn && tail.lsn <= j.oldestStart().lsn,
+		"the journal keeps every record that is not in place (S4)")
 	j.tail = tail
 	n := 0
 	for n < len(j.starts) && j.starts[n].lsn < tail.lsn {
@@ -230,6 +235,7 @@ func (j *journal) formApart(g *group) device.Span {
 
 // formMeta appends a group and returns its meta part, behind which there is room for the blocks.
 func (j *journal) formMeta(g *group) (bytes []byte, off int64) {
+	g.meta += parkedEntryBytes * len(j.vols.active)
 	if int64(cap(j.buf)) < g.bytes() {
 		j.buf = device.AlignedBytes(int(max(g.bytes(), bufBytesMin)))
 	}
@@ -241,6 +247,7 @@ func (j *journal) formMeta(g *group) (bytes []byte, off int64) {
 	for i := range g.entries {
 		w.entry(&g.entries[i])
 	}
+	w.parkedEntries(j.vols)
 	meta := len(w.b)
 	metaPadded := (meta + pageBytes - 1) / pageBytes * pageBytes
 	w.b = w.b[:metaPadded]
@@ -314,7 +321,8 @@ func (j *journal) parseHeader(b []byte, off int64) (h header, ok bool, err error
 	h.body = b
 	if padded > pageBytes {
 		h.body = make([]byte, padded)
-		if err := device.ReadFull(j.dev, h.body, j.base+off); err != nil {
+		copy(h.body, b)
+		if err := device.ReadFull(j.dev, h.body[pageBytes:], j.base+off+pageBytes); err != nil {
 			return h, false, err
 		}
 	}
@@ -414,13 +422,19 @@ func (j *journal) parse(h *header, blocksAt int64) (entries []entry, ok bool, er
 // most one group is not synced (S1), or any group of a later life, as a life begins with a durable checkpoint (S10), so the newest superblock must be
 // lost. Unreadable pages prove nothing, since most of the journal is free space; their number is returned. The next life gets a higher number than
 // all that were found, so that it does not take their groups for its own.
+//
+// Damage may have any length, so all space after the head is searched. Only the groups from tail to
+// head are skipped, which the caller has read.
 func (j *journal) laterThan(lsn uint64) (later bool, unread int) {
 	const chunk = 1 << 20
 	b, release := device.Scratch(chunk)
 	defer release()
 	mine := j.incarnation
-	for off := int64(0); off < j.size; off += chunk {
-		part := b[:min(chunk, j.size-off)]
+	for done := j.used(); done < j.size; {
+		off := (j.tail.off + done) % j.size
+		part := b[:min(chunk, j.size-off, j.size-done)]
+		done += int64(len(part))
+		j.progress.journalRead(done, j.size)
 		// Bypass the page cache: the journal holds up to 1 GiB, and is read only once.
 		each := device.ReadPast(j.dev, part, j.base+off) != nil
 		for at := 0; at < len(part); at += pageBytes {
@@ -429,11 +443,15 @@ func (j *journal) laterThan(lsn uint64) (later bool, unread int) {
 				unread++
 				continue
 			}
+			incarnation := binary.LittleEndian.Uint64(page[24:])
+			if incarnation < mine || (incarnation == mine && binary.LittleEndian.Uint64(page[32:]) <= lsn) {
+				continue // reading the rest of each old group's meta part would cost a seek
+			}
 			h, whole, err := j.parseHeader(page, off+int64(at))
 			if err != nil {
 				continue // its other pages are counted where they lie
 			}
-			if whole && (h.incarnation > mine || h.incarnation == mine && h.lsn > lsn) {
+			if whole {
 				later, j.incarnation = true, max(j.incarnation, h.incarnation)
 			}
 		}

@@ -16,7 +16,12 @@ func (d *Disk) Hurry(on bool) { d.left.hurried = on }
 func (d *Disk) Left() bool {
 	l := &d.left
 	return len(l.reqs)+len(l.jobs) > 0 || l.soon || len(d.reads.again)+len(d.reads.ended) > 0 ||
-		d.jrn.inflight == nil && d.jrn.building.large()
+		(d.jrn.groupWanted() && d.groupIsSlow())
+}
+
+// groupIsSlow reports whether beginning the next group takes too long for a non-blocking holder.
+func (d *Disk) groupIsSlow() bool {
+	return d.jrn.building.large() || (d.saved.large() && d.checkpointWanted())
 }
 
 // RequestsLeft returns how many requests non-blocking holders have left. The disk does not limit

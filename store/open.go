@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -52,8 +53,9 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 		}
 	}
 	d.jrn.incarnation++
+	d.applier.wrote = cfg.Progress.writing(d.applier.applicable() / raid.BlockBytes)
 	for {
-		some, err := d.apply(applyBlocks)
+		some, err := d.apply(d.applier.piece(true, false))
 		if err != nil {
 			return nil, fmt.Errorf("store: disk %d: replay: %w", d.super.Disk, err)
 		}
@@ -65,6 +67,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 		return nil, fmt.Errorf("store: disk %d: checksums: %w", d.super.Disk, ErrUnread)
 	}
 	d.pages.replaying = false
+	d.applier.wrote = nil
 	if cfg.Identity != nil {
 		d.super.Identity = *cfg.Identity
 	}
@@ -80,6 +83,28 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 	}
 	device.Uncache(dev, d.jrn.base, d.jrn.size) // the journal was read once and will not be read again
 	return d, nil
+}
+
+// Progress is told how far Open has come, from 0 to 99 percent. The first half is for reading the
+// journal, and the second for writing its records in place.
+type Progress func(percent int)
+
+func (p Progress) journalRead(bytes, total int64) {
+	if p != nil {
+		p(int(50 * bytes / total))
+	}
+}
+
+// writing returns a function that counts written blocks, out of total.
+func (p Progress) writing(total int64) func(blocks int) {
+	if p == nil {
+		return nil
+	}
+	done := int64(0)
+	return func(blocks int) {
+		done += int64(blocks)
+		p(int(50 + 49*done/max(total, done)))
+	}
 }
 
 // load reads the superblocks and the newest valid image.
@@ -131,6 +156,10 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.space = space{super: s, vols: &d.vols, long: &d.long}
 		d.reads = reader{dev: dev, super: s, pages: &d.pages, left: &d.left, cache: cfg.KeptBytes}
 		d.applier = applier{dev: dev, super: s, vols: &d.vols, space: &d.space, long: &d.long, late: int64(cfg.LateBytes), journal: d.jrn.size}
+		d.applier.pages = &d.pages
+		d.vols.hardDisk = cfg.HardDisk
+		d.vols.budget.limitNs = cmp.Or(cfg.ReplayNs, defaultReplayNs)
+		d.jrn.progress = cfg.Progress
 		d.streamless = d.vols.keepHeld(readHeld(dev, s))
 		d.saved.findBackups()
 		return d, img, nil
@@ -142,6 +171,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 // It reports whether the journal is damaged (S1).
 func (d *Disk) replay(img *imageState) (damaged bool, err error) {
 	p := d.jrn.tail
+	var last []entry
 	for {
 		entries, at, next, ok, err := d.jrn.read(p)
 		if err != nil {
@@ -171,13 +201,19 @@ func (d *Disk) replay(img *imageState) (damaged bool, err error) {
 			}
 		}
 		p = next
+		last = entries
+		d.jrn.progress.journalRead((p.off-d.jrn.tail.off+d.jrn.size)%d.jrn.size, d.jrn.size)
 	}
 	d.jrn.head = p
 	if d.cfg.justFormatted {
 		return false, nil
 	}
 	later, _ := d.jrn.laterThan(p.lsn)
-	return later || p.lsn <= img.lsn || len(img.alive) > 0, nil // or records that the checkpoint relies on are missing
+	if later || p.lsn <= img.lsn || len(img.alive) > 0 { // or records that the checkpoint relies on are missing
+		return true, nil
+	}
+	d.vols.parkAgain(last)
+	return false, nil
 }
 
 // wants reports whether a record was not applied at the checkpoint.

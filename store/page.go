@@ -35,7 +35,8 @@ type page struct {
 	unread     bool // bad, but a copy of it could not be read: it may be whole
 	which      int  // copy that holds version
 	dirty      bool
-	remade     bool // both copies are to be written, as neither was good
+	remade     bool   // both copies are to be written, as neither was good
+	writtenAt  uint64 // pageCache.written when it was last written
 	prev, next *page
 }
 
@@ -174,6 +175,7 @@ type pageCache struct {
 
 	writing []*page // being written by the current checkpoint: dirty until then
 	written uint64  // counts writes of pages
+	dropped uint64  // the newest of these writes whose page is no longer in memory
 	room    [pageBytes]byte
 }
 
@@ -212,7 +214,14 @@ func (c *pageCache) evict() {
 		q := c.head.prev
 		q.unlink()
 		delete(c.pages, q.chunk)
+		c.dropped = max(c.dropped, q.writtenAt)
 	}
+}
+
+// current reports whether a read that began when c.written had the given value has the newest
+// version of every page that is not in memory.
+func (c *pageCache) current(written uint64) bool {
+	return written >= c.dropped || rule.Off("PAGE_STALE")
 }
 
 func (c *pageCache) touch(p *page) {
@@ -234,6 +243,7 @@ func (c *pageCache) clean(n int) {
 	n = min(n, len(c.writing))
 	for i, p := range c.writing[:n] {
 		p.dirty = false
+		p.writtenAt = c.written
 		c.front(p)
 		c.writing[i] = nil
 	}
@@ -250,6 +260,7 @@ func (c *pageCache) forget(chunk uint64) {
 		return
 	}
 	delete(c.pages, chunk)
+	c.dropped = max(c.dropped, p.writtenAt)
 	if !p.dirty {
 		p.unlink()
 		return

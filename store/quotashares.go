@@ -155,7 +155,7 @@ func (j *journal) offer(v *volume, extra uint64) {
 	if rule.Off("A10") {
 		j.setExtra(v, extra)
 	}
-	epoch, stream, o := v.start, v.stream, offer{v.quota.no, j.baseQuota(len(j.vols.all)) + extra}
+	epoch, stream, o := v.start, v.stream, offer{v.quota.no, j.ownersQuota(v, extra)}
 	j.building.done = append(j.building.done, func() []raid.DiskReply {
 		if v.start == epoch && v.stream == stream { // each owner numbers its streams from 1
 			v.quota.told, v.quota.unsent = o, true

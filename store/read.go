@@ -12,16 +12,28 @@ import (
 var zeroBlock = make([]byte, raid.BlockBytes)
 
 // page returns the checksums of a region, or nil if r has to wait for the device.
-func (a *reader) page(r *raid.ReqRead, chunk uint64, id pageID) *page {
+func (a *reader) page(r *raid.ReqRead, s *shard, id pageID) *page {
+	chunk, neighbours := s.from(id.region)
+	a.streams.note(chunk, r.Count)
 	p := a.pages.cached(chunk, id)
 	if p == nil {
 		p = a.pages.blankPage(chunk, id)
 	}
 	if p == nil {
-		p = a.gotPage(chunk, id)
+		p = a.gotPage(s, id)
+	}
+	if p != nil {
+		if a.have != nil && a.have.io.Off < a.super.dataOffset(0) {
+			a.have = nil // it has checksums, and the device is to read the blocks next
+		}
+		return p
+	}
+	regions := 1
+	if a.pages.vols.hardDisk && a.streams.current {
+		regions = int(min(neighbours, pagesAhead))
 	}
 	switch {
-	case p != nil || a.leave(r, a.super.pageOffset(chunk, 0), 2*pageBytes, false):
+	case a.leave(r, a.super.pageOffset(chunk, 0), regions*2*pageBytes):
 	case a.left.hurried:
 		a.left.waits = true
 	default:
@@ -215,7 +227,7 @@ func (a *reader) inPlace(r *raid.ReqRead, chunk uint64, at uint32, n int) (place
 			return a.lent.Bytes, nil
 		}
 	}
-	if a.leave(r, off, n*raid.BlockBytes, whole) {
+	if a.leave(r, off, n*raid.BlockBytes) {
 		return nil, nil
 	}
 	if a.left.hurried && whole {

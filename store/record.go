@@ -8,6 +8,7 @@ type record struct {
 	own     raid.Record // the target of Record, unless it was read from the journal
 	lsn     uint64
 	durable bool
+	parking parking
 	placing bool      // a job is writing it in place
 	dead    []bool    // by block: replaced by a later Fill (B: C21); nil: none
 	long    []longRun // the runs that bypassed the journal

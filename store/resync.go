@@ -36,7 +36,7 @@ const resyncCheckpoints = 2
 // would wait. While this is true Background must write records.
 func (d *Disk) recordsFirst() bool {
 	return len(d.applier.waiting) > 0 && d.applier.lastWasResync && d.clockNs >= d.applier.pauseNs &&
-		(d.saved.late() || d.applier.backlogged())
+		(d.saved.late() || d.applier.backlogged() || d.vols.batchDue())
 }
 
 // resyncFillOlder reports whether a resync Fill that is not in place yet may be older than a
@@ -143,7 +143,7 @@ func (d *Disk) continueClosing() (more bool, err error) {
 		return false, d.fail(err)
 	}
 	d.closeResyncs()
-	return d.saved.writing(), nil
+	return d.saved.writing() && !d.vols.hardDisk, nil // there each sync brings the next step
 }
 
 // reopen takes back a last Fill that is not durable yet, because its stream has ended. It was not
@@ -170,7 +170,8 @@ func (v *volume) fillOverlay(e *entry) {
 func (d *Disk) fillInPlace(v *volume, e *entry) error {
 	puts := d.applier.fillPuts(nil, v, e)
 	sortPuts(puts)
-	err := writePuts(d.dev, puts, new(writeScratch))
+	err := writePuts(d.dev, puts, &writeScratch{hardDisk: d.vols.hardDisk})
+	d.vols.budget.wrote = true
 	if err == nil {
 		d.reads.pass(puts)
 		d.pages.note(puts)

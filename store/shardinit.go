@@ -65,6 +65,7 @@ func (c *checksums) freshPages(v *volume, shards []shard) error {
 // freshStep makes up to n regions' pages.
 func (c *checksums) freshStep(job *freshJob, n uint32) (done bool, err error) {
 	c.written++
+	c.dropped = c.written
 	for n > 0 && job.shard < len(job.shards) {
 		s := &job.shards[job.shard]
 		_, near := s.from(job.region)

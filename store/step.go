@@ -246,13 +246,15 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	d.space.cancel(v.id, true)
 	v.stream, v.owner, v.acked, v.told = r.Stream, r.From, 0, 0
 	v.activate()
-	quota := d.jrn.baseQuota(len(d.vols.all)) + v.quota.extra
+	v.inheritBacklog()
+	quota := d.jrn.ownersQuota(v, v.quota.extra)
 	d.jrn.hold(&out, func() []raid.DiskReply {
 		if v.stream != r.Stream {
 			return nil
 		}
 		rep := d.reply(r, raid.RepStarted)
 		rep.EndSeq, rep.Damaged, rep.Commit, rep.Quota = v.durableEnd(), v.damaged, v.durable, quota
+		rep.First = d.vols.traits()
 		v.acked, v.told = rep.EndSeq, rep.Commit
 		return []raid.DiskReply{rep}
 	})
@@ -275,6 +277,9 @@ func (d *Disk) doPrepare(out []raid.DiskReply, v *volume, r *raid.ReqPrepare) []
 			return d.refuse(out, r, "volume %d seq %d: %s", v.id, rec.Seq, bad)
 		}
 		own := d.records.copyOf(rec)
+		if d.vols.hardDisk || len(v.from(releasing)) > 0 {
+			own.parking = parked
+		}
 		v.push(own)
 		d.jrn.log(entry{kind: entryRecord, vol: v.id, rec: own.Record})
 		d.jrn.share(v, d.clockNs)
@@ -282,7 +287,8 @@ func (d *Disk) doPrepare(out []raid.DiskReply, v *volume, r *raid.ReqPrepare) []
 	case known:
 		rep := d.reply(r, raid.RepAck)
 		d.jrn.hold(&out, func() []raid.DiskReply { // the reply may have been lost: send it again
-			rep.Seq, rep.Commit = v.durableEnd(), v.durable
+			rep.Seq, rep.Commit = v.durableEnd(), v.creditPoint()
+			rep.First = d.vols.traits()
 			return []raid.DiskReply{rep}
 		})
 	default:
@@ -372,6 +378,9 @@ func (d *Disk) logFill(out *[]raid.DiskReply, v *volume, r *raid.ReqFill) {
 	v.held.ended = v.held.ended || e.last
 	v.kill(e.blocks, e.seq)
 	v.fillOverlay(&e)
+	if d.vols.hardDisk {
+		d.vols.budget.charge(v, e.blocks)
+	}
 	d.jrn.log(e)
 	d.jrn.hold(out, func() []raid.DiskReply {
 		if err := d.fillInPlace(v, &e); err != nil {
@@ -401,7 +410,11 @@ func (c *checksums) fillGuard(v *volume, r *raid.ReqFill) string {
 			}
 		}
 	}
-	p := c.page(chunk, pageID{v.id, r.Extent, r.Gen, r.Region})
+	id := pageID{v.id, r.Extent, r.Gen, r.Region}
+	if c.vols.hardDisk && len(r.Blocks) == raid.BlocksPerRegion {
+		c.readAhead(v.shard(r.Extent, r.Gen), id)
+	}
+	p := c.page(chunk, id)
 	switch n := len(r.Blocks); {
 	case p.unread && n < raid.BlocksPerRegion: // a whole region needs none of them
 		return "the region's checksums cannot be read now"
@@ -425,7 +438,6 @@ func (d *Disk) doRead(out []raid.DiskReply, v *volume, r *raid.ReqRead) []raid.D
 		v.held = held{}
 	}
 	region := r.First / raid.BlocksPerRegion
-	chunk := s.at(region)
 	id := pageID{v.id, s.Extent, s.Gen, region}
 	if d.applier.overwriting(v, r) && (d.left.hurried || d.settleApply() != nil) {
 		if d.left.waits = d.left.hurried; d.left.hurried {
@@ -433,7 +445,7 @@ func (d *Disk) doRead(out []raid.DiskReply, v *volume, r *raid.ReqRead) []raid.D
 		}
 		return append(out, d.nack(r, raid.NackGone, d.failed.Error()))
 	}
-	p := d.reads.page(r, chunk, id)
+	p := d.reads.page(r, s, id)
 	if p == nil {
 		return out
 	}

@@ -25,6 +25,8 @@ type SyncJob struct {
 	cp     *checkpoint     // the checkpoint under way when it began
 	covers checkpointPhase // and how far it was
 
+	contention int64 // see ServiceNs
+
 	state jobState  // written by the holder of the disk, before another goroutine gets the job
 	once  sync.Once // runs the job: from Run, or from a flush that needed it earlier
 	err   error
@@ -108,6 +110,7 @@ func (j *SyncJob) Run() error {
 		switch {
 		case j.state == jobEnded || j.dev == nil:
 		case j.apply != nil:
+			j.apply.loads.read(j.dev, j.apply.scratch.hardDisk)
 			j.err = writePuts(j.dev, j.apply.puts, &j.apply.scratch)
 		case j.g == nil:
 			j.err = j.dev.Sync()

@@ -15,6 +15,9 @@ type volumes struct {
 	active []*volume
 	pinned int64 // bytes of the journal that a copy of all records that are not applied takes
 	shares quotaShares
+
+	hardDisk bool // Config.HardDisk
+	budget   replayBudget
 }
 
 // adopt fills an empty set with the volumes of a checkpoint, which are sorted by id.
@@ -115,7 +118,8 @@ func (vs *volumes) unapplied() []kept {
 
 // owesAck reports whether more is durable than the volume's owner was told, or its quota is new.
 func (v *volume) owesAck() bool {
-	return v.stream != 0 && v.fence == v.start && (v.durableEnd() > v.acked || v.durable > v.told || v.quota.unsent)
+	return v.stream != 0 && v.fence == v.start &&
+		(v.durableEnd() > v.acked || v.creditPoint() > v.told || v.quota.unsent)
 }
 
 // acks returns a cumulative acknowledgement for every volume that owes one.
@@ -125,9 +129,10 @@ func (vs *volumes) acks(from raid.DiskID, out []raid.DiskReply) []raid.DiskReply
 			continue
 		}
 		seq := v.durableEnd()
-		v.acked, v.told, v.quota.unsent = max(v.acked, seq), v.durable, false
+		v.acked, v.told, v.quota.unsent = max(v.acked, seq), v.creditPoint(), false
 		out = append(out, raid.DiskReply{Kind: raid.RepAck, Vol: v.id, Disk: from, Epoch: v.start, Stream: v.stream,
-			To: v.owner, Seq: seq, EndSeq: seq, Commit: v.durable, ID: v.quota.told.no, Quota: v.quota.told.bytes})
+			To: v.owner, Seq: seq, EndSeq: seq, Commit: v.told, ID: v.quota.told.no, Quota: v.quota.told.bytes,
+			First: vs.traits()})
 	}
 	vs.prune()
 	return out

@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"clade/raid"
@@ -25,6 +26,7 @@ type applying struct {
 	inPlace []put // in place already, as they bypassed the journal
 	moves   []move
 	stays   *targetChunk // of a region that cannot move
+	loads   pageLoads
 	ended   bool
 
 	resyncFills []resyncFill // instead of records: Fills of resyncs
@@ -44,15 +46,22 @@ type applier struct {
 	free          *applying    // for the next one, nil: none
 	turn          int          // rotates among the volumes
 	pauseNs       int64        // nothing is written in place before this time, because the last job failed to finish
-	unreadable    bool         // set if that was because checksums could not be read
 	waiting       []resyncFill // to be written in place next
 	lastWasResync bool         // the last job wrote Fills of a resync
 	long          *longWriter
+	pages         *checksums
+	wrote         func(blocks int) // reports the progress of Open; nil afterwards
 }
 
 // start returns the job that writes the collected blocks in place.
 func (p *applier) start(a *applying) *SyncJob {
+	rule.Assert(p.job == nil, "one job at a time writes in place (S12)")
 	sortPuts(a.puts)
+	a.scratch.hardDisk = p.vols.hardDisk
+	a.scratch.wrote = p.wrote
+	if !p.memory() {
+		a.loads = p.pages.missing(a)
+	}
 	a.job = SyncJob{dev: p.dev, apply: a}
 	p.job, p.lastWasResync = &a.job, len(a.resyncFills) > 0
 	return p.job
@@ -72,6 +81,7 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 	if len(p.waiting) > 0 && !recordsFirst {
 		return p.beginResyncFills(), nil
 	}
+	p.vols.budget.batch = footprint{}
 	a := p.free
 	p.free = nil
 	if a == nil {
@@ -103,9 +113,12 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 }
 
 // piece returns how many blocks are written in place at a time: many on an idle disk; few on a disk
-// in memory while requests come, as these wait for it; more if much has piled up.
+// in memory while requests come, as these wait for it; more if much has piled up. A hard disk
+// takes all that was released, in one sweep.
 func (p *applier) piece(idle, full bool) int {
 	switch {
+	case p.vols.hardDisk:
+		return math.MaxInt
 	case idle:
 		return applyBlocks
 	case p.memory() && !full:
@@ -149,7 +162,8 @@ func (p *applier) applicable() int64 {
 	return n
 }
 
-// mayApply is rule S3: the record is durable, and at or below the durable commit point (I5).
+// mayApply is rule S3: the record is durable, and at or below the durable commit point (I5). And
+// it is not parked (S23).
 func (p *applier) mayApply(v *volume, r *record) bool {
 	limit := v.durable
 	if rule.Off("C25") {
@@ -158,7 +172,7 @@ func (p *applier) mayApply(v *volume, r *record) bool {
 	if p.space.find(v.id, true) != nil {
 		return false // its shards are being wiped
 	}
-	return r.durable && r.Seq <= limit || rule.Off("APPLY_EARLY")
+	return (r.durable && r.Seq <= limit && r.parking == released) || rule.Off("APPLY_EARLY")
 }
 
 // superseded returns a later record that overwrites a block and can be applied as well (S3), nil if
@@ -216,6 +230,7 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 	if d.failed != nil {
 		return
 	}
+	d.pages.adoptLoads(&a.loads)
 	for _, m := range a.moves { // its pages are from a previous use
 		d.pages.forget(m.to)
 		d.pages.blank.add(m.to)
@@ -227,10 +242,11 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 				r.placing = false
 			}
 		}
-		d.applier.pauseNs, d.applier.unreadable = d.clockNs+applyAgainNs, true
+		d.applier.pauseNs = d.clockNs + applyAgainNs
+		d.vols.budget.stalled = true
 		return
 	}
-	d.applier.unreadable = false
+	d.vols.budget.stalled = false
 	d.reads.pass(a.puts)
 	d.pages.note(a.puts)
 	d.pages.note(a.inPlace)
@@ -252,6 +268,8 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 			v.log[i] = nil
 			d.records.give(r)
 		}
+		rule.Assert(v.applied <= v.durable, "nothing above the durable commit point is in place (S3)")
+		d.vols.budget.wrote = true
 		v.log = v.log[part.n:]
 		d.stats.Applied += uint64(part.n)
 	}
@@ -343,7 +361,7 @@ func (d *Disk) apply(n int) (bool, error) {
 	}
 	d.endApply(job, job.Run(), false)
 	d.applier.giveBack(job.apply)
-	return !d.applier.unreadable, d.failed
+	return !d.vols.budget.stalled, d.failed
 }
 
 // put is one block to be written in place.
@@ -372,26 +390,36 @@ func sortPuts(puts []put) {
 	slices.SortStableFunc(puts, func(a, b put) int { return cmp.Compare(a.off, b.off) })
 }
 
-// writeScratch is reusable memory for one call of writePuts.
+// writeScratch is the options and the reusable memory of one call of writePuts.
 type writeScratch struct {
+	hardDisk bool
+	wrote    func(blocks int) // may be nil
+
 	spans  [device.PlacesMax]device.Span
 	blocks [device.PlacesBlocksMax][]byte
 }
 
 // writePuts writes sorted blocks in place. Any goroutine may call it.
 func writePuts(dev device.Device, puts []put, scratch *writeScratch) error {
+	blocksMax, write := device.PlacesBlocksMax, device.WritePlaces
+	if scratch.hardDisk { // each call loses a rotation
+		blocksMax, write = hardDiskDepth*device.PlacesBlocksMax, device.WritePlacesNow
+	}
 	for len(puts) > 0 {
 		first, spans, blocks := &puts[0], scratch.spans[:0], scratch.blocks[:0]
-		for len(puts) > 0 && len(spans) < device.PlacesMax && len(blocks) < device.PlacesBlocksMax {
-			n := neighbours(puts[:min(len(puts), device.PlacesBlocksMax-len(blocks))])
+		for len(puts) > 0 && len(spans) < device.PlacesMax && len(blocks) < blocksMax {
+			n := neighbours(puts[:min(len(puts), device.PlacesBlocksMax, blocksMax-len(blocks))])
 			for i := range puts[:n] {
 				blocks = append(blocks, puts[i].data)
 			}
 			spans = append(spans, device.Span{Off: puts[0].off, Blocks: blocks[len(blocks)-n:]})
 			puts = puts[n:]
 		}
-		if err := device.WritePlaces(dev, spans); err != nil {
+		if err := write(dev, spans); err != nil {
 			return fmt.Errorf("volume %d extent %d: %w", first.id.vol, first.id.extent, err)
+		}
+		if scratch.wrote != nil {
+			scratch.wrote(len(blocks))
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ type aioPlaces struct {
 	never  bool    // this machine, file system or device has no use for it
 	ctx    uintptr // the kernel's io_context, 0: not made yet
 	buf    []byte  // from AlignedBytes, of length 0: copies of blocks in flight whose own memory is not aligned
-	pieces [PlacesBlocksMax]unix.Iovec
+	pieces [PlacesMax * PlacesBlocksMax]unix.Iovec
 	bytes  [PlacesMax]int // of each write
 	cbs    [PlacesMax]iocb
 	list   [PlacesMax]*iocb

@@ -79,14 +79,20 @@ func (p *Span) appendTo(b []byte) []byte {
 	return b
 }
 
-// The most that is written in one call: more would delay the journal.
+// The most places in one call, and the most blocks in one place: more would delay the journal.
 const (
 	PlacesMax       = 16
 	PlacesBlocksMax = 256
 )
 
-// WritePlaces writes up to PlacesMax places with up to PlacesBlocksMax blocks.
-func WritePlaces(dev Device, spans []Span) error {
+// WritePlaces writes up to PlacesMax places of up to PlacesBlocksMax blocks each.
+func WritePlaces(dev Device, spans []Span) error { return writeSpans(dev, spans, false) }
+
+// WritePlacesNow is like WritePlaces, but syncs if it had to use the page cache. There writes would
+// pile up until the kernel queues thousands of them before the next journal write.
+func WritePlacesNow(dev Device, spans []Span) error { return writeSpans(dev, spans, true) }
+
+func writeSpans(dev Device, spans []Span, syncCached bool) error {
 	if p, ok := dev.(placer); ok {
 		if done, err := p.writePlaces(spans); done || err != nil {
 			return err
@@ -100,6 +106,9 @@ func WritePlaces(dev Device, spans []Span) error {
 		if err := WriteFull(dev, b, spans[i].Off); err != nil {
 			return err
 		}
+	}
+	if syncCached {
+		return dev.Sync()
 	}
 	return nil
 }

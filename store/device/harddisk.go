@@ -23,7 +23,7 @@ func TransferNs(n int64) int64 { return n * 1000 / (BytesPerSecond / 1_000_000) 
 // end of the previous one. A write must also be queued by then, or it misses its sector.
 //
 // WriteAt stands for the kernel's page cache: it is free, and the next Sync pays for it. Reads are
-// never cached.
+// not cached, except that ReadAt finds what Prefetch has asked for, once.
 type HardDisk struct {
 	Device
 	realTime bool
@@ -35,6 +35,7 @@ type HardDisk struct {
 	idleAt time.Time // when all queued accesses will have ended
 	dirty  []access
 	ended  []*Read
+	ahead  map[access]time.Time // when each Prefetch ends
 }
 
 // DiskTime is the work that a HardDisk has done.
@@ -93,8 +94,29 @@ func (d *HardDisk) enqueue(write bool, list ...access) time.Duration {
 
 // ReadAt reads when the head has reached the place.
 func (d *HardDisk) ReadAt(p []byte, off int64) (int, error) {
-	time.Sleep(d.enqueue(false, access{off, len(p)}))
+	a := access{off, len(p)}
+	d.mu.Lock()
+	readyAt, prefetched := d.ahead[a]
+	delete(d.ahead, a)
+	d.mu.Unlock()
+	if prefetched {
+		time.Sleep(time.Until(readyAt))
+	} else {
+		time.Sleep(d.enqueue(false, a))
+	}
 	return d.Device.ReadAt(p, off)
+}
+
+// Prefetch queues a read.
+func (d *HardDisk) Prefetch(off, n int64) {
+	a := access{off, int(n)}
+	readyAt := time.Now().Add(d.enqueue(false, a))
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ahead == nil || len(d.ahead) > AsyncReadsMax {
+		d.ahead = map[access]time.Time{}
+	}
+	d.ahead[a] = readyAt
 }
 
 // ReadPast is ReadAt past the cache of the underlying device.

@@ -173,3 +173,47 @@ func TestARepeatedStreamBypassesThePageCache(t *testing.T) {
 		}
 	}
 }
+
+// Of two Reads that both waited for a region's checksums, neither reads its blocks synchronously.
+func TestReadsThatShareAPageStayAsynchronous(t *testing.T) {
+	r, dev := asyncRig(t, rigShards...)
+	r.post(readOf(1, 0))
+	long := readOf(1, 1)
+	long.Count = 64
+	r.post(long)
+	if out := r.disk.EndReads(); len(out) > 0 || dev.Reads.Under() != 2 {
+		t.Errorf("%d replies, and %d reads of blocks in flight", len(out), dev.Reads.Under())
+	}
+}
+
+// Asking the page cache makes the kernel read the place a second time, which a stream never repays.
+func TestShortReadsOfAStreamBypassThePageCache(t *testing.T) {
+	r, dev := asyncRig(t, rigShards...)
+	long := readOf(1, 1)
+	long.Count = 64
+	for _, q := range []*raid.ReqRead{long, readOf(1, 0), readOf(1, 0)} {
+		if len(r.post(q)) > 0 {
+			t.Fatal("the page cache was asked")
+		}
+		r.asked(dev, q, nil)
+	}
+}
+
+// A page is changed, written and evicted while the device reads its old version.
+func TestPageEvictedWhileRead(t *testing.T) { evictedWhileRead(t) }
+
+func evictedWhileRead(t testing.TB) {
+	const regions = 100 // more than the disk keeps checksums of
+	r, dev := asyncRig(t, raid.ShardRef{Gen: 1, Regions: regions})
+	dev.Reads.n = 1 // it sees what is there when it begins
+	r.post(readOf(1, 5))
+	for region := range uint32(regions) {
+		r.write(1, raid.Seq(region+2), region*raid.BlocksPerRegion+20, 1, raid.Seq(region+1))
+	}
+	r.rest()
+	r.asked(dev, readOf(1, 5), nil)
+	q := readOf(regions, 20)
+	if rep := r.asked(dev, q, r.post(q)); !bytes.Equal(rep.Blocks[0], data(1, 2, 20)) {
+		t.Error("the old page hides a written block")
+	}
+}

@@ -30,6 +30,8 @@ type History struct {
 	Async   bool // Dev, a *Device, reads by itself
 	Format  Format
 	Long    bool // the disk gets format 4, and volumes are also written from end to end
+	// The disk is opened as a hard disk three times in four, and sometimes changes while in use.
+	HardDisk bool
 
 	rng    *rand.Rand
 	disk   *store.Disk
@@ -94,7 +96,9 @@ func (h *History) Start(opt store.FormatOptions) error {
 func (h *History) open() error {
 	h.boot++
 	h.waits, h.job, h.aside = map[uint64]func(*raid.DiskReply) error{}, nil, nil
-	d, err := store.Open(h.Dev, store.Config{Node: 1, BootID: raid.BootID{h.boot}, CacheBytes: 64 << 10, AtOnce: 1 + 9*int(h.Seed%2), Format: h.newest(), LongBlocks: 4})
+	d, err := store.Open(h.Dev, store.Config{Node: 1, BootID: raid.BootID{h.boot}, CacheBytes: 64 << 10,
+		AtOnce: 1 + 9*int(h.Seed%2), Format: h.newest(), LongBlocks: 4, HardDisk: h.HardDisk && h.boot%4 != 0,
+		ReplayNs: int64(1+h.Seed%3) * 100_000_000})
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
@@ -272,6 +276,9 @@ func (h *History) Step() error {
 		h.Counts["convert"]++
 		_, err := h.disk.Convert(store.FormatBlank + uint32(h.rng.IntN(2)))
 		return err
+	}
+	if h.HardDisk && h.rng.IntN(100) == 0 {
+		h.disk.SetHardDisk(h.rng.IntN(4) > 0)
 	}
 	v := h.vols[h.rng.IntN(len(h.vols))]
 	if h.Long && h.rng.IntN(12) == 0 {

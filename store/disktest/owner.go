@@ -144,7 +144,7 @@ func (h *History) start(v *volume) error {
 			return fmt.Errorf("volume %d: damaged without cause", v.id)
 		case r.EndSeq < acked && v.phase != stale:
 			return fmt.Errorf("volume %d: started at %d, acknowledged %d", v.id, r.EndSeq, acked)
-		case r.Quota < 64<<10:
+		case r.Quota < 32<<10, r.Quota < 64<<10 && !h.HardDisk:
 			return fmt.Errorf("volume %d: a quota of %d bytes", v.id, r.Quota)
 		}
 		v.quota, v.told, v.prev = r.Quota, max(v.told, r.Commit), r.EndSeq

@@ -79,6 +79,9 @@ func (w *View) openingProblem(out *Status, d *DiskStatus) {
 	if w.startedWithin(d.Node, startingNs) {
 		what = fmt.Sprintf("node %s is starting, and has not opened disk %d (%s) yet", d.NodeName, d.ID, d.Label)
 	}
+	if note := w.Note(w.State.Disk(d.ID)); note != nil && note.Replayed > 0 {
+		what += fmt.Sprintf(": journal replay is at %d %%", note.Replayed)
+	}
 	out.add(DiskKey(d.ID), "nothing: volumes use the disk as soon as it is open", "%s", what).
 		among("disks are being opened", fmt.Sprint(d.ID))
 }

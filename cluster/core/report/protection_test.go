@@ -60,6 +60,7 @@ func TestAnUnopenedDisk(t *testing.T) {
 		{1e9, wire.DiskNote{}, "node n2 is starting"},
 		{60e9, wire.DiskNote{Disk: 2, Opening: true}, "node n2 is starting"},
 		{600e9, wire.DiskNote{Disk: 2, Opening: true}, "is being opened"},
+		{60e9, wire.DiskNote{Disk: 2, Opening: true, Replayed: 40}, "journal replay is at 40 %"},
 		{1e9, wire.DiskNote{Disk: 2, Err: "no such device"}, "is missing: no such device"},
 		{60e9, wire.DiskNote{}, "is missing"},
 	} {

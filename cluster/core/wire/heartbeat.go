@@ -144,7 +144,8 @@ type DiskNote struct {
 	OthersUs uint32 `json:",omitempty"` // if the disk is slow: how long other disks take for a write
 	LeftOut  bool   `json:",omitempty"` // volumes do not use it
 
-	Opening bool `json:",omitempty"` // the node is opening it, and has found nothing wrong
+	Opening  bool `json:",omitempty"` // the node is opening it, and has found nothing wrong
+	Replayed int  `json:",omitempty"` // how far the replay of its journal has come, in percent
 
 	Unknown []raid.VolumeID `json:",omitempty"`     // see UnknownOn
 	Pieces  []uint64        `json:",omitempty"`     // see membership.FreeRuns

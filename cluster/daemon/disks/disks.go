@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -49,9 +50,10 @@ type local struct {
 	runner *runner.Disk
 	use    use
 	found  found
-	room   room
 	size   deviceSize
 	drive  *driveWatch // nil: it was never open
+
+	replayed atomic.Int32 // percent, while it is being opened
 }
 
 // use is what begins anew each time that a disk is opened.
@@ -60,6 +62,7 @@ type use struct {
 	leftOut   bool   // likewise, as it is slow
 	convertNs int64  // when to try again to bring it to a newer format
 	format    uint32 // it has this one, or a newer one
+	usage     *usage
 }
 
 // found is what goroutines that probe or recover a disk leave for the core.
@@ -67,6 +70,8 @@ type found struct {
 	dev   device.Device
 	ident store.Identity
 	disk  *store.Disk
+	has   []raid.Holding
+	usage *usage
 	err   error
 }
 
@@ -291,11 +296,31 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 	if o.Renamed {
 		cfg.Identity = &o.Identity
 	}
+	cfg.HardDisk = m.isHardDisk(m.opt.Node.State().Disk(o.Identity.Disk))
+	cfg.Progress = m.replayProgress(x)
 	dev := x.dev
 	m.wg.Go(func() {
-		x.found.disk, x.found.err = store.Open(dev, cfg)
+		f := &x.found
+		if f.disk, f.err = store.Open(dev, cfg); f.err == nil {
+			f.has = f.disk.Holdings()
+			f.usage = &usage{}
+			f.usage.count(f.disk)
+		}
 		m.opt.Inbox.Put(func() { m.opened(x) }) // likewise
 	})
+}
+
+// replayProgress returns the function that reports a disk's recovery, for the status and the log.
+func (m *Manager) replayProgress(x *local) store.Progress {
+	x.replayed.Store(0)
+	path, logged := x.Path, time.Now()
+	return func(percent int) {
+		x.replayed.Store(int32(percent))
+		if time.Since(logged) >= 5*time.Second {
+			logged = time.Now()
+			m.opt.Log.Info("replaying journal", "path", path, "percent", percent)
+		}
+	}
 }
 
 // lateBytes returns how much of what a disk has in its journal may wait in memory to be written in place: all of them together a quarter of
@@ -312,15 +337,14 @@ func (m *Manager) opened(s *local) {
 		m.Follow(state)
 		return
 	}
-	s.dev, s.use = nil, use{} // the device is the disk's now
+	s.dev, s.use = nil, use{usage: x.usage} // the device is the disk's now
 	s.runner = runner.New(x.disk, runner.Options{ID: s.ID, Path: s.Path, Bell: m.bell.FD, Stats: m.opt.Stats(strconv.FormatUint(uint64(s.ID), 10)),
 		Post: func(e *runner.Event) { m.opt.Inbox.Put(e) }, PostNow: func(e *runner.Event) { m.opt.Inbox.Add(e) }})
 	m.byID[s.ID] = s
 	m.hold(s.Path, s.Ident)
-	has := x.disk.Holdings()
 	s.runner.Start(&m.wg)
-	m.opt.Log.Info("disk online", "disk", s.ID, "path", s.Path, "volumes", len(has))
-	m.tell(s.ID, true, has, "in use: "+s.Path)
+	m.opt.Log.Info("disk online", "disk", s.ID, "path", s.Path, "volumes", len(x.has))
+	m.tell(s.ID, true, x.has, "in use: "+s.Path)
 }
 
 // tell tells the node whether it can use a disk. What it wants done then is for the core's next turn, which must come at once.

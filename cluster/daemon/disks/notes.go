@@ -7,7 +7,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/store"
 )
 
 const (
@@ -34,8 +33,11 @@ func (m *Manager) noteDisks(now int64) {
 			note.Cut = d.Cut && note.Err != ""
 			note.Opening = note.Err == "" &&
 				(d.State == diskpolicy.Probing || d.State == diskpolicy.Waiting || d.State == diskpolicy.Opening)
+			if d.State == diskpolicy.Opening {
+				note.Replayed = int(m.locals[d].replayed.Load())
+			}
 			note.Unknown = m.opt.Node.UnknownOn(row.ID)
-			if r := m.locals[d].look(s.UsedMiB(row.ID)); r != nil {
+			if r := m.refresh(m.locals[d], s, row); r != nil {
 				note.Pieces = r.Pieces
 				note.Space = &wire.DiskSpace{WrittenMiB: r.WrittenMiB, Twice: r.Twice, ByVolume: r.ByVolume}
 				note.Space.UnusedMiB = m.locals[d].size.unusedMiB(now, d.Path, r.FormattedBytes)
@@ -66,38 +68,4 @@ func (m *Manager) noteDisks(now int64) {
 			}
 		}
 	}
-}
-
-// room remembers how a disk's room is used, because finding that out takes long for a disk with many shards.
-type room struct {
-	usage *store.Usage // nil: the disk has not been asked yet
-	used  uint64       // what the cluster had placed on the disk then
-	after int          // looks since: the disk may have yet to make or delete these shards
-}
-
-// A disk is asked roomLooks times after something has changed. Then the interval grows with the
-// work: by a second for each roomStepMiB on the disk, up to roomEvery seconds.
-const (
-	roomLooks   = 10
-	roomEvery   = 60
-	roomStepMiB = 16 << 10
-)
-
-// look returns how the disk's room is used now; nil: that is not known.
-func (x *local) look(used uint64) *store.Usage {
-	r := &x.room
-	if x.State != diskpolicy.Open {
-		*r = room{}
-		return nil
-	}
-	if used != r.used {
-		r.used, r.after = used, 0
-	}
-	if r.after++; r.after <= roomLooks || r.after%int(min(2+used/roomStepMiB, roomEvery)) == 0 {
-		if u, ok := x.runner.Usage(); ok {
-			u.Pieces = u.Pieces[:min(len(u.Pieces), wire.PiecesMax)]
-			r.usage = &u
-		}
-	}
-	return r.usage
 }

@@ -229,12 +229,15 @@ func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Even
 		took := clock.NearBootNs() - beganNs
 		w.Stats.synced(took)
 		if job.Group() {
-			w.pace.add(took)
+			w.pace.add(job.ServiceNs(took))
 		}
 	}
 	w.syncing--
 	w.stepped = true
 	w.reply(w.disk.EndSync(job, err), post)
+	if w.disk.HardDisk() {
+		w.ring() // owners may be waiting for credit, which background work brings
+	}
 }
 
 // begin returns the next job that the disk wants done, nil if there is none. The caller holds own.
@@ -285,13 +288,13 @@ func (w *Disk) Holdings() (has []raid.Holding, ok bool) {
 	return w.disk.Holdings(), true
 }
 
-// Usage returns how the disk's room is used; false if the disk is busy just now.
-func (w *Disk) Usage() (u store.Usage, ok bool) {
+// UsageIs reports whether the disk's usage has the given version; false if the disk is busy.
+func (w *Disk) UsageIs(version store.UsageVersion) bool {
 	if !w.own.TryLock() {
-		return u, false
+		return false
 	}
 	defer w.own.Unlock()
-	return w.disk.Usage(), true
+	return w.disk.UsageVersion() == version
 }
 
 // Use runs f with the disk, as soon as no other goroutine uses it. That may take as long as an operation of its device.

@@ -1,0 +1,136 @@
+package store
+
+import (
+	"slices"
+
+	"clade/raid"
+	"clade/store/device"
+)
+
+const (
+	// defaultReplayNs is the default of Config.ReplayNs. Reading the largest journal adds 7 s.
+	defaultReplayNs = 8_000_000_000
+	// One batch is released ahead of write-back, so owners get credit in such steps.
+	batchesPerBudget = 8
+)
+
+// replayBudget estimates the disk time of a recovery.
+type replayBudget struct {
+	limitNs   int64     // Config.ReplayNs
+	total     footprint // what a recovery would write now
+	sinceCut  footprint // the part of it that the checkpoint in progress does not cover
+	batch     footprint // released since the last job of write-back began
+	releasing []*record // by the group in flight
+	servedNs  int64     // the backlog.servedNs of the volume that was served last
+
+	wrote   bool // something was written in place since the last checkpoint began
+	stalled bool // write-back waits for checksums that cannot be read
+}
+
+// charge counts blocks that may be written in place from now on.
+func (b *replayBudget) charge(v *volume, blocks []raid.Block) {
+	b.total.add(v, blocks)
+	b.sinceCut.add(v, blocks)
+}
+
+// covers reports whether a record fits into the budget, even if none of its runs is near another.
+// A single record always fits.
+func (b *replayBudget) covers(r *record) bool {
+	ns := device.TransferNs(int64(len(r.Blocks)) * raid.BlockBytes)
+	for i := range r.Blocks {
+		if beginsRun(r.Blocks, i) {
+			ns += 3 * device.SeekNs
+		}
+	}
+	return b.total.ns == 0 || b.total.ns+ns <= b.limitNs
+}
+
+func (b *replayBudget) batchFull() bool { return b.batch.ns >= b.limitNs/batchesPerBudget }
+
+// overBudget reports whether the next record has to wait for a checkpoint.
+func (vs *volumes) overBudget() bool {
+	v := vs.leastServed()
+	return v != nil && !vs.budget.covers(v.nextToRelease())
+}
+
+// batchDue reports whether further records cannot be released until a batch is written in place.
+func (vs *volumes) batchDue() bool {
+	return vs.hardDisk && len(vs.budget.releasing) == 0 && (vs.budget.batchFull() || vs.overBudget())
+}
+
+// checkpointDue reports whether the budget is running out, and a checkpoint would restore some.
+func (vs *volumes) checkpointDue() bool {
+	if !vs.hardDisk || (vs.budget.total.ns < vs.budget.limitNs/2 && !vs.overBudget()) {
+		return false
+	}
+	hasReleased := func(v *volume) bool { return len(v.from(parked)) < len(v.log) && v.log[0].Seq <= v.logged }
+	return vs.budget.wrote || !slices.ContainsFunc(vs.active, hasReleased)
+}
+
+// checkpointBegins notes that a checkpoint covers all records that are in place.
+func (vs *volumes) checkpointBegins() {
+	vs.budget.sinceCut = footprint{}
+	vs.budget.wrote = false
+	if !vs.hardDisk {
+		return
+	}
+	for _, v := range vs.active {
+		for _, r := range v.log {
+			if r.parking != parked && r.Seq <= v.logged {
+				vs.budget.sinceCut.add(v, r.Blocks)
+			}
+		}
+	}
+}
+
+// checkpointEnded frees the part of the budget that the checkpoint covers.
+func (b *replayBudget) checkpointEnded() {
+	b.total = b.sinceCut
+	b.sinceCut = footprint{}
+}
+
+// footprint estimates how long a hard disk takes to write a set of blocks in order of place, and to
+// read and write their checksum pages.
+type footprint struct {
+	ns      int64
+	runs    map[uint64]int // by chunk
+	regions map[uint64]int // by MiB of checksum pages
+}
+
+// add adds blocks, and returns the time that they add.
+func (f *footprint) add(v *volume, blocks []raid.Block) int64 {
+	if f.runs == nil {
+		f.runs = map[uint64]int{}
+		f.regions = map[uint64]int{}
+	}
+	ns := device.TransferNs(int64(len(blocks)) * raid.BlockBytes)
+	for i := range blocks {
+		if !beginsRun(blocks, i) {
+			continue
+		}
+		chunk, _, _ := v.chunkOf(idOf(&blocks[i]))
+		f.runs[chunk]++
+		ns += accessNs(f.runs[chunk])
+		if f.runs[chunk] == 1 {
+			f.regions[chunk/regionsPerRun]++
+			ns += 2 * accessNs(f.regions[chunk/regionsPerRun])
+		}
+	}
+	f.ns += ns
+	return ns
+}
+
+// accessNs returns the cost of the n-th access to a MiB. The first needs a seek, and the second
+// pays for passing over the whole MiB. After that, only each set of queued accesses loses a turn.
+func accessNs(n int) int64 {
+	if n <= 2 {
+		return device.SeekNs
+	}
+	return device.SeekNs / device.PlacesMax
+}
+
+// beginsRun reports whether a block does not directly follow the previous one in its region.
+func beginsRun(blocks []raid.Block, i int) bool {
+	id := idOf(&blocks[i])
+	return i == 0 || id.no%raid.BlocksPerRegion == 0 || idOf(&blocks[i-1]) != blockID{id.gen, id.extent, id.no - 1}
+}
