@@ -79,6 +79,7 @@ const (
 	CapRackTolerance Capability = 12 // Node.NeedsRack, Choice.SurvivedRack
 	CapOwnClass      Capability = 12 // a replacement of another kind keeps its class
 	CapDefaultClass  Capability = 12 // SetDefaultClass
+	CapEndedLinks    Capability = 12 // Replication.Ended
 )
 
 // At reports whether a cluster at the given feature level has the capability.

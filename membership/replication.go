@@ -38,6 +38,7 @@ type Replication struct {
 	Peers       []Peer           `json:"peers,omitempty"`
 	Links       []Link           `json:"links,omitempty"`
 	Ports       []PeerPort       `json:"ports,omitempty"`
+	Ended       []EndedLink      `json:"ended,omitempty"`
 }
 
 // PeerInvitation lets one other cluster become a peer.
@@ -102,6 +103,12 @@ type Link struct {
 	Retention Retention `json:"retention,omitzero"`
 	Started   bool      `json:"started,omitempty"` // the block map has been told
 	Stopped   bool      `json:"stopped,omitempty"` // the block map has yet to be told
+}
+
+// Replicated identifies what is replicated as a whole: either a volume or a group.
+type Replicated struct {
+	Vol   raid.VolumeID
+	Group GroupID
 }
 
 // Retention says how many recovery points a replica keeps.
@@ -359,6 +366,7 @@ func (c *ReplicationEdit) edited(s *State) Replication {
 		}
 		l.Stopped = l.Stopped || r.Peer(l.Peer) == nil
 	}
+	r.Ended = s.endedLinks(&r)
 	return r
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -89,4 +90,30 @@ func TestKeysOfPeersAreNotPrinted(t *testing.T) {
 	if strings.Contains(text, "abcd") || strings.Contains(text, "171") || strings.Contains(text, "0xab") {
 		t.Error(text)
 	}
+}
+
+func TestEndedLinksAreRemembered(t *testing.T) {
+	m := newClusterAt(t, int(CapEndedLinks), 3, 1)
+	edit := func(c *ReplicationEdit, want ...EndedLink) {
+		t.Helper()
+		c.Version = m.s.Replication.Version
+		m.must(1, c)
+		back, err := Restore(m.s.Snapshot())
+		if err != nil || !slices.Equal(back.Replication.Ended, want) {
+			t.Fatalf("%+v, want %+v; %v", m.s.Replication.Ended, want, err)
+		}
+	}
+	p := &Peer{ID: UUID{1}, Name: "prod", Key: Secret{1}}
+	edit(&ReplicationEdit{Peer: p})
+	edit(&ReplicationEdit{Link: &Link{ID: UUID{2}, Peer: p.ID}, Replica: createCmd(20, 2, 1, 64)})
+	edit(&ReplicationEdit{Link: &Link{ID: UUID{3}, Peer: p.ID}, Replica: createCmd(21, 2, 1, 64)})
+	early := EndedLink{Vol: 1, Peer: "prod"}
+	late := EndedLink{Vol: 2, Peer: "prod", WithPeer: true}
+	edit(&ReplicationEdit{Link: &Link{ID: UUID{2}, Peer: p.ID, Vol: 1, Stopped: true}}, early)
+	edit(&ReplicationEdit{DropPeer: p.ID}, early, late)
+	edit(&ReplicationEdit{DropLink: UUID{3}}, early, late)
+
+	late.WithPeer = false
+	edit(&ReplicationEdit{Peer: p}, early, late)
+	edit(&ReplicationEdit{Link: &Link{ID: UUID{4}, Peer: p.ID, Vol: 2}}, early)
 }

@@ -56,7 +56,6 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		s := &Server{opt: opt, node: r, work: work, log: log, stop: cancel}
 		manager := service.New(backend{s})
 		manager.EnableReplication(work.Replicator, s.audit)
-		manager.Replication.EnableGroups(work.Replicator.Groups())
 		manager.Events, manager.State = s.listEvents, r.State
 		manager.Invitations = invitations{backend{s}}
 		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)

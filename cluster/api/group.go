@@ -19,6 +19,7 @@ type Group struct {
 	VolumeIDs []uint64 `json:"volume_ids" doc:"In the order of volumes"`
 
 	Replication *Replication `json:"replication,omitempty" doc:"Present if the group is replicated"`
+	Warnings    []string     `json:"warnings,omitempty" doc:"Sentences for people, about a failover of the group"`
 
 	SnapshotCount    int   `json:"snapshot_count"`
 	IncompleteCount  int   `json:"incomplete_count" doc:"Group snapshots that have lost a member"`

@@ -19,6 +19,7 @@ type Peer struct {
 	Slots         *SlotRange `json:"slots,omitempty" doc:"Slots for the peer's replicas. Omitted: it may create none"`
 	MBps          float64    `json:"mbps" doc:"Bandwidth limit in 1,000,000 bytes per second; 0 is unlimited"`
 	Volumes       []string   `json:"volumes" doc:"Names of the volumes that are replicated to or from the peer"`
+	Revoked       bool       `json:"revoked,omitempty" doc:"The peer has removed this cluster from its peers"`
 }
 
 // SlotRange is a range of slots, including both ends.
@@ -168,4 +169,32 @@ type PromoteOptions struct {
 	DryRun bool   `query:"dry_run" doc:"Only check the request and describe its effects"`
 	Force  bool   `query:"force" doc:"Do not ask the peer. Writes that have not arrived are missing"`
 	At     string `query:"at" doc:"With force: the snapshot to promote, instead of the newest point"`
+
+	Before   string `query:"before" doc:"With force: promote the newest point that had arrived by this time or age"`
+	Schedule bool   `query:"schedule" doc:"Also schedule snapshots with the replica's retention, if none are"`
+}
+
+// SiteSyncOptions are the query parameters for the sync of a site.
+type SiteSyncOptions struct {
+	TimeoutMs int64 `query:"timeout_ms" minimum:"0" maximum:"31536000000" doc:"Default: wait without a limit"`
+}
+
+// SiteResult is the result of a command for everything that is replicated with a peer. Such a
+// command continues after a refusal, so the caller has to look at each outcome.
+type SiteResult struct {
+	DryRun   bool          `json:"dry_run"`
+	Outcomes []SiteOutcome `json:"outcomes"`
+	Notes    []string      `json:"notes" doc:"Sentences for people about the whole site, and what to do next"`
+}
+
+// SiteOutcome is what a command for a site has done with one volume or group. It has either Result,
+// Skipped or Error.
+type SiteOutcome struct {
+	Volume  string  `json:"volume"`
+	Address string  `json:"address"`
+	Group   string  `json:"group,omitempty" doc:"Instead of volume and address"`
+	Result  *Result `json:"result,omitempty"`
+	Summary string  `json:"summary,omitempty" doc:"The result in one line, without what the notes say"`
+	Skipped string  `json:"skipped,omitempty" doc:"Why the command does not apply"`
+	Error   string  `json:"error,omitempty" doc:"Why the command has failed"`
 }

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -34,10 +35,12 @@ type withFallback struct {
 }
 
 func newFallback(n node) withFallback {
-	direct := &Client{nodes: []*node{{n.address, n.base, n.transport}}}
+	direct := &Client{nodes: []*node{{n.address, n.base, n.transport}}, timeout: time.Minute}
 	return withFallback{n.transport, sync.OnceValue(func() *http.ServeMux {
 		mux := http.NewServeMux()
-		for _, r := range rest.Routes(service.New(olderRoutes{direct.Do})) {
+		s := service.New(olderRoutes{direct.Do})
+		site := s.Site(olderCommands{direct.Replication()})
+		for _, r := range slices.Concat(rest.Routes(s), rest.SiteRoutes(site)) {
 			mux.Handle(r.Pattern, r.Handler)
 		}
 		return mux

@@ -106,7 +106,7 @@ func (r Replication) Demote(ctx context.Context, volume string, opt api.DemoteOp
 // demoted side, and only ctx limits the wait.
 func (r Replication) Promote(ctx context.Context, volume string, opt api.PromoteOptions) (*api.Result, error) {
 	q := request{method: http.MethodPost, path: r.linkPath(volume, "promote"), options: opt, copies: !opt.Force}
-	q.once = opt.At != "" // repeating it is an error, and the name may pass to another snapshot
+	q.once = opt.At != "" || opt.Before != "" // repeating it is an error
 	return call[*api.Result](ctx, r.client, q)
 }
 

@@ -46,7 +46,7 @@ func BenchmarkTransfer(b *testing.B) {
 		began = time.Now()
 		replica := dr.awaitLink(20, "a point", func(r *api.Replication) bool { return r.CurrentPoint != "" })
 		replicated += time.Since(began)
-		check(b, from.Stop(prod.ctx(), vol))
+		check(b, from.Stop(prod.ctx(), volume(vol)))
 		remove(replica.ID)
 	}
 	b.ReportMetric(piped.Seconds()/replicated.Seconds(), "of-pipe")

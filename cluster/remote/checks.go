@@ -26,18 +26,60 @@ const (
 	busyWait = time.Minute
 )
 
-// CheckDemote checks a demotion. A resync of the other side needs a primary, so a demotion would
-// leave both sides waiting. Apart from that, a demotion does not depend on the peer.
-func (s *Service) CheckDemote(ctx context.Context, vol raid.VolumeID, force bool) (warnings []string, _ error) {
-	if err := s.rehearse(ctx, vol, replication.Request{Op: replication.OpDemote}); err != nil {
-		return nil, err
+// rehearseClosing returns the subject of a demotion or a resync, or why its owners would refuse.
+// Hosts are the caller's concern.
+func (s *Service) rehearseClosing(ctx context.Context, it membership.Replicated, op replication.Op) (*subject, error) {
+	x, err := s.find(ctx, it)
+	if err == nil {
+		_, err = x.close(ctx, op, api.DemoteOptions{DryRun: true, Force: true})
 	}
-	return s.askBeforeDemotion(ctx, force, vol)
+	return x, err
 }
 
-func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...raid.VolumeID) ([]string, error) {
+// CheckDemote checks a demotion. It warns if the other side could not be promoted afterwards. It
+// refuses only while that side is resyncing, which needs a primary, or is too busy to answer.
+func (s *Service) CheckDemote(ctx context.Context, it membership.Replicated, force bool) (warnings []string, _ error) {
+	x, err := s.rehearseClosing(ctx, it, replication.OpDemote)
+	if err != nil {
+		return nil, err
+	}
+	if first, err := s.local.view(ctx, x.volumes[0]); err != nil || first.Role != replication.Primary {
+		return nil, err // the demotion has been decided, and only has to be completed
+	}
+	return x.askBeforeDemotion(ctx, force)
+}
+
+// stall warns if the final recovery point of a demotion could not be transferred now.
+func (x *subject) stall(ctx context.Context, theirs []*replication.View) ([]string, error) {
+	mine, err := x.status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	cause := stallCause(mine, theirs)
+	if cause == "" {
+		return nil, nil
+	}
+	return []string{"Replication is stalled (" + cause + "). Until the final recovery point arrives, the other " +
+		"side cannot be promoted without losing writes."}, nil
+}
+
+// stallCause says why a primary's points do not reach its replica, or is empty.
+func stallCause(mine *api.Replication, theirs []*replication.View) string {
+	for _, v := range theirs {
+		if v.State >= replication.PrimarySmaller {
+			return "on " + mine.Peer + ", " + v.State.Cause()
+		}
+	}
+	// The peer has just answered, but it may be unable to connect to this cluster.
+	if mine.State == api.ReplicationStalled || mine.State == api.ReplicationUnreachable {
+		return mine.Message
+	}
+	return ""
+}
+
+func (x *subject) askBeforeDemotion(ctx context.Context, force bool) ([]string, error) {
 	for began := time.Now(); ; {
-		peer, views, err := s.otherSide(ctx, volumes...)
+		peer, views, err := x.s.otherSide(ctx, x.volumes...)
 		switch late := time.Since(began) > resyncWait; {
 		case err != nil && (force || !peerIsUp(err)):
 			return []string{fmt.Sprintf("The other side cannot be asked (%v). Until it answers, neither side can be "+
@@ -55,8 +97,14 @@ func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...
 		case slices.ContainsFunc(views, func(v *replication.View) bool { return v.State == replication.NeedsResync }):
 			return []string{"The replica needs a resync, so neither side can be promoted without force. " +
 				"Resync it first."}, nil
-		case !slices.ContainsFunc(views, func(v *replication.View) bool { return v.Resync }) || late && force:
-			return nil, nil
+		case !slices.ContainsFunc(views, func(v *replication.View) bool { return v.Resync }):
+			// The status lags by a poll, so a stall may have just ended.
+			warnings, err := x.stall(ctx, views)
+			if warnings == nil || time.Since(began) > lastingTroubleWait {
+				return warnings, err
+			}
+		case late && force:
+			return []string{"The other side has not finished its resync, so it cannot be promoted without force."}, nil
 		case late:
 			return nil, refusal.New("wait for it with clade replication sync, then repeat the command",
 				"the other side has not finished its resync, so it could not be promoted")
@@ -68,11 +116,12 @@ func (s *Service) askBeforeDemotion(ctx context.Context, force bool, volumes ...
 }
 
 // CheckResync checks a resync, which must not stop the only primary.
-func (s *Service) CheckResync(ctx context.Context, vol raid.VolumeID, force bool) (warnings []string, _ error) {
-	if err := s.rehearse(ctx, vol, replication.Request{Op: replication.OpResync}); err != nil {
+func (s *Service) CheckResync(ctx context.Context, it membership.Replicated, force bool) (warnings []string, _ error) {
+	x, err := s.rehearseClosing(ctx, it, replication.OpResync)
+	if err != nil {
 		return nil, err
 	}
-	return s.askBeforeResync(ctx, force, vol)
+	return s.askBeforeResync(ctx, force, x.volumes...)
 }
 
 // askBeforeResync allows the resync of a group if any member may be resynced.
@@ -107,8 +156,8 @@ func (s *Service) askBeforeResync(ctx context.Context, force bool, volumes ...ra
 	return nil, nil
 }
 
-// CheckPromote makes the checks of Promote. A final point that is on its way is no obstacle.
-func (s *Service) CheckPromote(ctx context.Context, vol raid.VolumeID, force bool, at string) error {
+// checkPromotion is the dry run of promoteVolume. A final point that is on its way is no obstacle.
+func (s *Service) checkPromotion(ctx context.Context, vol raid.VolumeID, force bool, at string) error {
 	if force {
 		return s.rehearse(ctx, vol, replication.Request{Op: replication.OpPromote, Force: true, At: at})
 	}

@@ -75,9 +75,9 @@ func TestAnUnreadablePointIsReplaced(t *testing.T) {
 	prod, dr, vol, _, image := linkedSites(t)
 	prod.write(1, image, 0, randomBytes(mib, 2))
 	prod.lose(image[8192:])
-	expectError(t, prod.any().Sync(prod.ctx(), vol), "has lost blocks")
+	expectError(t, prod.any().Sync(prod.ctx(), volume(vol)), "has lost blocks")
 	prod.write(1, image, 0, randomBytes(mib, 3))
-	check(t, prod.any().Sync(prod.ctx(), vol))
+	check(t, prod.any().Sync(prod.ctx(), volume(vol)))
 	dr.expectCurrent(20, image)
 
 	// Without the base's map, the changes since the base are unknown.
@@ -85,7 +85,7 @@ func TestAnUnreadablePointIsReplaced(t *testing.T) {
 	check(t, err)
 	prod.write(1, image, 0, randomBytes(mib, 4))
 	prod.loseMap(view.Base.ID)
-	check(t, prod.any().Sync(prod.ctx(), vol))
+	check(t, prod.any().Sync(prod.ctx(), volume(vol)))
 	dr.expectCurrent(20, image)
 }
 
@@ -102,12 +102,12 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 	_, err = prod.any().Verify(prod.ctx(), vol)
 	expectError(t, err, "the replica is damaged: it has lost blocks after byte 2097152")
 
-	check(t, prod.any().Demote(prod.ctx(), vol, true))
-	expectError(t, dr.any().CheckPromote(dr.ctx(), replica, false, ""), "the replica is damaged")
-	expectError(t, dr.any().Promote(dr.ctx(), replica, false, ""), "the replica is damaged")
-	check(t, prod.any().Promote(prod.ctx(), vol, false, ""))
+	check(t, prod.any().Demote(prod.ctx(), volume(vol), true))
+	expectError(t, dr.promote(replica, api.PromoteOptions{DryRun: true}), "the replica is damaged")
+	expectError(t, dr.promote(replica, api.PromoteOptions{}), "the replica is damaged")
+	check(t, prod.promote(vol, api.PromoteOptions{}))
 
-	_, err = dr.any().Resync(dr.ctx(), replica, false)
+	_, err = dr.any().Resync(dr.ctx(), volume(replica), false)
 	check(t, err)
 	dr.awaitLink(20, "repaired", func(r *api.Replication) bool {
 		if strings.Contains(r.Message, "are lost") {

@@ -18,12 +18,6 @@ import (
 	"clade/raid"
 )
 
-// Groups executes the commands about replicated groups.
-type Groups struct{ s *Service }
-
-// Groups returns the commands about replicated groups.
-func (s *Service) Groups() Groups { return Groups{s} }
-
 // group is a group as one command, or one round of the leader, has found it.
 type group struct {
 	replication.Group
@@ -35,23 +29,6 @@ type group struct {
 }
 
 var errNoGroup = refusal.WithCode(refusal.NotFound, refusal.New("see clade group list", "the group does not exist"))
-
-// find returns a group from the latest state.
-func (x Groups) find(ctx context.Context, id membership.GroupID) (*group, error) {
-	st, err := x.s.local.latest(ctx)
-	if err != nil {
-		return nil, err
-	}
-	row := st.Groups.Group(id)
-	if row == nil {
-		return nil, errNoGroup
-	}
-	status, err := x.s.local.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return x.s.group(ctx, st, status, row), nil
-}
 
 func (s *Service) group(ctx context.Context, st *membership.State, status *report.Status,
 	row *membership.Group) *group {
@@ -117,37 +94,6 @@ func (g *group) explain(ctx context.Context, err error) error {
 	return asRefusal(ctx, err)
 }
 
-// Start makes all members of a group the primaries of new links, in one step.
-func (x Groups) Start(ctx context.Context, id membership.GroupID, spec api.ReplicationSpec) error {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return err
-	}
-	peer, settings, err := x.s.checkStart(ctx, spec, g.volumes...)
-	if err != nil {
-		return err
-	}
-	if err := checkKnowsGroups(ctx, x.s, peer.ID); err != nil {
-		return err
-	}
-	settings.Group = membership.LinkGroup{ID: newID(), Members: uint8(len(g.volumes))}
-	rows := make([]membership.Link, len(g.volumes))
-	for i, vol := range g.volumes {
-		rows[i] = settings
-		rows[i].ID, rows[i].Vol = newID(), vol
-	}
-	err = x.s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
-		return g.planStart(st, rows)
-	})
-	for i := 0; i < len(rows) && err == nil; i++ {
-		err = x.s.settle(ctx, rows[i].ID)
-		if errors.As(err, new(*refusal.Error)) {
-			_ = x.Stop(ctx, id) // otherwise the status shows the links as stalled
-		}
-	}
-	return err
-}
-
 // checkKnowsGroups refuses a peer that would replicate the members as unrelated volumes.
 func checkKnowsGroups(ctx context.Context, s *Service, id membership.UUID) error {
 	st, err := s.local.State(ctx)
@@ -168,26 +114,6 @@ func checkKnowsGroups(ctx context.Context, s *Service, id membership.UUID) error
 	return nil
 }
 
-func (g *group) planStart(st *membership.State, rows []membership.Link) (*membership.ReplicationEdit, error) {
-	switch now := st.Groups.Group(g.row.ID); {
-	case len(rows) == 0:
-		return nil, refusal.New("add some with clade group add", "group %s has no volumes", g.row.Name)
-	case st.Replication.LinkWithID(rows[0].ID) != nil:
-		return nil, nil
-	case now == nil || now.Version != g.row.Version:
-		return nil, refusal.New("repeat the command", "group %s has just been changed", g.row.Name)
-	case st.Replication.Peer(rows[0].Peer) == nil:
-		return nil, errPeerGone
-	}
-	for _, row := range rows {
-		if st.Replication.Link(row.Vol) != nil {
-			return nil, refusal.WithCode(refusal.Exists, refusal.New("see clade replication status",
-				"volume %s: %v", st.VolumeName(row.Vol), replication.ErrLinked))
-		}
-	}
-	return &membership.ReplicationEdit{Links: rows, GroupVersion: g.row.Version}, nil
-}
-
 // editLinks changes the rows of all members in one step.
 func (g *group) editLinks(ctx context.Context, change func(*membership.Link)) error {
 	return g.s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
@@ -203,62 +129,35 @@ func (g *group) editLinks(ctx context.Context, change func(*membership.Link)) er
 	})
 }
 
-// Stop ends the links of all members. Replicas remain a group, which can be promoted by force.
-func (x Groups) Stop(ctx context.Context, id membership.GroupID) error {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return err
-	}
+// stop ends the links of all members. Replicas remain a group, which can be promoted by force.
+func (g *group) stop(ctx context.Context) error {
 	// After the stop, nothing could complete a demotion. A lost member must not prevent the stop.
 	briefly, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	_ = x.s.group(briefly, g.st, &report.Status{}, g.row).Settle()
+	_ = g.s.group(briefly, g.st, &report.Status{}, g.row).Settle()
 	if err := g.editLinks(ctx, func(l *membership.Link) { l.Stopped = true }); err != nil {
 		return err
 	}
 	for _, vol := range g.volumes {
-		if v := x.s.local.volumeStatus(ctx, vol); v != nil && !v.Served() {
+		if v := g.s.local.volumeStatus(ctx, vol); v != nil && !v.Served() {
 			continue // the leader tells it, if it is ever served again
 		}
-		if err := x.s.Stop(ctx, vol); err != nil && !errors.Is(err, errNotReplicated) {
+		if err := g.s.stopVolume(ctx, vol); err != nil && !errors.Is(err, errNotReplicated) {
 			return err
 		}
 	}
 	return nil
 }
 
-// Set changes this side's settings of all members.
-func (x Groups) Set(ctx context.Context, id membership.GroupID, change api.ReplicationUpdate) error {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return err
-	}
-	now, err := g.status(ctx)
-	if err != nil {
-		return err
-	}
-	apply := applying(change, now)
-	wanted := membership.Link{IntervalSeconds: intervalMin}
-	apply(&wanted)
-	if err := checkSettings(&wanted); err != nil {
-		return err
-	}
-	if cmp.Or(change.Hourly, change.Daily, change.Weekly) != nil {
-		if err := g.Keep(replication.Retention(wanted.Retention)); err != nil {
-			return g.explain(ctx, err)
-		}
-	}
-	return g.editLinks(ctx, apply)
-}
-
 // Points lists the recovery points that are complete, from the oldest to the newest. Those of a
 // group that is not a replica are from its time as one.
-func (x Groups) Points(ctx context.Context, id membership.GroupID, replica bool) (points []api.GroupSnapshot, _ error) {
-	st, err := x.s.local.State(ctx)
+func (s *Service) Points(ctx context.Context, id membership.GroupID, replica bool) (
+	points []api.GroupSnapshot, _ error) {
+	st, err := s.local.State(ctx)
 	if err != nil || st.Groups.Group(id) == nil {
 		return nil, cmp.Or(err, errNoGroup)
 	}
-	g := x.s.group(ctx, st, &report.Status{}, st.Groups.Group(id))
+	g := s.group(ctx, st, &report.Status{}, st.Groups.Group(id))
 	sets, err := g.Sets()
 	if errors.Is(err, replication.ErrMembers) { // without all replicas, no point is complete
 		return nil, nil

@@ -14,12 +14,13 @@ import (
 	"clade/raid"
 )
 
-// Add adds volumes to a primary group, and starts their links with the group's settings (G22).
-func (x Groups) Add(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) error {
-	g, err := x.find(ctx, id)
+// AddMembers adds volumes to a primary group, and starts their links with its settings (G22).
+func (s *Service) AddMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) error {
+	x, err := s.find(ctx, membership.Replicated{Group: id})
 	if err != nil {
 		return err
 	}
+	g := x.group
 	isMember := func(vol raid.VolumeID) bool { return slices.Contains(g.volumes, vol) }
 	if volumes = slices.DeleteFunc(slices.Clone(volumes), isMember); len(volumes) == 0 {
 		return nil
@@ -29,7 +30,7 @@ func (x Groups) Add(ctx context.Context, id membership.GroupID, volumes []raid.V
 		return refusal.New("repeat the command", "the replication of group %s has just been stopped", g.row.Name)
 	}
 	first := links[0]
-	if err := x.s.checkFits(ctx, volumes, g.st.Replication.Peer(first.Peer), first.ReplicaClass); err != nil {
+	if err := s.checkFits(ctx, volumes, g.st.Replication.Peer(first.Peer), first.ReplicaClass); err != nil {
 		return err
 	}
 	rows := make([]membership.Link, len(volumes))
@@ -37,8 +38,8 @@ func (x Groups) Add(ctx context.Context, id membership.GroupID, volumes []raid.V
 		rows[i] = membership.Link{ID: newID(), Peer: first.Peer, Vol: vol, ReplicaClass: first.ReplicaClass}
 		addBeside(&rows[i], first)
 	}
-	err = x.s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
-		edit, err := g.planStart(st, rows)
+	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+		edit, err := x.planStart(st, rows)
 		if edit != nil {
 			edit.Join = g.row.Name
 		}
@@ -48,7 +49,7 @@ func (x Groups) Add(ctx context.Context, id membership.GroupID, volumes []raid.V
 		return err
 	}
 	for _, row := range rows {
-		failed := x.s.settle(ctx, row.ID)
+		failed := s.settle(ctx, row.ID)
 		err = cmp.Or(err, failed)
 		if errors.As(failed, new(*refusal.Error)) {
 			_ = g.remove(ctx, row.Vol) // otherwise the status shows the link as stalled

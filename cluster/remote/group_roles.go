@@ -18,15 +18,8 @@ func (g *group) await(ctx context.Context, done func() (bool, error)) error {
 	return await(ctx, func() (*api.Replication, error) { return g.status(ctx) }, done)
 }
 
-// Sync takes a set, and waits until the replica has recorded it as complete.
-func (x Groups) Sync(ctx context.Context, id membership.GroupID) error {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return err
-	}
-	if err := checkResumed(g.st, g.volumes...); err != nil {
-		return err
-	}
+// sync takes a set, and waits until the replica has recorded it as complete.
+func (g *group) sync(ctx context.Context) (err error) {
 	var offered []replication.View
 	busy := time.Now()
 	err = g.await(ctx, func() (bool, error) {
@@ -46,57 +39,8 @@ func (x Groups) Sync(ctx context.Context, id membership.GroupID) error {
 	return g.explain(ctx, err)
 }
 
-// Demote makes all members replicas, with a final set, and returns warnings for the operator.
-func (x Groups) Demote(ctx context.Context, id membership.GroupID, opt api.DemoteOptions) ([]string, error) {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	g.DryRun = true
-	if err := g.Demote(opt.Force); err != nil {
-		return nil, g.explain(ctx, err)
-	}
-	var warnings []string
-	if first, err := x.s.local.view(ctx, g.volumes[0]); err == nil && first.Role == replication.Primary {
-		if warnings, err = x.s.askBeforeDemotion(ctx, opt.Force, g.volumes...); err != nil {
-			return nil, err
-		}
-	}
-	g.DryRun = opt.DryRun
-	if opt.DryRun {
-		return warnings, nil
-	}
-	return warnings, g.explain(ctx, g.Demote(opt.Force))
-}
-
-// Resync keeps the members' contents as snapshots, and makes the group a replica of the other side.
-// despiteHosts is Force for the hosts alone.
-func (x Groups) Resync(ctx context.Context, id membership.GroupID, opt api.DemoteOptions, despiteHosts bool) (
-	kept string, warnings []string, _ error) {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return "", nil, err
-	}
-	g.DryRun = true
-	if _, err := g.Resync(despiteHosts); err != nil {
-		return "", nil, g.explain(ctx, err)
-	}
-	warnings, err = x.s.askBeforeResync(ctx, opt.Force, g.volumes...)
-	g.DryRun = opt.DryRun
-	if err != nil || opt.DryRun {
-		return "", warnings, err
-	}
-	kept, err = g.Resync(despiteHosts)
-	return kept, warnings, g.explain(ctx, err)
-}
-
-// Promote makes the group the primary, with one complete set. If it is forced, it returns that set.
-func (x Groups) Promote(ctx context.Context, id membership.GroupID, opt api.PromoteOptions) (
-	*replication.Promotion, error) {
-	g, err := x.find(ctx, id)
-	if err != nil {
-		return nil, err
-	}
+// promote makes the group the primary, with one complete set. If it is forced, it returns that set.
+func (g *group) promote(ctx context.Context, opt api.PromoteOptions) (*replication.Promotion, error) {
 	g.DryRun = opt.DryRun
 	if !opt.Force {
 		return nil, g.explain(ctx, g.switchOver(ctx))
@@ -110,7 +54,7 @@ func (x Groups) Promote(ctx context.Context, id membership.GroupID, opt api.Prom
 		return v.State == replication.PeerGone && !v.Added
 	})
 	if err == nil && gone && !opt.DryRun { // so that the links do not outlive the role
-		err = x.Stop(ctx, id)
+		err = g.s.Stop(ctx, membership.Replicated{Group: g.row.ID})
 	}
 	return chosen, g.explain(ctx, err)
 }

@@ -46,14 +46,14 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	data, log := make([]byte, 8*mib), make([]byte, mib)
 	volumes := []raid.VolumeID{prod.create(1, 8*mib, false), prod.create(2, mib, true)}
 	check(t, prod.any().local.propose(prod.ctx(), &membership.GroupCreate{Name: "vm1", Volumes: volumes}))
-	const id = 1 // in both clusters
+	id := membership.Replicated{Group: 1} // in both clusters
 	prod.write(1, data, 0, randomBytes(mib, 1))
 	prod.write(2, log, 0, randomBytes(4096, 2))
 	spec := api.ReplicationSpec{Peer: "dr", IntervalSeconds: 3600, Retention: &api.Retention{Hourly: 24}}
-	check(t, prod.any().Groups().Start(prod.ctx(), id, spec))
-	check(t, prod.any().Groups().Sync(prod.ctx(), id))
-	expectError(t, prod.any().Demote(prod.ctx(), volumes[1], true), "member of a group")
-	expectError(t, prod.any().local.propose(prod.ctx(), &membership.GroupDelete{Group: id}), "stop --group vm1")
+	check(t, prod.any().Start(prod.ctx(), id, spec))
+	check(t, prod.any().Sync(prod.ctx(), id))
+	expectError(t, prod.any().Demote(prod.ctx(), volume(volumes[1]), true), "member of a group")
+	expectError(t, prod.any().local.propose(prod.ctx(), &membership.GroupDelete{Group: 1}), "stop --group vm1")
 
 	expectOnlyOwnGroups(t, dr.state())
 	expectNoAdditions(t, prod)
@@ -66,7 +66,7 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	small, large := dr.state().Slot(dr.slotOf("v2")).ID(), dr.state().Slot(dr.slotOf("v1")).ID()
 	ctx, cancel := context.WithCancel(prod.ctx())
 	synced := make(chan error)
-	go func(groups Groups) { synced <- groups.Sync(ctx, id) }(prod.any().Groups())
+	go func(n *testNode) { synced <- n.Sync(ctx, id) }(prod.any())
 	dr.until("half a set", func(*report.Status) bool {
 		a, errA := dr.any().local.view(dr.ctx(), small)
 		b, errB := dr.any().local.view(dr.ctx(), large)
@@ -76,7 +76,7 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 		t.Fatal("a sync ends before all members have arrived")
 	}
 	prod.nodes[0].kill()
-	_, err := dr.any().Groups().Promote(dr.ctx(), id, api.PromoteOptions{Force: true})
+	_, err := dr.any().Promote(dr.ctx(), id, api.PromoteOptions{Force: true})
 	check(t, err)
 	dr.expectMembers(oldData, oldLog)
 	dr.write(dr.slotOf("v1"), oldData, mib, randomBytes(4096, 5))
@@ -84,17 +84,16 @@ func TestAGroupFailsOverAndBack(t *testing.T) {
 	limit(0)
 	prod.nodes[0].start()
 	prod.awaitGroup("split brain", func(r *api.Replication) bool { return r.State == api.ReplicationSplitBrain })
-	kept, _, err := prod.any().Groups().Resync(prod.ctx(), id, api.DemoteOptions{Force: true}, true)
+	kept, err := prod.any().Resync(prod.ctx(), id, true)
 	check(t, err)
 	prod.expectSnapshot(volumes[0], kept, data)
 	prod.expectSnapshot(volumes[1], kept, log)
 	dr.awaitGroup("no split brain", func(r *api.Replication) bool { return r.Message == "" })
-	check(t, dr.any().Groups().Sync(dr.ctx(), id))
+	check(t, dr.any().Sync(dr.ctx(), id))
 
 	dr.write(dr.slotOf("v2"), oldLog, 8192, randomBytes(4096, 6))
-	_, err = dr.any().Groups().Demote(dr.ctx(), id, api.DemoteOptions{Force: true})
-	check(t, err)
-	_, err = prod.any().Groups().Promote(prod.ctx(), id, api.PromoteOptions{})
+	check(t, dr.any().Demote(dr.ctx(), id, true))
+	_, err = prod.any().Promote(prod.ctx(), id, api.PromoteOptions{})
 	check(t, err)
 	prod.expectMembers(oldData, oldLog)
 	dr.awaitGroup("a replica again", func(r *api.Replication) bool { return r.State == api.ReplicationIdle })

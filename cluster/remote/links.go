@@ -53,40 +53,86 @@ func (s *Service) checkStart(ctx context.Context, spec api.ReplicationSpec, volu
 	return peer, row, s.checkFits(ctx, volumes, peer, row.ReplicaClass)
 }
 
-// Start makes a volume the primary of a new link. The peer creates the replica at its next poll.
-func (s *Service) Start(ctx context.Context, vol raid.VolumeID, spec api.ReplicationSpec) error {
-	peer, settings, err := s.checkStart(ctx, spec, vol)
+// Start makes a volume, or all members of a group in one step, the primaries of new links. The peer
+// creates the replicas at its next poll.
+func (s *Service) Start(ctx context.Context, it membership.Replicated, spec api.ReplicationSpec) error {
+	x, err := s.find(ctx, it)
 	if err != nil {
 		return err
 	}
-	row := &settings
-	row.ID, row.Vol = newID(), vol
+	peer, settings, err := s.checkStart(ctx, spec, x.volumes...)
+	if err == nil && x.group != nil {
+		settings.Group = membership.LinkGroup{ID: newID(), Members: uint8(len(x.volumes))}
+		err = checkKnowsGroups(ctx, s, peer.ID)
+	}
+	if err != nil {
+		return err
+	}
+	rows := make([]membership.Link, len(x.volumes))
+	for i, vol := range x.volumes {
+		rows[i] = settings
+		rows[i].ID = newID()
+		rows[i].Vol = vol
+	}
 	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
-		switch old := st.Replication.Link(vol); {
-		case old != nil && old.ID == row.ID:
-			return nil, nil
-		case old != nil:
-			return nil, refusal.WithCode(refusal.Exists,
-				refusal.New("see clade replication status", "%v", replication.ErrLinked))
-		case st.Volume(vol) == nil:
-			return nil, refusal.WithCode(refusal.NotFound, refusal.New("", "the volume does not exist"))
-		case st.Replication.Peer(peer.ID) == nil:
-			return nil, errPeerGone
-		}
-		return &membership.ReplicationEdit{Link: row}, nil
+		return x.planStart(st, rows)
 	})
-	if err != nil {
-		return err
-	}
-	var refused *refusal.Error
-	if err = s.settle(ctx, row.ID); errors.As(err, &refused) {
-		_ = s.stop(ctx, row.ID) // otherwise the status shows the link as stalled
+	for i := 0; i < len(rows) && err == nil; i++ {
+		err = s.settle(ctx, rows[i].ID)
+		switch { // without a stop, the status would show a refused link as stalled
+		case !errors.As(err, new(*refusal.Error)):
+		case x.group != nil:
+			_ = s.Stop(ctx, it)
+		default:
+			_ = s.stop(ctx, rows[i].ID)
+		}
 	}
 	return err
 }
 
-// Stop ends a volume's link. The other side keeps its volume, and a replica remains one.
-func (s *Service) Stop(ctx context.Context, vol raid.VolumeID) error {
+// planStart returns the command that creates links, or nil if it has taken effect.
+func (x *subject) planStart(st *membership.State, rows []membership.Link) (*membership.ReplicationEdit, error) {
+	switch {
+	case len(rows) == 0:
+		return nil, refusal.New("add some with clade group add", "group %s has no volumes", x.group.row.Name)
+	case st.Replication.LinkWithID(rows[0].ID) != nil:
+		return nil, nil
+	case st.Replication.Peer(rows[0].Peer) == nil:
+		return nil, errPeerGone
+	}
+	for _, row := range rows {
+		switch {
+		case st.Volume(row.Vol) == nil:
+			return nil, refusal.WithCode(refusal.NotFound, refusal.New("", "the volume does not exist"))
+		case st.Replication.Link(row.Vol) != nil:
+			return nil, refusal.WithCode(refusal.Exists, refusal.New("see clade replication status",
+				"volume %s: %v", st.VolumeName(row.Vol), replication.ErrLinked))
+		}
+	}
+	if x.group == nil {
+		return &membership.ReplicationEdit{Link: &rows[0]}, nil
+	}
+	found := x.group.row
+	if now := st.Groups.Group(found.ID); now == nil || now.Version != found.Version {
+		return nil, refusal.New("repeat the command", "group %s has just been changed", found.Name)
+	}
+	return &membership.ReplicationEdit{Links: rows, GroupVersion: found.Version}, nil
+}
+
+// Stop ends the links of a volume or a group. The other side keeps its volumes, and a replica
+// remains one until it is promoted by force.
+func (s *Service) Stop(ctx context.Context, it membership.Replicated) error {
+	if it.Group == 0 {
+		return s.stopVolume(ctx, it.Vol)
+	}
+	x, err := s.find(ctx, it)
+	if err != nil {
+		return err
+	}
+	return x.group.stop(ctx)
+}
+
+func (s *Service) stopVolume(ctx context.Context, vol raid.VolumeID) error {
 	st, err := s.local.latest(ctx)
 	if err != nil {
 		return err
@@ -185,36 +231,42 @@ func applying(change api.ReplicationUpdate, now *api.Replication) func(*membersh
 	}
 }
 
-// Set changes this side's settings of a link. The other side has its own.
-func (s *Service) Set(ctx context.Context, vol raid.VolumeID, change api.ReplicationUpdate) error {
-	st, err := s.local.latest(ctx)
+// Set changes this side's settings. The other side has its own.
+func (s *Service) Set(ctx context.Context, it membership.Replicated, change api.ReplicationUpdate) error {
+	x, err := s.find(ctx, it)
 	if err != nil {
 		return err
 	}
-	now, err := s.local.linkStatus(ctx, vol)
+	now, err := x.status(ctx)
 	if err != nil {
 		return err
 	}
 	apply := applying(change, now)
-	row := st.Replication.Link(vol)
-	wanted := *cmp.Or(row, &membership.Link{IntervalSeconds: intervalMin}) // a stopped replica has only retention
+	wanted := membership.Link{IntervalSeconds: intervalMin} // a stopped replica has only a retention
 	apply(&wanted)
-	if err := checkSettings(&wanted); err != nil {
+	err = checkSettings(&wanted)
+	if err == nil && cmp.Or(change.Hourly, change.Daily, change.Weekly) != nil {
+		err = x.keep(ctx, replication.Retention(wanted.Retention))
+	}
+	switch row := x.st.Replication.Link(it.Vol); {
+	case err != nil:
 		return err
+	case x.group != nil:
+		return x.group.editLinks(ctx, apply)
+	case row != nil:
+		return s.local.editLink(ctx, row.ID, apply)
 	}
-	if cmp.Or(change.Hourly, change.Daily, change.Weekly) != nil {
-		q := replication.Request{Op: replication.OpSet, Keep: replication.Retention(wanted.Retention)}
-		if _, err := replication.Command(s.local.owner(ctx, vol), q); err != nil {
-			return err
-		}
-		err = s.local.awaitLink(ctx, vol, func(r *api.Replication) bool {
-			return r.Retention == api.Retention(wanted.Retention)
-		})
+	return nil
+}
+
+// keep stores a retention in the block maps.
+func (x *subject) keep(ctx context.Context, keep replication.Retention) error {
+	if g := x.group; g != nil {
+		return g.explain(ctx, g.Keep(keep))
 	}
-	if err != nil || row == nil {
-		return err
-	}
-	return s.local.editLink(ctx, row.ID, apply)
+	q := replication.Request{Op: replication.OpSet, Keep: keep}
+	_, err := replication.Command(x.s.local.owner(ctx, x.volumes[0]), q)
+	return err
 }
 
 // replicationOf returns what a status says about a volume's link, or nil.

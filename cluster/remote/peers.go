@@ -273,6 +273,9 @@ func (s *Service) RemovePeer(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
+	if err := s.stopAbandoned(ctx, p.ID); err != nil {
+		return err
+	}
 	var before *membership.State
 	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		before = cmp.Or(before, st)
@@ -292,6 +295,29 @@ func (s *Service) RemovePeer(ctx context.Context, name string) error {
 		_, _ = glance(ctx, before, p, ended...) // the peer may be lost
 	}
 	return nil
+}
+
+// stopAbandoned stops the links that a peer has ended. Only their block maps know that, and would
+// forget it when the peer is removed; see membership.EndedLink.
+func (s *Service) stopAbandoned(ctx context.Context, peer membership.UUID) error {
+	return s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
+		status, err := s.local.Status(ctx)
+		if err != nil || !st.Has(membership.CapEndedLinks) {
+			return nil, err
+		}
+		var rows []membership.Link
+		for _, row := range st.Replication.Links {
+			r := replicationOf(status, row.Vol)
+			if row.Peer == peer && !row.Stopped && r != nil && r.State == api.ReplicationStopped {
+				row.Stopped = true
+				rows = append(rows, row)
+			}
+		}
+		if rows == nil {
+			return nil, nil
+		}
+		return &membership.ReplicationEdit{Links: rows}, nil
+	})
 }
 
 // ResumePeer ends the suspension of a peer after a recovery.

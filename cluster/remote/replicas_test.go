@@ -95,8 +95,8 @@ func TestARenameAfterAFailoverReachesTheOriginal(t *testing.T) {
 		})
 	}
 	rename("standby", "v1")
-	check(t, prod.any().Demote(prod.ctx(), vol, true))
-	check(t, dr.any().Promote(dr.ctx(), replica, false, ""))
+	check(t, prod.any().Demote(prod.ctx(), volume(vol), true))
+	check(t, dr.promote(replica, api.PromoteOptions{}))
 	rename("v5", "v1")
 	rename("db", "db")
 }

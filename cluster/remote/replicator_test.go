@@ -48,38 +48,38 @@ func TestSwitchoverSplitBrainAndResync(t *testing.T) {
 		t.Errorf("replica %s: %+v", replica.Name, r)
 	}
 	dr.expectCurrent(20, image)
-	expectError(t, dr.any().Promote(dr.ctx(), replica.ID, false, ""), "still the primary")
+	expectError(t, dr.promote(replica.ID, api.PromoteOptions{}), "still the primary")
 
 	check(t, prod.any().local.propose(prod.ctx(), &membership.Grow{Vol: vol, SizeBytes: 8 * mib}))
 	prod.until("grown", func(s *report.Status) bool { return s.Volumes[0].SizeBytes == 8*mib })
 	image = image[:8*mib]
 	prod.write(1, image, 7*mib, randomBytes(mib, 2))
 	prod.write(1, image, 8192, make([]byte, 8192))
-	check(t, prod.any().Demote(prod.ctx(), vol, true))
-	check(t, dr.any().Promote(dr.ctx(), replica.ID, false, ""))
+	check(t, prod.any().Demote(prod.ctx(), volume(vol), true))
+	check(t, dr.promote(replica.ID, api.PromoteOptions{}))
 	dr.expectServed(20, image)
 
-	check(t, prod.any().Promote(prod.ctx(), vol, true, ""))
+	check(t, prod.promote(vol, api.PromoteOptions{Force: true}))
 	diverged := slices.Clone(image)
 	prod.write(1, diverged, 5*mib, randomBytes(4096, 3))
 	dr.write(20, image, 6*mib, randomBytes(4096, 4))
 	prod.awaitState(1, api.ReplicationSplitBrain)
 	dr.awaitState(20, api.ReplicationSplitBrain)
-	kept, err := prod.any().Resync(prod.ctx(), vol, true)
+	kept, err := prod.any().Resync(prod.ctx(), volume(vol), true)
 	check(t, err)
-	_, err = dr.any().CheckDemote(dr.ctx(), replica.ID, false) // immediately, as a script does
+	_, err = dr.any().CheckDemote(dr.ctx(), volume(replica.ID), false) // immediately, as a script does
 	check(t, err)
-	check(t, dr.any().Demote(dr.ctx(), replica.ID, true))
-	check(t, prod.any().Promote(prod.ctx(), vol, false, ""))
+	check(t, dr.any().Demote(dr.ctx(), volume(replica.ID), true))
+	check(t, prod.promote(vol, api.PromoteOptions{}))
 	prod.expectServed(1, image)
 	prod.expectSnapshot(vol, kept, diverged)
 	prod.write(1, image, 0, randomBytes(4096, 5))
-	check(t, prod.any().Sync(prod.ctx(), vol))
+	check(t, prod.any().Sync(prod.ctx(), volume(vol)))
 	dr.expectCurrent(20, image)
 
-	check(t, prod.any().Stop(prod.ctx(), vol))
+	check(t, prod.any().Stop(prod.ctx(), volume(vol)))
 	dr.awaitMessage(20, "stopped")
-	if err := prod.any().Stop(prod.ctx(), vol); refusal.CodeOf(err) != refusal.NotFound {
+	if err := prod.any().Stop(prod.ctx(), volume(vol)); refusal.CodeOf(err) != refusal.NotFound {
 		t.Errorf("a second stop: %v", err)
 	}
 }
@@ -239,14 +239,14 @@ func TestALinkThatTheVolumeHasLeftIsAProblem(t *testing.T) {
 	vol := prod.create(1, mib, true)
 	prod.start(vol, "mock")
 	old := prod.state().Replication.Link(vol)
-	check(t, prod.any().Stop(prod.ctx(), vol))
+	check(t, prod.any().Stop(prod.ctx(), volume(vol)))
 	check(t, prod.any().local.edit(prod.ctx(), func(*membership.State) (*membership.ReplicationEdit, error) {
 		return &membership.ReplicationEdit{Link: old}, nil
 	}))
 	prod.until("the problem", func(s *report.Status) bool {
 		return len(s.Problems) == 1 && s.Problems[0].Do == "clade replication stop e7.1"
 	})
-	check(t, prod.any().Stop(prod.ctx(), vol))
+	check(t, prod.any().Stop(prod.ctx(), volume(vol)))
 	prod.awaitHealthy()
 }
 

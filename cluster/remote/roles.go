@@ -29,14 +29,18 @@ var errNotGrown = refusal.New("see clade status, then repeat the command",
 	"the volume has not grown to the size of its recovery point yet")
 
 // Sync takes a recovery point, and waits until the replica has it.
-func (s *Service) Sync(ctx context.Context, vol raid.VolumeID) error {
-	st, err := s.local.latest(ctx)
+func (s *Service) Sync(ctx context.Context, it membership.Replicated) error {
+	x, err := s.find(ctx, it)
 	if err == nil {
-		err = checkResumed(st, vol)
+		err = checkResumed(x.st, x.volumes...)
 	}
 	if err != nil {
 		return err
 	}
+	if x.group != nil {
+		return x.group.sync(ctx)
+	}
+	vol := it.Vol
 	taken, err := replication.Command(s.local.owner(ctx, vol),
 		replication.Request{Op: replication.OpSync, Nonce: newNonce()})
 	if err != nil {
@@ -99,27 +103,42 @@ func await(ctx context.Context, status func() (*api.Replication, error), done fu
 }
 
 // Demote makes a primary a replica, with a final recovery point that the other side pulls.
-func (s *Service) Demote(ctx context.Context, vol raid.VolumeID, force bool) error {
-	if _, err := s.local.command(ctx, vol, replication.Request{Op: replication.OpDemote, Force: force}); err != nil {
-		return err
+func (s *Service) Demote(ctx context.Context, it membership.Replicated, despiteHosts bool) error {
+	x, err := s.find(ctx, it)
+	if err == nil {
+		_, err = x.close(ctx, replication.OpDemote, api.DemoteOptions{Force: despiteHosts})
 	}
-	return s.local.awaitRole(ctx, vol, api.RoleReplica)
+	return err
 }
 
-// Resync keeps a volume's contents as a snapshot, whose name it returns, and makes the volume a
-// replica of the other side.
-func (s *Service) Resync(ctx context.Context, vol raid.VolumeID, force bool) (kept string, err error) {
-	q := replication.Request{Op: replication.OpResync, Force: force, Damaged: s.local.scrubFoundLoss(ctx, vol)}
-	reply, err := s.local.command(ctx, vol, q)
+// Resync keeps the present contents as a snapshot, whose name it returns, and makes this side a
+// replica of the other.
+func (s *Service) Resync(ctx context.Context, it membership.Replicated, despiteHosts bool) (kept string, _ error) {
+	x, err := s.find(ctx, it)
 	if err != nil {
 		return "", err
 	}
-	return reply.Snapshot, s.local.awaitRole(ctx, vol, api.RoleReplica)
+	return x.close(ctx, replication.OpResync, api.DemoteOptions{Force: despiteHosts})
 }
 
 // Promote makes a replica the primary. Without force, it waits for the other side's final recovery
-// point, so that no write is lost.
-func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at string) error {
+// point, so that no write is lost. The forced promotion of a group returns the set that it chose.
+func (s *Service) Promote(ctx context.Context, it membership.Replicated, opt api.PromoteOptions) (
+	*replication.Promotion, error) {
+	switch {
+	case it.Group == 0 && opt.DryRun:
+		return nil, s.checkPromotion(ctx, it.Vol, opt.Force, opt.At)
+	case it.Group == 0:
+		return nil, s.promoteVolume(ctx, it.Vol, opt.Force, opt.At)
+	}
+	x, err := s.find(ctx, it)
+	if err != nil {
+		return nil, err
+	}
+	return x.group.promote(ctx, opt)
+}
+
+func (s *Service) promoteVolume(ctx context.Context, vol raid.VolumeID, force bool, at string) error {
 	q := replication.Request{Op: replication.OpPromote, Force: force, At: at}
 	if err := q.Check(); err != nil {
 		return refusal.New("", "%v", err)
@@ -127,7 +146,7 @@ func (s *Service) Promote(ctx context.Context, vol raid.VolumeID, force bool, at
 	before, err := s.local.view(ctx, vol)
 	if err == nil && force && before.State == replication.PeerGone { // so that the link does not outlive the role
 		if err = s.rehearse(ctx, vol, q); err == nil {
-			err = s.Stop(ctx, vol)
+			err = s.stopVolume(ctx, vol)
 		}
 	}
 	if err != nil {

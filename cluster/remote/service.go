@@ -7,7 +7,8 @@
 // session remembers nothing that matters, so the next leader simply starts new ones.
 //
 // Start with service.go, then leader.go and session.go. poll.go and transfer.go have the two
-// exchanges with a peer, and peers.go, links.go and roles.go the operators' commands.
+// exchanges with a peer, and peers.go, links.go and roles.go the operators' commands, which act on
+// a volume or a group (subject.go).
 // transfer.go enforces a peer's bandwidth limit, and capacity.go its limit on space.
 package remote
 

@@ -309,5 +309,12 @@ func pair(prod, dr *site, mbps float64) (token string) {
 func (s *site) start(vol raid.VolumeID, peer string) {
 	s.t.Helper()
 	spec := api.ReplicationSpec{Peer: peer, IntervalSeconds: 3600, Retention: &api.Retention{Hourly: 24}}
-	check(s.t, s.any().Start(s.ctx(), vol, spec))
+	check(s.t, s.any().Start(s.ctx(), volume(vol), spec))
+}
+
+func volume(id raid.VolumeID) membership.Replicated { return membership.Replicated{Vol: id} }
+
+func (s *site) promote(vol raid.VolumeID, opt api.PromoteOptions) error {
+	_, err := s.any().Promote(s.ctx(), volume(vol), opt)
+	return err
 }

@@ -157,7 +157,7 @@ func TestWholeSiteCommands(t *testing.T) {
 	s.label("prod", "db", "kubernetes.claim", "data", "kubernetes.namespace", "shop",
 		"kubernetes.use", "xfs ReadWriteOnce")
 	s.expect("prod", "replication sync db --peer dr", "either", "[exit 2]")
-	s.expect("prod", "replication sync --peer nobody", "clade peer list", "[exit 6]")
+	s.expect("prod", "replication sync --peer nobody", "The peers are: dr", "[exit 6]")
 	s.expect("prod", "replication sync --peer dr", "db: Everything written to e7.1", "logs: Everything")
 	s.expect("dr", "replication sync --peer prod", "none of the 2 volumes", "[exit 4]")
 	s.expect("dr", "replication verify --peer prod", "logs: e9.21 and e7.2 on prod are identical")

@@ -86,33 +86,33 @@ func replicationRoutes(r *router, s *service.Service) {
 		})
 	handle(r, endpoint{"GET" + path, "getReplication", "Get a volume's replication", statusOK},
 		func(ctx context.Context, in *VolumePath) (int, *api.Replication, error) {
-			return ok(s.Replication.Get(ctx, in.Name))
+			return ok(s.Replication.Get(ctx, in.ref()))
 		})
 	handle(r, endpoint{"POST" + path, "startReplication", "Replicate a volume to a peer", statusCreated},
 		func(ctx context.Context, in *struct {
 			VolumePath
 			Body api.ReplicationSpec
 		}) (int, *api.Replication, error) {
-			return created(s.Replication.Start(ctx, in.Name, in.Body))
+			return created(s.Replication.Start(ctx, in.ref(), in.Body))
 		})
 	handle(r, endpoint{"PATCH" + path, "updateReplication", "Change interval, alert threshold or retention", statusOK},
 		func(ctx context.Context, in *struct {
 			VolumePath
 			Body api.ReplicationUpdate
 		}) (int, *api.Replication, error) {
-			return ok(s.Replication.Update(ctx, in.Name, in.Body))
+			return ok(s.Replication.Update(ctx, in.ref(), in.Body))
 		})
 	handle(r, endpoint{"DELETE" + path, "stopReplication", "Stop replicating a volume", statusDeleted},
 		func(ctx context.Context, in *struct {
 			VolumePath
 			api.ActionOptions
 		}) (int, *api.Result, error) {
-			return deleted(s.Replication.Stop(ctx, in.Name, in.ActionOptions))
+			return deleted(s.Replication.Stop(ctx, in.ref(), in.ActionOptions))
 		})
 	handle(r, endpoint{"POST" + path + "/sync", "syncReplication",
 		"Take a recovery point, and wait until it has arrived", statusOK},
 		func(ctx context.Context, in *VolumePath) (int, *api.Result, error) {
-			return ok(s.Replication.Sync(ctx, in.Name))
+			return ok(s.Replication.Sync(ctx, in.ref()))
 		})
 	handle(r, endpoint{"POST" + path + "/verify", "verifyReplication",
 		"Compare the newest common recovery point on both sides", statusOK},
@@ -121,18 +121,20 @@ func replicationRoutes(r *router, s *service.Service) {
 		})
 	handle(r, endpoint{"POST" + path + "/demote", "demoteVolume", "Make a primary a replica", statusOK},
 		func(ctx context.Context, in *demotion) (int, *api.Result, error) {
-			return ok(s.Replication.Demote(ctx, in.Name, in.DemoteOptions))
+			return ok(s.Replication.Demote(ctx, in.ref(), in.DemoteOptions))
 		})
 	handle(r, endpoint{"POST" + path + "/promote", "promoteVolume", "Make a replica the primary", statusOK},
 		func(ctx context.Context, in *struct {
 			VolumePath
 			api.PromoteOptions
 		}) (int, *api.Result, error) {
-			return ok(s.Replication.Promote(ctx, in.Name, in.PromoteOptions))
+			return ok(s.Replication.Promote(ctx, in.ref(), in.PromoteOptions))
 		})
 	handle(r, endpoint{"POST" + path + "/resync", "resyncVolume",
 		"Keep a diverged volume as a snapshot, and follow the other side", statusOK},
 		func(ctx context.Context, in *demotion) (int, *api.Result, error) {
-			return ok(s.Replication.Resync(ctx, in.Name, in.DemoteOptions))
+			return ok(s.Replication.Resync(ctx, in.ref(), in.DemoteOptions))
 		})
 }
+
+func (p VolumePath) ref() service.Ref { return service.Ref{Name: p.Name} }

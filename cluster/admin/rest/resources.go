@@ -71,6 +71,7 @@ func Routes(s *service.Service) []Route {
 		peerRoutes(r, s)
 		replicationRoutes(r, s)
 		groupReplicationRoutes(r, s)
+		siteRoutes(r, s.Site(s.Replication))
 		eventRoutes(r, s)
 		groupRoutes(r, service.NewGroups(s))
 		groupSnapshotRoutes(r, service.NewGroups(s))

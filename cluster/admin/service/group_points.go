@@ -56,7 +56,7 @@ func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSn
 				"the recovery points of group %s are unknown while volume %s is not served", g.Name, v.Title())
 		}
 	}
-	return s.service.Replication.Groups.groups.Points(ctx, membership.GroupID(g.ID), g.IsReplica())
+	return s.service.Replication.links.Points(ctx, membership.GroupID(g.ID), g.IsReplica())
 }
 
 // listedPoints is recoveryPoints for a list, in which an unserved member must not hide the group

@@ -16,7 +16,7 @@ import (
 
 // promotedGroup is a group whose recovery point contains the snapshot of a fakeNode.
 type promotedGroup struct {
-	GroupReplicator
+	Replicator
 	*fakeNode
 	failure error
 }
@@ -39,8 +39,7 @@ func newPromotedGroup(t *testing.T) (*promotedGroup, *Service) {
 	c.Must(1, statetest.Create(1, 1, 0, 8))
 	c.Must(1, &membership.GroupCreate{Name: "vm", Volumes: []raid.VolumeID{1}})
 	s.State = func(context.Context) (*membership.State, error) { return c.State, nil }
-	s.EnableReplication(nil, nil)
-	s.Replication.EnableGroups(g)
+	s.EnableReplication(g, nil)
 	return g, s
 }
 

@@ -120,20 +120,26 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	if err != nil {
 		return nil, err
 	}
+	var warnings []string
 	switch id := membership.GroupID(g.ID); {
 	case len(change.Remove) > 0:
 		if err = checkRemovable(st, g, volumes); err == nil || change.Force {
 			_, err = s.cluster.propose(ctx, &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force})
 		}
 	case g.Replication != nil:
-		err = s.service.Replication.Groups.add(ctx, st, g, volumes)
+		warnings, err = s.service.Replication.addMembers(ctx, st, g, volumes)
 	default:
 		_, err = s.cluster.propose(ctx, &membership.GroupAdd{Group: id, Volumes: volumes})
 	}
 	if err != nil {
 		return nil, err
 	}
-	return s.Get(ctx, api.GroupByID(g.ID))
+	if g, err = s.Get(ctx, api.GroupByID(g.ID)); err != nil {
+		return nil, err
+	}
+	changed := *g // the status is shared
+	changed.Warnings = slices.Concat(g.Warnings, warnings)
+	return &changed, nil
 }
 
 // Delete deletes a group and its group snapshots.

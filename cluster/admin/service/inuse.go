@@ -40,7 +40,7 @@ func (g gateway) checkClosed(ctx context.Context, v *report.VolumeStatus, force 
 	forced := refusal.Command(append(command, "--force")...)
 	switch {
 	case force:
-		result.Warnings = append(result.Warnings, "It may still be in use by "+hosts+", whose I/O to it will fail.")
+		result.Warnings = append(result.Warnings, "It may still be in use by "+hosts+", whose I/O will fail.")
 		return nil
 	case first(open, func(c *report.ClientStatus) bool { return Silence(c.HeardAgeNs) == "" }) == nil:
 		return fail(api.CodeInUse, "if they are gone permanently: "+forced+

@@ -5,11 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
 
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -24,30 +26,35 @@ type Replicator interface {
 	RemovePeer(ctx context.Context, name string) error
 	ResumePeer(ctx context.Context, name string) error
 
-	Start(ctx context.Context, vol raid.VolumeID, spec api.ReplicationSpec) error
-	Set(ctx context.Context, vol raid.VolumeID, change api.ReplicationUpdate) error
-	Stop(ctx context.Context, vol raid.VolumeID) error
+	Start(ctx context.Context, it membership.Replicated, spec api.ReplicationSpec) error
+	Set(ctx context.Context, it membership.Replicated, change api.ReplicationUpdate) error
+	Stop(ctx context.Context, it membership.Replicated) error
 	// Sync returns when a point that was taken after the call has arrived at the replica.
-	Sync(ctx context.Context, vol raid.VolumeID) error
-	Demote(ctx context.Context, vol raid.VolumeID, force bool) error
-	Promote(ctx context.Context, vol raid.VolumeID, force bool, at string) error
-	// Resync returns the name of the snapshot that keeps the volume's previous contents.
-	Resync(ctx context.Context, vol raid.VolumeID, force bool) (kept string, err error)
+	Sync(ctx context.Context, it membership.Replicated) error
+	Demote(ctx context.Context, it membership.Replicated, despiteHosts bool) error
+	// Promote includes its checks and its dry run. It returns the set that it chose for a group.
+	Promote(ctx context.Context, it membership.Replicated, opt api.PromoteOptions) (*replication.Promotion, error)
+	// Resync returns the name of the snapshot that keeps the previous contents.
+	Resync(ctx context.Context, it membership.Replicated, despiteHosts bool) (kept string, err error)
 	// Verify compares both sides, and returns the size of what it has compared.
 	Verify(ctx context.Context, vol raid.VolumeID) (bytes uint64, err error)
+	AddMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) error
 
-	// These change nothing. Promote includes its checks; the other commands rely on the caller.
-	CheckDemote(ctx context.Context, vol raid.VolumeID, force bool) (warnings []string, err error)
-	CheckPromote(ctx context.Context, vol raid.VolumeID, force bool, at string) error
-	CheckResync(ctx context.Context, vol raid.VolumeID, force bool) (warnings []string, err error)
+	// CheckDemote warns if the other side could not be promoted after a demotion.
+	CheckDemote(ctx context.Context, it membership.Replicated, force bool) (warnings []string, err error)
+	CheckResync(ctx context.Context, it membership.Replicated, force bool) (warnings []string, err error)
+	// History lists the snapshots that can be promoted, newest first.
+	History(ctx context.Context, it membership.Replicated) ([]replication.Listed, error)
+	// Points lists the recovery points that all members of a group have, oldest first.
+	Points(ctx context.Context, id membership.GroupID, replica bool) ([]api.GroupSnapshot, error)
 	// Ended asks the peer whether it has ended a volume's link.
 	Ended(ctx context.Context, vol raid.VolumeID) bool
 }
 
-// Replication executes the requests about peers and replicated volumes.
+// Replication executes the requests about peers, and about replicated volumes and groups. Site
+// repeats them for all that is replicated with a peer.
 type Replication struct {
-	Groups GroupReplication // see EnableGroups
-
+	service *Service
 	cluster gateway
 	links   Replicator
 	audit   func(ctx context.Context, what string, err error)
@@ -55,7 +62,7 @@ type Replication struct {
 
 // EnableReplication sets s.Replication. audit is called with the outcome of every change.
 func (s *Service) EnableReplication(links Replicator, audit func(ctx context.Context, what string, err error)) {
-	s.Replication = &Replication{cluster: s.cluster, links: links, audit: audit}
+	s.Replication = &Replication{service: s, cluster: s.cluster, links: links, audit: audit}
 }
 
 const (
@@ -80,13 +87,40 @@ func (r *Replication) ready(ctx context.Context) (*Status, error) {
 	return st, err
 }
 
-func findReplicated(st *Status, name string) (*report.VolumeStatus, error) {
-	v, err := findVolume(st, name)
-	if err == nil && v.Replication == nil {
-		return nil, fail(api.CodeNotFound, "to start: "+refusal.Command("replication", "start", v.Address, "--to",
-			"PEER"), "volume %s is not replicated", v.Address)
+// find looks up the subject of a change.
+func (r *Replication) find(ctx context.Context, ref Ref) (*Status, *replicated, error) {
+	st, err := r.ready(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
-	return v, err
+	it, err := ref.in(st)
+	return st, it, err
+}
+
+// findWhole looks up a replicated volume or group, but not a member of such a group.
+func (r *Replication) findWhole(ctx context.Context, ref Ref, verb string) (*replicated, error) {
+	_, it, err := r.find(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	return it, r.checkSubject(ctx, it, ref, verb)
+}
+
+func (r *Replication) checkSubject(ctx context.Context, it *replicated, ref Ref, verb string) error {
+	if err := it.checkWhole(verb); err != nil {
+		return err
+	}
+	state, err := r.service.State(ctx)
+	if err != nil {
+		return err
+	}
+	return checkName(state, it, ref.Name, verb)
+}
+
+// audited writes the outcome of a command to the audit log, and returns it.
+func (r *Replication) audited(ctx context.Context, it *replicated, verb, detail string, outcome error) error {
+	r.audit(ctx, strings.TrimSpace(fmt.Sprintln(append(it.words(verb), detail)...)), outcome)
+	return outcome
 }
 
 // List lists the replicated volumes.
@@ -109,72 +143,82 @@ func Replications(s *report.Status) []api.Replication {
 	return out
 }
 
-// Get returns the replication of one volume.
-func (r *Replication) Get(ctx context.Context, volume string) (*api.Replication, error) {
-	_, v, err := lookUp(ctx, r.cluster.status, findReplicated, volume)
+// Get returns the replication of a volume or a group.
+func (r *Replication) Get(ctx context.Context, ref Ref) (*api.Replication, error) {
+	st, err := r.cluster.status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return v.Replication, nil
-}
-
-// await returns a volume's replication when done accepts it, or else as it is after peerWait.
-func (r *Replication) await(ctx context.Context, v *report.VolumeStatus, done func(*api.Replication) bool) (
-	*api.Replication, error) {
-	_, v, err := r.cluster.awaitVolume(ctx, v.ID, peerWait, func(v *report.VolumeStatus) bool {
-		return v.Replication != nil && done(v.Replication)
-	})
+	it, err := ref.in(st)
 	if err != nil {
 		return nil, err
 	}
-	if v.Replication == nil {
-		return nil, fail(api.CodeNotFound, "", "the replication of volume %s has just been stopped", v.Address)
-	}
-	return v.Replication, nil
+	return it.link, it.checkLinked()
 }
 
-// Start replicates a volume to a peer, or returns the matching replication that exists and false.
-// It waits briefly for the peer to create the replica.
-func (r *Replication) Start(ctx context.Context, volume string, spec api.ReplicationSpec) (
+// Start replicates a volume or a group to a peer, or returns the matching replication that exists
+// and false. It waits briefly for the peer to create the replicas.
+func (r *Replication) Start(ctx context.Context, ref Ref, spec api.ReplicationSpec) (
 	_ *api.Replication, created bool, _ error) {
 	if err := completeSpec(&spec); err != nil {
 		return nil, false, err
 	}
-	st, v, err := lookUp(ctx, r.ready, findVolume, volume)
+	st, it, err := r.find(ctx, ref)
+	if err == nil {
+		err = checkStart(st, it, spec)
+	}
 	if err != nil {
 		return nil, false, err
 	}
-	if _, err := findPeer(st, spec.Peer); err != nil {
-		return nil, false, err
-	}
-	if err := checkReplicaClass(&st.Cluster, spec.Class); err != nil {
-		return nil, false, err
-	}
-	if x := v.Replication; v.Group != "" && (x == nil || x.Group != "") {
-		return nil, false, memberOfGroup(v, spec.Peer)
-	}
-	if x := v.Replication; x != nil &&
-		(x.Role == api.RoleReplica || x.State != api.ReplicationStopped && !r.links.Ended(ctx, v.ID)) {
-		return x, false, checkRepeatedStart(x, spec)
-	}
-	if err := r.awaitServed(ctx, v); err != nil {
-		return nil, false, err
-	}
-	if v.Replication != nil {
-		// The replica is gone, and an ended link cannot continue.
-		err = r.links.Stop(ctx, v.ID)
-		if r.audit(ctx, "replication stop "+v.Address, err); err != nil {
-			return nil, false, err
+	if x := it.link; x != nil {
+		restart := x.Role == api.RolePrimary && (it.stopped() || r.links.Ended(ctx, it.members[0].ID))
+		if !restart {
+			return x, false, checkRepeatedStart(x, spec)
 		}
 	}
-	err = r.links.Start(ctx, v.ID, spec)
-	if r.audit(ctx, "replication start "+v.Address+" "+asJSON(spec), err); err != nil {
+	_, err = r.cluster.awaitOwners(ctx, it, isServed)
+	if err == nil && it.link != nil { // the replica is gone, and an ended link cannot continue
+		err = r.audited(ctx, it, "stop", "", r.links.Stop(ctx, it.id))
+	}
+	if err == nil {
+		err = r.audited(ctx, it, "start", asJSON(spec), r.links.Start(ctx, it.id, spec))
+	}
+	if err == nil {
+		it, err = r.cluster.awaitMembers(ctx, it, peerWait, peerHasAnswered)
+	}
+	if err != nil {
 		return nil, false, err
 	}
-	x, err := r.await(ctx, v, func(x *api.Replication) bool {
-		return x.State != api.ReplicationStopped && (x.PeerLayout != "" || x.Next != "")
-	})
-	return x, true, err
+	return it.link, true, it.checkLinked()
+}
+
+// peerHasAnswered reports whether the peer has created a volume's new replica, or declined to.
+func peerHasAnswered(v *report.VolumeStatus) bool {
+	switch x := v.Replication; {
+	case x == nil || x.State == api.ReplicationStopped:
+		return false
+	case x.Group != "":
+		return x.PeerGroup != "" || x.Next != ""
+	default:
+		return x.PeerLayout != "" || x.Next != ""
+	}
+}
+
+func checkStart(st *Status, it *replicated, spec api.ReplicationSpec) error {
+	if _, err := findPeer(st, spec.Peer); err != nil {
+		return err
+	}
+	if err := checkReplicaClass(&st.Cluster, spec.Class); err != nil {
+		return err
+	}
+	if it.group != nil {
+		return checkNotSeparate(it.members)
+	}
+	if v := it.members[0]; v.Group != "" && !replicatedSeparately(v) {
+		return fail(api.CodeConflict, "replicate the whole group: "+refusal.Command("replication", "start", "--group",
+			v.Group, "--to", spec.Peer), "volume %s is a member of group %s", v.Address, v.Group)
+	}
+	return nil
 }
 
 // completeSpec fills in the defaults, and checks the settings.
@@ -217,25 +261,23 @@ func checkSettings(interval, alert int64, keep api.Retention) error {
 	return nil
 }
 
-// Update changes the settings on this side of a link. The peer's settings are its own.
-func (r *Replication) Update(ctx context.Context, volume string, change api.ReplicationUpdate) (
-	*api.Replication, error) {
-	_, v, err := lookUp(ctx, r.ready, findAlone("set"), volume)
+// Update changes the settings on this side. The peer's settings are its own.
+func (r *Replication) Update(ctx context.Context, ref Ref, change api.ReplicationUpdate) (*api.Replication, error) {
+	it, err := r.findWhole(ctx, ref, "set")
 	if err != nil {
 		return nil, err
 	}
-	applied, err := checkUpdate(v.Replication, change)
+	applied, err := checkUpdate(it.link, change)
 	if err == nil && changesRetention(change) {
-		err = r.awaitServed(ctx, v)
+		_, err = r.cluster.awaitOwners(ctx, it, isServed)
+	}
+	if err == nil {
+		err = r.audited(ctx, it, "set", asJSON(change), r.links.Set(ctx, it.id, change))
 	}
 	if err != nil {
 		return nil, err
 	}
-	err = r.links.Set(ctx, v.ID, change)
-	if r.audit(ctx, "replication set "+v.Address+" "+asJSON(change), err); err != nil {
-		return nil, err
-	}
-	return r.await(ctx, v, applied)
+	return r.cluster.awaitRunning(ctx, it, applied)
 }
 
 // changesRetention reports whether a change needs the owner, which stores the retention.
@@ -253,79 +295,83 @@ func checkUpdate(old *api.Replication, change api.ReplicationUpdate) (func(*api.
 	}, checkSettings(interval, alert, keep)
 }
 
-// Stop ends the replication of a volume on this side. No data is deleted.
-func (r *Replication) Stop(ctx context.Context, volume string, opt api.ActionOptions) (*api.Result, error) {
-	_, v, err := lookUp(ctx, r.ready, findAlone("stop"), volume)
+// Stop ends replication on this side. No data is deleted.
+func (r *Replication) Stop(ctx context.Context, ref Ref, opt api.ActionOptions) (*api.Result, error) {
+	it, err := r.findWhole(ctx, ref, "stop")
 	if err != nil {
 		return nil, err
 	}
-	x := v.Replication
-	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s is no longer replicated.", v.Address),
-		fmt.Sprintf("Its replica, %s, keeps its data and its recovery points.", report.FarSide(x)))
-	if x.State == api.ReplicationStopped {
-		result.Effects = result.Effects[:1]
+	result := newResult(opt.DryRun, it.subject()+" is no longer replicated.")
+	switch {
+	case it.link.Role == api.RoleReplica:
+		result.Effects = []string{it.subject() + " is no longer updated. It keeps its recovery points.",
+			"To use it: " + it.command("promote", "--force")}
+	case !it.stopped():
+		result.Effects = append(result.Effects,
+			fmt.Sprintf("Its replica, %s, keeps its data and its recovery points.", report.FarSide(it.link)))
 	}
-	if x.Role == api.RoleReplica {
-		result.Effects = []string{fmt.Sprintf("Replica %s is no longer updated. It keeps its recovery points.",
-			v.Address), "To use it: " + refusal.Command("replication", "promote", v.Address, "--force")}
-	}
-	result.Warnings = append(result.Warnings, "A later start creates a new replica, with a full transfer.")
+	result.Warnings = append(result.Warnings, "A site failover skips a stopped replica. A later start creates a "+
+		"new replica, with a full transfer, and its hosts must be attached again.")
 	if opt.DryRun {
 		return result, nil
 	}
-	err = r.links.Stop(ctx, v.ID)
-	if r.audit(ctx, "replication stop "+v.Address, err); err != nil {
+	if err := r.audited(ctx, it, "stop", "", r.links.Stop(ctx, it.id)); err != nil {
 		return nil, err
 	}
-	_, _, err = r.cluster.awaitVolume(ctx, v.ID, peerWait, func(v *report.VolumeStatus) bool {
-		return v.Replication == nil || v.Replication.State == api.ReplicationStopped && v.Replication.Next == ""
+	_, err = r.cluster.awaitLinks(ctx, it, func(x *api.Replication) bool {
+		return x.State == api.ReplicationStopped && x.Next == "" // with advice, only the other side has stopped
 	})
 	return result, err
 }
 
-// Sync takes a recovery point, and returns when it has arrived at the replica.
-func (r *Replication) Sync(ctx context.Context, volume string) (*api.Result, error) {
-	_, v, err := lookUp(ctx, r.ready, findAlone("sync"), volume)
+// Sync takes a recovery point, and returns when all of it has arrived at the replica.
+func (r *Replication) Sync(ctx context.Context, ref Ref) (*api.Result, error) {
+	it, err := r.findWhole(ctx, ref, "sync")
 	if err != nil {
 		return nil, err
 	}
-	if x := v.Replication; x.Role != api.RolePrimary {
-		return nil, fail(api.CodeConflict, "run the command on the primary, "+report.FarSide(x),
-			"volume %s is a replica", v.Address)
+	if it.link.Role != api.RolePrimary {
+		return nil, fail(api.CodeConflict, "run the command on the primary, "+report.FarSide(it.link),
+			"%s is a replica", it)
 	}
-	if err := r.awaitServed(ctx, v); err != nil {
+	if _, err := r.cluster.awaitOwners(ctx, it, isServed); err != nil {
 		return nil, err
 	}
-	err = r.links.Sync(ctx, v.ID)
-	if r.audit(ctx, "replication sync "+v.Address, err); err != nil {
+	if err := r.audited(ctx, it, "sync", "", r.links.Sync(ctx, it.id)); err != nil {
 		return nil, err
 	}
-	x, err := r.await(ctx, v, func(x *api.Replication) bool { return x.PeerVolume != "" })
+	x, err := r.cluster.awaitRunning(ctx, it, func(x *api.Replication) bool {
+		return x.PeerVolume != "" && !x.Empty && (x.Group == "" || x.PeerGroup != "")
+	})
 	if err != nil {
 		return nil, err
 	}
 	result := newResult(false, fmt.Sprintf("Everything written to %s before this command has arrived at %s.",
-		v.Address, report.FarSide(x)))
+		report.NearSide(x), report.FarSide(x)))
 	result.Replication = x
 	return result, nil
 }
 
-// Verify compares the newest recovery point that both sides have. It fails if they differ.
+// Verify compares the newest recovery point that both sides of a volume have. It fails if they
+// differ.
 func (r *Replication) Verify(ctx context.Context, volume string) (*api.Result, error) {
-	_, v, err := lookUp(ctx, r.ready, findReplicated, volume)
+	_, it, err := r.find(ctx, Ref{Name: volume})
+	if err == nil {
+		err = it.checkLinked()
+	}
+	if err == nil {
+		_, err = r.cluster.awaitOwners(ctx, it, isServed)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if err := r.awaitServed(ctx, v); err != nil {
-		return nil, err
-	}
-	bytes, err := r.links.Verify(ctx, v.ID)
-	if r.audit(ctx, "replication verify "+v.Address, err); err != nil {
+	bytes, err := r.links.Verify(ctx, it.id.Vol)
+	if err := r.audited(ctx, it, "verify", "", err); err != nil {
 		return nil, err
 	}
 	result := newResult(false, fmt.Sprintf("%s and %s are identical in their newest common recovery point (%s).",
-		v.Address, report.FarSide(v.Replication), humanize.IBytes(bytes)))
-	result.Replication, err = r.await(ctx, v, func(x *api.Replication) bool { return !x.Damaged })
+		it.subject(), report.FarSide(it.link), humanize.IBytes(bytes)))
+	result.Replication, err = r.cluster.awaitRunning(ctx, it, func(x *api.Replication) bool { return !x.Damaged })
 	return result, err
 }
 

@@ -22,12 +22,13 @@ func TestAGroupCommandNamesTheMemberThatIsNotServed(t *testing.T) {
 		}
 		cluster.Volumes[1].Health = "down" // the status keeps the last report of a dead owner
 
-		ctx, groups := t.Context(), s.Replication.Groups
-		_, sync := groups.Sync(ctx, "vm")
-		_, demote := groups.Demote(ctx, "vm", api.DemoteOptions{DryRun: true})
-		_, promote := groups.Promote(ctx, "vm", api.PromoteOptions{Force: true})
-		_, resync := groups.Resync(ctx, "vm", api.DemoteOptions{})
-		_, set := groups.Update(ctx, "vm", api.ReplicationUpdate{Daily: new(uint16(1))})
+		ctx := t.Context()
+		vm := Ref{Name: "vm", Group: true}
+		_, sync := s.Replication.Sync(ctx, vm)
+		_, demote := s.Replication.Demote(ctx, vm, api.DemoteOptions{DryRun: true})
+		_, promote := s.Replication.Promote(ctx, vm, api.PromoteOptions{Force: true})
+		_, resync := s.Replication.Resync(ctx, vm, api.DemoteOptions{})
+		_, set := s.Replication.Update(ctx, vm, api.ReplicationUpdate{Daily: new(uint16(1))})
 		_, verify := s.Replication.Verify(ctx, "log")
 		for i, err := range []error{sync, demote, promote, resync, set, verify} {
 			if err == nil || !strings.Contains(err.Error(), "(log) is not served") ||

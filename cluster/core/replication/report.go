@@ -54,6 +54,9 @@ var causes = map[State]string{
 	ResyncWithoutPrimary: "a resync has made this volume a replica, although it has the newest data",
 }
 
+// Cause says why replication does not proceed. It is empty for Running.
+func (s State) Cause() string { return causes[s] }
+
 // Report is what a volume's owner tells the other nodes of its cluster, for status and metrics.
 type Report struct {
 	Link    ID

@@ -128,10 +128,13 @@ func (c *Call) demote() error {
 	return err
 }
 
+// DivergedPrefix begins the name of the snapshot that a resync keeps.
+const DivergedPrefix = "diverged-"
+
 // resync keeps the present contents as a manual snapshot, and allows the primary's points to
 // replace them (R12). The link's points stay pinned as candidates for a common point.
 func (c *Call) resync() error {
-	l, kept := &c.edit.Link, c.snapshot("diverged-", 0)
+	l, kept := &c.edit.Link, c.snapshot(DivergedPrefix, 0)
 	if rule.Off("REPL_KEEP") {
 		kept.Flags = blockmap.Temporary
 	}

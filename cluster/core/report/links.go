@@ -91,8 +91,6 @@ func (w *View) addReplication(out *Status) {
 		if l.row != nil {
 			if k := slices.IndexFunc(r.Peers, func(p membership.Peer) bool { return p.ID == l.row.Peer }); k >= 0 {
 				l.peer = &out.Peers[k]
-				l.revoked = current &&
-					slices.ContainsFunc(news.Peers, func(n PeerNews) bool { return n.ID == l.row.Peer && n.Revoked })
 			}
 			n, known := linkNews[l.row.ID]
 			if known {
@@ -136,6 +134,7 @@ func peerStatus(p *membership.Peer, news *ReplicationNews, current bool) api.Pee
 		said = news.Peers[i]
 	}
 	out.Message = said.Message
+	out.Revoked = current && said.Revoked
 	switch {
 	case p.Suspended:
 		out.State, out.Message = api.PeerSuspended, "this cluster was recovered from a metadata backup"
@@ -159,8 +158,7 @@ type linkFacts struct {
 
 	group string // the name of its replicated group
 
-	off     bool // the volume is switched off
-	revoked bool // see PeerNews
+	off bool // the volume is switched off
 }
 
 func (l *linkFacts) grouped() bool {
@@ -234,7 +232,7 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 	case row == nil || l.peer == nil || replication.ID(row.ID) != o.Link:
 		return api.ReplicationStalled, "the volume belongs to a link that the cluster metadata does not contain",
 			LinkCommand(r, "stop")
-	case l.revoked:
+	case l.peer.Revoked:
 		orphan := replication.Report{Role: replication.Replica, State: replication.PeerGone}
 		_, next = orphan.Explain(r.Address, r.Group, r.Peer)
 		if r.Role == api.RolePrimary {

@@ -130,7 +130,7 @@ consistent state of them. Meanwhile volumes can be added to the group, but not r
 		Example: `  clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30
   clade replication start --group vm1 --to dr --every 1m --hourly 24`,
 	}
-	onOne(t, cmd, findVolume, start)
+	onOne(t, cmd, start)
 	cmd.Flags().StringVar(&peer, "to", "", "the peer that gets the replica")
 	cmd.Flags().StringVar(&class, "class", "", "the replica's disk class (default: the volume's, if the peer has it)")
 	_ = cmd.MarkFlagRequired("to") // fails only for a flag that does not exist
@@ -192,7 +192,7 @@ threshold on both sides: the replica derives its default threshold from its own 
 		Example: "  prod# clade replication set e7.1 --every 5m\n" +
 			"  dr#   clade replication set e9.20 --every 5m --daily 90",
 	}
-	onOne(t, cmd, findVolume, set)
+	onOne(t, cmd, set)
 	settings.addFlags(cmd)
 	return cmd
 }

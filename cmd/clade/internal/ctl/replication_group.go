@@ -34,30 +34,6 @@ func (x replicated) client(r client.Replication) client.Replication {
 	return r
 }
 
-// byGroup returns replicated volumes in their order, with each group in place of its members.
-func byGroup(volumes []*report.VolumeStatus) (items []replicated) {
-	at := map[string]int{}
-	for _, v := range volumes {
-		group := v.Replication.Group
-		if group == "" {
-			items = append(items, oneVolume(v))
-			continue
-		}
-		if _, seen := at[group]; !seen {
-			at[group], items = len(items), append(items, oneGroup(group))
-		}
-		items[at[group]].volumes = append(items[at[group]].volumes, v)
-	}
-	for _, i := range at {
-		var links []*api.Replication
-		for _, v := range items[i].volumes {
-			links = append(links, v.Replication)
-		}
-		items[i].link = report.GroupReplication(links)
-	}
-	return items
-}
-
 func optionalVolume(cmd *cobra.Command) {
 	cmd.Use = strings.Replace(cmd.Use, " VOLUME", " [VOLUME]", 1)
 }
@@ -88,13 +64,12 @@ func orGroup(cmd *cobra.Command, run func(*cobra.Command, replicated) error) *co
 }
 
 // onOne makes cmd act on the volume that its argument names, or on a group.
-func onOne(t *Target, cmd *cobra.Command, find func(*report.LocalStatus, string) (*report.VolumeStatus, error),
-	run func(*cobra.Command, replicated) error) *cobra.Command {
+func onOne(t *Target, cmd *cobra.Command, run func(*cobra.Command, replicated) error) *cobra.Command {
 	cmd.Args = cli.ExactArgs(1)
 	onVolume := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		return run(cmd, oneVolume(v))
 	}
-	cmd.RunE = about(t, find, onVolume)
+	cmd.RunE = about(t, findVolume, onVolume)
 	return orGroup(cmd, run)
 }
 

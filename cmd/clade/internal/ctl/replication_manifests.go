@@ -175,23 +175,40 @@ claims keep their names. The reclaim policy is Retain. The other cluster has cho
 and namespaces, so read the output first if that cluster may be compromised.`,
 		Example: "  clade replication manifests --peer prod | kubectl apply -f -",
 		Args:    cli.ExactArgs(1),
-		RunE:    about(t, findLink, printOne),
+		RunE:    about(t, findVolume, printOne),
 	}
 	cmd.Flags().StringVar(&driver, "driver-name", "csi.clade", "the name of the CSI driver for this cluster")
 	cmd.Flags().StringVar(&class, "storage-class", "", "the claims' storage class (default: the recorded one, or none)")
-	ended := func(v *report.VolumeStatus) bool {
-		return v.Replication == nil && v.Space != nil && v.Space.FormerReplica && v.Labels[LabelClaim] != ""
-	}
-	(&siteWide{also: ended}).addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
-		for _, v := range volumes {
-			if ended(v) {
-				warn(cmd, named(v)+" is no longer replicated, so it may have come from another peer")
-			}
+	orPeer(cmd, func(cmd *cobra.Command, peer string) error {
+		volumes, err := createdByPeer(cmd, t, peer)
+		if err != nil {
+			return err
 		}
-		// A volume that was created here has its claim here already.
-		return printAll(cmd, slices.DeleteFunc(volumes, func(v *report.VolumeStatus) bool {
-			return !ended(v) && v.Replication.PeerName == ""
-		}))
+		return printAll(cmd, volumes)
 	})
 	return cmd
+}
+
+// createdByPeer returns the volumes that were created as replicas of a peer's volumes. A volume
+// that was created here has its claim here already.
+func createdByPeer(cmd *cobra.Command, t *Target, peer string) ([]*report.VolumeStatus, error) {
+	s, err := t.Status(cmd.Context())
+	if err != nil {
+		return nil, err
+	}
+	volumes := volumesWhere(s, func(v *report.VolumeStatus) bool {
+		if x := v.Replication; x != nil {
+			return x.Peer == peer && x.PeerName != ""
+		}
+		return v.Space != nil && v.Space.FormerReplica && v.Labels[LabelClaim] != ""
+	})
+	if len(volumes) == 0 && s.Peer(peer) == nil {
+		return nil, cli.Refuse(api.CodeNotFound, "See: clade peer list", "there is no peer %.80q", peer)
+	}
+	for _, v := range volumes {
+		if v.Replication == nil {
+			warn(cmd, named(v)+" is no longer replicated, so it may have come from another peer")
+		}
+	}
+	return volumes, nil
 }

@@ -2,18 +2,17 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/core/report"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -55,30 +54,21 @@ func (a *action) run(cmd *cobra.Command, t *Target,
 	return printResult(cmd, t, result)
 }
 
+// linkCall is a request about one replicated volume or group. r is it.client.
+type linkCall func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error)
+
 // onVolume makes cmd an action on the volume that its argument names, or on a group.
 func (a *action) onVolume(t *Target, cmd *cobra.Command, call linkCall) *cobra.Command {
 	a.addFlags(cmd)
-	return onOne(t, cmd, findLink, func(cmd *cobra.Command, it replicated) error {
+	return onOne(t, cmd, func(cmd *cobra.Command, it replicated) error {
 		return a.run(cmd, t, func(r client.Replication, dryRun bool) (*api.Result, error) {
+			it := it
+			if dryRun && !it.isGroup && cmd.Flags().Arg(0) == it.volumes[0].Name {
+				it.ref = it.volumes[0].Name // so that the node can refuse an ambiguous name
+			}
 			return call(cmd.Context(), it.client(r), it, dryRun)
 		})
 	})
-}
-
-// findLink is findVolume, but refuses a name that means different volumes at the two sites.
-func findLink(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
-	found, err := findVolume(s, arg)
-	if err != nil || found.Name != arg || !found.IsReplica() || found.Replication.PeerName == arg {
-		return found, err
-	}
-	for i := range s.Volumes {
-		if v := &s.Volumes[i]; v.IsReplica() && v.Replication.PeerName == arg {
-			return nil, cli.Fail(cli.Refused, "Give its address: "+found.Address+" or "+v.Address,
-				"%q is the name of %s here, but the primary of that name is replicated to %s",
-				arg, found.Address, v.Address)
-		}
-	}
-	return found, nil
 }
 
 func printResult(cmd *cobra.Command, t *Target, result *api.Result) error {
@@ -101,30 +91,6 @@ func printSentences(w io.Writer, texts ...string) {
 	}
 }
 
-// unlessSplitBrain keeps the switchover of a site from closing the side that has the newest data.
-// The node itself only warns, because scripts demote a single volume to resolve a split brain.
-func unlessSplitBrain(demote linkCall) linkCall {
-	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		if it.link.State == api.ReplicationSplitBrain {
-			return nil, errors.New("both sides are primary; first run clade replication resync on the side whose " +
-				"writes you discard")
-		}
-		return demote(ctx, r, it, dryRun)
-	}
-}
-
-// unlessDiverged keeps the switchover of a site from reporting success for a primary that has never
-// received the other side's writes. A forced promotion makes no such promise.
-func unlessDiverged(promote linkCall, force *bool) linkCall {
-	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		if x := it.link; !*force && x.Role == api.RolePrimary && x.Diverged() {
-			return nil, fmt.Errorf("it is already primary, but may lack writes that were made on %s, because the "+
-				"two sides have diverged; see clade replication status", x.Peer)
-		}
-		return promote(ctx, r, it, dryRun)
-	}
-}
-
 func replicationDemoteCommand(t *Target) *cobra.Command {
 	var a action
 	var force bool
@@ -136,15 +102,15 @@ func replicationDemoteCommand(t *Target) *cobra.Command {
 		Long: `Make a primary a replica, for a planned switchover. Unmount the volume first.
 
 The command fences all hosts, and takes a final recovery point with every acknowledged
-write. Then promote the other side. To undo the demotion, promote this side again.`,
+write. Then promote the other side. To undo the demotion, promote this side again.
+
+With --peer, a volume stays primary if the other side could not be promoted.`,
 		Example: "  prod# clade replication demote e7.1\n  dr#   clade replication promote e9.20",
 	}, demote)
-	a.onSite(t, cmd, &siteWide{call: unlessSplitBrain(demote),
-		next: func(w *siteWide, _ []*report.VolumeStatus) []string {
-			return []string{"To complete the switchover, run on " + w.peer + ": " +
-				refusal.Command("replication", "promote", "--peer", w.cluster)}
-		}})
-	cmd.Flags().BoolVar(&force, "force", false, "demote it even if a host has it open")
+	a.onSite(t, cmd, func(ctx context.Context, site client.Site, dryRun bool) (*api.SiteResult, error) {
+		return site.Demote(ctx, api.DemoteOptions{DryRun: dryRun, Force: force})
+	})
+	cmd.Flags().BoolVar(&force, "force", false, "demote it even if a host has it open, or its link is stalled")
 	return cmd
 }
 
@@ -152,8 +118,8 @@ func replicationPromoteCommand(t *Target) *cobra.Command {
 	var a action
 	var opt api.PromoteOptions
 	promote := func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		at := opt.At[strings.LastIndex(opt.At, "@")+1:]
-		return r.Promote(ctx, it.ref, api.PromoteOptions{DryRun: dryRun, Force: opt.Force, At: at})
+		opt.DryRun = dryRun
+		return r.Promote(ctx, it.ref, opt)
 	}
 	cmd := a.onVolume(t, &cobra.Command{
 		Use: "promote VOLUME", Short: "Make a replica the primary",
@@ -163,92 +129,57 @@ Without --force, the other side must have been demoted. The command waits for it
 recovery point, so no write is lost, and replication continues in the other direction.
 
 After a disaster, --force promotes the newest recovery point without asking the peer, and
-prints how old its data is. --at chooses an older one, for example from before a ransomware
+prints how old its data is. --at or --before chooses an older one, as after a ransomware
 attack. If the old primary returns, both sides report a split brain until you resync one.
 
-A group is promoted at a recovery point that all of its members have received.`,
+A group is promoted at a recovery point that all of its members have received. --peer skips
+replicas whose replication had been stopped, and also works after 'clade peer remove'.`,
 		Example: `  clade replication promote e9.20
   clade replication promote e9.20 --force
   clade replication promote e9.20 --force --at SNAPSHOT
   clade replication promote --group vm1 --force
-  clade replication promote --peer prod --force --dry-run`,
+  clade replication promote --peer prod --force --dry-run
+  clade replication promote --peer prod --force --before 6h --schedule`,
 	}, promote)
-	a.onSite(t, cmd, &siteWide{call: unlessDiverged(promote, &opt.Force),
-		brief: func(result *api.Result) string { return result.Effects[0] },
-		next: func(w *siteWide, volumes []*report.VolumeStatus) []string {
-			return afterPromotion(w, volumes, opt.Force)
-		}})
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		if cmd.Flags().Changed("at") && cmd.Flags().Changed("peer") {
-			return cli.WrongUsage(cmd, "--at names a snapshot of one volume, so it cannot be combined with --peer")
-		}
-		if cmd.Flags().Changed("at") && (!opt.Force || opt.At == "" || strings.HasSuffix(opt.At, "@")) {
-			return cli.WrongUsage(cmd, "--at needs the name of a snapshot, and --force")
-		}
-		return nil
-	}
+	a.onSite(t, cmd, func(ctx context.Context, site client.Site, dryRun bool) (*api.SiteResult, error) {
+		opt.DryRun = dryRun
+		return site.Promote(ctx, opt)
+	})
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return readPointFlags(cmd, &opt) }
 	cmd.Flags().BoolVar(&opt.Force, "force", false, "do not ask the peer; writes that have not arrived are missing")
 	cmd.Flags().StringVar(&opt.At, "at", "",
 		"with --force: the snapshot to promote (see clade snapshot list, or group snapshots)")
+	cmd.Flags().StringVar(&opt.Before, "before", "",
+		"with --force: go back to this time in UTC, or age, as in 14:30 or 6h")
+	cmd.Flags().BoolVar(&opt.Schedule, "schedule", false, "also schedule snapshots, with the replica's retention")
 	return cmd
 }
 
-// afterPromotion says what is left to do for the volumes of a site, given their previous status.
-func afterPromotion(w *siteWide, volumes []*report.VolumeStatus, forced bool) (next []string) {
-	var closed, damaged []string
-	diverge := false
-	for _, v := range volumes {
-		if v.Replication.Membership != "" { // the group's line says whether it was promoted
-			continue
-		}
-		if v.Access == report.AccessNobody {
-			closed = append(closed, v.Address)
-		}
-		if v.IsReplica() && v.Replication.Damaged {
-			damaged = append(damaged, v.Address)
-		}
-		x := v.Replication
-		diverge = diverge || forced && v.IsReplica() && !x.Own && x.State != api.ReplicationStopped
+// readPointFlags checks --at and --before, and puts them into the form that the API takes.
+func readPointFlags(cmd *cobra.Command, opt *api.PromoteOptions) error {
+	given := cmd.Flags().Changed
+	opt.At = opt.At[strings.LastIndex(opt.At, "@")+1:]
+	switch {
+	case given("at") && given("before"):
+		return cli.WrongUsage(cmd, "give either --at or --before")
+	case given("at") && (!opt.Force || opt.At == ""):
+		return cli.WrongUsage(cmd, "--at needs the name of a snapshot, and --force")
+	case given("at") && given("peer"): // a site has no snapshots, so this can only mean a time
+		opt.At, opt.Before = "", opt.At
+	case !given("before"):
+		return nil
 	}
-	if len(damaged) > 0 {
-		next = append(next, "These are damaged, so check their data: "+strings.Join(damaged, ", "))
+	before, err := service.ParseSince(opt.Before, time.Now().UTC())
+	switch {
+	case err != nil && given("at"):
+		return cli.WrongUsage(cmd, "--at names a snapshot of one volume; with --peer, use --before TIME")
+	case err != nil:
+		return cli.WrongUsage(cmd, "--before: %v", err)
+	case !opt.Force:
+		return cli.WrongUsage(cmd, "--before discards later writes, so it needs --force")
 	}
-	if len(closed) > 0 {
-		next = append(next, "No host may use these yet (see clade volume attach): "+strings.Join(closed, ", "))
-	}
-	if diverge {
-		next = append(next, fmt.Sprintf("Later writes at %s are missing here. Keep hosts away from that site, "+
-			"and when it is reachable, run there: %s", w.peer,
-			refusal.Command("replication", "resync", "--peer", w.cluster)))
-	}
-	return next
-}
-
-// ifSplitBrain limits a resync to the volumes that are in a split brain. The status may not show
-// that yet when a site has just returned, so a dry run without force asks the peer.
-func ifSplitBrain(resync linkCall) linkCall {
-	return func(ctx context.Context, r client.Replication, it replicated, dryRun bool) (*api.Result, error) {
-		switch x := it.link; {
-		case x.State == api.ReplicationSplitBrain:
-		case x.State == api.ReplicationNeedsResync && x.Role == api.RoleReplica:
-			return nil, skipped("it is not in a split brain, but needs a resync. If the other side has the " +
-				"better data: " + report.LinkCommand(x, "resync"))
-		case x.State == api.ReplicationNeedsResync || x.State == api.ReplicationStopped:
-			return nil, skipped("it is not in a split brain; see clade replication status")
-		case !slices.ContainsFunc(it.volumes, func(v *report.VolumeStatus) bool { return !v.IsReplica() }):
-			return &api.Result{DryRun: dryRun, Warnings: []string{}, Replication: x,
-				Effects: []string{report.NearSide(x) + " is already the replica; nothing changes."}}, nil
-		default:
-			_, err := r.Resync(ctx, it.ref, api.DemoteOptions{DryRun: true})
-			if api.HasCode(err, api.CodeConflict) && x.State != api.ReplicationUnreachable {
-				return nil, skipped(err.Error())
-			}
-			if err != nil && !api.HasCode(err, api.CodeInUse) {
-				return nil, err
-			}
-		}
-		return resync(ctx, r, it, dryRun)
-	}
+	opt.Before = before.Format(time.RFC3339Nano) // an age must not move between the preview and the change
+	return nil
 }
 
 func replicationResyncCommand(t *Target) *cobra.Command {
@@ -268,7 +199,9 @@ volume becomes a replica, returns to the newest point that both sides have, and 
 only the differences. Without such a point, or if it is damaged, it receives the whole volume.`,
 		Example: "  clade replication resync e7.1",
 	}, resync)
-	a.onSite(t, cmd, &siteWide{call: ifSplitBrain(resync)})
+	a.onSite(t, cmd, func(ctx context.Context, site client.Site, dryRun bool) (*api.SiteResult, error) {
+		return site.Resync(ctx, api.DemoteOptions{DryRun: dryRun, Force: force})
+	})
 	cmd.Flags().BoolVar(&force, "force", false, "resync it even if a host has it open, or the peer cannot be asked")
 	return cmd
 }

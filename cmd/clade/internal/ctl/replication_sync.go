@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -36,88 +37,86 @@ func replicationSyncCommand(t *Target) *cobra.Command {
 	}
 	cmd := onOne(t, &cobra.Command{
 		Use: "sync VOLUME", Short: "Take a recovery point now, and wait until it has arrived",
-	}, findLink, sync)
+	}, sync)
 	cli.TimeoutFlag(cmd, &timeout, 0, "stop waiting after this time; the transfer continues (default: no limit)")
-	site := syncSite()
-	site.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
-		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
-		defer cancel()
-		return site.run(ctx, cmd, t, volumes, false)
+	orPeer(cmd, func(cmd *cobra.Command, peer string) error {
+		return runOnSite(cmd, t, func(r client.Replication) (*api.SiteResult, error) {
+			return r.Site(peer).Sync(cmd.Context(), syncWithin(timeout))
+		})
 	})
 	return cmd
 }
 
-func syncSite() *siteWide { return &siteWide{call: syncPrimary, parallelism: syncParallelism} }
-
-func syncPrimary(ctx context.Context, r client.Replication, it replicated, _ bool) (*api.Result, error) {
-	if it.link.Role == api.RoleReplica {
-		return nil, skipped("it is a replica")
-	}
-	result, err := r.Sync(ctx, it.ref)
-	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		err = errors.New("the recovery point has not arrived in time")
-	}
-	return result, err
+// syncWithin rounds a timeout up, because 0 means no limit.
+func syncWithin(timeout time.Duration) api.SiteSyncOptions {
+	return api.SiteSyncOptions{TimeoutMs: (timeout + time.Millisecond - 1).Milliseconds()}
 }
 
 // lastTransfer syncs all primaries before the site is switched off. It returns the volumes whose
 // replicas may lack writes, and why.
-func lastTransfer(ctx context.Context, t *Target, limit time.Duration) (lagging []linkOutcome, _ error) {
+func lastTransfer(ctx context.Context, t *Target, limit time.Duration) (lagging []api.SiteOutcome, _ error) {
 	s, err := t.Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var primaries []*report.VolumeStatus
+	failures, err := replicate(t, func(r client.Replication) (map[string]string, error) {
+		return syncPeers(ctx, r, s.Peers, max(limit, time.Millisecond))
+	})
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		x := v.Replication
-		switch {
+		why := ""
+		switch x := v.Replication; {
 		case x == nil:
+		case x.Role == api.RolePrimary && x.Peer == "":
+			why = "its peer has been removed"
 		case x.Role == api.RolePrimary:
-			primaries = append(primaries, v)
-		case x.State == api.ReplicationSending:
-			lagging = append(lagging, linkOutcome{Volume: v.Name, Address: v.Address,
-				Error: "its final recovery point is still in transit"})
-		}
-	}
-	if len(primaries) == 0 {
-		return lagging, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	items := byGroup(primaries)
-	outcomes, err := syncSite().callAll(ctx, t, items, false)
-	for i, o := range outcomes {
-		for _, v := range items[i].volumes {
-			why := o.Error
+			why = cmp.Or(failures[v.Address], failures["group "+x.Group])
 			if why == "" && slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open }) {
 				why = "a host still had it open after the last transfer"
 			}
-			if why != "" {
-				lagging = append(lagging, linkOutcome{Volume: v.Name, Address: v.Address, Error: why})
-			}
+		case x.State == api.ReplicationSending:
+			why = "its final recovery point is still in transit"
+		}
+		if why != "" {
+			lagging = append(lagging, api.SiteOutcome{Volume: v.Name, Address: v.Address, Error: why})
 		}
 	}
 	return lagging, err
 }
 
-func replicationVerifyCommand(t *Target) *cobra.Command {
-	check := func(ctx context.Context, r client.Replication, it replicated, _ bool) (*api.Result, error) {
-		return r.Verify(ctx, it.ref)
-	}
-	site := &siteWide{call: check, perVolume: true}
-	verify := func(cmd *cobra.Command, it replicated) error {
-		if err := it.withStatus(cmd, t); err != nil {
+// syncPeers syncs with all peers simultaneously, and returns the errors by outcomeLabel.
+func syncPeers(ctx context.Context, r client.Replication, peers []api.Peer, limit time.Duration) (
+	map[string]string, error) {
+	peers = slices.DeleteFunc(slices.Clone(peers), func(p api.Peer) bool { return len(p.Volumes) == 0 })
+	results := make([]*api.SiteResult, len(peers))
+	var syncs errgroup.Group
+	for i, p := range peers {
+		syncs.Go(func() (err error) {
+			results[i], err = r.Site(p.Name).Sync(ctx, syncWithin(limit))
 			return err
+		})
+	}
+	if err := syncs.Wait(); err != nil {
+		return nil, err
+	}
+	failures := map[string]string{}
+	for _, result := range results {
+		for _, o := range result.Outcomes {
+			failures[outcomeLabel(o)] = cli.ForPeople(o.Error)
 		}
-		if it.isGroup && it.link == nil {
-			return cli.Refuse(api.CodeNotFound, "See: clade replication status", "the group is not replicated")
-		}
+	}
+	return failures, nil
+}
+
+func replicationVerifyCommand(t *Target) *cobra.Command {
+	verify := func(cmd *cobra.Command, it replicated) error {
 		if it.isGroup {
-			return site.run(cmd.Context(), cmd, t, it.volumes, false)
+			return runOnSite(cmd, t, func(r client.Replication) (*api.SiteResult, error) {
+				return r.VerifyGroup(cmd.Context(), it.ref)
+			})
 		}
 		result, err := replicate(t, func(r client.Replication) (*api.Result, error) {
-			return check(cmd.Context(), r, it, false)
+			return r.Verify(cmd.Context(), it.ref)
 		})
 		if err != nil {
 			return err
@@ -133,9 +132,11 @@ hashes. Hosts and replication continue meanwhile. If the replica has lost blocks
 the command fails, and both clusters report a problem until you resync the replica.`,
 		Example: "  clade replication verify e7.1\n  clade replication verify --peer dr",
 	}
-	onOne(t, cmd, findLink, verify)
-	site.addTo(t, cmd, func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
-		return site.run(cmd.Context(), cmd, t, volumes, false)
+	onOne(t, cmd, verify)
+	orPeer(cmd, func(cmd *cobra.Command, peer string) error {
+		return runOnSite(cmd, t, func(r client.Replication) (*api.SiteResult, error) {
+			return r.Site(peer).Verify(cmd.Context())
+		})
 	})
 	return cmd
 }

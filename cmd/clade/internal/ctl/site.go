@@ -122,8 +122,8 @@ The command names those whose replicas may still lack writes.`,
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
 			out := struct {
-				Site    string        `json:"site"`
-				Lagging []linkOutcome `json:"lagging,omitempty"`
+				Site    string            `json:"site"`
+				Lagging []api.SiteOutcome `json:"lagging,omitempty"`
 			}{Site: "off"}
 			if len(s.Volumes) > 0 && !siteIsOff(s) {
 				err := confirmSiteOff(cmd, s, opt)
