@@ -27,6 +27,8 @@ var commands = byName(
 	core[NodeRevoke]("node_revoke"),
 	operators[SetDraining]("set_draining"),
 	operators[SetRack]("set_rack"),
+	operators[PreferRack]("prefer_rack"),
+	core[SetWinner]("set_winner"),
 
 	operators[DiskAdd]("disk_add"),
 	operators[DiskAttach]("disk_attach"),

@@ -80,6 +80,7 @@ const (
 	CapOwnClass      Capability = 12 // a replacement of another kind keeps its class
 	CapDefaultClass  Capability = 12 // SetDefaultClass
 	CapEndedLinks    Capability = 12 // Replication.Ended
+	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -89,6 +89,7 @@ type snapshotJSON struct {
 	Founded      uint64           `json:"founded,omitempty"`   // feature level 8
 	Hosts        Hosts            `json:"hosts,omitempty"`     // feature level 9
 	Moving       Moving           `json:"moving,omitzero"`     // feature level 9
+	Rooms        Rooms            `json:"rooms,omitzero"`      // feature level 12
 
 	Replication   Replication `json:"replication,omitzero"`     // feature level 10
 	DefaultClosed bool        `json:"default_closed,omitempty"` // feature level 11
@@ -111,7 +112,7 @@ func (s *State) Snapshot() []byte {
 		SectorCount: s.SectorCount, TimeMs: s.TimeMs, NextNode: s.NextNode, NextDisk: s.NextDisk, NextVolume: s.NextVolume,
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe),
-		Invites: s.Invites, Tokens: s.Tokens,
+		Rooms: s.Rooms, Invites: s.Invites, Tokens: s.Tokens,
 		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.LastApplied,
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 		DefaultClosed: s.DefaultClosed, DefaultClass: s.DefaultClass, Shelves: s.Shelves, Groups: s.Groups,
@@ -202,6 +203,7 @@ func Restore(data []byte) (*State, error) {
 		Moving:     j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		VolumeDefaults: VolumeDefaults{DefaultClosed: j.DefaultClosed, DefaultClass: j.DefaultClass},
 		Shelves:        j.Shelves, Groups: j.Groups,
+		Rooms: j.Rooms,
 	}
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume

@@ -251,6 +251,7 @@ type State struct {
 	Moving       Moving    // feature level 9
 	Recoveries   Recoveries
 	VolumeDefaults
+	Rooms Rooms // feature level 12
 
 	Replication Replication // feature level 10
 	Shelves     Shelves     // feature level 11

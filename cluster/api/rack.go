@@ -10,6 +10,9 @@ type Rack struct {
 	Draining bool     `json:"draining" doc:"All its nodes are draining"`
 	MayFail  bool     `json:"may_fail" doc:"Every volume would still be served if it failed or were stopped now"`
 	Warning  string   `json:"warning,omitempty" doc:"What its failure would stop"`
+
+	Preferred bool `json:"preferred,omitempty" doc:"It should continue if the network between two racks is cut"`
+	Winner    bool `json:"winner,omitempty" doc:"It was chosen to continue during the present cut"`
 }
 
 // NodeUpdate changes a node. An omitted field is kept.

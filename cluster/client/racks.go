@@ -40,3 +40,13 @@ func (r Racks) Drain(ctx context.Context, name string, opt api.ActionOptions) (*
 func (r Racks) Undrain(ctx context.Context, name string) error {
 	return r.client.send(ctx, request{method: http.MethodDelete, path: path("racks", name, "drain")}, nil)
 }
+
+// Prefer makes a rack the one that continues if the network between two racks is cut.
+func (r Racks) Prefer(ctx context.Context, name string) error {
+	return r.client.send(ctx, request{method: http.MethodPut, path: path("racks", name, "preference")}, nil)
+}
+
+// Unprefer undoes Prefer. It does nothing if the rack is not preferred.
+func (r Racks) Unprefer(ctx context.Context, name string) error {
+	return r.client.send(ctx, request{method: http.MethodDelete, path: path("racks", name, "preference")}, nil)
+}

@@ -224,7 +224,7 @@ func (l *leaderDuty) endTerms(s *membership.State) {
 
 // health is the leader's view of the cluster, in its own clock.
 func (l *leaderDuty) health(s *membership.State) *plan.Health {
-	h := &plan.Health{Self: l.peers.self, LeadNs: l.leadNs, Silent: l.silent, InUse: l.inUse}
+	h := &plan.Health{Self: l.peers.self, LeadNs: l.leadNs, Silent: l.silent, InUse: l.inUse, Rooms: l.peers.rooms.pair}
 	l.peers.book.judge(h, s)
 	return h
 }

@@ -99,6 +99,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.lease.ForgetFormer(group.State())
 	n.disks.node, n.disks.out, n.peers.self, n.peers.out, n.peers.book = opt.ID, &n.ready, opt.ID, &n.ready, &n.book
 	n.leader.peers, n.book.self = &n.peers, opt.ID
+	n.peers.rooms.heartbeatNs = opt.HeartbeatNs
 	n.front = front.New(front.Config{Node: opt.ID, Cluster: opt.Cluster, PathMACs: opt.PathMACs, Paths: opt.Paths,
 		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes, Lend: opt.Owner.Lend}, &n.lease.Record)
 	n.front.Tick(nowNs)
@@ -297,6 +298,7 @@ func (n *Node) syncState(all bool) {
 	n.lease.SetVoters(s.Voters)
 	n.followSettings()
 	if all {
+		n.peers.rooms.follow(s, n.opt.ID)
 		n.vols = slices.DeleteFunc(n.vols, func(v *volume) bool {
 			gone := s.Volume(v.ID) == nil
 			if gone {

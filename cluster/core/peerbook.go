@@ -38,6 +38,16 @@ type peerRow struct {
 	aheadMs int64 // how far its wall clock is ahead of this node's
 }
 
+// connectedTo reports whether the node's last heartbeat lists a peer. r may be nil.
+func (r *peerRow) connectedTo(id raid.NodeID) bool {
+	return r != nil && r.hb != nil && slices.Contains(r.hb.Peers, id)
+}
+
+// knows reports whether this heartbeat or a later one of its term has arrived. r may be nil.
+func (r *peerRow) knows(hb *wire.Heartbeat) bool {
+	return r != nil && r.hb != nil && r.term == hb.Term && r.hb.ID >= hb.ID
+}
+
 func (b *peerBook) index(id raid.NodeID) (int, bool) {
 	return slices.BinarySearchFunc(b.rows, id, func(r peerRow, id raid.NodeID) int { return cmp.Compare(r.id, id) })
 }
@@ -135,6 +145,7 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 			LV: x.lv, Stall: x.stall}
 		if x.hb != nil {
 			m.Reach, m.Starved, m.Prompt = x.hb.Reach, x.strain.Starving(), x.strain.Prompt()
+			m.Apart = x.hb.Apart
 			for _, p := range x.hb.Paths {
 				m.Paths = append(m.Paths, plan.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,
 					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full,

@@ -22,11 +22,12 @@ type peerTable struct {
 	beats []peerBeat    // by node, in order of being heard first
 
 	receipts receipts
+	rooms    roomWatch
 }
 
-// peerBeat notes when a peer's heartbeats arrived, and when they resumed after a gap. A Prepare
-// that arrives right after a gap may have waited in the connection as long, so its receipt is not
-// noted (A.4.12).
+// peerBeat notes when a peer's heartbeats arrived without a relay, and when they resumed after a
+// gap. A Prepare that arrives right after a gap may have waited in the connection as long, so its
+// receipt is not noted (A.4.12).
 type peerBeat struct {
 	id         raid.NodeID
 	heard, gap int64
@@ -93,7 +94,7 @@ func (p *peerTable) alive(own raid.DiskSet, s *membership.State) raid.DiskSet {
 // connected peer, 0 if there is none.
 func (p *peerTable) via(to raid.NodeID) raid.NodeID {
 	for _, via := range p.conn {
-		if h := p.book.last(via); h != nil && h.hb != nil && slices.Contains(h.hb.Peers, to) {
+		if p.book.last(via).connectedTo(to) {
 			return via
 		}
 	}
@@ -114,9 +115,13 @@ func (p *peerTable) send(to raid.NodeID, m *wire.PeerMessage) {
 // control is like send, for everything but disk requests and replies. Without a connection the
 // message goes through a peer that has one, which relays it (B: L2).
 func (p *peerTable) control(s *membership.State, to raid.NodeID, m *wire.PeerMessage) {
-	if p.up(to) {
+	detour := p.detour(s, to)
+	if detour == 0 && p.up(to) {
 		p.send(to, m)
 		return
+	}
+	if m.Heartbeat != nil {
+		p.send(to, m) // it shows when a silent connection works again
 	}
 	// A node that was away must be able to answer a Raft leader that its own log does not name yet:
 	// that is how it learns of new members.
@@ -126,7 +131,7 @@ func (p *peerTable) control(s *membership.State, to raid.NodeID, m *wire.PeerMes
 	if noMember || cannotAnswer {
 		return // the receiver is no member, or has no process that could answer a heartbeat
 	}
-	if via := p.via(to); via != 0 && !rule.Off("L2") {
+	if via := cmp.Or(detour, p.via(to)); via != 0 && !rule.Off("L2") {
 		c := *m
 		c.Relay = &wire.Relay{From: p.self, To: to}
 		p.send(via, &c)

@@ -239,8 +239,12 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 			taken()
 		}
 	case m.Heartbeat != nil:
-		n.peers.beat(from, n.now)
-		n.heartbeatFrom(from, m.Heartbeat)
+		if m.Relay == nil {
+			n.peers.beat(from, n.now)
+		}
+		if n.peers.rooms.pair == nil || !n.book.last(from).knows(m.Heartbeat) { // between rooms it may come twice
+			n.heartbeatFrom(from, m.Heartbeat)
+		}
 	case m.HeartbeatAck != nil:
 		if m.HeartbeatAck.From == from && n.lease.Ack(n.now, *m.HeartbeatAck) {
 			n.beatAfter(0)

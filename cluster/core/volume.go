@@ -21,6 +21,7 @@ type volume struct {
 	scrubbed raid.ScrubStatus // progress of scrubbing when this node last owned it
 	missed   *owner.Missed    // likewise
 	lossy    lossReports
+	withheld withheld
 	// Local disks keep shards that are no longer named until the state knows this epoch as active;
 	// 0: they keep none.
 	keptTo  raid.Epoch
@@ -232,9 +233,7 @@ func (n *Node) ownerTurn(v *volume) {
 			n.routeRequest(r)
 		}
 	}
-	for _, c := range fx.Proposals {
-		_, _ = n.ready.propose(&membership.VolumeCommand{VolumeCommand: c}) // if it is lost the owner repeats it
-	}
+	n.peers.proposeFor(n.group.State(), v, fx.Proposals)
 	for _, e := range fx.Events {
 		n.ownerEvent(v, e)
 	}

@@ -88,7 +88,8 @@ func addCommands(root *cobra.Command) {
 		ctl.NewMovesCommand(), ctl.NewSpreadCommand(), ctl.NewShelfCommand())
 	group("Disaster recovery", ctl.NewPeerCommand(), ctl.NewReplicationCommand())
 	group("Cluster setup", node.NewInitCommand(), node.NewJoinCommand(), node.NewServeCommand(),
-		node.NewConfigCommand(), ctl.NewNodeCommand(), ctl.NewTokenCommand(), ctl.NewInvitationCommand())
+		node.NewConfigCommand(), ctl.NewNodeCommand(), ctl.NewRackCommand(), ctl.NewTokenCommand(),
+		ctl.NewInvitationCommand())
 	group("Maintenance", ctl.NewDrainCommand(), ctl.NewHandoffCommand(), ctl.NewUpgradeCommand(), ctl.NewSiteCommand())
 	group("Hosts and integrations", host.NewCommand(), initiator.NewCommand(), csi.NewCommand(), fence.NewCommand())
 	group("Recovery and diagnostics", node.NewRecoverCommand(), node.NewStateCommand(), node.NewCheckCommand(),

@@ -42,6 +42,8 @@ var commandRoutes = map[string]string{
 	"shelf list": "GET shelves", "shelf add": "POST shelves", "shelf retire": "PUT shelves/{number}/retirement",
 	"shelf auto": "PATCH settings",
 
+	"rack list": "GET racks", "rack prefer": "PUT racks/{name}/preference",
+
 	"disk add": "POST disks", "disk list": "GET disks", "disk show": "GET disks/{id}",
 	"disk replace": "POST disks/{id}/replace", "disk evacuate": "PUT disks/{id}/evacuation",
 	"disk candidates": "GET disks/candidates", "disk set": "PATCH disks/{id}",

@@ -217,9 +217,9 @@ func boolRank(b bool) int {
 
 // eligible reports whether a node could serve v now: it holds a term, has sent a recent heartbeat,
 // has a working SAN path, and reaches enough in-sync disks of every extent. A witness is never
-// eligible, and no node is if the volume is lost.
+// eligible, and no node is if the volume is lost. During a cut between rooms, only one room is.
 func eligible(s *membership.State, h *Health, v *membership.Volume, n *membership.Node, nowNs int64) bool {
-	return Obstacle(h, v, n, nowNs) == ""
+	return Obstacle(h, v, n, nowNs) == "" && !h.wrongRoom(s, v, n, nowNs)
 }
 
 // Obstacle returns why a node could not serve v now, as far as the leader knows, or "" if it could.

@@ -41,6 +41,7 @@ type NodeHealth struct {
 	Heard    []HeardBeacon
 	Starved  bool         // it has sent far too few heartbeats for seconds, by its own clock
 	Prompt   bool         // it has recently sent nearly all heartbeats on time
+	Apart    bool         // it is in a room, and hears no node of the other room
 	Reach    raid.DiskSet // disks that it can use
 	ReachAll bool         // it can use every disk (shortcut for tests and small clusters)
 }
@@ -57,6 +58,7 @@ type VolumeHealth struct {
 // Health is the leader's view of the cluster.
 type Health struct {
 	Self    raid.NodeID
+	Rooms   membership.RoomPair
 	Nodes   []NodeHealth
 	Volumes []VolumeHealth // reports with nothing to say may be left out
 	LeadNs  int64          // when this node became leader

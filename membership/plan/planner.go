@@ -68,6 +68,7 @@ type Planner struct {
 	guesses     doubts // which port loses large frames
 	unreached   map[raid.VolumeID][]unreached
 	weak        weakNodes
+	rooms       roomCut
 	lost        []lostDisk
 	lastMove    int64
 	balancing   wave
@@ -108,6 +109,7 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 		return out
 	}
 	p.weak.judge(h, nowNs)
+	out = append(out, p.planRooms(s, h, nowNs)...)
 	out = append(out, p.planTakeover(s, h, nowNs)...)
 	out = append(out, p.planVoters(s, h, v, nowNs)...)
 	out = append(out, p.planHandoff(s, h, nowNs)...)

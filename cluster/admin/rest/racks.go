@@ -19,6 +19,16 @@ func rackRoutes(r *router, s service.Racks) {
 		func(ctx context.Context, _ *struct{}) (int, []api.Rack, error) { return ok(s.List(ctx)) })
 	handle(r, endpoint{"GET /v1/racks/{name}", "getRack", "Get a rack", statusOK},
 		func(ctx context.Context, in *NamePath) (int, *api.Rack, error) { return ok(s.Get(ctx, in.Name)) })
+	handle(r, endpoint{"PUT /v1/racks/{name}/preference", "preferRack",
+		"Let this rack continue if the network between two racks is cut", statusNoContent},
+		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
+			return noContent(s.Prefer(ctx, in.Name, true))
+		})
+	handle(r, endpoint{"DELETE /v1/racks/{name}/preference", "unpreferRack",
+		"Stop preferring this rack", statusNoContent},
+		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
+			return noContent(s.Prefer(ctx, in.Name, false))
+		})
 	handle(r, endpoint{"PUT /v1/racks/{name}/drain", "drainRack",
 		"Hand a rack's volumes off to other racks", statusStarted},
 		func(ctx context.Context, in *struct {

@@ -21,7 +21,8 @@ func findRack(st *Status, name string) (*report.RackStatus, error) {
 }
 
 func rackOf(st *Status, r *report.RackStatus) api.Rack {
-	out := api.Rack{Name: r.Name, State: r.State, Votes: r.Votes, Draining: true}
+	out := api.Rack{Name: r.Name, State: r.State, Votes: r.Votes, Draining: true,
+		Preferred: r.Preferred, Winner: r.Winner}
 	for _, id := range r.Nodes {
 		n := st.Cluster.Node(id)
 		out.Nodes, out.Draining = append(out.Nodes, n.Name), out.Draining && n.Draining
@@ -100,6 +101,26 @@ func (r Racks) Undrain(ctx context.Context, name string) error {
 	if err == nil {
 		_, err = r.cluster.propose(ctx, &membership.SetDraining{Node: x.Nodes[0], Rack: true})
 	}
+	return err
+}
+
+// Prefer makes a rack the one that continues if the network between two racks is cut, or ends that.
+func (r Racks) Prefer(ctx context.Context, name string, preferred bool) error {
+	st, err := r.cluster.latest(ctx)
+	if err != nil {
+		return err
+	}
+	c := &membership.PreferRack{}
+	if err := membership.FitsLevel(c, st.Cluster.FeatureLevel); err != nil {
+		return err
+	}
+	if x, err := findRack(st, name); err != nil || x.Preferred == preferred {
+		return err
+	}
+	if preferred {
+		c.Rack = name
+	}
+	_, err = r.cluster.propose(ctx, c)
 	return err
 }
 

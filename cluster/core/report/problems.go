@@ -57,6 +57,7 @@ func (w *View) problems(out *Status) {
 	w.copyProblems(out)
 	w.stopProblems(out)
 	out.explain()
+	rackReport{out, w.State}.roomsProblem()
 	WorstFirst(out.Problems)
 	out.judge()
 }

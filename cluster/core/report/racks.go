@@ -22,6 +22,9 @@ type RackStatus struct {
 	Nodes   []raid.NodeID `json:"nodes"`
 	Votes   int           `json:"votes"`
 	Stop    *StopStatus   `json:"stop,omitempty"` // whether it may fail or be stopped now; nil: it is down
+
+	Preferred bool `json:"preferred,omitempty"` // an operator wants it to win a cut between two racks
+	Winner    bool `json:"winner,omitempty"`    // it continues during the present cut
 }
 
 // Text names the rack in a sentence.
@@ -95,6 +98,8 @@ func (r rackReport) list() {
 		}
 		x := RackStatus{Name: cmp.Or(n.Rack, membership.Machines(all).Name(n.ID)), Unnamed: n.Rack == "",
 			State: "partial", Nodes: all.With(n.ID)}
+		x.Preferred = !x.Unnamed && n.Rack == r.state.Rooms.Preferred
+		x.Winner = !x.Unnamed && n.Rack == r.state.Rooms.Winner
 		for _, id := range x.Nodes {
 			if slices.Contains(r.state.Voters.Cur, id) {
 				x.Votes++

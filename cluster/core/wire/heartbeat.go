@@ -23,6 +23,7 @@ type Heartbeat struct {
 	Sync    ReportSync      `json:",omitzero"`
 	NoSpace []NoSpaceReport `json:"NoRoom,omitempty"` // volumes that cannot grow because a disk of the node refuses
 	Notes   []DiskNote      `json:",omitempty"`       // about the node's own disks
+	Apart   bool            `json:",omitempty"`       // it is in one of two rooms, and hears no node of the other
 	LogSlow bool            `json:",omitempty"`       // its Raft log takes seconds for a write, or longer
 	Space   *DirSpace       `json:"Room,omitempty"`   // for its own files, if that is little
 	WallMs  int64           `json:",omitempty"`       // its wall clock, since 1970; 0: unknown

@@ -1,14 +1,17 @@
 package ctl
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
+	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
@@ -16,6 +19,100 @@ import (
 	"clade/membership"
 	"clade/raid"
 )
+
+// NewRackCommand returns 'clade rack'.
+func NewRackCommand() *cobra.Command {
+	var t Target
+	return cli.ExitByCode(t.group(&cobra.Command{
+		Use:   "rack",
+		Short: "List racks, and choose which of two rooms is preferred",
+		Long: `List racks, and choose which of two rooms is preferred.
+
+A rack is any group of machines that can fail together. To create one, put a node into
+it: clade node set NODE --rack NAME.`,
+		Example: "  clade rack list\n  clade rack prefer east",
+	}, rackListCommand(&t), rackPreferCommand(&t)))
+}
+
+func rackListCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the racks, and whether each may fail", Args: cli.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return show(cmd, t, printRackTable, func(c *client.Client) ([]api.Rack, error) {
+				return c.Racks().List(cmd.Context())
+			})
+		},
+	}
+}
+
+func printRackTable(w io.Writer, racks []api.Rack) {
+	if len(racks) == 0 {
+		fmt.Fprintln(w, "no rack has been named yet: clade node set NODE --rack NAME")
+		return
+	}
+	tw := cli.PlainTable(w, "RACK", "STATE", "NODES", "VOTES", "MAY FAIL", "NOTE")
+	for _, r := range racks {
+		mayFail := "no"
+		if r.MayFail {
+			mayFail = "yes"
+		} else if r.State == "down" {
+			mayFail = "-"
+		}
+		var notes []string
+		if r.Preferred {
+			notes = append(notes, "preferred")
+		}
+		if r.Winner {
+			notes = append(notes, "continues during the cut")
+		}
+		if r.Draining {
+			notes = append(notes, "draining")
+		}
+		tw.AppendRow(table.Row{r.Name, r.State, strings.Join(r.Nodes, ","), r.Votes, mayFail,
+			strings.Join(notes, ", ")})
+	}
+	tw.Render()
+}
+
+func rackPreferCommand(t *Target) *cobra.Command {
+	var none bool
+	cmd := &cobra.Command{
+		Use: "prefer [RACK]", Short: "Choose the room that continues if two rooms are cut apart",
+		Long: `Choose the room that continues if two rooms are cut apart.
+
+This applies if exactly two racks have disks, and both still reach a witness. The
+preferred rack then serves all volumes, unless it is drained or the other rack can serve
+more of them. A change takes effect at the next cut.`,
+		Example: "  clade rack prefer east\n  clade rack prefer --none",
+		Args:    cli.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name := strings.Join(args, "")
+			if none == (name != "") {
+				return cli.WrongUsage(cmd, "give either a rack or --none; clade rack list shows the preferred rack")
+			}
+			return show(cmd, t, printRackTable, func(c *client.Client) ([]api.Rack, error) {
+				if err := preferRack(cmd.Context(), c.Racks(), name); err != nil {
+					return nil, err
+				}
+				return c.Racks().List(cmd.Context())
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&none, "none", false, "prefer neither rack")
+	return cmd
+}
+
+// preferRack prefers a rack, or none if the name is empty.
+func preferRack(ctx context.Context, racks client.Racks, name string) error {
+	if name != "" {
+		return racks.Prefer(ctx, name)
+	}
+	all, err := racks.List(ctx)
+	if i := slices.IndexFunc(all, func(r api.Rack) bool { return r.Preferred }); i >= 0 {
+		return racks.Unprefer(ctx, all[i].Name)
+	}
+	return err
+}
 
 func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
 	r, err := s.Racks.Find(name)
@@ -145,6 +242,9 @@ func printRacks(w io.Writer, s *report.LocalStatus) {
 	text := "racks: " + strings.Join(each, ", ")
 	if len(without) > 0 {
 		text += "; in no rack: " + strings.Join(nodeNames(s, without), ", ")
+	}
+	if i := slices.IndexFunc(s.Racks, func(r report.RackStatus) bool { return r.Preferred }); i >= 0 {
+		text += "; preferred: " + s.Racks[i].Name
 	}
 	fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
 }

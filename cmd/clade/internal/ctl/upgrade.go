@@ -52,6 +52,7 @@ var finishBrings = map[int][]string{
 	12: {
 		"a default disk class, and spares that keep their class: clade volume default-class",
 		"a new machine gets no shards until it has a rack, and lost rack tolerance is a problem in clade status",
+		"if two rooms are cut apart, one of them serves all volumes: clade rack prefer",
 	},
 }
 
