@@ -18,6 +18,7 @@ const (
 	ProbeAsk    ProbeKind = iota + 1 // to be answered with a frame of the same length
 	ProbeAnswer                      // a copy of the probe, except for Kind
 	ProbeLost                        // probes to MAC are lost, though others arrive
+	ProbeMissed                      // one probe to MAC was lost; with the port's own MAC: many were
 )
 
 // Probe is a probe from one node's port to another's, or its answer.

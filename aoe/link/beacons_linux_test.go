@@ -1,6 +1,7 @@
 package link_test
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -30,6 +31,35 @@ func TestBeaconsAreQueuedOrCounted(t *testing.T) {
 		}
 		if dropped := link.BeaconDrops(to); received+dropped != burst || drops != (dropped > 0) {
 			t.Errorf("buffer of %d bytes: %d received, %d dropped", bufBytes, received, dropped)
+		}
+	}
+}
+
+func TestBeaconsOutgrowASmallSocketBuffer(t *testing.T) {
+	w := newWire(t, 9000)
+	from := w.open(t, 0, link.Open, link.Config{})
+	to := w.open(t, 1, link.Open, link.Config{Beacons: true, SocketBytesMax: 425984})
+	var want [][]byte
+	for i := range uint64(2000) {
+		frame := aoe.AppendNodeBeacon(nil, from.MAC(), aoe.NodeBeacon{Seq: i})
+		if i%200 == 7 {
+			frame = append(frame, bytes.Repeat([]byte{byte(i)}, 8000)...)
+		}
+		sendAll(t, from, frame)
+		want = append(want, frame)
+	}
+	batch := make([]link.RxFrame, 64)
+	for end := time.Now().Add(10 * time.Second); len(want) > 0; {
+		n, err := to.Receive(batch)
+		must(t, err)
+		if time.Now().After(end) {
+			t.Fatalf("%d frames are missing, %d were dropped", len(want), link.BeaconDrops(to))
+		}
+		for _, f := range batch[:n] {
+			if !bytes.Equal(f.Data, want[0]) {
+				t.Fatalf("wrong frame of %d bytes, %d before the end", len(f.Data), len(want))
+			}
+			want = want[1:]
 		}
 	}
 }

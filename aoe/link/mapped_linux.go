@@ -107,8 +107,9 @@ func (r *mappedRing) release() {
 
 // close unmaps the memory. As long as it is mapped the kernel does not free the socket.
 func (r *mappedRing) close() {
-	if r.mem != nil {
-		_ = unix.Munmap(r.mem)
+	if r == nil || r.mem == nil {
+		return
 	}
+	_ = unix.Munmap(r.mem)
 	r.mem, r.held = nil, 0
 }

@@ -166,20 +166,17 @@ func newTxRing(batch int) *txRing {
 	}
 }
 
-// fill takes as many frames as fit the ring and returns how many it consumed,
-// how many messages these made, and how many it refused because no interface
-// could send them.
-func (t *txRing) fill(frames []TxFrame) (consumed, messages, bad int) {
+// fill takes as many frames as fit the ring, and returns their number. It stops before a frame that
+// no interface could send.
+func (t *txRing) fill(frames []TxFrame) (messages int) {
 	t.iovs = t.iovs[:0]
 	for i := range frames {
 		if messages == len(t.msgs) {
 			break
 		}
 		f := &frames[i]
-		consumed++
 		if f.Bytes() < HeaderBytes || len(f.Payload)+1 > slicesMax-t.extraSlices() {
-			bad++
-			continue
+			break
 		}
 		t.index[messages] = len(t.iovs)
 		switch {
@@ -205,7 +202,7 @@ func (t *txRing) fill(frames []TxFrame) (consumed, messages, bad int) {
 		h.Iov = &t.iovs[t.index[m]]
 		h.SetIovlen(end - t.index[m])
 	}
-	return consumed, messages, bad
+	return messages
 }
 
 // extraSlices returns the number of slices that a message has before its frame.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -41,15 +42,16 @@ type socketPort struct {
 	sndBuf  int
 	facts   atomic.Pointer[linkFacts]
 
-	rx       sync.Mutex // Receive
-	closedRx bool
-	aoeFD    int // changed under ctl, rx and tx together
-	beaconFD int // -1: no beacons wanted
-	aoeRing  *rxRing
-	mapped   *mappedRing   // instead of aoeRing; nil: none is wanted, or to be had
-	retired  []*mappedRing // replaced ones of which frames may still be in use
-	beacons  *rxRing
-	turn     uint // batches since it was last the beacons' turn
+	rx        sync.Mutex // Receive
+	closedRx  bool
+	aoeFD     int // changed under ctl, rx and tx together
+	beaconFD  int // -1: no beacons wanted
+	aoeRing   *rxRing
+	mapped    *mappedRing   // instead of aoeRing; nil: none is wanted, or to be had
+	retired   []*mappedRing // replaced ones of which frames may still be in use
+	beacons   *rxRing
+	beaconMap *mappedRing // see mapBeacons; nil: none
+	turn      uint        // batches since it was last the beacons' turn
 
 	tx       sync.Mutex // Send
 	closedTx bool
@@ -130,9 +132,7 @@ func (p *socketPort) start(ifindex int, facts *linkFacts) error {
 		mapped, _ = newMappedRing(aoeFD, p.cfg.RcvBufBytes, facts.mtu) // without one it is a socket like others
 	}
 	if err := p.replace(aoeFD, beaconFD, mapped, facts); err != nil {
-		if mapped != nil {
-			mapped.close()
-		}
+		mapped.close()
 		closeAll(aoeFD, beaconFD)
 		return fmt.Errorf("link: %s: %w", facts.name, err)
 	}
@@ -154,15 +154,17 @@ func (p *socketPort) begin(aoeFD, beaconFD int) error {
 // replace puts new sockets into service.
 func (p *socketPort) replace(aoeFD, beaconFD int, mapped *mappedRing, facts *linkFacts) error {
 	p.countDrops()
+	beaconMap := mapBeacons(beaconFD, min(p.cfg.RcvBufBytes, beaconBufBytes))
 	p.rx.Lock()
 	p.tx.Lock()
 	if err := p.begin(aoeFD, beaconFD); err != nil {
 		p.tx.Unlock()
 		p.rx.Unlock()
+		beaconMap.close()
 		return err
 	}
 	p.retire()
-	p.mapped = mapped
+	p.mapped, p.beaconMap = mapped, beaconMap
 	oldAoE, oldBeacon := p.aoeFD, p.beaconFD
 	p.aoeFD, p.beaconFD = aoeFD, beaconFD
 	p.gather.vnet = sendLike(p.control, aoeFD, &p.cfg, p.ifindex) == nil
@@ -205,7 +207,8 @@ func (p *socketPort) retire() {
 		runtime.SetFinalizer(r, (*mappedRing).close)
 		p.retired = append(p.retired, r)
 	}
-	p.mapped = nil
+	p.beaconMap.close() // its frames were copied
+	p.mapped, p.beaconMap = nil, nil
 }
 
 // release gives back what the last Receive has returned. Under rx.
@@ -286,7 +289,14 @@ func (p *socketPort) receiveBeacons(frames []RxFrame) int {
 	if p.beaconFD < 0 {
 		return 0
 	}
-	res := p.beacons.receive(p.beaconFD, frames)
+	var res rxResult
+	if p.beaconMap != nil {
+		var dropped uint64
+		res, dropped = p.beaconMap.copyBeacons(p.beaconFD, p.beacons, frames)
+		p.droppedBeacons(dropped)
+	} else {
+		res = p.beacons.receive(p.beaconFD, frames)
+	}
 	p.received(res.frames, res.bytes, res.bad)
 	if res.frames > 0 { // the kernel drops frames only while others are queued
 		p.droppedBeacons(socketDrops(p.beaconFD))
@@ -324,35 +334,68 @@ func (p *socketPort) receiveError(res rxResult) error {
 }
 
 func (p *socketPort) Send(frames []TxFrame) (int, error) {
+	res, err := p.send(frames)
+	p.txDropped.Add(uint64(res.left))
+	return res.sent, err
+}
+
+func (p *socketPort) offer(frames []TxFrame) (int, error) {
+	res, err := p.send(frames)
+	return len(frames) - res.left, err
+}
+
+func (p *socketPort) awaitSpace(limit time.Duration) {
+	p.tx.Lock()
+	fds := []unix.PollFd{{Fd: int32(p.sendFD()), Events: unix.POLLOUT}}
+	p.tx.Unlock()
+	timeout := unix.NsecToTimespec(int64(limit))
+	_, _ = unix.Ppoll(fds, &timeout, nil) // the next offer finds out what is wrong
+}
+
+// sendFD returns the socket that sends. Under tx.
+func (p *socketPort) sendFD() int {
+	if p.gather.vnet {
+		return p.control
+	}
+	return p.aoeFD
+}
+
+// txResult counts what became of the frames of one call.
+type txResult struct {
+	sent, bytes, bad int
+	left             int // the last frames, which did not fit the send buffer
+}
+
+func (p *socketPort) send(frames []TxFrame) (res txResult, err error) {
 	p.tx.Lock()
 	defer p.tx.Unlock()
 	if p.closedTx {
-		return 0, p.wrap(ErrClosed)
+		return res, p.wrap(ErrClosed)
 	}
-	sent, bytes, bad := 0, 0, 0
-	var err error
 	for rest := frames; len(rest) > 0 && err == nil; {
-		consumed, messages, refused := p.gather.fill(rest)
-		bad += refused
-		n, b, bd, more, e := p.sendBatch(messages)
-		sent, bytes, bad, err = sent+n, bytes+b, bad+bd, e
-		rest = rest[consumed:]
-		if !more {
+		messages := p.gather.fill(rest)
+		if messages == 0 {
+			res.bad++
+			rest = rest[1:]
+			continue
+		}
+		var done int
+		done, err = p.sendBatch(messages, &res)
+		rest = rest[done:]
+		if done < messages && err == nil {
+			res.left = len(rest)
 			break
 		}
 	}
 	p.gather.release()
-	p.sent(sent, bytes, len(frames)-sent-bad, bad)
-	return sent, err
+	p.sent(res.sent, res.bytes, len(frames)-res.sent-res.bad-res.left, res.bad)
+	return res, err
 }
 
-// sendBatch passes the messages of the ring on. more is false if the rest of
-// the frames has to be dropped as well.
-func (p *socketPort) sendBatch(messages int) (sent, bytes, bad int, more bool, err error) {
-	fd, retried := p.aoeFD, false
-	if p.gather.vnet {
-		fd = p.control
-	}
+// sendBatch passes the messages of the ring on, and returns how many it has sent or dropped. Without
+// an error, it stops early only at a full send buffer.
+func (p *socketPort) sendBatch(messages int, res *txResult) (done int, err error) {
+	fd, retried := p.sendFD(), false
 	refused := math.MaxInt // bytes of the shortest frame that found no way
 	for at := 0; at < messages; {
 		if p.gather.bytes(at) >= refused {
@@ -361,12 +404,16 @@ func (p *socketPort) sendBatch(messages int) (sent, bytes, bad int, more bool, e
 		}
 		n, b, errno := p.gather.send(fd, at, messages)
 		if errno == 0 {
-			at, sent, bytes = at+n, sent+n, bytes+b
+			at += n
+			res.sent += n
+			res.bytes += b
 			continue
 		}
 		switch {
-		case errno == unix.EAGAIN, errno == unix.ENOMEM:
-			return sent, bytes, bad, false, nil
+		case errno == unix.EAGAIN:
+			return at, nil
+		case errno == unix.ENOMEM:
+			return messages, nil
 		case errno == unix.ENOBUFS:
 			// The interface's queue is full, or the other end of a virtual cable takes shorter frames only. Then these still arrive: what
 			// looks for the longest frame that does depends on them.
@@ -375,15 +422,15 @@ func (p *socketPort) sendBatch(messages int) (sent, bytes, bad int, more bool, e
 			// Either the link is down now, or it was down and that had not been reported yet: the second answer is about now.
 			retried = true
 		case errno == unix.ENETDOWN && boundIndex(p.aoeFD) >= 0:
-			return sent, bytes, bad, false, p.wrap(ErrDown)
+			return at, p.wrap(ErrDown)
 		case isGone(errno), errno == unix.ENETDOWN:
-			return sent, bytes, bad, false, p.wrap(ErrGone)
+			return at, p.wrap(ErrGone)
 		default: // this frame: longer than the MTU, most likely
 			at++
-			bad++
+			res.bad++
 		}
 	}
-	return sent, bytes, bad, true, nil
+	return messages, nil
 }
 
 func (p *socketPort) Join(mac aoe.MAC) error {

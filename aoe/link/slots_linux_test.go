@@ -1,6 +1,7 @@
 package link_test
 
 import (
+	"os"
 	"testing"
 
 	"clade/aoe"
@@ -56,4 +57,27 @@ func testSharedInterface(t *testing.T) {
 	inside(w.spaces[0], func() { must(t, all[1].port.Reopen()) })
 	sends("a request for a new slot, after the port was opened again", wire, serving(3), 3, "b")
 	sends("a request for a former slot", wire, serving(2), 2)
+}
+
+// Each new shelf is received, also when the kernel has too little memory for the full filter.
+func TestShelvesPassWhenTheFilterIsRefused(t *testing.T) {
+	w := newWire(t, 1500)
+	var err error
+	inside(w.spaces[0], func() { err = os.WriteFile("/proc/sys/net/core/optmem_max", []byte("6000"), 0) })
+	if err != nil {
+		t.Skip("this kernel has no net.core.optmem_max per namespace:", err)
+	}
+	target := w.open(t, 0, link.Open, link.Config{Filter: &link.Filter{Shelf: 1}})
+	host := w.open(t, 1, link.Open, link.Config{})
+	var shelves []link.ShelfSlots
+	for shelf := uint16(1); shelf <= 32; shelf++ {
+		shelves = append(shelves, link.ShelfSlots{Shelf: shelf, Slots: link.Slots{1, 1, 1, 1, 1, 1, 1, 1}})
+		must(t, link.ReceiveShelves(target, shelves))
+		n := 2 * uint32(shelf)
+		frame := linktest.Frame(target.MAC(), host.MAC(), 0, shelf, n, 64)
+		frame[18] = 0
+		sendAll(t, host, frame)
+		sendAll(t, host, linktest.Frame(aoe.Broadcast, host.MAC(), 0, 1, n+1, 64))
+		arrives(t, "a request for the newest shelf", []listener{{"target", target}}, n, "target")
+	}
 }

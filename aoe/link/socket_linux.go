@@ -54,14 +54,37 @@ func setUpSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
 	return nil
 }
 
-// filterSocket gives a socket its filter. The kernel exchanges it for a former one between two frames.
+// filterSocket gives a socket its filter, which replaces the previous one between two frames. The
+// kernel may refuse a long program: it charges both to net.core.optmem_max, and bpf_jit_harden
+// inflates them. A short one then passes all slots of the shelves, which costs only CPU time.
 func filterSocket(fd int, cfg *Config, ifindex int, etherType uint16) error {
+	attach := func(bySlot bool) error { return attachProgram(fd, cfg, ifindex, etherType, bySlot) }
+	if etherType != EtherTypeAoE || cfg.shelves == nil {
+		return attach(false)
+	}
+	// The short program always comes first. So a long one is accepted only if both fit, and can
+	// always be replaced.
+	err := attach(false)
+	if err != nil { // more shelves have made it longer: go by way of a program that tests no shelf
+		if attachProgram(fd, &Config{OwnHost: cfg.OwnHost}, ifindex, etherType, false) != nil {
+			return err
+		}
+		_ = attach(false) // otherwise all shelves pass
+	}
+	_ = attach(true) // otherwise the short one stays
+	return nil
+}
+
+// attachProgram is one attempt of filterSocket.
+func attachProgram(fd int, cfg *Config, ifindex int, etherType uint16, bySlot bool) error {
 	var filter *Filter
 	var guard []bpf.Instruction
 	var shelves shelfSets
 	if etherType == EtherTypeAoE {
 		if filter = cfg.Filter; cfg.shelves != nil {
 			shelves = *cfg.shelves
+		}
+		if cfg.shelves != nil && bySlot {
 			guard = shelves.guard() // first, as it may drop most frames
 		}
 		if cfg.Volume != nil {

@@ -45,6 +45,7 @@ func TestMutations(t *testing.T) {
 		"ROLLBACK_OPEN":   "TestNoHostSeesTheVolumeDuringARollback",
 		"ROLLBACK_CACHES": "TestAHostThatMissedARollbackStaysOut",
 		"RELIEF":          "TestAScheduleKeepsItsNumberAndGivesWay",
+		"ANNOUNCE_MISSED": "TestSwitchesLearnServingMACsAfterABondFailsOver",
 		"OWN_DROPS":       "TestOwnDropsAreNoLossOnTheSAN",
 		"OWN_HOST":        "TestADeafNodeIsNotSavedByItsOwnHost",
 

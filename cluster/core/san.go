@@ -22,6 +22,12 @@ func (n *Node) PathState(nowNs int64, path int, carrier, mtuOK bool) {
 	}
 }
 
+// PathMoved says that a SAN interface may now be behind another switch port.
+func (n *Node) PathMoved(nowNs int64) {
+	n.tick(nowNs)
+	n.front.PathBack()
+}
+
 // confirmLossNs is when a node says once more that it has lost a carrier: the leader wants to hear
 // it twice. If the switch has died, the other nodes have noticed by then, and no volume moves.
 const confirmLossNs = 25 * ms
@@ -71,10 +77,21 @@ func (n *Node) nodeFrame(f *front.SANFrame) bool {
 		n.front.AnswerProbe(f, &p)
 	case p.Kind == aoe.ProbeLost && p.To == me:
 		n.macLost(f.Path, p.MAC)
+	case p.Kind == aoe.ProbeMissed && p.To == me:
+		n.macMissed(f.Path, p.MAC)
 	case p.Kind == aoe.ProbeAnswer && p.From == me:
 		n.san.Answered(n.now, n.group.State(), f.Path, &p, len(f.Data))
 	}
 	return true
+}
+
+// macMissed takes another node's report of a lost probe.
+func (n *Node) macMissed(path int, mac aoe.MAC) {
+	if _, serving := n.front.Known.Addresses.SlotOf(mac); serving {
+		n.front.AnnounceMAC(path, mac)
+	} else if n.san.Moved(n.now, path) {
+		n.front.PathBack()
+	}
 }
 
 // macLost takes another node's report that frames to a serving MAC do not arrive here.

@@ -357,6 +357,8 @@ func (r *Runtime) watch() {
 	ticker := time.NewTicker(glanceEvery)
 	defer ticker.Stop()
 	look, glance := r.san.Watch(r.inbox.Put)
+	stop := r.san.WatchFailovers(r.inbox.Put, func() { r.node.PathMoved(clock.NearBootNs()) })
+	defer stop()
 	room := roomKeeper{free: datadir.FreeMiB}
 	var saved, failed *[]mesh.Peer
 	for {

@@ -152,8 +152,12 @@ func (fr *Front) ownMACSeen(f *SANFrame) {
 	if len(f.Data) < aoe.EthernetBytes {
 		return
 	}
-	src := aoe.MAC(f.Data[6:12])
-	v := fr.servedAt(f.Path, src)
+	fr.AnnounceMAC(f.Path, aoe.MAC(f.Data[6:12]))
+}
+
+// AnnounceMAC announces the volume that this node serves at a MAC, unless it has just done so.
+func (fr *Front) AnnounceMAC(path int, mac aoe.MAC) {
+	v := fr.servedAt(path, mac)
 	if v != nil && fr.now-v.announcements.repeatedNs >= announceRepeatNs {
 		v.announcements.repeatedNs = fr.now
 		fr.Announce(v)

@@ -78,6 +78,7 @@ type port struct {
 	beaconNs    int64 // last beacon of another node; 0: never
 	initiatorNs int64 // last frame of an initiator; 0: never
 	droppedNs   int64 // see Dropped; 0: never
+	movedNs     int64 // see Moved; 0: never
 	fault       wire.InterfaceFault
 	name        string                 // of the interface that has the fault
 	passages    [PassageNone + 1]int64 // by kind: when a client's request last showed that; 0: never

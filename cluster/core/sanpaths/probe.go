@@ -46,6 +46,7 @@ type link struct {
 	node     raid.NodeID
 	path     int
 	mac      aoe.MAC // the port's own
+	lossy    bool    // the peer's beacons are lost often
 	round    uint32
 	ended    uint32 // the last round whose last probe was answered
 	askedNs  int64
@@ -159,7 +160,7 @@ func (l *link) ask(nowNs int64, serving []test) (out []question) {
 		l.full.mac, l.full.full = l.mac, true
 		out = append(out, l.about(&l.full))
 		l.follow(serving)
-		out = l.askMACs(out)
+		out = l.askMACs(l.reportMisses(out))
 	}
 	return append(out, question{kind: aoe.ProbeAsk, to: l.mac, about: l.mac})
 }
@@ -219,6 +220,7 @@ func (l *link) follow(serving []test) {
 // says that the peer's beacons are lost, too.
 func (l *link) answered(nowNs int64, p *aoe.Probe, full, lossy bool) {
 	l.spokeNs = nowNs
+	l.lossy = lossy
 	if p.MAC == l.mac && !full {
 		lossy, l.ended = lossy || p.Seq != l.ended+1, p.Seq
 		if l.full.missed == 0 {

@@ -46,6 +46,7 @@ type path struct {
 	late   bool      // and the core uses it
 	host   *link.OwnHost
 
+	backlog     backlog
 	sectorCount uint8
 	addresses   membership.Addresses
 	dropJump    uint64         // frames dropped because the wall clock had jumped
@@ -245,6 +246,7 @@ func (p *path) rejoin() error {
 // open begins to use a port that was opened for this path.
 func (p *path) open(port link.Port) error {
 	p.port, p.slots = port, nil
+	p.backlog.socket = portSocket{port}
 	p.clock.Boottime = clock.NearBootNs
 	if p.frames == nil {
 		p.frames = make([]link.RxFrame, receiveFrames)
@@ -253,21 +255,13 @@ func (p *path) open(port link.Port) error {
 	return p.rejoin()
 }
 
-// send sends the frames in tx, unless the time is past untilNs, because this process was paused. Their contents would still be right. But they
-// would lead the switches back to this node when another one serves the volume, and late answers raise the initiators' time-outs. 0: there is no
-// limit.
+// send passes the frames in tx to the backlog.
 func (p *path) send(untilNs int64) error {
 	if len(p.tx) == 0 {
 		return nil
 	}
-	var err error
-	if p.port != nil && (untilNs == 0 || clock.NearBootNs() < untilNs) {
-		_, err = p.port.Send(p.tx)
-	}
+	err := p.backlog.send(p.tx, untilNs)
 	clear(p.tx) // lets go of the payloads
 	p.tx = p.tx[:0]
-	if errors.Is(err, link.ErrClosed) {
-		return nil
-	}
 	return err
 }

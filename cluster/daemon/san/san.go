@@ -232,6 +232,28 @@ func (s *SAN) Watch(put func(any) bool) (look, glance func()) {
 	}, glance
 }
 
+// WatchFailovers has the core's goroutine call moved when a SAN interface may have moved to another
+// switch port, as in a bond's failover. put is as for Watch.
+func (s *SAN) WatchFailovers(put func(any) bool, moved func()) (stop func()) {
+	if len(s.opt.Ports) > 0 {
+		return func() {}
+	}
+	stop, err := watchFailovers(func(ifindex int) {
+		put(func() {
+			for _, p := range s.paths {
+				if p.port != nil && p.port.Stats().InterfaceIndex == ifindex {
+					moved()
+				}
+			}
+		})
+	})
+	if err != nil {
+		s.opt.Log.Warn("cannot watch for bond failovers; only the other nodes' probes will detect them", "err", err)
+		return func() {}
+	}
+	return stop
+}
+
 // Report takes what Watch says of a path.
 func (s *SAN) Report(x State) {
 	p := s.paths[x.Path]
@@ -306,7 +328,9 @@ func (s *SAN) List() (out []report.LocalPath) {
 func (s *SAN) Stats(each func(path int, x link.Stats, clockJump uint64)) {
 	for _, p := range s.paths {
 		if p.port != nil {
-			each(p.index, p.port.Stats(), p.dropJump)
+			stats := p.port.Stats()
+			stats.TxDropped += p.backlog.drops()
+			each(p.index, stats, p.dropJump)
 		}
 	}
 }
@@ -333,6 +357,7 @@ func (s *SAN) Problems(cause func(path int) string) (out []report.Problem) {
 // Close closes all interfaces.
 func (s *SAN) Close() {
 	s.sender.flush()
+	s.flushBacklogs()
 	if p := s.poller.Swap(nil); p != nil {
 		p.Close()
 	}

@@ -220,6 +220,7 @@ func TestWhatAStoppedNodeHadToSendIsDroppedWhenItsLeaseIsOver(t *testing.T) {
 		want    int
 	}{{"no lease was needed", 0, 1}, {"in time", clock.NearBootNs() + 60e9, 1}, {"too late", clock.NearBootNs() - 1, 0}} {
 		w.ports[0].tx = append(w.ports[0].tx, link.TxFrame{Header: frame})
+		w.ports[0].backlog.followLease(c.untilNs)
 		if err := w.ports[0].send(c.untilNs); err != nil {
 			t.Fatal(err)
 		}

@@ -8,6 +8,7 @@ import (
 	"clade/cluster/core/front"
 	"clade/cluster/core/sendqueue"
 	"clade/cluster/local/clock"
+	"clade/raid/rule"
 )
 
 const (
@@ -88,11 +89,22 @@ func (s *SAN) Unsent() int {
 // on the host until the lease ends, so call it in each turn.
 func (s *SAN) Send(fx *core.Effects) {
 	for _, p := range s.paths {
+		p.backlog.followLease(fx.UntilNs)
 		if p.host != nil {
 			p.host.Renew(fx.UntilNs)
 		}
 	}
 	s.sender.offer(fx)
+	if fx.Flush && !rule.Off("BACKLOG_FLUSH") {
+		s.flushBacklogs()
+	}
+}
+
+func (s *SAN) flushBacklogs() {
+	deadlineNs := clock.NearBootNs() + flushMaxNs
+	for _, p := range s.paths {
+		p.backlog.flush(deadlineNs)
+	}
 }
 
 // transmit passes frames to their paths. The core loop calls it only while the queue is empty, and

@@ -26,7 +26,7 @@ func (p *recordingPort) Send(frames []link.TxFrame) (int, error) {
 
 func recordingSAN() (*SAN, *recordingPort) {
 	port := &recordingPort{}
-	s := &SAN{paths: []*path{{port: port}}}
+	s := &SAN{paths: []*path{{port: port, backlog: backlog{socket: portSocket{port}}}}}
 	s.sender.transmit = s.transmit
 	return s, port
 }
