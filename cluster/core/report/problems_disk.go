@@ -181,8 +181,8 @@ func (s *Status) enlarged(d *DiskStatus, x *wire.DiskNote) {
 		return
 	}
 	do := fmt.Sprintf("on node %s, migrate its data online to a new, larger device: clade disk replace %d PATH; "+
-		"or, if the other disks have enough free space: clade disk remove %d, then %s",
-		d.NodeName, d.ID, d.ID, refusal.Command("disk", "add", d.Label))
+		"or, if the other disks have enough free space: clade disk evacuate %d, then clade disk remove %d, then %s",
+		d.NodeName, d.ID, d.ID, d.ID, refusal.Command("disk", "add", d.Label))
 	s.notice(DiskKey(d.ID)+"-enlarged", do, "disk %d (%s) was enlarged by %s, but a formatted disk cannot grow",
 		d.ID, d.location(), humanize.IBytes(x.Space.UnusedMiB<<20))
 }
