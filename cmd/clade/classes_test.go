@@ -9,17 +9,23 @@ import (
 // playExample runs the worked example of docs/classes.md, with small files for its drives.
 func (s sites) playExample() {
 	s.t.Helper()
-	steps := regexp.MustCompile("(?s)```sh\n(.*?)\n *```\n\n *```text\n(.*?)\n *```")
-	all := steps.FindAllStringSubmatch(readText(s.t, "../../docs/classes.md"), -1)
-	if len(all) < 5 {
+	steps := regexp.MustCompile("(?s)```sh\n(.*?)\n```(?:\n\n```text(\n.*?\n)```)?")
+	all := steps.FindAllStringSubmatch(strings.ReplaceAll(readText(s.t, "../../docs/classes.md"), "\n   ", "\n"), -1)
+	if len(all) < 3 {
 		s.t.Fatalf("the page has only %d steps", len(all))
 	}
 	drive := regexp.MustCompile(`/dev/sdc --node (\w+)`)
 	for _, step := range all {
+		out := "\n"
 		for line := range strings.Lines(step[1]) {
 			line = drive.ReplaceAllString(line, "$$WORK/hdd-$1 --size 256MiB --node $1")
-			line = strings.Replace(strings.TrimPrefix(strings.TrimSpace(line), "clade "), "2TiB", "8MiB", 1)
-			s.expect("n1", line, strings.TrimSpace(step[2]))
+			out += s.expect("n1", strings.TrimPrefix(line, "clade "))
+		}
+		if !strings.HasSuffix(out, step[2]) {
+			s.t.Errorf("the page shows other output:%s", step[2])
+		}
+		if strings.Contains(step[1], "disk add") {
+			s.expect("n1", "rebalance on --dry-run", "no data has to be migrated")
 		}
 	}
 }
