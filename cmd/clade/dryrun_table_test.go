@@ -26,18 +26,18 @@ var volumeStages = []stage{
 	{at: "n1", prepare: running("n1", "migration pause", "volume create db --size 4MiB --layout 2+1 --domain disk",
 		"snapshot create db a", "snapshot create db b", "snapshot create db c", "snapshot export db@c",
 		"volume clone db@a copy"), actions: []action{
-		refused("", "DELETE /v1/volumes/db"), // it has a clone
-		refused("", "DELETE /v1/volumes/db/snapshots/a"),
-		refused("", "DELETE /v1/volumes/db/snapshots/c"),
-		accepted("", "POST /v1/volumes/db/snapshots/b/rollback"),
-		accepted("", "DELETE /v1/volumes/db/snapshots/b"),
-		refused("", "POST /v1/volumes/db/snapshots/b/rollback"),
+		refused("volume delete db --yes", "DELETE /v1/volumes/db"), // it has a clone
+		refused("snapshot delete db@a --yes", "DELETE /v1/volumes/db/snapshots/a"),
+		refused("snapshot delete db@c --yes", "DELETE /v1/volumes/db/snapshots/c"),
+		accepted("snapshot rollback db@b --yes", "POST /v1/volumes/db/snapshots/b/rollback"),
+		accepted("snapshot delete db@b --yes", "DELETE /v1/volumes/db/snapshots/b"),
+		refused("snapshot rollback db@b --yes", "POST /v1/volumes/db/snapshots/b/rollback"),
 		refused("volume flatten db", "PUT /v1/volumes/db/flatten"),
 		accepted("volume flatten copy --no-wait", "PUT /v1/volumes/copy/flatten"),
-		accepted("", "DELETE /v1/volumes/copy"),
+		accepted("volume delete copy --yes", "DELETE /v1/volumes/copy"),
 		refused("volume force db --confirm db", ""),
-		refused("", "DELETE /v1/disks/1"),
-		refused("", "DELETE /v1/nodes/n1"),
+		refused("disk remove 1 --yes", "DELETE /v1/disks/1"),
+		refused("node remove n1 --yes", "DELETE /v1/nodes/n1"),
 		refused("disk replace 1 $WORK/a", `POST /v1/disks/2/replace {"path":"$WORK/a"}`), // in use
 		accepted("rebalance on", ""),
 		accepted("host setup --root $WORK -i eth1", ""),
@@ -77,8 +77,13 @@ const recoverN3 = "recover --confirm clade --accept-loss mirror --timeout 1ms"
 var nodeStages = []stage{
 	{at: "n1", prepare: running("n1", "migration pause", "volume create mirror --size 4MiB --layout 1+1 --disks 2,3",
 		"volume migrate mirror --undo", "disk add $WORK/spare --size 64MiB"), actions: []action{
-		accepted("", "DELETE /v1/disks/4"),
-		refused("", "DELETE /v1/nodes/n2"),
+		refused("disk forget 4 --yes", ""),
+		accepted("disk detach 4 --yes", ""),
+		refused("disk wipe $WORK/spare --yes", ""),
+		accepted("disk remove 4 --yes", "DELETE /v1/disks/4"),
+		refused("disk detach 4 --yes", ""),
+		accepted("disk wipe $WORK/spare --yes", ""),
+		refused("node remove n2 --yes", "DELETE /v1/nodes/n2"),
 		accepted("disk evacuate 2", "PUT /v1/disks/2/evacuation"),
 		refused("disk evacuate 3", "PUT /v1/disks/3/evacuation"), // one disk would be left
 		accepted("disk evacuate 2 --undo", ""),
@@ -104,11 +109,13 @@ var nodeStages = []stage{
 		s.expect("n3", recoverN3+" --dry-run", "a node runs at", "[exit 4]")
 	}, actions: []action{refused(recoverN3, "")}}, // n1 and n2 run
 	{at: "n1", actions: []action{
-		refused("", "DELETE /v1/nodes/n1"), // it holds no data, but the quorum needs it
+		refused("node remove n1 --yes", "DELETE /v1/nodes/n1"), // it holds no data, but the quorum needs it
 		refused("node retire n1", "PUT /v1/nodes/n1/retirement"),
-		refused("", "DELETE /v1/nodes/n3"),
-		accepted("", "DELETE /v1/volumes/mirror"),
-		accepted("", "DELETE /v1/nodes/n3"),
+		refused("node remove n3 --yes", "DELETE /v1/nodes/n3"),
+		accepted("volume delete mirror --yes", "DELETE /v1/volumes/mirror"),
+		refused("node block n1 --yes", ""),
+		accepted("node block n3 --yes", ""),
+		accepted("node remove n3 --yes", "DELETE /v1/nodes/n3"),
 	}},
 	{at: "n1", prepare: func(s sites) {
 		running("n1", "volume create mirror --size 4MiB --layout 1+1")(s)

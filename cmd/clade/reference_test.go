@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -127,7 +126,7 @@ func writeFlags(page *strings.Builder, title string, flags *pflag.FlagSet) {
 const configIntroduction = "# Configuration reference\n\n" +
 	"A node reads `config.toml` in its data directory, by default `/var/lib/clade`. `clade init` and `clade join`\n" +
 	"write the file. To apply a change, run `clade config check && systemctl restart clade`, one node at a time.\n\n" +
-	"Durations need a unit, as in `\"500ms\"`, `\"12h\"` or `\"14 days\"`. `\"off\"` is the same as `\"-1s\"`.\n" +
+	"Durations need a unit, as in `\"500ms\"`, `\"12h\"` or `\"14 days\"`. `\"off\"` is the same as `\"never\"`.\n" +
 	"`\"1GiB\"` is 2^30 bytes; `\"1G\"` and `\"1GB\"` are 10^9 bytes. `clade status` notes ambiguous values.\n" +
 	"The key `cache.total` is written as `total` under the line `[cache]`. Keys under `[timing]` must be the same\n" +
 	"on all nodes. The file may have up to 1 MiB and 2,000 keys.\n\n" +
@@ -161,16 +160,8 @@ func writeKeys(t *testing.T, page *strings.Builder, prefix string, section refle
 
 // tomlValue formats a default as an operator would write it.
 func tomlValue(value reflect.Value) string {
-	const day = 24 * time.Hour
 	if value.IsZero() {
 		return ""
 	}
-	text := fmt.Sprint(value.Interface())
-	if d, ok := value.Interface().(config.Duration); ok {
-		text = strings.Replace(time.Duration(d).String(), "m0s", "m", 1)
-		if time.Duration(d)%day == 0 {
-			text = fmt.Sprintf("%dd", time.Duration(d)/day)
-		}
-	}
-	return fmt.Sprintf("`%q`", text)
+	return fmt.Sprintf("`%q`", fmt.Sprint(value.Interface()))
 }

@@ -54,6 +54,7 @@ var commandRoutes = map[string]string{
 	"upgrade status": "GET nodes", "node set": "PATCH nodes/{name}",
 
 	"host add": "POST hosts", "host list": "GET hosts", "host remove": "DELETE hosts/{name}",
+	"host show":    "GET hosts/{name}",
 	"token create": "POST tokens", "token list": "GET tokens", "token revoke": "DELETE tokens/{name}",
 	"invitation list": "GET invitations", "invitation revoke": "DELETE invitations/{id}",
 

@@ -50,8 +50,8 @@ type Config struct {
 	Peers     []string `toml:"peers,omitempty" comment:"other nodes' new addresses, if all nodes changed theirs"`
 	SAN       []string `toml:"san" comment:"SAN interfaces, one per path: a name, a MAC, or an IP prefix on it"`
 	Disks     []string `toml:"disks" comment:"paths of disks in addition to those of 'clade disk add'"`
-	Scrub     Duration `toml:"scrub" comment:"duration of one automatic scrub of all data; -1s: only manual scrubs"`
-	Spare     Duration `toml:"spare" comment:"delay before a lost disk is rebuilt automatically; -1s: never"`
+	Scrub     Duration `toml:"scrub" comment:"duration of one automatic scrub of all data; never: only manual scrubs"`
+	Spare     Duration `toml:"spare" comment:"delay before a lost disk is rebuilt automatically, or never"`
 	Notify    string   `toml:"notify,omitempty" comment:"a shell command that runs when a problem begins and when it ends: see monitoring.md in the manual, /usr/share/doc/clade"`
 	Priority  string   `toml:"priority" comment:"high: run before other programs on this host, so that a busy host does not cost the node its lease; as-started: keep the priority that it was started with"`
 	Plain     bool     `toml:"plain,omitempty" comment:"do not encrypt connections to nodes that also have this setting: only for a cable between two hosts"`
@@ -90,7 +90,7 @@ type Timing struct {
 	RaftTick      Duration `toml:"raft_tick" comment:"resolution of the Raft timers"`
 	RaftHeartbeat Duration `toml:"raft_heartbeat" comment:"interval between the Raft leader's heartbeats"`
 	Election      Duration `toml:"election" comment:"Raft election timeout; at least 3 * raft_heartbeat"`
-	Drain         Duration `toml:"drain" comment:"time limit for handoffs when the node stops; -1s: no handoff"`
+	Drain         Duration `toml:"drain" comment:"time limit for handoffs when the node stops; off: no handoff"`
 }
 
 // WithDefaults returns c with its zero fields filled in.

@@ -32,8 +32,20 @@ func (d *Duration) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// MarshalText writes time.Duration's form.
-func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
+// String returns the duration as an operator would write it, such as 14d or never.
+func (d Duration) String() string {
+	const day = 24 * time.Hour
+	switch t := time.Duration(d); {
+	case t == -time.Second:
+		return "never"
+	case t > 0 && t%day == 0:
+		return fmt.Sprintf("%dd", t/day)
+	}
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(time.Duration(d).String())
+}
+
+// MarshalText writes the form of String.
+func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
 var capitalM = regexp.MustCompile(`^[0-9. ]+M *$`)
 

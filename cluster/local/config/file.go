@@ -261,7 +261,7 @@ func (c *Config) checkValues(tree map[string]any) {
 		canBeOff := key == "scrub" || key == "spare" || key == "timing.drain"
 		switch n, bare := value.(int64); {
 		case *p == 0 && canBeOff:
-			note("%s = %v was read as its default: to switch it off, write \"-1s\"", key, value)
+			note("%s = %v was read as its default: to switch it off, write \"never\"", key, value)
 		case *p == 0:
 			note("%s = %v was read as its default", key, value)
 		case canBeOff && bare && n > 0 && time.Duration(n) < time.Millisecond: // a bare number would be nanoseconds, which is never intended

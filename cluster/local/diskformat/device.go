@@ -295,6 +295,8 @@ type Use = mesh.DiskUse
 
 // WipeOptions says which device to make blank.
 type WipeOptions struct {
+	DryRun bool // only run the checks
+
 	Dir, Path string
 	Destroy   []string                       // as in DiskAddRequest
 	Ask       func(UseRequest) (*Use, error) // the node in Dir; nil: there is none that runs
@@ -326,6 +328,9 @@ func Wipe(opt WipeOptions) (held string, err error) {
 	}
 	if err == nil {
 		err = p.Permit(Consent{true, opt.Destroy})
+	}
+	if opt.DryRun {
+		return p.Holds, errors.Join(err, p.Dev.Close())
 	}
 	if err == nil && len(p.dies) == 0 { // otherwise the operator has named them
 		err = opt.Agreed(p.Holds)

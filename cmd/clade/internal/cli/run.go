@@ -43,7 +43,7 @@ func Run(root *cobra.Command, args []string) int {
 	if asJSON {
 		root.SetOut(out)
 	}
-	root.SetArgs(args)
+	root.SetArgs(redirect(root, args))
 	cmd, err := root.ExecuteC()
 	defer func() {
 		if w, ok := root.ErrOrStderr().(*logging.LogWriter); ok {

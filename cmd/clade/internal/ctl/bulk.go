@@ -80,7 +80,12 @@ type outcome struct {
 // forEach acts on each object, and continues after a failure. With --json it prints a list of the
 // results, or the only result if the command line has named one object.
 func forEach[T any](cmd *cobra.Command, t *Target, objects []T, act func(*T) (outcome, error)) error {
-	one, results := cmd.Flags().NArg() == 1, []any{}
+	return forEachOf(cmd, t, objects, cmd.Flags().NArg() == 1, act)
+}
+
+// forEachOf is forEach for a command with further arguments. one says that it names one object.
+func forEachOf[T any](cmd *cobra.Command, t *Target, objects []T, one bool, act func(*T) (outcome, error)) error {
+	results := []any{}
 	var firstFailure error
 	for i := range objects {
 		done, err := act(&objects[i])

@@ -331,7 +331,7 @@ func attachPath(cmd *cobra.Command, t *Target, d *report.DiskStatus, path string
 }
 
 func diskDetachCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use:   "detach DISK",
 		Short: "Take a disk offline, so that it can be moved to another node",
@@ -341,12 +341,10 @@ The disk is neither read nor written until you attach it again, to this node or 
 with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		Args: cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
-			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) is not used until it is attached again. %s", d.ID, d.Label, d.NodeName,
-				stopText(d.NeededBy)); err != nil {
-				return err
-			}
+			effect := fmt.Sprintf("Disk %d (%s on node %s) is not used until it is attached again. %s",
+				d.ID, d.Label, d.NodeName, stopText(d.NeededBy))
 			c := &membership.DiskSetState{Disk: d.ID, Gen: s.AttachGens[d.ID], State: membership.DiskDetached}
-			if err := t.propose(cmd.Context(), c); err != nil {
+			if err := f.propose(cmd, t, c, effect); err != nil || f.dryRun {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"disk": d.ID, "detached": true}, func(w io.Writer) {
@@ -355,8 +353,7 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return f.add(cmd)
 }
 
 // stopsShown bounds how many volumes are named in a question.
@@ -375,16 +372,21 @@ func stopText(volumes []string) string {
 }
 
 func diskRemoveCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use: "remove DISK", Short: "Remove an unused disk from the cluster", Args: cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, d *report.DiskStatus) error {
+			if f.dryRun {
+				return t.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
+					return c.DeleteDisk(cmd.Context(), d.UUID, api.ActionOptions{DryRun: true})
+				})
+			}
 			kept := ""
 			if d.KeepsMiB > 0 {
 				kept = fmt.Sprintf(" It may have the only copy of %s of orphaned data, left from clade recover.",
 					humanize.IBytes(d.KeepsMiB<<20))
 			}
-			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) will be removed from the cluster.%s",
+			if err := cli.Confirm(cmd, f.yes, "Disk %d (%s on node %s) will be removed from the cluster.%s",
 				d.ID, d.Label, d.NodeName, kept); err != nil {
 				return err
 			}
@@ -397,6 +399,5 @@ func diskRemoveCommand(t *Target) *cobra.Command {
 				func(w io.Writer) { fmt.Fprintf(w, "disk %d is removed\n", d.ID) })
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return f.add(cmd)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func diskForgetCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use:   "forget DISK",
 		Short: "Delete the orphaned data that clade recover left on a disk",
@@ -29,12 +29,10 @@ clade status reports it. This command deletes the orphaned data and nothing else
 			if len(d.Keeps) == 0 {
 				return cli.Fail(cli.Refused, "See what is wrong: clade status", "disk %d has no orphaned data", d.ID)
 			}
-			if err := cli.Confirm(cmd, yes, "Disk %d (%s on node %s) may have the only copy of %s: it will be lost.", d.ID, d.Label, d.NodeName,
-				s.KeptText(d.Keeps)); err != nil {
-				return err
-			}
+			effect := fmt.Sprintf("Disk %d (%s on node %s) may have the only copy of %s: it will be lost.",
+				d.ID, d.Label, d.NodeName, s.KeptText(d.Keeps))
 			c := &membership.DiskForget{Disk: d.ID, Gen: s.AttachGens[d.ID]}
-			if err := t.propose(cmd.Context(), c); err != nil {
+			if err := f.propose(cmd, t, c, effect); err != nil || f.dryRun {
 				return err
 			}
 			if err := t.awaitForgotten(cmd.Context(), d); err != nil {
@@ -44,8 +42,7 @@ clade status reports it. This command deletes the orphaned data and nothing else
 				func(w io.Writer) { fmt.Fprintf(w, "disk %d has deleted its orphaned data\n", d.ID) })
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return f.add(cmd)
 }
 
 // forgetWait is for how long the command waits for the disk.

@@ -18,7 +18,7 @@ import (
 )
 
 func diskWipeCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	var destroy []string
 	cmd := &cobra.Command{
 		Use:   "wipe PATH",
@@ -35,9 +35,9 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			if err != nil {
 				return cli.Fail(cli.Usage, "", "%w", err)
 			}
-			opt := diskformat.WipeOptions{Dir: t.Dir, Path: path, Destroy: destroy, Agreed: func(holds string) error {
-				return cli.Confirm(cmd, yes, "This DESTROYS what %s holds: %s.", path, holds)
-			}}
+			effect := func(holds string) string { return fmt.Sprintf("This DESTROYS what %s holds: %s.", path, holds) }
+			opt := diskformat.WipeOptions{Dir: t.Dir, Path: path, Destroy: destroy, DryRun: f.dryRun,
+				Agreed: func(holds string) error { return cli.Confirm(cmd, f.yes, "%s", effect(holds)) }}
 			if _, err := t.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
 				opt.Ask = func(q diskformat.UseRequest) (*diskformat.Use, error) {
 					u := &diskformat.Use{}
@@ -48,6 +48,9 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
+			if f.dryRun {
+				return t.printEffect(cmd, effect(held))
+			}
 			done := struct {
 				Path      string `json:"path"`
 				Destroyed string `json:"destroyed"`
@@ -55,9 +58,8 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			return t.Print(cmd, done, func(w io.Writer) { fmt.Fprintf(w, "%s is blank; destroyed there: %s\n", path, held) })
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	DestroyFlag(cmd, &destroy)
-	return cmd
+	return f.add(cmd)
 }
 
 // DestroyFlag adds the flag that names the data which a command may destroy.

@@ -13,13 +13,15 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
 
 // HostCommands returns the subcommands of 'clade host' that talk to a node.
 func HostCommands() (out []*cobra.Command) {
-	for _, build := range []func(*Target) *cobra.Command{hostAddCommand, hostListCommand, hostRemoveCommand} {
+	for _, build := range []func(*Target) *cobra.Command{hostAddCommand, hostListCommand, hostShowCommand,
+		hostRemoveCommand} {
 		t := &Target{}
 		cmd := cli.ExitByCode(build(t))
 		t.addFlags(cmd)
@@ -96,6 +98,36 @@ func hostListCommand(t *Target) *cobra.Command {
 			})
 		}),
 	}
+}
+
+func hostShowCommand(t *Target) *cobra.Command {
+	find := func(s *report.LocalStatus, name string) (*report.HostStatus, error) {
+		if i := slices.IndexFunc(s.Hosts, func(h report.HostStatus) bool { return h.Name == name }); i >= 0 {
+			return &s.Hosts[i], nil
+		}
+		return nil, cli.Refuse(refusal.NotFound, "See: clade host list", "there is no host %.80q", name)
+	}
+	return &cobra.Command{
+		Use: "show HOST", Short: "Show a registered host and its volumes", Args: cli.ExactArgs(1),
+		RunE: about(t, find, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, h *report.HostStatus) error {
+			return t.Print(cmd, h, func(w io.Writer) {
+				fmt.Fprintf(w, "host %s, with %s\n", h.Name, strings.Join(cli.Texts(h.MACs, cli.MACText), ", "))
+				printHostVolumes(w, s, h.Name)
+			})
+		}),
+	}
+}
+
+// printHostVolumes lists the volumes that a host is attached to, or has open.
+func printHostVolumes(w io.Writer, s *report.LocalStatus, host string) {
+	tw := cli.PlainTable(w, "VOLUME", "NAME", "ATTACHED", "OPEN")
+	for _, v := range byAddress(s.Volumes) {
+		open := slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Host == host && c.Open })
+		if attached := slices.Contains(v.Attached, host); attached || open {
+			tw.AppendRow(table.Row{v.Address, v.Name, yesNo(attached), yesNo(open)})
+		}
+	}
+	tw.Render()
 }
 
 func hostRemoveCommand(t *Target) *cobra.Command {

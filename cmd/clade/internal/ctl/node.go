@@ -32,7 +32,7 @@ func nodeListCommand(t *Target) *cobra.Command {
 }
 
 func nodeRemoveCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a node from the cluster permanently",
@@ -42,12 +42,17 @@ Its disks must not hold shards of any volume: see clade node retire. Stop the no
 when this command is done.`,
 		Args: cli.ExactArgs(1),
 		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, n *report.NodeStatus) error {
+			if f.dryRun {
+				return t.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
+					return c.DeleteNode(cmd.Context(), n.Name, api.ActionOptions{DryRun: true})
+				})
+			}
 			warning := ""
 			if len(s.Nodes) == 3 {
 				warning = " Both remaining nodes must then be up. " +
 					"To tolerate the loss of one, add a node or a witness (clade join --witness)."
 			}
-			if err := cli.Confirm(cmd, yes, "Node %s and its disks leave cluster %s permanently.%s",
+			if err := cli.Confirm(cmd, f.yes, "Node %s and its disks leave cluster %s permanently.%s",
 				n.Name, s.Name, warning); err != nil {
 				return err
 			}
@@ -61,6 +66,5 @@ when this command is done.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return f.add(cmd)
 }

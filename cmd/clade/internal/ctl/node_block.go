@@ -15,7 +15,7 @@ import (
 )
 
 func nodeBlockCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use:   "block NODE",
 		Short: "Lock out the machine of a node immediately, for example if it was stolen",
@@ -32,14 +32,11 @@ The node stays in the list, and its disks count as failed, until you replace the
 			if n.ID == s.Self {
 				return cli.Fail(cli.Refused, "Ask another node: --dir, --api.", "node %s is the one that answers", n.Name)
 			}
-			if err := cli.Confirm(cmd, yes,
-				"The machine of node %s and its disks are locked out of cluster %s permanently.", n.Name,
-				s.Name); err != nil {
-				return err
-			}
+			effect := fmt.Sprintf("The machine of node %s and its disks are locked out of cluster %s permanently.",
+				n.Name, s.Name)
 			key := &membership.NodeKey{Node: n.ID}
 			_, _ = rand.Read(key.Public[:]) // never fails; no private key belongs to it
-			if err := t.propose(cmd.Context(), key); err != nil {
+			if err := f.propose(cmd, t, key, effect); err != nil || f.dryRun {
 				return err
 			}
 			out, what := map[string]any{"node": n.Name, "blocked": true}, "the machine of node "
@@ -55,6 +52,5 @@ The node stays in the list, and its disks count as failed, until you replace the
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return f.add(cmd)
 }

@@ -26,6 +26,10 @@ func NewSnapshotCommand() *cobra.Command {
 	return cli.ExitByCode(t.group(&cobra.Command{
 		Use:   "snapshot",
 		Short: "Create, roll back, export and send snapshots",
+		Long: `Create, roll back, export and send snapshots.
+
+With --group GROUP in place of a volume, create, list, rollback, delete and schedule
+run the corresponding command of 'clade group'.`,
 	}, snapshotCreateCommand(&t), snapshotListCommand(&t), snapshotRollbackCommand(&t), snapshotDeleteCommand(&t),
 		snapshotScheduleCommand(&t), snapshotKeepCommand(&t), snapshotExportCommand(&t), snapshotUnexportCommand(&t),
 		snapshotSendCommand(&t), snapshotReceiveCommand(&t)))
@@ -149,14 +153,14 @@ func checkCreate(cmd *cobra.Command, args []string) error {
 
 func takenText(s *wire.Snapshot) string { return utcText(s.CreatedMs) }
 
-func (t *Target) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string, dryRun bool) error {
+func (t *Target) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string) error {
 	return t.do(func(c *client.Client) error {
-		return errorOf(c.DeleteSnapshot(ctx, byID(v), id, api.ActionOptions{DryRun: dryRun}))
+		return errorOf(c.DeleteSnapshot(ctx, byID(v), id, api.ActionOptions{}))
 	})
 }
 
 func snapshotDeleteCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use: "delete VOLUME@NAME...", Short: "Delete snapshots", Args: cli.Args(cobra.MinimumNArgs(1)),
 		Long: `Delete snapshots, after one confirmation. If any of them cannot be deleted, none is.
@@ -172,11 +176,15 @@ is exported, has clones, or is the base of an unfinished receive cannot be delet
 			}
 			var list []doomed
 			var losses []string
+			var plans []*api.Result
 			for _, arg := range args {
 				v, x, err := t.snapshot(cmd.Context(), arg)
-				if err == nil {
-					err = t.deleteSnapshot(cmd.Context(), v, x.ID, true)
+				if err != nil {
+					return err
 				}
+				planned, err := ask(t, func(c *client.Client) (*api.Result, error) {
+					return c.DeleteSnapshot(cmd.Context(), byID(v), x.ID, api.ActionOptions{DryRun: true})
+				})
 				if err != nil {
 					return err
 				}
@@ -184,24 +192,28 @@ is exported, has clones, or is the base of an unfinished receive cannot be delet
 					namedSnapshot(v, x.Name), takenText(x))
 				if !slices.Contains(losses, loss) {
 					list, losses = append(list, doomed{v, x}), append(losses, loss)
+					plans = append(plans, planned)
 				}
 			}
-			if err := cli.Confirm(cmd, yes, "%s", strings.Join(losses, "\n")); err != nil {
+			if f.dryRun {
+				return t.printDryRun(cmd, joinDryRuns(plans))
+			}
+			if err := cli.Confirm(cmd, f.yes, "%s", strings.Join(losses, "\n")); err != nil {
 				return err
 			}
 			return forEach(cmd, t, list, func(d *doomed) (outcome, error) {
 				done := outcome{map[string]any{"volume": d.v.Address, "name": d.x.Name, "deleted": true},
 					"snapshot " + namedSnapshot(d.v, d.x.Name) + " is deleted"}
-				return done, t.deleteSnapshot(cmd.Context(), d.v, d.x.ID, false)
+				return done, t.deleteSnapshot(cmd.Context(), d.v, d.x.ID)
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	return cmd
+	return f.add(cmd)
 }
 
 func snapshotRollbackCommand(t *Target) *cobra.Command {
-	var yes, force bool
+	var f confirmation
+	var force bool
 	cmd := &cobra.Command{
 		Use: "rollback VOLUME@NAME", Short: "Roll a volume back to a snapshot", Args: cli.ExactArgs(1),
 		Long: `Roll a volume back to a snapshot.
@@ -224,10 +236,15 @@ because its cache no longer matches the volume.`,
 					return c.Rollback(cmd.Context(), byID(v), s.ID, api.RollbackOptions{Force: force, DryRun: dryRun})
 				})
 			}
-			if _, err := rollBack(true); err != nil {
+			planned, err := rollBack(true)
+			if err != nil {
 				return err
 			}
-			if err := cli.Confirm(cmd, yes, "Volume %s (%s) will be as it was at %s UTC.", v.Address, v.Name, takenText(s)); err != nil {
+			if f.dryRun {
+				return t.printDryRun(cmd, planned)
+			}
+			if err := cli.Confirm(cmd, f.yes, "Volume %s (%s) will be as it was at %s UTC.",
+				v.Address, v.Name, takenText(s)); err != nil {
 				return err
 			}
 			result, err := rollBack(false)
@@ -245,9 +262,8 @@ because its cache no longer matches the volume.`,
 			})
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
 	cmd.Flags().BoolVar(&force, "force", false, "roll it back even if a host has it open")
-	return cmd
+	return f.add(cmd)
 }
 
 func snapshotKeepCommand(t *Target) *cobra.Command {

@@ -385,7 +385,7 @@ func (t *Target) prune(cmd *cobra.Command, v *report.VolumeStatus, keep int, rec
 		if x.ID == received {
 			continue
 		}
-		err := t.deleteSnapshot(cmd.Context(), v, x.ID, false)
+		err := t.deleteSnapshot(cmd.Context(), v, x.ID)
 		switch {
 		case refusal.CodeOf(err) == refusal.InUse:
 			fmt.Fprintf(cmd.ErrOrStderr(), "snapshot %s@%s stays: %v\n", v.Address, x.Name, err)

@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,7 +21,9 @@ func volumeAttachCommand(t *Target) *cobra.Command {
 
 A new volume is open to all hosts on the SAN. After the first attach, only attached hosts
 can discover and use it. The first attach is refused while other hosts have the volume
-open: name them too, or fence them with --force. Later attaches add hosts.`,
+open: name them too, or fence them with --force. Later attaches add hosts.
+
+Separate several volumes with commas, as in db,logs.`,
 		Example: "  clade volume attach e7.1 web1\n  clade volume attach e7.2 db1 db2\n  clade volume attach e7.1 --everybody",
 		RunE:    t.changeAccess(&c),
 	}
@@ -43,7 +44,9 @@ the volume on those hosts first.
 
 The command returns when the hosts are fenced: none of their writes can take effect any
 more, so another host may take over immediately. If the command times out, repeat it.
-After the last host is detached, no host can use the volume.`,
+After the last host is detached, no host can use the volume.
+
+Separate several volumes with commas, as in db,logs.`,
 		Example: "  clade volume detach e7.1 web1\n  clade volume detach e7.1 --everybody",
 		RunE:    t.changeAccess(&c),
 	}
@@ -72,22 +75,26 @@ type volumeAccess struct {
 
 // changeAccess returns the RunE of attach and detach, which prints who may then use the volume.
 func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []string) error {
-	run := func(cmd *cobra.Command, args []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
-		ctx := cmd.Context()
-		change.Hosts = args[1:]
-		err := t.request(func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })
-		if err == nil {
-			v, err = t.changed(ctx, v)
-		}
+	return func(cmd *cobra.Command, args []string) error {
+		ctx, names := cmd.Context(), strings.Split(args[0], ",")
+		volumes, err := labelSelector{}.volumes(cmd, t, names)
 		if err != nil {
 			return err
 		}
-		noteReplica(cmd, v)
-		return t.Print(cmd, volumeAccess{v.Address, v.Access, v.Attached}, func(w io.Writer) {
-			fmt.Fprintf(w, "volume %s is %s\n", named(v), accessText(v))
+		change.Hosts = args[1:]
+		return forEachOf(cmd, t, volumes, len(names) == 1, func(v *report.VolumeStatus) (outcome, error) {
+			err := t.request(func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })
+			if err == nil {
+				v, err = t.changed(ctx, v)
+			}
+			if err != nil {
+				return outcome{}, err
+			}
+			noteReplica(cmd, v)
+			text := fmt.Sprintf("volume %s is %s", named(v), accessText(v))
+			return outcome{volumeAccess{v.Address, v.Access, v.Attached}, text}, nil
 		})
 	}
-	return about(t, findVolume, run)
 }
 
 // changed returns the status of a volume that a command has just changed.

@@ -19,7 +19,8 @@ import (
 )
 
 func volumeDeleteCommand(t *Target) *cobra.Command {
-	var yes, force bool
+	var f confirmation
+	var force bool
 	var labels labelSelector
 	cmd := &cobra.Command{
 		Use: "delete VOLUME...", Short: "Delete volumes and all their data", Args: labels.args,
@@ -41,6 +42,9 @@ with them, or after they have been flattened.`,
 		if err != nil {
 			return err
 		}
+		if f.dryRun {
+			return t.printDryRun(cmd, joinDryRuns(plans))
+		}
 		var losses []string
 		for i, planned := range plans {
 			v := &volumes[i]
@@ -50,7 +54,7 @@ with them, or after they have been flattened.`,
 			losses = append(losses, fmt.Sprintf("All data of volume %s (%s, %s) will be lost%s.",
 				v.Address, v.Name, humanize.IBytes(v.SizeBytes), withSnapshots(v)))
 		}
-		if err := cli.Confirm(cmd, yes, "%s", strings.Join(losses, "\n")); err != nil {
+		if err := cli.Confirm(cmd, f.yes, "%s", strings.Join(losses, "\n")); err != nil {
 			return err
 		}
 		// A clone is newer than its parent, and has to go first.
@@ -68,9 +72,8 @@ with them, or after they have been flattened.`,
 		})
 	}
 	labels.add(cmd)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&force, "force", false, "delete it even if a host has it open")
-	return cmd
+	return f.add(cmd)
 }
 
 // planDeletions returns the dry run for each volume, or the refusal of the first that has one.

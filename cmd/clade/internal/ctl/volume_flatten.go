@@ -100,7 +100,7 @@ func onlyClones(cmd *cobra.Command, selected []report.VolumeStatus, cancel bool)
 
 // planFlatten is the dry run of volume flatten.
 func planFlatten(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus) error {
-	all := &api.Result{DryRun: true, Warnings: []string{}}
+	var plans []*api.Result
 	for i := range volumes {
 		one, err := ask(t, func(c *client.Client) (*api.Result, error) {
 			return c.Clones().Flatten(cmd.Context(), byID(&volumes[i]), api.ActionOptions{DryRun: true})
@@ -108,8 +108,9 @@ func planFlatten(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus) e
 		if err != nil {
 			return err
 		}
-		all.Effects, all.Warnings = append(all.Effects, one.Effects...), append(all.Warnings, one.Warnings...)
+		plans = append(plans, one)
 	}
+	all := joinDryRuns(plans)
 	if len(volumes) > 1 {
 		all.Warnings = append(all.Warnings, "Each clone was checked alone. Together they need the sum of that space.")
 	}

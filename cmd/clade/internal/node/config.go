@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/pelletier/go-toml/v2"
 	"github.com/spf13/cobra"
 
 	"clade/aoe/link"
@@ -21,11 +22,11 @@ import (
 func NewConfigCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Check a node's configuration file",
+		Short: "Check or show a node's configuration file",
 		Args:  cli.Args(cobra.NoArgs),
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newConfigCheckCommand())
+	cmd.AddCommand(newConfigCheckCommand(), newConfigShowCommand())
 	return cmd
 }
 
@@ -51,20 +52,9 @@ Exit codes: 0 the file is valid, 2 it is invalid or cannot be read.`,
 		Example: "  clade config check && systemctl restart clade\n  clade config check new-config.toml",
 		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			path := filepath.Join(t.Dir, datadir.ConfigFile)
-			if len(args) > 0 {
-				path = args[0]
-			}
-			c, err := config.LoadFile(path)
-			if errors.Is(err, fs.ErrNotExist) {
-				return cli.Fail(cli.Usage, "Name the file, or the node's data directory with --dir.", "%w", err)
-			}
+			c, path, err := loadValidConfig(t.Dir, args)
 			if err != nil {
-				return cli.Fail(cli.Usage, "", "%w", err)
-			}
-			c.FindMachine()
-			if err := c.Validate(); err != nil {
-				return cli.Fail(cli.Usage, "", "%s: %w", path, err)
+				return err
 			}
 			result := configCheck{File: path, Valid: true, Warnings: configWarnings(&c, filepath.Dir(path))}
 			return t.Print(cmd, result, func(w io.Writer) {
@@ -75,6 +65,59 @@ Exit codes: 0 the file is valid, 2 it is invalid or cannot be read.`,
 			})
 		},
 	}
+	return withConfigFlags(cmd, &t)
+}
+
+func newConfigShowCommand() *cobra.Command {
+	var t ctl.Target
+	return withConfigFlags(&cobra.Command{
+		Use:   "show [FILE]",
+		Short: "Print the effective values of config.toml, including the defaults",
+		Long: `Print the values with which a node would start: those of config.toml, and the defaults.
+A running node keeps its previous values until it restarts.`,
+		Args: cli.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c, _, err := loadValidConfig(t.Dir, args)
+			if err != nil {
+				return err
+			}
+			for _, note := range c.Notes {
+				cmd.PrintErrln(cli.Wrap("warning: "+note, "  ", cli.Columns))
+			}
+			text, err := toml.Marshal(c)
+			if err != nil {
+				return err
+			}
+			var values map[string]any
+			if err := toml.Unmarshal(text, &values); err != nil {
+				return err
+			}
+			return t.Print(cmd, values, func(w io.Writer) { fmt.Fprintf(w, "%s", text) })
+		},
+	}, &t)
+}
+
+// loadValidConfig reads the file that the arguments name, or else that of the data directory.
+func loadValidConfig(dir string, args []string) (c config.Config, path string, err error) {
+	path = filepath.Join(dir, datadir.ConfigFile)
+	if len(args) > 0 {
+		path = args[0]
+	}
+	c, err = config.LoadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return c, path, cli.Fail(cli.Usage, "Name the file, or the node's data directory with --dir.", "%w", err)
+	}
+	if err != nil {
+		return c, path, cli.Fail(cli.Usage, "", "%w", err)
+	}
+	c.FindMachine()
+	if err := c.Validate(); err != nil {
+		return c, path, cli.Fail(cli.Usage, "", "%s: %w", path, err)
+	}
+	return c, path, nil
+}
+
+func withConfigFlags(cmd *cobra.Command, t *ctl.Target) *cobra.Command {
 	cmd.Flags().StringVar(&t.Dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory (also CLADE_DIR)")
 	cmd.Flags().BoolVar(&t.JSON, "json", false, "print the result as JSON")
 	return cmd
