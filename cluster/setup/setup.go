@@ -158,7 +158,8 @@ func Init(opt InitOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	return out, savePrepared(opt.Dir, cfg, id, out.Disks, []membership.KeyOf{{Node: id.Node, Public: keys.Own().Public}})
+	return out, savePrepared(opt.Dir, cfg, id, out.Disks, membership.MaxFeatureLevel,
+		[]membership.KeyOf{{Node: id.Node, Public: keys.Own().Public}})
 }
 
 func appendDisk(done []diskformat.Added, p *diskformat.Device, id datadir.Identity, add func(*membership.DiskAdd) (wire.AdminReply, error)) ([]diskformat.Added, error) {
@@ -170,12 +171,13 @@ func appendDisk(done []diskformat.Added, p *diskformat.Device, id datadir.Identi
 }
 
 // savePrepared writes the files that Start reads. The identity comes last, since it turns the directory into a node's.
-func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []diskformat.Added, keys []membership.KeyOf) error {
+func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []diskformat.Added, level int,
+	keys []membership.KeyOf) error {
 	paths := make([]string, 0, len(disks))
 	for _, d := range disks {
 		paths = append(paths, d.Path)
 	}
-	if err := config.Save(dir, cfg); err != nil {
+	if err := config.SaveAt(dir, cfg, level); err != nil {
 		return err
 	}
 	if err := datadir.WriteJSON(filepath.Join(dir, datadir.DisksFile), paths); err != nil {
@@ -462,7 +464,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 		}
 	}
 	out.Identity = id
-	return out, savePrepared(opt.Dir, cfg, id, out.Disks, j.Keys)
+	return out, savePrepared(opt.Dir, cfg, id, out.Disks, j.FeatureLevel, j.Keys)
 }
 
 // needed asks the cluster whether it needs a disk of its own that is about to be formatted.

@@ -33,16 +33,14 @@ var adviceStories = map[string]struct {
 		{"disk evacuate 2", "empty-2", "disk evacuate 2 --undo"},
 		{"disk evacuate 2", "empty-2", "disk remove 2|-y"},
 		{"disk detach 3 -y; await degraded:", "disk-3", "disk attach 3"},
-		{"await HEALTHY; volume create big --size 38MiB --layout 1+1 --domain disk", "capacity",
-			"disk add|$WORK/d --size 64MiB --class ssd"},
+		{"await HEALTHY; volume create big --size 38MiB --layout 1+1 --domain disk; " +
+			"disk add $WORK/d --size 64MiB --class ssd", "capacity", "disk add|$WORK/e --size 64MiB --class ssd"},
 		{"volume delete big -y; site off -y", report.SiteOffKey, "site on"},
 	}},
 	"volumes": {threeDisks, []remedy{
 		{"volume create weak --size 1MiB --layout 1+0 --disks 3; snapshot create weak a; " +
 			"volume clone weak@a copy --layout 2+1 --domain disk", "clone-parity", "volume flatten e7.2"},
-		{"group create vm weak copy; group snapshot vm b; group remove vm copy --force; volume delete copy -y",
-			"groups-incomplete", "group delete-snapshot vm@b|-y"},
-		{"group delete vm -y; disk detach 3 -y; disk replace 3 $WORK/d --size 64MiB --give-up weak", "volume-1",
+		{"disk detach 3 -y; disk replace 3 $WORK/d --size 64MiB --give-up weak", "volume-1",
 			"volume delete e7.1|-y"},
 	}},
 	"nodes": {threeNodes, []remedy{
@@ -67,7 +65,7 @@ var unfollowedAdvice = map[string][]string{
 	"the problem needs a drive that fails or corrupts data": {"disk replace", "disk dismiss", "disk detach",
 		"volume scrub"},
 	"it is one step of a recovery procedure": {"recover", "disk forget", "volume force", "node retire",
-		"group remove"},
+		"group remove", "group delete-snapshot"},
 	"the problem needs a host that fills a volume, or a transfer that breaks off": {"snapshot delete",
 		"snapshot receive", "volume create"},
 	"the problem needs hundreds of volumes, or a foreign target": {"shelf add", "shelf auto", "shelf retire",

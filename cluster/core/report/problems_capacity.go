@@ -32,8 +32,9 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 			"(clade volume migrate --class), or delete volumes or snapshots"
 	}
 	if c.UnusableBytes > c.RawBytes/10 {
-		do += fmt.Sprintf(". The layout %s cannot use %s of raw space, so add the disks to the fullest machines "+
-			"or racks", c.Layout, humanize.IBytes(c.UnusableBytes))
+		do += fmt.Sprintf(". %s of raw space is unusable, because the layout %s needs free space in a separate "+
+			"failure domain for each shard: add the disks to the fullest ones",
+			humanize.IBytes(c.UnusableBytes), c.Layout)
 	}
 	for i := range s.Volumes {
 		if v := &s.Volumes[i]; v.Space != nil && v.Space.rackBound && (class == "" || v.Class == class) {
