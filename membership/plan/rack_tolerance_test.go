@@ -52,3 +52,22 @@ func TestAVolumeRemembersThatItSurvivedARack(t *testing.T) {
 	c.Must(1, &SetDomain{Vol: 1, Domain: DomainMachine})
 	want("accepted", 2, false)
 }
+
+func TestANewMachineGetsNoVoteUntilItHasARack(t *testing.T) {
+	w := newWorld(t, 5, 0)
+	w.State.FeatureLevel = MaxFeatureLevel
+	w.p = New(Config{})
+	w.SetRacks("abc")
+	w.State.Voters.Cur = w.State.Voters.Cur[:3]
+	for i := 3; i < 5; i++ {
+		w.v.Members[i].Learner = true
+		w.State.Nodes[i].NeedsRack = true
+	}
+	if w.settleVotes(); len(w.State.Voters.Cur) != 3 {
+		t.Errorf("without racks: %v", w.State.Voters.Cur)
+	}
+	w.SetRacks("abcab")
+	if w.settleVotes(); len(w.State.Voters.Cur) != 5 {
+		t.Errorf("with racks: %v", w.State.Voters.Cur)
+	}
+}

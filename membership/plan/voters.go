@@ -177,6 +177,12 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 			fit = append(fit, n)
 		}
 	}
+	if lost == 0 && membership.Racks(s.Nodes).CountNamed(cur) >= 3 {
+		// A vote in an unknown rack could give that rack the majority.
+		fit = slices.DeleteFunc(fit, func(n *membership.Node) bool {
+			return n.NeedsRack && !slices.Contains(cur, n.ID)
+		})
+	}
 	want := wantedVoters(cur, fit, h.Self, p.opt.MaxVoters)
 	in := slices.IndexFunc(want, func(id raid.NodeID) bool { return !slices.Contains(cur, id) })
 	out := slices.IndexFunc(fit, func(n *membership.Node) bool {
