@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"time"
 
@@ -30,7 +31,8 @@ type demo struct {
 	sum   [sha256.Size]byte
 }
 
-// runDemo tells the story on a lab; one that was not up is taken down afterwards.
+// runDemo tells the story on a lab; one that was not up is taken down afterwards, unless
+// KEEP is set.
 func runDemo(ctx context.Context, w io.Writer, l *containers) (err error) {
 	began := time.Now()
 	whole, cancel := context.WithTimeout(ctx, demoMax)
@@ -39,7 +41,8 @@ func runDemo(ctx context.Context, w io.Writer, l *containers) (err error) {
 	if err != nil {
 		return err
 	}
-	if !was {
+	keep := os.Getenv("KEEP") != "" && os.Getenv("KEEP") != "0"
+	if !was && !keep {
 		defer func() { err = errors.Join(err, l.Down()) }()
 	}
 	if err := l.up(whole); err != nil {
@@ -51,6 +54,10 @@ func runDemo(ctx context.Context, w io.Writer, l *containers) (err error) {
 		return err
 	}
 	d.Say("three nodes and an initiator in containers, on two networks; layout 2+1, so any one node may be lost")
+	if keep {
+		defer l.howToUse(w)
+	}
+	d.NoteLoad()
 	return d.run()
 }
 
@@ -112,7 +119,7 @@ func (d *demo) warmUp() error {
 	if _, err := d.probe.await(d.Ctx, 0, func(l probeLine) bool { return l.Warm }); err != nil {
 		return err
 	}
-	d.Say("the client's two probers are warm: one with this library's timing, one with that of the Linux driver")
+	d.Say(story.ProbesText)
 	return nil
 }
 
@@ -175,7 +182,7 @@ func (d *demo) race() error {
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		return err
 	}
-	d.Say("8 initiators set their config strings simultaneously; winners: %d", r.Winners)
-	d.Check("config string race of 8", fmt.Sprintf("%d winner: %s", r.Winners, r.Winner), "1", r.Winners == 1)
+	d.Say("8 hosts claim the volume simultaneously, and only one may win; winners: %d", r.Winners)
+	d.Check("8 hosts claim the volume", fmt.Sprintf("%d winner: %s", r.Winners, r.Winner), "1", r.Winners == 1)
 	return nil
 }

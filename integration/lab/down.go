@@ -84,6 +84,9 @@ func (l *Lab) killAll(node string) error {
 // Sweep takes away what killed makers have left: labs that were never finished, and those that were to live no longer than
 // their maker. It returns their names.
 func Sweep() ([]string, error) {
+	if os.Geteuid() != 0 {
+		return nil, nil // the labs that it can see are root's
+	}
 	names, err := List()
 	if err != nil {
 		return nil, err

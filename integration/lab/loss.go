@@ -69,6 +69,9 @@ func loadProgram(code []byte) (int, error) {
 		version, flags    uint32
 	}{kind: bpfSchedCls, count: uint32(len(code) / 8), code: uint64(uintptr(unsafe.Pointer(&code[0]))), license: uint64(uintptr(unsafe.Pointer(&license[0])))}
 	fd, _, errno := unix.Syscall(unix.SYS_BPF, unix.BPF_PROG_LOAD, uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr))
+	if errno == unix.EPERM {
+		return 0, errors.New("this fault needs a lab that root has created")
+	}
 	if errno != 0 {
 		return 0, fmt.Errorf("load a program that drops frames: %w", errno)
 	}

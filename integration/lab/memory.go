@@ -252,7 +252,7 @@ func (m *Memory) AskNode(ctx context.Context, node string) (*NodeStatus, error) 
 		if err != nil {
 			return nil, err
 		}
-		return &NodeStatus{Status: *s.Status, Pid: s.Pid, Page: s.Page,
+		return &NodeStatus{Status: *s.Status, Pid: s.Pid, Dir: r.Options().Dir, Page: s.Page,
 			Voters: s.Voters, FormerVoters: s.FormerVoters}, nil
 	}
 	return nil, fmt.Errorf("lab %s: %s does not run", m.spec.Name, node)

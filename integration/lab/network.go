@@ -21,7 +21,12 @@ func openSpace(name string) (*space, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lab: network namespace %s: %w", name, err)
 	}
-	h, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE) // not every kernel has the other families
+	var h *netlink.Handle
+	// Without root, netlink.NewHandleAt would leave the calling thread in the namespace.
+	err = inside(name, func() (err error) {
+		h, err = netlink.NewHandle(unix.NETLINK_ROUTE) // not every kernel has the other families
+		return err
+	})
 	if err != nil {
 		_ = ns.Close() // only read
 		return nil, fmt.Errorf("lab: netlink in %s: %w", name, err)

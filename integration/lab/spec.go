@@ -69,6 +69,9 @@ var (
 // DefaultDir returns where a lab of this name keeps its files: below /var/lib, or in the directory for temporary files where
 // that cannot be written.
 func DefaultDir(name string) string {
+	if Rootless() {
+		return filepath.Join(os.Getenv(homeVariable), name)
+	}
 	const root = "/var/lib/clade-lab"
 	if err := os.MkdirAll(root, 0o755); err == nil {
 		return filepath.Join(root, name)
@@ -113,6 +116,9 @@ func (s Spec) Validate() error {
 	}
 	if s.Connect != "" && (s.Connect == s.Name || !nameForm.MatchString(s.Connect)) {
 		bad("--connect %q: name another lab that is up", s.Connect)
+	}
+	if s.BlockDevices && Rootless() {
+		bad("--block-devices and disks of 1TB or more need root, for loop devices: use sudo")
 	}
 	within("--per-machine", s.PerMachine, 1, perMachineMax)
 	within("--nodes", s.Nodes, 1, nodesMax)

@@ -1,12 +1,14 @@
 package lab
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"clade/integration/need"
@@ -19,16 +21,46 @@ var tutorialFact = regexp.MustCompile(
 
 // tutorialPrelude defines what the script of the tutorial needs. A reader takes a moment before
 // each look at the status, so the script repeats that command until it shows the expected state.
+// It also connects to the web UI, as the reader's browser would.
 const tutorialPrelude = `set -eo pipefail
-await() { until shown=$(clade status || true); grep -qw "$1" <<< "$shown"; do sleep 0.2; done; echo "$shown"; }
+await() {
+	until shown=$(clade status || true); grep -qw "$1" <<< "$shown"; do sleep 0.2; done
+	echo "$shown"
+	if [[ $shown =~ http://127.0.0.1:([0-9]+) ]]; then : <> /dev/tcp/127.0.0.1/${BASH_REMATCH[1]}; fi
+}
 `
+
+// readersShell returns a function that prepares scripts of an ordinary user, who has the program
+// installed. A test that runs as root uses the user nobody.
+func readersShell(t *testing.T) func(ctx context.Context, script string) *exec.Cmd {
+	dir := need.ShortDir(t, "tut-")
+	program, err := os.ReadFile(need.Clade(t)) // the checkout may be private
+	must(t, err)
+	must(t, os.WriteFile(filepath.Join(dir, "clade"), program, 0o755))
+	var user syscall.SysProcAttr
+	if os.Geteuid() == 0 {
+		const nobody = 65534
+		user.Credential = &syscall.Credential{Uid: nobody, Gid: nobody}
+		must(t, os.Chmod(dir, 0o777))
+	}
+	shell := func(ctx context.Context, script string) *exec.Cmd {
+		cmd := exec.CommandContext(ctx, "bash", "-c", script)
+		cmd.Dir, cmd.WaitDelay, cmd.SysProcAttr = dir, bootMax, &user
+		cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "TMPDIR="+dir)
+		return cmd
+	}
+	if shell(t.Context(), "unshare -Urnm mount -t tmpfs trial /run").Run() != nil {
+		need.Root(t, "where user namespaces are restricted")
+		user.Credential = nil
+	}
+	return shell
+}
 
 // TestTutorial runs the commands of docs/tutorial.md in one shell, as a reader does.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
-	need.Root(t, "for network namespaces")
-	binary, name := need.Clade(t), fmt.Sprintf("tut%d", os.Getpid())
-	t.Cleanup(func() { _ = exec.Command(binary, "lab", "down", "--name", name).Run() }) // after a failure
+	shell, name := readersShell(t), fmt.Sprintf("tut%d", os.Getpid())
+	t.Cleanup(func() { _ = shell(context.Background(), "clade lab down --name "+name).Run() }) // after a failure
 
 	steps := stepsOf(manualPage(t, "docs/tutorial.md"))
 	if len(steps) < 10 || steps[0].commands[0] != "make build" {
@@ -47,10 +79,7 @@ func TestTutorial(t *testing.T) {
 		script += "echo " + separator + "\n"
 	}
 
-	cmd := exec.CommandContext(within(t, ample), "bash", "-c", script)
-	cmd.Dir, cmd.WaitDelay = t.TempDir(), bootMax
-	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(binary)+":"+os.Getenv("PATH"), "TMPDIR="+cmd.Dir)
-	out, err := cmd.CombinedOutput()
+	out, err := shell(within(t, ample), script).CombinedOutput()
 	t.Logf("the tutorial prints:\n%s", out)
 	must(t, err)
 	for i, printed := range strings.Split(string(out), separator)[:len(steps)] {

@@ -25,7 +25,7 @@ const (
 )
 
 // ErrNeedsRoot says that namespaces cannot be made.
-var ErrNeedsRoot = errors.New("a lab needs root, for network namespaces: run it with sudo")
+var ErrNeedsRoot = errors.New("this lab needs root: run the command with sudo")
 
 // CheckPrivileges returns an error that wraps ErrNeedsRoot unless this process can build a lab.
 func CheckPrivileges() error {

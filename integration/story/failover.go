@@ -24,6 +24,9 @@ const (
 	pauseTime  = 3 * time.Second
 )
 
+// ProbesText introduces the Probes to the reader.
+const ProbesText = "two hosts keep writing, to measure stalls: A retries quickly, B as slowly as Linux does"
+
 // Probes are two initiators that write to the volume continuously: one with the timing of Clade's
 // library, and one with that of the Linux driver.
 type Probes interface {
@@ -75,7 +78,7 @@ type Outage struct {
 }
 
 func (o Outage) String() string {
-	return fmt.Sprintf("%s (Linux timing: %s)", InMs(o.Library), InMs(o.Linux))
+	return fmt.Sprintf("%s (host B: %s)", InMs(o.Library), InMs(o.Linux))
 }
 
 // Judge adds a row for an outage. The stalls of both probes must be within the limit.
@@ -119,8 +122,8 @@ func (f *Failover) MeasureKill() error {
 	if err != nil {
 		return err
 	}
-	f.Say("%s of %s, the owner: I/O stalled for %s", f.Kill, o.Node, o)
-	f.Judge(f.Kill+" of the owner", o, f.KillLimit)
+	f.Say("%s of %s, the serving node: host A stalled for %s", f.Kill, o.Node, o)
+	f.Judge(f.Kill+" of serving node", o, f.KillLimit)
 	return nil
 }
 
@@ -136,8 +139,8 @@ func (f *Failover) MeasurePause() error {
 	if o.Library, o.Linux, err = f.Probes.Longest(f.Ctx); err != nil {
 		return err
 	}
-	f.Say("%s, the owner, was paused for over %s: %s", o.Node, pauseTime, o)
-	f.Judge("owner paused, and back", o, LeaseLimit)
+	f.Say("%s, the serving node, was frozen for over %s: host A stalled for %s", o.Node, pauseTime, o)
+	f.Judge("serving node frozen", o, LeaseLimit)
 	return nil
 }
 
@@ -156,11 +159,11 @@ func (f *Failover) MeasureDrain() error {
 		}
 		library, linux = append(library, o.Library), append(linux, o.Linux)
 	}
-	f.Say("clade drain, three times: %s (Linux timing: %s)", allInMs(library), allInMs(linux))
+	f.Say("three planned handoffs: host A stalled for %s (host B: %s)", allInMs(library), allInMs(linux))
 	slices.Sort(library)
 	slices.Sort(linux)
 	median := Outage{Library: library[1], Linux: linux[1]}
-	f.Time("stall: owner drained, median of 3", median.String(), drainLimit, median.Library < drainLimit)
+	f.Time("stall: planned handoff, median", median.String(), drainLimit, median.Library < drainLimit)
 	return nil
 }
 
@@ -187,7 +190,7 @@ func (f *Failover) ComeBack(node string) error {
 		return err
 	}
 	took := fmt.Sprintf("%.1f s", time.Since(began).Seconds())
-	f.Say("it resynced automatically in %s, copying only the missed writes (of %d MiB)", took, totalMiB)
+	f.Say("it caught up automatically in %s, copying only the writes it missed (at most %d MiB)", took, totalMiB)
 	f.Check("the node that came back is in sync", took, "automatic", true)
 	return nil
 }

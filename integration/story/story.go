@@ -16,6 +16,9 @@ type Story struct {
 	W     io.Writer
 	Began time.Time
 	Rows  []Row
+	Busy  bool // see NoteLoad
+
+	late []int // the rows of times beyond their limit
 }
 
 // Row is a line of the table.
@@ -40,17 +43,24 @@ func (s *Story) Check(what, measured, limit string, ok bool) {
 	s.Rows = append(s.Rows, Row{what, measured, limit, verdict})
 }
 
-// Time adds a row about a time. On a machine that does other things as well (CI=true) one beyond its limit is shown and counts for nothing: no test
-// here depends on the clock.
+// Time adds a row about a time. On a busy machine, and with CI=true, one beyond its limit counts as
+// SLOW: neither passed nor failed.
 func (s *Story) Time(what, measured string, limit time.Duration, ok bool) {
-	s.Check(what, measured, "< "+InMs(limit), ok)
-	if !ok && os.Getenv("CI") == "true" {
-		s.Rows[len(s.Rows)-1].Verdict = "SLOW"
+	if !ok {
+		s.late = append(s.late, len(s.Rows))
 	}
+	s.Check(what, measured, "< "+InMs(limit), ok)
 }
 
 // SumUp prints the table. It returns an error if a check failed.
 func (s *Story) SumUp() error {
+	slow := 0
+	if s.Busy || os.Getenv("CI") == "true" {
+		slow = len(s.late)
+		for _, i := range s.late {
+			s.Rows[i].Verdict = "SLOW"
+		}
+	}
 	t := table.NewWriter()
 	t.SetOutputMirror(s.W)
 	t.Style().Format.Header = text.FormatDefault
@@ -68,7 +78,11 @@ func (s *Story) SumUp() error {
 	}
 	fmt.Fprintln(s.W)
 	t.Render()
-	s.Say("done: %d of %d passed", judged-failed, judged)
+	totals := fmt.Sprintf("%d of %d passed", judged-failed-slow, judged)
+	if slow > 0 {
+		totals += fmt.Sprintf("; %d too slow on this busy machine: repeat the demo when it is idle", slow)
+	}
+	s.Say("done: %s", totals)
 	if failed > 0 {
 		return fmt.Errorf("demo: %d of %d checks failed", failed, judged)
 	}

@@ -47,6 +47,8 @@ type demo struct {
 	image  string
 	sum    [sha256.Size]byte
 	probes probes
+
+	interrupted <-chan struct{}
 }
 
 // probes implements story.Probes: library timing first, then Linux timing.
@@ -75,16 +77,24 @@ and kills the node that serves it meanwhile. It measures how long the volume sta
 a node is killed, paused or drained. Then it reads everything back while another node is
 dead, compares it, and removes the cluster. The exit code is not 0 if any check failed.
 
-Without root it does the same with nodes in this process and a switch in memory.`,
+Without root the nodes run in a user namespace. Where that is forbidden, they run inside
+this process, over a switch in memory; --keep then waits for Ctrl-C. On a busy machine,
+stalls beyond their limit are marked SLOW, and are no failure.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			keep = keep || os.Getenv("KEEP") != "" && os.Getenv("KEEP") != "0"
-			ctx, cancel := labContext(cmd)
-			defer cancel()
-			ctx, cancel = context.WithTimeout(ctx, demoMax)
+			if !memory {
+				if err := enterLabs(true); err != nil {
+					memory = true
+					fmt.Fprintf(cmd.ErrOrStderr(), "Separate processes need root, because %v.\n", err)
+				}
+			}
+			session, stop := labContext(cmd)
+			defer stop()
+			ctx, cancel := context.WithTimeout(session, demoMax)
 			defer cancel()
 			d := &demo{name: o.name, keep: keep, bar: cli.IsTerminal(cmd.ErrOrStderr()),
-				real: lab.CheckPrivileges() == nil && !memory}
+				real: !memory, interrupted: session.Done()}
 			d.Story = story.Story{W: cmd.OutOrStdout(), Began: time.Now(), Rows: []story.Row{}}
 			d.Ctx, d.Probes = ctx, &d.probes
 			if d.bar {
@@ -115,6 +125,7 @@ func (d *demo) run() (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(d.dir)) }()
+	d.NoteLoad()
 	openHost, err := d.up()
 	if err != nil {
 		return err
@@ -123,12 +134,16 @@ func (d *demo) run() (err error) {
 		if d.host != nil {
 			err = errors.Join(err, d.host.Close())
 		}
-		if l, ok := d.Site.(*lab.Lab); ok && d.keep && d.Ctx.Err() == nil {
+		if d.keep && d.Ctx.Err() == nil {
 			if d.dead != "" {
 				err = errors.Join(err, d.Restart(d.dead))
 			}
-			d.howToAttach(l)
-			return
+			if l, ok := d.Site.(*lab.Lab); ok {
+				d.howToAttach(l)
+				return
+			}
+			d.sayHowToLook("The cluster runs inside this process until you press Ctrl-C.")
+			<-d.interrupted
 		}
 		err = errors.Join(err, d.Site.Down())
 	}()
@@ -144,6 +159,7 @@ func (d *demo) run() (err error) {
 			return err
 		}
 	}
+	d.NoteLoad()
 	return d.SumUp()
 }
 
@@ -151,7 +167,7 @@ func (d *demo) run() (err error) {
 func (d *demo) up() (openHost func() (*lab.Host, error), err error) {
 	spec := lab.Spec{Name: d.name, Held: !d.keep, Nodes: 3, Layout: "2+1", SizeBytes: demoVolumeBytes, MTU: 9000}
 	if d.real {
-		fmt.Fprintln(d.W, "Three real processes, each in its own network namespace, on an Ethernet switch with MTU 9000.")
+		fmt.Fprintln(d.W, "Starting three nodes as real processes, on a private virtual Ethernet switch.")
 		if old, oerr := lab.Open(d.name); oerr == nil && d.keep { // kept by a former run
 			if err := old.Down(); err != nil {
 				return nil, err
@@ -163,15 +179,15 @@ func (d *demo) up() (openHost func() (*lab.Host, error), err error) {
 		}
 		d.Site, openHost, d.Kill, d.KillLimit = l, l.OpenHost, "kill -9", limitKill
 	} else {
-		fmt.Fprintln(d.W, "Three nodes in this process, on an Ethernet switch in memory. As root: real processes and links.")
+		fmt.Fprintln(d.W, "Starting three nodes inside this process, on an Ethernet switch in memory.")
 		spec.Dir = filepath.Join(d.dir, "lab")
 		m, err := lab.NewMemory(d.Ctx, spec)
 		if err != nil {
 			return nil, err
 		}
-		d.Site, openHost, d.Kill, d.KillLimit = m, m.OpenHost, "sudden end", story.LeaseLimit
+		d.Site, openHost, d.Kill, d.KillLimit = m, m.OpenHost, "crash", story.LeaseLimit
 	}
-	d.Say("cluster is up: layout 2+1, so any one node may be lost")
+	d.Say("the cluster is up; its volume has 2 data shards and 1 of parity, so any one node may fail")
 	if s, err := d.Site.AskCluster(d.Ctx); err == nil && s.Page != "" {
 		d.Say("web UI: %s", s.Page)
 	}
@@ -196,10 +212,10 @@ func (d *demo) discover() error {
 	volumes := map[uint8]int{}
 	for _, f := range found {
 		if volumes[f.Slot]++; volumes[f.Slot] == 1 {
-			d.Say("an initiator discovers e%d.%d, served from %s, %d sectors a frame", f.Shelf, f.Slot, cli.MACText(f.MAC), f.SectorCount)
+			d.Say("a host finds the volume on the network, at the AoE address e%d.%d", f.Shelf, f.Slot)
 		}
 	}
-	d.Check("shelf discovered", fmt.Sprintf("%d volume", len(volumes)), "1", len(volumes) == 1)
+	d.Check("a host finds the volume", fmt.Sprintf("%d volume", len(volumes)), "1", len(volumes) == 1)
 	return nil
 }
 
@@ -216,7 +232,7 @@ func (d *demo) warmUp() error {
 	if err := d.probes.await(d.Ctx, lab.WarmUpWrites); err != nil {
 		return err
 	}
-	d.Say("two initiators are warm after %d writes each; one has the Linux driver's timing", lab.WarmUpWrites)
+	d.Say(story.ProbesText)
 	return nil
 }
 
@@ -234,26 +250,37 @@ func (d *demo) race() error {
 		}
 	}
 	err = res.Check()
-	d.Say("%d initiators set their config strings simultaneously; winners: %d (%s)", demoRacers, res.Winners, winner)
+	d.Say("%d hosts claim the volume simultaneously, and only one may win; winners: %d (%s)", demoRacers, res.Winners, winner)
 	if err != nil {
 		d.Say("the race had a wrong result: %v", err)
 	}
-	d.Check("config string race of 8", fmt.Sprintf("%d winner: %s", res.Winners, winner), "1", err == nil)
+	d.Check("8 hosts claim the volume", fmt.Sprintf("%d winner: %s", res.Winners, winner), "1", err == nil)
 	return nil
 }
 
+// sayHowToLook tells where the cluster that is kept can be seen.
+func (d *demo) sayHowToLook(headline string) {
+	fmt.Fprintf(d.W, "\n%s\n", headline)
+	s, err := d.Site.AskCluster(d.Ctx)
+	if err != nil {
+		fmt.Fprintln(d.W, err)
+		return
+	}
+	if s.Page != "" {
+		fmt.Fprintln(d.W, "  web UI:       ", s.Page)
+	}
+	fmt.Fprintln(d.W, "  its health:   ", refusal.Command("status", "--dir", s.Dir))
+}
+
 func (d *demo) howToAttach(l *lab.Lab) {
-	fmt.Fprintf(d.W, `
-The lab stays up. See it:         %[1]s
-Talk to it from the initiator's namespace:
-    ip netns exec %[2]s clade initiator discover -i san0
-Attach a real initiator, for instance a virtual machine with a tap:
-    ip -n %[3]s tuntap add tap0 mode tap
-    ip -n %[3]s link set tap0 mtu 9000 master %[4]s up
-    ip netns exec %[3]s qemu-system-x86_64 ... -netdev tap,id=n,ifname=tap0,script=no,downscript=no -device virtio-net-pci,netdev=n,host_mtu=9000
-  and in the guest: ip link set eth0 mtu 9000 up; modprobe aoe aoe_iflist=eth0; ls /dev/etherd
-Take it down:                     %[5]s
-`, refusal.Command("lab", "status", "--name", l.Spec.Name), l.InitiatorNamespace(), l.SANNamespace(), l.SANBridge(0),
+	d.sayHowToLook("The cluster stays up.")
+	fmt.Fprintf(d.W, `  act as a host: %[1]s clade initiator discover -i san0
+  remove it:     %[3]s
+To attach a virtual machine, open a shell at the switch: %[1]s --on san sh
+  ip tuntap add tap0 mode tap && ip link set tap0 mtu 9000 master %[2]s up
+  qemu-system-x86_64 ... -netdev tap,id=n,ifname=tap0,script=no,downscript=no \
+    -device virtio-net-pci,netdev=n,host_mtu=9000
+`, refusal.Command("lab", "exec", "--name", l.Spec.Name), l.SANBridge(0),
 		refusal.Command("lab", "down", "--name", l.Spec.Name))
 }
 

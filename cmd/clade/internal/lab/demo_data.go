@@ -52,7 +52,7 @@ func (d *demo) makeImage() error {
 		return err
 	}
 	copy(d.sum[:], h.Sum(nil))
-	d.Say("an ext4 image of %s from the files in %s, SHA-256 %x...", sizeText(demoImageBytes), from, d.sum[:8])
+	d.Say("writing an ext4 file system of %s to the volume, with files from %s", sizeText(demoImageBytes), from)
 	return os.RemoveAll(tree)
 }
 
@@ -203,7 +203,7 @@ func (d *demo) writeWithDeath() (err error) {
 		return err
 	}
 	took := time.Since(began)
-	d.Say("%s written in %.1f s (%.0f MB/s); no answer for %s, slowest write %s", sizeText(demoImageBytes), took.Seconds(),
+	d.Say("%s written in %.1f s (%.0f MB/s); I/O stalled for %s, slowest write %s", sizeText(demoImageBytes), took.Seconds(),
 		demoImageBytes/1e6/took.Seconds(), story.InMs(gauge.gap), story.InMs(gauge.longest))
 	d.Time("stall: "+d.Kill+" while writing",
 		fmt.Sprintf("%s (slowest write: %s)", story.InMs(gauge.gap), story.InMs(gauge.longest)),
@@ -264,7 +264,7 @@ func (d *demo) readBack() (err error) {
 	if err != nil {
 		d.Say("e2fsck: %v\n%s", err, out)
 	}
-	d.Check("e2fsck -fn of the data read", lastLine(out), "clean", err == nil)
+	d.Check("file system check (e2fsck)", lastLine(out), "clean", err == nil)
 	return nil
 }
 

@@ -39,8 +39,8 @@ func NewCommand() *cobra.Command {
 
 A lab is a cluster of real processes in its own network namespaces, with a switch
 per SAN path, and sparse files as disks. It does not touch this machine's network or
-other labs. Labs need root. 'clade lab demo' also runs without root, over a switch in
-memory.`,
+other labs. Without root, labs run in a user namespace. Only torture, calm, conformance,
+loop devices, and the faults that filter frames need root.`,
 		Example: `  clade lab up --nodes 3 --layout 2+1
   clade lab status
   clade lab fault kill n1
@@ -56,7 +56,8 @@ memory.`,
 	f.StringVar(&o.name, "name", "lab", "name of the lab")
 	f.BoolVar(&o.json, "json", false, "print the result as JSON")
 	cmd.AddCommand(o.upCommand(), o.downCommand(), o.statusCommand(), o.faultCommand(), o.replaceCommand(), o.demoCommand(), o.tortureCommand(),
-		o.calmCommand(), o.conformanceCommand(), burnCommand(), relayCommand())
+		o.calmCommand(), o.conformanceCommand(), burnCommand(), relayCommand(),
+		o.execCommand(), o.dirCommand(), holdCommand())
 	for _, c := range cmd.Commands() {
 		run := c.RunE
 		c.Args = cli.Args(c.Args)
@@ -88,6 +89,9 @@ func (o *labOptions) upCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "up", Short: "Create a lab and wait until its volumes are healthy", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := enterLabs(true); err != nil {
+				return cannotCreateLab(err)
+			}
 			for _, name := range []string{"nodes", "per-machine", "disks", "mtu", "san-paths", "shelf"} {
 				if cmd.Flag(name).Value.String() == "0" { // in a Spec that is the default
 					return cli.WrongUsage(cmd, "--%s 0: choose more", name)
@@ -132,7 +136,8 @@ func (o *labOptions) upCommand() *cobra.Command {
 	f.IntVar(&spec.Slots, "slots", 1, "volumes, in slots 1 and up; 0 for none")
 	f.IntVar(&spec.MTU, "mtu", 9000, "MTU of the SAN")
 	f.IntVar(&spec.SANPaths, "san-paths", 1, "SAN switches, and interfaces of each node")
-	f.StringVar(&spec.Dir, "dir", "", "directory for its files (default /var/lib/clade-lab/NAME)")
+	f.StringVar(&spec.Dir, "dir", "",
+		"directory for its files (default /var/lib/clade-lab/NAME; without root, /var/tmp/clade-lab-UID/NAME)")
 	f.Uint16Var(&spec.Shelf, "shelf", 7, "shelf of the cluster")
 	f.StringVar(&spec.Connect, "connect", "", "another lab that this one can reach, to rehearse replication")
 	f.BoolVar(&spec.BlockDevices, "block-devices", false, "disks are loop devices, not plain files")
@@ -145,6 +150,7 @@ func (o *labOptions) downCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "down", Short: "Remove a lab: processes, namespaces, files", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			_ = enterLabs(false) // this user has no labs
 			swept, err := lab.Sweep()
 			if err != nil {
 				return err
@@ -183,7 +189,7 @@ func (o *labOptions) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "Show a lab's nodes and volumes", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := lab.Open(o.name)
+			l, err := o.open()
 			if errors.Is(err, lab.ErrNoLab) {
 				names, lerr := lab.List()
 				if lerr == nil && len(names) > 0 {
@@ -210,7 +216,7 @@ joins under another name, its empty disks take over the shards of the lost ones,
 the lost node leaves the cluster. 'clade lab status' shows the resync.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := lab.Open(o.name)
+			l, err := o.open()
 			if err != nil {
 				return err
 			}
@@ -280,7 +286,7 @@ These faults take no node. They affect the link between labs (lab up --connect):
 			if err != nil {
 				return err
 			}
-			l, err := lab.Open(o.name)
+			l, err := o.open()
 			if err != nil {
 				return err
 			}
@@ -349,7 +355,7 @@ func printLab(w io.Writer, r *lab.Report) {
 	}
 	volumes.Render()
 	fmt.Fprintf(w, "nodes: %s\n", refusal.Command("status", "--dir", filepath.Dir(r.Nodes[0].Admin)))
-	fmt.Fprintf(w, "initiators: %s %s\n", refusal.Shell("ip", "netns", "exec", r.Initiator.Netns),
+	fmt.Fprintf(w, "initiators: %s %s\n", refusal.Command("lab", "exec", "--name", r.Name),
 		refusal.Command("initiator", "discover", "-i", r.Initiator.Interface))
 	fmt.Fprintf(w, "SAN switch: bridge %s in namespace %s\n", r.SAN.Bridge, r.SAN.Netns)
 }
