@@ -8,7 +8,7 @@ import (
 )
 
 var compareBenchmark = benchmark{title: "Two builds by turns", each: 2 * time.Second, rounds: 7,
-	rows: cladeRows, defaultRows: []string{row21}, loads: loadNames(), measure: (*bencher).compare}
+	rows: cladeRows, defaultRows: []string{row21}, loads: append(loadNames(), loadStall), measure: (*bencher).compare}
 
 const (
 	figRateRatio = "rate" + withRange
@@ -54,6 +54,10 @@ func (b *bencher) compareRow(ctx context.Context, row string) (err error) {
 				b.add(table, l.title, figCoreRatio, now.coreUs/before.coreUs)
 			}
 		}
+	}
+	if b.stalls && spec.Nodes >= 3 { // fewer nodes have no quorum without the owner
+		b.compareStalls(ctx, baseline, current)
+		b.moveToFront(tableStall)
 	}
 	b.moveToFront(table)
 	return nil

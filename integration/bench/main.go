@@ -59,6 +59,7 @@ type bencher struct {
 	rounds          int
 	rows            []string
 	loads           []*load
+	stalls          bool // --loads includes loadStall
 	limitMBps       uint64
 	hardware        lab.Spec // as the flags choose it
 	labs            int      // created so far
@@ -104,11 +105,16 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	if *rows == "" && kind.defaultRows != nil {
 		b.rows = kind.defaultRows
 	}
-	for _, name := range pick(kind.loads, *loads) {
-		b.loads = append(b.loads, findLoad(name))
+	chosen := pick(kind.loads, *loads)
+	for _, name := range chosen {
+		if name == loadStall {
+			b.stalls = true
+		} else {
+			b.loads = append(b.loads, findLoad(name))
+		}
 	}
 	noBaseline := kind == &compareBenchmark && b.against == ""
-	if b.each <= 0 || b.rounds < 1 || len(b.rows) == 0 || len(b.loads) == 0 || f.NArg() > 0 || noBaseline {
+	if b.each <= 0 || b.rounds < 1 || len(b.rows) == 0 || len(chosen) == 0 || f.NArg() > 0 || noBaseline {
 		return errNothingToMeasure
 	}
 	if err := b.session(ctx, *root, kind); err != nil {

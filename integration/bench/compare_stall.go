@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"clade/aoe/initiator"
+	"clade/cluster/poll"
+	"clade/integration/lab"
+)
+
+// loadStall is the name by which --loads selects the comparison of failovers.
+const loadStall = "stall"
+
+const tableStall = "Longest write when the owner's machine dies, ms"
+
+// stallHosts are the hosts that write meanwhile. The Linux driver retransmits on a tick of 100 ms,
+// so its stalls come in steps. The library retransmits when the new owner announces the volume.
+var stallHosts = []struct {
+	mode   initiator.Mode
+	figure string
+}{{initiator.ModeLibrary, "library" + withRange}, {initiator.ModeLinux, "Linux timing" + withRange}}
+
+// compareStalls kills the owner of each site by turns. The leader's death also costs an election,
+// so each round has both cases.
+func (b *bencher) compareStalls(ctx context.Context, baseline, current *site) {
+	phases := rand.New(rand.NewPCG(1, 1))
+	for round := range b.rounds {
+		for _, leads := range []bool{false, true} {
+			// A fixed delay would always meet heartbeats and the driver's tick in the same phase.
+			delay := time.Duration(phases.Int64N(int64(100 * time.Millisecond)))
+			for _, s := range byTurns(round, baseline, current) {
+				b.ok(b.measureStall(ctx, s, leads, delay))
+			}
+		}
+	}
+}
+
+func (b *bencher) measureStall(ctx context.Context, s *site, leads bool, delay time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, stepMax)
+	defer cancel()
+	if err := s.placeVolume(ctx, leads); err != nil {
+		return err
+	}
+	h, err := s.lab.OpenHost()
+	if err != nil {
+		return err
+	}
+	defer h.Close() //nolint:errcheck // also ends the probers
+	var probers lab.Probers
+	for i, host := range stallHosts {
+		p, err := lab.StartProber(ctx, h, s.lab.Spec.Shelf, 1, int64(i)<<20, host.mode)
+		if err != nil {
+			return err
+		}
+		probers = append(probers, p)
+	}
+	const settle = 2 * time.Second // a node that has just started has a longer lease
+	if err := errors.Join(poll.Pause(ctx, settle), probers.Await(ctx, lab.WarmUpWrites)); err != nil {
+		return err
+	}
+	st, err := s.lab.AskCluster(ctx)
+	if err = errors.Join(err, poll.Pause(ctx, delay)); err != nil {
+		return err
+	}
+	owner, row := lab.OwnerIn(st, 1), s.row+", follower"
+	if owner == st.LeaderName {
+		row = s.row + ", leader"
+	}
+	probers.Reset()
+	if err := errors.Join(s.lab.Do(lab.FaultKillAll, owner), probers.Await(ctx, 10)); err != nil {
+		return err
+	}
+	for i, host := range stallHosts {
+		b.add(tableStall, row, host.figure, float64(probers[i].Longest().Milliseconds()))
+	}
+	return errors.Join(s.lab.Do(lab.FaultRestart, owner), lab.AwaitHealthy(ctx, s.lab))
+}
+
+// placeVolume has the leader serve the volume, or a follower.
+func (s *site) placeVolume(ctx context.Context, onLeader bool) error {
+	st, err := s.lab.AskCluster(ctx)
+	if err != nil {
+		return err
+	}
+	fits := func(node string) bool { return (node == st.LeaderName) == onLeader }
+	for _, n := range st.Nodes {
+		if fits(n.Name) && !fits(lab.OwnerIn(st, 1)) {
+			return s.lab.Handoff(ctx, 1, n.Name)
+		}
+	}
+	return nil
+}
