@@ -101,6 +101,7 @@ var commands = byName(
 	core[ShelfClaim]("shelf_claim"),
 	core[ShelfReady]("shelf_ready"),
 	operators[ShelfRetire]("shelf_retire"),
+	operators[SetJumboFrames]("set_jumbo_frames"),
 	operators[SetAutoShelves]("set_auto_shelves"),
 
 	core[VotersBegin]("voters_begin"),

@@ -4,6 +4,7 @@ package api
 type Settings struct {
 	DefaultAccess string `json:"default_access,omitempty" enum:"open,nobody" doc:"Who may use a new volume"`
 	AutoShelves   string `json:"auto_shelves,omitempty" enum:"on,off" doc:"Add a shelf when few slots are free"`
+	JumboFrames   string `json:"jumbo_frames,omitempty" enum:"on,off" doc:"Volumes offer requests of 8 KiB"`
 	DefaultClass  string `json:"default_class,omitempty" doc:"The disk class of new volumes, or auto"`
 }
 

@@ -337,7 +337,8 @@ func (n *Node) followSettings() {
 		len(at.Shelves.Further) != len(k.Addresses.Shelves.Further) {
 		n.ready.Addresses = new(at)
 	}
-	k.Addresses, k.SectorCount, k.Applied = s.Addresses(), s.SectorCount, n.group.Applied()
+	k.Addresses, k.Applied = s.Addresses(), n.group.Applied()
+	n.front.SetSectorCount(s.SectorCount)
 	k.PassesFrames, k.NextVolume, k.State = s.Has(membership.CapPassFrames), s.NextVolume, s
 	var reticent []raid.NodeID
 	for i := range s.Nodes {

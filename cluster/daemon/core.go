@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	goruntime "runtime"
@@ -164,6 +165,7 @@ func (r *Runtime) feed(item any) {
 		r.fail(copied(x))
 	case san.State:
 		r.san.Report(x)
+		r.san.SetSectorCount(cmp.Or(r.node.State().SectorCount, r.id.SectorCount))
 		r.node.PathInterface(x.Path, x.MTU, x.Fault, x.Interface)
 		r.node.PathState(now, x.Path, x.Carrier, x.MTUOK)
 	case *adminCall:

@@ -37,8 +37,8 @@ import (
 // SectorCounts that Init accepts: what fits a frame at MTU 1500, and at MTU 9000. There 17 would fit too, but then every second frame would begin in
 // the middle of a 4 KiB block (aoe.MaxSectors).
 const (
-	SectorsMTU1500 = 2
-	SectorsMTU9000 = 16
+	SectorsMTU1500 = membership.StandardSectors
+	SectorsMTU9000 = membership.JumboSectors
 )
 
 // UnreachableError says that a machine whose answer is needed did not answer.
@@ -98,15 +98,21 @@ func Init(opt InitOptions) (*Prepared, error) {
 	if opt.SectorCount == 0 {
 		opt.SectorCount = sectorsFor(mtus)
 		if len(mtus) == 0 {
-			warnings = append(warnings, fmt.Sprintf("without a SAN interface to measure, the cluster's requests have at most %d sectors, which cannot be changed later: for larger ones, give --sectors", opt.SectorCount))
+			warnings = append(warnings, "without a SAN interface to measure, requests are limited to 1 KiB; "+
+				"for 8 KiB at MTU 9000, later run: clade jumbo-frames on")
 		}
+	}
+	if len(mtus) > 0 && sectorsFor(mtus) < SectorsMTU9000 {
+		warnings = append(warnings, fmt.Sprintf("the SAN's MTU of %d limits requests to %g KiB, which slows "+
+			"sequential I/O; set MTU 9000 on switches, nodes and hosts, then run: clade jumbo-frames on",
+			slices.Min(mtus), float64(sectorsFor(mtus))/2))
 	}
 	swap := swappedHere(&cfg)
 	if err := checkMTUs(mtus, cfg.SAN, opt.SectorCount, swap); err != nil {
 		return nil, err
 	}
 	if swap != "" {
-		warnings = append(warnings, swap+". The request size cannot be changed later: clade init --undo, then retry")
+		warnings = append(warnings, swap+". To correct that: clade init --undo, then retry")
 	}
 	if opt.Witness && len(opt.Disks) > 0 {
 		return nil, refusal.New("give the disks to another node", "a witness has no disks")
@@ -286,7 +292,7 @@ func checkMTUs(mtus []int, san []string, sectors uint8, swap string) error {
 				name = san[i]
 			}
 			do := fmt.Sprintf("raise it (ip link set %s mtu 9000, and the switch), "+
-				"or create the cluster with fewer --sectors", name)
+				"or use smaller requests: clade jumbo-frames off, or fewer --sectors for a new cluster", name)
 			if swap != "" {
 				do = swap
 			}

@@ -40,7 +40,7 @@ var commandRoutes = map[string]string{
 	"group rollback": "POST group-snapshots/{id}/rollback", "group clone": "POST group-snapshots/{id}/clones",
 
 	"shelf list": "GET shelves", "shelf add": "POST shelves", "shelf retire": "PUT shelves/{number}/retirement",
-	"shelf auto": "PATCH settings",
+	"shelf auto": "PATCH settings", "jumbo-frames": "PATCH settings",
 
 	"rack list": "GET racks", "rack prefer": "PUT racks/{name}/preference",
 

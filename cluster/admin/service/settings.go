@@ -22,11 +22,20 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 	if st.Cluster.AutoShelves {
 		out.AutoShelves = "on"
 	}
+	out.JumboFrames = "off"
+	if usesJumboFrames(&st.Cluster) {
+		out.JumboFrames = "on"
+	}
 	return out, nil
 }
 
 // Update changes the settings that are not empty, and returns all of them.
 func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Settings, error) {
+	if change.JumboFrames == "on" {
+		if err := s.checkJumboFrames(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if change.DefaultClass != "" { // first, so that an unknown class changes nothing
 		if err := s.setDefaultClass(ctx, change.DefaultClass); err != nil {
 			return nil, err
@@ -43,6 +52,11 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 			return nil, err
 		}
 		if _, err := s.cluster.propose(ctx, &membership.SetAutoShelves{On: change.AutoShelves == "on"}); err != nil {
+			return nil, err
+		}
+	}
+	if change.JumboFrames != "" {
+		if _, err := s.cluster.propose(ctx, &membership.SetJumboFrames{On: change.JumboFrames == "on"}); err != nil {
 			return nil, err
 		}
 	}

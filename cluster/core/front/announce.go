@@ -176,3 +176,16 @@ func (v *Volume) receive(w *Wants, join bool) {
 		}
 	}
 }
+
+// SetSectorCount takes the largest request that volumes advertise. Hosts learn a new size from the
+// announcements.
+func (fr *Front) SetSectorCount(sectors uint8) {
+	if fr.Known.SectorCount == sectors {
+		return
+	}
+	fr.Known.SectorCount = sectors
+	for _, v := range fr.vols {
+		v.target.Identity.SectorCount = sectors
+		v.startAnnouncing(fr.now)
+	}
+}

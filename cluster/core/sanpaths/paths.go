@@ -244,6 +244,7 @@ func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
 		var sinceNs int64
 		r.Full, r.SmallOnly, sinceNs = w.links.on(i, nowNs)
 		r.Clients = p.clientEvidence(nowNs, sinceNs)
+		r.Jumbo = w.jumbo(nowNs, s, i)
 		r.Unreached = w.barredOn(nowNs, s, i)
 		out = append(out, r)
 	}

@@ -53,6 +53,7 @@ type link struct {
 	spokeNs  int64 // when it answered last; 0: never
 	full     test  // with a frame of full size
 	fullNs   int64 // when the first of the lost ones was missed
+	jumboNs  int64 // when a jumbo probe was last answered; 0: never
 	macs     []test
 	at       int // where the next round begins in macs
 	fullSize int // index in macs of the one that gets a full-size probe
@@ -110,6 +111,10 @@ func (w *Watch) probe(nowNs int64, s *membership.State, out []Frame) []Frame {
 				f.Filling = aoe.LongestFrame(s.SectorCount) - aoe.ProbeBytesMin
 			}
 			out = append(out, f)
+			if q.full && q.to == l.mac && w.ports[l.path].triesJumbo(s) {
+				f.Filling = aoe.LongestFrame(membership.JumboSectors) - aoe.ProbeBytesMin
+				out = append(out, f)
+			}
 		}
 	}
 	return out
@@ -135,6 +140,9 @@ func (w *Watch) Answered(nowNs int64, s *membership.State, path int, p *aoe.Prob
 		func(l link) bool { return uint64(l.node) == p.To && l.path == path && int(p.Path) == path })
 	if i >= 0 {
 		l := &w.links[i]
+		if bytes >= aoe.LongestFrame(membership.JumboSectors) {
+			l.jumboNs = nowNs
+		}
 		h := w.heardFrom(nowNs, s, l.node, p.Path)
 		l.answered(nowNs, p, bytes >= aoe.LongestFrame(s.SectorCount),
 			h != nil && h.loss.missed() >= plan.UnsteadyBeacons)

@@ -94,7 +94,19 @@ type PathReport struct {
 
 	// Serving MACs whose frames were lost even so, in the last ten minutes.
 	Unreached []UnreachedMAC `json:"unreached,omitempty"`
+
+	Jumbo Jumbo `json:"jumbo,omitempty"`
 }
+
+// Jumbo says whether a SAN path could carry jumbo frames, in a cluster that does not use them.
+type Jumbo string
+
+// Values of Jumbo.
+const (
+	JumboUntried Jumbo = "" // the interface's MTU is too small, or the cluster uses them already
+	JumboLost    Jumbo = "lost"
+	JumboPasses  Jumbo = "passes"
+)
 
 // UnreachedMAC is a serving MAC that could not be reached at the volume's owner, although its port
 // received other frames.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	"clade/aoe"
 	"clade/aoe/link"
@@ -47,7 +48,7 @@ type path struct {
 	host   *link.OwnHost
 
 	backlog     backlog
-	sectorCount uint8
+	sectorCount atomic.Uint32 // the watch reads it
 	addresses   membership.Addresses
 	dropJump    uint64         // frames dropped because the wall clock had jumped
 	ownDrops    uint64         // dropped beacons and dropJump, as last reported
@@ -87,9 +88,10 @@ func (p *path) look(port link.Port) State {
 		return s
 	}
 	s.MTU, s.Carrier = port.MTU(), true
-	if need := aoe.MTUFor(p.sectorCount); s.MTU < need {
+	sectors := uint8(p.sectorCount.Load())
+	if need := aoe.MTUFor(sectors); s.MTU < need {
 		s.why = fmt.Sprintf("MTU %d is too small: the cluster's requests of %d sectors need %d; set the MTU of %s and of its switch", s.MTU,
-			p.sectorCount, need, port.Name())
+			sectors, need, port.Name())
 		return s
 	}
 	s.MTUOK = true

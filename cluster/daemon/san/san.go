@@ -58,10 +58,11 @@ type SAN struct {
 func Open(opt Options) (*SAN, error) {
 	s := &SAN{opt: opt, buf: make([]front.SANFrame, 0, intakeFramesMax)}
 	s.sender.transmit = s.transmit
+	defer s.SetSectorCount(opt.SectorCount) // when the paths exist
 	at := membership.Addresses{First: opt.Shelf}
 	s.addresses.Store(&at)
 	for i, port := range opt.Ports {
-		p := &path{index: i, spec: port.Name(), sectorCount: opt.SectorCount, dropped: opt.Dropped, addresses: at}
+		p := &path{index: i, spec: port.Name(), dropped: opt.Dropped, addresses: at}
 		if err := p.open(port); err != nil {
 			return s, fmt.Errorf("runtime: SAN path %d: %w", i, err)
 		}
@@ -71,7 +72,7 @@ func Open(opt Options) (*SAN, error) {
 		return s, s.newPoller()
 	}
 	for i, spec := range opt.Interfaces {
-		p := &path{index: i, spec: spec, sectorCount: opt.SectorCount, dropped: opt.Dropped, addresses: at,
+		p := &path{index: i, spec: spec, dropped: opt.Dropped, addresses: at,
 			host: &link.OwnHost{Instance: opt.Node}}
 		s.paths = append(s.paths, p)
 		port, err := s.openPort(p)
@@ -87,6 +88,13 @@ func Open(opt Options) (*SAN, error) {
 		}
 	}
 	return s, s.newPoller()
+}
+
+// SetSectorCount takes the cluster's largest request, which each interface's MTU has to carry.
+func (s *SAN) SetSectorCount(sectors uint8) {
+	for _, p := range s.paths {
+		p.sectorCount.Store(uint32(sectors))
+	}
 }
 
 // openPort opens an interface of the configuration.

@@ -35,7 +35,8 @@ func newWire(t *testing.T, paths int) *segment {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &path{index: i, spec: port.Name(), sectorCount: 16}
+		p := &path{index: i, spec: port.Name()}
+		p.sectorCount.Store(16)
 		if err := p.open(port); err != nil {
 			t.Fatal(err)
 		}
@@ -159,7 +160,8 @@ func TestIntakeHearsAgainAfterTheWallClockWasSet(t *testing.T) {
 
 func TestServingMACsAreJoinedWhenALatePortOpens(t *testing.T) {
 	w := newWire(t, 1)
-	p := &path{sectorCount: 2}
+	p := &path{}
+	p.sectorCount.Store(2)
 	mac, other := aoe.MAC{2, 9, 9, 9, 9, 1}, aoe.MAC{2, 9, 9, 9, 9, 2}
 	for _, c := range []struct {
 		mac  aoe.MAC
@@ -189,11 +191,11 @@ func TestLookSaysWhatIsWrongWithAPathAndReopensIt(t *testing.T) {
 	if s := p.look(port); s.why != "" || !s.Carrier || !s.MTUOK {
 		t.Fatalf("a good path: %+v", s)
 	}
-	p.sectorCount = 18
+	p.sectorCount.Store(18)
 	if s := p.look(port); !s.Carrier || s.MTUOK || s.why == "" {
 		t.Fatalf("a path whose MTU is too small: %+v", s)
 	}
-	p.sectorCount = 16
+	p.sectorCount.Store(16)
 	w.sw.SetState(port, link.StateDown)
 	if s := p.look(port); s.why == "" || s.Carrier {
 		t.Fatalf("a path without carrier: %+v", s)

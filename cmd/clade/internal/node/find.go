@@ -112,7 +112,7 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 		}
 		also("--san", cli.Texts(otherSAN, func(n machine.NIC) string { return n.Name }))
 		if small := slices.IndexFunc(san, func(n machine.NIC) bool { return n.MTU < machine.JumboMTU }); small >= 0 && member == "" {
-			line("", "", "Its MTU limits all requests to %d KiB, for as long as the cluster exists. For 8 KiB, say no and first",
+			line("", "", "Its MTU limits all requests to %d KiB, which is slow. For 8 KiB, say no and first",
 				aoe.MaxSectors(san[small].MTU)/2)
 			line("", "", "set MTU 9000 on the switch and here: ip link set %s mtu 9000", san[small].Name)
 		}

@@ -122,8 +122,8 @@ cluster address and empty disks, and asks for confirmation. In scripts, omitted 
 take their defaults.
 
 init prepares the data directory, from which 'clade serve --dir DIR' runs the node.
-The maximum request size cannot be changed later. --sectors 16 (8 KiB) needs an MTU of
-at least 8228 on the SAN interfaces of all nodes; --sectors 2 works with an MTU of 1500.
+--sectors 16 (8 KiB) needs an MTU of at least 8228 on the SAN interfaces of all nodes;
+--sectors 2 works with an MTU of 1500. To change that later, see 'clade jumbo-frames'.
 
 With --serve, init also runs the node. A container can use this command at every
 start: if the directory is already prepared, the command only runs the node.`,
