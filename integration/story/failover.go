@@ -175,11 +175,10 @@ func (f *Failover) ComeBack(node string) error {
 	f.Say("%s is started again", node)
 	ctx, cancel := context.WithTimeout(f.Ctx, WaitMax)
 	defer cancel()
-	began, totalMiB := time.Now(), 0
+	began := time.Now()
 	err := lab.Await(ctx, f.Site, "resync", func(s *lab.NodeStatus) bool {
 		for i := range s.Volumes {
 			for _, r := range s.Volumes[i].Resync {
-				totalMiB = max(totalMiB, r.Total)
 				f.show("          resync: disk %d, %d of %d MiB", r.Disk, r.Done, r.Total)
 			}
 		}
@@ -190,7 +189,7 @@ func (f *Failover) ComeBack(node string) error {
 		return err
 	}
 	took := fmt.Sprintf("%.1f s", time.Since(began).Seconds())
-	f.Say("it caught up automatically in %s, copying only the writes it missed (at most %d MiB)", took, totalMiB)
+	f.Say("it caught up automatically in %s, copying only the writes it missed", took)
 	f.Check("the node that came back is in sync", took, "automatic", true)
 	return nil
 }

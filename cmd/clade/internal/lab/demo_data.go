@@ -52,7 +52,7 @@ func (d *demo) makeImage() error {
 		return err
 	}
 	copy(d.sum[:], h.Sum(nil))
-	d.Say("writing an ext4 file system of %s to the volume, with files from %s", sizeText(demoImageBytes), from)
+	d.Say("the data to write is an ext4 file system of %s, with files from %s", sizeText(demoImageBytes), from)
 	return os.RemoveAll(tree)
 }
 
@@ -172,7 +172,7 @@ func (d *demo) writeWithDeath() (err error) {
 	go func() {
 		select {
 		case <-half:
-			d.Say("half is written: %s of %s, which serves the volume", d.Kill, node)
+			d.Say("half of the data is written: %s of %s, which serves the volume", d.Kill, node)
 			killed <- d.Site.Do(lab.FaultKill, node)
 		case <-d.Ctx.Done():
 			killed <- d.Ctx.Err()

@@ -21,7 +21,7 @@ func NewCheckCommand() *cobra.Command {
 	t := ctl.Target{}
 	cmd := &cobra.Command{
 		Use:   "check PATH",
-		Short: "Check a disk that no node is using: format, journal, tables and every block's checksum",
+		Short: "Check a disk that no node is using: format, journal, tables and all checksums",
 		Long: `Check a disk that no node is using: format, journal, tables and every block's
 checksum. Nothing is written.
 
