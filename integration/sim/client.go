@@ -219,7 +219,7 @@ func (s *session) choose() *initiator.Op {
 // streaming reports whether it is the time for long writes. A stream without pauses takes five
 // times the CPU time of all the rest, and meets no more faults.
 func (w *world) streaming() bool {
-	return generation(w.shape.seed) < genBursts || w.sched.nowNs%(2*second) < 400*ms
+	return generation(w.shape.seed) < genBursts || w.awaits(featFull) || w.sched.nowNs%(2*second) < 400*ms
 }
 
 // streamSectors is the length of a long write.

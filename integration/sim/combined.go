@@ -139,6 +139,9 @@ func addFullDisks(s *shape, r random) {
 		}
 		v.resize(1)
 	}
+	if mirror && s.topology.machines == "" {
+		s.nodes = 3
+	}
 	if !s.topology.classes {
 		s.disksPerNode = 1
 	}
@@ -184,6 +187,19 @@ func addDamage(s *shape, r random) {
 	addFaults(0.8, faultRot, faultDiskGone, faultReads)(s, r)
 }
 
+// awaits reports whether the run has one of some features that has not taken effect yet.
+func (w *world) awaits(some featureSet) bool {
+	some &= w.shape.features
+	return some.exercised(&w.count) != some
+}
+
+// prolong continues the faults for up to four seconds, while slow features have yet to take effect.
+func (w *world) prolong() {
+	for i := 0; i < 8 && !w.inject.stopped && w.awaits(featFull|featSpare|featRecreate|featMembers); i++ {
+		w.sleep(500 * ms)
+	}
+}
+
 // playCombined is the course of a run of genCombined, once the load has started. All operators work
 // simultaneously. The disasters come one after the other, and then what status promises is tried on
 // the cluster that this history has left.
@@ -203,6 +219,7 @@ func (w *world) playCombined() {
 	w.inject.start()
 	if has(featRecover) {
 		w.sleep(w.shape.safetyNs / 3)
+		w.prolong()
 		w.recoveries()
 		w.heal()
 	}
@@ -215,6 +232,7 @@ func (w *world) playCombined() {
 		w.losses()
 	}
 	w.runUntil(endNs, nil)
+	w.prolong()
 	if access != nil {
 		access.finish()
 	}

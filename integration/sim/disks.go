@@ -141,7 +141,8 @@ func (k *diskKeeper) recover(o diskpolicy.Order, d *hostDisk) {
 	k.rename(s, d, o.Identity)
 	d.confess()
 	disk, err := store.Open(d.gate, store.Config{Node: p.h.id(), BootID: p.h.boot, CacheBytes: 256 << 10, LateBytes: p.w.shape.lateBytes,
-		AttachGen: d.gen, Patient: o.Patient, Format: s.DiskFormat(), LongBlocks: 8})
+		AttachGen: d.gen, Patient: o.Patient, Format: s.DiskFormat(), LongBlocks: 8,
+		HardDisk: p.w.shape.features.has(featHardDisks) && d.number%5 != 0, ReplayNs: int64(1+d.number%3) * 200 * ms})
 	if errors.Is(err, errCrashed) {
 		p.h.crashNow()
 		return
@@ -192,6 +193,10 @@ func (p *process) drive(d *hostDisk, disk *store.Disk) {
 	}
 	p.drivers = append(p.drivers, dr)
 	p.w.checks.opened(dr)
+	if disk.HardDisk() {
+		p.w.count.hit("hard disk opened")
+		dr.tick()
+	}
 	has := disk.Holdings()
 	p.input(func(now int64) { p.node.DiskState(now, dr.id, true, has, "opened") })
 }

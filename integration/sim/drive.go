@@ -463,6 +463,14 @@ func (d *driver) maybeIdle() {
 	d.after(d.rnd().delay(2*ms), d.idle)
 }
 
+// tick is a node's timer. A hard disk needs it to release parked records while no request arrives.
+func (d *driver) tick() {
+	if !d.failed {
+		d.maybeIdle()
+		d.after(50*ms, d.tick)
+	}
+}
+
 func (d *driver) idle() {
 	d.idleSet = false
 	if d.failed {

@@ -335,6 +335,9 @@ func (j *injector) injectDisk(kind faultKind, n int, d int64, hit func(string, .
 		}
 	case faultDiskFails:
 		if !j.w.shape.damage && !x.gate.gone {
+			if j.w.awaits(featSpare) {
+				d += j.w.shape.spareNs + second
+			}
 			hit("node %d: disk %d fails for %d ms", n+1, x.number, d/ms)
 			j.lasting(d, func() { x.gate.gone = true }, func() { x.comesBack(j.rnd) })
 			if j.rnd.chance(0.5) { // it has much to look through then

@@ -30,6 +30,7 @@ const (
 	featForce
 	featMove
 	featPredict
+	featHardDisks
 )
 
 // has reports whether the set contains any of some features.
@@ -66,6 +67,7 @@ var features = []feature{
 	{featForce, "force", 0.3, func(s *shape, _ random) { s.loses = true }, []string{"volume forced"}},
 	{featMove, "move", 0.45, func(s *shape, _ random) { withMoves(s) }, []string{"shards moved"}},
 	{featPredict, "predict", 0.15, nil, []string{"may stop", "is healthy", "tolerates disks", "tolerates nodes"}},
+	{featHardDisks, "hdd", 0.3, nil, []string{"hard disk opened"}},
 }
 
 // exclusions lists the pairs that cannot run: one with any of others. These are limits of the

@@ -156,9 +156,13 @@ func (p *predictor) status() *report.LocalStatus {
 
 // write fails the run unless the chosen volumes accept a write in time.
 func (p *predictor) write(promise string, chosen func(*volumeShape) bool) {
+	first := uint64(0)
+	if p.w.shape.features.has(featGroup) { // the blocks before it are the application's
+		first = copyLBA + sectorsEach
+	}
 	for _, s := range p.w.clients[0].sessions {
 		exists := !p.w.shape.clones() || p.w.newestState().Slot(s.vol.slot) != nil
-		if exists && chosen(&s.vol) && !p.accepts(s, 8*p.rnd.Uint64N(16), 8) {
+		if exists && chosen(&s.vol) && !p.accepts(s, first+8*p.rnd.Uint64N(16), 8) {
 			p.w.fail("prediction: %s, but slot %d accepts no write (weakness: %q)", promise, s.vol.slot, p.broken)
 		}
 	}

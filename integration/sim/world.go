@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"runtime/debug"
 	"slices"
@@ -288,6 +289,9 @@ func (w *world) demand(until int64, patient bool) {
 			if w.operator.intervene() {
 				w.demand(w.sched.nowNs+until-from, patient)
 				return
+			}
+			if state, err := json.Marshal(w.newestState()); err == nil {
+				w.note("cluster metadata: %s", state)
 			}
 			w.fail("liveness: %.0f s after the load has ended %s", float64(until-from)/1e9, why)
 		}
