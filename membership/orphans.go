@@ -130,8 +130,8 @@ func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 		return false
 	}
 	first := slices.IndexFunc(v.Unknown, func(u UnknownGrowth) bool { return h.Gen < u.End })
-	if v.Data.Moved != 0 && h.Start <= v.Unknown[first].Epoch {
-		// the old state knew all of the disk's data, which has migrated since
+	if (v.Data.Moved != 0 || v.Pool != nil) && h.Start <= v.Unknown[first].Epoch {
+		// The old state knew all of the disk's data. It has migrated since, or the pool has shrunk.
 		return false
 	}
 	return !slices.ContainsFunc(v.Data.Extents, func(x raid.Extent) bool {

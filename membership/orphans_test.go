@@ -243,3 +243,20 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 		}
 	}
 }
+
+// A pool has shrunk just before a recovery, and disk 9 has yet to delete its only shard of it.
+func TestAReleasedPartOfAPoolIsNotOrphaned(t *testing.T) {
+	m := mapped(t)
+	known := m.vol().Data
+	s, err := m.s.Recover(&Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Volume(1).Data.Epoch += 1000 // as its first takeover does
+	if s.Orphaned(9, &raid.Holding{Vol: 1, Gen: known.Ver, Start: known.Epoch, MiB: 1}) {
+		t.Error("a shard that the metadata has released counts as orphaned")
+	}
+	if !s.Orphaned(9, &raid.Holding{Vol: 1, Gen: known.Ver, Start: known.Epoch + 1, MiB: 1}) {
+		t.Error("a shard of an epoch that the metadata does not know would be deleted")
+	}
+}
