@@ -35,7 +35,11 @@ func (r *run) identify(ctx context.Context) (*identity, error) {
 	var st *lab.NodeStatus
 	short, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
-	err := lab.Await(short, r.lab, "all volumes", func(s *lab.NodeStatus) bool { st = s; return len(s.Volumes) == r.lab.Spec.Slots })
+	err := lab.Await(short, r.lab, "all volumes", func(s *lab.NodeStatus) bool {
+		st = s
+		r.dropClones(s)
+		return len(s.Volumes) == r.lab.Spec.Slots
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +81,7 @@ func (r *run) discover(ctx context.Context, want int) ([]initiator.Found, error)
 		if err != nil {
 			return nil, err
 		}
+		list = slices.DeleteFunc(list, func(f initiator.Found) bool { return r.isClone(int(f.Slot)) })
 		for i := range list {
 			list[i].Config = nil // this one is changed
 		}
@@ -133,6 +138,7 @@ func (r *run) sane(raw []byte) error {
 	if err := json.Unmarshal(raw, st); err != nil {
 		return err
 	}
+	r.dropClones(st)
 	if !lab.IsHealthy(r.lab.Spec, st) {
 		return fmt.Errorf("not healthy: %s", lab.Summary(st))
 	}

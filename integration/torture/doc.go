@@ -18,6 +18,8 @@
 //   - every operation is answered, and none with an error;
 //   - IDENTIFY, the serving MAC, serial and config string stay what they were; what a config string was set to is what is read;
 //     a race for one has one winner; a reservation keeps others out through all that happens;
+//   - a snapshot holds the last write before it and not the next one, and a write to its clone
+//     changes only the clone;
 //   - after each fault the cluster is healthy again by itself (`clade status --json`: complete, one living owner for each volume,
 //     epochs that never go back), and no process has ended that was not killed;
 //   - in the end all volumes are scrubbed, and no corruption is found;

@@ -128,6 +128,8 @@ func (r *run) failovers(ctx context.Context, earlier []api.Event) (first []api.E
 		}
 		takeovers = append(takeovers, takeoversIn(node, string(log))...)
 	}
+	takeovers = slices.DeleteFunc(takeovers, func(t takeover) bool { return r.isClone(int(t.slot)) })
+	cloneAddress := fmt.Sprintf("e%d.%d", r.lab.Spec.Shelf, r.cloneSlot())
 	if len(takeovers) == 0 {
 		return nil, fmt.Errorf("no line of the logs matches %s", takeoverLine)
 	}
@@ -139,6 +141,7 @@ func (r *run) failovers(ctx context.Context, earlier []api.Event) (first []api.E
 			err = json.Unmarshal(raw, &events)
 		}
 		if err == nil {
+			events = slices.DeleteFunc(events, func(e api.Event) bool { return e.Address == cloneAddress })
 			err = accountFor(r.lab.Spec.Shelf, takeovers, events)
 		}
 		switch {

@@ -25,6 +25,8 @@ type Config struct {
 	KeepDir  string        // where logs, the result and histories of violations go; default: kept only with violations, in a new directory
 	// CheckEvents ends the run with a check of the events, before and after all nodes restart.
 	CheckEvents bool
+	// Snapshots takes, clones, verifies and deletes snapshots of one loaded volume.
+	Snapshots bool
 	// Tell, if not nil, is called from time to time with the progress of the run. It must not block.
 	Tell func(Progress)
 }
@@ -66,6 +68,8 @@ type run struct {
 	began   time.Time
 	stop    context.CancelFunc // ends all at a violation
 	under   []*Event           // of the round that is not over; nil: has not happened yet
+
+	cloning sync.Mutex // held while a clone exists
 
 	mu     sync.Mutex
 	result *Result
@@ -191,6 +195,13 @@ func (r *run) startLoad(ctx, io context.Context, wg *sync.WaitGroup) {
 	c := &control{host: r.host, shelf: r.lab.Spec.Shelf, slot: loadedSlots + 1, rnd: rand.New(rand.NewPCG(r.cfg.Seed, 3)), counts: &r.counts, io: io,
 		bad: func(what string, err error) { r.violation(what, err, nil) }}
 	wg.Go(func() { c.run(ctx) })
+	if r.cfg.Snapshots {
+		wg.Go(func() {
+			if err := r.snapshots(ctx, io); err != nil && io.Err() == nil {
+				r.violation("snapshots and clones", err, nil)
+			}
+		})
+	}
 }
 
 // say notes what happens.
@@ -238,6 +249,15 @@ func (r *run) round(ctx context.Context, rd round) {
 	r.say("all is well")
 	if !poll.Sleep(ctx, rd.pause) {
 		return
+	}
+	if r.cfg.Snapshots && rd.acts[0].kind == LoseMost {
+		// A recovery rightly asks for --accept-loss if a volume was created or deleted in its last second.
+		r.cloning.Lock()
+		defer r.cloning.Unlock()
+		if err := retry(ctx, "wait for metadata backups", r.lab.AwaitCopies); err != nil && ctx.Err() == nil {
+			r.violation("the metadata is not backed up", err, nil)
+			return
+		}
 	}
 	r.meter.reset()
 	began := time.Now()
@@ -335,7 +355,10 @@ func (r *run) healthy(ctx context.Context) error {
 			}
 		}
 	}
-	return lab.AwaitHealthy(ctx, r.lab)
+	return lab.Await(ctx, r.lab, "health", func(s *lab.NodeStatus) bool {
+		r.dropClones(s)
+		return lab.IsHealthy(r.lab.Spec, s)
+	})
 }
 
 // alive says what a node lacks.

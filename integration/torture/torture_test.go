@@ -51,7 +51,7 @@ func TestTorture(t *testing.T) {
 func tortured(t *testing.T, s lab.Spec) {
 	t.Helper()
 	t.Parallel()
-	cfg := Config{Spec: spec(t, s), Seed: need.Seed(t), Duration: 20 * time.Second,
+	cfg := Config{Spec: spec(t, s), Seed: need.Seed(t), Duration: 20 * time.Second, Snapshots: true,
 		Slice: 4 * time.Second, KeepDir: filepath.Join(t.TempDir(), "evidence")}
 	res, err := Run(context.Background(), cfg)
 	if err != nil {
@@ -63,6 +63,9 @@ func tortured(t *testing.T, s lab.Spec) {
 	t.Logf("%d faults; %+v", len(res.Events), res.Counts)
 	if c := &res.Counts; len(res.Events) == 0 || c.Writes == 0 || c.Reads == 0 || c.Controls == 0 || c.Checked == 0 || c.Slices < 2 {
 		t.Errorf("nothing happened: %d faults, %+v", len(res.Events), c)
+	}
+	if res.Counts.Snapshots == 0 {
+		t.Error("no snapshot was verified")
 	}
 	shown(t, res, cfg.KeepDir)
 }

@@ -33,13 +33,15 @@ type Counts struct {
 	Controls int64 `json:"controls"` // config strings, reservations, IDENTIFY
 	Checked  int64 `json:"checked"`  // operations on sectors whose order was decided
 	Slices   int64 `json:"slices"`
+
+	Snapshots int64 `json:"snapshots"` // that were verified through a clone
 }
 
-type counters struct{ reads, writes, flushes, controls, checked, slices atomic.Int64 }
+type counters struct{ reads, writes, flushes, controls, checked, slices, snapshots atomic.Int64 }
 
 func (c *counters) counts() Counts {
 	return Counts{Reads: c.reads.Load(), Writes: c.writes.Load(), Flushes: c.flushes.Load(), Controls: c.controls.Load(),
-		Checked: c.checked.Load(), Slices: c.slices.Load()}
+		Checked: c.checked.Load(), Slices: c.slices.Load(), Snapshots: c.snapshots.Load()}
 }
 
 // traffic loads one slot, slice after slice.

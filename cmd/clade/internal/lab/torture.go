@@ -128,7 +128,8 @@ func (o *labOptions) torture(ctx context.Context, cmd *cobra.Command, t *torture
 		s = s.WithHardwareOf(t.hardware)
 		s.SANPaths = t.sanPaths // and each shape has a plan of its own
 		s.Name = fmt.Sprintf("torture-%d", os.Getpid())
-		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell, CheckEvents: true}
+		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell, CheckEvents: true,
+			Snapshots: true}
 		if t.keep != "" {
 			cfg.KeepDir = fmt.Sprintf("%s/%d-%s", t.keep, i+1, torture.Shape(s))
 		}
@@ -192,6 +193,7 @@ func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 		r.Shape, r.Nodes+r.Witnesses, len(r.Events), float64(r.DurationMs)/1000, c.Operations(), c.Reads, c.Writes, c.Flushes, c.Controls, c.Checked,
 		c.Slices, len(r.Violations))
 	if len(r.Violations) == 0 {
+		fmt.Fprintf(w, "%d snapshots were taken, cloned, verified and deleted\n", c.Snapshots)
 		fmt.Fprintf(w, "every node lists the same %d failovers and handoffs, also after a restart of all\n",
 			r.OwnerChanges)
 	}
