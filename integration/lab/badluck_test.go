@@ -21,6 +21,7 @@ type mishap struct {
 	happens func(*dialogue)
 	stops   string // this node is stopped before the commands are typed
 	lossy   bool   // what was written meanwhile is lost
+	alone   bool   // no drill: the page's messages assume a single volume
 }
 
 var mishaps = []mishap{
@@ -50,7 +51,7 @@ var mishaps = []mishap{
 		must(d.t, d.l.AwaitCopies(within(d.t, ample)))
 		must(d.t, d.l.LoseDirectories("n1"))
 	}},
-	{heading: "Salvage a volume that lost too many disks", lossy: true, happens: func(d *dialogue) {
+	{heading: "Salvage a volume that lost too many disks", lossy: true, alone: true, happens: func(d *dialogue) {
 		n := &numbered{t: d.t, c: clientOf(d.t, openHost(d.t, d.l), d.l, 1), may: make([][]uint64, numberedBlocks)}
 		d.t.Cleanup(n.load(1)) // otherwise disk 2 misses nothing, and is taken back at once
 		loseTooMany(n, d.l, "n1", "n2", "n3")
@@ -61,13 +62,14 @@ var mishaps = []mishap{
 		writeOldTable(d.t, d.l.diskPath("n1", 0))
 		must(d.t, d.l.Do(FaultRestart, "n1"))
 	}},
-	{heading: "Remove a stale MAC mask", spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
+	{heading: "Remove a stale MAC mask", alone: true, spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
 		d.run("host", "initiator mask -i eth1 e7.1 --add 02:00:00:00:00:09")
 	}},
 }
 
 // TestRecoveryProcedures causes the failure of each procedure in docs/recovery.md. The program must
 // report the symptom, and after the steps the cluster must be healthy and hold the same data.
+// Most procedures are also drills: see drill_test.go.
 func TestRecoveryProcedures(t *testing.T) {
 	page, _, _ := strings.Cut(manualPage(t, "docs/recovery.md"), "\n## Special cases\n")
 	sections := strings.Split(page, "\n## ")[1:]
@@ -127,9 +129,15 @@ func (m *mishap) comesTrue(t *testing.T, section string) {
 	if spec.Nodes == 0 {
 		spec.Nodes = 3
 	}
+	spec.DiskBytes = gib // for the drill's volumes
 	d := &dialogue{t: t, l: newLab(t, spec)}
 	d.c = clientOf(t, openHost(t, d.l), d.l, 1)
 	same := writeData(t, d.c)
+	drill := &drill{dialogue: d}
+	if !m.alone {
+		drill.makeHistory()
+		d.afterStep = drill.secondFailure
+	}
 	m.happens(d)
 	d.awaitSymptom(section)
 	if m.stops != "" {
@@ -137,9 +145,12 @@ func (m *mishap) comesTrue(t *testing.T, section string) {
 	}
 	d.play(stepsOf(section))
 	must(t, Await(within(t, ample), d.l, "health", func(s *NodeStatus) bool {
-		return IsHealthy(d.l.Spec, s) || m.lossy && len(s.Volumes[0].InSync) == d.l.Spec.Nodes
+		return IsHealthy(drill.spec(), s) || (m.lossy && len(s.Volumes[0].InSync) == d.l.Spec.Nodes)
 	}))
 	same()
+	if !m.alone {
+		drill.continueWork()
+	}
 }
 
 // dataAt is where writeData writes, beyond all other load.

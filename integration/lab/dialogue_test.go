@@ -24,6 +24,8 @@ type dialogue struct {
 	l     *Lab
 	c     *initiator.Client // of volume 1, if the test needs one
 	token string            // what clade node invite has printed last; TOKEN on the page
+
+	afterStep func(step) // may be nil
 }
 
 // service starts a node where the package is installed. A lab's nodes are started by what it runs.
@@ -83,6 +85,9 @@ func (d *dialogue) play(steps []step) {
 				}
 			}
 		}
+		if d.afterStep != nil {
+			d.afterStep(s)
+		}
 	}
 }
 
@@ -98,7 +103,8 @@ func (d *dialogue) awaitHealthy(node string) {
 
 // runs types a command, and compares what it prints with the page.
 func (d *dialogue) runs(node, typed, want string) {
-	if text := d.run(node, typed); want != "" && plain(text) != plain(want) {
+	text := intactExtra.ReplaceAllString(d.run(node, typed), "")
+	if want != "" && plain(text) != plain(want) {
 		d.t.Errorf("%s# clade %s prints\n%s\n\nbut docs/recovery.md says\n%s", node, typed, text, want)
 	}
 }
@@ -109,6 +115,9 @@ var (
 	question = regexp.MustCompile(`(?:type (its name|\S+): |\[y/N\] )$`)
 	progress = regexp.MustCompile(`(?mi)^waiting for .*$`)
 	invited  = regexp.MustCompile(`clade join (\S+)`)
+
+	// intactExtra matches what clade recover says of a drill's volumes, which the page does not have.
+	intactExtra = regexp.MustCompile(`(?m)^e7\.[2-9] .* disks were found; nothing is lost\.$`)
 )
 
 // plain returns a text without what differs from run to run: times, sizes, what is said of slow machines, and where lines end, as paths are longer

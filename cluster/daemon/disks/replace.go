@@ -132,7 +132,7 @@ func needed(d raid.DiskID, needy, empty []string) error {
 		return refusal.New(next+"no data is lost with it: confirm with --give-up "+names,
 			"volumes %s wait for disk %d, though nothing was written there yet", refusal.Names(empty), d)
 	}
-	next += "so is their data: confirm with --give-up " + names
+	next += "salvage each volume first with clade volume force, or accept their loss with --give-up " + names
 	if len(empty) > 0 {
 		next += "; volumes " + refusal.Names(empty) + " have no data on it yet, and lose nothing"
 	}

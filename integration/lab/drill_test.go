@@ -1,0 +1,136 @@
+package lab
+
+import (
+	"bytes"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"clade/aoe/initiator"
+)
+
+// A drill surrounds a procedure of docs/recovery.md with what a real disaster has: a cluster with a
+// history, a second failure during the procedure, and work that continues afterwards.
+type drill struct {
+	*dialogue
+	host      *Host
+	random    *rand.ChaCha8
+	volumes   []*drillVolume
+	snapshots []drillSnapshot
+}
+
+type drillVolume struct {
+	name   string
+	client *initiator.Client
+	data   []byte // all that it holds
+}
+
+type drillSnapshot struct {
+	name string // VOLUME@SNAPSHOT
+	data []byte
+}
+
+const (
+	drillBytes = 2 * mib
+	exportSlot = 100 // and the following ones
+)
+
+// makeHistory adds a thin and a thick volume in a group, their snapshots and a clone. It also
+// deletes a snapshot, so that later writes reuse blocks.
+func (d *drill) makeHistory() {
+	d.host = openHost(d.t, d.l)
+	d.random = rand.NewChaCha8([32]byte{})
+	empty := make([]byte, drillBytes)
+	thin := d.add("volume create --size 2MiB --thin", "thin", empty)
+	thick := d.add("volume create --size 2MiB", "thick", empty)
+	d.clade("group create app thin thick")
+	d.write()
+	d.clade("snapshot create thin deleted")
+	d.write()
+	d.snapshot("before", thin, thick)
+	d.add("volume clone thin@before", "clone", thin.data)
+	d.write()
+	d.clade("snapshot delete thin@deleted --yes")
+	awaitVolumes(d.t, d.l)
+}
+
+// secondFailure cuts the power of all nodes after a step that starts a node or changes a disk. That
+// is when the rebuild, or the recovered cluster, has just begun.
+func (d *drill) secondFailure(s step) {
+	commands := strings.Join(s.commands, "\n")
+	if !strings.Contains(commands, service) && !strings.Contains(commands, "clade disk ") {
+		return
+	}
+	must(d.t, d.l.Do(FaultPowerLoss, AllNodes))
+	must(d.t, d.l.Do(FaultRestart, AllNodes))
+	must(d.t, AwaitLeases(within(d.t, ample), d.l))
+}
+
+// continueWork uses the repaired cluster in ways that allocate space, and then compares every byte
+// of the drill's volumes and snapshots.
+func (d *drill) continueWork() {
+	d.compareVolumes()
+	thin, thick := d.volumes[0], d.volumes[1]
+	d.snapshot("after", thin, thick)
+	d.add("volume clone thick@after", "late", thick.data)
+	d.clade("volume flatten clone")
+	d.write()
+	d.compareVolumes()
+	for i, s := range d.snapshots {
+		d.clade(fmt.Sprintf("snapshot export %s --slot %d", s.name, exportSlot+i))
+		d.compare(s.name, clientOf(d.t, d.host, d.l, uint8(exportSlot+i)), s.data)
+	}
+}
+
+// spec returns the lab's shape, including the drill's volumes.
+func (d *drill) spec() Spec {
+	spec := d.l.Spec
+	spec.Slots += len(d.volumes)
+	return spec
+}
+
+func (d *drill) clade(command string) {
+	d.t.Helper()
+	if text, err := d.try("n1", command); err != nil {
+		d.t.Fatalf("clade %s: %v\n%s", command, err, text)
+	}
+}
+
+// add runs a command that creates a volume with the given contents in the next slot.
+func (d *drill) add(command, name string, data []byte) *drillVolume {
+	slot := d.spec().Slots + 1
+	d.clade(fmt.Sprintf("%s %s --slot %d", command, name, slot))
+	v := &drillVolume{name, clientOf(d.t, d.host, d.l, uint8(slot)), bytes.Clone(data)}
+	d.volumes = append(d.volumes, v)
+	return v
+}
+
+func (d *drill) snapshot(name string, members ...*drillVolume) {
+	d.clade("group snapshot app " + name)
+	for _, v := range members {
+		d.snapshots = append(d.snapshots, drillSnapshot{v.name + "@" + name, bytes.Clone(v.data)})
+	}
+}
+
+// write overwrites a quarter of each volume, from any sector on.
+func (d *drill) write() {
+	const length = drillBytes / 4
+	for _, v := range d.volumes {
+		at := d.random.Uint64() % (drillBytes - length) &^ (initiator.SectorBytes - 1)
+		data := v.data[at:][:length]
+		_, _ = d.random.Read(data) // never fails
+		must(d.t, v.client.WriteAt(within(d.t, ample), data, int64(at)))
+	}
+}
+
+func (d *drill) compareVolumes() {
+	for _, v := range d.volumes {
+		d.compare(v.name, v.client, v.data)
+	}
+}
+
+func (d *drill) compare(name string, c *initiator.Client, want []byte) {
+	if err := hasData(within(d.t, ample), c, want, 0); err != nil {
+		d.t.Fatalf("%s: %v", name, err)
+	}
+}
