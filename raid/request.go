@@ -1,5 +1,7 @@
 package raid
 
+import "slices"
+
 // DiskRequest is one message to a disk's part of a volume. It is one of the types below.
 //
 // All slices reachable from a request are immutable once it has been sent, and the receiver may
@@ -89,6 +91,14 @@ type ReqRegions struct {
 	Touch  Seq // last seq <= S that was sent to this disk
 	Extent uint32
 	Gen    uint64
+	// Only lists the regions that matter, sorted; empty: all. The answer for others is arbitrary.
+	Only []uint32
+}
+
+// Wants reports whether the answer for a region matters.
+func (r *ReqRegions) Wants(region uint32) bool {
+	_, listed := slices.BinarySearch(r.Only, region)
+	return listed || len(r.Only) == 0
 }
 
 // ReqHeld asks which regions of a shard an interrupted resync has filled, and as of which seq

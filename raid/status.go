@@ -79,6 +79,18 @@ type ResyncStatus struct {
 	Disk  DiskID `json:"disk"`
 	Done  int    `json:"done"`  // regions that are complete again
 	Total int    `json:"total"` // regions in which the disk had missed writes
+
+	// Scanning says that the resync is still finding out which regions to copy, so Total is unknown.
+	Scanning       bool `json:"scanning,omitempty"`
+	ScannedPercent int  `json:"scanned_percent,omitempty"`
+}
+
+// Text describes the progress for an operator.
+func (s ResyncStatus) Text() string {
+	if s.Scanning {
+		return fmt.Sprintf("scanning for changes, %d %% done", s.ScannedPercent)
+	}
+	return fmt.Sprintf("%d of %d MiB copied", s.Done, s.Total)
 }
 
 // MoveStatus is an owner's progress in filling its volume's destination shards.

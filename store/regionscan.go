@@ -15,6 +15,9 @@ import (
 // regionsPerRun is how many regions' pages are read or written at once.
 const regionsPerRun = 128
 
+// skipsPerRead is how many regions can be skipped in the time that it takes to decode one page.
+const skipsPerRead = 128
+
 // pagesFrom returns both copies of the pages of n neighbouring chunks, nil if they cannot be read at once.
 func (s *super) pagesFrom(dev device.Device, chunk uint64, n uint32) []byte {
 	b := make([]byte, 2*pageBytes*int(n))
@@ -128,22 +131,23 @@ func (d *Disk) regionsOn(idle bool) (more bool) {
 // written anew. A damaged page never says that its region has not changed: scrubbing skips those, and its blocks would stay bad for good.
 func (c *checksums) regionSeqs(v *volume, sh *shard, job *regionsJob, n uint32) {
 	var b []byte
-	read := false
 	var first, count uint32 // what is read at once
-	end := min(sh.Regions, job.next+n)
-	for i := job.next; i < end; i++ {
+	for end := min(sh.Regions, job.next+min(n, sh.Regions)*skipsPerRead); job.next < end && n > 0; job.next++ {
+		i := job.next
 		chunk, near := sh.from(i)
-		if i == job.next || i-first == count {
-			first, count, read = i, min(near, regionsPerRun), false
-		}
-		if c.blank.has(chunk) {
+		if c.blank.has(chunk) || !job.req.Wants(i) {
 			continue
 		}
+		n--
 		id := pageID{v.id, sh.Extent, sh.Gen, i}
 		p := c.pages[chunk]
 		if p == nil || p.id != id || !p.dirty {
-			if !read {
-				b, read = c.super.pagesFrom(c.dev, sh.at(first), count), true
+			if i >= first+count {
+				first, count = i, min(near, regionsPerRun)
+				for c.blank.has(chunk+uint64(count-1)) || !job.req.Wants(i+count-1) {
+					count--
+				}
+				b = c.super.pagesFrom(c.dev, chunk, count)
 			}
 			var q *page
 			if b != nil {
@@ -163,7 +167,6 @@ func (c *checksums) regionSeqs(v *volume, sh *shard, job *regionsJob, n uint32) 
 		}
 		job.out[i] = max(job.out[i], seq)
 	}
-	job.next = end
 }
 
 // renew has the checkpoint write a cached page p again if the device's copies, read as q, are damaged. A copy that cannot be read may be whole, so

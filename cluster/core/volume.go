@@ -130,7 +130,8 @@ func (n *Node) checkOwners(vols volumes) {
 func (n *Node) takeOver(v *volume) {
 	d := v.Conf.Data
 	cfg := n.opt.Owner
-	cfg.Local, cfg.Scrub = n.disks.open, n.book.scrubbed(v.ID, v.Epoch, v.scrubbed)
+	cfg.Distance = func(d raid.DiskID) owner.Distance { return distance(n.group.State(), n.opt.ID, d) }
+	cfg.Scrub = n.book.scrubbed(v.ID, v.Epoch, v.scrubbed)
 	cfg.Missed, v.missed = v.missed, nil
 	cfg.Seed = n.opt.Seed ^ n.ready.ids.next()*0x9E3779B97F4A7C15
 	if v.FreeNs == 0 || v.freeEpoch+1 != d.Epoch {
@@ -154,6 +155,21 @@ func (n *Node) takeOver(v *volume) {
 			v.Owner.NodeDead(n.now, s.DisksOf(row.ID))
 		}
 	}
+}
+
+// distance says how far a disk is from a node.
+func distance(s *membership.State, from raid.NodeID, id raid.DiskID) owner.Distance {
+	machines, racks := membership.Machines(s.Nodes), membership.Racks(s.Nodes)
+	switch d := s.Disk(id); {
+	case d == nil:
+	case d.Node == from:
+		return owner.SameNode
+	case machines.Of(d.Node) == machines.Of(from):
+		return owner.SameMachine
+	case racks.Of(d.Node) == racks.Of(from):
+		return owner.SameRack
+	}
+	return owner.Remote
 }
 
 // dropOwner ends an owner: there is another epoch, or our term is over.

@@ -22,13 +22,12 @@ func (e *Effects) done(token uint64, kind raid.DoneKind, data [][]byte) {
 // Config holds the options of an owner. Zero values mean the documented defaults.
 type Config struct {
 	Node          raid.NodeID
-	Local         raid.DiskSet // disks of this node: preferred for reads
-	Seed          uint64       // for batch ids; must differ between incarnations
-	Strict        bool         // reads are confirmed by the disks (A.2 Strict lease)
-	CacheBytes    int          // stripe cache; default 64 MiB
-	BatchBytesMax int          // data bytes in one batch; default 1 MiB
-	QueueBytesMax int          // data of admitted, unfinished requests; default 32 MiB
-	InflightMax   int          // batches between Prepare and commit; default 64
+	Seed          uint64 // for batch ids; must differ between incarnations
+	Strict        bool   // reads are confirmed by the disks (A.2 Strict lease)
+	CacheBytes    int    // stripe cache; default 64 MiB
+	BatchBytesMax int    // data bytes in one batch; default 1 MiB
+	QueueBytesMax int    // data of admitted, unfinished requests; default 32 MiB
+	InflightMax   int    // batches between Prepare and commit; default 64
 	// A disk in W that owes an acknowledgement for this long is dropped; default 3 s.
 	AckTimeoutNs int64
 	// The same if it is the only one, and was not dropped recently; default 1 s.
@@ -49,6 +48,10 @@ type Config struct {
 	ScrubNs int64                      // duration of a normal scrubbing pass; 0: only requested ones
 	Scrub   raid.ScrubStatus           // progress of a previous owner; the zero value: unknown
 	Missed  *Missed                    // of the last owner, if that was in this process; nil: unknown
+
+	// Distance says how far away a disk is: near disks are preferred for reads. It is called when
+	// the disk is connected. nil: all disks are equally near.
+	Distance func(raid.DiskID) Distance
 
 	// Written returns the bytes of the volume that a write changes, by its header; 0 bytes:
 	// unknown. nil: always unknown.

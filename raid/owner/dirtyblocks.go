@@ -105,11 +105,24 @@ func (a *absence) misses(key raid.RowKey) {
 	a.missed.regions[key.Region()] = set
 }
 
+// covers reports whether the list has all that a disk has missed since it was stale as of s. It
+// works for nil, too.
+func (m *missed) covers(s raid.Seq) bool { return m != nil && s != 0 && m.from <= s+1 }
+
+// byExtent returns the numbers of the missed regions, in any order.
+func (m *missed) byExtent() map[uint32][]uint32 {
+	out := map[uint32][]uint32{}
+	for k := range m.regions {
+		out[k.Extent] = append(out[k.Extent], k.Region)
+	}
+	return out
+}
+
 // takeMissed returns the list of what the disk has missed if it is stale as of s, for its resync;
 // nil: unknown. A new list begins, because the disk will lack later changes too if the join fails.
 func (a *absence) takeMissed(s raid.Seq) *missed {
 	m := a.missed
-	if m == nil || s == 0 || m.from > s+1 {
+	if !m.covers(s) {
 		return nil
 	}
 	a.missed = &missed{from: m.from, regions: map[raid.RegionKey]blockSet{}}
@@ -119,7 +132,7 @@ func (a *absence) takeMissed(s raid.Seq) *missed {
 // complete reports whether the disk is known to have missed nothing since it was stale as of s.
 // Then no other disk is needed to take it back, not even while the volume is suspended.
 func (a *absence) complete(s raid.Seq) bool {
-	return a.missed != nil && s != 0 && a.missed.from <= s+1 && len(a.missed.regions) == 0
+	return a.missed.covers(s) && len(a.missed.regions) == 0
 }
 
 // restoreMissed merges the list of a failed join with the newer one. If the newer list was lost and

@@ -31,6 +31,9 @@ type disk struct {
 	why        string // why its last reply to a Read lacked blocks; empty: it had all of them
 	probedNs   int64  // since when it owes the answer to an empty Fill, see probe; 0: it does not
 	probeID    uint64 // id of that Fill
+
+	distance Distance
+	latency  readLatency
 }
 
 // diskLink says whether a disk can be reached, and the state of its current stream.

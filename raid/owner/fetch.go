@@ -2,6 +2,7 @@ package owner
 
 import (
 	"cmp"
+	"math/bits"
 	"slices"
 
 	"clade/raid"
@@ -17,11 +18,12 @@ type reader struct {
 	code   *raid.Coder
 	locks  *locks
 	queue  *queue
-	local  raid.DiskSet           // disks of this node: preferred
 	repair func(raid.RowKey, int) // starts the repair of a bad block
 	ahead  sequences
 	short  bool // no k in-sync disks are left: a resyncing disk may have what is missing
 	away   awaited
+
+	mirrored bool // all shards hold the same data: k is 1, and the volume was not forced
 
 	inFlight outs
 	want     []readWant // blocks to request this turn
@@ -82,6 +84,10 @@ func (l *reader) sources(f *fetch) (src raid.Roles, decode, ok bool) {
 			}
 		}
 	}
+	if l.mirrored && direct == dataRole && missing == dataRole {
+		role := l.nearestCopy(f)
+		return raid.Roles(0).With(role), role != 0, true
+	}
 	if direct == missing {
 		return missing, false, true
 	}
@@ -91,10 +97,10 @@ func (l *reader) sources(f *fetch) (src raid.Roles, decode, ok bool) {
 			have++
 		}
 	}
-	for _, local := range []bool{true, false} {
+	for distance := range Remote + 1 {
 		for role := range width {
-			d := l.shards.geo.Placement(f.row.key, role).Disk
-			if have < k && f.row.comm[role] == nil && l.local.Has(d) == local && l.usable(f, role) {
+			x := l.shards.disk(f.row.key, role)
+			if have < k && f.row.comm[role] == nil && x.distance == distance && l.usable(f, role) {
 				src = src.With(role)
 				have++
 			}
@@ -185,7 +191,10 @@ func (l *reader) fetched(f *fetch) {
 		l.again(f)
 		return
 	}
-	if f.decode {
+	if l.mirrored && f.want == dataRole && f.src > dataRole { // a copy needs no decoding
+		role := bits.TrailingZeros64(uint64(f.src))
+		f.got[0], f.got[role] = f.got[role], nil
+	} else if f.decode {
 		for role, b := range x.comm {
 			if b != nil {
 				f.got[role] = b

@@ -42,7 +42,6 @@ const (
 	progressEveryNs   = 10 * second // another owner repeats at most what was copied in this time
 	recopyAfterNs     = second      // doubles with each failure, up to a minute: the region is locked meanwhile
 	failuresReported  = 5           // consecutive failures (half a minute) after which status reports them
-	moveSkipsMax      = scrubSkips
 )
 
 var moveRetries = backoff.New(recopyAfterNs, 64*recopyAfterNs)
@@ -138,10 +137,10 @@ func (m *migrator) reopen(k raid.RegionKey) uint32 {
 
 // at returns a region by its number.
 func (m *migrator) at(no uint32) *pendingRegion {
-	i, from := 0, uint32(0)
-	for m.ends[i] <= no {
-		from = m.ends[i]
-		i++
+	i, _ := slices.BinarySearch(m.ends, no+1)
+	from := uint32(0)
+	if i > 0 {
+		from = m.ends[i-1]
 	}
 	return &pendingRegion{no: no, to: m.destinations[i].Disk,
 		key: raid.RegionKey{Extent: m.destinations[i].Extent, Region: no - from}}
@@ -169,7 +168,7 @@ func (m *migrator) choose(nowNs int64, all bool) (r *pendingRegion, ask bool) {
 			return r, false
 		}
 	}
-	for i := 0; i < moveSkipsMax && m.next < m.ends[len(m.ends)-1] && len(m.pending) < pendingRegionsMax; i++ {
+	for m.left() > 0 && len(m.pending) < pendingRegionsMax {
 		r := m.at(m.next)
 		if !all && !m.table.knows(r.key.Extent) {
 			if m.table.due(nowNs, r.key.Extent) {
@@ -177,14 +176,15 @@ func (m *migrator) choose(nowNs int64, all bool) (r *pendingRegion, ask bool) {
 			}
 			return nil, false
 		}
-		m.next++
 		if !all {
 			r.last = m.table.changed[r.key.Region]
 		}
 		if all || r.last > 0 {
+			m.next++
 			m.pending = append(m.pending, r)
 			return r, false
 		}
+		m.next += m.table.unwritten(r.key.Region)
 	}
 	return nil, false
 }
@@ -232,7 +232,8 @@ func (o *Owner) migrationStep() {
 		if role, _ := o.geo.Held(x.id, r.key); !o.shards.disk(r.key.Row(0), role).inSync {
 			u = o.shards.rebuildUrgency(o.v) // it replaces a lost shard
 		}
-		if !o.cfg.Pace.may(o.now, u, jobMigrate, m.left(), o.queue.hosts.disks) {
+		if !o.cfg.Pace.budgets.mayCopy(m.busy() == 0) ||
+			!o.cfg.Pace.may(o.now, u, jobMigrate, m.left(), o.queue.hosts.disks) {
 			return // choose returns r again
 		}
 		r.job = regionJob(jobMigrate, x, r.key)

@@ -57,6 +57,8 @@ type Owner struct {
 	scrub        scrubber
 	forcedResync forcedResync
 	migration    *migrator // nil: no migration
+	written      writtenTables
+	claims       *claims // separate, so that a budget does not keep a discarded owner in memory
 }
 
 // release says whether the owner is ending on request, and since when.
@@ -79,16 +81,18 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		state: raid.OwnerFencing, locks: locks{held: map[raid.RegionKey]*lock{}, inflight: map[raid.RegionKey]int{}},
 	}
 	o.clock = clock{now: nowNs, longNs: o.cfg.AckTimeoutNs / 2}
+	o.claims = &claims{}
 	o.ownsBlocks = cfg.Blocks == nil
 	o.cache = newCache(v.Layout, o.cfg.CacheBytes, o.cfg.Blocks)
 	for _, m := range v.Members {
 		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs}})
 	}
 	o.shards = newShardMap(v, o.geo, o.disks)
-	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx, hosts: hostActivity{disks: v.Disks()}}
+	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx, hosts: hostActivity{disks: v.Disks()},
+		claim: &o.claims.hosts}
 	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks,
-		queue: &o.queue,
-		local: o.cfg.Local, repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
+		queue: &o.queue, mirrored: v.Layout.K == 1 && !v.Holes,
+		repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
 	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
 		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width())},
 		bids:    cfg.Seed ^ uint64(v.ID)<<40 ^ uint64(v.Epoch)}
@@ -127,6 +131,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 		return
 	}
 	o.v = v
+	o.reads.mirrored = v.Layout.K == 1 && !v.Holes
 	if v.Ver != old.Ver || v.Active != old.Active {
 		o.proposed = false
 		o.reads.away.volumeChanged(v)
@@ -169,6 +174,9 @@ func (o *Owner) Connected(nowNs int64, d raid.DiskID, up bool) {
 		return
 	}
 	x.link.nodeDead = false
+	if o.cfg.Distance != nil {
+		x.distance = o.cfg.Distance(d)
+	}
 	switch o.state {
 	case raid.OwnerFencing:
 		o.sendFence(x)
@@ -282,6 +290,9 @@ func (o *Owner) Tick(nowNs int64) { o.tick(nowNs) }
 
 // NextTickNs returns when Tick should be called next, at the latest.
 func (o *Owner) NextTickNs() int64 {
+	if len(o.fx.Requests) > 0 { // Written was called after the last Turn
+		return o.now
+	}
 	t := o.now + 50*ms
 	if at := o.FormNs(); at != 0 {
 		t = min(t, at)
@@ -297,7 +308,7 @@ func (o *Owner) NextTickNs() int64 {
 		return o.now
 	}
 	for _, j := range o.joins {
-		if j.step == joinPlanning {
+		if j.plannable() {
 			return o.now
 		}
 	}
@@ -312,6 +323,7 @@ func (o *Owner) Turn() *Effects {
 	if o.ownsBlocks {
 		o.cfg.Blocks.Turn()
 	}
+	o.renewClaims()
 	switch o.state {
 	case raid.OwnerFencing:
 		o.fencingStep()
@@ -492,7 +504,7 @@ func (o *Owner) Status() raid.OwnerStatus {
 		Scrub:   o.scrub.ScrubStatus,
 		Awaited: o.reads.away.status(o.v.Layout.K), Move: o.migration.status()}
 	for _, j := range o.joins {
-		s.Resync = append(s.Resync, raid.ResyncStatus{Disk: j.x.id, Done: j.done, Total: j.total})
+		s.Resync = append(s.Resync, j.status())
 	}
 	return s
 }

@@ -31,6 +31,7 @@ type Pace struct {
 	cycle    cycle
 	throttle throttle
 	scrub    scrubTurns
+	budgets  budgets
 }
 
 // urgency orders background work. Lower values go first.

@@ -32,7 +32,7 @@ func newParts(l raid.Layout) *parts {
 	p.shards = newShardMap(v, g, p.disks)
 	memory, code := &raid.Blocks{}, raid.NewCoder(l)
 	c := newCache(l, 1<<20, memory)
-	p.queue = queue{geo: g, cache: c, pace: &Pace{}, fx: &p.fx}
+	p.queue = queue{geo: g, cache: c, pace: &Pace{}, claim: &claim{}, fx: &p.fx}
 	p.reads = reader{progress: p.progress, shards: &p.shards, cache: c, code: code, locks: &p.locks, queue: &p.queue}
 	p.form = forming{progress: p.progress, shards: &p.shards, queue: &p.queue, locks: &p.locks, encoder: encoder{&p.shards, code, memory, make([][]byte, l.K+l.Width())}}
 	return p
@@ -121,7 +121,9 @@ func TestWhichWriteAReadPasses(t *testing.T) {
 // A block comes from its own disk, else from k others, those of this node first; what can be read of a row does not wait for the rest.
 func TestWhereBlocksAreReadFrom(t *testing.T) {
 	p := newParts(raid.Layout{K: 2, M: 2, UnitBytes: 65536})
-	p.reads.local = raid.DiskSet{4}
+	for _, x := range p.reads.shards.extent(0)[:3] {
+		x.distance = Remote
+	}
 	f := &fetch{row: p.reads.cache.get(raid.RowKey{}), want: 0b0011}
 	expect := func(when string, src raid.Roles, decode, ok bool) {
 		t.Helper()

@@ -42,6 +42,7 @@ type queue struct {
 	geo   *raid.Geometry
 	cache *cache
 	pace  *Pace
+	claim *claim // its part of the budget for hosts
 	hosts hostActivity
 	fx    *Effects // where the answers go
 
@@ -92,7 +93,7 @@ type barrier struct {
 // Admitting reports whether writes are admitted. If not, the caller drops frames silently, and the
 // initiator sends them again.
 func (o *Owner) Admitting() bool {
-	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.queue.bytes >= o.cfg.QueueBytesMax {
+	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.queue.bytes >= o.queueLimit() {
 		return false
 	}
 	return o.disks.chained()
@@ -101,12 +102,14 @@ func (o *Owner) Admitting() bool {
 // AdmittingReads reports whether reads are admitted: also while the volume is suspended, since k
 // in-sync disks can serve some of them (A.4.4).
 func (o *Owner) AdmittingReads() bool {
-	return o.state == raid.OwnerActive && !o.release.on && o.queue.bytes < o.cfg.QueueBytesMax && o.disks.chained()
+	return o.state == raid.OwnerActive && !o.release.on && o.queue.bytes < o.queueLimit() && o.disks.chained()
 }
 
 // Crowded reports whether half of the queue is used. The rest is for initiators with few requests
 // in flight.
-func (o *Owner) Crowded() bool { return o.queue.bytes >= o.cfg.QueueBytesMax/2 }
+func (o *Owner) Crowded() bool { return o.queue.bytes >= o.queueLimit()/2 }
+
+func (o *Owner) queueLimit() int { return o.cfg.Pace.budgets.queueLimit(o.cfg.QueueBytesMax) }
 
 // Write admits a write. This fixes its place in the order of all requests for the same sectors
 // (A.4.1).
@@ -114,6 +117,7 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
+		o.written.mark(o.now, r.spans)
 		if m := o.shards.rewriter; m != nil {
 			m.admit(r)
 		}
@@ -215,6 +219,7 @@ func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
 		r.rows = append(r.rows, x)
 	}
 	q.bytes += io.Bytes
+	q.pace.budgets.hosts.set(q.claim, q.bytes, nowNs)
 	return r
 }
 
@@ -265,6 +270,7 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 		n.row.refs--
 	}
 	q.bytes -= r.bytes
+	q.pace.budgets.hosts.resize(q.claim, min(q.claim.bytes, q.bytes))
 	if r.write {
 		i, ok := slices.BinarySearch(q.open, r.order)
 		if !ok {

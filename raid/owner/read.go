@@ -26,6 +26,7 @@ func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 		return
 	}
 	x.readFailed = 0
+	x.latency.add(o.now, o.now-out.sentNs)
 	o.reads.answered(out, r)
 	if r.Done != nil {
 		r.Done()

@@ -13,6 +13,7 @@ import (
 func (o *Owner) startCopy(c *fillJob) {
 	c.got = make([][][]byte, o.v.Layout.Width())
 	o.copies = append(o.copies, c)
+	o.cfg.Pace.budgets.copies.add(&o.claims.copies, c.cost()*raid.BlockBytes, o.now)
 	if c.kind == jobResync {
 		c.join.inFlight += c.cost()
 	}
@@ -252,6 +253,7 @@ func (o *Owner) copiesLost(x *disk) {
 		o.endJoin(x)
 	}
 	o.joins.restartAsking()
+	o.eachTable(func(t *regionTable) { t.streamLost(x.id) })
 }
 
 // refused takes a Nack of Fill, Read, Wipe or Prepare.

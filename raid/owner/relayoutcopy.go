@@ -74,7 +74,8 @@ func (c *recoder) step(o *Owner) {
 	window := max(o.cfg.Pace.volumeWindow(2*o.cfg.ResyncWindow)/c.code.K, 1)
 	for c.running && !o.cfg.Pace.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window {
 		r := c.choose(o)
-		if r == nil || !o.cfg.Pace.may(o.now, urgencyRoutine, jobRelayout, m.left(), o.queue.hosts.disks) {
+		if r == nil || !o.cfg.Pace.budgets.mayCopy(len(c.jobs) == 0) ||
+			!o.cfg.Pace.may(o.now, urgencyRoutine, jobRelayout, m.left(), o.queue.hosts.disks) {
 			return
 		}
 		c.begin(o, r)
@@ -89,6 +90,9 @@ func (c *recoder) sources(k raid.RegionKey) (first, last uint32) {
 		min(uint32((uint64(k.Region+1)*to-1)/from), c.old.Extents[k.Extent].Regions-1)
 }
 
+// recodeSkipsMax is how many written regions, which an earlier pass has copied, one turn skips.
+const recodeSkipsMax = 1 << 14
+
 // choose returns the region that is to be copied next, or nil. It skips those that were never
 // written, or that the destination shards have from an earlier pass.
 func (c *recoder) choose(o *Owner) *pendingRegion {
@@ -98,13 +102,17 @@ func (c *recoder) choose(o *Owner) *pendingRegion {
 			return r
 		}
 	}
-	for i := 0; i < moveSkipsMax && m.next < m.ends[len(m.ends)-1] && len(m.pending) < pendingRegionsMax; i++ {
+	for i := 0; i < recodeSkipsMax && m.left() > 0 && len(m.pending) < pendingRegionsMax; i++ {
 		k := c.geo.RegionAt(uint64(m.next))
 		if !m.table.knows(k.Extent) {
 			if m.table.due(o.now, k.Extent) {
 				o.askRegions(&m.table, k.Extent)
 			}
 			return nil
+		}
+		if skip := c.unwritten(k); skip > 0 {
+			m.next += skip
+			continue
 		}
 		has := raid.Seq(0)
 		if m.next < o.v.Recoding.Had {
@@ -120,10 +128,34 @@ func (c *recoder) choose(o *Owner) *pendingRegion {
 	return nil
 }
 
+// unwritten returns how many consecutive regions of the destination shards, starting at k, have
+// only sources that were never written.
+func (c *recoder) unwritten(k raid.RegionKey) uint32 {
+	first, _ := c.sources(k)
+	written := first + c.moves.table.unwritten(first)
+	if written == c.old.Extents[k.Extent].Regions {
+		return c.geo.Extents[k.Extent].Regions - k.Region
+	}
+	next := uint32(uint64(written) * uint64(c.old.Layout.K) / uint64(c.code.K))
+	return max(next, k.Region) - k.Region
+}
+
+// readingBytes returns the size of the data that the jobs have yet to send. It works for nil, too.
+func (c *recoder) readingBytes() (bytes int) {
+	if c == nil {
+		return 0
+	}
+	for _, j := range c.jobs {
+		bytes += len(j.blocks) * raid.BlockBytes
+	}
+	return bytes
+}
+
 // begin starts to read the data of a region.
 func (c *recoder) begin(o *Owner, r *pendingRegion) {
 	j := &recodeJob{r: r, blocks: make([]neighbour, c.code.K*raid.BlocksPerRegion)}
 	j.ticket = o.cfg.Pace.begin(urgencyRoutine, len(j.blocks))
+	o.cfg.Pace.budgets.copies.add(&o.claims.copies, len(j.blocks)*raid.BlockBytes, o.now)
 	r.recode, c.jobs = j, append(c.jobs, j)
 	for i := range j.blocks {
 		if s, ok := c.sourceOf(r.key.Row(uint32(i%raid.BlocksPerRegion)), i/raid.BlocksPerRegion); ok {

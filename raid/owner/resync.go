@@ -57,18 +57,20 @@ func (o *Owner) inquire(j *join, asks []regionsAsk) {
 	o.continueAsking(j)
 }
 
-// continueAsking continues a join whose questions are all answered. A disk that holds nothing and
-// is stale as of 0 is wiped.
+// continueAsking sends further questions, and continues the join once all are answered. A disk that
+// holds nothing and is stale as of 0 is wiped.
 func (o *Owner) continueAsking(j *join) {
-	for _, a := range j.ask() {
+	budgets := &o.cfg.Pace.budgets
+	for j.wantsToAsk() && budgets.mayAsk(len(j.asked) == 0) {
 		id := o.newID()
-		j.asked[id] = a
+		a := j.ask(id, o.now)
+		budgets.tables.add(&o.claims.tables, tableBytes(int(a.shard.Regions)), o.now)
 		o.ask(a.x, id, a.request())
 	}
 	switch {
-	case len(j.asked) > 0:
+	case len(j.asked)+len(j.asks) > 0:
 	case j.step == joinAsking:
-		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
+		j.step = joinPlanning
 	case j.stale == 0 && len(j.held) == 0:
 		j.step, j.id = joinWiping, o.newID()
 		j.x.chain.confirmed, j.x.chain.reported = 0, 0
@@ -79,23 +81,24 @@ func (o *Owner) continueAsking(j *join) {
 }
 
 func (o *Owner) continueJoin(j *join) {
-	if j.step == joinPlanning {
-		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
-	}
-	switch j.step {
-	case joinResuming:
-		if o.now >= j.againNs {
-			o.inquire(j, j.askHeld(o.now))
-		}
-	case joinSettling:
-		if o.commit+1 < j.j && !rule.Off("JOIN_INFLIGHT") {
-			return
-		}
+	if j.step == joinSettling && (o.commit+1 >= j.j || rule.Off("JOIN_INFLIGHT")) {
 		if asks, ready := j.askChanged(o.commit, o.now, &o.shards); ready {
 			o.inquire(j, asks)
 		}
+	}
+	if j.plannable() {
+		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
+	}
+	if len(j.asks) > 0 {
+		o.continueAsking(j)
+	}
+	switch j.step {
+	case joinResuming:
+		if o.now >= j.againNs && len(j.asked) > 0 {
+			o.inquire(j, j.askHeld(o.now))
+		}
 	case joinAsking:
-		if o.now < j.againNs {
+		if o.now < j.againNs || len(j.asked) == 0 {
 			return
 		}
 		for _, id := range j.repeat(o.now) {
@@ -123,7 +126,8 @@ func (o *Owner) startCopies(j *join) {
 	u := o.shards.rebuildUrgency(o.v)
 	// A copy may fail immediately, and end the join.
 	for o.now >= j.againNs && j.more(o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
-		if !o.cfg.Pace.may(o.now, u, jobResync, len(j.todo), o.queue.hosts.disks) {
+		if !o.cfg.Pace.budgets.mayCopy(j.inFlight == 0) ||
+			!o.cfg.Pace.may(o.now, u, jobResync, len(j.todo), o.queue.hosts.disks) {
 			return
 		}
 		c := j.next()
@@ -136,10 +140,7 @@ func (o *Owner) startCopies(j *join) {
 func (o *Owner) regionsReply(x *disk, r *raid.DiskReply) {
 	j := o.joins.asking(x, r.ID)
 	if j == nil {
-		o.scrub.table.answered(r)
-		if o.migration != nil {
-			o.migration.table.answered(r)
-		}
+		o.eachTable(func(t *regionTable) { t.answered(r) })
 		return
 	}
 	if why := j.answered(r, o.now); why != "" {

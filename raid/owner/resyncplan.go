@@ -18,7 +18,7 @@ const (
 	joinWiping
 	joinSettling // waiting until the batches formed without it have committed
 	joinAsking   // asking all in-sync disks which regions have changed
-	joinPlanning // finding out which of them to copy
+	joinPlanning // all have replied; finding out which of the remaining regions to copy
 	joinCopying
 	joinClosing // waiting for the last Fill
 	joinCatching
@@ -29,14 +29,13 @@ const (
 type join struct {
 	x        *disk
 	step     joinStep
-	stale    raid.Seq                      // S[d] at the beginning
-	j        raid.Seq                      // first batch that was formed with it
-	asks     []regionsAsk                  // questions that have yet to be asked
-	asked    map[uint64]regionsAsk         // questions that have yet to be answered, by request
-	held     map[raid.RegionKey]raid.Seq   // as of when an earlier resync filled each region, as the disk reports
-	replies  map[uint32]regionReplies      // replies by extent, until the copies are planned
-	shards   []raid.ShardRef               // those whose copies have yet to be planned
-	region   uint32                        // the next one of the first of them
+	stale    raid.Seq                    // S[d] at the beginning
+	j        raid.Seq                    // first batch that was formed with it
+	asks     []regionsAsk                // questions that have yet to be asked
+	asked    map[uint64]regionsAsk       // questions that have yet to be answered, by request
+	held     map[raid.RegionKey]raid.Seq // as of when an earlier resync filled each region, as the disk reports
+	replies  map[uint32]regionReplies    // replies by extent, until the copies are planned
+	planning planning
 	changed  map[raid.RegionKey]lastChange // last change of each region to copy, before j
 	touched  map[raid.RegionKey]touched    // changes by batches since j
 	todo     []raid.RegionKey
@@ -58,6 +57,14 @@ type join struct {
 	id         uint64 // of the Wipe or last Fill
 }
 
+// planning is the position of a join in the shards whose copies it plans.
+type planning struct {
+	shards  []raid.ShardRef // those that remain
+	region  uint32          // the next one of the first of them
+	total   int             // shards at the beginning
+	awaited map[uint32]int  // by extent: replies that have not arrived
+}
+
 // touched says what batches have changed in a region since the disk takes part.
 type touched struct {
 	last    raid.Seq
@@ -71,13 +78,15 @@ type regionsAsk struct {
 	shard raid.ShardRef
 	s     raid.Seq
 	held  bool
+	only  []uint32 // the regions that matter, in any order; nil: all
 }
 
 func (a *regionsAsk) request() raid.DiskRequest {
 	if a.held {
 		return &raid.ReqHeld{Stale: a.s, Extent: a.shard.Extent, Gen: a.shard.Gen}
 	}
-	return &raid.ReqRegions{S: a.s, Touch: a.x.chain.touch, Extent: a.shard.Extent, Gen: a.shard.Gen}
+	return &raid.ReqRegions{S: a.s, Touch: a.x.chain.touch, Extent: a.shard.Extent, Gen: a.shard.Gen,
+		Only: slices.Sorted(slices.Values(a.only))}
 }
 
 // joins are the disks that are being resynced.
@@ -140,24 +149,40 @@ const changedAgainNs = 10 * second
 
 var changedRetries = backoff.New(changedAgainNs, 64*changedAgainNs)
 
-// asksMax is how many questions of a join are open at a time. The replies for all disks of a node
-// must fit into the queue of one connection.
+// asksMax is how many questions of a join are open at a time, because a disk's queue is limited. It
+// also bounds the extents whose replies are kept in memory.
 const asksMax = 64
 
-// ask returns the questions to be asked now.
-func (j *join) ask() []regionsAsk {
-	n := min(len(j.asks), asksMax-len(j.asked))
-	now := j.asks[:n]
-	j.asks = j.asks[n:]
-	return now
+// wantsToAsk reports whether a further question is due. Questions are sorted by extent, so those on
+// which planning waits have been asked before the replies reach their limit.
+func (j *join) wantsToAsk() bool {
+	return len(j.asks) > 0 && len(j.asked) < asksMax && len(j.replies) < asksMax
+}
+
+// ask returns the next question, which is sent with the given id.
+func (j *join) ask(id uint64, nowNs int64) regionsAsk {
+	a := j.asks[0]
+	j.asks = j.asks[1:]
+	if len(j.asked) == 0 { // the wait for the budget is not the disk's silence
+		j.againNs = max(j.againNs, nowNs+changedAgainNs)
+	}
+	j.asked[id] = a
+	return a
 }
 
 // askHeld returns the questions to the disk about what an interrupted resync has left. Disks of the
 // first release refuse, as they do not keep that.
 func (j *join) askHeld(nowNs int64) (asks []regionsAsk) {
 	j.step, j.againNs, j.held = joinResuming, nowNs+heldAgainNs, map[raid.RegionKey]raid.Seq{}
-	for _, s := range j.x.resyncShards {
-		asks = append(asks, regionsAsk{x: j.x, shard: s, s: j.stale, held: true})
+	var missed map[uint32][]uint32
+	if m := j.x.away.missed; m.covers(j.stale) {
+		missed = m.byExtent()
+	}
+	for i, s := range j.x.resyncShards {
+		// The first question also tells the disk that a resync begins.
+		if i == 0 || missed == nil || missed[s.Extent] != nil {
+			asks = append(asks, regionsAsk{x: j.x, shard: s, s: j.stale, held: true})
+		}
 	}
 	return asks
 }
@@ -183,13 +208,21 @@ func (j *join) askChanged(commit raid.Seq, nowNs int64, at *shardMap) (asks []re
 		}
 	}
 	j.missed = j.x.away.takeMissed(j.stale)
-	if j.missed != nil { // to answer, a disk reads all checksums of a shard
-		some := map[uint32]bool{}
-		for k := range j.missed.regions {
-			some[k.Extent] = true
+	if j.missed != nil { // to answer, a disk reads the checksums of each region
+		missed := j.missed.byExtent()
+		asks = slices.DeleteFunc(asks, func(a regionsAsk) bool { return missed[a.shard.Extent] == nil })
+		shards = slices.DeleteFunc(slices.Clone(shards), func(s raid.ShardRef) bool { return missed[s.Extent] == nil })
+		for i := range asks {
+			if only := missed[asks[i].shard.Extent]; len(only) <= int(asks[i].shard.Regions)/2 {
+				asks[i].only = only
+			}
 		}
-		asks = slices.DeleteFunc(asks, func(a regionsAsk) bool { return !some[a.shard.Extent] })
 	}
+	j.planning = planning{shards: shards, total: len(shards), awaited: map[uint32]int{}}
+	for _, a := range asks {
+		j.planning.awaited[a.shard.Extent]++
+	}
+	j.todo = nil
 	j.step, j.changed, j.replies = joinAsking, map[raid.RegionKey]lastChange{}, map[uint32]regionReplies{}
 	j.againNs, j.repeats = nowNs+changedAgainNs, 0
 	return asks, true
@@ -232,6 +265,7 @@ func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
 	default:
 		j.againNs = nowNs + changedRetries.After(j.repeats)
 		j.replies[r.Extent] = append(j.replies[r.Extent], regionReply{a.x.id, a.s, r.Regions})
+		j.planning.awaited[r.Extent]--
 	}
 	return ""
 }
@@ -246,22 +280,33 @@ func (j *join) enter(next raid.Seq) {
 // lease to renew.
 const planMax = 1 << 12
 
+// plannable reports whether plan has work to do.
+func (j *join) plannable() bool {
+	p := &j.planning
+	return j.step == joinPlanning || (j.step == joinAsking && len(p.shards) > 0 && p.awaited[p.shards[0].Extent] == 0)
+}
+
 // plan lists the regions to copy: those that changed after the disk went stale, and after an
 // earlier resync filled them. For an empty disk (S = 0, wiped) these are all regions that ever
-// changed. A region that no in-sync disk saw change is zeros on both sides. It is called until
-// copying may begin.
+// changed. A region that no in-sync disk saw change is zeros on both sides. Each extent is planned when
+// its replies have arrived, because the replies for a whole disk can take gigabytes.
 func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
-	if j.step == joinAsking {
-		j.step, j.againNs, j.shards = joinPlanning, 0, j.x.resyncShards
-	}
-	for n := 0; len(j.shards) > 0; j.shards, j.region = j.shards[1:], 0 {
-		s := &j.shards[0]
-		for ; j.region < s.Regions; j.region++ {
+	p := &j.planning
+	for n := 0; len(p.shards) > 0; p.shards, p.region = p.shards[1:], 0 {
+		s := &p.shards[0]
+		if p.awaited[s.Extent] > 0 || n >= planMax {
+			return
+		}
+		if p.region == 0 && len(doubted) == 0 && j.replies[s.Extent].unchanged(geo.Layout.K, j.stale) {
+			p.region = s.Regions
+			n += int(s.Regions) / 32 // comparing is that much faster than planning
+		}
+		for ; p.region < s.Regions; p.region++ {
 			n++
 			if n > planMax {
 				return
 			}
-			k := raid.RegionKey{Extent: s.Extent, Region: j.region}
+			k := raid.RegionKey{Extent: s.Extent, Region: p.region}
 			if j.missed != nil && j.missed.nothingOf(k) {
 				continue // only other disks' blocks have changed
 			}
@@ -273,7 +318,16 @@ func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 		}
 		delete(j.replies, s.Extent)
 	}
-	j.step, j.total = joinCopying, len(j.todo)
+	j.step, j.againNs, j.total = joinCopying, 0, len(j.todo)
+}
+
+// status returns the progress of the resync.
+func (j *join) status() raid.ResyncStatus {
+	s := raid.ResyncStatus{Disk: j.x.id, Done: j.done, Total: j.total, Scanning: j.step < joinCopying}
+	if p := &j.planning; s.Scanning && j.step >= joinAsking {
+		s.ScannedPercent = 100 * (p.total - len(p.shards)) / max(p.total, 1)
+	}
+	return s
 }
 
 // missedNothing reports whether a joining disk already has all of a region that was to be copied.
@@ -378,6 +432,11 @@ func (l regionReplies) complete(geo *raid.Geometry, k raid.RegionKey, doubted ra
 		data++
 	}
 	return data >= geo.Layout.K || rule.Off("FORCE_MIX")
+}
+
+// unchanged reports whether no region has changed after the given seq. Any k disks know all changes.
+func (l regionReplies) unchanged(k int, since raid.Seq) bool {
+	return len(l) >= k && !slices.ContainsFunc(l, func(r regionReply) bool { return slices.Max(r.changed) > since })
 }
 
 // last returns when a region last changed. has is the seq up to which the resyncing disk has the

@@ -111,18 +111,15 @@ func TestALargeDiskIsAskedAndPlannedInPieces(t *testing.T) {
 	j := newJoin(&disk{}, 5)
 	j.asks, j.asked = make([]regionsAsk, 2*asksMax+1), map[uint64]regionsAsk{}
 	asked := 0
-	for range 2 {
-		for _, a := range j.ask() {
-			asked++
-			j.asked[uint64(asked)] = a
-		}
+	for ; j.wantsToAsk(); asked++ {
+		j.ask(uint64(asked), 0)
 	}
 	if asked != asksMax {
 		t.Fatalf("%d questions are open", asked)
 	}
 	delete(j.asked, 1)
-	if n := len(j.ask()); n != 1 {
-		t.Fatalf("one is answered, and %d are asked", n)
+	if !j.wantsToAsk() {
+		t.Fatal("one is answered, and no other is asked")
 	}
 
 	const regions = 3*planMax + 1

@@ -32,23 +32,6 @@ func (o *Owner) scrubStep() {
 	}
 }
 
-// askRegions asks all in-sync disks of an extent when its regions last changed, and begins the
-// table with these requests. It waits while one of them cannot be read.
-func (o *Owner) askRegions(t *regionTable, ext uint32) {
-	x, asked := &o.v.Extents[ext], map[uint64]raid.DiskID{}
-	if slices.ContainsFunc(o.shards.extent(ext), func(d *disk) bool { return d.inSync && !d.readable() }) {
-		return
-	}
-	for pos, d := range o.shards.extent(ext) {
-		if d.inSync {
-			id := o.newID()
-			asked[id] = d.id
-			o.ask(d, id, &raid.ReqRegions{S: o.commit, Touch: d.chain.touch, Extent: ext, Gen: x.Shards[pos].Gen})
-		}
-	}
-	t.begin(o.now, ext, x.Regions, asked)
-}
-
 // mayScrub reports whether all disks can be compared, and no more urgent work needs them.
 func (o *Owner) mayScrub() bool {
 	if o.suspendedNs != 0 || o.release.on || len(o.joins) > 0 || len(o.copies) > 0 || !o.cfg.Pace.mayScrub(o.now) {

@@ -48,10 +48,6 @@ type scrubTask struct {
 	ended bool // a requested pass has ended
 }
 
-// scrubSkips is how many regions that were never written are skipped in one turn: there may be
-// millions.
-const scrubSkips = 1 << 14
-
 // scrubTries is how often a damaged region is read before the next one is.
 const scrubTries = 3
 
@@ -160,7 +156,7 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 		}
 		return do
 	}
-	for i := 0; i < scrubSkips && s.passDue(nowNs); i++ {
+	for s.passDue(nowNs) { // it ends with the extent, at the latest
 		if s.ending {
 			do.ended = s.endPass()
 			return do
@@ -179,7 +175,12 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 			}
 			return do
 		}
-		do.ended = s.advance() || do.ended
+		// The whole run is skipped, ahead of time, so that the owner can sleep until its end.
+		skip := uint64(s.table.unwritten(k.Region))
+		if s.Left > 0 {
+			skip = min(skip, s.Left)
+		}
+		do.ended = s.advance(skip) || do.ended
 	}
 	return do
 }
@@ -227,24 +228,25 @@ func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 		s.Kept += wrong
 		s.suspects = slices.DeleteFunc(s.suspects, func(x *regionScrub) bool { return x == l })
 	}
-	return l == s.next && s.advance()
+	return l == s.next && s.advance(1)
 }
 
-// advance moves on to the next region. It reports whether that ends a requested pass.
-func (s *scrubber) advance() bool {
+// advance moves on by some regions of one extent. It reports whether that ends a requested pass.
+func (s *scrubber) advance(regions uint64) bool {
 	s.next = nil
-	s.dueNs += s.everyNs()
-	s.Next++
+	s.dueNs += int64(regions) * s.everyNs()
+	s.Next += regions
 	if s.Next == s.Total {
 		s.Next = 0
 	}
 	if s.geo.RegionAt(s.Next).Region == 0 {
 		s.table.forget() // much may have been written since
 	}
-	if s.Left > 1 {
-		s.Left--
+	if s.Left > regions {
+		s.Left -= regions
 		return false
 	}
+	s.Left = min(s.Left, 1)
 	s.ending = s.Left == 1
 	return s.ending && s.endPass()
 }
@@ -258,50 +260,4 @@ func (s *scrubber) endPass() bool {
 	s.ending, s.Left = false, 0
 	s.Asked++
 	return true
-}
-
-// regionTable says when each region of an extent last changed on any disk, once all in-sync disks
-// have answered.
-type regionTable struct {
-	ext     uint32
-	changed []raid.Seq // 0: never written
-	askedNs int64
-	asked   map[uint64]raid.DiskID // disks that have yet to answer, by request
-	asks    int                    // unsuccessful requests for this table
-}
-
-func (t *regionTable) forget() { t.changed, t.asked = nil, nil }
-
-// knows reports whether all disks of an extent have answered.
-func (t *regionTable) knows(ext uint32) bool {
-	return t.ext == ext && t.changed != nil && len(t.asked) == 0
-}
-
-var tableRetries = backoff.New(copyTimeoutNs, 4096*copyTimeoutNs)
-
-// due reports whether the disks of an extent have to be asked. With large extents they take long,
-// and start again when they are asked again, so the time doubles with each attempt.
-func (t *regionTable) due(nowNs int64, ext uint32) bool {
-	return t.ext != ext || len(t.asked) == 0 || nowNs-t.askedNs >= tableRetries.After(t.asks)
-}
-
-// begin notes that the disks of an extent are asked, by these requests.
-func (t *regionTable) begin(nowNs int64, ext, regions uint32, asked map[uint64]raid.DiskID) {
-	if t.ext != ext || len(t.asked) == 0 {
-		t.asks = 0
-	} else {
-		t.asks++
-	}
-	t.ext, t.changed, t.asked, t.askedNs = ext, make([]raid.Seq, regions), asked, nowNs
-}
-
-// answered takes one disk's answer. One that does not fit is ignored: the disk will be asked again.
-func (t *regionTable) answered(r *raid.DiskReply) {
-	if d, ok := t.asked[r.ID]; !ok || d != r.Disk || r.Extent != t.ext || len(r.Regions) != len(t.changed) {
-		return
-	}
-	delete(t.asked, r.ID)
-	for i, seq := range r.Regions {
-		t.changed[i] = max(t.changed[i], seq)
-	}
 }

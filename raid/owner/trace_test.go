@@ -33,6 +33,7 @@ type trace struct {
 	accepted bool  // what missing disks may hold is given up when Raft's state is lost
 	scrubNs  int64 // Config's, as is:
 	scrub    ScrubStatus
+	distance func(DiskID) Distance
 	want     map[int]byte // by block: what the last acknowledged write left there
 }
 
@@ -106,7 +107,7 @@ func (tr *trace) takeover() *tracedOwner {
 	tr.set(v)
 	w := &tracedOwner{tr: tr, seen: len(tr.versions), wires: map[DiskID]*wire{}, done: map[uint64]Completion{}}
 	cfg := Config{Node: v.Owner, Seed: uint64(v.Epoch), CacheBytes: 1 << 18, Pace: tr.pace, Strict: tr.strict,
-		ScrubNs: tr.scrubNs, Scrub: tr.scrub, Written: written}
+		ScrubNs: tr.scrubNs, Scrub: tr.scrub, Written: written, Distance: tr.distance}
 	if n := len(tr.owners); tr.memory && n > 0 {
 		cfg.Missed = tr.owners[n-1].o.Missed()
 	}

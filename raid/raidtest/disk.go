@@ -325,7 +325,7 @@ func (m *Disk) heldRegions(r *raid.ReqHeld, rep *raid.DiskReply) {
 func (m *Disk) regions(r *raid.ReqRegions, rep *raid.DiskReply) {
 	m.noRegions(r.Extent, rep)
 	note := func(k regionAt, s raid.Seq) {
-		if k.ext != r.Extent {
+		if k.ext != r.Extent || !r.Wants(k.region) {
 			return
 		}
 		rep.Regions[k.region] = max(rep.Regions[k.region], min(s, r.S))

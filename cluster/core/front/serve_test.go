@@ -50,7 +50,7 @@ func served(t *testing.T, slot membership.Slot, record *lease.Record) (*Front, *
 	fr.Known.Addresses, fr.Known.SectorCount = s.Addresses(), s.SectorCount
 	v := fr.Add(s.Volumes[0])
 	fr.Change(v, s.Volumes[0], true)
-	fr.Take(v, owner.Config{Local: raid.DiskSet{1}})
+	fr.Take(v, owner.Config{})
 	v.Owner.Connected(fr.now, 1, true)
 	disk := raidtest.New(1)
 	for range 20 {

@@ -172,7 +172,7 @@ func progress(r []raid.ResyncStatus) string {
 	r = slices.Clone(r) // the report is shared: sort a copy
 	slices.SortFunc(r, func(a, b raid.ResyncStatus) int { return cmp.Compare(a.Disk, b.Disk) })
 	for _, x := range r {
-		text += fmt.Sprintf("; disk %d: %d of %d MiB copied", x.Disk, x.Done, x.Total)
+		text += fmt.Sprintf("; disk %d: %s", x.Disk, x.Text())
 	}
 	return text
 }

@@ -65,6 +65,9 @@ func (f *requestForm) take(q raid.DiskRequest) {
 		f.flag, f.inSyncList = q.Forced, q.InSyncList
 	case *raid.ReqRegions:
 		f.kind, f.s, f.touch, f.extent, f.gen = wireRegions, q.S, q.Touch, q.Extent, q.Gen
+		for _, region := range q.Only { // earlier releases ignore this list, and answer for all regions
+			f.shards = append(f.shards, raid.ShardRef{Regions: region})
+		}
 	case *raid.ReqHeld:
 		f.kind, f.r, f.touch, f.extent, f.gen, f.flag = wireRegions, q.Stale, heldTouch, q.Extent, q.Gen, true
 	case *raid.ReqWipe:
@@ -110,7 +113,11 @@ func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 		if f.flag {
 			return &raid.ReqHeld{Envelope: f.env, Stale: f.r, Extent: f.extent, Gen: f.gen}
 		}
-		return &raid.ReqRegions{Envelope: f.env, S: f.s, Touch: f.touch, Extent: f.extent, Gen: f.gen}
+		q := &raid.ReqRegions{Envelope: f.env, S: f.s, Touch: f.touch, Extent: f.extent, Gen: f.gen}
+		for _, s := range f.shards {
+			q.Only = append(q.Only, s.Regions)
+		}
+		return q
 	case wireWipe:
 		return &raid.ReqWipe{Envelope: f.env, Shards: f.shards}
 	case wireVerify:

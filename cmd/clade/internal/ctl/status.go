@@ -116,6 +116,10 @@ type resyncMark struct {
 func (r resyncRates) print(w io.Writer, s *report.LocalStatus) {
 	for _, v := range s.Volumes {
 		for _, x := range v.Resync {
+			if x.Scanning {
+				fmt.Fprintf(w, "resync of disk %d, %s  %s\n", x.Disk, v.Address, x.Text())
+				continue
+			}
 			key := fmt.Sprintf("%s/%d", v.Address, x.Disk)
 			m, ok := r[key]
 			if !ok || x.Done < m.done {

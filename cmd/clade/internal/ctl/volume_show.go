@@ -72,7 +72,11 @@ func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 		line("stale", "%s, until resynced", raid.DiskSet(v.Stale).Text())
 	}
 	for _, r := range v.Resync {
-		line("resync", "disk %d %s", r.Disk, bar(r.Done, r.Total, 30))
+		progress := bar(r.Done, r.Total, 30)
+		if r.Scanning {
+			progress = r.Text()
+		}
+		line("resync", "disk %d %s", r.Disk, progress)
 	}
 	if v.Scrub.Total > 0 {
 		line("scrub", "%s", scrubText(&v.Scrub))
