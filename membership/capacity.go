@@ -117,6 +117,7 @@ type allocation struct {
 	bytes     uint64
 	layout    raid.Layout
 	extentMiB uint64 // logical; 0: DefaultExtentMiB
+	largeMiB  uint64 // if not 0, extents have this size as far as they fit: see enlarge
 	domain    FailureDomain
 	disks     Space // the candidates
 	legacy    []int // see machineLimits
@@ -136,8 +137,8 @@ func (a allocation) fits(s *State) bool {
 		_, err := a.place(s)
 		return err == nil
 	}
-	n, shardMiB := a.extents()
-	return n <= MaxExtents && n <= placement.Capacity(a.disks, a.domain.Kind(), a.layout.Width(), shardMiB)
+	n, _ := a.extents()
+	return (n <= MaxExtents || a.largeMiB > 0) && n <= a.capacity()
 }
 
 // possible is like fits, but exact unless the volume is so large that its last extent hardly
@@ -152,6 +153,9 @@ func (a allocation) possible(s *State) bool {
 
 // place chooses the disks. Positions rotate from extent to extent, which spreads data and parity.
 func (a allocation) place(s *State) ([]raid.Extent, error) {
+	if a.largeMiB > 0 {
+		return a.placeLarge(s)
+	}
 	k, width := uint64(a.layout.K), a.layout.Width()
 	n, shardMiB := a.extents()
 	if n > MaxExtents {

@@ -33,7 +33,7 @@ type Create struct {
 	Name      string        `json:"name"`
 	SizeBytes uint64        `json:"size_bytes"` // multiple of 4 KiB
 	Layout    raid.Layout   `json:"layout"`
-	ExtentMiB uint32        `json:"extent_mib"` // logical; 0: 1024; rounded up to k whole regions
+	ExtentMiB uint32        `json:"extent_mib"` // logical; 0: by size; rounded up to k whole regions
 	Domain    FailureDomain `json:"domain"`     // "": see domain
 	Disks     raid.DiskSet  `json:"disks"`      // empty: all
 	Strict    bool          `json:"strict"`
@@ -326,6 +326,9 @@ func (c *Create) allocation(s *State) allocation {
 	mib := min(c.SizeBytes>>20/2+1, thinFirstMiB)
 	if c.Thin {
 		a.bytes = mib << 20
+	}
+	if c.ExtentMiB == 0 {
+		a.enlarge(s, a.bytes)
 	}
 	a.chooseInClass(s, c.choice(), disks)
 	if c.Thin {

@@ -81,6 +81,7 @@ const (
 	CapDefaultClass  Capability = 12 // SetDefaultClass
 	CapEndedLinks    Capability = 12 // Replication.Ended
 	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
+	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
 )
 
 // At reports whether a cluster at the given feature level has the capability.

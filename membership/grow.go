@@ -242,6 +242,7 @@ func (c *Grow) place(s *State, v *Volume) ([]raid.Extent, error) {
 		return nil, fmt.Errorf("neither on its disks nor on those of other nodes that are up: %w", ErrNoSpace)
 	}
 	a := allocation{bytes: more, layout: d.Layout, extentMiB: eachMiB, domain: v.Domain, legacy: v.legacyLimits(s)}
+	a.enlarge(s, d.Size+more)
 	if err := v.Choice.Class.checkDisks(s, c.Disks); err != nil {
 		return nil, err
 	}

@@ -14,10 +14,6 @@ import (
 // always have the same layout. If it grows meanwhile, a further migration adds the destination
 // shards of the new extents.
 
-// MaxLayoutShards limits the shards of a new layout, because the state lists each of them until the
-// cutover.
-const MaxLayoutShards = 1 << 16
-
 // WantsLayout reports whether an operator has requested a layout other than the present one.
 func (v *Volume) WantsLayout() bool {
 	l := v.Choice.Layout
@@ -133,7 +129,7 @@ func (v *Volume) PlaceLayout(s *State, from int, free Space) []raid.DestShard {
 
 func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.DestShard) {
 	d, l := v.Data, v.Choice.Layout
-	if from >= len(d.Extents) || len(d.Extents)*l.Width() > MaxLayoutShards {
+	if from >= len(d.Extents) || len(d.Extents)*l.Width() > LayoutShardsMax(s.FeatureLevel) {
 		return nil
 	}
 	var legacy []int // each limit below the node count of the largest machine

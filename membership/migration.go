@@ -246,6 +246,9 @@ func (v *Volume) Destinations() []raid.DestShard {
 	if v.Planned == nil || rule.Off("TWIN_USES") {
 		return v.Data.Dests
 	}
+	if len(v.Data.Dests) == 0 { // a new layout has thousands, and callers ask for each disk
+		return slices.Clip(v.Planned.Shards)
+	}
 	return slices.Concat(v.Data.Dests, v.Planned.Shards)
 }
 

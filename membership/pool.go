@@ -213,6 +213,7 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 			v.Name, MappedBytesMax>>40, ErrInvalid)
 	}
 	a := allocation{layout: v.Data.Layout, domain: v.Domain, legacy: v.legacyLimits(s)}
+	a.enlarge(s, v.Data.Size)
 	for _, a.disks = range v.poolChoices(s, s.Space(), raid.NewDiskSet(c.Works...)) {
 		for mib := max(min(c.MiB, partMaxMiB), least); len(a.disks) > 0; mib = max(mib/2, least) {
 			a.bytes = mib << 20

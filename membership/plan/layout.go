@@ -149,9 +149,9 @@ func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership
 		needs = fmt.Sprintf("%d disks", l.Width())
 	}
 	switch shards := len(v.Data.Extents) * l.Width(); {
-	case shards > membership.MaxLayoutShards:
+	case shards > membership.LayoutShardsMax(s.FeatureLevel):
 		return fmt.Sprintf("%s would need %d new shards in one step, and the limit is %d: copy it to a new volume",
-			name, shards, membership.MaxLayoutShards)
+			name, shards, membership.LayoutShardsMax(s.FeatureLevel))
 	case has < l.Width() && only != nil:
 		return fmt.Sprintf("%s needs %s, but the chosen disks provide %d: choose more disks", name, needs, has)
 	case has < l.Width():

@@ -18,7 +18,6 @@ const (
 	awaitMovesNs   = 10 * 60e9  // temporary settings expire after this if no migration begins
 	avoidNs        = 2 * 3600e9 // a disk that failed to allocate shards is a last resort this long
 	goneNs         = 24 * 3600e9
-	migrationMiB   = 9 << 10 // roughly what is copied in 15 minutes under load
 	movesAhead     = 4 * membership.MaxMigrationShards
 )
 
@@ -26,6 +25,7 @@ const (
 type migrationState struct {
 	lookedNs  int64
 	memo      Cache
+	batches   batchSizes
 	waits     []migrationWait
 	settledNs int64 // since when the disks are unchanged and no volume is degraded
 	disks     int
@@ -106,7 +106,9 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 			out = append(out, dropMigration(v, "the rebuild of a lost disk has priority"))
 		}
 	}
-	for _, c := range nextMigrations(s, plan, m.avoid) {
+	m.batches.expire(nowNs)
+	for _, c := range m.batches.nextMigrations(s, plan, m.avoid) {
+		m.batches.proposed(s.Volume(c.Vol), nowNs)
 		why := fmt.Sprintf("migrating %d shards of volume %s: %s", len(c.Shards), s.Volume(c.Vol).Name, c.Why)
 		if c.Parity {
 			why = fmt.Sprintf("adding parity to volume %s", s.Volume(c.Vol).Name)
@@ -295,7 +297,7 @@ func mayMigrate(v *membership.Volume, s *membership.State) bool {
 // nextMigrations returns the first migrations of a schedule: one for each volume that has none, and
 // one at a time per owner node, unless the running one is less urgent or stalled. None of them
 // needs space that another migration has yet to free.
-func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (out []*membership.Move) {
+func (b batchSizes) nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (out []*membership.Move) {
 	if len(plan.Moves) == 0 {
 		return nil
 	}
@@ -327,7 +329,7 @@ func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (ou
 		later := seen[k] // the steps of one extent run in order, each in its own migration
 		seen[k] = true
 		switch {
-		case later || full[m.Vol] >= migrationMiB || len(v.Destinations()) > 0 || !mayMigrate(v, s):
+		case later || full[m.Vol] >= b.next(v) || len(v.Destinations()) > 0 || !mayMigrate(v, s):
 			continue
 		case i < 0 && (urgent[owner] || busy[owner] && m.Why != membership.MoveLost),
 			i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == membership.MaxMigrationShards):
@@ -337,7 +339,7 @@ func nextMigrations(s *membership.State, plan *Schedule, avoid raid.DiskSet) (ou
 			if c := (&membership.Move{Vol: m.Vol, Why: m.Why, Parity: true}); i < 0 && accepts(s, c) {
 				out = append(out, c)
 			}
-			full[m.Vol] = migrationMiB
+			full[m.Vol] = b.next(v)
 			continue
 		}
 		if _, err := m.ShardMove.Check(s, v); err != nil || free.Disk(m.To).FreeMiB < int64(m.MiB) {

@@ -118,7 +118,7 @@ func (f *createFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.domain, "domain", "",
 		"failure domain: rack, machine, node or disk (default: rack if there are K+M named racks,\n"+
 			"otherwise machine, or node if all nodes run on one machine)")
-	fl.StringVar(&f.extent, "extent", "", "size of an extent (default 1GiB)")
+	fl.StringVar(&f.extent, "extent", "", "size of an extent (default 1GiB, more for volumes above 4TiB)")
 	fl.UintSliceVar(&f.disks, "disks", nil, "use only these disks")
 	fl.StringVar(&f.class, "class", "", "use only disks of this class, or any (default: chosen, or the source's)")
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: generated)")

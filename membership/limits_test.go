@@ -1,0 +1,114 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"clade/aoe"
+	"clade/raid"
+)
+
+const tib = 1 << 20 // MiB
+
+// largeCluster returns three nodes with twelve disks of 15 TB each.
+func largeCluster(t *testing.T, level int) *machine {
+	m := newClusterAt(t, level, 3, 12)
+	for i := range m.s.Disks {
+		m.s.Disks[i].CapacityMiB = 15e12 >> 20
+	}
+	return m
+}
+
+func TestLargeVolumesGetLargeExtents(t *testing.T) {
+	for _, c := range []struct {
+		level     Capability
+		sizeMiB   uint64
+		extentMiB uint32
+		want      int
+	}{
+		{CapLargeExtents, 4 * tib, 0, 4096},
+		{CapLargeExtents, 4*tib + 1, 0, 2049},
+		{CapLargeExtents, 100 * tib, 0, 3200},
+		{CapLargeExtents, 300 * tib, 0, 2400},
+		{CapLargeExtents, 5 * tib, 1024, 5120},
+		{CapLargeExtents - 1, 5 * tib, 0, 5120},
+	} {
+		m, create := largeCluster(t, int(c.level)), createCmd(1, 2, 1, c.sizeMiB)
+		create.ExtentMiB = c.extentMiB
+		m.must(1, create)
+		if got := len(m.vol().Data.Extents); got != c.want {
+			t.Errorf("%+v: %d extents", c, got)
+		}
+	}
+	m := largeCluster(t, MaxFeatureLevel)
+	m.must(1, createCmd(1, 2, 1, 1024))
+	m.must(1, &Grow{Vol: 1, SizeBytes: 100 << 40})
+	if got := len(m.vol().Growth.Extents); got != 3200 {
+		t.Errorf("a small volume grows by %d extents", got)
+	}
+}
+
+func TestALargeVolumeCanTakeAllSpace(t *testing.T) {
+	m := largeCluster(t, MaxFeatureLevel)
+	short, ok := errors.AsType[*noSpaceError](m.apply(1, createCmd(1, 2, 1, maxVolumeBytes>>20)).Err)
+	if !ok || short.fitsMiB < 24*(15e12>>20-512) {
+		t.Fatalf("the refusal is %v", short)
+	}
+	m.must(1, createCmd(1, 2, 1, short.fitsMiB))
+	if d := m.vol().Data; len(d.Extents) > extentsGoal || extentsMiB(d.Layout, d.Extents) != short.fitsMiB {
+		t.Errorf("%d extents hold %d of %d MiB", len(d.Extents), extentsMiB(d.Layout, d.Extents), short.fitsMiB)
+	}
+	for _, d := range m.s.Space() {
+		if d.FreeMiB < 0 {
+			t.Errorf("disk %d is overcommitted by %d MiB", d.ID, -d.FreeMiB)
+		}
+	}
+}
+
+// Each limit is reached with commands. One more is refused, names the limit, and changes nothing.
+func TestLimitsOfTheMetadata(t *testing.T) {
+	host := func(i, macs int) Body {
+		c := &HostAdd{Name: fmt.Sprint("h", i)}
+		for port := range macs {
+			c.MACs = append(c.MACs, aoe.MAC{2, 0x11, 0, byte(i >> 8), byte(i), byte(port)})
+		}
+		return c
+	}
+	m := newClusterAt(t, MaxFeatureLevel, 3, 0)
+	reach := func(from, limit int, nth func(int) Body) {
+		t.Helper()
+		for i := from; i <= limit; i++ {
+			m.must(1, nth(i))
+		}
+		m.refuses(nth(limit+1), ErrNoSpace, fmt.Sprint(limit))
+	}
+	reach(4, MaxNodes, func(i int) Body {
+		return &NodeJoin{Name: fmt.Sprint("n", i), Key: UUID{byte(i)}, Node: infoAt(i, MaxFeatureLevel)}
+	})
+	m.refuses(host(0, MaxHostMACs+1), ErrInvalid, "1 to 16")
+	reach(1, MaxHosts, func(i int) Body { return host(i, MaxHostMACs) })
+	reach(1, MaxDisks, func(i int) Body {
+		return &DiskAdd{Node: raid.NodeID(1 + i%3), UUID: UUID{1, byte(i >> 8), byte(i)}, CapacityMiB: 1000,
+			Label: fmt.Sprint("d", i)}
+	})
+	shared := createCmd(1, 2, 1, 8)
+	for i := range MaxAttached + 1 {
+		shared.Hosts = append(shared.Hosts, fmt.Sprint("h", i+1))
+	}
+	m.refuses(shared, ErrInvalid, "256 hosts")
+	shared.Hosts = shared.Hosts[:MaxAttached]
+	m.must(1, shared)
+	reach(1, MaxGroups, func(i int) Body { return &GroupCreate{Name: fmt.Sprint("g", i)} })
+	roundTrip(t, m.s)
+}
+
+func TestTheLimitOfGroupSnapshots(t *testing.T) {
+	m := grouped(t)
+	m.takeSet("first", SetManual)
+	for len(m.s.Groups.Sets) < MaxSets-1 { // taking them one by one would copy the list each time
+		m.s.Groups.Sets = append(m.s.Groups.Sets, m.s.Groups.Sets[0])
+	}
+	m.takeSet("last", SetManual)
+	m.refuses(&SetBegin{Group: 1, Name: "more", Kind: SetManual, Nonce: Nonce{8}, TimeMs: 1e12}, ErrNoSpace, "32768")
+}
