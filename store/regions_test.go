@@ -123,3 +123,23 @@ func TestRegionsOfManyShards(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheWantedRegionsAreRead(t *testing.T) {
+	dev := &reads{Device: disktest.New(400<<20, 1)}
+	u := newUser(t, dev, 8<<20)
+	shards := []raid.ShardRef{{Gen: 1, Regions: 300}}
+	u.do(&raid.ReqShards{Shards: shards})
+	u.do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 1}, Shards: shards})
+	u.do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 1, Stream: 1}})
+	for i, region := range []uint32{3, 7, 9, 200} {
+		n := raid.Seq(i + 1)
+		u.prepare(7, n, n, rec(1, n, n-1, region*raid.BlocksPerRegion))
+	}
+	u.background(1e9)
+	dev.bytes = 0
+	out := u.send(&raid.ReqRegions{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, S: 4, Gen: 1,
+		Only: []uint32{7, 50, 200, 250}}) // the pages of 7 and 200 are in memory
+	if len(out) != 1 || out[0].Regions[7] != 2 || out[0].Regions[200] != 4 || dev.bytes != 2*8192 {
+		t.Errorf("%d bytes were read for %+v", dev.bytes, out)
+	}
+}

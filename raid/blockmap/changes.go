@@ -3,6 +3,7 @@ package blockmap
 import (
 	"slices"
 
+	"clade/raid"
 	"clade/raid/rule"
 )
 
@@ -27,9 +28,11 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		if b == nil || older != 0 && a == nil {
 			return j.fail(ErrNone)
 		}
-		if home := k.m.cfg.Home; older == 0 && from < home { // unmapped home blocks hold data too
-			k.result(Result{Token: token, Ranges: []Range{{from, home}}, Next: home})
-			return true
+		var home window
+		if older == 0 && from < k.m.cfg.Home { // unmapped home blocks hold data too
+			if home, ok = k.m.writtenHome(from); !ok {
+				return false
+			}
 		}
 		theirs := entry(0)
 		if a != nil {
@@ -43,6 +46,9 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		case d.missing:
 			return false
 		}
+		if home.To > from {
+			w = w.union(home)
+		}
 		if older == 0 && from < k.m.head.clone.blocks && !rule.Off("INHERIT_SEND") {
 			var done bool
 			if w, ok, done = k.m.Clone.withInherited(j, beganNs, w); !ok {
@@ -52,6 +58,22 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		k.result(Result{Token: token, Ranges: slices.Clip(w.allocated), Next: w.To})
 		return true
 	}})
+}
+
+// writtenHome returns the next home blocks that have ever been written. ok is false while the owner
+// is finding that out.
+func (m *Map) writtenHome(from uint64) (w window, ok bool) {
+	w.Range = Range{from, m.cfg.Home}
+	if m.cfg.Written == nil {
+		return window{w.Range, []Range{w.Range}}, true
+	}
+	pieces, end, ok := m.cfg.Written(m.now, from*raid.BlockBytes)
+	w.To = min(w.To, end/raid.BlockBytes)
+	for _, p := range pieces {
+		first := p.Offset / raid.BlockBytes
+		w.allocated = appendRange(w.allocated, Range{first, first + uint64(p.Bytes)/raid.BlockBytes})
+	}
+	return w, ok
 }
 
 // ranges returns the next logical blocks in which two trees differ. Blocks that have no data in

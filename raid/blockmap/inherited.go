@@ -62,8 +62,13 @@ func (c *Clone) withInherited(j *job, beganNs int64, own window) (all window, ok
 			return all, false, c.stall(j, beganNs, a.lost)
 		}
 	}
-	all.Range = own.clip(w.Range)
-	list := slices.Concat(own.allocated, w.allocated)
+	return own.union(w), true, false
+}
+
+// union returns the allocated blocks of two windows, as far as both reach.
+func (w window) union(other window) (all window) {
+	all.Range = w.clip(other.Range)
+	list := slices.Concat(w.allocated, other.allocated)
 	slices.SortFunc(list, func(a, b Range) int { return cmp.Compare(a.From, b.From) })
 	for _, r := range list {
 		if r = r.clip(all.Range); r.From == r.To {
@@ -74,7 +79,7 @@ func (c *Clone) withInherited(j *job, beganNs int64, own window) (all window, ok
 			break
 		}
 	}
-	return all, true, false
+	return all
 }
 
 // nextInherited is Map.nextData for the blocks that the live volume inherits.

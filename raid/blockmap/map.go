@@ -17,6 +17,10 @@ type Config struct {
 	CacheBlocks int      // blocks of the map that are kept in memory; at least 64
 	CopyOf      [16]byte // the snapshot that the volume was created, closed, to receive; 0: none
 	Origin      Origin   // of a clone, even after it was flattened
+
+	// Written is the owner's method of that name: it says which home blocks may hold data. If it is
+	// nil, all of them may.
+	Written func(nowNs int64, offset uint64) (pieces []raid.Piece, end uint64, ok bool)
 }
 
 // Thin reports whether the volume allocates space only for data that was written.

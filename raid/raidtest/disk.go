@@ -296,17 +296,17 @@ func (m *Disk) fill(r *raid.ReqFill, rep *raid.DiskReply) *raid.DiskReply {
 }
 
 // noRegions prepares a reply about the regions of an extent's shard.
-func (m *Disk) noRegions(extent uint32, rep *raid.DiskReply) {
+func (m *Disk) noRegions(extent uint32, gen uint64, rep *raid.DiskReply) {
 	rep.Kind, rep.Extent = raid.RepRegions, extent
 	for _, s := range m.shards {
-		if s.Extent == extent {
+		if s.Extent == extent && s.Gen == gen {
 			rep.Regions = make([]raid.Seq, s.Regions)
 		}
 	}
 }
 
 func (m *Disk) heldRegions(r *raid.ReqHeld, rep *raid.DiskReply) {
-	m.noRegions(r.Extent, rep)
+	m.noRegions(r.Extent, r.Gen, rep)
 	if m.kept == nil {
 		m.kept = map[blockKey]raid.Seq{}
 	}
@@ -323,7 +323,7 @@ func (m *Disk) heldRegions(r *raid.ReqHeld, rep *raid.DiskReply) {
 }
 
 func (m *Disk) regions(r *raid.ReqRegions, rep *raid.DiskReply) {
-	m.noRegions(r.Extent, rep)
+	m.noRegions(r.Extent, r.Gen, rep)
 	note := func(k regionAt, s raid.Seq) {
 		if k.ext != r.Extent || !r.Wants(k.region) {
 			return
