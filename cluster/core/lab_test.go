@@ -39,7 +39,10 @@ type lab struct {
 	paths int // SAN paths of each node; 0: one
 	level int // feature level at which the cluster is founded; 0: the newest
 
-	shelfSearchNs int64 // 0: the default
+	shelfSearchNs int64  // 0: the default
+	scrubNs       int64  // 0: no scheduled scrubs
+	disksEach     int    // 0: one
+	diskMiB       uint64 // 0: 1000
 
 	unchecked bool // no scan for missed work follows each turn
 	batching  bool // inputs that arrive simultaneously share a turn, as they do in the daemon
@@ -197,6 +200,7 @@ func (b *box) start(proof bool) {
 		Paths: max(1, b.lab.paths), PathMACs: []aoe.MAC{b.mac}, Group: b.lab.group,
 		Seed: uint64(b.id)<<48 | uint64(b.life+1)<<40, CacheBytes: 1 << 20,
 		Info: b.info(), ShelfSearchNs: b.lab.shelfSearchNs}
+	opt.Owner.ScrubNs = b.lab.scrubNs
 	if proof {
 		opt.ProofTerm = b.fileTerm
 	}
@@ -591,7 +595,7 @@ func runningLab(t testing.TB, n int, witnesses ...raid.NodeID) *lab {
 	return l
 }
 
-// found starts every box, makes them a cluster with one disk each, and waits until all are lease voters.
+// found starts every box, makes them a cluster with their disks, and waits until all are lease voters.
 func (l *lab) found() {
 	l.t.Helper()
 	l.boxes[0].start(false)
@@ -615,8 +619,15 @@ func (l *lab) found() {
 		if b.witness {
 			continue
 		}
-		r := l.must(b.id, &membership.DiskAdd{Node: b.id, UUID: membership.UUID{0xD, byte(b.id)}, CapacityMiB: 1000, Label: "d"})
-		b.disks = append(b.disks, r.Disk)
+		var replies []func() *wire.AdminReply
+		for i := range max(l.disksEach, 1) {
+			replies = append(replies, l.begin(b, &membership.DiskAdd{Node: b.id,
+				UUID: membership.UUID{0xD, byte(b.id), byte(i)}, CapacityMiB: cmp.Or(l.diskMiB, 1000), Label: "d"}))
+		}
+		for _, reply := range replies {
+			l.until("the disk is added", func() bool { return reply() != nil && reply().Err == "" })
+			b.disks = append(b.disks, reply().Disk)
+		}
 		b.input(b.openDisks)
 	}
 }

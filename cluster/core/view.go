@@ -14,6 +14,7 @@ func (n *Node) View(nowNs int64) *report.View {
 	w.Volumes = make([]report.KnownVolume, 0, len(n.vols))
 	for _, v := range n.vols { // sorted as State.Volumes are
 		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume), IO: v.IO}
+		known.InCutover = v.cutoverNs != 0 && nowNs-v.cutoverNs < cutoverGraceNs
 		for _, x := range v.Snapshots() {
 			known.Shown = append(known.Shown, n.front.Clients.Of(nowNs, x))
 		}

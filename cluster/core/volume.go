@@ -29,6 +29,23 @@ type volume struct {
 	growsNs int64    // since when the next epoch will have the new size; 0: it will not
 	turnsNs int64    // likewise, a new placement for migrating shards
 	pool    poolGrowth
+
+	cutoverNs int64 // since when it is being handed off for a growth or migration; 0: it is not
+}
+
+// cutoverGraceNs is how long such a handoff may take before status reports the volume as down.
+const cutoverGraceNs = 2 * second
+
+// followCutover notes when a handoff for a growth or migration begins and ends.
+func (v *volume) followCutover(nowNs int64, old, now *membership.Volume) {
+	served := func(d *raid.Volume) bool { return d.Active && d.Released < d.Epoch }
+	changing := old.Growth != nil || old.Planned != nil || len(old.Data.Dests) > 0 || old.ShrinkStage() != 0
+	switch {
+	case served(now.Data) || now.Resting():
+		v.cutoverNs = 0
+	case served(old.Data) && changing && now.Data.Released >= old.Data.Epoch:
+		v.cutoverNs = max(nowNs, 1)
+	}
 }
 
 // volumeChanged updates a volume from its replicated state.
@@ -43,6 +60,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	}
 	n.front.Change(v.Volume, mv, v.fresh)
 	v.fresh = false
+	v.followCutover(n.now, old, mv)
 	if !mv.Grows() {
 		v.growsNs = 0
 	} else if v.growsNs == 0 {

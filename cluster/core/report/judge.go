@@ -189,7 +189,8 @@ func (w *View) volume(i int) VolumeStatus {
 	if len(d.Extents) > 0 {
 		out.ExtentBytes = uint64(d.Extents[0].Regions) * uint64(d.Layout.K) * raid.RegionBytes
 	}
-	if s.OwnerLives(d) {
+	inCutover := w.Volumes[i].InCutover && w.Up(d.Owner) && d.EveryExtentKeeps(v.Whole().And(w.Working()))
+	if s.OwnerLives(d) || inCutover {
 		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
 	}
 	out.ChosenDisks, out.NextLayout = v.Choice.Pinned(), nextLayout(v)
@@ -216,7 +217,7 @@ func (w *View) volume(i int) VolumeStatus {
 	switch {
 	case v.Lost():
 		out.Health = "lost"
-	case out.Owner == 0 || !d.Active || !w.alive(out.Owner):
+	case out.Owner == 0 || (!d.Active && !inCutover) || !w.alive(out.Owner):
 		out.Health, out.Behind = "down", w.behind(d.ID)
 	case out.Suspended != "", d.Short(): // the owner reports that only with its next heartbeat
 		out.Health = "suspended"

@@ -67,6 +67,8 @@ type KnownVolume struct {
 	Shown   [][]ClientStatus // those of each of its exported snapshots
 	Narrow  []ClientPort     // if it is owned here: its clients that seem to lose large frames
 	Former  []aoe.MAC        // if it is owned here: hosts that still have a deleted volume of its slot open, and use it
+
+	InCutover bool // its owner has just released it for a growth or migration, and will serve it again
 }
 
 // ClientPort is a host's interface on a SAN path.
