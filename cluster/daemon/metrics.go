@@ -25,6 +25,7 @@ var latencyBuckets = []float64{20e-6, 50e-6, 100e-6, 200e-6, 500e-6, 1e-3, 2e-3,
 // metrics holds the counters of the runtime itself. All others are read from the node at each scrape.
 type metrics struct {
 	registry   *prometheus.Registry
+	owned      *prometheus.Registry // for /metrics?volumes=owned
 	turnSecs   prometheus.Histogram
 	lateSecs   prometheus.Histogram
 	commitSecs prometheus.Histogram
@@ -50,6 +51,7 @@ func newMetrics(r *Runtime) metrics {
 	}
 	m := metrics{
 		registry: prometheus.NewRegistry(),
+		owned:    prometheus.NewRegistry(),
 		turnSecs: prometheus.NewHistogram(hist("clade_core_turn_seconds", "Duration of one turn of the core loop.")),
 		lateSecs: prometheus.NewHistogram(hist("clade_core_late_seconds", "Wake-up delay of the core loop. High values mean a busy host.")),
 		beatSecs: prometheus.NewHistogramVec(hist("clade_peer_heartbeat_gap_seconds",
@@ -61,8 +63,12 @@ func newMetrics(r *Runtime) metrics {
 		events:     prometheus.NewCounterVec(prometheus.CounterOpts{Name: "clade_events_total", Help: "Events, by kind."}, []string{"kind"}),
 		sanErrors:  prometheus.NewCounter(prometheus.CounterOpts{Name: "clade_san_errors_total", Help: "Errors of SAN interfaces besides link loss."}),
 	}
-	m.registry.MustRegister(m.turnSecs, m.lateSecs, m.beatSecs, m.commitSecs, m.stepSecs, m.syncSecs, m.requests, m.events, m.sanErrors,
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newBuildInfo(), &nodeCollector{r})
+	for _, registry := range []*prometheus.Registry{m.registry, m.owned} {
+		registry.MustRegister(m.turnSecs, m.lateSecs, m.beatSecs, m.commitSecs, m.stepSecs, m.syncSecs, m.requests,
+			m.events, m.sanErrors, collectors.NewGoCollector(),
+			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newBuildInfo(),
+			&nodeCollector{r: r, ownedOnly: registry == m.owned})
+	}
 	return m
 }
 
@@ -80,11 +86,25 @@ func (m *metrics) disk(id string) runner.Stats {
 
 // handler serves /metrics.
 func (m *metrics) handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
+	opt := promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError}
+	all, owned := promhttp.HandlerFor(m.registry, opt), promhttp.HandlerFor(m.owned, opt)
+	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		switch req.URL.Query().Get("volumes") {
+		case "", "all":
+			all.ServeHTTP(w, req)
+		case "owned":
+			owned.ServeHTTP(w, req)
+		default:
+			http.Error(w, "the parameter volumes must be all or owned", http.StatusBadRequest)
+		}
+	})
 }
 
 // nodeCollector reads the node's counters at each scrape.
-type nodeCollector struct{ r *Runtime }
+type nodeCollector struct {
+	r         *Runtime
+	ownedOnly bool // leave out what other nodes report about their volumes
+}
 
 // Describe is empty: which metrics there are depends on the node.
 func (c *nodeCollector) Describe(chan<- *prometheus.Desc) {}
@@ -99,9 +119,23 @@ func (c *nodeCollector) Collect(out chan<- prometheus.Metric) {
 		return // stopping: nothing to tell
 	}
 	s := p.status
-	for _, m := range slices.Concat(ms, collectVolumes(s), collectMoves(s), collectVolumeIO(s), collectCapacity(s)) {
+	ms = slices.Concat(ms, collectVolumes(s), collectMoves(s), collectVolumeIO(s))
+	if c.ownedOnly {
+		s = withOwnedVolumes(*s)
+	}
+	for _, m := range slices.Concat(ms, collectCluster(s), collectCapacity(s)) {
 		out <- m
 	}
+}
+
+// withOwnedVolumes returns a status with only the volumes that its node owns. The leader also keeps
+// those that no node serves, so that their alerts still fire.
+func withOwnedVolumes(s report.Status) *report.Status {
+	s.Volumes = slices.DeleteFunc(slices.Clone(s.Volumes), func(v report.VolumeStatus) bool {
+		unserved := v.Owner == 0 || v.Health == "down" || v.Health == "lost"
+		return v.Owner != s.Self && (!unserved || s.Leader != s.Self)
+	})
+	return &s
 }
 
 func counter(name, help string, v float64, labels ...string) prometheus.Metric {
@@ -184,7 +218,7 @@ func collectPort(path string, s link.Stats, jump uint64) []prometheus.Metric {
 
 // collectVolumes returns the metrics of the volumes that this node serves.
 func collectVolumes(s *report.Status) []prometheus.Metric {
-	out := append(collectCluster(s), gauge("clade_lease_valid", "1 while this node may serve.", b2f(s.LeaseValid)))
+	out := []prometheus.Metric{gauge("clade_lease_valid", "1 while this node may serve.", b2f(s.LeaseValid))}
 	states := map[string]int{"healthy": 0, "degraded": 0, "receiving": 0, "suspended": 0, "down": 0, "lost": 0}
 	for _, v := range s.Volumes {
 		states[v.Health]++

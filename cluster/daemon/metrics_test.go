@@ -7,10 +7,14 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"clade/cluster/core/report"
+	"clade/integration/wait"
 )
 
 func TestMetricsSayWhatTheOwnerDid(t *testing.T) {
@@ -86,4 +90,35 @@ func (n *labNode) wrongMetrics(written float64) (wrong []string) {
 	used, all := value(`clade_disk_used_bytes{disk="1",node="n1"}`), value(`clade_disk_capacity_bytes{disk="1",node="n1"}`)
 	is(used > 0 && used <= all, "%v of %v bytes of disk 1 are used", used, all)
 	return wrong
+}
+
+func TestAScrapeCanLeaveOutTheVolumesOfOtherNodes(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 3, 3)
+	l.create(1, layout21, 8<<20)
+	reporting := func(query string, code int) (nodes int) {
+		for _, n := range l.nodes {
+			w := httptest.NewRecorder()
+			n.r.stats.handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics"+query, nil))
+			if w.Code != code {
+				t.Fatalf("%s: status %d", query, w.Code)
+			}
+			if strings.Contains(w.Body.String(), `volume="e7.1"`) {
+				nodes++
+			}
+		}
+		return nodes
+	}
+	wait.Until(t, "only the owner reports the volume", func() bool { return reporting("?volumes=owned", 200) == 1 })
+	wait.Until(t, "all nodes report it by default", func() bool { return reporting("", 200) == 3 })
+	reporting("?volumes=mine", 400)
+}
+
+func TestTheLeaderReportsVolumesThatAreDown(t *testing.T) {
+	volumes := []report.VolumeStatus{{Owner: 3, Health: "healthy"}, {Owner: 3, Health: "down"}, {Health: "down"}}
+	leader := withOwnedVolumes(report.Status{Self: 1, Leader: 1, Volumes: volumes})
+	other := withOwnedVolumes(report.Status{Self: 2, Leader: 1, Volumes: volumes})
+	if len(leader.Volumes) != 2 || len(other.Volumes) != 0 {
+		t.Errorf("the leader reports %d volumes, and another node %d", len(leader.Volumes), len(other.Volumes))
+	}
 }
