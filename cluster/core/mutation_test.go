@@ -57,6 +57,11 @@ func TestMutations(t *testing.T) {
 		"WAKE_CLOCK":   "TestARequestToASleepingCloneIsNew",
 		"IDLE_STEP":    "TestIdleVolumesSleepAndWake",
 
+		"RELIEF_GAIN":      "TestOwnSnapshotsGoOnlyIfThatHelps",
+		"RELIEF_UNBLOCKS":  "TestOwnSnapshotsGoOnlyIfThatHelps",
+		"EVICT_CONFIRMED":  "TestReceivedPointsGiveWayAsWholeSets",
+		"HOLDERS_MEASURED": "TestStatusNamesASnapshotThatHoldsTrimmedBlocks",
+
 		"RECLAIM_OTHERS": "TestOtherVolumesScheduledSnapshotsGiveWay",
 		"RECLAIM_GAIN":   "TestNoHistoryIsDeletedForNothing",
 		"GROWTH_YIELDS":  "TestAnIdleVolumeReleasesItsMargin",

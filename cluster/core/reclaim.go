@@ -24,6 +24,9 @@ import (
 //  5. The short volume discards the recovery points that it holds as a primary.
 //  6. Other primaries do.
 //
+// A step that would not help is skipped (mapped/gain.go), and each deletion waits until the
+// previous one has taken effect (mapped/eviction.go).
+//
 // A volume that is bound to a class gains nothing from other classes, so only the volumes with
 // shards in its class count as others (P6).
 //
@@ -80,15 +83,16 @@ func (b *peerBook) reported(nowNs int64, v *raid.Volume) *wire.VolumeReport {
 	return owner.reports.of(v.ID)
 }
 
-// lowOnSpace reports whether a volume is short of space, or has used 90 % of its pool.
+// lowOnSpace reports whether a volume is short of space, has used 90 % of its pool, or is deleting
+// a set for lack of space.
 func lowOnSpace(r *wire.VolumeReport) bool {
-	return r.Pool != nil && (r.Pool.Short || r.Pool.FreeBytes <= r.Pool.Bytes/10)
+	return r.Pool != nil && (r.Pool.Short || r.Pool.Evicting != nil || r.Pool.FreeBytes <= r.Pool.Bytes/10)
 }
 
 // anyPressure reports whether reclaimStep has a reason to look at all volumes.
 func anyPressure(fr *front.Front, book *peerBook) bool {
 	for v := range fr.Schedule.Ready() {
-		if v.Map != nil && (v.Map.Short() || v.Map.Flatten.Unfinished()) {
+		if v.Map != nil && (v.Map.Short() || v.Map.Evicting() || v.Map.Flatten.Unfinished()) {
 			return true
 		}
 	}
@@ -120,6 +124,7 @@ func reclaimStep(n *Node) {
 	needy, giver := neediest(s, pools)
 	tight := slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return p.headroomMiB() == 0 })
 	anyShort := slices.ContainsFunc(pools, func(p poolView) bool { return p.Short })
+	measuring := false // one volume at a time
 	for _, v := range n.vols {
 		if v.Map == nil || !v.Serving() {
 			if !r.pressure { // this is the last step, and the volume may be served here later
@@ -131,6 +136,10 @@ func reclaimStep(n *Node) {
 		log := func(text string) {
 			n.ready.event(Event{Kind: EventVolume, Bad: true, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch,
 				Text: text, Deletes: true})
+		}
+		v.Map.FollowSiblings(siblingReports(s, v.ID, pools), log)
+		if anyShort && !measuring {
+			measuring = v.Map.Measure()
 		}
 		if v.Map.Flatten.Unfinished() {
 			said := func(d *raid.Volume) *wire.VolumeReport { return n.book.reported(n.now, d) }
@@ -146,6 +155,21 @@ func reclaimStep(n *Node) {
 			}, log)
 		}
 	}
+}
+
+// siblingReports returns the reports of the other members of a volume's group.
+func siblingReports(s *membership.State, vol raid.VolumeID, pools []poolView) (out mapped.Siblings) {
+	group := s.Groups.Of(vol)
+	if group == nil {
+		return nil
+	}
+	byID := func(p poolView, id raid.VolumeID) int { return cmp.Compare(p.conf.ID(), id) }
+	for _, id := range group.Volumes {
+		if i, ok := slices.BinarySearchFunc(pools, id, byID); ok && id != vol {
+			out = append(out, &pools[i].PoolReport)
+		}
+	}
+	return out
 }
 
 // relieve lets a short volume take its own steps, each when no other volume has an earlier one.

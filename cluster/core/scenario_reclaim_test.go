@@ -38,6 +38,13 @@ func (l *lab) hourly(vol raid.VolumeID, write func(hour byte)) []string {
 	return l.listed(vol)
 }
 
+// hourlyOverwrites gives the volume in slot 1 scheduled snapshots that are worth deleting.
+func (l *lab) hourlyOverwrites(vol raid.VolumeID) []string {
+	s := l.station(1)
+	defer s.identity(1) // closes the device
+	return l.hourly(vol, func(hour byte) { s.fill(0, 100, 1+hour) })
+}
+
 func (l *lab) listed(vol raid.VolumeID) []string {
 	l.t.Helper()
 	return snapshotNames(l.mustSnap(vol, wire.SnapshotList, ""))
@@ -184,7 +191,7 @@ func TestACopyLeavesHeadroom(t *testing.T) {
 func TestACopyDeletesNoSnapshot(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.createThin(1, 16<<20)
-	names := l.hourly(vol, func(byte) {})
+	names := l.hourlyOverwrites(vol)
 	l.crowd(0)
 	if r := l.copyInto(vol, 16<<20, 0); r.Code != refusal.NoRoom || !slices.Equal(l.listed(vol), names) {
 		t.Errorf("the copy ends with %+v; of %v, %v are left", r, names, l.listed(vol))
@@ -328,7 +335,7 @@ func (l *lab) endCopy(vol raid.VolumeID, clone bool) {
 func TestACompletedCopyDeletesNoSnapshot(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.createThin(1, 16<<20)
-	names := l.hourly(vol, func(byte) {})
+	names := l.hourlyOverwrites(vol)
 	l.crowd(0)
 	l.copyInto(vol, 16<<20, 0) // until the pool is full
 	l.endCopy(vol, false)

@@ -78,3 +78,41 @@ func (k *Keeper) keptAncestor(s *Snapshot, gens []uint32) uint32 {
 	}
 	return 0
 }
+
+// blockedOverwrite describes a write that found no space, and needed some only because snapshots
+// share the blocks that it replaces.
+type blockedOverwrite struct {
+	during  uint32 // the generation in which it was refused; 0: there is no such write
+	written uint32 // the generation in which the oldest of these blocks was written
+}
+
+// overwriteBlocked reports whether m.blocked still describes the volume.
+func (m *Map) overwriteBlocked() bool {
+	return m.full && m.blocked.during == m.head.gen && m.head.parent != 0 && m.blocked.written <= m.head.parent
+}
+
+// noteBlocked is called for a write that has found no space. Of several overwrites, it remembers
+// the one that the fewest snapshots block.
+func (m *Map) noteBlocked() {
+	written := m.head.gen
+	for i := range m.change.items {
+		x := &m.change.items[i]
+		if !x.has || x.baseLeaf != nil { // it needs a block even without snapshots
+			return
+		}
+		written = min(written, x.path[m.shape.levels].gen())
+	}
+	if !m.overwriteBlocked() || written > m.blocked.written {
+		m.blocked = blockedOverwrite{during: m.head.gen, written: written}
+	}
+}
+
+// Unblocks reports whether deleting some snapshots would let a write that has found no space
+// overwrite its blocks in place. Such a deletion helps even if it frees nothing.
+func (k *Keeper) Unblocks(gens []uint32) bool {
+	if k.table == nil || !k.m.overwriteBlocked() {
+		return false
+	}
+	kept := k.keptAncestor(&Snapshot{Parent: k.m.head.parent}, gens)
+	return kept == 0 || kept < k.m.blocked.written
+}

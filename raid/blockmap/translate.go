@@ -50,6 +50,9 @@ func (m *Map) write(o *op) bool {
 		m.full = full
 	}
 	if !ok {
+		if full {
+			m.noteBlocked()
+		}
 		if full && m.space.refuses {
 			m.answer(o, DoneNoSpace, nil)
 		} else if full { // as in a suspension: the host resends the write

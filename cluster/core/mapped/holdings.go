@@ -35,7 +35,8 @@ func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
 		// The map does not count the copied blocks, so this is the most that they can be.
 		add(wire.HoldFlatten, min(m.Flatten.copied(), space.Pool-min(space.Free, space.Pool)))
 	}
-	expendable, held := expendableKinds(have, nowMs), heldBlocks(have.Snapshots, m.Blocks.Space(), v.Conf.Pool.Home)
+	expendable := expendableKinds(v, have, nowMs)
+	held := heldBlocks(have.Snapshots, m.Blocks.Space(), v.Conf.Pool.Home)
 	m.Member.addExpendable(expendable, have, nowMs)
 	for i := range have.Snapshots {
 		s := &have.Snapshots[i]
@@ -73,11 +74,13 @@ func heldBlocks(snapshots []blockmap.Snapshot, space blockmap.Space, home uint64
 
 // expendableKinds returns the kinds of the snapshots that their schedule or link would delete, by
 // generation.
-func expendableKinds(have *blockmap.Result, nowMs int64) map[uint32]wire.HoldKind {
+func expendableKinds(v *Volume, have *blockmap.Result, nowMs int64) map[uint32]wire.HoldKind {
 	kinds := map[uint32]wire.HoldKind{}
 	addScheduled(kinds, have.Keep, have.Snapshots, nowMs)
 	for _, s := range replication.Expendable(have) {
-		kinds[s.Gen] = wire.HoldPoints
+		if have.Link.Pins(s.ID) || !v.Map.Member.pinnedBySibling(&s) {
+			kinds[s.Gen] = wire.HoldPoints
+		}
 	}
 	return kinds
 }
@@ -120,8 +123,12 @@ func firstOf(list []holding, kinds ...wire.HoldKind) *holding {
 	return nil
 }
 
-// ownRelief returns the first holding that a volume releases for its own writes, or nil. Recovery
-// points are a later step: see ReleasePoints.
-func ownRelief(list []holding) *holding {
-	return firstOf(list, wire.HoldFlatten, wire.HoldScheduled, wire.HoldNewest)
+// snapshotsOf returns the snapshots of the holdings of the given kinds, in the order of release.
+func snapshotsOf(list []holding, kinds ...wire.HoldKind) (out []blockmap.Snapshot) {
+	for i := range list {
+		if slices.Contains(kinds, list[i].Kind) {
+			out = append(out, list[i].snapshots...)
+		}
+	}
+	return out
 }

@@ -27,7 +27,7 @@ func (m *Map) IdleUntilNs(busyNs, intervalNs int64) int64 {
 	switch {
 	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !blockmap.Idle(m.Blocks) || !m.Flatten.idle():
 		return 0
-	case !m.Member.idle():
+	case !m.Member.idle() || m.Evicting():
 		return 0
 	case !u.known || u.lookedNs == 0 || u.deleting || u.cannotGrow || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
 		return 0

@@ -23,7 +23,8 @@ type Member struct {
 
 	cut      cut
 	rollback memberRollback
-	sets     memberSets
+
+	unverified []membership.SetID // sets from before a recovery whose member may be missing
 }
 
 // cut is the progress of the last set that the volume was cut for.
@@ -62,7 +63,7 @@ func (g *Member) follow() {
 }
 
 // idle reports whether the member needs no visit.
-func (g *Member) idle() bool { return !g.rollback.closed && len(g.sets.unverified) == 0 }
+func (g *Member) idle() bool { return !g.rollback.closed && len(g.unverified) == 0 }
 
 // Obey takes an order for this epoch. The volume is being served.
 func (g *Member) Obey(from raid.NodeID, o groups.Order) {

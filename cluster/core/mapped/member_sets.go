@@ -7,16 +7,10 @@ import (
 	"clade/cluster/core/wire"
 	coded "clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid"
 	"clade/raid/blockmap"
 	"clade/raid/rule"
 )
-
-// memberSets is what an owner remembers about the snapshots that belong to sets.
-type memberSets struct {
-	unverified []membership.SetID // sets from before a recovery whose member may be missing
-	deleting   membership.SetID   // the last set whose deletion was proposed to free space
-	deletingNs int64
-}
 
 // ofSet marks a snapshot that lives only as long as its set, or as something else pins it.
 const ofSet = blockmap.Temporary | blockmap.Grouped
@@ -28,7 +22,7 @@ func (g *Member) start() {
 		return g.state().Keeps(g.v.ID, s.ID) || g.orphaned(s) || unsavedUndo && !rule.Off("G13_UNDO")
 	}
 	g.rollback.unsaved = g.node.Known.State.Applied
-	g.sets.unverified = g.node.Groups.inheritedBy(g.v.ID)
+	g.unverified = g.node.Groups.inheritedBy(g.v.ID)
 	g.follow()
 }
 
@@ -104,11 +98,11 @@ func (g *Member) rollbackRefusal(s *blockmap.Snapshot) error {
 // sets that lack their member after a recovery become incomplete (G9).
 func (g *Member) reconcile(have *blockmap.Result) {
 	m, vol := g.v.Map, g.v.ID
-	g.sets.unverified = slices.DeleteFunc(g.sets.unverified, func(id membership.SetID) bool {
+	g.unverified = slices.DeleteFunc(g.unverified, func(id membership.SetID) bool {
 		snapshot := id.SnapshotID(vol)
 		return g.state().SetWith(vol, snapshot) == nil || withID(have.Snapshots, snapshot) != nil
 	})
-	for _, id := range g.sets.unverified {
+	for _, id := range g.unverified {
 		g.node.Wants.Commands = append(g.node.Wants.Commands, &membership.SetLose{Set: id, Vol: vol})
 	}
 	for i := range have.Snapshots {
@@ -131,33 +125,25 @@ func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Re
 	}
 	for id, list := range byGroup { // the lists are disjoint, so their order has no effect
 		addScheduled(kinds, blockmap.Schedule(g.state().Group(id).Schedule), list, nowMs)
+		newest := list[len(list)-1].Gen
+		if kinds[newest] == wire.HoldNewest && g.v.Map.reclaim.siblings.stuck() {
+			kinds[newest] = wire.HoldScheduled // the set is that member's own, too
+		}
 	}
 }
 
-// title names what is deleted when a snapshot expires.
-func (g *Member) title(s *blockmap.Snapshot) string {
-	if set := g.state().SetWith(g.v.ID, s.ID); set != nil {
-		return fmt.Sprintf("group snapshot %q", g.state().SetName(set))
-	}
-	return fmt.Sprintf("snapshot %q", s.Name)
-}
-
-// expire deletes the whole set if a snapshot is a member of one (G11), and reports whether it is.
-func (g *Member) expire(s *blockmap.Snapshot) bool {
-	set := g.state().SetWith(g.v.ID, s.ID)
-	if set == nil {
+// pinnedBySibling reports whether another member's part of a received recovery point is cloned or
+// exported. The point then cannot be deleted as a whole.
+func (g *Member) pinnedBySibling(s *blockmap.Snapshot) bool {
+	group, state := g.state().Of(g.v.ID), g.node.Known.State
+	if group == nil {
 		return false
 	}
-	var command membership.Body = &membership.SetDelete{Set: set.ID}
-	if rule.Off("G11") {
-		command = &membership.SetLose{Set: set.ID, Vol: g.v.ID}
-	}
-	g.sets.deleting, g.sets.deletingNs = set.ID, g.node.now
-	g.node.Wants.Commands = append(g.node.Wants.Commands, command)
-	return true
-}
-
-// expiring reports whether the command of expire is still expected to apply.
-func (g *Member) expiring() bool {
-	return g.state().Set(g.sets.deleting) != nil && g.node.now-g.sets.deletingNs < proposalPatienceNs
+	set := membership.SetOf(s.ID)
+	exported := func(x membership.Export) bool { return membership.SetOf(x.Snapshot) == set }
+	cloned := func(c *membership.Volume) bool { return c.Origin.Pins() && membership.SetOf(c.Origin.Snapshot) == set }
+	return slices.ContainsFunc(group.Volumes, func(id raid.VolumeID) bool {
+		return slices.ContainsFunc(state.Volume(id).Exports, exported) ||
+			slices.ContainsFunc(g.node.clones.of(state, id), cloned)
+	})
 }

@@ -2,7 +2,6 @@ package mapped
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"clade/cluster/core/wire"
@@ -22,8 +21,13 @@ type reclaiming struct {
 	othersTight bool // see SetOthersTight
 
 	declinedNs map[wire.ReclaimStep]int64 // when a step turned out to gain nothing
-	tally      *blockmap.Tally            // of the snapshots that the volume could delete for others
-	talliedNs  int64                      // when the tally was complete; 0: it is not
+
+	// The last check has found that deleting these would not help the volume's own writes.
+	scheduledFutile, pointsFutile bool
+
+	gains    []*gain
+	measured measurement
+	siblings Siblings
 }
 
 const (
@@ -78,29 +82,52 @@ func (m *Map) Stalled(nowNs int64) bool {
 // idleForReclaim returns the volume's snapshots, if it can begin another step now.
 func (m *Map) idleForReclaim() (have blockmap.Result, ok bool) {
 	k := &m.Blocks.Snapshots
-	if !m.upkeep.known || !m.admits || m.upkeep.busy || k.Deleting() || m.Member.expiring() {
+	if !m.upkeep.known || !m.admits || m.upkeep.busy || k.Deleting() || m.Evicting() {
 		return have, false
 	}
 	return m.Member.have()
 }
 
-// Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, to free
-// space for its own writes. log gets a sentence before each step, so that no crash can hide a
-// deletion.
+// Relieve cancels the volume's flatten, or else deletes its oldest scheduled snapshot, if that
+// helps its own writes. log gets a sentence before each step, so that no crash can hide a deletion.
 func (v *Volume) Relieve(log func(string)) {
-	have, ok := v.Map.idleForReclaim()
+	m := v.Map
+	have, ok := m.idleForReclaim()
 	nowMs := v.node.nowMs()
 	if !ok || nowMs == 0 || rule.Off("RELIEF") {
 		return
 	}
-	switch h := ownRelief(holdings(v, &have, nowMs)); {
-	case h == nil:
-	case h.Kind == wire.HoldFlatten:
-		v.Map.Flatten.giveWay("the volume is running out of space", log)
-	default:
-		log(fmt.Sprintf("deleting scheduled %s: the volume is running out of space",
-			v.Map.Member.title(&h.snapshots[0])))
-		v.Map.expire(&h.snapshots[0])
+	list := holdings(v, &have, nowMs)
+	if firstOf(list, wire.HoldFlatten) != nil {
+		m.Flatten.giveWay("the volume is running out of space", log)
+		return
+	}
+	scheduled := snapshotsOf(list, wire.HoldScheduled, wire.HoldNewest)
+	benefit, known := m.scheduledBenefit(scheduled, snapshotsOf(list, wire.HoldPoints))
+	if !known {
+		return
+	}
+	m.reclaim.scheduledFutile = !benefit.helps
+	if benefit.helps {
+		m.evictScheduled(&scheduled[0], benefit, "the volume", log)
+	}
+}
+
+// ReleasePoints discards recovery points, if that helps the volume's own writes. log is as for
+// Relieve.
+func (m *Map) ReleasePoints(log func(string)) {
+	have, ok := m.idleForReclaim()
+	if !ok {
+		return
+	}
+	points := snapshotsOf(holdings(m.v, &have, m.v.node.nowMs()), wire.HoldPoints)
+	benefit, known := m.ownBenefit(points)
+	if !known {
+		return
+	}
+	m.reclaim.pointsFutile = !benefit.helps
+	if benefit.helps {
+		m.evictPoints(points, benefit, "the volume", log)
 	}
 }
 
@@ -108,7 +135,7 @@ func (v *Volume) Relieve(log func(string)) {
 // nil. After a release, the freed space has to go back to the disks first.
 func (v *Volume) offer(list []holding) *holding {
 	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, v.node.nowMs()
-	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable() || m.Member.expiring())
+	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable() || m.Evicting())
 	switch {
 	case len(v.Conf.Pool.Parts) == 1 || !v.Conf.MayShrink() || m.shrink.backsOff(nowMs):
 		return nil
@@ -130,9 +157,20 @@ func reportHoldings(v *Volume, out *wire.PoolReport) {
 	u := &v.Map.upkeep
 	list := holdings(v, &u.have, v.node.nowMs())
 	for i := range list {
-		out.Holds = append(out.Holds, list[i].Holding)
+		h := list[i].Holding
+		h.Bytes = max(h.Bytes, v.Map.reclaim.measured.bytes(&list[i]))
+		out.Holds = append(out.Holds, h)
 	}
-	out.Relieves = u.deleting || u.busy || ownRelief(list) != nil
+	r := &v.Map.reclaim
+	if !v.Map.Short() {
+		r.scheduledFutile, r.pointsFutile = false, false
+	}
+	scheduled := firstOf(list, wire.HoldScheduled, wire.HoldNewest) != nil && !r.scheduledFutile
+	out.Relieves = u.deleting || u.busy || v.Map.Evicting() || scheduled || firstOf(list, wire.HoldFlatten) != nil
+	if out.Replication != nil {
+		out.Replication.Expendable = firstOf(list, wire.HoldPoints) != nil && !r.pointsFutile
+	}
+	v.Map.reportEvictions(out)
 	if h := v.offer(list); h != nil {
 		out.Offer = wire.Offer{Step: h.Kind.Step(), OldestMs: h.OldestMs}
 	}
@@ -192,17 +230,21 @@ func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
 				}
 			})
 		}
-	case wire.HoldScheduled:
-		if freed, known := m.freedBy(h.snapshots); known && gains(freed) {
-			log(fmt.Sprintf("deleting scheduled %s: volume %s is running out of space",
-				m.Member.title(&h.snapshots[0]), need.Address))
-			r.beginGiving()
-			m.expire(&h.snapshots[0])
+	case wire.HoldScheduled, wire.HoldPoints:
+		freed, known := m.freedBy(h.snapshots, allBlocks)
+		if !known || !gains(freed) {
+			return
 		}
-	case wire.HoldPoints:
-		if freed, known := m.freedBy(h.snapshots); known && gains(freed) {
-			r.beginGiving()
-			m.releasePoints("volume "+need.Address, log)
+		if v.partsNeededAfter(freed) == v.partsNeededAfter(0) && !rule.Off("RECLAIM_GAIN") {
+			delete(r.declinedNs, wire.ReclaimUnused) // these parts can be returned without a deletion
+			return
+		}
+		r.beginGiving()
+		benefit := Benefit{Blocks: freed, Parts: len(v.Conf.Pool.Parts) - v.partsNeededAfter(freed)}
+		if h.Kind == wire.HoldScheduled {
+			m.evictScheduled(&h.snapshots[0], benefit, "volume "+need.Address, log)
+		} else {
+			m.evictPoints(h.snapshots, benefit, "volume "+need.Address, log)
 		}
 	}
 }
@@ -212,38 +254,4 @@ func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
 func (r *reclaiming) beginGiving() {
 	r.giving = true
 	delete(r.declinedNs, wire.ReclaimUnused)
-}
-
-// freedBy returns how many blocks deleting some snapshots would free. The first call starts to
-// count them in the background, and a later call gets the result, once.
-func (m *Map) freedBy(list []blockmap.Snapshot) (blocks uint64, known bool) {
-	r := &m.reclaim
-	switch t := r.tally; {
-	case t == nil:
-		var gens []uint32
-		for i := range list {
-			gens = append(gens, list[i].Gen)
-		}
-		r.tally, r.talliedNs = blockmap.NewTally(gens...), 0
-		m.continueTally()
-	case r.talliedNs != 0:
-		r.tally = nil
-		return t.Blocks, m.v.node.now-r.talliedNs < second // an older count is from an earlier shortage
-	}
-	return 0, false
-}
-
-// continueTally completes the tally. After an error, the blocks counted so far have to do.
-func (m *Map) continueTally() {
-	r := &m.reclaim
-	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Count(token, r.tally) }, func(result blockmap.Result) {
-		switch {
-		case errors.Is(result.Err, blockmap.ErrBusy):
-			r.tally = nil
-		case result.Err != nil || r.tally.Done():
-			r.talliedNs = m.v.node.now
-		default:
-			m.continueTally()
-		}
-	})
 }

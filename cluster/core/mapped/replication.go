@@ -2,7 +2,6 @@ package mapped
 
 import (
 	"errors"
-	"fmt"
 
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
@@ -94,27 +93,4 @@ func (v *Volume) prunePoints() bool {
 	}
 	v.deleteSurplus(gen, "recovery point", (*blockmap.Keeper).Prune)
 	return true
-}
-
-// ReleasePoints discards a primary's recovery points to make space for its own writes. log is as
-// for Volume.Relieve.
-func (m *Map) ReleasePoints(log func(string)) {
-	if have, ok := m.idleForReclaim(); ok && len(replication.Expendable(&have)) > 0 {
-		m.releasePoints("the volume", log)
-	}
-}
-
-// releasePoints deletes a point from the volume's time as a replica, for a volume in need. Without
-// one, it unpins a primary's points, and the map then deletes them.
-func (m *Map) releasePoints(needy string, log func(string)) {
-	have, _ := m.Blocks.Snapshots.Have()
-	if s := replication.Leftover(&have); s != nil {
-		log(fmt.Sprintf("deleting recovery point %q, which it received as a replica: %s is running out of space",
-			s.Name, needy))
-		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Prune(token, s.Gen) }, func(error) {})
-		return
-	}
-	log("deleting its recovery points, so replication will need a full transfer: " + needy +
-		" is running out of space")
-	m.runJob(func(k *blockmap.Keeper, token uint64) { k.Edit(token, replication.Release) }, func(error) {})
 }

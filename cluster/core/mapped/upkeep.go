@@ -69,6 +69,7 @@ func (v *Volume) Maintain() {
 	}
 	u.deleting = k.Deleting()
 	if u.deleting {
+		delete(m.reclaim.declinedNs, wire.ReclaimUnused) // there will be more to return
 		v.deletionStep(v.node.now)
 	} else {
 		u.deletion = deletionPace{}
@@ -122,13 +123,6 @@ func (m *Map) runJob(start func(k *blockmap.Keeper, token uint64), then func(err
 		u.busy, u.lookedNs = false, 0
 		then(r.Err)
 	})
-}
-
-// expire deletes a scheduled snapshot, or the set that it is a member of.
-func (m *Map) expire(s *blockmap.Snapshot) {
-	if !m.Member.expire(s) {
-		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Expire(token, s.Gen) }, func(error) {})
-	}
 }
 
 // sentStream is a transfer that reads from this volume.
@@ -234,10 +228,10 @@ func (v *Volume) report() *wire.PoolReport {
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting,
 		Full: m.full() && u.cannotGrow}
 	out.Receiving, out.Parts = m.Receiving(), len(v.Conf.Pool.Parts)
-	reportHoldings(v, out)
 	out.Clone = m.Origin.report()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && v.node.now-m.reclaim.wroteNs < writingNs
 	out.Replication, out.Promoted = replication.ReportOf(&u.have), u.have.Link.PromotedMs != 0
+	reportHoldings(v, out)
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]
 		if s.Flags&blockmap.Temporary == 0 {

@@ -19,8 +19,9 @@ type Volume struct {
 	Map   *Map             // nil: the volume has no pool, or no Owner
 	Space *wire.PoolReport // the map's last report, in this epoch or the previous one; may be nil
 
-	node  *Node
-	front Frontend
+	node     *Node
+	front    Frontend
+	eviction Eviction // the last one; it outlasts the epoch, which ends whenever the pool is resized
 }
 
 // Frontend is what a Volume needs from the layer that serves it to hosts.
@@ -47,6 +48,7 @@ type Frontend interface {
 func (v *Volume) Start(o *owner.Owner) {
 	if v.Conf.Data.Epoch != v.Epoch+1 {
 		v.Space = nil
+		v.eviction = Eviction{}
 	}
 	v.Owner, v.Epoch = o, v.Conf.Data.Epoch
 	v.Map = newMap(v)

@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/core/groups"
 	"clade/cluster/core/replication"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -143,8 +144,11 @@ type PoolReport struct {
 
 	Parts    int   `json:",omitempty"` // of the pool when this was reported
 	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow
-	Relieves bool  `json:",omitempty"` // it is deleting snapshots, or has scheduled ones that it can delete
+	Relieves bool  `json:",omitempty"` // it is deleting snapshots, or has scheduled ones worth deleting
 	Offer    Offer `json:",omitzero"`
+
+	Evicting *membership.SetID  `json:",omitempty"` // a set of its group that it is deleting for lack of space
+	Evicted  []membership.SetID `json:",omitempty"` // such sets of other members, whose blocks it has freed
 
 	Holds []Holding `json:",omitempty"` // in the order of release
 
