@@ -82,6 +82,7 @@ const (
 	CapEndedLinks    Capability = 12 // Replication.Ended
 	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
 	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
+	CapGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found
 )
 
 // At reports whether a cluster at the given feature level has the capability.

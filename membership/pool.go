@@ -264,11 +264,43 @@ func (v *Volume) poolChoices(s *State, space Space, works raid.DiskSet) []Space 
 		return !eligible.Has(id) && (d.Evacuating || !slices.Contains(ownNodes, d.Node))
 	})
 	own = own.And(s.Eligible(0))
+	if s.Has(CapGrowOnMissing) && len(own) < len(v.Data.Members) {
+		space = slices.Clone(space)
+		own = own.Union(v.missingDisks(s, space))
+	}
 	var out []Space
 	for _, disks := range v.Choice.inClassFirst(s, append(choices, works.Union(own)), own) {
 		out = append(out, space.Only(disks))
 	}
 	return out
+}
+
+// missingDisks returns those of the volume's disks that belong to no node, as after a recovery
+// without their machine, and that may get a part. Their failure domains are unknown, so they count
+// as one. But the disks of one extent were in different domains: if an extent has several missing
+// disks, only these are returned, and each gets a domain of its own in space.
+func (v *Volume) missingDisks(s *State, space Space) raid.DiskSet {
+	missing := v.Data.Disks().Minus(s.Eligible(0))
+	var apart raid.DiskSet
+	for i := 0; i < len(v.Data.Extents) && len(apart) < len(missing); i++ {
+		if disks := disksOf(v.Data.Extents[i : i+1]).And(missing); len(disks) > len(apart) {
+			apart = disks
+		}
+	}
+	if len(apart) < 2 {
+		return missing
+	}
+	for _, id := range apart {
+		d, unused := space.Disk(id), s.NextNode+raid.NodeID(id)
+		d.Node = unused
+		if v.Domain.SpansMachines() {
+			d.Machine = unused
+		}
+		if v.Domain == DomainRack {
+			d.Rack = unused
+		}
+	}
+	return apart
 }
 
 // PoolHeadroomMiB returns by how much the working disks and the volume's own could still enlarge

@@ -176,6 +176,37 @@ func TestAPoolGrowsOnDisksThatHaveFailed(t *testing.T) {
 	}
 }
 
+func TestAPoolGrowsAfterARecoveryWithoutSomeMachines(t *testing.T) {
+	for _, parity := range []int{1, 2} {
+		for _, level := range []int{11, 12} {
+			m := newClusterAt(t, level, 2+parity, 1)
+			m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true,
+				Layout: raid.Layout{K: 2, M: parity, UnitBytes: 4096}})
+			f := &Recovery{Cluster: UUID{0xEE}}
+			for i, d := range m.s.Disks[:2] {
+				info := NodeInfo{Addr: fmt.Sprint("new:", i+1), MaxFeature: MaxFeatureLevel}
+				f.Nodes = append(f.Nodes, RecoveryNode{Name: fmt.Sprint("new", i), Info: info})
+				f.Disks = append(f.Disks, FoundDisk{UUID: d.UUID, Node: i})
+			}
+			s := mustRecover(t, m.s, f)
+			for i := range s.Nodes {
+				s.Nodes[i].Held = true
+			}
+			c, err := s.Volumes[0].NextPoolPart(s, s.Working(), 1<<40)
+			if (err == nil) != CapGrowOnMissing.At(level) {
+				t.Fatalf("2+%d at level %d: %v", parity, level, err)
+			}
+			if err != nil {
+				continue
+			}
+			applyNext(t, s, c)
+			if _, err = Restore(s.Snapshot()); err != nil || len(s.Volumes[0].Growth.Disks) != 2+parity {
+				t.Errorf("2+%d grows by %+v: %v", parity, s.Volumes[0].Growth, err)
+			}
+		}
+	}
+}
+
 func TestThinVolumesNeedTheirLevel(t *testing.T) {
 	c := createCmd(1, 2, 1, 100<<20)
 	c.Thin = true
