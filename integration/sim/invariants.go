@@ -13,6 +13,7 @@ import (
 type invariants struct {
 	w         *world
 	steps     int
+	evictions evictionCheck
 	commits   map[ownerKey]raid.Seq // highest commit point that the owner of an epoch ever had
 	ended     map[ownerKey]raid.Seq // end of an epoch, as first recorded
 	known     map[endKey]bool       // ranges that ended has

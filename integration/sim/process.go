@@ -297,6 +297,7 @@ func (p *process) ready() {
 	}
 	for _, e := range r.Events {
 		p.event(e)
+		p.w.checks.evictions.event(p, e)
 	}
 	if r.Stop != nil && p.current() {
 		p.w.fail("node %d stops: %v", p.index+1, r.Stop)
