@@ -126,3 +126,21 @@ func TestReceivedPointsGiveWayAsWholeSets(t *testing.T) {
 		l.stored("b", "c")
 	}
 }
+
+// TestAdviceForAGroupsSnapshotsNamesTheGroup: clade snapshot delete would refuse them.
+func TestAdviceForAGroupsSnapshotsNamesTheGroup(t *testing.T) {
+	l := newGroupLab(t)
+	l.take("a")
+	if err := l.replicated().Demote(true); err != nil {
+		t.Fatal(err)
+	}
+	l.pass(2 * second)
+	advice := map[string]string{}
+	for _, h := range l.box(1).status().Capacity.Holders {
+		advice[h.Kind] = h.Do
+	}
+	if advice["manual"] != "clade group delete-snapshot vm@a" ||
+		!strings.Contains(advice["received_points"], "clade replication set --group vm --hourly") {
+		t.Errorf("the advice is %q", advice)
+	}
+}

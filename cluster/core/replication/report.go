@@ -132,6 +132,15 @@ func CommandLine(verb, volume, group string, flags ...any) string {
 	return refusal.Command(append(words, flags...)...)
 }
 
+// KeepsSets reports whether the volume is a running replica in a group, whose recovery points only
+// the retention deletes: see CheckDeletion. r may be nil.
+func (r *Report) KeepsSets() bool { return r != nil && r.Role == Replica && r.Grouped && !r.Stopped }
+
+// FewerPointsLine says how to make a replica delete recovery points.
+func FewerPointsLine(volume, group string) string {
+	return "lower the retention (" + CommandLine("set", volume, group, "--hourly", "N", "--daily", "N") + ")"
+}
+
 // DiscardLine returns the commands that delete a replica.
 func DiscardLine(volume, group string) string {
 	line := refusal.Command("volume", "delete", volume)
@@ -179,8 +188,11 @@ func (r *Report) Explain(volume, group, peer string) (cause, next string) {
 		next = refusal.Command("volume", "grow", volume, "--size", r.SizeBytes)
 	case NoSpace:
 		next = "add disks, or delete snapshots or volumes"
+		if r.KeepsSets() {
+			next = "add disks, delete volumes, or " + FewerPointsLine(volume, group)
+		}
 	case OverCapacity:
-		next = "delete recovery points, or raise the limit: " +
+		next = FewerPointsLine(volume, group) + "; or raise the limit: " +
 			refusal.Command("peer", "set", peer, "--capacity", "SIZE")
 		if !r.Complete {
 			return "volume " + volume + " does not fit into the capacity that is left for the peer's replicas",
@@ -189,6 +201,9 @@ func (r *Report) Explain(volume, group, peer string) (cause, next string) {
 		}
 	case TableFull:
 		next = "delete some; see " + refusal.Command("snapshot", "list", volume)
+		if r.KeepsSets() {
+			next = FewerPointsLine(volume, group)
+		}
 	case Exhausted:
 		next = "copy it to a new volume, and replicate that"
 	case LocalReceive:

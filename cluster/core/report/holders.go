@@ -8,9 +8,11 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid"
 )
 
 // Holder is something other than live data that holds space.
@@ -60,7 +62,9 @@ func (w *View) holders(out *Status) []Holder {
 		if r := w.ownerReport(i); r != nil && r.Pool != nil {
 			for _, h := range r.Pool.Holds {
 				if h.Kind != 0 && h.Kind <= wire.HoldKinds { // a later release may know more
-					list = append(list, holderOf(x, h))
+					holder := holderOf(x, h)
+					holder.Do = cmp.Or(groupAdvice(&w.State.Groups, v.ID(), r.Pool, h), holder.Do)
+					list = append(list, holder)
 				}
 			}
 		}
@@ -111,6 +115,23 @@ func holderOf(v *VolumeStatus, h wire.Holding) Holder {
 		x.Do = text.command + " " + v.Address
 	}
 	return x
+}
+
+// groupAdvice says how to release snapshots that cannot be deleted from one member of a group
+// alone. It returns "" for other holdings.
+func groupAdvice(groups *membership.Groups, vol raid.VolumeID, pool *wire.PoolReport, h wire.Holding) string {
+	g := groups.Of(vol)
+	switch {
+	case g == nil || h.Snapshots == 0 || h.Kind == wire.HoldCloned || h.Kind == wire.HoldExported:
+		return ""
+	case h.Kind == wire.HoldReceived && pool.Replication.KeepsSets():
+		return replication.FewerPointsLine("", g.Name)
+	case h.Kind == wire.HoldPoints || groups.SetNamed(g.ID, h.Oldest) == nil:
+		return ""
+	case h.Snapshots == 1:
+		return refusal.Command("group", "delete-snapshot", g.Name+"@"+h.Oldest)
+	}
+	return refusal.Command("group", "snapshots", g.Name)
 }
 
 // holderAdvice names the largest holders that an operator can release, or returns "".

@@ -7,6 +7,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -43,6 +44,7 @@ type VolumeSpace struct {
 
 	scheduled, dayOld int    // as in wire.PoolReport
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
+	replicaGroup      string // name of its group, if only the retention can delete its recovery points
 	rackBound         bool   // it would have more space if its shards could share a rack
 }
 
@@ -101,6 +103,9 @@ func (s *Status) addSpace(w *View) {
 			sharing.Domain = membership.DomainMachine
 			x.rackBound = sharing.PoolHeadroomIn(w.State, space, works)<<20 > more
 		}
+		if g := w.State.Groups.Of(v.ID()); g != nil && p.Replication.KeepsSets() {
+			x.replicaGroup = g.Name
+		}
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
 		if p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			rate := rates
@@ -149,7 +154,9 @@ func (s *Status) poolProblems() {
 			do = fmt.Sprintf("add disks of class %s (clade disk add), let it use all disks (%s), or delete a volume",
 				v.Class, refusal.Command("volume", "migrate", v.Address, "--class", "any"))
 		}
-		if r.Snapshots > 0 {
+		if r.replicaGroup != "" {
+			do = replication.FewerPointsLine(v.Address, r.replicaGroup) + ", " + do
+		} else if r.Snapshots > 0 {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
 		if r.rackBound {
