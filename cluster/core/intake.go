@@ -30,7 +30,7 @@ func (n *Node) Frames(nowNs int64, frames []front.SANFrame) {
 		switch n.front.Frame(f) {
 		case front.Other:
 			n.san.Response(n.now, n.group.State(), f.Data)
-		case front.Request:
+		case front.FromHost:
 			if !front.FromOwnHost(n.opt.PathMACs, f) {
 				n.san.Initiator(n.now, f.Path)
 			}

@@ -8,11 +8,11 @@ import (
 	"clade/raid/rule"
 )
 
-// access is a volume's membership.Access in the form that each frame is checked against.
+// access is a volume's membership.Access in the form that each request is checked against.
 type access struct {
-	macs     []aoe.MAC        // of the attached hosts
-	admitted map[aoe.MAC]bool // the same; nil: the volume is open to all
-	changed  uint64           // index of Raft's log at which it last changed
+	macs     []aoe.MAC     // of the attached hosts
+	admitted map[Host]bool // these hosts, by MAC and by name; nil: the volume is open to all
+	changed  uint64        // index of Raft's log at which it last changed
 }
 
 // follow takes the volume's new state, and reports whether its access has changed.
@@ -23,11 +23,13 @@ func (a *access) follow(now *membership.Access) bool {
 	}
 	*a = access{changed: changed}
 	if now.Restricted {
-		a.admitted = map[aoe.MAC]bool{}
+		a.admitted = map[Host]bool{}
 	}
 	for _, h := range now.Hosts {
+		a.admitted[HostNamed(h.Name)] = true
 		for _, m := range h.MACs {
-			a.macs, a.admitted[m] = append(a.macs, m), true
+			a.macs = append(a.macs, m)
+			a.admitted[HostAt(m)] = true
 		}
 	}
 	return true
@@ -35,7 +37,23 @@ func (a *access) follow(now *membership.Access) bool {
 
 func (a *access) restricted() bool { return a.admitted != nil }
 
-func (a *access) admits(mac aoe.MAC) bool { return a.admitted == nil || a.admitted[mac] }
+func (a *access) admits(h Host) bool { return a.admitted == nil || a.admitted[h] }
+
+// attached reports whether operators let a host use the volume. A replica has no hosts.
+func (v *Volume) attached(h Host) bool {
+	replica := v.Map.Replica() && !rule.Off("REPLICA_HOSTS")
+	return (v.access.admits(h) && !replica) || rule.Off("DETACHED")
+}
+
+// unmasked reports whether the AoE mask and reservation allow a host. Both list MACs, so they
+// exclude every named host.
+func (v *Volume) unmasked(h Host) bool {
+	c := &v.target.Control
+	if h&hostIsNamed != 0 {
+		return len(c.Mask) == 0 && len(c.Reserved) == 0
+	}
+	return c.Allows(h.mac()) && c.MayUse(h.mac())
+}
 
 // audience returns the addresses to which the volume is announced. all says that it may be
 // broadcast instead.
@@ -49,7 +67,7 @@ func (v *Volume) audience() (macs []aoe.MAC, all bool) {
 	case len(c.Mask) == 0:
 		return v.access.macs, false
 	}
-	return slices.DeleteFunc(slices.Clone(c.Mask), func(m aoe.MAC) bool { return !v.access.admits(m) }), false
+	return slices.DeleteFunc(slices.Clone(c.Mask), func(m aoe.MAC) bool { return !v.access.admits(HostAt(m)) }), false
 }
 
 // decide returns what to do about a request. A host that is not attached does not find the volume
@@ -58,9 +76,8 @@ func (v *Volume) audience() (macs []aoe.MAC, all bool) {
 // and an error for all that reads, writes or changes a setting, so that it fails immediately.
 func (v *Volume) decide(r *aoe.Request, self aoe.MAC, buf []byte) aoe.Action {
 	act := v.target.Handle(r, self, buf)
-	admitted := v.access.admits(r.Src) && (!v.Map.Replica() || rule.Off("REPLICA_HOSTS")) // a replica has no hosts
 	switch {
-	case admitted || act.Kind == aoe.ActionDrop || rule.Off("DETACHED"):
+	case v.attached(HostAt(r.Src)) || act.Kind == aoe.ActionDrop:
 		return act
 	case r.Wildcard():
 		return aoe.Action{Kind: aoe.ActionDrop}
@@ -82,10 +99,7 @@ func (v *Volume) Fenced(fr *Front) bool {
 	}
 	for i := range fr.tokens.rows {
 		t := &fr.tokens.rows[i]
-		harmless := t.kind == aoe.ActionRead || t.kind == aoe.ActionVerify || t.kind == aoe.ActionFind ||
-			t.kind == aoe.ActionFlush ||
-			t.reply != nil || t.ctl != nil
-		if t.v == v && !harmless && !v.access.admits(aoe.MAC(t.header[6:12])) {
+		if t.v == v && t.Op == OpWrite && !v.access.admits(t.Host) {
 			return rule.Off("DETACH_INFLIGHT")
 		}
 	}

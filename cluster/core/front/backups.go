@@ -163,11 +163,11 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, first bool) {
 	}
 	v.limiter.follow(now.Limit)
 	if !first && now.Rollbacks() != v.Conf.Rollbacks() && !rule.Off("LIMIT_ROLLBACK") {
-		v.limiter.clear() // these writes were meant for what the volume had before
+		v.limiter.clear(fr) // these writes were meant for what the volume had before
 	}
 	// The waiting writes of a detached host must not run when it is attached again.
-	v.limiter.drop(func(m aoe.MAC) bool {
-		return (!v.access.admits(m) || !set.Allows(m) || !set.MayUse(m)) && !rule.Off("LIMIT_FENCE")
+	v.limiter.drop(fr, func(h Host) bool {
+		return (!v.access.admits(h) || !v.unmasked(h)) && !rule.Off("LIMIT_FENCE")
 	})
 }
 

@@ -29,19 +29,26 @@ func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	return reply[failure] == aoe.ErrorReserved || beyond && !rule.Off("BEYOND_UNASKED")
 }
 
-// confirm keeps an answer until the disks have confirmed the epoch. If they do not, there is none,
-// and the initiator asks again, maybe another owner. It returns false if too many requests of this
-// initiator wait.
-func (t *tokenTable) confirm(nowNs int64, v *Volume, r *aoe.Request, path int, reply []byte) bool {
-	if v.queued[r.Src] >= v.framesMax() {
+// confirm keeps a token's answer until the disks have confirmed the epoch. If they do not, it is
+// dropped, and the host asks again, maybe another owner. It returns false if too many requests of
+// this host wait.
+func (fr *Front) confirm(t *token) bool {
+	v := t.v
+	if v.overQuota(&t.Request, v.queued[t.Host], false) {
 		return false
 	}
-	v.queued[r.Src]++
-	i := t.take()
-	x := &t.rows[i]
-	x.v, x.epoch, x.kind, x.path = v, v.Epoch, aoe.ActionReply, uint8(path)
-	copy(x.header[:], r.Frame)
-	x.reply = slices.Clone(reply) // its buffer is reused after this turn
-	v.Owner.Confirm(nowNs, uint64(i))
+	v.queued[t.Host]++
+	i := fr.tokens.take()
+	fr.tokens.rows[i] = *t
+	v.Owner.Confirm(fr.now, uint64(i))
 	return true
+}
+
+// confirmReply is confirm for the answer to a frame.
+func (fr *Front) confirmReply(v *Volume, r *aoe.Request, path int, reply []byte) bool {
+	t := token{v: v, reply: slices.Clone(reply)} // its buffer is reused after this turn
+	t.Host = HostAt(r.Src)
+	t.frame = frameHandle{path: uint8(path), bytes: len(r.Frame)}
+	copy(t.frame.header[:], r.Frame)
+	return fr.confirm(&t)
 }

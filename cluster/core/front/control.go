@@ -105,8 +105,7 @@ func (fr *Front) Applied(v *Volume, r *membership.Result) {
 		}
 		c.done, c.index = r.Control, r.Index
 		i := fr.tokens.take()
-		t := &fr.tokens.rows[i]
-		t.v, t.epoch, t.kind, t.ctl = v, v.Epoch, aoe.ActionControl, c
+		fr.tokens.rows[i] = token{v: v, ctl: c}
 		if v.Map != nil {
 			v.Map.Origin.DropWaiting()
 		}

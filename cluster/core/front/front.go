@@ -6,8 +6,9 @@
 // A node has one Front. It shares nothing with the rest of the node except the lease's record, so
 // that volumes could be divided among several Fronts on different CPUs.
 //
-// Start with intake.go, which takes a frame, then serve.go, which passes it to the volume's owner
-// and answers it. Package mapped adds thin provisioning and snapshots.
+// Start with request.go. intake.go and frames.go turn an AoE frame into such a request, and
+// submit.go takes those of other protocols. limit.go may delay it, serve.go admits it, and turn.go
+// lets its answer leave. Package mapped adds thin provisioning and snapshots.
 package front
 
 import (

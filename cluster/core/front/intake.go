@@ -34,9 +34,9 @@ type Kind uint8
 
 // Kinds of frames.
 const (
-	Old     Kind = iota + 1 // it has waited for too long
-	Request                 // an initiator's
-	Other                   // another target's, or no AoE
+	Old      Kind = iota + 1 // it has waited for too long
+	FromHost                 // an initiator's
+	Other                    // another target's, or no AoE
 )
 
 // Frame takes a frame. Frames older than 100 ms have waited through a pause. Their initiator has
@@ -64,30 +64,34 @@ func (fr *Front) Frame(f *SANFrame) Kind {
 	}
 	if r.Command == aoe.CommandOccupant {
 		tellOccupant(fr, &r, f)
-		return Request
+		return FromHost
 	}
 	if r.Slot != aoe.SlotWildcard && r.Shelf == aoe.ShelfWildcard {
 		for shelf := range len(fr.Known.Addresses.Shelves.Further) + 1 {
 			fr.frameFor(fr.slots.get(membership.SlotOn(shelf, r.Slot)), &r, f)
 		}
-		return Request
+		return FromHost
 	}
 	if r.Slot != aoe.SlotWildcard {
 		fr.frameFor(fr.slots.addressed(&fr.Known.Addresses, &r), &r, f)
-		return Request
+		return FromHost
 	}
 	fr.heedless.asked(&r, fr.now)
 	fr.Clients.heard(r.Src, fr.now)
 	for _, v := range fr.vols {
 		fr.frameFor(v, &r, f)
 	}
-	return Request
+	return FromHost
 }
 
 // FromOwnHost reports whether a frame comes from the machine that the node runs on, whose ports
 // have the MACs in own. It has crossed no cable, so it says nothing of the SAN.
 func FromOwnHost(own []aoe.MAC, f *SANFrame) bool {
-	return !rule.Off("OWN_HOST") && f.Path >= 0 && f.Path < len(own) && own[f.Path] == aoe.MAC(f.Data[6:12])
+	return len(f.Data) >= 12 && isOwnPort(own, f.Path, aoe.MAC(f.Data[6:12]))
+}
+
+func isOwnPort(own []aoe.MAC, path int, mac aoe.MAC) bool {
+	return !rule.Off("OWN_HOST") && path >= 0 && path < len(own) && own[path] == mac
 }
 
 // frameFor hands a frame to a volume if it is addressed to it and the volume is owned here. v may
@@ -97,11 +101,7 @@ func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
 		v.Owner == nil {
 		return
 	}
-	v.Wake()
-	if v.heard.spokeNs == 0 || fr.now-v.heard.spokeNs > second {
-		v.heard.calmNs = fr.now
-	}
-	v.heard.spokeNs = fr.now
+	v.hear(fr.now)
 	if !r.Wildcard() {
 		v.announcements.wantedNs = fr.now
 	}
@@ -147,7 +147,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 		}
 		if !v.confirms(r, act.Reply) {
 			fr.answerDirectly(v, r.Command, f.Path, act.Reply)
-		} else if !fr.tokens.confirm(fr.now, v, r, f.Path, act.Reply) {
+		} else if !fr.confirmReply(v, r, f.Path, act.Reply) {
 			fr.Stats.DropInitiator++
 		}
 		fr.introduce(v, r, f)
@@ -161,10 +161,10 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 			fr.control(v, r, f, act.Control)
 		case !fr.Clients.mayUse(v, r, f.Path, act.Kind == aoe.ActionWrite, fr.now):
 			fr.Stats.DropOther++
-		case v.limiter.on():
-			v.limiter.take(fr, v, r, f, &act)
 		default:
-			fr.submit(v, r, f, &act)
+			var request Request
+			request.setFrame(v, f, &act)
+			fr.accept(v, &request)
 		}
 	default:
 		fr.Stats.DropOther++
@@ -193,13 +193,12 @@ func (fr *Front) joins(v *Volume, r *aoe.Request, f *SANFrame) bool {
 		return false
 	}
 	act := fr.wanted(v, r, f.Path)
-	if act.Kind != aoe.ActionRead && act.Kind != aoe.ActionWrite ||
-		!fr.repeats(*fr.tokens.tags.of((*aoe.ATAHeader)(f.Data)), v, f, &act) {
+	if act.Kind != aoe.ActionRead && act.Kind != aoe.ActionWrite {
 		return false
 	}
-	fr.Stats.Repeats++
-	fr.Clients.slots.at(v.Conf.Slot).resent(r.Src)
-	return true
+	var request Request
+	request.setFrame(v, f, &act)
+	return fr.repeats(v, &request)
 }
 
 // wanted returns what a request asks of a volume, without the answer that its target would give.

@@ -1,9 +1,6 @@
 package front
 
-import (
-	"clade/aoe"
-	"clade/cluster/core/wire"
-)
+import "clade/cluster/core/wire"
 
 // Latency counts requests by how long they took inside this node: from the kernel's time of receipt
 // to handing the answer to the port. Requests without an answer are not counted.
@@ -20,11 +17,11 @@ func (l *Latency) observe(ns int64) {
 // Latencies are the latencies of answered requests by kind.
 type Latencies struct{ Read, Write, Flush Latency }
 
-func (l *Latencies) of(kind aoe.ActionKind) *Latency {
+func (l *Latencies) of(kind Op) *Latency {
 	switch kind {
-	case aoe.ActionWrite:
+	case OpWrite:
 		return &l.Write
-	case aoe.ActionFlush:
+	case OpFlush:
 		return &l.Flush
 	}
 	return &l.Read // also for verify
@@ -32,14 +29,14 @@ func (l *Latencies) of(kind aoe.ActionKind) *Latency {
 
 // counters returns where a volume's requests of one kind are counted. Those to an exported snapshot
 // count for its volume, whose owner and disks do the work.
-func (v *Volume) counters(kind aoe.ActionKind) *wire.OpCounters {
+func (v *Volume) counters(kind Op) *wire.OpCounters {
 	if v.shown.of != nil {
 		v = v.shown.of
 	}
 	switch kind {
-	case aoe.ActionWrite:
+	case OpWrite:
 		return &v.IO.Write
-	case aoe.ActionFlush:
+	case OpFlush:
 		return &v.IO.Flush
 	}
 	return &v.IO.Read

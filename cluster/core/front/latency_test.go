@@ -3,14 +3,13 @@ package front
 import (
 	"testing"
 
-	"clade/aoe"
 	"clade/cluster/core/wire"
 )
 
 func TestAnExportedSnapshotCountsForItsVolume(t *testing.T) {
 	volume, node := &Volume{}, &Latencies{}
-	read := answer{v: &Volume{shown: exports{of: volume}}, counted: aoe.ActionRead, rxNs: 100}
-	write := answer{v: volume, counted: aoe.ActionWrite, rxNs: 100}
+	read := answer{v: &Volume{shown: exports{of: volume}}, counted: OpRead, rxNs: 100}
+	write := answer{v: volume, counted: OpWrite, rxNs: 100}
 	read.observe(350, node)
 	write.observe(1100, node)
 	want := wire.IOCounters{Read: wire.OpCounters{Ops: 1, LatencyNs: 250}, Write: wire.OpCounters{Ops: 1,
@@ -25,7 +24,7 @@ func TestAnExportedSnapshotCountsForItsVolume(t *testing.T) {
 
 // BenchmarkCountRequest is all that the data path spends on the I/O statistics of node and volume.
 func BenchmarkCountRequest(b *testing.B) {
-	a, node := answer{v: &Volume{}, counted: aoe.ActionWrite}, &Latencies{}
+	a, node := answer{v: &Volume{}, counted: OpWrite}, &Latencies{}
 	b.ReportAllocs()
 	for b.Loop() {
 		a.v.counters(a.counted).Admit(4096)

@@ -92,26 +92,27 @@ const (
 var hostSums = crc32.MakeTable(crc32.Castagnoli)
 
 // stray reports whether a write belongs to another place than its address says.
-func (s *strays) stray(v *Volume, r *aoe.Request, act *aoe.Action, nowNs int64) bool {
-	if act.Kind != aoe.ActionWrite || act.Sectors != straySectors || v.target.Identity.SectorCount <= straySectors {
+func (s *strays) stray(v *Volume, r *Request, nowNs int64) bool {
+	if r.Op != OpWrite || r.Bytes != straySectors*raid.SectorBytes || v.target.Identity.SectorCount <= straySectors {
 		return false
 	}
 	if s.table == nil {
 		s.table = make([]strayWrite, strayPlaces)
 	}
-	now := strayWrite{src: r.Src, tag: r.Tag, vol: v.ID, lba: act.LBA, sum: sumOf(act.Data), ns: nowNs}
+	now := strayWrite{src: r.Host.mac(), tag: [4]byte(r.frame.header[20:]), vol: v.ID,
+		lba: r.Offset / raid.SectorBytes, sum: sumOf(r.Data), ns: nowNs}
 	// crc32 makes what it reads escape, which for r would cost every frame of every host an
 	// allocation.
-	tag, src := r.Tag, r.Src
+	tag, src := now.tag, now.src
 	at := (crc32.Update(crc32.Checksum(tag[:], hostSums), hostSums,
-		src[:]) ^ uint32(act.LBA)) % (strayPlaces / strayWays) * strayWays
+		src[:]) ^ uint32(now.lba)) % (strayPlaces / strayWays) * strayWays
 	oldest := &s.table[at]
 	for i := range s.table[at : at+strayWays] {
 		w := &s.table[int(at)+i]
 		if w.src == now.src && w.tag == now.tag && w.vol == now.vol && w.lba == now.lba && nowNs-w.ns < strayGoneNs {
 			w.ns = nowNs
 			if w.sum != now.sum {
-				s.met(r.Src, nowNs)
+				s.met(now.src, nowNs)
 			}
 			return w.sum != now.sum && !rule.Off("STRAYS")
 		}

@@ -28,6 +28,13 @@ func leased(t *testing.T, nowNs int64) *lease.Lease {
 // served returns a Front whose node has taken over its only volume.
 func served(t *testing.T, slot membership.Slot, record *lease.Record) (*Front, *Volume) {
 	t.Helper()
+	fr, v, _ := servedWithDisk(t, slot, record)
+	return fr, v
+}
+
+// servedWithDisk also returns a function that lets the owner and its disk finish their work.
+func servedWithDisk(t *testing.T, slot membership.Slot, record *lease.Record) (*Front, *Volume, func()) {
+	t.Helper()
 	s := &membership.State{}
 	must := func(c membership.Body) {
 		t.Helper()
@@ -53,24 +60,30 @@ func served(t *testing.T, slot membership.Slot, record *lease.Record) (*Front, *
 	fr.Take(v, owner.Config{})
 	v.Owner.Connected(fr.now, 1, true)
 	disk := raidtest.New(1)
-	for range 20 {
-		fx := v.Owner.Turn()
-		for _, r := range fx.Requests {
-			if reply := disk.Handle(r); reply != nil {
-				v.Owner.Reply(fr.now, reply)
+	work := func() {
+		for range 20 {
+			fx := v.Owner.Turn()
+			for _, c := range fx.Done {
+				v.Completed(c)
+			}
+			for _, r := range fx.Requests {
+				if reply := disk.Handle(r); reply != nil {
+					v.Owner.Reply(fr.now, reply)
+				}
+			}
+			for _, c := range fx.Proposals {
+				must(&membership.VolumeCommand{VolumeCommand: c})
+				fr.Change(v, s.Volumes[0], false)
+				v.Owner.SetVolume(fr.now, v.Conf.Data)
 			}
 		}
-		for _, c := range fx.Proposals {
-			must(&membership.VolumeCommand{VolumeCommand: c})
-			fr.Change(v, s.Volumes[0], false)
-			v.Owner.SetVolume(fr.now, v.Conf.Data)
-		}
 	}
+	work()
 	v.Active(fr.now)
 	if !v.Serving() {
 		t.Fatalf("the volume is not served: %+v", v.Owner.Status())
 	}
-	return fr, v
+	return fr, v, work
 }
 
 // request returns a request for one sector.
@@ -101,19 +114,19 @@ func TestAReadThatIsSentAgainSeesWhatWasCommittedSince(t *testing.T) {
 	fr, v := served(t, 1, &lease.Record{})
 	first, again := v.request(0, aoe.ATAReadExt), v.request(0, aoe.ATAReadExt)
 	again[23]++ // its tag
-	i := fr.tokens.take()
-	fr.tokens.rows[i] = token{v: v, kind: aoe.ActionRead, rxNs: fr.now - repeatNs, newestNs: fr.now - repeatNs, header: aoe.ATAHeader(first),
-		seen: v.Owner.Committed()}
-	f, act := &SANFrame{Data: again, RxNs: fr.now}, &aoe.Action{Kind: aoe.ActionRead}
+	var waiting, repeat Request
+	waiting.setFrame(v, &SANFrame{Data: first, RxNs: fr.now - repeatNs}, &aoe.Action{Kind: aoe.ActionRead, Sectors: 1})
+	repeat.setFrame(v, &SANFrame{Data: again, RxNs: fr.now}, &aoe.Action{Kind: aoe.ActionRead, Sectors: 1})
+	fr.accept(v, &waiting)
+	i, _ := fr.tokens.like(v, &waiting)
 	fr.tokens.rows[i].seen--
-	if fr.repeats(i+1, v, f, act) {
+	if fr.repeats(v, &repeat) {
 		t.Error("a read from before a commit answers one from after it")
 	}
 	fr.tokens.rows[i].seen++
-	if !fr.repeats(i+1, v, f, act) || fr.tokens.rows[i].header != aoe.ATAHeader(again) {
+	if !fr.repeats(v, &repeat) || fr.tokens.rows[i].frame.header != aoe.ATAHeader(again) {
 		t.Error("a read that is sent again is executed again")
 	}
-	fr.tokens.give(i)
 }
 
 // TestGroupsOfVolumesShareOnlyTheLease: a node may have a Front for each of several CPUs. What one

@@ -1,9 +1,6 @@
 package front
 
-import (
-	"clade/aoe"
-	"clade/raid/rule"
-)
+import "clade/raid/rule"
 
 // TxFrame is a frame to send: Header and the slices of Payload, gathered.
 type TxFrame struct {
@@ -15,7 +12,9 @@ type TxFrame struct {
 // txQueue holds the frames staged since the last Turn. There are two sets of buffers: one is filled
 // while the caller uses the other.
 type txQueue struct {
-	answers []answer // emitted only under the serving rule
+	answers []answer       // emitted only under the serving rule
+	staged  []stagedResult // likewise
+	results []Result       // that have passed it
 	buffers
 	free buffers // those of the last Turn, once the next one ends
 }
@@ -28,15 +27,15 @@ type buffers struct {
 // answer is a staged frame of a volume.
 type answer struct {
 	v       *Volume
-	counted aoe.ActionKind // as what it is counted; 0: not at all
-	rxNs    int64          // when the request came
-	probe   bool           // see AnswerProbe
+	counted Op    // as what it is counted; 0: not at all
+	rxNs    int64 // when the request came
+	probe   bool  // see AnswerProbe
 	frame   TxFrame
 }
 
 // Turn appends the frames that may leave now. For every answer and announcement the serving rule of
 // A.2 is evaluated here, when its content is complete. So nowNs must have been read after the last
-// input returned, and nothing is checked after that.
+// input returned, and nothing is checked after that. The same holds for Results.
 func (fr *Front) Turn(nowNs int64, out []TxFrame) []TxFrame {
 	fr.announce()
 	doubtful := fr.InDoubt()
@@ -44,6 +43,9 @@ func (fr *Front) Turn(nowNs int64, out []TxFrame) []TxFrame {
 		fr.tx.answers = fr.doubt.withhold(fr.tx.answers)
 	}
 	valid := fr.lease.Valid(fr.now) || rule.Off("READ_ANY_OWNER")
+	if !doubtful {
+		fr.releaseResults(nowNs, valid)
+	}
 	for i := range fr.tx.answers {
 		a := &fr.tx.answers[i]
 		if !fr.may(a, valid) {

@@ -34,7 +34,7 @@ type Volume struct {
 	opened   bool         // the owner admits requests: frames go straight to it
 	early    []earlyFrame // frames received before that (A.4.12)
 	handoff  handoff
-	queued   map[aoe.MAC]int // requests in progress by initiator
+	queued   map[Host]int // requests in progress by initiator
 	controls []*pendingControl
 	placed   backupWait // for metadata backups of its newest extents' placement
 	settings backupWait // for backups of its config string, mask and reservation
@@ -50,9 +50,18 @@ type heard struct {
 	cached bool  // it was in use when the cache was last divided
 }
 
+// hear wakes the volume for a host's request.
+func (v *Volume) hear(nowNs int64) {
+	v.Wake()
+	if v.heard.spokeNs == 0 || nowNs-v.heard.spokeNs > second {
+		v.heard.calmNs = nowNs
+	}
+	v.heard.spokeNs = nowNs
+}
+
 // Add makes a volume known. Change has to follow.
 func (fr *Front) Add(mv *membership.Volume) *Volume {
-	v := &Volume{queued: map[aoe.MAC]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
+	v := &Volume{queued: map[Host]int{}, macs: make([][]aoe.MAC, fr.cfg.Paths)}
 	v.Volume = fr.Mapped.NewVolume(mv, &frontend{fr, v})
 	v.target.Identity = aoe.Identity{Shelf: fr.Known.Addresses.Shelf(mv.Slot), Slot: mv.Slot.Minor(),
 		Sectors: mv.SizeBytes() / raid.SectorBytes,
@@ -72,7 +81,7 @@ func (fr *Front) Add(mv *membership.Volume) *Volume {
 func (fr *Front) Remove(v *Volume) {
 	v.followExports(fr, nil)
 	if v.Owner != nil {
-		fr.tokens.release(v)
+		fr.abandon(v)
 		v.Stop()
 		fr.cache.stale = true
 	}
@@ -166,13 +175,12 @@ func (fr *Front) Drop(v *Volume) {
 	for _, x := range v.shown.slots {
 		fr.Drop(x)
 	}
-	fr.tokens.release(v)
+	fr.abandon(v)
 	v.Stop()
 	v.early = nil
 	v.announcements.nextNs = 0
 	fr.cache.stale = true
 	v.controls = nil
-	v.limiter.clear()
 	clear(v.queued)
 	fr.ownerChanged(v)
 }

@@ -1,0 +1,115 @@
+package front
+
+import (
+	"bytes"
+
+	"clade/raid"
+)
+
+// Submit takes a request that did not come in a frame, for a volume or an exported snapshot. It is
+// limited and fenced like any other. Each request gets exactly one Result, also if it is dropped.
+//
+// The protocol has to keep out requests that their host has abandoned, and hosts whose caches date
+// from before a rollback. For AoE, the age of a frame and Clients do that.
+func (fr *Front) Submit(id raid.VolumeID, r Request) {
+	r.rxNs = fr.now
+	i, found := fr.index(id)
+	if !found || !fr.takesRequests(fr.vols[i]) {
+		fr.drop(&r, &fr.Stats.DropClosed)
+		return
+	}
+	v := fr.vols[i]
+	v.hear(fr.now)
+	if r.Op != OpWrite {
+		v.heard.askedNs = fr.now
+	}
+	switch {
+	case !v.attached(r.Host):
+		fr.stageResult(&token{Request: r, v: v}, Excluded, nil)
+	case !v.unmasked(r.Host):
+		fr.refuse(v, &r, Excluded)
+	case !v.valid(&r):
+		fr.refuse(v, &r, Invalid)
+	default:
+		if r.Zeros {
+			r.Data = nothing[:r.Bytes]
+		}
+		fr.accept(v, &r)
+	}
+}
+
+func (fr *Front) takesRequests(v *Volume) bool {
+	return v.opened && v.Serving() && v.handoff.beganNs == 0 && fr.lease.Valid(fr.now) && !fr.InDoubt()
+}
+
+// valid reports whether the volume can execute a request. aoe.Target checks that for frames.
+func (v *Volume) valid(r *Request) bool {
+	size, length := v.Conf.SizeBytes(), uint64(r.Bytes)
+	switch {
+	case r.Op == OpFlush:
+		return length == 0
+	case length == 0 || length > SubmitBytesMax || (r.Offset|length)%raid.SectorBytes != 0:
+		return false
+	case r.Offset > size || length > size-r.Offset:
+		return false
+	case r.Op == OpWrite:
+		return v.shown.of == nil && (r.Zeros || len(r.Data) == r.Bytes)
+	}
+	return (r.Op == OpRead || r.Op == OpVerify) && !r.Zeros
+}
+
+// refuse fails a request because of the volume's mask, reservation or size. A strict volume first
+// lets the disks confirm that these are current: see confirmed.go.
+func (fr *Front) refuse(v *Volume, r *Request, status Status) {
+	t := token{Request: Request{Host: r.Host, Handle: r.Handle, rxNs: r.rxNs}, v: v, refusal: status}
+	if !v.Conf.Strict {
+		fr.stageResult(&t, status, nil)
+	} else if !fr.confirm(&t) {
+		fr.drop(r, &fr.Stats.DropInitiator)
+	}
+}
+
+// stagedResult is a Result that has yet to pass the serving rule.
+type stagedResult struct {
+	Result
+
+	answer answer // without a frame
+	rxNs   int64
+}
+
+func (fr *Front) stageResult(t *token, status Status, data [][]byte) {
+	x := stagedResult{Result: Result{Handle: t.Handle, Status: status}, answer: answer{v: t.v}, rxNs: t.rxNs}
+	if t.admittedNs != 0 {
+		x.answer.counted, x.answer.rxNs = t.Op, t.admittedNs
+	}
+	if status == Done && t.Op == OpRead {
+		x.Data = bytes.Join(data, nil)
+	}
+	fr.tx.staged = append(fr.tx.staged, x)
+}
+
+// releaseResults is the part of Turn for results. One that may not leave becomes Dropped.
+func (fr *Front) releaseResults(nowNs int64, leaseValid bool) {
+	for i := range fr.tx.staged {
+		x := &fr.tx.staged[i]
+		switch {
+		case x.Status == Dropped:
+		case !fr.may(&x.answer, leaseValid) || x.rxNs < fr.doubt.notBefore:
+			fr.Stats.DropLease++
+			x.Result = Result{Handle: x.Handle, Status: Dropped}
+		case x.answer.counted != 0:
+			x.answer.observe(nowNs, &fr.Latencies)
+		}
+		fr.tx.results = append(fr.tx.results, x.Result)
+	}
+	clear(fr.tx.staged)
+	fr.tx.staged = fr.tx.staged[:0]
+}
+
+// Results appends the results that Turn has released since the last call.
+func (fr *Front) Results(out []Result) []Result {
+	out = append(out, fr.tx.results...)
+	clear(fr.tx.results)
+	fr.tx.results = fr.tx.results[:0]
+	return out
+}

@@ -1,0 +1,199 @@
+package front
+
+import (
+	"bytes"
+	"slices"
+	"testing"
+
+	"clade/aoe"
+	"clade/cluster/core/lease"
+	"clade/membership"
+	"clade/raid"
+)
+
+// submitter uses a volume without building a frame.
+type submitter struct {
+	*testing.T
+
+	fr    *Front
+	v     *Volume
+	lease *lease.Lease
+	work  func()
+}
+
+var web, db = HostNamed("web"), HostNamed("db")
+
+func newSubmitter(t *testing.T) *submitter {
+	s := &submitter{T: t, lease: leased(t, 10*second)}
+	s.fr, s.v, s.work = servedWithDisk(t, 1, &s.lease.Record)
+	s.fr.CopyStep()
+	s.attach("web", "db")
+	s.pass(ms)
+	return s
+}
+
+func (s *submitter) change(edit func(*membership.Volume)) {
+	conf := *s.v.Conf
+	edit(&conf)
+	s.fr.Change(s.v, &conf, false)
+}
+
+// attach admits only the named hosts.
+func (s *submitter) attach(names ...string) {
+	s.change(func(c *membership.Volume) {
+		c.Access = membership.Access{Restricted: true, ShutOut: c.Access.ShutOut + 1}
+		for _, name := range names {
+			c.Access.Hosts = append(c.Access.Hosts, membership.Host{Name: name})
+		}
+	})
+}
+
+// limit allows one request now, and the next after 60 ms.
+func (s *submitter) limit() { s.change(func(c *membership.Volume) { c.Limit.IOPS = 10 }) }
+
+func (s *submitter) pass(ns int64) {
+	for end := s.fr.now + ns; s.fr.now < end; {
+		s.fr.Tick(s.fr.now + ms)
+		s.fr.Step(s.v)
+		s.fr.Open(s.v)
+		s.work()
+	}
+}
+
+func filled(value byte) []byte { return bytes.Repeat([]byte{value}, SubmitBytesMax) }
+
+func (s *submitter) write(handle uint64, h Host, value byte) {
+	data := filled(value)
+	s.fr.Submit(s.v.ID, Request{Host: h, Op: OpWrite, Bytes: len(data), Data: data, Handle: handle})
+	clear(data) // the caller may reuse its buffer
+}
+
+func (s *submitter) read(handle uint64, h Host) {
+	s.fr.Submit(s.v.ID, Request{Host: h, Op: OpRead, Bytes: SubmitBytesMax, Handle: handle})
+}
+
+// expect ends a turn, and compares its results.
+func (s *submitter) expect(want ...Result) {
+	s.Helper()
+	s.fr.Turn(s.fr.now, nil)
+	got := s.fr.Results(nil)
+	same := func(a, b Result) bool {
+		return a.Handle == b.Handle && a.Status == b.Status && bytes.Equal(a.Data, b.Data)
+	}
+	if !slices.EqualFunc(got, want, same) {
+		s.Fatalf("the results are %.2x, want %.2x", got, want)
+	}
+}
+
+func TestSubmitReadsAndWrites(t *testing.T) {
+	s := newSubmitter(t)
+	s.write(1, web, 7)
+	s.fr.Submit(s.v.ID, Request{Host: web, Op: OpFlush, Handle: 2})
+	s.expect()
+	s.pass(5 * ms)
+	s.read(3, db)
+	s.pass(5 * ms)
+	s.expect(Result{1, Done, nil}, Result{2, Done, nil}, Result{3, Done, filled(7)})
+	s.fr.Submit(s.v.ID, Request{Host: web, Op: OpWrite, Zeros: true, Bytes: SubmitBytesMax, Handle: 4})
+	s.pass(5 * ms)
+	s.read(5, db)
+	s.pass(5 * ms)
+	s.expect(Result{4, Done, nil}, Result{5, Done, filled(0)})
+	if s.v.IO.Read.Ops != 2 || s.v.IO.Write.Ops != 2 {
+		t.Errorf("the volume has counted %+v", s.v.IO)
+	}
+}
+
+func TestSubmitIsLimited(t *testing.T) {
+	s := newSubmitter(t)
+	s.limit()
+	s.write(1, web, 1)
+	s.write(2, web, 2)
+	s.pass(50 * ms)
+	s.expect(Result{1, Done, nil})
+	s.pass(20 * ms)
+	s.expect(Result{2, Done, nil})
+	s.change(func(c *membership.Volume) { c.Limit = membership.Limit{} })
+	s.read(3, web)
+	s.pass(5 * ms)
+	s.expect(Result{3, Done, filled(2)})
+}
+
+func TestSubmitIsFenced(t *testing.T) {
+	s := newSubmitter(t)
+	s.limit()
+	s.write(1, web, 1)
+	s.write(2, web, 2) // waits for the limit
+	s.attach("web")
+	if !s.v.Fenced(s.fr) {
+		t.Error("the write of a host that stays attached delays a fence")
+	}
+	s.attach("db")
+	if s.v.Fenced(s.fr) {
+		t.Error("a host is fenced while its write is in flight")
+	}
+	s.write(3, web, 3)
+	s.expect(Result{2, Dropped, nil}, Result{3, Excluded, nil})
+	s.read(4, db)
+	s.pass(70 * ms)
+	s.expect(Result{1, Done, nil}, Result{4, Done, filled(1)})
+	if !s.v.Fenced(s.fr) {
+		t.Error("the fence never completes")
+	}
+	s.change(func(c *membership.Volume) { c.Control.Reserved = []aoe.MAC{{2, 1}} })
+	s.read(5, db)
+	s.expect(Result{5, Excluded, nil})
+	s.change(func(c *membership.Volume) { c.Strict = true })
+	s.read(6, db)
+	s.expect() // until the owner has confirmed its epoch
+	s.pass(5 * ms)
+	s.expect(Result{6, Excluded, nil})
+}
+
+func TestAResultNeedsTheLease(t *testing.T) {
+	s := newSubmitter(t)
+	s.read(1, web)
+	s.pass(5 * ms)
+	s.lease.End()
+	s.read(2, web)
+	s.expect(Result{1, Dropped, nil}, Result{2, Dropped, nil})
+}
+
+func TestEveryRequestEndsWithItsOwner(t *testing.T) {
+	for _, end := range []func(*Front, *Volume){(*Front).Drop, (*Front).Remove} {
+		s := newSubmitter(t)
+		s.limit()
+		s.write(1, web, 1)
+		s.write(2, web, 2)
+		end(s.fr, s.v)
+		s.write(3, web, 3)
+		s.expect(Result{1, Dropped, nil}, Result{2, Dropped, nil}, Result{3, Dropped, nil})
+	}
+}
+
+func TestSubmitRefusesInvalidRequests(t *testing.T) {
+	s := newSubmitter(t)
+	for i, r := range []Request{
+		{Bytes: 512},
+		{Op: OpRead},
+		{Op: OpRead, Bytes: -512},
+		{Op: OpRead, Bytes: 512, Offset: 1},
+		{Op: OpRead, Bytes: SubmitBytesMax + 512},
+		{Op: OpRead, Bytes: 1024, Offset: s.v.Conf.SizeBytes() - 512},
+		{Op: OpRead, Bytes: 1024, Offset: 1<<64 - 512},
+		{Op: OpWrite, Bytes: 512},
+	} {
+		r.Host = web
+		r.Handle = uint64(i)
+		s.fr.Submit(s.v.ID, r)
+		s.expect(Result{r.Handle, Invalid, nil})
+	}
+}
+
+func TestTheJournalKnowsTheRangeOfASubmittedWrite(t *testing.T) {
+	r := Request{Op: OpWrite, Offset: 1 << 45, Bytes: SubmitBytesMax}
+	h := r.journalHeader(0)
+	if offset, length := writtenBy(&h); offset != r.Offset || length != r.Bytes || h.Path != raid.NoPath {
+		t.Errorf("it has %d bytes at %d, from path %d", length, offset, h.Path)
+	}
+}
