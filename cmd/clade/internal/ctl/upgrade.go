@@ -55,6 +55,7 @@ var finishBrings = map[int][]string{
 		"a new machine gets no shards until it has a rack, and lost rack tolerance is a problem in clade status",
 		"if two rooms are cut apart, one of them serves all volumes: clade rack prefer",
 		"volumes above 4 TiB get larger extents, so they fail over faster and can change their layout",
+		"thin volumes and snapshots can allocate space after a recovery without one of their machines",
 	},
 }
 
