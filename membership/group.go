@@ -9,7 +9,7 @@ import (
 	"clade/raid"
 )
 
-// A group names volumes that are snapshotted, rolled back and cloned together. docs/dev/groups.md
+// A group names volumes that are snapshotted, rolled back and cloned together. cluster/core/groups
 // has the rules G1 to G14.
 
 // Limits of groups.

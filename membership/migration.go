@@ -20,7 +20,7 @@ import (
 //  4. When that epoch is activated, the sources are forgotten, and their disks delete them.
 //
 // Until then, nothing depends on the destination shards, and every step can be undone. A volume has
-// one migration at a time.
+// one migration at a time. raid/owner/migration.go explains the copying, and why it is safe.
 
 // Migration is a planned batch of shard migrations of one volume.
 type Migration struct {

@@ -6,43 +6,80 @@
 // holds the map itself, and the data that is no longer stored in its home block. Map and data are
 // ordinary blocks of the volume, so parity, journal, resync and takeover treat them alike.
 //
-// The map is a tree of four levels, with 512 entries per block. An entry gives the block that holds
-// the data, and the generation in which the data was written there. Each snapshot ends a generation
-// and keeps the root of the tree. So a block belongs to the live volume alone if it is newer than
-// the live volume's parent snapshot. Such a block is overwritten in place, which is the steady
-// state. Any other write allocates a free block, and changes the map.
+// # The idea
 //
-// Each of the following rules can be disabled as a mutation, which TestHistories detects.
+// The map is a copy-on-write tree of four levels, with 512 entries per block. One block at a fixed
+// address, the head, names the root of the live volume and the current generation. An entry gives
+// the block that holds the data, and the generation in which the data was written there. Taking a
+// snapshot copies nothing: it saves the root in the snapshot table, and begins a new generation.
 //
-//	V1   A write's data and all map blocks that it changes form one request, which commits
-//	     atomically.
-//	V2   Every change of the map also writes the head. Requests that share a block keep their
-//	     order, so changes commit in the order in which they were made.
-//	V3   Each snapshot begins a new generation.
-//	V4   A deletion starts only when its mark has committed and all reads of the snapshot have
-//	     ended, because from then on the live volume overwrites the blocks that they shared in
-//	     place.
-//	V5   A new snapshot is reported only when all writes that were in flight have ended, because
-//	     some of them still change its blocks.
-//	V6   A freed block is not reused while a read that was admitted earlier is in flight.
-//	V7   A read of an unmapped block, which returns zeros, reads the map block that says so. It
-//	     thus waits for pending changes of that map block.
-//	V8   If a write that changes the map is dropped, the owner drops all writes that depend on
-//	     it (raid.IO.Era), and the map discards its cached state.
-//	V9   A deleted snapshot with two children stays, hidden, until it has only one.
-//	V10  A newly allocated block is written in full. A partial write reads the old block first.
-//	V11  A change of the map begins only if there is space for all of it, and everything that it
-//	     needs is in memory. Deleting needs no space.
-//	V12  Requests for the same block leave in order of admission, and a barrier waits for the
-//	     writes that are queued here.
-//	V13  A free block that cannot be written, because its row has lost too many blocks, is
-//	     skipped.
-//	V15  Data in a part of the pool that is being vacated is not overwritten in place, because
-//	     it may already have been read for relocation.
-//	V16  A relocated block is updated atomically in all trees that refer to it.
-//	V17  Parts count as vacated when their bitmaps say so.
-//	V18  No block is allocated in a part that is being vacated. Every owner learns of such parts
-//	     from the replicated state before its first write.
+// There are no reference counts. A block belongs to the live volume alone if it is newer than the
+// volume's parent snapshot, the one that was last taken or rolled back to. Such a block is
+// overwritten in place, which is the steady state. Any other write goes to a free block, and so do
+// the map blocks above it that a snapshot still shares:
+//
+//	                          address 0          address 1
+//	snapshot of generation 1  block 70, gen. 1   block 71, gen. 1
+//	live volume, generation 2 block 70, gen. 1   block 95, gen. 2
+//	the next write there      takes a new block  overwrites block 95
+//
+// Deleting a snapshot marks it in the table, and then compares its tree with its successor's, in
+// small steps. A block is freed if it is newer than the snapshot's parent, and the successor no
+// longer refers to it: block 71 above. The head records the progress, so the next owner resumes
+// there. A rollback gives the live volume an older snapshot as its parent, so snapshots form a
+// tree.
+//
+// Raft knows only the pool's extents and the number of rollbacks. Snapshots and their schedule are
+// stored in the volume, where they change atomically with its data.
+//
+// # Invariants
+//
+// The label after each rule names the mutation that disables it, which TestHistories detects.
+//
+// After any crash, the map on disk matches the data, so it needs no log or repair of its own:
+//
+//   - A write's data and all map blocks that it changes form one request to the owner, which
+//     commits atomically (V1).
+//   - Every change of the map also writes the head. Requests that share a block keep their order,
+//     so changes commit in the order in which they were made (V2).
+//   - The cached map runs ahead of the disks. If a write that changes it is dropped, the owner
+//     drops all writes that depend on it (raid.IO.Era), and the map discards its cache (V8).
+//   - A change begins only if there is space for all of it, and everything that it needs is in
+//     memory. Deleting needs no space, so a full volume can always recover (V11).
+//
+// A snapshot never changes once it has been reported:
+//
+//   - Each snapshot begins a new generation, or later writes would overwrite its blocks (V3).
+//   - It is reported only when all writes that were in flight have ended, because some of them
+//     still change its blocks (V5).
+//   - A deletion starts only when its mark has committed and all reads of the snapshot have ended,
+//     because from then on the live volume overwrites the blocks that they shared (V4).
+//   - A deleted snapshot with two children stays, hidden, until it has only one. A comparison with
+//     one child would free blocks that the other needs (V9).
+//
+// Hosts see an ordinary disk:
+//
+//   - Requests for the same block leave in order of admission, and a barrier waits for the writes
+//     that are queued here (V12).
+//   - A freed block is not reused while a read that was admitted earlier is in flight (V6).
+//   - A read of an unmapped block returns zeros, but first reads the map block that says so. It
+//     thus waits for pending changes, and never shows a trim that a crash could undo (V7).
+//   - A newly allocated block is written in full, so its previous contents never show. A partial
+//     write reads the old block first (V10).
+//   - A free block that cannot be written, because its row has lost too many blocks, is skipped
+//     (V13).
+//
+// The pool grows in parts. Before its last parts are returned to the disks, they are vacated
+// (vacate.go), and nothing is left in them:
+//
+//   - No block is allocated in a part that is being vacated. Every owner learns of such parts from
+//     the replicated state before its first write (V18).
+//   - Data there is not overwritten in place, because it may already have been read for relocation
+//     (V15).
+//   - A relocated block is updated atomically in all trees that refer to it (V16).
+//   - Parts count as vacated only when their allocation bitmaps are empty (V17).
+//
+// # Clones
 //
 // A clone (clone.go) inherits blocks from its parent, and has further rules. Their mutations are
 // named in parentheses.
@@ -66,9 +103,9 @@
 //   - Cancelling resets the cursor, unless the last step has been made (FLATTEN_VOID). The next
 //     flatten begins only after the copies have been freed (FLATTEN_RESTART).
 //
-// The rules of unfinished copies are in receive.go, and their mutations are named COPY and CLONE.
+// # Where to read on
 //
-// Sets (sets.go) holds writes while several volumes take their snapshots: see docs/dev/groups.md.
-//
-// A replicated volume has a Link (link.go). Its rules are in docs/dev/replication.md.
+// translate.go has reads and writes, snapshots.go the snapshot table, and receive.go unfinished
+// copies. sets.go holds writes for a group snapshot, which package cluster/core/groups explains.
+// link.go stores the state of package cluster/core/replication.
 package blockmap

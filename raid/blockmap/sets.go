@@ -19,7 +19,7 @@ var (
 // Sets is the map's part in snapshots of several volumes with write-order consistency. A volume
 // takes its snapshot, and then holds all writes until every other volume has done the same. A write
 // that the set lacks is therefore acknowledged after all snapshots were taken, and whatever depends
-// on that write is missing too. docs/dev/groups.md has the rules.
+// on that write is missing too. Package cluster/core/groups has the rules.
 type Sets struct {
 	k *Keeper
 

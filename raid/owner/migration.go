@@ -9,6 +9,70 @@ import (
 	"clade/raid/rule"
 )
 
+// A migration moves shards to other disks while hosts read and write. Evacuation, rebalancing and a
+// rebuild without a spare all use it.
+//
+// Each migrating shard gets an empty destination shard on its new disk. From the next epoch on,
+// every batch of writes goes to both shards, while the owner copies the older blocks. It locks one
+// region against writes, reads it from the source shard, or reconstructs it from k others, and
+// writes it durably to the destination with a Fill. Regions that were never written are skipped.
+// When all are copied, the owner hands the volume off to itself, and the next epoch begins with the
+// cutover: each destination shard replaces its source. The source is deleted only once that epoch
+// is active.
+//
+// Until then nothing depends on a destination shard. So the volume keeps its redundancy throughout,
+// and a migration can be cancelled. The placement changes only between epochs, so no owner sees it
+// change. membership/migration.go has the steps in Raft.
+//
+// These invariants hold. Comments and the table of mutations refer to the label after each rule.
+//
+// At the cutover, a destination shard has everything that its source has:
+//
+//   - Every batch goes to the destination shards too, or a region would become outdated after it
+//     was copied (T1).
+//   - The progress in Raft, Volume.Copied, counts only regions whose Fill was acknowledged. The
+//     next owner continues there, and a Fill in flight may be lost (T2).
+//   - There is no cutover before all regions are copied (T3).
+//   - A disk that has missed batches resyncs its destination shards like its other shards (T4).
+//   - A region that cannot be read or reconstructed is retried forever, and its source stays.
+//     Nothing is marked as lost in order to finish. No migration is cancelled while the volume has
+//     too few disks without its destination shards (T14).
+//
+// A migration never lowers the redundancy:
+//
+//   - A destination shard is never read, and does not count towards the k shards that an extent
+//     needs (T5).
+//   - Its disk has no other shard of the extent, and its failure domain has at most the source. The
+//     disk counts as in use as soon as the migration is planned (T13).
+//   - The new epoch begins only if all destination disks answer within 0.3 s. Otherwise the
+//     previous placement is restored, so that no complete shard is discarded for one on a disk that
+//     has just died (T7).
+//
+// Takeovers stay correct although the set of disks changes:
+//
+//   - Only an active owner's own handoff causes a cutover, never a takeover. Otherwise the new
+//     owner might fence none of the disks that a paused owner knows, and these would still confirm
+//     that owner's epoch (T6).
+//   - Likewise, a disk that joins a volume is fenced for the current epoch when it creates its
+//     shards (T12).
+//   - A takeover expects a batch only from disks that belonged to the volume when the batch's epoch
+//     began. A disk that has left and joined again counts as in sync without the earlier batches,
+//     and would make the takeover discard an acknowledged write (T9).
+//
+// A cluster that is recovered from older metadata does not destroy migrated data:
+//
+//   - No migration begins before more disks than may fail have a metadata backup that knows it.
+//     Otherwise no surviving state might say where the data is (T10).
+//   - The on-disk in-sync lists name the last completed migration and the running one, so a
+//     recovery can tell that its placement is outdated (T11).
+//   - A disk deletes no shard for a state that is older than the last epoch in which the disk was
+//     started. A missing shard is only reported while a takeover fences the disk, and becomes
+//     permanent damage when an epoch starts (T8).
+//
+// Adding parity needs no destination shards, because a row's first parities do not depend on how
+// many follow. The new shards are stored on disks that join the volume as entirely stale, so a
+// resync fills them (T15). For a change of layout, see recoder.
+
 // migrator copies migrating shards to their destination shards, region by region, while the volume
 // is served. The destination shards get all new writes as well, so nothing has to be copied twice.
 // Regions count as in Volume.Copied.

@@ -12,6 +12,25 @@ import (
 // volume, spread over all their disks. It is read through the cache like a host's read, which takes
 // care of bad blocks and missing disks. The source regions with those addresses are then locked
 // until the Fills are sent.
+//
+// A layout change is one migration (see migration.go) in which every extent gets a destination
+// shard for each shard of the new layout, also on disks that hold its present shards. The owner
+// reads k MiB at a time, encodes them, and fills one region on each of the k+m disks. The cutover
+// replaces all shards and the layout together. An extent keeps its addresses: if k does not divide
+// its size, the rest is zeros, and is never marked as lost. The destination is no block-by-block
+// copy of the source, so it is kept up to date differently:
+//
+//   - A batch sends the destination shards each block that it changes, and the parities of that
+//     block's new row. The row's other data is read from the present layout (T16).
+//   - If that data cannot be read, the write skips the destination shards, and the region is copied
+//     again. The write first waits until the progress in Raft is below that region, and no proposal
+//     can raise it, or the next owner would count the region as copied (T17).
+//   - A resync skips these destination shards. Instead the copying restarts in the next epoch, and
+//     skips the copied regions that have not changed since the disk fell behind. Progress counts
+//     only while all destination disks are in sync. After a recovery of the cluster, everything is
+//     copied again (T18).
+//   - A volume that grows meanwhile gets extents with its present layout, and a further migration
+//     adds their destination shards. The cutover waits for both (T19).
 type recoder struct {
 	rewriter
 	running bool // see raid.Volume.MayRecode
