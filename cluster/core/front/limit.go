@@ -20,7 +20,7 @@ const (
 	// limitCreditNs is how much unused time a volume may save up. It makes up for turns that come
 	// late, and is the only way in which a rate can exceed its limit.
 	limitCreditNs = 40 * ms
-	// limitPauseNs is the shortest wait. Requests then leave in groups, whose writes share a batch as
+	// limitPauseNs is the shortest wait. Requests then leave in groups, and writes share a batch as
 	// they would without a limit. One by one, they would cost the disks and the other volumes
 	// several times as much.
 	limitPauseNs = 10 * ms
