@@ -34,6 +34,9 @@ func (d *Disk) SetHardDisk(hard bool) {
 // HardDisk reports whether the disk is treated as a hard disk.
 func (d *Disk) HardDisk() bool { return d.vols.hardDisk }
 
+// WaitingBlocks returns how many blocks the next group would have if it began now.
+func (d *Disk) WaitingBlocks() int { return d.jrn.building.blocks }
+
 // traits returns what the disk tells owners about itself.
 func (vs *volumes) traits() uint32 {
 	if vs.hardDisk {

@@ -52,6 +52,9 @@ func (j *SyncJob) Quick() bool {
 // Group reports whether the job makes a group durable.
 func (j *SyncJob) Group() bool { return j.g != nil }
 
+// Blocks returns how many blocks the job of a group writes to the journal.
+func (j *SyncJob) Blocks() int { return j.g.blocks }
+
 // Applies reports whether the job writes records in place.
 func (j *SyncJob) Applies() bool { return j.apply != nil }
 

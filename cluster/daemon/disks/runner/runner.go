@@ -66,6 +66,7 @@ type Disk struct {
 	startedNs int64
 	stepped   bool // requests were executed since run last looked
 	look      workLook
+	delay     groupDelay
 	event     *Event // reused for the next replies; nil: none is free
 
 	mu      sync.Mutex
@@ -232,6 +233,9 @@ func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Even
 			w.pace.add(job.ServiceNs(took))
 		}
 	}
+	if job.Group() && w.disk.HardDisk() && w.delay.begin(clock.BootNs(), job.Blocks()+w.disk.WaitingBlocks()) {
+		time.AfterFunc(groupDelayMax, w.ring)
+	}
 	w.syncing--
 	w.stepped = true
 	w.reply(w.disk.EndSync(job, err), post)
@@ -245,7 +249,7 @@ func (w *Disk) begin(post func(*Event)) *store.SyncJob {
 	if w.started != nil && w.disk.SyncWanted() {
 		w.outcome(post) // a flush may have waited for it: then it has ended, and there may be another group
 	}
-	if !w.disk.SyncWanted() {
+	if !w.disk.SyncWanted() || (w.disk.HardDisk() && w.delay.holds(clock.BootNs(), w.disk.WaitingBlocks())) {
 		return nil
 	}
 	w.syncing++

@@ -1,0 +1,24 @@
+package runner
+
+import "testing"
+
+func TestGroupDelay(t *testing.T) {
+	for _, c := range []struct {
+		name            string
+		window, arrived int
+		afterNs         int64
+		want            bool
+	}{
+		{"half of a stream's window", 256, 128, 1, true},
+		{"nearly all of it", 256, 230, 1, false},
+		{"the stream has ended", 256, 1, int64(groupDelayMax), false},
+		{"a few small writes", 8, 1, 1, false},
+		{"a group that is long enough", 8192, 1024, 1, false},
+	} {
+		var g groupDelay
+		g.begin(100, c.window)
+		if got := g.holds(100+c.afterNs, c.arrived); got != c.want {
+			t.Errorf("%s: the group waits: %v", c.name, got)
+		}
+	}
+}
