@@ -112,7 +112,7 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 	limit := api.VolumeUpdate{Limit: &api.LimitUpdate{IOPS: new(uint32(50))}}
 	equal(must(c.UpdateVolume(ctx, "db", limit)).Limit, api.Limit{IOPS: 50})
 
-	must(c.Maintenance().StartScrub(ctx, "db"))
+	must(c.StartScrub(ctx, "db"))
 
 	const name = "a b?%"
 	must(c.CreateSnapshot(ctx, "db", api.SnapshotSpec{Name: name}))

@@ -8,11 +8,11 @@ import (
 )
 
 // Classes lists the disk classes and their capacity.
-func (m Maintenance) Classes(ctx context.Context) ([]api.Class, error) {
-	return get[[]api.Class](ctx, m.client, "classes")
+func (c *Client) Classes(ctx context.Context) ([]api.Class, error) {
+	return get[[]api.Class](ctx, c, "classes")
 }
 
 // UpdateDisk changes the class of a disk, given by its number or UUID. No data is moved.
-func (m Maintenance) UpdateDisk(ctx context.Context, disk string, change api.DiskUpdate) (*api.Disk, error) {
-	return call[*api.Disk](ctx, m.client, request{method: http.MethodPatch, path: path("disks", disk), body: &change})
+func (c *Client) UpdateDisk(ctx context.Context, disk string, change api.DiskUpdate) (*api.Disk, error) {
+	return call[*api.Disk](ctx, c, request{method: http.MethodPatch, path: path("disks", disk), body: &change})
 }

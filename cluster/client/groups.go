@@ -13,8 +13,8 @@ import (
 // groups reject these calls with api.CodeNeedsUpgrade.
 type Groups struct{ client sender }
 
-// GroupsOf returns a client's calls about volume groups.
-func GroupsOf(c *Client) Groups { return Groups{c} }
+// Groups returns the calls about volume groups.
+func (c *Client) Groups() Groups { return Groups{c} }
 
 // List lists the groups by name.
 func (g Groups) List(ctx context.Context) ([]api.Group, error) {

@@ -54,7 +54,7 @@ func (q *request) pinPath(ctx context.Context, node *Client) error {
 	case "groups":
 		return reference{group: name}.pin(ctx, node)
 	case "group-snapshots":
-		x, err := GroupsOf(node).Snapshot(ctx, *name)
+		x, err := node.Groups().Snapshot(ctx, *name)
 		if err == nil {
 			*name = x.ID
 		}
@@ -78,7 +78,7 @@ func (q *request) pinPath(ctx context.Context, node *Client) error {
 
 func (r reference) pin(ctx context.Context, node *Client) error {
 	if r.group != nil {
-		g, err := GroupsOf(node).Get(ctx, *r.group)
+		g, err := node.Groups().Get(ctx, *r.group)
 		if err == nil {
 			*r.group = api.GroupByID(g.ID)
 		}

@@ -11,8 +11,8 @@ import (
 // Shelves has a Client's calls about the cluster's AoE shelves.
 type Shelves struct{ client sender }
 
-// ShelvesOf returns the calls about the shelves of a client's cluster.
-func ShelvesOf(c *Client) Shelves { return Shelves{c} }
+// Shelves returns the calls about the cluster's shelves.
+func (c *Client) Shelves() Shelves { return Shelves{c} }
 
 // List returns the shelves in the order of their slots.
 func (s Shelves) List(ctx context.Context) ([]api.Shelf, error) {

@@ -18,7 +18,7 @@ func (s sites) newestPoint(site, group string) string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	points, err := client.GroupsOf(c).Snapshots(s.t.Context(), api.GroupSnapshotQuery{Group: group})
+	points, err := c.Groups().Snapshots(s.t.Context(), api.GroupSnapshotQuery{Group: group})
 	if err != nil || len(points) == 0 {
 		s.t.Fatalf("%d recovery points: %v", len(points), err)
 	}

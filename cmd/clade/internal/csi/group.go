@@ -65,7 +65,7 @@ func (c *groupController) CreateVolumeGroupSnapshot(ctx context.Context, req *sp
 			}
 			wanted.Volumes = append(wanted.Volumes, byID(v))
 		}
-		x, err := client.GroupsOf(a.node).CreateSnapshot(ctx, wanted)
+		x, err := a.node.Groups().CreateSnapshot(ctx, wanted)
 		if err != nil {
 			return a.translate(err)
 		}
@@ -96,7 +96,7 @@ func (c *groupController) DeleteVolumeGroupSnapshot(ctx context.Context, req *sp
 		if err != nil {
 			return err
 		}
-		_, err = client.GroupsOf(a.node).DeleteSnapshot(ctx, x.ID, resources.ActionOptions{})
+		_, err = a.node.Groups().DeleteSnapshot(ctx, x.ID, resources.ActionOptions{})
 		return a.translate(err)
 	}))
 }
@@ -109,7 +109,7 @@ func (a *api) groupSnapshot(ctx context.Context, id string, members []string) (*
 	if _, err := membership.ParseSetID(id); err != nil { // the admin API would take it for a name
 		return nil, status.Errorf(codes.NotFound, "there is no group snapshot %q", id)
 	}
-	x, err := client.GroupsOf(a.node).Snapshot(ctx, id)
+	x, err := a.node.Groups().Snapshot(ctx, id)
 	if err != nil {
 		return nil, a.translate(err)
 	}

@@ -54,7 +54,7 @@ func setDiskClass(cmd *cobra.Command, t *Target, names []string, class string) e
 	}
 	for i, id := range disks {
 		err := t.do(func(c *client.Client) error {
-			return errorOf(c.Maintenance().UpdateDisk(ctx, fmt.Sprint(id), api.DiskUpdate{Class: class}))
+			return errorOf(c.UpdateDisk(ctx, fmt.Sprint(id), api.DiskUpdate{Class: class}))
 		})
 		if err != nil && i > 0 {
 			warn(cmd, "the class was changed only for "+disks[:i].Text())

@@ -34,7 +34,7 @@ group snapshot captures all members at the same point in time, as a power cut wo
 
 // askGroups is ask for a request about groups.
 func askGroups[T any](t *Target, request func(client.Groups) (T, error)) (T, error) {
-	return ask(t, func(c *client.Client) (T, error) { return request(client.GroupsOf(c)) })
+	return ask(t, func(c *client.Client) (T, error) { return request(c.Groups()) })
 }
 
 // aboutGroup returns the RunE of a command whose first argument names a group.
@@ -142,7 +142,7 @@ func groupListCommand(t *Target) *cobra.Command {
 		Use: "list", Short: "List the groups", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd, t, printGroups, func(c *client.Client) ([]api.Group, error) {
-				return client.GroupsOf(c).List(cmd.Context())
+				return c.Groups().List(cmd.Context())
 			})
 		},
 	}

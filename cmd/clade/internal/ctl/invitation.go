@@ -20,7 +20,7 @@ func NewInvitationCommand() *cobra.Command {
 		Use: "list", Short: "List the invitations that can still be redeemed", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			open, err := ask(&t, func(c *client.Client) ([]api.OpenInvitation, error) {
-				return c.Maintenance().Invitations(cmd.Context())
+				return c.Invitations(cmd.Context())
 			})
 			if err != nil {
 				return err
@@ -39,7 +39,7 @@ func NewInvitationCommand() *cobra.Command {
 		Use: "revoke ID", Short: "Revoke an invitation", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := t.do(func(c *client.Client) error {
-				return c.Maintenance().RevokeInvitation(cmd.Context(), args[0])
+				return c.RevokeInvitation(cmd.Context(), args[0])
 			})
 			if err != nil {
 				return err

@@ -283,11 +283,11 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 			}
 			f.request = func(nodes *client.Client) error {
 				if f.undo {
-					return nodes.Maintenance().CancelMigration(cmd.Context(), byID(v))
+					return nodes.CancelMigration(cmd.Context(), byID(v))
 				}
 				spec := api.MigrationSpec{Layout: layout, Class: class}
 				spec.Disks, _ = diskIDs(cmd, disks) // checked above
-				return errorOf(nodes.Maintenance().Migrate(cmd.Context(), byID(v), spec, api.ActionOptions{}))
+				return errorOf(nodes.Migrate(cmd.Context(), byID(v), spec, api.ActionOptions{}))
 			}
 			return f.run(cmd, t, c, func(m *report.Move) bool { return m.Volume == v.Address }, done)
 		}),

@@ -41,7 +41,7 @@ func shelfListCommand(t *Target) *cobra.Command {
 		Use: "list", Short: "List the shelves, and how many of their slots are used", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return show(cmd, t, printShelves, func(c *client.Client) ([]api.Shelf, error) {
-				return client.ShelvesOf(c).List(cmd.Context())
+				return c.Shelves().List(cmd.Context())
 			})
 		},
 	}
@@ -146,7 +146,7 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 }
 
 func addShelf(ctx context.Context, t *Target, spec api.ShelfSpec) (*api.Shelf, error) {
-	return ask(t, func(c *client.Client) (*api.Shelf, error) { return client.ShelvesOf(c).Add(ctx, spec) })
+	return ask(t, func(c *client.Client) (*api.Shelf, error) { return c.Shelves().Add(ctx, spec) })
 }
 
 // shelfWaits is how many requests of about half a minute wait for a shelf.
@@ -197,7 +197,7 @@ For a shelf that is still being searched for, this cancels the search.`,
 				return err
 			}
 			return show(cmd, t, printShelf, func(c *client.Client) (*api.Shelf, error) {
-				return client.ShelvesOf(c).Retire(cmd.Context(), number)
+				return c.Shelves().Retire(cmd.Context(), number)
 			})
 		},
 	}

@@ -72,7 +72,7 @@ Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 }
 
 func (t *Target) askScrub(ctx context.Context, v *report.VolumeStatus) error {
-	return t.do(func(c *client.Client) error { return errorOf(c.Maintenance().StartScrub(ctx, byID(v))) })
+	return t.do(func(c *client.Client) error { return errorOf(c.StartScrub(ctx, byID(v))) })
 }
 
 // awaitScrub shows the progress of a requested pass until it ends. before is the volume's status
