@@ -1,6 +1,6 @@
 // Command summary reads the output of `go test -json`. It prints each failure immediately, and ends
-// with the slowest tests, the failed ones, and the skipped ones by reason. It exits with 1 if a
-// package has failed.
+// with the slowest tests, the failed ones, and one line of totals. It writes the skipped tests to a
+// file, by reason. It exits with 1 if a package has failed, or if no test has run.
 package main
 
 import (
@@ -12,6 +12,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,6 +36,7 @@ type summary struct {
 	pending map[testID][]string // output of the tests and packages that are still running
 	skipped map[string]string   // reasons by test name
 	failed  []string
+	passed  int
 	timings []timing
 }
 
@@ -55,7 +57,14 @@ func (s *summary) add(e event) {
 			s.pending[id] = append(s.pending[id], e.Output)
 		}
 	case "fail":
-		s.failed = append(s.failed, name)
+		// A package or a test also fails with its parts, which have been counted already.
+		part := name + "/"
+		if e.Test == "" {
+			part = name + " "
+		}
+		if !slices.ContainsFunc(s.failed, func(other string) bool { return strings.HasPrefix(other, part) }) {
+			s.failed = append(s.failed, name)
+		}
 		// A panic or a timeout leaves tests without a verdict. Their output holds the cause.
 		for other := range s.pending {
 			if e.Test == "" && other.pkg == e.Package && other != id {
@@ -70,6 +79,7 @@ func (s *summary) add(e event) {
 			s.skipped[name] = skipReason(lines)
 		} else {
 			delete(s.skipped, name) // it ran at the second attempt
+			s.passed++
 		}
 		delete(s.pending, id)
 	}
@@ -112,7 +122,7 @@ func skipReason(output []string) string {
 }
 
 // summarize copies the events of in to out as text, and reports whether all packages have passed.
-func summarize(in io.Reader, out io.Writer, slowest int) bool {
+func summarize(in io.Reader, out io.Writer, slowest int, skipFile string) bool {
 	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string]string{}}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 16<<20)
@@ -127,29 +137,43 @@ func summarize(in io.Reader, out io.Writer, slowest int) bool {
 	if err := lines.Err(); err != nil {
 		s.failed = append(s.failed, "reading the output of go test: "+err.Error())
 	}
+	if s.passed == 0 && len(s.failed) == 0 {
+		s.failed = append(s.failed, "no test has run")
+	}
+	if err := s.writeSkipped(skipFile); err != nil {
+		s.failed = append(s.failed, "writing the list of skipped tests: "+err.Error())
+	}
 	s.printSlowest(slowest)
+	verdict := "PASS"
 	if len(s.failed) > 0 {
+		verdict = "FAIL"
 		fmt.Fprintf(out, "\nFailed:\n    %s\n", strings.Join(s.failed, "\n    "))
 	}
-	if len(s.skipped) == 0 {
-		fmt.Fprintln(out, "\nNo tests were skipped.")
-	} else {
-		fmt.Fprintln(out, "\nSkipped tests, by reason:")
-	}
+	fmt.Fprintf(out, "\n%s: %d tests passed, %d failed, %d skipped (listed in %s)\n",
+		verdict, s.passed, len(s.failed), len(s.skipped), skipFile)
+	return len(s.failed) == 0
+}
+
+func (s *summary) writeSkipped(file string) error {
 	byReason := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(s.skipped)) {
 		byReason[s.skipped[name]] = append(byReason[s.skipped[name]], name)
 	}
+	var text []byte
 	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		fmt.Fprintf(out, "  %s\n    %s\n", reason, strings.Join(byReason[reason], "\n    "))
+		text = fmt.Appendf(text, "%s\n    %s\n", reason, strings.Join(byReason[reason], "\n    "))
 	}
-	return len(s.failed) == 0
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(file, text, 0o644)
 }
 
 func main() {
 	slowest := flag.Int("slowest", 0, "list this many of the slowest tests")
+	skipFile := flag.String("skipped", "bin/skipped-tests.txt", "write the skipped tests to this file")
 	flag.Parse()
-	if !summarize(os.Stdin, os.Stdout, *slowest) {
+	if !summarize(os.Stdin, os.Stdout, *slowest, *skipFile) {
 		os.Exit(1)
 	}
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -17,18 +19,31 @@ const passing = `{"Action":"output","Package":"clade/a","Test":"TestLab","Output
 {"Action":"pass","Package":"clade/a"}
 `
 
-func TestSkippedTestsAreListedLast(t *testing.T) {
+func skipFile(t *testing.T) string { return filepath.Join(t.TempDir(), "bin", "skipped") }
+
+func TestTotalsComeLastAndSkipsGoToAFile(t *testing.T) {
 	var out strings.Builder
-	want := "ok  \tclade/a\t0.1s\n\nSkipped tests, by reason:\n  needs root\n    a TestLab\n"
-	if ok := summarize(strings.NewReader(passing), &out, 0); !ok || out.String() != want {
+	file := skipFile(t)
+	want := "ok  \tclade/a\t0.1s\n\nPASS: 1 tests passed, 0 failed, 1 skipped (listed in " + file + ")\n"
+	if ok := summarize(strings.NewReader(passing), &out, 0, file); !ok || out.String() != want {
 		t.Errorf("%t:\n%s", ok, out.String())
+	}
+	if text, err := os.ReadFile(file); string(text) != "needs root\n    a TestLab\n" {
+		t.Errorf("%q, %v", text, err)
+	}
+}
+
+func TestARunWithoutTestsFails(t *testing.T) {
+	var out strings.Builder
+	if summarize(strings.NewReader(""), &out, 0, skipFile(t)) || !strings.Contains(out.String(), "FAIL: 0 tests") {
+		t.Error(out.String())
 	}
 }
 
 func TestATestThatRanLaterIsNotListedAsSkipped(t *testing.T) {
 	var out strings.Builder
-	summarize(strings.NewReader(passing+`{"Action":"pass","Package":"clade/a","Test":"TestLab"}`), &out, 0)
-	if !strings.HasSuffix(out.String(), "No tests were skipped.\n") {
+	summarize(strings.NewReader(passing+`{"Action":"pass","Package":"clade/a","Test":"TestLab"}`), &out, 0, skipFile(t))
+	if !strings.Contains(out.String(), "2 tests passed, 0 failed, 0 skipped") {
 		t.Error(out.String())
 	}
 }
@@ -42,7 +57,7 @@ func TestFailuresAreShown(t *testing.T) {
 	} {
 		var out strings.Builder
 		in := strings.NewReader(events + "\n" + `{"Action":"fail","Package":"clade/b"}` + "\n" + passing)
-		if ok := summarize(in, &out, 0); ok || !strings.Contains(out.String(), want) {
+		if ok := summarize(in, &out, 0, skipFile(t)); ok || !strings.Contains(out.String(), want) {
 			t.Errorf("%t, want %q in\n%s", ok, want, out.String())
 		}
 	}
@@ -56,7 +71,7 @@ func TestSlowestTestsAreListed(t *testing.T) {
 {"Action":"pass","Package":"clade/a","Test":"TestParallel","Elapsed":0.1}
 {"Action":"pass","Package":"clade/a","Elapsed":15}`
 	var out strings.Builder
-	summarize(strings.NewReader(events), &out, 2)
+	summarize(strings.NewReader(events), &out, 2, skipFile(t))
 	want := "\nSlowest tests:\n     9.0 s  a TestSerial\n     5.0 s  a TestParallel/one\n\n"
 	if !strings.HasPrefix(out.String(), want) {
 		t.Errorf("got\n%s", out.String())
