@@ -22,16 +22,20 @@ import (
 const (
 	cephOSDs    = 3
 	cephStart   = 2 * time.Minute
-	cephImage   = "volume"
-	cephPool    = "images" // replicated: what an image is; its blocks are in cephBlocks
+	cephPool    = "images" // replicated; an erasure-coded image keeps only its metadata here
 	cephBlocks  = "blocks"
 	cephProfile = "clade21"
 )
 
-// ceph is Ceph as `make bench` measures it: a monitor and three OSDs on files of the same disk, an RBD image whose blocks are erasure-coded 2+1, all
-// over the loopback interface of a namespace. Its client has no cache, so an acknowledged write is durable, as with Clade.
+// cephImages names the RBD image of each row. The image "replicated" is stored in cephPool, which
+// has Ceph's default of three copies.
+var cephImages = map[string]string{rowCeph: "coded", rowCeph3x: "replicated"}
+
+// ceph is a monitor and three OSDs on files of the same disk, which use the loopback interface of a
+// namespace. Its client has no cache, so an acknowledged write is durable, as with Clade.
 type ceph struct {
 	netns, dir string
+	image      string // the one that is measured
 	daemons    []*exec.Cmd
 }
 
@@ -109,13 +113,15 @@ func (c *ceph) up(ctx context.Context) error {
 			return err
 		}
 	}
+	size := fmt.Sprintf("%dB", volumeBytes)
 	return c.all(ctx, [][]string{
 		{"ceph", "osd", "erasure-code-profile", "set", cephProfile, "k=2", "m=1", "crush-failure-domain=osd"},
 		{"ceph", "osd", "pool", "create", cephBlocks, "32", "32", "erasure", cephProfile},
 		{"ceph", "osd", "pool", "set", cephBlocks, "allow_ec_overwrites", "true"},
-		{"ceph", "osd", "pool", "create", cephPool, "8", "8"},
+		{"ceph", "osd", "pool", "create", cephPool, "32", "32"},
 		{"rbd", "pool", "init", cephPool},
-		{"rbd", "create", "--size", fmt.Sprintf("%dB", volumeBytes), "--data-pool", cephBlocks, cephPool + "/" + cephImage},
+		{"rbd", "create", "--size", size, "--data-pool", cephBlocks, cephPool + "/" + cephImages[rowCeph]},
+		{"rbd", "create", "--size", size, cephPool + "/" + cephImages[rowCeph3x]},
 	})
 }
 
@@ -153,20 +159,21 @@ func (c *ceph) down() error {
 	return errors.Join(err, os.RemoveAll(c.dir))
 }
 
-func (b *bencher) measureCeph(ctx context.Context) (err error) {
-	b.tell("%s", rowCeph)
+func (b *bencher) measureCeph(ctx context.Context, row string) (err error) {
+	b.tell("%s", row)
 	c, err := b.startCeph(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.down()) }()
+	c.image = cephImages[row]
 	if _, err := c.run(ctx, findLoad("sw"), newTime, 0); err != nil { // fills the span
 		return err
 	}
 	for _, l := range b.loads {
-		for round := 0; round < b.rounds && l.appliesTo(rowCeph); round++ {
+		for round := 0; round < b.rounds && l.appliesTo(row); round++ {
 			if r, err := c.run(ctx, l, b.each, warmTime); b.ok(err) {
-				b.note(l, rowCeph, r)
+				b.note(l, row, r)
 			}
 		}
 	}
@@ -202,7 +209,8 @@ func (c *ceph) run(ctx context.Context, l *load, each, warmUp time.Duration) (*b
 	ctx, cancel := context.WithTimeout(ctx, each+2*time.Minute)
 	defer cancel()
 	before := cpuTime(c.pids())
-	out, err := command(ctx, "ip", c.inside("fio", "--name=clade", "--ioengine=rbd", "--clientname=admin", "--pool="+cephPool, "--rbdname="+cephImage,
+	out, err := command(ctx, "ip", c.inside("fio", "--name=clade", "--ioengine=rbd", "--clientname=admin",
+		"--pool="+cephPool, "--rbdname="+c.image,
 		"--rw="+kind+direction, fmt.Sprintf("--bs=%d", size), fmt.Sprintf("--iodepth=%d", l.depth), fmt.Sprintf("--size=%d", spanBytes), "--time_based",
 		fmt.Sprintf("--runtime=%dms", each.Milliseconds()), fmt.Sprintf("--ramp_time=%dms", warmUp.Milliseconds()), "--output-format=json")...)
 	if err != nil {

@@ -11,6 +11,7 @@ const (
 	rowNull    = "null (wire alone)"
 	rowVblade  = "vblade on tmpfs"
 	rowCeph    = "Ceph RBD"
+	rowCeph3x  = "Ceph RBD 3 copies"
 	rowRAM     = "Clade 1+0 on tmpfs"
 	row10      = "Clade 1+0"
 	row11      = "Clade 1+1"
@@ -22,7 +23,7 @@ const (
 
 var (
 	cladeRows = []string{rowRAM, row10, row11, row21, row21Small, row12, row42} // all but the first on disk
-	allRows   = append([]string{rowNull, rowVblade, rowCeph}, cladeRows...)
+	allRows   = append([]string{rowNull, rowVblade, rowCeph, rowCeph3x}, cladeRows...)
 )
 
 var targetsBenchmark = benchmark{title: "Clade and other targets", each: 2 * time.Second, rounds: 2,
@@ -40,8 +41,10 @@ func (b *bencher) measureTargets(ctx context.Context) {
 	}
 	measureDisk((b.rounds + 1) / 2)
 	b.measureRows(ctx, rowNull, rowVblade, rowRAM)
-	if b.wants(rowCeph) {
-		b.ok(b.measureCeph(ctx))
+	for _, row := range []string{rowCeph, rowCeph3x} {
+		if b.wants(row) {
+			b.ok(b.measureCeph(ctx, row))
+		}
 	}
 	for _, row := range onDisk {
 		b.measureRows(ctx, row)
