@@ -38,6 +38,7 @@ func TestMutations(t *testing.T) {
 		"P11_RELABEL": "TestNamingRacksMovesNoData",
 		"P11_RESTORE": "TestShardsReturnToARackThatWasDrained",
 		"P11_SPARE":   "TestASpareCrowdsNoRack",
+		"P12":         "TestTheDefaultLayout",
 		"P13":         "TestVotesOutliveAnyRack",
 		"P14":         "TestALostRackIsNotRebuiltAutomatically",
 		"P14_RECOVER": "TestRecoveryKeepsRacks",
