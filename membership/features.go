@@ -83,6 +83,7 @@ const (
 	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
 	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
 	CapGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found
+	CapCreateDryRun  Capability = 12 // nodes can check a Create without proposing it
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -24,15 +24,17 @@ import (
 // of the resource API can bypass the audit log.
 type backend struct{ s *Server }
 
-func (b backend) Status(ctx context.Context, seen *service.Status) (*service.Status, error) {
+func (b backend) State(ctx context.Context) (*membership.State, error) { return b.s.node.State(ctx) }
+
+func (b backend) Status(ctx context.Context, seen *service.Status, volumes ...string) (*service.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var st *report.LocalStatus
 	var err error
 	if seen == nil {
-		st, err = b.s.work.Status.Now(ctx)
+		st, err = b.s.work.Status.Now(ctx, volumes...)
 	} else {
-		st, err = b.s.work.Status.Next(ctx, seen.Cluster.Applied)
+		st, err = b.s.work.Status.Next(ctx, seen.Cluster.Applied, volumes...)
 	}
 	if err != nil {
 		return nil, err

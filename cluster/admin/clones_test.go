@@ -29,6 +29,7 @@ func TestClonesWithEveryRequestRepeated(t *testing.T) {
 		n.expect(clones, other, 409, `"code":"exists"`)
 	}
 	for _, bad := range []string{`{"name":"e7.3"}`, `{"name":"a b"}`, `{}`, `{"name":"x","slot":255}`,
+		`{"name":"x","dry_run":true}`,
 		`{"name":"x","layout":"2"}`, `{"name":"x","from_snapshot":{"volume":"db","snapshot":"a"}}`,
 		`{"name":"x","snapshot":"a","size_bytes":4096}`, `{"name":"x","size_bytes":18446744073709551615}`} {
 		n.expect(clones, bad, 400, `"code":"invalid"`)

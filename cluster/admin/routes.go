@@ -238,12 +238,12 @@ func (c *command) UnmarshalJSON(b []byte) error {
 func (s *Server) status(w http.ResponseWriter, req *http.Request) {
 	ctx, cancel := context.WithTimeout(req.Context(), statusTimeout)
 	defer cancel()
-	out, err := s.work.Status.Now(ctx)
+	out, err := s.work.Status.Listing(ctx, req.URL.Query()["volume"])
 	if err != nil {
 		refuse(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	answer(w, http.StatusOK, withVolumes(out, req.URL.Query()["volume"]))
+	answer(w, http.StatusOK, out)
 }
 
 func (s *Server) request(w http.ResponseWriter, req *http.Request) {

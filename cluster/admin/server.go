@@ -56,7 +56,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		s := &Server{opt: opt, node: r, work: work, log: log, stop: cancel}
 		manager := service.New(backend{s})
 		manager.EnableReplication(work.Replicator, s.audit)
-		manager.Events, manager.State = s.listEvents, r.State
+		manager.Events = s.listEvents
 		manager.Invitations = invitations{backend{s}}
 		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)
 		if err := s.open(); err != nil {

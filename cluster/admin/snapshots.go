@@ -17,14 +17,18 @@ import (
 
 // snapshots changes nothing, so it is not recorded.
 func (s *Server) snapshots(w http.ResponseWriter, req *http.Request) {
-	id, err := strconv.ParseUint(req.URL.Query().Get("volume"), 10, 64)
-	if err != nil {
-		refuse(w, http.StatusBadRequest, errors.New("name the volume by its id in the status, as in "+lowlevel.PathSnapshots+"?volume=1"))
-		return
-	}
 	usage, err := strconv.ParseBool(cmp.Or(req.URL.Query().Get("usage"), "false"))
 	if err != nil {
 		refuse(w, http.StatusBadRequest, errors.New("request: usage must be true or false"))
+		return
+	}
+	if req.URL.Query().Get("volume") == lowlevel.AllVolumes {
+		s.allSnapshots(w, req, usage)
+		return
+	}
+	id, err := strconv.ParseUint(req.URL.Query().Get("volume"), 10, 64)
+	if err != nil {
+		refuse(w, http.StatusBadRequest, errors.New("name the volume by its id in the status, as in "+lowlevel.PathSnapshots+"?volume=1"))
 		return
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)

@@ -116,4 +116,23 @@ type Capacity struct {
 	Overcommit       float64 `json:"overcommit" doc:"Provisioned divided by usable space"`
 	Layout           string  `json:"layout" doc:"The layout that free_bytes assumes"`
 	CanRebuild       bool    `json:"can_rebuild" doc:"A failed disk could be rebuilt on the other disks"`
+
+	NewVolume *VolumeOffer `json:"new_volume,omitempty" doc:"What a volume that is created now would get"`
+}
+
+// CapacityOptions describes the new volume that a question about capacity concerns.
+type CapacityOptions struct {
+	Layout string `query:"layout" doc:"Such as 2+1. Default: the one that a new volume would get"`
+	Class  string `query:"class" doc:"Count only the disks of this class"`
+	Domain string `query:"domain" doc:"The failure domain: rack, machine, node or disk"`
+}
+
+// VolumeOffer is what a new volume would get. Unlike the rest of Capacity, it falls while too many
+// disks have failed or too many nodes are drained.
+type VolumeOffer struct {
+	Layout        string `json:"layout,omitempty"`
+	FailureDomain string `json:"failure_domain,omitempty"`
+	FreeBytes     uint64 `json:"free_bytes" doc:"What such volumes can still allocate"`
+	LargestBytes  uint64 `json:"largest_bytes" doc:"A thick volume of up to this size fits"`
+	Refusal       string `json:"refusal,omitempty" doc:"Why no volume can get the default layout now"`
 }

@@ -104,6 +104,8 @@ type VolumeSpec struct {
 	Receives    string `json:"receives,omitempty" doc:"Keep it closed until it has received the snapshot with this id"`
 	Exclusive   bool   `json:"exclusive,omitempty" doc:"Reject the request if the volume exists"`
 	NoWait      bool   `json:"no_wait,omitempty" doc:"Respond before the volume is served"`
+
+	DryRun bool `json:"dry_run,omitempty" doc:"Create nothing. The reply has the address and the layout, and id 0"`
 }
 
 // VolumeUpdate lists changes to a volume. Omitted properties keep their values.

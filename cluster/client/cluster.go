@@ -101,6 +101,11 @@ func (c *Client) Capacity(ctx context.Context) (*api.Capacity, error) {
 	return get[*api.Capacity](ctx, c, "capacity")
 }
 
+// CapacityFor returns the capacity for new volumes with a layout, a class and a failure domain.
+func (c *Client) CapacityFor(ctx context.Context, opt api.CapacityOptions) (*api.Capacity, error) {
+	return call[*api.Capacity](ctx, c, request{method: http.MethodGet, path: path("capacity"), options: opt})
+}
+
 // Disks lists the disks of all nodes.
 func (c *Client) Disks(ctx context.Context) ([]api.Disk, error) {
 	return get[[]api.Disk](ctx, c, "disks")

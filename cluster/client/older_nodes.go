@@ -107,7 +107,7 @@ func supported(err error, target string) error {
 	return needsUpgrade("it lacks " + route)
 }
 
-func (o olderRoutes) Status(ctx context.Context, seen *service.Status) (*service.Status, error) {
+func (o olderRoutes) Status(ctx context.Context, seen *service.Status, _ ...string) (*service.Status, error) {
 	if seen != nil && !poll.Sleep(ctx, 50*time.Millisecond) {
 		return nil, ctx.Err()
 	}

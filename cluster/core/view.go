@@ -8,11 +8,24 @@ import (
 )
 
 // View returns what this node knows of the cluster now. It is quick. To judge it takes longer, so
-// another goroutine should do that: see Judge.
-func (n *Node) View(nowNs int64) *report.View {
+// another goroutine should do that: see Judge. If volumes are named, the view is narrowed to them:
+// see report.View.Select.
+func (n *Node) View(nowNs int64, volumes ...string) *report.View {
 	w := n.viewOfNodes(nowNs)
-	w.Volumes = make([]report.KnownVolume, 0, len(n.vols))
-	for _, v := range n.vols { // sorted as State.Volumes are
+	if len(volumes) > 0 {
+		w.Select(volumes)
+	}
+	for i := range w.Heard {
+		reports := n.book.rows[i].reports
+		if w.Partial() {
+			w.Heard[i].Said = reports.about(w.Heard[i].Said, w.State.Volumes)
+		} else {
+			w.Heard[i].Said = reports.complete(w.Heard[i].Said)
+		}
+	}
+	w.Volumes = make([]report.KnownVolume, 0, len(w.State.Volumes))
+	for _, row := range w.State.Volumes {
+		v := n.vols.of(row.ID())
 		known := report.KnownVolume{Clients: n.front.Clients.Of(nowNs, v.Volume), IO: v.IO}
 		known.InCutover = v.cutoverNs != 0 && nowNs-v.cutoverNs < cutoverGraceNs
 		for _, x := range v.Snapshots() {
@@ -28,7 +41,7 @@ func (n *Node) View(nowNs int64) *report.View {
 	return w
 }
 
-// viewOfNodes returns a View without the volumes, which take most of the time.
+// viewOfNodes returns a View without the volumes and their reports, which take most of the time.
 func (n *Node) viewOfNodes(nowNs int64) *report.View {
 	lead, _ := n.group.Leader()
 	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead,
@@ -44,7 +57,7 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
 		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard,
-			Said: x.reports.complete(x.hb),
+			Said: x.hb,
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs),
 			Beats: x.strain.Beats(), AheadMs: x.aheadMs})

@@ -116,6 +116,21 @@ func (t *reportSet) complete(hb *wire.Heartbeat) *wire.Heartbeat {
 	return &full
 }
 
+// about is like complete, but includes only the reports on some volumes.
+func (t *reportSet) about(hb *wire.Heartbeat, volumes []*membership.Volume) *wire.Heartbeat {
+	if hb == nil {
+		return nil
+	}
+	part := *hb
+	part.Volumes, part.Sync.Changes = nil, nil
+	for _, v := range volumes {
+		if r := t.all.of(v.ID()); r != nil && !t.unknown {
+			part.Volumes = append(part.Volumes, *r)
+		}
+	}
+	return &part
+}
+
 // ownReports is the set of this node's own reports.
 type ownReports struct {
 	reportSet

@@ -15,8 +15,13 @@ const adminTimeout = 15 * time.Second
 
 // Status returns the cluster as this node sees it.
 func (r *Runtime) Status(ctx context.Context) (*report.LocalStatus, error) {
+	return r.status(ctx, nil)
+}
+
+// status lists only the given volumes, if there are any: see lookAt.
+func (r *Runtime) status(ctx context.Context, volumes []string) (*report.LocalStatus, error) {
 	s := &report.LocalStatus{NowMs: link.RealtimeNs() / 1e6, Dir: r.opt.Dir, Pid: os.Getpid(), StartedMs: r.startedMs}
-	p, err := r.look(ctx, func() {
+	p, err := r.lookAt(ctx, volumes, func() {
 		s.LocalDisks = r.disks.List()
 		s.AttachGens = map[raid.DiskID]uint64{}
 		for i := range r.node.State().Disks {
@@ -31,9 +36,10 @@ func (r *Runtime) Status(ctx context.Context) (*report.LocalStatus, error) {
 		return nil, err
 	}
 	s.Status = p.status
-	s.Problems = append(p.own, s.Problems...)
+	s.SummaryAgeMs = p.ageNs / 1e6
+	s.Problems = slices.Concat(p.own, s.Problems)
 	report.WorstFirst(s.Problems)
-	s.Notices = append(p.notices, s.Notices...)
+	s.Notices = slices.Concat(p.notices, s.Notices)
 	if s.Name == "" { // a new member that has not reached the leader yet
 		s.Name, s.Shelf, s.SectorCount = r.id.ClusterName, r.id.Shelf, r.id.SectorCount
 	}
@@ -57,6 +63,7 @@ func (r *Runtime) Status(ctx context.Context) (*report.LocalStatus, error) {
 	}
 	history := r.events.Summary()
 	s.Events, s.Past, s.Filling = history.Newest(s.Status), history.Past.Stories(s.NowMs), p.filling
+	p.listOnly(volumes)
 	if page := r.page.Load(); page != nil {
 		s.Page = *page
 	}

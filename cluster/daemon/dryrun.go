@@ -64,6 +64,8 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 		return nil, err
 	}
 	switch c := c.(type) {
+	case *membership.Create:
+		c.Prefer(w.State, w.Reach)
 	case *membership.NodeLeave:
 		err = mayLeave(w, c.Node)
 	case *membership.NodeRetire:

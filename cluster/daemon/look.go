@@ -30,14 +30,17 @@ type picture struct {
 	notices []report.Problem // likewise
 	filling []report.Filling
 	state   *membership.State
+	atNs    int64
+	ageNs   int64 // of the parts that were copied from an earlier picture
+	partial bool  // see report.View.Select
 }
 
 // look returns the cluster as this node sees it now. The core only says what it knows, as volumes wait meanwhile. It also runs more, if that is not nil.
-func (r *Runtime) look(ctx context.Context, more func()) (*picture, error) {
+func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*picture, error) {
 	var view *report.View
 	p := &picture{}
 	err := r.inbox.Do(ctx, func() {
-		view, p.own, p.notices = r.node.View(clock.BootNs()), r.localProblems(), r.localNotices()
+		view, p.own, p.notices = r.node.View(clock.BootNs(), volumes...), r.localProblems(), r.localNotices()
 		if more != nil {
 			more()
 		}
@@ -46,6 +49,10 @@ func (r *Runtime) look(ctx context.Context, more func()) (*picture, error) {
 		return nil, err // the core may still write the others
 	}
 	p.status, p.state = report.Judge(view), view.State
+	p.atNs = view.NowNs
+	if p.partial = view.Partial(); p.partial {
+		return p, nil
+	}
 	r.looks.mu.Lock()
 	defer r.looks.mu.Unlock()
 	r.looks.moves.Add(view, p.status)

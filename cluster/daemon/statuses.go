@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -25,9 +26,29 @@ type Statuses struct {
 	volumes atomic.Int64 // in the last status
 }
 
-// Now returns a status that was taken after the call began.
-func (s *Statuses) Now(ctx context.Context) (*report.LocalStatus, error) {
-	return s.shared.Get(ctx, time.Now(), s.read)
+// Now returns a status that was taken after the call began. If volumes are named, only they are
+// judged: see report.View.Select.
+func (s *Statuses) Now(ctx context.Context, volumes ...string) (*report.LocalStatus, error) {
+	return s.since(ctx, time.Now(), volumes)
+}
+
+// Listing returns a status with all keys, which lists only the named volumes if there are any.
+func (s *Statuses) Listing(ctx context.Context, volumes []string) (*report.LocalStatus, error) {
+	if len(volumes) == 0 {
+		return s.Now(ctx)
+	}
+	return s.Node.status(ctx, volumes)
+}
+
+func (s *Statuses) since(ctx context.Context, began time.Time, volumes []string) (*report.LocalStatus, error) {
+	if len(volumes) == 0 {
+		return s.shared.Get(ctx, began, s.read)
+	}
+	p, err := s.Node.look(ctx, nil, volumes...)
+	if err != nil {
+		return nil, err
+	}
+	return &report.LocalStatus{Status: p.status, NowMs: time.Now().UnixMilli()}, nil
 }
 
 func (s *Statuses) read(ctx context.Context) (*report.LocalStatus, error) {
@@ -39,11 +60,12 @@ func (s *Statuses) read(ctx context.Context) (*report.LocalStatus, error) {
 }
 
 // Next returns the status that follows the one with the given log index.
-func (s *Statuses) Next(ctx context.Context, applied uint64) (*report.LocalStatus, error) {
+func (s *Statuses) Next(ctx context.Context, applied uint64, volumes ...string) (*report.LocalStatus, error) {
 	began := time.Now()
 	pause, cancel := context.WithTimeout(ctx, statusPauseMax)
 	defer cancel()
-	poll.Sleep(pause, max(statusPauseMin, time.Duration(s.volumes.Load())*statusPausePerVolume))
+	judged := cmp.Or(int64(len(volumes)), s.volumes.Load())
+	poll.Sleep(pause, max(statusPauseMin, time.Duration(judged)*statusPausePerVolume))
 	_ = s.Node.inbox.Until(pause, func() bool { return s.Node.node.State().Applied > applied })
-	return s.shared.Get(ctx, began, s.read)
+	return s.since(ctx, began, volumes)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"clade/membership"
+	"clade/membership/plan"
 )
 
 // Code tells a program what kind of error it has got, so that it need not read the text. Later releases may add codes.
@@ -72,4 +73,12 @@ func CodeOf(err error) Code {
 		return Invalid
 	}
 	return ""
+}
+
+// OfLayout turns an error of plan.NewVolume into a refusal with its advice.
+func OfLayout(err error) error {
+	if e, ok := errors.AsType[*plan.NoLayoutError](err); ok {
+		return WithCode(TooFewNodes, &Error{What: e.What, Next: e.Next})
+	}
+	return err
 }

@@ -156,7 +156,7 @@ func (l *localCluster) awaitStatus(ctx context.Context, shows func(*report.Statu
 
 // volumeStatus returns the present status of a volume, or nil if it is not known.
 func (l *localCluster) volumeStatus(ctx context.Context, vol raid.VolumeID) *report.VolumeStatus {
-	status, err := l.Status(ctx)
+	status, err := l.Status(ctx, api.VolumeByID(uint64(vol)))
 	if err != nil {
 		return nil
 	}
@@ -165,7 +165,7 @@ func (l *localCluster) volumeStatus(ctx context.Context, vol raid.VolumeID) *rep
 
 // linkStatus returns the present status of a volume's link.
 func (l *localCluster) linkStatus(ctx context.Context, vol raid.VolumeID) (*api.Replication, error) {
-	status, err := l.Status(ctx)
+	status, err := l.Status(ctx, api.VolumeByID(uint64(vol)))
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -62,11 +63,11 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 
 // createReplica creates the volume and the link for an offer, in one command.
 func (p *session) createReplica(ctx context.Context, st *membership.State, far *linkInfo) error {
-	plan := func(st *membership.State) (*membership.ReplicationEdit, error) { return p.planReplica(st, far) }
-	if _, err := plan(st); err != nil { // so that a declined offer costs no write to the Raft log
+	edit := func(st *membership.State) (*membership.ReplicationEdit, error) { return p.planReplica(st, far) }
+	if _, err := edit(st); err != nil { // so that a declined offer costs no write to the Raft log
 		return err
 	}
-	if err := p.s.local.edit(ctx, plan); err != nil {
+	if err := p.s.local.edit(ctx, edit); err != nil {
 		return err
 	}
 	p.s.opt.Log.Info("created a replica for a peer", "name", far.Offer.Name, "primary", far.Volume)
@@ -93,25 +94,19 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 	if err != nil {
 		return nil, err
 	}
-	layout, domain, err := report.ChooseLayoutIn(status, far.Offer.Class, nil, "")
+	health := status.DiskHealth()
+	offer, err := plan.NewVolume(st, health, membership.Create{Slot: slot,
+		Name: replicaName(st, peer.Name, far.Offer.Name, 0), SizeBytes: far.View.SizeBytes,
+		Layout: raid.Layout{UnitBytes: replicaUnitBytes}, Class: far.Offer.Class, Thin: true, Nobody: true, CopyOf: id,
+		CreatedMs: p.s.nowMs()})
 	if err != nil {
-		return nil, err
+		return nil, refusal.OfLayout(err)
 	}
-	layout.UnitBytes = replicaUnitBytes
-	c := &membership.Create{Slot: slot, Name: replicaName(st, peer.Name, far.Offer.Name, 0),
-		SizeBytes: far.View.SizeBytes, Layout: layout, Domain: domain, Thin: true, Nobody: true, CopyOf: id,
-		CreatedMs: p.s.nowMs()}
+	c := &offer.Create
 	if st.Has(membership.CapFollowPrimary) {
 		row.GivenName = c.Name
 	}
-	var working raid.DiskSet
-	for _, d := range status.Disks {
-		if d.State == "ok" {
-			working = working.With(d.ID)
-		}
-	}
-	c.Class = far.Offer.Class // Prefer replaces the primary's class if this cluster lacks it
-	c.Prefer(st, working)
+	c.Prefer(st, health.Working) // this replaces the primary's class if this cluster lacks it
 	edit := &membership.ReplicationEdit{Version: st.Replication.Version, Link: row, Replica: c}
 	if far.Group != nil && far.Group.Added {
 		edit.Join, err = planAdded(st, status, row, far.Group)

@@ -37,10 +37,11 @@ const (
 
 // Node is the node on which a Service runs.
 type Node struct {
-	ID     raid.NodeID
-	Admin  func(context.Context, wire.AdminRequest) (wire.AdminReply, error)
-	State  func(context.Context) (*membership.State, error)
-	Status func(context.Context) (*report.Status, error)
+	ID    raid.NodeID
+	Admin func(context.Context, wire.AdminRequest) (wire.AdminReply, error)
+	State func(context.Context) (*membership.State, error)
+	// Status judges only the named volumes, if there are any: see report.View.Select.
+	Status func(ctx context.Context, volumes ...string) (*report.Status, error)
 }
 
 // Options configures a Service.

@@ -114,8 +114,8 @@ func (c closer) Close() error { c(); return nil }
 func (n *testNode) start() {
 	t := n.site.t
 	serve := func(r *daemon.Runtime) (io.Closer, error) {
-		status := func(ctx context.Context) (*report.Status, error) {
-			st, err := r.Status(ctx)
+		status := func(ctx context.Context, volumes ...string) (*report.Status, error) {
+			st, err := (&daemon.Statuses{Node: r}).Now(ctx, volumes...)
 			if err != nil {
 				return nil, err
 			}

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"clade/cluster/api"
-	"clade/cluster/client"
 	"clade/cmd/clade/internal/ctl"
 )
 

@@ -45,7 +45,7 @@ const (
 	stepMax         = 10 * time.Minute // for a machine that is busy with other work
 )
 
-var timedCommands = []string{"status", "volume list", "df"}
+var timedCommands = []string{"status", "volume list", "df", "snapshot list"}
 
 func countRow(volumes int) string { return fmt.Sprint(volumes, " in all") }
 

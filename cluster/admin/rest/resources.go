@@ -294,8 +294,8 @@ func nodeRoutes(r *router, s *service.Service) {
 
 func diskRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"GET /v1/capacity", "getCapacity", "Get the cluster's capacity", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, *api.Capacity, error) {
-			return ok(s.Capacity(ctx))
+		func(ctx context.Context, in *api.CapacityOptions) (int, *api.Capacity, error) {
+			return ok(s.Capacity(ctx, *in))
 		})
 	handle(r, endpoint{"GET /v1/disks", "listDisks", "List the disks", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Disk, error) {

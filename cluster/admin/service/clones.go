@@ -27,6 +27,9 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	if spec.FromSnapshot != nil || spec.Receives != "" {
 		return nil, false, invalid("a clone takes neither from_snapshot nor receives; name its source in snapshot")
 	}
+	if spec.DryRun {
+		return nil, false, invalid("a clone has no dry run; omit dry_run to create it")
+	}
 	parent, err := s.findVolume(ctx, name)
 	if err != nil {
 		return nil, false, err
@@ -88,7 +91,7 @@ func (s *Clones) askParent(ctx context.Context, parent *report.VolumeStatus, spe
 
 // findVolume finds a volume in a cluster that supports clones.
 func (s *Clones) findVolume(ctx context.Context, name string) (*report.VolumeStatus, error) {
-	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	st, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 	if err == nil && !membership.CapClones.At(st.Cluster.FeatureLevel) {
 		return nil, fail(api.CodeNeedsUpgrade, "upgrade all nodes, then run: clade upgrade finish",
 			"the cluster still runs at the feature level of an older release, which has no instant clones")

@@ -46,12 +46,18 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 	if spec.Receives != "" && spec.Class == "" && spec.PreferClass == "" {
 		spec.PreferClass = string(s.Classes.ofSnapshot(ctx, spec.Receives, spec.SizeBytes))
 	}
+	var planned *api.Volume
 	id, created, err := s.creations.ensureVolume(ctx, s.cluster, spec, creation{
 		same: func(st *Status, v *report.VolumeStatus) error {
 			return cmp.Or(checkSameOrigin(st, v, copyOf), checkSame(st, v, spec))
 		},
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
 			c.SetCopyFrom(sourceID, copyOf, st.Cluster.FeatureLevel)
+			if spec.DryRun {
+				var err error
+				planned, err = s.cluster.foreseeVolume(ctx, c)
+				return 0, err
+			}
 			reply, err := s.creations.propose(ctx, s.cluster, c)
 			if err != nil {
 				return 0, err
@@ -62,7 +68,10 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 	if err != nil {
 		return nil, false, err
 	}
-	if snapshot != nil {
+	if planned != nil {
+		return planned, false, nil
+	}
+	if snapshot != nil && !spec.DryRun {
 		if err := s.startCopy(ctx, id, sourceID, snapshot, created); err != nil {
 			return nil, false, err
 		}
@@ -126,14 +135,11 @@ func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.Volume
 		if int(c.Slot) == triedSlot {
 			return 0, false, taken
 		}
-		id, err := steps.create(st, c)
-		if rejectedAs(err, refusal.NoRoom) {
-			if usual := withoutRacks(st, spec, c); usual != nil {
-				if other, otherErr := steps.create(st, usual); !rejectedAs(otherErr, refusal.NoRoom) {
-					id, err = other, otherErr
-				}
-			}
+		offer, err := g.offer(ctx, st, spec, *c)
+		if err != nil {
+			return 0, false, err
 		}
+		id, err := steps.create(st, &offer.Create)
 		if err == nil {
 			x.created(c.Slot)
 			return id, true, nil
@@ -201,7 +207,7 @@ func nameInSlot(name string, slot membership.Slot) string {
 	return strings.Replace(name, api.SlotPlaceholder, fmt.Sprint(slot), 1)
 }
 
-// withDefaults fills in what the specification has left to the cluster.
+// withDefaults fills in what the specification has left to the cluster, except for the layout.
 func (x *creations) withDefaults(st *Status, asOf time.Time, spec api.VolumeSpec,
 	wanted *membership.Create) (*membership.Create, error) {
 	c := *wanted
@@ -235,33 +241,8 @@ func (x *creations) withDefaults(st *Status, asOf time.Time, spec api.VolumeSpec
 		return nil, err
 	}
 	c.Inherit(membership.DiskClass(spec.PreferClass))
-	if spec.Layout == "" {
-		layout, domain, err := report.ChooseLayoutIn(&st.Cluster, c.Class, c.Disks, c.Domain)
-		if err != nil {
-			return nil, err
-		}
-		c.Layout.K, c.Layout.M, c.Domain = layout.K, layout.M, cmp.Or(c.Domain, domain)
-	}
 	c.Name, c.CreatedMs = nameInSlot(spec.Name, c.Slot), time.Now().UnixMilli()
 	return &c, nil
-}
-
-// withoutRacks returns creation c with the default layout that it would have if no rack were named,
-// or nil if that is no alternative. A layout that survives a rack may take more space, and naming
-// racks must not make a creation fail that would have succeeded. report.ChooseLayout cannot
-// decide this, because only the planner knows whether a volume fits.
-func withoutRacks(st *Status, spec api.VolumeSpec, c *membership.Create) *membership.Create {
-	if spec.Layout != "" || spec.Class != "" || c.Thin || spec.FailureDomain == string(membership.DomainRack) {
-		return nil
-	}
-	unnamed, usual := st.Cluster, *c
-	unnamed.Racks = nil
-	l, _, err := report.ChooseLayout(&unnamed, c.Disks, c.Domain)
-	if err != nil || len(st.Cluster.Racks.Names()) < 2 || l.K == c.Layout.K && l.M == c.Layout.M {
-		return nil
-	}
-	usual.Layout.K, usual.Layout.M = l.K, l.M
-	return &usual
 }
 
 // checkSame returns an error unless the request that created a volume may have been this one.

@@ -57,28 +57,6 @@ func (s *Service) Disks(ctx context.Context) ([]api.Disk, error) {
 	return collect(st.Cluster.Disks, st.diskOf), nil
 }
 
-// Capacity returns the space of the whole cluster.
-func (s *Service) Capacity(ctx context.Context) (*api.Capacity, error) {
-	st, err := s.cluster.status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c := st.Cluster.Capacity
-	if c == nil {
-		return nil, fail(api.CodeNeedsUpgrade, "upgrade the node", "this node's release does not report capacity")
-	}
-	return capacityOf(c), nil
-}
-
-func capacityOf(c *report.Capacity) *api.Capacity {
-	return &api.Capacity{
-		RawBytes: c.RawBytes, UsableBytes: c.UsableBytes, ParityBytes: c.ParityBytes, UnusableBytes: c.UnusableBytes,
-		AllocatedBytes: c.AllocatedBytes, FreeBytes: c.FreeBytes, WrittenBytes: c.WrittenBytes,
-		ProvisionedBytes: c.ProvisionedBytes, Overcommit: c.Overcommit, Layout: c.Layout,
-		CanRebuild: c.Rebuild.Possible,
-	}
-}
-
 // Disk returns one disk, by id or UUID.
 func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
 	st, d, err := lookUp(ctx, s.cluster.status, findDisk, id)

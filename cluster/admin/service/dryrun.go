@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"clade/cluster/api"
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 )
@@ -14,7 +15,7 @@ func (g gateway) act(ctx context.Context, q wire.AdminRequest, result *api.Resul
 	if !result.DryRun {
 		return g.execute(ctx, q)
 	}
-	st, err := g.node.Status(ctx, nil)
+	st, err := g.node.Status(ctx, nil, noVolume)
 	if err != nil {
 		return nil, err
 	}
@@ -39,4 +40,29 @@ func (g gateway) apply(ctx context.Context, c membership.Body, result *api.Resul
 		_, err = g.act(ctx, q, result)
 	}
 	return err
+}
+
+// foreseeVolume runs the checks of a creation, and describes the volume that it would create.
+func (g gateway) foreseeVolume(ctx context.Context, c *membership.Create) (*api.Volume, error) {
+	state, err := g.node.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !state.Has(membership.CapCreateDryRun) {
+		return nil, fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
+			"the dry run of a creation is available only after the upgrade of the cluster is finished")
+	}
+	if err := g.apply(ctx, c, newResult(true)); err != nil {
+		return nil, err
+	}
+	_, domain := c.Candidates(state)
+	v := &report.VolumeStatus{Name: c.Name, Slot: c.Slot, Address: state.Address(c.Slot), SizeBytes: c.SizeBytes,
+		Thin: c.Thin, Layout: c.Layout.Shards(), Domain: domain, Labels: c.Labels, Attached: c.Hosts, Health: "down"}
+	closedByDefault := state.DefaultClosed && !c.Open
+	if len(c.Hosts) > 0 {
+		v.Access = api.AccessHosts
+	} else if c.Nobody || closedByDefault {
+		v.Access = api.AccessNobody
+	}
+	return volumeOf(v, nil), nil
 }

@@ -14,7 +14,20 @@ import (
 )
 
 // gateway reads and changes the cluster's state through one node, which may lag behind the others.
-type gateway struct{ node Backend }
+type gateway struct {
+	node    Backend
+	volumes []string // the only ones that its statuses must describe; empty: all
+}
+
+// noVolume names no volume, because ids start at 1.
+const noVolume = "id:0"
+
+// about returns a gateway that reads only the named volumes, with their origins and groups. Its
+// statuses have no problems and no capacity, and their cost hardly depends on the cluster's size.
+func (g gateway) about(volumes ...string) gateway { return gateway{g.node, volumes} }
+
+// withoutVolumes returns a gateway that reads only the nodes, disks and settings.
+func (g gateway) withoutVolumes() gateway { return g.about(noVolume) }
 
 const (
 	electionWait = 3 * time.Second
@@ -59,7 +72,7 @@ func OlderBarrier(ctx context.Context, node Backend) error {
 // await follows the status until done accepts it or the time is up, and returns the last status.
 func (g gateway) await(ctx context.Context, limit time.Duration, done func(*Status) bool) (*Status, bool, error) {
 	for deadline, seen := time.Now().Add(limit), (*Status)(nil); ; {
-		st, err := g.node.Status(ctx, seen)
+		st, err := g.node.Status(ctx, seen, g.volumes...)
 		if err != nil {
 			return nil, false, err
 		}
@@ -73,7 +86,7 @@ func (g gateway) await(ctx context.Context, limit time.Duration, done func(*Stat
 // awaitVolume is await for one volume. It fails if the volume is deleted meanwhile.
 func (g gateway) awaitVolume(ctx context.Context, id raid.VolumeID, limit time.Duration,
 	done func(*report.VolumeStatus) bool) (*Status, *report.VolumeStatus, error) {
-	st, _, err := g.await(ctx, limit, func(st *Status) bool {
+	st, _, err := g.about(api.VolumeByID(uint64(id))).await(ctx, limit, func(st *Status) bool {
 		v := st.volumeByID(id)
 		return v == nil || done(v)
 	})

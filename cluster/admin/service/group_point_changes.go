@@ -38,7 +38,7 @@ func (s Groups) ProtectPoint(ctx context.Context, vol raid.VolumeID, q *wire.Sna
 	if q == nil || !slices.Contains([]string{wire.SnapshotDelete, wire.SnapshotRollback, wire.SnapshotKeep}, q.Op) {
 		return nil, nil
 	}
-	if state, err := s.service.State(ctx); err != nil || state.Groups.Of(vol) == nil {
+	if state, err := s.service.node.State(ctx); err != nil || state.Groups.Of(vol) == nil {
 		return nil, err
 	}
 	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, api.VolumeByID(uint64(vol)), cmp.Or(q.ID, q.Name))

@@ -38,7 +38,7 @@ func newPromotedGroup(t *testing.T) (*promotedGroup, *Service) {
 	s, c := New(g.fakeNode), statetest.New(t, membership.MaxFeatureLevel, 1, 1)
 	c.Must(1, statetest.Create(1, 1, 0, 8))
 	c.Must(1, &membership.GroupCreate{Name: "vm", Volumes: []raid.VolumeID{1}})
-	s.State = func(context.Context) (*membership.State, error) { return c.State, nil }
+	g.state = c.State
 	s.EnableReplication(g, nil)
 	return g, s
 }

@@ -53,7 +53,7 @@ func (s Groups) findSet(ctx context.Context, read func(context.Context) (*Status
 	if err != nil {
 		return nil, foundSet{}, err
 	}
-	state, err := s.service.State(ctx)
+	state, err := s.service.node.State(ctx)
 	if err != nil {
 		return nil, foundSet{}, err
 	}
@@ -94,7 +94,7 @@ func (s Groups) Snapshots(ctx context.Context, query api.GroupSnapshotQuery) ([]
 			return nil, err
 		}
 	}
-	state, err := s.service.State(ctx)
+	state, err := s.service.node.State(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ type Groups struct {
 	cluster gateway
 }
 
-// NewGroups returns the part of a service that deals with groups. It needs Service.State.
+// NewGroups returns the part of a service that deals with groups.
 func NewGroups(s *Service) Groups { return Groups{s, s.cluster} }
 
 // findGroup finds a group by name or id.
@@ -180,10 +180,7 @@ func (s Groups) SetSchedule(ctx context.Context, name string, x api.Schedule) (*
 // checkLeavesGroups returns why groups keep a volume from being deleted. Otherwise it adds the
 // effects on them to the result.
 func (s *Service) checkLeavesGroups(ctx context.Context, v *report.VolumeStatus, result *api.Result) error {
-	if s.State == nil {
-		return nil // a release without groups
-	}
-	state, err := s.State(ctx)
+	state, err := s.node.State(ctx)
 	if err != nil {
 		return err
 	}

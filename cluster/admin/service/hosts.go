@@ -83,7 +83,7 @@ func attachmentOf(v *report.VolumeStatus, h *report.HostStatus) api.Attachment {
 
 // Attachments lists the hosts that are attached to a volume.
 func (s *Service) Attachments(ctx context.Context, volume string) ([]api.Attachment, error) {
-	st, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.about(volume).status, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (s *Service) Attachments(ctx context.Context, volume string) ([]api.Attachm
 // Attach lets a host use a volume, and reports whether the attachment is new.
 func (s *Service) Attach(ctx context.Context, volume, host string, opt api.AttachOptions) (
 	_ *api.Attachment, created bool, _ error) {
-	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
 		return nil, false, err
 	}
@@ -117,7 +117,7 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 // Detach returns when no write of the host can take effect any more. It proposes the command even
 // if the host is not attached, because an earlier attempt may have ended before the host's writes.
 func (s *Service) Detach(ctx context.Context, volume, host string, opt api.DetachOptions) error {
-	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.Ac
 	case change.Detach && change.Exclusive, !change.Detach && change.By != "":
 		return invalid("exclusive is an option of an attach, and by of a detach")
 	}
-	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
 		return err
 	}
@@ -169,7 +169,7 @@ func (g gateway) changeAccess(ctx context.Context, st *Status, seen uint64, c me
 		if seen != 0 || !rejectedAs(err, refusal.Changed) || time.Now().After(deadline) {
 			return err
 		}
-		if st, err = g.status(ctx); err != nil {
+		if st, err = g.withoutVolumes().status(ctx); err != nil {
 			return err
 		}
 	}

@@ -85,7 +85,7 @@ func parseLayout(text string) (raid.Layout, error) {
 
 // CancelMigration cancels a volume's migration or, if there is none, unpins the volume.
 func (s *Service) CancelMigration(ctx context.Context, name string) error {
-	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	_, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 	if err == nil {
 		_, err = s.cluster.propose(ctx, &membership.VolumeMove{Vol: v.ID, Undo: true})
 	}
@@ -104,7 +104,7 @@ func scrubOf(v *report.VolumeStatus) *api.Scrub {
 
 // Scrub returns the progress and the findings of a volume's scrubs.
 func (s Monitoring) Scrub(ctx context.Context, name string) (*api.Scrub, error) {
-	_, v, err := lookUp(ctx, s.cluster.status, findVolume, name)
+	_, v, err := lookUp(ctx, s.cluster.about(name).status, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ const scrubRequests = 3
 // After a failover it repeats the request, which only the previous owner has received.
 func (s Monitoring) StartScrub(ctx context.Context, name string) (*api.Scrub, error) {
 	for request := 1; ; request++ {
-		_, before, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+		_, before, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 		if err == nil {
 			_, err = s.cluster.execute(ctx, wire.AdminRequest{Kind: "scrub", Vol: before.ID})
 		}

@@ -110,7 +110,7 @@ func (r *Replication) checkSubject(ctx context.Context, it *replicated, ref Ref,
 	if err := it.checkWhole(verb); err != nil {
 		return err
 	}
-	state, err := r.service.State(ctx)
+	state, err := r.service.node.State(ctx)
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func newFakeSite(t *testing.T) *fakeSite {
 		Peers: []api.Peer{{Name: "prod"}}}
 	f.edit(&membership.ReplicationEdit{Peer: &membership.Peer{ID: prodID, Name: "prod", Key: membership.Secret{1}}})
 	f.service = New(f.fakeNode)
-	f.service.State = func(context.Context) (*membership.State, error) { return f.meta.State, nil }
+	f.state = f.meta.State
 	f.service.EnableReplication(f, func(context.Context, string, error) {})
 	return f
 }

@@ -26,7 +26,10 @@ import (
 type Backend interface {
 	// Status returns the node's status, which callers share and must not change. If seen is not
 	// nil, it first waits until the cluster's state differs from that status, or for a moment.
-	Status(ctx context.Context, seen *Status) (*Status, error)
+	// If volumes are named, the status may describe only them: see report.View.Select.
+	Status(ctx context.Context, seen *Status, volumes ...string) (*Status, error)
+	// State returns a copy of the cluster metadata, on which decisions are based.
+	State(ctx context.Context) (*membership.State, error)
 	Tokens(ctx context.Context) ([]api.Token, error)
 	// Barrier returns when the node has applied every change that was committed before the call.
 	Barrier(ctx context.Context) error
@@ -81,9 +84,6 @@ type Service struct {
 	Invitations Invitations  // only a node sets it
 	// Events answers a query for events. Only a node sets it.
 	Events func(context.Context, *api.EventQuery) (*api.EventList, error)
-	// State returns the cluster metadata, for the group snapshots, which are too many for a status.
-	// Only a node sets it.
-	State func(context.Context) (*membership.State, error)
 
 	node      Backend
 	cluster   gateway
@@ -92,14 +92,14 @@ type Service struct {
 
 // New returns a Service for a node.
 func New(node Backend) *Service {
-	g, x := gateway{node}, newCreations()
+	g, x := gateway{node: node}, newCreations()
 	return &Service{Monitoring: Monitoring{g}, Clones: &Clones{g, x}, Classes: Classes{g}, Racks: Racks{g},
 		Settings: Settings{g}, Shelves: Shelves{g}, node: node, cluster: g, creations: x}
 }
 
 // Sync returns when the node knows of every change that was committed before the call.
 func (s *Service) Sync(ctx context.Context) (*api.Synced, error) {
-	st, err := s.cluster.latest(ctx)
+	st, err := s.cluster.withoutVolumes().latest(ctx)
 	if err != nil {
 		return nil, err
 	}

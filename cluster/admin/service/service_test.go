@@ -14,6 +14,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -21,6 +22,7 @@ import (
 type fakeNode struct {
 	Backend
 	status    Status
+	state     *membership.State
 	snapshots wire.SnapshotReply
 	executed  []string
 	onBarrier func()
@@ -30,6 +32,7 @@ type fakeNode struct {
 
 func newFakeNode() *fakeNode {
 	return &fakeNode{
+		state:  &membership.State{},
 		copies: snapcopy.NewSupervisor(context.Background(), nil, snapcopy.Node{}),
 		status: Status{Cluster: report.Status{Leader: 1,
 			Volumes: []report.VolumeStatus{{ID: 1, Name: "db", Address: "e7.1", Thin: true}}}},
@@ -37,7 +40,7 @@ func newFakeNode() *fakeNode {
 	}
 }
 
-func (n *fakeNode) Status(_ context.Context, seen *Status) (*Status, error) {
+func (n *fakeNode) Status(_ context.Context, seen *Status, _ ...string) (*Status, error) {
 	if seen != nil {
 		time.Sleep(time.Second)
 	}
@@ -45,6 +48,8 @@ func (n *fakeNode) Status(_ context.Context, seen *Status) (*Status, error) {
 	st.Cluster.Volumes = slices.Clone(st.Cluster.Volumes)
 	return &st, nil
 }
+
+func (n *fakeNode) State(context.Context) (*membership.State, error) { return n.state, nil }
 
 func (n *fakeNode) Snapshots(_ context.Context, vol raid.VolumeID) (*wire.SnapshotReply, error) {
 	if n.status.volumeByID(vol) != nil {

@@ -58,8 +58,8 @@ func (s Site) contents(ctx context.Context, peer string) (*siteContents, *Status
 		return nil, nil, err
 	}
 	state := &membership.State{} // older nodes remember no ended links
-	if s.service.State != nil {
-		if state, err = s.service.State(ctx); err != nil {
+	if s.service.node.State != nil {
+		if state, err = s.service.node.State(ctx); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -54,7 +54,7 @@ func (g gateway) askOwner(ctx context.Context, v *report.VolumeStatus, q wire.Sn
 
 // Snapshots lists a volume's snapshots, oldest first.
 func (s *Service) Snapshots(ctx context.Context, volume string) ([]api.Snapshot, error) {
-	st, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.about(volume).status, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *Service) Snapshots(ctx context.Context, volume string) ([]api.Snapshot,
 
 // Snapshot returns one snapshot.
 func (s *Service) Snapshot(ctx context.Context, volume, name string) (*api.Snapshot, error) {
-	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.status, volume, name)
+	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(volume).status, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (s *Service) CreateSnapshot(ctx context.Context, volume string, spec api.Sn
 	if err := checkSnapshotName(spec.Name); err != nil {
 		return nil, false, err
 	}
-	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
 		return nil, false, err
 	}
@@ -111,7 +111,7 @@ func createdText(x *wire.Snapshot) string {
 
 // DeleteSnapshot deletes a snapshot.
 func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt api.ActionOptions) (*api.Result, error) {
-	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, volume, name)
+	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(volume).latest, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func deleteSnapshot(ctx context.Context, cluster gateway, st *Status, v *report.
 
 // Rollback returns a volume to a snapshot. The previous contents become another snapshot.
 func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.RollbackOptions) (*api.Result, error) {
-	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, volume, name)
+	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(volume).latest, volume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +213,7 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 
 // Unexport frees the slot of a snapshot. It succeeds if the snapshot is not exported.
 func (s *Service) Unexport(ctx context.Context, volume, name string) error {
-	_, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, volume, name)
+	_, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(volume).latest, volume, name)
 	if err == nil {
 		_, err = s.cluster.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.ID})
 	}
@@ -222,7 +222,7 @@ func (s *Service) Unexport(ctx context.Context, volume, name string) error {
 
 // Schedule returns a volume's snapshot schedule.
 func (s *Service) Schedule(ctx context.Context, volume string) (*api.Schedule, error) {
-	_, v, err := lookUp(ctx, s.cluster.status, findVolume, volume)
+	_, v, err := lookUp(ctx, s.cluster.about(volume).status, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -236,7 +236,7 @@ func (s *Service) Schedule(ctx context.Context, volume string) (*api.Schedule, e
 
 // SetSchedule replaces a volume's snapshot schedule.
 func (s *Service) SetSchedule(ctx context.Context, volume string, x api.Schedule) (*api.Schedule, error) {
-	_, v, err := lookUp(ctx, s.cluster.latest, findVolume, volume)
+	_, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
 		return nil, err
 	}

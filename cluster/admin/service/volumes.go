@@ -38,7 +38,7 @@ func (s *Service) Volumes(ctx context.Context, opt api.ListOptions) ([]api.Volum
 
 // Volume returns one volume.
 func (s *Service) Volume(ctx context.Context, name string) (*api.Volume, error) {
-	st, v, err := lookUp(ctx, s.cluster.status, findVolume, name)
+	st, v, err := lookUp(ctx, s.cluster.about(name).status, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 
 // UpdateVolume changes a volume. The changes are validated together but applied one by one.
 func (s *Service) UpdateVolume(ctx context.Context, name string, change api.VolumeUpdate) (*api.Volume, error) {
-	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	st, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -237,7 +237,7 @@ func (s *Service) handOff(ctx context.Context, c *membership.Handoff) error {
 
 // DeleteVolume deletes a volume with its snapshots.
 func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteOptions) (*api.Result, error) {
-	st, v, err := lookUp(ctx, s.cluster.latest, findVolume, name)
+	st, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -274,7 +274,8 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		return result, err
 	}
 	// The leader has deleted the volume, but this node may still list it.
-	_, gone, err := s.cluster.await(ctx, visibleWait, func(st *Status) bool { return st.volumeByID(v.ID) == nil })
+	deleted := func(st *Status) bool { return st.volumeByID(v.ID) == nil }
+	_, gone, err := s.cluster.about(api.VolumeByID(uint64(v.ID))).await(ctx, visibleWait, deleted)
 	if err == nil && !gone {
 		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
 	}

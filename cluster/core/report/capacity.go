@@ -6,6 +6,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -50,14 +51,31 @@ func (c *Capacity) Text() string {
 	return text
 }
 
-// addCapacity fills in the space of each volume and of the cluster. MoveWatch adds Rebuild.
-func addCapacity(w *View, out *Status) {
-	c := &Capacity{}
-	disks, taken := c.addDisks(out.Disks), uint64(0)
+// addVolumeUsage fills in the allocated and written space of each volume.
+func (w *View) addVolumeUsage(out *Status) {
 	for i, v := range w.State.Volumes {
 		x := &out.Volumes[i]
 		x.AllocatedBytes = allocatedBytes(v)
 		x.WrittenBytes = min(writtenBytes(w.Heard, x), x.AllocatedBytes)
+	}
+}
+
+// WithFree returns the figures for another layout, with which freeBytes are free.
+func (c *Capacity) WithFree(layout raid.Layout, freeBytes uint64) *Capacity {
+	out := *c
+	assumed, _ := raid.ParseLayout(c.Layout)
+	rawFree := c.FreeBytes / uint64(max(assumed.K, 1)) * uint64(assumed.Width())
+	taken := c.RawBytes - c.UnusableBytes
+	out.addFree(layout, freeBytes, taken-min(rawFree, taken))
+	return &out
+}
+
+// addCapacity fills in the space of the cluster. MoveWatch adds Rebuild.
+func addCapacity(w *View, out *Status) {
+	c := &Capacity{}
+	disks, taken := c.addDisks(out.Disks), uint64(0)
+	for i := range out.Volumes {
+		x := &out.Volumes[i]
 		c.AllocatedBytes += x.AllocatedBytes
 		c.WrittenBytes += x.WrittenBytes
 		c.ProvisionedBytes += x.SizeBytes
@@ -150,5 +168,23 @@ func typicalLayout(s *membership.State, disks raid.DiskSet) (raid.Layout, member
 	if best.k > 0 {
 		return raid.Layout{K: best.k, M: best.m}, best.domain
 	}
+	wanted := membership.Create{Disks: disks, SizeBytes: raid.RegionBytes}
+	if offer, err := plan.NewVolume(s, plan.DiskHealth{Working: disks}, wanted); err == nil {
+		return offer.Create.Layout, offer.Domain
+	}
+	// Nothing can be created now, but an outage does not change the capacity.
 	return s.Space().Only(disks).Defaults(s)
+}
+
+// DiskHealth returns which disks work, for decisions that otherwise need only the state.
+func (s *Status) DiskHealth() (health plan.DiskHealth) {
+	for i := range s.Disks {
+		switch d := &s.Disks[i]; d.State {
+		case "ok":
+			health.Working = health.Working.With(d.ID)
+		case "missing":
+			health.Missing = health.Missing.With(d.ID)
+		}
+	}
+	return health
 }

@@ -58,19 +58,6 @@ func (l Classes) Matter() bool {
 	return len(names) > 1 || len(names) == 1 && names[0] != membership.ClassSSD && names[0] != membership.ClassHDD
 }
 
-// ChooseLayoutIn is ChooseLayout for a volume of a class. A class that is only preferred decides
-// the layout only if the volume keeps redundancy over machines with it.
-func ChooseLayoutIn(s *Status, class membership.VolumeClass, on raid.DiskSet, asked membership.FailureDomain) (
-	raid.Layout, membership.FailureDomain, error) {
-	if disks := Classes(s.Disks).Disks(class.Name); len(on) == 0 && len(disks) > 0 {
-		layout, domain, err := ChooseLayout(s, disks, asked)
-		if class.Named || err == nil && layout.M > 0 && domain == "" {
-			return layout, domain, err
-		}
-	}
-	return ChooseLayout(s, on, asked)
-}
-
 // ClassCapacity is the space of the disks of one class. A volume with shards in several classes
 // counts in each with its share.
 type ClassCapacity struct {

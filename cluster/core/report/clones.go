@@ -45,7 +45,9 @@ type OriginStatus struct {
 
 // origins adds how each volume was created, and each parent's clones.
 func (w *View) origins(out *Status) {
-	clones := membership.IndexClones(w.State.Volumes)
+	clones := membership.IndexClones(matching(w.wholeState().Volumes, func(v *membership.Volume) bool {
+		return v.Origin != nil && w.State.Volume(v.Origin.Parent) != nil
+	}))
 	for i, v := range w.State.Volumes {
 		out.Volumes[i].Clones = clones[v.ID()].Names()
 		out.Volumes[i].Strict = v.Strict

@@ -24,7 +24,7 @@ func Judge(w *View) *Status {
 		Self:        w.Self, Leader: w.Leader, LeaderName: nodeName(s, w.Leader), LeaseValid: w.LeaseValid,
 		LeaseLeastNs: w.LeaseLeastNs, Stats: w.Stats,
 		Problems: []Problem{}, Notices: []Problem{}}
-	w.Conflicts.addShelves(s, out)
+	w.Conflicts.addShelves(w.wholeState(), out)
 	w.nodes(out)
 	w.disks(out)
 	working := w.Working()
@@ -40,7 +40,7 @@ func Judge(w *View) *Status {
 	out.addSpace(w)
 	addGroups(w, out)
 	w.addReplication(out)
-	addCapacity(w, out)
+	w.addVolumeUsage(out)
 	out.addHosts(s.Hosts, s.Volumes)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.DefaultClosed})
 	out.DefaultClass = s.DefaultClass
@@ -49,7 +49,10 @@ func Judge(w *View) *Status {
 	out.forcings(s)
 	w.unreachable(out)
 	w.origins(out)
-	w.problems(out)
+	if !w.Partial() {
+		addCapacity(w, out)
+		w.problems(out)
+	}
 	out.inheritHealth(s)
 	markReceiving(out.Volumes)
 	markConditions(out.Volumes)
@@ -107,7 +110,7 @@ func (w *View) nodeState(row *membership.Node) string {
 
 func (w *View) disks(out *Status) {
 	s := w.State
-	used, needed := s.UsedByDisk(), neededBy(s, w.Working())
+	used, needed := w.wholeState().UsedByDisk(), neededBy(s, w.Working())
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node),

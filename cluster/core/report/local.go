@@ -23,6 +23,10 @@ type LocalStatus struct {
 	Filling    []Filling              `json:"filling"`        // disks that are being resynced
 	Page       string                 `json:"page,omitempty"` // URL of the web UI for a browser on this machine
 
+	// SummaryAgeMs is set if only the listed volumes were judged for this request. The problems,
+	// nodes, disks and capacity are then that old, although the cluster metadata has not changed.
+	SummaryAgeMs int64 `json:"summary_age_ms,omitempty"`
+
 	// Voters are the nodes of which a majority must be up. While they change, so must a majority of
 	// FormerVoters.
 	Voters       []raid.NodeID `json:"voters"`

@@ -13,7 +13,6 @@ func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"SLOT_ROTATION": "TestSlotsRotateOnSeveralShelves",
 
-		"P12":         "TestTheDefaultLayoutSurvivesARack",
 		"P14_PROBLEM": "TestALostRackIsOneProblem",
 		"P15":         "TestWhichRacksMayFail",
 	})

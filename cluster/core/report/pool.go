@@ -57,7 +57,7 @@ const (
 
 // addSpace adds space usage to the volumes that have a pool.
 func (s *Status) addSpace(w *View) {
-	works, space := w.Working(), w.State.Space()
+	works, space := w.Working(), w.wholeState().Space()
 	rates := 0.0                                     // bytes of the disks that all pools take in a day
 	lacks := 0.0                                     // and those that the growing ones can take at most: snapshots have no bound
 	classRates := map[membership.DiskClass]float64{} // the part of rates that each class takes
@@ -107,7 +107,7 @@ func (s *Status) addSpace(w *View) {
 			x.replicaGroup = g.Name
 		}
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
-		if p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
+		if !w.Partial() && p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			rate := rates
 			if v.Choice.Class.Binds() {
 				rate = classRates[v.Choice.Class.Name] + anyRate

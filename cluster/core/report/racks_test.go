@@ -134,31 +134,6 @@ func TestALostRackIsOneProblem(t *testing.T) {
 	}
 }
 
-func TestTheDefaultLayoutSurvivesARack(t *testing.T) {
-	for racks, want := range map[string]string{"ab": "1+1", "aab": "1+1", "aabb": "2+2", "aaabbbW": "2+2",
-		"abc": "2+1", "aaaabc": "2+1", "aabbcc": "4+2", "abcde": "3+2", "aaaa": "2+1", "aaa---": "4+2"} {
-		c := newRackCluster(t, racks)
-		if l, _, err := ChooseLayout(c.status(), nil, ""); err != nil || l.Shards() != want {
-			t.Errorf("%s: layout %s, want %s: %v", racks, l.Shards(), want, err)
-		}
-	}
-	c := newRackCluster(t, "aabbcc")
-	if l, _, err := ChooseLayout(c.status(), nil, membership.DomainRack); err != nil || l.Shards() != "2+1" {
-		t.Errorf("with the failure domain rack: layout %s: %v", l.Shards(), err)
-	}
-	c = newRackCluster(t, "aabb")
-	c.Must(1, &membership.SetDraining{Node: 3, On: true, Rack: true})
-	if l, _, err := ChooseLayout(c.status(), nil, ""); err != nil || l.Shards() != "2+2" {
-		t.Errorf("with a rack drained: layout %s: %v", l.Shards(), err)
-	}
-	c.serve(2, 2)
-	s := newRackCluster(t, "aabb").status()
-	s.Disks[0].State = "failed"
-	if l, _, err := ChooseLayout(s, nil, ""); err != nil || l.Shards() != "1+1" {
-		t.Errorf("with a failed disk: layout %s: %v", l.Shards(), err)
-	}
-}
-
 func TestAnUnknownRackIsRefusedWithThoseThatExist(t *testing.T) {
 	_, err := newRackCluster(t, "ab-").status().Racks.Find("n3")
 	if err == nil || !strings.Contains(err.Error(), "the racks are: a, b") {

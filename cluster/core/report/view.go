@@ -40,6 +40,8 @@ type View struct {
 
 	WallMs int64 // this node's wall clock
 	News   News
+
+	whole *membership.State // nil unless Select has narrowed State
 }
 
 // Heard is what a node has heard of another one, or says itself.

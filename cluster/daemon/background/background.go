@@ -55,8 +55,8 @@ func With(log *slog.Logger, open func(*daemon.Runtime, *Work) (io.Closer, error)
 	}
 }
 
-func (w *Work) clusterStatus(ctx context.Context) (*report.Status, error) {
-	st, err := w.Status.Now(ctx)
+func (w *Work) clusterStatus(ctx context.Context, volumes ...string) (*report.Status, error) {
+	st, err := w.Status.Now(ctx, volumes...)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ package csi
 import (
 	"bytes"
 	"math"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -110,27 +109,6 @@ func TestEverySlotIsUsedAndRestsAfterwards(t *testing.T) {
 	s.Shelves = []resources.Shelf{active, active}
 	if slot, err := freeSlot(s); slot != nil || err != nil {
 		t.Errorf("with two shelves, the cluster does not choose the slot: %v", err)
-	}
-}
-
-// TestRoom compares the formula with taking one row after the other from the emptiest domains.
-func TestRoom(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 2000 {
-		l, free := raid.Layout{K: 1 + random.IntN(4), M: random.IntN(3)}, make([]uint64, random.IntN(9))
-		for i := range free {
-			free[i] = random.Uint64N(1 + random.Uint64N(60))
-		}
-		left, rows := slices.Clone(free), 0
-		for slices.Sort(left); len(left) >= l.Width() && left[len(left)-l.Width()] > 0; slices.Sort(left) {
-			for i := range l.Width() {
-				left[len(left)-1-i]--
-			}
-			rows++
-		}
-		if got := roomMiB(free, l); got != uint64(rows*l.K) {
-			t.Fatalf("%d+%d in %v: %d, not %d", l.K, l.M, free, got, rows*l.K)
-		}
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	resources "clade/cluster/api"
-	"clade/cluster/client"
 	"clade/cluster/core/wire"
 	"clade/membership"
 )

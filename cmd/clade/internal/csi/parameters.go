@@ -89,15 +89,6 @@ func parseParameters(given map[string]string) (*parameters, error) {
 	return p, nil
 }
 
-// placement returns the layout and the failure domain that such a volume would get now.
-func (p *parameters) placement(s *report.LocalStatus) (raid.Layout, membership.FailureDomain, error) {
-	if p.layout.K != 0 {
-		return p.layout, p.domain, nil
-	}
-	layout, domain, err := report.ChooseLayout(s.Status, report.Classes(s.Disks).Disks(p.diskClass), p.domain)
-	return layout, cmp.Or(p.domain, domain), err
-}
-
 // match says how a volume differs from what the parameters ask for.
 func (p *parameters) match(v *report.VolumeStatus) error {
 	if layout := p.layout.Shards(); p.layout.K != 0 && layout != v.Layout {

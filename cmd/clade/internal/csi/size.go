@@ -5,7 +5,6 @@ package csi
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
@@ -13,9 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"clade/cluster/admin/service"
+	resources "clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -94,24 +95,6 @@ func freeSlot(s *report.LocalStatus) (*int, error) {
 	return nil, status.Error(codes.ResourceExhausted, err.Error())
 }
 
-// roomMiB returns how much data of a layout fits into failure domains with so much free room. Each row needs room in as many different domains as
-// the layout is wide, so a large domain counts only as far as the others keep up.
-func roomMiB(free []uint64, l raid.Layout) uint64 {
-	slices.Sort(free)
-	sum := uint64(0)
-	for _, f := range free {
-		sum += f
-	}
-	for width := uint64(l.Width()); width > 0 && uint64(len(free)) >= width; width-- {
-		largest := free[len(free)-1]
-		if largest <= sum/width {
-			return sum / width * uint64(l.K)
-		}
-		sum, free = sum-largest, free[:len(free)-1]
-	}
-	return 0
-}
-
 // GetCapacity says how much can still be created. That is nothing when all slots are taken, whatever the disks have.
 func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityRequest) (*spec.GetCapacityResponse, error) {
 	p, err := parseParameters(req.GetParameters())
@@ -135,47 +118,36 @@ func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityReque
 	if err := service.CheckVolumeClass(s.Status, string(p.diskClass)); err != nil {
 		return nil, invalid("parameter class: %v", err)
 	}
-	if p.diskClass.Specific() {
-		s.Disks = slices.DeleteFunc(s.Disks, func(d report.DiskStatus) bool { return d.Class != p.diskClass })
-	}
-	layout, domain, err := p.placement(s)
+	offer, err := c.offer(ctx, s, p)
 	if err != nil {
-		return none, nil
+		return nil, err
 	}
-	free := freeByDomain(s, cmp.Or(domain, membership.DomainMachine))
-	if domain == "" && len(free) < layout.Width() { // the cluster then keeps shards on different nodes only
-		free = freeByDomain(s, membership.DomainNode)
+	if p.thin != nil && *p.thin && offer.FreeBytes > 0 { // it may exceed the free space
+		return &spec.GetCapacityResponse{AvailableCapacity: int64(offer.FreeBytes),
+			MaximumVolumeSize: wrapperspb.Int64(thinMax)}, nil
 	}
-	out := &spec.GetCapacityResponse{AvailableCapacity: int64(roomMiB(free, layout) * mib)}
-	if p.thin != nil && *p.thin && out.AvailableCapacity > 0 { // it may exceed the free space
-		out.MaximumVolumeSize = wrapperspb.Int64(thinMax)
-	}
-	return out, nil
+	return &spec.GetCapacityResponse{AvailableCapacity: int64(offer.FreeBytes),
+		MaximumVolumeSize: wrapperspb.Int64(int64(offer.LargestBytes))}, nil
 }
 
-// freeByDomain sums up the free MiB of the disks that take new volumes.
-func freeByDomain(s *report.LocalStatus, domain membership.FailureDomain) (out []uint64) {
-	leaves := map[raid.NodeID]bool{}
-	for i := range s.Nodes {
-		leaves[s.Nodes[i].ID] = s.Nodes[i].Draining || s.Nodes[i].Leaving
+// offer asks what a new volume would get. For a node that is too old to say, it plans the volume
+// with the same function as a newer node.
+func (c *controller) offer(ctx context.Context, s *report.LocalStatus, p *parameters) (*resources.VolumeOffer, error) {
+	opt := resources.CapacityOptions{Class: string(p.diskClass), Domain: string(p.domain)}
+	if p.layout.K > 0 {
+		opt.Layout = p.layout.Shards()
 	}
-	free := map[any]uint64{}
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		var key any = d.Node
-		if r := s.Racks.Of(d.Node); domain == membership.DomainRack && r != nil {
-			key = r
-		} else if m := s.MachineOf(d.Node); domain.SpansMachines() && m != nil {
-			key = m
-		} else if domain == membership.DomainDisk {
-			key = d.ID
+	if s.Capacity != nil {
+		capacity, err := c.cluster.nodes.CapacityFor(ctx, opt)
+		if err != nil {
+			return nil, status.Error(codes.Unavailable, err.Error())
 		}
-		if d.State == "ok" && !d.Emptying && !leaves[d.Node] {
-			free[key] += d.FreeMiB
+		if capacity.NewVolume != nil {
+			return capacity.NewVolume, nil
 		}
 	}
-	for _, f := range free {
-		out = append(out, f)
-	}
-	return out
+	wanted := membership.Create{SizeBytes: mib, Layout: p.layout, Domain: p.domain,
+		Class: membership.NamedClass(opt.Class)}
+	offer, _ := plan.NewVolume(s.Hardware(), s.DiskHealth(), wanted) // a refusal offers nothing
+	return &resources.VolumeOffer{FreeBytes: offer.FreeBytes, LargestBytes: offer.LargestBytes}, nil
 }

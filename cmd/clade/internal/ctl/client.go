@@ -212,7 +212,14 @@ func (t *Target) reread(ctx context.Context, v *report.VolumeStatus) (*report.Vo
 
 // volume asks the node for one volume, as findVolume names it.
 func (t *Target) volume(ctx context.Context, arg string) (*report.VolumeStatus, error) {
-	_, v, err := lookUp(ctx, t, arg, findVolume)
+	s, err := t.Status(ctx, arg)
+	if err != nil {
+		return nil, err
+	}
+	if v, err := findVolume(s, arg); err == nil {
+		return v, nil
+	}
+	_, v, err := lookUp(ctx, t, arg, findVolume) // the error suggests similar names
 	return v, err
 }
 

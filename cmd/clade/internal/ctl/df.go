@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -10,6 +11,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -18,8 +21,9 @@ import (
 // spaceUsage is what 'clade df' prints as JSON.
 type spaceUsage struct {
 	*report.Capacity
-	Classes report.ClassCapacities `json:"classes,omitempty"`
-	Volumes []volumeSpace          `json:"volumes"`
+	Classes   report.ClassCapacities `json:"classes,omitempty"`
+	Volumes   []volumeSpace          `json:"volumes"`
+	NewVolume *api.VolumeOffer       `json:"new_volume,omitempty"`
 }
 
 type volumeSpace struct {
@@ -62,7 +66,7 @@ what deleting a snapshot would free.`,
 			if s.Capacity == nil {
 				return notReported(s, "capacity")
 			}
-			out := spaceUsage{s.Capacity, s.Classes, make([]volumeSpace, len(s.Volumes))}
+			out := spaceUsage{s.Capacity, s.Classes, make([]volumeSpace, len(s.Volumes)), t.offer(cmd.Context(), s)}
 			for i, v := range byAddress(s.Volumes) {
 				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
 					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes, v.Class}
@@ -74,6 +78,19 @@ what deleting a snapshot would free.`,
 	cmd.Flags().Bool("help", false, "help for df") // without -h
 	cmd.Flags().BoolP("human-readable", "h", false, "has no effect: sizes always have units")
 	return cmd
+}
+
+// offer returns what a new volume would get, or nil if the node cannot say. The other figures need
+// no quorum, and are shown anyway.
+func (t *Target) offer(ctx context.Context, s *report.LocalStatus) *api.VolumeOffer {
+	if s.Leader == 0 {
+		return nil
+	}
+	capacity, err := ask(t, func(c *client.Client) (*api.Capacity, error) { return c.Capacity(ctx) })
+	if err != nil {
+		return nil
+	}
+	return capacity.NewVolume
 }
 
 // notReported is the error for a status that lacks the figures which release 0.10.0 has added.
@@ -121,6 +138,14 @@ func (u spaceUsage) print(w io.Writer) {
 		}
 		fmt.Fprintln(w, "class", u.Classes[i].Class)
 		printSpace(w, &u.Classes[i].Capacity, "all disks of the class")
+	}
+	switch offer := u.NewVolume; {
+	case offer == nil:
+	case offer.Refusal != "":
+		fmt.Fprintln(w, cli.Wrap("No volume can be created with the defaults: "+offer.Refusal, "  ", cli.Columns))
+	default:
+		fmt.Fprintf(w, "A new thick volume gets the layout %s, and can have up to %d MiB.\n",
+			offer.Layout, offer.LargestBytes>>20)
 	}
 	if len(u.Volumes) == 0 {
 		return

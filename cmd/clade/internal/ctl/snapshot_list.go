@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"clade/cluster/admin/lowlevel"
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
@@ -40,21 +42,22 @@ snapshots share is freed with the last of them. A ? means that the figure is sti
 counted: repeat the command. A snapshot that is PINNED BY something cannot be deleted.`,
 		Example: "  clade snapshot list\n  clade snapshot list e7.1",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := t.Status(cmd.Context())
+			s, err := t.Status(cmd.Context(), api.VolumeByID(0)) // only for the shelves
 			if err != nil {
 				return err
 			}
-			// Only a volume with a pool can have snapshots.
-			volumes := slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Space == nil })
+			var volumes []lowlevel.VolumeSnapshots
 			none := "there are no snapshots. To take one: clade snapshot create VOLUME NAME"
 			if len(args) == 1 {
 				v, err := t.volume(cmd.Context(), args[0])
 				if err != nil {
 					return err
 				}
-				volumes = []report.VolumeStatus{*v}
+				volumes = []lowlevel.VolumeSnapshots{{ID: v.ID, Address: v.Address, Name: v.Name}}
 				none = fmt.Sprintf("volume %s has no snapshots. To take one: %s", named(v),
 					refusal.Command("snapshot", "create", v.Address, "NAME"))
+			} else if volumes, err = t.allSnapshots(cmd.Context()); err != nil {
+				return err
 			}
 			rows, failed := t.snapshotsOf(cmd.Context(), volumes)
 			if failed != nil && (t.JSON || len(rows) == 0) {
@@ -72,19 +75,40 @@ counted: repeat the command. A snapshot that is PINNED BY something cannot be de
 	}
 }
 
-// snapshotsOf lists the snapshots of several volumes. If some volumes do not answer, it returns the
-// snapshots of the others together with the first error.
-func (t *Target) snapshotsOf(ctx context.Context, volumes []report.VolumeStatus) ([]listedSnapshot, error) {
-	lists := make([][]listedSnapshot, len(volumes))
+// allSnapshots returns the volumes that may have snapshots, with the snapshots that the node could
+// collect in one request. An older node collects none.
+func (t *Target) allSnapshots(ctx context.Context) (volumes []lowlevel.VolumeSnapshots, _ error) {
+	briefly, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if t.get(briefly, lowlevel.PathSnapshots+"?usage=true&volume="+lowlevel.AllVolumes, &volumes) == nil {
+		return volumes, nil
+	}
+	s, err := t.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	volumes = nil
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; v.Space != nil { // only a volume with a pool can have snapshots
+			volumes = append(volumes, lowlevel.VolumeSnapshots{ID: v.ID, Address: v.Address, Name: v.Name})
+		}
+	}
+	return volumes, nil
+}
+
+// snapshotsOf asks for the snapshots that are not known yet, and lists all. If some volumes do not
+// answer, it returns the snapshots of the others together with the first error.
+func (t *Target) snapshotsOf(ctx context.Context, volumes []lowlevel.VolumeSnapshots) ([]listedSnapshot, error) {
 	var group errgroup.Group
 	group.SetLimit(16)
 	for i := range volumes {
+		v := &volumes[i]
+		if len(v.Snapshots) > 0 {
+			continue
+		}
 		group.Go(func() error {
-			v := &volumes[i]
-			has, err := t.listSnapshots(ctx, v, true)
-			for _, x := range has.Snapshots {
-				lists[i] = append(lists[i], listedSnapshot{x, v.Address, v.Name})
-			}
+			has, err := t.listSnapshots(ctx, &report.VolumeStatus{ID: v.ID}, true)
+			v.Snapshots = has.Snapshots
 			if len(volumes) > 1 && refusal.CodeOf(err) == refusal.NotFound { // it was just deleted
 				return nil
 			}
@@ -92,7 +116,13 @@ func (t *Target) snapshotsOf(ctx context.Context, volumes []report.VolumeStatus)
 		})
 	}
 	err := group.Wait()
-	return append([]listedSnapshot{}, slices.Concat(lists...)...), err
+	rows := []listedSnapshot{}
+	for _, v := range volumes {
+		for _, x := range v.Snapshots {
+			rows = append(rows, listedSnapshot{x, v.Address, v.Name})
+		}
+	}
+	return rows, err
 }
 
 func printSnapshots(w io.Writer, slots *report.Slots, rows []listedSnapshot, withVolume bool) {

@@ -51,6 +51,7 @@ type createFlags struct {
 
 func volumeCreateCommand(t *Target) *cobra.Command {
 	var f createFlags
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "create [NAME] --size SIZE",
 		Short: "Create a volume",
@@ -93,9 +94,16 @@ immediately, without copying, see clade volume clone.`,
 			if err != nil {
 				return err
 			}
+			spec.DryRun = dryRun
 			v, err := t.create(cmd.Context(), spec)
 			if err != nil {
 				return err
+			}
+			if dryRun {
+				return t.Print(cmd, v, func(w io.Writer) {
+					fmt.Fprintf(w, "volume %s (%s) would be created with the layout %s and the failure domain %s\n",
+						v.Address, v.Name, v.Layout, v.FailureDomain)
+				})
 			}
 			return f.await(cmd, t, v.Name, raid.VolumeID(v.ID))
 		},
@@ -103,6 +111,8 @@ immediately, without copying, see clade volume clone.`,
 	f.add(cmd)
 	cmd.Flags().StringVar(&f.from, "from", "",
 		"copy a snapshot into it, as in e7.1@monday (then --size may be left out)")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the request and show the layout, but create nothing")
+	cmd.MarkFlagsMutuallyExclusive("dry-run", "from")
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
 	return cmd
 }
