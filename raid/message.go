@@ -129,7 +129,7 @@ type DiskReply struct {
 	Quota   uint64 // Started, Ack: bytes of records that the disk takes above its durable commit point; 0: no change
 	Extent  uint32
 	Regions []Seq    // Regions: per region of the shard, last change <= S
-	First   uint32   // Read: the first block; Started, Ack: the disk's traits
+	First   uint32   // Read: the first block; Report, Started, Ack: the disk's traits
 	Blocks  [][]byte // Read: one per block asked for; nil = BadBlock; immutable
 	R       Seq      // Read: seq of the last change applied in place in that region
 

@@ -192,6 +192,7 @@ func (d *Disk) doFence(out []raid.DiskReply, v *volume, r *raid.ReqFence) []raid
 	without := v.without(r.Shards)
 	d.jrn.hold(&out, func() []raid.DiskReply {
 		rep := d.reply(r, raid.RepReport)
+		rep.First = d.vols.traits()
 		rep.Report = v.report(d.cfg.BootID)
 		rep.Report.Damaged = rep.Report.Damaged || without
 		return []raid.DiskReply{rep}

@@ -38,6 +38,8 @@ func (x *disk) overdueNs(t *clock) int64 {
 		return t.now - max(x.chain.sent[0].sentNs, t.sleptNs)
 	case x.list.sentNo > x.list.storedNo:
 		return t.now - max(x.list.sentNs, t.sleptNs)
+	case x.drive.creditDueNs != 0:
+		return t.now - max(x.drive.creditDueNs, t.sleptNs)
 	case x.probedNs != 0 && t.now-max(x.probedNs, t.sleptNs) >= lostAfterNs:
 		return t.now - max(x.probedNs, t.sleptNs)
 	}
@@ -55,7 +57,7 @@ func (c *chain) quietNs(t *clock) int64 {
 // answers reports whether a disk responds. One that does not may be lost, though it is too early to
 // say so.
 func (x *disk) answers(t *clock, hangNs int64) bool {
-	return x.away.drop == dropNone && x.link.started && x.chain.quietNs(t) <= hangNs/4
+	return x.away.drop == dropNone && x.link.started && x.chain.quietNs(t) <= hangNs/4*x.drive.patience()
 }
 
 // hangs reports whether a disk may be dropped after HangNs instead of AckTimeoutNs: it alone has
@@ -63,9 +65,11 @@ func (x *disk) answers(t *clock, hangNs int64) bool {
 // that was dropped recently is slow, not dead, and gets the full time; otherwise it would cost
 // redundancy again and again (B: L5).
 func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
-	silent := x.link.started && x.chain.quietNs(t) > hangNs
+	silent := x.link.started && x.chain.quietNs(t) > hangNs*x.drive.patience()
 	droppedRecently := x.away.backoffNs != 0 && !x.away.steady(t.now)
-	alsoLate := func(y *disk) bool { return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4) }
+	alsoLate := func(y *disk) bool {
+		return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4*y.drive.patience())
+	}
 	return silent && !droppedRecently && !slices.ContainsFunc(l, alsoLate)
 }
 
@@ -73,7 +77,7 @@ func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
 // true of all disks of an idle volume.
 func (x *disk) idle() bool {
 	return x.link.up && x.link.started && !x.link.nodeDead && x.away.drop == dropNone &&
-		len(x.chain.sent) == 0 && x.list.sentNo <= x.list.storedNo && x.probedNs == 0
+		len(x.chain.sent) == 0 && x.list.sentNo <= x.list.storedNo && x.probedNs == 0 && !x.withholdsCredit()
 }
 
 // backOff sets when a disk may join again: later each time, so that a flapping disk does not cost
@@ -124,14 +128,16 @@ func (o *Owner) dropDisk(x *disk, why dropReason, text string) {
 func (o *Owner) watchMembers() {
 	var slowest *disk
 	for _, x := range o.disks {
+		x.watchCredit(o.now)
 		if !x.inW && !x.inJ || x.idle() {
 			continue
 		}
 		overdue := x.overdueNs(&o.clock)
+		timeoutNs := o.cfg.AckTimeoutNs * x.drive.patience()
 		reconnected := x.link.up && x.link.started && overdue < o.cfg.DisconnectNs
 		switch {
 		case !x.inW:
-			if overdue > o.cfg.AckTimeoutNs/2 {
+			if overdue > timeoutNs/2 {
 				o.leave(x, "it is too slow")
 				// Writes may have waited for its credit: wait longer each time.
 				x.away.backOff(o.now, o.cfg.RejoinBaseNs, backoffSlowMaxNs)
@@ -143,7 +149,7 @@ func (o *Owner) watchMembers() {
 			o.dropDisk(x, dropDisconnected, "it cannot be reached")
 		case x.link.up && x.link.nodeDead && overdue >= o.cfg.DisconnectNs:
 			o.dropDisk(x, dropDisconnected, "its node has lost its lease and does not answer")
-		case (overdue > o.cfg.AckTimeoutNs || o.disks.hangs(x, &o.clock, o.cfg.HangNs) && survivesWithout(o.v, x.id)) &&
+		case (overdue > timeoutNs || o.disks.hangs(x, &o.clock, o.cfg.HangNs) && survivesWithout(o.v, x.id)) &&
 			(slowest == nil || overdue > slowest.overdueNs(&o.clock)):
 			slowest = x
 		}

@@ -19,6 +19,7 @@ type disk struct {
 	part   part
 	list   listDelivery
 	away   absence
+	drive  drive
 
 	resyncShards []raid.ShardRef // those of its shards that a resync fills
 

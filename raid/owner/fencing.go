@@ -15,6 +15,7 @@ type fencing struct {
 	startNs    int64
 	alive      raid.DiskSet
 	aliveKnown bool
+	hardDisks  raid.DiskSet // as far as previous owners have learnt
 	reports    []diskReport // by disk, sorted
 	choice     *choice      // proposed
 	since      uint64       // ignore answers to requests up to this id
@@ -112,7 +113,11 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	}
 	waited := nowNs - f.startNs
 	if !v.CutoverDisks().SubsetOf(heard) {
-		if waited >= destinationWaitNs {
+		limitNs := destinationWaitNs
+		if v.CutoverDisks().Minus(heard).SubsetOf(f.hardDisks) {
+			limitNs *= hardDiskPatience
+		}
+		if waited >= limitNs {
 			releaseWhy = "the destination disk of a migration does not answer"
 		}
 		return nil, releaseWhy
@@ -445,6 +450,7 @@ func (o *Owner) fencingStep() {
 		return
 	}
 	nodeDead := func(d raid.DiskID) bool { return o.disks.find(d).link.nodeDead }
+	o.fence.hardDisks = o.cfg.Pace.Classes.hardDisks
 	c, releaseWhy := o.fence.decide(o.v, o.now, o.cfg.FenceWaitNs, nodeDead)
 	o.suspendedFor = o.fence.why
 	switch {

@@ -63,6 +63,13 @@ func TestMutationsOfQuotas(t *testing.T) {
 	rules.Noticed(t, map[string]string{"A10_OUTSTANDING": "TestALowerQuotaIsConfirmedWhenTheRecordsFit"})
 }
 
+func TestMutationsOfHardDisks(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"HARD_DISK":   "TestAHardDiskGetsMoreTime",
+		"CREDIT_HANG": "TestAHardDiskHangsWhileItOwesCredit",
+	})
+}
+
 // TestMutationsKeptTwice: with one of the two off, what the other is for does not come to pass (docs/dev/mutations.md says why). Should
 // that change, the rule has become one of its own and needs a story of its own.
 func TestMutationsKeptTwice(t *testing.T) {

@@ -226,6 +226,7 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 	if x == nil || r.Vol != o.v.ID || r.Epoch != o.epoch || o.state == raid.OwnerDead {
 		return
 	}
+	x.drive.hear(r, &o.cfg.Pace.Classes)
 	if r.Kind == raid.RepNack && r.Nack == raid.NackFence && r.Fence > o.epoch {
 		o.fx.Events = append(o.fx.Events, raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Fence})
 		o.die("a disk is fenced for a later epoch")

@@ -13,7 +13,8 @@ type ClassActivity struct {
 	// Of returns the class of a disk. If it is nil, all disks are of one class.
 	Of func(raid.DiskID) string
 
-	untilNs map[string]int64 // hosts count as present on a class until then
+	untilNs   map[string]int64 // hosts count as present on a class until then
+	hardDisks raid.DiskSet     // those that have said so to any owner of this node
 }
 
 // classNoteNs is how often a busy volume reports its classes, which is too slow for every request.

@@ -11,6 +11,7 @@ import (
 // readReply takes the blocks of one reply, whose memory goes back to its pool.
 func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 	out := o.reads.inFlight.take(x, r.ID)
+	x.drive.readAnswered(out, o.now-o.cfg.ReadTimeoutNs)
 	if out == nil {
 		return
 	}
@@ -67,7 +68,7 @@ func (o *Owner) overdueReads() {
 		case o.reads.inFlight.find(out.x, out.id) < 0: // it has ended meanwhile
 			continue
 		case out.copy != nil: // it holds a region's lock, which must not last forever
-			if wait > out.copy.patienceNs() {
+			if wait > out.copy.patienceNs()*out.x.drive.patience() {
 				o.reads.inFlight.take(out.x, out.id)
 				if c := out.copy; c.kind == jobResync {
 					c.join.slow[c.key]++
@@ -76,7 +77,7 @@ func (o *Owner) overdueReads() {
 				o.copySourceLost(out)
 			}
 			continue
-		case wait < o.cfg.ReadTimeoutNs:
+		case wait < o.cfg.ReadTimeoutNs*out.x.drive.readPatience():
 			continue
 		}
 		if out.late { // while it owes this reply it is no source for the same block

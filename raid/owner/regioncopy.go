@@ -244,7 +244,7 @@ func (o *Owner) copiesLost(x *disk) {
 		// A disk in W has acknowledged its last Fill: it continues like other disks of W, where its
 		// chain ends.
 		limit := backoffOtherMaxNs
-		if len(x.chain.sent) > 0 && o.now-x.chain.sent[0].sentNs > o.cfg.HangNs/4 {
+		if len(x.chain.sent) > 0 && o.now-x.chain.sent[0].sentNs > o.cfg.HangNs/4*x.drive.patience() {
 			limit = backoffSlowMaxNs // writes may have waited for its credit: wait longer each time
 		}
 		x.away.backOff(o.now, o.cfg.RejoinBaseNs, limit)

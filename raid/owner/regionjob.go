@@ -38,6 +38,7 @@ type fillJob struct {
 	// For a join that knows which blocks its disk has missed: the blocks to read; nil: first and
 	// count.
 	ranges []blockRange
+	seeks  bool // each range costs a hard disk a seek
 	s      raid.Seq
 	src    raid.Roles
 	lost   raid.Roles // roles of which a block was bad or whose disk did not answer
@@ -103,6 +104,7 @@ const repairsMax = 16
 // narrow restricts a copy to some ranges of its region.
 func (c *fillJob) narrow(ranges []blockRange) {
 	c.ranges = ranges
+	c.seeks = c.x != nil && c.x.drive.hard
 	for _, r := range ranges {
 		for i := range r.count {
 			c.only = append(c.only, r.first+i)
@@ -117,6 +119,9 @@ const rangeCost = 4
 func (c *fillJob) cost() int {
 	if c.ranges == nil {
 		return raid.BlocksPerRegion
+	}
+	if c.seeks {
+		return min(len(c.only)+seekCost*len(c.ranges), raid.BlocksPerRegion)
 	}
 	return len(c.only) + rangeCost*len(c.ranges)
 }
