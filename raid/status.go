@@ -121,6 +121,10 @@ type ScrubStatus struct {
 	Odd   uint64 `json:"odd"`   // parity blocks that did not match their data, although every block was intact
 	Lost  uint64 `json:"lost"`  // rows with too few good blocks
 	Kept  uint64 `json:"kept"`  // blocks of Bad and Odd that were not repaired because their disks refused
+
+	// Earlier is the part of Lost that was found before the requested pass, and not yet again. These
+	// rows count as lost until the pass has ended.
+	Earlier uint64 `json:"earlier,omitempty"`
 }
 
 // Found describes the findings for an operator.

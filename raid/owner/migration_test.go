@@ -50,6 +50,13 @@ func TestAMoveRebuildsBadBlocks(t *testing.T) {
 	tr, w := begun(t)
 	tr.disk(diskC).Spoil(0)
 	tr.moved(w)
+	bad := map[DiskID]int{}
+	for _, e := range w.events {
+		bad[e.Disk] += e.Blocks
+	}
+	if bad[diskC] != 1 {
+		t.Errorf("bad blocks by disk: %v", bad)
+	}
 }
 
 // The disk of a shard that moves dies: the migration continues with the others.

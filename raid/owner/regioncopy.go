@@ -160,10 +160,38 @@ func (o *Owner) sendFill(c *fillJob) {
 			len(lost), c.key.Extent, lost[0], o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: lost[0]}, 0),
 			c.x.id)})
 	}
+	if c.kind.bulk() && len(lost) == 0 {
+		o.reportBadSources(c)
+	}
 	c.id = o.newID()
 	o.ask(c.x, c.id, req)
 	c.forgetRead()
 	o.releaseCopy(c)
+}
+
+// reportBadSources makes the bad blocks that a copy has read around count against their disks. A
+// shard that migrates is repaired by the copy itself. The others are left to the scrubber.
+func (o *Owner) reportBadSources(c *fillJob) {
+	for role, got := range c.got {
+		if got == nil {
+			continue
+		}
+		bad := 0
+		for _, no := range c.blocks() {
+			if len(got[no-c.first]) != raid.BlockBytes {
+				bad++
+			}
+		}
+		switch {
+		case bad == 0:
+		case c.sourceRole.Has(role):
+			o.event(raid.OwnerEvent{Kind: raid.EventRepaired, Disk: o.shards.disk(c.key.Row(0), role).id, Blocks: bad,
+				Text: fmt.Sprintf("extent %d, %d blocks of region %d, during their migration to disk %d",
+					c.key.Extent, bad, c.key.Region, c.x.id)})
+		default:
+			o.scrub.suspect(c.key)
+		}
+	}
 }
 
 func (o *Owner) releaseCopy(c *fillJob) {

@@ -400,3 +400,26 @@ func TestABadBlockMakesItsRegionSuspect(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+func TestLostRowsCountUntilAPassFindsThemReadable(t *testing.T) {
+	tr, w := scrubbedTrace(t)
+	w = w.restart() // its cache would restore the blocks
+	tr.disk(diskA).Spoil(0)
+	tr.disk(diskB).Spoil(0)
+	scrub := func(before, after uint64) {
+		t.Helper()
+		w.o.Scrub(tr.now)
+		if s := w.o.Status().Scrub; s.Lost != before {
+			t.Errorf("before the pass has read anything: %+v", s)
+		}
+		tr.until("the pass is over", func() bool { return w.o.Status().Scrub.Left == 0 })
+		if s := w.o.Status().Scrub; s.Lost != after {
+			t.Errorf("after the pass: %+v", s)
+		}
+	}
+	scrub(0, 1)
+	scrub(1, 1)
+	w.write(0, 7)
+	w.write(1, 8)
+	scrub(1, 0)
+}

@@ -65,7 +65,8 @@ var rescrubs = backoff.New(againFirstNs, againFirstNs<<againRounds)
 
 // request begins a pass over the whole volume, now.
 func (s *scrubber) request() {
-	s.ScrubStatus = raid.ScrubStatus{Next: s.Next, Total: s.Total, Left: s.Total, Asked: s.Asked}
+	s.ScrubStatus = raid.ScrubStatus{Next: s.Next, Total: s.Total, Left: s.Total, Asked: s.Asked,
+		Lost: s.Lost, Earlier: s.Lost}
 	s.ending = false
 	s.table.forget()
 	for _, l := range s.suspects {
@@ -201,7 +202,10 @@ func (s *scrubber) broken() bool { return s.job != nil && s.job.ended }
 func (s *scrubber) count(found raid.ScrubStatus) bool {
 	l := s.current
 	newlyLost := found.Lost - min(found.Lost, l.lost) // also rows whose repair has failed
-	s.Lost, l.lost = s.Lost+newlyLost, l.lost+newlyLost
+	again := min(newlyLost, s.Earlier)
+	s.Earlier -= again
+	s.Lost += newlyLost - again
+	l.lost += newlyLost
 	if l.reported {
 		return newlyLost > 0
 	}
@@ -258,6 +262,8 @@ func (s *scrubber) endPass() bool {
 		return false
 	}
 	s.ending, s.Left = false, 0
+	s.Lost -= s.Earlier
+	s.Earlier = 0
 	s.Asked++
 	return true
 }

@@ -278,7 +278,7 @@ func printVolumes(w io.Writer, s *report.LocalStatus) {
 	volumes := statusRows(s.Volumes)
 	for i := range volumes {
 		v := &volumes[i]
-		row := table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.Health,
+		row := table.Row{v.Address, cli.Cut(w, v.Name, 24), humanize.IBytes(v.SizeBytes), v.Layout, v.HealthText(),
 			cli.Cut(w, cmp.Or(v.OwnerName, "-"), 20), inSyncCell(v)}
 		tw.AppendRow(append(row, origins.cell(v)...))
 	}

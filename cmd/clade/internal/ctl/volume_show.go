@@ -27,7 +27,7 @@ func volumeShowCommand(t *Target) *cobra.Command {
 func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	line := fieldsTo(w)
 	line("volume", "%s", named(v))
-	line("health", "%s", v.Health)
+	line("health", "%s", v.HealthText())
 	if v.Suspended != "" {
 		line("", "%s", v.Suspended)
 	}
