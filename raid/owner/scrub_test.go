@@ -419,7 +419,6 @@ func TestLostRowsCountUntilAPassFindsThemReadable(t *testing.T) {
 	}
 	scrub(0, 1)
 	scrub(1, 1)
-	w.write(0, 7)
-	w.write(1, 8)
+	tr.disk(diskA).Mend()
 	scrub(1, 0)
 }

@@ -46,6 +46,7 @@ type VolumeSpace struct {
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
 	replicaGroup      string // name of its group, if only the retention can delete its recovery points
 	rackBound         bool   // it would have more space if its shards could share a rack
+	rackUneven        bool   // it needs a rack for each shard, and some rack has several machines
 }
 
 // When status warns of a volume's space.
@@ -102,6 +103,7 @@ func (s *Status) addSpace(w *View) {
 			sharing := *v
 			sharing.Domain = membership.DomainMachine
 			x.rackBound = sharing.PoolHeadroomIn(w.State, space, works)<<20 > more
+			x.rackUneven = sharing.Domain.Kind().Count(space) > v.Domain.Kind().Count(space)
 		}
 		if g := w.State.Groups.Of(v.ID()); g != nil && p.Replication.KeepsSets() {
 			x.replicaGroup = g.Name
@@ -162,6 +164,9 @@ func (s *Status) poolProblems() {
 		if r.rackBound {
 			do += ". Each shard needs a rack of its own, so add the disks to the fullest racks" +
 				v.Domain.SpreadAdvice(v.Address)
+		} else if r.rackUneven {
+			do += ". Each shard needs free space in a rack of its own. To need it only on a machine of its own, " +
+				"which may take fewer new disks: " + refusal.Command("volume", "domain", v.Address, "machine")
 		}
 		do += advice[space]
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,

@@ -181,10 +181,11 @@ func TestADryRunWarnsIfARackCouldNoLongerFail(t *testing.T) {
 }
 
 func TestAFullRackIsNamedAsTheCauseOfAFullVolume(t *testing.T) {
-	for racks, sharingHelps := range map[string]bool{"cabab": true, "cab": false} {
+	for racks, sharingHelps := range map[string]bool{"cabab": true, "cbaa": true, "cab": false} {
 		c := newRackCluster(t, racks)
 		c.serve(2, 1)
 		c.State.Disk(1).CapacityMiB = c.State.UsedMiB(1)
+		c.State.Disk(2).CapacityMiB = c.State.UsedMiB(2)
 		c.State.Volumes[0].Pool = &membership.Pool{Parts: []uint64{256}}
 		w := c.view()
 		w.Volumes[0].Owned = &wire.VolumeReport{Pool: &wire.PoolReport{Full: true}}
