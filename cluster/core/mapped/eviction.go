@@ -166,3 +166,13 @@ func (m *Map) reportEvictions(out *wire.PoolReport) {
 		}
 	}
 }
+
+// expireEviction takes an old eviction out of the report of a suspended volume. That report is not
+// renewed, and would keep the other members from freeing space.
+func (v *Volume) expireEviction() {
+	if v.Space != nil && v.Space.Evicting != nil && v.node.now-v.eviction.AtNs > EvictionPatienceNs {
+		report := *v.Space // heartbeats share the old one
+		report.Evicting = nil
+		v.Space = &report
+	}
+}

@@ -60,6 +60,7 @@ func (v *Volume) Maintain() {
 		}
 	}
 	if !v.front.Opened() || !m.admits {
+		v.expireEviction()
 		return
 	}
 	k, d := &m.Blocks.Snapshots, v.Conf.Data
