@@ -36,6 +36,8 @@ type freeSpace struct {
 	area   mapArea
 
 	refuses bool // writes that find no space fail with an error
+
+	blocked blockedOverwrite
 }
 
 func newFreeSpace(cfg *Config, s *shape) freeSpace {

@@ -53,7 +53,6 @@ type Map struct {
 	round   uint32          // incremented when the map discards its cached state: raid.IO.Era
 	rolling int             // uncommitted changes that replace the volume's contents: hosts wait
 	full    bool            // the last write that needed space found none
-	blocked blockedOverwrite
 
 	now    int64
 	admits bool // the owner admits writes

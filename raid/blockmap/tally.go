@@ -86,9 +86,10 @@ type blockedOverwrite struct {
 	written uint32 // the generation in which the oldest of these blocks was written
 }
 
-// overwriteBlocked reports whether m.blocked still describes the volume.
+// overwriteBlocked reports whether m.space.blocked still describes the volume.
 func (m *Map) overwriteBlocked() bool {
-	return m.full && m.blocked.during == m.head.gen && m.head.parent != 0 && m.blocked.written <= m.head.parent
+	b := m.space.blocked
+	return m.full && b.during == m.head.gen && m.head.parent != 0 && b.written <= m.head.parent
 }
 
 // noteBlocked is called for a write that has found no space. Of several overwrites, it remembers
@@ -102,8 +103,8 @@ func (m *Map) noteBlocked() {
 		}
 		written = min(written, x.path[m.shape.levels].gen())
 	}
-	if !m.overwriteBlocked() || written > m.blocked.written {
-		m.blocked = blockedOverwrite{during: m.head.gen, written: written}
+	if !m.overwriteBlocked() || written > m.space.blocked.written {
+		m.space.blocked = blockedOverwrite{during: m.head.gen, written: written}
 	}
 }
 
@@ -114,5 +115,5 @@ func (k *Keeper) Unblocks(gens []uint32) bool {
 		return false
 	}
 	kept := k.keptAncestor(&Snapshot{Parent: k.m.head.parent}, gens)
-	return kept == 0 || kept < k.m.blocked.written
+	return kept == 0 || kept < k.m.space.blocked.written
 }
