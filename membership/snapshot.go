@@ -198,9 +198,10 @@ func Restore(data []byte) (*State, error) {
 	s := &State{
 		Applied: j.Applied, Cluster: j.Cluster, Name: j.Name, Shelf: j.Shelf, FeatureLevel: j.FeatureLevel,
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
-		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe, Invites: j.Invites, Tokens: j.Tokens,
-		Recoveries: Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
-		Moving:     j.Moving, Hosts: j.Hosts, Replication: j.Replication,
+		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe,
+		Credentials: Credentials{Invites: j.Invites, Tokens: j.Tokens},
+		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
+		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		VolumeDefaults: VolumeDefaults{DefaultClosed: j.DefaultClosed, DefaultClass: j.DefaultClass},
 		Shelves:        j.Shelves, Groups: j.Groups,
 		Rooms: j.Rooms,

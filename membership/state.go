@@ -245,17 +245,22 @@ type State struct {
 	Disks        []Disk    // sorted by id
 	Volumes      []*Volume // sorted by id
 	Dedupe       []Dedupe  // in order of execution
-	Invites      []Invite  // invites for machines that may join; a command replaces the list
-	Tokens       []Token   // tokens of the admin API; a command replaces the slice
 	Hosts        Hosts     // a command replaces the list; feature level 9
 	Moving       Moving    // feature level 9
 	Recoveries   Recoveries
+	Credentials
 	VolumeDefaults
 	Rooms Rooms // feature level 12
 
 	Replication Replication // feature level 10
 	Shelves     Shelves     // feature level 11
 	Groups      Groups      // feature level 11
+}
+
+// Credentials admit machines and programs. A command replaces the slices.
+type Credentials struct {
+	Invites []Invite // for machines that may join
+	Tokens  []Token  // of the admin API
 }
 
 // Recoveries is what a cluster knows about the times that `clade recover` has recreated it.

@@ -15,6 +15,10 @@ import (
 // cutSpreadNs is how much later the other nodes of a room may notice the same cut.
 const cutSpreadNs = second
 
+// withholdMaxNs bounds the wait for a winner, which may look able to serve a volume and yet fail to
+// take it over. Divided volumes are better than stopped ones.
+const withholdMaxNs = 15 * second
+
 // roomWatch is what a node knows about the rooms.
 type roomWatch struct {
 	pair        membership.RoomPair
@@ -108,7 +112,8 @@ func (p *peerTable) canServe(s *membership.State, room *membership.Room, v *memb
 // owner it looks like a proposal that Raft is slow to apply.
 type withheld struct {
 	command *raid.VolumeCommand // nil: none
-	ableNs  int64               // when the wait began, or the other room could last serve the volume
+	sinceNs int64
+	ableNs  int64 // when the wait began, or the other room could last serve the volume
 }
 
 // proposeFor passes an owner's proposals on to Raft, except one that must wait for the winner.
@@ -124,7 +129,7 @@ func (p *peerTable) proposeFor(s *membership.State, v *volume, proposals []raid.
 			continue
 		}
 		if w.command == nil {
-			w.ableNs = p.out.now
+			*w = withheld{sinceNs: p.out.now, ableNs: p.out.now}
 		}
 		w.command = &c
 	}
@@ -149,6 +154,8 @@ func (p *peerTable) abandonsOtherRoom(s *membership.State, v *membership.Volume,
 func (p *peerTable) mayContinueAlone(s *membership.State, v *volume) bool {
 	winner := p.rooms.pair.Named(s.Rooms.Winner)
 	switch {
+	case p.out.now-v.withheld.sinceNs >= withholdMaxNs:
+		return true
 	case winner == nil:
 		return !p.undecided(s)
 	case winner != p.rooms.other && p.canServe(s, winner, v.Conf):
