@@ -96,6 +96,8 @@ func (*VolumeCommand) CommandType() string { return "volume" }
 
 func (c *VolumeCommand) needs() Capability {
 	switch {
+	case c.Rewind:
+		return CapRewind
 	case c.Kind >= raid.CmdCopied || c.Copied > 0 || c.Places != raid.Places{}:
 		return CapMigration
 	case c.Kind >= raid.CmdHistTrim || len(c.Begun) > 0:
@@ -129,6 +131,9 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	case raid.CmdRelease:
 		s.passOn(&w)
 	case raid.CmdActivate: // the other disks suffice
+		if c.Rewind {
+			s.Groups.noteFenced(c.Vol)
+		}
 		if w.GivenUp = nil; v.Data.Swapped {
 			w.Retries = 0
 			w.forgetAllocations(v.Data.Disks().Minus(d.Disks()))

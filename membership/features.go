@@ -84,6 +84,7 @@ const (
 	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
 	CapGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found
 	CapCreateDryRun  Capability = 12 // nodes can check a Create without proposing it
+	CapRewind        Capability = 12 // Force.Rewind
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -18,15 +18,23 @@ type Force struct {
 	Gone  raid.DiskSet  `json:"gone"`
 	// OldData lets stale disks return their old data, instead of errors, where newer data is lost.
 	OldData bool `json:"old_data,omitempty"`
+	// Rewind names disks that hold one consistent older state. The whole volume returns to it, or
+	// nothing changes. Feature level 12.
+	Rewind raid.DiskSet `json:"rewind,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
 func (*Force) CommandType() string { return "force" }
 
-func (*Force) needs() Capability { return CapRecovery }
+func (c *Force) needs() Capability {
+	if len(c.Rewind) > 0 {
+		return CapRewind
+	}
+	return CapRecovery
+}
 
 func (c *Force) apply(s *State, h Header) Result {
-	if !s.Has(CapRecovery) { // the same error as from binaries that do not know the command
+	if !s.Has(c.needs()) { // the same error as from binaries that do not know the command
 		return void("force: %w", ErrNotRelease)
 	}
 	v, err := s.volumeAt(c.Vol, c.Epoch)
@@ -35,7 +43,7 @@ func (c *Force) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
-	case c.OldData && v.Pool != nil && !rule.Off("POOL_OLD_DATA"):
+	case c.OldData && len(c.Rewind) == 0 && v.Pool != nil && !rule.Off("POOL_OLD_DATA"):
 		// an old map block may point to blocks that now hold other data
 		return void("volume %q is thin, or has had snapshots, so it cannot continue with old data; "+
 			"leave out --old-data: %w", v.Name, ErrInvalid)
@@ -51,6 +59,9 @@ func (c *Force) apply(s *State, h Header) Result {
 		return Result{Volume: c.Vol}
 	}
 	d, err := v.Data.Force(raid.NewDiskSet(c.Gone...), c.OldData)
+	if len(c.Rewind) > 0 {
+		d, err = v.Data.RequestRewind(raid.NewDiskSet(c.Gone...), raid.NewDiskSet(c.Rewind...))
+	}
 	if err != nil {
 		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: %w", v.Name, err)}
 	}
@@ -95,6 +106,7 @@ type Forcing struct {
 	Empty       int    `json:"disks_to_fill,omitempty"` // disks to add before the volume accepts writes
 	Needless    bool   `json:"needless,omitempty"`      // enough disks are present
 	Resyncing   bool   `json:"refilling,omitempty"`     // forced already; too few disks are resynced
+	Rewinding   bool   `json:"rewinding,omitempty"`     // a rewind was requested, and has yet to happen
 	OldDataOnly bool   `json:"old_data_only,omitempty"` // no disk holds every write
 	// Unsure says that the cluster metadata was lost, so only the disks know which are in sync.
 	Unsure bool `json:"unsure,omitempty"`
@@ -130,6 +142,7 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 		}
 	}
 	out.Needless = len(out.Gone) == 0 || !d.Unsure && d.EveryExtentKeeps(out.Whole)
+	out.Rewinding = len(d.RewindTo) > 0
 	out.OldDataOnly = len(out.Whole) == 0
 	out.Resyncing = out.Needless && d.Active && d.Short()
 	there = there.Union(out.Whole).Union(out.Gone.And(works)) // the last are replacements for lost disks

@@ -97,6 +97,9 @@ func (v *Volume) comers() (out raid.DiskSet) {
 // below CapRecovery take a growth in though its disks are gone.
 func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	d := v.Data.Clone()
+	if len(d.RewindTo) > 0 {
+		e = max(e, d.RewindEpoch())
+	}
 	d.Epoch, d.Active = e, false
 	d.Ver++
 	came := raid.Epoch(0)

@@ -49,12 +49,12 @@ func (v *Volume) SizeBytes() uint64 {
 // Thin reports whether the volume allocates space only for written blocks.
 func (v *Volume) Thin() bool { return v.Pool != nil && v.Pool.Home == 0 }
 
-// Rollbacks returns how often the volume was rolled back.
+// Rollbacks returns how often the volume was rolled back or rewound.
 func (v *Volume) Rollbacks() uint32 {
 	if v.Pool == nil {
-		return 0
+		return v.Data.Rewinds
 	}
-	return v.Pool.Rollbacks
+	return v.Data.Rewinds + v.Pool.Rollbacks
 }
 
 // Enlarges reports whether a growth is in progress that changes the size that hosts see, and not
@@ -349,7 +349,7 @@ func (c *Rollback) apply(s *State, _ Header) Result {
 	switch {
 	case err != nil:
 		return Result{Err: err}
-	case v.Pool == nil || v.Pool.Rollbacks != c.Count:
+	case v.Pool == nil || v.Rollbacks() != c.Count:
 		return void("volume %q has had %d rollbacks, not %d: %w", v.Name, v.Rollbacks(), c.Count, raid.ErrVersion)
 	}
 	w := *v

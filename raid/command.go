@@ -68,6 +68,9 @@ type VolumeCommand struct {
 	Places Places `json:"places,omitzero"` // Unsure: from the newest in-sync list; feature level 9
 
 	Copied uint32 `json:"copied,omitempty"` // Copied: regions of the destination shards that are full
+
+	// Rewind makes an Activate carry out the requested rewind, and a Release cancel it. Level 12.
+	Rewind bool `json:"rewind,omitempty"`
 }
 
 // The reasons why a command has no effect.
@@ -92,6 +95,9 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 	if c.Kind == CmdRelease {
 		n := v.Clone()
 		n.Released = c.Epoch
+		if c.Rewind {
+			n.RewindTo = nil
+		}
 		return n, nil
 	}
 	if c.Ver != v.Ver && !(rule.Off("STALE_NO_CAS") && c.Kind == CmdStale) && !(rule.Off("INSYNC_NO_CAS") && c.Kind == CmdInSync) {
@@ -150,6 +156,9 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	if v.Active {
 		return nil, ErrActive
 	}
+	if c.Rewind {
+		return v.activateRewound(c)
+	}
 	f, z, may := NewDiskSet(c.F...), NewDiskSet(c.Z...), v.InSync()
 	if v.Unsure {
 		may = v.Disks()
@@ -189,6 +198,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 		n.forgetEpochs(begun, c.Epoch, c.End)
 	}
 	n.Active, n.LastActive, n.Forced, n.Unsure, n.GoneForGood = true, v.Epoch, false, false, nil
+	n.RewindTo = nil // the lost disks are back
 	if n.Swapped {
 		n.moved()
 	}

@@ -77,6 +77,11 @@ type Volume struct {
 	Holes       bool    `json:"holes,omitempty"`         // it was forced once: rows may have lost more blocks than their parities bear
 	ForcedIn    Epoch   `json:"forced_in,omitempty"`     // with it: the last epoch that began with too few disks
 
+	// RewindTo names the disks whose contents the next Activate may return to: see RequestRewind.
+	// Rewinds counts how often that has happened. Feature level 12.
+	RewindTo DiskSet `json:"rewind_to,omitempty"`
+	Rewinds  uint32  `json:"rewinds,omitempty"`
+
 	// Dests are the destination shards, which change only between epochs. Feature level 9.
 	Dests  []DestShard `json:"twins,omitempty"`
 	Copied uint32      `json:"copied,omitempty"` // regions of Dests that are full, see DestRegions

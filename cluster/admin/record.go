@@ -93,6 +93,8 @@ func describe(st *membership.State, q *wire.AdminRequest) string {
 		return "volume " + q.Kind + " " + st.VolumeName(q.Vol)
 	case "snapshot":
 		return describeSnapshot(st.VolumeName(q.Vol), q.Snapshot)
+	case wire.KindPlanRewind:
+		return ""
 	case wire.KindGroup:
 		return describeGroup(st, q.Group)
 	case "control":

@@ -33,6 +33,7 @@ type adminOpen struct {
 
 	current bool // this node has applied everything that was committed before the request came: see adminStep
 	fence   fenceWait
+	survey  rewindSurvey
 }
 
 func (a *adminOpen) is(r *wire.AdminRequest) bool { return a.req.From == r.From && a.req.ID == r.ID }
@@ -166,7 +167,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 			err = refusal.WithCode(refusal.Exists, mayCreate(&n.san, n.now, n.front.Known.Addresses,
 				q.Clone.Volume.Slot))
 		}
-	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub":
+	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub" || r.Kind == wire.KindPlanRewind:
 	case r.Kind == kindFence && r.Index != 0:
 	default:
 		err = fmt.Errorf("unknown request %q", r.Kind)
@@ -259,6 +260,8 @@ func (n *Node) adminStep() {
 			n.deleteVolume(a, lead)
 		case "control", "scrub", "snapshot":
 			n.askOwner(a.req)
+		case wire.KindPlanRewind:
+			n.surveyStep(a.req)
 		case wire.KindGroup:
 			n.leader.groups.ask(n, a.req, lead)
 		default:
@@ -305,6 +308,8 @@ func whyNoAnswer(s *membership.State, r wire.AdminRequest, lead raid.NodeID) str
 		return "the cluster has no leader, so it has no quorum: start more of its nodes, then try again"
 	case r.Kind == wire.KindGroup:
 		return "the group has not finished in 10 s, and may still do so; see clade group list, and clade status"
+	case r.Kind == wire.KindPlanRewind:
+		return "a disk of the volume has not answered in 10 s; see clade status, and detach the disk if it hangs"
 	case r.Kind != "delete" && mv != nil && mv.Resting():
 		return fmt.Sprintf("the site is switched off, so volume %q is not served; to switch it on: clade site on",
 			mv.Name)

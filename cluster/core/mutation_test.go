@@ -11,6 +11,7 @@ import (
 // TestMutations runs the scenarios once more, each with the rule switched off that it is there for: it must fail.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
+		"REWIND_HOSTS":   "TestAHostThatMissedARewindStaysOut",
 		"SHELF_DEAF":     "TestAShelfThatOthersUseIsNotClaimed",
 		"SHELF_UNSOUGHT": "TestEveryNodeSeeksAShelf",
 		"SHELF_UNCOPIED": "TestAShelfWaitsForBackups",

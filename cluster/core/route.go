@@ -185,7 +185,14 @@ func (n *Node) routeReply(r *raid.DiskReply) {
 		n.peers.send(r.To, &wire.PeerMessage{Reply: r})
 		return
 	}
-	n.vols.reply(n.now, r)
+	n.takeReply(r)
+}
+
+// takeReply takes a disk's answer to a request of this node.
+func (n *Node) takeReply(r *raid.DiskReply) {
+	if !n.admin.surveyed(r) {
+		n.vols.reply(n.now, r)
+	}
 }
 
 // Peer takes a message from a connected peer.
@@ -231,7 +238,7 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 	case m.Reply != nil:
 		taken := m.Taken // once the owner has taken the reply, m's memory may hold another message
 		if row := n.group.State().Disk(m.Reply.Disk); row != nil && row.Node == from {
-			n.vols.reply(n.now, m.Reply)
+			n.takeReply(m.Reply)
 		} else {
 			n.bad("answer of disk %d from node %d, which does not have it", m.Reply.Disk, from)
 		}

@@ -233,10 +233,11 @@ func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) 
 		return "it is a witness, or is leaving the cluster"
 	case !alive(n, nh, nowNs) || nh.Resets:
 		return "it sends no heartbeats"
-	case v.Lost():
+	case v.Lost() && len(v.Data.RewindTo) == 0:
 		return "the volume has lost its data"
 	case !slices.ContainsFunc(nh.Paths, func(p PathHealth) bool { return p.Carrier && p.MTUOK }):
 		return "none of its SAN paths works"
+	case len(v.Data.RewindTo) > 0 && v.Data.RewindTo.SubsetOf(nh.Reach):
 	case !nh.ReachAll && !v.Data.Suffices(whole.And(nh.Reach)):
 		return "it reaches too few of the volume's disks"
 	}

@@ -290,6 +290,10 @@ func (o *Owner) leave(x *disk, why string) {
 	x.away.backOff(o.now, o.cfg.RejoinBaseNs, limit)
 	x.reset()
 	x.away.drop, x.away.dropText, x.list.named = dropNone, "", false
+	if !rule.Off("WIPED_EARLY") {
+		// Its Start must carry the list without it: Fills could become durable before a later list.
+		o.lists.change(o.disks.named())
+	}
 	o.endJoin(x)
 	o.queue.dirty = true
 	o.readsLost(x)

@@ -258,6 +258,10 @@ func (o *Owner) ask(x *disk, id uint64, r raid.DiskRequest) {
 // openStream begins a new stream. Start is its first message, and nothing else is sent before
 // Started (A.4 ACTIVE).
 func (o *Owner) openStream(x *disk) {
+	if stale := o.v.Member(x.id).Stale; stale > 0 && o.cannotResync(x) && !rule.Off("REWIND_UNTOUCHED") {
+		x.stop(o.now) // a Start would rule the disk out for a rewind, and achieve nothing
+		return
+	}
 	o.stream++
 	x.restart(o.stream, o.next-1, o.now)
 	o.ask(x, o.newID(), &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,

@@ -21,6 +21,8 @@ type fencing struct {
 	since      uint64       // ignore answers to requests up to this id
 	why        string       // why the reports allow no choice yet
 	behind     raid.DiskSet // disks that lack what others know was committed, if these are too many
+
+	cancelsRewind bool // the reports rule out the requested rewind
 }
 
 type diskReport struct {
@@ -97,6 +99,11 @@ func (f *fencing) lacks(d raid.DiskID) bool {
 // volume should be released.
 func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.DiskID) bool) (c *raid.VolumeCommand,
 	releaseWhy string) {
+	if len(v.RewindTo) > 0 {
+		if current, _ := reconcile(v, f.reports); current == nil || rule.Off("REWIND_RETURN") {
+			return f.decideRewind(v, nowNs-f.startNs, waitNs)
+		}
+	}
 	asked := v.InSync()
 	if v.Unsure {
 		asked = v.Disks() // any of them may have the newest list

@@ -142,13 +142,16 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 		o.activate(old.InSync())
 	case o.state == raid.OwnerFencing && v.Ver != old.Ver:
 		o.fence.restart(o.lastID)
+		if len(v.RewindTo) > 0 {
+			o.fence.startNs = o.now // the lost disks get their full time to answer again
+		}
 		for _, x := range o.disks {
 			x.link.askedNs = 0 // ask it once more
 		}
 	case o.state == raid.OwnerActive:
 		o.membersChanged(old)
 	}
-	if len(v.GoneForGood) > 0 && o.state == raid.OwnerActive {
+	if len(v.GoneForGood)+len(v.RewindTo) > 0 && o.state == raid.OwnerActive {
 		o.die("an operator forced it to continue without permanently lost disks")
 	}
 	if v.Released >= o.epoch && o.state != raid.OwnerDead {
@@ -418,7 +421,7 @@ func (o *Owner) deadStep() {
 	if o.proposed && o.proposal.Kind == raid.CmdRelease && o.now-o.proposedNs < 300*ms {
 		return
 	}
-	o.propose(raid.VolumeCommand{Kind: raid.CmdRelease})
+	o.propose(raid.VolumeCommand{Kind: raid.CmdRelease, Rewind: o.fence.cancelsRewind})
 }
 
 // propose sends a command with the epoch and version that the owner knows. At most one is in flight

@@ -17,8 +17,7 @@ func (o *Owner) resyncStep() {
 			continue
 		}
 		stale := o.v.Member(x.id).Stale
-		if o.suspendedNs != 0 && !o.forcedResync.short && !x.away.complete(stale) {
-			// No other disk could supply what it lacks.
+		if o.cannotResync(x) {
 			continue
 		}
 		if x.damaged && stale != 0 { // its data is worthless: Raft must say so first (B: C26)
@@ -49,6 +48,13 @@ func (o *Owner) resyncStep() {
 	for _, j := range append(joins(nil), o.joins...) {
 		o.continueJoin(j)
 	}
+}
+
+// cannotResync reports whether a disk that takes no part lacks data that no other disk could supply
+// now.
+func (o *Owner) cannotResync(x *disk) bool {
+	outside := !x.inSync && !x.inW && !x.inJ
+	return outside && o.suspendedNs != 0 && !o.forcedResync.short && !x.away.complete(o.v.Member(x.id).Stale)
 }
 
 // inquire asks questions about regions. The join continues when all are answered.

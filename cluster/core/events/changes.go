@@ -186,6 +186,11 @@ func (d *diff) volumes() {
 			d.addVolume(api.EventVolumeCreated, v, "was created").By = api.ByOperator
 		case was != v:
 			d.owner(was, v)
+			if v.Data.Rewinds != was.Data.Rewinds {
+				e := d.addVolume(api.EventVolume, v, "was rewound to the old data on %s", v.Data.InSync().Text())
+				e.Severity = api.SeverityWarning
+				e.By = api.ByOperator
+			}
 			d.redundancy(was, v)
 			d.migration(was, v)
 		}

@@ -269,7 +269,9 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		previous := t.complete && c.use.Open() && (v == nil || !v.is(c.use))
 		turned := c.changedNs != 0 && nowNs-c.changedNs <= clientTurnNs
 		kept := t.complete && c.use.Open() && c.ioNs == 0
-		mine := previous || kept || v != nil && v.Owner != nil && c.ioNs != 0
+		// The room that a volume is rewound to may have been down when the host opened it.
+		rewinding := c.use.Open() && v != nil && len(v.Conf.Data.RewindTo) > 0 && !rule.Off("REWIND_HOSTS")
+		mine := previous || kept || rewinding || v != nil && v.Owner != nil && c.ioNs != 0
 		return turned && c.reportedNs != nowNs || mine && nowNs-c.reportedNs >= clientTellNs
 	})
 }

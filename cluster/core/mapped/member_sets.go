@@ -23,6 +23,14 @@ func (g *Member) start() {
 	}
 	g.rollback.unsaved = g.node.Known.State.Applied
 	g.unverified = g.node.Groups.inheritedBy(g.v.ID)
+	if d := g.v.Conf.Data; d.Rewinds > 0 || len(d.RewindTo) > 0 { // a rewind may discard any member
+		g.unverified = nil
+		for _, set := range g.state().Sets {
+			if set.Member(g.v.ID) != nil {
+				g.unverified = append(g.unverified, set.ID)
+			}
+		}
+	}
 	g.follow()
 }
 

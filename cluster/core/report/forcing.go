@@ -20,8 +20,12 @@ func (s *Status) forcings(state *membership.State) {
 	}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
-		if mv := state.Volume(v.ID); mv != nil &&
-			(v.Health == "down" || v.Health == "suspended" || v.Health == "lost") {
+		mv := state.Volume(v.ID)
+		if mv == nil {
+			continue
+		}
+		v.Rewinds = mv.Data.Rewinds
+		if v.Health == "down" || v.Health == "suspended" || v.Health == "lost" {
 			f := mv.Forcing(works)
 			v.Forcing = &f
 		}
@@ -29,21 +33,24 @@ func (s *Status) forcings(state *membership.State) {
 }
 
 // mayForce reports whether an operator can make a volume continue without the missing disks. One
-// with a pool cannot continue with old data.
+// with a pool can use old data only by a rewind.
 func (s *Status) mayForce(v *VolumeStatus) bool {
 	f := v.Forcing
 	if f == nil || f.Needless {
 		return false
 	}
-	hasUsableData := !f.OldDataOnly || len(f.Behind) > 0 && v.Space == nil
+	takesOldData := v.Space == nil || membership.CapRewind.At(s.FeatureLevel)
+	hasUsableData := !f.OldDataOnly || (len(f.Behind) > 0 && takesOldData)
 	return hasUsableData && membership.CapRecovery.At(s.FeatureLevel)
 }
 
 // forceHint returns the advice to force a volume whose disks are dead. It is silent while they are
-// only on a node that is down, because they may be intact.
+// only on a node that is down, because they may be intact, unless a whole rack may be destroyed.
 func (s *Status) forceHint(v *VolumeStatus) string {
 	dead := func(d DiskStatus) bool {
-		return (d.State == "missing" || d.State == "failed") && v.Forcing.Gone.Has(d.ID)
+		rack := s.Racks.Of(d.Node)
+		rackDown := rack != nil && !rack.Unnamed && rack.State == "down" && s.Leader != 0
+		return (d.State == "missing" || d.State == "failed" || rackDown) && v.Forcing.Gone.Has(d.ID)
 	}
 	if !s.mayForce(v) || !slices.ContainsFunc(s.Disks, dead) {
 		return ""
@@ -54,7 +61,8 @@ func (s *Status) forceHint(v *VolumeStatus) string {
 
 // forceCommand returns the command to continue without the missing disks.
 func (v *VolumeStatus) forceCommand() string {
-	if v.Forcing.OldDataOnly {
+	// A volume with a block map may lose everything otherwise, and uses old data only for a rewind.
+	if f := v.Forcing; f.OldDataOnly || (v.Space != nil && len(f.Behind) > 0 && !f.Unsure) {
 		return refusal.Command("volume", "force", v.Address, "--old-data")
 	}
 	return refusal.Command("volume", "force", v.Address)

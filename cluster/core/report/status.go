@@ -219,6 +219,7 @@ type VolumeStatus struct {
 
 	// What clade volume force would do now; nil: the volume is served.
 	Forcing *membership.Forcing `json:"forcing,omitempty"`
+	Rewinds uint32              `json:"rewinds,omitempty"` // how often that command has rewound it
 }
 
 // NodeDownNs is the time without a heartbeat after which status shows a node as down.

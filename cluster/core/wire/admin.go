@@ -13,6 +13,17 @@ import (
 // KindGroup is the kind of an AdminRequest that takes a set, or rolls a group back.
 const KindGroup = "group"
 
+// KindPlanRewind is the kind of an AdminRequest that asks the disks of Vol whether their old data
+// is consistent. It changes no data.
+const KindPlanRewind = "plan_rewind"
+
+// RewindPlan is the answer to a KindPlanRewind.
+type RewindPlan struct {
+	Ver   uint64       `json:"ver"`             // of the volume
+	Disks raid.DiskSet `json:"disks,omitempty"` // for membership.Force.Rewind
+	Why   string       `json:"why,omitempty"`   // why there are none
+}
+
 // AdminRequest is an operator's request. Any node takes it, and passes it on if only the leader or
 // the volume's owner can execute it. Kinds: "propose" proposes the membership command Type, with
 // Body as its JSON; "delete" deletes Vol; "control" changes the config string, mask or reservation
@@ -67,6 +78,7 @@ type AdminReply struct {
 	Grows *uint64 `json:"grows,omitempty"`
 
 	Snapshots *SnapshotReply `json:"snapshots,omitempty"`
+	Rewind    *RewindPlan    `json:"rewind,omitempty"`
 
 	// Set is the new set of a KindGroup request, or the undo set of its rollback.
 	Set *membership.Set `json:"set,omitempty"`

@@ -27,9 +27,16 @@ type forcePlan struct {
 	Volume string `json:"volume"`
 	Name   string `json:"name"`
 	*membership.Forcing
-	BehindSinceMs int64                 `json:"behind_since_ms,omitempty"` // when the first of Behind was dropped
+	BehindSinceMs int64                 `json:"behind_since_ms,omitempty"` // the age of the old data
 	GoneSinceMs   map[raid.DiskID]int64 `json:"gone_since_ms,omitempty"`
 	Clones        []string              `json:"clones,omitempty"` // that inherit blocks from it, directly or not
+
+	Rewind      raid.DiskSet `json:"rewind,omitempty"`       // the whole volume returns to the contents of these disks
+	Effects     []string     `json:"effects,omitempty"`      // of that, on what depends on the volume
+	NoRewind    string       `json:"no_rewind,omitempty"`    // why old data cannot be used in that way
+	CouldRewind bool         `json:"could_rewind,omitempty"` // but --old-data was not given
+
+	events []api.Event // see redundancyEvents
 }
 
 func volumeForceCommand(t *Target) *cobra.Command {
@@ -46,8 +53,10 @@ data or zeros. The command shows how much may be lost, and asks before it change
 anything. The missing disks are discarded: if one returns, its shards are erased. If you
 can bring a disk back, do that instead.
 
-With --old-data, disks that missed the newest writes keep their contents. Lost parts of
-the volume then hold stale data next to newer data: check file systems afterwards.
+With --old-data, disks that missed the newest writes are used too. If they hold one
+consistent state, as a room that was cut off does, the whole volume is rewound to it,
+with its snapshots. Otherwise old data is mixed with newer data and unreadable blocks,
+which is refused for a volume that is thin or has had snapshots. The preview says which.
 
 Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`,
 		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
@@ -56,8 +65,18 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 				return err
 			}
 			p := planForce(s, v)
-			p.BehindSinceMs = droppedAtMs(t.redundancyEvents(cmd.Context(), v), p.Behind)
-			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: oldData}
+			rewound := planForce(s, v)
+			switch err := t.planRewind(cmd.Context(), s, v, rewound); {
+			case !oldData:
+				p.CouldRewind = len(rewound.Rewind) > 0
+			case err != nil:
+				return err
+			default:
+				p = rewound
+			}
+			p.date(t.redundancyEvents(cmd.Context(), v))
+			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: oldData,
+				Rewind: p.Rewind}
 			if plan && membership.CapDryRun.At(s.FeatureLevel) {
 				if _, err := t.plan(cmd.Context(), c); err != nil {
 					return err
@@ -80,11 +99,11 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 			if err := t.propose(cmd.Context(), c); err != nil {
 				return err
 			}
-			v, err := t.awaitForced(cmd.Context(), v)
+			v, text, err := t.awaitOutcome(cmd.Context(), v, p)
 			if err != nil {
 				return err
 			}
-			return t.Print(cmd, v, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(forcedText(v), "  ", cli.Columns)) })
+			return t.Print(cmd, v, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns)) })
 		}),
 	}
 	cli.DryRunFlag(cmd, &plan, "show what would be lost, and change nothing")
@@ -97,10 +116,6 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 // mayForce says why a volume is not forced.
 func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error {
 	f := v.Forcing
-	bringBack := func() string {
-		return "Bring back one of " + f.Gone.Text() + ". If all are lost permanently: " +
-			refusal.Command("volume", "delete", v.Address)
-	}
 	switch {
 	case !membership.CapRecovery.At(s.FeatureLevel):
 		return cli.Fail(cli.Refused, "See what is missing: clade upgrade status", "volumes can be forced only when the cluster's upgrade is finished")
@@ -112,21 +127,19 @@ func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error
 		return cli.Fail(cli.Refused, "See why it is not served: clade status",
 			"volume %s has enough disks: forcing it would only lose data", named(v))
 	case f.OldDataOnly && len(f.Behind) == 0:
-		return cli.Fail(cli.Refused, bringBack(),
+		return cli.Fail(cli.Refused, bringBackAdvice(v),
 			"no working disk has data of volume %s", named(v))
-	case f.OldDataOnly && v.Space != nil:
-		return cli.Fail(cli.Refused, bringBack(),
-			"no working disk has all writes of volume %s, and a thin or snapshotted volume cannot use old data",
-			named(v))
-	case oldData && v.Space != nil:
-		return cli.Fail(cli.Refused, "Omit --old-data.",
-			"volume %s is thin or has had snapshots, so it cannot use old data", named(v))
 	case f.OldDataOnly && !oldData:
 		return cli.Fail(cli.Refused,
 			"To use the old data: "+refusal.Command("volume", "force", v.Address, "--old-data"),
 			"no working disk has all writes of volume %s; %s old data", named(v), have(f.Behind))
 	}
 	return nil
+}
+
+func bringBackAdvice(v *report.VolumeStatus) string {
+	return "Bring back " + v.Forcing.Gone.Union(v.Forcing.Missing).Text() + ". If that is impossible: " +
+		refusal.Command("volume", "delete", v.Address)
 }
 
 func have(disks raid.DiskSet) string {
@@ -172,6 +185,16 @@ func (t *Target) redundancyEvents(ctx context.Context, v *report.VolumeStatus) (
 	return events
 }
 
+// date fills in how old the old data is.
+func (p *forcePlan) date(events []api.Event) {
+	p.events = events
+	used := p.Behind
+	if len(p.Rewind) > 0 {
+		used = used.And(p.Rewind)
+	}
+	p.BehindSinceMs = droppedAtMs(events, used)
+}
+
 // droppedAtMs returns when the first of some stale disks was dropped, or 0 unless the events say
 // that of each disk.
 func droppedAtMs(events []api.Event, stale raid.DiskSet) (firstMs int64) {
@@ -208,7 +231,7 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 	}
 	for _, d := range p.Behind {
 		says = append(says, fmt.Sprintf("Disk %d lacks writes%s.", d,
-			cmp.Or(sinceText(p.BehindSinceMs), " since an unknown time")))
+			cmp.Or(sinceText(droppedAtMs(p.events, raid.DiskSet{d})), " since an unknown time")))
 	}
 	for _, d := range p.Missing {
 		says = append(says, fmt.Sprintf("Disk %d had missed writes, and is missing.", d))
@@ -225,11 +248,29 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 			"have missed writes are erased, and data that only they had is lost. "+
 			"If no disk has all writes, nothing is changed%s.",
 			map[bool]string{true: ", unless a disk of the first kind works"}[oldData])
+	case len(p.Rewind) > 0:
+		line("The whole volume will be rewound to the contents of %s, as after a power cut. All writes%s "+
+			"are discarded; their amount is unknown.", p.Rewind.Text(),
+			cmp.Or(sinceText(p.BehindSinceMs), " since then"))
+		for _, effect := range p.Effects {
+			line("%s", effect)
+		}
+		return
 	case oldData:
+		if p.NoRewind != "" {
+			line("The volume cannot be rewound to one consistent state: %s.", p.NoRewind)
+		}
+		if p.NoRewind != "" && len(p.Missing) > 0 {
+			line("Bring back %s first if you can: a rewind may then be possible.", p.Missing.Text())
+		}
 		line("%s", p.oldDataText())
 	default:
 		line("%s are safe. Of the other %s, some may be lost: reading lost data fails until they are written again.", humanize.IBytes(p.SafeBytes),
 			humanize.IBytes(p.DoubtBytes))
+	}
+	if p.CouldRewind {
+		line("Instead, --old-data would keep all of the volume readable, by rewinding it to an older state. " +
+			"That is no longer possible after this command.")
 	}
 	if len(p.Clones) > 0 {
 		line("Its clones also lose the lost blocks that they have not overwritten: %s.", strings.Join(p.Clones, ", "))
@@ -278,6 +319,22 @@ func AskName(cmd *cobra.Command, question, name string) (string, error) {
 // forcedWait is how long the command waits for a forced volume to be served. The new owner waits some seconds for a disk that was given up,
 // in case it is back.
 const forcedWait = 40 * time.Second
+
+// awaitOutcome waits until a plan has taken effect, and says what has happened.
+func (t *Target) awaitOutcome(ctx context.Context, v *report.VolumeStatus, p *forcePlan) (now *report.VolumeStatus,
+	text string, err error) {
+	if len(p.Rewind) > 0 {
+		return t.awaitRewound(ctx, v)
+	}
+	if now, err = t.awaitForced(ctx, v); err != nil {
+		return nil, "", err
+	}
+	text = forcedText(now)
+	if p.NoRewind != "" && !p.Unsure { // --confirm has skipped the preview
+		text += ". " + p.oldDataText()
+	}
+	return now, text, nil
+}
 
 // awaitForced waits until a forced volume is served, or is being filled up.
 func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (now *report.VolumeStatus, err error) {

@@ -23,16 +23,17 @@ func TestAForcePlanPromisesNothingThatOnlyDisksKnow(t *testing.T) {
 	}
 }
 
-// The cluster refuses old data for a volume with a pool, so no plan promises them, and no advice names them.
-func TestOldDataAreNotOfferedForAVolumeWithAPool(t *testing.T) {
-	s := &report.LocalStatus{Status: &report.Status{FeatureLevel: membership.MaxFeatureLevel}}
-	for _, c := range []struct{ only, asked, may bool }{{true, false, false}, {true, true, false}, {false, true, false}, {false, false, true}} {
-		v := &report.VolumeStatus{Space: &report.VolumeSpace{},
-			Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, OldDataOnly: c.only}}
-		if err := mayForce(s, v, c.asked); (err == nil) != c.may || err != nil &&
-			!strings.Contains(err.Error(), "cannot use old data") {
-			t.Errorf("%+v: %v", c, err)
-		}
+func TestAVolumeWithAPoolUsesOldDataOnlyByARewind(t *testing.T) {
+	s := &report.LocalStatus{Status: &report.Status{FeatureLevel: int(membership.CapRewind) - 1}}
+	v := &report.VolumeStatus{Space: &report.VolumeSpace{},
+		Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, DoubtBytes: 1 << 20}}
+	p := planForce(s, v)
+	if err := new(Target).planRewind(t.Context(), s, v, p); err == nil || !strings.Contains(err.Error(), "upgrade") {
+		t.Errorf("before the upgrade is finished: %v", err)
+	}
+	p.Rewind = p.Behind
+	if err := p.mayUseOldData(v); err != nil {
+		t.Errorf("with a rewind: %v", err)
 	}
 }
 

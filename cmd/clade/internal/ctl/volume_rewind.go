@@ -1,0 +1,114 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"clade/cluster/admin/lowlevel"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/poll"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+)
+
+// planRewind asks the disks of a volume whether their old data is one consistent state. It fails if
+// it is not, and the volume cannot use old data in any other way.
+func (t *Target) planRewind(ctx context.Context, s *report.LocalStatus, v *report.VolumeStatus, p *forcePlan) error {
+	switch {
+	case p.DoubtBytes == 0 || len(p.Behind) == 0:
+	case !membership.CapRewind.At(s.FeatureLevel):
+		p.NoRewind = "the cluster's upgrade is not finished (clade upgrade status)"
+	case p.Unsure:
+		p.NoRewind = "it has not been served since the cluster was recovered"
+	default:
+		var reply wire.AdminReply
+		q := wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: v.ID}
+		if err := t.post(ctx, lowlevel.PathRequest, q, &reply); err != nil {
+			return err
+		}
+		if reply.Rewind == nil || reply.Rewind.Ver != p.Ver {
+			return cli.Fail(cli.Refused, "Run the command again.", "volume %s has changed meanwhile", named(v))
+		}
+		p.Rewind, p.NoRewind = reply.Rewind.Disks, reply.Rewind.Why
+	}
+	if len(p.Rewind) > 0 {
+		p.Forcing = new(*p.Forcing)
+		p.SafeBytes = 0
+		p.DoubtBytes = v.SizeBytes
+		p.OldBytes = v.SizeBytes
+		p.Effects = rewindEffects(v, p.Clones)
+	}
+	return p.mayUseOldData(v)
+}
+
+// mayUseOldData refuses old data from different times for a volume with a block map.
+func (p *forcePlan) mayUseOldData(v *report.VolumeStatus) error {
+	if len(p.Rewind) > 0 || v.Space == nil {
+		return nil
+	}
+	next := "Omit --old-data."
+	if p.OldDataOnly {
+		next = bringBackAdvice(v)
+	}
+	return cli.Fail(cli.Refused, next,
+		"volume %s is thin or has had snapshots, so it cannot use old data unless all of it is rewound, but %s",
+		named(v), cmp.Or(p.NoRewind, "no stale disk would help"))
+}
+
+// rewindEffects says what a rewind means for everything that depends on a volume.
+func rewindEffects(v *report.VolumeStatus, clones []string) []string {
+	says := []string{"Hosts that have the volume open get no answers until they have unmounted it."}
+	if v.Space != nil {
+		says = append(says, "Snapshots taken since then are lost, and snapshots deleted since then return.")
+	}
+	if len(v.Shown) > 0 {
+		says = append(says, "Exports of the lost snapshots stop working.")
+	}
+	if len(clones) > 0 {
+		says = append(says, "Clones of the lost snapshots lose the blocks that they have not overwritten. Check: "+
+			strings.Join(clones, ", ")+".")
+	}
+	if v.Origin != nil {
+		says = append(says, "If this clone was flattened since then, it needs its parent's snapshot again; "+
+			"without that, inherited blocks are unreadable.")
+	}
+	if v.Group != "" {
+		says = append(says, fmt.Sprintf("It may no longer match the other volumes of group %s, "+
+			"and the group's later snapshots are incomplete.", v.Group))
+	}
+	if v.Replication != nil {
+		says = append(says, "Its replication role is rewound too. The peer may have newer data: "+
+			"compare with clade replication status on the peer first.")
+	}
+	return says
+}
+
+// awaitRewound waits until a volume that is to be rewound is served, and says what has happened.
+func (t *Target) awaitRewound(ctx context.Context, v *report.VolumeStatus) (now *report.VolumeStatus, text string,
+	err error) {
+	cancelled := func() bool {
+		f := now.Forcing
+		return f.Ver > v.Forcing.Ver && !f.Rewinding && !f.Needless && now.Rewinds == v.Rewinds
+	}
+	poll.Until(ctx, forcedWait, func() bool {
+		now, err = t.changed(ctx, v)
+		return err == nil && (now.Forcing == nil || cancelled())
+	})
+	switch err = cmp.Or(ctx.Err(), err); {
+	case err != nil:
+		return nil, "", err
+	case now.Forcing == nil && now.Rewinds == v.Rewinds:
+		return now, fmt.Sprintf("volume %s was not rewound: its disks are back, and no write is lost", named(v)), nil
+	case now.Forcing == nil:
+		return now, fmt.Sprintf("volume %s is rewound, and is served; now replace the lost disks", named(v)), nil
+	case cancelled():
+		return nil, "", cli.Fail(cli.Refused,
+			"See why: "+refusal.Command("volume", "force", v.Address, "--old-data", "--dry-run"),
+			"volume %s was not rewound, because its disks have changed; no data was erased", named(v))
+	}
+	return nil, "", cli.Fail(cli.Failed, "See: clade status", "volume %s is not served yet", named(v))
+}
