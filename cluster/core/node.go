@@ -259,6 +259,7 @@ func (n *Node) applied(r *membership.Result) {
 	case "disk_attach", "disk_replace", "use_spare":
 		if r.OK() {
 			n.diskMoved(r.Disk)
+			n.copies.want(n.group.Applied(), &n.ready) // an older backup does not recognize the new disk
 		}
 	case "move", "shelf_claim":
 		n.copies.want(n.group.Applied(), &n.ready) // the next step waits for these

@@ -38,3 +38,24 @@ func TestAnAnsweredSettingOutlivesAllLogs(t *testing.T) {
 		}
 	})
 }
+
+// A recovery from an older backup would ignore the spare, and all that was written to it.
+func TestTheUseOfASpareIsBackedUpImmediately(t *testing.T) {
+	tweak := func(s *shape) {
+		calm(3, 2, 1)(s)
+		s.recovers = true
+		s.disksPerNode = 2
+		s.spareNs = 300 * ms
+		s.afterNs = 100 * ms
+		s.initiators[0].thinkNs, s.initiators[1].thinkNs = 50*ms, 50*ms
+	}
+	scenario(t, tweak, func(w *world) {
+		disks := w.newestState().Slot(0).Data.Disks()
+		lost, other := w.called[disks[0]], w.driverOf(disks[1])
+		lost.gone(true)
+		w.await("a spare replaces the disk", 10*second, func() bool { return lost.replaced(w.newestState()) })
+		at := w.newestState().Applied
+		w.await("a metadata backup has the spare", 20*ms, func() bool { return other.copied >= at })
+		lost.gone(false)
+	})
+}
