@@ -133,7 +133,10 @@ func (o *operator) clearMask(slot membership.Slot) {
 	}
 	o.want(&task{
 		what: fmt.Sprintf("mask of slot %d is to be empty", slot),
-		done: func(s *membership.State) bool { return empty(s) && op == nil },
+		done: func(s *membership.State) bool {
+			deleted := o.w.shape.clones() && s.Slot(slot) == nil // no request can succeed any more
+			return deleted || (empty(s) && op == nil)
+		},
 		next: func(s *membership.State) wire.AdminRequest {
 			v := s.Slot(slot)
 			q := &aoe.ControlRequest{Kind: aoe.ControlMaskEdit}
