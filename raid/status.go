@@ -122,8 +122,8 @@ type ScrubStatus struct {
 	Lost  uint64 `json:"lost"`  // rows with too few good blocks
 	Kept  uint64 `json:"kept"`  // blocks of Bad and Odd that were not repaired because their disks refused
 
-	// Earlier is the part of Lost that was found before the requested pass, and not yet again. These
-	// rows count as lost until the pass has ended.
+	// Earlier is the part of Lost that was found before the requested pass, and not yet again.
+	// These rows count as lost until the pass has ended.
 	Earlier uint64 `json:"earlier,omitempty"`
 }
 

@@ -46,7 +46,7 @@ type VolumeSpace struct {
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
 	replicaGroup      string // name of its group, if only the retention can delete its recovery points
 	rackBound         bool   // it would have more space if its shards could share a rack
-	rackUneven        bool   // it needs a rack for each shard, and some rack has several machines
+	rackUneven        bool   // its domain is the rack, and some rack has several machines
 }
 
 // When status warns of a volume's space.

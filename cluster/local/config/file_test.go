@@ -80,7 +80,7 @@ func TestValuesThatMeanSomethingElse(t *testing.T) {
 		{"cache.total = '1,024MiB'", "write \"1024MiB\"", func(c Config) any { return c.Cache.Total }, ByteSize(1 << 30)},
 		{"cache.total = 1073741824", "", func(c Config) any { return c.Cache.Total }, ByteSize(1 << 30)},
 		{"scrub = 30", "has no unit", func(c Config) any { return c.Scrub }, Duration(scrubDefault)},
-		{"scrub = '0'", "to switch it off, write \"never\"", func(c Config) any { return c.Scrub }, Duration(scrubDefault)},
+		{"scrub = '0'", "off, write \"never\"", func(c Config) any { return c.Scrub }, Duration(scrubDefault)},
 		{"scrub = '1M'", "read as 1 minute", func(c Config) any { return c.Scrub }, Duration(time.Minute)},
 		{"scrub = '1m'", "", func(c Config) any { return c.Scrub }, Duration(time.Minute)},
 		{"scrub = -1", "", func(c Config) any { return c.Scrub }, Duration(-1)},
