@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -59,6 +60,7 @@ func (r *rehearsal) play(steps ...step) {
 			command, _, _ = strings.Cut(command, " | ") // there is no Kubernetes here
 			line := strings.Replace(siteName.ReplaceAllString(command, "${1}"+r.suffix), "TOKEN", r.token, 1)
 			line = strings.Replace(line, "POINT", r.point, 1)
+			line = strings.Replace(line, "TIME", time.Now().UTC().Format(time.RFC3339Nano), 1)
 			cmd := exec.CommandContext(within(r.t, ample), r.binary, strings.Fields(line)[1:]...)
 			cmd.Env = append(os.Environ(), "CLADE_DIR="+dir)
 			raw, err := cmd.CombinedOutput()
@@ -150,6 +152,9 @@ func TestDisasterRecoveryManual(t *testing.T) {
 	r.play(r.section("Fail back")...)
 	prod.holds(1, data.bytes, "after the failback")
 	prod.keepsDiverged(diverged.bytes)
+
+	r.play(r.section("Recover from an attack")...)
+	dr.holds(20, data.bytes, "after the peer was removed")
 
 	r.play(down)
 	if left := append(prod.l.leftOvers(), dr.l.leftOvers()...); len(left) > 0 {
