@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"slices"
+
 	"clade/raid"
 )
 
@@ -42,4 +44,21 @@ func (s *State) endedLinks(after *Replication) (ended []EndedLink) {
 		}
 	}
 	return ended
+}
+
+// VolumesOf returns the volumes that are or were replicated with the peer of a name.
+func (r *Replication) VolumesOf(peer string) (volumes []raid.VolumeID) {
+	p := r.PeerNamed(peer)
+	for _, l := range r.Links {
+		if p != nil && l.Peer == p.ID && l.Vol != 0 {
+			volumes = append(volumes, l.Vol)
+		}
+	}
+	for _, e := range r.Ended {
+		if e.Peer == peer {
+			volumes = append(volumes, e.Vol)
+		}
+	}
+	slices.Sort(volumes)
+	return slices.Compact(volumes)
 }

@@ -37,6 +37,17 @@ func TestReplicationRoutes(t *testing.T) {
 	prod.expect("POST"+link, `{"peer":"dr"}`, 200)
 	prod.expect("POST"+link+"/sync", "", 200, `"peer_volume":"e7.20"`)
 	prod.expect("POST"+link+"/demote?dry_run=true", "", 200, `"dry_run":true`)
+	withoutSites := prod.proxy(func(w http.ResponseWriter, req *http.Request, node http.Handler) {
+		if strings.HasPrefix(req.URL.Path, "/v1/peers/dr/replication") { // as in the previous release
+			node = http.NotFoundHandler()
+		}
+		node.ServeHTTP(w, req)
+	})
+	site, err := newClient(t, "", withoutSites).Replication().Site("dr").Demote(t.Context(),
+		api.DemoteOptions{DryRun: true})
+	if err != nil || len(site.Outcomes) != 1 || !strings.Contains(site.Outcomes[0].Summary, "e7.1 is demoted") {
+		t.Errorf("through a node without routes for sites: %+v, %v", site, err)
+	}
 	prod.expect("DELETE"+link+"?dry_run=true", "", 200, `"dry_run":true`)
 	prod.expect("GET /v1/volumes/db", "", 200, `"role":"primary"`, `"lag_seconds":`)
 	dr.expect("DELETE /v1/volumes/e7.20?dry_run=true", "", 200, "no longer be protected")

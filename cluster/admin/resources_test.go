@@ -109,6 +109,7 @@ func TestVolumeLifecycleWithEveryRequestRepeated(t *testing.T) {
 	n.expect("GET /v1/capacity", "", 200, `"provisioned_bytes":134225920`)
 
 	n.expect("DELETE /v1/volumes/db?dry_run=true", "", 200, `"dry_run":true`, "permanently deleted")
+	n.expect("DELETE /v1/volumes/db?id=0", "", 400, "id 0")
 	n.expect("DELETE /v1/volumes/db?id=9", "", 404)
 	n.expect("DELETE /v1/volumes/db?id=1", "", 204)
 	n.expect("DELETE /v1/volumes/db", "", 404, `"code":"not_found"`)
@@ -260,7 +261,9 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	n.expect("POST /v1/disks", `{"path":"relative"}`, 400)
 	n.expect("POST /v1/volumes", `{"name":"a","size_bytes":4096,"layout":"2+1"}`, 409, `"code":"too_few_nodes"`)
 	n.expect("GET /v1/volumes/E7.1", "", 200, `"name":"db"`)
-	n.expect("GET /v1/operations/drain-x", "", 404)
+	for _, id := range []string{"drain-x", "evacuate-999", "evacuate-0", "replace-99", "rebuild-99", "retire-9"} {
+		n.expect("GET /v1/operations/"+id, "", 404)
+	}
 	n.expect("GET /v1/nothing", "", 404, `"code":"no_route"`)
 	n.expect("PUT /v1/volumes", "", 405)
 

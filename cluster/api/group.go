@@ -11,7 +11,7 @@ type Group struct {
 	Volumes []string `json:"volumes" doc:"Names of the members"`
 	Health  string   `json:"health" doc:"That of its least healthy member, or closed"`
 
-	Condition string `json:"condition,omitempty" doc:"Of a member: damaged or full"`
+	Condition string `json:"condition,omitempty" doc:"Of a member: damaged, full or stopped"`
 
 	Schedule Schedule `json:"schedule"`
 	Closed   string   `json:"closed,omitempty" doc:"Why no host can use the members now"`
@@ -62,6 +62,7 @@ type GroupSnapshot struct {
 	Kind      string `json:"kind" doc:"manual, scheduled, undo or point"`
 	PauseUs   int64  `json:"pause_us" doc:"The longest time for which a member paused writes, in microseconds"`
 	Complete  bool   `json:"complete" doc:"False if a member has been deleted or lost"`
+	Suspect   bool   `json:"suspect,omitempty" doc:"A member's volume is damaged, and this snapshot may be too"`
 
 	Members []GroupMember `json:"members"`
 }

@@ -209,6 +209,11 @@ func (s *Service) otherSide(ctx context.Context, volumes ...raid.VolumeID) (
 		if err != nil || view == nil || view.Stopped {
 			return peer, nil, err
 		}
+		// The replica itself notices an exhausted capacity only at its next poll.
+		full := theirs.Grant != nil && theirs.Grant.UsedBytes >= theirs.Grant.CapacityBytes
+		if full && !row.Replica && view.State == replication.Running {
+			view.State = replication.OverCapacity
+		}
 		views = append(views, view)
 	}
 	return peer, views, nil

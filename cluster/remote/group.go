@@ -64,7 +64,7 @@ func (g *group) take(ctx context.Context, use func(replication.ID) error) error 
 
 // status returns the present status of the group's replication.
 func (g *group) status(ctx context.Context) (*api.Replication, error) {
-	status, err := g.s.local.Status(ctx)
+	status, err := g.s.local.statusOf(ctx, g.volumes...)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/core/wire"
 	polling "clade/cluster/poll"
 	"clade/membership"
+	"clade/raid"
 	"clade/raid/rule"
 )
 
@@ -34,7 +35,10 @@ func (s *Service) lead(ctx context.Context, st *membership.State) {
 		s.resign()
 		return
 	}
-	status, err := s.local.Status(ctx)
+	status, err := s.local.statusOf(ctx)
+	if err == nil && status.Leader == s.local.ID {
+		status, err = s.local.statusOf(ctx, linkedVolumes(st)...)
+	}
 	if err != nil || status.Leader != s.local.ID {
 		s.resign()
 		return
@@ -52,6 +56,13 @@ func (s *Service) lead(ctx context.Context, st *membership.State) {
 	if err == nil {
 		_, _ = s.local.Admin(ctx, wire.AdminRequest{Kind: wire.KindReplicationNews, Body: body}) // status shows a gap
 	}
+}
+
+func linkedVolumes(st *membership.State) (volumes []raid.VolumeID) {
+	for _, row := range st.Replication.Links {
+		volumes = append(volumes, row.Vol)
+	}
+	return volumes
 }
 
 func (s *Service) resign() {

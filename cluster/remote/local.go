@@ -142,9 +142,10 @@ func (l *localCluster) grow(ctx context.Context, vol raid.VolumeID, bytes uint64
 
 // awaitStatus waits briefly until this node's status shows a change that has been made, so that the
 // operator's next command sees it. The status follows with the next heartbeats.
-func (l *localCluster) awaitStatus(ctx context.Context, shows func(*report.Status) bool) error {
+func (l *localCluster) awaitStatus(ctx context.Context, shows func(*report.Status) bool,
+	volumes ...raid.VolumeID) error {
 	for began := time.Now(); time.Since(began) < pollEvery; {
-		if status, err := l.Status(ctx); err != nil || shows(status) {
+		if status, err := l.statusOf(ctx, volumes...); err != nil || shows(status) {
 			break
 		}
 		if err := polling.Pause(ctx, retryEvery/4); err != nil {
@@ -154,9 +155,17 @@ func (l *localCluster) awaitStatus(ctx context.Context, shows func(*report.Statu
 	return nil
 }
 
+// statusOf returns a status in which only some volumes are judged, or none.
+func (l *localCluster) statusOf(ctx context.Context, volumes ...raid.VolumeID) (*report.Status, error) {
+	if len(volumes) == 0 {
+		volumes = []raid.VolumeID{0} // no volume has this id, and no key would select all
+	}
+	return l.Status(ctx, report.Keys(volumes)...)
+}
+
 // volumeStatus returns the present status of a volume, or nil if it is not known.
 func (l *localCluster) volumeStatus(ctx context.Context, vol raid.VolumeID) *report.VolumeStatus {
-	status, err := l.Status(ctx, api.VolumeByID(uint64(vol)))
+	status, err := l.statusOf(ctx, vol)
 	if err != nil {
 		return nil
 	}
@@ -165,7 +174,7 @@ func (l *localCluster) volumeStatus(ctx context.Context, vol raid.VolumeID) *rep
 
 // linkStatus returns the present status of a volume's link.
 func (l *localCluster) linkStatus(ctx context.Context, vol raid.VolumeID) (*api.Replication, error) {
-	status, err := l.Status(ctx, api.VolumeByID(uint64(vol)))
+	status, err := l.statusOf(ctx, vol)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +189,7 @@ func (l *localCluster) awaitLink(ctx context.Context, vol raid.VolumeID, shows f
 	return l.awaitStatus(ctx, func(status *report.Status) bool {
 		r := replicationOf(status, vol)
 		return r == nil || shows(r)
-	})
+	}, vol)
 }
 
 func (l *localCluster) awaitRole(ctx context.Context, vol raid.VolumeID, role string) error {

@@ -82,7 +82,7 @@ func (s *Service) Invite(ctx context.Context, name string, at []string) (token s
 // is essential.
 func (s *Service) awaitPorts(ctx context.Context) (*membership.State, error) {
 	for began := time.Now(); ; {
-		status, err := s.local.Status(ctx)
+		status, err := s.local.statusOf(ctx)
 		st, failed := s.local.State(ctx)
 		if err = cmp.Or(err, failed); err != nil {
 			return nil, err
@@ -301,7 +301,7 @@ func (s *Service) RemovePeer(ctx context.Context, name string) error {
 // forget it when the peer is removed; see membership.EndedLink.
 func (s *Service) stopAbandoned(ctx context.Context, peer membership.UUID) error {
 	return s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
-		status, err := s.local.Status(ctx)
+		status, err := s.local.statusOf(ctx, linkedVolumes(st)...)
 		if err != nil || !st.Has(membership.CapEndedLinks) {
 			return nil, err
 		}

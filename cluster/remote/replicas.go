@@ -3,7 +3,6 @@ package remote
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
@@ -124,14 +123,12 @@ func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.
 
 // freeSlot chooses one of a peer's slots that nothing on the SAN uses.
 func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer) (membership.Slot, error) {
-	current := *status // it may lag behind the state's creations and deletions
-	current.Volumes = slices.DeleteFunc(slices.Clone(status.Volumes), func(v report.VolumeStatus) bool {
-		return st.Volume(v.ID) == nil
-	})
-	slots := report.SlotsOf(&current)
+	current := *status // it knows the SAN, but only some of the volumes
+	current.Volumes = nil
 	for slot := range membership.UsedSlots(st.Volumes) {
-		slots.Take(int(slot))
+		current.Volumes = append(current.Volumes, report.VolumeStatus{Slot: slot})
 	}
+	slots := report.SlotsOf(&current)
 	first, last := int(peer.FirstSlot), int(peer.FirstSlot)+int(peer.Slots)-1
 	slot, err := slots.Within(first, last)
 	if err == nil {

@@ -64,7 +64,7 @@ type Service struct {
 
 	port   port
 	leader atomic.Pointer[leader]        // nil: this node does not lead
-	status atomic.Pointer[report.Status] // recent, while this node leads
+	status atomic.Pointer[report.Status] // of the linked volumes; recent, while this node leads
 }
 
 // New returns a Service. Its commands work only while Run runs on the cluster's nodes.

@@ -30,7 +30,7 @@ func (s *Service) find(ctx context.Context, it membership.Replicated) (*subject,
 	if row == nil {
 		return nil, errNoGroup
 	}
-	status, err := s.local.Status(ctx)
+	status, err := s.local.statusOf(ctx, row.Volumes...)
 	if err != nil {
 		return nil, err
 	}

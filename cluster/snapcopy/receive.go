@@ -33,6 +33,9 @@ type Received struct {
 	ID    string `json:"id"`
 	Bytes uint64 `json:"bytes"` // of data that were written
 	Had   bool   `json:"had"`   // the volume had all of it before; the stream was not read further than its header
+
+	// Same says, with Had, that the volume is known to be unchanged since the snapshot.
+	Same bool `json:"same,omitempty"`
 }
 
 // Stopped is the error of a transfer that had begun. Unless the copy was discarded, the volume
@@ -71,6 +74,7 @@ type receiver struct {
 	clone  bool
 	need   uint64 // bytes of data that will come; 0: unknown
 	gen    uint32 // see wire.TransferReply
+	same   bool   // see Received
 
 	over     [16]byte                                   // see replication.Pull
 	progress func(doneBytes, writtenBytes uint64) error // may be nil
@@ -83,7 +87,8 @@ type receiver struct {
 }
 
 func (x *receiver) result(had bool) Received {
-	return Received{Name: x.header.Name, ID: hex.EncodeToString(x.header.ID[:]), Bytes: x.written, Had: had}
+	return Received{Name: x.header.Name, ID: hex.EncodeToString(x.header.ID[:]), Bytes: x.written, Had: had,
+		Same: x.same}
 }
 
 // begin makes the volume ready for the stream, unless it had all of it before.
@@ -99,6 +104,7 @@ func (x *receiver) begin(ctx context.Context) (had bool, err error) {
 			return false, err
 		case !reply.Small:
 			x.gen, x.done, x.noted, x.notedAt = reply.Gen, x.header.From, x.header.From, time.Now()
+			x.same = reply.Same
 			return reply.Has, nil
 		case growing.IsZero():
 			growing, err = time.Now(), x.grow(ctx)

@@ -147,6 +147,9 @@ var replicationStages = []stage{
 		refused("replication stop db --yes", "DELETE "+primary),
 		refused("replication demote --group vm --yes", "POST "+linked+"/demote"),
 		refused("replication stop --group vm --yes", "DELETE "+linked),
+		refused("", "POST /v1/peers/dr/replication/demote"),
+		refused("", "POST /v1/peers/dr/replication/promote"),
+		refused("", "POST /v1/peers/dr/replication/resync"),
 		refused("peer remove nobody --yes", "DELETE /v1/peers/nobody"),
 	}},
 	{at: "dr", prepare: running("prod", "replication start db --to dr --every 1h",
@@ -165,11 +168,13 @@ var replicationStages = []stage{
 		refused("replication resync --group vm --yes", "POST "+linked+"/resync"),
 		accepted("replication demote --group vm --yes", "POST "+linked+"/demote"),
 		accepted("replication demote db --yes", "POST "+primary+"/demote"),
+		accepted("", "POST /v1/peers/dr/replication/demote"),
 		refused("replication resync db --yes", "POST "+primary+"/resync"), // neither side is primary
 	}},
 	{at: "dr", actions: []action{
 		accepted("replication promote e9.20 --yes", "POST "+replica+"/promote"),
 		accepted("replication promote --group vm --yes", "POST "+linked+"/promote"),
+		accepted("", "POST /v1/peers/prod/replication/promote"),
 	}},
 	{at: "prod", actions: []action{
 		accepted("replication promote db --force --yes", "POST "+primary+"/promote?force=true"),
@@ -182,6 +187,7 @@ var replicationStages = []stage{
 		accepted("replication resync --group vm --yes", "POST "+linked+"/resync"),
 		accepted("replication stop --group vm --yes", "DELETE "+linked),
 		accepted("replication resync e9.20 --yes", "POST "+replica+"/resync"),
+		accepted("", "POST /v1/peers/prod/replication/resync"),
 		accepted("replication stop e9.20 --yes", "DELETE "+replica),
 		accepted("peer remove prod --yes", "DELETE /v1/peers/prod"),
 	}},

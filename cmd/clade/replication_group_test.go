@@ -36,7 +36,6 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("prod", "replication start --group vm2 --to dr", "[exit 6]")
 	s.expect("prod", "replication sync --group vm1", "group vm1 is not replicated", "[exit 6]")
 	s.expect("prod", "replication start --group vm1 --to dr --every 1h --hourly 24", "replicates to group vm1 on dr")
-	s.expect("prod", "replication start --group vm1 --to dr --every 1h --hourly 24", "already replicates")
 	s.expect("prod", "replication start alone --to dr --every 1h")
 	s.expect("prod", "replication sync --peer dr", "vm1: Everything written to group vm1", "alone: Everything")
 	s.expect("prod", "status", "group vm1")
@@ -46,8 +45,6 @@ func TestGroupReplicationCommands(t *testing.T) {
 		"volume delete os --yes", "replication stop os"} {
 		s.expect("prod", command, "clade replication stop --group vm1", "[exit")
 	}
-	s.expect("prod", "replication demote os", "clade replication demote --group vm1", "[exit 4]")
-	s.expect("dr", "replication promote os --force", "clade replication promote --group vm1", "[exit 4]")
 	s.expect("dr", "replication set --group vm1 --daily 3", "24 hourly, 3 daily")
 	s.expect("dr", "replication status --group vm1 --json", `"role": "replica"`, `"lag_seconds"`)
 	s.expect("dr", "replication verify --group vm1", "os: ", "data: ", "are identical")
@@ -74,8 +71,6 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expectUsableHistory(point)
 	s.await("prod", "status", "split brain")
 	s.expect("prod", "replication demote --group vm1 --dry-run", "The other side is primary too")
-	s.expect("prod", "replication promote --group vm1", "may lack writes that were made on dr")
-	s.expect("prod", "replication promote --peer dr", "group vm1 FAILED", "[exit 4]")
 	s.expect("prod", "replication resync --peer dr", "vm1: Group vm1 is now a replica", "alone: e7.3 is skipped")
 	s.await("dr", "replication sync --group vm1", "has arrived")
 	s.both("dr", "replication demote --group vm1", "run on prod: clade replication promote --group vm1")

@@ -149,11 +149,14 @@ func TestSendAndReceive(t *testing.T) {
 		t.Errorf("%d bytes of %d were sent again", len(rest), len(whole))
 	}
 	n.has(3, first)
-	if out := n.ok(whole, "snapshot receive e7.3"); !bytes.Contains(out, []byte("there already")) {
+	if out := n.ok(whole, "snapshot receive e7.3"); !bytes.HasSuffix(out, []byte("there already\n")) {
 		t.Errorf("once more: %s", out)
 	}
 
 	n.change(3, bytes.Clone(first), 0, 512, false)
+	if out := n.ok(whole, "snapshot receive e7.3"); !bytes.Contains(out, []byte("clade snapshot rollback e7.3@a")) {
+		t.Errorf("into a changed volume: %s", out)
+	}
 	n.fails(changes, "snapshot receive e7.3", 4, "roll it back")
 	n.ok(nil, "snapshot rollback e7.3@a --yes")
 	n.ok(nil, "snapshot show e7.3@a")

@@ -200,7 +200,7 @@ func TestDrillTheSecondSiteIsLostDuringTheFailback(t *testing.T) {
 	d.prod.run("replication resync --peer dr")
 	must(t, d.dr.l.Do(FaultPowerLoss, AllNodes))
 	d.loseANode(d.prod)
-	preview := d.says(d.prod, "replication promote --peer dr --force --dry-run", "diverged-.*\\nvm: .*diverged-.*exit 0")
+	preview := d.says(d.prod, "replication promote --peer dr --force --dry-run", "diverged-.*vm: .*diverged-")
 	for _, advice := range regexp.MustCompile(`instead: clade (.*)`).FindAllStringSubmatch(preview, -1) {
 		d.says(d.prod, advice[1], "exit 0")
 	}

@@ -188,6 +188,7 @@ function snapshotsCard(g, members) {
             cell: (x) => [
               el("span", { class: "name", title: x.name }, x.name),
               !x.complete && [" ", badge("degraded", "incomplete")],
+              x.suspect && [" ", badge("degraded", "may be damaged")],
             ],
           },
           { title: "Created", sort: (x) => x.created_ms, cell: (x) => moment(x.created_ms) },

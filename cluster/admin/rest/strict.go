@@ -84,6 +84,11 @@ func checkInput(w http.ResponseWriter, req *http.Request, params Params, takesBo
 			return invalid("the query parameter %q needs a value", name)
 		}
 	}
+	// The service takes the id 0 for none, so a caller's unset variable would turn its guard off.
+	_, guarded := params["id"]
+	if id, err := strconv.ParseUint(req.URL.Query().Get("id"), 10, 64); guarded && err == nil && id == 0 {
+		return invalid("no volume or node has the id 0; give the id that GET returns")
+	}
 	if isRead(req) {
 		return nil
 	}

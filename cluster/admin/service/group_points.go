@@ -43,7 +43,8 @@ func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSn
 	if s.service.Replication == nil {
 		return nil, nil
 	}
-	st, _, err := s.cluster.await(ctx, historyWait, func(st *Status) bool { return allServed(st, g) })
+	members := collect(g.VolumeIDs, func(id *uint64) string { return api.VolumeByID(*id) })
+	st, _, err := s.cluster.about(members...).await(ctx, historyWait, func(st *Status) bool { return allServed(st, g) })
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +57,23 @@ func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSn
 				"the recovery points of group %s are unknown while volume %s is not served", g.Name, v.Title())
 		}
 	}
-	return s.service.Replication.links.Points(ctx, membership.GroupID(g.ID), g.IsReplica())
+	points, err := s.service.Replication.links.Points(ctx, membership.GroupID(g.ID), g.IsReplica())
+	markSuspect(st, points)
+	return points, err
+}
+
+// markSuspect marks the group snapshots of damaged volumes. A scrub cannot tell which snapshots
+// share a lost block.
+func markSuspect(st *Status, list []api.GroupSnapshot) {
+	damaged := map[uint64]bool{}
+	for i := range st.Cluster.Volumes {
+		if v := &st.Cluster.Volumes[i]; v.Scrub.Lost > 0 || (v.IsReplica() && v.Replication.Damaged) {
+			damaged[uint64(v.ID)] = true
+		}
+	}
+	for i, x := range list {
+		list[i].Suspect = slices.ContainsFunc(x.Members, func(m api.GroupMember) bool { return damaged[m.VolumeID] })
+	}
 }
 
 // listedPoints is recoveryPoints for a list, in which an unserved member must not hide the group

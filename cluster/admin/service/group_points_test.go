@@ -70,3 +70,14 @@ func TestPartOfARecoveryPointIsNeverDeleted(t *testing.T) {
 		})
 	}
 }
+
+func TestThePointsOfADamagedMemberAreSuspect(t *testing.T) {
+	for lost, want := range []bool{false, true} {
+		g, s := newPromotedGroup(t)
+		g.status.Cluster.Volumes[1].Scrub.Lost = uint64(lost)
+		list, err := NewGroups(s).Snapshots(t.Context(), api.GroupSnapshotQuery{Group: "vm"})
+		if err != nil || len(list) != 1 || list[0].Suspect != want {
+			t.Errorf("%d lost rows: %+v, %v", lost, list, err)
+		}
+	}
+}

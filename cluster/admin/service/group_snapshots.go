@@ -105,6 +105,7 @@ func (s Groups) Snapshots(ctx context.Context, query api.GroupSnapshotQuery) ([]
 			list = append(list, *foundSet{x, state}.resource())
 		}
 	}
+	markSuspect(st, list)
 	points, err := s.listedPoints(ctx, st, group)
 	if len(points) > 0 {
 		list = append(list, points...)

@@ -63,11 +63,26 @@ func (s Groups) List(ctx context.Context) ([]api.Group, error) {
 
 // Get returns one group.
 func (s Groups) Get(ctx context.Context, name string) (*api.Group, error) {
-	_, g, err := lookUp(ctx, s.cluster.status, findGroup, name)
+	_, it, err := s.cluster.read(ctx, Ref{Name: name, Group: true})
 	if rejectedAs(err, refusal.NotFound) { // another node may have created it a moment ago
-		_, g, err = lookUp(ctx, s.cluster.latest, findGroup, name)
+		return s.latest(ctx, name)
 	}
-	return g, err
+	if err != nil {
+		return nil, err
+	}
+	return it.group, nil
+}
+
+// latest is Get for a change.
+func (s Groups) latest(ctx context.Context, name string) (*api.Group, error) {
+	if err := s.cluster.node.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	_, it, err := s.cluster.read(ctx, Ref{Name: name, Group: true})
+	if err != nil {
+		return nil, err
+	}
+	return it.group, nil
 }
 
 // Create creates a group, or returns the existing one with the same name and members, and false.
@@ -75,7 +90,7 @@ func (s Groups) Create(ctx context.Context, spec api.GroupSpec) (_ *api.Group, c
 	if err := checkGroupName(spec.Name); err != nil {
 		return nil, false, err
 	}
-	st, err := s.cluster.latest(ctx)
+	st, err := s.cluster.about(spec.Volumes...).latest(ctx)
 	if err != nil {
 		return nil, false, err
 	}
@@ -144,7 +159,7 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 
 // Delete deletes a group and its group snapshots.
 func (s Groups) Delete(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	_, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
+	g, err := s.latest(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +177,7 @@ func (s Groups) SetSchedule(ctx context.Context, name string, x api.Schedule) (*
 	if x == (api.Schedule{Wait: true}) {
 		return nil, invalid("waiting on full disks needs a schedule: keep hourly, daily or weekly snapshots as well")
 	}
-	_, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
+	g, err := s.latest(ctx, name)
 	if err != nil {
 		return nil, err
 	}

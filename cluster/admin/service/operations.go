@@ -118,7 +118,30 @@ func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, err
 	if op != nil && op.ID != id {
 		op = nil
 	}
+	if op != nil && op.State == api.StateDone {
+		state, err := s.node.State(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if neverExisted(state, kind, subject) {
+			op = nil
+		}
+	}
 	return orNotFound(op, "operation", id)
+}
+
+// neverExisted tells an unknown disk or node from one that its operation has removed.
+func neverExisted(state *membership.State, kind string, subject uint64) bool {
+	if state.NextNode == 0 { // the metadata of an older node is known only in part
+		return false
+	}
+	switch kind {
+	case api.KindRetire:
+		return subject == 0 || subject >= uint64(state.NextNode)
+	case api.KindEvacuate, api.KindReplace, api.KindRebuild:
+		return subject == 0 || subject >= uint64(state.NextDisk)
+	}
+	return false
 }
 
 // begin proposes a command, and adds the operation that the command starts to the result.

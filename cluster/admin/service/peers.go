@@ -28,8 +28,29 @@ func (r *Replication) Peers(ctx context.Context) ([]api.Peer, error) {
 
 // Peer returns one peer.
 func (r *Replication) Peer(ctx context.Context, name string) (*api.Peer, error) {
-	_, p, err := lookUp(ctx, r.cluster.status, findPeer, name)
-	return p, err
+	_, st, err := r.cluster.readPeer(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return findPeer(st, name)
+}
+
+// readPeer returns the metadata, and the status of what is or was replicated with a peer.
+func (g gateway) readPeer(ctx context.Context, peer string) (*membership.State, *Status, error) {
+	state, err := g.node.State(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	st, err := g.about(append(report.Keys(state.Replication.VolumesOf(peer)), noVolume)...).status(ctx)
+	return state, st, err
+}
+
+// latestPeer is Peer for a change.
+func (r *Replication) latestPeer(ctx context.Context, name string) (*api.Peer, error) {
+	if _, err := r.ready(ctx); err != nil {
+		return nil, err
+	}
+	return r.Peer(ctx, name)
 }
 
 func findPeer(st *Status, name string) (*api.Peer, error) {
@@ -49,7 +70,10 @@ func (r *Replication) Invite(ctx context.Context, spec api.InvitationSpec) (*api
 	if err := checkPeer(spec.Name, spec.Slots); err != nil {
 		return nil, err
 	}
-	st, err := r.ready(ctx)
+	if _, err := r.ready(ctx); err != nil {
+		return nil, err
+	}
+	state, err := r.cluster.node.State(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -57,16 +81,16 @@ func (r *Replication) Invite(ctx context.Context, spec api.InvitationSpec) (*api
 	if r.audit(ctx, "peer invite", err); err != nil {
 		return nil, err
 	}
-	capacity, slots := suggestLimits(&st.Cluster)
+	capacity, slots := suggestLimits(state)
 	capacity, slots = cmp.Or(spec.CapacityBytes, capacity), cmp.Or(spec.Slots, slots)
 	return &api.Invitation{Token: token, ExpiresMs: expiresMs, Command: refusal.Command("peer", "add", token,
 		"--capacity", exactSize(capacity), "--slots", fmt.Sprintf("%d-%d", slots.First, slots.Last))}, nil
 }
 
 // suggestLimits leaves space and slots for twice the cluster's present volumes.
-func suggestLimits(s *report.Status) (capacity uint64, slots *api.SlotRange) {
+func suggestLimits(s *membership.State) (capacity uint64, slots *api.SlotRange) {
 	for i := range s.Volumes {
-		capacity += 2 * s.Volumes[i].SizeBytes
+		capacity += 2 * s.Volumes[i].SizeBytes()
 	}
 	last := min(suggestedFirstSlot+max(suggestedSlots, 2*len(s.Volumes))-1, membership.MaxMinor)
 	return (capacity/humanize.TiByte + 1) * humanize.TiByte, &api.SlotRange{First: suggestedFirstSlot, Last: last}
@@ -142,7 +166,7 @@ func (r *Replication) UpdatePeer(ctx context.Context, name string, change api.Pe
 
 // ResumePeer ends the suspension that follows the recovery of this cluster.
 func (r *Replication) ResumePeer(ctx context.Context, name string) (*api.Peer, error) {
-	_, p, err := lookUp(ctx, r.ready, findPeer, name)
+	p, err := r.latestPeer(ctx, name)
 	if err != nil || p.State != api.PeerSuspended {
 		return p, err
 	}
@@ -156,13 +180,12 @@ func (r *Replication) changedPeer(ctx context.Context, name string, failure erro
 	if failure != nil {
 		return nil, failure
 	}
-	_, p, err := lookUp(ctx, r.cluster.latest, findPeer, name)
-	return p, err
+	return r.latestPeer(ctx, name)
 }
 
 // RemovePeer revokes a peer's key, and ends all replication with it. No data is deleted.
 func (r *Replication) RemovePeer(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	_, p, err := lookUp(ctx, r.ready, findPeer, name)
+	p, err := r.latestPeer(ctx, name)
 	if err != nil {
 		return nil, err
 	}

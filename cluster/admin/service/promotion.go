@@ -120,11 +120,10 @@ func (r *Replication) choosePoint(ctx context.Context, p *promotion, before time
 	switch {
 	case p.it.group != nil:
 	case p.opt.At == "":
-		name := p.it.link.CurrentPoint
-		listed := first(p.history, func(x *replication.Listed) bool { return x.Name == name })
-		p.point = &replication.Promotion{Listed: *cmp.Or(listed, &replication.Listed{Name: name})}
+		p.point = &replication.Promotion{Listed: replication.Listed{Name: p.it.link.CurrentPoint}}
 	default:
-		_, _, x, err := r.cluster.findSnapshot(ctx, r.cluster.status, p.it.ref().Name, p.opt.At)
+		volume := p.it.ref().Name
+		_, _, x, err := r.cluster.findSnapshot(ctx, r.cluster.about(volume).status, volume, p.opt.At)
 		if err != nil {
 			return err
 		}
@@ -143,7 +142,7 @@ func pointBefore(it *replicated, history []replication.Listed, before time.Time)
 			continue
 		}
 		arrived := time.Unix(int64(x.ArrivedS), 0)
-		if !arrived.After(before) {
+		if !arrived.After(before) && x.TimeMs <= before.UnixMilli() { // arrivals are rounded down
 			return x.Name, nil
 		}
 		next = fmt.Sprintf("its oldest one arrived at %s. To use that: %s", timeText(arrived),
@@ -202,7 +201,7 @@ func (p *promotion) describeForced(result *api.Result, now time.Time) {
 		data = fmt.Sprintf("the data of %s. Its age is unknown, because a clock was set back.", source)
 	}
 	result.DataAgeSeconds = &age
-	result.Effects = []string{p.it.subject() + " is primary, with " + data + p.newerOwnData()}
+	result.Effects = []string{p.it.subject() + " is primary, with " + data + p.ownData(now)}
 	if x.Damaged {
 		result.Warnings = append(result.Warnings,
 			"The replica is damaged: some of its blocks cannot be read, or differ from the primary's.")
@@ -216,21 +215,22 @@ func (p *promotion) describeForced(result *api.Result, now time.Time) {
 	}
 }
 
-// newerOwnData mentions the snapshot of a resync, if that is newer than the promoted point. A
-// resync first returns to the point that both sides have, and the other side may be lost just then.
-func (p *promotion) newerOwnData() string {
+// ownData mentions the snapshot of a resync. A resync first returns to the point that both sides
+// have, and the other side may be lost just then. Times cannot tell which data is newer, because
+// the other side takes new points even of data that no host has changed.
+func (p *promotion) ownData(now time.Time) string {
 	kept := first(p.history, func(x *replication.Listed) bool {
 		return x.ArrivedS == 0 && strings.HasPrefix(x.Name, replication.DivergedPrefix)
 	})
-	if kept == nil || p.opt.At != "" || p.point.TimeMs == 0 || kept.TimeMs <= p.point.TimeMs {
+	if kept == nil || p.opt.At != "" || kept.Name == p.point.Name {
 		return ""
 	}
 	next := p.it.rollback(kept.Name)
 	if p.opt.DryRun {
 		next = p.it.command("promote", "--force", "--at", kept.Name)
 	}
-	return fmt.Sprintf(" Snapshot %s is newer: it has this side's data from before its resync. To use that "+
-		"instead: %s", kept.Name, next)
+	return fmt.Sprintf(" It may lack writes that were made here before a resync %s ago, which snapshot %s keeps. "+
+		"To use that instead: %s", report.SecondsText(now.Sub(time.UnixMilli(kept.TimeMs)).Seconds()), kept.Name, next)
 }
 
 // otherSideWarning says what a forced promotion means for the other side. own says that the

@@ -67,6 +67,34 @@ func (it *replicated) ref() Ref {
 	return Ref{Name: api.VolumeByID(uint64(it.id.Vol))}
 }
 
+// keys names the members for gateway.about.
+func (it *replicated) keys() []string {
+	return collect(it.members, func(v **report.VolumeStatus) string { return api.VolumeByID(uint64((*v).ID)) })
+}
+
+// read finds a volume or a group, and has the node judge only its members.
+func (g gateway) read(ctx context.Context, ref Ref) (*Status, *replicated, error) {
+	keys := []string{ref.Name}
+	if ref.Group {
+		state, err := g.node.State(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		keys = nil // only the whole status has a group without members
+		for _, group := range state.Groups.All {
+			if group.Name == ref.Name || api.GroupByID(uint64(group.ID)) == ref.Name {
+				keys = report.Keys(group.Volumes)
+			}
+		}
+	}
+	st, err := g.about(keys...).status(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	it, err := ref.in(st)
+	return st, it, err
+}
+
 // String returns "volume e7.1" or "group vm1".
 func (it *replicated) String() string {
 	if it.group != nil {
@@ -131,7 +159,7 @@ func (it *replicated) checkWhole(verb string) error {
 // when the time is up.
 func (g gateway) awaitMembers(ctx context.Context, it *replicated, limit time.Duration,
 	done func(*report.VolumeStatus) bool) (*replicated, error) {
-	st, _, err := g.await(ctx, limit, func(st *Status) bool {
+	st, _, err := g.about(it.keys()...).await(ctx, limit, func(st *Status) bool {
 		now, err := it.ref().in(st)
 		return err != nil || now.all(done)
 	})

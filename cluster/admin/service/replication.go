@@ -77,9 +77,10 @@ const (
 
 var defaultRetention = api.Retention{Hourly: 24, Daily: 7}
 
-// ready is gateway.latest for a cluster that supports replication.
+// ready waits until the node is up to date, and checks that the cluster supports replication. The
+// status has no volumes.
 func (r *Replication) ready(ctx context.Context) (*Status, error) {
-	st, err := r.cluster.latest(ctx)
+	st, err := r.cluster.withoutVolumes().latest(ctx)
 	if err == nil && !membership.CapReplication.At(st.Cluster.FeatureLevel) {
 		return nil, fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
 			"replication is available only after the upgrade of the cluster is finished")
@@ -89,12 +90,10 @@ func (r *Replication) ready(ctx context.Context) (*Status, error) {
 
 // find looks up the subject of a change.
 func (r *Replication) find(ctx context.Context, ref Ref) (*Status, *replicated, error) {
-	st, err := r.ready(ctx)
-	if err != nil {
+	if _, err := r.ready(ctx); err != nil {
 		return nil, nil, err
 	}
-	it, err := ref.in(st)
-	return st, it, err
+	return r.cluster.read(ctx, ref)
 }
 
 // findWhole looks up a replicated volume or group, but not a member of such a group.
@@ -145,11 +144,7 @@ func Replications(s *report.Status) []api.Replication {
 
 // Get returns the replication of a volume or a group.
 func (r *Replication) Get(ctx context.Context, ref Ref) (*api.Replication, error) {
-	st, err := r.cluster.status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	it, err := ref.in(st)
+	_, it, err := r.cluster.read(ctx, ref)
 	if err != nil {
 		return nil, err
 	}

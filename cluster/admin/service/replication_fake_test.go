@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,8 @@ type fakeSite struct {
 
 	mu      sync.Mutex
 	changes []string // such as "promote db"
+
+	wholeReads atomic.Int32
 }
 
 var prodID = membership.UUID{1}
@@ -45,10 +48,25 @@ func newFakeSite(t *testing.T) *fakeSite {
 	f.status.Cluster = report.Status{Name: "dr", Leader: 1, FeatureLevel: membership.MaxFeatureLevel,
 		Peers: []api.Peer{{Name: "prod"}}}
 	f.edit(&membership.ReplicationEdit{Peer: &membership.Peer{ID: prodID, Name: "prod", Key: membership.Secret{1}}})
-	f.service = New(f.fakeNode)
+	f.service = New(f)
 	f.state = f.meta.State
 	f.service.EnableReplication(f, func(context.Context, string, error) {})
 	return f
+}
+
+// Status shows only the named volumes and their groups, and counts the reads of all volumes.
+func (f *fakeSite) Status(ctx context.Context, seen *Status, volumes ...string) (*Status, error) {
+	st, err := f.fakeNode.Status(ctx, seen)
+	if len(volumes) == 0 {
+		f.wholeReads.Add(1)
+		return st, err
+	}
+	view := report.View{State: f.meta.State}
+	view.Select(volumes)
+	st.Cluster.Volumes = slices.DeleteFunc(st.Cluster.Volumes, func(v report.VolumeStatus) bool {
+		return view.State.Volume(v.ID) == nil
+	})
+	return st, err
 }
 
 func (f *fakeSite) site() Site { return f.service.Site(f.service.Replication) }
@@ -126,6 +144,9 @@ func forVolumeAndGroup(t *testing.T, name string, test func(*testing.T, *fakeSit
 			synctest.Test(t, func(t *testing.T) {
 				f := newFakeSite(t)
 				test(t, f, map[string]adder{"volume": f.volume, "group": f.group}[kind])
+				if n := f.wholeReads.Load(); n > 0 {
+					t.Errorf("all volumes were judged %d times", n)
+				}
 			})
 		})
 	}

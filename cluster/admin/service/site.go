@@ -15,7 +15,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/membership"
 )
 
 // How many volumes a command works on simultaneously. A peer accepts 16 connections, and its polls
@@ -52,19 +51,15 @@ func (s skipped) Error() string { return string(s) }
 
 const notReplicated = skipped("it is no longer replicated")
 
-func (s Site) contents(ctx context.Context, peer string) (*siteContents, *Status, error) {
-	st, err := s.service.cluster.latest(ctx)
+func (s Site) contents(ctx context.Context, peer string) (*siteContents, error) {
+	if err := s.service.node.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	state, st, err := s.service.cluster.readPeer(ctx, peer)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	state := &membership.State{} // older nodes remember no ended links
-	if s.service.node.State != nil {
-		if state, err = s.service.node.State(ctx); err != nil {
-			return nil, nil, err
-		}
-	}
-	c, err := contentsOf(st, state, peer)
-	return c, st, err
+	return contentsOf(st, state, peer)
 }
 
 // step is a site's command for one volume or group.
@@ -122,7 +117,7 @@ func (s Site) changeRoles(ctx context.Context, c *siteContents, dryRun bool, do 
 
 // Sync syncs all primaries.
 func (s Site) Sync(ctx context.Context, peer string, opt api.SiteSyncOptions) (*api.SiteResult, error) {
-	c, _, err := s.contents(ctx, peer)
+	c, err := s.contents(ctx, peer)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +138,7 @@ func (s Site) Sync(ctx context.Context, peer string, opt api.SiteSyncOptions) (*
 
 // Verify verifies all volumes, and has an outcome for each member of a group.
 func (s Site) Verify(ctx context.Context, peer string) (*api.SiteResult, error) {
-	c, _, err := s.contents(ctx, peer)
+	c, err := s.contents(ctx, peer)
 	if err != nil {
 		return nil, err
 	}
@@ -152,11 +147,13 @@ func (s Site) Verify(ctx context.Context, peer string) (*api.SiteResult, error) 
 
 // VerifyGroup is Verify for the members of one group.
 func (s Site) VerifyGroup(ctx context.Context, group string) (*api.SiteResult, error) {
-	st, g, err := lookUp(ctx, s.service.cluster.latest, findGroup, group)
+	if err := s.service.node.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	_, it, err := s.service.cluster.read(ctx, Ref{Name: group, Group: true})
 	if err != nil {
 		return nil, err
 	}
-	it := replicatedGroup(st, g)
 	if err := it.checkLinked(); err != nil {
 		return nil, err
 	}
@@ -181,19 +178,16 @@ func (s Site) verify(ctx context.Context, items ...*replicated) *api.SiteResult 
 
 // Demote demotes all primaries that the other side can take over.
 func (s Site) Demote(ctx context.Context, peer string, opt api.DemoteOptions) (*api.SiteResult, error) {
-	c, st, err := s.contents(ctx, peer)
+	c, err := s.contents(ctx, peer)
 	if err != nil {
 		return nil, err
 	}
 	out, done := s.changeRoles(ctx, c, opt.DryRun, func(it *replicated) (*api.Result, error) {
 		return s.demote(ctx, it, opt)
 	})
-	staying := st.namesOfVolumes(func(v *report.VolumeStatus) bool {
-		return !v.IsReplica() && (v.Replication == nil || v.Replication.Peer != peer)
-	})
-	if len(staying) > 0 {
+	if len(c.others) > 0 {
 		out.Notes = append(out.Notes, fmt.Sprintf("These volumes are not replicated to %s, so they stay at this "+
-			"site: %s", peer, strings.Join(staying, ", ")))
+			"site: %s", peer, strings.Join(c.others, ", ")))
 	}
 	if len(done) > 0 {
 		out.Notes = append(out.Notes, fmt.Sprintf("To complete the switchover, run on %s: %s", peer,
@@ -235,7 +229,7 @@ func (s Site) Promote(ctx context.Context, peer string, opt api.PromoteOptions) 
 	if err != nil {
 		return nil, err
 	}
-	c, _, err := s.contents(ctx, peer)
+	c, err := s.contents(ctx, peer)
 	if err != nil {
 		return nil, err
 	}
@@ -326,7 +320,7 @@ func (c *siteContents) afterPromotion(promoted []*replicated, opt api.PromoteOpt
 
 // Resync resyncs the volumes and groups that are in a split brain.
 func (s Site) Resync(ctx context.Context, peer string, opt api.DemoteOptions) (*api.SiteResult, error) {
-	c, _, err := s.contents(ctx, peer)
+	c, err := s.contents(ctx, peer)
 	if err != nil {
 		return nil, err
 	}

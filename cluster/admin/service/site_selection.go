@@ -25,6 +25,7 @@ type siteContents struct {
 	cluster string // the name by which the peer knows this one, unless an operator chose another
 
 	items      []*replicated // each group in place of its members
+	others     []string      // names of the remaining volumes
 	ended      map[raid.VolumeID]membership.EndedLink
 	successors successors
 	// severed says that the peering has ended, and that no link is known to have run until then.
@@ -43,6 +44,7 @@ func contentsOf(st *Status, state *membership.State, peer string) (*siteContents
 		}
 	}
 	groups := map[string]bool{}
+	linked := map[raid.VolumeID]bool{}
 	for i := range st.Cluster.Volumes {
 		v := &st.Cluster.Volumes[i]
 		x := v.Replication
@@ -50,6 +52,7 @@ func contentsOf(st *Status, state *membership.State, peer string) (*siteContents
 		if !hasEnded && (x == nil || x.Peer != peer) {
 			continue
 		}
+		linked[v.ID] = x != nil
 		switch {
 		case x == nil && !e.WithPeer && !c.severed: // it has been an ordinary volume since
 		case x == nil || x.Group == "":
@@ -67,6 +70,11 @@ func contentsOf(st *Status, state *membership.State, peer string) (*siteContents
 		return nil, cmp.Or(unknown,
 			fail(api.CodeNotFound, "see: clade replication status", "no volume is replicated with %s", peer))
 	}
+	for _, v := range state.Volumes {
+		if !linked[v.ID()] {
+			c.others = append(c.others, v.Name)
+		}
+	}
 	c.successors = successorsIn(state)
 	return c, nil
 }
@@ -77,16 +85,12 @@ func (c *siteContents) abandoned(it *replicated, back *time.Duration) bool {
 	switch {
 	case !it.stopped() || it.link.Role != api.RoleReplica:
 		return false
+	case back != nil && it.link.LagSeconds <= back.Seconds(): // it was still being updated then
+		return false
 	case c.successors.of(it) != "":
 		return true
-	case c.severed, c.ended[it.members[0].ID].WithPeer:
-		return false
-	case back == nil:
-		return true
 	}
-	// A replica that was up to date at that time belongs to the state that the operator wants.
-	tolerance := cmp.Or(it.link.AlertSeconds, replication.DefaultAlertMs(intervalDefault*1000)/1000)
-	return it.link.LagSeconds > back.Seconds()+float64(tolerance)
+	return !c.severed && !c.ended[it.members[0].ID].WithPeer
 }
 
 // skipAbandoned explains why a replica stays closed.

@@ -100,6 +100,7 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 		}
 		target := transfer.Target{Has: *has, Open: len(open) > 0}
 		out.Has, err = target.Fits(h)
+		out.Same = slices.ContainsFunc(has.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == h.ID && s.Same })
 		switch {
 		case t.Clone && has.Copying.Cloned(h.ID):
 			out.Has, err = true, nil

@@ -1,5 +1,9 @@
 package report
 
+import (
+	"clade/cluster/api"
+)
+
 // markConditions names what makes I/O wait or fail on volumes that are served. Their Health only
 // says whether their disks are in sync.
 func markConditions(volumes []VolumeStatus) {
@@ -10,6 +14,8 @@ func markConditions(volumes []VolumeStatus) {
 			v.Condition = "damaged"
 		case v.Space != nil && v.Space.Full:
 			v.Condition = "full"
+		default:
+			v.Condition = replicaCondition(v.Replication)
 		}
 	}
 }
@@ -27,3 +33,15 @@ func HealthText(health, condition string) string {
 
 // HealthText returns the volume's health as tables show it.
 func (v *VolumeStatus) HealthText() string { return HealthText(v.Health, v.Condition) }
+
+// replicaCondition says why a replica is not a usable copy of its primary. r may be nil.
+func replicaCondition(r *api.Replication) string {
+	switch {
+	case r == nil || r.Role != api.RoleReplica:
+	case r.Damaged:
+		return "damaged"
+	case r.State == api.ReplicationStopped:
+		return "stopped"
+	}
+	return ""
+}

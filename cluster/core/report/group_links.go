@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"clade/cluster/api"
@@ -26,9 +27,15 @@ func moreUrgent(a, b *api.Replication) bool {
 // addGroupReplication describes the replicated groups, after their members.
 func addGroupReplication(out *Status, rows map[raid.VolumeID]*membership.Link) {
 	members := map[string][]*api.Replication{}
+	separate := map[string][]string{} // addresses, by group
 	for i := range out.Volumes {
-		if r := out.Volumes[i].Replication; r != nil && r.Group != "" {
+		v := &out.Volumes[i]
+		switch r := v.Replication; {
+		case r == nil:
+		case r.Group != "":
 			members[r.Group] = append(members[r.Group], r)
+		case v.Group != "" && r.State != api.ReplicationStopped:
+			separate[v.Group] = append(separate[v.Group], v.Address)
 		}
 	}
 	for i := range out.Volumes {
@@ -37,11 +44,26 @@ func addGroupReplication(out *Status, rows map[raid.VolumeID]*membership.Link) {
 		}
 	}
 	for i := range out.Groups {
-		if g := &out.Groups[i]; members[g.Name] != nil {
+		g := &out.Groups[i]
+		noteSeparate(out, g, separate[g.Name])
+		if members[g.Name] != nil {
 			g.Replication = GroupReplication(members[g.Name])
 			g.ScheduleOverdue = g.ScheduleOverdue && g.Replication.Role != api.RoleReplica
 		}
 	}
+}
+
+// noteSeparate warns of a group whose members were replicated before they were grouped.
+func noteSeparate(out *Status, g *api.Group, addresses []string) {
+	if len(addresses) == 0 || len(g.Volumes) < 2 {
+		return
+	}
+	what := fmt.Sprintf("failover of group %s is not consistent, because members are replicated separately: %s",
+		g.Name, membership.ShortList(addresses))
+	next := "where they are primary, run clade replication stop for each, and then, with a full transfer: " +
+		replication.CommandLine("start", "", g.Name, "--to", "PEER")
+	g.Warnings = append(g.Warnings, "A "+what+". To change that "+next)
+	out.notice(fmt.Sprintf("group-%d-separate", g.ID), next, "a %s", what)
 }
 
 // noteLeft explains an added member whose link has ended while those of its group continue.

@@ -81,3 +81,14 @@ func TestGroupProblems(t *testing.T) {
 		}
 	}
 }
+
+func TestAGroupOfSeparatelyReplicatedVolumesHasAWarning(t *testing.T) {
+	for group, warnings := range map[string]int{"": 1, "vm": 0} {
+		member := VolumeStatus{Group: "vm", Replication: &api.Replication{Group: group}}
+		s := &Status{Groups: []api.Group{{Name: "vm", Volumes: []string{"os", "log"}}},
+			Volumes: []VolumeStatus{member, member}}
+		if addGroupReplication(s, nil); len(s.Groups[0].Warnings) != warnings {
+			t.Errorf("replicated with group %q: %q", group, s.Groups[0].Warnings)
+		}
+	}
+}

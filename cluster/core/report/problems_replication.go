@@ -10,6 +10,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/refusal"
+	"clade/membership"
 )
 
 // clockToleranceSeconds is how negative a lag may be before a clock counts as set back. The lag is
@@ -29,6 +30,35 @@ func (s *Status) replicationProblems() {
 		if v := &s.Volumes[i]; v.Replication != nil {
 			s.linkProblem(v)
 		}
+	}
+	s.unscheduledNotice()
+}
+
+// unscheduledNotice names the promoted volumes that get neither recovery points nor snapshots. A
+// primary takes points only when its replica asks for them.
+func (s *Status) unscheduledNotice() {
+	scheduled := map[string]bool{}
+	for i := range s.Groups {
+		scheduled[s.Groups[i].Name] = s.Groups[i].Schedule != api.Schedule{}
+	}
+	var addresses []string
+	next := ""
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		r := v.Replication
+		if r == nil || r.Role != api.RolePrimary || v.Space == nil || !v.Space.FormerReplica {
+			continue
+		}
+		alone := r.State == api.ReplicationUnreachable || r.State == api.ReplicationSplitBrain
+		if alone && v.Space.Schedule.Off() && !scheduled[v.Group] {
+			addresses = append(addresses, v.Address)
+			next = cmp.Or(next, "schedule snapshots, as in: "+LinkCommand(r, "promote", "--schedule"))
+		}
+	}
+	if len(addresses) > 0 {
+		s.notice("replication-unscheduled", next,
+			"promoted volumes have no snapshot schedule, and get no recovery points at present: %s",
+			membership.ShortList(addresses))
 	}
 }
 

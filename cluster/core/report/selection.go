@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"clade/cluster/api"
 	"clade/membership"
 	"clade/raid"
 )
@@ -31,6 +32,14 @@ func Named(s *membership.State, keys []string) (out []*membership.Volume) {
 		}
 	}
 	return out
+}
+
+// Keys returns the keys for Named and View.Select that match exactly the given volumes.
+func Keys(volumes []raid.VolumeID) (keys []string) {
+	for _, id := range volumes {
+		keys = append(keys, api.VolumeByID(uint64(id)))
+	}
+	return keys
 }
 
 // parseSlot reads a slot's number, or its address.

@@ -59,6 +59,8 @@ type TransferReply struct {
 	Small bool   `json:"small,omitempty"` // StepBegin: nothing was begun, because the volume has to grow first
 	Again bool   `json:"again,omitempty"` // the volume is busy, or waits for space: ask again a little later
 	Exact bool   `json:"exact,omitempty"` // StepChanges without a base: Spans hold data, and no unwritten blocks
+
+	Same bool `json:"same,omitempty"` // with Has: the volume has not changed since that snapshot
 }
 
 // Receiving says that a volume is receiving a snapshot. Hosts can neither read nor write it

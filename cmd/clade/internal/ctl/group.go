@@ -63,6 +63,9 @@ func changeMembers(cmd *cobra.Command, t *Target, request func(client.Groups) (*
 	if err != nil {
 		return err
 	}
+	for _, warning := range g.Warnings {
+		warn(cmd, warning)
+	}
 	return t.Print(cmd, g, func(w io.Writer) {
 		text := fmt.Sprintf("group %s has %s: %s", g.Name, cli.Plural(len(g.Volumes), "volume"), listOrNone(g.Volumes))
 		fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
@@ -202,6 +205,9 @@ func groupShowCommand(t *Target) *cobra.Command {
 					line("points", "%d; see: %s", g.Replication.Points, refusal.Command("group", "snapshots", g.Name))
 				}
 				printReplication(line, g.Replication)
+				for _, warning := range g.Warnings {
+					line("warning", "%s", warning)
+				}
 			})
 		}),
 	}

@@ -125,6 +125,8 @@ func printGroupSnapshots(w io.Writer, list []api.GroupSnapshot, group string) {
 		state := "complete"
 		if !x.Complete {
 			state = "incomplete"
+		} else if x.Suspect {
+			state = "may be damaged"
 		}
 		tw.AppendRow([]any{x.Group + "@" + x.Name, utcText(x.CreatedMs), x.Kind, state,
 			membership.ShortList(memberNames(&x))})

@@ -259,6 +259,10 @@ func (r *received) print(w io.Writer) {
 				r.Volume, x.Name, humanize.IBytes(x.Bytes), r.volumeName)
 		}
 	}
+	if r.Had && !r.Same {
+		fmt.Fprintf(w, "nothing was restored, and the volume keeps any later writes. To return to the snapshot: %s\n",
+			refusal.Command("snapshot", "rollback", r.Volume+"@"+r.Name))
+	}
 	for _, name := range r.Deleted {
 		fmt.Fprintf(w, "snapshot %s@%s is deleted\n", r.Volume, name)
 	}

@@ -50,6 +50,7 @@ var finishBrings = map[int][]string{
 		"new volumes can be closed to all hosts by default: clade volume default-access",
 	},
 	12: {
+		"a site failover also works after clade peer remove",
 		"a cluster that was created at MTU 1500 can use jumbo frames: clade jumbo-frames",
 		"a default disk class, and spares that keep their class: clade volume default-class",
 		"a new machine gets no shards until it has a rack, and lost rack tolerance is a problem in clade status",
