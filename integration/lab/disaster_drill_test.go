@@ -14,33 +14,33 @@ import (
 	"clade/cluster/core/report"
 )
 
-// A drill is a pair of sites with a history, on which a disaster is followed by a second failure.
+// A siteDrill is a pair of sites with a history, which suffers a disaster and then a second failure.
 // It knows what each volume must contain. With -lab.long, each site has three nodes and the default
 // layout, and loses one of them too.
-type drill struct {
+type siteDrill struct {
 	t        *testing.T
 	prod, dr *site
 	random   *rand.ChaCha8
 	data     map[string][]byte // by the primary's name
 }
 
-const drillVolumeBytes = 4 * mib
+const siteDrillBytes = 4 * mib
 
-// newDrill leaves the thick, snapshotted volume db and the group vm of the thin volume os
+// newSiteDrill leaves the thick, snapshotted volume db and the group vm of the thin volume os
 // replicated. On dr, hosts are also attached to abandoned replicas: of os and of a removed member,
 // and of a deleted volume.
-func newDrill(t *testing.T) *drill {
+func newSiteDrill(t *testing.T) *siteDrill {
 	spec := Spec{Nodes: 1, Layout: "1+0", Slots: -1}
 	if *long {
 		spec = Spec{Slots: -1}
 	}
-	d := &drill{t: t, random: rand.NewChaCha8([32]byte{}), data: map[string][]byte{}}
+	d := &siteDrill{t: t, random: rand.NewChaCha8([32]byte{}), data: map[string][]byte{}}
 	d.prod, d.dr = pairedSites(t, spec)
 	for _, volume := range []string{"db", "os --thin", "removed --thin", "deleted --thin"} {
-		d.prod.run("volume create %s --size %d", volume, drillVolumeBytes)
+		d.prod.run("volume create %s --size %d", volume, siteDrillBytes)
 	}
-	d.data["db"] = make([]byte, drillVolumeBytes)
-	d.data["os"] = make([]byte, drillVolumeBytes)
+	d.data["db"] = make([]byte, siteDrillBytes)
+	d.data["os"] = make([]byte, siteDrillBytes)
 	d.write(d.prod, 0)
 	d.prod.run("snapshot create db early")
 	d.prod.run("group create vm os removed")
@@ -63,14 +63,14 @@ func newDrill(t *testing.T) *drill {
 }
 
 // slot returns the slot of a site's current copy of a volume.
-func (d *drill) slot(s *site, name string) uint8 {
+func (d *siteDrill) slot(s *site, name string) uint8 {
 	if s == d.dr && name == "os" {
 		name = "prod-os"
 	}
 	return d.volume(s, name).Slot.Minor()
 }
 
-func (d *drill) volume(s *site, name string) (found report.VolumeStatus) {
+func (d *siteDrill) volume(s *site, name string) (found report.VolumeStatus) {
 	s.await("volume "+name, func(st *NodeStatus) bool {
 		return slices.ContainsFunc(st.Volumes, func(v report.VolumeStatus) bool {
 			found = v
@@ -81,7 +81,7 @@ func (d *drill) volume(s *site, name string) (found report.VolumeStatus) {
 }
 
 // write changes a MiB of each volume. Copies of d.data keep the previous contents.
-func (d *drill) write(s *site, at int) {
+func (d *siteDrill) write(s *site, at int) {
 	for _, name := range slices.Sorted(maps.Keys(d.data)) {
 		d.data[name] = bytes.Clone(d.data[name])
 		s.slot = d.slot(s, name)
@@ -90,7 +90,7 @@ func (d *drill) write(s *site, at int) {
 }
 
 // serves compares every byte, and checks that the abandoned replicas are still closed.
-func (d *drill) serves(s *site, when string) {
+func (d *siteDrill) serves(s *site, when string) {
 	d.t.Helper()
 	for name, want := range d.data {
 		s.holds(d.slot(s, name), want, when)
@@ -103,7 +103,7 @@ func (d *drill) serves(s *site, when string) {
 }
 
 // says runs a command, whose output and exit code must match a pattern.
-func (d *drill) says(s *site, command, pattern string) string {
+func (d *siteDrill) says(s *site, command, pattern string) string {
 	d.t.Helper()
 	cmd := s.command("%s", command)
 	raw, _ := cmd.CombinedOutput() // the pattern has the exit code
@@ -116,28 +116,28 @@ func (d *drill) says(s *site, command, pattern string) string {
 }
 
 // asPreviewed runs a replication command after its dry run, and expects the same of both.
-func (d *drill) asPreviewed(s *site, command, pattern string) string {
+func (d *siteDrill) asPreviewed(s *site, command, pattern string) string {
 	d.t.Helper()
 	d.says(s, "replication "+command+" --dry-run", pattern)
 	return d.says(s, "replication "+command, pattern)
 }
 
-func (d *drill) awaitState(s *site, state string) {
+func (d *siteDrill) awaitState(s *site, state string) {
 	for name := range d.data {
 		s.slot = d.slot(s, name)
 		s.awaitLink(state, func(x *api.Replication) bool { return x.State == state })
 	}
 }
 
-func (d *drill) loseANode(s *site) {
+func (d *siteDrill) loseANode(s *site) {
 	if *long {
 		must(d.t, s.l.Do(FaultPowerLoss, "n2"))
 	}
 }
 
-func TestDrillSwitchoverWithAStalledLink(t *testing.T) {
+func TestSiteDrillSwitchoverWithAStalledLink(t *testing.T) {
 	t.Parallel()
-	d := newDrill(t)
+	d := newSiteDrill(t)
 	d.says(d.dr, "group list", `\nvm +stopped`)
 	d.dr.run("peer set prod --capacity 1MiB")
 	d.write(d.prod, 2*mib)
@@ -154,9 +154,9 @@ func TestDrillSwitchoverWithAStalledLink(t *testing.T) {
 	d.dr.run("replication verify --peer prod")
 }
 
-func TestDrillFailoverAndFailbackWithANewMember(t *testing.T) {
+func TestSiteDrillFailoverAndFailbackWithANewMember(t *testing.T) {
 	t.Parallel()
-	d := newDrill(t)
+	d := newSiteDrill(t)
 	arrived := maps.Clone(d.data)
 	d.write(d.prod, 2*mib)
 	lost := d.data
@@ -172,9 +172,9 @@ func TestDrillFailoverAndFailbackWithANewMember(t *testing.T) {
 	d.says(d.dr, "group show prod-vm", "24 hourly")
 	d.says(d.dr, "snapshot schedule db", "24 hourly")
 
-	d.dr.run("volume create new --thin --size %d", drillVolumeBytes)
+	d.dr.run("volume create new --thin --size %d", siteDrillBytes)
 	d.says(d.dr, "group add prod-vm new", "clade peer set .* --capacity SIZE --slots.*exit 0")
-	d.data["new"] = make([]byte, drillVolumeBytes)
+	d.data["new"] = make([]byte, siteDrillBytes)
 	d.write(d.dr, 3*mib)
 
 	must(t, d.prod.l.Do(FaultRestart, AllNodes))
@@ -192,9 +192,9 @@ func TestDrillFailoverAndFailbackWithANewMember(t *testing.T) {
 	}
 }
 
-func TestDrillTheSecondSiteIsLostDuringTheFailback(t *testing.T) {
+func TestSiteDrillTheSecondSiteIsLostDuringTheFailback(t *testing.T) {
 	t.Parallel()
-	d := newDrill(t)
+	d := newSiteDrill(t)
 	d.write(d.prod, 2*mib)
 	d.dr.run("replication promote --peer prod --force")
 	d.prod.run("replication resync --peer dr")
@@ -211,9 +211,9 @@ func TestDrillTheSecondSiteIsLostDuringTheFailback(t *testing.T) {
 	d.prod.run("group snapshot vm afterwards")
 }
 
-func TestDrillAttackOnThePrimary(t *testing.T) {
+func TestSiteDrillAttackOnThePrimary(t *testing.T) {
 	t.Parallel()
-	d := newDrill(t)
+	d := newSiteDrill(t)
 	good := maps.Clone(d.data)
 	attack := time.Now().UTC().Format(time.RFC3339Nano)
 	d.write(d.prod, 0)
