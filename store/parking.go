@@ -63,15 +63,15 @@ func (v *volume) creditPoint() raid.Seq {
 	if len(list) == 0 || rule.Off("PARKED_CREDIT") {
 		return v.durable
 	}
-	return min(v.durable, max(list[0].Seq-1, v.backlog.credited))
+	return min(v.durable, max(list[0].Seq-1, v.quota.backlog.credited))
 }
 
 // inheritBacklog notes that a stream begins.
 func (v *volume) inheritBacklog() {
-	v.backlog = backlog{servedNs: v.backlog.servedNs, credited: v.logged}
+	v.quota.backlog = backlog{servedNs: v.quota.backlog.servedNs, credited: v.logged}
 	for _, r := range v.from(parked) {
 		if r.Seq <= v.logged {
-			v.backlog.inherited += uint64(recordBytes(r.Record))
+			v.quota.backlog.inherited += uint64(recordBytes(r.Record))
 		}
 	}
 }
@@ -79,7 +79,7 @@ func (v *volume) inheritBacklog() {
 // earnCredit counts a record that was just released towards an inherited backlog, and reports
 // whether that has cleared the backlog.
 func (v *volume) earnCredit(r *record) (cleared bool) {
-	b, rest := &v.backlog, v.from(parked)
+	b, rest := &v.quota.backlog, v.from(parked)
 	if b.inherited == 0 {
 		return false
 	}
@@ -112,7 +112,7 @@ func (j *journal) ownersQuota(v *volume, extra uint64) uint64 {
 		return quota
 	}
 	quota = max(quota/uint64(max(j.size/hardDiskJournalBytes, 2)), 1)
-	return max(quota-min(quota, v.backlog.inherited), min(quota, inheritedQuotaMin))
+	return max(quota-min(quota, v.quota.backlog.inherited), min(quota, inheritedQuotaMin))
 }
 
 // unlimited reports whether records are released regardless of the budget. Parked records must
@@ -125,7 +125,7 @@ func (j *journal) unlimited() bool {
 // leastServed returns the volume whose turn it is to have a record released, or nil.
 func (vs *volumes) leastServed() (least *volume) {
 	for _, v := range vs.active {
-		if (least == nil || v.backlog.servedNs < least.backlog.servedNs) && v.nextToRelease() != nil {
+		if (least == nil || v.quota.backlog.servedNs < least.quota.backlog.servedNs) && v.nextToRelease() != nil {
 			least = v
 		}
 	}
@@ -151,8 +151,8 @@ func (j *journal) release() {
 		r := v.nextToRelease()
 		r.parking = releasing
 		b.releasing = append(b.releasing, r)
-		b.servedNs = max(b.servedNs, v.backlog.servedNs)
-		v.backlog.servedNs = b.servedNs + b.batch.add(v, r.Blocks)
+		b.servedNs = max(b.servedNs, v.quota.backlog.servedNs)
+		v.quota.backlog.servedNs = b.servedNs + b.batch.add(v, r.Blocks)
 		b.charge(v, r.Blocks)
 		if v.earnCredit(r) {
 			j.offer(v, v.quota.offered)

@@ -34,6 +34,7 @@ type volumeQuota struct {
 	unsent  bool   // no acknowledgement has carried told yet
 	busy    bool
 	listed  bool // among the holders
+	backlog backlog
 }
 
 // offer is a whole quota, base included, as the owner is told it.

@@ -43,7 +43,6 @@ type volume struct {
 	inSyncList *raid.InSyncList // immutable; nil: none yet
 	filledTo   raid.Seq         // seq of the newest Fill
 	long       longWrites
-	backlog    backlog
 
 	log       []*record // not applied, ascending seq
 	logMemory []*record // the memory behind log
@@ -270,7 +269,7 @@ func (v *volume) redoWipe() {
 	v.commit, v.logged, v.durable, v.applied, v.base, v.based = 0, 0, 0, 0, 0, 0
 	v.damaged, v.wiping = false, false
 	v.acked, v.told = 0, 0
-	v.backlog.credited = 0
+	v.quota.backlog.credited = 0
 	v.held = held{wiped: true, given: map[regionID]*given{}}
 }
 

@@ -35,10 +35,7 @@ type fillJob struct {
 	first      uint32
 	count      uint32
 	only       []uint32 // exactly these block numbers; nil: all
-	// For a join that knows which blocks its disk has missed: the blocks to read; nil: first and
-	// count.
-	ranges []blockRange
-	seeks  bool // each range costs a hard disk a seek
+	selection
 	s      raid.Seq
 	src    raid.Roles
 	lost   raid.Roles // roles of which a block was bad or whose disk did not answer
@@ -54,6 +51,12 @@ type fillJob struct {
 	id     uint64
 
 	ticket ticket // jobResync and jobMigrate
+}
+
+// selection is what to read for a join that knows which blocks its disk has missed.
+type selection struct {
+	ranges []blockRange // nil: the job's first and count
+	seeks  bool         // each range costs a hard disk a seek
 }
 
 // regionJob returns a job for a whole region.

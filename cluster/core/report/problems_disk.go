@@ -79,11 +79,13 @@ func (w *View) openingProblem(out *Status, d *DiskStatus) {
 	if w.startedWithin(d.Node, startingNs) {
 		what = fmt.Sprintf("node %s is starting, and has not opened disk %d (%s) yet", d.NodeName, d.ID, d.Label)
 	}
+	name := fmt.Sprint(d.ID)
 	if note := w.Note(w.State.Disk(d.ID)); note != nil && note.Replayed > 0 {
 		what += fmt.Sprintf(": journal replay is at %d %%", note.Replayed)
+		name += fmt.Sprintf(" (%d %%)", note.Replayed)
 	}
 	out.add(DiskKey(d.ID), "nothing: volumes use the disk as soon as it is open", "%s", what).
-		among("disks are being opened", fmt.Sprint(d.ID))
+		among("disks are being opened", name)
 }
 
 // sharedProblems reports nodes that have lost several disks: disks rarely fail together without a
