@@ -140,7 +140,7 @@ var mutations = []mutation{
 	{name: "G6", always: true, groups: true, rule: "only sealed members commit"},
 	{name: "G7", always: true, groups: true, rule: "a volume is in one unfinished set"},
 	{name: "G8", always: true, groups: true, rule: "holds begin when all members are prepared"},
-	{name: "G10", always: true, groups: true, first: []uint64{7}, rule: "a full member is cut like any other"},
+	{name: "G10", always: true, groups: true, first: []uint64{15}, rule: "a full member is cut like any other"},
 	{name: "G12", always: true, groups: true, rule: "all members are checked before a rollback"},
 	{name: "G7_ABANDONED", always: true, groups: true, first: []uint64{3},
 		rule: "a leader aborts abandoned sets"},
