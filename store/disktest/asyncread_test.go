@@ -214,6 +214,6 @@ func evictedWhileRead(t testing.TB) {
 	r.asked(dev, readOf(1, 5), nil)
 	q := readOf(regions, 20)
 	if rep := r.asked(dev, q, r.post(q)); !bytes.Equal(rep.Blocks[0], data(1, 2, 20)) {
-		t.Error("the old page hides a written block")
+		t.Fatal("the old page hides a written block")
 	}
 }
