@@ -30,6 +30,9 @@ func (c *SetJumboFrames) Text(*State) string {
 }
 
 func (c *SetJumboFrames) apply(s *State, _ Header) Result {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return Result{Err: err}
+	}
 	if c.On {
 		s.SectorCount = max(s.SectorCount, JumboSectors)
 	} else {

@@ -144,3 +144,16 @@ func TestInitCanBeUndoneWithoutItsDisk(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestInitWarnsOfASmallMTU(t *testing.T) {
+	for mtu, warns := range map[int]bool{1500: true, 9000: false} {
+		out, err := Init(InitOptions{Dir: t.TempDir(), Cluster: "c", Shelf: 1, MTUs: []int{9000, mtu},
+			Config: config.Config{Node: "n1", Listen: "127.0.0.1:1"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(strings.Join(out.Warnings, ""), "MTU of 1500 limits requests to 1 KiB") != warns {
+			t.Errorf("MTU %d: %q", mtu, out.Warnings)
+		}
+	}
+}
