@@ -17,11 +17,14 @@ const loadStall = "stall"
 const tableStall = "Longest write when the owner's machine dies, ms"
 
 // stallHosts are the hosts that write meanwhile. The Linux driver retransmits on a tick of 100 ms,
-// so its stalls come in steps. The library retransmits when the new owner announces the volume.
+// which hides or magnifies small changes. The other host shows when the takeover has ended.
 var stallHosts = []struct {
-	mode   initiator.Mode
+	config initiator.Config
 	figure string
-}{{initiator.ModeLibrary, "library" + withRange}, {initiator.ModeLinux, "Linux timing" + withRange}}
+}{
+	{initiator.Config{Mode: initiator.ModeLinux}, "Linux timing" + withRange},
+	{initiator.Config{RTOMinNs: 10e6, RTOStartNs: 10e6, RTOMaxNs: 10e6}, "retries every 10 ms" + withRange},
+}
 
 // compareStalls kills the owner of each site by turns. The leader's death also costs an election,
 // so each round has both cases.
@@ -51,7 +54,8 @@ func (b *bencher) measureStall(ctx context.Context, s *site, leads bool, delay t
 	defer h.Close() //nolint:errcheck // also ends the probers
 	var probers lab.Probers
 	for i, host := range stallHosts {
-		p, err := lab.StartProber(ctx, h, s.lab.Spec.Shelf, 1, int64(i)<<20, host.mode)
+		host.config.Shelf, host.config.Slot = s.lab.Spec.Shelf, 1
+		p, err := lab.StartProberWith(ctx, h, host.config, int64(i)<<20)
 		if err != nil {
 			return err
 		}

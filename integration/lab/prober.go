@@ -32,7 +32,13 @@ type Prober struct {
 
 // StartProber starts an initiator with a MAC of its own that writes at a byte offset. mode says whose timing it has.
 func StartProber(ctx context.Context, h *Host, shelf uint16, slot uint8, off int64, mode initiator.Mode) (*Prober, error) {
-	c, err := h.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: shelf, Slot: slot, Mode: mode})
+	return StartProberWith(ctx, h, initiator.Config{Shelf: shelf, Slot: slot, Mode: mode}, off)
+}
+
+// StartProberWith is StartProber for any timing.
+func StartProberWith(ctx context.Context, h *Host, cfg initiator.Config, off int64) (*Prober, error) {
+	cfg.MAC = initiator.NewMAC()
+	c, err := h.NewClient(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("lab: prober: %w", err)
 	}
