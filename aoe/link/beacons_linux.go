@@ -8,15 +8,22 @@ import (
 )
 
 // Without CAP_NET_ADMIN, a socket's receive buffer may hold only 500 beacons, fewer than a large
-// takeover announces. A mapped queue has no such limit. Its cells are short. The kernel puts the few
-// long frames into the socket's buffer as well, and marks their cells, so the order is kept.
+// takeover announces. A mapped queue has no such limit. Its cells are short. The kernel puts the
+// few long frames into the socket's buffer as well, and marks their cells, so the order is kept.
 const (
 	beaconRingBytes = 1 << 20
 	beaconCellMTU   = 128
 )
 
-// mapBeacons gives an unbound socket a mapped queue if its buffer is smaller than wanted. It returns
-// nil if there is no need, or no support.
+// beaconQueue is where a port receives beacons and probes.
+type beaconQueue struct {
+	buffers *rxRing
+	mapped  *mappedRing // see mapBeacons; nil: none
+	turn    uint        // batches since it was last the beacons' turn
+}
+
+// mapBeacons gives an unbound socket a mapped queue if its buffer is smaller than wanted. It
+// returns nil if there is no need, or no support.
 func mapBeacons(fd, wantedBytes int) *mappedRing {
 	granted, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
 	if err != nil || granted >= wantedBytes {

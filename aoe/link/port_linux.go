@@ -42,16 +42,14 @@ type socketPort struct {
 	sndBuf  int
 	facts   atomic.Pointer[linkFacts]
 
-	rx        sync.Mutex // Receive
-	closedRx  bool
-	aoeFD     int // changed under ctl, rx and tx together
-	beaconFD  int // -1: no beacons wanted
-	aoeRing   *rxRing
-	mapped    *mappedRing   // instead of aoeRing; nil: none is wanted, or to be had
-	retired   []*mappedRing // replaced ones of which frames may still be in use
-	beacons   *rxRing
-	beaconMap *mappedRing // see mapBeacons; nil: none
-	turn      uint        // batches since it was last the beacons' turn
+	rx       sync.Mutex // Receive
+	closedRx bool
+	aoeFD    int // changed under ctl, rx and tx together
+	beaconFD int // -1: no beacons wanted
+	aoeRing  *rxRing
+	mapped   *mappedRing   // instead of aoeRing; nil: none is wanted, or to be had
+	retired  []*mappedRing // replaced ones of which frames may still be in use
+	beacons  beaconQueue
 
 	tx       sync.Mutex // Send
 	closedTx bool
@@ -164,7 +162,7 @@ func (p *socketPort) replace(aoeFD, beaconFD int, mapped *mappedRing, facts *lin
 		return err
 	}
 	p.retire()
-	p.mapped, p.beaconMap = mapped, beaconMap
+	p.mapped, p.beacons.mapped = mapped, beaconMap
 	oldAoE, oldBeacon := p.aoeFD, p.beaconFD
 	p.aoeFD, p.beaconFD = aoeFD, beaconFD
 	p.gather.vnet = sendLike(p.control, aoeFD, &p.cfg, p.ifindex) == nil
@@ -174,7 +172,7 @@ func (p *socketPort) replace(aoeFD, beaconFD int, mapped *mappedRing, facts *lin
 	case p.aoeRing == nil:
 		p.aoeRing = newRxRing(EtherTypeAoE, p.cfg.BatchFrames, frameBytes)
 		if beaconFD >= 0 {
-			p.beacons = newRxRing(EtherTypeBeacon, p.cfg.BatchFrames, frameBytes)
+			p.beacons.buffers = newRxRing(EtherTypeBeacon, p.cfg.BatchFrames, frameBytes)
 		}
 	case p.aoeRing.stride < frameBytes:
 		p.resize(frameBytes)
@@ -193,8 +191,8 @@ func (p *socketPort) replace(aoeFD, beaconFD int, mapped *mappedRing, facts *lin
 // resize makes the receive buffers larger. Under rx.
 func (p *socketPort) resize(frameBytes int) {
 	p.aoeRing.resize(frameBytes)
-	if p.beacons != nil {
-		p.beacons.resize(frameBytes)
+	if p.beacons.buffers != nil {
+		p.beacons.buffers.resize(frameBytes)
 	}
 }
 
@@ -207,8 +205,8 @@ func (p *socketPort) retire() {
 		runtime.SetFinalizer(r, (*mappedRing).close)
 		p.retired = append(p.retired, r)
 	}
-	p.beaconMap.close() // its frames were copied
-	p.mapped, p.beaconMap = nil, nil
+	p.beacons.mapped.close() // its frames were copied
+	p.mapped, p.beacons.mapped = nil, nil
 }
 
 // release gives back what the last Receive has returned. Under rx.
@@ -246,13 +244,13 @@ func (p *socketPort) Receive(frames []RxFrame) (int, error) {
 	}
 	frames = frames[:min(len(frames), p.cfg.BatchFrames)]
 	n := 0
-	p.turn++
-	beaconsFirst := p.turn >= beaconTurn
+	p.beacons.turn++
+	beaconsFirst := p.beacons.turn >= beaconTurn
 	if beaconsFirst {
 		share := max(len(frames)/2, 1)
 		n = p.receiveBeacons(frames[:share])
 		if n < share || share == len(frames) { // otherwise more are waiting, and the next batch continues
-			p.turn = 0
+			p.beacons.turn = 0
 		}
 	}
 	res := p.receiveAoE(frames[n:])
@@ -290,12 +288,12 @@ func (p *socketPort) receiveBeacons(frames []RxFrame) int {
 		return 0
 	}
 	var res rxResult
-	if p.beaconMap != nil {
+	if p.beacons.mapped != nil {
 		var dropped uint64
-		res, dropped = p.beaconMap.copyBeacons(p.beaconFD, p.beacons, frames)
+		res, dropped = p.beacons.mapped.copyBeacons(p.beaconFD, p.beacons.buffers, frames)
 		p.droppedBeacons(dropped)
 	} else {
-		res = p.beacons.receive(p.beaconFD, frames)
+		res = p.beacons.buffers.receive(p.beaconFD, frames)
 	}
 	p.received(res.frames, res.bytes, res.bad)
 	if res.frames > 0 { // the kernel drops frames only while others are queued
@@ -392,8 +390,8 @@ func (p *socketPort) send(frames []TxFrame) (res txResult, err error) {
 	return res, err
 }
 
-// sendBatch passes the messages of the ring on, and returns how many it has sent or dropped. Without
-// an error, it stops early only at a full send buffer.
+// sendBatch passes the messages of the ring on, and returns how many it has sent or dropped.
+// Without an error, it stops early only at a full send buffer.
 func (p *socketPort) sendBatch(messages int, res *txResult) (done int, err error) {
 	fd, retried := p.sendFD(), false
 	refused := math.MaxInt // bytes of the shortest frame that found no way

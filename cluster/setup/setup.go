@@ -94,19 +94,8 @@ func Init(opt InitOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	warnings := sanWarnings(mtus, opt.Witness)
-	if opt.SectorCount == 0 {
-		opt.SectorCount = sectorsFor(mtus)
-		if len(mtus) == 0 {
-			warnings = append(warnings, "without a SAN interface to measure, requests are limited to 1 KiB; "+
-				"for 8 KiB at MTU 9000, later run: clade jumbo-frames on")
-		}
-	}
-	if len(mtus) > 0 && sectorsFor(mtus) < SectorsMTU9000 {
-		warnings = append(warnings, fmt.Sprintf("the SAN's MTU of %d limits requests to %g KiB, which slows "+
-			"sequential I/O; set MTU 9000 on switches, nodes and hosts, then run: clade jumbo-frames on",
-			slices.Min(mtus), float64(sectorsFor(mtus))/2))
-	}
+	warnings := append(sanWarnings(mtus, opt.Witness), requestSizeWarnings(mtus, opt.SectorCount)...)
+	opt.SectorCount = cmp.Or(opt.SectorCount, sectorsFor(mtus))
 	swap := swappedHere(&cfg)
 	if err := checkMTUs(mtus, cfg.SAN, opt.SectorCount, swap); err != nil {
 		return nil, err
@@ -299,6 +288,20 @@ func checkMTUs(mtus []int, san []string, sectors uint8, swap string) error {
 			return refusal.New(do,
 				"the MTU of SAN interface %s is %d; the cluster's requests of %d sectors need %d", name, mtu, sectors, need)
 		}
+	}
+	return nil
+}
+
+// requestSizeWarnings warns a new cluster of small requests. chosen is --sectors, or 0.
+func requestSizeWarnings(mtus []int, chosen uint8) []string {
+	switch {
+	case len(mtus) == 0 && chosen == 0:
+		return []string{"without a SAN interface to measure, requests are limited to 1 KiB; " +
+			"for 8 KiB at MTU 9000, later run: clade jumbo-frames on"}
+	case len(mtus) > 0 && sectorsFor(mtus) < SectorsMTU9000:
+		return []string{fmt.Sprintf("the SAN's MTU of %d limits requests to %g KiB, which slows "+
+			"sequential I/O; set MTU 9000 on switches, nodes and hosts, then run: clade jumbo-frames on",
+			slices.Min(mtus), float64(sectorsFor(mtus))/2)}
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ const packagedCapabilities uint64 = 1<<unix.CAP_NET_RAW | 1<<unix.CAP_SYS_NICE
 // sysctls for that limit apply to the whole machine, so a lab's node applies the limit itself.
 const debianSocketBytes = 2 * 212992
 
-// startNode starts the i-th node's process in its namespace, with the rights that the Spec asks for.
+// startNode starts the i-th node in its namespace, with the rights that the Spec asks for.
 func (l *Lab) startNode(i int, cmd *exec.Cmd) error {
 	if l.Spec.Privileged {
 		return inside(l.nodeNamespace(i), cmd.Start)

@@ -27,7 +27,7 @@ func TestANodeDropsNoAnswerOnASlowLink(t *testing.T) {
 		}
 		return string(line)
 	}
-	// A node that the machine pauses beyond its lease has to drop frames, so one clean pass suffices.
+	// A node that the machine pauses beyond its lease drops frames, so one clean pass suffices.
 	data := make([]byte, 32*mib)
 	for range 5 {
 		before := dropped()

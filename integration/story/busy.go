@@ -22,7 +22,7 @@ func (s *Story) NoteLoad() {
 }
 
 // cpuShare keeps a few cores busy for a moment, and returns which share of that time it got. Unlike
-// the load average, that leaves out the build that has just ended, and includes a container's quota.
+// the load average, that ignores the build that has just ended, and includes a container's quota.
 func cpuShare() float64 {
 	cores := min(runtime.GOMAXPROCS(0), 4)
 	began, before := time.Now(), cpuTime()

@@ -250,7 +250,8 @@ func (d *demo) race() error {
 		}
 	}
 	err = res.Check()
-	d.Say("%d hosts claim the volume simultaneously, and only one may win; winners: %d (%s)", demoRacers, res.Winners, winner)
+	d.Say("%d hosts claim the volume simultaneously, and only one may win; winners: %d (%s)",
+		demoRacers, res.Winners, winner)
 	if err != nil {
 		d.Say("the race had a wrong result: %v", err)
 	}

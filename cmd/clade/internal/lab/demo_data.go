@@ -203,7 +203,8 @@ func (d *demo) writeWithDeath() (err error) {
 		return err
 	}
 	took := time.Since(began)
-	d.Say("%s written in %.1f s (%.0f MB/s); I/O stalled for %s, slowest write %s", sizeText(demoImageBytes), took.Seconds(),
+	d.Say("%s written in %.1f s (%.0f MB/s); I/O stalled for %s, slowest write %s",
+		sizeText(demoImageBytes), took.Seconds(),
 		demoImageBytes/1e6/took.Seconds(), story.InMs(gauge.gap), story.InMs(gauge.longest))
 	d.Time("stall: "+d.Kill+" while writing",
 		fmt.Sprintf("%s (slowest write: %s)", story.InMs(gauge.gap), story.InMs(gauge.longest)),

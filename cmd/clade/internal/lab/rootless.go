@@ -51,7 +51,7 @@ func (o *labOptions) execCommand() *cobra.Command {
 		Use: "exec COMMAND...", Short: "Run a command on the lab's client machine",
 		Long: `Run a command on the lab's client machine, whose SAN interface is san0. Only the
 network differs: the command sees your files.`,
-		Example: "  clade lab exec clade initiator discover -i san0\n  clade lab exec --on n1 ip link",
+		Example: "  clade lab exec bash\n  clade lab exec --on n1 ip link",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			l, err := o.open()
