@@ -77,6 +77,7 @@ const (
 	CapGroups           Capability = 11 // volume groups and their snapshot sets
 
 	CapRackTolerance Capability = 12 // Node.NeedsRack, Choice.SurvivedRack
+	CapJumboFrames   Capability = 12 // SetJumboFrames
 	CapOwnClass      Capability = 12 // a replacement of another kind keeps its class
 	CapDefaultClass  Capability = 12 // SetDefaultClass
 	CapEndedLinks    Capability = 12 // Replication.Ended

@@ -6,9 +6,6 @@ const (
 	JumboSectors    = 16
 )
 
-// CapJumboFrames is the capability of SetJumboFrames.
-const CapJumboFrames Capability = 12
-
 // SetJumboFrames changes the largest request that volumes advertise. A node whose SAN interface is
 // too small for that size stops serving, so the proposer first checks that jumbo frames pass.
 // Lowering the size is safe at any time: nodes accept every request that fits their MTU.

@@ -235,7 +235,7 @@ type State struct {
 	Name         string
 	Shelf        uint16
 	FeatureLevel int
-	SectorCount  uint8 // sectors of the largest request that volumes advertise, fixed at init (docs/dev/architecture.md, what must always hold, 7)
+	SectorCount  uint8 // of the largest request that volumes advertise: see SetJumboFrames
 	TimeMs       int64 // log time: see advanceClock
 	NextNode     raid.NodeID
 	NextDisk     raid.DiskID
