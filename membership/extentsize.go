@@ -33,33 +33,77 @@ func (a allocation) capacity() uint64 {
 // placeLarge places as many large extents as fit. Extents of the default size fill the space that
 // remains, so large extents cost no capacity.
 func (a allocation) placeLarge(s *State) ([]raid.Extent, error) {
-	large, rest := a, a
-	large.extentMiB, large.largeMiB, rest.largeMiB = a.largeMiB, 0, 0
-	if err := rest.checkCapacity(s); err != nil {
+	if err := a.checkCapacity(s); err != nil {
 		return nil, err
 	}
-	n, shardMiB := large.extents()
-	large.bytes = min(a.bytes, min(n, large.capacity())*shardMiB*uint64(a.layout.K)<<20)
-	if large.bytes == 0 {
-		return rest.place(s)
+	large := a.withExtents(a.largeMiB)
+	n, _ := large.extents()
+	n = min(n, large.capacity())
+	extents, err := a.placeMixed(s, n)
+	if err != nil { // the last few extents of a full cluster may only fit if all are equal
+		return a.placeMixed(s, 0)
 	}
+	probe := a.withExtents(1)
+	probe.bytes = 1
+	crowding := a.crowding(extents)
+	if best, err := probe.place(s); err != nil || crowding <= a.crowding(best) {
+		return extents, nil
+	}
+	// A rack or machine is full. It may still have space for small shards on each of its disks.
+	finer, err := a.placeMixed(s, n-min(n, uint64(len(a.disks))+1))
+	if err == nil && a.crowding(finer) < crowding {
+		return finer, nil
+	}
+	return extents, nil
+}
+
+// withExtents returns the allocation with extents of only one size.
+func (a allocation) withExtents(mib uint64) allocation {
+	a.extentMiB, a.largeMiB = mib, 0
+	return a
+}
+
+// placeMixed places n large extents, and the rest in extents of the default size.
+func (a allocation) placeMixed(s *State, n uint64) ([]raid.Extent, error) {
+	large, small := a.withExtents(a.largeMiB), a.withExtents(a.extentMiB)
+	if n == 0 {
+		return small.place(s)
+	}
+	_, shardMiB := large.extents()
+	large.bytes = min(a.bytes, n*shardMiB*uint64(a.layout.K)<<20)
 	extents, err := large.place(s)
 	if err != nil || large.bytes == a.bytes {
 		return extents, err
 	}
-	small := rest
-	small.bytes, small.disks = a.bytes-large.bytes, slices.Clone(a.disks)
+	small.bytes -= large.bytes
+	small.disks = slices.Clone(a.disks)
 	for i := range extents {
 		for _, p := range extents[i].Shards {
 			small.disks.Disk(p.Disk).FreeMiB -= int64(extents[i].Regions)
 		}
 	}
-	tail, err := small.place(s)
-	if err != nil || len(extents)+len(tail) > MaxExtents {
-		// The last few extents of a full cluster may only fit if all are equal.
-		return rest.place(s)
+	if more, _ := small.extents(); n+more > MaxExtents {
+		return nil, ErrInvalid
 	}
-	return append(extents, tail...), nil
+	tail, err := small.place(s)
+	return append(extents, tail...), err
+}
+
+// crowding ranks a placement by the most shards that an extent has in one rack, and then on one
+// machine. Lower is better.
+func (a allocation) crowding(extents []raid.Extent) int {
+	inRack, onMachine := 0, 0
+	var disks []*placement.Disk
+	for i := range extents {
+		disks = disks[:0]
+		for _, p := range extents[i].Shards {
+			d := a.disks.Disk(p.Disk)
+			disks = append(disks, d)
+			inRack = max(inRack, placement.InRack(disks, d.Rack))
+			onMachine = max(onMachine, placement.OnMachine(disks, d.Machine))
+		}
+	}
+	return inRack*(raid.ShardsMax+1) + onMachine
 }
 
 // checkCapacity refuses what cannot fit without placing it, which would block all nodes for long.

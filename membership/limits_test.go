@@ -66,6 +66,21 @@ func TestALargeVolumeCanTakeAllSpace(t *testing.T) {
 	}
 }
 
+// The third machine holds one shard of each extent only if its disks are filled to the last GiB.
+func TestLargeExtentsCostNoFaultTolerance(t *testing.T) {
+	m := largeCluster(t, MaxFeatureLevel)
+	const smallMiB = 4*tib + 15<<10
+	for _, id := range m.s.DisksOf(3) {
+		m.s.Disk(id).CapacityMiB = smallMiB
+	}
+	c := createCmd(1, 2, 1, 2*12*smallMiB)
+	c.Domain = DomainDisk
+	m.must(1, c)
+	if got := c.allocation(m.s).crowding(m.vol().Data.Extents) % (raid.ShardsMax + 1); got != 1 {
+		t.Errorf("an extent has %d shards on one machine", got)
+	}
+}
+
 // Each limit is reached with commands. One more is refused, names the limit, and changes nothing.
 func TestLimitsOfTheMetadata(t *testing.T) {
 	host := func(i, macs int) Body {
