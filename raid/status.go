@@ -80,7 +80,7 @@ type ResyncStatus struct {
 	Done  int    `json:"done"`  // regions that are complete again
 	Total int    `json:"total"` // regions in which the disk had missed writes
 
-	// Scanning says that the resync is still finding out which regions to copy, so Total is unknown.
+	// Scanning says that the resync is still looking for regions to copy, so Total is unknown.
 	Scanning       bool `json:"scanning,omitempty"`
 	ScannedPercent int  `json:"scanned_percent,omitempty"`
 }

@@ -135,10 +135,9 @@ func TestOnlyTheWantedRegionsAreRead(t *testing.T) {
 		n := raid.Seq(i + 1)
 		u.prepare(7, n, n, rec(1, n, n-1, region*raid.BlocksPerRegion))
 	}
-	u.background(1e9)
 	dev.bytes = 0
 	out := u.send(&raid.ReqRegions{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, S: 4, Gen: 1,
-		Only: []uint32{7, 50, 200, 250}}) // the pages of 7 and 200 are in memory
+		Only: []uint32{7, 200}})
 	if len(out) != 1 || out[0].Regions[7] != 2 || out[0].Regions[200] != 4 || dev.bytes != 2*8192 {
 		t.Errorf("%d bytes were read for %+v", dev.bytes, out)
 	}

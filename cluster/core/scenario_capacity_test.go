@@ -49,8 +49,7 @@ func (l *lab) createLarge(c *membership.Create) *largeVolume {
 	l.t.Helper()
 	end := c.SizeBytes / aoe.SectorBytes
 	v := &largeVolume{lab: l, id: l.must(1, c).Volume, host: l.station(1), sectors: []uint64{0, end / 24 * 8, end - 8}}
-	l.until("the volume is served", func() bool { return l.server(1) != nil })
-	v.put(1)
+	v.put(1) // it repeats the writes until the volume is served
 	return v
 }
 

@@ -1,6 +1,6 @@
-// Package growth_test checks how a node's work grows with the number of volumes. It builds
-// TestWorkload of cluster/core with Go's statement counters, so it sees every loop, names the line
-// that is at fault, and does not depend on the speed of the machine.
+// Package growth_test checks how a node's work grows with the number of volumes, disks and nodes,
+// and with their sizes. It builds the workloads of cluster/core with Go's statement counters, so it
+// sees every loop, names the line that is at fault, and does not depend on the machine's speed.
 package growth_test
 
 import (
@@ -18,24 +18,30 @@ import (
 
 const (
 	few, many = 256, 4096
-	stages    = 4
 	counted   = "clade/cluster/core/...,clade/membership/...,clade/raid/owner,clade/raid/blockmap"
 )
 
 // counts says how often each block of statements has run, by file and position.
 type counts map[string]int
 
-func TestWorkGrowsAtMostLinearly(t *testing.T) {
+// build returns the path of a test binary of cluster/core that counts statements.
+func build(t *testing.T) string {
 	if testing.Short() {
 		t.Skip("builds cluster/core again")
 	}
 	binary := filepath.Join(t.TempDir(), "core.test")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-covermode=count", "-coverpkg="+counted, "-o", binary,
+	cmd := exec.Command("go", "test", "-c", "-vet=off", "-covermode=count", "-coverpkg="+counted, "-o", binary,
 		"clade/cluster/core")
-	if out, err := build.CombinedOutput(); err != nil {
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	small, large := countStages(t, binary, few), countStages(t, binary, many)
+	return binary
+}
+
+func TestWorkGrowsAtMostLinearly(t *testing.T) {
+	binary := build(t)
+	small := countStages(t, binary, "TestWorkload", 4, fmt.Sprint("-workload-volumes=", few))
+	large := countStages(t, binary, "TestWorkload", 4, fmt.Sprint("-workload-volumes=", many))
 	// Quadratic work grows 256 times, linear work 16 times. The slack is for logarithmic factors,
 	// and for timers that expire at other moments.
 	compare(t, "timers, a command and status", small[1], large[1], 6*many/few, 4*many)
@@ -57,20 +63,21 @@ func compare(t *testing.T, stage string, small, large counts, factor, constant i
 			continue // its branches for further shelves hardly run with few volumes
 		}
 		if large[block] > factor*small[block]+constant {
-			t.Errorf("%s: %s runs %d times with %d volumes, and %d times with %d",
-				stage, block, small[block], few, large[block], many)
+			t.Errorf("%s: %s runs %d times in the smaller cluster, and %d times in the larger one",
+				stage, block, small[block], large[block])
 		}
 	}
 }
 
 // countStages returns the counts of each stage. A process writes its counts only when it ends, so
 // each stage is the difference between two runs, which are deterministic.
-func countStages(t *testing.T, binary string, volumes int) (out [stages]counts) {
+func countStages(t *testing.T, binary, workload string, stages int, flags ...string) []counts {
+	out := make([]counts, stages)
 	var wg sync.WaitGroup
 	for stage := range out {
 		wg.Go(func() {
 			var err error
-			if out[stage], err = run(binary, volumes, stage+1); err != nil {
+			if out[stage], err = run(binary, workload, stage+1, flags); err != nil {
 				t.Error(err)
 			}
 		})
@@ -89,10 +96,11 @@ func countStages(t *testing.T, binary string, volumes int) (out [stages]counts) 
 	return out
 }
 
-func run(binary string, volumes, stages int) (counts, error) {
-	profile := fmt.Sprintf("%s.%d.%d", binary, volumes, stages)
-	cmd := exec.Command(binary, "-test.run=^TestWorkload$", "-test.coverprofile="+profile,
-		fmt.Sprint("-workload-volumes=", volumes), fmt.Sprint("-workload-stages=", stages))
+func run(binary, workload string, stages int, flags []string) (counts, error) {
+	profile := fmt.Sprintf("%s.%d", binary, stages)
+	cmd := exec.Command(binary, "-test.run=^"+workload+"$", "-test.coverprofile="+profile,
+		fmt.Sprint("-workload-stages=", stages))
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(os.Environ(), "GOGC=100") // CI raises it, but all stages share the memory
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -42,21 +42,20 @@ type freeSpace struct {
 
 func newFreeSpace(cfg *Config, s *shape) freeSpace {
 	r := freeSpace{cfg: cfg, shape: s, stuck: map[uint64]bool{}, rest: resting{blocks: map[uint64]uint64{}}}
-	from := uint64(0)
+	from, pages := uint64(0), 0
 	for i, end := range cfg.Parts {
 		n := (end - from + s.pageBits - 1) / s.pageBits
-		p := part{from: from, end: end, bitmap: from, meta: from, page: len(r.pages)}
+		p := part{from: from, end: end, bitmap: from, meta: from, page: pages}
 		if i == 0 {
 			p.meta, p.bitmap = cfg.Home, cfg.Home+1+tableBlocks
 		}
 		p.start = p.bitmap + n
 		r.pool += int64(end) - int64(p.start)
 		r.parts = append(r.parts, p)
-		for range n {
-			r.pages = append(r.pages, -1)
-		}
+		pages += int(n)
 		from = end
 	}
+	r.pages = slices.Repeat([]int32{-1}, pages) // 3 MiB at 100 TiB, and hosts wait for the takeover
 	return r
 }
 

@@ -288,8 +288,8 @@ func (j *join) plannable() bool {
 
 // plan lists the regions to copy: those that changed after the disk went stale, and after an
 // earlier resync filled them. For an empty disk (S = 0, wiped) these are all regions that ever
-// changed. A region that no in-sync disk saw change is zeros on both sides. Each extent is planned when
-// its replies have arrived, because the replies for a whole disk can take gigabytes.
+// changed. A region that no in-sync disk saw change is zeros on both sides. Each extent is planned
+// when its replies have arrived, because the replies for a whole disk can take gigabytes.
 func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 	p := &j.planning
 	for n := 0; len(p.shards) > 0; p.shards, p.region = p.shards[1:], 0 {
@@ -434,7 +434,7 @@ func (l regionReplies) complete(geo *raid.Geometry, k raid.RegionKey, doubted ra
 	return data >= geo.Layout.K || rule.Off("FORCE_MIX")
 }
 
-// unchanged reports whether no region has changed after the given seq. Any k disks know all changes.
+// unchanged reports whether no region has changed since a seq. Any k disks know all changes.
 func (l regionReplies) unchanged(k int, since raid.Seq) bool {
 	return len(l) >= k && !slices.ContainsFunc(l, func(r regionReply) bool { return slices.Max(r.changed) > since })
 }
