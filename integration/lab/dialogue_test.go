@@ -116,7 +116,7 @@ var (
 	progress = regexp.MustCompile(`(?mi)^waiting for .*$`)
 	invited  = regexp.MustCompile(`clade join (\S+)`)
 
-	// intactExtra matches what clade recover says of a drill's volumes, which the page does not have.
+	// intactExtra matches what clade recover says of a drill's volumes, which the page lacks.
 	intactExtra = regexp.MustCompile(`(?m)^e7\.[2-9] .* disks were found; nothing is lost\.$`)
 )
 

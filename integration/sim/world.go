@@ -219,7 +219,8 @@ func (w *world) play() {
 
 // endFaults ends the safety phase, and demands that the cluster becomes healthy.
 func (w *world) endFaults() {
-	if s := w.newestState(); s != nil && slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Data.Moved > 0 }) {
+	moved := func(v *membership.Volume) bool { return v.Data.Moved > 0 }
+	if s := w.newestState(); s != nil && slices.ContainsFunc(s.Volumes, moved) {
 		w.count.hit("shards moved")
 	}
 	w.note("safety phase over, everything heals")

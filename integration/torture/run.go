@@ -251,7 +251,7 @@ func (r *run) round(ctx context.Context, rd round) {
 		return
 	}
 	if r.cfg.Snapshots && rd.acts[0].kind == LoseMost {
-		// A recovery rightly asks for --accept-loss if a volume was created or deleted in its last second.
+		// A recovery rightly asks for --accept-loss if a volume was just created or deleted.
 		r.cloning.Lock()
 		defer r.cloning.Unlock()
 		if err := retry(ctx, "wait for metadata backups", r.lab.AwaitCopies); err != nil && ctx.Err() == nil {
