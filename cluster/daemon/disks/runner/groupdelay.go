@@ -17,8 +17,8 @@ type groupDelay struct {
 
 const (
 	groupDelayMax = time.Duration(device.SeekNs)
-	// Below windowBlocksMin, hosts need low latency. At windowBlocksMax, the rotation is a small part
-	// of a group's time.
+	// Below windowBlocksMin, hosts need low latency. At windowBlocksMax, the rotation is a small
+	// part of a group's time.
 	windowBlocksMin = 32
 	windowBlocksMax = 1024
 )
