@@ -115,7 +115,8 @@ func cutOf(h *History, dev *Device, steps, n int) error {
 	h.Crashes = false
 	dev.CrashAt(n)
 	err := run(h, steps)
-	refused := err != nil && strings.Contains(err.Error(), "nothing can be read from the disk now")
+	refused := err != nil && (strings.Contains(err.Error(), "nothing can be read from the disk now") ||
+		strings.Contains(err.Error(), "checksums cannot be read now"))
 	if !dev.Crashed() || !refused && !errors.Is(err, ErrCrashed) && !errors.Is(err, store.ErrFailed) {
 		if err == nil {
 			return fmt.Errorf("no crash")
