@@ -1,10 +1,7 @@
 package lab
 
 import (
-	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,19 +14,7 @@ var twoRooms = Spec{Nodes: 4, Racks: 2, Witnesses: 1, Layout: "2+2", VolatileCac
 // awaitOutput repeats a command on the last node until it prints every line of want.
 func awaitOutput(t *testing.T, l *Lab, command, want string) {
 	t.Helper()
-	ctx, last := within(t, ample), len(l.Nodes)-1
-	must(t, patiently(ctx, func() error {
-		out, err := l.Run(ctx, last, append(strings.Fields(command)[1:], l.via(l.Nodes[last].Name)...))
-		for line := range strings.Lines(want) {
-			if !strings.Contains(out, strings.TrimSpace(line)) {
-				return errors.Join(err, fmt.Errorf("%s prints no %q:\n%s", command, line, out))
-			}
-		}
-		if command == "clade status" { // its exit code is the cluster's health
-			return nil
-		}
-		return err
-	}))
+	must(t, patiently(within(t, ample), func() error { return printsOnLastNode(t, l, command, want) }))
 }
 
 // TestTwoRoomsOfTheManual runs the example of docs/racks.md. Then the room that serves the volume
@@ -39,25 +24,7 @@ func TestTwoRoomsOfTheManual(t *testing.T) {
 	spec := twoRooms
 	spec.Slots, spec.DiskBytes = -1, 2*gib
 	l := newLab(t, spec)
-	steps := stepsOf(manualPage(t, "docs/racks.md"))
-	if len(steps) < 5 {
-		t.Fatalf("the example has too few steps: %q", steps)
-	}
-	for _, s := range steps {
-		for i, command := range s.commands {
-			switch {
-			case strings.Contains(command, "volume create"): // it cannot be repeated
-				out, err := l.Run(within(t, ample), 0, append(strings.Fields(command)[1:], l.via("n1")...))
-				if err != nil || !strings.Contains(out, s.output) {
-					t.Fatalf("%s: %v\n%s", command, err, out)
-				}
-			case i < len(s.commands)-1:
-				awaitOutput(t, l, command, "")
-			default:
-				awaitOutput(t, l, command, s.output)
-			}
-		}
-	}
+	followRacksPage(t, l, "Set up two rooms and a witness")
 	must(t, l.DelayRacks(time.Millisecond))
 	v := startLoad(t, openHost(t, l), l, 1, nil)
 	v.progress(100)
