@@ -144,7 +144,7 @@ func TestVolumesOfOneRoomContinueDuringACut(t *testing.T) {
 	})
 }
 
-// One volume is stale in the preferred room, as after a resync that a second cut has interrupted.
+// The preferred room wins only once it has caught up.
 func TestTheRoomWithMoreVolumesWinsOverThePreferredOne(t *testing.T) {
 	roomScenario(t, twoRooms("abw", 1), func(w *world) {
 		w.operate("prefer_rack", &membership.PreferRack{Rack: "a"})
@@ -153,19 +153,12 @@ func TestTheRoomWithMoreVolumesWinsOverThePreferredOne(t *testing.T) {
 		w.operate("prefer_rack", &membership.PreferRack{Rack: "b"})
 		w.room("b")[0].powerLoss(4 * second)
 		w.awaitWinner("")
+		w.awaitWinner("a") // room b is back, but has no volume in sync
 		w.cutRooms(false)
-		someHas := func(disks int) bool {
-			return slices.ContainsFunc(w.newestState().Volumes,
-				func(v *membership.Volume) bool { return len(v.Whole()) == disks })
-		}
-		w.await("the first volume is resynced", 30*second, func() bool { return someHas(2) })
+		w.awaitWinner("")
+		w.await("the volumes are resynced", 30*second, func() bool { return w.unfilled() == "" })
 		w.cutRooms(true)
-		w.sleep(200 * ms)
-		winner := "b"
-		if someHas(1) {
-			winner = "a"
-		}
-		w.servedBy(winner, 5*second)
+		w.servedBy("b", 5*second)
 	})
 }
 
