@@ -241,6 +241,9 @@ func (w *world) playCombined() {
 	w.verifyDisks(has(featDamage) || (!has(featForce) && w.rnd.chance(0.1)))
 	w.outlivesMachines()
 	w.outlivesRacks()
+	if has(featPredict) && has(featControl) { // a late reservation may have overtaken the last release
+		w.live()
+	}
 	if has(featPredict) {
 		newPredictor(w).round()
 	}
