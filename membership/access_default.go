@@ -23,13 +23,13 @@ func (c *SetDefaultAccess) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return Result{Err: err}
 	}
-	s.DefaultClosed = c.Closed
+	s.Defaults.Closed = c.Closed
 	return Result{}
 }
 
 // access returns who may use the new volume from its first moment. The command has been validated.
 func (c *Create) access(s *State) Access {
-	a := Access{Restricted: c.Nobody || len(c.Hosts) > 0 || s.DefaultClosed && !c.Open}
+	a := Access{Restricted: c.Nobody || len(c.Hosts) > 0 || s.Defaults.Closed && !c.Open}
 	for _, name := range c.Hosts {
 		a.Hosts, a.LetIn = a.Hosts.with(*s.Hosts.Named(name)), s.Applied
 	}

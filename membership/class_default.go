@@ -8,8 +8,8 @@ import (
 
 // VolumeDefaults are the cluster's settings for new volumes.
 type VolumeDefaults struct {
-	DefaultClosed bool      // they admit no host unless they say so; feature level 11
-	DefaultClass  DiskClass // empty: Clade chooses; feature level 12
+	Closed bool      // they admit no host unless they say so; feature level 11
+	Class  DiskClass // empty: Clade chooses; feature level 12
 }
 
 // SetDefaultClass sets the class that new volumes prefer, unless they name or inherit one. Existing
@@ -35,7 +35,7 @@ func (c *SetDefaultClass) apply(s *State, _ Header) Result {
 	if err := cmp.Or(c.Class, ClassAny).Among(Classes(s.Disks).Names()); err != nil {
 		return Result{Err: err}
 	}
-	s.DefaultClass = c.Class
+	s.Defaults.Class = c.Class
 	return Result{}
 }
 

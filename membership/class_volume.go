@@ -209,8 +209,8 @@ func (c *Create) chooseClass(s *State) {
 	if len(names) == 0 {
 		return
 	}
-	if s.DefaultClass.Among(names) == nil {
-		c.Class.Name = s.DefaultClass
+	if s.Defaults.Class.Among(names) == nil {
+		c.Class.Name = s.Defaults.Class
 		return
 	}
 	space, mostMiB := s.Space().Only(s.Eligible(DiskEvacuating|NodeRetiring|NodeNeedsRack)), uint64(0)

@@ -52,7 +52,7 @@ type Create struct {
 
 	// The following fields need feature level 11.
 	Hosts []string `json:"hosts,omitempty"` // attach these hosts, and admit no others
-	Open  bool     `json:"open,omitempty"`  // admit all hosts, whatever State.DefaultClosed says
+	Open  bool     `json:"open,omitempty"`  // admit all hosts, whatever State.Defaults.Closed says
 	// Chosen has the disks that an operator has named: see Choice. Disks cannot tell, because the
 	// proposer narrows it.
 	Chosen raid.DiskSet `json:"chosen,omitempty"`

@@ -83,7 +83,7 @@ func TestAccessOfANewVolume(t *testing.T) {
 			t.Errorf("case %d: %+v", i, v.Access)
 		}
 	}
-	if s, err := Restore(m.s.Snapshot()); err != nil || !s.DefaultClosed {
+	if s, err := Restore(m.s.Snapshot()); err != nil || !s.Defaults.Closed {
 		t.Errorf("the setting is not in a snapshot of the state: %v", err)
 	}
 }

@@ -70,14 +70,14 @@ func (c *NodeInvite) apply(s *State, h Header) Result {
 		return void("node_invite: %w", ErrNotRelease)
 	case c.Secret == Hash{} || c.UntilMs <= c.NowMs:
 		return void("invite: %w", ErrInvalid)
-	case slices.ContainsFunc(s.Invites, func(i Invite) bool { return i.Secret == c.Secret }):
+	case slices.ContainsFunc(s.Credentials.Invites, func(i Invite) bool { return i.Secret == c.Secret }):
 		return Result{}
 	}
-	left := slices.DeleteFunc(slices.Clone(s.Invites), func(i Invite) bool { return i.UntilMs <= c.NowMs })
+	left := slices.DeleteFunc(slices.Clone(s.Credentials.Invites), func(i Invite) bool { return i.UntilMs <= c.NowMs })
 	if len(left) >= MaxInvites {
 		return void("%d machines are invited and have not joined: %w", len(left), ErrNoSpace)
 	}
-	s.Invites = append(left, c.Invite)
+	s.Credentials.Invites = append(left, c.Invite)
 	return Result{}
 }
 
@@ -95,17 +95,17 @@ func (c *NodeUninvite) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return Result{Err: err}
 	}
-	left := slices.DeleteFunc(slices.Clone(s.Invites), func(i Invite) bool { return i.Secret == c.Secret })
-	if len(left) == len(s.Invites) {
+	left := slices.DeleteFunc(slices.Clone(s.Credentials.Invites), func(i Invite) bool { return i.Secret == c.Secret })
+	if len(left) == len(s.Credentials.Invites) {
 		return void("invite: %w", ErrNotFound)
 	}
-	s.Invites = normalise(left)
+	s.Credentials.Invites = normalise(left)
 	return Result{}
 }
 
 // Invited returns an error unless a machine with this secret may join now.
 func (s *State) Invited(secret Hash, nowMs int64) error {
-	for _, i := range s.Invites {
+	for _, i := range s.Credentials.Invites {
 		if i.Secret == secret && nowMs < i.UntilMs {
 			return nil
 		}

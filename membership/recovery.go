@@ -107,7 +107,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		out.Nodes[i].Public, out.Nodes[i].Rack = n.Public, Racks(s.Nodes).recovered(&n, f.formerNodes(s, i))
 		out.NextNode++
 	}
-	out.Invites = nil // their tokens name nodes of the old cluster
+	out.Credentials.Invites = nil // their tokens name nodes of the old cluster
 	out.Replication = s.Replication.recovered()
 	if out.Has(CapGroups) {
 		out.Groups = s.Groups.recovered(len(out.Recoveries.Ancestors))

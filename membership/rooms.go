@@ -125,7 +125,7 @@ func (c *SetWinner) apply(s *State, _ Header) Result {
 	case c.Was != s.Rooms.Winner:
 		return void("the winner is %q, not %.80q: %w", s.Rooms.Winner, c.Was, raid.ErrVersion)
 	case c.Rack != "" && RoomsOf(s).Named(c.Rack) == nil:
-		return void("room %.80q: %w", c.Rack, ErrNotFound)
+		return void("rack %.80q: %w", c.Rack, ErrNotFound)
 	}
 	s.Rooms.Winner = c.Rack
 	return Result{}

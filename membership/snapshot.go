@@ -112,10 +112,10 @@ func (s *State) Snapshot() []byte {
 		SectorCount: s.SectorCount, TimeMs: s.TimeMs, NextNode: s.NextNode, NextDisk: s.NextDisk, NextVolume: s.NextVolume,
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe),
-		Rooms: s.Rooms, Invites: s.Invites, Tokens: s.Tokens,
+		Rooms: s.Rooms, Invites: s.Credentials.Invites, Tokens: s.Credentials.Tokens,
 		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.LastApplied,
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
-		DefaultClosed: s.DefaultClosed, DefaultClass: s.DefaultClass, Shelves: s.Shelves, Groups: s.Groups,
+		DefaultClosed: s.Defaults.Closed, DefaultClass: s.Defaults.Class, Shelves: s.Shelves, Groups: s.Groups,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -202,8 +202,8 @@ func Restore(data []byte) (*State, error) {
 		Credentials: Credentials{Invites: j.Invites, Tokens: j.Tokens},
 		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
-		VolumeDefaults: VolumeDefaults{DefaultClosed: j.DefaultClosed, DefaultClass: j.DefaultClass},
-		Shelves:        j.Shelves, Groups: j.Groups,
+		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass},
+		Shelves:  j.Shelves, Groups: j.Groups,
 		Rooms: j.Rooms,
 	}
 	for i := range j.Volumes {
@@ -236,7 +236,7 @@ func Restore(data []byte) (*State, error) {
 func (s *State) check() error {
 	bad := func(what string) error { return fmt.Errorf("%w: %s", ErrSnapshot, what) }
 	if len(s.Nodes) > MaxNodes || len(s.Disks) > MaxDisks || len(s.Volumes) > MaxVolumes || len(s.Dedupe) > maxDedupeNow ||
-		len(s.Tokens) > MaxTokens || len(s.Invites) > MaxInvites || !s.Hosts.valid(MaxHosts) ||
+		len(s.Credentials.Tokens) > MaxTokens || len(s.Credentials.Invites) > MaxInvites || !s.Hosts.valid(MaxHosts) ||
 		s.Replication.check(s.FeatureLevel) != nil || !s.Addresses().valid() {
 		return bad("too many rows")
 	}

@@ -248,9 +248,9 @@ type State struct {
 	Hosts        Hosts     // a command replaces the list; feature level 9
 	Moving       Moving    // feature level 9
 	Recoveries   Recoveries
-	Credentials
-	VolumeDefaults
-	Rooms Rooms // feature level 12
+	Credentials  Credentials
+	Defaults     VolumeDefaults
+	Rooms        Rooms // feature level 12
 
 	Replication Replication // feature level 10
 	Shelves     Shelves     // feature level 11

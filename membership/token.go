@@ -64,7 +64,7 @@ func (c *TokenCreate) apply(s *State, _ Header) Result {
 	case len(t.Hash) != TokenHashBytes || t.CreatedMs < 0 || t.ExpiresMs < 0 || t.Expired(t.CreatedMs):
 		return void("token %q has no hash, or expires before its creation: %w", t.Name, ErrInvalid)
 	}
-	kept := slices.DeleteFunc(slices.Clone(s.Tokens), func(o Token) bool { return o.Expired(t.CreatedMs) })
+	kept := slices.DeleteFunc(slices.Clone(s.Credentials.Tokens), func(o Token) bool { return o.Expired(t.CreatedMs) })
 	for i := range kept {
 		if o := &kept[i]; o.Name == t.Name && bytes.Equal(o.Hash, t.Hash) {
 			return Result{} // a repeated command
@@ -75,7 +75,7 @@ func (c *TokenCreate) apply(s *State, _ Header) Result {
 	if len(kept) >= MaxTokens {
 		return void("there are %d tokens: revoke the unused ones: %w", len(kept), ErrNoSpace)
 	}
-	s.Tokens = append(kept, t)
+	s.Credentials.Tokens = append(kept, t)
 	return Result{}
 }
 
@@ -93,10 +93,10 @@ func (c *TokenRevoke) apply(s *State, _ Header) Result {
 	if !s.Has(CapTokens) {
 		return void("tokens need %w %d", ErrFeature, CapTokens)
 	}
-	kept := slices.DeleteFunc(slices.Clone(s.Tokens), func(t Token) bool { return t.Name == c.Name })
-	if len(kept) == len(s.Tokens) {
+	kept := slices.DeleteFunc(slices.Clone(s.Credentials.Tokens), func(t Token) bool { return t.Name == c.Name })
+	if len(kept) == len(s.Credentials.Tokens) {
 		return void("there is no token %q: %w", c.Name, ErrNotFound)
 	}
-	s.Tokens = normalise(kept)
+	s.Credentials.Tokens = normalise(kept)
 	return Result{}
 }

@@ -34,8 +34,8 @@ func TestTokensAreCreatedAndRevoked(t *testing.T) {
 			t.Errorf("%s: %v, not %v", c.name, r.Err, c.want)
 		}
 	}
-	if len(s.Tokens) != 1 || s.Tokens[0].Name != "prometheus" {
-		t.Errorf("left: %+v", s.Tokens)
+	if len(s.Credentials.Tokens) != 1 || s.Credentials.Tokens[0].Name != "prometheus" {
+		t.Errorf("left: %+v", s.Credentials.Tokens)
 	}
 }
 
@@ -51,8 +51,8 @@ func TestExpiredTokensMakeRoom(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if len(s.Tokens) != 1 || s.Tokens[0].Hash[0] != 2 {
-		t.Errorf("left: %+v", s.Tokens)
+	if len(s.Credentials.Tokens) != 1 || s.Credentials.Tokens[0].Hash[0] != 2 {
+		t.Errorf("left: %+v", s.Credentials.Tokens)
 	}
 	for i := range MaxTokens {
 		r := newTestToken("t"+string(rune('a'+i/26))+string(rune('a'+i%26)), 9).apply(s, Header{})
@@ -84,8 +84,8 @@ func TestTokensOutliveASnapshot(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	again := roundTrip(t, s)
-	if len(again.Tokens) != 1 || again.Tokens[0].Name != "ops" || !bytes.Equal(again.Tokens[0].Hash, s.Tokens[0].Hash) {
-		t.Errorf("restored: %+v", again.Tokens)
+	if len(again.Credentials.Tokens) != 1 || again.Credentials.Tokens[0].Name != "ops" || !bytes.Equal(again.Credentials.Tokens[0].Hash, s.Credentials.Tokens[0].Hash) {
+		t.Errorf("restored: %+v", again.Credentials.Tokens)
 	}
 }
 

@@ -139,8 +139,8 @@
 //	S22 Recovery moves nothing. It writes what the journal names to the chunks that the checkpoint knows, so it can be interrupted and begin again.
 //
 //	S23 A parked record is not written in place until a durable group has released it. So it has
-//	    torn no block and no page, and recovery leaves it in the journal. Recovery writes all other
-//	    committed records (parking.go).
+//	    torn no block and no page, and recovery leaves it in the journal. Recovery writes all
+//	    other committed records (parking.go).
 //	S24 A page that was read in the background is used only if no page that was written meanwhile
 //	    has left the cache.
 //

@@ -50,7 +50,7 @@ func (k *knownTokens) find(ctx context.Context, b backend, matches func(membersh
 		if err != nil {
 			return nil, err
 		}
-		return state.Tokens, nil
+		return state.Credentials.Tokens, nil
 	}
 	arrived := time.Now()
 	tokens, err := k.recent.Get(ctx, arrived.Add(-tokensFresh), read)

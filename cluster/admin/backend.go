@@ -53,7 +53,7 @@ func (b backend) Tokens(ctx context.Context) ([]api.Token, error) {
 		return nil, err
 	}
 	out := []api.Token{}
-	for _, t := range state.Tokens {
+	for _, t := range state.Credentials.Tokens {
 		out = append(out, api.Token{Name: t.Name, Role: string(t.Role), CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs})
 	}
 	return out, nil

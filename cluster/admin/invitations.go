@@ -65,7 +65,7 @@ func (x invitations) open(ctx context.Context) (map[api.OpenInvitation]membershi
 		return nil, err
 	}
 	all := map[api.OpenInvitation]membership.Body{}
-	for _, i := range state.Invites {
+	for _, i := range state.Credentials.Invites {
 		all[api.OpenInvitation{ID: token.ID(i.Secret[:]), Kind: "node", ExpiresMs: i.UntilMs}] =
 			&membership.NodeUninvite{Secret: i.Secret}
 	}

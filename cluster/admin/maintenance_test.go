@@ -38,7 +38,7 @@ func TestHealthMigrationsScrubsAndInvitations(t *testing.T) {
 	peer := must(c.Replication().Invite(ctx, api.InvitationSpec{Name: "dr", Addresses: []string{"127.0.0.1:1"}}))
 	want := []api.OpenInvitation{{ID: node.ID, Kind: "node", ExpiresMs: node.ExpiresMs},
 		{ID: peer.ID, Kind: "peer", Name: "dr", ExpiresMs: peer.ExpiresMs}}
-	secret := must(n.r.State(ctx)).Invites[1].Secret // the first is that of clade init
+	secret := must(n.r.State(ctx)).Credentials.Invites[1].Secret // the first is that of clade init
 	for _, i := range want {
 		if open := must(c.Invitations(ctx)); !slices.Contains(open, i) {
 			t.Errorf("%+v is not in %+v", i, open)

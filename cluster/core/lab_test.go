@@ -595,7 +595,8 @@ func runningLab(t testing.TB, n int, witnesses ...raid.NodeID) *lab {
 	return l
 }
 
-// found starts every box, makes them a cluster with their disks, and waits until all are lease voters.
+// found starts every box, makes them a cluster with their disks, and waits until all are lease
+// voters.
 func (l *lab) found() {
 	l.t.Helper()
 	l.boxes[0].start(false)

@@ -26,6 +26,10 @@ var volumeStages = []stage{
 	{at: "n1", prepare: running("n1", "migration pause", "volume create db --size 4MiB --layout 2+1 --domain disk",
 		"snapshot create db a", "snapshot create db b", "snapshot create db c", "snapshot export db@c",
 		"volume clone db@a copy"), actions: []action{
+		refused("volume create db --size 4MiB", ""),
+		refused("volume create large --size 1TiB", ""),
+		accepted("volume create small --size 1MiB", ""),
+		accepted("volume delete small --yes", ""),
 		refused("volume delete db --yes", "DELETE /v1/volumes/db"), // it has a clone
 		refused("snapshot delete db@a --yes", "DELETE /v1/volumes/db/snapshots/a"),
 		refused("snapshot delete db@c --yes", "DELETE /v1/volumes/db/snapshots/c"),

@@ -14,7 +14,7 @@ import (
 	"clade/cluster/core/report"
 )
 
-// A siteDrill is a pair of sites with a history, which suffers a disaster and then a second failure.
+// A siteDrill is a pair of sites with a history, which suffers a disaster and a second failure.
 // It knows what each volume must contain. With -lab.long, each site has three nodes and the default
 // layout, and loses one of them too.
 type siteDrill struct {

@@ -96,7 +96,7 @@ func TestDisasterInTwoRooms(t *testing.T) {
 	must(t, l.Do(FaultPowerLoss, "a")) // the lab's name for the east room
 	blackholesBetweenRooms(t, l, (*netlink.Handle).RouteDel)
 	awaitOutput(t, l, "clade status", "rack east is down")
-	followRacksPage(t, l, "Salvage the room that fell behind")
+	followRacksPage(t, l, "Salvage the rack that fell behind")
 	expect("in both rooms")
 
 	write("afterwards.")

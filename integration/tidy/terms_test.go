@@ -36,7 +36,9 @@ func TestStandardTerms(t *testing.T) {
 	}
 	check := func(where, text string) {
 		for pattern, term := range patterns {
-			if found := pattern.FindString(text); found != "" {
+			found := pattern.FindString(text)
+			serverRoom := where == "racks.md" && term == "space" // there, a room has walls
+			if found != "" && !serverRoom {
 				t.Errorf("%s says %q: write %s", where, found, term)
 			}
 		}

@@ -373,7 +373,7 @@ func TestTheDefaultClass(t *testing.T) {
 	c.Must(1, &SetDefaultClass{Class: ClassHDD})
 	c.wantOn(c.volume("", 1).ID(), "hdd")
 	c.wantOn(c.volume("fast", 1).ID(), "fast")
-	if s, err := Restore(c.State.Snapshot()); err != nil || s.DefaultClass != ClassHDD {
+	if s, err := Restore(c.State.Snapshot()); err != nil || s.Defaults.Class != ClassHDD {
 		t.Errorf("a snapshot loses the default class: %v", err)
 	}
 	c.Must(1, &DiskSetClass{Disks: raid.DiskSet{4, 5, 6}, Class: "archive"})

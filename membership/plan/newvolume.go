@@ -84,8 +84,9 @@ func offerFor(s *membership.State, c membership.Create) (offer Offer, fits bool)
 // the volume keeps redundancy over machines with it.
 func (x layoutChoice) complete(c membership.Create) (membership.Create, error) {
 	layout, domain, err := x.on(c.Disks, c.Domain)
-	class := cmp.Or(c.Class.Name, x.state.DefaultClass)
-	if disks := membership.Classes(x.state.Disks).Disks(class); class.Specific() && len(c.Disks) == 0 && len(disks) > 0 {
+	class := cmp.Or(c.Class.Name, x.state.Defaults.Class)
+	disks := membership.Classes(x.state.Disks).Disks(class)
+	if class.Specific() && len(c.Disks) == 0 && len(disks) > 0 {
 		classLayout, classDomain, classErr := x.on(disks, c.Domain)
 		redundant := classErr == nil && classLayout.M > 0 && classDomain == ""
 		if c.Class.Named || redundant {

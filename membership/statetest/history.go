@@ -102,8 +102,8 @@ func (h *history) info(n raid.NodeID) membership.NodeInfo {
 func (h *history) join() *membership.NodeJoin {
 	id := h.s.NextNode
 	c := &membership.NodeJoin{Name: fmt.Sprint("n", id), Key: membership.UUID{byte(id)}, Node: h.info(id)}
-	if len(h.s.Invites) > 0 {
-		c.Secret, c.Public, c.NowMs = h.s.Invites[0].Secret, membership.PublicKey{byte(id)}, h.clockMs
+	if len(h.s.Credentials.Invites) > 0 {
+		c.Secret, c.Public, c.NowMs = h.s.Credentials.Invites[0].Secret, membership.PublicKey{byte(id)}, h.clockMs
 	}
 	return c
 }

@@ -24,8 +24,8 @@ func (h *history) level11Command(v *membership.Volume) membership.Body {
 		return &membership.SetRack{Node: h.node().ID, Rack: h.rack()}
 	case n < 19:
 		return h.shelfCommand()
-	case len(h.s.Invites) > 0:
-		return &membership.NodeUninvite{Secret: h.s.Invites[0].Secret}
+	case len(h.s.Credentials.Invites) > 0:
+		return &membership.NodeUninvite{Secret: h.s.Credentials.Invites[0].Secret}
 	}
 	return &membership.SetDefaultAccess{Closed: h.oneIn(2)}
 }

@@ -1,7 +1,7 @@
 package blockmap
 
 // Idle reports whether Take has nothing to do until a map gets an input.
-func Idle(m *Map) bool {
+func (m *Map) Idle() bool {
 	k, fx := &m.Snapshots, m.fx
 	fetching := m.head.clone.dependent() && len(m.Clone.fetches.recent) > 0
 	return m.known && !fetching && !k.Deleting() && !k.advanced && !k.Sets.holding &&
@@ -12,4 +12,4 @@ func Idle(m *Map) bool {
 
 // Resume tells the time to a map that got no Take while it was idle. It has to precede the next
 // input, or the request would seem to have waited since the last Take.
-func Resume(m *Map, nowNs int64) { m.now = nowNs }
+func (m *Map) Resume(nowNs int64) { m.now = nowNs }

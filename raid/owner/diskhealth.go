@@ -182,7 +182,7 @@ func (o *Owner) proposeDrop() {
 	responds := func(y *disk) bool { return y.inSync && y.answers(&o.clock, o.cfg.HangNs) }
 	for _, x := range o.disks {
 		if !x.inW || x.away.drop == dropNone {
-			if x.inSync && !o.proposed {
+			if x.inSync && !o.proposal.pending {
 				x.away.missed = nil // it has returned in time
 			}
 			continue

@@ -123,7 +123,7 @@ func (o *Owner) keepOld(c *fillJob) {
 		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
 			j.marking++
 			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
-				only: blocks, why: "its data is out of date"})
+				only: blocks, damage: damage{why: "its data is out of date"}})
 		}
 	}
 }

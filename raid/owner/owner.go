@@ -45,9 +45,7 @@ type Owner struct {
 
 	lists inSyncLists
 
-	proposal     raid.VolumeCommand // the latest, while Ver still fits
-	proposedNs   int64
-	proposed     bool
+	proposal     proposal
 	suspendedNs  int64 // 0: not suspended
 	suspendedFor string
 	release      release
@@ -59,6 +57,13 @@ type Owner struct {
 	migration    *migrator // nil: no migration
 	written      writtenTables
 	claims       *claims // separate, so that a budget does not keep a discarded owner in memory
+}
+
+// proposal is the owner's latest command to Raft.
+type proposal struct {
+	kind    raid.CommandKind
+	pending bool // the volume's version has not changed since
+	atNs    int64
 }
 
 // release says whether the owner is ending on request, and since when.
@@ -133,7 +138,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	o.v = v
 	o.reads.mirrored = v.Layout.K == 1 && !v.Holes
 	if v.Ver != old.Ver || v.Active != old.Active {
-		o.proposed = false
+		o.proposal.pending = false
 		o.reads.away.volumeChanged(v)
 	}
 	switch {
@@ -418,7 +423,7 @@ func (o *Owner) deadStep() {
 	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch || rule.Off("L9") {
 		return
 	}
-	if o.proposed && o.proposal.Kind == raid.CmdRelease && o.now-o.proposedNs < 300*ms {
+	if o.proposal.pending && o.proposal.kind == raid.CmdRelease && o.now-o.proposal.atNs < 300*ms {
 		return
 	}
 	o.propose(raid.VolumeCommand{Kind: raid.CmdRelease, Rewind: o.fence.cancelsRewind})
@@ -428,13 +433,13 @@ func (o *Owner) deadStep() {
 // per version; SetVolume shows its outcome.
 func (o *Owner) propose(c raid.VolumeCommand) {
 	c.Vol, c.Epoch, c.Ver = o.v.ID, o.epoch, o.v.Ver
-	o.proposal, o.proposed, o.proposedNs = c, true, o.now
+	o.proposal = proposal{kind: c.Kind, pending: true, atNs: o.now}
 	o.fx.Proposals = append(o.fx.Proposals, c)
 }
 
 // mayPropose reports whether no proposal is in flight, or the last one seems lost. Repeating it is
 // safe: the version makes the second one void.
-func (o *Owner) mayPropose() bool { return !o.proposed || o.now-o.proposedNs > 500*ms }
+func (o *Owner) mayPropose() bool { return !o.proposal.pending || o.now-o.proposal.atNs > 500*ms }
 
 // Release begins a planned handoff: admit nothing more, drop requests without a seq, finish the
 // batches in flight, then propose Release (A.4.9).

@@ -242,10 +242,10 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 	if c.kind == jobRepair {
 		text := fmt.Sprintf("extent %d, %d of the blocks %d to %d", c.key.Extent, len(c.only), c.only[0],
 			c.only[len(c.only)-1])
-		if c.why != "" {
-			text += ": " + c.why
+		if c.damage.why != "" {
+			text += ": " + c.damage.why
 		}
-		o.event(raid.OwnerEvent{Kind: raid.EventRepaired, Disk: x.id, Blocks: c.bad, Text: text})
+		o.event(raid.OwnerEvent{Kind: raid.EventRepaired, Disk: x.id, Blocks: c.damage.blocks, Text: text})
 	}
 }
 
@@ -321,7 +321,7 @@ func (o *Owner) refused(x *disk, r *raid.DiskReply) {
 func (o *Owner) repair(k raid.RowKey, role int) {
 	if x := o.shards.disk(k, role); x.readable() && !o.copies.repairs(x, k) {
 		o.startCopy(&fillJob{kind: jobRepair, x: x, key: k.Region(), first: k.Block, count: 1,
-			only: []uint32{k.Block}, why: x.why, bad: 1})
+			only: []uint32{k.Block}, damage: damage{x.why, 1}})
 		o.scrub.suspect(k.Region())
 	}
 }

@@ -34,29 +34,29 @@ type fillJob struct {
 	key        raid.RegionKey
 	first      uint32
 	count      uint32
-	only       []uint32 // exactly these block numbers; nil: all
-	selection
-	s      raid.Seq
-	src    raid.Roles
-	lost   raid.Roles // roles of which a block was bad or whose disk did not answer
-	got    [][][]byte
-	read   []func()   // Done functions of the replies in got
-	loan   *raid.Loan // pooled memory of the Fill; nil: left to the garbage collector
-	wait   int
-	locked bool
-	ended  bool   // cancelled
-	filled bool   // the disk has it
-	why    string // repair: what the disk reported as wrong, if anything
-	bad    int    // repair: how many of its blocks the disk could not read, or not as they were written
-	id     uint64
+	only       []uint32     // exactly these block numbers; nil: all
+	ranges     []blockRange // what a join knows its disk to have missed; nil: first and count
+	seeks      bool         // each range costs a hard disk a seek
+	s          raid.Seq
+	src        raid.Roles
+	lost       raid.Roles // roles of which a block was bad or whose disk did not answer
+	got        [][][]byte
+	read       []func()   // Done functions of the replies in got
+	loan       *raid.Loan // pooled memory of the Fill; nil: left to the garbage collector
+	wait       int
+	locked     bool
+	ended      bool // cancelled
+	filled     bool // the disk has it
+	damage     damage
+	id         uint64
 
 	ticket ticket // jobResync and jobMigrate
 }
 
-// selection is what to read for a join that knows which blocks its disk has missed.
-type selection struct {
-	ranges []blockRange // nil: the job's first and count
-	seeks  bool         // each range costs a hard disk a seek
+// damage is what a disk has reported about the blocks that a job repairs.
+type damage struct {
+	why    string // may be empty
+	blocks int    // that it could not read, or not as they were written
 }
 
 // regionJob returns a job for a whole region.

@@ -44,7 +44,7 @@ func (f *fencing) decideRewind(v *raid.Volume, waitedNs, waitNs int64) (c *raid.
 
 // rewindChoice finds the newest batch as of which some of the candidates hold the whole volume.
 func rewindChoice(v *raid.Volume, reports []diskReport, candidates raid.DiskSet) (best *choice, why string) {
-	why = "too few disks with old data are available"
+	why = "too few of the available disks hold old data"
 	var intact []diskReport
 	for _, r := range reports {
 		if r.gone || !candidates.Has(r.disk) {

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// AllVolumes, in place of a volume's id, makes PathSnapshots answer a list of VolumeSnapshots.
+	// AllVolumes in place of a volume's id makes PathSnapshots answer a list of VolumeSnapshots.
 	AllVolumes = "all"
 	// AllSnapshotsTimeout is how long a node waits for the owners before it answers that request.
 	AllSnapshotsTimeout = 3 * time.Second

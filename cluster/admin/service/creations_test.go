@@ -31,13 +31,14 @@ func TestSimultaneousCreationsTryDifferentSlots(t *testing.T) {
 func TestTwoRacksMakeNoCreationFail(t *testing.T) {
 	node := newFakeNode()
 	s := &node.status.Cluster
-	s.Racks = report.Racks{{Name: "a", Nodes: []raid.NodeID{1, 2}}, {Name: "b", Nodes: []raid.NodeID{3, 4}}}
 	for id := raid.NodeID(1); id <= 4; id++ {
-		s.Nodes = append(s.Nodes, report.NodeStatus{ID: id, State: "up"})
-		s.Disks = append(s.Disks, report.DiskStatus{ID: raid.DiskID(id), Node: id, State: "ok"})
+		s.Nodes = append(s.Nodes, report.NodeStatus{ID: id, State: "up", Rack: fmt.Sprint("r", id%2)})
+		s.Disks = append(s.Disks, report.DiskStatus{ID: raid.DiskID(id), Node: id, State: "ok", CapacityMiB: 450})
 	}
+	s.FeatureLevel = membership.MaxFeatureLevel
+	node.state = s.Hardware()
 	for _, x := range []struct{ layout, domain, tried string }{
-		{tried: " 2+2 2+1"}, {layout: "2+2", tried: " 2+2"}, {domain: "rack", tried: " 1+1"},
+		{tried: " 2+1"}, {layout: "2+2", tried: " 2+2"}, {domain: "rack", tried: " 1+1"},
 	} {
 		tried := ""
 		steps := creation{create: func(_ *Status, c *membership.Create) (raid.VolumeID, error) {

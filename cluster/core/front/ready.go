@@ -143,7 +143,7 @@ func (s *Schedule) makeReady(v *Volume) {
 	v.scheduled.ready = true
 	s.ready = slices.Insert(s.ready, s.after(v.ID), v)
 	if v.Map != nil && !rule.Off("WAKE_CLOCK") {
-		blockmap.Resume(v.Map.Blocks, s.fr.now)
+		v.Map.Blocks.Resume(s.fr.now)
 	}
 }
 

@@ -25,7 +25,7 @@ func (m *Map) IdleUntilNs(busyNs, intervalNs int64) int64 {
 	v, u := m.v, &m.upkeep
 	calls := len(m.asks) + len(m.ios) + len(m.calls) + len(m.pins.proposals) + m.Fetches.Open()
 	switch {
-	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !blockmap.Idle(m.Blocks) || !m.Flatten.idle():
+	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !m.Blocks.Idle() || !m.Flatten.idle():
 		return 0
 	case !m.Member.idle() || m.Evicting():
 		return 0

@@ -11,22 +11,6 @@ import (
 	"clade/raid/rule"
 )
 
-// DiskClassStatus is the class of a disk. All of it is missing before feature level 11.
-type DiskClassStatus struct {
-	Class membership.DiskClass `json:"class,omitempty"`
-	// What its node finds it to be. That determines Class only when the disk is added.
-	DetectedClass membership.DiskClass `json:"detected_class,omitempty"`
-	ClassGuessed  bool                 `json:"class_guessed,omitempty"` // DetectedClass is only a guess
-	// It took Class from the disk that it replaced, although it seems to be of this class.
-	UnlikeClass membership.DiskClass `json:"unlike_class,omitempty"`
-}
-
-func diskClassStatus(d *membership.Disk) DiskClassStatus {
-	found := d.Hardware.Detected
-	return DiskClassStatus{Class: d.Class, DetectedClass: found.Class, ClassGuessed: found.Guessed,
-		UnlikeClass: d.Unlike}
-}
-
 // Classes answers questions about the classes of a status's disks.
 type Classes []DiskStatus
 
@@ -133,7 +117,7 @@ func shareOn(v *membership.Volume, disks raid.DiskSet) float64 {
 func (w *View) classNotices(out *Status) {
 	for i := range out.Disks {
 		if d := &out.Disks[i]; d.UnlikeClass != "" {
-			what, do := UnlikeText(d.ID, d.DiskClassStatus)
+			what, do := UnlikeText(d.ID, d)
 			out.notice(DiskKey(d.ID)+"-class", do, "%s", what)
 		}
 	}
@@ -205,7 +189,7 @@ func OutsideText(v *VolumeStatus) string {
 }
 
 // UnlikeText says that a replacement seems to be of another class than it has, and what to do.
-func UnlikeText(id raid.DiskID, c DiskClassStatus) (what, do string) {
+func UnlikeText(id raid.DiskID, c *DiskStatus) (what, do string) {
 	set := func(class membership.DiskClass) string {
 		return refusal.Command("disk", "set", id, "--class", string(class))
 	}

@@ -42,8 +42,8 @@ func Judge(w *View) *Status {
 	w.addReplication(out)
 	w.addVolumeUsage(out)
 	out.addHosts(s.Hosts, s.Volumes)
-	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.DefaultClosed})
-	out.DefaultClass = s.DefaultClass
+	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.Defaults.Closed})
+	out.DefaultClass = s.Defaults.Class
 	out.machines(s)
 	rackReport{out, s}.list()
 	out.forcings(s)
@@ -120,7 +120,8 @@ func (w *View) disks(out *Status) {
 			BadBlocks: d.Repairs.Blocks, BadPlaces: d.Repairs.Places, Emptying: d.Leaving(s)}
 		x.Opening = x.State == "missing" && w.opening(d)
 		x.FreeMiB = x.CapacityMiB - min(x.UsedMiB, x.CapacityMiB)
-		x.DiskClassStatus = diskClassStatus(d)
+		x.Class, x.UnlikeClass = d.Class, d.Unlike
+		x.DetectedClass, x.ClassGuessed = d.Hardware.Detected.Class, d.Hardware.Detected.Guessed
 		x.NeedsRack = s.Node(d.Node) != nil && s.Node(d.Node).NeedsRack
 		if note := w.Note(d); note != nil && note.Space != nil {
 			written := min(note.Space.WrittenMiB, x.UsedMiB)

@@ -88,7 +88,8 @@ func TestCapacityIsTheSameOnEveryRoute(t *testing.T) {
 			offer, err := plan.NewVolume(s, status.DiskHealth(), wanted)
 			older, olderErr := plan.NewVolume(status.Hardware(), status.DiskHealth(), wanted)
 			if !reflect.DeepEqual(offer, older) || !reflect.DeepEqual(err, olderErr) {
-				t.Errorf("seed %d: from the state %+v (%v), from the status %+v (%v)", seed, offer, err, older, olderErr)
+				t.Errorf("seed %d: from the state %+v (%v), from the status %+v (%v)",
+					seed, offer, err, older, olderErr)
 			}
 			if err != nil || drained > offer.Create.Layout.M {
 				continue

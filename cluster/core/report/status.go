@@ -111,7 +111,13 @@ type DiskStatus struct {
 
 	NeedsRack bool `json:"needs_rack,omitempty"` // it gets no shards until its node has a rack
 
-	DiskClassStatus
+	// The class is missing before feature level 11.
+	Class membership.DiskClass `json:"class,omitempty"`
+	// What its node finds it to be. That determines Class only when the disk is added.
+	DetectedClass membership.DiskClass `json:"detected_class,omitempty"`
+	ClassGuessed  bool                 `json:"class_guessed,omitempty"` // DetectedClass is only a guess
+	// It took Class from the disk that it replaced, although it seems to be of this class.
+	UnlikeClass membership.DiskClass `json:"unlike_class,omitempty"`
 
 	Opening bool `json:"opening,omitempty"` // it is missing only because its node is still opening it
 

@@ -59,15 +59,14 @@ type Options struct {
 type Disk struct {
 	Options
 
-	own       sync.Mutex // guards the disk; lock it before mu
-	disk      *store.Disk
-	syncing   int            // number of jobs in flight
-	started   *store.SyncJob // the job that the kernel executes asynchronously
-	startedNs int64
-	stepped   bool // requests were executed since run last looked
-	look      workLook
-	delay     groupDelay
-	event     *Event // reused for the next replies; nil: none is free
+	own     sync.Mutex // guards the disk; lock it before mu
+	disk    *store.Disk
+	syncing int // number of jobs in flight
+	started asyncJob
+	stepped bool // requests were executed since run last looked
+	look    workLook
+	delay   groupDelay
+	event   *Event // reused for the next replies; nil: none is free
 
 	mu      sync.Mutex
 	queue   []raid.DiskRequest
@@ -80,6 +79,12 @@ type Disk struct {
 	done chan struct{}
 
 	pace pace
+}
+
+// asyncJob is the job that the kernel executes asynchronously, if there is one.
+type asyncJob struct {
+	job  *store.SyncJob
+	atNs int64
 }
 
 // New returns a runner that Start has yet to start.
@@ -163,7 +168,7 @@ func (w *Disk) release() {
 
 // collect ends the job that the kernel was executing, if it is done, and starts the next ones. The caller holds own.
 func (w *Disk) collect(post func(*Event)) bool {
-	if w.started == nil {
+	if w.started.job == nil {
 		return false
 	}
 	if !w.outcome(post) {
@@ -177,25 +182,25 @@ func (w *Disk) collect(post func(*Event)) bool {
 
 // outcome ends the job that the kernel was executing, if it is done. The caller holds own.
 func (w *Disk) outcome(post func(*Event)) bool {
-	ended, again := w.started.Ended()
+	ended, again := w.started.job.Ended()
 	if !ended {
 		return false
 	}
-	job := w.started
-	w.started = nil
+	job := w.started.job
+	w.started.job = nil
 	if again {
 		w.jobs <- job
 		return true
 	}
-	w.end(job, job.Run(), w.startedNs, post)
+	w.end(job, job.Run(), w.started.atNs, post)
 	return true
 }
 
 // await waits for the job that the kernel is executing. The caller holds own.
 func (w *Disk) await() {
-	if job := w.started; job != nil {
-		w.started = nil
-		w.end(job, job.Run(), w.startedNs, w.Post)
+	if job := w.started.job; job != nil {
+		w.started.job = nil
+		w.end(job, job.Run(), w.started.atNs, w.Post)
 	}
 }
 
@@ -216,8 +221,8 @@ func (w *Disk) launch(job *store.SyncJob, post func(*Event)) bool {
 	switch {
 	case job.Quick():
 		w.end(job, job.Run(), now, post)
-	case w.Bell >= 0 && w.started == nil && job.Start(w.Bell): // a job may be left that a flush has ended already
-		w.started, w.startedNs = job, now
+	case w.Bell >= 0 && w.started.job == nil && job.Start(w.Bell): // a job may be left that a flush has ended already
+		w.started.job, w.started.atNs = job, now
 	default:
 		return false
 	}
@@ -246,7 +251,7 @@ func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Even
 
 // begin returns the next job that the disk wants done, nil if there is none. The caller holds own.
 func (w *Disk) begin(post func(*Event)) *store.SyncJob {
-	if w.started != nil && w.disk.SyncWanted() {
+	if w.started.job != nil && w.disk.SyncWanted() {
 		w.outcome(post) // a flush may have waited for it: then it has ended, and there may be another group
 	}
 	if !w.disk.SyncWanted() || (w.disk.HardDisk() && w.delay.holds(clock.BootNs(), w.disk.WaitingBlocks())) {

@@ -335,12 +335,12 @@ func TestAStartedJobIsKept(t *testing.T) {
 	address([]raid.DiskRequest{r})
 	w.disk.Step(clock.NearBootNs(), []raid.DiskRequest{r})
 	first, next := &store.SyncJob{}, w.disk.BeginSync()
-	w.started = first
+	w.started.job = first
 	w.syncing++
-	if launched := w.launch(next, w.posted); launched || w.started != first {
+	if launched := w.launch(next, w.posted); launched || w.started.job != first {
 		t.Errorf("launched %v, and the first one is forgotten", launched)
 	}
-	w.started = nil
+	w.started.job = nil
 	w.end(next, next.Run(), clock.NearBootNs(), w.posted)
 }
 

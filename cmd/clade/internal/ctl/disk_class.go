@@ -154,7 +154,7 @@ func warnIfUnlike(cmd *cobra.Command, d *api.Disk, old membership.DiskClass) {
 	if d == nil || d.UnlikeClass == "" {
 		return
 	}
-	what, do := report.UnlikeText(raid.DiskID(d.ID), report.DiskClassStatus{
+	what, do := report.UnlikeText(raid.DiskID(d.ID), &report.DiskStatus{
 		Class: membership.DiskClass(d.Class), UnlikeClass: membership.DiskClass(d.UnlikeClass),
 		DetectedClass: membership.DiskClass(d.DetectedClass), ClassGuessed: d.ClassGuessed})
 	warn(cmd, what+"; "+do)

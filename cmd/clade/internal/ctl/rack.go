@@ -77,8 +77,8 @@ func printRackTable(w io.Writer, racks []api.Rack) {
 func rackPreferCommand(t *Target) *cobra.Command {
 	var none bool
 	cmd := &cobra.Command{
-		Use: "prefer [RACK]", Short: "Choose the room that continues if two rooms are cut apart",
-		Long: `Choose the room that continues if two rooms are cut apart.
+		Use: "prefer [RACK]", Short: "Choose the rack that continues if two rooms are cut apart",
+		Long: `Choose the rack that continues if two rooms are cut apart.
 
 This applies if exactly two racks have disks, and both still reach a witness. The
 preferred rack then serves all volumes, unless it is drained or the other rack can serve

@@ -54,7 +54,7 @@ anything. The missing disks are discarded: if one returns, its shards are erased
 can bring a disk back, do that instead.
 
 With --old-data, disks that missed the newest writes are used too. If they hold one
-consistent state, as a room that was cut off does, the whole volume is rewound to it,
+consistent state, as a rack that was cut off does, the whole volume is rewound to it,
 with its snapshots. Otherwise old data is mixed with newer data and unreadable blocks,
 which is refused for a volume that is thin or has had snapshots. The preview says which.
 
