@@ -104,7 +104,7 @@ func (t *Target) thin(r *Request, a *ATA, self MAC, dst []byte) Action {
 		return t.ataReply(r, self, dst, StatusError, ErrRegAbort)
 	case !t.Control.MayUse(r.Src):
 		return t.fail(r, self, dst, ErrorReserved)
-	case n == 0 || a.Command == ATAFindData && n != 1:
+	case n == 0 || (a.Command == ATAFindData && n != 1):
 		return t.fail(r, self, dst, ErrorArgument)
 	case act.LBA >= t.Identity.Sectors || uint64(n) > t.Identity.Sectors-act.LBA:
 		return t.ataReply(r, self, dst, StatusError, ErrRegNotFound)

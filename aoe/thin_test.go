@@ -37,7 +37,8 @@ func TestFeatures(t *testing.T) {
 			t.Fatal(err)
 		}
 		act := target.Handle(&r, self, nil)
-		if act.Kind != c.want || act.Kind == ActionReply && act.Reply[15] == ErrorNone && act.Reply[27] != StatusError {
+		if act.Kind != c.want ||
+			(act.Kind == ActionReply && act.Reply[15] == ErrorNone && act.Reply[27] != StatusError) {
 			t.Errorf("%s: action %d, answer %x", what, act.Kind, act.Reply)
 		}
 		if lba, n := WrittenBy((*ATAHeader)(c.frame)); act.Kind == ActionWrite && (lba != act.LBA || !bytes.Equal(act.Data, make([]byte, n*SectorBytes))) {
@@ -71,7 +72,7 @@ func TestFindIfBlank(t *testing.T) {
 		a, _ := ParseATA(act.Reply)
 		d, _ := ParseDataRange(act.Reply[ATAHeaderBytes:], 0)
 		if act.Kind != ActionReply || (a.Command == StatusReady) != c.answered ||
-			c.answered && d != (DataRange{1000, 1000}) {
+			(c.answered && d != (DataRange{1000, 1000})) {
 			t.Errorf("%+v: status %#x, range %v", c, a.Command, d)
 		}
 	}

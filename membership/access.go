@@ -104,7 +104,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	switch {
 	case c.Everybody && c.Exclusive:
 		return void("a volume cannot be both exclusive and open to all: %w", ErrInvalid)
-	case (was.ShutOut > c.Seen || c.Everybody && was.LetIn > c.Seen) && !rule.Off("ATTACH_LATE"):
+	case (was.ShutOut > c.Seen || (c.Everybody && was.LetIn > c.Seen)) && !rule.Off("ATTACH_LATE"):
 		return Result{Err: ErrOvertaken}
 	case c.Everybody: // this also ends the attachments, so it counts in both directions
 		w.Access = Access{LetIn: s.Applied, ShutOut: s.Applied}

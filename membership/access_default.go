@@ -29,7 +29,7 @@ func (c *SetDefaultAccess) apply(s *State, _ Header) Result {
 
 // access returns who may use the new volume from its first moment. The command has been validated.
 func (c *Create) access(s *State) Access {
-	a := Access{Restricted: c.Nobody || len(c.Hosts) > 0 || s.Defaults.Closed && !c.Open}
+	a := Access{Restricted: c.Nobody || len(c.Hosts) > 0 || (s.Defaults.Closed && !c.Open)}
 	for _, name := range c.Hosts {
 		a.Hosts, a.LetIn = a.Hosts.with(*s.Hosts.Named(name)), s.Applied
 	}

@@ -41,15 +41,15 @@ func (s *State) Blocked(d *Disk, by Obstacles) bool {
 	n := s.Node(d.Node)
 	replaces := func(o Disk) bool { return o.Evacuating && o.Replacement == d.ID }
 	return n == nil ||
-		by&DiskUnusable != 0 && d.State != DiskOK ||
-		by&DiskEvacuating != 0 && d.Evacuating ||
-		by&DiskOrphaned != 0 && d.OrphanedMiB > 0 ||
-		by&NodeDown != 0 && !n.Held ||
-		by&NodeDraining != 0 && n.Draining ||
-		by&NodeRetiring != 0 && n.Retires ||
-		by&NodeLeaving != 0 && n.Leaving ||
+		(by&DiskUnusable != 0 && d.State != DiskOK) ||
+		(by&DiskEvacuating != 0 && d.Evacuating) ||
+		(by&DiskOrphaned != 0 && d.OrphanedMiB > 0) ||
+		(by&NodeDown != 0 && !n.Held) ||
+		(by&NodeDraining != 0 && n.Draining) ||
+		(by&NodeRetiring != 0 && n.Retires) ||
+		(by&NodeLeaving != 0 && n.Leaving) ||
 		(by&NodeNeedsRack != 0 && n.NeedsRack) ||
-		by&DiskReserved != 0 && slices.ContainsFunc(s.Disks, replaces)
+		(by&DiskReserved != 0 && slices.ContainsFunc(s.Disks, replaces))
 }
 
 // Eligible returns the disks to which none of the given obstacles applies.

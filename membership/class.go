@@ -160,7 +160,7 @@ func (c *DiskAdd) needs() Capability {
 // class, whatever the kernel reports (P1).
 func (d *Disk) detected(s *State) {
 	found := d.Hardware.Detected.Class
-	if found == "" || d.Class != "" && !rule.Off("P1") {
+	if found == "" || (d.Class != "" && !rule.Off("P1")) {
 		return
 	}
 	d.Class = found

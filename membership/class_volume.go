@@ -106,7 +106,8 @@ func (c *Choice) MayMigrate(s *State, from, to *Disk) bool {
 	if c.Suits(to) > Forbidden || replaces {
 		return true
 	}
-	return from != nil && ((s.Lost(from) || from.State == DiskDetached) && !rule.Off("P5") || c.Suits(from) < Suitable)
+	return from != nil &&
+		(((s.Lost(from) || from.State == DiskDetached) && !rule.Off("P5")) || c.Suits(from) < Suitable)
 }
 
 // Outside returns the disks outside the volume's class that hold its shards.
@@ -202,7 +203,7 @@ func (c *Create) Inherit(class DiskClass) {
 // weaken the volume.
 func (c *Create) chooseClass(s *State) {
 	all, names := Classes(s.Disks), Classes(s.Disks).Names()
-	if c.Class.Named || len(names) > 0 && c.Class.Name.Among(names) == nil {
+	if c.Class.Named || (len(names) > 0 && c.Class.Name.Among(names) == nil) {
 		return
 	}
 	c.Class.Name = ""
@@ -220,7 +221,7 @@ func (c *Create) chooseClass(s *State) {
 	}
 	for _, name := range names {
 		disks := space.Only(all.Disks(name))
-		weakens := domain.Kind().Count(disks) < layout.Width() || toleratesRack(space) && !toleratesRack(disks)
+		weakens := domain.Kind().Count(disks) < layout.Width() || (toleratesRack(space) && !toleratesRack(disks))
 		if weakens && !rule.Off("P2") {
 			continue
 		}
@@ -268,7 +269,7 @@ func (c *VolumeMove) reclassify(s *State, w *Volume, old *Choice) {
 		}
 		x.settle(s.Disks, Classes(s.Disks).Names(), w)
 		return
-	case c.Undo || c.Add || c.Class == "" && len(c.Disks) == 0:
+	case c.Undo || c.Add || (c.Class == "" && len(c.Disks) == 0):
 		return
 	case !old.Moves:
 		x.Former = old.Class

@@ -149,7 +149,8 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 		if err := s.admits(c); err != nil {
 			return Result{Err: err}
 		}
-		s.Credentials.Invites = slices.DeleteFunc(slices.Clone(s.Credentials.Invites), func(i Invite) bool { return i.Secret == c.Secret && !rule.Off("TOKEN_TWICE") })
+		s.Credentials.Invites = slices.DeleteFunc(slices.Clone(s.Credentials.Invites),
+			func(i Invite) bool { return i.Secret == c.Secret && !rule.Off("TOKEN_TWICE") })
 	}
 	id := s.NextNode
 	s.NextNode++

@@ -43,7 +43,7 @@ func TestADrainedNodeDoesNotStopProvisioning(t *testing.T) {
 				t.Fatalf("%s: %v", c.name, r.Err)
 			}
 			v := m.s.Volume(r.Volume)
-			if disks := v.Data.Disks(); disks.Has(1) != c.usesDrained || c.drained > 1 && disks.Has(2) {
+			if disks := v.Data.Disks(); disks.Has(1) != c.usesDrained || (c.drained > 1 && disks.Has(2)) {
 				t.Errorf("%s: the volume is on %v", c.name, disks)
 			}
 			if _, err := (&Grow{Vol: v.ID(), SizeBytes: 128 << 20}).place(m.s, v); err != nil {

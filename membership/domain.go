@@ -113,7 +113,7 @@ func (c *Create) domain(s *State) FailureDomain {
 		n := s.Node(id)
 		return n != nil && n.Machine.Named
 	})
-	if machines := DomainMachine.Count(s, nodes); machines >= c.Layout.Width() || machines > 1 && named {
+	if machines := DomainMachine.Count(s, nodes); machines >= c.Layout.Width() || (machines > 1 && named) {
 		return DomainMachine
 	}
 	return DomainNode

@@ -51,7 +51,7 @@ func (d *Disk) startEvacuation(s *State) {
 // Leaving reports whether all shards of a disk must migrate to other disks.
 func (d *Disk) Leaving(s *State) bool {
 	n := s.Node(d.Node)
-	return d.Evacuating || n != nil && n.Retires
+	return d.Evacuating || (n != nil && n.Retires)
 }
 
 // DiskEvacuate migrates all data of a disk to other disks, online.

@@ -141,7 +141,7 @@ func (v *Volume) Forcing(works raid.DiskSet) Forcing {
 			}
 		}
 	}
-	out.Needless = len(out.Gone) == 0 || !d.Unsure && d.EveryExtentKeeps(out.Whole)
+	out.Needless = len(out.Gone) == 0 || (!d.Unsure && d.EveryExtentKeeps(out.Whole))
 	out.Rewinding = len(d.RewindTo) > 0
 	out.OldDataOnly = len(out.Whole) == 0
 	out.Resyncing = out.Needless && d.Active && d.Short()

@@ -405,7 +405,7 @@ func (c *SetCommit) apply(s *State, _ Header) Result {
 	for i, sealed := range c.Members {
 		// A later owner knows nothing of the hold, and may have acknowledged writes during it.
 		v := s.Volume(x.Members[i].Vol)
-		if v == nil || v.Data.Epoch != sealed.Epoch && !rule.Off("G4") {
+		if v == nil || (v.Data.Epoch != sealed.Epoch && !rule.Off("G4")) {
 			return void("volume %s has changed its owner: %w", s.VolumeName(x.Members[i].Vol), errStale)
 		}
 		x.Members[i].SizeBytes = sealed.SizeBytes

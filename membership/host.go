@@ -72,7 +72,7 @@ func (l Hosts) without(names ...string) Hosts {
 // valid reports whether commands could have produced the list.
 func (l Hosts) valid(most int) bool {
 	for i := range l {
-		if len(l[i].MACs) > MaxHostMACs || i > 0 && l[i-1].Name >= l[i].Name {
+		if len(l[i].MACs) > MaxHostMACs || (i > 0 && l[i-1].Name >= l[i].Name) {
 			return false
 		}
 	}

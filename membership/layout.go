@@ -35,7 +35,7 @@ func (v *Volume) inLayoutCutover() bool { return v.Data.Swapped && v.Data.Recode
 
 // ChangingLayout reports whether the volume has shards of a new layout, planned or being copied.
 func (v *Volume) ChangingLayout() bool {
-	return v.Data.Recodes() || v.Planned != nil && v.Planned.Layout.K > 0
+	return v.Data.Recodes() || (v.Planned != nil && v.Planned.Layout.K > 0)
 }
 
 // KeepsNewLayout reports whether the volume has destination shards of the requested layout that are
@@ -92,12 +92,12 @@ func (v *Volume) layoutChangeValid() bool {
 	if l := v.Choice.Layout; l != (raid.Layout{}) && l.Validate() != nil {
 		return false
 	}
-	if d.Recodes() && (!v.validLayoutShards(d.Dests, d.Recoding.Layout, 0) || d.Swapped && !d.Exchangeable() ||
+	if d.Recodes() && (!v.validLayoutShards(d.Dests, d.Recoding.Layout, 0) || (d.Swapped && !d.Exchangeable()) ||
 		d.Recoding.Unrotated < 0 || d.Recoding.Unrotated > d.Recoding.Layout.M) {
 		return false
 	}
-	return r == nil || r.Layout.K == 0 && !d.Recodes() ||
-		len(r.Shards) > 0 && v.validLayoutShards(r.Shards, r.Layout, int(r.Shards[0].Extent))
+	return r == nil || (r.Layout.K == 0 && !d.Recodes()) ||
+		(len(r.Shards) > 0 && v.validLayoutShards(r.Shards, r.Layout, int(r.Shards[0].Extent)))
 }
 
 // MiBWith returns the space that the volume's extents would take with layout l.
@@ -158,7 +158,8 @@ func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.DestS
 
 // layoutShards returns the shards of the next layout migration, or why none may be planned now.
 func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.DestShard, error) {
-	if !v.WantsLayout() || v.Planned != nil || len(v.Data.Dests) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable()) {
+	if !v.WantsLayout() || v.Planned != nil ||
+		(len(v.Data.Dests) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable())) {
 		return nil, fmt.Errorf("no layout change was requested, or a migration is already running: %w", ErrExists)
 	}
 	dests := v.PlaceLayout(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))

@@ -20,7 +20,7 @@ type Machine struct {
 
 // Valid returns what is wrong with the name of a machine.
 func (m Machine) Valid() error {
-	if m != (Machine{}) && !validName(m.Name) || m.Boot != "" && !validName(m.Boot) {
+	if (m != (Machine{}) && !validName(m.Name)) || (m.Boot != "" && !validName(m.Boot)) {
 		return fmt.Errorf("machine name %q: letters, digits, '-', '_' and '.', at most %d: %w",
 			m.Name, MaxNameBytes, ErrInvalid)
 	}
@@ -48,7 +48,7 @@ func (i NodeInfo) At(level int) NodeInfo {
 // false if either is nil.
 func (n *Node) Beside(o *Node) bool {
 	return n != nil && o != nil &&
-		(n.ID == o.ID || n.Machine.Name != "" && n.Machine.Name == o.Machine.Name && n.Clone == o.Clone)
+		(n.ID == o.ID || (n.Machine.Name != "" && n.Machine.Name == o.Machine.Name && n.Clone == o.Clone))
 }
 
 // MachineID returns the name of a node's machine, made unique among clones, or "" if it is unknown.
@@ -108,7 +108,8 @@ func (m Machines) Name(id raid.NodeID) string {
 		return first.Machine.Name
 	}
 	for i := range m {
-		if o := &m[i]; first.Host == "" || !o.Beside(first) && (o.Host == first.Host || o.Machine.Name == first.Host) {
+		if o := &m[i]; first.Host == "" ||
+			(!o.Beside(first) && (o.Host == first.Host || o.Machine.Name == first.Host)) {
 			return first.Name // the host name is missing or ambiguous
 		}
 	}
@@ -153,7 +154,7 @@ func (c *NodeMachine) Due(s *State) bool {
 
 // knows reports whether m would not change the node's machine. Only root can query the firmware, so
 // a node that reports nothing stays on the machine on which it joined.
-func (n *Node) knows(m Machine) bool { return n.Machine == m || m == (Machine{}) && !n.Machine.Named }
+func (n *Node) knows(m Machine) bool { return n.Machine == m || (m == (Machine{}) && !n.Machine.Named) }
 
 // runsOn records the machine of node n, a row of s.
 func (n *Node) runsOn(s *State, m Machine) {
@@ -190,7 +191,7 @@ func (n *Node) cloneOf(s *State, m Machine) raid.NodeID {
 		if first == nil {
 			first = o
 		}
-		elsewhere = elsewhere || o.Held && m.Boot != "" && o.Machine.Boot != ""
+		elsewhere = elsewhere || (o.Held && m.Boot != "" && o.Machine.Boot != "")
 	}
 	switch {
 	case n.Machine.Name == m.Name: // its machine has rebooted, and the other nodes have yet to report it

@@ -91,7 +91,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 		return void("move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case v.Planned != nil || len(v.Data.Dests) > 0 && c.Why != MoveLayout:
+	case v.Planned != nil || (len(v.Data.Dests) > 0 && c.Why != MoveLayout):
 		// a backup that has a migration must also know how the previous one ended
 		return void("volume %q is already being migrated: %w", v.Name, ErrExists)
 	case s.Moving.Stopped:
@@ -101,7 +101,7 @@ func (c *Move) apply(s *State, _ Header) Result {
 			"it cannot be migrated until it is fully redundant again", v.Name, ErrInUse)
 	case v.ShrinkStage() >= ShrinkEmpty:
 		return void("volume %q is releasing unused space: %w", v.Name, ErrInUse)
-	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || c.Parity && c.Why == MoveLayout ||
+	case (c.Parity != (c.Why == MoveLayout)) != (len(c.Shards) == 0) || (c.Parity && c.Why == MoveLayout) ||
 		len(c.Shards) > MaxMigrationShards:
 		return void("%d shards, at most %d: %w", len(c.Shards), MaxMigrationShards, ErrInvalid)
 	}
@@ -265,8 +265,8 @@ func (v *Volume) DestinationMiB(d raid.DiskID) (mib uint64) {
 // migrationStarts reports whether the next epoch starts the planned migration.
 func (v *Volume) migrationStarts(s *State) bool {
 	r := v.Planned
-	if r == nil || v.Frozen() || r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds()) ||
-		r.Layout.K == 0 && len(v.Data.Dests) > 0 || r.Layout.K > 0 && !r.Follows(v.Data) ||
+	if r == nil || v.Frozen() || (r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds())) ||
+		(r.Layout.K == 0 && len(v.Data.Dests) > 0) || (r.Layout.K > 0 && !r.Follows(v.Data)) ||
 		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
 		return false
 	}
@@ -299,7 +299,7 @@ func (v *Volume) NeedsNewEpoch(s *State) bool {
 // is frozen, they may hold the last copy of a shard. Those of a new layout are useless then, unless
 // only the disks know where the data is.
 func (v *Volume) dropsMigration() bool {
-	return v.Dropped && len(v.Data.Dests) > 0 && (!v.Frozen() || v.Data.Recodes() && !v.Data.Unsure)
+	return v.Dropped && len(v.Data.Dests) > 0 && (!v.Frozen() || (v.Data.Recodes() && !v.Data.Unsure))
 }
 
 // advanceMigration carries the volume's migration into the next epoch, d. handed says that the

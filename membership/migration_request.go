@@ -145,7 +145,7 @@ func (c *VolumeMove) Check(s *State, v *Volume) error {
 	l, layout := v.Data.Layout, c.Layout != raid.Layout{}
 	switch {
 	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout || c.Class != "") ||
-		c.Add && (c.Parity != 0 || layout || c.Class != "") || layout && c.Parity != 0:
+		(c.Add && (c.Parity != 0 || layout || c.Class != "")) || (layout && c.Parity != 0):
 		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its migration: %w",
 			v.Name, ErrInvalid)
 	case layout && (c.Layout.K > raid.ShardsMax || c.Layout.M > raid.ShardsMax || c.layout(v).Validate() != nil):

@@ -114,7 +114,7 @@ func (s *State) Orphaned(d raid.DiskID, h *raid.Holding) bool {
 		return s.UnknownVolume(h.Vol) && h.MiB > 0
 	}
 	u := v.formerGrowth(h)
-	return u != nil && h.Start > u.Epoch || v.Stray(d, h)
+	return (u != nil && h.Start > u.Epoch) || v.Stray(d, h)
 }
 
 // Stray reports whether a disk that is not a member of the volume was written to as a member before
@@ -247,7 +247,7 @@ func (s *State) Elsewhere(d raid.DiskID, has Holdings) (names []string) {
 				return h.Vol == v.ID() && h.Start > v.Data.Epoch
 			}
 			// a disk is started when its epoch is active
-			return h.Vol == 0 || h.Vol == v.ID() && h.Start > v.Data.LastActive
+			return h.Vol == 0 || (h.Vol == v.ID() && h.Start > v.Data.LastActive)
 		}) {
 			names = append(names, v.Name)
 		}

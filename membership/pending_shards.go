@@ -34,7 +34,7 @@ func (v *Volume) PendingShards() (out []PendingShards) {
 
 // AllocatesOn reports whether a disk has shards of the volume's growth or planned migration.
 func (v *Volume) AllocatesOn(d raid.DiskID) bool {
-	return v.Growth != nil && v.Growth.Disks.Has(d) || v.Planned != nil && v.Planned.Disks().Has(d)
+	return (v.Growth != nil && v.Growth.Disks.Has(d)) || (v.Planned != nil && v.Planned.Disks().Has(d))
 }
 
 // A pool cannot postpone growing until a disk is back. That disk then lacks its shards of the new

@@ -102,7 +102,7 @@ func (c *ShrinkPool) apply(s *State, _ Header) Result {
 	switch {
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
-	case c.Parts < 1 || c.Parts >= len(v.Pool.Parts) || !next && (c.Stage != ShrinkNone || now != ShrinkLeaving):
+	case c.Parts < 1 || c.Parts >= len(v.Pool.Parts) || (!next && (c.Stage != ShrinkNone || now != ShrinkLeaving)):
 		return void("volume %q: stage %d with %d parts after stage %d: %w", v.Name, c.Stage, c.Parts, now, ErrInvalid)
 	case c.Stage == ShrinkEmpty && !v.MayShrink():
 		return void("volume %q is growing, migrating or degraded: %w", v.Name, ErrInUse)

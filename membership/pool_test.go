@@ -94,7 +94,7 @@ func TestAFoundingFindsThePoolOrServesNothing(t *testing.T) {
 			refused := now.roster.Epoch > v.Data.LastActive && v.Data.Elsewhere(now.roster.Places) // as a takeover judges
 			fits := slices.Equal(has, parts[j]) || i >= now.least                                  // else it is ahead of the disks, by empty parts
 			switch {
-			case refused != (loss == LossPool) || !refused && loss != LossNone:
+			case refused != (loss == LossPool) || (!refused && loss != LossNone):
 				t.Errorf("%s: loss %q, and a takeover refuses: %t", name, loss, refused)
 			case refused && i >= now.least, !refused && !fits:
 				t.Errorf("%s: loss %q with parts %v, where the disks have %v", name, loss, has, parts[j])

@@ -25,7 +25,7 @@ func CheckRackName(name string) error {
 // InRackOf reports whether two nodes are in the same rack. It is true for a node and itself, and
 // false if either is nil.
 func (n *Node) InRackOf(o *Node) bool {
-	return n.Beside(o) || n != nil && o != nil && n.Rack != "" && n.Rack == o.Rack
+	return n.Beside(o) || (n != nil && o != nil && n.Rack != "" && n.Rack == o.Rack)
 }
 
 // Racks answers questions about the racks of a State's nodes.
@@ -178,7 +178,7 @@ func (n *Node) acceptRacks(s *State) {
 			most = v.Concentration(s, DomainRack).Shards
 		}
 		switch tooFew := racks < v.Data.Layout.Width(); {
-		case v.Domain == DomainRack && (most > 1 && !v.Separating || tooFew):
+		case v.Domain == DomainRack && ((most > 1 && !v.Separating) || tooFew):
 			w.Domain, w.Choice.HadRackDomain = DomainMachine, true
 		case v.Choice.HadRackDomain && most == 1 && !tooFew && !v.Choice.Busy():
 			w.Domain, w.Choice.HadRackDomain = DomainRack, false

@@ -53,7 +53,7 @@ func (s Space) LeastPerRack(d FailureDomain, width int) int {
 // operator has chosen for it, if any, and none that is being evacuated. Disks that are away count.
 func (s Space) Lasting(state *State, v *Volume) Space {
 	return slices.DeleteFunc(slices.Clone(s), func(d placement.Disk) bool {
-		return len(v.Choice.Disks) > 0 && !v.Choice.Disks.Has(d.ID) || v.Choice.Suits(state.Disk(d.ID)) < Suitable ||
+		return (len(v.Choice.Disks) > 0 && !v.Choice.Disks.Has(d.ID)) || v.Choice.Suits(state.Disk(d.ID)) < Suitable ||
 			state.Blocked(state.Disk(d.ID), DiskEvacuating|NodeRetiring|NodeNeedsRack)
 	})
 }

@@ -121,7 +121,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		w := *v
 		found, _ := f.observed(s, v.ID())
 		found.Accepted = s.fate(v, f).Loss == LossNewer || slices.Contains(forced, v.ID()) ||
-			v.staysForced(found.InSyncList) && s.mayForce(v, f)
+			(v.staysForced(found.InSyncList) && s.mayForce(v, f))
 		found.Lost = len(out.Recoveries.Ancestors) - len(s.Recoveries.Ancestors) - 1
 		w.Data = v.Data.Refound(found)
 		w.skipGrowths(v.Data, found)

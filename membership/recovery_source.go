@@ -56,7 +56,8 @@ func Choose(sources []Source) (*Chosen, error) {
 			log = x
 		}
 	}
-	if log == nil || saved != nil && !log.Log.holds(saved.Copy.Index, saved.Copy.Term) && !rule.Off("RECOVER_OLD_LOG") {
+	if log == nil ||
+		(saved != nil && !log.Log.holds(saved.Copy.Index, saved.Copy.Term) && !rule.Off("RECOVER_OLD_LOG")) {
 		why := "no Raft log is left, and no other backup is newer"
 		if log != nil {
 			why = "newer than all Raft logs that are left"

@@ -285,10 +285,10 @@ func (c *ReplicationEdit) needs() Capability {
 	if c.Link != nil && c.Link.ReplicaClass != "" {
 		return CapClasses
 	}
-	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || c.Link != nil && c.Link.Group != (LinkGroup{}) {
+	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || (c.Link != nil && c.Link.Group != (LinkGroup{})) {
 		return CapGroups
 	}
-	if l := c.Link; c.Follow != nil || l != nil && l.PeerName+l.GivenName+l.PeerLabels+l.ReplicaName != "" {
+	if l := c.Link; c.Follow != nil || (l != nil && l.PeerName+l.GivenName+l.PeerLabels+l.ReplicaName != "") {
 		return CapFollowPrimary
 	}
 	if p := c.Peer; p != nil && max(int(p.FirstSlot), int(p.Slots)) > SlotsPerShelf { // a byte in earlier releases

@@ -30,7 +30,7 @@ func TestTokensAreCreatedAndRevoked(t *testing.T) {
 		{"revoked", &TokenRevoke{Name: "ops"}, nil},
 		{"revoked twice", &TokenRevoke{Name: "ops"}, ErrNotFound},
 	} {
-		if r := c.cmd.apply(s, Header{}); !errors.Is(r.Err, c.want) || c.want == nil && r.Err != nil {
+		if r := c.cmd.apply(s, Header{}); !errors.Is(r.Err, c.want) || (c.want == nil && r.Err != nil) {
 			t.Errorf("%s: %v, not %v", c.name, r.Err, c.want)
 		}
 	}
@@ -84,7 +84,8 @@ func TestTokensOutliveASnapshot(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	again := roundTrip(t, s)
-	if len(again.Credentials.Tokens) != 1 || again.Credentials.Tokens[0].Name != "ops" || !bytes.Equal(again.Credentials.Tokens[0].Hash, s.Credentials.Tokens[0].Hash) {
+	if len(again.Credentials.Tokens) != 1 || again.Credentials.Tokens[0].Name != "ops" ||
+		!bytes.Equal(again.Credentials.Tokens[0].Hash, s.Credentials.Tokens[0].Hash) {
 		t.Errorf("restored: %+v", again.Credentials.Tokens)
 	}
 }

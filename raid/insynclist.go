@@ -175,7 +175,8 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 // lost.
 func (v *Volume) Elsewhere(p Places) bool {
 	now := v.Places()
-	return p.Extents > 0 && (p.Moved != now.Moved || p.Moving != now.Moving && !v.Forced) && !rule.Off("PLACES_OLD") || v.LacksPool(p)
+	return (p.Extents > 0 && (p.Moved != now.Moved || (p.Moving != now.Moving && !v.Forced)) &&
+		!rule.Off("PLACES_OLD")) || v.LacksPool(p)
 }
 
 // LacksPool reports whether the on-disk lists record extents for a block map that the volume's
@@ -183,7 +184,8 @@ func (v *Volume) Elsewhere(p Places) bool {
 // return a mix of old and new data, so it is not served at all. The same applies if the volume has
 // released such extents.
 func (v *Volume) LacksPool(p Places) bool {
-	return p.Extents > 0 && (p.Pooled != v.Pooled || v.Pooled != 0 && int(p.Extents) < len(v.Extents)) && !rule.Off("V14")
+	return p.Extents > 0 && (p.Pooled != v.Pooled || (v.Pooled != 0 && int(p.Extents) < len(v.Extents))) &&
+		!rule.Off("V14")
 }
 
 // PlacesAfter returns the placement in the list if the list's epoch is later than e.

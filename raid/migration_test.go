@@ -36,7 +36,7 @@ func TestCopied(t *testing.T) {
 	}{{0, 0, false, false}, {0, 2, true, false}, {2, 2, false, false}, {3, 2, true, false}, {2, 5, true, true}, {2, 6, false, false}} {
 		v.Copied = c.had
 		n, err := v.Apply(VolumeCommand{Kind: CmdCopied, Epoch: 5, Ver: 7, Copied: c.now})
-		if c.ok != (err == nil) || err != nil && !errors.Is(err, ErrSet) {
+		if c.ok != (err == nil) || (err != nil && !errors.Is(err, ErrSet)) {
 			t.Errorf("%d after %d: %v", c.now, c.had, err)
 		} else if c.ok && (n.Copied != c.now || n.Full() != c.full) {
 			t.Errorf("%d after %d: copied %d, full %v", c.now, c.had, n.Copied, n.Full())

@@ -102,7 +102,7 @@ func (s chunkSet) encode(b []byte) []byte {
 // many chunks.
 func decodeChunkSet(b []byte, chunks uint64) (s chunkSet, ok bool) {
 	s = newChunkSet(chunks)
-	if len(b) == 0 || b[0] == chunkBits && len(b) != 1+8*len(s) || b[0] > chunkBits {
+	if len(b) == 0 || (b[0] == chunkBits && len(b) != 1+8*len(s)) || b[0] > chunkBits {
 		return nil, false
 	}
 	if b[0] == chunkBits {

@@ -109,7 +109,7 @@ func (c *checkpoints) ask() {
 // can.
 func (c *checkpoints) late() bool {
 	used := c.jrn.used()
-	return used > c.jrn.size*3/8 || used > c.jrn.size/4 && c.cp == nil && !c.jrn.frees(used)
+	return used > c.jrn.size*3/8 || (used > c.jrn.size/4 && c.cp == nil && !c.jrn.frees(used))
 }
 
 // writing reports whether the checkpoint in progress has pages to write, which needs no group and
@@ -118,7 +118,7 @@ func (c *checkpoints) writing() bool { return c.cp != nil && c.cp.phase == phase
 
 // flushWanted reports whether a checkpoint waits for a sync of the device that no job is doing.
 func (c *checkpoints) flushWanted() bool {
-	return c.flushing == nil && (c.flushAsked || c.cp != nil && (c.cp.phase == phaseData || c.cp.phase == phaseImage))
+	return c.flushing == nil && (c.flushAsked || (c.cp != nil && (c.cp.phase == phaseData || c.cp.phase == phaseImage)))
 }
 
 // flush returns the job that flushes the device's cache.

@@ -157,7 +157,7 @@ func (c *checksums) forgetShards(shards []shard) {
 	for chunk := range c.pages {
 		i, found := slices.BinarySearchFunc(all, chunk,
 			func(r run, chunk uint64) int { return cmp.Compare(r.at, chunk) })
-		if found || i > 0 && chunk < all[i-1].at+all[i-1].n {
+		if found || (i > 0 && chunk < all[i-1].at+all[i-1].n) {
 			c.forget(chunk)
 		}
 	}
@@ -172,7 +172,7 @@ func (c *checksums) write(n int) error {
 		if rule.Off("C16a") {
 			break
 		}
-		for copies := 0; copies == 0 || p.remade && copies < 2; copies++ {
+		for copies := 0; copies == 0 || (p.remade && copies < 2); copies++ {
 			p.version++
 			p.stamp = c.super.seq + 1
 			p.which = 1 - p.which

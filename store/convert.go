@@ -38,7 +38,7 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 		return finish()
 	}
 	if len(d.space.jobs) > 0 ||
-		d.pages.blank == nil && d.space.stateBytes(0, 0)+chunkSetBytes(d.super.regions) > d.super.imageBytes {
+		(d.pages.blank == nil && d.space.stateBytes(0, 0)+chunkSetBytes(d.super.regions) > d.super.imageBytes) {
 		return false, nil
 	}
 	if err := d.flush(); err != nil {
@@ -62,7 +62,7 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 		if err != nil {
 			return false, d.fail(fmt.Errorf("convert: %w", err))
 		}
-		if len(all) == 2 && all[0].version == all[1].version || rule.Off("CONVERT_ONCE") {
+		if (len(all) == 2 && all[0].version == all[1].version) || rule.Off("CONVERT_ONCE") {
 			break
 		}
 	}

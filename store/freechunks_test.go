@@ -35,7 +35,7 @@ func TestGround(t *testing.T) {
 						first = min(first, c)
 					}
 				}
-				if ok != found || ok && got != first {
+				if ok != found || (ok && got != first) {
 					t.Fatalf("seed %d: chunk %d %t, want %d %t", seed, got, ok, first, found)
 				}
 				if ok {

@@ -133,7 +133,7 @@ func (vs *volumes) streaming() bool {
 // plan chooses the blocks of a group that bypass the journal, and returns those writes. Their
 // memory is reused for the next group.
 func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.Write) {
-	if w.quarantined == nil || g.blocks < w.minBlocks && !vols.streaming() || !g.long() {
+	if w.quarantined == nil || (g.blocks < w.minBlocks && !vols.streaming()) || !g.long() {
 		return nil
 	}
 	if w.since >= journal/2 { // recovery has to read all that was written since a checkpoint
@@ -189,7 +189,7 @@ func (w *longWriter) region(out []device.Write, data []byte, g *group, parts []l
 			end += parts[n].n
 		}
 		v, id, first := parts[0].v, parts[0].id, parts[0].first
-		long := int(end-first) >= w.minBlocks || end-first >= longPartsMin && v.streamsInto(id, first)
+		long := int(end-first) >= w.minBlocks || (end-first >= longPartsMin && v.streamsInto(id, first))
 		if h := v.targetFor(id, first, end, long); h != nil || long {
 			if h == nil {
 				h = w.newTarget(v, id)
@@ -238,7 +238,7 @@ func (v *volume) streamsInto(id regionID, first uint32) bool {
 // long run or continue an earlier one; otherwise nil.
 func (v *volume) targetFor(id regionID, first, end uint32, long bool) *targetChunk {
 	h := v.long.targets[id]
-	if h == nil || !long && (first == 0 || h.has[(first-1)/8]&(1<<((first-1)%8)) == 0) {
+	if h == nil || (!long && (first == 0 || h.has[(first-1)/8]&(1<<((first-1)%8)) == 0)) {
 		return nil
 	}
 	for b := first; b < end; b++ {
@@ -388,7 +388,7 @@ func (j *journal) readBeside(entries []entry) (torn bool, err error) {
 			for k := range blocks {
 				x := &blocks[k]
 				x.Data = b[k*raid.BlockBytes : (k+1)*raid.BlockBytes : (k+1)*raid.BlockBytes]
-				if bad != nil && bad[k] || raid.ChecksumOf(x.Data) != x.Sum {
+				if (bad != nil && bad[k]) || raid.ChecksumOf(x.Data) != x.Sum {
 					x.No, x.Sum = x.No|raid.LostBlock, 0
 				}
 			}
@@ -447,7 +447,7 @@ func (j *journal) followed(lsn uint64) bool {
 	if j.inflight != nil {
 		durable = j.inflight.lsn - 1
 	}
-	return lsn == 0 || lsn < durable || rule.Off("LONG_VOUCHED") && lsn <= j.vouched
+	return lsn == 0 || lsn < durable || (rule.Off("LONG_VOUCHED") && lsn <= j.vouched)
 }
 
 // drainLongWrites frees all chunks that long writes use and no region has moved to. Records that

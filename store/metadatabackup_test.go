@@ -84,7 +84,7 @@ func TestACopyThatIsTorn(t *testing.T) {
 		dev.CrashAt(1)
 		u.d.EndCopy(job, job.Run())
 		dev.PowerOn()
-		if got := u.copies(); len(got) == 0 || !bytes.Equal(got[0], first) && !bytes.Equal(got[0], second) {
+		if got := u.copies(); len(got) == 0 || (!bytes.Equal(got[0], first) && !bytes.Equal(got[0], second)) {
 			t.Fatalf("seed %d: %d copies, and the newest is neither", seed, len(got))
 		}
 	}

@@ -171,7 +171,7 @@ func (j *journal) offer(v *volume, extra uint64) {
 // disk repeats a recall before the confirmation can arrive.
 func (j *journal) confirmed(v *volume, no uint64) {
 	current := v.quota.firstNo <= no && no <= v.quota.no
-	if no == 0 || !current && !rule.Off("A10_STALE") {
+	if no == 0 || (!current && !rule.Off("A10_STALE")) {
 		return
 	}
 	outstanding := uint64(0)

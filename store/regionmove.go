@@ -71,7 +71,7 @@ func (p *applier) moves(a *applying, v *volume, id blockID) bool {
 	}
 	m := move{v, at, h.chunk}
 	more := a.addedPieces(s, m)
-	if more > 0 && (more > p.long.pieces || len(s.pieces)+more > piecesMax) || !p.targetPuts(a, v, at, h) {
+	if (more > 0 && (more > p.long.pieces || len(s.pieces)+more > piecesMax)) || !p.targetPuts(a, v, at, h) {
 		a.stays = h
 		return false
 	}

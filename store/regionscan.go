@@ -162,7 +162,7 @@ func (c *checksums) regionSeqs(v *volume, sh *shard, job *regionsJob, n uint32) 
 			}
 		}
 		seq := min(p.rseq, job.req.S)
-		if p.bad && (!p.dated || p.rseq == 0 && !rule.Off("BLANK_ROTS")) {
+		if p.bad && (!p.dated || (p.rseq == 0 && !rule.Off("BLANK_ROTS"))) {
 			seq = job.req.S
 		}
 		job.out[i] = max(job.out[i], seq)
@@ -172,7 +172,8 @@ func (c *checksums) regionSeqs(v *volume, sh *shard, job *regionsJob, n uint32) 
 // renew has the checkpoint write a cached page p again if the device's copies, read as q, are damaged. A copy that cannot be read may be whole, so
 // only the other place is written then.
 func (c *checksums) renew(p, q *page) {
-	if p.bad || !q.bad || q.unread && c.super.answers(c.dev) != nil { // unread: it may be the whole disk, not these sectors
+	if p.bad || !q.bad ||
+		(q.unread && c.super.answers(c.dev) != nil) { // unread: it may be the whole disk, not these sectors
 		return
 	}
 	p.remade = p.remade || !q.unread

@@ -81,7 +81,7 @@ func (h *held) note(v *volume, f *resyncFill) {
 // been such an epoch.
 func (v *volume) givenUp(e *entry) bool {
 	has := max(v.commit, v.held.newest)
-	return e.seq < has || len(e.hist) > 0 && e.hist[0].From > max(v.start, 1) ||
+	return e.seq < has || (len(e.hist) > 0 && e.hist[0].From > max(v.start, 1)) ||
 		slices.ContainsFunc(e.hist, func(h raid.HistRange) bool { return h.To >= v.start && h.End < has && (h.End > 0 || h.From <= v.start) })
 }
 
@@ -324,7 +324,8 @@ func (vs *volumes) heldRuns() (out []heldRun) {
 			list := v.held.shards[id]
 			for from, to := 0, 0; from < len(list); from = to {
 				s := v.held.asOf(list[from], v.logged)
-				for to = from + 1; to < len(list) && (list[to] == list[from] || list[to] > 0 && v.held.asOf(list[to], v.logged) == s); to++ {
+				for to = from + 1; to < len(list) &&
+					(list[to] == list[from] || (list[to] > 0 && v.held.asOf(list[to], v.logged) == s)); to++ {
 				}
 				if list[from] == 0 {
 					continue

@@ -23,7 +23,7 @@ type Remains struct {
 // FindRemains looks for a disk whose beginning was overwritten. It reads only a few pages. It
 // returns nil if there is none, or if the disk has a superblock.
 func FindRemains(dev device.Device) *Remains {
-	if _, err := readSupers(dev); !errors.Is(err, ErrNotFormatted) && !errors.Is(err, ErrSuperblock) ||
+	if _, err := readSupers(dev); (!errors.Is(err, ErrNotFormatted) && !errors.Is(err, ErrSuperblock)) ||
 		dev.Size() < blankBytes {
 		return nil
 	}
@@ -98,9 +98,9 @@ func better(a, b *Repair) *Repair {
 	switch {
 	case a == nil:
 		return b
-	case b == nil || a.Whole && !b.Whole:
+	case b == nil || (a.Whole && !b.Whole):
 		return a
-	case b.Whole && !a.Whole || b.newest > a.newest || b.newest == a.newest && b.super.seq > a.super.seq:
+	case (b.Whole && !a.Whole) || b.newest > a.newest || (b.newest == a.newest && b.super.seq > a.super.seq):
 		return b
 	}
 	return a

@@ -43,7 +43,7 @@ func TestAQueueEndsEachOperationOnce(t *testing.T) {
 		}
 		for range reads {
 			op := <-ended
-			if !open[op] || !errors.Is(op.Err, wantErr) || op.Err == nil && !bytes.Equal(op.Data, want) {
+			if !open[op] || !errors.Is(op.Err, wantErr) || (op.Err == nil && !bytes.Equal(op.Data, want)) {
 				t.Fatalf("%s: open %v, error %v, data %.4v", name, open[op], op.Err, op.Data)
 			}
 			delete(open, op)

@@ -50,7 +50,7 @@ func TestShelvesFilter(t *testing.T) {
 		for slot := range 256 {
 			frame := aoeHeader(2, 0, x.Shelf)
 			frame[offsetSlot] = byte(slot)
-			want := in[[2]int{int(x.Shelf), slot}] || slot == slotAll && x.Shelf != 8
+			want := in[[2]int{int(x.Shelf), slot}] || (slot == slotAll && x.Shelf != 8)
 			if got, err := vm.Run(frame); err != nil || (got != 0) != want {
 				t.Fatalf("a request for e%d.%d: %d, %v", x.Shelf, slot, got, err)
 			}

@@ -106,7 +106,8 @@ func TestARepeatedCreateMustAskForTheSameVolume(t *testing.T) {
 	for i, first := range variants {
 		create(i, first)
 		for _, second := range append(variants, `"labels":{"a":"b"}`, `"macs":9`) {
-			if status, text := create(i, second); (status < 300) != (second == first) || status > 300 && status != 409 {
+			if status, text := create(i, second); (status < 300) != (second == first) ||
+				(status > 300 && status != 409) {
 				t.Errorf("%s after %s: %d %s", second, first, status, text)
 			}
 		}

@@ -81,7 +81,8 @@ func foreignHost(req *http.Request, names []string) error {
 	}
 	first, domain, _ := strings.Cut(host, ".")
 	for _, n := range names {
-		if n = strings.ToLower(n); n == host || n == first || n == "*."+domain && req.TLS != nil { // the browser has seen the certificate that says so
+		if n = strings.ToLower(n); n == host || n == first ||
+			(n == "*."+domain && req.TLS != nil) { // the browser has seen the certificate that says so
 			return nil
 		}
 	}

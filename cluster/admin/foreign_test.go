@@ -48,7 +48,7 @@ func TestWhatBrowsersSendForOtherSitesIsRefused(t *testing.T) {
 		{"faults", "POST", lowlevel.PathFault, 404, nil},
 	} {
 		code, text := ask(t, http.DefaultClient, c.method, "http://"+at+c.path, handoff, c.headers...)
-		if code != c.code || code == 403 && !strings.Contains(text, `"refused":true`) {
+		if code != c.code || (code == 403 && !strings.Contains(text, `"refused":true`)) {
 			t.Errorf("%s: %d, not %d: %.200s", c.name, code, c.code, text)
 		}
 	}

@@ -327,7 +327,7 @@ func TestEveryResourceRouteChecksRoleAndOrigin(t *testing.T) {
 			_ = json.Unmarshal([]byte(text), &e) // a response that is no error has no code
 			code, denied := map[int]string{401: "unauthorized", 403: "forbidden", 404: "no_route"}[got]
 			denied = denied && e.Code == code
-			if denied != (x.want != allowed) || denied && got != x.want {
+			if denied != (x.want != allowed) || (denied && got != x.want) {
 				t.Errorf("%s %s with %q: status %d, want %d: %s", method, x.base+path, x.headers, got, x.want, text)
 			}
 		}

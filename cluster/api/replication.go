@@ -122,7 +122,7 @@ type Replication struct {
 
 // Diverged reports whether each side may hold writes that the other lacks.
 func (r *Replication) Diverged() bool {
-	return r.State == ReplicationSplitBrain || r.State == ReplicationNeedsResync && !r.Damaged
+	return r.State == ReplicationSplitBrain || (r.State == ReplicationNeedsResync && !r.Damaged)
 }
 
 // Retention says how many recovery points a replica keeps besides the newest one.

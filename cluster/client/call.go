@@ -109,7 +109,7 @@ func (c *Client) send(ctx context.Context, q request, out any) error {
 		}
 	}
 	tryNext := func(err error) bool {
-		return neverSent(err) || Temporary(err) && !q.once || api.HasCode(err, api.CodeWrongNode)
+		return neverSent(err) || (Temporary(err) && !q.once) || api.HasCode(err, api.CodeWrongNode)
 	}
 	var unknown, last error // the first attempt that may have changed something, and the last one
 	err := failover(ctx, c, tryNext, func(node *Client) error {
@@ -122,7 +122,7 @@ func (c *Client) send(ctx context.Context, q request, out any) error {
 	switch {
 	case err == nil || unknown == nil:
 		return err
-	case q.method == http.MethodDelete && (api.HasCode(last, api.CodeNotFound) || q.once && q.isGone(ctx, c)):
+	case q.method == http.MethodDelete && (api.HasCode(last, api.CodeNotFound) || (q.once && q.isGone(ctx, c))):
 		return nil // the attempt whose response was lost has succeeded
 	case last == unknown: //nolint:errorlint // the same attempt, not the same kind of error
 		return fmt.Errorf("outcome unknown: %w", unknown)

@@ -105,7 +105,7 @@ func (e *UnreachableError) Unwrap() error { return e.Err }
 // Temporary reports whether a request's outcome is unknown, so that repeating it may succeed.
 func Temporary(err error) bool {
 	if e, ok := errors.AsType[*api.Error](err); ok {
-		return e.Code == api.CodeNoAnswer || !e.Refused && e.Code == ""
+		return e.Code == api.CodeNoAnswer || (!e.Refused && e.Code == "")
 	}
 	_, unreachable := errors.AsType[*UnreachableError](err)
 	return unreachable
@@ -114,7 +114,7 @@ func Temporary(err error) bool {
 // neverSent reports whether a request has certainly not reached its node.
 func neverSent(err error) bool {
 	failed, ok := errors.AsType[*net.OpError](err)
-	return ok && failed.Op == "dial" || errors.Is(err, ErrNoProof)
+	return (ok && failed.Op == "dial") || errors.Is(err, ErrNoProof)
 }
 
 // Failover calls job with a client that is bound to a single node. While the job's error is
@@ -158,7 +158,7 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 			return err
 		}
 	}
-	tryNext := func(err error) bool { return neverSent(err) || method == http.MethodGet && Temporary(err) }
+	tryNext := func(err error) bool { return neverSent(err) || (method == http.MethodGet && Temporary(err)) }
 	return failover(ctx, c, tryNext, func(node *Client) error {
 		resp, err := node.Open(ctx, method, path, bytes.NewReader(body))
 		if err != nil {

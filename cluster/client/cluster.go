@@ -191,7 +191,7 @@ func (c *Client) Wait(ctx context.Context, id string) error {
 	var err error
 	if !poll.Until(ctx, poll.Forever, func() bool {
 		op, err = c.Operation(ctx, id)
-		return err == nil && op.Ended() || err != nil && !Temporary(err)
+		return (err == nil && op.Ended()) || (err != nil && !Temporary(err))
 	}) {
 		return ctx.Err()
 	}

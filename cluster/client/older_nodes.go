@@ -84,7 +84,7 @@ func (f withFallback) RoundTrip(req *http.Request) (*http.Response, error) {
 func lacksRoute(err error) bool {
 	e, ok := errors.AsType[*api.Error](err)
 	return ok && (e.Code == api.CodeNoRoute ||
-		e.Code == "" && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed))
+		(e.Code == "" && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)))
 }
 
 // olderRoutes implements service.Backend with a node's low-level routes.

@@ -49,7 +49,7 @@ func newNode(address string, token func() (string, error)) (*node, error) {
 		n.base, n.transport = "http://"+n.base, &eitherScheme{secure: bearer{token: token}}
 	}
 	u, err := url.Parse(n.base)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
+	if err != nil || (u.Scheme != "https" && u.Scheme != "http") || u.Host == "" {
 		return nil, fmt.Errorf("address %q: write https://host:port", address)
 	}
 	if u.Scheme == "https" {

@@ -147,7 +147,7 @@ func fenceStep(n *Node, a *adminOpen) {
 func fencedByState(s *membership.State, v *membership.Volume) bool {
 	d := v.Data
 	if v.Strict && !rule.Off("DETACH_STRICT") {
-		return d.LastActive == 0 || d.Active && d.Released == d.Epoch
+		return d.LastActive == 0 || (d.Active && d.Released == d.Epoch)
 	}
 	return !s.OwnerLives(d) || !d.Active || rule.Off("DETACH_UNASKED")
 }

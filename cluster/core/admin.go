@@ -72,7 +72,7 @@ func (t *adminTable) applied(r *membership.Result, s *membership.State) (q wire.
 		a.current, a.ids, a.sent = true, nil, 0
 		return q, out, false
 	}
-	if i < 0 || t.open[i].req.Kind == "delete" && !r.OK() { // the volume got a new owner first: adminStep tries again
+	if i < 0 || (t.open[i].req.Kind == "delete" && !r.OK()) { // the volume got a new owner first: adminStep tries again
 		return q, out, false
 	}
 	if t.open[i].accessApplied(r) {
@@ -233,7 +233,7 @@ func (n *Node) adminStep() {
 			n.adminEnd(a.req, wire.AdminReply{Err: whyNoAnswer(n.group.State(), a.req, lead), Code: refusal.NoAnswer})
 			continue
 		}
-		if !accessStep(n, &a.req) || a.sent != 0 && n.now-a.sent < adminRetryNs || lead == 0 {
+		if !accessStep(n, &a.req) || (a.sent != 0 && n.now-a.sent < adminRetryNs) || lead == 0 {
 			continue
 		}
 		if a.req.Kind != "propose" && a.req.Vol >= n.group.State().NextVolume && !a.current {

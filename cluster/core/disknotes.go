@@ -53,7 +53,7 @@ func (n *Node) DiskPace(nowNs int64, us map[raid.DiskID]uint32) (leaveOut raid.D
 		others := otherPaces(w, x.Disk)
 		slow := p.step(now, others)
 		p.dispensable++
-		if p.bad == 0 && !slow || !dispensable(w, x.Disk) {
+		if (p.bad == 0 && !slow) || !dispensable(w, x.Disk) {
 			p.dispensable = 0
 		}
 		_, theirs := medianPace(others)

@@ -168,7 +168,7 @@ func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke b
 		}
 	}
 	l.revoke.Stop(func(t membership.NodeTerm) bool {
-		return l.planner.Suspects(s, h, nowNs, t) || t.Node == l.peers.self && ended
+		return l.planner.Suspects(s, h, nowNs, t) || (t.Node == l.peers.self && ended)
 	})
 	return revoke
 }
@@ -280,7 +280,7 @@ func (l *leaderDuty) follow(lead raid.NodeID, nowNs, wokeNs int64) {
 // silent: followers forget the leader, and the one with the lowest id stands.
 func (n *Node) leaderLost(id raid.NodeID) {
 	lead, _ := n.group.Leader()
-	if lead != id && lead != 0 || id == n.opt.ID {
+	if (lead != id && lead != 0) || id == n.opt.ID {
 		return
 	}
 	n.group.ForgetLeader()
@@ -313,7 +313,7 @@ func (p *peerTable) stand(g *consensus.Group, dead raid.NodeID) {
 			continue
 		}
 		voters++
-		if m.Node == p.self || m.Node != dead && p.up(m.Node) {
+		if m.Node == p.self || (m.Node != dead && p.up(m.Node)) {
 			there++
 			if g.State().Node(m.Node).Beside(g.State().Node(dead)) {
 				beside = cmp.Or(beside, m.Node)

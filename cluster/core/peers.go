@@ -146,7 +146,7 @@ func (p *peerTable) votersHeard(nowNs int64, voters membership.Voters, missing [
 	return voters.Majority(func(id raid.NodeID) bool {
 		h := p.book.last(id)
 		return id == p.self || !slices.Contains(missing, id) ||
-			h != nil && nowNs-max(h.heard, h.voteNs) < plan.SuspectNs
+			(h != nil && nowNs-max(h.heard, h.voteNs) < plan.SuspectNs)
 	})
 }
 

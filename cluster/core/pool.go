@@ -61,7 +61,7 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 func (v *volume) askSnapshot(r wire.AdminRequest, s *membership.State, reach raid.DiskSet,
 	out *outlet) error {
 	t := r.Snapshot.Transfer
-	if v.Map != nil && (t != nil && t.NeedBytes > 0 || r.Snapshot.Op == wire.SnapshotFlatten) {
+	if v.Map != nil && ((t != nil && t.NeedBytes > 0) || r.Snapshot.Op == wire.SnapshotFlatten) {
 		v.Map.SetSpare(v.pool.spareMiB(s, v.Conf) << 20)
 	}
 	if v.Map != nil && r.Snapshot.Op == wire.SnapshotReplicate {
@@ -112,7 +112,7 @@ func (g *poolGrowth) planPart(s *membership.State, mv *membership.Volume, works 
 // disks.
 func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *outlet) {
 	c, p := v.Conf, &v.pool
-	if c.Pool == nil && c.Growth == nil || !v.Serving() {
+	if (c.Pool == nil && c.Growth == nil) || !v.Serving() {
 		return
 	}
 	var want mapped.PoolWant
@@ -127,7 +127,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 		}
 		cramped = out.now-p.sinceNs > partWaitNs && (len(c.Waits()) > 0 || !c.GrowsOn(reach().And(s.Working())))
 		switch {
-		case !cramped || c.Enlarges() && want.MostMiB == 0:
+		case !cramped || (c.Enlarges() && want.MostMiB == 0):
 		case c.Enlarges() && !p.due(out.now, c):
 			return
 		case c.Enlarges():

@@ -239,8 +239,8 @@ func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
 
 // goesFirst reports whether a short volume has a step of its own to take before another volume's.
 func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
-	return step >= wire.ReclaimSnapshot && p.Relieves ||
-		step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable
+	return (step >= wire.ReclaimSnapshot && p.Relieves) ||
+		(step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable)
 }
 
 // waitsForOthers reports whether a short volume defers a step of its own, because another volume
@@ -262,7 +262,7 @@ func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []p
 func (p *poolView) headroomMiB() uint64 {
 	tenth := (p.Bytes - min(p.FreeBytes, p.Bytes)) / 9
 	mib := (tenth - min(p.FreeBytes, tenth)) >> 20
-	if mib == 0 || p.Receiving || p.Replication != nil && p.Replication.Role == replication.Replica {
+	if mib == 0 || p.Receiving || (p.Replication != nil && p.Replication.Role == replication.Replica) {
 		return 0
 	}
 	if p.Snapshots == 0 && p.Schedule.Off() {

@@ -47,7 +47,7 @@ func (r *repairs) due(s *membership.State, nowNs int64) (out []*membership.DiskR
 	}
 	*r = slices.DeleteFunc(*r, func(x repaired) bool {
 		row := s.Disk(x.disk)
-		return row == nil || row.AttachGen != x.gen || x.blocks == 0 && x.proposed == nil
+		return row == nil || row.AttachGen != x.gen || (x.blocks == 0 && x.proposed == nil)
 	})
 	for i := range *r {
 		x := &(*r)[i]
@@ -59,7 +59,7 @@ func (r *repairs) due(s *membership.State, nowNs int64) (out []*membership.DiskR
 			}
 			x.proposed = nil
 		}
-		if x.atNs != 0 && nowNs-x.atNs < repairsEveryNs || x.blocks == 0 && x.proposed == nil {
+		if (x.atNs != 0 && nowNs-x.atNs < repairsEveryNs) || (x.blocks == 0 && x.proposed == nil) {
 			continue
 		}
 		if x.proposed == nil {

@@ -28,7 +28,7 @@ func TestOwnDropsAreNoLossOnTheSAN(t *testing.T) {
 			if moved := l.server(1) != owner; moved == own {
 				t.Errorf("the volume has moved: %v", moved)
 			}
-			if blamed := status.Health != "healthy"; blamed == own || own && owner.all {
+			if blamed := status.Health != "healthy"; blamed == own || (own && owner.all) {
 				t.Errorf("promiscuous: %v; problems: %+v", owner.all, status.Problems)
 			}
 		})

@@ -53,7 +53,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	old, shardsChanged := v.Conf, v.fresh || shardSetChanged(v.Conf, mv)
 	if shardsChanged {
 		for _, d := range n.disks.open { // it may have left the volume, or not join it after all
-			if v.Conf.AllocatesOn(d) || v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil {
+			if v.Conf.AllocatesOn(d) || (v.Conf.Data.Member(d) != nil && mv.Data.Member(d) == nil) {
 				n.disks.odd = append(n.disks.odd, strayShards{disk: d, Holding: raid.Holding{Vol: v.ID}})
 			}
 		}
@@ -95,7 +95,7 @@ func (n *Node) handOffToGrow(v *volume) {
 	}
 	grows := v.growsNs != 0 && c.GrowsOn(n.reach().And(n.group.State().Working()))
 	turns = turns && n.now-v.turnsNs >= int64(c.Retries)*turnAgainNs
-	if (grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growWaitNs) || v.poolTurns(grows) {
+	if ((grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growWaitNs)) || v.poolTurns(grows) {
 		v.Owner.Release(n.now)
 	}
 	v.poolStep(n.group.State(), n.reach, &n.ready)

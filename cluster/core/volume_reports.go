@@ -197,7 +197,7 @@ func heartbeatReport(nowNs int64, v *volume, san *sanpaths.Watch) *wire.VolumeRe
 	if v != nil && v.Conf.Data.Active {
 		v.behind = nil
 	}
-	if v == nil || v.Owner == nil && v.fence == 0 && v.behind == nil {
+	if v == nil || (v.Owner == nil && v.fence == 0 && v.behind == nil) {
 		return nil
 	}
 	r := v.report(nowNs, san)

@@ -65,7 +65,7 @@ func TestADecisionIsOnDisksWhenItIsTold(t *testing.T) {
 		owner, began, before, waits := l.owner(1), time.Now(), uint64(0), false
 		owner.inspect(func(r *Runtime) { before, waits = r.node.Group().Applied(), !r.node.CopiesLate() })
 		for _, x := range owner.status().Nodes {
-			waits = waits && (x.ID == owner.r.id.Node || x.HeardNs >= 0 && x.HeardNs < report.NodeDownNs/2)
+			waits = waits && (x.ID == owner.r.id.Node || (x.HeardNs >= 0 && x.HeardNs < report.NodeDownNs/2))
 		}
 		set := &aoe.ControlRequest{Kind: aoe.ControlConfigForce, Config: []byte{byte(i)}}
 		if _, err := l.nodes[0].r.Admin(t.Context(), wire.AdminRequest{Kind: "control", Vol: 1, Control: set}); err != nil {

@@ -36,7 +36,8 @@ func (k *clientKeeper) load() (known front.KnownClients) {
 		k.r.log.Warn("cannot load the list of hosts with open volumes",
 			"hint", "before you delete a volume, check that no host has it mounted", "err", err)
 	}
-	if err != nil || known.Cluster != k.r.id.Cluster && !slices.Contains(datadir.LoadFounded(k.r.opt.Dir).Ancestors, known.Cluster) {
+	if err != nil || (known.Cluster != k.r.id.Cluster &&
+		!slices.Contains(datadir.LoadFounded(k.r.opt.Dir).Ancestors, known.Cluster)) {
 		return front.KnownClients{}
 	}
 	return known

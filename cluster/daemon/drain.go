@@ -97,7 +97,7 @@ func (r *Runtime) handOver(ctx context.Context, draining bool) error {
 			}
 		}
 		alone = !r.peers.hasSuccessor(r.node.State())
-		return owned == 0 || alone || owned <= still && time.Since(began) > standstillSettles
+		return owned == 0 || alone || (owned <= still && time.Since(began) > standstillSettles)
 	})
 	if err != nil {
 		return fmt.Errorf("drain: volumes are still served here: %w", err) // the core may still write the counts

@@ -164,7 +164,7 @@ func TestASpareTakesThePlaceOfADiskThatDoesNotComeBack(t *testing.T) {
 	l.nodes[0].until("node 3 is back", func(s *report.LocalStatus) bool { return s.Nodes[2].State == "up" })
 	l.nodes[0].until("its disk is missed, or has been replaced since", func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)
-		return v != nil && len(v.InSync) == 2 || s.Disks[2].Node == 4
+		return (v != nil && len(v.InSync) == 2) || s.Disks[2].Node == 4
 	})
 	l.nodes[0].until("the volume is whole again", func(s *report.LocalStatus) bool {
 		v := volumeIn(s, 1)

@@ -63,7 +63,7 @@ func adminNotices(c *config.Config) (out []report.Problem) {
 func loopback(at string) bool {
 	host, _, err := net.SplitHostPort(at)
 	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
+	return err == nil && (host == "localhost" || (ip != nil && ip.IsLoopback()))
 }
 
 // configNotices reports ambiguous lines of config.toml.

@@ -71,7 +71,7 @@ func (k *Keys) Of(id raid.NodeID) membership.PublicKey {
 
 // fits reports whether a key proves that the other side is node id. Before the cluster authenticates by keys, it accepts every key.
 func (k *Keys) fits(id raid.NodeID, public membership.PublicKey) bool {
-	return !k.Trusts() || public != membership.PublicKey{} && k.Of(id) == public || rule.Off("ANY_KEY")
+	return !k.Trusts() || (public != membership.PublicKey{} && k.Of(id) == public) || rule.Off("ANY_KEY")
 }
 
 // Follow takes over the keys in the applied state, and returns whether they have changed. Call it in the core's goroutine.

@@ -152,7 +152,7 @@ func TestNothingIsTakenOfWhatTheMiddleChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a, b, ca, cb := knowing(t)
 			between := newMiddle(t, b.Addr(), func(no int, r []byte) [][]byte {
-				if no == changed || no == changed+1 && name == "reorders" {
+				if no == changed || (no == changed+1 && name == "reorders") {
 					return change(r, no > changed)
 				}
 				return [][]byte{r}

@@ -202,7 +202,7 @@ func (s *Service) otherSide(ctx context.Context, volumes ...raid.VolumeID) (
 		return peer, nil, err
 	}
 	for _, row := range rows {
-		if far := theirs.link(row.ID); (far == nil || far.Volume == "" && !far.Ended) && !row.Replica {
+		if far := theirs.link(row.ID); (far == nil || (far.Volume == "" && !far.Ended)) && !row.Replica {
 			return peer, nil, errors.New("it has no replica yet")
 		}
 		view, err := theirs.viewOf(row)

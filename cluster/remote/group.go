@@ -164,7 +164,7 @@ func (s *Service) Points(ctx context.Context, id membership.GroupID, replica boo
 	}
 	for _, members := range slices.Backward(sets) {
 		first := members[0]
-		if listed := st.Groups.Set(membership.SetOf(first.ID)) != nil; listed || !replica && !first.History {
+		if listed := st.Groups.Set(membership.SetOf(first.ID)) != nil; listed || (!replica && !first.History) {
 			continue
 		}
 		point := api.GroupSnapshot{ID: api.GroupByID(uint64(id)) + "@" + first.Name, Name: first.Name,

@@ -72,8 +72,8 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 		news.PeerPoints = l.far.View.Points
 	}
 	// Points move only over connections that the replica makes.
-	news.OneWay = l.mine.Role == replication.Replica && p.silent(p.polled) ||
-		l.mine.Role == replication.Primary && p.farErr != ""
+	news.OneWay = (l.mine.Role == replication.Replica && p.silent(p.polled)) ||
+		(l.mine.Role == replication.Primary && p.farErr != "")
 	if l.pulling != nil {
 		news.DoneBytes, news.BytesPerSecond = l.pulling.doneBytes.Load(), l.pulling.rate()
 	} else if l.sending != nil {

@@ -124,7 +124,7 @@ func (s *Service) AddPeer(ctx context.Context, spec api.PeerSpec) (string, error
 	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		r := &st.Replication
 		switch old := r.Peer(t.ID); {
-		case r.Invitation(t.ID) != nil || old != nil && old.Inviter:
+		case r.Invitation(t.ID) != nil || (old != nil && old.Inviter):
 			return nil, refusal.New("run clade peer add in the other cluster", "this cluster has issued the invitation")
 		case old != nil:
 			p = *old
@@ -253,7 +253,7 @@ func update(p *membership.Peer, change api.PeerUpdate) error {
 		p.FirstSlot, p.Slots = membership.Slot(r.First), uint16(r.Last-r.First+1)
 	}
 	if mbps := change.MBps; mbps != nil {
-		if math.IsNaN(*mbps) || *mbps != 0 && (*mbps < slowestMBps || *mbps > fastestMBps) {
+		if math.IsNaN(*mbps) || (*mbps != 0 && (*mbps < slowestMBps || *mbps > fastestMBps)) {
 			return refusal.New("", "a bandwidth limit is from %v to %d MB/s, or 0 for none", slowestMBps, fastestMBps)
 		}
 		p.BytesPerSecond = uint64(math.Round(*mbps * 1e6))

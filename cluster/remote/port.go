@@ -29,7 +29,7 @@ type port struct {
 func (s *Service) tendPort(ctx context.Context, st *membership.State) {
 	r, self := &st.Replication, st.Node(s.local.ID)
 	valid := func(i membership.PeerInvitation) bool { return s.nowMs() < i.ExpiresMs }
-	if self == nil || len(r.Peers) == 0 && !slices.ContainsFunc(r.Invitations, valid) {
+	if self == nil || (len(r.Peers) == 0 && !slices.ContainsFunc(r.Invitations, valid)) {
 		s.port.shut()
 		return
 	}

@@ -20,7 +20,7 @@ func TestSwappedNetworksAreRecognised(t *testing.T) {
 		{"10.9.0.2:7770", []string{"eth0"}, ""},
 		{"n1.example.org:7770", []string{"eth0"}, ""},
 	} {
-		if got := swapped(c.advertise, c.san, all); c.want == "" && got != "" || !strings.Contains(got, c.want) {
+		if got := swapped(c.advertise, c.san, all); (c.want == "" && got != "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s, %v: %q, want %q", c.advertise, c.san, got, c.want)
 		}
 	}

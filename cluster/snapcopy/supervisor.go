@@ -201,7 +201,7 @@ func (s *Supervisor) check(vol raid.VolumeID, pool *membership.Pool) {
 	switch {
 	case now == nil:
 		x.complete = true
-	case now.Discarded && !now.Pending || now.ID != fmt.Sprintf("%x", pool.CopyOf[:]):
+	case (now.Discarded && !now.Pending) || now.ID != fmt.Sprintf("%x", pool.CopyOf[:]):
 	case running, idle < CheckInterval, now.Pending && idle < startWait:
 	default:
 		s.jobs.Go(func() { s.resume(vol, pool.CopyFrom, now.ID) })

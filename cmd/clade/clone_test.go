@@ -148,7 +148,7 @@ func (n *oneNode) fillDisk(leaveMiB uint64) {
 		}
 		for _, v := range status.Volumes {
 			conf := state.Volume(v.ID)
-			if conf.Growth != nil || conf.Pool != nil && (!v.Space.Known || conf.Pool.Low(v.Space.FreeBytes)) {
+			if conf.Growth != nil || (conf.Pool != nil && (!v.Space.Known || conf.Pool.Low(v.Space.FreeBytes))) {
 				return v.Name + " grows"
 			}
 		}

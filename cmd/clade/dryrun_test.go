@@ -70,7 +70,7 @@ func (st *stage) play(s sites, form string) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, a := range st.actions {
-		byCLI := a.api == "" || form == "cli" && a.cli != ""
+		byCLI := a.api == "" || (form == "cli" && a.cli != "")
 		try := func(dry bool) (verdict, output string) {
 			if byCLI {
 				return s.tryCommand(st.at, a.cli, dry)

@@ -172,7 +172,7 @@ func TestThePackageNamesWhatComesBeforeIt(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		if got := string(out); !strings.Contains(got, set.want) || set.want == "" && strings.Contains(got, "mv ") {
+		if got := string(out); !strings.Contains(got, set.want) || (set.want == "" && strings.Contains(got, "mv ")) {
 			t.Errorf("with %+v it says:\n%s", set, got)
 		}
 	}

@@ -52,7 +52,7 @@ func TestANodeThatHasJustStartedChoosesNoPoorLayout(t *testing.T) {
 		out, _ := execute("volume", "create", "--size", "4MiB", "--slot", "1",
 			"--api", strings.TrimPrefix(srv.URL, "http://"))
 		refused := made.Layout.K == 0 && strings.Contains(out, "default layout 2+1 needs 3 nodes")
-		if refused != (lateMs > 0) || !refused && (made.Layout.K != 2 || made.Layout.M != 1) {
+		if refused != (lateMs > 0) || (!refused && (made.Layout.K != 2 || made.Layout.M != 1)) {
 			t.Errorf("others away for %d ms: layout %+v\n%s", lateMs, made.Layout, out)
 		}
 	}

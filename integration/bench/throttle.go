@@ -65,7 +65,8 @@ func groupOf(root string) (string, error) {
 		return "", err
 	}
 	for line := range strings.SplitSeq(string(raw), "\n") {
-		if part := strings.SplitN(line, ":", 3); len(part) == 3 && (part[1] == "blkio" || part[1] == "" && filepath.Base(root) != "blkio") {
+		if part := strings.SplitN(line, ":", 3); len(part) == 3 &&
+			(part[1] == "blkio" || (part[1] == "" && filepath.Base(root) != "blkio")) {
 			return filepath.Join(root, part[2]), nil
 		}
 	}

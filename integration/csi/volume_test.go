@@ -60,7 +60,7 @@ func (v *volume) create() error {
 	if err != nil {
 		return err
 	}
-	if got := out.GetVolume(); v.id != "" && v.id != got.GetVolumeId() || got.GetCapacityBytes() < v.size {
+	if got := out.GetVolume(); (v.id != "" && v.id != got.GetVolumeId()) || got.GetCapacityBytes() < v.size {
 		v.t.Fatalf("created again, %s of %d bytes is %v", v.id, v.size, got)
 	}
 	v.id, v.size = out.GetVolume().GetVolumeId(), out.GetVolume().GetCapacityBytes()
@@ -138,7 +138,7 @@ func (v *volume) fills(h *host) {
 	v.t.Helper()
 	u, err := v.usage(h)
 	must(v.t, err)
-	if u.GetTotal() > v.size || u.GetTotal() < v.size*7/10 || v.block() && u.GetTotal() != v.size {
+	if u.GetTotal() > v.size || u.GetTotal() < v.size*7/10 || (v.block() && u.GetTotal() != v.size) {
 		v.t.Fatalf("%s has %d bytes, and on its host: %v", v.name, v.size, u)
 	}
 }
@@ -147,7 +147,8 @@ func (v *volume) fills(h *host) {
 func (s *site) patiently(call func() error) {
 	s.t.Helper()
 	passes := func(err error) bool {
-		return status.Code(err) == codes.Unavailable || err != nil && strings.Contains(err.Error(), "has not closed it")
+		return status.Code(err) == codes.Unavailable ||
+			(err != nil && strings.Contains(err.Error(), "has not closed it"))
 	}
 	err := call()
 	for end := time.Now().Add(ample); passes(err) && time.Now().Before(end); err = call() {

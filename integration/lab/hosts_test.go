@@ -218,7 +218,7 @@ func TestWhatALimitGives(t *testing.T) {
 		t.Logf("%s, disks %d ms slower, limit %d: it gets %.1f %%; the neighbour's latency, relative to that alone: mean %.2f, median %.2f",
 			c.op, c.delayMs, limit, shares, means, medians)
 		share, mean := slices.Sorted(slices.Values(shares))[1], slices.Sorted(slices.Values(means))[1]
-		if share < 90 || share > 105 || c.delayMs > 0 && mean > 1.2 {
+		if share < 90 || share > 105 || (c.delayMs > 0 && mean > 1.2) {
 			t.Errorf("%s: want 90 to 105 %%, and a mean of at most 1.2", op)
 		}
 	}

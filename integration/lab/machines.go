@@ -46,7 +46,7 @@ func (n *Member) Place() string { return cmp.Or(n.Machine, n.Name) }
 func Named(nodes []Member, name string) (out []int) {
 	for i := range nodes {
 		if name == AllNodes || nodes[i].Name == name || nodes[i].Place() == name ||
-			name != "" && nodes[i].Rack == name {
+			(name != "" && nodes[i].Rack == name) {
 			out = append(out, i)
 		}
 	}

@@ -140,7 +140,10 @@ func TestAllNodesAreReplacedOneByOne(t *testing.T) {
 	for i := range 3 {
 		old, fresh := m.l.Nodes[0].Name, m.join()
 		m.clade(fresh, "node", "retire", old)
-		m.await("the first shards move", func(s *NodeStatus) bool { return len(s.Moves) == 0 || usedMiB(s, 4+i) > 0 && s.Moves[0].DoneMiB > 0 })
+		m.await("the first shards move", func(s *NodeStatus) bool {
+			return len(s.Moves) == 0 ||
+				(usedMiB(s, 4+i) > 0 && s.Moves[0].DoneMiB > 0)
+		})
 		victim := []string{fresh, old, owner(t, m.l, 1)}[i]
 		must(t, m.l.Do(FaultPowerLoss, victim))
 		v.progress(100)

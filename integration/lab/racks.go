@@ -35,7 +35,7 @@ func (s Spec) rackOf(i int) string {
 
 // checkRacks says what is wrong with the racks and the disk classes of a Spec.
 func (s Spec) checkRacks() error {
-	if most := min(s.machines(), racksMax-s.Witnesses); s.Racks < 0 || s.Racks > 0 && s.Racks > most {
+	if most := min(s.machines(), racksMax-s.Witnesses); s.Racks < 0 || (s.Racks > 0 && s.Racks > most) {
 		return fmt.Errorf("--racks %d: choose 1 to %d, or more --nodes", s.Racks, most)
 	}
 	classes := s.classes()

@@ -185,7 +185,7 @@ func testOneSampleIsSeen(t *testing.T, b *browser) {
 					return {Latency: drawn("#chart-latency"), Stalls: drawn("#chart-stalls")};
 				})()`, &drawn)
 			})
-			if busy && (drawn.Latency < 8 || drawn.Stalls < 100) || !busy && drawn.Latency+drawn.Stalls > 0 {
+			if (busy && (drawn.Latency < 8 || drawn.Stalls < 100)) || (!busy && drawn.Latency+drawn.Stalls > 0) {
 				t.Errorf("%d samples, a stall among them: %t: pixels drawn: %+v", points, busy, drawn)
 			}
 		}

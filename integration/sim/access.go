@@ -42,7 +42,7 @@ func (l accessHistory) mayRefuse(mac aoe.MAC, from, to int64) bool {
 // from, and is not answered if to is forever. An answer that comes after the next attach may be one to a later copy with the same tag.
 func (l accessHistory) fence(mac aoe.MAC, from, to int64) int64 {
 	for _, c := range l {
-		if c.mac == mac && !c.admitted && (to == forever && from < c.to-lingerNs || to < c.to) {
+		if c.mac == mac && !c.admitted && ((to == forever && from < c.to-lingerNs) || to < c.to) {
 			return c.from
 		}
 	}
@@ -174,7 +174,7 @@ func (f *fencer) turn(c *client, was *certainly) {
 		if f.stopped {
 			return
 		}
-		admit := was.to == forever && !was.admitted || was.to != forever && f.rnd.chance(0.5)
+		admit := (was.to == forever && !was.admitted) || (was.to != forever && f.rnd.chance(0.5))
 		cmd := membership.Body(&membership.VolumeDetach{Vol: f.vol, Hosts: []string{hostName(c)}})
 		if admit {
 			cmd = &membership.VolumeAttach{Vol: f.vol, Hosts: []string{hostName(c)}}

@@ -177,7 +177,7 @@ func (c *cloner) create(s *membership.State, slot int) {
 // pinned: otherwise nobody would know what the clone should contain.
 func (c *cloner) known(v *membership.Volume) bool {
 	o := c.w.history.volume(v.Slot, uint64(v.ID())).origin
-	return v.Origin == nil || o != nil && o.values() != nil
+	return v.Origin == nil || (o != nil && o.values() != nil)
 }
 
 func (c *cloner) flatten(v *membership.Volume, cancel bool) {
@@ -188,7 +188,7 @@ func (c *cloner) flatten(v *membership.Volume, cancel bool) {
 
 // delete asks for the deletion of a volume, even if it has clones.
 func (c *cloner) delete(s *membership.State, v *membership.Volume) {
-	if !c.known(v) || v.Slot == 0 && len(s.Volumes) == 1 {
+	if !c.known(v) || (v.Slot == 0 && len(s.Volumes) == 1) {
 		return
 	}
 	c.w.operator.doomed[v.ID()] = true

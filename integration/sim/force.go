@@ -70,7 +70,7 @@ func (f *forcer) strike() {
 	var gone raid.DiskSet
 	in := v.InSync()
 	for _, i := range f.rnd.Perm(len(in)) {
-		if !v.EveryExtentKeeps(in.Minus(gone)) && f.rnd.chance(0.8) || len(in.Minus(gone)) == 1 && v.Layout.K > 1 {
+		if (!v.EveryExtentKeeps(in.Minus(gone)) && f.rnd.chance(0.8)) || (len(in.Minus(gone)) == 1 && v.Layout.K > 1) {
 			break
 		}
 		gone = gone.With(in[i])

@@ -271,7 +271,7 @@ func (g *grouper) rollBack(target *capture) {
 	var wait func()
 	wait = func() {
 		s := g.w.newestState()
-		if g.app.writing > 0 || s == nil || g.asked != nil && !g.asked.dead {
+		if g.app.writing > 0 || s == nil || (g.asked != nil && !g.asked.dead) {
 			g.w.sched.after(20*ms, wait)
 			return
 		}

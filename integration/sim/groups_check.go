@@ -88,7 +88,7 @@ func (g *grouper) releasing(o *groups.Order) {
 	}
 	p := g.owner(member)
 	c.released[member] = true
-	c.expired = c.expired || p != nil && p.recipient(o) != nil && !p.holdsFor(o)
+	c.expired = c.expired || (p != nil && p.recipient(o) != nil && !p.holdsFor(o))
 }
 
 // backedUp takes a state that a disk has stored as a metadata backup.
@@ -204,7 +204,7 @@ func (g *grouper) inspectNew(s *membership.State) {
 		if c.sound {
 			g.w.count.hit("consistent state read")
 		}
-		return c.sound || c.set != membership.SetID{} && s.Groups.Set(c.set) == nil && s.Applied == g.applied
+		return c.sound || (c.set != membership.SetID{} && s.Groups.Set(c.set) == nil && s.Applied == g.applied)
 	})
 	for _, c := range g.unread {
 		g.app.inspect(s, c)
@@ -261,7 +261,7 @@ func (g *grouper) mismatch(s *membership.State, v *membership.Volume, have []blo
 	for _, set := range slices.Concat(s.Groups.Sets, g.promised) {
 		id := set.SnapshotID(v.ID())
 		lasts := set.Kind == membership.SetManual || s.Groups.Forgotten(set.ID)
-		wanted := s.Groups.SetWith(v.ID(), id) != nil || lasts && !g.deleted[set.ID]
+		wanted := s.Groups.SetWith(v.ID(), id) != nil || (lasts && !g.deleted[set.ID])
 		if wanted && !slices.ContainsFunc(have, func(x blockmap.Snapshot) bool { return x.ID == id }) {
 			return set.Name + " is missing"
 		}

@@ -42,7 +42,7 @@ func (t *groupMessages) check(p *process, m core.PeerOut) {
 		}
 	}
 	r := m.Msg.GroupReport
-	if r == nil || m.Msg.Relay != nil && m.Msg.Relay.From != p.h.id() {
+	if r == nil || (m.Msg.Relay != nil && m.Msg.Relay.From != p.h.id()) {
 		return
 	}
 	commit, owned := raid.Seq(0), false

@@ -59,7 +59,7 @@ func (v *volumeHistory) mayBeLost(h *history, c *dataCopy, b []byte) bool {
 	lost := false
 	for x := c.lba / sectorsEach; x <= (c.lba+uint64(c.sectors)-1)/sectorsEach; x++ {
 		part := x*sectorsEach < c.lba || (x+1)*sectorsEach > c.lba+uint64(c.sectors)
-		lost = lost || (!c.write() || part) && v.losses.hole(x, now)
+		lost = lost || ((!c.write() || part) && v.losses.hole(x, now))
 	}
 	if lost && c.write() { // it may have been executed before, and may be again
 		c.answered, c.closedNs = false, h.lastNs

@@ -86,7 +86,7 @@ func (m *moments) listed(w *world, list []wire.Snapshot, askedNs int64) {
 	m.listedNs = askedNs
 	for _, x := range m.all {
 		there := slices.ContainsFunc(list, func(s wire.Snapshot) bool { return s.ID == x.id })
-		if there && x.gone || !there && !x.doomed {
+		if (there && x.gone) || (!there && !x.doomed) {
 			w.fail("snapshot %s: deleted %t, listed %t", x.name, x.gone, there)
 		}
 		x.gone = !there

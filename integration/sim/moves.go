@@ -147,7 +147,8 @@ func (m *mover) undo(s *membership.State, stuck *plan.Blocked) membership.Comman
 		}
 	}
 	for _, v := range s.Volumes {
-		if busy := v.Choice.Busy(); stuck == nil && (busy || len(v.Choice.Disks) > 0) || busy && stuck.Vol == v.ID() {
+		if busy := v.Choice.Busy(); (stuck == nil && (busy || len(v.Choice.Disks) > 0)) ||
+			(busy && stuck.Vol == v.ID()) {
 			all = append(all, &membership.VolumeMove{Vol: v.ID(), Undo: true})
 		}
 	}
@@ -230,7 +231,7 @@ func (m *mover) apart(s *membership.State, v *membership.Volume, shards []raid.P
 	for i, a := range shards {
 		for _, b := range shards[:i] {
 			x, y := s.Disk(a.Disk), s.Disk(b.Disk)
-			if x == nil || y == nil || x == y || !v.Separating && x.Node != 0 && v.Domain.Joins(s, x.Node, y.Node) {
+			if x == nil || y == nil || x == y || (!v.Separating && x.Node != 0 && v.Domain.Joins(s, x.Node, y.Node)) {
 				m.w.fail("slot %d: disks %d and %d of one extent lie in one failure domain, or are no more (T13)", v.Slot, a.Disk, b.Disk)
 			}
 		}

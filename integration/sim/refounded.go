@@ -85,7 +85,7 @@ func (c *controlHistory) refounded(now *aoe.Control, lastNs, atNs int64, all boo
 				c.mayHaveEdited(r, atNs, label)
 			}
 		}
-		if r.answered && (r.uncopied && r.firstNs > from || !all) {
+		if r.answered && ((r.uncopied && r.firstNs > from) || !all) {
 			r.answered, r.lapsed = false, true
 		}
 	}

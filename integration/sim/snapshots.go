@@ -259,7 +259,8 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 	x, now := k.rnd.IntN(20), w.sched.nowNs
 	k.purges = k.purges != k.rnd.chance(0.08)
 	switch k.idle = false; {
-	case len(list) > 0 && (full && (w.inject.stopped || x < 10) || !w.inject.stopped && (x < 5 || len(list) > 6 || k.purges && len(list) > x%3)):
+	case len(list) > 0 && ((full && (w.inject.stopped || x < 10)) ||
+		(!w.inject.stopped && (x < 5 || len(list) > 6 || (k.purges && len(list) > x%3)))):
 		s := m.byID[list[k.rnd.IntN(len(list))].ID]
 		s.doomed = true
 		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: s.name, ID: s.id}, func(r wire.AdminReply) {

@@ -169,7 +169,7 @@ func (c stall) measure(t *testing.T, rounds int, tweak func(*shape)) {
 	slices.Sort(waits)
 	median, longest := waits[len(waits)/2], waits[len(waits)-1]
 	t.Logf("%-45s median %4d ms, longest %4d ms", c.name, median, longest)
-	if longest > c.longest || len(waits) >= 8 && median > c.median {
+	if longest > c.longest || (len(waits) >= 8 && median > c.median) {
 		t.Errorf("%s: waits of %v ms, want at most %d in the median and %d in all", c.name, waits, c.median, c.longest)
 	}
 }

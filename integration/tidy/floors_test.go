@@ -84,7 +84,7 @@ func TestImportsFollowTheFloors(t *testing.T) {
 				t.Errorf("%s imports %s, which its floor does not allow", p.name(), ours)
 			}
 			// The disk policy uses the types and errors of store, but opens no disk.
-			doesIO := slices.Contains(impure, imported) || isOurs && !isPure(ours) && ours != "store"
+			doesIO := slices.Contains(impure, imported) || (isOurs && !isPure(ours) && ours != "store")
 			if isPure(p.name()) && doesIO {
 				t.Errorf("%s is pure and imports %s", p.name(), imported)
 			}

@@ -143,7 +143,8 @@ func (d dictionary) missing(dir, text string) (names []string) {
 		}
 	}
 	for _, m := range namedIdentifier.FindAllStringSubmatch(text, -1) {
-		if name := m[1] + "." + m[2]; d.packages[m[1]] && !variables[m[1]] && (!d.declared[name] || m[3] != "" && !d.declared[name+m[3]]) {
+		if name := m[1] + "." + m[2]; d.packages[m[1]] && !variables[m[1]] &&
+			(!d.declared[name] || (m[3] != "" && !d.declared[name+m[3]])) {
 			names = append(names, name+m[3])
 		}
 	}

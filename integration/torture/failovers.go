@@ -57,7 +57,7 @@ func accountFor(shelf uint16, takeovers []takeover, events []api.Event) error {
 	for _, e := range events {
 		// Only a recovery leaves a volume without a previous owner.
 		before, known := newest[e.Address]
-		if known && (e.Epoch <= before.Epoch || e.FromNode != before.Node && e.FromNode != "") {
+		if known && (e.Epoch <= before.Epoch || (e.FromNode != before.Node && e.FromNode != "")) {
 			return fmt.Errorf("%q (epoch %d) follows %q (epoch %d)", e.Message, e.Epoch, before.Message, before.Epoch)
 		}
 		newest[e.Address], owners[epochOf{e.Address, e.Epoch}] = e, e.Node
@@ -68,7 +68,7 @@ func accountFor(shelf uint16, takeovers []takeover, events []api.Event) error {
 	for i := 1; i < len(takeovers); i++ {
 		before, t := takeovers[i-1], takeovers[i]
 		address := fmt.Sprintf("e%d.%d", shelf, t.slot)
-		if t.slot != before.slot || t.node == before.node && !t.restarted || t.epoch == before.epoch {
+		if t.slot != before.slot || (t.node == before.node && !t.restarted) || t.epoch == before.epoch {
 			continue
 		}
 		if owners[epochOf{address, t.epoch}] != t.node {

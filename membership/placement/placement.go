@@ -117,7 +117,7 @@ func Shard(candidates []Disk, d Domain, siblings []*Disk, mib int64, spread bool
 		if spread {
 			n = InRack(siblings, c.Rack)*raid.ShardsMax + OnMachine(siblings, c.Machine)
 		}
-		if best == nil || n < fewest || n == fewest && c.FreeMiB > best.FreeMiB {
+		if best == nil || n < fewest || (n == fewest && c.FreeMiB > best.FreeMiB) {
 			best, fewest = c, n
 		}
 	}

@@ -33,7 +33,7 @@ func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		if n := s.Node(d.Node); s.Lost(d) && (n == nil || !n.Retires) &&
-			(!d.Rebuilding && !d.Evacuating || s.DiskInUse(d.ID)) {
+			((!d.Rebuilding && !d.Evacuating) || s.DiskInUse(d.ID)) {
 			lost = append(lost, d.ID)
 		}
 	}

@@ -83,12 +83,12 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 			continue
 		}
 		p.noteFailure(v, nowNs)
-		if opening(s, h, v, nowNs) || nowNs < p.idleFromNs && v.Handoff == 0 && !h.inUse(v) {
+		if opening(s, h, v, nowNs) || (nowNs < p.idleFromNs && v.Handoff == 0 && !h.inUse(v)) {
 			continue
 		}
 		n := p.candidate(s, h, v, owned, nowNs)
 		pending += boolRank(n != nil)
-		if pending > takeoverVolumes || pending+starting > window && !h.inUse(v) {
+		if pending > takeoverVolumes || (pending+starting > window && !h.inUse(v)) {
 			break
 		}
 		if n == nil || !p.oncePerEpoch(nowNs, "takeover", v) {

@@ -112,7 +112,7 @@ func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *
 	owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
 	d, o := v.Data, s.Node(v.Data.Owner)
 	if o == nil || v.Resting() || !s.OwnerLives(d) || !d.Active ||
-		cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens) {
+		(cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens)) {
 		return nil, false
 	}
 	target, why := cause.choose(s, h, v, o, owned, nowNs)
@@ -139,7 +139,7 @@ func (p *Planner) moving(s *membership.State, h *Health, v *membership.Volume,
 	if !s.OwnerLives(v.Data) {
 		return p.candidate(s, h, v, owned, nowNs) != nil
 	}
-	return v.Handoff != 0 || !v.Data.Active && eligible(s, h, v, s.Node(v.Data.Owner), nowNs)
+	return v.Handoff != 0 || (!v.Data.Active && eligible(s, h, v, s.Node(v.Data.Owner), nowNs))
 }
 
 // recall cancels the handoffs whose target can no longer take over, while the owner still serves.
@@ -162,11 +162,11 @@ func (p *Planner) recall(s *membership.State, h *Health, nowNs int64) (out []Dec
 // for the first guess at which port loses large frames.
 func (p *Planner) held(h *Health, v raid.VolumeID, owner raid.NodeID, nowNs int64, evens bool) bool {
 	o, ok := p.holds[v]
-	if !ok || o.evens && !evens {
+	if !ok || (o.evens && !evens) {
 		return false
 	}
 	forNs, guess := o.forNs, guessed(h, owner, nowNs)
-	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs) || guess && !p.losing[v]) {
+	if !evens && (sanOf(h, owner, nowNs).notDead == 0 || losesFrames(h, v, owner, nowNs) || (guess && !p.losing[v])) {
 		forNs = o.urgentNs
 	} else if guess {
 		forNs = min(forNs, guessHoldMaxNs)

@@ -28,10 +28,10 @@ func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.D
 func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.DestShard {
 	all := v.Destinations()
 	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped ||
-		v.Data.Recodes() && !v.KeepsNewLayout() ||
-		v.Planned != nil && v.Planned.Layout != v.Choice.Layout ||
+		(v.Data.Recodes() && !v.KeepsNewLayout()) ||
+		(v.Planned != nil && v.Planned.Layout != v.Choice.Layout) ||
 		slices.ContainsFunc(raid.DestDisks(all), func(d raid.DiskID) bool {
-			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || v.Choice.Moves && !v.Choice.Disks.Has(d)
+			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || (v.Choice.Moves && !v.Choice.Disks.Has(d))
 		}) {
 		return nil
 	}

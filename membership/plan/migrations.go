@@ -118,7 +118,7 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 		out = append(out, Decision{Propose: c, Why: why})
 	}
 	if len(out) == 0 && len(plan.Moves) == 0 &&
-		(rebalance || !s.Moving.Rebalances() || s.Moving.RebalancedMiB == 0 && !s.Moving.Now) {
+		(rebalance || !s.Moving.Rebalances() || (s.Moving.RebalancedMiB == 0 && !s.Moving.Now)) {
 		return m.ended(s, nowNs)
 	}
 	return out
@@ -165,7 +165,7 @@ func (m *migrationState) ended(s *membership.State, nowNs int64) []Decision {
 	g := &s.Moving
 	switch {
 	case slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return len(v.Destinations()) > 0 }):
-	case g.Begun || (g.Fast || g.Now) && nowNs-m.saidNs >= awaitMovesNs:
+	case g.Begun || ((g.Fast || g.Now) && nowNs-m.saidNs >= awaitMovesNs):
 		return []Decision{{Propose: &membership.MovesDone{All: true, Said: g.Said}, Why: "no migrations remain"}}
 	case len(g.Gone) > 0 && nowNs-m.saidNs >= goneNs:
 		return []Decision{{Propose: &membership.MovesDone{Forget: true, Said: g.Said},
@@ -188,12 +188,12 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		i, m.waits = len(m.waits), append(m.waits, migrationWait{vol: v.ID()})
 	}
 	w, working := &m.waits[i], s.Working()
-	if w.gen != dests[0].Gen || v.Planned == nil &&
-		!slices.ContainsFunc(dests, func(t raid.DestShard) bool { return !working.Has(t.Disk) }) {
+	if w.gen != dests[0].Gen || (v.Planned == nil &&
+		!slices.ContainsFunc(dests, func(t raid.DestShard) bool { return !working.Has(t.Disk) })) {
 		w.gen, w.sinceNs = dests[0].Gen, nowNs
 	}
 	// the shards of a new layout are useful only when they are complete
-	last := why != membership.MoveLayout || v.Data.Unsure || v.Data.Full() && !v.Frozen()
+	last := why != membership.MoveLayout || v.Data.Unsure || (v.Data.Full() && !v.Frozen())
 	if v.Planned == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) &&
 		!rule.Off("DROP_LAST") {
 		return "" // a destination shard may hold the last copy
@@ -221,7 +221,7 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		})):
 		return "an operator has chosen other disks"
 	case why == membership.MoveParity &&
-		(v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 && !v.ParityPlanHolds()):
+		(v.MissingParity() == 0 || (v.Planned != nil && v.Planned.Parity > 0 && !v.ParityPlanHolds())):
 		return "the request for more parity was cancelled, or the volume has changed"
 	case why == membership.MoveLayout && v.Choice.Moves &&
 		some(func(_, to *membership.Disk) bool { return !v.Choice.Disks.Has(to.ID) }):
@@ -331,7 +331,7 @@ func (b batchSizes) nextMigrations(s *membership.State, plan *Schedule, avoid ra
 		switch {
 		case later || full[m.Vol] >= b.next(v) || len(v.Destinations()) > 0 || !mayMigrate(v, s):
 			continue
-		case i < 0 && (urgent[owner] || busy[owner] && m.Why != membership.MoveLost),
+		case i < 0 && (urgent[owner] || (busy[owner] && m.Why != membership.MoveLost)),
 			i >= 0 && (out[i].Why != m.Why || len(out[i].Shards) == membership.MaxMigrationShards):
 			continue
 		}

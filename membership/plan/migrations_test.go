@@ -160,7 +160,7 @@ func TestTheClusterHealsWithoutASpare(t *testing.T) {
 			t.Fatalf("too early: %v", did)
 		}
 		did := m.leads(p, &now, 10*60e9)
-		if heals := len(did) > 0; heals != (lost == 1) || heals && m.State.UsedMiB(1) > 0 {
+		if heals := len(did) > 0; heals != (lost == 1) || (heals && m.State.UsedMiB(1) > 0) {
 			t.Errorf("%d disks lost: %v; %d MiB left", lost, did, m.State.UsedMiB(1))
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // parity schedules added parity: the volume's shards leave the reserved disks, which then get the
 // new shards.
 func (p *scheduler) parity(v *membership.Volume) {
-	if v.MissingParity() == 0 || v.Planned != nil && v.Planned.Parity > 0 {
+	if v.MissingParity() == 0 || (v.Planned != nil && v.Planned.Parity > 0) {
 		return
 	}
 	blocked := len(p.plan.Blocked)

@@ -194,12 +194,12 @@ func (p *placementRun) staysInClass(_ string, was, v *Volume) error {
 	for _, d := range p.before.Disks {
 		if now := p.State.Disk(d.ID); was != nil && was.Uses(d.ID) {
 			lost = lost || now == nil || now.State != DiskOK
-			strayed = strayed || d.Class != v.Choice.Class.Name || now != nil && now.Class != d.Class
+			strayed = strayed || d.Class != v.Choice.Class.Name || (now != nil && now.Class != d.Class)
 		}
 	}
 	for _, id := range v.Data.Disks() {
 		switch {
-		case p.State.Disk(id).Class == v.Choice.Class.Name || was != nil && was.Uses(id) || strayed:
+		case p.State.Disk(id).Class == v.Choice.Class.Name || (was != nil && was.Uses(id)) || strayed:
 		case v.Choice.Class.Named && !lost:
 			return fmt.Errorf("it has come to disk %d", id)
 		case !v.Choice.Borrowed.Has(id):

@@ -116,7 +116,7 @@ func (p *Planner) spareBeforeRebuild(s *membership.State, lost *membership.Disk)
 		return x
 	}
 	if rackCrowding(s, lost.ID, x.Node) > rackCrowding(s, lost.ID, lost.Node) ||
-		foreign(x, lost) && rebuildsInClass(s, lost.ID) {
+		(foreign(x, lost) && rebuildsInClass(s, lost.ID)) {
 		return nil
 	}
 	return x

@@ -43,7 +43,7 @@ func (p *placementRun) keepsRacksApart(_ string, _, v *Volume) error {
 // none of them could migrate to a better rack, and that a new volume has the lowest limit possible.
 func (p *placementRun) isSpreadOverRacks(_ string, was, v *Volume) error {
 	racks, lasting := Racks(p.State.Nodes), p.State.Space().Lasting(p.State, v)
-	if !racks.Named() || v.Choice.Busy() || was != nil && v.Choice.PerRack == 0 {
+	if !racks.Named() || v.Choice.Busy() || (was != nil && v.Choice.PerRack == 0) {
 		return nil
 	}
 	limit := lasting.Only(p.State.Working()).LeastPerRack(v.Domain, v.Data.Layout.Width())
@@ -76,7 +76,7 @@ func (p *placementRun) isSpreadOverRacks(_ string, was, v *Volume) error {
 func (p *placementRun) staysWhenRacksChange(operation string, was, v *Volume) error {
 	returning := func(v *Volume) bool { return len(v.Choice.Borrowed) > 0 }
 	switch {
-	case was == nil || operation != "name rack" && operation != "rebalance":
+	case was == nil || (operation != "name rack" && operation != "rebalance"):
 	case p.wasWaiting() || slices.ContainsFunc(p.before.Volumes, returning):
 	case operation == "name rack" && len(Migrations(p.before, CurrentOptions(p.before)).Moves) > 0: // rebalancing
 	case operation == "name rack" && !reflect.DeepEqual(was.Data.Extents, v.Data.Extents):

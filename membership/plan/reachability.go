@@ -247,8 +247,8 @@ func hears(h *NodeHealth, nowNs int64) bool {
 // in the last 0.3 s against none in 0.5 s, or carrier against none, and no worse in the other
 // respect. If they are equal the volume stays, because with a dead switch all nodes look alike.
 func more(target, owner sanView) bool {
-	return target.recent > owner.notDead && target.carriers >= owner.carriers ||
-		target.carriers > owner.carriers && target.recent >= owner.notDead
+	return (target.recent > owner.notDead && target.carriers >= owner.carriers) ||
+		(target.carriers > owner.carriers && target.recent >= owner.notDead)
 }
 
 // outdone reports whether some node has better SAN connectivity than o.

@@ -99,8 +99,8 @@ func (p *rebalancer) moveOne(a, b *machineState) bool {
 func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) *diskState {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
-	if len(v.Choice.Disks) > 0 && !rule.Off("SPREAD_CHOSEN") || v.Frozen() || v.Choice.Busy() ||
-		v.Choice.Suits(from.row) < membership.Suitable || g != from.group && g.free-from.group.free < 2*mib {
+	if (len(v.Choice.Disks) > 0 && !rule.Off("SPREAD_CHOSEN")) || v.Frozen() || v.Choice.Busy() ||
+		v.Choice.Suits(from.row) < membership.Suitable || (g != from.group && g.free-from.group.free < 2*mib) {
 		return nil
 	}
 	at := p.at(k)
@@ -112,7 +112,7 @@ func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) 
 	for _, to := range slices.Backward(g.disks) {
 		more := to.FreeMiB - from.FreeMiB
 		switch {
-		case to.FreeMiB < mib || byDisks && more < 2*mib:
+		case to.FreeMiB < mib || (byDisks && more < 2*mib):
 			return nil
 		case (!byDisks || p.differs(more, max(from.size, to.size))) && p.apart(v, at, from.ID, to):
 			if worse, _ := p.concentrates(v, at, from.ID, to); !worse && !p.crowdsRack(at, from.ID, to) {

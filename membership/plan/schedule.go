@@ -277,7 +277,7 @@ func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.Disk
 		return false
 	}
 	for _, d := range at {
-		if x := p.disk(d); d == to.ID || d != from && x != nil && x.shares(v.Domain, to) {
+		if x := p.disk(d); d == to.ID || (d != from && x != nil && x.shares(v.Domain, to)) {
 			return false
 		}
 	}
@@ -291,7 +291,7 @@ func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.Disk
 func (p *scheduler) shardsOnMachine(v *membership.Volume, at []raid.DiskID, from raid.DiskID,
 	to *diskState) (there, most int) {
 	if v.Domain.SpansMachines() ||
-		v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread) {
+		(v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread)) {
 		return 0, 0
 	}
 	others := make([]*placement.Disk, 0, raid.ShardsMax)
@@ -392,7 +392,7 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 			continue
 		}
 		for _, from := range p.at(k) {
-			if !disks.Has(from) || still == "" && p.place(k, from, why) {
+			if !disks.Has(from) || (still == "" && p.place(k, from, why)) {
 				continue
 			}
 			if blocked[from] == nil {
@@ -435,7 +435,8 @@ func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReas
 		replacement = x.ID
 	}
 	to := p.best(k, from, replacement)
-	if to != nil && (!p.mayMigrate(k.vol, from, to) || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(to.ID)) {
+	if to != nil &&
+		(!p.mayMigrate(k.vol, from, to) || (why == membership.MoveChosen && !k.vol.Choice.Disks.Has(to.ID))) {
 		to = nil
 	}
 	if (to == nil || to.suits(k.vol, replacement) < membership.Suitable) && p.freeSpace(k, from, why, false) {
@@ -454,10 +455,10 @@ func (p *scheduler) place(k extentKey, from raid.DiskID, why membership.MoveReas
 func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.MoveReason, fallback bool) bool {
 	at := p.at(k)
 	may := func(v *membership.Volume, from raid.DiskID, to *diskState) bool {
-		return to.suits(v, 0) == membership.Suitable || fallback && p.mayMigrate(v, from, to)
+		return to.suits(v, 0) == membership.Suitable || (fallback && p.mayMigrate(v, from, to))
 	}
 	for _, x := range p.list {
-		if x.ID == from || p.steps > searchMax || why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID) ||
+		if x.ID == from || p.steps > searchMax || (why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID)) ||
 			!may(k.vol, from, x) || !p.apart(k.vol, at, from, x) {
 			continue
 		}
@@ -467,7 +468,7 @@ func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.Move
 				return false
 			}
 			v := other.vol
-			if other == k || p.converting[v] || why == membership.MoveChosen && v != k.vol ||
+			if other == k || p.converting[v] || (why == membership.MoveChosen && v != k.vol) ||
 				x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
 				!slices.Contains(p.at(other), x.ID) {
 				continue
@@ -539,7 +540,7 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	var nodes []raid.NodeID
 	disks := 0
 	for _, x := range p.disks {
-		if x == nil || x.group == nil && !x.away || why == membership.MoveChosen && !v.Choice.Disks.Has(x.ID) ||
+		if x == nil || (x.group == nil && !x.away) || (why == membership.MoveChosen && !v.Choice.Disks.Has(x.ID)) ||
 			!p.mayMigrate(v, from, x) {
 			continue
 		}

@@ -80,7 +80,7 @@ func (all *weakNodes) ailing(n raid.NodeID) bool {
 // shuns reports whether a node should get a volume only if no other node can take it.
 func (all *weakNodes) shuns(n raid.NodeID, nowNs int64) bool {
 	w := all.of(n)
-	return w != nil && (w.why != "" || nowNs < w.untilNs && !rule.Off("WEAK_FORGOTTEN"))
+	return w != nil && (w.why != "" || (nowNs < w.untilNs && !rule.Off("WEAK_FORGOTTEN")))
 }
 
 // relieve notes that a volume is taken from the node.
@@ -173,8 +173,8 @@ func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		nh := h.node(n.ID)
-		return rule.Off("ALL_WEAK") || nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) &&
-			p.mayGet(h, v, n, own, nowNs)
+		return rule.Off("ALL_WEAK") || (nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) &&
+			p.mayGet(h, v, n, own, nowNs))
 	})
 	if n != nil {
 		w.relieve(v.Data.ID, nowNs)

@@ -64,7 +64,7 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 	}
 	for i := range p.lost {
 		l := &p.lost[i]
-		if nowNs-l.sinceNs < p.opt.SpareNs || l.triedNs != 0 && nowNs-l.triedNs < spareAgainNs {
+		if nowNs-l.sinceNs < p.opt.SpareNs || (l.triedNs != 0 && nowNs-l.triedNs < spareAgainNs) {
 			continue
 		}
 		l.triedNs = nowNs

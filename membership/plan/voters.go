@@ -25,7 +25,7 @@ func keyOf(parts ...any) string { return fmt.Sprint(parts...) }
 // never ends.
 func (p *Planner) planVoters(s *membership.State, h *Health, v *consensus.View, nowNs int64) []Decision {
 	d, key := p.voterStep(s, h, v, nowNs)
-	if d.Propose == nil && d.Conf == nil || !p.once(nowNs, key) {
+	if (d.Propose == nil && d.Conf == nil) || !p.once(nowNs, key) {
 		return nil
 	}
 	return []Decision{d}
@@ -39,7 +39,7 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 		return p.voterChangeStep(s, h, v, conf)
 	}
 	stay, lost := staying(s, h, nowNs)
-	shared := membership.Machines(s.Nodes).Shared() && !rule.Off("N2") || membership.Racks(s.Nodes).Named()
+	shared := (membership.Machines(s.Nodes).Shared() && !rule.Off("N2")) || membership.Racks(s.Nodes).Named()
 	for i := range s.Nodes { // outside a change, Raft's voters equal the lease voters
 		n := &s.Nodes[i]
 		m := v.Member(n.ID)
@@ -79,7 +79,8 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 				keyOf("begin", s.Voters.LV)
 		}
 	}
-	if n := len(s.Voters.Cur); n > 3 && (lost > 1 || lost == 1 && n%2 == 0) { // without them, the quorum is one smaller
+	if n := len(s.Voters.Cur); n > 3 &&
+		(lost > 1 || (lost == 1 && n%2 == 0)) { // without them, the quorum is one smaller
 		return Decision{Propose: &membership.VotersBegin{New: stay, LV: s.Voters.LV},
 				Why: "a voter has been down for too long, and is removed from the voters to lower the quorum"},
 			keyOf("begin", s.Voters.LV)
@@ -173,7 +174,7 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if votes := slices.Contains(cur, n.ID); !n.Leaving &&
-			(votes && !lostVoter(n, h, nowNs) || !votes && mayVote(n, h, v, nowNs)) {
+			((votes && !lostVoter(n, h, nowNs)) || (!votes && mayVote(n, h, v, nowNs))) {
 			fit = append(fit, n)
 		}
 	}

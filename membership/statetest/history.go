@@ -48,7 +48,7 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 			h.advance(v)
 		case n < 78 && v != nil:
 			h.apply(v.Data.Owner, h.volumeCommand(v))
-		case n < 81 || v == nil && n < 40:
+		case n < 81 || (v == nil && n < 40):
 			h.apply(h.node().ID, h.create())
 		case n < 90:
 			h.apply(h.node().ID, h.nodeCommand(h.node()))

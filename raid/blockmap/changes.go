@@ -25,7 +25,7 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 			return false
 		}
 		a, _ := k.snapshot(older)
-		if b == nil || older != 0 && a == nil {
+		if b == nil || (older != 0 && a == nil) {
 			return j.fail(ErrNone)
 		}
 		var home window

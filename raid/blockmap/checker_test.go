@@ -74,7 +74,7 @@ func (r *run) values(root entry) (out []int64) {
 func (r *run) seen(reg int, v int64, least int) int {
 	w := r.writes[reg]
 	for i := range w {
-		if x := w[i]; !x.was && (x.v == v && v != 0 && i >= least || v == 0 && x.v <= 0 && i >= least) {
+		if x := w[i]; !x.was && ((x.v == v && v != 0 && i >= least) || (v == 0 && x.v <= 0 && i >= least)) {
 			return i
 		}
 	}

@@ -170,7 +170,7 @@ func (c *Clone) expire() {
 // fencing and handoffs do not wait for the parent. Hosts send them again. Barriers stay.
 func (c *Clone) DropWaiting() {
 	m := c.m
-	if !rule.Off("INHERIT_DROP") && (m.head.clone.dependent() || !m.known && m.cfg.Origin.Blocks != 0) {
+	if !rule.Off("INHERIT_DROP") && (m.head.clone.dependent() || (!m.known && m.cfg.Origin.Blocks != 0)) {
 		m.refuseAll(func(o *op) bool { return o.kind != Barrier })
 	}
 }

@@ -40,7 +40,7 @@ func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 // with two children stays until it has only one, because each child would treat the shared blocks
 // as its own (V9).
 func (k *Keeper) beginDeletion(s *Snapshot) bool {
-	if k.m.head.deleting != 0 || k.successors(s) > 1 && !rule.Off("V9") {
+	if k.m.head.deleting != 0 || (k.successors(s) > 1 && !rule.Off("V9")) {
 		return false
 	}
 	k.m.head.deleting, k.m.head.below, k.m.head.cursor = s.Gen, s.Parent, 0
@@ -121,7 +121,7 @@ func (k *Keeper) step() bool {
 		return true
 	}
 	s := &k.table[k.slot(k.m.head.deleting)]
-	if k.marking && !rule.Off("V4") || k.m.readers[s.Gen] > 0 && !rule.Off("V4b") {
+	if (k.marking && !rule.Off("V4")) || (k.m.readers[s.Gen] > 0 && !rule.Off("V4b")) {
 		k.steps = false
 		return true
 	}
@@ -163,7 +163,7 @@ func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 	d = &difference{m: k.m, from: k.m.head.cursor, floor: s.Parent, maps: size.stepMaps, full: func() bool { return len(pages) >= size.stepPages }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
 		x := unused{d.named(depth, l, mine), l}
-		if !x.has || x.baseLeaf != nil && k.m.space.stuck[x.baseLeaf.place] {
+		if !x.has || (x.baseLeaf != nil && k.m.space.stuck[x.baseLeaf.place]) {
 			return
 		}
 		_, bitmap, _ := k.m.space.page(x.place)

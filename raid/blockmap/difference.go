@@ -28,7 +28,7 @@ func (d *difference) tree(depth int, l uint64, mine, theirs entry) bool {
 	if end <= d.from {
 		return true
 	}
-	if mine == theirs || d.floor != 0 && mine.gen() <= d.floor {
+	if mine == theirs || (d.floor != 0 && mine.gen() <= d.floor) {
 		d.to = end
 		return true
 	}

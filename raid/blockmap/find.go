@@ -22,7 +22,7 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 		r = m.nextData(m.head.root, within)
 	}
 	if m.known && within.From < m.head.clone.blocks && !rule.Off("INHERIT_FIND") {
-		if x := m.Clone.nextInherited(within); x.From < r.From || x.From == r.From && x.To > r.To {
+		if x := m.Clone.nextInherited(within); x.From < r.From || (x.From == r.From && x.To > r.To) {
 			r = x
 		}
 	}

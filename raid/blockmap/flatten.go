@@ -88,7 +88,7 @@ func (c *Clone) CancelFlatten(token uint64) {
 		switch {
 		case !c.m.ready():
 			return false
-		case h.cursor == 0 || !h.dependent() && !rule.Off("FLATTEN_VOID"):
+		case h.cursor == 0 || (!h.dependent() && !rule.Off("FLATTEN_VOID")):
 			c.report(Result{Token: token, Next: h.cursor, More: h.dependent()})
 		default:
 			c.m.change.begin()
@@ -176,7 +176,7 @@ func (s *flattenStep) add(l uint64, inherited bool) {
 	case s.closed:
 	case !inherited || isZero(data):
 		s.to = l + 1
-	case n == shape.stepCopies || n > 0 && l >= shape.end(shape.levels-1, s.copies[0]):
+	case n == shape.stepCopies || (n > 0 && l >= shape.end(shape.levels-1, s.copies[0])):
 		s.closed = true
 	default:
 		s.copies, s.to = append(s.copies, l), l+1

@@ -82,7 +82,7 @@ func (s *discardStep) free() {
 		add(s.place)
 		changed, slots = s.above, []uint64{s.slot}
 	}
-	if s.waits = s.waits || changed != nil && m.space.stuck[changed.place]; s.waits || s.unread {
+	if s.waits = s.waits || (changed != nil && m.space.stuck[changed.place]); s.waits || s.unread {
 		return
 	}
 	m.change.begin()

@@ -105,8 +105,8 @@ func (m *Map) find(n int) (ok, full bool) {
 		}
 		bitmap := r.bitmapOf(page)
 		switch {
-		case r.stuck[bitmap] || m.space.leaves(bitmap) && !rule.Off("V18"):
-		case r.pages[page] > 0 || r.pages[page] < 0 && turn < nearPages:
+		case r.stuck[bitmap] || (m.space.leaves(bitmap) && !rule.Off("V18")):
+		case r.pages[page] > 0 || (r.pages[page] < 0 && turn < nearPages):
 			b := m.cache.get(bitmap)
 			if b == nil && m.lost[bitmap] { // skip this page; there are others
 				break
@@ -166,10 +166,12 @@ func (r *freeSpace) search(page int, b *block, i, end uint64, n int) uint64 {
 		}
 		j := i % stripe
 		place := first + i/stripe*stripe + j%k*unit + j/k
-		if place < from || place >= to || place >= p.meta && place < p.start || b.bit(place-from) == (place >= r.cfg.Home) {
+		if place < from || place >= to || (place >= p.meta && place < p.start) ||
+			b.bit(place-from) == (place >= r.cfg.Home) {
 			continue
 		}
-		if r.rest.blocks[place] != 0 && !rule.Off("V6") || r.stuck[place] && !rule.Off("V13") || slices.Contains(r.found, place) {
+		if (r.rest.blocks[place] != 0 && !rule.Off("V6")) || (r.stuck[place] && !rule.Off("V13")) ||
+			slices.Contains(r.found, place) {
 			continue
 		}
 		r.found = append(r.found, place)

@@ -49,7 +49,7 @@ func (r *run) cloneActions() []action {
 
 func (p *modelParent) reply(r *run, f Fetch) Reply {
 	out, blocks := Reply{Fetch: f, Lost: p.deleted}, uint64(len(p.values)/2)
-	if f.From >= blocks || !f.Ranges && (f.To > blocks || f.To <= f.From || f.To-f.From > FetchBlocksMax) {
+	if f.From >= blocks || (!f.Ranges && (f.To > blocks || f.To <= f.From || f.To-f.From > FetchBlocksMax)) {
 		panic(fmt.Sprintf("a fetch of %+v from %d blocks", f, blocks))
 	}
 	if !f.Ranges {

@@ -122,7 +122,7 @@ func (r *run) predictedDeletion() {
 	}
 	r.drain()
 	after, _ := r.committed()
-	if freed := uint64(before.taken - after.taken); tally.Blocks > freed || tally.Blocks < freed && !branches {
+	if freed := uint64(before.taken - after.taken); tally.Blocks > freed || (tally.Blocks < freed && !branches) {
 		panic(fmt.Sprintf("deleting %v frees %d blocks, and the tally said %d", gens, freed, tally.Blocks))
 	}
 	r.count["blocks tallied"] += int(tally.Blocks)

@@ -171,7 +171,7 @@ func (r *run) turn() {
 		for _, x := range fx.Results {
 			r.result(x)
 		}
-		if late || len(r.owner.done) == 0 && len(fx.Requests) == 0 {
+		if late || (len(r.owner.done) == 0 && len(fx.Requests) == 0) {
 			return
 		}
 	}
@@ -265,7 +265,7 @@ func (r *run) write() *hostOp {
 	}
 	r.last++
 	o := &hostOp{write: true, regs: map[int]int{}, val: r.last}
-	if (n%2 == 0 && from%2 == 0 || r.parent != nil) && r.rnd.Float64() < r.zeros {
+	if ((n%2 == 0 && from%2 == 0) || r.parent != nil) && r.rnd.Float64() < r.zeros {
 		o.val = -r.last
 	}
 	data := make([]byte, n*half)

@@ -88,7 +88,7 @@ func (c *Clone) nextInherited(within Range) Range {
 	rest := Range{within.From, min(within.To, m.head.clone.blocks)}
 	for step := 0; rest.From < rest.To; step++ {
 		r := c.nextInOrigin(rest)
-		if r.From == r.To && r.To < rest.To || step == inheritedSteps {
+		if (r.From == r.To && r.To < rest.To) || step == inheritedSteps {
 			return r
 		}
 		rest.From = r.To

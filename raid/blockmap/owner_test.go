@@ -64,7 +64,7 @@ func (o *fakeOwner) submit(r *Request) {
 			f.blocks = append(f.blocks, b)
 		}
 	}
-	if bytes != f.Bytes || r.Kind == Write && len(f.Data) != bytes {
+	if bytes != f.Bytes || (r.Kind == Write && len(f.Data) != bytes) {
 		panic("the bytes of a request are not those of its pieces")
 	}
 	switch {

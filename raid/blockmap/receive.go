@@ -16,7 +16,7 @@ var (
 // incomplete reports whether hosts must not read the volume: it is part old and part new, or it
 // is a replica, which can become so at any moment.
 func (h *head) incomplete() bool {
-	return h.copying.Unfinished() && !rule.Off("COPY_READ") || h.link.closed()
+	return (h.copying.Unfinished() && !rule.Off("COPY_READ")) || h.link.closed()
 }
 
 // writable reports whether a write is admitted: one of a copy, or without an id one of a host. A
@@ -56,7 +56,7 @@ func (k *Keeper) BeginCopy(token uint64, id, base [16]byte, begins func(has *Res
 		switch yes, err := begins(&has); {
 		case err != nil:
 			return j.fail(err)
-		case !yes || k.m.head.copying.ID == id && !k.m.head.copying.Discarded:
+		case !yes || (k.m.head.copying.ID == id && !k.m.head.copying.Discarded):
 			k.confirm(Result{Token: token})
 		default:
 			k.setCopying(token, Copy{ID: id, Base: base})
@@ -130,7 +130,7 @@ func (k *Keeper) Discard(token uint64, id [16]byte) {
 			return false
 		}
 		switch c, base := &k.m.head.copying, k.base(); {
-		case !c.Unfinished() || c.ID != id || c.Discarded && !c.Pending(k.m.head.gen):
+		case !c.Unfinished() || c.ID != id || (c.Discarded && !c.Pending(k.m.head.gen)):
 			k.confirm(Result{Token: token})
 			return true
 		case base == nil && c.Base != [16]byte{}: // earlier releases did not pin it

@@ -203,7 +203,7 @@ func TestFindMissesNoData(t *testing.T) {
 			maps.DeleteFunc(left, func(l uint64, _ bool) bool { return from <= l && l < to })
 			at, blocks = to, blocks+to-from
 		}
-		if len(left) > 0 || steps > 8*places || !cold && blocks > 2*512 {
+		if len(left) > 0 || steps > 8*places || (!cold && blocks > 2*512) {
 			t.Errorf("cold %t: %d steps name %d blocks, and miss %v", cold, steps, blocks, left)
 		}
 	}

@@ -78,7 +78,7 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.kind == Barrier {
 		return !writes || rule.Off("V12b")
 	}
-	if o.need != 0 && m.loading[o.need-1] || o.of.gen == 0 && m.rolling > 0 || m.Snapshots.Sets.holds(o) {
+	if (o.need != 0 && m.loading[o.need-1]) || (o.of.gen == 0 && m.rolling > 0) || m.Snapshots.Sets.holds(o) {
 		return false
 	}
 	if o.inherit.waits && m.now < o.inherit.retryNs {
@@ -86,7 +86,7 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	}
 	if o.of.gen == 0 && !rule.Off("V12") {
 		for l := o.first; l <= o.last; l++ {
-			if blocksReads, busy := m.busy[l]; blocksReads || busy && o.kind == Write {
+			if blocksReads, busy := m.busy[l]; blocksReads || (busy && o.kind == Write) {
 				return false
 			}
 		}
@@ -168,7 +168,7 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 	}
 	place := (c.Stuck - 1) / raid.BlockBytes
 	fixed := place >= m.cfg.Home && place <= m.cfg.Home+tableBlocks // head and table
-	other := slices.Contains(o.fresh, place) || m.cache.known[place] != nil && !fixed
+	other := slices.Contains(o.fresh, place) || (m.cache.known[place] != nil && !fixed)
 	if o.round == m.round {
 		m.forget()
 	}

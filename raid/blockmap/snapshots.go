@@ -87,7 +87,7 @@ func (k *Keeper) Cancel(token uint64) {
 // work advances the jobs. They wait during a hold, because some change what hosts read.
 func (k *Keeper) work() {
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool {
-		if (!k.m.admits || k.Sets.holding) && !j.readOnly || j.need != 0 && k.m.loading[j.need-1] {
+		if ((!k.m.admits || k.Sets.holding) && !j.readOnly) || (j.need != 0 && k.m.loading[j.need-1]) {
 			return false
 		}
 		k.m.lack = 0
@@ -337,7 +337,7 @@ func (k *Keeper) fence(r Result, failed *bool) {
 		k.fences--
 		switch {
 		case failed != nil && *failed:
-		case kind == raid.DoneDropped || failed == nil && round != k.m.round:
+		case kind == raid.DoneDropped || (failed == nil && round != k.m.round):
 			k.result(Result{Token: r.Token, Err: ErrBusy})
 		default:
 			k.result(r)

@@ -72,7 +72,7 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 func (k *Keeper) keptAncestor(s *Snapshot, gens []uint32) uint32 {
 	for s.Parent != 0 {
 		s = &k.table[k.slot(s.Parent)]
-		if !slices.Contains(gens, s.Gen) && s.Flags&Deleted == 0 || k.successors(s) > 1 {
+		if (!slices.Contains(gens, s.Gen) && s.Flags&Deleted == 0) || k.successors(s) > 1 {
 			return s.Gen
 		}
 	}

@@ -146,7 +146,7 @@ type wiped [64]uint64
 func (w *wiped) allZeros(m *Map, o *op, x *item) (yes, ok bool) {
 	last := &w[x.l%uint64(len(w))]
 	switch {
-	case len(x.data) == raid.BlockBytes || !x.has && !x.inherited:
+	case len(x.data) == raid.BlockBytes || (!x.has && !x.inherited):
 		return true, true
 	case x.inherited: // the rest has to be fetched in any case
 		ok = o.readOld(m, x)
@@ -190,7 +190,7 @@ func (m *Map) nothing(o *op) bool {
 	m.change.said = m.change.said[:0]
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if !x.zeros || x.has || x.inherited && !rule.Off("INHERIT_ZEROS") {
+		if !x.zeros || x.has || (x.inherited && !rule.Off("INHERIT_ZEROS")) {
 			return false
 		}
 		m.saidBy(m.says(&x.path))
@@ -240,7 +240,7 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 			continue
 		}
 		data++
-		hasOld := x.has || x.inherited && !rule.Off("INHERIT_PART")
+		hasOld := x.has || (x.inherited && !rule.Off("INHERIT_PART"))
 		if len(x.data) < raid.BlockBytes && hasOld && !rule.Off("V10") && !o.readOld(m, x) {
 			return 0, 0, false
 		}
@@ -311,7 +311,7 @@ func (m *Map) read(o *op) bool {
 		n := min(raid.BlockBytes-from, left)
 		if s.has {
 			c.add(s.place*raid.BlockBytes+uint64(from), n)
-		} else if !s.inherited || m.cfg.Origin.Strict && o.of.gen == 0 && !rule.Off("INHERIT_STRICT") {
+		} else if !s.inherited || (m.cfg.Origin.Strict && o.of.gen == 0 && !rule.Off("INHERIT_STRICT")) {
 			m.saidBy(m.says(&p))
 		}
 		o.read.add(s.has, n)

@@ -205,7 +205,7 @@ func (s *vacateStep) leaving(above []*block) (out []move) {
 			if !s.leaves(e) || x.namers(above) >= vacateBlocks {
 				continue
 			}
-			if len(out) == vacateData || len(out) > 0 && len(out)+len(above) >= vacateBlocks {
+			if len(out) == vacateData || (len(out) > 0 && len(out)+len(above) >= vacateBlocks) {
 				return out
 			}
 			out = append(out, x)

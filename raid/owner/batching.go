@@ -133,7 +133,7 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 		if i < len(cand) && r.heldPass != turn {
 			take = append(take, r)
 		} else {
-			r.deferred = r.deferred || awaiting > 0 && f.stream.awaits(f.shards.geo, r)
+			r.deferred = r.deferred || (awaiting > 0 && f.stream.awaits(f.shards.geo, r))
 			rest = append(rest, r)
 		}
 	}
@@ -252,7 +252,7 @@ func (f *forming) mustWait(v *raid.Volume, r *request, turn uint64, fetch bool) 
 			}
 		}
 	}
-	return f.shards.rewriter != nil && f.shards.rewriter.waits(r, f.pass, fetch) || wait
+	return (f.shards.rewriter != nil && f.shards.rewriter.waits(r, f.pass, fetch)) || wait
 }
 
 // needsLost reports whether writes, taken together, need lost blocks of a row. Writes that
@@ -316,8 +316,8 @@ func (f *forming) partsOf(b *batch, disks []*disk) raid.DiskSet {
 	for i := range b.rows {
 		br := &b.rows[i]
 		for role, block := range br.fresh {
-			if block == nil || rule.Off("C24b") && role >= f.shards.geo.Layout.K &&
-				slices.Equal(block, br.row.latest(role)) {
+			if block == nil || (rule.Off("C24b") && role >= f.shards.geo.Layout.K &&
+				slices.Equal(block, br.row.latest(role))) {
 				continue
 			}
 			f.shards.disk(br.row.key, role).getsBlock(br.row.key, b.seq)

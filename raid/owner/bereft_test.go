@@ -24,7 +24,7 @@ func TestTheLastCopyIsNotEmptied(t *testing.T) {
 		if oldData {
 			tr.serves(w)
 			w.mustRead(1, 1)
-			if got, ok := w.look(0); !ok || got != 1 && got != 2 {
+			if got, ok := w.look(0); !ok || (got != 1 && got != 2) {
 				t.Fatalf("the block that was written while B was away reads as %d (%v)", got, ok)
 			}
 			delete(tr.want, 0)

@@ -165,7 +165,7 @@ func (c *cache) full() bool { return c.blocks > c.limit || len(c.rows) > c.limit
 // displace the data that hosts use often. It evicts the oldest rows that such reads have consumed.
 // While the cache has free space, these rows stay.
 func (c *cache) evictStreamed(commit raid.Seq) {
-	for len(c.streamed) > c.streamedMin && c.full() || len(c.streamed) > c.limit {
+	for (len(c.streamed) > c.streamedMin && c.full()) || len(c.streamed) > c.limit {
 		r := c.rows[c.streamed[0]]
 		c.streamed = c.streamed[1:]
 		if r != nil && r.streamed && r.used && r.commSeq == 0 && !r.pinned(commit) {

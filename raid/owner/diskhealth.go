@@ -129,7 +129,7 @@ func (o *Owner) watchMembers() {
 	var slowest *disk
 	for _, x := range o.disks {
 		x.watchCredit(o.now)
-		if !x.inW && !x.inJ || x.idle() {
+		if (!x.inW && !x.inJ) || x.idle() {
 			continue
 		}
 		overdue := x.overdueNs(&o.clock)
@@ -149,7 +149,7 @@ func (o *Owner) watchMembers() {
 			o.dropDisk(x, dropDisconnected, "it cannot be reached")
 		case x.link.up && x.link.nodeDead && overdue >= o.cfg.DisconnectNs:
 			o.dropDisk(x, dropDisconnected, "its node has lost its lease and does not answer")
-		case (overdue > timeoutNs || o.disks.hangs(x, &o.clock, o.cfg.HangNs) && survivesWithout(o.v, x.id)) &&
+		case (overdue > timeoutNs || (o.disks.hangs(x, &o.clock, o.cfg.HangNs) && survivesWithout(o.v, x.id))) &&
 			(slowest == nil || overdue > slowest.overdueNs(&o.clock)):
 			slowest = x
 		}
@@ -198,7 +198,7 @@ func (o *Owner) proposeDrop() {
 			}
 			continue
 		}
-		if !o.mayPropose() || x.inSync && !o.v.Suffices(o.disks.where(responds)) {
+		if !o.mayPropose() || (x.inSync && !o.v.Suffices(o.disks.where(responds))) {
 			continue
 		}
 		s := o.commit
@@ -251,7 +251,7 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 			continue
 		}
 		switch {
-		case x.inW && !m.InSync && (was.InSync || x.away.drop != dropNone && o.v.Ver > x.away.inSyncVer):
+		case x.inW && !m.InSync && (was.InSync || (x.away.drop != dropNone && o.v.Ver > x.away.inSyncVer)):
 			// A later version makes an InSync void that may still be in flight (B: C8).
 			o.leave(x, x.away.dropText)
 		case x.inJ && m.InSync:

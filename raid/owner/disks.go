@@ -223,7 +223,7 @@ func (c *chain) committed(commit raid.Seq) *raid.ReqCommit {
 // done reports whether the disk has copied its part of batch n and no previous stream refers to it,
 // so that its memory can be reused.
 func (c *chain) done(n raid.Seq) bool {
-	return c.acked >= n && n > c.oldStreamUpTo || rule.Off("REUSE_EARLY")
+	return (c.acked >= n && n > c.oldStreamUpTo) || rule.Off("REUSE_EARLY")
 }
 
 // acknowledge notes that the disk has all records up to n. Their memory can be reused.

@@ -135,7 +135,7 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		}
 		return nil, releaseWhy
 	}
-	waiting = waiting || len(v.GoneForGood) > 0 && !v.EveryExtentKeeps(heard) // one of those may be back after all
+	waiting = waiting || (len(v.GoneForGood) > 0 && !v.EveryExtentKeeps(heard)) // one of those may be back after all
 	if waiting && waited < waitNs {
 		return nil, ""
 	}
@@ -330,7 +330,7 @@ func recordsAt(r *raid.Report, n raid.Seq) []raid.RecordID {
 		return nil
 	}
 	from := int(min(n-all[0].Seq, raid.Seq(len(all)-1))) // right if the disk takes part in every batch, as most do
-	if all[from].Seq != n || from > 0 && all[from-1].Seq == n {
+	if all[from].Seq != n || (from > 0 && all[from-1].Seq == n) {
 		from = sort.Search(len(all), func(i int) bool { return all[i].Seq >= n })
 	}
 	to := from
@@ -489,7 +489,7 @@ func (o *Owner) activate(before raid.DiskSet) {
 	if e, ok := raid.EndOf(o.v.Hist, o.epoch-1); ok {
 		end = e
 	}
-	if c := o.fence.choice; c == nil || end != c.end && o.epoch > 1 {
+	if c := o.fence.choice; c == nil || (end != c.end && o.epoch > 1) {
 		o.die("another node activated this epoch")
 		return
 	}

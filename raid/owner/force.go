@@ -55,10 +55,10 @@ func (r *forcedResync) mayResync(x *disk, l disks, joining joins, v *raid.Volume
 			continue
 		}
 		t := v.Member(y.id).Stale
-		first := t > s || t == s && y.id < x.id
+		first := t > s || (t == s && y.id < x.id)
 		ready := y.link.started && nowNs >= y.away.rejoinNs && !(y.damaged && t != 0)
 		switch joined := joining.of(y) != nil; {
-		case first && (joined || ready || t > 0 && !y.link.started && nowNs-r.sinceNs < openWaitNs):
+		case first && (joined || ready || (t > 0 && !y.link.started && nowNs-r.sinceNs < openWaitNs)):
 			return false, nil
 		case !first && joined:
 			if !y.inW && x.away.backoffNs < backoffOtherMaxNs {
@@ -85,7 +85,7 @@ func (r *forcedResync) lose(j *join, n int) (more uint64) {
 // filled notes that a disk is resynced. It reports whether lost rows have to be counted, which is
 // possible only when all disks are in sync.
 func (r *forcedResync) filled(j *join, v *raid.Volume) (count bool) {
-	r.recount = r.recount || j != nil && j.lost.rows > 0
+	r.recount = r.recount || (j != nil && j.lost.rows > 0)
 	count = r.recount && len(v.InSync()) == len(v.Members)
 	r.recount = r.recount && !count
 	return count

@@ -12,7 +12,7 @@ import (
 func (o *Owner) IdleUntilNs() int64 {
 	_, trims := histTrim(o.v, o.cfg.HistKept)
 	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.fx.any() ||
-		len(o.joins) > 0 || len(o.copies) > 0 || o.migration != nil || o.v.Holes || trims && o.lists.enabled ||
+		len(o.joins) > 0 || len(o.copies) > 0 || o.migration != nil || o.v.Holes || (trims && o.lists.enabled) ||
 		!o.queue.idle() || o.forming.groupCommit.waiting || !o.reads.idle() || o.cache.full() {
 		return 0
 	}
@@ -42,7 +42,7 @@ func (l *reader) idle() bool {
 func (r *inSyncLists) idleUntilNs(commit raid.Seq) int64 {
 	aging := r.enabled && r.aging
 	switch {
-	case len(r.forward) > 0 || aging && r.current.Steps() < r.stepsOwed:
+	case len(r.forward) > 0 || (aging && r.current.Steps() < r.stepsOwed):
 		return 0
 	case aging && commit != r.steppedAt && !rule.Off("IDLE_STEP"):
 		return r.steppedNs + stepEveryNs

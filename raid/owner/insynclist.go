@@ -69,7 +69,7 @@ func (r *inSyncLists) change(in raid.DiskSet) {
 // current list. The disks of W are therefore never two steps apart. A disk that is further behind
 // was restored from an old image (see raid.InSyncList.Outdated).
 func (r *inSyncLists) stepIfDue(l disks, t *progress) bool {
-	due := t.commit != r.steppedAt && t.now-r.steppedNs >= stepEveryNs || r.current.Steps() < r.stepsOwed
+	due := (t.commit != r.steppedAt && t.now-r.steppedNs >= stepEveryNs) || r.current.Steps() < r.stepsOwed
 	if !r.enabled || !r.aging || !due || !r.storedByAll(l, r.current.No) {
 		return false
 	}
@@ -115,7 +115,7 @@ func (r *inSyncLists) mayName(x *disk, l disks) bool {
 	if !r.enabled || x.list.named {
 		return true
 	}
-	stepsDone := r.stepsOwed == 0 || r.current.Steps() >= r.stepsOwed && r.storedByAll(l, r.current.No)
+	stepsDone := r.stepsOwed == 0 || (r.current.Steps() >= r.stepsOwed && r.storedByAll(l, r.current.No))
 	return l.chained() && stepsDone
 }
 

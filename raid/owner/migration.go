@@ -154,7 +154,7 @@ func (m *migrator) status() (s raid.MoveStatus) {
 // has to be copied again.
 func (m *migrator) progressDue(v *raid.Volume, nowNs int64) (n uint32, ok bool) {
 	n = m.full()
-	return n, n < v.Copied || n > v.Copied && (n == m.ends[len(m.ends)-1] || nowNs-m.proposedNs >= progressEveryNs)
+	return n, n < v.Copied || (n > v.Copied && (n == m.ends[len(m.ends)-1] || nowNs-m.proposedNs >= progressEveryNs))
 }
 
 // recopy schedules a region to be copied again. It reports false if x holds an ordinary shard

@@ -168,7 +168,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 func (o *Owner) Connected(nowNs int64, d raid.DiskID, up bool) {
 	o.tick(nowNs)
 	x := o.disks.find(d)
-	if x == nil || x.link.up == up && !up || o.state == raid.OwnerDead {
+	if x == nil || (x.link.up == up && !up) || o.state == raid.OwnerDead {
 		return
 	}
 	if x.link.up {

@@ -333,7 +333,7 @@ func (s *scrubTurns) begin(nowNs, lastNs int64) bool {
 	if s.nextNs == 0 || lastNs+1 < s.nextNs {
 		s.nextNs = lastNs + 1
 	}
-	if nowNs < s.turnEndNs || lastNs+1 > s.nextNs && nowNs < s.turnEndNs+scrubRestMaxNs {
+	if nowNs < s.turnEndNs || (lastNs+1 > s.nextNs && nowNs < s.turnEndNs+scrubRestMaxNs) {
 		return false
 	}
 	s.turnEndNs, s.restEndNs, s.nextNs = nowNs+scrubRestMaxNs, nowNs+scrubRestMaxNs, 0

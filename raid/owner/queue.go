@@ -198,7 +198,7 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 
 // admit returns the request for io, or drops it unless open.
 func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
-	if !open || io.Era < q.era && !rule.Off("ERA") {
+	if !open || (io.Era < q.era && !rule.Off("ERA")) {
 		if io.Base {
 			q.era = max(q.era, io.Era+1)
 		}

@@ -212,7 +212,7 @@ func (o *Owner) startReads() {
 		return
 	}
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
-		if !r.settled && !r.settle() || o.commit < r.waitSeq && !rule.Off("READ_UNCOMMITTED") {
+		if (!r.settled && !r.settle()) || (o.commit < r.waitSeq && !rule.Off("READ_UNCOMMITTED")) {
 			return false
 		}
 		ready := true

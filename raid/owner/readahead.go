@@ -73,7 +73,7 @@ func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
 func (l *reader) readAhead(size uint64) {
 	q := &l.ahead
 	for _, s := range q.due {
-		if s.length < q.after || s.ahead == 0 && !l.lacking(s.next) || len(l.stuck) > 0 {
+		if s.length < q.after || (s.ahead == 0 && !l.lacking(s.next)) || len(l.stuck) > 0 {
 			continue
 		}
 		cacheBytes := uint64(l.cache.limit) * raid.BlockBytes

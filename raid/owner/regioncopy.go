@@ -88,7 +88,7 @@ func (o *Owner) copyRead(out *readOut, r *raid.DiskReply) {
 		return
 	}
 	c.wait--
-	if !out.fits(r) || r.R > c.s && !rule.Off("READ_MIX") {
+	if !out.fits(r) || (r.R > c.s && !rule.Off("READ_MIX")) {
 		c.lose(out.role, &o.reads.inFlight)
 	} else {
 		c.take(out, r)
@@ -255,7 +255,7 @@ func (o *Owner) copyFailed(c *fillJob) {
 	o.endCopy(c)
 	heard := c.allReplied(&o.shards)
 	// Nothing is marked as lost in order to migrate it (T14).
-	if c.kind == jobResync && c.join.failed(c.key, heard, o.now) || c.kind == jobMigrate && c.move.fails == 1 {
+	if (c.kind == jobResync && c.join.failed(c.key, heard, o.now)) || (c.kind == jobMigrate && c.move.fails == 1) {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"too few disks, or good blocks, to rebuild extent %d region %d (volume offset %d) for disk %d now",
 			c.key.Extent, c.key.Region, o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: c.first}, 0), c.x.id)})

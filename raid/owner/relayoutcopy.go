@@ -83,7 +83,7 @@ func (c *recoder) step(o *Owner) {
 	}
 	m := c.moves
 	n, due := m.progressDue(o.v, o.now)
-	if (due && c.running || n < c.claimed) && o.mayPropose() {
+	if ((due && c.running) || n < c.claimed) && o.mayPropose() {
 		m.proposedNs, c.claimed = o.now, max(c.claimed, n)
 		if !c.running {
 			n = min(n, o.v.Copied)

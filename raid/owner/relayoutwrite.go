@@ -98,7 +98,7 @@ func (m *rewriter) waits(r *request, pass uint64, fetch bool) (wait bool) {
 		case x.latest(n.role) != nil, x.pass == pass && x.cover[n.role] == fullCover:
 		case x.lost.Has(n.role), n.lost && !rule.Off("LOST_BY_TURNS"):
 			n.lost = true
-			wait = m.moves.reopen(n.of) < m.claimed && !rule.Off("T17") || wait
+			wait = (m.moves.reopen(n.of) < m.claimed && !rule.Off("T17")) || wait
 		default:
 			wait = true
 			if fetch {

@@ -41,7 +41,7 @@ func (r *rounds) begin(h *history, v *Volume) {
 		d := h.disks[h.rng.IntN(len(h.disks))].ID()
 		m := v.Member(d)
 		taken := slices.ContainsFunc(x.Shards, func(p Placement) bool { return p.Disk == d })
-		if taken || h.down[d] || m != nil && !m.InSync || h.rng.IntN(3) == 0 {
+		if taken || h.down[d] || (m != nil && !m.InSync) || h.rng.IntN(3) == 0 {
 			continue
 		}
 		if m == nil { // whatever it has of the volume is left over

@@ -137,7 +137,9 @@ func (s *scrubber) due(nowNs int64) bool {
 }
 
 // passDue reports whether the next region of a pass is due.
-func (s *scrubber) passDue(nowNs int64) bool { return s.Left > 0 || s.passNs != 0 && nowNs >= s.dueNs }
+func (s *scrubber) passDue(nowNs int64) bool {
+	return s.Left > 0 || (s.passNs != 0 && nowNs >= s.dueNs)
+}
 
 // suspectDue returns the first suspect that is due, or nil.
 func (s *scrubber) suspectDue(nowNs int64) *regionScrub {

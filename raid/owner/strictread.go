@@ -33,7 +33,7 @@ func (v *verifier) add(r *request) { v.next = append(v.next, r) }
 
 // due reports whether a round has to begin.
 func (v *verifier) due(nowNs int64) bool {
-	return len(v.reads) > 0 && nowNs-v.startNs >= verifyAgainNs || len(v.reads) == 0 && len(v.next) > 0
+	return (len(v.reads) > 0 && nowNs-v.startNs >= verifyAgainNs) || (len(v.reads) == 0 && len(v.next) > 0)
 }
 
 // begin starts a round, in which all disks are asked with this id.

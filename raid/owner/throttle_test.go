@@ -190,7 +190,7 @@ func TestCopiesTakeWhatHostsDoNotNeed(t *testing.T) {
 		got := c.m.shares(c.seconds*second, c.work)
 		t.Logf("%s: %.2f", c.name, got)
 		if got.regions < c.want.regions || got.requests < c.want.requests ||
-			c.want.medianNs > 0 && got.medianNs > c.want.medianNs {
+			(c.want.medianNs > 0 && got.medianNs > c.want.medianNs) {
 			t.Errorf("%s: copy rate, host rate and median latency are %.2f, want %.2f", c.name, got, c.want)
 		}
 	}

@@ -76,7 +76,7 @@ func whatAnotherHistoryHasFilledIsNotKept(t testing.TB) {
 	n.held = func(r DiskRequest) bool {
 		ends := r.Env().Disk == diskC && last(r)
 		closing = closing || ends
-		return r.Env().Disk == diskC && (ends || is[*ReqWipe](r) && n.o.Committed() < 3)
+		return r.Env().Disk == diskC && (ends || (is[*ReqWipe](r) && n.o.Committed() < 3))
 	}
 	tr.serves(n)
 	n.write(0, 7)

@@ -122,7 +122,7 @@ func wipedDiskKnowsThatItIsOut(t testing.TB) {
 	wiped := false
 	o.held = func(r DiskRequest) bool {
 		wiped = wiped || is[*ReqWipe](r)
-		return r.Env().Disk == diskB && is[*ReqInSyncList](r) || r.Env().Disk == diskC && is[*ReqFill](r)
+		return (r.Env().Disk == diskB && is[*ReqInSyncList](r)) || (r.Env().Disk == diskC && is[*ReqFill](r))
 	}
 	tr.disk(diskC).Damage()
 	tr.disk(diskC).Trust()

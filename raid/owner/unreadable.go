@@ -128,7 +128,7 @@ func (l *reader) elsewhere(f *fetch, v *raid.Volume, resyncs joins) (from raid.D
 			missing &^= raid.Roles(0).With(role)
 		}
 	}
-	if good+len(from) < v.Layout.K && missing&^away != 0 || rule.Off("AWAY_IS_LOST") {
+	if (good+len(from) < v.Layout.K && missing&^away != 0) || rule.Off("AWAY_IS_LOST") {
 		return nil
 	}
 	return from

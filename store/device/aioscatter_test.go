@@ -72,7 +72,7 @@ func TestPlacesOfAFile(t *testing.T) {
 // business, not the end of the process.
 func TestMappedFileThatWasCutOff(t *testing.T) {
 	path, dev := newFile(t, need.Tmpfs(t, 1), 1<<20)
-	if f, ok := dev.(*fileDevice); !ok || f.memory && f.mapped.b == nil {
+	if f, ok := dev.(*fileDevice); !ok || (f.memory && f.mapped.b == nil) {
 		t.Error("a file in memory was not mapped")
 	}
 	if err := os.Truncate(path, 4096); err != nil {

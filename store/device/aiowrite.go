@@ -228,7 +228,7 @@ func (d *fileDevice) StartTogether(writes []Write, bell int) bool {
 			return false
 		}
 	}
-	if len(writes) > togetherMax || len(writes) > 1 && d.aio.single {
+	if len(writes) > togetherMax || (len(writes) > 1 && d.aio.single) {
 		return false
 	}
 	if d.memory || !d.direct.Load() || len(d.aio.writes) > 0 || d.fault() != nil || !d.aio.open() {
@@ -270,7 +270,7 @@ func (d *fileDevice) EndThrough(wait bool) (int, error) {
 			return 0, err
 		}
 	}
-	if again || d.placed.block && a.stale(d.through.Fd()) {
+	if again || (d.placed.block && a.stale(d.through.Fd())) {
 		return 0, ErrAgain
 	}
 	return len(a.writes[len(a.writes)-1].Bytes), nil

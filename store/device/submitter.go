@@ -74,7 +74,7 @@ func (s *submitter) submit() {
 
 // result takes the pending result. ok is false if there is none, or none yet and wait is false.
 func (s *submitter) result(wait bool) (r submitted, ok bool) {
-	if !s.pending || !wait && len(s.results) == 0 {
+	if !s.pending || (!wait && len(s.results) == 0) {
 		return r, false
 	}
 	s.submit() // the goroutine that run has chosen may be this one, or may be waiting for it

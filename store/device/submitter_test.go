@@ -77,7 +77,7 @@ func TestAFrozenFileSystemDoesNotBlockTheCaller(t *testing.T) {
 	if err := errors.Join(thawNow.Close(), thaw.Wait()); err != nil {
 		t.Fatal(err)
 	}
-	if !started || !errors.Is(early, ErrUnderWay) && !errors.Is(early, ErrAgain) {
+	if !started || (!errors.Is(early, ErrUnderWay) && !errors.Is(early, ErrAgain)) {
 		t.Fatalf("the calls have waited for the thaw: started %v, %v", started, early)
 	}
 	if errors.Is(early, ErrUnderWay) {

@@ -128,7 +128,7 @@ func fillOfACheckpoint(t testing.TB) {
 		dev.CrashAt(n)
 		answered := false
 		for _, rep := range q.all(fillOf(1, 1, 7, 0, 0, 3)) {
-			answered = answered || rep.Kind == raid.RepFilled && rep.Vol == 1
+			answered = answered || (rep.Kind == raid.RepFilled && rep.Vol == 1)
 		}
 		crashed = dev.Crashed()
 		dev.PowerOn()

@@ -82,7 +82,8 @@ func (w *world) hear(m *Machine) {
 			continue
 		}
 		for _, self := range w.macs {
-			if dst := aoe.MAC(f.Data); dst == self || dst == aoe.Broadcast && (self == w.macs[0] || f.Data[19] == aoe.CommandConfig) {
+			if dst := aoe.MAC(f.Data); dst == self ||
+				(dst == aoe.Broadcast && (self == w.macs[0] || f.Data[19] == aoe.CommandConfig)) {
 				w.serve(f.Data, self)
 			}
 		}
@@ -124,7 +125,7 @@ func (w *world) serve(frame []byte, self aoe.MAC) {
 
 func (w *world) deliver(frame []byte) {
 	for _, m := range w.machines {
-		if dst := aoe.MAC(frame); dst == aoe.Broadcast || dst[5] == byte(m.client+1) && dst[1] == 0x11 {
+		if dst := aoe.MAC(frame); dst == aoe.Broadcast || (dst[5] == byte(m.client+1) && dst[1] == 0x11) {
 			m.Receive(w.now, 0, frame)
 		}
 	}

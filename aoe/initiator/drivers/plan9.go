@@ -314,7 +314,7 @@ func (p *plan9) answered(nowNs int64, f *plan9Frame, frame []byte) {
 func (p *plan9) fail(f *plan9Frame, err error) {
 	r := f.req
 	for i := range p.frames9 {
-		if x := &p.frames9[i]; x == f || r != nil && x.tag != 0 && x.req == r {
+		if x := &p.frames9[i]; x == f || (r != nil && x.tag != 0 && x.req == r) {
 			*x = plan9Frame{}
 			p.out--
 		}

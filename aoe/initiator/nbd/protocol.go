@@ -173,7 +173,7 @@ func (r *request) check(t *traits, structured bool) (errno, string) {
 // appendAnswer appends the answer to a request, up to the data that a read has to follow it.
 func appendAnswer(dst []byte, r *request, structured bool, e errno, why string) []byte {
 	be := binary.BigEndian
-	if !structured || r.kind != cmdRead && e == 0 {
+	if !structured || (r.kind != cmdRead && e == 0) {
 		dst = be.AppendUint32(dst, magicSimple)
 		dst = be.AppendUint32(dst, uint32(e))
 		return be.AppendUint64(dst, r.cookie)

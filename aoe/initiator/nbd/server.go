@@ -174,7 +174,7 @@ func (s *Server) serveConn(ctx context.Context, conn net.Conn) error {
 	var running sync.WaitGroup
 	err := l.requests(connected, &running)
 	// Some clients, such as nbdfuse, leave without a word. One that gives up on the server and connects again has requests open.
-	left := err == nil || errors.Is(err, io.EOF) && l.open.Load() == 0
+	left := err == nil || (errors.Is(err, io.EOF) && l.open.Load() == 0)
 	defer func() { done(ctx.Err() != nil, left, err == nil) }()
 	if err != nil && ctx.Err() == nil {
 		gone()

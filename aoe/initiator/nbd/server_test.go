@@ -90,7 +90,7 @@ func (b *bench) serve(port aoelink.Port, serial string) {
 		if ata && aoe.Allocates((*aoe.ATAHeader)(frame)) {
 			b.allocated.Add(int64(a.Sectors))
 		}
-		if b.silent.Load() || b.idle.Load() && ata && a.Command != aoe.ATAIdentify {
+		if b.silent.Load() || (b.idle.Load() && ata && a.Command != aoe.ATAIdentify) {
 			return 0
 		}
 		return 1
@@ -347,7 +347,7 @@ func TestStop(t *testing.T) {
 	time.Sleep(50 * time.Millisecond)
 	b.stop()
 	// A request that the server had not read yet turns the end of the connection into a reset.
-	if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
+	if n, err := c.Read(make([]byte, 1)); n != 0 || (!errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET)) {
 		t.Errorf("after the end of the server: %d bytes, %v", n, err)
 	}
 }
@@ -363,7 +363,7 @@ func TestStopWhileAClientWaits(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	b.stop()
-	if n, err := c.Read(make([]byte, 1)); n != 0 || !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
+	if n, err := c.Read(make([]byte, 1)); n != 0 || (!errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET)) {
 		t.Errorf("after the end of the server: %d bytes, %v", n, err)
 	}
 }

@@ -94,7 +94,7 @@ func TestNoHoleAsksTheVolumeToAllocate(t *testing.T) {
 	for flags, want := range map[uint16]int64{0: 0, cmdFlagNoHole: 8} {
 		b.allocated.Store(0)
 		c.send(flags, cmdWriteZeroes, 1, 4096, 4096, nil)
-		if _, code, _ := c.answer(0); code != 0 || b.allocated.Load() < want || want == 0 && b.allocated.Load() != 0 {
+		if _, code, _ := c.answer(0); code != 0 || b.allocated.Load() < want || (want == 0 && b.allocated.Load() != 0) {
 			t.Errorf("flags %d: error %d, %d sectors allocated", flags, code, b.allocated.Load())
 		}
 	}

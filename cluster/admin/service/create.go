@@ -308,8 +308,8 @@ func checkSameOrigin(st *Status, v *report.VolumeStatus, snapshot membership.UUI
 		wanted = hex.EncodeToString(snapshot[:])
 	}
 	unrecorded := v.CopyOf == "" &&
-		(!membership.CapDiscardCopy.At(st.Cluster.FeatureLevel) || v.Space != nil && v.Space.Receiving)
-	if v.Origin != nil || v.IsReplica() || v.CopyOf != wanted && !unrecorded {
+		(!membership.CapDiscardCopy.At(st.Cluster.FeatureLevel) || (v.Space != nil && v.Space.Receiving))
+	if v.Origin != nil || v.IsReplica() || (v.CopyOf != wanted && !unrecorded) {
 		return fail(api.CodeExists, "choose another name", "volume %s already exists with another origin", v.Name)
 	}
 	return nil

@@ -63,7 +63,7 @@ func openClients(v *report.VolumeStatus, deleting bool) (address string, open []
 	}
 	for _, t := range targets {
 		open = slices.DeleteFunc(slices.Clone(t.Clients), func(c report.ClientStatus) bool {
-			return !c.Open || c.Former || deleting && c.ShutOut
+			return !c.Open || c.Former || (deleting && c.ShutOut)
 		})
 		if len(open) > 0 {
 			return t.Address, open

@@ -51,7 +51,7 @@ func lookUp[T any](ctx context.Context, read func(context.Context) (*Status, err
 func findVolume(st *Status, name string) (*report.VolumeStatus, error) {
 	isAddress := addressPattern.MatchString(name)
 	named := func(v *report.VolumeStatus) bool {
-		return !isAddress && v.Name == name || api.VolumeByID(uint64(v.ID)) == name
+		return (!isAddress && v.Name == name) || api.VolumeByID(uint64(v.ID)) == name
 	}
 	at := func(v *report.VolumeStatus) bool { return strings.EqualFold(v.Address, name) }
 	return orNotFound(cmp.Or(first(st.Cluster.Volumes, named), first(st.Cluster.Volumes, at)), "volume", name)

@@ -61,7 +61,7 @@ func LayoutChange(s *report.Status, v *report.VolumeStatus, layout string) (
 	want, err := parseLayout(layout)
 	has, _ := parseLayout(v.Layout) // a node has written it
 	switch {
-	case err != nil || want == has && v.NextLayout == "":
+	case err != nil || (want == has && v.NextLayout == ""):
 		return raid.Layout{}, "", err
 	case want.M == 0 && has.M > 0:
 		warning = "the volume then has no redundancy: if a disk fails, it loses data"

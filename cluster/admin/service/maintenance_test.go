@@ -27,7 +27,7 @@ func TestAScrubIsRequestedAgainAfterAFailover(t *testing.T) {
 				}
 			}
 			scrub, err := New(n).Monitoring.StartScrub(t.Context(), "db")
-			if c.begins && (err != nil || !scrub.Running) || !c.begins && !api.HasCode(err, api.CodeNoAnswer) {
+			if (c.begins && (err != nil || !scrub.Running)) || (!c.begins && !api.HasCode(err, api.CodeNoAnswer)) {
 				t.Errorf("%s: %+v, %v", name, scrub, err)
 			}
 			if len(n.executed) != c.requests {

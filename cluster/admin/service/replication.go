@@ -236,7 +236,7 @@ func checkRepeatedStart(x *api.Replication, spec api.ReplicationSpec) error {
 		return fail(api.CodeExists, "to end that: "+report.LinkCommand(x, "stop"),
 			"%s already replicates to %s, and can have only one replica", what, x.Peer)
 	case x.IntervalSeconds != spec.IntervalSeconds || x.Retention != *spec.Retention ||
-		spec.AlertSeconds != 0 && spec.AlertSeconds != x.AlertSeconds:
+		(spec.AlertSeconds != 0 && spec.AlertSeconds != x.AlertSeconds):
 		return fail(api.CodeExists, "to change them: "+report.LinkCommand(x, "set"),
 			"%s already replicates to %s, with other settings", what, x.Peer)
 	}

@@ -31,7 +31,7 @@ func Select[V any](volumes []V, opt api.ListOptions,
 		named, _ := path.Match(cmp.Or(opt.Name, "*"), name) // the pattern has been checked
 		lacks := func(term string) bool {
 			key, value, hasValue := strings.Cut(term, "=")
-			return labels[key] == "" || hasValue && labels[key] != value
+			return labels[key] == "" || (hasValue && labels[key] != value)
 		}
 		onPage := opt.After == "" || addressRank(address) > addressRank(opt.After)
 		if named && !slices.ContainsFunc(opt.Label, lacks) && onPage {
@@ -83,7 +83,7 @@ func checkListOptions(opt api.ListOptions) error {
 	}
 	for _, term := range opt.Label {
 		key, value, hasValue := strings.Cut(term, "=")
-		if (membership.Labels{key: "any"}).Valid() != nil || hasValue && value == "" {
+		if (membership.Labels{key: "any"}).Valid() != nil || (hasValue && value == "") {
 			return invalid("label %.300q: write KEY=VALUE, or KEY for any value", term)
 		}
 	}

@@ -14,7 +14,7 @@ func TestParseSince(t *testing.T) {
 		"5": "", "1798444800": "", "-1h": "", "d": "", "99999999d": "", "last week": "", "25:00": "",
 	} {
 		got, err := ParseSince(text, now)
-		if (err != nil) != (want == "") || err == nil && got.In(now.Location()).Format("02 15:04") != want {
+		if (err != nil) != (want == "") || (err == nil && got.In(now.Location()).Format("02 15:04") != want) {
 			t.Errorf("%q: %v, %v; want %q", text, got, err, want)
 		}
 	}

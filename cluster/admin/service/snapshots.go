@@ -99,7 +99,7 @@ func checkSnapshotName(name string) error {
 	if err := blockmap.CheckName(name); err != nil {
 		return invalid("%v", err)
 	}
-	if name == "." || name == ".." || addressPattern.MatchString(name) && name[0] == 'e' {
+	if name == "." || name == ".." || (addressPattern.MatchString(name) && name[0] == 'e') {
 		return invalid("the name %q would be mistaken for a path or an address", name)
 	}
 	return nil

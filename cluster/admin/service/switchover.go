@@ -143,7 +143,7 @@ func describeResync(result *api.Result, it *replicated, x *api.Replication) {
 	}
 	result.Effects = []string{fmt.Sprintf("%s is now a replica.%s %s", it.subject(), kept, progress)}
 	result.Replication = x
-	if !following(x) || x.Transfer != nil && x.Transfer.Full {
+	if !following(x) || (x.Transfer != nil && x.Transfer.Full) {
 		result.Warnings = append(result.Warnings, fmt.Sprintf("Before a switchover, wait for the resync on %s: %s",
 			x.Peer, report.PeerCommand(x, "sync")))
 	}

@@ -15,7 +15,7 @@ import (
 // disk. At lower levels a volume's history does not void what the lost cluster has written, so the
 // disk would pass as merely stale.
 func (p *Policy) ours(s *membership.State, x store.Identity) bool {
-	return p.named[x.UUID] && s.Has(membership.CapRecovery) || p.Born(s, x)
+	return (p.named[x.UUID] && s.Has(membership.CapRecovery)) || p.Born(s, x)
 }
 
 // Born reports whether a disk belongs to this cluster, or to one of its identities before a

@@ -331,7 +331,7 @@ func (p *Policy) Step(now int64, s *membership.State) []Order {
 		if d.State == Open && !p.mine(s, d) {
 			p.Stop(d, "the cluster no longer assigns it to this node")
 		}
-		probing = probing || d.State == Probing && now-d.probedNs < probeMaxNs
+		probing = probing || (d.State == Probing && now-d.probedNs < probeMaxNs)
 	}
 	for _, d := range p.Disks {
 		if d.State == Waiting && !probing && s.Initialised() {

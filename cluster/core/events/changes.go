@@ -224,7 +224,7 @@ func (d *diff) owner(was, v *membership.Volume) {
 	failed := was.Data.Released != was.Data.Epoch && !d.before.OwnerLives(was.Data)
 	var e *api.Event
 	switch {
-	case was.Data.Epoch == 0 || v.Data.Owner == 0 || !failed && from == to:
+	case was.Data.Epoch == 0 || v.Data.Owner == 0 || (!failed && from == to):
 		return
 	case was.Data.Owner == 0:
 		from, failed = "", true
@@ -239,7 +239,7 @@ func (d *diff) owner(was, v *membership.Volume) {
 	e.FromNode, e.Node = from, to
 	if n := d.s.Node(was.Data.Owner); failed {
 		e.Severity = api.SeverityWarning
-	} else if v.Placed == v.Data.Owner || n != nil && n.Draining {
+	} else if v.Placed == v.Data.Owner || (n != nil && n.Draining) {
 		e.By = api.ByOperator
 	}
 	d.moved[v.ID()] = true

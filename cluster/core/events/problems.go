@@ -84,9 +84,9 @@ func (p *Problems) Step(l *Log, self string, o *Observation) (out []api.Event) {
 		open := last.Outcome == api.OutcomeStarted
 		// An effect, such as a volume that is degraded because a node is down, is left out unless
 		// it is urgent. A problem that becomes urgent begins again.
-		begins := exists && !open && roots[x.Key] == x.Key || x.Urgent && last.Severity != api.SeverityError
+		begins := (exists && !open && roots[x.Key] == x.Key) || (x.Urgent && last.Severity != api.SeverityError)
 		ends := open && !exists
-		if !begins && !ends || id.node != self && (id.node != "" || !leads) {
+		if (!begins && !ends) || (id.node != self && (id.node != "" || !leads)) {
 			continue
 		}
 		sinceMs := cmp.Or(p.differSinceMs[id], o.NowMs)

@@ -33,7 +33,7 @@ type Copies struct {
 // backups.
 func (c *Copies) have(index uint64, fail int) bool {
 	need := min(fail+1, c.Disks)
-	return need == 0 || need <= len(c.UpTo) && c.UpTo[need-1] >= index
+	return need == 0 || (need <= len(c.UpTo) && c.UpTo[need-1] >= index)
 }
 
 // suffice reports whether the backups that w waits for exist. If a disk may fail, so may its rack,
@@ -144,9 +144,9 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, first bool) {
 	if r := now.Planned; !first && r != nil && (v.Conf.Planned == nil || v.Conf.Planned.Gen != r.Gen) {
 		fr.Wants.Copies = true // so does a migration (T10)
 	}
-	grown := len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil ||
-		now.Thin() && v.Conf.SizeBytes() != now.SizeBytes()
-	if first && now.Data.LastActive == 0 || !first && grown {
+	grown := (len(v.Conf.Data.Extents) != len(now.Data.Extents) && now.Pool == nil) ||
+		(now.Thin() && v.Conf.SizeBytes() != now.SizeBytes())
+	if (first && now.Data.LastActive == 0) || (!first && grown) {
 		fr.Wants.Copies = true
 		v.placed = fr.Copies.wait(fr.now, fr.Known.Applied, now.Data.Layout.M)
 	}

@@ -37,7 +37,7 @@ func (c *cacheShares) use(nowNs int64, v *Volume) {
 	}
 	v.heard.usedNs = nowNs
 	ageNs := nowNs - c.sharedNs
-	c.stale = c.stale || !v.heard.cached && ageNs >= reshareNs || c.users > 1 && ageNs >= cacheUseNs
+	c.stale = c.stale || (!v.heard.cached && ageNs >= reshareNs) || (c.users > 1 && ageNs >= cacheUseNs)
 }
 
 // divide gives each owned volume its share.

@@ -180,7 +180,7 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 	if !v.is(was) {
 		was = wire.ClientUse{}
 	}
-	if tool && !was.Tools || !tool && !was.Driver {
+	if (tool && !was.Tools) || (!tool && !was.Driver) {
 		t.noteOpen(c, v, was.Driver || !tool, was.Tools || tool, false, nowNs)
 	}
 	c.ioNs = nowNs
@@ -271,8 +271,8 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		kept := t.complete && c.use.Open() && c.ioNs == 0
 		// The room that a volume is rewound to may have been down when the host opened it.
 		rewinding := c.use.Open() && v != nil && len(v.Conf.Data.RewindTo) > 0 && !rule.Off("REWIND_HOSTS")
-		mine := previous || kept || rewinding || v != nil && v.Owner != nil && c.ioNs != 0
-		return turned && c.reportedNs != nowNs || mine && nowNs-c.reportedNs >= clientTellNs
+		mine := previous || kept || rewinding || (v != nil && v.Owner != nil && c.ioNs != 0)
+		return (turned && c.reportedNs != nowNs) || (mine && nowNs-c.reportedNs >= clientTellNs)
 	})
 }
 
@@ -365,7 +365,7 @@ func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 	out := []report.ClientStatus{}
 	for _, c := range t.slots.get(v.Conf.Slot).rows {
 		previous := !v.is(c.use)
-		if !c.use.Open() && c.ioNs == 0 || previous && !(t.complete && c.use.Open()) {
+		if (!c.use.Open() && c.ioNs == 0) || (previous && !(t.complete && c.use.Open())) {
 			continue
 		}
 		x := report.ClientStatus{MAC: c.mac, Open: c.use.Open(), Former: previous, IOAgeNs: -1, HeardAgeNs: -1,

@@ -56,7 +56,7 @@ func (t *Clients) Known(cluster membership.UUID) KnownClients {
 // others: what was known of them is discarded.
 func (t *Clients) Load(known *KnownClients, next raid.VolumeID, cluster membership.UUID) {
 	for _, k := range known.Clients {
-		if k.Use.Vol == 0 || known.Cluster != cluster && k.Use.Vol >= next {
+		if k.Use.Vol == 0 || (known.Cluster != cluster && k.Use.Vol >= next) {
 			continue
 		}
 		t.complete = true

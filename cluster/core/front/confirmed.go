@@ -26,7 +26,7 @@ func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	}
 	a, _ := aoe.ParseATA(reply)
 	beyond := a.Command == aoe.StatusError && a.Feature == aoe.ErrRegNotFound
-	return reply[failure] == aoe.ErrorReserved || beyond && !rule.Off("BEYOND_UNASKED")
+	return reply[failure] == aoe.ErrorReserved || (beyond && !rule.Off("BEYOND_UNASKED"))
 }
 
 // confirm keeps a token's answer until the disks have confirmed the epoch. If they do not, it is

@@ -110,7 +110,7 @@ func writtenBy(h *raid.ReqHeader) (off uint64, bytes int) {
 // received its Prepare shortly before, at atNs. So the initiator need not wait for its time-out
 // (A.4.12).
 func (fr *Front) Forwarded(v *Volume, f raid.RolledForward, atNs int64) {
-	if int64(f.Req.AgeUs)*1000+fr.now-atNs > IntakeAgeNs && !rule.Off("C31_LATE") || int(f.Req.Path) >= len(v.macs) {
+	if (int64(f.Req.AgeUs)*1000+fr.now-atNs > IntakeAgeNs && !rule.Off("C31_LATE")) || int(f.Req.Path) >= len(v.macs) {
 		return
 	}
 	fr.Stats.RolledForward++

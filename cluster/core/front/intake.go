@@ -176,7 +176,7 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 // only one.
 func (fr *Front) introduce(v *Volume, r *aoe.Request, f *SANFrame) {
 	if r.Command != aoe.CommandConfig || r.Dst != aoe.Broadcast || r.Version != aoe.Version ||
-		r.Wildcard() && r.OfTool() {
+		(r.Wildcard() && r.OfTool()) {
 		return
 	}
 	for _, self := range v.macs[f.Path][1:] {
@@ -226,7 +226,7 @@ func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 			mine++
 		}
 	}
-	if len(v.early) >= earlyMax || mine >= earlyEachMax || r.Dst != v.self(f.Path, r.Dst) && r.Dst != aoe.Broadcast {
+	if len(v.early) >= earlyMax || mine >= earlyEachMax || (r.Dst != v.self(f.Path, r.Dst) && r.Dst != aoe.Broadcast) {
 		return false
 	}
 	v.early = append(v.early, earlyFrame{uint8(f.Path), f.RxNs, append([]byte(nil), f.Data...)})
@@ -238,7 +238,7 @@ func (v *Volume) keepEarly(r *aoe.Request, f *SANFrame) bool {
 func (fr *Front) Open(v *Volume) bool {
 	shown := len(v.shown.slots) > 0 && v.openExports(fr)
 	if v.opened {
-		return len(v.limiter.held) > 0 && v.limiter.release(fr, v, false) || shown
+		return (len(v.limiter.held) > 0 && v.limiter.release(fr, v, false)) || shown
 	}
 	if v.announcements.activeNs == 0 || !v.Serving() || !fr.lease.Valid(fr.now) {
 		return false
@@ -250,7 +250,7 @@ func (fr *Front) Open(v *Volume) bool {
 // openIntake begins to admit frames when the owner first does, and the volume's placement is backed
 // up. Frames that were kept and are still young come first, in the order of their arrival.
 func (fr *Front) openIntake(v *Volume) {
-	if v.opened || !v.Owner.Admitting() || v.placed.index != 0 && !rule.Off("UNPLACED") {
+	if v.opened || !v.Owner.Admitting() || (v.placed.index != 0 && !rule.Off("UNPLACED")) {
 		return
 	}
 	v.opened = true

@@ -244,5 +244,5 @@ func (l *limiter) admit(fr *Front, v *Volume, r *Request) {
 func (v *Volume) Throttle(nowNs int64) wire.Throttle {
 	l := &v.limiter
 	return wire.Throttle{Waiting: len(l.held), Delayed: l.delayed, DelayedNs: l.delayedNs,
-		Lately: len(l.held) > 0 || l.delayed > 0 && nowNs-l.pausedNs < second}
+		Lately: len(l.held) > 0 || (l.delayed > 0 && nowNs-l.pausedNs < second)}
 }

@@ -15,7 +15,7 @@ func tellOccupant(fr *Front, r *aoe.Request, f *SANFrame) {
 		return
 	}
 	c, v := fr.Clients.slots.at(slot).find(r.Src), fr.slots.get(slot)
-	if c == nil || v == nil && !c.use.Open() {
+	if c == nil || (v == nil && !c.use.Open()) {
 		return
 	}
 	knows := fr.lease.Valid(fr.now) && c.use.Vol < fr.Known.NextVolume

@@ -123,9 +123,9 @@ func (fr *Front) takeForwarded(v *Volume) (out []earlyFrame) {
 	}
 	for _, e := range v.handoff.frames {
 		from, to := fr.written(v, &e)
-		if v.handoff.epoch+1 != v.Epoch && !rule.Off("PASS_LATE") || fr.now-e.rxNs > IntakeAgeNs ||
-			slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to }) &&
-				!rule.Off("PASS_UNSURE") {
+		if (v.handoff.epoch+1 != v.Epoch && !rule.Off("PASS_LATE")) || fr.now-e.rxNs > IntakeAgeNs ||
+			(slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to }) &&
+				!rule.Off("PASS_UNSURE")) {
 			fr.Stats.DropOld++
 			continue
 		}

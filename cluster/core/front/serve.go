@@ -149,7 +149,7 @@ func (fr *Front) finish(v *Volume, c raid.Completion) {
 	defer fr.tokens.give(i)
 	if t.ctl != nil {
 		// an operator waits for the answer, and has no tags that could be reused
-		fr.controlSettled(v, t.ctl, c.Kind == raid.DoneBarrier || c.Kind == raid.DoneMuted && t.ctl.admin != nil)
+		fr.controlSettled(v, t.ctl, c.Kind == raid.DoneBarrier || (c.Kind == raid.DoneMuted && t.ctl.admin != nil))
 		return
 	}
 	v.queued[t.Host]--

@@ -21,7 +21,7 @@ func (v *Volume) silent(at *membership.Addresses, clients *Clients, nowNs int64)
 	}
 	recent := func(ns int64) bool { return ns != 0 && nowNs-ns < quietNs }
 	mayUse := func(c client) bool { return c.use.Open() || recent(c.ioNs) }
-	return !recent(v.announcements.wantedNs) && !slices.ContainsFunc(clients.slots.get(v.Conf.Slot).rows, mayUse) ||
+	return (!recent(v.announcements.wantedNs) && !slices.ContainsFunc(clients.slots.get(v.Conf.Slot).rows, mayUse)) ||
 		rule.Off("SILENT_OPEN")
 }
 

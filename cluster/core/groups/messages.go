@@ -37,7 +37,7 @@ type Request struct {
 // Check returns what is wrong with the request itself. q may be nil.
 func (q *Request) Check(dryRun bool) error {
 	switch {
-	case q == nil || q.Op != Take && q.Op != Rollback:
+	case q == nil || (q.Op != Take && q.Op != Rollback):
 		return fmt.Errorf(`a request about a group needs the "op" take or rollback: %w`, membership.ErrInvalid)
 	case q.Op == Rollback:
 		return nil

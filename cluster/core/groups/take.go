@@ -108,7 +108,7 @@ func (t *take) prepare() {
 // cut waits until all members hold their writes. Only then is any released (G1).
 func (t *take) cut() {
 	answered := slices.ContainsFunc(t.members, func(m member) bool { return m.report != nil })
-	if t.await() || rule.Off("G1") && t.order.Step == Cut && answered {
+	if t.await() || (rule.Off("G1") && t.order.Step == Cut && answered) {
 		t.enter(Release, t.seal)
 	}
 }
@@ -151,7 +151,7 @@ func (t *take) await() bool {
 func (t *take) ownerChanged() bool {
 	s := t.c.now.State
 	for _, m := range t.members {
-		if v := s.Volume(m.vol); v == nil || v.Data.Epoch != m.epoch && !rule.Off("G4") {
+		if v := s.Volume(m.vol); v == nil || (v.Data.Epoch != m.epoch && !rule.Off("G4")) {
 			t.abort(fmt.Errorf("volume %s moved to another owner meanwhile", s.VolumeName(m.vol)), true)
 			return true
 		}

@@ -20,7 +20,7 @@ func (l *Lease) BeatNow() { l.beatNs = 0 }
 // never be valid again, there is a command to propose instead: a living process may prove the end
 // of its own term.
 func (l *Lease) Due(nowNs, ns int64) (beat bool, end *membership.NodeDead) {
-	if l.holder == nil || l.beatNs != 0 && nowNs-l.beatNs < ns {
+	if l.holder == nil || (l.beatNs != 0 && nowNs-l.beatNs < ns) {
 		return false, nil
 	}
 	if l.holder.Over() != "" {

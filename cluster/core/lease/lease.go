@@ -95,7 +95,7 @@ func (l *Lease) Refused() error { return l.boot.refused }
 // death, that term has to be revoked first: held is that term, otherwise 0.
 func (l *Lease) Step(nowNs int64, s *membership.State) (ask *membership.NodeBoot, held raid.Term) {
 	b := &l.boot
-	if l.term != 0 || b.askedNs != 0 && nowNs-b.askedNs < retryNs {
+	if l.term != 0 || (b.askedNs != 0 && nowNs-b.askedNs < retryNs) {
 		return nil, 0
 	}
 	row := s.Node(l.node)

@@ -50,7 +50,7 @@ func (c *snapshotCall) export() {
 // follows the answer finds the snapshot free.
 func (c *snapshotCall) unexport() {
 	for _, x := range c.v.Conf.Exports {
-		if c.m != nil && (c.q.ID == "" && x.Name == c.q.Name || c.q.ID == hex.EncodeToString(x.Snapshot[:])) {
+		if c.m != nil && ((c.q.ID == "" && x.Name == c.q.Name) || c.q.ID == hex.EncodeToString(x.Snapshot[:])) {
 			c.node.Wants.Commands = append(c.node.Wants.Commands, &membership.UnexportSnapshot{Vol: c.v.ID, ID: x.ID})
 			c.when(func() bool { return !slices.Contains(c.v.Conf.Exports, x) }, func() { c.end(c.reply(), nil) })
 			return

@@ -71,7 +71,7 @@ func (f *Flattener) starved() bool {
 // poolWant adds a flatten's needs to what the pool wants anyway.
 func (f *Flattener) poolWant(w PoolWant) PoolWant {
 	r := f.v.Map.Blocks.Space()
-	if !f.copying() || w.MostMiB == 0 && !f.starved() {
+	if !f.copying() || (w.MostMiB == 0 && !f.starved()) {
 		return w
 	}
 	p, _ := f.v.Map.Blocks.Clone.Progress()
@@ -89,7 +89,7 @@ func (f *Flattener) step() {
 	switch {
 	case o == nil || !known || f.node.now < f.retryNs || v.front.HandingOff():
 	case p.Done >= p.Blocks && !o.Pins():
-	case f.committed || p.Done >= p.Blocks && rule.Off("FLATTENED_EARLY"):
+	case f.committed || (p.Done >= p.Blocks && rule.Off("FLATTENED_EARLY")):
 		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
 	case p.Done >= p.Blocks: // a step that has nothing to copy confirms that the last one has committed
 		if f.jobs == 0 {
@@ -121,7 +121,7 @@ func (f *Flattener) run(job func(token uint64), end func(nowNs int64)) {
 		if r.Err != nil {
 			f.retryNs = f.node.now + flattenRetryNs
 		}
-		f.committed = f.committed || r.Err == nil && !r.More
+		f.committed = f.committed || (r.Err == nil && !r.More)
 		f.step()
 	})
 }
@@ -141,7 +141,7 @@ func (f *Flattener) mayDiscard() bool {
 	o := &f.v.Map.Origin
 	r := o.report()
 	readable := r != nil && o.answeredNs != 0 && !r.Missing && !r.Silent && !r.Unreadable
-	return readable && f.cond.AncestorsHealthy || rule.Off("CANCEL_HEALTHY")
+	return (readable && f.cond.AncestorsHealthy) || rule.Off("CANCEL_HEALTHY")
 }
 
 // expendable reports whether the volume holds copied blocks that can give way to hosts' writes.

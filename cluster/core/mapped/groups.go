@@ -29,7 +29,7 @@ func (t *Groups) Follow() {
 	followSet := func(x *membership.Set) {
 		// Operators rely on these sets, so they are answered once the metadata backups have them.
 		t.node.Wants.Copies = t.node.Wants.Copies ||
-			now.Set(x.ID) == x && (x.Kind == membership.SetManual || x.Kind == membership.SetUndo)
+			(now.Set(x.ID) == x && (x.Kind == membership.SetManual || x.Kind == membership.SetUndo))
 		for _, m := range x.Members {
 			t.follow(m.Vol)
 		}

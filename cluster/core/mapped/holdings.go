@@ -105,7 +105,7 @@ func holdKind(v *Volume, s *blockmap.Snapshot, link *blockmap.Link, expendable w
 		return wire.HoldExported
 	case expendable != 0:
 		return expendable
-	case s.Flags&blockmap.Received != 0 || link.Role == blockmap.Replica && link.Pins(s.ID):
+	case s.Flags&blockmap.Received != 0 || (link.Role == blockmap.Replica && link.Pins(s.ID)):
 		return wire.HoldReceived
 	case s.Flags&blockmap.Scheduled != 0:
 		return wire.HoldProtected

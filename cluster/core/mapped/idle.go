@@ -2,7 +2,6 @@ package mapped
 
 import (
 	"clade/membership"
-	"clade/raid/blockmap"
 )
 
 // NextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's
@@ -12,7 +11,7 @@ func (m *Map) NextNs() int64 {
 	if endNs, holding := m.Blocks.Snapshots.Sets.HoldEndNs(); holding {
 		next = min(next, endNs)
 	}
-	if m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying()) || m.closed > 0 ||
+	if (m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying())) || m.closed > 0 ||
 		len(m.calls) > 0 || m.Member.rollback.closed {
 		return min(next, m.upkeep.nextNs)
 	}
@@ -48,5 +47,5 @@ func (f *Flattener) idle() bool {
 		return true
 	}
 	p, known := f.v.Map.Blocks.Clone.Progress()
-	return known && (o.State == membership.Linked && p.Done == 0 || !o.Pins() && p.Done >= p.Blocks)
+	return known && ((o.State == membership.Linked && p.Done == 0) || (!o.Pins() && p.Done >= p.Blocks))
 }

@@ -146,7 +146,7 @@ func (g *Member) release(from raid.NodeID, order groups.Order) {
 // (G6).
 func (g *Member) reportSeal() {
 	c := &g.cut
-	if c.leader == 0 || !c.sealed && c.err == nil && !rule.Off("G6") {
+	if c.leader == 0 || (!c.sealed && c.err == nil && !rule.Off("G6")) {
 		return
 	}
 	r := c.release.Answer(g.explain(c.err))

@@ -19,7 +19,7 @@ const ofSet = blockmap.Temporary | blockmap.Grouped
 func (g *Member) start() {
 	g.blocks().Keeps = func(s *blockmap.Snapshot) bool {
 		unsavedUndo := s.Flags&(ofSet|blockmap.Undo) == ofSet|blockmap.Undo && g.rollback.unsaved != 0
-		return g.state().Keeps(g.v.ID, s.ID) || g.orphaned(s) || unsavedUndo && !rule.Off("G13_UNDO")
+		return g.state().Keeps(g.v.ID, s.ID) || g.orphaned(s) || (unsavedUndo && !rule.Off("G13_UNDO"))
 	}
 	g.rollback.unsaved = g.node.Known.State.Applied
 	g.unverified = g.node.Groups.inheritedBy(g.v.ID)

@@ -52,7 +52,7 @@ func (o *Origin) send(f blockmap.Fetch) {
 func (o *Origin) Fetched(r *wire.Fetched) {
 	origin, blocks := o.v.Conf.Origin, r.To-r.From
 	if origin == nil || r.Parent != origin.Parent || r.Snapshot != origin.Snapshot ||
-		!r.Ranges && blocks > blockmap.FetchBlocksMax {
+		(!r.Ranges && blocks > blockmap.FetchBlocksMax) {
 		return
 	}
 	o.answeredNs = o.node.now
@@ -142,7 +142,7 @@ func (v *Volume) FollowFamily(was *membership.Volume) {
 	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
 		v.Map.Origin.DropWaiting()
 	}
-	if !now.Data.Active || was.Data.Active && was.Data.Epoch == now.Data.Epoch || rule.Off("FETCH_RESEND") {
+	if !now.Data.Active || (was.Data.Active && was.Data.Epoch == now.Data.Epoch) || rule.Off("FETCH_RESEND") {
 		return
 	}
 	for _, c := range v.node.clones.of(v.node.Known.State, v.ID) {

@@ -46,7 +46,7 @@ func (m *Map) UpdatePins() { m.pins.update() }
 func (p *pins) update() {
 	k := p.node.Known
 	p.proposals = slices.DeleteFunc(p.proposals, func(x proposal) bool {
-		return x.id < k.NextVolume || rule.Off("HOLD_EXPIRES") && p.node.now-x.sentNs > 30*second
+		return x.id < k.NextVolume || (rule.Off("HOLD_EXPIRES") && p.node.now-x.sentNs > 30*second)
 	})
 	p.sources = slices.DeleteFunc(p.sources, func(x cloneSource) bool { return x.call.over })
 	p.clones = membership.ClonesOf(p.node.clones.of(k.State, p.v.ID), p.v.ID)

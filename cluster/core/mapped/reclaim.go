@@ -201,7 +201,7 @@ func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
 	}
 	gains := func(freed uint64) bool {
 		parts := v.partsNeededAfter(freed)
-		if parts < len(v.Conf.Pool.Parts) && need.Helps(parts) || freed > 0 && rule.Off("RECLAIM_GAIN") {
+		if (parts < len(v.Conf.Pool.Parts) && need.Helps(parts)) || (freed > 0 && rule.Off("RECLAIM_GAIN")) {
 			return true
 		}
 		r.declinedNs[step] = v.node.now

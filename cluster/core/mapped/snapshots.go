@@ -61,7 +61,7 @@ func HasDryRun(q *wire.SnapshotRequest) bool { return q != nil && slices.Contain
 // CheckSnapshot returns what is wrong with a request itself.
 func CheckSnapshot(q *wire.SnapshotRequest) error {
 	switch {
-	case q == nil || snapshotOps[q.Op] == nil || q.Op == wire.SnapshotTransfer && q.Transfer == nil:
+	case q == nil || snapshotOps[q.Op] == nil || (q.Op == wire.SnapshotTransfer && q.Transfer == nil):
 		return errors.New(`a request about snapshots needs an "op": ` +
 			"create, list, delete, rollback, schedule, show, hide, keep, abort, clone or flatten")
 	case q.Op == wire.SnapshotClone && q.Clone == nil:
@@ -96,8 +96,8 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 	if q.Op == wire.SnapshotReplicate {
 		return q.Replication.Op == replication.OpStart
 	}
-	return q.Op == wire.SnapshotCreate || q.Op == wire.SnapshotSchedule && !q.Schedule.Off() ||
-		q.Op == wire.SnapshotClone && q.Called() == ""
+	return q.Op == wire.SnapshotCreate || (q.Op == wire.SnapshotSchedule && !q.Schedule.Off()) ||
+		(q.Op == wire.SnapshotClone && q.Called() == "")
 }
 
 // Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until
@@ -198,7 +198,7 @@ func (c *snapshotCall) list(then func(blockmap.Result)) {
 // named returns the snapshot that the request names, or nil.
 func (c *snapshotCall) named(have []blockmap.Snapshot) *blockmap.Snapshot {
 	for i := range have {
-		if s := &have[i]; c.q.ID == "" && s.Name == c.q.Name || c.q.ID == hex.EncodeToString(s.ID[:]) {
+		if s := &have[i]; (c.q.ID == "" && s.Name == c.q.Name) || c.q.ID == hex.EncodeToString(s.ID[:]) {
 			return s
 		}
 	}
@@ -298,7 +298,7 @@ func (c *snapshotCall) keep() {
 func (c *snapshotCall) abort() {
 	c.list(func(r blockmap.Result) {
 		id := r.Copying.ID
-		if !r.Copying.Unfinished() || c.q.ID != "" && c.q.ID != hex.EncodeToString(id[:]) {
+		if !r.Copying.Unfinished() || (c.q.ID != "" && c.q.ID != hex.EncodeToString(id[:])) {
 			c.end(c.reply(), nil)
 			return
 		}

@@ -71,7 +71,7 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 		return 0
 	}
 	older, newer := number(h.Base), number(h.ID)
-	if newer == 0 || older == 0 && h.Base != [16]byte{} {
+	if newer == 0 || (older == 0 && h.Base != [16]byte{}) {
 		c.end(nil, errDeleted)
 		return
 	}

@@ -136,7 +136,7 @@ type sentStream struct {
 // Each transfer expires separately, because a replicated volume never stops sending.
 func (u *upkeep) noteSending(nowNs int64, id, base [16]byte) {
 	u.sending = append(slices.DeleteFunc(u.sending, func(s sentStream) bool {
-		return nowNs-s.lastNs > sendingNs || s.id == id && s.base == base
+		return nowNs-s.lastNs > sendingNs || (s.id == id && s.base == base)
 	}), sentStream{id, base, nowNs})
 }
 
@@ -208,7 +208,7 @@ func (v *Volume) PoolWant() PoolWant {
 		return m.Flatten.poolWant(PoolWant{})
 	}
 	w := PoolWant{MostMiB: v.Conf.UnreservedMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
-	if len(m.upkeep.have.Snapshots) > 0 || m.full() && !m.upkeep.deleting {
+	if len(m.upkeep.have.Snapshots) > 0 || (m.full() && !m.upkeep.deleting) {
 		w.MostMiB = 1 << 40
 	}
 	return m.Flatten.poolWant(w)

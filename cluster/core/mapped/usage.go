@@ -27,7 +27,7 @@ func (m *Map) talliesFor(have *blockmap.Result) []*blockmap.Tally {
 	tallies := make([]*blockmap.Tally, len(have.Snapshots))
 	copy(tallies, u.tallies)
 	for i, t := range tallies {
-		if t == nil || t.Live && t.Done() {
+		if t == nil || (t.Live && t.Done()) {
 			tallies[i] = blockmap.NewTally(have.Snapshots[i].Gen)
 		}
 	}

@@ -137,7 +137,7 @@ func (v *Volume) WaitsWith(token uint64, data []byte) bool {
 		return v.Owner.Repeats(token, data)
 	}
 	same, inner, ask := v.Map.Blocks.Repeats(token, data)
-	return same || ask && v.Owner.Repeats(inner|tokenOfMap, data)
+	return same || (ask && v.Owner.Repeats(inner|tokenOfMap, data))
 }
 
 // DropQueued drops every request that is in no batch yet.

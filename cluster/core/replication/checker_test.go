@@ -63,7 +63,7 @@ func (c *checker) inspect(s *side) {
 		c.checkProgress(s, &was)
 	}
 	if current := find(&now, now.Link.Current); now.Link.Role == Replica && now.Link.Current != none &&
-		(current == nil || !current.Same && !now.Copying.Unfinished()) {
+		(current == nil || (!current.Same && !now.Copying.Unfinished())) {
 		failf("the replica on %s differs from its current point", s.name)
 	}
 	if final := s.final; final != nil && !c.holds(s, disk, final.contents) {
@@ -74,7 +74,7 @@ func (c *checker) inspect(s *side) {
 // checkPoints compares the points that are new on a side with their originals.
 func (c *checker) checkPoints(s *side, disk *machine, was *blockmap.Result) {
 	for _, x := range s.seen.Snapshots {
-		if !isPoint(&s.seen, &x) || find(was, x.ID) != nil && isPoint(was, &x) {
+		if !isPoint(&s.seen, &x) || (find(was, x.ID) != nil && isPoint(was, &x)) {
 			continue
 		}
 		if c.points[x.ID] == nil {
@@ -95,7 +95,7 @@ func isPoint(has *blockmap.Result, s *blockmap.Snapshot) bool {
 func (c *checker) compare(s *side, disk *machine, x *blockmap.Snapshot) {
 	p := c.points[x.ID]
 	got, ok := disk.read(x.ID)
-	if !ok || p.known && got != p.contents {
+	if !ok || (p.known && got != p.contents) {
 		failf("point %.2x on %s has %v, its original %v", x.ID[:], s.name, got, p.contents)
 	}
 	if x.Size > s.blocks*raid.BlockBytes {
@@ -117,9 +117,9 @@ func (c *checker) compareAll(s *side) {
 // checkSurvivors: manual and cloned snapshots stay, and received ones until they expire.
 func (c *checker) checkSurvivors(s *side, was *blockmap.Result) {
 	for _, x := range was.Snapshots {
-		kept := x.Flags&blockmap.Temporary == 0 || was.Link.Resync && x.ID == was.Link.Current
+		kept := x.Flags&blockmap.Temporary == 0 || (was.Link.Resync && x.ID == was.Link.Current)
 		expired := x.Flags&blockmap.Received != 0 && c.pruned[x.ID]
-		if (kept && !expired || x.ID == s.cloned) && find(&s.seen, x.ID) == nil {
+		if ((kept && !expired) || x.ID == s.cloned) && find(&s.seen, x.ID) == nil {
 			failf("snapshot %s on %s has vanished", x.Name, s.name)
 		}
 	}
@@ -168,7 +168,7 @@ func (c *checker) checkProgress(s *side, was *blockmap.Result) {
 	if s.tip = to; was.Link.Resync || from == nil {
 		return
 	}
-	if find(was, s.seen.Link.Current) != nil || !to.madeUp && !to.descendsFrom(from) {
+	if find(was, s.seen.Link.Current) != nil || (!to.madeUp && !to.descendsFrom(from)) {
 		failf("the replica on %s has left its history without a resync", s.name)
 	}
 }

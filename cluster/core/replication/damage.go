@@ -70,5 +70,5 @@ func CommonPoint(a, b *View) (Point, error) {
 // Shows reports whether the other side of a link may learn the hashes of a snapshot: only of the
 // link's own points (R1).
 func (v *View) Shows(link, point ID) bool {
-	return v.shares(link) && (v.names(point) && !v.Resync || rule.Off("REPL_HASH_POINTS"))
+	return v.shares(link) && ((v.names(point) && !v.Resync) || rule.Off("REPL_HASH_POINTS"))
 }

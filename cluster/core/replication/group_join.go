@@ -19,7 +19,7 @@ var (
 
 // outsideSets reports whether the group takes and records its sets without a member.
 func outsideSets(v *View) bool {
-	return v.Joining && (v.Base.ID == none && v.Current == none || v.State == PeerGone) && !rule.Off("G22_WAIT")
+	return v.Joining && ((v.Base.ID == none && v.Current == none) || v.State == PeerGone) && !rule.Off("G22_WAIT")
 }
 
 // only returns a part of the group, and its views.
@@ -68,7 +68,7 @@ func (g *Group) checkAdded(views []View, op Op) error {
 		case !v.Added || rule.Off("G22_DEMOTE"):
 		case v.State == PeerGone && views[0].State != PeerGone:
 			return g.memberError(i, ErrLeft)
-		case v.Role == Primary && (v.Joining || op == OpDemote && v.Complete.ID == none):
+		case v.Role == Primary && (v.Joining || (op == OpDemote && v.Complete.ID == none)):
 			return g.memberError(i, ErrJoining)
 		}
 	}

@@ -230,7 +230,7 @@ func (g *Group) choose(views []View, at string) ([]Listed, error) {
 	for _, members := range sets {
 		set := members[0].ID.Set()
 		recorded := some(views, func(v *View) bool { return v.Complete.ID.Set() == set })
-		wanted := set == equal || equal == none && (members[0].Received || recorded)
+		wanted := set == equal || (equal == none && (members[0].Received || recorded))
 		if at != "" {
 			wanted = slices.ContainsFunc(members, func(s Listed) bool { return s.Name == at })
 		}

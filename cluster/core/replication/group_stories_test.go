@@ -286,7 +286,7 @@ func TestAGroupsDryRunHasTheVerdictOfItsCommand(t *testing.T) {
 				predicted := command(x, trial)
 				expect(slices.Equal(links(), before), "a dry run changes a member")
 				if err := command(x, x.do()); (err == nil) != (predicted == nil) ||
-					err != nil && err.Error() != predicted.Error() {
+					(err != nil && err.Error() != predicted.Error()) {
 					failf("%v instead of %v", predicted, err)
 				}
 			}); why != "" {

@@ -226,8 +226,8 @@ func (x *site) inspect() {
 		}
 	}
 	complete := func(s *side) ID { return ID(s.seen.Link.Group.Complete).Set() }
-	x.joined = x.joined || len(x.sides) > late && complete(x.sides[0]) != none &&
-		!slices.ContainsFunc(x.sides, func(s *side) bool { return complete(s) != complete(x.sides[0]) })
+	x.joined = x.joined || (len(x.sides) > late && complete(x.sides[0]) != none &&
+		!slices.ContainsFunc(x.sides, func(s *side) bool { return complete(s) != complete(x.sides[0]) }))
 	if !x.all(Primary) {
 		x.drill()
 	}
@@ -245,7 +245,7 @@ func (x *site) drill() (promoted image, err error) {
 	}
 	if _, err = g.ForcePromote(""); err != nil {
 		recorded := slices.ContainsFunc(x.sides, func(s *side) bool { return s.seen.Link.Group.Complete != none })
-		if recorded && !x.g.diverged || !errors.Is(err, errNoCompleteSet) {
+		if (recorded && !x.g.diverged) || !errors.Is(err, errNoCompleteSet) {
 			failf("after a disaster, %s could not be promoted: %v", x.sides[0].name, err)
 		}
 		return promoted, err

@@ -111,11 +111,11 @@ type Request struct {
 // Check returns what is wrong with the request itself.
 func (q *Request) Check() error {
 	switch {
-	case q == nil || plans[q.Op] == nil || q.Rehearse != "" && plans[q.Rehearse] == nil:
+	case q == nil || plans[q.Op] == nil || (q.Rehearse != "" && plans[q.Rehearse] == nil):
 		return errors.New("unknown replication request")
 	case q.Nonce == none && (q.Op == OpObserve || q.Op == OpSync || q.Op == OpDemote || q.Op == OpResync),
 		q.Op == OpEnd && q.Pull == nil,
-		q.Op == OpStart && (q.Link == none || q.Role != Primary && q.Role != Replica):
+		q.Op == OpStart && (q.Link == none || (q.Role != Primary && q.Role != Replica)):
 		return fmt.Errorf("the replication request %q is incomplete", q.Op)
 	case q.At != "" && !q.Force:
 		return errors.New("promoting another snapshot than the current point requires --force")
@@ -272,7 +272,7 @@ func (c *Call) Done(has *blockmap.Result) *Reply {
 
 // current reports whether the volume has made no transition since the request was prepared (R8).
 func (c *Call) current() bool {
-	return c.Gen == c.has.Link.Gen || c.Gen != 0 && rule.Off("REPL_GEN")
+	return c.Gen == c.has.Link.Gen || (c.Gen != 0 && rule.Off("REPL_GEN"))
 }
 
 // view describes the volume as it was before the planned change.
@@ -312,7 +312,7 @@ func (c *Call) spaceForPoint() bool {
 // pointDelayed reports whether a point has to wait for the previous one, or for deletions. Each
 // point costs a deletion, and a backlog of them would fill the disks.
 func (c *Call) pointDelayed() bool {
-	return c.within(c.has.Link.LastMs, pointGapMs) && !rule.Off("REPL_RATE") || c.has.Deletions >= deletionsMax
+	return (c.within(c.has.Link.LastMs, pointGapMs) && !rule.Off("REPL_RATE")) || c.has.Deletions >= deletionsMax
 }
 
 func (c *Call) setState(s State) { c.edit.Link.State = uint8(s) }

@@ -139,7 +139,7 @@ func (c *Call) resync() error {
 		kept.Flags = blockmap.Temporary
 	}
 	earlier := slices.IndexFunc(c.has.Snapshots, func(s blockmap.Snapshot) bool {
-		return s.SameRequest(kept) || l.Resync && s.ID == l.Current
+		return s.SameRequest(kept) || (l.Resync && s.ID == l.Current)
 	})
 	switch {
 	case l.Role == Standalone || l.Stopped:
@@ -243,7 +243,7 @@ func MayPromote(mine, peer *View) error {
 // transfer is discarded in the same commit (R7).
 func (c *Call) promote() error {
 	mine, l := c.view(), &c.edit.Link
-	if l.Role == Primary || l.Role == Standalone && l.Stopped {
+	if l.Role == Primary || (l.Role == Standalone && l.Stopped) {
 		return nil
 	}
 	at, err := c.promotionTarget(&mine)
@@ -255,7 +255,7 @@ func (c *Call) promote() error {
 		return nil
 	}
 	c.edit.To = at.ID
-	c.edit.Restore = at.ID != l.Current || c.has.Copying.Unfinished() && !rule.Off("REPL_TORN")
+	c.edit.Restore = at.ID != l.Current || (c.has.Copying.Unfinished() && !rule.Off("REPL_TORN"))
 	// A demoted volume's final point may be the only copy of its last writes.
 	if s := find(c.has, l.Current); s != nil && s != at && s.Flags&blockmap.Temporary != 0 {
 		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen, Flags: s.Flags & blockmap.Marked}
@@ -296,7 +296,7 @@ func (c *Call) promotionTarget(mine *View) (*blockmap.Snapshot, error) {
 		point = mine.Chosen
 	}
 	for i := range c.has.Snapshots {
-		if s := &c.has.Snapshots[i]; c.At == "" && s.ID == point || s.Name == c.At {
+		if s := &c.has.Snapshots[i]; (c.At == "" && s.ID == point) || s.Name == c.At {
 			return s, nil
 		}
 	}

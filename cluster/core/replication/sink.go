@@ -13,10 +13,10 @@ import (
 // only if that side descends from its current point (R11), and resyncs only from a primary (R12).
 func follows(mine, peer *View) bool {
 	if mine.Resync {
-		return peer.Role == Primary || peer.Demoted() && rule.Off("REPL_RESYNC_SOURCE")
+		return peer.Role == Primary || (peer.Demoted() && rule.Off("REPL_RESYNC_SOURCE"))
 	}
 	return peer.source() && (mine.Current == none || peer.names(mine.Current) ||
-		peer.Role == Primary && rule.Off("REPL_DESCENDS"))
+		(peer.Role == Primary && rule.Off("REPL_DESCENDS")))
 }
 
 // idle notes why nothing can be transferred, and discards a transfer that cannot finish (R7).
@@ -54,7 +54,7 @@ func (c *Call) follow(peer *View) {
 	case point != none:
 		resumes := point == peer.Offered.ID && peer.Offered.exists() && (l.Full || incremental)
 		yields := c.OverCapacity && c.Yield && l.Current == none && !rule.Off("REPL_YIELD")
-		if resumes && !yields || rule.Off("REPL_DISCARD") {
+		if (resumes && !yields) || rule.Off("REPL_DISCARD") {
 			c.pull = !c.paused()
 		} else {
 			c.discard()
@@ -150,7 +150,7 @@ func (c *Call) end() error {
 		return blockmap.ErrGivenUp
 	case l.Current == point:
 		return nil
-	case incoming(c.has) != point || c.has.Gen != c.Pull.Gen && !rule.Off("REPL_END"):
+	case incoming(c.has) != point || (c.has.Gen != c.Pull.Gen && !rule.Off("REPL_END")):
 		return blockmap.ErrGivenUp
 	}
 	arrivedS := uint32(max(c.NowMs/1000, 1))

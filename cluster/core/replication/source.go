@@ -77,7 +77,7 @@ func (c *Call) acknowledge(point ID) {
 // or the replica refuses it as too small while a new one would be large enough.
 func (c *Call) useless(point ID, peer *View) bool {
 	s := find(c.has, point)
-	return s == nil || c.replacesUnreadable() || s.Size < peer.SizeBytes && peer.SizeBytes <= c.SizeBytes
+	return s == nil || c.replacesUnreadable() || (s.Size < peer.SizeBytes && peer.SizeBytes <= c.SizeBytes)
 }
 
 // refresh takes a point if one is due. If nothing has changed since the base, it only notes that

@@ -376,7 +376,7 @@ func TestOnlyALieExcusesALostFinalPoint(t *testing.T) {
 			}
 			w.inspect(prod)
 		})
-		if lied && why != "" || !lied && !strings.Contains(why, "have vanished") {
+		if (lied && why != "") || (!lied && !strings.Contains(why, "have vanished")) {
 			t.Errorf("lied %v: verdict %q", lied, why)
 		}
 	}

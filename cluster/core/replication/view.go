@@ -118,7 +118,7 @@ func (v *View) Check() error {
 			return fmt.Errorf("the peer reports an impossible size of %d bytes", size)
 		}
 	}
-	if v.Role > Replica || v.Offered.exists() && (v.Offered.ID == none || v.Offered.SizeBytes == 0) {
+	if v.Role > Replica || (v.Offered.exists() && (v.Offered.ID == none || v.Offered.SizeBytes == 0)) {
 		return errors.New("the peer reports an impossible state")
 	}
 	return nil
@@ -140,8 +140,8 @@ const streamName = "point"
 // point of its link, either whole or as the changes since the base (R1).
 func (v *View) Stream(link, point, base ID, fromBytes uint64) (transfer.Header, error) {
 	h := transfer.Header{ID: point, Base: base, Name: streamName, Size: v.Offered.SizeBytes, From: fromBytes}
-	offered := point == v.Offered.ID && v.Offered.exists() && (base == none || base == v.Base.ID && v.Base.exists())
-	if !v.shares(link) || !v.source() || !offered && !rule.Off("REPL_OFFERED_ONLY") {
+	offered := point == v.Offered.ID && v.Offered.exists() && (base == none || (base == v.Base.ID && v.Base.exists()))
+	if !v.shares(link) || !v.source() || (!offered && !rule.Off("REPL_OFFERED_ONLY")) {
 		return transfer.Header{}, errors.New("the recovery point is no longer offered")
 	}
 	return h, h.Check()

@@ -418,7 +418,7 @@ func (a *actor) stream(p *Pull) (data contents, changed [blocksMax]bool, err err
 	}
 	has, err := a.job(from, (*blockmap.Keeper).List)
 	base, point := find(&has, h.Base), find(&has, h.ID)
-	if err != nil || point == nil || base == nil && h.Base != none {
+	if err != nil || point == nil || (base == nil && h.Base != none) {
 		return data, changed, errCut
 	}
 	base = cmp.Or(base, &blockmap.Snapshot{})

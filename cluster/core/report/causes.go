@@ -84,7 +84,7 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath strin
 	}
 	for n, d := range slices.Concat(v.InSync, v.Stale) {
 		i := slices.IndexFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d })
-		if i < 0 || n < len(v.InSync) && s.Disks[i].State == "ok" {
+		if i < 0 || (n < len(v.InSync) && s.Disks[i].State == "ok") {
 			continue
 		}
 		if key := DiskKey(d); problems[key] {

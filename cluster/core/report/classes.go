@@ -39,7 +39,7 @@ func (l Classes) Disks(class membership.DiskClass) (out raid.DiskSet) {
 // the only one.
 func (l Classes) Matter() bool {
 	names := l.Names()
-	return len(names) > 1 || len(names) == 1 && names[0] != membership.ClassSSD && names[0] != membership.ClassHDD
+	return len(names) > 1 || (len(names) == 1 && names[0] != membership.ClassSSD && names[0] != membership.ClassHDD)
 }
 
 // ClassCapacity is the space of the disks of one class. A volume with shards in several classes

@@ -229,7 +229,7 @@ func (s *Status) inheritHealth(state *membership.State) {
 		if parent := s.Volume(v.Origin.ParentID); parent != nil && state.Volumes[i].Origin.Pins() {
 			v.Tolerates = min(v.Tolerates, parent.Tolerates)
 			off := parent.Health == "down" && !parent.Unreached // on purpose, it is not a fault
-			unhealthy = unhealthy || off || parent.Origin != nil && parent.Origin.Unavailable != ""
+			unhealthy = unhealthy || off || (parent.Origin != nil && parent.Origin.Unavailable != "")
 		}
 		if unhealthy && v.Health == "healthy" {
 			v.Health = "degraded"

@@ -35,7 +35,8 @@ func TestTimeLeftOfADisk(t *testing.T) {
 		case second > 170:
 			want = float64(2*size-done) / 20
 		}
-		if have := float64(f[0].LeftNs) / 1e9; second == 0 && have != 0 || want != 0 && (have < want*0.95 || have > want*1.05) {
+		if have := float64(f[0].LeftNs) / 1e9; (second == 0 && have != 0) ||
+			(want != 0 && (have < want*0.95 || have > want*1.05)) {
 			t.Fatalf("after %d s: %.0f s left, want %.0f", second, have, want)
 		}
 	}
@@ -58,7 +59,7 @@ func TestTimeLeftFollowsTheSlowestNode(t *testing.T) {
 		now := int64(second+1) * 1e9
 		p.Step(now, volumes)
 		got, want := float64(p.Fillings(now, volumes)[0].LeftNs)/1e9, float64(size/10-copying)
-		if copying > 0 && copying <= 30 && (got < want/1.5 || got > want*1.5) || copying > 100 && got < want*0.95 {
+		if (copying > 0 && copying <= 30 && (got < want/1.5 || got > want*1.5)) || (copying > 100 && got < want*0.95) {
 			t.Fatalf("after %d s: %.0f s left, want %.0f", second, got, want)
 		}
 	}

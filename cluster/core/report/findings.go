@@ -109,7 +109,7 @@ func groupAlike(problems []Problem) (groups [][]Problem) {
 // does not count as the name.
 func around(p *Problem) (parts []string) {
 	part := func(r byte) bool {
-		return r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= 0x80
+		return (r >= '0' && r <= '9') || (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || r >= 0x80
 	}
 	from := 0
 	for at := 0; p.Of != ""; at++ {

@@ -151,7 +151,7 @@ func neededBy(s *membership.State, working raid.DiskSet) map[raid.DiskID][]strin
 
 // Needed returns those disks of in without which a volume could not continue, if in are all it has.
 func Needed(d *raid.Volume, in raid.DiskSet) (out raid.DiskSet) {
-	if len(in) == 0 || len(in) == len(d.Members) && d.Layout.M > 0 {
+	if len(in) == 0 || (len(in) == len(d.Members) && d.Layout.M > 0) {
 		return nil // each extent has a shard to spare
 	}
 	has := in.Table()

@@ -162,7 +162,7 @@ type linkFacts struct {
 }
 
 func (l *linkFacts) grouped() bool {
-	return l.row != nil && l.row.Group.Members != 0 || l.owner != nil && l.owner.Grouped
+	return (l.row != nil && l.row.Group.Members != 0) || (l.owner != nil && l.owner.Grouped)
 }
 
 func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
@@ -174,7 +174,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 		out.Link, out.IntervalSeconds, out.PeerName = hex.EncodeToString(row.ID[:]), row.IntervalSeconds, row.PeerName
 		out.PeerGroup = row.Group.PeerName
 		out.AlertSeconds = cmp.Or(row.AlertSeconds, replication.DefaultAlertMs(row.IntervalSeconds*1000)/1000)
-		replica = replica || l.news.Role == replication.Standalone && row.Replica
+		replica = replica || (l.news.Role == replication.Standalone && row.Replica)
 	}
 	if l.peer != nil {
 		out.Peer = l.peer.Name
@@ -192,8 +192,8 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 		out.Role = api.RoleReplica
 	}
 	out.State, out.Message, out.Next = l.state(out)
-	out.Empty = out.Empty || l.owner == nil && out.State == api.ReplicationStarting
-	out.Added = l.group != "" && (l.row != nil && l.row.Group.Added || l.owner != nil && l.owner.Added)
+	out.Empty = out.Empty || (l.owner == nil && out.State == api.ReplicationStarting)
+	out.Added = l.group != "" && ((l.row != nil && l.row.Group.Added) || (l.owner != nil && l.owner.Added))
 	if out.Added && out.Empty {
 		out.Membership = api.MemberJoining
 	}

@@ -195,7 +195,7 @@ func (l *moveList) asked() {
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if d.Evacuating && (d.Removes || l.w.used(d.ID)) || d.Leaving(s) && d.OrphanedMiB > 0 {
+		if (d.Evacuating && (d.Removes || l.w.used(d.ID))) || (d.Leaving(s) && d.OrphanedMiB > 0) {
 			if m := l.of(nil, d.ID, membership.MoveEvacuate); d.OrphanedMiB > 0 {
 				m.Waits, m.Held = fmt.Sprintf("disk %d holds orphaned data from before clade recover: clade disk "+
 					"forget %d", d.ID, d.ID), true
@@ -333,7 +333,7 @@ func (l *moveList) of(v *membership.Volume, from raid.DiskID, why membership.Mov
 		})
 	case why == membership.MoveSeparate && membership.Racks(s.Nodes).Named():
 		return l.entry(string(why), 0, func(m *Move) { m.What = "shards that share a rack or a machine" })
-	case d == nil || why != membership.MoveLost && why != membership.MoveEvacuate:
+	case d == nil || (why != membership.MoveLost && why != membership.MoveEvacuate):
 		return l.entry(string(why), 0, func(m *Move) { m.What = cmp.Or(moveTexts[m.Reason], "data") })
 	case d.Leaving(s) && !d.Evacuating:
 		return l.retire(s.Node(d.Node))

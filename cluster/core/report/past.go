@@ -235,7 +235,7 @@ func (p *Past) Stories(nowMs int64) []Story {
 	for _, t := range p.stories {
 		if text := t.tell(nowMs); text != "" {
 			out = append(out, Story{TimeMs: t.atMs, Text: text,
-				ByHand:  t.kind == storyDid || len(t.by) > 0 && t.kind != storyDown,
+				ByHand:  t.kind == storyDid || (len(t.by) > 0 && t.kind != storyDown),
 				Failure: t.kind == storyDown || t.kind == storyWithout || t.kind == storyNoLeader})
 		}
 	}

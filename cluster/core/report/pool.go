@@ -146,7 +146,7 @@ func (s *Status) poolProblems() {
 		v := &s.Volumes[i]
 		r := v.Space
 		s.receivingNotice(v)
-		if r == nil || !r.Known || r.Safe && !r.Full {
+		if r == nil || !r.Known || (r.Safe && !r.Full) {
 			continue
 		}
 		key, do := volumeKey(v.ID)+"-room-", "add disks (clade disk add), or delete a volume"

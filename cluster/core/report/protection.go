@@ -35,7 +35,7 @@ func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	if p.Domain == membership.DomainRack && len(s.Racks) == 0 {
 		p.Domain = membership.DomainMachine
 	}
-	if p.Domain == membership.DomainMachine && len(s.Machines) == 0 || p.Domain == "" {
+	if (p.Domain == membership.DomainMachine && len(s.Machines) == 0) || p.Domain == "" {
 		p.Domain = membership.DomainNode
 	}
 	if v.Parting {
@@ -51,7 +51,7 @@ func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	if p.Domain != membership.DomainDisk && !rule.Off("TOLERATES_QUORUM") {
 		domains := FailureDomains(s.Status, p.Domain)
 		p.Domains = min(p.Disks, sparable(s, domains), linkMargin(s.Status, v, p.Domain))
-		p.Settling = p.Settling || allUp && p.Domains < min(p.Disks, (len(domains)-1)/2)
+		p.Settling = p.Settling || (allUp && p.Domains < min(p.Disks, (len(domains)-1)/2))
 	}
 	return p
 }
@@ -116,10 +116,10 @@ func linkMargin(s *Status, v *VolumeStatus, domain membership.FailureDomain) int
 	}
 	stops := func(x *StopStatus) bool { return x != nil && slices.Contains(x.Volumes, v.Address) }
 	if slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return stops(n.Stop) }) ||
-		domain == membership.DomainMachine &&
-			slices.ContainsFunc(s.Machines, func(m MachineStatus) bool { return stops(m.Stop) }) ||
-		domain == membership.DomainRack &&
-			slices.ContainsFunc(s.Racks, func(r RackStatus) bool { return stops(r.Stop) }) {
+		(domain == membership.DomainMachine &&
+			slices.ContainsFunc(s.Machines, func(m MachineStatus) bool { return stops(m.Stop) })) ||
+		(domain == membership.DomainRack &&
+			slices.ContainsFunc(s.Racks, func(r RackStatus) bool { return stops(r.Stop) })) {
 		return 0
 	}
 	return 1

@@ -101,7 +101,7 @@ func (t *rebuildWatch) renew(s *membership.State, nowNs int64) {
 	for n := 0; n < len(s.Disks) && spent < planBudget; n++ {
 		t.next = (t.next + 1) % len(s.Disks)
 		d := s.Disks[t.next].ID
-		if was, ok := t.byDisk[d]; !ok || was.applied != s.Applied && nowNs >= t.restNs {
+		if was, ok := t.byDisk[d]; !ok || (was.applied != s.Applied && nowNs >= t.restNs) {
 			t.byDisk[d], spent = rebuildTrial{s.Applied, tryRebuild(s, lost.With(d), raid.DiskSet{d})}, spent+cost
 		}
 	}
@@ -118,7 +118,7 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 	out, seen := Rebuild{Possible: true, Further: slices.ContainsFunc(lost, holdsData)}, map[string]bool{}
 	for i := range s.Disks {
 		trial, ok := t.byDisk[s.Disks[i].ID]
-		if class != "" && s.Disks[i].Class != class || lost.Has(s.Disks[i].ID) {
+		if (class != "" && s.Disks[i].Class != class) || lost.Has(s.Disks[i].ID) {
 			continue
 		}
 		if class != "" && trial.Possible && len(trial.borrowers) > 0 {
@@ -195,7 +195,7 @@ func lostDisks(s *membership.State) (out raid.DiskSet) {
 		d := &s.Disks[i]
 		n := s.Node(d.Node)
 		down := n != nil && !n.Held && (!n.Draining || n.Retires)
-		if d.State == membership.DiskFailed || d.State == membership.DiskOK && down {
+		if d.State == membership.DiskFailed || (d.State == membership.DiskOK && down) {
 			out = append(out, d.ID)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 func (w *View) unreachable(out *Status) {
 	for i := range out.Volumes {
 		v, r := &out.Volumes[i], w.ownerReport(i)
-		if r == nil || !r.Unreached || v.Health != "healthy" && v.Health != "degraded" {
+		if r == nil || !r.Unreached || (v.Health != "healthy" && v.Health != "degraded") {
 			continue
 		}
 		if !slices.ContainsFunc(w.State.Nodes, func(x membership.Node) bool { return w.reaches(&x, v.Slot) }) {

@@ -123,7 +123,7 @@ func (c Conflicts) problems(s *membership.State, out *Status) {
 	for i, x := range c.shelves(s) {
 		used += x.Used
 		givenUp := i > 0 && x.State == api.ShelfRetired
-		if p := c.Of(s.Addresses(), i); p != nil && (!givenUp || p.Urgent && x.Used > 0) {
+		if p := c.Of(s.Addresses(), i); p != nil && (!givenUp || (p.Urgent && x.Used > 0)) {
 			out.add(p.Key, p.Do, "%s", p.What).Urgent = p.Urgent
 		}
 	}

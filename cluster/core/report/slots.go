@@ -36,7 +36,7 @@ func SlotsOf(s *Status) *Slots {
 	if len(x.shelves) == 0 {
 		x.shelves = []api.Shelf{{Number: int(s.Shelf), State: api.ShelfActive}}
 	}
-	x.adding = x.adding || s.AutoShelves && len(x.shelves) < membership.MaxShelves
+	x.adding = x.adding || (s.AutoShelves && len(x.shelves) < membership.MaxShelves)
 	newest := raid.VolumeID(0)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
@@ -141,7 +141,7 @@ func (x *Slots) choose(first, last, from int, avoid []api.SlotRange) (int, error
 // that is asked to create the volume explains that.
 func (x *Slots) open(slot int) bool {
 	state := x.shelves[membership.Slot(slot).ShelfIndex()].State
-	return state == api.ShelfActive || state == api.ShelfConflict && !x.Several()
+	return state == api.ShelfActive || (state == api.ShelfConflict && !x.Several())
 }
 
 // AtLimit reports whether the cluster has as many volumes and exports as it can have.

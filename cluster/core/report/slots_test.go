@@ -81,7 +81,7 @@ func TestTheEndOfAddressesIsAnnounced(t *testing.T) {
 		_, chosen := SlotsOf(s).Next()
 		for _, err := range []error{chosen, SlotsOf(s).Check(1)} {
 			if (err != nil) != (c.refusal != "") ||
-				err != nil && (refusal.CodeOf(err) != refusal.NoRoom || !strings.Contains(err.Error(), c.refusal)) {
+				(err != nil && (refusal.CodeOf(err) != refusal.NoRoom || !strings.Contains(err.Error(), c.refusal))) {
 				t.Errorf("%d volumes: got %v, want %q", c.volumes, err, c.refusal)
 			}
 		}

@@ -98,7 +98,7 @@ const (
 
 // Asked notes a read or write, and returns what it shows.
 func (c *Clients) Asked(nowNs int64, path int, mac aoe.MAC, vol raid.VolumeID, act *aoe.Action) Passage {
-	if act.Sectors < largeSectors || act.Kind != aoe.ActionRead && act.Kind != aoe.ActionWrite {
+	if act.Sectors < largeSectors || (act.Kind != aoe.ActionRead && act.Kind != aoe.ActionWrite) {
 		return PassageUnknown
 	}
 	p := c.of(nowNs, clientKey{mac, uint8(path), vol})

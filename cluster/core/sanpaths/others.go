@@ -81,7 +81,7 @@ func (w *Watch) Response(nowNs int64, s *membership.State, frame []byte) {
 	}
 	w.shelves.found(r.Shelf, "another target", r.Src)
 	slot, ourShelf := s.Addresses().SlotAt(r.Shelf, r.Slot)
-	if served, ourMAC := s.Addresses().SlotOf(r.Src); !ourShelf || ourMAC && served == slot {
+	if served, ourMAC := s.Addresses().SlotOf(r.Src); !ourShelf || (ourMAC && served == slot) {
 		return
 	}
 	w.others = slices.DeleteFunc(w.others, func(o Other) bool { return o.Slot == slot || nowNs-o.ns > OtherGoneNs })

@@ -97,7 +97,7 @@ func (w *Watch) probe(nowNs int64, s *membership.State, out []Frame) []Frame {
 	w.links, w.hurryNs = slices.DeleteFunc(w.links, func(l link) bool { return !w.tests(s, l.node) }), 0
 	for i := range w.links {
 		l := &w.links[i]
-		if p := &w.ports[l.path]; !p.carrier || !p.mtuOK || nowNs-l.askedNs < reachEveryNs && !l.doubtful() {
+		if p := &w.ports[l.path]; !p.carrier || !p.mtuOK || (nowNs-l.askedNs < reachEveryNs && !l.doubtful()) {
 			continue
 		}
 		if l.serving == nil || l.applied != s.Applied {

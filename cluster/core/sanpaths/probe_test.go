@@ -23,7 +23,7 @@ func TestWhoTestsWhom(t *testing.T) {
 					n++
 				}
 			}
-			if len(others) < 2 || machines == "abcdefg" && n != reachPeersMax {
+			if len(others) < 2 || (machines == "abcdefg" && n != reachPeersMax) {
 				t.Errorf("%s: node %d tests %d nodes on %d other machines", machines, x.ID, n, len(others))
 			}
 		}

@@ -91,7 +91,7 @@ func blocksOf(m *wire.PeerMessage) (out []*raid.Block) {
 func takeSums(t *testing.T, m *wire.PeerMessage, summed bool) {
 	t.Helper()
 	for i, b := range blocksOf(m) {
-		if want := raid.ChecksumOf(b.Data); summed && b.Sum != want || !summed && b.Sum != 0 {
+		if want := raid.ChecksumOf(b.Data); (summed && b.Sum != want) || (!summed && b.Sum != 0) {
 			t.Errorf("block %d has come with the checksum %x, its own is %x", i, b.Sum, want)
 		}
 		b.Sum = 0
@@ -211,7 +211,7 @@ func FuzzDecodeMessage(f *testing.F) {
 		for _, b := range blocksOf(m) {
 			b.Sum = b.Checksum() // an older peer sends none
 		}
-		if err != nil || m.Raft == nil && !reflect.DeepEqual(m, again) {
+		if err != nil || (m.Raft == nil && !reflect.DeepEqual(m, again)) {
 			t.Fatalf("%+v does not survive the wire: %v\n%+v", m, err, again)
 		}
 	})

@@ -44,7 +44,8 @@ func EndsSoon(n int, head []byte) bool {
 	case wireSummed:
 		return true
 	case wireReply:
-		return n <= ackBytesMax || len(head) > 2 && head[2] == byte(raid.RepRead) // head[1] says that it is not relayed
+		return n <= ackBytesMax ||
+			(len(head) > 2 && head[2] == byte(raid.RepRead)) // head[1] says that it is not relayed
 	}
 	return head[0] == wireRequest && n <= ackBytesMax
 }

@@ -386,7 +386,7 @@ func (m *Manager) askOfOwn(ctx context.Context, p *diskformat.Device, replace ra
 	}
 	refused, err := inbox.Ask(ctx, m.opt.Inbox, func() error {
 		u := diskformat.UseOf(m.opt.Node.State(), p.Ident, p.Has)
-		if u.Disk != 0 && (u.Disk == replace || copied && m.byID[u.Disk] != nil) {
+		if u.Disk != 0 && (u.Disk == replace || (copied && m.byID[u.Disk] != nil)) {
 			p.Unneeded()
 			if u.Keeps && u.Disk == replace {
 				p.Keep(fmt.Sprintf("to delete them: %s, then clade disk forget %d",

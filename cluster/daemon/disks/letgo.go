@@ -30,7 +30,8 @@ func (m *Manager) UntilLetGo(ctx context.Context, d raid.DiskID) error {
 			return true
 		}
 		holder := s.Node(row.Node)
-		return holder == nil || !holder.Held || m.opt.Node.Hears(holder.ID, clock.BootNs()) && time.Since(began) >= silenceShows
+		return holder == nil || !holder.Held ||
+			(m.opt.Node.Hears(holder.ID, clock.BootNs()) && time.Since(began) >= silenceShows)
 	})
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return nil // the cluster says what is wrong

@@ -78,7 +78,7 @@ func (o others) refuse(p *diskformat.Device) error {
 						continue
 					}
 					on, err := d.IsOn(seen[i].Dev)
-					found = found || on && err == nil // a disk that fails does not count as there
+					found = found || (on && err == nil) // a disk that fails does not count as there
 				}
 			})
 			same <- found

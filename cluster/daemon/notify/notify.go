@@ -68,7 +68,7 @@ func (n *notifier) step(nowNs int64, problems []report.Problem) (out []notificat
 	}
 	maps.DeleteFunc(n.known, func(_ string, k *knownProblem) bool {
 		gone := nowNs - k.seenNs
-		return gone > 0 && k.in == "" || gone >= int64(notifySettle)
+		return (gone > 0 && k.in == "") || gone >= int64(notifySettle)
 	})
 	out = n.ended()
 	all := n.list(func(*knownProblem) bool { return true })
@@ -89,7 +89,7 @@ func (n *notifier) ended() (out []notification) {
 	for _, key := range slices.Sorted(maps.Keys(n.open)) {
 		left := false
 		for _, k := range n.known {
-			left = left || k.in == key && !k.follows
+			left = left || (k.in == key && !k.follows)
 		}
 		if !left {
 			x := n.open[key]
@@ -106,7 +106,7 @@ func (n *notifier) begun(nowNs int64, roots map[string]string) (out []notificati
 	due := func(k *knownProblem) bool {
 		return k.in == "" && nowNs-k.dueNs >= int64(notifySettle) && (!k.explained || k.Urgent)
 	}
-	told := n.list(func(k *knownProblem) bool { return due(k) || k.in == "" && due(n.known[roots[k.Key]]) })
+	told := n.list(func(k *knownProblem) bool { return due(k) || (k.in == "" && due(n.known[roots[k.Key]])) })
 	alone := report.Roots(told)
 	for _, f := range report.Findings(told) {
 		x := notification{Problem: f.Problem, sinceNs: n.known[f.Key].beganNs}

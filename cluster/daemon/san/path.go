@@ -123,7 +123,7 @@ func (p *path) refill() error {
 	}
 	// After a short batch, later frames belong to the next turn. But beacons have a queue of their
 	// own, which the port rarely reads while AoE frames wait. Slow turns may always find some.
-	p.empty = n == 0 || n < len(p.frames) && asked-p.frames[0].TimeNs < slowTurnNs
+	p.empty = n == 0 || (n < len(p.frames) && asked-p.frames[0].TimeNs < slowTurnNs)
 	if p.empty {
 		p.clock.Emptied(asked)
 	}

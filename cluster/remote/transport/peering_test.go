@@ -270,8 +270,8 @@ func TestStreams(t *testing.T) {
 			return err
 		})
 		conn.Close()
-		if c.want == "" && (err != nil || !bytes.Equal(got, data)) ||
-			c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
+		if (c.want == "" && (err != nil || !bytes.Equal(got, data))) ||
+			(c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want))) {
 			t.Errorf("%s: %d bytes, %v", name, len(got), err)
 		}
 	}

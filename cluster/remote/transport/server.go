@@ -95,7 +95,8 @@ func (s *server) examine(ctx context.Context, c *Conn) *greeting {
 		return nil
 	}
 	secret, about := s.handler.Greet(ctx, h.Credential)
-	if secret == (membership.Secret{}) || !hmac.Equal(h.Proof, c.proof(secret, fromClient)) && !rule.Off("PEER_PROOF") {
+	if secret == (membership.Secret{}) ||
+		(!hmac.Equal(h.Proof, c.proof(secret, fromClient)) && !rule.Off("PEER_PROOF")) {
 		_ = c.write(greeting{Greeting: Greeting{Leader: about.Leader}}) // the connection ends either way
 		return nil
 	}

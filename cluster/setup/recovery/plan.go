@@ -75,7 +75,7 @@ func (v *Volume) Title() string {
 
 // called reports whether a name or address means this volume.
 func (v *Volume) called(name string) bool {
-	return name != "" && (name == v.Address || name == v.Name) || name == fmt.Sprintf("#%d", v.ID)
+	return (name != "" && (name == v.Address || name == v.Name)) || name == fmt.Sprintf("#%d", v.ID)
 }
 
 // Losses returns the volumes that would lose data and are not among the accepted ones, and the accepted names that are unknown.
@@ -127,8 +127,9 @@ func planRecovery(machines []*remains) (*Plan, error) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		gone := slices.DeleteFunc(slices.Clone(s.DisksOf(n.ID)), func(d raid.DiskID) bool {
-			return there.Has(d) || !slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Uses(d) }) &&
-				!slices.ContainsFunc(fates, func(x membership.Fate) bool { return x.Missing.Has(d) }) // a volume may have grown onto it since
+			return there.Has(d) ||
+				(!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Uses(d) }) &&
+					!slices.ContainsFunc(fates, func(x membership.Fate) bool { return x.Missing.Has(d) })) // a volume may have grown onto it since
 		})
 		if len(gone) > 0 {
 			p.Missing = append(p.Missing, Machine{Name: n.Name, Addr: n.Addr, Disks: gone})

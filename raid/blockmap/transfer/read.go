@@ -131,7 +131,7 @@ func (s *Reader) record() (r Record, err error) {
 	if length&zerosBit == 0 {
 		r.Data = data
 	}
-	if length&zerosBit == 0 && length > RecordBytesMax || r.Bytes > ZerosMax {
+	if (length&zerosBit == 0 && length > RecordBytesMax) || r.Bytes > ZerosMax {
 		return Record{}, errDamaged
 	}
 	if r.Offset < s.next || r.Offset > s.Header.Size || r.Bytes > s.Header.Size-r.Offset || r.Bytes == 0 || (r.Offset|r.Bytes)%raid.SectorBytes != 0 {

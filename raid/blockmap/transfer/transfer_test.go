@@ -197,7 +197,8 @@ func TestWhatFits(t *testing.T) {
 		"changed":                {has(false, blockmap.Copy{}), Header{ID: b, Base: a}, "written to"},
 		"open":                   {Target{Open: true}, Header{ID: b}, "open"},
 	} {
-		if _, err := x.t.Fits(&x.h); (err == nil) != (x.want == "") || err != nil && !strings.Contains(err.Error(), x.want) {
+		if _, err := x.t.Fits(&x.h); (err == nil) != (x.want == "") ||
+			(err != nil && !strings.Contains(err.Error(), x.want)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -270,7 +270,8 @@ func (r *search) closeOp(configs []config, ops []Op, open []int, slot int) ([]co
 			r.next = append(r.next, c)
 		}
 		for s, i := range open {
-			if i < 0 || c.done.has(s) || !ops[i].Write || ops[i].unread && s != slot || !ops[i].unread && idle(&c, ops, open, s) {
+			if i < 0 || c.done.has(s) || !ops[i].Write || (ops[i].unread && s != slot) ||
+				(!ops[i].unread && idle(&c, ops, open, s)) {
 				continue
 			}
 			if value, ok := ops[i].apply(c.value); ok {
@@ -299,7 +300,7 @@ func idle(c *config, ops []Op, open []int, s int) bool {
 	o := &ops[open[s]]
 	hides := false // a write that no read sees, which can come right before it
 	for t, i := range open {
-		hides = hides || i >= 0 && ops[i].unread && !c.done.has(t)
+		hides = hides || (i >= 0 && ops[i].unread && !c.done.has(t))
 	}
 	if value, _ := o.apply(c.value); o.Optional && value == c.value && !hides {
 		return true
@@ -316,7 +317,7 @@ func idle(c *config, ops []Op, open []int, s int) bool {
 			continue
 		}
 		switch {
-		case p.End > o.End || p.Optional && !o.Optional:
+		case p.End > o.End || (p.Optional && !o.Optional):
 		case o.Optional && !p.Optional, p.End < o.End || t < s:
 			return true
 		}

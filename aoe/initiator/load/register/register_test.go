@@ -33,7 +33,7 @@ func TestKnownHistories(t *testing.T) {
 		{"a write that must have happened between", []Op{w(0, 9, 1), w(1, 8, 2), r(10, 11, 1), r(12, 13, 2)}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if v := Check(0, c.ops); (v != nil) != c.bad || v != nil && v.Undecided {
+			if v := Check(0, c.ops); (v != nil) != c.bad || (v != nil && v.Undecided) {
 				t.Errorf("got %+v, bad wanted: %v", v, c.bad)
 			}
 		})
@@ -67,7 +67,7 @@ func TestDecidesWhatManyClientsDo(t *testing.T) {
 		if bad {
 			ops = append(ops, w(at, at+1, 1_000_000), r(at+2, at+3, 999_999))
 		}
-		if v := Check(0, ops); (v != nil) != bad || v != nil && v.Undecided {
+		if v := Check(0, ops); (v != nil) != bad || (v != nil && v.Undecided) {
 			t.Fatalf("bad %v: %+v", bad, v)
 		}
 	}

@@ -100,8 +100,8 @@ func (d *Device) Path() string {
 	if ReadJSON(d.file(deviceFile), &c) != nil {
 		return ""
 	}
-	if d.Transport == NBD && c.NBDPid != "" && nbdPid(c.Device) == c.NBDPid ||
-		d.Transport == FUSE && d.backs(c.Device) {
+	if (d.Transport == NBD && c.NBDPid != "" && nbdPid(c.Device) == c.NBDPid) ||
+		(d.Transport == FUSE && d.backs(c.Device)) {
 		return c.Device
 	}
 	return ""

@@ -183,7 +183,7 @@ func TestHowAServerEnds(t *testing.T) {
 			r := connectedRig(t)
 			c.cause(r)
 			err := <-r.exited
-			if (err != nil) != (c.exit != "") || err != nil && !strings.Contains(err.Error(), c.exit) {
+			if (err != nil) != (c.exit != "") || (err != nil && !strings.Contains(err.Error(), c.exit)) {
 				t.Errorf("the server returns %v, want %q", err, c.exit)
 			}
 			failure, fails := r.device.Failure(), c.failure != ""

@@ -80,7 +80,7 @@ func (p *Progress) SetRegions(done, total uint64) {
 }
 
 func (p *Progress) show() {
-	if !p.shown || p.bar == nil && time.Since(p.started) < progressAfter {
+	if !p.shown || (p.bar == nil && time.Since(p.started) < progressAfter) {
 		return
 	}
 	if p.bar == nil {

@@ -58,7 +58,7 @@ func (a *api) matchOrigin(ctx context.Context, o *order, v *report.VolumeStatus)
 		if goneIsDone(err) != nil {
 			return err
 		}
-		same = err != nil && v.Origin.Parent == "" || err == nil && parent.ID == v.Origin.ParentID
+		same = (err != nil && v.Origin.Parent == "") || (err == nil && parent.ID == v.Origin.ParentID)
 	}
 	if !same {
 		return status.Errorf(codes.AlreadyExists, "%s has that name, and another source", v.Address)
@@ -128,7 +128,8 @@ func (a *api) fill(ctx context.Context, o *order, v *report.VolumeStatus, made b
 // giveUpCopy returns the error of a copy. If that is final, the orchestrator will forget the volume, so it is deleted here; but only if it is
 // known to hold nothing except a part of the copy.
 func (a *api) giveUpCopy(ctx context.Context, o *order, v *report.VolumeStatus, made bool, why error) error {
-	if e := (*apiError)(nil); errors.As(why, &e) && e.silent || ctx.Err() != nil || status.Code(why) == codes.Aborted {
+	if e := (*apiError)(nil); (errors.As(why, &e) && e.silent) || ctx.Err() != nil ||
+		status.Code(why) == codes.Aborted {
 		return why
 	}
 	now, err := a.listSnapshots(ctx, v)

@@ -162,7 +162,7 @@ func (c *controller) ValidateVolumeCapabilities(ctx context.Context, req *spec.V
 func matchContext(v *report.VolumeStatus, given map[string]string) error {
 	own := volumeOf(v).GetVolumeContext()
 	for key, value := range given {
-		if want, known := own[key]; known && value != want || !known && !strings.Contains(key, ".io/") {
+		if want, known := own[key]; (known && value != want) || (!known && !strings.Contains(key, ".io/")) {
 			return fmt.Errorf("the volume context of %s does not have %s=%q", v.Address, key, value)
 		}
 	}

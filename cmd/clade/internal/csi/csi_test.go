@@ -121,7 +121,7 @@ func TestDataAreFoundOnALargeVolume(t *testing.T) {
 			if read += n; at%4096 != 0 || n%4096 != 0 || n > directBytes || at+n > size {
 				t.Fatalf("a read of %d bytes at %d", n, at)
 			}
-			found = found || at < c.at+c.bytes && c.at < at+n
+			found = found || (at < c.at+c.bytes && c.at < at+n)
 		}
 		if found != (c.bytes > 0) || read > wholeBytes+mib {
 			t.Errorf("%s: found %t, with %d bytes read", name, found, read)

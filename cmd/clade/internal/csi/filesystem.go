@@ -70,7 +70,7 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 			return err
 		}
 	}
-	if !slices.Contains(fileSystems, found) || u.fs != "" && u.fs != found {
+	if !slices.Contains(fileSystems, found) || (u.fs != "" && u.fs != found) {
 		return status.Errorf(codes.FailedPrecondition, "%s holds %s, not %s, and is not formatted: ask for what it holds, or use it as a block volume",
 			s.Address, cmp.Or(found, "no known format"), u.newFileSystem())
 	}

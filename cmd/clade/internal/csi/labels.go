@@ -98,7 +98,7 @@ func (o *order) matchSource(v *report.VolumeStatus) error {
 func (a *api) noteAccessMode(ctx context.Context, s *report.LocalStatus, v *report.VolumeStatus, host string,
 	shared bool) error {
 	wasAlone := v.Labels[labelOneNode] != ""
-	others := len(v.Attached) > 1 || len(v.Attached) == 1 && v.Attached[0] != host
+	others := len(v.Attached) > 1 || (len(v.Attached) == 1 && v.Attached[0] != host)
 	if shared && wasAlone && others {
 		return status.Errorf(codes.FailedPrecondition, "%s is published to %s with an access mode for one node",
 			v.Address, strings.Join(v.Attached, ", "))

@@ -73,8 +73,9 @@ func TestManifestsFitTheProgram(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := parseParameters(doc.Parameters); err != nil || doc.Kind == "CSIDriver" && doc.Metadata.Name != driver ||
-			doc.Kind == "StorageClass" && doc.Provisioner != driver {
+		if _, err := parseParameters(doc.Parameters); err != nil ||
+			(doc.Kind == "CSIDriver" && doc.Metadata.Name != driver) ||
+			(doc.Kind == "StorageClass" && doc.Provisioner != driver) {
 			t.Errorf("%s %s: %v", doc.Kind, doc.Metadata.Name, err)
 		}
 		for _, c := range doc.Spec.Template.Spec.Containers {

@@ -52,7 +52,7 @@ func isOn(m *mountinfo.Info, device string) bool {
 func hasFailed(m *mountinfo.Info, readOnly bool) bool {
 	options := strings.Split(m.VFSOptions, ",")
 	return !machine.Exists(m.Mountpoint) || slices.ContainsFunc(options, func(option string) bool {
-		return option == "ro" && !readOnly || option == "emergency_ro" || option == "shutdown"
+		return (option == "ro" && !readOnly) || option == "emergency_ro" || option == "shutdown"
 	})
 }
 

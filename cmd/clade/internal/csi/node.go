@@ -107,7 +107,7 @@ func (n *node) at(volume, path string) (*session, error) {
 		_, published := s.Targets[path]
 		// The kubelet names a block volume by a bind mount of its own.
 		bound := s.Block && blockdev.Number(path) != 0 && s.isDevice(path)
-		if s.Boot != n.boot || !published && !bound && (!s.Staged || s.Staging != path) {
+		if s.Boot != n.boot || (!published && !bound && (!s.Staged || s.Staging != path)) {
 			continue
 		}
 		if s.Retired || !s.Works() {
@@ -118,7 +118,7 @@ func (n *node) at(volume, path string) (*session, error) {
 		if err != nil {
 			return nil, err
 		}
-		if bound || s.Block && path == s.Staging || s.owns(m) {
+		if bound || (s.Block && path == s.Staging) || s.owns(m) {
 			return s, nil
 		}
 	}

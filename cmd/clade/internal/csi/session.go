@@ -94,7 +94,7 @@ func (n *node) sessions(volume string) ([]*session, error) {
 	}
 	var out []*session
 	for _, e := range entries {
-		if !e.IsDir() || volume != "" && !strings.HasPrefix(e.Name(), sessionPrefix(volume)) {
+		if !e.IsDir() || (volume != "" && !strings.HasPrefix(e.Name(), sessionPrefix(volume))) {
 			continue
 		}
 		s, err := loadSession(filepath.Join(n.state, e.Name()))

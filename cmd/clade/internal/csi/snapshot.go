@@ -53,7 +53,7 @@ const askedVolumesMax = 256
 // worthAsking reports whether a search of a number of volumes asks this one for its snapshots.
 // Asking thousands takes seconds, so a large search trusts the status, which may lag by a moment.
 func worthAsking(v *report.VolumeStatus, volumes int) bool {
-	return volumes <= askedVolumesMax || v.Space != nil && (!v.Space.Known || v.Space.Snapshots > 0)
+	return volumes <= askedVolumesMax || (v.Space != nil && (!v.Space.Known || v.Space.Snapshots > 0))
 }
 
 // snapshots returns those of some volumes.
@@ -233,7 +233,7 @@ func (c *controller) GetSnapshot(ctx context.Context, req *spec.GetSnapshotReque
 // listedVolumes keeps the volumes to ask for a list of snapshots. Each filter may be empty.
 func listedVolumes(all []report.VolumeStatus, id, source string) []report.VolumeStatus {
 	matching := slices.DeleteFunc(all, func(v report.VolumeStatus) bool {
-		return source != "" && v.Serial != source || id != "" && !strings.HasPrefix(id, v.Serial+"@")
+		return (source != "" && v.Serial != source) || (id != "" && !strings.HasPrefix(id, v.Serial+"@"))
 	})
 	return slices.DeleteFunc(matching, func(v report.VolumeStatus) bool { return !worthAsking(&v, len(matching)) })
 }
@@ -258,7 +258,7 @@ func (c *controller) ListSnapshots(ctx context.Context, req *spec.ListSnapshotsR
 		if err != nil {
 			return err
 		}
-		all = slices.DeleteFunc(all, func(s snapshot) bool { return id != "" && s.id() != id || s.id() < from })
+		all = slices.DeleteFunc(all, func(s snapshot) bool { return (id != "" && s.id() != id) || s.id() < from })
 		slices.SortFunc(all, func(a, b snapshot) int { return cmp.Compare(a.id(), b.id()) })
 		if most := int(req.GetMaxEntries()); most > 0 && len(all) > most {
 			out.NextToken, all = all[most].id(), all[:most]

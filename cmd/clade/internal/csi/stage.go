@@ -217,7 +217,7 @@ func (n *node) prepare(ctx context.Context, s *session, u *use) error {
 // owns reports whether a mount is of the session's device.
 func (s *session) owns(m *mountinfo.Info) bool {
 	device := s.Path()
-	return isOn(m, device) || m != nil && s.Block && isOn(m, blockdev.ReadOnlyView(device))
+	return isOn(m, device) || (m != nil && s.Block && isOn(m, blockdev.ReadOnlyView(device)))
 }
 
 // NodeUnstageVolume unmounts a volume and gives its device back.

@@ -168,7 +168,7 @@ func apiError(e *api.Error) error {
 	if len(e.Destroy) > 0 {
 		return &refusal.Error{What: strings.TrimSuffix(e.Message, "; "+e.Next), Next: e.Next, Destroy: e.Destroy}
 	}
-	if e.Code == api.CodeNoRoute || e.Status == http.StatusNotFound && e.Code == "" {
+	if e.Code == api.CodeNoRoute || (e.Status == http.StatusNotFound && e.Code == "") {
 		return refusal.WithCode(api.CodeNeedsUpgrade, cli.Fail(cli.Failed,
 			"If it runs an older release, upgrade it, or ask an upgraded node with --dir or --api.",
 			"the node does not support this command: %s", e.Message))
@@ -276,7 +276,7 @@ func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error)
 		if err == nil && arg[0] == 'E' && v.Name == arg { // earlier releases took E7.1 for a name
 			return v, nil
 		}
-		if err == nil && v.Address != at.String() || err != nil && v.Name != arg && fmt.Sprint(v.Slot) != arg {
+		if (err == nil && v.Address != at.String()) || (err != nil && v.Name != arg && fmt.Sprint(v.Slot) != arg) {
 			continue
 		}
 		if found != nil {

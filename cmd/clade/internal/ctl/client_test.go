@@ -130,7 +130,7 @@ func TestNamesThatLookLikeOthers(t *testing.T) {
 func TestNoNameMeansTheVolumeAtZero(t *testing.T) {
 	s := &report.LocalStatus{Status: &report.Status{Volumes: []report.VolumeStatus{{Address: "e0.0", Name: "db"}, {Address: "e0.1", Slot: 1, Name: "web"}}}}
 	for arg, want := range map[string]string{"tmp": "", "7": "", "web": "e0.1", "1": "e0.1", "db": "e0.0", "0": "e0.0", "e0.0": "e0.0"} {
-		if v, err := findVolume(s, arg); (err != nil) != (want == "") || err == nil && v.Address != want {
+		if v, err := findVolume(s, arg); (err != nil) != (want == "") || (err == nil && v.Address != want) {
 			t.Errorf("volume %q is %+v, not %q: %v", arg, v, want, err)
 		}
 	}

@@ -52,7 +52,7 @@ func AddCompletions(cmd *cobra.Command) {
 func argumentAt(use string, index int) string {
 	use, _, _ = strings.Cut(use, " --")
 	words := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(use))[1:]
-	if len(words) == 0 || index >= len(words) && !strings.HasSuffix(words[len(words)-1], "...") {
+	if len(words) == 0 || (index >= len(words) && !strings.HasSuffix(words[len(words)-1], "...")) {
 		return ""
 	}
 	return strings.TrimSuffix(words[min(index, len(words)-1)], "...")

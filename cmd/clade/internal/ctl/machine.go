@@ -17,7 +17,10 @@ import (
 
 // findMachine returns the machine with a name or id, or that of the node with that name; nil if the status lists none such.
 func findMachine(s *report.LocalStatus, name string) *report.MachineStatus {
-	if i := slices.IndexFunc(s.Machines, func(m report.MachineStatus) bool { return m.Name == name || m.ID == name && name != "" }); i >= 0 {
+	if i := slices.IndexFunc(s.Machines, func(m report.MachineStatus) bool {
+		return m.Name == name ||
+			(m.ID == name && name != "")
+	}); i >= 0 {
 		return &s.Machines[i]
 	}
 	if n, err := findNode(s, name); err == nil {

@@ -132,7 +132,7 @@ func printPlan(w io.Writer, moves []report.Move) {
 		if m.Held && placedMiB > 0 && placedMiB < m.TotalMiB-m.DoneMiB {
 			fmt.Fprintln(w, cli.Wrap(fmt.Sprintf("Only %s can be migrated now. The rest has to wait: %s",
 				humanize.IBytes(placedMiB<<20), m.Waits), "  ", cli.Columns))
-		} else if m.Held || len(m.Ways) == 0 && m.Waits != "" {
+		} else if m.Held || (len(m.Ways) == 0 && m.Waits != "") {
 			fmt.Fprintln(w, cli.Wrap("It is waiting: "+m.Waits, "  ", cli.Columns))
 		}
 	}

@@ -95,7 +95,7 @@ func findShown(s *report.LocalStatus, wanted func(*report.VolumeStatus, *report.
 func shownNamed(s *report.LocalStatus, arg string) (*report.VolumeStatus, *report.ShownStatus, error) {
 	at, bad := cli.ParseAddress(arg)
 	wanted := func(_ *report.VolumeStatus, x *report.ShownStatus) bool {
-		return bad == nil && x.Address == at.String() || fmt.Sprint(x.Slot) == arg
+		return (bad == nil && x.Address == at.String()) || fmt.Sprint(x.Slot) == arg
 	}
 	if volume, name, ok := strings.Cut(arg, "@"); ok {
 		of, err := findVolume(s, volume)

@@ -126,7 +126,7 @@ func clonesAmong(v *report.VolumeStatus, volumes []report.VolumeStatus) bool {
 func withSnapshots(v *report.VolumeStatus) string {
 	list := refusal.Command("snapshot", "list", v.Address)
 	switch r := v.Space; {
-	case r == nil || r.Known && r.Snapshots == 0:
+	case r == nil || (r.Known && r.Snapshots == 0):
 		return ""
 	case !r.Known:
 		return ", and all its snapshots"

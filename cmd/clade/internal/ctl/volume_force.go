@@ -340,7 +340,7 @@ func (t *Target) awaitOutcome(ctx context.Context, v *report.VolumeStatus, p *fo
 func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (now *report.VolumeStatus, err error) {
 	done := poll.Until(ctx, forcedWait, func() bool {
 		now, err = t.changed(ctx, v)
-		return err == nil && (now.Forcing == nil || now.Forcing.Resyncing && now.Forcing.Empty > 0)
+		return err == nil && (now.Forcing == nil || (now.Forcing.Resyncing && now.Forcing.Empty > 0))
 	})
 	switch err = cmp.Or(ctx.Err(), err); {
 	case err != nil || done || now.Active:

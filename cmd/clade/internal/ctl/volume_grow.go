@@ -100,7 +100,7 @@ func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64,
 			return change.SizeBytes, err
 		}
 		now, unknown := t.changed(cmd.Context(), v)
-		if unknown != nil || now.SizeBytes == from && now.Growing == "" {
+		if unknown != nil || (now.SizeBytes == from && now.Growing == "") {
 			return 0, err
 		}
 		if !wait {
@@ -127,7 +127,7 @@ func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes u
 	case op.State == api.StateDone: // the owner now takes the volume over again, which takes a moment
 		_, _ = t.WaitFor(cmd.Context(), appliedMax, func(s *report.LocalStatus) bool {
 			now := s.Volume(v.ID)
-			return now == nil || now.Active && now.Growing == "" || now.SizeBytes > bytes || now.GrowsToBytes > bytes
+			return now == nil || (now.Active && now.Growing == "") || now.SizeBytes > bytes || now.GrowsToBytes > bytes
 		})
 		return nil
 	case op.State == api.StateCancelled:

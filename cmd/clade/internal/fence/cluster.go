@@ -39,7 +39,7 @@ func (c *Cluster) valid() error {
 			full = "http://" + addr
 		}
 		u, err := url.Parse(full)
-		if err != nil || u.Port() == "" || u.Scheme != "http" && u.Scheme != "https" {
+		if err != nil || u.Port() == "" || (u.Scheme != "http" && u.Scheme != "https") {
 			return fmt.Errorf("api %q: write https://host:port", addr)
 		}
 		if u.Scheme == "https" && (c.TokenFile != "" || os.Getenv("CLADE_TOKEN") == "") {

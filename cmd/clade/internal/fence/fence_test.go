@@ -161,7 +161,7 @@ func TestOffNamesItsOwnHostInAnySpelling(t *testing.T) {
 		code, out := run("-o off -n b --volumes e7.1 --self "+c.self+" --api "+n.url, "")
 		n.with(func() {
 			sent := strings.Join(n.requests, "")
-			if c.by == "" && (code != 1 || sent != "") || c.by != "" && !strings.Contains(sent, `"by":"`+c.by+`"`) {
+			if (c.by == "" && (code != 1 || sent != "")) || (c.by != "" && !strings.Contains(sent, `"by":"`+c.by+`"`)) {
 				t.Errorf("%+v: exit %d, sent %s: %s", c, code, sent, out)
 			}
 		})

@@ -156,7 +156,7 @@ func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) e
 	case old.Volume != d.Volume && (old.ServerRuns() || isPersistent(old.Address)):
 		return cli.Refuse(refusal.Exists, disconnect,
 			"%s is connected as the volume with the serial number %q, which it no longer is", old.Address, old.Volume)
-	case old.Volume != d.Volume || !old.Works() && !old.Resumable():
+	case old.Volume != d.Volume || (!old.Works() && !old.Resumable()):
 		if err := o.open(ctx, d); err != nil { // first, or a refusal would cost the service
 			return err
 		}

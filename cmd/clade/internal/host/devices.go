@@ -142,7 +142,7 @@ func describe(d *blockdev.Device) deviceRow {
 	connect := refusal.Command("host", "connect", d.Address, "-i", strings.Join(d.Interfaces, ","))
 	switch {
 	case d.Works():
-	case d.Failure() != "" || path != "" && !d.Resumable():
+	case d.Failure() != "" || (path != "" && !d.Resumable()):
 		r.State = stateFailed
 		r.Detail = cmp.Or(d.Failure(), "its server was killed") + ". Unmount it, then run: " + connect
 	case r.Persistent || hasUnit(runtimeUnits, d.Address):

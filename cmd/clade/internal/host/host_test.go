@@ -111,7 +111,7 @@ func TestHostSetup(t *testing.T) {
 	}
 	want(cli.Refused, "aoe.conf", "-i", "eth1")
 	want(cli.Refused, "left alone", "--undo")
-	if got := files(t, root); len(got) != 1 && len(got) != 2 || got["/etc/modprobe.d/aoe.conf"] != edited {
+	if got := files(t, root); (len(got) != 1 && len(got) != 2) || got["/etc/modprobe.d/aoe.conf"] != edited {
 		t.Errorf("after refusals: %v", got)
 	}
 	if err := os.Remove(conf); err != nil {

@@ -32,7 +32,7 @@ func choose(ctx context.Context, finder *ctl.VolumeFinder, arg string, list func
 	bySlot := errors.Is(unresolved, ctl.ErrNoAPI)
 	var found []*blockdev.Device
 	for _, d := range all {
-		if d.Volume == arg || bySlot && fmt.Sprint(d.Address.Slot) == arg {
+		if d.Volume == arg || (bySlot && fmt.Sprint(d.Address.Slot) == arg) {
 			found = append(found, d)
 		}
 	}
@@ -80,8 +80,8 @@ func findDevice(ctx context.Context, finder *ctl.VolumeFinder, arg string) (*blo
 	}
 	number := blockdev.Number(arg)
 	for _, d := range all {
-		isDevice := arg == stableName(d.Address) || number != 0 && number == blockdev.Number(d.Path())
-		if isDevice || arg != "" && d.Volume == arg {
+		isDevice := arg == stableName(d.Address) || (number != 0 && number == blockdev.Number(d.Path()))
+		if isDevice || (arg != "" && d.Volume == arg) {
 			return d, nil
 		}
 	}

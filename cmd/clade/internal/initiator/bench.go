@@ -129,7 +129,7 @@ func (o *benchOptions) config(args []string) (bench.Config, error) {
 	if o.random && o.sequential {
 		return c, cli.UsageError("--random and --sequential exclude each other")
 	}
-	if o.macs < 1 || o.macs > 1 && o.sourceMAC != "" {
+	if o.macs < 1 || (o.macs > 1 && o.sourceMAC != "") {
 		return c, cli.UsageError("--macs %d: choose 1 or more; with --source-mac, 1", o.macs)
 	}
 	const hour = 3600

@@ -82,7 +82,7 @@ this process, over a switch in memory; --keep then waits for Ctrl-C. On a busy m
 stalls beyond their limit are marked SLOW, and are no failure.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			keep = keep || os.Getenv("KEEP") != "" && os.Getenv("KEEP") != "0"
+			keep = keep || (os.Getenv("KEEP") != "" && os.Getenv("KEEP") != "0")
 			if !memory {
 				if err := enterLabs(true); err != nil {
 					memory = true

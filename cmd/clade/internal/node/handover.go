@@ -34,7 +34,7 @@ func handOver(dir string, disks []string) error {
 	}
 	for _, path := range disks {
 		info, err := os.Stat(path)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+		if errors.Is(err, fs.ErrNotExist) || (err == nil && !info.Mode().IsRegular()) {
 			continue
 		}
 		if err == nil {
