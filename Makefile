@@ -48,6 +48,7 @@ help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## bin/clade, a static binary
+	@[ -e bin/clade ] || echo "Building bin/clade. The first build takes one or two minutes."
 	$(GO) build -o bin/clade ./cmd/clade
 
 # Under sudo, go is often not in PATH: then the program of an earlier `make build` is installed.
@@ -58,12 +59,11 @@ install: $(if $(shell command -v $(GO)),build) ## install the program as PREFIX/
 uninstall: ## remove what make install has installed
 	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
 
-# All suites feed one summary, so that the list of skipped tests is complete and comes last.
-test: ## the tests that this machine can run, then a list of the skipped ones; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure disk io guests labs")
+# All suites feed one summary, so that the totals come last.
+test: ## the tests that this machine can run, then their totals; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure disk io guests labs")
 	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
 	  $(foreach s,$(SUITES),$(TEST) $(if $(ALL),,-short) $(flags-$s) $(packages-$s) || failed=1;) \
 	  exit $$failed; } | $(SUMMARY) $(if $(ALL),-slowest 30)
-	@$(if $(ALL),,echo "The tests that were skipped for their duration run with: make test ALL=1")
 
 check: ## a quick look between commits: format, vet, and short tests of all packages but those in integration
 	@u=$$(gofmt -l $$(git ls-files "*.go")); [ -z "$$u" ] || { echo "gofmt these: $$u"; exit 1; }

@@ -25,7 +25,7 @@ func NewStateCommand() *cobra.Command {
 		Long: `Write a backup of the cluster metadata to a file. If FILE is -, write to standard output.
 
 The backup contains no volume data. Every disk already holds a metadata backup that is
-at most a second old, so 'clade recover' needs the file only if all of those and all
+usually a second old, so 'clade recover' needs the file only if all of those and all
 data directories are lost. The node may be running.`,
 		Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
