@@ -167,7 +167,8 @@ func (u *upgrading) halfWay(ctx context.Context) error {
 	for _, args := range [][]string{{"status"}, {"volume", "list"}, {"volume", "show", "e7.1"}, {"disk", "list"}, {"node", "list"}} {
 		for _, x := range []struct{ program, node string }{{u.before, "n1"}, {u.now, "n1"}, {u.now, "n2"}} {
 			var missing map[string]bool
-			for tries := 0; tries == 0 || (len(missing) > 0 && tries < 50); tries++ { // reservations and problems come and go under the load, and their keys with them
+			// Reservations and problems come and go under the load, and their keys with them.
+			for tries := 0; tries == 0 || (len(missing) > 0 && tries < 50); tries++ {
 				got, err := u.ask(ctx, x.program, x.node, args)
 				if err != nil {
 					return err

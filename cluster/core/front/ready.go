@@ -8,7 +8,6 @@ import (
 	"sort"
 
 	"clade/raid"
-	"clade/raid/blockmap"
 	"clade/raid/rule"
 )
 

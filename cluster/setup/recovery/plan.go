@@ -129,7 +129,8 @@ func planRecovery(machines []*remains) (*Plan, error) {
 		gone := slices.DeleteFunc(slices.Clone(s.DisksOf(n.ID)), func(d raid.DiskID) bool {
 			return there.Has(d) ||
 				(!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool { return v.Uses(d) }) &&
-					!slices.ContainsFunc(fates, func(x membership.Fate) bool { return x.Missing.Has(d) })) // a volume may have grown onto it since
+					// A volume may have grown onto it since.
+					!slices.ContainsFunc(fates, func(x membership.Fate) bool { return x.Missing.Has(d) }))
 		})
 		if len(gone) > 0 {
 			p.Missing = append(p.Missing, Machine{Name: n.Name, Addr: n.Addr, Disks: gone})
