@@ -48,6 +48,9 @@ func (v *Volume) RewindEpoch() Epoch { return v.LastActive + skippedEpochs }
 
 // activateRewound applies an Activate that rewinds the volume to batch c.End.
 func (v *Volume) activateRewound(c VolumeCommand) (*Volume, error) {
+	if v.Epoch < v.RewindEpoch() {
+		return nil, ErrEpoch
+	}
 	f := NewDiskSet(c.F...)
 	if !f.SubsetOf(v.RewindTo.And(v.RewindCandidates())) || !v.EveryExtentKeeps(f) || c.End == 0 {
 		return nil, ErrSet

@@ -156,7 +156,9 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	case o.state == raid.OwnerActive:
 		o.membersChanged(old)
 	}
-	if len(v.GoneForGood)+len(v.RewindTo) > 0 && o.state == raid.OwnerActive {
+	forced := len(v.GoneForGood)+len(v.RewindTo) > 0 && o.state == raid.OwnerActive
+	tooEarly := len(v.RewindTo) > 0 && o.epoch < v.RewindEpoch() && o.state == raid.OwnerFencing
+	if forced || tooEarly {
 		o.die("an operator forced it to continue without permanently lost disks")
 	}
 	if v.Released >= o.epoch && o.state != raid.OwnerDead {

@@ -336,3 +336,22 @@ func TestRewindHistories(t *testing.T) {
 		}
 	}
 }
+
+// TestARewindNeedsAnEpochOfItsOwn: an owner that was fencing when the rewind was requested has an
+// epoch without the gap that tells a later recovery about the discarded writes.
+func TestARewindNeedsAnEpochOfItsOwn(t *testing.T) {
+	tr, w := fallenBehind(t, func(*trace) {})
+	w.loseFirstRoom()
+	to, _ := tr.planRewind()
+	tr.takeover()
+	tr.pass(100 * ms)
+	v, err := tr.v.RequestRewind(tr.gone, to)
+	if err != nil {
+		t.Fatal(err)
+	}
+	tr.set(v)
+	tr.pass(10 * second)
+	if tr.v.Rewinds > 0 || len(tr.v.RewindTo) == 0 {
+		t.Fatalf("the rewind is not left to the next owner: %+v", tr.v)
+	}
+}
