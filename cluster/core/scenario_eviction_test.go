@@ -144,3 +144,25 @@ func TestAdviceForAGroupsSnapshotsNamesTheGroup(t *testing.T) {
 		t.Errorf("the advice is %q", advice)
 	}
 }
+
+// TestSnapshotsGiveWayAfterARollback: the oldest has two successors, the volume and a dead branch.
+// Its blocks become free only with that whole branch.
+func TestSnapshotsGiveWayAfterARollback(t *testing.T) {
+	l := runningLab(t, 3)
+	s := l.station(1)
+	vol := l.createThin(1, 2<<20)
+	s.fill(0, 400, 1)
+	names := l.hourly(vol, func(hour byte) { s.fill(0, 1, 1+hour) })
+	s.identity(1) // closes the device
+	if len(names) < 2 {
+		t.Fatalf("the snapshots are %v", names)
+	}
+	undo := l.mustSnap(vol, wire.SnapshotRollback, names[0])[0].Name
+	l.mustSnap(vol, wire.SnapshotDelete, undo)
+	l.crowd(0)
+	s.fill(0, 512, 2)
+	s.expect(0, 512, 2)
+	if got := l.listed(vol); len(got) > 0 {
+		t.Errorf("%v are left", got)
+	}
+}

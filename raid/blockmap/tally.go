@@ -14,10 +14,13 @@ type Tally struct {
 }
 
 // NewTally returns a tally of the snapshots with the given numbers.
-func NewTally(gens ...uint32) *Tally { return &Tally{gens: gens} }
+func NewTally(gens ...uint32) *Tally { return &Tally{gens: slices.Clone(gens)} }
 
 // Done reports whether the count is complete.
 func (t *Tally) Done() bool { return t.at == len(t.gens) }
+
+// Skip leaves the rest of the current snapshot uncounted.
+func (t *Tally) Skip() { t.at, t.cursor = t.at+1, 0 }
 
 // Count advances a tally by one step. It fails with ErrBusy while the snapshot's successor is being
 // deleted: a half-deleted tree names blocks that are free, and may hold anything.
@@ -39,9 +42,19 @@ func (k *Keeper) Count(token uint64, t *Tally) {
 // count returns false if it has to read something first.
 func (k *Keeper) count(j *job, t *Tally) bool {
 	m, end := k.m, k.m.shape.end(0, 0)
-	s, _ := k.snapshot(t.gens[t.at])
-	if s == nil || k.successors(s) > 1 { // deleting a branch point frees nothing (V9)
-		t.at, t.cursor = t.at+1, 0
+	if t.at == 0 && t.cursor == 0 {
+		k.addBranchPoints(t)
+	}
+	i := k.slot(t.gens[t.at])
+	if i < 0 {
+		t.Skip()
+		return true
+	}
+	s := &k.table[i]
+	next, ok := k.lastSuccessor(s, t.gens)
+	beingFreed := s.Flags&Deleted != 0 && k.successors(s) < 2
+	if !ok || beingFreed {
+		t.Skip()
 		return true
 	}
 	if m.head.deleting != 0 && m.head.below == s.Gen {
@@ -55,7 +68,7 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 			blocks++
 		}
 	}
-	switch d.run(s.root, k.successorRoot(s)); {
+	switch d.run(s.root, next.root); {
 	case d.lost:
 		return j.fail(ErrLost)
 	case d.missing:
@@ -63,18 +76,67 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 	}
 	t.Blocks, t.Live = t.Blocks+blocks, t.Live || m.head.parent == s.Gen
 	if t.cursor = d.to; t.cursor >= end {
-		t.at, t.cursor = t.at+1, 0
+		t.Skip()
 	}
 	return true
 }
 
-// keptAncestor returns the nearest ancestor of s that would outlast the deletion of gens; 0: none.
+// addBranchPoints adds the snapshots that are deleted already, but whose blocks wait for a branch
+// that the tally's deletions would end.
+func (k *Keeper) addBranchPoints(t *Tally) {
+	for i := range k.table {
+		s := &k.table[i]
+		if s.Gen != 0 && s.Flags&Deleted != 0 && !slices.Contains(t.gens, s.Gen) && len(k.branches(s, nil)) > 1 {
+			t.gens = append(t.gens, s.Gen)
+		}
+	}
+}
+
+func outlasts(s *Snapshot, gens []uint32) bool {
+	return s.Flags&Deleted == 0 && !slices.Contains(gens, s.Gen)
+}
+
+// branches returns the successors of s that lead to the live volume, or to a snapshot that outlasts
+// the deletion of gens. The live volume itself has the number 0.
+func (k *Keeper) branches(s *Snapshot, gens []uint32) (out []*Snapshot) {
+	if k.m.head.parent == s.Gen {
+		out = append(out, &Snapshot{root: k.m.head.root})
+	}
+	for i := range k.table {
+		next := &k.table[i]
+		if next.Gen != 0 && next.Parent == s.Gen && (outlasts(next, gens) || len(k.branches(next, gens)) > 0) {
+			out = append(out, next)
+		}
+	}
+	return out
+}
+
+// lastSuccessor returns the successor with which the deletion of s would compare it. A branch point
+// is freed only once a single branch is left (V9), so ok is false unless deleting gens leaves one.
+func (k *Keeper) lastSuccessor(s *Snapshot, gens []uint32) (next *Snapshot, ok bool) {
+	if k.successors(s) < 2 {
+		return &Snapshot{root: k.successorRoot(s)}, true
+	}
+	if left := k.branches(s, gens); len(left) == 1 {
+		return left[0], true
+	}
+	return nil, false
+}
+
+// keptAncestor returns the nearest ancestor whose blocks the deletion of s must leave alone, if
+// gens are deleted too; 0: none.
 func (k *Keeper) keptAncestor(s *Snapshot, gens []uint32) uint32 {
 	for s.Parent != 0 {
-		s = &k.table[k.slot(s.Parent)]
-		if (!slices.Contains(gens, s.Gen) && s.Flags&Deleted == 0) || k.successors(s) > 1 {
-			return s.Gen
+		parent := &k.table[k.slot(s.Parent)]
+		if outlasts(parent, gens) {
+			return parent.Gen
 		}
+		if k.successors(parent) > 1 {
+			if next, ok := k.lastSuccessor(parent, gens); !ok || next.Gen != s.Gen {
+				return parent.Gen
+			}
+		}
+		s = parent
 	}
 	return 0
 }

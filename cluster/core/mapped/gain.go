@@ -106,9 +106,13 @@ func (m *Map) freedBy(list []blockmap.Snapshot, enough uint64) (blocks uint64, k
 }
 
 // count advances a tally until it is complete or has enough blocks. ok is false if it has to be
-// repeated. If a part of the map is lost, the blocks counted so far have to do.
+// repeated. If a part of a snapshot's map is lost, the count continues with the next snapshot.
 func (m *Map) count(tally *blockmap.Tally, enough uint64, then func(ok bool)) {
 	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Count(token, tally) }, func(r blockmap.Result) {
+		if errors.Is(r.Err, blockmap.ErrLost) && !tally.Done() {
+			tally.Skip()
+			r.Err = nil
+		}
 		if r.Err == nil && !tally.Done() && tally.Blocks < enough {
 			m.count(tally, enough, then)
 			return
