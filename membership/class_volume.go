@@ -106,8 +106,11 @@ func (c *Choice) MayMigrate(s *State, from, to *Disk) bool {
 	if c.Suits(to) > Forbidden || replaces {
 		return true
 	}
-	return from != nil &&
-		(((s.Lost(from) || from.State == DiskDetached) && !rule.Off("P5")) || c.Suits(from) < Suitable)
+	if from == nil {
+		return false
+	}
+	rebuilds := (s.Lost(from) || from.State == DiskDetached) && !rule.Off("P5")
+	return rebuilds || c.Suits(from) < Suitable
 }
 
 // Outside returns the disks outside the volume's class that hold its shards.

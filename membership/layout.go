@@ -96,8 +96,10 @@ func (v *Volume) layoutChangeValid() bool {
 		d.Recoding.Unrotated < 0 || d.Recoding.Unrotated > d.Recoding.Layout.M) {
 		return false
 	}
-	return r == nil || (r.Layout.K == 0 && !d.Recodes()) ||
-		(len(r.Shards) > 0 && v.validLayoutShards(r.Shards, r.Layout, int(r.Shards[0].Extent)))
+	if r == nil || (r.Layout.K == 0 && !d.Recodes()) {
+		return true
+	}
+	return len(r.Shards) > 0 && v.validLayoutShards(r.Shards, r.Layout, int(r.Shards[0].Extent))
 }
 
 // MiBWith returns the space that the volume's extents would take with layout l.
@@ -158,8 +160,8 @@ func (v *Volume) placeLayoutOn(s *State, from int, free Space) (out []raid.DestS
 
 // layoutShards returns the shards of the next layout migration, or why none may be planned now.
 func (v *Volume) layoutShards(s *State, avoid raid.DiskSet) ([]raid.DestShard, error) {
-	if !v.WantsLayout() || v.Planned != nil ||
-		(len(v.Data.Dests) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable())) {
+	migrating := len(v.Data.Dests) > 0 && (!v.KeepsNewLayout() || v.Data.Exchangeable())
+	if !v.WantsLayout() || v.Planned != nil || migrating {
 		return nil, fmt.Errorf("no layout change was requested, or a migration is already running: %w", ErrExists)
 	}
 	dests := v.PlaceLayout(s, v.Data.Recoded(), s.Space().Only(s.Eligible(BlocksMigration).Minus(avoid)))

@@ -47,8 +47,11 @@ func (i NodeInfo) At(level int) NodeInfo {
 // Beside reports whether two nodes run on the same machine. It is true for a node and itself, and
 // false if either is nil.
 func (n *Node) Beside(o *Node) bool {
-	return n != nil && o != nil &&
-		(n.ID == o.ID || (n.Machine.Name != "" && n.Machine.Name == o.Machine.Name && n.Clone == o.Clone))
+	if n == nil || o == nil {
+		return false
+	}
+	sameMachine := n.Machine.Name != "" && n.Machine.Name == o.Machine.Name && n.Clone == o.Clone
+	return n.ID == o.ID || sameMachine
 }
 
 // MachineID returns the name of a node's machine, made unique among clones, or "" if it is unknown.

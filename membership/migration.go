@@ -265,9 +265,14 @@ func (v *Volume) DestinationMiB(d raid.DiskID) (mib uint64) {
 // migrationStarts reports whether the next epoch starts the planned migration.
 func (v *Volume) migrationStarts(s *State) bool {
 	r := v.Planned
-	if r == nil || v.Frozen() || (r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds())) ||
-		(r.Layout.K == 0 && len(v.Data.Dests) > 0) || (r.Layout.K > 0 && !r.Follows(v.Data)) ||
-		!r.Disks().SubsetOf(r.Made) || !r.Disks().SubsetOf(s.Working()) {
+	if r == nil || v.Frozen() {
+		return false
+	}
+	parityWaits := r.Parity > 0 && (s.Moving.Stopped || !v.ParityPlanHolds())
+	anotherRuns := r.Layout.K == 0 && len(v.Data.Dests) > 0
+	outOfOrder := r.Layout.K > 0 && !r.Follows(v.Data)
+	disksReady := r.Disks().SubsetOf(r.Made) && r.Disks().SubsetOf(s.Working())
+	if parityWaits || anotherRuns || outOfOrder || !disksReady {
 		return false
 	}
 	return !slices.ContainsFunc(r.Disks(), func(d raid.DiskID) bool {
@@ -280,7 +285,8 @@ func (v *Volume) migrationStarts(s *State) bool {
 // hands the volume off to itself.
 func (v *Volume) ReadyForCutover(s *State) bool {
 	d := v.Data
-	if (!d.Full() && !rule.Off("SWAP_EARLY")) || len(d.Dests) == 0 || d.Swapped || v.Dropped || v.Frozen() {
+	copied := d.Full() || rule.Off("SWAP_EARLY")
+	if !copied || len(d.Dests) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
 	}
 	if d.Recodes() && (!d.Exchangeable() || !v.layoutReady()) {
@@ -299,7 +305,10 @@ func (v *Volume) NeedsNewEpoch(s *State) bool {
 // is frozen, they may hold the last copy of a shard. Those of a new layout are useless then, unless
 // only the disks know where the data is.
 func (v *Volume) dropsMigration() bool {
-	return v.Dropped && len(v.Data.Dests) > 0 && (!v.Frozen() || (v.Data.Recodes() && !v.Data.Unsure))
+	if !v.Dropped || len(v.Data.Dests) == 0 {
+		return false
+	}
+	return !v.Frozen() || (v.Data.Recodes() && !v.Data.Unsure)
 }
 
 // advanceMigration carries the volume's migration into the next epoch, d. handed says that the

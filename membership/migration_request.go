@@ -143,9 +143,10 @@ func (c *VolumeMove) layout(v *Volume) raid.Layout {
 // Check returns what is wrong with the request for volume v, regardless of free space.
 func (c *VolumeMove) Check(s *State, v *Volume) error {
 	l, layout := v.Data.Layout, c.Layout != raid.Layout{}
+	converts := c.Parity != 0 || layout || c.Class != ""
+	migrates := len(c.Disks) > 0 || converts
 	switch {
-	case c.Undo == (len(c.Disks) > 0 || c.Parity != 0 || layout || c.Class != "") ||
-		(c.Add && (c.Parity != 0 || layout || c.Class != "")) || (layout && c.Parity != 0):
+	case c.Undo == migrates, c.Add && converts, layout && c.Parity != 0:
 		return fmt.Errorf("name the disks, and the layout or the parity of volume %q, or undo its migration: %w",
 			v.Name, ErrInvalid)
 	case layout && (c.Layout.K > raid.ShardsMax || c.Layout.M > raid.ShardsMax || c.layout(v).Validate() != nil):

@@ -25,7 +25,8 @@ func CheckRackName(name string) error {
 // InRackOf reports whether two nodes are in the same rack. It is true for a node and itself, and
 // false if either is nil.
 func (n *Node) InRackOf(o *Node) bool {
-	return n.Beside(o) || (n != nil && o != nil && n.Rack != "" && n.Rack == o.Rack)
+	sameRack := n != nil && o != nil && n.Rack != "" && n.Rack == o.Rack
+	return sameRack || n.Beside(o)
 }
 
 // Racks answers questions about the racks of a State's nodes.

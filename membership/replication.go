@@ -285,7 +285,8 @@ func (c *ReplicationEdit) needs() Capability {
 	if c.Link != nil && c.Link.ReplicaClass != "" {
 		return CapClasses
 	}
-	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || (c.Link != nil && c.Link.Group != (LinkGroup{})) {
+	groupLink := c.Link != nil && c.Link.Group != (LinkGroup{})
+	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || groupLink {
 		return CapGroups
 	}
 	if l := c.Link; c.Follow != nil || (l != nil && l.PeerName+l.GivenName+l.PeerLabels+l.ReplicaName != "") {

@@ -175,8 +175,11 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 // lost.
 func (v *Volume) Elsewhere(p Places) bool {
 	now := v.Places()
-	return (p.Extents > 0 && (p.Moved != now.Moved || (p.Moving != now.Moving && !v.Forced)) &&
-		!rule.Off("PLACES_OLD")) || v.LacksPool(p)
+	moved := p.Moved != now.Moved || (p.Moving != now.Moving && !v.Forced)
+	if p.Extents > 0 && moved && !rule.Off("PLACES_OLD") {
+		return true
+	}
+	return v.LacksPool(p)
 }
 
 // LacksPool reports whether the on-disk lists record extents for a block map that the volume's
@@ -184,8 +187,8 @@ func (v *Volume) Elsewhere(p Places) bool {
 // return a mix of old and new data, so it is not served at all. The same applies if the volume has
 // released such extents.
 func (v *Volume) LacksPool(p Places) bool {
-	return p.Extents > 0 && (p.Pooled != v.Pooled || (v.Pooled != 0 && int(p.Extents) < len(v.Extents))) &&
-		!rule.Off("V14")
+	fewerExtents := v.Pooled != 0 && int(p.Extents) < len(v.Extents)
+	return p.Extents > 0 && (p.Pooled != v.Pooled || fewerExtents) && !rule.Off("V14")
 }
 
 // PlacesAfter returns the placement in the list if the list's epoch is later than e.

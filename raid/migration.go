@@ -163,8 +163,12 @@ func (v *Volume) HadDiskIn(d DiskID, e Epoch) bool {
 // when a region has to be copied again. In a layout change it may also stay the same, which
 // invalidates an earlier proposal.
 func (v *Volume) copied(n uint32) (*Volume, error) {
-	if len(v.Dests) == 0 || v.Swapped || (n == v.Copied && !v.Recodes()) || n > v.DestRegions() ||
-		(n > v.Copied && v.Recodes() && !v.MayRecode()) {
+	if len(v.Dests) == 0 || v.Swapped || n > v.DestRegions() {
+		return nil, ErrSet
+	}
+	unchanged := n == v.Copied && !v.Recodes()
+	mustPause := n > v.Copied && v.Recodes() && !v.MayRecode()
+	if unchanged || mustPause {
 		return nil, ErrSet
 	}
 	c := v.Clone()

@@ -70,8 +70,10 @@ type checkpoints struct {
 // were resynced, or the journal is filling up and a checkpoint would free enough of it.
 func (c *checkpoints) due() bool {
 	used := c.jrn.used()
-	return c.asked || c.long.due(c.jrn.size) || c.vols.checkpointDue() || c.filled >= resyncedRegionsMax ||
-		(used > c.jrn.size/4 && c.jrn.frees(used))
+	if c.asked || c.long.due(c.jrn.size) || c.vols.checkpointDue() || c.filled >= resyncedRegionsMax {
+		return true
+	}
+	return used > c.jrn.size/4 && c.jrn.frees(used)
 }
 
 // large reports whether non-blocking holders must leave cut and assign to others, because both go
@@ -118,7 +120,8 @@ func (c *checkpoints) writing() bool { return c.cp != nil && c.cp.phase == phase
 
 // flushWanted reports whether a checkpoint waits for a sync of the device that no job is doing.
 func (c *checkpoints) flushWanted() bool {
-	return c.flushing == nil && (c.flushAsked || (c.cp != nil && (c.cp.phase == phaseData || c.cp.phase == phaseImage)))
+	phaseNeedsFlush := c.cp != nil && (c.cp.phase == phaseData || c.cp.phase == phaseImage)
+	return c.flushing == nil && (c.flushAsked || phaseNeedsFlush)
 }
 
 // flush returns the job that flushes the device's cache.

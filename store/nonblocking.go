@@ -15,8 +15,8 @@ func (d *Disk) Hurry(on bool) { d.left.hurried = on }
 // call EndReads, Step, and BeginSync if SyncWanted.
 func (d *Disk) Left() bool {
 	l := &d.left
-	return len(l.reqs)+len(l.jobs) > 0 || l.soon || len(d.reads.again)+len(d.reads.ended) > 0 ||
-		(d.jrn.groupWanted() && d.groupIsSlow())
+	queued := len(l.reqs)+len(l.jobs) > 0 || len(d.reads.again)+len(d.reads.ended) > 0
+	return queued || l.soon || (d.jrn.groupWanted() && d.groupIsSlow())
 }
 
 // groupIsSlow reports whether beginning the next group takes too long for a non-blocking holder.

@@ -81,8 +81,11 @@ func (h *held) note(v *volume, f *resyncFill) {
 // been such an epoch.
 func (v *volume) givenUp(e *entry) bool {
 	has := max(v.commit, v.held.newest)
-	return e.seq < has || (len(e.hist) > 0 && e.hist[0].From > max(v.start, 1)) ||
-		slices.ContainsFunc(e.hist, func(h raid.HistRange) bool { return h.To >= v.start && h.End < has && (h.End > 0 || h.From <= v.start) })
+	historyTrimmed := len(e.hist) > 0 && e.hist[0].From > max(v.start, 1)
+	endsEarlier := func(h raid.HistRange) bool {
+		return h.To >= v.start && h.End < has && (h.End > 0 || h.From <= v.start)
+	}
+	return e.seq < has || historyTrimmed || slices.ContainsFunc(e.hist, endsEarlier)
 }
 
 // strayed reports whether the disk has something from an epoch that does not count (A.4 Unsure). Nobody knows which regions that has changed.

@@ -83,8 +83,13 @@ func (f withFallback) RoundTrip(req *http.Request) (*http.Response, error) {
 // lacksRoute tells a missing route from a missing resource. Older releases give it no code.
 func lacksRoute(err error) bool {
 	e, ok := errors.AsType[*api.Error](err)
-	return ok && (e.Code == api.CodeNoRoute ||
-		(e.Code == "" && (e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed)))
+	if !ok {
+		return false
+	}
+	if e.Code != "" {
+		return e.Code == api.CodeNoRoute
+	}
+	return e.Status == http.StatusNotFound || e.Status == http.StatusMethodNotAllowed
 }
 
 // olderRoutes implements service.Backend with a node's low-level routes.

@@ -239,8 +239,10 @@ func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
 
 // goesFirst reports whether a short volume has a step of its own to take before another volume's.
 func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
-	return (step >= wire.ReclaimSnapshot && p.Relieves) ||
-		(step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable)
+	if step >= wire.ReclaimSnapshot && p.Relieves {
+		return true
+	}
+	return step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable
 }
 
 // waitsForOthers reports whether a short volume defers a step of its own, because another volume

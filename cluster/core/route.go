@@ -219,7 +219,8 @@ func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
 	// A new node may ask before this one has heard of it, a removed one may not.
 	asks := m.Admin != nil || m.Raft.GetType() == raftpb.MsgProp
 	membersOnly := m.Raft == nil && m.Dead == nil && m.Admin == nil
-	if s.Node(from) == nil && s.Initialised() && (membersOnly || (asks && s.Former(from))) {
+	outsider := s.Node(from) == nil && s.Initialised()
+	if outsider && (membersOnly || (asks && s.Former(from))) {
 		n.bad("message from node %d, which is not a member", from)
 		return
 	}

@@ -45,8 +45,8 @@ func (n *Member) Place() string { return cmp.Or(n.Machine, n.Name) }
 // rack, or AllNodes.
 func Named(nodes []Member, name string) (out []int) {
 	for i := range nodes {
-		if name == AllNodes || nodes[i].Name == name || nodes[i].Place() == name ||
-			(name != "" && nodes[i].Rack == name) {
+		inRack := name != "" && nodes[i].Rack == name
+		if name == AllNodes || nodes[i].Name == name || nodes[i].Place() == name || inRack {
 			out = append(out, i)
 		}
 	}

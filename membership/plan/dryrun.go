@@ -32,8 +32,11 @@ func CurrentOptions(s *membership.State) Options {
 func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if n := s.Node(d.Node); s.Lost(d) && (n == nil || !n.Retires) &&
-			((!d.Rebuilding && !d.Evacuating) || s.DiskInUse(d.ID)) {
+		if n := s.Node(d.Node); !s.Lost(d) || (n != nil && n.Retires) {
+			continue
+		}
+		beingReplaced := d.Rebuilding || d.Evacuating
+		if !beingReplaced || s.DiskInUse(d.ID) {
 			lost = append(lost, d.ID)
 		}
 	}

@@ -111,8 +111,8 @@ func (p *Planner) forgetOutdated(s *membership.State, h *Health, nowNs int64) {
 func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *membership.Volume,
 	owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
 	d, o := v.Data, s.Node(v.Data.Owner)
-	if o == nil || v.Resting() || !s.OwnerLives(d) || !d.Active ||
-		(cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens)) {
+	served := o != nil && !v.Resting() && s.OwnerLives(d) && d.Active
+	if !served || (cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens)) {
 		return nil, false
 	}
 	target, why := cause.choose(s, h, v, o, owned, nowNs)

@@ -27,12 +27,15 @@ func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.D
 // those being copied, then the planned ones.
 func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.DestShard {
 	all := v.Destinations()
-	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped ||
-		(v.Data.Recodes() && !v.KeepsNewLayout()) ||
-		(v.Planned != nil && v.Planned.Layout != v.Choice.Layout) ||
-		slices.ContainsFunc(raid.DestDisks(all), func(d raid.DiskID) bool {
-			return s.Disk(d) == nil || s.Disk(d).Leaving(s) || (v.Choice.Moves && !v.Choice.Disks.Has(d))
-		}) {
+	if !v.WantsLayout() || !v.ChangingLayout() || v.Dropped || v.Data.Swapped {
+		return nil
+	}
+	copiesOtherLayout := v.Data.Recodes() && !v.KeepsNewLayout()
+	plansOtherLayout := v.Planned != nil && v.Planned.Layout != v.Choice.Layout
+	unwanted := func(d raid.DiskID) bool {
+		return s.Disk(d) == nil || s.Disk(d).Leaving(s) || (v.Choice.Moves && !v.Choice.Disks.Has(d))
+	}
+	if copiesOtherLayout || plansOtherLayout || slices.ContainsFunc(raid.DestDisks(all), unwanted) {
 		return nil
 	}
 	return all

@@ -117,8 +117,8 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 		}
 		out = append(out, Decision{Propose: c, Why: why})
 	}
-	if len(out) == 0 && len(plan.Moves) == 0 &&
-		(rebalance || !s.Moving.Rebalances() || (s.Moving.RebalancedMiB == 0 && !s.Moving.Now)) {
+	rebalancing := s.Moving.Rebalances() && (s.Moving.RebalancedMiB != 0 || s.Moving.Now)
+	if len(out) == 0 && len(plan.Moves) == 0 && (rebalance || !rebalancing) {
 		return m.ended(s, nowNs)
 	}
 	return out

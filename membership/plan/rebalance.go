@@ -99,8 +99,11 @@ func (p *rebalancer) moveOne(a, b *machineState) bool {
 func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) *diskState {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
-	if (len(v.Choice.Disks) > 0 && !rule.Off("SPREAD_CHOSEN")) || v.Frozen() || v.Choice.Busy() ||
-		v.Choice.Suits(from.row) < membership.Suitable || (g != from.group && g.free-from.group.free < 2*mib) {
+	pinned := len(v.Choice.Disks) > 0 && !rule.Off("SPREAD_CHOSEN")
+	if pinned || v.Frozen() || v.Choice.Busy() || v.Choice.Suits(from.row) < membership.Suitable {
+		return nil
+	}
+	if g != from.group && g.free-from.group.free < 2*mib {
 		return nil
 	}
 	at := p.at(k)

@@ -458,8 +458,8 @@ func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.Move
 		return to.suits(v, 0) == membership.Suitable || (fallback && p.mayMigrate(v, from, to))
 	}
 	for _, x := range p.list {
-		if x.ID == from || p.steps > searchMax || (why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID)) ||
-			!may(k.vol, from, x) || !p.apart(k.vol, at, from, x) {
+		notChosen := why == membership.MoveChosen && !k.vol.Choice.Disks.Has(x.ID)
+		if x.ID == from || p.steps > searchMax || notChosen || !may(k.vol, from, x) || !p.apart(k.vol, at, from, x) {
 			continue
 		}
 		p.index()
@@ -468,9 +468,11 @@ func (p *scheduler) freeSpace(k extentKey, from raid.DiskID, why membership.Move
 				return false
 			}
 			v := other.vol
-			if other == k || p.converting[v] || (why == membership.MoveChosen && v != k.vol) ||
-				x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() ||
-				!slices.Contains(p.at(other), x.ID) {
+			notChosen := why == membership.MoveChosen && v != k.vol
+			if other == k || p.converting[v] || notChosen {
+				continue
+			}
+			if x.FreeMiB+p.mib(other) < p.mib(k) || v.Frozen() || !slices.Contains(p.at(other), x.ID) {
 				continue
 			}
 			to := p.best(other, x.ID, 0)
@@ -540,8 +542,11 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	var nodes []raid.NodeID
 	disks := 0
 	for _, x := range p.disks {
-		if x == nil || (x.group == nil && !x.away) || (why == membership.MoveChosen && !v.Choice.Disks.Has(x.ID)) ||
-			!p.mayMigrate(v, from, x) {
+		if x == nil || (x.group == nil && !x.away) {
+			continue
+		}
+		notChosen := why == membership.MoveChosen && !v.Choice.Disks.Has(x.ID)
+		if notChosen || !p.mayMigrate(v, from, x) {
 			continue
 		}
 		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {

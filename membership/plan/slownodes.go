@@ -173,8 +173,10 @@ func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		nh := h.node(n.ID)
-		return rule.Off("ALL_WEAK") || (nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) &&
-			p.mayGet(h, v, n, own, nowNs))
+		if rule.Off("ALL_WEAK") {
+			return true
+		}
+		return nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) && p.mayGet(h, v, n, own, nowNs)
 	})
 	if n != nil {
 		w.relieve(v.Data.ID, nowNs)

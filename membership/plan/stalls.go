@@ -72,7 +72,8 @@ func idleWindow(s *membership.State, h *Health, nowNs int64) (volumes int, patie
 // lags reports whether a lack of CPU time can explain why an owner's SAN seems dead. The cause can
 // be another node, if that is the only one whose beacons the owner hears, or that hears the owner.
 func (h *Health) lags(s *membership.State, owner *NodeHealth, nowNs int64) bool {
-	return owner.Stall.within(seenDeadNs, nowNs) || (large(s) && slices.ContainsFunc(h.Nodes, func(n NodeHealth) bool {
+	lagging := func(n NodeHealth) bool {
 		return nowNs-n.HeartbeatNs < graceMaxNs && (!n.Prompt || n.Stall.within(seenDeadNs, nowNs))
-	}))
+	}
+	return owner.Stall.within(seenDeadNs, nowNs) || (large(s) && slices.ContainsFunc(h.Nodes, lagging))
 }

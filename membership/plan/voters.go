@@ -173,8 +173,13 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 	var fit []*membership.Node
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if votes := slices.Contains(cur, n.ID); !n.Leaving &&
-			((votes && !lostVoter(n, h, nowNs)) || (!votes && mayVote(n, h, v, nowNs))) {
+		if n.Leaving {
+			continue
+		}
+		votes := slices.Contains(cur, n.ID)
+		keepsVote := votes && !lostVoter(n, h, nowNs)
+		gainsVote := !votes && mayVote(n, h, v, nowNs)
+		if keepsVote || gainsVote {
 			fit = append(fit, n)
 		}
 	}

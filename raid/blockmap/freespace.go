@@ -166,12 +166,14 @@ func (r *freeSpace) search(page int, b *block, i, end uint64, n int) uint64 {
 		}
 		j := i % stripe
 		place := first + i/stripe*stripe + j%k*unit + j/k
-		if place < from || place >= to || (place >= p.meta && place < p.start) ||
-			b.bit(place-from) == (place >= r.cfg.Home) {
+		outside := place < from || place >= to
+		metadata := place >= p.meta && place < p.start
+		if outside || metadata || b.bit(place-from) == (place >= r.cfg.Home) {
 			continue
 		}
-		if (r.rest.blocks[place] != 0 && !rule.Off("V6")) || (r.stuck[place] && !rule.Off("V13")) ||
-			slices.Contains(r.found, place) {
+		resting := r.rest.blocks[place] != 0 && !rule.Off("V6")
+		stuck := r.stuck[place] && !rule.Off("V13")
+		if resting || stuck || slices.Contains(r.found, place) {
 			continue
 		}
 		r.found = append(r.found, place)

@@ -78,7 +78,9 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.kind == Barrier {
 		return !writes || rule.Off("V12b")
 	}
-	if (o.need != 0 && m.loading[o.need-1]) || (o.of.gen == 0 && m.rolling > 0) || m.Snapshots.Sets.holds(o) {
+	awaitsBlock := o.need != 0 && m.loading[o.need-1]
+	awaitsRollback := o.of.gen == 0 && m.rolling > 0
+	if awaitsBlock || awaitsRollback || m.Snapshots.Sets.holds(o) {
 		return false
 	}
 	if o.inherit.waits && m.now < o.inherit.retryNs {

@@ -34,7 +34,9 @@ type Sets struct {
 // CheckCut returns why the volume cannot take a member of that name now. ErrBusy is temporary.
 func (s *Sets) CheckCut(name string) error {
 	k, h := s.k, &s.k.m.head
-	if !k.m.admits || k.table == nil || k.m.rolling > 0 || s.holding || (k.m.full && rule.Off("G10")) {
+	ready := k.m.admits && k.table != nil
+	busy := k.m.rolling > 0 || s.holding
+	if !ready || busy || (k.m.full && rule.Off("G10")) {
 		return ErrBusy
 	}
 	for i := range k.table {

@@ -87,7 +87,9 @@ func (k *Keeper) Cancel(token uint64) {
 // work advances the jobs. They wait during a hold, because some change what hosts read.
 func (k *Keeper) work() {
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool {
-		if ((!k.m.admits || k.Sets.holding) && !j.readOnly) || (j.need != 0 && k.m.loading[j.need-1]) {
+		mayWrite := k.m.admits && !k.Sets.holding
+		awaitsBlock := j.need != 0 && k.m.loading[j.need-1]
+		if awaitsBlock || (!mayWrite && !j.readOnly) {
 			return false
 		}
 		k.m.lack = 0

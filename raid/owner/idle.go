@@ -11,9 +11,12 @@ import (
 // returns 0 if the owner has work in progress. Each step of activeStep has its condition here.
 func (o *Owner) IdleUntilNs() int64 {
 	_, trims := histTrim(o.v, o.cfg.HistKept)
-	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.fx.any() ||
-		len(o.joins) > 0 || len(o.copies) > 0 || o.migration != nil || o.v.Holes || (trims && o.lists.enabled) ||
-		!o.queue.idle() || o.forming.groupCommit.waiting || !o.reads.idle() || o.cache.full() {
+	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.fx.any() {
+		return 0
+	}
+	copying := len(o.joins) > 0 || len(o.copies) > 0 || o.migration != nil || o.v.Holes
+	serving := !o.queue.idle() || o.forming.groupCommit.waiting || !o.reads.idle()
+	if copying || serving || (trims && o.lists.enabled) || o.cache.full() {
 		return 0
 	}
 	untilNs, whole := o.lists.idleUntilNs(o.commit), true

@@ -146,8 +146,8 @@ func (t *tree) read(id uint64) ([]byte, error) {
 // check checks a page of keys, and notes the pages below it.
 func (t *tree) check(p []byte, s subtree) error {
 	kind, count := order.Uint16(p[8:]), int(order.Uint16(p[10:]))
-	if (kind != flagBranch && kind != flagLeaf) || (kind == flagBranch && count == 0) ||
-		headerBytes+count*elementBytes > len(p) {
+	validKind := kind == flagLeaf || (kind == flagBranch && count != 0)
+	if !validKind || headerBytes+count*elementBytes > len(p) {
 		return fmt.Errorf("kind %d with %d keys: %w", kind, count, ErrCorrupt)
 	}
 	last := s.from
@@ -160,8 +160,10 @@ func (t *tree) check(p []byte, s subtree) error {
 			pos, keyBytes, valueBytes = order.Uint32(e), order.Uint32(e[4:]), 0
 		}
 		key, value, ok := cut(p[at:], pos, keyBytes, valueBytes)
-		if order := bytes.Compare(key, last); !ok || order < 0 || (i > 0 && order == 0) ||
-			(s.to != nil && bytes.Compare(key, s.to) >= 0) {
+		comparison := bytes.Compare(key, last)
+		unsorted := comparison < 0 || (i > 0 && comparison == 0)
+		pastEnd := s.to != nil && bytes.Compare(key, s.to) >= 0
+		if !ok || unsorted || pastEnd {
 			return fmt.Errorf("key %d: %w", i, ErrCorrupt)
 		}
 		last = key

@@ -57,7 +57,8 @@ func (g gateway) operations(ctx context.Context, st *Status) []api.Operation {
 	for i := range st.Cluster.Volumes {
 		v := &st.Cluster.Volumes[i]
 		copying, _, failure := g.node.ObserveCopy(v.ID, nil)
-		if (v.Space != nil && v.Space.Receiving && !v.IsReplica()) || copying || failure != nil {
+		receiving := v.Space != nil && v.Space.Receiving && !v.IsReplica()
+		if receiving || copying || failure != nil {
 			op, _ := g.copyOperation(ctx, v) // the operation's message has the error
 			add(op)
 		}

@@ -84,9 +84,12 @@ func (p *Problems) Step(l *Log, self string, o *Observation) (out []api.Event) {
 		open := last.Outcome == api.OutcomeStarted
 		// An effect, such as a volume that is degraded because a node is down, is left out unless
 		// it is urgent. A problem that becomes urgent begins again.
-		begins := (exists && !open && roots[x.Key] == x.Key) || (x.Urgent && last.Severity != api.SeverityError)
+		newCause := exists && !open && roots[x.Key] == x.Key
+		becomesUrgent := x.Urgent && last.Severity != api.SeverityError
+		begins := newCause || becomesUrgent
 		ends := open && !exists
-		if (!begins && !ends) || (id.node != self && (id.node != "" || !leads)) {
+		responsible := id.node == self || (id.node == "" && leads)
+		if !responsible || (!begins && !ends) {
 			continue
 		}
 		sinceMs := cmp.Or(p.differSinceMs[id], o.NowMs)

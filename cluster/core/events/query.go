@@ -46,8 +46,9 @@ func (f *Filter) matchVolume(e *api.Event) bool {
 	if e.VolumeID == 0 && e.Volume == "" {
 		return slices.Contains(e.Addresses, cmp.Or(f.Current.Address, f.Volume))
 	}
-	return f.Volume == e.Volume || f.Volume == e.Address || (e.VolumeID != 0 && e.VolumeID == f.Current.VolumeID) ||
-		(strings.HasPrefix(f.Volume, "id:") && f.Volume == fmt.Sprintf("id:%d", e.VolumeID))
+	sameID := e.VolumeID != 0 && e.VolumeID == f.Current.VolumeID
+	namedByID := strings.HasPrefix(f.Volume, "id:") && f.Volume == fmt.Sprintf("id:%d", e.VolumeID)
+	return f.Volume == e.Volume || f.Volume == e.Address || sameID || namedByID
 }
 
 // Newest returns the newest events that f selects, the oldest first, and whether there are more.

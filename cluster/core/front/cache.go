@@ -37,7 +37,9 @@ func (c *cacheShares) use(nowNs int64, v *Volume) {
 	}
 	v.heard.usedNs = nowNs
 	ageNs := nowNs - c.sharedNs
-	c.stale = c.stale || (!v.heard.cached && ageNs >= reshareNs) || (c.users > 1 && ageNs >= cacheUseNs)
+	needsShare := !v.heard.cached && ageNs >= reshareNs
+	sharesExpired := c.users > 1 && ageNs >= cacheUseNs
+	c.stale = c.stale || needsShare || sharesExpired
 }
 
 // divide gives each owned volume its share.

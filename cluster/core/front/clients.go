@@ -271,7 +271,8 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		kept := t.complete && c.use.Open() && c.ioNs == 0
 		// The room that a volume is rewound to may have been down when the host opened it.
 		rewinding := c.use.Open() && v != nil && len(v.Conf.Data.RewindTo) > 0 && !rule.Off("REWIND_HOSTS")
-		mine := previous || kept || rewinding || (v != nil && v.Owner != nil && c.ioNs != 0)
+		served := v != nil && v.Owner != nil && c.ioNs != 0
+		mine := previous || kept || rewinding || served
 		return (turned && c.reportedNs != nowNs) || (mine && nowNs-c.reportedNs >= clientTellNs)
 	})
 }
@@ -365,7 +366,9 @@ func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 	out := []report.ClientStatus{}
 	for _, c := range t.slots.get(v.Conf.Slot).rows {
 		previous := !v.is(c.use)
-		if (!c.use.Open() && c.ioNs == 0) || (previous && !(t.complete && c.use.Open())) {
+		unused := !c.use.Open() && c.ioNs == 0
+		knownOpen := t.complete && c.use.Open()
+		if unused || (previous && !knownOpen) {
 			continue
 		}
 		x := report.ClientStatus{MAC: c.mac, Open: c.use.Open(), Former: previous, IOAgeNs: -1, HeardAgeNs: -1,

@@ -175,8 +175,8 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 // keeps a window of frames for each. Tools that list volumes would list each answer, so they get
 // only one.
 func (fr *Front) introduce(v *Volume, r *aoe.Request, f *SANFrame) {
-	if r.Command != aoe.CommandConfig || r.Dst != aoe.Broadcast || r.Version != aoe.Version ||
-		(r.Wildcard() && r.OfTool()) {
+	discovery := r.Command == aoe.CommandConfig && r.Dst == aoe.Broadcast && r.Version == aoe.Version
+	if !discovery || (r.Wildcard() && r.OfTool()) {
 		return
 	}
 	for _, self := range v.macs[f.Path][1:] {

@@ -123,9 +123,10 @@ func (fr *Front) takeForwarded(v *Volume) (out []earlyFrame) {
 	}
 	for _, e := range v.handoff.frames {
 		from, to := fr.written(v, &e)
-		if (v.handoff.epoch+1 != v.Epoch && !rule.Off("PASS_LATE")) || fr.now-e.rxNs > IntakeAgeNs ||
-			(slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to }) &&
-				!rule.Off("PASS_UNSURE")) {
+		skippedEpoch := v.handoff.epoch+1 != v.Epoch && !rule.Off("PASS_LATE")
+		expired := fr.now-e.rxNs > IntakeAgeNs
+		overlaps := slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to })
+		if skippedEpoch || expired || (overlaps && !rule.Off("PASS_UNSURE")) {
 			fr.Stats.DropOld++
 			continue
 		}

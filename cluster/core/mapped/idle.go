@@ -11,8 +11,8 @@ func (m *Map) NextNs() int64 {
 	if endNs, holding := m.Blocks.Snapshots.Sets.HoldEndNs(); holding {
 		next = min(next, endNs)
 	}
-	if (m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying())) || m.closed > 0 ||
-		len(m.calls) > 0 || m.Member.rollback.closed {
+	hasWork := m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying())
+	if hasWork || m.closed > 0 || len(m.calls) > 0 || m.Member.rollback.closed {
 		return min(next, m.upkeep.nextNs)
 	}
 	return next
@@ -47,5 +47,7 @@ func (f *Flattener) idle() bool {
 		return true
 	}
 	p, known := f.v.Map.Blocks.Clone.Progress()
-	return known && ((o.State == membership.Linked && p.Done == 0) || (!o.Pins() && p.Done >= p.Blocks))
+	notStarted := o.State == membership.Linked && p.Done == 0
+	finished := !o.Pins() && p.Done >= p.Blocks
+	return known && (notStarted || finished)
 }

@@ -51,8 +51,9 @@ func (o *Origin) send(f blockmap.Fetch) {
 // Fetched takes the parent's reply. Snapshots never change, so a late or repeated one is valid.
 func (o *Origin) Fetched(r *wire.Fetched) {
 	origin, blocks := o.v.Conf.Origin, r.To-r.From
-	if origin == nil || r.Parent != origin.Parent || r.Snapshot != origin.Snapshot ||
-		(!r.Ranges && blocks > blockmap.FetchBlocksMax) {
+	fromOrigin := origin != nil && r.Parent == origin.Parent && r.Snapshot == origin.Snapshot
+	tooLong := !r.Ranges && blocks > blockmap.FetchBlocksMax
+	if !fromOrigin || tooLong {
 		return
 	}
 	o.answeredNs = o.node.now

@@ -47,8 +47,9 @@ type FetchOut struct {
 
 // Take queues a fetch, unless it repeats an open one or the clone's queue is full.
 func (s *FetchServer) Take(from raid.NodeID, f wire.Fetch) {
-	if (f.Epoch > s.v.Epoch && !rule.Off("FETCH_EPOCH")) || f.Snapshot == [16]byte{} ||
-		(!f.Ranges && (f.To < f.From || f.To-f.From > blockmap.FetchBlocksMax)) {
+	forLaterOwner := f.Epoch > s.v.Epoch && !rule.Off("FETCH_EPOCH")
+	badRange := !f.Ranges && (f.To < f.From || f.To-f.From > blockmap.FetchBlocksMax)
+	if forLaterOwner || badRange || f.Snapshot == [16]byte{} {
 		return
 	}
 	i := slices.IndexFunc(s.queues, func(q *fetchQueue) bool { return q.clone == f.Clone })

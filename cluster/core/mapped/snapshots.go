@@ -96,8 +96,9 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 	if q.Op == wire.SnapshotReplicate {
 		return q.Replication.Op == replication.OpStart
 	}
-	return q.Op == wire.SnapshotCreate || (q.Op == wire.SnapshotSchedule && !q.Schedule.Off()) ||
-		(q.Op == wire.SnapshotClone && q.Called() == "")
+	schedules := q.Op == wire.SnapshotSchedule && !q.Schedule.Off()
+	clonesLiveVolume := q.Op == wire.SnapshotClone && q.Called() == ""
+	return q.Op == wire.SnapshotCreate || schedules || clonesLiveVolume
 }
 
 // Snapshot takes an operator's request that has passed CheckSnapshot, and the same one again until

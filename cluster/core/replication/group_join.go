@@ -19,7 +19,8 @@ var (
 
 // outsideSets reports whether the group takes and records its sets without a member.
 func outsideSets(v *View) bool {
-	return v.Joining && ((v.Base.ID == none && v.Current == none) || v.State == PeerGone) && !rule.Off("G22_WAIT")
+	hasNoPoint := v.Base.ID == none && v.Current == none
+	return v.Joining && (hasNoPoint || v.State == PeerGone) && !rule.Off("G22_WAIT")
 }
 
 // only returns a part of the group, and its views.

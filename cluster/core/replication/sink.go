@@ -15,8 +15,11 @@ func follows(mine, peer *View) bool {
 	if mine.Resync {
 		return peer.Role == Primary || (peer.Demoted() && rule.Off("REPL_RESYNC_SOURCE"))
 	}
-	return peer.source() && (mine.Current == none || peer.names(mine.Current) ||
-		(peer.Role == Primary && rule.Off("REPL_DESCENDS")))
+	if !peer.source() {
+		return false
+	}
+	descends := mine.Current == none || peer.names(mine.Current)
+	return descends || (peer.Role == Primary && rule.Off("REPL_DESCENDS"))
 }
 
 // idle notes why nothing can be transferred, and discards a transfer that cannot finish (R7).

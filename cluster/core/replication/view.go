@@ -140,7 +140,8 @@ const streamName = "point"
 // point of its link, either whole or as the changes since the base (R1).
 func (v *View) Stream(link, point, base ID, fromBytes uint64) (transfer.Header, error) {
 	h := transfer.Header{ID: point, Base: base, Name: streamName, Size: v.Offered.SizeBytes, From: fromBytes}
-	offered := point == v.Offered.ID && v.Offered.exists() && (base == none || (base == v.Base.ID && v.Base.exists()))
+	hasBase := base == none || (base == v.Base.ID && v.Base.exists())
+	offered := point == v.Offered.ID && v.Offered.exists() && hasBase
 	if !v.shares(link) || !v.source() || (!offered && !rule.Off("REPL_OFFERED_ONLY")) {
 		return transfer.Header{}, errors.New("the recovery point is no longer offered")
 	}

@@ -193,7 +193,9 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	}
 	out.State, out.Message, out.Next = l.state(out)
 	out.Empty = out.Empty || (l.owner == nil && out.State == api.ReplicationStarting)
-	out.Added = l.group != "" && ((l.row != nil && l.row.Group.Added) || (l.owner != nil && l.owner.Added))
+	addedInRow := l.row != nil && l.row.Group.Added
+	addedByOwner := l.owner != nil && l.owner.Added
+	out.Added = l.group != "" && (addedInRow || addedByOwner)
 	if out.Added && out.Empty {
 		out.Membership = api.MemberJoining
 	}

@@ -195,7 +195,9 @@ func (l *moveList) asked() {
 	}
 	for i := range s.Disks {
 		d := &s.Disks[i]
-		if (d.Evacuating && (d.Removes || l.w.used(d.ID))) || (d.Leaving(s) && d.OrphanedMiB > 0) {
+		evacuating := d.Evacuating && (d.Removes || l.w.used(d.ID))
+		leavesOrphans := d.Leaving(s) && d.OrphanedMiB > 0
+		if evacuating || leavesOrphans {
 			if m := l.of(nil, d.ID, membership.MoveEvacuate); d.OrphanedMiB > 0 {
 				m.Waits, m.Held = fmt.Sprintf("disk %d holds orphaned data from before clade recover: clade disk "+
 					"forget %d", d.ID, d.ID), true

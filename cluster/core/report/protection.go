@@ -115,11 +115,12 @@ func linkMargin(s *Status, v *VolumeStatus, domain membership.FailureDomain) int
 		return len(s.Nodes)
 	}
 	stops := func(x *StopStatus) bool { return x != nil && slices.Contains(x.Volumes, v.Address) }
-	if slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return stops(n.Stop) }) ||
-		(domain == membership.DomainMachine &&
-			slices.ContainsFunc(s.Machines, func(m MachineStatus) bool { return stops(m.Stop) })) ||
-		(domain == membership.DomainRack &&
-			slices.ContainsFunc(s.Racks, func(r RackStatus) bool { return stops(r.Stop) })) {
+	needsNode := slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return stops(n.Stop) })
+	needsMachine := domain == membership.DomainMachine &&
+		slices.ContainsFunc(s.Machines, func(m MachineStatus) bool { return stops(m.Stop) })
+	needsRack := domain == membership.DomainRack &&
+		slices.ContainsFunc(s.Racks, func(r RackStatus) bool { return stops(r.Stop) })
+	if needsNode || needsMachine || needsRack {
 		return 0
 	}
 	return 1

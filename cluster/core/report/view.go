@@ -96,8 +96,11 @@ func (w *View) heard(id raid.NodeID) *Heard {
 
 // alive reports whether a node may be serving volumes.
 func (w *View) alive(id raid.NodeID) bool {
+	if id == w.Self {
+		return w.LeaseValid
+	}
 	h := w.heard(id)
-	return (id == w.Self && w.LeaseValid) || (id != w.Self && h != nil && w.NowNs-h.AtNs < NodeDownNs)
+	return h != nil && w.NowNs-h.AtNs < NodeDownNs
 }
 
 // Note returns what the node that has a disk said of it recently, nil for nothing.

@@ -18,7 +18,9 @@ func WithPort(addr string) string {
 		return net.JoinHostPort(host, ClusterPort)
 	}
 	name := func(c rune) bool {
-		return c < 0x80 && (c == '-' || c == '.' || (c >= '0' && c <= '9') || (c|0x20 >= 'a' && c|0x20 <= 'z'))
+		letter := c < 0x80 && c|0x20 >= 'a' && c|0x20 <= 'z'
+		digit := c >= '0' && c <= '9'
+		return letter || digit || c == '-' || c == '.'
 	}
 	if strings.Contains(addr, ".") && strings.ContainsFunc(addr, func(c rune) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' }) &&
 		!strings.ContainsFunc(addr, func(c rune) bool { return !name(c) }) {

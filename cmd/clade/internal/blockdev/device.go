@@ -100,8 +100,9 @@ func (d *Device) Path() string {
 	if ReadJSON(d.file(deviceFile), &c) != nil {
 		return ""
 	}
-	if (d.Transport == NBD && c.NBDPid != "" && nbdPid(c.Device) == c.NBDPid) ||
-		(d.Transport == FUSE && d.backs(c.Device)) {
+	servesNBD := d.Transport == NBD && c.NBDPid != "" && nbdPid(c.Device) == c.NBDPid
+	servesFUSE := d.Transport == FUSE && d.backs(c.Device)
+	if servesNBD || servesFUSE {
 		return c.Device
 	}
 	return ""

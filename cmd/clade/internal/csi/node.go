@@ -107,7 +107,9 @@ func (n *node) at(volume, path string) (*session, error) {
 		_, published := s.Targets[path]
 		// The kubelet names a block volume by a bind mount of its own.
 		bound := s.Block && blockdev.Number(path) != 0 && s.isDevice(path)
-		if s.Boot != n.boot || (!published && !bound && (!s.Staged || s.Staging != path)) {
+		staged := s.Staged && s.Staging == path
+		atPath := published || bound || staged
+		if s.Boot != n.boot || !atPath {
 			continue
 		}
 		if s.Retired || !s.Works() {

@@ -72,7 +72,10 @@ func (n *node) release(ctx context.Context, s *session) error {
 	}
 	driver := s.Transport == blockdev.AoE
 	repeats := driver && s.Boot == n.boot && blockdev.AoEIsBusy(s.Address)
-	s.Closed = s.Closed || followed || (!repeats && s.EndUse(ctx, driver && s.Boot != n.boot))
+	s.Closed = s.Closed || followed
+	if !s.Closed && !repeats {
+		s.Closed = s.EndUse(ctx, driver && s.Boot != n.boot)
+	}
 	if s.Closed && !s.Staged && len(s.Targets) == 0 {
 		if driver && !followed {
 			go n.flushWhenDetached(context.WithoutCancel(ctx), s.Device)
@@ -123,7 +126,13 @@ func (n *node) sweep(ctx context.Context) {
 }
 
 func (n *node) hasEnded(s *session) bool {
-	return s.Boot != n.boot || (!s.Closed && (s.Retired || (s.Transport != blockdev.AoE && !s.ServerRuns())))
+	if s.Boot != n.boot {
+		return true
+	}
+	if s.Closed {
+		return false
+	}
+	return s.Retired || (s.Transport != blockdev.AoE && !s.ServerRuns())
 }
 
 func (n *node) sweepOne(ctx context.Context, dir string) error {

@@ -276,7 +276,9 @@ func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error)
 		if err == nil && arg[0] == 'E' && v.Name == arg { // earlier releases took E7.1 for a name
 			return v, nil
 		}
-		if (err == nil && v.Address != at.String()) || (err != nil && v.Name != arg && fmt.Sprint(v.Slot) != arg) {
+		byAddress := err == nil && v.Address == at.String()
+		byNameOrSlot := err != nil && (v.Name == arg || fmt.Sprint(v.Slot) == arg)
+		if !byAddress && !byNameOrSlot {
 			continue
 		}
 		if found != nil {

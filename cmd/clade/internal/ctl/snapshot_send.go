@@ -123,9 +123,12 @@ const resumeSend = "To resume, send it again with --at and the offset that clade
 // error from listing them.
 func afterSend(has *wire.SnapshotReply, listErr error, id, from string) string {
 	exists := func(is func(wire.Snapshot) bool) bool { return slices.ContainsFunc(has.Snapshots, is) }
-	gone := refusal.CodeOf(listErr) == refusal.NotFound || (listErr == nil &&
-		(!exists(func(s wire.Snapshot) bool { return s.ID == id }) ||
-			(from != "" && !exists(func(s wire.Snapshot) bool { return s.Name == from }))))
+	gone := refusal.CodeOf(listErr) == refusal.NotFound
+	if listErr == nil {
+		hasSnapshot := exists(func(s wire.Snapshot) bool { return s.ID == id })
+		hasBase := from == "" || exists(func(s wire.Snapshot) bool { return s.Name == from })
+		gone = !hasSnapshot || !hasBase
+	}
 	if gone {
 		return "This transfer cannot be resumed. On the receiver, discard it: clade snapshot receive VOLUME --abort"
 	}

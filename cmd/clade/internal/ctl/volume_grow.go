@@ -127,7 +127,11 @@ func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes u
 	case op.State == api.StateDone: // the owner now takes the volume over again, which takes a moment
 		_, _ = t.WaitFor(cmd.Context(), appliedMax, func(s *report.LocalStatus) bool {
 			now := s.Volume(v.ID)
-			return now == nil || (now.Active && now.Growing == "") || now.SizeBytes > bytes || now.GrowsToBytes > bytes
+			if now == nil {
+				return true
+			}
+			superseded := now.SizeBytes > bytes || now.GrowsToBytes > bytes
+			return superseded || (now.Active && now.Growing == "")
 		})
 		return nil
 	case op.State == api.StateCancelled:
