@@ -70,7 +70,8 @@ type Space []placement.Disk
 
 // Space returns the location and free space of all disks. The result belongs to the caller.
 func (s *State) Space() Space {
-	used, out := s.UsedByDisk(), make(Space, len(s.Disks))
+	used := s.UsedByDisk()
+	out := make(Space, len(s.Disks))
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		out[i] = placement.Disk{ID: d.ID, Node: d.Node, Machine: DomainMachine.of(s, d.Node),

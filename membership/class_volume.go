@@ -205,7 +205,8 @@ func (c *Create) Inherit(class DiskClass) {
 // can hold the cluster's default layout is a candidate, so that one wrongly detected disk does not
 // weaken the volume.
 func (c *Create) chooseClass(s *State) {
-	all, names := Classes(s.Disks), Classes(s.Disks).Names()
+	all := Classes(s.Disks)
+	names := Classes(s.Disks).Names()
 	if c.Class.Named || (len(names) > 0 && c.Class.Name.Among(names) == nil) {
 		return
 	}
@@ -217,7 +218,8 @@ func (c *Create) chooseClass(s *State) {
 		c.Class.Name = s.Defaults.Class
 		return
 	}
-	space, mostMiB := s.Space().Only(s.Eligible(DiskEvacuating|NodeRetiring|NodeNeedsRack)), uint64(0)
+	space := s.Space().Only(s.Eligible(DiskEvacuating | NodeRetiring | NodeNeedsRack))
+	mostMiB := uint64(0)
 	layout, domain := space.Defaults(s)
 	toleratesRack := func(disks Space) bool {
 		return Racks(s.Nodes).Named() && disks.LeastPerRack(domain, layout.Width()) <= layout.M

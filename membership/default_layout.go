@@ -42,7 +42,8 @@ func (s Space) Defaults(state *State) (raid.Layout, FailureDomain) {
 			domain = narrower
 		}
 	}
-	layout, nodes := DefaultLayout(domain.Kind().Count(s)), []raid.NodeID(nil)
+	layout := DefaultLayout(domain.Kind().Count(s))
+	nodes := []raid.NodeID(nil)
 	for i := range s {
 		nodes = append(nodes, s[i].Node)
 	}

@@ -11,7 +11,8 @@ import (
 // as few drained ones are added as it takes. These are about to be stopped, so there are never more
 // of them than the layout tolerates.
 func (a *allocation) chooseFrom(s *State, allowed raid.DiskSet) {
-	space, disks := s.Space(), allowed.And(s.Eligible(BlocksExtents))
+	space := s.Space()
+	disks := allowed.And(s.Eligible(BlocksExtents))
 	a.disks = space.Only(disks)
 	if !s.Has(CapDrainedPlacement) || a.domain == DomainDisk {
 		return

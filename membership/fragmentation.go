@@ -43,7 +43,8 @@ func (p FreeRuns) tooFragmented(extents []raid.Extent) raid.DiskID {
 // that fails, it returns a disk that is too fragmented. It returns 0 if the shards fit, or if
 // placement fails for another reason.
 func (c *Create) avoidFragmented(s *State, p FreeRuns) raid.DiskID {
-	first, with := raid.DiskID(0), *c
+	first := raid.DiskID(0)
+	with := *c
 	with.Domain = c.domain(s) // fewer disks must not weaken the default
 	for range fitTries {
 		extents, err := with.allocation(s).place(s)

@@ -175,7 +175,8 @@ func (c *GroupClone) apply(s *State, h Header) Result {
 			return void("a clone of %q needs exactly one volume for each member: %w", s.Groups.SetName(x), ErrInvalid)
 		}
 	}
-	after, state := s.Clone(), Linked
+	after := s.Clone()
+	state := Linked
 	if rule.Off("G14") {
 		after = s
 	}

@@ -103,7 +103,9 @@ func (c *VolumeMove) apply(s *State, _ Header) Result {
 	if err := c.Check(s, v); err != nil {
 		return Result{Err: err}
 	}
-	w, disks, more := *v, raid.NewDiskSet(c.Disks...), c.Parity > v.Data.Layout.M
+	w := *v
+	disks := raid.NewDiskSet(c.Disks...)
+	more := c.Parity > v.Data.Layout.M
 	if more && len(c.For) == 0 {
 		return void("no disks are reserved for more parity: %w", ErrInvalid)
 	}

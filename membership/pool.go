@@ -168,7 +168,8 @@ func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*Gr
 	if v.Pool != nil {
 		c.MiB = v.Pool.StepMiB()
 	}
-	space, bound := s.Space(), *v
+	space := s.Space()
+	bound := *v
 	bound.Choice.Class.Named = true // the quarter is that of its class, while the class has space
 	freeMiB := bound.PoolHeadroomIn(s, space, works)
 	if freeMiB == 0 {
@@ -244,7 +245,8 @@ func (v *Volume) poolChoices(s *State, space Space, works raid.DiskSet) []Space 
 			space.Disk(d).FreeMiB += int64(mib)
 		}
 	}
-	own, eligible := v.Data.Disks(), s.Eligible(BlocksExtents)
+	own := v.Data.Disks()
+	eligible := s.Eligible(BlocksExtents)
 	works = works.And(s.Working())
 	choices := []raid.DiskSet{works}
 	if len(v.Choice.Disks) > 0 {
@@ -291,7 +293,8 @@ func (v *Volume) missingDisks(s *State, space Space) raid.DiskSet {
 		return missing
 	}
 	for _, id := range apart {
-		d, unused := space.Disk(id), s.NextNode+raid.NodeID(id)
+		d := space.Disk(id)
+		unused := s.NextNode + raid.NodeID(id)
 		d.Node = unused
 		if v.Domain.SpansMachines() {
 			d.Machine = unused

@@ -172,7 +172,8 @@ func (n *Node) acceptRacks(s *State) {
 	if len(disks) == 0 || rule.Off("P11_RELABEL") {
 		return
 	}
-	space, racks := s.Space(), DomainRack.Count(s, nodesWith(s.Disks, nil))
+	space := s.Space()
+	racks := DomainRack.Count(s, nodesWith(s.Disks, nil))
 	for _, v := range s.Volumes {
 		w, most := *v, space.MostInRack(v).Shards
 		if len(v.Destinations()) > 0 { // slower, but it also counts where the shards will be

@@ -28,7 +28,8 @@ func (r Racks) rackLimits(d FailureDomain, width int) (limits []int) {
 // MostInRack returns the rack that has the most shards of one extent of a volume. s must list all
 // disks. Shards that are migrating count where they are.
 func (s Space) MostInRack(v *Volume) Concentration {
-	most, disks := Concentration{Shards: 1}, make([]*placement.Disk, 0, v.Data.Layout.Width())
+	most := Concentration{Shards: 1}
+	disks := make([]*placement.Disk, 0, v.Data.Layout.Width())
 	extents := v.allExtents()
 	for i := range extents {
 		disks = disks[:0]

@@ -226,7 +226,8 @@ func (s *State) Fates(f *Recovery) []Fate {
 func (s *State) fate(v *Volume, f *Recovery) Fate {
 	found, whole := f.observed(s, v.ID())
 	d := v.Data
-	may, in := d.Disks(), d.InSync()
+	may := d.Disks()
+	in := d.InSync()
 	if found.InSyncList != nil {
 		may = mayBeInSync(d, found.InSyncList)
 		if found.InSyncList.Places.Extents > 0 {

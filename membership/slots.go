@@ -53,7 +53,8 @@ func macsScarce(volumes []*Volume) bool {
 
 // CheckAssignable returns why a slot cannot be assigned even if it is free.
 func (a Addresses) CheckAssignable(slot Slot, volumes []*Volume) error {
-	index, shelf := slot.ShelfIndex(), a.Shelf(slot)
+	index := slot.ShelfIndex()
+	shelf := a.Shelf(slot)
 	used, _ := countSlots(volumes)
 	switch {
 	case used >= MaxVolumes:

@@ -49,7 +49,8 @@ func (v *Volume) NextEpoch(fenced Epoch) Epoch {
 // writes that missing disks may hold, Raft may have seen some of those writes, so only epochs that
 // a disk of F has started count.
 func (v *Volume) forgetEpochs(begun []Epoch, e Epoch, end Seq) {
-	old, from := v.Hist, Epoch(1)
+	old := v.Hist
+	from := Epoch(1)
 	v.Hist = nil
 	upto := func(to Epoch, end Seq) {
 		switch n := len(v.Hist); {

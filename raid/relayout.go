@@ -39,7 +39,8 @@ func (x *Extent) MiB(l Layout) uint64 { return uint64(x.Regions)*uint64(l.K) - u
 
 // As converts x from one layout to another: the result holds the same data, and has no shards.
 func (x *Extent) As(from, to Layout) Extent {
-	mib, k := x.MiB(from), uint64(to.K)
+	mib := x.MiB(from)
+	k := uint64(to.K)
 	regions := (mib + k - 1) / k
 	return Extent{Regions: uint32(regions), Unused: uint8(regions*k - mib)}
 }

@@ -351,7 +351,8 @@ func (r *view) longRuns(blocks int) (out []longRun) {
 
 // inGroup iterates over the blocks that are in the journal.
 func (e *entry) inGroup(yield func(*raid.Block) bool) {
-	blocks, runs := e.data(), e.long
+	blocks := e.data()
+	runs := e.long
 	for i := 0; i < len(blocks); i++ {
 		if len(runs) > 0 && runs[0].from == uint32(i) {
 			i += int(runs[0].n) - 1
@@ -376,7 +377,8 @@ func (j *journal) readBeside(entries []entry) (torn bool, err error) {
 				return true, nil
 			}
 			at := blocks[0].No % raid.BlocksPerRegion
-			b, bad := make([]byte, len(blocks)*raid.BlockBytes), []bool(nil)
+			b := make([]byte, len(blocks)*raid.BlockBytes)
+			bad := []bool(nil)
 			if err := device.ReadFull(j.dev, b, j.super.blockOffset(l.chunk, at)); err != nil {
 				if j.patient {
 					return false, err

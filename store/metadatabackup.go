@@ -93,7 +93,8 @@ func (d *Disk) BeginCopy(data []byte) (*FillJob, error) {
 	if copies[0].bytes > 0 && (copies[1].bytes == 0 || copies[0].seq > copies[1].seq) {
 		at = 1
 	}
-	takes, free := backupBytes(len(data)), int64(d.super.imageBytes)-int64(d.space.stateBytes(0, 0))
+	takes := backupBytes(len(data))
+	free := int64(d.super.imageBytes) - int64(d.space.stateBytes(0, 0))
 	if takes > free {
 		return nil, fmt.Errorf("store: disk %d has %w: that takes %d KiB, and there are %d",
 			d.super.Disk, ErrNoBackupSpace, takes>>10, max(free, 0)>>10)

@@ -34,8 +34,10 @@ const (
 // mirrorPlaces returns the offsets of the mirrors: one in each gap, or both in the only one that is
 // large enough. It returns nil if a layout has no space.
 func (s *super) mirrorPlaces() []int64 {
-	front, frontEnd := s.pagesOffset()+2*pageBytes*int64(s.regions), s.dataOffset(0)
-	back, backEnd := s.dataOffset(s.regions), int64(s.deviceBytes)-endBytes
+	front := s.pagesOffset() + 2*pageBytes*int64(s.regions)
+	frontEnd := s.dataOffset(0)
+	back := s.dataOffset(s.regions)
+	backEnd := int64(s.deviceBytes) - endBytes
 	places := make([]int64, 0, 4)
 	for _, at := range []int64{front, front + mirrorBytes} {
 		if at+mirrorBytes <= frontEnd {

@@ -71,8 +71,9 @@ func partitions(dev device.Device, sector int64) (out []section) {
 		return nil
 	}
 	if gpt := head[sector:]; bytes.HasPrefix(gpt, tableMagic) {
-		at, count, length := int64(le.Uint64(gpt[72:])), int(min(le.Uint32(gpt[80:]), partitionsMax)),
-			int(le.Uint32(gpt[84:]))
+		at := int64(le.Uint64(gpt[72:]))
+		count := int(min(le.Uint32(gpt[80:]), partitionsMax))
+		length := int(le.Uint32(gpt[84:]))
 		if at <= 0 || at > dev.Size()/sector || length < 128 || length > 4096 {
 			return nil
 		}

@@ -56,7 +56,8 @@ func (h *held) asOf(s, upto raid.Seq) raid.Seq {
 // sources may become corrupt before the resync has ended.
 func (h *held) note(v *volume, f *resyncFill) {
 	e := &f.e
-	sh, id := v.shard(e.extent, e.gen), regionID{shardID{e.extent, e.gen}, e.region}
+	sh := v.shard(e.extent, e.gen)
+	id := regionID{shardID{e.extent, e.gen}, e.region}
 	switch {
 	case sh == nil:
 	case len(e.blocks) == raid.BlocksPerRegion && !slices.ContainsFunc(e.blocks, func(b raid.Block) bool { return b.Lost() }):
@@ -428,7 +429,10 @@ func readHeldList[T any](dev device.Device, s *super, at, bytes int64, get func(
 		return nil, end
 	}
 	r := view{b: b}
-	crc, seq, imageCRC, n := r.u32(), r.u64(), r.u32(), int64(r.u32())
+	crc := r.u32()
+	seq := r.u64()
+	imageCRC := r.u32()
+	n := int64(r.u32())
 	if seq != s.seq || imageCRC != s.imageCRC || n > space/bytes {
 		return nil, end
 	}

@@ -111,7 +111,8 @@ func (r *view) shards() []shard {
 		first := r.u64()
 		s.chunk = first & (1<<piecesShift - 1)
 		for last := uint32(0); first>>piecesShift > 0; first -= 1 << piecesShift {
-			region, chunk := r.u32(), r.u64()
+			region := r.u32()
+			chunk := r.u64()
 			r.bad = r.bad || region <= last || region >= s.Regions || chunk >= 1<<piecesShift
 			if r.bad {
 				return nil

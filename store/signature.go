@@ -56,7 +56,8 @@ var tableMagic = []byte("EFI PART")
 // have no effect.
 func clearBackupTable(dev device.Device, s *super) error {
 	for _, sector := range []int64{512, 4096} {
-		at, b := dev.Size()-sector, make([]byte, 512)
+		at := dev.Size() - sector
+		b := make([]byte, 512)
 		if at < s.dataOffset(s.regions) || at%512 != 0 || device.ReadFull(dev, b, at) != nil ||
 			!bytes.HasPrefix(b, tableMagic) {
 			continue
@@ -130,7 +131,8 @@ const (
 
 // endLabels returns the labels that a device of that size may have beyond its first MiB.
 func endLabels(size int64) []label {
-	md0, md1 := roundedTo(size, 64<<10), size/4096*4096-8192
+	md0 := roundedTo(size, 64<<10)
+	md1 := size/4096*4096 - 8192
 	out := []label{
 		{md0, mdMagic, isLinuxMD}, {md0, mdSwapped, isLinuxMD}, {md1, mdMagic, isLinuxMD},
 		{-512, ddfMagic, isMember + " (DDF)"}, {-257 * 512, ddfMagic, isMember + " (DDF)"},

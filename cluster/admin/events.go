@@ -24,7 +24,8 @@ func (s *Server) listEvents(ctx context.Context, q *api.EventQuery) (*api.EventL
 	if err != nil {
 		return nil, err
 	}
-	log, limit := s.node.Events(), cmp.Or(q.Limit, defaultEventLimit)
+	log := s.node.Events()
+	limit := cmp.Or(q.Limit, defaultEventLimit)
 	ready, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := log.Ready(ready); err != nil {

@@ -41,7 +41,8 @@ func (s *Server) audit(ctx context.Context, what string, err error) {
 
 // auditDisk is audit for a command that formats or attaches a device of a node; "" is this node.
 func (s *Server) auditDisk(ctx context.Context, q *disks.AddRequest, node string, added uint32, err error) {
-	what, about := describeDisk(q), api.EventObjects{Node: cmp.Or(node, s.opt.Config.Node)}
+	what := describeDisk(q)
+	about := api.EventObjects{Node: cmp.Or(node, s.opt.Config.Node)}
 	if node != "" {
 		what += " --node " + node
 	}

@@ -66,7 +66,8 @@ func (f withFallback) RoundTrip(req *http.Request) (*http.Response, error) {
 	if !lacksRoute(e) && !unknownOption.MatchString(e.Message) {
 		return resp, nil
 	}
-	again, local := req.Clone(req.Context()), httptest.NewRecorder()
+	again := req.Clone(req.Context())
+	local := httptest.NewRecorder()
 	if _, pattern := f.routes().Handler(again); pattern == "" {
 		return resp, nil
 	}

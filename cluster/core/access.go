@@ -112,11 +112,13 @@ func openElsewhere(volume string, known membership.Hosts, others []report.Client
 // fenceStep ends a request whose command has applied, or asks the volume's owner whether it may
 // end.
 func fenceStep(n *Node, a *adminOpen) {
-	r, s := a.req, n.group.State()
+	r := a.req
+	s := n.group.State()
 	if n.group.Applied() < r.Index {
 		return
 	}
-	v, mine := n.vols.of(r.Vol), r.From == n.opt.ID
+	v := n.vols.of(r.Vol)
+	mine := r.From == n.opt.ID
 	if a.fence.appliedNs == 0 {
 		a.fence.appliedNs = n.now
 	}

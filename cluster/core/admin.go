@@ -104,7 +104,8 @@ func (n *Node) Admin(nowNs int64, r wire.AdminRequest) {
 	n.tick(nowNs)
 	r.From, r.Call, r.ID, r.Index = n.opt.ID, r.ID, n.ready.ids.next(), 0
 	if r.Control != nil { // a tag and digest of its own, by which Raft recognizes repetitions of this request only
-		c, id := *r.Control, n.ready.ids.next()
+		c := *r.Control
+		id := n.ready.ids.next()
 		c.Src = aoe.MAC{}
 		binary.BigEndian.PutUint32(c.Tag[:], uint32(id))
 		binary.BigEndian.PutUint64(c.Digest[:], id)
@@ -290,7 +291,8 @@ func (n *Node) mayHandOff(r wire.AdminRequest, c *membership.Handoff, lead raid.
 		}
 		return false
 	}
-	v, to := n.group.State().Volume(c.Vol), n.group.State().Node(c.Target)
+	v := n.group.State().Volume(c.Vol)
+	to := n.group.State().Node(c.Target)
 	if v == nil || to == nil || !to.Held {
 		return true // applying it returns the error
 	}

@@ -82,7 +82,8 @@ func (c *copies) byRack(racks membership.Racks, self raid.NodeID, others []*wire
 }
 
 func (n *Node) copiesStep() {
-	s, others := n.group.State(), n.book.present(n.now, n.opt.ID)
+	s := n.group.State()
+	others := n.book.present(n.now, n.opt.ID)
 	n.copies.count(&n.front.Copies, n.disks.open, others, s.Has(membership.CapRecovery))
 	n.front.Copies.Racks = n.copies.byRack(s.Nodes, n.opt.ID, others)
 	n.front.CopyStep()

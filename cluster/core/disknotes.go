@@ -17,7 +17,8 @@ func (n *Node) DiskNotes(notes []wire.DiskNote) {
 		if old := report.NoteOn(n.disks.notes, notes[i].Disk); old != nil {
 			notes[i].Pace, notes[i].OthersUs, notes[i].LeftOut = old.Pace, old.OthersUs, old.LeftOut
 		}
-		s, hardware := n.group.State(), notes[i].Hardware
+		s := n.group.State()
+		hardware := notes[i].Hardware
 		if d := s.Disk(notes[i].Disk); hardware != nil && d != nil && s.Has(membership.CapDiskHardware) {
 			c := &membership.DiskIdentify{Disk: d.ID, Gen: d.AttachGen, Hardware: *hardware}
 			_, _ = n.ready.propose(c) // if it is lost, the next notes name the hardware again

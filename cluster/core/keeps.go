@@ -104,7 +104,8 @@ func (t *localDisks) keepsStep(nowNs int64, s *membership.State) {
 		return
 	}
 	for _, d := range t.open {
-		row, mib := s.Disk(d), uint64(0)
+		row := s.Disk(d)
+		mib := uint64(0)
 		for i := range t.odd {
 			if o := &t.odd[i]; o.disk == d && s.Orphaned(d, &o.Holding) {
 				mib += s.OrphanedMiB(d, &o.Holding)

@@ -147,7 +147,8 @@ func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke b
 		return false
 	}
 	l.planNs = nowNs
-	s, view := g.State(), g.View()
+	s := g.State()
+	view := g.View()
 	h := l.health(s)
 	for _, d := range l.planner.Plan(s, h, &view, nowNs) {
 		switch {
@@ -256,7 +257,8 @@ func (l *leaderDuty) leaderDeadlineNs(s *membership.State, own *lease.Lease) int
 	if s.Former(l.peers.self) { // the leader sends no heartbeats to a removed node
 		return 0
 	}
-	row, h := s.Node(l.was), l.peers.book.last(l.was)
+	row := s.Node(l.was)
+	h := l.peers.book.last(l.was)
 	heardInTerm := row != nil && row.Held && h != nil && h.hb != nil && h.term == row.Term
 	if l.was == l.peers.self || !heardInTerm || h.heard == l.quietNs {
 		return 0
@@ -307,7 +309,10 @@ func (l *leaderDuty) standStep(nowNs int64, g *consensus.Group) {
 // the machine come last, as they may be gone, too.
 func (p *peerTable) stand(g *consensus.Group, dead raid.NodeID) {
 	view := g.View()
-	voters, there, first, beside := 0, 0, raid.NodeID(0), raid.NodeID(0)
+	voters := 0
+	there := 0
+	first := raid.NodeID(0)
+	beside := raid.NodeID(0)
 	for _, m := range view.Members {
 		if m.Learner {
 			continue

@@ -70,7 +70,8 @@ func (p *peerTable) up(id raid.NodeID) bool {
 func (p *peerTable) reach(own raid.DiskSet, s *membership.State) raid.DiskSet {
 	out := own
 	for _, id := range p.conn {
-		row, h := s.Node(id), p.book.last(id)
+		row := s.Node(id)
+		h := p.book.last(id)
 		if row != nil && row.Held && h != nil && h.hb != nil && h.term == row.Term {
 			out = out.Union(h.hb.Disks)
 		}

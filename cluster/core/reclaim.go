@@ -292,7 +292,8 @@ func (g *poolGrowth) spareMiB(s *membership.State, v *membership.Volume) uint64 
 // noteTightness tells a volume's map whether the disks can keep it and the other volumes below
 // 90 %. That matters only if one of them is above, and finding out takes a search of the disks.
 func (g *poolGrowth) noteTightness(s *membership.State, v *front.Volume) {
-	spareMiB, space := uint64(0), v.Map.Blocks.Space()
+	spareMiB := uint64(0)
+	space := v.Map.Blocks.Space()
 	if g.reservedMiB > 0 || space.Free < space.Pool/10 {
 		spareMiB = g.spareMiB(s, v.Conf)
 		v.Map.SetSpare(spareMiB << 20)

@@ -177,7 +177,8 @@ func (n *Node) takeOver(v *volume) {
 
 // distance says how far a disk is from a node.
 func distance(s *membership.State, from raid.NodeID, id raid.DiskID) owner.Distance {
-	machines, racks := membership.Machines(s.Nodes), membership.Racks(s.Nodes)
+	machines := membership.Machines(s.Nodes)
+	racks := membership.Racks(s.Nodes)
 	switch d := s.Disk(id); {
 	case d == nil:
 	case d.Node == from:

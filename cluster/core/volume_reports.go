@@ -163,7 +163,8 @@ const refreshedMax = 256
 // refresh updates the set, and returns what has changed. It skips the sleeping volumes, whose
 // reports cannot have changed unless they are notable.
 func (t *ownReports) refresh(nowNs int64, vols volumes, fr *front.Front, san *sanpaths.Watch) wire.ReportSync {
-	ids, rounds := t.stale, uint64(1+fr.Schedule.Len()/refreshedMax)
+	ids := t.stale
+	rounds := uint64(1 + fr.Schedule.Len()/refreshedMax)
 	t.round++
 	for v := range fr.Schedule.Ready() {
 		if (uint64(v.ID)+t.round)%rounds == 0 {

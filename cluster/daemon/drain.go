@@ -82,7 +82,10 @@ func (r *Runtime) handOver(ctx context.Context, draining bool) error {
 			return fmt.Errorf("drain: %w", err)
 		}
 	}
-	owned, still, alone, began := 0, 0, false, time.Now()
+	owned := 0
+	still := 0
+	alone := false
+	began := time.Now()
 	err := r.inbox.Until(ctx, func() bool {
 		owned, still = 0, 0
 		s := r.node.State()
@@ -118,7 +121,8 @@ func (r *Runtime) handLeaderOver(ctx context.Context) error {
 		if !r.node.Group().IsLeader() {
 			return true
 		}
-		view, s := r.node.Group().View(), r.node.State()
+		view := r.node.Group().View()
+		s := r.node.State()
 		for _, beside := range []bool{false, true} { // the nodes of this machine may be stopping, too
 			for _, m := range view.Members {
 				if !asked && !m.Learner && m.Node != r.id.Node && r.peers.conns[m.Node] != nil && s.Node(m.Node).Beside(s.Node(r.id.Node)) == beside {

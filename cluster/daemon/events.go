@@ -109,7 +109,8 @@ func (x *recorder) Applied(s *membership.State, result *membership.Result, data 
 
 // observed records an event of the core, unless the replicated state tells the same.
 func (x *recorder) observed(c *core.Event) {
-	s, self := x.r.node.State(), x.r.id
+	s := x.r.node.State()
+	self := x.r.id
 	e := api.Event{Severity: api.SeverityInfo, By: api.ByClade, Outcome: api.OutcomeDone}
 	if c.Bad {
 		e.Severity = api.SeverityWarning

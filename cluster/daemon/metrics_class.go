@@ -11,7 +11,8 @@ import (
 // collectClasses returns the capacity of each disk class, and the classes of disks and volumes.
 func collectClasses(s *report.Status) (out []prometheus.Metric) {
 	for _, name := range report.Classes(s.Disks).Names() {
-		c, class := s.Classes.Of(name, s.Capacity), string(name)
+		c := s.Classes.Of(name, s.Capacity)
+		class := string(name)
 		out = append(out,
 			gauge("clade_class_raw_bytes", "Capacity of all disks of a class.", float64(c.RawBytes), "class", class),
 			gauge("clade_class_usable_bytes", "Space that volumes can hold in a class: allocated plus free.",

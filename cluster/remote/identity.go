@@ -28,14 +28,16 @@ func labelsSum(labels membership.Labels) string {
 
 // inheritedLabels returns those of a replica's labels that came from the primary.
 func inheritedLabels(v *membership.Volume, row *membership.Link) membership.Labels {
-	labels, keys := maps.Clone(v.Labels), strings.Fields(row.PeerLabels)
+	labels := maps.Clone(v.Labels)
+	keys := strings.Fields(row.PeerLabels)
 	maps.DeleteFunc(labels, func(key, _ string) bool { return !slices.Contains(keys, key) })
 	return labels
 }
 
 // addLabels adds the labels that replicas lack to a poll. The caller holds p.mu.
 func (p *session) addLabels(st *membership.State, mine *poll) {
-	added, links := 0, st.Replication.Index()
+	added := 0
+	links := st.Replication.Index()
 	for i := range mine.Links {
 		info := &mine.Links[i]
 		l := p.links[membership.UUID(info.ID)]
@@ -64,11 +66,13 @@ func (p *session) followPrimary(ctx context.Context, st *membership.State, row *
 
 // planIdentity returns the change that makes a replica follow an offer, or nil.
 func (p *session) planIdentity(st *membership.State, id membership.UUID, far *offer) *membership.ReplicationEdit {
-	old, peer := st.Replication.LinkWithID(id), st.Replication.Peer(p.id)
+	old := st.Replication.LinkWithID(id)
+	peer := st.Replication.Peer(p.id)
 	if peer == nil || !p.running(st, old) || len(far.Name) > membership.MaxNameBytes {
 		return nil
 	}
-	v, row := st.Volume(old.Vol), *old
+	v := st.Volume(old.Vol)
+	row := *old
 	follow := &membership.Follow{Name: v.Name, Labels: v.Labels, WasName: v.Name, WasLabels: v.Labels}
 	// An operator's own name for the replica stays. A link of an earlier release has no GivenName.
 	wanted := replicaName(st, peer.Name, far.Name, old.Vol)
@@ -95,7 +99,8 @@ func (p *session) planIdentity(st *membership.State, id membership.UUID, far *of
 // followRename gives the original volume a name that its replica got while that was the primary.
 // A name from before the promotion is the other site's own, and is only noted.
 func (p *session) followRename(ctx context.Context, st *membership.State, row *membership.Link, far *linkInfo) {
-	promoted, mine := far.View.Role == replication.Primary, replicationOf(p.s.status.Load(), row.Vol)
+	promoted := far.View.Role == replication.Primary
+	mine := replicationOf(p.s.status.Load(), row.Vol)
 	switch {
 	case !st.Has(membership.CapFollowPrimary) || !p.running(st, row),
 		far.OwnName != "" && (&membership.VolumeRename{Name: far.OwnName}).Valid() != nil,

@@ -64,7 +64,8 @@ func (p *session) promptOwner(row *membership.Link) replication.Owner {
 func (p *session) exchangeAll(st *membership.State, peer *membership.Peer) (theirs *poll) {
 	var gathered, links sync.WaitGroup
 	var pollErr error
-	mine, answered := p.describe(st), make(chan struct{})
+	mine := p.describe(st)
+	answered := make(chan struct{})
 	for _, row := range p.served(st) {
 		gathered.Add(1)
 		links.Go(func() {

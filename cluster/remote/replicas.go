@@ -43,7 +43,8 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			p.followRename(ctx, st, &row, far)
 		}
 	}
-	declined, links := map[membership.UUID]error{}, st.Replication.Index()
+	declined := map[membership.UUID]error{}
+	links := st.Replication.Index()
 	for i := range theirs.Links {
 		far := &theirs.Links[i]
 		id := membership.UUID(far.ID)

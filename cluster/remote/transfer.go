@@ -63,7 +63,8 @@ func samePull(a, b *replication.Pull) bool {
 
 // rate returns the recent rate on the wire.
 func (j *job) rate() float64 {
-	passed, bytes := time.Since(j.sampledAt), j.wireBytes.Load()
+	passed := time.Since(j.sampledAt)
+	bytes := j.wireBytes.Load()
 	if passed >= rateWindow || j.sampledBytes == 0 {
 		j.bytesPerSecond = float64(bytes-j.sampledBytes) / max(passed, time.Millisecond).Seconds()
 	}

@@ -30,7 +30,8 @@ type Digest struct {
 func (r *Runner) Digest(ctx context.Context, vol raid.VolumeID, id [16]byte, from, to uint64) (Digest, error) {
 	ctx, cancel := context.WithCancel(ctx) // ends the pieces that are under way after an error
 	defer cancel()
-	sum, began := sha256.New(), time.Now()
+	sum := sha256.New()
+	began := time.Now()
 	p := &pipeline{runner: r, vol: vol, take: func(x *piece) error { return hashPiece(sum, x) },
 		kind: wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: id}}}
 	var spans []wire.Span // that may have data, from at to scanned

@@ -19,7 +19,8 @@ func newGenerateCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "generate DIR", Short: "Write man pages, completions and an example of config.toml", Hidden: true, Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			root, dir := cmd.Root(), args[0]
+			root := cmd.Root()
+			dir := args[0]
 			man := filepath.Join(dir, "man")
 			if err := os.MkdirAll(man, 0o755); err != nil {
 				return fmt.Errorf("generate: %w", err)

@@ -136,7 +136,9 @@ func (m *manyVolumes) measureIdle(ctx context.Context) error {
 		return err
 	}
 	turns := m.turns(ctx)
-	cpu, sent, began := cpuTime(m.site.pids), m.sentBytes(), time.Now()
+	cpu := cpuTime(m.site.pids)
+	sent := m.sentBytes()
+	began := time.Now()
 	if err := poll.Pause(ctx, idleMeasured); err != nil {
 		return err
 	}

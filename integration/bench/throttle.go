@@ -29,7 +29,9 @@ func throttle(dir string, perSecond uint64) (undo func() error, err error) {
 		}
 		device = strings.TrimSpace(string(whole))
 	}
-	root, file, limit := "/sys/fs/cgroup", "io.max", fmt.Sprintf("%s wbps=%d", device, perSecond)
+	root := "/sys/fs/cgroup"
+	file := "io.max"
+	limit := fmt.Sprintf("%s wbps=%d", device, perSecond)
 	if _, err := os.Stat("/sys/fs/cgroup/blkio"); err == nil { // the first version of control groups
 		root, file, limit = "/sys/fs/cgroup/blkio", "blkio.throttle.write_bps_device", fmt.Sprintf("%s %d", device, perSecond)
 	} else if err := os.WriteFile(filepath.Join(root, "cgroup.subtree_control"), []byte("+io"), 0); err != nil {

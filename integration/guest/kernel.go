@@ -44,7 +44,8 @@ func (k Kernel) choose(packages []string) string {
 		if m == nil {
 			continue
 		}
-		release, match := releaseNumbers(m[1]), 0
+		release := releaseNumbers(m[1])
+		match := 0
 		if slices.Equal(release, pinned) {
 			match = 2
 		} else if slices.Equal(release[:2], pinned[:2]) {

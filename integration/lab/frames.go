@@ -56,7 +56,8 @@ func (l *Lab) SmallFramesOnly(node string, path int) error {
 
 // LoseMAC lets the switch lose what it should send to an address at one of a node's SAN ports, until FaultHeal.
 func (l *Lab) LoseMAC(node string, path int, mac aoe.MAC) error {
-	high, low := native.BigEndian.Uint32(mac[:]), native.BigEndian.Uint16(mac[4:])
+	high := native.BigEndian.Uint32(mac[:])
+	low := native.BigEndian.Uint16(mac[4:])
 	to := programOf(
 		withRegisters(opMovReg, 6, 1, 0, 0),
 		instruction(opLoadW, 0, 0),

@@ -90,7 +90,8 @@ func mountPrivateRun() error {
 		return err
 	}
 	for _, e := range entries {
-		from, to := fmt.Sprintf("/proc/self/fd/%d/%s", old.Fd(), e.Name()), filepath.Join(run, e.Name())
+		from := fmt.Sprintf("/proc/self/fd/%d/%s", old.Fd(), e.Name())
+		to := filepath.Join(run, e.Name())
 		switch {
 		case to == netnsDir || to == registryDir:
 		case e.Type() == fs.ModeSymlink:

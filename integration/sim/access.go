@@ -195,7 +195,8 @@ func (f *fencer) limit() {
 	if f.stopped {
 		return
 	}
-	iops, mbps := pick[uint32](f.rnd, 0, 30, 100, 400), pick(f.rnd, 0, 0, 0.5)
+	iops := pick[uint32](f.rnd, 0, 30, 100, 400)
+	mbps := pick(f.rnd, 0, 0, 0.5)
 	f.ask(&membership.SetLimit{Vol: f.vol, IOPS: &iops, MBps: &mbps}, func(bool) {
 		f.w.count.hit("limit")
 		f.w.sched.after(f.rnd.between(200, 2000)*ms, f.limit)

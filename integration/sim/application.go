@@ -119,7 +119,9 @@ func (a *application) write() {
 // read checks a block of the chain, and copies its value. While the application is stopped, the
 // reader opens the volume for each read, like a virtual machine that starts during a rollback.
 func (a *application) read() {
-	member, block, from := a.rnd.IntN(a.members), a.rnd.IntN(chainBlocks), max(a.done, a.seen)
+	member := a.rnd.IntN(a.members)
+	block := a.rnd.IntN(chainBlocks)
+	from := max(a.done, a.seen)
 	op := &initiator.Op{Kind: initiator.OpRead, LBA: uint64(block) * sectorsEach, Data: make([]byte, sectorBytes)}
 	g := a.w.operator.grouper
 	var closedFor *capture // the rollback that the member's owner knows to be in progress

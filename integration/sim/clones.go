@@ -16,7 +16,9 @@ import (
 // many different orders of commands and faults.
 func cloning(s *shape) {
 	r := newRandom(s.seed, "cloning")
-	v, mtu, clones := s.volumes[0], pick(r, 1500, 9000, 9000), pick(r, 2, 2, 2, 3, 3, 5)
+	v := s.volumes[0]
+	mtu := pick(r, 1500, 9000, 9000)
+	clones := pick(r, 2, 2, 2, 3, 3, 5)
 	if v.tight = !s.recovers && r.chance(0.2); v.tight { // the smallest pools, on disks that all hold the same
 		s.nodes, v.k, v.m, mtu, clones = 3, 1, 2, 9000, 2
 	}
@@ -93,7 +95,8 @@ func (c *cloner) turn() {
 		return
 	}
 	slot := c.rnd.IntN(len(w.shape.volumes))
-	v, x := s.Slot(w.shape.volumes[slot].slot), c.rnd.IntN(20)
+	v := s.Slot(w.shape.volumes[slot].slot)
+	x := c.rnd.IntN(20)
 	switch {
 	case v == nil:
 		c.create(s, slot)

@@ -242,7 +242,8 @@ func (p *process) dropDriver(x *driver) {
 // reuse formats a disk that has been replaced, and adds it as a new one: it may be the next to take another's place.
 func (o *operator) reuse(d *hostDisk) {
 	o.w.sched.after(o.rnd.delay(200*ms), func() {
-		s, p := o.w.newestState(), d.h.proc
+		s := o.w.newestState()
+		p := d.h.proc
 		if s == nil || !d.replaced(s) {
 			return // done already
 		}

@@ -29,7 +29,8 @@ func (c *evictionCheck) event(p *process, e core.Event) {
 			continue
 		}
 		key := ownerKey{o.Vol, o.Epoch}
-		previous, x := (*c)[key], o.Map.LastEviction()
+		previous := (*c)[key]
+		x := o.Map.LastEviction()
 		(*c)[key] = x
 		p.w.count.hit("snapshot deleted for space")
 		useful := x.Benefit.Blocks >= usefulBlocks || x.Benefit.Parts > 0

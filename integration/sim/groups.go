@@ -221,7 +221,8 @@ func (g *grouper) take(s *membership.State, q groups.Request) {
 // takeSeparately asks all owners for a snapshot at the same moment.
 func (g *grouper) takeSeparately(s *membership.State) {
 	g.number++
-	name, left := fmt.Sprint("s", g.number), len(g.volumes)
+	name := fmt.Sprint("s", g.number)
+	left := len(g.volumes)
 	c := &capture{name: "the snapshots " + name, snapshot: name, volumes: g.volumes, from: g.app.done}
 	g.app.hurried = true
 	for _, vol := range g.volumes {

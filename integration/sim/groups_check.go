@@ -185,7 +185,8 @@ func (g *grouper) memberRolledBack(undo *capture) {
 
 // followClones checks that there are clones of all members or of none, and has them read.
 func (g *grouper) followClones(s *membership.State) {
-	group, clones := s.Groups.Named("clones"), len(s.Volumes)-len(g.volumes)
+	group := s.Groups.Named("clones")
+	clones := len(s.Volumes) - len(g.volumes)
 	switch {
 	case clones == 0 && group == nil, g.clones != nil:
 	case group == nil || clones != len(g.volumes):

@@ -45,7 +45,8 @@ func (t *groupMessages) check(p *process, m core.PeerOut) {
 	if r == nil || (m.Msg.Relay != nil && m.Msg.Relay.From != p.h.id()) {
 		return
 	}
-	commit, owned := raid.Seq(0), false
+	commit := raid.Seq(0)
+	owned := false
 	for _, o := range p.node.Owners(p.now()) {
 		if o.Vol == r.Order.Vol && o.Epoch == r.Order.Epoch {
 			commit, owned = o.Status.Commit, true

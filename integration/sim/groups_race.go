@@ -74,7 +74,8 @@ func (p *process) checkCutContains(cut *groups.Order, lba, value uint64) {
 	if !p.holdsFor(cut) {
 		return
 	}
-	v, name := p.recipient(cut), p.node.State().Groups.Begun(cut.Set).Name
+	v := p.recipient(cut)
+	name := p.node.State().Groups.Begun(cut.Set).Name
 	if gen, ok := generationOf(v, name); ok && v.Serving {
 		v.Map.Inspect(gen, lba*sectorBytes, sectorBytes, func(r raid.Completion) {
 			if r.Kind == raid.DoneRead && valueAt(slices.Concat(r.Data...), lba) != value {

@@ -18,7 +18,8 @@ func (o *operator) intervene() bool {
 	if !o.w.shape.recovers || s == nil || o.intervened {
 		return false
 	}
-	replaced, forced := o.replaceWithForgottenDisk(s), o.abandonDamagedDisks(s)
+	replaced := o.replaceWithForgottenDisk(s)
+	forced := o.abandonDamagedDisks(s)
 	o.intervened = replaced || forced
 	return o.intervened
 }

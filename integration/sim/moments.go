@@ -191,7 +191,8 @@ type foundMap struct {
 // settleMap makes what the map of a volume says at the end one more read of the present and of each snapshot. Exactly the blocks that they have must
 // be in use.
 func (w *world) settleMap(mv *membership.Volume) {
-	h, le := w.history.volume(mv.Slot, uint64(mv.ID())), binary.LittleEndian
+	h := w.history.volume(mv.Slot, uint64(mv.ID()))
+	le := binary.LittleEndian
 	f := &foundMap{w: w, mv: mv, image: h.moments.image, named: map[uint64]bool{}}
 	h.moments.image = nil
 	head := f.image[mv.Pool.Home]

@@ -160,7 +160,8 @@ func (m *mover) undo(s *membership.State, stuck *plan.Blocked) membership.Comman
 
 // finish lets the moves go on, takes back those that cannot end, and demands the end of all others.
 func (m *mover) finish() {
-	said, spread := false, m.rnd.chance(0.5)
+	said := false
+	spread := m.rnd.chance(0.5)
 	quiet := func() bool { return !slices.ContainsFunc(m.asked, func(p *process) bool { return !p.dead }) }
 	late := false // the last request was sent when no other could come after it
 	m.w.operator.want(&task{

@@ -167,7 +167,8 @@ func (k *keeper) look() {
 			h.proc.node.Machine().WallNs = 1e18 + 3000*w.sched.nowNs
 		}
 	}
-	h, askedNs := w.history.volume(k.slot, uint64(s.Slot(k.slot).ID())), w.sched.nowNs
+	h := w.history.volume(k.slot, uint64(s.Slot(k.slot).ID()))
+	askedNs := w.sched.nowNs
 	k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotList}, func(r wire.AdminReply) {
 		if r.Err != "" {
 			k.later()
@@ -256,7 +257,8 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 	if full {
 		w.count.hit("disks full")
 	}
-	x, now := k.rnd.IntN(20), w.sched.nowNs
+	x := k.rnd.IntN(20)
+	now := w.sched.nowNs
 	k.purges = k.purges != k.rnd.chance(0.08)
 	switch k.idle = false; {
 	case len(list) > 0 && ((full && (w.inject.stopped || x < 10)) ||

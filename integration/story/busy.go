@@ -25,7 +25,8 @@ func (s *Story) NoteLoad() {
 // the load average, that ignores the build that has just ended, and includes a container's quota.
 func cpuShare() float64 {
 	cores := min(runtime.GOMAXPROCS(0), 4)
-	began, before := time.Now(), cpuTime()
+	began := time.Now()
+	before := cpuTime()
 	var spinners sync.WaitGroup
 	for range cores {
 		spinners.Go(func() {

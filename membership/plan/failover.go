@@ -224,7 +224,8 @@ func eligible(s *membership.State, h *Health, v *membership.Volume, n *membershi
 
 // Obstacle returns why a node could not serve v now, as far as the leader knows, or "" if it could.
 func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) string {
-	nh, whole := h.node(n.ID), v.Whole()
+	nh := h.node(n.ID)
+	whole := v.Whole()
 	if v.Data.Unsure { // the disks report which are in sync when they are fenced
 		whole = v.Data.Disks()
 	}

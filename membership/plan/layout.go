@@ -145,8 +145,9 @@ func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership
 	if v.Choice.Moves {
 		only, free = v.Choice.Disks, free.Only(v.Choice.Disks)
 	}
-	name, unit, has := fmt.Sprintf("%s as %d+%d", s.Address(v.Slot), l.K, l.M), v.Domain.Noun(s),
-		v.Domain.Kind().Count(free)
+	name := fmt.Sprintf("%s as %d+%d", s.Address(v.Slot), l.K, l.M)
+	unit := v.Domain.Noun(s)
+	has := v.Domain.Kind().Count(free)
 	needs := fmt.Sprintf("disks on %d %ss", l.Width(), unit)
 	if v.Domain == membership.DomainDisk {
 		needs = fmt.Sprintf("%d disks", l.Width())

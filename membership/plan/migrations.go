@@ -84,7 +84,8 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 	if len(m.avoid) == 0 || nowNs-m.avoidNs >= avoidNs {
 		m.avoid, m.avoidNs = nil, nowNs
 	}
-	lost, rebalance := p.lostForLong(s, nowNs), m.mayRebalance(s, nowNs)
+	lost := p.lostForLong(s, nowNs)
+	rebalance := m.mayRebalance(s, nowNs)
 	for _, v := range s.Volumes {
 		if why := m.unwanted(s, v, lost, nowNs); why != "" {
 			out = append(out, dropMigration(v, why))
@@ -134,7 +135,8 @@ func dropMigration(v *membership.Volume, why string) Decision {
 // mayRebalance reports whether rebalancing may run now: not while a volume is degraded, or soon
 // after disks were added or removed.
 func (m *migrationState) mayRebalance(s *membership.State, nowNs int64) bool {
-	whole, disks := MayRebalance(s), 0
+	whole := MayRebalance(s)
+	disks := 0
 	for i := range s.Disks {
 		if !s.Disks[i].Leaving(s) {
 			disks++
@@ -301,7 +303,8 @@ func (b batchSizes) nextMigrations(s *membership.State, plan *Schedule, avoid ra
 	if len(plan.Moves) == 0 {
 		return nil
 	}
-	free, working := s.Space(), s.Working()
+	free := s.Space()
+	working := s.Working()
 	busy, urgent := map[raid.NodeID]bool{}, map[raid.NodeID]bool{}
 	for _, v := range s.Volumes {
 		if v.ChangingLayout() { // it may take days, so other migrations run alongside

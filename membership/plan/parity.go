@@ -21,7 +21,8 @@ func (p *scheduler) parity(v *membership.Volume) {
 	}
 	at := func(no int) []raid.DiskID { return p.at(extentKey{v, no}) }
 	candidates := spaceOf(p.list).Only(v.Choice.Within(p.s, v.Choice.For, membership.Fallback))
-	why, dests := p.whyImmobile(v), v.PlaceParity(p.s, spaceOf(p.disks), candidates, at)
+	why := p.whyImmobile(v)
+	dests := v.PlaceParity(p.s, spaceOf(p.disks), candidates, at)
 	if why != "" || dests == nil {
 		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()),
 			Reason: membership.MoveParity, NoSpace: why == "",
@@ -56,7 +57,8 @@ func reserveParityDisks(c *membership.VolumeMove, s *membership.State) (err erro
 	if v == nil || c.Parity <= v.Data.Layout.M || len(c.For) > 0 || c.Check(s, v) != nil {
 		return nil
 	}
-	choice, open := v.Choice, s.Eligible(membership.BlocksMigration)
+	choice := v.Choice
+	open := s.Eligible(membership.BlocksMigration)
 	if c.Class != "" {
 		choice = membership.Choice{Class: membership.NamedClass(string(c.Class))}
 	}
@@ -95,7 +97,8 @@ func reserveParityAmong(c *membership.VolumeMove, s *membership.State, candidate
 		if r.Err != nil {
 			continue
 		}
-		plan, used := Migrations(after, Options{Lost: CurrentOptions(s).Lost}), raid.DiskSet(nil)
+		plan := Migrations(after, Options{Lost: CurrentOptions(s).Lost})
+		used := raid.DiskSet(nil)
 		if i := slices.IndexFunc(plan.Blocked, func(x Blocked) bool { return x.Vol == c.Vol }); i >= 0 {
 			if !plan.Blocked[i].NoSpace {
 				why = plan.Blocked[i].Why
@@ -116,7 +119,8 @@ func reserveParityAmong(c *membership.VolumeMove, s *membership.State, candidate
 		return nil
 	}
 	c.For = nil
-	name, unit := fmt.Sprintf("%s as %d+%d", s.Address(v.Slot), l.K, c.Parity), v.Domain.Noun(s)
+	name := fmt.Sprintf("%s as %d+%d", s.Address(v.Slot), l.K, c.Parity)
+	unit := v.Domain.Noun(s)
 	switch {
 	case why != "":
 		return &Blocked{Why: why}

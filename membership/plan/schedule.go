@@ -76,7 +76,8 @@ const searchMax = 1 << 20
 
 // Migrations returns the schedule of all migrations that are due.
 func Migrations(s *membership.State, opt Options) *Schedule {
-	p, lost := newScheduler(s, opt.Lost), opt.Lost
+	p := newScheduler(s, opt.Lost)
+	lost := opt.Lost
 	p.limit = opt.Limit
 	for _, x := range p.list {
 		x.avoided = opt.Avoid.Has(x.ID)
@@ -380,7 +381,8 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 	if p.converting[v] || !slices.ContainsFunc(disks, v.Uses) {
 		return
 	}
-	blocked, still := map[raid.DiskID]*Blocked{}, p.whyImmobile(v)
+	blocked := map[raid.DiskID]*Blocked{}
+	still := p.whyImmobile(v)
 	for no := range v.Data.Extents {
 		k := extentKey{v, no}
 		if p.enough() {
@@ -559,7 +561,10 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 			nodes = append(nodes, x.Node)
 		}
 	}
-	width, has, unit, units := v.Data.Layout.Width(), disks, "disk", "disks"
+	width := v.Data.Layout.Width()
+	has := disks
+	unit := "disk"
+	units := "disks"
 	if v.Domain != membership.DomainDisk {
 		has, unit = v.Domain.Count(p.s, nodes), v.Domain.Noun(p.s)
 		units = "disks on %d " + unit + "s"

@@ -92,7 +92,8 @@ func (h *history) ownerCommand(d *raid.Volume) *membership.VolumeCommand {
 func (h *history) host() string { return fmt.Sprint("h", h.r.IntN(3)) }
 
 func (h *history) volumeCommand(v *membership.Volume) membership.Body {
-	id, d := v.ID(), v.Data
+	id := v.ID()
+	d := v.Data
 	switch h.r.IntN(27) {
 	case 0:
 		return &membership.Delete{Vol: id, Epoch: d.Epoch, Ver: d.Ver}

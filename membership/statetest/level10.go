@@ -55,7 +55,8 @@ func (h *history) cloneCommand(v *membership.Volume) membership.Body {
 func (h *history) replicationEdit(v *membership.Volume) *membership.ReplicationEdit {
 	c := &membership.ReplicationEdit{Version: h.s.Replication.Version - uint64(h.r.IntN(8)/7)}
 	n := 1 + h.r.IntN(3)
-	id, name := membership.UUID{2, byte(n)}, fmt.Sprint("p", h.r.IntN(4))
+	id := membership.UUID{2, byte(n)}
+	name := fmt.Sprint("p", h.r.IntN(4))
 	link := &membership.Link{ID: membership.UUID{3, byte(h.r.IntN(4))}, Peer: id, Vol: v.ID(), IntervalSeconds: 60,
 		Started: h.oneIn(2), Retention: membership.Retention{Hourly: uint16(n)}}
 	switch h.r.IntN(8) {

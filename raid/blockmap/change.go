@@ -89,7 +89,8 @@ func (m *Map) commit(o *op) {
 // rooted reports whether the head has changed in more than its counters. If it has not, a mutation
 // omits the head.
 func (m *Map) rooted() bool {
-	b, old := m.cache.get(m.cfg.Home), head{}
+	b := m.cache.get(m.cfg.Home)
+	old := head{}
 	return b == nil || old.decode(b.data, &m.cfg) != nil || old.root != m.head.root || old.gen != m.head.gen || old.deleting != m.head.deleting ||
 		old.cursor != m.head.cursor || old.parent != m.head.parent
 }

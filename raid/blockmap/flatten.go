@@ -137,7 +137,8 @@ func (s *flattenStep) plan() {
 		return
 	}
 	defer s.fetch()
-	root, looks := c.oldestRoot(), 0
+	root := c.oldestRoot()
+	looks := 0
 	for _, r := range w.allocated {
 		r = r.clip(w.Range)
 		for l := r.From; l < r.To; l++ {

@@ -275,7 +275,8 @@ func (m *Map) count() {
 	if page >= len(r.pages) {
 		page = slices.Index(r.pages, -1)
 	}
-	p, n := r.partOf(page), 1
+	p := r.partOf(page)
+	n := 1
 	for n < most && r.single == 0 && page+n < len(r.pages) && r.pages[page+n] < 0 && r.bitmapOf(page+n) < p.start {
 		n++
 	}

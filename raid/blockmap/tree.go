@@ -102,7 +102,9 @@ func (m *Map) says(p *path) uint64 {
 // set changes the entry of l in the live tree or the base tree. Map blocks on the path that are
 // shared with a snapshot are copied to new blocks, in generation gen.
 func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
-	ptr, above, slot := *root, (*block)(nil), uint64(0)
+	ptr := *root
+	above := (*block)(nil)
+	slot := uint64(0)
 	for d := range m.shape.levels {
 		place, mapped := ptr.place()
 		if !m.ownsMap(ptr, d, l) {

@@ -108,7 +108,9 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	if v.Unsure {
 		asked = v.Disks() // any of them may have the newest list
 	}
-	heard, waiting, evacuated := raid.DiskSet{}, false, v.Emptied()
+	heard := raid.DiskSet{}
+	waiting := false
+	evacuated := v.Emptied()
 	for _, d := range asked {
 		r := f.of(d)
 		switch {
@@ -261,7 +263,8 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 // too many of them are, they are from different times: their machines were restored from images
 // that were taken one after the other.
 func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
-	insync, c0 := v.InSync(), raid.Seq(0)
+	insync := v.InSync()
+	c0 := raid.Seq(0)
 	var in []diskReport
 	for _, r := range reports {
 		if !r.gone && r.rep != nil && !r.rep.Damaged && insync.Has(r.disk) {

@@ -19,7 +19,8 @@ func (o *Owner) IdleUntilNs() int64 {
 	if copying || serving || (trims && o.lists.enabled) || o.cache.full() {
 		return 0
 	}
-	untilNs, whole := o.lists.idleUntilNs(o.commit), true
+	untilNs := o.lists.idleUntilNs(o.commit)
+	whole := true
 	for _, x := range o.disks {
 		untilNs, whole = min(untilNs, x.idleUntilNs(o.commit)), whole && x.readable()
 	}

@@ -302,7 +302,8 @@ func (o *Owner) refused(x *disk, r *raid.DiskReply) {
 		o.leave(j.x, fmt.Sprintf("disk %d does not report its changes: %s", x.id, r.Err))
 		return
 	}
-	j, c := o.joins.of(x), o.copies.sent(x, r.ID)
+	j := o.joins.of(x)
+	c := o.copies.sent(x, r.ID)
 	switch {
 	case j != nil && !x.inW && (c == nil || !j.refused(c, o.now)):
 		o.leave(x, "it refused: "+r.Err)

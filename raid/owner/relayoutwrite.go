@@ -149,7 +149,8 @@ func (m *rewriter) encode(b *batch) {
 // encodeRow does that for one row of the destination shards. Its blocks are copies: the cache
 // reuses its own when the disks of the present layout have them.
 func (m *rewriter) encodeRow(key raid.RowKey, n raid.Seq) {
-	shards, changed := make([][]byte, m.code.K+m.code.M), raid.Roles(0)
+	shards := make([][]byte, m.code.K+m.code.M)
+	changed := raid.Roles(0)
 	for role := range m.code.K {
 		s, ok := m.sourceOf(key, role)
 		switch x := m.cache.rows[s.Key]; {

@@ -113,7 +113,8 @@ func (l *reader) elsewhere(f *fetch, v *raid.Volume, resyncs joins) (from raid.D
 	if v.Holes {
 		return nil
 	}
-	good, away := 0, raid.Roles(0)
+	good := 0
+	away := raid.Roles(0)
 	for role := range v.Layout.Width() {
 		switch x := l.shards.disk(f.row.key, role); {
 		case f.row.comm[role] != nil, x.inSync && !f.bad.Has(role):

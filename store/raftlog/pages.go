@@ -145,7 +145,8 @@ func (t *tree) read(id uint64) ([]byte, error) {
 
 // check checks a page of keys, and notes the pages below it.
 func (t *tree) check(p []byte, s subtree) error {
-	kind, count := order.Uint16(p[8:]), int(order.Uint16(p[10:]))
+	kind := order.Uint16(p[8:])
+	count := int(order.Uint16(p[10:]))
 	validKind := kind == flagLeaf || (kind == flagBranch && count != 0)
 	if !validKind || headerBytes+count*elementBytes > len(p) {
 		return fmt.Errorf("kind %d with %d keys: %w", kind, count, ErrCorrupt)
@@ -202,7 +203,8 @@ func cut(b []byte, pos, keyBytes, valueBytes uint32) (key, value []byte, ok bool
 
 // checkFree checks that no free page is in use.
 func (t *tree) checkFree(p []byte) error {
-	count, ids := uint64(order.Uint16(p[10:])), p[headerBytes:]
+	count := uint64(order.Uint16(p[10:]))
+	ids := p[headerBytes:]
 	if count == 0xffff { // too many for the header
 		count, ids = order.Uint64(ids), ids[8:]
 	}

@@ -21,7 +21,8 @@ func (s Classes) List(ctx context.Context) ([]api.Class, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, classes := []api.Class{}, report.Classes(st.Cluster.Disks)
+	out := []api.Class{}
+	classes := report.Classes(st.Cluster.Disks)
 	for _, name := range classes.Names() {
 		capacity := st.Cluster.Classes.Of(name, st.Cluster.Capacity)
 		class := api.Class{Name: string(name), Capacity: *capacityOf(capacity)}

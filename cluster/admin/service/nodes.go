@@ -83,7 +83,8 @@ func (s *Service) Drain(ctx context.Context, node NodeRef, machine bool, opt api
 // drain executes a command that drains the nodes ids. warning says why they must not be stopped.
 func (g gateway) drain(ctx context.Context, st *Status, c *membership.SetDraining, ids []raid.NodeID, warning string,
 	opt api.ActionOptions) (_ *api.Result, err error) {
-	result, after := newResult(opt.DryRun), *st
+	result := newResult(opt.DryRun)
+	after := *st
 	after.Cluster.Nodes = slices.Clone(st.Cluster.Nodes)
 	for _, id := range ids {
 		x := after.Cluster.Node(id)

@@ -92,7 +92,8 @@ type Service struct {
 
 // New returns a Service for a node.
 func New(node Backend) *Service {
-	g, x := gateway{node: node}, newCreations()
+	g := gateway{node: node}
+	x := newCreations()
 	return &Service{Monitoring: Monitoring{g}, Clones: &Clones{g, x}, Classes: Classes{g}, Racks: Racks{g},
 		Settings: Settings{g}, Shelves: Shelves{g}, node: node, cluster: g, creations: x}
 }

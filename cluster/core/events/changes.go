@@ -82,7 +82,8 @@ func (d *diff) add(kind string, o api.EventObjects, format string, args ...any) 
 func (d *diff) nodes() {
 	for i := range d.s.Nodes {
 		n := &d.s.Nodes[i]
-		was, o := d.before.Node(n.ID), api.EventObjects{Node: n.Name}
+		was := d.before.Node(n.ID)
+		o := api.EventObjects{Node: n.Name}
 		if was == nil {
 			d.add(api.EventNodeJoined, o, "%s joined the cluster", n.Name).By = api.ByOperator
 			continue
@@ -248,7 +249,8 @@ func (d *diff) owner(was, v *membership.Volume) {
 // redundancy adds an event for each node with disks that have dropped out of sync, or caught up.
 func (d *diff) redundancy(was, v *membership.Volume) {
 	before, now := was.Data.Disks().Minus(was.Data.InSync()), v.Data.Disks().Minus(v.Data.InSync())
-	dropped, back := now.Minus(before), before.And(v.Data.InSync())
+	dropped := now.Minus(before)
+	back := before.And(v.Data.InSync())
 	if len(dropped)+len(back) == 0 {
 		return
 	}

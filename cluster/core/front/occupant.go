@@ -14,7 +14,8 @@ func tellOccupant(fr *Front, r *aoe.Request, f *SANFrame) {
 	if !ours {
 		return
 	}
-	c, v := fr.Clients.slots.at(slot).find(r.Src), fr.slots.get(slot)
+	c := fr.Clients.slots.at(slot).find(r.Src)
+	v := fr.slots.get(slot)
 	if c == nil || (v == nil && !c.use.Open()) {
 		return
 	}

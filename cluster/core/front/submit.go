@@ -44,7 +44,8 @@ func (fr *Front) takesRequests(v *Volume) bool {
 
 // valid reports whether the volume can execute a request. aoe.Target checks that for frames.
 func (v *Volume) valid(r *Request) bool {
-	size, length := v.Conf.SizeBytes(), uint64(r.Bytes)
+	size := v.Conf.SizeBytes()
+	length := uint64(r.Bytes)
 	switch {
 	case r.Op == OpFlush:
 		return length == 0

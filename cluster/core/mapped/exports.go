@@ -23,7 +23,8 @@ func (v *Volume) withdrawOrphanedExports() {
 // export proposes a slot for a snapshot, and answers when that has applied.
 func (c *snapshotCall) export() {
 	c.list(func(r blockmap.Result) {
-		s, slot := c.named(r.Snapshots), membership.Slot(*c.q.Slot)
+		s := c.named(r.Snapshots)
+		slot := membership.Slot(*c.q.Slot)
 		if s == nil || !c.m.has(s.ID) { // a deletion may have come after the list
 			c.end(nil, blockmap.ErrNone)
 			return

@@ -42,7 +42,8 @@ func withID(list []blockmap.Snapshot, id [16]byte) *blockmap.Snapshot {
 // checkRollback returns why the volume could not be rolled back to its member of a set (G12).
 func (g *Member) checkRollback(o groups.Order) error {
 	have, known := g.v.Map.Blocks.Snapshots.Have()
-	set, open := g.state().Set(o.Set), g.v.front.OpenHosts()
+	set := g.state().Set(o.Set)
+	open := g.v.front.OpenHosts()
 	switch {
 	case !known || set == nil || !g.working():
 		return blockmap.ErrBusy

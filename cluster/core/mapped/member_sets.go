@@ -95,7 +95,8 @@ func (g *Member) refusal(s *blockmap.Snapshot, action, command string, more ...a
 // rollbackRefusal returns an error if the volume's group, and not the volume alone, has to be
 // rolled back to a snapshot.
 func (g *Member) rollbackRefusal(s *blockmap.Snapshot) error {
-	set, group := g.state().SetWith(g.v.ID, s.ID), g.state().Of(g.v.ID)
+	set := g.state().SetWith(g.v.ID, s.ID)
+	group := g.state().Of(g.v.ID)
 	if set == nil || group == nil || set.Group != group.ID {
 		return nil
 	}

@@ -248,7 +248,8 @@ func (c *snapshotCall) create() {
 
 func (c *snapshotCall) listAll() {
 	c.list(func(r blockmap.Result) {
-		out, keep := c.reply(r.Snapshots...), wire.Schedule(r.Keep)
+		out := c.reply(r.Snapshots...)
+		keep := wire.Schedule(r.Keep)
 		out.Schedule = &keep
 		out.Receiving, out.ClonedFrom = receiving(r.Copying, r.Gen)
 		for i := range r.Snapshots {

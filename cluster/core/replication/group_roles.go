@@ -123,7 +123,9 @@ func (g *Group) Resync(force bool) (kept string, _ error) {
 			kept = reply.Snapshot
 			return err
 		}
-		q, nonce, equal := Request{Op: OpResync}, g.Nonce(), currentSet(views)
+		q := Request{Op: OpResync}
+		nonce := g.Nonce()
+		equal := currentSet(views)
 		for i, m := range g.Members {
 			q.Damaged, q.Nonce = m.Damaged, nonce
 			if equal == none || views[i].Current.Set() != equal {

@@ -118,7 +118,8 @@ func (c *Call) takePoint() {
 
 // namePoint plans the second commit. A point that stays unnamed is deleted automatically.
 func (c *Call) namePoint() {
-	mine, s := c.view(), find(c.has, c.taken)
+	mine := c.view()
+	s := find(c.has, c.taken)
 	switch {
 	case s == nil || !c.current():
 		c.reply.Obsolete = true

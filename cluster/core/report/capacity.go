@@ -73,7 +73,8 @@ func (c *Capacity) WithFree(layout raid.Layout, freeBytes uint64) *Capacity {
 // addCapacity fills in the space of the cluster. MoveWatch adds Rebuild.
 func addCapacity(w *View, out *Status) {
 	c := &Capacity{}
-	disks, taken := c.addDisks(out.Disks), uint64(0)
+	disks := c.addDisks(out.Disks)
+	taken := uint64(0)
 	for i := range out.Volumes {
 		x := &out.Volumes[i]
 		c.AllocatedBytes += x.AllocatedBytes

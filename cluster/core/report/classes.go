@@ -74,7 +74,8 @@ func (w *View) addClassCapacities(out *Status) {
 }
 
 func (w *View) classCapacity(out *Status, class membership.DiskClass) (c Capacity) {
-	disks, typical := Classes(out.Disks).Disks(class), *w.State
+	disks := Classes(out.Disks).Disks(class)
+	typical := *w.State
 	typical.Volumes = nil
 	present, taken := map[string]bool{}, uint64(0)
 	for i, v := range w.State.Volumes {
@@ -153,7 +154,8 @@ func outsideAdvice(s *membership.State, v *VolumeStatus, returns bool) string {
 		return refusal.Command("volume", "migrate", v.Address, "--class", string(class))
 	}
 	do := "to move them: " + migrate(v.Class)
-	disks, width := membership.Classes(s.Disks).Disks(v.Class), s.Volume(v.ID).Data.Layout.Width()
+	disks := membership.Classes(s.Disks).Disks(v.Class)
+	width := s.Volume(v.ID).Data.Layout.Width()
 	switch domains := v.Domain.Kind().Count(s.Space().Only(disks)); {
 	case len(disks) == 0:
 		other := membership.DiskClass("CLASS")

@@ -156,7 +156,8 @@ func faultOf(v *VolumeStatus) string {
 // cloneProblems reports clones that cannot read their inherited blocks, with one problem for each
 // ancestor at fault, and flattens that full disks have cancelled.
 func (s *Status) cloneProblems(state *membership.State) {
-	affected, clones := map[*VolumeStatus][]string{}, membership.IndexClones(state.Volumes)
+	affected := map[*VolumeStatus][]string{}
+	clones := membership.IndexClones(state.Volumes)
 	var causes []*OriginStatus
 	var weak []*VolumeStatus
 	for i := range s.Volumes {

@@ -104,7 +104,8 @@ func judgeGroups(s *Status) {
 func groupProblems(w *View, out *Status) {
 	for i := range out.Groups {
 		g := &out.Groups[i]
-		row, key := w.State.Groups.Group(membership.GroupID(g.ID)), fmt.Sprint("group-", g.ID)
+		row := w.State.Groups.Group(membership.GroupID(g.ID))
+		key := fmt.Sprint("group-", g.ID)
 		switch r := row.Rollback; {
 		case r != nil && w.WallMs-r.Undo.TimeMs > rollbackGraceMs:
 			out.add(key+"-closed", "the rollback continues as soon as its members are served; if one is lost: "+

@@ -21,7 +21,8 @@ func (w *View) growing(v *membership.Volume, r *wire.VolumeReport) (text string,
 			}
 		}
 	}
-	missing, why := v.Waits(), "must allocate space first"
+	missing := v.Waits()
+	why := "must allocate space first"
 	needed := missing
 	if len(missing) == 0 && !v.GrowsOn(w.Reach.And(w.State.Working())) {
 		needed, why = v.Growth.Disks, "the new part needs it"

@@ -110,7 +110,8 @@ func (w *View) nodeState(row *membership.Node) string {
 
 func (w *View) disks(out *Status) {
 	s := w.State
-	used, needed := w.wholeState().UsedByDisk(), neededBy(s, w.Working())
+	used := w.wholeState().UsedByDisk()
+	needed := neededBy(s, w.Working())
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		x := DiskStatus{ID: d.ID, UUID: UUIDText(d.UUID), Node: d.Node, NodeName: nodeName(s, d.Node),

@@ -231,7 +231,8 @@ func voteNeeded(s *membership.State, id raid.NodeID) bool {
 // layout counts the data still to be written to those shards of a volume's new layout that have
 // been placed. r is as for parity.
 func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
-	m, dests := l.of(v, 0, membership.MoveLayout), plan.RetainedLayoutShards(v, l.w.State)
+	m := l.of(v, 0, membership.MoveLayout)
+	dests := plan.RetainedLayoutShards(v, l.w.State)
 	if len(dests) == 0 {
 		return
 	}
@@ -392,14 +393,16 @@ func (l *moveList) migration(i int) {
 	if len(dests) == 0 || why == membership.MoveLayout {
 		return
 	}
-	r, full := l.w.ownerReport(i), uint64(v.Data.Copied)
+	r := l.w.ownerReport(i)
+	full := uint64(v.Data.Copied)
 	if r != nil && v.Planned == nil {
 		full = max(full, uint64(r.Move.Full)) // Raft hears of it every ten seconds only
 	}
 	waits, held := l.w.migrationWaits(v, dests, r)
 	for _, t := range dests {
 		x := &v.Data.Extents[t.Extent]
-		done, from := min(full, uint64(x.Regions)), v.SourceDisk(t)
+		done := min(full, uint64(x.Regions))
+		from := v.SourceDisk(t)
 		full -= done
 		m := l.of(v, from, why)
 		l.add(m, v, from, t.Disk, uint64(x.Regions)-done)

@@ -58,7 +58,8 @@ const (
 
 // addSpace adds space usage to the volumes that have a pool.
 func (s *Status) addSpace(w *View) {
-	works, space := w.Working(), w.wholeState().Space()
+	works := w.Working()
+	space := w.wholeState().Space()
 	rates := 0.0                                     // bytes of the disks that all pools take in a day
 	lacks := 0.0                                     // and those that the growing ones can take at most: snapshots have no bound
 	classRates := map[membership.DiskClass]float64{} // the part of rates that each class takes

@@ -34,7 +34,8 @@ func (s *Status) awaitedProblem(v *VolumeStatus) {
 	if v.Awaited == nil {
 		return
 	}
-	which, lost := v.Awaited.Disks.Text()+" is back", fmt.Sprintf("clade disk replace %d PATH", v.Awaited.Disks[0])
+	which := v.Awaited.Disks.Text() + " is back"
+	lost := fmt.Sprintf("clade disk replace %d PATH", v.Awaited.Disks[0])
 	if len(v.Awaited.Disks) > 1 {
 		which, lost = v.Awaited.Disks.Text()+" are back", "clade disk replace DISK PATH"
 	}

@@ -17,7 +17,9 @@ const CapacityKey = "capacity"
 // little of its space. It is only a notice unless the volumes are much larger than the space that
 // exists.
 func capacityProblem(s *Status, class membership.DiskClass) {
-	c, key, subject := s.Classes.Of(class, s.Capacity), CapacityKey, "the cluster"
+	c := s.Classes.Of(class, s.Capacity)
+	key := CapacityKey
+	subject := "the cluster"
 	usedMiB, allMiB := c.AllocatedBytes>>20, c.UsableBytes>>20
 	if c.tooFewDomains { // that has its own advice
 		usedMiB, allMiB = (c.RawBytes-c.UnusableBytes)>>20, c.RawBytes>>20

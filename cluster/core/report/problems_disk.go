@@ -94,7 +94,8 @@ func (s *Status) sharedProblems(cut []*DiskStatus) {
 	for i := range s.Nodes {
 		x := &s.Nodes[i]
 		elsewhere := func(d *DiskStatus) bool { return d.Node != x.ID }
-		gone, all := slices.DeleteFunc(slices.Clone(cut), elsewhere), 0
+		gone := slices.DeleteFunc(slices.Clone(cut), elsewhere)
+		all := 0
 		for k := range s.Disks {
 			if s.Disks[k].Node == x.ID {
 				all++

@@ -90,7 +90,8 @@ func (t *rebuildWatch) add(s *membership.State, nowNs int64, c *Capacity, classe
 }
 
 func (t *rebuildWatch) renew(s *membership.State, nowNs int64) {
-	cost, lost := 1, lostDisks(s)
+	cost := 1
+	lost := lostDisks(s)
 	for _, v := range s.Volumes {
 		cost += len(v.Data.Extents) + len(v.Data.Members)
 	}
@@ -113,7 +114,8 @@ func (t *rebuildWatch) renew(s *membership.State, nowNs int64) {
 // verdict sums up the trials of all disks, or those of one class. A class has spare capacity only
 // if it needs no other class (P6).
 func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) Rebuild {
-	lost, pending := lostDisks(s), false
+	lost := lostDisks(s)
+	pending := false
 	holdsData := func(d raid.DiskID) bool { return s.UsedMiB(d) > 0 }
 	out, seen := Rebuild{Possible: true, Further: slices.ContainsFunc(lost, holdsData)}, map[string]bool{}
 	for i := range s.Disks {
@@ -148,8 +150,10 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 // tryRebuild plans the rebuild of all lost disks, and judges the outcome for those in subject.
 func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 	out := Rebuild{Possible: true}
-	stuck, left := map[raid.VolumeID]string{}, s.Working().Minus(lost)
-	schedule, borrows := plan.Migrations(s, plan.Options{Lost: lost}), map[raid.VolumeID]bool{}
+	stuck := map[raid.VolumeID]string{}
+	left := s.Working().Minus(lost)
+	schedule := plan.Migrations(s, plan.Options{Lost: lost})
+	borrows := map[raid.VolumeID]bool{}
 	for _, m := range schedule.Moves {
 		if subject.Has(m.From) && s.Volume(m.Vol).Choice.Suits(s.Disk(m.To)) < membership.Suitable {
 			borrows[m.Vol] = true
@@ -164,7 +168,9 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 		if !slices.ContainsFunc(subject, v.Uses) {
 			continue
 		}
-		address, layout, reason := s.Address(v.Slot), v.Data.Layout.Shards(), ""
+		address := s.Address(v.Slot)
+		layout := v.Data.Layout.Shards()
+		reason := ""
 		why, blocked := stuck[v.ID()]
 		unprotected := true
 		switch {
@@ -208,7 +214,8 @@ func tolerates(d *raid.Volume, in raid.DiskSet) int {
 	if len(in) == len(d.Members) {
 		return d.Layout.M
 	}
-	has, least := in.Table(), d.Layout.Width()
+	has := in.Table()
+	least := d.Layout.Width()
 	for i := range d.Extents {
 		n := 0
 		for _, p := range d.Extents[i].Shards {

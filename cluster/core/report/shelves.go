@@ -38,7 +38,8 @@ func RivalText(shelf uint16) string {
 // nil. The first shelf may be shared with other targets, as long as their slots differ.
 func (c Conflicts) Of(at membership.Addresses, index int) *Problem {
 	shelf := at.Shelf(membership.SlotOn(index, 0))
-	rival, key := slices.Contains(c.Rivals, shelf), fmt.Sprintf("shelf-%d", shelf)
+	rival := slices.Contains(c.Rivals, shelf)
+	key := fmt.Sprintf("shelf-%d", shelf)
 	other := slices.IndexFunc(c.Others, func(o OtherTarget) bool { return o.Slot.ShelfIndex() == index })
 	switch {
 	case rival && index == 0:

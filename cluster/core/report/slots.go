@@ -167,7 +167,8 @@ func (x *Slots) Check(slot int) error {
 
 // exhausted says why there is no slot.
 func (x *Slots) exhausted() error {
-	what, next := "no active shelf has a free slot (clade shelf list)", addShelfAdvice(x.level)
+	what := "no active shelf has a free slot (clade shelf list)"
+	next := addShelfAdvice(x.level)
 	if !x.Several() && x.open(0) {
 		what = fmt.Sprintf("all slots from 1 to %d are taken: one shelf holds at most %d volumes",
 			membership.MaxMinor, membership.SlotsPerShelf)

@@ -77,7 +77,8 @@ func (x *shelves) restartSearches() {
 // foreignBeacon takes the beacon of another cluster, and returns the shelves on which that cluster
 // has just appeared as a rival. Two clusters that search for the same number both give it up.
 func (w *Watch) foreignBeacon(nowNs int64, s *membership.State, first uint16, frame []byte) (appeared []uint16) {
-	theirs, from := aoe.ParseBeaconShelves(frame), aoe.MAC(frame[6:12])
+	theirs := aoe.ParseBeaconShelves(frame)
+	from := aoe.MAC(frame[6:12])
 	for _, shelf := range append(theirs.Claimed, first) {
 		w.shelves.found(shelf, "another cluster", from)
 		ours := shelf == w.cfg.Shelf ||

@@ -205,7 +205,8 @@ func (m *Manager) Follow(s *membership.State) {
 			m.opt.Log.Error("disk unusable", "path", d.Path, "err", d.Err, "do", d.Do)
 		}
 	}
-	now, format := clock.BootNs(), s.DiskFormat()
+	now := clock.BootNs()
+	format := s.DiskFormat()
 	for _, x := range m.byID {
 		if x.use.format < format && now >= x.use.convertNs {
 			m.convert(x, format, now)
@@ -313,7 +314,8 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 // replayProgress returns the function that reports a disk's recovery, for the status and the log.
 func (m *Manager) replayProgress(x *local) store.Progress {
 	x.replayed.Store(0)
-	path, logged := x.Path, time.Now()
+	path := x.Path
+	logged := time.Now()
 	return func(percent int) {
 		x.replayed.Store(int32(percent))
 		if time.Since(logged) >= 5*time.Second {
@@ -331,7 +333,8 @@ func (m *Manager) lateBytes(cache config.ByteSize) int {
 
 // opened puts a recovered disk to work.
 func (m *Manager) opened(s *local) {
-	x, state := s.found, m.opt.Node.State()
+	x := s.found
+	state := m.opt.Node.State()
 	s.found = found{}
 	if m.policy.Opened(clock.BootNs(), state, s.Disk, trouble(s.Disk, x.err)); s.State != diskpolicy.Open {
 		m.Follow(state)

@@ -38,7 +38,8 @@ var (
 // Metrics returns the disks' metrics. Call it in the core's goroutine.
 func (m *Manager) Metrics() (out []prometheus.Metric) {
 	for _, s := range m.policy.Disks {
-		id, up := strconv.FormatUint(uint64(s.ID), 10), 0.
+		id := strconv.FormatUint(uint64(s.ID), 10)
+		up := 0.
 		if s.State == diskpolicy.Open {
 			up = 1
 			failing := 0.

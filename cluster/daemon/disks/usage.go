@@ -56,7 +56,9 @@ func (m *Manager) refresh(x *local, s *membership.State, row *membership.Disk) *
 	if x.State != diskpolicy.Open {
 		return nil
 	}
-	u, w, hardDisk := x.use.usage, x.runner, m.isHardDisk(row)
+	u := x.use.usage
+	w := x.runner
+	hardDisk := m.isHardDisk(row)
 	latest := u.latest.Load()
 	outdated := u.due(s.UsedMiB(row.ID)) && !w.UsageIs(latest.version)
 	if (outdated || hardDisk != latest.hardDisk) && u.counting.CompareAndSwap(false, true) {

@@ -139,7 +139,8 @@ func (s *SAN) Sleep(nowNs, waitNs, restNs int64) error {
 	if s.Unsent() > sendqueue.BatchFrames {
 		restNs = max(restNs, backlogRestNs)
 	}
-	arrived, err := true, error(nil)
+	arrived := true
+	err := error(nil)
 	if poller := s.poller.Load(); waitNs > 0 && restNs > 0 {
 		err = poller.Rest(min(waitNs, restNs))
 	} else {

@@ -178,7 +178,8 @@ func decodeMisplaced(text []byte, strict *toml.StrictMissingError) (c Config, tr
 		}
 		key := strict.Errors[i].Key()
 		row, _ := strict.Errors[i].Position()
-		name, last := strings.Join(key, "."), key[len(key)-1]
+		name := strings.Join(key, ".")
+		last := key[len(key)-1]
 		table, ok := tree[key[0]].(map[string]any)
 		if !ok || len(key) != 2 || !slices.Contains(known, last) {
 			did := ""

@@ -69,7 +69,8 @@ func (d *Dialer) dialAny(ctx context.Context, t Target) (*Conn, error) {
 	}
 	dialing, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results, failure := make(chan attempt), errors.New("no address of it is known")
+	results := make(chan attempt)
+	failure := errors.New("no address of it is known")
 	for started, running := 0, 0; started < len(addresses) || running > 0; {
 		if started < len(addresses) {
 			go try(dialing, addresses[started], &t, results)

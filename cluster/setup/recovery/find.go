@@ -305,7 +305,8 @@ func sourcesOf(machines []*remains) (out []membership.Source, notes []string) {
 	notes = []string{}
 	for _, m := range machines {
 		for _, s := range m.Sources {
-			x, err := membership.Source{Where: m.where(s), Cluster: s.Cluster, Node: s.Node}, error(nil)
+			x := membership.Source{Where: m.where(s), Cluster: s.Cluster, Node: s.Node}
+			err := error(nil)
 			if s.Log != nil {
 				x.Log, err = membership.DecodeLog(s.Log)
 			} else {

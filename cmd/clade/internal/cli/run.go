@@ -67,7 +67,8 @@ func Run(root *cobra.Command, args []string) int {
 	if code == Refused {
 		code = refusedWith(cmd, kind)
 	}
-	what, next := err.Error(), ""
+	what := err.Error()
+	next := ""
 	if e := (*Error)(nil); errors.As(err, &e) && e.Next != "" {
 		what, next = strings.TrimSuffix(what, "\n"+e.Next), strings.Replace(e.Next, seeHelp, "See: "+cmd.CommandPath()+" --help", 1)
 	}

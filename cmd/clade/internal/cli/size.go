@@ -107,7 +107,8 @@ func (b *Bandwidth) Set(text string) error {
 		*b = Bandwidth(mb)
 		return nil
 	}
-	size, perByte := strings.TrimSuffix(strings.Replace(text, "Bps", "B", 1), "/s"), 1.0
+	size := strings.TrimSuffix(strings.Replace(text, "Bps", "B", 1), "/s")
+	perByte := 1.0
 	if m := bitUnit.FindStringSubmatch(size); m != nil {
 		size, perByte = m[1], 8
 	} else if m := bitsOrBytes.FindStringSubmatch(size); m != nil {

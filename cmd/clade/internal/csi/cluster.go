@@ -119,7 +119,8 @@ func (a *api) translate(err error) error {
 	case !answered:
 		return err
 	}
-	why, kind := cli.ForPeople(e.Message), refusal.Code(e.Code)
+	why := cli.ForPeople(e.Message)
+	kind := refusal.Code(e.Code)
 	code, known := csiCodes[kind]
 	switch {
 	case e.Status == http.StatusUnauthorized:

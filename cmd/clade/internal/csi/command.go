@@ -209,7 +209,8 @@ func logCalls(log *slog.Logger) grpc.UnaryServerInterceptor {
 	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		began := time.Now()
 		answer, err := handle(ctx, req)
-		call, about := path.Base(info.FullMethod), log
+		call := path.Base(info.FullMethod)
+		about := log
 		if r, ok := req.(interface{ GetName() string }); ok {
 			about = about.With("name", r.GetName())
 		}

@@ -54,7 +54,8 @@ func (n *node) mark(ctx context.Context, s *session, on bool) error {
 // mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank. A session that was staged before may
 // still have its file system mounted elsewhere, at a target or in another mount namespace, so that is neither made nor checked again.
 func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
-	device, first := s.Path(), !s.Staged
+	device := s.Path()
+	first := !s.Staged
 	if first {
 		if err := blockdev.AwaitUnclaimed(ctx, device); err != nil {
 			return err
@@ -104,7 +105,8 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 }
 
 func (n *node) format(ctx context.Context, s *session, u *use) error {
-	device, fs := s.Path(), u.newFileSystem()
+	device := s.Path()
+	fs := u.newFileSystem()
 	if u.readOnly {
 		return status.Errorf(codes.FailedPrecondition, "%s has no file system, and none is made for read-only use", s.Address)
 	}

@@ -25,7 +25,8 @@ func cladeName(name string) string {
 	if plain := "csi-" + name; len(plain) <= membership.MaxNameBytes && !notInName.MatchString(name) {
 		return plain
 	}
-	readable, sum := notInName.ReplaceAllString(name, "_"), sha256.Sum256([]byte(name))
+	readable := notInName.ReplaceAllString(name, "_")
+	sum := sha256.Sum256([]byte(name))
 	return fmt.Sprintf("csi.%.27s-%x", readable, sum[:16])
 }
 

@@ -129,7 +129,8 @@ func (n *node) at(volume, path string) (*session, error) {
 
 // isDevice reports whether a device file is that of the session, or of its read-only view.
 func (s *session) isDevice(path string) bool {
-	number, device := blockdev.Number(path), s.Path()
+	number := blockdev.Number(path)
+	device := s.Path()
 	return number == blockdev.Number(device) || number == blockdev.Number(blockdev.ReadOnlyView(device))
 }
 

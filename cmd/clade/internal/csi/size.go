@@ -40,7 +40,8 @@ func (u *use) leastBytes() int64 {
 
 // sizeIn chooses a size in a range: whole MiB if the limit allows, and whole blocks otherwise. usual is for a range that requires nothing.
 func sizeIn(r *spec.CapacityRange, usual, least int64) (uint64, error) {
-	need, limit := r.GetRequiredBytes(), cmp.Or(r.GetLimitBytes(), volumeMax)
+	need := r.GetRequiredBytes()
+	limit := cmp.Or(r.GetLimitBytes(), volumeMax)
 	if need < 0 || limit < 0 {
 		return 0, invalid("capacity_range has a negative size")
 	}

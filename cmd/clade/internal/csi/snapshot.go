@@ -253,7 +253,8 @@ func (c *controller) ListSnapshots(ctx context.Context, req *spec.ListSnapshotsR
 		if err != nil {
 			return err
 		}
-		id, source := req.GetSnapshotId(), req.GetSourceVolumeId()
+		id := req.GetSnapshotId()
+		source := req.GetSourceVolumeId()
 		all, err := a.snapshots(ctx, listedVolumes(s.Volumes, id, source)...)
 		if err != nil {
 			return err

@@ -44,7 +44,8 @@ until you turn it on again or add a disk.`,
 
 // setDiskClass finds all disks before it changes the first.
 func setDiskClass(cmd *cobra.Command, t *Target, names []string, class string) error {
-	ctx, disks := cmd.Context(), raid.DiskSet(nil)
+	ctx := cmd.Context()
+	disks := raid.DiskSet(nil)
 	for _, name := range names {
 		_, d, err := lookUp(ctx, t, strings.TrimSpace(name), findDisk)
 		if err != nil {

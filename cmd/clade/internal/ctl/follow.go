@@ -35,7 +35,10 @@ func (t *Target) follow(cmd *cobra.Command, label string, op api.Operation, p pa
 	if err != nil || op.Ended() {
 		return op, err
 	}
-	printed, printedAt, heard, moved := "", time.Now(), time.Now(), time.Now()
+	printed := ""
+	printedAt := time.Now()
+	heard := time.Now()
+	moved := time.Now()
 	poll.Until(ctx, p.total, func() bool {
 		var now *api.Operation
 		if now, err = c.Operation(ctx, op.ID); err != nil {

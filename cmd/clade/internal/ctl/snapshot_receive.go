@@ -156,7 +156,8 @@ func (t *Target) abortReceive(cmd *cobra.Command, arg string) error {
 }
 
 func (t *Target) receive(cmd *cobra.Command, arg string, keep int, class string, access *accessFlags) error {
-	ctx, spec := cmd.Context(), api.VolumeSpec{Class: class}
+	ctx := cmd.Context()
+	spec := api.VolumeSpec{Class: class}
 	if err := access.enter(cmd, &spec); err != nil {
 		return err
 	}

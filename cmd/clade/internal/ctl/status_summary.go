@@ -27,7 +27,8 @@ func statusRows(all []report.VolumeStatus) []report.VolumeStatus {
 
 // healthCounts returns a text like "3 degraded, 4093 healthy".
 func healthCounts(volumes []report.VolumeStatus) string {
-	counts, order := map[string]int{}, slices.Clone(report.HealthsWorstFirst)
+	counts := map[string]int{}
+	order := slices.Clone(report.HealthsWorstFirst)
 	for i := range volumes {
 		health := volumes[i].HealthText()
 		counts[health]++

@@ -76,7 +76,8 @@ type volumeAccess struct {
 // changeAccess returns the RunE of attach and detach, which prints who may then use the volume.
 func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		ctx, names := cmd.Context(), strings.Split(args[0], ",")
+		ctx := cmd.Context()
+		names := strings.Split(args[0], ",")
 		volumes, err := labelSelector{}.volumes(cmd, t, names)
 		if err != nil {
 			return err

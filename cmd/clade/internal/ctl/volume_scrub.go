@@ -81,7 +81,10 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 	v *report.VolumeStatus, err error) {
 	p := cli.NewRegionProgress(w, "scrub")
 	defer p.Finish()
-	progressed, healthy, warned, tries := time.Now(), time.Now(), false, 1
+	progressed := time.Now()
+	healthy := time.Now()
+	warned := false
+	tries := 1
 	poll.Until(ctx, poll.Forever, func() bool {
 		if v, err = t.reread(ctx, before); err != nil { // perhaps a node is restarting
 			return refusal.CodeOf(err) == refusal.NotFound || time.Since(progressed) > scrubSilence

@@ -168,7 +168,8 @@ func probe(ctx context.Context, d *blockdev.Device) deviceRow {
 
 // mountPoints returns where a device is mounted in this mount namespace.
 func mountPoints(path string) []string {
-	number, points := blockdev.Number(path), []string{}
+	number := blockdev.Number(path)
+	points := []string{}
 	mounts, _ := mountinfo.GetMounts(nil) // blockdev.Claimed does not depend on it
 	for _, m := range mounts {
 		if number != 0 && unix.Mkdev(uint32(m.Major), uint32(m.Minor)) == number {

@@ -51,7 +51,8 @@ func newCommand(h *hostOptions) *cobra.Command {
 	f.StringSliceVarP(&o.Interfaces, "interface", "i", nil,
 		"network interface that volumes are on: a name, its MAC, or an IP prefix on it (repeat for several paths)")
 	f.StringVar(&h.root, "root", "/", "work on the system below this directory, such as the image of another host")
-	setup, check := h.setupCommand(), h.checkCommand()
+	setup := h.setupCommand()
+	check := h.checkCommand()
 	check.Flags().BoolVar(&o.JSON, "json", false, "print the result as JSON")
 	cmd.AddCommand(h.connectCommand(), h.disconnectCommand(), h.devicesCommand(), h.serverCommand(), setup, check)
 	cmd.AddCommand(registry...)

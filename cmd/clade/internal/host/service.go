@@ -156,7 +156,8 @@ func udevRule(d *blockdev.Device, path string) string {
 // createLink creates a device's stable name. systemd mounts a device from fstab only if udev knows
 // the name, so the link is made directly only where udev does not run.
 func createLink(d *blockdev.Device, path string) error {
-	rule, name := ruleFile(d.Address), stableName(d.Address)
+	rule := ruleFile(d.Address)
+	name := stableName(d.Address)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(rule), 0o755), os.MkdirAll(filepath.Dir(name), 0o755)); err != nil {
 		return err
 	}

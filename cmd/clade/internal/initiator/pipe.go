@@ -73,7 +73,8 @@ func openStream(cmd *cobra.Command, name string) (io.Writer, func() error, error
 
 // copyFromStream writes a volume from its beginning with all that r has.
 func (v *connected) copyFromStream(ctx context.Context, cmd *cobra.Command, r io.Reader, size int64, verify bool) error {
-	sum, started := sha256.New(), time.Now()
+	sum := sha256.New()
+	started := time.Now()
 	if verify {
 		r = io.TeeReader(r, sum)
 	}
@@ -91,7 +92,9 @@ func (v *connected) copyToStream(ctx context.Context, cmd *cobra.Command, name s
 		return err
 	}
 	defer func() { err = cli.NoReader(errors.Join(err, end())) }()
-	sum, size, started := sha256.New(), v.volume.Size(), time.Now()
+	sum := sha256.New()
+	size := v.volume.Size()
+	started := time.Now()
 	if verify {
 		w = io.MultiWriter(w, sum)
 	}

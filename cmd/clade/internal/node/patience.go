@@ -71,14 +71,16 @@ func bePatient(stop <-chan struct{}, log *slog.Logger) {
 	ticker := time.NewTicker(patienceEvery)
 	defer ticker.Stop()
 	var p patience
-	began, had := time.Now(), false
+	began := time.Now()
+	had := false
 	for last, before := began, threadsWaited(); before.times > 0; {
 		select {
 		case <-stop:
 			return
 		case <-ticker.C:
 		}
-		now, all := time.Now(), threadsWaited()
+		now := time.Now()
+		all := threadsWaited()
 		since := waits{max(0, all.times-before.times), max(0, all.took-before.took)} // a thread that has ended has taken its own with it
 		has := p.step(now.Sub(began), now.Sub(last), since)
 		last, before = now, all
