@@ -46,7 +46,7 @@ func (n *Node) MissedWork() error {
 		if slices.Contains(refreshed, v.ID) || own.notable.of(v.ID) != nil {
 			continue
 		}
-		now, told := heartbeatReport(n.now, v, &n.san), own.of(v.ID)
+		now, told := v.heartbeatReport(n.now, &n.san), own.of(v.ID)
 		if now != nil {
 			now.CalmNs = 0 // only the report of a volume that is in use has to have it
 		}

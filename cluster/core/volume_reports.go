@@ -177,7 +177,7 @@ func (t *ownReports) refresh(nowNs int64, vols volumes, fr *front.Front, san *sa
 	slices.Sort(ids)
 	changes := &wire.ReportChanges{From: t.seq}
 	for _, id := range slices.Compact(ids) {
-		r := heartbeatReport(nowNs, vols.of(id), san)
+		r := vols.of(id).heartbeatReport(nowNs, san)
 		if reflect.DeepEqual(r, t.all.of(id)) {
 			continue
 		}
@@ -194,7 +194,7 @@ func (t *ownReports) refresh(nowNs int64, vols volumes, fr *front.Front, san *sa
 }
 
 // heartbeatReport returns what heartbeats say of a volume, or nil. v may be nil.
-func heartbeatReport(nowNs int64, v *volume, san *sanpaths.Watch) *wire.VolumeReport {
+func (v *volume) heartbeatReport(nowNs int64, san *sanpaths.Watch) *wire.VolumeReport {
 	if v != nil && v.Conf.Data.Active {
 		v.behind = nil
 	}

@@ -69,19 +69,19 @@ func (c *cacheShares) divide(fr *Front) {
 		if most := fr.cfg.CacheVolumeBytes; most > 0 {
 			bytes = min(bytes, most)
 		}
-		setCache(v, bytes)
+		v.setCache(bytes)
 	}
 }
 
 // setCache gives a volume its share. A block map takes what it can use of that, a quarter at most.
-func setCache(v *Volume, bytes int) {
+func (v *Volume) setCache(bytes int) {
 	maps := 0
 	if v.Map != nil {
 		maps = int(min(uint64(bytes/4), blockmap.CacheBytesFor(v.Conf.SizeBytes())))
 		v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
 	}
 	v.Owner.SetCacheBytes(bytes - maps)
-	if !v.scheduled.ready && idleUntilNs(v) == 0 { // it has blocks to evict
+	if !v.scheduled.ready && v.idleUntilNs() == 0 { // it has blocks to evict
 		v.WakeSoon()
 	}
 }

@@ -8,7 +8,7 @@ func idleLookNs(fr *Front) int64 { return max(second, int64(len(fr.vols))*ms) }
 
 // idleUntilNs returns until when a volume needs no visit, unless it gets an input. It returns 0 if
 // the volume has work in progress. Whoever adds work to a visit has to add its condition here.
-func idleUntilNs(v *Volume) int64 {
+func (v *Volume) idleUntilNs() int64 {
 	c := v.Conf
 	if c.Growth != nil || c.Planned != nil || len(c.Data.Dests) > 0 || len(c.PendingShards()) > 0 {
 		return 0
@@ -55,7 +55,7 @@ func (s *Schedule) MissedWork() error {
 		case v.shown.of != nil || at.ready || at.queued:
 		case at.untilNs <= s.tickedNs:
 			return fmt.Errorf("volume %d sleeps although its timer has expired", v.ID)
-		case idleUntilNs(v) == 0:
+		case v.idleUntilNs() == 0:
 			return fmt.Errorf("volume %d has got work without being woken", v.ID)
 		case v.Owner != nil && s.fr.now < at.untilNs:
 			v.Owner.Tick(s.fr.now)

@@ -228,7 +228,7 @@ func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 			at.busyNs = nowNs
 			return false
 		}
-		at.untilNs = idleUntilNs(v)
+		at.untilNs = v.idleUntilNs()
 		if at.untilNs <= nowNs {
 			at.busyNs = nowNs
 			return false

@@ -18,7 +18,7 @@ func namesByAddress(volumes []VolumeStatus) map[string]string {
 }
 
 // nameSubjects adds the name to each problem about a volume, so that Findings can list it.
-func nameSubjects(s *Status) {
+func (s *Status) nameSubjects() {
 	if len(s.Problems) == 0 {
 		return
 	}

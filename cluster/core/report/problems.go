@@ -32,7 +32,7 @@ func (w *View) problems(out *Status) {
 		out.Health = "down"
 		return
 	}
-	defer nameSubjects(out)
+	defer out.nameSubjects()
 	if w.restProblems(out) {
 		return
 	}

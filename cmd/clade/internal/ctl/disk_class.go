@@ -100,7 +100,7 @@ and copies prefer the class of their source.`,
 			if slices.Contains(args, "") {
 				return cli.WrongUsage(cmd, "the class is empty: name one, or auto")
 			}
-			now, err := changeSettings(cmd.Context(), t, api.Settings{DefaultClass: cmp.Or(args...)})
+			now, err := t.changeSettings(cmd.Context(), api.Settings{DefaultClass: cmp.Or(args...)})
 			if err != nil {
 				return err
 			}

@@ -36,7 +36,7 @@ MTU 1500 keep working. Before you lower the MTU again, run 'clade jumbo-frames o
 			if err != nil {
 				return err
 			}
-			now, err := changeSettings(cmd.Context(), t, change)
+			now, err := t.changeSettings(cmd.Context(), change)
 			if err != nil {
 				return err
 			}

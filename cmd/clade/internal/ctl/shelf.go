@@ -92,7 +92,7 @@ func checkSlotFlag(cmd *cobra.Command, slot int) error {
 }
 
 // checkClusterSlot also refuses a slot of a shelf that this cluster does not have.
-func checkClusterSlot(cmd *cobra.Command, t *Target, slot int) error {
+func (t *Target) checkClusterSlot(cmd *cobra.Command, slot int) error {
 	if err := checkSlotFlag(cmd, slot); err != nil || slot <= membership.MaxMinor {
 		return err
 	}
@@ -131,9 +131,9 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 				}
 				spec.Number = &number
 			}
-			shelf, err := addShelf(cmd.Context(), t, spec)
+			shelf, err := t.addShelf(cmd.Context(), spec)
 			if err == nil && shelf.State == api.ShelfClaiming && !noWait {
-				shelf, err = awaitShelf(cmd, t, shelf)
+				shelf, err = t.awaitShelf(cmd, shelf)
 			}
 			if err != nil {
 				return err
@@ -145,20 +145,20 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 	return cmd
 }
 
-func addShelf(ctx context.Context, t *Target, spec api.ShelfSpec) (*api.Shelf, error) {
+func (t *Target) addShelf(ctx context.Context, spec api.ShelfSpec) (*api.Shelf, error) {
 	return ask(t, func(c *client.Client) (*api.Shelf, error) { return c.Shelves().Add(ctx, spec) })
 }
 
 // shelfWaits is how many requests of about half a minute wait for a shelf.
 const shelfWaits = 4
 
-func awaitShelf(cmd *cobra.Command, t *Target, shelf *api.Shelf) (*api.Shelf, error) {
+func (t *Target) awaitShelf(cmd *cobra.Command, shelf *api.Shelf) (*api.Shelf, error) {
 	if !t.JSON {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Searching the SAN for other users of shelf %d. This takes 30 seconds.\n%s\n",
 			shelf.Number, updateClientsFirst)
 	}
 	for range shelfWaits {
-		now, err := addShelf(cmd.Context(), t, api.ShelfSpec{Number: &shelf.Number})
+		now, err := t.addShelf(cmd.Context(), api.ShelfSpec{Number: &shelf.Number})
 		if err != nil || now.State != api.ShelfClaiming {
 			return now, err
 		}
@@ -221,7 +221,7 @@ cluster adds a shelf with a random number whenever fewer than 32 slots are free.
 					return cli.WrongUsage(cmd, "unknown setting %.40q: choose on or off", args[0])
 				}
 			}
-			now, err := changeSettings(cmd.Context(), t, change)
+			now, err := t.changeSettings(cmd.Context(), change)
 			if err != nil {
 				return err
 			}

@@ -38,7 +38,7 @@ To mount it, use clade initiator nbd --scratch.`,
 			var spec api.ExportSpec
 			if cmd.Flags().Changed("slot") {
 				spec.Slot = &slot
-				if err := checkClusterSlot(cmd, t, slot); err != nil {
+				if err := t.checkClusterSlot(cmd, slot); err != nil {
 					return err
 				}
 			}

@@ -84,7 +84,7 @@ immediately, without copying, see clade volume clone.`,
 			if err := f.takeName(cmd, args); err != nil {
 				return err
 			}
-			if err := checkClusterSlot(cmd, t, max(f.slot, 0)); err != nil {
+			if err := t.checkClusterSlot(cmd, max(f.slot, 0)); err != nil {
 				return err
 			}
 			if cmd.Flags().Changed("from") {

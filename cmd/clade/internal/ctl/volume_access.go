@@ -91,7 +91,7 @@ Existing volumes do not change. --access and --attach override the setting for o
 					return cli.WrongUsage(cmd, "unknown access %.40q: choose open or nobody", args[0])
 				}
 			}
-			now, err := changeSettings(cmd.Context(), t, change)
+			now, err := t.changeSettings(cmd.Context(), change)
 			if err != nil {
 				return err
 			}
@@ -105,7 +105,7 @@ Existing volumes do not change. --access and --attach override the setting for o
 }
 
 // changeSettings returns the cluster's settings after a change. An empty change only reads them.
-func changeSettings(ctx context.Context, t *Target, change api.Settings) (*api.Settings, error) {
+func (t *Target) changeSettings(ctx context.Context, change api.Settings) (*api.Settings, error) {
 	return ask(t, func(c *client.Client) (*api.Settings, error) {
 		if change == (api.Settings{}) {
 			return c.Settings().Get(ctx)

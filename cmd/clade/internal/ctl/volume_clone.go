@@ -64,7 +64,7 @@ func (f *createFlags) clone(cmd *cobra.Command, t *Target, flatten bool) error {
 	if spec.VolumeSpec, err = f.spec(cmd); err != nil {
 		return err
 	}
-	if err := checkClusterSlot(cmd, t, max(f.slot, 0)); err != nil {
+	if err := t.checkClusterSlot(cmd, max(f.slot, 0)); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("thin") && !f.thin {

@@ -25,7 +25,7 @@ func volumeFlattenCommand(t *Target) *cobra.Command {
 			return err
 		}
 		if dryRun {
-			return planFlatten(cmd, t, volumes)
+			return t.planFlatten(cmd, volumes)
 		}
 		started, failures := map[raid.VolumeID]*api.Result{}, map[raid.VolumeID]error{}
 		for i := range volumes { // all start before the wait for the first
@@ -40,7 +40,7 @@ func volumeFlattenCommand(t *Target) *cobra.Command {
 		return forEach(cmd, t, volumes, func(v *report.VolumeStatus) (outcome, error) {
 			err := failures[v.ID]
 			if err == nil && !cancel && !noWait {
-				err = awaitFlatten(cmd, t, v, *started[v.ID].Operation)
+				err = t.awaitFlatten(cmd, v, *started[v.ID].Operation)
 			}
 			if err == nil {
 				v, err = t.changed(cmd.Context(), v)
@@ -99,7 +99,7 @@ func onlyClones(cmd *cobra.Command, selected []report.VolumeStatus, cancel bool)
 }
 
 // planFlatten is the dry run of volume flatten.
-func planFlatten(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus) error {
+func (t *Target) planFlatten(cmd *cobra.Command, volumes []report.VolumeStatus) error {
 	var plans []*api.Result
 	for i := range volumes {
 		one, err := ask(t, func(c *client.Client) (*api.Result, error) {
@@ -118,7 +118,7 @@ func planFlatten(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus) e
 }
 
 // awaitFlatten prints the progress of a flatten until it has ended.
-func awaitFlatten(cmd *cobra.Command, t *Target, v *report.VolumeStatus, op api.Operation) error {
+func (t *Target) awaitFlatten(cmd *cobra.Command, v *report.VolumeStatus, op api.Operation) error {
 	op, err := t.follow(cmd, "flattening "+named(v), op, patience{poll.Forever, poll.Forever})
 	again := refusal.Command("volume", "flatten", v.Address)
 	switch {

@@ -59,7 +59,7 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	} else if err != nil {
 		return err
 	}
-	if err := awaitCopy(cmd, t, v, stopped == nil); err != nil {
+	if err := t.awaitCopy(cmd, v, stopped == nil); err != nil {
 		return err
 	}
 	return f.await(cmd, t, v.Name, raid.VolumeID(v.ID))
@@ -73,7 +73,7 @@ var afterRefusedCopy = map[refusal.Code]string{
 
 // awaitCopy waits until the copy into a volume is complete. If the copy can never complete, a
 // volume that this command has created is deleted again.
-func awaitCopy(cmd *cobra.Command, t *Target, v *api.Volume, created bool) error {
+func (t *Target) awaitCopy(cmd *cobra.Command, v *api.Volume, created bool) error {
 	op, err := t.follow(cmd, "copying", operationOf(v, api.KindCopy), patience{poll.Forever, 0})
 	code := refusal.Code(op.Code)
 	next := fmt.Sprintf("To resume it or wait for it, repeat the command with --slot %d. To abort: %s", v.Slot,
