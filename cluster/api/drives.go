@@ -7,8 +7,17 @@ type Smart struct {
 	Error       string `json:"error,omitempty" doc:"Why the last query failed"`
 	TooHot      bool   `json:"too_hot,omitempty"`
 
-	Defects    map[string]uint64 `json:"defects,omitempty" doc:"The counters that are not 0, such as pending_sectors"`
-	NewDefects uint64            `json:"new_defects,omitempty" doc:"By how much they have grown recently"`
+	Defects    Defects `json:"defects,omitzero"`
+	NewDefects uint64  `json:"new_defects,omitempty" doc:"By how much the defects have grown recently"`
+}
+
+// Defects has a drive's counters of damaged media. Each kind of drive reports only some of them.
+type Defects struct {
+	ReallocatedSectors   uint64 `json:"reallocated_sectors,omitempty"`
+	PendingSectors       uint64 `json:"pending_sectors,omitempty"`
+	UncorrectableSectors uint64 `json:"uncorrectable_sectors,omitempty"`
+	MediaErrors          uint64 `json:"media_errors,omitempty"`
+	GrownDefects         uint64 `json:"grown_defects,omitempty"`
 }
 
 // DiskCandidates lists the devices that could be added as disks.

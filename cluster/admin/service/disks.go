@@ -31,12 +31,28 @@ type Formatted struct {
 	Destroyed string      `json:"destroyed,omitempty"`
 }
 
+func smartOf(s *report.SmartStatus) *api.Smart {
+	if s == nil {
+		return nil
+	}
+	return &api.Smart{
+		Health: s.Health, WearPercent: s.WearPercent, Error: s.Error, TooHot: s.TooHot, NewDefects: s.NewDefects,
+		Defects: api.Defects{
+			ReallocatedSectors:   s.Defects["reallocated_sectors"],
+			PendingSectors:       s.Defects["pending_sectors"],
+			UncorrectableSectors: s.Defects["uncorrectable_sectors"],
+			MediaErrors:          s.Defects["media_errors"],
+			GrownDefects:         s.Defects["grown_defects"],
+		},
+	}
+}
+
 func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
 	out := api.Disk{
 		ID: uint32(d.ID), UUID: d.UUID, Node: d.NodeName, Path: d.Label, State: d.State,
 		CapacityBytes: d.CapacityMiB << 20, AllocatedBytes: d.UsedMiB << 20, FreeBytes: d.FreeMiB << 20,
 		Evacuating: d.Emptying, NeededBy: st.volumeNames(d.NeededBy),
-		Model: d.Model, Serial: d.Serial, StablePath: d.StablePath, Smart: (*api.Smart)(d.Smart),
+		Model: d.Model, Serial: d.Serial, StablePath: d.StablePath, Smart: smartOf(d.Smart),
 		WriteLatencySeconds: float64(d.WriteLatencyUs) / 1e6,
 
 		Class: string(d.Class), DetectedClass: string(d.DetectedClass), ClassGuessed: d.ClassGuessed,
