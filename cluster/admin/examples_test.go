@@ -23,6 +23,7 @@ var refusedExamples = map[string]string{
 	"force":        "moved on",  // the epoch, or the version, which changes when the volume has just come up
 	"node_retire":  "add a",     // the only disk is there
 	"group_clone":  "not found", // the ids of sets are random
+	"prefer_rack":  "two racks",
 	"set_delete":   "not found",
 	"cluster_init": "initialised already",
 	"node_join":    "", "disk_add": "", "disk_replace": "", // the page shows no complete ones

@@ -150,7 +150,7 @@ func TestAdviceForAGroupsSnapshotsNamesTheGroup(t *testing.T) {
 func TestSnapshotsGiveWayAfterARollback(t *testing.T) {
 	l := runningLab(t, 3)
 	s := l.station(1)
-	vol := l.createThin(1, 2<<20)
+	vol := l.createThin(1, 8<<20)
 	s.fill(0, 400, 1)
 	names := l.hourly(vol, func(hour byte) { s.fill(0, 1, 1+hour) })
 	s.identity(1) // closes the device
@@ -160,8 +160,9 @@ func TestSnapshotsGiveWayAfterARollback(t *testing.T) {
 	undo := l.mustSnap(vol, wire.SnapshotRollback, names[0])[0].Name
 	l.mustSnap(vol, wire.SnapshotDelete, undo)
 	l.crowd(0)
-	s.fill(0, 512, 2)
-	s.expect(0, 512, 2)
+	s.fillUntilFull(1, 400)
+	s.fill(0, 400, 2)
+	s.expect(0, 400, 2)
 	if got := l.listed(vol); len(got) > 0 {
 		t.Errorf("%v are left", got)
 	}

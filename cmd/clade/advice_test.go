@@ -70,7 +70,7 @@ var unfollowedAdvice = map[string][]string{
 		"snapshot receive", "volume create"},
 	"the problem needs hundreds of volumes, or a foreign target": {"shelf add", "shelf auto", "shelf retire",
 		"volume attach"},
-	"the problem needs a second site": {"peer resume", "peer remove", "replication set"},
+	"the problem needs a second site": {"peer resume", "peer remove", "replication set", "replication stop"},
 
 	"the problem needs an earlier release":                                   {"upgrade finish"},
 	"it needs a further machine, or gigabytes to rebalance":                  {"join", "rebalance on", "rebalance off"},

@@ -227,7 +227,8 @@ func TestAutogroup(t *testing.T) {
 }
 
 func TestPictureIsWellFormed(t *testing.T) {
-	for want, tab := range map[int]*record{(len(allRows) - 1) * len(loads): targetsRecord(), 0: {}} {
+	measured := len(targetsBenchmark.defaultRows) * len(loads)
+	for want, tab := range map[int]*record{measured: targetsRecord(), 0: {}} {
 		dec := xml.NewDecoder(strings.NewReader(string(picture(tab))))
 		bars := 0
 		for {

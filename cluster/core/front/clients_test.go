@@ -13,10 +13,14 @@ import (
 	"clade/raid/owner"
 )
 
+func volumeAt(slot membership.Slot) *membership.Volume {
+	return &membership.Volume{Slot: slot, Data: &raid.Volume{}}
+}
+
 // TestDriversThatUseAllTags are no tools half of the time: one IDENTIFY closes their volume.
 func TestDriversThatUseAllTags(t *testing.T) {
 	var c Clients
-	v := &Volume{Volume: mapped.Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}}
+	v := &Volume{Volume: mapped.Volume{ID: 1, Conf: volumeAt(1)}}
 	r := &aoe.Request{Src: aoe.MAC{2, 1}, Shelf: 7, Slot: 1}
 	r.Frame = aoe.AppendATARequest(nil, aoe.Header{Src: r.Src, Shelf: 7, Slot: 1}, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify})
 	for i := range uint32(500) {
@@ -33,7 +37,7 @@ func TestDriversThatUseAllTags(t *testing.T) {
 // TestAHostClosesAVolumeByAllItsInterfaces: the driver asks for the volume on each of them, and sends one IDENTIFY.
 func TestAHostClosesAVolumeByAllItsInterfaces(t *testing.T) {
 	var c Clients
-	v, s := &Volume{Volume: mapped.Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}}, c.slots.at(1)
+	v, s := &Volume{Volume: mapped.Volume{ID: 1, Conf: volumeAt(1)}}, c.slots.at(1)
 	macs := []aoe.MAC{{2, 1}, {2, 2}, {2, 3}} // the third is another host
 	request := func(mac aoe.MAC, command uint8) *aoe.Request {
 		r := &aoe.Request{Src: mac, Shelf: 7, Slot: 1, Command: command}
@@ -58,7 +62,7 @@ func TestAHostClosesAVolumeByAllItsInterfaces(t *testing.T) {
 // A program closes a volume for the kernel's driver only if it says so.
 func TestAProgramSpeaksForTheDriver(t *testing.T) {
 	var c Clients
-	v := &Volume{Volume: mapped.Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}}
+	v := &Volume{Volume: mapped.Volume{ID: 1, Conf: volumeAt(1)}}
 	r := &aoe.Request{Src: aoe.MAC{2, 1}, Shelf: 7, Slot: 1}
 	c.mayUse(v, r, 0, true, second)
 	r.Tag = [4]byte{0x80}
@@ -74,7 +78,7 @@ func TestAProgramSpeaksForTheDriver(t *testing.T) {
 // TestClientsTakeBoundedMemory: of too many the closed ones are forgotten first.
 func TestClientsTakeBoundedMemory(t *testing.T) {
 	var c Clients
-	v, s := &Volume{Volume: mapped.Volume{ID: 1, Conf: &membership.Volume{Slot: 1}}}, c.slots.at(1)
+	v, s := &Volume{Volume: mapped.Volume{ID: 1, Conf: volumeAt(1)}}, c.slots.at(1)
 	for i := range 10 * clientsMax {
 		r := &aoe.Request{Src: aoe.MAC{2, 0, 0, 0, byte(i >> 8), byte(i)}}
 		c.mayUse(v, r, 0, false, int64(i+1)*ms)
@@ -124,7 +128,7 @@ func TestClientReportsOfManyVolumes(t *testing.T) {
 	}
 	for slot := range membership.Slot(volumes) {
 		*vols.at(slot) = &Volume{Volume: mapped.Volume{ID: raid.VolumeID(slot) + 1,
-			Conf: &membership.Volume{Slot: slot}}}
+			Conf: volumeAt(slot)}}
 		open(slot, 1)
 	}
 	// The volumes have no owner here, so only the changes are reported.

@@ -7,5 +7,5 @@ out=$(cd "$1" && pwd)
 cd "$(dirname "$0")/../../.."
 cp -r docs/*.svg docs/images "$out/"
 for page in README.md docs/*.md; do
-	sed -E '/^## Changing Clade$/,$d; s,\]\((docs|\.\.)/([A-Za-z-]+\.(md|svg)|images/),](\2,g; s,\[([^]]*)\]\((\.\./|dev/|model/)[^)]*\),\1,g' "$page" >"$out/${page#docs/}"
+	sed -E '/^## Changing Clade$/,$d; s,\]\((docs|\.\.)/([A-Za-z-]+\.(md|svg)|images/),](\2,g; s,\[([^]]*)\]\((\.\./|(docs/)?dev/|model/)[^)]*\),\1,g' "$page" >"$out/${page#docs/}"
 done
