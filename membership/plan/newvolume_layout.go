@@ -105,6 +105,9 @@ func (x layoutChoice) on(only raid.DiskSet, asked membership.FailureDomain) (
 	}
 	layout := membership.DefaultLayout(count(disks.all))
 	if !possible(layout) {
+		if counted == membership.DomainMachine && count(disks.all) == placement.ByNode.Count(disks.all) {
+			counted = membership.DomainNode // status lists no machines if each has one node
+		}
 		return raid.Layout{}, "", tooFewFor(layout, counted, count(disks.available))
 	}
 	// A failed disk may rule out 2+2 on two racks. 1+1 then survives a rack, and 2+1 does not.

@@ -57,7 +57,7 @@ var finishBrings = map[int][]string{
 		"if two rooms are cut apart, one of them serves all volumes: clade rack prefer",
 		"volumes above 4 TiB get larger extents, so they fail over faster and can change their layout",
 		"thin volumes and snapshots can allocate space after a recovery without one of their machines",
-		"a rack that fell behind can be salvaged whole: clade volume force --old-data",
+		"a rack that fell behind can be salvaged whole, with its thin volumes and snapshots",
 	},
 }
 
