@@ -40,7 +40,8 @@ const (
 func (s *Server) handler(e *entrance) http.Handler {
 	mux := http.NewServeMux()
 	route := func(pattern string, role membership.Role, h http.HandlerFunc, params ...string) {
-		if role == membership.RoleAdmin && pattern != "POST "+lowlevel.PathReceive { // no other role sends a body
+		large := pattern == "POST "+lowlevel.PathReceive || pattern == "POST "+lowlevel.PathBlocks
+		if role == membership.RoleAdmin && !large { // no other role sends a body
 			h = whole(h)
 		}
 		known := rest.Params{}
@@ -63,6 +64,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("GET "+lowlevel.PathSend, membership.RoleAdmin, s.send, "volume", "name", "from", "at")
 		route("POST "+lowlevel.PathReceive, membership.RoleAdmin, s.receive, "volume")
 		route("POST "+lowlevel.PathCopy, membership.RoleAdmin, s.copySnapshot)
+		route("POST "+lowlevel.PathBlocks, membership.RoleAdmin, s.blocks, "volume")
 		for _, r := range s.resources {
 			mux.Handle(r.Pattern, needs(r.Role, r.Handler))
 		}

@@ -25,6 +25,10 @@ const (
 	PathSend    = "/v1/snapshots/send"
 	PathReceive = "/v1/snapshots/receive"
 	PathCopy    = "/v1/snapshots/clone" // a full copy, not an instant clone
+
+	// PathBlocks executes a wire.TransferRequest on the volume whose id is the parameter "volume".
+	// The request and the reply are each one line of JSON, followed by their data.
+	PathBlocks = "/v1/snapshots/blocks"
 )
 
 // TrailerError follows a stream that has stopped early, and says why.

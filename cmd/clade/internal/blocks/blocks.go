@@ -1,0 +1,162 @@
+// Package blocks reads chosen blocks of snapshots, and fills new volumes, through the admin API.
+// Backups and restores use it, so they need no SAN access. Requests yield to hosts, and survive the
+// failover of a volume. Everything is in blocks.go.
+package blocks
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"clade/cluster/admin/lowlevel"
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/cluster/snapcopy"
+	"clade/raid/blockmap/transfer"
+)
+
+// batchTimeout is longer than a node repeats a step.
+const batchTimeout = 3 * time.Minute
+
+// Span is a part of a volume, in bytes. It consists of whole sectors.
+type Span = wire.Span
+
+// IsLost reports whether a read has failed because the cluster has lost blocks.
+func IsLost(err error) bool { return api.HasCode(err, string(refusal.Damaged)) }
+
+// Snapshot is a snapshot of a volume. Its methods are safe for concurrent use.
+type Snapshot struct {
+	Client *client.Client
+	Volume uint64
+	ID     [16]byte
+	Size   uint64
+}
+
+// Changes visits, in rising order, the spans in which the snapshot may differ from base. If base is
+// zero, it visits those that may hold data.
+func (s Snapshot) Changes(ctx context.Context, base [16]byte, visit func(Span)) error {
+	for h := (transfer.Header{ID: s.ID, Base: base, Size: s.Size}); h.From < h.Size; {
+		reply, err := s.step(ctx, wire.TransferRequest{Step: wire.StepChanges, Stream: h}, nil, nil)
+		if err != nil {
+			return err
+		}
+		for _, span := range reply.Spans {
+			visit(span)
+		}
+		h.From = reply.Next
+	}
+	return nil
+}
+
+// Read fills a buffer with the data of the spans, in their order.
+func (s Snapshot) Read(ctx context.Context, spans []Span, into []byte) error {
+	return inBatches(spans, into, func(spans []Span, into []byte) error {
+		q := wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: s.ID}, Spans: spans}
+		_, err := s.step(ctx, q, nil, into)
+		return err
+	})
+}
+
+// step sends a request with its data, and reads the reply with its data. Every step may be repeated.
+func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into []byte) (*wire.TransferReply, error) {
+	line, err := json.Marshal(q)
+	if err != nil {
+		return nil, err
+	}
+	body := slices.Concat(line, []byte("\n"), data)
+	path := fmt.Sprint(lowlevel.PathBlocks, "?volume=", s.Volume)
+	reply := &wire.TransferReply{}
+	return reply, s.Client.Failover(ctx, func(node *client.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, batchTimeout)
+		defer cancel()
+		resp, err := node.Open(ctx, http.MethodPost, path, bytes.NewReader(body))
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close() //nolint:errcheck // it was only read
+		in := bufio.NewReader(resp.Body)
+		line, err := in.ReadBytes('\n')
+		if err == nil {
+			_, err = io.ReadFull(in, into)
+		}
+		if err != nil {
+			return &client.UnreachableError{Address: node.Address(), Err: err}
+		}
+		_, _ = in.Peek(1) // reaching the end lets the connection be reused
+		return json.Unmarshal(line, reply)
+	})
+}
+
+// inBatches divides spans and their data into requests that a node accepts.
+func inBatches(spans []Span, data []byte, send func([]Span, []byte) error) error {
+	var batch []Span
+	var size uint64
+	for _, s := range spans {
+		for s.Bytes > 0 {
+			n := min(s.Bytes, snapcopy.BatchBytesMax-size)
+			batch = append(batch, Span{Offset: s.Offset, Bytes: n})
+			size += n
+			s = Span{Offset: s.Offset + n, Bytes: s.Bytes - n}
+			if size < snapcopy.BatchBytesMax && len(batch) < snapcopy.BatchSpansMax {
+				continue
+			}
+			if err := send(batch, data[:size]); err != nil {
+				return err
+			}
+			data = data[size:]
+			batch, size = nil, 0
+		}
+	}
+	if size == 0 {
+		return nil
+	}
+	return send(batch, data[:size])
+}
+
+// Writer fills a thin volume, which stays closed to hosts until Finish. Write is safe for
+// concurrent use.
+type Writer struct {
+	target  Snapshot
+	request wire.TransferRequest
+}
+
+// Begin starts to fill a new volume, or one that an interrupted Writer with the same id has left.
+// The id stands for the contents. done reports that the volume has received all of them before.
+func Begin(ctx context.Context, c *client.Client, volume uint64, id [16]byte, size uint64) (
+	_ *Writer, done bool, _ error) {
+	w := &Writer{target: Snapshot{Client: c, Volume: volume}, request: wire.TransferRequest{
+		Step: wire.StepBegin, Clone: true, Stream: transfer.Header{ID: id, Name: "restore", Size: size}}}
+	reply, err := w.target.step(ctx, w.request, nil, nil)
+	if err != nil {
+		return nil, false, err
+	}
+	w.request.Gen = reply.Gen
+	return w, reply.Has, nil
+}
+
+// Write writes data into the spans, in their order.
+func (w *Writer) Write(ctx context.Context, spans []Span, data []byte) error {
+	return inBatches(spans, data, func(spans []Span, data []byte) error {
+		q := w.request
+		q.Step = wire.StepWrite
+		q.Spans = spans
+		_, err := w.target.step(ctx, q, data, nil)
+		return err
+	})
+}
+
+// Finish opens the volume to hosts. It leaves no snapshot.
+func (w *Writer) Finish(ctx context.Context) error {
+	q := w.request
+	q.Step = wire.StepEnd
+	_, err := w.target.step(ctx, q, nil, nil)
+	return err
+}
