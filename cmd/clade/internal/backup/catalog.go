@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"slices"
+	"time"
+)
+
+// Backup is a manifest without its layers and retained runs, and what is known about its state.
+type Backup struct {
+	Manifest
+	Expired    bool   // no longer retained, but not deleted yet
+	Damage     string // the first known fault
+	Unreadable bool   // only Series, Run and perhaps Time are known
+}
+
+// Series is the backups of one volume or group.
+type Series struct {
+	ID      string
+	Bytes   uint64   // of all its objects
+	Backups []Backup // oldest first
+	Damaged []string // bad objects of backups that have not expired
+}
+
+func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// Stamp returns the text that selects this backup in NAME@TIME. It is the run if the time is unknown.
+func (b Backup) Stamp() string {
+	if b.Time.IsZero() {
+		return b.Run
+	}
+	return stamp(b.Time)
+}
+
+// NeedsRepair reports whether the newest backup is damaged. The next run replaces its bad objects.
+func (s Series) NeedsRepair() bool {
+	return len(s.Backups) > 0 && s.Backups[len(s.Backups)-1].Damage != ""
+}
+
+// Newest returns the newest readable backup, or the zero value.
+func (s Series) Newest() Backup {
+	for _, b := range slices.Backward(s.Backups) {
+		if !b.Unreadable {
+			return b
+		}
+	}
+	return Backup{}
+}
+
+// List returns one series, or all if id is empty. It checks that each object exists with its size.
+func (r *Repository) List(ctx context.Context, id string) (list []Series, err error) {
+	all, err := r.listAll(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		s, err := all[id].catalog(ctx, nil)
+		if err == nil && len(s.Damaged) > 0 { // a listing is not atomic, and may have overlapped a run
+			s, err = r.freshCatalog(ctx, id, nil)
+		}
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, s)
+	}
+	return list, nil
+}
+
+func (r *Repository) freshCatalog(ctx context.Context, id string, verdicts map[string]error) (Series, error) {
+	l, err := r.listSeries(ctx, id)
+	if err != nil {
+		return Series{}, err
+	}
+	return l.catalog(ctx, verdicts)
+}
+
+// catalog reads all manifests. verdicts has the results for objects that have just been read.
+func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Series, error) {
+	s := Series{ID: l.id}
+	for _, size := range l.sizes {
+		s.Bytes += uint64(size)
+	}
+	newest, retained, err := l.retained(ctx)
+	if err != nil {
+		return s, err
+	}
+	runs := slices.AppendSeq(l.runs(), maps.Keys(retained))
+	slices.Sort(runs)
+	bad, readable := nameSet{}, nameSet{}
+	for _, run := range slices.Compact(runs) {
+		taken, kept := retained[run]
+		b := Backup{Manifest: Manifest{Series: l.id, Run: run, Time: taken}, Expired: !kept && run < newest}
+		note := func(name string, fault error) {
+			if b.Damage == "" {
+				b.Damage = fault.Error()
+			}
+			if !b.Expired {
+				bad[name] = true
+			}
+		}
+		m, err := l.manifest(ctx, run)
+		switch {
+		case errors.Is(err, fs.ErrNotExist) && !kept, err == nil && readable[m.origin()]:
+			continue // just deleted, or only a repetition
+		case unreadable(err):
+			b.Unreadable = true
+			note(manifestName(run), err)
+		case err != nil:
+			return s, err
+		default:
+			readable[run] = true
+			for _, o := range m.objects() {
+				fault, read := verdicts[o.Name]
+				if !read {
+					fault = l.fault(o)
+				}
+				if fault != nil {
+					note(o.Name, fault)
+				}
+			}
+			b.Manifest = m.summary()
+		}
+		s.Backups = append(s.Backups, b)
+	}
+	s.Damaged = slices.Sorted(maps.Keys(bad))
+	return s, nil
+}
+
+func unreadable(err error) bool { return errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewer) }
+
+// retained returns the newest readable run, and the times of the unexpired backups that it lists.
+func (l *listing) retained(ctx context.Context) (newest string, times map[string]time.Time, err error) {
+	times = map[string]time.Time{}
+	for _, run := range slices.Backward(l.runs()) {
+		m, err := l.manifest(ctx, run)
+		if unreadable(err) {
+			continue
+		} else if err != nil {
+			return "", nil, err
+		}
+		for _, b := range m.Retained {
+			if b.Expired.IsZero() {
+				times[b.Run] = b.Time
+			}
+		}
+		return run, times, nil
+	}
+	return "", times, nil
+}
+
+// summary omits the long lists.
+func (m *Manifest) summary() Manifest {
+	short := *m
+	short.Retained = nil
+	short.Volumes = slices.Clone(m.Volumes)
+	for i := range short.Volumes {
+		short.Volumes[i].Layers = nil
+	}
+	return short
+}

@@ -1,0 +1,125 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"clade/cluster/refusal"
+	"clade/raid/rule"
+)
+
+// Query selects backups. Empty fields match all.
+type Query struct {
+	Volume, Group string
+	Cluster       string // its name, or a prefix of its id
+	Series        string // a prefix of its id
+	Time          string // the newest backup at or before this time, or the name of a run
+	Exact         bool   // Time must be a backup's Stamp
+}
+
+// Matches reports whether a backup fits the query, whatever its time.
+func (q Query) Matches(b Backup) bool {
+	return strings.HasPrefix(b.Series, q.Series) &&
+		(strings.HasPrefix(b.Cluster, q.Cluster) || b.ClusterName == q.Cluster) &&
+		(q.Group == "" || b.Group == q.Group) &&
+		(q.Volume == "" || b.Volume(q.Volume) != nil)
+}
+
+// Volume returns the volume of that name, or nil.
+func (m *Manifest) Volume(name string) *Volume {
+	for i := range m.Volumes {
+		if m.Volumes[i].Name == name {
+			return &m.Volumes[i]
+		}
+	}
+	return nil
+}
+
+// ParseTime returns the last instant that a time covers: a date covers its whole day. Times without
+// a zone are in UTC.
+func ParseTime(text string) (time.Time, error) {
+	for layout, length := range map[string]time.Duration{
+		time.DateOnly: day, "2006-01-02T15:04": time.Minute, "2006-01-02T15:04:05": time.Second,
+	} {
+		if strings.Contains(text, ".") {
+			length = time.Millisecond
+		}
+		for _, zone := range []string{"", "Z07:00"} {
+			if t, err := time.Parse(layout+zone, strings.Replace(text, " ", "T", 1)); err == nil {
+				return t.Add(length - time.Nanosecond), nil
+			}
+		}
+	}
+	return time.Time{}, refusal.New("use a time from clade backup list, or one like 2026-03-01 or 2026-03-01T14:30",
+		"%q is not a time", text)
+}
+
+// Find returns the one backup that a query selects. It never guesses: it fails if the name belongs
+// to several volumes, or if an unreadable manifest may be the right one.
+func Find(all []Series, q Query) (Backup, error) {
+	var limit time.Time
+	if runPattern.MatchString(q.Time) {
+		q.Exact = true
+	} else if q.Time != "" {
+		var err error
+		if limit, err = ParseTime(q.Time); err != nil {
+			return Backup{}, err
+		}
+	}
+	var best, doubt Backup
+	choices := map[string]string{}
+	for _, s := range all {
+		found, unreadable := q.search(s, limit)
+		if found.Run == "" {
+			continue
+		}
+		identity := found.Cluster
+		if v := found.Volume(q.Volume); v != nil {
+			identity += "/" + v.Serial
+		}
+		choices[identity] = fmt.Sprintf("--series %s (cluster %s, %s)", s.ID,
+			cmp.Or(found.ClusterName, found.Cluster), found.Stamp())
+		if best.Run == "" || found.Time.After(best.Time) {
+			best, doubt = found, unreadable
+		}
+	}
+	name := cmp.Or(q.Volume, q.Group, q.Series)
+	switch {
+	case best.Run == "":
+		return best, refusal.WithCode(refusal.NotFound, refusal.New("see clade backup list",
+			"the repository has no backup of %q", strings.TrimSuffix(name+"@"+q.Time, "@")))
+	case len(choices) > 1 && !q.names(best):
+		return Backup{}, refusal.New("choose "+strings.Join(slices.Sorted(maps.Values(choices)), " or "),
+			"the repository has backups of several volumes or groups named %q", name)
+	case doubt.Run != "" && !rule.Off("BACKUP_NO_FALLBACK"):
+		return Backup{}, fmt.Errorf("%s; the newest readable backup before it is %s@%s", doubt.Damage, name, best.Stamp())
+	}
+	return best, nil
+}
+
+func (q Query) names(b Backup) bool { return q.Time == b.Stamp() || q.Time == b.Run }
+
+// search returns the last match in a series, and an unreadable backup that may be a better one.
+func (q Query) search(s Series, limit time.Time) (found, unreadable Backup) {
+	if !slices.ContainsFunc(s.Backups, q.Matches) {
+		return found, unreadable
+	}
+	for _, b := range slices.Backward(s.Backups) {
+		switch {
+		case q.names(b) && (b.Unreadable || q.Matches(b)):
+			return b, Backup{}
+		case q.Exact || found.Run != "":
+		case !limit.IsZero() && b.Time.After(limit):
+			unreadable = Backup{} // it is later still
+		case b.Unreadable:
+			unreadable = b
+		case q.Matches(b):
+			found = b
+		}
+	}
+	return found, unreadable
+}

@@ -1,0 +1,63 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"clade/raid/rule"
+)
+
+// lockDate returns until when a run locks its objects. Extending costs a request for each object of
+// the series, so the date includes a reserve, and stays until that is used up.
+func lockDate(previous, now time.Time, period time.Duration) time.Time {
+	latest := now.Add(period + period/4).UTC().Truncate(time.Second)
+	switch {
+	case period == 0:
+		return time.Time{}
+	case previous.Before(now.Add(period)) || previous.After(latest.Add(time.Hour)): // or the period was shortened
+		return latest
+	}
+	return previous
+}
+
+func (x *run) renewsLocks() bool { return !x.lockUntil.Equal(x.previous.LockedUntil) }
+
+// extendLocks makes m.LockedUntil true for the older objects that its backups need (B20).
+func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
+	if x.lock == 0 || rule.Off("BACKUP_EXTEND") {
+		return nil
+	}
+	needed := nameSet{}
+	needed.add(m)
+	var names []string
+	if x.renewsLocks() {
+		names = append(names, markerName)
+		for _, b := range m.Retained {
+			if b.Run == m.Run || !b.Expired.IsZero() {
+				continue
+			}
+			if old, err := x.manifest(ctx, b.Run); err == nil {
+				needed.add(old)
+			} else if !errors.Is(err, ErrDamaged) {
+				return err
+			}
+		}
+	}
+	for name := range x.sizes { // the listing predates this run's own objects
+		if needed[name] && (x.renewsLocks() || x.uncommitted(name)) {
+			names = append(names, x.path(name))
+		}
+	}
+	requests, ctx := errgroup.WithContext(ctx)
+	requests.SetLimit(8)
+	for _, name := range names {
+		requests.Go(func() error {
+			x.beat()
+			return x.store.lock(ctx, name, x.lockUntil)
+		})
+	}
+	return requests.Wait()
+}

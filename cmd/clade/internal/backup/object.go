@@ -1,0 +1,216 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"sync"
+	"time"
+
+	"filippo.io/age"
+	"github.com/klauspost/compress/zstd"
+
+	"clade/raid/rule"
+)
+
+// Every object is an age file that contains a zstd stream. The stream begins with a skippable frame
+// that holds the object's name. Names are never reused and the age recipient stays secret, so an
+// object that decrypts and has the expected name is authentic (B10).
+
+const (
+	skippableFrame = 0x184D2A50
+	windowBytes    = 1 << 20
+	windowBytesMax = 8 << 20
+)
+
+// The constructors fail only on invalid options.
+var (
+	encoders = sync.Pool{New: func() any {
+		z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(windowBytes),
+			zstd.WithEncoderLevel(zstd.SpeedFastest))
+		return z
+	}}
+	decoders = sync.Pool{New: func() any {
+		z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytesMax))
+		return z
+	}}
+)
+
+func nameFrame(name string) []byte {
+	frame := binary.LittleEndian.AppendUint32(nil, skippableFrame)
+	frame = binary.LittleEndian.AppendUint32(frame, uint32(len(name)))
+	return append(frame, name...)
+}
+
+// seal replaces the contents of a buffer with the stored form of what fill writes.
+func (r *Repository) seal(into *bytes.Buffer, name string, fill func(io.Writer) error) error {
+	into.Reset()
+	encrypted, err := age.Encrypt(into, r.key.Recipient())
+	if err != nil {
+		return err
+	}
+	if _, err := encrypted.Write(nameFrame(name)); err != nil {
+		return err
+	}
+	z := encoders.Get().(*zstd.Encoder)
+	defer encoders.Put(z)
+	defer z.Reset(nil) // the pool must not keep the buffer alive
+	z.Reset(encrypted)
+	if err := fill(z); err != nil {
+		return err
+	}
+	return errors.Join(z.Close(), encrypted.Close())
+}
+
+// unseal is the reverse of seal.
+func (r *Repository) unseal(into *bytes.Buffer, name string, stored io.Reader, limit int64) error {
+	decrypted, err := age.Decrypt(stored, r.key)
+	if errors.As(err, new(*age.NoIdentityMatchError)) {
+		return ErrWrongKey
+	} else if err != nil {
+		return errors.New("its encryption header is invalid") // age's error quotes arbitrary bytes
+	}
+	want := nameFrame(name)
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(decrypted, got); err != nil {
+		return err
+	}
+	if !bytes.Equal(got, want) && !rule.Off("BACKUP_NAME") {
+		return errors.New("it has the contents of another object")
+	}
+	z := decoders.Get().(*zstd.Decoder)
+	defer decoders.Put(z)
+	if err := z.Reset(decrypted); err != nil {
+		return err
+	}
+	into.Reset()
+	n, err := into.ReadFrom(io.LimitReader(z, limit+1))
+	if n > limit {
+		return errors.New("it is too large")
+	}
+	return err
+}
+
+func damaged(name string, cause error) error {
+	return fmt.Errorf("object %s is %w: %w", name, ErrDamaged, cause)
+}
+
+// download remembers a failed read, which must not be mistaken for damage.
+type download struct {
+	io.Reader
+	beat func()
+	err  error
+}
+
+func (d *download) Read(p []byte) (int, error) {
+	n, err := d.Reader.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		d.err = err
+	}
+	d.beat()
+	return n, err
+}
+
+// get reads an object's contents. The error is ErrDamaged if the object is missing or invalid.
+func (r *Repository) get(ctx context.Context, into *bytes.Buffer, name string, limit int64) error {
+	for attempt := 1; ; attempt++ {
+		stored, err := r.store.get(ctx, name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return damaged(name, fs.ErrNotExist)
+		} else if err != nil {
+			return err
+		}
+		in := &download{Reader: io.LimitReader(stored, 2*limit), beat: r.beat}
+		err = r.unseal(into, name, in, limit)
+		_ = stored.Close()
+		switch {
+		case err == nil:
+			return nil
+		case in.err == nil || badSector(in.err):
+			return damaged(name, err)
+		case attempt == 3:
+			return fmt.Errorf("cannot read %s: %w", name, in.err)
+		}
+	}
+}
+
+func (r *Repository) getJSON(ctx context.Context, name string, value any) error {
+	var text bytes.Buffer
+	if err := r.get(ctx, &text, name, jsonBytesMax); err != nil {
+		return err
+	}
+	var head versioned
+	if json.Unmarshal(text.Bytes(), &head) == nil && head.Version > Version {
+		return fmt.Errorf("%s was %w, in format %d; upgrade to read it", name, ErrNewer, head.Version)
+	}
+	if err := json.Unmarshal(text.Bytes(), value); err != nil {
+		return damaged(name, err)
+	}
+	return nil
+}
+
+// versioned is the contents of the marker, and the one key that all future manifests will have.
+type versioned struct {
+	Version int `json:"version"`
+}
+
+// putJSON stores an object and returns its size.
+func (r *Repository) putJSON(ctx context.Context, name string, value any, lockUntil time.Time) (int64, error) {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return 0, err
+	}
+	if len(text) > jsonBytesMax {
+		return 0, fmt.Errorf("%s would exceed the format's size limit", name)
+	}
+	var stored bytes.Buffer
+	err = r.seal(&stored, name, func(w io.Writer) error {
+		_, err := w.Write(text)
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return int64(stored.Len()), r.put(ctx, name, stored.Bytes(), lockUntil)
+}
+
+func (r *Repository) put(ctx context.Context, name string, data []byte, lockUntil time.Time) error {
+	if r.readOnly {
+		return errReadOnly
+	}
+	pace := func(n int) error {
+		r.beat()
+		return r.limiter.WaitN(ctx, n)
+	}
+	return r.store.put(ctx, name, &payload{bytes.NewReader(data), data, pace}, lockUntil)
+}
+
+func (r *Repository) delete(ctx context.Context, name string) error {
+	if r.readOnly {
+		return errReadOnly
+	}
+	r.beat()
+	return r.store.delete(ctx, name)
+}
+
+const burstBytes = 256 << 10
+
+// payload is an object that is read at the repository's rate limit.
+type payload struct {
+	io.ReadSeeker
+	data []byte
+	pace func(bytes int) error
+}
+
+func (p *payload) Read(into []byte) (int, error) {
+	n, err := p.ReadSeeker.Read(into[:min(len(into), burstBytes)])
+	if err != nil {
+		return n, err
+	}
+	return n, p.pace(n)
+}

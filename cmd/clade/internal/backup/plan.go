@@ -1,0 +1,78 @@
+package backup
+
+import (
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"clade/raid/rule"
+)
+
+// smallPartsMax is how many small parts a volume keeps before older ones are merged.
+const smallPartsMax = 64
+
+// plan decides which stored parts the next backup of a volume keeps, and which blocks it reads from
+// the snapshot. It does no I/O, and sees each part once, newest first.
+//
+// A part's block is live unless it has changed or a newer part has it. The live blocks of a dropped
+// part are read from the snapshot again, so neither compaction nor repair downloads data.
+type plan struct {
+	read    *blockSet // to be read from the snapshot
+	covered *blockSet // changed, or in a part seen so far
+	stored  *blockSet // has data in a kept part, so zeros must be recorded (B6)
+
+	dataBlocks uint64 // live in kept parts, and not zeros
+	budget     uint64 // blocks that compaction may still read (B7)
+	partBlocks uint64
+	smallParts int
+}
+
+func newPlan(changed *blockSet, partBlocks uint64, compact bool) *plan {
+	p := &plan{read: changed, covered: changed.Clone(), stored: roaring64.New(), partBlocks: partBlocks}
+	if compact {
+		p.budget = max(changed.GetCardinality(), partBlocks)
+	}
+	return p
+}
+
+// adopt keeps a part that an interrupted run has uploaded from the same snapshot (B15). All such
+// parts come before the first call of keeps.
+func (p *plan) adopt(x part) {
+	all := x.blocks()
+	data := x.Data.set()
+	p.dataBlocks += roaring64.AndNot(data, p.stored).GetCardinality()
+	p.stored.Or(data)
+	p.read.AndNot(all)
+	p.covered.Or(all)
+}
+
+// keeps reports whether a part of the previous backup stays.
+func (p *plan) keeps(x part, damaged bool) bool {
+	all := x.blocks()
+	live := roaring64.AndNot(all, p.covered)
+	p.covered.Or(all)
+	if live.IsEmpty() {
+		return false
+	}
+	repair := damaged && !rule.Off("BACKUP_REPAIR")
+	if repair || p.compacts(live.GetCardinality(), all.GetCardinality()) {
+		p.read.Or(live)
+		return false
+	}
+	data := x.Data.set()
+	p.dataBlocks += data.AndCardinality(live)
+	p.stored.Or(data)
+	return true
+}
+
+// compacts reports whether a part is worth rewriting, and charges it to the budget if so.
+func (p *plan) compacts(live, total uint64) bool {
+	wasteful := 2*live < total
+	if total < p.partBlocks/4 {
+		p.smallParts++
+		wasteful = wasteful || p.smallParts > smallPartsMax
+	}
+	if !wasteful || (live > p.budget && !rule.Off("BACKUP_BUDGET")) {
+		return false
+	}
+	p.budget -= live
+	return true
+}

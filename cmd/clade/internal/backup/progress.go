@@ -1,0 +1,31 @@
+package backup
+
+import "sync"
+
+// Progress says how far an operation has come. The total of a group grows with each member.
+type Progress struct{ DoneBytes, TotalBytes uint64 }
+
+// meter reports progress, from one goroutine at a time.
+type meter struct {
+	mu     sync.Mutex
+	state  Progress
+	report func(Progress) // may be nil
+}
+
+func (m *meter) add(done, total uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state.DoneBytes += done
+	m.state.TotalBytes += total
+	if m.report != nil {
+		m.report(m.state)
+	}
+}
+
+// metered returns a view of the repository that also reports whenever a request advances.
+func (r *Repository) metered(report func(Progress)) (*Repository, *meter) {
+	m := &meter{report: report}
+	view := *r
+	view.beat = func() { m.add(0, 0) }
+	return &view, m
+}

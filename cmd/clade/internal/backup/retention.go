@@ -1,0 +1,54 @@
+package backup
+
+import (
+	"slices"
+	"time"
+
+	"clade/raid/rule"
+)
+
+const day = 24 * time.Hour
+
+// Keep says for how many periods the first scheduled backup is kept. Periods are in UTC, and weeks
+// begin on Monday. With the zero value, nothing expires.
+type Keep struct{ Hourly, Daily, Weekly, Monthly int }
+
+// apply returns the list, oldest first, with surplus backups marked as expired. They leave the list
+// a day later, so that running restores can finish (B18).
+func (k Keep) apply(list []Retained, now time.Time) (out []Retained) {
+	wanted := k.wanted(list)
+	for i, b := range list {
+		stays := k == Keep{} || b.Manual || wanted[b.Run] || i == len(list)-1
+		if !stays && b.Expired.IsZero() {
+			b.Expired = now
+		}
+		inGrace := now.Sub(b.Expired).Abs() < day && !rule.Off("BACKUP_GRACE")
+		if b.Expired.IsZero() || inGrace {
+			out = append(out, b)
+		}
+	}
+	return out
+}
+
+// wanted counts only periods that have backups, in run order, so neither a pause nor a clock jump
+// erases the history (B23).
+func (k Keep) wanted(list []Retained) map[string]bool {
+	wanted := map[string]bool{}
+	keepFirst := func(count int, period func(time.Time) int64) {
+		first := map[int64]string{}
+		for _, b := range slices.Backward(list) {
+			at := period(b.Time.UTC())
+			if !b.Manual && b.Expired.IsZero() && (first[at] != "" || len(first) < count) {
+				first[at] = b.Run
+			}
+		}
+		for _, run := range first {
+			wanted[run] = true
+		}
+	}
+	keepFirst(k.Hourly, func(t time.Time) int64 { return t.Truncate(time.Hour).Unix() })
+	keepFirst(k.Daily, func(t time.Time) int64 { return t.Truncate(day).Unix() })
+	keepFirst(k.Weekly, func(t time.Time) int64 { return t.Truncate(7 * day).Unix() }) // Go's epoch is a Monday
+	keepFirst(k.Monthly, func(t time.Time) int64 { return int64(t.Year())*12 + int64(t.Month()) })
+	return wanted
+}

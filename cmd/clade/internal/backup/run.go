@@ -1,0 +1,254 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"clade/raid/rule"
+)
+
+// Source is a snapshot of one volume.
+type Source interface {
+	// Changes reports where the snapshot may differ from the snapshot base, or from zeros if base
+	// is empty. It returns ErrNoBase if the base is gone or unreadable.
+	Changes(ctx context.Context, base string, add func(Span)) error
+	// Read fills into with the contents of rising spans.
+	Read(ctx context.Context, spans []Span, into []byte) error
+}
+
+// Member is a volume to back up.
+type Member struct {
+	Volume
+	Source Source
+}
+
+// Job describes a run.
+type Job struct {
+	Series    string
+	Number    uint64 // above that of every run that has begun before
+	Committed string // the last committed run; empty in a new series
+
+	Cluster, ClusterName, Group string
+
+	Time      time.Time // of the snapshots
+	Members   []Member
+	Manual    bool // the backup never expires
+	Full      bool
+	NoCompact bool
+	Keep      Keep
+	Pinned    bool // a restore is running, so delete nothing
+
+	// Progress is optional. It is called often, also when only a request has advanced.
+	Progress func(Progress)
+	// Commit records the run in the cluster. It must fail if a later run has begun (B3).
+	Commit func(context.Context, *Result) error
+}
+
+// Result describes a finished run.
+type Result struct {
+	Run           string
+	Backups       int // in the series, without expired ones
+	ReadBytes     uint64
+	UploadedBytes uint64
+	Full          bool  // some volume did not build on the previous backup
+	SweepError    error // the run is committed, but old objects could not be deleted
+}
+
+// run is a Job in progress.
+type run struct {
+	*listing
+	job       Job
+	previous  *Manifest
+	lockUntil time.Time
+	meter     *meter
+	result    Result
+
+	objects int             // named so far
+	buffers [2]bytes.Buffer // one is filled while the other is uploaded
+}
+
+func (r *Repository) begin(ctx context.Context, job Job) (x *run, err error) {
+	x = &run{job: job, result: Result{Run: newRun(job.Number)}}
+	r, x.meter = r.metered(job.Progress)
+	if x.listing, x.previous, err = r.continueSeries(ctx, job.Series, job.Number-1, job.Committed); err != nil {
+		return nil, err
+	}
+	x.lockUntil = lockDate(x.previous.LockedUntil, time.Now(), r.lock)
+	return x, nil
+}
+
+// Run takes a backup, commits it, and then deletes the objects that are no longer needed.
+func (r *Repository) Run(ctx context.Context, job Job) (*Result, error) {
+	x, err := r.begin(ctx, job)
+	if err != nil {
+		return nil, err
+	}
+	leftovers, err := x.leftovers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	m := Manifest{Version: Version, Series: job.Series, Cluster: job.Cluster, ClusterName: job.ClusterName,
+		Group: job.Group, Time: job.Time.UTC().Truncate(time.Millisecond), Manual: job.Manual}
+	for _, member := range job.Members {
+		v, err := x.volume(ctx, member, leftovers[member.Serial])
+		if err != nil {
+			return nil, fmt.Errorf("volume %s: %w", member.Name, err)
+		}
+		m.Volumes = append(m.Volumes, v)
+	}
+	own := Retained{Run: x.result.Run, Time: m.Time, Manual: m.Manual}
+	m.Retained = job.Keep.apply(append(slices.Clone(x.previous.Retained), own), time.Now().UTC())
+	if err := x.commit(ctx, &m); err != nil {
+		return nil, err
+	}
+	// Locks end in batches, so most sweeps of a locked series would be wasted requests.
+	if r.lock == 0 || x.renewsLocks() {
+		if err := x.sweep(ctx, &m); !errors.Is(err, ErrLocked) {
+			x.result.SweepError = err
+		}
+	}
+	return &x.result, nil
+}
+
+// commit writes the manifest, now that all else is durable (B2), and has the cluster record it.
+func (x *run) commit(ctx context.Context, m *Manifest) error {
+	m.Run = x.result.Run
+	m.LockedUntil = x.lockUntil
+	if err := m.check(); err != nil {
+		return fmt.Errorf("cannot write the manifest: %w", err)
+	}
+	if err := x.extendLocks(ctx, m); err != nil {
+		return err
+	}
+	size, err := x.putJSON(ctx, x.path(manifestName(m.Run)), m, x.lockUntil)
+	if err != nil {
+		return err
+	}
+	x.result.UploadedBytes += uint64(size)
+	for _, b := range m.Retained {
+		if b.Expired.IsZero() {
+			x.result.Backups++
+		}
+	}
+	if err := x.job.Commit(ctx, &x.result); err != nil && !rule.Off("BACKUP_COMMIT_FIRST") {
+		return err
+	}
+	return nil
+}
+
+// uncommitted reports whether an object was written after the committed run. No sweep that is under
+// way can delete such an object.
+func (x *run) uncommitted(name string) bool {
+	_, number, _ := splitName(name)
+	_, committed, _ := splitName(x.job.Committed)
+	return number > committed
+}
+
+// leftovers returns what interrupted runs have uploaded from the same snapshots, by serial (B15).
+func (x *run) leftovers(ctx context.Context) (map[string][]Layer, error) {
+	found := map[string][]Layer{}
+	for _, name := range slices.Sorted(maps.Keys(x.sizes)) {
+		layer := Layer{Index: Object{name, x.sizes[name]}}
+		safe := x.uncommitted(name) || rule.Off("BACKUP_ADOPT_ABOVE")
+		if !safe || !strings.Contains(name, "/index-") || !layer.Index.valid() || x.fault(layer.Index) != nil {
+			continue
+		}
+		contents, err := x.index(ctx, name)
+		if errors.Is(err, ErrDamaged) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		same := slices.ContainsFunc(x.job.Members, func(m Member) bool {
+			return m.Serial == contents.Serial && (m.Snapshot == contents.Snapshot || rule.Off("BACKUP_ADOPT_SAME"))
+		})
+		for _, p := range contents.Parts {
+			if same && x.fault(p.Object) == nil {
+				layer.Parts = append(layer.Parts, p.Object)
+			}
+		}
+		if len(layer.Parts) > 0 {
+			found[contents.Serial] = append(found[contents.Serial], layer)
+		}
+	}
+	return found, nil
+}
+
+// volume backs up one member.
+func (x *run) volume(ctx context.Context, m Member, adopted []Layer) (Volume, error) {
+	var base Volume
+	for _, old := range x.previous.Volumes {
+		if old.Serial == m.Serial && old.Size <= m.Size && !x.job.Full {
+			base = old
+		}
+	}
+	p, kept, err := x.plan(ctx, m, base, adopted)
+	if errors.Is(err, ErrNoBase) || errors.Is(err, ErrDamaged) {
+		base.Snapshot = ""
+		if !rule.Off("BACKUP_FULL") { // B21: old data would show through the snapshot's holes
+			base.Layers = nil
+		}
+		p, kept, err = x.plan(ctx, m, base, adopted)
+	}
+	if err != nil {
+		return Volume{}, err
+	}
+	x.result.Full = x.result.Full || base.Snapshot == ""
+	uploaded, err := x.upload(ctx, m, p)
+	v := m.Volume
+	v.Layers = append([]Layer{}, slices.Concat(kept, adopted, uploaded)...) // never null in JSON
+	v.DataBytes = min(p.dataBlocks*BlockBytes, v.Size)
+	return v, err
+}
+
+// plan feeds the planner, and returns the layers that remain of the base.
+func (x *run) plan(ctx context.Context, m Member, base Volume, adopted []Layer) (p *plan, kept []Layer, err error) {
+	changed := roaring64.New()
+	if base.Snapshot != m.Snapshot {
+		err = m.Source.Changes(ctx, base.Snapshot, func(s Span) {
+			addRange(changed, s.Offset/BlockBytes, blocksIn(min(s.Offset+s.Bytes, m.Size)))
+			x.beat()
+		})
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	p = newPlan(changed, x.partBlocks, !x.job.NoCompact)
+	for _, layer := range adopted {
+		parts, err := x.parts(ctx, layer, m.Size)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, part := range parts {
+			p.adopt(part)
+		}
+	}
+	for _, layer := range slices.Backward(base.Layers) {
+		if err := x.fault(layer.Index); err != nil {
+			return nil, nil, err
+		}
+		parts, err := x.parts(ctx, layer, base.Size)
+		if err != nil {
+			return nil, nil, err
+		}
+		layer.Parts = nil
+		for _, part := range parts {
+			if p.keeps(part, x.fault(part.Object) != nil) {
+				layer.Parts = append(layer.Parts, part.Object)
+			}
+		}
+		if len(layer.Parts) > 0 {
+			kept = append(kept, layer)
+		}
+	}
+	slices.Reverse(kept)
+	return p, kept, nil
+}

@@ -1,0 +1,88 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"filippo.io/age"
+)
+
+// No error in this file may quote a file's contents.
+
+func readSecret(file string) (string, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return "", err
+	}
+	text, err := io.ReadAll(io.LimitReader(f, 1<<20))
+	return string(text), errors.Join(err, f.Close())
+}
+
+// ReadKey returns the key in an age identity file.
+func ReadKey(file string) (string, error) {
+	text, err := readSecret(file)
+	if err != nil {
+		return "", fmt.Errorf("cannot read the key file: %w", err)
+	}
+	for line := range strings.Lines(text) {
+		if key, err := age.ParseX25519Identity(strings.TrimSpace(line)); err == nil {
+			return key.String(), nil
+		}
+	}
+	return "", fmt.Errorf("%s is not a key file: it contains no valid age identity", file)
+}
+
+func generateKey() (string, error) {
+	key, err := age.GenerateX25519Identity()
+	if err != nil {
+		return "", err
+	}
+	return key.String(), nil
+}
+
+func writeKey(file, key string) error {
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return fmt.Errorf("cannot create the key file: %w", err)
+	}
+	_, err = fmt.Fprintf(f, "# The key of a Clade backup repository. No backup can be restored without it.\n%s\n", key)
+	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(file))
+	}
+	return syncDirectory(os.Open(filepath.Dir(file)))
+}
+
+// ReadCredentials returns the S3 keys in an AWS credentials file or an environment file. If the
+// file has several profiles, it takes the default profile.
+func ReadCredentials(file string) (access, secret string, err error) {
+	text, err := readSecret(file)
+	if err != nil {
+		return "", "", fmt.Errorf("cannot read the credentials: %w", err)
+	}
+	if _, profile, ok := strings.Cut("\n"+text, "\n[default]"); ok {
+		text, _, _ = strings.Cut(profile, "\n[")
+	}
+	for line := range strings.Lines(text) {
+		name, value, _ := strings.Cut(strings.TrimPrefix(line, "export "), "=")
+		value = strings.Trim(strings.TrimSpace(value), `"'`)
+		switch strings.ToLower(strings.TrimSpace(name)) {
+		case "aws_access_key_id":
+			if access != "" {
+				return "", "", fmt.Errorf("%s contains several credentials; use a file with only one profile", file)
+			}
+			access = value
+		case "aws_secret_access_key":
+			secret = value
+		}
+	}
+	if access == "" || secret == "" {
+		return "", "", fmt.Errorf("%s contains no credentials; it needs the lines AWS_ACCESS_KEY_ID=ID and "+
+			"AWS_SECRET_ACCESS_KEY=SECRET", file)
+	}
+	return access, secret, nil
+}

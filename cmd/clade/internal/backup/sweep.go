@@ -1,0 +1,119 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strings"
+
+	"clade/raid/rule"
+)
+
+// nameSet holds names of objects, relative to their series.
+type nameSet map[string]bool
+
+func (s nameSet) add(m *Manifest) {
+	s[manifestName(m.Run)] = true
+	for _, o := range m.objects() {
+		s[o.Name] = true
+	}
+}
+
+// sweep deletes the objects of lower runs that no retained backup needs. Later runs refer only to
+// objects that m needs or that are newer, so a sweep is safe however late it happens (B4).
+func (x *run) sweep(ctx context.Context, m *Manifest) error {
+	if x.job.Pinned && !rule.Off("BACKUP_PINNED") {
+		return nil
+	}
+	l, err := x.listSeries(ctx, x.id)
+	if err == nil {
+		err = l.checkNumbers(math.MaxUint64)
+	}
+	if err != nil {
+		return err
+	}
+	needed := nameSet{}
+	needed.add(m)
+	for _, b := range m.Retained {
+		if kept, err := l.manifest(ctx, b.Run); err == nil {
+			needed.add(kept)
+		} else if !rule.Off("BACKUP_UNREADABLE") { // B5
+			return fmt.Errorf("nothing was deleted, because the backup of %s is unreadable: %w", stamp(b.Time), err)
+		}
+	}
+	for name := range l.sizes {
+		if _, number, _ := splitName(name); number >= x.job.Number && !rule.Off("BACKUP_LOWER_RUNS") {
+			needed[name] = true
+		}
+	}
+	return l.deleteExcept(ctx, needed)
+}
+
+// deleteExcept deletes manifests first, so that an interruption leaves no incomplete backup. If
+// objects are locked, it deletes the others and returns ErrLocked.
+func (l *listing) deleteExcept(ctx context.Context, needed nameSet) (locked error) {
+	for _, run := range l.runs() {
+		name := manifestName(run)
+		if needed[name] || rule.Off("BACKUP_MANIFESTS_FIRST") {
+			continue
+		}
+		err := l.delete(ctx, l.path(name))
+		if errors.Is(err, ErrLocked) {
+			locked = err
+			var m *Manifest
+			if m, err = l.manifest(ctx, run); err == nil {
+				needed.add(m)
+			}
+		}
+		if err != nil && !errors.Is(err, ErrDamaged) {
+			return err
+		}
+		delete(l.sizes, name)
+	}
+	for _, name := range slices.Sorted(maps.Keys(l.sizes)) {
+		if needed[name] || needed[strings.TrimSuffix(name, damagedSuffix)] {
+			continue
+		}
+		if err := l.delete(ctx, l.path(name)); errors.Is(err, ErrLocked) {
+			locked = err
+		} else if err != nil {
+			return err
+		}
+	}
+	return locked
+}
+
+// Forget deletes the backups of some runs. It is a run without data, which repeats the committed
+// manifest with fewer retained backups. Locked backups expire instead, and SweepError is ErrLocked.
+func (r *Repository) Forget(ctx context.Context, job Job, runs []string) (*Result, error) {
+	x, err := r.begin(ctx, job)
+	switch {
+	case err != nil:
+		return nil, err
+	case job.Pinned:
+		return nil, errors.New("a restore is reading this series; try again when it has finished")
+	case job.Committed == "" || slices.Contains(runs, job.Committed) || slices.Contains(runs, x.previous.origin()):
+		return nil, errors.New("the newest backup can only be deleted with its whole series")
+	}
+	m := *x.previous
+	m.Retained = slices.DeleteFunc(slices.Clone(m.Retained), func(b Retained) bool {
+		return slices.Contains(runs, b.Run)
+	})
+	if err := x.commit(ctx, &m); err != nil {
+		return nil, err
+	}
+	x.result.SweepError = x.sweep(ctx, &m)
+	return &x.result, nil
+}
+
+// DeleteSeries deletes all backups of a series that no cluster continues.
+func (r *Repository) DeleteSeries(ctx context.Context, series string) error {
+	l, err := r.listSeries(ctx, series)
+	if err != nil {
+		return err
+	}
+	return l.deleteExcept(ctx, nameSet{})
+}
