@@ -17,9 +17,12 @@ import (
 	"clade/cluster/admin/service"
 )
 
-var rewriteRoutes = flag.Bool("rewrite", false, "regenerate the table of routes in docs/admin-api.md")
+var rewriteRoutes = flag.Bool("rewrite", false, "regenerate the table of routes in docs/reference-api.md")
 
-const apiPage = "../../docs/admin-api.md"
+const (
+	apiPage    = "../../docs/admin-api.md"
+	routesPage = "../../docs/reference-api.md"
+)
 
 // description is the part of an OpenAPI description that the table of routes shows.
 type description struct {
@@ -85,12 +88,12 @@ func TestTheManualListsTheRoutesOfTheOpenAPIDescription(t *testing.T) {
 		table += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", route.Pattern, op.Summary,
 			strings.Join(options, ", "), op.RequestBody.typeName(), strings.TrimSpace(response))
 	}
-	page := string(must(os.ReadFile(apiPage)))
+	page := string(must(os.ReadFile(routesPage)))
 	want := regexp.MustCompile(`(?s)<!-- begin routes -->.*<!-- end routes -->`).ReplaceAllLiteralString(page,
 		"<!-- begin routes -->\n"+table+"<!-- end routes -->")
 	switch {
 	case *rewriteRoutes:
-		if err := os.WriteFile(apiPage, []byte(want), 0o644); err != nil {
+		if err := os.WriteFile(routesPage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	case page != want || !strings.Contains(page, table):

@@ -29,8 +29,8 @@ var releaseSurface = flag.Bool("surface.release", false, "add what is new to tes
 
 const surfaceFile = "testdata/surface.txt"
 
-// What a release offers to programs stays in every later one (docs/compatibility.md). testdata/surface.txt lists it, a line each; a line is
-// added by a release and never taken out.
+// What a release offers to programs stays in every later one (docs/upgrade.md).
+// testdata/surface.txt lists it, a line each; a line is added by a release and never taken out.
 func TestSurfaceStays(t *testing.T) {
 	now := surface(t)
 	promised := strings.Split(strings.TrimSpace(readText(t, surfaceFile)), "\n")
