@@ -113,7 +113,8 @@ soak: ## fresh simulated clusters for MINUTES=n, a process a core
 	done; wait
 
 mutations: ## switch the protocol's rules off one by one: the tests must notice each
-	$(GO) test -tags mutation -count=1 -p 1 -run 'Mutation' ./raid/owner ./raid/blockmap ./store ./store/disktest ./membership ./membership/plan ./cluster/... ./integration/sim
+	$(GO) test -tags mutation -count=1 -p 1 -timeout $(TIMEOUT) -vet=off -run Mutation \
+	  $$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
 
 fuzz: ## every fuzz target for FUZZTIME=30s
 	@set -e; $(GO) list ./... | while read -r p; do \
