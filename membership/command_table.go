@@ -87,6 +87,20 @@ var commands = byName(
 	core[SetLose]("set_lose"),
 	operators[SetDelete]("set_delete"),
 
+	nodes[RepositorySet]("repository_set").grantsAccess(),
+	nodes[RepositoryRemove]("repository_remove").grantsAccess(),
+	nodes[BackupSchedule]("backup_schedule"),
+	nodes[BackupRequest]("backup_request"),
+	nodes[BackupRestore]("backup_restore"),
+	nodes[RepositoryFail]("repository_fail"),
+	nodes[BackupSync]("backup_sync"),
+	nodes[BackupUpdate]("backup_update"),
+	nodes[BackupBegin]("backup_begin"),
+	nodes[BackupProgress]("backup_progress"),
+	nodes[BackupCommit]("backup_commit"),
+	nodes[BackupEnd]("backup_end"),
+	nodes[RestoreProgress]("restore_progress"),
+
 	operators[HostAdd]("host_add"),
 	operators[HostRemove]("host_remove"),
 	operators[VolumeAttach]("attach"),
@@ -208,5 +222,5 @@ func ParseCommand(typ string, body []byte) (Body, error) {
 	return b, nil
 }
 
-// GrantsAccess reports whether a command creates or revokes credentials: tokens and invites.
+// GrantsAccess reports whether a command changes credentials: tokens, invites and repositories.
 func GrantsAccess(typ string) bool { return commands[typ].keys }

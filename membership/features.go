@@ -86,6 +86,7 @@ const (
 	CapGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found
 	CapCreateDryRun  Capability = 12 // nodes can check a Create without proposing it
 	CapRewind        Capability = 12 // Force.Rewind
+	CapBackups       Capability = 12 // Groups.Backups, SetBackup
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -63,6 +63,8 @@ type Groups struct {
 	Skipped []SetNumbers `json:"skipped,omitempty"`
 	// Detached lists the undo snapshots that volumes may have had when they left a rollback (G13).
 	Detached []DetachedMember `json:"detached,omitempty"`
+	// Backups is here because its rows own sets, and change together with them. Feature level 12.
+	Backups Backups `json:"backups,omitzero"`
 
 	byVolume map[raid.VolumeID]GroupID // only for lookups
 }
@@ -135,7 +137,7 @@ func (t *Groups) valid(s *State) bool {
 	sorted := func(l []*Set) bool {
 		return !slices.Contains(l, nil) && slices.IsSortedFunc(l, func(a, b *Set) int { return compareSet(a, b.ID) })
 	}
-	return len(t.All) <= MaxGroups && sorted(t.Sets) && sorted(t.Taking)
+	return len(t.All) <= MaxGroups && sorted(t.Sets) && sorted(t.Taking) && !slices.Contains(t.Backups.Series, nil)
 }
 
 // Name returns the name of a group.
@@ -389,6 +391,7 @@ func (c *GroupDelete) apply(s *State, _ Header) Result {
 	belongs := func(set *Set) bool { return set.Group == g.ID }
 	t.Sets, t.Taking = without(t.Sets, belongs), without(t.Taking, belongs)
 	t.All = without(t.All, func(other *Group) bool { return other.ID == g.ID })
+	t.dropSubject(Subject{Group: g.ID})
 	t.indexVolumes()
 	return Result{}
 }

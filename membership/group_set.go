@@ -81,7 +81,11 @@ const (
 	SetScheduled SetKind = "scheduled" // it expires, and gives way on full disks
 	SetUndo      SetKind = "undo"      // the contents before a rollback
 	SetPoint     SetKind = "point"     // a recovery point, until the members' replication links pin it
+	SetBackup    SetKind = "backup"    // it lives as long as the row of a series names it
 )
+
+// Internal reports whether such sets serve replication or backups. Operators do not manage them.
+func (k SetKind) Internal() bool { return k == SetPoint || k == SetBackup }
 
 // Set is the row of a set. It is immutable once State holds it.
 type Set struct {
@@ -276,7 +280,7 @@ func (t *Groups) Expendable(x *Set, pins SetPins) bool {
 func (p SetPins) Refusal(s *State, x *Set) error {
 	v := p[x.ID]
 	switch {
-	case v == nil || x.Kind == SetPoint || rule.Off("G11_PINNED"):
+	case v == nil || x.Kind.Internal() || rule.Off("G11_PINNED"):
 		return nil
 	case v.ExportOf(x.SnapshotID(v.ID())) != nil:
 		return fmt.Errorf("group snapshot %q is %w: its snapshot of volume %s is exported; unexport that first",
@@ -322,6 +326,7 @@ func (c *SetBegin) Check(s *State) ([]raid.VolumeID, error) {
 	switch {
 	case len(volumes) == 0:
 		return nil, fmt.Errorf("a group snapshot needs at least one volume: %w", ErrInvalid)
+	case c.Kind == SetBackup && c.Group == 0 && t.Backups.awaitsSet(c.Name):
 	case c.Kind != SetManual && c.Kind != SetPoint && (c.Kind != SetScheduled || c.Group == 0):
 		return nil, fmt.Errorf("group snapshot of the kind %.20q: %w", c.Kind, ErrInvalid)
 	}
@@ -468,6 +473,7 @@ func (c *SetDelete) apply(s *State, _ Header) Result {
 		return Result{Err: err}
 	}
 	s.Groups.Sets = without(s.Groups.Sets, func(other *Set) bool { return other == x })
+	s.Groups.noteEviction(x)
 	return Result{}
 }
 
@@ -538,6 +544,7 @@ func (c *Delete) CheckGroups(s *State) error {
 
 // dropVolume forgets a deleted volume.
 func (t *Groups) dropVolume(vol raid.VolumeID) {
+	t.dropSubject(Subject{Vol: vol})
 	if g := t.Of(vol); g != nil {
 		t.leave(new(*g), []raid.VolumeID{vol})
 	}

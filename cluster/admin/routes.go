@@ -65,6 +65,10 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("POST "+lowlevel.PathReceive, membership.RoleAdmin, s.receive, "volume")
 		route("POST "+lowlevel.PathCopy, membership.RoleAdmin, s.copySnapshot)
 		route("POST "+lowlevel.PathBlocks, membership.RoleAdmin, s.blocks, "volume")
+		route("POST "+lowlevel.PathBackupWork, membership.RoleAdmin, serveJSON(s.agents.work))
+		route("POST "+lowlevel.PathBackupReport, membership.RoleAdmin, serveJSON(s.agents.report))
+		route("POST "+lowlevel.PathBackupSet, membership.RoleAdmin, serveJSON(s.agents.set))
+		route("GET "+lowlevel.PathBackupSecrets, membership.RoleAdmin, s.agents.secrets, "repository")
 		for _, r := range s.resources {
 			mux.Handle(r.Pattern, needs(r.Role, r.Handler))
 		}
@@ -320,8 +324,8 @@ func mayTokens(c caller, q *wire.AdminRequest) error {
 		return nil
 	}
 	if membership.GrantsAccess(q.Type) {
-		return errors.New("tokens are created and revoked on a node, or over https with an admin token; " +
-			"admin.tcp has no authentication")
+		return errors.New("tokens and backup repositories are changed on a node, or over https with an admin " +
+			"token; admin.tcp has no authentication")
 	}
 	return nil
 }

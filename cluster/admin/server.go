@@ -44,6 +44,7 @@ type Server struct {
 	work      *background.Work
 	resources []rest.Route
 	groups    service.Groups
+	agents    *backupAgents
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
 }
@@ -58,6 +59,8 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		manager.EnableReplication(work.Replicator, s.audit)
 		manager.Events = s.listEvents
 		manager.Invitations = invitations{backend{s}}
+		s.agents = &backupAgents{backend: backend{s}, polls: map[string]agentPoll{}}
+		manager.Backups.Agents = s.agents
 		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)
 		if err := s.open(); err != nil {
 			return nil, errors.Join(err, s.Close())

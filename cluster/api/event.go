@@ -28,6 +28,7 @@ const (
 	EventVolume        = "volume"         // anything else about a volume, such as a scrub or a repair
 	EventDisk          = "disk"           // a disk was added, removed or replaced, or changed its state
 	EventShelf         = "shelf"          // a shelf was added, or its number is taken
+	EventBackup        = "backup"         // backups began to fail, or continue in a new series
 	EventNode          = "node"           // anything else about a node
 )
 

@@ -51,6 +51,7 @@ type Volume struct {
 	Replication *Replication      `json:"replication,omitempty" doc:"Omitted if the volume is not replicated"`
 	Group       string            `json:"group,omitempty" doc:"Omitted if the volume is in no group"`
 	Labels      map[string]string `json:"labels,omitempty"`
+	Backups     []BackupSeries    `json:"backups,omitempty" doc:"The backup series that it is in"`
 }
 
 // IO is a volume's load, averaged over about two seconds.

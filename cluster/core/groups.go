@@ -144,7 +144,7 @@ func (d *groupDuty) answer(n *Node, r groups.Result) {
 			n.adminEnd(n.admin.open[i].req, out)
 		}
 	}
-	if r.Set == nil || r.Set.Kind == membership.SetPoint {
+	if r.Set == nil || r.Set.Kind.Internal() {
 		end()
 		return
 	}
@@ -164,6 +164,10 @@ func (d *groupDuty) obey(n *Node, from raid.NodeID, o groups.Order) {
 		return
 	}
 	if v.Map != nil {
+		row := n.State().Groups.Begun(o.Set)
+		if o.Step == groups.Prepare && row != nil && row.Kind == membership.SetBackup {
+			v.pool.noteTightness(n.State(), v.Volume)
+		}
 		v.Map.Member.Obey(from, o)
 		n.takeFront()
 		return

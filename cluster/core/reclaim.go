@@ -242,7 +242,8 @@ func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
 	if step >= wire.ReclaimSnapshot && p.Relieves {
 		return true
 	}
-	return step == wire.ReclaimPoints && p.Replication != nil && p.Replication.Expendable
+	hasPoints := p.Replication != nil && p.Replication.Expendable
+	return step == wire.ReclaimPoints && (hasPoints || p.BackupExpendable)
 }
 
 // waitsForOthers reports whether a short volume defers a step of its own, because another volume

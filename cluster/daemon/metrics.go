@@ -284,7 +284,8 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 		out = append(out, gauge("clade_volume_size_bytes", "Size of a volume.", float64(v.SizeBytes), "volume", v.Address))
 		out = append(out, collectSpace(v)...)
 	}
-	return slices.Concat(out, collectRacks(s), collectSmart(s), collectReplication(s), collectGroups(s))
+	return slices.Concat(out, collectRacks(s), collectSmart(s), collectReplication(s), collectGroups(s),
+		collectBackups(s))
 }
 
 // collectProgress returns the progress of resyncs and the scrub of a volume that is served here.

@@ -8,7 +8,7 @@ var enums = map[string]string{
 	"Error.code": "invalid unauthorized forbidden not_found no_route exists no_room too_few_nodes in_use too_deep " +
 		"open_to_all wrong_node needs_upgrade conflict changed damaged too_large no_answer unfinished",
 	"Event.kind": "command failover handoff serving node_joined node_removed node_down node_up leader " +
-		"volume_created volume_deleted degraded in_sync migration deletion problem volume disk node shelf",
+		"volume_created volume_deleted degraded in_sync migration deletion problem volume disk node shelf backup",
 	"Node.state":            "up down booting",
 	"Disk.state":            "ok missing failed detached unreachable",
 	"Token.role":            "metrics read admin",

@@ -22,8 +22,8 @@ func authenticated[In, Out any](serve func(context.Context, *In) (int, Out, erro
 	return func(ctx context.Context, in *In) (status int, out Out, _ error) {
 		if ctx.Value(anonymousKey{}) != nil {
 			return 0, out, &api.Error{Status: http.StatusForbidden, Refused: true, Code: api.CodeForbidden,
-				Message: "peers and invitations are managed on a node, or over https with an admin token; " +
-					"admin.tcp has no authentication"}
+				Message: "peers, invitations and backup repositories are managed on a node, or over https with an " +
+					"admin token; admin.tcp has no authentication"}
 		}
 		return serve(ctx, in)
 	}

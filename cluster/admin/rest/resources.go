@@ -75,6 +75,8 @@ func Routes(s *service.Service) []Route {
 		eventRoutes(r, s)
 		groupRoutes(r, service.NewGroups(s))
 		groupSnapshotRoutes(r, service.NewGroups(s))
+		repositoryRoutes(r, s.Backups)
+		backupRoutes(r, s.Backups)
 	}
 	hostRoutes(r, s)
 	nodeRoutes(r, s)

@@ -76,7 +76,7 @@ func (s Groups) findSet(ctx context.Context, read func(context.Context) (*Status
 			x, next = state.Groups.SetNamed(0, name), "write GROUP@NAME; "+next
 		}
 	}
-	if x == nil {
+	if x == nil || x.Kind == membership.SetBackup {
 		return nil, foundSet{}, fail(api.CodeNotFound, next, "there is no group snapshot %.300q", name)
 	}
 	return st, foundSet{x, state}, nil
@@ -101,7 +101,7 @@ func (s Groups) Snapshots(ctx context.Context, query api.GroupSnapshotQuery) ([]
 	list := []api.GroupSnapshot{}
 	for _, x := range state.Groups.Sets {
 		// The row of a recovery point exists only for a moment, on the primary.
-		if (group == nil || uint64(x.Group) == group.ID) && x.Kind != membership.SetPoint {
+		if (group == nil || uint64(x.Group) == group.ID) && !x.Kind.Internal() {
 			list = append(list, *foundSet{x, state}.resource())
 		}
 	}

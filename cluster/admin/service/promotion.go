@@ -77,6 +77,7 @@ func (r *Replication) promote(ctx context.Context, it *replicated, opt api.Promo
 		p.point = chosen
 	}
 	result := p.describe(time.Now())
+	r.cluster.describeBackups(ctx, it, result)
 	if opt.DryRun {
 		return result, err
 	}

@@ -80,6 +80,7 @@ type Service struct {
 	Racks       Racks
 	Settings    Settings
 	Shelves     Shelves
+	Backups     *Backups
 	Replication *Replication // nil until EnableReplication
 	Invitations Invitations  // only a node sets it
 	// Events answers a query for events. Only a node sets it.
@@ -95,7 +96,7 @@ func New(node Backend) *Service {
 	g := gateway{node: node}
 	x := newCreations()
 	return &Service{Monitoring: Monitoring{g}, Clones: &Clones{g, x}, Classes: Classes{g}, Racks: Racks{g},
-		Settings: Settings{g}, Shelves: Shelves{g}, node: node, cluster: g, creations: x}
+		Settings: Settings{g}, Shelves: Shelves{g}, Backups: &Backups{cluster: g}, node: node, cluster: g, creations: x}
 }
 
 // Sync returns when the node knows of every change that was committed before the call.

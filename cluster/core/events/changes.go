@@ -14,7 +14,7 @@ import (
 
 // Changes derives events by comparing the replicated state before and after each command.
 type Changes struct {
-	before membership.State       // only Nodes, Disks, Volumes and Shelves
+	before membership.State       // only Nodes, Disks, Volumes, Shelves and the backup series
 	moved  map[raid.VolumeID]bool // volumes whose new owner has yet to serve them
 }
 
@@ -28,6 +28,7 @@ func (c *Changes) Reset(s *membership.State) {
 func (c *Changes) remember(s *membership.State) {
 	b := &c.before
 	b.Shelves = s.Shelves
+	b.Backups().Series = s.Backups().Series
 	b.Nodes, b.Disks = append(b.Nodes[:0], s.Nodes...), append(b.Disks[:0], s.Disks...)
 	head, tail := membership.ChangedSpan(b.Volumes, s.Volumes) // a command replaces the volumes that it changes
 	b.Volumes = slices.Replace(b.Volumes, head, len(b.Volumes)-tail, s.Volumes[head:len(s.Volumes)-tail]...)
@@ -43,6 +44,7 @@ func (c *Changes) Applied(s *membership.State, r *membership.Result) []api.Event
 	d.disks()
 	d.volumes()
 	d.shelves()
+	d.backups()
 	// A node of an earlier release has no events: its commands are known only from the audit log.
 	if n := s.Node(r.By); r.Note != nil && n != nil && !membership.CapEvents.At(n.MaxFeature) {
 		d.add(api.EventCommand, api.EventObjects{}, "%s", r.Note.Text).By = api.ByOperator
@@ -160,6 +162,29 @@ func (d *diff) diskChanged(was, x *membership.Disk) {
 	case x.Rebuilding && !was.Rebuilding:
 		e := add("is lost, and is being rebuilt on other disks")
 		e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeStarted
+	}
+}
+
+// backups reports what agents have met. Successful runs are too many to be events.
+func (d *diff) backups() {
+	if d.r.Type != "backup_begin" && d.r.Type != "backup_end" { // these two keep the order of the rows
+		return
+	}
+	for i, x := range d.s.Backups().Series {
+		was := d.before.Backups().Series[i]
+		var what string
+		switch {
+		case x.ID != was.ID:
+			what = fmt.Sprintf("starts over in a new series: series %s has lost its newest manifest, or has runs "+
+				"that this cluster has not made. Its backups stay", was.ID)
+		case x.Failures == 1 && was.Failures == 0:
+			what = "has failed: " + x.Error
+		default:
+			continue
+		}
+		e := d.add(api.EventBackup, About(d.s, x.Vol, 0), "the backup of %s to %s %s",
+			strings.TrimPrefix(x.Text(d.s), "--"), x.Repository, what)
+		e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeFailed
 	}
 }
 

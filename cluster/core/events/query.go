@@ -17,7 +17,7 @@ var Kinds = []string{
 	api.EventCommand, api.EventFailover, api.EventHandoff, api.EventServing, api.EventNodeJoined, api.EventNodeRemoved,
 	api.EventNodeDown, api.EventNodeUp, api.EventLeader, api.EventVolumeCreated, api.EventVolumeDeleted,
 	api.EventDegraded, api.EventInSync, api.EventMigration, api.EventDeletion, api.EventProblem, api.EventVolume,
-	api.EventDisk, api.EventNode, api.EventShelf,
+	api.EventDisk, api.EventNode, api.EventShelf, api.EventBackup,
 }
 
 // Filter selects events. Its zero value selects all.

@@ -97,13 +97,22 @@ func (m *Map) evictScheduled(s *blockmap.Snapshot, benefit Benefit, needy string
 }
 
 // evictPoints deletes the oldest of some points that is from the volume's time as a replica.
-// Without one, it unpins a primary's points, and the map then deletes them.
+// Without one, it deletes the oldest set of a backup. Last, it unpins a primary's points, and the
+// map then deletes them.
 func (m *Map) evictPoints(points []blockmap.Snapshot, benefit Benefit, needy string, log func(string)) {
 	have, _ := m.Blocks.Snapshots.Have()
 	have.Snapshots = points
 	if s := replication.Leftover(&have); s != nil {
 		m.beginEviction(s, benefit, len(m.reclaim.siblings) > 0)
 		m.deletePoint(s, needy+" is running out of space", log)
+		return
+	}
+	if i := slices.IndexFunc(points, m.Member.ofBackup); i >= 0 {
+		s := &points[i]
+		m.beginEviction(s, benefit, true)
+		log(fmt.Sprintf("deleting snapshot %q, so the next backup will be a full one: %s is running out of space",
+			s.Name, needy))
+		m.v.node.Wants.Commands = append(m.v.node.Wants.Commands, &membership.SetDelete{Set: membership.SetOf(s.ID)})
 		return
 	}
 	m.beginEviction(&points[0], benefit, false)

@@ -102,8 +102,18 @@ func (g *Member) prepare(row *membership.Set) error {
 		return blockmap.ErrBusy
 	case row.Kind == membership.SetScheduled && g.v.Map.short(): // the set would have to give way immediately
 		return blockmap.ErrFull
+	case row.Kind == membership.SetBackup && g.tooFullForBackup(row):
+		return fmt.Errorf("%w: backups continue when usage is below 90 %%; see clade df", membership.ErrNoSpace)
 	}
 	return g.blocks().CheckCut(row.Name)
+}
+
+// tooFullForBackup keeps a series whose set has given way from starting one full upload after
+// another, none of which could finish (B16).
+func (g *Member) tooFullForBackup(row *membership.Set) bool {
+	m := g.v.Map
+	series := g.state().Backups.SeriesOfSet(row.Name)
+	return series != nil && series.Evicted && (m.tight() || m.reclaim.othersTight) && !rule.Off("B16_WAIT")
 }
 
 // takeCut takes the snapshot and begins the hold, once for each set (G5).
@@ -116,7 +126,7 @@ func (g *Member) takeCut(row *membership.Set) (err error) {
 	}
 	m := g.v.Map
 	s := blockmap.Snapshot{ID: row.SnapshotID(g.v.ID), Name: row.Name, TimeMs: row.TimeMs, Size: g.v.Conf.SizeBytes()}
-	if row.Kind == membership.SetPoint {
+	if row.Kind.Internal() {
 		s.Flags = blockmap.Point
 	}
 	token := m.Ask(func(k *blockmap.Keeper, token uint64) { err = k.Sets.Cut(g.node.now, token, s) },

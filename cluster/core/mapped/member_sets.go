@@ -48,7 +48,7 @@ func (g *Member) listed(r blockmap.Result) blockmap.Result {
 	r.Snapshots = all[:0]
 	for _, s := range all {
 		switch set := g.state().SetWith(g.v.ID, s.ID); {
-		case s.Flags&ofSet != ofSet, set != nil && set.Kind == membership.SetPoint:
+		case s.Flags&ofSet != ofSet, set != nil && set.Kind.Internal():
 		case set != nil && set.Kind == membership.SetScheduled:
 			s.Flags = s.Flags&^blockmap.Temporary | blockmap.Scheduled
 		case set != nil:
@@ -74,6 +74,10 @@ func (g *Member) describe(s *blockmap.Snapshot, out *wire.Snapshot) {
 	if set == nil {
 		return
 	}
+	if set.Kind == membership.SetBackup {
+		out.PinnedBy = append(out.PinnedBy, "backup")
+		return
+	}
 	out.Set, out.PinnedBy = set.ID.String(), append(out.PinnedBy, "group")
 	if group := g.state().Group(set.Group); group != nil {
 		out.Group = group.Name
@@ -86,6 +90,10 @@ func (g *Member) refusal(s *blockmap.Snapshot, action, command string, more ...a
 	set := g.state().SetWith(g.v.ID, s.ID)
 	if set == nil {
 		return nil
+	}
+	if set.Kind == membership.SetBackup {
+		return fmt.Errorf("snapshot %q is %w by backups, as the base of the next increment; "+
+			"to end them, see: clade backup schedule --help", s.Name, membership.ErrInUse)
 	}
 	name := g.state().SetName(set)
 	return fmt.Errorf("snapshot %q is %w by the group snapshot %q, and cannot be %s alone; use: %s",
@@ -121,12 +129,21 @@ func (g *Member) reconcile(have *blockmap.Result) {
 	}
 }
 
-// addExpendable adds the members of scheduled sets that may give way on full disks to kinds. Each
-// group's schedule decides as a volume's does.
+// ofBackup reports whether a snapshot is a member of a backup's set.
+func (g *Member) ofBackup(s blockmap.Snapshot) bool {
+	set := g.state().SetWith(g.v.ID, s.ID)
+	return set != nil && set.Kind == membership.SetBackup
+}
+
+// addExpendable adds the members of sets that may give way on full disks to kinds. Each group's
+// schedule decides as a volume's does. The sets of backups go last, with recovery points (B16).
 func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Result, nowMs int64) {
 	byGroup := map[membership.GroupID][]blockmap.Snapshot{}
 	for _, s := range have.Snapshots {
 		set := g.state().SetWith(g.v.ID, s.ID)
+		if g.ofBackup(s) && !rule.Off("B16") {
+			kinds[s.Gen] = wire.HoldPoints
+		}
 		if set != nil && s.Flags&blockmap.Scheduled != 0 && g.node.Groups.expendable(set) {
 			s.Flags &^= blockmap.Pinned // by the set
 			byGroup[set.Group] = append(byGroup[set.Group], s)

@@ -170,6 +170,8 @@ func reportHoldings(v *Volume, out *wire.PoolReport) {
 	if out.Replication != nil {
 		out.Replication.Expendable = firstOf(list, wire.HoldPoints) != nil && !r.pointsFutile
 	}
+	out.BackupExpendable = slices.ContainsFunc(snapshotsOf(list, wire.HoldPoints), v.Map.Member.ofBackup) &&
+		!r.pointsFutile
 	v.Map.reportEvictions(out)
 	if h := v.offer(list); h != nil {
 		out.Offer = wire.Offer{Step: h.Kind.Step(), OldestMs: h.OldestMs}

@@ -47,9 +47,8 @@ func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	}
 	local.Open = r.steps.Rehearse != "" && len(c.v.front.OpenHosts()) > 0
 	if m := c.m; m != nil {
-		space := m.Blocks.Space()
 		local.Short, local.OthersTight = m.short(), m.reclaim.othersTight
-		local.Tight = space.Free+m.upkeep.spareBytes/raid.BlockBytes < space.Pool/10
+		local.Tight = m.tight()
 	}
 	return r.steps.Plan(has)
 }
@@ -80,6 +79,12 @@ func (r *replicationCall) committed(has blockmap.Result) {
 
 // Replica reports whether the volume is a replica. A nil map is that of a volume that is not.
 func (m *Map) Replica() bool { return m != nil && m.Blocks.Snapshots.Role() == blockmap.Replica }
+
+// tight reports whether the pool is past 90 %, and cannot grow enough to change that.
+func (m *Map) tight() bool {
+	space := m.Blocks.Space()
+	return space.Free+m.upkeep.spareBytes/raid.BlockBytes < space.Pool/10
+}
 
 // SetOthersTight says whether another volume is past 90 % and cannot get the space that it needs.
 func (m *Map) SetOthersTight(yes bool) { m.reclaim.othersTight = yes }

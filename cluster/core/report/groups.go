@@ -126,7 +126,7 @@ func groupProblems(w *View, out *Status) {
 func incompleteNotice(s *membership.State, out *Status) {
 	var names []string
 	for _, x := range s.Groups.Sets {
-		if !x.Complete() {
+		if !x.Complete() && x.Kind != membership.SetBackup {
 			names = append(names, s.Groups.SetName(x))
 		}
 	}

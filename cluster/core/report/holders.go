@@ -92,6 +92,12 @@ func (w *View) holders(out *Status) []Holder {
 
 func holderOf(v *VolumeStatus, h wire.Holding) Holder {
 	text := holderKinds[h.Kind]
+	if h.Kind == wire.HoldPoints && len(v.Backups) > 0 {
+		text.noun = "backup snapshot"
+		if v.Replication != nil {
+			text.noun = "backup or replication snapshot"
+		}
+	}
 	x := Holder{Kind: text.kind, Volume: v.Address, Name: v.Name, Bytes: h.Bytes, Snapshots: h.Snapshots,
 		Oldest: h.Oldest, What: text.noun, Released: ReleasedNever, order: h}
 	switch {

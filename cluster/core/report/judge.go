@@ -40,6 +40,7 @@ func Judge(w *View) *Status {
 	out.addSpace(w)
 	addGroups(w, out)
 	w.addReplication(out)
+	addBackups(w, out)
 	w.addVolumeUsage(out)
 	out.addHosts(s.Hosts, s.Volumes)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.Defaults.Closed})

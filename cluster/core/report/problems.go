@@ -49,6 +49,7 @@ func (w *View) problems(out *Status) {
 	out.cloneProblems(w.State)
 	out.replicationProblems()
 	groupProblems(w, out)
+	backupProblems(w, out)
 	w.drainProblems(out)
 	out.machineProblems()
 	out.machineNotices(w.State)

@@ -221,6 +221,8 @@ type VolumeStatus struct {
 
 	Group string `json:"group,omitempty"` // the name of its volume group
 
+	Backups []api.BackupSeries `json:"backups,omitempty"` // the series that it is in
+
 	Shown []ShownStatus `json:"shown,omitempty"` // its exported snapshots
 
 	// What clade volume force would do now; nil: the volume is served.

@@ -11,7 +11,7 @@ const (
 	HoldFlatten                       // the blocks that an unfinished flatten has copied
 	HoldScheduled                     // scheduled snapshots other than the newest
 	HoldNewest                        // the newest scheduled snapshot, released only for its own volume
-	HoldPoints                        // a primary's recovery points
+	HoldPoints                        // a primary's recovery points, and the snapshots of backups
 	HoldProtected                     // scheduled snapshots kept by --when-full wait, or by a receive
 	HoldReceived                      // recovery points that were received as a replica
 	HoldCloned                        // snapshots that clones depend on

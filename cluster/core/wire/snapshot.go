@@ -98,8 +98,8 @@ type Snapshot struct {
 	// now. FreesBytes is what deleting only this snapshot would free. Both are missing if unknown.
 	WrittenAfterBytes *uint64 `json:"written_after_bytes,omitempty"`
 	FreesBytes        *uint64 `json:"frees_bytes,omitempty"`
-	// PinnedBy says what keeps the snapshot from being deleted: "export", "clone", "group", or an
-	// unfinished "receive".
+	// PinnedBy says what keeps the snapshot from being deleted: "export", "clone", "group",
+	// "backup", or an unfinished "receive".
 	PinnedBy []string `json:"pinned_by,omitempty"`
 	Clones   []string `json:"clones,omitempty"` // names of the volumes that depend on it
 }
@@ -146,6 +146,8 @@ type PoolReport struct {
 	Short    bool  `json:",omitempty"` // hosts are writing, and the pool is nearly full and cannot grow
 	Relieves bool  `json:",omitempty"` // it is deleting snapshots, or has scheduled ones worth deleting
 	Offer    Offer `json:",omitzero"`
+
+	BackupExpendable bool `json:",omitempty"` // it has a snapshot for backups that is worth deleting
 
 	Evicting *membership.SetID  `json:",omitempty"` // a set of its group that it is deleting for lack of space
 	Evicted  []membership.SetID `json:",omitempty"` // such sets of other members, whose blocks it has freed

@@ -50,6 +50,7 @@ var finishBrings = map[int][]string{
 		"new volumes can be closed to all hosts by default: clade volume default-access",
 	},
 	12: {
+		"incremental, encrypted backups to S3 or a directory: clade backup",
 		"a site failover also works after clade peer remove",
 		"a cluster that was created at MTU 1500 can use jumbo frames: clade jumbo-frames",
 		"a default disk class, and spares that keep their class: clade volume default-class",

@@ -1,0 +1,49 @@
+package lowlevel
+
+import (
+	"encoding/json"
+
+	"clade/membership"
+)
+
+// The routes of backup agents. They are not meant for scripts.
+const (
+	// PathBackupWork takes a BackupPoll, and returns BackupWork.
+	PathBackupWork = "/v1/backup-agent/work"
+	// PathBackupReport takes a BackupReport. If that begins a run, it returns the series' row.
+	PathBackupReport = "/v1/backup-agent/report"
+	// PathBackupSet takes a membership.RunRef. It returns the run's set, which it takes if necessary.
+	PathBackupSet = "/v1/backup-agent/set"
+	// PathBackupSecrets returns the api.BackupSecrets of the parameter "repository". Only the unix
+	// socket serves it (B24).
+	PathBackupSecrets = "/v1/backup-agent/secrets"
+)
+
+// BackupPoll asks for work, and tells the node that the agent is alive.
+type BackupPoll struct {
+	Agent   string   `json:"agent"`
+	Running []string `json:"running,omitempty"` // ids of its series and restores
+	Request uint64   `json:"request,omitempty"` // the agent is a command, and serves only this request
+}
+
+// BackupWork is what an agent may claim now, the most urgent first.
+type BackupWork struct {
+	Cluster     string                     `json:"cluster"`
+	ClusterName string                     `json:"cluster_name"`
+	Versions    map[string]uint64          `json:"versions,omitempty"` // of all repositories
+	Runs        []DueRun                   `json:"runs,omitempty"`
+	Restores    []membership.BackupRestore `json:"restores,omitempty"`
+}
+
+// DueRun is a series that needs a run.
+type DueRun struct {
+	Series *membership.Series `json:"series"`
+	Kind   membership.RunKind `json:"kind"`
+	Name   string             `json:"name"` // of its volume or group
+}
+
+// BackupReport is a command of an agent. The node stamps it with its own time.
+type BackupReport struct {
+	Type string          `json:"type"`
+	Body json.RawMessage `json:"body"`
+}

@@ -1,0 +1,86 @@
+package rest
+
+import (
+	"context"
+
+	"clade/cluster/admin/service"
+	"clade/cluster/api"
+)
+
+func repositoryRoutes(r *router, s *service.Backups) {
+	handle(r, endpoint{"GET /v1/backup-repositories", "listBackupRepositories", "List backup repositories", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.BackupRepository, error) {
+			return ok(s.Repositories(ctx))
+		})
+	handle(r, endpoint{"POST /v1/backup-repositories", "addBackupRepository",
+		"Register an initialized repository", map[int]string{201: "Created", 200: "The result of a dry run"}},
+		authenticated(func(ctx context.Context, in *struct{ Body api.BackupRepositorySpec }) (
+			int, *api.BackupRepository, error) {
+			out, err := s.AddRepository(ctx, in.Body)
+			return created(out, !in.Body.DryRun, err)
+		}))
+	handle(r, endpoint{"PATCH /v1/backup-repositories/{name}", "updateBackupRepository",
+		"Change or resume a repository", statusOK},
+		authenticated(func(ctx context.Context, in *struct {
+			NamePath
+			Body api.BackupRepositoryUpdate
+		}) (int, *api.BackupRepository, error) {
+			return ok(s.UpdateRepository(ctx, in.Name, in.Body))
+		}))
+	handle(r, endpoint{"DELETE /v1/backup-repositories/{name}", "removeBackupRepository",
+		"Forget a repository, but keep its backups", statusDeleted},
+		authenticated(func(ctx context.Context, in *struct {
+			NamePath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.RemoveRepository(ctx, in.Name, in.ActionOptions))
+		}))
+}
+
+func backupRoutes(r *router, s *service.Backups) {
+	handle(r, endpoint{"GET /v1/backup-schedules", "listBackupSchedules", "List backup schedules", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.BackupSchedule, error) {
+			return ok(s.Schedules(ctx))
+		})
+	handle(r, endpoint{"POST /v1/backup-schedules", "setBackupSchedule", "Set or remove a backup schedule", statusOK},
+		func(ctx context.Context, in *struct {
+			api.ActionOptions
+			Body api.BackupSchedule
+		}) (int, *api.Result, error) {
+			return ok(s.SetSchedule(ctx, in.Body, in.ActionOptions))
+		})
+	handle(r, endpoint{"GET /v1/backup-series", "listBackupSeries", "List what is backed up, and when", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.BackupSeries, error) {
+			return ok(s.Series(ctx))
+		})
+	handle(r, endpoint{"GET /v1/backup-series/{id}", "getBackupSeries",
+		"Get a series by its id, or by that of its last request", statusOK},
+		func(ctx context.Context, in *IDPath) (int, *api.BackupSeries, error) {
+			return ok(s.OneSeries(ctx, in.ID))
+		})
+	handle(r, endpoint{"PATCH /v1/backup-series/{id}", "updateBackupSeries",
+		"Pin a backup, report damage, or withdraw a request", statusOK},
+		func(ctx context.Context, in *struct {
+			IDPath
+			Body api.BackupSeriesUpdate
+		}) (int, *api.BackupSeries, error) {
+			return ok(s.UpdateSeries(ctx, in.ID, in.Body))
+		})
+	handle(r, endpoint{"POST /v1/backups", "requestBackup", "Have an agent take or delete a backup", statusOK},
+		func(ctx context.Context, in *struct{ Body api.BackupSpec }) (int, *api.BackupSeries, error) {
+			return ok(s.Request(ctx, in.Body))
+		})
+	handle(r, endpoint{"GET /v1/backup-restores", "listBackupRestores", "List the agents' recent restores", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.BackupRestore, error) {
+			return ok(s.Restores(ctx))
+		})
+	handle(r, endpoint{"POST /v1/backup-restores", "restoreBackup",
+		"Have an agent restore a backup into a new volume", statusOK},
+		func(ctx context.Context, in *struct{ Body api.BackupRestoreSpec }) (int, *api.BackupRestore, error) {
+			return ok(s.Restore(ctx, in.Body))
+		})
+	handle(r, endpoint{"GET /v1/backup-agents", "getBackupAgents", "Count this node's backup agents", statusOK},
+		func(context.Context, *struct{}) (int, api.BackupAgents, error) {
+			return ok(api.BackupAgents{Connected: s.Agents.Connected()}, nil)
+		})
+}

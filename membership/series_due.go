@@ -1,0 +1,94 @@
+package membership
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/raid/rule"
+)
+
+const (
+	minuteMs = 60_000
+	hourMs   = 60 * minuteMs
+	dayMs    = 24 * hourMs
+	weekMs   = 7 * dayMs
+)
+
+// apart compares in both directions, so that a clock that was set back stops nothing.
+func apart(aMs, bMs, byMs int64) bool { return max(aMs-bMs, bMs-aMs) >= byMs }
+
+// period returns the beginning and the length of the schedule's shortest period at a time, in UTC.
+func (k BackupKeep) period(ms int64) (startMs, lengthMs int64) {
+	switch {
+	case k.Hourly > 0:
+		return ms - ms%hourMs, hourMs
+	case k.Daily > 0:
+		return ms - ms%dayMs, dayMs
+	case k.Weekly > 0:
+		return ms - (ms+3*dayMs)%weekMs, weekMs // 1970 began three days after a Monday
+	}
+	return ms - ms%dayMs - daysIntoMonth(ms/dayMs)*dayMs, 31 * dayMs
+}
+
+// daysIntoMonth converts days since 1970, because pure code cannot import package time. It counts
+// years from March, so that leap days come last and each five months have 153 days.
+func daysIntoMonth(days int64) int64 {
+	ofCentury := (4*(days+719468) + 3) % 146097 / 4
+	ofYear := (4*ofCentury + 3) % 1461 / 4
+	return (5*ofYear + 2) % 153 / 5
+}
+
+// inFuture tolerates the usual differences between the nodes' clocks.
+func inFuture(ms, nowMs int64) bool { return ms-nowMs > hourMs }
+
+// Due returns the run that the series needs now, or "". It does not ask whether one is in progress.
+func (x *Series) Due(nowMs int64) RunKind {
+	startMs, _ := x.Keep.period(nowMs)
+	scheduled := !x.Keep.Off() && (x.ScheduledMs < startMs || inFuture(x.ScheduledMs, nowMs))
+	switch {
+	case x.Request.Open():
+		return x.Request.kind()
+	case x.Failures > 0 && !apart(nowMs, x.AttemptMs, 5000<<min(x.Failures, 8)):
+	case x.Damage.Newest, scheduled && (x.ScheduledMs == 0 || apart(nowMs, x.AttemptMs, minuteMs)):
+		return RunScheduled
+	case x.Committed != "" && apart(nowMs, cmp.Or(x.VerifiedMs, x.SinceMs), dayMs):
+		return RunVerify
+	}
+	return ""
+}
+
+// Overdue reports whether a scheduled backup is late by half its period, but by at least an hour
+// and at most a day. Nodes judge that themselves, so they notice that no agent runs (B14).
+func (x *Series) Overdue(nowMs int64) bool {
+	_, lengthMs := x.Keep.period(nowMs)
+	limitMs := lengthMs + min(max(lengthMs/2, hourMs), dayMs)
+	lastMs := cmp.Or(x.Last.TimeMs, x.SinceMs)
+	return !x.Keep.Off() && (nowMs-lastMs > limitMs || (inFuture(lastMs, nowMs) && !rule.Off("B14")))
+}
+
+// DueSeries returns the series of a repository that need a run and would get one, including those
+// that are claimed. Requests come first, then the series that have waited longest (B19).
+func (s *State) DueSeries(repository string, nowMs int64) (due []*Series) {
+	if s.Backups().Writable(repository) != nil {
+		return nil
+	}
+	full := len(s.claimedSeries(repository, nowMs)) >= RunsPerRepository
+	for _, x := range s.Backups().Series {
+		if x.Repository == repository && x.Due(nowMs) != "" && (!full || x.Claim.Live(s, nowMs)) {
+			due = append(due, x)
+		}
+	}
+	rank := func(x *Series) int64 {
+		if x.Request.Open() {
+			return -1
+		}
+		return x.AttemptMs
+	}
+	slices.SortStableFunc(due, func(x, y *Series) int { return cmp.Compare(rank(x), rank(y)) })
+	return due
+}
+
+func (s *State) claimedSeries(repository string, nowMs int64) []*Series {
+	return without(s.Backups().Series,
+		func(x *Series) bool { return !x.Claim.Live(s, nowMs) || x.Repository != repository })
+}

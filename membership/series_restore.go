@@ -1,0 +1,102 @@
+package membership
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// maxRestores bounds Backups.Restores. Restores that have ended make way for new ones.
+const maxRestores = 16
+
+// BackupRestore is both a restore that an agent runs for the API, and the command that asks for it.
+type BackupRestore struct {
+	backupCommand
+	ID         uint64 `json:"id"`
+	Repository string `json:"repository"`
+	Series     string `json:"series,omitempty"`
+	Volume     string `json:"volume"`           // its name in the backup
+	Serial     string `json:"serial,omitempty"` // finds a volume that was renamed after the backup
+	Time       string `json:"time,omitempty"`   // empty: the newest backup
+	Name       string `json:"name"`             // of the new volume
+	Stamp
+
+	Attempts uint64 `json:"attempts,omitempty"`
+	Run      string `json:"run,omitempty"` // the backup that the first attempt has chosen
+	Claim    *Claim `json:"claim,omitempty"`
+	Ended    bool   `json:"ended,omitempty"`
+	Error    string `json:"error,omitempty"`
+}
+
+// CommandType returns the tag on the wire.
+func (*BackupRestore) CommandType() string { return "backup_restore" }
+
+// Text is the command line.
+func (c *BackupRestore) Text(*State) string {
+	return fmt.Sprintf("backup restore %s %s --from %s", c.Volume, c.Name, c.Repository)
+}
+
+// Restore returns the restore with an id, or nil. The result is read-only.
+func (b *Backups) Restore(id uint64) *BackupRestore {
+	return rowWhere(b.Restores, func(x *BackupRestore) bool { return x.ID == id })
+}
+
+func (c *BackupRestore) apply(s *State, _ Header) Result {
+	b := s.Backups()
+	_, err := b.Repository(c.Repository)
+	ended := slices.IndexFunc(b.Restores, func(x BackupRestore) bool { return x.Ended })
+	switch err := cmp.Or(err, checkBackupTexts(c.Series, c.Volume, c.Serial, c.Time)); {
+	case err != nil || b.Restore(c.ID) != nil:
+		return Result{Err: err}
+	case !validName(c.Name):
+		return void("volume name %.80q: letters, digits, '-', '_' and '.', at most %d: %w",
+			c.Name, MaxNameBytes, ErrInvalid)
+	case slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Name == c.Name }),
+		slices.ContainsFunc(b.Restores, func(x BackupRestore) bool { return x.Name == c.Name && !x.Ended }):
+		return void("volume name %q is %w; a restore creates a new volume, so choose another name", c.Name, ErrExists)
+	case len(b.Restores) < maxRestores:
+	case ended < 0:
+		return void("%d restores have not finished: %w; try again later", maxRestores, ErrNoSpace)
+	default:
+		b.Restores = slices.Concat(b.Restores[:ended], b.Restores[ended+1:])
+	}
+	b.Restores = append(slices.Clone(b.Restores), *c)
+	return Result{}
+}
+
+// RestoreProgress claims a restore for its next attempt, renews that claim, or ends the restore.
+type RestoreProgress struct {
+	backupCommand
+	ID      uint64 `json:"id"`
+	Attempt uint64 `json:"attempt"`
+	Claim   Claim  `json:"claim"`
+	Run     string `json:"run,omitempty"`
+	Ended   bool   `json:"ended,omitempty"`
+	Error   string `json:"error,omitempty"`
+	Stamp
+}
+
+// CommandType returns the tag on the wire.
+func (*RestoreProgress) CommandType() string { return "restore_progress" }
+
+func (c *RestoreProgress) apply(s *State, h Header) Result {
+	b := s.Backups()
+	x := b.Restore(c.ID)
+	if x == nil || x.Ended {
+		return Result{Err: errBackupChanged}
+	}
+	continues := c.Attempt == x.Attempts && x.Claim != nil && x.Claim.Agent == c.Claim.Agent
+	if !continues && c.Attempt != x.Attempts+1 {
+		return Result{Err: errBackupChanged}
+	}
+	if err := checkBackupTexts(c.Claim.Agent, c.Run, c.Error); err != nil {
+		return Result{Err: err}
+	}
+	b.Restores = slices.Clone(b.Restores)
+	x = b.Restore(c.ID)
+	x.Attempts = c.Attempt
+	x.Run = cmp.Or(x.Run, c.Run)
+	x.Claim = c.Claim.renewed(s, h, c.TimeMs)
+	x.Ended, x.Error = c.Ended, c.Error
+	return Result{}
+}
