@@ -1,5 +1,6 @@
 // The entry point: polls the node's status, and draws the page that the URL's fragment names.
 import { request, setToken, token } from "./api.js";
+import { backupsPage } from "./backups.js";
 import { drawCharts } from "./charts.js";
 import { openDialog } from "./dialog.js";
 import { disksPage } from "./disks.js";
@@ -26,6 +27,7 @@ const pages = [
   { at: "disks", title: "Disks", draw: disksPage },
   { at: "hosts", title: "Hosts", draw: hostsPage },
   { at: "replication", title: "Replication", draw: replicationPage },
+  { at: "backups", title: "Backups", draw: backupsPage },
   { at: "events", title: "Events", draw: eventsPage },
 ];
 

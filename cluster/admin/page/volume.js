@@ -1,5 +1,6 @@
 // The page of one volume: its figures, charts, snapshots, hosts and disks.
 import { path, request } from "./api.js";
+import { backupsCard } from "./backups.js";
 import { volumeCharts } from "./charts.js";
 import { classesMatter, migrateToClass } from "./classes.js";
 import { clone, clonesCard, clonesOf, originCard } from "./clones.js";
@@ -82,6 +83,7 @@ export function volumePage(s, which) {
     connectCard(v),
     volumeCharts(v),
     snapshots(s, v),
+    backupsCard(v),
     clonesCard(s, v),
     hosts(s, v),
     disks(s, v),

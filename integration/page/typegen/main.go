@@ -18,7 +18,7 @@ func main() {
 	d := declarations{}
 	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{}, api.GroupSnapshot{},
 		api.DiskCandidates{}, api.Result{},
-		api.EventList{}} {
+		api.EventList{}, api.BackupRepository{}, api.BackupRestore{}} {
 		d.name(reflect.TypeOf(answer))
 	}
 }
