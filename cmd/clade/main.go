@@ -86,7 +86,7 @@ func addCommands(root *cobra.Command) {
 	group("Monitoring", ctl.NewStatusCommand(), ctl.NewEventsCommand(), ctl.NewDFCommand(), ctl.NewTopCommand())
 	group("Storage", ctl.NewVolumeCommand(), ctl.NewSnapshotCommand(), ctl.NewGroupCommand(), ctl.NewDiskCommand(),
 		ctl.NewMovesCommand(), ctl.NewSpreadCommand(), ctl.NewShelfCommand(), ctl.NewJumboFramesCommand())
-	group("Disaster recovery", ctl.NewPeerCommand(), ctl.NewReplicationCommand())
+	group("Disaster recovery", ctl.NewBackupCommand(), ctl.NewPeerCommand(), ctl.NewReplicationCommand())
 	group("Cluster setup", node.NewInitCommand(), node.NewJoinCommand(), node.NewServeCommand(),
 		node.NewConfigCommand(), ctl.NewNodeCommand(), ctl.NewRackCommand(), ctl.NewTokenCommand(),
 		ctl.NewInvitationCommand())

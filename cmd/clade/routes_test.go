@@ -39,6 +39,8 @@ var commandRoutes = map[string]string{
 	"group snapshots": "GET group-snapshots", "group delete-snapshot": "DELETE group-snapshots/{id}",
 	"group rollback": "POST group-snapshots/{id}/rollback", "group clone": "POST group-snapshots/{id}/clones",
 
+	"backup restore": "POST backup-restores",
+
 	"shelf list": "GET shelves", "shelf add": "POST shelves", "shelf retire": "PUT shelves/{number}/retirement",
 	"shelf auto": "PATCH settings", "jumbo-frames": "PATCH settings",
 
@@ -73,6 +75,8 @@ var commandRoutes = map[string]string{
 var withoutRoute = map[string][]string{
 	"it acts on the machine where it runs": {"csi", "fence", "host connect", "host disconnect", "support",
 		"disk wipe", "disk repair"},
+	"it reads a backup repository, which nodes never do": {"backup list", "backup verify", "backup extract",
+		"backup prune"},
 	"its data is a stream, which has a low-level route": {"snapshot send", "snapshot receive"},
 	"it can lose data or lock a node out, so a person must read what it asks": {"volume force", "disk forget",
 		"node block", "upgrade finish"},

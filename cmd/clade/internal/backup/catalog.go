@@ -23,6 +23,8 @@ type Series struct {
 	Bytes   uint64   // of all its objects
 	Backups []Backup // oldest first
 	Damaged []string // bad objects of backups that have not expired
+
+	lastRun string
 }
 
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
@@ -33,6 +35,32 @@ func (b Backup) Stamp() string {
 		return b.Run
 	}
 	return stamp(b.Time)
+}
+
+// Name returns the name of the group, or else of the volume. It is empty if the backup is unreadable.
+func (b Backup) Name() string {
+	if b.Group != "" || len(b.Volumes) == 0 {
+		return b.Group
+	}
+	return b.Volumes[0].Name
+}
+
+// Err returns why the backup is unreadable, or nil.
+func (b Backup) Err() error {
+	if b.Unreadable {
+		return errors.New(b.Damage)
+	}
+	return nil
+}
+
+// Expect adds a run that a cluster had committed before the listing, if its manifest has vanished.
+// The repository alone cannot tell such a run from one that never finished.
+func (s *Series) Expect(run string, taken time.Time) {
+	if run > s.lastRun {
+		s.Damaged = append(s.Damaged, manifestName(run))
+		s.Backups = append(s.Backups, Backup{Manifest: Manifest{Series: s.ID, Run: run, Time: taken},
+			Unreadable: true, Damage: damaged(s.ID+"/"+manifestName(run), fs.ErrNotExist).Error()})
+	}
 }
 
 // NeedsRepair reports whether the newest backup is damaged. The next run replaces its bad objects.
@@ -91,6 +119,7 @@ func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Serie
 	slices.Sort(runs)
 	bad, readable := nameSet{}, nameSet{}
 	for _, run := range slices.Compact(runs) {
+		s.lastRun = run
 		taken, kept := retained[run]
 		b := Backup{Manifest: Manifest{Series: l.id, Run: run, Time: taken}, Expired: !kept && run < newest}
 		note := func(name string, fault error) {

@@ -71,8 +71,12 @@ func Find(all []Series, q Query) (Backup, error) {
 		}
 	}
 	var best, doubt Backup
+	var orphan string // the damage of a series whose volumes are unknown
 	choices := map[string]string{}
 	for _, s := range all {
+		if len(s.Backups) > 0 && s.Newest().Run == "" && strings.HasPrefix(s.ID, q.Series) {
+			orphan = s.Backups[0].Damage
+		}
 		found, unreadable := q.search(s, limit)
 		if found.Run == "" {
 			continue
@@ -87,8 +91,10 @@ func Find(all []Series, q Query) (Backup, error) {
 			best, doubt = found, unreadable
 		}
 	}
-	name := cmp.Or(q.Volume, q.Group, q.Series)
+	name := cmp.Or(q.Volume, q.Group, best.Name())
 	switch {
+	case best.Run == "" && orphan != "":
+		return best, fmt.Errorf("the repository has no readable backup of %q: %s", name, orphan)
 	case best.Run == "":
 		return best, refusal.WithCode(refusal.NotFound, refusal.New("see clade backup list",
 			"the repository has no backup of %q", strings.TrimSuffix(name+"@"+q.Time, "@")))
@@ -105,7 +111,7 @@ func (q Query) names(b Backup) bool { return q.Time == b.Stamp() || q.Time == b.
 
 // search returns the last match in a series, and an unreadable backup that may be a better one.
 func (q Query) search(s Series, limit time.Time) (found, unreadable Backup) {
-	if !slices.ContainsFunc(s.Backups, q.Matches) {
+	if !slices.ContainsFunc(s.Backups, func(b Backup) bool { return !b.Unreadable && q.Matches(b) }) {
 		return found, unreadable
 	}
 	for _, b := range slices.Backward(s.Backups) {

@@ -82,6 +82,7 @@ type Retained struct {
 type Volume struct {
 	Name      string            `json:"name"`
 	Serial    string            `json:"serial"`
+	Group     string            `json:"group,omitempty"` // also if it was backed up alone
 	Snapshot  string            `json:"snapshot"`
 	Size      uint64            `json:"size"`
 	DataBytes uint64            `json:"data_bytes"` // in blocks that are not all zeros
@@ -134,7 +135,8 @@ func Describe(v *api.Volume) Volume {
 	if v.ClassNamed {
 		settings.Class = v.Class
 	}
-	return Volume{Name: v.Name, Serial: v.Serial, Size: v.SizeBytes, Settings: settings, Labels: v.Labels}
+	return Volume{Name: v.Name, Serial: v.Serial, Group: v.Group, Size: v.SizeBytes, Settings: settings,
+		Labels: v.Labels}
 }
 
 var (

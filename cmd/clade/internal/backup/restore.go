@@ -41,6 +41,7 @@ type restorer struct {
 
 // Restore writes a volume of a backup. With Salvage, it returns the ranges that it had to skip.
 func (r *Repository) Restore(ctx context.Context, b Backup, volume string, to Target) (gaps []Span, err error) {
+	r, meter := r.metered(to.Progress)
 	l := &listing{Repository: r, id: b.Series}
 	m, err := l.manifest(ctx, b.Run)
 	if err != nil {
@@ -51,7 +52,7 @@ func (r *Repository) Restore(ctx context.Context, b Backup, volume string, to Ta
 		return nil, fmt.Errorf("the backup has no volume %q", volume)
 	}
 	workers, working := errgroup.WithContext(ctx)
-	x := &restorer{listing: l, to: to, size: v.Size, meter: &meter{report: to.Progress}, workers: workers,
+	x := &restorer{listing: l, to: to, size: v.Size, meter: meter, workers: workers,
 		covered: roaring64.New(), lost: roaring64.New(), buffers: make(chan *bytes.Buffer, restoreWorkers)}
 	for range restoreWorkers {
 		x.buffers <- &bytes.Buffer{}

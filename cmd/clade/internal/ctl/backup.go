@@ -1,0 +1,257 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/backup"
+	"clade/cmd/clade/internal/cli"
+)
+
+// NewBackupCommand returns clade backup.
+func NewBackupCommand() *cobra.Command {
+	var t Target
+	return cli.ExitByCode(t.group(&cobra.Command{
+		Use:   "backup",
+		Short: "Back up volumes to S3 or a NAS, and restore them",
+		Long: `Back up volumes to S3 or a NAS, and restore them.
+
+Backups are incremental, compressed and encrypted. A restore needs only the repository
+and its key file, so keep a copy of that file off site.`,
+		Example: `  clade backup repository add nas /mnt/nas/clade --key-file nas.key
+  clade backup schedule --all --to nas --daily 7 --monthly 12
+  clade backup restore db db2 --from nas`,
+	}, backupListCommand(&t), backupVerifyCommand(&t), backupRestoreCommand(&t), backupExtractCommand(&t),
+		backupPruneCommand(&t)))
+}
+
+// backupSource has the flags that say which repository to read, and which of its series.
+type backupSource struct {
+	from  string
+	query backup.Query
+
+	keyFile, credentials, caFile string
+	endpoint, region             string
+}
+
+func (f *backupSource) addNamed(cmd *cobra.Command, fromUsage string) {
+	fl := cmd.Flags()
+	fl.StringVar(&f.from, "from", "", fromUsage+" (default: the cluster's only repository)")
+	fl.StringVar(&f.query.Cluster, "cluster", "", "select the backups of this cluster, by name or id")
+	fl.StringVar(&f.query.Series, "series", "", "select this series")
+}
+
+func (f *backupSource) add(cmd *cobra.Command) {
+	f.addNamed(cmd, "a repository's name, directory or s3:// URL")
+	fl := cmd.Flags()
+	fl.StringVar(&f.keyFile, "key-file", "", "the key of the repository at a directory or URL")
+	fl.StringVar(&f.endpoint, "endpoint", "", "URL of the S3 server")
+	fl.StringVar(&f.credentials, "credentials", "", "file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	fl.StringVar(&f.region, "region", "", "the bucket's region (default: ask the server)")
+	fl.StringVar(&f.caFile, "ca-file", "", "PEM file with the CA certificates of the S3 server")
+}
+
+// selectName enters NAME[@TIME] into a field of the query.
+func (f *backupSource) selectName(field *string, arg string) error {
+	name, at, timed := strings.Cut(arg, "@")
+	if name == "" || (timed && (at == "" || f.query.Time != "")) {
+		return cli.UsageError("%q: write NAME, or NAME@TIME without --at", arg)
+	}
+	*field = name
+	if timed {
+		f.query.Time = at
+	}
+	return nil
+}
+
+// byURL reports whether the flags describe the repository, so that no cluster is needed.
+func (f *backupSource) byURL() bool { return strings.Contains(f.from, "/") }
+
+func (f *backupSource) configFromFlags() (c backup.Config, err error) {
+	c = backup.Config{URL: f.from, Endpoint: f.endpoint, Region: f.region, ReadOnly: true}
+	if f.keyFile == "" {
+		return c, cli.UsageError("--from with a directory or URL needs --key-file")
+	}
+	if !strings.Contains(f.from, ":/") {
+		if c.URL, err = filepath.Abs(f.from); err != nil {
+			return c, err
+		}
+	}
+	if err := f.readFiles(&c); err != nil {
+		return c, err
+	}
+	if err := c.Check(); err != nil {
+		return c, cli.UsageError("%w", err)
+	}
+	return c, nil
+}
+
+// readFiles enters the secrets that flags name.
+func (f *backupSource) readFiles(c *backup.Config) (err error) {
+	if f.keyFile != "" {
+		c.Key, err = backup.ReadKey(f.keyFile)
+	}
+	if err == nil && f.credentials != "" {
+		c.AccessKey, c.SecretKey, err = backup.ReadCredentials(f.credentials)
+	}
+	if err == nil && f.caFile != "" {
+		var pem []byte
+		pem, err = os.ReadFile(f.caFile)
+		c.CA = string(pem)
+	}
+	return err
+}
+
+// catalog is an open repository with its contents.
+type catalog struct {
+	*backup.Repository
+	name     string
+	series   []backup.Series
+	rows     map[string]api.BackupSeries // the series that the cluster continues; nil: unknown
+	writable bool
+}
+
+// open lists the repository. It opens it for writing if that is wanted and allowed.
+func (f *backupSource) open(ctx context.Context, t *Target, write bool) (c *catalog, err error) {
+	c = &catalog{}
+	var config backup.Config
+	if f.byURL() {
+		config, err = f.configFromFlags()
+	} else if config, err = f.configFromCluster(ctx, t); err == nil {
+		c.rows, err = t.backupRows(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.name = f.from
+	c.writable = write && !config.ReadOnly
+	config.ReadOnly = !c.writable
+	defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "reading the repository")()
+	if c.Repository, err = backup.Open(ctx, config); err != nil {
+		return nil, err
+	}
+	if c.series, err = c.List(ctx, ""); err != nil {
+		return nil, err
+	}
+	for id, row := range c.rows {
+		listed := slices.ContainsFunc(c.series, func(s backup.Series) bool { return s.ID == id })
+		if c.continues(id) && row.LastRun != "" && !listed {
+			c.series = append(c.series, backup.Series{ID: id})
+		}
+	}
+	for i := range c.series {
+		c.expect(&c.series[i])
+	}
+	return c, nil
+}
+
+// continues reports whether the cluster writes a series here. This repository might be a copy.
+func (c *catalog) continues(series string) bool { return c.rows[series].Repository == c.name }
+
+// expect compares a series with the cluster's record.
+func (c *catalog) expect(s *backup.Series) {
+	if row := c.rows[s.ID]; c.continues(s.ID) {
+		s.Expect(row.LastRun, time.UnixMilli(row.LastMs))
+	}
+}
+
+// configFromCluster asks the node for the secrets too, unless they are given in files.
+func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config backup.Config, _ error) {
+	all, err := ask(t, func(c *client.Client) ([]api.BackupRepository, error) { return c.Backups().Repositories(ctx) })
+	if err != nil {
+		return config, err
+	}
+	names := cli.Texts(all, func(r api.BackupRepository) string { return r.Name })
+	if f.from == "" && len(all) == 1 {
+		f.from = names[0]
+	}
+	i := slices.Index(names, f.from)
+	switch {
+	case len(all) == 0:
+		return config, cli.Refuse(refusal.NotFound, "Add one, or give --from with a directory or URL, and --key-file.",
+			"the cluster has no backup repository")
+	case f.from == "":
+		return config, cli.UsageError("choose a repository with --from: %s", strings.Join(names, ", "))
+	case i < 0:
+		return config, cli.Refuse(refusal.NotFound, "The repositories are: "+strings.Join(names, ", "),
+			"there is no repository %q", f.from)
+	}
+	secrets := &api.BackupSecrets{}
+	if t.addr == "" || f.keyFile == "" {
+		secrets, err = ask(t, func(c *client.Client) (*api.BackupSecrets, error) { return c.Backups().Secrets(ctx, f.from) })
+		if err != nil {
+			return config, err
+		}
+	}
+	r := all[i]
+	config = backup.Config{URL: r.URL, Endpoint: cmp.Or(f.endpoint, r.Endpoint), Region: cmp.Or(f.region, r.Region),
+		CA: r.CACert, ReadOnly: r.ReadOnly || r.Suspended,
+		Key: secrets.Key, AccessKey: secrets.AccessKey, SecretKey: secrets.SecretKey}
+	err = f.readFiles(&config)
+	return config, err
+}
+
+func (t *Target) backupRows(ctx context.Context) (map[string]api.BackupSeries, error) {
+	list, err := ask(t, func(c *client.Client) ([]api.BackupSeries, error) { return c.Backups().Series(ctx) })
+	rows := map[string]api.BackupSeries{}
+	for _, row := range list {
+		rows[row.ID] = row
+	}
+	return rows, err
+}
+
+// find returns the readable backup that a query selects.
+func (c *catalog) find(q backup.Query, warn func(string)) (backup.Backup, error) {
+	b, err := backup.Find(c.series, q)
+	if err := cmp.Or(err, b.Err()); err != nil {
+		return b, LocalError(err)
+	}
+	for _, s := range c.series {
+		if len(s.Backups) > 0 && s.Newest().Run == "" && q.Series == "" {
+			warn(fmt.Sprintf("series %s is unreadable, and may hold a newer backup: %s", s.ID, s.Backups[0].Damage))
+		}
+	}
+	return b, nil
+}
+
+// interruptible lets a command clean up after the first signal. The second one ends the process,
+// which may be stuck on a hung file server.
+func interruptible(cmd *cobra.Command) (context.Context, context.CancelFunc) {
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop)
+	return ctx, stop
+}
+
+// showTransfer draws a bar on a terminal, and elsewhere prints a line every ten seconds.
+func showTransfer(cmd *cobra.Command, title string) (report func(backup.Progress), finish func()) {
+	w := cmd.ErrOrStderr()
+	terminal := cli.IsTerminal(w)
+	bar := cli.NewRegionProgress(w, title)
+	last := time.Now()
+	return func(p backup.Progress) {
+		if terminal && p.DoneBytes > 0 {
+			bar.SetRegions(p.DoneBytes>>20, p.TotalBytes>>20+1)
+		} else if !terminal && time.Since(last) > 10*time.Second {
+			last = time.Now()
+			fmt.Fprintf(w, "%s: %s of %s\n", title, humanize.IBytes(p.DoneBytes), humanize.IBytes(p.TotalBytes))
+		}
+	}, bar.Finish
+}
+
+func backupAge(b backup.Backup) string {
+	return cli.ShortDuration(max(0, time.Since(b.Time).Milliseconds()))
+}

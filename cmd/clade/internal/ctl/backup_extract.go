@@ -1,0 +1,150 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/backup"
+	"clade/cmd/clade/internal/cli"
+)
+
+const (
+	salvageUsage  = "skip damaged data, and list the ranges that are missing"
+	salvageAdvice = "Choose another backup, or add --salvage to get the remaining data."
+)
+
+// restoredVolume is the result of backup restore and backup extract for one volume.
+type restoredVolume struct {
+	Source    string        `json:"source"`
+	Time      string        `json:"time"`
+	Series    string        `json:"series"`
+	SizeBytes uint64        `json:"size_bytes"`
+	DataBytes uint64        `json:"data_bytes"`
+	Gaps      []backup.Span `json:"gaps,omitempty"`
+
+	File string `json:"file,omitempty"`
+
+	Name    string `json:"name,omitempty"`
+	Address string `json:"address,omitempty"`
+	Group   string `json:"group,omitempty"`
+	Layout  string `json:"layout,omitempty"`
+	Access  string `json:"access,omitempty"`
+	Skipped bool   `json:"skipped,omitempty"` // an earlier command has restored it
+}
+
+func restoredFrom(b backup.Backup, v *backup.Volume) restoredVolume {
+	return restoredVolume{Source: v.Name, Time: b.Stamp(), Series: b.Series, SizeBytes: v.Size, DataBytes: v.DataBytes}
+}
+
+func (r *restoredVolume) printGaps(w io.Writer) {
+	if len(r.Gaps) > 0 {
+		fmt.Fprintf(w, "warning: %s is incomplete. These ranges are missing, and read as zeros:\n", r.Name+r.File)
+	}
+	for _, gap := range r.Gaps {
+		fmt.Fprintf(w, "  offset %d, %d bytes\n", gap.Offset, gap.Bytes)
+	}
+}
+
+type extractFlags struct {
+	backupSource
+	salvage, force bool
+}
+
+func backupExtractCommand(t *Target) *cobra.Command {
+	var f extractFlags
+	cmd := &cobra.Command{
+		Use: "extract VOLUME[@TIME] FILE", Short: "Write a backup to a raw image file", Args: cli.ExactArgs(2),
+		Long: `Write a backup to a sparse raw image file. The file appears only when it is complete.
+
+TIME selects the newest backup at or before that time, in UTC. With a directory or URL and
+--key-file, this command needs no cluster.`,
+		Example: "  clade backup extract db db.img --from /mnt/nas/clade --key-file nas.key",
+		RunE:    func(cmd *cobra.Command, args []string) error { return f.extract(cmd, t, args[0], args[1]) },
+	}
+	f.add(cmd)
+	cmd.Flags().BoolVar(&f.salvage, "salvage", false, salvageUsage)
+	cmd.Flags().BoolVar(&f.force, "force", false, "replace the file if it exists")
+	return cmd
+}
+
+func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file string) error {
+	if err := f.selectName(&f.query.Volume, source); err != nil {
+		return err
+	}
+	switch info, err := os.Lstat(file); {
+	case file == "" || file == cli.StandardStream || (err == nil && !info.Mode().IsRegular()):
+		return cli.UsageError("%q: the image must be a regular file, because it is sparse and written out of order", file)
+	case err == nil && !f.force:
+		return cli.Refuse(refusal.Exists, "Choose another name, or add --force.", "%s exists", file)
+	}
+	c, err := f.open(cmd.Context(), t, false)
+	if err != nil {
+		return err
+	}
+	b, err := c.find(f.query, func(text string) { warn(cmd, text) })
+	if err != nil {
+		return err
+	}
+	ctx, stop := interruptible(cmd)
+	defer stop()
+	if c.continues(b.Series) {
+		defer t.pinBackup(ctx, b)()
+	}
+	out := restoredFrom(b, b.Volume(f.query.Volume))
+	out.File = file
+	report, finish := showTransfer(cmd, "extracting "+out.Source)
+	err = writeImage(file, out.SizeBytes, func(image *os.File) (err error) {
+		to := backup.Target{Salvage: f.salvage, Progress: report, Write: spanWriter(image)}
+		out.Gaps, err = c.Restore(ctx, b, out.Source, to)
+		return err
+	})
+	finish()
+	if errors.Is(err, backup.ErrDamaged) {
+		return cli.Fail(cli.Failed, salvageAdvice, "%s was not written: %w", file, err)
+	} else if err != nil {
+		return fmt.Errorf("%s was not written: %w", file, err)
+	}
+	return t.Print(cmd, out, func(w io.Writer) {
+		fmt.Fprintf(w, "extracted %s@%s to %s (%s)\n", out.Source, out.Time, file, humanize.IBytes(out.SizeBytes))
+		out.printGaps(w)
+	})
+}
+
+// writeImage gives a file its name only after fill has succeeded.
+func writeImage(file string, size uint64, fill func(*os.File) error) error {
+	image, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".partial-")
+	if err != nil {
+		return err
+	}
+	if err = image.Truncate(int64(size)); err == nil {
+		err = fill(image)
+	}
+	if err == nil {
+		err = image.Sync()
+	}
+	if err = cmp.Or(err, image.Close()); err != nil {
+		return errors.Join(err, os.Remove(image.Name()))
+	}
+	return os.Rename(image.Name(), file)
+}
+
+func spanWriter(w io.WriterAt) func(context.Context, []backup.Span, []byte) error {
+	return func(_ context.Context, spans []backup.Span, data []byte) error {
+		for _, s := range spans {
+			if _, err := w.WriteAt(data[:s.Bytes], int64(s.Offset)); err != nil {
+				return err
+			}
+			data = data[s.Bytes:]
+		}
+		return nil
+	}
+}

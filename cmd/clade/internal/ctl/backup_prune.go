@@ -1,0 +1,116 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/backup"
+	"clade/cmd/clade/internal/cli"
+)
+
+type pruneFlags struct {
+	backupSource
+	confirmation
+	idle time.Duration
+}
+
+func backupPruneCommand(t *Target) *cobra.Command {
+	var f pruneFlags
+	cmd := &cobra.Command{
+		Use: "prune", Short: "Delete idle series with all their backups", Args: cli.ExactArgs(0),
+		Long: `Delete idle series with all their backups, including manual ones.
+
+A series is idle if this cluster does not continue it, for example because its volume was
+deleted. Another cluster's series are deleted only with --cluster: make sure that it no
+longer writes them. --series deletes one idle series of any age, even an unreadable one.`,
+		Example: "  clade backup prune --from off --idle 90d --dry-run",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.prune(cmd, t) },
+	}
+	f.addNamed(cmd, "the repository's name")
+	cmd.Flags().DurationVar(&f.idle, "idle", 90*24*time.Hour, "minimum age of a series' newest backup")
+	return f.confirmation.add(cmd)
+}
+
+func (f *pruneFlags) prune(cmd *cobra.Command, t *Target) error {
+	switch {
+	case f.byURL():
+		return cli.UsageError("--from needs the name of a repository, because only a cluster knows which series are idle")
+	case f.idle < 0:
+		return cli.UsageError("--idle cannot be negative")
+	case f.query.Series != "" && !cmd.Flags().Changed("idle"):
+		f.idle = 0
+	}
+	c, err := f.open(cmd.Context(), t, true)
+	if err != nil {
+		return err
+	}
+	if !c.writable {
+		return cli.Fail(cli.Refused, "See: clade backup repository list", "repository %s is read-only or suspended", f.from)
+	}
+	idle, err := f.choose(cmd, t, c)
+	if err != nil {
+		return err
+	}
+	effects := cli.Texts(idle, func(s listedSeries) string {
+		return fmt.Sprintf("This deletes %s (%s) of %s.", cli.Plural(len(s.Backups), "backup"),
+			humanize.IBytes(s.StoredBytes), s.title())
+	})
+	if len(idle) == 0 && !t.JSON {
+		fmt.Fprintln(cmd.OutOrStdout(), "nothing to delete: no series of the cluster has been idle for that long")
+	}
+	if f.dryRun {
+		return t.printDryRun(cmd, &api.Result{DryRun: true, Effects: effects, Warnings: []string{}})
+	}
+	if err := cli.Confirm(cmd, f.yes || len(idle) == 0, "%s", strings.Join(effects, "\n")); err != nil {
+		return err
+	}
+	return forEach(cmd, t, idle, func(s *listedSeries) (outcome, error) {
+		defer cli.SayIfSlow(cmd.ErrOrStderr(), "deleting series "+s.Series)()
+		return outcome{s, "deleted the backups of " + s.title()}, c.DeleteSeries(cmd.Context(), s.Series)
+	})
+}
+
+func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []listedSeries, _ error) {
+	status, err := t.Status(cmd.Context())
+	if err != nil {
+		return nil, err
+	}
+	if c.rows, err = t.backupRows(cmd.Context()); err != nil { // a series may have begun during the listing
+		return nil, err
+	}
+	selected, err := c.selected(f.query)
+	if err != nil {
+		return nil, err
+	}
+	named := f.query.Series != ""
+	if named && len(selected) > 1 {
+		return nil, cli.UsageError("--series %s matches several series; give the whole id", f.query.Series)
+	}
+	owner := backup.Query{Cluster: cmp.Or(f.query.Cluster, status.Cluster)}
+	for _, s := range selected {
+		newest := s.Newest()
+		_, active := c.rows[s.ID]
+		foreign := newest.Run != "" && !owner.Matches(newest)
+		ageKnown := len(s.Backups) > 0 && !s.Backups[len(s.Backups)-1].Unreadable
+		switch {
+		case named && active:
+			return nil, cli.Refuse(refusal.InUse, "", "series %s is not idle: this cluster continues it", s.ID)
+		case named && foreign:
+			return nil, cli.Fail(cli.Refused, "To delete it anyway, add --cluster "+newest.Cluster,
+				"series %s belongs to another cluster", s.ID)
+		case active || foreign:
+		case !ageKnown && !named:
+			warn(cmd, fmt.Sprintf("the age of series %s is unknown, so only --series deletes it", s.ID))
+		case f.idle == 0 || time.Since(newest.Time) >= f.idle:
+			idle = append(idle, c.describe(s))
+		}
+	}
+	return idle, nil
+}
