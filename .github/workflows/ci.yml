@@ -20,6 +20,7 @@ jobs:
         with:
           go-version-file: go.mod
       # The tests create network namespaces and loop devices.
+      - uses: mamba-org/setup-micromamba@v2 # .ci/run takes the S3 server from conda-forge
       - run: |
           sudo git config --global --add safe.directory "$GITHUB_WORKSPACE"
           sudo env "PATH=$PATH" .ci/run

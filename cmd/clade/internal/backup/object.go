@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"sync"
 	"time"
 
 	"filippo.io/age"
@@ -28,18 +27,16 @@ const (
 	windowBytesMax = 8 << 20
 )
 
-// The constructors fail only on invalid options.
-var (
-	encoders = sync.Pool{New: func() any {
-		z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(windowBytes),
-			zstd.WithEncoderLevel(zstd.SpeedFastest))
-		return z
-	}}
-	decoders = sync.Pool{New: func() any {
-		z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytesMax))
-		return z
-	}}
-)
+func newEncoder() any {
+	z, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(windowBytes),
+		zstd.WithEncoderLevel(zstd.SpeedFastest)) // fails only on invalid options
+	return z
+}
+
+func newDecoder() any {
+	z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytesMax))
+	return z
+}
 
 func nameFrame(name string) []byte {
 	frame := binary.LittleEndian.AppendUint32(nil, skippableFrame)
@@ -57,8 +54,8 @@ func (r *Repository) seal(into *bytes.Buffer, name string, fill func(io.Writer) 
 	if _, err := encrypted.Write(nameFrame(name)); err != nil {
 		return err
 	}
-	z := encoders.Get().(*zstd.Encoder)
-	defer encoders.Put(z)
+	z := r.encoders.Get().(*zstd.Encoder)
+	defer r.encoders.Put(z)
 	defer z.Reset(nil) // the pool must not keep the buffer alive
 	z.Reset(encrypted)
 	if err := fill(z); err != nil {
@@ -83,8 +80,8 @@ func (r *Repository) unseal(into *bytes.Buffer, name string, stored io.Reader, l
 	if !bytes.Equal(got, want) && !rule.Off("BACKUP_NAME") {
 		return errors.New("it has the contents of another object")
 	}
-	z := decoders.Get().(*zstd.Decoder)
-	defer decoders.Put(z)
+	z := r.decoders.Get().(*zstd.Decoder)
+	defer r.decoders.Put(z)
 	if err := z.Reset(decrypted); err != nil {
 		return err
 	}

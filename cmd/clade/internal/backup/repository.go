@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"filippo.io/age"
@@ -52,6 +53,8 @@ type Repository struct {
 	readOnly bool
 	limiter  *rate.Limiter
 
+	encoders, decoders *sync.Pool
+
 	partBlocks uint64
 	beat       func() // called whenever a request makes progress
 }
@@ -79,7 +82,8 @@ func connect(ctx context.Context, c Config) (r *Repository, err error) {
 		return nil, err
 	}
 	r = &Repository{url: c.URL, store: directory(c.URL), lock: c.Lock, readOnly: c.ReadOnly,
-		limiter: rate.NewLimiter(rate.Inf, burstBytes), partBlocks: partBlocksMax, beat: func() {}}
+		limiter: rate.NewLimiter(rate.Inf, burstBytes), partBlocks: partBlocksMax, beat: func() {},
+		encoders: &sync.Pool{New: newEncoder}, decoders: &sync.Pool{New: newDecoder}}
 	if c.BytesPerSecond != 0 {
 		r.limiter.SetLimit(rate.Limit(c.BytesPerSecond))
 	}

@@ -1,0 +1,68 @@
+package backup
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+// seriesOf has backups at noon on days of March 2026. A volume is written as NAME/SERIAL/GROUP.
+func seriesOf(id, cluster, group, volumes string, days ...int) Series {
+	s := Series{ID: id}
+	for _, day := range days {
+		m := Manifest{Series: id, Run: newRun(uint64(len(s.Backups) + 1)), Cluster: cluster, Group: group,
+			Time: time.Date(2026, 3, day, 12, 0, 0, 5e6, time.UTC)}
+		for v := range strings.FieldsSeq(volumes) {
+			fields := strings.Split(v+"/", "/")
+			m.Volumes = append(m.Volumes, Volume{Name: fields[0], Serial: fields[1], Group: fields[2]})
+		}
+		s.Backups = append(s.Backups, Backup{Manifest: m})
+	}
+	return s
+}
+
+var twoSites = []Series{
+	seriesOf("a", "c1", "", "db/1", 1, 2), seriesOf("b", "c1", "", "db/1", 3, 28, 4), // the clock was wrong once
+	seriesOf("c", "c1", "", "web/2", 1), seriesOf("d", "c1", "", "web/3", 5), // recreated
+	seriesOf("e", "c1", "pg", "data/4/pg wal/5/pg", 6), seriesOf("f", "c1", "", "wal/5/pg", 7),
+	seriesOf("g", "c2", "pg", "data/6/pg", 8),
+}
+
+func TestFind(t *testing.T) {
+	for q, want := range map[Query]string{
+		{Volume: "db"}:                                    "b@4",
+		{Volume: "db", Time: "2026-03-02"}:                "a@2",
+		{Volume: "db", Time: "2026-03-02 11:59"}:          "a@1",
+		{Volume: "db", Time: "2026-03-02T13:00:00+01:00"}: "a@2",
+		{Volume: "db", Time: "2026-03-28T12:00:00.005Z"}:  "b@28",
+		{Volume: "db", Time: "2026-02-01"}:                "no backup",
+		{Volume: "db", Time: "monday"}:                    "not a time",
+		{Volume: "web"}:                                   "or --series d",
+		{Volume: "web", Series: "c"}:                      "c@1",
+		{Group: "pg"}:                                     "several",
+		{Group: "pg", Cluster: "c1"}:                      "e@6",
+	} {
+		b, err := Find(twoSites, q)
+		if got := fmt.Sprintf("%s@%d %v", b.Series, b.Time.Day(), err); !strings.Contains(got, want) {
+			t.Errorf("%+v: got %s, want %s", q, got, want)
+		}
+	}
+}
+
+func TestSite(t *testing.T) {
+	if _, _, err := Site(twoSites, Query{}, time.Time{}); err == nil {
+		t.Error("two clusters were mixed")
+	}
+	for since, want := range map[int]string{1: "e:pg:2 d:web:1 b:db:1 2 notes", 7: "f:wal:1 0 notes"} {
+		chosen, notes, err := Site(twoSites, Query{Cluster: "c1"}, time.Date(2026, 3, since, 0, 0, 0, 0, time.UTC))
+		must(t, err)
+		got := ""
+		for _, c := range chosen {
+			got += fmt.Sprintf("%s:%s:%d ", c.Series, c.Name(), len(c.Volumes))
+		}
+		if got += fmt.Sprint(len(notes), " notes"); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+//go:build mutation
+
+package backup
+
+import (
+	"testing"
+
+	"clade/integration/need"
+	"clade/integration/rules"
+)
+
+// TestMutations runs the test of each rule with the rule switched off: it must fail.
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"BACKUP_DURABLE":         "TestModel",
+		"BACKUP_COMMIT_FIRST":    "TestModel",
+		"BACKUP_LOWER_RUNS":      "TestModel",
+		"BACKUP_UNREADABLE":      "TestModel",
+		"BACKUP_ZEROS":           "TestModel",
+		"BACKUP_ADOPT_SAME":      "TestModel",
+		"BACKUP_FULL":            "TestModel",
+		"BACKUP_MANIFESTS_FIRST": "TestAnInterruptedDeletionLeavesWholeBackups",
+		"BACKUP_BUDGET":          "TestCompactionIsBounded",
+		"BACKUP_DIVERGED":        "TestARewoundClusterMustStartANewSeries",
+		"BACKUP_REPAIR":          "TestDamageIsFoundAndRepaired",
+		"BACKUP_GAPS":            "TestDamageIsFoundAndRepaired",
+		"BACKUP_NAME":            "TestSwappedObjectsAreRejected",
+		"BACKUP_MOUNTED":         "TestAnUnmountedDirectoryStaysEmpty",
+		"BACKUP_ADOPT_ABOVE":     "TestALateSweepDeletesNothingAdopted",
+		"BACKUP_STALE":           "TestSalvage",
+		"BACKUP_NO_FALLBACK":     "TestAnUnreadableManifestIsNotSkipped",
+		"BACKUP_GRACE":           "TestRetention",
+		"BACKUP_PINNED":          "TestRetention",
+		"BACKUP_EXTEND":          "TestLocksFollowRetention",
+	}, "-test.failfast")
+}
+
+func TestMutationsOnS3(t *testing.T) {
+	need.Namespaces(t)
+	need.Program(t, "weed", "seaweedfs (conda-forge)")
+	rules.Noticed(t, map[string]string{"BACKUP_OLDEST": "TestS3"})
+}

@@ -1,0 +1,222 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func wantError(t testing.TB, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Fatalf("got %v, want %v", err, want)
+	}
+}
+
+// failAfter makes one request of a kind fail, after count have succeeded.
+func (m *memory) failAfter(kind string, count int) {
+	m.hook = func(request, _ string) error {
+		if request != kind {
+			return nil
+		}
+		if count--; count == -1 {
+			return errInjected
+		}
+		return nil
+	}
+}
+
+func TestCompactionIsBounded(t *testing.T) {
+	f := inMemory(t, 80)
+	f.write(0, 80)
+	f.backUp()
+	// Each part becomes half dead, and then all of them cross the threshold together.
+	for _, step := range []struct{ first, count, read int }{{0, 4, 40}, {4, 1, 10 + 9}, {0, 0, 6}} {
+		for part := range 10 {
+			f.write(8*part+step.first, step.count)
+		}
+		if got := int(f.backUp().ReadBytes / BlockBytes); got != step.read {
+			t.Fatalf("%+v: read %d blocks", step, got)
+		}
+	}
+	f.row.NoCompact = true
+	if got := f.backUp(); got.ReadBytes != 0 || got.Full {
+		t.Fatalf("%+v", got)
+	}
+	f.restoreAll(5)
+}
+
+func TestSmallPartsAreMerged(t *testing.T) {
+	p := newPlan(&blockSet{}, partBlocksMax, true)
+	for i := range uint64(100) {
+		p.keeps(part{Data: extents{i, 1}}, false)
+	}
+	if p.dataBlocks != smallPartsMax || p.read.GetCardinality() != 100-smallPartsMax {
+		t.Fatalf("kept %d, read %v", p.dataBlocks, p.read)
+	}
+}
+
+func TestAnInterruptedRunIsResumed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := inMemory(t, 80)
+		f.write(0, 80)
+		f.snapshot()
+		dies := time.Now().Add(20 * time.Minute)
+		f.memory.hook = func(request, name string) error {
+			if request == "put" && strings.Contains(name, "part") {
+				time.Sleep(3 * time.Minute)
+			}
+			if time.Now().After(dies) {
+				return errInjected
+			}
+			return nil
+		}
+		_, err := f.Run(t.Context(), f.job())
+		wantError(t, err, errInjected)
+		f.memory.hook = nil
+		f.restoreAll(0)
+		result, err := f.Run(t.Context(), f.job())
+		must(t, err)
+		if data := f.series().Newest().Volumes[0].DataBytes; result.ReadBytes != 48*BlockBytes || data != 80*BlockBytes {
+			t.Fatalf("read %d of %d bytes, although four parts were indexed", result.ReadBytes, data)
+		}
+		f.restoreAll(1)
+	})
+}
+
+func TestALateSweepDeletesNothingAdopted(t *testing.T) {
+	f := inMemory(t, 32)
+	first := f.backUp()
+	f.backUp()
+	f.write(0, 32)
+	f.snapshot()
+	f.memory.failAfter("put", 2)
+	_, err := f.Run(t.Context(), f.job())
+	wantError(t, err, errInjected)
+	job := f.job()
+	commit := job.Commit
+	job.Commit = func(ctx context.Context, r *Result) error {
+		must(t, commit(ctx, r))
+		_, err := f.Run(ctx, f.job())
+		return err
+	}
+	_, err = f.Forget(t.Context(), job, []string{first.Run})
+	must(t, err)
+	f.restoreAll(2)
+}
+
+func TestAnInterruptedDeletionLeavesWholeBackups(t *testing.T) {
+	f := inMemory(t, 16)
+	for i := range 4 {
+		f.write(4*i, 4)
+		f.backUp()
+	}
+	f.memory.failAfter("delete", 3)
+	wantError(t, f.DeleteSeries(t.Context(), testSeries), errInjected)
+	must(t, f.restore(f.series().Newest()))
+	must(t, f.DeleteSeries(t.Context(), testSeries))
+	if left := f.memory.names(""); !slices.Equal(left, []string{markerName}) {
+		t.Fatal(left)
+	}
+}
+
+func TestARewoundClusterMustStartANewSeries(t *testing.T) {
+	f := inMemory(t, 8)
+	f.backUp()
+	old := f.row
+	f.backUp()
+	must(t, f.CheckSeries(t.Context(), testSeries, 2, f.row.Committed))
+	wantError(t, f.CheckSeries(t.Context(), testSeries, 3, newRun(3)), ErrDiverged)
+	f.row = old
+	_, err := f.Run(t.Context(), f.job())
+	wantError(t, err, ErrDiverged)
+	f.restoreAll(2)
+	f.memory.data[testSeries+"/"+newRun(2)+"/part-000001"] = []byte{1}
+	wantError(t, f.CheckSeries(t.Context(), testSeries, 2, old.Committed), ErrDiverged)
+}
+
+func TestRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := inMemory(t, 8)
+		f.row.Keep = Keep{Daily: 1}
+		for i, want := range []int{1, 2, 2, 3, 2} { // one is kept, and one is in its day of grace
+			f.row.Pinned = i == 3
+			f.write(0, 8)
+			if kept := f.backUp().Backups; kept != 1 {
+				t.Fatalf("%d are kept", kept)
+			}
+			f.restoreAll(want)
+			time.Sleep(day)
+		}
+	})
+}
+
+func TestRetentionCountsPeriodsThatHaveBackups(t *testing.T) {
+	var list []Retained
+	take := func(at time.Time, manual bool) (kept []string) {
+		list = append(list, Retained{Run: at.Format("06-01-02T15"), Time: at, Manual: manual})
+		list = Keep{Hourly: 1, Daily: 2, Weekly: 2, Monthly: 3}.apply(list, at)
+		for _, b := range list {
+			if b.Expired.IsZero() {
+				kept = append(kept, b.Run)
+			}
+		}
+		return kept
+	}
+	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+	for i := range 199 {
+		take(at, i == 5)
+		at = at.Add(12 * time.Hour)
+	}
+	for _, want := range []string{
+		"26-01-03T12 26-02-01T00 26-03-01T00 26-03-30T00 26-04-01T00 26-04-06T00 26-04-09T00 26-04-10T00 26-04-10T12",
+		"26-01-03T12 26-03-01T00 26-04-01T00 26-04-06T00 26-04-10T00 36-04-10T12", // the clock has jumped
+	} {
+		if got := strings.Join(take(at, false), " "); got != want {
+			t.Fatalf("got  %s\nwant %s", got, want)
+		}
+		at = at.AddDate(10, 0, 0)
+	}
+}
+
+func TestLocksFollowRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := inMemory(t, 32)
+		f.lock = 8 * day
+		f.row.Keep = Keep{Daily: 2, Monthly: 1}
+		f.write(0, 32)
+		for range 25 {
+			f.write(0, 8)
+			needed := nameSet{}
+			for _, b := range f.manifest(f.backUp().Run).Retained {
+				if b.Expired.IsZero() {
+					needed.add(f.manifest(b.Run))
+				}
+			}
+			for name := range needed {
+				if left := time.Until(f.memory.locks[testSeries+"/"+name]); left < 8*day || left > 10*day {
+					t.Fatalf("%s is locked for %v", name, left)
+				}
+			}
+			time.Sleep(day)
+		}
+		wantError(t, f.DeleteSeries(t.Context(), testSeries), ErrLocked)
+		f.restoreAll(9)
+	})
+}
+
+func TestUploadsKeepToTheRateLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := inMemory(t, 256)
+		f.limiter.SetLimit(burstBytes)
+		f.write(0, 256)
+		start := time.Now()
+		if f.backUp(); time.Since(start) < 3*time.Second || time.Since(start) > 5*time.Second {
+			t.Fatalf("four bursts took %v", time.Since(start))
+		}
+	})
+}
