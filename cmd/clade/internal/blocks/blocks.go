@@ -43,17 +43,27 @@ type Snapshot struct {
 // Changes visits, in rising order, the spans in which the snapshot may differ from base. If base is
 // zero, it visits those that may hold data.
 func (s Snapshot) Changes(ctx context.Context, base [16]byte, visit func(Span)) error {
-	for h := (transfer.Header{ID: s.ID, Base: base, Size: s.Size}); h.From < h.Size; {
-		reply, err := s.step(ctx, wire.TransferRequest{Step: wire.StepChanges, Stream: h}, nil, nil)
+	for offset := uint64(0); offset < s.Size; {
+		spans, next, err := s.ChangesFrom(ctx, base, offset)
 		if err != nil {
 			return err
 		}
-		for _, span := range reply.Spans {
+		for _, span := range spans {
 			visit(span)
 		}
-		h.From = reply.Next
+		offset = next
 	}
 	return nil
+}
+
+// ChangesFrom is one step of Changes. It returns the spans between offset and next.
+func (s Snapshot) ChangesFrom(ctx context.Context, base [16]byte, offset uint64) (_ []Span, next uint64, _ error) {
+	h := transfer.Header{ID: s.ID, Base: base, Size: s.Size, From: offset}
+	reply, err := s.step(ctx, wire.TransferRequest{Step: wire.StepChanges, Stream: h}, nil, nil)
+	if err != nil {
+		return nil, 0, err
+	}
+	return reply.Spans, reply.Next, nil
 }
 
 // Read fills a buffer with the data of the spans, in their order.
@@ -130,11 +140,14 @@ type Writer struct {
 
 // Begin starts to fill a new volume, or one that an interrupted Writer with the same id has left.
 // The id stands for the contents. done reports that the volume has received all of them before.
-func Begin(ctx context.Context, c *client.Client, volume uint64, id [16]byte, size uint64) (
+// Begin fails if the disks have no space for dataBytes.
+func Begin(ctx context.Context, c *client.Client, volume uint64, id [16]byte, size, dataBytes uint64) (
 	_ *Writer, done bool, _ error) {
 	w := &Writer{target: Snapshot{Client: c, Volume: volume}, request: wire.TransferRequest{
 		Step: wire.StepBegin, Clone: true, Stream: transfer.Header{ID: id, Name: "restore", Size: size}}}
-	reply, err := w.target.step(ctx, w.request, nil, nil)
+	begin := w.request
+	begin.NeedBytes = max(dataBytes, 1) // with 0, a host that probes the closed volume would block the request
+	reply, err := w.target.step(ctx, begin, nil, nil)
 	if err != nil {
 		return nil, false, err
 	}

@@ -220,7 +220,7 @@ func createInAnySlot(ctx context.Context, c *client.Client, spec api.VolumeSpec)
 
 func (r *restorer) fill(ctx context.Context, c *client.Client, b backup.Backup, m *restoreMember) (err error) {
 	if !m.Skipped {
-		m.writer, m.Skipped, err = blocks.Begin(ctx, c, m.volume.ID, m.contents, m.SizeBytes)
+		m.writer, m.Skipped, err = blocks.Begin(ctx, c, m.volume.ID, m.contents, m.SizeBytes, m.DataBytes)
 	}
 	if err != nil || m.Skipped {
 		return err
