@@ -36,11 +36,14 @@ type forcePlan struct {
 	NoRewind    string       `json:"no_rewind,omitempty"`    // why old data cannot be used in that way
 	CouldRewind bool         `json:"could_rewind,omitempty"` // but --old-data was not given
 
+	KeepRunning string `json:"keep_running,omitempty"` // the owner, which knows what the stale disks have missed
+
+	mapped bool        // the volume has a block map
 	events []api.Event // see redundancyEvents
 }
 
 func volumeForceCommand(t *Target) *cobra.Command {
-	var plan, oldData bool
+	var plan, oldData, noRewind bool
 	var name string
 	cmd := &cobra.Command{
 		Use: "force VOLUME", Short: "Bring a volume back online after it has permanently lost too many disks",
@@ -58,9 +61,15 @@ consistent state, as a rack that was cut off does, the whole volume is rewound t
 with its snapshots. Otherwise old data is mixed with newer data and unreadable blocks,
 which is refused for a volume that is thin or has had snapshots. The preview says which.
 
+Without a rewind, such a volume may be lost entirely. So if it can be rewound, the command
+requires either --old-data or --no-rewind.
+
 Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`,
 		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, v *report.VolumeStatus) error {
+			if oldData && noRewind {
+				return cli.WrongUsage(cmd, "give either --old-data or --no-rewind")
+			}
 			if err := mayForce(s, v, oldData); err != nil {
 				return err
 			}
@@ -69,10 +78,16 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 			switch err := t.planRewind(cmd.Context(), s, v, rewound); {
 			case !oldData:
 				p.CouldRewind = len(rewound.Rewind) > 0
+				if err := p.checkNoRewindSaves(v, err); err != nil && !noRewind {
+					return err
+				}
 			case err != nil:
 				return err
 			default:
 				p = rewound
+				if err := p.mayUseOldData(v); err != nil {
+					return err
+				}
 			}
 			p.date(t.redundancyEvents(cmd.Context(), v))
 			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: oldData,
@@ -84,6 +99,9 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 			}
 			if plan {
 				return t.Print(cmd, p, func(w io.Writer) { p.write(w, oldData) })
+			}
+			if name == v.Name && p.KeepRunning != "" {
+				warn(cmd, p.keepRunningText())
 			}
 			if name == "" {
 				p.write(cmd.ErrOrStderr(), oldData)
@@ -110,6 +128,8 @@ Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possib
 	cmd.Flags().StringVar(&name, "confirm", "", "name of the volume, instead of typing it when asked")
 	cmd.Flags().BoolVar(&oldData, "old-data", false,
 		"where data is lost, return stale data instead of errors, if a disk has any")
+	cmd.Flags().BoolVar(&noRewind, "no-rewind", false,
+		"keep the newest data of a thin or snapshotted volume, at the risk of losing all of it")
 	return cmd
 }
 
@@ -151,6 +171,10 @@ func have(disks raid.DiskSet) string {
 
 func planForce(s *report.LocalStatus, v *report.VolumeStatus) *forcePlan {
 	p := &forcePlan{Volume: v.Address, Name: v.Name, Forcing: v.Forcing, GoneSinceMs: map[raid.DiskID]int64{}}
+	p.mapped = v.Space != nil
+	if len(p.Behind)+len(p.Missing) > 0 && v.Active && !p.OldDataOnly {
+		p.KeepRunning = v.OwnerName
+	}
 	p.Clones = slices.Clone(v.Clones)
 	for i := range s.Volumes { // a clone comes after its parent
 		if x := &s.Volumes[i]; slices.Contains(p.Clones, x.Name) {
@@ -264,6 +288,12 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 			line("Bring back %s first if you can: a rewind may then be possible.", p.Missing.Text())
 		}
 		line("%s", p.oldDataText())
+	case p.mapped && p.DoubtBytes > 0:
+		line("The volume is thin or has had snapshots, so all of its %s and its snapshots may be lost.",
+			humanize.IBytes(p.DoubtBytes))
+		if len(p.Missing) > 0 {
+			line("Bring back %s first if you can: a rewind with --old-data may then save it.", p.Missing.Text())
+		}
 	default:
 		line("%s are safe. Of the other %s, some may be lost: reading lost data fails until they are written again.", humanize.IBytes(p.SafeBytes),
 			humanize.IBytes(p.DoubtBytes))
@@ -278,6 +308,13 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 	if p.Empty > 0 {
 		line("The volume accepts writes again when %s.", moreDisks(p.Empty))
 	}
+	if p.KeepRunning != "" {
+		line("%s", p.keepRunningText())
+	}
+}
+
+func (p *forcePlan) keepRunningText() string {
+	return "Do not restart or drain " + p.KeepRunning + " until the volume is resynced, or more blocks may be lost."
 }
 
 // oldDataText says what is left of the volume if its stale disks keep their contents.

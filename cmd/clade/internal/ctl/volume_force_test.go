@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"strings"
 	"testing"
 
@@ -28,7 +29,10 @@ func TestAVolumeWithAPoolUsesOldDataOnlyByARewind(t *testing.T) {
 	v := &report.VolumeStatus{Space: &report.VolumeSpace{},
 		Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, DoubtBytes: 1 << 20}}
 	p := planForce(s, v)
-	if err := new(Target).planRewind(t.Context(), s, v, p); err == nil || !strings.Contains(err.Error(), "upgrade") {
+	if err := new(Target).planRewind(t.Context(), s, v, p); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.mayUseOldData(v); err == nil || !strings.Contains(err.Error(), "upgrade") {
 		t.Errorf("before the upgrade is finished: %v", err)
 	}
 	p.Rewind = p.Behind
@@ -61,6 +65,23 @@ func TestOldDataIsDatedByTheLastDropOfEachDisk(t *testing.T) {
 	}{{raid.DiskSet{1}, 40}, {raid.DiskSet{1, 2}, 30}, {raid.DiskSet{1, 3}, 0}, {raid.DiskSet{1, 4}, 0}} {
 		if got := droppedAtMs(events, c.stale); got != c.want {
 			t.Errorf("disks %v: %d, want %d", c.stale, got, c.want)
+		}
+	}
+}
+
+func TestAPlainForceNeverRisksABlockMapThatARewindMaySave(t *testing.T) {
+	for _, c := range []struct {
+		plan    forcePlan
+		survey  error
+		refused bool
+	}{
+		{forcePlan{mapped: true, CouldRewind: true}, nil, true},
+		{forcePlan{mapped: true}, context.DeadlineExceeded, true},
+		{forcePlan{mapped: true}, nil, false},
+		{forcePlan{CouldRewind: true}, nil, false},
+	} {
+		if err := c.plan.checkNoRewindSaves(&report.VolumeStatus{}, c.survey); (err != nil) != c.refused {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

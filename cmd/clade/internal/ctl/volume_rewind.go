@@ -15,8 +15,7 @@ import (
 	"clade/membership"
 )
 
-// planRewind asks the disks of a volume whether their old data is one consistent state. It fails if
-// it is not, and the volume cannot use old data in any other way.
+// planRewind asks the disks of a volume whether their old data is one consistent state.
 func (t *Target) planRewind(ctx context.Context, s *report.LocalStatus, v *report.VolumeStatus, p *forcePlan) error {
 	switch {
 	case p.DoubtBytes == 0 || len(p.Behind) == 0:
@@ -37,12 +36,31 @@ func (t *Target) planRewind(ctx context.Context, s *report.LocalStatus, v *repor
 	}
 	if len(p.Rewind) > 0 {
 		p.Forcing = new(*p.Forcing)
+		p.KeepRunning = ""
 		p.SafeBytes = 0
 		p.DoubtBytes = v.SizeBytes
 		p.OldBytes = v.SizeBytes
 		p.Effects = rewindEffects(v, p.Clones)
 	}
-	return p.mayUseOldData(v)
+	return nil
+}
+
+// checkNoRewindSaves refuses to risk a volume's block map unless a rewind is known to be
+// impossible. surveyErr is the result of planRewind.
+func (p *forcePlan) checkNoRewindSaves(v *report.VolumeStatus, surveyErr error) error {
+	const risk = "volume %s is thin or has had snapshots, so this may lose all of it, "
+	anyway := "To accept that risk and keep the newest data, add --no-rewind."
+	switch {
+	case !p.mapped:
+	case surveyErr != nil:
+		return cli.Fail(cli.Refused, "Run the command again. "+anyway,
+			risk+"and it is unknown whether a rewind would save it: %v", named(v), surveyErr)
+	case p.CouldRewind:
+		rewind := refusal.Command("volume", "force", v.Address, "--old-data")
+		return cli.Fail(cli.Refused, "To rewind it: "+rewind+"\n"+anyway,
+			risk+"but it can be rewound to a complete older state", named(v))
+	}
+	return nil
 }
 
 // mayUseOldData refuses old data from different times for a volume with a block map.
