@@ -110,6 +110,8 @@ func TestVolumeLifecycleWithEveryRequestRepeated(t *testing.T) {
 
 	n.expect("DELETE /v1/volumes/db?dry_run=true", "", 200, `"dry_run":true`, "permanently deleted")
 	n.expect("DELETE /v1/volumes/db?id=0", "", 400, "id 0")
+	n.expect("PUT /v1/volumes/db/attachments/web?seen=0", "", 400, "/v1/sync")
+	n.expect("DELETE /v1/volumes/db/attachments/web?seen=0", "", 400, "/v1/sync")
 	n.expect("DELETE /v1/volumes/db?id=9", "", 404)
 	n.expect("DELETE /v1/volumes/db?id=1", "", 204)
 	n.expect("DELETE /v1/volumes/db", "", 404, `"code":"not_found"`)

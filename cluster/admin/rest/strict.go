@@ -84,10 +84,17 @@ func checkInput(w http.ResponseWriter, req *http.Request, params Params, takesBo
 			return invalid("the query parameter %q needs a value", name)
 		}
 	}
-	// The service takes the id 0 for none, so a caller's unset variable would turn its guard off.
-	_, guarded := params["id"]
-	if id, err := strconv.ParseUint(req.URL.Query().Get("id"), 10, 64); guarded && err == nil && id == 0 {
+	// The service takes 0 for none, so a caller's unset variable would turn its guard off.
+	isZero := func(guard string) bool {
+		_, known := params[guard]
+		value, err := strconv.ParseUint(req.URL.Query().Get(guard), 10, 64)
+		return known && err == nil && value == 0
+	}
+	switch {
+	case isZero("id"):
 		return invalid("no volume or node has the id 0; give the id that GET returns")
+	case isZero("seen"):
+		return invalid("seen is never 0; give the value of applied from GET /v1/sync")
 	}
 	if isRead(req) {
 		return nil
