@@ -122,7 +122,7 @@ func Decode(data []byte) (Header, Body, error) {
 	}
 	switch b := b.(type) { // kinds within a type can be unknown too
 	case *VolumeCommand:
-		if b.Kind > raid.CmdCopied {
+		if b.Kind > raid.CmdLost {
 			return h, nil, fmt.Errorf("%s: %v: %w", e.Type, b.Kind, errUnknown)
 		}
 	case *Control:

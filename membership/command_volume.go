@@ -98,6 +98,8 @@ func (c *VolumeCommand) needs() Capability {
 	switch {
 	case c.Rewind:
 		return CapRewind
+	case c.Kind == raid.CmdLost || c.LostRows > 0:
+		return CapLostRows
 	case c.Kind >= raid.CmdCopied || c.Copied > 0 || c.Places != raid.Places{}:
 		return CapMigration
 	case c.Kind >= raid.CmdHistTrim || len(c.Begun) > 0:
@@ -140,7 +142,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 		}
 	case raid.CmdUnsure:
 		w.adoptPlaces(c.Places)
-	case raid.CmdWhole, raid.CmdHistTrim, raid.CmdCopied: // it does not bring back what was given up
+	case raid.CmdWhole, raid.CmdHistTrim, raid.CmdCopied, raid.CmdLost: // it does not bring back what was given up
 	default: // the disk is out, or was refilled
 		w.GivenUp = v.GivenUp.Without(c.Disk)
 	}

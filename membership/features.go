@@ -81,6 +81,8 @@ const (
 	CapOwnClass      Capability = 12 // a replacement of another kind keeps its class
 	CapDefaultClass  Capability = 12 // SetDefaultClass
 	CapEndedLinks    Capability = 12 // Replication.Ended
+	CapRegroup       Capability = 12 // ReplicationEdit.Members
+	CapLostRows      Capability = 12 // raid.CmdLost
 	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
 	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
 	CapGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found

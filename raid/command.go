@@ -21,7 +21,8 @@ const (
 	CmdHistTrim // this and the following: feature level 7
 	CmdUnsure
 	CmdWhole
-	CmdCopied // this and the following: feature level 9
+	CmdCopied // feature level 9
+	CmdLost   // feature level 12
 )
 
 // String returns the command's name in A.1.
@@ -45,6 +46,8 @@ func (k CommandKind) String() string {
 		return "Whole"
 	case CmdCopied:
 		return "Copied"
+	case CmdLost:
+		return "Lost"
 	}
 	return fmt.Sprintf("CommandKind(%d)", uint8(k))
 }
@@ -71,6 +74,8 @@ type VolumeCommand struct {
 
 	// Rewind makes an Activate carry out the requested rewind, and a Release cancel it. Level 12.
 	Rewind bool `json:"rewind,omitempty"`
+
+	LostRows uint64 `json:"lost_rows,omitempty"` // Lost
 }
 
 // The reasons why a command has no effect.
@@ -120,6 +125,10 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 	}
 	n := v.Clone()
 	n.Ver++
+	if c.Kind == CmdLost {
+		n.LostRows = c.LostRows
+		return n, nil
+	}
 	if c.Kind == CmdWhole {
 		n.Holes, n.ForcedIn = false, 0
 		return n, nil

@@ -82,6 +82,9 @@ type Volume struct {
 	RewindTo DiskSet `json:"rewind_to,omitempty"`
 	Rewinds  uint32  `json:"rewinds,omitempty"`
 
+	// LostRows is ScrubStatus.Lost, so that a restart does not hide the damage. Feature level 12.
+	LostRows uint64 `json:"lost_rows,omitempty"`
+
 	// Dests are the destination shards, which change only between epochs. Feature level 9.
 	Dests  []DestShard `json:"twins,omitempty"`
 	Copied uint32      `json:"copied,omitempty"` // regions of Dests that are full, see DestRegions

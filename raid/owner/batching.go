@@ -304,7 +304,7 @@ func (f *forming) build(v *raid.Volume, take []*request, n raid.Seq) *batch {
 	}
 	clear(take)
 	for i := range b.rows {
-		f.encoder.encode(&b.rows[i], v.Holes)
+		f.encoder.encode(&b.rows[i], f.encoder.writesBesideHoles(v))
 	}
 	return b
 }

@@ -14,6 +14,7 @@ type encoder struct {
 	code   *raid.Coder
 	memory *raid.Blocks
 	row    [][]byte // the row being encoded: its k+m blocks by role, and the k old ones
+	mapped bool     // see writesBesideHoles
 }
 
 // fullCover is the mask of a block whose eight sectors are all overwritten.
@@ -45,7 +46,7 @@ func (e *encoder) oldNeeded(v *raid.Volume, x *row) raid.Roles {
 		}
 	}
 	switch {
-	case delta&x.lost != 0 && rebuild&x.lost != 0 && v.Holes && x.lostVer == v.Ver:
+	case delta&x.lost != 0 && rebuild&x.lost != 0 && e.writesBesideHoles(v) && x.lostVer == v.Ver:
 		// Otherwise a disk may have returned that has them.
 		return x.torn()
 	case delta&x.lost != 0:
@@ -141,8 +142,8 @@ func (e *encoder) encode(br *batchRow, holes bool) {
 // A volume that was forced may have rows with holes: they have lost more blocks than the parities
 // can replace. The other blocks of such a row can still be written, or the smallest loss would stop
 // a whole file system. The same batch then marks the parities as lost, as they do not fit the new
-// data, so the row has no redundancy until its holes are written. This never happens in other
-// volumes: a single write must not discard a parity that is unreadable for a moment.
+// data, so the row has no redundancy until its holes are written. Other volumes need a scrub's
+// verdict first: a single write must not discard a parity that is unreadable for a moment.
 
 // noParity marks the parities of such a row.
 var noParity = make([]byte, raid.BlockBytes)

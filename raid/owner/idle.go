@@ -16,7 +16,8 @@ func (o *Owner) IdleUntilNs() int64 {
 	}
 	copying := len(o.joins) > 0 || len(o.copies) > 0 || o.migration != nil || o.v.Holes
 	serving := !o.queue.idle() || o.forming.groupCommit.waiting || !o.reads.idle()
-	if copying || serving || (trims && o.lists.enabled) || o.cache.full() {
+	if copying || serving || (trims && o.lists.enabled) || o.cache.full() ||
+		o.scrub.unrecorded(o.v) {
 		return 0
 	}
 	untilNs := o.lists.idleUntilNs(o.commit)

@@ -99,13 +99,14 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		queue: &o.queue, mirrored: v.Layout.K == 1 && !v.Holes,
 		repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
 	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
-		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width())},
+		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width()), false},
 		bids:    cfg.Seed ^ uint64(v.ID)<<40 ^ uint64(v.Epoch)}
 	if o.cfg.Missed.Outdated(v) {
 		o.cfg.Missed = nil
 	}
 	// The status is passed on even if this owner never becomes active.
 	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, turns: &o.cfg.Pace.scrub, passNs: cfg.ScrubNs}
+	o.scrub.Lost = max(o.scrub.Lost, v.LostRows)
 	if v.Swapped && v.Recodes() {
 		o.scrub.restart(o.cfg.Seed)
 	}
@@ -398,6 +399,7 @@ func (o *Owner) activeStep() {
 	}
 	o.tellCommit()
 	o.trimStep()
+	o.recordLostStep()
 	if o.forcedResync.whole && o.v.Holes && o.mayPropose() { // the volume was forced, and has no holes left
 		o.propose(raid.VolumeCommand{Kind: raid.CmdWhole})
 	}

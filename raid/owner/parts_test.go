@@ -34,7 +34,8 @@ func newParts(l raid.Layout) *parts {
 	c := newCache(l, 1<<20, memory)
 	p.queue = queue{geo: g, cache: c, pace: &Pace{}, claim: &claim{}, fx: &p.fx}
 	p.reads = reader{progress: p.progress, shards: &p.shards, cache: c, code: code, locks: &p.locks, queue: &p.queue}
-	p.form = forming{progress: p.progress, shards: &p.shards, queue: &p.queue, locks: &p.locks, encoder: encoder{&p.shards, code, memory, make([][]byte, l.K+l.Width())}}
+	p.form = forming{progress: p.progress, shards: &p.shards, queue: &p.queue, locks: &p.locks,
+		encoder: encoder{&p.shards, code, memory, make([][]byte, l.K+l.Width()), false}}
 	return p
 }
 

@@ -16,6 +16,8 @@ type scrubber struct {
 	turns  *scrubTurns
 	passNs int64 // duration of a normal pass; 0: only requested ones
 
+	records bool // see RecordLostRows
+
 	dueNs   int64        // when the next region is due, unless a pass was requested
 	turnNs  int64        // when the last region was read: see scrubTurns
 	job     *fillJob     // the region that is being read

@@ -22,6 +22,8 @@ func init() {
 		{"FORCE_UNC", noErrorBeforeAllHaveTheirSay},
 		{"FORCE_OLD", oldDataAreNoSource},
 		{"FORCE_BARE", parityBesideHolesIsLost},
+		{"LOST_RECORDED", lostRowsOutlastARestart},
+		{"LOST_WRITABLE", lostRowsOutlastARestart},
 	}...)
 }
 

@@ -157,7 +157,8 @@ func (s *Status) scrubProblem(v *VolumeStatus) {
 	if v.Scrub.Lost > 0 && !v.IsReplica() { // see replicaScrubProblem
 		where := "the log names the blocks"
 		if v.Space != nil { // the log has offsets in the allocated space, which hosts cannot use
-			where = "to find it, read the whole volume on a host; snapshots may have lost it too"
+			where = "to find it, read the whole volume on a host; snapshots may have lost it too; " +
+				"if writing it fails too, restore to a new volume"
 		}
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup ("+where+"), then: "+
 			refusal.Command("volume", "scrub", v.Address),

@@ -52,6 +52,8 @@ var finishBrings = map[int][]string{
 	12: {
 		"incremental, encrypted backups to S3 or a directory: clade backup",
 		"a site failover also works after clade peer remove",
+		"replicated volumes can form, join and leave a group without a full transfer",
+		"data that a scrub has found lost is still reported after a restart, and can be overwritten",
 		"a cluster that was created at MTU 1500 can use jumbo frames: clade jumbo-frames",
 		"a default disk class, and spares that keep their class: clade volume default-class",
 		"a new machine gets no shards until it has a rack, and lost rack tolerance is a problem in clade status",
