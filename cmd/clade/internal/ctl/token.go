@@ -46,6 +46,9 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 				if err := d.UnmarshalText([]byte(expires)); err != nil || d <= 0 {
 					return cli.WrongUsage(cmd, "--expires %q: write a time, as in 12h or 90d", expires)
 				}
+				if note := config.MonthNote(expires); note != "" {
+					warn(cmd, "--expires "+note)
+				}
 				spec.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
 			}
 			out, err := ask(t, func(c *client.Client) (*api.NewToken, error) {
