@@ -173,12 +173,21 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	default:
 		err = fmt.Errorf("unknown request %q", r.Kind)
 	}
+	if onlyStarting(n.group.State(), err) {
+		err = refusal.WithCode(refusal.NoAnswer, errors.New("the node is still starting: try again"))
+	}
 	if err != nil {
 		n.adminEnd(r, wire.Failed(err))
 		return
 	}
 	n.admin.open = append(n.admin.open, a)
 	n.adminStep()
+}
+
+// onlyStarting reports whether a feature seems to be missing because the node has yet to apply its
+// Raft log. Clients would take needs_upgrade as final.
+func onlyStarting(s *membership.State, err error) bool {
+	return s.FeatureLevel == 0 && errors.Is(err, membership.ErrFeature)
 }
 
 // mayDryRun refuses a dry run that an owner might take for the real request.
@@ -270,6 +279,9 @@ func (n *Node) adminStep() {
 				continue
 			}
 			id, err := n.ready.propose(a.req.Command)
+			if onlyStarting(n.group.State(), err) {
+				continue
+			}
 			if errors.Is(err, membership.ErrFeature) || errors.Is(err, membership.ErrNoSpace) ||
 				errors.Is(err, membership.ErrInvalid) {
 				n.adminEnd(a.req, wire.Failed(err))
