@@ -243,6 +243,10 @@ type ReplicationEdit struct {
 	Links        []Link `json:"links,omitempty"`
 	GroupVersion uint64 `json:"group_version,omitempty"`
 	Join         string `json:"join,omitempty"`
+	// Members replaces the volumes of the group Join, which is created at CreatedMs (Unix time) if
+	// it does not exist. Links has the rows that change with that. These need CapRegroup.
+	Members   []raid.VolumeID `json:"members,omitempty"`
+	CreatedMs int64           `json:"created_ms,omitempty"`
 
 	DropInvitations []UUID `json:"drop_invitations,omitempty"`
 	DropPeer        UUID   `json:"drop_peer,omitzero"` // this stops its links
@@ -282,6 +286,9 @@ func (f *Follow) apply(s *State, h Header, vol raid.VolumeID) Result {
 func (*ReplicationEdit) CommandType() string { return "replication" }
 
 func (c *ReplicationEdit) needs() Capability {
+	if len(c.Members) > 0 || c.CreatedMs != 0 {
+		return CapRegroup
+	}
 	if c.Link != nil && c.Link.ReplicaClass != "" {
 		return CapClasses
 	}
@@ -334,6 +341,8 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 		result = c.Replica.apply(s, h)
 	case c.Follow != nil:
 		result = c.Follow.apply(s, h, c.Link.Vol)
+	case len(c.Members) > 0:
+		result.Err = c.regroup(s, h)
 	case c.Join != "" && len(c.Links) > 0:
 		result.Err = c.addMembers(s)
 	}

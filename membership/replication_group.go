@@ -8,9 +8,9 @@ import (
 	"clade/raid"
 )
 
-// A group is replicated through one link for each member. The members with which that was started
-// cannot leave, because a recovery point is complete only if it has all of them. Others can be
-// added together with their links, and removed again (G22).
+// A group is replicated through one link for each member. A recovery point is complete only if it
+// has all members with which that was started, so one of those leaves only with a change to the
+// links of all others (G23). Others can be added together with their links, and removed (G22).
 
 // LinkGroup is the part of a Link that only the members of a replicated group have. It needs
 // CapGroups.
@@ -72,6 +72,24 @@ func (c *ReplicationEdit) addMembers(s *State) error {
 	if err := cmp.Or(g.Busy(), g.join(s, volumes)); err != nil {
 		return err
 	}
+	s.Groups.put(&g)
+	return nil
+}
+
+// regroup gives a group exactly the volumes c.Members, in that order.
+func (c *ReplicationEdit) regroup(s *State, h Header) error {
+	old := s.Groups.Named(c.Join)
+	if old == nil {
+		return (&GroupCreate{Name: c.Join, Volumes: c.Members, CreatedMs: c.CreatedMs}).apply(s, h).Err
+	}
+	if old.Version != c.GroupVersion {
+		return ErrStale
+	}
+	g := *old
+	if err := cmp.Or(g.Busy(), volumeList(c.Members).check(s), g.join(s, c.Members)); err != nil {
+		return err
+	}
+	g.Volumes = slices.Clone(c.Members)
 	s.Groups.put(&g)
 	return nil
 }

@@ -30,8 +30,12 @@ func (s *Service) AddMembers(ctx context.Context, id membership.GroupID, volumes
 		return refusal.New("repeat the command", "the replication of group %s has just been stopped", g.row.Name)
 	}
 	first := links[0]
-	if err := s.checkFits(ctx, volumes, g.st.Replication.Peer(first.Peer), first.ReplicaClass); err != nil {
+	fresh := unlinked(g.st, volumes)
+	if err := s.checkFits(ctx, fresh, g.st.Replication.Peer(first.Peer), first.ReplicaClass); err != nil {
 		return err
+	}
+	if len(fresh) < len(volumes) {
+		return g.adopt(ctx, volumes, first)
 	}
 	rows := make([]membership.Link, len(volumes))
 	for i, vol := range volumes {

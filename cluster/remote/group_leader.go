@@ -141,6 +141,11 @@ func planMember(st *membership.State, peer *membership.Peer, row *membership.Lin
 		}
 		return g.Name, nil
 	}
+	return replicaGroupName(st, peer, far), nil
+}
+
+// replicaGroupName returns the name of the primary's group, unless that is in use here.
+func replicaGroupName(st *membership.State, peer *membership.Peer, far *groupOffer) string {
 	name := far.Name
 	for n := 1; st.Groups.Named(name) != nil || name == "." || name == ".."; n++ {
 		name = fmt.Sprintf("%.20s-%.36s", peer.Name, far.Name)
@@ -148,5 +153,5 @@ func planMember(st *membership.State, peer *membership.Peer, row *membership.Lin
 			name = fmt.Sprintf("%s-%d", name, n)
 		}
 	}
-	return name, nil
+	return name
 }

@@ -60,7 +60,11 @@ func (s *Service) Start(ctx context.Context, it membership.Replicated, spec api.
 	if err != nil {
 		return err
 	}
-	peer, settings, err := s.checkStart(ctx, spec, x.volumes...)
+	fresh := unlinked(x.st, x.volumes)
+	peer, settings, err := s.checkStart(ctx, spec, fresh...)
+	if err == nil && x.group != nil && len(fresh) < len(x.volumes) {
+		return x.group.unite(ctx, settings)
+	}
 	if err == nil && x.group != nil {
 		settings.Group = membership.LinkGroup{ID: newID(), Members: uint8(len(x.volumes))}
 		err = checkKnowsGroups(ctx, s, peer.ID)
@@ -208,7 +212,9 @@ func (s *Service) settle(ctx context.Context, id membership.UUID) error {
 		}
 	}
 	if exists && !row.Stopped {
-		return s.local.editLink(ctx, id, func(l *membership.Link) { l.Started = true })
+		return s.local.editLink(ctx, id, func(l *membership.Link) {
+			l.Started = l.Started || l.Group.Members == row.Group.Members // else the group has changed again
+		})
 	}
 	return s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		if now := st.Replication.LinkWithID(id); now == nil || !unsettled(st, now) {

@@ -83,7 +83,7 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	if l.far.View == nil && l.far.Trouble != "" { // no transfer is attempted until that is resolved
 		pullErr = nil
 	}
-	if err := cmp.Or(pullErr, l.viewErr, l.observeErr, l.group.err); err != nil {
+	if err := cmp.Or(pullErr, l.viewErr, l.observeErr, l.group.err, l.regroupErr); err != nil {
 		news.Message, news.Next = explain(err)
 	} else if l.far.Trouble != "" {
 		news.Message = "the peer reports: " + l.far.Trouble

@@ -171,6 +171,7 @@ func (p *session) describe(st *membership.State) *poll {
 	out := &poll{Addresses: addresses(st), Verifies: true, Grant: &grant{
 		CapacityBytes: st.Replication.Peer(p.id).CapacityBytes, UsedBytes: p.usedBytes(&st.Replication)}}
 	out.Groups, out.Classes = st.Has(membership.CapGroups), membership.Classes(st.Disks).Names()
+	out.Regroups = st.Has(membership.CapRegroup)
 	for i := range st.Replication.Links {
 		if row := &st.Replication.Links[i]; p.running(st, row) {
 			out.Links = append(out.Links, infoOf(st, row))
@@ -208,7 +209,7 @@ func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 		if l.pulling != nil {
 			info.DoneBytes = l.pulling.doneBytes.Load()
 		}
-		info.setTrouble(l.pullErr)
+		info.setTrouble(cmp.Or(l.pullErr, l.regroupErr))
 	})
 }
 

@@ -78,6 +78,7 @@ type poll struct {
 	Only     bool   `json:"only,omitempty"`     // the reply need not describe other links than those listed
 	Verifies bool   `json:"verifies,omitempty"` // the sender understands a verifyRequest
 	Groups   bool   `json:"groups,omitempty"`   // it can replicate groups
+	Regroups bool   `json:"regroups,omitempty"` // its replicas follow changes of a group (G23)
 	Grant    *grant `json:"grant,omitempty"`
 
 	Classes []membership.DiskClass `json:"classes,omitempty"` // of the sender's disks

@@ -28,7 +28,7 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			_ = p.s.local.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
 				return &membership.ReplicationEdit{DropLink: row.ID}, nil
 			})
-		case far != nil && far.Volume != "" && row.PeerVolume == "":
+		case far != nil && far.Volume != "" && (row.PeerVolume == "" || lacksGroupName(&row, far)):
 			_ = p.s.local.editLink(ctx, row.ID, func(l *membership.Link) {
 				l.PeerVolume = far.Volume
 				if far.Group != nil && l.Group.Members != 0 {
@@ -43,6 +43,7 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			p.followRename(ctx, st, &row, far)
 		}
 	}
+	p.followGroups(ctx, st, theirs)
 	declined := map[membership.UUID]error{}
 	links := st.Replication.Index()
 	for i := range theirs.Links {
@@ -59,6 +60,10 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.declined = declined
+}
+
+func lacksGroupName(row *membership.Link, far *linkInfo) bool {
+	return far.Group != nil && row.Group.Members != 0 && row.Group.PeerName == ""
 }
 
 // createReplica creates the volume and the link for an offer, in one command.

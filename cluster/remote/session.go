@@ -78,6 +78,7 @@ type linkState struct {
 	lost             []wire.Span      // what the last point that could not be sent has lost
 	misfit           misfit
 	group            groupState
+	regroupErr       error // why the replica cannot follow its primary's group
 
 	checking bool             // the replica is being read after a scrub
 	checked  raid.ScrubStatus // the findings for which that was last done

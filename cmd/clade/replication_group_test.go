@@ -5,6 +5,7 @@ package main
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cmd/clade/internal/ctl"
@@ -40,8 +41,7 @@ func TestGroupReplicationCommands(t *testing.T) {
 	s.expect("prod", "replication sync --peer dr", "vm1: Everything written to group vm1", "alone: Everything")
 	s.expect("prod", "status", "group vm1")
 	s.expect("prod", "group show vm1", "its replica is group vm1 on dr")
-	s.expect("prod", "group add vm1 alone", "replicated separately", "[exit 5]")
-	for _, command := range []string{"group remove vm1 os", "group delete vm1 --yes",
+	for _, command := range []string{"group remove vm1 os data", "group delete vm1 --yes",
 		"volume delete os --yes", "replication stop os"} {
 		s.expect("prod", command, "clade replication stop --group vm1", "[exit")
 	}
@@ -120,7 +120,7 @@ func TestAVolumeJoinsAReplicatedGroup(t *testing.T) {
 	s.both("prod", "replication demote --group vm1", "clade group remove vm1 log", "[exit 4]")
 	s.expect("dr", "peer set prod --slots 20-39")
 	s.await("prod", "replication sync --group vm1", "has arrived")
-	s.expect("prod", "group remove vm1 log", "clade replication stop --group vm1", "[exit")
+	s.expect("dr", "group remove vm1 log", "clade replication stop --group vm1", "[exit")
 	s.expect("dr", "group clone vm1@"+s.newestPoint("dr", "vm1")+" test", "test-os", "test-log")
 
 	s.both("dr", "replication promote --group vm1 --force --at "+before, "Volume log is not part of")
@@ -142,4 +142,52 @@ func TestAFailbackAfterADemotionThatNeverArrived(t *testing.T) {
 	s.expect("prod", "replication demote db --force")
 	s.await("prod", "replication resync --peer dr --dry-run", "clade replication resync e7.1")
 	s.await("dr", "replication demote db --dry-run", "The replica needs a resync")
+}
+
+// No slot is free for another replica, so every change has to keep the existing ones.
+func TestReplicatedVolumesFormJoinAndLeaveAGroup(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	s.expect("dr", "peer set prod --slots 20-22")
+	for _, name := range []string{"os", "data", "log"} {
+		s.expect("prod", "volume create "+name+" --size 4MiB --thin")
+		s.expect("prod", "replication start "+name+" --to dr --every 1h")
+	}
+	s.expect("prod", "replication sync --peer dr")
+	s.expect("dr", "replication set data --daily 30")
+	s.expect("prod", "group create vm os data", "as a group")
+	s.expect("prod", "replication sync --group vm")
+	s.await("dr", "replication status --group vm --json", `"daily": 30`)
+	s.expect("prod", "group add vm log")
+	s.expect("prod", "replication sync --group vm")
+	s.expect("dr", "group clone vm@"+s.newestPoint("dr", "vm")+" test", "test-os", "test-data", "test-log")
+
+	s.expect("prod", "group remove vm os", "e7.1 is no longer replicated")
+	s.expect("prod", "replication sync --group vm")
+	s.expect("prod", "replication demote --peer dr")
+	s.both("dr", "replication promote --peer prod", "is skipped", "Group vm is primary. No writes were lost")
+	s.await("dr", "group remove vm log", "has 1 volume")
+	s.expect("dr", "replication sync --group vm")
+	s.expect("prod", "volume show log", "hosts cannot use it")
+}
+
+func TestPointsFromBeforeAGroupCanBePromoted(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	s.expect("prod", "volume create new --size 4MiB --thin")
+	for _, name := range []string{"os", "data"} {
+		s.expect("prod", "volume create "+name+" --size 4MiB --thin")
+		s.expect("prod", "replication start "+name+" --to dr --every 1h")
+	}
+	s.expect("prod", "replication sync --peer dr")
+	promote := "replication promote --peer prod --force --before " + time.Now().UTC().Format(time.RFC3339Nano)
+	s.expect("prod", "group create vm new os data", "not consistent", "clade replication start --group vm --to PEER")
+	s.expect("prod", "replication start --group vm --to dr --every 1h")
+	s.await("prod", "replication sync --group vm", "has arrived")
+	s.expect("dr", "peer remove prod")
+	s.expect("dr", promote, "clade group delete vm", "[exit")
+	s.expect("dr", "replication stop --group vm")
+	s.expect("dr", "group delete vm --yes")
+	s.expect("dr", "volume delete new --yes")
+	s.both("dr", promote, "20 is primary", "21 is primary")
 }

@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -27,7 +29,7 @@ func (r *Replication) addMembers(ctx context.Context, st *Status, g *api.Group, 
 			cmp.Or(x.Message, "its replication is being stopped"))
 	}
 	added := collect(volumes, func(id *raid.VolumeID) *report.VolumeStatus { return st.volumeByID(*id) })
-	if err := checkNotSeparate(added); err != nil {
+	if err := checkGroupable(st, added, x.Peer); err != nil {
 		return nil, err
 	}
 	if space := membersOf(st, g)[0].Space; space != nil && space.FormerReplica {
@@ -48,14 +50,78 @@ func replicatedSeparately(v *report.VolumeStatus) bool {
 	return v.Replication != nil && v.Replication.Group == ""
 }
 
-func checkNotSeparate(volumes []*report.VolumeStatus) error {
+// working reports whether a primary's replica exists, and can follow a change of its group.
+func working(x *api.Replication) bool {
+	created := x.State == api.ReplicationStarting && x.PeerVolume != ""
+	return x.Role == api.RolePrimary && (created || x.State == api.ReplicationIdle || x.State == api.ReplicationSending)
+}
+
+// checkGroupable refuses volumes whose own links cannot continue in a group that replicates to peer.
+func checkGroupable(st *Status, volumes []*report.VolumeStatus, peer string) error {
 	for _, v := range volumes {
-		if replicatedSeparately(v) {
-			return fail(api.CodeExists, "to end that: "+report.LinkCommand(v.Replication, "stop"),
-				"volume %s (%s) is already replicated separately", v.Address, v.Name)
+		x := v.Replication
+		next := "to end that: "
+		switch {
+		case !replicatedSeparately(v):
+			continue
+		case x.Peer != peer || x.Role != api.RolePrimary:
+		case !membership.CapRegroup.At(st.Cluster.FeatureLevel):
+			next = "to keep its replica, first run clade upgrade finish. Otherwise: "
+		case !working(x):
+			next = "to keep its replica, wait until clade replication status shows it as idle. Otherwise: "
+		default:
+			continue
 		}
+		return fail(api.CodeExists, next+report.LinkCommand(x, "stop"),
+			"volume %s (%s) is already replicated separately", v.Address, v.Name)
 	}
 	return nil
+}
+
+// unite replicates a group as a whole if all its members are replicated to the same peer. The group
+// gets their shortest interval. If that fails, it keeps the warning that names the next step.
+func (r *Replication) unite(ctx context.Context, name string) {
+	ref := Ref{Name: name, Group: true}
+	_, it, err := r.cluster.read(ctx, ref)
+	if err != nil || len(it.members) < 2 || !it.all(replicatedSeparately) {
+		return
+	}
+	strictest := slices.MinFunc(it.members, func(a, b *report.VolumeStatus) int {
+		return cmp.Compare(a.Replication.IntervalSeconds, b.Replication.IntervalSeconds)
+	}).Replication
+	var keep replication.Retention
+	for _, v := range it.members {
+		keep = keep.Union(replication.Retention(v.Replication.Retention))
+	}
+	spec := api.ReplicationSpec{Peer: strictest.Peer, IntervalSeconds: strictest.IntervalSeconds,
+		Retention: new(api.Retention(keep))}
+	if strictest.AlertSeconds*1000 != replication.DefaultAlertMs(spec.IntervalSeconds*1000) {
+		spec.AlertSeconds = strictest.AlertSeconds
+	}
+	_, _, _ = r.Start(ctx, ref, spec)
+}
+
+// shrinkable reports whether a replicated group can continue without some of its members.
+func shrinkable(st *Status, g *api.Group) bool {
+	x := g.Replication
+	return membership.CapRegroup.At(st.Cluster.FeatureLevel) && x != nil && working(x) && !x.Empty
+}
+
+// removeMembers takes volumes out of a shrinkable group, and returns warnings for the operator.
+func (r *Replication) removeMembers(ctx context.Context, st *Status, g *api.Group, volumes []raid.VolumeID) (
+	warnings []string, _ error) {
+	removed := addresses(collect(volumes, func(id *raid.VolumeID) *report.VolumeStatus { return st.volumeByID(*id) }))
+	followed, err := r.links.RemoveMembers(ctx, membership.GroupID(g.ID), volumes)
+	r.audit(ctx, "group remove "+g.Name+" "+strings.Join(removed, " "), err)
+	for _, address := range removed {
+		warnings = append(warnings, fmt.Sprintf("%s is no longer replicated. Its replica on %s keeps its recovery "+
+			"points until you delete it.", address, g.Replication.Peer))
+	}
+	if !followed {
+		warnings = append(warnings, "The other site has not confirmed the change yet. To wait for that: "+
+			report.LinkCommand(g.Replication, "sync"))
+	}
+	return warnings, err
 }
 
 // checkRemovable refuses to remove a volume that the recovery points of its group need.
@@ -63,7 +129,11 @@ func checkRemovable(st *Status, g *api.Group, volumes []raid.VolumeID) error {
 	for _, vol := range volumes {
 		x := st.volumeByID(vol).Replication
 		if x != nil && x.Group == g.Name && x.Membership == "" && x.State != api.ReplicationStopped {
-			return fail(api.CodeInUse, "to end the group's replication: "+report.LinkCommand(x, "stop"),
+			next := "to end the group's replication: "
+			if membership.CapRegroup.At(st.Cluster.FeatureLevel) {
+				next = "remove it where the group is primary, while replication is working. Otherwise, " + next
+			}
+			return fail(api.CodeInUse, next+report.LinkCommand(x, "stop"),
 				"volume %s is part of the recovery points of group %s", x.Address, g.Name)
 		}
 	}

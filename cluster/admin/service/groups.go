@@ -103,6 +103,9 @@ func (s Groups) Create(ctx context.Context, spec api.GroupSpec) (_ *api.Group, c
 	if !created && (spec.Exclusive || !rejectedAs(err, refusal.Exists)) {
 		return nil, false, err
 	}
+	if created && s.service.Replication != nil {
+		s.service.Replication.unite(ctx, spec.Name)
+	}
 	g, err := s.Get(ctx, spec.Name)
 	if err == nil && !created && !sameVolumes(g.VolumeIDs, c.Volumes) {
 		return nil, false, fail(api.CodeExists, "choose another name",
@@ -137,6 +140,8 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	}
 	var warnings []string
 	switch id := membership.GroupID(g.ID); {
+	case len(change.Remove) > 0 && shrinkable(st, g) && checkRemovable(st, g, volumes) != nil:
+		warnings, err = s.service.Replication.removeMembers(ctx, st, g, volumes)
 	case len(change.Remove) > 0:
 		if err = checkRemovable(st, g, volumes); err == nil || change.Force {
 			_, err = s.cluster.propose(ctx, &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force})
@@ -145,6 +150,9 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 		warnings, err = s.service.Replication.addMembers(ctx, st, g, volumes)
 	default:
 		_, err = s.cluster.propose(ctx, &membership.GroupAdd{Group: id, Volumes: volumes})
+		if err == nil && s.service.Replication != nil {
+			s.service.Replication.unite(ctx, g.Name)
+		}
 	}
 	if err != nil {
 		return nil, err

@@ -149,6 +149,10 @@ func pointBefore(it *replicated, history []replication.Listed, before time.Time)
 		next = fmt.Sprintf("its oldest one arrived at %s. To use that: %s", timeText(arrived),
 			it.command("promote", "--force", "--at", x.Name))
 	}
+	if it.group != nil {
+		next += ". For points from before its volumes were grouped, run " + it.command("stop") + " and " +
+			refusal.Command("group", "delete", it.group.Name) + ", and promote the volumes"
+	}
 	return "", fail(api.CodeNotFound, next, "%s has no recovery point from before %s", it, timeText(before))
 }
 

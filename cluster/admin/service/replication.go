@@ -39,6 +39,8 @@ type Replicator interface {
 	// Verify compares both sides, and returns the size of what it has compared.
 	Verify(ctx context.Context, vol raid.VolumeID) (bytes uint64, err error)
 	AddMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) error
+	// RemoveMembers reports whether the peer has removed their replicas from its group.
+	RemoveMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) (followed bool, err error)
 
 	// CheckDemote warns if the other side could not be promoted after a demotion.
 	CheckDemote(ctx context.Context, it membership.Replicated, force bool) (warnings []string, err error)
@@ -207,7 +209,7 @@ func checkStart(st *Status, it *replicated, spec api.ReplicationSpec) error {
 		return err
 	}
 	if it.group != nil {
-		return checkNotSeparate(it.members)
+		return checkGroupable(st, it.members, spec.Peer)
 	}
 	if v := it.members[0]; v.Group != "" && !replicatedSeparately(v) {
 		return fail(api.CodeConflict, "replicate the whole group: "+refusal.Command("replication", "start", "--group",

@@ -129,6 +129,8 @@
 //   - A member refuses role commands and a retention of its own until its link is stopped (G21).
 //   - Every command needs all original members. An added member joins the sets after its first full
 //     transfer, and a demotion waits for that. Promoting an earlier set leaves it closed (G22).
+//   - Running links can form or join a group, and a member can leave, while the links keep their
+//     points. Replicas become a group only when they equal one set, and keep their history (G23).
 //
 // # Where to read on
 //

@@ -25,6 +25,8 @@ type groupWorld struct {
 	members [len(memberBlocks)]*world
 	sites   [2]*site
 	history map[image]bool // every state that the writes of a host have passed through
+
+	regrouping bool // the volumes are not one group, so only their own checkers run
 }
 
 // site is one cluster's side of the group.
@@ -43,12 +45,19 @@ type site struct {
 
 // newGroupWorld returns a group whose replication has been started with some members.
 func newGroupWorld(seed uint64, members int) *groupWorld {
+	return newLinkedVolumes(seed, members, testGroup)
+}
+
+var testGroup = ID{0x33}
+
+// newLinkedVolumes is newGroupWorld for any group, or for none.
+func newLinkedVolumes(seed uint64, members int, group ID) *groupWorld {
 	g := &groupWorld{history: map[image]bool{{}: true, image{}.withoutLate(): true}}
 	g.sites = [2]*site{{g: g, mounted: true}, {g: g}}
 	g.sites[0].peer, g.sites[1].peer = g.sites[1], g.sites[0]
 	for i, blocks := range memberBlocks {
 		w := newLink(seed, poolBlocks, blocks, kind(uint64(i)+seed)%clone,
-			Request{Group: ID{0x33}, Members: uint8(members), Added: i >= members})
+			Request{Group: group, Members: uint8(members), Added: i >= members})
 		if g.members[i] = w; i == 0 {
 			g.world = w
 		}
@@ -217,6 +226,9 @@ func (x *site) write(a *actor, i int) {
 
 // inspect checks a site after a commit of any member.
 func (x *site) inspect() {
+	if x.g.regrouping {
+		return
+	}
 	switch {
 	case x.all(Replica):
 		x.mounted = false

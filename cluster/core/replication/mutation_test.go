@@ -33,6 +33,11 @@ func TestMutations(t *testing.T) {
 			t.Errorf("%s is not noticed", name)
 		}
 	}
+	for name := range strings.FieldsSeq("G23_EARLY G23_HISTORY G23_LATE") {
+		if rule.SwitchOff(name); caught(regroupStory) == "" {
+			t.Errorf("%s is not noticed", name)
+		}
+	}
 	noticed(t, simulated, simulate)
 	noticed(t, simulatedGroups, simulateGroup)
 }

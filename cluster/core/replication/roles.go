@@ -38,6 +38,7 @@ func (c *Call) start() error {
 	created := c.has.Copying == blockmap.Copy{ID: c.Link, Discarded: true}
 	switch {
 	case l.ID == c.Link:
+		c.regroup()
 		return nil
 	case l.Role == Replica:
 		return blockmap.ErrReplica

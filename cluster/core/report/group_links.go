@@ -60,9 +60,8 @@ func noteSeparate(out *Status, g *api.Group, addresses []string) {
 	}
 	what := fmt.Sprintf("failover of group %s is not consistent, because members are replicated separately: %s",
 		g.Name, membership.ShortList(addresses))
-	next := "where they are primary, run clade replication stop for each, and then, with a full transfer: " +
-		replication.CommandLine("start", "", g.Name, "--to", "PEER")
-	g.Warnings = append(g.Warnings, "A "+what+". To change that "+next)
+	next := "where they are primary: " + replication.CommandLine("start", "", g.Name, "--to", "PEER")
+	g.Warnings = append(g.Warnings, "A "+what+". To change that, run "+next)
 	out.notice(fmt.Sprintf("group-%d-separate", g.ID), next, "a %s", what)
 }
 

@@ -72,6 +72,9 @@ func changeMembers(cmd *cobra.Command, t *Target, request func(client.Groups) (*
 		if x := g.Replication; x != nil && cmd.Name() == "add" {
 			printSentences(w, "New members are protected after their first transfer to "+x.Peer+".",
 				"To wait for that: "+report.LinkCommand(x, "sync"))
+		} else if x != nil && cmd.Name() == "create" {
+			printSentences(w, "Its volumes now replicate to "+x.Peer+" as a group, and keep their replicas.",
+				"To wait for its first recovery point: "+report.LinkCommand(x, "sync"))
 		}
 	})
 }
@@ -81,7 +84,8 @@ func groupCreateCommand(t *Target) *cobra.Command {
 		Use: "create NAME VOLUME...", Short: "Create a group of volumes", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Create a group of up to 32 volumes. A volume belongs to at most one group.
 
-The volumes stay online, and may be served by different nodes.`,
+The volumes stay online, and may be served by different nodes. If all are replicated to the
+same peer, they become a replicated group, and keep their replicas.`,
 		Example: "  clade group create vm1 vm1-os vm1-data",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ids, err := volumeIDs(cmd, t, args[1:])
@@ -122,6 +126,7 @@ func groupRemoveCommand(t *Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove GROUP VOLUME...", Short: "Remove volumes from a group", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Remove volumes from a group. They keep their data, and stay in existing group snapshots.
+If the group is replicated, run this where it is primary; it ends these volumes' replication.
 
 While a rollback is in progress, no member can be removed. If the rollback cannot finish
 because a member is lost, remove that member with --force: the others then open again.`,

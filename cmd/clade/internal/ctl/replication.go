@@ -126,7 +126,7 @@ volume once. After that, only changes are transferred. Without --hourly, --daily
 values: later, each cluster changes its own settings with 'clade replication set'.
 
 With --group, all members are replicated together, and a promotion always yields one
-consistent state of them. Meanwhile volumes can be added to the group, but not removed.`,
+consistent state of them. Members that already replicate to the peer keep their replicas.`,
 		Example: `  clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30
   clade replication start --group vm1 --to dr --every 1m --hourly 24`,
 	}
