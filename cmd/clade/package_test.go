@@ -68,11 +68,16 @@ func TestAlertRulesKeepClustersApart(t *testing.T) {
 }
 
 func TestUnit(t *testing.T) {
+	checkUnit(t, "clade.service")
+	checkUnit(t, "clade-backup-agent.service")
+}
+
+func checkUnit(t *testing.T, name string) {
 	analyze := need.Program(t, "systemd-analyze", "systemd")
 	dir := t.TempDir()
-	unit := strings.Replace(readText(t, "package/clade.service"), "/usr/bin/clade", "/bin/true", 1) // has to be there
+	unit := strings.Replace(readText(t, "package/"+name), "/usr/bin/clade", "/bin/true", 1) // has to be there
 	unit = regexp.MustCompile(`(?m)^Documentation=.*\n`).ReplaceAllString(unit, "")
-	path := filepath.Join(dir, "clade.service")
+	path := filepath.Join(dir, name)
 	if err := os.WriteFile(path, []byte(unit), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -68,6 +68,17 @@ services:
     networks: [san]
     depends_on: [n1]
 
+  # The backup agent uses any node that is up. Run `clade backup` here, where the repositories can be reached.
+  backup:
+    <<: *clade
+    cap_add: []
+    command: [backup, agent]
+    environment: {CLADE_API: "unix:/n1/admin.sock,unix:/n2/admin.sock,unix:/n3/admin.sock"}
+    cpu_shares: 256
+    volumes: ["n1:/n1:ro", "n2:/n2:ro", "n3:/n3:ro", "backups:/backups"]
+    networks: [outside]
+    depends_on: [n1]
+
 networks:
   san:
     internal: true
@@ -78,8 +89,10 @@ networks:
     internal: true
     ipam:
       config: [{subnet: "${CLADE_CLUSTER:-10.77.0.0/24}"}]
+  outside: # to S3 servers
 
 volumes:
   n1:
   n2:
   n3:
+  backups:

@@ -21,7 +21,7 @@ func (l *Lab) Down() error {
 	for i := range l.Nodes {
 		errs = append(errs, l.killAll(l.Nodes[i].Name))
 	}
-	errs = append(errs, l.killAll(rackRelayName))
+	errs = append(errs, l.killAll(rackRelayName), l.killAll(agentsName))
 	for _, link := range l.siteLinks() {
 		errs = append(errs, link.unplug())
 	}

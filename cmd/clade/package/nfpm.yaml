@@ -39,7 +39,7 @@ contents:
 overrides:
   deb:
     depends: [passwd]
-    recommends: [iproute2, smartmontools]
+    recommends: [ca-certificates, iproute2, smartmontools]
   rpm:
     depends: [shadow-utils]
     recommends: [smartmontools]

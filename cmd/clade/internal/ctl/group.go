@@ -234,6 +234,17 @@ func (f *confirmation) run(cmd *cobra.Command, t *Target, request func(c client.
 	if err != nil {
 		return err
 	}
+	return f.perform(cmd, t, planned, func() (outcome, error) {
+		result, err := askGroups(t, func(c client.Groups) (*api.Result, error) { return request(c, false) })
+		if err != nil {
+			return outcome{}, err
+		}
+		return report(result), nil
+	})
+}
+
+// perform prints the result of a dry run, or has it confirmed and then acts.
+func (f *confirmation) perform(cmd *cobra.Command, t *Target, planned *api.Result, act func() (outcome, error)) error {
 	if f.dryRun {
 		return t.printDryRun(cmd, planned)
 	}
@@ -243,11 +254,10 @@ func (f *confirmation) run(cmd *cobra.Command, t *Target, request func(c client.
 	if err := cli.Confirm(cmd, f.yes, "%s", strings.Join(planned.Effects, "\n")); err != nil {
 		return err
 	}
-	result, err := askGroups(t, func(c client.Groups) (*api.Result, error) { return request(c, false) })
+	done, err := act()
 	if err != nil {
 		return err
 	}
-	done := report(result)
 	return t.Print(cmd, done.json, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(done.text, "  ", cli.Columns)) })
 }
 

@@ -42,6 +42,7 @@ func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 		line("group", "%s", v.Group)
 	}
 	printReplication(line, v.Replication)
+	printBackups(line, v.Backups, s.NowMs)
 	for _, x := range v.Shown {
 		line("exported", "snapshot %s as %s", x.Name, x.Address)
 	}

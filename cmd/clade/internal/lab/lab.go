@@ -118,6 +118,9 @@ func (o *labOptions) upCommand() *cobra.Command {
 			ctx, cancel := labContext(cmd)
 			defer cancel()
 			l, err := lab.Up(ctx, spec, func(step string) { fmt.Fprintln(cmd.ErrOrStderr(), "lab:", step) })
+			if err == nil {
+				err = l.StartBackupAgents()
+			}
 			if err != nil {
 				return err
 			}

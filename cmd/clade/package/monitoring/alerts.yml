@@ -183,6 +183,21 @@ groups:
           summary: "One write in a hundred takes longer than {{ $value | humanizeDuration }}."
           command: clade status
 
+      - alert: CladeBackupOverdue
+        expr: max by (job, name, repository) (clade_backup_overdue) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup of volume {{ $labels.name }} to {{ $labels.repository }} is overdue."
+          command: clade backup schedule
+
+      - alert: CladeBackupDamaged
+        expr: max by (job, name, repository) (clade_backup_damaged) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Backups of volume {{ $labels.name }} in {{ $labels.repository }} are damaged."
+          command: clade status
+
       - alert: CladeHostBusy
         expr: histogram_quantile(0.99, sum by (job, le, instance) (rate(clade_core_late_seconds_bucket[10m]))) > 0.1
         for: 10m

@@ -322,3 +322,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, node: n3, disk: "3"}
             exp_annotations: {summary: Disk 3 of node n3 counts new defects., command: clade disk show 3}
+
+  - name: one backup is overdue, and another is damaged
+    interval: 1m
+    input_series:
+      - {series: 'clade_backup_overdue{instance="n1",name="db",repository="off"}', values: "1x20"}
+      - {series: 'clade_backup_overdue{instance="n2",name="db",repository="off"}', values: "1x20"}
+      - {series: 'clade_backup_overdue{instance="n1",name="web",repository="off"}', values: "0x20"}
+      - {series: 'clade_backup_damaged{instance="n1",name="web",repository="off"}', values: "2x20"}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: CladeBackupOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, name: db, repository: "off"}
+            exp_annotations: {summary: The backup of volume db to off is overdue., command: clade backup schedule}
+      - eval_time: 15m
+        alertname: CladeBackupDamaged
+        exp_alerts:
+          - exp_labels: {severity: warning, name: web, repository: "off"}
+            exp_annotations: {summary: Backups of volume web in off are damaged., command: clade status}

@@ -1,0 +1,206 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/poll"
+	"clade/cmd/clade/internal/agent"
+	"clade/cmd/clade/internal/cli"
+)
+
+const (
+	// otherAgentsWait is how long other agents get to claim a request after one has failed.
+	otherAgentsWait = 3 * time.Second
+	// claimWait is how long a request waits while no agent is known to exist.
+	claimWait = 15 * time.Second
+	// hungAgentWait is longer than an agent waits for a repository.
+	hungAgentWait = time.Minute
+)
+
+func backupCreateCommand(t *Target) *cobra.Command {
+	var spec api.BackupSpec
+	var noWait bool
+	cmd := &cobra.Command{
+		Use: "create [VOLUME]", Short: "Back up a volume or a group now", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: `Back up a volume or a group now. The backup is crash-consistent, and stays until it is
+deleted. Only the changes since the last backup are uploaded, so the volume keeps that
+backup's snapshot; clade backup schedule --off releases it.
+
+An agent does the work, and continues if this command is interrupted. If no agent runs on
+this node, the command does the work itself.`,
+		Example: "  clade backup create db --to off\n  clade backup create --group vm1 --to nas --full",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			spec.Volume = cmp.Or(args...)
+			if (spec.Volume == "") == (spec.Group == "") {
+				return cli.WrongUsage(cmd, "give either a volume or --group")
+			}
+			if spec.Repository, err = t.chooseRepository(cmd, "to"); err != nil {
+				return err
+			}
+			x, err := t.requestRun(cmd, spec, !noWait)
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, x, func(w io.Writer) { printCreatedBackup(w, x) })
+		},
+	}
+	cmd.Flags().String("to", "", "repository (default: the only one)")
+	cmd.Flags().StringVar(&spec.Group, "group", "", "back up this volume group, with write-order consistency")
+	cmd.Flags().BoolVar(&spec.Full, "full", false, "upload all data again")
+	cli.WaitFlags(cmd, &noWait, "the backup is complete")
+	return cmd
+}
+
+func printCreatedBackup(w io.Writer, x *api.BackupSeries) {
+	if !x.Request.Ended {
+		fmt.Fprintf(w, "a backup of %s is requested; for its progress: clade backup schedule\n", subjectText(x))
+		return
+	}
+	kind := "incremental"
+	if x.Full {
+		kind = "full"
+	}
+	fmt.Fprintf(w, "backed up %s@%s to %s: %s, %s read, %s uploaded\n", cmp.Or(x.Volume, x.Group),
+		time.UnixMilli(x.LastMs).UTC().Format("2006-01-02T15:04:05.000Z"), x.Repository, kind,
+		humanize.IBytes(x.ReadBytes), humanize.IBytes(x.UploadedBytes))
+}
+
+// requestRun asks the agents for a run, and returns its series.
+func (t *Target) requestRun(cmd *cobra.Command, spec api.BackupSpec, wait bool) (*api.BackupSeries, error) {
+	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	var own sync.WaitGroup
+	defer own.Wait()
+	defer stop()
+	c, err := t.client()
+	if err != nil {
+		return nil, err
+	}
+	w := &runWaiter{target: t, backups: c.Backups(), out: cmd.ErrOrStderr(), patience: hungAgentWait}
+	agents, err := w.backups.Agents(ctx)
+	if err == nil {
+		w.oldErrorMs = w.repository(ctx, spec.Repository).ErrorMs
+		w.series, err = w.backups.Request(ctx, spec)
+	}
+	switch {
+	case err != nil:
+		return nil, t.explain(err)
+	case agents.Connected > 0:
+	case wait && t.addr == "":
+		fmt.Fprintln(w.out, "no backup agent runs on this node, so this command acts as one")
+		a := &agent.Agent{Client: c, Log: slog.New(slog.DiscardHandler), Request: w.series.Request.ID}
+		own.Go(func() { a.Run(ctx) })
+	default:
+		warn(cmd, "no backup agent runs on this node, so the request needs one on another node")
+		w.patience = claimWait
+	}
+	if wait {
+		err = w.wait(ctx)
+	}
+	return w.series, err
+}
+
+// runWaiter follows a request until it has ended.
+type runWaiter struct {
+	target     *Target
+	backups    client.Backups
+	out        io.Writer
+	series     *api.BackupSeries
+	oldErrorMs int64         // of the repository, before the request
+	patience   time.Duration // while no run uses the repository
+}
+
+func (w *runWaiter) wait(ctx context.Context) error {
+	id := fmt.Sprint(w.series.Request.ID)
+	printedAt := time.Now()
+	heard := time.Now()
+	busyAt := time.Now()
+	for printed := ""; poll.Sleep(ctx, 200*time.Millisecond); {
+		x, err := w.backups.OneSeries(ctx, id)
+		switch {
+		case client.Temporary(err) && time.Since(heard) < nodeSilenceMax:
+			continue
+		case err != nil:
+			return fmt.Errorf("the outcome is unknown: %w", w.target.explain(err))
+		}
+		w.series = x
+		heard = time.Now()
+		switch {
+		case x.Request.Error != "":
+			return cli.Fail(cli.Failed, "", "%s", x.Request.Error)
+		case x.Request.Ended:
+			return nil
+		case time.Since(printedAt) < progressInterval:
+			continue
+		}
+		line, busy := w.progress(ctx)
+		if busy {
+			busyAt = time.Now()
+		} else if err := w.giveUp(ctx, time.Since(busyAt)); err != nil {
+			return err
+		}
+		if line != printed {
+			fmt.Fprintf(w.out, "%s: %s\n", subjectText(x), line)
+		}
+		printed, printedAt = line, time.Now()
+	}
+	return cli.Fail(cli.Failed, "An agent may still finish it. See: clade backup schedule", "interrupted")
+}
+
+// progress describes the request, and reports whether agents are working on it or ahead of it.
+func (w *runWaiter) progress(ctx context.Context) (line string, busy bool) {
+	if r := w.series.Running; r != nil && w.series.Request.Begun {
+		if r.TotalBytes == 0 {
+			return "running on " + r.Node, true
+		}
+		return bar(int(r.DoneBytes>>20), int(r.TotalBytes>>20), 30), true
+	}
+	all, _ := w.backups.Series(ctx) // the next request of wait reports a failure
+	ahead := func(x api.BackupSeries) bool { return x.Repository == w.series.Repository && x.Running != nil }
+	if slices.ContainsFunc(all, ahead) {
+		return "waiting for other runs", true
+	}
+	return "waiting for an agent", false
+}
+
+// giveUp returns an error, and withdraws the request, once it is clear that no agent will serve it.
+func (w *runWaiter) giveUp(ctx context.Context, idle time.Duration) error {
+	x := w.series
+	r := w.repository(ctx, x.Repository)
+	failed := r.Error != "" && r.ErrorMs != w.oldErrorMs
+	if idle < otherAgentsWait || (idle < w.patience && !failed) {
+		return nil
+	}
+	now, err := w.backups.UpdateSeries(ctx, x.ID, api.BackupSeriesUpdate{Cancel: x.Request.ID})
+	switch {
+	case err != nil || now.Request.Begun != x.Request.Begun:
+		return w.target.explain(err)
+	case r.Error != "":
+		return cli.Fail(cli.Failed, "", "repository %s cannot be used %s", r.Name, r.Error)
+	}
+	return cli.Fail(cli.Failed, "Start one on a node: systemctl start clade-backup-agent, or: clade backup agent",
+		"no backup agent is serving the request")
+}
+
+// repository returns the zero value if the repository is unknown.
+func (w *runWaiter) repository(ctx context.Context, name string) api.BackupRepository {
+	list, _ := w.backups.Repositories(ctx) // the next request reports a failure
+	if i := slices.IndexFunc(list, func(r api.BackupRepository) bool { return r.Name == name }); i >= 0 {
+		return list[i]
+	}
+	return api.BackupRepository{}
+}

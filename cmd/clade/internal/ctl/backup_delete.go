@@ -1,0 +1,165 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/backup"
+	"clade/cmd/clade/internal/cli"
+)
+
+// backupDeletion is one call of backup delete.
+type backupDeletion struct {
+	confirmation
+	target *Target
+	cmd    *cobra.Command
+
+	row        api.BackupSeries
+	repository *backup.Repository
+	stored     backup.Series
+}
+
+func backupDeleteCommand(t *Target) *cobra.Command {
+	d := &backupDeletion{target: t}
+	var group string
+	var all bool
+	d.cmd = d.add(&cobra.Command{
+		Use: "delete [VOLUME@TIME]", Short: "Delete a backup", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: `Delete a backup. TIME is as clade backup list shows it. All other backups stay complete.
+
+The newest backup is the base of the next one, so it goes only with all others, by --all.
+For volumes that are no longer backed up, use clade backup prune.`,
+		Example: `  clade backup delete db@2026-03-01T00:00:01.250Z --from off
+  clade backup delete --group vm1 --all --from off`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			volume, volumeTime, _ := strings.Cut(cmp.Or(args...), "@")
+			group, groupTime, _ := strings.Cut(group, "@")
+			at := volumeTime + groupTime
+			switch {
+			case (volume == "") == (group == ""):
+				return cli.WrongUsage(cmd, "give either a volume or --group")
+			case all == (at != ""):
+				return cli.WrongUsage(cmd, "give either NAME@TIME, as clade backup list shows it, or NAME and --all")
+			}
+			if err := d.find(volume, group); err != nil {
+				return err
+			}
+			if all {
+				return d.deleteAll()
+			}
+			return d.deleteOne(at)
+		},
+	})
+	d.cmd.Flags().String("from", "", "repository (default: the only one)")
+	d.cmd.Flags().StringVar(&group, "group", "", "delete a backup of this group, GROUP@TIME")
+	d.cmd.Flags().BoolVar(&all, "all", false, "delete all backups of the volume or group, and end its schedule")
+	return d.cmd
+}
+
+// find reads the series that the cluster writes for a volume or group.
+func (d *backupDeletion) find(volume, group string) error {
+	ctx := d.cmd.Context()
+	from, err := d.target.chooseRepository(d.cmd, "from")
+	if err != nil {
+		return err
+	}
+	if d.repository, err = d.target.openChanged(d.cmd, from, api.BackupRepositoryUpdate{}); err != nil {
+		return err
+	}
+	rows, err := ask(d.target, func(c *client.Client) ([]api.BackupSeries, error) { return c.Backups().Series(ctx) })
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(rows, func(x api.BackupSeries) bool {
+		return x.Repository == from && x.Volume == volume && x.Group == group && x.LastRun != ""
+	})
+	if i < 0 {
+		return cli.Refuse(refusal.NotFound,
+"For a group's backups, use --group. For idle series: clade backup prune --help",
+			"repository %s has no active series of %q", from, volume+group)
+	}
+	d.row = rows[i]
+	if d.row.Restoring {
+		return cli.Refuse(refusal.InUse, "Try again when it has finished.", "a restore is reading these backups")
+	}
+	stored, err := d.repository.List(ctx, d.row.ID)
+	if len(stored) == 1 {
+		d.stored = stored[0]
+	}
+	return err
+}
+
+// check has the cluster check the deletion of a run, and refuses backups that are still locked.
+func (d *backupDeletion) check(b backup.Backup) (api.BackupSpec, error) {
+	spec := api.BackupSpec{Repository: d.row.Repository, Volume: d.row.Volume, Group: d.row.Group,
+		Delete: cmp.Or(b.Run, d.row.LastRun)}
+	if b.LockedUntil.After(time.Now()) {
+		return spec, cli.Refuse(refusal.InUse, "", "object lock protects the backup of %s until at least %s UTC",
+			b.Stamp(), b.LockedUntil.UTC().Format(time.DateTime))
+	}
+	trial := spec
+	trial.DryRun = true
+	return spec, d.target.do(func(c *client.Client) error {
+return errorOf(c.Backups().Request(d.cmd.Context(), trial))
+})
+}
+
+func (d *backupDeletion) deleteOne(at string) error {
+	name := d.row.Volume + d.row.Group + "@" + at
+	i := slices.IndexFunc(d.stored.Backups, func(b backup.Backup) bool { return b.Stamp() == at || b.Run == at })
+	if i < 0 {
+		return cli.Refuse(refusal.NotFound, "Give the exact time from: "+
+			refusal.Command("backup", "list", "--from", d.row.Repository), "the active series has no backup %s", name)
+	}
+	b := d.stored.Backups[i]
+	if b.Time.UnixMilli() == d.row.LastMs || i == len(d.stored.Backups)-1 {
+		return cli.Refuse(refusal.InUse, "Create another backup first, or delete all with --all.",
+			"%s is the newest backup, which is the base of the next one", name)
+	}
+	spec, err := d.check(b)
+	if err != nil {
+		return err
+	}
+	planned := &api.Result{DryRun: true, Warnings: []string{}, Effects: []string{
+		fmt.Sprintf("Backup %s will be permanently deleted from repository %s.", name, d.row.Repository)}}
+	return d.perform(d.cmd, d.target, planned, func() (outcome, error) {
+		return outcome{map[string]any{"backup": name, "deleted": true}, "backup " + name + " is deleted"},
+			errorOf(d.target.requestRun(d.cmd, spec, true))
+	})
+}
+
+// deleteAll removes the row first, so that no run builds on objects that are being deleted.
+func (d *backupDeletion) deleteAll() error {
+	ctx := d.cmd.Context()
+	endSeries := func(dry bool) error {
+		off := api.BackupSchedule{Repository: d.row.Repository, Volume: d.row.Volume, Group: d.row.Group}
+		result, err := ask(d.target, func(c *client.Client) (*api.Result, error) {
+			return c.Backups().SetSchedule(ctx, off, api.ActionOptions{DryRun: dry})
+		})
+		if err == nil && len(result.Warnings) > 0 {
+			return cli.Refuse(refusal.InUse, result.Warnings[0], "the series of %s cannot end", subjectText(&d.row))
+		}
+		return err
+	}
+	if err := cmp.Or(errorOf(d.check(d.stored.Newest())), endSeries(true)); err != nil {
+		return err
+	}
+	what := fmt.Sprintf("backups of %s (%d)", subjectText(&d.row), len(d.stored.Backups))
+	planned := &api.Result{DryRun: true, Warnings: []string{}, Effects: []string{"All " + what +
+		" will be permanently deleted from repository " + d.row.Repository + ", and no more will be taken."}}
+	return d.perform(d.cmd, d.target, planned, func() (outcome, error) {
+		if err := endSeries(false); err != nil {
+			return outcome{}, err
+		}
+		return outcome{map[string]any{"series": d.row.ID, "deleted": true}, "all " + what + " are deleted"},
+			d.repository.DeleteSeries(ctx, d.row.ID)
+	})
+}

@@ -1,0 +1,280 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/local/datadir"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/agent"
+	"clade/cmd/clade/internal/backup"
+	"clade/cmd/clade/internal/cli"
+)
+
+func backupRepositoryCommand(t *Target) *cobra.Command {
+	cmd := &cobra.Command{Use: "repository", Aliases: []string{"repo"}, Args: cli.Args(cobra.NoArgs),
+		Short: "Manage the buckets and directories that hold backups",
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+	cmd.AddCommand(repositoryAddCommand(t), repositoryListCommand(t), repositorySetCommand(t),
+		repositoryResumeCommand(t), repositoryRemoveCommand(t))
+	return cmd
+}
+
+// repositorySettings are the flags of repository add and repository set.
+type repositorySettings struct {
+	endpoint, region, credentials, caFile string
+
+	lock     time.Duration
+	mbps     cli.Bandwidth
+	readOnly bool
+}
+
+func (f *repositorySettings) add(cmd *cobra.Command) *cobra.Command {
+	fl := cmd.Flags()
+	fl.StringVar(&f.endpoint, "endpoint", "", "URL of the S3 server")
+	fl.StringVar(&f.region, "region", "", "S3 region")
+	fl.StringVar(&f.credentials, "credentials", "", "file with AWS_ACCESS_KEY_ID= and AWS_SECRET_ACCESS_KEY= lines")
+	fl.StringVar(&f.caFile, "ca-file", "", "file with the CA certificates of the S3 server")
+	fl.DurationVar(&f.lock, "lock", 0, "protect backups with S3 object lock for this long, such as 30d")
+	fl.Var(&f.mbps, "mbps", "upload rate limit of each agent, in MB/s; 0 is unlimited")
+	fl.BoolVar(&f.readOnly, "read-only", false, "only restore from the repository")
+	return cmd
+}
+
+// change returns the flags that were given.
+func (f *repositorySettings) change(cmd *cobra.Command) (u api.BackupRepositoryUpdate, _ error) {
+	const day, lockDaysMax = 24 * time.Hour, 3650
+	if f.lock < 0 || f.lock%day != 0 || f.lock > lockDaysMax*day {
+		return u, cli.WrongUsage(cmd, "--lock takes whole days, such as 30d, and at most %dd", lockDaysMax)
+	}
+	u = api.BackupRepositoryUpdate{Endpoint: ifGiven(cmd, "endpoint", f.endpoint),
+		Region: ifGiven(cmd, "region", f.region), LockDays: ifGiven(cmd, "lock", uint16(f.lock/day)),
+		MBps: ifGiven(cmd, "mbps", float64(f.mbps)), ReadOnly: ifGiven(cmd, "read-only", f.readOnly),
+		CACert: ifGiven(cmd, "ca-file", "")}
+	if f.credentials != "" {
+		access, secret, err := backup.ReadCredentials(f.credentials)
+		if err != nil {
+			return u, err
+		}
+		u.AccessKey, u.SecretKey = &access, &secret
+	}
+	if f.caFile != "" {
+		pem, err := datadir.ReadFile(f.caFile, datadir.SmallFileBytes)
+		if err != nil {
+			return u, fmt.Errorf("--ca-file: %w", err)
+		}
+		*u.CACert = string(pem)
+	}
+	return u, checkBandwidth(cmd, float64(f.mbps))
+}
+
+// changedConfig returns how a repository is accessed after a change.
+func changedConfig(c backup.Config, u api.BackupRepositoryUpdate) backup.Config {
+	c.Endpoint = *cmp.Or(u.Endpoint, &c.Endpoint)
+	c.Region = *cmp.Or(u.Region, &c.Region)
+	c.CA = *cmp.Or(u.CACert, &c.CA)
+	c.AccessKey = *cmp.Or(u.AccessKey, &c.AccessKey)
+	c.SecretKey = *cmp.Or(u.SecretKey, &c.SecretKey)
+	c.ReadOnly = *cmp.Or(u.ReadOnly, &c.ReadOnly)
+	if u.LockDays != nil {
+		c.Lock = time.Duration(*u.LockDays) * 24 * time.Hour
+	}
+	return c
+}
+
+func repositoryAddCommand(t *Target) *cobra.Command {
+	var f repositorySettings
+	var keyFile string
+	cmd := f.add(&cobra.Command{
+		Use: "add NAME URL", Short: "Create a repository, or add an existing one", Args: cli.ExactArgs(2),
+		Long: `Create a repository, or add an existing one. URL is s3://BUCKET/DIR, or the absolute path
+of a directory that every node has mounted. The bucket must exist.
+
+If the key file does not exist, a new key is written to it. Keep a copy off site: no
+backup can be restored without it. The cluster stores the key and the credentials.`,
+		Example: `  clade backup repository add nas /mnt/nas/clade --key-file nas.key
+  clade backup repository add off s3://bucket/clade --key-file off.key \
+      --endpoint https://s3.example.com --credentials s3.env`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if keyFile == "" {
+				return cli.WrongUsage(cmd, "give --key-file: the repository's key, or a new file to write one to")
+			}
+			change, err := f.change(cmd)
+			if err != nil {
+				return err
+			}
+			spec := api.BackupRepositorySpec{Name: args[0], URL: args[1], Settings: change}
+			return t.addRepository(cmd, spec, keyFile)
+		},
+	})
+	cmd.Flags().StringVar(&keyFile, "key-file", "", "file with the encryption key; created if it does not exist")
+	return cmd
+}
+
+func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec, keyFile string) error {
+	ctx := cmd.Context()
+	if filepath.IsAbs(spec.URL) {
+		spec.URL = filepath.Clean(spec.URL)
+	}
+	config := changedConfig(backup.Config{URL: spec.URL}, spec.Settings)
+	if err := config.Check(); err != nil {
+		return cli.WrongUsage(cmd, "%v", err)
+	}
+	trial := spec // a refusal must leave neither a key file nor a repository behind
+	trial.DryRun = true
+	trial.Key = "not yet known"
+	if err := t.do(func(c *client.Client) error { return errorOf(c.Backups().AddRepository(ctx, trial)) }); err != nil {
+		return err
+	}
+	answered := cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+spec.URL)
+	key, created, err := backup.Init(ctx, config, keyFile)
+	answered()
+	if err != nil {
+		return err
+	}
+	spec.Key = key
+	return show(cmd, t, func(w io.Writer, r *api.BackupRepository) {
+		if !created {
+			fmt.Fprintf(w, "added the existing repository %s at %s\nto see its backups: %s\n",
+				r.Name, r.URL, refusal.Command("backup", "list", "--from", r.Name))
+			return
+		}
+		fmt.Fprintf(w, "created repository %s at %s\n", r.Name, r.URL)
+		fmt.Fprintf(w, "keep a copy of %s off site: no backup can be restored without it\n", keyFile)
+		fmt.Fprintln(w, "next:", refusal.Command("backup", "schedule", "--all", "--to", r.Name, "--daily", 7))
+	}, func(c *client.Client) (*api.BackupRepository, error) { return c.Backups().AddRepository(ctx, spec) })
+}
+
+func printRepositories(w io.Writer, list []api.BackupRepository) {
+	if len(list) == 0 {
+		fmt.Fprintln(w, "there are no repositories; to add one: clade backup repository add --help")
+		return
+	}
+	tw := cli.PlainTable(w, "NAME", "URL", "ENDPOINT", "ACCESS", "LOCK", "RATE LIMIT")
+	for _, r := range list {
+		access := "read-write"
+		if r.Suspended {
+			access = "suspended"
+		} else if r.ReadOnly {
+			access = "read-only"
+		}
+		lock := "-"
+		if r.LockDays > 0 {
+			lock = cli.Plural(int(r.LockDays), "day")
+		}
+		tw.AppendRow([]any{r.Name, r.URL, cmp.Or(r.Endpoint, "-"), access, lock, bandwidthText(r.MBps)})
+	}
+	tw.Render()
+	for _, r := range list {
+		if r.Error != "" {
+			fmt.Fprintln(w, cli.Wrap("the last attempt to use "+r.Name+" failed "+r.Error, "  ", cli.Columns))
+		}
+	}
+}
+
+func repositoryListCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the repositories", Args: cli.ExactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return show(cmd, t, printRepositories, func(c *client.Client) ([]api.BackupRepository, error) {
+				return c.Backups().Repositories(cmd.Context())
+			})
+		},
+	}
+}
+
+func repositorySetCommand(t *Target) *cobra.Command {
+	var f repositorySettings
+	return f.add(&cobra.Command{
+		Use: "set NAME", Short: "Change a repository's credentials or settings", Args: cli.ExactArgs(1),
+		Long: `Change a repository's credentials or settings. A change to how it is accessed is tested
+first, which is possible only on a node. Changes apply from the next run on.
+A new key needs a new repository.`,
+		Example: "  clade backup repository set off --credentials new.env\n  clade backup repository set off --mbps 50",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			change, err := f.change(cmd)
+			harmless := api.BackupRepositoryUpdate{MBps: change.MBps}
+			if f.readOnly {
+				harmless.ReadOnly = change.ReadOnly
+			}
+			switch {
+			case err != nil:
+				return err
+			case change == api.BackupRepositoryUpdate{}:
+				return cli.WrongUsage(cmd, "give a setting to change, such as --credentials or --mbps")
+			case change != harmless:
+				if _, err := t.openChanged(cmd, args[0], change); err != nil {
+					return err
+				}
+			}
+			return t.updateRepository(cmd, args[0], change)
+		},
+	})
+}
+
+// openChanged opens one of the cluster's repositories as it would be after a change, and tests that
+// it can still be written.
+func (t *Target) openChanged(cmd *cobra.Command, name string, change api.BackupRepositoryUpdate) (
+	*backup.Repository, error) {
+	ctx := cmd.Context()
+	config, err := ask(t, func(c *client.Client) (backup.Config, error) { return agent.Config(ctx, c, name) })
+	if err != nil {
+		return nil, err
+	}
+	defer cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+config.URL)()
+	changed := changedConfig(config, change)
+	r, err := backup.Open(ctx, changed)
+	if err == nil && changed != config && !changed.ReadOnly {
+		err = r.Probe(ctx)
+	}
+	return r, err
+}
+
+func (t *Target) updateRepository(cmd *cobra.Command, name string, change api.BackupRepositoryUpdate) error {
+	return show(cmd, t, func(w io.Writer, r *api.BackupRepository) { printRepositories(w, []api.BackupRepository{*r}) },
+		func(c *client.Client) (*api.BackupRepository, error) {
+			return c.Backups().UpdateRepository(cmd.Context(), name, change)
+		})
+}
+
+func repositoryResumeCommand(t *Target) *cobra.Command {
+	return &cobra.Command{
+		Use: "resume NAME", Short: "Resume backups after clade recover", Args: cli.ExactArgs(1),
+		Long: `Resume backups after clade recover, which suspends them because it may be a drill.
+Each schedule starts a new series with a full backup. Earlier backups stay until pruned.`,
+		Example: "  clade backup repository resume off",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return t.updateRepository(cmd, args[0], api.BackupRepositoryUpdate{Resume: true})
+		},
+	}
+}
+
+func repositoryRemoveCommand(t *Target) *cobra.Command {
+	var f confirmation
+	return f.add(&cobra.Command{
+		Use: "remove NAME", Short: "Forget a repository and its schedules, but keep its backups",
+		Args: cli.ExactArgs(1), Example: "  clade backup repository remove nas",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			remove := func(dry bool) (*api.Result, error) {
+				return ask(t, func(c *client.Client) (*api.Result, error) {
+					return c.Backups().RemoveRepository(cmd.Context(), args[0], api.ActionOptions{DryRun: dry})
+				})
+			}
+			planned, err := remove(true)
+			if err != nil {
+				return err
+			}
+			return f.perform(cmd, t, planned, func() (outcome, error) {
+				return outcome{map[string]any{"repository": args[0], "removed": true},
+					"repository " + args[0] + " is removed; its backups are kept"}, errorOf(remove(false))
+			})
+		},
+	})
+}

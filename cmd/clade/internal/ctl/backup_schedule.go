@@ -1,0 +1,207 @@
+package ctl
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cmd/clade/internal/cli"
+)
+
+func backupScheduleCommand(t *Target) *cobra.Command {
+	var x api.BackupSchedule
+	var off, dryRun bool
+	cmd := &cobra.Command{
+		Use: "schedule [VOLUME]", Short: "Set or show backup schedules", Args: cli.Args(cobra.MaximumNArgs(1)),
+		Long: `Set or show backup schedules. Without counts or --off, show them with their last backups.
+
+The first backup is taken immediately, and then one in each hour, day, week or month (UTC),
+whichever is the shortest with a count. Omitted counts are unchanged. If schedules overlap,
+the highest counts apply. --label and --all also cover future volumes, and a matching
+volume selects its whole group.
+
+--off keeps the backups, but deletes the base snapshot, so a later backup is a full one.`,
+		Example: `  clade backup schedule db --to off --daily 7 --monthly 12
+  clade backup schedule --all --to nas --hourly 24 --daily 7
+  clade backup schedule db --to off --off
+  clade backup schedule`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			x.Volume = cmp.Or(args...)
+			counts := slices.ContainsFunc([]string{"hourly", "daily", "weekly", "monthly"}, cmd.Flags().Changed)
+			given := []bool{x.Volume != "", x.Group != "", x.Label != "", x.All}
+			switch selections := len(slices.DeleteFunc(given, func(yes bool) bool { return !yes })); {
+			case selections > 1, selections == 0 && (counts || off):
+				return cli.WrongUsage(cmd, "give exactly one of: a volume, --group, --label or --all")
+			case counts && off:
+				return cli.WrongUsage(cmd, "--off cannot be combined with counts")
+			case !counts && !off && selections == 1 && x.Repository != "":
+				return cli.WrongUsage(cmd, "give --hourly, --daily, --weekly, --monthly or --off")
+			}
+			if x.Volume != "" {
+				v, err := t.volume(cmd.Context(), x.Volume)
+				if err != nil {
+					return err
+				}
+				x.Volume = v.Name
+			}
+			if !counts && !off {
+				return t.showBackupSchedules(cmd, x)
+			}
+			if x.Repository, err = t.chooseRepository(cmd, "to"); err == nil && counts {
+				err = t.keepOmittedCounts(cmd, &x)
+			}
+			if err != nil {
+				return err
+			}
+			return t.setBackupSchedule(cmd, x, dryRun)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&x.Repository, "to", "", "repository (default: the only one)")
+	f.StringVar(&x.Group, "group", "", "back up this volume group, with write-order consistency")
+	f.StringVar(&x.Label, "label", "", "back up the volumes with this label, KEY=VALUE or KEY")
+	f.BoolVar(&x.All, "all", false, "back up all volumes")
+	f.Uint16Var(&x.Keep.Hourly, "hourly", 0, "number of hourly backups to retain")
+	f.Uint16Var(&x.Keep.Daily, "daily", 0, "number of daily backups to retain")
+	f.Uint16Var(&x.Keep.Weekly, "weekly", 0, "number of weekly backups to retain")
+	f.Uint16Var(&x.Keep.Monthly, "monthly", 0, "number of monthly backups to retain")
+	f.BoolVar(&off, "off", false, "end the schedule; its backups stay until they are pruned")
+	cli.DryRunFlag(cmd, &dryRun, "run all checks and show the effects, but change nothing")
+	return cmd
+}
+
+// chooseRepository returns the repository that a flag names, or else the cluster's only one.
+func (t *Target) chooseRepository(cmd *cobra.Command, flag string) (string, error) {
+	if name := cmd.Flag(flag).Value.String(); name != "" {
+		return name, nil
+	}
+	list, err := ask(t, func(c *client.Client) ([]api.BackupRepository, error) {
+		return c.Backups().Repositories(cmd.Context())
+	})
+	if err != nil {
+		return "", err
+	}
+	if len(list) != 1 {
+		return "", cli.WrongUsage(cmd, "give --%s: the cluster has %d repositories, see clade backup repository list",
+			flag, len(list))
+	}
+	return list[0].Name, nil
+}
+
+// keepOmittedCounts makes sure that changing one count does not expire the backups of the others.
+func (t *Target) keepOmittedCounts(cmd *cobra.Command, x *api.BackupSchedule) error {
+	list, err := ask(t, func(c *client.Client) ([]api.BackupSchedule, error) {
+		return c.Backups().Schedules(cmd.Context())
+	})
+	for _, old := range list {
+		if old.Repository != x.Repository || selectionText(old) != selectionText(*x) {
+			continue
+		}
+		k := &x.Keep
+		k.Hourly = *cmp.Or(ifGiven(cmd, "hourly", k.Hourly), &old.Keep.Hourly)
+		k.Daily = *cmp.Or(ifGiven(cmd, "daily", k.Daily), &old.Keep.Daily)
+		k.Weekly = *cmp.Or(ifGiven(cmd, "weekly", k.Weekly), &old.Keep.Weekly)
+		k.Monthly = *cmp.Or(ifGiven(cmd, "monthly", k.Monthly), &old.Keep.Monthly)
+	}
+	if err == nil && x.Keep == (api.BackupKeep{}) {
+		return cli.WrongUsage(cmd, "that would retain no backups; to end the schedule, use --off")
+	}
+	return err
+}
+
+func (t *Target) setBackupSchedule(cmd *cobra.Command, x api.BackupSchedule, dryRun bool) error {
+	set := func(c *client.Client) (*api.Result, error) {
+		return c.Backups().SetSchedule(cmd.Context(), x, api.ActionOptions{DryRun: dryRun})
+	}
+	if dryRun {
+		return t.dryRun(cmd, set)
+	}
+	return show(cmd, t, func(w io.Writer, result *api.Result) {
+		for _, text := range result.Effects {
+			fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+		}
+		for _, text := range result.Warnings {
+			warn(cmd, text)
+		}
+	}, set)
+}
+
+func selectionText(x api.BackupSchedule) string {
+	switch {
+	case x.Volume != "":
+		return "volume " + x.Volume
+	case x.Group != "":
+		return "group " + x.Group
+	case x.Label != "":
+		return "label " + x.Label
+	}
+	return "all volumes"
+}
+
+func subjectText(x *api.BackupSeries) string {
+	return selectionText(api.BackupSchedule{Volume: x.Volume, Group: x.Group})
+}
+
+// backupSchedules is what backup schedule shows.
+type backupSchedules struct {
+	Schedules []api.BackupSchedule `json:"schedules"`
+	Series    []api.BackupSeries   `json:"series"`
+}
+
+// showBackupSchedules leaves out what is certainly about other repositories, volumes or groups.
+func (t *Target) showBackupSchedules(cmd *cobra.Command, only api.BackupSchedule) error {
+	differs := func(a, b string) bool { return a != "" && b != "" && a != b }
+	other := func(repository, volume, group string) bool {
+		return differs(repository, only.Repository) || differs(volume, only.Volume) || differs(group, only.Group)
+	}
+	return show(cmd, t, printBackupSchedules, func(c *client.Client) (out backupSchedules, err error) {
+		if out.Schedules, err = c.Backups().Schedules(cmd.Context()); err == nil {
+			out.Series, err = c.Backups().Series(cmd.Context())
+		}
+		out.Schedules = slices.DeleteFunc(out.Schedules,
+			func(x api.BackupSchedule) bool { return other(x.Repository, x.Volume, x.Group) })
+		out.Series = slices.DeleteFunc(out.Series,
+			func(x api.BackupSeries) bool { return other(x.Repository, x.Volume, x.Group) })
+		return out, err
+	})
+}
+
+func printBackupSchedules(w io.Writer, all backupSchedules) {
+	tw := cli.PlainTable(w, "SCHEDULE FOR", "REPOSITORY", "KEEPS")
+	for _, x := range all.Schedules {
+		tw.AppendRow([]any{selectionText(x), x.Repository, report.BackupKeepText(x.Keep)})
+	}
+	if len(all.Schedules) == 0 {
+		fmt.Fprintln(w, "no backups are scheduled; see: clade backup schedule --help")
+	} else {
+		tw.Render()
+	}
+	if len(all.Series) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	tw = cli.PlainTable(w, "BACKUPS OF", "REPOSITORY", "STATE")
+	for _, x := range all.Series {
+		state := report.BackupText(&x, time.Now().UnixMilli())
+		tw.AppendRow([]any{subjectText(&x), x.Repository, cli.Wrap(state, "", 60)})
+	}
+	tw.Render()
+}
+
+// printBackups adds a volume's backups to volume show.
+func printBackups(line fieldPrinter, list []api.BackupSeries, nowMs int64) {
+	for _, x := range list {
+		where := x.Repository
+		if x.Group != "" {
+			where += ", with group " + x.Group
+		}
+		line("backup", "to %s (%s): %s", where, report.BackupKeepText(x.Keep), report.BackupText(&x, nowMs))
+	}
+}
