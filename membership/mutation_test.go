@@ -62,6 +62,16 @@ func TestMutationsOfTables(t *testing.T) {
 		"G12_LATE":   "TestAGroupStaysClosedUntilAllAreRolledBack",
 		"G14":        "TestAGroupIsClonedWholeOrNotAtAll",
 
+		"B3_BEGIN":         "TestOnlyTheLatestRunCommits",
+		"B3_COMMIT":        "TestOnlyTheLatestRunCommits",
+		"B8_RESTART":       "TestADivergedSeriesIsLeftAlone",
+		"B14":              "TestWhenBackupsAreDueAndOverdue",
+		"B19":              "TestRunsTakeTurns",
+		"B22_SET":          "TestASeriesKeepsOnlyTheSetsThatItNeeds",
+		"BACKUP_AWAITED":   "TestASeriesKeepsOnlyTheSetsThatItNeeds",
+		"BACKUP_FRESH":     "TestASeriesKeepsOnlyTheSetsThatItNeeds",
+		"BACKUP_RECOVERED": "TestRecoverySuspendsBackups",
+
 		"PARENT_DELETE": "TestAParentOutlivesItsClones",
 		"PARENT_LATE":   "TestALateCloneDoesNothing",
 		"PARENT_DEPTH":  "TestTheDepthOfClonesIsLimited",

@@ -83,6 +83,8 @@ func TestMutations(t *testing.T) {
 		"G7_ABANDONED": "TestAHoldEndsWithoutTheLeader",
 		"G8":           "TestNoHostPausesForAMemberThatIsNotReady",
 		"SET_ONCE":     "TestASetIsTakenOnceThroughAnElection",
+		"B16":          "TestBackupSetsGiveWayOnFullDisks",
+		"B16_WAIT":     "TestBackupsWaitForSpaceAfterGivingWay",
 		"G11":          "TestScheduledSetsGiveWayAsAWhole",
 		"G12":          "TestAGroupIsRolledBackAsAWhole",
 		"G13":          "TestAGroupIsRolledBackAsAWhole",

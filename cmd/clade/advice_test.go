@@ -59,7 +59,8 @@ var adviceStories = map[string]struct {
 // them.
 var unfollowedAdvice = map[string][]string{
 	"it only shows something": {"status", "df", "disk list", "snapshot list", "group snapshots", "migration list",
-		"peer list", "replication status", "shelf list", "upgrade status", "initiator discover", "state export"},
+		"peer list", "replication status", "shelf list", "upgrade status", "initiator discover", "state export",
+		"backup list", "backup schedule"},
 	"it limits the harm or reveals the cause, but does not end the problem": {"node invite", "handoff",
 		"migration pause", "group snapshot", "volume default-access", "initiator copy", "initiator nbd"},
 	"the problem needs a drive that fails or corrupts data": {"disk replace", "disk dismiss", "disk detach",

@@ -20,6 +20,7 @@ var dryRunStories = map[string]struct {
 	"nodes":       {threeNodes, nodeStages},
 	"groups":      {threeDisks, groupStages},
 	"replication": {newSites, replicationStages},
+	"backups":     {threeDisks, backupStages},
 }
 
 var volumeStages = []stage{

@@ -39,7 +39,13 @@ var commandRoutes = map[string]string{
 	"group snapshots": "GET group-snapshots", "group delete-snapshot": "DELETE group-snapshots/{id}",
 	"group rollback": "POST group-snapshots/{id}/rollback", "group clone": "POST group-snapshots/{id}/clones",
 
-	"backup restore": "POST backup-restores",
+	"backup restore":        "POST backup-restores",
+	"backup repository add": "POST backup-repositories", "backup repository list": "GET backup-repositories",
+	"backup repository set":    "PATCH backup-repositories/{name}",
+	"backup repository resume": "PATCH backup-repositories/{name}",
+	"backup repository remove": "DELETE backup-repositories/{name}",
+	"backup schedule":          "POST backup-schedules", "backup create": "POST backups",
+	"backup delete": "POST backups",
 
 	"shelf list": "GET shelves", "shelf add": "POST shelves", "shelf retire": "PUT shelves/{number}/retirement",
 	"shelf auto": "PATCH settings", "jumbo-frames": "PATCH settings",
@@ -74,7 +80,7 @@ var commandRoutes = map[string]string{
 // withoutRoute lists the other commands that talk to a node, by the reason why they have no route.
 var withoutRoute = map[string][]string{
 	"it acts on the machine where it runs": {"csi", "fence", "host connect", "host disconnect", "support",
-		"disk wipe", "disk repair"},
+		"disk wipe", "disk repair", "backup agent"},
 	"it reads a backup repository, which nodes never do": {"backup list", "backup verify", "backup extract",
 		"backup prune"},
 	"its data is a stream, which has a low-level route": {"snapshot send", "snapshot receive"},

@@ -10,6 +10,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -19,10 +20,10 @@ import (
 	"time"
 
 	"clade/cluster/admin/lowlevel"
-	"clade/cmd/clade/internal/backup"
 	"clade/cluster/client"
 	"clade/cluster/core/events"
 	"clade/cluster/poll"
+	"clade/cmd/clade/internal/backup"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -143,6 +144,15 @@ func (a *Agent) start(id, queue string, job func() (claimed bool)) {
 			a.wake <- struct{}{}
 		}
 	})
+}
+
+// interrupted reports whether a job has failed only because this agent or its node has stopped. Its
+// claim is then left for the next agent. A command that acts as an agent may have no successor.
+func (a *Agent) interrupted(ctx context.Context, err error) bool {
+	if ctx.Err() != nil {
+		return err != nil && a.Request == 0
+	}
+	return errors.As(err, new(*client.UnreachableError))
 }
 
 // post sends a request that is safe to repeat on another node.

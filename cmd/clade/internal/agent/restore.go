@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"clade/cmd/clade/internal/backup"
 	"clade/cluster/poll"
+	"clade/cmd/clade/internal/backup"
 	"clade/membership"
 )
 
@@ -36,6 +36,9 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 		return a.report(ctx, &c, nil)
 	}
 	w.end = func(err error) {
+		if a.interrupted(ctx, err) {
+			return
+		}
 		c := claim
 		c.Ended, c.Error = true, errorText(err)
 		a.Log.Info("a restore has ended", "volume", x.Name, "err", errors.Join(err, a.report(ctx, &c, nil)))

@@ -57,7 +57,8 @@ func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 		w.every = renewWatched
 	}
 	w.end = func(err error) {
-		if err != nil && ctx.Err() != nil && a.Request == 0 { // the next agent continues it
+		if a.interrupted(ctx, err) {
+			log.Warn("the run was interrupted, and will be continued", "err", err)
 			return
 		}
 		c := &membership.BackupEnd{RunRef: x.ref, Error: errorText(err), Lost: blocks.IsLost(err),

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"clade/cmd/clade/internal/backup"
 	"clade/cluster/poll"
+	"clade/cmd/clade/internal/backup"
 	"clade/membership"
 )
 

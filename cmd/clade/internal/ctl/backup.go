@@ -35,8 +35,9 @@ and its key file, so keep a copy of that file off site.`,
 		Example: `  clade backup repository add nas /mnt/nas/clade --key-file nas.key
   clade backup schedule --all --to nas --daily 7 --monthly 12
   clade backup restore db db2 --from nas`,
-	}, backupListCommand(&t), backupVerifyCommand(&t), backupRestoreCommand(&t), backupExtractCommand(&t),
-		backupPruneCommand(&t)))
+	}, backupRepositoryCommand(&t), backupScheduleCommand(&t), backupCreateCommand(&t), backupListCommand(&t),
+		backupVerifyCommand(&t), backupRestoreCommand(&t), backupExtractCommand(&t), backupDeleteCommand(&t),
+		backupPruneCommand(&t), backupAgentCommand(&t)))
 }
 
 // backupSource has the flags that say which repository to read, and which of its series.

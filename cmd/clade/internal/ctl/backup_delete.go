@@ -83,7 +83,7 @@ func (d *backupDeletion) find(volume, group string) error {
 	})
 	if i < 0 {
 		return cli.Refuse(refusal.NotFound,
-"For a group's backups, use --group. For idle series: clade backup prune --help",
+			"For a group's backups, use --group. For idle series: clade backup prune --help",
 			"repository %s has no active series of %q", from, volume+group)
 	}
 	d.row = rows[i]
@@ -108,8 +108,8 @@ func (d *backupDeletion) check(b backup.Backup) (api.BackupSpec, error) {
 	trial := spec
 	trial.DryRun = true
 	return spec, d.target.do(func(c *client.Client) error {
-return errorOf(c.Backups().Request(d.cmd.Context(), trial))
-})
+		return errorOf(c.Backups().Request(d.cmd.Context(), trial))
+	})
 }
 
 func (d *backupDeletion) deleteOne(at string) error {

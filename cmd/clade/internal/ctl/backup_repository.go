@@ -21,7 +21,7 @@ import (
 func backupRepositoryCommand(t *Target) *cobra.Command {
 	cmd := &cobra.Command{Use: "repository", Aliases: []string{"repo"}, Args: cli.Args(cobra.NoArgs),
 		Short: "Manage the buckets and directories that hold backups",
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(repositoryAddCommand(t), repositoryListCommand(t), repositorySetCommand(t),
 		repositoryResumeCommand(t), repositoryRemoveCommand(t))
 	return cmd

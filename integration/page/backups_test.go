@@ -1,0 +1,44 @@
+package page
+
+import (
+	"os/exec"
+	"testing"
+
+	"clade/cluster/core/report"
+	"clade/integration/lab"
+)
+
+// testBackups takes a backup in the browser, and restores it in both ways.
+func testBackups(t *testing.T, b *browser) {
+	dir := t.TempDir()
+	c, _ := openConsole(t, b, lab.Spec{Name: "prod"})
+	c.useToken(t)
+	agent := exec.CommandContext(t.Context(), program, "backup", "agent", c.node)
+	if err := agent.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = agent.Wait() })
+	for _, args := range [][]string{
+		{"backup", "repository", "add", "nas", dir + "/nas", "--key-file", dir + "/key", c.node},
+		{"backup", "schedule", "vol1", "--monthly", "1", c.node},
+	} {
+		if out, err := exec.Command(program, args...).CombinedOutput(); err != nil {
+			t.Fatalf("%q: %v\n%s", args, err, out)
+		}
+	}
+	c.visit(t, "volumes/e7.1")
+	c.shows(t, "#backups .badge", "ok")
+	c.begin(t, "#backups", "Back up now")
+	c.finish(t)
+	c.until(t, "a second backup", func(s *report.LocalStatus) bool { return s.Volumes[0].Backups[0].Backups == 2 })
+	c.begin(t, "#backups", "Restore", "name", "again")
+	c.finish(t)
+	c.shows(t, "#restores .badge", "restored")
+	c.begin(t, "#backups", "Restore by name", "volume", "vol1", "name", "early", "time", "2001-01-01")
+	c.finish(t)
+	c.shows(t, "#restores .badge", "failed", "restored")
+	c.shows(t, "#restores a.name", "again")
+	picture(t, c.browser, "real-backups")
+	c.resize(t, 360, "dark")
+	c.holds(t, "document.documentElement.scrollWidth <= innerWidth")
+}
