@@ -163,7 +163,7 @@ func (k *copyKeeper) encode(c *membership.Backup) ([]byte, error) {
 	cfg.Admin = config.Admin{} // credentials of the admin API do not belong on a disk
 	setup := &bytes.Buffer{}
 	if err := toml.NewEncoder(setup).Encode(cfg); err != nil {
-		return nil, fmt.Errorf("runtime: metadata backup: %w", err)
+		return nil, fmt.Errorf("metadata backup: %w", err)
 	}
 	c.Writer, c.WallMs, c.Setup = k.r.id.Node, link.RealtimeNs()/1e6, setup.Bytes()
 	return c.Encode()

@@ -176,7 +176,7 @@ func (r *Runtime) feed(item any) {
 	case func():
 		x()
 	default:
-		panic(fmt.Sprintf("runtime: %T in the inbox", item))
+		panic(fmt.Sprintf("%T in the inbox", item))
 	}
 }
 

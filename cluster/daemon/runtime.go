@@ -160,7 +160,7 @@ func (r *Runtime) open() error {
 		return err
 	}
 	if err := device.SyncDir(r.opt.Dir); err != nil { // the log file may be new: its name must be durable before the node votes
-		return fmt.Errorf("runtime: data directory: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	if r.opt.Listener == nil {
 		if r.opt.Listener, err = r.cfg.ListenTo(r.opt.Transport); err != nil {
@@ -180,7 +180,7 @@ func (r *Runtime) open() error {
 	r.inbox.Wake, r.inbox.Quit = r.san.Wake, r.quit
 	logEnd, err := r.raft.LastIndex()
 	if err != nil {
-		return fmt.Errorf("runtime: Raft's log: %w", err)
+		return fmt.Errorf("the Raft log: %w", err)
 	}
 	r.mesh = mesh.New(mesh.Options{LogEnd: logEnd, Self: r.id.Self(), Transport: r.opt.Transport, Listener: r.opt.Listener, Keys: r.keys.Keys, Log: r.log,
 		Put: r.inbox.Put, Join: r.admit, Direct: r.san.Poller().Watches(),
@@ -212,7 +212,7 @@ func (r *Runtime) newNode(caught bool) error {
 	}
 	var seed [8]byte
 	if _, err := rand.Read(seed[:]); err != nil {
-		return fmt.Errorf("runtime: random seed: %w", err)
+		return fmt.Errorf("random seed: %w", err)
 	}
 	t, macs := r.cfg.Timing, r.san.MACs()
 	opt := core.Options{

@@ -147,7 +147,7 @@ func loadRevoked(log *raftlog.Log) ([]lease.Revoked, error) {
 	for _, kv := range log.MetaPrefix(revokedPrefix) {
 		node, err := strconv.ParseUint(kv.Key[len(revokedPrefix):], 10, 64)
 		if err != nil || len(kv.Value) != 8 {
-			return nil, fmt.Errorf("runtime: stored revocation %q of %d bytes: %w", kv.Key, len(kv.Value), raftlog.ErrCorrupt)
+			return nil, fmt.Errorf("stored revocation %q of %d bytes: %w", kv.Key, len(kv.Value), raftlog.ErrCorrupt)
 		}
 		out = append(out, lease.Revoked{Node: raid.NodeID(node), Term: raid.Term(binary.BigEndian.Uint64(kv.Value))})
 	}

@@ -79,7 +79,7 @@ func newConn(id, by raid.NodeID, c net.Conn, h *wire.Hello, direct bool) (*Conn,
 	if tcp, ok := c.(*net.TCPConn); ok && direct { // with other types it is unknown what a read or a write does
 		sock, err := takeSocket(tcp)
 		if err != nil {
-			return nil, fmt.Errorf("peer: a peer's connection: %w", err)
+			return nil, fmt.Errorf("a peer's connection: %w", err)
 		}
 		p.c, p.sock, p.dec = nil, sock, newDecoder()
 		p.source.FD = sock.fd

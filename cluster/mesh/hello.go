@@ -105,16 +105,16 @@ func NewHello(purpose string, by Self) wire.Hello {
 func writeHello(w io.Writer, v any) error {
 	frame := bytes.NewBuffer(make([]byte, wire.FrameHeaderBytes))
 	if err := json.NewEncoder(frame).Encode(v); err != nil {
-		return fmt.Errorf("peer: handshake: %w", err)
+		return fmt.Errorf("handshake: %w", err)
 	}
 	if frame.Len() > helloBytesMax {
-		return fmt.Errorf("peer: handshake of %d bytes, at most %d", frame.Len(), helloBytesMax)
+		return fmt.Errorf("handshake of %d bytes, at most %d", frame.Len(), helloBytesMax)
 	}
 	if err := wire.Seal(frame.Bytes(), nil); err != nil {
-		return fmt.Errorf("peer: handshake: %w", err)
+		return fmt.Errorf("handshake: %w", err)
 	}
 	if _, err := w.Write(frame.Bytes()); err != nil {
-		return fmt.Errorf("peer: handshake: %w", err)
+		return fmt.Errorf("handshake: %w", err)
 	}
 	return nil
 }
@@ -123,27 +123,27 @@ func writeHello(w io.Writer, v any) error {
 func readHello(r io.Reader, v any, h *wire.Hello) error {
 	var head [wire.FrameHeaderBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return fmt.Errorf("peer: handshake: %w", err)
+		return fmt.Errorf("handshake: %w", err)
 	}
 	n, err := wire.FrameLength(head[:])
 	if err != nil || n > helloBytesMax {
-		return errors.New("peer: handshake: the other side does not speak Clade's node protocol")
+		return errors.New("handshake: the other side does not speak Clade's node protocol")
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
-		return fmt.Errorf("peer: handshake: %w", err)
+		return fmt.Errorf("handshake: %w", err)
 	}
 	if err := wire.CheckFrame(head[:], body); err != nil {
-		return fmt.Errorf("peer: handshake: %w", err)
+		return fmt.Errorf("handshake: %w", err)
 	}
 	if err := json.Unmarshal(body, v); err != nil {
-		return fmt.Errorf("peer: handshake: %w", err)
+		return fmt.Errorf("handshake: %w", err)
 	}
 	switch {
 	case h.Magic != wire.HelloMagic:
-		return errors.New("peer: handshake: the other side does not speak Clade's node protocol")
+		return errors.New("handshake: the other side does not speak Clade's node protocol")
 	case h.Protocol != wire.ProtocolVersion:
-		return fmt.Errorf("peer: handshake: the other side speaks protocol %d, this binary %d: upgrade the older one", h.Protocol, wire.ProtocolVersion)
+		return fmt.Errorf("handshake: the other side speaks protocol %d, this binary %d: upgrade the older one", h.Protocol, wire.ProtocolVersion)
 	}
 	return nil
 }

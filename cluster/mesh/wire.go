@@ -29,7 +29,7 @@ func (e *encoder) encode(msgs []*wire.PeerMessage, to wire.Reads) net.Buffers {
 			continue
 		}
 		if err != nil {
-			panic(fmt.Sprintf("peer: own message: %v", err))
+			panic(fmt.Sprintf("own message: %v", err))
 		}
 		if cap(head) <= 16<<10 {
 			e.heads[i] = head

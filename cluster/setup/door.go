@@ -99,7 +99,7 @@ func (d *door) ask(ctx context.Context, c *membership.NodeJoin) (mesh.Welcome, e
 		return w, err
 	}
 	if w.Joined == nil {
-		return w, fmt.Errorf("runtime: %s answers without saying what cluster it is", d.addr)
+		return w, fmt.Errorf("%s answers without saying what cluster it is", d.addr)
 	}
 	if w.Feature < membership.MinFeatureLevel {
 		return w, refusal.New("upgrade the cluster first", "the node at %s is too old for this binary", d.addr)

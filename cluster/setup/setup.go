@@ -184,7 +184,7 @@ func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []di
 			return err
 		}
 	} else if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // of a former cluster
-		return fmt.Errorf("runtime: data directory: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	if err := datadir.WriteJSON(filepath.Join(dir, datadir.IdentityFile), id); err != nil {
 		return err
@@ -196,7 +196,7 @@ func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []di
 // mixed.
 func emptyDir(dir string) (lock *guardian.StateFile, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("runtime: data directory: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	lock, err = guardian.OpenState(dir, 0)
 	if err != nil && !errors.Is(err, guardian.ErrLocked) {
@@ -222,7 +222,7 @@ func mayPrepare(dir string, locked bool) error {
 	}
 	for _, name := range []string{datadir.RaftFile, datadir.RaftNewest} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("runtime: data directory: %w", err)
+			return fmt.Errorf("data directory: %w", err)
 		}
 	}
 	return nil
@@ -235,7 +235,7 @@ func IsPrepared(dir string) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("runtime: data directory: %w", err)
+		return false, fmt.Errorf("data directory: %w", err)
 	}
 	return true, nil
 }
@@ -363,7 +363,7 @@ func (f *founder) propose(b membership.Body) (membership.Result, error) {
 			f.group.Tick(f.nowNs)
 		}
 	}
-	panic("runtime: a Raft group of one does not commit")
+	panic("a Raft group of one does not commit")
 }
 
 // addDisk registers a disk, as a running node does through its admin requests.
@@ -462,7 +462,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 			return wire.AdminReply{}, err
 		}
 		if w.Disk == nil {
-			return wire.AdminReply{}, fmt.Errorf("runtime: %s answers without a disk", door.addr)
+			return wire.AdminReply{}, fmt.Errorf("%s answers without a disk", door.addr)
 		}
 		return *w.Disk, nil
 	}

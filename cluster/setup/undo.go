@@ -102,7 +102,7 @@ func Undo(dir string, agreed func(*Undone) error) (*Undone, error) {
 		datadir.EventsFile, datadir.OldEventsFile,
 		datadir.HeldFile, datadir.PeersFile, datadir.ClientsFile, datadir.ConfigFile, datadir.KeysFile, datadir.OwnKeyFile, datadir.OtherKeysFile} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("runtime: data directory: %w", err)
+			return nil, fmt.Errorf("data directory: %w", err)
 		}
 	}
 	return out, device.SyncDir(dir)
@@ -138,7 +138,7 @@ func aloneAndEmpty(dir string, id datadir.Identity) error {
 func stateOf(dir string, id datadir.Identity) (*membership.State, error) {
 	tmp, err := os.MkdirTemp(dir, "undo-")
 	if err != nil {
-		return nil, fmt.Errorf("runtime: data directory: %w", err)
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	defer os.RemoveAll(tmp) //nolint:errcheck // the next process to look there sees what it is
 	raw, err := os.ReadFile(filepath.Join(dir, datadir.RaftFile))
@@ -146,7 +146,7 @@ func stateOf(dir string, id datadir.Identity) (*membership.State, error) {
 		err = os.WriteFile(filepath.Join(tmp, datadir.RaftFile), raw, 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("runtime: log: %w", err)
+		return nil, fmt.Errorf("log: %w", err)
 	}
 	log, err := raftlog.Open(filepath.Join(tmp, datadir.RaftFile))
 	if err != nil {

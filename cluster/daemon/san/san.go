@@ -64,7 +64,7 @@ func Open(opt Options) (*SAN, error) {
 	for i, port := range opt.Ports {
 		p := &path{index: i, spec: port.Name(), dropped: opt.Dropped, addresses: at}
 		if err := p.open(port); err != nil {
-			return s, fmt.Errorf("runtime: SAN path %d: %w", i, err)
+			return s, fmt.Errorf("SAN path %d: %w", i, err)
 		}
 		s.paths = append(s.paths, p)
 	}
@@ -116,7 +116,7 @@ func (s *SAN) newPoller() error {
 	}
 	poller, err := link.NewHoldingPoller(open...)
 	if err != nil {
-		return fmt.Errorf("runtime: %w", err)
+		return err
 	}
 	if old := s.poller.Swap(poller); old != nil {
 		poller.Replace(old)
@@ -147,7 +147,7 @@ func (s *SAN) Sleep(nowNs, waitNs, restNs int64) error {
 		arrived, err = poller.Wait(waitNs)
 	}
 	if err != nil {
-		return fmt.Errorf("runtime: wait for frames: %w", err)
+		return fmt.Errorf("wait for frames: %w", err)
 	}
 	if !s.arrived && !arrived {
 		for _, p := range s.paths {

@@ -255,7 +255,7 @@ func Save(dir string, c Config) error { return SaveAt(dir, c, membership.MaxFeat
 func SaveAt(dir string, c Config, level int) error {
 	raw, err := toml.Marshal(c.Lasting())
 	if err != nil {
-		return fmt.Errorf("runtime: configuration: %w", err)
+		return fmt.Errorf("configuration: %w", err)
 	}
 	c.eachKey(func(key string, field any) {
 		if d, ok := field.(*Duration); ok && !membership.CapKeys.At(level) {

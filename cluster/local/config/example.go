@@ -28,7 +28,7 @@ func Example() ([]byte, error) {
 		Peer: "10.0.0.1:7870", Cert: "/etc/clade/cert.pem", Key: "/etc/clade/key.pem"}
 	raw, err := toml.Marshal(c)
 	if err != nil {
-		return nil, fmt.Errorf("runtime: example of a configuration: %w", err)
+		return nil, fmt.Errorf("example of a configuration: %w", err)
 	}
 	raw = bytes.Replace(raw, []byte("plain = true"), []byte("plain = false"), 1) // Marshal would omit false
 	out := bytes.NewBufferString(exampleHead)

@@ -35,7 +35,7 @@ func ListenError(setting, addr string, err error) error {
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		return fmt.Errorf("no interface of this machine has the address %s now: bring it up, or change %s in %s", addr, setting, datadir.ConfigFile)
 	}
-	return fmt.Errorf("runtime: %s: %w", setting, err)
+	return fmt.Errorf("%s: %w", setting, err)
 }
 
 // NodeInfo returns what the cluster is told of the node, which has so many SAN paths.

@@ -98,11 +98,11 @@ func Disks(dir string) (paths []string, held map[string]store.Identity, err erro
 func ReadJSON(path string, v any) error {
 	raw, err := ReadFile(path, jsonFileBytes)
 	if err != nil {
-		return fmt.Errorf("runtime: %w", err)
+		return err
 	}
 	text, _ := Text(raw) // people edit disks.json, too
 	if err := json.Unmarshal(text, v); err != nil {
-		return fmt.Errorf("runtime: %s: %w", path, err)
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func ReadJSON(path string, v any) error {
 func WriteJSON(path string, v any) error {
 	raw, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
-		return fmt.Errorf("runtime: %s: %w", path, err)
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	return WriteDurably(path, append(raw, '\n'))
 }
@@ -135,7 +135,7 @@ func Text(raw []byte) (text []byte, notes []string) {
 // WriteDurably replaces a file so that a crash leaves the old or the new one.
 func WriteDurably(path string, data []byte) error {
 	if err := device.ReplaceFile(path, data, 0o600); err != nil {
-		return fmt.Errorf("runtime: write %s: %w", path, err)
+		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
 }

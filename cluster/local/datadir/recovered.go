@@ -55,7 +55,7 @@ func FinishFounding(dir string) error {
 	}
 	newest := path + strings.TrimPrefix(RaftNewest, RaftFile)
 	if err := os.Rename(newest, filepath.Join(dir, RaftNewest)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("runtime: data directory: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	err := os.Rename(filepath.Join(dir, RaftFile), filepath.Join(dir, formerLogFile))
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -65,7 +65,7 @@ func FinishFounding(dir string) error {
 		err = device.SyncDir(dir)
 	}
 	if err != nil {
-		return fmt.Errorf("runtime: data directory: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	return nil
 }

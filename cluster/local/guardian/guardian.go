@@ -146,7 +146,7 @@ type workerEnd struct {
 func guardOnce(opt *Options) (end workerEnd, err error) {
 	exitPipe, workersEnd, err := os.Pipe()
 	if err != nil {
-		return workerEnd{code: 1}, fmt.Errorf("runtime: start the worker: %w", err)
+		return workerEnd{code: 1}, fmt.Errorf("start the worker: %w", err)
 	}
 	defer exitPipe.Close() //nolint:errcheck // nothing was written
 	pidfd, started := -1, time.Now()
@@ -156,7 +156,7 @@ func guardOnce(opt *Options) (end workerEnd, err error) {
 	err = cmd.Start()
 	_ = workersEnd.Close() // the worker has its own copy
 	if err != nil {
-		return workerEnd{code: 1}, fmt.Errorf("runtime: start the worker: %w", err)
+		return workerEnd{code: 1}, fmt.Errorf("start the worker: %w", err)
 	}
 	ending, ended := make(chan struct{}), make(chan struct{})
 	go func(ending chan<- struct{}) {
@@ -248,7 +248,7 @@ func proveDeath(dir string, wait time.Duration) (death, error) {
 	}
 	defer s.Close() //nolint:errcheck // nothing was written
 	if d.term = s.Proof(d.id.Cluster, d.id.Node); d.term == 0 {
-		return d, errors.New("runtime: the state file proves nothing: the worker had no term, or the file is a copy or not on a local file system")
+		return d, errors.New("the state file proves nothing: the worker had no term, or the file is a copy or not on a local file system")
 	}
 	d.peers = d.id.Seeds
 	var known []mesh.Peer

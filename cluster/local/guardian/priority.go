@@ -42,7 +42,7 @@ func goFirstAmongAll() error {
 		return unix.Setpriority(unix.PRIO_PROCESS, tid, highNice)
 	})
 	if err != nil {
-		return fmt.Errorf("runtime: nice value %d: %w", highNice, err)
+		return fmt.Errorf("nice value %d: %w", highNice, err)
 	}
 	return nil
 }
@@ -84,5 +84,5 @@ func goFirstAmongSessions() error {
 	if err == nil || errors.Is(err, fs.ErrNotExist) { // a kernel without autogroups
 		return nil
 	}
-	return fmt.Errorf("runtime: nice value %d of the session: %w", highNice, err)
+	return fmt.Errorf("nice value %d of the session: %w", highNice, err)
 }

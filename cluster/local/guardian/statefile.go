@@ -61,13 +61,13 @@ func OpenState(dir string, wait time.Duration) (*StateFile, error) {
 	deadline := time.Now().Add(wait)
 	dirLock, err := os.Open(dir)
 	if err != nil {
-		return nil, fmt.Errorf("runtime: state file: %w", err)
+		return nil, fmt.Errorf("state file: %w", err)
 	}
 	// Other errors are from file systems that cannot lock a directory.
 	for errors.Is(unix.Flock(int(dirLock.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
 		if !time.Now().Before(deadline) {
 			_ = dirLock.Close() // nothing was written
-			return nil, fmt.Errorf("runtime: state file %s: %w", filepath.Join(dir, datadir.StateFile), ErrLocked)
+			return nil, fmt.Errorf("state file %s: %w", filepath.Join(dir, datadir.StateFile), ErrLocked)
 		}
 		time.Sleep(time.Millisecond)
 	}
@@ -98,12 +98,12 @@ func openState(dir string, bootID raid.BootID) (*StateFile, error) {
 	path := filepath.Join(dir, datadir.StateFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("runtime: state file: %w", err)
+		return nil, fmt.Errorf("state file: %w", err)
 	}
 	s := &StateFile{f: f, BootID: bootID}
 	if err := s.lockAndRead(); err != nil {
 		_ = f.Close() // the first error says more
-		return nil, fmt.Errorf("runtime: state file %s: %w", path, err)
+		return nil, fmt.Errorf("state file %s: %w", path, err)
 	}
 	return s, nil
 }
@@ -154,7 +154,7 @@ func (s *StateFile) Write(cluster membership.UUID, node raid.NodeID, term raid.T
 	r.Cluster, r.Node, r.Term = cluster, node, term
 	raw, err := json.Marshal(r)
 	if err != nil {
-		return fmt.Errorf("runtime: state file: %w", err)
+		return fmt.Errorf("state file: %w", err)
 	}
 	// Replacing the file would lose the lock and the inode, so it is written in place: padded to one length, so that a torn
 	// Write leaves no JSON, or all of it.
@@ -163,10 +163,10 @@ func (s *StateFile) Write(cluster membership.UUID, node raid.NodeID, term raid.T
 		line += strings.Repeat(" ", pad)
 	}
 	if _, err := s.f.WriteAt([]byte(line+"\n"), 0); err != nil {
-		return fmt.Errorf("runtime: state file: %w", err)
+		return fmt.Errorf("state file: %w", err)
 	}
 	if err := s.f.Sync(); err != nil {
-		return fmt.Errorf("runtime: state file: sync: %w", err)
+		return fmt.Errorf("state file: sync: %w", err)
 	}
 	s.found = &r
 	return nil
@@ -178,7 +178,7 @@ func (s *StateFile) Close() error {
 		defer s.dirLock.Close() //nolint:errcheck // nothing was written
 	}
 	if err := s.f.Close(); err != nil {
-		return fmt.Errorf("runtime: state file: %w", err)
+		return fmt.Errorf("state file: %w", err)
 	}
 	return nil
 }
@@ -190,11 +190,11 @@ const bootIDPath = "/proc/sys/kernel/random/boot_id"
 func readBootID() (raid.BootID, error) {
 	raw, err := os.ReadFile(bootIDPath)
 	if err != nil {
-		return raid.BootID{}, fmt.Errorf("runtime: boot id: %w", err)
+		return raid.BootID{}, fmt.Errorf("boot id: %w", err)
 	}
 	id, err := uuid.Parse(strings.TrimSpace(string(raw)))
 	if err != nil {
-		return raid.BootID{}, fmt.Errorf("runtime: boot id in %s: %w", bootIDPath, err)
+		return raid.BootID{}, fmt.Errorf("boot id in %s: %w", bootIDPath, err)
 	}
 	return raid.BootID(id), nil
 }

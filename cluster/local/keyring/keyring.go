@@ -75,7 +75,7 @@ func LoadKey(path string) (*secure.Key, error) {
 func loadKeys(path string) (out []*secure.Key, err error) {
 	raw, err := datadir.ReadFile(path, datadir.SmallFileBytes)
 	if err != nil {
-		return nil, fmt.Errorf("runtime: this node's key: %w", err)
+		return nil, fmt.Errorf("this node's key: %w", err)
 	}
 	for len(out) == 0 || len(bytes.TrimSpace(raw)) > 0 {
 		key, err := secure.ParseKey(raw)

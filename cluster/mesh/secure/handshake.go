@@ -48,15 +48,15 @@ func config(key *Key) *tls.Config {
 
 func handshake(ctx context.Context, c *tls.Conn, dialled bool) (*Session, error) {
 	if err := c.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("peer: handshake: %w", err)
+		return nil, fmt.Errorf("handshake: %w", err)
 	}
 	state := c.ConnectionState()
 	if len(state.PeerCertificates) == 0 || state.NegotiatedProtocol != protocol {
-		return nil, errors.New("peer: handshake: the other side is not a Clade node")
+		return nil, errors.New("handshake: the other side is not a Clade node")
 	}
 	public, ok := state.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
 	if !ok || len(public) != len(membership.PublicKey{}) {
-		return nil, errors.New("peer: handshake: the other side's key is not an Ed25519 key")
+		return nil, errors.New("handshake: the other side's key is not an Ed25519 key")
 	}
 	return &Session{Conn: c, Peer: membership.PublicKey(public), dialled: dialled}, nil
 }
@@ -67,7 +67,7 @@ func (s *Session) Records() (*Sealer, *Opener, error) {
 	state := s.ConnectionState()
 	secret, err := state.ExportKeyingMaterial("EXPORTER-clade-records", nil, 2*secretBytes)
 	if err != nil {
-		return nil, nil, fmt.Errorf("peer: keys: %w", err)
+		return nil, nil, fmt.Errorf("keys: %w", err)
 	}
 	suite := aesGCM
 	if state.CipherSuite == tls.TLS_CHACHA20_POLY1305_SHA256 { // as one side has no AES in hardware
@@ -84,7 +84,7 @@ func (s *Session) Records() (*Sealer, *Opener, error) {
 func Peek(c net.Conn) (byte, net.Conn, error) {
 	p := &peeked{Conn: c}
 	if _, err := io.ReadFull(c, p.first[:]); err != nil {
-		return 0, nil, fmt.Errorf("peer: %w", err)
+		return 0, nil, err
 	}
 	return p.first[0], p, nil
 }

@@ -24,7 +24,7 @@ type Key struct {
 func NewKey() (*Key, error) {
 	_, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("peer: new key: %w", err)
+		return nil, fmt.Errorf("new key: %w", err)
 	}
 	return newKey(private)
 }
@@ -35,15 +35,15 @@ const keyBlock = "PRIVATE KEY"
 func ParseKey(text []byte) (*Key, error) {
 	block, _ := pem.Decode(text)
 	if block == nil || block.Type != keyBlock {
-		return nil, errors.New("peer: there is no private key in it")
+		return nil, errors.New("there is no private key in it")
 	}
 	k, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {
-		return nil, fmt.Errorf("peer: private key: %w", err)
+		return nil, fmt.Errorf("private key: %w", err)
 	}
 	private, ok := k.(ed25519.PrivateKey)
 	if !ok {
-		return nil, fmt.Errorf("peer: the private key is a %T, not an Ed25519 key", k)
+		return nil, fmt.Errorf("the private key is a %T, not an Ed25519 key", k)
 	}
 	return newKey(private)
 }
@@ -52,7 +52,7 @@ func ParseKey(text []byte) (*Key, error) {
 func (k *Key) Marshal() []byte {
 	der, err := x509.MarshalPKCS8PrivateKey(k.cert.PrivateKey)
 	if err != nil {
-		panic(fmt.Sprintf("peer: own key: %v", err)) // every Ed25519 key can be encoded
+		panic(fmt.Sprintf("own key: %v", err)) // every Ed25519 key can be encoded
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: der})
 }
@@ -61,7 +61,7 @@ func (k *Key) Marshal() []byte {
 func newKey(private ed25519.PrivateKey) (*Key, error) {
 	cert, err := tlsauth.SelfSigned(private, x509.Certificate{SerialNumber: big.NewInt(1)})
 	if err != nil {
-		return nil, fmt.Errorf("peer: key: %w", err)
+		return nil, fmt.Errorf("key: %w", err)
 	}
 	return &Key{Public: membership.PublicKey(private.Public().(ed25519.PublicKey)), cert: cert}, nil
 }

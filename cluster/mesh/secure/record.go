@@ -30,7 +30,7 @@ const (
 )
 
 // ErrRecord says that data were changed between the two nodes, or were not sealed by the other one.
-var ErrRecord = errors.New("peer: a record was altered on the way, left out, repeated or moved")
+var ErrRecord = errors.New("a record was altered on the way, left out, repeated or moved")
 
 // suite makes the cipher that a connection uses.
 type suite struct {
@@ -65,7 +65,7 @@ func (d *direction) start(s suite, secret []byte) {
 	d.records, d.bytes = 0, 0
 	var err error
 	if d.aead, err = s.cipher(d.derive("key", s.keyBytes)); err != nil {
-		panic(fmt.Sprintf("peer: cipher: %v", err)) // the key has the right length
+		panic(fmt.Sprintf("cipher: %v", err)) // the key has the right length
 	}
 	copy(d.iv[:], d.derive("iv", nonceBytes))
 }
@@ -73,7 +73,7 @@ func (d *direction) start(s suite, secret []byte) {
 func (d *direction) derive(what string, n int) []byte {
 	out, err := hkdf.Expand(sha256.New, d.secret, "clade record "+what, n)
 	if err != nil {
-		panic(fmt.Sprintf("peer: derive: %v", err)) // it fails for lengths beyond 8 KiB only
+		panic(fmt.Sprintf("derive: %v", err)) // it fails for lengths beyond 8 KiB only
 	}
 	return out
 }

@@ -139,7 +139,7 @@ func findRemains(opt *Options) (*remains, error) {
 // saveKey stores the key by which the new cluster will know this machine.
 func (m *remains) saveKey(dir string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("runtime: data directory: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	return datadir.WriteDurably(filepath.Join(dir, datadir.OwnKeyFile), m.key.Marshal())
 }

@@ -58,7 +58,7 @@ func proveToken(ctx context.Context, c *tls.Conn, token string, dialled bool) (_
 	ctx, cancel := context.WithTimeout(ctx, recoverHello)
 	defer cancel()
 	if err := c.HandshakeContext(ctx); err != nil {
-		return nil, fmt.Errorf("runtime: recover: %w", err)
+		return nil, fmt.Errorf("recover: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
@@ -69,19 +69,19 @@ func proveToken(ctx context.Context, c *tls.Conn, token string, dialled bool) (_
 	mine, errMine := tlsauth.Proof(&state, "clade recover", []byte(token), "", "\x00")
 	theirs, errTheirs := tlsauth.Proof(&state, "clade recover", []byte(token), "", "\x01")
 	if err := errors.Join(errMine, errTheirs); err != nil {
-		return nil, fmt.Errorf("runtime: recover: %w", err)
+		return nil, fmt.Errorf("recover: %w", err)
 	}
 	got := make([]byte, len(theirs))
 	if dialled {
 		mine, theirs = theirs, mine
 	} else if _, err := c.Write(mine); err != nil {
-		return nil, fmt.Errorf("runtime: recover: %w", err)
+		return nil, fmt.Errorf("recover: %w", err)
 	}
 	if _, err := io.ReadFull(c, got); err != nil {
 		if !dialled {
 			return nil, errToken
 		}
-		return nil, fmt.Errorf("runtime: recover: %w", err)
+		return nil, fmt.Errorf("recover: %w", err)
 	}
 	if !hmac.Equal(got, theirs) {
 		return nil, errToken
@@ -104,10 +104,10 @@ func (c *recoverConn) waits() bool {
 func (c *recoverConn) send(v any) error {
 	raw, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("runtime: recover: %w", err)
+		return fmt.Errorf("recover: %w", err)
 	}
 	if _, err := c.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(raw))), raw...)); err != nil {
-		return fmt.Errorf("runtime: recover: %w", err)
+		return fmt.Errorf("recover: %w", err)
 	}
 	return nil
 }
@@ -117,14 +117,14 @@ func (c *recoverConn) receive(v any) error { return c.receiveUpTo(recoverFrameMa
 func (c *recoverConn) receiveUpTo(most uint32, v any) error {
 	var head [4]byte
 	if _, err := io.ReadFull(c, head[:]); err != nil {
-		return fmt.Errorf("runtime: recover: %w", err)
+		return fmt.Errorf("recover: %w", err)
 	}
 	n := binary.BigEndian.Uint32(head[:])
 	if n > most {
-		return fmt.Errorf("runtime: recover: a message of %d bytes", n)
+		return fmt.Errorf("recover: a message of %d bytes", n)
 	}
 	if err := json.NewDecoder(io.LimitReader(c, int64(n))).Decode(v); err != nil {
-		return fmt.Errorf("runtime: recover: %w", err)
+		return fmt.Errorf("recover: %w", err)
 	}
 	return nil
 }

@@ -199,7 +199,7 @@ func (r *Recovery) Found() error {
 	r.pending = (pendingRecovery{f.Cluster, all[1:]})
 	if len(all) > 1 {
 		if err := os.MkdirAll(r.opt.Dir, 0o700); err != nil {
-			return fmt.Errorf("runtime: data directory: %w", err)
+			return fmt.Errorf("data directory: %w", err)
 		}
 		if err := datadir.WriteJSON(filepath.Join(r.opt.Dir, pendingFileName), r.pending); err != nil {
 			return err
@@ -227,7 +227,7 @@ func (r *Recovery) settle(x *Recovered, snap *raftpb.Snapshot) (err error) {
 	}
 	path := filepath.Join(dir, x.Identity.Log)
 	if err := os.RemoveAll(path); err != nil { // of an attempt that has not come to its end
-		return fmt.Errorf("runtime: data directory: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	log, err := raftlog.Open(path)
 	if err != nil {

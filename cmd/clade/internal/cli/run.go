@@ -90,7 +90,7 @@ func Run(root *cobra.Command, args []string) int {
 var (
 	requiredFlags = regexp.MustCompile(`^required flag\(s\) "(.*)" not set$`) // cobra's own
 	noFile        = regexp.MustCompile(`(?:stat|open) (\S+): no such file or directory`)
-	packageNames  = regexp.MustCompile(`(^|: )(runtime|store|membership|link|raftlog|cluster|initiator): `)
+	packageNames  = regexp.MustCompile(`(^|: )(store|membership|link|raftlog|cluster|initiator): `)
 )
 
 // ForPeople takes out of an error what only programmers need: the packages that it went through, and the class of a wrong value.
