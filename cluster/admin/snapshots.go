@@ -18,8 +18,11 @@ import (
 // snapshots changes nothing, so it is not recorded.
 func (s *Server) snapshots(w http.ResponseWriter, req *http.Request) {
 	usage, err := strconv.ParseBool(cmp.Or(req.URL.Query().Get("usage"), "false"))
-	if err != nil {
-		refuse(w, http.StatusBadRequest, errors.New("request: usage must be true or false"))
+	total := req.URL.Query().Get("usage") == "total"
+	if total {
+		usage = true
+	} else if err != nil {
+		refuse(w, http.StatusBadRequest, errors.New("request: usage must be true, false or total"))
 		return
 	}
 	if req.URL.Query().Get("volume") == lowlevel.AllVolumes {
@@ -33,7 +36,7 @@ func (s *Server) snapshots(w http.ResponseWriter, req *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	list := &wire.SnapshotRequest{Op: wire.SnapshotList, Usage: usage}
+	list := &wire.SnapshotRequest{Op: wire.SnapshotList, Usage: usage, Total: total}
 	reply, err := s.node.Command(ctx, wire.AdminRequest{Kind: "snapshot", Vol: raid.VolumeID(id), Snapshot: list})
 	switch {
 	case err != nil:

@@ -72,9 +72,11 @@ func testCluster(t *testing.T, b *browser) {
 	}{
 		{"token", c.useToken}, {"retire", c.retire},
 		{"create", c.create}, {"grow", c.grow}, {"limit", c.limit}, {"hand off", c.handOff},
+		{"scrub", c.scrub}, {"events", c.events}, {"tokens", c.tokens}, {"add a node", c.addNode},
 		{"attach", c.attach}, {"snapshots", c.snapshots}, {"clones", c.clones},
 		{"delete", c.delete}, {"groups", c.groups}, {"drain", c.drain}, {"racks", c.racks},
 		{"remove a host", c.removeHost}, {"replace a disk", c.replaceDisk}, {"evacuate a disk", c.evacuateDisk},
+		{"layout", c.layout},
 	} {
 		if !t.Run(task.name, task.run) {
 			return // each task builds on the one before
@@ -201,7 +203,7 @@ func (c *console) handOff(t *testing.T) {
 	if from == to {
 		to = "n1"
 	}
-	c.holds(t, fmt.Sprintf(`document.querySelector("#volume").textContent.includes("Node%s")`, from))
+	c.holds(t, fmt.Sprintf(`document.querySelector("#volume").textContent.includes("Owner%s")`, from))
 	c.begin(t, "#volume", "Hand off", "node", to)
 	c.finish(t)
 	c.volume(t, to+" serves it", func(v *report.VolumeStatus) bool { return v.OwnerName == to })
@@ -233,6 +235,7 @@ func (c *console) snapshots(t *testing.T) {
 	c.begin(t, "#snapshots", "Take snapshot", "name", snapshot)
 	c.finish(t)
 	count(1)
+	c.shows(t, "#space .held dd", "0 Bheld only by snapshots")
 	c.begin(t, oldest, "Export")
 	c.finish(t)
 	c.volume(t, "it is exported", func(v *report.VolumeStatus) bool { return len(v.Shown) == 1 })

@@ -100,7 +100,7 @@ func someSnapshots(w http.ResponseWriter, req *http.Request) {
 	out[10]["name"], out[11]["name"] = markup, longName[:58]
 	var answer any = out
 	if req.URL.Path == lowlevel.PathSnapshots {
-		answer = map[string]any{"snapshots": out}
+		answer = map[string]any{"snapshots": out, "frees_bytes": 20 << 30}
 	}
 	_ = json.NewEncoder(w).Encode(answer) // Chromium may have left the page
 }

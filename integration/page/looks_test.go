@@ -39,6 +39,9 @@ func large(s *report.LocalStatus) {
 			d := disk
 			d.ID, d.Node, d.NodeName, d.CapacityMiB = raid.DiskID(len(s.Disks)+1), n.ID, n.Name, 4<<20
 			d.UsedMiB = d.CapacityMiB * uint64(1+(i*5+j*3)%9) / 10
+			d.Label = fmt.Sprint("/dev/disk/by-id/nvme-SAMSUNG_MZQL23T8HCLS-00A07_S64HNE0R8012", d.ID)
+			d.Model, d.Serial = "SAMSUNG MZQL23T8HCLS-00A07", fmt.Sprint("S64HNE0R8012", d.ID)
+			d.Class = []membership.DiskClass{"ssd", "hdd"}[j%2]
 			s.Disks = append(s.Disks, d)
 		}
 	}
@@ -58,6 +61,9 @@ func large(s *report.LocalStatus) {
 		v.Tolerates, v.IO = 1, &report.VolumeIO{ReadIOPS: reads, ReadBytesPerSecond: reads * 8192, ReadLatencyNs: 310e3}
 		s.Volumes = append(s.Volumes, v)
 	}
+	s.Volumes[3].Name = "pvc-0b5f2c1e-7a44-4d0e-9c55-3f1d8e6a9b27"
+	s.Volumes[3].Labels = membership.Labels{"kubernetes.namespace": "production",
+		"kubernetes.claim": "data-postgres-orders-0"}
 	first := &s.Volumes[0]
 	first.Thin, first.Access, first.Attached = true, report.AccessHosts, []string{"db1"}
 	first.Limit = &report.LimitStatus{IOPS: 5000, MBps: 200}
@@ -145,7 +151,7 @@ func testUrgentFirst(t *testing.T, b *browser) {
 			b.shows(t, "#problems article:first-child .what", "another cluster on this SAN also has shelf number 7")
 		}
 		b.shows(t, ".node.down .name", "n3")
-		b.shows(t, ".bay.bad", "9", "10", "11", "12")
+		b.shows(t, ".bay.bad", "disk 9", "disk 10", "disk 11", "disk 12")
 		b.shows(t, "#stops p", "do not stop n1 before n3 is back: that would stop 10 volumes")
 		b.shows(t, "#volumes .badge", slices.Repeat([]string{"degraded"}, 8)...)
 		b.click(t, "#problems .later")
@@ -210,8 +216,9 @@ func working(nowMs int64) *admin.LoadHistory {
 	return h
 }
 
-// testFits opens each page of small and large clusters, on a dark phone and on a wide screen: no
-// page may need scrolling sideways. With -page.pictures=DIR it saves pictures of all.
+// testFits opens each page of small and large clusters, on a dark phone and on a laptop. No page
+// may need scrolling sideways, and on the laptop no table either.
+// With -page.pictures=DIR it saves pictures of all.
 func testFits(t *testing.T, b *browser) {
 	for _, shelf := range []struct {
 		name  string
@@ -221,19 +228,35 @@ func testFits(t *testing.T, b *browser) {
 		{"resync", nil, []string{"", "volumes/e7.1"}},
 		{"large", large, []string{"", "volumes", "volumes/e7.1", "hosts"}},
 		{"broken", broken, []string{"", "volumes/e7.6", "nodes", "disks", "events"}},
-		{"clones", withClones, []string{"volumes/e7.1", "volumes/e7.3"}},
+		{"clones", withClones, []string{"volumes", "volumes/e7.1", "volumes/e7.3"}},
 		{"replicated", withReplication, []string{"replication", "volumes/e7.2"}},
 		{"node-down", nodeDown, []string{"", "volumes", "nodes"}},
 	} {
 		b.openAsAdmin(t, serveRecorded(t, shelf.edit, working))
 		for _, page := range shelf.pages {
 			b.visit(t, page)
-			for width, scheme := range map[int]string{360: "dark", 1440: "light"} {
+			for width, scheme := range map[int]string{360: "dark", 1280: "light"} {
 				b.resize(t, width, scheme)
 				b.holds(t, fmt.Sprintf("document.documentElement.scrollWidth <= %d", width))
 				picture(t, b, fmt.Sprintf("%s-%s-%d", shelf.name, strings.ReplaceAll(page, "/", "-"), width))
+				if width == 1280 {
+					tablesFit(t, b, shelf.name+"/"+page)
+				}
 			}
 		}
+	}
+}
+
+// tablesFit checks each table of the page, in each of its views. It ends in the first view.
+func tablesFit(t *testing.T, b *browser, page string) {
+	t.Helper()
+	var excess int
+	err := b.eval(`Math.max(0, ...[null, ...[...document.querySelectorAll("[data-view]")].reverse()].flatMap((view) => {
+		view?.click();
+		return [...document.querySelectorAll(".scroll")].map((e) => e.scrollWidth - e.clientWidth);
+	}))`, &excess)
+	if err != nil || excess > 0 {
+		t.Errorf("%s: a table is %d px too wide: %v", page, excess, err)
 	}
 }
 

@@ -19,7 +19,7 @@ func testSearchAndSort(t *testing.T, b *browser) {
 		}
 	}, working))
 	b.visit(t, "volumes")
-	const first = "tbody tr:first-child .name:not(.short)"
+	const first = "tbody tr:first-child a.name"
 	sortBy := func(title string) {
 		t.Helper()
 		b.holds(t,
@@ -28,6 +28,7 @@ func testSearchAndSort(t *testing.T, b *browser) {
 	}
 	b.counts(t, "tbody tr", 255)
 	b.counts(t, "[data-action]", 0) // without a token
+	b.shows(t, "[data-key='e7.4'] td:nth-child(2)", "production/data-postgres-orders-0")
 	sortBy("IOPS")
 	b.shows(t, first, "vm-web204")
 
@@ -100,7 +101,9 @@ func testSnapshots(t *testing.T, b *browser) {
 	b.shows(t, "#snapshots tr:last-child td:last-child", "e7.8")
 	b.shows(t, "#snapshots tr:last-child td.number", "300 MiB")
 	b.shows(t, "#snapshots h2 .quiet", "the schedule keeps 24 hourly, 7 daily")
-	b.shows(t, "#volume .caution dd", "21 GiB 12 days")
+	b.shows(t, "#space dd", "130 GiBwith its block map", "20 GiBheld only by snapshots", "150 GiBmetadata and reserve",
+		"300 GiB450 GiB with parity", "21 GiBfor about 12 days")
+	b.shows(t, "#space .caution dt", "Free for new writes")
 	b.shows(t, "#hosts .badge", "open", "fenced")
 }
 

@@ -103,7 +103,7 @@ func (b *browser) submit(t *testing.T) {
 func (b *browser) finish(t *testing.T) {
 	t.Helper()
 	b.submit(t)
-	b.holds(t, `!document.querySelector("#dialog").open || !document.querySelector("#dialog-error").hidden`)
+	b.holds(t, `!document.querySelector("#dialog[open] form") || !document.querySelector("#dialog-error").hidden`)
 	var refusal string
 	if err := b.eval(`document.querySelector("#dialog[open] .error")?.textContent ?? ""`, &refusal); err != nil ||
 		refusal != "" {

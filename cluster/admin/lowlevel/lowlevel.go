@@ -19,7 +19,8 @@ const (
 	// migrations that would result.
 	PathPlan = "/v1/plan"
 	// PathSnapshots lists the snapshots of the volume whose id is the parameter "volume". With
-	// "usage=true" it also counts what deleting each one would free.
+	// "usage=true" it also counts what deleting each one would free. "usage=total" adds that for
+	// all of one volume's snapshots together.
 	PathSnapshots = "/v1/snapshots"
 
 	PathSend    = "/v1/snapshots/send"

@@ -119,6 +119,22 @@ export function openDialog(spec) {
   if (spec.dryRun && !fields.length) plan();
 }
 
+/**
+ * showSecret shows what the cluster does not store, and so cannot show again.
+ * @param {string} title
+ * @param {string} instruction
+ * @param {string} secret
+ */
+export function showSecret(title, instruction, secret) {
+  const dialog = /** @type {HTMLDialogElement} */ ($("dialog"));
+  dialog.replaceChildren(
+    el("h2", { id: "dialog-title" }, title),
+    el("p", { id: "dialog-text" }, `Keep this secret. It is not shown again. ${instruction} `, command(secret)),
+    el("div", { class: "buttons" }, el("button", { id: "dialog-go", type: "button", onclick: () => dialog.close() }, "Done")),
+  );
+  dialog.showModal();
+}
+
 /** @param {Field} field */
 function field({ name, label, value, hint, optional, type = "text", options, ...attributes }) {
   const input = options

@@ -5,7 +5,7 @@ import { openDialog } from "./dialog.js";
 import { $, el } from "./dom.js";
 import { MiB, bytes, clade, parseSize, whole } from "./format.js";
 import { activity } from "./problems.js";
-import { action, actionsColumn, badge, card, meter, none, quiet, search, severity, table } from "./widgets.js";
+import { action, actionsColumn, badge, card, meter, none, quiet, search, severity, showsDetails, table, viewSwitch } from "./widgets.js";
 
 /** @param {Status} s @param {Disk} d */
 function diskState(s, d) {
@@ -36,6 +36,7 @@ const driveColumn = {
 /** @type {Column<Disk>} */
 const smartColumn = {
   title: "SMART",
+  look: "wrap",
   sort: (d) => d.smart?.health ?? "",
   cell: ({ smart }) =>
     smart
@@ -64,9 +65,11 @@ export const diskColumns = (s) => [
     cell: (d) => el("span", { class: "name", title: d.stable_path ?? d.label }, d.label),
   },
   ...(classesMatter(s) ? [classColumn] : []),
-  ...(s.disks.some((d) => d.serial || d.model) ? [driveColumn] : []),
-  ...(s.disks.some((d) => d.smart) ? [smartColumn] : []),
   { title: "State", sort: (d) => severity(diskState(s, d)), cell: (d) => badge(diskState(s, d)) },
+];
+
+/** @type {Column<Disk>[]} */
+const spaceColumns = [
   {
     title: "Usage",
     look: "wide",
@@ -77,6 +80,12 @@ export const diskColumns = (s) => [
   size("Allocated", "used_mib"),
   size("Written", "written_mib"),
   size("Free", "free_mib"),
+];
+
+/** @param {Status} s @returns {Column<Disk>[]} */
+const hardwareColumns = (s) => [
+  ...(s.disks.some((d) => d.serial || d.model) ? [driveColumn] : []),
+  ...(s.disks.some((d) => d.smart) ? [smartColumn] : []),
   {
     title: "Latency",
     look: "number wide",
@@ -105,8 +114,8 @@ export function disksPage(s) {
     card(
       "disks",
       ["Disks ", quiet(`${s.disks.length} · raw space, including parity`)],
-      [search("disks", "Search disks"), action("Add disk", () => add(s), "primary")],
-      table("disks", s.disks, [...diskColumns(s), actionsColumn(buttons)], {
+      [viewSwitch("disks"), search("disks", "Search disks"), action("Add disk", () => add(s), "primary")],
+      table("disks", s.disks, [...diskColumns(s), ...(showsDetails("disks") ? hardwareColumns(s) : [...spaceColumns, actionsColumn(buttons)])], {
         key: (d) => d.id,
         text: (d) => [d.id, d.node_name, d.label, d.model ?? "", d.serial ?? "", d.stable_path ?? "", diskState(s, d)],
         empty: "No disks yet.",

@@ -66,6 +66,7 @@ function copyInto(old, next) {
     if (old.data !== next.data) old.data = next.data;
     return old;
   }
+  if (old.nodeName === "DETAILS") next.open = old.open;
   for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
   for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
   for (const name of handlers) old[name] = next[name];

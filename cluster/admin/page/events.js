@@ -2,7 +2,7 @@
 import { request } from "./api.js";
 import { el, redraw } from "./dom.js";
 import { clade, moment } from "./format.js";
-import { badge, card, command, table } from "./widgets.js";
+import { badge, card, command, quiet, table } from "./widgets.js";
 
 const limit = 500;
 
@@ -17,12 +17,30 @@ export function eventList(stories) {
       .map((story) =>
         el(
           "li",
-          { class: story.by_hand ? "by-hand" : story.failure && "failure" },
+          { class: story.failure ? "failure" : story.warning && "warning" },
           time(story.time_ms),
-          el("span", {}, story.text),
+          el("span", {}, storyText(story)),
         ),
       ),
   );
+}
+
+/**
+ * parseCommand takes apart the message of a command, which is its line in the audit log.
+ * @param {string} text
+ */
+const parseCommand = (text) =>
+  text.match(/^(?<what>.*); by (?<by>.*?), through node .*?: (?:done|failed: (?<error>.*))$/)?.groups;
+
+/** @param {string} by */
+const caller = (by) => by.replace("the unix socket, ", "");
+
+/** @param {report.Story} story */
+function storyText({ text, by_hand }) {
+  if (!by_hand) return text;
+  const c = parseCommand(text);
+  if (!c) return caller(text);
+  return [c.error && el("b", {}, "Failed: "), el("code", {}, c.what), quiet(` by ${caller(c.by)}`), c.error && el("div", {}, c.error)];
 }
 
 /** @param {number} ms */
@@ -112,16 +130,34 @@ const looksLike = { warning: "degraded", error: "failed" };
  * message leaves out the caller and the success of a command, which have columns of their own.
  * @param {api.Event} e
  */
-const message = (e) =>
-  e.reporter ? e.message.replace(`; by ${e.by}, through node ${e.reporter}: done`, "") : e.message;
+function message(e) {
+  const c = e.kind === "command" && parseCommand(e.message);
+  return c ? [el("code", {}, c.what), c.error && el("div", { class: "warning" }, c.error)] : e.message;
+}
+
+/** @type {Record<string, string>} the kinds of events that only repeat a command, and that command */
+const echoOf = { volume_created: "volume create ", volume_deleted: "volume delete " };
+const echoWithinMs = 10_000;
+
+/**
+ * withoutEchoes leaves out each creation or deletion whose command is in the list too.
+ * @param {api.Event[]} all
+ */
+function withoutEchoes(all) {
+  const commands = all.filter((e) => e.kind === "command" && e.outcome === "done");
+  /** @param {api.Event} e @param {api.Event} c */
+  const echoes = (e, c) =>
+    c.volume === e.volume && c.message.startsWith(echoOf[e.kind]) && Math.abs(c.time_ms - e.time_ms) < echoWithinMs;
+  return all.filter((e) => !echoOf[e.kind] || !commands.some((c) => echoes(e, c)));
+}
 
 /** @type {Column<api.Event>[]} */
 const columns = [
   { title: "Time", cell: (e) => time(e.time_ms) },
   { title: "Severity", cell: (e) => badge(looksLike[e.severity], e.severity) },
-  { title: "Kind", cell: (e) => e.kind.replace("_", " ") },
+  { title: "Kind", look: "wide", cell: (e) => e.kind.replace("_", " ") },
   { title: "Event", look: "message", cell: message },
-  { title: "By", cell: (e) => el("span", { class: "name", title: e.by }, e.by) },
+  { title: "By", look: "wide", cell: (e) => el("span", { class: "name", title: e.by }, caller(e.by)) },
   { title: "Outcome", cell: (e) => e.outcome },
 ];
 
@@ -134,7 +170,7 @@ export function eventsPage(s) {
     "Events",
     filterMenus(s),
     list
-      ? table("events", list.events.toReversed(), columns, { key: (e) => e.id, empty: "No events." })
+      ? table("events", withoutEchoes(list.events).toReversed(), columns, { key: (e) => e.id, empty: "No events." })
       : el("p", { class: "quiet empty", role: "status" }, error ? `The events cannot be read: ${error}` : "Loading…"),
     list?.more &&
       el("p", { class: "quiet empty" }, `These are the newest ${limit}. For all: `, command(clade("events", flags))),

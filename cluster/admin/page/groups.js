@@ -140,7 +140,7 @@ const membersCard = (g, members) =>
         { title: "Address", look: "wide", cell: (v) => v.address },
         { title: "Health", cell: (v) => healthBadge(v) },
         { title: "Size", look: "number", sort: (v) => v.size_bytes, cell: (v) => bytes(v.size_bytes) },
-        { title: "Node", look: "wide", cell: (v) => v.owner_name || none() },
+        { title: "Owner", look: "wide", cell: (v) => el("span", { class: "name short" }, v.owner_name || none()) },
         actionsColumn((v) => action("Remove", () => remove(g, v))),
       ],
       { key: (v) => v.id, empty: "The group has no volumes." },

@@ -1,8 +1,8 @@
 // The table of nodes, and the changes that can be made to them.
 import { path, request } from "./api.js";
-import { openDialog } from "./dialog.js";
+import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
-import { MiB, clade, part, whole } from "./format.js";
+import { MiB, clade, moment, part, whole } from "./format.js";
 import { activity } from "./problems.js";
 import { racksCard, setRack } from "./racks.js";
 import { iops } from "./volumes.js";
@@ -36,7 +36,7 @@ export function nodesPage(s) {
     card(
       "nodes",
       ["Nodes ", quiet(String(s.nodes.length))],
-      null,
+      action("Add node", invite, "primary"),
       table(
         "nodes",
         s.nodes,
@@ -54,7 +54,7 @@ export function nodesPage(s) {
             title: "Address",
             look: "wide",
             sort: (n) => n.addr,
-            cell: (n) => [n.addr, el("div", {}, quiet(n.release ?? ""))],
+            cell: (n) => [n.addr, el("div", {}, n.release && quiet(`version ${n.release}`))],
           },
           {
             title: "SAN paths",
@@ -75,7 +75,7 @@ export function nodesPage(s) {
           {
             title: "May stop now",
             look: "wrap",
-            cell: (n) => (!n.stop ? none() : n.stop.may ? "yes" : el("span", { class: "warn" }, n.stop.warning)),
+            cell: (n) => (!n.stop ? none() : n.stop.may ? "yes, one at a time" : el("span", { class: "warn" }, n.stop.warning)),
           },
           actionsColumn((n) => buttons(s, n)),
         ],
@@ -99,6 +99,19 @@ function buttons(s, n) {
     action("Retire", () => retire(n), "plain danger"),
   ];
 }
+
+const invite = () =>
+  openDialog({
+    title: "Add a node",
+    verb: "Create invitation",
+    text: "Install Clade on the new machine first. An invitation lets one machine join this cluster.",
+    cli: () => clade("node", "invite"),
+    run: async () => {
+      const invitation = await request("POST", path("node-invitations"));
+      showSecret("Invitation", "Run this on the new machine:", invitation.command);
+      return `The invitation works once, until ${moment(invitation.expires_ms)}`;
+    },
+  });
 
 /** @param {ClusterNode} n */
 const drain = (n) =>

@@ -10,6 +10,7 @@ import { iops, noVolumes, throughput, volumeColumns } from "./volumes.js";
 import { badge, card, facts, quiet, severity, table, tone } from "./widgets.js";
 
 const fewVolumes = 8;
+const fewDisks = 4;
 const fewEvents = 5;
 
 /** @param {Status} s */
@@ -19,7 +20,7 @@ export function overviewPage(s) {
   const first = s.volumes
     .toSorted((a, b) => severity(a.health) - severity(b.health) || iops(b) - iops(a))
     .slice(0, fewVolumes);
-  const columns = volumeColumns.filter((c) => c.overview).map(({ sort, ...unsorted }) => unsorted);
+  const columns = volumeColumns(s).filter((c) => c.overview).map(({ sort, ...unsorted }) => unsorted);
   return [
     hero(s),
     problems(s),
@@ -109,13 +110,6 @@ function hero(s) {
 function capacity(c, diskClass) {
   /** @param {string} look @param {number} value */
   const bar = (look, value) => el("progress", { class: look, max: c.usable_bytes || 1, value, "aria-hidden": "true" });
-  const { possible, reason, further, unprotected, pending } = c.rebuild;
-  const subject = further ? "Another failed disk" : "A failed disk";
-  const verdict = possible
-    ? `${subject} could be rebuilt on the other disks.`
-    : unprotected
-      ? `${subject} could not be rebuilt: ${reason}.`
-      : `No spare capacity: ${reason}.`;
   return card(
     diskClass ? `capacity-${diskClass}` : "capacity",
     diskClass ? `Capacity of class ${diskClass}` : "Capacity",
@@ -129,7 +123,26 @@ function capacity(c, diskClass) {
       ["Provisioned", bytes(c.provisioned_bytes)],
       ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"],
     ]),
-    el("p", { class: "quiet note" }, pending ? "Still checking whether a failed disk could be rebuilt." : verdict),
+    rebuildVerdict(c.rebuild),
+  );
+}
+
+/**
+ * rebuildVerdict says what would happen if a disk failed now.
+ * @param {report.Rebuild} rebuild
+ */
+function rebuildVerdict({ possible, reason, further, unprotected, borrows, pending }) {
+  const subject = further ? "Another failed disk" : "A failed disk";
+  const note = (/** @type {string} */ text) => el("p", { class: "quiet note" }, text);
+  if (pending) return note("Still checking whether a failed disk could be rebuilt.");
+  if (possible) return note(`${subject} could be rebuilt on the other disks.`);
+  if (unprotected) return note(`${subject} could not be rebuilt: ${reason}.`);
+  if (borrows) return note(`No spare capacity: ${reason}.`);
+  return el(
+    "details",
+    { class: "quiet note" },
+    el("summary", {}, `${subject} is rebuilt only once it is replaced: there is no spare capacity.`),
+    `${reason}.`,
   );
 }
 
@@ -153,7 +166,7 @@ function node(s, n) {
             "data-disk": d.id,
             title: `disk ${d.id} (${d.label}): ${d.state}`,
           },
-          String(d.id),
+          disks.length > fewDisks ? `#${d.id}` : `disk ${d.id}`,
         ),
       ),
     ),

@@ -1,5 +1,5 @@
 // The entry point: polls the node's status, and draws the page that the URL's fragment names.
-import { request, setToken, token } from "./api.js";
+import { isAdmin, request, setToken, token } from "./api.js";
 import { backupsPage } from "./backups.js";
 import { drawCharts } from "./charts.js";
 import { openDialog } from "./dialog.js";
@@ -12,13 +12,14 @@ import { hostsPage } from "./hosts.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
 import { replicationPage } from "./replication.js";
+import { tokensPage } from "./tokens.js";
 import { volumePage } from "./volume.js";
 import { volumesPage } from "./volumes.js";
 import { badge, command } from "./widgets.js";
 
 // The status of thousands of volumes has megabytes, so it is fetched less often.
 const pollMs = () => Math.max(2000, status?.volumes?.length ?? 0);
-/** @type {{at: string, title: string, draw(s: Status, which: string): Content}[]} */
+/** @type {{at: string, title: string, admin?: boolean, draw(s: Status, which: string): Content}[]} */
 const pages = [
   { at: "", title: "Overview", draw: overviewPage },
   { at: "volumes", title: "Volumes", draw: (s, which) => (which ? volumePage(s, which) : volumesPage(s)) },
@@ -29,6 +30,7 @@ const pages = [
   { at: "replication", title: "Replication", draw: replicationPage },
   { at: "backups", title: "Backups", draw: backupsPage },
   { at: "events", title: "Events", draw: eventsPage },
+  { at: "tokens", title: "Tokens", admin: true, draw: tokensPage },
 ];
 
 /** @type {Status} the latest that could be drawn */
@@ -130,7 +132,7 @@ function drawPage() {
   $("cluster").textContent = status.name;
   update(
     $("nav"),
-    pages.map((p) =>
+    pages.filter((p) => !p.admin || isAdmin()).map((p) =>
       el(
         "a",
         { href: `#/${p.at}`, "aria-current": p === page && "page" },

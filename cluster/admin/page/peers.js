@@ -1,10 +1,10 @@
 // The clusters with which this one replicates volumes, and the changes that can be made to them.
 import { path, request } from "./api.js";
-import { openDialog } from "./dialog.js";
+import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
 import { clade, moment, parseSize, part } from "./format.js";
 import { amount } from "./volume_actions.js";
-import { action, actionsColumn, badge, card, command, none, quiet, severity, table, volumeLinks } from "./widgets.js";
+import { action, actionsColumn, badge, card, none, quiet, severity, table, volumeLinks } from "./widgets.js";
 
 /** @param {Partial<api.Peer>} p */
 const slotsText = (p) => (p.slots ? `${p.slots.first}-${p.slots.last}` : "");
@@ -110,15 +110,8 @@ const invite = () =>
     cli: () => clade("peer", "invite"),
     run: async () => {
       const invitation = await request("POST", path("invitations"), { body: {} });
-      openDialog({
-        title: "Invitation",
-        verb: "Done",
-        run: () => `The invitation is valid until ${moment(invitation.expires_ms)}`,
-        text: [
-          "Keep this token secret. It works once, and is not shown again. Enter it under Add peer in the other cluster: ",
-          command(invitation.token),
-        ],
-      });
+      showSecret("Invitation", "Enter it under Add peer in the other cluster:", invitation.token);
+      return `The invitation works once, until ${moment(invitation.expires_ms)}`;
     },
   });
 

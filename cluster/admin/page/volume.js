@@ -53,6 +53,8 @@ export function volumePage(s, which) {
           { class: "tools" },
           action("Grow", () => change.grow(v)),
           action("Limit", () => change.limit(v)),
+          action("Layout", () => change.changeLayout(v)),
+          action("Scrub", () => change.scrub(v)),
           classesMatter(s) && action("Class", () => migrateToClass(s, v)),
           s.racks && action("Failure domain", () => changeDomain(v)),
           action("Clone", () => clone(s, v)),
@@ -78,6 +80,7 @@ export function volumePage(s, which) {
       s.notices.filter(about).map((p) => problem(s, p, "notice")),
     ),
     inProgress(s, v),
+    spaceCard(v),
     replicationCard(v),
     originCard(s, v),
     connectCard(v),
@@ -93,17 +96,8 @@ export function volumePage(s, which) {
 /** @param {Status} s @param {Volume} v */
 function summary(s, v) {
   const served = ["healthy", "degraded", "receiving"].includes(v.health);
-  const r = v.room;
   return facts([
     ["Size", [bytes(v.size_bytes), v.thin && quiet(" thin")]],
-    ["Allocated", [bytes(v.allocated_bytes), quiet(` ${bytes(v.disks_bytes)}\u00a0raw`)]],
-    ["Written", bytes(v.written_bytes)],
-    r?.known &&
-      !r.safe && [
-        "Space left",
-        [bytes(r.available_bytes), r.days_left && quiet(` ${count(Math.ceil(r.days_left), "day")}`)],
-        spaceTone(v) && "caution",
-      ],
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
     s.racks && [
       "Failure domain",
@@ -116,7 +110,8 @@ function summary(s, v) {
       v.outside_class && "caution",
     ],
     served && ["Tolerates", count(v.tolerates, "failed disk"), v.tolerates === 0 && "caution"],
-    ["Node", v.owner_name || none()],
+    ["Owner", el("span", { class: "name short", title: v.owner_name }, v.owner_name || none())],
+    scrubFact(v),
     v.group && ["Group", groupLink(v.group)],
     ["IOPS", [whole(iops(v)), quiet(" frames/s")]],
     ["Throughput", rate(throughput(v))],
@@ -127,6 +122,45 @@ function summary(s, v) {
       v.limit?.throttled && "caution",
     ],
   ]);
+}
+
+/**
+ * scrubFact shows the progress or the findings of requested scrubs.
+ * @param {Volume} v
+ */
+function scrubFact({ scrub: { left, total, asked, bad, odd, kept, lost } }) {
+  if (left) return ["Scrub", `${Math.floor((100 * (total - left)) / total)} % done`];
+  if (lost) return ["Scrub", `${count(lost, "row")} lost`, "caution"];
+  if (kept) return ["Scrub", `${count(kept, "block")} not repaired`, "caution"];
+  return asked > 0 && ["Scrub", bad + odd ? `${count(bad + odd, "block")} repaired` : "no errors"];
+}
+
+/**
+ * spaceCard divides the allocated space into data, snapshots and overhead.
+ * @param {Volume} v
+ */
+function spaceCard(v) {
+  const r = v.room;
+  const held = r?.snapshots ? snapshotList(v).usage?.frees_bytes : 0;
+  const known = !r || (r.known && held !== undefined);
+  const data = v.thin ? Math.min(v.written_bytes - held, v.size_bytes) : v.size_bytes;
+  /** @param {number} n @param {string} meaning */
+  const figure = (n, meaning) => [Number.isNaN(n) ? "unknown" : bytes(Math.max(n, 0)), el("div", {}, quiet(meaning))];
+  const ifKnown = (/** @type {number} */ n) => (known ? n : NaN);
+  const reserved = r ? "reserved in full" : `reserved, ${bytes(v.written_bytes)} written`;
+  const lasts = r?.days_left ? `for about ${count(Math.ceil(r.days_left), "day")}` : "shared with other volumes";
+  return card(
+    "space",
+    "Space",
+    null,
+    facts([
+      ["Data", v.thin ? figure(ifKnown(data), "with its block map") : figure(data, reserved)],
+      ["Snapshots", figure(ifKnown(held), "held only by snapshots"), "held"],
+      ["Overhead", figure(ifKnown(v.allocated_bytes - data - held), "metadata and reserve")],
+      ["Allocated in total", figure(v.allocated_bytes, `${bytes(v.disks_bytes)} with parity`)],
+      r?.known && !r.safe && ["Free for new writes", figure(r.available_bytes, lasts), spaceTone(v) && "caution"],
+    ]),
+  );
 }
 
 /** @param {Status} s @param {Volume} v */
@@ -144,7 +178,7 @@ function inProgress(s, v) {
 // The status only counts snapshots. Their list is fetched when that count or an export changes,
 // after each change made here, and otherwise twice a minute.
 const snapshotsEveryMs = 30_000;
-/** @type {{version?: string, id?: number, all?: api.Snapshot[], usage?: {id: string, frees_bytes: number}[], error?: string}} */
+/** @type {{version?: string, id?: number, all?: api.Snapshot[], usage?: wire.SnapshotReply, error?: string}} */
 let listed = {};
 document.addEventListener("refresh", () => {
   listed.version = "";
@@ -174,10 +208,10 @@ function snapshotList(v) {
       .then(redraw);
     // Counting what each snapshot holds takes a while, so the list does not wait for it.
     if (v.room?.snapshots) {
-      request("GET", "/v1/snapshots", { query: { volume: v.id, usage: true } })
+      request("GET", "/v1/snapshots", { query: { volume: v.id, usage: "total" } })
         .then(
           (reply) => {
-            next.usage = reply.snapshots;
+            next.usage = reply;
           },
           () => {},
         )
@@ -191,7 +225,7 @@ function snapshotList(v) {
 function snapshots(s, v) {
   const { all, usage, error } = snapshotList(v);
   /** @param {api.Snapshot} x */
-  const frees = (x) => usage?.find((u) => u.id === x.id)?.frees_bytes;
+  const frees = (x) => usage?.snapshots.find((u) => u.id === x.id)?.frees_bytes;
   const kept = change.keptText(v.room?.schedule);
   return card(
     "snapshots",
@@ -305,7 +339,7 @@ function disks(s, v) {
     "disks",
     "Disks",
     null,
-    table("volume-disks", rows, [...diskColumns(s).slice(0, 4), data], { key: (d) => d.id, empty: "No disks." }),
+    table("volume-disks", rows, [...diskColumns(s), data], { key: (d) => d.id, empty: "No disks." }),
   );
 }
 

@@ -185,6 +185,34 @@ export const limit = (v) =>
     run: (i) => request("PATCH", of(v), { body: { limit: { iops: Number(i.iops), mbps: Number(i.mbps) } } }),
   });
 
+/** @param {Volume} v */
+export const changeLayout = (v) =>
+  openDialog({
+    title: `Change the layout of ${nameOf(v)}`,
+    verb: "Migrate",
+    dryRun: true,
+    text: `The volume has layout ${v.layout}, and stays online while its data migrates.`,
+    fields: [{ name: "layout", label: "New layout", hint: "Data and parity shards, such as 4+2." }],
+    cli: (i) => clade("volume", "migrate", v.address, "--layout", i.layout || "K+M"),
+    run: async (i, dry) => {
+      const result = await request("PUT", of(v, "migration"), { body: { layout: i.layout }, query: { dry_run: dry } });
+      return dry ? result : result.effects.join(" ");
+    },
+  });
+
+/** @param {Volume} v */
+export const scrub = (v) =>
+  openDialog({
+    title: `Scrub ${nameOf(v)}`,
+    verb: "Start scrub",
+    text: "A scrub reads all of the volume, verifies checksums and parity, and repairs what it can. The volume stays online.",
+    cli: () => clade("volume", "scrub", v.address),
+    run: async () => {
+      await request("POST", of(v, "scrub"));
+      return `Scrubbing ${nameOf(v)}`;
+    },
+  });
+
 /** @param {Status} s @param {Volume} v */
 export function handOff(s, v) {
   const options = s.nodes
@@ -196,7 +224,7 @@ export function handOff(s, v) {
     text: options.length
       ? "Another node serves the volume. Hosts notice a short pause."
       : "No other node can serve the volume now.",
-    fields: [{ name: "node", label: "Node", options, value: options[0] }],
+    fields: [{ name: "node", label: "New owner", options, value: options[0] }],
     cli: (i) => clade("handoff", v.address, i.node || "NODE"),
     run: (i) => request("PATCH", of(v), { body: { node: i.node } }),
   });

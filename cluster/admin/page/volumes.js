@@ -17,7 +17,9 @@ import {
   quiet,
   search,
   severity,
+  showsDetails,
   table,
+  viewSwitch,
   volumeLink,
 } from "./widgets.js";
 
@@ -64,13 +66,27 @@ const kind = (v) =>
  */
 const figure = (title, of, format, look) => ({ title, look, sort: of, cell: (v) => (of(v) ? format(of(v)) : none()) });
 
-/** @type {Column<Volume>[]} */
-export const volumeColumns = [
+/**
+ * claim names the Kubernetes claim of a volume, whose own name is a UUID.
+ * @param {Volume} v
+ */
+const claim = ({ labels = {} }) => [labels["kubernetes.namespace"], labels["kubernetes.claim"]].filter(Boolean).join("/");
+
+/** @type {Column<Volume>} */
+const claimColumn = { title: "Claim", overview: true, look: "wide", sort: claim, cell: (v) => el("span", { class: "name", title: claim(v) }, claim(v) || none()) };
+
+/** @param {Status} s @returns {Column<Volume>[]} */
+const nameColumns = (s) => [
   { title: "Name", overview: true, sort: (v) => v.name, cell: (v) => volumeLink(v) },
+  ...(s.volumes.some(claim) ? [claimColumn] : []),
   { title: "Address", overview: true, look: "wide", sort: (v) => addressRank(v), cell: (v) => v.address },
+];
+
+/** @param {Status} s @returns {Column<Volume>[]} */
+export const volumeColumns = (s) => [
+  ...nameColumns(s),
   { title: "Health", overview: true, sort: (v) => severity(v.health), cell: (v) => healthBadge(v) },
   { ...figure("Size", (v) => v.size_bytes, bytes, "number"), overview: true },
-  figure("Allocated", (v) => v.allocated_bytes, bytes, "number wide"),
   {
     title: "Written",
     look: "number wide",
@@ -81,28 +97,15 @@ export const volumeColumns = [
   },
   { title: "Layout", look: "wide", sort: (v) => v.layout, cell: (v) => [v.layout, " ", quiet(kind(v))] },
   {
-    title: "Node",
+    title: "Owner",
     look: "wide",
     overview: true,
     sort: (v) => v.owner_name,
     cell: (v) => el("span", { class: "name short" }, v.owner_name || none()),
   },
-  {
-    title: "Hosts",
-    look: "wide",
-    sort: accessText,
-    cell: (v) => (v.access === "hosts" ? el("span", { class: "name short" }, accessText(v)) : quiet(accessText(v))),
-  },
-  figure("Snapshots", (v) => v.room?.snapshots ?? 0, whole, "number wide"),
   { ...figure("IOPS", iops, whole, "number"), overview: true },
   { ...figure("Throughput", throughput, rate, "number wide"), overview: true },
   { ...figure("Latency", meanLatency, latency, "number wide"), overview: true },
-  {
-    title: "QoS limit",
-    look: "wide wrap",
-    sort: limitText,
-    cell: (v) => el("span", { class: v.limit?.throttled && "warn" }, limitText(v) || none()),
-  },
 ];
 
 /** @param {Volume} v */
@@ -121,11 +124,33 @@ const groupColumn = {
   title: "Group",
   look: "wide",
   sort: (v) => v.group ?? "",
-  cell: (v) => (v.group ? groupLink(v.group) : none()),
+  cell: (v) => (v.group ? el("span", { class: "list" }, groupLink(v.group)) : none()),
 };
 
 /** @type {Column<Volume>} */
 const classColumn = { title: "Class", look: "wide", sort: (v) => v.class ?? "", cell: (v) => v.class ?? none() };
+
+/** @param {Status} s @returns {(Column<Volume> | false)[]} */
+const detailColumns = (s) => [
+  ...nameColumns(s),
+  figure("Allocated", (v) => v.allocated_bytes, bytes, "number"),
+  {
+    title: "Hosts",
+    look: "wide",
+    sort: accessText,
+    cell: (v) => (v.access === "hosts" ? el("span", { class: "name short" }, accessText(v)) : quiet(accessText(v))),
+  },
+  figure("Snapshots", (v) => v.room?.snapshots ?? 0, whole, "number wide"),
+  {
+    title: "QoS limit",
+    look: "wide wrap",
+    sort: limitText,
+    cell: (v) => el("span", { class: v.limit?.throttled && "warn" }, limitText(v) || none()),
+  },
+  classesMatter(s) && classColumn,
+  Boolean(s.groups) && groupColumn,
+  s.volumes.some(dependsOnParent) && parentColumn,
+];
 
 /** @param {Volume} v */
 const searchText = (v) => [
@@ -137,6 +162,7 @@ const searchText = (v) => [
   v.owner_name,
   ...(v.attached ?? []),
   v.group,
+  claim(v),
   ...Object.entries(v.labels ?? {}),
 ];
 
@@ -150,6 +176,7 @@ export function volumesPage(s) {
     "volumes",
     ["Volumes ", quiet(String(volumes.length))],
     [
+      viewSwitch("volumes"),
       search("volumes", "Search volumes"),
       selectionTools(matching("volumes", volumes, searchText)),
       action("Create volume", () => createVolume(s), "primary"),
@@ -157,13 +184,7 @@ export function volumesPage(s) {
     table(
       "volumes",
       volumes,
-      [
-        isAdmin() && selectColumn,
-        ...volumeColumns,
-        classesMatter(s) && classColumn,
-        Boolean(s.groups) && groupColumn,
-        volumes.some(dependsOnParent) && parentColumn,
-      ],
+      [isAdmin() && selectColumn, ...(showsDetails("volumes") ? detailColumns(s) : volumeColumns(s))],
       { key: (v) => v.address, empty: noVolumes(), text: searchText },
     ),
   );

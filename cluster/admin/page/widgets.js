@@ -153,6 +153,27 @@ const offsets = new Map();
 const pageRows = 256; // drawing thousands of rows with each poll would block the browser
 const collator = new Intl.Collator(undefined, { numeric: true });
 
+/** @type {Map<string, boolean>} by table: the user has chosen its second set of columns */
+const details = new Map();
+/** @param {string} name */
+export const showsDetails = (name) => Boolean(details.get(name));
+
+/**
+ * viewSwitch chooses between two sets of columns, for a table that has too many for a laptop's screen.
+ * @param {string} name
+ */
+export function viewSwitch(name) {
+  /** @param {string} label @param {boolean} on */
+  const button = (label, on) => {
+    const onclick = () => {
+      details.set(name, on);
+      redraw();
+    };
+    return el("button", { type: "button", "data-view": label, "aria-pressed": String(showsDetails(name) === on), onclick }, label);
+  };
+  return el("div", { class: "spans", "data-key": "views" }, button("Summary", false), button("Details", true));
+}
+
 /**
  * search is the field that filters the table with the same name.
  * @param {string} name

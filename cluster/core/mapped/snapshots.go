@@ -267,12 +267,15 @@ func (c *snapshotCall) listAll() {
 			return
 		}
 		tallies := c.m.talliesFor(&r)
+		total := tallies[len(out.Snapshots)]
+		if !c.q.Total {
+			tallies = tallies[:len(out.Snapshots)]
+		}
 		c.count(tallies, c.node.now+usagePatienceNs, func() {
-			for i, t := range tallies {
-				if t.Done() {
-					out.Snapshots[i].FreesBytes = new(t.Blocks * raid.BlockBytes)
-				}
+			for i := range out.Snapshots {
+				out.Snapshots[i].FreesBytes = talliedBytes(tallies[i])
 			}
+			out.FreesBytes = talliedBytes(total)
 			c.end(out, nil)
 		})
 	})

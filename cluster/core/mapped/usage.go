@@ -3,6 +3,7 @@ package mapped
 import (
 	"errors"
 
+	"clade/raid"
 	"clade/raid/blockmap"
 )
 
@@ -18,21 +19,36 @@ type usageCache struct {
 	tallies   []*blockmap.Tally
 }
 
-// talliesFor returns a tally for each snapshot of a list. Some may be complete already.
+// talliesFor returns a tally for each snapshot of a list, and a last one for all of them together.
+// Some may be complete already.
 func (m *Map) talliesFor(have *blockmap.Result) []*blockmap.Tally {
 	u := &m.usage
 	if !u.final || u.gen != have.Gen || u.snapshots != len(have.Snapshots) {
 		*u = usageCache{gen: have.Gen, snapshots: len(have.Snapshots), final: !m.Blocks.Snapshots.Deleting()}
 	}
-	tallies := make([]*blockmap.Tally, len(have.Snapshots))
+	tallies := make([]*blockmap.Tally, len(have.Snapshots)+1)
 	copy(tallies, u.tallies)
-	for i, t := range tallies {
-		if t == nil || (t.Live && t.Done()) {
-			tallies[i] = blockmap.NewTally(have.Snapshots[i].Gen)
+	renew := func(i int, gens ...uint32) {
+		if t := tallies[i]; t == nil || (t.Live && t.Done()) {
+			tallies[i] = blockmap.NewTally(gens...)
 		}
 	}
+	var all []uint32
+	for i := range have.Snapshots {
+		renew(i, have.Snapshots[i].Gen)
+		all = append(all, have.Snapshots[i].Gen)
+	}
+	renew(len(all), all...)
 	u.tallies = tallies
 	return tallies
+}
+
+// talliedBytes returns the result of a tally, or nil if it is incomplete.
+func talliedBytes(t *blockmap.Tally) *uint64 {
+	if !t.Done() {
+		return nil
+	}
+	return new(t.Blocks * raid.BlockBytes)
 }
 
 // count advances tallies, one after the other, until all are complete or the time is up.

@@ -34,6 +34,7 @@ type Story struct {
 	ByHand bool   `json:"by_hand,omitempty"` // an operator did it
 
 	Failure bool `json:"failure,omitempty"` // a node, a disk or the leader was lost
+	Warning bool `json:"warning,omitempty"` // something else went wrong, such as a command
 }
 
 // Summarize returns the summary of events that are sorted by time.
@@ -48,7 +49,7 @@ func Summarize(events []api.Event) *Past {
 func (p *Past) take(e *api.Event) {
 	switch e.Kind {
 	case api.EventCommand:
-		p.did(e.TimeMs, e.Message)
+		p.did(e)
 	case api.EventNodeDown:
 		p.nodeDown(e)
 	case api.EventNodeUp:
@@ -78,14 +79,14 @@ func (p *Past) take(e *api.Event) {
 		}
 	case api.EventVolume, api.EventDeletion:
 		if e.Severity != api.SeverityInfo {
-			p.said(e.TimeMs, e.Address, strings.TrimPrefix(e.Message, fmt.Sprintf("%s (%s): ", e.Address, e.Volume)))
+			p.said(e, e.Address, strings.TrimPrefix(e.Message, fmt.Sprintf("%s (%s): ", e.Address, e.Volume)))
 		}
 	case api.EventDisk:
 		if e.Severity != api.SeverityInfo {
-			p.said(e.TimeMs, "", e.Message)
+			p.said(e, "", e.Message)
 		}
 	case api.EventNode, api.EventNodeJoined, api.EventNodeRemoved:
-		p.said(e.TimeMs, "", e.Message)
+		p.said(e, "", e.Message)
 	}
 }
 
@@ -202,16 +203,18 @@ func (p *Past) leader(nowMs int64, node string, there bool) {
 }
 
 // said adds a text, or counts it if it was added recently. volume is an address, or empty.
-func (p *Past) said(atMs int64, volume, text string) {
-	t := p.join(storySaid, text, atMs)
+func (p *Past) said(e *api.Event, volume, text string) {
+	t := p.join(storySaid, text, e.TimeMs)
 	t.text = text
+	t.warning = e.Severity != api.SeverityInfo
 	if volume != "" {
 		t.about(volume)
 	}
 }
 
 // did adds a command. One that creates or deletes a volume only adds its caller to that story.
-func (p *Past) did(atMs int64, text string) {
+func (p *Past) did(e *api.Event) {
+	text := e.Message
 	kind := storyDid
 	if done := strings.HasSuffix(text, ": done"); done && strings.HasPrefix(text, "volume create ") {
 		kind = storyCreated
@@ -219,14 +222,14 @@ func (p *Past) did(atMs int64, text string) {
 		kind = storyDeleted
 	}
 	if i := strings.LastIndex(text, "; by "); i >= 0 && kind != storyDid {
-		t := p.join(kind, "", atMs)
+		t := p.join(kind, "", e.TimeMs)
 		t.text = text
 		if by, _, _ := strings.Cut(text[i+len("; by "):], ", through node "); !slices.Contains(t.by, by) {
 			t.by = append(t.by, by)
 		}
 		return
 	}
-	p.add(&story{kind: storyDid, atMs: atMs, text: text})
+	p.add(&story{kind: storyDid, atMs: e.TimeMs, text: text, warning: e.Outcome == api.OutcomeFailed})
 }
 
 // Stories returns all stories, the oldest first.
@@ -234,7 +237,7 @@ func (p *Past) Stories(nowMs int64) []Story {
 	out := []Story{}
 	for _, t := range p.stories {
 		if text := t.tell(nowMs); text != "" {
-			out = append(out, Story{TimeMs: t.atMs, Text: text,
+			out = append(out, Story{TimeMs: t.atMs, Text: text, Warning: t.warning,
 				ByHand:  t.kind == storyDid || (len(t.by) > 0 && t.kind != storyDown),
 				Failure: t.kind == storyDown || t.kind == storyWithout || t.kind == storyNoLeader})
 		}

@@ -19,6 +19,8 @@ type Rebuild struct {
 
 	// Unprotected says that Reason is a lack of redundancy, so spare capacity would not help.
 	Unprotected bool `json:"unprotected,omitempty"`
+	// Borrows says that every rebuild would succeed, but some only on disks of another class.
+	Borrows bool `json:"borrows,omitempty"`
 	// Pending says that there is no verdict yet, because not all disks have been examined.
 	Pending bool `json:"pending,omitempty"`
 
@@ -34,8 +36,10 @@ func (r *Rebuild) Summary() string {
 		return r.Text()
 	case r.Unprotected:
 		return r.Subject() + " could not be rebuilt: see clade df"
+	case r.Borrows:
+		return "no spare capacity: see clade df"
 	}
-	return "no spare capacity: see clade df"
+	return r.Subject() + " is rebuilt only once it is replaced"
 }
 
 // Text returns the verdict as a sentence without a period.
@@ -49,7 +53,10 @@ func (r *Rebuild) Text() string {
 	if r.Unprotected {
 		return r.Subject() + " could not be rebuilt: " + r.Reason
 	}
-	return "no spare capacity: " + r.Reason
+	if r.Borrows {
+		return "no spare capacity: " + r.Reason
+	}
+	return r.Summary() + ", because there is no spare capacity (" + r.Reason + ")"
 }
 
 // Subject names what the verdict is about.
@@ -125,6 +132,7 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 		}
 		if class != "" && trial.Possible && len(trial.borrowers) > 0 {
 			trial.Possible, trial.Volumes = false, trial.borrowers
+			trial.Borrows = true
 			trial.Reason = fmt.Sprintf("if disk %d failed, %s would be rebuilt on disks of another class",
 				s.Disks[i].ID, trial.borrowers[0])
 		}
@@ -132,8 +140,9 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 		if !ok || trial.Possible {
 			continue
 		}
-		if out.Possible {
+		if out.Possible || (out.Borrows && !trial.Borrows) {
 			out.Possible, out.Reason, out.Unprotected = false, trial.Reason, trial.Unprotected
+			out.Borrows = trial.Borrows
 		}
 		for _, address := range trial.Volumes {
 			if !seen[address] {

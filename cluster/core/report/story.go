@@ -41,6 +41,8 @@ type story struct {
 	disks  raid.DiskSet
 	times  int // how often the same was said
 
+	warning bool // its event was a warning or an error
+
 	waiting  int   // volumes that no node has taken over yet
 	servedMs int64 // when the last of them was served again
 	backMs   int64 // when the node, or a leader, was there again; 0: not yet

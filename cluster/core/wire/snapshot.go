@@ -43,7 +43,9 @@ type SnapshotRequest struct {
 	Schedule *Schedule `json:"schedule,omitempty"` // schedule
 	Slot     *int      `json:"slot,omitempty"`     // show
 	Usage    bool      `json:"usage,omitempty"`    // list: also count Snapshot.FreesBytes, which may take a second
-	Cancel   bool      `json:"cancel,omitempty"`   // flatten
+	// Total extends Usage to all snapshots together. That count cannot be cached while hosts write.
+	Total  bool `json:"total,omitempty"`
+	Cancel bool `json:"cancel,omitempty"` // flatten
 
 	Clone *CloneRequest `json:"clone,omitempty"`
 
@@ -64,6 +66,8 @@ type SnapshotReply struct {
 	Receiving *Receiving `json:"receiving,omitempty"` // list
 	// list: the id of the snapshot that the volume began as a whole copy of.
 	ClonedFrom string `json:"cloned_from,omitempty"`
+	// list with Total: what deleting all snapshots would free. It is missing if unknown.
+	FreesBytes *uint64 `json:"frees_bytes,omitempty"`
 
 	// Discarded says that a rollback or an abort has dropped an unfinished copy. Such a rollback
 	// makes no snapshot: Snapshots has the last complete state.

@@ -12,13 +12,14 @@ import (
 	"clade/cluster/admin"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 )
 
 func main() {
 	d := declarations{}
 	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{}, api.GroupSnapshot{},
 		api.DiskCandidates{}, api.Result{},
-		api.EventList{}, api.BackupRepository{}, api.BackupRestore{}} {
+		api.EventList{}, api.BackupRepository{}, api.BackupRestore{}, api.Token{}, wire.SnapshotReply{}} {
 		d.name(reflect.TypeOf(answer))
 	}
 }
