@@ -12,8 +12,13 @@ func (s *Server) plan(w http.ResponseWriter, req *http.Request) {
 	if !read(w, req, &body) {
 		return
 	}
+	q := body.request()
+	if err := mayTokens(callerOf(req.Context()), &q); err != nil {
+		refuse(w, http.StatusForbidden, err)
+		return
+	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	moves, err := daemon.Moves{Node: s.node}.Plan(ctx, body.request())
+	moves, err := daemon.Moves{Node: s.node}.Plan(ctx, q)
 	conclude(w, moves, err, http.StatusServiceUnavailable)
 }

@@ -70,28 +70,40 @@ func accessStep(n *Node, r *wire.AdminRequest) (propose bool) {
 	if c.Basis() > s.Applied { // it is from the status of a node that is ahead
 		return false
 	}
-	if spared, first := c.Spares(s); first {
-		var others []report.ClientStatus
-		v := n.vols.of(c.Volume()).Volume
-		for _, slot := range append(slices.Clone(v.Snapshots()), v) { // exported snapshots admit the same hosts
-			others = append(others,
-				slices.DeleteFunc(n.front.Clients.Of(n.now, slot), func(x report.ClientStatus) bool {
-					return !x.Open || x.Former || spared.At(x.MAC) != nil
-				})...)
+	if err := CheckOpenElsewhere(n, c); err != nil {
+		if a.sent == 0 && n.now-a.atNs >= closeWaitNs {
+			// A proposal that is on its way may still apply, so it cannot be refused then.
+			n.adminEnd(a.req, wire.Failed(err))
 		}
-		if len(others) > 0 {
-			if a.sent == 0 && n.now-a.atNs >= closeWaitNs {
-				// A proposal that is on its way may still apply, so it cannot be refused then.
-				n.adminEnd(a.req, wire.Failed(openElsewhere(s.VolumeName(c.Volume()), s.Hosts, others)))
-			}
-			return false
-		}
+		return false
 	}
 	a.fence.retries = a.fence.retries || c.Basis() == 0
 	if a.fence.retries {
 		c.After(s.Applied)
 	}
 	return true
+}
+
+// CheckOpenElsewhere returns an error if a change would restrict a volume that is open to all,
+// while hosts that would lose their access have it open.
+func CheckOpenElsewhere(n *Node, c membership.AccessChange) error {
+	s := n.group.State()
+	spared, first := c.Spares(s)
+	if !first {
+		return nil
+	}
+	var others []report.ClientStatus
+	v := n.vols.of(c.Volume()).Volume
+	for _, slot := range append(slices.Clone(v.Snapshots()), v) { // exported snapshots admit the same hosts
+		others = append(others,
+			slices.DeleteFunc(n.front.Clients.Of(n.now, slot), func(x report.ClientStatus) bool {
+				return !x.Open || x.Former || spared.At(x.MAC) != nil
+			})...)
+	}
+	if len(others) == 0 {
+		return nil
+	}
+	return openElsewhere(s.VolumeName(c.Volume()), s.Hosts, others)
 }
 
 func openElsewhere(volume string, known membership.Hosts, others []report.ClientStatus) error {

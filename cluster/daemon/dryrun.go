@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"math"
 
+	"clade/cluster/core"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/inbox"
@@ -66,6 +68,11 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 	switch c := c.(type) {
 	case *membership.Create:
 		c.Prefer(w.State, w.Reach)
+	case membership.AccessChange:
+		c.After(w.State.Applied)
+		var open error
+		open, err = inbox.Ask(ctx, &r.inbox, func() error { return core.CheckOpenElsewhere(r.node, c) })
+		err = cmp.Or(err, open)
 	case *membership.NodeLeave:
 		err = mayLeave(w, c.Node)
 	case *membership.NodeRetire:
@@ -74,7 +81,8 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 		}
 	case *membership.DiskEvacuate, *membership.VolumeMove, *membership.SetMoving, *membership.SetDraining,
 		*membership.GroupDelete, *membership.SetDelete, *membership.DiskRemove, *membership.Force,
-		*membership.DiskSetState, *membership.DiskForget, *membership.NodeKey:
+		*membership.DiskSetState, *membership.DiskForget, *membership.NodeKey, *membership.HostRemove,
+		*membership.TokenRevoke:
 	default: // Runtime.Command or the leader may check more than the state does
 		err = refusal.New("", "the command %s has no dry run", c.CommandType())
 	}

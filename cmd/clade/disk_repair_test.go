@@ -45,6 +45,7 @@ func TestDiskRepair(t *testing.T) {
 		cli.Refused)
 	step("recover --dir $WORK/m --disk $WORK/a", "clade disk repair $WORK/a", cli.Refused)
 	step("disk repair --dir $WORK/m", "clade disk repair PATH", cli.Refused)
+	step("disk repair --dir $WORK/n --yes --dry-run", "nothing was changed", 0)
 	step("disk repair --dir $WORK/n", "not confirmed; nothing was done", cli.Refused)
 	step("disk repair --dir $WORK/n --yes --json", `"covered_by": "a partition table"`, 0)
 	step("check $WORK/a", "is sound", 0)

@@ -17,6 +17,7 @@ var dryRunStories = map[string]struct {
 	stages []stage
 }{
 	"volumes":     {threeDisks, volumeStages},
+	"access":      {threeDisks, accessStages},
 	"nodes":       {threeNodes, nodeStages},
 	"groups":      {threeDisks, groupStages},
 	"replication": {newSites, replicationStages},
@@ -73,6 +74,35 @@ var volumeStages = []stage{
 		refused(recoverLab+" --accept-loss nothing", ""),
 		accepted(recoverLab+" --accept-loss db", ""),
 	}},
+}
+
+var accessStages = []stage{
+	{at: "n1", prepare: running("n1", "volume create db --size 4MiB --thin", "host add web --mac 02:00:00:00:00:01",
+		"token create ops --role read"), actions: []action{
+		refused("volume detach db web", ""), // it is open to all
+		refused("volume attach db typo", ""),
+		accepted("volume attach db web", ""),
+		refused("host remove web", ""),
+		accepted("volume detach db web", ""),
+		accepted("host remove web", ""),
+		refused("host remove web", ""),
+		accepted("token revoke ops", ""),
+		refused("token revoke ops", ""),
+		refused("invitation revoke 1234", ""),
+		accepted("snapshot receive db --abort", ""),
+		refused("snapshot receive typo --abort", ""),
+		refused("disk repair $WORK/none --yes", ""),
+		accepted("upgrade finish --yes", ""),
+		accepted("site off --yes", ""),
+	}},
+	{at: "n1", prepare: stopping("n1"), actions: []action{
+		refused("init --undo --yes", ""), // it has a volume
+		refused("site off --yes", ""),
+		refused("upgrade finish --yes", ""),
+		accepted("disk repair --yes", ""),
+	}},
+	{at: "new", prepare: running("new", "init --node new --advertise $HOST:7780 --disk $WORK/d --disk-size 64MiB"),
+		actions: []action{accepted("init --undo --yes", "")}},
 }
 
 const recoverLab = "recover --confirm lab --disk $WORK/a,$WORK/b,$WORK/d --timeout 1ms"

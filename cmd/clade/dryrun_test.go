@@ -118,8 +118,9 @@ func (s sites) configuration(at string) string {
 		out += fmt.Sprintln("disk", d.ID, d.UUID, d.Evacuating, d.State == membership.DiskDetached)
 	}
 	for _, v := range state.Volumes {
-		out += fmt.Sprintln("volume", v.Name, v.Choice.Disks, v.Rollbacks(), v.Data.ForcedIn)
+		out += fmt.Sprintln("volume", v.Name, v.Choice.Disks, v.Rollbacks(), v.Data.ForcedIn, v.Access.Hosts)
 	}
+	out += fmt.Sprintln("hosts", len(state.Hosts), "tokens", len(state.Tokens))
 	return out + fmt.Sprintln("groups", len(state.Groups.All), len(state.Groups.Sets))
 }
 
@@ -191,7 +192,8 @@ func TestEveryDryRunIsInTheTable(t *testing.T) {
 		}
 	}
 	walk(newRootCommand())
-	delete(missing, "accepted: clade disk forget") // testdata/script/forget has the orphaned data for it
+	delete(missing, "accepted: clade disk forget")       // testdata/script/forget has the orphaned data for it
+	delete(missing, "accepted: clade invitation revoke") // ids are random: see the next test
 	routes := http.NewServeMux()
 	for _, pattern := range dryRunRoutes(t) {
 		need(pattern)
@@ -216,6 +218,15 @@ func TestEveryDryRunIsInTheTable(t *testing.T) {
 	for _, what := range slices.Sorted(maps.Keys(missing)) {
 		t.Errorf("add a row to dryRunStories, %s", what)
 	}
+}
+
+func TestADryRunLeavesAnInvitationOpen(t *testing.T) {
+	t.Parallel()
+	s := threeDisks(t)
+	s.expect("n1", "node invite")
+	id := regexp.MustCompile(`(?m)^(\S+) +node`).FindStringSubmatch(s.expect("n1", "invitation list"))[1]
+	s.expect("n1", "invitation revoke --dry-run "+id, "nothing was changed")
+	s.expect("n1", "invitation revoke "+id, "is revoked")
 }
 
 // dryRunRoutes asks a node which of its routes have the parameter dry_run.

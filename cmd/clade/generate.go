@@ -27,6 +27,7 @@ func newGenerateCommand() *cobra.Command {
 			}
 			pages := newRootCommand()
 			pages.DisableAutoGenTag = true
+			pages.Long += "\n\n" + exitCodes
 			forManPages(pages)
 			if err := doc.GenManTree(pages, &doc.GenManHeader{Section: "1", Source: "clade " + daemon.Version, Manual: "Clade"}, man); err != nil {
 				return fmt.Errorf("generate: man pages: %w", err)

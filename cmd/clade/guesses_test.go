@@ -21,6 +21,9 @@ func TestCommandsWorkAsUsersGuessThem(t *testing.T) {
 	s.expect("n1", "host show web", "e7.1", "e7.2")
 	s.expect("n1", "host show nobody", "clade host list", "[exit 6]")
 
+	s.expect("n1", "volume migrate db logs --class any", "(db) has the class any", "(logs) has the class any")
+	s.expect("n1", "volume migrate , --class any", "[exit 2]")
+
 	s.expect("n1", "snapshot create --group vm first")
 	s.expect("n1", "snapshot ls --group=vm", "first")
 	s.expect("n1", "snapshot schedule --hourly 3 --group vm")

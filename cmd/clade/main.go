@@ -23,9 +23,9 @@ func newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "clade",
 		Short: "A clustered ATA-over-Ethernet target",
-		Long: `Clade presents ATA-over-Ethernet volumes from several nodes. Every volume is
-erasure coded across the nodes' disks, and fails over to another node so quickly
-that an initiator sees a slow request, never a lost disk.
+		Long: `Clade is highly available block storage. It erasure-codes volumes across the disks of
+several nodes, and serves them over ATA over Ethernet. When a node fails, another takes
+over, and hosts see only a slow request.
 
 A first cluster, on machines with an empty disk each:
   n1# clade init          # shows what it found, and asks before it changes anything
@@ -35,20 +35,7 @@ A first cluster, on machines with an empty disk each:
 With the package installed, init and join also start the node at a terminal.
 Otherwise run 'clade serve' after each of them.
 
-With --json, a command that fails without a result prints {"error": ..., "hint": ...},
-and often a "code", such as exists, not_found, no_room, in_use, needs_upgrade or no_answer.
-
-Exit codes:
-  0  done, healthy
-  1  failed
-  2  wrong usage
-  3  unreachable: no answer from the node
-  4  refused by the cluster, or unhealthy; serve: a restart will not help
-  5  already exists  | instead of 4, from the commands for hosts, attachments,
-  6  not found       | QoS limits, snapshots, groups, renaming and replication; other
-  7  no space        | commands report these only in the "code" of --json
-  8  in use          |
- 10  serve: the worker died and --restart was not given`,
+To try Clade on this machine alone: clade lab up`,
 		SilenceUsage: true, SilenceErrors: true,
 		Version: daemon.Release(),
 		Args:    cli.Args(cobra.NoArgs),
@@ -93,8 +80,26 @@ func addCommands(root *cobra.Command) {
 	group("Maintenance", ctl.NewDrainCommand(), ctl.NewHandoffCommand(), ctl.NewUpgradeCommand(), ctl.NewSiteCommand())
 	group("Hosts and integrations", host.NewCommand(), initiator.NewCommand(), csi.NewCommand(), fence.NewCommand())
 	group("Recovery and diagnostics", node.NewRecoverCommand(), node.NewStateCommand(), node.NewCheckCommand(),
-		ctl.NewSupportCommand(), initiator.NewBenchCommand(), lab.NewCommand())
-	root.AddCommand(newVersionCommand(), newGenerateCommand())
+		ctl.NewSupportCommand(), initiator.NewBenchCommand())
+	group("Trying Clade", lab.NewCommand())
+	root.AddCommand(newVersionCommand(), newGenerateCommand(),
+		&cobra.Command{Use: "exit-codes", Short: "Exit codes and JSON errors, for scripts", Long: exitCodes})
 }
+
+// exitCodes is a help topic. The man page and the command reference include it.
+const exitCodes = `Exit codes:
+  0  done, healthy
+  1  failed
+  2  wrong usage
+  3  unreachable: no answer from the node
+  4  refused by the cluster, or unhealthy; serve: a restart will not help
+  5  already exists  | instead of 4, from the commands for hosts, attachments,
+  6  not found       | QoS limits, snapshots, groups, renaming and replication; other
+  7  no space        | commands report these only in the "code" of --json
+  8  in use          |
+ 10  serve: the worker died and --restart was not given
+
+With --json, a command that fails without a result prints {"error": ..., "hint": ...},
+and often a "code", such as exists, not_found, no_room, in_use, needs_upgrade or no_answer.`
 
 func main() { os.Exit(cli.Run(newRootCommand(), fence.Arguments(os.Args))) }

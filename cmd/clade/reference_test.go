@@ -52,6 +52,7 @@ func tableCell(text string) string {
 
 func commandReference() string {
 	root := newRootCommand()
+	root.Long += "\n\n" + exitCodes
 	var page strings.Builder
 	page.WriteString("# Command reference\n\n`clade COMMAND --help` and the man pages have the same text.\n\n")
 	page.WriteString("| Command | Purpose |\n|---|---|\n")

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid"
 )
 
 // contentionLimit is how long an attach or detach is retried while others change the same volume.
@@ -147,13 +148,17 @@ func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.Ac
 	if err != nil {
 		return err
 	}
-	var c membership.AccessChange = &membership.VolumeAttach{Vol: v.ID, Hosts: change.Hosts,
-		Everybody: change.Everybody, Force: change.Force, Exclusive: change.Exclusive}
+	return s.cluster.changeAccess(ctx, st, change.DecidedAt, AccessCommand(v.ID, &change))
+}
+
+// AccessCommand returns the command that makes a change to the access of a volume.
+func AccessCommand(vol raid.VolumeID, change *api.AccessUpdate) membership.AccessChange {
 	if change.Detach {
-		c = &membership.VolumeDetach{Vol: v.ID, Hosts: change.Hosts,
+		return &membership.VolumeDetach{Vol: vol, Hosts: change.Hosts,
 			Everybody: change.Everybody, Force: change.Force, By: change.By}
 	}
-	return s.cluster.changeAccess(ctx, st, change.DecidedAt, c)
+	return &membership.VolumeAttach{Vol: vol, Hosts: change.Hosts,
+		Everybody: change.Everybody, Force: change.Force, Exclusive: change.Exclusive}
 }
 
 // changeAccess proposes an attach or a detach that was decided at the log index seen, or else on

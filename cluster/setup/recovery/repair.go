@@ -27,6 +27,7 @@ type RepairOptions struct {
 	Path   string                 // empty: all disks of the node that need it
 	Status *report.Status         // the node's; nil: it does not answer
 	Gens   map[raid.DiskID]uint64 // attach generations of the disks in Status
+	DryRun bool                   // only find what would be repaired
 	Agreed func(*DiskRepair) error
 }
 
@@ -101,6 +102,9 @@ func repairDisk(opt *RepairOptions, path string, held map[string]store.Identity)
 		return out, refusal.New("", "disk %s cannot be repaired: %v", path, err)
 	}
 	out = DiskRepair{Path: path, Disk: plan.Disk, UUID: uuid.UUID(plan.UUID).String(), Covered: left.Covered, Whole: plan.Whole, Volumes: opt.names(plan)}
+	if opt.DryRun {
+		return out, nil
+	}
 	if err = opt.Agreed(&out); err == nil {
 		err = plan.Write(dev)
 	}

@@ -23,7 +23,7 @@ import (
 const usedAgainMax = 30 * time.Second
 
 func diskRepairCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use:   "repair [PATH]",
 		Short: "Restore the overwritten header of a disk",
@@ -37,8 +37,8 @@ automatically.`,
 		Example: "  clade disk repair\n  clade disk repair /dev/sdb --yes",
 		Args:    cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			opt := recovery.RepairOptions{Dir: t.Dir, Agreed: func(r *recovery.DiskRepair) error {
-				return cli.Confirm(cmd, yes, "%s", repairText(r)+" This restores it.")
+			opt := recovery.RepairOptions{Dir: t.Dir, DryRun: f.dryRun, Agreed: func(r *recovery.DiskRepair) error {
+				return cli.Confirm(cmd, f.yes, "%s", repairText(r)+" This restores it.")
 			}}
 			if len(args) == 1 {
 				path, err := filepath.Abs(args[0])
@@ -54,14 +54,18 @@ automatically.`,
 			if err != nil {
 				return LocalError(err)
 			}
+			if f.dryRun && len(done) > 0 {
+				return t.printEffect(cmd, cli.Texts(done, func(r recovery.DiskRepair) string {
+					return repairText(&r) + " This restores it."
+				})...)
+			}
 			if opt.Status != nil {
 				awaitUse(cmd.Context(), t, done)
 			}
 			return t.Print(cmd, map[string]any{"repaired": orNone(done)}, func(w io.Writer) { printRepaired(cmd.Context(), w, t, done) })
 		},
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return f.add(cmd)
 }
 
 func orNone(done []recovery.DiskRepair) []recovery.DiskRepair {

@@ -9,6 +9,12 @@ import (
 	"clade/membership"
 )
 
+// withDryRun gives a command the flag --dry-run.
+func withDryRun(dryRun *bool, cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolVar(dryRun, "dry-run", false, "run all checks and show the effects, but change nothing")
+	return cmd
+}
+
 // dryRun sends the dry run of a request, and prints its effects.
 func (t *Target) dryRun(cmd *cobra.Command, request func(*client.Client) (*api.Result, error)) error {
 	planned, err := ask(t, request)
@@ -28,19 +34,29 @@ func joinDryRuns(plans []*api.Result) *api.Result {
 	return all
 }
 
-// printEffect is printDryRun for a command without a route in the resource API.
-func (t *Target) printEffect(cmd *cobra.Command, effect string) error {
-	return t.printDryRun(cmd, &api.Result{DryRun: true, Effects: []string{effect}, Warnings: []string{}})
+// printEffect ends the dry run of a command without a route in the resource API.
+func (t *Target) printEffect(cmd *cobra.Command, effects ...string) error {
+	return t.printDryRun(cmd, &api.Result{DryRun: true, Effects: effects, Warnings: []string{}})
+}
+
+// rehearse has the node check a command, and prints its effect.
+func (t *Target) rehearse(cmd *cobra.Command, c membership.Body, effect string) error {
+	if _, err := t.plan(cmd.Context(), c); err != nil {
+		return err
+	}
+	return t.printEffect(cmd, effect)
+}
+
+// needQuorum fails unless the cluster could commit a change now.
+func (t *Target) needQuorum(cmd *cobra.Command) error {
+	return t.do(func(c *client.Client) error { return c.Sync(cmd.Context()) })
 }
 
 // propose has the effect of a command confirmed, and proposes the command. In a dry run, the node
 // only checks it.
 func (f *confirmation) propose(cmd *cobra.Command, t *Target, c membership.Body, effect string) error {
 	if f.dryRun {
-		if _, err := t.plan(cmd.Context(), c); err != nil {
-			return err
-		}
-		return t.printEffect(cmd, effect)
+		return t.rehearse(cmd, c, effect)
 	}
 	if err := cli.Confirm(cmd, f.yes, "%s", effect); err != nil {
 		return err

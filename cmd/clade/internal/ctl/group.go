@@ -223,8 +223,7 @@ type confirmation struct{ yes, dryRun bool }
 
 func (f *confirmation) add(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "run all checks and show the effects, but change nothing")
-	return cmd
+	return withDryRun(&f.dryRun, cmd)
 }
 
 // run sends a request as a dry run, has its effects confirmed, and sends it again for real.

@@ -131,13 +131,17 @@ func printHostVolumes(w io.Writer, s *report.LocalStatus, host string) {
 }
 
 func hostRemoveCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	return withDryRun(&dryRun, &cobra.Command{
 		Use: "remove HOST", Short: "Unregister a host that is attached to no volume", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if dryRun {
+				return t.rehearse(cmd, &membership.HostRemove{Name: args[0]}, "Host "+args[0]+" is unregistered.")
+			}
 			if err := t.do(func(c *client.Client) error { return c.DeleteHost(cmd.Context(), args[0]) }); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"name": args[0], "removed": true}, func(w io.Writer) { fmt.Fprintf(w, "host %s is removed\n", args[0]) })
 		},
-	}
+	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -35,9 +36,13 @@ func NewInvitationCommand() *cobra.Command {
 			})
 		},
 	}
+	var dryRun bool
 	revoke := &cobra.Command{
 		Use: "revoke ID", Short: "Revoke an invitation", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if dryRun {
+				return rehearseRevocation(cmd, &t, args[0])
+			}
 			err := t.do(func(c *client.Client) error {
 				return c.RevokeInvitation(cmd.Context(), args[0])
 			})
@@ -51,5 +56,18 @@ func NewInvitationCommand() *cobra.Command {
 	}
 	return cli.ExitByCode(t.group(&cobra.Command{
 		Use: "invitation", Short: "List and revoke the tokens of 'node invite' and 'peer invite'",
-	}, list, revoke))
+	}, list, withDryRun(&dryRun, revoke)))
+}
+
+func rehearseRevocation(cmd *cobra.Command, t *Target, id string) error {
+	open, err := ask(t, func(c *client.Client) ([]api.OpenInvitation, error) { return c.Invitations(cmd.Context()) })
+	if err != nil {
+		return err
+	}
+	for _, i := range open {
+		if i.ID == id {
+			return t.printEffect(cmd, fmt.Sprintf("Invitation %s is revoked: no %s can redeem it.", id, i.Kind))
+		}
+	}
+	return cli.Refuse(refusal.NotFound, "See: clade invitation list", "there is no open invitation %.40q", id)
 }

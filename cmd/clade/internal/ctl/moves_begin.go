@@ -57,9 +57,19 @@ func (t *Target) plan(ctx context.Context, c membership.Body) (moves []report.Mo
 
 // run plans a command, proposes it unless this is a dry run, and says what moves. its picks the command's moves; done says what holds from now on.
 func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its func(*report.Move) bool, done string) error {
-	moves, err := t.plan(cmd.Context(), c)
+	out, err := f.begin(cmd, t, c, its, done)
 	if err != nil {
 		return err
+	}
+	return t.Print(cmd, out.json, func(w io.Writer) { fmt.Fprintln(w, out.text) })
+}
+
+// begin is run without the output.
+func (f *moveFlags) begin(cmd *cobra.Command, t *Target, c membership.Body, its func(*report.Move) bool,
+	done string) (outcome, error) {
+	moves, err := t.plan(cmd.Context(), c)
+	if err != nil {
+		return outcome{}, err
 	}
 	out := begun{DryRun: f.dryRun, Undone: f.undo && !f.dryRun, Moves: []report.Move{}}
 	for i := range moves {
@@ -75,12 +85,12 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 		fmt.Fprintln(&plan, cli.Wrap("warning: "+f.warning, "  ", cli.Columns))
 	}
 	if f.dryRun {
-		return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+"this was a dry run: nothing was changed") })
+		return outcome{out, plan.String() + "this was a dry run: nothing was changed"}, nil
 	}
 	// Nothing is lost, and it can be taken back: so scripts need no --yes.
 	if atTerminal(cmd.InOrStdin()) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
 		if err := cli.Confirm(cmd, false, "%s", strings.TrimSpace(plan.String())); err != nil {
-			return err
+			return outcome{}, err
 		}
 		plan.Reset()
 	}
@@ -90,12 +100,12 @@ func (f *moveFlags) run(cmd *cobra.Command, t *Target, c membership.Body, its fu
 		err = t.propose(cmd.Context(), c)
 	}
 	if err != nil {
-		return err
+		return outcome{}, err
 	}
 	if slices.ContainsFunc(out.Moves, func(m report.Move) bool { return m.TotalMiB != m.DoneMiB }) {
 		done += "; follow it with: clade migration"
 	}
-	return t.Print(cmd, out, func(w io.Writer) { fmt.Fprintln(w, plan.String()+cli.Wrap(done, "  ", cli.Columns)) })
+	return outcome{out, plan.String() + cli.Wrap(done, "  ", cli.Columns)}, nil
 }
 
 // waysShown bounds the lines of a plan.
@@ -220,13 +230,19 @@ The command returns immediately. 'clade status' says when you can power the node
 	return cmd
 }
 
+// migrateFlags are the flags of volume migrate.
+type migrateFlags struct {
+	moveFlags
+	disks         []uint
+	layout, class string
+}
+
 func volumeMoveCommand(t *Target) *cobra.Command {
-	var f moveFlags
-	var disks []uint
-	var layout, class string
+	var f migrateFlags
+	var labels labelSelector
 	cmd := &cobra.Command{
-		Use: "migrate VOLUME", Aliases: []string{"move"},
-		Short: "Migrate a volume to another class, other disks or another layout, online",
+		Use: "migrate VOLUME...", Aliases: []string{"move"},
+		Short: "Migrate volumes to another class, other disks or another layout, online",
 		Long: `Migrate a volume to another class, other disks or another layout, while it stays online.
 
 With --class, the volume is migrated to the disks of that class without losing redundancy,
@@ -245,58 +261,90 @@ The command returns immediately: see 'clade migration'. --undo cancels the migra
 or, if there is none, unpins the volume. To have another node serve a volume, see
 'clade handoff'.`,
 		Example: "  clade volume migrate e7.1 --class hdd --dry-run\n  clade volume migrate e7.1 --layout 4+2",
-		Args:    cli.ExactArgs(1),
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, v *report.VolumeStatus) error {
-			on, err := diskSet(cmd, disks)
-			if err == nil {
-				err = t.explain(service.CheckVolumeClass(s.Status, class))
+		Args:    labels.args,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			names := strings.FieldsFunc(strings.Join(args, ","), func(r rune) bool { return r == ',' })
+			if len(names) < len(args) { // without names, all volumes would be selected
+				return cli.WrongUsage(cmd, "the name of a volume is empty")
 			}
-			for i := 0; i < len(on) && err == nil; i++ {
-				_, err = findDisk(s, fmt.Sprint(on[i]))
-			}
-			if err == nil && f.undo == (len(on) > 0 || layout != "" || class != "") {
-				err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2, "+
-					"or --class; or --undo alone")
-			}
-			c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo, Class: membership.DiskClass(class)}
-			done, gets := "volume "+named(v), ""
-			if err == nil && layout != "" {
-				c.Layout, gets, err = f.newLayout(cmd, s.Status, v, layout)
-			}
-			switch {
-			case err != nil:
+			volumes, err := labels.volumes(cmd, t, names)
+			if err != nil {
 				return err
-			case f.undo:
-				done += " stays where it is now"
-			case class != "" && gets != "":
-				done += " has the class " + class + ", and" + gets
-			case class != "":
-				done += " has the class " + class
-			case gets != "":
-				done += gets
-			case len(on) > 0:
-				done += " is migrating to " + on.Text()
-			default:
-				return t.Print(cmd, begun{DryRun: f.dryRun, Moves: []report.Move{}}, func(w io.Writer) {
-					fmt.Fprintf(w, "%s has layout %s already\n", done, v.Layout)
-				})
 			}
-			f.request = func(nodes *client.Client) error {
-				if f.undo {
-					return nodes.CancelMigration(cmd.Context(), byID(v))
-				}
-				spec := api.MigrationSpec{Layout: layout, Class: class}
-				spec.Disks, _ = diskIDs(cmd, disks) // checked above
-				return errorOf(nodes.Migrate(cmd.Context(), byID(v), spec, api.ActionOptions{}))
+			s, err := t.Status(cmd.Context())
+			if err != nil {
+				return err
 			}
-			return f.run(cmd, t, c, func(m *report.Move) bool { return m.Volume == v.Address }, done)
-		}),
+			on, err := f.check(cmd, t, s)
+			if err != nil {
+				return err
+			}
+			if f.dryRun && !f.undo && len(volumes) > 1 {
+				warn(cmd, "each volume is planned separately: the space may not suffice for all of them")
+			}
+			return forEachOf(cmd, t, volumes, len(names) == 1, func(v *report.VolumeStatus) (outcome, error) {
+				return f.migrate(cmd, t, s, v, on)
+			})
+		},
 	}
-	cmd.Flags().UintSliceVar(&disks, "disks", nil, "the destination disks, as in 4,5,6")
-	cmd.Flags().StringVar(&layout, "layout", "", "the new layout: data+parity, as in 4+2")
-	cmd.Flags().StringVar(&class, "class", "", "the new disk class, or any")
+	cmd.Flags().UintSliceVar(&f.disks, "disks", nil, "the destination disks, as in 4,5,6")
+	cmd.Flags().StringVar(&f.layout, "layout", "", "the new layout: data+parity, as in 4+2")
+	cmd.Flags().StringVar(&f.class, "class", "", "the new disk class, or any")
+	labels.add(cmd)
 	f.add(cmd, "cancel the migration")
 	return cmd
+}
+
+// check validates the flags, and returns the destination disks.
+func (f *migrateFlags) check(cmd *cobra.Command, t *Target, s *report.LocalStatus) (raid.DiskSet, error) {
+	on, err := diskSet(cmd, f.disks)
+	if err == nil {
+		err = t.explain(service.CheckVolumeClass(s.Status, f.class))
+	}
+	for i := 0; i < len(on) && err == nil; i++ {
+		_, err = findDisk(s, fmt.Sprint(on[i]))
+	}
+	if err == nil && f.undo == (len(on) > 0 || f.layout != "" || f.class != "") {
+		err = cli.WrongUsage(cmd, "give --disks, as in --disks 4,5,6, or --layout, as in --layout 2+2, "+
+			"or --class; or --undo alone")
+	}
+	return on, err
+}
+
+func (f *migrateFlags) migrate(cmd *cobra.Command, t *Target, s *report.LocalStatus, v *report.VolumeStatus,
+	on raid.DiskSet) (_ outcome, err error) {
+	c := &membership.VolumeMove{Vol: v.ID, Disks: on, Undo: f.undo, Class: membership.DiskClass(f.class)}
+	var gets string
+	if f.layout != "" {
+		c.Layout, gets, err = f.newLayout(cmd, s.Status, v, f.layout)
+	}
+	done := "volume " + named(v)
+	switch {
+	case err != nil:
+		return outcome{}, err
+	case f.undo:
+		done += " stays where it is now"
+	case f.class != "" && gets != "":
+		done += " has the class " + f.class + ", and" + gets
+	case f.class != "":
+		done += " has the class " + f.class
+	case gets != "":
+		done += gets
+	case len(on) > 0:
+		done += " is migrating to " + on.Text()
+	default:
+		done += " has layout " + v.Layout + " already"
+		return outcome{begun{DryRun: f.dryRun, Moves: []report.Move{}}, done}, nil
+	}
+	f.request = func(nodes *client.Client) error {
+		if f.undo {
+			return nodes.CancelMigration(cmd.Context(), byID(v))
+		}
+		spec := api.MigrationSpec{Layout: f.layout, Class: f.class}
+		spec.Disks, _ = diskIDs(cmd, f.disks) // see check
+		return errorOf(nodes.Migrate(cmd.Context(), byID(v), spec, api.ActionOptions{}))
+	}
+	return f.begin(cmd, t, c, func(m *report.Move) bool { return m.Volume == v.Address }, done)
 }
 
 // newLayout returns the layout that a volume is to get, and says so; the zero value if it has that layout, and is getting no other.

@@ -102,7 +102,8 @@ func siteWait(s *report.LocalStatus) time.Duration {
 }
 
 type siteOffOptions struct {
-	yes, force  bool
+	confirmation
+	force       bool
 	syncTimeout time.Duration
 }
 
@@ -121,12 +122,15 @@ The command names those whose replicas may still lack writes.`,
 		Example: "  clade site off\n  clade site off --yes --force   # from a UPS's script",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
+			if opt.dryRun {
+				return confirmSiteOff(cmd, t, s, opt)
+			}
 			out := struct {
 				Site    string            `json:"site"`
 				Lagging []api.SiteOutcome `json:"lagging,omitempty"`
 			}{Site: "off"}
 			if len(s.Volumes) > 0 && !siteIsOff(s) {
-				err := confirmSiteOff(cmd, s, opt)
+				err := confirmSiteOff(cmd, t, s, opt)
 				if err == nil {
 					out.Lagging, err = lastTransfer(cmd.Context(), t, opt.syncTimeout)
 				}
@@ -149,21 +153,29 @@ The command names those whose replicas may still lack writes.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&opt.yes, "yes", "y", false, "do not ask for confirmation")
+	opt.add(cmd)
 	cmd.Flags().BoolVar(&opt.force, "force", false, "stop the volumes even if hosts use them")
 	cmd.Flags().DurationVar(&opt.syncTimeout, "sync-timeout", 30*time.Second,
 		"how long replicated volumes may take for a last transfer")
 	return cmd
 }
 
-func confirmSiteOff(cmd *cobra.Command, s *report.LocalStatus, opt siteOffOptions) error {
-	if used := siteUsers(s); len(used) > 0 && !opt.force {
+// confirmSiteOff checks that the volumes may stop, and asks. A dry run prints the effect instead.
+func confirmSiteOff(cmd *cobra.Command, t *Target, s *report.LocalStatus, opt siteOffOptions) error {
+	if used := siteUsers(s); len(used) > 0 && !opt.force && !siteIsOff(s) {
 		return cli.Refuse(refusal.InUse, "Unmount them there, and stop any 'clade initiator nbd'. Then try again. "+
 			"To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
 	}
-	return cli.Confirm(cmd, opt.yes,
+	effect := fmt.Sprintf(
 		"The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name, len(s.Volumes))
+	if !opt.dryRun {
+		return cli.Confirm(cmd, opt.yes, "%s", effect)
+	}
+	if err := t.needQuorum(cmd); err != nil {
+		return err
+	}
+	return t.printEffect(cmd, effect)
 }
 
 func (t *Target) stopSite(cmd *cobra.Command, limit time.Duration) error {

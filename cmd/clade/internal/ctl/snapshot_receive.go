@@ -43,7 +43,7 @@ type received struct {
 }
 
 func snapshotReceiveCommand(t *Target) *cobra.Command {
-	var where, abort bool
+	var where, abort, dryRun bool
 	var keep int
 	var class string
 	var access accessFlags
@@ -74,6 +74,10 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 				return cli.WrongUsage(cmd, "--keep %d: keep 1 or more; the next transfer needs the newest one", keep)
 			case abort && (where || keep > 0):
 				return cli.WrongUsage(cmd, "--abort cannot be combined with --where or --keep")
+			case dryRun && !abort:
+				return cli.WrongUsage(cmd, "--dry-run needs --abort")
+			case dryRun:
+				return rehearseAbort(cmd, t, args[0])
 			case abort:
 				return t.abortReceive(cmd, args[0])
 			case where:
@@ -86,6 +90,7 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 	}
 	cmd.Flags().BoolVar(&where, "where", false, "only print the byte offset at which an interrupted transfer resumes")
 	cmd.Flags().BoolVar(&abort, "abort", false, "discard the volume's unfinished transfer or copy")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --abort: show what would be discarded, and change nothing")
 	cmd.Flags().IntVar(&keep, "keep", 0,
 		"afterwards, delete all but this number of the newest snapshots (default: keep all)")
 	cmd.Flags().StringVar(&class, "class", "",
@@ -124,6 +129,22 @@ func (t *Target) printWhere(cmd *cobra.Command, arg string) error {
 		}
 	}
 	return t.Print(cmd, part, func(w io.Writer) { fmt.Fprintln(w, part.AtBytes) })
+}
+
+func rehearseAbort(cmd *cobra.Command, t *Target, arg string) error {
+	v, err := t.volume(cmd.Context(), arg)
+	if err != nil {
+		return err
+	}
+	has, err := t.snapshots(cmd.Context(), v)
+	if err != nil {
+		return err
+	}
+	if has.Receiving == nil || has.Receiving.Discarded {
+		return t.printEffect(cmd, fmt.Sprintf("Volume %s has no unfinished transfer.", named(v)))
+	}
+	return t.printEffect(cmd, fmt.Sprintf("The unfinished transfer into volume %s is discarded. It has reached %s.",
+		named(v), humanize.IBytes(has.Receiving.AtBytes)))
 }
 
 // abortReceive discards a volume's unfinished copy. It succeeds if there is none.

@@ -112,14 +112,19 @@ func tokenListCommand(t *Target) *cobra.Command {
 }
 
 func tokenRevokeCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	return withDryRun(&dryRun, &cobra.Command{
 		Use: "revoke TOKEN-NAME", Aliases: []string{"delete", "remove", "rm"},
 		Short: "Revoke a token immediately, on all nodes", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if dryRun {
+				return t.rehearse(cmd, &membership.TokenRevoke{Name: args[0]},
+					"Token "+args[0]+" is revoked: everyone who uses it loses access immediately.")
+			}
 			if err := t.do(func(c *client.Client) error { return c.DeleteToken(cmd.Context(), args[0]) }); err != nil {
 				return err
 			}
 			return t.Print(cmd, map[string]any{"name": args[0], "revoked": true}, func(w io.Writer) { fmt.Fprintf(w, "token %s is revoked\n", args[0]) })
 		},
-	}
+	})
 }

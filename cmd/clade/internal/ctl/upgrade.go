@@ -109,7 +109,7 @@ func upgradeStatusCommand(t *Target) *cobra.Command {
 }
 
 func upgradeFinishCommand(t *Target) *cobra.Command {
-	var yes bool
+	var f confirmation
 	cmd := &cobra.Command{
 		Use:   "finish",
 		Short: "Enable the features of the new release; this ends the option to downgrade",
@@ -126,9 +126,13 @@ and no machine that runs the previous release can join.`,
 			case len(u.Missing) > 0:
 				return cli.Fail(cli.Refused, strings.Join(u.Missing, "\n"), "the upgrade cannot be finished yet; nothing was done")
 			case !u.Finished:
-				if err := cli.Confirm(cmd, yes,
+				effect := fmt.Sprintf(
 					"%sNo node of cluster %s can run the previous release after this, and none can join with it.",
-					u.brings(), s.Name); err != nil {
+					u.brings(), s.Name)
+				if f.dryRun {
+					return t.printEffect(cmd, effect)
+				}
+				if err := cli.Confirm(cmd, f.yes, "%s", effect); err != nil {
 					return err
 				}
 				if err := t.propose(cmd.Context(), &membership.SetFeatureLevel{Level: u.Highest}); err != nil {
@@ -141,8 +145,7 @@ and no machine that runs the previous release can join.`,
 			})
 		}),
 	}
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
-	return cmd
+	return f.add(cmd)
 }
 
 // upgradeOf says how far an upgrade to this program's release has come.

@@ -1,12 +1,15 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -15,6 +18,7 @@ import (
 
 func volumeAttachCommand(t *Target) *cobra.Command {
 	var c api.AccessUpdate
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "attach VOLUME HOST...", Short: "Allow only the given hosts to use a volume", Args: hostArgs(&c.Everybody),
 		Long: `Allow only the given hosts to use a volume. Register hosts first with 'clade host add'.
@@ -25,17 +29,18 @@ open: name them too, or fence them with --force. Later attaches add hosts.
 
 Separate several volumes with commas, as in db,logs.`,
 		Example: "  clade volume attach e7.1 web1\n  clade volume attach e7.2 db1 db2\n  clade volume attach e7.1 --everybody",
-		RunE:    t.changeAccess(&c),
+		RunE:    t.changeAccess(&c, &dryRun),
 	}
 	cmd.Flags().BoolVar(&c.Force, "force", false, "fence other hosts that have the volume open")
 	cmd.Flags().BoolVar(&c.Exclusive, "exclusive", false, "refuse if any other host is attached")
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false,
 		"remove all attachments, and open the volume to all hosts again")
-	return cli.ExitByCode(cmd)
+	return cli.ExitByCode(withDryRun(&dryRun, cmd))
 }
 
 func volumeDetachCommand(t *Target) *cobra.Command {
 	c := api.AccessUpdate{Detach: true}
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "detach VOLUME HOST...", Short: "Revoke the access of hosts to a volume (fence them)",
 		Args: hostArgs(&c.Everybody),
@@ -48,12 +53,12 @@ After the last host is detached, no host can use the volume.
 
 Separate several volumes with commas, as in db,logs.`,
 		Example: "  clade volume detach e7.1 web1\n  clade volume detach e7.1 --everybody",
-		RunE:    t.changeAccess(&c),
+		RunE:    t.changeAccess(&c, &dryRun),
 	}
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "detach all hosts, even from a volume that is open to all")
 	cmd.Flags().BoolVar(&c.Force, "force", false, "close a volume that is open to all, even if hosts use it")
 	cmd.Flags().StringVar(&c.By, "by", "", "refuse unless this host is attached: of two hosts that fence each other, only one succeeds")
-	return cli.ExitByCode(cmd)
+	return cli.ExitByCode(withDryRun(&dryRun, cmd))
 }
 
 // hostArgs checks for a volume and either hosts or --everybody.
@@ -74,7 +79,7 @@ type volumeAccess struct {
 }
 
 // changeAccess returns the RunE of attach and detach, which prints who may then use the volume.
-func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []string) error {
+func (t *Target) changeAccess(change *api.AccessUpdate, dryRun *bool) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		ctx := cmd.Context()
 		names := strings.Split(args[0], ",")
@@ -83,6 +88,9 @@ func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []s
 			return err
 		}
 		change.Hosts = args[1:]
+		if *dryRun {
+			return rehearseAccess(cmd, t, volumes, change)
+		}
 		return forEachOf(cmd, t, volumes, len(names) == 1, func(v *report.VolumeStatus) (outcome, error) {
 			err := t.request(func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })
 			if err == nil {
@@ -96,6 +104,39 @@ func (t *Target) changeAccess(change *api.AccessUpdate) func(*cobra.Command, []s
 			return outcome{volumeAccess{v.Address, v.Access, v.Attached}, text}, nil
 		})
 	}
+}
+
+// rehearseAccess is the dry run of attach and detach.
+func rehearseAccess(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus, change *api.AccessUpdate) error {
+	hosts := cmp.Or(strings.Join(change.Hosts, ", "), "all hosts")
+	verb := "attached to"
+	if change.Detach {
+		verb = "detached from"
+	}
+	out := joinDryRuns(nil)
+	for i := range volumes {
+		v := &volumes[i]
+		if _, err := t.plan(cmd.Context(), service.AccessCommand(v.ID, change)); err != nil {
+			return err
+		}
+		out.Effects = append(out.Effects, fmt.Sprintf("Volume %s is %s %s.", named(v), verb, hosts))
+		for _, c := range v.Clients {
+			if c.Open && !c.Former && !c.ShutOut && losesAccess(v, c.Host, change) {
+				out.Warnings = append(out.Warnings, fmt.Sprintf("%s has volume %s open, and loses its unwritten data",
+					cmp.Or(c.Host, c.MAC.String()), named(v)))
+			}
+		}
+	}
+	out.Warnings = slices.Compact(out.Warnings) // a host has a client for each interface
+	return t.printDryRun(cmd, out)
+}
+
+func losesAccess(v *report.VolumeStatus, host string, change *api.AccessUpdate) bool {
+	listed := change.Everybody || slices.Contains(change.Hosts, host)
+	if change.Detach {
+		return listed
+	}
+	return v.Access == report.AccessOpen && !listed
 }
 
 // changed returns the status of a volume that a command has just changed.

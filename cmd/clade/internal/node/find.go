@@ -3,6 +3,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -17,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"clade/aoe"
+	"clade/cluster/api"
 	"clade/cluster/local/config"
 	"clade/cluster/local/drives"
 	"clade/cluster/refusal"
@@ -173,23 +175,37 @@ func nearest(member string) netip.Addr {
 	return at.Addr().Unmap()
 }
 
+// errDryRun stops an undo after its checks.
+var errDryRun = errors.New("dry run")
+
 // undo undoes init.
-func (f *nodeFlags) undo(cmd *cobra.Command, yes bool) error {
+func (f *nodeFlags) undo(cmd *cobra.Command, yes, dryRun bool) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
+	t := ctl.Target{JSON: f.json}
+	var effect string
 	out, err := setup.Undo(dir, func(u *setup.Undone) error {
 		disks := "It has no disks."
 		if len(u.Disks) > 0 {
 			disks = "Its disks become blank: " + strings.Join(u.Disks, ", ") + "."
 		}
-		return cli.Confirm(cmd, yes, "This deletes cluster %s and its only node, %s. %s", u.Cluster, u.Node, disks)
+		effect = fmt.Sprintf("This deletes cluster %s and its only node, %s. %s", u.Cluster, u.Node, disks)
+		if dryRun {
+			return errDryRun
+		}
+		return cli.Confirm(cmd, yes, "%s", effect)
 	})
+	if errors.Is(err, errDryRun) {
+		result := api.Result{DryRun: true, Effects: []string{effect}, Warnings: []string{}}
+		return t.Print(cmd, result, func(w io.Writer) {
+			fmt.Fprintln(w, effect+"\nthis was a dry run: nothing was changed")
+		})
+	}
 	if err != nil {
 		return ctl.LocalError(err)
 	}
-	t := ctl.Target{JSON: f.json}
 	return t.Print(cmd, out, func(w io.Writer) {
 		fmt.Fprintf(w, "cluster %s is deleted; to use %s again: %s\n",
 			out.Cluster, dir, refusal.Command("init", "--dir", dir))

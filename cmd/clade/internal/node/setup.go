@@ -111,7 +111,7 @@ func NewInitCommand() *cobra.Command {
 	var f nodeFlags
 	var name string
 	var shelf, sectors uint
-	var undo, yes bool
+	var undo, yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Create a cluster on this node",
@@ -142,7 +142,10 @@ start: if the directory is already prepared, the command only runs the node.`,
 				return cli.WrongUsage(cmd, "--sectors %d: at most 255", sectors)
 			}
 			if undo {
-				return f.undo(cmd, yes)
+				return f.undo(cmd, yes, dryRun)
+			}
+			if dryRun {
+				return cli.WrongUsage(cmd, "--dry-run needs --undo")
 			}
 			find := func() error { return f.find(cmd, "", name, &shelf) }
 			return f.run(cmd, find, func(cfg config.Config) error {
@@ -162,6 +165,7 @@ start: if the directory is already prepared, the command only runs the node.`,
 	cmd.Flags().UintVar(&shelf, "shelf", 1, "shelf (AoE major) of the cluster; no other target on the SAN may have it")
 	cmd.Flags().BoolVar(&undo, "undo", false, "undo init, for a cluster of one stopped node without volumes")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --undo: do not ask")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --undo: run all checks, but change nothing")
 	cmd.Flags().UintVar(&sectors, "sectors", 0, "largest request in sectors (default: what the SAN interfaces' MTU carries, at most 16)")
 	return cmd
 }
