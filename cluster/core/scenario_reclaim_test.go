@@ -398,3 +398,19 @@ func TestAnIdleVolumeReleasesItsMargin(t *testing.T) {
 	}
 	s.expectSector(2, 8*899, 1)
 }
+
+func TestTheTotalCountsWhatSnapshotsShare(t *testing.T) {
+	l := runningLab(t, 3)
+	s := l.station(1)
+	vol := l.createThin(1, 1<<30)
+	s.fill(0, 16, 1)
+	l.mustSnap(vol, wire.SnapshotCreate, "one")
+	l.mustSnap(vol, wire.SnapshotCreate, "two")
+	s.fill(0, 16, 2)
+	list := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotList, Usage: true, Total: true}).Snapshots
+	separately := *list.Snapshots[0].FreesBytes + *list.Snapshots[1].FreesBytes
+	const mapBlocks = 4
+	if blocks := *list.FreesBytes / raid.BlockBytes; separately != 0 || blocks < 16 || blocks > 16+mapBlocks {
+		t.Errorf("the snapshots hold %d blocks together, and %d bytes separately", blocks, separately)
+	}
+}
