@@ -130,7 +130,11 @@ export function showSecret(title, instruction, secret) {
   dialog.replaceChildren(
     el("h2", { id: "dialog-title" }, title),
     el("p", { id: "dialog-text" }, `Keep this secret. It is not shown again. ${instruction} `, command(secret)),
-    el("div", { class: "buttons" }, el("button", { id: "dialog-go", type: "button", onclick: () => dialog.close() }, "Done")),
+    el(
+      "div",
+      { class: "buttons" },
+      el("button", { id: "dialog-go", type: "button", onclick: () => dialog.close() }, "Done"),
+    ),
   );
   dialog.showModal();
 }

@@ -5,7 +5,20 @@ import { openDialog } from "./dialog.js";
 import { $, el } from "./dom.js";
 import { MiB, bytes, clade, parseSize, whole } from "./format.js";
 import { activity } from "./problems.js";
-import { action, actionsColumn, badge, card, meter, none, quiet, search, severity, showsDetails, table, viewSwitch } from "./widgets.js";
+import {
+  action,
+  actionsColumn,
+  badge,
+  card,
+  meter,
+  none,
+  quiet,
+  search,
+  severity,
+  showsDetails,
+  table,
+  viewSwitch,
+} from "./widgets.js";
 
 /** @param {Status} s @param {Disk} d */
 function diskState(s, d) {
@@ -115,11 +128,27 @@ export function disksPage(s) {
       "disks",
       ["Disks ", quiet(`${s.disks.length} · raw space, including parity`)],
       [viewSwitch("disks"), search("disks", "Search disks"), action("Add disk", () => add(s), "primary")],
-      table("disks", s.disks, [...diskColumns(s), ...(showsDetails("disks") ? hardwareColumns(s) : [...spaceColumns, actionsColumn(buttons)])], {
-        key: (d) => d.id,
-        text: (d) => [d.id, d.node_name, d.label, d.model ?? "", d.serial ?? "", d.stable_path ?? "", diskState(s, d)],
-        empty: "No disks yet.",
-      }),
+      table(
+        "disks",
+        s.disks,
+        [
+          ...diskColumns(s),
+          ...(showsDetails("disks") ? hardwareColumns(s) : [...spaceColumns, actionsColumn(buttons)]),
+        ],
+        {
+          key: (d) => d.id,
+          text: (d) => [
+            d.id,
+            d.node_name,
+            d.label,
+            d.model ?? "",
+            d.serial ?? "",
+            d.stable_path ?? "",
+            diskState(s, d),
+          ],
+          empty: "No disks yet.",
+        },
+      ),
     ),
   ];
 }

@@ -40,7 +40,12 @@ function storyText({ text, by_hand }) {
   if (!by_hand) return text;
   const c = parseCommand(text);
   if (!c) return caller(text);
-  return [c.error && el("b", {}, "Failed: "), el("code", {}, c.what), quiet(` by ${caller(c.by)}`), c.error && el("div", {}, c.error)];
+  return [
+    c.error && el("b", {}, "Failed: "),
+    el("code", {}, c.what),
+    quiet(` by ${caller(c.by)}`),
+    c.error && el("div", {}, c.error),
+  ];
 }
 
 /** @param {number} ms */

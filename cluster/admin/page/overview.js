@@ -20,7 +20,9 @@ export function overviewPage(s) {
   const first = s.volumes
     .toSorted((a, b) => severity(a.health) - severity(b.health) || iops(b) - iops(a))
     .slice(0, fewVolumes);
-  const columns = volumeColumns(s).filter((c) => c.overview).map(({ sort, ...unsorted }) => unsorted);
+  const columns = volumeColumns(s)
+    .filter((c) => c.overview)
+    .map(({ sort, ...unsorted }) => unsorted);
   return [
     hero(s),
     problems(s),

@@ -132,13 +132,15 @@ function drawPage() {
   $("cluster").textContent = status.name;
   update(
     $("nav"),
-    pages.filter((p) => !p.admin || isAdmin()).map((p) =>
-      el(
-        "a",
-        { href: `#/${p.at}`, "aria-current": p === page && "page" },
-        p.at === "" && unwell ? badge(status.health, p.title) : p.title,
+    pages
+      .filter((p) => !p.admin || isAdmin())
+      .map((p) =>
+        el(
+          "a",
+          { href: `#/${p.at}`, "aria-current": p === page && "page" },
+          p.at === "" && unwell ? badge(status.health, p.title) : p.title,
+        ),
       ),
-    ),
   );
   update(
     $("view"),

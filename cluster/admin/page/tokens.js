@@ -68,8 +68,13 @@ const create = (s) =>
     verb: "Create",
     fields: [
       { name: "name", label: "Name" },
-      { name: "role", label: "Role", value: "read", options: ["read", "metrics", "admin"],
-        hint: "metrics is for Prometheus. read adds the status and the web UI. admin allows everything." },
+      {
+        name: "role",
+        label: "Role",
+        value: "read",
+        options: ["read", "metrics", "admin"],
+        hint: "metrics is for Prometheus. read adds the status and the web UI. admin allows everything.",
+      },
       { name: "days", label: "Days until it expires", type: "number", min: 1, optional: true, placeholder: "never" },
     ],
     cli: (i) => clade("token", "create", i.name || "NAME", "--role", i.role, i.days ? ["--expires", `${i.days}d`] : []),

@@ -70,10 +70,17 @@ const figure = (title, of, format, look) => ({ title, look, sort: of, cell: (v) 
  * claim names the Kubernetes claim of a volume, whose own name is a UUID.
  * @param {Volume} v
  */
-const claim = ({ labels = {} }) => [labels["kubernetes.namespace"], labels["kubernetes.claim"]].filter(Boolean).join("/");
+const claim = ({ labels = {} }) =>
+  [labels["kubernetes.namespace"], labels["kubernetes.claim"]].filter(Boolean).join("/");
 
 /** @type {Column<Volume>} */
-const claimColumn = { title: "Claim", overview: true, look: "wide", sort: claim, cell: (v) => el("span", { class: "name", title: claim(v) }, claim(v) || none()) };
+const claimColumn = {
+  title: "Claim",
+  overview: true,
+  look: "wide",
+  sort: claim,
+  cell: (v) => el("span", { class: "name", title: claim(v) }, claim(v) || none()),
+};
 
 /** @param {Status} s @returns {Column<Volume>[]} */
 const nameColumns = (s) => [

@@ -169,7 +169,11 @@ export function viewSwitch(name) {
       details.set(name, on);
       redraw();
     };
-    return el("button", { type: "button", "data-view": label, "aria-pressed": String(showsDetails(name) === on), onclick }, label);
+    return el(
+      "button",
+      { type: "button", "data-view": label, "aria-pressed": String(showsDetails(name) === on), onclick },
+      label,
+    );
   };
   return el("div", { class: "spans", "data-key": "views" }, button("Summary", false), button("Details", true));
 }
