@@ -47,7 +47,7 @@ func TestWebUI(t *testing.T) {
 		{"backups", testBackups},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			b.resize(t, 1440, "light")
+			b.resize(t, 1280, "light")
 			test.run(t, b)
 		})
 	}

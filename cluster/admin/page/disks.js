@@ -17,6 +17,7 @@ import {
   severity,
   showsDetails,
   table,
+  tail,
   viewSwitch,
 } from "./widgets.js";
 
@@ -75,7 +76,7 @@ export const diskColumns = (s) => [
     title: "Path",
     look: "wide",
     sort: (d) => d.label,
-    cell: (d) => el("span", { class: "name", title: d.stable_path ?? d.label }, d.label),
+    cell: (d) => tail(d.label, d.stable_path),
   },
   ...(classesMatter(s) ? [classColumn] : []),
   { title: "State", sort: (d) => severity(diskState(s, d)), cell: (d) => badge(diskState(s, d)) },

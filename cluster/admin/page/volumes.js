@@ -19,6 +19,7 @@ import {
   severity,
   showsDetails,
   table,
+  tail,
   viewSwitch,
   volumeLink,
 } from "./widgets.js";
@@ -79,7 +80,7 @@ const claimColumn = {
   overview: true,
   look: "wide",
   sort: claim,
-  cell: (v) => el("span", { class: "name", title: claim(v) }, claim(v) || none()),
+  cell: (v) => (claim(v) ? tail(claim(v)) : none()),
 };
 
 /** @param {Status} s @returns {Column<Volume>[]} */

@@ -61,6 +61,13 @@ export const severity = (state) => ["bad", "warn", "none", "good"].indexOf(tone(
 export const volumeLink = (v, text = v.name || v.address) =>
   el("a", { href: `#/volumes/${v.address}`, class: "name", title: v.name }, text);
 
+/**
+ * tail shows a text whose end matters most, such as a path. If it is too long, its start is cut off.
+ * @param {string} text
+ * @param {string} title
+ */
+export const tail = (text, title = text) => el("span", { class: "name tail", title }, el("bdi", {}, text));
+
 /** @param {string} name */
 export const groupLink = (name) => el("a", { href: `#/groups/${name}`, class: "name", title: name }, name);
 
