@@ -147,5 +147,7 @@ func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err := cmp.Or(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err
 	}
+	cert, _ = datadir.Text(cert)
+	key, _ = datadir.Text(key)
 	return tls.X509KeyPair(cert, key)
 }

@@ -102,7 +102,8 @@ func apiToken(file string) (string, error) {
 	if err != nil {
 		return "", cli.Fail(cli.Refused, "CLADE_TOKEN_FILE must name a file with a token.", "the token cannot be read: %w", err)
 	}
-	return strings.TrimSpace(string(raw)), nil
+	text, _ := datadir.Text(raw)
+	return strings.TrimSpace(string(text)), nil
 }
 
 // get reads a low-level route. It does not report a slow node, because commands poll with it.
