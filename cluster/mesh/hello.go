@@ -143,7 +143,8 @@ func readHello(r io.Reader, v any, h *wire.Hello) error {
 	case h.Magic != wire.HelloMagic:
 		return errors.New("handshake: the other side does not speak Clade's node protocol")
 	case h.Protocol != wire.ProtocolVersion:
-		return fmt.Errorf("handshake: the other side speaks protocol %d, this binary %d: upgrade the older one", h.Protocol, wire.ProtocolVersion)
+		return fmt.Errorf("handshake: the other side speaks protocol %d, this binary %d: upgrade the older one",
+			h.Protocol, wire.ProtocolVersion)
 	}
 	return nil
 }

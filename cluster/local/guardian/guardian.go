@@ -248,7 +248,8 @@ func proveDeath(dir string, wait time.Duration) (death, error) {
 	}
 	defer s.Close() //nolint:errcheck // nothing was written
 	if d.term = s.Proof(d.id.Cluster, d.id.Node); d.term == 0 {
-		return d, errors.New("the state file proves nothing: the worker had no term, or the file is a copy or not on a local file system")
+		return d, errors.New("the state file proves nothing: the worker had no term, " +
+			"or the file is a copy or not on a local file system")
 	}
 	d.peers = d.id.Seeds
 	var known []mesh.Peer
