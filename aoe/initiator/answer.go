@@ -9,7 +9,8 @@ func (d *Device) ataReply(nowNs int64, r *reply) {
 		return
 	}
 	c := d.flight.find(r.tag)
-	if c == nil {
+	late := c == nil
+	if late {
 		if c = d.findWaiting(r.tag); c == nil {
 			d.unexpected(nowNs, r.tag)
 			return
@@ -23,7 +24,7 @@ func (d *Device) ataReply(nowNs int64, r *reply) {
 	if d.cfg.Mode != ModeIPXE {
 		d.rtt.sample(nowNs - c.sentNs)
 	}
-	c.path.answered()
+	d.noteAnswer(c.path, late)
 	if c.probe {
 		d.probeAnswered(c)
 		return

@@ -46,6 +46,7 @@ func (h *Host) NewClient(cfg Config) (*Client, error) {
 	if cfg.TagSeed == 0 {
 		cfg.TagSeed = randomSeed()
 	}
+	cfg.Patient = true
 	c := &Client{host: h, mac: cfg.MAC, dev: NewDevice(cfg), armedNs: never}
 	c.dev.tagSeq = randomSeed() // another process may use the same MAC: see answers
 	c.timer = time.AfterFunc(time.Hour, c.tick)

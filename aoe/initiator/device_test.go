@@ -178,6 +178,26 @@ func TestDeviceKeepsWindow(t *testing.T) {
 	}
 }
 
+func TestOnlyLostFramesCostTheWindow(t *testing.T) {
+	for lost, want := range map[bool]int{false: 16, true: 2} {
+		b := newBench(t, Config{Patient: true})
+		b.receive(0, beacon(testServ, 16, 2))
+		b.run(b.now + millisecond)
+		first := b.submit(&Op{Kind: OpWrite, Data: make([]byte, 200*SectorBytes)}).sentATA()
+		b.run(b.now + 300*millisecond)
+		answered := b.sentATA()
+		if !lost {
+			answered = append(first, answered...)
+		}
+		for _, frame := range answered {
+			b.receive(0, ataAnswer(frame, testServ, 0x40, 0, nil))
+		}
+		if got := b.d.paths[0].window; got != want {
+			t.Errorf("lost %v: the window is %d frames, want %d", lost, got, want)
+		}
+	}
+}
+
 func TestDeviceRetransmitsWithNewTags(t *testing.T) {
 	var copies []Copy
 	b := newBench(t, Config{OnSend: func(c Copy) { copies = append(copies, c) }}).online()

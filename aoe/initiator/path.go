@@ -15,6 +15,7 @@ type path struct {
 	threshold int // up to here +1 per answer, then +1 per window
 	countdown int
 	out       int // frames in flight
+	late      int // frames that timed out, but were answered before they were sent again
 
 	lastNs    int64 // last frame received from it
 	shrunkNs  int64 // last time the window was cut for a single loss
@@ -64,6 +65,21 @@ func (p *path) answered() {
 			p.countdown = p.window
 		}
 	}
+}
+
+// noteAnswer adjusts a path's window for an answer. A late answer shows that the target was slow
+// and the frame was not lost, so the library returns its place in the window. It does so only when
+// no frame waits to be sent again, because the answers to those are probably arriving too.
+func (d *Device) noteAnswer(p *path, late bool) {
+	if late && d.cfg.Patient && d.cfg.Mode == ModeLibrary {
+		p.late++
+		return
+	}
+	if len(d.resend) == 0 {
+		p.window = min(p.window+p.late, p.limit)
+		p.late = 0
+	}
+	p.answered()
 }
 
 // collapse is what the driver does at each time-out, and the library when

@@ -5,7 +5,7 @@ package initiator
 // and the Linux driver's, in microseconds, whose deviation is weighted with 8
 // and which has neither.
 type estimator struct {
-	linux                     bool
+	linux, patient            bool
 	minNs, startNs, maxNs     int64
 	srttNs, devNs             int64 // library
 	samples                   int
@@ -24,7 +24,7 @@ const (
 )
 
 func newEstimator(c *Config) estimator {
-	e := estimator{linux: c.LinuxTiming, minNs: c.RTOMinNs, startNs: c.RTOStartNs, maxNs: c.RTOMaxNs}
+	e := estimator{linux: c.LinuxTiming, patient: c.Patient, minNs: c.RTOMinNs, startNs: c.RTOStartNs, maxNs: c.RTOMaxNs}
 	e.reset()
 	return e
 }
@@ -66,7 +66,11 @@ func (e *estimator) rtoNs(n int) int64 {
 	}
 	rto := e.startNs
 	if e.samples > 0 {
-		rto = min(max(e.srttNs+4*e.devNs, e.minNs), e.maxNs)
+		margin := 4 * e.devNs
+		if e.patient { // within a burst of answers, the deviation decays to nothing
+			margin = max(margin, 2*e.srttNs)
+		}
+		rto = min(max(e.srttNs+margin, e.minNs), e.maxNs)
 	}
 	for ; n > 1 && rto < e.maxNs; n-- {
 		rto *= 2
