@@ -17,7 +17,8 @@ import (
 const (
 	// queueBytesMax bounds what waits to be sent to one peer; beyond it the connection is broken, which the node learns as
 	// Down: nothing is ever missing in the middle of a stream.
-	queueBytesMax = 128 << 20
+	// It holds this node's requests and its replies to the peer's (raid/owner/budget.go).
+	queueBytesMax = 256 << 20
 	// fetchedBytesMax is the queue length beyond which replies to clones are dropped. Clones repeat
 	// their fetches, so on a slow link replies could otherwise pile up and break the connection.
 	fetchedBytesMax = 16 << 20

@@ -391,7 +391,7 @@ func receive(t *testing.T, c net.Conn, d *decoder) *wire.PeerMessage {
 // Else the connection is broken for it, again and again.
 func TestALongSnapshotFindsRoomInTheQueue(t *testing.T) {
 	q := newLanes[*wire.PeerMessage](queueBytesMax)
-	m := &wire.PeerMessage{Raft: &raftpb.Message{Snapshot: &raftpb.Snapshot{Data: make([]byte, 2*queueBytesMax)}}}
+	m := &wire.PeerMessage{Raft: &raftpb.Message{Snapshot: &raftpb.Snapshot{Data: make([]byte, queueBytesMax+1)}}}
 	if !q.add(m, messageBytes(m), isControl(m)) {
 		t.Error("it finds none")
 	}

@@ -6,16 +6,18 @@ import (
 	"clade/raid"
 )
 
-// budgets bound the bytes that all owners of a node have in flight. These bytes may all be queued
-// for a single peer, and a connection breaks when its queue reaches 128 MiB. Each kind of work has
-// its own budget, so none can block another.
-type budgets struct{ hosts, copies, tables budget }
+// budgets bound the bytes that all owners of a node have in flight. Each kind of work has its own
+// budget, so none can block another. All requests may be queued for a single peer, together with
+// the replies to all requests of that peer. The sum fits into the connection's queue of 256 MiB.
+type budgets struct{ hosts, reads, copies, tables budget }
 
 // Owners use a budget freely up to these limits. Beyond a limit, only work that has little or
 // nothing in flight continues, so a volume whose disk hangs does not stop the other volumes.
 const (
 	hostBytesMax     = 40 << 20
 	hostReserveBytes = 8 << 20 // divided among the busy volumes
+
+	readBytesMax = 32 << 20 // beyond this, nothing is read ahead
 
 	copyBytesMax     = windowMax * raid.RegionBytes
 	copyReserveBytes = 16 << 20
@@ -44,7 +46,7 @@ type claim struct {
 }
 
 // claims are an owner's parts of the budgets.
-type claims struct{ hosts, copies, tables claim }
+type claims struct{ hosts, reads, copies, tables claim }
 
 // set renews a claim with its current size.
 func (b *budget) set(c *claim, bytes int, nowNs int64) {
@@ -87,6 +89,9 @@ func (b *budgets) queueLimit(configured int) int {
 	return min(configured, hostReserveBytes/b.hosts.busy)
 }
 
+// aheadBytes returns how many bytes may be read ahead now.
+func (b *budgets) aheadBytes() int { return readBytesMax - b.reads.bytes }
+
 // mayCopy reports whether the copy of a region may begin. first says that the resync or migration
 // has no other copy in flight.
 func (b *budgets) mayCopy(first bool) bool {
@@ -119,6 +124,7 @@ func (o *Owner) renewClaims() {
 	o.eachTable(func(t *regionTable) { tables += t.awaitedBytes(o.now) })
 	b := &o.cfg.Pace.budgets
 	b.hosts.set(&o.claims.hosts, o.queue.bytes, o.now)
+	b.reads.set(&o.claims.reads, o.reads.inFlight.blocks*raid.BlockBytes, o.now)
 	b.copies.set(&o.claims.copies, copies, o.now)
 	b.tables.set(&o.claims.tables, tables, o.now)
 }

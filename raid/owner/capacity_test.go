@@ -218,3 +218,27 @@ func TestEverythingCountsAsWrittenIfADiskIsSilent(t *testing.T) {
 		t.Errorf("written: %v (%v)", got, ok)
 	}
 }
+
+// On a slow link, the data that many streams read ahead waits in the queue of a single peer.
+func TestStreamsShareABudgetForReadingAhead(t *testing.T) {
+	const streams, streamBlocks, readBlocks = 16, 2048, 16
+	owners := ownersOfOneNode(t, 8, 1, 128)
+	for _, w := range owners {
+		w.o.SetCacheBytes(64 << 20)
+		w.held = is[*ReqRead]
+		for block := 0; block < streams*streamBlocks; block += streamBlocks {
+			for at := block; at < block+4*readBlocks; at += readBlocks {
+				w.o.Read(w.tr.now, &IO{Token: uint64(at + 1), Offset: uint64(at) * BlockBytes,
+					Bytes: readBlocks * BlockBytes})
+			}
+		}
+		w.tr.pass(ms)
+	}
+	bytes := 0
+	for _, r := range waiting[*ReqRead](owners...) {
+		bytes += int(r.Count) * BlockBytes
+	}
+	if bytes <= 32<<20 || bytes > 50<<20 { // without a budget: 64 MiB
+		t.Errorf("hosts have asked for 32 MiB, and disks are asked for %d MiB", bytes>>20)
+	}
+}

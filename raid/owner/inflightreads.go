@@ -30,8 +30,9 @@ type readWant struct {
 
 // outs are the Reads in flight, sorted by id. Later ones have larger ids.
 type outs struct {
-	list []outRef
-	live int
+	list   []outRef
+	live   int
+	blocks int // of the live Reads, except those of copies
 }
 
 type outRef struct {
@@ -46,6 +47,7 @@ func (l *outs) add(out *readOut) {
 	}
 	l.list = append(l.list, outRef{out.id, out})
 	l.live++
+	l.blocks += len(out.fetches)
 }
 
 // find returns the place of the Read with an id that was sent to x, -1 if there is none.
@@ -72,6 +74,7 @@ func (l *outs) take(x *disk, id uint64) *readOut {
 	}
 	out := l.list[i].out
 	l.list[i].out = nil
+	l.blocks -= len(out.fetches)
 	if l.live--; l.live == 0 {
 		l.list = l.list[:0]
 	}

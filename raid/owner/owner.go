@@ -386,7 +386,8 @@ func (o *Owner) activeStep() {
 	o.form()
 	o.scrubStep() // it locks regions for which writes may be waiting
 	o.startReads()
-	o.reads.readAhead(o.v.Size)
+	budgets := &o.cfg.Pace.budgets
+	budgets.reads.add(&o.claims.reads, o.reads.readAhead(o.v.Size, budgets.aheadBytes()), o.now)
 	o.settle()
 	o.reads.retry()
 	o.overdueReads()

@@ -69,11 +69,12 @@ func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
 }
 
 // readAhead fetches what will probably be read next of a volume of this size. It runs after the
-// reads of this turn have requested the blocks that they lack.
-func (l *reader) readAhead(size uint64) {
+// reads of this turn have requested the blocks that they lack. It stops when it has used the
+// budget, and returns the bytes that it has used.
+func (l *reader) readAhead(size uint64, budget int) (used int) {
 	q := &l.ahead
 	for _, s := range q.due {
-		if s.length < q.after || (s.ahead == 0 && !l.lacking(s.next)) || len(l.stuck) > 0 {
+		if s.length < q.after || (s.ahead == 0 && !l.lacking(s.next)) || len(l.stuck) > 0 || used >= budget {
 			continue
 		}
 		cacheBytes := uint64(l.cache.limit) * raid.BlockBytes
@@ -83,10 +84,12 @@ func (l *reader) readAhead(size uint64) {
 			s.ahead = 0
 			if from < to && l.fetchRange(from, int(to-from), s.length > long) {
 				s.ahead = to
+				used += int(to - from)
 			}
 		}
 	}
 	q.due = q.due[:0]
+	return used
 }
 
 // lacking reports whether the data before off are still being fetched.

@@ -279,9 +279,9 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache,
 	req = &raid.ReqFill{S: c.s, R: c.s, Extent: c.key.Extent, Gen: gen, Region: c.key.Region}
 	var given touched
 	if c.kind == jobResync {
-		req.Resync, req.Touch = true, c.join.changed[c.key].sure
+		req.Resync, req.Touch = true, c.join.changed.get(c.key).sure
 		given = c.join.touched[c.key]
-		req.R = min(max(c.join.changed[c.key].any, given.last), c.s) // a damaged page answers the largest seq
+		req.R = min(max(c.join.changed.get(c.key).any, given.last), c.s) // a damaged page answers the largest seq
 	}
 	// Later changes are in records of the destination disk, or were resynced.
 	if c.kind == jobMigrate && c.move.last > 0 {

@@ -133,7 +133,7 @@ func (o *Owner) startCopies(j *join) {
 	// A copy may fail immediately, and end the join.
 	for o.now >= j.againNs && j.more(o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
 		if !o.cfg.Pace.budgets.mayCopy(j.inFlight == 0) ||
-			!o.cfg.Pace.may(o.now, u, jobResync, len(j.todo), o.queue.hosts.disks) {
+			!o.cfg.Pace.may(o.now, u, jobResync, j.todo.len, o.queue.hosts.disks) {
 			return
 		}
 		c := j.next()

@@ -29,16 +29,16 @@ const (
 type join struct {
 	x        *disk
 	step     joinStep
-	stale    raid.Seq                    // S[d] at the beginning
-	j        raid.Seq                    // first batch that was formed with it
-	asks     []regionsAsk                // questions that have yet to be asked
-	asked    map[uint64]regionsAsk       // questions that have yet to be answered, by request
-	held     map[raid.RegionKey]raid.Seq // as of when an earlier resync filled each region, as the disk reports
-	replies  map[uint32]regionReplies    // replies by extent, until the copies are planned
+	stale    raid.Seq                 // S[d] at the beginning
+	j        raid.Seq                 // first batch that was formed with it
+	asks     []regionsAsk             // questions that have yet to be asked
+	asked    map[uint64]regionsAsk    // questions that have yet to be answered, by request
+	held     regionSeqs               // as of when an earlier resync filled each region, as the disk reports
+	replies  map[uint32]regionReplies // replies by extent, until the copies are planned
 	planning planning
-	changed  map[raid.RegionKey]lastChange // last change of each region to copy, before j
-	touched  map[raid.RegionKey]touched    // changes by batches since j
-	todo     []raid.RegionKey
+	changed  lastChanges                // last change of each region to copy, before j
+	touched  map[raid.RegionKey]touched // changes by batches since j
+	todo     regionQueue
 	missed   *missed                  // the blocks to copy of these regions; nil: all
 	lacking  map[raid.RegionKey]int64 // since when all sources of a region have replied without sufficing
 	slow     map[raid.RegionKey]int   // how often a source has not replied in time
@@ -173,7 +173,7 @@ func (j *join) ask(id uint64, nowNs int64) regionsAsk {
 // askHeld returns the questions to the disk about what an interrupted resync has left. Disks of the
 // first release refuse, as they do not keep that.
 func (j *join) askHeld(nowNs int64) (asks []regionsAsk) {
-	j.step, j.againNs, j.held = joinResuming, nowNs+heldAgainNs, map[raid.RegionKey]raid.Seq{}
+	j.step, j.againNs, j.held = joinResuming, nowNs+heldAgainNs, regionSeqs{}
 	var missed map[uint32][]uint32
 	if m := j.x.away.missed; m.covers(j.stale) {
 		missed = m.byExtent()
@@ -222,8 +222,8 @@ func (j *join) askChanged(commit raid.Seq, nowNs int64, at *shardMap) (asks []re
 	for _, a := range asks {
 		j.planning.awaited[a.shard.Extent]++
 	}
-	j.todo = nil
-	j.step, j.changed, j.replies = joinAsking, map[raid.RegionKey]lastChange{}, map[uint32]regionReplies{}
+	j.todo = regionQueue{}
+	j.step, j.changed, j.replies = joinAsking, newLastChanges(), map[uint32]regionReplies{}
 	j.againNs, j.repeats = nowNs+changedAgainNs, 0
 	return asks, true
 }
@@ -255,9 +255,7 @@ func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
 	switch {
 	case a.held && fits:
 		for i, s := range r.Regions {
-			if s > 0 {
-				j.held[raid.RegionKey{Extent: r.Extent, Region: uint32(i)}] = s
-			}
+			j.held.set(raid.RegionKey{Extent: r.Extent, Region: uint32(i)}, s)
 		}
 	case a.held:
 	case !fits:
@@ -310,15 +308,15 @@ func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 			if j.missed != nil && j.missed.nothingOf(k) {
 				continue // only other disks' blocks have changed
 			}
-			has := max(j.stale, j.held[k])
+			has := max(j.stale, j.held.get(k))
 			if c := j.replies[s.Extent].last(geo, k, has, doubted); c.any > has && commit > 0 {
-				j.todo = append(j.todo, k)
-				j.changed[k] = c
+				j.todo.push(k)
+				j.changed.set(k, c)
 			}
 		}
 		delete(j.replies, s.Extent)
 	}
-	j.step, j.againNs, j.total = joinCopying, 0, len(j.todo)
+	j.step, j.againNs, j.total = joinCopying, 0, j.todo.len
 }
 
 // status returns the progress of the resync.
@@ -333,18 +331,17 @@ func (j *join) status() raid.ResyncStatus {
 // missedNothing reports whether a joining disk already has all of a region that was to be copied.
 // Its copy is then as good as that of the sources.
 func (j *join) missedNothing(k raid.RegionKey) bool {
-	return j.changed[k].sure <= max(j.stale, j.held[k])
+	return j.changed.get(k).sure <= max(j.stale, j.held.get(k))
 }
 
 // more reports whether there is more to copy, and fewer than window regions are in flight.
 func (j *join) more(window int) bool {
-	return j.step == joinCopying && len(j.todo) > 0 && j.inFlight < window*raid.BlocksPerRegion
+	return j.step == joinCopying && j.todo.len > 0 && j.inFlight < window*raid.BlocksPerRegion
 }
 
 // next returns the copy of the region that is next.
 func (j *join) next() *fillJob {
-	k := j.todo[0]
-	j.todo = j.todo[1:]
+	k := j.todo.pop()
 	c := regionJob(jobResync, j.x, k)
 	c.join = j
 	if j.missed != nil {
@@ -354,7 +351,7 @@ func (j *join) next() *fillJob {
 }
 
 // filled reports whether all regions are copied.
-func (j *join) filled() bool { return j.inFlight == 0 && len(j.todo) == 0 && j.marking == 0 }
+func (j *join) filled() bool { return j.inFlight == 0 && j.todo.len == 0 && j.marking == 0 }
 
 // copied notes that the disk has a region.
 func (j *join) copied(k raid.RegionKey) {
@@ -366,14 +363,14 @@ func (j *join) copied(k raid.RegionKey) {
 // replied. It is copied later. What the disk has got so far stays good, since it takes part in
 // every batch. The first time failed reports true.
 func (j *join) failed(k raid.RegionKey, heardAll bool, nowNs int64) (first bool) {
-	j.todo = append(j.todo, k)
+	j.todo.push(k)
 	switch {
 	case !heardAll:
 		delete(j.lacking, k) // a disk that was away may take as long to become readable again
 	case j.lacking[k] == 0:
 		j.lacking[k] = nowNs
 	}
-	if !heardAll || len(j.lacking) >= len(j.todo) { // else the others come first
+	if !heardAll || len(j.lacking) >= j.todo.len { // else the others come first
 		j.againNs = nowNs + second
 	}
 	first, j.stuck = !j.stuck, true
@@ -391,7 +388,7 @@ func (j *join) refused(c *fillJob, nowNs int64) bool {
 		return false
 	}
 	j.missed.copyWhole(c.key)
-	j.todo = append(j.todo, c.key)
+	j.todo.push(c.key)
 	return true
 }
 

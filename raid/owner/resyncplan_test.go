@@ -76,7 +76,7 @@ func TestJoinCopiesWhatChanged(t *testing.T) {
 		}
 	}
 	j.plan(at.geo, nil, 9)
-	if want := []raid.RegionKey{{Extent: 0, Region: 0}, {Extent: 0, Region: 3}}; !slices.Equal(j.todo, want) {
+	if want := []regionRun{{0, 0, 1}, {0, 3, 4}}; !slices.Equal(j.todo.runs, want) {
 		t.Fatalf("copies %v, not %v: region 1 has not changed since, and region 2 was filled", j.todo, want)
 	}
 	if j.asked = map[uint64]regionsAsk{4: asks[0]}; j.answered(&raid.DiskReply{ID: 4, Regions: []raid.Seq{7}}, 0) == "" {
@@ -86,7 +86,7 @@ func TestJoinCopiesWhatChanged(t *testing.T) {
 
 func TestJoinTriesOtherRegionsFirst(t *testing.T) {
 	j := newJoin(&disk{}, 5)
-	j.step, j.todo = joinCopying, []raid.RegionKey{{Extent: 0, Region: 0}, {Extent: 0, Region: 1}}
+	j.step, j.todo = joinCopying, regionQueue{[]regionRun{{0, 0, 2}}, 2}
 	if !j.more(1) || j.more(0) {
 		t.Fatal("the window is not kept")
 	}
@@ -135,14 +135,14 @@ func TestALargeDiskIsAskedAndPlannedInPieces(t *testing.T) {
 	}
 	turns := 0
 	for ; j.step != joinCopying; turns++ {
-		had := len(j.todo)
-		if j.plan(at.geo, nil, 9); len(j.todo)-had > planMax {
-			t.Fatalf("%d regions in one turn", len(j.todo)-had)
+		had := j.todo.len
+		if j.plan(at.geo, nil, 9); j.todo.len-had > planMax {
+			t.Fatalf("%d regions in one turn", j.todo.len-had)
 		}
 	}
-	if turns != 4 || len(j.todo) != regions || j.total != regions ||
-		j.todo[regions-1] != (raid.RegionKey{Extent: 0, Region: regions - 1}) {
-		t.Fatalf("%d regions of %d in %d turns", len(j.todo), regions, turns)
+	if turns != 4 || j.todo.len != regions || j.total != regions ||
+		!slices.Equal(j.todo.runs, []regionRun{{0, 0, regions}}) || len(j.changed.xor) > 0 {
+		t.Fatalf("%d regions of %d in %d turns", j.todo.len, regions, turns)
 	}
 }
 

@@ -2,7 +2,6 @@ package owner
 
 import (
 	"math/bits"
-	"slices"
 
 	"clade/raid"
 	"clade/raid/rule"
@@ -178,8 +177,8 @@ func (j *join) mayHave(key raid.RowKey) bool {
 	if lost := j.lost.of[k]; lost.has(key.Block) {
 		return false
 	}
-	if j.step >= joinCopying && !slices.Contains(j.todo, k) && j.lacking[k] == 0 {
+	if j.step >= joinCopying && !j.todo.contains(k) && j.lacking[k] == 0 {
 		return true // it is copied, or about to be
 	}
-	return (j.stale != 0 || j.held[k] != 0) && (j.missed == nil || !j.missed.has(key))
+	return (j.stale != 0 || j.held.get(k) != 0) && (j.missed == nil || !j.missed.has(key))
 }
