@@ -140,7 +140,7 @@ func merge(all []Problem) Problem {
 	if len(all) < 2 {
 		return out
 	}
-	out.What = fmt.Sprintf("%d %s: %s", len(names), out.Kind, listVolumes(subjects, names))
+	out.What = fmt.Sprintf("%d %s: %s", len(names), out.Kind, listVolumes(subjects, names)) + slowestReplay(all)
 	if len(around(&out)) > 1 {
 		out.Do = "for each, as for " + out.Of + ": " + out.Do
 	}

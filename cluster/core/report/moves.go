@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/dustin/go-humanize"
@@ -37,6 +38,7 @@ type Move struct {
 	LeaveClass []string `json:"leave_class,omitempty"`
 
 	leftMiB uint64
+	dataMiB float64 // estimate of the written part of leftMiB
 	owners  []raid.NodeID
 	runs    bool // one of its volumes is migrating
 	filling bool // it has become a resync, which no operator stops
@@ -107,6 +109,8 @@ type moveList struct {
 	moves []*Move
 	byKey map[moveKey]*Move
 	ways  map[wayKey]int // index in Move.Ways; nil: they are not wanted
+
+	written map[raid.VolumeID]float64 // results of writtenShare
 }
 
 type moveKey struct {
@@ -126,7 +130,7 @@ func Foreseen(w *View) []Move {
 }
 
 func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
-	l, s := &moveList{w: w, byKey: map[moveKey]*Move{}}, w.State
+	l, s := &moveList{w: w, byKey: map[moveKey]*Move{}, written: map[raid.VolumeID]float64{}}, w.State
 	if ways {
 		l.ways = map[wayKey]int{}
 	}
@@ -363,9 +367,26 @@ func (l *moveList) address(v *membership.Volume) string {
 	return l.w.State.Address(v.Slot)
 }
 
+// writtenShare returns the part of a volume's shards that has to be copied; 1 if that is unknown.
+// It takes the fullest node, because the empty shards on a destination lower that node's share.
+func (l *moveList) writtenShare(id raid.VolumeID) float64 {
+	share, known := l.written[id]
+	if known {
+		return share
+	}
+	for i := range l.w.Heard {
+		if x := l.w.Heard[i].Load.Volume(id); x.ShardsMiB > 0 {
+			share = max(share, float64(max(x.WrittenMiB, 1))/float64(x.ShardsMiB))
+		}
+	}
+	l.written[id] = cmp.Or(share, 1)
+	return l.written[id]
+}
+
 // add counts what has yet to move. to is 0 if it has no place.
 func (l *moveList) add(m *Move, v *membership.Volume, from, to raid.DiskID, mib uint64) {
 	m.leftMiB += mib
+	m.dataMiB += float64(mib) * l.writtenShare(v.ID())
 	if s, d := l.w.State, l.w.State.Disk(from); d != nil &&
 		(d.State != membership.DiskOK || s.Node(d.Node) == nil || !s.Node(d.Node).Held) {
 		m.heals = true
@@ -457,7 +478,7 @@ func (l *moveList) finish(m *Move) {
 	slices.SortFunc(m.Volumes, bySlot)
 	m.TotalMiB = max(m.TotalMiB, m.leftMiB)
 	m.DoneMiB = m.TotalMiB - m.leftMiB
-	m.LeftNs = UnderLoadNs(m.leftMiB) / int64(max(len(m.owners), 1))
+	m.LeftNs = UnderLoadNs(uint64(math.Ceil(m.dataMiB))) / int64(max(len(m.owners), 1))
 	switch {
 	case m.Held:
 	case s.Moving.Stopped && m.leftMiB > 0 && !m.filling:

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -162,5 +163,23 @@ func TestEmptyingALostDiskPromisesNoRedundancy(t *testing.T) {
 	w.State.Moving.Declined, w.State.Disks[2].Evacuating, w.State.Disks[2].State = true, true, membership.DiskFailed
 	if moves := new(MoveWatch).look(w).Moves; len(moves) != 1 || strings.Contains(moves[0].Text(), "redundancy") {
 		t.Errorf("%+v", moves)
+	}
+}
+
+func TestEstimatesSkipUnwrittenSpace(t *testing.T) {
+	w, watch := movingCluster(), &MoveWatch{}
+	load := &wire.Load{Volumes: []wire.VolumeLoad{{Vol: 1, ShardsMiB: 40 << 10, WrittenMiB: 2 << 10}}}
+	w.Heard = []Heard{{Node: 1, Load: load}}
+	w.Self, w.State.Disks[3].Node = 3, 3
+	old, v := &w.State.Disks[2], w.State.Volumes[0]
+	old.Evacuating, old.Replacement, old.EvacuationMiB = true, 4, 40<<10
+	v.Data.Dests = []raid.DestShard{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}}
+	v.MovesFor = membership.MoveEvacuate
+	for _, copied := range []uint32{0, 1000} {
+		v.Data.Copied = copied
+		w.NowNs += 10e9
+		if got := watch.look(w).Moves[0].Text(); !strings.Contains(got, "about 51 seconds left") {
+			t.Error(got)
+		}
 	}
 }

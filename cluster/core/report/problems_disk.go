@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -79,13 +80,28 @@ func (w *View) openingProblem(out *Status, d *DiskStatus) {
 	if w.startedWithin(d.Node, startingNs) {
 		what = fmt.Sprintf("node %s is starting, and has not opened disk %d (%s) yet", d.NodeName, d.ID, d.Label)
 	}
-	name := fmt.Sprint(d.ID)
 	if note := w.Note(w.State.Disk(d.ID)); note != nil && note.Replayed > 0 {
-		what += fmt.Sprintf(": journal replay is at %d %%", note.Replayed)
-		name += fmt.Sprintf(" (%d %%)", note.Replayed)
+		what += fmt.Sprintf("%s%d %%", replayText, note.Replayed)
 	}
 	out.add(DiskKey(d.ID), "nothing: volumes use the disk as soon as it is open", "%s", what).
-		among("disks are being opened", name)
+		among("disks are being opened", fmt.Sprint(d.ID))
+}
+
+const replayText = ": journal replay is at "
+
+// slowestReplay returns the progress to show for problems that share a line, if they have any.
+func slowestReplay(all []Problem) string {
+	var percents []int
+	for _, p := range all {
+		_, text, _ := strings.Cut(p.What, replayText)
+		if percent, err := strconv.Atoi(strings.TrimSuffix(text, " %")); err == nil {
+			percents = append(percents, percent)
+		}
+	}
+	if len(percents) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("; the slowest journal replay is at %d %%", slices.Min(percents))
 }
 
 // sharedProblems reports nodes that have lost several disks: disks rarely fail together without a

@@ -183,10 +183,12 @@ func termsText(h *Heard) (what, do string) {
 // waitAdvice says where to look for what slows down a node's volumes.
 func (w *View) waitAdvice(out *Status, x *NodeStatus) string {
 	var slow raid.DiskSet
+	hardDisks := false
 	for i := range out.Volumes {
 		if v := &out.Volumes[i]; v.Owner == x.ID {
 			for _, d := range v.InSync {
 				if row := w.State.Disk(d); row != nil && !slow.Has(d) {
+					hardDisks = hardDisks || row.IsHardDisk()
 					if note := w.Note(row); note != nil && note.OthersUs > 0 {
 						slow = slow.With(d)
 					}
@@ -196,6 +198,10 @@ func (w *View) waitAdvice(out *Status, x *NodeStatus) string {
 	}
 	if len(slow) > 0 {
 		return fmt.Sprintf("%s slow: see there", areText(slow))
+	}
+	if hardDisks {
+		return "their hard disks may be overloaded (iostat -x shows that): " +
+			"find the busiest volumes with clade top, and give them a QoS limit or migrate them to SSDs"
 	}
 	return fmt.Sprintf("look for lost packets between %s and the other nodes (ip -s link, "+
 		"nstat TcpRetransSegs), and for other users of its disks; "+

@@ -255,7 +255,7 @@ func printReplaced(cmd *cobra.Command, t *Target, r *diskformat.Added, old *repo
 		DryRun   bool        `json:"dry_run,omitempty"`
 	}{r, old.ID, dryRun}
 	how := fmt.Sprintf("%s of shards, which takes %s if hosts are busy, and less if not", humanize.IBytes(old.UsedMiB<<20),
-		report.About(report.UnderLoadNs(old.UsedMiB)))
+		report.About(report.UnderLoadNs(*cmp.Or(old.WrittenMiB, &old.UsedMiB))))
 	if old.UsedMiB == 0 {
 		how = "no shards"
 	}
