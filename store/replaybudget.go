@@ -12,6 +12,10 @@ const (
 	defaultReplayNs = 8_000_000_000
 	// One batch is released ahead of write-back, so owners get credit in such steps.
 	batchesPerBudget = 8
+	// A stream is written in place whenever it passes a multiple of this many blocks. So all disks of
+	// a volume do that simultaneously, and the host waits only once. Larger batches would delay some
+	// journal writes so much that hosts time out and shrink their windows.
+	streamBatchBlocks = 4 * raid.BlocksPerRegion
 )
 
 // replayBudget estimates the disk time of a recovery.
@@ -53,9 +57,11 @@ func (vs *volumes) overBudget() bool {
 	return v != nil && !vs.budget.covers(v.nextToRelease())
 }
 
-// batchDue reports whether further records cannot be released until a batch is written in place.
+// batchDue reports whether the released records are to be written in place now: they belong to a
+// stream, or further records cannot be released before.
 func (vs *volumes) batchDue() bool {
-	return vs.hardDisk && len(vs.budget.releasing) == 0 && (vs.budget.batchFull() || vs.overBudget())
+	b := &vs.budget
+	return vs.hardDisk && len(b.releasing) == 0 && (b.batch.isStream() || b.batchFull() || vs.overBudget())
 }
 
 // checkpointDue reports whether the budget is running out, and a checkpoint would restore some.
@@ -93,6 +99,9 @@ func (b *replayBudget) checkpointEnded() {
 // read and write their checksum pages.
 type footprint struct {
 	ns      int64
+	blocks  int
+	streams int            // sequences of adjacent chunks
+	batches int            // multiples of streamBatchBlocks that they have passed
 	runs    map[uint64]int // by chunk
 	regions map[uint64]int // by MiB of checksum pages
 }
@@ -109,15 +118,28 @@ func (f *footprint) add(v *volume, blocks []raid.Block) int64 {
 			continue
 		}
 		chunk, _, _ := v.chunkOf(idOf(&blocks[i]))
+		if idOf(&blocks[i]).no%streamBatchBlocks == 0 {
+			f.batches++
+		}
 		f.runs[chunk]++
 		ns += accessNs(f.runs[chunk])
 		if f.runs[chunk] == 1 {
+			f.streams += 1 - min(f.runs[chunk-1], 1) - min(f.runs[chunk+1], 1)
 			f.regions[chunk/regionsPerRun]++
 			ns += 2 * accessNs(f.regions[chunk/regionsPerRun])
 		}
 	}
 	f.ns += ns
+	f.blocks += len(blocks)
 	return ns
+}
+
+// isStream reports whether the blocks roughly fill their chunks, and make a batch for each stream.
+// Scattered or overwritten blocks gain from waiting for more.
+func (f *footprint) isStream() bool {
+	space := len(f.runs) * raid.BlocksPerRegion
+	dense := space/2 <= f.blocks && f.blocks <= 2*space
+	return dense && f.batches >= f.streams && f.blocks >= streamBatchBlocks/2
 }
 
 // accessNs returns the cost of the n-th access to a MiB. The first needs a seek, and the second

@@ -238,8 +238,10 @@ func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Even
 			w.pace.add(job.ServiceNs(took))
 		}
 	}
-	if job.Group() && w.disk.HardDisk() && w.delay.begin(clock.BootNs(), job.Blocks()+w.disk.WaitingBlocks()) {
-		time.AfterFunc(groupDelayMax, w.ring)
+	if job.Group() && w.disk.HardDisk() {
+		if delay := w.delay.begin(clock.BootNs(), job.Blocks()+w.disk.WaitingBlocks()); delay > 0 {
+			time.AfterFunc(delay, w.ring)
+		}
 	}
 	w.syncing--
 	w.stepped = true
