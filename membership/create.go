@@ -125,7 +125,8 @@ func (c *Create) apply(s *State, h Header) Result {
 		}
 	}
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
-	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id), Domain: c.domain(s), Strict: c.Strict, CreatedMs: c.CreatedMs}
+	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id, d.Members), Domain: c.domain(s),
+		Strict: c.Strict, CreatedMs: c.CreatedMs}
 	v.Choice.DefaultRack = c.defaultsToRack(v.Domain)
 	c.pooled(v)
 	v.Access = c.access(s)
@@ -259,7 +260,7 @@ func ataString(s string) bool {
 }
 
 // identity fills in defaults. The serial number contains the volume's id, so it is unique in the cluster.
-func (c *Create) identity(s *State, id raid.VolumeID) Identity {
+func (c *Create) identity(s *State, id raid.VolumeID, disks []raid.Member) Identity {
 	out := c.Identity
 	if out.Serial == "" {
 		out.Serial = fmt.Sprintf("%x%012x", s.Cluster[:4], uint64(id)&(1<<48-1))
@@ -270,14 +271,19 @@ func (c *Create) identity(s *State, id raid.VolumeID) Identity {
 	if out.MACs == 0 && macsScarce(s.Volumes) {
 		out.MACs = 1
 	} else if out.MACs == 0 && s.Has(CapMACs) {
-		out.MACs = usualMACs(s.SectorCount, out.BufCount)
+		out.MACs = usualMACs(s, out.BufCount, disks)
 	}
 	return out
 }
 
-// usualMACs is the default number of MACs that serve a volume on each SAN path.
-func usualMACs(sectorCount uint8, bufCount uint16) uint8 {
-	return uint8(min(max(windowBytes/(int(bufCount)*int(sectorCount)*raid.SectorBytes), 1), defaultMACsMax))
+// usualMACs is the default number of MACs that serve a volume on each SAN path. Hard disks lose a
+// rotation for each window of writes, so their volumes get the largest default window.
+func usualMACs(s *State, bufCount uint16, disks []raid.Member) uint8 {
+	hard := func(m raid.Member) bool { return s.Disk(m.Disk).IsHardDisk() }
+	if s.Has(CapHardDiskMACs) && slices.ContainsFunc(disks, hard) {
+		return defaultMACsMax
+	}
+	return uint8(min(max(windowBytes/(int(bufCount)*int(s.SectorCount)*raid.SectorBytes), 1), defaultMACsMax))
 }
 
 // Widen adds serving MACs to a volume on each SAN path. Initiators see them as further paths and never forget one, so the number cannot shrink again.
@@ -299,7 +305,7 @@ func (c *Widen) apply(s *State, _ Header) Result {
 	has := uint8(v.Identity.MACsPerPath())
 	want := c.MACs
 	if want == 0 {
-		want = max(has, usualMACs(s.SectorCount, v.Identity.BufCount))
+		want = max(has, usualMACs(s, v.Identity.BufCount, v.Data.Members))
 	}
 	switch {
 	case want > aoe.ServingMACsMax:

@@ -60,3 +60,9 @@ func (c *DiskIdentify) apply(s *State, _ Header) Result {
 	d.detected(s)
 	return Result{Disk: d.ID, Node: d.Node}
 }
+
+// IsHardDisk reports whether a disk, which may be nil, is a hard disk. The classes ssd and hdd
+// overrule what was detected.
+func (d *Disk) IsHardDisk() bool {
+	return d != nil && (d.Class == ClassHDD || (d.Hardware.Detected.Class == ClassHDD && d.Class != ClassSSD))
+}

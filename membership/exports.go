@@ -116,7 +116,7 @@ func (c *ExportSnapshot) apply(s *State, h Header) Result {
 	s.Shelves.assigned(c.Slot)
 	w.Exports = append(slices.Clip(w.Exports),
 		Export{ID: id, Slot: c.Slot, Snapshot: c.Snapshot, Name: c.Name, SizeBytes: c.SizeBytes,
-			Identity: like.identity(s, id)})
+			Identity: like.identity(s, id, nil)})
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

@@ -85,6 +85,7 @@ const (
 	CapLostRows      Capability = 12 // raid.CmdLost
 	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
 	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
+	CapHardDiskMACs  Capability = 12 // volumes on hard disks get more MACs
 	CapGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found
 	CapCreateDryRun  Capability = 12 // nodes can check a Create without proposing it
 	CapRewind        Capability = 12 // Force.Rewind

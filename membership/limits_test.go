@@ -127,3 +127,44 @@ func TestTheLimitOfGroupSnapshots(t *testing.T) {
 	m.takeSet("last", SetManual)
 	m.refuses(&SetBegin{Group: 1, Name: "more", Kind: SetManual, Nonce: Nonce{8}, TimeMs: 1e12}, ErrNoSpace, "32768")
 }
+
+func TestAFullClusterAcceptsOnlyReplacements(t *testing.T) {
+	nodes := newClusterAt(t, MaxFeatureLevel, SupportedNodes, 0).s.Nodes
+	join := &NodeJoin{Name: "new"}
+	if err := join.CheckLimit(nodes[1:]); err != nil {
+		t.Error(err)
+	}
+	for _, c := range []struct {
+		first Node
+		want  error
+	}{
+		{Node{Term: 1, Held: true}, ErrNoSpace},
+		{Node{}, ErrNoSpace}, // it has not started yet
+		{Node{Name: "new"}, nil},
+		{Node{Term: 2}, nil},
+		{Node{Term: 1, Held: true, Draining: true}, nil},
+	} {
+		nodes[0] = c.first
+		if err := join.CheckLimit(nodes); !errors.Is(err, c.want) {
+			t.Errorf("with %+v: %v", c.first, err)
+		}
+	}
+}
+
+func TestVolumesOnHardDisksGetALargerWindow(t *testing.T) {
+	for _, c := range []struct {
+		level Capability
+		class DiskClass
+		want  uint8
+	}{{CapHardDiskMACs, ClassHDD, 8}, {CapHardDiskMACs, ClassSSD, 4}, {CapHardDiskMACs - 1, ClassHDD, 4}} {
+		m := newClusterAt(t, int(c.level), 3, 1)
+		m.s.SectorCount = JumboSectors
+		for i := range m.s.Disks {
+			m.s.Disks[i].Class = c.class
+		}
+		m.must(1, createCmd(1, 2, 1, 8))
+		if got := m.vol().Identity.MACs; got != c.want {
+			t.Errorf("%+v: %d MACs", c, got)
+		}
+	}
+}

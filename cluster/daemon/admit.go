@@ -24,9 +24,7 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 	switch {
 	case err != nil:
 	case h.Join != nil:
-		if reply, err = r.proposeCommand(ctx, h.Join); err == nil {
-			err = r.completeKey(ctx, reply.Node, h.From)
-		}
+		reply, err = r.addNode(ctx, h)
 	case h.DiskAdd != nil:
 		reply, err = r.addForeignDisk(ctx, h)
 		w.Disk = &reply
@@ -57,6 +55,19 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 		w.Joined, w.Use, w.Err = out.Joined, out.Use, out.Err
 	}
 	return err
+}
+
+// addNode makes the sender of a hello a member.
+func (r *Runtime) addNode(ctx context.Context, h *mesh.Hello) (wire.AdminReply, error) {
+	full, err := inbox.Ask(ctx, &r.inbox, func() error { return h.Join.CheckLimit(r.node.State().Nodes) })
+	if err = cmp.Or(err, full); err != nil {
+		return wire.AdminReply{}, err
+	}
+	reply, err := r.proposeCommand(ctx, h.Join)
+	if err != nil {
+		return reply, err
+	}
+	return reply, r.completeKey(ctx, reply.Node, h.From)
 }
 
 // completeKey gives a new member the key that it has proven, if it has none although the cluster goes by keys: an upgrade has ended after it was

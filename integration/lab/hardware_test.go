@@ -25,6 +25,8 @@ func TestHardwareFlags(t *testing.T) {
 		"--link-rate 125MB/s":                  refused,
 		"--link-rate 1kbit":                    refused,
 		"--link-queue 1MiB":                    refused,
+		"--disks 61":                           refused,
+		"--disk-size 1":                        refused,
 		"--disk-size 0":                        refused,
 	} {
 		s := Spec{Dir: "/lab"}

@@ -12,13 +12,14 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"clade/membership"
 	"clade/raid"
 )
 
 // Bounds of a lab. They keep one machine alive, not the cluster.
 const (
-	nodesMax    = 32
-	disksMax    = 64
+	nodesMax    = membership.SupportedNodes
+	disksMax    = membership.SupportedDisksPerNode
 	slotsMax    = 64
 	sanPathsMax = 4
 )
@@ -123,6 +124,9 @@ func (s Spec) Validate() error {
 	within("--per-machine", s.PerMachine, 1, perMachineMax)
 	within("--nodes", s.Nodes, 1, nodesMax)
 	within("--witness", s.Witnesses, 0, nodesMax)
+	if s.Witnesses > 0 && s.Nodes+s.Witnesses > nodesMax {
+		bad("--nodes %d and --witness %d: a cluster has at most %d nodes", s.Nodes, s.Witnesses, nodesMax)
+	}
 	within("--disks", s.Disks, 1, disksMax)
 	within("--slots", s.Slots, 0, slotsMax)
 	within("--san-paths", s.SANPaths, 1, sanPathsMax)
@@ -140,6 +144,9 @@ func (s Spec) Validate() error {
 	}
 	if s.SizeBytes < mib || s.SizeBytes > 1<<50 {
 		bad("--size %s: choose 1MiB to 1PiB", humanize.IBytes(s.SizeBytes))
+	}
+	if s.DiskBytes != 0 && (s.DiskBytes < 16*mib || s.DiskBytes > 1<<50) {
+		bad("--disk-size %s: choose 16MiB to 1PiB", humanize.IBytes(s.DiskBytes))
 	}
 	// A unix socket's path is limited; the longest is that of an admin socket.
 	if n := len(filepath.Join(s.Dir, "n32", "data", "admin.sock")); n > 100 {

@@ -46,6 +46,9 @@ func TestTorture(t *testing.T) {
 	t.Parallel()
 	t.Run("disks that lose what is not synced", func(t *testing.T) { tortured(t, lab.Spec{Nodes: 3, SANPaths: 2}) })
 	t.Run("block devices", func(t *testing.T) { tortured(t, lab.Spec{Nodes: 3, SANPaths: 2, BlockDevices: true}) })
+	t.Run("hard disks and slow links", func(t *testing.T) {
+		tortured(t, lab.Spec{Nodes: 3, SANPaths: 2, Hardware: lab.Hardware{HardDisks: true, LinkRate: 1e9}})
+	})
 }
 
 func tortured(t *testing.T, s lab.Spec) {

@@ -74,6 +74,9 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (diskformat.Added, erro
 	if err := m.awaitLeader(ctx); err != nil {
 		return diskformat.Added{}, err
 	}
+	if err := m.checkCount(ctx, q); err != nil {
+		return diskformat.Added{}, err
+	}
 	if q.SizeBytes > 0 {
 		if err := diskformat.MakeFile(path, q.SizeBytes); err != nil {
 			return diskformat.Added{}, err
@@ -112,6 +115,16 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (diskformat.Added, erro
 		return m.attachDisk(ctx, path, raid.DiskID(q.Attach), others)
 	}
 	return m.takeNew(ctx, q, others)
+}
+
+// checkCount refuses an additional disk on a full node. Replacing a disk, and attaching one of a
+// lost node, are repairs and always possible.
+func (m *Manager) checkCount(ctx context.Context, q AddRequest) error {
+	if q.Replace != 0 || q.Attach != 0 {
+		return nil
+	}
+	disks, err := inbox.Ask(ctx, m.opt.Inbox, func() int { return len(m.opt.Node.State().DisksOf(m.opt.ID.Node)) })
+	return cmp.Or(err, diskformat.CheckCount(disks+1))
 }
 
 // takeNew formats a device that this node does not use, unless that would destroy data without consent, and begins to use it.

@@ -73,11 +73,5 @@ func (m *Manager) refresh(x *local, s *membership.State, row *membership.Disk) *
 	return &latest.Usage
 }
 
-// isHardDisk reports whether a disk seeks. The classes ssd and hdd overrule what was detected.
-func (m *Manager) isHardDisk(row *membership.Disk) bool {
-	if m.opt.HardDisks || row == nil {
-		return m.opt.HardDisks
-	}
-	detected := row.Hardware.Detected.Class == membership.ClassHDD
-	return row.Class == membership.ClassHDD || (detected && row.Class != membership.ClassSSD)
-}
+// isHardDisk reports whether a disk seeks.
+func (m *Manager) isHardDisk(row *membership.Disk) bool { return m.opt.HardDisks || row.IsHardDisk() }

@@ -44,6 +44,15 @@ func CheckClass(class membership.DiskClass, level int) error {
 	return nil
 }
 
+// CheckCount refuses to give a node more disks than are supported.
+func CheckCount(disks int) error {
+	if disks <= membership.SupportedDisksPerNode {
+		return nil
+	}
+	return refusal.New("give the other disks to another node; to swap a disk: clade disk replace DISK PATH",
+		"a node has at most %d disks, and this one would have %d", membership.SupportedDisksPerNode, disks)
+}
+
 // Classify detects the class with which Format will add the disk to a cluster at a feature level.
 // If class is not empty, it takes precedence.
 func (p *Device) Classify(class membership.DiskClass, level int) {
@@ -59,6 +68,9 @@ func ProbeAll(paths []string, sizeBytes uint64, cluster, key membership.UUID, ma
 			CloseAll(out)
 		}
 	}()
+	if err := CheckCount(len(paths)); err != nil {
+		return nil, err
+	}
 	for i, path := range paths {
 		if slices.Contains(paths[:i], path) {
 			return out, refusal.New(listOnce, "disk %s is listed twice", path)

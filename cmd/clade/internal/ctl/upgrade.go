@@ -59,6 +59,7 @@ var finishBrings = map[int][]string{
 		"a new machine gets no shards until it has a rack, and lost rack tolerance is a problem in clade status",
 		"if two rooms are cut apart, one of them serves all volumes: clade rack prefer",
 		"volumes above 4 TiB get larger extents, so they fail over faster and can change their layout",
+		"new volumes on hard disks write faster; for existing ones: clade volume widen",
 		"thin volumes and snapshots can allocate space after a recovery without one of their machines",
 		"a rack that fell behind can be salvaged whole, with its thin volumes and snapshots",
 	},
