@@ -222,7 +222,7 @@ func TestEverythingCountsAsWrittenIfADiskIsSilent(t *testing.T) {
 // On a slow link, the data that many streams read ahead waits in the queue of a single peer.
 func TestStreamsShareABudgetForReadingAhead(t *testing.T) {
 	const streams, streamBlocks, readBlocks = 16, 2048, 16
-	owners := ownersOfOneNode(t, 8, 1, 128)
+	owners := ownersOfOneNode(t, 9, 1, 128)
 	for _, w := range owners {
 		w.o.SetCacheBytes(64 << 20)
 		w.held = is[*ReqRead]
@@ -234,11 +234,13 @@ func TestStreamsShareABudgetForReadingAhead(t *testing.T) {
 		}
 		w.tr.pass(ms)
 	}
-	bytes := 0
-	for _, r := range waiting[*ReqRead](owners...) {
-		bytes += int(r.Count) * BlockBytes
+	blocks := make([]int, len(owners))
+	for i, w := range owners {
+		for _, r := range waiting[*ReqRead](w) {
+			blocks[i] += int(r.Count)
+		}
 	}
-	if bytes <= 32<<20 || bytes > 50<<20 { // without a budget: 64 MiB
-		t.Errorf("hosts have asked for 32 MiB, and disks are asked for %d MiB", bytes>>20)
+	if blocks[8] == 0 || blocks[0] != 2*blocks[8] {
+		t.Errorf("the last owner must not read ahead, unlike the first; blocks in flight: %v", blocks)
 	}
 }

@@ -255,7 +255,9 @@ func (j *join) answered(r *raid.DiskReply, nowNs int64) (why string) {
 	switch {
 	case a.held && fits:
 		for i, s := range r.Regions {
-			j.held.set(raid.RegionKey{Extent: r.Extent, Region: uint32(i)}, s)
+			if s > 0 {
+				j.held.set(raid.RegionKey{Extent: r.Extent, Region: uint32(i)}, s)
+			}
 		}
 	case a.held:
 	case !fits:
