@@ -120,7 +120,7 @@ func (s sites) configuration(at string) string {
 	for _, v := range state.Volumes {
 		out += fmt.Sprintln("volume", v.Name, v.Choice.Disks, v.Rollbacks(), v.Data.ForcedIn, v.Access.Hosts)
 	}
-	out += fmt.Sprintln("hosts", len(state.Hosts), "tokens", len(state.Tokens))
+	out += fmt.Sprintln("hosts", len(state.Hosts), "tokens", len(state.Credentials.Tokens))
 	return out + fmt.Sprintln("groups", len(state.Groups.All), len(state.Groups.Sets))
 }
 
