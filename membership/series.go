@@ -90,12 +90,13 @@ type Series struct {
 
 	Last        LastBackup `json:"last,omitzero"`
 	ScheduledMs int64      `json:"scheduled_ms,omitempty"` // the time of the last scheduled backup
-	AttemptMs   int64      `json:"attempt_ms,omitempty"`   // when the last run ended
+	AttemptMs   int64      `json:"attempt_ms,omitempty"`   // when the last backup ended
 	Failures    int        `json:"failures,omitempty"`     // in a row
 	Error       string     `json:"error,omitempty"`        // of the last run
 	NoCompact   bool       `json:"no_compact,omitempty"`   // a run has met lost blocks (B22)
 
 	VerifiedMs int64        `json:"verified_ms,omitempty"`
+	Verified   int          `json:"verified,omitempty"` // how often; it selects the next objects to read
 	Damage     BackupDamage `json:"damage,omitzero"`
 	Pins       []BackupPin  `json:"pins,omitempty"`
 

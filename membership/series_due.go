@@ -30,6 +30,12 @@ func (k BackupKeep) period(ms int64) (startMs, lengthMs int64) {
 	return ms - ms%dayMs - daysIntoMonth(ms/dayMs)*dayMs, 31 * dayMs
 }
 
+// Outlasts reports whether that many days can pass between two scheduled backups.
+func (k BackupKeep) Outlasts(days uint16) bool {
+	_, lengthMs := k.period(0)
+	return lengthMs >= int64(days)*dayMs
+}
+
 // daysIntoMonth converts days since 1970, because pure code cannot import package time. It counts
 // years from March, so that leap days come last and each five months have 153 days.
 func daysIntoMonth(days int64) int64 {
@@ -48,13 +54,23 @@ func (x *Series) Due(nowMs int64) RunKind {
 	switch {
 	case x.Request.Open():
 		return x.Request.kind()
-	case x.Failures > 0 && !apart(nowMs, x.AttemptMs, 5000<<min(x.Failures, 8)):
+	case x.Committed != "" && apart(nowMs, cmp.Or(x.VerifiedMs, x.SinceMs), dayMs):
+		return RunVerify // first, because old backups matter most while no new ones can be taken
+	case x.Failures > 0 && !apart(nowMs, x.AttemptMs, x.retryMs()):
 	case x.Damage.Newest, scheduled && (x.ScheduledMs == 0 || apart(nowMs, x.AttemptMs, minuteMs)):
 		return RunScheduled
-	case x.Committed != "" && apart(nowMs, cmp.Or(x.VerifiedMs, x.SinceMs), dayMs):
-		return RunVerify
 	}
 	return ""
+}
+
+// retryMs is the pause after a failure. Only a host can replace a lost block, and each attempt
+// reads all changes up to that block, so those attempts become rare.
+func (x *Series) retryMs() int64 {
+	doubling := int64(5000) << min(x.Failures, 16)
+	if x.NoCompact {
+		return min(doubling, 6*hourMs)
+	}
+	return min(doubling, 20*minuteMs)
 }
 
 // Overdue reports whether a scheduled backup is late by half its period, but by at least an hour

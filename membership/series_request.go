@@ -58,7 +58,7 @@ func (c *BackupRequest) apply(s *State, _ Header) Result {
 	case x.Request.ID == c.ID:
 		return Result{}
 	case x.Request.Open():
-		return void("the series is %w by an earlier request that has not finished; see: clade backup schedule", ErrInUse)
+		return void("the series is %w by an unfinished request; see: clade backup schedule", ErrInUse)
 	case c.Delete != "" && x.Committed == "":
 		return void("backup %q: %w", c.Delete, ErrNotFound)
 	case slices.Contains(x.Pinned(c.TimeMs), c.Delete):

@@ -22,7 +22,7 @@ type BackupRestore struct {
 	Stamp
 
 	Attempts uint64 `json:"attempts,omitempty"`
-	Run      string `json:"run,omitempty"` // the backup that the first attempt has chosen
+	Chosen   string `json:"chosen,omitempty"` // the time of the backup that the first attempt has chosen
 	Claim    *Claim `json:"claim,omitempty"`
 	Ended    bool   `json:"ended,omitempty"`
 	Error    string `json:"error,omitempty"`
@@ -70,7 +70,7 @@ type RestoreProgress struct {
 	ID      uint64 `json:"id"`
 	Attempt uint64 `json:"attempt"`
 	Claim   Claim  `json:"claim"`
-	Run     string `json:"run,omitempty"`
+	Chosen  string `json:"chosen,omitempty"`
 	Ended   bool   `json:"ended,omitempty"`
 	Error   string `json:"error,omitempty"`
 	Stamp
@@ -89,13 +89,13 @@ func (c *RestoreProgress) apply(s *State, h Header) Result {
 	if !continues && c.Attempt != x.Attempts+1 {
 		return Result{Err: errBackupChanged}
 	}
-	if err := checkBackupTexts(c.Claim.Agent, c.Run, c.Error); err != nil {
+	if err := checkBackupTexts(c.Claim.Agent, c.Chosen, c.Error); err != nil {
 		return Result{Err: err}
 	}
 	b.Restores = slices.Clone(b.Restores)
 	x = b.Restore(c.ID)
 	x.Attempts = c.Attempt
-	x.Run = cmp.Or(x.Run, c.Run)
+	x.Chosen = cmp.Or(x.Chosen, c.Chosen)
 	x.Claim = c.Claim.renewed(s, h, c.TimeMs)
 	x.Ended, x.Error = c.Ended, c.Error
 	return Result{}

@@ -240,26 +240,34 @@ func (c *BackupEnd) apply(s *State, _ Header) Result {
 	}
 	kind := x.Claim.Kind
 	x.Claim = nil
-	x.AttemptMs = c.TimeMs
 	x.Damage = *cmp.Or(c.Damage, &x.Damage)
 	if kind == RunManual || kind == RunDelete {
 		x.Request.Ended = true
 		x.Request.Error = c.Error
 	}
-	switch {
-	case kind == RunDelete: // only the operator who has asked for it cares
-	case c.Error != "":
-		x.Failures, x.Error = x.Failures+1, c.Error
-	default:
-		x.Failures, x.Error = 0, ""
-	}
-	if kind == RunVerify && c.Error == "" {
+	switch kind {
+	case RunManual, RunScheduled:
+		c.endBackup(x, kind)
+	case RunVerify:
 		x.VerifiedMs = c.TimeMs
+		x.Verified++
+		if x.Failures == 0 { // the error of a backup is more important
+			x.Error = c.Error
+		}
+	}
+	s.Groups.putSeries(x)
+	return Result{}
+}
+
+func (c *BackupEnd) endBackup(x *Series, kind RunKind) {
+	x.AttemptMs = c.TimeMs
+	x.Error = c.Error
+	x.Failures++
+	if c.Error == "" {
+		x.Failures = 0
 	}
 	if kind == RunManual || (c.Lost && !rule.Off("B22_SET")) { // no run would finish this set
 		x.Pending = 0
 	}
 	x.NoCompact = x.NoCompact || c.Lost
-	s.Groups.putSeries(x)
-	return Result{}
 }

@@ -176,7 +176,7 @@ func TestWhenBackupsAreDueAndOverdue(t *testing.T) {
 		overdue bool
 	}{
 		{BackupKeep{Daily: 1}, 11, "", false}, {BackupKeep{Daily: 1}, 12, RunScheduled, false},
-		{BackupKeep{Daily: 1}, 37, RunScheduled, true}, {BackupKeep{Daily: 1}, -2, RunScheduled, true},
+		{BackupKeep{Daily: 1}, 37, RunVerify, true}, {BackupKeep{Daily: 1}, -2, RunScheduled, true},
 		{BackupKeep{Hourly: 1, Monthly: 1}, 3, RunScheduled, true},
 		{BackupKeep{Weekly: 1}, 25, RunVerify, false}, {BackupKeep{}, 9999, RunVerify, false},
 	} {
@@ -206,7 +206,8 @@ func TestTheSeriesOfAllVolumesFitAMetadataBackup(t *testing.T) {
 			Keep: BackupKeep{Daily: 7}, Number: n, Committed: fmt.Sprintf("%010d-%016x", n, random.Uint64()),
 			Base: n - 1, Pending: n, SinceMs: someTime(), ScheduledMs: someTime(), AttemptMs: someTime(),
 			VerifiedMs: someTime()}
-		x.Last = LastBackup{x.ScheduledMs, []raid.VolumeID{vol}, random.Uint64N(1 << 34), random.Uint64N(1 << 33), false}
+		x.Last = LastBackup{TimeMs: x.ScheduledMs, Volumes: []raid.VolumeID{vol}, ReadBytes: random.Uint64N(1 << 34),
+			UploadedBytes: random.Uint64N(1 << 33)}
 		s.Backups().Series = append(s.Backups().Series, x)
 		for _, name := range x.setNames() {
 			var nonce Nonce

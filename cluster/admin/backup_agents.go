@@ -94,17 +94,33 @@ func (a *backupAgents) Record(ctx context.Context, c service.Stamped) error {
 	return err
 }
 
-func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowlevel.BackupWork, error) {
-	polls := a.recent(q)
+// syncedState returns a state whose series follow the schedules.
+func (a *backupAgents) syncedState(ctx context.Context) (*membership.State, error) {
 	state, err := a.State(ctx)
 	if err := cmp.Or(err, a.s.node.Ready(ctx)); err != nil { // the agent may know another node
+		return nil, err
+	}
+	if _, differs := state.WantedSeries(); !differs {
+		return state, nil
+	}
+	if err := a.Record(ctx, &membership.BackupSync{}); err != nil {
+		return nil, err
+	}
+	return a.State(ctx)
+}
+
+func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowlevel.BackupWork, error) {
+	polls := a.recent(q)
+	state, err := a.syncedState(ctx)
+	if err != nil {
 		return nil, err
 	}
 	b := state.Backups()
 	out := &lowlevel.BackupWork{Cluster: report.UUIDText(state.ID()), ClusterName: state.Name,
 		Versions: map[string]uint64{}}
-	if _, differs := state.WantedSeries(); differs {
-		return out, a.Record(ctx, &membership.BackupSync{})
+	ids := append([]membership.UUID{state.Cluster}, state.Recoveries.Ancestors...)
+	for _, id := range ids[:len(ids)-1] {
+		out.Ancestors = append(out.Ancestors, report.UUIDText(id))
 	}
 	nowMs := time.Now().UnixMilli()
 	free := func(c *membership.Claim, id string) bool {
@@ -114,8 +130,10 @@ func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowle
 		here := state.Node(c.Node).Name == a.s.opt.Config.Node
 		return here && nowMs-c.TimeMs > agentSilenceMax.Milliseconds() && !slices.Contains(polls[c.Agent].Running, id)
 	}
-	for _, x := range b.Restores {
-		if !x.Ended && q.Request == 0 && free(x.Claim, fmt.Sprint(x.ID)) {
+	// Only so few are offered that every agent has a free place for them.
+	open := slices.DeleteFunc(slices.Clone(b.Restores), func(x membership.BackupRestore) bool { return x.Ended })
+	for _, x := range open[:min(len(open), membership.RunsPerRepository)] {
+		if q.Request == 0 && free(x.Claim, fmt.Sprint(x.ID)) {
 			out.Restores = append(out.Restores, x)
 		}
 	}
@@ -147,7 +165,11 @@ func (a *backupAgents) paused(ctx context.Context, state *membership.State, x *m
 	}
 	st, err := a.status.Get(ctx, time.Now().Add(-pausesFresh),
 		func(ctx context.Context) (*service.Status, error) { return a.Status(ctx, nil) })
-	return err != nil || st.Cluster.BackupPause(volumes) != ""
+	if err != nil || st.Cluster.BackupPause(volumes) != "" {
+		return true
+	}
+	v := st.Cluster.Volume(volumes[0]) // a new volume may not have been reported yet
+	return v == nil || (v.Space != nil && !v.Space.Known)
 }
 
 func (a *backupAgents) report(ctx context.Context, q *lowlevel.BackupReport) (*membership.Series, error) {
@@ -168,7 +190,7 @@ func (a *backupAgents) report(ctx context.Context, q *lowlevel.BackupReport) (*m
 	return state.Backups().SeriesByID(begin.Series), nil
 }
 
-func (a *backupAgents) set(ctx context.Context, run *membership.RunRef) (*membership.Set, error) {
+func (a *backupAgents) set(ctx context.Context, run *membership.RunRef) (*lowlevel.BackupSets, error) {
 	state, err := a.State(ctx)
 	if err != nil {
 		return nil, err
@@ -177,13 +199,15 @@ func (a *backupAgents) set(ctx context.Context, run *membership.RunRef) (*member
 	if x == nil || x.Number != run.Number {
 		return nil, &api.Error{Code: api.CodeChanged, Message: "the run has been cancelled or taken over"}
 	}
-	if set := state.Groups.BackupSet(x, x.Pending); set != nil {
-		return set, nil
+	sets := &lowlevel.BackupSets{Pending: state.Groups.BackupSet(x, x.Pending), Base: state.Groups.BackupSet(x, x.Base)}
+	if sets.Pending != nil {
+		return sets, nil
 	}
 	q := &groups.Request{Op: groups.Take, Kind: membership.SetBackup, Volumes: x.Volumes(state),
 		Name: x.SetName(x.Pending)}
 	reply, err := outcome(a.s.node.Command(ctx, wire.AdminRequest{Kind: wire.KindGroup, Group: q}))
-	return reply.Set, err
+	sets.Pending = reply.Set
+	return sets, err
 }
 
 func (a *backupAgents) secrets(w http.ResponseWriter, req *http.Request) {

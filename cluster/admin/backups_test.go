@@ -16,7 +16,8 @@ func TestOnlyTheSocketGivesOutBackupSecrets(t *testing.T) {
 	t.Parallel()
 	tcp, https := freeAddr(t), freeAddr(t)
 	n := newStorageNode(t, func(c *config.Config) { c.Admin.TCP, c.Admin.HTTPS = tcp, https })
-	const spec = `{"name":"off","url":"s3://bucket","key":"HUSH1","settings":{"access_key":"HUSH2","secret_key":"HUSH3"}}`
+	const spec = `{"name":"off","url":"s3://bucket","key":"HUSH1",` +
+		`"settings":{"access_key":"HUSH2","secret_key":"HUSH3"}}`
 	const secrets = lowlevel.PathBackupSecrets + "?repository=off"
 	seen := n.expect("POST /v1/backup-repositories", spec, 201) + n.expect("POST /v1/backup-repositories", spec, 409) +
 		n.expect("PATCH /v1/backup-repositories/off", `{"endpoint":"http://me:HUSH4@127.0.0.1"}`, 400)
@@ -26,7 +27,8 @@ func TestOnlyTheSocketGivesOutBackupSecrets(t *testing.T) {
 
 	bearer := "Bearer " + n.token("csi", membership.RoleAdmin, time.Time{})
 	for _, base := range []string{"http://" + tcp, "https://" + https} {
-		if code, text := ask(t, insecure, "GET", base+secrets, "", "Authorization", bearer); code != http.StatusForbidden {
+		code, text := ask(t, insecure, "GET", base+secrets, "", "Authorization", bearer)
+		if code != http.StatusForbidden {
 			t.Errorf("the secrets at %s: %d %s", base, code, text)
 		}
 	}
@@ -61,4 +63,5 @@ func TestMalformedBatchesOfBlocksAreRefused(t *testing.T) {
 		`{"step":4,"stream":{"ID":[1]},"spans":[{"bytes":512}]}` + "\n" + strings.Repeat("x", 512)} {
 		n.expect(route, body, 409)
 	}
+	n.expect(route, `{"step":3,"stream":{"ID":[1],"Name":"a"},"need_bytes":1099511627776}`, 409, `"no_room"`)
 }

@@ -142,6 +142,7 @@ type BackupRestore struct {
 	Repository string     `json:"repository"`
 	Volume     string     `json:"volume"`
 	Name       string     `json:"name"`
+	Time       string     `json:"time,omitempty" doc:"Of the backup, once an agent has chosen it"`
 	CreatedMs  int64      `json:"created_ms"`
 	Running    *BackupRun `json:"running,omitempty"`
 	Ended      bool       `json:"ended"`

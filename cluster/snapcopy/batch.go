@@ -23,7 +23,14 @@ func (r *Runner) Batch(ctx context.Context, vol raid.VolumeID, q *wire.TransferR
 	case wire.StepRead, wire.StepWrite:
 		return r.pieces(ctx, vol, q)
 	case wire.StepBegin:
-		x := &receiver{runner: r, vol: vol, header: q.Stream, clone: q.Clone}
+		has, err := r.list(ctx, vol)
+		if err != nil {
+			return nil, err
+		}
+		x := &receiver{runner: r, vol: vol, header: q.Stream, clone: q.Clone, need: q.NeedBytes}
+		if part := has.Receiving; part != nil && !part.Discarded {
+			x.need = min(x.need, raid.BlockBytes) // it has passed the check, and holds some of its space
+		}
 		had, err := x.begin(ctx)
 		return &wire.TransferReply{Has: had, Gen: x.gen}, err
 	}

@@ -95,7 +95,8 @@ func BenchmarkLatencyDuringABackup(b *testing.B) {
 	const size = 512 * mib
 	l := newBackupLab(b, size)
 	l.clade("snapshot create e7.1 first") // the handoff for the first snapshot is not measured
-	for _, phase := range [][2]string{{"idle"}, {"backup", "backup create e7.1"}, {"restore", "backup restore vol1 new"}} {
+	phases := [][2]string{{"idle"}, {"backup", "backup create e7.1"}, {"restore", "backup restore vol1 new"}}
+	for _, phase := range phases {
 		name, command := phase[0], phase[1]
 		began := time.Now()
 		us, err := l.LightLoad(b.Context(), 1, size, 5*time.Millisecond, func() error {

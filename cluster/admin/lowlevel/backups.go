@@ -12,7 +12,8 @@ const (
 	PathBackupWork = "/v1/backup-agent/work"
 	// PathBackupReport takes a BackupReport. If that begins a run, it returns the series' row.
 	PathBackupReport = "/v1/backup-agent/report"
-	// PathBackupSet takes a membership.RunRef. It returns the run's set, which it takes if necessary.
+	// PathBackupSet takes a membership.RunRef. It returns BackupSets, after taking the run's set if
+	// necessary.
 	PathBackupSet = "/v1/backup-agent/set"
 	// PathBackupSecrets returns the api.BackupSecrets of the parameter "repository". Only the unix
 	// socket serves it (B24).
@@ -29,6 +30,7 @@ type BackupPoll struct {
 // BackupWork is what an agent may claim now, the most urgent first.
 type BackupWork struct {
 	Cluster     string                     `json:"cluster"`
+	Ancestors   []string                   `json:"ancestors,omitempty"` // its ids before recoveries
 	ClusterName string                     `json:"cluster_name"`
 	Versions    map[string]uint64          `json:"versions,omitempty"` // of all repositories
 	Runs        []DueRun                   `json:"runs,omitempty"`
@@ -40,6 +42,12 @@ type DueRun struct {
 	Series *membership.Series `json:"series"`
 	Kind   membership.RunKind `json:"kind"`
 	Name   string             `json:"name"` // of its volume or group
+}
+
+// BackupSets are the sets that a run compares.
+type BackupSets struct {
+	Pending *membership.Set `json:"pending"`
+	Base    *membership.Set `json:"base,omitempty"`
 }
 
 // BackupReport is a command of an agent. The node stamps it with its own time.

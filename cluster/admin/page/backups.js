@@ -102,7 +102,7 @@ function restoresCard(s, restores) {
       restores.toReversed(),
       [
         { title: "New volume", cell: (x) => (target(x) ? volumeLink(target(x)) : x.name) },
-        { title: "From", look: "wide", cell: (x) => `${x.volume} in ${x.repository}` },
+        { title: "From", look: "wide", cell: (x) => `${x.volume}${x.time ? `@${x.time}` : ""} in ${x.repository}` },
         { title: "Requested", look: "wide", cell: (x) => moment(x.created_ms) },
         { title: "State", look: "wrap", cell: restoreState },
       ],

@@ -140,7 +140,22 @@ func (s *Backups) SetSchedule(ctx context.Context, x api.BackupSchedule, opt api
 			"nothing is backed up. To start it: systemctl start clade-backup-agent, or: clade backup agent")
 	}
 	describeEndedSeries(state, after, result)
+	warnOfExpiry(state, after, result)
 	return result, nil
+}
+
+func warnOfExpiry(before, after *membership.State, result *api.Result) {
+	var names []string
+	for _, x := range before.Backups().Series {
+		was, now := x.Keep, cmp.Or(after.Backups().SeriesByID(x.ID), x).Keep
+		if now.Hourly < was.Hourly || now.Daily < was.Daily || now.Weekly < was.Weekly || now.Monthly < was.Monthly {
+			names = append(names, cmp.Or(x.Names(before)))
+		}
+	}
+	if len(names) > 0 {
+		result.Warnings = append(result.Warnings, "Fewer backups are kept of "+membership.ShortList(names)+
+			". The others expire with the next backup, and are deleted a day later.")
+	}
 }
 
 func describeSchedule(before, after *membership.State, c *membership.BackupSchedule, result *api.Result) {
@@ -157,7 +172,7 @@ func describeSchedule(before, after *membership.State, c *membership.BackupSched
 			thick = append(thick, v.Name)
 		}
 	}
-	result.Effects = []string{fmt.Sprintf("Repository %s keeps %s backups of %s.", c.Repository,
+	result.Effects = []string{fmt.Sprintf("Scheduled backups to %s (%s) of: %s.", c.Repository,
 		report.BackupKeepText(api.BackupKeep(c.Keep)), cmp.Or(membership.ShortList(names), "no volume yet"))}
 	if c.Subject == (membership.Subject{}) {
 		result.Effects = append(result.Effects, "The schedule also covers future volumes that match it.")
@@ -169,6 +184,10 @@ func describeSchedule(before, after *membership.State, c *membership.BackupSched
 	if g := before.Groups.Of(c.Vol); g != nil {
 		result.Warnings = append(result.Warnings, "The volume is backed up without the other members of its "+
 			"group. For consistent backups of all, use --group "+g.Name)
+	}
+	if r, err := after.Backups().Repository(c.Repository); err == nil && r.LockDays > 0 && c.Keep.Outlasts(r.LockDays) {
+		result.Warnings = append(result.Warnings, "Each backup renews the object locks, so these may end before "+
+			"the next one. Back up more often, or raise the repository's --lock.")
 	}
 	if len(thick) > 0 {
 		result.Warnings = append(result.Warnings, "Backups keep a snapshot. With one, a thick volume can run out of "+
@@ -278,7 +297,7 @@ func (s *Backups) Request(ctx context.Context, spec api.BackupSpec) (*api.Backup
 
 func restoreOf(state *membership.State, x *membership.BackupRestore) api.BackupRestore {
 	out := api.BackupRestore{ID: x.ID, Repository: x.Repository, Volume: x.Volume, Name: x.Name, CreatedMs: x.TimeMs,
-		Ended: x.Ended, Error: x.Error}
+		Time: x.Chosen, Ended: x.Ended, Error: x.Error}
 	if !x.Ended {
 		out.Running = report.RunOf(state, x.Claim, time.Now().UnixMilli())
 	}

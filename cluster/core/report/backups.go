@@ -57,21 +57,21 @@ func RunOf(s *membership.State, c *membership.Claim, nowMs int64) *api.BackupRun
 }
 
 // BackupPause says why volumes are not expected to be backed up now, or returns "". Only their
-// owners know that, so the state does not tell.
+// owners know that, so the state does not tell. A group with a writable member is not paused: its
+// backups fail, and become overdue.
 func (s *Status) BackupPause(volumes []raid.VolumeID) string {
-	if len(volumes) == 0 {
-		return "the group has no volumes"
-	}
+	why := "the group has no volumes"
 	for _, id := range volumes {
-		switch v := s.sortedVolume(id); {
-		case v == nil:
+		switch v := cmp.Or(s.sortedVolume(id), &VolumeStatus{}); {
 		case v.IsReplica():
-			return "volume " + v.Name + " is a replica, which is backed up only after its promotion"
-		case v.Space != nil && v.Space.Receiving && len(volumes) == 1: // in a group, it fails the others' backup
-			return "volume " + v.Name + " is receiving a copy"
+			why = "volume " + v.Name + " is a replica, which is backed up only after its promotion"
+		case v.Space != nil && v.Space.Receiving:
+			why = "volume " + v.Name + " is receiving a copy"
+		default:
+			return ""
 		}
 	}
-	return ""
+	return why
 }
 
 // sortedVolume is Volume for a status whose volumes are still sorted by id.

@@ -116,7 +116,7 @@ func (a *Agent) poll(ctx context.Context) error {
 		r := a.repositories[due.Series.Repository]
 		if r.mayTry(due.Series) {
 			x := &run{agent: a, work: &work, DueRun: due}
-			a.start(due.Series.ID, r.name, func() bool { return x.try(ctx, r) })
+			a.start(due.Series.ID, fmt.Sprint(r.name, "/", r.version), func() bool { return x.try(ctx, r) })
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -54,7 +55,8 @@ func (r *repository) open(ctx context.Context) (*backup.Repository, error) {
 
 // openToWrite makes sure that this agent can write before it claims a run, which another agent may
 // be able to do (B13). It tells the cluster why not, even if the attempt hangs.
-func (r *repository) openToWrite(ctx context.Context, request uint64) (*backup.Repository, error) {
+func (r *repository) openToWrite(ctx context.Context, asked membership.SeriesRequest) (*backup.Repository, error) {
+	request := asked.ID
 	attempt, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(answerPatience, func() {
@@ -64,6 +66,9 @@ func (r *repository) openToWrite(ctx context.Context, request uint64) (*backup.R
 	opened, err := r.open(attempt)
 	if err == nil {
 		err = opened.Probe(attempt)
+	}
+	if opened != nil && asked.Open() && asked.Delete != "" && errors.Is(err, backup.ErrFull) {
+		err = nil // the run is meant to free space
 	}
 	if silence.Stop() && err != nil && ctx.Err() == nil {
 		r.fail(ctx, request, err)

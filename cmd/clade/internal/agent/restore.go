@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"clade/cluster/poll"
@@ -14,18 +15,13 @@ import (
 
 // restore claims a restore that the API has asked for, and executes it.
 func (a *Agent) restore(ctx context.Context, r *repository, x *membership.BackupRestore) (claimed bool) {
-	finding, cancel := context.WithTimeout(ctx, stallMax)
+	opening, cancel := context.WithTimeout(ctx, answerPatience)
 	defer cancel()
-	from, failure := r.open(finding)
-	var b backup.Backup
-	var volume string
-	if failure == nil {
-		b, volume, failure = findBackup(finding, from, x)
-	} else {
-		poll.Sleep(ctx, 10*time.Second) // an agent that can reach the repository claims it first
+	from, failure := r.open(opening)
+	if failure != nil {
+		poll.Sleep(ctx, 15*time.Second) // an agent that can reach the repository claims it first
 	}
-	claim := membership.RestoreProgress{ID: x.ID, Attempt: x.Attempts + 1, Claim: membership.Claim{Agent: a.id},
-		Run: b.Run}
+	claim := membership.RestoreProgress{ID: x.ID, Attempt: x.Attempts + 1, Claim: membership.Claim{Agent: a.id}}
 	if a.report(ctx, &claim, nil) != nil {
 		return false
 	}
@@ -47,19 +43,38 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 		if failure != nil {
 			return failure
 		}
+		b, volume, err := a.findBackup(ctx, from, x)
+		if err != nil {
+			return err
+		}
+		c := claim
+		c.Chosen = b.Stamp() // a later attempt must continue with the same backup
+		if err := a.report(ctx, &c, nil); err != nil {
+			return err
+		}
 		return a.Restore(ctx, from, b, volume, x.Name, progress)
 	})
 	return true
 }
 
 // findBackup returns the backup to restore, and the name that the volume has in it.
-func findBackup(ctx context.Context, from *backup.Repository, x *membership.BackupRestore) (
+func (a *Agent) findBackup(ctx context.Context, from *backup.Repository, x *membership.BackupRestore) (
 	b backup.Backup, volume string, _ error) {
+	rows, err := a.Client.Backups().Series(ctx)
+	if err != nil {
+		return b, "", err
+	}
 	all, err := from.List(ctx, x.Series)
 	if err != nil {
 		return b, "", err
 	}
-	q := backup.Query{Series: x.Series, Time: cmp.Or(x.Run, x.Time)}
+	for _, row := range rows { // an older backup must not stand in for one that has vanished
+		i := slices.IndexFunc(all, func(s backup.Series) bool { return s.ID == row.ID })
+		if i >= 0 && row.Repository == x.Repository {
+			all[i].Expect(row.LastRun, time.UnixMilli(row.LastMs))
+		}
+	}
+	q := backup.Query{Series: x.Series, Time: cmp.Or(x.Chosen, x.Time)}
 	if x.Serial == "" {
 		q.Volume = x.Volume
 	}

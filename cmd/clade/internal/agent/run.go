@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -26,6 +25,7 @@ type run struct {
 	work            *lowlevel.BackupWork
 	repository      *backup.Repository
 	ref             membership.RunRef
+	committed       atomic.Bool
 	damage          atomic.Pointer[membership.BackupDamage] // nil: the run has not looked
 }
 
@@ -33,7 +33,7 @@ type run struct {
 func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 	a := x.agent
 	var err error
-	if x.repository, err = r.openToWrite(ctx, x.Series.Request.ID); err != nil {
+	if x.repository, err = r.openToWrite(ctx, x.Series.Request); err != nil {
 		return false
 	}
 	log := a.Log.With("repository", r.name, "name", x.Name, "series", x.Series.ID, "kind", x.Kind)
@@ -56,8 +56,9 @@ func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 	if x.Series.Request.Open() {
 		w.every = renewWatched
 	}
+	began := time.Now()
 	w.end = func(err error) {
-		if a.interrupted(ctx, err) {
+		if a.interrupted(ctx, err) || (ctx.Err() == nil && x.worthContinuing(err, time.Since(began))) {
 			log.Warn("the run was interrupted, and will be continued", "err", err)
 			return
 		}
@@ -73,6 +74,14 @@ func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 	return true
 }
 
+// worthContinuing reports whether a requested backup has uploaded too much to fail. Ending it would
+// drop its set, whose parts another attempt can adopt (B15).
+func (x *run) worthContinuing(err error, took time.Duration) bool {
+	const long, attemptsMax = 10 * time.Minute, 5
+	hopeless := blocks.IsLost(err) || errors.Is(err, backup.ErrFull) || x.Series.Number-x.Series.Pending >= attemptsMax
+	return err != nil && x.Kind == membership.RunManual && took > long && !hopeless && !x.committed.Load()
+}
+
 func (x *run) renew(ctx context.Context, p backup.Progress) error {
 	c := &membership.BackupProgress{RunRef: x.ref, DoneBytes: p.DoneBytes, TotalBytes: p.TotalBytes}
 	return x.agent.report(ctx, c, nil)
@@ -81,13 +90,13 @@ func (x *run) renew(ctx context.Context, p backup.Progress) error {
 func (x *run) execute(ctx context.Context, progress func(backup.Progress)) error {
 	row := x.Series
 	if x.Kind == membership.RunVerify {
-		today := int(row.Claim.TimeMs / (24 * time.Hour).Milliseconds())
 		found, err := x.repository.Verify(ctx, row.ID,
-			backup.VerifyOptions{Slice: today % verifySlices, Of: verifySlices, Progress: progress})
-		if err == nil {
-			x.noteDamage(found)
+			backup.VerifyOptions{Slice: row.Verified % verifySlices, Of: verifySlices, Progress: progress})
+		if err != nil {
+			return fmt.Errorf("verification: %w", err)
 		}
-		return err
+		x.noteDamage(found)
+		return nil
 	}
 	job := backup.Job{Series: row.ID, Number: row.Number, Committed: row.Committed, Progress: progress,
 		Pinned: len(row.Pinned(row.Claim.TimeMs)) > 0}
@@ -103,6 +112,9 @@ func (x *run) execute(ctx context.Context, progress func(backup.Progress)) error
 		if list, err := x.repository.List(ctx, row.ID); err == nil && len(list) == 1 {
 			x.noteDamage(list[0])
 		}
+	}
+	if d := x.damage.Load(); d != nil && d.Newest && x.Kind != membership.RunDelete { // so that the next repair waits
+		return errors.New("the new backup is damaged too; check the repository's storage")
 	}
 	if result.SweepError != nil {
 		return fmt.Errorf("the run is complete, but old objects remain: %w", result.SweepError)
@@ -122,7 +134,9 @@ func (x *run) noteDamage(found backup.Series) {
 
 func (x *run) commit(ctx context.Context, r *backup.Result, taken *membership.LastBackup) error {
 	c := &membership.BackupCommit{RunRef: x.ref, Run: r.Run, Backups: r.Backups, Backup: taken}
-	return x.agent.report(ctx, c, nil)
+	err := x.agent.report(ctx, c, nil)
+	x.committed.Store(err == nil)
+	return err
 }
 
 func (x *run) forget(ctx context.Context, job backup.Job) (*backup.Result, error) {
@@ -131,24 +145,23 @@ func (x *run) forget(ctx context.Context, job backup.Job) (*backup.Result, error
 }
 
 func (x *run) backUp(ctx context.Context, job backup.Job) (*backup.Result, error) {
-	a := x.agent
-	var set membership.Set
-	if err := persist(ctx, func() error { return a.post(ctx, lowlevel.PathBackupSet, x.ref, &set) }); err != nil {
+	var sets lowlevel.BackupSets
+	err := persist(ctx, func() error { return x.agent.post(ctx, lowlevel.PathBackupSet, x.ref, &sets) })
+	if err != nil {
 		return nil, fmt.Errorf("cannot take the snapshot: %w", err)
 	}
+	set := sets.Pending
 	taken := &membership.LastBackup{TimeMs: set.TimeMs}
 	for _, m := range set.Members {
-		var v *api.Volume
-		if err := persist(ctx, func() (err error) {
-			v, err = a.Client.Volume(ctx, api.VolumeByID(uint64(m.Vol)))
-			return err
-		}); err != nil {
+		member, err := x.member(ctx, set, m)
+		if err != nil {
 			return nil, err
 		}
-		snapshot := blocks.Snapshot{Client: a.Client, Volume: v.ID, ID: set.SnapshotID(m.Vol), Size: m.SizeBytes}
-		member := backup.Member{Volume: backup.Describe(v), Source: source{snapshot}}
-		member.Snapshot = hex.EncodeToString(snapshot.ID[:])
-		member.Size = snapshot.Size
+		if x.Series.NoCompact {
+			if err := readChanges(ctx, member.Source, snapshotID(sets.Base, m), job.Progress); err != nil {
+				return nil, fmt.Errorf("volume %s: %w", member.Name, err)
+			}
+		}
 		job.Members = append(job.Members, member)
 		taken.Volumes = append(taken.Volumes, m.Vol)
 	}
@@ -170,25 +183,25 @@ func (x *run) backUp(ctx context.Context, job backup.Job) (*backup.Result, error
 	return x.repository.Run(ctx, job)
 }
 
-// source implements backup.Source.
-type source struct{ snapshot blocks.Snapshot }
-
-func (s source) Changes(ctx context.Context, base string, add func(backup.Span)) error {
-	var id [16]byte
-	if raw, err := hex.DecodeString(base); err != nil || (base != "" && copy(id[:], raw) != len(id)) {
-		return backup.ErrNoBase
-	}
-	err := s.snapshot.Changes(ctx, id, func(x blocks.Span) { add(backup.Span{Offset: x.Offset, Bytes: x.Bytes}) })
-	if base != "" && (api.HasCode(err, api.CodeNotFound) || blocks.IsLost(err)) {
-		return fmt.Errorf("%w: %w", backup.ErrNoBase, err)
-	}
-	return err
+func (x *run) member(ctx context.Context, set *membership.Set, m membership.SetMember) (out backup.Member, _ error) {
+	c := x.agent.Client
+	err := persist(ctx, func() error {
+		v, err := c.Volume(ctx, api.VolumeByID(uint64(m.Vol)))
+		if err == nil {
+			out.Volume = backup.Describe(v)
+		}
+		return err
+	})
+	out.Snapshot = snapshotID(set, m)
+	out.Size = m.SizeBytes
+	out.Source = source{blocks.Snapshot{Client: c, Volume: uint64(m.Vol), ID: set.SnapshotID(m.Vol), Size: out.Size}}
+	return out, err
 }
 
-func (s source) Read(ctx context.Context, spans []backup.Span, into []byte) error {
-	converted := make([]blocks.Span, len(spans))
-	for i, x := range spans {
-		converted[i] = blocks.Span{Offset: x.Offset, Bytes: x.Bytes}
+// snapshotID returns the id of a volume's snapshot in a set, or "" if set is nil.
+func snapshotID(set *membership.Set, m membership.SetMember) string {
+	if set == nil {
+		return ""
 	}
-	return s.snapshot.Read(ctx, converted, into)
+	return fmt.Sprintf("%x", set.SnapshotID(m.Vol))
 }

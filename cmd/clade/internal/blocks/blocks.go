@@ -75,7 +75,7 @@ func (s Snapshot) Read(ctx context.Context, spans []Span, into []byte) error {
 	})
 }
 
-// step sends a request with its data, and reads the reply with its data. Every step may be repeated.
+// step sends a request with its data, and reads the reply with its data. It may be repeated.
 func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into []byte) (*wire.TransferReply, error) {
 	line, err := json.Marshal(q)
 	if err != nil {

@@ -23,7 +23,7 @@ agent or its node fails, another one continues its work.
 
 Nodes give out keys only through their unix socket. On another machine, use --api with an
 admin token, and --secrets with the files NAME.key and NAME.credentials of each repository.`,
-		Example: "  clade backup agent\n  clade backup agent --api https://n1:7772,https://n2:7772 --secrets /etc/clade",
+		Example: "  clade backup agent\n  clade backup agent --api https://10.0.0.1:7772 --secrets /etc/clade",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if t.addr != "" && !strings.HasPrefix(t.addr, "unix:") && a.SecretsDir == "" {
 				return cli.WrongUsage(cmd, "a remote agent needs --secrets")

@@ -25,7 +25,7 @@ import (
 
 const (
 	// otherAgentsWait is how long other agents get to claim a request after one has failed.
-	otherAgentsWait = 3 * time.Second
+	otherAgentsWait = 7 * time.Second
 	// claimWait is how long a request waits while no agent is known to exist.
 	claimWait = 15 * time.Second
 	// hungAgentWait is longer than an agent waits for a repository.
@@ -170,8 +170,10 @@ func (w *runWaiter) progress(ctx context.Context) (line string, busy bool) {
 		return bar(int(r.DoneBytes>>20), int(r.TotalBytes>>20), 30), true
 	}
 	all, _ := w.backups.Series(ctx) // the next request of wait reports a failure
-	ahead := func(x api.BackupSeries) bool { return x.Repository == w.series.Repository && x.Running != nil }
-	if slices.ContainsFunc(all, ahead) {
+	ahead := func(x api.BackupSeries) bool {
+		return x.Repository == w.series.Repository && x.ID != w.series.ID && x.Running != nil
+	}
+	if w.series.Running != nil || slices.ContainsFunc(all, ahead) {
 		return "waiting for other runs", true
 	}
 	return "waiting for an agent", false

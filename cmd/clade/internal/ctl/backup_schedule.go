@@ -27,7 +27,8 @@ whichever is the shortest with a count. Omitted counts are unchanged. If schedul
 the highest counts apply. --label and --all also cover future volumes, and a matching
 volume selects its whole group.
 
---off keeps the backups, but deletes the base snapshot, so a later backup is a full one.`,
+Once no schedule covers a volume, its backups stay, but its base snapshot is deleted, so
+a later backup is a full one.`,
 		Example: `  clade backup schedule db --to off --daily 7 --monthly 12
   clade backup schedule --all --to nas --hourly 24 --daily 7
   clade backup schedule db --to off --off
@@ -72,7 +73,7 @@ volume selects its whole group.
 	f.Uint16Var(&x.Keep.Daily, "daily", 0, "number of daily backups to retain")
 	f.Uint16Var(&x.Keep.Weekly, "weekly", 0, "number of weekly backups to retain")
 	f.Uint16Var(&x.Keep.Monthly, "monthly", 0, "number of monthly backups to retain")
-	f.BoolVar(&off, "off", false, "end the schedule; its backups stay until they are pruned")
+	f.BoolVar(&off, "off", false, "end the schedule")
 	cli.DryRunFlag(cmd, &dryRun, "run all checks and show the effects, but change nothing")
 	return cmd
 }
