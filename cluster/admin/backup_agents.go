@@ -14,6 +14,7 @@ import (
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
+	"clade/cluster/core/events"
 	"clade/cluster/core/groups"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -94,6 +95,40 @@ func (a *backupAgents) Record(ctx context.Context, c service.Stamped) error {
 	return err
 }
 
+// watch lets any agent continue the work of one that has stopped polling this node.
+func (a *backupAgents) watch(ctx context.Context) {
+	for poll.Sleep(ctx, agentSilenceMax/2) {
+		state, err := a.State(ctx)
+		if err != nil {
+			continue
+		}
+		for _, c := range a.releases(state, time.Now().UnixMilli()) {
+			_, _ = a.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: c}) // or in the next round
+		}
+	}
+}
+
+// releases returns commands that renew the abandoned claims with the time 0, so that they expire.
+func (a *backupAgents) releases(state *membership.State, nowMs int64) (commands []membership.Body) {
+	polls := a.recent(nil)
+	abandoned := func(c *membership.Claim, id string) bool {
+		here := c.Live(state, nowMs) && state.Node(c.Node).Name == a.s.opt.Config.Node
+		return here && nowMs-c.TimeMs > agentSilenceMax.Milliseconds() && !slices.Contains(polls[c.Agent].Running, id)
+	}
+	for _, x := range state.Backups().Series {
+		if abandoned(x.Claim, x.ID) {
+			run := membership.RunRef{Series: x.ID, Number: x.Number}
+			commands = append(commands, &membership.BackupProgress{RunRef: run})
+		}
+	}
+	for _, x := range state.Backups().Restores {
+		if !x.Ended && abandoned(x.Claim, fmt.Sprint(x.ID)) {
+			commands = append(commands, &membership.RestoreProgress{ID: x.ID, Attempt: x.Attempts, Claim: *x.Claim})
+		}
+	}
+	return commands
+}
+
 // syncedState returns a state whose series follow the schedules.
 func (a *backupAgents) syncedState(ctx context.Context) (*membership.State, error) {
 	state, err := a.State(ctx)
@@ -110,7 +145,7 @@ func (a *backupAgents) syncedState(ctx context.Context) (*membership.State, erro
 }
 
 func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowlevel.BackupWork, error) {
-	polls := a.recent(q)
+	a.recent(q)
 	state, err := a.syncedState(ctx)
 	if err != nil {
 		return nil, err
@@ -123,17 +158,10 @@ func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowle
 		out.Ancestors = append(out.Ancestors, report.UUIDText(id))
 	}
 	nowMs := time.Now().UnixMilli()
-	free := func(c *membership.Claim, id string) bool {
-		if !c.Live(state, nowMs) {
-			return true
-		}
-		here := state.Node(c.Node).Name == a.s.opt.Config.Node
-		return here && nowMs-c.TimeMs > agentSilenceMax.Milliseconds() && !slices.Contains(polls[c.Agent].Running, id)
-	}
 	// Only so few are offered that every agent has a free place for them.
 	open := slices.DeleteFunc(slices.Clone(b.Restores), func(x membership.BackupRestore) bool { return x.Ended })
 	for _, x := range open[:min(len(open), membership.RunsPerRepository)] {
-		if q.Request == 0 && free(x.Claim, fmt.Sprint(x.ID)) {
+		if q.Request == 0 && !x.Claim.Live(state, nowMs) {
 			out.Restores = append(out.Restores, x)
 		}
 	}
@@ -142,7 +170,7 @@ func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowle
 		limit := len(out.Runs) + offeredRuns
 		for _, x := range state.DueSeries(r.Name, nowMs) {
 			wanted := len(out.Runs) < limit && x.Request.ID == cmp.Or(q.Request, x.Request.ID)
-			if !wanted || !free(x.Claim, x.ID) {
+			if !wanted || x.Claim.Live(state, nowMs) {
 				continue
 			}
 			if kind := x.Due(nowMs); kind != membership.RunScheduled || !a.paused(ctx, state, x) {
@@ -178,6 +206,9 @@ func (a *backupAgents) report(ctx context.Context, q *lowlevel.BackupReport) (*m
 	if _, audited := body.(membership.Command); err != nil || !stamped || audited {
 		return nil, &api.Error{Code: api.CodeInvalid, Message: fmt.Sprintf("%.40q is not a valid report", q.Type)}
 	}
+	if failure, ok := c.(*membership.RepositoryFail); ok {
+		a.announce(ctx, failure)
+	}
 	err = a.Record(ctx, c)
 	begin, begins := c.(*membership.BackupBegin)
 	if err != nil || !begins {
@@ -188,6 +219,16 @@ func (a *backupAgents) report(ctx context.Context, q *lowlevel.BackupReport) (*m
 		return nil, err
 	}
 	return state.Backups().SeriesByID(begin.Series), nil
+}
+
+// announce records an event, unless the repository is already known to fail.
+func (a *backupAgents) announce(ctx context.Context, c *membership.RepositoryFail) {
+	if r, err := a.s.stateOrEmpty(ctx).Backups().Repository(c.Name); err == nil && r.Error == "" {
+		cause := events.OneLine(c.Error, membership.MaxBackupErrorBytes)
+		a.s.node.Said(api.Event{TimeMs: time.Now().UnixMilli(), Severity: api.SeverityWarning, Kind: api.EventBackup,
+			By: api.ByClade, Outcome: api.OutcomeFailed,
+			Message: "repository " + r.Name + " cannot be used " + cause})
+	}
 }
 
 func (a *backupAgents) set(ctx context.Context, run *membership.RunRef) (*lowlevel.BackupSets, error) {

@@ -52,6 +52,22 @@ func TestOnlyTheSocketGivesOutBackupSecrets(t *testing.T) {
 	}
 }
 
+func TestTheWorkOfADeadAgentIsOfferedAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the node to notice")
+	}
+	t.Parallel()
+	n := newStorageNode(t, nil)
+	n.expect("POST /v1/backup-repositories", `{"name":"nas","url":"/nas","key":"k"}`, 201)
+	n.expect("POST /v1/volumes", `{"name":"db","size_bytes":4194304}`, 201)
+	n.expect("POST /v1/backups", `{"repository":"nas","volume":"db"}`, 200)
+	id := must(n.r.State(t.Context())).Backups().Series[0].ID
+	n.expect("POST "+lowlevel.PathBackupReport,
+		`{"type":"backup_begin","body":{"series":"`+id+`","number":1,"agent":"dead","kind":"manual"}}`, 200, `"claim"`)
+	n.eventually("/v1/backup-series", `"newest":false},"request"`) // without "running"
+	n.expect("POST "+lowlevel.PathBackupWork, `{"agent":"other"}`, 200, id)
+}
+
 func TestMalformedBatchesOfBlocksAreRefused(t *testing.T) {
 	t.Parallel()
 	n := newStorageNode(t, nil)

@@ -73,6 +73,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 			})
 		}
 		s.wg.Go(func() { s.watchLoad(ctx) })
+		s.wg.Go(func() { s.agents.watch(ctx) })
 		return s, nil
 	})
 }

@@ -136,6 +136,7 @@ func TestAgentsNameAndRepairFaultsOfARepository(t *testing.T) {
 	first := strings.Fields(string(n.ok(nil, "backup create db")))[2]
 	s.check(os.Rename(s.work+"/nas", s.work+"/away"))
 	n.fails(nil, "backup create db", cli.Failed, "mounted")
+	s.await("n1", "events --kind backup", "cannot be used")
 	s.check(os.Rename(s.work+"/away", s.work+"/nas"))
 
 	s.check(os.Truncate(s.objects("part-*")[0], 100))

@@ -72,7 +72,9 @@ func printCreatedBackup(w io.Writer, x *api.BackupSeries) {
 		return
 	}
 	kind := "incremental"
-	if x.Full {
+	if x.Full && x.Group != "" {
+		kind = "full for at least one member"
+	} else if x.Full {
 		kind = "full"
 	}
 	fmt.Fprintf(w, "backed up %s@%s to %s: %s, %s read, %s uploaded\n", cmp.Or(x.Volume, x.Group),
