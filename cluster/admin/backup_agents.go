@@ -14,7 +14,6 @@ import (
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
-	"clade/cluster/core/events"
 	"clade/cluster/core/groups"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -224,10 +223,9 @@ func (a *backupAgents) report(ctx context.Context, q *lowlevel.BackupReport) (*m
 // announce records an event, unless the repository is already known to fail.
 func (a *backupAgents) announce(ctx context.Context, c *membership.RepositoryFail) {
 	if r, err := a.s.stateOrEmpty(ctx).Backups().Repository(c.Name); err == nil && r.Error == "" {
-		cause := events.OneLine(c.Error, membership.MaxBackupErrorBytes)
 		a.s.node.Said(api.Event{TimeMs: time.Now().UnixMilli(), Severity: api.SeverityWarning, Kind: api.EventBackup,
 			By: api.ByClade, Outcome: api.OutcomeFailed,
-			Message: "repository " + r.Name + " cannot be used " + cause})
+			Message: "repository " + r.Name + " cannot be used " + c.Error})
 	}
 }
 

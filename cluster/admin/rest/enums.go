@@ -19,6 +19,7 @@ var enums = map[string]string{
 	"Volume.health":         "healthy degraded receiving suspended down lost",
 	"Group.health":          "healthy degraded receiving suspended down lost closed",
 	"GroupSnapshot.kind":    "manual scheduled undo point",
+	"BackupRun.kind":        "scheduled manual delete verify",
 	"Origin.state":          "linked flattening cancelling independent",
 	"Operation.kind":        "copy flatten grow migrate drain retire evacuate replace rebuild rebalance",
 	"Operation.state":       "running blocked done failed cancelled",
