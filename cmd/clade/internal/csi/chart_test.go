@@ -22,6 +22,9 @@ func TestTheChartRendersWhatTheClusterNeeds(t *testing.T) {
 		{beta1 + serves + "v1beta2", "snapshotter:v8.4.0", "groupsnapshot.storage.k8s.io/v1beta2\n"},
 		{current, "snapshotter:v8.6.0", "groupsnapshot.storage.k8s.io/v1\n"},
 		{current + " --set sidecars.snapshotter=mirror/snapshotter:v8.3.0", "Error", "use v8.6.0"},
+		{"--set snapshotMetadata.enabled=true", "Error", "set snapshotMetadata.caCert"},
+		{"--set snapshotMetadata.enabled=true,snapshotMetadata.caCert=PEM", "caCert: UEVN", "csi-snapshot-metadata:",
+			"secretName: snapshot-metadata", "tokenreviews"},
 		{"--set api=https://n1:7772", "Error", "set both api and interface"},
 		{"--set api=https://n1:7772 --set interface={eth1,eth2}", `interface: "eth1,eth2"`},
 	} {

@@ -146,6 +146,7 @@ func (o *options) run(cmd *cobra.Command) error {
 		}
 		spec.RegisterControllerServer(server, c)
 		spec.RegisterGroupControllerServer(server, &groupController{cluster: id.cluster})
+		spec.RegisterSnapshotMetadataServer(server, &snapshotMetadata{cluster: id.cluster})
 	}
 	l, err := listen(socket)
 	if err != nil {

@@ -29,6 +29,8 @@ func (*identity) GetPluginCapabilities(context.Context, *spec.GetPluginCapabilit
 		{Type: &spec.PluginCapability_Service_{Service: &spec.PluginCapability_Service{Type: spec.PluginCapability_Service_CONTROLLER_SERVICE}}},
 		{Type: &spec.PluginCapability_Service_{Service: &spec.PluginCapability_Service{
 			Type: spec.PluginCapability_Service_GROUP_CONTROLLER_SERVICE}}},
+		{Type: &spec.PluginCapability_Service_{Service: &spec.PluginCapability_Service{
+			Type: spec.PluginCapability_Service_SNAPSHOT_METADATA_SERVICE}}},
 		{Type: &spec.PluginCapability_VolumeExpansion_{
 			VolumeExpansion: &spec.PluginCapability_VolumeExpansion{Type: spec.PluginCapability_VolumeExpansion_ONLINE}}},
 	}}, nil

@@ -42,6 +42,12 @@ groupSnapshots:
   className: clade
   deletionPolicy: Delete
 
+# Changed block tracking for backup applications. It needs the SnapshotMetadataService CRD, v1beta1.
+snapshotMetadata:
+  enabled: false
+  tlsSecret: snapshot-metadata # an existing TLS Secret for snapshot-metadata.NAMESPACE.svc
+  caCert: "" # the CA that signed it, as PEM
+
 controller:
   replicas: 2 # each runs on a different host
   nodeSelector: {}
@@ -56,4 +62,5 @@ sidecars:
   attacher: registry.k8s.io/sig-storage/csi-attacher:v4.9.0
   resizer: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
   snapshotter: "" # default: the release that matches groupSnapshots.apiVersion
+  snapshotMetadata: registry.k8s.io/sig-storage/csi-snapshot-metadata:v1.0.0
   registrar: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.14.0

@@ -60,7 +60,19 @@ spec:
             {{- if .Values.groupSnapshots.enabled }}, --feature-gates=CSIVolumeGroupSnapshot=true{{ end }}]
           volumeMounts:
             - {name: socket, mountPath: /csi}
+        {{- if (.Values.snapshotMetadata).enabled }}
+        - name: snapshot-metadata
+          image: {{ .Values.sidecars.snapshotMetadata }}
+          args: [--csi-address=/csi/csi.sock, --port=50051, --tls-cert=/tls/tls.crt, --tls-key=/tls/tls.key]
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+            - {name: tls, mountPath: /tls, readOnly: true}
+        {{- end }}
       volumes:
+        {{- if (.Values.snapshotMetadata).enabled }}
+        - name: tls
+          secret: {secretName: {{ .Values.snapshotMetadata.tlsSecret }} }
+        {{- end }}
         - name: socket
           emptyDir: {}
         - name: token

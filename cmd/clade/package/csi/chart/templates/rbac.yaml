@@ -43,6 +43,17 @@ rules:
   - apiGroups: [snapshot.storage.k8s.io]
     resources: [volumesnapshotcontents/status]
     verbs: [update, patch]
+  {{- if (.Values.snapshotMetadata).enabled }}
+  - apiGroups: [cbt.storage.k8s.io]
+    resources: [snapshotmetadataservices]
+    verbs: [get, list]
+  - apiGroups: [authentication.k8s.io]
+    resources: [tokenreviews]
+    verbs: [create]
+  - apiGroups: [authorization.k8s.io]
+    resources: [subjectaccessreviews]
+    verbs: [create]
+  {{- end }}
   {{- if .Values.groupSnapshots.enabled }}
   - apiGroups: [groupsnapshot.storage.k8s.io]
     resources: [volumegroupsnapshotclasses]
