@@ -18,6 +18,7 @@ var dryRunStories = map[string]struct {
 }{
 	"volumes":     {threeDisks, volumeStages},
 	"access":      {threeDisks, accessStages},
+	"restores":    {threeDisks, restoreStages},
 	"nodes":       {threeNodes, nodeStages},
 	"groups":      {threeDisks, groupStages},
 	"replication": {newSites, replicationStages},

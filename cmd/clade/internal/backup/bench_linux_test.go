@@ -28,15 +28,25 @@ func (s *synthetic) Read(_ context.Context, _ []Span, into []byte) error {
 	return nil
 }
 
-// backUpSynthetic backs up blocks that are half random bytes and half text.
-func (f *fixture) backUpSynthetic(size, stride uint64) *Result {
+// benchmarkFixture has blocks with random bytes in the first half, and rest in the second half.
+// Compression takes most of the time, so the rates depend on the data.
+func benchmarkFixture(b *testing.B, rest string) *fixture {
+	f := initialized(b, &Config{URL: b.TempDir()}, batchBlocks)
+	f.partBlocks = partBlocksMax
 	f.write(0, batchBlocks)
 	for block := range batchBlocks {
-		for text := f.blocks(block, 1)[BlockBytes/2:]; len(text) > 0; {
-			text = text[copy(text, fmt.Sprintf("order %d of customer %d; ", block, f.random.Uint64()%9999)):]
+		half := f.blocks(block, 1)[BlockBytes/2:]
+		if rest == "zeros" {
+			clear(half)
+		}
+		for rest == "text" && len(half) > 0 {
+			half = half[copy(half, fmt.Sprintf("order %d of customer %d; ", block, f.random.Uint64()%9999)):]
 		}
 	}
-	f.partBlocks = partBlocksMax
+	return f
+}
+
+func (f *fixture) backUpSynthetic(size, stride uint64) *Result {
 	f.row.Members = []Member{{Volume{Name: "db", Serial: "1", Snapshot: randomID(), Size: size},
 		&synthetic{size, stride, f.row.Number, f.image}}}
 	result, err := f.Run(f.t.Context(), f.job())
@@ -58,16 +68,20 @@ func measure(b *testing.B, bytes uint64, once func()) {
 }
 
 func BenchmarkFullBackup(b *testing.B) {
-	f := initialized(b, &Config{URL: b.TempDir()}, batchBlocks)
-	f.row.Full = true
-	measure(b, 1<<30, func() { f.backUpSynthetic(1<<30, 1) })
+	for _, rest := range []string{"random", "zeros", "text"} {
+		b.Run(rest, func(b *testing.B) {
+			f := benchmarkFixture(b, rest)
+			f.row.Full = true
+			measure(b, 256<<20, func() { f.backUpSynthetic(256<<20, 1) })
+		})
+	}
 }
 
 func BenchmarkRestore(b *testing.B) {
-	f := initialized(b, &Config{URL: b.TempDir()}, batchBlocks)
-	f.backUpSynthetic(1<<30, 1)
+	f := benchmarkFixture(b, "text")
+	f.backUpSynthetic(256<<20, 1)
 	discard := Target{Write: func(context.Context, []Span, []byte) error { return nil }}
-	measure(b, 1<<30, func() {
+	measure(b, 256<<20, func() {
 		_, err := f.Restore(b.Context(), f.series().Newest(), "db", discard)
 		must(b, err)
 	})
@@ -89,12 +103,12 @@ func (p *padded) list(ctx context.Context, series string, found func(string, int
 // BenchmarkIncrement changes a scattered 0.1 % of a fully written TiB.
 func BenchmarkIncrement(b *testing.B) {
 	const size = 1 << 40
-	f := initialized(b, &Config{URL: b.TempDir()}, batchBlocks)
+	f := benchmarkFixture(b, "zeros")
 	pad := &padded{store: f.store}
 	f.store = pad
 	x, err := f.begin(b.Context(), f.job())
 	must(b, err)
-	u := &uploader{run: x}
+	u := &uploader{run: x, indexedAt: time.Now()}
 	for block := uint64(0); block < size/BlockBytes; block += partBlocksMax {
 		name := x.newName("part")
 		pad.parts = append(pad.parts, x.path(name))

@@ -18,7 +18,6 @@ type Query struct {
 	Cluster       string // its name, or a prefix of its id
 	Series        string // a prefix of its id
 	Time          string // the newest backup at or before this time, or the name of a run
-	Exact         bool   // Time must be a backup's Stamp
 }
 
 // Matches reports whether a backup fits the query, whatever its time.
@@ -62,9 +61,7 @@ func ParseTime(text string) (time.Time, error) {
 // to several volumes, or if an unreadable manifest may be the right one.
 func Find(all []Series, q Query) (Backup, error) {
 	var limit time.Time
-	if runPattern.MatchString(q.Time) {
-		q.Exact = true
-	} else if q.Time != "" {
+	if q.Time != "" && !runPattern.MatchString(q.Time) {
 		var err error
 		if limit, err = ParseTime(q.Time); err != nil {
 			return Backup{}, err
@@ -118,7 +115,7 @@ func (q Query) search(s Series, limit time.Time) (found, unreadable Backup) {
 		switch {
 		case q.names(b) && (b.Unreadable || q.Matches(b)):
 			return b, Backup{}
-		case q.Exact || found.Run != "":
+		case runPattern.MatchString(q.Time) || found.Run != "":
 		case !limit.IsZero() && b.Time.After(limit):
 			unreadable = Backup{} // it is later still
 		case b.Unreadable:

@@ -44,6 +44,7 @@ type restoreMember struct {
 	contents [16]byte // marks the volume as this restore's
 	spec     api.VolumeSpec
 	volume   *api.Volume // nil until it exists
+	need     uint64      // free space; unknown for a volume that has part of its data
 	writer   *blocks.Writer
 }
 
@@ -182,6 +183,7 @@ func (r *restorer) run(ctx context.Context, j *restoreJob) error {
 	}
 	for _, m := range j.members {
 		if m.volume == nil {
+			m.need = m.DataBytes
 			if m.volume, err = createInAnySlot(ctx, c, m.spec); err != nil {
 				return r.t.explain(err)
 			}
@@ -220,7 +222,7 @@ func createInAnySlot(ctx context.Context, c *client.Client, spec api.VolumeSpec)
 
 func (r *restorer) fill(ctx context.Context, c *client.Client, b backup.Backup, m *restoreMember) (err error) {
 	if !m.Skipped {
-		m.writer, m.Skipped, err = blocks.Begin(ctx, c, m.volume.ID, m.contents, m.SizeBytes, m.DataBytes)
+		m.writer, m.Skipped, err = blocks.Begin(ctx, c, m.volume.ID, m.contents, m.SizeBytes, m.need)
 	}
 	if err != nil || m.Skipped {
 		return err
