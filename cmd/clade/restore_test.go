@@ -48,6 +48,8 @@ func TestASiteIsRestoredIntoAFreshCluster(t *testing.T) {
 	old.says("backup restore --group pg pg2", "as pg2-wal", "in group pg2")
 	old.says("backup restore web", "never overwrites", "[exit 5]")
 	old.says("backup prune --idle 0 --yes", "nothing to delete")
+	old.says("volume rename web www")
+	old.says("backup restore www copy", "was named web", "[exit 6]")
 	old.stop("n1")
 
 	old.says("backup list --from "+repository, "group pg", "db, wal", "volume web")
@@ -120,6 +122,6 @@ func TestADamagedGroupStaysClosedUnlessSalvaged(t *testing.T) {
 
 	n.says("backup schedule --group pg --off")
 	n.says("backup prune --yes", "nothing to delete")
-	n.says("backup prune --idle 0 --yes", "deleted the backups of group pg")
+	n.says("backup prune --idle 0 --yes", "wal, which still exists", "deleted the backups of group pg")
 	n.says("backup list", "has no backups")
 }

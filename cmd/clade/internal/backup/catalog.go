@@ -1,12 +1,15 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
 	"maps"
 	"slices"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Backup is a manifest without its layers and retained runs, and what is known about its state.
@@ -15,6 +18,8 @@ type Backup struct {
 	Expired    bool   // no longer retained, but not deleted yet
 	Damage     string // the first known fault
 	Unreadable bool   // only Series, Run and perhaps Time are known
+
+	successor string
 }
 
 // Series is the backups of one volume or group.
@@ -79,23 +84,56 @@ func (s Series) Newest() Backup {
 }
 
 // List returns one series, or all if id is empty. It checks that each object exists with its size.
-func (r *Repository) List(ctx context.Context, id string) (list []Series, err error) {
+func (r *Repository) List(ctx context.Context, id string) ([]Series, error) {
 	all, err := r.listAll(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		s, err := all[id].catalog(ctx, nil)
-		if err == nil && len(s.Damaged) > 0 { // a listing is not atomic, and may have overlapped a run
-			s, err = r.freshCatalog(ctx, id, nil)
-		}
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, s)
+	list := make([]Series, len(all))
+	readers, ctx := errgroup.WithContext(ctx)
+	readers.SetLimit(16)
+	for i, id := range slices.Sorted(maps.Keys(all)) {
+		readers.Go(func() (err error) {
+			list[i], err = all[id].catalog(ctx, nil)
+			if err == nil && len(list[i].Damaged) > 0 { // a listing is not atomic, and may have overlapped a run
+				list[i], err = r.freshCatalog(ctx, id, nil)
+			}
+			return err
+		})
 	}
+	if err := readers.Wait(); err != nil {
+		return nil, err
+	}
+	linkRecoveries(list)
 	return list, nil
 }
+
+// linkRecoveries sets the successors. A cluster that kept taking backups after a recovery has none,
+// because that recovery was a drill.
+func linkRecoveries(list []Series) {
+	var all []*Backup
+	for _, s := range list {
+		for i := range s.Backups {
+			all = append(all, &s.Backups[i])
+		}
+	}
+	slices.SortFunc(all, func(a, b *Backup) int { return a.Time.Compare(b.Time) })
+	successors, continued := map[string]string{}, map[string]bool{}
+	for _, b := range all {
+		continued[b.Cluster] = successors[b.Cluster] != ""
+		for _, ancestor := range b.Ancestors {
+			successors[ancestor] = b.Cluster
+		}
+	}
+	for _, b := range all {
+		if !continued[b.Cluster] {
+			b.successor = successors[b.Cluster]
+		}
+	}
+}
+
+// site returns the id of the backup's cluster, or of the cluster that was recovered from it.
+func (b Backup) site() string { return cmp.Or(b.successor, b.Cluster) }
 
 func (r *Repository) freshCatalog(ctx context.Context, id string, verdicts map[string]error) (Series, error) {
 	l, err := r.listSeries(ctx, id)
@@ -134,7 +172,7 @@ func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Serie
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && !kept, err == nil && readable[m.origin()]:
 			continue // just deleted, or only a repetition
-		case unreadable(err):
+		case l.unreadable(ctx, err):
 			b.Unreadable = true
 			note(manifestName(run), err)
 		case err != nil:
@@ -158,14 +196,17 @@ func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Serie
 	return s, nil
 }
 
-func unreadable(err error) bool { return errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewer) }
+// unreadable reports whether an error concerns only one manifest, which must not hide the others.
+func (l *listing) unreadable(ctx context.Context, err error) bool {
+	return err != nil && l.present(ctx) == nil
+}
 
 // retained returns the newest readable run, and the times of the unexpired backups that it lists.
 func (l *listing) retained(ctx context.Context) (newest string, times map[string]time.Time, err error) {
 	times = map[string]time.Time{}
 	for _, run := range slices.Backward(l.runs()) {
 		m, err := l.manifest(ctx, run)
-		if unreadable(err) {
+		if l.unreadable(ctx, err) {
 			continue
 		} else if err != nil {
 			return "", nil, err

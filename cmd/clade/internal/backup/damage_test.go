@@ -104,6 +104,9 @@ func TestAnUnreadableManifestIsNotSkipped(t *testing.T) {
 		must(t, err)
 		must(t, f.restore(b))
 	}
+	f.memory.hook = func(_, requested string) error { return map[string]error{name: errInjected}[requested] }
+	check("injected")
+	f.memory.hook = nil
 	f.memory.data[name] = []byte("garbage")
 	check("damaged")
 	delete(f.memory.data, name)

@@ -23,7 +23,7 @@ type Query struct {
 // Matches reports whether a backup fits the query, whatever its time.
 func (q Query) Matches(b Backup) bool {
 	return strings.HasPrefix(b.Series, q.Series) &&
-		(strings.HasPrefix(b.Cluster, q.Cluster) || b.ClusterName == q.Cluster) &&
+		(strings.HasPrefix(b.Cluster, q.Cluster) || b.successor == q.Cluster || b.ClusterName == q.Cluster) &&
 		(q.Group == "" || b.Group == q.Group) &&
 		(q.Volume == "" || b.Volume(q.Volume) != nil)
 }
@@ -78,7 +78,7 @@ func Find(all []Series, q Query) (Backup, error) {
 		if found.Run == "" {
 			continue
 		}
-		identity := found.Cluster
+		identity := found.site()
 		if v := found.Volume(q.Volume); v != nil {
 			identity += "/" + v.Serial
 		}

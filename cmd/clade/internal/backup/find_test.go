@@ -66,3 +66,16 @@ func TestSite(t *testing.T) {
 		}
 	}
 }
+
+func TestARecoveredClusterInheritsBackupsUnlessItIsADrill(t *testing.T) {
+	for lastDay, drill := range map[int]bool{2: false, 4: true} {
+		all := []Series{seriesOf("a", "old", "", "db/1", 1, lastDay), seriesOf("b", "new", "", "db/1", 3)}
+		all[1].Backups[0].Ancestors = []string{"old"}
+		linkRecoveries(all)
+		_, one := Find(all, Query{Volume: "db"})
+		_, _, site := Site(all, Query{}, time.Time{})
+		if (one != nil) != drill || (site != nil) != drill {
+			t.Errorf("drill %t: %v, %v", drill, one, site)
+		}
+	}
+}

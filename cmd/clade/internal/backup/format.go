@@ -58,6 +58,7 @@ type Manifest struct {
 	Series      string    `json:"series"`
 	Run         string    `json:"run"`
 	Cluster     string    `json:"cluster"`
+	Ancestors   []string  `json:"ancestors,omitempty"` // the cluster's ids before recoveries
 	ClusterName string    `json:"cluster_name,omitempty"`
 	Group       string    `json:"group,omitempty"`
 	Time        time.Time `json:"time"` // of the snapshot
@@ -75,6 +76,8 @@ type Retained struct {
 	Run     string    `json:"run"`
 	Time    time.Time `json:"time"`
 	Manual  bool      `json:"manual,omitempty"`
+	Final   bool      `json:"final,omitempty"` // the last backup of a volume that has left the group
+	Damaged bool      `json:"damaged,omitempty"`
 	Expired time.Time `json:"expired,omitzero"`
 }
 

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -153,7 +154,7 @@ func (r *Repository) continueSeries(ctx context.Context, series string, number u
 	}
 	m, err := l.manifest(ctx, committed)
 	if errors.Is(err, ErrDamaged) {
-		err = fmt.Errorf("%w: %w", ErrDiverged, err)
+		err = cmp.Or(r.present(ctx), fmt.Errorf("%w: %w", ErrDiverged, err))
 	}
 	return l, m, err
 }

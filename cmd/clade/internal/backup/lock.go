@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,7 +24,15 @@ func lockDate(previous, now time.Time, period time.Duration) time.Time {
 	return previous
 }
 
-func (x *run) renewsLocks() bool { return !x.lockUntil.Equal(x.previous.LockedUntil) }
+// renewsLocks reports whether the date has changed, or an expired backup is retained again.
+func (x *run) renewsLocks(m *Manifest) bool {
+	revived := func(old Retained) bool {
+		return !old.Expired.IsZero() && slices.ContainsFunc(m.Retained, func(b Retained) bool {
+			return b.Run == old.Run && b.Expired.IsZero()
+		})
+	}
+	return !x.lockUntil.Equal(x.previous.LockedUntil) || slices.ContainsFunc(x.previous.Retained, revived)
+}
 
 // extendLocks makes m.LockedUntil true for the older objects that its backups need (B20).
 func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
@@ -33,7 +42,8 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 	needed := nameSet{}
 	needed.add(m)
 	var names []string
-	if x.renewsLocks() {
+	renews := x.renewsLocks(m)
+	if renews {
 		names = append(names, markerName)
 		for _, b := range m.Retained {
 			if b.Run == m.Run || !b.Expired.IsZero() {
@@ -47,7 +57,7 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 		}
 	}
 	for name := range x.sizes { // the listing predates this run's own objects
-		if needed[name] && (x.renewsLocks() || x.uncommitted(name)) {
+		if needed[name] && (renews || x.uncommitted(name)) {
 			names = append(names, x.path(name))
 		}
 	}

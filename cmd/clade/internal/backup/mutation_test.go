@@ -29,6 +29,7 @@ func TestMutations(t *testing.T) {
 		"BACKUP_ADOPT_ABOVE":     "TestALateSweepDeletesNothingAdopted",
 		"BACKUP_STALE":           "TestSalvage",
 		"BACKUP_NO_FALLBACK":     "TestAnUnreadableManifestIsNotSkipped",
+		"BACKUP_FINAL":           "TestAVolumeThatLeavesAGroupKeepsABackup",
 		"BACKUP_GRACE":           "TestRetention",
 		"BACKUP_PINNED":          "TestRetention",
 		"BACKUP_EXTEND":          "TestLocksFollowRetention",

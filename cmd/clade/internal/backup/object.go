@@ -128,7 +128,7 @@ func (r *Repository) get(ctx context.Context, into *bytes.Buffer, name string, l
 		switch {
 		case err == nil:
 			return nil
-		case in.err == nil || badSector(in.err):
+		case in.err == nil || (attempt == 3 && badSector(in.err)):
 			return damaged(name, err)
 		case attempt == 3:
 			return fmt.Errorf("cannot read %s: %w", name, in.err)

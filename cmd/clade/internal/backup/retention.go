@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -14,12 +15,16 @@ const day = 24 * time.Hour
 type Keep struct{ Hourly, Daily, Weekly, Monthly int }
 
 // apply returns the list, oldest first, with surplus backups marked as expired. They leave the list
-// a day later, so that running restores can finish (B18).
+// a day later, so that restores can finish, and a mistaken schedule can be corrected (B18).
 func (k Keep) apply(list []Retained, now time.Time) (out []Retained) {
 	wanted := k.wanted(list)
+	// If a period's first backup is damaged, its first intact one stays too.
+	maps.Copy(wanted, k.wanted(slices.DeleteFunc(slices.Clone(list), func(b Retained) bool { return b.Damaged })))
 	for i, b := range list {
-		stays := k == Keep{} || b.Manual || wanted[b.Run] || i == len(list)-1
-		if !stays && b.Expired.IsZero() {
+		stays := k == Keep{} || b.Manual || b.Final || wanted[b.Run] || i == len(list)-1
+		if stays {
+			b.Expired = time.Time{}
+		} else if b.Expired.IsZero() {
 			b.Expired = now
 		}
 		inGrace := now.Sub(b.Expired).Abs() < day && !rule.Off("BACKUP_GRACE")
@@ -38,7 +43,7 @@ func (k Keep) wanted(list []Retained) map[string]bool {
 		first := map[int64]string{}
 		for _, b := range slices.Backward(list) {
 			at := period(b.Time.UTC())
-			if !b.Manual && b.Expired.IsZero() && (first[at] != "" || len(first) < count) {
+			if !b.Manual && (first[at] != "" || len(first) < count) {
 				first[at] = b.Run
 			}
 		}

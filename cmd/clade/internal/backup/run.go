@@ -37,6 +37,7 @@ type Job struct {
 	Committed string // the last committed run; empty in a new series
 
 	Cluster, ClusterName, Group string
+	Ancestors                   []string
 
 	Time      time.Time // of the snapshots
 	Members   []Member
@@ -97,6 +98,7 @@ func (r *Repository) Run(ctx context.Context, job Job) (*Result, error) {
 	}
 	m := Manifest{Version: Version, Series: job.Series, Cluster: job.Cluster, ClusterName: job.ClusterName,
 		Group: job.Group, Time: job.Time.UTC().Truncate(time.Millisecond), Manual: job.Manual}
+	m.Ancestors = job.Ancestors
 	for _, member := range job.Members {
 		v, err := x.volume(ctx, member, leftovers[member.Serial])
 		if err != nil {
@@ -105,17 +107,35 @@ func (r *Repository) Run(ctx context.Context, job Job) (*Result, error) {
 		m.Volumes = append(m.Volumes, v)
 	}
 	own := Retained{Run: x.result.Run, Time: m.Time, Manual: m.Manual}
-	m.Retained = job.Keep.apply(append(slices.Clone(x.previous.Retained), own), time.Now().UTC())
+	m.Retained = job.Keep.apply(append(x.history(ctx), own), time.Now().UTC())
 	if err := x.commit(ctx, &m); err != nil {
 		return nil, err
 	}
 	// Locks end in batches, so most sweeps of a locked series would be wasted requests.
-	if r.lock == 0 || x.renewsLocks() {
+	if r.lock == 0 || x.renewsLocks(&m) {
 		if err := x.sweep(ctx, &m); !errors.Is(err, ErrLocked) {
 			x.result.SweepError = err
 		}
 	}
 	return &x.result, nil
+}
+
+// history returns the retained backups, with what this run has learned about them.
+func (x *run) history(ctx context.Context) []Retained {
+	list := slices.Clone(x.previous.Retained)
+	for _, v := range x.previous.Volumes {
+		if !slices.ContainsFunc(x.job.Members, func(m Member) bool { return m.Serial == v.Serial }) {
+			list[len(list)-1].Final = !rule.Off("BACKUP_FINAL")
+		}
+	}
+	bad := func(o Object) bool { return x.fault(o) != nil }
+	if slices.ContainsFunc(x.previous.objects(), bad) {
+		for i := range list {
+			m, err := x.manifest(ctx, list[i].Run)
+			list[i].Damaged = err != nil || slices.ContainsFunc(m.objects(), bad) // in doubt, keep more
+		}
+	}
+	return list
 }
 
 // commit writes the manifest, now that all else is durable (B2), and has the cluster record it.

@@ -220,3 +220,65 @@ func TestUploadsKeepToTheRateLimit(t *testing.T) {
 		}
 	})
 }
+
+func TestACorrectedScheduleRevivesBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := inMemory(t, 8)
+		for _, hourly := range []int{9, 9, 1, 9, 9} {
+			f.row.Keep = Keep{Hourly: hourly}
+			f.backUp()
+			time.Sleep(20 * time.Hour)
+		}
+		f.restoreAll(5)
+	})
+}
+
+func TestARepairOutlivesItsDay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := twoBackups(t)
+		f.row.Keep = Keep{Monthly: 1}
+		delete(f.memory.data, f.memory.names("part")[0])
+		repair := f.backUp().Run
+		for range 3 {
+			time.Sleep(day)
+			f.backUp()
+		}
+		must(t, f.restore(Backup{Manifest: *f.manifest(repair)}))
+	})
+}
+
+func TestAVolumeThatLeavesAGroupKeepsABackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := inMemory(t, 8)
+		f.row.Group = "pg"
+		f.row.Keep = Keep{Daily: 1}
+		f.snapshot()
+		wal := f.row.Members[0]
+		wal.Name, wal.Serial = "wal", "2"
+		f.row.Members = append(f.row.Members, wal)
+		_, err := f.Run(t.Context(), f.job())
+		must(t, err)
+		for range 3 {
+			time.Sleep(day)
+			f.backUp()
+		}
+		chosen, _, err := Site([]Series{f.series()}, Query{}, time.Time{})
+		if err != nil || len(chosen) != 2 || chosen[0].Name() != "pg" || chosen[1].Name() != "wal" {
+			t.Fatalf("%+v, %v", chosen, err)
+		}
+	})
+}
+
+func TestDeletionWorksInAFullRepository(t *testing.T) {
+	f := twoBackups(t)
+	quota := len(f.memory.data)
+	f.memory.hook = func(request, _ string) error {
+		if request == "put" && len(f.memory.data) >= quota {
+			return ErrFull
+		}
+		return nil
+	}
+	_, err := f.Forget(t.Context(), f.job(), []string{f.series().Backups[0].Run})
+	must(t, err)
+	f.restoreAll(1)
+}

@@ -24,6 +24,9 @@ func Site(all []Series, q Query, since time.Time) (chosen []Choice, notes []stri
 	clusters := map[string]bool{}
 	for _, s := range all {
 		newest := s.Newest()
+		if len(s.Backups) == 0 {
+			notes = append(notes, fmt.Sprintf("series %s is left out: it has no finished backup", s.ID))
+		}
 		if newest.Run == "" && len(s.Backups) > 0 && strings.HasPrefix(s.ID, q.Series) {
 			unreadable = append(unreadable, Choice{s.Backups[0],
 				fmt.Errorf("series %s has no readable backup: %s", s.ID, s.Backups[0].Damage)})
@@ -38,15 +41,36 @@ func Site(all []Series, q Query, since time.Time) (chosen []Choice, notes []stri
 			b, err = newest, errors.Join(err, b.Err())
 		}
 		candidates = append(candidates, Choice{b, err})
-		clusters[fmt.Sprintf("--cluster %s (%s)", b.Cluster, b.ClusterName)] = true
+		candidates = append(candidates, s.formerMembers(b, since)...)
+		clusters[fmt.Sprintf("--cluster %s (%s)", b.site(), b.ClusterName)] = true
 	}
 	if len(clusters) > 1 {
 		return nil, nil, refusal.New("choose "+strings.Join(slices.Sorted(maps.Keys(clusters)), " or "),
 			"the repository has backups of several clusters")
 	}
 	slices.SortStableFunc(candidates, func(a, b Choice) int { return b.Time.Compare(a.Time) })
-	chosen, notes = supersede(candidates)
-	return append(chosen, unreadable...), notes, nil
+	chosen, superseded := supersede(candidates)
+	return append(chosen, unreadable...), append(notes, superseded...), nil
+}
+
+// formerMembers returns the last backup of each volume that had left a group before a backup.
+func (s Series) formerMembers(last Backup, since time.Time) (former []Choice) {
+	seen := map[string]bool{}
+	for _, b := range slices.Backward(s.Backups) {
+		if b.Run > last.Run {
+			continue
+		}
+		for _, v := range b.Volumes {
+			if !seen[v.Serial] && b.Run != last.Run && !b.Time.Before(since) {
+				alone := b
+				alone.Group, v.Group = "", ""
+				alone.Volumes = []Volume{v}
+				former = append(former, Choice{Backup: alone})
+			}
+			seen[v.Serial] = true
+		}
+	}
+	return former
 }
 
 // supersede gives each volume and name to the first candidate that has it. A volume that is still in

@@ -44,8 +44,9 @@ func (x *run) sweep(ctx context.Context, m *Manifest) error {
 			return fmt.Errorf("nothing was deleted, because the backup of %s is unreadable: %w", stamp(b.Time), err)
 		}
 	}
+	_, committed, _ := splitName(m.Run)
 	for name := range l.sizes {
-		if _, number, _ := splitName(name); number >= x.job.Number && !rule.Off("BACKUP_LOWER_RUNS") {
+		if _, number, _ := splitName(name); number >= committed && !rule.Off("BACKUP_LOWER_RUNS") {
 			needed[name] = true
 		}
 	}
@@ -102,7 +103,14 @@ func (r *Repository) Forget(ctx context.Context, job Job, runs []string) (*Resul
 	m.Retained = slices.DeleteFunc(slices.Clone(m.Retained), func(b Retained) bool {
 		return slices.Contains(runs, b.Run)
 	})
-	if err := x.commit(ctx, &m); err != nil {
+	shortened := m
+	err = x.commit(ctx, &m)
+	// To make space, repeat the committed run's sweep without these backups. No later run builds
+	// on them. If the commit fails again, they show as damaged until the deletion is repeated.
+	if errors.Is(err, ErrFull) && x.sweep(ctx, &shortened) == nil {
+		err = x.commit(ctx, &m)
+	}
+	if err != nil {
 		return nil, err
 	}
 	x.result.SweepError = x.sweep(ctx, &m)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -126,6 +127,8 @@ type catalog struct {
 	writable bool
 }
 
+var wholeSeriesID = regexp.MustCompile(`^[0-9a-f]{16}$`)
+
 // open lists the repository. It opens it for writing if that is wanted and allowed.
 func (f *backupSource) open(ctx context.Context, t *Target, write bool) (c *catalog, err error) {
 	c = &catalog{}
@@ -145,7 +148,11 @@ func (f *backupSource) open(ctx context.Context, t *Target, write bool) (c *cata
 	if c.Repository, err = backup.Open(ctx, config); err != nil {
 		return nil, err
 	}
-	if c.series, err = c.List(ctx, ""); err != nil {
+	only := ""
+	if wholeSeriesID.MatchString(f.query.Series) {
+		only = f.query.Series
+	}
+	if c.series, err = c.List(ctx, only); err != nil {
 		return nil, err
 	}
 	for id, row := range c.rows {
@@ -218,15 +225,36 @@ func (t *Target) backupRows(ctx context.Context) (map[string]api.BackupSeries, e
 // find returns the readable backup that a query selects.
 func (c *catalog) find(q backup.Query, warn func(string)) (backup.Backup, error) {
 	b, err := backup.Find(c.series, q)
+	if refusal.CodeOf(err) == refusal.NotFound {
+		err = cmp.Or(c.renamed(q), err)
+	}
 	if err := cmp.Or(err, b.Err()); err != nil {
 		return b, LocalError(err)
 	}
 	for _, s := range c.series {
-		if len(s.Backups) > 0 && s.Newest().Run == "" && q.Series == "" {
-			warn(fmt.Sprintf("series %s is unreadable, and may hold a newer backup: %s", s.ID, s.Backups[0].Damage))
+		if len(s.Backups) == 0 || s.ID == b.Series || q.Series != "" {
+			continue
+		}
+		if last := s.Backups[len(s.Backups)-1]; last.Unreadable && (s.Newest().Run == "" || q.Matches(s.Newest())) {
+			warn(fmt.Sprintf("series %s may hold a newer backup, which is unreadable: %s", s.ID, last.Damage))
 		}
 	}
 	return b, nil
+}
+
+// renamed returns an error with the name that a volume had at the time of the wanted backup, or nil.
+func (c *catalog) renamed(q backup.Query) error {
+	for _, s := range c.series {
+		if q.Volume == "" || (c.rows[s.ID].Volume != q.Volume && s.Newest().Name() != q.Volume) {
+			continue
+		}
+		b, err := backup.Find([]backup.Series{s}, backup.Query{Time: q.Time, Cluster: q.Cluster, Series: q.Series})
+		if err == nil && b.Group == "" && !b.Unreadable {
+			return cli.Refuse(refusal.NotFound, fmt.Sprintf("Ask for %s@%s instead.", b.Name(), b.Stamp()),
+				"%s was named %s when it was backed up", q.Volume, b.Name())
+		}
+	}
+	return nil
 }
 
 // interruptible lets a command clean up after the first signal. The second one ends the process,

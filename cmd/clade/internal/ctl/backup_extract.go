@@ -19,7 +19,8 @@ import (
 
 const (
 	salvageUsage  = "skip damaged data, and list the ranges that are missing"
-	salvageAdvice = "Choose another backup, or add --salvage to get the remaining data."
+	salvageAdvice = "Choose another backup, or add --salvage to get the remaining data.\n" +
+		"To find all damage and have the next backup repair it: clade backup verify"
 )
 
 // restoredVolume is the result of backup restore and backup extract for one volume.

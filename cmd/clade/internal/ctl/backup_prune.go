@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -11,7 +10,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -93,11 +91,10 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 	if named && len(selected) > 1 {
 		return nil, cli.UsageError("--series %s matches several series; give the whole id", f.query.Series)
 	}
-	owner := backup.Query{Cluster: cmp.Or(f.query.Cluster, status.Cluster)}
 	for _, s := range selected {
 		newest := s.Newest()
 		_, active := c.rows[s.ID]
-		foreign := newest.Run != "" && !owner.Matches(newest)
+		foreign := newest.Run != "" && newest.Cluster != status.Cluster && f.query.Cluster == ""
 		ageKnown := len(s.Backups) > 0 && !s.Backups[len(s.Backups)-1].Unreadable
 		switch {
 		case named && active:
@@ -108,8 +105,17 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		case active || foreign:
 		case !ageKnown && !named:
 			warn(cmd, fmt.Sprintf("the age of series %s is unknown, so only --series deletes it", s.ID))
-		case f.idle == 0 || time.Since(newest.Time) >= f.idle:
+		case f.idle > 0 && time.Since(newest.Time) < f.idle:
+		case len(idle) > 0 && idle[0].ClusterName == f.query.Cluster && idle[0].Cluster != newest.Cluster:
+			return nil, cli.UsageError("several clusters are named %s; give --cluster %s or --cluster %s",
+				f.query.Cluster, idle[0].Cluster, newest.Cluster)
+		default:
 			idle = append(idle, c.describe(s))
+			for _, v := range newest.Volumes {
+				if live, err := findVolume(status, v.Name); err == nil && live.Serial == v.Serial {
+					warn(cmd, fmt.Sprintf("series %s holds backups of %s, which still exists", s.ID, v.Name))
+				}
+			}
 		}
 	}
 	return idle, nil

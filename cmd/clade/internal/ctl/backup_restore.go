@@ -218,10 +218,11 @@ func (f *restoreFlags) runAll(ctx context.Context, cmd *cobra.Command, jobs []*r
 		if j.err = cmp.Or(j.err, context.Cause(ctx)); j.err == nil {
 			j.err = r.run(ctx, j)
 		}
-		if j.err != nil {
-			continue
-		}
 		for _, m := range j.members {
+			if j.err != nil {
+				m.printGaps(w) // a repeated command may skip this volume
+				continue
+			}
 			done = append(done, m.restoredVolume)
 			m.print(w)
 		}

@@ -192,7 +192,7 @@ func (r *restorer) run(ctx context.Context, j *restoreJob) error {
 		m.Layout = m.volume.Layout
 		m.Access = m.volume.Access
 		if err := r.fill(ctx, c, j.backup, m); err != nil {
-			next := "Repeat the command to try again, or delete the volume."
+			next := "To try again, restore the backup of " + m.Time + " under the same name. Or delete the volume."
 			if errors.Is(err, backup.ErrDamaged) {
 				next = salvageAdvice
 			}
