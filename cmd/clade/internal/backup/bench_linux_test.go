@@ -117,8 +117,9 @@ func BenchmarkIncrement(b *testing.B) {
 			must(b, u.writeIndex(b.Context()))
 		}
 	}
-	must(b, x.commit(b.Context(), &Manifest{Version: Version, Series: testSeries, Retained: []Retained{{Run: x.result.Run}},
-		Volumes: []Volume{{Name: "db", Serial: "1", Snapshot: "base", Size: size, Layers: u.layers}}}))
+	must(b, x.commit(b.Context(), &Manifest{Version: Version, Series: testSeries,
+		Retained: []Retained{{Run: x.result.Run}},
+		Volumes:  []Volume{{Name: "db", Serial: "1", Snapshot: "base", Size: size, Layers: u.layers}}}))
 	var result *Result
 	measure(b, size/1000, func() { result = f.backUpSynthetic(size, 1000) })
 	b.ReportMetric(float64(result.ReadBytes)/(size/1000), "read/changed")

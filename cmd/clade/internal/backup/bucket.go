@@ -48,7 +48,7 @@ func newBucket(c Config) (*bucket, error) {
 	case s3utils.CheckValidBucketName(name) != nil || dir == "." || (dir != "" && !fs.ValidPath(dir)):
 		return nil, errors.New("invalid bucket or directory name; the form is s3://BUCKET/DIR")
 	case err != nil || endpoint.Host == "" || (endpoint.Scheme != "https" && endpoint.Scheme != "http"):
-		return nil, errors.New("an S3 repository needs --endpoint with the server's URL, such as https://s3.example.com")
+		return nil, errors.New("an S3 repository needs --endpoint with a URL, such as https://s3.example.com")
 	case endpoint.User != nil || endpoint.RawQuery != "" || strings.Trim(endpoint.Path, "/") != "":
 		return nil, errors.New("--endpoint takes only a scheme, a host and a port")
 	case c.AccessKey == "" || c.SecretKey == "":

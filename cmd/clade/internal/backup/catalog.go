@@ -34,7 +34,7 @@ type Series struct {
 
 func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-// Stamp returns the text that selects this backup in NAME@TIME. It is the run if the time is unknown.
+// Stamp returns the text that selects this backup in NAME@TIME: its time, or else its run.
 func (b Backup) Stamp() string {
 	if b.Time.IsZero() {
 		return b.Run
@@ -42,7 +42,7 @@ func (b Backup) Stamp() string {
 	return stamp(b.Time)
 }
 
-// Name returns the name of the group, or else of the volume. It is empty if the backup is unreadable.
+// Name returns the name of the group, or else of the volume. An unreadable backup has none.
 func (b Backup) Name() string {
 	if b.Group != "" || len(b.Volumes) == 0 {
 		return b.Group

@@ -168,3 +168,15 @@ func FuzzPart(f *testing.F) {
 		}
 	})
 }
+
+func TestNothingIsDeletedWhileAManifestIsUnreadable(t *testing.T) {
+	f := twoBackups(t)
+	name := f.memory.names("manifest")[0]
+	f.memory.data[name][40] ^= 1
+	f.snapshot()
+	result, err := f.Run(t.Context(), f.job())
+	must(t, err)
+	wantError(t, result.SweepError, ErrDamaged)
+	f.memory.data[name][40] ^= 1
+	f.restoreAll(3)
+}

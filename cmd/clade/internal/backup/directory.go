@@ -20,7 +20,7 @@ import (
 // directory is a store in a file system. Objects are encrypted, so the umask decides their mode.
 type directory string
 
-// create makes only the last directory of the path, because a missing parent may be a missing mount.
+// create makes only the last directory, because a missing parent may be a missing mount.
 func (d directory) create() error {
 	err := os.Mkdir(string(d), 0o777)
 	if errors.Is(err, fs.ErrExist) {

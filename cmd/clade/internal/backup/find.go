@@ -99,7 +99,8 @@ func Find(all []Series, q Query) (Backup, error) {
 		return Backup{}, refusal.New("choose "+strings.Join(slices.Sorted(maps.Values(choices)), " or "),
 			"the repository has backups of several volumes or groups named %q", name)
 	case doubt.Run != "" && !rule.Off("BACKUP_NO_FALLBACK"):
-		return Backup{}, fmt.Errorf("%s; the newest readable backup before it is %s@%s", doubt.Damage, name, best.Stamp())
+		return Backup{}, fmt.Errorf("%s; the newest readable backup before it is %s@%s",
+			doubt.Damage, name, best.Stamp())
 	}
 	return best, nil
 }

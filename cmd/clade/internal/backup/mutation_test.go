@@ -15,7 +15,7 @@ func TestMutations(t *testing.T) {
 		"BACKUP_DURABLE":         "TestModel",
 		"BACKUP_COMMIT_FIRST":    "TestModel",
 		"BACKUP_LOWER_RUNS":      "TestModel",
-		"BACKUP_UNREADABLE":      "TestModel",
+		"BACKUP_UNREADABLE":      "TestNothingIsDeletedWhileAManifestIsUnreadable",
 		"BACKUP_ZEROS":           "TestModel",
 		"BACKUP_ADOPT_SAME":      "TestModel",
 		"BACKUP_FULL":            "TestModel",

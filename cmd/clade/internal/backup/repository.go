@@ -36,7 +36,7 @@ type store interface {
 	put(ctx context.Context, name string, p *payload, lockUntil time.Time) error
 	// get returns fs.ErrNotExist for a missing object.
 	get(ctx context.Context, name string) (io.ReadCloser, error)
-	// list reports the objects of one series, or of all if it is empty. It may report other objects.
+	// list reports the objects of one series, or of all if it is empty. It may report others too.
 	list(ctx context.Context, series string, found func(name string, bytes int64)) error
 	// delete succeeds if the object is missing.
 	delete(ctx context.Context, name string) error

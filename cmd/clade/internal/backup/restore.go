@@ -19,7 +19,7 @@ const restoreWorkers = 3
 
 // Target receives a volume. It must read as zeros to begin with.
 type Target struct {
-	// Write stores data in rising spans. It is called concurrently, and for each block at most once.
+	// Write stores data in rising spans. It is called concurrently, and at most once per block.
 	Write    func(ctx context.Context, spans []Span, data []byte) error
 	Salvage  bool // skip damaged parts
 	Progress func(Progress)

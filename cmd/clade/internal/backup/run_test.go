@@ -81,7 +81,8 @@ func TestAnInterruptedRunIsResumed(t *testing.T) {
 		f.restoreAll(0)
 		result, err := f.Run(t.Context(), f.job())
 		must(t, err)
-		if data := f.series().Newest().Volumes[0].DataBytes; result.ReadBytes != 48*BlockBytes || data != 80*BlockBytes {
+		data := f.series().Newest().Volumes[0].DataBytes
+		if result.ReadBytes != 48*BlockBytes || data != 80*BlockBytes {
 			t.Fatalf("read %d of %d bytes, although four parts were indexed", result.ReadBytes, data)
 		}
 		f.restoreAll(1)

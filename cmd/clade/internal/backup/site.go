@@ -73,7 +73,7 @@ func (s Series) formerMembers(last Backup, since time.Time) (former []Choice) {
 	return former
 }
 
-// supersede gives each volume and name to the first candidate that has it. A volume that is still in
+// supersede gives each volume and name to the first candidate that has it. A volume still in
 // a group comes from the group's backup, because the members must be consistent with each other.
 func supersede(candidates []Choice) (chosen []Choice, notes []string) {
 	grouped := map[[2]string]bool{}

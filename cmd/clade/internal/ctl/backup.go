@@ -200,7 +200,9 @@ func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config
 	}
 	secrets := &api.BackupSecrets{}
 	if t.addr == "" || f.keyFile == "" {
-		secrets, err = ask(t, func(c *client.Client) (*api.BackupSecrets, error) { return c.Backups().Secrets(ctx, f.from) })
+		secrets, err = ask(t, func(c *client.Client) (*api.BackupSecrets, error) {
+			return c.Backups().Secrets(ctx, f.from)
+		})
 		if err != nil {
 			return config, err
 		}
@@ -242,7 +244,7 @@ func (c *catalog) find(q backup.Query, warn func(string)) (backup.Backup, error)
 	return b, nil
 }
 
-// renamed returns an error with the name that a volume had at the time of the wanted backup, or nil.
+// renamed returns an error with the name that a volume has in the wanted backup, or nil.
 func (c *catalog) renamed(q backup.Query) error {
 	for _, s := range c.series {
 		if q.Volume == "" || (c.rows[s.ID].Volume != q.Volume && s.Newest().Name() != q.Volume) {

@@ -83,7 +83,7 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	}
 	switch info, err := os.Lstat(file); {
 	case file == "" || file == cli.StandardStream || (err == nil && !info.Mode().IsRegular()):
-		return cli.UsageError("%q: the image must be a regular file, because it is sparse and written out of order", file)
+		return cli.UsageError("%q: the image must be a regular file, because it is written out of order", file)
 	case err == nil && !f.force:
 		return cli.Refuse(refusal.Exists, "Choose another name, or add --force.", "%s exists", file)
 	}

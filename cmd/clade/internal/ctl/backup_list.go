@@ -126,7 +126,7 @@ func (s listedSeries) printDamage(w io.Writer) {
 	}
 }
 
-// selected returns the series that the query matches, by name. A volume's name also matches a group.
+// selected returns the series that the query matches. A volume's name also matches a group.
 func (c *catalog) selected(q backup.Query) (list []backup.Series, _ error) {
 	asGroup := backup.Query{Group: cmp.Or(q.Group, q.Volume), Cluster: q.Cluster, Series: q.Series}
 	matches := func(b backup.Backup) bool { return q.Matches(b) || asGroup.Matches(b) }
@@ -249,7 +249,9 @@ func (t *Target) verifySeries(cmd *cobra.Command, c *catalog, s backup.Series) (
 	}
 	if c.writable && c.continues(s.ID) {
 		change := api.BackupSeriesUpdate{Damage: &api.BackupDamage{Backups: damaged, Newest: s.NeedsRepair()}}
-		err := t.do(func(c *client.Client) error { return errorOf(c.Backups().UpdateSeries(cmd.Context(), s.ID, change)) })
+		err := t.do(func(c *client.Client) error {
+			return errorOf(c.Backups().UpdateSeries(cmd.Context(), s.ID, change))
+		})
 		if err != nil {
 			warn(cmd, "the cluster has not recorded the result: "+err.Error())
 		} else if s.NeedsRepair() {

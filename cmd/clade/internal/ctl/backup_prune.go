@@ -39,7 +39,7 @@ longer writes them. --series deletes one idle series of any age, even an unreada
 func (f *pruneFlags) prune(cmd *cobra.Command, t *Target) error {
 	switch {
 	case f.byURL():
-		return cli.UsageError("--from needs the name of a repository, because only a cluster knows which series are idle")
+		return cli.UsageError("--from needs a repository's name, because only a cluster knows which series are idle")
 	case f.idle < 0:
 		return cli.UsageError("--idle cannot be negative")
 	case f.query.Series != "" && !cmd.Flags().Changed("idle"):
@@ -50,7 +50,8 @@ func (f *pruneFlags) prune(cmd *cobra.Command, t *Target) error {
 		return err
 	}
 	if !c.writable {
-		return cli.Fail(cli.Refused, "See: clade backup repository list", "repository %s is read-only or suspended", f.from)
+		return cli.Fail(cli.Refused, "See: clade backup repository list",
+			"repository %s is read-only or suspended", f.from)
 	}
 	idle, err := f.choose(cmd, t, c)
 	if err != nil {

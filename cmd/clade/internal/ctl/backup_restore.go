@@ -68,7 +68,9 @@ is complete. After a failure, repeat the command: finished volumes are skipped.`
 	fl.BoolVar(&f.claims, "claims", false, "print Kubernetes manifests for the volumes that held claims")
 	fl.StringVar(&f.driver, "driver-name", "csi.clade", "with --claims: the name of the CSI driver")
 	fl.StringVar(&f.storageClass, "storage-class", "", "with --claims: the storage class (default: the recorded one)")
-	return f.confirmation.add(cmd)
+	f.confirmation.add(cmd)
+	fl.Lookup("dry-run").Usage = "show what would be restored, without checking the data or the space for it"
+	return cmd
 }
 
 func (f *restoreFlags) many() bool { return f.all || len(f.labels) > 0 }

@@ -95,7 +95,8 @@ func (r *restorer) check(ctx context.Context, j *restoreJob) error {
 		if err != nil && refusal.CodeOf(err) != refusal.NotFound {
 			return err
 		}
-		if err == nil && !slices.Equal(slices.Sorted(slices.Values(g.Volumes)), slices.Sorted(slices.Values(j.names()))) {
+		members := slices.Sorted(slices.Values(j.names()))
+		if err == nil && !slices.Equal(slices.Sorted(slices.Values(g.Volumes)), members) {
 			return cli.Refuse(refusal.Exists, "Choose another name.", "group %s exists with other members", j.group)
 		}
 	}
@@ -117,7 +118,7 @@ func (r *restorer) checkMember(ctx context.Context, j *restoreJob, m *restoreMem
 		// In the same cluster, a host may still know the old address as the original volume.
 		return r.fit(ctx, m, m.Name == m.Source && status.Cluster != j.backup.Cluster)
 	}
-	exists := cli.Refuse(refusal.Exists, "A restore never overwrites a volume. Choose another name, or delete it first.",
+	exists := cli.Refuse(refusal.Exists, "A restore never overwrites a volume. Choose another name, or delete it.",
 		"volume %s exists", m.Name)
 	if v.CopyOf != hex.EncodeToString(m.contents[:]) {
 		return exists
