@@ -23,6 +23,7 @@ type largeLab struct {
 	mover
 	marks []int64 // offsets all over the volume, outside the range of the load
 	load  *verifyingLoad
+	lost  int // leases that are accounted for
 }
 
 func newLargeLab(t *testing.T, disks int) *largeLab {
@@ -70,25 +71,31 @@ func (c *largeLab) leasesLost() (n int) {
 	return n
 }
 
-// step does something, waits until the cluster is healthy, and checks the data. It returns how many
-// leases were lost meanwhile.
-func (c *largeLab) step(name string, do func()) (lost int) {
+// step does something, waits until the cluster is healthy, and checks the data.
+func (c *largeLab) step(name string, do func()) {
 	c.t.Helper()
-	began, before := time.Now(), c.leasesLost()
+	began := time.Now()
 	do()
 	c.ended()
 	c.load.progress(50)
 	c.checkMarks(1)
-	lost = c.leasesLost() - before
-	c.t.Logf("step %s: %s, %d leases lost", name, time.Since(began).Round(100*time.Millisecond), lost)
-	return lost
+	c.t.Logf("step %s: %s", name, time.Since(began).Round(100*time.Millisecond))
 }
 
-// calmStep is a step without a fault. Only a long run has the machine to itself, so only there a
-// lost lease is Clade's fault.
+// calmStep is a step without a fault.
 func (c *largeLab) calmStep(name string, do func()) {
 	c.t.Helper()
-	if lost := c.step(name, do); lost > 0 && *long {
+	c.step(name, do)
+	c.keptLeases(name)
+}
+
+// keptLeases checks that no further lease was lost. Only a long run has the machine to itself, so
+// only there a lost lease is Clade's fault.
+func (c *largeLab) keptLeases(name string) {
+	c.t.Helper()
+	lost := c.leasesLost() - c.lost
+	c.lost += lost
+	if lost > 0 && *long {
 		c.t.Errorf("%s: %d leases were lost without a fault", name, lost)
 	}
 }
@@ -110,12 +117,14 @@ func TestTheLifeOfALargeVolume(t *testing.T) {
 	}
 	t.Parallel()
 	c, size := newLargeLab(t, rounds(2, 12)), int64(rounds(tib/8, 100*tib))
+	c.lost = c.leasesLost()
 	c.run("volume create large --slot 1 --layout 2+1 --size %d --extent 32GiB", size) // the default at 100 TiB
 	c.l.Spec.Slots = 1
 	for i := range int64(rounds(8, 40)) {
 		c.writeMarks(size - markBytes - i*(size/41&^4095))
 	}
 	c.load = startLoad(t, c.h, c.l, 1, func(cfg *load.RunConfig) { cfg.Clients, cfg.Depth = 2, 1 })
+	c.keptLeases("creation")
 
 	c.calmStep("snapshot", func() { c.run("snapshot create large@first") })
 	c.calmStep("send", func() {
@@ -148,6 +157,7 @@ func TestTheLifeOfALargeVolume(t *testing.T) {
 		c.writeMarks(gib, 2*gib)
 		must(t, c.l.Do(FaultRestart, node))
 	})
+	c.lost = c.leasesLost()
 	c.calmStep("disk replacement", c.replaceDisk)
 	c.calmStep("scrub", func() {
 		found, err := c.l.Scrub(within(t, ample), 1)
@@ -167,6 +177,7 @@ func TestTheLifeOfALargeVolume(t *testing.T) {
 			t.Errorf("disk %d still has %d MiB allocated", d.ID, d.UsedMiB)
 		}
 	}
+	c.keptLeases("deletion")
 	for _, node := range c.l.NodeNames() {
 		text, err := c.l.Metrics(within(t, ample), node)
 		must(t, err)
