@@ -23,9 +23,12 @@ First set MTU 9000 on all switch ports of the SAN, and then on the nodes. 'on' i
 unless jumbo frames pass between the storage nodes. Volumes stay online, and hosts at
 MTU 1500 keep working. Before you lower the MTU again, run 'clade jumbo-frames off'.`,
 		Example:   "  clade jumbo-frames on",
-		Args:      cli.Args(cobra.MatchAll(cobra.MaximumNArgs(1), cobra.OnlyValidArgs)),
+		Args:      cli.Args(cobra.MaximumNArgs(1)),
 		ValidArgs: []string{"on", "off"},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cobra.OnlyValidArgs(cmd, args) != nil {
+				return cli.WrongUsage(cmd, "%q: write on or off", args[0])
+			}
 			var change api.Settings
 			if len(args) == 1 {
 				change.JumboFrames = args[0]
