@@ -70,8 +70,10 @@ func TestReadCredentials(t *testing.T) {
 	for text, valid := range map[string]bool{
 		"export AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY='s3cret='": true,
 		"[default]\n" + profile + "[other]\naws_access_key_id = x":     true,
-		"[a]\n" + profile + "[b]\n" + profile:                          false,
-		"s3cret":                                                       false,
+		"\ufeff" + profile: true,
+		"AWS_ACCESS_KEY_ID=id # a\nAWS_SECRET_ACCESS_KEY='s3cret=' # b": true,
+		"[a]\n" + profile + "[b]\n" + profile:                           false,
+		"s3cret":                                                        false,
 	} {
 		file := t.TempDir() + "/file"
 		must(t, os.WriteFile(file, []byte(text), 0o600))

@@ -7,9 +7,12 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"filippo.io/age"
+
+	"clade/cluster/local/datadir"
 )
 
 // No error in this file may quote a file's contents.
@@ -19,7 +22,8 @@ func readSecret(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, err := io.ReadAll(io.LimitReader(f, 1<<20))
+	raw, err := io.ReadAll(io.LimitReader(f, 1<<20))
+	text, _ := datadir.Text(raw)
 	return string(text), errors.Join(err, f.Close())
 }
 
@@ -68,8 +72,8 @@ func ReadCredentials(file string) (access, secret string, err error) {
 		text, _, _ = strings.Cut(profile, "\n[")
 	}
 	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(strings.TrimPrefix(line, "export "), "=")
-		value = strings.Trim(strings.TrimSpace(value), `"'`)
+		name, value, _ := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "export "), "=")
+		value = settingValue(value)
 		switch strings.ToLower(strings.TrimSpace(name)) {
 		case "aws_access_key_id":
 			if access != "" {
@@ -85,4 +89,16 @@ func ReadCredentials(file string) (access, secret string, err error) {
 			"AWS_SECRET_ACCESS_KEY=SECRET", file)
 	}
 	return access, secret, nil
+}
+
+var trailingComment = regexp.MustCompile(`\s+[#;].*`)
+
+// settingValue returns the value of a setting without its quotes, and without a comment after it.
+func settingValue(text string) string {
+	text = strings.TrimSpace(text)
+	if strings.HasPrefix(text, `"`) || strings.HasPrefix(text, "'") {
+		value, _, _ := strings.Cut(text[1:], text[:1])
+		return value
+	}
+	return trailingComment.ReplaceAllString(text, "")
 }
