@@ -34,8 +34,8 @@ func (g *group) unite(ctx context.Context, settings membership.Link) error {
 		if links == nil {
 			return nil, nil, errNotReplicated
 		}
-		// If a failover comes before the replicas have followed, the other site groups them too, and
-		// has to arrive at the same id.
+		// If a failover comes before the replicas have followed, the other site groups them too,
+		// and has to arrive at the same id.
 		lowest := slices.MinFunc(links, func(a, b *membership.Link) int { return bytes.Compare(a.ID[:], b.ID[:]) })
 		settings.Group = membership.LinkGroup{ID: lowest.ID, Members: uint8(len(linked))}
 		members := slices.Concat(linked, fresh)
@@ -78,7 +78,9 @@ func rowsBeside(st *membership.State, volumes []raid.VolumeID, member *membershi
 }
 
 func except(volumes, others []raid.VolumeID) []raid.VolumeID {
-	return slices.DeleteFunc(slices.Clone(volumes), func(vol raid.VolumeID) bool { return slices.Contains(others, vol) })
+	return slices.DeleteFunc(slices.Clone(volumes), func(vol raid.VolumeID) bool {
+		return slices.Contains(others, vol)
+	})
 }
 
 // rowsWithout returns a group's rows after some members have left, which stops their links, and the
@@ -113,7 +115,7 @@ func (s *Service) RemoveMembers(ctx context.Context, id membership.GroupID, volu
 	g := x.group
 	leaving := linksOf(g.st, volumes)
 	if leaving == nil || len(except(volumes, g.volumes)) > 0 {
-		return false, refusal.WithCode(refusal.NotFound, refusal.New("see "+refusal.Command("group", "show", g.row.Name),
+		return false, refusal.WithCode(refusal.NotFound, refusal.New("see clade group list",
 			"not all of these volumes are members of group %s", g.row.Name))
 	}
 	err = g.regroup(ctx, leaving[0].Peer, func(st *membership.State) ([]raid.VolumeID, []membership.Link, error) {

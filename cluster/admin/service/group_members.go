@@ -56,7 +56,7 @@ func working(x *api.Replication) bool {
 	return x.Role == api.RolePrimary && (created || x.State == api.ReplicationIdle || x.State == api.ReplicationSending)
 }
 
-// checkGroupable refuses volumes whose own links cannot continue in a group that replicates to peer.
+// checkGroupable refuses volumes whose links cannot continue in a group that replicates to peer.
 func checkGroupable(st *Status, volumes []*report.VolumeStatus, peer string) error {
 	for _, v := range volumes {
 		x := v.Replication
