@@ -290,7 +290,7 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 // serve does not count, or the others would follow it around.
 func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Volume,
 	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
-	if v.Placed == o.ID || nowNs-h.LeadNs < handoffHoldMinNs {
+	if v.Placed == o.ID || beingSalvaged(v) || nowNs-h.LeadNs < handoffHoldMinNs {
 		return nil, ""
 	}
 	for i := range s.Nodes {
@@ -303,6 +303,13 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) &&
 			p.mayGet(h, v, n, own, nowNs)
 	}), "that node owns fewer volumes"
+}
+
+// beingSalvaged reports whether a volume was forced, and still has too few disks in sync. Only its
+// owner knows which blocks the stale disks have missed. Another node would mark far more as lost.
+func beingSalvaged(v *membership.Volume) bool {
+	d := v.Data
+	return (len(d.GoneForGood) > 0 || (d.Holes && d.Short())) && !rule.Off("FORCE_STAYS")
 }
 
 // overloaded reports whether a node serves at least two volumes more than one that could take them.

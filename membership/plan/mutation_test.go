@@ -29,6 +29,7 @@ func TestMutations(t *testing.T) {
 		"STALL_NOT_SAN":   "TestAStallIsNotBlamedOnTheSAN",
 		"HEAD_START":      "TestVolumesInUseGetAHeadStart",
 		"REPEAT_BACKLOG":  "TestTakeoversInTheLogAreNotRepeated",
+		"FORCE_STAYS":     "TestAForcedVolumeIsNotHandedOffForBalance",
 		"IN_USE_FIRST":    "TestVolumesInUseAreTakenOverFirst",
 		"WAVE_PENDING":    "TestRebalancingDoesNotOvershoot",
 

@@ -167,7 +167,7 @@ func (n *NodeHealth) cleanFrom(o *NodeHealth, path int, nowNs int64) bool {
 func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
 	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	w := p.weak.of(o.ID)
-	if w == nil || w.why == "" || nowNs < w.nextNs {
+	if w == nil || w.why == "" || nowNs < w.nextNs || beingSalvaged(v) {
 		return nil, ""
 	}
 	own := sanOf(h, o.ID, nowNs)
