@@ -5,9 +5,12 @@ package blockdev
 import (
 	"context"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
+	"clade/aoe"
+	"clade/aoe/initiator"
 	"clade/cluster/local/drives"
 	"clade/cmd/clade/internal/cli"
 )
@@ -21,8 +24,9 @@ func (d *Device) Hidden(ctx context.Context) bool {
 	defer s.close()
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	found, err := s.Scan(ctx, s.ports[0].MAC(), d.Address.Shelf, d.Address.Slot)
-	return err == nil && len(found) == 0
+	// A query for the exact address would be answered even after a detach.
+	found, err := s.Scan(ctx, s.ports[0].MAC(), aoe.ShelfWildcard, d.Address.Slot)
+	return err == nil && !slices.ContainsFunc(found, func(f initiator.Found) bool { return f.Shelf == d.Address.Shelf })
 }
 
 // FlushAoE removes the AoE driver's device for an address unless it is in use, and reports whether
