@@ -24,7 +24,7 @@ const lags = (r) => r.lag_seconds > r.alert_seconds;
  */
 const lagText = (r) => (r.empty ? "no data" : r.lag_seconds < -5 ? "unknown" : duration(r.lag_seconds * 1000));
 /** @param {api.Replication} r */
-const farSide = (r) => [r.peer_volume || r.peer_group, r.peer || "a removed peer"].filter(Boolean).join(" on ");
+const farSide = (r) => [r.peer_volume || r.peer_group, r.peer || "its previous peer"].filter(Boolean).join(" on ");
 /**
  * The members of a group are replicated together, so their dialogs act on the group.
  * @param {Volume} v

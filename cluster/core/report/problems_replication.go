@@ -177,7 +177,7 @@ func FarSide(r *api.Replication) string {
 			far = "group " + r.PeerGroup
 		}
 	}
-	return far + " on " + cmp.Or(r.Peer, "a removed peer")
+	return far + " on " + cmp.Or(r.Peer, "its previous peer")
 }
 
 // NearSide names the local side of a link, as in "e7.1" or "group vm1".

@@ -164,6 +164,12 @@ func printReplication(line fieldPrinter, x *api.Replication) {
 	if x.PeerName != "" && x.PeerName != x.Volume {
 		line("", "its name on %s is %s", x.Peer, x.PeerName)
 	}
+	if x.IntervalSeconds == 0 && x.Message == "" { // the link has ended, and has no settings
+		line("", "%s; lag %s", replicationState(x), lagText(x))
+		line("", "it keeps %d hourly, %d daily and %d weekly",
+			x.Retention.Hourly, x.Retention.Daily, x.Retention.Weekly)
+		return
+	}
 	line("", "%s; lag %s, alert at %s", replicationState(x), lagText(x),
 		report.SecondsText(float64(x.AlertSeconds)))
 	if x.Message != "" {
