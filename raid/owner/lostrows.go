@@ -39,5 +39,10 @@ func (o *Owner) recordLostStep() {
 // many blocks. Hosts rarely write two blocks of a row simultaneously, so they could not restore
 // such a row otherwise. A block map avoids the row instead, because its own blocks need redundancy.
 func (e *encoder) writesBesideHoles(v *raid.Volume) bool {
-	return v.Holes || (v.LostRows > 0 && !e.mapped && len(v.Dests) == 0 && !rule.Off("LOST_WRITABLE"))
+	if v.Holes || v.LostRows == 0 {
+		return v.Holes
+	}
+	// During a rebuild, a single passing read error would make an intact row look lost.
+	steady := len(v.Dests) == 0 && len(v.InSync()) == len(v.Members)
+	return steady && !e.mapped && !rule.Off("LOST_WRITABLE")
 }
