@@ -209,7 +209,10 @@ func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 		if l.pulling != nil {
 			info.DoneBytes = l.pulling.doneBytes.Load()
 		}
-		info.setTrouble(cmp.Or(l.pullErr, l.regroupErr))
+		if info.Group == nil { // otherwise the primary has to regroup, which a stall would prevent
+			info.setTrouble(l.regroupErr)
+		}
+		info.setTrouble(l.pullErr)
 	})
 }
 

@@ -50,10 +50,11 @@ func replicatedSeparately(v *report.VolumeStatus) bool {
 	return v.Replication != nil && v.Replication.Group == ""
 }
 
-// working reports whether a primary's replica exists, and can follow a change of its group.
+// working reports whether a primary's replica can follow a change of its group. One that is in its
+// first transfer would delay the recovery points of the others.
 func working(x *api.Replication) bool {
-	created := x.State == api.ReplicationStarting && x.PeerVolume != ""
-	return x.Role == api.RolePrimary && (created || x.State == api.ReplicationIdle || x.State == api.ReplicationSending)
+	return x.Role == api.RolePrimary && !x.Empty &&
+		(x.State == api.ReplicationIdle || x.State == api.ReplicationSending)
 }
 
 // checkGroupable refuses volumes whose links cannot continue in a group that replicates to peer.
@@ -101,10 +102,22 @@ func (r *Replication) unite(ctx context.Context, name string) {
 	_, _, _ = r.Start(ctx, ref, spec)
 }
 
-// shrinkable reports whether a replicated group can continue without some of its members.
-func shrinkable(st *Status, g *api.Group) bool {
-	x := g.Replication
-	return membership.CapRegroup.At(st.Cluster.FeatureLevel) && x != nil && working(x) && !x.Empty
+// shrinkable reports whether volumes are part of a group's recovery points, and its replication can
+// continue without them. Their own links may be in any state.
+func shrinkable(st *Status, g *api.Group, leaving []raid.VolumeID) bool {
+	var leaves, stays bool
+	for _, v := range membersOf(st, g) {
+		switch x := v.Replication; {
+		case x == nil || x.Group == "" || x.Membership != "":
+		case slices.Contains(leaving, v.ID):
+			leaves = true
+		case !working(x):
+			return false
+		default:
+			stays = true
+		}
+	}
+	return leaves && stays && membership.CapRegroup.At(st.Cluster.FeatureLevel)
 }
 
 // removeMembers takes volumes out of a shrinkable group, and returns warnings for the operator.

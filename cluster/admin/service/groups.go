@@ -140,7 +140,7 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	}
 	var warnings []string
 	switch id := membership.GroupID(g.ID); {
-	case len(change.Remove) > 0 && shrinkable(st, g) && checkRemovable(st, g, volumes) != nil:
+	case g.Closed == "" && len(change.Remove) > 0 && shrinkable(st, g, volumes):
 		warnings, err = s.service.Replication.removeMembers(ctx, st, g, volumes)
 	case len(change.Remove) > 0:
 		if err = checkRemovable(st, g, volumes); err == nil || change.Force {
