@@ -691,6 +691,7 @@ func firstTerms(n int) (out []NodeTerm) {
 
 func TestAForcedVolumeIsNotHandedOffForBalance(t *testing.T) {
 	w := newWorld(t, 3, 3)
+	w.State.FeatureLevel = MaxFeatureLevel
 	d := w.State.Volume(1).Data
 	w.Must(1, &Force{Vol: 1, Epoch: d.Epoch, Ver: d.Ver, Gone: d.Disks()[1:]})
 	w.want("3/0/0", "handoff v2 n2, handoff v3 n3")
