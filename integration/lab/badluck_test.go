@@ -12,6 +12,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
 	"clade/integration/wait"
+	"clade/raid"
 )
 
 // mishap is the failure that a procedure of docs/recovery.md recovers from.
@@ -20,8 +21,8 @@ type mishap struct {
 	spec    Spec
 	happens func(*dialogue)
 	stops   string // this node is stopped before the commands are typed
-	lossy   bool   // what was written meanwhile is lost
-	alone   bool   // no drill: the page's messages assume a single volume
+	// besides does what the page asks for without showing the command, after each step.
+	besides func(*drill, step)
 }
 
 var mishaps = []mishap{
@@ -51,9 +52,9 @@ var mishaps = []mishap{
 		must(d.t, d.l.AwaitCopies(within(d.t, ample)))
 		must(d.t, d.l.LoseDirectories("n1"))
 	}},
-	{heading: "Salvage a volume that lost too many disks", lossy: true, alone: true, happens: func(d *dialogue) {
+	{heading: "Salvage a volume that lost too many disks", besides: (*drill).salvageTheRest, happens: func(d *dialogue) {
 		n := &numbered{t: d.t, c: clientOf(d.t, openHost(d.t, d.l), d.l, 1), may: make([][]uint64, numberedBlocks)}
-		d.t.Cleanup(n.load(1)) // otherwise disk 2 misses nothing, and is taken back at once
+		defer n.load(1)() // otherwise disk 2 misses nothing, and is taken back at once
 		loseTooMany(n, d.l, "n1", "n2", "n3")
 		d.l.emptyDisk(d.t, "n3", 1)
 	}},
@@ -62,14 +63,61 @@ var mishaps = []mishap{
 		writeOldTable(d.t, d.l.diskPath("n1", 0))
 		must(d.t, d.l.Do(FaultRestart, "n1"))
 	}},
-	{heading: "Remove a stale MAC mask", alone: true, spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
-		d.run("host", "initiator mask -i eth1 e7.1 --add 02:00:00:00:00:09")
-	}},
+	{heading: "Remove a stale MAC mask", spec: Spec{Nodes: 1, Layout: "1+0"}, happens: func(d *dialogue) {
+		for _, address := range append([]string{"e7.1"}, drillAddresses...) {
+			d.run("host", "initiator mask -i eth1 "+address+" --add 02:00:00:00:00:09")
+		}
+	}, besides: (*drill).unmaskTheRest},
+}
+
+// drillAddresses are those of the volumes that makeHistory creates.
+var drillAddresses = []string{"e7.2", "e7.3", "e7.4", "e7.9"}
+
+func (d *drill) unmaskTheRest(s step) {
+	if command := strings.TrimPrefix(s.commands[0], "clade "); strings.HasPrefix(command, "initiator mask") {
+		d.powerCut()
+		awaitVolumes(d.t, d.l)
+		for _, address := range drillAddresses {
+			d.on("host", strings.Replace(command, "e7.1", address, 1))
+		}
+	}
+}
+
+// salvageTheRest forces the other volumes as status advises. Their stale disk has missed no write,
+// so they must lose nothing.
+func (d *drill) salvageTheRest(s step) {
+	if !strings.HasPrefix(s.commands[0], "clade volume force") {
+		d.restoreFirstVolume()
+		return
+	}
+	status, err := d.l.AskNode(d.t.Context(), "n1")
+	must(d.t, err)
+	for _, v := range status.Volumes[1:] {
+		if v.Forcing == nil || v.Forcing.Needless {
+			continue
+		}
+		text, err := d.try("n1", "volume force "+v.Name+" --confirm "+v.Name)
+		if d.t.Log(text); err != nil {
+			d.clade("volume force " + v.Name + " --old-data")
+		}
+	}
+	d.remount()
+}
+
+// restoreFirstVolume overwrites the lost data, which status must report despite power failures.
+func (d *drill) restoreFirstVolume() {
+	must(d.t, Await(within(d.t, ample), d.l, "the count of lost data", func(s *NodeStatus) bool {
+		return len(s.Volumes) > 0 && s.Volumes[0].Scrub.Lost > 0 && s.Volumes[0].Scrub.Left == 0
+	}))
+	d.powerCut()
+	d.awaitSymptom("**Symptom:** `has lost up to`")
+	must(d.t, d.c.WriteAt(within(d.t, ample), make([]byte, numberedBlocks*raid.BlockBytes), 0))
+	d.clade("volume scrub vol1")
 }
 
 // TestRecoveryProcedures causes the failure of each procedure in docs/recovery.md. The program must
 // report the symptom, and after the steps the cluster must be healthy and hold the same data.
-// Most procedures are also drills: see drill_test.go.
+// Each procedure is also a drill: see drill_test.go.
 func TestRecoveryProcedures(t *testing.T) {
 	page, _, _ := strings.Cut(manualPage(t, "docs/recovery.md"), "\n## Special cases\n")
 	sections := strings.Split(page, "\n## ")[1:]
@@ -134,9 +182,12 @@ func (m *mishap) comesTrue(t *testing.T, section string) {
 	d.c = clientOf(t, openHost(t, d.l), d.l, 1)
 	same := writeData(t, d.c)
 	drill := &drill{dialogue: d}
-	if !m.alone {
-		drill.makeHistory()
-		d.afterStep = drill.secondFailure
+	drill.makeHistory()
+	d.afterStep = func(s step) {
+		drill.secondFailure(s)
+		if m.besides != nil {
+			m.besides(drill, s)
+		}
 	}
 	m.happens(d)
 	d.awaitSymptom(section)
@@ -145,12 +196,10 @@ func (m *mishap) comesTrue(t *testing.T, section string) {
 	}
 	d.play(stepsOf(section))
 	must(t, Await(within(t, ample), d.l, "health", func(s *NodeStatus) bool {
-		return IsHealthy(drill.spec(), s) || (m.lossy && len(s.Volumes[0].InSync) == d.l.Spec.Nodes)
+		return IsHealthy(drill.spec(), s)
 	}))
 	same()
-	if !m.alone {
-		drill.continueWork()
-	}
+	drill.continueWork()
 }
 
 // dataAt is where writeData writes, beyond all other load.

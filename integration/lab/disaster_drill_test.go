@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 
 // A siteDrill is a pair of sites with a history, which suffers a disaster and a second failure.
 // It knows what each volume must contain. With -lab.long, each site has three nodes and the default
-// layout, and loses one of them too.
+// layout, and loses one of them too. The disks of dr are then nearly full.
 type siteDrill struct {
 	t        *testing.T
 	prod, dr *site
@@ -58,6 +59,9 @@ func newSiteDrill(t *testing.T) *siteDrill {
 	d.prod.run("replication sync --peer dr")
 	for _, name := range []string{"db", "os", "prod-os", "removed", "deleted"} {
 		d.dr.run("volume attach %s --everybody", name)
+	}
+	if *long {
+		fillDisks(t, d.dr.l, func(command string) { d.dr.run("%s", command) }, 9)
 	}
 	return d
 }
@@ -227,4 +231,75 @@ func TestSiteDrillAttackOnThePrimary(t *testing.T) {
 	d.asPreviewed(d.dr, "promote --peer prod --force", "already the primary.*exit 0")
 	d.dr.run("group snapshot prod-vm afterwards")
 	d.serves(d.dr, "after repeating the failover")
+}
+
+func newLongSiteDrill(t *testing.T) *siteDrill {
+	if !*long {
+		t.Skip("takes a minute: -lab.long")
+	}
+	t.Parallel()
+	return newSiteDrill(t)
+}
+
+// The replica's site loses power while a volume joins the group. The failover is then that for a
+// group which has lost a member, and the first site is replaced by a new cluster.
+func TestSiteDrillRegroupAndReplaceTheFirstSite(t *testing.T) {
+	d := newLongSiteDrill(t)
+	before := d.prod.linkBytes()
+	d.prod.run("group add vm db")
+	must(t, d.dr.l.Do(FaultPowerLoss, AllNodes))
+	must(t, d.dr.l.Do(FaultRestart, AllNodes))
+	d.awaitState(d.dr, api.ReplicationIdle)
+	d.awaitState(d.prod, api.ReplicationIdle)
+	d.prod.run("replication sync --group vm")
+	if sent := d.prod.linkBytes() - before; sent > 3*mib/2 { // that much of db is written
+		t.Errorf("adding a replicated volume has transferred %d bytes", sent)
+	}
+	d.write(d.prod, 2*mib)
+	d.prod.run("replication sync --group vm")
+	spec := d.prod.l.Spec
+	must(t, d.prod.l.Down())
+
+	point := slices.Max(groupPoint.FindAllString(d.dr.run("group snapshots prod-vm"), -1))
+	d.dr.run("replication stop --group prod-vm")
+	d.dr.run("group delete prod-vm --yes")
+	for _, name := range []string{"db", "prod-os"} {
+		d.asPreviewed(d.dr, "promote "+name+" --force --at "+point, "is primary.*exit 0")
+	}
+	d.serves(d.dr, "after the failover")
+	d.write(d.dr, 3*mib)
+
+	d.dr.run("peer remove prod")
+	fresh := newSite(t, newLab(t, Spec{Shelf: spec.Shelf, Slots: -1, Connect: d.dr.l.Spec.Name}), 20)
+	fresh.run("%s --name dr", strings.TrimPrefix(d.dr.run("peer invite --name prod"), "clade "))
+	d.dr.run("replication start db --to prod")
+	d.dr.run("replication sync db")
+	d.loseANode(d.dr)
+	d.asPreviewed(d.dr, "demote db", "exit 0")
+	d.asPreviewed(fresh, "promote --peer dr", "No writes were lost.*exit 0")
+	fresh.run("volume attach db --everybody")
+	fresh.holds(20, d.data["db"], "in the new cluster")
+}
+
+// The replicas are resynced, verified and cloned while their site lacks a node.
+func TestSiteDrillRepairVerifyAndClone(t *testing.T) {
+	d := newLongSiteDrill(t)
+	d.write(d.prod, 2*mib)
+	d.asPreviewed(d.dr, "resync db", "exit 0")
+	d.loseANode(d.dr)
+	d.awaitState(d.dr, api.ReplicationIdle)
+	d.prod.run("replication sync --peer dr")
+	d.says(d.dr, "replication verify --peer prod", "identical.*identical.*exit 0")
+	must(t, d.dr.l.Do(FaultRestart, "n2"))
+	awaitVolumes(t, d.dr.l)
+	cloned := maps.Clone(d.data)
+	point := slices.Max(groupPoint.FindAllString(d.dr.run("group snapshots prod-vm"), -1))
+	d.dr.run("group clone prod-vm@%s drill", point)
+	d.dr.run("volume clone db drill-db")
+	d.write(d.prod, 0)
+	d.prod.run("replication sync --peer dr")
+	d.dr.holds(d.slot(d.dr, "drill-db"), cloned["db"], "the clone")
+	d.dr.holds(d.slot(d.dr, "drill-prod-os"), cloned["os"], "the group's clone")
+	d.asPreviewed(d.dr, "promote --peer prod --force", "exit 0")
+	d.serves(d.dr, "after the drill")
 }

@@ -2,9 +2,11 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"testing"
 
 	"clade/aoe/initiator"
 )
@@ -13,6 +15,7 @@ import (
 // history, a second failure during the procedure, and work that continues afterwards.
 type drill struct {
 	*dialogue
+	console   string // the node on which commands are run; default: n1
 	host      *Host
 	random    *rand.ChaCha8
 	volumes   []*drillVolume
@@ -36,7 +39,7 @@ const (
 )
 
 // makeHistory adds a thin and a thick volume in a group, their snapshots and a clone. It also
-// deletes a snapshot, so that later writes reuse blocks.
+// deletes a snapshot, so that later writes reuse blocks, and nearly fills the disks.
 func (d *drill) makeHistory() {
 	d.host = openHost(d.t, d.l)
 	d.random = rand.NewChaCha8([32]byte{})
@@ -51,7 +54,17 @@ func (d *drill) makeHistory() {
 	d.add("volume clone thin@before", "clone", thin.data)
 	d.write()
 	d.clade("snapshot delete thin@deleted --yes")
-	awaitVolumes(d.t, d.l)
+	fillDisks(d.t, d.l, d.clade, 9)
+}
+
+// fillDisks creates a thick volume that leaves only a percentage of the capacity free.
+func fillDisks(t *testing.T, l *Lab, clade func(string), percent uint64) {
+	awaitVolumes(t, l)
+	s, err := l.AskNode(t.Context(), l.Nodes[0].Name)
+	must(t, err)
+	sizeMiB := (s.Capacity.FreeBytes - s.Capacity.UsableBytes*percent/100) / mib
+	clade(fmt.Sprintf("volume create ballast --slot 9 --size %dMiB", sizeMiB))
+	awaitVolumes(t, l)
 }
 
 // secondFailure cuts the power of all nodes after a step that starts a node or changes a disk. That
@@ -61,6 +74,10 @@ func (d *drill) secondFailure(s step) {
 	if !strings.Contains(commands, service) && !strings.Contains(commands, "clade disk ") {
 		return
 	}
+	d.powerCut()
+}
+
+func (d *drill) powerCut() {
 	must(d.t, d.l.Do(FaultPowerLoss, AllNodes))
 	must(d.t, d.l.Do(FaultRestart, AllNodes))
 	must(d.t, AwaitLeases(within(d.t, ample), d.l))
@@ -85,20 +102,34 @@ func (d *drill) continueWork() {
 // spec returns the lab's shape, including the drill's volumes.
 func (d *drill) spec() Spec {
 	spec := d.l.Spec
-	spec.Slots += len(d.volumes)
+	spec.Slots += len(d.volumes) + 1 // and the ballast
 	return spec
 }
 
 func (d *drill) clade(command string) {
 	d.t.Helper()
-	if text, err := d.try("n1", command); err != nil {
-		d.t.Fatalf("clade %s: %v\n%s", command, err, text)
+	d.on(cmp.Or(d.console, "n1"), command)
+}
+
+func (d *drill) on(node, command string) string {
+	d.t.Helper()
+	text, err := d.try(node, command)
+	if err != nil {
+		d.t.Fatalf("%s# clade %s: %v\n%s", node, command, err, text)
+	}
+	return text
+}
+
+// remount opens the volumes with new MACs, because a rewind fences the hosts that had them open.
+func (d *drill) remount() {
+	for i, v := range d.volumes {
+		v.client = clientOf(d.t, d.host, d.l, uint8(d.l.Spec.Slots+1+i))
 	}
 }
 
 // add runs a command that creates a volume with the given contents in the next slot.
 func (d *drill) add(command, name string, data []byte) *drillVolume {
-	slot := d.spec().Slots + 1
+	slot := d.spec().Slots
 	d.clade(fmt.Sprintf("%s %s --slot %d", command, name, slot))
 	v := &drillVolume{name, clientOf(d.t, d.host, d.l, uint8(slot)), bytes.Clone(data)}
 	d.volumes = append(d.volumes, v)
