@@ -145,8 +145,7 @@ func (x *run) forget(ctx context.Context, job backup.Job) (*backup.Result, error
 }
 
 func (x *run) backUp(ctx context.Context, job backup.Job) (*backup.Result, error) {
-	var sets lowlevel.BackupSets
-	err := persist(ctx, func() error { return x.agent.post(ctx, lowlevel.PathBackupSet, x.ref, &sets) })
+	sets, err := x.sets(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("cannot take the snapshot: %w", err)
 	}
@@ -181,6 +180,18 @@ func (x *run) backUp(ctx context.Context, job backup.Job) (*backup.Result, error
 		return x.commit(ctx, r, taken)
 	}
 	return x.repository.Run(ctx, job)
+}
+
+// sets has the run's set taken. The cluster waits only seconds for a volume that is failing over.
+func (x *run) sets(ctx context.Context) (sets lowlevel.BackupSets, err error) {
+	const attempts = 3
+	for range attempts {
+		err = persist(ctx, func() error { return x.agent.post(ctx, lowlevel.PathBackupSet, x.ref, &sets) })
+		if !api.HasCode(err, api.CodeConflict) {
+			break
+		}
+	}
+	return sets, err
 }
 
 func (x *run) member(ctx context.Context, set *membership.Set, m membership.SetMember) (out backup.Member, _ error) {
