@@ -170,6 +170,7 @@ func (x *run) backUp(ctx context.Context, job backup.Job) (*backup.Result, error
 	k := x.Series.Keep
 	job.Keep = backup.Keep{Hourly: int(k.Hourly), Daily: int(k.Daily), Weekly: int(k.Weekly), Monthly: int(k.Monthly)}
 	job.Cluster, job.ClusterName = x.work.Cluster, x.work.ClusterName
+	job.Ancestors = x.work.Ancestors
 	job.Time = time.UnixMilli(set.TimeMs)
 	job.Manual = x.Kind == membership.RunManual
 	job.Full = job.Manual && x.Series.Request.Full

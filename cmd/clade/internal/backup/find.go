@@ -3,7 +3,6 @@ package backup
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -68,8 +67,8 @@ func Find(all []Series, q Query) (Backup, error) {
 		}
 	}
 	var best, doubt Backup
-	var orphan string // the damage of a series whose volumes are unknown
-	choices := map[string]string{}
+	var orphan string              // the damage of a series whose volumes are unknown
+	choices := map[string]Backup{} // the newest of each volume or group
 	for _, s := range all {
 		if len(s.Backups) > 0 && s.Newest().Run == "" && strings.HasPrefix(s.ID, q.Series) {
 			orphan = s.Backups[0].Damage
@@ -82,8 +81,9 @@ func Find(all []Series, q Query) (Backup, error) {
 		if v := found.Volume(q.Volume); v != nil {
 			identity += "/" + v.Serial
 		}
-		choices[identity] = fmt.Sprintf("--series %s (cluster %s, %s)", s.ID,
-			cmp.Or(found.ClusterName, found.Cluster), found.Stamp())
+		if !found.Time.Before(choices[identity].Time) {
+			choices[identity] = found
+		}
 		if best.Run == "" || found.Time.After(best.Time) {
 			best, doubt = found, unreadable
 		}
@@ -96,13 +96,22 @@ func Find(all []Series, q Query) (Backup, error) {
 		return best, refusal.WithCode(refusal.NotFound, refusal.New("see clade backup list",
 			"the repository has no backup of %q", strings.TrimSuffix(name+"@"+q.Time, "@")))
 	case len(choices) > 1 && !q.names(best):
-		return Backup{}, refusal.New("choose "+strings.Join(slices.Sorted(maps.Values(choices)), " or "),
+		return Backup{}, refusal.New(seriesAdvice(choices),
 			"the repository has backups of several volumes or groups named %q", name)
 	case doubt.Run != "" && !rule.Off("BACKUP_NO_FALLBACK"):
 		return Backup{}, fmt.Errorf("%s; the newest readable backup before it is %s@%s",
 			doubt.Damage, name, best.Stamp())
 	}
 	return best, nil
+}
+
+func seriesAdvice(choices map[string]Backup) string {
+	var flags []string
+	for _, b := range choices {
+		flags = append(flags, fmt.Sprintf("--series %s (cluster %s, %s)", b.Series, b.ClusterName, b.Stamp()))
+	}
+	slices.Sort(flags)
+	return "choose " + strings.Join(flags, " or ")
 }
 
 func (q Query) names(b Backup) bool { return q.Time == b.Stamp() || q.Time == b.Run }

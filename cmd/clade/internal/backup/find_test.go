@@ -27,6 +27,7 @@ var twoSites = []Series{
 	seriesOf("c", "c1", "", "web/2", 1), seriesOf("d", "c1", "", "web/3", 5), // recreated
 	seriesOf("e", "c1", "pg", "data/4/pg wal/5/pg", 6), seriesOf("f", "c1", "", "wal/5/pg", 7),
 	seriesOf("g", "c2", "pg", "data/6/pg", 8),
+	seriesOf("h", "c1", "", "web/3", 2), // abandoned
 }
 
 func TestFind(t *testing.T) {
