@@ -15,7 +15,7 @@ import (
 )
 
 // bootWithUnit boots this computer's own systemd on an overlay of its root file system. That
-// systemd knows the packaged clade.service and no other service.
+// systemd knows the packaged units and no other service.
 func (s *site) bootWithUnit() *machine {
 	s.t.Helper()
 	need.Program(s.t, "/lib/systemd/systemd", "systemd")
@@ -30,7 +30,7 @@ func (s *site) bootWithUnit() *machine {
 		need.Missing(s.t, "cgroup2, loop devices and an overlay of the root file system: "+string(out))
 	}
 	s.sh(`install -D $1 $0/usr/bin/clade; mkdir -p $0/units/clade.service.d; cd $0/units
-		cp $2/clade.service $2/postinstall.sh .
+		cp $2/clade.service $2/clade-smart.* $2/postinstall.sh .; install -D -t $0/usr/share/clade $2/clade-smart
 		for target in default sysinit basic; do printf '[Unit]\nDefaultDependencies=no\n' >$target.target; done
 		printf '[Service]\nStandardOutput=append:/unit.log\nStandardError=inherit\n' >clade.service.d/log.conf`,
 		filepath.Join(dir, "changes"), need.Clade(s.t), s.sh(`realpath ../../cmd/clade/package`))
@@ -99,8 +99,10 @@ func TestNodeUnderThePackagedUnit(t *testing.T) {
 		t.Fatalf("the lab node uses no asynchronous I/O: %q\n%s", inLab, m.run(`cat /lab.log`))
 	}
 
+	m.run(fakeSATADisk)
 	// With Type=notify, the admin socket answers as soon as the start has returned.
 	m.run(`systemctl start clade || { cat /unit.log; exit 1; }; clade status --json | grep -q '"pid"'`)
+	m.run(untilSMARTReport)
 	if inUnit := s.ioPath(m); !slices.Equal(inUnit, inLab) {
 		t.Errorf("I/O calls under the unit: %q, in a lab: %q\n%s", inUnit, inLab, m.run(`cat /unit.log`))
 	}
@@ -111,6 +113,17 @@ func TestNodeUnderThePackagedUnit(t *testing.T) {
 	time.Sleep(2 * time.Second) // RestartSec is 1
 	m.run(`systemctl is-failed clade; test $(grep -c 'no key.*colour' /unit.log) = 1`)
 }
+
+// fakeSATADisk adds a drive, and a smartctl that prints its own capabilities.
+const fakeSATADisk = `mkdir /sys/block/sdz; echo 5 >/sys/block/sdz/diskseq
+	printf '#!/bin/sh\ngrep CapEff /proc/self/status\n' >/usr/sbin/smartctl; chmod +x /usr/sbin/smartctl`
+
+// untilSMARTReport checks that the node's unit starts the timer, that smartctl gets CAP_SYS_RAWIO
+// and CAP_SYS_ADMIN, and that the node's user can read its report.
+const untilSMARTReport = `report=/run/clade-smart/sdz-5.json
+	for i in $(seq 600); do [ -e $report ] && break; sleep 0.1; done
+	setpriv --reuid clade --regid clade --clear-groups grep 0000220000 $report ||
+		{ cat $report; systemctl status clade-smart.timer clade-smart.service; exit 1; }`
 
 // workerPid is a shell expression for the process id of the node's worker.
 const workerPid = `$(clade status --json | sed -n 's/.*"pid": *\([0-9]*\).*/\1/p')`
