@@ -191,3 +191,27 @@ func TestPointsFromBeforeAGroupCanBePromoted(t *testing.T) {
 	s.expect("dr", "volume delete new --yes")
 	s.both("dr", promote, "20 is primary", "21 is primary")
 }
+
+// The replicas cannot follow, because an operator has grouped them in another way.
+func TestAFailbackAfterTheReplicasHaveMissedAGrouping(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	for _, name := range []string{"os", "data"} {
+		s.expect("prod", "volume create "+name+" --size 4MiB --thin")
+		s.expect("prod", "replication start "+name+" --to dr --every 1h")
+	}
+	s.expect("prod", "replication sync --peer dr")
+	s.expect("dr", "group create one os")
+	s.expect("dr", "group create other data")
+	s.expect("prod", "group create vm os data")
+	s.await("prod", "status --json", "cannot become a group")
+	s.expect("dr", "replication promote --peer prod --force")
+	s.expect("prod", "replication resync --group vm")
+	s.await("prod", "status --json", "group them where they are primary")
+	s.expect("dr", "group delete other --yes")
+	s.expect("dr", "group add one data")
+	s.await("dr", "replication start --group one --to prod --every 1h", "replicates to")
+	s.await("dr", "replication sync --group one", "has arrived")
+	s.expect("dr", "replication demote --group one")
+	s.expect("prod", "replication promote --group vm", "No writes were lost")
+}
