@@ -3,21 +3,27 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
+	"clade/aoe"
+	"clade/aoe/initiator"
 	"clade/cluster/core/report"
 	"clade/integration/wait"
 )
 
 // remedy is a problem or note of clade status, and the advised command that ends it.
 type remedy struct {
-	cause  string // commands, separated by semicolons; follow knows three special ones
-	key    string
-	advice string // as the status prints it; what follows a bar is the operator's addition
+	cause  string // commands, separated by semicolons; see adviceRun.cause for special ones
+	key    string // a pattern
+	advice string // a pattern for what the status prints; what follows a bar is the operator's addition
 }
 
 // adviceStories are played in order, each on its own cluster.
@@ -29,6 +35,7 @@ var adviceStories = map[string]struct {
 		{"disk set 1,2,3 --class ssd; volume create db --size 4MiB --layout 1+1 --domain disk --disks 1,2; " +
 			"volume migrate db --undo; migration pause", "moves-stopped", "migration resume"},
 		{"disk detach 3 -y", "disk-3", "disk attach 3"},
+		{"await HEALTHY; disk set 2,3 --class hdd", "volume-1-class", "disk set|2,3 --class ssd"},
 		{"await HEALTHY; disk set 2 --class hdd", "volume-1-class", "volume migrate e7.1 --class ssd"},
 		{"disk evacuate 2", "empty-2", "disk evacuate 2 --undo"},
 		{"disk evacuate 2", "empty-2", "disk remove 2|-y"},
@@ -48,10 +55,49 @@ var adviceStories = map[string]struct {
 		{"volume create db --size 4MiB --layout 1+1 --disks 1,2; volume migrate db --undo; " +
 			"node set n1 n2 --rack a; node set n3 --rack b", "shards-in-one-rack", "volume domain e7.1 rack"},
 		{"await HEALTHY; drain --rack b", "drain-of-rack-b", "drain --undo --rack b"},
-		{"join", "node-4-rack", "node set n4 --rack|a"},
+		{"join --disk $WORK/d --disk-size 64MiB", "node-4-rack", "node set n4 --rack|a"},
 		{"volume domain db machine; disk evacuate 3", "volume-1-rack", "volume domain e7.1 machine"},
 		{"await can be pulled out; node set n1 n2 n3 n4 --rack=; await any one node may stop; stop n3", "node-3",
 			"node remove n3|-y"},
+	}},
+	"failing disks": {threeDisks, []remedy{
+		{"volume create db --size 4MiB --layout 1+1 --domain disk --disks 1,2; stop n1; lose b; start n1", "disk-2",
+			"disk replace 2|$WORK/d --size 64MiB"},
+		{"volume delete db -y; volume create old --size 4MiB --layout 1+1 --domain disk --disks 1,3; write 1; " +
+			"disk detach 3 -y; await degraded:; write 1; stop n1; lose a; start n1; await is missing; disk attach 3",
+			"volume-2: .* (?:not served|suspended|down)[^:]*", "volume force e7.1 --old-data|--confirm old"},
+	}},
+	"snapshots": {threeDisks, []remedy{
+		{"disk add $WORK/d --size 256MiB; " +
+			"volume create a --size 4MiB --thin --layout 1+0; volume create b --size 4MiB --thin --layout 1+0; " +
+			"group create g a b; group schedule g --hourly 1; until auto- group snapshots g; group schedule g --off; " +
+			"volume delete b -y", "groups-incomplete", "group delete-snapshot g@\\S+|-y"},
+		{"write 1; snapshot create a one; receive all a@one; write 3; snapshot create a two; " +
+			"receive half a@two --from one", "volume-3-receiving", "snapshot receive e7.5 --abort"},
+	}},
+	"space": {func(t *testing.T) sites { return clusterOf(t, "init --shelf 7 --sectors 16 --disk $WORK/a") }, []remedy{
+		{"volume create other --slot 2 --size 32MiB; volume create db --size 1GiB --thin; write 5; " +
+			"snapshot create db old; write 5", `volume-2-room-\w+`, "snapshot delete e7.1@old|-y"},
+	}},
+	"two nodes": {func(t *testing.T) sites {
+		return clusterOf(t, "init --shelf 7 --disk $WORK/a", "join $HOST:7770 --disk $WORK/b")
+	}, []remedy{{"await HEALTHY", "two-nodes", "join --witness"}}},
+	"recovery": {threeDisks, []remedy{
+		{"volume create db --size 4MiB --layout 1+0 --disks 1; state export $WORK/state --disk $WORK/a; stop n1; " +
+			"copy a before; start n1; await HEALTHY; volume create new --size 4MiB --layout 1+0 --disks 2; stop n1; " +
+			"copy before a; on n2; recover --disk $WORK/a --confirm lab; start n2; await lease is valid; " +
+			"await detached; disk attach 2 $WORK/b", "unknown-2", "disk forget 2|-y"},
+	}},
+	"two sites": {func(t *testing.T) sites { return pairedSites(t, "64MiB") }, []remedy{
+		{"on prod; volume create db --size 4MiB --thin; replication start db --to dr; replication sync db; " +
+			"on dr; replication promote db --force", "replication-unscheduled", "replication promote e9.20 --schedule"},
+		{"on prod", "replication-1", "replication resync|db"},
+		{"state export $WORK/state --disk $WORK/prod.img; stop prod; lose prod; " +
+			"recover --disk $WORK/prod.img --confirm prod; start prod", "peer-dr", "peer resume dr"},
+		{"replication stop db", "replication-1", "volume delete e7.1|-y"},
+		{"on dr", "replication-1", "replication stop e9.20"},
+		{"on prod; volume create logs --size 4MiB --thin; replication start logs --to dr; replication sync logs; " +
+			"on dr; peer remove prod", "replication-2", "replication promote e9.21 --force"},
 	}},
 }
 
@@ -63,19 +109,16 @@ var unfollowedAdvice = map[string][]string{
 		"backup list", "backup schedule"},
 	"it limits the harm or reveals the cause, but does not end the problem": {"node invite", "handoff",
 		"migration pause", "group snapshot", "volume default-access", "initiator copy", "initiator nbd"},
-	"the problem needs a drive that fails or corrupts data": {"disk replace", "disk dismiss", "disk detach",
-		"volume scrub"},
-	"it is one step of a recovery procedure": {"recover", "disk forget", "volume force", "node retire",
-		"group remove", "group delete-snapshot"},
-	"the problem needs a host that fills a volume, or a transfer that breaks off": {"snapshot delete",
-		"snapshot receive", "volume create"},
+	"TestRecoveryProcedures follows it in a lab":    {"recover", "volume scrub"},
+	"TestDrillOfReplacingARoom follows it in a lab": {"node retire"},
+	"the problem needs a drive that corrupts data":  {"disk dismiss"},
+	"the problem needs a third site":                {"peer remove"},
+	"TestAVolumeJoinsAReplicatedGroup follows it":   {"group remove"},
+	"it is an alternative to other advice":          {"volume create", "replication set"},
+	"it needs gigabytes to rebalance":               {"rebalance on", "rebalance off"},
 	"the problem needs hundreds of volumes, or a foreign target": {"shelf add", "shelf auto", "shelf retire",
 		"volume attach"},
-	"the problem needs a second site": {"peer resume", "peer remove", "replication set", "replication stop"},
-
-	"the problem needs an earlier release":                                   {"upgrade finish"},
-	"it needs a further machine, or gigabytes to rebalance":                  {"join", "rebalance on", "rebalance off"},
-	"the problem depends on the class that is detected for the test's drive": {"disk set"},
+	"the problem needs an earlier release": {"upgrade finish", "disk detach"},
 }
 
 func TestAdviceEndsItsProblem(t *testing.T) {
@@ -86,50 +129,103 @@ func TestAdviceEndsItsProblem(t *testing.T) {
 	for name, story := range adviceStories {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := story.build(t)
+			s := &adviceRun{sites: story.build(t), node: "n1"}
 			for _, r := range story.remedies {
-				r.follow(s)
+				s.follow(r)
 			}
 		})
 	}
 }
 
-func (r remedy) follow(s sites) {
-	for line := range strings.SplitSeq(r.cause, "; ") {
-		switch verb, rest, _ := strings.Cut(line, " "); verb {
-		case "await":
-			s.wait("n1", rest)
-		case "stop":
-			s.stop(rest)
-		case "join":
-			invitation, _ := execute("node", "invite", "--dir", s.work+"/n1")
-			s.expect("n4", "join "+strings.Fields(invitation)[2]+
-				" --node n4 --advertise $HOST:7800 --disk $WORK/d --disk-size 64MiB")
-			s.start("n4")
-		default:
-			s.expect("n1", line)
-		}
-	}
-	advice := func() string { return s.adviceFor(r.key) }
-	command, addition, _ := strings.Cut(r.advice, "|")
-	s.until("clade "+command, advice)
-	s.expect("n1", command+" "+addition)
-	wait.For(s.t, "the end of "+r.key, advice, func(text string) bool { return text == "" })
+// adviceRun plays one story.
+type adviceRun struct {
+	sites
+	node   string // on which commands are run
+	writes byte
 }
 
-// adviceFor returns what the status says about a problem or note, or "" if there is none.
-func (s sites) adviceFor(key string) string {
-	out, _ := execute("status", "--json", "--dir", s.work+"/n1")
-	var status report.Status
-	if err := json.NewDecoder(strings.NewReader(out)).Decode(&status); err != nil || status.Name == "" {
-		return "no status: " + out
+func (s *adviceRun) follow(r remedy) {
+	for line := range strings.SplitSeq(r.cause, "; ") {
+		s.cause(line)
 	}
-	for _, p := range slices.Concat(status.Problems, status.Notices) {
-		if p.Key == key {
-			return p.What + ": " + p.Do
+	pattern, addition, _ := strings.Cut(r.advice, "|")
+	advice := regexp.MustCompile("(?m)^(?:" + r.key + "): .*clade (" + pattern + ")")
+	found := wait.For(s.t, "the advice "+pattern, s.findings, advice.MatchString)
+	s.cause(advice.FindStringSubmatch(found)[1] + " " + addition)
+	problem := regexp.MustCompile("(?m)^(?:no status|" + r.key + "): ")
+	wait.For(s.t, "the end of "+r.key, s.findings, func(text string) bool { return !problem.MatchString(text) })
+}
+
+// cause runs a command, or does what no command can.
+func (s *adviceRun) cause(line string) {
+	verb, rest, _ := strings.Cut(line, " ")
+	first, others, _ := strings.Cut(rest, " ")
+	switch verb {
+	case "on":
+		s.node = rest
+	case "await":
+		s.wait(s.node, rest)
+	case "until":
+		s.await(s.node, others, first)
+	case "stop":
+		s.stop(rest)
+	case "start":
+		s.start(rest)
+	case "lose":
+		s.check(os.RemoveAll(filepath.Join(s.work, rest)))
+	case "copy":
+		data, err := os.ReadFile(filepath.Join(s.work, first))
+		s.check(err)
+		s.check(os.WriteFile(filepath.Join(s.work, others), data, 0o600))
+	case "write":
+		sizeMiB, err := strconv.Atoi(rest)
+		s.check(err)
+		s.write(sizeMiB)
+	case "receive":
+		n := &oneNode{script: s.script}
+		stream := n.ok(nil, "snapshot send "+others)
+		if first == "half" {
+			stream = stream[:len(stream)/2]
 		}
+		n.pipe(stream, "snapshot receive e7.5")
+	case "join":
+		invitation, _ := execute("node", "invite", "--dir", s.work+"/n1")
+		s.expect("n4", "join "+strings.Fields(invitation)[2]+" --node n4 --advertise $HOST:7800 "+rest)
+		s.start("n4")
+	default:
+		s.expect(s.node, line)
 	}
-	return ""
+}
+
+func (s *adviceRun) check(err error) {
+	if s.t.Helper(); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// write overwrites the beginning of e7.1.
+func (s *adviceRun) write(sizeMiB int) {
+	host, err := s.cluster.NewHost(aoe.MAC{2, 1, 0, 0, 0, 1})
+	s.check(err)
+	defer host.Close()
+	s.writes++
+	data := bytes.Repeat([]byte{s.writes}, sizeMiB<<20)
+	n := &oneNode{script: s.script, san: host}
+	n.use(1, func(c *initiator.Client) error { return c.WriteAt(s.t.Context(), data, 0) })
+}
+
+// findings returns a line for each problem and note.
+func (s *adviceRun) findings() string {
+	text, _ := execute("status", "--json", "--dir", filepath.Join(s.work, s.node))
+	var status report.Status
+	if err := json.NewDecoder(strings.NewReader(text)).Decode(&status); err != nil || status.Name == "" {
+		return "no status: " + text
+	}
+	var lines []string
+	for _, p := range slices.Concat(status.Problems, status.Notices) {
+		lines = append(lines, p.Key+": "+p.What+": "+p.Do)
+	}
+	return strings.Join(lines, "\n")
 }
 
 func TestEveryAdvisedCommandIsFollowedOrExcepted(t *testing.T) {
@@ -160,4 +256,10 @@ func TestEveryAdvisedCommandIsFollowedOrExcepted(t *testing.T) {
 			}
 		}
 	}
+}
+
+// adviceFor returns what the status of n1 says about a problem or note, or "" if there is none.
+func (s sites) adviceFor(key string) string {
+	run := adviceRun{sites: s, node: "n1"}
+	return regexp.MustCompile("(?m)^(?:no status|" + regexp.QuoteMeta(key) + "): .*").FindString(run.findings())
 }
