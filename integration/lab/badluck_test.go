@@ -52,7 +52,7 @@ var mishaps = []mishap{
 		must(d.t, d.l.AwaitCopies(within(d.t, ample)))
 		must(d.t, d.l.LoseDirectories("n1"))
 	}},
-	{heading: "Salvage a volume that lost too many disks", besides: (*drill).salvageTheRest, happens: func(d *dialogue) {
+	{heading: "Salvage a volume that lost too many disks", besides: (*drill).salvageOthers, happens: func(d *dialogue) {
 		n := &numbered{t: d.t, c: clientOf(d.t, openHost(d.t, d.l), d.l, 1), may: make([][]uint64, numberedBlocks)}
 		defer n.load(1)() // otherwise disk 2 misses nothing, and is taken back at once
 		loseTooMany(n, d.l, "n1", "n2", "n3")
@@ -67,13 +67,13 @@ var mishaps = []mishap{
 		for _, address := range append([]string{"e7.1"}, drillAddresses...) {
 			d.run("host", "initiator mask -i eth1 "+address+" --add 02:00:00:00:00:09")
 		}
-	}, besides: (*drill).unmaskTheRest},
+	}, besides: (*drill).unmaskOthers},
 }
 
 // drillAddresses are those of the volumes that makeHistory creates.
 var drillAddresses = []string{"e7.2", "e7.3", "e7.4", "e7.9"}
 
-func (d *drill) unmaskTheRest(s step) {
+func (d *drill) unmaskOthers(s step) {
 	if command := strings.TrimPrefix(s.commands[0], "clade "); strings.HasPrefix(command, "initiator mask") {
 		d.powerCut()
 		awaitVolumes(d.t, d.l)
@@ -83,9 +83,9 @@ func (d *drill) unmaskTheRest(s step) {
 	}
 }
 
-// salvageTheRest forces the other volumes as status advises. Their stale disk has missed no write,
+// salvageOthers forces the other volumes as status advises. Their stale disk has missed no write,
 // so they must lose nothing.
-func (d *drill) salvageTheRest(s step) {
+func (d *drill) salvageOthers(s step) {
 	if !strings.HasPrefix(s.commands[0], "clade volume force") {
 		d.restoreFirstVolume()
 		return
