@@ -42,13 +42,7 @@ type forcePlan struct {
 	events []api.Event // see redundancyEvents
 }
 
-func volumeForceCommand(t *Target) *cobra.Command {
-	var plan, oldData, noRewind bool
-	var name string
-	cmd := &cobra.Command{
-		Use: "force VOLUME", Short: "Bring a volume back online after it has permanently lost too many disks",
-		Args: cli.ExactArgs(1),
-		Long: `Bring a volume back online after it has permanently lost more disks than its layout
+const volumeForceHelp = `Bring a volume back online after it has permanently lost more disks than its layout
 tolerates.
 
 Reads of lost blocks fail until the blocks are written again; they never return stale
@@ -64,7 +58,15 @@ which is refused for a volume that is thin or has had snapshots. The preview say
 Without a rewind, such a volume may be lost entirely. So if it can be rewound, the command
 requires either --old-data or --no-rewind.
 
-Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`,
+Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`
+
+func volumeForceCommand(t *Target) *cobra.Command {
+	var plan, oldData, noRewind bool
+	var name string
+	cmd := &cobra.Command{
+		Use: "force VOLUME", Short: "Bring a volume back online after it has permanently lost too many disks",
+		Args:    cli.ExactArgs(1),
+		Long:    volumeForceHelp,
 		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, v *report.VolumeStatus) error {
 			if oldData && noRewind {
