@@ -12,9 +12,9 @@ const (
 	defaultReplayNs = 8_000_000_000
 	// One batch is released ahead of write-back, so owners get credit in such steps.
 	batchesPerBudget = 8
-	// A stream is written in place whenever it passes a multiple of this many blocks. So all disks of
-	// a volume do that simultaneously, and the host waits only once. Larger batches would delay some
-	// journal writes so much that hosts time out and shrink their windows.
+	// A stream is written in place whenever it passes a multiple of this many blocks. So all disks
+	// of a volume do that simultaneously, and the host waits only once. Larger batches would delay
+	// some journal writes so much that hosts time out and shrink their windows.
 	streamBatchBlocks = 4 * raid.BlocksPerRegion
 )
 

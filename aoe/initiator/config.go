@@ -46,8 +46,8 @@ type Config struct {
 	// the driver does. Otherwise every error but 3 (unavailable) is final.
 	// ModeLinux implies it.
 	IgnoreErrors bool
-	// Patient suits ModeLibrary to targets whose latency varies, such as hard disks: the time-out is
-	// at least three round trips, and a frame that is answered late does not shrink the window.
+	// Patient suits ModeLibrary to targets whose latency varies, such as hard disks: the time-out
+	// is at least three round trips, and a frame that is answered late does not shrink the window.
 	// A Client always sets it.
 	Patient bool
 	// TagSeed is where the tags of config, mask and reserve commands start. A

@@ -24,7 +24,8 @@ const (
 )
 
 func newEstimator(c *Config) estimator {
-	e := estimator{linux: c.LinuxTiming, patient: c.Patient, minNs: c.RTOMinNs, startNs: c.RTOStartNs, maxNs: c.RTOMaxNs}
+	e := estimator{linux: c.LinuxTiming, patient: c.Patient,
+		minNs: c.RTOMinNs, startNs: c.RTOStartNs, maxNs: c.RTOMaxNs}
 	e.reset()
 	return e
 }

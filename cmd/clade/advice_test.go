@@ -104,8 +104,9 @@ var adviceStories = map[string]struct {
 // unfollowedAdvice lists the other commands that the status names, by the reason why no story runs
 // them.
 var unfollowedAdvice = map[string][]string{
-	"it only shows something": {"status", "df", "disk list", "snapshot list", "group snapshots", "migration list",
-		"peer list", "replication status", "shelf list", "upgrade status", "initiator discover", "state export",
+	"it only shows something": {"status", "top", "df", "disk list", "snapshot list", "group snapshots",
+		"migration list", "peer list", "replication status", "shelf list", "upgrade status",
+		"initiator discover", "state export",
 		"backup list", "backup schedule"},
 	"it limits the harm or reveals the cause, but does not end the problem": {"node invite", "handoff",
 		"migration pause", "group snapshot", "volume default-access", "initiator copy", "initiator nbd"},

@@ -185,7 +185,8 @@ func newEngine(cfg Config) (*engine, error) {
 func (e *engine) addSession(v Volume, mac aoe.MAC, mtus []int) {
 	c := &e.cfg
 	s := &session{volume: v, dev: initiator.NewDevice(initiator.Config{MAC: mac, Shelf: v.Shelf, Slot: v.Slot, MTUs: mtus, MaxOut: c.MaxOut,
-		Patient: true, RTOMinNs: c.RTOMinNs, TagSeed: rand.Uint32()}), rng: rand.NewPCG(c.Seed, uint64(len(e.sessions))), nextNs: 1<<63 - 1}
+		Patient: true, RTOMinNs: c.RTOMinNs, TagSeed: rand.Uint32()}),
+		rng: rand.NewPCG(c.Seed, uint64(len(e.sessions))), nextNs: 1<<63 - 1}
 	e.sessions = append(e.sessions, s)
 	e.byName[sessionName{mac, v}] = s
 }

@@ -71,7 +71,7 @@ func (t *MoveWatch) measure(nowNs int64, moves []Move) {
 		if took := nowNs - x.from.atNs; took >= speedLeastNs && now.copied > x.from.copied {
 			m.MiBPerSecond = float64(int64(now.copied-x.from.copied)*1e10/took) / 10
 			nsPerMiB := float64(took) / float64(now.copied-x.from.copied)
-			// Unwritten space may lie ahead, so the rest takes no longer than all written data would.
+			// Unwritten space may lie ahead, so the time for all written data is an upper bound.
 			allDataMiB := float64(m.TotalMiB) * m.dataMiB / float64(max(m.leftMiB, 1))
 			m.LeftNs = int64(min(float64(m.leftMiB)*nsPerMiB, allDataMiB*max(nsPerMiB, float64(UnderLoadNs(1)))))
 		}

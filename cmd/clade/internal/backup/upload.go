@@ -22,7 +22,7 @@ const (
 
 // uploader turns the planned blocks of one volume into parts and indexes.
 type uploader struct {
-	*run
+	run    *run
 	member Member
 	plan   *plan
 	blocks roaring64.IntPeekable64 // still to be read
@@ -58,11 +58,11 @@ func (x *run) newName(kind string) string {
 
 // sendPart builds the next part, and starts its upload when the previous one has ended.
 func (u *uploader) sendPart(ctx context.Context, buffer *bytes.Buffer) error {
-	name := u.newName("part")
+	name := u.run.newName("part")
 	var w *partWriter
-	err := u.seal(buffer, u.path(name), func(out io.Writer) error {
+	err := u.run.seal(buffer, u.run.path(name), func(out io.Writer) error {
 		w = newPartWriter(out, u.plan.stored)
-		for w.count+min(batchBlocks, u.partBlocks) <= u.partBlocks && u.blocks.HasNext() {
+		for w.count+min(batchBlocks, u.run.partBlocks) <= u.run.partBlocks && u.blocks.HasNext() {
 			if err := u.copyBatch(ctx, w); err != nil {
 				return err
 			}
@@ -79,10 +79,11 @@ func (u *uploader) sendPart(ctx context.Context, buffer *bytes.Buffer) error {
 	}
 	u.plan.dataBlocks += w.data.GetCardinality()
 	u.sending.Go(func() error {
-		if err := u.put(ctx, u.path(name), buffer.Bytes(), u.lockUntil); err != nil && !rule.Off("BACKUP_DURABLE") {
+		err := u.run.put(ctx, u.run.path(name), buffer.Bytes(), u.run.lockUntil)
+		if err != nil && !rule.Off("BACKUP_DURABLE") {
 			return err
 		}
-		u.result.UploadedBytes += uint64(buffer.Len())
+		u.run.result.UploadedBytes += uint64(buffer.Len())
 		u.pending = append(u.pending, part{Object{name, int64(buffer.Len())}, extentsOf(w.data), extentsOf(w.zeros)})
 		return nil
 	})
@@ -93,7 +94,7 @@ func (u *uploader) sendPart(ctx context.Context, buffer *bytes.Buffer) error {
 func (u *uploader) copyBatch(ctx context.Context, w *partWriter) error {
 	var blocks []uint64
 	var spans []Span
-	for uint64(len(blocks)) < min(batchBlocks, u.partBlocks) && u.blocks.HasNext() {
+	for uint64(len(blocks)) < min(batchBlocks, u.run.partBlocks) && u.blocks.HasNext() {
 		block := u.blocks.Next()
 		blocks = append(blocks, block)
 		spans = appendBlock(spans, block, u.member.Size)
@@ -104,8 +105,8 @@ func (u *uploader) copyBatch(ctx context.Context, w *partWriter) error {
 	}
 	data := u.batch[:len(blocks)*BlockBytes]
 	clear(data[size:])
-	u.result.ReadBytes += size
-	u.meter.add(uint64(len(data)), 0)
+	u.run.result.ReadBytes += size
+	u.run.meter.add(uint64(len(data)), 0)
 	return w.add(blocks, data)
 }
 
@@ -121,8 +122,9 @@ func (u *uploader) writeIndex(ctx context.Context) error {
 	if len(u.pending) == 0 {
 		return nil
 	}
-	name := u.newName("index")
-	size, err := u.putJSON(ctx, u.path(name), index{u.member.Serial, u.member.Snapshot, u.pending}, u.lockUntil)
+	name := u.run.newName("index")
+	contents := index{u.member.Serial, u.member.Snapshot, u.pending}
+	size, err := u.run.putJSON(ctx, u.run.path(name), contents, u.run.lockUntil)
 	if err != nil {
 		return err
 	}
@@ -131,7 +133,7 @@ func (u *uploader) writeIndex(ctx context.Context) error {
 		layer.Parts = append(layer.Parts, p.Object)
 	}
 	u.layers = append(u.layers, layer)
-	u.result.UploadedBytes += uint64(size)
+	u.run.result.UploadedBytes += uint64(size)
 	u.pending = nil
 	u.indexedAt = time.Now()
 	return nil
