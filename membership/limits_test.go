@@ -168,3 +168,17 @@ func TestVolumesOnHardDisksGetALargerWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestTheMostAddedParityShards(t *testing.T) {
+	m := largeCluster(t, MaxFeatureLevel)
+	create := createCmd(1, 2, 1, 4*tib) // 4,096 extents
+	create.Domain = DomainDisk
+	create.Disks = raid.NewDiskSet(1, 2, 3)
+	m.must(1, create)
+	spare := raid.NewDiskSet(4, 5, 6, 7, 8, 9, 10, 11, 12)
+	m.refuses(&VolumeMove{Vol: 1, Parity: 10, For: spare}, ErrInvalid, "32768")
+	m.must(1, &VolumeMove{Vol: 1, Parity: 9, For: spare})
+	if shards, err := m.vol().parityShards(m.s); err != nil || len(shards) != 32768 {
+		t.Errorf("%d shards are placed: %v", len(shards), err)
+	}
+}

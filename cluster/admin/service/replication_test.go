@@ -215,3 +215,12 @@ func TestAMemberAddedAfterAFailoverNeedsAGrant(t *testing.T) {
 	g, err := NewGroups(f.service).Update(t.Context(), "vm", api.GroupUpdate{Add: []string{"new"}})
 	f.expect(t, "add vm", "clade peer set dr --capacity SIZE --slots", g, err)
 }
+
+func TestTheLimitsOfTheInterval(t *testing.T) {
+	const day = 24 * 60 * 60
+	for seconds, allowed := range map[int64]bool{9: false, 10: true, day: true, day + 1: false} {
+		if err := checkSettings(seconds, 0, api.Retention{}); (err == nil) != allowed {
+			t.Errorf("%d seconds: %v", seconds, err)
+		}
+	}
+}
