@@ -75,9 +75,9 @@ var mutations = []mutation{
 	{name: "C26", tweak: stressed, rule: "a disk remembers that it lied (A.3, C26)"},
 	{name: "C27", tweak: stressed, rule: "a live shard is never made anew silently (A.3, C27)"},
 	{name: "READ_ANY_OWNER", tweak: leased, rule: "no answer without a lease (A.2, C14)"},
-	{name: "QUEUE_FLUSH", always: true, first: []uint64{10000001}, tweak: stressed,
+	{name: "QUEUE_FLUSH", always: true, first: []uint64{10000000}, tweak: stressed,
 		rule: "queued frames leave before a change takes effect (A.2)"},
-	{name: "QUEUE_LEASE", always: true, first: []uint64{10000004}, tweak: leased,
+	{name: "QUEUE_LEASE", always: true, first: []uint64{10000000}, tweak: leased,
 		rule: "queued frames end with their lease (A.2)"},
 	{name: "QUEUE_PAYLOAD", always: true, first: []uint64{10000002}, tweak: stressed,
 		rule: "the blocks of queued frames are not reused (A.2)"},
@@ -184,8 +184,12 @@ func TestMutations(t *testing.T) {
 			mode := modes{clone: m.clones, group: m.groups, recover: m.groups && m.tweak != nil,
 				racks: m.racks, predict: m.predict}
 			seeds, o := m.first, mode.apply(options{profile: m.tweak})
+			start := *mutationStart
+			if len(m.first) > 0 && generation(m.first[0]) > generation(start) {
+				start = firstSeeds[generation(m.first[0])] // earlier generations may lack the feature
+			}
 			for s := range *mutationSeeds {
-				seeds = append(seeds, *mutationStart+uint64(s))
+				seeds = append(seeds, start+uint64(s))
 			}
 			for _, seed := range seeds {
 				owner.MutateAll(m.name)
