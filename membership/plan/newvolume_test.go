@@ -40,7 +40,7 @@ func TestTheDefaultLayout(t *testing.T) {
 		{"----", "xxyy", func(s *membership.State, c *request) {
 			drain(s, c)
 			s.FeatureLevel = int(membership.CapDrainedPlacement) - 1
-		}, "1+1 needs 2 nodes"},
+		}, "1+1 needs 2 machines"},
 	} {
 		cluster := newClusterAt(t, membership.MaxFeatureLevel, len(c.racks), 1)
 		cluster.SetMachines(c.machines)
