@@ -43,9 +43,9 @@ func TestComposeFile(t *testing.T) {
 		pattern string
 		want    int
 	}{
-		{`(?m)^ +read_only: true$`, 4},
-		{`(?m)^ +- no-new-privileges:true$`, 4},
-		{`(?m)^ +cap_drop:\n +- ALL$`, 4},
+		{`(?m)^ +read_only: true$`, 5},
+		{`(?m)^ +- no-new-privileges:true$`, 5},
+		{`(?m)^ +cap_drop:\n +- ALL$`, 5},
 		{`(?m)^ +cap_add:\n +- NET_RAW\n +[a-z]`, 4}, // and nothing else
 		{`(?m)^ +healthcheck:$`, 3},
 		{`privileged: true|network_mode|pid: host|/var/run/docker`, 0},
