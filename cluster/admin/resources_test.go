@@ -124,7 +124,7 @@ func TestVolumeLifecycleWithEveryRequestRepeated(t *testing.T) {
 			t.Errorf("the audit log lacks %q", want)
 		}
 	}
-	if got := strings.Count(log, "volume delete"); got != 1 {
+	if got := strings.Count(log, `detail="volume delete`); got != 1 {
 		t.Errorf("the audit log has %d deletions, want 1:\n%s", got, log)
 	}
 }
