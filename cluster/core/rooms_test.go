@@ -20,7 +20,7 @@ func TestTheLosingRoomWaitsAtMost15Seconds(t *testing.T) {
 	v.Conf = s.Volume(id)
 	p := &peerTable{out: &outlet{}}
 	p.rooms.follow(s, 1)
-	for now := int64(second); now <= 15*second; now += second {
+	for now := second; now <= 15*second; now += second {
 		p.out.now = now
 		p.rooms.healthNs = now
 		p.rooms.health = &plan.Health{Nodes: []plan.NodeHealth{{Node: 2, Term: s.Node(2).Term, HeartbeatNs: now,

@@ -42,7 +42,7 @@ func ReadKey(file string) (string, error) {
 }
 
 func generateKey() (string, error) {
-	key, err := age.GenerateX25519Identity()
+	key, err := age.GenerateX25519Identity() //nolint:staticcheck // age before 1.3 cannot read hybrid keys
 	if err != nil {
 		return "", err
 	}
