@@ -76,7 +76,11 @@ export function nodesPage(s) {
             title: "May stop now",
             look: "wrap",
             cell: (n) =>
-              !n.stop ? none() : n.stop.may ? ["yes", el("div", {}, quiet("one at a time"))] : el("span", { class: "warn" }, n.stop.warning),
+              !n.stop
+                ? none()
+                : n.stop.may
+                  ? ["yes", el("div", {}, quiet("one at a time"))]
+                  : el("span", { class: "warn" }, n.stop.warning),
           },
           actionsColumn((n) => buttons(s, n)),
         ],
