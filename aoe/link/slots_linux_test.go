@@ -7,6 +7,7 @@ import (
 	"clade/aoe"
 	"clade/aoe/link"
 	"clade/aoe/link/linktest"
+	"clade/integration/need"
 )
 
 // TestTargetsShareAnInterface: each gets the requests for its own slots, from the wire and from their own machine.
@@ -65,7 +66,7 @@ func TestShelvesPassWhenTheFilterIsRefused(t *testing.T) {
 	var err error
 	inside(w.spaces[0], func() { err = os.WriteFile("/proc/sys/net/core/optmem_max", []byte("6000"), 0) })
 	if err != nil {
-		t.Skip("this kernel has no net.core.optmem_max per namespace:", err)
+		need.Missing(t, "a kernel with net.core.optmem_max per namespace: "+err.Error())
 	}
 	target := w.open(t, 0, link.Open, link.Config{Filter: &link.Filter{Shelf: 1}})
 	host := w.open(t, 1, link.Open, link.Config{})
