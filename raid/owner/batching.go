@@ -288,6 +288,7 @@ func (o *Owner) makeBatch(take []*request) {
 		}
 		x.pendSeq, x.fresh = b.seq, nil
 		o.locks.inflight[x.key.Region()]++
+		o.scrub.unreadable.written(&br)
 		o.joins.touched(&br, b.seq, &o.shards)
 	}
 	o.queue.batches = append(o.queue.batches, b)

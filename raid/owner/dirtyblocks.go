@@ -239,6 +239,11 @@ func (s *blockSet) add(no uint32) {
 	s[at/8] |= 1 << (at % 8)
 }
 
+func (s *blockSet) remove(no uint32) {
+	at := no % raid.BlocksPerRegion
+	s[at/8] &^= 1 << (at % 8)
+}
+
 // Missed is what an owner knows about the blocks that stale disks have missed. The next owner uses
 // it if it is in the same process.
 type Missed struct {

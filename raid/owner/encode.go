@@ -142,8 +142,8 @@ func (e *encoder) encode(br *batchRow, holes bool) {
 // A volume that was forced may have rows with holes: they have lost more blocks than the parities
 // can replace. The other blocks of such a row can still be written, or the smallest loss would stop
 // a whole file system. The same batch then marks the parities as lost, as they do not fit the new
-// data, so the row has no redundancy until its holes are written. Other volumes need a scrub's
-// verdict first: a single write must not discard a parity that is unreadable for a moment.
+// data, so the row has no redundancy until its holes are written. In other volumes the loss
+// must be confirmed: a write must not discard a parity that is unreadable for a moment.
 
 // noParity marks the parities of such a row.
 var noParity = make([]byte, raid.BlockBytes)

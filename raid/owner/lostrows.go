@@ -1,6 +1,8 @@
 package owner
 
 import (
+	"slices"
+
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -45,4 +47,79 @@ func (e *encoder) writesBesideHoles(v *raid.Volume) bool {
 	// During a rebuild, a single passing read error would make an intact row look lost.
 	steady := len(v.Dests) == 0 && len(v.InSync()) == len(v.Members)
 	return steady && !e.mapped && !rule.Off("LOST_WRITABLE")
+}
+
+// confirmLossNs is how long a row has to stay unreadable before a write may discard its parities.
+const confirmLossNs = 5 * second
+
+// unreadableRows are the rows that a scrub or a write has found with too few good blocks. One such
+// finding may be a transient read error, so only a later one confirms the loss.
+type unreadableRows map[raid.RegionKey]unreadableRegion
+
+type unreadableRegion struct {
+	rows    blockSet
+	sinceNs int64 // when the last of the rows was added
+}
+
+const unreadableRegionsMax = 1 << 14
+
+// add notes rows of a region.
+func (u *unreadableRows) add(k raid.RegionKey, rows blockSet, nowNs int64) {
+	if rows == (blockSet{}) {
+		return
+	}
+	if *u == nil || len(*u) > unreadableRegionsMax { // forgetting only delays writes
+		*u = unreadableRows{}
+	}
+	r := (*u)[k]
+	for i, bits := range rows {
+		if bits&^r.rows[i] != 0 {
+			r.rows[i] |= bits
+			r.sinceNs = nowNs
+		}
+	}
+	(*u)[k] = r
+}
+
+// keepOnly forgets the other rows of a region.
+func (u unreadableRows) keepOnly(k raid.RegionKey, rows blockSet) {
+	r := u[k]
+	for i, bits := range rows {
+		r.rows[i] &= bits
+	}
+	if r.rows == (blockSet{}) {
+		delete(u, k)
+	} else {
+		u[k] = r
+	}
+}
+
+// written forgets a row to which a batch has given valid parities.
+func (u unreadableRows) written(br *batchRow) {
+	key := br.row.key
+	if r, ok := u[key.Region()]; ok && !isNoParity(br.fresh[len(br.fresh)-1]) {
+		r.rows.remove(key.Block)
+		u.keepOnly(key.Region(), r.rows)
+	}
+}
+
+// confirms reports whether a row that cannot be read now was already unreadable long enough ago.
+func (u unreadableRows) confirms(key raid.RowKey, nowNs int64) bool {
+	r := u[key.Region()]
+	return (r.rows.has(key.Block) && nowNs-r.sinceNs >= confirmLossNs) || rule.Off("LOST_CONFIRMED")
+}
+
+// doubt notes a row that a write could not read. Its whole region is read too, so that a host which
+// restores many rows does not wait for each of them.
+func (s *scrubber) doubt(key raid.RowKey, nowNs int64) {
+	r := s.unreadable[key.Region()]
+	if r.rows.has(key.Block) {
+		return
+	}
+	r.rows.add(key.Block)
+	s.unreadable.add(key.Region(), r.rows, nowNs)
+	if l := s.scrubOf(key.Region()); !slices.Contains(s.suspects, l) {
+		l.forWrite = true
+		s.keep(l)
+	}
 }

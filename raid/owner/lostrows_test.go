@@ -29,6 +29,8 @@ func lostRowsOutlastARestart(t testing.TB) {
 	}
 	scrub()
 	restart(1)
+	w.mustDrop(0, 7)
+	tr.pass(5 * second)
 	w.write(0, 7)
 	restart(1)
 	w.mustRead(0, 7)
@@ -38,4 +40,76 @@ func lostRowsOutlastARestart(t testing.TB) {
 	tr.leaveOut(diskA, DiskSet{diskB, diskC})
 	w.mustRead(0, 7)
 	w.mustRead(1, 8)
+}
+
+func (w *tracedOwner) mustDrop(block int, val byte) {
+	w.tr.t.Helper()
+	token := w.begin(block, val)
+	w.tr.run()
+	if d, ok := w.done[token]; !ok || d.Kind != DoneDropped {
+		w.tr.t.Fatalf("the write to block %d is not dropped: %+v", block, d)
+	}
+}
+
+// traceWithLostRows returns a volume whose first rows a scrub has found lost.
+func traceWithLostRows(t testing.TB, rows int) (*trace, *tracedOwner) {
+	tr, w := scrubbedTrace(t)
+	w = w.restart()
+	w.o.RecordLostRows(false)
+	for row := range rows {
+		tr.disk(diskB).Spoil(row)
+		tr.disk(diskC).Spoil(row)
+	}
+	w.o.Scrub(tr.now)
+	tr.until("the loss is recorded", func() bool { return tr.v.LostRows == uint64(rows) })
+	tr.pass(5 * second)
+	return tr, w
+}
+
+// aTransientErrorCostsNoParity (LOST_CONFIRMED): row 0 is lost. Row 1 has a bad data block, and its
+// parity is unreadable just when a host writes the other data block.
+func aTransientErrorCostsNoParity(t testing.TB) {
+	tr, w := traceWithLostRows(t, 1)
+	tr.disk(diskB).Spoil(1)
+	tr.disk(diskC).Spoil(1)
+	for range 3 {
+		w.begin(2, 9)
+		tr.pass(second)
+	}
+	tr.disk(diskC).Mend()
+	tr.pass(10 * second)
+	w.write(2, 9)
+	w.restart().mustRead(3, 4)
+}
+
+func TestRestoringLostRowsWaitsAtMostOncePerRegion(t *testing.T) {
+	tr, w := traceWithLostRows(t, 3)
+	w.write(0, 7) // the scrub was the first finding
+	w = w.restart()
+	w.o.RecordLostRows(false)
+	w.mustDrop(2, 8)
+	tr.pass(6 * second)
+	w.write(2, 8)
+	w.write(4, 9)
+	if tr.v.LostRows != 3 {
+		t.Errorf("%d lost rows are recorded, want 3", tr.v.LostRows)
+	}
+}
+
+func TestNoParityIsDiscardedWhileADiskIsStale(t *testing.T) {
+	tr, w := traceWithLostRows(t, 1)
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
+	w.write(3, 9) // only the parity has this
+	tr.pass(second)
+	tr.applyOn(diskC)
+	tr.memory = true
+	w = w.restart()
+	w.o.RecordLostRows(false)
+	tr.disk(diskC).Spoil(1)
+	for range 3 {
+		w.begin(2, 8)
+		tr.pass(6 * second)
+	}
+	tr.disk(diskC).Mend()
+	w.restart().mustRead(3, 9)
 }

@@ -179,6 +179,10 @@ func (o *Owner) fetchFailed(f *fetch) {
 		}
 		return false
 	})
+	unconfirmed := !o.v.Holes && !o.scrub.unreadable.confirms(x.key, o.now)
+	if unconfirmed {
+		lostVer = 0
+	}
 	x.lost, x.lostVer = 0, lostVer
 	for role := range o.v.Layout.Width() {
 		if x.comm[role] == nil && !o.reads.usable(f, role) {
@@ -196,7 +200,12 @@ func (o *Owner) fetchFailed(f *fetch) {
 		}
 		stuck := r.in(x, o.geo)
 		r.leave()
-		o.queue.finish(r, kind, nil)
+		result := kind
+		if unconfirmed && o.forming.encoder.writesBesideHoles(o.v) && x.torn()&x.lost == 0 {
+			o.scrub.doubt(x.key, o.now)
+			result = raid.DoneDropped // the host repeats the write, which reads the row again
+		}
+		o.queue.finish(r, result, nil)
 		o.fx.Done[len(o.fx.Done)-1].Stuck = stuck
 		return true
 	})

@@ -66,8 +66,14 @@ func (o *Owner) compare(c *fillJob) {
 	if o.scrub.current.reported || rule.Off("SCRUB_CACHED") { // what one attempt has not restored is lost
 		cached = nil
 	}
-	wrong, found := c.check(o.code, cached)
+	wrong, lostRows, found := c.check(o.code, cached)
 	c.forgetRead()
+	o.scrub.unreadable.add(c.key, lostRows, o.now)
+	if o.scrub.current.forWrite {
+		found.Lost = 0
+	} else {
+		o.scrub.unreadable.keepOnly(c.key, lostRows)
+	}
 	if o.scrub.count(found) {
 		o.fx.Events = append(o.fx.Events, scrubEvents(&found, c.key, o.geo)...)
 	}
@@ -95,7 +101,8 @@ type wrongBlocks struct {
 // rebuild. Parities that do not fit are computed from the data: that is what initiators read now,
 // and they would read something else after the loss of a disk. What the disks have lost is
 // restored from the cache if possible. Otherwise reads would succeed until the next eviction.
-func (c *fillJob) check(code *raid.Coder, cached map[raid.RowKey]*row) (wrong []wrongBlocks, found raid.ScrubStatus) {
+func (c *fillJob) check(code *raid.Coder, cached map[raid.RowKey]*row) (
+	wrong []wrongBlocks, lostRows blockSet, found raid.ScrubStatus) {
 	width := code.K + code.M
 	wrong = make([]wrongBlocks, width)
 	row, buffer := make([][]byte, width), make([]byte, code.M*raid.BlockBytes)
@@ -116,6 +123,7 @@ func (c *fillJob) check(code *raid.Coder, cached map[raid.RowKey]*row) (wrong []
 		switch {
 		case lost:
 			found.Lost++
+			lostRows.add(c.first + i)
 		case missing == 0:
 			found.Odd += code.TakeMisfits(row, buffer)
 		default:
@@ -131,7 +139,7 @@ func (c *fillJob) check(code *raid.Coder, cached map[raid.RowKey]*row) (wrong []
 			}
 		}
 	}
-	return wrong, found
+	return wrong, lostRows, found
 }
 
 // scrubEvents describes for the operator what was found in a region.

@@ -16,7 +16,8 @@ type scrubber struct {
 	turns  *scrubTurns
 	passNs int64 // duration of a normal pass; 0: only requested ones
 
-	records bool // see RecordLostRows
+	records    bool // see RecordLostRows
+	unreadable unreadableRows
 
 	dueNs   int64        // when the next region is due, unless a pass was requested
 	turnNs  int64        // when the last region was read: see scrubTurns
@@ -37,6 +38,7 @@ type regionScrub struct {
 	lost     uint64 // rows that were reported as lost
 	dueNs    int64  // not before: see again
 	rounds   int    // of unsuccessful tries
+	forWrite bool   // see doubt; its lost rows have usually been counted already
 }
 
 // reset forgets all but the region: its problems are reported again.
@@ -175,6 +177,7 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 			if s.turns.begin(nowNs, s.turnNs) {
 				if s.next == nil {
 					s.next = s.scrubOf(k)
+					s.next.forWrite = false
 				}
 				do.read = s.begin(nowNs, s.next)
 			}
