@@ -62,6 +62,13 @@ func openBrowser(t *testing.T) *browser {
 	if err := errors.Join(calls.Close(), answers.Close()); err != nil {
 		t.Fatal(err)
 	}
+	return b
+}
+
+// newTab gives a test a tab of its own. A tab remembers tokens by address, and a later cluster may
+// get the port of an earlier one.
+func (b *browser) newTab(t *testing.T) {
+	t.Helper()
 	var target struct{ TargetID string }
 	var tab struct{ SessionID string }
 	if err := b.call("Target.createTarget", map[string]any{"url": "about:blank"}, &target); err != nil {
@@ -71,10 +78,15 @@ func openBrowser(t *testing.T) *browser {
 		t.Fatal(err)
 	}
 	b.session = tab.SessionID
+	t.Cleanup(func() {
+		b.session = ""
+		if err := b.call("Target.closeTarget", map[string]any{"targetId": target.TargetID}, nil); err != nil {
+			t.Error(err)
+		}
+	})
 	if err := b.call("Runtime.enable", struct{}{}, nil); err != nil {
 		t.Fatal(err)
 	}
-	return b
 }
 
 func pipe(t *testing.T) (r, w *os.File) {

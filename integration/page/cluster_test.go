@@ -38,12 +38,6 @@ func openConsole(t *testing.T, b *browser, spec lab.Spec) (*console, *lab.Memory
 		}
 	})
 	c := &console{b, spec.Dir, "--dir=" + filepath.Join(spec.Dir, "n1")}
-	// A later cluster may get the same port, and would refuse this one's token.
-	t.Cleanup(func() {
-		if err := b.eval(`sessionStorage.clear()`, nil); err != nil {
-			t.Error(err)
-		}
-	})
 	c.enter(t)
 	return c, m
 }

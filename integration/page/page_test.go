@@ -47,6 +47,7 @@ func TestWebUI(t *testing.T) {
 		{"backups", testBackups},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			b.newTab(t)
 			b.resize(t, 1280, "light")
 			test.run(t, b)
 		})
