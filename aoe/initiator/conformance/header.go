@@ -230,11 +230,11 @@ func checkShort(p *Probe) error {
 			if got == nil || got.failed() {
 				continue
 			}
-			want, err := p.once(slices.Clone(f).padded(60).tagged(p.wire.nextTag()))
+			want, err := p.ask(slices.Clone(f).padded(60).tagged(p.wire.nextTag()))
 			if err != nil {
 				return err
 			}
-			if want == nil || !bytes.Equal(got[24:], want[24:]) {
+			if !bytes.Equal(got[24:], want[24:]) {
 				return fmt.Errorf("%s: answered (%s), and otherwise than when padded with zeros", describe(f), describeReply(got))
 			}
 		}

@@ -242,6 +242,9 @@ func checkWriteTooMany(p *Probe) error {
 	return p.untouched(func() error {
 		f := p.ata(p.writeCommand(), lba, n, data...)
 		r, err := p.once(f)
+		if err == nil && r == nil && whole && p.wantData(lba, data) == nil {
+			r, err = p.ask(f) // it was executed, so the answer was only slow
+		}
 		switch {
 		case err != nil || r == nil || r.failed() || r.status()&1 != 0:
 			return err
