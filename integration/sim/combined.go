@@ -180,6 +180,15 @@ func addSpares(s *shape, r random) {
 	addFaults(0.3, faultSlowRecovery, faultPower)(s, r)
 }
 
+// disksOf returns the number of a node's disks. If every node had spares, pools would grow into
+// them, and the disks would never be full.
+func (s *shape) disksOf(node int) int {
+	if s.features.has(featSpare) && s.features.has(featFull) && node == s.nodes-1 && !s.topology.classes {
+		return 1
+	}
+	return s.disksPerNode
+}
+
 // addDamage leaves out disks that lie: only the owner of the same epoch can detect those, and most
 // features begin epochs.
 func addDamage(s *shape, r random) {

@@ -65,7 +65,7 @@ func newHost(w *world, index int) *host {
 	h.plugIn()
 	h.off, h.witness = w.isSpare(index), w.isWitness(index) || w.isSpare(index) && index%2 == 1
 	if !h.off && !h.witness {
-		for d := range w.shape.disksPerNode {
+		for d := range w.shape.disksOf(index) {
 			h.disks = append(h.disks, newHostDisk(h, index*w.shape.disksPerNode+d+1))
 		}
 	}
