@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"math"
 	"slices"
 
 	"clade/raid"
@@ -81,12 +82,12 @@ func (b *budget) sweep(nowNs int64) {
 	})
 }
 
-// queueLimit returns how many bytes a volume may have admitted now.
-func (b *budgets) queueLimit(configured int) int {
+// hostShare returns how many bytes a volume may claim for hosts now.
+func (b *budgets) hostShare() int {
 	if b.hosts.bytes < hostBytesMax {
-		return configured
+		return math.MaxInt
 	}
-	return min(configured, hostReserveBytes/b.hosts.busy)
+	return hostReserveBytes / b.hosts.busy
 }
 
 // aheadBytes returns how many bytes may be read ahead now.
@@ -123,7 +124,7 @@ func (o *Owner) renewClaims() {
 	}
 	o.eachTable(func(t *regionTable) { tables += t.awaitedBytes(o.now) })
 	b := &o.cfg.Pace.budgets
-	b.hosts.set(&o.claims.hosts, o.queue.bytes, o.now)
+	b.hosts.set(&o.claims.hosts, o.queue.wireBytes, o.now)
 	b.reads.set(&o.claims.reads, o.reads.inFlight.blocks*raid.BlockBytes, o.now)
 	b.copies.set(&o.claims.copies, copies, o.now)
 	b.tables.set(&o.claims.tables, tables, o.now)

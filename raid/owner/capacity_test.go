@@ -244,3 +244,15 @@ func TestStreamsShareABudgetForReadingAhead(t *testing.T) {
 		t.Errorf("the last owner must not read ahead, unlike the first; blocks in flight: %v", blocks)
 	}
 }
+
+func TestASectorCountsAsABlockInTheBudget(t *testing.T) {
+	w := ownersOfOneNode(t, 1, 1, 256)[0]
+	blocks := uint64(0)
+	for ; w.o.AdmittingReads(); blocks++ {
+		w.tr.tokens++
+		w.o.Read(w.tr.now, &IO{Token: w.tr.tokens, Offset: blocks * BlockBytes, Bytes: SectorBytes})
+	}
+	if blocks*BlockBytes != 40<<20 {
+		t.Errorf("reads of %d blocks were admitted", blocks)
+	}
+}

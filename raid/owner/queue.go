@@ -54,6 +54,7 @@ type queue struct {
 	open      []uint64 // admission numbers of writes that are not finished, ascending
 	barriers  []barrier
 	bytes     int
+	wireBytes int        // of the whole blocks that disks exchange for them
 	dirty     bool       // something has changed that may let writes proceed
 	free      []*request // finished requests, for reuse
 	era       uint32     // I/Os of earlier eras are dropped, as they may rely on a dropped write
@@ -93,7 +94,7 @@ type barrier struct {
 // Admitting reports whether writes are admitted. If not, the caller drops frames silently, and the
 // initiator sends them again.
 func (o *Owner) Admitting() bool {
-	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.queue.bytes >= o.queueLimit() {
+	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.queueUses(1) {
 		return false
 	}
 	return o.disks.chained()
@@ -102,14 +103,18 @@ func (o *Owner) Admitting() bool {
 // AdmittingReads reports whether reads are admitted: also while the volume is suspended, since k
 // in-sync disks can serve some of them (A.4.4).
 func (o *Owner) AdmittingReads() bool {
-	return o.state == raid.OwnerActive && !o.release.on && o.queue.bytes < o.queueLimit() && o.disks.chained()
+	return o.state == raid.OwnerActive && !o.release.on && !o.queueUses(1) && o.disks.chained()
 }
 
 // Crowded reports whether half of the queue is used. The rest is for initiators with few requests
 // in flight.
-func (o *Owner) Crowded() bool { return o.queue.bytes >= o.queueLimit()/2 }
+func (o *Owner) Crowded() bool { return o.queueUses(2) }
 
-func (o *Owner) queueLimit() int { return o.cfg.Pace.budgets.queueLimit(o.cfg.QueueBytesMax) }
+// queueUses reports whether the admitted requests have reached 1/n of the volume's limit, or of its
+// share of the node's budget.
+func (o *Owner) queueUses(n int) bool {
+	return o.queue.bytes >= o.cfg.QueueBytesMax/n || o.queue.wireBytes >= o.cfg.Pace.budgets.hostShare()/n
+}
 
 // Write admits a write. This fixes its place in the order of all requests for the same sectors
 // (A.4.1).
@@ -219,7 +224,8 @@ func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
 		r.rows = append(r.rows, x)
 	}
 	q.bytes += io.Bytes
-	q.pace.budgets.hosts.set(q.claim, q.bytes, nowNs)
+	q.wireBytes += len(r.spans) * raid.BlockBytes
+	q.pace.budgets.hosts.set(q.claim, q.wireBytes, nowNs)
 	return r
 }
 
@@ -270,7 +276,8 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 		n.row.refs--
 	}
 	q.bytes -= r.bytes
-	q.pace.budgets.hosts.resize(q.claim, min(q.claim.bytes, q.bytes))
+	q.wireBytes -= len(r.spans) * raid.BlockBytes
+	q.pace.budgets.hosts.resize(q.claim, min(q.claim.bytes, q.wireBytes))
 	if r.write {
 		i, ok := slices.BinarySearch(q.open, r.order)
 		if !ok {
