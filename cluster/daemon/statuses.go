@@ -24,6 +24,7 @@ type Statuses struct {
 	Node    *Runtime
 	shared  poll.Shared[*report.LocalStatus]
 	volumes atomic.Int64 // in the last status
+	waiting atomic.Int64 // calls of Next for named volumes
 }
 
 // Now returns a status that was taken after the call began. If volumes are named, only they are
@@ -64,8 +65,13 @@ func (s *Statuses) Next(ctx context.Context, applied uint64, volumes ...string) 
 	began := time.Now()
 	pause, cancel := context.WithTimeout(ctx, statusPauseMax)
 	defer cancel()
+	least := statusPauseMin
+	if len(volumes) > 0 { // these requests cannot share a status, so they share its rate
+		least *= time.Duration(s.waiting.Add(1))
+		defer s.waiting.Add(-1)
+	}
 	judged := cmp.Or(int64(len(volumes)), s.volumes.Load())
-	poll.Sleep(pause, max(statusPauseMin, time.Duration(judged)*statusPausePerVolume))
+	poll.Sleep(pause, max(least, time.Duration(judged)*statusPausePerVolume))
 	_ = s.Node.inbox.Until(pause, func() bool { return s.Node.node.State().Applied > applied })
 	return s.since(ctx, began, volumes)
 }

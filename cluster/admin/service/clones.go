@@ -38,7 +38,11 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	full := spec.VolumeSpec
 	full.Thin, full.Layout = true, cmp.Or(spec.Layout, parent.Layout)
 	full.SizeBytes = cmp.Or(spec.SizeBytes, parent.SizeBytes)
-	id, created, err := s.creations.ensureVolume(ctx, s.cluster, full, creation{
+	cluster := s.cluster
+	if !spec.Flatten { // only a flatten is checked against the cluster's capacity
+		cluster = cluster.about(spec.Name)
+	}
+	id, created, err := s.creations.ensureVolume(ctx, cluster, full, creation{
 		same: func(st *Status, v *report.VolumeStatus) error { return checkSameClone(st, v, parent, spec) },
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
 			if err := checkThickFlatten(st, parent, c.Layout); err != nil && spec.Flatten {
@@ -69,7 +73,7 @@ func (s *Clones) askParent(ctx context.Context, parent *report.VolumeStatus, spe
 	q := wire.SnapshotRequest{Op: wire.SnapshotClone, Clone: &wire.CloneRequest{Volume: c, Flatten: spec.Flatten}}
 	if spec.Snapshot != "" {
 		source := api.VolumeByID(uint64(parent.ID))
-		_, _, x, err := s.cluster.findSnapshot(ctx, s.cluster.status, source, spec.Snapshot)
+		_, _, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(source).status, source, spec.Snapshot)
 		if err != nil {
 			return 0, err
 		}
@@ -79,7 +83,7 @@ func (s *Clones) askParent(ctx context.Context, parent *report.VolumeStatus, spe
 	if err != nil {
 		return 0, err
 	}
-	if _, err := s.cluster.latest(ctx); err != nil { // the owner may be ahead of this node
+	if err := s.cluster.node.Barrier(ctx); err != nil { // the owner may be ahead of this node
 		return 0, err
 	}
 	id := reply.Snapshots.Clone

@@ -32,7 +32,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 	var snapshot *wire.Snapshot
 	copyOf := (&wire.Snapshot{ID: spec.Receives}).RawID()
 	if from := spec.FromSnapshot; from != nil {
-		_, source, x, err := s.cluster.findSnapshot(ctx, s.cluster.latest, from.Volume, from.Snapshot)
+		_, source, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(from.Volume).latest, from.Volume, from.Snapshot)
 		if err != nil {
 			return nil, false, err
 		}
@@ -47,7 +47,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 		spec.PreferClass = string(s.Classes.ofSnapshot(ctx, spec.Receives, spec.SizeBytes))
 	}
 	var planned *api.Volume
-	id, created, err := s.creations.ensureVolume(ctx, s.cluster, spec, creation{
+	id, created, err := s.creations.ensureVolume(ctx, s.cluster.about(spec.Name), spec, creation{
 		same: func(st *Status, v *report.VolumeStatus) error {
 			return cmp.Or(checkSameOrigin(st, v, copyOf), checkSame(st, v, spec))
 		},
@@ -118,8 +118,8 @@ func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.Volume
 		if v != nil && !spec.Exclusive {
 			return v.ID, false, steps.same(st, v)
 		}
-		if spec.Layout == "" && !st.settled() {
-			if st, _, err = g.await(ctx, settleWait, (*Status).settled); err != nil {
+		if spec.Layout == "" && !st.complete() {
+			if st, _, err = g.whole().await(ctx, settleWait, (*Status).settled); err != nil {
 				return 0, false, err
 			}
 		}

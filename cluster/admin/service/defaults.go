@@ -14,16 +14,20 @@ const (
 	settleWait = 10 * time.Second
 )
 
-// settled reports whether all nodes and disks can be used, or what is wrong has been so for a
-// while. A node that has just started knows only some disks, and a volume keeps its layout.
-func (st *Status) settled() bool {
-	s := &st.Cluster
+// complete reports whether all nodes and disks can be used.
+func (st *Status) complete() bool {
 	diskAway := func(d report.DiskStatus) bool { return d.State == "missing" || d.State == "unreachable" }
 	nodeAway := func(n report.NodeStatus) bool { return n.State != "up" }
-	if !slices.ContainsFunc(s.Nodes, nodeAway) && !slices.ContainsFunc(s.Disks, diskAway) {
-		return s.Leader != 0
+	return !slices.ContainsFunc(st.Cluster.Nodes, nodeAway) && !slices.ContainsFunc(st.Cluster.Disks, diskAway)
+}
+
+// settled reports whether the cluster is complete, or what is wrong has been so for a while. A node
+// that has just started knows only some disks, and a volume keeps its layout.
+func (st *Status) settled() bool {
+	if st.complete() {
+		return st.Cluster.Leader != 0
 	}
-	return !slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
+	return !slices.ContainsFunc(st.Cluster.Problems, func(p report.Problem) bool {
 		return st.NowMs-st.SinceMs[p.Key] < startup.Milliseconds()
 	})
 }

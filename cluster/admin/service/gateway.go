@@ -26,6 +26,9 @@ const noVolume = "id:0"
 // statuses have no problems and no capacity, and their cost hardly depends on the cluster's size.
 func (g gateway) about(volumes ...string) gateway { return gateway{g.node, volumes} }
 
+// whole returns a gateway that reads everything.
+func (g gateway) whole() gateway { return g.about() }
+
 // withoutVolumes returns a gateway that reads only the nodes, disks and settings.
 func (g gateway) withoutVolumes() gateway { return g.about(noVolume) }
 

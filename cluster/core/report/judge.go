@@ -50,7 +50,9 @@ func Judge(w *View) *Status {
 	out.forcings(s)
 	w.unreachable(out)
 	w.origins(out)
-	if !w.Partial() {
+	if w.Partial() {
+		out.allVolumes = w.whole.Volumes
+	} else {
 		addCapacity(w, out)
 		w.problems(out)
 	}

@@ -58,6 +58,9 @@ func TestASelectedVolumeHasTheSameStatus(t *testing.T) {
 				if got := part.Volume(want.ID); !reflect.DeepEqual(got, &want) {
 					t.Fatalf("seed %d, index %d:\n%+v, want\n%+v", seed, whole.Applied, got, &want)
 				}
+				if got, want := SlotsOf(part), SlotsOf(whole); !reflect.DeepEqual(got, want) {
+					t.Fatalf("seed %d, index %d: slots %+v, want %+v", seed, whole.Applied, got, want)
+				}
 				for _, g := range part.Groups {
 					if !slices.ContainsFunc(whole.Groups, func(x api.Group) bool { return reflect.DeepEqual(g, x) }) {
 						t.Fatalf("seed %d, index %d: group %+v is not in %+v", seed, whole.Applied, g, whole.Groups)

@@ -26,7 +26,7 @@ type Slots struct {
 
 // SlotsOf returns the slots of a cluster.
 func SlotsOf(s *Status) *Slots {
-	x := &Slots{taken: map[int]bool{}, level: s.FeatureLevel}
+	x := &Slots{taken: make(map[int]bool, max(len(s.Volumes), len(s.allVolumes))), level: s.FeatureLevel}
 	for _, shelf := range s.Shelves {
 		if shelf.Slots != nil {
 			x.shelves = append(x.shelves, shelf)
@@ -47,6 +47,12 @@ func SlotsOf(s *Status) *Slots {
 		if v.ID > newest {
 			newest, x.newest = v.ID, int(v.Slot)
 		}
+	}
+	for slot := range membership.UsedSlots(s.allVolumes) {
+		x.taken[int(slot)] = true
+	}
+	if count := len(s.allVolumes); count > 0 { // sorted by id
+		x.newest = int(s.allVolumes[count-1].Slot)
 	}
 	x.used = len(x.taken)
 	for _, slot := range s.TakenSlots {

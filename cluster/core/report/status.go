@@ -61,6 +61,9 @@ type Status struct {
 	// missing: each node has a machine of its own, and none of these has a name.
 	Machines []MachineStatus `json:"machines,omitempty"`
 	Racks    Racks           `json:"racks,omitempty"` // missing: no rack is named
+
+	// If the status describes only some volumes, all of them: see SlotsOf.
+	allVolumes []*membership.Volume
 }
 
 // NodeStatus is one member.
