@@ -21,6 +21,7 @@ export CGO_ENABLED = 0
 # timing of a real disk. "io" runs nodes and sockets in the test process, and "labs" runs the program. Those three often
 # wait, so they run more tests at a time than there are cores, but not so many that nodes miss their deadlines.
 # "guests" runs alone: a starved emulator spends its share of a core on the guest's timers, which doubles its CPU time.
+# Containers and the browser belong to it too, because the nodes of labs have a high priority, and would starve them.
 # The slowest packages start first, except for upgrade: CI builds the earlier releases meanwhile.
 PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|growth|tidy|portability))
 DISK := clade/(store|store/(device|raftlog)|cluster/daemon/disks/runner|cluster/local/diskformat|integration/torture)
@@ -29,11 +30,12 @@ packages-pure = ./integration/sim ./cluster/core ./raid/owner $$($(GO) list ./..
 packages-disk = ./store $$($(GO) list ./... | grep -xE '$(DISK)')
 packages-io   = $(SLOW) $$($(GO) list ./... | grep -vxE '$(PURE)|$(DISK)|clade/integration/.*')
 packages-race = $(SLOW) ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/integration/.*')
-packages-guests = ./integration/guest
+packages-guests = $(addprefix ./integration/,guest compose page)
 packages-labs = $(addprefix ./integration/,lab initiators csi bench upgrade) \
-	$$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)|clade/integration/guest')
+	$$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)|clade/integration/(guest|compose|page)')
 flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
+flags-guests := -p 1
 flags-labs := -p 3 -parallel 2
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
