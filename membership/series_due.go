@@ -53,7 +53,7 @@ func (x *Series) Due(nowMs int64) RunKind {
 	scheduled := !x.Keep.Off() && (x.ScheduledMs < startMs || inFuture(x.ScheduledMs, nowMs))
 	switch {
 	case x.Request.Open():
-		return x.Request.kind()
+		return x.requestedRun()
 	case x.Committed != "" && apart(nowMs, cmp.Or(x.VerifiedMs, x.SinceMs), dayMs):
 		return RunVerify // first, because old backups matter most while no new ones can be taken
 	case x.Failures > 0 && !apart(nowMs, x.AttemptMs, x.retryMs()):

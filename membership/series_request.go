@@ -19,9 +19,14 @@ type SeriesRequest struct {
 // Open reports whether there is a request that has yet to end.
 func (r *SeriesRequest) Open() bool { return r.ID != 0 && !r.Ended }
 
-func (r *SeriesRequest) kind() RunKind {
-	if r.Delete != "" {
+// requestedRun returns the next run for an open request. A manual backup needs a new set, which
+// would discard the upload of an interrupted scheduled backup. So that one finishes first (B15).
+func (x *Series) requestedRun() RunKind {
+	switch r := x.Request; {
+	case r.Delete != "":
 		return RunDelete
+	case x.Pending != 0 && !r.Begun && !r.Full:
+		return RunScheduled
 	}
 	return RunManual
 }

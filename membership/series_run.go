@@ -112,7 +112,7 @@ func (c *BackupBegin) apply(s *State, h Header) Result {
 	case c.Diverged && !rule.Off("B8_RESTART"):
 		s.Groups.putSeries(x.restarted(s, c.TimeMs))
 		return Result{}
-	case x.Request.Open() && c.Kind != x.Request.kind(),
+	case x.Request.Open() && c.Kind != x.requestedRun(),
 		!x.Request.Open() && c.Kind != RunScheduled && c.Kind != RunVerify:
 		return Result{Err: errBackupChanged}
 	case len(others) >= RunsPerRepository && !rule.Off("B19"):
@@ -126,7 +126,7 @@ func (c *BackupBegin) apply(s *State, h Header) Result {
 	if (c.Kind == RunManual || c.Kind == RunScheduled) && (fresh || !x.canContinue(s)) {
 		x.Pending = x.Number
 	}
-	x.Request.Begun = x.Request.Begun || x.Request.Open()
+	x.Request.Begun = x.Request.Begun || (x.Request.Open() && c.Kind != RunScheduled)
 	s.Groups.putSeries(x)
 	if r, _ := b.Repository(x.Repository); r.Error != "" {
 		working := *r
@@ -241,10 +241,6 @@ func (c *BackupEnd) apply(s *State, _ Header) Result {
 	kind := x.Claim.Kind
 	x.Claim = nil
 	x.Damage = *cmp.Or(c.Damage, &x.Damage)
-	if kind == RunManual || kind == RunDelete {
-		x.Request.Ended = true
-		x.Request.Error = c.Error
-	}
 	switch kind {
 	case RunManual, RunScheduled:
 		c.endBackup(x, kind)
@@ -254,6 +250,11 @@ func (c *BackupEnd) apply(s *State, _ Header) Result {
 		if x.Failures == 0 { // the error of a backup is more important
 			x.Error = c.Error
 		}
+	}
+	// A request also fails with the scheduled backup that has to precede it.
+	if x.Request.Open() && kind == x.requestedRun() {
+		x.Request.Ended = true
+		x.Request.Error = c.Error
 	}
 	s.Groups.putSeries(x)
 	return Result{}

@@ -87,7 +87,7 @@ func TestASeriesKeepsOnlyTheSetsThatItNeeds(t *testing.T) {
 	m.hasSetsOf(1)
 
 	m.startRun(0, RunScheduled)
-	m.must(1, &BackupRequest{SeriesKey: m.series(0).SeriesKey, ID: 1})
+	m.must(1, &BackupRequest{SeriesKey: m.series(0).SeriesKey, ID: 1, Full: true})
 	m.startRun(0, RunManual)
 	m.startRun(0, RunManual)
 	m.hasSetsOf(1, 5)
@@ -96,6 +96,27 @@ func TestASeriesKeepsOnlyTheSetsThatItNeeds(t *testing.T) {
 	m.hasSetsOf(7)
 	m.must(1, &GroupDelete{Group: 1})
 	m.hasSetsOf()
+}
+
+func TestARequestLetsAnInterruptedBackupFinishFirst(t *testing.T) {
+	m := backedUp(t)
+	m.startRun(0, RunScheduled)
+	m.must(1, &BackupRequest{SeriesKey: m.series(0).SeriesKey, ID: 1})
+	m.refuses(m.nextRun(0, RunManual), errBackupChanged, "")
+	m.must(1, &BackupEnd{RunRef: m.startRun(0, RunScheduled).RunRef, Error: "timeout"})
+	if r := m.series(0).Request; r.Open() || r.Error != "timeout" {
+		t.Fatalf("after a failure, the request is %+v", r)
+	}
+	m.must(1, &BackupRequest{SeriesKey: m.series(0).SeriesKey, ID: 2})
+	for _, set := range []uint64{1, 4} {
+		commit := m.startRun(0, m.series(0).Due(backupTime.TimeMs))
+		m.must(1, commit)
+		m.must(1, &BackupEnd{RunRef: commit.RunRef})
+		m.hasSetsOf(set)
+	}
+	if r := m.series(0).Request; r.Open() || r.Error != "" {
+		t.Errorf("after both backups, the request is %+v", r)
+	}
 }
 
 func TestADivergedSeriesIsLeftAlone(t *testing.T) {

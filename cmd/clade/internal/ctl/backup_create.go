@@ -171,6 +171,9 @@ func (w *runWaiter) progress(ctx context.Context) (line string, busy bool) {
 		}
 		return bar(int(r.DoneBytes>>20), int(r.TotalBytes>>20), 30), true
 	}
+	if r := w.series.Running; r != nil && r.TotalBytes > 0 {
+		return "waiting for a " + r.Kind + " run " + bar(int(r.DoneBytes>>20), int(r.TotalBytes>>20), 30), true
+	}
 	all, _ := w.backups.Series(ctx) // the next request of wait reports a failure
 	ahead := func(x api.BackupSeries) bool {
 		return x.Repository == w.series.Repository && x.ID != w.series.ID && x.Running != nil
