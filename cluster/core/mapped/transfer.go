@@ -99,6 +99,9 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 			open = nil // the sender has just closed the volume, and hosts have had only errors since
 		}
 		target := transfer.Target{Has: *has, Open: len(open) > 0}
+		if has.Empty && h.Base == [16]byte{} { // a schedule may have backed up the new volume already
+			target.Has.Snapshots = slices.DeleteFunc(slices.Clone(has.Snapshots), c.m.Member.ofBackup)
+		}
 		out.Has, err = target.Fits(h)
 		out.Same = slices.ContainsFunc(has.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == h.ID && s.Same })
 		switch {
