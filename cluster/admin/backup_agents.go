@@ -17,6 +17,7 @@ import (
 	"clade/cluster/core/groups"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/local/clock"
 	"clade/cluster/poll"
 	"clade/membership"
 	"clade/raid"
@@ -89,7 +90,7 @@ func (a *backupAgents) Connected() (n int) {
 
 // Record implements service.BackupAgents.
 func (a *backupAgents) Record(ctx context.Context, c service.Stamped) error {
-	c.SetTime(time.Now().UnixMilli())
+	c.SetTime(clock.Wall().UnixMilli())
 	_, err := outcome(a.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: c}))
 	return err
 }
@@ -101,7 +102,7 @@ func (a *backupAgents) watch(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		for _, c := range a.releases(state, time.Now().UnixMilli()) {
+		for _, c := range a.releases(state, clock.Wall().UnixMilli()) {
 			_, _ = a.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: c}) // or in the next round
 		}
 	}
@@ -156,7 +157,7 @@ func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowle
 	for _, id := range ids[:len(ids)-1] {
 		out.Ancestors = append(out.Ancestors, report.UUIDText(id))
 	}
-	nowMs := time.Now().UnixMilli()
+	nowMs := clock.Wall().UnixMilli()
 	// Only so few are offered that every agent has a free place for them.
 	open := slices.DeleteFunc(slices.Clone(b.Restores), func(x membership.BackupRestore) bool { return x.Ended })
 	for _, x := range open[:min(len(open), membership.RunsPerRepository)] {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/local/clock"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -51,7 +51,7 @@ func (s *Backups) latest(ctx context.Context) (*membership.State, error) {
 func (s *Backups) change(ctx context.Context, state *membership.State, c membership.Body, dryRun bool) (
 	*membership.State, error) {
 	if stamped, ok := c.(Stamped); ok {
-		stamped.SetTime(time.Now().UnixMilli())
+		stamped.SetTime(clock.Wall().UnixMilli())
 	}
 	if !dryRun {
 		if _, err := s.cluster.propose(ctx, c); err != nil {
@@ -220,7 +220,7 @@ func (s *Backups) Series(ctx context.Context) ([]api.BackupSeries, error) {
 	}
 	list := []api.BackupSeries{}
 	for _, x := range state.Backups().Series {
-		list = append(list, st.Cluster.SeriesOf(state, x, st.NowMs))
+		list = append(list, st.Cluster.SeriesOf(state, x, clock.Wall().UnixMilli()))
 	}
 	return list, nil
 }
@@ -245,7 +245,7 @@ func (s *Backups) describe(ctx context.Context, state *membership.State, x *memb
 	if err != nil {
 		return nil, err
 	}
-	return new(st.Cluster.SeriesOf(state, x, st.NowMs)), nil
+	return new(st.Cluster.SeriesOf(state, x, clock.Wall().UnixMilli())), nil
 }
 
 // UpdateSeries records a pin, the result of a verification, or the withdrawal of a request.
@@ -299,7 +299,7 @@ func restoreOf(state *membership.State, x *membership.BackupRestore) api.BackupR
 	out := api.BackupRestore{ID: x.ID, Repository: x.Repository, Volume: x.Volume, Name: x.Name, CreatedMs: x.TimeMs,
 		Time: x.Chosen, Ended: x.Ended, Error: x.Error}
 	if !x.Ended {
-		out.Running = report.RunOf(state, x.Claim, time.Now().UnixMilli())
+		out.Running = report.RunOf(state, x.Claim, clock.Wall().UnixMilli())
 	}
 	return out
 }
