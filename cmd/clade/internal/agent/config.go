@@ -15,7 +15,7 @@ import (
 // Config returns the settings and the secrets of one of a cluster's repositories. The client must
 // use a node's unix socket.
 func Config(ctx context.Context, c *client.Client, name string) (backup.Config, error) {
-	config, err := settings(ctx, c, name)
+	config, err := Settings(ctx, c, name)
 	if err != nil {
 		return config, err
 	}
@@ -32,7 +32,7 @@ func (a *Agent) config(ctx context.Context, name string) (backup.Config, error) 
 	if a.SecretsDir == "" {
 		return Config(ctx, a.Client, name)
 	}
-	config, err := settings(ctx, a.Client, name)
+	config, err := Settings(ctx, a.Client, name)
 	if err == nil {
 		config.Key, err = backup.ReadKey(filepath.Join(a.SecretsDir, name+".key"))
 	}
@@ -43,7 +43,8 @@ func (a *Agent) config(ctx context.Context, name string) (backup.Config, error) 
 	return config, err
 }
 
-func settings(ctx context.Context, c *client.Client, name string) (backup.Config, error) {
+// Settings is Config without the secrets, for any client.
+func Settings(ctx context.Context, c *client.Client, name string) (backup.Config, error) {
 	list, err := c.Backups().Repositories(ctx)
 	if err != nil {
 		return backup.Config{}, err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"clade/cluster/poll"
@@ -64,15 +63,9 @@ func (a *Agent) findBackup(ctx context.Context, from *backup.Repository, x *memb
 	if err != nil {
 		return b, "", err
 	}
-	all, err := from.List(ctx, x.Series)
+	all, err := from.ListExpecting(ctx, x.Series, x.Repository, rows)
 	if err != nil {
 		return b, "", err
-	}
-	for _, row := range rows { // an older backup must not stand in for one that has vanished
-		i := slices.IndexFunc(all, func(s backup.Series) bool { return s.ID == row.ID })
-		if i >= 0 && row.Repository == x.Repository {
-			all[i].Expect(row.LastRun, time.UnixMilli(row.LastMs))
-		}
 	}
 	q := backup.Query{Series: x.Series, Time: cmp.Or(x.Chosen, x.Time)}
 	if x.Serial == "" {

@@ -99,7 +99,7 @@ func (x *run) execute(ctx context.Context, progress func(backup.Progress)) error
 		return nil
 	}
 	job := backup.Job{Series: row.ID, Number: row.Number, Committed: row.Committed, Progress: progress,
-		Pinned: len(row.Pinned(row.Claim.TimeMs)) > 0}
+		Pinned: len(row.Pinned(row.Claim.TimeMs)) > 0, ClockOffset: time.Until(time.UnixMilli(row.Claim.TimeMs))}
 	action := x.backUp
 	if x.Kind == membership.RunDelete {
 		action = x.forget

@@ -72,7 +72,9 @@ func BenchmarkFullBackup(b *testing.B) {
 		b.Run(rest, func(b *testing.B) {
 			f := benchmarkFixture(b, rest)
 			f.row.Full = true
-			measure(b, 256<<20, func() { f.backUpSynthetic(256<<20, 1) })
+			var result *Result
+			measure(b, 256<<20, func() { result = f.backUpSynthetic(256<<20, 1) })
+			b.ReportMetric(float64(result.UploadedBytes)/float64(result.ReadBytes), "uploaded/read")
 		})
 	}
 }
@@ -103,7 +105,7 @@ func (p *padded) list(ctx context.Context, series string, found func(string, int
 // BenchmarkIncrement changes a scattered 0.1 % of a fully written TiB.
 func BenchmarkIncrement(b *testing.B) {
 	const size = 1 << 40
-	f := benchmarkFixture(b, "zeros")
+	f := benchmarkFixture(b, "random") // needs the most memory
 	pad := &padded{store: f.store}
 	f.store = pad
 	x, err := f.begin(b.Context(), f.job())

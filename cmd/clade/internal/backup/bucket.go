@@ -30,6 +30,8 @@ const (
 	stallTimeout   = time.Minute
 )
 
+var errServer = errors.New("the S3 server failed")
+
 // bucket is a store on an S3 server. It uses only plain requests, which all servers support (B12).
 type bucket struct {
 	s3           *minio.Core
@@ -39,6 +41,8 @@ type bucket struct {
 	// So only the oldest version of an object counts (B20).
 	locking  bool
 	versions sync.Map // by object name: the ids of its versions, newest first
+
+	lockingUnknown bool // the credentials may not read the lock configuration
 }
 
 func newBucket(c Config) (*bucket, error) {
@@ -86,6 +90,7 @@ func openBucket(ctx context.Context, c Config) (*bucket, error) {
 	case c.Lock != 0 && !b.locking:
 		return nil, fmt.Errorf("bucket %s does not have object lock enabled; enable it, or omit --lock", b.name)
 	}
+	b.lockingUnknown = reply.StatusCode == http.StatusForbidden
 	return b, nil
 }
 
@@ -133,6 +138,8 @@ func (b *bucket) explain(action, name string, err error) error {
 		err = fmt.Errorf("%w (%s); check the keys and their permissions", ErrCredentials, reply.Code)
 	case errors.As(err, new(net.Error)):
 		err = fmt.Errorf("the connection to the S3 server failed: %w", err)
+	case reply.StatusCode/100 == 5 && reply.Code != "SlowDown":
+		err = fmt.Errorf("%w with status %d: %.200q", errServer, reply.StatusCode, reply.Error())
 	case reply.StatusCode != 0:
 		err = fmt.Errorf("the S3 server answered with status %d: %.200q", reply.StatusCode, reply.Error())
 	}
@@ -145,9 +152,10 @@ func (b *bucket) put(ctx context.Context, name string, p *payload, lockUntil tim
 		options.Mode = minio.Compliance
 		options.RetainUntilDate = lockUntil
 	}
-	sum := md5.Sum(p.data)
-	_, err := b.s3.PutObject(ctx, b.name, b.prefix+name, p, int64(len(p.data)),
-		base64.StdEncoding.EncodeToString(sum[:]), "", options)
+	sum := md5.New()
+	_, _ = io.Copy(sum, p.data.reader()) // neither can fail
+	_, err := b.s3.PutObject(ctx, b.name, b.prefix+name, p, p.data.size,
+		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", options)
 	return b.explain("write", name, err)
 }
 

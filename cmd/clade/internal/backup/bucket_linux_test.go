@@ -136,6 +136,8 @@ func testS3BehindAProxy(t *testing.T) {
 			t.Errorf("not a plain PUT: %v", r.Header)
 		}
 		switch {
+		case r.URL.Query().Has("object-lock"):
+			w.WriteHeader(http.StatusForbidden)
 		case put && full.Load():
 			w.WriteHeader(http.StatusForbidden)
 			fmt.Fprint(w, "<Error><Code>QuotaExceeded</Code></Error>")
@@ -168,6 +170,10 @@ func testS3BehindAProxy(t *testing.T) {
 	faults.Store(4)
 	if _, err := f.Verify(t.Context(), testSeries, VerifyOptions{}); err == nil || f.series().NeedsRepair() {
 		t.Fatal("a broken download must be an error, and not damage")
+	}
+	locked := Series{Backups: []Backup{{Manifest: Manifest{LockedUntil: time.Now()}}}}
+	if f.MayHideBackups([]Series{f.series()}) || !f.MayHideBackups([]Series{locked}) {
+		t.Error("a denied lock configuration must matter exactly if backups are locked")
 	}
 	f.restoreAll(1)
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"clade/cluster/api"
 )
 
 // Backup is a manifest without its layers and retained runs, and what is known about its state.
@@ -105,6 +107,27 @@ func (r *Repository) List(ctx context.Context, id string) ([]Series, error) {
 		return nil, err
 	}
 	linkRecoveries(list)
+	return list, nil
+}
+
+// ListExpecting is List for a cluster that knows the repository under a name, and has these rows.
+// An older backup then cannot stand in for one that has vanished.
+func (r *Repository) ListExpecting(ctx context.Context, id, name string, rows []api.BackupSeries) ([]Series, error) {
+	list, err := r.List(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	for _, row := range rows {
+		if row.Repository != name || row.LastRun == "" || row.ID != cmp.Or(id, row.ID) {
+			continue
+		}
+		i := slices.IndexFunc(list, func(s Series) bool { return s.ID == row.ID })
+		if i < 0 {
+			i = len(list)
+			list = append(list, Series{ID: row.ID})
+		}
+		list[i].Expect(row.LastRun, time.UnixMilli(row.LastMs))
+	}
 	return list, nil
 }
 

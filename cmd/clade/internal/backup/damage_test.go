@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -179,4 +180,47 @@ func TestNothingIsDeletedWhileAManifestIsUnreadable(t *testing.T) {
 	wantError(t, result.SweepError, ErrDamaged)
 	f.memory.data[name][40] ^= 1
 	f.restoreAll(3)
+}
+
+func TestAnObjectThatTheServerCannotReadIsRepaired(t *testing.T) {
+	f := twoBackups(t)
+	failing := map[string]error{f.memory.names("part")[0]: errServer}
+	outage := true
+	f.memory.hook = func(_, name string) error {
+		if outage && failing[name] != nil {
+			failing[markerName] = errServer
+		}
+		return failing[name]
+	}
+	_, err := f.Verify(t.Context(), testSeries, VerifyOptions{})
+	if wantError(t, err, errServer); len(f.memory.names(damagedSuffix)) > 0 {
+		t.Fatal("an outage was taken for damage")
+	}
+	outage = false
+	delete(failing, markerName)
+	if s, err := f.Verify(t.Context(), testSeries, VerifyOptions{}); err != nil || !s.NeedsRepair() {
+		t.Fatalf("%+v, %v", s, err)
+	}
+	f.backUp()
+	must(t, f.restore(f.series().Newest()))
+
+	failing[f.memory.names("manifest")[2]] = errServer
+	err = f.CheckSeries(t.Context(), testSeries, 3, f.row.Committed)
+	if wantError(t, err, errServer); errors.Is(err, ErrDiverged) {
+		t.Fatal("a server's failure has ended the series")
+	}
+}
+
+func TestASeriesThatNeedsANewerWriterIsOnlyRead(t *testing.T) {
+	f := twoBackups(t)
+	name := f.memory.names("manifest")[1]
+	var m Manifest
+	must(t, f.getJSON(t.Context(), name, &m))
+	m.WriterVersion = Version + 1
+	delete(f.memory.data, name)
+	_, err := f.putJSON(t.Context(), name, m, time.Time{})
+	must(t, err)
+	_, err = f.Run(t.Context(), f.job())
+	wantError(t, err, ErrNewer)
+	f.restoreAll(2)
 }

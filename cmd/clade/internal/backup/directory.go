@@ -93,9 +93,6 @@ func syncDirectory(dir *os.File, err error) error {
 	return cmp.Or(err, dir.Close())
 }
 
-// badSector reports whether a file system has failed to read a file that it could open.
-func badSector(err error) bool { return errors.Is(err, syscall.EIO) }
-
 func (d directory) get(ctx context.Context, name string) (f io.ReadCloser, err error) {
 	err = d.within(ctx, func(root *os.Root) error {
 		info, err := root.Lstat(name)

@@ -14,6 +14,7 @@ import (
 // Query selects backups. Empty fields match all.
 type Query struct {
 	Volume, Group string
+	Serial        string // of Volume
 	Cluster       string // its name, or a prefix of its id
 	Series        string // a prefix of its id
 	Time          string // the newest backup at or before this time, or the name of a run
@@ -21,10 +22,11 @@ type Query struct {
 
 // Matches reports whether a backup fits the query, whatever its time.
 func (q Query) Matches(b Backup) bool {
+	v := b.Volume(q.Volume)
 	return strings.HasPrefix(b.Series, q.Series) &&
 		(strings.HasPrefix(b.Cluster, q.Cluster) || b.successor == q.Cluster || b.ClusterName == q.Cluster) &&
 		(q.Group == "" || b.Group == q.Group) &&
-		(q.Volume == "" || b.Volume(q.Volume) != nil)
+		(q.Volume == "" || (v != nil && v.Serial == cmp.Or(q.Serial, v.Serial)))
 }
 
 // Volume returns the volume of that name, or nil.
@@ -67,8 +69,8 @@ func Find(all []Series, q Query) (Backup, error) {
 		}
 	}
 	var best, doubt Backup
-	var orphan string              // the damage of a series whose volumes are unknown
-	choices := map[string]Backup{} // the newest of each volume or group
+	var orphan string    // the damage of a series whose volumes are unknown
+	var matches []Backup // one of each series
 	for _, s := range all {
 		if len(s.Backups) > 0 && s.Newest().Run == "" && strings.HasPrefix(s.ID, q.Series) {
 			orphan = s.Backups[0].Damage
@@ -77,18 +79,13 @@ func Find(all []Series, q Query) (Backup, error) {
 		if found.Run == "" {
 			continue
 		}
-		identity := found.site()
-		if v := found.Volume(q.Volume); v != nil {
-			identity += "/" + v.Serial
-		}
-		if !found.Time.Before(choices[identity].Time) {
-			choices[identity] = found
-		}
+		matches = append(matches, found)
 		if best.Run == "" || found.Time.After(best.Time) {
 			best, doubt = found, unreadable
 		}
 	}
 	name := cmp.Or(q.Volume, q.Group, best.Name())
+	choices := q.distinct(matches)
 	switch {
 	case best.Run == "" && orphan != "":
 		return best, fmt.Errorf("the repository has no readable backup of %q: %s", name, orphan)
@@ -105,7 +102,27 @@ func Find(all []Series, q Query) (Backup, error) {
 	return best, nil
 }
 
-func seriesAdvice(choices map[string]Backup) string {
+// distinct returns the newest backup of each volume or group. Two groups of one name are the same
+// if they have a member in common.
+func (q Query) distinct(matches []Backup) (choices []Backup) {
+	slices.SortStableFunc(matches, func(a, b Backup) int { return b.Time.Compare(a.Time) })
+	seen := map[string]bool{}
+	for _, b := range matches {
+		known := false
+		for _, v := range b.Volumes {
+			if identity := b.site() + "/" + v.Serial; q.Volume == "" || q.Volume == v.Name {
+				known = known || seen[identity]
+				seen[identity] = true
+			}
+		}
+		if !known {
+			choices = append(choices, b)
+		}
+	}
+	return choices
+}
+
+func seriesAdvice(choices []Backup) string {
 	var flags []string
 	for _, b := range choices {
 		flags = append(flags, fmt.Sprintf("--series %s (cluster %s, %s)", b.Series, b.ClusterName, b.Stamp()))

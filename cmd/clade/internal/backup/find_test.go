@@ -41,6 +41,7 @@ func TestFind(t *testing.T) {
 		{Volume: "db", Time: "monday"}:                    "not a time",
 		{Volume: "web"}:                                   "or --series d",
 		{Volume: "web", Series: "c"}:                      "c@1",
+		{Volume: "web", Serial: "2"}:                      "c@1",
 		{Group: "pg"}:                                     "several",
 		{Group: "pg", Cluster: "c1"}:                      "e@6",
 	} {
@@ -77,6 +78,15 @@ func TestARecoveredClusterInheritsBackupsUnlessItIsADrill(t *testing.T) {
 		_, _, site := Site(all, Query{}, time.Time{})
 		if (one != nil) != drill || (site != nil) != drill {
 			t.Errorf("drill %t: %v, %v", drill, one, site)
+		}
+	}
+}
+
+func TestARecreatedGroupIsAmbiguousUnlessItSharesAMember(t *testing.T) {
+	for members, ambiguous := range map[string]bool{"data/3 wal/4": true, "data/3 wal/2": false} {
+		all := []Series{seriesOf("a", "c1", "pg", "data/1 wal/2", 1), seriesOf("b", "c1", "pg", members, 2)}
+		if b, err := Find(all, Query{Group: "pg"}); (err != nil) != ambiguous || b.Series == "a" {
+			t.Errorf("with %s: series %q, %v", members, b.Series, err)
 		}
 	}
 }

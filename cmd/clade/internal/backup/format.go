@@ -30,6 +30,7 @@ const (
 	partBlocksMax  = 8192
 	partBytesMax   = 40 << 20 // with tar headers
 	indexPartsMax  = 1024
+	backupPartsMax = 100 << 40 / (partBlocksMax * BlockBytes) // so that the manifest fits jsonBytesMax
 	jsonBytesMax   = 256 << 20
 	volumeBytesMax = 1 << 57 // AoE addresses 2^48 sectors
 )
@@ -69,6 +70,10 @@ type Manifest struct {
 	// earlier run if this manifest only repeats that run's, to record a deletion.
 	Retained    []Retained `json:"retained,omitempty"`
 	LockedUntil time.Time  `json:"locked_until,omitzero"` // holds for all backups that have not expired
+
+	// WriterVersion lets a later release add keys that readers may ignore, but writers must keep.
+	// A release with a lower Version restores the series, but does not continue it.
+	WriterVersion int `json:"writer_version,omitempty"`
 }
 
 // Retained is a backup whose objects must not be deleted.

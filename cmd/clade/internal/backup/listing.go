@@ -153,8 +153,13 @@ func (r *Repository) continueSeries(ctx context.Context, series string, number u
 		return l, &Manifest{}, err
 	}
 	m, err := l.manifest(ctx, committed)
-	if errors.Is(err, ErrDamaged) {
+	switch {
+	case errors.Is(err, ErrDamaged) && storageFault(err): // a partial outage must not end the series
+		err = fmt.Errorf("%w; if it is lost, delete it, and the next backup starts a new series", err)
+	case errors.Is(err, ErrDamaged):
 		err = cmp.Or(r.present(ctx), fmt.Errorf("%w: %w", ErrDiverged, err))
+	case err == nil && m.WriterVersion > Version:
+		err = fmt.Errorf("series %s was %w; upgrade this agent to continue it", series, ErrNewer)
 	}
 	return l, m, err
 }

@@ -51,7 +51,7 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 			}
 			if old, err := x.manifest(ctx, b.Run); err == nil {
 				needed.add(old)
-			} else if !errors.Is(err, ErrDamaged) {
+			} else if !errors.Is(err, ErrDamaged) || storageFault(err) { // it may become readable again
 				return err
 			}
 		}
@@ -70,4 +70,12 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 		})
 	}
 	return requests.Wait()
+}
+
+// MayHideBackups reports whether the listed series use object lock, although the credentials cannot
+// confirm that. Readers then see only current versions, which an intruder can delete (B20).
+func (r *Repository) MayHideBackups(all []Series) bool {
+	b, isBucket := r.store.(*bucket)
+	locked := func(s Series) bool { return !s.Newest().LockedUntil.IsZero() }
+	return isBucket && b.lockingUnknown && slices.ContainsFunc(all, locked)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"syscall"
 	"time"
 
 	"filippo.io/age"
@@ -25,6 +26,7 @@ const (
 	skippableFrame = 0x184D2A50
 	windowBytes    = 1 << 20
 	windowBytesMax = 8 << 20
+	readAttempts   = 3
 )
 
 func newEncoder() any {
@@ -44,9 +46,8 @@ func nameFrame(name string) []byte {
 	return append(frame, name...)
 }
 
-// seal replaces the contents of a buffer with the stored form of what fill writes.
-func (r *Repository) seal(into *bytes.Buffer, name string, fill func(io.Writer) error) error {
-	into.Reset()
+// seal writes the stored form of what fill writes.
+func (r *Repository) seal(into io.Writer, name string, fill func(io.Writer) error) error {
 	encrypted, err := age.Encrypt(into, r.key.Recipient())
 	if err != nil {
 		return err
@@ -113,28 +114,41 @@ func (d *download) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// get reads an object's contents. The error is ErrDamaged if the object is missing or invalid.
+// get reads an object's contents. The error is ErrDamaged if the object is missing or invalid, or
+// if the storage keeps failing for this object alone.
 func (r *Repository) get(ctx context.Context, into *bytes.Buffer, name string, limit int64) error {
 	for attempt := 1; ; attempt++ {
 		stored, err := r.store.get(ctx, name)
-		if errors.Is(err, fs.ErrNotExist) {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
 			return damaged(name, fs.ErrNotExist)
-		} else if err != nil {
+		case err == nil:
+			in := &download{Reader: io.LimitReader(stored, 2*limit), beat: r.beat}
+			err = r.unseal(into, name, in, limit)
+			_ = stored.Close()
+			if err == nil {
+				return nil
+			} else if in.err == nil {
+				return damaged(name, err)
+			}
+			err = fmt.Errorf("cannot read %s: %w", name, in.err)
+		case !storageFault(err):
 			return err
 		}
-		in := &download{Reader: io.LimitReader(stored, 2*limit), beat: r.beat}
-		err = r.unseal(into, name, in, limit)
-		_ = stored.Close()
 		switch {
-		case err == nil:
-			return nil
-		case in.err == nil || (attempt == 3 && badSector(in.err)):
+		case storageFault(err) && (name == markerName || r.getJSON(ctx, markerName, &versioned{}) != nil):
+			return err // the whole repository is failing
+		case attempt < readAttempts:
+		case storageFault(err):
 			return damaged(name, err)
-		case attempt == 3:
-			return fmt.Errorf("cannot read %s: %w", name, in.err)
+		default:
+			return err
 		}
 	}
 }
+
+// storageFault reports whether a server or a file system has reported a failure of its own.
+func storageFault(err error) bool { return errors.Is(err, errServer) || errors.Is(err, syscall.EIO) }
 
 func (r *Repository) getJSON(ctx context.Context, name string, value any) error {
 	var text bytes.Buffer
@@ -165,7 +179,7 @@ func (r *Repository) putJSON(ctx context.Context, name string, value any, lockUn
 	if len(text) > jsonBytesMax {
 		return 0, fmt.Errorf("%s would exceed the format's size limit", name)
 	}
-	var stored bytes.Buffer
+	var stored pagedBuffer
 	err = r.seal(&stored, name, func(w io.Writer) error {
 		_, err := w.Write(text)
 		return err
@@ -173,10 +187,10 @@ func (r *Repository) putJSON(ctx context.Context, name string, value any, lockUn
 	if err != nil {
 		return 0, err
 	}
-	return int64(stored.Len()), r.put(ctx, name, stored.Bytes(), lockUntil)
+	return stored.size, r.put(ctx, name, &stored, lockUntil)
 }
 
-func (r *Repository) put(ctx context.Context, name string, data []byte, lockUntil time.Time) error {
+func (r *Repository) put(ctx context.Context, name string, data *pagedBuffer, lockUntil time.Time) error {
 	if r.readOnly {
 		return errReadOnly
 	}
@@ -184,7 +198,7 @@ func (r *Repository) put(ctx context.Context, name string, data []byte, lockUnti
 		r.beat()
 		return r.limiter.WaitN(ctx, n)
 	}
-	return r.store.put(ctx, name, &payload{bytes.NewReader(data), data, pace}, lockUntil)
+	return r.store.put(ctx, name, &payload{data.reader(), data, pace}, lockUntil)
 }
 
 func (r *Repository) delete(ctx context.Context, name string) error {
@@ -200,7 +214,7 @@ const burstBytes = 256 << 10
 // payload is an object that is read at the repository's rate limit.
 type payload struct {
 	io.ReadSeeker
-	data []byte
+	data *pagedBuffer
 	pace func(bytes int) error
 }
 

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +46,9 @@ type Job struct {
 	Keep      Keep
 	Pinned    bool // a restore is running, so delete nothing
 
+	// ClockOffset is how far the cluster's clock, which times expiry, is ahead of this machine's.
+	ClockOffset time.Duration
+
 	// Progress is optional. It is called often, also when only a request has advanced.
 	Progress func(Progress)
 	// Commit records the run in the cluster. It must fail if a later run has begun (B3).
@@ -71,9 +73,7 @@ type run struct {
 	lockUntil time.Time
 	meter     *meter
 	result    Result
-
-	objects int             // named so far
-	buffers [2]bytes.Buffer // one is filled while the other is uploaded
+	objects   int // named so far
 }
 
 func (r *Repository) begin(ctx context.Context, job Job) (x *run, err error) {
@@ -92,22 +92,22 @@ func (r *Repository) Run(ctx context.Context, job Job) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	leftovers, err := x.leftovers(ctx)
+	planned, err := x.planAll(ctx)
 	if err != nil {
 		return nil, err
 	}
 	m := Manifest{Version: Version, Series: job.Series, Cluster: job.Cluster, ClusterName: job.ClusterName,
 		Group: job.Group, Time: job.Time.UTC().Truncate(time.Millisecond), Manual: job.Manual}
 	m.Ancestors = job.Ancestors
-	for _, member := range job.Members {
-		v, err := x.volume(ctx, member, leftovers[member.Serial])
+	for _, member := range planned {
+		v, err := x.volume(ctx, member)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s: %w", member.Name, err)
 		}
 		m.Volumes = append(m.Volumes, v)
 	}
 	own := Retained{Run: x.result.Run, Time: m.Time, Manual: m.Manual}
-	m.Retained = job.Keep.apply(append(x.history(ctx), own), time.Now().UTC())
+	m.Retained = job.Keep.apply(append(x.history(ctx), own), time.Now().Add(job.ClockOffset).UTC())
 	if err := x.commit(ctx, &m); err != nil {
 		return nil, err
 	}
@@ -202,8 +202,40 @@ func (x *run) leftovers(ctx context.Context) (map[string][]Layer, error) {
 	return found, nil
 }
 
-// volume backs up one member.
-func (x *run) volume(ctx context.Context, m Member, adopted []Layer) (Volume, error) {
+// plannedMember is a member whose Layers are those that need no upload.
+type plannedMember struct {
+	Member
+	plan *plan
+}
+
+// planAll precedes all uploads, so that progress has its total and an oversized backup fails early.
+func (x *run) planAll(ctx context.Context) (all []plannedMember, _ error) {
+	leftovers, err := x.leftovers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var parts uint64
+	for _, m := range x.job.Members {
+		p, err := x.planMember(ctx, m, leftovers[m.Serial])
+		if err != nil {
+			return nil, fmt.Errorf("volume %s: %w", m.Name, err)
+		}
+		all = append(all, p)
+		blocks := p.plan.read.GetCardinality()
+		x.meter.add(0, blocks*BlockBytes)
+		parts += blocks / x.partBlocks
+		for _, layer := range p.Layers {
+			parts += uint64(len(layer.Parts))
+		}
+	}
+	if parts > backupPartsMax {
+		return nil, errors.New("the backup would exceed the limit of 100 TiB of data; " +
+			"use smaller volumes or groups, or replication")
+	}
+	return all, nil
+}
+
+func (x *run) planMember(ctx context.Context, m Member, adopted []Layer) (plannedMember, error) {
 	var base Volume
 	for _, old := range x.previous.Volumes {
 		if old.Serial == m.Serial && old.Size <= m.Size && !x.job.Full {
@@ -218,14 +250,17 @@ func (x *run) volume(ctx context.Context, m Member, adopted []Layer) (Volume, er
 		}
 		p, kept, err = x.plan(ctx, m, base, adopted)
 	}
-	if err != nil {
-		return Volume{}, err
-	}
 	x.result.Full = x.result.Full || base.Snapshot == ""
-	uploaded, err := x.upload(ctx, m, p)
+	m.Layers = slices.Concat(kept, adopted)
+	return plannedMember{m, p}, err
+}
+
+// volume backs up one member.
+func (x *run) volume(ctx context.Context, m plannedMember) (Volume, error) {
+	uploaded, err := x.upload(ctx, m.Member, m.plan)
 	v := m.Volume
-	v.Layers = append([]Layer{}, slices.Concat(kept, adopted, uploaded)...) // never null in JSON
-	v.DataBytes = min(p.dataBlocks*BlockBytes, v.Size)
+	v.Layers = append([]Layer{}, slices.Concat(v.Layers, uploaded)...) // never null in JSON
+	v.DataBytes = min(m.plan.dataBlocks*BlockBytes, v.Size)
 	return v, err
 }
 

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -282,4 +283,26 @@ func TestDeletionWorksInAFullRepository(t *testing.T) {
 	_, err := f.Forget(t.Context(), f.job(), []string{f.series().Backups[0].Run})
 	must(t, err)
 	f.restoreAll(1)
+}
+
+// unreadable is a fully written snapshot of that size.
+type unreadable uint64
+
+func (size unreadable) Changes(_ context.Context, _ string, add func(Span)) error {
+	add(Span{0, uint64(size)})
+	return nil
+}
+
+func (unreadable) Read(context.Context, []Span, []byte) error { return errInjected }
+
+func TestAnOversizedGroupFailsBeforeAnyRead(t *testing.T) {
+	f := inMemory(t, 1)
+	size := f.partBlocks * BlockBytes * backupPartsMax
+	for serial, want := range []string{"injected", "100 TiB"} {
+		v := Volume{Serial: fmt.Sprint(serial), Snapshot: "s", Size: size}
+		f.row.Members = append(f.row.Members, Member{v, unreadable(size)})
+		if _, err := f.Run(t.Context(), f.job()); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -36,15 +35,12 @@ type uploader struct {
 
 func (x *run) upload(ctx context.Context, m Member, p *plan) ([]Layer, error) {
 	total := p.read.GetCardinality()
-	x.meter.add(0, total*BlockBytes)
 	u := &uploader{run: x, member: m, plan: p, blocks: p.read.Iterator(), indexedAt: time.Now(),
 		batch: make([]byte, min(total, batchBlocks)*BlockBytes)}
+	var buffers [2]pagedBuffer // one is filled while the other is uploaded
 	var err error
 	for turn := 0; err == nil && u.blocks.HasNext(); turn++ {
-		buffer := &x.buffers[turn%2]
-		buffer.Reset()
-		buffer.Grow(int(min(total, x.partBlocks)) * (BlockBytes + 64)) // growing by doubling would waste memory
-		err = u.sendPart(ctx, buffer)
+		err = u.sendPart(ctx, &buffers[turn%2])
 	}
 	// Write the index after a failure too, so that the next run can adopt the parts.
 	err = cmp.Or(err, u.sending.Wait(), u.writeIndex(ctx))
@@ -57,7 +53,8 @@ func (x *run) newName(kind string) string {
 }
 
 // sendPart builds the next part, and starts its upload when the previous one has ended.
-func (u *uploader) sendPart(ctx context.Context, buffer *bytes.Buffer) error {
+func (u *uploader) sendPart(ctx context.Context, buffer *pagedBuffer) error {
+	buffer.size = 0
 	name := u.run.newName("part")
 	var w *partWriter
 	err := u.run.seal(buffer, u.run.path(name), func(out io.Writer) error {
@@ -79,12 +76,12 @@ func (u *uploader) sendPart(ctx context.Context, buffer *bytes.Buffer) error {
 	}
 	u.plan.dataBlocks += w.data.GetCardinality()
 	u.sending.Go(func() error {
-		err := u.run.put(ctx, u.run.path(name), buffer.Bytes(), u.run.lockUntil)
+		err := u.run.put(ctx, u.run.path(name), buffer, u.run.lockUntil)
 		if err != nil && !rule.Off("BACKUP_DURABLE") {
 			return err
 		}
-		u.run.result.UploadedBytes += uint64(buffer.Len())
-		u.pending = append(u.pending, part{Object{name, int64(buffer.Len())}, extentsOf(w.data), extentsOf(w.zeros)})
+		u.run.result.UploadedBytes += uint64(buffer.size)
+		u.pending = append(u.pending, part{Object{name, buffer.size}, extentsOf(w.data), extentsOf(w.zeros)})
 		return nil
 	})
 	return nil

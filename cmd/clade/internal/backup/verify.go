@@ -56,7 +56,7 @@ func (l *listing) sample(ctx context.Context, o VerifyOptions) (objects []Object
 	seen := nameSet{}
 	for _, run := range l.runs() {
 		m, err := l.manifest(ctx, run)
-		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewer) {
+		if l.unreadable(ctx, err) {
 			continue
 		} else if err != nil {
 			return nil, err
