@@ -2,10 +2,13 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"clade/cmd/clade/internal/ctl"
 )
 
 var restoreStages = []stage{{at: "n1", prepare: func(s sites) {
@@ -50,6 +53,8 @@ func TestASiteIsRestoredIntoAFreshCluster(t *testing.T) {
 	old.says("backup prune --idle 0 --yes", "nothing to delete")
 	old.says("volume rename web www")
 	old.says("backup restore www copy", "was named web", "[exit 6]")
+	old.says("site off --yes --force")
+	old.says("backup restore db copy", "clade site on", "[exit 4]")
 	old.stop("n1")
 
 	old.says("backup list --from "+repository, "group pg", "db, wal", "volume web")
@@ -124,4 +129,42 @@ func TestADamagedGroupStaysClosedUnlessSalvaged(t *testing.T) {
 	n.says("backup prune --yes", "nothing to delete")
 	n.says("backup prune --idle 0 --yes", "wal, which still exists", "deleted the backups of group pg")
 	n.says("backup list", "has no backups")
+}
+
+func TestAnEmptyVolumeReceivesAStreamAfterItsBackup(t *testing.T) {
+	t.Parallel()
+	n := newOneNode(t)
+	image := make([]byte, 1<<20)
+	running("n1", addNAS, "volume create db --size 1MiB --thin", "volume create copy --size 1MiB --thin",
+		"backup create copy")(sites{n.script})
+	n.change(1, image, 4096, 65536, false)
+	n.says("snapshot create db first")
+	n.ok(n.ok(nil, "snapshot send db@first"), "snapshot receive copy")
+	n.says("backup create copy", "incremental")
+	n.says("backup restore e7.2 again", "e7.3")
+	n.has(3, image)
+	n.says("backup delete e7.2 --all --yes", "volume copy (2)")
+}
+
+func TestARestoreChecksTheSpaceForAllItsVolumesFirst(t *testing.T) {
+	t.Parallel()
+	old := newOneNode(t)
+	running("n1", addNAS, "volume create a --size 8MiB", "volume create b --size 8MiB",
+		"group create g a b")(sites{old.script})
+	old.change(1, make([]byte, 8<<20), 0, 8<<20, false)
+	old.change(2, make([]byte, 8<<20), 0, 8<<20, false)
+	old.says("backup create --group g")
+	from := " --from " + old.work + "/nas --key-file " + old.work + "/nas.key"
+
+	n := newOneNode(t)
+	s := sites{n.script}
+	c, err := ctl.Connect(n.work+"/n1", nil, "")
+	s.check(err)
+	space, err := c.Capacity(t.Context())
+	s.check(err)
+	n.says(fmt.Sprintf("volume create filler --size %dMiB", space.NewVolume.FreeBytes>>20-14))
+	n.says("backup restore --group g --dry-run"+from, "not enough space for b", "[exit")
+	n.says("backup restore --group g"+from, "not enough space for b", "[exit")
+	n.says("backup restore b"+from, "as b")
+	n.says("volume show a", "[exit")
 }

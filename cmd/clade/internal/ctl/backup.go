@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -19,6 +20,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/agent"
 	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
@@ -152,30 +154,30 @@ func (f *backupSource) open(ctx context.Context, t *Target, write bool) (c *cata
 	if wholeSeriesID.MatchString(f.query.Series) {
 		only = f.query.Series
 	}
-	if c.series, err = c.List(ctx, only); err != nil {
+	if c.series, err = c.ListExpecting(ctx, only, c.name, slices.Collect(maps.Values(c.rows))); err != nil {
 		return nil, err
 	}
-	for id, row := range c.rows {
-		listed := slices.ContainsFunc(c.series, func(s backup.Series) bool { return s.ID == id })
-		if c.continues(id) && row.LastRun != "" && !listed {
-			c.series = append(c.series, backup.Series{ID: id})
-		}
+	if c.MayHideBackups(c.series) {
+		warn(t.cmd, "the credentials may not read the bucket's object lock configuration, so locked backups that "+
+			"someone has deleted stay hidden; allow s3:GetBucketObjectLockConfiguration")
 	}
-	for i := range c.series {
-		c.expect(&c.series[i])
-	}
+	f.resolveAddress(ctx, t, c)
 	return c, nil
+}
+
+// resolveAddress lets the address of an existing volume select that volume's backups.
+func (f *backupSource) resolveAddress(ctx context.Context, t *Target, c *catalog) {
+	named := func(s backup.Series) bool { return slices.ContainsFunc(s.Backups, f.query.Matches) }
+	if f.byURL() || f.query.Volume == "" || slices.ContainsFunc(c.series, named) {
+		return
+	}
+	if v, err := t.volume(ctx, f.query.Volume); err == nil && v.Name != f.query.Volume {
+		f.query.Volume, f.query.Serial = v.Name, v.Serial
+	}
 }
 
 // continues reports whether the cluster writes a series here. This repository might be a copy.
 func (c *catalog) continues(series string) bool { return c.rows[series].Repository == c.name }
-
-// expect compares a series with the cluster's record.
-func (c *catalog) expect(s *backup.Series) {
-	if row := c.rows[s.ID]; c.continues(s.ID) {
-		s.Expect(row.LastRun, time.UnixMilli(row.LastMs))
-	}
-}
 
 // configFromCluster asks the node for the secrets too, unless they are given in files.
 func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config backup.Config, _ error) {
@@ -187,30 +189,24 @@ func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config
 	if f.from == "" && len(all) == 1 {
 		f.from = names[0]
 	}
-	i := slices.Index(names, f.from)
 	switch {
 	case len(all) == 0:
 		return config, cli.Refuse(refusal.NotFound, "Add one, or give --from with a directory or URL, and --key-file.",
 			"the cluster has no backup repository")
 	case f.from == "":
 		return config, cli.UsageError("choose a repository with --from: %s", strings.Join(names, ", "))
-	case i < 0:
-		return config, cli.Refuse(refusal.NotFound, "The repositories are: "+strings.Join(names, ", "),
-			"there is no repository %q", f.from)
 	}
-	secrets := &api.BackupSecrets{}
-	if t.addr == "" || f.keyFile == "" {
-		secrets, err = ask(t, func(c *client.Client) (*api.BackupSecrets, error) {
-			return c.Backups().Secrets(ctx, f.from)
-		})
-		if err != nil {
-			return config, err
-		}
+	fetch := agent.Config
+	if t.addr != "" && f.keyFile != "" {
+		fetch = agent.Settings
 	}
-	r := all[i]
-	config = backup.Config{URL: r.URL, Endpoint: cmp.Or(f.endpoint, r.Endpoint), Region: cmp.Or(f.region, r.Region),
-		CA: r.CACert, ReadOnly: r.ReadOnly || r.Suspended,
-		Key: secrets.Key, AccessKey: secrets.AccessKey, SecretKey: secrets.SecretKey}
+	config, err = ask(t, func(c *client.Client) (backup.Config, error) { return fetch(ctx, c, f.from) })
+	if err != nil {
+		return config, err
+	}
+	config.Endpoint = cmp.Or(f.endpoint, config.Endpoint)
+	config.Region = cmp.Or(f.region, config.Region)
+	config.Lock = 0 // only backups need the permission to lock
 	err = f.readFiles(&config)
 	return config, err
 }

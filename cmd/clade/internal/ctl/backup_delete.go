@@ -74,6 +74,11 @@ func (d *backupDeletion) find(volume, group string) error {
 	if d.repository, err = d.target.openChanged(d.cmd, from, api.BackupRepositoryUpdate{}); err != nil {
 		return err
 	}
+	if volume != "" {
+		if v, err := d.target.volume(ctx, volume); err == nil { // it may be an address
+			volume = v.Name
+		}
+	}
 	rows, err := ask(d.target, func(c *client.Client) ([]api.BackupSeries, error) { return c.Backups().Series(ctx) })
 	if err != nil {
 		return err
@@ -88,7 +93,8 @@ func (d *backupDeletion) find(volume, group string) error {
 	}
 	d.row = rows[i]
 	if d.row.Restoring {
-		return cli.Refuse(refusal.InUse, "Try again when it has finished.", "a restore is reading these backups")
+		return cli.Refuse(refusal.InUse, "Try again when it has finished. One that was killed counts for a day.",
+			"a restore is reading these backups")
 	}
 	stored, err := d.repository.List(ctx, d.row.ID)
 	if len(stored) == 1 {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -236,7 +237,9 @@ func (t *Target) verifySeries(cmd *cobra.Command, c *catalog, s backup.Series) (
 	if err != nil {
 		return listedSeries{}, 0, err
 	}
-	c.expect(&s)
+	if row := c.rows[s.ID]; c.continues(s.ID) {
+		s.Expect(row.LastRun, time.UnixMilli(row.LastMs))
+	}
 	out := c.describe(s)
 	for _, b := range s.Backups {
 		if b.Damage != "" && !b.Expired {

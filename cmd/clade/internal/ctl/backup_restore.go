@@ -69,7 +69,7 @@ is complete. After a failure, repeat the command: finished volumes are skipped.`
 	fl.StringVar(&f.driver, "driver-name", "csi.clade", "with --claims: the name of the CSI driver")
 	fl.StringVar(&f.storageClass, "storage-class", "", "with --claims: the storage class (default: the recorded one)")
 	f.confirmation.add(cmd)
-	fl.Lookup("dry-run").Usage = "show what would be restored, without checking the data or the space for it"
+	fl.Lookup("dry-run").Usage = "show what would be restored, without reading the data"
 	return cmd
 }
 

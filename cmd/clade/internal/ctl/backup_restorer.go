@@ -27,6 +27,7 @@ type restorer struct {
 	salvage  bool
 	warn     func(string)
 	progress func(title string) (report func(backup.Progress), finish func())
+	space    restoreSpace
 }
 
 // restoreJob restores volumes of one backup. They open to hosts only when all are complete (B17).
@@ -43,6 +44,7 @@ type restoreMember struct {
 	source   *backup.Volume
 	contents [16]byte // marks the volume as this restore's
 	spec     api.VolumeSpec
+	planned  *api.Volume // what spec would create; nil if the volume exists
 	volume   *api.Volume // nil until it exists
 	need     uint64      // free space; unknown for a volume that has part of its data
 	writer   *blocks.Writer
@@ -105,13 +107,16 @@ func (r *restorer) check(ctx context.Context, j *restoreJob) error {
 			return err
 		}
 	}
-	return nil
+	return r.space.reserve(ctx, r.t, j.members)
 }
 
 func (r *restorer) checkMember(ctx context.Context, j *restoreJob, m *restoreMember) error {
 	status, err := r.t.Status(ctx, m.Name)
 	if err != nil {
 		return err
+	}
+	if siteIsOff(status) {
+		return cli.Fail(cli.Refused, "To switch it on: clade site on", "the site is switched off")
 	}
 	v, err := findVolume(status, m.Name)
 	if err != nil {
@@ -143,7 +148,6 @@ func (r *restorer) fit(ctx context.Context, m *restoreMember, keepSlot bool) err
 	if old.Restricted && m.spec.Access == "" && len(m.spec.Hosts) == 0 {
 		m.spec.Access = api.AccessNobody
 	}
-	var planned *api.Volume
 	var failure error
 	try := func(change func(*api.VolumeSpec)) bool {
 		spec := m.spec
@@ -151,7 +155,7 @@ func (r *restorer) fit(ctx context.Context, m *restoreMember, keepSlot bool) err
 		spec.DryRun = true
 		v, err := ask(r.t, func(c *client.Client) (*api.Volume, error) { return c.CreateVolume(ctx, spec) })
 		if failure = err; err == nil {
-			planned = v
+			m.planned = v
 			change(&m.spec)
 		}
 		return err == nil
@@ -165,7 +169,7 @@ func (r *restorer) fit(ctx context.Context, m *restoreMember, keepSlot bool) err
 			return failure
 		}
 		r.warn(fmt.Sprintf("%s: layout %s across %ss does not fit this cluster, so it gets %s across %ss",
-			m.Name, old.Layout, old.FailureDomain, planned.Layout, planned.FailureDomain))
+			m.Name, old.Layout, old.FailureDomain, m.planned.Layout, m.planned.FailureDomain))
 	}
 	if old.Class != "" && m.spec.Class == "" && !try(func(s *api.VolumeSpec) { s.Class = old.Class }) {
 		r.warn(fmt.Sprintf("%s: disk class %s is not available, so it gets the default", m.Name, old.Class))
