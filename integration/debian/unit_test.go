@@ -30,7 +30,8 @@ func (s *site) bootWithUnit() *machine {
 		need.Missing(s.t, "cgroup2, loop devices and an overlay of the root file system: "+string(out))
 	}
 	s.sh(`install -D $1 $0/usr/bin/clade; mkdir -p $0/units/clade.service.d; cd $0/units
-		cp $2/clade.service $2/clade-smart.* $2/postinstall.sh .; install -D -t $0/usr/share/clade $2/clade-smart
+		cp $2/clade.service $2/clade-backup-agent.service $2/clade-smart.* $2/postinstall.sh .
+		install -D -t $0/usr/share/clade $2/clade-smart
 		for target in default sysinit basic; do printf '[Unit]\nDefaultDependencies=no\n' >$target.target; done
 		printf '[Service]\nStandardOutput=append:/unit.log\nStandardError=inherit\n' >clade.service.d/log.conf`,
 		filepath.Join(dir, "changes"), need.Clade(s.t), s.sh(`realpath ../../cmd/clade/package`))
@@ -103,6 +104,7 @@ func TestNodeUnderThePackagedUnit(t *testing.T) {
 	// With Type=notify, the admin socket answers as soon as the start has returned.
 	m.run(`systemctl start clade || { cat /unit.log; exit 1; }; clade status --json | grep -q '"pid"'`)
 	m.run(untilSMARTReport)
+	m.run(untilHealthy + "\n" + untilScheduledBackup)
 	if inUnit := s.ioPath(m); !slices.Equal(inUnit, inLab) {
 		t.Errorf("I/O calls under the unit: %q, in a lab: %q\n%s", inUnit, inLab, m.run(`cat /unit.log`))
 	}
@@ -124,6 +126,18 @@ const untilSMARTReport = `report=/run/clade-smart/sdz-5.json
 	for i in $(seq 600); do [ -e $report ] && break; sleep 0.1; done
 	setpriv --reuid clade --regid clade --clear-groups grep 0000220000 $report ||
 		{ cat $report; systemctl status clade-smart.timer clade-smart.service; exit 1; }`
+
+// untilScheduledBackup checks that the node's unit starts the agent, and that the agent's sandbox
+// sees a file system that is mounted later. Outside a container, systemd shares the mounts itself.
+const untilScheduledBackup = `systemctl is-active clade-backup-agent
+	mount --make-rshared /; systemctl restart clade-backup-agent
+	pid=$(systemctl show -P MainPID clade-backup-agent)
+	for i in $(seq 600); do grep -qx clade /proc/$pid/comm && break; sleep 0.1; done
+	mkdir -p /mnt/nas; mount -t tmpfs nas /mnt/nas
+	clade backup repository add nas /mnt/nas/clade --key-file /nas.key
+	clade volume create small --size 1MiB --layout 1+0; clade backup schedule small --monthly 1
+	for i in $(seq 600); do clade backup schedule | grep -q kept && exit; sleep 0.2; done
+	clade backup schedule; systemctl status clade-backup-agent; exit 1`
 
 // workerPid is a shell expression for the process id of the node's worker.
 const workerPid = `$(clade status --json | sed -n 's/.*"pid": *\([0-9]*\).*/\1/p')`
