@@ -270,7 +270,8 @@ func (p *pieceCall) failure() error {
 		(has.Copying.ID != id || has.Gen != p.q.Transfer.Gen) {
 		return blockmap.ErrGivenUp
 	}
-	return coded.WithCode(coded.Damaged, fmt.Errorf("its blocks near byte %d are lost; see clade status", p.failed-1))
+	return coded.WithCode(coded.Damaged,
+		fmt.Errorf("its blocks near byte %d are lost; scrub the volume, then see clade status", p.failed-1))
 }
 
 // receiving returns what a list says of the snapshot that is being received, or else of the one
