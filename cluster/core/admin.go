@@ -173,7 +173,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	default:
 		err = fmt.Errorf("unknown request %q", r.Kind)
 	}
-	if onlyStarting(n.group.State(), err) {
+	if n.onlyStarting(err) {
 		err = refusal.WithCode(refusal.NoAnswer, errors.New("the node is still starting: try again"))
 	}
 	if err != nil {
@@ -186,8 +186,8 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 
 // onlyStarting reports whether a feature seems to be missing because the node has yet to apply its
 // Raft log. Clients would take needs_upgrade as final.
-func onlyStarting(s *membership.State, err error) bool {
-	return s.FeatureLevel == 0 && errors.Is(err, membership.ErrFeature)
+func (n *Node) onlyStarting(err error) bool {
+	return errors.Is(err, membership.ErrFeature) && (n.group.State().FeatureLevel == 0 || n.group.Replaying())
 }
 
 // mayDryRun refuses a dry run that an owner might take for the real request.
@@ -279,7 +279,7 @@ func (n *Node) adminStep() {
 				continue
 			}
 			id, err := n.ready.propose(a.req.Command)
-			if onlyStarting(n.group.State(), err) {
+			if n.onlyStarting(err) {
 				continue
 			}
 			if errors.Is(err, membership.ErrFeature) || errors.Is(err, membership.ErrNoSpace) ||

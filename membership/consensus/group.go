@@ -109,6 +109,8 @@ type Group struct {
 	sending []sendingSnapshot
 	refused map[raid.NodeID]int // see lostLog
 	decoded decodedSnapshot     // the snapshot that validate decoded last
+
+	lastAtStart uint64 // see Replaying
 }
 
 // Bootstrap returns the initial snapshot of a cluster's first node: one voter and an empty state.
@@ -146,6 +148,7 @@ func NewGroup(nowNs int64, opt Options) (*Group, error) {
 	if g.last, err = opt.Storage.LastIndex(); err != nil {
 		return nil, fmt.Errorf("membership: read last index: %w", err)
 	}
+	g.lastAtStart = g.last
 	if _, g.conf, err = opt.Storage.InitialState(); err != nil {
 		return nil, fmt.Errorf("membership: read hard state: %w", err)
 	}
@@ -203,6 +206,10 @@ func (g *Group) IsLeader() bool { return g.rn.BasicStatus().RaftState == raft.St
 
 // Applied returns the index of the last applied entry.
 func (g *Group) Applied() uint64 { return g.applied }
+
+// Replaying reports whether the log with which the node started has entries that are not applied.
+// The stored commit index may lag, so the state can be older than before the restart.
+func (g *Group) Replaying() bool { return g.applied < min(g.lastAtStart, g.last) }
 
 // Tick advances Raft's clock to nowNs. After a pause of this process, Raft sees at most one
 // election timeout. A leader sees only a third of that: it has sent no heartbeats meanwhile, and
