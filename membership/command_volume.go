@@ -100,6 +100,8 @@ func (c *VolumeCommand) needs() Capability {
 		return CapRewind
 	case c.Kind == raid.CmdLost || c.LostRows > 0:
 		return CapLostRows
+	case len(c.Watermarks) > 0:
+		return CapWatermarks
 	case c.Kind >= raid.CmdCopied || c.Copied > 0 || c.Places != raid.Places{}:
 		return CapMigration
 	case c.Kind >= raid.CmdHistTrim || len(c.Begun) > 0:

@@ -83,6 +83,7 @@ const (
 	CapEndedLinks    Capability = 12 // Replication.Ended
 	CapRegroup       Capability = 12 // ReplicationEdit.Members
 	CapLostRows      Capability = 12 // raid.CmdLost
+	CapWatermarks    Capability = 12 // raid.Watermark
 	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
 	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
 	CapHardDiskMACs  Capability = 12 // volumes on hard disks get more MACs

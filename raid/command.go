@@ -76,6 +76,9 @@ type VolumeCommand struct {
 	Rewind bool `json:"rewind,omitempty"`
 
 	LostRows uint64 `json:"lost_rows,omitempty"` // Lost
+
+	// Watermarks are those of the disks that an Activate or a Stale leaves out. Level 12.
+	Watermarks map[DiskID]Watermark `json:"watermarks,omitempty"`
 }
 
 // The reasons why a command has no effect.
@@ -146,6 +149,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 			m.Stale = 0
 		} else if m.InSync {
 			m.Stale = c.S
+			m.Watermark = c.Watermarks[m.Disk]
 		}
 		m.InSync = false
 	case CmdInSync:
@@ -154,6 +158,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		}
 		n.rewind(c.Disk, m.Stale)
 		m.InSync, m.Since, m.Stale = true, v.Epoch, 0
+		m.Watermark = Watermark{}
 		n.OldData = n.OldData && n.Short()
 	default:
 		return nil, fmt.Errorf("unknown volume command %d", c.Kind)
@@ -187,9 +192,11 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 		switch {
 		case f.Has(m.Disk):
 			m.InSync, m.Since, m.Stale = true, v.Epoch, 0
+			m.Watermark = Watermark{}
 		case m.InSync || v.Unsure:
 			if m.InSync || m.Stale == 0 {
 				m.Stale = c.C0
+				m.Watermark = c.Watermarks[m.Disk]
 			}
 			if m.InSync = false; z.Has(m.Disk) || v.GoneForGood.Has(m.Disk) && !rule.Off("FORCE_RETURN") { // a liar may lack data below C0 (B: C32)
 				m.Stale = 0

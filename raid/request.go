@@ -39,6 +39,7 @@ type ReqStart struct {
 	End        Seq         // end of the previous epoch, committed
 	Forced     bool        // the volume was forced; clears damaged
 	InSyncList *InSyncList // the disks that may be in sync from now on; nil: below feature level 7
+	Watermark  Watermark   // of a stale disk, which is damaged if it has less
 }
 
 // ReqPrepare carries the disk's part of a batch.

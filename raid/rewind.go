@@ -59,6 +59,7 @@ func (v *Volume) activateRewound(c VolumeCommand) (*Volume, error) {
 	for i := range n.Members {
 		m := &n.Members[i]
 		m.InSync = f.Has(m.Disk)
+		m.Watermark = Watermark{}
 		if m.InSync {
 			m.Since = v.Epoch
 		}

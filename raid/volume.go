@@ -50,6 +50,9 @@ type Member struct {
 
 	// Came is the epoch with which the disk came to the volume, 0 if it has been there from the beginning. It has none of the batches before. Feature level 9.
 	Came Epoch `json:"came,omitempty"`
+
+	// Watermark is only meaningful while Stale is above 0. Feature level 12.
+	Watermark Watermark `json:"watermark,omitzero"`
 }
 
 // Volume is the part of a volume's replicated state that the data path obeys (A.1). It is immutable once the data path has it: the control plane

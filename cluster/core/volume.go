@@ -140,6 +140,9 @@ func (n *Node) checkOwners(vols volumes) {
 			if s.Has(membership.CapPlacedLists) {
 				v.Owner.PlaceInSyncLists()
 			}
+			if s.Has(membership.CapWatermarks) {
+				v.Owner.RecordWatermarks()
+			}
 			if s.Has(membership.CapLostRows) {
 				v.Owner.RecordLostRows(v.Conf.Pool != nil)
 			}

@@ -264,8 +264,13 @@ func (o *Owner) openStream(x *disk) {
 	}
 	o.stream++
 	x.restart(o.stream, o.next-1, o.now)
-	o.ask(x, o.newID(), &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,
-		Since: o.v.Member(x.id).Since, Shards: x.shards, InSyncList: o.lists.sendTo(x, 0, o.now)})
+	m := o.v.Member(x.id)
+	start := &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,
+		Since: m.Since, Shards: x.shards, InSyncList: o.lists.sendTo(x, 0, o.now)}
+	if m.Stale > 0 {
+		start.Watermark = m.Watermark
+	}
+	o.ask(x, o.newID(), start)
 }
 
 // streamBroken abandons everything in flight on x's stream: reads go elsewhere, a resync or repair

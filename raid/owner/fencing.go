@@ -477,6 +477,9 @@ func (o *Owner) fencingStep() {
 		if o.lists.enabled {
 			c.Begun = begun(o.fence.reports, c.F)
 		}
+		if o.lists.watermarks {
+			c.Watermarks = o.fence.watermarks(o.v, c)
+		}
 		for d, end := range o.fence.chainEnds(o.v) {
 			o.disks.find(d).chain.reported = end
 		}

@@ -28,6 +28,7 @@ type inSyncLists struct {
 	forward       []raid.RolledForward // the previous epoch's writes: answered when all of W has started
 	aging         bool                 // see stepIfDue
 	places        bool                 // lists also record the placement of the shards
+	watermarks    bool                 // see RecordWatermarks
 	stepsOwed     uint64               // steps that the list needs before a disk is named: see outdate
 	steppedAt     raid.Seq             // commit point at the last step
 	steppedNs     int64

@@ -143,6 +143,7 @@ func (h *history) takeover() {
 	if h.rosters {
 		w.o.KeepInSyncLists(h.now)
 		w.o.DateInSyncLists()
+		w.o.RecordWatermarks()
 	}
 	w.seen, w.epoch = len(h.versions), v.Epoch
 	h.worlds = append(h.worlds, w)
@@ -395,6 +396,7 @@ func (h *history) stepOnce() {
 		for _, w := range h.worlds {
 			w.o.KeepInSyncLists(h.now)
 			w.o.DateInSyncLists()
+			w.o.RecordWatermarks()
 		}
 	}
 	if !h.healthy {

@@ -115,6 +115,7 @@ func (tr *trace) takeover() *tracedOwner {
 	if tr.rosters {
 		w.o.KeepInSyncLists(tr.now)
 		w.o.DateInSyncLists()
+		w.o.RecordWatermarks()
 	}
 	tr.owners = append(tr.owners, w)
 	for _, m := range tr.disks {

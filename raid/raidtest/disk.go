@@ -143,7 +143,7 @@ func (m *Disk) report() *raid.Report {
 
 func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 	upto := m.commit
-	m.damaged = m.damaged || m.inSyncList.Forgotten(m.id, r.Since)
+	m.damaged = m.damaged || m.inSyncList.Forgotten(m.id, r.Since) || r.Watermark.Above(m.endseq(), m.inSyncList)
 	switch {
 	case r.Epoch > m.start:
 		m.damaged = (m.damaged || m.fence < r.Since || r.Acked > 0 || (m.commit > 0 || m.kept != nil) && raid.Void(r.Hist, m.start)) && !r.Forced

@@ -96,3 +96,24 @@ func deafDisk(t testing.TB) {
 	dev.Set(device.Faults{})
 	r.expect(1, 1, 0, 1)
 }
+
+func TestADiskBelowItsWatermarkStaysDamaged(t *testing.T) {
+	for mark, damaged := range map[raid.Watermark]bool{
+		{Seq: 1, Epoch: 1, Steps: 4}: false,
+		{Seq: 2, Epoch: 1, Steps: 4}: true,
+		{Seq: 1, Epoch: 1, Steps: 5}: true,
+	} {
+		r := rigWithVolume(t, memory())
+		r.write(1, 1, 0, 1, 0)
+		r.want(&raid.ReqInSyncList{InSyncList: &raid.InSyncList{Epoch: 1, No: 2<<32 | 4}}, raid.RepFilled)
+		r.epoch[1] = 2
+		for _, sent := range []raid.Watermark{mark, {}} {
+			r.open()
+			r.strm[1]++
+			start := &raid.ReqStart{Since: 1, Hist: []raid.HistRange{{From: 1, To: 1, End: 2}}, Watermark: sent}
+			if st := r.want(start, raid.RepStarted); st.Damaged != damaged {
+				t.Errorf("%+v, then %+v: %+v", mark, sent, st)
+			}
+		}
+	}
+}

@@ -82,3 +82,14 @@ func TestRequestsAreEncodedAsReleased(t *testing.T) {
 		t.Errorf("testdata/requests.hex lacks %s", name)
 	}
 }
+
+func TestAStartCarriesItsWatermark(t *testing.T) {
+	q := &raid.ReqStart{Watermark: raid.Watermark{Seq: 9, Epoch: 3, Steps: 5}}
+	head, _, err := wire.EncodeMessage(nil, nil, &wire.PeerMessage{Request: q}, wire.ReadsAll)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := wiretest.Read(head); err != nil || !reflect.DeepEqual(got.Request, q) {
+		t.Errorf("it is read as %+v: %v", got, err)
+	}
+}

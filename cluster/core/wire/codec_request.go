@@ -63,6 +63,9 @@ func (f *requestForm) take(q raid.DiskRequest) {
 	case *raid.ReqStart:
 		f.kind, f.since, f.shards, f.acked, f.hist, f.end = wireStart, q.Since, q.Shards, q.Acked, q.Hist, q.End
 		f.flag, f.inSyncList = q.Forced, q.InSyncList
+		f.s = q.Watermark.Seq
+		f.r = raid.Seq(q.Watermark.Epoch)
+		f.gen = q.Watermark.Steps
 	case *raid.ReqRegions:
 		f.kind, f.s, f.touch, f.extent, f.gen = wireRegions, q.S, q.Touch, q.Extent, q.Gen
 		for _, region := range q.Only { // earlier releases ignore this list, and answer for all regions
@@ -108,7 +111,8 @@ func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 		return &raid.ReqFence{Envelope: f.env, Since: f.since, Shards: f.shards}
 	case wireStart:
 		return &raid.ReqStart{Envelope: f.env, Since: f.since, Shards: f.shards, Acked: f.acked, Hist: f.hist,
-			End: f.end, Forced: f.flag, InSyncList: f.inSyncList}
+			End: f.end, Forced: f.flag, InSyncList: f.inSyncList,
+			Watermark: raid.Watermark{Seq: f.s, Epoch: raid.Epoch(f.r), Steps: f.gen}}
 	case wireRegions:
 		if f.flag {
 			return &raid.ReqHeld{Envelope: f.env, Stale: f.r, Extent: f.extent, Gen: f.gen}

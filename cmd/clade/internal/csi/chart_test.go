@@ -11,9 +11,7 @@ import (
 )
 
 func TestTheChartRendersWhatTheClusterNeeds(t *testing.T) {
-	if _, err := exec.LookPath("helm"); err != nil {
-		need.MissingInCI(t, "helm")
-	}
+	need.Program(t, "helm", "kubernetes-helm (conda-forge)")
 	const serves = " --api-versions groupsnapshot.storage.k8s.io/"
 	const beta1 = "--set groupSnapshots.enabled=true" + serves + "v1beta1"
 	const current = beta1 + serves + "v1beta2" + serves + "v1"

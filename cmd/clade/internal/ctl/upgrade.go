@@ -50,6 +50,7 @@ var finishBrings = map[int][]string{
 		"new volumes can be closed to all hosts by default: clade volume default-access",
 	},
 	12: {
+		"a machine that was restored from an image is detected and resynced, even after a failover",
 		"incremental, encrypted backups to S3 or a directory: clade backup",
 		"a site failover also works after clade peer remove",
 		"replicated volumes can form, join and leave a group without a full transfer",
