@@ -221,6 +221,9 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 	info := linkInfo{ID: replication.ID(row.ID), Volume: st.Address(v.Slot),
 		Layout: v.Data.Layout.Shards()}
 	info.Group = groupOfferOf(st, row)
+	if g := st.Groups.Of(row.Vol); g != nil && info.Group == nil {
+		info.LocalGroup = localGroup{g.Name, len(g.Volumes)}
+	}
 	if v.Resting() {
 		info.Trouble = "its site is off, until clade site on is run there"
 	}

@@ -99,6 +99,8 @@ type linkInfo struct {
 	View  *replication.View `json:"view,omitempty"` // nil: it is not known now
 	Offer *offer            `json:"offer,omitempty"`
 	Group *groupOffer       `json:"group,omitempty"`
+	// LocalGroup is the group of a volume that is replicated separately.
+	LocalGroup localGroup `json:"local_group,omitzero"`
 	// LabelsSum is the labelsSum of the primary's labels that a replica has. Empty: it wants none.
 	LabelsSum string `json:"labels_sum,omitempty"`
 	// OwnName is the name that an operator has given to a volume that was created as a replica.
@@ -110,6 +112,12 @@ type linkInfo struct {
 	DoneBytes uint64 `json:"done_bytes,omitempty"` // of the transfer that it receives
 	Trouble   string `json:"trouble,omitempty"`    // why it cannot create the replica, or receive
 	Lasting   bool   `json:"lasting,omitempty"`    // that needs an operator
+}
+
+// localGroup is a group that exists in only one of the clusters.
+type localGroup struct {
+	Name    string `json:"name"`
+	Volumes int    `json:"volumes"`
 }
 
 // offer proposes a replica, and its initial settings.
@@ -148,6 +156,7 @@ func (p *poll) sanitize() error {
 		if l.Group != nil && !namePattern.MatchString(l.Group.Name) {
 			return errMalformedPoll
 		}
+		l.LocalGroup.Name = transport.Printable(l.LocalGroup.Name)
 		l.Trouble = transport.Printable(l.Trouble)
 		if !addressPattern.MatchString(l.Volume) ||
 			!layoutPattern.MatchString(l.Layout) {

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -71,6 +72,7 @@ func rowsBeside(st *membership.State, volumes []raid.VolumeID, member *membershi
 				"volume %s: %v", st.VolumeName(vol), replication.ErrLinked))
 		}
 		addBeside(&row, member)
+		row.Group.PeerName = "" // until the replica has followed
 		row.Started = false
 		rows = append(rows, row)
 	}
@@ -140,15 +142,16 @@ func (s *Service) RemoveMembers(ctx context.Context, id membership.GroupID, volu
 // regroup commits the members and the changed rows that plan returns, and tells the owners.
 func (g *group) regroup(ctx context.Context, peer membership.UUID,
 	plan func(*membership.State) ([]raid.VolumeID, []membership.Link, error)) error {
-	if err := checkRegroups(ctx, g.st, g.st.Replication.Peer(peer)); err != nil {
+	theirs, err := checkRegroups(ctx, g.st, g.st.Replication.Peer(peer))
+	if err != nil {
 		return err
 	}
 	edit := membership.ReplicationEdit{Join: g.row.Name, GroupVersion: g.row.Version}
-	err := g.s.local.edit(ctx, func(st *membership.State) (_ *membership.ReplicationEdit, err error) {
+	err = g.s.local.edit(ctx, func(st *membership.State) (_ *membership.ReplicationEdit, err error) {
 		switch now := st.Groups.Group(g.row.ID); {
 		case now != nil && now.Version == g.row.Version:
 			edit.Members, edit.Links, err = plan(st)
-			return new(edit), err
+			return new(edit), cmp.Or(err, checkLocalGroups(st, theirs, edit.Links))
 		case now != nil && slices.Equal(now.Volumes, edit.Members) && len(st.Replication.GroupLinks(now)) > 0:
 			return nil, nil // only the reply was lost
 		}
@@ -169,17 +172,45 @@ func (s *Service) settleSoon(ctx context.Context, rows []membership.Link) {
 	}
 }
 
-// checkRegroups refuses a change that the peer's replicas would not follow.
-func checkRegroups(ctx context.Context, st *membership.State, peer *membership.Peer) error {
+// checkRegroups refuses a peer that would not follow a change, and returns its reply to a poll.
+func checkRegroups(ctx context.Context, st *membership.State, peer *membership.Peer) (*poll, error) {
 	if err := mayTalk(peer); err != nil {
-		return refusal.New("", "%v", err)
+		return nil, refusal.New("", "%v", err)
 	}
-	switch theirs, err := glance(ctx, st, peer); {
+	theirs, err := glance(ctx, st, peer)
+	switch {
 	case err != nil:
-		return unanswered(peer, err)
+		return nil, unanswered(peer, err)
 	case !theirs.Regroups:
-		return refusal.New("upgrade that cluster, and run clade upgrade finish there",
+		return nil, refusal.New("upgrade that cluster, and run clade upgrade finish there",
 			"peer %s cannot change the group of replicated volumes", peer.Name)
+	}
+	return theirs, nil
+}
+
+// checkLocalGroups refuses to group volumes whose replicas the peer has grouped in another way. The
+// replicas could not follow, so the group would take no more recovery points. Only a single group
+// that consists of original members can become the replicated one.
+func checkLocalGroups(st *membership.State, theirs *poll, rows []membership.Link) error {
+	original := map[localGroup]int{}
+	var entering []membership.Link
+	for _, row := range rows {
+		old := st.Replication.Link(row.Vol)
+		far := theirs.link(row.ID)
+		if old == nil || old.Group.Members != 0 || far == nil || far.LocalGroup.Volumes == 0 {
+			continue
+		}
+		entering = append(entering, row)
+		if !row.Group.Added {
+			original[far.LocalGroup]++
+		}
+	}
+	for _, row := range entering {
+		if far := theirs.link(row.ID); len(original) > 1 || original[far.LocalGroup] != far.LocalGroup.Volumes {
+			return refusal.New("first run there: "+refusal.Command("group", "remove", far.LocalGroup.Name, far.Volume),
+				"the replica of volume %s belongs to group %s at the other site",
+				st.VolumeName(row.Vol), far.LocalGroup.Name)
+		}
 	}
 	return nil
 }

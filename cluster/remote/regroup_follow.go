@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -123,7 +124,10 @@ func (f *follower) planEntry(row *membership.Link, far *groupOffer) (*membership
 		return nil, nil
 	}
 	edit := &membership.ReplicationEdit{Version: f.st.Replication.Version, CreatedMs: f.nowMs}
-	g := f.st.Groups.Of(original[0].Vol)
+	var g *membership.Group
+	for _, l := range original {
+		g = cmp.Or(g, f.st.Groups.Of(l.Vol))
+	}
 	switch {
 	case !far.Added:
 		edit.Links = unitedRows(original, far)

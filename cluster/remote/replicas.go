@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -28,12 +29,10 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			_ = p.s.local.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
 				return &membership.ReplicationEdit{DropLink: row.ID}, nil
 			})
-		case far != nil && far.Volume != "" && (row.PeerVolume == "" || lacksGroupName(&row, far)):
+		case far != nil && far.Volume != "" && (row.PeerVolume == "" || row.Group.PeerName != peerGroup(st, &row, far)):
 			_ = p.s.local.editLink(ctx, row.ID, func(l *membership.Link) {
 				l.PeerVolume = far.Volume
-				if far.Group != nil && l.Group.Members != 0 {
-					l.Group.PeerName = far.Group.Name
-				}
+				l.Group.PeerName = peerGroup(st, l, far)
 			})
 		case far != nil && far.Offer != nil && far.View != nil && far.View.Role == replication.Primary && row.Replica:
 			if v := replicationOf(p.s.status.Load(), row.Vol); v != nil && v.Role == api.RoleReplica {
@@ -62,8 +61,13 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 	p.declined = declined
 }
 
-func lacksGroupName(row *membership.Link, far *linkInfo) bool {
-	return far.Group != nil && row.Group.Members != 0 && row.Group.PeerName == ""
+// peerGroup returns the name to store for the other side's group. A replica stores it before it can
+// join that group, so that a failover in between can warn of the inconsistency.
+func peerGroup(st *membership.State, row *membership.Link, far *linkInfo) string {
+	if far.Group != nil && (row.Group.Members != 0 || st.Has(membership.CapRegroup)) {
+		return cmp.Or(row.Group.PeerName, far.Group.Name)
+	}
+	return row.Group.PeerName
 }
 
 // createReplica creates the volume and the link for an offer, in one command.

@@ -4,6 +4,7 @@ package main
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -192,23 +193,55 @@ func TestPointsFromBeforeAGroupCanBePromoted(t *testing.T) {
 	s.both("dr", promote, "20 is primary", "21 is primary")
 }
 
-// The replicas cannot follow, because an operator has grouped them in another way.
-func TestAFailbackAfterTheReplicasHaveMissedAGrouping(t *testing.T) {
-	t.Parallel()
+// separateReplicas returns sites that replicate os and data separately. The next transfer of data
+// takes minutes, so its replica cannot follow it into a group.
+func separateReplicas(t *testing.T) sites {
 	s := pairedSites(t, "64MiB")
 	for _, name := range []string{"os", "data"} {
-		s.expect("prod", "volume create "+name+" --size 4MiB --thin")
+		s.expect("prod", "volume create "+name+" --size 16MiB --thin")
+		s.receiveRandom("prod", name, 4096, 1)
 		s.expect("prod", "replication start "+name+" --to dr --every 1h")
 	}
 	s.expect("prod", "replication sync --peer dr")
+	s.expect("dr", "peer set prod --mbps 0.05")
+	s.receiveRandom("prod", "data", 16<<20, 2)
+	return s
+}
+
+func TestAFailoverNamesAMemberWhoseReplicaHasNotJoined(t *testing.T) {
+	t.Parallel()
+	s := separateReplicas(t)
+	s.expect("prod", "group create vm os")
+	s.await("prod", "replication start --group vm --to dr --every 1h", "replicates to")
+	s.await("prod", "replication sync --group vm", "has arrived")
+	s.expect("dr", "group create other data")
+	s.expect("prod", "group add vm data", "clade group remove other e9.2", "[exit 4]")
+	s.expect("dr", "group remove other data")
+	s.expect("prod", "group add vm data", "not consistent until")
+	s.await("dr", "replication promote --group vm --force --dry-run", "had not joined the group yet")
+	s.expect("dr", "peer set prod --mbps 0")
+	s.await("prod", "replication sync --group vm", "has arrived")
+	said := s.expect("prod", "group show vm") + s.expect("dr", "replication promote --peer prod --force")
+	if strings.Contains(said, "consistent") {
+		t.Error("a warning has stayed after the sync")
+	}
+}
+
+func TestAFailbackAfterTheReplicasHaveMissedAGrouping(t *testing.T) {
+	t.Parallel()
+	s := separateReplicas(t)
 	s.expect("dr", "group create one os")
 	s.expect("dr", "group create other data")
-	s.expect("prod", "group create vm os data")
-	s.await("prod", "status --json", "cannot become a group")
-	s.expect("dr", "replication promote --peer prod --force")
+	s.expect("prod", "group create vm os data", "replicated separately")
+	const start = "replication start --group vm --to dr --every 1h"
+	s.expect("prod", start, "belongs to group one", "[exit 4]")
+	s.expect("dr", "group delete other --yes")
+	s.await("prod", start, "are not a group yet")
+	s.await("prod", "status --json", "not consistent until")
+	s.await("dr", "replication promote data --force --dry-run", "had not joined its primary's group vm")
+	s.expect("dr", "replication promote --peer prod --force", "may not be consistent")
 	s.expect("prod", "replication resync --group vm")
 	s.await("prod", "status --json", "group them where they are primary")
-	s.expect("dr", "group delete other --yes")
 	s.expect("dr", "group add one data")
 	s.await("dr", "replication start --group one --to prod --every 1h", "replicates to")
 	s.await("dr", "replication sync --group one", "has arrived")

@@ -225,7 +225,7 @@ func TestAReplicaWithoutDataCannotBePromoted(t *testing.T) {
 	s := pairedSites(t, "64MiB")
 	s.expect("dr", "peer set prod --mbps 0.05")
 	s.expect("prod", "volume create db --size 8MiB --thin")
-	s.receiveRandom("prod", "db", 8<<20)
+	s.receiveRandom("prod", "db", 8<<20, 1)
 	s.expect("prod", "replication start db --to dr")
 	s.await("dr", "replication status", "no data")
 	// The link is listed a moment before the new volume has stored its role.
@@ -233,13 +233,15 @@ func TestAReplicaWithoutDataCannotBePromoted(t *testing.T) {
 	s.both("dr", "replication promote db --force", "no recovery point has arrived", "[exit 4]")
 }
 
-// receiveRandom fills a thin volume with data that cannot be compressed.
-func (s sites) receiveRandom(site, volume string, size int) {
+// receiveRandom fills a thin volume with data that cannot be compressed. Streams are numbered from
+// 1, and each is an increment to the previous one.
+func (s sites) receiveRandom(site, volume string, size int, number byte) {
 	s.t.Helper()
 	var stream bytes.Buffer
 	data := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data) // it never fails
-	out, err := transfer.NewWriter(&stream, transfer.Header{ID: [16]byte{1}, Name: "random", Size: uint64(size)})
+	out, err := transfer.NewWriter(&stream, transfer.Header{ID: [16]byte{number}, Base: [16]byte{number - 1},
+		Name: fmt.Sprint("random", number), Size: uint64(size)})
 	if err == nil {
 		err = errors.Join(out.Data(0, data), out.Close())
 	}

@@ -77,6 +77,9 @@ func (r *Replication) promote(ctx context.Context, it *replicated, opt api.Promo
 		p.point = chosen
 	}
 	result := p.describe(time.Now())
+	if opt.Force {
+		result.Effects[0] += r.missedGrouping(ctx, it)
+	}
 	r.cluster.describeBackups(ctx, it, result)
 	if opt.DryRun {
 		return result, err
@@ -93,6 +96,31 @@ func (r *Replication) promote(ctx context.Context, it *replicated, opt api.Promo
 		return x.Role == api.RolePrimary
 	})
 	return result, err
+}
+
+// missedGrouping warns of replicas that had yet to follow their primaries into a group.
+func (r *Replication) missedGrouping(ctx context.Context, it *replicated) string {
+	if it.link.PeerGroup == "" {
+		return ""
+	}
+	if it.link.Group == "" {
+		return fmt.Sprintf(" It had not joined its primary's group %s yet, so it may not be consistent with the "+
+			"other members.", it.link.PeerGroup)
+	}
+	state, err := r.cluster.node.State(ctx)
+	if err != nil {
+		return ""
+	}
+	member := state.Replication.Link(it.members[0].ID)
+	text := ""
+	for _, l := range state.Replication.Links {
+		pending := l.Vol != 0 && l.Group.Members == 0 && l.Group.PeerName == it.link.PeerGroup
+		if pending && member != nil && l.Peer == member.Peer {
+			text += fmt.Sprintf(" Volume %s had not joined the group yet: it needs its own promotion, and may not "+
+				"be consistent with the group.", state.VolumeName(l.Vol))
+		}
+	}
+	return text
 }
 
 // promotion is what is known about a promotion.

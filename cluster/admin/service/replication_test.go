@@ -112,6 +112,7 @@ func TestTheGuardsOfASite(t *testing.T) {
 		{"site promote force", replica(idle), given{failingBack}, "promote db", `"summary":.*diverged-1 keeps`},
 		{"site promote force before=1h", primary(idle), nil, "", `"skipped":"it is already primary`},
 		{"site resync", primary(split), nil, "resync db", "a replica"},
+		{"site resync force", primary(split), given{mounted}, "resync db", `"summary":"[^"]* e7.1(, e7.2)? may still`},
 		{"site resync", primary(idle), nil, "resync db", "a replica"},
 		{"site resync force", primary(idle), given{refusing}, "", `"skipped":"the peer objects`},
 		{"site resync force", primary(api.ReplicationUnreachable), given{refusing}, "", `"error"`},

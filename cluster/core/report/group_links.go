@@ -48,6 +48,7 @@ func addGroupReplication(out *Status, rows map[raid.VolumeID]*membership.Link) {
 		noteSeparate(out, g, separate[g.Name])
 		if members[g.Name] != nil {
 			g.Replication = GroupReplication(members[g.Name])
+			noteUnfollowed(out, g, members[g.Name])
 			g.ScheduleOverdue = g.ScheduleOverdue && g.Replication.Role != api.RoleReplica
 		}
 	}
@@ -63,6 +64,24 @@ func noteSeparate(out *Status, g *api.Group, addresses []string) {
 	next := "where they are primary: " + replication.CommandLine("start", "", g.Name, "--to", "PEER")
 	g.Warnings = append(g.Warnings, "A "+what+". To change that, run "+next)
 	out.notice(fmt.Sprintf("group-%d-separate", g.ID), next, "a %s", what)
+}
+
+// noteUnfollowed warns of a group whose members still have separate replicas.
+func noteUnfollowed(out *Status, g *api.Group, members []*api.Replication) {
+	var addresses []string
+	for _, r := range members {
+		if r.Role == api.RolePrimary && r.State != api.ReplicationStopped && r.PeerVolume != "" && r.PeerGroup == "" {
+			addresses = append(addresses, r.Address)
+		}
+	}
+	if len(addresses) == 0 {
+		return
+	}
+	what := fmt.Sprintf("failover of group %s is not consistent until the replicas of these members have joined "+
+		"it: %s", g.Name, membership.ShortList(addresses))
+	next := LinkCommand(g.Replication, "sync")
+	g.Warnings = append(g.Warnings, "A "+what+". To wait for that: "+next)
+	out.notice(fmt.Sprintf("group-%d-joining", g.ID), "to wait for that: "+next, "a %s", what)
 }
 
 // noteLeft explains an added member whose link has ended while those of its group continue.
@@ -95,6 +114,7 @@ func GroupReplication(members []*api.Replication) *api.Replication {
 		out.Role, out.Empty, out.Own, out.Membership, out.Added = r.Role, r.Empty, r.Own, "", false
 	}
 	for _, r := range members {
+		out.PeerGroup = cmp.Or(out.PeerGroup, r.PeerGroup)
 		out.Transfer = addTransfer(out.Transfer, r.Transfer)
 		if outside(r) {
 			continue

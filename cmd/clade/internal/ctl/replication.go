@@ -142,6 +142,9 @@ consistent state of them. Members that already replicate to the peer keep their 
 func startedText(x *api.Replication, isNew bool) string {
 	what := report.NearSide(x)
 	switch {
+	case x.Group != "" && x.PeerGroup == "" && x.PeerLayout != "" && x.Message == "":
+		return fmt.Sprintf("%s replicates to %s, but its replicas are not a group yet. To wait for that: %s",
+			what, x.Peer, report.LinkCommand(x, "sync"))
 	case x.PeerVolume == "" && x.PeerGroup == "":
 		return fmt.Sprintf("%s will replicate to %s, but has no replica there yet: %s. Clade keeps trying; %s",
 			what, x.Peer, cmp.Or(x.Message, "the peer has not answered"),
