@@ -303,3 +303,34 @@ func TestSiteDrillRepairVerifyAndClone(t *testing.T) {
 	d.asPreviewed(d.dr, "promote --peer prod --force", "exit 0")
 	d.serves(d.dr, "after the drill")
 }
+
+// A switchover is cancelled, and prod then loses its metadata. After the next switchover, the group
+// returns to an older point.
+func TestSiteDrillCancelRecoverAndGoBack(t *testing.T) {
+	d := newLongSiteDrill(t)
+	d.asPreviewed(d.prod, "demote --peer dr", "exit 0")
+	d.asPreviewed(d.prod, "promote --peer dr", "is primary.*is primary.*exit 0")
+	d.write(d.prod, 2*mib)
+	must(t, d.prod.l.AwaitCopies(within(t, ample)))
+	must(t, d.prod.l.LoseDirectories("n1", "n2", "n3"))
+	_, err := d.prod.l.Recover(within(t, ample), "n1")
+	must(t, err)
+	d.serves(d.prod, "after the recovery")
+	d.says(d.prod, "status", "clade peer resume dr")
+	d.prod.run("peer resume dr")
+	d.prod.run("replication sync --peer dr")
+	d.loseANode(d.dr)
+	d.asPreviewed(d.prod, "demote --peer dr", "exit 0")
+	d.asPreviewed(d.dr, "promote --peer prod", "No writes were lost.*No writes were lost.*exit 0")
+	d.serves(d.dr, "after the switchover")
+
+	point := slices.Max(groupPoint.FindAllString(d.dr.run("group snapshots prod-vm"), -1))
+	older := d.data["os"]
+	d.write(d.dr, 0)
+	d.asPreviewed(d.dr, "demote --group prod-vm", "exit 0")
+	d.asPreviewed(d.dr, "promote --group prod-vm --force --at "+point, "is primary.*exit 0")
+	d.data["os"] = older
+	d.serves(d.dr, "after going back")
+	d.write(d.dr, 3*mib)
+	d.serves(d.dr, "afterwards")
+}

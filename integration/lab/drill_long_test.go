@@ -1,15 +1,20 @@
 package lab
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/vishvananda/netlink"
+
+	"clade/cluster/core/report"
 )
 
 // These drills follow the procedures that the manual gives in prose.
@@ -39,8 +44,11 @@ var specialCases = map[string]func(*drill){
 	},
 	"Recovery drills": func(d *drill) {
 		must(d.t, d.l.Do(FaultKillAll, AllNodes))
-		d.on("n3", "recover --disk /dev/sdb --timeout 1s --accept-loss vol1,thin,thick,clone,ballast --dir "+
-			filepath.Join(d.t.TempDir(), "practice"))
+		practice := "recover --disk /dev/sdb --timeout 1s --dir " + filepath.Join(d.t.TempDir(), "practice")
+		if text, err := d.try("n3", practice+" --confirm prod"); err == nil || !strings.Contains(text, "--timeout") {
+			d.t.Fatalf("the recovery does not say how to end its wait, or accepts the loss: %s", text)
+		}
+		d.on("n3", practice+" --accept-loss vol1,thin,thick,clone,ballast")
 		must(d.t, d.l.Do(FaultRestart, AllNodes))
 		d.write()
 		must(d.t, patiently(within(d.t, ample), func() error {
@@ -60,7 +68,7 @@ var specialCases = map[string]func(*drill){
 		d.recover("--state "+file, "n2", "n3")
 	},
 	"Restoring a data directory": func(d *drill) { d.restoreNode("n2", d.l.nodeDir("n2")) },
-	"Restoring whole machines":   func(d *drill) { d.restoreNode("n2", d.l.nodeDir("n2"), d.l.diskPath("n2", 0)) },
+	"Restoring whole machines":   func(d *drill) { d.restoreNode("n2", d.machineFiles("n2")...) },
 }
 
 func TestDrillsOfTheSpecialCases(t *testing.T) {
@@ -73,14 +81,19 @@ func TestDrillsOfTheSpecialCases(t *testing.T) {
 			d := newLongDrill(t, Spec{Nodes: 3})
 			must(t, d.l.AwaitCopies(within(t, ample)))
 			specialCases[heading](d)
-			d.powerCut()
-			d.awaitHealthy("n1")
-			d.continueWork()
-			d.awaitHealthy("n1")
-			must(t, d.l.Do(FaultPowerLoss, "n1")) // so that the repaired disks are read
-			d.compareVolumes()
+			d.finish()
 		})
 	}
+}
+
+// finish adds a second failure to a procedure, and then uses the cluster.
+func (d *drill) finish() {
+	d.powerCut()
+	d.awaitHealthy("n1")
+	d.continueWork()
+	d.awaitHealthy("n1")
+	must(d.t, d.l.Do(FaultPowerLoss, "n1")) // so that the repaired disks are read
+	d.compareVolumes()
 }
 
 // recover recovers the cluster on n1 and some other machines, and starts their nodes.
@@ -99,23 +112,123 @@ func (d *drill) recover(flags string, others ...string) {
 	d.compareVolumes()
 }
 
-// restoreNode backs up some files of a node, lets the cluster move on, and restores them.
-func (d *drill) restoreNode(node string, paths ...string) {
-	whileStopped := func(do func(path string)) {
-		must(d.t, d.l.Do(FaultKillAll, node))
-		for _, path := range paths {
-			do(path)
-		}
-		must(d.t, d.l.Do(FaultRestart, node))
+// saveImage copies files while the named nodes are stopped.
+func (d *drill) saveImage(nodes string, paths ...string) {
+	must(d.t, d.l.Do(FaultKillAll, nodes))
+	for _, path := range paths {
+		must(d.t, exec.Command("cp", "-a", "--sparse=always", path, path+".old").Run())
 	}
-	whileStopped(func(path string) { must(d.t, exec.Command("cp", "-a", "--sparse=always", path, path+".old").Run()) })
-	d.awaitHealthy(node)
-	d.snapshot("later", d.volumes[:2]...)
-	d.write()
-	whileStopped(func(path string) {
+	must(d.t, d.l.Do(FaultRestart, nodes))
+	for _, n := range d.l.Nodes {
+		d.awaitHealthy(n.Name)
+	}
+}
+
+// restoreImage puts the copies of saveImage back.
+func (d *drill) restoreImage(nodes string, paths ...string) {
+	must(d.t, d.l.Do(FaultKillAll, nodes))
+	for _, path := range paths {
 		must(d.t, os.RemoveAll(path))
 		must(d.t, os.Rename(path+".old", path))
-	})
+	}
+	must(d.t, d.l.Do(FaultRestart, nodes))
+}
+
+// machineFiles returns the data directories and the disks of some nodes.
+func (d *drill) machineFiles(nodes ...string) (paths []string) {
+	for _, node := range nodes {
+		paths = append(paths, d.l.nodeDir(node), d.l.diskPath(node, 0))
+	}
+	return paths
+}
+
+// restoreNode backs up some files of a node, lets the cluster move on, and restores them.
+func (d *drill) restoreNode(node string, paths ...string) {
+	d.saveImage(node, paths...)
+	d.snapshot("later", d.volumes[:2]...)
+	d.write()
+	d.restoreImage(node, paths...)
+}
+
+// writeInVain makes changes that the drill is going to discard.
+func (d *drill) writeInVain() {
+	for _, v := range d.volumes {
+		must(d.t, v.client.WriteAt(within(d.t, ample), make([]byte, mib), 0))
+	}
+	d.clade("group snapshot app discarded")
+}
+
+func TestDrillOfRestoringAllMachines(t *testing.T) {
+	d := newLongDrill(t, Spec{Nodes: 3})
+	files := d.machineFiles("n1", "n2", "n3")
+	d.saveImage(AllNodes, files...)
+	d.writeInVain()
+	d.restoreImage(AllNodes, files...)
+	d.finish()
+}
+
+// A volume may be served only with the contents of the newest image, never with a mix.
+func TestDrillOfRestoringImagesOfDifferentTimes(t *testing.T) {
+	d := newLongDrill(t, Spec{Nodes: 3})
+	for _, n := range d.l.Nodes {
+		d.write()
+		d.saveImage(n.Name, d.machineFiles(n.Name)...)
+	}
+	d.restoreImage(AllNodes, d.machineFiles("n1", "n2", "n3")...)
+	for _, v := range d.volumes {
+		served := false
+		must(t, Await(within(t, ample), d.l, "a verdict on "+v.name, func(s *NodeStatus) bool {
+			return slices.ContainsFunc(s.Volumes, func(x report.VolumeStatus) bool {
+				served = x.Health == "healthy"
+				return x.Name == v.name && (served || len(x.Behind) > 0)
+			})
+		}))
+		if served {
+			d.compare(v.name, v.client, v.data)
+		}
+	}
+	t.Log(d.statuses()[0])
+}
+
+// Racks are named in a cluster that has volumes, and the power fails while their shards are spread.
+func TestDrillOfNamingTheRacks(t *testing.T) {
+	d := newLongDrill(t, Spec{Nodes: 4, Layout: "2+1"})
+	d.clade("volume delete ballast --yes") // unequal racks hold less
+	for _, nodes := range []string{"n1 n2 --rack a", "n3 --rack b", "n4 --rack c"} {
+		d.clade("node set " + nodes)
+	}
+	d.clade("rebalance on")
+	advice := regexp.MustCompile(`clade (volume (domain \S+ \w+|migrate \S+ --layout \d\+\d))`)
+	secondFailure := sync.OnceFunc(d.powerCut)
+	must(t, patiently(within(t, ample), func() error {
+		text, err := d.try("n1", "status")
+		if err == nil && strings.Contains(text, "any one rack may fail") {
+			return nil
+		}
+		if m := advice.FindStringSubmatch(plain(text)); m != nil && err == nil {
+			d.clade(m[1])
+			secondFailure()
+		}
+		return errors.New(text)
+	}))
+	must(t, d.l.Do(FaultPowerLoss, "n1"))
+	must(t, d.l.Do(FaultPowerLoss, "n2"))
+	d.compareVolumes()
+	d.write()
+	must(t, d.l.Do(FaultRestart, "n1"))
+	must(t, d.l.Do(FaultRestart, "n2"))
+	d.finish()
+}
+
+func TestDrillOfRecoveringMachinesWithTwoNodes(t *testing.T) {
+	d := newLongDrill(t, Spec{PerMachine: 2})
+	must(t, d.l.AwaitCopies(within(t, ample)))
+	must(t, d.l.LoseDirectories("n1", "n2", "n3", "n4"))
+	_, err := d.l.Recover(within(t, ample), "n5")
+	must(t, err)
+	d.compareVolumes()
+	awaitOutput(t, d.l, "clade status", "any one machine may stop now")
+	d.finish()
 }
 
 // Room a is lost permanently, and is replaced as docs/racks.md says. If it had won a cut before,
@@ -160,10 +273,7 @@ func TestDrillOfReplacingARoom(t *testing.T) {
 func (d *drill) loseTheWinner() {
 	blackholesBetweenRooms(d.t, d.l, (*netlink.Handle).RouteAdd)
 	awaitOutput(d.t, d.l, "clade status", "rack a continues, and serves 5 of 5 volumes")
-	for _, v := range d.volumes {
-		must(d.t, v.client.WriteAt(within(d.t, ample), make([]byte, mib), 0))
-	}
-	d.clade("group snapshot app discarded")
+	d.writeInVain()
 	must(d.t, d.l.Do(FaultPowerLoss, "a"))
 	blackholesBetweenRooms(d.t, d.l, (*netlink.Handle).RouteDel)
 	awaitOutput(d.t, d.l, "clade status", "rack a is down")
