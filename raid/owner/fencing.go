@@ -259,7 +259,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 	return c, ""
 }
 
-// behind returns the in-sync disks that are undamaged, but lack what others know was committed. If
+// behind returns the in-sync disks that have lost an epoch, or what others know was committed. If
 // too many of them are, they are from different times: their machines were restored from images
 // that were taken one after the other.
 func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
@@ -267,13 +267,17 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 	c0 := raid.Seq(0)
 	var in []diskReport
 	for _, r := range reports {
-		if !r.gone && r.rep != nil && !r.rep.Damaged && insync.Has(r.disk) {
+		switch {
+		case r.gone || r.rep == nil || !insync.Has(r.disk):
+		case !r.rep.Damaged:
 			in, c0 = append(in, r), max(c0, r.rep.Commit)
+		case r.rep.Start > 0 && r.rep.Start < v.Member(r.disk).Since: // its image is of an earlier epoch
+			out = out.With(r.disk)
 		}
 	}
 	for _, r := range in {
 		if lacksCommitted(v, in, r, c0) || r.rep.InSyncList.Outdated(r.disk, newestList(in)) {
-			out = append(out, r.disk)
+			out = out.With(r.disk)
 		}
 	}
 	return out

@@ -60,3 +60,14 @@ func anOldImageReturnsAfterATakeover(t testing.TB) {
 		tr.lose(diskB)
 	})
 }
+
+func TestImagesOfEarlierEpochsAreNamed(t *testing.T) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	a := tr.disk(diskA).Copy()
+	b := tr.disk(diskB).Copy()
+	w.restart().kill()
+	tr.disks[diskA-1] = a
+	tr.disks[diskB-1] = b
+	w = tr.takeover()
+	tr.until("the owner says why it cannot serve", func() bool { return w.count(EventBehind) > 0 })
+}
