@@ -291,7 +291,7 @@ func TestSiteDrillRepairVerifyAndClone(t *testing.T) {
 	d.prod.run("replication sync --peer dr")
 	d.says(d.dr, "replication verify --peer prod", "identical.*identical.*exit 0")
 	must(t, d.dr.l.Do(FaultRestart, "n2"))
-	awaitVolumes(t, d.dr.l)
+	awaitRedundancy(t, d.dr.l)
 	cloned := maps.Clone(d.data)
 	point := slices.Max(groupPoint.FindAllString(d.dr.run("group snapshots prod-vm"), -1))
 	d.dr.run("group clone prod-vm@%s drill", point)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netlink"
 
@@ -112,12 +113,23 @@ func (d *drill) recover(flags string, others ...string) {
 	d.compareVolumes()
 }
 
-// saveImage copies files while the named nodes are stopped.
-func (d *drill) saveImage(nodes string, paths ...string) {
-	must(d.t, d.l.Do(FaultKillAll, nodes))
+func (d *drill) copyFiles(paths []string) {
 	for _, path := range paths {
 		must(d.t, exec.Command("cp", "-a", "--sparse=always", path, path+".old").Run())
 	}
+}
+
+func (d *drill) restoreFiles(paths []string) {
+	for _, path := range paths {
+		must(d.t, os.RemoveAll(path))
+		must(d.t, os.Rename(path+".old", path))
+	}
+}
+
+// saveImage copies files while the named nodes are stopped.
+func (d *drill) saveImage(nodes string, paths ...string) {
+	must(d.t, d.l.Do(FaultKillAll, nodes))
+	d.copyFiles(paths)
 	must(d.t, d.l.Do(FaultRestart, nodes))
 	for _, n := range d.l.Nodes {
 		d.awaitHealthy(n.Name)
@@ -127,10 +139,7 @@ func (d *drill) saveImage(nodes string, paths ...string) {
 // restoreImage puts the copies of saveImage back.
 func (d *drill) restoreImage(nodes string, paths ...string) {
 	must(d.t, d.l.Do(FaultKillAll, nodes))
-	for _, path := range paths {
-		must(d.t, os.RemoveAll(path))
-		must(d.t, os.Rename(path+".old", path))
-	}
+	d.restoreFiles(paths)
 	must(d.t, d.l.Do(FaultRestart, nodes))
 }
 
@@ -271,6 +280,8 @@ func TestDrillOfReplacingARoom(t *testing.T) {
 
 // loseTheWinner lets room a win a cut and take writes, destroys it, and rewinds the volumes.
 func (d *drill) loseTheWinner() {
+	idle := d.volumes[0].data
+	must(d.t, clientOf(d.t, d.host, d.l, 1).WriteAt(within(d.t, ample), idle, 0))
 	blackholesBetweenRooms(d.t, d.l, (*netlink.Handle).RouteAdd)
 	awaitOutput(d.t, d.l, "clade status", "rack a continues, and serves 5 of 5 volumes")
 	d.writeInVain()
@@ -280,10 +291,34 @@ func (d *drill) loseTheWinner() {
 	if text, err := d.try(d.console, "volume force thin --confirm thin"); err == nil {
 		d.t.Fatalf("a thin volume is forced without a rewind: %s", text)
 	}
-	for _, name := range []string{"vol1", "clone", "thin", "thick", "ballast"} {
-		if text, err := d.try(d.console, "volume force "+name+" --old-data"); err != nil {
-			d.t.Log(text) // an idle volume may not have fallen behind
-		}
+	for _, name := range []string{"vol1", "clone", "thin", "thick"} {
+		d.clade("volume force " + name + " --old-data")
 	}
+	d.compare("vol1", clientOf(d.t, d.host, d.l, 1), idle)
+	if text, _ := d.try(d.console, "volume force ballast --old-data"); !strings.Contains(text, "volume delete") {
+		d.t.Fatalf("a volume that was never written: %s", text)
+	}
+	d.clade("volume delete ballast --yes")
 	d.remount()
+}
+
+// The image is taken while the machine serves all volumes, as by a hypervisor. So it is of the very
+// epoch in which the machine fails, and no surviving owner knows what its disk had acknowledged.
+func TestDrillOfRestoringTheOwnersMachine(t *testing.T) {
+	d := newLongDrill(t, Spec{Nodes: 3})
+	for _, v := range d.volumes {
+		d.clade("handoff " + v.name + " n2")
+	}
+	d.write()
+	time.Sleep(3 * time.Second) // the copy is not atomic, so the disk should be idle
+	d.copyFiles(d.machineFiles("n2"))
+	for range 4 {
+		d.write()
+		time.Sleep(time.Second) // see the manual for images that are more recent
+	}
+	must(t, d.l.Do(FaultKillAll, "n2"))
+	d.compareVolumes()
+	d.restoreFiles(d.machineFiles("n2"))
+	must(t, d.l.Do(FaultRestart, "n2"))
+	d.finish()
 }

@@ -5,10 +5,12 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
 	"clade/aoe/initiator"
+	"clade/cluster/core/report"
 )
 
 // A drill surrounds a procedure of docs/recovery.md with what a real disaster has: a cluster with a
@@ -54,17 +56,29 @@ func (d *drill) makeHistory() {
 	d.add("volume clone thin@before", "clone", thin.data)
 	d.write()
 	d.clade("snapshot delete thin@deleted --yes")
+	awaitVolumes(d.t, d.l)
 	fillDisks(d.t, d.l, d.clade, 9)
+	awaitVolumes(d.t, d.l)
 }
 
 // fillDisks creates a thick volume that leaves only a percentage of the capacity free.
 func fillDisks(t *testing.T, l *Lab, clade func(string), percent uint64) {
-	awaitVolumes(t, l)
+	awaitRedundancy(t, l)
 	s, err := l.AskNode(t.Context(), l.Nodes[0].Name)
 	must(t, err)
 	sizeMiB := (s.Capacity.FreeBytes - s.Capacity.UsableBytes*percent/100) / mib
 	clade(fmt.Sprintf("volume create ballast --slot 9 --size %dMiB", sizeMiB))
-	awaitVolumes(t, l)
+	awaitRedundancy(t, l)
+}
+
+// awaitRedundancy waits until all volumes are healthy. The cluster may have other problems, such as
+// abandoned replicas.
+func awaitRedundancy(t *testing.T, l *Lab) {
+	t.Helper()
+	must(t, Await(within(t, ample), l, "healthy volumes", func(s *NodeStatus) bool {
+		return len(s.Volumes) > 0 &&
+			!slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Health != "healthy" })
+	}))
 }
 
 // secondFailure cuts the power of all nodes after a step that starts a node or changes a disk. That
