@@ -12,7 +12,7 @@ COUNT ?= 6
 PREFIX ?= /usr/local
 BENCH ?= .
 PKGS ?= ./aoe ./aoe/link ./raid/owner ./store ./cluster/core ./cluster/core/wire
-SUITES ?= pure disk io guests labs
+SUITES ?= $(if $(ALL),pure disk io guests labs,quick sample)
 TIMEOUT ?= 40m
 # Everything is built with the same settings, so that Go compiles each package once. Only the race detector needs C.
 export CGO_ENABLED = 0
@@ -37,6 +37,14 @@ flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
 flags-guests := -p 1
 flags-labs := -p 3 -parallel 2
+# Without ALL=1, the packages that take minutes run only a sample: failovers of three nodes, the command line, and
+# simulated clusters with faults.
+LONG := clade/(integration/.*|cmd/clade|cluster/(admin|core|daemon|remote)|store/disktest)
+packages-quick  = ./store ./raid/owner $$($(GO) list ./... | grep -vxE '$(LONG)')
+packages-sample = ./cluster/daemon ./cmd/clade ./integration/sim
+packages-long   = $$($(GO) list -f '{{if .TestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -xE '$(LONG)')
+flags-quick  := -p 4 -parallel 4
+flags-sample := -p 3 -run 'SurvivesTheLossOfItsOwner|AllNodesRestart|TestScripts|TestFixedSeeds'
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
 # .ci/run reads the version, and sets GOLANGCI if it can install that version without compiling it.
@@ -62,10 +70,10 @@ uninstall: ## remove what make install has installed
 	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
 
 # All suites feed one summary, so that the totals come last.
-test: ## the tests that this machine can run, then their totals; ALL=1 adds the slow tests, and those that download guests or use Docker (SUITES="pure disk io guests labs")
+test: ## the quick tests and a failover, in five minutes; ALL=1: every test that this machine can run, also those that download guests or use Docker (SUITES="pure disk io guests labs")
 	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
 	  $(foreach s,$(SUITES),$(TEST) $(if $(ALL),,-short) $(flags-$s) $(packages-$s) || failed=1;) \
-	  exit $$failed; } | $(SUMMARY) $(if $(ALL),-slowest 30)
+	  exit $$failed; } | $(SUMMARY) $(if $(ALL),-slowest 30) $(if $(filter quick,$(SUITES)),$(packages-long))
 
 check: ## a quick look between commits: format, vet, and short tests of all packages but those in integration
 	@u=$$(gofmt -l $$(git ls-files "*.go")); [ -z "$$u" ] || { echo "gofmt these: $$u"; exit 1; }

@@ -1,6 +1,7 @@
 // Command summary reads the output of `go test -json`. It prints each failure immediately, and ends
 // with the slowest tests, the failed ones, and one line of totals. It writes the skipped tests to a
-// file, by reason. It exits with 1 if a package has failed, or if no test has run.
+// file, by reason. It exits with 1 if a package has failed, or if no test has run. Its arguments
+// are the packages that the run has left out, except for a sample.
 package main
 
 import (
@@ -122,7 +123,7 @@ func skipReason(output []string) string {
 }
 
 // summarize copies the events of in to out as text, and reports whether all packages have passed.
-func summarize(in io.Reader, out io.Writer, slowest int, skipFile string) bool {
+func summarize(in io.Reader, out io.Writer, slowest int, skipFile string, omitted ...string) bool {
 	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string]string{}}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 16<<20)
@@ -140,7 +141,7 @@ func summarize(in io.Reader, out io.Writer, slowest int, skipFile string) bool {
 	if s.passed == 0 && len(s.failed) == 0 {
 		s.failed = append(s.failed, "no test has run")
 	}
-	if err := s.writeSkipped(skipFile); err != nil {
+	if err := s.writeSkipped(skipFile, omitted); err != nil {
 		s.failed = append(s.failed, "writing the list of skipped tests: "+err.Error())
 	}
 	s.printSlowest(slowest)
@@ -149,13 +150,20 @@ func summarize(in io.Reader, out io.Writer, slowest int, skipFile string) bool {
 		verdict = "FAIL"
 		fmt.Fprintf(out, "\nFailed:\n    %s\n", strings.Join(s.failed, "\n    "))
 	}
-	fmt.Fprintf(out, "\n%s: %d tests passed, %d failed, %d skipped (listed in %s)\n",
-		verdict, s.passed, len(s.failed), len(s.skipped), skipFile)
+	skipped := fmt.Sprintf("%d skipped", len(s.skipped))
+	if len(omitted) > 0 {
+		skipped += fmt.Sprintf(", %d slow packages left to ALL=1", len(omitted))
+	}
+	fmt.Fprintf(out, "\n%s: %d tests passed, %d failed, %s (listed in %s)\n",
+		verdict, s.passed, len(s.failed), skipped, skipFile)
 	return len(s.failed) == 0
 }
 
-func (s *summary) writeSkipped(file string) error {
+func (s *summary) writeSkipped(file string, omitted []string) error {
 	byReason := map[string][]string{}
+	if len(omitted) > 0 {
+		byReason["slow packages, of which at most a sample has run: make test ALL=1"] = omitted
+	}
 	for _, name := range slices.Sorted(maps.Keys(s.skipped)) {
 		byReason[s.skipped[name]] = append(byReason[s.skipped[name]], name)
 	}
@@ -173,7 +181,7 @@ func main() {
 	slowest := flag.Int("slowest", 0, "list this many of the slowest tests")
 	skipFile := flag.String("skipped", "bin/skipped-tests.txt", "write the skipped tests to this file")
 	flag.Parse()
-	if !summarize(os.Stdin, os.Stdout, *slowest, *skipFile) {
+	if !summarize(os.Stdin, os.Stdout, *slowest, *skipFile, flag.Args()...) {
 		os.Exit(1)
 	}
 }

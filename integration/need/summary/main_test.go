@@ -33,6 +33,16 @@ func TestTotalsComeLastAndSkipsGoToAFile(t *testing.T) {
 	}
 }
 
+func TestOmittedPackagesAreCountedAndListed(t *testing.T) {
+	var out strings.Builder
+	file := skipFile(t)
+	summarize(strings.NewReader(passing), &out, 0, file, "clade/b", "clade/c")
+	text, err := os.ReadFile(file)
+	if !strings.Contains(out.String(), "2 slow packages") || !strings.HasSuffix(string(text), "clade/c\n") {
+		t.Errorf("%s\n%q, %v", out.String(), text, err)
+	}
+}
+
 func TestARunWithoutTestsFails(t *testing.T) {
 	var out strings.Builder
 	if summarize(strings.NewReader(""), &out, 0, skipFile(t)) || !strings.Contains(out.String(), "FAIL: 0 tests") {
