@@ -32,7 +32,8 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 	var snapshot *wire.Snapshot
 	copyOf := (&wire.Snapshot{ID: spec.Receives}).RawID()
 	if from := spec.FromSnapshot; from != nil {
-		_, source, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(from.Volume).latest, from.Volume, from.Snapshot)
+		cluster := s.cluster.about(from.Volume)
+		_, source, x, err := cluster.findSnapshot(ctx, cluster.latest, from.Volume, from.Snapshot)
 		if err != nil {
 			return nil, false, err
 		}

@@ -9,6 +9,8 @@
 package report
 
 import (
+	"slices"
+
 	"clade/aoe"
 	"clade/membership"
 	"clade/raid"
@@ -51,7 +53,10 @@ func Judge(w *View) *Status {
 	w.unreachable(out)
 	w.origins(out)
 	if w.Partial() {
-		out.allVolumes = w.whole.Volumes
+		out.TakenSlots = slices.Grow(out.TakenSlots, len(w.whole.Volumes))
+		for slot := range membership.UsedSlots(w.whole.Volumes) {
+			out.TakenSlots = append(out.TakenSlots, int(slot))
+		}
 	} else {
 		addCapacity(w, out)
 		w.problems(out)

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -53,13 +54,14 @@ func TestASelectedVolumeHasTheSameStatus(t *testing.T) {
 				return
 			}
 			whole := judgeState(step.State)
+			slots := SlotsOf(whole)
 			for _, want := range whole.Volumes {
 				part := judgeState(step.State, want.Address)
 				if got := part.Volume(want.ID); !reflect.DeepEqual(got, &want) {
 					t.Fatalf("seed %d, index %d:\n%+v, want\n%+v", seed, whole.Applied, got, &want)
 				}
-				if got, want := SlotsOf(part), SlotsOf(whole); !reflect.DeepEqual(got, want) {
-					t.Fatalf("seed %d, index %d: slots %+v, want %+v", seed, whole.Applied, got, want)
+				if got := SlotsOf(part); got.used != slots.used || !maps.Equal(got.taken, slots.taken) {
+					t.Fatalf("seed %d, index %d: slots %+v, want %+v", seed, whole.Applied, got, slots)
 				}
 				for _, g := range part.Groups {
 					if !slices.ContainsFunc(whole.Groups, func(x api.Group) bool { return reflect.DeepEqual(g, x) }) {

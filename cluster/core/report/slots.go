@@ -26,10 +26,11 @@ type Slots struct {
 
 // SlotsOf returns the slots of a cluster.
 func SlotsOf(s *Status) *Slots {
-	x := &Slots{taken: make(map[int]bool, max(len(s.Volumes), len(s.allVolumes))), level: s.FeatureLevel}
+	x := &Slots{taken: make(map[int]bool, len(s.Volumes)+len(s.TakenSlots)), level: s.FeatureLevel}
 	for _, shelf := range s.Shelves {
 		if shelf.Slots != nil {
 			x.shelves = append(x.shelves, shelf)
+			x.used += shelf.Used
 		}
 		x.adding = x.adding || shelf.State == api.ShelfClaiming
 	}
@@ -48,13 +49,7 @@ func SlotsOf(s *Status) *Slots {
 			newest, x.newest = v.ID, int(v.Slot)
 		}
 	}
-	for slot := range membership.UsedSlots(s.allVolumes) {
-		x.taken[int(slot)] = true
-	}
-	if count := len(s.allVolumes); count > 0 { // sorted by id
-		x.newest = int(s.allVolumes[count-1].Slot)
-	}
-	x.used = len(x.taken)
+	x.used = max(x.used, len(x.taken)) // earlier releases report no shelves
 	for _, slot := range s.TakenSlots {
 		x.taken[slot] = true
 	}

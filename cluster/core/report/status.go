@@ -31,7 +31,8 @@ type Status struct {
 	Applied      uint64         `json:"applied"` // index of the last command in Raft's log that this status shows
 	Hosts        []HostStatus   `json:"hosts"`
 
-	// Other targets on the SAN answer as these slots.
+	// Other targets on the SAN answer as these slots. After View.Select, the slots of all volumes
+	// are included too.
 	TakenSlots []int `json:"taken_slots,omitempty"`
 	// The claimed shelves by index, then those that are being claimed, then rejected ones. Earlier
 	// releases do not report them: see SlotsOf.
@@ -61,9 +62,6 @@ type Status struct {
 	// missing: each node has a machine of its own, and none of these has a name.
 	Machines []MachineStatus `json:"machines,omitempty"`
 	Racks    Racks           `json:"racks,omitempty"` // missing: no rack is named
-
-	// If the status describes only some volumes, all of them: see SlotsOf.
-	allVolumes []*membership.Volume
 }
 
 // NodeStatus is one member.
