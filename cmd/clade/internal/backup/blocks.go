@@ -99,3 +99,15 @@ func addRange(set *blockSet, first, end uint64) {
 		set.Add(block)
 	}
 }
+
+// blocksOf returns all blocks of a layer's parts, and those with data. An insertion into a volume's
+// set copies much of that set, so inserting part by part would take minutes for a large volume.
+func blocksOf(layer []part) (all, data *blockSet) {
+	all, data = roaring64.New(), roaring64.New()
+	for _, p := range layer {
+		all.Or(p.Zeros.set())
+		data.Or(p.Data.set())
+	}
+	all.Or(data)
+	return all, data
+}

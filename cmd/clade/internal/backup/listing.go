@@ -78,6 +78,8 @@ func (l *listing) fault(o Object) error {
 	return nil
 }
 
+func (l *listing) faulty(o Object) bool { return l.fault(o) != nil }
+
 func (l *listing) manifest(ctx context.Context, run string) (*Manifest, error) {
 	m := &Manifest{}
 	name := l.path(manifestName(run))

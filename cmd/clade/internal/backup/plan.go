@@ -33,34 +33,38 @@ func newPlan(changed *blockSet, partBlocks uint64, compact bool) *plan {
 	return p
 }
 
-// adopt keeps a part that an interrupted run has uploaded from the same snapshot (B15). All such
-// parts come before the first call of keeps.
-func (p *plan) adopt(x part) {
-	all := x.blocks()
-	data := x.Data.set()
+// adopt keeps a layer that an interrupted run has uploaded from the same snapshot (B15). All such
+// layers come before the first call of keep.
+func (p *plan) adopt(layer []part) {
+	all, data := blocksOf(layer)
 	p.dataBlocks += roaring64.AndNot(data, p.stored).GetCardinality()
 	p.stored.Or(data)
 	p.read.AndNot(all)
 	p.covered.Or(all)
 }
 
-// keeps reports whether a part of the previous backup stays.
-func (p *plan) keeps(x part, damaged bool) bool {
-	all := x.blocks()
-	live := roaring64.AndNot(all, p.covered)
-	p.covered.Or(all)
-	if live.IsEmpty() {
-		return false
+// keep returns the parts that stay of a layer of the previous backup.
+func (p *plan) keep(layer []part, damaged func(Object) bool) (kept []Object) {
+	covered, stored, read := roaring64.New(), roaring64.New(), roaring64.New() // see blocksOf
+	for _, x := range layer {
+		all := x.blocks()
+		live := roaring64.AndNot(all, p.covered)
+		covered.Or(all)
+		switch {
+		case live.IsEmpty():
+		case damaged(x.Object) && !rule.Off("BACKUP_REPAIR"), p.compacts(live.GetCardinality(), all.GetCardinality()):
+			read.Or(live)
+		default:
+			data := x.Data.set()
+			p.dataBlocks += data.AndCardinality(live)
+			stored.Or(data)
+			kept = append(kept, x.Object)
+		}
 	}
-	repair := damaged && !rule.Off("BACKUP_REPAIR")
-	if repair || p.compacts(live.GetCardinality(), all.GetCardinality()) {
-		p.read.Or(live)
-		return false
-	}
-	data := x.Data.set()
-	p.dataBlocks += data.AndCardinality(live)
-	p.stored.Or(data)
-	return true
+	p.covered.Or(covered)
+	p.stored.Or(stored)
+	p.read.Or(read)
+	return kept
 }
 
 // compacts reports whether a part is worth rewriting, and charges it to the budget if so.

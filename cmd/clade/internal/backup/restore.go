@@ -93,7 +93,6 @@ func (x *restorer) walk(ctx context.Context, layers []Layer) (complete bool, err
 		}
 		for _, p := range parts {
 			live := roaring64.AndNot(p.Data.set(), x.covered)
-			x.covered.Or(p.blocks())
 			if live.IsEmpty() {
 				continue
 			}
@@ -106,6 +105,8 @@ func (x *restorer) walk(ctx context.Context, layers []Layer) (complete bool, err
 				return x.copyPart(ctx, buffer, p, live)
 			})
 		}
+		all, _ := blocksOf(parts)
+		x.covered.Or(all)
 		if len(parts) < len(layer.Parts) && !rule.Off("BACKUP_STALE") {
 			return false, nil
 		}

@@ -128,11 +128,10 @@ func (x *run) history(ctx context.Context) []Retained {
 			list[len(list)-1].Final = !rule.Off("BACKUP_FINAL")
 		}
 	}
-	bad := func(o Object) bool { return x.fault(o) != nil }
-	if slices.ContainsFunc(x.previous.objects(), bad) {
+	if slices.ContainsFunc(x.previous.objects(), x.faulty) {
 		for i := range list {
 			m, err := x.manifest(ctx, list[i].Run)
-			list[i].Damaged = err != nil || slices.ContainsFunc(m.objects(), bad) // in doubt, keep more
+			list[i].Damaged = err != nil || slices.ContainsFunc(m.objects(), x.faulty) // in doubt, keep more
 		}
 	}
 	return list
@@ -282,9 +281,7 @@ func (x *run) plan(ctx context.Context, m Member, base Volume, adopted []Layer) 
 		if err != nil {
 			return nil, nil, err
 		}
-		for _, part := range parts {
-			p.adopt(part)
-		}
+		p.adopt(parts)
 	}
 	for _, layer := range slices.Backward(base.Layers) {
 		if err := x.fault(layer.Index); err != nil {
@@ -294,13 +291,7 @@ func (x *run) plan(ctx context.Context, m Member, base Volume, adopted []Layer) 
 		if err != nil {
 			return nil, nil, err
 		}
-		layer.Parts = nil
-		for _, part := range parts {
-			if p.keeps(part, x.fault(part.Object) != nil) {
-				layer.Parts = append(layer.Parts, part.Object)
-			}
-		}
-		if len(layer.Parts) > 0 {
+		if layer.Parts = p.keep(parts, x.faulty); len(layer.Parts) > 0 {
 			kept = append(kept, layer)
 		}
 	}

@@ -54,7 +54,7 @@ func TestCompactionIsBounded(t *testing.T) {
 func TestSmallPartsAreMerged(t *testing.T) {
 	p := newPlan(&blockSet{}, partBlocksMax, true)
 	for i := range uint64(100) {
-		p.keeps(part{Data: extents{i, 1}}, false)
+		p.keep([]part{{Data: extents{i, 1}}}, func(Object) bool { return false })
 	}
 	if p.dataBlocks != smallPartsMax || p.read.GetCardinality() != 100-smallPartsMax {
 		t.Fatalf("kept %d, read %v", p.dataBlocks, p.read)
