@@ -107,15 +107,22 @@ func (d *backupDeletion) find(volume, group string) error {
 func (d *backupDeletion) check(b backup.Backup) (api.BackupSpec, error) {
 	spec := api.BackupSpec{Repository: d.row.Repository, Volume: d.row.Volume, Group: d.row.Group,
 		Delete: cmp.Or(b.Run, d.row.LastRun)}
-	if b.LockedUntil.After(time.Now()) {
-		return spec, cli.Refuse(refusal.InUse, "", "object lock protects the backup of %s until at least %s UTC",
-			b.Stamp(), b.LockedUntil.UTC().Format(time.DateTime))
+	if err := checkUnlocked(b); err != nil {
+		return spec, err
 	}
 	trial := spec
 	trial.DryRun = true
 	return spec, d.target.do(func(c *client.Client) error {
 		return errorOf(c.Backups().Request(d.cmd.Context(), trial))
 	})
+}
+
+func checkUnlocked(b backup.Backup) error {
+	if b.LockedUntil.After(time.Now()) {
+		return cli.Refuse(refusal.InUse, "", "object lock protects the backup %s@%s until at least %s UTC",
+			b.Name(), b.Stamp(), b.LockedUntil.UTC().Format(time.DateTime))
+	}
+	return nil
 }
 
 func (d *backupDeletion) deleteOne(at string) error {

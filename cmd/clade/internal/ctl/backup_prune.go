@@ -97,7 +97,7 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		_, active := c.rows[s.ID]
 		foreign := newest.Run != "" && newest.Cluster != status.Cluster && f.query.Cluster == ""
 		ageKnown := len(s.Backups) > 0 && !s.Backups[len(s.Backups)-1].Unreadable
-		switch {
+		switch locked := checkUnlocked(newest); {
 		case named && active:
 			return nil, cli.Refuse(refusal.InUse, "", "series %s is not idle: this cluster continues it", s.ID)
 		case named && foreign:
@@ -107,6 +107,8 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		case !ageKnown && !named:
 			warn(cmd, fmt.Sprintf("the age of series %s is unknown, so only --series deletes it", s.ID))
 		case f.idle > 0 && time.Since(newest.Time) < f.idle:
+		case locked != nil:
+			return nil, fmt.Errorf("%w; to prune other series, raise --idle or use --series", locked)
 		case len(idle) > 0 && idle[0].ClusterName == f.query.Cluster && idle[0].Cluster != newest.Cluster:
 			return nil, cli.UsageError("several clusters are named %s; give --cluster %s or --cluster %s",
 				f.query.Cluster, idle[0].Cluster, newest.Cluster)

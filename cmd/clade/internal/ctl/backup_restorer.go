@@ -17,6 +17,7 @@ import (
 	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/blocks"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 // restorer turns backups into new volumes.
@@ -115,7 +116,11 @@ func (r *restorer) checkMember(ctx context.Context, j *restoreJob, m *restoreMem
 	if err != nil {
 		return err
 	}
-	if siteIsOff(status) {
+	switch {
+	case status.FeatureLevel < int(membership.CapBackups):
+		return cli.Refuse(refusal.NeedsUpgrade, "Upgrade all nodes, then run: clade upgrade finish",
+			"a restore needs a finished upgrade; until then, clade backup extract can write an image")
+	case siteIsOff(status):
 		return cli.Fail(cli.Refused, "To switch it on: clade site on", "the site is switched off")
 	}
 	v, err := findVolume(status, m.Name)
