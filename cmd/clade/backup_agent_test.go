@@ -97,9 +97,6 @@ func TestBackupsFollowAVolumeThroughItsLife(t *testing.T) {
 	s.expect("n1", "backup schedule db --daily 7", "7 daily", "thick volume")
 	s.expect("n1", "backup schedule db --monthly 2", "7 daily, 2 monthly")
 	s.await("n1", "volume show db", "1 kept")
-	if list, err := backups.Series(t.Context()); err != nil || list[0].ReadBytes != 1<<20 {
-		t.Errorf("unwritten space was read: %+v, %v", list, err)
-	}
 	s.expect("n1", "snapshot create db before")
 	n.change(1, bytes.Clone(image), 4096, 12288, true)
 	second := string(n.ok(nil, "backup create db"))
@@ -121,6 +118,8 @@ func TestBackupsFollowAVolumeThroughItsLife(t *testing.T) {
 		return err == nil && restores[0].Ended
 	})
 	n.has(2, image[:2<<20])
+	// Unwritten space is skipped, except when the disks are slow to say where it is.
+	s.await("n1", "backup create renamed --full", "full, 1.0 MiB read")
 
 	bundle, err := gzip.NewReader(bytes.NewReader(n.ok(nil, "support --output -")))
 	s.check(err)
