@@ -47,10 +47,12 @@ func (s *Service) Invite(ctx context.Context, name string, at []string) (token s
 	}
 	i := &membership.PeerInvitation{ID: newID(), Secret: newSecret(), Name: name,
 		ExpiresMs: s.nowMs() + invitationValidity.Milliseconds()}
+	reopens := false
 	err = s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		if st.Replication.PeerNamed(name) != nil {
 			return nil, peerExists(name)
 		}
+		reopens = len(st.Replication.Ports) > 0 && !s.needsPort(&st.Replication)
 		edit := &membership.ReplicationEdit{Invitation: i}
 		for _, old := range st.Replication.Invitations {
 			if old.ExpiresMs <= s.nowMs() {
@@ -62,6 +64,9 @@ func (s *Service) Invite(ctx context.Context, name string, at []string) (token s
 		}
 		return edit, nil
 	})
+	if err == nil && reopens { // closed ports stay published, so awaitPorts would not wait for them
+		err = polling.Pause(ctx, 3*lookEvery)
+	}
 	if err != nil {
 		return "", 0, err
 	}

@@ -25,11 +25,15 @@ type port struct {
 	lastErr  string // logged once
 }
 
+func (s *Service) needsPort(r *membership.Replication) bool {
+	valid := func(i membership.PeerInvitation) bool { return s.nowMs() < i.ExpiresMs }
+	return len(r.Peers) > 0 || slices.ContainsFunc(r.Invitations, valid)
+}
+
 // tendPort keeps the port open while there is a peer or an invitation, and publishes its address.
 func (s *Service) tendPort(ctx context.Context, st *membership.State) {
 	r, self := &st.Replication, st.Node(s.local.ID)
-	valid := func(i membership.PeerInvitation) bool { return s.nowMs() < i.ExpiresMs }
-	if self == nil || (len(r.Peers) == 0 && !slices.ContainsFunc(r.Invitations, valid)) {
+	if self == nil || !s.needsPort(r) {
 		s.port.shut()
 		return
 	}
