@@ -255,7 +255,8 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 			wait, text := f.wait-time.Since(since), "Waiting for "+missingNodes(r.Plan)
 			if f.accepts(r.Plan) == nil {
 				wait = min(wait, recoverLate)
-				text += fmt.Sprintf("; nothing would be lost without these machines, so the recovery continues in %s", recoverLate)
+				text += fmt.Sprintf("; nothing would be lost without these machines, so the recovery continues in %s",
+					max(wait, 0).Round(time.Second))
 			} else {
 				text += fmt.Sprintf(", for up to %s. If they are lost permanently, run this command again with "+
 					"--timeout 10s", max(wait, 0).Round(time.Second))
