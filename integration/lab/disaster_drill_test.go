@@ -245,14 +245,14 @@ func newLongSiteDrill(t *testing.T) *siteDrill {
 // group which has lost a member, and the first site is replaced by a new cluster.
 func TestSiteDrillRegroupAndReplaceTheFirstSite(t *testing.T) {
 	d := newLongSiteDrill(t)
-	before := d.prod.linkBytes()
+	before := d.dr.linkBytes()
 	d.prod.run("group add vm db")
 	must(t, d.dr.l.Do(FaultPowerLoss, AllNodes))
 	must(t, d.dr.l.Do(FaultRestart, AllNodes))
 	d.awaitState(d.dr, api.ReplicationIdle)
 	d.awaitState(d.prod, api.ReplicationIdle)
 	d.prod.run("replication sync --group vm")
-	if sent := d.prod.linkBytes() - before; sent > 3*mib/2 { // that much of db is written
+	if sent := d.dr.linkBytes() - before; sent > 3*mib/2 { // that much of db is written
 		t.Errorf("adding a replicated volume has transferred %d bytes", sent)
 	}
 	d.write(d.prod, 2*mib)

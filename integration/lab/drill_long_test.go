@@ -176,27 +176,29 @@ func TestDrillOfRestoringAllMachines(t *testing.T) {
 	d.finish()
 }
 
-// A volume may be served only with the contents of the newest image, never with a mix.
+// writeForSeconds writes for longer than the manual says that images may be apart unnoticed.
+func (d *drill) writeForSeconds() {
+	for range 4 {
+		d.write()
+		time.Sleep(time.Second)
+	}
+}
+
+// No two disks fit together, so the volumes must not be served, and status must say why.
 func TestDrillOfRestoringImagesOfDifferentTimes(t *testing.T) {
 	d := newLongDrill(t, Spec{Nodes: 3})
 	for _, n := range d.l.Nodes {
-		d.write()
+		d.writeForSeconds()
 		d.saveImage(n.Name, d.machineFiles(n.Name)...)
 	}
 	d.restoreImage(AllNodes, d.machineFiles("n1", "n2", "n3")...)
 	for _, v := range d.volumes {
-		served := false
-		must(t, Await(within(t, ample), d.l, "a verdict on "+v.name, func(s *NodeStatus) bool {
+		must(t, Await(within(t, ample), d.l, "the refusal to serve "+v.name, func(s *NodeStatus) bool {
 			return slices.ContainsFunc(s.Volumes, func(x report.VolumeStatus) bool {
-				served = x.Health == "healthy"
-				return x.Name == v.name && (served || len(x.Behind) > 0)
+				return x.Name == v.name && x.Health == "down" && len(x.Behind) > 0
 			})
 		}))
-		if served {
-			d.compare(v.name, v.client, v.data)
-		}
 	}
-	t.Log(d.statuses()[0])
 }
 
 // Racks are named in a cluster that has volumes, and the power fails while their shards are spread.
@@ -312,10 +314,7 @@ func TestDrillOfRestoringTheOwnersMachine(t *testing.T) {
 	d.write()
 	time.Sleep(3 * time.Second) // the copy is not atomic, so the disk should be idle
 	d.copyFiles(d.machineFiles("n2"))
-	for range 4 {
-		d.write()
-		time.Sleep(time.Second) // see the manual for images that are more recent
-	}
+	d.writeForSeconds()
 	must(t, d.l.Do(FaultKillAll, "n2"))
 	d.compareVolumes()
 	d.restoreFiles(d.machineFiles("n2"))

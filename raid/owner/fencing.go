@@ -276,7 +276,7 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 		}
 	}
 	for _, r := range in {
-		if lacksCommitted(v, in, r, c0) || r.rep.InSyncList.Outdated(r.disk, newestList(in)) {
+		if lacksCommitted(v, in, r, c0) || r.outdated(newestList(in)) {
 			out = out.With(r.disk)
 		}
 	}
@@ -296,12 +296,19 @@ func liars(v *raid.Volume, in []diskReport, c0 raid.Seq) raid.DiskSet {
 	known := v.Unsure && newestList(in) != nil // then the in-sync list tells which disks have missed it
 	for _, r := range in {
 		missed := forgotten > v.LastActive && r.rep.Start < forgotten && !known
-		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) ||
-			r.rep.InSyncList.Outdated(r.disk, newestList(in)) {
+		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) || r.outdated(newestList(in)) {
 			out = append(out, r.disk)
 		}
 	}
 	return out
+}
+
+// outdated reports whether the newest list shows that a disk was restored from an old image. All
+// disks that a list with a step names have started its epoch. Their fences do not reveal the loss
+// of that epoch if Raft was restored too.
+func (r diskReport) outdated(newest *raid.InSyncList) bool {
+	lostEpoch := newest != nil && newest.Steps() > 0 && newest.In.Has(r.disk) && r.rep.Start < newest.Epoch
+	return (lostEpoch && !rule.Off("OLD_EPOCH")) || r.rep.InSyncList.Outdated(r.disk, newest)
 }
 
 func lacksCommitted(v *raid.Volume, in []diskReport, r diskReport, c0 raid.Seq) bool {

@@ -10,7 +10,7 @@ import (
 func init() {
 	stories = append(stories, story{"WATERMARK_SEQ", anImageReturnsAfterADrop},
 		story{"WATERMARK_SEQ", aRecentImageReturnsAfterATakeover},
-		story{"WATERMARK_STEPS", anOldImageReturnsAfterATakeover})
+		story{"WATERMARK_STEPS", anOldImageReturnsAfterATakeover}, story{"OLD_EPOCH", anImageIsAsOldAsRaft})
 }
 
 // restoreWhileStale takes an image of B, lets B go stale later in the same epoch, and brings the
@@ -70,4 +70,20 @@ func TestImagesOfEarlierEpochsAreNamed(t *testing.T) {
 	tr.disks[diskB-1] = b
 	w = tr.takeover()
 	tr.until("the owner says why it cannot serve", func() bool { return w.count(EventBehind) > 0 })
+}
+
+// Raft and B are restored from images of the first epoch. The other disks have a second one.
+func anImageIsAsOldAsRaft(t testing.TB) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	v := tr.v.Clone()
+	image := tr.disk(diskB).Copy()
+	w = w.restart()
+	tr.writesFor(w, 2, 100)
+	w.kill()
+	tr.disks[diskB-1] = image
+	v.Epoch = v.NextEpoch(tr.disk(diskA).Fence()) - 1
+	v.Ver = tr.v.Ver + 1
+	tr.set(v)
+	tr.serves(tr.takeover())
+	tr.heal()
 }
