@@ -82,8 +82,6 @@ func NICs() ([]NIC, error) {
 
 // Listen asks on each interface which targets are there, and notes who speaks.
 func Listen(ctx context.Context, nics []NIC) error {
-	ctx, cancel := context.WithTimeout(ctx, listenFor)
-	defer cancel()
 	ports := make([]link.Port, len(nics))
 	for i := range nics {
 		p, err := link.Open(link.Config{Interface: nics[i].Name, Beacons: true})
@@ -99,6 +97,9 @@ func Listen(ctx context.Context, nics []NIC) error {
 			Tag: [4]byte{0x80, 0, 0, 1}}, aoe.ConfigRead, nil) // bit 31: it is a tool that asks
 		_, _ = p.Send([]link.TxFrame{{Header: ask}}) // one that cannot send is heard to be silent
 	}
+	// The time starts only now, because a busy machine can take as long to open the ports.
+	ctx, cancel := context.WithTimeout(ctx, listenFor)
+	defer cancel()
 	ticker := time.NewTicker(listenLook)
 	defer ticker.Stop()
 	frames := make([]link.RxFrame, 64)
