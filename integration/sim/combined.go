@@ -247,7 +247,15 @@ func (w *world) playCombined() {
 	}
 	w.endFaults()
 	// Scrubbing is slow, and a forced volume has just been scrubbed.
-	w.verifyDisks(has(featDamage) || (!has(featForce) && w.rnd.chance(0.1)))
+	scrubs := has(featDamage) || (!has(featForce) && w.rnd.chance(0.1))
+	w.verifyDisks(scrubs)
+	if scrubs && has(featMachines|featRacks|featPredict) {
+		// The rot before the scrub may have hit the journal's copy of a long write, which a scrub
+		// does not read. A crash would reveal it, until the disk makes a checkpoint.
+		for range 3 {
+			w.emptyJournals()
+		}
+	}
 	w.outlivesMachines()
 	w.outlivesRacks()
 	if has(featPredict) && has(featControl) { // a late reservation may have overtaken the last release
