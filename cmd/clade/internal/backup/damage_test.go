@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -223,4 +224,41 @@ func TestASeriesThatNeedsANewerWriterIsOnlyRead(t *testing.T) {
 	_, err = f.Run(t.Context(), f.job())
 	wantError(t, err, ErrNewer)
 	f.restoreAll(2)
+}
+
+func TestAnUnreadableMarkerPreventsNoRestore(t *testing.T) {
+	f := twoBackups(t)
+	failing := map[string]error{markerName: errServer}
+	f.memory.hook = func(_, name string) error { return failing[name] }
+	wantError(t, f.present(t.Context()), errServer)
+	f.readOnly = true
+	must(t, f.present(t.Context()))
+	f.restoreAll(2)
+	for _, name := range f.memory.names("manifest") {
+		failing[name] = errServer
+	}
+	wantError(t, f.present(t.Context()), errServer)
+}
+
+func TestAnUnreadableManifestStopsNoRenewalOfLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := inMemory(t, 32)
+		f.lock = 2 * day
+		f.row.Keep = Keep{Daily: 9}
+		f.write(0, 32)
+		f.backUp()
+		part := f.memory.names("part")[0]
+		failing := map[string]error{"get " + f.memory.names("manifest")[0]: errServer}
+		for range 4 {
+			time.Sleep(day)
+			f.write(0, 32)
+			f.snapshot()
+			_, err := f.Run(t.Context(), f.job())
+			must(t, err)
+			f.memory.hook = func(request, name string) error { return failing[request+" "+name] }
+		}
+		if left := time.Until(f.memory.locks[part]); left < f.lock {
+			t.Errorf("%s is locked for %v", part, left)
+		}
+	})
 }

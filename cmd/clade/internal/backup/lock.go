@@ -42,6 +42,7 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 	needed := nameSet{}
 	needed.add(m)
 	var names []string
+	var unreadable uint64 // the newest run whose manifest the storage cannot read
 	renews := x.renewsLocks(m)
 	if renews {
 		names = append(names, markerName)
@@ -49,15 +50,21 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 			if b.Run == m.Run || !b.Expired.IsZero() {
 				continue
 			}
-			if old, err := x.manifest(ctx, b.Run); err == nil {
+			switch old, err := x.manifest(ctx, b.Run); {
+			case err == nil:
 				needed.add(old)
-			} else if !errors.Is(err, ErrDamaged) || storageFault(err) { // it may become readable again
+			case !errors.Is(err, ErrDamaged):
 				return err
+			case storageFault(err): // it may become readable again, and need any earlier object
+				_, number, _ := splitName(b.Run)
+				unreadable = max(unreadable, number)
 			}
 		}
 	}
 	for name := range x.sizes { // the listing predates this run's own objects
-		if needed[name] && (renews || x.uncommitted(name)) {
+		_, number, _ := splitName(name)
+		perhapsNeeded := number > 0 && number <= unreadable
+		if perhapsNeeded || (needed[name] && (renews || x.uncommitted(name))) {
 			names = append(names, x.path(name))
 		}
 	}

@@ -136,8 +136,8 @@ func (r *Repository) get(ctx context.Context, into *bytes.Buffer, name string, l
 			return err
 		}
 		switch {
-		case storageFault(err) && (name == markerName || r.getJSON(ctx, markerName, &versioned{}) != nil):
-			return err // the whole repository is failing
+		case storageFault(err) && (name == markerName || r.failsAsAWhole(ctx)):
+			return err
 		case attempt < readAttempts:
 		case storageFault(err):
 			return damaged(name, err)
@@ -145,6 +145,12 @@ func (r *Repository) get(ctx context.Context, into *bytes.Buffer, name string, l
 			return err
 		}
 	}
+}
+
+// failsAsAWhole reports whether a fault in reading an object must not be taken for its damage.
+// Read-only callers change nothing, may lack the marker, and confirm damage with present.
+func (r *Repository) failsAsAWhole(ctx context.Context) bool {
+	return !r.readOnly && r.getJSON(ctx, markerName, &versioned{}) != nil
 }
 
 // storageFault reports whether a server or a file system has reported a failure of its own.

@@ -113,10 +113,13 @@ func Open(ctx context.Context, c Config) (*Repository, error) {
 func (r *Repository) present(ctx context.Context) error {
 	err := r.getJSON(ctx, markerName, &versioned{})
 	switch {
-	case !errors.Is(err, ErrDamaged):
+	case !errors.Is(err, ErrDamaged) && !storageFault(err):
 		return err
 	case r.readOnly && r.tryManifests(ctx) == nil:
 		return nil
+	case storageFault(err):
+		return fmt.Errorf("%w; if only %s fails, delete it, and add the repository again with the same key",
+			err, markerName)
 	case errors.Is(err, fs.ErrNotExist):
 		return noRepository(r.url)
 	case errors.Is(err, ErrWrongKey):
