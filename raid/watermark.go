@@ -13,6 +13,12 @@ type Watermark struct {
 
 // Above reports whether a disk with this newest seq and this list has gone back in time.
 func (w Watermark) Above(endseq Seq, list *InSyncList) bool {
-	olderList := list != nil && list.Epoch == w.Epoch && list.Steps() < w.Steps
+	olderList := w.Steps > 0 &&
+		(list == nil || list.Epoch < w.Epoch || (list.Epoch == w.Epoch && list.Steps() < w.Steps))
 	return (endseq < w.Seq && !rule.Off("WATERMARK_SEQ")) || (olderList && !rule.Off("WATERMARK_STEPS"))
+}
+
+// Restored reports whether a stale disk's report shows that it was restored from an older image.
+func (m *Member) Restored(r *Report) bool {
+	return m != nil && m.Stale > 0 && m.Watermark.Above(r.EndSeq, r.InSyncList)
 }

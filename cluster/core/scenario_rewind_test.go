@@ -2,6 +2,7 @@ package core
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"clade/aoe"
@@ -149,5 +150,23 @@ func TestWhatDependsOnASnapshotThatARewindDiscardsFails(t *testing.T) {
 	}
 	if l.box(5).node.State().Groups.SetWith(vol, set.ID.SnapshotID(vol)) != nil {
 		t.Error("the group's snapshot still counts on the volume")
+	}
+}
+
+func TestOldDataDoesNotCountOnARestoredDisk(t *testing.T) {
+	l, vol, s := roomsLab(t, false)
+	at := volumeAt{3, vol}
+	image := l.box(3).volumes[at].Copy()
+	s.fill(0, 4, 2)
+	l.stopNodes(3, 4)
+	s.fill(0, 4, 3)
+	l.stopNodes(1, 2)
+	l.box(3).volumes[at] = image
+	l.box(3).start(true)
+	l.box(4).start(true)
+	l.pass(3 * second)
+	r := l.operate(5, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: vol})
+	if !strings.Contains(r.Err, "disk 3 was restored") {
+		t.Fatalf("the plan is %+v: %+v", r.Rewind, r)
 	}
 }

@@ -267,7 +267,9 @@ func (o *Owner) openStream(x *disk) {
 	m := o.v.Member(x.id)
 	start := &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,
 		Since: m.Since, Shards: x.shards, InSyncList: o.lists.sendTo(x, 0, o.now)}
-	if m.Stale > 0 {
+	// Any copy of a mirror is valid old data, and it may be the last one.
+	oldCopyWanted := o.v.OldData && o.v.Layout.K == 1
+	if m.Stale > 0 && !oldCopyWanted {
 		start.Watermark = m.Watermark
 	}
 	o.ask(x, o.newID(), start)

@@ -84,6 +84,7 @@ func anOldImageIsNotRewoundTo(t testing.TB) {
 	})
 	w.loseFirstRoom()
 	restoreImage()
+	tr.v.Member(3).Watermark = Watermark{} // as if it had been dropped before the upgrade
 	if to, _ := tr.planRewind(); to != nil {
 		t.Fatalf("disks %v count as consistent", to)
 	}

@@ -15,7 +15,7 @@ func (x *disk) watermark(epoch raid.Epoch) raid.Watermark {
 // evidence by which liars would have judged them, had they answered.
 func (f *fencing) watermarks(v *raid.Volume, c *raid.VolumeCommand) map[raid.DiskID]raid.Watermark {
 	absent := v.InSync().Minus(c.F).Minus(c.Z)
-	if len(absent) == 0 || v.Unsure || v.Forced || c.Rewind {
+	if len(absent) == 0 || v.Forced || c.Rewind {
 		return nil
 	}
 	var kept []diskReport
@@ -33,7 +33,7 @@ func (f *fencing) watermarks(v *raid.Volume, c *raid.VolumeCommand) map[raid.Dis
 			w = raid.Watermark{Epoch: list.Epoch, Steps: list.Steps() - 1}
 		}
 		for _, id := range committed {
-			if id.Parts.Has(d) && v.HadDiskIn(d, id.Epoch) {
+			if !v.Unsure && id.Parts.Has(d) && v.HadDiskIn(d, id.Epoch) {
 				w.Seq = max(w.Seq, id.Seq)
 			}
 		}

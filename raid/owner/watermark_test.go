@@ -87,3 +87,52 @@ func anImageIsAsOldAsRaft(t testing.TB) {
 	tr.serves(tr.takeover())
 	tr.heal()
 }
+
+func TestOldDataKeepsTheRestoredLastCopyOfAMirror(t *testing.T) {
+	tr, w := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	image := tr.disk(diskB).Copy()
+	tr.writesFor(w, 2, 100)
+	tr.leaveOut(diskB, DiskSet{diskA})
+	tr.disks[diskB-1] = image
+	w = tr.giveUp(true, diskA)
+	tr.restore(diskB)
+	tr.serves(w)
+	if got, ok := w.look(0); !ok || got != 1 {
+		t.Fatalf("the image's block reads as %d (%t)", got, ok)
+	}
+}
+
+func TestAnImageFromTheMiddleOfAResyncIsNotTrusted(t *testing.T) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
+	w.write(1, 7)
+	tr.pass(second)
+	copying := false
+	w.held = func(r DiskRequest) bool {
+		copying = copying || is[*ReqFill](r)
+		return is[*ReqFill](r)
+	}
+	tr.restore(diskB)
+	tr.until("the resync copies", func() bool { return copying })
+	image := tr.disk(diskB).Copy()
+	tr.heal()
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
+	w.restart()
+	tr.disks[diskB-1] = image
+	tr.heal()
+}
+
+func TestAnImageThatReturnsAfterARecoveryIsNotTrusted(t *testing.T) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	image := tr.disk(diskB).Copy()
+	tr.writesFor(w, 2, 100)
+	tr.serves(tr.forget(len(tr.versions)-1, diskB))
+	tr.disks[diskB-1] = image
+	tr.heal()
+}
+
+func TestAListOfAnEarlierEpochIsBelowTheWatermark(t *testing.T) {
+	if !(Watermark{Epoch: 2, Steps: 1}).Above(0, &InSyncList{Epoch: 1, No: 1<<32 | 9}) {
+		t.Error("an image from between Fence and Start is trusted")
+	}
+}
