@@ -119,7 +119,8 @@ func (x *creations) ensureVolume(ctx context.Context, g gateway, spec api.Volume
 		if v != nil && !spec.Exclusive {
 			return v.ID, false, steps.same(st, v)
 		}
-		if spec.Layout == "" && !st.complete() {
+		unknownSince := !st.complete() && st.SinceMs == nil // only a whole status dates its problems
+		if spec.Layout == "" && (unknownSince || !st.settled()) {
 			if st, _, err = g.whole().await(ctx, settleWait, (*Status).settled); err != nil {
 				return 0, false, err
 			}
