@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -153,8 +154,28 @@ func rename(t *testing.T, from, to string) {
 
 func (n *labNode) propose(command membership.Body) {
 	n.lab.t.Helper()
+	before := n.terms()
 	_, err := n.r.proposeCommand(n.lab.within(patience), command)
+	if err != nil && strings.Contains(err.Error(), "needs disks on") {
+		// On a busy machine, a node may lose its lease for a moment. It returns with a new term.
+		n.lab.t.Log(err)
+		n.lab.allUp()
+		if n.terms() > before {
+			_, err = n.r.proposeCommand(n.lab.within(patience), command)
+		}
+	}
 	n.lab.must(err)
+}
+
+// terms returns the sum of all nodes' terms.
+func (n *labNode) terms() (sum uint64) {
+	n.lab.t.Helper()
+	n.inspect(func(r *Runtime) {
+		for _, row := range r.node.State().Nodes {
+			sum += uint64(row.Term)
+		}
+	})
+	return sum
 }
 
 // useDisk adds, attaches or replaces a disk.
