@@ -93,7 +93,7 @@ race-skips = sed -nE '\,"$(DISK)",d; s,.*"Action":"skip".*"Package":"([^"]+)".*"
 race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
 race: race-build ## the disk and io suites, except torture, and the server of block devices, under the race detector; then what io skipped there, without it
 	@rm -f bin/race-report.*; set -o pipefail; { failed=0; \
-	  CGO_ENABLED=1 $(TEST) $(RACE) -p 3 -parallel 3 $(packages-race) | tee bin/race.json || failed=1; \
+	  CGO_ENABLED=1 $(TEST) $(RACE) -p 3 -parallel 2 $(packages-race) | tee bin/race.json || failed=1; \
 	  $(TEST) $(flags-io) -run "^($$($(call race-skips,2) | paste -sd '|'))$$" $$($(call race-skips,1)) || failed=1; \
 	  GORACE="$$GORACE log_path=$(CURDIR)/bin/race-report" \
 	    $(TEST) -count=1 ./integration/csi -run 'TestHostConnect$$' -csi.host-program $(CURDIR)/bin/clade-race || failed=1; \
