@@ -63,36 +63,7 @@ func (v *volume) creditPoint() raid.Seq {
 	if len(list) == 0 || rule.Off("PARKED_CREDIT") {
 		return v.durable
 	}
-	return min(v.durable, max(streamEnd(list, v.quota.offered/streamCreditShare), v.quota.backlog.credited))
-}
-
-// Releasing a record takes two further groups, so a stream needs credit for three of its host's
-// windows. Long runs are quick to write in place, so some of them earn their credit while parked.
-const (
-	streamCreditShare = 8  // up to this part of the volume's extra
-	streamRunBlocks   = 16 // the least average length of their runs
-	streamRunsMax     = 128
-)
-
-// streamEnd returns the seq up to which the records consist of long runs, within a number of bytes.
-func streamEnd(list []*record, bytesMax uint64) raid.Seq {
-	end := list[0].Seq - 1
-	blocks, runs := 0, 0
-	for _, r := range list {
-		blocks += len(r.Blocks)
-		for i := range r.Blocks {
-			if beginsRun(r.Blocks, i) {
-				runs++
-			}
-		}
-		if runs > streamRunsMax || uint64(blocks)*raid.BlockBytes > bytesMax || rule.Off("STREAM_CREDIT") {
-			break
-		}
-		if blocks >= runs*streamRunBlocks {
-			end = r.Seq
-		}
-	}
-	return end
+	return min(v.durable, max(list[0].Seq-1, v.quota.backlog.credited))
 }
 
 // inheritBacklog notes that a stream begins.

@@ -249,26 +249,6 @@ func slowsOwnersDown(t testing.TB) {
 	}
 }
 
-// A host's window reaches the disk whole, although releasing its records takes further groups.
-func TestHardDiskGivesAStreamCredit(t *testing.T) { givesAStreamCredit(t) }
-
-func givesAStreamCredit(t testing.TB) {
-	const windows, records = 6, 4
-	h, next := newHardRig(t, 0, 1), sequential()
-	for range windows {
-		for range records {
-			h.offer(1, raid.BlocksPerRegion, next)
-		}
-		job := h.disk.BeginSync()
-		h.holding(func() []raid.DiskReply { return h.disk.EndSync(job, job.Run()) })
-	}
-	if h.prev[1] != windows*records {
-		t.Fatalf("the owner had credit for %d of %d records", h.prev[1], windows*records)
-	}
-	h.reopen()
-	h.verify()
-}
-
 // A stream continues beside scattered writes, whose parked records it overtakes in the journal.
 func TestHardDiskSharesItsTime(t *testing.T) {
 	if testing.Short() {

@@ -103,7 +103,6 @@ func TestMutations(t *testing.T) {
 		{"REPLAY_BUDGET", recoversQuickly},
 		{"PARKED_ALL", recoversQuickly},
 		{"PARKED_CREDIT", slowsOwnersDown},
-		{"STREAM_CREDIT", givesAStreamCredit},
 		{"PAGE_STALE", evictedWhileRead},
 		{"VOID", voidEpoch},
 		{"EMPTIED", emptiedDisk},
