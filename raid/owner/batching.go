@@ -15,6 +15,9 @@ func (o *Owner) form() {
 	if f.groupCommit.expired(o.now) {
 		q.dirty = true
 	}
+	if f.stream.wait.expired(o.now) {
+		q.dirty = true
+	}
 	for q.dirty {
 		q.dirty, f.waiting = false, false
 		if len(q.writes) == 0 || o.suspendedNs != 0 || len(q.batches) >= o.cfg.InflightMax || !o.disks.chained() {
@@ -24,12 +27,14 @@ func (o *Owner) form() {
 		if !ok {
 			return
 		}
-		take := f.choose(o.v, q.first(f.rowsFor(rows), o.cfg.BatchBytesMax))
+		cand := q.first(f.rowsFor(rows), o.cfg.BatchBytesMax)
+		take := f.choose(o.v, f.wholeStripes(cand, o.disks))
 		for _, x := range f.lacks {
 			o.reads.fetch(x, x.need) // if they are rebuilt from memory immediately, q is dirty again
 		}
 		if len(take) > 0 {
 			o.makeBatch(take)
+			f.stream.wait.untilNs = 0
 			q.dirty = true
 		}
 		if f.shards.rewriter != nil {
@@ -190,7 +195,7 @@ func (f *forming) worthwhile(writes int) bool {
 	if inFlight == 0 && writes > 0 {
 		return f.queue.writes[0].deferred || !f.groupCommit.shouldWait(f.now, writes)
 	}
-	return writes >= inFlight
+	return writes >= inFlight || f.stream.wait.on
 }
 
 // writesInFlight returns the number of writes in flight.
@@ -215,10 +220,14 @@ func (o *Owner) RestNs() int64 {
 	return 0
 }
 
-// FormNs returns the end of the group-commit delay; 0: no writes are waiting for it.
+// FormNs returns the end of the group-commit delay, or of the wait for the rest of a stripe;
+// 0: no writes are waiting for either.
 func (o *Owner) FormNs() int64 {
-	if !o.forming.groupCommit.waiting || o.state != raid.OwnerActive {
+	if o.state != raid.OwnerActive {
 		return 0
+	}
+	if !o.forming.groupCommit.waiting {
+		return o.forming.stream.wait.untilNs
 	}
 	return o.forming.groupCommit.untilNs
 }

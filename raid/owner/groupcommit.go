@@ -81,6 +81,7 @@ func (c *groupCommit) expired(nowNs int64) bool {
 type stream struct {
 	from, next uint64 // offsets in the volume
 	stripe     uint64 // start of the stripe that contains next
+	wait       stripeWait
 }
 
 func (s *stream) follow(offset uint64, bytes int) {
@@ -88,6 +89,7 @@ func (s *stream) follow(offset uint64, bytes int) {
 		s.from = offset
 	}
 	s.next = offset + uint64(bytes)
+	s.wait.admitted(bytes)
 }
 
 // unfinished reports whether the stream has written a whole stripe and is in the middle of the next
@@ -97,9 +99,15 @@ func (s *stream) unfinished(g *raid.Geometry) bool {
 		return false
 	}
 	bytes := uint64(g.Layout.K) * uint64(g.Layout.UnitBytes)
-	start := g.Starts[g.ExtentAt(s.next)]
-	s.stripe = start + (s.next-start)/bytes*bytes
+	s.stripe = stripeStart(g, s.next)
 	return s.stripe < s.next && s.from+bytes <= s.stripe
+}
+
+// stripeStart returns the start of the stripe that contains an offset.
+func stripeStart(g *raid.Geometry, offset uint64) uint64 {
+	bytes := uint64(g.Layout.K) * uint64(g.Layout.UnitBytes)
+	start := g.Starts[g.ExtentAt(offset)]
+	return start + (offset-start)/bytes*bytes
 }
 
 // awaits reports whether the rest of a write's rows is still to come. Call unfinished first.

@@ -15,7 +15,7 @@ func (o *Owner) IdleUntilNs() int64 {
 		return 0
 	}
 	copying := len(o.joins) > 0 || len(o.copies) > 0 || o.migration != nil || o.v.Holes
-	serving := !o.queue.idle() || o.forming.groupCommit.waiting || !o.reads.idle()
+	serving := !o.queue.idle() || o.FormNs() != 0 || !o.reads.idle()
 	if copying || serving || (trims && o.lists.enabled) || o.cache.full() ||
 		o.scrub.unrecorded(o.v) {
 		return 0

@@ -67,6 +67,9 @@ func TestMutationsOfHardDisks(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"HARD_DISK":   "TestAHardDiskGetsMoreTime",
 		"CREDIT_HANG": "TestAHardDiskHangsWhileItOwesCredit",
+
+		"WHOLE_STRIPES":  "TestAStreamReachesHardDisksInWholeStripes",
+		"STRIPE_TIMEOUT": "TestAHostThatDoesNotCompleteItsStripeWaitsOnlyOnce",
 	})
 }
 

@@ -189,6 +189,7 @@ func (o *Owner) fetchFailed(f *fetch) {
 			x.lost = x.lost.With(role)
 		}
 	}
+	o.forming.stream.wait.suspend() // a write that it holds back may overwrite the lost blocks
 	rows, _ := batchCapacity(o.disks)
 	if !o.forming.needsLost(o.v, x, o.queue.first(o.forming.rowsFor(rows), o.cfg.BatchBytesMax)...) {
 		return

@@ -1,0 +1,82 @@
+package owner
+
+import (
+	"cmp"
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// A hard disk loses a rotation for each journal group, so it collects a host's whole window of
+// writes first. The owner must therefore pass on each stripe of a stream as soon as it is complete.
+// The incomplete last stripe waits for its rest, because reading its old blocks would cost a seek.
+
+const (
+	// stripeWaitNs is how long a host has to continue after all its other writes were answered.
+	stripeWaitNs = 5 * ms
+	// stripeSkipBytes is how much is then written without such a wait, if the host did not continue.
+	// It probably waits for each write, as the log of a database does.
+	stripeSkipBytes = 16 << 20
+)
+
+// stripeWait is the state of the wait for a stream's last stripe.
+type stripeWait struct {
+	on        bool  // a stream is being written to hard disks
+	untilNs   int64 // 0: no write waits, or an answer that may bring the rest is still to come
+	skipBytes int
+}
+
+// admitted notes a new write.
+func (w *stripeWait) admitted(bytes int) {
+	w.untilNs = 0
+	w.skipBytes = max(w.skipBytes-bytes, 0)
+}
+
+// expired reports once that the rest of the stripe has not arrived in time.
+func (w *stripeWait) expired(nowNs int64) bool {
+	if w.untilNs == 0 || nowNs < w.untilNs || rule.Off("STRIPE_TIMEOUT") {
+		return false
+	}
+	w.suspend()
+	return true
+}
+
+// suspend turns the wait off for the next stripeSkipBytes.
+func (w *stripeWait) suspend() { *w = stripeWait{skipBytes: stripeSkipBytes} }
+
+// wholeStripes returns the queue's first writes (cand) without those that wait for their stripe.
+func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
+	s, geo := &f.stream, f.shards.geo
+	s.wait.on = s.next-s.from >= enoughBytes && s.wait.skipBytes == 0 && !rule.Off("WHOLE_STRIPES") &&
+		slices.ContainsFunc(disks, func(x *disk) bool { return x.drive.hard })
+	if !s.wait.on || geo.Layout.K == 1 || geo.Layout.M == 0 {
+		return cand
+	}
+	n := beforeLastStripe(geo, cand)
+	if len(cand) < len(f.queue.writes) { // the batch is full, and the next one may complete the stripe
+		return cand[:cmp.Or(n, len(cand))]
+	}
+	if n == len(cand) || cand[len(cand)-1].end() != s.next {
+		return cand
+	}
+	if len(f.queue.batches) == 0 && s.wait.untilNs == 0 {
+		s.wait.untilNs = f.now + stripeWaitNs
+	}
+	return cand[:n]
+}
+
+// beforeLastStripe returns the number of writes, without the last ones if these follow each other
+// within a stripe and stop before its end.
+func beforeLastStripe(g *raid.Geometry, writes []*request) int {
+	n := len(writes)
+	end := writes[n-1].end()
+	stripe := stripeStart(g, end)
+	for n > 0 && end > stripe && writes[n-1].end() == end {
+		n--
+		end = writes[n].offset
+	}
+	return n
+}
+
+func (r *request) end() uint64 { return r.offset + uint64(r.bytes) }

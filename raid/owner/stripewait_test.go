@@ -1,0 +1,80 @@
+package owner_test
+
+import (
+	"testing"
+
+	. "clade/raid"
+)
+
+// hardStream writes one block after the other to hard disks, in stripes of 8 blocks.
+type hardStream struct {
+	writers
+
+	next  int
+	reads int // of old blocks
+}
+
+// newHardStream returns a stream that has 8 stripes in flight.
+func newHardStream(t *testing.T) *hardStream {
+	s := &hardStream{}
+	s.tracedOwner = newTrace(t, Layout{K: 2, M: 1, UnitBytes: 4 * BlockBytes}).serve()
+	s.asHardDisks(silent())
+	s.write(200, 1)
+	s.held = func(r DiskRequest) bool {
+		if is[*ReqRead](r) {
+			s.reads++
+		}
+		return s.slow && is[*ReqPrepare](r)
+	}
+	s.slow = true
+	s.send(64)
+	return s
+}
+
+// send writes more blocks, and returns the token of the last one.
+func (s *hardStream) send(blocks int) (token uint64) {
+	for range blocks {
+		token = s.begin(s.next, byte(s.next))
+		s.next++
+	}
+	s.tr.run()
+	return token
+}
+
+func TestAStreamReachesHardDisksInWholeStripes(t *testing.T) {
+	s := newHardStream(t)
+	before := s.underWay()
+	last := s.send(8 + 3)
+	if batches := s.underWay() - before; batches != 1 {
+		t.Fatalf("a complete stripe behind a large batch makes %d batches", batches)
+	}
+	s.answered(40 * ms)
+	if s.acked(last) {
+		t.Fatal("the incomplete stripe has not waited")
+	}
+	s.tr.now += 4 * ms
+	s.send(5)
+	s.answered(ms)
+	if !s.acked(last) || s.reads > 0 {
+		t.Fatalf("the completed stripe is acknowledged: %v, after %d reads", s.acked(last), s.reads)
+	}
+}
+
+func TestAHostThatDoesNotCompleteItsStripeWaitsOnlyOnce(t *testing.T) {
+	s := newHardStream(t)
+	last := s.send(3)
+	s.answered(40 * ms)
+	if wait := s.o.NextTickNs() - s.tr.now; wait != 5*ms || s.acked(last) {
+		t.Fatalf("the stripe waits for %d ms; acknowledged: %v", wait/ms, s.acked(last))
+	}
+	s.answered(5 * ms)
+	if !s.acked(last) {
+		t.Fatal("the stripe still waits")
+	}
+	for range 16 {
+		s.tr.now += ms
+		if !s.acked(s.send(1)) {
+			t.Fatalf("block %d waits again", s.next-1)
+		}
+	}
+}
