@@ -3,19 +3,22 @@ package runner
 import (
 	"time"
 
+	"clade/cluster/local/clock"
 	"clade/raid"
 	"clade/store/device"
 )
 
 // groupDelay lets a hard disk write a host's whole window of writes as one journal group. If each
 // group began as soon as the previous one ended, the window would split into parts that take turns,
-// and each part would cost a rotation. The delay is at most as long as it takes to write the window
-// in place, for which the disk is free meanwhile.
+// and each part would cost a rotation. Meanwhile the disk is free to write blocks in place.
 type groupDelay struct {
 	// The window in blocks: the last group and what waited behind it. It falls slowly, because a
 	// part of the window may have been in transit.
 	expected int
-	untilNs  int64 // 0: the next group does not wait
+	endedNs  int64 // when the last group with blocks ended
+
+	waiting int   // blocks of the next group
+	grewNs  int64 // when their number last grew
 }
 
 const (
@@ -23,25 +26,56 @@ const (
 	// part of a group's time.
 	windowBlocksMin = 32
 	windowBlocksMax = 1024
+	// windowEndNs is the pause after which a nearly complete window counts as complete.
+	windowEndNs = 2_000_000
+	// groupDelayMaxNs keeps a write's latency near the 100 ms after which Linux may retransmit it.
+	groupDelayMaxNs = 60_000_000
 )
 
-// begin notes the end of a group, and returns for how long the next one may be delayed.
-func (g *groupDelay) begin(nowNs int64, blocks int) time.Duration {
-	if blocks < windowBlocksMin {
+// ended notes the end of a group, and how many blocks wait behind it.
+func (g *groupDelay) ended(nowNs int64, written, waiting int) {
+	switch window := written + waiting; {
+	case written == 0:
+	case window < windowBlocksMin:
 		*g = groupDelay{}
-		return 0
+	default:
+		expected := min(max(window, g.expected-g.expected/16), windowBlocksMax)
+		*g = groupDelay{expected: expected, endedNs: nowNs, waiting: waiting, grewNs: nowNs}
 	}
-	g.expected = min(max(blocks, g.expected-g.expected/16), windowBlocksMax)
-	delayNs := device.SeekNs + device.TransferNs(int64(g.expected)*raid.BlockBytes)
-	g.untilNs = nowNs + delayNs
-	return time.Duration(delayNs)
 }
 
-// holds reports whether a group with that many blocks should wait for more. Seven eighths suffice,
-// because an owner keeps the last few writes back while others are in flight.
-func (g *groupDelay) holds(nowNs int64, blocks int) bool {
-	if nowNs >= g.untilNs || blocks >= g.expected-g.expected/8 {
-		g.untilNs = 0
+// remaining returns how long a group with that many blocks should wait for more. It waits while
+// blocks keep arriving: a pause may last as long as it would take to write the window.
+func (g *groupDelay) remaining(nowNs int64, blocks int) time.Duration {
+	if blocks >= g.expected {
+		return 0
 	}
-	return g.untilNs > 0
+	if blocks > g.waiting {
+		g.waiting = blocks
+		g.grewNs = nowNs
+	}
+	pauseNs := device.SeekNs + device.TransferNs(int64(g.expected)*raid.BlockBytes)
+	if blocks >= g.expected-g.expected/8 {
+		pauseNs = windowEndNs
+	}
+	untilNs := min(g.grewNs+pauseNs, g.endedNs+groupDelayMaxNs)
+	return time.Duration(max(untilNs-nowNs, 0))
+}
+
+// delayed reports whether a hard disk's next group has to wait, and then wakes the runner in time.
+// The caller holds own.
+func (w *Disk) delayed() bool {
+	if !w.disk.HardDisk() {
+		return false
+	}
+	wait := w.delay.remaining(clock.BootNs(), w.disk.WaitingBlocks())
+	switch {
+	case wait == 0:
+		return false
+	case w.delayTimer == nil:
+		w.delayTimer = time.AfterFunc(wait, w.ring)
+	default:
+		w.delayTimer.Reset(wait)
+	}
+	return true
 }

@@ -65,8 +65,10 @@ type Disk struct {
 	started asyncJob
 	stepped bool // requests were executed since run last looked
 	look    workLook
-	delay   groupDelay
 	event   *Event // reused for the next replies; nil: none is free
+
+	delay      groupDelay
+	delayTimer *time.Timer
 
 	mu      sync.Mutex
 	queue   []raid.DiskRequest
@@ -239,9 +241,7 @@ func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Even
 		}
 	}
 	if job.Group() && w.disk.HardDisk() {
-		if delay := w.delay.begin(clock.BootNs(), job.Blocks()+w.disk.WaitingBlocks()); delay > 0 {
-			time.AfterFunc(delay, w.ring)
-		}
+		w.delay.ended(clock.BootNs(), job.Blocks(), w.disk.WaitingBlocks())
 	}
 	w.syncing--
 	w.stepped = true
@@ -256,7 +256,7 @@ func (w *Disk) begin(post func(*Event)) *store.SyncJob {
 	if w.started.job != nil && w.disk.SyncWanted() {
 		w.outcome(post) // a flush may have waited for it: then it has ended, and there may be another group
 	}
-	if !w.disk.SyncWanted() || (w.disk.HardDisk() && w.delay.holds(clock.BootNs(), w.disk.WaitingBlocks())) {
+	if !w.disk.SyncWanted() || w.delayed() {
 		return nil
 	}
 	w.syncing++
