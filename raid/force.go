@@ -78,6 +78,10 @@ func (v *Volume) SufficesOf(in, s DiskSet) bool {
 // not been resynced yet.
 func (v *Volume) Short() bool { return !v.EveryExtentKeeps(v.InSync()) }
 
+// KeepsOldCopies reports whether a mirror was forced to use old data. Any copy is then valid,
+// however old it is, and it may be the last one.
+func (v *Volume) KeepsOldCopies() bool { return v.OldData && v.Layout.K == 1 }
+
 // ReadableAlone reports whether the block with a role in its row is of use without k-1 matching
 // blocks. That is true of data, and of every copy in a mirror.
 func (l Layout) ReadableAlone(role int) bool { return l.K == 1 || role < l.K }

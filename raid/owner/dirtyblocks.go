@@ -268,9 +268,10 @@ func (o *Owner) Missed() *Missed {
 }
 
 // Outdated reports whether another owner may have been active since, or the layout has changed. The
-// list is then useless, and may occupy 20 MiB for each disk.
+// list is then useless, and may occupy 20 MiB for each disk. Nor does it describe an old copy of a
+// mirror, which is kept even if it was restored from an image.
 func (m *Missed) Outdated(v *raid.Volume) bool {
-	return m != nil && (m.epoch != v.LastActive || v.Unsure || m.of != v.Layout)
+	return m != nil && (m.epoch != v.LastActive || v.Unsure || m.of != v.Layout || v.KeepsOldCopies())
 }
 
 // passOn gives this knowledge to the disks of the next owner.

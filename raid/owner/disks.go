@@ -267,9 +267,7 @@ func (o *Owner) openStream(x *disk) {
 	m := o.v.Member(x.id)
 	start := &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,
 		Since: m.Since, Shards: x.shards, InSyncList: o.lists.sendTo(x, 0, o.now)}
-	// Any copy of a mirror is valid old data, and it may be the last one.
-	oldCopyWanted := o.v.OldData && o.v.Layout.K == 1
-	if m.Stale > 0 && !oldCopyWanted {
+	if m.Stale > 0 && !o.v.KeepsOldCopies() {
 		start.Watermark = m.Watermark
 	}
 	o.ask(x, o.newID(), start)

@@ -457,7 +457,9 @@ func (l regionReplies) last(geo *raid.Geometry, k raid.RegionKey, has raid.Seq, 
 	}
 	if len(doubted) > 0 && !l.complete(geo, k, doubted) { // it may have changed later
 		c.sure = unknownChange
-		if c.any == has && has > 0 {
+		// Any copy of a mirror may have been kept as old data, even one from an older image.
+		mayBeImage := geo.Layout.K == 1 && !rule.Off("FORCE_IMAGE")
+		if (c.any == has || mayBeImage) && has > 0 {
 			c.any = unknownChange
 		}
 	}

@@ -10,7 +10,8 @@ import (
 func init() {
 	stories = append(stories, story{"WATERMARK_SEQ", anImageReturnsAfterADrop},
 		story{"WATERMARK_SEQ", aRecentImageReturnsAfterATakeover},
-		story{"WATERMARK_STEPS", anOldImageReturnsAfterATakeover}, story{"OLD_EPOCH", anImageIsAsOldAsRaft})
+		story{"WATERMARK_STEPS", anOldImageReturnsAfterATakeover}, story{"OLD_EPOCH", anImageIsAsOldAsRaft},
+		story{"FORCE_IMAGE", oldCopiesOfAMirrorBecomeEqual})
 }
 
 // restoreWhileStale takes an image of B, lets B go stale later in the same epoch, and brings the
@@ -99,6 +100,25 @@ func TestOldDataKeepsTheRestoredLastCopyOfAMirror(t *testing.T) {
 	tr.serves(w)
 	if got, ok := w.look(0); !ok || got != 1 {
 		t.Fatalf("the image's block reads as %d (%t)", got, ok)
+	}
+}
+
+// Two copies are stale, and one of them was also restored from an image.
+func oldCopiesOfAMirrorBecomeEqual(t testing.TB) {
+	for _, restored := range []DiskID{diskB, diskC} {
+		tr, w := rostered(t, Layout{K: 1, M: 2, UnitBytes: 4096})
+		image := tr.disk(restored).Copy()
+		tr.writesFor(w, 2, 100)
+		w.write(BlocksPerRegion, 3) // the last write before the copies go stale is in another region
+		tr.lose(diskB)
+		tr.leaveOut(diskC, DiskSet{diskA})
+		tr.disks[restored-1] = image
+		w = tr.giveUp(true, diskA)
+		tr.restore(diskB)
+		tr.restore(diskC)
+		tr.serves(w)
+		clear(tr.want)
+		tr.heal()
 	}
 }
 
