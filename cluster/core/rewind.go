@@ -51,15 +51,12 @@ func (n *Node) surveyStep(r wire.AdminRequest) {
 	}
 }
 
-// reply returns the plan, or refuses a mix of old and new data that counts on a restored disk. The
-// owner would erase that disk, because its blocks do not match the parities.
+// reply returns the plan, and names the disks that were restored from older images.
 func (x *rewindSurvey) reply(v *membership.Volume) wire.AdminReply {
 	plan := x.plan(v)
-	mixes := len(plan.Disks) == 0 && v.Pool == nil && v.Data.Layout.K > 1
 	for _, m := range v.Data.Members {
-		if rep := x.reports[m.Disk]; mixes && rep != nil && m.Restored(rep) {
-			return wire.Failed(fmt.Errorf("disk %d was restored from an older image, so forcing the volume would "+
-				"erase its data there. Bring back the missing disks, or first run: clade disk detach %[1]d", m.Disk))
+		if rep := x.reports[m.Disk]; rep != nil && m.Restored(rep) {
+			plan.Restored = append(plan.Restored, m.Disk)
 		}
 	}
 	return wire.AdminReply{Volume: v.ID(), Rewind: plan}

@@ -2,7 +2,6 @@ package core
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"clade/aoe"
@@ -166,7 +165,7 @@ func TestOldDataDoesNotCountOnARestoredDisk(t *testing.T) {
 	l.box(4).start(true)
 	l.pass(3 * second)
 	r := l.operate(5, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: vol})
-	if !strings.Contains(r.Err, "disk 3 was restored") {
+	if r.Rewind == nil || len(r.Rewind.Disks) > 0 || r.Rewind.Restored.Text() != "disk 3" {
 		t.Fatalf("the plan is %+v: %+v", r.Rewind, r)
 	}
 }

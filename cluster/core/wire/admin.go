@@ -22,6 +22,8 @@ type RewindPlan struct {
 	Ver   uint64       `json:"ver"`             // of the volume
 	Disks raid.DiskSet `json:"disks,omitempty"` // for membership.Force.Rewind
 	Why   string       `json:"why,omitempty"`   // why there are none
+
+	Restored raid.DiskSet `json:"restored,omitempty"` // stale disks that hold an older image
 }
 
 // AdminRequest is an operator's request. Any node takes it, and passes it on if only the leader or

@@ -35,6 +35,7 @@ type forcePlan struct {
 	Effects     []string     `json:"effects,omitempty"`      // of that, on what depends on the volume
 	NoRewind    string       `json:"no_rewind,omitempty"`    // why old data cannot be used in that way
 	CouldRewind bool         `json:"could_rewind,omitempty"` // but --old-data was not given
+	Restored    raid.DiskSet `json:"restored,omitempty"`     // stale disks that hold an older image
 
 	KeepRunning string `json:"keep_running,omitempty"` // the owner, which knows what the stale disks have missed
 
@@ -80,6 +81,7 @@ func volumeForceCommand(t *Target) *cobra.Command {
 			switch err := t.planRewind(cmd.Context(), s, v, rewound); {
 			case !oldData:
 				p.CouldRewind = len(rewound.Rewind) > 0
+				p.Restored = rewound.Restored
 				if err := p.checkNoRewindSaves(v, err); err != nil && !noRewind {
 					return err
 				}
@@ -218,7 +220,9 @@ func (p *forcePlan) date(events []api.Event) {
 	if len(p.Rewind) > 0 {
 		used = used.And(p.Rewind)
 	}
-	p.BehindSinceMs = droppedAtMs(events, used)
+	if len(used.And(p.Restored)) == 0 {
+		p.BehindSinceMs = droppedAtMs(events, used)
+	}
 }
 
 // droppedAtMs returns when the first of some stale disks was dropped, or 0 unless the events say
@@ -255,7 +259,14 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 	for _, d := range p.Whole {
 		says = append(says, fmt.Sprintf("Disk %d has all writes.", d))
 	}
-	for _, d := range p.Behind {
+	for _, d := range p.Restored {
+		fate := "; its shards will be erased"
+		if oldData && len(p.Rewind) == 0 {
+			fate = ", so its data is of unknown age"
+		}
+		says = append(says, fmt.Sprintf("Disk %d was restored from an older image%s.", d, fate))
+	}
+	for _, d := range p.Behind.Minus(p.Restored) {
 		says = append(says, fmt.Sprintf("Disk %d lacks writes%s.", d,
 			cmp.Or(sinceText(droppedAtMs(p.events, raid.DiskSet{d})), " since an unknown time")))
 	}

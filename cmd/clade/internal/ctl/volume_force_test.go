@@ -85,3 +85,19 @@ func TestAPlainForceNeverRisksABlockMapThatARewindMaySave(t *testing.T) {
 		}
 	}
 }
+
+func TestAForcePlanDoesNotCountOnARestoredDisk(t *testing.T) {
+	p := forcePlan{Forcing: &membership.Forcing{Behind: raid.DiskSet{3}}, Restored: raid.DiskSet{3}}
+	for oldData, want := range map[bool]string{false: "erased", true: "unknown"} {
+		var out strings.Builder
+		p.write(&out, oldData)
+		if text := out.String(); !strings.Contains(text, want) || strings.Contains(text, "lacks writes") {
+			t.Errorf("with old data %v, the plan says %q", oldData, text)
+		}
+	}
+	for layout, refused := range map[string]bool{"2+1": true, "11+2": true, "1+2": false} {
+		if err := p.mayUseOldData(&report.VolumeStatus{Layout: layout}); (err != nil) != refused {
+			t.Errorf("old data of layout %s: %v", layout, err)
+		}
+	}
+}

@@ -33,6 +33,7 @@ func (t *Target) planRewind(ctx context.Context, s *report.LocalStatus, v *repor
 			return cli.Fail(cli.Refused, "Run the command again.", "volume %s has changed meanwhile", named(v))
 		}
 		p.Rewind, p.NoRewind = reply.Rewind.Disks, reply.Rewind.Why
+		p.Restored = reply.Rewind.Restored
 	}
 	if len(p.Rewind) > 0 {
 		p.Forcing = new(*p.Forcing)
@@ -63,8 +64,16 @@ func (p *forcePlan) checkNoRewindSaves(v *report.VolumeStatus, surveyErr error) 
 	return nil
 }
 
-// mayUseOldData refuses old data from different times for a volume with a block map.
+// mayUseOldData refuses old data from different times for a volume with a block map. It also
+// refuses a mix that counts on a restored disk: its blocks do not match the parities.
 func (p *forcePlan) mayUseOldData(v *report.VolumeStatus) error {
+	mixesShards := len(p.Rewind) == 0 && v.Space == nil && !strings.HasPrefix(v.Layout, "1+")
+	if mixesShards && len(p.Restored) > 0 {
+		return cli.Fail(cli.Refused,
+			fmt.Sprintf("Bring back the missing disks, or first run: clade disk detach %d", p.Restored[0]),
+			"disk %d was restored from an older image, so forcing volume %s would erase its data there",
+			p.Restored[0], named(v))
+	}
 	if len(p.Rewind) > 0 || v.Space == nil {
 		return nil
 	}
