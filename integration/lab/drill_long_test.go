@@ -209,11 +209,35 @@ func TestDrillOfNamingTheRacks(t *testing.T) {
 		d.clade("node set " + nodes)
 	}
 	d.clade("rebalance on")
+	d.separateAndLoseTwoNodes("any one rack may fail")
+}
+
+// Two nodes turn out to share a hypervisor, after their volumes were created.
+func TestDrillOfNamingAMachine(t *testing.T) {
+	d := newLongDrill(t, Spec{Nodes: 4, Layout: "2+1"})
+	d.clade("volume delete ballast --yes") // unequal machines hold less
+	for _, node := range []string{"n1", "n2"} {
+		file := filepath.Join(d.l.DataDir(node), "config.toml")
+		text, err := os.ReadFile(file)
+		must(t, err)
+		must(t, os.WriteFile(file, append([]byte("machine = \"server1\"\n"), text...), 0o600))
+		must(t, d.l.Do(FaultKillAll, node))
+		must(t, d.l.Do(FaultRestart, node))
+		d.write()
+	}
+	awaitOutput(t, d.l, "clade status", "the failure of one machine would stop")
+	d.separateAndLoseTwoNodes("any one machine may stop now")
+}
+
+// separateAndLoseTwoNodes follows the advice of status through a power failure, until status makes
+// a promise. It then tests the promise by turning off n1 and n2.
+func (d *drill) separateAndLoseTwoNodes(promise string) {
+	t := d.t
 	advice := regexp.MustCompile(`clade (volume (domain \S+ \w+|migrate \S+ --layout \d\+\d))`)
 	secondFailure := sync.OnceFunc(d.powerCut)
 	must(t, patiently(within(t, ample), func() error {
 		text, err := d.try("n1", "status")
-		if err == nil && strings.Contains(text, "any one rack may fail") {
+		if err == nil && strings.Contains(text, promise) {
 			return nil
 		}
 		if m := advice.FindStringSubmatch(plain(text)); m != nil && err == nil {
