@@ -127,9 +127,9 @@ mutations: ## switch the protocol's rules off one by one: the tests must notice 
 	  $$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
 
 fuzz: ## every fuzz target for FUZZTIME=30s
-	@set -e; $(GO) list ./... | while read -r p; do \
-	  for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz' || true); do \
-	    echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 5s $$p; done; done
+	@set -e; git grep -l '^func Fuzz' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u | while read -r p; do \
+	  for f in $$(sed -nE 's/^func (Fuzz\w*).*/\1/p' $$p/*_test.go); do \
+	    echo "== $$p $$f"; $(GO) test -vet=off -run '^$$' -fuzz "^$$f$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x $$p; done; done
 
 model: ## the Spin model: the protocol holds, each seeded bug is found (needs spin and gcc)
 	docs/model/check.sh quick
