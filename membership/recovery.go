@@ -130,10 +130,23 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		w.sumUp()
 		out.Volumes[i] = &w
 	}
+	f.recordMachines(out)
 	for i := range out.Nodes {
 		out.Nodes[i].askForRack(out)
 	}
 	return out, out.check()
+}
+
+// recordMachines records on which machines the recovered nodes run. Otherwise each node would count
+// as a machine of its own until it boots, and could meanwhile be chosen for a second shard.
+func (f *Recovery) recordMachines(s *State) {
+	for i := range s.Nodes {
+		s.Nodes[i].runsOn(s, f.Nodes[i].Info.Machine)
+		s.Nodes[i].Held = true // all machines of a recovery run simultaneously, which tells clones apart
+	}
+	for i := range s.Nodes {
+		s.Nodes[i].Held = false
+	}
 }
 
 // ancestorsWith returns the cluster's earlier ids, except the original one. They include recoveries

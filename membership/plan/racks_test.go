@@ -445,6 +445,20 @@ func TestVotesReturnToARackThatWasLost(t *testing.T) {
 	}
 }
 
+func TestRecoveryKnowsMachinesBeforeTheirNodesBoot(t *testing.T) {
+	booted := func(name, kernel string) RecoveryNode {
+		return RecoveryNode{Name: name, Info: NodeInfo{Machine: Machine{Name: "firmware", Boot: kernel}}}
+	}
+	s, err := inRacks(t, "abc").State.Recover(&Recovery{Cluster: UUID{2},
+		Nodes: []RecoveryNode{booted("n1", "a"), booted("n1b", "a"), booted("clone", "b")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if n := &s.Nodes[0]; !n.Beside(&s.Nodes[1]) || n.Beside(&s.Nodes[2]) || n.Held {
+		t.Errorf("nodes %+v", s.Nodes)
+	}
+}
+
 func TestRecoveryKeepsRacks(t *testing.T) {
 	m := inRacks(t, "abc")
 	s, err := m.State.Recover(&Recovery{Cluster: UUID{2},

@@ -166,6 +166,7 @@ func (m *remains) setUp(opt *Options, was config.Config) {
 	if now.Admin != (config.Admin{}) {
 		was.Admin = now.Admin
 	}
+	was.Found = now.Found
 	m.cfg = was.WithDefaults()
 	m.Name, m.Key, m.Info = m.cfg.Node, membership.UUID(uuid.New()), m.cfg.NodeInfo(len(m.cfg.SAN))
 }

@@ -85,6 +85,7 @@ func (f *recoverFlags) options() (recovery.Options, error) {
 	if f.listen == "" {
 		opt.Config.Listen = f.advertise
 	}
+	opt.Config.FindMachine()
 	var err error
 	if opt.Dir, err = filepath.Abs(f.dir); err != nil {
 		return opt, cli.Fail(cli.Usage, "", "%w", err)
