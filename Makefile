@@ -108,7 +108,7 @@ race-build:
 sim-short = $(foreach f,RECOVER FORCE MOVE SNAP CLONE GROUP SHELVES RACKS PREDICT,$(if $($(f)),$(f)))
 sim-flags = $(addprefix -,$(WITH) $(shell echo $(sim-short) | tr A-Z a-z)) $(if $(ONLY),-only) $(if $(PAIRS),-pairs)
 sim: ## simulated clusters: SEEDS=n from START, or SEED=n with its timeline; WITH="clone move" requires features
-	cd integration/sim && $(GO) test -timeout 0 $(sim-flags) \
+	cd integration/sim && $(GO) test -vet=off -timeout 0 $(sim-flags) \
 	  $(if $(SEED),-run 'TestSeed$$' -v -seed $(SEED),-run TestManySeeds -seeds $(SEEDS) -start $(START))
 
 sim-hashes: SEEDS = 50

@@ -238,10 +238,21 @@ func (p *predictor) powerOff(nodes []raid.NodeID) {
 	}
 }
 
+// anyVolume returns a random volume, or nil if the cloner has deleted them all.
+func (p *predictor) anyVolume(s *report.LocalStatus) *report.VolumeStatus {
+	if len(s.Volumes) == 0 {
+		return nil
+	}
+	return &s.Volumes[p.rnd.IntN(len(s.Volumes))]
+}
+
 // failDisks fails as many working disks of a volume as it tolerates. A healthy volume must tolerate
 // all that its layout does.
 func (p *predictor) failDisks(s *report.LocalStatus) {
-	v := &s.Volumes[p.rnd.IntN(len(s.Volumes))]
+	v := p.anyVolume(s)
+	if v == nil {
+		return
+	}
 	n, promise := report.ProtectionOf(s, v).Disks, "tolerates disks"
 	if v.Health == "healthy" {
 		n, promise = p.w.newestState().Slot(v.Slot).Data.Layout.M, "is healthy"
@@ -261,7 +272,10 @@ func (p *predictor) failDisks(s *report.LocalStatus) {
 
 // failDomains powers off as many nodes, machines or racks as a volume tolerates.
 func (p *predictor) failDomains(s *report.LocalStatus) {
-	v := &s.Volumes[p.rnd.IntN(len(s.Volumes))]
+	v := p.anyVolume(s)
+	if v == nil {
+		return
+	}
 	protection := report.ProtectionOf(s, v)
 	if protection.Domain == membership.DomainDisk || protection.Domains == 0 {
 		return
