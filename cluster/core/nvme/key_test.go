@@ -1,0 +1,45 @@
+package nvme
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// exampleKey is what nvme gen-dhchap-key prints for a secret of 32 times "A".
+const exampleKey = "DHHC-1:00:QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUEebzGt:"
+
+func TestKeyFormat(t *testing.T) {
+	key, err := ParseKey(exampleKey + "\n")
+	same(t, err, nil)
+	same(t, *key.secret, strings.Repeat("A", 32))
+	same(t, key.Reveal(), exampleKey)
+	for _, damage := range [][2]string{{"-1", "-2"}, {":00", ":04"}, {"QUFB", "QUFC"}, {"QUFB", ""}, {"Q", ":"}} {
+		_, err := ParseKey(strings.Replace(exampleKey, damage[0], damage[1], 1))
+		same(t, err, ErrKey)
+	}
+}
+
+func TestPrintingShowsNoKey(t *testing.T) {
+	key, _ := ParseKey(exampleKey)
+	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d"} {
+		text := fmt.Sprintf(verb, []any{key, &key, struct{ key Key }{key}})
+		for _, secret := range []string{"AAAA", "QUFB", "41414141", "65 65", "0x41, "} {
+			if strings.Contains(text, secret) {
+				t.Errorf("%s shows the key", verb)
+			}
+		}
+	}
+}
+
+func FuzzKey(f *testing.F) {
+	f.Add(exampleKey)
+	f.Add(strings.Replace(exampleKey, ":00", ":03", 1))
+	f.Fuzz(func(t *testing.T, text string) {
+		if key, err := ParseKey(text); err == nil {
+			again, err := ParseKey(key.Reveal())
+			same(t, err, nil)
+			same(t, string(again.forHost("host")), string(key.forHost("host")))
+		}
+	})
+}
