@@ -1,0 +1,164 @@
+package target
+
+import (
+	"encoding/hex"
+
+	"clade/cluster/core/nvme"
+)
+
+func (t *Target) adminCommand(c *controller, cmd *nvme.Command) {
+	t.keepAlive(c) // Linux 6.1 sends no Keep Alive until it has set the controller up
+	status, result := nvme.Success, uint64(0)
+	switch op := cmd.Opcode(); {
+	case cmd.IsFabrics(nvme.FabricsGetProperty):
+		status, result = c.getProperty(cmd)
+	case cmd.IsFabrics(nvme.FabricsSetProperty):
+		status = t.setProperty(c, cmd)
+	case op == nvme.OpKeepAlive:
+	case op == nvme.OpFabrics || !c.ready():
+		status = nvme.SequenceError
+	case op == nvme.OpGetFeatures || op == nvme.OpSetFeatures:
+		status, result = t.feature(c, cmd)
+	case op == nvme.OpAbort:
+		result = 1 // not aborted
+	case op == nvme.OpAsyncEvent:
+		t.eventRequest(c, cmd.ID())
+		return
+	case op == nvme.OpIdentify:
+		t.identify(c, cmd)
+		return
+	case op == nvme.OpGetLog:
+		t.getLog(c, cmd)
+		return
+	default:
+		status = nvme.InvalidOpcode
+	}
+	t.respond(c.admin, cmd.ID(), status, result)
+}
+
+func (c *controller) getProperty(cmd *nvme.Command) (status nvme.Status, value uint64) {
+	switch property, _ := cmd.Property(); property {
+	case nvme.PropertyCapabilities:
+		value = nvme.Capabilities
+	case nvme.PropertyVersion:
+		value = nvme.Version
+	case nvme.PropertyConfig:
+		value = uint64(c.config)
+	case nvme.PropertyStatus:
+		if c.config&nvme.ConfigEnable != 0 {
+			value |= nvme.ControllerReady
+		}
+		if c.config&nvme.ConfigShutdown != 0 {
+			value |= nvme.ControllerShutDown
+		}
+	default:
+		status = nvme.InvalidField
+	}
+	return status, value
+}
+
+func (t *Target) setProperty(c *controller, cmd *nvme.Command) nvme.Status {
+	property, value := cmd.Property()
+	if property != nvme.PropertyConfig {
+		return nvme.InvalidField
+	}
+	wasReady := c.ready()
+	c.config = value
+	if wasReady && !c.ready() {
+		t.stopIO(c)
+	}
+	return nvme.Success
+}
+
+func (t *Target) feature(c *controller, cmd *nvme.Command) (nvme.Status, uint64) {
+	sets := cmd.Opcode() == nvme.OpSetFeatures
+	switch feature := cmd.Selector(); {
+	case feature == nvme.FeatureQueues:
+		return nvme.Success, 0 // counted from zero: one queue
+	case feature == nvme.FeatureKeepAlive && !sets:
+		return nvme.Success, uint64(c.keepAliveNs / ms)
+	case feature == nvme.FeatureEvents:
+		if sets {
+			c.events.enabled = cmd.FeatureValue()
+			t.sendNotice(c)
+		}
+		return nvme.Success, uint64(c.events.enabled)
+	}
+	return nvme.InvalidField, 0
+}
+
+func (t *Target) identify(c *controller, cmd *nvme.Command) {
+	q, id := c.admin, cmd.ID()
+	switch selector := cmd.Selector(); {
+	case cmd.DataBytes() != nvme.IdentifyBytes:
+		t.respond(q, id, nvme.InvalidDataLength, 0)
+	case selector == nvme.IdentifyController:
+		t.respondData(q, id, t.identity(c).Data())
+	case c.subsystem == nil:
+		t.respond(q, id, nvme.InvalidField, 0)
+	case selector == nvme.IdentifyLimits:
+		t.respondData(q, id, t.identity(c).Limits())
+	case selector == nvme.IdentifyActive:
+		t.respondData(q, id, nvme.NamespaceList(cmd.Namespace() < nvme.NamespaceID))
+	case selector != nvme.IdentifyNamespace && selector != nvme.IdentifyDescriptors:
+		t.respond(q, id, nvme.InvalidField, 0)
+	case cmd.Namespace() != nvme.NamespaceID:
+		t.respond(q, id, nvme.InvalidNamespace, 0)
+	case selector == nvme.IdentifyDescriptors:
+		t.respondData(q, id, t.namespace(c).Descriptors())
+	default:
+		t.barriers.await(q, func() { t.respondData(q, id, t.namespace(c).Data()) })
+	}
+}
+
+func (t *Target) identity(c *controller) nvme.Controller {
+	s := c.subsystem
+	if s == nil {
+		return nvme.Controller{ID: c.id, Subsystem: nvme.DiscoveryNQN, Serial: hex.EncodeToString(t.cfg.Cluster[:8])}
+	}
+	return nvme.Controller{ID: c.id, Subsystem: s.nqn, Serial: s.volume.Serial, Discard: s.volume.Thin}
+}
+
+func (t *Target) namespace(c *controller) nvme.Namespace {
+	v := c.subsystem.volume
+	return nvme.Namespace{Blocks: v.Bytes / nvme.BlockBytes, GUID: NGUID(t.cfg.Origin, v.ID), Discard: v.Thin}
+}
+
+func (t *Target) getLog(c *controller, cmd *nvme.Command) {
+	offset, length := cmd.LogRange()
+	if length != uint64(cmd.DataBytes()) {
+		t.respond(c.admin, cmd.ID(), nvme.InvalidDataLength, 0)
+		return
+	}
+	if c.subsystem == nil && cmd.Selector() == nvme.LogDiscovery {
+		t.respondPadded(c.admin, cmd, t.directory.log(c, offset, length))
+		return
+	}
+	switch page := c.logPage(cmd); {
+	case page == nil:
+		t.respond(c.admin, cmd.ID(), nvme.InvalidLogPage, 0)
+	case offset > uint64(len(page)):
+		t.respond(c.admin, cmd.ID(), nvme.InvalidField, 0)
+	default:
+		t.respondPadded(c.admin, cmd, page[offset:])
+	}
+}
+
+func (c *controller) logPage(cmd *nvme.Command) []byte {
+	if c.subsystem == nil {
+		return nil
+	}
+	switch cmd.Selector() {
+	case nvme.LogErrors, nvme.LogFirmware: // mandatory, and without entries
+		return make([]byte, 512)
+	case nvme.LogHealth:
+		return nvme.HealthLog()
+	case nvme.LogANA:
+		return nvme.ANALog(c.ana, c.anaChanges, cmd.GroupsOnly())
+	case nvme.LogChangedNamespaces:
+		page := nvme.NamespaceList(c.resized)
+		c.resized = false
+		return page
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package target
+
+import (
+	"net/netip"
+
+	"clade/cluster/core/nvme"
+	"clade/raid/rule"
+)
+
+// ConnID identifies a TCP connection, and is never reused.
+type ConnID uint64
+
+// Action is what the transport has to do with a connection.
+type Action uint8
+
+// The actions.
+const (
+	Send  Action = iota + 1 // send Bytes, however late, or else close the connection (N7)
+	Trust                   // the host has logged in, and may use full-size buffers
+	Close
+)
+
+// Output is an instruction to the transport.
+type Output struct {
+	Conn   ConnID
+	Action Action
+	Bytes  []byte // they belong to the transport
+}
+
+type conn struct {
+	id       ConnID
+	listener int
+	from     netip.Addr
+	expiry   timer // of the login, and then the keep-alive timer of an admin queue
+	closed   bool
+
+	login      *login      // until it has succeeded
+	controller *controller // from then on
+
+	queue      uint16
+	depth      int
+	received   uint64 // commands
+	unanswered int
+}
+
+// Open takes a new connection. Hosts prefer a node's listener 0 to its others.
+func (t *Target) Open(nowNs int64, id ConnID, listener int, from netip.Addr) {
+	rule.Assert(t.conns[id] == nil, "connection ids are unique")
+	t.advance(nowNs)
+	q := &conn{id: id, listener: listener, from: from.Unmap().WithZone(""), login: &login{}, depth: 1}
+	q.expiry.fire = func() { t.close(q) }
+	t.timers.set(&q.expiry, t.now+loginMaxNs)
+	t.conns[id] = q
+	if evicted := t.untrusted.add(q); evicted != nil {
+		t.close(evicted)
+	}
+}
+
+// Closed says that the transport has lost a connection.
+func (t *Target) Closed(nowNs int64, id ConnID) {
+	t.advance(nowNs)
+	if q := t.conns[id]; q != nil {
+		t.close(q)
+	}
+}
+
+// Receive takes one PDU, which left its socket at readNs. The clock must be read for nowNs after
+// that, or a pause could go unnoticed. The target does not keep the bytes.
+func (t *Target) Receive(nowNs int64, id ConnID, readNs int64, b []byte) {
+	rule.Assert(readNs <= nowNs, "the clock is read after the socket")
+	t.advance(nowNs)
+	q := t.conns[id]
+	if q == nil {
+		return
+	}
+	fresh := q.login != nil && q.login.step == awaitInit
+	switch p, fault := nvme.ParsePDU(b); {
+	case fault != nil:
+		t.terminate(q, fault, b)
+	case p.Type == nvme.PDUHostTerminate:
+		t.close(q)
+	case p.Type == nvme.PDUInitRequest && fresh:
+		q.login.step = awaitConnect
+		t.send(q, nvme.InitResponse())
+	case p.Type == nvme.PDUCommand && !fresh && q.unanswered < q.depth:
+		t.dispatch(q, p.Command, p.Data, readNs)
+	default:
+		t.terminate(q, &nvme.Fault{Code: nvme.FaultSequence}, b)
+	}
+}
+
+func (t *Target) dispatch(q *conn, cmd *nvme.Command, data []byte, readNs int64) {
+	q.received++
+	q.unanswered++
+	switch status := cmd.Check(data); {
+	case status != nvme.Success:
+		t.respond(q, cmd.ID(), status, 0)
+	case cmd.DataBytes() > nvme.AdminDataBytesMax && (q.controller == nil || q.controller.subsystem == nil):
+		t.respond(q, cmd.ID(), nvme.InvalidField, 0) // strangers get no large buffers
+	case q.login != nil:
+		t.loginCommand(q, cmd, data)
+	case q.queue == 0:
+		t.adminCommand(q.controller, cmd)
+	default:
+		t.ioCommand(q.controller, cmd, data, readNs)
+	}
+}
+
+func (t *Target) send(q *conn, b []byte) {
+	rule.Assert(!q.closed, "a closed connection has no commands")
+	t.out = append(t.out, Output{q.id, Send, b})
+}
+
+func (t *Target) respond(q *conn, id uint16, status nvme.Status, result uint64) {
+	rule.Assert(q.unanswered > 0, "a command completes once")
+	q.unanswered--
+	head := uint16(q.received % uint64(q.depth))
+	t.send(q, nvme.Completion{Result: result, Head: head, Queue: q.queue, ID: id, Status: status}.PDU())
+}
+
+func (t *Target) respondData(q *conn, id uint16, data []byte) {
+	t.send(q, nvme.DataHeader(id, len(data)))
+	t.send(q, data)
+	t.respond(q, id, nvme.Success, 0)
+}
+
+// respondPadded sends exactly as many bytes as the command asks for.
+func (t *Target) respondPadded(q *conn, cmd *nvme.Command, data []byte) {
+	padded := make([]byte, cmd.DataBytes())
+	copy(padded, data)
+	t.respondData(q, cmd.ID(), padded)
+}
+
+func (t *Target) terminate(q *conn, fault *nvme.Fault, offending []byte) {
+	t.send(q, fault.PDU(offending))
+	t.close(q)
+}
+
+func (t *Target) close(q *conn) {
+	if q.closed {
+		return
+	}
+	q.closed = true
+	delete(t.conns, q.id)
+	t.timers.stop(&q.expiry)
+	t.untrusted.remove(q)
+	t.barriers.forget(q)
+	t.out = append(t.out, Output{Conn: q.id, Action: Close})
+	c := q.controller
+	if c == nil || c.subsystem == nil {
+		return
+	}
+	t.stopIO(c)
+	// A disconnecting host closes its I/O queue first, and still needs the admin queue (N12).
+	if q == c.admin {
+		c.subsystem.controllers = without(c.subsystem.controllers, c)
+	} else if rule.Off("N12") {
+		t.close(c.admin)
+	}
+}

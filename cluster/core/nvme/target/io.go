@@ -1,0 +1,211 @@
+package target
+
+import (
+	"math"
+
+	"clade/cluster/core/nvme"
+	"clade/raid/rule"
+)
+
+const (
+	// commandMaxNs is well below the 30 s after which Linux resets the controller (N6).
+	commandMaxNs = 10 * second
+	// retryDelayNs delays a path error, because Linux retries without a pause.
+	retryDelayNs = 100 * ms
+)
+
+// command is an I/O command that has not completed. It has no data: a write is submitted when it is
+// read, or never (N1).
+type command struct {
+	controller *controller
+	id         uint16
+	op         Op
+	bytes      int
+	handles    []uint64 // of its requests that have no result yet
+	discard    *discard
+	dropped    bool  // it only waits for its path error
+	deadline   timer // sends that error
+}
+
+func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, readNs int64) {
+	v := c.subsystem.volume
+	r, status := decodeIO(entry, data, v)
+	switch {
+	case c.subsystem.ended:
+		status = nvme.AccessDenied
+	case c.ana == nvme.Inaccessible && !rule.Off("N1_OWNER"):
+		status = nvme.PathInaccessible
+	}
+	if status != nvme.Success {
+		t.respond(c.io, entry.ID(), status, 0)
+		return
+	}
+	cmd := t.newCommand(c, entry.ID(), &r)
+	switch writes := r.Op == OpWrite; {
+	case v.Epoch == 0:
+		t.drop(cmd)
+	case writes && !c.grantIs(grantHeld) && !rule.Off("N2"):
+		t.drop(cmd)
+		t.challenge(c)
+	case writes && t.now-readNs > pauseMaxNs && !rule.Off("N1_LATE"):
+		t.drop(cmd)
+	case t.Discarding(v.ID, r.Offset, r.Bytes):
+		t.drop(cmd)
+	case entry.Opcode() == nvme.OpDataset:
+		t.startDiscard(cmd, Extent{r.Offset, r.Offset + uint64(r.Bytes)})
+	default:
+		t.submit(cmd, r)
+	}
+}
+
+// decodeIO leaves the end of the volume to the node, which can confirm that the size is current.
+// Only a discard is checked here, because it must not fail after some of its steps.
+func decodeIO(entry *nvme.Command, data []byte, v *volume) (r Request, status nvme.Status) {
+	if entry.Namespace() != nvme.NamespaceID {
+		return r, nvme.InvalidNamespace
+	}
+	blocks := entry.Range()
+	countMax := uint32(nvme.DataBytesMax / nvme.BlockBytes)
+	end := uint64(math.MaxInt64 / nvme.BlockBytes)
+	switch op := entry.Opcode(); {
+	case op == nvme.OpFlush:
+		return Request{Op: OpFlush}, nvme.Success
+	case op == nvme.OpRead:
+		r = Request{Op: OpRead}
+	case op == nvme.OpWrite:
+		r = Request{Op: OpWrite, Data: data}
+	case op == nvme.OpWriteZeroes:
+		r = Request{Op: OpWrite, Zeros: true, Allocate: !entry.Deallocates()}
+	case op == nvme.OpDataset && v.Thin:
+		var err error
+		if blocks, err = entry.DatasetRange(data); err != nil {
+			return r, nvme.InvalidField
+		}
+		if !entry.Deallocates() { // only a hint about future accesses
+			blocks.Count = 0
+		}
+		r = Request{Op: OpWrite, Zeros: true}
+		countMax = nvme.DiscardBlocksMax
+		end = v.Bytes / nvme.BlockBytes
+	default:
+		return r, nvme.InvalidOpcode
+	}
+	r.Offset = blocks.First * nvme.BlockBytes
+	r.Bytes = int(blocks.Count) * nvme.BlockBytes
+	switch {
+	case blocks.Count > countMax:
+		return r, nvme.InvalidField
+	case blocks.First > end || uint64(blocks.Count) > end-blocks.First:
+		return r, nvme.OutOfRange
+	case !r.Zeros && r.Bytes != entry.DataBytes():
+		return r, nvme.InvalidDataLength
+	}
+	return r, nvme.Success
+}
+
+func (t *Target) newCommand(c *controller, id uint16, r *Request) *command {
+	cmd := &command{controller: c, id: id, op: r.Op, bytes: r.Bytes}
+	cmd.deadline.fire = func() { t.finish(cmd, nvme.InternalPathError, nil) }
+	t.timers.set(&cmd.deadline, t.now+commandMaxNs)
+	if rule.Off("N6_DEADLINE") {
+		t.timers.stop(&cmd.deadline)
+	}
+	c.commands = append(c.commands, cmd)
+	return cmd
+}
+
+func (t *Target) submit(cmd *command, r Request) {
+	s := cmd.controller.subsystem
+	rule.Assert(r.Op != OpWrite || cmd.controller.grantIs(grantHeld), "a write has a grant")
+	t.lastHandle++
+	r.Handle = t.lastHandle
+	r.Volume = s.volume.ID
+	r.Epoch = s.volume.Epoch
+	r.Host = s.Host
+	cmd.handles = append(cmd.handles, r.Handle)
+	t.submitted[r.Handle] = cmd
+	t.node.Submit(r)
+}
+
+// finalErrors are the outcomes that a retry would not change (N6).
+var finalErrors = map[Status]nvme.Status{
+	Excluded:   nvme.AccessDenied,
+	Invalid:    nvme.OutOfRange,
+	Unreadable: nvme.ReadError,
+	Incomplete: nvme.ReadError,
+	NoSpace:    nvme.CapacityExceeded,
+}
+
+// Complete takes the result of a request. The node has checked its lease, so the result is valid
+// however late it reaches the host (N7). Complete may submit the next step of a discard.
+func (t *Target) Complete(nowNs int64, r Result) {
+	t.advance(nowNs)
+	cmd := t.submitted[r.Handle]
+	if cmd == nil {
+		return
+	}
+	delete(t.submitted, r.Handle)
+	cmd.handles = without(cmd.handles, r.Handle)
+	switch status, final := finalErrors[r.Status]; {
+	case final:
+		t.finish(cmd, status, nil)
+	case r.Status != Done:
+		t.drop(cmd)
+	case cmd.discard != nil:
+		t.discardStepDone(cmd, r.Found)
+	case cmd.op != OpRead:
+		t.finish(cmd, nvme.Success, nil)
+	case rule.Assert(len(r.Data) == cmd.bytes, "a read returns all its data"):
+		t.finish(cmd, nvme.Success, r.Data)
+	default:
+		t.drop(cmd)
+	}
+}
+
+// drop makes the host retry a command, after a delay or as soon as its controller gets the grant.
+func (t *Target) drop(cmd *command) {
+	t.cancel(cmd)
+	cmd.dropped = true
+	atNs := min(cmd.deadline.atNs, t.now+retryDelayNs)
+	if rule.Off("N6_DELAY") {
+		atNs = t.now
+	}
+	t.timers.set(&cmd.deadline, atNs)
+}
+
+func (t *Target) finish(cmd *command, status nvme.Status, data []byte) {
+	t.forget(cmd)
+	if data != nil {
+		t.respondData(cmd.controller.io, cmd.id, data)
+	} else {
+		t.respond(cmd.controller.io, cmd.id, status, 0)
+	}
+}
+
+func (t *Target) forget(cmd *command) {
+	t.cancel(cmd)
+	t.timers.stop(&cmd.deadline)
+	cmd.controller.commands = without(cmd.controller.commands, cmd)
+}
+
+// cancel ensures that nothing more of a command is admitted (N5), and ignores its further results.
+func (t *Target) cancel(cmd *command) {
+	if !rule.Off("N5_COMPLETE") {
+		t.withdraw(cmd)
+	}
+	for _, handle := range cmd.handles {
+		delete(t.submitted, handle)
+	}
+	cmd.handles = nil
+	if cmd.discard != nil {
+		v := cmd.controller.subsystem.volume
+		v.discards = without(v.discards, cmd)
+		cmd.discard = nil
+	}
+}
+
+func (t *Target) withdraw(cmd *command) {
+	for _, handle := range cmd.handles {
+		t.node.Withdraw(cmd.controller.subsystem.volume.ID, handle)
+	}
+}

@@ -1,0 +1,44 @@
+//go:build mutation
+
+package target_test
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+)
+
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"N1_OWNER":      "TestOnlyTheOwnerIsAccessible",
+		"N1_LATE":       "TestAWriteThatHasWaitedIsDropped",
+		"N2":            "TestGhostWriteOnAnAbandonedConnection",
+		"N3_CHALLENGE":  "TestALateProofGivesNoGrant",
+		"N3_ANY_AER":    "TestAProofMustFollowItsNotice",
+		"N3_ONCE":       "TestAQueueConnectsOnce",
+		"N4_EPOCH":      "TestGhostWriteAfterOwnershipReturns",
+		"N4_LEASE":      "TestWhatEndsAGrant",
+		"N4_KEEP_ALIVE": "TestWhatEndsAGrant",
+		"N4_CLOSE":      "TestWhatEndsAGrant",
+		"N4_JUMP":       "TestWhatEndsAGrant",
+		"N4_PAUSE":      "TestWhatEndsAGrant",
+		"N4_CHALLENGE":  "TestAPauseEndsAChallenge",
+		"N5_COMPLETE":   "TestAnOverdueWriteIsWithdrawn",
+		"N5_REVOKE":     "TestADiscardEndsWithItsGrant",
+		"N5_OVERLAP":    "TestNoWriteOvertakesADiscard",
+		"N6_DEADLINE":   "TestAnOverdueWriteIsWithdrawn",
+		"N6_DELAY":      "TestOnlyPathErrorsAreDelayed",
+		"N8":            "TestAnEndedNameNeverReturns",
+		"N9_BARRIER":    "TestALaggingNodeRefusesNobody",
+		"N9_SHARED":     "TestALaggingNodeReportsNoOldSize",
+		"N9_REPEAT":     "TestTheOwnerRepeatsTheSize",
+		"N10_ENDED":     "TestAFencedHostFailsOnEveryPath",
+		"N10_MASK":      "TestWhatEndsAGrant",
+		"N11_QUEUE":     "TestAStrangerCannotTakeTheIOQueue",
+		"N11_FLOOD":     "TestAFloodLocksNobodyOut",
+		"N12":           "TestShutdownFollowsTheCloseOfTheIOQueue",
+	})
+	rules.Noticed(t, map[string]string{"N2": "TestGhostWriteAfterOwnershipReturns"})
+	rules.Noticed(t, map[string]string{"N2": "TestRandomHistories", "N4_EPOCH": "TestRandomHistories",
+		"N4_PAUSE": "TestRandomHistories"}, "-seeds", "2000")
+}

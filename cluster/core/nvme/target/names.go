@@ -1,0 +1,30 @@
+package target
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// NQNPrefix begins the name of every subsystem.
+const NQNPrefix = "nqn.2026-01.clade:"
+
+// NQN names an attachment's subsystem. Linux keeps reconnecting to a name, and then sends its old
+// writes. So a detach, a rollback or a recovery of the cluster ends the name permanently (N8).
+func NQN(cluster [16]byte, v *Volume, a *Attachment) string {
+	host := sha256.Sum256([]byte(a.HostNQN)) // one command can attach several hosts
+	name := fmt.Sprintf("%s%x:%d:%x", NQNPrefix, cluster, v.ID, host[:8])
+	if rule.Off("N8") {
+		return name
+	}
+	return fmt.Sprintf("%s:%d:%d", name, a.Index, v.Rollbacks)
+}
+
+// NGUID identifies a volume permanently. Hosts name their devices after it.
+func NGUID(origin [16]byte, volume raid.VolumeID) [16]byte {
+	sum := sha256.Sum256(binary.BigEndian.AppendUint64(origin[:], uint64(volume)))
+	return [16]byte(sum[:])
+}

@@ -1,0 +1,71 @@
+package target
+
+import "clade/raid"
+
+// Node is what a target needs from the node around it. No method may call the target.
+type Node interface {
+	// Submit gives a request its place in the volume's order, or drops it. It checks the lease, the
+	// epoch, the host's access and the range. The outcome goes to Complete.
+	Submit(Request)
+
+	// Withdraw drops a request that has not been admitted yet, and ignores any other. An admitted
+	// write must take effect before every request that is admitted later, on any node, or never.
+	Withdraw(volume raid.VolumeID, handle uint64)
+
+	// Barrier asks for a call of BarrierPassed, once SetVolume and SetPorts have been told all that
+	// Raft has committed by now. Without a quorum, that call never comes.
+	Barrier(id uint64)
+}
+
+// Op is what a request does.
+type Op uint8
+
+// The operations.
+const (
+	OpRead Op = iota + 1
+	OpWrite
+	OpFlush
+	OpFind // the first data of a thin volume at or after Offset
+)
+
+// Request corresponds to front.Request.
+type Request struct {
+	Volume   raid.VolumeID
+	Epoch    raid.Epoch // in any other epoch, the request must be dropped
+	Host     uint64     // from the Attachment
+	Op       Op
+	Zeros    bool // a write of zeros, without Data
+	Allocate bool // these zeros take space in a thin volume
+	Offset   uint64
+	Bytes    int
+	Data     []byte // only valid during the call
+	Handle   uint64
+}
+
+// Status has the values of front.Status.
+type Status uint8
+
+// The statuses.
+const (
+	Done    Status = iota + 1
+	Dropped        // a write may still take effect
+	Excluded
+	Invalid
+	Unreadable
+	NoSpace
+	Incomplete
+)
+
+// Extent is the bytes from From up to, but not including, To.
+type Extent struct{ From, To uint64 }
+
+// Result corresponds to front.Result.
+type Result struct {
+	Handle uint64
+	Status Status
+	Data   []byte // of OpRead; it belongs to the target
+
+	// Found answers OpFind: these bytes may hold data, and those before them hold none. It ends
+	// after the request's offset, and is empty if the search has stopped there.
+	Found Extent
+}
