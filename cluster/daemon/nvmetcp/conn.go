@@ -1,0 +1,149 @@
+package nvmetcp
+
+import (
+	"bufio"
+	"bytes"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
+	"clade/raid/rule"
+)
+
+const (
+	// untrustedCommandsMax suffices for login and discovery, which send one command at a time.
+	untrustedCommandsMax = 8
+	// readAheadBytes is small, because a node has thousands of idle connections.
+	readAheadBytes = 1024
+)
+
+// conn always has a reader, and a writer only while it has something to send.
+type conn struct {
+	server      *Server
+	socket      *net.TCPConn
+	listener    int
+	id          target.ConnID
+	trusted     atomic.Bool
+	undelivered atomic.Int64 // PDUs
+
+	mu           sync.Mutex
+	pending      net.Buffers // that the writer has not taken yet
+	pendingBytes int
+	writing      bool
+	closing      bool
+}
+
+// limits returns how many commands a well-behaved host has outstanding, and the size of each or of
+// its answer.
+func (c *conn) limits() (commands, bytesEach int) {
+	if c.trusted.Load() || rule.Off("N11_BUFFERS") {
+		return nvme.QueueDepth, nvme.CommandHeaderBytes + nvme.DataBytesMax
+	}
+	return untrustedCommandsMax, nvme.CommandHeaderBytes + nvme.AdminDataBytesMax
+}
+
+func (c *conn) read() {
+	s := c.server
+	defer s.post(event{kind: closed, conn: c})
+	in := bufio.NewReaderSize(c.socket, readAheadBytes)
+	for {
+		header, err := in.Peek(nvme.HeaderBytes)
+		if err != nil {
+			return
+		}
+		commands, bytesEach := c.limits()
+		if c.undelivered.Add(1) > int64(commands) {
+			return
+		}
+		length, fault := nvme.Length([nvme.HeaderBytes]byte(header))
+		if fault != nil || length > bytesEach {
+			// The target answers a bare header with the protocol's error.
+			s.post(event{received, c, header, s.opt.NowNs()})
+			return
+		}
+		pdu := make([]byte, length)
+		if _, err := io.ReadFull(in, pdu); err != nil {
+			return
+		}
+		s.post(event{received, c, pdu, s.opt.NowNs()})
+	}
+}
+
+// enqueue reports whether the caller has to start the writer.
+func (c *conn) enqueue(b []byte) (start bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	commands, bytesEach := c.limits()
+	if c.pendingBytes+len(b) > commands*bytesEach && !rule.Off("N7") {
+		c.abort() // the stream must not continue after a gap
+		return false
+	}
+	c.pending = append(c.pending, b)
+	c.pendingBytes += len(b)
+	start = !c.writing
+	c.writing = true
+	return start
+}
+
+// nextBatch returns what is pending. The writer must end if there is nothing.
+func (c *conn) nextBatch() (batch net.Buffers, closing bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	batch = c.pending
+	c.pending = nil
+	c.pendingBytes = 0
+	c.writing = len(batch) > 0
+	if c.writing {
+		_ = c.socket.SetWriteDeadline(time.Now().Add(c.server.opt.StallTimeout)) // or the write fails too
+	}
+	return batch, c.closing
+}
+
+func (c *conn) write() {
+	for {
+		batch, closing := c.nextBatch()
+		if closing {
+			c.closeAfter(batch)
+			return
+		}
+		if len(batch) == 0 {
+			return
+		}
+		if _, err := batch.WriteTo(c.socket); err != nil {
+			c.mu.Lock()
+			batch = append(batch, c.pending...) // writing stays set, so that no writer continues mid-PDU
+			c.mu.Unlock()
+			c.closeAfter(batch)
+			return
+		}
+	}
+}
+
+// finish closes the connection after what is pending, without waiting for the host.
+func (c *conn) finish() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closing = true
+	if c.writing {
+		_ = c.socket.SetWriteDeadline(time.Now()) // interrupts the writer, unless the socket is closed
+	} else {
+		c.abort()
+	}
+}
+
+// closeAfter sends as much as the socket takes immediately, so that a host learns why it was
+// disconnected. Waiting for more would let closed connections accumulate.
+func (c *conn) closeAfter(last net.Buffers) {
+	if raw, err := c.socket.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), bytes.Join(last, nil)) })
+	}
+	c.abort()
+}
+
+// abort closes the socket. The reader then tells the target.
+func (c *conn) abort() { _ = c.socket.Close() }

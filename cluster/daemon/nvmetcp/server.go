@@ -1,0 +1,178 @@
+// Package nvmetcp connects an NVMe target to TCP sockets.
+//
+// The goroutine that owns the target waits for Ready, calls Deliver, and passes its outputs
+// to Send. Neither call waits for a host, and no reader waits for the target. A connection that
+// exceeds its own buffers is closed instead (N1, N7 and N11 of docs/dev/nvme.md).
+package nvmetcp
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"sync"
+	"time"
+
+	"clade/cluster/core/nvme/target"
+)
+
+const (
+	// unannouncedMax bounds the connections that the target has not seen yet. It bounds the others.
+	unannouncedMax = 64
+	acceptPause    = 100 * time.Millisecond
+)
+
+// Options configure a server.
+type Options struct {
+	Listeners []*net.TCPListener // the server closes them
+	NowNs     func() int64       // the target's clock; any goroutine may call it
+
+	// StallTimeout is how long a host may leave its answers unread. The default is 30 s,
+	// after which Linux has given up on them.
+	StallTimeout time.Duration
+}
+
+type eventKind uint8
+
+const (
+	opened eventKind = iota
+	received
+	closed
+)
+
+type event struct {
+	kind   eventKind
+	conn   *conn
+	pdu    []byte
+	readNs int64
+}
+
+// Server has the sockets of one target. Its methods are for that target's goroutine.
+type Server struct {
+	opt         Options
+	conns       map[target.ConnID]*conn
+	ready       chan struct{}
+	unannounced chan struct{}
+	done        chan struct{}
+	acceptors   sync.WaitGroup
+	workers     sync.WaitGroup
+	lastID      target.ConnID
+
+	mu     sync.Mutex
+	events []event // of all connections, so that no host's commands overtake another's
+}
+
+// Serve starts to accept connections.
+func Serve(opt Options) *Server {
+	opt.StallTimeout = cmp.Or(opt.StallTimeout, 30*time.Second)
+	s := &Server{
+		opt:         opt,
+		conns:       map[target.ConnID]*conn{},
+		ready:       make(chan struct{}, 1),
+		unannounced: make(chan struct{}, unannouncedMax),
+		done:        make(chan struct{}),
+	}
+	for i := range opt.Listeners {
+		s.acceptors.Go(func() { s.accept(i) })
+	}
+	return s
+}
+
+func (s *Server) accept(listener int) {
+	for {
+		socket, err := s.opt.Listeners[listener].AcceptTCP()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil { // such as a lack of file descriptors, which passes
+			time.Sleep(acceptPause)
+			continue
+		}
+		c := &conn{server: s, socket: socket, listener: listener}
+		select {
+		case s.unannounced <- struct{}{}:
+			s.post(event{kind: opened, conn: c})
+			s.workers.Go(c.read)
+		case <-s.done:
+			c.abort()
+		}
+	}
+}
+
+func (s *Server) post(e event) {
+	s.mu.Lock()
+	s.events = append(s.events, e)
+	s.mu.Unlock()
+	select {
+	case s.ready <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Server) takeEvents() []event {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	events := s.events
+	s.events = nil
+	return events
+}
+
+// Ready signals that Deliver has work.
+func (s *Server) Ready() <-chan struct{} { return s.ready }
+
+// Deliver passes all that has arrived to the target.
+func (s *Server) Deliver(t *target.Target) {
+	for _, e := range s.takeEvents() {
+		nowNs := s.opt.NowNs() // for each event, so that the target notices a pause in this loop
+		switch c := e.conn; e.kind {
+		case opened:
+			<-s.unannounced
+			s.lastID++
+			c.id = s.lastID
+			s.conns[c.id] = c
+			from, _ := c.socket.RemoteAddr().(*net.TCPAddr) // nil matches no host's prefix
+			t.Open(nowNs, c.id, c.listener, from.AddrPort().Addr())
+		case received:
+			c.undelivered.Add(-1)
+			t.Receive(nowNs, c.id, e.readNs, e.pdu)
+		case closed:
+			t.Closed(nowNs, c.id)
+		}
+	}
+}
+
+// Send executes the target's outputs.
+func (s *Server) Send(outputs []target.Output) {
+	var idle []*conn // their writers start last, so that a turn's answers share a system call
+	for _, out := range outputs {
+		switch c := s.conns[out.Conn]; out.Action {
+		case target.Send:
+			if c.enqueue(out.Bytes) {
+				idle = append(idle, c)
+			}
+		case target.Trust:
+			c.trusted.Store(true)
+		case target.Close:
+			delete(s.conns, c.id)
+			c.finish()
+		}
+	}
+	for _, c := range idle {
+		s.workers.Go(c.write)
+	}
+}
+
+// Close closes all sockets, and waits for the server's goroutines. No other call may follow.
+func (s *Server) Close() {
+	close(s.done)
+	for _, l := range s.opt.Listeners {
+		_ = l.Close() // a listener has nothing to lose
+	}
+	s.acceptors.Wait()
+	for _, e := range s.takeEvents() {
+		e.conn.abort()
+	}
+	for _, c := range s.conns {
+		c.abort()
+	}
+	s.workers.Wait()
+}
