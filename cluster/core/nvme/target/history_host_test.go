@@ -39,7 +39,7 @@ func (h *linuxHost) step() {
 			h.abandon(i)
 		case max(h.stalls[p.io], h.stalls[p.admin]) > h.NowNs && h.chance(20):
 			h.abandon(i)
-		case h.paused[p.io.node] && h.chance(100):
+		case h.paused[p.io.node] && h.chance(500):
 			h.abandon(i)
 		default:
 			h.maintain(p)
@@ -159,7 +159,7 @@ func (h *linuxHost) collect(op *operation) {
 func (h *linuxHost) die() {
 	for _, l := range h.ioLinks {
 		if h.paused[l.node] {
-			h.stalls[l] = h.resumeNs[l.node] + 300*ms // it reads the other sockets first
+			h.stalls[l] = h.resumeNs[l.node] + second // it reads the other sockets first
 		} else {
 			l.deliver(len(l.network))
 		}
@@ -169,5 +169,5 @@ func (h *linuxHost) die() {
 			op.diedNs = h.NowNs
 		}
 	}
-	*h = linuxHost{history: h.history, attachment: h.attachment, bootNs: h.NowNs + second}
+	*h = linuxHost{history: h.history, attachment: h.attachment, bootNs: h.NowNs + 3*second}
 }

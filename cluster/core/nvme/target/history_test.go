@@ -56,7 +56,7 @@ func TestRandomHistories(t *testing.T) {
 			h.Publish()
 			h.hosts = []*linuxHost{{history: h, attachment: web1}, {history: h, attachment: web2}}
 			for h.NowNs < 30*second {
-				if h.chance(50) {
+				if h.chance(80) {
 					h.injectFault(seed%4 != 0) // a new epoch ends all grants, which can hide a bug
 				}
 				h.step()
