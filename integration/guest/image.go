@@ -35,6 +35,7 @@ type Features struct {
 	Node  bool // what a node needs of the kernel to serve its own host, and a client of NBD
 	SMART bool // smartctl, and the drivers of ATA and NVMe disks
 	CSI   bool // what the CSI plugin needs besides that
+	NVMe  bool // the NVMe/TCP driver and nvme-cli
 }
 
 // tools are the host's programs that an image and a machine need, and the Debian package of each.
@@ -87,6 +88,11 @@ func (f Features) contents() (packages, modules, programs []string) {
 		packages = append(packages, "smartmontools")
 		modules = append(modules, "ata_piix", "sd_mod", "nvme")
 		programs = append(programs, "smartctl")
+	}
+	if f.NVMe {
+		packages = append(packages, "nvme-cli")
+		modules = append(modules, "nvme-tcp")
+		programs = append(programs, "nvme", "blkdiscard")
 	}
 	if f.XFS {
 		packages = append(packages, "xfsprogs")
