@@ -65,18 +65,24 @@ type VolumeAttach struct {
 	Everybody bool          `json:"everybody,omitempty"` // instead of Hosts: open the volume to all again
 	Force     bool          `json:"force,omitempty"`     // restrict it even if other hosts have it open
 	Exclusive bool          `json:"exclusive,omitempty"` // fail if any other host is attached
+	NVMe      bool          `json:"nvme,omitempty"`      // over NVMe/TCP; an attached host keeps its transport
 	Seen      uint64        `json:"seen,omitempty"`      // see AccessChange
 }
 
 // CommandType returns the tag on the wire.
 func (*VolumeAttach) CommandType() string { return "attach" }
 
-func (*VolumeAttach) needs() Capability { return CapHosts }
+func (c *VolumeAttach) needs() Capability {
+	if c.NVMe {
+		return CapNVMe
+	}
+	return CapHosts
+}
 
 // Text names the volume and the hosts.
 func (c *VolumeAttach) Text(s *State) string {
 	return s.accessText("attach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
-		flagText("force", c.Force) + flagText("exclusive", c.Exclusive)
+		flagText("force", c.Force) + flagText("exclusive", c.Exclusive) + flagText("nvme", c.NVMe)
 }
 
 // Volume implements AccessChange.
@@ -91,12 +97,18 @@ func (c *VolumeAttach) Basis() uint64 { return c.Seen }
 // Spares implements AccessChange.
 func (c *VolumeAttach) Spares(s *State) (Hosts, bool) {
 	v, hosts, err := s.resolveHosts(c, c.Hosts, c.Everybody)
+	if c.NVMe {
+		hosts = nil // their MACs lose access too
+	}
 	return hosts, err == nil && !v.Access.Restricted && !c.Everybody && !c.Force
 }
 
 func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	v, hosts, err := s.resolveHosts(c, c.Hosts, c.Everybody)
 	if err != nil {
+		return Result{Err: err}
+	}
+	if err := c.checkTransport(s, v, hosts); err != nil {
 		return Result{Err: err}
 	}
 	w, was := *v, &v.Access
@@ -115,7 +127,11 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 		return void("volume %s may be attached to %d hosts at most: %w", s.VolumeName(c.Vol), MaxAttached, ErrNoSpace)
 	default:
 		for _, h := range hosts {
-			others = others.with(h)
+			attached := h.attachment(c.NVMe, s.Applied)
+			if old := was.Hosts.Named(h.Name); old != nil && old.OverNVMe() {
+				attached = *old
+			}
+			others = others.with(attached)
 		}
 		w.Access = Access{Restricted: true, Hosts: others, LetIn: s.Applied, ShutOut: was.ShutOut}
 	}

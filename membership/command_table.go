@@ -23,6 +23,7 @@ var commands = byName(
 	core[NodeRemove]("node_remove"),
 	core[NodeBoot]("node_boot"),
 	core[NodeMachine]("node_machine"),
+	core[NodeListeners]("node_listeners"),
 	core[NodeDead]("node_dead"),
 	core[NodeRevoke]("node_revoke"),
 	operators[SetDraining]("set_draining"),

@@ -91,6 +91,7 @@ const (
 	CapCreateDryRun  Capability = 12 // nodes can check a Create without proposing it
 	CapRewind        Capability = 12 // Force.Rewind
 	CapBackups       Capability = 12 // Groups.Backups, SetBackup
+	CapNVMe          Capability = 12 // Host.NVMe, VolumeAttach.NVMe, NodeListeners
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -16,11 +16,16 @@ const (
 	MaxHostNameBytes = 253 // the length of a DNS name, which Kubernetes uses for its nodes
 )
 
-// Host is a machine that uses volumes, identified by the MAC addresses of its SAN interfaces. No
-// address belongs to two hosts.
+// Host is a machine that uses volumes, identified by the MAC addresses of its SAN interfaces, by an
+// NQN, or by both. Neither belongs to two hosts.
 type Host struct {
 	Name string    `json:"name"`
 	MACs []aoe.MAC `json:"macs"` // sorted
+
+	NVMe NVMeLogin `json:"nvme,omitzero"` // only in State.Hosts; feature level 12
+	// NVMeIndex is set only in Access.Hosts, instead of MACs: the Raft index of the command that
+	// attached the host over NVMe/TCP. It is part of the subsystem's name. Feature level 12.
+	NVMeIndex uint64 `json:"nvme_index,omitempty"`
 }
 
 // Hosts is a list of hosts, sorted by name. It is never modified in place.
@@ -83,17 +88,24 @@ func (l Hosts) valid(most int) bool {
 type HostAdd struct {
 	Name    string    `json:"name"`
 	MACs    []aoe.MAC `json:"macs"`
+	NVMe    NVMeLogin `json:"nvme,omitzero"`
 	Replace bool      `json:"replace,omitempty"` // replace the addresses of an existing host
 }
 
 // CommandType returns the tag on the wire.
 func (*HostAdd) CommandType() string { return "host_add" }
 
-func (*HostAdd) needs() Capability { return CapHosts }
+func (c *HostAdd) needs() Capability {
+	if c.NVMe != (NVMeLogin{}) {
+		return CapNVMe
+	}
+	return CapHosts
+}
 
 // Text names the host and its addresses.
 func (c *HostAdd) Text(*State) string {
-	return fmt.Sprintf("host add %s --mac %s%s", c.Name, macsText(c.MACs), flagText("replace", c.Replace))
+	return "host add " + c.Name + flagText("mac "+macsText(c.MACs), len(c.MACs) > 0) + c.NVMe.text() +
+		flagText("replace", c.Replace)
 }
 
 // Valid returns an error if the host is invalid in any cluster.
@@ -108,7 +120,7 @@ func (c *HostAdd) Valid() error {
 		return fmt.Errorf("host name %.300q: use up to %d letters, digits, dashes, dots and underscores, "+
 			"and begin with a letter or digit: %w",
 			c.Name, MaxHostNameBytes, ErrInvalid)
-	case len(c.MACs) == 0 || len(c.MACs) > MaxHostMACs:
+	case (len(c.MACs) == 0 && c.NVMe.NQN == "") || len(c.MACs) > MaxHostMACs:
 		return fmt.Errorf("host %q has %d addresses, and may have 1 to %d: %w", c.Name, len(c.MACs),
 			MaxHostMACs, ErrInvalid)
 	}
@@ -117,7 +129,7 @@ func (c *HostAdd) Valid() error {
 			return fmt.Errorf("%s is not the address of an interface: %w", m, ErrInvalid)
 		}
 	}
-	return nil
+	return c.NVMe.valid()
 }
 
 func (c *HostAdd) apply(s *State, _ Header) Result {
@@ -127,15 +139,18 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	if err := c.Valid(); err != nil {
 		return Result{Err: err}
 	}
-	h := Host{c.Name, slices.Compact(slices.SortedFunc(slices.Values(c.MACs), func(a, b aoe.MAC) int {
+	h := Host{Name: c.Name, NVMe: c.NVMe}
+	h.MACs = slices.Compact(slices.SortedFunc(slices.Values(c.MACs), func(a, b aoe.MAC) int {
 		return bytes.Compare(a[:], b[:])
-	}))}
+	}))
 	was := s.Hosts.Named(c.Name)
 	switch {
 	case was == nil && len(s.Hosts) >= MaxHosts:
 		return void("there are %d hosts: remove those that are gone: %w", len(s.Hosts), ErrNoSpace)
-	case was != nil && slices.Equal(was.MACs, h.MACs):
+	case was != nil && slices.Equal(was.MACs, h.MACs) && was.NVMe == h.NVMe:
 		return Result{}
+	case was != nil && was.NVMe != h.NVMe && !c.Replace:
+		return void("host name %q is %w; to change its NQN, key or prefix: --replace", c.Name, ErrExists)
 	case was != nil && !c.Replace:
 		return void("host name %q is %w, with %s; to change its addresses: --replace", c.Name,
 			ErrExists, macsText(was.MACs))
@@ -145,7 +160,18 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 			return void("address %s is %w by host %q", m, ErrExists, o.Name)
 		}
 	}
-	on := s.attachedTo(c.Name)
+	if o := s.Hosts.WithNQN(h.NVMe.NQN); o != nil && o != was {
+		return void("NQN %s is %w by host %q", h.NVMe.NQN, ErrExists, o.Name)
+	}
+	var on []*Volume // over AoE
+	for _, v := range s.attachedTo(c.Name) {
+		if !v.Access.Hosts.Named(c.Name).OverNVMe() {
+			on = append(on, v)
+		} else if was.NVMe.NQN != h.NVMe.NQN {
+			return void("host %q is %w: it is attached to %s; detach it first, or keep its NQN %s",
+				c.Name, ErrInUse, s.addresses(v), was.NVMe.NQN)
+		}
+	}
 	// An address that loses access must be fenced, and only a detach waits for that.
 	if len(on) > 0 && slices.ContainsFunc(was.MACs, func(m aoe.MAC) bool { return !slices.Contains(h.MACs, m) }) {
 		return void("host %q is %w: it is attached to %s; detach it first, or keep its addresses %s in the list",
@@ -155,7 +181,7 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	s.Hosts = s.Hosts.with(h)
 	for _, v := range on {
 		w := *v
-		w.Access.Hosts, w.Access.LetIn = v.Access.Hosts.with(h), s.Applied
+		w.Access.Hosts, w.Access.LetIn = v.Access.Hosts.with(h.attachment(false, 0)), s.Applied
 		s.putVolume(&w)
 	}
 	return Result{}

@@ -77,7 +77,7 @@ func (a Addresses) has(slot Slot) bool {
 
 // MayBeSilent reports whether a volume may keep its MACs off the SAN. Thousands of volumes would
 // fill the tables of switches, so a cluster with further shelves need not announce those that admit
-// no host.
+// no AoE host.
 func (a Addresses) MayBeSilent(v *Volume) bool {
-	return len(a.Shelves.Further) > 0 && v.Access.Restricted && len(v.Access.Hosts) == 0
+	return len(a.Shelves.Further) > 0 && !v.Access.AdmitsAoE()
 }

@@ -68,6 +68,8 @@ type Node struct {
 	// NeedsRack says that the node has joined a cluster with racks without naming its own. Its
 	// disks get no shards until it has one. Feature level 12.
 	NeedsRack bool `json:"needs_rack,omitempty"`
+
+	NVMe Listeners `json:"nvme,omitempty"` // feature level 12
 }
 
 // DiskState says whether a disk can be used.

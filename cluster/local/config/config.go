@@ -59,6 +59,7 @@ type Config struct {
 
 	Cache  Cache  `toml:"cache"`
 	Admin  Admin  `toml:"admin"`
+	NVMe   NVMe   `toml:"nvme,omitempty"`
 	Log    Log    `toml:"log"`
 	Timing Timing `toml:"timing" comment:"if you change one of these, change it on all nodes"`
 
@@ -111,6 +112,7 @@ func (c Config) WithDefaults() Config {
 	for i, p := range c.Peers {
 		c.Peers[i] = WithPort(p)
 	}
+	c.NVMe = c.NVMe.withPorts()
 	setString(&c.Listen, DefaultListen)
 	setString(&c.Priority, PriorityHigh)
 	setString(&c.Log.Level, "info")
@@ -213,6 +215,7 @@ func (c *Config) Validate() error {
 	if c.Log.Format != "text" && c.Log.Format != "json" {
 		bad("log.format", "%q: choose text or json", c.Log.Format)
 	}
+	c.NVMe.validate(bad)
 	c.validateTiming(bad)
 	const least = 4 << 20
 	if c.Cache.Total < least {

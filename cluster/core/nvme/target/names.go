@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"clade/membership"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -21,6 +22,12 @@ func NQN(cluster [16]byte, v *Volume, a *Attachment) string {
 		return name
 	}
 	return fmt.Sprintf("%s:%d:%d", name, a.Index, v.Rollbacks)
+}
+
+// NQNOf is NQN for an entry of a volume's Access.Hosts that uses NVMe.
+func NQNOf(s *membership.State, v *membership.Volume, attached *membership.Host) string {
+	a := Attachment{Index: attached.NVMeIndex, HostNQN: s.Hosts.Named(attached.Name).NVMe.NQN}
+	return NQN(s.ID(), &Volume{ID: v.ID(), Rollbacks: v.Rollbacks()}, &a)
 }
 
 // NGUID identifies a volume permanently. Hosts name their devices after it.
