@@ -37,6 +37,7 @@ const (
 	forgottenDisk
 	damagedBeforeActive
 	unusedClone
+	loweredDomain
 	exemptionKinds
 )
 
@@ -67,6 +68,7 @@ var exemptionNames = [exemptionKinds]string{
 	forgottenDisk:        "operator replaces a disk that recovery has not found",
 	damagedBeforeActive:  "operator abandons a disk that was damaged after recovery",
 	unusedClone:          "recovery loses a clone that has answered no host",
+	loweredDomain:        "recovery finds two shards on one machine, and status warns",
 }
 
 // exemptions counts how often each exemption has applied.

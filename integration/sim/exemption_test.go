@@ -6,6 +6,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/cluster/core/report"
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
@@ -187,6 +188,12 @@ var finalExemptions = map[exemption]exemptionCase{
 		b.w.shape.topology.machines = "abc"
 		nodes := []membership.Node{{ID: 1}, {ID: 2}, {ID: 3}}
 		return b.w.tooFewMachines(&membership.State{Nodes: nodes[:choose(legal, 2, 3)]})
+	}),
+	loweredDomain: predicateCase(func(b *badState, legal bool) bool {
+		b.w.count.hit("machine withheld")
+		b.w.count.hit("founded anew again")
+		volume := report.VolumeStatus{Crowded: choose(legal, &report.Crowded{Shards: 2}, nil)}
+		return b.w.crowdedByRecovery(&report.Status{Volumes: []report.VolumeStatus{volume}})
 	}),
 	notADrill: predicateCase(func(b *badState, legal bool) bool {
 		return (&recovery{w: b.w, founded: choose(legal, 1, 0)}).recoveredBefore()
