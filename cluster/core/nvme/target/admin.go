@@ -130,8 +130,8 @@ func (t *Target) getLog(c *controller, cmd *nvme.Command) {
 		t.respond(c.admin, cmd.ID(), nvme.InvalidDataLength, 0)
 		return
 	}
-	if c.subsystem == nil && cmd.Selector() == nvme.LogDiscovery {
-		t.respondPadded(c.admin, cmd, t.directory.log(c, offset, length))
+	if c.subsystem == nil && (cmd.Selector() == nvme.LogDiscovery || cmd.Selector() == nvme.LogVolumes) {
+		t.respondPadded(c.admin, cmd, t.discoveryLog(c, cmd))
 		return
 	}
 	switch page := c.logPage(cmd); {

@@ -20,6 +20,7 @@ func (t *Target) SetPorts(ports []nvme.Port) {
 	if d := &t.directory; !slices.Equal(ports, d.ports) {
 		d.ports = slices.Clone(ports)
 		d.generation++
+		t.tellHosts(nvme.NoticePorts)
 	}
 }
 
@@ -37,7 +38,7 @@ func (d *directory) remove(s *subsystem) {
 }
 
 // connectDiscovery does not authenticate, so the connection stays among the untrusted ones. It can
-// learn the names of a host's subsystems, which are no secret.
+// learn the names of a host's subsystems and volumes, which are no secret.
 func (t *Target) connectDiscovery(c *controller, id uint16) {
 	if c.keepAliveNs == 0 || c.keepAliveNs > discoveryIdleMaxNs {
 		c.keepAliveNs = discoveryIdleMaxNs
@@ -49,16 +50,34 @@ func (t *Target) connectDiscovery(c *controller, id uint16) {
 	t.respond(c.admin, id, nvme.Success, uint64(c.id))
 }
 
-// log encodes only the requested part of a host's log, which as a whole may have megabytes.
-func (d *directory) log(c *controller, offset, length uint64) []byte {
+// discoveryLog answers Get Log Page for LogDiscovery and LogVolumes.
+func (t *Target) discoveryLog(c *controller, cmd *nvme.Command) []byte {
+	d := &t.directory
 	var visible []*subsystem
 	for _, s := range d.byHost[c.hostNQN] {
 		if s.admits(c.hostNQN, c.admin.from) {
 			visible = append(visible, s)
 		}
 	}
-	ports := uint64(len(d.ports))
-	header := nvme.DiscoveryHeader{Generation: d.generation, Entries: uint64(len(visible)) * ports}
+	if cmd.Selector() == nvme.LogVolumes {
+		return d.encode(cmd, len(visible), func(i int) []byte { return t.volumeEntry(visible[i]).Data() })
+	}
+	ports := len(d.ports)
+	return d.encode(cmd, len(visible)*ports, func(i int) []byte {
+		return nvme.DiscoveryEntry{Subsystem: visible[i/ports].nqn, Port: d.ports[i%ports]}.Data()
+	})
+}
+
+func (t *Target) volumeEntry(s *subsystem) nvme.VolumeEntry {
+	v := s.volume
+	return nvme.VolumeEntry{NQN: s.nqn, Name: v.Name, Address: v.Address, Serial: v.Serial,
+		NGUID: NGUID(t.cfg.Origin, v.ID), NeedsKey: !s.Key.IsZero()}
+}
+
+// encode returns only the requested part of a log, which as a whole may have megabytes.
+func (d *directory) encode(cmd *nvme.Command, entries int, entry func(int) []byte) []byte {
+	offset, length := cmd.LogRange()
+	header := nvme.DiscoveryHeader{Generation: d.generation, Entries: uint64(entries)}
 	skip := offset % nvme.DiscoveryRecordBytes
 	var b []byte
 	for record := offset / nvme.DiscoveryRecordBytes; record <= header.Entries; record++ {
@@ -69,8 +88,7 @@ func (d *directory) log(c *controller, offset, length uint64) []byte {
 			b = header.Data()
 			continue
 		}
-		entry := nvme.DiscoveryEntry{Subsystem: visible[(record-1)/ports].nqn, Port: d.ports[(record-1)%ports]}
-		b = append(b, entry.Data()...)
+		b = append(b, entry(int(record-1))...)
 	}
 	return b[min(skip, uint64(len(b))):]
 }

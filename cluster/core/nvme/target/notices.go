@@ -1,10 +1,16 @@
 package target
 
-import "clade/cluster/core/nvme"
+import (
+	"maps"
+	"slices"
+
+	"clade/cluster/core/nvme"
+)
 
 // events is a controller's Asynchronous Event Request, and the notices that wait for one.
 type events struct {
-	enabled, pending uint32 // bits such as nvme.EventANA
+	enabled, pending uint32   // bits such as nvme.EventANA
+	vendor           []uint32 // notices, which a host cannot disable
 	requested        bool
 	requestID        uint16
 }
@@ -27,22 +33,62 @@ func (t *Target) notify(c *controller, event uint32) {
 	t.sendNotice(c)
 }
 
+// NodeDied tells hosts to abandon their paths to the node with this Config.FirstController. They
+// would otherwise wait for a keep-alive timeout. A false report costs them a reconnect.
+func (t *Target) NodeDied(nowNs int64, firstController uint16) {
+	t.advance(nowNs)
+	if firstController != t.cfg.FirstController {
+		t.tellHosts(nvme.NoticeDead(firstController / ControllerIDs))
+	}
+}
+
+// tellHosts sends a vendor notice through one subsystem of each host, which may have thousands.
+func (t *Target) tellHosts(notice uint32) {
+	hasIO := func(c *controller) bool { return c.io != nil && !c.ioEnded }
+	connected := func(s *subsystem) bool { return slices.ContainsFunc(s.controllers, hasIO) }
+	for _, host := range slices.Sorted(maps.Keys(t.directory.byHost)) {
+		subsystems := t.directory.byHost[host]
+		i := slices.IndexFunc(subsystems, connected)
+		if i < 0 {
+			continue
+		}
+		for _, c := range subsystems[i].controllers {
+			c.events.vendor = append(without(c.events.vendor, notice), notice)
+			t.sendNotice(c)
+		}
+	}
+}
+
 // sendNotice departs from the specification in one way: it does not wait until the host has read
 // the log page of the previous notice, because that would delay grants.
 func (t *Target) sendNotice(c *controller) {
 	e := &c.events
-	due := e.pending & e.enabled
-	if !e.requested || due == 0 {
+	if !e.requested {
 		return
 	}
-	event, notice := uint32(nvme.EventANA), uint64(nvme.NoticeANA)
-	if due&event == 0 {
-		event, notice = nvme.EventNamespace, nvme.NoticeNamespace
+	notice := e.takeNotice()
+	if notice == 0 {
+		return
 	}
-	e.pending &^= event
 	e.requested = false
 	if c.grantIs(grantWanted) {
 		c.subsystem.grant.state = grantAsked
 	}
-	t.respond(c.admin, e.requestID, nvme.Success, notice)
+	t.respond(c.admin, e.requestID, nvme.Success, uint64(notice))
+}
+
+// takeNotice returns the most urgent notice, or 0.
+func (e *events) takeNotice() (notice uint32) {
+	switch due := e.pending & e.enabled; {
+	case due&nvme.EventANA != 0:
+		notice = nvme.NoticeANA
+		e.pending &^= nvme.EventANA
+	case len(e.vendor) > 0:
+		notice = e.vendor[0]
+		e.vendor = e.vendor[1:]
+	case due&nvme.EventNamespace != 0:
+		notice = nvme.NoticeNamespace
+		e.pending &^= nvme.EventNamespace
+	}
+	return notice
 }

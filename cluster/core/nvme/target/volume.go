@@ -13,6 +13,8 @@ import (
 // Volume is what this node knows of a volume, whether or not it is the owner.
 type Volume struct {
 	ID        raid.VolumeID
+	Name      string
+	Address   string // as in e7.1
 	Serial    string
 	Bytes     uint64 // the size that hosts may use
 	Thin      bool
