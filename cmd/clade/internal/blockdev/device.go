@@ -24,6 +24,7 @@ const (
 	AoE  Transport = "aoe"     // the kernel's AoE driver
 	NBD  Transport = "nbd"     // a server, and the kernel's NBD driver
 	FUSE Transport = "nbdfuse" // a server, nbdfuse, and a loop device
+	NVMe Transport = "nvme"    // package fabrics, instead of a Device
 )
 
 // transports has the fastest first.

@@ -1,0 +1,140 @@
+//go:build linux
+
+package fabrics
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"clade/cluster/core/nvme"
+	"clade/cluster/poll"
+)
+
+const (
+	probeEvery    = time.Second
+	discoverEvery = time.Minute // in case a notice was lost
+)
+
+// Follow maintains the paths of the subsystems that Connect has made, until ctx ends. Linux alone
+// never finds a new node, and notices a silent one only after seconds.
+func Follow(ctx context.Context, log *slog.Logger) error {
+	f := &follower{log: log, changed: make(chan struct{}, 1)}
+	workers, ctx := errgroup.WithContext(ctx)
+	workers.Go(func() error { return watchUevents(ctx, f.handle) })
+	for ctx.Err() == nil {
+		f.silent = map[Host][]netip.AddrPort{}
+		f.failed = false
+		for _, subsystems := range ByLogin(List()) {
+			f.update(ctx, subsystems)
+		}
+		f.awaitChange(ctx)
+	}
+	return workers.Wait()
+}
+
+type follower struct {
+	log     *slog.Logger
+	changed chan struct{}
+
+	// Of the last pass:
+	silent map[Host][]netip.AddrPort // listeners without a path, which did not answer
+	failed bool
+}
+
+// ByLogin groups the subsystems that one discovery covers: those of one cluster and host NQN.
+func ByLogin(all []*Subsystem) (groups [][]*Subsystem) {
+	for _, s := range all {
+		i := slices.IndexFunc(groups, func(g []*Subsystem) bool {
+			return g[0].HostNQN == s.HostNQN && clusterOf(g[0].NQN) == clusterOf(s.NQN)
+		})
+		if i < 0 {
+			groups = append(groups, []*Subsystem{s})
+		} else {
+			groups[i] = append(groups[i], s)
+		}
+	}
+	return groups
+}
+
+// AddressesOf returns the listeners to which any of the subsystems has a path.
+func AddressesOf(subsystems []*Subsystem) (all []netip.AddrPort) {
+	for _, s := range subsystems {
+		all = append(all, except(s.Addresses(), all)...)
+	}
+	return all
+}
+
+func (f *follower) awaitChange(ctx context.Context) {
+	if f.failed { // a failed connect causes uevents, too
+		poll.Sleep(ctx, 5*probeEvery)
+		return
+	}
+	for began := time.Now(); time.Since(began) < discoverEvery && poll.Sleep(ctx, probeEvery); {
+		select {
+		case <-f.changed:
+			return
+		default:
+		}
+		for h, listeners := range f.silent {
+			if len(answering(ctx, h, listeners)) > 0 {
+				return
+			}
+		}
+	}
+}
+
+// update compares one group of ByLogin with discovery.
+func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
+	h := Host{NQN: subsystems[0].HostNQN}
+	volumes, err := Discover(ctx, h, AddressesOf(subsystems))
+	if err != nil { // the kernel logs the outage
+		f.failed = true
+		return
+	}
+	for _, s := range subsystems {
+		i := slices.IndexFunc(volumes, func(v *Volume) bool { return v.NQN == s.NQN })
+		if i < 0 || !slices.ContainsFunc(s.Paths, Path.adopted) {
+			continue
+		}
+		v := volumes[i]
+		missing := except(v.Missing(s), f.silent[h])
+		up := answering(ctx, h, missing)
+		f.silent[h] = append(f.silent[h], except(missing, up)...)
+		if len(up) == 0 && len(except(s.Addresses(), v.Ports)) == 0 {
+			continue
+		}
+		if err := exclusively(ctx, func() error { return f.changePaths(ctx, v, up) }); err != nil {
+			f.log.Warn("cannot add an NVMe path", "device", s.Device, "error", err)
+			f.failed = true
+		}
+	}
+}
+
+// changePaths adds paths, and deletes those to nodes that have left the cluster.
+func (f *follower) changePaths(ctx context.Context, v *Volume, add []netip.AddrPort) error {
+	s := Find(v.NQN)
+	if s == nil || len(s.Addresses()) == 0 { // it was disconnected meanwhile
+		return nil
+	}
+	h := Host{NQN: s.HostNQN}
+	for _, p := range s.Paths {
+		if key, err := nvme.ParseKey(p.read(keyAttribute)); err == nil {
+			h.Key = key
+		}
+		if s.Serves() && !p.Live() && !slices.Contains(v.Ports, p.Address) {
+			f.log.Info("deleting the NVMe path to a removed listener", "device", s.Device, "address", p.Address)
+			p.trigger("delete_controller")
+		}
+	}
+	add = except(add, s.Addresses())
+	if len(add) == 0 {
+		return nil
+	}
+	f.log.Info("adding NVMe paths", "device", s.Device, "addresses", add)
+	return addPaths(ctx, h, v.NQN, add)
+}

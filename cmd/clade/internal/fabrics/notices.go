@@ -1,0 +1,97 @@
+//go:build linux
+
+package fabrics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
+)
+
+// watchUevents passes on the kernel's events about NVMe controllers, until ctx ends.
+func watchUevents(ctx context.Context, handle func(event map[string]string)) error {
+	const kind = unix.SOCK_DGRAM | unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
+	fd, err := unix.Socket(unix.AF_NETLINK, kind, unix.NETLINK_KOBJECT_UEVENT)
+	if err != nil {
+		return fmt.Errorf("listen for uevents: %w", err)
+	}
+	socket := os.NewFile(uintptr(fd), "uevents")
+	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: 1}); err != nil {
+		return errors.Join(fmt.Errorf("listen for uevents: %w", err), socket.Close())
+	}
+	context.AfterFunc(ctx, func() { _ = socket.Close() })
+	message := make([]byte, 8192)
+	for {
+		n, err := socket.Read(message)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil && !errors.Is(err, unix.ENOBUFS) { // timeouts make up for lost events
+			return err
+		}
+		if event := parseFields(string(message[:n]), "\x00"); event["SUBSYSTEM"] == "nvme" {
+			handle(event)
+		}
+	}
+}
+
+// handle never waits for the network, because I/O may be waiting for the next notice.
+func (f *follower) handle(event map[string]string) {
+	notice, _ := strconv.ParseUint(event["NVME_AEN"], 0, 32) // 0: a controller has come or gone
+	if node, ok := nvme.ParseNoticeDead(uint32(notice)); ok {
+		sender := controller(filepath.Join("/sys", event["DEVPATH"]))
+		f.abandon(liveControllers("/", clusterOf(sender.read("subsysnqn")), node))
+		return
+	}
+	select {
+	case f.changed <- struct{}{}:
+	default:
+	}
+}
+
+// liveControllers returns those of one node.
+func liveControllers(root, cluster string, node uint16) (found []controller) {
+	for _, c := range controllers(root) {
+		id, err := strconv.Atoi(c.read("cntlid"))
+		if err != nil || id/target.ControllerIDs != int(node) {
+			continue
+		}
+		if cluster != "" && clusterOf(c.read("subsysnqn")) == cluster && c.read("state") == "live" {
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// abandon makes the kernel retry the controllers' I/O on other paths, and reconnect. A reset is the
+// second choice: it tries to shut the controller down, which can keep the path down for a minute.
+func (f *follower) abandon(dead []controller) {
+	byAddress := map[netip.AddrPort][]controller{}
+	for _, c := range dead {
+		at := c.address()
+		byAddress[at] = append(byAddress[at], c)
+	}
+	for at, paths := range byAddress {
+		err := abortConnections(at)
+		resets := 0
+		for _, c := range paths {
+			if c.read("state") == "live" {
+				c.trigger("reset_controller")
+				resets++
+			}
+		}
+		f.log.Warn("a node has failed: reconnecting its NVMe paths", "address", at, "paths", len(paths))
+		if resets > 0 {
+			f.log.Info("reset the paths whose connections could not be aborted", "paths", resets, "error", err)
+		}
+	}
+}
