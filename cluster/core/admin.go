@@ -308,7 +308,7 @@ func (n *Node) mayHandOff(r wire.AdminRequest, c *membership.Handoff, lead raid.
 	if v == nil || to == nil || !to.Held {
 		return true // applying it returns the error
 	}
-	why := plan.Obstacle(n.leader.health(n.group.State()), v, to, n.now)
+	why := plan.HandoffObstacle(n.group.State(), n.leader.health(n.group.State()), v, to, n.now)
 	if why != "" {
 		n.adminEnd(r, wire.AdminReply{Err: fmt.Sprintf("node %q cannot serve volume %q now: %s", to.Name, v.Name, why)})
 	}

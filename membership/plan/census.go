@@ -13,8 +13,10 @@ type census struct {
 	state   *membership.State
 	applied uint64
 
-	owned  map[raid.NodeID]int // volumes by live owner
-	served map[raid.NodeID]int // those of them that are active
+	owned    map[raid.NodeID]int  // volumes by live owner
+	served   map[raid.NodeID]int  // those of them that are active
+	onSAN    map[raid.NodeID]int  // those of the owned volumes that need the SAN
+	overNVMe []*membership.Volume // the volumes with NVMe attachments
 	// unsettled lists the volumes that lack an owner, are not active yet, or are being handed off.
 	unsettled []*membership.Volume
 }
@@ -24,11 +26,17 @@ func (p *Planner) takeCensus(s *membership.State) {
 	if p.census.state == s && p.census.applied == s.Applied {
 		return
 	}
-	c := census{state: s, applied: s.Applied, owned: map[raid.NodeID]int{}, served: map[raid.NodeID]int{}}
+	c := census{state: s, applied: s.Applied, owned: map[raid.NodeID]int{}, served: map[raid.NodeID]int{},
+		onSAN: map[raid.NodeID]int{}}
+	configured := configuredIn(s)
 	for _, v := range s.Volumes {
 		lives := s.OwnerLives(v.Data)
 		if lives {
 			c.owned[v.Data.Owner]++
+			c.onSAN[v.Data.Owner] += boolRank(configured.neededBy(v)&AoE != 0)
+		}
+		if configured&NVMe != 0 && v.Access.UsesNVMe() {
+			c.overNVMe = append(c.overNVMe, v)
 		}
 		if lives && v.Data.Active {
 			c.served[v.Data.Owner]++

@@ -178,13 +178,14 @@ func (p *Planner) noteFailure(v *membership.Volume, nowNs int64) {
 	t.until = nowNs + backoff.New[int64](takeoverRetryNs, takeoverRetryMax).After(t.failed-1)
 }
 
-// candidate returns the node that should own v, or nil if none can now. The last choices are
-// draining nodes, nodes that initiators cannot reach, nodes that have just failed, and weak nodes.
-// Nodes that have failed must back off first.
+// candidate returns the node that should own v, or nil if none can now. It serves as many hosts
+// as possible. Then the last choices are draining nodes, nodes that AoE initiators cannot reach,
+// nodes that have just failed, and weak nodes. Nodes that have failed must back off first.
 func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume,
 	owned map[raid.NodeID]int, nowNs int64) *membership.Node {
 	var best *membership.Node
-	var bestRank [8]int
+	var bestRank [9]int
+	needed := Needed(s, v)
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if !eligible(s, h, v, n, nowNs) {
@@ -194,12 +195,15 @@ func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume
 		if t != nil && nowNs < t.until {
 			continue
 		}
-		deaf := p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0
-		rank := [8]int{boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0,
+		deaf := needed&AoE != 0 && (p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0)
+		rank := [9]int{0, boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0,
 			boolRank(p.weak.shuns(n.ID, nowNs)),
 			elsewhere(n, s.Node(v.Data.Owner)), owned[n.ID], ownedOnMachine(membership.Machines(s.Nodes), n, owned)}
+		if !rule.Off("PATHS_TAKEOVER") {
+			rank[0] = -h.coverage(v, needed, n).size()
+		}
 		if t != nil {
-			rank[3] = t.failed
+			rank[4] = t.failed
 		}
 		if best == nil || slices.Compare(rank[:], bestRank[:]) < 0 {
 			best, bestRank = n, rank
@@ -216,14 +220,14 @@ func boolRank(b bool) int {
 }
 
 // eligible reports whether a node could serve v now: it holds a term, has sent a recent heartbeat,
-// has a working SAN path, and reaches enough in-sync disks of every extent. A witness is never
+// offers a transport of v, and reaches enough in-sync disks of every extent. A witness is never
 // eligible, and no node is if the volume is lost. During a cut between rooms, only one room is.
 func eligible(s *membership.State, h *Health, v *membership.Volume, n *membership.Node, nowNs int64) bool {
-	return Obstacle(h, v, n, nowNs) == "" && !h.wrongRoom(s, v, n, nowNs)
+	return obstacle(s, h, v, n, nowNs) == "" && !h.wrongRoom(s, v, n, nowNs)
 }
 
-// Obstacle returns why a node could not serve v now, as far as the leader knows, or "" if it could.
-func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) string {
+// obstacle returns why a node could not serve v now, as far as the leader knows, or "" if it could.
+func obstacle(s *membership.State, h *Health, v *membership.Volume, n *membership.Node, nowNs int64) string {
 	nh := h.node(n.ID)
 	whole := v.Whole()
 	if v.Data.Unsure { // the disks report which are in sync when they are fenced
@@ -236,8 +240,8 @@ func Obstacle(h *Health, v *membership.Volume, n *membership.Node, nowNs int64) 
 		return "it sends no heartbeats"
 	case v.Lost() && len(v.Data.RewindTo) == 0:
 		return "the volume has lost its data"
-	case !slices.ContainsFunc(nh.Paths, func(p PathHealth) bool { return p.Carrier && p.MTUOK }):
-		return "none of its SAN paths works"
+	case !nh.offered(n).Serves(Needed(s, v)):
+		return lackText(Needed(s, v))
 	case len(v.Data.RewindTo) > 0 && v.Data.RewindTo.SubsetOf(nh.Reach):
 	case !nh.ReachAll && !v.Data.Suffices(whole.And(nh.Reach)):
 		return "it reaches too few of the volume's disks"

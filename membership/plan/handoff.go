@@ -24,6 +24,7 @@ type handoffRule struct {
 	flaps bool
 	evens bool // it only balances counts, so it must not delay a handoff from a failing SAN
 	waves bool // it hands off many volumes simultaneously
+	san   bool // it applies only to volumes that need the SAN
 }
 
 // handoffRules returns the rules, the most urgent first.
@@ -38,9 +39,10 @@ func (p *Planner) handoffRules(s *membership.State, h *Health, nowNs int64) []ha
 	type node = *membership.Node
 	return []handoffRule{
 		{choose: p.moreDisks, concerns: func(o node) bool { return troubled[o.ID] }},
-		{choose: p.reachable, concerns: func(o node) bool { return troubled[o.ID] }, flaps: true},
-		{choose: p.betterSAN, concerns: func(o node) bool { return outdone(s, h, o, nowNs) }, flaps: true},
-		{choose: p.otherPort, concerns: func(o node) bool { return guessed(h, o.ID, nowNs) }, flaps: true},
+		{choose: p.moreHosts, concerns: func(o node) bool { return p.stranded.owners[o.ID] }, waves: true},
+		{choose: p.reachable, concerns: func(o node) bool { return troubled[o.ID] }, flaps: true, san: true},
+		{choose: p.betterSAN, concerns: func(o node) bool { return outdone(s, h, o, nowNs) }, flaps: true, san: true},
+		{choose: p.otherPort, concerns: func(o node) bool { return guessed(h, o.ID, nowNs) }, flaps: true, san: true},
 		{choose: p.offDraining, concerns: func(o node) bool { return o.Draining }, waves: true},
 		{choose: p.offWeak, concerns: func(o node) bool { return p.weak.ailing(o.ID) }},
 		{choose: p.balanceOwners, concerns: func(o node) bool { return p.overloaded(s, o, nowNs) },
@@ -76,8 +78,12 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 // concerned returns the volumes whose owners a rule concerns.
 func (p *Planner) concerned(s *membership.State, cause handoffRule) []*membership.Volume {
 	var owners []raid.NodeID
+	counts := p.census.owned
+	if cause.san {
+		counts = p.census.onSAN
+	}
 	for i := range s.Nodes {
-		if o := &s.Nodes[i]; p.census.owned[o.ID] > 0 && cause.concerns(o) {
+		if o := &s.Nodes[i]; counts[o.ID] > 0 && cause.concerns(o) {
 			owners = append(owners, o.ID)
 		}
 	}
@@ -112,7 +118,7 @@ func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *
 	owned map[raid.NodeID]int, nowNs int64) (out []Decision, wanted bool) {
 	d, o := v.Data, s.Node(v.Data.Owner)
 	served := o != nil && !v.Resting() && s.OwnerLives(d) && d.Active
-	if !served || (cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens)) {
+	if !served || (cause.san && !needsSAN(s, v)) || (cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens)) {
 		return nil, false
 	}
 	target, why := cause.choose(s, h, v, o, owned, nowNs)
@@ -201,7 +207,7 @@ func (p *Planner) moreDisks(s *membership.State, h *Health, v *membership.Volume
 	if !h.volume(v.Data.ID).Suspended || oh == nil || oh.ReachAll || v.Data.Suffices(v.Whole().And(oh.Reach)) {
 		return nil, ""
 	}
-	n := best(s, h, v, o, owned, nowNs, func(*membership.Node) bool { return true })
+	n := search{avoid: o, stalled: true}.best(s, h, v, o, owned, nowNs, func(*membership.Node) bool { return true })
 	if n == nil || nowNs-p.cutOff.since(v.Data.ID, nowNs) < cutOffNs {
 		return nil, ""
 	}
@@ -277,7 +283,9 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 	if !o.Draining {
 		return nil, ""
 	}
-	may := func(n *membership.Node) bool { return !n.Draining && !cutOffBeside(h, n.ID, o.ID, nowNs) }
+	may := func(n *membership.Node) bool {
+		return !n.Draining && (!needsSAN(s, v) || !cutOffBeside(h, n.ID, o.ID, nowNs))
+	}
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return may(n) && !p.weak.shuns(n.ID, nowNs) })
 	if n == nil {
 		n = best(s, h, v, o, owned, nowNs, may)
@@ -301,7 +309,7 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 	own := sanOf(h, o.ID, nowNs)
 	return search{}.best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) &&
-			p.mayGet(h, v, n, own, nowNs)
+			p.mayGet(s, h, v, n, own, nowNs)
 	}), "that node owns fewer volumes"
 }
 
@@ -323,9 +331,13 @@ func (p *Planner) overloaded(s *membership.State, o *membership.Node, nowNs int6
 	})
 }
 
-// mayGet reports whether hosts would reach a volume on node n at least as well as on its owner,
-// whose SAN connectivity is own.
-func (p *Planner) mayGet(h *Health, v *membership.Volume, n *membership.Node, own sanView, nowNs int64) bool {
+// mayGet reports whether AoE hosts would reach a volume on node n at least as well as on its
+// owner, whose SAN connectivity is own.
+func (p *Planner) mayGet(s *membership.State, h *Health, v *membership.Volume, n *membership.Node, own sanView,
+	nowNs int64) bool {
+	if !needsSAN(s, v) {
+		return !n.Draining
+	}
 	return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && !more(own, sanOf(h, n.ID, nowNs))
 }
 
@@ -334,7 +346,7 @@ func (p *Planner) mayGet(h *Health, v *membership.Volume, n *membership.Node, ow
 func settled(h *NodeHealth, nowNs int64) bool { return h != nil && nowNs-h.TermNs >= balanceSettleNs }
 
 // best returns the eligible node other than o that satisfies ok and has the fewest volumes. It
-// prefers nodes on other machines.
+// prefers nodes on other machines, and skips those that would cut off a host.
 func best(s *membership.State, h *Health, v *membership.Volume, o *membership.Node,
 	owned map[raid.NodeID]int, nowNs int64, ok func(*membership.Node) bool) *membership.Node {
 	return search{avoid: o}.best(s, h, v, o, owned, nowNs, ok)
@@ -342,7 +354,8 @@ func best(s *membership.State, h *Health, v *membership.Volume, o *membership.No
 
 // search is a search for a volume's next owner.
 type search struct {
-	avoid *membership.Node // its machine is the last choice; may be nil
+	avoid   *membership.Node // its machine is the last choice; may be nil
+	stalled bool             // no host is served now, so none can be cut off
 }
 
 func (q search) best(s *membership.State, h *Health, v *membership.Volume, o *membership.Node,
@@ -350,7 +363,10 @@ func (q search) best(s *membership.State, h *Health, v *membership.Volume, o *me
 	var out *membership.Node
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.ID == o.ID || !ok(n) || !eligible(s, h, v, n, nowNs) { // eligible scans all shards, so it comes last
+		if n.ID == o.ID || !ok(n) || (!q.stalled && h.cutsOff(s, v, n) != "") {
+			continue
+		}
+		if !eligible(s, h, v, n, nowNs) { // eligible scans all shards, so it comes last
 			continue
 		}
 		if out == nil || cmp.Or(elsewhere(n, q.avoid)-elsewhere(out, q.avoid), owned[n.ID]-owned[out.ID],

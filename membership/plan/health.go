@@ -44,6 +44,10 @@ type NodeHealth struct {
 	Apart    bool         // it is in a room, and hears no node of the other room
 	Reach    raid.DiskSet // disks that it can use
 	ReachAll bool         // it can use every disk (shortcut for tests and small clusters)
+
+	// Controllers lists the hosts with a live NVMe controller on the node, sorted, for each volume.
+	Controllers map[raid.VolumeID][]string
+	Outdated    bool // a change of Controllers may have been missed
 }
 
 // VolumeHealth is what a volume's current or previous owner has reported to the leader.

@@ -33,6 +33,13 @@ func TestMutations(t *testing.T) {
 		"IN_USE_FIRST":    "TestVolumesInUseAreTakenOverFirst",
 		"WAVE_PENDING":    "TestRebalancingDoesNotOvershoot",
 
+		"SAN_ONLY_AOE":   "TestSANFaultsMoveOnlyAoEVolumes",
+		"PATHS_HANDOFF":  "TestHandoffsWaitForPaths",
+		"PATHS_UNKNOWN":  "TestUnknownPathsMoveNothing",
+		"PATHS_TAKEOVER": "TestTakeoversByTransport",
+		"PATHS_FOLLOW":   "TestAVolumeFollowsItsHost",
+		"PATHS_PATIENCE": "TestAVolumeFollowsItsHost",
+
 		"P10":         "TestTheRackIsTheDefaultDomain",
 		"P11":         "TestEveryPlacementSpreadsOverRacks",
 		"P11_MOVES":   "TestMigrationsCrowdNoRack",

@@ -67,6 +67,7 @@ type Planner struct {
 	cutOff      doubts // whether an owner reaches its disks
 	guesses     doubts // which port loses large frames
 	unreached   map[raid.VolumeID][]unreached
+	stranded    strandedVolumes
 	weak        weakNodes
 	rooms       roomCut
 	lost        []lostDisk
@@ -109,6 +110,7 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 		return out
 	}
 	p.weak.judge(h, nowNs)
+	p.stranded.scan(s, h, p.census.overNVMe, nowNs)
 	out = append(out, p.planRooms(s, h, nowNs)...)
 	out = append(out, p.planTakeover(s, h, nowNs)...)
 	out = append(out, p.planVoters(s, h, v, nowNs)...)

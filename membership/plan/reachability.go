@@ -68,7 +68,7 @@ func (p *Planner) otherPort(s *membership.State, h *Health, v *membership.Volume
 		return nil, ""
 	}
 	own := sanOf(h, o.ID, nowNs)
-	return best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return p.mayGet(h, v, n, own, nowNs) }),
+	return best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return p.mayGet(s, h, v, n, own, nowNs) }),
 		"large frames are lost between its owner and others, and this may be the owner's port"
 }
 
@@ -98,7 +98,7 @@ func (p *Planner) reachable(s *membership.State, h *Health, v *membership.Volume
 	}
 	own := sanOf(h, o.ID, nowNs)
 	p.noteUnreached(v, nowNs)
-	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return p.mayGet(h, v, n, own, nowNs) })
+	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return p.mayGet(s, h, v, n, own, nowNs) })
 	if n == nil {
 		again := backoff.New[int64](unreachedAgainNs, unreachedAgainMaxNs)
 		n = best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
@@ -135,7 +135,7 @@ func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]i
 	nowNs int64) (out []Decision, full bool) {
 	for i := range s.Nodes {
 		o := &s.Nodes[i]
-		if owned[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 || !outdone(s, h, o, nowNs) {
+		if p.census.onSAN[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 || !outdone(s, h, o, nowNs) {
 			continue
 		}
 		moving := 0
@@ -144,7 +144,7 @@ func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]i
 		}
 		for _, v := range s.Volumes {
 			if v.Data.Owner == o.ID && v.Handoff == 0 && (moving < takeoverVolumes || h.inUse(v)) {
-				move, wanted := p.handOff(handoffRule{choose: p.betterSAN, flaps: true}, s, h, v, owned, nowNs)
+				move, wanted := p.handOff(handoffRule{choose: p.betterSAN, flaps: true, san: true}, s, h, v, owned, nowNs)
 				out = append(out, move...)
 				moving += boolRank(wanted || p.made[epochKey("handoff", v)] != nil)
 			}

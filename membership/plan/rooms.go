@@ -80,23 +80,24 @@ func (h *Health) merits(s *membership.State, room *membership.Room, nowNs int64)
 		servable += boolRank(inBothRooms && h.CanServe(s, room, v, nowNs) && !rule.Off("ROOMS_ABLE"))
 		owned += boolRank(membership.Racks(s.Nodes).Name(v.Data.Owner) == room.Name)
 	}
-	var inService, hearsHosts bool
+	var inService, hearsHosts, connected bool
 	busy := func(p PathHealth) bool { return p.InitiatorNs != 0 && nowNs-p.InitiatorNs <= seenRecentNs }
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Rack == room.Name && !n.Witness && alive(n, h.node(n.ID), nowNs) {
 			inService = inService || !n.Draining
 			hearsHosts = hearsHosts || slices.ContainsFunc(h.node(n.ID).Paths, busy)
+			connected = connected || len(h.node(n.ID).Controllers) > 0
 		}
 	}
 	preferred := room.Name == s.Rooms.Preferred && !rule.Off("ROOMS_PREFER")
-	return []int{servable, boolRank(inService), boolRank(preferred), boolRank(hearsHosts), owned}
+	return []int{servable, boolRank(inService), boolRank(preferred), boolRank(hearsHosts), boolRank(connected), owned}
 }
 
 // CanServe reports whether a node of a room could serve a volume from the room's disks alone.
 func (h *Health) CanServe(s *membership.State, room *membership.Room, v *membership.Volume, nowNs int64) bool {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Rack != room.Name || Obstacle(h, v, n, nowNs) != "" {
+		if n.Rack != room.Name || obstacle(s, h, v, n, nowNs) != "" {
 			continue
 		}
 		reached := *room // Reach includes the other room until its connections have timed out

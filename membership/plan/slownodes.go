@@ -96,10 +96,12 @@ func (w *weakNode) relieve(v raid.VolumeID, nowNs int64) {
 	w.untilNs = nowNs + backoff.New[int64](shunMinNs, shunMaxNs).After(w.times-1)
 }
 
+const starvedText = "gets too little CPU time"
+
 // weakness returns what is wrong with a node, or "".
 func weakness(h *Health, n *NodeHealth, nowNs int64) string {
 	if n.Starved {
-		return "gets too little CPU time"
+		return starvedText
 	}
 	for path := range n.Paths {
 		if lossy(h, n, path, nowNs) {
@@ -170,13 +172,16 @@ func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
 	if w == nil || w.why == "" || nowNs < w.nextNs || beingSalvaged(v) {
 		return nil, ""
 	}
+	if w.why != starvedText && !needsSAN(s, v) {
+		return nil, ""
+	}
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		nh := h.node(n.ID)
 		if rule.Off("ALL_WEAK") {
 			return true
 		}
-		return nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) && p.mayGet(h, v, n, own, nowNs)
+		return nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) && p.mayGet(s, h, v, n, own, nowNs)
 	})
 	if n != nil {
 		w.relieve(v.Data.ID, nowNs)

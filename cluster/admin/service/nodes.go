@@ -9,7 +9,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -123,12 +122,16 @@ func (g gateway) drain(ctx context.Context, st *Status, c *membership.SetDrainin
 	return result, nil
 }
 
-// hasSuccessor reports whether another node could take over a node's volumes.
-func (st *Status) hasSuccessor(n *report.NodeStatus) bool {
-	works := func(p wire.PathReport) bool { return p.Carrier && p.MTUOK }
-	return slices.ContainsFunc(st.Cluster.Nodes, func(x report.NodeStatus) bool {
-		return x.ID != n.ID && x.State == "up" && !x.Witness && !x.Draining && slices.ContainsFunc(x.Paths, works)
-	})
+// withoutSuccessor returns those of a node's volumes that no other node could take over.
+func (st *Status) withoutSuccessor(n *report.NodeStatus) (volumes []*report.VolumeStatus) {
+	for i := range st.Cluster.Volumes {
+		v := &st.Cluster.Volumes[i]
+		succeeds := func(x report.NodeStatus) bool { return x.ID != n.ID && !x.Draining && v.MayBeOwnedBy(&x) }
+		if v.Owner == n.ID && !isStuck(v) && !slices.ContainsFunc(st.Cluster.Nodes, succeeds) {
+			volumes = append(volumes, v)
+		}
+	}
+	return volumes
 }
 
 // Undrain lets a node serve volumes again.

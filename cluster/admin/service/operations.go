@@ -230,6 +230,7 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 	op := newOperation(api.KindDrain, uint64(id), "Drain node "+n.Name)
 	op.Node = n.Name
 	stuck := st.stuckVolumes(n)
+	staying := st.withoutSuccessor(n)
 	switch left := n.Owns - len(stuck); {
 	case !n.Draining:
 		op.State = api.StateCancelled
@@ -239,7 +240,7 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 			strings.Join(stuck, ", ")
 	case left <= 0:
 		op.State = api.StateDone
-	case !st.hasSuccessor(n):
+	case len(staying) >= left:
 		op.State = api.StateBlocked
 		op.Message = fmt.Sprintf("node %s still serves %d volumes, and no other node can take them", n.Name, left)
 	default:
@@ -248,10 +249,12 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 	return op
 }
 
+func isStuck(v *report.VolumeStatus) bool { return v.Health == "suspended" || v.Health == "lost" }
+
 // stuckVolumes returns the addresses of a node's volumes that no node can serve.
 func (st *Status) stuckVolumes(n *report.NodeStatus) (addresses []string) {
 	for i := range st.Cluster.Volumes {
-		if v := &st.Cluster.Volumes[i]; v.Owner == n.ID && (v.Health == "suspended" || v.Health == "lost") {
+		if v := &st.Cluster.Volumes[i]; v.Owner == n.ID && isStuck(v) {
 			addresses = append(addresses, v.Address)
 		}
 	}

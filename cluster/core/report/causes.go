@@ -97,7 +97,7 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath strin
 	if v.Health == "degraded" {
 		return s.cutOff(v, problems)
 	}
-	if v.Health != "down" {
+	if v.Health != "down" || v.PossibleOwners != nil {
 		return ""
 	}
 	return deadPath

@@ -33,6 +33,7 @@ func Judge(w *View) *Status {
 	for i, v := range s.Volumes {
 		x := w.volume(i)
 		x.IO = volumeIO(w.Heard, w.NowNs, x.ID, w.Volumes[i].IO)
+		x.PossibleOwners = w.possibleOwners(v)
 		x.Tolerates = max(tolerates(v.Data, v.Whole().And(working)), 0)
 		if rule.Off("TOLERATES_STALE") {
 			x.Tolerates = v.Data.Layout.M

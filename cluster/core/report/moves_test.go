@@ -17,6 +17,7 @@ func movingCluster() *View {
 	w := &View{State: s, Self: 1, Leader: 1, Open: raid.NewDiskSet(1, 2, 3, 4), Volumes: make([]KnownVolume, 1)}
 	for i := range raid.DiskID(4) {
 		s.Nodes = append(s.Nodes, membership.Node{ID: raid.NodeID(i + 1), Name: fmt.Sprint("n", i+1), Held: true, Term: 1})
+		s.Nodes[i].SANPaths = 1
 		s.Disks = append(s.Disks, membership.Disk{ID: i + 1, Node: raid.NodeID(i + 1), CapacityMiB: 100 << 10, State: membership.DiskOK, Label: "/dev/sdb"})
 		if i < 3 {
 			d.Members = append(d.Members, raid.Member{Disk: i + 1, InSync: true})

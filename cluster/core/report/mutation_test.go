@@ -12,6 +12,7 @@ import (
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"SLOT_ROTATION": "TestSlotsRotateOnSeveralShelves",
+		"PATHS_STOP":    "TestOnlyReachedNodesProtectAVolume",
 
 		"P14_PROBLEM": "TestALostRackIsOneProblem",
 		"P15":         "TestWhichRacksMayFail",

@@ -124,7 +124,8 @@ func (s *Status) drainProblem(x *NodeStatus) {
 	case x.Retiring && (!x.Leaving || x.Owns == 0): // it is among the moves
 	case x.Leaving && x.Owns > 0:
 		s.add(key, "if this lasts, no other node can take them: "+
-			"start one that has a SAN interface, or undo another drain: clade drain NODE --undo",
+			"start one that has a SAN interface or NVMe/TCP paths from their hosts, "+
+			"or undo another drain: clade drain NODE --undo",
 			"node %s is leaving, and still serves %d volumes", x.Name, x.Owns)
 	case x.Leaving:
 		s.add(key, "nothing: it is removed as soon as the voters agree", "node %s is leaving", x.Name)

@@ -89,7 +89,7 @@ func downProblem(s *Status, v *VolumeStatus) {
 			"To continue without those writes: clade disk detach N, then " + v.forceCommand() +
 			", then clade disk attach N"
 	}
-	if s.Leader != 0 && !slices.ContainsFunc(s.Nodes,
+	if s.Leader != 0 && v.PossibleOwners == nil && !slices.ContainsFunc(s.Nodes,
 		func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
 		do = "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node"
 	}

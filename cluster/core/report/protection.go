@@ -50,7 +50,7 @@ func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	p.Settling = allUp && len(v.Stale) > 0 && s.allUsable(v.Stale)
 	if p.Domain != membership.DomainDisk && !rule.Off("TOLERATES_QUORUM") {
 		domains := FailureDomains(s.Status, p.Domain)
-		p.Domains = min(p.Disks, sparable(s, domains), linkMargin(s.Status, v, p.Domain))
+		p.Domains = min(p.Disks, sparable(s, v, domains), linkMargin(s.Status, v, p.Domain))
 		p.Settling = p.Settling || (allUp && p.Domains < min(p.Disks, (len(domains)-1)/2))
 	}
 	return p
@@ -77,8 +77,8 @@ func FailureDomains(s *Status, domain membership.FailureDomain) (out [][]raid.No
 }
 
 // sparable returns how many failure domains may fail, whichever they are, before the cluster has
-// no quorum, or no node that can serve volumes.
-func sparable(s *LocalStatus, domains [][]raid.NodeID) int {
+// no quorum, or no node that can serve the volume.
+func sparable(s *LocalStatus, v *VolumeStatus, domains [][]raid.NodeID) int {
 	// margin takes away the domains with the most counted nodes first.
 	margin := func(needed int, counts func(*NodeStatus) bool) (failed int) {
 		perDomain, left := make([]int, len(domains)), 0
@@ -98,7 +98,7 @@ func sparable(s *LocalStatus, domains [][]raid.NodeID) int {
 		}
 		return failed
 	}
-	least := margin(1, func(n *NodeStatus) bool { return mayServe(n, n.Paths) })
+	least := margin(1, v.MayBeOwnedBy)
 	for _, voters := range [][]raid.NodeID{s.Voters, s.FormerVoters} {
 		if len(voters) > 0 {
 			votes := func(n *NodeStatus) bool { return slices.Contains(voters, n.ID) }

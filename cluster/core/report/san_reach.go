@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/membership/plan"
 )
 
 // unreachable finds volumes that are served, but that no host can reach: the SAN drops frames to
@@ -15,6 +16,9 @@ func (w *View) unreachable(out *Status) {
 	for i := range out.Volumes {
 		v, r := &out.Volumes[i], w.ownerReport(i)
 		if r == nil || !r.Unreached || (v.Health != "healthy" && v.Health != "degraded") {
+			continue
+		}
+		if plan.Needed(w.State, w.State.Volumes[i]) != plan.AoE {
 			continue
 		}
 		if !slices.ContainsFunc(w.State.Nodes, func(x membership.Node) bool { return w.reaches(&x, v.Slot) }) {

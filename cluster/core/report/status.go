@@ -204,6 +204,9 @@ type VolumeStatus struct {
 	Attached []string     `json:"attached"`        // names of the hosts that may
 	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
 
+	// The nodes that are up and could serve its hosts; missing: those with a working SAN path.
+	PossibleOwners []raid.NodeID `json:"possible_owners,omitzero"`
+
 	Labels membership.Labels `json:"labels,omitempty"` // such as its Kubernetes claim
 
 	Domain  membership.FailureDomain `json:"domain"`            // what the shards of an extent must not share

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -38,8 +38,9 @@ type nodeStanding struct {
 	id     raid.NodeID
 	name   string
 	up     bool
-	empty  bool          // see holdsNoData
-	serves bool          // the node itself is fit to own volumes
+	empty  bool // see holdsNoData
+	serves bool // the node itself is fit to own volumes
+	offers plan.Transports
 	peers  []raid.NodeID // connected to it
 	reach  raid.DiskSet  // disks that it can use
 }
@@ -48,11 +49,18 @@ type volumeStanding struct {
 	address string
 	parent  string // address of the volume that a clone depends on, which is listed before it
 	served  bool
-	whole   raid.DiskSet // disks that are complete
-	all     raid.DiskSet // all disks of the volume
+	needs   plan.Transports
+	owners  []raid.NodeID // see VolumeStatus.PossibleOwners
+	whole   raid.DiskSet  // disks that are complete
+	all     raid.DiskSet  // all disks of the volume
 	// keeps reports whether the disks in, except those of the nodes without, have enough shards of
 	// each extent.
 	keeps func(in raid.DiskSet, without []raid.NodeID) bool
+}
+
+// reachedAt reports whether the volume's hosts could use it on a node.
+func (v *volumeStanding) reachedAt(x *nodeStanding) bool {
+	return x.serves && x.offers.Serves(v.needs) && (v.owners == nil || slices.Contains(v.owners, x.id))
 }
 
 // stopping says what would happen if some nodes stopped together.
@@ -70,7 +78,7 @@ func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
 	for i := range s.volumes {
 		v := &s.volumes[i]
 		canServe := func(x *nodeStanding) bool {
-			return x.serves && (v.keeps(v.whole.And(x.reach), ids) || rule.Off("STOP_SHARDS"))
+			return v.reachedAt(x) && (v.keeps(v.whole.And(x.reach), ids) || rule.Off("STOP_SHARDS"))
 		}
 		if v.served && !slices.ContainsFunc(rest, canServe) {
 			out.May = false
@@ -107,15 +115,14 @@ func (s *standing) toleratesLoss(ids []raid.NodeID, stays func(raid.NodeID) bool
 	if !s.voters.Majority(stays) {
 		return false
 	}
-	served := false
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		served = served || v.served
-		if v.served && !v.keeps(v.all, ids) {
+		equipped := func(x nodeStanding) bool { return stays(x.id) && x.serves && x.offers&v.needs == v.needs }
+		if v.served && (!v.keeps(v.all, ids) || !slices.ContainsFunc(s.nodes, equipped)) {
 			return false
 		}
 	}
-	return !served || slices.ContainsFunc(s.nodes, func(x nodeStanding) bool { return stays(x.id) && x.serves })
+	return true
 }
 
 // waitFor says what to wait for until the nodes that do not stay may stop.
@@ -153,6 +160,11 @@ func (s *standing) waitFor(stays func(raid.NodeID) bool) string {
 		return behind[0] + " is in sync"
 	case len(behind) > 1:
 		return fmt.Sprintf("%d volumes are in sync", len(behind))
+	}
+	for i := range s.volumes {
+		if v := &s.volumes[i]; v.served && v.needs&plan.NVMe != 0 && !slices.ContainsFunc(v.owners, stays) {
+			return "the hosts of " + v.address + " have a path to another node"
+		}
 	}
 	return "clade status says HEALTHY"
 }
@@ -287,7 +299,8 @@ func (w *View) standing(st *Status) *standing {
 		row := nodeStanding{id: x.ID, name: x.Name, up: x.State == "up"}
 		row.empty = !row.up && holdsNoData(st, x)
 		if h := w.heard(x.ID); h != nil {
-			row.serves, row.peers, row.reach = mayServe(x, h.Said.Paths), h.Said.Peers, h.Said.Reach
+			row.serves, row.peers, row.reach = !x.Witness && !x.Leaving, h.Said.Peers, h.Said.Reach
+			row.offers = plan.Offered(s.Node(x.ID), sanWorks(h.Said.Paths))
 		}
 		out.nodes = append(out.nodes, row)
 	}
@@ -298,6 +311,7 @@ func (w *View) standing(st *Status) *standing {
 		starting := x.Owner != 0 && !x.Active && mv.Data.EveryExtentKeeps(mv.Whole().And(s.Working()))
 		served := x.Served() || starting
 		out.volumes = append(out.volumes, volumeStanding{address: x.Address, served: served, whole: mv.Whole(),
+			needs: plan.Needed(s, mv), owners: x.PossibleOwners,
 			all: mv.Data.Disks(), keeps: func(in raid.DiskSet, without []raid.NodeID) bool {
 				for _, id := range without {
 					in = in.Minus(s.DisksOf(id))
@@ -309,12 +323,6 @@ func (w *View) standing(st *Status) *standing {
 		}
 	}
 	return out
-}
-
-// mayServe reports whether a node with the given SAN paths is fit to own volumes.
-func mayServe(n *NodeStatus, paths []wire.PathReport) bool {
-	works := func(p wire.PathReport) bool { return p.Carrier && p.MTUOK }
-	return !n.Witness && !n.Leaving && slices.ContainsFunc(paths, works)
 }
 
 // holdsNoData reports whether a node has disks, and all volumes are on other disks, as after a

@@ -1,0 +1,148 @@
+package plan
+
+import (
+	"strings"
+	"testing"
+
+	. "clade/membership"
+	"clade/raid"
+)
+
+// transportWorld has one node for each letter of nodes: a has a SAN, n listens, b does both, and -
+// neither. Node 1 owns the volumes. They are attached to hosts: A uses AoE, the others NVMe.
+func transportWorld(t *testing.T, nodes, hosts string, volumes int) *world {
+	w := newWorld(t, len(nodes), volumes)
+	for i, kind := range nodes {
+		if kind == 'n' || kind == 'b' {
+			w.State.Nodes[i].NVMe = "10.0.1.1:4420"
+		}
+		if kind == 'n' || kind == '-' {
+			w.State.Nodes[i].SANPaths = 0
+			w.h.Nodes[i].Paths = nil
+		}
+	}
+	for _, v := range w.State.Volumes {
+		v.Access.Restricted = true
+		for _, name := range hosts {
+			v.Access.Hosts = append(v.Access.Hosts, Host{Name: string(name), NVMeIndex: uint64(boolRank(name != 'A'))})
+		}
+	}
+	return w
+}
+
+// connect sets the hosts that have controllers on each node, as in "xy,x,".
+func (w *world) connect(paths string) {
+	for i, hosts := range strings.Split(paths, ",") {
+		w.h.Nodes[i].Controllers = map[raid.VolumeID][]string{}
+		for _, v := range w.State.Volumes {
+			w.h.Nodes[i].Controllers[v.ID()] = strings.Split(hosts, "")
+		}
+	}
+}
+
+// wantWithin checks the first decisions within some time.
+func (w *world) wantWithin(ns int64, what, want string) {
+	w.T.Helper()
+	got := ""
+	for end := w.now + ns; got == "" && w.now < end; got = w.plan() {
+		w.tell(20*ms, 1, 2, 3)
+	}
+	if got != want {
+		w.T.Errorf("%s: %q, want %q", what, got, want)
+	}
+}
+
+func TestTakeoversByTransport(t *testing.T) {
+	for name, c := range map[string]struct{ nodes, hosts, paths, want string }{
+		"no transport at all":            {"---", "Ax", "", "n2"},
+		"no SAN":                         {"nnn", "A", "", "n2"},
+		"only AoE, and no host":          {"a-a", "", "", "n3"},
+		"the only SAN is gone":           {"ann", "A", "", ""},
+		"the only listener is gone":      {"naa", "x", "", ""},
+		"a listener":                     {"nan", "x", "", "n3"},
+		"both transports":                {"bab", "Ax", "", "n3"},
+		"one of two transports":          {"b-n", "Ax", "", "n3"},
+		"the node that all hosts reach":  {"nnn", "xy", "xy,x,xy", "n3"},
+		"the host reaches no other node": {"nnn", "x", "x,,", "n2"},
+	} {
+		w := transportWorld(t, c.nodes, c.hosts, 1)
+		w.connect(c.paths)
+		w.Must(1, &NodeDead{Node: 1, Term: 1})
+		if c.want != "" {
+			c.want = "takeover v1 1->2 " + c.want
+		}
+		w.want(name, c.want)
+	}
+}
+
+func TestSANFaultsMoveOnlyAoEVolumes(t *testing.T) {
+	for name, fault := range map[string]func(*world){
+		"no carrier":    func(w *world) { w.node(1).Paths[0].Carrier = false },
+		"no beacons":    func(w *world) { w.node(1).Paths[0].BeaconNs = 0 },
+		"small frames":  func(w *world) { w.node(1).Paths[0].SmallOnly = 1 },
+		"filtered MACs": func(w *world) { w.h.Volumes = []VolumeHealth{{Vol: 1, Unreached: true}} },
+	} {
+		for hosts, want := range map[string]string{"x": "", "Ax": "handoff v1 n3"} {
+			w := transportWorld(t, "bbb", hosts, 1)
+			w.connect("x,,x")
+			fault(w)
+			w.wantWithin(5e9, name+", "+hosts, want)
+		}
+	}
+}
+
+func TestAnAttachmentMovesAVolumeToItsTransport(t *testing.T) {
+	transportWorld(t, "aan", "x", 1).want("NVMe", "handoff v1 n3")
+	transportWorld(t, "nna", "A", 1).wantWithin(1e9, "AoE", "handoff v1 n3")
+	transportWorld(t, "anb", "Ax", 1).want("both", "handoff v1 n3")
+	for _, nodes := range []string{"ann", "naa"} {
+		transportWorld(t, nodes, "Ax", 1).wantWithin(5e9, "no node has both", "")
+	}
+}
+
+func TestHandoffsWaitForPaths(t *testing.T) {
+	for _, drains := range []bool{true, false} {
+		w := transportWorld(t, "nnn", "xyz", 2-boolRank(drains)) // z never connects
+		w.State.Nodes[0].Draining = drains
+		w.connect("xy,x,y")
+		w.wantWithin(10e9, "each node lacks a host", "")
+		if why := HandoffObstacle(w.State, &w.h, w.vol(), w.State.Node(2), w.now); !strings.Contains(why, "host y") {
+			t.Errorf("an operator is told %q", why)
+		}
+		w.connect("xy,x,xy")
+		w.want("x has reconnected", "handoff v1 n3")
+	}
+}
+
+func TestAHostThatIsNotServedDoesNotBlockADrain(t *testing.T) {
+	w := transportWorld(t, "nnn", "xy", 1)
+	w.connect("x,y,x")
+	w.wantWithin(10e9, "following y would cut off x", "")
+	w.Must(1, &SetDraining{Node: 1, On: true})
+	w.want("draining", "handoff v1 n3")
+}
+
+func TestAVolumeFollowsItsHost(t *testing.T) {
+	w := transportWorld(t, "nnn", "xy", 1)
+	for range 3 {
+		w.connect("xy,y,xy")
+		w.wantWithin(200*ms, "y reaches the owner", "")
+		w.connect("x,y,xy")
+		w.wantWithin(1900*ms, "y may be connecting", "")
+	}
+	w.wantWithin(300*ms, "after 2 s", "handoff v1 n3")
+	w.own(1, 1)
+	w.wantWithin(3900*ms, "the volume has come back", "")
+	w.wantWithin(300*ms, "after 4 s", "handoff v1 n3")
+}
+
+func TestUnknownPathsMoveNothing(t *testing.T) {
+	for node := 1; node <= 2; node++ {
+		w := transportWorld(t, "nnn", "x", 1)
+		w.connect(",x,")
+		w.node(node).Outdated = true
+		w.wantWithin(5e9, "a heartbeat was lost", "")
+		w.node(node).Outdated = false
+		w.want("the report is complete", "handoff v1 n2")
+	}
+}
