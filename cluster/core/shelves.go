@@ -38,7 +38,7 @@ func (d *shelfDuty) step(nowNs int64, s *membership.State) {
 	}
 	d.nextNs = nowNs + shelfStepNs
 	for _, search := range s.Shelves.Searches {
-		if conflict, over := searchResult(search.ID, d.book.present(nowNs, 0), d.searchNs); over {
+		if conflict, over := searchResult(search.ID, d.book.present(nowNs, 0), d.searchNs); over || onlyNVMe(s) {
 			_, _ = d.out.propose(&membership.ShelfClaim{Search: search.ID, Conflict: conflict})
 		}
 	}
@@ -56,6 +56,13 @@ func (d *shelfDuty) step(nowNs int64, s *membership.State) {
 		_, _ = d.out.propose(&membership.ShelfSeek{Number: membership.PickShelf(random, s.Addresses().Watched()),
 			Auto: true})
 	}
+}
+
+// onlyNVMe reports whether the cluster serves hosts without any SAN, so that there is nowhere to
+// search. A cluster with neither transport is still waiting for its SAN.
+func onlyNVMe(s *membership.State) bool {
+	return !slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.SANPaths > 0 }) &&
+		slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return len(n.NVMe.List()) > 0 })
 }
 
 // searchResult judges a search by the heartbeats of the nodes that are up. It is over when one of

@@ -37,8 +37,11 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 	err = r.inbox.Do(ctx, func() {
 		s := r.node.State()
 		out.Joined = &mesh.Joined{Node: reply.Node, Name: s.Name, Shelf: s.Shelf, SectorCount: s.SectorCount,
-			Keys: s.Keys(), FeatureLevel: s.FeatureLevel, Further: s.Addresses().Numbers()[1:]}
+			Keys: s.Keys(), FeatureLevel: s.FeatureLevel, Further: s.Addresses().Numbers()[1:],
+			NoSAN: true, NVMe: len(r.cfg.NVMe.Listen) > 0}
 		for i := range s.Nodes {
+			out.Joined.NoSAN = out.Joined.NoSAN && s.Nodes[i].SANPaths == 0
+			out.Joined.NVMe = out.Joined.NVMe || len(s.Nodes[i].NVMe.List()) > 0
 			out.Joined.Members = append(out.Joined.Members, mesh.Peer{Node: s.Nodes[i].ID, Addr: s.Nodes[i].Addr})
 		}
 		if h.Formats != nil {

@@ -172,6 +172,7 @@ func (r *Runtime) open() error {
 	}
 	r.san, err = san.Open(san.Options{Interfaces: r.cfg.SAN, Ports: r.opt.Ports, Shelf: r.id.Shelf, SectorCount: r.id.SectorCount, Log: r.log, Errors: r.stats.sanErrors,
 		Node: uint32(r.id.Node), Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) },
+		Cluster:        r.id.Cluster,
 		SocketBytesMax: r.opt.SocketBytesMax,
 		Dropped:        func(path int) { r.node.PathDropped(clock.NearBootNs(), path) }})
 	if err != nil {

@@ -86,6 +86,9 @@ type Joined struct {
 	Keys []membership.KeyOf `json:"keys,omitempty"` // of the members; empty: the cluster does not go by them yet
 
 	FeatureLevel int `json:"feature_level,omitempty"` // 0: 10 at most
+
+	NoSAN bool `json:"no_san,omitempty"` // no member has a SAN
+	NVMe  bool `json:"nvme,omitempty"`   // a member serves NVMe/TCP
 }
 
 // RefusedError is a peer's own word on why it will not talk.

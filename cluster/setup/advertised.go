@@ -23,19 +23,27 @@ func advertiseWarnings(ctx context.Context, advertise string) []string {
 	if err != nil {
 		return []string{fmt.Sprintf("other nodes will connect to %s, but this host name cannot be resolved (%v); if it is mistyped, correct advertise in %s before the node starts", advertise, err, datadir.ConfigFile)}
 	}
+	if !isForeign(found...) {
+		return nil
+	}
+	return []string{fmt.Sprintf("other nodes will connect to %s, which is not an address of this machine; "+
+		"unless it is forwarded here, correct advertise in %s before the node starts", advertise, datadir.ConfigFile)}
+}
+
+// isForeign reports whether this machine is known to have none of the addresses.
+func isForeign(addresses ...netip.Addr) bool {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
-		return nil
+		return false
 	}
 	for _, a := range own {
 		if p, err := netip.ParsePrefix(a.String()); err == nil {
-			for _, f := range found {
+			for _, f := range addresses {
 				if f.Unmap() == p.Addr().Unmap() || f.IsLoopback() {
-					return nil
+					return false
 				}
 			}
 		}
 	}
-	return []string{fmt.Sprintf("other nodes will connect to %s, which is not an address of this machine; "+
-		"unless it is forwarded here, correct advertise in %s before the node starts", advertise, datadir.ConfigFile)}
+	return true
 }

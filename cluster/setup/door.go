@@ -40,12 +40,16 @@ type door struct {
 
 // newDoor returns the door at a member's address, or the one that a token names.
 func newDoor(t mesh.Transport, dir, addr string) (*door, error) {
-	addr = config.WithPort(addr)
 	keys, err := keyring.New(dir)
 	if err != nil {
 		return nil, err
 	}
-	d := &door{Caller: mesh.Caller{Transport: t, Key: keys.Own()}, addr: addr}
+	return doorAt(mesh.Caller{Transport: t, Key: keys.Own()}, addr)
+}
+
+func doorAt(caller mesh.Caller, addr string) (*door, error) {
+	addr = config.WithPort(addr)
+	d := &door{Caller: caller, addr: addr}
 	if !secure.IsToken(addr) {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			return nil, refusal.New("write host:port, as in 10.0.0.1:7770, "+

@@ -94,7 +94,10 @@ func Init(opt InitOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	warnings := append(sanWarnings(mtus, opt.Witness), requestSizeWarnings(mtus, opt.SectorCount)...)
+	warnings := transportWarnings(&cfg, mtus, opt.Witness, nil)
+	if !forgoesSAN(&cfg, mtus) {
+		warnings = append(warnings, requestSizeWarnings(mtus, opt.SectorCount)...)
+	}
 	opt.SectorCount = cmp.Or(opt.SectorCount, sectorsFor(mtus))
 	swap := swappedHere(&cfg)
 	if err := checkMTUs(mtus, cfg.SAN, opt.SectorCount, swap); err != nil {
@@ -256,14 +259,6 @@ func sanMTUs(san []string, given []int) ([]int, error) {
 	return out, nil
 }
 
-// sanWarnings warns about a node without a SAN interface. That may be intended, but usually --san was forgotten.
-func sanWarnings(mtus []int, witness bool) []string {
-	if len(mtus) > 0 || witness {
-		return []string{}
-	}
-	return []string{"without a SAN interface this node can serve no volume: give --san, or name one in san of its config.toml later"}
-}
-
 // sectorsFor returns the number of sectors per request that all these interfaces can carry.
 func sectorsFor(mtus []int) uint8 {
 	if len(mtus) == 0 {
@@ -411,7 +406,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Prepared{Disks: []diskformat.Added{}, Warnings: append(sanWarnings(mtus, opt.Witness), advertiseWarnings(ctx, cfg.Advertise)...)}
+	out := &Prepared{Disks: []diskformat.Added{}, Warnings: advertiseWarnings(ctx, cfg.Advertise)}
 	door, err := newDoor(opt.Transport, opt.Dir, opt.Addr)
 	if err != nil {
 		return nil, err
@@ -421,6 +416,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
+	out.Warnings = append(transportWarnings(&cfg, mtus, opt.Witness, w.Joined), out.Warnings...)
 	if opt.Rack != "" && !membership.CapRacks.At(w.Feature) { // that node would ignore the rack
 		return nil, refusal.New("join without --rack, and name it after clade upgrade finish: clade node set",
 			"the node at %s runs a release that knows no racks", door.addr)
@@ -435,7 +431,7 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("the wall clock there differs by %s: set both by NTP", d.Round(time.Millisecond)))
 	}
 	for _, path := range opt.Disks {
-		if err := ownuse.RefuseDisk(path, append(w.Joined.Further, w.Joined.Shelf)...); err != nil {
+		if err := ownuse.RefuseDisk(path, w.Cluster, append(w.Joined.Further, w.Joined.Shelf)...); err != nil {
 			return nil, err
 		}
 	}

@@ -86,7 +86,7 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (diskformat.Added, erro
 	if err := m.opt.Inbox.Do(ctx, func() { shelves = m.opt.Node.State().Addresses().Numbers() }); err != nil {
 		return diskformat.Added{}, err
 	}
-	if err := ownuse.RefuseDisk(path, append(shelves, m.opt.ID.Shelf)...); err != nil {
+	if err := ownuse.RefuseDisk(path, m.opt.ID.Cluster, append(shelves, m.opt.ID.Shelf)...); err != nil {
 		return diskformat.Added{}, err
 	}
 	// A path that is already in use would fail at its lock, with a message that explains nothing.

@@ -25,7 +25,11 @@ func lookAtHost(h ownuse.Host, shelves []uint16) *hostUse {
 // problems reports use that stands still while this node serves the volumes. paths are the node's own.
 func (u *hostUse) problems(paths []report.LocalPath) (out []report.Problem) {
 	if len(u.swaps) > 0 {
-		out = append(out, report.Problem{Key: "own-swap", Do: "swapoff /dev/etherd/" + strings.Join(u.swaps, " /dev/etherd/"),
+		do := "swapoff"
+		for _, volume := range u.swaps {
+			do += " " + ownuse.Device(volume)
+		}
+		out = append(out, report.Problem{Key: "own-swap", Do: do,
 			What: fmt.Sprintf("the host of this node swaps to %s: this node can deadlock when memory runs short",
 				strings.Join(u.swaps, ", "))})
 	}

@@ -30,6 +30,7 @@ type Options struct {
 	Interfaces  []string    // as configured, one per path
 	Ports       []link.Port // replaces them, for tests and labs
 	Node        uint32      // its id: other nodes of the machine may use the same interfaces
+	Cluster     membership.UUID
 	Shelf       uint16
 	SectorCount uint8
 	Log         *slog.Logger
@@ -226,7 +227,7 @@ func (s *SAN) Watch(put func(any) bool) (look, glance func()) {
 	looks := 0
 	return func() {
 		if looks%lookAtHostEvery == 0 {
-			s.use.Store(lookAtHost(ownuse.Host{}, s.addresses.Load().Numbers()))
+			s.use.Store(lookAtHost(ownuse.Host{Cluster: s.opt.Cluster}, s.addresses.Load().Numbers()))
 		}
 		looks++
 		for i, p := range s.paths {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"clade/cluster/core/nvme/target"
 )
 
 const (
@@ -95,8 +97,11 @@ func isDisk(name string) bool {
 	return false
 }
 
-// isVolume reports whether a device is the loop device of a connected Clade volume.
+// isVolume reports whether a device is a connected Clade volume: an NVMe or a loop device.
 func (s System) isVolume(drive string) bool {
+	if strings.HasPrefix(s.attribute(drive, "device/subsysnqn"), target.NQNPrefix) {
+		return true
+	}
 	file, limit := s.attribute(drive, "loop/backing_file"), s.attribute(drive, "loop/sizelimit")
 	return strings.HasPrefix(filepath.Base(file), "clade-") && strings.TrimSpace(limit) != "0"
 }

@@ -61,6 +61,8 @@ type Options struct {
 	// Signals are passed on: the first as SIGTERM, which ends the worker gracefully, a second one as SIGINT, which does so at
 	// once. The guardian then exits as the worker did.
 	Signals <-chan os.Signal
+
+	Unprivileged bool // the node is meant to run without capabilities, so First may fail
 }
 
 // Guard runs a worker until it ends and returns the code to exit with. Whenever the worker has ended, the guardian proves the
@@ -68,7 +70,7 @@ type Options struct {
 // disks' connections. A guardian that dies leaves its worker running; the next death then costs time and nothing else.
 func Guard(opt Options) (int, error) {
 	if opt.First {
-		goFirst(opt.Log)
+		goFirst(opt.Log, opt.Unprivileged)
 	}
 	pause := restartMin
 	for first := true; ; first = false {

@@ -1,6 +1,7 @@
 package guardian
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,12 +21,17 @@ const highNice = -10
 
 // goFirst raises the priority of this process and its future children, and logs what the system does not permit. On an overloaded host, a process
 // that waits for half a second loses its lease. Threads with a higher priority keep it.
-func goFirst(log *slog.Logger) {
+func goFirst(log *slog.Logger, unprivileged bool) {
 	err := RaisePriority()
 	if err == nil {
 		return
 	}
-	log.Warn("this node cannot raise its priority, so it may lose its lease when the host is busy", "err", err,
+	level := slog.LevelWarn
+	if unprivileged {
+		level = slog.LevelInfo
+	}
+	log.Log(context.Background(), level,
+		"this node cannot raise its priority, so it may lose its lease when the host is busy", "err", err,
 		"hint", "grant CAP_SYS_NICE or LimitNICE=-10, or set priority to "+config.PriorityAsStarted+" in config.toml")
 }
 

@@ -13,13 +13,15 @@ import (
 	"slices"
 	"strings"
 
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/refusal"
 )
 
 // Host is a machine whose system directories are below Root.
 type Host struct {
-	Root   string
-	number func(path string) string // instead of deviceOf; for tests
+	Root    string
+	Cluster [16]byte                 // its NVMe devices count like the volumes of the given shelves
+	number  func(path string) string // instead of deviceOf; for tests
 }
 
 // Volume is a volume that the host's AoE driver has found.
@@ -43,8 +45,10 @@ func (h Host) Volumes(shelves ...uint16) (out []Volume) {
 }
 
 // RefuseDisk refuses a disk of a node, or a file that is to be one, on a volume of the node's own
-// shelves.
-func RefuseDisk(path string, shelves ...uint16) error { return Host{}.refuseDisk(path, shelves...) }
+// cluster.
+func RefuseDisk(path string, cluster [16]byte, shelves ...uint16) error {
+	return Host{Cluster: cluster}.refuseDisk(path, shelves...)
+}
 
 func (h Host) refuseDisk(path string, shelves ...uint16) error {
 	at := path
@@ -126,6 +130,10 @@ func (h Host) under(path string, shelves ...uint16) string {
 	if _, err := os.Stat(filepath.Join(real, "partition")); err == nil {
 		real = filepath.Dir(real)
 	}
+	nqn, _ := os.ReadFile(filepath.Join(real, "device/subsysnqn")) // only NVMe devices have it
+	if strings.HasPrefix(string(nqn), fmt.Sprintf("%s%x:", target.NQNPrefix, h.Cluster)) {
+		return filepath.Base(real)
+	}
 	parts, _ := filepath.Glob(filepath.Join(real, "slaves", "*")) // the pattern is good
 	for _, p := range parts {
 		if v := h.under(strings.TrimPrefix(p, filepath.Clean(h.Root)), shelves...); v != "" {
@@ -133,6 +141,14 @@ func (h Host) under(path string, shelves ...uint16) string {
 		}
 	}
 	return ""
+}
+
+// Device returns the path of a volume that Under has found.
+func Device(volume string) string {
+	if strings.HasPrefix(volume, "nvme") {
+		return "/dev/" + volume
+	}
+	return "/dev/etherd/" + volume
 }
 
 // Swaps returns the volumes of the given shelves to which the host swaps.

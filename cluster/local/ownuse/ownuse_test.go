@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/refusal"
 )
 
@@ -73,5 +74,24 @@ func TestUnder(t *testing.T) {
 	}
 	if got := h.Volumes(3, 7); fmt.Sprint(got) != "[{e7.2 [san0 san1]}]" {
 		t.Errorf("volumes %v", got)
+	}
+}
+
+func TestOwnNVMeDevices(t *testing.T) {
+	const subsystem = "/sys/devices/virtual/nvme-subsystem/nvme-subsys1"
+	own := [16]byte{1}
+	h := tree(t, map[string]string{
+		"/sys/dev/block/259:2":                     "-> ../../.." + subsystem + "/nvme1n1/nvme1n1p1",
+		subsystem + "/nvme1n1/nvme1n1p1/partition": "1",
+		subsystem + "/nvme1n1/device":              "-> ..",
+		subsystem + "/subsysnqn":                   target.NQN(own, &target.Volume{ID: 3}, &target.Attachment{}),
+	})
+	h.number = func(string) string { return "259:2" }
+	if got := h.Under("/", 7); got != "" {
+		t.Errorf("%q belongs to another cluster", got)
+	}
+	h.Cluster = own
+	if got := Device(h.Under("/", 7)); got != "/dev/nvme1n1" {
+		t.Errorf("on %q, want /dev/nvme1n1", got)
 	}
 }

@@ -160,8 +160,11 @@ func (m *remains) setUp(opt *Options, was config.Config) {
 	if now.Listen != "" || now.Advertise != "" {
 		was.Listen, was.Advertise = now.Listen, now.Advertise
 	}
-	if len(now.SAN) > 0 {
+	if now.SAN != nil { // empty: none
 		was.SAN = now.SAN
+	}
+	if len(now.NVMe.Listen) > 0 {
+		was.NVMe = now.NVMe
 	}
 	if now.Admin != (config.Admin{}) {
 		was.Admin = now.Admin

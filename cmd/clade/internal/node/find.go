@@ -3,6 +3,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
@@ -45,15 +47,20 @@ func (f *nodeFlags) asks(cmd *cobra.Command) bool {
 // find fills in the flags that were left out, shows them, and returns an error unless the user agrees. member is the address of a node of
 // the cluster to join; empty: this node founds a cluster, with the shelf number *shelf.
 func (f *nodeFlags) find(cmd *cobra.Command, member string, cluster string, shelf *uint) error {
-	member, _, _ = strings.Cut(member, "/") // a token goes on with secrets
 	fmt.Fprintln(cmd.ErrOrStderr(), "looking at this machine's networks and disks ...")
+	if member != "" && !cmd.Flags().Changed("san") && servesOnlyNVMe(cmd.Context(), member) {
+		f.transports.san = []string{noSAN}
+	}
+	member, _, _ = strings.Cut(member, "/") // a token goes on with secrets
 	var have findings
 	var err error
 	if have.nics, err = machine.NICs(); err != nil {
 		return err
 	}
-	if err := machine.Listen(cmd.Context(), have.nics); err != nil {
-		return err
+	if !f.transports.withoutSAN() {
+		if err := machine.Listen(cmd.Context(), have.nics); err != nil {
+			return err
+		}
 	}
 	if !f.witness {
 		if have.disks, err = drives.List(); err != nil {
@@ -69,6 +76,14 @@ func (f *nodeFlags) find(cmd *cobra.Command, member string, cluster string, shel
 		return cli.Confirm(cmd, false, "The disks will be formatted.")
 	}
 	return cli.Confirm(cmd, false, "")
+}
+
+// servesOnlyNVMe asks the cluster of a token. If that fails, the join itself reports why.
+func servesOnlyNVMe(ctx context.Context, token string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	cluster, err := setup.Describe(ctx, token)
+	return err == nil && cluster.NoSAN && cluster.NVMe
 }
 
 // choose fills in the flags that were left out and returns the screen that shows all of them.
@@ -95,6 +110,9 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 	line("node", "--node", "%s", f.node)
 
 	san, otherSAN := machine.ChooseSAN(have.nics)
+	if f.transports.withoutSAN() {
+		san = nil
+	}
 	address, otherAddrs := machine.ChooseAddress(have.nics, san)
 	if near := nearest(member); near.IsValid() {
 		address, otherAddrs = near, nil
@@ -107,9 +125,9 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 	line("address", "--advertise", "%s", f.advertise)
 	also("--advertise", cli.Texts(otherAddrs, func(a netip.Addr) string { return net.JoinHostPort(a.String(), config.ClusterPort) }))
 
-	if !cmd.Flags().Changed("san") && !f.witness {
+	if !cmd.Flags().Changed("san") && !f.transports.withoutSAN() && !f.witness {
 		for _, n := range san {
-			f.san = append(f.san, n.Name)
+			f.transports.san = append(f.transports.san, n.Name)
 			line("SAN", "--san", "%s", n.Say())
 		}
 		also("--san", cli.Texts(otherSAN, func(n machine.NIC) string { return n.Name }))
@@ -119,7 +137,13 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 			line("", "", "set MTU 9000 on the switch and here: ip link set %s mtu 9000", san[small].Name)
 		}
 	} else if !f.witness {
-		line("SAN", "--san", "%s", strings.Join(f.san, ", "))
+		line("SAN", "--san", "%s", strings.Join(f.transports.san, ", "))
+	}
+	if f.transports.withoutSAN() && !f.witness && !cmd.Flags().Changed("nvme") {
+		f.transports.nvme = []string{netip.AddrPortFrom(address, config.NVMePort).String()}
+	}
+	if len(f.transports.nvme) > 0 {
+		line("NVMe/TCP", "--nvme", "%s", strings.Join(f.transports.nvme, ", "))
 	}
 	f.chooseDisks(cmd, have.disks, line)
 	if member == "" && slices.ContainsFunc(have.nics, func(n machine.NIC) bool { return len(n.Paths) > 0 }) {

@@ -28,7 +28,8 @@ import (
 // recoverFlags are those of clade recover.
 type recoverFlags struct {
 	dir, node, listen, advertise, with, token, confirm, state string
-	san, disks, accept                                        []string
+	transports                                                transportFlags
+	disks, accept                                             []string
 	witness, plan, json                                       bool
 	wait                                                      time.Duration
 }
@@ -43,8 +44,8 @@ func NewRecoverCommand() *cobra.Command {
 
 Every disk holds a backup of the cluster metadata. So one remaining data directory, or
 the disks alone, are enough, on the old machines or on new ones. Volumes keep
-their addresses, data, serial numbers, MACs and reservations: initiators see a long
-stall.
+their addresses, data, serial numbers, MACs and reservations: AoE hosts see a long
+stall. NVMe/TCP hosts must connect again.
 
 Stop clade on all old nodes first. Run 'clade recover' on one machine, and 'clade
 recover --with HOST:PORT' on each other machine that has disks of the cluster. The
@@ -71,7 +72,8 @@ first one shows what would be lost, and asks before it changes anything.`,
 	fl.StringVar(&f.advertise, "advertise", "",
 		"cluster address that other nodes connect to, host:port (default: its previous address)")
 	fl.StringVar(&f.listen, "listen", "", "cluster address to listen on (default: --advertise)")
-	fl.StringSliceVar(&f.san, "san", nil, "SAN interface (default: its previous interfaces)")
+	f.transports.add(fl, "SAN interface, or none (default: its previous interfaces)",
+		"address to serve NVMe/TCP on (default: its previous addresses)")
 	fl.BoolVar(&f.witness, "witness", false, "a node that only votes, without disks and volumes")
 	return cmd
 }
@@ -81,7 +83,10 @@ func (f *recoverFlags) options() (recovery.Options, error) {
 		f.state = "/dev/stdin"
 	}
 	opt := recovery.Options{State: f.state, Witness: f.witness,
-		Config: config.Config{Node: f.node, Listen: f.listen, Advertise: f.advertise, SAN: f.san}}
+		Config: config.Config{Node: f.node, Listen: f.listen, Advertise: f.advertise}}
+	if err := f.transports.apply(&opt.Config); err != nil {
+		return opt, err
+	}
 	if f.listen == "" {
 		opt.Config.Listen = f.advertise
 	}

@@ -32,7 +32,7 @@ type serveFlags struct {
 	logLevel, logFormat        string
 	admin                      adminFlags
 	listen, advertise          string
-	san                        []string
+	transports                 transportFlags
 }
 
 // NewServeCommand returns 'clade serve'.
@@ -70,7 +70,7 @@ SIGHUP, so it outlives the terminal from which it was started.`,
 	fl.BoolVar(&f.restart, "restart", false, "start the worker again when it dies")
 	fl.StringVar(&f.listen, "listen", "", "override listen in config.toml")
 	fl.StringVar(&f.advertise, "advertise", "", "override advertise in config.toml")
-	fl.StringSliceVar(&f.san, "san", nil, "override san in config.toml")
+	f.transports.add(fl, "override san in config.toml", "override the nvme section of config.toml")
 	fl.StringVar(&f.logLevel, "log-level", "", "override log.level in config.toml: debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "", "override log.format in config.toml: text or json")
 	f.admin.add(fl, true)
@@ -104,8 +104,8 @@ func (f *serveFlags) config() (config.Config, error) {
 	set(&c.Log.Format, f.logFormat)
 	f.admin.apply(&c.Admin)
 	c.FindMachine()
-	if len(f.san) > 0 {
-		c.SAN = f.san
+	if err := f.transports.apply(&c); err != nil {
+		return c, err
 	}
 	if err := c.Validate(); err != nil {
 		return c, cli.Fail(cli.Usage, "Correct "+f.dir+"/config.toml, or the flags.", "%w", err)
@@ -161,7 +161,8 @@ func (f *serveFlags) runGuardian(cmd *cobra.Command) error {
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
 	code, err := guardian.Guard(guardian.Options{Dir: f.dir, Command: append([]string{self, "serve", "--worker"}, f.workerArgs()...),
-		Restart: f.restart, First: c.Priority == config.PriorityHigh, Log: log.With("role", "guardian"), Signals: signals})
+		Unprivileged: len(c.SAN) == 0 && os.Geteuid() != 0,
+		Restart:      f.restart, First: c.Priority == config.PriorityHigh, Log: log.With("role", "guardian"), Signals: signals})
 	if err != nil {
 		return err
 	}
@@ -200,7 +201,9 @@ func (f *serveFlags) workerArgs() []string {
 	add("--advertise", f.advertise)
 	add("--log-level", f.logLevel)
 	add("--log-format", f.logFormat)
-	add("--san", strings.Join(f.san, ","))
+	add("--san", strings.Join(f.transports.san, ","))
+	add("--nvme", strings.Join(f.transports.nvme, ","))
+	add("--nvme-advertise", strings.Join(f.transports.nvmeAdvertise, ","))
 	args = append(args, f.admin.args()...)
 	if f.volatileCache {
 		args = append(args, "--volatile-cache")

@@ -48,7 +48,7 @@ func standsAlone(dir string) error {
 	}
 	var known front.KnownClients
 	_ = datadir.ReadJSON(filepath.Join(dir, datadir.ClientsFile), &known) // it may be missing
-	if v := (ownuse.Host{}).Under(dir, append(known.FurtherShelves, id.Shelf)...); v != "" {
+	if v := (ownuse.Host{Cluster: id.Cluster}).Under(dir, append(known.FurtherShelves, id.Shelf)...); v != "" {
 		return cli.Fail(cli.Refused, "Move the directory to a local disk, and name it with --dir.",
 			"%s is stored on %s, a volume of this node's own cluster", dir, v)
 	}

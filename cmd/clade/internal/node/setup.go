@@ -29,12 +29,16 @@ import (
 // joinAgain is how long 'clade join --serve' waits for a member that did not answer.
 const joinAgain = time.Second
 
+// strictAdvice is for clusters without a SAN, most of which run in clouds.
+const strictAdvice = "if its machines can be paused, as in a cloud, create volumes with --strict"
+
 // nodeFlags are what init and join ask of a new node.
 type nodeFlags struct {
 	dir, node, listen, advertise string
 	machine, rack                string
 	admin                        adminFlags
-	san, disks, destroy          []string
+	transports                   transportFlags
+	disks, destroy               []string
 	diskSize, class              string
 	diskBytes                    uint64 // what diskSize says
 	witness, force, json, serve  bool
@@ -50,7 +54,8 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.rack, "rack", "", "rack of this machine: any group of machines that can fail together")
 	fl.StringVar(&f.listen, "listen", "", "cluster address to listen on (default: --advertise)")
 	fl.StringVar(&f.advertise, "advertise", "", "cluster address that other nodes connect to, host:port")
-	fl.StringSliceVar(&f.san, "san", nil, "SAN interface: a name, its MAC, or an IP prefix on it (repeat for several paths)")
+	f.transports.add(fl, "SAN interface: a name, its MAC, or an IP prefix on it (repeat for several paths); or none",
+		"address to serve NVMe/TCP on, as in 10.0.1.11:4420 (repeat for several; default: off)")
 	fl.StringSliceVar(&f.disks, "disk", nil, "block device or file to format as a disk (repeat for several)")
 	fl.StringVar(&f.diskSize, "disk-size", "", "create missing disk files with this size, as in 10GiB")
 	f.admin.add(fl, false)
@@ -75,8 +80,12 @@ func trimmed(list []string) (out []string) {
 
 // config turns the flags into a configuration.
 func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
-	f.san, f.disks = trimmed(f.san), trimmed(f.disks)
-	c := config.Config{Node: f.node, Machine: cmp.Or(f.machine, os.Getenv(config.MachineVariable)), Listen: f.listen, Advertise: f.advertise, SAN: f.san}
+	f.disks = trimmed(f.disks)
+	c := config.Config{Node: f.node, Machine: cmp.Or(f.machine, os.Getenv(config.MachineVariable)),
+		Listen: f.listen, Advertise: f.advertise}
+	if err := f.transports.apply(&c); err != nil {
+		return c, err
+	}
 	c.FindMachine()
 	f.admin.apply(&c.Admin)
 	if c.Listen == "" {
@@ -125,11 +134,14 @@ init prepares the data directory, from which 'clade serve --dir DIR' runs the no
 --sectors 16 (8 KiB) needs an MTU of at least 8228 on the SAN interfaces of all nodes;
 --sectors 2 works with an MTU of 1500. To change that later, see 'clade jumbo-frames'.
 
+With --san none and --nvme, hosts use only NVMe/TCP, and the node needs no privileges.
+
 With --serve, init also runs the node. A container can use this command at every
 start: if the directory is already prepared, the command only runs the node.`,
 		Example: `  clade init
   clade init --dir /var/lib/clade --cluster lab --shelf 7 --node n1 \
-        --advertise 10.0.0.1:7770 --san eth1 --disk /dev/sdb`,
+        --advertise 10.0.0.1:7770 --san eth1 --disk /dev/sdb
+  clade init --san none --nvme 10.0.1.11:4420`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if shelf > 0xFFFF {
@@ -154,6 +166,9 @@ start: if the directory is already prepared, the command only runs the node.`,
 					Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class)})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
+				}
+				if len(cfg.SAN) == 0 && len(cfg.NVMe.Listen) > 0 {
+					return f.print(cmd, out, "cluster "+name+" is created, for NVMe/TCP hosts only\n"+strictAdvice)
 				}
 				return f.print(cmd, out, fmt.Sprintf("cluster %s is created: shelf %d, requests of up to %d sectors",
 					name, shelf, out.Identity.SectorCount))
@@ -181,7 +196,8 @@ Until the cluster has its first volume, the cluster address of any member is eno
 If TOKEN is -, the token is read from standard input, so that 'ps' never shows it.
 
 In a terminal and without --advertise, the command detects the SAN interface, the
-cluster address and empty disks, and asks for confirmation.
+cluster address and empty disks, and asks for confirmation. In a cluster without a SAN,
+it proposes an address for --nvme instead of an interface.
 
 join prepares the data directory, from which 'clade serve --dir DIR' runs the node.
 It is safe to run the command again after a failure.
@@ -199,8 +215,7 @@ only runs the node.`,
 			if err != nil {
 				return err
 			}
-			member, _, _ := strings.Cut(token, "/")
-			find := func() error { return f.find(cmd, member, "", nil) }
+			find := func() error { return f.find(cmd, token, "", nil) }
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := f.join(cmd, setup.JoinOptions{Dir: f.dir, Addr: token, Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes,
 					Force: f.force, Destroy: f.destroy, Class: membership.DiskClass(f.class),
@@ -257,7 +272,7 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	if !f.serve {
 		return nil
 	}
-	s := serveFlags{dir: f.dir, listen: f.listen, advertise: f.advertise, san: f.san, admin: f.admin}
+	s := serveFlags{dir: f.dir, listen: f.listen, advertise: f.advertise, transports: f.transports, admin: f.admin}
 	return s.become()
 }
 
