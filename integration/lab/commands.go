@@ -2,6 +2,7 @@ package lab
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 )
 
@@ -38,8 +39,14 @@ func (l *Lab) memberFlags(i int, disks []string) []string {
 	for p := range l.Spec.SANPaths {
 		args = append(args, "--san", sanNIC(p))
 	}
+	if l.Spec.NoSAN {
+		args = append(args, "--san", "none")
+	}
 	if n.Witness {
 		return append(args, "--witness")
+	}
+	if l.Spec.NVMe {
+		args = append(args, "--nvme", l.nvmeAddr(i).String())
 	}
 	for _, d := range disks {
 		args = append(args, "--disk", d)
@@ -89,6 +96,15 @@ func (l *Lab) classArgs(via string) (commands [][]string) {
 func (l *Lab) volumeArgs(via string, slot int) []string {
 	return append([]string{"volume", "create", "--slot", strconv.Itoa(slot), "--size", fmt.Sprintf("%dB", l.Spec.SizeBytes),
 		"--layout", l.Spec.Layout, "--no-wait"}, l.via(via)...)
+}
+
+func (l *Lab) hostArgs(name string, identity []string) []string {
+	return slices.Concat([]string{"host", "add", name}, identity, l.via(l.Nodes[0].Name))
+}
+
+func (l *Lab) attachArgs(slot uint8, host string) []string {
+	volume := fmt.Sprintf("e%d.%d", l.Spec.Shelf, slot)
+	return append([]string{"volume", "attach", volume, host}, l.via(l.Nodes[0].Name)...)
 }
 
 func (l *Lab) drainArgs(via, node string, undo bool) []string {

@@ -14,7 +14,7 @@ import (
 func TestDisksThatFail(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
-	l := newLab(t, Spec{Nodes: 3, DiskFaults: true, SmallFS: 512 * mib, VolatileCache: true})
+	l := newLab(t, Spec{Nodes: 3, DiskFaults: true, Hardware: Hardware{SmallFS: 512 * mib}, VolatileCache: true})
 	h := openHost(t, l)
 	v := startLoad(t, h, l, 1, nil)
 	for _, c := range []struct {

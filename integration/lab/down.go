@@ -34,7 +34,7 @@ func (l *Lab) Down() error {
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("lab %s is not down: try again: clade lab down --name %s: %w", l.Spec.Name, l.Spec.Name, err)
 	}
-	for _, name := range []string{stateFileName, stateFileName + ".new"} {
+	for _, name := range []string{stateFileName, stateFileName + ".new", hostKeyFile} {
 		if err := os.Remove(l.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("lab: %w", err)
 		}

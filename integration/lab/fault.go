@@ -27,13 +27,15 @@ const (
 	FaultMuteSAN          Fault = "mute-san"           // it hears everything on the SAN, but cannot be heard; the carrier stays
 	FaultMuteCluster      Fault = "mute-cluster"       // the same on the cluster network
 	FaultSmallFrames      Fault = "small-frames"       // its switch ports on the SAN lose large frames, and carry small ones
+	FaultCutHosts         Fault = "cut-hosts"          // pulls its cable to the NVMe hosts
 	FaultHeal             Fault = "heal"               // takes all cuts back
 )
 
 // Faults lists all faults.
 func Faults() []Fault {
 	return []Fault{FaultKill, FaultKillAll, FaultStop, FaultCont, FaultRestart, FaultPowerLoss, FaultCutSAN, FaultCutCluster,
-		FaultCutSANOneway, FaultCutClusterOneway, FaultMuteSAN, FaultMuteCluster, FaultSmallFrames, FaultHeal}
+		FaultCutSANOneway, FaultCutClusterOneway, FaultMuteSAN, FaultMuteCluster, FaultSmallFrames, FaultCutHosts,
+		FaultHeal}
 }
 
 // AllNodes stands for every node of a lab.
@@ -43,6 +45,13 @@ const AllNodes = "all"
 func (l *Lab) Do(f Fault, node string) error {
 	if !slices.Contains(Faults(), f) {
 		return &UsageError{fmt.Errorf("lab: no fault %q: there are %v", f, Faults())}
+	}
+	if f == FaultCutHosts && !l.Spec.NVMe {
+		return &UsageError{fmt.Errorf("lab: %s needs a lab with --nvme; for AoE hosts, use %s", f, FaultCutSAN)}
+	}
+	onSAN := []Fault{FaultCutSAN, FaultCutSANOneway, FaultMuteSAN, FaultSmallFrames}
+	if l.Spec.NoSAN && slices.Contains(onSAN, f) {
+		return &UsageError{fmt.Errorf("lab: %s needs a SAN; for NVMe hosts, use %s", f, FaultCutHosts)}
 	}
 	hit, err := named(l.Nodes, node)
 	if err != nil {
@@ -109,8 +118,11 @@ func (l *Lab) doOne(f Fault, i int, node string) error {
 		return l.eachCable(i, false, true, muteCable)
 	case FaultSmallFrames:
 		return l.eachCable(i, true, false, l.narrowCable)
+	case FaultCutHosts:
+		return l.routerCable(i, cutCable)
 	case FaultHeal:
-		return errors.Join(l.eachCable(i, true, true, healCable), l.eachCable(i, true, true, l.Spec.limitLink))
+		return errors.Join(l.eachCable(i, true, true, healCable), l.eachCable(i, true, true, l.Spec.limitLink),
+			l.routerCable(i, healCable), l.routerCable(i, l.Spec.limitLink))
 	}
 	panic(fmt.Sprintf("lab: fault %q is listed but not done", f))
 }

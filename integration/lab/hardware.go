@@ -21,6 +21,8 @@ type Hardware struct {
 	LinkRate BitRate `json:"link_bits_per_second,omitempty"`
 	// LinkQueueBytes is the queue at each end of a link with a rate; default: 1000 full frames.
 	LinkQueueBytes uint64 `json:"link_queue_bytes,omitempty"`
+	// SmallFS is the size of a file system in memory for the last storage node's files; 0: none.
+	SmallFS int64 `json:"small_fs"`
 	// Privileged leaves the nodes all capabilities. By default they have those of the packaged
 	// unit, and the socket buffers of Debian 12.
 	Privileged bool `json:"privileged,omitempty"`

@@ -104,6 +104,9 @@ func removeNamespace(name string) error {
 // namespaces returns the names of all namespaces of the lab.
 func (l *Lab) namespaces() []string {
 	out := []string{l.SANNamespace(), l.clusterNamespace(), l.InitiatorNamespace()}
+	if l.Spec.NVMe {
+		out = append(out, l.RouterNamespace())
+	}
 	for i := range l.Nodes {
 		if l.Nodes[i].Nth == 0 {
 			out = append(out, l.nodeNamespace(i))

@@ -79,6 +79,9 @@ func (l *Lab) buildNetwork() error {
 	if err := l.plugSAN(san, l.InitiatorNamespace(), "ini"); err != nil {
 		return err
 	}
+	if err := l.buildRouter(); err != nil {
+		return err
+	}
 	for i := range l.Nodes {
 		if l.Nodes[i].Nth > 0 {
 			continue
@@ -87,6 +90,9 @@ func (l *Lab) buildNetwork() error {
 			return err
 		}
 		if err := l.plugCluster(cluster, i); err != nil {
+			return err
+		}
+		if err := l.plugListener(i); err != nil {
 			return err
 		}
 	}
@@ -169,16 +175,20 @@ func (l *Lab) plugCluster(cluster *space, i int) error {
 	if err := l.Spec.limitCable(cluster, port, far, clusterNIC); err != nil {
 		return err
 	}
-	link, err := far.handle.LinkByName(clusterNIC)
+	return far.addAddress(clusterNIC, l.clusterIP(i)+"/16") // includes connected labs
+}
+
+func (s *space) addAddress(nic, prefix string) error {
+	link, err := s.handle.LinkByName(nic)
 	if err != nil {
-		return fmt.Errorf("lab: %s in %s: %w", clusterNIC, far.name, err)
+		return fmt.Errorf("lab: %s in %s: %w", nic, s.name, err)
 	}
-	addr, err := netlink.ParseAddr(l.clusterIP(i) + "/16") // includes connected labs
+	addr, err := netlink.ParseAddr(prefix)
 	if err == nil {
-		err = far.handle.AddrAdd(link, addr)
+		err = s.handle.AddrAdd(link, addr)
 	}
 	if err != nil {
-		return fmt.Errorf("lab: address of %s: %w", far.name, err)
+		return fmt.Errorf("lab: address of %s: %w", s.name, err)
 	}
 	return nil
 }

@@ -165,5 +165,8 @@ func (n *Member) plugIn(l *Lab) error {
 	if err := l.plugCluster(net, i); err != nil {
 		return err
 	}
+	if err := l.plugListener(i); err != nil {
+		return err
+	}
 	return l.makeFiles(i)
 }

@@ -47,7 +47,6 @@ type Spec struct {
 	VolatileCache bool   `json:"volatile_cache"` // disks lose unsynced bytes when their process dies
 	BlockDevices  bool   `json:"block_devices"`  // disks are loop devices over files, not the files themselves
 	DiskFaults    bool   `json:"disk_faults"`    // Lab.DiskFault works
-	SmallFS       int64  `json:"small_fs"`       // bytes of a file system in memory for the last storage node's files; 0: none
 	Binary        string `json:"binary"`         // the clade program; default: this one
 	// Racks is the number of racks over which the machines with disks are divided; 0: none.
 	Racks int `json:"racks,omitempty"`
@@ -59,6 +58,9 @@ type Spec struct {
 	// Held makes a lab that lives no longer than the process that made it: the next Up or Down of any lab sweeps it away if
 	// its maker was killed.
 	Held bool `json:"held"`
+
+	NVMe  bool `json:"nvme,omitempty"`   // storage nodes serve NVMe/TCP, to hosts behind a router
+	NoSAN bool `json:"no_san,omitempty"` // implies NVMe
 
 	Hardware
 }
@@ -92,7 +94,11 @@ func (s Spec) WithDefaults() Spec {
 	s.Disks = cmp.Or(s.Disks, 1)
 	s.Slots = cmp.Or(s.Slots, 1)
 	s.MTU = cmp.Or(s.MTU, 9000)
-	s.SANPaths = cmp.Or(s.SANPaths, 1)
+	if s.NoSAN {
+		s.NVMe = true
+	} else {
+		s.SANPaths = cmp.Or(s.SANPaths, 1)
+	}
 	s.Slots = max(s.Slots, 0)
 	s.SizeBytes = cmp.Or(s.SizeBytes, gib)
 	s.Shelf = cmp.Or(s.Shelf, 7)
@@ -129,7 +135,11 @@ func (s Spec) Validate() error {
 	}
 	within("--disks", s.Disks, 1, disksMax)
 	within("--slots", s.Slots, 0, slotsMax)
-	within("--san-paths", s.SANPaths, 1, sanPathsMax)
+	if !s.NoSAN {
+		within("--san-paths", s.SANPaths, 1, sanPathsMax)
+	} else if s.SANPaths != 0 {
+		bad("--san none and --san-paths exclude each other")
+	}
 	within("--mtu", s.MTU, 576, 65535)
 	k, m, err := s.shape()
 	if err != nil {

@@ -205,6 +205,7 @@ func clearDir(spec Spec) ([]fs.DirEntry, error) {
 			return nil, err
 		}
 	}
+	_ = os.Remove(filepath.Join(spec.Dir, hostKeyFile)) // only labs with NVMe have it
 	if err := os.Remove(filepath.Join(spec.Dir, stateFileName)); err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ type Report struct {
 	Nodes     []NodeReport    `json:"nodes"`
 	Initiator InitiatorReport `json:"initiator"`
 	SAN       SANReport       `json:"san"`
+	NVMe      *NVMeReport     `json:"nvme,omitempty"`
 	Volumes   []VolumeReport  `json:"volumes"`
 	Page      string          `json:"page,omitempty"`      // for a browser on this machine
 	Connected []string        `json:"connected,omitempty"` // labs that its cluster network reaches
@@ -60,8 +61,11 @@ type VolumeReport struct {
 // Status returns what runs and who owns what. That no node answers is no error: it shows.
 func (l *Lab) Status(ctx context.Context) (*Report, error) {
 	out := &Report{Name: l.Spec.Name, Dir: l.Spec.Dir, Shelf: l.Spec.Shelf, Volumes: []VolumeReport{},
-		Initiator: InitiatorReport{Netns: l.InitiatorNamespace(), Interface: sanNIC(0)},
-		SAN:       SANReport{Netns: l.SANNamespace(), Bridge: sanBridge(0)}}
+		Initiator: InitiatorReport{Netns: l.InitiatorNamespace()}, NVMe: l.nvmeReport()}
+	if !l.Spec.NoSAN {
+		out.Initiator.Interface = sanNIC(0)
+		out.SAN = SANReport{Netns: l.SANNamespace(), Bridge: sanBridge(0)}
+	}
 	for _, link := range l.siteLinks() {
 		other := link.far
 		if other == l {

@@ -8,7 +8,8 @@ import (
 )
 
 func everything() lab.Spec {
-	return lab.Spec{Nodes: 5, Layout: "3+2", SANPaths: 2, DiskFaults: true, SmallFS: 1, Slots: 3}
+	return lab.Spec{Nodes: 5, Layout: "3+2", SANPaths: 2, DiskFaults: true, Slots: 3,
+		Hardware: lab.Hardware{SmallFS: 1}}
 }
 
 // TestPlanKeepsToItsBudget: never more nodes out at a time than the layout bears, nothing beside what hits all, and every kind

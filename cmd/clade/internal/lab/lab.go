@@ -46,6 +46,7 @@ loop devices, and the faults that filter frames need root.`,
   clade lab fault kill n1
   clade lab fault restart n1
   clade lab up --name dr --shelf 9 --connect lab
+  clade lab up --name cloud --san none --nvme
   clade lab up --name big --disks 12 --disk-size 15TB --link-rate 1Gbit
   clade lab down`,
 		SilenceUsage: true, SilenceErrors: true,
@@ -85,7 +86,7 @@ func labContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 
 func (o *labOptions) upCommand() *cobra.Command {
 	spec := lab.Spec{}
-	var size, layout string
+	var size, layout, san string
 	cmd := &cobra.Command{
 		Use: "up", Short: "Create a lab and wait until its volumes are healthy", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -96,6 +97,13 @@ func (o *labOptions) upCommand() *cobra.Command {
 				if cmd.Flag(name).Value.String() == "0" { // in a Spec that is the default
 					return cli.WrongUsage(cmd, "--%s 0: choose more", name)
 				}
+			}
+			spec.NoSAN = san == "none"
+			if san != "" && !spec.NoSAN {
+				return cli.WrongUsage(cmd, "--san %s: a lab has its own interfaces; write none, or omit it", san)
+			}
+			if !cmd.Flags().Changed("san-paths") {
+				spec.SANPaths = 0
 			}
 			bytes, err := cli.ParseBytes(cmd, size)
 			if err != nil {
@@ -119,6 +127,9 @@ func (o *labOptions) upCommand() *cobra.Command {
 			defer cancel()
 			l, err := lab.Up(ctx, spec, func(step string) { fmt.Fprintln(cmd.ErrOrStderr(), "lab:", step) })
 			if err == nil {
+				err = l.AttachInitiators(ctx)
+			}
+			if err == nil {
 				err = l.StartBackupAgents()
 			}
 			if err != nil {
@@ -139,6 +150,8 @@ func (o *labOptions) upCommand() *cobra.Command {
 	f.IntVar(&spec.Slots, "slots", 1, "volumes, in slots 1 and up; 0 for none")
 	f.IntVar(&spec.MTU, "mtu", 9000, "MTU of the SAN")
 	f.IntVar(&spec.SANPaths, "san-paths", 1, "SAN switches, and interfaces of each node")
+	f.BoolVar(&spec.NVMe, "nvme", false, "also serve NVMe/TCP, to hosts behind a router")
+	f.StringVar(&san, "san", "", "none: serve only NVMe/TCP")
 	f.StringVar(&spec.Dir, "dir", "",
 		"directory for its files (default /var/lib/clade-lab/NAME; without root, /var/tmp/clade-lab-UID/NAME)")
 	f.Uint16Var(&spec.Shelf, "shelf", 7, "shelf of the cluster")
@@ -254,6 +267,7 @@ a stands for all nodes of the first rack.
   restart             start it again; with 'all': start those that are dead
   cut-san             unplug its SAN cables
   cut-cluster         unplug its cluster cable
+  cut-hosts           unplug its cable to the NVMe/TCP hosts (lab up --nvme)
   cut-san-oneway      it can send on the SAN, but receives nothing
   cut-cluster-oneway  the same on the cluster network
   mute-san            it receives on the SAN, but what it sends is lost
@@ -358,6 +372,12 @@ func printLab(w io.Writer, r *lab.Report) {
 	}
 	volumes.Render()
 	fmt.Fprintf(w, "nodes: %s\n", refusal.Command("status", "--dir", filepath.Dir(r.Nodes[0].Admin)))
+	if n := r.NVMe; n != nil {
+		fmt.Fprintf(w, "NVMe/TCP hosts: bridge %s in namespace %s, gateway %s/24\n", n.Bridge, n.Netns, n.Gateway)
+	}
+	if r.SAN.Bridge == "" {
+		return
+	}
 	fmt.Fprintf(w, "initiators: %s %s\n", refusal.Command("lab", "exec", "--name", r.Name),
 		refusal.Command("initiator", "discover", "-i", r.Initiator.Interface))
 	fmt.Fprintf(w, "SAN switch: bridge %s in namespace %s\n", r.SAN.Bridge, r.SAN.Netns)
