@@ -3,6 +3,7 @@ package core
 import (
 	"clade/cluster/core/front"
 	"clade/cluster/core/lease"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/consensus"
@@ -32,6 +33,7 @@ type Effects struct {
 	// Ownership or access may change: all frames so far must have been sent or dropped before any
 	// other effect is executed.
 	Flush  bool
+	NVMe   []target.Output // they stay valid however late they are sent
 	Peers  []PeerOut
 	Disk   []raid.DiskRequest // to local disks
 	Raft   []consensus.StorageWrite

@@ -25,6 +25,7 @@ func (n *Node) bootStep() {
 		_, _ = n.ready.propose(ask) // lost: proposed again
 	}
 	n.book.machine.step(&n.ready, n.front, n.lease.Term(), n.opt.Info.Machine)
+	n.nvme.recordListeners(n.lease.Term(), n.opt.NVMe.Listeners)
 }
 
 // termApplied is called when NodeBoot, NodeDead or NodeRevoke has applied. The id of a NodeBoot
@@ -192,6 +193,7 @@ func (n *Node) sendRevokeReply(to raid.NodeID, r lease.RevokeReply) {
 // or CLOCK_BOOTTIME was paused. The voters are asked immediately.
 func (n *Node) ClockJumped(nowNs int64) {
 	n.tick(nowNs)
+	n.nvme.clockJumped()
 	leased := n.lease.ClockJumped(n.now)
 	if leased {
 		n.beatAfter(0)

@@ -11,6 +11,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/front"
 	"clade/cluster/core/lease"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/core/wire/wiretest"
@@ -43,6 +44,8 @@ type lab struct {
 	scrubNs       int64  // 0: no scheduled scrubs
 	disksEach     int    // 0: one
 	diskMiB       uint64 // 0: 1000
+
+	nvme map[target.ConnID]*nvmeQueue // nil: the nodes do not listen
 
 	unchecked bool // no scan for missed work follows each turn
 	batching  bool // inputs that arrive simultaneously share a turn, as they do in the daemon
@@ -201,6 +204,9 @@ func (b *box) start(proof bool) {
 		Seed: uint64(b.id)<<48 | uint64(b.life+1)<<40, CacheBytes: 1 << 20,
 		Info: b.info(), ShelfSearchNs: b.lab.shelfSearchNs}
 	opt.Owner.ScrubNs = b.lab.scrubNs
+	if b.lab.nvme != nil {
+		opt.NVMe = NVMeOptions{membership.Listeners(fmt.Sprintf("10.0.0.%d:4420", b.id)), [32]byte{byte(b.id)}}
+	}
 	if proof {
 		opt.ProofTerm = b.fileTerm
 	}
@@ -371,6 +377,9 @@ func (b *box) ready() {
 	b.events = append(b.events, r.Events...)
 	for _, f := range r.Frames {
 		l.transmit(b, append(slices.Clone(f.Header), slices.Concat(f.Payload...)...))
+	}
+	for _, out := range r.NVMe {
+		l.nvme[out.Conn].receive(out.Bytes)
 	}
 	for _, c := range r.Link {
 		if c.All {

@@ -20,6 +20,10 @@ func TestMutations(t *testing.T) {
 		"SILENT_MOVED":   "TestAVolumeWithoutHostsIsSilent",
 		"SILENT_OPEN":    "TestAVolumeWithoutHostsIsSilent",
 
+		"N5_FRAMES":  "TestNoFrameOvertakesADiscard",
+		"N9_PLACED":  "TestANewSizeWaitsForBackups",
+		"N9_GROWING": "TestANewSizeWaitsForBackups",
+
 		"READ_ANY_OWNER":  "TestAStoppedOwnerAnswersNothingAfterItsLease",
 		"C30_HEARSAY":     "TestAProofOfDeathComesFromItsOwnGuardian",
 		"C31":             "TestAFrameFromBeforeTheTakeoverIsNotExecuted",

@@ -48,6 +48,7 @@ type Options struct {
 	CacheVolumeBytes int   // the largest part of CacheBytes for one volume; 0: no bound
 	Planner          plan.Config
 	Owner            owner.Config // timing and memory only
+	NVMe             NVMeOptions
 }
 
 // Node is one process of the cluster. It only combines its parts: each concern has a struct of its own.
@@ -64,6 +65,7 @@ type Node struct {
 	disks    localDisks
 	admin    adminTable
 	front    *front.Front
+	nvme     nvmeFront
 	vols     volumes
 	copies   copies
 	ready    outlet
@@ -111,6 +113,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.leader.shelves = shelfDuty{searchNs: cmp.Or(opt.ShelfSearchNs, defaultShelfSearchNs), out: &n.ready,
 		book: &n.book, san: &n.san, copies: &n.front.Copies}
 	n.front.Known.Beacon = n.san.LastBeacon()
+	n.nvme.init(&opt, n.front, &n.ready)
 	n.syncState(true)
 	return n, nil
 }
@@ -120,6 +123,7 @@ func (n *Node) tick(nowNs int64) {
 	n.now = max(n.now, nowNs)
 	n.front.Tick(n.now)
 	n.ready.now = n.now
+	n.nvme.tick(&n.lease.Record)
 }
 
 // State returns the applied replicated state; it changes with the node's inputs.
@@ -279,6 +283,7 @@ func (n *Node) applied(r *membership.Result) {
 		}
 	}
 	if r.By == n.opt.ID {
+		n.nvme.applied(r.ID)
 		if q, out, ok := n.admin.applied(r, n.group.State()); ok {
 			n.adminEnd(q, out)
 		}
@@ -325,6 +330,7 @@ func (n *Node) syncState(all bool) {
 	n.disks.settle(n.group.State())
 	if all {
 		changed = n.vols
+		n.nvme.followCluster(n.vols)
 	}
 	n.checkOwners(changed)
 	n.front.Mapped.Groups.Follow()

@@ -6,6 +6,7 @@ package core
 func (n *Node) Turn(nowNs int64) *Effects {
 	n.tick(nowNs)
 	n.Frames(n.now, n.front.Begin(n.ready.sent.mayReuse()))
+	n.nvme.proposeBarrier()
 	n.runOwners()
 	n.ready.Frames = n.front.Turn(nowNs, n.ready.Frames)
 	if valid, changed := n.front.FollowLease(); changed {
@@ -20,6 +21,7 @@ func (n *Node) Turn(nowNs int64) *Effects {
 			}
 		}
 	}
+	n.nvme.turn(n.vols, n.lease.Term())
 	n.takeFront()
 	n.book.own.stale = n.front.Schedule.Retire(n.book.own.stale)
 	n.front.HandOver()
@@ -60,5 +62,5 @@ func (n *Node) nextNs() int64 {
 	if form != 0 {
 		t = min(t, form)
 	}
-	return t
+	return n.nvme.nextNs(t)
 }

@@ -29,6 +29,7 @@ type volume struct {
 	growsNs int64    // since when the next epoch will have the new size; 0: it will not
 	turnsNs int64    // likewise, a new placement for migrating shards
 	pool    poolGrowth
+	nvme    nvmeView
 
 	cutoverNs int64 // since when it is being handed off for a growth or migration; 0: it is not
 }
@@ -132,6 +133,7 @@ func (n *Node) checkOwners(vols volumes) {
 		if mine && v.Owner == nil {
 			n.takeOver(v)
 		}
+		n.nvme.followVolume(v, n.lease.Term())
 		if v.Owner != nil && s.Has(membership.CapRecovery) {
 			v.Owner.KeepInSyncLists(n.now)
 			if s.Has(membership.CapDatedLists) {
@@ -210,6 +212,7 @@ func (n *Node) dropOwner(v *volume) {
 
 func (n *Node) volumeDeleted(v *volume) {
 	delete(n.disks.streams, v.ID)
+	n.nvme.forget(v)
 	n.front.Remove(v.Volume)
 	n.book.own.stale = append(n.book.own.stale, v.ID)
 	for _, d := range n.disks.open {

@@ -84,6 +84,9 @@ func (r *Runtime) turn(began int64) bool {
 	if r.peers.read() {
 		r.next.woke = true
 	}
+	if r.nvme != nil {
+		r.nvme.Deliver(r.node.NVMe())
+	}
 	r.disks.Collect()
 	feedAll(r, r.inbox.Take())
 	if now := clock.NearBootNs(); now >= r.next.tickNs {
@@ -204,6 +207,10 @@ func (r *Runtime) execute(rd *core.Effects) {
 	r.node.Unsent(unsent)
 	r.next.woke = r.next.woke || unsent > 0
 	r.san.Change(rd.Link)
+	if len(rd.NVMe) > 0 {
+		r.nvme.Send(rd.NVMe)
+		r.next.woke = true
+	}
 	if r.peers.send(rd.Peers) { // before the requests to this node's own disks, which have the shorter way
 		r.next.woke = true
 	}

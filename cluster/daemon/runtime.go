@@ -21,6 +21,7 @@ import (
 	"clade/cluster/daemon/disks"
 	"clade/cluster/daemon/inbox"
 	"clade/cluster/daemon/notify"
+	"clade/cluster/daemon/nvmetcp"
 	"clade/cluster/daemon/san"
 	"clade/cluster/daemon/unblock"
 	"clade/cluster/local/clock"
@@ -87,6 +88,7 @@ type Runtime struct {
 	clients *clientKeeper
 
 	san    *san.SAN
+	nvme   *nvmetcp.Server // nil: the node does not listen
 	calls  map[uint64]*adminCall
 	callID uint64
 	next   nextSleep
@@ -179,6 +181,9 @@ func (r *Runtime) open() error {
 		return err
 	}
 	r.inbox.Wake, r.inbox.Quit = r.san.Wake, r.quit
+	if r.nvme, err = serveNVMe(r.cfg.NVMe, r.san.Wake); err != nil {
+		return err
+	}
 	logEnd, err := r.raft.LastIndex()
 	if err != nil {
 		return fmt.Errorf("the Raft log: %w", err)
@@ -220,6 +225,7 @@ func (r *Runtime) newNode(caught bool) error {
 		ID: r.id.Node, Cluster: r.id.Cluster, Shelf: r.id.Shelf, Storage: r.raft, Revoked: revoked, Clients: r.clients.load(),
 		Info:      r.cfg.NodeInfo(len(macs)),
 		Release:   Release(),
+		NVMe:      nvmeOptions(r.cfg.NVMe),
 		ProofTerm: r.state.Proof(r.id.Cluster, r.id.Node),
 		Paths:     len(macs), PathMACs: macs, Seed: binary.LittleEndian.Uint64(seed[:]),
 		HeartbeatNs: int64(t.Heartbeat), CacheBytes: int(r.cfg.Cache.Total), CacheVolumeBytes: int(r.cfg.Cache.Volume),
@@ -305,6 +311,7 @@ func (r *Runtime) fail(err error) {
 
 // shutdown ends everything but the core, which has ended.
 func (r *Runtime) shutdown() {
+	r.closeNVMe() // first, so that hosts fail over
 	if r.door != nil {
 		_ = r.door.Close() // requests from now on are told that the node stops
 	}
@@ -323,6 +330,7 @@ func (r *Runtime) shutdown() {
 
 // closeAll closes what open has opened.
 func (r *Runtime) closeAll() {
+	r.closeNVMe()
 	if r.mesh != nil {
 		r.mesh.Close() // even if it was never started
 	} else if r.opt.Listener != nil {

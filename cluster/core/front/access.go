@@ -11,7 +11,7 @@ import (
 // access is a volume's membership.Access in the form that each request is checked against.
 type access struct {
 	macs     []aoe.MAC     // of the attached hosts
-	admitted map[Host]bool // these hosts, by MAC and by name; nil: the volume is open to all
+	admitted map[Host]bool // these hosts, by MAC or by name; nil: the volume is open to all
 	changed  uint64        // index of Raft's log at which it last changed
 }
 
@@ -26,7 +26,7 @@ func (a *access) follow(now *membership.Access) bool {
 		a.admitted = map[Host]bool{}
 	}
 	for _, h := range now.Hosts {
-		a.admitted[HostNamed(h.Name)] = true
+		a.admitted[HostNamed(h.Name)] = h.OverNVMe()
 		for _, m := range h.MACs {
 			a.macs = append(a.macs, m)
 			a.admitted[HostAt(m)] = true

@@ -148,6 +148,7 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, first bool) {
 		(now.Thin() && v.Conf.SizeBytes() != now.SizeBytes())
 	if (first && now.Data.LastActive == 0) || (!first && grown) {
 		fr.Wants.Copies = true
+		v.backedUpBytes = v.BackedUpBytes()
 		v.placed = fr.Copies.wait(fr.now, fr.Known.Applied, now.Data.Layout.M)
 	}
 	was, set := &v.target.Control, now.Control
@@ -166,9 +167,18 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, first bool) {
 		v.limiter.clear(fr) // these writes were meant for what the volume had before
 	}
 	// The waiting writes of a detached host must not run when it is attached again.
-	v.limiter.drop(fr, func(h Host) bool {
-		return (!v.access.admits(h) || !v.unmasked(h)) && !rule.Off("LIMIT_FENCE")
+	v.limiter.drop(fr, func(r *Request) bool {
+		return (!v.access.admits(r.Host) || !v.unmasked(r.Host)) && !rule.Off("LIMIT_FENCE")
 	})
+}
+
+// BackedUpBytes returns the size that hosts may be told: that before a growth, until the metadata
+// backups contain the growth.
+func (v *Volume) BackedUpBytes() uint64 {
+	if v.placed.index != 0 && !rule.Off("N9_PLACED") {
+		return v.backedUpBytes
+	}
+	return v.Conf.SizeBytes()
 }
 
 // settled reports whether initiators may be shown the volume's settings: they are backed up.

@@ -71,7 +71,7 @@ func (fr *Front) answerFrames(t *token, outcome Status, data [][]byte) {
 		status, errReg = aoe.StatusError, errorRegisters[outcome]
 	case t.Op == OpWrite && rule.Off("L11") && fr.now-t.admittedNs > IntakeAgeNs:
 		return
-	case t.Op == OpRead || t.Op == opFind:
+	case t.Op == OpRead || t.Op == OpFind:
 		payload = fr.tx.payload(data)
 	}
 	reply := func(path uint8, h *aoe.ATAHeader, counted Op) {

@@ -62,6 +62,9 @@ type Known struct {
 	Peers      []raid.NodeID        // nodes that are connected, sorted
 	Beacon     aoe.NodeBeacon       // the node's last one
 	FrameBytes []int                // by path: the longest frame that its interface sends; 0: unknown
+
+	// Discarding reports whether an NVMe host's running discard overlaps a range. It may be nil.
+	Discarding func(id raid.VolumeID, offset uint64, bytes int) bool
 }
 
 // classOf returns the class of a disk, or "" if it is not known.

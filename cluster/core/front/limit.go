@@ -59,7 +59,7 @@ func (b *budget) spend(nowNs int64, r *Request) {
 		return
 	case r.Zeros: // a trim carries no data, and changes only the block map
 		size = raid.SectorBytes
-	case r.Op == opFind:
+	case r.Op == OpFind:
 		size = 0
 	}
 	if b.limit.MBps > 0 {
@@ -124,10 +124,10 @@ func (l *limiter) nextNs() int64 {
 	return max(l.dueNs(), l.pausedNs+limitPauseNs)
 }
 
-// drop forgets the waiting requests of the hosts that match.
-func (l *limiter) drop(fr *Front, matches func(Host) bool) {
+// drop forgets the waiting requests that match.
+func (l *limiter) drop(fr *Front, matches func(*Request) bool) {
 	l.held = slices.DeleteFunc(l.held, func(h *heldRequest) bool {
-		if !matches(h.Host) {
+		if !matches(&h.Request) {
 			return false
 		}
 		l.forget(h)

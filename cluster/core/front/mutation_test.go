@@ -13,6 +13,7 @@ func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"P14_BACKUPS": "TestBackupsCountOnlyInTwoRacks",
 
+		"N5_LIMITER":      "TestAWithdrawnWriteNeverRuns",
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
 	})

@@ -42,11 +42,10 @@ const (
 	OpWrite  = Op(aoe.ActionWrite)
 	OpFlush  = Op(aoe.ActionFlush)
 	OpVerify = Op(aoe.ActionVerify) // a read that returns no data
-
-	opFind = Op(aoe.ActionFind) // only for AoE: see aoe.ATAFindData
+	OpFind   = Op(aoe.ActionFind)   // the next data of a thin volume: see aoe.ATAFindData
 )
 
-func (op Op) reads() bool { return op == OpRead || op == OpVerify || op == opFind }
+func (op Op) reads() bool { return op == OpRead || op == OpVerify || op == OpFind }
 
 // SubmitBytesMax is the longest range that Submit accepts. A write has to fit into one batch.
 const SubmitBytesMax = 64 << 10
@@ -102,4 +101,8 @@ type Result struct {
 	Handle uint64
 	Status Status
 	Data   []byte // of a successful read; it belongs to the receiver
+	Found  Extent // of a successful OpFind
 }
+
+// Extent is the bytes from From up to, but not including, To.
+type Extent struct{ From, To uint64 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // token is an admitted request that has not ended yet.
@@ -83,9 +84,12 @@ func (v *Volume) overQuota(r *Request, queued int, crowded bool) bool {
 
 // accept takes a valid request of a permitted host. From here on, all protocols share one path.
 func (fr *Front) accept(v *Volume, r *Request) {
-	if v.limiter.on() {
+	switch discarding := fr.Known.Discarding; {
+	case r.framed() && discarding != nil && discarding(v.ID, r.Offset, r.Bytes) && !rule.Off("N5_FRAMES"):
+		fr.drop(r, &fr.Stats.DropClosed) // the rest of the discard would erase a write
+	case v.limiter.on():
 		v.limiter.take(fr, v, r)
-	} else {
+	default:
 		fr.admit(v, r, r.rxNs)
 	}
 }
@@ -118,7 +122,7 @@ func (fr *Front) admit(v *Volume, r *Request, sinceNs int64) {
 	case OpFlush:
 		fr.Stats.Flushes++
 		v.Barrier(io.Token)
-	case opFind:
+	case OpFind:
 		v.find(io.Token, io.Offset)
 	case OpWrite:
 		fr.Stats.Writes++

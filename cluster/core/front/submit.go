@@ -3,7 +3,9 @@ package front
 import (
 	"bytes"
 
+	"clade/aoe"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Submit takes a request that did not come in a frame, for a volume or an exported snapshot. It is
@@ -11,10 +13,10 @@ import (
 //
 // The protocol has to keep out requests that their host has abandoned, and hosts whose caches date
 // from before a rollback. For AoE, the age of a frame and Clients do that.
-func (fr *Front) Submit(id raid.VolumeID, r Request) {
+func (fr *Front) Submit(id raid.VolumeID, epoch raid.Epoch, r Request) {
 	r.rxNs = fr.now
 	i, found := fr.index(id)
-	if !found || !fr.takesRequests(fr.vols[i]) {
+	if !found || !fr.takesRequests(fr.vols[i], epoch) {
 		fr.drop(&r, &fr.Stats.DropClosed)
 		return
 	}
@@ -38,8 +40,23 @@ func (fr *Front) Submit(id raid.VolumeID, r Request) {
 	}
 }
 
-func (fr *Front) takesRequests(v *Volume) bool {
-	return v.opened && v.Serving() && v.handoff.beganNs == 0 && fr.lease.Valid(fr.now) && !fr.InDoubt()
+// Withdraw drops a submitted request if it still waits for the volume's limit.
+func (fr *Front) Withdraw(id raid.VolumeID, handle uint64) {
+	if i, found := fr.index(id); found && !rule.Off("N5_LIMITER") {
+		fr.vols[i].limiter.drop(fr, func(r *Request) bool { return !r.framed() && r.Handle == handle })
+	}
+}
+
+// OpenEpoch returns the epoch in which this node admits requests to the volume, or 0.
+func (v *Volume) OpenEpoch() raid.Epoch {
+	if v.opened && v.Serving() {
+		return v.Epoch
+	}
+	return 0
+}
+
+func (fr *Front) takesRequests(v *Volume, epoch raid.Epoch) bool {
+	return epoch != 0 && v.OpenEpoch() == epoch && v.handoff.beganNs == 0 && fr.lease.Valid(fr.now) && !fr.InDoubt()
 }
 
 // valid reports whether the volume can execute a request. aoe.Target checks that for frames.
@@ -53,6 +70,8 @@ func (v *Volume) valid(r *Request) bool {
 		return false
 	case r.Offset > size || length > size-r.Offset:
 		return false
+	case r.Op == OpFind:
+		return v.Conf.Thin()
 	case r.Op == OpWrite:
 		return v.shown.of == nil && (r.Zeros || len(r.Data) == r.Bytes)
 	}
@@ -85,6 +104,11 @@ func (fr *Front) stageResult(t *token, status Status, data [][]byte) {
 	}
 	if status == Done && t.Op == OpRead {
 		x.Data = bytes.Join(data, nil)
+	}
+	if status == Done && t.Op == OpFind {
+		sectors, ok := aoe.ParseDataRange(data[0], t.Offset/raid.SectorBytes)
+		rule.Assert(ok, "a search advances")
+		x.Found = Extent{sectors.From * raid.SectorBytes, sectors.To * raid.SectorBytes}
 	}
 	fr.tx.staged = append(fr.tx.staged, x)
 }

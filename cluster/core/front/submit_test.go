@@ -43,7 +43,7 @@ func (s *submitter) attach(names ...string) {
 	s.change(func(c *membership.Volume) {
 		c.Access = membership.Access{Restricted: true, ShutOut: c.Access.ShutOut + 1}
 		for _, name := range names {
-			c.Access.Hosts = append(c.Access.Hosts, membership.Host{Name: name})
+			c.Access.Hosts = append(c.Access.Hosts, membership.Host{Name: name, NVMeIndex: 1})
 		}
 	})
 }
@@ -64,12 +64,12 @@ func filled(value byte) []byte { return bytes.Repeat([]byte{value}, SubmitBytesM
 
 func (s *submitter) write(handle uint64, h Host, value byte) {
 	data := filled(value)
-	s.fr.Submit(s.v.ID, Request{Host: h, Op: OpWrite, Bytes: len(data), Data: data, Handle: handle})
+	s.fr.Submit(s.v.ID, s.v.Epoch, Request{Host: h, Op: OpWrite, Bytes: len(data), Data: data, Handle: handle})
 	clear(data) // the caller may reuse its buffer
 }
 
 func (s *submitter) read(handle uint64, h Host) {
-	s.fr.Submit(s.v.ID, Request{Host: h, Op: OpRead, Bytes: SubmitBytesMax, Handle: handle})
+	s.fr.Submit(s.v.ID, s.v.Epoch, Request{Host: h, Op: OpRead, Bytes: SubmitBytesMax, Handle: handle})
 }
 
 // expect ends a turn, and compares its results.
@@ -88,17 +88,18 @@ func (s *submitter) expect(want ...Result) {
 func TestSubmitReadsAndWrites(t *testing.T) {
 	s := newSubmitter(t)
 	s.write(1, web, 7)
-	s.fr.Submit(s.v.ID, Request{Host: web, Op: OpFlush, Handle: 2})
+	s.fr.Submit(s.v.ID, s.v.Epoch, Request{Host: web, Op: OpFlush, Handle: 2})
 	s.expect()
 	s.pass(5 * ms)
 	s.read(3, db)
 	s.pass(5 * ms)
-	s.expect(Result{1, Done, nil}, Result{2, Done, nil}, Result{3, Done, filled(7)})
-	s.fr.Submit(s.v.ID, Request{Host: web, Op: OpWrite, Zeros: true, Bytes: SubmitBytesMax, Handle: 4})
+	s.expect(Result{Handle: 1, Status: Done}, Result{Handle: 2, Status: Done},
+		Result{Handle: 3, Status: Done, Data: filled(7)})
+	s.fr.Submit(s.v.ID, s.v.Epoch, Request{Host: web, Op: OpWrite, Zeros: true, Bytes: SubmitBytesMax, Handle: 4})
 	s.pass(5 * ms)
 	s.read(5, db)
 	s.pass(5 * ms)
-	s.expect(Result{4, Done, nil}, Result{5, Done, filled(0)})
+	s.expect(Result{Handle: 4, Status: Done}, Result{Handle: 5, Status: Done, Data: filled(0)})
 	if s.v.IO.Read.Ops != 2 || s.v.IO.Write.Ops != 2 {
 		t.Errorf("the volume has counted %+v", s.v.IO)
 	}
@@ -110,13 +111,32 @@ func TestSubmitIsLimited(t *testing.T) {
 	s.write(1, web, 1)
 	s.write(2, web, 2)
 	s.pass(50 * ms)
-	s.expect(Result{1, Done, nil})
+	s.expect(Result{Handle: 1, Status: Done})
 	s.pass(20 * ms)
-	s.expect(Result{2, Done, nil})
+	s.expect(Result{Handle: 2, Status: Done})
 	s.change(func(c *membership.Volume) { c.Limit = membership.Limit{} })
 	s.read(3, web)
 	s.pass(5 * ms)
-	s.expect(Result{3, Done, filled(2)})
+	s.expect(Result{Handle: 3, Status: Done, Data: filled(2)})
+}
+
+func TestAWithdrawnWriteNeverRuns(t *testing.T) {
+	s := newSubmitter(t)
+	s.limit()
+	s.write(1, web, 1)
+	s.write(2, web, 2)
+	s.fr.Withdraw(s.v.ID, 1) // it has been admitted
+	s.fr.Withdraw(s.v.ID, 2)
+	s.read(3, db)
+	s.pass(100 * ms)
+	s.expect(Result{Handle: 2, Status: Dropped}, Result{Handle: 1, Status: Done},
+		Result{Handle: 3, Status: Done, Data: filled(1)})
+}
+
+func TestARequestForAnotherEpochIsDropped(t *testing.T) {
+	s := newSubmitter(t)
+	s.fr.Submit(s.v.ID, s.v.Epoch+1, Request{Host: web, Op: OpFlush, Handle: 1})
+	s.expect(Result{Handle: 1, Status: Dropped})
 }
 
 func TestSubmitIsFenced(t *testing.T) {
@@ -133,21 +153,21 @@ func TestSubmitIsFenced(t *testing.T) {
 		t.Error("a host is fenced while its write is in flight")
 	}
 	s.write(3, web, 3)
-	s.expect(Result{2, Dropped, nil}, Result{3, Excluded, nil})
+	s.expect(Result{Handle: 2, Status: Dropped}, Result{Handle: 3, Status: Excluded})
 	s.read(4, db)
 	s.pass(70 * ms)
-	s.expect(Result{1, Done, nil}, Result{4, Done, filled(1)})
+	s.expect(Result{Handle: 1, Status: Done}, Result{Handle: 4, Status: Done, Data: filled(1)})
 	if !s.v.Fenced(s.fr) {
 		t.Error("the fence never completes")
 	}
 	s.change(func(c *membership.Volume) { c.Control.Reserved = []aoe.MAC{{2, 1}} })
 	s.read(5, db)
-	s.expect(Result{5, Excluded, nil})
+	s.expect(Result{Handle: 5, Status: Excluded})
 	s.change(func(c *membership.Volume) { c.Strict = true })
 	s.read(6, db)
 	s.expect() // until the owner has confirmed its epoch
 	s.pass(5 * ms)
-	s.expect(Result{6, Excluded, nil})
+	s.expect(Result{Handle: 6, Status: Excluded})
 }
 
 func TestAResultNeedsTheLease(t *testing.T) {
@@ -156,7 +176,7 @@ func TestAResultNeedsTheLease(t *testing.T) {
 	s.pass(5 * ms)
 	s.lease.End()
 	s.read(2, web)
-	s.expect(Result{1, Dropped, nil}, Result{2, Dropped, nil})
+	s.expect(Result{Handle: 1, Status: Dropped}, Result{Handle: 2, Status: Dropped})
 }
 
 func TestEveryRequestEndsWithItsOwner(t *testing.T) {
@@ -167,7 +187,8 @@ func TestEveryRequestEndsWithItsOwner(t *testing.T) {
 		s.write(2, web, 2)
 		end(s.fr, s.v)
 		s.write(3, web, 3)
-		s.expect(Result{1, Dropped, nil}, Result{2, Dropped, nil}, Result{3, Dropped, nil})
+		s.expect(Result{Handle: 1, Status: Dropped}, Result{Handle: 2, Status: Dropped},
+			Result{Handle: 3, Status: Dropped})
 	}
 }
 
@@ -185,8 +206,8 @@ func TestSubmitRefusesInvalidRequests(t *testing.T) {
 	} {
 		r.Host = web
 		r.Handle = uint64(i)
-		s.fr.Submit(s.v.ID, r)
-		s.expect(Result{r.Handle, Invalid, nil})
+		s.fr.Submit(s.v.ID, s.v.Epoch, r)
+		s.expect(Result{Handle: r.Handle, Status: Invalid})
 	}
 }
 

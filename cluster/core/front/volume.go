@@ -38,6 +38,8 @@ type Volume struct {
 	controls []*pendingControl
 	placed   backupWait // for metadata backups of its newest extents' placement
 	settings backupWait // for backups of its config string, mask and reservation
+
+	backedUpBytes uint64 // while placed waits
 }
 
 // heard is when initiators were heard last.

@@ -3,6 +3,7 @@ package nvmetcp
 import (
 	"bytes"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -16,14 +17,16 @@ func accepted(t *testing.T, stallTimeout time.Duration) (*conn, net.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := Serve(Options{[]*net.TCPListener{l}, func() int64 { return 0 }, stallTimeout})
+	woken := make(chan struct{})
+	wake := sync.OnceFunc(func() { close(woken) })
+	s := Serve(Options{[]*net.TCPListener{l}, func() int64 { return 0 }, wake, stallTimeout})
 	t.Cleanup(s.Close)
 	host, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { host.Close() })
-	<-s.Ready()
+	<-woken
 	c := s.takeEvents()[0].conn
 	t.Cleanup(c.abort)
 	return c, host

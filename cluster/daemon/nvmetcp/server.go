@@ -1,6 +1,6 @@
 // Package nvmetcp connects an NVMe target to TCP sockets.
 //
-// The goroutine that owns the target waits for Ready, calls Deliver, and passes its outputs
+// The goroutine that owns the target calls Deliver when it is woken, and passes its outputs
 // to Send. Neither call waits for a host, and no reader waits for the target. A connection that
 // exceeds its own buffers is closed instead (N1, N7 and N11 of docs/dev/nvme.md).
 package nvmetcp
@@ -25,6 +25,7 @@ const (
 type Options struct {
 	Listeners []*net.TCPListener // the server closes them
 	NowNs     func() int64       // the target's clock; any goroutine may call it
+	Wake      func()             // says that Deliver has work; it must not block
 
 	// StallTimeout is how long a host may leave its answers unread. The default is 30 s,
 	// after which Linux has given up on them.
@@ -50,7 +51,6 @@ type event struct {
 type Server struct {
 	opt         Options
 	conns       map[target.ConnID]*conn
-	ready       chan struct{}
 	unannounced chan struct{}
 	done        chan struct{}
 	acceptors   sync.WaitGroup
@@ -67,7 +67,6 @@ func Serve(opt Options) *Server {
 	s := &Server{
 		opt:         opt,
 		conns:       map[target.ConnID]*conn{},
-		ready:       make(chan struct{}, 1),
 		unannounced: make(chan struct{}, unannouncedMax),
 		done:        make(chan struct{}),
 	}
@@ -101,10 +100,10 @@ func (s *Server) accept(listener int) {
 func (s *Server) post(e event) {
 	s.mu.Lock()
 	s.events = append(s.events, e)
+	first := len(s.events) == 1
 	s.mu.Unlock()
-	select {
-	case s.ready <- struct{}{}:
-	default:
+	if first {
+		s.opt.Wake()
 	}
 }
 
@@ -116,13 +115,10 @@ func (s *Server) takeEvents() []event {
 	return events
 }
 
-// Ready signals that Deliver has work.
-func (s *Server) Ready() <-chan struct{} { return s.ready }
-
 // Deliver passes all that has arrived to the target.
-func (s *Server) Deliver(t *target.Target) {
+func (s *Server) Deliver(t target.Inputs) {
 	for _, e := range s.takeEvents() {
-		nowNs := s.opt.NowNs() // for each event, so that the target notices a pause in this loop
+		nowNs := max(s.opt.NowNs(), e.readNs) // each time, so that the target notices a pause in this loop
 		switch c := e.conn; e.kind {
 		case opened:
 			<-s.unannounced

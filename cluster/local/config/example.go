@@ -26,15 +26,19 @@ func Example() ([]byte, error) {
 	c.Notify = `logger -t clade "$CLADE_EVENT: $CLADE_PROBLEM ($CLADE_DO)"`
 	c.Admin = Admin{Page: "127.0.0.1:8770", HTTPS: "10.0.0.1:7772", Metrics: "10.0.0.1:7773",
 		Peer: "10.0.0.1:7870", Cert: "/etc/clade/cert.pem", Key: "/etc/clade/key.pem"}
+	c.NVMe = NVMe{Listen: []string{"10.0.1.11:4420"}, Advertise: []string{"192.0.2.11:4420"}}
 	raw, err := toml.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("example of a configuration: %w", err)
 	}
 	raw = bytes.Replace(raw, []byte("plain = true"), []byte("plain = false"), 1) // Marshal would omit false
 	out := bytes.NewBufferString(exampleHead)
+	inTable := false
 	for line := range strings.Lines(string(raw)) {
 		key, _, isValue := strings.Cut(line, " = ")
-		if isValue && !strings.HasPrefix(line, "#") && key != "node" && key != "listen" && key != "san" {
+		inTable = inTable || strings.HasPrefix(line, "[")
+		required := !inTable && (key == "node" || key == "listen" || key == "san")
+		if isValue && !strings.HasPrefix(line, "#") && !required {
 			out.WriteByte('#')
 		}
 		out.WriteString(line)

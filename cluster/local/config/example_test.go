@@ -38,6 +38,7 @@ func TestExampleConfig(t *testing.T) {
 	}
 	full.Machine, full.Peers, full.Notify, full.Cache.Default = "", nil, "", true
 	full.Admin, full.Cache.Volume = Admin{Socket: full.Admin.Socket, TCP: full.Admin.TCP}, 0
+	full.NVMe = NVMe{}
 	full.Cache.Total, full.Disks = short.Cache.Total, short.Disks // of this machine; [] is none as well
 	if !reflect.DeepEqual(short, full) {
 		t.Errorf("what is commented out is not the default:\n%+v\n%+v", short, full)

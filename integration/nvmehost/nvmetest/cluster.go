@@ -33,12 +33,21 @@ type Cluster struct {
 func Start(t testing.TB, state *targettest.Cluster) *Cluster {
 	t.Helper()
 	c := &Cluster{state: state}
+	var woken []chan struct{}
 	for node := range state.Nodes {
 		l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		opt := nvmetcp.Options{Listeners: []*net.TCPListener{l}, NowNs: c.nowNs.Load, StallTimeout: time.Hour}
+		signal := make(chan struct{}, 1)
+		woken = append(woken, signal)
+		opt.Wake = func() {
+			select {
+			case signal <- struct{}{}:
+			default:
+			}
+		}
 		c.servers = append(c.servers, nvmetcp.Serve(opt))
 		c.Addresses = append(c.Addresses, netip.MustParseAddrPort(l.Addr().String()))
 		t.Cleanup(func() { c.Kill(node) })
@@ -46,8 +55,8 @@ func Start(t testing.TB, state *targettest.Cluster) *Cluster {
 	c.Advertise(c.Addresses[0].Addr())
 	var workers sync.WaitGroup
 	t.Cleanup(workers.Wait)
-	for node, s := range c.servers {
-		workers.Go(func() { onEach(t.Context(), c, s.Ready(), func() { c.turn(node) }) })
+	for node := range c.servers {
+		workers.Go(func() { onEach(t.Context(), c, woken[node], func() { c.turn(node) }) })
 	}
 	workers.Go(func() { onEach(t.Context(), c, time.NewTicker(tick).C, c.tick) })
 	return c

@@ -121,7 +121,7 @@ func (t *Target) identity(c *controller) nvme.Controller {
 
 func (t *Target) namespace(c *controller) nvme.Namespace {
 	v := c.subsystem.volume
-	return nvme.Namespace{Blocks: v.Bytes / nvme.BlockBytes, GUID: NGUID(t.cfg.Origin, v.ID), Discard: v.Thin}
+	return nvme.Namespace{Blocks: v.Bytes / nvme.BlockBytes, GUID: NGUID(v.Origin, v.ID), Discard: v.Thin}
 }
 
 func (t *Target) getLog(c *controller, cmd *nvme.Command) {

@@ -20,6 +20,13 @@ const (
 	Close
 )
 
+// Inputs are the methods of a Target that the transport calls.
+type Inputs interface {
+	Open(nowNs int64, id ConnID, listener int, from netip.Addr)
+	Receive(nowNs int64, id ConnID, readNs int64, pdu []byte)
+	Closed(nowNs int64, id ConnID)
+}
+
 // Output is an instruction to the transport.
 type Output struct {
 	Conn   ConnID

@@ -71,7 +71,7 @@ func (t *Target) discoveryLog(c *controller, cmd *nvme.Command) []byte {
 func (t *Target) volumeEntry(s *subsystem) nvme.VolumeEntry {
 	v := s.volume
 	return nvme.VolumeEntry{NQN: s.nqn, Name: v.Name, Address: v.Address, Serial: v.Serial,
-		NGUID: NGUID(t.cfg.Origin, v.ID), NeedsKey: !s.Key.IsZero()}
+		NGUID: NGUID(v.Origin, v.ID), NeedsKey: !s.Key.IsZero()}
 }
 
 // encode returns only the requested part of a log, which as a whole may have megabytes.

@@ -66,6 +66,11 @@ func (t *Target) checkProof(c *controller) {
 			t.close(older.admin)
 		}
 	}
+	t.retryDropped(c)
+}
+
+// retryDropped ends the delay of a controller's path errors, because a retry can now succeed.
+func (t *Target) retryDropped(c *controller) {
 	for _, cmd := range slices.Clone(c.commands) {
 		if cmd.dropped {
 			t.finish(cmd, nvme.InternalPathError, nil)

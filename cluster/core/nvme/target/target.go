@@ -28,7 +28,6 @@ const ControllerIDs = 64
 // Config is what never changes while a node runs.
 type Config struct {
 	Cluster [16]byte // the cluster's current id, which a recovery changes
-	Origin  [16]byte // its first id
 	Seed    [32]byte // secret, and random for each start: authentication derives its nonces from it
 
 	// FirstController begins this node's range. Linux rejects a path whose id another path has.

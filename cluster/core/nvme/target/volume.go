@@ -14,13 +14,14 @@ import (
 type Volume struct {
 	ID        raid.VolumeID
 	Name      string
-	Address   string // as in e7.1
+	Address   string   // as in e7.1
+	Origin    [16]byte // the cluster's first id
 	Serial    string
 	Bytes     uint64 // the size that hosts may use
 	Thin      bool
 	Rollbacks uint32
 
-	// Fence changes with whatever can exclude an attached host: a mask, reservation or demotion.
+	// Fence changes with whatever can exclude an attached host: a mask or a reservation.
 	Fence uint64
 
 	// Owner makes hosts send their I/O to this node.
@@ -76,7 +77,7 @@ type subsystem struct {
 }
 
 // SetVolume takes a volume's current state, and must be called before the next input after any
-// change. The target forgets a volume without attachments, which is also how a deletion is told.
+// change. The target forgets a volume without attachments.
 func (t *Target) SetVolume(nowNs int64, state Volume) {
 	rule.Assert(state.Owner || state.Epoch == 0, "only an owner has an epoch")
 	t.advance(nowNs)
@@ -102,12 +103,24 @@ func (t *Target) SetVolume(nowNs int64, state Volume) {
 			t.revoke(s)
 		}
 		t.updateANA(s)
+		if (newEpoch && v.Epoch != 0) || v.Owner != previous.Owner { // the handoff is over
+			for _, c := range s.controllers {
+				t.retryDropped(c)
+			}
+		}
 	}
 	if v.Bytes != previous.Bytes {
 		t.announceSize(v)
 		t.timers.set(&v.sizeRepeat, t.now+sizeRepeatNs)
 	} else if newEpoch {
 		t.repeatSize(v)
+	}
+}
+
+// RemoveVolume ends a volume's subsystems. Their controllers keep describing the namespace.
+func (t *Target) RemoveVolume(nowNs int64, id raid.VolumeID) {
+	if v := t.volumes[id]; v != nil {
+		t.SetVolume(nowNs, v.Volume)
 	}
 }
 

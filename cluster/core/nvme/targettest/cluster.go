@@ -32,7 +32,7 @@ func New(nodes, volumeBytes int, attachments ...target.Attachment) *Cluster {
 		OnWrite: func(target.Request) {},
 	}
 	for i := range nodes {
-		cfg := target.Config{Cluster: clusterID, Origin: clusterID, Seed: [32]byte{1, byte(i)},
+		cfg := target.Config{Cluster: clusterID, Seed: [32]byte{1, byte(i)},
 			FirstController: uint16(i * target.ControllerIDs)}
 		n := &Node{cluster: c}
 		n.Target = target.New(cfg, n)

@@ -1,0 +1,109 @@
+package core
+
+import (
+	"slices"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
+	"clade/membership"
+	"clade/raid"
+)
+
+// nvmeView is what the target was last told about a volume.
+type nvmeView struct {
+	conf  *membership.Volume
+	known bool // it had attachments; otherwise the following fields are zero
+	bytes uint64
+	owner bool
+	epoch raid.Epoch
+}
+
+// recordListeners proposes the node's addresses until the cluster knows them.
+func (x *nvmeFront) recordListeners(term raid.Term, listeners membership.Listeners) {
+	c := membership.NodeListeners{Node: x.out.self, Term: term, NVMe: listeners}
+	if x.out.now >= x.listenersNs && c.Due(x.out.group.State()) {
+		x.listenersNs = x.out.now + nvmeRetryNs
+		_, _ = x.out.propose(new(c)) // lost: proposed again
+	}
+}
+
+// followCluster takes the listeners and the hosts' logins. followVolume has to follow for all vols.
+func (x *nvmeFront) followCluster(vols volumes) {
+	if x.target == nil {
+		return
+	}
+	s := x.out.group.State()
+	var ports []nvme.Port
+	for i := range s.Nodes {
+		first := uint16(s.Nodes[i].ID%controllerRanges) * membership.MaxListeners
+		for k, address := range s.Nodes[i].NVMe.List() {
+			ports = append(ports, nvme.Port{ID: first + uint16(k), Address: address})
+		}
+	}
+	x.target.SetPorts(ports)
+	if !slices.EqualFunc(x.hosts, s.Hosts, func(a, b membership.Host) bool { return a.NVMe == b.NVMe }) {
+		for _, v := range vols {
+			v.nvme.conf = nil
+		}
+	}
+	x.hosts = s.Hosts
+}
+
+// followVolume tells the target if a volume has changed. term is this process's lease term.
+func (x *nvmeFront) followVolume(v *volume, term raid.Term) {
+	was, c := v.nvme, v.Conf
+	if x.target == nil || (was.conf == c && !was.known) {
+		return
+	}
+	v.nvme = nvmeView{conf: c}
+	if !c.Access.UsesNVMe() {
+		if was.known {
+			x.forget(v)
+		}
+		return
+	}
+	v.nvme.known = true
+	v.nvme.bytes = v.BackedUpBytes()
+	// A released volume keeps its owner until the takeover, which often is by the same node.
+	v.nvme.owner = c.Data.Owner == x.out.self && c.Data.OwnerTerm == term
+	if v.nvme.owner {
+		v.nvme.epoch = v.OpenEpoch()
+	}
+	if v.nvme == was {
+		return
+	}
+	if !v.nvme.sizeIsCurrent() && !slices.Contains(x.growing, v) {
+		x.growing = append(x.growing, v)
+	}
+	x.target.SetVolume(x.out.now, v.nvme.describe(x.out.group.State().Cluster, x.hosts))
+}
+
+// forget ends the subsystems of a volume that is deleted, or has lost its last attachment.
+func (x *nvmeFront) forget(v *volume) {
+	if x.target != nil {
+		v.nvme.known = false
+		x.target.RemoveVolume(x.out.now, v.ID)
+	}
+}
+
+func (w *nvmeView) sizeIsCurrent() bool { return !w.known || w.bytes == w.conf.SizeBytes() }
+
+func (w *nvmeView) describe(origin membership.UUID, hosts membership.Hosts) target.Volume {
+	c := w.conf
+	out := target.Volume{ID: c.ID(), Origin: origin, Serial: c.Identity.Serial, Bytes: w.bytes, Thin: c.Thin(),
+		Rollbacks: c.Rollbacks(), Owner: w.owner, Epoch: w.epoch}
+	out.Fence = uint64(len(c.Control.Mask) + len(c.Control.Reserved))
+	for _, attached := range c.Access.Hosts {
+		h := hosts.Named(attached.Name)
+		if !attached.OverNVMe() || h == nil {
+			continue
+		}
+		a := target.Attachment{Index: attached.NVMeIndex, Host: uint64(front.HostNamed(h.Name)), HostNQN: h.NVMe.NQN}
+		if key, err := nvme.ParseKey(h.NVMe.Key); err == nil || h.NVMe.Key == "" { // a bad key admits nobody
+			a.Key, a.From = key, h.NVMe.From
+		}
+		out.Attachments = append(out.Attachments, a)
+	}
+	return out
+}

@@ -1,0 +1,253 @@
+package core
+
+import (
+	"bytes"
+	"errors"
+	"net/netip"
+	"testing"
+
+	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+const webNQN = "nqn.2026-01.test:web"
+
+var webKey = nvme.NewKey([32]byte{1})
+
+// nvmeQueue is a host's end of one connection.
+type nvmeQueue struct {
+	box     *box
+	id      target.ConnID
+	lastID  uint16
+	stream  []byte
+	data    map[uint16][]byte
+	answers map[uint16]*nvme.Completion
+}
+
+func (b *box) dial() *nvmeQueue {
+	q := &nvmeQueue{box: b, id: target.ConnID(len(b.lab.nvme) + 1), data: map[uint16][]byte{},
+		answers: map[uint16]*nvme.Completion{}}
+	b.lab.nvme[q.id] = q
+	b.input(func(now int64) {
+		b.node.NVMe().Open(now, q.id, 0, netip.IPv6Loopback())
+		b.node.NVMe().Receive(now, q.id, now, nvme.InitRequest())
+	})
+	return q
+}
+
+// receive relies on the target's outputs ending where PDUs do.
+func (q *nvmeQueue) receive(b []byte) {
+	q.stream = append(q.stream, b...)
+	p, incomplete := nvme.ParsePDU(q.stream)
+	if incomplete != nil {
+		return
+	}
+	q.stream = nil
+	if p.Type == nvme.PDUResponse {
+		q.answers[p.Completion.ID] = &p.Completion
+	} else {
+		q.data[p.Completion.ID] = p.Data
+	}
+}
+
+func (q *nvmeQueue) send(cmd nvme.Command, data []byte) uint16 {
+	q.lastID++
+	pdu := cmd.PDU(q.lastID, data)
+	q.box.input(func(now int64) { q.box.node.NVMe().Receive(now, q.id, now, pdu) })
+	return q.lastID
+}
+
+func (q *nvmeQueue) await(id uint16) nvme.Status {
+	q.box.lab.t.Helper()
+	q.box.lab.until("a completion", func() bool { return q.answers[id] != nil })
+	return q.answers[id].Status
+}
+
+func (q *nvmeQueue) exchange(cmd nvme.Command, data []byte) (uint64, []byte, error) {
+	id := q.send(cmd, data)
+	if status := q.await(id); status != nvme.Success {
+		return 0, nil, status
+	}
+	return q.answers[id].Result, q.data[id], nil
+}
+
+// nvmePath is a controller.
+type nvmePath struct {
+	*lab
+
+	admin, io *nvmeQueue
+	event     uint16 // the id of the event request
+}
+
+func (b *box) login(vol raid.VolumeID, key nvme.Key) (*nvmePath, error) {
+	s := b.node.State()
+	x := nvme.Connect{Depth: nvme.AdminQueueDepth, KeepAliveMs: 60_000, Controller: nvme.AnyController, Host: webNQN,
+		Subsystem: target.NQNOf(s, s.Volume(vol), s.Volume(vol).Access.Hosts.Named("web"))}
+	p := &nvmePath{lab: b.lab, admin: b.dial(), io: b.dial()}
+	var err error
+	if x.Controller, err = nvme.Login(p.admin.exchange, x, key); err != nil {
+		return nil, err
+	}
+	p.admin.send(nvme.NewSetProperty(nvme.PropertyConfig, nvme.ConfigEnable), nil)
+	p.admin.send(nvme.NewSetFeatures(nvme.FeatureEvents, nvme.EventANA|nvme.EventNamespace), nil)
+	p.event = p.admin.send(nvme.NewCommand(nvme.OpAsyncEvent), nil)
+	x.Queue, x.Depth = 1, nvme.QueueDepth
+	_, err = nvme.Login(p.io.exchange, x, key)
+	return p, err
+}
+
+func (b *box) path(vol raid.VolumeID) *nvmePath {
+	b.lab.t.Helper()
+	p, err := b.login(vol, webKey)
+	if err != nil {
+		b.lab.t.Fatal(err)
+	}
+	return p
+}
+
+func writeCommand(lba uint64, fill byte) (nvme.Command, []byte) {
+	data := bytes.Repeat([]byte{fill}, nvme.DataBytesMax)
+	return nvme.NewIO(nvme.OpWrite, nvme.Range{First: lba, Count: nvme.DataBytesMax / nvme.BlockBytes}), data
+}
+
+// write retries after path errors, and answers challenges.
+func (p *nvmePath) write(lba uint64, fill byte, want nvme.Status) {
+	p.t.Helper()
+	status := nvme.InternalPathError
+	for tries := 0; status == nvme.InternalPathError && tries < 10; tries++ {
+		if p.admin.answers[p.event] != nil {
+			p.event = p.admin.send(nvme.NewCommand(nvme.OpAsyncEvent), nil)
+		}
+		status = p.io.await(p.io.send(writeCommand(lba, fill)))
+	}
+	if status != want {
+		p.t.Fatalf("the write has ended with %v, want %v", status, want)
+	}
+}
+
+func (p *nvmePath) mustRead(lba uint64, fill byte) {
+	p.t.Helper()
+	_, data, err := p.io.exchange(nvme.NewIO(nvme.OpRead, nvme.Range{First: lba, Count: 8}), nil)
+	if err != nil || !bytes.Equal(data, bytes.Repeat([]byte{fill}, 8*nvme.BlockBytes)) {
+		p.t.Fatalf("sector %d holds %.4x, want %x: %v", lba, data, fill, err)
+	}
+}
+
+// nvmeLab has a thin volume of 8 MiB, with one host of each protocol.
+func nvmeLab(t *testing.T) (l *lab, vol raid.VolumeID, aoeHost *station) {
+	l = newLab(t, 3)
+	l.nvme = map[target.ConnID]*nvmeQueue{}
+	l.found()
+	vol = l.createThin(1, 8<<20)
+	aoeHost = l.host(1)
+	l.must(1, &membership.HostAdd{Name: "web", NVMe: membership.NVMeLogin{NQN: webNQN, Key: webKey.Reveal()}})
+	l.must(1, attach(vol, "h1", "web"))
+	l.pass(100 * ms)
+	return l, vol, aoeHost
+}
+
+func TestBothProtocolsShareAVolumeThroughAFailover(t *testing.T) {
+	l, vol, s := nvmeLab(t)
+	paths := map[*box]*nvmePath{}
+	for _, b := range l.boxes {
+		paths[b] = b.path(vol)
+	}
+	owner := l.server(1)
+	paths[l.box(owner.id%3+1)].write(0, 9, nvme.PathInaccessible)
+	paths[owner].write(0, 1, nvme.Success)
+	s.put(1, 8, 2)
+	owner.kill()
+	l.until("another node serves", func() bool { return l.server(1) != nil })
+	p := paths[l.server(1)]
+	p.write(128, 3, nvme.Success)
+	p.mustRead(0, 1)
+	p.mustRead(8, 2)
+	if got := s.read(1, 128); got != 3 {
+		t.Errorf("the AoE host reads %d", got)
+	}
+}
+
+func TestAnNVMeHostStaysFencedUntilItConnectsAgain(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	l.mustSnap(vol, wire.SnapshotCreate, "empty")
+	p := l.server(1).path(vol)
+	p.write(0, 1, nvme.Success)
+	l.must(1, attach(vol, "web")) // changes nothing
+	p.write(0, 2, nvme.Success)
+	l.must(1, detach(vol, "web"))
+	l.must(1, attach(vol, "web"))
+	p.write(0, 3, nvme.AccessDenied)
+
+	p = l.server(1).path(vol)
+	p.mustRead(0, 2)
+	for _, force := range []bool{false, true} {
+		r := l.snap(1, vol, wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: "empty", Force: force})
+		if (r.Err == "") != force {
+			t.Fatalf("rollback with force %v: %q", force, r.Err)
+		}
+	}
+	p.write(0, 4, nvme.AccessDenied)
+	l.server(1).path(vol).mustRead(0, 0)
+}
+
+func TestANewKeyAppliesToLaterLogins(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	p := l.server(1).path(vol)
+	next := nvme.NewKey([32]byte{2})
+	l.must(1, &membership.HostAdd{Name: "web", Replace: true,
+		NVMe: membership.NVMeLogin{NQN: webNQN, Key: next.Reveal()}})
+	if _, err := l.box(2).login(vol, webKey); !errors.Is(err, nvme.ErrAuthentication) {
+		t.Errorf("the previous key: %v", err)
+	}
+	if _, err := l.box(2).login(vol, next); err != nil {
+		t.Error(err)
+	}
+	p.write(0, 1, nvme.Success)
+}
+
+// The host of the discard may be dead, and the other one may have taken over its work.
+func TestNoFrameOvertakesADiscard(t *testing.T) {
+	const far = 8192
+	l, vol, s := nvmeLab(t)
+	p := l.server(1).path(vol)
+	p.write(0, 1, nvme.Success)
+	p.write(far, 1, nvme.Success)
+	l.limit(vol, 10, 0)
+	discard := p.io.send(nvme.NewDiscard(nvme.Range{Count: 2 * far}))
+	l.pass(ms)
+	s.put(1, far, 2)
+	if status := p.io.await(discard); status != nvme.Success {
+		t.Fatal(status)
+	}
+	p.mustRead(0, 0)
+	p.mustRead(far, 2)
+	p.mustRead(far+8, 0)
+}
+
+func TestANewSizeWaitsForBackups(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	p := l.server(1).path(vol)
+	backUp := func() {
+		for _, b := range l.boxes {
+			b.node.Copied(l.now, []uint64{b.node.Group().Applied()})
+		}
+		l.pass(100 * ms)
+	}
+	backUp()
+	l.begin(l.box(1), &membership.Grow{Vol: vol, SizeBytes: 16 << 20})
+	l.until("the volume has grown", func() bool { return l.conf(vol).SizeBytes() == 16<<20 })
+	id := p.admin.send(nvme.NewIdentify(nvme.IdentifyNamespace), nil)
+	l.pass(300 * ms)
+	if p.admin.answers[id] != nil || p.admin.answers[p.event] != nil {
+		t.Fatal("the host has got a size or a notice before the backups")
+	}
+	backUp()
+	ns, err := nvme.ParseNamespace(p.admin.data[id])
+	if err != nil || ns.Blocks*nvme.BlockBytes != 16<<20 || p.admin.answers[p.event] == nil {
+		t.Fatalf("namespace %+v, notice %v: %v", ns, p.admin.answers[p.event], err)
+	}
+	p.write(ns.Blocks-128, 1, nvme.Success)
+}

@@ -1,0 +1,52 @@
+package daemon
+
+import (
+	"crypto/rand"
+	"net"
+	"net/netip"
+
+	"clade/cluster/core"
+	"clade/cluster/daemon/nvmetcp"
+	"clade/cluster/local/clock"
+	"clade/cluster/local/config"
+)
+
+// serveNVMe opens the configured NVMe/TCP addresses. It returns nil if there are none.
+func serveNVMe(cfg config.NVMe, wake func()) (server *nvmetcp.Server, err error) {
+	opt := nvmetcp.Options{NowNs: clock.BootNs, Wake: wake}
+	for _, address := range cfg.Listen {
+		l, err := listenTCP(address)
+		if err != nil {
+			for _, opened := range opt.Listeners {
+				_ = opened.Close() // it has accepted nothing
+			}
+			return nil, config.ListenError("nvme.listen", address, err)
+		}
+		opt.Listeners = append(opt.Listeners, l)
+	}
+	if len(opt.Listeners) > 0 {
+		server = nvmetcp.Serve(opt)
+	}
+	return server, nil
+}
+
+func listenTCP(address string) (*net.TCPListener, error) {
+	at, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return nil, err
+	}
+	return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(at))
+}
+
+func nvmeOptions(cfg config.NVMe) core.NVMeOptions {
+	opt := core.NVMeOptions{Listeners: cfg.Listeners()}
+	_, _ = rand.Read(opt.Seed[:]) // it never fails
+	return opt
+}
+
+func (r *Runtime) closeNVMe() {
+	if r.nvme != nil {
+		r.nvme.Close()
+		r.nvme = nil
+	}
+}
