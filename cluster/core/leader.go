@@ -365,6 +365,7 @@ func (n *Node) nodeTermMoved(id raid.NodeID) {
 		disks := s.DisksOf(id)
 		if !row.Held {
 			n.front.Schedule.Yield()
+			n.nvme.nodeDied(row)
 		}
 		for _, v := range n.vols {
 			switch {

@@ -50,6 +50,13 @@ func (x *nvmeFront) followCluster(vols volumes) {
 	x.hosts = s.Hosts
 }
 
+// nodeDied tells the hosts that a node's term has ended.
+func (x *nvmeFront) nodeDied(row *membership.Node) {
+	if x.target != nil && row.NVMe != "" {
+		x.target.NodeDied(x.out.now, firstController(row.ID))
+	}
+}
+
 // followVolume tells the target if a volume has changed. term is this process's lease term.
 func (x *nvmeFront) followVolume(v *volume, term raid.Term) {
 	was, c := v.nvme, v.Conf
@@ -76,7 +83,7 @@ func (x *nvmeFront) followVolume(v *volume, term raid.Term) {
 	if !v.nvme.sizeIsCurrent() && !slices.Contains(x.growing, v) {
 		x.growing = append(x.growing, v)
 	}
-	x.target.SetVolume(x.out.now, v.nvme.describe(x.out.group.State().Cluster, x.hosts))
+	x.target.SetVolume(x.out.now, v.nvme.describe(x.out.group.State(), x.hosts))
 }
 
 // forget ends the subsystems of a volume that is deleted, or has lost its last attachment.
@@ -89,10 +96,10 @@ func (x *nvmeFront) forget(v *volume) {
 
 func (w *nvmeView) sizeIsCurrent() bool { return !w.known || w.bytes == w.conf.SizeBytes() }
 
-func (w *nvmeView) describe(origin membership.UUID, hosts membership.Hosts) target.Volume {
+func (w *nvmeView) describe(s *membership.State, hosts membership.Hosts) target.Volume {
 	c := w.conf
-	out := target.Volume{ID: c.ID(), Origin: origin, Serial: c.Identity.Serial, Bytes: w.bytes, Thin: c.Thin(),
-		Rollbacks: c.Rollbacks(), Owner: w.owner, Epoch: w.epoch}
+	out := target.Volume{ID: c.ID(), Origin: s.Cluster, Serial: c.Identity.Serial, Bytes: w.bytes, Thin: c.Thin(),
+		Rollbacks: c.Rollbacks(), Owner: w.owner, Epoch: w.epoch, Name: c.Name, Address: s.Addresses().Text(c.Slot)}
 	out.Fence = uint64(len(c.Control.Mask) + len(c.Control.Reserved))
 	for _, attached := range c.Access.Hosts {
 		h := hosts.Named(attached.Name)

@@ -162,6 +162,14 @@ func TestBothProtocolsShareAVolumeThroughAFailover(t *testing.T) {
 	owner.kill()
 	l.until("another node serves", func() bool { return l.server(1) != nil })
 	p := paths[l.server(1)]
+	l.until("the host hears of the dead node", func() bool {
+		notice := p.admin.answers[p.event]
+		if notice == nil {
+			return false
+		}
+		p.event = p.admin.send(nvme.NewCommand(nvme.OpAsyncEvent), nil)
+		return uint32(notice.Result) == nvme.NoticeDead(uint16(owner.id))
+	})
 	p.write(128, 3, nvme.Success)
 	p.mustRead(0, 1)
 	p.mustRead(8, 2)
