@@ -31,7 +31,7 @@ func (c *SetDefaultAccess) apply(s *State, _ Header) Result {
 func (c *Create) access(s *State) Access {
 	a := Access{Restricted: c.Nobody || len(c.Hosts) > 0 || (s.Defaults.Closed && !c.Open)}
 	for _, name := range c.Hosts {
-		a.Hosts, a.LetIn = a.Hosts.with(s.Hosts.Named(name).attachment(false, s.Applied)), s.Applied
+		a.Hosts, a.LetIn = a.Hosts.with(s.Hosts.Named(name).attachment(c.NVMe, s.Applied)), s.Applied
 	}
 	return a
 }

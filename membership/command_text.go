@@ -88,7 +88,7 @@ func (c *Create) Text(*State) string {
 	for _, host := range c.Hosts {
 		text += " --attach " + host
 	}
-	return text
+	return text + flagText("nvme", c.NVMe)
 }
 
 // Text names the volume and its new size.

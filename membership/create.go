@@ -52,6 +52,7 @@ type Create struct {
 
 	// The following fields need feature level 11.
 	Hosts []string `json:"hosts,omitempty"` // attach these hosts, and admit no others
+	NVMe  bool     `json:"nvme,omitempty"`  // attach Hosts over NVMe/TCP; feature level 12
 	Open  bool     `json:"open,omitempty"`  // admit all hosts, whatever State.Defaults.Closed says
 	// Chosen has the disks that an operator has named: see Choice. Disks cannot tell, because the
 	// proposer narrows it.
@@ -82,6 +83,8 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
+	case c.NVMe:
+		return CapNVMe
 	case c.Slot.needs() == CapShelves:
 		return CapShelves
 	case c.Class != VolumeClass{}:
@@ -199,6 +202,8 @@ func (c *Create) Valid() error {
 		return fmt.Errorf("a new volume is either open, closed, or attached to hosts: %w", ErrInvalid)
 	case c.Labels.Valid() != nil:
 		return c.Labels.Valid()
+	case c.NVMe && len(c.Hosts) == 0:
+		return fmt.Errorf("NVMe/TCP admits only attached hosts, so name them: %w", ErrInvalid)
 	case len(c.Hosts) > MaxAttached:
 		return fmt.Errorf("a volume may be attached to %d hosts at most: %w", MaxAttached, ErrInvalid)
 	case c.ExtentMiB > MaxExtentMiB:
@@ -250,6 +255,9 @@ func (c *Create) validate(s *State) error {
 	for _, name := range c.Hosts {
 		if s.Hosts.Named(name) == nil {
 			return noHost(name)
+		}
+		if err := s.Hosts.Named(name).checkNQN(); c.NVMe && err != nil {
+			return err
 		}
 	}
 	return c.Class.check(s, c.Chosen)

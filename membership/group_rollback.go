@@ -150,7 +150,12 @@ type MemberClone struct {
 // CommandType returns the tag on the wire.
 func (*GroupClone) CommandType() string { return "group_clone" }
 
-func (*GroupClone) needs() Capability { return CapGroups }
+func (c *GroupClone) needs() Capability {
+	if slices.ContainsFunc(c.Clones, func(m MemberClone) bool { return m.Volume.NVMe }) {
+		return CapNVMe
+	}
+	return CapGroups
+}
 
 // Text is the command line.
 func (c *GroupClone) Text(s *State) string {

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -84,12 +85,13 @@ func (l Hosts) valid(most int) bool {
 	return len(l) <= most
 }
 
-// HostAdd registers a host. Adding the same host again succeeds.
+// HostAdd registers a host. Adding the same host again succeeds. An existing host keeps its MACs
+// or its NVMe login if the command has none.
 type HostAdd struct {
 	Name    string    `json:"name"`
 	MACs    []aoe.MAC `json:"macs"`
 	NVMe    NVMeLogin `json:"nvme,omitzero"`
-	Replace bool      `json:"replace,omitempty"` // replace the addresses of an existing host
+	Replace bool      `json:"replace,omitempty"` // change an existing host
 }
 
 // CommandType returns the tag on the wire.
@@ -120,7 +122,7 @@ func (c *HostAdd) Valid() error {
 		return fmt.Errorf("host name %.300q: use up to %d letters, digits, dashes, dots and underscores, "+
 			"and begin with a letter or digit: %w",
 			c.Name, MaxHostNameBytes, ErrInvalid)
-	case (len(c.MACs) == 0 && c.NVMe.NQN == "") || len(c.MACs) > MaxHostMACs:
+	case (len(c.MACs) == 0 && c.NVMe == NVMeLogin{}) || len(c.MACs) > MaxHostMACs:
 		return fmt.Errorf("host %q has %d addresses, and may have 1 to %d: %w", c.Name, len(c.MACs),
 			MaxHostMACs, ErrInvalid)
 	}
@@ -132,6 +134,12 @@ func (c *HostAdd) Valid() error {
 	return c.NVMe.valid()
 }
 
+// Host returns the host that the command describes.
+func (c *HostAdd) Host() Host {
+	macs := slices.SortedFunc(slices.Values(c.MACs), func(a, b aoe.MAC) int { return bytes.Compare(a[:], b[:]) })
+	return Host{Name: c.Name, MACs: slices.Compact(macs), NVMe: c.NVMe}
+}
+
 func (c *HostAdd) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return Result{Err: err}
@@ -139,11 +147,14 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	if err := c.Valid(); err != nil {
 		return Result{Err: err}
 	}
-	h := Host{Name: c.Name, NVMe: c.NVMe}
-	h.MACs = slices.Compact(slices.SortedFunc(slices.Values(c.MACs), func(a, b aoe.MAC) int {
-		return bytes.Compare(a[:], b[:])
-	}))
+	h := c.Host()
 	was := s.Hosts.Named(c.Name)
+	if was != nil { // a program that knows only one transport must not erase the other
+		h.NVMe = cmp.Or(h.NVMe, was.NVMe)
+		if len(h.MACs) == 0 {
+			h.MACs = was.MACs
+		}
+	}
 	switch {
 	case was == nil && len(s.Hosts) >= MaxHosts:
 		return void("there are %d hosts: remove those that are gone: %w", len(s.Hosts), ErrNoSpace)
@@ -153,7 +164,7 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 		return void("host name %q is %w; to change its NQN, key or prefix: --replace", c.Name, ErrExists)
 	case was != nil && !c.Replace:
 		return void("host name %q is %w, with %s; to change its addresses: --replace", c.Name,
-			ErrExists, macsText(was.MACs))
+			ErrExists, cmp.Or(macsText(was.MACs), was.NVMe.NQN))
 	}
 	for _, m := range h.MACs {
 		if o := s.Hosts.At(m); o != nil && o != was {

@@ -42,6 +42,9 @@ func (l NVMeLogin) text() string {
 	if l.NQN == "" {
 		return ""
 	}
+	if l.valid() != nil { // a rejected command is audited too, and its NQN may be a misplaced key
+		l.NQN = "?"
+	}
 	return " --nqn " + l.NQN + flagText("no-auth", l.Key == "") + flagText("from "+l.From.String(), l.From.IsValid())
 }
 
@@ -82,6 +85,14 @@ func (a *Access) has(nvme bool) bool {
 	return false
 }
 
+func (h *Host) checkNQN() error {
+	if h.NVMe.NQN != "" {
+		return nil
+	}
+	return fmt.Errorf("NVMe/TCP is %w for host %q, which has no NQN; add one: clade host add %s --nqn NQN --replace",
+		ErrInvalid, h.Name, h.Name)
+}
+
 // checkTransport rejects an attach that would change or end an attachment's transport. The old
 // one would have to be fenced, and the host would lose its device.
 func (c *VolumeAttach) checkTransport(s *State, v *Volume, hosts Hosts) error {
@@ -96,9 +107,8 @@ func (c *VolumeAttach) checkTransport(s *State, v *Volume, hosts Hosts) error {
 		return nil
 	}
 	for _, h := range hosts {
-		if h.NVMe.NQN == "" {
-			return fmt.Errorf("host %q has no NQN; add one: clade host add %s --mac %s --nqn NQN --replace: %w",
-				h.Name, h.Name, macsText(h.MACs), ErrInvalid)
+		if err := h.checkNQN(); err != nil {
+			return err
 		}
 		if was := v.Access.Hosts.Named(h.Name); was != nil && !was.OverNVMe() {
 			return fmt.Errorf("volume %s is %w by host %q over AoE; detach it first: clade volume detach %s %s",

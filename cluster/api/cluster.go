@@ -17,6 +17,8 @@ type Node struct {
 	Disks       []uint32 `json:"disks"`
 	MayStop     bool     `json:"may_stop" doc:"Stopping it now would interrupt no volume"`
 	StopWarning string   `json:"stop_warning,omitempty" doc:"Why it must not be stopped now"`
+
+	NVMe []string `json:"nvme,omitempty" doc:"Where hosts connect to it over NVMe/TCP, each IP:PORT"`
 }
 
 // Disk is a block device or file that stores shards.
@@ -68,17 +70,24 @@ type Host struct {
 	Name    string   `json:"name"`
 	MACs    []string `json:"macs" doc:"Addresses of its SAN interfaces"`
 	Volumes []string `json:"volumes" doc:"Names of the volumes that it is attached to"`
+
+	NQN  string `json:"nqn,omitempty" doc:"Omitted if it cannot use NVMe/TCP"`
+	Auth string `json:"auth,omitempty" doc:"How it authenticates over NVMe/TCP: dhchap or none"`
+	From string `json:"from,omitempty" doc:"Its NQN is admitted only from this prefix"`
+	Key  string `json:"key,omitempty" doc:"Only in the response to a registration without key and no_auth"`
 }
 
-// HostSpec describes a host to register.
+// HostSpec describes a host to register. It needs MACs, an NVMe login or both.
 type HostSpec struct {
-	Name string   `json:"name"`
-	MACs []string `json:"macs" maxItems:"16" doc:"Addresses of its SAN interfaces"`
+	Name string     `json:"name"`
+	MACs []string   `json:"macs,omitempty" maxItems:"16" doc:"Addresses of its SAN interfaces"`
+	NVMe *HostLogin `json:"nvme,omitempty"`
 }
 
-// HostUpdate lists all addresses of a host.
+// HostUpdate replaces a host's addresses, its NVMe login or both. What is omitted is kept.
 type HostUpdate struct {
-	MACs []string `json:"macs" maxItems:"16" doc:"Addresses of its SAN interfaces"`
+	MACs []string   `json:"macs,omitempty" maxItems:"16" doc:"Addresses of its SAN interfaces"`
+	NVMe *HostLogin `json:"nvme,omitempty"`
 }
 
 // Token describes an access token without its secret.

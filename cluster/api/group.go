@@ -100,5 +100,6 @@ type GroupCloneSpec struct {
 	Class     string   `json:"class,omitempty" doc:"Disk class of the clones. Default: that of each parent"`
 	Access    string   `json:"access,omitempty" enum:"open,nobody" doc:"Default: see the settings"`
 	Hosts     []string `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
+	NVMe      bool     `json:"nvme,omitempty" doc:"Attach them over NVMe/TCP. Implied for hosts without MACs"`
 	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject the request if the group exists"`
 }

@@ -52,6 +52,7 @@ type Volume struct {
 	Group       string            `json:"group,omitempty" doc:"Omitted if the volume is in no group"`
 	Labels      map[string]string `json:"labels,omitempty"`
 	Backups     []BackupSeries    `json:"backups,omitempty" doc:"The backup series that it is in"`
+	NVMe        []NVMeAttachment  `json:"nvme,omitempty" doc:"Its attachments over NVMe/TCP"`
 }
 
 // IO is a volume's load, averaged over about two seconds.
@@ -90,6 +91,7 @@ type VolumeSpec struct {
 	Disks         []uint32     `json:"disks,omitempty" maxItems:"2048" doc:"Use only these disks"`
 	Access        string       `json:"access,omitempty" enum:"open,nobody" doc:"Default: see the settings"`
 	Hosts         []string     `json:"hosts,omitempty" maxItems:"256" doc:"Instead of access: attach these hosts"`
+	NVMe          bool         `json:"nvme,omitempty" doc:"Attach them over NVMe/TCP. Implied for hosts without MACs"`
 	FromSnapshot  *SnapshotRef `json:"from_snapshot,omitempty" doc:"Create a thin, full copy of this snapshot"`
 
 	Class       string `json:"class,omitempty" doc:"A disk class, or any. Default: the source's, or ssd"`
@@ -146,13 +148,19 @@ type Attachment struct {
 	Volume string   `json:"volume"`
 	Host   string   `json:"host"`
 	MACs   []string `json:"macs"`
-	Open   bool     `json:"open" doc:"The host has the volume open"`
+	Open   bool     `json:"open" doc:"The host has the volume open. Always true over NVMe/TCP"`
+
+	Transport string   `json:"transport,omitempty" doc:"aoe or nvme. Omitted by nodes of older releases"`
+	NQN       string   `json:"nqn,omitempty" doc:"Of the NVMe subsystem"`
+	NGUID     string   `json:"nguid,omitempty" doc:"Of the NVMe namespace, in hexadecimal"`
+	Addresses []string `json:"addresses,omitempty" doc:"The NVMe/TCP addresses of all nodes"`
 }
 
 // AttachOptions are the query parameters for attaching a host.
 type AttachOptions struct {
 	Force     bool `query:"force" doc:"On the first attach, fence other hosts that have the volume open"`
 	Exclusive bool `query:"exclusive" doc:"Reject the request if another host is attached"`
+	NVMe      bool `query:"nvme" doc:"Attach over NVMe/TCP. Implied for a host without MACs"`
 
 	Seen uint64 `query:"seen" doc:"From /v1/sync. Reject the request if it could undo a later change"`
 }
@@ -170,6 +178,7 @@ type AccessUpdate struct {
 	Everybody bool     `json:"everybody,omitempty" doc:"Instead of hosts: open the volume to all hosts, or close it"`
 	Force     bool     `json:"force,omitempty" doc:"Fence other hosts that use a volume which is open to all"`
 	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject an attach if another host is attached"`
+	NVMe      bool     `json:"nvme,omitempty" doc:"Attach over NVMe/TCP. Implied for hosts without MACs"`
 	By        string   `json:"by,omitempty" doc:"Reject a detach unless this host is attached"`
 
 	// DecidedAt is the key "applied" of /v1/sync or /v1/status. The change fails with CodeChanged

@@ -25,9 +25,9 @@ type request struct {
 	refs   []reference   // names in the body or the options, which pin resolves as well
 	nodeID uint64        // set by pin, if the path names a node
 
-	hosts     []string            // the hosts that it attaches, detaches or depends on
-	hostMACs  map[string][]string // set by pin
-	delivered bool                // an attempt has been sent
+	hosts         []string            // the hosts that it attaches, detaches or depends on
+	hostAddresses map[string][]string // set by pin
+	delivered     bool                // an attempt has been sent
 
 	// seen points into the options or the body of an attach or a detach, which then carries the log
 	// index that it was decided on. So a request that was abandoned in a paused node cannot undo a

@@ -21,15 +21,15 @@ func (c *Client) Host(ctx context.Context, name string) (*api.Host, error) {
 	return get[*api.Host](ctx, c, "hosts", name)
 }
 
-// CreateHost registers a host. It fails if the host is registered with other addresses.
+// CreateHost registers a host. It fails if the host is registered differently.
 func (c *Client) CreateHost(ctx context.Context, spec api.HostSpec) (*api.Host, error) {
 	return call[*api.Host](ctx, c, request{method: http.MethodPost, path: path("hosts"), body: spec})
 }
 
-// PutHost registers a host, or replaces its addresses.
+// PutHost registers a host, or replaces its addresses, its NVMe login or both.
 func (c *Client) PutHost(ctx context.Context, spec api.HostSpec) (*api.Host, error) {
-	q := request{method: http.MethodPut, path: path("hosts", spec.Name), body: api.HostUpdate{MACs: spec.MACs}}
-	return call[*api.Host](ctx, c, q)
+	change := api.HostUpdate{MACs: spec.MACs, NVMe: spec.NVMe}
+	return call[*api.Host](ctx, c, request{method: http.MethodPut, path: path("hosts", spec.Name), body: change})
 }
 
 // DeleteHost unregisters a host that is attached to no volume.

@@ -13,7 +13,7 @@ import (
 // another one created at that address. So before the first attempt of a change that might be
 // repeated, the client replaces each name with an id. A change is never repeated if it changes
 // something that has no id, such as a host, a token, a peer, or a resource unknown to pin. A host
-// that a change only names, as an attach does, is identified by its MACs.
+// that a change only names, as an attach does, is identified by its MACs and its NQN.
 
 // reference points to the name of a group, or to that of a volume and perhaps one of its snapshots.
 type reference struct{ group, volume, snapshot *string }
@@ -31,7 +31,7 @@ func (q *request) pin(ctx context.Context, node *Client) error {
 		}
 	}
 	if err == nil && len(q.hosts) > 0 {
-		q.hostMACs, err = q.macs(ctx, node)
+		q.hostAddresses, err = q.addresses(ctx, node)
 	}
 	if Temporary(err) {
 		return err
@@ -99,30 +99,30 @@ func (r reference) pin(ctx context.Context, node *Client) error {
 	return err
 }
 
-// macs returns the present addresses of the hosts that the request names.
-func (q *request) macs(ctx context.Context, node *Client) (map[string][]string, error) {
+// addresses returns the present MACs and NQNs of the hosts that the request names.
+func (q *request) addresses(ctx context.Context, node *Client) (map[string][]string, error) {
 	hosts, err := node.Hosts(ctx)
-	macs := map[string][]string{}
+	out := map[string][]string{}
 	for _, h := range hosts {
 		if slices.Contains(q.hosts, h.Name) {
-			macs[h.Name] = h.MACs
+			out[h.Name] = append(h.MACs, h.NQN)
 		}
 	}
-	return macs, err
+	return out, err
 }
 
 // deliver sends the request to a node. It does not repeat the request if one of its hosts is no
 // longer the one that pin found.
 func (q *request) deliver(ctx context.Context, node *Client, out any) error {
-	if q.delivered && q.hostMACs != nil {
+	if q.delivered && q.hostAddresses != nil {
 		if err := node.Sync(ctx); err != nil {
 			return err
 		}
-		now, err := q.macs(ctx, node)
+		now, err := q.addresses(ctx, node)
 		if err != nil {
 			return err
 		}
-		if !maps.EqualFunc(now, q.hostMACs, slices.Equal) {
+		if !maps.EqualFunc(now, q.hostAddresses, slices.Equal) {
 			return &api.Error{Status: http.StatusConflict, Refused: true, Code: api.CodeConflict,
 				Message: "a host of this request has been removed or has got other addresses meanwhile"}
 		}

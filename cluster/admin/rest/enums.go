@@ -10,6 +10,8 @@ var enums = map[string]string{
 	"Event.kind": "command failover handoff serving node_joined node_removed node_down node_up leader " +
 		"volume_created volume_deleted degraded in_sync migration deletion problem volume disk node shelf backup",
 	"Node.state":            "up down booting",
+	"Host.auth":             "dhchap none",
+	"Attachment.transport":  "aoe nvme",
 	"Disk.state":            "ok missing failed detached unreachable",
 	"Token.role":            "metrics read admin",
 	"NewToken.role":         "metrics read admin",

@@ -225,24 +225,32 @@ func snapshotRoutes(r *router, s *service.Service) {
 }
 
 func hostRoutes(r *router, s *service.Service) {
+	put := func(ctx context.Context, spec api.HostSpec, replace bool) (int, *api.Host, error) {
+		if spec.NVMe.RequestsKey() && ctx.Value(anonymousKey{}) != nil {
+			return 0, nil, &api.Error{Status: http.StatusForbidden, Code: api.CodeForbidden, Refused: true,
+				Message: "a host's key is shown only on a node, or over https with an admin token; " +
+					"admin.tcp has no authentication"}
+		}
+		return created(s.PutHost(ctx, spec, replace))
+	}
 	handle(r, endpoint{"GET /v1/hosts", "listHosts", "List the hosts", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Host, error) {
 			return ok(s.Hosts(ctx))
 		})
 	handle(r, endpoint{"POST /v1/hosts", "createHost", "Register a host", statusCreated},
 		func(ctx context.Context, in *struct{ Body api.HostSpec }) (int, *api.Host, error) {
-			return created(s.PutHost(ctx, in.Body, false))
+			return put(ctx, in.Body, false)
 		})
 	handle(r, endpoint{"GET /v1/hosts/{name}", "getHost", "Get a host", statusOK},
 		func(ctx context.Context, in *NamePath) (int, *api.Host, error) {
 			return ok(s.Host(ctx, in.Name))
 		})
-	handle(r, endpoint{"PUT /v1/hosts/{name}", "putHost", "Register a host, or replace its addresses", statusCreated},
+	handle(r, endpoint{"PUT /v1/hosts/{name}", "putHost", "Register or change a host", statusCreated},
 		func(ctx context.Context, in *struct {
 			NamePath
 			Body api.HostUpdate
 		}) (int, *api.Host, error) {
-			return created(s.PutHost(ctx, api.HostSpec{Name: in.Name, MACs: in.Body.MACs}, true))
+			return put(ctx, api.HostSpec{Name: in.Name, MACs: in.Body.MACs, NVMe: in.Body.NVMe}, true)
 		})
 	handle(r, endpoint{"DELETE /v1/hosts/{name}", "deleteHost", "Unregister a host", statusNoContent},
 		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {

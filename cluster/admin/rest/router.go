@@ -182,7 +182,7 @@ func (r *router) describe() (map[string]any, error) {
 	delete(schemas, "ErrorModel") // see reshapeError
 	delete(schemas, "ErrorDetail")
 	for name, schema := range schemas {
-		isRequest := slices.ContainsFunc([]string{"Spec", "Update", "Ref"},
+		isRequest := slices.ContainsFunc([]string{"Spec", "Update", "Ref", "Login"},
 			func(suffix string) bool { return strings.HasSuffix(name, suffix) })
 		if fields, ok := schema.(map[string]any); ok && !isRequest {
 			delete(fields, "additionalProperties")

@@ -167,7 +167,7 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 		ExtentMiB: uint32(min(spec.ExtentBytes>>20, math.MaxUint32)), Strict: spec.Strict,
 		Identity: membership.Identity{Serial: spec.Serial, MACs: spec.MACs},
 		Domain:   membership.FailureDomain(spec.FailureDomain), Nobody: spec.Access == api.AccessNobody,
-		Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts, Labels: spec.Labels,
+		Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts, NVMe: spec.NVMe, Labels: spec.Labels,
 		Class: membership.NamedClass(spec.Class),
 	}
 	if err := checkVolumeName(c.Name); err != nil {
@@ -217,6 +217,9 @@ func (x *creations) withDefaults(st *Status, asOf time.Time, spec api.VolumeSpec
 		return nil, err
 	}
 	if err := CheckVolumeClass(&st.Cluster, spec.Class); err != nil {
+		return nil, err
+	}
+	if err := CheckTransport(&st.Cluster, c.Hosts, c.NVMe); err != nil {
 		return nil, err
 	}
 	switch {
@@ -286,6 +289,8 @@ func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = "other labels"
 	case slices.ContainsFunc(spec.Hosts, func(host string) bool { return !slices.Contains(v.Attached, host) }):
 		differs = "other hosts"
+	case spec.NVMe && slices.ContainsFunc(spec.Hosts, func(host string) bool { return v.NVMeOf(host) == nil }):
+		differs = "hosts that use AoE"
 	default:
 		return nil
 	}

@@ -66,6 +66,9 @@ func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.
 	if err := CheckVolumeClass(&st.Cluster, spec.Class); err != nil {
 		return nil, err
 	}
+	if err := CheckTransport(&st.Cluster, spec.Hosts, spec.NVMe); err != nil {
+		return nil, err
+	}
 	c := &membership.GroupClone{Set: x.ID, Name: spec.Name, CreatedMs: time.Now().UnixMilli(), Flatten: spec.Flatten}
 	source, free := x.resource(), report.SlotsOf(&st.Cluster)
 	for _, m := range source.Members {
@@ -78,7 +81,7 @@ func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.
 		}
 		v := membership.Create{Name: cloneName(m.Volume, source, spec.Name), Slot: membership.Slot(slot),
 			Thin: true, Nobody: spec.Access == api.AccessNobody, Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts,
-			Class: membership.NamedClass(spec.Class)}
+			NVMe: spec.NVMe, Class: membership.NamedClass(spec.Class)}
 		if err := checkVolumeName(v.Name); err != nil {
 			return nil, err
 		}

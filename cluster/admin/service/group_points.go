@@ -127,7 +127,7 @@ func (s Groups) clonePoint(ctx context.Context, point *api.GroupSnapshot, spec a
 	}()
 	for _, m := range point.Members {
 		each := api.VolumeSpec{Name: cloneName(m.Volume, point, spec.Name), Access: spec.Access,
-			Hosts: spec.Hosts, Class: spec.Class, Exclusive: spec.Exclusive}
+			Hosts: spec.Hosts, NVMe: spec.NVMe, Class: spec.Class, Exclusive: spec.Exclusive}
 		v, isNew, err := s.service.Clones.Create(ctx, api.VolumeByID(m.VolumeID),
 			api.CloneSpec{VolumeSpec: each, Snapshot: m.SnapshotID, Flatten: spec.Flatten})
 		if err != nil {

@@ -20,7 +20,8 @@ const contentionLimit = 30 * time.Second
 func macTexts(macs []aoe.MAC) []string { return collect(macs, (*aoe.MAC).String) }
 
 func (st *Status) hostOf(h *report.HostStatus) api.Host {
-	return api.Host{Name: h.Name, MACs: macTexts(h.MACs), Volumes: st.volumeNames(h.Volumes)}
+	return api.Host{Name: h.Name, MACs: macTexts(h.MACs), Volumes: st.volumeNames(h.Volumes),
+		NQN: h.NQN, Auth: h.Auth, From: h.From}
 }
 
 // Hosts lists the registered hosts.
@@ -41,21 +42,42 @@ func (s *Service) Host(ctx context.Context, name string) (*api.Host, error) {
 	return new(st.hostOf(h)), nil
 }
 
-// PutHost registers a host and reports whether it is new. A host that is registered with other
-// addresses is an error, unless replace is set.
-func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) (_ *api.Host, created bool, _ error) {
-	c := &membership.HostAdd{Name: spec.Name, Replace: replace}
+// HostCommand validates a specification, and returns the command that registers the host. It
+// generates a key if the specification requests one.
+func HostCommand(spec api.HostSpec, replace bool) (c *membership.HostAdd, err error) {
+	c = &membership.HostAdd{Name: spec.Name, Replace: replace}
 	for _, text := range spec.MACs {
 		mac, err := aoe.ParseMAC(text)
 		if err != nil {
-			return nil, false, invalid("%.40q is not a MAC address such as 52:54:00:12:34:56", text)
+			return nil, invalid("%.40q is not a MAC address such as 52:54:00:12:34:56", text)
 		}
 		c.MACs = append(c.MACs, mac)
 	}
+	if spec.NVMe != nil {
+		if c.NVMe, err = parseLogin(spec.NVMe); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.Valid(); err != nil {
-		return nil, false, invalid("%v", err)
+		return nil, invalid("%v", err)
+	}
+	return c, nil
+}
+
+// PutHost registers a host and reports whether it is new. A host that is registered differently
+// is an error, unless replace is set.
+func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) (_ *api.Host, created bool, _ error) {
+	c, err := HostCommand(spec, replace)
+	if err != nil {
+		return nil, false, err
 	}
 	st, err := s.cluster.latest(ctx)
+	if err == nil && spec.NVMe != nil {
+		err = checkNVMeLevel(&st.Cluster)
+	}
+	if err == nil && spec.NVMe.RequestsKey() {
+		err = s.cluster.keepKey(ctx, c)
+	}
 	if err != nil {
 		return nil, false, err
 	}
@@ -63,6 +85,9 @@ func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) 
 		return nil, false, err
 	}
 	h, err := s.Host(ctx, spec.Name)
+	if err == nil && spec.NVMe.RequestsKey() {
+		h.Key = c.NVMe.Key
+	}
 	return h, !slices.ContainsFunc(st.Cluster.Hosts, func(h report.HostStatus) bool { return h.Name == spec.Name }), err
 }
 
@@ -75,11 +100,15 @@ func (s *Service) DeleteHost(ctx context.Context, name string) error {
 	return err
 }
 
-func attachmentOf(v *report.VolumeStatus, h *report.HostStatus) api.Attachment {
+func (st *Status) attachmentOf(v *report.VolumeStatus, h *report.HostStatus) api.Attachment {
+	if x := v.NVMeOf(h.Name); x != nil {
+		return api.Attachment{Volume: v.Name, Host: h.Name, MACs: []string{}, Open: true, Transport: api.TransportNVMe,
+			NQN: x.NQN, NGUID: x.NGUID, Addresses: st.Cluster.NVMeAddresses()}
+	}
 	open := slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool {
 		return c.Host == h.Name && c.Open && !c.Former
 	})
-	return api.Attachment{Volume: v.Name, Host: h.Name, MACs: macTexts(h.MACs), Open: open}
+	return api.Attachment{Volume: v.Name, Host: h.Name, MACs: macTexts(h.MACs), Open: open, Transport: api.TransportAoE}
 }
 
 // Attachments lists the hosts that are attached to a volume.
@@ -91,7 +120,7 @@ func (s *Service) Attachments(ctx context.Context, volume string) ([]api.Attachm
 	out := []api.Attachment{}
 	for i := range st.Cluster.Hosts {
 		if h := &st.Cluster.Hosts[i]; slices.Contains(v.Attached, h.Name) {
-			out = append(out, attachmentOf(v, h))
+			out = append(out, st.attachmentOf(v, h))
 		}
 	}
 	return out, nil
@@ -108,11 +137,22 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 	if err != nil {
 		return nil, false, err
 	}
-	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive}
+	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive,
+		NVMe: opt.NVMe}
 	if err := s.cluster.changeAccess(ctx, st, opt.Seen, c); err != nil {
 		return nil, false, err
 	}
-	return new(attachmentOf(v, h)), !slices.Contains(v.Attached, h.Name), nil
+	created = !slices.Contains(v.Attached, h.Name)
+	if h.NQN != "" { // the command has named the subsystem
+		id := api.VolumeByID(uint64(v.ID))
+		if st, v, err = lookUp(ctx, s.cluster.about(id).latest, findVolume, id); err != nil {
+			return nil, false, err
+		}
+		if !slices.Contains(v.Attached, h.Name) {
+			return nil, false, fail(api.CodeChanged, "", "host %s has just been detached again", h.Name)
+		}
+	}
+	return new(st.attachmentOf(v, h)), created, nil
 }
 
 // Detach returns when no write of the host can take effect any more. It proposes the command even
@@ -141,8 +181,8 @@ func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.Ac
 	switch {
 	case change.Everybody == (len(change.Hosts) > 0):
 		return invalid("give either hosts or everybody")
-	case change.Detach && change.Exclusive, !change.Detach && change.By != "":
-		return invalid("exclusive is an option of an attach, and by of a detach")
+	case change.Detach && (change.Exclusive || change.NVMe), !change.Detach && change.By != "":
+		return invalid("exclusive and nvme are options of an attach, and by of a detach")
 	}
 	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
@@ -158,7 +198,7 @@ func AccessCommand(vol raid.VolumeID, change *api.AccessUpdate) membership.Acces
 			Everybody: change.Everybody, Force: change.Force, By: change.By}
 	}
 	return &membership.VolumeAttach{Vol: vol, Hosts: change.Hosts,
-		Everybody: change.Everybody, Force: change.Force, Exclusive: change.Exclusive}
+		Everybody: change.Everybody, Force: change.Force, Exclusive: change.Exclusive, NVMe: change.NVMe}
 }
 
 // changeAccess proposes an attach or a detach that was decided at the log index seen, or else on
@@ -167,6 +207,11 @@ func AccessCommand(vol raid.VolumeID, change *api.AccessUpdate) membership.Acces
 func (g gateway) changeAccess(ctx context.Context, st *Status, seen uint64, c membership.AccessChange) error {
 	if seen > st.Cluster.Applied { // the node would wait for that index
 		return invalid("seen is %d, but the cluster has committed only %d changes", seen, st.Cluster.Applied)
+	}
+	if attach, ok := c.(*membership.VolumeAttach); ok {
+		if err := CheckTransport(&st.Cluster, attach.Hosts, attach.NVMe); err != nil {
+			return err
+		}
 	}
 	for deadline := time.Now().Add(contentionLimit); ; {
 		c.After(cmp.Or(seen, st.Cluster.Applied))

@@ -32,7 +32,7 @@ func (st *Status) nodeOf(n *report.NodeStatus) api.Node {
 		ID: uint64(n.ID), Name: n.Name, Address: n.Addr, State: n.State, Machine: n.Machine, Release: n.Release,
 		Witness: n.Witness, Leader: n.ID == st.Cluster.Leader, Draining: n.Draining, Retiring: n.Retiring, Rack: n.Rack,
 		Volumes: st.namesOfVolumes(func(v *report.VolumeStatus) bool { return v.Owner == n.ID }),
-		Disks:   []uint32{}, MayStop: n.Stop != nil && n.Stop.May, StopWarning: st.Cluster.StopWarning(n),
+		Disks:   []uint32{}, MayStop: n.Stop != nil && n.Stop.May, StopWarning: st.Cluster.StopWarning(n), NVMe: n.NVMe,
 	}
 	for i := range st.Cluster.Disks {
 		if d := &st.Cluster.Disks[i]; d.Node == n.ID {

@@ -1,7 +1,12 @@
 package report
 
 import (
+	"encoding/hex"
+	"slices"
+
 	"clade/aoe"
+	"clade/cluster/api"
+	"clade/cluster/core/nvme/target"
 	"clade/membership"
 )
 
@@ -17,20 +22,38 @@ type HostStatus struct {
 	Name    string    `json:"name"`
 	MACs    []aoe.MAC `json:"macs"`
 	Volumes []string  `json:"volumes"` // addresses of those to which it is attached
+
+	NQN  string `json:"nqn,omitempty"`
+	Auth string `json:"auth,omitempty"` // api.AuthKey or api.AuthNone
+	From string `json:"from,omitempty"` // the prefix from which the NQN is admitted
+}
+
+// HostOf describes a host, without its key and its volumes.
+func HostOf(h membership.Host) HostStatus {
+	out := HostStatus{Name: h.Name, MACs: append([]aoe.MAC{}, h.MACs...), Volumes: []string{}, NQN: h.NVMe.NQN}
+	if h.NVMe.Key != "" {
+		out.Auth = api.AuthKey
+	} else if out.NQN != "" {
+		out.Auth = api.AuthNone
+	}
+	if h.NVMe.From.IsValid() {
+		out.From = h.NVMe.From.String()
+	}
+	return out
 }
 
 // addHosts lists the hosts, and says of each volume and each of its clients who may use it.
-func (s *Status) addHosts(hosts membership.Hosts, volumes []*membership.Volume) {
+func (s *Status) addHosts(state *membership.State) {
 	attached, named := map[string][]string{}, map[aoe.MAC]string{}
-	for _, h := range hosts {
-		attached[h.Name] = []string{}
+	for _, h := range state.Hosts {
 		for _, m := range h.MACs {
 			named[m] = h.Name
 		}
 	}
-	for i, v := range volumes {
+	for i, v := range state.Volumes {
 		x := &s.Volumes[i]
 		x.Access, x.Attached = accessText(&v.Access), v.Access.Hosts.Names()
+		x.NVMe = nvmeAttachments(state, v)
 		for _, name := range x.Attached {
 			attached[name] = append(attached[name], x.Address)
 		}
@@ -40,10 +63,73 @@ func (s *Status) addHosts(hosts membership.Hosts, volumes []*membership.Volume) 
 			c.Host, c.ShutOut = named[c.MAC], !v.Access.Admits(c.MAC)
 		}
 	}
-	s.Hosts = make([]HostStatus, 0, len(hosts))
-	for _, h := range hosts {
-		s.Hosts = append(s.Hosts, HostStatus{h.Name, h.MACs, attached[h.Name]})
+	s.Hosts = make([]HostStatus, 0, len(state.Hosts))
+	for _, h := range state.Hosts {
+		x := HostOf(h)
+		x.Volumes = append(x.Volumes, attached[h.Name]...)
+		s.Hosts = append(s.Hosts, x)
 	}
+}
+
+func nvmeAttachments(s *membership.State, v *membership.Volume) (out []api.NVMeAttachment) {
+	for i := range v.Access.Hosts {
+		if h := &v.Access.Hosts[i]; h.OverNVMe() {
+			id := target.NGUID(s.Cluster, v.ID())
+			out = append(out,
+				api.NVMeAttachment{Host: h.Name, NQN: target.NQNOf(s, v, h), NGUID: hex.EncodeToString(id[:])})
+		}
+	}
+	return out
+}
+
+// NVMeOf returns a host's attachment, or nil unless the host is attached over NVMe/TCP.
+func (v *VolumeStatus) NVMeOf(host string) *api.NVMeAttachment {
+	for i := range v.NVMe {
+		if v.NVMe[i].Host == host {
+			return &v.NVMe[i]
+		}
+	}
+	return nil
+}
+
+// NVMeHosts returns the names of the hosts that are attached over NVMe/TCP.
+func (v *VolumeStatus) NVMeHosts() (names []string) {
+	for i := range v.NVMe {
+		names = append(names, v.NVMe[i].Host)
+	}
+	return names
+}
+
+// ExcludesNVMe says why the volume refuses all hosts that use NVMe/TCP, or returns "".
+func (v *VolumeStatus) ExcludesNVMe() string {
+	switch {
+	case len(v.Mask) > 0:
+		return "its AoE mask excludes all NVMe/TCP hosts"
+	case len(v.Reserved) > 0:
+		return "its AoE reservation excludes all NVMe/TCP hosts"
+	}
+	return ""
+}
+
+func (n *NodeStatus) addListeners(row *membership.Node) {
+	for _, address := range row.NVMe.List() {
+		n.NVMe = append(n.NVMe, address.String())
+	}
+	n.NoSAN = row.SANPaths == 0
+}
+
+// NVMeAddresses returns the NVMe/TCP addresses of all nodes, including those that are down.
+func (s *Status) NVMeAddresses() (out []string) {
+	for i := range s.Nodes {
+		out = append(out, s.Nodes[i].NVMe...)
+	}
+	return out
+}
+
+// HasSAN reports whether hosts can use AoE.
+func (s *Status) HasSAN() bool {
+	return len(s.NVMeAddresses()) == 0 ||
+		slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return !n.NoSAN && !n.Witness })
 }
 
 func accessText(a *membership.Access) string {

@@ -45,7 +45,7 @@ func Judge(w *View) *Status {
 	w.addReplication(out)
 	addBackups(w, out)
 	w.addVolumeUsage(out)
-	out.addHosts(s.Hosts, s.Volumes)
+	out.addHosts(s)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.Defaults.Closed})
 	out.DefaultClass = s.Defaults.Class
 	out.machines(s)
@@ -96,6 +96,7 @@ func (w *View) nodes(out *Status) {
 			HeardNs: -1, State: w.nodeState(row), Owns: owns[row.ID], MaxFeature: row.MaxFeature, PublicKey: row.Public,
 			Retiring: row.Retires,
 			Machine:  row.MachineID(), Rack: row.Rack}
+		x.addListeners(row)
 		if h := w.heard(row.ID); h != nil {
 			x.HeardNs, x.Release = w.NowNs-h.AtNs, h.Said.Release
 			if x.State != "down" { // otherwise its last report says nothing about its paths now

@@ -84,6 +84,9 @@ type NodeStatus struct {
 	Owns     int               `json:"owns"`
 	Stop     *StopStatus       `json:"stop,omitempty"` // nil: it is not up, or its release does not report it
 
+	NVMe  []string `json:"nvme,omitempty"`   // where hosts connect over NVMe/TCP
+	NoSAN bool     `json:"no_san,omitempty"` // it has no interface for AoE
+
 	// The highest feature level that its program knows, as of its last start.
 	MaxFeature int    `json:"max_feature"`
 	Release    string `json:"release,omitempty"` // release of its program; empty: not reported
@@ -206,6 +209,8 @@ type VolumeStatus struct {
 
 	// The nodes that are up and could serve its hosts; missing: those with a working SAN path.
 	PossibleOwners []raid.NodeID `json:"possible_owners,omitzero"`
+
+	NVMe []api.NVMeAttachment `json:"nvme,omitempty"` // the attached hosts that use NVMe/TCP
 
 	Labels membership.Labels `json:"labels,omitempty"` // such as its Kubernetes claim
 

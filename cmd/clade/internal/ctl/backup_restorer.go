@@ -149,7 +149,8 @@ func (r *restorer) fit(ctx context.Context, m *restoreMember, keepSlot bool) err
 	old := m.source.Settings
 	m.spec = api.VolumeSpec{Name: m.Name, SizeBytes: m.SizeBytes, Thin: true, Labels: m.source.Labels,
 		Receives: hex.EncodeToString(m.contents[:]), Exclusive: true,
-		Layout: r.chosen.Layout, Class: r.chosen.Class, Access: r.chosen.Access, Hosts: r.chosen.Hosts}
+		Layout: r.chosen.Layout, Class: r.chosen.Class, Access: r.chosen.Access, Hosts: r.chosen.Hosts,
+		NVMe: r.chosen.NVMe}
 	if old.Restricted && m.spec.Access == "" && len(m.spec.Hosts) == 0 {
 		m.spec.Access = api.AccessNobody
 	}

@@ -229,7 +229,7 @@ They depend on the group snapshot until they are flattened: see clade volume fla
 				return err
 			}
 			spec := api.GroupCloneSpec{Name: args[1], Access: each.Access, Hosts: each.Hosts, Flatten: flatten,
-				Class: class, Exclusive: true}
+				NVMe: each.NVMe, Class: class, Exclusive: true}
 			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
 				g, err := c.Clone(cmd.Context(), x.ID, spec)
 				if err == nil {

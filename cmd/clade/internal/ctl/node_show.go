@@ -65,6 +65,9 @@ func printNode(line fieldPrinter, s *report.LocalStatus, n *report.NodeStatus, v
 			line("SAN", "path %d: ok", i)
 		}
 	}
+	for _, address := range n.NVMe {
+		line("NVMe/TCP", "%s", address)
+	}
 	for i := range s.Disks {
 		if d := &s.Disks[i]; d.Node == n.ID {
 			line("disk", "%d: %s, %s free of %s, %s", d.ID, diskState(d), humanize.IBytes(d.FreeMiB<<20),

@@ -219,17 +219,21 @@ func lease(valid bool) string {
 }
 
 func printNodes(w io.Writer, s *report.LocalStatus, rowsMax int) {
-	tw := cli.PlainTable(w, "NODE", "STATE", "ADDRESS", "OWNS", "SAN", "NOTE")
+	tw := cli.PlainTable(w, "NODE", "STATE", "ADDRESS", "OWNS", "SAN", "NVME/TCP", "NOTE")
+	tw.SetColumnConfigs([]table.ColumnConfig{
+		{Name: "SAN", Hidden: !s.HasSAN()}, {Name: "NVME/TCP", Hidden: len(s.NVMeAddresses()) == 0}})
 	for i, n := range s.Nodes {
 		if rowsMax > 0 && i == rowsMax && len(s.Nodes) > rowsMax+1 {
 			tw.AppendRow(table.Row{fmt.Sprintf("+%d more", len(s.Nodes)-i), "", "see clade node list"})
 			break
 		}
 		name, addr := n.Name, n.Addr
+		listeners := cmp.Or(strings.Join(n.NVMe, ","), "-")
 		if rowsMax > 0 {
 			name, addr = cli.Cut(w, name, 18), cli.Cut(w, addr, 22)
+			listeners = cli.Cut(w, listeners, 22)
 		}
-		tw.AppendRow(table.Row{name, n.State, addr, n.Owns, sanText(n.Paths), nodeNote(s, &n)})
+		tw.AppendRow(table.Row{name, n.State, addr, n.Owns, sanText(n.Paths), listeners, nodeNote(s, &n)})
 	}
 	tw.Render()
 	printMachines(w, s)

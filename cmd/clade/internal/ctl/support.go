@@ -209,6 +209,7 @@ func (t *Target) secrets(ctx context.Context) (out []string) {
 
 var (
 	secretTexts = regexp.MustCompile(`clade_[A-Z2-7]{20,}|cladepeer_[\w-]+|:[0-9]+/[A-Za-z0-9_-]{40,}|` +
+		`DHHC-1:[0-9]+:[A-Za-z0-9+/=]+:?|` +
 		`-----BEGIN [^-]*PRIVATE KEY-----[^-]*-----END [^-]*-----|(?i:bearer) [^\s"]+`)
 	secretKeys = regexp.MustCompile(`(?i)(^|[_.])(key|keys|token|tokens|secret|secrets|password|config|notify)$`)
 )

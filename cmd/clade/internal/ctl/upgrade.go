@@ -52,6 +52,7 @@ var finishBrings = map[int][]string{
 	12: {
 		"a machine that was restored from an image is detected and resynced, even after a failover",
 		"incremental, encrypted backups to S3 or a directory: clade backup",
+		"hosts can use volumes over NVMe/TCP, across routers and with authentication: clade host add --help",
 		"a site failover also works after clade peer remove",
 		"replicated volumes can form, join and leave a group without a full transfer",
 		"data that a scrub has found lost is still reported after a restart, and can be overwritten",

@@ -16,7 +16,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
 )
@@ -257,9 +256,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 			if protection != "" {
 				fmt.Fprintln(w, cli.Wrap(protection, "  ", cli.Columns))
 			}
-			fmt.Fprintf(w, "\nTo use it, on a Linux host of the SAN:\n\n  dev=$(%s) && mkfs.ext4 $dev && mount "+
-				"$dev /mnt\n",
-				refusal.Command("host", "connect", v.Address))
+			printFirstUse(w, s, v)
 		}
 	})
 }

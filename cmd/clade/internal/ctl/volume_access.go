@@ -19,18 +19,23 @@ import (
 type accessFlags struct {
 	access string
 	hosts  []string
+	nvme   bool
 }
 
 func (f *accessFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.access, "access", "",
 		"who may use the new volume: open or nobody (default: see clade volume default-access)")
 	cmd.Flags().StringSliceVar(&f.hosts, "attach", nil, "attach the new volume to these hosts, and admit no others")
+	cmd.Flags().BoolVar(&f.nvme, "nvme", false, nvmeFlagHelp)
 }
 
 // enter checks the flags, and enters them into a specification.
 func (f *accessFlags) enter(cmd *cobra.Command, spec *api.VolumeSpec) error {
 	spec.Access, spec.Hosts = strings.ToLower(f.access), f.hosts
+	spec.NVMe = f.nvme
 	switch {
+	case f.nvme && len(f.hosts) == 0:
+		return cli.WrongUsage(cmd, "--nvme requires --attach")
 	case cmd.Flags().Changed("access") && spec.Access != api.AccessOpen && spec.Access != api.AccessNobody:
 		return cli.WrongUsage(cmd, "--access %.40q: choose open or nobody; to name hosts, use --attach", f.access)
 	case cmd.Flags().Changed("attach") && len(f.hosts) == 0:

@@ -27,11 +27,15 @@ A new volume is open to all hosts on the SAN. After the first attach, only attac
 can discover and use it. The first attach is refused while other hosts have the volume
 open: name them too, or fence them with --force. Later attaches add hosts.
 
+A host uses a volume over either AoE or NVMe/TCP. To change that, detach the host first.
+
 Separate several volumes with commas, as in db,logs.`,
-		Example: "  clade volume attach e7.1 web1\n  clade volume attach e7.2 db1 db2\n  clade volume attach e7.1 --everybody",
-		RunE:    t.changeAccess(&c, &dryRun),
+		Example: "  clade volume attach e7.1 web1\n  clade volume attach e7.2 db1 db2 --nvme\n" +
+			"  clade volume attach e7.1 --everybody",
+		RunE: t.changeAccess(&c, &dryRun),
 	}
 	cmd.Flags().BoolVar(&c.Force, "force", false, "fence other hosts that have the volume open")
+	cmd.Flags().BoolVar(&c.NVMe, "nvme", false, nvmeFlagHelp)
 	cmd.Flags().BoolVar(&c.Exclusive, "exclusive", false, "refuse if any other host is attached")
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false,
 		"remove all attachments, and open the volume to all hosts again")
@@ -76,6 +80,8 @@ type volumeAccess struct {
 	Volume   string   `json:"volume"`
 	Access   string   `json:"access"`
 	Attached []string `json:"attached"`
+
+	NVMe []api.NVMeAttachment `json:"nvme,omitempty"`
 }
 
 // changeAccess returns the RunE of attach and detach, which prints who may then use the volume.
@@ -101,7 +107,8 @@ func (t *Target) changeAccess(change *api.AccessUpdate, dryRun *bool) func(*cobr
 			}
 			noteReplica(cmd, v)
 			text := fmt.Sprintf("volume %s is %s", named(v), accessText(v))
-			return outcome{volumeAccess{v.Address, v.Access, v.Attached}, text}, nil
+			text += t.connectAdvice(cmd, v, change.Hosts)
+			return outcome{volumeAccess{v.Address, v.Access, v.Attached, v.NVMe}, text}, nil
 		})
 	}
 }
@@ -112,6 +119,8 @@ func rehearseAccess(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus
 	verb := "attached to"
 	if change.Detach {
 		verb = "detached from"
+	} else if err := t.checkTransport(cmd.Context(), change); err != nil {
+		return err
 	}
 	out := joinDryRuns(nil)
 	for i := range volumes {
@@ -120,6 +129,12 @@ func rehearseAccess(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus
 			return err
 		}
 		out.Effects = append(out.Effects, fmt.Sprintf("Volume %s is %s %s.", named(v), verb, hosts))
+		for _, host := range v.NVMeHosts() {
+			if losesAccess(v, host, change) {
+				out.Warnings = append(out.Warnings,
+					fmt.Sprintf("%s may have volume %s open, and would lose its unwritten data", host, named(v)))
+			}
+		}
 		for _, c := range v.Clients {
 			if c.Open && !c.Former && !c.ShutOut && losesAccess(v, c.Host, change) {
 				out.Warnings = append(out.Warnings, fmt.Sprintf("%s has volume %s open, and loses its unwritten data",
@@ -129,6 +144,14 @@ func rehearseAccess(cmd *cobra.Command, t *Target, volumes []report.VolumeStatus
 	}
 	out.Warnings = slices.Compact(out.Warnings) // a host has a client for each interface
 	return t.printDryRun(cmd, out)
+}
+
+func (t *Target) checkTransport(ctx context.Context, change *api.AccessUpdate) error {
+	s, err := t.Status(ctx)
+	if err != nil {
+		return err
+	}
+	return t.explain(service.CheckTransport(s.Status, change.Hosts, change.NVMe))
 }
 
 func losesAccess(v *report.VolumeStatus, host string, change *api.AccessUpdate) bool {
@@ -152,7 +175,12 @@ func (t *Target) changed(ctx context.Context, v *report.VolumeStatus) (*report.V
 func accessText(v *report.VolumeStatus) string {
 	switch v.Access {
 	case report.AccessHosts:
-		return "attached to " + strings.Join(v.Attached, ", ")
+		return "attached to " + strings.Join(cli.Texts(v.Attached, func(host string) string {
+			if v.NVMeOf(host) != nil {
+				return host + " (NVMe/TCP)"
+			}
+			return host
+		}), ", ")
 	case report.AccessNobody:
 		return "not attached to any host"
 	}

@@ -82,7 +82,10 @@ func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	if v.Scrub.Total > 0 {
 		line("scrub", "%s", scrubText(&v.Scrub))
 	}
-	printVolumeAccess(line, v)
+	if s.HasSAN() {
+		printServingMACs(line, v)
+	}
+	printVolumeAccess(line, s, v)
 }
 
 func printVolumeSpace(line fieldPrinter, v *report.VolumeStatus) {
@@ -107,8 +110,7 @@ func printVolumeSpace(line fieldPrinter, v *report.VolumeStatus) {
 	}
 }
 
-// printVolumeAccess prints how hosts see a volume, and which of them may use it.
-func printVolumeAccess(line fieldPrinter, v *report.VolumeStatus) {
+func printServingMACs(line fieldPrinter, v *report.VolumeStatus) {
 	path := 0
 	for macs := range slices.Chunk(v.ServingMACs, max(1, v.MACsPerPath)) {
 		line("MACs", "on SAN path %d:", path)
@@ -120,6 +122,10 @@ func printVolumeAccess(line fieldPrinter, v *report.VolumeStatus) {
 	if v.MACsPerPath == 1 {
 		line("", "a single MAC limits the queue depth of hosts: see 'clade volume widen --help'")
 	}
+}
+
+// printVolumeAccess prints how hosts see a volume, and which of them may use it.
+func printVolumeAccess(line fieldPrinter, s *report.LocalStatus, v *report.VolumeStatus) {
 	line("serial", "%s", v.Serial)
 	if len(v.Labels) > 0 {
 		line("labels", "%s", v.Labels)
@@ -127,9 +133,12 @@ func printVolumeAccess(line fieldPrinter, v *report.VolumeStatus) {
 	if v.Config != "" {
 		line("config", "%q", v.Config)
 	}
-	if v.Access != "" { // older nodes do not report it
+	if v.Access == report.AccessOpen && !s.HasSAN() {
+		line("hosts", "none: NVMe/TCP hosts must be attached")
+	} else if v.Access != "" { // older nodes do not report it
 		line("hosts", "%s", accessText(v))
 	}
+	printSubsystems(line, v)
 	if v.Limit != nil {
 		line("QoS limit", "%s", limitText(v.Limit))
 	}

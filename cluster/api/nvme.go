@@ -1,0 +1,32 @@
+package api
+
+// Values of Attachment.Transport.
+const (
+	TransportAoE  = "aoe"
+	TransportNVMe = "nvme"
+)
+
+// Values of Host.Auth.
+const (
+	AuthKey  = "dhchap" // DH-HMAC-CHAP
+	AuthNone = "none"   // only the host's source address is checked
+)
+
+// HostLogin says how a host logs in over NVMe/TCP.
+type HostLogin struct {
+	NQN    string `json:"nqn" doc:"As in /etc/nvme/hostnqn on the host"`
+	Key    string `json:"key,omitempty" doc:"In DHHC-1 form. Default: keep or generate one, and return it"`
+	From   string `json:"from,omitempty" doc:"Admit it only from this IP address or prefix"`
+	NoAuth bool   `json:"no_auth,omitempty" doc:"Admit it without a key. Requires from"`
+}
+
+// RequestsKey reports whether the response will contain the host's key. The login may be nil.
+func (l *HostLogin) RequestsKey() bool { return l != nil && l.Key == "" && !l.NoAuth }
+
+// NVMeAttachment is the NVMe subsystem through which one host uses a volume.
+type NVMeAttachment struct {
+	Host  string   `json:"host"`
+	NQN   string   `json:"nqn" doc:"Of the subsystem. It changes after a detach, a rollback or a recovery"`
+	NGUID string   `json:"nguid" doc:"Of the namespace, in hexadecimal. It never changes"`
+	Paths []string `json:"paths,omitempty" doc:"Names of the nodes that the host is connected to"`
+}

@@ -1,0 +1,174 @@
+package ctl
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"clade/aoe"
+	"clade/cluster/admin/service"
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/nvme"
+	"clade/cluster/core/report"
+	"clade/cmd/clade/internal/cli"
+)
+
+const hostAddHelp = `Register a host, so that volumes can be attached to it. Give --mac, --nqn or both.
+
+For AoE, give the MAC address of each of its SAN interfaces. 'ip link' on the host shows
+them, and 'clade volume clients' shows those that use a volume.
+
+For NVMe/TCP, give the NQN from /etc/nvme/hostnqn on the host. The command generates a
+key, and prints only that on standard output. Install it as /etc/nvme/hostkey on the host.
+If the host's kernel cannot authenticate, use --no-auth with --from.
+
+Adding the same host again succeeds, and prints the same key. With --replace, --mac
+replaces the addresses, and --nqn replaces the NQN, the key and --from.
+
+No volume is affected until you attach it: see 'clade volume attach --help'.`
+
+// keyFileMax is more than any key takes. It keeps a wrong path, such as a disk's, from being read.
+const keyFileMax = 1024
+
+// hostFlags are the flags of host add.
+type hostFlags struct {
+	macs    []string
+	login   api.HostLogin
+	keyFile string
+	replace bool
+}
+
+// addedHost is what host add prints as JSON.
+type addedHost struct {
+	report.HostStatus
+	Key string `json:"key,omitempty"`
+}
+
+func hostAddCommand(t *Target) *cobra.Command {
+	var f hostFlags
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Register a host, so that volumes can be attached to it",
+		Args: cli.ExactArgs(1), Long: hostAddHelp,
+		Example: `  clade host add web1 --mac 52:54:00:12:34:56,52:54:00:12:34:57
+  clade host add web2 --nqn nqn.2026-01.com.example:web2 > web2.key
+  clade host add web3 --nqn nqn.2026-01.com.example:web3 --no-auth --from 10.0.2.13`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			spec, err := f.spec(cmd, args[0])
+			if err != nil {
+				return err
+			}
+			h, err := f.register(cmd, t, spec)
+			if err != nil {
+				return err
+			}
+			return t.Print(cmd, h, func(w io.Writer) {
+				if h.Key != "" {
+					fmt.Fprintln(w, h.Key)
+				}
+				if spec.NVMe != nil { // standard output may be a key file
+					w = cmd.ErrOrStderr()
+				}
+				fmt.Fprintf(w, "host %s is registered, with %s\n", h.Name, hostText(&h.HostStatus))
+				if h.Key != "" && f.replace {
+					fmt.Fprintln(w, "its key is new: install it on the host now, because no other key can log in")
+				}
+			})
+		},
+	}
+	fl := cmd.Flags()
+	fl.StringSliceVar(&f.macs, "mac", nil, "MAC addresses of the host's SAN interfaces")
+	fl.StringVar(&f.login.NQN, "nqn", "", "the host's NVMe qualified name")
+	fl.StringVar(&f.keyFile, "key-file", "", "read the host's key from this file; - is standard input")
+	fl.BoolVar(&f.login.NoAuth, "no-auth", false, "admit the host without a key; requires --from")
+	fl.StringVar(&f.login.From, "from", "", "admit the host's NQN only from this IP address or prefix")
+	fl.BoolVar(&f.replace, "replace", false, "if the host is already registered, replace its addresses or its key")
+	return cmd
+}
+
+// spec turns the flags into a specification.
+func (f *hostFlags) spec(cmd *cobra.Command, name string) (spec api.HostSpec, err error) {
+	spec.Name = name
+	given := cmd.Flags().Changed
+	switch {
+	case !given("mac") && !given("nqn"):
+		return spec, cli.WrongUsage(cmd, "give --mac for AoE, --nqn for NVMe/TCP, or both")
+	case !given("nqn") && (given("key-file") || given("from") || f.login.NoAuth):
+		return spec, cli.WrongUsage(cmd, "--key-file, --no-auth and --from require --nqn")
+	case f.login.NoAuth && given("key-file"):
+		return spec, cli.WrongUsage(cmd, "give either --key-file or --no-auth")
+	case f.login.From == "" && (f.login.NoAuth || given("from")):
+		return spec, cli.WrongUsage(cmd, "name the addresses that the host connects from, as in --from 10.0.2.0/24")
+	case given("nqn"):
+		spec.NVMe = &f.login
+	}
+	for _, text := range f.macs {
+		mac, err := aoe.ParseMAC(strings.TrimSpace(text))
+		if err != nil {
+			return spec, cli.WrongUsage(cmd, "--mac: %w", err)
+		}
+		spec.MACs = append(spec.MACs, mac.String())
+	}
+	if given("key-file") {
+		f.login.Key, err = readHostKey(cmd, f.keyFile)
+	}
+	return spec, err
+}
+
+func readHostKey(cmd *cobra.Command, path string) (string, error) {
+	if strings.Contains(path, "DHHC-1:") { // an error about the file would repeat the key
+		return "", cli.WrongUsage(cmd, "--key-file takes the name of a file, not the key itself")
+	}
+	source := cmd.InOrStdin()
+	if path != cli.StandardStream {
+		file, err := os.Open(path)
+		if err != nil {
+			return "", cli.WrongUsage(cmd, "--key-file: %w", err)
+		}
+		defer file.Close() //nolint:errcheck // it was only read
+		source = file
+	}
+	text, err := io.ReadAll(io.LimitReader(source, keyFileMax))
+	if err != nil {
+		return "", cli.WrongUsage(cmd, "--key-file: %w", err)
+	}
+	key, err := nvme.ParseKey(string(text))
+	if err != nil {
+		return "", cli.WrongUsage(cmd, "--key-file %s: %w", path, err)
+	}
+	return key.Reveal(), nil
+}
+
+// register adds the host. The result has its key, unless the operator has supplied that.
+func (f *hostFlags) register(cmd *cobra.Command, t *Target, spec api.HostSpec) (*addedHost, error) {
+	c, err := service.HostCommand(spec, f.replace)
+	if err != nil {
+		return nil, cli.WrongUsage(cmd, "%s", err.Error())
+	}
+	out := &addedHost{HostStatus: report.HostOf(c.Host())}
+	if f.replace && spec.NVMe.RequestsKey() { // the cluster would keep the present key
+		spec.NVMe.Key = c.NVMe.Key
+		out.Key = c.NVMe.Key
+	}
+	reply, err := ask(t, func(nodes *client.Client) (*api.Host, error) {
+		if f.replace {
+			return nodes.PutHost(cmd.Context(), spec)
+		}
+		return nodes.CreateHost(cmd.Context(), spec)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if reply.Key != "" {
+		out.Key = reply.Key
+	}
+	if s, err := t.Status(cmd.Context()); err == nil { // otherwise the host is added all the same
+		if h, err := findHost(s, spec.Name); err == nil {
+			out.HostStatus = *h
+		}
+	}
+	return out, nil
+}
