@@ -17,11 +17,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
-const (
-	deleteMax    = 90 * time.Second // longer than the timeout of an admin command
-	keyAttribute = "dhchap_secret"
-	keyAdvice    = "Store the key that 'clade host add' has printed in " + KeyFile + "."
-)
+const deleteMax = 90 * time.Second // longer than the timeout of an admin command
 
 // Connect gives a volume a path to every node that answers, and waits until its device works or ctx
 // ends. It first disconnects the volume's predecessor, even if that is in use. Repeating it is
@@ -41,6 +37,9 @@ func Connect(ctx context.Context, h Host, v *Volume) (*Subsystem, error) {
 		return nil, cli.Fail(cli.Refused, keyAdvice, "this host is registered with a key, but has none")
 	}
 	if err := removePredecessor(ctx, h, v); err != nil {
+		return nil, err
+	}
+	if err := replaceKey(ctx, h, v.NQN); err != nil {
 		return nil, err
 	}
 	up := answering(ctx, h, v.Missing(Find(v.NQN)))
@@ -78,7 +77,8 @@ func removePredecessor(ctx context.Context, h Host, v *Volume) error {
 	}
 	if old.HostNQN != h.NQN || clusterOf(old.NQN) != clusterOf(v.NQN) { // it may still be attached
 		if ended, _ := old.Ended(ctx); !ended && old.Serves() {
-			return cli.Refuse(refusal.Exists, "First disconnect it: "+refusal.Command("host", "disconnect", old.Device),
+			disconnect := refusal.Shell("nvme", "disconnect", "-n", old.NQN)
+			return cli.Refuse(refusal.Exists, "First disconnect it: "+disconnect,
 				"%s is already connected as %s, with another host NQN or from another cluster", v.Address, old.Device)
 		}
 	}
@@ -133,7 +133,7 @@ func (p Path) adopted() bool {
 func explain(ctx context.Context, h Host, nqn string, at netip.AddrPort, failure error) error {
 	switch err := withSession(ctx, h, nqn, at, nil); {
 	case errors.Is(err, nvme.ErrAuthentication):
-		return cli.Fail(cli.Refused, keyAdvice, "the cluster rejects this host's key")
+		return errWrongKey
 	case errors.Is(err, nvme.ConnectInvalidHost):
 		return cli.Fail(cli.Refused, "On a node, see: clade host list",
 			"%s refuses this host: it was detached, or connects from an address outside its --from prefix", at)

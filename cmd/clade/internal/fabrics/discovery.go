@@ -7,12 +7,16 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/local/config"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -30,6 +34,28 @@ type Volume struct {
 	nvme.VolumeEntry
 
 	Ports []netip.AddrPort // the listeners of all nodes
+}
+
+// ParseNodes parses the values of --nvme, and resolves host names.
+func ParseNodes(ctx context.Context, texts []string) (nodes []netip.AddrPort, err error) {
+	for _, text := range texts {
+		name, service, err := net.SplitHostPort(text)
+		if err != nil {
+			name, service = strings.Trim(text, "[]"), strconv.Itoa(config.NVMePort)
+		}
+		port, err := strconv.ParseUint(service, 10, 16)
+		if err != nil || port == 0 || name == "" {
+			return nil, cli.UsageError("--nvme %q: give a node's address, as in 10.0.1.11 or 10.0.1.11:4420", text)
+		}
+		addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+		if err != nil {
+			return nil, cli.UsageError("--nvme %q: %v", text, err)
+		}
+		for _, ip := range addresses {
+			nodes = append(nodes, netip.AddrPortFrom(ip.Unmap(), uint16(port)))
+		}
+	}
+	return nodes, nil
 }
 
 // Locate asks the nodes of one cluster for the attached volume that has an NQN, an NGUID in

@@ -4,6 +4,7 @@ package fabrics
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"slices"
@@ -98,7 +99,11 @@ func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
 	}
 	for _, s := range subsystems {
 		i := slices.IndexFunc(volumes, func(v *Volume) bool { return v.NQN == s.NQN })
-		if i < 0 || !slices.ContainsFunc(s.Paths, Path.adopted) {
+		if !slices.ContainsFunc(s.Paths, Path.adopted) {
+			continue
+		}
+		if i < 0 {
+			f.deleteRefusedPaths(ctx, s)
 			continue
 		}
 		v := volumes[i]
@@ -115,20 +120,32 @@ func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
 	}
 }
 
+// deleteRefusedPaths does what Linux 6.12 does itself. 6.1 would reconnect forever, so the I/O of a
+// host that was detached during an outage would hang instead of failing.
+func (f *follower) deleteRefusedPaths(ctx context.Context, s *Subsystem) {
+	for _, p := range s.Paths {
+		if !p.Live() && errors.Is(withSession(ctx, s.host(), s.NQN, p.Address, nil), nvme.ConnectInvalidHost) {
+			f.deletePath(s, p, "the attachment has ended")
+		}
+	}
+}
+
+func (f *follower) deletePath(s *Subsystem, p Path, reason string) {
+	if p.read("subsysnqn") == s.NQN { // controller numbers are reused
+		f.log.Info("deleting an NVMe path", "device", s.Device, "address", p.Address, "reason", reason)
+		p.trigger("delete_controller")
+	}
+}
+
 // changePaths adds paths, and deletes those to nodes that have left the cluster.
 func (f *follower) changePaths(ctx context.Context, v *Volume, add []netip.AddrPort) error {
 	s := Find(v.NQN)
 	if s == nil || len(s.Addresses()) == 0 { // it was disconnected meanwhile
 		return nil
 	}
-	h := Host{NQN: s.HostNQN}
 	for _, p := range s.Paths {
-		if key, err := nvme.ParseKey(p.read(keyAttribute)); err == nil {
-			h.Key = key
-		}
 		if s.Serves() && !p.Live() && !slices.Contains(v.Ports, p.Address) {
-			f.log.Info("deleting the NVMe path to a removed listener", "device", s.Device, "address", p.Address)
-			p.trigger("delete_controller")
+			f.deletePath(s, p, "the listener was removed")
 		}
 	}
 	add = except(add, s.Addresses())
@@ -136,5 +153,5 @@ func (f *follower) changePaths(ctx context.Context, v *Volume, add []netip.AddrP
 		return nil
 	}
 	f.log.Info("adding NVMe paths", "device", s.Device, "addresses", add)
-	return addPaths(ctx, h, v.NQN, add)
+	return addPaths(ctx, s.host(), v.NQN, add)
 }

@@ -40,7 +40,7 @@ func LocalNQN() string { return machine.Text(NQNFile) }
 // LocalHost returns this machine's identity, and creates its NQN if it has none. An empty keyFile
 // means KeyFile, if that exists.
 func LocalHost(keyFile string) (Host, error) {
-	key, err := readKey(keyFile)
+	key, err := ReadKey(keyFile)
 	h := Host{LocalNQN(), key}
 	if err != nil || h.NQN != "" {
 		return h, err
@@ -52,7 +52,8 @@ func LocalHost(keyFile string) (Host, error) {
 	return h, device.ReplaceFile(NQNFile, []byte(h.NQN+"\n"), 0o644)
 }
 
-func readKey(file string) (nvme.Key, error) {
+// ReadKey reads a key file, as LocalHost does.
+func ReadKey(file string) (nvme.Key, error) {
 	if strings.Contains(file, "DHHC-1:") { // the errors below would quote it
 		return nvme.Key{}, cli.UsageError("give the name of a file that contains the key, not the key itself")
 	}
