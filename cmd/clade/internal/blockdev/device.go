@@ -33,8 +33,8 @@ var transports = []Transport{AoE, NBD, FUSE}
 // CheckTransport validates the value of a --transport flag, and converts it to lower case.
 func CheckTransport(wanted *string) error {
 	name := strings.ToLower(*wanted)
-	if name != "auto" && !slices.Contains(transports, Transport(name)) {
-		return cli.UsageError("--transport %q: choose aoe, nbd, nbdfuse or auto", *wanted)
+	if name != "auto" && name != string(NVMe) && !slices.Contains(transports, Transport(name)) {
+		return cli.UsageError("--transport %q: choose aoe, nbd, nbdfuse, nvme or auto", *wanted)
 	}
 	*wanted = name
 	return nil

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/cluster/poll"
+	"clade/cmd/clade/internal/machine"
 )
 
 // InheritedLock is the descriptor under which a server of StartServer finds its lock.
@@ -35,6 +36,17 @@ func (d *Device) Lock() (*os.File, error) {
 // StartServer runs this program with arguments that make it call Serve, and waits for the device.
 // The server outlives the caller, and finishes connecting even if the caller is killed.
 func (d *Device) StartServer(ctx context.Context, args ...string) error {
+	if err := d.Spawn(args...); err != nil {
+		return fmt.Errorf("start the server of %s: %w", d.Address, err)
+	}
+	if poll.Until(ctx, 3*AnswerMax, func() bool { return d.Works() || !d.ServerRuns() }); !d.Works() {
+		return fmt.Errorf("the server of %s has connected no device: %s", d.Address, d.LogTail(1000))
+	}
+	return nil
+}
+
+// Spawn runs this program in the background, with the directory's lock and log.
+func (d *Device) Spawn(args ...string) error {
 	lock, err := d.Lock()
 	if err != nil {
 		return err
@@ -47,12 +59,9 @@ func (d *Device) StartServer(ctx context.Context, args ...string) error {
 	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: append([]string{"clade"}, args...), Dir: d.Dir, Env: env,
 		Stdout: log, Stderr: log, ExtraFiles: []*os.File{lock}, SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
 	if err = errors.Join(cmd.Start(), lock.Close(), log.Close()); err != nil {
-		return fmt.Errorf("start the server of %s: %w", d.Address, err)
+		return err
 	}
 	go func() { _ = cmd.Wait() }() // its log says why it exited
-	if poll.Until(ctx, 3*AnswerMax, func() bool { return d.Works() || !d.ServerRuns() }); !d.Works() {
-		return fmt.Errorf("the server of %s has connected no device: %s", d.Address, d.LogTail(1000))
-	}
 	return nil
 }
 
@@ -61,6 +70,9 @@ func (d *Device) ServerRuns() bool {
 	err := WithFile(d.file(lockFile), func(fd int) error { return unix.Flock(fd, unix.LOCK_SH|unix.LOCK_NB) })
 	return err != nil && !errors.Is(err, os.ErrNotExist)
 }
+
+// StopWanted tells a server that StopServer is waiting.
+func (d *Device) StopWanted() bool { return machine.Exists(d.file(stopFile)) }
 
 // StopServer returns when the server has exited. Whatever still has the device open gets I/O
 // errors.

@@ -31,12 +31,25 @@ func (f *VolumeFinder) JSON() bool { return f.target.JSON }
 
 // Find looks a volume up as all commands do, or else by its serial number.
 func (f *VolumeFinder) Find(ctx context.Context, arg string) (*report.VolumeStatus, error) {
+	_, v, err := f.find(ctx, arg)
+	return v, err
+}
+
+// FindNVMe returns the cluster's NVMe listeners, and the volume's address.
+func (f *VolumeFinder) FindNVMe(ctx context.Context, arg string) (listeners []string, address string, err error) {
+	s, v, err := f.find(ctx, arg)
+	if err != nil {
+		return nil, "", err
+	}
+	return s.NVMeAddresses(), v.Address, nil
+}
+
+func (f *VolumeFinder) find(ctx context.Context, arg string) (*report.LocalStatus, *report.VolumeStatus, error) {
 	t := &f.target
 	if t.addr == "" && t.Dir == cli.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
-		return nil, ErrNoAPI
+		return nil, nil, ErrNoAPI
 	}
-	_, v, err := lookUp(ctx, t, arg, findVolumeOrSerial)
-	return v, err
+	return lookUp(ctx, t, arg, findVolumeOrSerial)
 }
 
 func findVolumeOrSerial(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -164,17 +165,20 @@ func (d *hostDevice) judge(add func(do, what string, args ...any), answers bool)
 type hostReport struct {
 	Interfaces []string      `json:"interfaces"`
 	Volumes    []string      `json:"volumes"`
+	NVMe       []string      `json:"nvme,omitempty"` // devices
 	Problems   []hostProblem `json:"problems"`
 }
 
 func (h *hostOptions) checkCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check",
-		Short: "Diagnose AoE problems on this host, and suggest fixes",
+		Short: "Diagnose AoE and NVMe problems on this host, and suggest fixes",
 		Long: `Diagnose AoE problems on this host, and suggest fixes: options of the driver that
 are not in effect, a wrong MTU, large frames that are lost on the way, volumes that
 do not answer, devices that the driver has failed, two targets with one address, names
 of a deleted volume, interfaces that volumes answer on and the driver does not use.
+For NVMe volumes it reports paths that are down or missing, detached volumes, and
+unsafe driver settings.
 
 It uses the interfaces that the driver uses, or those named with --interface. It
 changes nothing, neither on this host nor on a volume. The exit code is 4 if anything
@@ -199,6 +203,14 @@ is wrong.`,
 func (h *hostOptions) check(ctx context.Context) (*hostReport, error) {
 	s := readHost(h.root)
 	r := &hostReport{Interfaces: h.Interfaces, Volumes: []string{}, Problems: []hostProblem{}}
+	if err := h.checkNVMe(ctx, r); err != nil {
+		return nil, err
+	}
+	usesNVMe := len(r.NVMe)+len(r.Problems) > 0
+	overSAN, _ := filepath.Glob(filepath.Join(h.root, deviceDir("e*"))) // the pattern is valid
+	if usesNVMe && len(h.Interfaces)+len(s.wanted)+len(s.devices)+len(overSAN) == 0 {
+		return r, nil
+	}
 	var unused []string
 	if len(r.Interfaces) == 0 {
 		found, err := h.answering()
@@ -236,9 +248,7 @@ func (h *hostOptions) check(ctx context.Context) (*hostReport, error) {
 	r.Problems = append(r.Problems, judgeHost(s, r.Interfaces, unused, answers)...)
 	if h.running() {
 		state, _ := nodeFile.state(h.root) // a file that cannot be read is written anew
-		judgeNode(ownNode(), state == fileWanted, func(do, what string, args ...any) {
-			r.Problems = append(r.Problems, hostProblem{fmt.Sprintf(what, args...), do})
-		})
+		judgeNode(ownNode(), state == fileWanted, r.add)
 	}
 	return r, nil
 }
@@ -251,6 +261,9 @@ func (r *hostReport) print(w io.Writer) {
 			strings.Join(r.Interfaces, ", "))
 	} else if len(r.Volumes) > 0 {
 		fmt.Fprintf(w, "Volumes that answer on %s: %s\n", strings.Join(r.Interfaces, ", "), strings.Join(r.Volumes, " "))
+	}
+	if len(r.NVMe) > 0 {
+		fmt.Fprintf(w, "Connected over NVMe: %s\n", cli.Plural(len(r.NVMe), "volume"))
 	}
 	if len(r.Problems) == 0 {
 		fmt.Fprintln(w, "No problems found.")

@@ -20,6 +20,7 @@ import (
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
+	"clade/cmd/clade/internal/fabrics"
 	"clade/cmd/clade/internal/machine"
 )
 
@@ -34,12 +35,12 @@ func deviceDir(address string) string {
 	return filepath.Join(runDir, fmt.Sprintf("%s@%010d", address, namespace.Ino))
 }
 
-// exclusively runs a change while no other connect or disconnect works on the same address.
-func exclusively(at cli.Address, change func() error) error {
+// exclusively runs a change while no other connect or disconnect holds the same lock.
+func exclusively(name string, change func() error) error {
 	if err := os.MkdirAll(runDir, 0o700); err != nil {
 		return err
 	}
-	lock, err := os.Create(filepath.Join(runDir, at.String()+".lock"))
+	lock, err := os.Create(filepath.Join(runDir, name+".lock"))
 	if err != nil {
 		return err
 	}
@@ -65,6 +66,8 @@ type connectOptions struct {
 	*hostOptions
 	finder     *ctl.VolumeFinder
 	transport  string
+	nodes      []string
+	keyFile    string
 	persistent bool
 	timeout    time.Duration
 }
@@ -83,19 +86,26 @@ The first transport that the host supports is used: the kernel's AoE driver (aoe
 NBD driver (nbd), or FUSE with a loop device (nbdfuse). The device grows with the
 volume. Thin volumes support discard with nbd and nbdfuse.
 
+A volume that is attached with --nvme needs the transport nvme. Name any node with --nvme,
+unless the admin API or a connected volume identifies the cluster. Volume names work
+without the admin API. The host logs in with the NQN in /etc/nvme/hostnqn, which is
+created if it is missing. A background process adds paths to new nodes, and speeds up
+failover. After replacing the key, repeat the command for each connected volume.
+
 With --persistent, a systemd service connects the volume at every boot as
-/dev/clade/ADDRESS, and waits if the cluster is not up yet. In /etc/fstab, write:
+/dev/clade/ADDRESS, or with nvme as /dev/clade/NAME, and waits if the cluster is not up
+yet. In /etc/fstab, write:
 
   /dev/clade/e7.1 /srv ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0`,
-		Example: "  mkfs.ext4 $(clade host connect -i eth1 e7.1)\n  clade host connect -i eth1 e7.1 --persistent",
+		Example: "  mkfs.ext4 $(clade host connect -i eth1 e7.1)\n  clade host connect -i eth1 e7.1 --persistent\n" +
+			"  clade host connect db --transport nvme --nvme 10.0.1.11",
 		Args:    cli.ExactArgs(1),
 		PreRunE: h.onThisHost,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := o.connect(cmd.Context(), args[0])
+			row, err := o.connect(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
-			row := describe(d)
 			if o.finder.JSON() {
 				return cli.PrintJSON(cmd.OutOrStdout(), row)
 			}
@@ -104,32 +114,48 @@ With --persistent, a systemd service connects the volume at every boot as
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.transport, "transport", "auto", "aoe, nbd, nbdfuse, or auto for the first that works here")
+	f.StringVar(&o.transport, "transport", "auto", "aoe, nbd, nbdfuse, nvme, or auto for the first that works here")
+	f.StringSliceVar(&o.nodes, "nvme", nil, "NVMe address of any node, as HOST[:PORT]; implies --transport nvme")
+	f.StringVar(&o.keyFile, "key-file", "", "file with this host's NVMe key (default "+fabrics.KeyFile+")")
 	f.BoolVar(&o.persistent, "persistent", false, "connect the volume at every boot, too (needs systemd)")
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "fail if the volume does not answer for this long")
 	o.finder = ctl.NewVolumeFinder(cmd)
 	return cli.ExitByCode(cmd)
 }
 
-func (o *connectOptions) connect(ctx context.Context, volume string) (*blockdev.Device, error) {
+func (o *connectOptions) connect(ctx context.Context, volume string) (row deviceRow, err error) {
 	if err := blockdev.CheckTransport(&o.transport); err != nil {
-		return nil, err
+		return row, err
 	}
 	if volume == "" {
-		return nil, cli.UsageError("which volume? Give its address, as in e7.1")
+		return row, cli.UsageError("which volume? Give its address, as in e7.1")
 	}
 	if o.timeout <= 0 {
-		return nil, cli.UsageError("--timeout %s: choose more than 0", o.timeout)
+		return row, cli.UsageError("--timeout %s: choose more than 0", o.timeout)
 	}
 	if o.persistent && !machine.HasSystemd() {
-		return nil, cli.Fail(cli.Failed, "Run the command without --persistent, at each boot.",
+		return row, cli.Fail(cli.Failed, "Run the command without --persistent, at each boot.",
 			"--persistent needs systemd, and the host's own network namespace")
 	}
+	switch overNVMe, err := o.wantsNVMe(volume); {
+	case err != nil:
+		return row, err
+	case overNVMe:
+		return o.connectNVMe(ctx, volume)
+	}
+	d, err := o.connectOverSAN(ctx, volume)
+	if err != nil {
+		return row, err
+	}
+	return describe(d), nil
+}
+
+func (o *connectOptions) connectOverSAN(ctx context.Context, volume string) (*blockdev.Device, error) {
 	d, err := o.identify(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
-	return d, exclusively(d.Address, func() error {
+	return d, exclusively(d.Address.String(), func() error {
 		old, err := blockdev.Load(d.Dir)
 		if err == nil {
 			err = o.replace(ctx, old, d)

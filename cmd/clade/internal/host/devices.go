@@ -24,6 +24,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/fabrics"
 )
 
 // The states of a device.
@@ -37,6 +38,7 @@ const (
 // deviceRow is the result of connect, and a row of devices.
 type deviceRow struct {
 	Volume     string   `json:"volume"`
+	Name       string   `json:"name,omitempty"`
 	Serial     string   `json:"serial"`
 	Device     string   `json:"device"`
 	Link       string   `json:"link,omitempty"`
@@ -46,7 +48,11 @@ type deviceRow struct {
 	SizeBytes  int64    `json:"size_bytes"`
 	Persistent bool     `json:"persistent"`
 	Mounts     []string `json:"mounts"`
+
+	Paths []fabrics.Path `json:"paths,omitempty"`
 }
+
+func (r *deviceRow) volume() string { return cmp.Or(r.Name, r.Volume) }
 
 // name is the path that users should use.
 func (r *deviceRow) name() string { return cmp.Or(r.Link, r.Device, "-") }
@@ -74,7 +80,12 @@ func (h *hostOptions) devicesCommand() *cobra.Command {
 			for i, d := range all {
 				probes.Go(func() { rows[i] = probe(cmd.Context(), d) })
 			}
+			overNVMe, err := probeNVMe(cmd.Context())
 			probes.Wait()
+			if err != nil {
+				return err
+			}
+			rows = append(rows, overNVMe...)
 			return h.Print(cmd, rows, func(w io.Writer) { printDevices(w, rows) })
 		},
 	}
@@ -90,13 +101,13 @@ func printDevices(w io.Writer, rows []deviceRow) {
 	table := cli.PlainTable(w, "VOLUME", "DEVICE", "SIZE", "TRANSPORT", "STATE", "PERSISTENT", "MOUNTED")
 	for _, r := range rows {
 		persistent := map[bool]string{true: "yes", false: "no"}[r.Persistent]
-		table.AppendRow([]any{r.Volume, r.name(), humanize.IBytes(uint64(r.SizeBytes)), cmp.Or(r.Transport, "-"),
+		table.AppendRow([]any{r.volume(), r.name(), humanize.IBytes(uint64(r.SizeBytes)), cmp.Or(r.Transport, "-"),
 			r.State, persistent, cmp.Or(strings.Join(r.Mounts, ","), "-")})
 	}
 	table.Render()
 	for _, r := range rows {
 		if r.Detail != "" {
-			fmt.Fprintf(w, "%s: %s\n", r.Volume, r.Detail)
+			fmt.Fprintf(w, "%s: %s\n", r.volume(), r.Detail)
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
+	"clade/cmd/clade/internal/machine"
 )
 
 func (h *hostOptions) disconnectCommand() *cobra.Command {
@@ -29,7 +30,8 @@ func (h *hostOptions) disconnectCommand() *cobra.Command {
 		Use:   "disconnect VOLUME",
 		Short: disconnectShort,
 		Long: `Remove the block device of 'clade host connect', and its systemd service. VOLUME is the
-device, or the volume's address, slot, serial number or name. A name needs the admin API.
+device, or the volume's address, slot, serial number or name. A name needs the admin API,
+except with the nvme transport.
 
 The command refuses while the device is mounted or open. It works while the cluster is
 down. The kernel's AoE driver keeps listing the volume in /dev/etherd.
@@ -41,25 +43,14 @@ stops the server: the kernel's driver keeps the device and its I/O.`,
 		Args:    cli.ExactArgs(1),
 		PreRunE: h.onThisHost,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			d, err := findDevice(cmd.Context(), finder, args[0])
+			address, err := disconnect(cmd, finder, args[0], force)
 			if err != nil {
 				return err
 			}
-			disconnect := remove
-			if force {
-				disconnect = removeByForce
-			}
-			if err := exclusively(d.Address, func() error { return disconnect(cmd.Context(), d) }); err != nil {
-				return err
-			}
-			if force && d.Transport == blockdev.AoE {
-				fmt.Fprintf(cmd.ErrOrStderr(), "Note: the kernel's AoE driver keeps %s. If the volume is gone, "+
-					"its I/O waits until aoe_deadsecs expires.\n", cli.Etherd+d.Address.String())
-			}
 			if finder.JSON() {
-				return cli.PrintJSON(cmd.OutOrStdout(), map[string]string{"volume": d.Address.String()})
+				return cli.PrintJSON(cmd.OutOrStdout(), map[string]string{"volume": address})
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "disconnected %s\n", d.Address)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "disconnected %s\n", address)
 			return err
 		},
 	}
@@ -68,14 +59,41 @@ stops the server: the kernel's driver keeps the device and its I/O.`,
 	return cli.ExitByCode(cmd)
 }
 
+// disconnect returns the volume's address.
+func disconnect(cmd *cobra.Command, finder *ctl.VolumeFinder, arg string, force bool) (string, error) {
+	ctx := cmd.Context()
+	v, err := findNVMe(arg)
+	if err != nil {
+		return "", err
+	}
+	if v != nil && !machine.Exists(deviceDir(arg)) { // an address prefers the SAN
+		return v.Address, v.disconnect(ctx, force)
+	}
+	d, err := findDevice(ctx, finder, arg)
+	if err != nil {
+		return "", err
+	}
+	action := remove
+	if force {
+		action = removeByForce
+	}
+	address := d.Address.String()
+	err = exclusively(address, func() error { return action(ctx, d) })
+	if err == nil && force && d.Transport == blockdev.AoE {
+		fmt.Fprintf(cmd.ErrOrStderr(), "Note: the kernel's AoE driver keeps %s. If the volume is gone, "+
+			"its I/O waits until aoe_deadsecs expires.\n", cli.Etherd+address)
+	}
+	return address, err
+}
+
 // remove disconnects a device that nothing uses.
 func remove(ctx context.Context, d *blockdev.Device) error {
-	if path := d.Path(); path != "" {
-		var err error // udev opens a device briefly after each change
-		poll.Until(ctx, 2*time.Second, func() bool { err = checkUnused(d, path); return err == nil })
-		if err != nil {
-			return err
-		}
+	orForce := forceAdvice(d.Address)
+	if d.Transport == blockdev.AoE {
+		orForce = ""
+	}
+	if err := awaitUnused(ctx, d.Path(), orForce); err != nil {
+		return err
 	}
 	return release(ctx, d)
 }
@@ -106,12 +124,20 @@ func release(ctx context.Context, d *blockdev.Device) error {
 	return nil
 }
 
-// checkUnused names what uses a block device.
-func checkUnused(d *blockdev.Device, path string) error {
-	orForce := ". To fail its I/O instead: " + refusal.Command("host", "disconnect", d.Address, "--force")
-	if d.Transport == blockdev.AoE {
-		orForce = ""
+func forceAdvice(volume fmt.Stringer) string {
+	return ". To fail its I/O instead: " + refusal.Command("host", "disconnect", volume, "--force")
+}
+
+// awaitUnused allows for udev, which opens a device briefly after each change.
+func awaitUnused(ctx context.Context, path, orForce string) (err error) {
+	if path != "" {
+		poll.Until(ctx, 2*time.Second, func() bool { err = checkUnused(path, orForce); return err == nil })
 	}
+	return err
+}
+
+// checkUnused names what uses a block device.
+func checkUnused(path, orForce string) error {
 	if mounts := mountPoints(path); len(mounts) > 0 {
 		return cli.Refuse(refusal.InUse, "Unmount it first: "+refusal.Shell("umount", mounts[0])+orForce,
 			"%s is mounted at %s", path, strings.Join(mounts, ", "))

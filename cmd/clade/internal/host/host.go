@@ -55,6 +55,7 @@ func newCommand(h *hostOptions) *cobra.Command {
 	check := h.checkCommand()
 	check.Flags().BoolVar(&o.JSON, "json", false, "print the result as JSON")
 	cmd.AddCommand(h.connectCommand(), h.disconnectCommand(), h.devicesCommand(), h.serverCommand(), setup, check)
+	cmd.AddCommand(h.followCommand())
 	cmd.AddCommand(registry...)
 	return cmd
 }

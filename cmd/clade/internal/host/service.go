@@ -35,7 +35,7 @@ const (
 // before it stops. KillMode=mixed keeps nbdfuse running while the server flushes the device.
 const volumeUnit = `# Written by clade host connect. To remove it: %[3]s
 [Unit]
-Description=Clade volume %[1]s
+Description=Clade %[1]s
 Wants=network-online.target remote-fs-pre.target
 After=network-online.target clade.service
 Before=remote-fs-pre.target
@@ -55,9 +55,11 @@ WantedBy=remote-fs.target
 
 func unitName(at cli.Address) string { return "clade-volume-" + at.String() + ".service" }
 
-func stableName(at cli.Address) string { return "/dev/clade/" + at.String() }
+func stableName(volume fmt.Stringer) string { return "/dev/clade/" + volume.String() }
 
-func ruleFile(at cli.Address) string { return "/run/udev/rules.d/61-clade-" + at.String() + ".rules" }
+func ruleFile(volume fmt.Stringer) string {
+	return "/run/udev/rules.d/61-clade-" + volume.String() + ".rules"
+}
 
 func hasUnit(dir string, at cli.Address) bool {
 	return machine.HasSystemd() && machine.Exists(filepath.Join(dir, unitName(at)))
@@ -67,9 +69,13 @@ func isPersistent(at cli.Address) bool { return hasUnit(persistentUnits, at) }
 
 // unitText returns the unit that runs a command line.
 func unitText(at cli.Address, command []string) string {
+	return serviceText("volume "+at.String(), refusal.Command("host", "disconnect", at), command)
+}
+
+func serviceText(description, removal string, command []string) string {
 	expansions := strings.NewReplacer("%", "%%", "$", "$$")
 	words := cli.Texts(command, func(word string) string { return expansions.Replace(strconv.Quote(word)) })
-	return fmt.Sprintf(volumeUnit, at, strings.Join(words, " "), refusal.Command("host", "disconnect", at))
+	return fmt.Sprintf(volumeUnit, description, strings.Join(words, " "), removal)
 }
 
 func systemctl(args ...string) error {
@@ -128,20 +134,28 @@ func removeService(at cli.Address) error {
 	if err := systemctl("disable", "--now", unit); err != nil {
 		return err
 	}
-	for _, path := range []string{
-		filepath.Join(persistentUnits, unit), filepath.Join(runtimeUnits, unit), ruleFile(at), stableName(at),
-	} {
+	err := removeFiles(filepath.Join(persistentUnits, unit), filepath.Join(runtimeUnits, unit))
+	return errors.Join(err, removeLink(at), systemctl("daemon-reload"))
+}
+
+func removeFiles(paths ...string) error {
+	for _, path := range paths {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	_, _ = machine.Run("udevadm", "control", "--reload") // a container has no udev
-	return systemctl("daemon-reload")
+	return nil
 }
 
-// udevRule gives a device its stable name. Device numbers are reused, so the rule also matches
+func removeLink(volume fmt.Stringer) error {
+	err := removeFiles(ruleFile(volume), stableName(volume))
+	_, _ = machine.Run("udevadm", "control", "--reload") // a container has no udev
+	return err
+}
+
+// udevMatch selects a device in a udev rule. Device numbers are reused, so it also matches
 // what identifies this connection.
-func udevRule(d *blockdev.Device, path string) string {
+func udevMatch(d *blockdev.Device, path string) string {
 	number := blockdev.Number(path)
 	match := fmt.Sprintf(`ENV{MAJOR}=="%d", ENV{MINOR}=="%d"`, unix.Major(number), unix.Minor(number))
 	switch d.Transport {
@@ -150,18 +164,19 @@ func udevRule(d *blockdev.Device, path string) string {
 	case blockdev.FUSE:
 		match += fmt.Sprintf(`, ATTR{loop/backing_file}=="*%s*"`, filepath.Base(d.Dir))
 	}
-	return fmt.Sprintf(`ACTION!="remove", SUBSYSTEM=="block", %s, SYMLINK+="clade/%s"`+"\n", match, d.Address)
+	return match
 }
 
 // createLink creates a device's stable name. systemd mounts a device from fstab only if udev knows
 // the name, so the link is made directly only where udev does not run.
-func createLink(d *blockdev.Device, path string) error {
-	rule := ruleFile(d.Address)
-	name := stableName(d.Address)
+func createLink(volume fmt.Stringer, path, match string) error {
+	rule := ruleFile(volume)
+	name := stableName(volume)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(rule), 0o755), os.MkdirAll(filepath.Dir(name), 0o755)); err != nil {
 		return err
 	}
-	if err := os.WriteFile(rule, []byte(udevRule(d, path)), 0o644); err != nil {
+	text := fmt.Sprintf(`ACTION!="remove", SUBSYSTEM=="block", %s, SYMLINK+="clade/%s"`+"\n", match, volume)
+	if err := os.WriteFile(rule, []byte(text), 0o644); err != nil {
 		return err
 	}
 	if _, err := machine.Run("udevadm", "control", "--reload"); err == nil {
@@ -223,5 +238,5 @@ func (o *serverOptions) serve(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer lock.Close() //nolint:errcheck // only its lock matters
-	return d.Serve(cmd.Context(), log, func(path string) error { return createLink(d, path) })
+	return d.Serve(cmd.Context(), log, func(path string) error { return createLink(d.Address, path, udevMatch(d, path)) })
 }

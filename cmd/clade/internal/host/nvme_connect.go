@@ -1,0 +1,183 @@
+//go:build linux
+
+package host
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"net/netip"
+	"path/filepath"
+	"time"
+
+	"clade/cluster/poll"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/ctl"
+	"clade/cmd/clade/internal/fabrics"
+)
+
+// wantsNVMe reports whether the flags, or an earlier connection of the volume, select NVMe.
+func (o *connectOptions) wantsNVMe(volume string) (bool, error) {
+	hasFlags := len(o.nodes) > 0 || o.keyFile != ""
+	switch {
+	case o.transport == string(blockdev.NVMe) || (o.transport == "auto" && hasFlags):
+		if len(o.Interfaces) > 0 {
+			return false, cli.UsageError("--interface does not apply to NVMe, which follows this host's IP routes")
+		}
+		return true, nil
+	case hasFlags:
+		return false, cli.UsageError("--nvme and --key-file need --transport nvme")
+	case o.transport != "auto" || len(o.Interfaces) > 0:
+		return false, nil
+	}
+	known, err := findNVMe(volume)
+	return known != nil, err
+}
+
+func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row deviceRow, err error) {
+	nodes, err := fabrics.ParseNodes(ctx, o.nodes)
+	if err != nil {
+		return row, err
+	}
+	if err := fabrics.Load(); err != nil {
+		return row, err
+	}
+	err = exclusively(nvmeLock, func() error {
+		found, err := o.locate(ctx, nodes, arg)
+		if err != nil {
+			return err
+		}
+		v, err := recordOf(found, o.keyFile)
+		if err != nil {
+			return err
+		}
+		if err := v.connect(ctx, found, o.timeout); err != nil {
+			return err
+		}
+		if o.persistent || v.persistent() {
+			err = v.persist(ctx)
+		}
+		row = v.describe()
+		return errors.Join(err, updateFollower(ctx))
+	})
+	return row, err
+}
+
+// AdoptNVMe makes a volume that fabrics.Connect has connected one of 'clade host connect', so that
+// its paths are maintained.
+func AdoptNVMe(ctx context.Context, found *fabrics.Volume, keyFile string) error {
+	return exclusively(nvmeLock, func() error {
+		v, err := recordOf(found, keyFile)
+		if err != nil {
+			return err
+		}
+		err = v.save(nvmeConnected)
+		if v.subsystem != nil && v.persistent() {
+			err = errors.Join(err, v.link())
+		}
+		return errors.Join(err, updateFollower(ctx))
+	})
+}
+
+func (o *connectOptions) locate(ctx context.Context, nodes []netip.AddrPort, arg string) (*fabrics.Volume, error) {
+	h, err := fabrics.LocalHost(o.keyFile)
+	if err == nil && len(nodes) == 0 {
+		nodes, arg, err = o.knownNodes(ctx, arg)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return fabrics.Locate(ctx, h, nodes, arg)
+}
+
+// knownNodes takes the place of --nvme. It returns the nodes to ask, and what to ask them for.
+func (o *connectOptions) knownNodes(ctx context.Context, arg string) ([]netip.AddrPort, string, error) {
+	addresses, address, apiErr := o.finder.FindNVMe(ctx, arg)
+	if apiErr == nil {
+		nodes, err := fabrics.ParseNodes(ctx, addresses)
+		return nodes, address, err
+	}
+	if !errors.Is(apiErr, ctl.ErrNoAPI) {
+		return nil, "", apiErr
+	}
+	switch known, err := findNVMe(arg); {
+	case err != nil:
+		return nil, "", err
+	case known != nil:
+		return known.Nodes, known.NGUID, nil
+	}
+	if clusters := fabrics.ByLogin(fabrics.List()); len(clusters) == 1 {
+		return fabrics.AddressesOf(clusters[0]), arg, nil
+	}
+	return nil, "", cli.Fail(cli.Usage, "Add the NVMe address of any node, as in: "+
+		refusal.Command("host", "connect", arg, "--nvme", "10.0.1.11"), "this host does not know which cluster to ask")
+}
+
+// recordOf returns the volume's existing record, brought up to date, or a new one.
+func recordOf(found *fabrics.Volume, keyFile string) (*nvmeVolume, error) {
+	all, err := nvmeVolumes()
+	if err != nil {
+		return nil, err
+	}
+	v := &nvmeVolume{Name: cmp.Or(found.Name, found.Address), NGUID: hex.EncodeToString(found.NGUID[:])}
+	for _, known := range all {
+		if known.NGUID == v.NGUID {
+			v = known
+		}
+	}
+	for _, other := range all {
+		if other != v && other.Name == v.Name {
+			return nil, cli.Refuse(refusal.Exists, "First disconnect it: "+refusal.Command("host", "disconnect", v),
+				"another volume is connected as %s, with the serial number %q", v, other.Serial)
+		}
+	}
+	v.Address = found.Address
+	v.Serial = found.Serial
+	v.Nodes = found.Ports
+	if keyFile != "" {
+		v.KeyFile, err = filepath.Abs(keyFile)
+	}
+	return v, err
+}
+
+// connect needs nvmeLock.
+func (v *nvmeVolume) connect(ctx context.Context, found *fabrics.Volume, timeout time.Duration) error {
+	h, err := fabrics.LocalHost(v.KeyFile)
+	if err != nil {
+		return err
+	}
+	if old := found.Predecessor(); old != nil { // its file system must not outlive it unnoticed
+		if err := awaitUnused(ctx, old.Device, ""); err != nil {
+			return err
+		}
+	}
+	isNew := fabrics.Find(found.NQN) == nil
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if v.subsystem, err = fabrics.Connect(limited, h, found); err == nil {
+		err = v.save(nvmeConnected)
+	}
+	if err != nil && isNew {
+		return errors.Join(err, fabrics.Disconnect(context.WithoutCancel(ctx), found.NQN))
+	}
+	return err
+}
+
+// persist waits until the device has its stable name.
+func (v *nvmeVolume) persist(ctx context.Context) error {
+	if at, err := cli.ParseAddress(v.Name); err == nil && (isPersistent(at) || hasUnit(runtimeUnits, at)) {
+		return cli.Refuse(refusal.Exists, "Give the volume a name: clade volume rename --help",
+			"%s belongs to a connection with another transport", stableName(v))
+	}
+	if err := errors.Join(v.save(nvmePersistent), v.link()); err != nil {
+		return err
+	}
+	linked := func() bool { return blockdev.Number(stableName(v)) == blockdev.Number(v.device()) }
+	if !poll.Until(ctx, 3*blockdev.AnswerMax, linked) {
+		return cli.Fail(cli.Failed, "See: journalctl -u systemd-udevd", "udev has not created %s", stableName(v))
+	}
+	return nil
+}

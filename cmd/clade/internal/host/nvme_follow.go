@@ -1,0 +1,175 @@
+//go:build linux
+
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"clade/cluster/poll"
+	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/fabrics"
+	"clade/cmd/clade/internal/machine"
+	"clade/store/device"
+)
+
+// The follower is one process for all NVMe volumes of a host. It maintains their paths, and
+// connects the persistent ones after a boot. I/O does not pass through it.
+var follower = &blockdev.Device{Dir: runDir + "/follow"}
+
+const followUnitName = "clade-nvme.service"
+
+func (h *hostOptions) followCommand() *cobra.Command {
+	var service bool
+	cmd := &cobra.Command{
+		Use: "follow", Short: "Maintain NVMe paths for 'host connect', which runs this",
+		Hidden: true, Args: cli.Args(cobra.NoArgs), PreRunE: h.onThisHost,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return follow(cmd.Context(), slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)), service)
+		},
+	}
+	cmd.Flags().BoolVar(&service, "service", false, "systemd has started this process")
+	return cmd
+}
+
+func follow(ctx context.Context, log *slog.Logger, service bool) error {
+	if service {
+		if err := os.MkdirAll(follower.Dir, 0o700); err != nil {
+			return err
+		}
+		lock, err := follower.Lock()
+		if err != nil {
+			return err
+		}
+		defer lock.Close() //nolint:errcheck // only its lock matters
+	} else {
+		syscall.CloseOnExec(blockdev.InheritedLock)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	workers, ctx := errgroup.WithContext(ctx)
+	workers.Go(func() error { return fabrics.Follow(ctx, log) })
+	go maintainVolumes(ctx, log) // not awaited: whoever stops the follower holds nvmeLock
+	for poll.Sleep(ctx, time.Second) && !follower.StopWanted() {
+	}
+	cancel()
+	return workers.Wait()
+}
+
+func maintainVolumes(ctx context.Context, log *slog.Logger) {
+	for logged := ""; ctx.Err() == nil; {
+		all, err := nvmeVolumes()
+		for _, v := range all {
+			if failure := v.maintain(ctx); failure != nil {
+				err = errors.Join(err, fmt.Errorf("%s: %w", v, failure))
+			}
+		}
+		if err == nil {
+			poll.Sleep(ctx, time.Minute)
+			continue
+		}
+		if err.Error() != logged {
+			logged = err.Error()
+			log.Warn("cannot connect yet", "error", err)
+		}
+		poll.Sleep(ctx, 2*time.Second)
+	}
+}
+
+// maintain connects a volume only once per boot. After a fence, that is the operator's decision.
+func (v *nvmeVolume) maintain(ctx context.Context) error {
+	if !v.awaited() {
+		return v.recordNodes()
+	}
+	found, err := fabrics.Locate(ctx, fabrics.Host{NQN: fabrics.LocalNQN()}, v.Nodes, v.NGUID)
+	if err != nil {
+		return err
+	}
+	return exclusively(nvmeLock, func() error {
+		if !v.awaited() {
+			return nil
+		}
+		if err := v.connect(ctx, found, blockdev.AnswerMax); err != nil {
+			return err
+		}
+		return v.link()
+	})
+}
+
+// recordNodes lets a host find its cluster after all of the original nodes have been replaced.
+func (v *nvmeVolume) recordNodes() error {
+	isNew := func(at netip.AddrPort) bool { return !slices.Contains(v.Nodes, at) }
+	if v.subsystem == nil || !slices.ContainsFunc(v.subsystem.Addresses(), isNew) {
+		return nil
+	}
+	return exclusively(nvmeLock, func() error {
+		v, err := findNVMe(stableName(v))
+		if v == nil || v.subsystem == nil {
+			return err
+		}
+		v.Nodes = v.subsystem.Addresses()
+		if v.persistent() {
+			return v.save(nvmePersistent)
+		}
+		return v.save(nvmeConnected)
+	})
+}
+
+// updateFollower runs the follower as long as there are volumes. It needs nvmeLock.
+func updateFollower(ctx context.Context) error {
+	wanted := len(jsonFiles(nvmePersistent, nvmeConnected)) > 0
+	switch {
+	case machine.HasSystemd():
+		return updateFollowUnit(wanted, len(jsonFiles(nvmePersistent)) > 0)
+	case wanted == follower.ServerRuns():
+		return nil
+	case !wanted:
+		return errors.Join(follower.StopServer(ctx), os.RemoveAll(follower.Dir))
+	}
+	if err := errors.Join(os.RemoveAll(follower.Dir), os.MkdirAll(follower.Dir, 0o700)); err != nil {
+		return err
+	}
+	return follower.Spawn("host", "follow")
+}
+
+func updateFollowUnit(wanted, atBoot bool) error {
+	unit, obsolete := filepath.Join(runtimeUnits, followUnitName), filepath.Join(persistentUnits, followUnitName)
+	if atBoot {
+		unit, obsolete = obsolete, unit
+	} else if machine.Exists(obsolete) {
+		if err := systemctl("disable", followUnitName); err != nil {
+			return err
+		}
+	}
+	if !wanted {
+		_ = systemctl("stop", followUnitName) // the unit may not exist
+		return errors.Join(removeFiles(unit, obsolete), systemctl("daemon-reload"))
+	}
+	program, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	text := serviceText("NVMe paths", "disconnect every NVMe volume", []string{program, "host", "follow", "--service"})
+	if machine.Text(unit) != strings.TrimSpace(text) {
+		if err := device.ReplaceFile(unit, []byte(text), 0o644); err != nil {
+			return err
+		}
+		err = errors.Join(removeFiles(obsolete), systemctl("daemon-reload"))
+	}
+	if atBoot {
+		err = errors.Join(err, systemctl("enable", "--no-reload", followUnitName))
+	}
+	return errors.Join(err, systemctl("start", followUnitName))
+}

@@ -1,0 +1,190 @@
+//go:build linux
+
+package host
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/fabrics"
+	"clade/cmd/clade/internal/machine"
+)
+
+// A volume that was connected over NVMe since the boot has a file in nvmeConnected. A persistent
+// one also has a file in nvmePersistent. Changes need nvmeLock.
+const (
+	nvmeConnected  = runDir + "/nvme"
+	nvmePersistent = "/etc/clade-host/nvme"
+	nvmeLock       = "nvme"
+)
+
+// nvmeVolume is the content of those files.
+type nvmeVolume struct {
+	// Name is the volume's name when it was first connected, or else its address. Addresses alone
+	// would not do, because clusters without a common SAN may have the same shelf number.
+	Name    string           `json:"name"`
+	Address string           `json:"address"`
+	Serial  string           `json:"serial"`
+	NGUID   string           `json:"nguid"`
+	Nodes   []netip.AddrPort `json:"nodes"`
+	KeyFile string           `json:"key_file,omitempty"`
+
+	subsystem *fabrics.Subsystem // nil: the kernel has none
+}
+
+func (v *nvmeVolume) String() string         { return v.Name }
+func (v *nvmeVolume) file(dir string) string { return filepath.Join(dir, v.Name+".json") }
+func (v *nvmeVolume) persistent() bool       { return machine.Exists(v.file(nvmePersistent)) }
+
+// awaited reports whether a persistent volume has yet to be connected after a boot.
+func (v *nvmeVolume) awaited() bool { return v.persistent() && !machine.Exists(v.file(nvmeConnected)) }
+
+func (v *nvmeVolume) device() string {
+	if v.subsystem == nil {
+		return ""
+	}
+	return v.subsystem.Device
+}
+
+func (v *nvmeVolume) save(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return blockdev.WriteJSON(v.file(dir), v)
+}
+
+func jsonFiles(dirs ...string) (files []string) {
+	for _, dir := range dirs {
+		found, _ := filepath.Glob(filepath.Join(dir, "*.json")) // the pattern is valid
+		files = append(files, found...)
+	}
+	return files
+}
+
+// nvmeVolumes returns the connected and the persistent volumes, ordered by name.
+func nvmeVolumes() (all []*nvmeVolume, err error) {
+	byNGUID := map[string]*fabrics.Subsystem{} // the NQN changes when the fence agent reconnects
+	for _, s := range fabrics.List() {
+		byNGUID[hex.EncodeToString(s.NGUID[:])] = s
+	}
+	for _, file := range jsonFiles(nvmePersistent, nvmeConnected) {
+		v := &nvmeVolume{}
+		err := blockdev.ReadJSON(file, v)
+		if errors.Is(err, fs.ErrNotExist) { // it is being disconnected
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		v.subsystem = byNGUID[v.NGUID]
+		all = append(all, v)
+	}
+	slices.SortStableFunc(all, func(a, b *nvmeVolume) int { return strings.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(all, func(a, b *nvmeVolume) bool { return a.Name == b.Name }), nil
+}
+
+// findNVMe returns the volume that an argument names, or nil. It needs no answer from the cluster.
+func findNVMe(arg string) (*nvmeVolume, error) {
+	all, err := nvmeVolumes()
+	number := blockdev.Number(arg)
+	found := slices.DeleteFunc(all, func(v *nvmeVolume) bool {
+		isDevice := number != 0 && number == blockdev.Number(v.device())
+		return !isDevice && !slices.Contains([]string{v.Name, v.Address, v.Serial, stableName(v)}, arg)
+	})
+	switch len(found) {
+	case 0:
+		return nil, err
+	case 1:
+		return found[0], nil
+	}
+	return nil, cli.Fail(cli.Refused, "Give its device. See: clade host devices", "%q matches several volumes", arg)
+}
+
+// link gives the device its stable name.
+func (v *nvmeVolume) link() error {
+	match := fmt.Sprintf(`ENV{DEVTYPE}=="disk", ATTR{wwid}=="eui.%s"`, v.NGUID)
+	return createLink(v, v.device(), match)
+}
+
+// describe returns what this host knows about the volume without asking the cluster.
+func (v *nvmeVolume) describe() deviceRow {
+	path := v.device()
+	r := deviceRow{Volume: v.Address, Name: v.Name, Serial: v.Serial, Device: path, Transport: string(blockdev.NVMe),
+		State: stateConnected, SizeBytes: blockdev.Bytes(path), Persistent: v.persistent(), Mounts: mountPoints(path)}
+	if r.Persistent {
+		r.Link = stableName(v)
+	}
+	if v.subsystem != nil {
+		r.Paths = v.subsystem.Paths
+	}
+	switch {
+	case v.awaited():
+		r.State, r.Detail = stateWaiting, "see: journalctl -u "+followUnitName
+	case v.subsystem == nil:
+		r.State, r.Detail = stateFailed, "the kernel has deleted its paths. "+v.reconnectAdvice()
+	case !v.subsystem.Serves():
+		r.State, r.Detail = stateUnreachable, "no path leads to its owner. See: clade host check"
+	}
+	return r
+}
+
+func (v *nvmeVolume) reconnectAdvice() string {
+	return "Unmount it, then run: " + refusal.Command("host", "connect", v.Name)
+}
+
+// probeNVMe describes all volumes, and asks each cluster whether they are still attached.
+func probeNVMe(ctx context.Context) (rows []deviceRow, err error) {
+	all, err := nvmeVolumes()
+	if len(all) == 0 {
+		return nil, err
+	}
+	listed := discoverAll(ctx, fabrics.List())
+	for _, v := range all {
+		r := v.describe()
+		if v.subsystem != nil && listed.ended(v.subsystem) {
+			r.State, r.Detail = stateFailed, endedCause+". "+v.reconnectAdvice()
+		}
+		rows = append(rows, r)
+	}
+	return rows, nil
+}
+
+// removeDevice deletes the volume's paths.
+func (v *nvmeVolume) removeDevice(ctx context.Context, force bool) error {
+	if v.subsystem == nil {
+		return nil
+	}
+	if !force {
+		if err := awaitUnused(ctx, v.device(), forceAdvice(v)); err != nil {
+			return err
+		}
+	}
+	return fabrics.Disconnect(ctx, v.subsystem.NQN)
+}
+
+func (v *nvmeVolume) disconnect(ctx context.Context, force bool) error {
+	return exclusively(nvmeLock, func() error {
+		v, err := findNVMe(stableName(v)) // the follower may have connected it meanwhile
+		if v == nil {
+			return err
+		}
+		if err := v.removeDevice(ctx, force); err != nil {
+			return err
+		}
+		if v.persistent() {
+			err = removeLink(v)
+		}
+		return errors.Join(err, removeFiles(v.file(nvmePersistent), v.file(nvmeConnected)), updateFollower(ctx))
+	})
+}
