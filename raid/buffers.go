@@ -1,6 +1,10 @@
 package raid
 
-import "bytes"
+import (
+	"bytes"
+
+	"clade/raid/rule"
+)
 
 // Memory for blocks is reused, because each MiB passes through half a dozen buffers, and touching new memory may cost more than everything else.
 // There are two kinds: a Loan goes from one goroutine to another (store.Lend), and Blocks is the free list of the owners, which share a goroutine.
@@ -19,6 +23,7 @@ type Loan struct {
 type Blocks struct {
 	free []*[BlockBytes]byte // the last is taken first
 	left [2][]*[BlockBytes]byte
+	lent [2][]func()
 }
 
 // keepBlocks is the number of free blocks that are kept.
@@ -54,6 +59,15 @@ func (b *Blocks) Give(block []byte) {
 // GiveLater takes back a block to which answers may still refer until they are sent. It is reused after the next Turn but one.
 func (b *Blocks) GiveLater(block []byte) { b.left[0] = append(b.left[0], (*[BlockBytes]byte)(block)) }
 
+// DoneLater is GiveLater for a Loan: it calls done when no answer refers to the memory any more.
+func (b *Blocks) DoneLater(done func()) {
+	if rule.Off("BYPASS_MEMORY") {
+		done()
+		return
+	}
+	b.lent[0] = append(b.lent[0], done)
+}
+
 // Turn says that all answers made before the last Turn have been sent.
 func (b *Blocks) Turn() {
 	for i, block := range b.left[1] {
@@ -61,6 +75,11 @@ func (b *Blocks) Turn() {
 		b.Give(block[:])
 	}
 	b.left[0], b.left[1] = b.left[1][:0], b.left[0]
+	for _, done := range b.lent[1] {
+		done()
+	}
+	clear(b.lent[1])
+	b.lent[0], b.lent[1] = b.lent[1][:0], b.lent[0]
 }
 
 // SpoilMemory makes Spoil overwrite memory, in the whole process and for good, so that tests notice when memory is used after it was given back.

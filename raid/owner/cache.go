@@ -54,6 +54,7 @@ type cache struct {
 	k      int
 	rows   map[raid.RowKey]*row
 	blocks int  // committed blocks held
+	inRuns int  // blocks that bypass the cache, and share its memory
 	limit  int  // in blocks
 	head   row  // sentinel of the list of all rows: those that came or were spared last are first
 	free   *row // evicted rows for reuse, linked by next
@@ -159,7 +160,7 @@ func (c *cache) correct(rebuilt *raid.ReqFill, role int) {
 	}
 }
 
-func (c *cache) full() bool { return c.blocks > c.limit || len(c.rows) > c.limit }
+func (c *cache) full() bool { return c.blocks+c.inRuns > c.limit || len(c.rows) > c.limit }
 
 // evictStreamed makes space at the expense of long sequential reads, so that a backup does not
 // displace the data that hosts use often. It evicts the oldest rows that such reads have consumed.

@@ -40,6 +40,7 @@ type Config struct {
 	// First hold-off before a dropped disk is taken back; default 200 ms, doubling to 5 min.
 	RejoinBaseNs int64
 	AheadAfter   int // bytes read sequentially before reading ahead begins; default 32 KiB
+	LongBytes    int // reads of this length may bypass the cache; default 64 KiB
 	ResyncWindow int // regions in flight for a disk, unless Pace decides; default 16
 	// Pool for written blocks; shared by the owners of a node, which calls Turn; default: its own.
 	Blocks  *raid.Blocks
@@ -79,6 +80,7 @@ func (c Config) withDefaults() Config {
 	defi(&c.QueueBytesMax, 32<<20)
 	defi(&c.InflightMax, 64)
 	defi(&c.AheadAfter, 32<<10)
+	defi(&c.LongBytes, 64<<10)
 	defi(&c.ResyncWindow, regionsInFlightMax)
 	defi(&c.HistKept, 16)
 	if c.Blocks == nil {

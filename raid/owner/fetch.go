@@ -24,6 +24,8 @@ type reader struct {
 	away   awaited
 
 	mirrored bool // all shards hold the same data: k is 1, and the volume was not forced
+	bypasses bool // long reads may bypass the cache: the volume is neither strict nor forced
+	runs     runs
 
 	inFlight outs
 	want     []readWant // blocks to request this turn
@@ -66,9 +68,10 @@ func (l *reader) fetch(x *row, want raid.Roles) {
 
 // usable reports whether a fetch may read from the disk of a role.
 func (l *reader) usable(f *fetch, role int) bool {
-	x := l.shards.disk(f.row.key, role)
-	return !f.bad.Has(role) && x.readable() && x.readFailed <= l.now
+	return !f.bad.Has(role) && l.answers(l.shards.disk(f.row.key, role))
 }
+
+func (l *reader) answers(x *disk) bool { return x.readable() && x.readFailed <= l.now }
 
 // sources returns the roles to read for a fetch, and whether the wanted blocks have to be rebuilt;
 // ok is false if too few disks can be read now. Then src are the wanted roles whose own disks can
@@ -85,7 +88,7 @@ func (l *reader) sources(f *fetch) (src raid.Roles, decode, ok bool) {
 		}
 	}
 	if l.mirrored && direct == dataRole && missing == dataRole {
-		role := l.nearestCopy(f)
+		role := l.nearestCopy(f.row.key, f.bad)
 		return raid.Roles(0).With(role), role != 0, true
 	}
 	if direct == missing {
@@ -260,6 +263,9 @@ func (l *reader) done(f *fetch) {
 // replan plans the fetches of an unanswerable Read again.
 func (l *reader) replan(out *readOut) {
 	out.req = &raid.ReqRead{} // the old message may still be in flight
+	if out.run != nil {
+		l.runs.end(out.run)
+	}
 	l.ending = append(l.ending, out)
 	for i := range out.fetches {
 		if f := out.fetches[i].f; f != nil {
@@ -314,6 +320,15 @@ func (l *reader) retry() {
 
 // otherSources reports whether all that a Read still has to bring can be read from other disks.
 func (l *reader) otherSources(out *readOut) bool {
+	if out.run != nil {
+		sources := 0
+		for role := range l.shards.geo.Layout.Width() {
+			if l.answers(l.shards.disk(out.run.first, role)) {
+				sources++
+			}
+		}
+		return sources >= l.shards.geo.Layout.K
+	}
 	return !slices.ContainsFunc(out.fetches, func(w readWant) bool {
 		if w.f == nil {
 			return false

@@ -41,7 +41,8 @@ func (q *queue) idle() bool {
 }
 
 func (l *reader) idle() bool {
-	return l.inFlight.oldest() == nil && len(l.want)+len(l.stuck)+len(l.failed)+len(l.ahead.due) == 0
+	waiting := len(l.want) + len(l.stuck) + len(l.failed) + len(l.ahead.due)
+	return l.inFlight.oldest() == nil && waiting == 0 && len(l.runs.byAge) == 0
 }
 
 func (r *inSyncLists) idleUntilNs(commit raid.Seq) int64 {

@@ -14,10 +14,18 @@ type readOut struct {
 	late    bool // no other source is available, so it keeps waiting
 	ext     uint32
 	first   uint32
-	fetches []readWant // by block; none for a copy
+	fetches []readWant // by block; none for a copy or a run
+	run     *run
 	copy    *fillJob
 	role    int
 	req     *raid.ReqRead // reused once it is answered
+}
+
+func (out *readOut) blocks() int {
+	if out.run != nil {
+		return int(out.run.count)
+	}
+	return len(out.fetches)
 }
 
 // readWant is one block that a fetch wants from a disk.
@@ -47,7 +55,7 @@ func (l *outs) add(out *readOut) {
 	}
 	l.list = append(l.list, outRef{out.id, out})
 	l.live++
-	l.blocks += len(out.fetches)
+	l.blocks += out.blocks()
 }
 
 // find returns the place of the Read with an id that was sent to x, -1 if there is none.
@@ -74,7 +82,7 @@ func (l *outs) take(x *disk, id uint64) *readOut {
 	}
 	out := l.list[i].out
 	l.list[i].out = nil
-	l.blocks -= len(out.fetches)
+	l.blocks -= out.blocks()
 	if l.live--; l.live == 0 {
 		l.list = l.list[:0]
 	}

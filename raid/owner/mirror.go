@@ -42,11 +42,11 @@ func (l *readLatency) add(nowNs, tookNs int64) {
 const dataRole raid.Roles = 1
 
 // nearestCopy returns the role from which to read a block of a mirror whose data role is usable.
-func (l *reader) nearestCopy(f *fetch) (nearest int) {
-	distance := l.shards.disk(f.row.key, 0).distance
+func (l *reader) nearestCopy(key raid.RowKey, bad raid.Roles) (nearest int) {
+	distance := l.shards.disk(key, 0).distance
 	for role := 1; role < l.shards.geo.Layout.Width(); role++ {
-		x := l.shards.disk(f.row.key, role)
-		if x.distance < distance && l.now >= x.latency.slowUntilNs && l.usable(f, role) {
+		x := l.shards.disk(key, role)
+		if x.distance < distance && l.now >= x.latency.slowUntilNs && !bad.Has(role) && l.answers(x) {
 			nearest, distance = role, x.distance
 		}
 	}

@@ -97,6 +97,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		claim: &o.claims.hosts}
 	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks,
 		queue: &o.queue, mirrored: v.Layout.K == 1 && !v.Holes,
+		bypasses: !o.cfg.Strict && !v.Holes, runs: runs{cache: o.cache, blocksMin: o.cfg.LongBytes / raid.BlockBytes},
 		repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
 	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
 		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width()), false},
@@ -138,6 +139,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	}
 	o.v = v
 	o.reads.mirrored = v.Layout.K == 1 && !v.Holes
+	o.reads.bypasses = !o.cfg.Strict && !v.Holes
 	if v.Ver != old.Ver || v.Active != old.Active {
 		o.proposal.pending = false
 		o.reads.away.volumeChanged(v)
@@ -385,9 +387,11 @@ func (o *Owner) activeStep() {
 	}
 	o.form()
 	o.scrubStep() // it locks regions for which writes may be waiting
+	o.reads.runs.expire(o.now)
 	o.startReads()
 	budgets := &o.cfg.Pace.budgets
 	budgets.reads.add(&o.claims.reads, o.reads.readAhead(o.v.Size, budgets.aheadBytes()), o.now)
+	o.sendRuns()
 	o.settle()
 	o.reads.retry()
 	o.overdueReads()

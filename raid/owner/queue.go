@@ -19,7 +19,8 @@ type request struct {
 	data     []byte // write: a copy of all data, if some block is overwritten in part
 	bytes    int
 	spans    []raid.Span
-	rows     []*row // the rows of the spans; refs keeps them in the cache
+	rows     []*row // the rows of the spans; refs keeps them in the cache; none if it bypasses that
+	long     bool   // read: it may begin runs
 	req      raid.ReqHeader
 	atNs     int64
 	mute     bool     // execute, but do not answer
@@ -122,6 +123,7 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
+		o.reads.runs.overwritten(r.spans)
 		o.written.mark(o.now, r.spans)
 		if m := o.shards.rewriter; m != nil {
 			m.admit(r)
@@ -193,16 +195,28 @@ func (r *request) keep(memory *raid.Blocks, data []byte) {
 // Read admits a read. It sees every write admitted before it, and nothing that is not committed.
 func (o *Owner) Read(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
-	if r := o.queue.admit(o.now, io, o.AdmittingReads()); r != nil {
+	if r := o.queue.admitUnpinned(o.now, io, o.AdmittingReads()); r != nil {
 		o.queue.reads = append(o.queue.reads, r)
+		r.long = o.reads.mayBypass(r.spans)
+		if !r.long && len(o.reads.runs.byRegion) == 0 {
+			o.queue.pin(r)
+		}
 		if len(io.Pieces) == 0 {
 			o.reads.ahead.follow(io.Offset, io.Bytes, r.order)
 		}
 	}
 }
 
-// admit returns the request for io, or drops it unless open.
+// admit returns the request for io with its rows, or drops it unless open.
 func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
+	r := q.admitUnpinned(nowNs, io, open)
+	if r != nil {
+		q.pin(r)
+	}
+	return r
+}
+
+func (q *queue) admitUnpinned(nowNs int64, io *raid.IO, open bool) *request {
 	if !open || (io.Era < q.era && !rule.Off("ERA")) {
 		if io.Base {
 			q.era = max(q.era, io.Era+1)
@@ -218,15 +232,19 @@ func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
 	r.token, r.order, r.bytes, r.req, r.atNs, r.base, r.era = io.Token, q.order, io.Bytes, io.Req, nowNs, io.Base,
 		io.Era
 	r.host, r.spans = !io.Background, q.geo.SpansOf(r.spans, io)
+	q.bytes += io.Bytes
+	q.wireBytes += len(r.spans) * raid.BlockBytes
+	q.pace.budgets.hosts.set(q.claim, q.wireBytes, nowNs)
+	return r
+}
+
+// pin gives a request its rows.
+func (q *queue) pin(r *request) {
 	for _, s := range r.spans {
 		x := q.cache.get(s.Key)
 		x.refs++
 		r.rows = append(r.rows, x)
 	}
-	q.bytes += io.Bytes
-	q.wireBytes += len(r.spans) * raid.BlockBytes
-	q.pace.budgets.hosts.set(q.claim, q.wireBytes, nowNs)
-	return r
 }
 
 // addWrite puts an admitted write behind all others.

@@ -29,7 +29,9 @@ func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 	x.readFailed = 0
 	x.latency.add(o.now, o.now-out.sentNs)
 	o.reads.answered(out, r)
-	if r.Done != nil {
+	if out.run != nil {
+		o.reads.runs.answered(out.run, r, o.commit)
+	} else if r.Done != nil {
 		r.Done()
 	}
 }
@@ -171,7 +173,7 @@ func (o *Owner) fetchFailed(f *fetch) {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key)})
 	}
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
-		for i, s := range r.spans {
+		for i, s := range r.spans[:len(r.rows)] {
 			if r.rows[i] == x && f.want.Has(s.Role) && x.comm[s.Role] == nil {
 				o.queue.finish(r, kind, nil)
 				return true
@@ -222,6 +224,19 @@ func (o *Owner) startReads() {
 		return
 	}
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
+		if len(r.rows) == 0 {
+			covered, arrived := o.reads.runs.cover(r.spans)
+			if arrived {
+				o.queue.finish(r, raid.DoneRead, o.reads.runs.gather(&o.fx, r.spans))
+				return true
+			}
+			long := r.long
+			r.long = false // a second attempt would meet the same fault
+			if covered || (long && o.reads.bypass(r.spans)) {
+				return false
+			}
+			o.queue.pin(r)
+		}
 		if (!r.settled && !r.settle()) || (o.commit < r.waitSeq && !rule.Off("READ_UNCOMMITTED")) {
 			return false
 		}

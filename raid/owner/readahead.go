@@ -95,14 +95,18 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 // lacking reports whether the data before off are still being fetched.
 func (l *reader) lacking(off uint64) bool {
 	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off-raid.SectorBytes, raid.SectorBytes)
-	x := l.cache.rows[l.ahead.spans[0].Key]
-	return x != nil && x.fetch != nil
+	s := l.ahead.spans[0]
+	x := l.cache.rows[s.Key]
+	return (x != nil && x.fetch != nil) || l.runs.find(s.Key, s.Role) != nil
 }
 
 // fetchRange starts to fetch the blocks of a range that the cache lacks, and reports whether there
 // are any.
 func (l *reader) fetchRange(off uint64, n int, long bool) (any bool) {
 	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off, n)
+	if l.bypass(l.ahead.spans) {
+		return true
+	}
 	for _, s := range l.ahead.spans {
 		x := l.cache.rows[s.Key]
 		if x == nil || !x.streamed { // reading ahead must not make a streamed row count as consumed

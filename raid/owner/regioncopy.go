@@ -148,6 +148,7 @@ func (o *Owner) sendFill(c *fillJob) {
 	if !c.kind.bulk() {
 		role, _ := o.geo.Held(c.x.id, c.key)
 		o.cache.correct(req, role)
+		o.reads.runs.endAll() // they may hold what is being corrected
 	}
 	if len(lost) > 0 && c.kind == jobResync {
 		o.scrub.Lost += o.forcedResync.lose(c.join, len(lost))

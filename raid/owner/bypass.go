@@ -1,0 +1,271 @@
+package owner
+
+import (
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// Long reads bypass the cache once it is nearly full. Their blocks would only pass through it, at
+// the cost of a row, a fetch and a copy each. Instead the owner keeps the disks' replies as runs,
+// and answers point into them. Reading ahead makes runs too, which serves AoE's short frames.
+//
+// A run always equals the committed view: none begins while a write of its rows is unfinished, and
+// the admission of such a write ends it (A.4.6). Ending a run is always safe, because a read whose
+// blocks are not all in runs takes the usual path. That path also deals with every fault.
+
+const (
+	bypassCachePart = 4 // runs may take this part of the cache's memory
+	runLifeNs       = second
+	sampledBlocks   = 16 // recentBlocks remembers one of this many
+)
+
+// run is the data of one Read: consecutive blocks of a data role, within one region.
+type run struct {
+	first  raid.RowKey
+	role   int
+	count  uint32
+	unread int // bytes; the run ends when hosts have had them all
+	atNs   int64
+	sent   bool
+	ended  bool
+	blocks [][]byte // nil: the reply has not arrived
+	done   func()   // of the reply; may be nil
+}
+
+func (r *run) holds(key raid.RowKey, role int) bool {
+	return r.role == role && r.first.Extent == key.Extent && key.Block-r.first.Block < r.count
+}
+
+// runs are the runs that have not ended.
+type runs struct {
+	cache     *cache
+	blocksMin int // of a range that bypasses the cache
+	byRegion  map[raid.RegionKey][]*run
+	byAge     []*run // it may include ended ones
+	unsent    []*run
+	last      *run // that was found
+	recent    recentBlocks
+}
+
+func (t *runs) find(key raid.RowKey, role int) *run {
+	if t.last != nil && t.last.holds(key, role) {
+		return t.last
+	}
+	for _, r := range t.byRegion[key.Region()] {
+		if r.holds(key, role) {
+			t.last = r
+			return r
+		}
+	}
+	return nil
+}
+
+// add puts a block that is in no run into one that has yet to be sent.
+func (t *runs) add(nowNs int64, s raid.Span) {
+	region := s.Key.Region()
+	r := t.find(raid.RowKey{Extent: s.Key.Extent, Block: s.Key.Block - 1}, s.Role)
+	if r == nil || r.sent || r.first.Region() != region {
+		r = &run{first: s.Key, role: s.Role, atNs: nowNs}
+		if t.byRegion == nil {
+			t.byRegion = map[raid.RegionKey][]*run{}
+		}
+		t.byRegion[region] = append(t.byRegion[region], r)
+		t.byAge = append(t.byAge, r)
+		t.unsent = append(t.unsent, r)
+	}
+	r.count++
+	r.unread += raid.BlockBytes
+	t.cache.inRuns++
+	t.recent.add(s)
+}
+
+// end forgets a run. Answers that are still unsent may refer to its blocks.
+func (t *runs) end(r *run) {
+	if r.ended {
+		return
+	}
+	region := r.first.Region()
+	t.byRegion[region] = slices.DeleteFunc(t.byRegion[region], func(x *run) bool { return x == r })
+	if len(t.byRegion[region]) == 0 {
+		delete(t.byRegion, region)
+	}
+	t.cache.inRuns -= int(r.count)
+	t.last = nil
+	if r.done != nil {
+		t.cache.memory.DoneLater(r.done)
+	}
+	r.ended, r.blocks, r.done = true, nil, nil
+}
+
+func (t *runs) endAll() {
+	for _, r := range t.byAge {
+		t.end(r)
+	}
+}
+
+// overwritten ends the runs that a new write changes.
+func (t *runs) overwritten(spans []raid.Span) {
+	if len(t.byRegion) == 0 || rule.Off("BYPASS_WRITE") {
+		return
+	}
+	for _, s := range spans {
+		if r := t.find(s.Key, s.Role); r != nil {
+			t.end(r)
+		}
+	}
+}
+
+// expire ends the runs that were read ahead in vain.
+func (t *runs) expire(nowNs int64) {
+	for len(t.byAge) > 0 && (t.byAge[0].ended || nowNs-t.byAge[0].atNs >= runLifeNs) {
+		t.end(t.byAge[0])
+		t.byAge = t.byAge[1:]
+	}
+	t.recent.limit(t.cache.limit)
+}
+
+// answered keeps the blocks of a reply, if they are all good.
+func (t *runs) answered(r *run, reply *raid.DiskReply, commit raid.Seq) {
+	bad := slices.ContainsFunc(reply.Blocks, func(b []byte) bool { return len(b) != raid.BlockBytes })
+	if (bad || reply.R > commit) && !rule.Off("BYPASS_BAD") {
+		t.end(r)
+	}
+	if !r.ended {
+		r.blocks, r.done = reply.Blocks, reply.Done
+	} else if reply.Done != nil {
+		reply.Done()
+	}
+}
+
+// cover reports whether all blocks of a read are in runs, and whether these have arrived.
+func (t *runs) cover(spans []raid.Span) (covered, arrived bool) {
+	arrived = true
+	for _, s := range spans {
+		r := t.find(s.Key, s.Role)
+		if r == nil {
+			return false, false
+		}
+		arrived = arrived && r.blocks != nil
+	}
+	return true, arrived
+}
+
+// gather is Effects.gather for a read whose runs have arrived.
+func (t *runs) gather(e *Effects, spans []raid.Span) [][]byte {
+	at := len(e.parts)
+	var consumed []*run // a later span may need them
+	for _, s := range spans {
+		r := t.find(s.Key, s.Role)
+		e.parts = append(e.parts, r.blocks[s.Key.Block-r.first.Block][s.Off:s.Off+s.Bytes])
+		r.unread -= s.Bytes
+		if r.unread <= 0 {
+			consumed = append(consumed, r)
+		}
+	}
+	for _, r := range consumed {
+		t.end(r)
+	}
+	return e.parts[at:len(e.parts):len(e.parts)]
+}
+
+// mayBypass reports whether new runs may begin. While the cache has free space, it keeps all data.
+func (l *reader) mayBypass(spans []raid.Span) bool {
+	c := l.cache
+	nearlyFull := c.blocks >= c.limit-c.limit/bypassCachePart
+	return l.bypasses && len(spans) >= l.runs.blocksMin && nearlyFull && !rule.Off("BYPASS")
+}
+
+// bypass puts all blocks of a range into runs, or none, and reports which.
+func (l *reader) bypass(spans []raid.Span) bool {
+	if !l.mayBypass(spans) || l.cache.inRuns+len(spans) > l.cache.limit/bypassCachePart {
+		return false
+	}
+	popular := 0
+	for i, s := range spans {
+		if (i == 0 || s.Key.Region() != spans[i-1].Key.Region()) && !l.onHealthySSDs(s.Key) {
+			return false
+		}
+		x := l.cache.rows[s.Key]
+		switch {
+		case x != nil && (len(x.queued) > 0 || x.pendSeq > l.commit) && !rule.Off("BYPASS_PENDING"):
+			return false
+		case x != nil && (x.comm[s.Role] != nil || x.fetch != nil):
+			popular++
+		case l.runs.recent.has(s) && l.runs.find(s.Key, s.Role) == nil:
+			popular += sampledBlocks
+		}
+	}
+	if 2*popular >= len(spans) {
+		return false
+	}
+	for _, s := range spans {
+		if l.runs.find(s.Key, s.Role) == nil {
+			l.runs.add(l.now, s)
+		}
+	}
+	return true
+}
+
+// onHealthySSDs excludes hard disks because they are slower than the cache's work per block, and
+// would pay dearly for a run that ends unread.
+func (l *reader) onHealthySSDs(key raid.RowKey) bool {
+	for role := range l.shards.geo.Layout.Width() {
+		x := l.shards.disk(key, role)
+		if (!l.answers(x) && !rule.Off("BYPASS_STALE")) || x.drive.hard {
+			return false
+		}
+	}
+	return true
+}
+
+// sendRuns sends the Reads of this turn's new runs.
+func (o *Owner) sendRuns() {
+	l := &o.reads
+	for _, r := range l.runs.unsent {
+		r.sent = true
+		out := l.free.out()
+		out.run, out.ext, out.first, out.role = r, r.first.Extent, r.first.Block, r.role
+		if l.mirrored {
+			out.role = l.nearestCopy(r.first, 0)
+		}
+		out.x = l.shards.disk(r.first, out.role)
+		o.sendRead(out, r.count, o.commit)
+	}
+	l.runs.unsent = l.runs.unsent[:0]
+}
+
+// recentBlocks is a sample of the blocks that have bypassed the cache, in two generations. Data
+// that hosts read again soon belongs in the cache after all.
+type recentBlocks struct{ newer, older map[sampledBlock]bool }
+
+type sampledBlock struct {
+	key  raid.RowKey
+	role int
+}
+
+func (r *recentBlocks) add(s raid.Span) {
+	if s.Key.Block%sampledBlocks != 0 {
+		return
+	}
+	if r.newer == nil {
+		r.newer = map[sampledBlock]bool{}
+	}
+	r.newer[sampledBlock{s.Key, s.Role}] = true
+}
+
+func (r *recentBlocks) has(s raid.Span) bool {
+	b := sampledBlock{s.Key, s.Role}
+	return s.Key.Block%sampledBlocks == 0 && (r.newer[b] || r.older[b]) && !rule.Off("BYPASS_AGAIN")
+}
+
+// limit forgets what a cache of the given size would not have kept.
+func (r *recentBlocks) limit(cacheBlocks int) {
+	if len(r.newer)*sampledBlocks >= cacheBlocks/2 {
+		r.older, r.newer = r.newer, nil
+	}
+	if len(r.older)*sampledBlocks > cacheBlocks {
+		r.older = nil
+	}
+}
