@@ -73,7 +73,7 @@ func (x *nvmeFront) turn(vols volumes, term raid.Term) {
 	x.results = x.front.Results(x.results[:0])
 	for _, r := range x.results {
 		x.target.Complete(x.out.now, target.Result{Handle: r.Handle, Status: target.Status(r.Status), Data: r.Data,
-			Found: target.Extent(r.Found)})
+			Done: r.Done, Found: target.Extent(r.Found)})
 	}
 	clear(x.results)
 	for v := range vols.ready(x.front) {

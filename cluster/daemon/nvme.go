@@ -1,14 +1,16 @@
 package daemon
 
 import (
+	"context"
 	"crypto/rand"
 	"net"
-	"net/netip"
+	"syscall"
 
 	"clade/cluster/core"
 	"clade/cluster/daemon/nvmetcp"
 	"clade/cluster/local/clock"
 	"clade/cluster/local/config"
+	"clade/cluster/mesh"
 )
 
 // serveNVMe opens the configured NVMe/TCP addresses. It returns nil if there are none.
@@ -31,11 +33,16 @@ func serveNVMe(cfg config.NVMe, wake func()) (server *nvmetcp.Server, err error)
 }
 
 func listenTCP(address string) (*net.TCPListener, error) {
-	at, err := netip.ParseAddrPort(address)
+	lc := net.ListenConfig{KeepAlive: -1} // NVMe has its own
+	lc.SetMultipathTCP(false)
+	lc.Control = func(_, _ string, c syscall.RawConn) error { // connections inherit the choice
+		return c.Control(func(fd uintptr) { mesh.DontPace(int(fd)) })
+	}
+	l, err := lc.Listen(context.Background(), "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	return net.ListenTCP("tcp", net.TCPAddrFromAddrPort(at))
+	return l.(*net.TCPListener), nil
 }
 
 func nvmeOptions(cfg config.NVMe) core.NVMeOptions {

@@ -12,7 +12,7 @@ func tuneSocket(fd int) {
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(userTimeout/time.Millisecond))
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentMax)
 	_ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_RTO_MIN_US, int(rtoMin/time.Microsecond))
-	dontPace(fd)
+	DontPace(fd)
 }
 
 // muchUnacked segments are under way only on a link that is busy: a late answer leaves the last one or two unacknowledged.
@@ -32,9 +32,9 @@ func (s *socket) counted() (tcpCounts, bool) {
 		busyUs: i.Busy_time - min(i.Busy_time, i.Rwnd_limited+i.Sndbuf_limited)}, true
 }
 
-// dontPace replaces BBR, if that is the system's congestion control. To measure the network, BBR keeps only four segments in flight for 0.2 s of each 10 s,
+// DontPace replaces BBR, if that is the system's congestion control. To measure the network, BBR keeps only four segments in flight for 0.2 s of each 10 s,
 // and it paces data that the cluster network could carry at once. Other algorithms that the administrator has chosen stay.
-func dontPace(fd int) {
+func DontPace(fd int) {
 	name, err := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 	if err != nil || !strings.HasPrefix(name, "bbr") {
 		return

@@ -6,3 +6,6 @@ package mesh
 func tuneSocket(int) {}
 
 func (s *socket) counted() (tcpCounts, bool) { return tcpCounts{}, false }
+
+// DontPace does nothing: only Linux has BBR by default.
+func DontPace(int) {}

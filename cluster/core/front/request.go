@@ -101,6 +101,7 @@ type Result struct {
 	Handle uint64
 	Status Status
 	Data   []byte // of a successful read; it belongs to the receiver
+	Done   func() // gives Data back to its pool, see raid.Loan; nil: it is not pooled
 	Found  Extent // of a successful OpFind
 }
 

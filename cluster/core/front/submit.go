@@ -103,7 +103,7 @@ func (fr *Front) stageResult(t *token, status Status, data [][]byte) {
 		x.answer.counted, x.answer.rxNs = t.Op, t.admittedNs
 	}
 	if status == Done && t.Op == OpRead {
-		x.Data = bytes.Join(data, nil)
+		x.Data, x.Done = fr.join(data, t.Bytes)
 	}
 	if status == Done && t.Op == OpFind {
 		sectors, ok := aoe.ParseDataRange(data[0], t.Offset/raid.SectorBytes)
@@ -111,6 +111,19 @@ func (fr *Front) stageResult(t *token, status Status, data [][]byte) {
 		x.Found = Extent{sectors.From * raid.SectorBytes, sectors.To * raid.SectorBytes}
 	}
 	fr.tx.staged = append(fr.tx.staged, x)
+}
+
+// join copies the data of a read, so that a slow host holds none of the cache's blocks.
+func (fr *Front) join(parts [][]byte, length int) (data []byte, done func()) {
+	if fr.cfg.Lend == nil {
+		return bytes.Join(parts, nil), nil
+	}
+	loan := fr.cfg.Lend(length)
+	data = loan.Bytes[:0]
+	for _, part := range parts {
+		data = append(data, part...)
+	}
+	return data, loan.Done
 }
 
 // releaseResults is the part of Turn for results. One that may not leave becomes Dropped.

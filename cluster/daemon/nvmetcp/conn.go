@@ -12,7 +12,9 @@ import (
 
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
+	"clade/raid"
 	"clade/raid/rule"
+	"clade/store"
 )
 
 const (
@@ -34,6 +36,7 @@ type conn struct {
 	mu           sync.Mutex
 	pending      net.Buffers // that the writer has not taken yet
 	pendingBytes int
+	lent         []func() // give the memory of pending back
 	writing      bool
 	closing      bool
 }
@@ -63,19 +66,27 @@ func (c *conn) read() {
 		length, fault := nvme.Length([nvme.HeaderBytes]byte(header))
 		if fault != nil || length > bytesEach {
 			// The target answers a bare header with the protocol's error.
-			s.post(event{received, c, header, s.opt.NowNs()})
+			s.post(event{received, c, raid.Loan{Bytes: header}, s.opt.NowNs()})
 			return
 		}
-		pdu := make([]byte, length)
-		if _, err := io.ReadFull(in, pdu); err != nil {
+		pdu := buffer(length)
+		if _, err := io.ReadFull(in, pdu.Bytes); err != nil {
 			return
 		}
 		s.post(event{received, c, pdu, s.opt.NowNs()})
 	}
 }
 
+// buffer returns memory for a PDU, which is pooled if the PDU carries blocks.
+func buffer(length int) raid.Loan {
+	if length < raid.BlockBytes {
+		return raid.Loan{Bytes: make([]byte, length)}
+	}
+	return *store.Lend(length)
+}
+
 // enqueue reports whether the caller has to start the writer.
-func (c *conn) enqueue(b []byte) (start bool) {
+func (c *conn) enqueue(b []byte, done func()) (start bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	commands, bytesEach := c.limits()
@@ -85,28 +96,31 @@ func (c *conn) enqueue(b []byte) (start bool) {
 	}
 	c.pending = append(c.pending, b)
 	c.pendingBytes += len(b)
+	if done != nil {
+		c.lent = append(c.lent, done)
+	}
 	start = !c.writing
 	c.writing = true
 	return start
 }
 
 // nextBatch returns what is pending. The writer must end if there is nothing.
-func (c *conn) nextBatch() (batch net.Buffers, closing bool) {
+func (c *conn) nextBatch() (batch net.Buffers, lent []func(), closing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	batch = c.pending
-	c.pending = nil
+	batch, lent = c.pending, c.lent
+	c.pending, c.lent = nil, nil
 	c.pendingBytes = 0
 	c.writing = len(batch) > 0
 	if c.writing {
 		_ = c.socket.SetWriteDeadline(time.Now().Add(c.server.opt.StallTimeout)) // or the write fails too
 	}
-	return batch, c.closing
+	return batch, lent, c.closing
 }
 
 func (c *conn) write() {
 	for {
-		batch, closing := c.nextBatch()
+		batch, lent, closing := c.nextBatch()
 		if closing {
 			c.closeAfter(batch)
 			return
@@ -120,6 +134,9 @@ func (c *conn) write() {
 			c.mu.Unlock()
 			c.closeAfter(batch)
 			return
+		}
+		for _, done := range lent {
+			done()
 		}
 	}
 }

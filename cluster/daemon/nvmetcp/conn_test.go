@@ -54,7 +54,7 @@ func TestInputIsBoundedWhileTheTargetIsBusy(t *testing.T) {
 func stall(c *conn) {
 	c.socket.SetWriteBuffer(4096)
 	c.trusted.Store(true)
-	c.enqueue(make([]byte, nvme.QueueDepth*nvme.DataBytesMax))
+	c.enqueue(make([]byte, nvme.QueueDepth*nvme.DataBytesMax), nil)
 	c.server.workers.Go(c.write)
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"clade/cluster/core/nvme/target"
+	"clade/raid"
 )
 
 const (
@@ -43,7 +44,7 @@ const (
 type event struct {
 	kind   eventKind
 	conn   *conn
-	pdu    []byte
+	pdu    raid.Loan
 	readNs int64
 }
 
@@ -129,7 +130,10 @@ func (s *Server) Deliver(t target.Inputs) {
 			t.Open(nowNs, c.id, c.listener, from.AddrPort().Addr())
 		case received:
 			c.undelivered.Add(-1)
-			t.Receive(nowNs, c.id, e.readNs, e.pdu)
+			t.Receive(nowNs, c.id, e.readNs, e.pdu.Bytes)
+			if e.pdu.Done != nil {
+				e.pdu.Done()
+			}
 		case closed:
 			t.Closed(nowNs, c.id)
 		}
@@ -142,7 +146,7 @@ func (s *Server) Send(outputs []target.Output) {
 	for _, out := range outputs {
 		switch c := s.conns[out.Conn]; out.Action {
 		case target.Send:
-			if c.enqueue(out.Bytes) {
+			if c.enqueue(out.Bytes, out.Done) {
 				idle = append(idle, c)
 			}
 		case target.Trust:

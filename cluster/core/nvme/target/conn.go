@@ -32,6 +32,7 @@ type Output struct {
 	Conn   ConnID
 	Action Action
 	Bytes  []byte // they belong to the transport
+	Done   func() // if not nil, the transport may call it after its last use of Bytes
 }
 
 type conn struct {
@@ -115,7 +116,7 @@ func (t *Target) dispatch(q *conn, cmd *nvme.Command, data []byte, readNs int64)
 
 func (t *Target) send(q *conn, b []byte) {
 	rule.Assert(!q.closed, "a closed connection has no commands")
-	t.out = append(t.out, Output{q.id, Send, b})
+	t.out = append(t.out, Output{Conn: q.id, Action: Send, Bytes: b})
 }
 
 func (t *Target) respond(q *conn, id uint16, status nvme.Status, result uint64) {
@@ -125,9 +126,11 @@ func (t *Target) respond(q *conn, id uint16, status nvme.Status, result uint64) 
 	t.send(q, nvme.Completion{Result: result, Head: head, Queue: q.queue, ID: id, Status: status}.PDU())
 }
 
-func (t *Target) respondData(q *conn, id uint16, data []byte) {
+func (t *Target) respondData(q *conn, id uint16, data []byte) { t.respondLent(q, id, data, nil) }
+
+func (t *Target) respondLent(q *conn, id uint16, data []byte, done func()) {
 	t.send(q, nvme.DataHeader(id, len(data)))
-	t.send(q, data)
+	t.out = append(t.out, Output{Conn: q.id, Action: Send, Bytes: data, Done: done})
 	t.respond(q, id, nvme.Success, 0)
 }
 

@@ -59,7 +59,7 @@ func (t *Target) discardStepDone(cmd *command, found Extent) {
 func (t *Target) continueDiscard(cmd *command) {
 	switch d := cmd.discard; d.next {
 	case d.To:
-		t.finish(cmd, nvme.Success, nil)
+		t.finish(cmd, nvme.Success)
 	case d.dataEnd:
 		d.finding = true
 		t.submit(cmd, Request{Op: OpFind, Offset: d.next, Bytes: nvme.BlockBytes})

@@ -73,7 +73,7 @@ func (t *Target) checkProof(c *controller) {
 func (t *Target) retryDropped(c *controller) {
 	for _, cmd := range slices.Clone(c.commands) {
 		if cmd.dropped {
-			t.finish(cmd, nvme.InternalPathError, nil)
+			t.finish(cmd, nvme.InternalPathError)
 		}
 	}
 }

@@ -105,7 +105,7 @@ func decodeIO(entry *nvme.Command, data []byte, v *volume) (r Request, status nv
 
 func (t *Target) newCommand(c *controller, id uint16, r *Request) *command {
 	cmd := &command{controller: c, id: id, op: r.Op, bytes: r.Bytes}
-	cmd.deadline.fire = func() { t.finish(cmd, nvme.InternalPathError, nil) }
+	cmd.deadline.fire = func() { t.finish(cmd, nvme.InternalPathError) }
 	t.timers.set(&cmd.deadline, t.now+commandMaxNs)
 	if rule.Off("N6_DEADLINE") {
 		t.timers.stop(&cmd.deadline)
@@ -148,15 +148,16 @@ func (t *Target) Complete(nowNs int64, r Result) {
 	cmd.handles = without(cmd.handles, r.Handle)
 	switch status, final := finalErrors[r.Status]; {
 	case final:
-		t.finish(cmd, status, nil)
+		t.finish(cmd, status)
 	case r.Status != Done:
 		t.drop(cmd)
 	case cmd.discard != nil:
 		t.discardStepDone(cmd, r.Found)
 	case cmd.op != OpRead:
-		t.finish(cmd, nvme.Success, nil)
+		t.finish(cmd, nvme.Success)
 	case rule.Assert(len(r.Data) == cmd.bytes, "a read returns all its data"):
-		t.finish(cmd, nvme.Success, r.Data)
+		t.forget(cmd)
+		t.respondLent(cmd.controller.io, cmd.id, r.Data, r.Done)
 	default:
 		t.drop(cmd)
 	}
@@ -173,13 +174,9 @@ func (t *Target) drop(cmd *command) {
 	t.timers.set(&cmd.deadline, atNs)
 }
 
-func (t *Target) finish(cmd *command, status nvme.Status, data []byte) {
+func (t *Target) finish(cmd *command, status nvme.Status) {
 	t.forget(cmd)
-	if data != nil {
-		t.respondData(cmd.controller.io, cmd.id, data)
-	} else {
-		t.respond(cmd.controller.io, cmd.id, status, 0)
-	}
+	t.respond(cmd.controller.io, cmd.id, status, 0)
 }
 
 func (t *Target) forget(cmd *command) {

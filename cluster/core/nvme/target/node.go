@@ -64,6 +64,7 @@ type Result struct {
 	Handle uint64
 	Status Status
 	Data   []byte // of OpRead; it belongs to the target
+	Done   func() // see Output
 
 	// Found answers OpFind: these bytes may hold data, and those before them hold none. It ends
 	// after the request's offset, and is empty if the search has stopped there.
