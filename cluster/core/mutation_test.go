@@ -21,6 +21,7 @@ func TestMutations(t *testing.T) {
 		"SILENT_OPEN":    "TestAVolumeWithoutHostsIsSilent",
 
 		"N5_FRAMES":  "TestNoFrameOvertakesADiscard",
+		"N9_RANGE":   "TestANewSizeWaitsForBackups",
 		"N9_PLACED":  "TestANewSizeWaitsForBackups",
 		"N9_GROWING": "TestANewSizeWaitsForBackups",
 

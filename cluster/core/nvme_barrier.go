@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"clade/cluster/core/nvme/target"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -16,19 +17,20 @@ type nvmeBarrier struct {
 	id       uint64 // the target's; 0: none runs
 	proposal uint64 // id of its first proposal
 	retryNs  int64
+	untilNs  int64
 	applied  bool
 	growing  volumes // other nodes may already have told hosts their new sizes
 }
 
 // Barrier implements target.Node.
 func (x *nvmeFront) Barrier(id uint64) {
-	x.barrier = nvmeBarrier{id: id}
+	x.barrier = nvmeBarrier{id: id, untilNs: x.out.now + target.BarrierMaxNs}
 	x.again = true
 }
 
 func (x *nvmeFront) proposeBarrier() {
 	b := &x.barrier
-	if b.id == 0 || b.applied || x.out.now < b.retryNs {
+	if b.applied || x.out.now < b.retryNs || x.out.now >= b.untilNs {
 		return
 	}
 	b.retryNs = x.out.now + nvmeRetryNs

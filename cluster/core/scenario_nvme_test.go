@@ -248,6 +248,7 @@ func TestANewSizeWaitsForBackups(t *testing.T) {
 	l.begin(l.box(1), &membership.Grow{Vol: vol, SizeBytes: 16 << 20})
 	l.until("the volume has grown", func() bool { return l.conf(vol).SizeBytes() == 16<<20 })
 	id := p.admin.send(nvme.NewIdentify(nvme.IdentifyNamespace), nil)
+	early := p.io.send(writeCommand(8<<20/nvme.BlockBytes, 1))
 	l.pass(300 * ms)
 	if p.admin.answers[id] != nil || p.admin.answers[p.event] != nil {
 		t.Fatal("the host has got a size or a notice before the backups")
@@ -257,5 +258,9 @@ func TestANewSizeWaitsForBackups(t *testing.T) {
 	if err != nil || ns.Blocks*nvme.BlockBytes != 16<<20 || p.admin.answers[p.event] == nil {
 		t.Fatalf("namespace %+v, notice %v: %v", ns, p.admin.answers[p.event], err)
 	}
+	if status := p.io.await(early); status != nvme.InternalPathError {
+		t.Errorf("an early write to the new part: %v", status)
+	}
 	p.write(ns.Blocks-128, 1, nvme.Success)
+	p.write(ns.Blocks-127, 1, nvme.OutOfRange)
 }

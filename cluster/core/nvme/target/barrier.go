@@ -11,8 +11,11 @@ import (
 // has arrived (N9). One barrier runs at a time, for all commands that were waiting.
 
 const (
-	barrierMaxNs     = 4 * second // a command waits for at most two barriers
-	barrierSpacingNs = 10 * ms    // anybody can send Connect, so this bounds the load on Raft
+	// BarrierMaxNs is when a barrier is abandoned. A command waits for at most two.
+	BarrierMaxNs     = 4 * second
+	barrierSpacingNs = 10 * ms
+	// Anybody can send Connect, and each barrier costs all voters a write.
+	strangerSpacingNs = 100 * ms
 )
 
 type waiter struct {
@@ -21,12 +24,13 @@ type waiter struct {
 }
 
 type barriers struct {
-	id          uint64
-	running     bool
-	notBeforeNs int64
-	timeout     timer
-	covered     []waiter // by the running barrier
-	next        []waiter
+	id       uint64
+	running  bool
+	beganNs  int64
+	timeout  timer
+	covered  []waiter // by the running barrier
+	next     []waiter
+	previous []waiter
 }
 
 func (b *barriers) await(q *conn, answer func()) {
@@ -49,7 +53,14 @@ func (b *barriers) nextNs() int64 {
 	if b.running || len(b.next) == 0 {
 		return never
 	}
-	return b.notBeforeNs
+	loggedIn := func(w waiter) bool { return w.conn.login == nil }
+	if b.id == 0 {
+		return 0
+	}
+	if slices.ContainsFunc(b.next, loggedIn) || slices.ContainsFunc(b.previous, loggedIn) {
+		return b.beganNs + barrierSpacingNs
+	}
+	return b.beganNs + strangerSpacingNs
 }
 
 func (t *Target) startBarrier() {
@@ -59,19 +70,18 @@ func (t *Target) startBarrier() {
 	}
 	b.id++
 	b.running = true
-	b.notBeforeNs = t.now + barrierSpacingNs
+	b.beganNs = t.now
 	b.covered, b.next = b.next, nil
-	t.timers.set(&b.timeout, t.now+barrierMaxNs)
+	t.timers.set(&b.timeout, t.now+BarrierMaxNs)
 	t.node.Barrier(b.id)
 }
 
 func (t *Target) endBarrier() []waiter {
 	b := &t.barriers
-	covered := b.covered
-	b.covered = nil
+	b.previous, b.covered = b.covered, nil
 	b.running = false
 	t.timers.stop(&b.timeout)
-	return covered
+	return b.previous
 }
 
 // BarrierPassed answers a call of Node.Barrier.

@@ -40,6 +40,10 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 		t.respond(c.io, entry.ID(), status, 0)
 		return
 	}
+	if end := r.Offset + uint64(r.Bytes); end > v.Bytes {
+		t.refuseRange(c, entry.ID(), end)
+		return
+	}
 	cmd := t.newCommand(c, entry.ID(), &r)
 	switch writes := r.Op == OpWrite; {
 	case v.Epoch == 0:
@@ -58,15 +62,25 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 	}
 }
 
-// decodeIO leaves the end of the volume to the node, which can confirm that the size is current.
-// Only a discard is checked here, because it must not fail after some of its steps.
+// refuseRange fails a command that ends beyond the volume. But the host may have learned of a growth
+// from a node that is ahead of this one, and must then retry (N9).
+func (t *Target) refuseRange(c *controller, id uint16, end uint64) {
+	t.barriers.await(c.io, func() {
+		status := nvme.OutOfRange
+		if end <= c.subsystem.volume.Bytes && !rule.Off("N9_RANGE") {
+			status = nvme.InternalPathError
+		}
+		t.respond(c.io, id, status, 0)
+	})
+}
+
 func decodeIO(entry *nvme.Command, data []byte, v *volume) (r Request, status nvme.Status) {
 	if entry.Namespace() != nvme.NamespaceID {
 		return r, nvme.InvalidNamespace
 	}
 	blocks := entry.Range()
 	countMax := uint32(nvme.DataBytesMax / nvme.BlockBytes)
-	end := uint64(math.MaxInt64 / nvme.BlockBytes)
+	const end = uint64(math.MaxInt64 / nvme.BlockBytes)
 	switch op := entry.Opcode(); {
 	case op == nvme.OpFlush:
 		return Request{Op: OpFlush}, nvme.Success
@@ -86,7 +100,6 @@ func decodeIO(entry *nvme.Command, data []byte, v *volume) (r Request, status nv
 		}
 		r = Request{Op: OpWrite, Zeros: true}
 		countMax = nvme.DiscardBlocksMax
-		end = v.Bytes / nvme.BlockBytes
 	default:
 		return r, nvme.InvalidOpcode
 	}
