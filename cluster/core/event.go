@@ -23,6 +23,7 @@ const (
 	EventRefused                        // the cluster does not admit this node: Text says why
 	EventRival                          // another cluster on the SAN is the same shelf: Text
 	EventOperator                       // an operator did something through the node Node: Text
+	EventHost                           // an NVMe host came, went or was refused: Text
 )
 
 // Event is something for the log and for tests. Fields that do not apply are zero.

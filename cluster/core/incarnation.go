@@ -110,6 +110,7 @@ func (n *Node) beatAfter(ns int64) {
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	hb.Apart = n.peers.apart(n.group.State())
+	n.book.own.reportHosts(n.nvme.target, &hb.Sync, &n.ready)
 	hb.Sync.Follows = n.book.followed()
 	n.heartbeatFrom(n.opt.ID, hb) // which adds the last fields
 	mayComplete := n.book.own.mayComplete(n.now)

@@ -106,7 +106,8 @@ func (w *nvmeView) describe(s *membership.State, hosts membership.Hosts) target.
 		if !attached.OverNVMe() || h == nil {
 			continue
 		}
-		a := target.Attachment{Index: attached.NVMeIndex, Host: uint64(front.HostNamed(h.Name)), HostNQN: h.NVMe.NQN}
+		a := target.Attachment{Index: attached.NVMeIndex, Host: uint64(front.HostNamed(h.Name)), HostNQN: h.NVMe.NQN,
+			HostName: h.Name}
 		if key, err := nvme.ParseKey(h.NVMe.Key); err == nil || h.NVMe.Key == "" { // a bad key admits nobody
 			a.Key, a.From = key, h.NVMe.From
 		}

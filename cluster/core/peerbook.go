@@ -146,6 +146,7 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 		if x.hb != nil {
 			m.Reach, m.Starved, m.Prompt = x.hb.Reach, x.strain.Starving(), x.strain.Prompt()
 			m.Apart = x.hb.Apart
+			m.Controllers, m.Outdated = x.reports.controllers.byVolume, x.reports.unknown
 			for _, p := range x.hb.Paths {
 				m.Paths = append(m.Paths, plan.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,
 					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full,

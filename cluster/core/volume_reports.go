@@ -18,7 +18,7 @@ import (
 // Owners report on their volumes in heartbeats, 20 times a second. To a peer that has all of them,
 // a node sends only the reports that have changed. A peer that has missed a change treats all of
 // that node's reports as unknown (A9), and says so in its own heartbeat. It then gets the whole set
-// again.
+// again. The set includes the node's NVMe controllers.
 
 // reportSet holds the volume reports of one node.
 type reportSet struct {
@@ -28,6 +28,8 @@ type reportSet struct {
 	notable reportList // the reports that the planner and reclaimStep need: see notable
 
 	whole []wire.VolumeReport // all, as a heartbeat carries them; never modified; nil: outdated
+
+	controllers controllerSet // outdated while unknown
 }
 
 // reportList is sorted by volume. The reports are never modified.
@@ -79,12 +81,16 @@ func (t *reportSet) take(hb *wire.Heartbeat, sameTerm bool) {
 	switch {
 	case changes == nil:
 		*t = reportSet{}
-		changes = &wire.ReportChanges{Changed: hb.Volumes}
+		changes = &wire.ReportChanges{Changed: hb.Volumes, Controllers: hb.Sync.Controllers}
 	case (t.unknown || !sameTerm || changes.From != t.seq) && !rule.Off("REPORT_GAP"):
+		if !sameTerm {
+			t.controllers = controllerSet{} // they may have ended with their process
+		}
 		t.unknown, t.notable, t.whole = true, nil, nil
 		return
 	}
 	t.seq = hb.Sync.Seq
+	t.controllers.apply(changes.Controllers)
 	for _, id := range changes.Gone {
 		t.put(id, nil)
 	}
@@ -113,6 +119,7 @@ func (t *reportSet) complete(hb *wire.Heartbeat) *wire.Heartbeat {
 	}
 	full := *hb
 	full.Volumes, full.Sync.Changes = t.whole, nil
+	full.Sync.Controllers = t.controllers.snapshot()
 	return &full
 }
 
@@ -128,6 +135,7 @@ func (t *reportSet) about(hb *wire.Heartbeat, volumes []*membership.Volume) *wir
 			part.Volumes = append(part.Volumes, *r)
 		}
 	}
+	part.Sync.Controllers = t.controllers.snapshot()
 	return &part
 }
 
@@ -140,6 +148,7 @@ type ownReports struct {
 
 	wholeNs int64  // when a heartbeat last was allowed to carry the whole set
 	round   uint64 // counts the calls of refresh
+	events  hostEvents
 }
 
 // More than wholeReportsMax reports need feature level 11, where all peers understand changes.
@@ -149,7 +158,7 @@ const wholeReportsMax, wholeReportsEveryNs = 256, second
 // large set is sent rarely. A peer that is silent because it is overloaded would otherwise get
 // twenty a second, and never recover.
 func (t *ownReports) mayComplete(nowNs int64) bool {
-	if len(t.all) > wholeReportsMax && nowNs-t.wholeNs < wholeReportsEveryNs {
+	if max(len(t.all), len(t.controllers.byVolume)) > wholeReportsMax && nowNs-t.wholeNs < wholeReportsEveryNs {
 		return false
 	}
 	t.wholeNs = nowNs

@@ -124,6 +124,11 @@ func (x *recorder) observed(c *core.Event) {
 	case c.Kind == core.EventRefused, c.Kind == core.EventRival:
 		e.Kind, e.Node, e.Message = api.EventNode, self.Name, self.Name+": "+c.Text
 		e.Severity, e.Outcome = api.SeverityError, api.OutcomeFailed
+	case c.Kind == core.EventHost:
+		e.Kind, e.Node, e.Message = api.EventNode, self.Name, self.Name+": "+c.Text
+		if c.Bad {
+			e.Outcome = api.OutcomeFailed
+		}
 	case c.Kind == core.EventDisk && c.Bad && s.DisksOf(self.Node).Has(c.Disk): // otherwise it was removed
 		e.Kind, e.EventObjects = api.EventDisk, events.About(s, 0, 0, c.Disk)
 		e.Node, e.Outcome, e.Message = self.Name, api.OutcomeFailed, fmt.Sprintf("disk %d: %s", c.Disk, c.Text)

@@ -23,6 +23,7 @@ var eventMessages = map[core.EventKind]string{
 	core.EventRefused:   "node refused by the cluster",
 	core.EventRival:     "shelf conflict on the SAN",
 	core.EventOperator:  "operator command",
+	core.EventHost:      "NVMe host event",
 }
 
 var volumeMessages = map[raid.OwnerEventKind]string{

@@ -42,7 +42,7 @@ var eventNames = map[core.EventKind]string{
 	core.EventBooted: "booted", core.EventTermEnded: "term_ended", core.EventLease: "lease", core.EventLeader: "leader",
 	core.EventTakeover: "takeover", core.EventVolume: "volume", core.EventRaft: "raft", core.EventDecision: "decision",
 	core.EventDropped: "dropped", core.EventDisk: "disk", core.EventRefused: "refused", core.EventRival: "rival",
-	core.EventOperator: "operator",
+	core.EventOperator: "operator", core.EventHost: "host",
 }
 
 func newMetrics(r *Runtime) metrics {
@@ -285,7 +285,7 @@ func collectCluster(s *report.Status) []prometheus.Metric {
 		out = append(out, collectSpace(v)...)
 	}
 	return slices.Concat(out, collectRacks(s), collectSmart(s), collectReplication(s), collectGroups(s),
-		collectBackups(s))
+		collectNVMe(s), collectBackups(s))
 }
 
 // collectProgress returns the progress of resyncs and the scrub of a volume that is served here.

@@ -113,6 +113,7 @@ var unfollowedAdvice = map[string][]string{
 	"TestRecoveryProcedures follows it in a lab":    {"recover", "volume scrub"},
 	"TestDrillOfReplacingARoom follows it in a lab": {"node retire"},
 	"the problem needs a drive that corrupts data":  {"disk dismiss"},
+	"it needs a kernel with NVMe/TCP":               {"host connect"},
 	"the problem needs a third site":                {"peer remove"},
 	"TestAVolumeJoinsAReplicatedGroup follows it":   {"group remove"},
 	"it is an alternative to other advice":          {"volume create", "replication set"},

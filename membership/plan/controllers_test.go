@@ -136,6 +136,13 @@ func TestAVolumeFollowsItsHost(t *testing.T) {
 	w.wantWithin(300*ms, "after 4 s", "handoff v1 n3")
 }
 
+func TestAConnectedVolumeIsInUse(t *testing.T) {
+	w := transportWorld(t, "nnn", "x", 2)
+	w.node(3).Controllers = map[raid.VolumeID][]string{2: {"x"}}
+	w.Must(1, &NodeDead{Node: 1, Term: 1})
+	w.want("it fails over first", "takeover v2 1->2 n3, takeover v1 1->2 n2")
+}
+
 func TestUnknownPathsMoveNothing(t *testing.T) {
 	for node := 1; node <= 2; node++ {
 		w := transportWorld(t, "nnn", "x", 1)

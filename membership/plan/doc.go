@@ -9,6 +9,7 @@
 // Read planner.go first, then health.go for its input.
 //
 //   - Owners: failover.go and handoff.go, with reachability.go and slownodes.go as evidence.
+//     transports.go and controllers.go say which nodes a volume's hosts can use.
 //     waves.go limits how many volumes a drain or a takeover moves simultaneously.
 //   - Quorum: voters.go.
 //   - Data: schedule.go plans all migrations to the end; rebalance.go, layout.go, parity.go,

@@ -67,7 +67,7 @@ type Health struct {
 	Volumes []VolumeHealth // reports with nothing to say may be left out
 	LeadNs  int64          // when this node became leader
 	Silent  raid.NodeID    // the previous leader, if it was abandoned because its heartbeats stopped
-	// InUse reports whether some host has a volume open. If it is nil, none has.
+	// InUse reports whether an AoE host has a volume open. If it is nil, none has.
 	InUse func(raid.VolumeID) bool
 
 	byVolume map[raid.VolumeID]VolumeHealth // see indexVolumes

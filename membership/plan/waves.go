@@ -72,7 +72,14 @@ func (p *Planner) handOffSome(cause handoffRule, s *membership.State, h *Health,
 	return out, len(out) > 0
 }
 
-func (h *Health) inUse(v *membership.Volume) bool { return h.InUse != nil && h.InUse(v.ID()) }
+func (h *Health) inUse(v *membership.Volume) bool {
+	for i := range h.Nodes {
+		if len(h.Nodes[i].Controllers[v.ID()]) > 0 {
+			return true
+		}
+	}
+	return h.InUse != nil && h.InUse(v.ID())
+}
 
 // inUseFirst returns the volumes that hosts have open, followed by the others.
 func (h *Health) inUseFirst(volumes []*membership.Volume) []*membership.Volume {

@@ -134,6 +134,24 @@ func (st *Status) withoutSuccessor(n *report.NodeStatus) (volumes []*report.Volu
 	return volumes
 }
 
+// awaitedPath names a missing NVMe path that keeps one of some volumes on a draining node, or "".
+func (st *Status) awaitedPath(volumes []*report.VolumeStatus) string {
+	for _, v := range volumes {
+		for i := range st.Cluster.Nodes {
+			n := &st.Cluster.Nodes[i]
+			if n.State != "up" || n.Draining || n.Witness || len(n.NVMe) == 0 {
+				continue
+			}
+			for _, a := range v.NVMe {
+				if len(a.Paths) > 0 && !slices.Contains(a.Paths, n.Name) {
+					return fmt.Sprintf("%s waits for host %s to connect to node %s", v.Title(), a.Host, n.Name)
+				}
+			}
+		}
+	}
+	return ""
+}
+
 // Undrain lets a node serve volumes again.
 func (s *Service) Undrain(ctx context.Context, node NodeRef, machine bool) error {
 	_, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)

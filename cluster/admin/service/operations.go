@@ -231,6 +231,7 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 	op.Node = n.Name
 	stuck := st.stuckVolumes(n)
 	staying := st.withoutSuccessor(n)
+	awaited := st.awaitedPath(staying)
 	switch left := n.Owns - len(stuck); {
 	case !n.Draining:
 		op.State = api.StateCancelled
@@ -240,6 +241,8 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 			strings.Join(stuck, ", ")
 	case left <= 0:
 		op.State = api.StateDone
+	case awaited != "": // not blocked: hosts reconnect without an operator
+		op.Message = fmt.Sprintf("node %s still serves %d volumes: %s", n.Name, left, awaited)
 	case len(staying) >= left:
 		op.State = api.StateBlocked
 		op.Message = fmt.Sprintf("node %s still serves %d volumes, and no other node can take them", n.Name, left)

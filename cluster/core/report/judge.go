@@ -46,6 +46,7 @@ func Judge(w *View) *Status {
 	addBackups(w, out)
 	w.addVolumeUsage(out)
 	out.addHosts(s)
+	w.addPaths(out)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.Defaults.Closed})
 	out.DefaultClass = s.Defaults.Class
 	out.machines(s)

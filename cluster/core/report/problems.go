@@ -42,6 +42,7 @@ func (w *View) problems(out *Status) {
 	w.clockNotices(out)
 	w.settingNotices(out)
 	w.sanProblems(out)
+	w.nvmeProblems(out)
 	w.diskProblems(out)
 	w.volumeProblems(out)
 	out.poolProblems()

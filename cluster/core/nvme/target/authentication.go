@@ -36,7 +36,9 @@ func (t *Target) authenticate(q *conn, cmd *nvme.Command, data []byte) {
 		t.respond(q, cmd.ID(), nvme.Success, 0)
 	case receives && l.step == sendVerdict:
 		l.step = awaitNothing
-		if l.verdict == nvme.AuthAccepted && !t.establish(q) {
+		if l.verdict != nvme.AuthAccepted {
+			t.presence.refuse(q, "authentication as host "+s.HostName+" failed")
+		} else if !t.establish(q) {
 			return
 		}
 		t.respondPadded(q, cmd, l.verdict.Data(l.challenge.Transaction))

@@ -56,6 +56,7 @@ func (t *Target) stopIO(c *controller) {
 	if c.io == nil || rule.Off("N4_CLOSE") {
 		return
 	}
+	t.presence.touch(c.subsystem)
 	for len(c.commands) > 0 {
 		t.forget(c.commands[0])
 	}

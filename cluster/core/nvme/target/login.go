@@ -75,7 +75,11 @@ func (t *Target) connectAdmin(q *conn, id uint16, x *nvme.Connect) {
 	switch s := t.subsystems[x.Subsystem]; {
 	case x.Subsystem == nvme.DiscoveryNQN:
 		t.connectDiscovery(c, id)
-	case s == nil || !s.admits(x.Host, q.from):
+	case s == nil:
+		t.presence.refuse(q, "the attachment does not exist, or has ended")
+		t.respond(q, id, nvme.ConnectInvalidHost, 0)
+	case !s.admits(x.Host, q.from):
+		t.presence.refuse(q, "the NQN or the address is not that of host "+s.HostName)
 		t.respond(q, id, nvme.ConnectInvalidHost, 0)
 	default:
 		c.subsystem = s
@@ -137,6 +141,7 @@ func (t *Target) establish(q *conn) bool {
 	t.out = append(t.out, Output{Conn: q.id, Action: Trust})
 	if q != c.admin {
 		c.io = q
+		t.presence.touch(s)
 		return true
 	}
 	if len(s.controllers) == controllersMax {

@@ -47,6 +47,7 @@ type Target struct {
 	conns      map[ConnID]*conn
 	untrusted  untrustedPool
 	submitted  map[uint64]*command // by the handles of their requests
+	presence   presence
 	barriers   barriers
 	timers     timers
 	out        []Output

@@ -41,6 +41,8 @@ type Attachment struct {
 	HostNQN string
 	Key     nvme.Key
 	From    netip.Prefix // where connections may come from
+
+	HostName string // for reports
 }
 
 // admits reports whether a host may begin to log in.
@@ -157,6 +159,7 @@ func (t *Target) endSubsystem(s *subsystem) {
 		return
 	}
 	s.ended = true
+	t.presence.touch(s)
 	t.revoke(s)
 	for _, c := range s.controllers {
 		for _, cmd := range c.commands {

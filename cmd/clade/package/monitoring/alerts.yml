@@ -52,6 +52,16 @@ groups:
           summary: "Volume {{ $labels.volume }} no longer tolerates the failure of a rack."
           command: clade status
 
+      - alert: CladeHostSinglePath
+        expr: >-
+          max by (job, host) (clade_host_nvme_paths == 1)
+          unless on (job) count by (job) (max by (job, node) (clade_node_up)) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Host {{ $labels.host }} reaches only one node, so it cannot fail over."
+          command: clade status
+
       # With fewer than three racks, one of them always holds the quorum.
       - alert: CladeRackMustNotFail
         expr: >-

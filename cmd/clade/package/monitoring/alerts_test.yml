@@ -341,3 +341,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, name: web, repository: "off"}
             exp_annotations: {summary: Backups of volume web in off are damaged., command: clade status}
+
+  - name: a host with a single path, unless the cluster has a single node
+    interval: 1m
+    input_series:
+      - {series: 'clade_host_nvme_paths{host="web1"}', values: "1x20"}
+      - {series: 'clade_host_nvme_paths{host="web2"}', values: "2x20"}
+      - {series: 'clade_host_nvme_paths{host="off"}', values: "0x20"}
+      - {series: 'clade_host_nvme_paths{job="small",host="web1"}', values: "1x20"}
+      - {series: 'clade_node_up{job="small",node="n1"}', values: "1x20"}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: CladeHostSinglePath
+        exp_alerts:
+          - exp_labels: {severity: warning, host: web1}
+            exp_annotations: {summary: "Host web1 reaches only one node, so it cannot fail over.", command: clade status}

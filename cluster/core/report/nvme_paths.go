@@ -1,0 +1,169 @@
+package report
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"clade/cluster/refusal"
+	"clade/membership/plan"
+)
+
+// addPaths lists, for each NVMe attachment, the nodes on which its host has a live controller.
+func (w *View) addPaths(out *Status) {
+	for i := range out.Nodes {
+		n := &out.Nodes[i]
+		if n.State != "up" || len(n.NVMe) == 0 {
+			continue
+		}
+		controllers := w.heard(n.ID).Said.Sync.Controllers
+		for k := range out.Volumes {
+			v := &out.Volumes[k]
+			for _, host := range controllers[v.ID] {
+				if a := v.NVMeOf(host); a != nil {
+					a.Paths = append(a.Paths, n.Name)
+				}
+			}
+		}
+	}
+}
+
+const listenAdvice = `set listen = ["IP:4420"] under [nvme] in config.toml, and restart the node`
+
+// nvmeProblems reports attachments that lack listeners, and hosts that lack paths. A host without
+// any path is not reported, because it may be switched off.
+func (w *View) nvmeProblems(out *Status) {
+	var listeners []*NodeStatus
+	servers := 0
+	for i := range out.Nodes {
+		n := &out.Nodes[i]
+		if n.Witness {
+			continue
+		}
+		servers++
+		if len(n.NVMe) > 0 {
+			listeners = append(listeners, n)
+		}
+	}
+	var attached []string
+	gaps := map[string]*pathGap{}
+	for i := range out.Volumes {
+		v := &out.Volumes[i]
+		if len(v.NVMe) == 0 {
+			continue
+		}
+		attached = append(attached, v.Address)
+		if v.Served() && !out.transportProblem(v, plan.Needed(w.State, w.State.Volumes[i])) {
+			findGaps(gaps, v, listeners)
+		}
+	}
+	if len(attached) == 0 {
+		return
+	}
+	names := namesByAddress(out.Volumes)
+	if len(listeners) == 0 {
+		out.add("nvme-no-listener", "on each node, "+listenAdvice,
+			"no node listens for NVMe/TCP, so NVMe hosts cannot use %s", listVolumes(attached, names)).urgent()
+	} else if len(listeners) == 1 && servers > 1 {
+		out.notice("nvme-one-listener", "on the other nodes, "+listenAdvice,
+			"only node %s listens for NVMe/TCP: if it fails, NVMe hosts cannot use %s", listeners[0].Name,
+			listVolumes(attached, names))
+	}
+	for _, key := range slices.Sorted(maps.Keys(gaps)) {
+		out.gapProblem(key, gaps[key], listVolumes(gaps[key].volumes, names))
+	}
+}
+
+// transportProblem reports a volume whose owner lacks one of its transports, and says if it does.
+func (s *Status) transportProblem(v *VolumeStatus, needed plan.Transports) bool {
+	owner := s.Node(v.Owner)
+	var lacks, hosts, do string
+	switch {
+	case needed&plan.NVMe == 0:
+		return false
+	case len(owner.NVMe) == 0:
+		lacks, hosts, do = "NVMe/TCP listener", "NVMe", listenAdvice
+	case needed&plan.AoE != 0 && !sanWorks(owner.Paths):
+		lacks, hosts, do = "working SAN path", "AoE", "check san in config.toml, and the interface that it names"
+	default:
+		return false
+	}
+	s.add(volumeKey(v.ID)+"-transport", "if this lasts, no node can serve all of its hosts: on "+owner.Name+", "+do,
+		"%s hosts cannot use volume %s: its owner %s has no %s", hosts, v.Title(), owner.Name, lacks).urgent().
+		among(fmt.Sprintf("volumes are on node %s, which has no %s", owner.Name, lacks), v.Address)
+	return true
+}
+
+// The kinds of a pathGap. They end the keys of problems.
+const (
+	gapOwner  = "no-owner-path"
+	gapSingle = "single-path"
+	gapSome   = "missing-path"
+)
+
+// pathGap collects the volumes for which one host lacks paths with the same consequence.
+type pathGap struct {
+	host, kind string
+	volumes    []string      // addresses
+	nodes      []*NodeStatus // that it does not reach
+}
+
+// findGaps adds the missing paths of a served volume's hosts to gaps, by the keys of the problems.
+func findGaps(gaps map[string]*pathGap, v *VolumeStatus, listeners []*NodeStatus) {
+	for _, a := range v.NVMe {
+		if len(a.Paths) == 0 || len(a.Paths) == len(listeners) {
+			continue
+		}
+		missing := matching(listeners, func(n *NodeStatus) bool { return !slices.Contains(a.Paths, n.Name) })
+		up := matching(missing, func(n *NodeStatus) bool { return n.State == "up" })
+		kind := gapSome
+		switch {
+		case !slices.Contains(a.Paths, v.OwnerName):
+			kind = gapOwner
+		case len(a.Paths) == 1:
+			kind = gapSingle
+		case len(up) == 0:
+			continue
+		}
+		if len(up) > 0 {
+			missing = up
+		}
+		key := "host-" + a.Host + "-" + kind
+		if gaps[key] == nil {
+			gaps[key] = &pathGap{host: a.Host, kind: kind}
+		}
+		gap := gaps[key]
+		gap.volumes = append(gap.volumes, v.Address)
+		for _, n := range missing {
+			if !slices.Contains(gap.nodes, n) {
+				gap.nodes = append(gap.nodes, n)
+			}
+		}
+	}
+}
+
+func (s *Status) gapProblem(key string, gap *pathGap, volumes string) {
+	var addresses []string
+	for _, n := range gap.nodes {
+		addresses = append(addresses, n.NVMe[0])
+	}
+	do := fmt.Sprintf("after a node's restart, wait 10 s for the host to reconnect. "+
+		"Otherwise check that it reaches %s; then on the host, for each volume: %s",
+		strings.Join(addresses, ", "),
+		refusal.Command("host", "connect", gap.volumes[0], "--transport", "nvme"))
+	nodes := nodeNames(gap.nodes)
+	switch gap.kind {
+	case gapOwner:
+		s.add(key, do, "host %s cannot use %s: it has no path to the owner", gap.host, volumes).urgent()
+	case gapSingle:
+		p := s.add(key, do, "host %s has a single path to %s, so it cannot fail over: it is not connected to %s",
+			gap.host, volumes, nodes)
+		if !slices.ContainsFunc(gap.nodes, func(n *NodeStatus) bool { return n.State == "up" }) {
+			p.Cause = nodeKey(gap.nodes[0])
+			p.Do = "start " + nodes
+		}
+	default:
+		s.notice(key, do, "host %s has no path to %s through %s", gap.host, volumes, nodes)
+	}
+}
