@@ -126,10 +126,12 @@ mutations: ## switch the protocol's rules off one by one: the tests must notice 
 	$(GO) test -tags mutation -count=1 -p 1 -timeout $(TIMEOUT) -vet=off -run Mutation \
 	  $$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
 
-fuzz: ## every fuzz target for FUZZTIME=30s
-	@set -e; git grep -l '^func Fuzz' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u | while read -r p; do \
-	  for f in $$(sed -nE 's/^func (Fuzz\w*).*/\1/p' $$p/*_test.go); do \
-	    echo "== $$p $$f"; $(GO) test -vet=off -run '^$$' -fuzz "^$$f$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x $$p; done; done
+FUZZED ?= $$(git grep -l '^func Fuzz' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
+fuzz: ## every fuzz target for FUZZTIME=30s (FUZZED="./store ./aoe": only these packages)
+	@failed=0; for p in $(FUZZED); do for f in $$(sed -nE 's/^func (Fuzz\w*).*/\1/p' $$p/*_test.go); do \
+	  echo "== $$p $$f"; \
+	  $(GO) test -vet=off -run '^$$' -fuzz "^$$f$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x $$p || failed=1; \
+	done; done; exit $$failed
 
 model: ## the Spin model: the protocol holds, each seeded bug is found (needs spin and gcc)
 	docs/model/check.sh quick

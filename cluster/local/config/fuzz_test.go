@@ -13,6 +13,7 @@ import (
 func FuzzConfig(f *testing.F) {
 	f.Add([]byte("node = 'n1'\nadvertise = '10.0.0.1:7770'\nsan = ['eth1', '02:00:00:00:00:01']\n[cache]\nvolume = '6MB'\n[timing]\nlease = '480ms'\n"))
 	f.Add([]byte("node = \"n\"\n[log]\nlevel = 'debug'\nformat = 'json'\n[admin]\ntcp = ':1'\n"))
+	f.Add([]byte("#\x80"))
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if err := os.WriteFile(filepath.Join(dir, datadir.ConfigFile), text, 0o600); err != nil {
@@ -39,8 +40,12 @@ func FuzzConfig(f *testing.F) {
 	})
 }
 
-// normal makes empty lists nil.
+// normal makes empty lists nil, and drops the notes, which describe a file and not its settings.
 func normal(c Config) Config {
+	c.Notes = nil
+	if len(c.Peers) == 0 {
+		c.Peers = nil
+	}
 	if len(c.SAN) == 0 {
 		c.SAN = nil
 	}
