@@ -110,7 +110,7 @@ func TestHandoffsWaitForPaths(t *testing.T) {
 			t.Errorf("an operator is told %q", why)
 		}
 		w.connect("xy,x,xy")
-		w.want("x has reconnected", "handoff v1 n3")
+		w.wantWithin(20*ms, "x has reconnected", "handoff v1 n3")
 	}
 }
 
@@ -150,6 +150,6 @@ func TestUnknownPathsMoveNothing(t *testing.T) {
 		w.node(node).Outdated = true
 		w.wantWithin(5e9, "a heartbeat was lost", "")
 		w.node(node).Outdated = false
-		w.want("the report is complete", "handoff v1 n2")
+		w.wantWithin(20*ms, "the report is complete", "handoff v1 n2")
 	}
 }

@@ -66,10 +66,17 @@ func (p *Planner) planHandoff(s *membership.State, h *Health, nowNs int64) []Dec
 			return p.recall(s, h, nowNs)
 		}
 	}
-	for _, cause := range p.handoffRules(s, h, nowNs) {
-		out, wanted := p.handOffSome(cause, s, h, nowNs)
+	for i, cause := range p.handoffRules(s, h, nowNs) {
+		if nowNs < p.rescanNs[i] {
+			continue
+		}
+		volumes := p.concerned(s, cause)
+		out, wanted := p.handOffSome(cause, volumes, s, h, nowNs)
 		if wanted {
 			return out
+		}
+		if cause.waves && len(p.census.overNVMe) > 0 {
+			p.rescanNs[i] = nowNs + int64(len(volumes))*rescanPerVolumeNs
 		}
 	}
 	return nil

@@ -72,6 +72,7 @@ type Planner struct {
 	rooms       roomCut
 	lost        []lostDisk
 	lastMove    int64
+	rescanNs    map[int]int64 // by index in handoffRules; see rescanPerVolumeNs
 	balancing   wave
 	separatedNs int64
 	moves       migrationState
@@ -89,7 +90,7 @@ type hold struct {
 // New returns the planner of a node that has just become leader.
 func New(opt Config) *Planner {
 	opt.MaxVoters = cmp.Or(opt.MaxVoters, DefaultMaxVoters)
-	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]*made{},
+	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]*made{}, rescanNs: map[int]int64{},
 		holds: map[raid.VolumeID]hold{}, losing: map[raid.VolumeID]bool{}, tries: map[raid.VolumeID][]try{},
 		doubts: doubts{}, cutOff: doubts{}, guesses: doubts{}, unreached: map[raid.VolumeID][]unreached{}}
 }

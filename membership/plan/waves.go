@@ -21,6 +21,9 @@ const (
 	// headStartNs is how long a large cluster's idle volumes wait for each takeover of a volume in
 	// use. Its activation and first requests take 3 ms on a slow CPU.
 	headStartNs = 4e6
+	// rescanPerVolumeNs spaces the scans of a rule that has found no volume to move. Thousands may
+	// wait indefinitely for their NVMe hosts to connect, and checking each takes 1.5 µs.
+	rescanPerVolumeNs = 150e3
 )
 
 // wave is the last wave of rebalancing. Until it has applied, the counts still show the imbalance.
@@ -40,9 +43,9 @@ func (w wave) pending(s *membership.State, nowNs int64) bool {
 
 // handOffSome applies a rule to its volumes until one, or a whole wave, is handed off. The results
 // are those of handOff.
-func (p *Planner) handOffSome(cause handoffRule, s *membership.State, h *Health,
+func (p *Planner) handOffSome(cause handoffRule, volumes []*membership.Volume, s *membership.State, h *Health,
 	nowNs int64) (out []Decision, wanted bool) {
-	volumes, owned, inUse := p.concerned(s, cause), p.census.owned, 0
+	owned, inUse := p.census.owned, 0
 	if len(volumes) == 0 {
 		return nil, false
 	}
