@@ -85,7 +85,7 @@ func (w *world) startFencer() *fencer {
 	var names []string
 	for _, c := range w.clients {
 		names = append(names, hostName(c))
-		f.insist(&membership.HostAdd{Name: hostName(c), MACs: []aoe.MAC{c.mac}})
+		f.insist(c.registration())
 	}
 	for _, c := range w.clients {
 		f.turn(c, f.note(c, true))
@@ -109,7 +109,7 @@ func (f *fencer) finish() {
 			c.to = min(c.to, w.sched.nowNs)
 		}
 	}
-	f.insist(&membership.VolumeAttach{Vol: f.vol, Everybody: true})
+	f.insist(&membership.VolumeAttach{Vol: f.vol, Hosts: w.requiredHosts(), Everybody: !w.shape.usesNVMe()})
 	f.insist(&membership.SetLimit{Vol: f.vol, IOPS: new(uint32), MBps: new(float64)})
 }
 

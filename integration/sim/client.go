@@ -24,7 +24,8 @@ type client struct {
 type session struct {
 	c         *client
 	vol       volumeShape
-	dev       *initiator.Device
+	dev       *initiator.Device // nil: the host uses NVMe
+	nvme      *nvmeDevice
 	hot       []uint64        // sectors around which it works
 	out       []*initiator.Op // in order of submission
 	done      int
@@ -32,6 +33,7 @@ type session struct {
 	wakeNs    int64
 	scheduled bool
 	readTo    uint64 // the sector behind the last read
+	scanned   uint64 // where its scan continues
 	wrote     uint64 // where its last long write ended
 	identity  int    // operations until the next IDENTIFY
 
@@ -57,6 +59,9 @@ func (s *session) look() {
 
 // close tells the target that the host has closed the device.
 func (s *session) close() {
+	if s.nvme != nil {
+		return
+	}
 	// Sent outside the device, whose window may be full of commands without an answer. The tag is one that no device reaches, of the half that it uses.
 	h := aoe.Header{Dst: broadcastMAC, Src: s.c.mac, Shelf: shelfOf(s.vol.slot), Slot: s.vol.slot.Minor(),
 		Tag: [4]byte{0x7F, 'o', 'p', byte(position(s.vol.slot))}}
@@ -75,15 +80,17 @@ func newClient(w *world, index int, s initiatorShape) *client {
 			func(frame []byte) { c.receive(p, frame) }))
 	}
 	for _, v := range w.shape.volumes {
-		mtus := make([]int, w.shape.paths)
-		for i := range mtus {
-			mtus[i] = s.mtu
+		se := &session{c: c, vol: v}
+		if s.nvme {
+			se.nvme = newNVMeDevice(se)
+		} else {
+			se.dev = initiator.NewDevice(initiator.Config{
+				MAC: c.mac, Shelf: shelfOf(v.slot), Slot: v.slot.Minor(), Mode: s.mode,
+				MTUs:         slices.Repeat([]int{s.mtu}, w.shape.paths),
+				TagSeed:      uint32(index)<<16 | uint32(position(v.slot))<<8,
+				IgnoreErrors: s.mode == initiator.ModeLinux, DiscoverEachNs: 500 * ms,
+			})
 		}
-		se := &session{c: c, vol: v, dev: initiator.NewDevice(initiator.Config{
-			MAC: c.mac, Shelf: shelfOf(v.slot), Slot: v.slot.Minor(), Mode: s.mode, MTUs: mtus,
-			TagSeed:      uint32(index)<<16 | uint32(position(v.slot))<<8,
-			IgnoreErrors: s.mode == initiator.ModeLinux, DiscoverEachNs: 500 * ms,
-		})}
 		sectors := uint64(v.sizeMiB) << 20 / sectorBytes
 		for range s.hot {
 			// All initiators choose from the same few places, so that they often use the same sectors.
@@ -97,8 +104,12 @@ func newClient(w *world, index int, s initiatorShape) *client {
 // start begins the load.
 func (c *client) start() {
 	for _, s := range c.sessions {
-		s.dev.Discover(c.w.sched.nowNs)
-		s.pump()
+		if s.nvme != nil {
+			s.nvme.tick()
+		} else {
+			s.dev.Discover(c.w.sched.nowNs)
+			s.pump()
+		}
 		for range c.shape.depth {
 			s.later(s.submit)
 		}
@@ -114,7 +125,7 @@ func (c *client) stop() {
 }
 
 func (c *client) receive(path int, frame []byte) {
-	if frameType(frame) != etherTypeAoE || len(frame) < 24 {
+	if c.shape.nvme || frameType(frame) != etherTypeAoE || len(frame) < 24 {
 		return
 	}
 	for _, s := range c.sessions {
@@ -176,17 +187,21 @@ func (s *session) submit() {
 
 func (s *session) begin(op *initiator.Op) {
 	s.out = append(s.out, op)
+	if s.nvme != nil {
+		s.nvme.submit(op)
+		return
+	}
 	s.dev.Submit(s.c.w.sched.nowNs, op)
 	s.pump()
 }
 
 func (s *session) choose() *initiator.Op {
 	c, r := s.c, s.c.rnd
-	if r.chance(c.shape.control) && c.sets < setsMax {
+	if s.nvme == nil && r.chance(c.shape.control) && c.sets < setsMax {
 		return s.chooseControl()
 	}
 	s.identity--
-	if s.identity < 0 && c.shape.mode != initiator.ModeLinux {
+	if s.nvme == nil && s.identity < 0 && c.shape.mode != initiator.ModeLinux {
 		s.identity = 200
 		return &initiator.Op{Kind: initiator.OpIdentify, Data: make([]byte, sectorBytes)}
 	}
@@ -197,12 +212,18 @@ func (s *session) choose() *initiator.Op {
 		s.wrote = lba + n
 		return s.writeOf(lba, n)
 	}
+	if c.shape.scans && r.chance(0.8) {
+		return s.scan(sectors)
+	}
 	n := uint64(1 + r.IntN(c.shape.sectorsMax))
 	lba := s.hot[r.IntN(len(s.hot))] + uint64(r.IntN(16))
 	if r.chance(0.5) { // like a file system: whole 4 KiB blocks
 		lba, n = lba&^7, (n+7)&^7
 	}
 	lba %= sectors
+	if s.nvme != nil && r.chance(0.1) {
+		return s.nvme.chooseZeros(lba, sectors)
+	}
 	n = min(n, sectors-lba)
 	op := &initiator.Op{Kind: initiator.OpRead, LBA: lba, Data: make([]byte, n*sectorBytes)}
 	if r.chance(c.shape.reads) {
@@ -213,6 +234,17 @@ func (s *session) choose() *initiator.Op {
 	} else {
 		return s.writeOf(lba, n)
 	}
+	return op
+}
+
+// scan reads the next two blocks, or writes to one that the owner may be reading ahead.
+func (s *session) scan(sectors uint64) *initiator.Op {
+	const length = 2 * sectorsEach
+	if r := s.c.rnd; r.chance(0.3) {
+		return s.writeOf((s.scanned+r.Uint64N(12)*sectorsEach)%sectors, sectorsEach)
+	}
+	op := s.readOf(s.scanned%sectors, length)
+	s.scanned = op.LBA + length
 	return op
 }
 
@@ -294,6 +326,7 @@ func (s *session) chooseMask() []initiator.MaskDirective {
 	for _, o := range c.w.clients {
 		switch {
 		case kind == 0: // only reads
+		case o.shape.nvme: // every mask excludes it
 		case kind == 1 && o != c:
 		case kind == 3 && r.chance(0.5):
 		default:
@@ -309,6 +342,9 @@ func (s *session) chooseMask() []initiator.MaskDirective {
 
 // release requests an empty reservation, so that the load of all initiators can finish.
 func (s *session) release() {
+	if s.nvme != nil {
+		return
+	}
 	b, err := initiator.ReserveRequest(initiator.ReserveForceSet, nil)
 	if err != nil {
 		panic(err)

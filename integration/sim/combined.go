@@ -14,6 +14,9 @@ import (
 func (s *shape) combine(set featureSet) {
 	stressed(s)
 	r := newRandom(s.seed, "combined")
+	if set.has(featNoSAN) {
+		set |= featNVMe
+	}
 	s.features = set
 	s.spares = 0
 	s.disksPerNode = pick(r, 1, 1, 2)
@@ -226,6 +229,9 @@ func (w *world) playCombined() {
 	}
 	endNs := w.sched.nowNs + w.shape.safetyNs
 	w.inject.start()
+	if has(featNVMe) {
+		w.fabric.injectFaults()
+	}
 	if has(featRecover) {
 		w.sleep(w.shape.safetyNs / 3)
 		w.prolong()

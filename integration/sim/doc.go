@@ -27,6 +27,7 @@
 //	clone     clones.go, clones_check.go
 //	group     groups*.go, application.go
 //	predict   predictions.go
+//	nvme      nvme*.go, also for nosan
 //
 // Most other features have a file of their name.
 //

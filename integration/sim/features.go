@@ -31,6 +31,8 @@ const (
 	featMove
 	featPredict
 	featHardDisks
+	featNVMe
+	featNoSAN
 )
 
 // has reports whether the set contains any of some features.
@@ -68,6 +70,8 @@ var features = []feature{
 	{featMove, "move", 0.45, func(s *shape, _ random) { withMoves(s) }, []string{"shards moved"}},
 	{featPredict, "predict", 0.15, nil, []string{"may stop", "is healthy", "tolerates disks", "tolerates nodes"}},
 	{featHardDisks, "hdd", 0.3, nil, []string{"hard disk opened"}},
+	{featNVMe, "nvme", 0.3, addNVMe, []string{"NVMe write"}},
+	{featNoSAN, "nosan", 0.15, removeSAN, []string{"NVMe write"}},
 }
 
 // exclusions lists the pairs that cannot run: one with any of others. These are limits of the
@@ -89,6 +93,7 @@ var exclusions = []struct {
 	{featRecover, featMembers, "joining hosts have fixed node ids, and a recovery assigns new ones"},
 	{featAccess, featRecreate, "attachments are tracked for one volume"},
 	{featFull, featGrow | featPredict, "the growth or the write that is demanded may rightly lack space"},
+	{featNoSAN, featControl | featSAN, "these need AoE hosts"},
 }
 
 // conflict returns why a set cannot run, or nil.
@@ -117,7 +122,11 @@ func (f featureSet) String() string {
 func drawFeatures(seed uint64, required featureSet) featureSet {
 	r := newRandom(seed, "features")
 	set := required
-	for _, i := range r.Perm(len(features)) {
+	known := len(features)
+	if generation(seed) < genNVMe {
+		known = slices.IndexFunc(features, func(x feature) bool { return x.id == featNVMe })
+	}
+	for _, i := range r.Perm(known) {
 		if with := set | features[i].id; r.chance(features[i].chance) && with.conflict() == nil {
 			set = with
 		}

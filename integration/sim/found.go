@@ -60,6 +60,11 @@ func (w *world) found() {
 		}
 	}
 	w.foundShelves()
+	if w.shape.usesNVMe() {
+		for _, c := range w.clients {
+			w.operate("host_add", c.registration())
+		}
+	}
 	for _, v := range w.shape.volumes {
 		if !v.clone {
 			w.operate("create", w.volumeOf(v))

@@ -13,6 +13,7 @@ const (
 	genBursts                   // long writes in bursts, full disks during data migration
 	genSendQueue                // frames that wait for a sender on another core
 	genCombined                 // each seed draws a subset of the feature table
+	genNVMe                     // it may also draw NVMe hosts, and a cluster without a SAN
 )
 
 // firstSeeds holds the first seed of each generation.
@@ -25,6 +26,7 @@ var firstSeeds = [...]uint64{
 	genBursts:      9_000_000,
 	genSendQueue:   10_000_000,
 	genCombined:    100_000_000,
+	genNVMe:        1_000_000_000,
 }
 
 // generation returns the generation of a seed. It includes all earlier generations.

@@ -38,6 +38,8 @@ type dataCopy struct {
 	answered bool
 	again    bool  // a write of which another copy was answered: this answer may belong to that one (A.4.12), and this copy may never take effect
 	closedNs int64 // forever, or when it could no longer take effect for a reason of its own
+
+	hostLimit func() int64 // nil for AoE: the same, for a reason of its NVMe host
 }
 
 func (c *dataCopy) write() bool { return c.values != nil }
@@ -76,6 +78,8 @@ type volumeHistory struct {
 	access  accessHistory
 	moments moments
 	origin  *origin // nil: it is not a clone
+
+	nvmeBlocks uint64 // the largest size that an NVMe host was told
 }
 
 // answered is the answer to a write, and the copy that it was matched with.
@@ -380,6 +384,9 @@ func (v *volumeHistory) add(lba uint64, op register.Op) {
 // closing returns when an unanswered copy could last take effect on a sector.
 func (v *volumeHistory) closing(c *dataCopy, lba uint64) int64 {
 	end := min(c.closedNs, v.control.closedFor(c), v.access.fence(c.initMAC, c.at, forever))
+	if c.hostLimit != nil {
+		end = min(end, c.hostLimit())
+	}
 	for _, a := range v.answers[lba] {
 		if a.proc == c.proc && a.n > c.n {
 			end = min(end, a.at)

@@ -177,6 +177,9 @@ func (h *host) endProcess(kernelAlive bool) {
 	p.dead = true
 	h.proc = nil
 	h.w.peers.processGone(p, kernelAlive)
+	if kernelAlive {
+		h.w.fabric.processKilled(p)
+	}
 	h.w.checks.processEnded(p)
 }
 

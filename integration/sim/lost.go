@@ -52,17 +52,22 @@ func (l *lossHistory) wrote(lba uint64, v *raid.Volume) {
 // mayBeLost reports whether an error is right: the sender knows of rows with holes, and one of the blocks may be in such a row. A row has no holes once all its
 // blocks were written since the volume was forced. A write fails only if it needs the rest of a block.
 func (v *volumeHistory) mayBeLost(h *history, c *dataCopy, b []byte) bool {
-	now := h.sender
-	if now == nil || !now.Holes || v.losses.whole || b[offATACmd]&ataBad != ataStatusErr || b[offATAErr] != ataErrorUNC {
+	lost := b[offATACmd]&ataBad == ataStatusErr && b[offATAErr] == ataErrorUNC && v.losses.affects(c, h.sender)
+	if lost && c.write() { // it may have been executed before, and may be again
+		c.answered, c.closedNs = false, h.lastNs
+	}
+	return lost
+}
+
+// affects reports whether a command needs a block that may be lost.
+func (l *lossHistory) affects(c *dataCopy, now *raid.Volume) bool {
+	if now == nil || !now.Holes || l.whole {
 		return false
 	}
 	lost := false
 	for x := c.lba / sectorsEach; x <= (c.lba+uint64(c.sectors)-1)/sectorsEach; x++ {
 		part := x*sectorsEach < c.lba || (x+1)*sectorsEach > c.lba+uint64(c.sectors)
-		lost = lost || ((!c.write() || part) && v.losses.hole(x, now))
-	}
-	if lost && c.write() { // it may have been executed before, and may be again
-		c.answered, c.closedNs = false, h.lastNs
+		lost = lost || ((!c.write() || part) && l.hole(x, now))
 	}
 	return lost
 }

@@ -29,6 +29,7 @@ type moment struct {
 // rollback is a request for one, from which on it may have taken effect.
 type rollback struct {
 	to           *moment
+	askedNs      int64
 	fromNs, toNs int64
 }
 

@@ -29,6 +29,8 @@ type mutation struct {
 	groups  bool // it needs the runs of -group
 	racks   bool // it needs the runs of -racks
 	predict bool // it needs the runs of -predict
+
+	features featureSet // it needs exactly these
 }
 
 // mutations are the rules that whole clusters can be tried without. Always tried are those that they notice within a few seeds; each
@@ -169,6 +171,22 @@ var mutations = []mutation{
 		rule: "a volume with a stale disk is not healthy"},
 	{name: "SPACE_PARITY", always: true, predict: true, first: []uint64{12},
 		rule: "available space excludes parity"},
+	{name: "BYPASS_WRITE", always: true, features: featNVMe,
+		rule: "a write ends the runs that it changes"},
+	{name: "BYPASS_PENDING", always: true, features: featNVMe,
+		rule: "no run begins beside an unfinished write"},
+	{name: "BYPASS_MEMORY", always: true, features: featNVMe,
+		rule: "a run's memory outlives its answers"},
+	{name: "N2", always: true, features: featNVMe,
+		rule: "an NVMe write needs the grant"},
+	{name: "N4_EPOCH", always: true, features: featNVMe,
+		rule: "a grant ends with the epoch"},
+	{name: "N8", always: true, features: featNVMe | featAccess,
+		rule: "an ended subsystem never returns"},
+	{name: "N9_BARRIER", always: true, features: featNVMe | featAccess,
+		rule: "a lagging node refuses no host"},
+	{name: "N10_ENDED", always: true, features: featNVMe | featSnap,
+		rule: "a rollback fences NVMe hosts"},
 	{name: "WON_FOR_EVER", tweak: controlled, rule: "who won is told so only while it is true (A.1, C20)"},
 }
 
@@ -187,6 +205,9 @@ func TestMutations(t *testing.T) {
 			start := *mutationStart
 			if len(m.first) > 0 && generation(m.first[0]) > generation(start) {
 				start = firstSeeds[generation(m.first[0])] // earlier generations may lack the feature
+			}
+			if m.features != 0 {
+				o, start = options{features: m.features, only: true}, max(start, firstSeeds[genNVMe])
 			}
 			for s := range *mutationSeeds {
 				seeds = append(seeds, start+uint64(s))
@@ -220,5 +241,8 @@ func TestMutationsOfScenarios(t *testing.T) {
 		"L11":       "TestTheAgeRuleStarvesNobodyWhenCommitsAreSlow_L11",
 		"DETACHED":  "TestFenceSeeds",
 		"UNCOPIED":  "TestAnAnsweredSettingOutlivesAllLogs",
+		"N2":        "TestNoGhostWriteOnAnOldConnection",
+		"N4_EPOCH":  "TestNoGhostWriteAfterOwnershipReturns",
+		"N4_JUMP":   "TestNoGhostWriteOfADeadHost",
 	}, "-lines", "1")
 }

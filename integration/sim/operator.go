@@ -240,6 +240,7 @@ func (w *world) volumeOf(v volumeShape) *membership.Create {
 	}
 	return &membership.Create{Slot: v.slot, Name: fmt.Sprintf("v%d", v.slot), SizeBytes: uint64(v.sizeMiB) << 20,
 		Layout: raid.Layout{K: v.k, M: v.m, UnitBytes: v.unitBytes}, ExtentMiB: v.extentMiB, Domain: domain, Strict: v.strict, Thin: v.thin,
+		Hosts:    w.requiredHosts(),
 		Class:    membership.NamedClass(string(w.shape.topology.classOf(int(v.slot)))),
 		Identity: membership.Identity{MACs: uint8(v.slot % 3)}} // as many as is usual, one, or two
 }

@@ -117,6 +117,13 @@ func (p *predictor) weaken() {
 			p.broken = ""
 		}
 	case "has no carrier":
+		if w.shape.paths == 0 {
+			w.note("no host reaches node %d", n+1)
+			p.broken = "" // hosts with two other paths are healthy
+			w.fabric.cutOff(n)
+			w.sleep(keepAliveMaxNs)
+			break
+		}
 		h.carrier(0, false)
 		p.undo = append(p.undo, func() { h.carrier(0, true) })
 	case "is cut off from a node":

@@ -72,7 +72,9 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 		ID: h.id(), Cluster: h.cluster, Shelf: simShelf, Info: w.nodeInfo(h.index), Storage: h.log, Revoked: h.revoked(),
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
 		ShelfSearchNs: shelfSearchNs,
-		Owner:         owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend},
+		NVMe:          p.nvmeOptions(),
+		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend,
+			LongBytes: w.shape.longBytes()},
 		Planner: plan.Config{NoOwnerBalance: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs,
 			RebuildNs: w.shape.healNs()},
 	})
@@ -320,6 +322,7 @@ func (p *process) ready() {
 		n = p.rnd.IntN(n + 1)
 	}
 	p.judgeFrames(r.Frames)
+	p.w.fabric.send(p, r.NVMe)
 	for _, f := range effects[:n] {
 		f()
 	}

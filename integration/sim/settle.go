@@ -93,6 +93,10 @@ func (w *world) unwell(patient bool) string {
 			if w.newestState().Slot(s.vol.slot) == nil { // the cloner has left the slot empty
 				continue
 			}
+			if len(s.out) > 0 && s.nvme != nil {
+				return fmt.Sprintf("NVMe host %s waits for a %s of lba %d on slot %d, sent %d times; paths: %s",
+					hostName(c), s.out[0].Kind, s.out[0].LBA, s.vol.slot, s.out[0].FramesSent, s.nvme)
+			}
 			if len(s.out) > 0 && (!patient || c.shape.mode == initiator.ModeLibrary && !s.overtaken(w.newestState())) {
 				o := s.out[0]
 				return fmt.Sprintf("initiator %d (mode %d) waits for %d operations on slot %d, the first a %s of lba %d, %d sectors, begun at %.3f s, %d frames sent",

@@ -38,6 +38,8 @@ type initiatorShape struct {
 	thinkNs    int64
 	control    float64 // fraction of operations that are config or reservation requests
 	streams    bool    // most of its writes are long ones, from one end of the volume to the other
+	scans      bool    // it reads sequentially, and writes just ahead of that
+	nvme       bool    // it uses NVMe/TCP instead of AoE
 }
 
 // faultKind names a fault that the simulator injects by itself, at random times.
@@ -355,6 +357,10 @@ func (s *shape) String() string {
 		}
 	}
 	for i, n := range s.initiators {
+		if n.nvme {
+			fmt.Fprintf(&b, " i%d NVMe depth %d;", i+1, n.depth)
+			continue
+		}
 		fmt.Fprintf(&b, " i%d mode %d mtu %d depth %d;", i+1, n.mode, n.mtu, n.depth)
 	}
 	b.WriteString(" faults:")

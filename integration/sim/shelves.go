@@ -54,11 +54,13 @@ func (w *world) foundShelves() {
 	if !w.shape.volumes[0].shelved {
 		return
 	}
-	w.operate("shelf_seek", &membership.ShelfSeek{Number: foreignShelf})
-	stop := w.foreignTarget()
-	w.await("the foreign shelf is rejected", 20*second,
-		func() bool { return len(w.newestState().Shelves.Rejected) > 0 })
-	stop()
+	if w.shape.paths > 0 {
+		w.operate("shelf_seek", &membership.ShelfSeek{Number: foreignShelf})
+		stop := w.foreignTarget()
+		w.await("the foreign shelf is rejected", 20*second,
+			func() bool { return len(w.newestState().Shelves.Rejected) > 0 })
+		stop()
+	}
 	for index := 1; index < lateShelf; index++ {
 		w.operate("shelf_seek", &membership.ShelfSeek{Number: simShelves[index]})
 		w.await("the shelf is ready", 20*second, func() bool {

@@ -85,6 +85,10 @@ func (v *viewer) choose() {
 func (v *viewer) open(h *volumeHistory, x *moment, slot membership.Slot, size uint64) {
 	w := v.w
 	w.count.hit("snapshot shown")
+	if len(v.ports) == 0 { // snapshots are exported only over AoE
+		v.later()
+		return
+	}
 	v.turn++
 	// A host that has no previous snapshot of the slot open.
 	v.mac = aoe.MAC{0x02, 0x1B, 0, byte(position(v.slot)), byte(v.number >> 8), byte(v.number)}

@@ -89,7 +89,7 @@ func printRun(t *testing.T, r *result) {
 		lines = append(lines[:1:1], lines[n-*linesFlag:]...)
 	}
 	t.Errorf("%s\n\nFAILED at %.6f s: %s\n\nreplay: go test ./integration/sim -run 'TestSeed$' -seed %d%s -v\n\n%s",
-		r.shape, float64(r.failedNs)/1e9, r.failure, r.seed, r.flags, strings.Join(lines, "\n"))
+		r.shape, float64(r.virtualNs)/1e9, r.failure, r.seed, r.flags, strings.Join(lines, "\n"))
 }
 
 // TestSeed replays one seed: go test ./integration/sim -run 'TestSeed$' -seed N -v

@@ -279,7 +279,7 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 		k.later()
 	case len(list) > 0 && x < 8 && m.rolling == nil:
 		s := m.byID[list[k.rnd.IntN(len(list))].ID]
-		back := &rollback{to: s, fromNs: now}
+		back := &rollback{to: s, askedNs: now, fromNs: now}
 		m.rolling = back
 		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: s.name, ID: s.id, Force: true}, func(r wire.AdminReply) {
 			if r.Err == "" {

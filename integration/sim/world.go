@@ -25,6 +25,7 @@ type world struct {
 	clients  []*client
 	switches []*etherSwitch
 	peers    *peerNet
+	fabric   *fabric
 	atlas    *atlas
 	inject   *injector
 	operator *operator
@@ -38,8 +39,7 @@ type world struct {
 	cluster  membership.UUID           // as it was founded last
 	recovery *recovery
 
-	failure  string
-	failedNs int64
+	failure string
 }
 
 // stats counts what happened.
@@ -57,7 +57,6 @@ type result struct {
 	flags     string // that a replay needs
 	shape     string
 	failure   string // empty: passed
-	failedNs  int64
 	timeline  string
 	hash      uint64
 	effects   uint64
@@ -85,14 +84,13 @@ func run(seed uint64, o options) *result {
 			if p := recover(); p != nil {
 				if _, stopped := p.(failed); !stopped {
 					w.failure = fmt.Sprintf("panic: %v\n%s", p, debug.Stack())
-					w.failedNs = w.sched.nowNs
 				}
 			}
 		}()
 		w.play()
 		checked = w.history.judge()
 	}()
-	r := &result{seed: seed, shape: w.shape.String(), failure: w.failure, failedNs: w.failedNs, hash: w.tl.hash, effects: w.tl.n,
+	r := &result{seed: seed, shape: w.shape.String(), failure: w.failure, hash: w.tl.hash, effects: w.tl.n,
 		virtualNs: w.sched.nowNs, stats: w.stats, faults: w.count, checked: checked, exempt: &w.history.exempt}
 	if w.shape.recovers {
 		r.flags = " -recover"
@@ -132,7 +130,6 @@ type failed struct{}
 func (w *world) fail(format string, args ...any) {
 	if w.failure == "" {
 		w.failure = fmt.Sprintf(format, args...)
-		w.failedNs = w.sched.nowNs
 		w.tl.add(w.sched.nowNs, colFault, "FAILED: %s", w.failure)
 	}
 	panic(failed{})
@@ -151,6 +148,7 @@ func newWorld(seed uint64, o options) *world {
 	w.peers = newPeerNet(&w.sched, newRandom(seed, "peers"), &w.count, members, w.shape.peerDelayNs)
 	w.peers.fail = w.fail
 	w.peers.hooks = func(n int) *process { return w.hosts[n].proc }
+	w.fabric = &fabric{w: w, rnd: newRandom(seed, "fabric"), cutUntilNs: map[route]int64{}}
 	w.atlas = newAtlas(w)
 	for n := range members {
 		w.hosts = append(w.hosts, newHost(w, n))
@@ -262,6 +260,7 @@ func (w *world) heal() {
 		w.cutAll(n, false)
 		h.heal()
 	}
+	w.fabric.heal()
 	for _, s := range w.switches {
 		s.faults = etherFaults{delayNs: w.shape.ether.delayNs}
 	}
