@@ -70,10 +70,9 @@ done
 exec clade initiator reserve -i eth0 e7.1 --set --force $all
 `
 
-// gfs2Stack starts what GFS2 needs in a guest: a reservation, and corosync, which says who is there.
-func (s *site) gfs2Stack(m *Machine, number int, macs []string) {
-	s.t.Helper()
-	s.run(m, fmt.Sprintf(`set -e
+// gfs2Setup is a script that installs clade and configures corosync.
+func gfs2Setup(number int) string {
+	return fmt.Sprintf(`set -e
 hostname g%[1]d
 ip link set lo up
 ip addr add 10.9.0.%[1]d/24 dev eth0
@@ -86,15 +85,22 @@ for n in dlm-control dlm-monitor dlm_plock; do ln -s ../$n /dev/misc/$n; done
 cat /dev/vda > /bin/clade
 cat > /etc/corosync/corosync.conf <<'end'
 %[2]send
-cat > /sbin/unreserve_clade <<'end'
-%[3]send
+chmod +x /bin/clade
+`, number, corosyncConf)
+}
+
+// gfs2Stack starts what GFS2 needs in a guest: a reservation, and corosync, which says who is there.
+func (s *site) gfs2Stack(m *Machine, number int, macs []string) {
+	s.t.Helper()
+	s.run(m, gfs2Setup(number)+fmt.Sprintf(`cat > /sbin/unreserve_clade <<'end'
+%send
 cat > /sbin/reserve_clade <<'end'
-%[4]send
-chmod +x /bin/clade /sbin/unreserve_clade /sbin/reserve_clade
+%send
+chmod +x /sbin/unreserve_clade /sbin/reserve_clade
 echo fence_all /sbin/unreserve_clade > /etc/dlm/dlm.conf
-printf '1 %[5]s\n2 %[6]s\n' > /etc/dlm/macs
+printf '1 %s\n2 %s\n' > /etc/dlm/macs
 reserve_clade
-corosync`, number, corosyncConf, fenceAgent, reserveProgram, macs[0], macs[1])+found("e7.1"))
+corosync`, fenceAgent, reserveProgram, macs[0], macs[1])+found("e7.1"))
 }
 
 // gfs2Join waits until a guest's corosync counts two, and starts dlm_controld, which tells the kernel's lock manager who is there and

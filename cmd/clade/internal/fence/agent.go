@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -17,9 +18,10 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
+	"clade/raid"
 )
 
-// agent has the actions about one host and its volumes. Each is a step.
+// agent has the actions about one host and its volumes. All but on are steps.
 type agent struct {
 	Cluster
 	host    string
@@ -27,6 +29,10 @@ type agent struct {
 	volumes []string
 	records records
 	out     io.Writer
+
+	transport string
+	keyFile   string
+	pending   connections // set by attach
 }
 
 // hostNamed returns the host of a name, or nil. Pacemaker ignores case, so a name in another case
@@ -52,6 +58,11 @@ func hostNamed(s *report.LocalStatus, name string) *report.HostStatus {
 func (a *agent) ownHost(s *report.LocalStatus) (*report.HostStatus, error) {
 	if h := hostNamed(s, a.self); h != nil {
 		return h, nil
+	}
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; hasNQN(h) {
+			return h, nil
+		}
 	}
 	short, _, _ := strings.Cut(a.self, ".")
 	var found *report.HostStatus
@@ -114,26 +125,54 @@ func admits(v *report.VolumeStatus, host string) bool {
 	return v.Access != report.AccessNobody && (v.Access != report.AccessHosts || slices.Contains(v.Attached, host))
 }
 
-// on attaches the host. It never forces: a volume that is open to all may be in use by hosts that Pacemaker does not know.
-func (a *agent) on(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
+// on attaches the host. If that is this machine, it also connects the volumes that use NVMe/TCP.
+func (a *agent) on(ctx context.Context) error {
+	if err := a.insist(ctx, a.lookups(), a.attach); err != nil {
+		return err
+	}
+	if err := a.pending.connect(ctx, a.keyFile); err != nil {
+		return fmt.Errorf("host %s is attached, but not connected: %w", a.host, err)
+	}
+	fmt.Fprintln(a.out, "Success: ON")
+	return nil
+}
+
+// attach never forces: a volume that is open to all may have users that Pacemaker does not know.
+func (a *agent) attach(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
 	h, volumes, err := a.subject(s)
 	if err != nil {
 		return err
 	}
+	overNVMe, err := a.overNVMe(s, h, volumes)
+	if err != nil {
+		return err
+	}
+	self, _ := a.ownHost(s) // off reports an ambiguous name
+	local := self == h || hasInterface(h.MACs) || hasNQN(h)
+	if local && overNVMe && !hasNQN(h) {
+		return fmt.Errorf("host %s is registered with the NQN %q, but %s has %q; see: clade host list",
+			h.Name, h.NQN, nqnFile, localNQN())
+	}
+	subsystems := map[raid.VolumeID]string{}
 	for _, v := range volumes {
-		if _, err := node.Attach(ctx, api.VolumeByID(uint64(v.ID)), h.Name, api.AttachOptions{}); err != nil {
+		attachment, err := node.Attach(ctx, api.VolumeByID(uint64(v.ID)), h.Name, api.AttachOptions{NVMe: overNVMe})
+		if err != nil {
 			return err
 		}
-	}
-	if self, _ := a.ownHost(s); self == h || hasInterface(h.MACs) { // off reports an ambiguous name
-		if s, err = statusOf(ctx, node, a.lookups()); err != nil {
-			return err
-		}
-		if err := a.records.keep(a.Cluster, h.Name, s, volumes); err != nil {
-			return fmt.Errorf("host %s is attached, but the watchdog would not notice its fencing: %w", a.host, err)
+		if overNVMe {
+			subsystems[v.ID] = attachment.NQN
 		}
 	}
-	fmt.Fprintln(a.out, "Success: ON")
+	if !local {
+		return nil
+	}
+	if s, err = statusOf(ctx, node, a.lookups()); err != nil {
+		return err
+	}
+	if err := a.records.keep(a.Cluster, h.Name, s, volumes, subsystems); err != nil {
+		return fmt.Errorf("host %s is attached, but the watchdog would not notice its fencing: %w", a.host, err)
+	}
+	a.pending = connections{s.NVMeAddresses(), slices.Sorted(maps.Values(subsystems))}
 	return nil
 }
 
@@ -155,7 +194,7 @@ func (a *agent) off(ctx context.Context, node *client.Client, s *report.LocalSta
 	by := ""
 	if self, err := a.ownHost(s); err != nil {
 		return err
-	} else if self == h {
+	} else if self == h || hasNQN(h) {
 		return fmt.Errorf("host %s is this machine, which does not fence itself", a.host)
 	} else if self != nil {
 		by = self.Name

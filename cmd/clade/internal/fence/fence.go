@@ -48,6 +48,7 @@ func NewCommand() *cobra.Command {
 
 'off' detaches a host from the volumes, and succeeds only when none of its writes can
 take effect any more. 'on' attaches it. The hosts must be known: 'clade host add'.
+On an NVMe/TCP host, 'on' also runs 'clade host connect' for each volume.
 Without flags, options are read from standard input, as lines such as action=off.
 
 Actions: on, off, status, monitor, list, validate-all, metadata, and check. check is
@@ -94,10 +95,11 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(o.timeout)*time.Second)
 	defer cancel()
-	a := &agent{Cluster: o.cluster, host: o.plug, self: o.self, volumes: o.volumes(), records: records(o.stateDir), out: out}
+	a := &agent{Cluster: o.cluster, host: o.plug, self: o.self, volumes: o.volumes(),
+		records: records(o.stateDir), out: out, transport: o.transport, keyFile: o.keyFile}
 	switch o.action {
 	case actionOn:
-		return a.insist(ctx, a.lookups(), a.on)
+		return a.on(ctx)
 	case actionOff:
 		return a.insist(ctx, a.lookups(), a.off)
 	case actionStatus:

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"clade/aoe"
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
@@ -42,7 +43,7 @@ type node struct {
 
 func newNode(t *testing.T, attached ...string) *node {
 	n := &node{status: report.Status{Cluster: "c", Leader: 1, LeaseValid: true, FeatureLevel: membership.MaxFeatureLevel, Applied: 50,
-		Hosts: []report.HostStatus{{Name: "a"}, {Name: "b"}},
+		Hosts: []report.HostStatus{{Name: "a", MACs: []aoe.MAC{{2, 1}}}, {Name: "b", MACs: []aoe.MAC{{2, 2}}}},
 		Volumes: []report.VolumeStatus{
 			{ID: 2, Address: "e7.1", Slot: 1, Name: "one", Access: report.AccessHosts, Attached: attached},
 			{ID: 1, Address: "e7.2", Slot: 2, Name: "two", Access: report.AccessNobody},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"clade/cluster/api"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -38,6 +39,8 @@ type options struct {
 	plug, nodename string
 	self           string
 	volumeList     string
+	transport      string
+	keyFile        string
 	stateDir       string
 	delay, timeout uint // seconds
 }
@@ -53,6 +56,9 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.cluster.Dir, "dir", "", "without api: data directory of the storage node on this machine (default "+cli.DefaultDir+")")
 	f.StringVar(&o.self, "self", "", "name of this machine in 'clade host list' (default: its host name)")
 	f.StringVar(&o.stateDir, "state-dir", "/run/"+Program, "where 'on' tells the watchdog script what to check")
+	f.StringVar(&o.transport, "transport", transportAuto,
+		"how 'on' attaches the host: nvme, or auto for AoE unless the host can only use NVMe/TCP")
+	f.StringVar(&o.keyFile, "key-file", "", "file with this machine's NVMe key (default /etc/nvme/hostkey)")
 	f.UintVar(&o.delay, "delay", 0, "seconds to wait before fencing")
 	f.UintVar(&o.timeout, "power-timeout", 40, "seconds after which an action has failed")
 	f.BoolP("verbose", "v", false, "has no effect: errors are always explained")
@@ -85,6 +91,7 @@ func (o *options) read(f *pflag.FlagSet, args []string, in io.Reader) error {
 	}
 	c.Dir, c.TokenFile = cmp.Or(c.Dir, cli.EnvOr("CLADE_DIR", cli.DefaultDir)), cmp.Or(c.TokenFile, os.Getenv("CLADE_TOKEN_FILE"))
 	o.action, o.plug, o.self = strings.ToLower(o.action), cmp.Or(o.plug, o.nodename), cmp.Or(o.self, cli.HostName())
+	o.transport = strings.ToLower(o.transport)
 	return nil
 }
 
@@ -125,6 +132,8 @@ func (o *options) valid() error {
 		return errors.New("a host that is fenced by its storage cannot be rebooted: use the action off (in Pacemaker: pcmk_reboot_action=off)")
 	case o.action != actionCheck && !slices.Contains(actions, o.action):
 		return fmt.Errorf("action %q: choose one of %s", o.action, strings.Join(actions, ", "))
+	case o.transport != transportAuto && o.transport != api.TransportNVMe:
+		return fmt.Errorf("transport %q: choose nvme, or auto, which prefers AoE", o.transport)
 	case aboutHost && o.plug == "":
 		return errors.New("no host is named: give --plug HOST")
 	case (aboutHost || o.action == actionValidate) && len(o.volumes()) == 0:

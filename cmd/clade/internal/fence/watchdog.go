@@ -30,11 +30,14 @@ type record struct {
 	Host    string          `json:"host"`
 	Volumes []raid.VolumeID `json:"volumes"`
 	Applied uint64          `json:"applied"` // a status that is older does not show the attachments yet
+
+	Subsystems map[raid.VolumeID]string `json:"subsystems,omitempty"` // the NQNs of NVMe attachments
 }
 
 // keep writes a record, in place of an earlier one about the same volumes.
-func (dir records) keep(c Cluster, host string, s *report.LocalStatus, volumes []*report.VolumeStatus) (err error) {
-	r := record{Cluster: c, UUID: s.Cluster, Host: host, Applied: s.Applied}
+func (dir records) keep(c Cluster, host string, s *report.LocalStatus, volumes []*report.VolumeStatus,
+	subsystems map[raid.VolumeID]string) (err error) {
+	r := record{Cluster: c, UUID: s.Cluster, Host: host, Applied: s.Applied, Subsystems: subsystems}
 	for _, path := range []*string{&r.Cluster.Dir, &r.Cluster.TokenFile} { // the watchdog runs in another directory
 		if *path != "" {
 			if *path, err = filepath.Abs(*path); err != nil {
@@ -83,12 +86,21 @@ func (r *record) check(ctx context.Context, out io.Writer) error {
 	})
 }
 
+// hasLost also counts an NVMe host that was attached again from elsewhere: its device stays dead.
+func (r *record) hasLost(v *report.VolumeStatus) bool {
+	if nqn := r.Subsystems[v.ID]; nqn != "" {
+		now := v.NVMeOf(r.Host)
+		return now == nil || now.NQN != nqn
+	}
+	return !admits(v, r.Host)
+}
+
 func (r *record) compare(s *report.LocalStatus, out io.Writer) error {
 	if s.Cluster != r.UUID || s.Applied < r.Applied {
 		return nil
 	}
 	for i := range s.Volumes {
-		if v := &s.Volumes[i]; slices.Contains(r.Volumes, v.ID) && !admits(v, r.Host) {
+		if v := &s.Volumes[i]; slices.Contains(r.Volumes, v.ID) && r.hasLost(v) {
 			fmt.Fprintf(out, "host %s was detached from %s, and has to restart\n", r.Host, v.Address)
 			return errOff
 		}
