@@ -62,11 +62,16 @@ func (r relayed) Invoke(ctx context.Context, method string, in, out any, _ ...gr
 // guest boots a machine with the kernel's drivers. It keeps its notes on a disk, and has the same MAC at each boot.
 func (s *site) guest() (*host, *guest.Machine) {
 	s.t.Helper()
+	return s.bootGuest(guest.Features{Node: true, CSI: true}, s.lab.SANNamespace(), s.lab.SANBridge(0))
+}
+
+func (s *site) bootGuest(features guest.Features, namespace, bridge string) (*host, *guest.Machine) {
+	s.t.Helper()
 	need.Program(s.t, "qemu-system-x86_64", "qemu-system-x86")
 	need.Consent(s.t, "downloads Debian packages for a guest")
 	cache, err := os.UserCacheDir()
 	must(s.t, err)
-	image, err := guest.BuildImage(s.t.Context(), filepath.Join(cache, "clade-guest"), guest.Features{Node: true, CSI: true})
+	image, err := guest.BuildImage(s.t.Context(), filepath.Join(cache, "clade-guest"), features)
 	if err != nil {
 		need.Missing(s.t, "an image for guests: "+err.Error())
 	}
@@ -76,8 +81,8 @@ func (s *site) guest() (*host, *guest.Machine) {
 		"truncate -s 16M notes; mkfs.ext4 -q notes; }", s.dir, s.binary, self)); err != nil {
 		s.t.Fatal(out)
 	}
-	m, err := guest.Boot(s.t.Context(), guest.Spec{Image: image, Dir: s.dir, Name: "g", Space: s.lab.SANNamespace(), MiB: 1024,
-		Nics: []guest.Nic{{Bridge: s.lab.SANBridge(0), MTU: 9000}}, Drive: s.dir + "/programs", Disks: []string{s.dir + "/notes"}})
+	m, err := guest.Boot(s.t.Context(), guest.Spec{Image: image, Dir: s.dir, Name: "g", Space: namespace, MiB: 1024,
+		Nics: []guest.Nic{{Bridge: bridge, MTU: 9000}}, Drive: s.dir + "/programs", Disks: []string{s.dir + "/notes"}})
 	must(s.t, err)
 	h := &host{t: s.t, dir: "/csi", guest: relayed{machine: m}, try: func(script string) (string, error) { return m.Run(within(s.t), "set -e; "+script) }}
 	s.t.Cleanup(func() {

@@ -161,6 +161,9 @@ func newSiteWith(t testing.TB, shape lab.Spec) *site {
 	var apis []string
 	for _, n := range s.lab.Nodes {
 		addr := fmt.Sprintf("10.77.%d.%d:7772", cmp.Or(s.lab.Uplink, &lab.Uplink{}).Subnet, n.Host)
+		if shape.NVMe { // hosts reach only this network
+			addr = fmt.Sprintf("10.78.0.%d:7772", n.Host)
+		}
 		path := filepath.Join(s.lab.DataDir(n.Name), "config.toml")
 		config, err := os.ReadFile(path)
 		must(t, err)

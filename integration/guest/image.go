@@ -82,7 +82,9 @@ func (f Features) contents() (packages, modules, programs []string) {
 		programs = append(programs, "nbd-client", "blkdiscard")
 	}
 	if f.CSI {
-		programs = append(programs, "blkid")
+		packages = append(packages, "mount")
+		modules = append(modules, "loop")
+		programs = append(programs, "blkid", "losetup")
 	}
 	if f.SMART {
 		packages = append(packages, "smartmontools")

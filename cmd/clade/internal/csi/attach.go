@@ -23,25 +23,28 @@ import (
 // hostOf returns the host that a node id stands for. A bare name is that of a host which was added by hand, or of this process' own.
 func (c *controller) hostOf(s *report.LocalStatus, id string) host {
 	h := parseNodeID(id)
-	if len(h.macs) > 0 {
+	if h.identified() {
 		return h
 	}
 	if c.own != nil && c.own.name == id {
 		return *c.own
 	}
 	for _, known := range s.Hosts {
-		if known.Name == id {
-			h.macs = known.MACs
+		if known.Name != id {
+			continue
+		}
+		if h.macs = known.MACs; len(h.macs) == 0 {
+			h.nqn = known.NQN
 		}
 	}
 	return h
 }
 
-// namesIn returns the cluster's hosts that have one of the host's MACs. The cluster fences by MAC, so names do not count: two machines may have
-// the same, and an operator may have chosen another.
+// namesIn returns the cluster's hosts that have the host's NQN or one of its MACs. Names do not
+// count: two machines may have the same, and an operator may have chosen another.
 func (h *host) namesIn(s *report.LocalStatus) (names []string) {
 	for _, known := range s.Hosts {
-		if h.sends(known.MACs...) {
+		if h.is(known) {
 			names = append(names, known.Name)
 		}
 	}
@@ -53,8 +56,11 @@ func (h *host) has(v *report.VolumeStatus) bool {
 	return slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open && !c.Former && h.sends(c.MAC) })
 }
 
-// register makes sure that the cluster knows all MACs of a host, and returns its name there.
-func (a *api) register(ctx context.Context, s *report.LocalStatus, h host) (string, error) {
+// register ensures that the cluster knows the MACs or NQN of a host, and returns its name there.
+func (c *controller) register(ctx context.Context, a *api, s *report.LocalStatus, h host) (string, error) {
+	if h.nqn != "" {
+		return c.logins.register(ctx, a, s, h)
+	}
 	names := h.namesIn(s)
 	if len(names) > 1 {
 		return "", status.Errorf(codes.FailedPrecondition, "the MACs of node %s belong to several hosts, %s. See: clade host list",
@@ -113,13 +119,13 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 			return err
 		}
 		h := c.hostOf(s, req.GetNodeId())
-		if len(h.macs) == 0 {
+		if !h.identified() {
 			return status.Errorf(codes.NotFound, "there is no node %q: give the id that NodeGetInfo returns, or a name of: clade host list", req.GetNodeId())
 		}
-		name, err := a.register(ctx, s, h)
+		name, err := c.register(ctx, a, s, h)
 		if is(err, refusal.Exists) { // a call for another volume was quicker
 			if s, err = a.status(ctx); err == nil {
-				name, err = a.register(ctx, s, h)
+				name, err = c.register(ctx, a, s, h)
 			}
 		}
 		if err != nil {
@@ -132,7 +138,11 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 			return err
 		}
 		out.PublishContext = map[string]string{addressKey: v.Address}
-		return a.changeAccess(ctx, s, v, &resources.AccessUpdate{Hosts: []string{name}, Exclusive: !u.shared})
+		attach := &resources.AccessUpdate{Hosts: []string{name}, Exclusive: !u.shared, NVMe: h.nqn != ""}
+		if attach.NVMe {
+			out.PublishContext[listenersKey] = strings.Join(s.NVMeAddresses(), ",")
+		}
+		return a.changeAccess(ctx, s, v, attach)
 	})
 }
 
@@ -193,7 +203,7 @@ func (c *controller) fenceOf(s *report.LocalStatus, v *report.VolumeStatus, node
 	case len(names) > 0:
 		return &resources.AccessUpdate{Detach: true, Hosts: names}, nil
 	case len(v.Attached) > 0: // this changes nothing, and waits for the writes of all other hosts
-		return &resources.AccessUpdate{Hosts: v.Attached, Exclusive: true}, nil
+		return &resources.AccessUpdate{Hosts: v.Attached, Exclusive: true, NVMe: len(v.NVMe) == len(v.Attached)}, nil
 	}
 	return &resources.AccessUpdate{Detach: true, Everybody: true}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"time"
 
@@ -46,9 +47,19 @@ func blankChecks(size int64) iter.Seq2[int64, int64] {
 }
 
 // firstData returns an offset near which a volume has something other than zeros, or -1 if it is
-// blank. Unless the cluster knows the answer, it reads from the SAN, which is much cheaper than
-// reading through FUSE.
+// blank. With AoE, unless the cluster knows the answer, it reads from the SAN, which is much
+// cheaper than reading through FUSE.
 func (n *node) firstData(ctx context.Context, s *session) (at int64, err error) {
+	if s.NVMe != nil {
+		device := s.Path()
+		size := blockdev.Bytes(device)
+		if size == 0 { // nothing would be read
+			return 0, fmt.Errorf("the device of %s is gone", s.Address)
+		}
+		return scan(ctx, size, func(_ context.Context, data []byte, at int64) error {
+			return readDirect(device, data, at)
+		})
+	}
 	_, err = s.Ask(ctx, blankMax, func(ctx context.Context, c *initiator.Client) (err error) {
 		at, err = findData(ctx, c)
 		return err
@@ -59,7 +70,7 @@ func (n *node) firstData(ctx context.Context, s *session) (at int64, err error) 
 	return at, err
 }
 
-// foundError stops the reads of findData.
+// foundError stops the reads of scan.
 type foundError int64
 
 func (foundError) Error() string { return "the volume holds data" }
@@ -72,12 +83,16 @@ func findData(ctx context.Context, c *initiator.Client) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
+	return scan(ctx, id.Bytes(), c.ReadAt)
+}
+
+func scan(ctx context.Context, size int64, read func(context.Context, []byte, int64) error) (int64, error) {
 	reads, ctx := errgroup.WithContext(ctx)
 	reads.SetLimit(4)
-	for at, n := range blankChecks(id.Bytes()) {
+	for at, n := range blankChecks(size) {
 		reads.Go(func() error {
 			data := make([]byte, n)
-			if err := c.ReadAt(ctx, data, at); err != nil || bytes.Count(data, []byte{0}) == len(data) {
+			if err := read(ctx, data, at); err != nil || bytes.Count(data, []byte{0}) == len(data) {
 				return err
 			}
 			return foundError(at)

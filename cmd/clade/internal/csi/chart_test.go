@@ -23,6 +23,10 @@ func TestTheChartRendersWhatTheClusterNeeds(t *testing.T) {
 		{"--set snapshotMetadata.enabled=true", "Error", "set snapshotMetadata.caCert"},
 		{"--set snapshotMetadata.enabled=true,snapshotMetadata.caCert=PEM", "caCert: UEVN", "csi-snapshot-metadata:",
 			"secretName: snapshot-metadata", "tokenreviews"},
+		{"--set transport=nvme", "Error", "needs nvme.secret"},
+		{"--set transport=nvme,nvme.from=10.0.2.0/24,api=https://n1:7772", "--nvme-from=10.0.2.0/24", "path: /sys,"},
+		{"--set transport=nvme,nvme.secret=keys", `secretName: "keys"`, "mountPath: /etc/clade-nvme",
+			"$(NODE_NAME)\n            - --nvme-secret-file=/etc/clade-nvme/secret\n          env:"},
 		{"--set api=https://n1:7772", "Error", "set both api and interface"},
 		{"--set api=https://n1:7772 --set interface={eth1,eth2}", `interface: "eth1,eth2"`},
 	} {

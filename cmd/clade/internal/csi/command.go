@@ -34,8 +34,9 @@ import (
 type options struct {
 	endpoint, mode, driver string
 
-	dir  string
-	apis []string
+	dir    string
+	apis   []string
+	logins logins
 
 	interfaces                     []string
 	name, transport, state, cgroup string
@@ -57,6 +58,9 @@ The node service makes volumes block devices of this host, formats blank ones, a
 mounts them. It needs root and an interface on the SAN, but no admin API. Mounted
 volumes keep working while the plugin is restarted.
 
+With --transport nvme, a host needs a route to the nodes instead of a SAN. Give both
+services the same --nvme-secret-file, or give the controller --nvme-from.
+
 The id of a volume is its serial number. For more than 255 volumes, see 'clade shelf'.`,
 		Example: `  clade csi --endpoint unix:///run/csi.sock -i eth1
   clade csi --endpoint unix:///csi/csi.sock --mode node -i 10.7.0.0/24
@@ -74,8 +78,14 @@ The id of a volume is its serial number. For more than 255 volumes, see 'clade s
 		"talk to nodes on other machines, https://host:port; name several, and one that answers is used (also CLADE_API)")
 	f.StringSliceVarP(&o.interfaces, "interface", "i", nil,
 		"SAN interface: a name, its MAC, or an IP prefix on it; repeat for several paths (default: those on which nodes are heard)")
-	f.StringVar(&o.name, "node-id", "", "this host's name in the cluster; the CSI node id is NAME@MAC,... (default: the host name)")
-	f.StringVar(&o.transport, "transport", "auto", "how volumes become block devices: aoe, nbd, nbdfuse, or auto for the first that works here")
+	f.StringVar(&o.name, "node-id", "",
+		"this host's name in the cluster; the CSI node id is NAME@MAC,... or NAME@NQN (default: the host name)")
+	f.StringVar(&o.transport, "transport", "auto",
+		"how volumes become block devices: aoe, nbd, nbdfuse, auto for the first of these that works, or nvme")
+	f.StringVar(&o.logins.secretFile, "nvme-secret-file", "",
+		"file with at least 32 random bytes, from which the keys of NVMe hosts are derived")
+	f.StringVar(&o.logins.from, "nvme-from", "",
+		"admit NVMe hosts only from this IP prefix; without a secret, they do not authenticate")
 	f.StringVar(&o.state, "state-dir", "/var/lib/clade-csi", "where the node service keeps its notes; they must survive a restart of the host")
 	f.StringVar(&o.cgroup, "cgroup", "", "put NBD servers into this cgroup (v2) so that they outlive a container, as in /sys/fs/cgroup/clade-csi")
 	cmd.AddCommand(newServerCommand(), newPingCommand())
@@ -115,12 +125,24 @@ func (o *options) socket() (string, error) {
 	case o.name != "" && !hostName.MatchString(o.name):
 		return "", cli.UsageError("--node-id %q: up to 253 letters, digits, '-', '_' and '.', beginning with a letter or digit", o.name)
 	}
-	return socket, blockdev.CheckTransport(&o.transport)
+	if err := blockdev.CheckTransport(&o.transport); err != nil {
+		return "", err
+	}
+	if o.overNVMe() && o.mode != "node" && o.logins == (logins{}) {
+		return "", cli.UsageError("--transport nvme needs --nvme-secret-file, or --nvme-from PREFIX for kernels " +
+			"without NVMe authentication")
+	}
+	return socket, nil
 }
+
+func (o *options) overNVMe() bool { return o.transport == string(blockdev.NVMe) }
 
 func (o *options) run(cmd *cobra.Command) error {
 	socket, err := o.socket()
 	if err != nil {
+		return err
+	}
+	if err := o.logins.check(); err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
@@ -140,7 +162,7 @@ func (o *options) run(cmd *cobra.Command) error {
 		if id.cluster, err = newCluster(ctx, o, log); err != nil {
 			return err
 		}
-		c := &controller{cluster: id.cluster, log: log}
+		c := &controller{cluster: id.cluster, log: log, logins: o.logins}
 		if n != nil {
 			c.own = &n.host
 		}
@@ -156,6 +178,9 @@ func (o *options) run(cmd *cobra.Command) error {
 		log.Info("node service", "node_id", n.host.id(), "interfaces", strings.Join(n.interfaces, ","), "transport", n.transport)
 		go n.sweep(ctx)
 		go n.monitor(ctx)
+		if o.overNVMe() {
+			go n.followPaths(ctx)
+		}
 	}
 	log.Info("listening", "endpoint", "unix://"+socket, "driver", o.driver, "mode", o.mode)
 	served := make(chan error, 1)

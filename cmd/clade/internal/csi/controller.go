@@ -28,6 +28,7 @@ type controller struct {
 	spec.UnimplementedControllerServer
 	cluster *cluster
 	log     *slog.Logger
+	logins  logins
 	own     *host // that of this process' node service; nil: it has none
 	volumes locks // by id
 	names   locks // of what is being created

@@ -42,7 +42,7 @@ func TestNamesAreValidAndDistinct(t *testing.T) {
 }
 
 func TestNodeIDs(t *testing.T) {
-	h := host{"w1.example.net", []aoe.MAC{{2, 0, 0, 0, 0, 1}, {2, 0, 0, 0, 0, 0xab}}}
+	h := host{name: "w1.example.net", macs: []aoe.MAC{{2, 0, 0, 0, 0, 1}, {2, 0, 0, 0, 0, 0xab}}}
 	if id := h.id(); id != "w1.example.net@02:00:00:00:00:01,02:00:00:00:00:ab" || !reflect.DeepEqual(parseNodeID(id), h) {
 		t.Errorf("%s is %v", id, parseNodeID(id))
 	}
@@ -155,6 +155,9 @@ func TestWrongUseIsRefusedAtOnce(t *testing.T) {
 		"--endpoint=/" + strings.Repeat("x", 107):                     {cli.Usage, "at most 107"},
 		at + "--mode=both":                                            {cli.Usage, "controller, node or all"},
 		at + "--transport=iscsi":                                      {cli.Usage, "aoe, nbd"},
+		at + "--transport=NVMe":                                       {cli.Usage, "--nvme-secret-file"},
+		at + "--nvme-from=10.0.2.1":                                   {cli.Usage, "IP prefix"},
+		at + "--nvme-secret-file=" + file:                             {cli.Failed, "fewer than 32"},
 		at + "--driver-name=a_b":                                      {cli.Usage, "--driver-name"},
 		at + "--node-id=a@b":                                          {cli.Usage, "--node-id"},
 		at + "-i no-such-nic":                                         {cli.Failed, "no-such-nic"},

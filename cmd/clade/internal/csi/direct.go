@@ -17,18 +17,23 @@ import (
 
 // readHead reads the first block of a device, bypassing the page cache.
 func readHead(device string) ([]byte, error) {
+	head := make([]byte, 4096)
+	return head, readDirect(device, head, 0)
+}
+
+func readDirect(device string, data []byte, offset int64) error {
 	f, err := os.OpenFile(device, os.O_RDONLY|unix.O_DIRECT, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	// Direct I/O needs an aligned buffer.
-	buf, err := unix.Mmap(-1, 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	buf, err := unix.Mmap(-1, 0, len(data), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
-		return nil, errors.Join(err, f.Close())
+		return errors.Join(err, f.Close())
 	}
-	_, err = f.ReadAt(buf, 0)
-	head := append([]byte(nil), buf...)
-	return head, errors.Join(err, f.Close(), unix.Munmap(buf))
+	_, err = f.ReadAt(buf, offset)
+	copy(data, buf)
+	return errors.Join(err, f.Close(), unix.Munmap(buf))
 }
 
 // tryRead finds out whether a device really reaches its volume. The kernel's AoE driver lets a

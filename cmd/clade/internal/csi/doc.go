@@ -9,4 +9,8 @@
 // A host that was fenced may still hold writes, in its page cache and in requests that it repeats. Two rules keep them off the volume when the
 // same host is attached again later. A server ends for good when the cluster refuses it, so an old mount never works again. And the controller
 // attaches no host that has not closed the volume since it was fenced.
+//
+// With NVMe/TCP, a node's id carries an NQN (nvme_login.go), and a session is a subsystem of the
+// kernel (nvme_device.go). Each attachment has a new subsystem, so a fenced host can be attached
+// again immediately.
 package csi

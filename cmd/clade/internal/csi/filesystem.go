@@ -16,45 +16,21 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"clade/aoe/initiator"
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/machine"
 )
-
-// formatting is a volume's config string from just before mkfs until just after it. If the host dies in between, the volume is neither blank nor
-// has it a file system, and the next host may format it only because of this mark.
-const formatting = "clade csi: formatting"
-
-// marked reports whether a volume has the mark.
-func (n *node) marked(ctx context.Context, s *session) (is bool, err error) {
-	_, err = n.ask(ctx, s, func(ctx context.Context, c *initiator.Client) error {
-		config, err := c.Config(ctx, initiator.ConfigRead, nil)
-		is = string(config) == formatting
-		return err
-	})
-	return is, err
-}
-
-// mark sets the mark, unless the config string is in other use; or it removes the mark, if the volume has it.
-func (n *node) mark(ctx context.Context, s *session, on bool) error {
-	_, err := n.ask(ctx, s, func(ctx context.Context, c *initiator.Client) error {
-		config, err := c.Config(ctx, initiator.ConfigRead, nil)
-		switch {
-		case err != nil:
-		case on && len(config) == 0:
-			_, err = c.Config(ctx, initiator.ConfigSet, []byte(formatting))
-		case !on && string(config) == formatting:
-			_, err = c.Config(ctx, initiator.ConfigForceSet, nil)
-		}
-		return err
-	})
-	return err
-}
 
 // mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank. A session that was staged before may
 // still have its file system mounted elsewhere, at a target or in another mount namespace, so that is neither made nor checked again.
 func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 	device := s.Path()
+	if s.NVMe != nil { // while the device is open, no other volume can get its name
+		held, err := os.Open(device)
+		if err != nil {
+			return err
+		}
+		defer held.Close() //nolint:errcheck // nothing is written to it
+	}
 	first := !s.Staged
 	if first {
 		if err := blockdev.AwaitUnclaimed(ctx, device); err != nil {

@@ -33,14 +33,30 @@ const whyLost = "because this host was fenced or the volume's server has exited:
 type condition struct{ reason, message string }
 
 func (n *node) conditionOf(ctx context.Context, s *session) condition {
-	if s.Retired || !s.Works() {
+	if s.Retired || !s.Works() || (s.NVMe != nil && s.NVMe.fenced(ctx)) {
 		return condition{"DeviceLost", fmt.Sprintf("the device of %s has failed, %s", s.Address, whyLost)}
 	}
-	if _, err := s.Ask(ctx, silenceMax, nil); err != nil {
+	if err := s.probe(ctx); err != nil {
 		return condition{"VolumeUnreachable", fmt.Sprintf("I/O is blocked, because this host cannot reach the "+
-			"volume over the SAN: %v", err)}
+			"volume over %s: %v", s.network(), err)}
 	}
 	return condition{}
+}
+
+// probe fails if the volume is silent.
+func (s *session) probe(ctx context.Context) error {
+	if s.NVMe != nil {
+		return s.NVMe.probe(ctx)
+	}
+	_, err := s.Ask(ctx, silenceMax, nil)
+	return err
+}
+
+func (s *session) network() string {
+	if s.NVMe != nil {
+		return "NVMe/TCP"
+	}
+	return "the SAN"
 }
 
 // attachTo sets the field volume_condition, which the generated code no longer has.
@@ -96,7 +112,7 @@ func (n *node) monitor(ctx context.Context) {
 			all[i] = nil
 			if s.Staged && !s.Retired && s.Boot == n.boot {
 				all[i] = s
-				probes.Go(func() { _, problems[i] = s.Ask(ctx, silenceMax, nil) })
+				probes.Go(func() { problems[i] = s.probe(ctx) })
 			}
 		}
 		probes.Wait()
@@ -108,9 +124,9 @@ func (n *node) monitor(ctx context.Context) {
 			}
 			unreachable[s.Dir] = problems[i] != nil
 			if problems[i] != nil && !before[s.Dir] {
-				n.log.Warn("a volume is unreachable over the SAN, and its I/O is blocked", "volume", s.Volume,
+				n.log.Warn("a volume is unreachable over "+s.network()+", and its I/O is blocked", "volume", s.Volume,
 					"address", s.Address, "err", problems[i])
-			} else if problems[i] == nil && before[s.Dir] {
+			} else if problems[i] == nil && before[s.Dir] && s.Works() {
 				n.log.Info("a volume is reachable again", "volume", s.Volume, "address", s.Address)
 			}
 		}

@@ -41,13 +41,6 @@ func mountAt(path string) (*mountinfo.Info, error) {
 	return all[len(all)-1], nil
 }
 
-// isOn reports whether a mount is a file system on a device, or the file of that device.
-func isOn(m *mountinfo.Info, device string) bool {
-	number := blockdev.Number(device)
-	return m != nil && number != 0 && (unix.Mkdev(uint32(m.Major), uint32(m.Minor)) == number ||
-		blockdev.Number(m.Mountpoint) == number)
-}
-
 // hasFailed reports whether a file system has given up after errors: XFS shuts down, and ext4 stops writing.
 func hasFailed(m *mountinfo.Info, readOnly bool) bool {
 	options := strings.Split(m.VFSOptions, ",")

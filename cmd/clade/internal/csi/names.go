@@ -3,6 +3,7 @@
 package csi
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"clade/aoe"
+	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -39,20 +41,25 @@ func madeHere(name string) bool {
 type host struct {
 	name string
 	macs []aoe.MAC
+	nqn  string // instead of macs, for NVMe/TCP
 }
 
 // nodeIDMax is the longest node id that CSI allows.
 const nodeIDMax = 256
 
-// id is the node id. It has the MACs, so that the controller can add the host to the cluster, and hosts need no token.
+// id is the node id. It has the MACs or the NQN, so that the controller can add the host to the
+// cluster, and hosts need no token.
 func (h *host) id() string {
-	macs := "@" + strings.Join(cli.Texts(h.macs, cli.MACText), ",")
-	return h.name[:min(len(h.name), nodeIDMax-len(macs))] + macs
+	suffix := "@" + cmp.Or(h.nqn, strings.Join(cli.Texts(h.macs, cli.MACText), ","))
+	return h.name[:min(len(h.name), nodeIDMax-len(suffix))] + suffix
 }
 
 // parseNodeID is the reverse of id. What has not that form is taken for the name of a host, without MACs.
 func parseNodeID(id string) host {
 	name, list, _ := strings.Cut(id, "@")
+	if hostName.MatchString(name) && pluginNQN.MatchString(list) {
+		return host{name: name, nqn: list}
+	}
 	h := host{name: name}
 	for text := range strings.SplitSeq(list, ",") {
 		mac, err := cli.ParseMAC(text)
@@ -62,6 +69,22 @@ func parseNodeID(id string) host {
 		h.macs = append(h.macs, mac)
 	}
 	return h
+}
+
+// identified reports whether more than the host's name is known.
+func (h *host) identified() bool { return len(h.macs) > 0 || h.nqn != "" }
+
+// tag returns 12 hexadecimal digits that distinguish the host from others with the same name.
+func (h *host) tag() string {
+	if h.nqn != "" {
+		return h.nqn[len(h.nqn)-12:]
+	}
+	return fmt.Sprintf("%x", h.macs[0][:])
+}
+
+// is reports whether a registered host has this host's NQN or one of its MACs.
+func (h *host) is(known report.HostStatus) bool {
+	return (h.nqn != "" && h.nqn == known.NQN) || h.sends(known.MACs...)
 }
 
 // sends reports whether one of some MACs is the host's.

@@ -3,6 +3,7 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -15,10 +16,11 @@ import (
 
 // A node id contains the host's MACs, and orchestrators unpublish with a node's current id. After a
 // network card was replaced, only the name in the id leads to the attachment. But two machines can
-// have the same name, too, and unpublishing one must not fence the other.
+// have the same name, too, and unpublishing one must not fence the other. The same holds for an
+// NQN, which is lost with the state directory, and for a change of the transport.
 
 // distinctName is the host's name in the cluster if another host already has its plain name.
-func (h *host) distinctName() string { return fmt.Sprintf("%.200s-%x", h.name, h.macs[0][:]) }
+func (h *host) distinctName() string { return fmt.Sprintf("%.200s-%s", h.name, h.tag()) }
 
 // formerSelves returns the hosts that are attached to a volume and stand for h with its previous
 // MACs. If the cluster has never seen h's MACs, the name decides. Otherwise a namesake that is
@@ -26,7 +28,7 @@ func (h *host) distinctName() string { return fmt.Sprintf("%.200s-%x", h.name, h
 func (a *api) formerSelves(ctx context.Context, s *report.LocalStatus, v *report.VolumeStatus,
 	h host) ([]string, error) {
 	own := h.namesIn(s)
-	if len(h.macs) == 0 || slices.ContainsFunc(own, func(n string) bool { return slices.Contains(v.Attached, n) }) {
+	if !h.identified() || slices.ContainsFunc(own, func(n string) bool { return slices.Contains(v.Attached, n) }) {
 		return nil, nil
 	}
 	namesake := regexp.MustCompile(fmt.Sprintf(`^(%s|%s-[0-9a-f]{12})$`,
@@ -49,8 +51,15 @@ func (a *api) formerSelves(ctx context.Context, s *report.LocalStatus, v *report
 }
 
 // isUsing reports whether a host has a volume open and keeps sending requests, as the monitor of a
-// running plugin does.
+// running plugin does. An NVMe host only needs a live controller.
 func (a *api) isUsing(ctx context.Context, v *report.VolumeStatus, name string) (alive bool, err error) {
+	if v.NVMeOf(name) != nil {
+		_, alive, err = a.watch(ctx, v.Serial, silenceMax, func(v *report.VolumeStatus) bool {
+			attachment := v.NVMeOf(name)
+			return attachment != nil && len(attachment.Paths) > 0
+		})
+		return alive, cmp.Or(err, ctx.Err())
+	}
 	const silentMax = monitorEvery + silenceMax
 	last := time.Duration(-1)
 	_, decided, err := a.watch(ctx, v.Serial, silentMax+blockdev.AnswerMax, func(v *report.VolumeStatus) bool {

@@ -27,6 +27,7 @@ type node struct {
 	spec.UnimplementedNodeServer
 	log        *slog.Logger
 	host       host
+	logins     logins
 	interfaces []string
 	transport  blockdev.Transport // of new sessions
 	state      string             // directory of the sessions
@@ -37,20 +38,16 @@ type node struct {
 }
 
 func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
-	n := &node{log: log, boot: machine.Text("/proc/sys/kernel/random/boot_id")}
+	n := &node{log: log, logins: o.logins, boot: machine.Text("/proc/sys/kernel/random/boot_id")}
 	n.host.name = cmp.Or(o.name, strings.TrimLeft(notInName.ReplaceAllString(cli.HostName(), ""), "._-"), "host")
 	var err error
-	if n.interfaces, n.host.macs, err = blockdev.FindInterfaces(ctx, o.interfaces); err != nil {
-		if known := (*cli.Error)(nil); errors.As(err, &known) {
-			known.Next += "\nA controller needs no SAN: --mode controller"
-		}
-		return nil, err
+	if o.overNVMe() {
+		n.transport = blockdev.NVMe
+		err = n.logins.loadDriver()
+	} else {
+		err = n.findSAN(ctx, o)
 	}
-	const macsMax = 8 // they have to fit into the node id
-	if len(n.host.macs) > macsMax {
-		return nil, cli.UsageError("--interface: at most %d", macsMax)
-	}
-	if n.transport, err = blockdev.ChooseTransport(o.transport, n.interfaces); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if n.state, err = filepath.Abs(o.state); err == nil {
@@ -58,6 +55,10 @@ func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 	}
 	if err != nil {
 		return nil, cli.Fail(cli.Failed, "Choose another --state-dir.", "%w", err)
+	}
+	if o.overNVMe() {
+		n.host.nqn, err = hostNQN(n.state, n.host.name)
+		return n, err
 	}
 	if o.cgroup != "" && n.transport != blockdev.AoE {
 		if n.cgroup, err = filepath.Abs(o.cgroup); err == nil {
@@ -71,6 +72,21 @@ func newNode(ctx context.Context, o *options, log *slog.Logger) (*node, error) {
 		}
 	}
 	return n, nil
+}
+
+func (n *node) findSAN(ctx context.Context, o *options) (err error) {
+	if n.interfaces, n.host.macs, err = blockdev.FindInterfaces(ctx, o.interfaces); err != nil {
+		if known := (*cli.Error)(nil); errors.As(err, &known) {
+			known.Next += "\nA controller needs no SAN: --mode controller. Nor does NVMe/TCP: --transport nvme"
+		}
+		return err
+	}
+	const macsMax = 8 // they have to fit into the node id
+	if len(n.host.macs) > macsMax {
+		return cli.UsageError("--interface: at most %d", macsMax)
+	}
+	n.transport, err = blockdev.ChooseTransport(o.transport, n.interfaces)
+	return err
 }
 
 // NodeGetInfo implements spec.NodeServer.
@@ -106,7 +122,7 @@ func (n *node) at(volume, path string) (*session, error) {
 	for _, s := range all {
 		_, published := s.Targets[path]
 		// The kubelet names a block volume by a bind mount of its own.
-		bound := s.Block && blockdev.Number(path) != 0 && s.isDevice(path)
+		bound := s.Block && s.isDevice(blockdev.Number(path))
 		staged := s.Staged && s.Staging == path
 		atPath := published || bound || staged
 		if s.Boot != n.boot || !atPath {
@@ -125,13 +141,6 @@ func (n *node) at(volume, path string) (*session, error) {
 		}
 	}
 	return nil, missing
-}
-
-// isDevice reports whether a device file is that of the session, or of its read-only view.
-func (s *session) isDevice(path string) bool {
-	number := blockdev.Number(path)
-	device := s.Path()
-	return number == blockdev.Number(device) || number == blockdev.Number(blockdev.ReadOnlyView(device))
 }
 
 // NodeGetVolumeStats implements spec.NodeServer. It takes no lock, so that a call that waits for
@@ -159,6 +168,22 @@ func (n *node) NodeGetVolumeStats(ctx context.Context, req *spec.NodeGetVolumeSt
 	return stats, nil
 }
 
+// growDevice returns the device's new size.
+func (n *node) growDevice(ctx context.Context, s *session, wanted int64) (int64, error) {
+	if s.NVMe != nil {
+		return s.NVMe.grow(ctx, wanted)
+	}
+	size, err := n.ask(ctx, s, nil)
+	if err != nil {
+		return 0, err
+	}
+	if wanted > size {
+		return 0, status.Errorf(codes.OutOfRange, "%s has %d bytes, not %d: ControllerExpandVolume comes first",
+			s.Address, size, wanted)
+	}
+	return size, s.Resize(ctx, size)
+}
+
 // NodeExpandVolume grows the device first, and then the file system if there is one.
 func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeRequest) (*spec.NodeExpandVolumeResponse, error) {
 	unlock, err := n.volumes.lock(ctx, req.GetVolumeId())
@@ -170,14 +195,8 @@ func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeR
 	if err != nil {
 		return nil, err
 	}
-	size, err := n.ask(ctx, s, nil)
+	size, err := n.growDevice(ctx, s, req.GetCapacityRange().GetRequiredBytes())
 	if err != nil {
-		return nil, err
-	}
-	if wanted := req.GetCapacityRange().GetRequiredBytes(); wanted > size {
-		return nil, status.Errorf(codes.OutOfRange, "%s has %d bytes, not %d: ControllerExpandVolume comes first", s.Address, size, wanted)
-	}
-	if err := s.Resize(ctx, size); err != nil {
 		return nil, err
 	}
 	if !s.Block {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/fabrics"
 )
 
 // NodePublishVolume makes a staged volume appear at a target path. If the staged mount has died, it is made anew first: an orchestrator that
@@ -59,7 +60,11 @@ func (n *node) NodePublishVolume(ctx context.Context, req *spec.NodePublishVolum
 	if all[i].Kind != u.kind() {
 		return nil, status.Errorf(codes.FailedPrecondition, "volume %q is staged as %s, not as %s", volume, all[i].Kind, u.kind())
 	}
-	s, err := n.stage(ctx, all, n.newSession(volume, all[i].Address, staging), &u)
+	next, err := n.locate(ctx, volume, all[i].Address.String(), req.GetPublishContext()[listenersKey], staging)
+	if err != nil {
+		return nil, err
+	}
+	s, err := n.stage(ctx, all, next, &u)
 	if err != nil {
 		return nil, err
 	}
@@ -198,11 +203,12 @@ func (n *node) unmountStray(volume, path string) error {
 	return unmount(m, false)
 }
 
-// mayBeOf judges a mount by its device. Only a loop device says which volume it has.
+// mayBeOf judges a mount by its device. Only loop and NVMe devices say which volume they have.
 func mayBeOf(m *mountinfo.Info, volume string) bool {
 	device := m.Source
 	if blockdev.Number(m.Mountpoint) != 0 {
 		device = "/dev" + m.Root
 	}
-	return blockdev.MayBelongTo(device, sessionPrefix(volume))
+	isVolume := func(s *fabrics.Subsystem) bool { return s.Device == device && s.Serial == volume }
+	return blockdev.MayBelongTo(device, sessionPrefix(volume)) || slices.ContainsFunc(fabrics.List(), isVolume)
 }

@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/poll"
 	"clade/cmd/clade/internal/blockdev"
+	"clade/cmd/clade/internal/fabrics"
 )
 
 // retire ends a session for good, and may be repeated. It writes nothing out: see quiesce.
@@ -43,15 +44,15 @@ func (s *session) stopIfUsed(ctx context.Context) error {
 		}
 	}
 	mounted := s.owns(m)
-	if mounted || len(s.Targets) > 0 {
-		if err := s.StopServer(ctx); err != nil {
-			return err
-		}
+	if s.NVMe != nil { // even if it is unused: a retired session has no subsystem
+		err = fabrics.Disconnect(ctx, s.NVMe.NQN)
+	} else if mounted || len(s.Targets) > 0 {
+		err = s.StopServer(ctx)
 	}
-	if mounted {
-		return unmount(m, true)
+	if err != nil || !mounted {
+		return err
 	}
-	return nil
+	return unmount(m, true)
 }
 
 // release gives back what a retired session no longer needs: its device, its place among the volume's users, and at last its notes.
@@ -60,11 +61,17 @@ func (n *node) release(ctx context.Context, s *session) error {
 	if err != nil {
 		return err
 	}
-	followed := slices.ContainsFunc(others, func(o *session) bool { return o.Address == s.Address && !o.Retired && o.Boot == n.boot })
+	followed := slices.ContainsFunc(others, func(o *session) bool {
+		return o.Address == s.Address && !o.Retired && o.Boot == n.boot && o.NVMe == nil
+	})
 	if s.Boot != n.boot {
 		clear(s.Targets)
 	} else if err := s.forgetUnmounted(); err != nil {
 		return err
+	} else if len(s.Targets) == 0 && s.NVMe != nil {
+		if err := s.NVMe.release(s.Block); err != nil {
+			return err
+		}
 	} else if len(s.Targets) == 0 && (s.Transport != blockdev.AoE || !followed) {
 		if err := s.Disconnect(ctx); err != nil {
 			return err
@@ -72,7 +79,7 @@ func (n *node) release(ctx context.Context, s *session) error {
 	}
 	driver := s.Transport == blockdev.AoE
 	repeats := driver && s.Boot == n.boot && blockdev.AoEIsBusy(s.Address)
-	s.Closed = s.Closed || followed
+	s.Closed = s.Closed || followed || s.NVMe != nil
 	if !s.Closed && !repeats {
 		s.Closed = s.EndUse(ctx, driver && s.Boot != n.boot)
 	}
@@ -132,7 +139,7 @@ func (n *node) hasEnded(s *session) bool {
 	if s.Closed {
 		return false
 	}
-	return s.Retired || (s.Transport != blockdev.AoE && !s.ServerRuns())
+	return s.Retired || (s.Transport != blockdev.AoE && s.NVMe == nil && !s.ServerRuns())
 }
 
 func (n *node) sweepOne(ctx context.Context, dir string) error {
@@ -140,7 +147,9 @@ func (n *node) sweepOne(ctx context.Context, dir string) error {
 	if err != nil || !n.hasEnded(s) { // a call was quicker
 		return nil
 	}
-	s.Interfaces = n.interfaces
+	if n.transport != blockdev.NVMe {
+		s.Interfaces = n.interfaces
+	}
 	if s.Boot != n.boot {
 		s.Staged = false
 	}

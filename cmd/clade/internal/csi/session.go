@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -23,6 +22,8 @@ type session struct {
 	blockdev.Device
 	removed bool
 
+	NVMe *nvmeDevice `json:"nvme,omitempty"` // nil with the other transports
+
 	MACs []aoe.MAC `json:"macs"`
 	Boot string    `json:"boot"` // the kernel's boot id: devices and mounts of another boot are gone
 
@@ -36,12 +37,51 @@ type session struct {
 	Closed  bool `json:"closed"` // the cluster has heard that this host has closed the volume
 }
 
+// Path returns the block device, or "" if there is none.
+func (s *session) Path() string {
+	if s.NVMe == nil {
+		return s.Device.Path()
+	}
+	if s.Retired || s.NVMe.subsystem() == nil { // a later session may have the same subsystem
+		return ""
+	}
+	return s.NVMe.Name
+}
+
+// Works reports whether the device can carry I/O, as far as this host knows without asking a node.
+func (s *session) Works() bool {
+	if s.NVMe == nil {
+		return s.Device.Works()
+	}
+	return s.Path() != ""
+}
+
+// isDevice reports whether a device number is that of the session, or of its read-only view.
+func (s *session) isDevice(number uint64) bool {
+	if number == 0 {
+		return false
+	}
+	device := s.Path()
+	if device == "" && s.NVMe != nil {
+		return number == s.NVMe.Number || (s.Block && number == blockdev.Number(s.NVMe.orphanedView()))
+	}
+	return number == blockdev.Number(device) || (s.Block && number == blockdev.Number(blockdev.ReadOnlyView(device)))
+}
+
+// subsystemNQN is empty unless the session uses NVMe. A fence changes it.
+func (s *session) subsystemNQN() string {
+	if s.NVMe == nil {
+		return ""
+	}
+	return s.NVMe.NQN
+}
+
 // sessionPrefix is how the directories of a volume's sessions begin. A serial number may hold any character.
 func sessionPrefix(volume string) string { return hex.EncodeToString([]byte(volume)) + "." }
 
 // ownPrefix is how the paths of this host's sessions of a volume begin.
 func (n *node) ownPrefix(volume string) string {
-	return filepath.Join(n.state, fmt.Sprintf("%s%x.", sessionPrefix(volume), n.host.macs[0][:]))
+	return filepath.Join(n.state, sessionPrefix(volume)+n.host.tag()+".")
 }
 
 // create makes the directory of a new session.
@@ -104,6 +144,8 @@ func (n *node) sessions(volume string) ([]*session, error) {
 			return nil, err
 		case err == nil && n.host.sends(s.MACs...):
 			s.Interfaces = n.interfaces // they may have been renamed since
+			out = append(out, s)
+		case err == nil && (s.NVMe != nil || n.transport == blockdev.NVMe): // also after a change of the transport
 			out = append(out, s)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -50,16 +51,35 @@ func (n *node) NodeStageVolume(ctx context.Context, req *spec.NodeStageVolumeReq
 		return nil, err
 	}
 	defer unlock()
-	at, err := cli.ParseAddress(req.GetPublishContext()[addressKey])
+	published := req.GetPublishContext()
+	next, err := n.locate(ctx, volume, published[addressKey], published[listenersKey], staging)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := n.stage(ctx, all, next, &u); err != nil {
+		return nil, err
+	}
+	return &spec.NodeStageVolumeResponse{}, nil
+}
+
+// locate finds a volume, and returns a session for it that is not connected yet.
+func (n *node) locate(ctx context.Context, volume, address, listeners, staging string) (*session, error) {
+	if n.transport == blockdev.NVMe {
+		return n.discover(ctx, volume, listeners, staging)
+	}
+	if listeners != "" {
+		return nil, status.Errorf(codes.FailedPrecondition, "volume %q is published over NVMe/TCP, but this host "+
+			"now uses %s. Stop the workload until the volume is detached, then start it again", volume, n.transport)
+	}
+	at, err := cli.ParseAddress(address)
 	if err != nil {
 		if at, err = blockdev.Locate(ctx, n.interfaces, volume); err != nil {
 			return nil, err
 		}
 	}
-	if _, err := n.stage(ctx, all, n.newSession(volume, at, staging), &u); err != nil {
-		return nil, err
-	}
-	return &spec.NodeStageVolumeResponse{}, nil
+	s := n.newSession(volume, at, staging)
+	_, err = n.ask(ctx, s, nil)
+	return s, err
 }
 
 // lockSessions locks a volume and returns its sessions. After an error, the volume is not locked.
@@ -84,14 +104,11 @@ func (n *node) current(all []*session) *session {
 
 // stage returns a session that works, with its file system mounted. all are the volume's sessions; next has what a new one needs.
 func (n *node) stage(ctx context.Context, all []*session, next *session, u *use) (*session, error) {
-	if _, err := n.ask(ctx, next, nil); err != nil {
-		return nil, err
-	}
 	// What was begun is finished, or taken back, also if the caller stops waiting: its next call then finds the volume ready.
 	ctx = context.WithoutCancel(ctx)
 	s := n.current(all)
 	if s != nil {
-		keep, err := n.reusable(ctx, s, next.Staging, u)
+		keep, err := n.reusable(ctx, s, next, u)
 		if err == nil && !keep {
 			s, err = nil, n.retire(ctx, s)
 		}
@@ -123,8 +140,8 @@ func (n *node) stage(ctx context.Context, all []*session, next *session, u *use)
 }
 
 // reusable reports whether a session can serve a request. That something is mounted does not say so: the mount may be dead.
-func (n *node) reusable(ctx context.Context, s *session, staging string, u *use) (bool, error) {
-	if !s.Staged || !s.Works() {
+func (n *node) reusable(ctx context.Context, s, next *session, u *use) (bool, error) {
+	if !s.Staged || !s.Works() || s.subsystemNQN() != next.subsystemNQN() {
 		return false, nil
 	}
 	if err := tryRead(ctx, s.Path()); err != nil {
@@ -135,7 +152,7 @@ func (n *node) reusable(ctx context.Context, s *session, staging string, u *use)
 		return false, err
 	}
 	switch {
-	case s.Staging != staging:
+	case s.Staging != next.Staging:
 		return false, status.Errorf(codes.FailedPrecondition, "volume %q is staged at %s already", s.Volume, s.Staging)
 	case s.Kind != u.kind():
 		return false, status.Errorf(codes.AlreadyExists, "volume %q is staged as %s, not as %s", s.Volume, s.Kind, u.kind())
@@ -173,16 +190,24 @@ func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) er
 	if err != nil {
 		return err
 	}
-	size, err := n.ask(ctx, s, blockdev.Open)
-	if err == nil && s.Transport == blockdev.AoE {
-		err = s.ConnectAoE(ctx, size)
-	} else if err == nil {
-		err = s.StartServer(ctx, "csi", "server", s.Dir, n.cgroup)
-	}
-	if err != nil {
+	if err := n.connect(ctx, s); err != nil {
 		return n.giveUp(ctx, s, err)
 	}
 	return nil
+}
+
+func (n *node) connect(ctx context.Context, s *session) error {
+	if s.NVMe != nil {
+		return n.connectNVMe(ctx, s)
+	}
+	size, err := n.ask(ctx, s, blockdev.Open)
+	if err != nil {
+		return err
+	}
+	if s.Transport == blockdev.AoE {
+		return s.ConnectAoE(ctx, size)
+	}
+	return s.StartServer(ctx, "csi", "server", s.Dir, n.cgroup)
 }
 
 // giveUp takes back a staging that has failed, since no NodeUnstageVolume need follow. It returns why.
@@ -214,10 +239,13 @@ func (n *node) prepare(ctx context.Context, s *session, u *use) error {
 	return nil
 }
 
-// owns reports whether a mount is of the session's device.
+// owns reports whether a mount is a file system on the session's device, or its device file.
 func (s *session) owns(m *mountinfo.Info) bool {
-	device := s.Path()
-	return isOn(m, device) || (m != nil && s.Block && isOn(m, blockdev.ReadOnlyView(device)))
+	if m == nil {
+		return false
+	}
+	return s.isDevice(unix.Mkdev(uint32(m.Major), uint32(m.Minor))) ||
+		(s.Block && s.isDevice(blockdev.Number(m.Mountpoint)))
 }
 
 // NodeUnstageVolume unmounts a volume and gives its device back.

@@ -8,16 +8,22 @@ imagePullSecrets: []
 api: []
 # The hosts' SAN interface: a name or an IP prefix on it. For several paths, give a list: [eth1, eth2].
 # Set both api and interface. If both are empty, create the ConfigMap "clade" with these two keys yourself.
+# The transport nvme needs no interface.
 interface: ""
 # An existing Secret whose key "token" holds a token with the role admin.
 tokenSecret: clade
 
 # A second Clade cluster needs a second release, with its own namespace, driverName, stateDir and class names.
 driverName: csi.clade
-transport: auto # aoe, nbd or nbdfuse
+transport: auto # aoe, nbd, nbdfuse or nvme; drain each host when you change to or from nvme
 stateDir: /var/lib/clade-csi
 kubeletDir: /var/lib/kubelet
 createNamespace: false
+
+# The transport nvme needs one or both of these. A change applies to a host once it has been drained.
+nvme:
+  secret: "" # an existing Secret whose key "secret" holds at least 32 random bytes; hosts' keys are derived from it
+  from: "" # the hosts' IP prefix, such as 10.0.2.0/24; set only this if their kernels lack NVMe authentication
 
 # Each class also accepts default, reclaimPolicy and volumeBindingMode.
 # The parameters layout, unit, domain and thin mean the same as the flags of 'clade volume create'.

@@ -10,6 +10,11 @@ livenessProbe:
   timeoutSeconds: 15
 {{- end }}
 
+{{/* Empty unless the transport is NVMe/TCP. */}}
+{{- define "clade.nvme" -}}
+{{- if eq (lower .Values.transport) "nvme" }}true{{ end }}
+{{- end }}
+
 {{/* Where a pod runs. The argument is a list: the values, and those of the pod. */}}
 {{- define "clade.scheduling" -}}
 {{- $pod := index . 1 -}}

@@ -28,7 +28,17 @@ spec:
       containers:
         - name: clade
           {{- include "clade.container" . | nindent 10 }}
-          args: [csi, --mode=controller, --endpoint=unix:///csi/csi.sock, --driver-name={{ .Values.driverName }}]
+          args:
+            - csi
+            - --mode=controller
+            - --endpoint=unix:///csi/csi.sock
+            - --driver-name={{ .Values.driverName }}
+            {{- if (.Values.nvme).secret }}
+            - --nvme-secret-file=/etc/clade-nvme/secret
+            {{- end }}
+            {{- with (.Values.nvme).from }}
+            - --nvme-from={{ . }}
+            {{- end }}
           env:
             - name: CLADE_API
               valueFrom:
@@ -38,6 +48,9 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: token, mountPath: /etc/clade, readOnly: true}
+            {{- if (.Values.nvme).secret }}
+            - {name: nvme, mountPath: /etc/clade-nvme, readOnly: true}
+            {{- end }}
         - name: provisioner
           image: {{ .Values.sidecars.provisioner }}
           args: [--csi-address=/csi/csi.sock, --leader-election, --timeout=5m, --extra-create-metadata]
@@ -69,6 +82,10 @@ spec:
             - {name: tls, mountPath: /tls, readOnly: true}
         {{- end }}
       volumes:
+        {{- with (.Values.nvme).secret }}
+        - name: nvme
+          secret: {secretName: {{ quote . }} }
+        {{- end }}
         {{- if (.Values.snapshotMetadata).enabled }}
         - name: tls
           secret: {secretName: {{ .Values.snapshotMetadata.tlsSecret }} }

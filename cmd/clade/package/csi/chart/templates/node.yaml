@@ -14,7 +14,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       priorityClassName: system-node-critical
-      hostNetwork: true # the SAN
+      hostNetwork: true # the SAN, or the NVMe/TCP connections
       hostPID: true # with --cgroup, this lets NBD servers outlive the pod
       {{- include "clade.scheduling" (list .Values .Values.node) | nindent 6 }}
       containers:
@@ -27,15 +27,22 @@ spec:
             - --driver-name={{ .Values.driverName }}
             - --transport={{ .Values.transport }}
             - --node-id=$(NODE_NAME)
+            {{- if (.Values.nvme).secret }}
+            - --nvme-secret-file=/etc/clade-nvme/secret
+            {{- end }}
+            {{- if not (include "clade.nvme" .) }}
             - --interface=$(SAN)
             - --cgroup=/host/cgroup/clade-csi
+            {{- end }}
           env:
             - name: NODE_NAME
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
+            {{- if not (include "clade.nvme" .) }}
             - name: SAN
               valueFrom:
                 configMapKeyRef: {name: clade, key: interface}
+            {{- end }}
           securityContext: {privileged: true}
           volumeMounts:
             - {name: socket, mountPath: /csi}
@@ -44,6 +51,12 @@ spec:
             - {name: dev, mountPath: /dev}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: modules, mountPath: /lib/modules, readOnly: true}
+            {{- if (.Values.nvme).secret }}
+            - {name: nvme, mountPath: /etc/clade-nvme, readOnly: true}
+            {{- end }}
+            {{- if include "clade.nvme" . }}
+            - {name: sys, mountPath: /sys} # some runtimes mount it read-only in the host's network
+            {{- end }}
         - name: registrar
           image: {{ .Values.sidecars.registrar }}
           args: [--csi-address=/csi/csi.sock, --kubelet-registration-path={{ .Values.kubeletDir }}/plugins/{{ .Values.driverName }}/csi.sock]
@@ -52,6 +65,14 @@ spec:
             - {name: socket, mountPath: /csi}
             - {name: registry, mountPath: /registration}
       volumes:
+        {{- with (.Values.nvme).secret }}
+        - name: nvme
+          secret: {secretName: {{ quote . }}, defaultMode: 256} # 0400
+        {{- end }}
+        {{- if include "clade.nvme" . }}
+        - name: sys
+          hostPath: {path: /sys, type: Directory}
+        {{- end }}
         - name: socket
           hostPath: {path: {{ .Values.kubeletDir }}/plugins/{{ .Values.driverName }}, type: DirectoryOrCreate}
         - name: registry
