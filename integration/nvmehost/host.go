@@ -1,6 +1,6 @@
-// Package nvmehost is a multipath NVMe/TCP initiator for tests and benchmarks of Clade's target. It
-// needs neither root nor a driver, and fails over as Linux does. It shares the target's codecs and
-// their mistakes, so only the kernels of package guest can judge conformance.
+// Package nvmehost is a multipath NVMe/TCP initiator for tests, 'clade bench' and 'clade
+// initiator'. It needs neither root nor a driver, and fails over as Linux does. It shares the
+// target's codecs and their mistakes, so only the kernels of package guest can judge conformance.
 package nvmehost
 
 import (
@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"clade/cluster/core/nvme"
@@ -43,6 +44,7 @@ type Host struct {
 	paths   []*path
 	stop    context.CancelFunc
 	workers sync.WaitGroup
+	retries atomic.Uint64
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced by each update
@@ -79,6 +81,9 @@ func (h *Host) Bytes() uint64 {
 	defer h.mu.Unlock()
 	return h.bytes
 }
+
+// Retries returns how many commands were sent again.
+func (h *Host) Retries() uint64 { return h.retries.Load() }
 
 func (h *Host) update(change func()) {
 	h.mu.Lock()

@@ -3,6 +3,8 @@ package nvmehost
 import (
 	"context"
 	"errors"
+	"slices"
+	"time"
 
 	"clade/cluster/core/nvme"
 )
@@ -12,57 +14,59 @@ var ErrUnaligned = errors.New("nvmehost: offset and length must be multiples of 
 
 // Read fills b from the volume.
 func (h *Host) Read(ctx context.Context, offset uint64, b []byte) error {
-	return split(offset, uint64(len(b)), nvme.DataBytesMax, func(r nvme.Range, done uint64) error {
-		data, err := h.execute(ctx, nvme.NewIO(nvme.OpRead, r), nil)
-		copy(b[done:], data)
-		return err
+	return h.split(ctx, offset, uint64(len(b)), nvme.DataBytesMax, func(r nvme.Range, done uint64) *call {
+		return &call{cmd: nvme.NewIO(nvme.OpRead, r), into: b[done:][:r.Count*nvme.BlockBytes]}
 	})
 }
 
 // Write returns when b is durable. After an error, the write may still take effect.
 func (h *Host) Write(ctx context.Context, offset uint64, b []byte) error {
-	return split(offset, uint64(len(b)), nvme.DataBytesMax, func(r nvme.Range, done uint64) error {
-		_, err := h.execute(ctx, nvme.NewIO(nvme.OpWrite, r), b[done:][:r.Count*nvme.BlockBytes])
-		return err
+	return h.split(ctx, offset, uint64(len(b)), nvme.DataBytesMax, func(r nvme.Range, done uint64) *call {
+		return &call{cmd: nvme.NewIO(nvme.OpWrite, r), data: b[done:][:r.Count*nvme.BlockBytes]}
 	})
 }
 
 // Discard zeroes a range of a thin volume, and frees its space.
 func (h *Host) Discard(ctx context.Context, offset, length uint64) error {
-	return split(offset, length, nvme.DiscardBlocksMax*nvme.BlockBytes, func(r nvme.Range, _ uint64) error {
+	return h.split(ctx, offset, length, nvme.DiscardBlocksMax*nvme.BlockBytes, func(r nvme.Range, _ uint64) *call {
 		cmd, data := nvme.NewDiscard(r)
-		_, err := h.execute(ctx, cmd, data)
-		return err
+		return &call{cmd: cmd, data: data}
 	})
 }
 
-func split(offset, length, partBytes uint64, do func(r nvme.Range, done uint64) error) error {
+// split executes a request as concurrent commands.
+func (h *Host) split(ctx context.Context, offset, length, partBytes uint64,
+	part func(r nvme.Range, done uint64) *call) error {
 	if (offset|length)%nvme.BlockBytes != 0 {
 		return ErrUnaligned
 	}
+	var calls []*call
 	for done := uint64(0); done < length; done += partBytes {
 		count := min(partBytes, length-done) / nvme.BlockBytes
-		if err := do(nvme.Range{First: (offset + done) / nvme.BlockBytes, Count: uint32(count)}, done); err != nil {
-			return err
-		}
+		calls = append(calls, part(nvme.Range{First: (offset + done) / nvme.BlockBytes, Count: uint32(count)}, done))
 	}
-	return nil
+	return h.execute(ctx, calls)
 }
 
-// execute retries a command without a pause, until it succeeds or fails permanently.
-func (h *Host) execute(ctx context.Context, cmd nvme.Command, data []byte) ([]byte, error) {
-	for {
+// execute retries commands without a pause, until all succeed or one fails permanently.
+func (h *Host) execute(ctx context.Context, calls []*call) error {
+	for len(calls) > 0 {
 		p, c, err := h.awaitPath(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		read, err := c.io.within(ctx, h.opt.Timeout, cmd, data)
-		if err == nil || final(err) {
-			return read, err
+		c.io.run(ctx, time.After(h.opt.Timeout), calls...)
+		calls = slices.DeleteFunc(calls, func(x *call) bool { return x.err == nil })
+		for _, x := range calls {
+			if final(x.err) {
+				return x.err
+			}
+			h.retries.Add(1)
 		}
-		if !errors.Is(err, nvme.InternalPathError) {
+		if slices.ContainsFunc(calls, func(x *call) bool { return !errors.Is(x.err, nvme.InternalPathError) }) {
 			h.update(func() { p.state = nvme.Inaccessible })
 			signal(p.anaDue)
 		}
 	}
+	return nil
 }

@@ -60,9 +60,9 @@ func (p *path) watchEvents(ctx context.Context, c *controller) error {
 		switch a, err := c.admin.exchange(ctx, nvme.NewCommand(nvme.OpAsyncEvent), nil); {
 		case err != nil:
 			return err
-		case a.Result == nvme.NoticeANA:
+		case a.completion.Result == nvme.NoticeANA:
 			signal(p.anaDue)
-		case a.Result == nvme.NoticeNamespace:
+		case a.completion.Result == nvme.NoticeNamespace:
 			signal(p.sizeDue)
 		}
 	}

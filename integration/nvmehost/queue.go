@@ -2,35 +2,52 @@ package nvmehost
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"io"
 	"net"
+	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"clade/cluster/core/nvme"
 )
 
 var (
-	errProtocol = errors.New("nvmehost: unexpected PDU")
-	errTimeout  = errors.New("nvmehost: a command has timed out")
+	errProtocol   = errors.New("nvmehost: unexpected PDU")
+	errUnanswered = errors.New("nvmehost: the controller was abandoned")
+	errTimeout    = errors.New("nvmehost: a command has timed out")
 )
 
-type answer struct {
-	nvme.Completion
+// receiveBytes holds several small answers, while most of a large one bypasses the buffer.
+const receiveBytes = 32 << 10
 
-	data []byte
+var dataHeaderBytes = len(nvme.DataHeader(0, 0))
+
+// call is a command with its buffers, which belong to the queue while the command runs.
+type call struct {
+	cmd        nvme.Command
+	data, into []byte // to and from the target
+
+	completion nvme.Completion
+	err        error
+	filled     bool
+	done       chan struct{} // shared by the calls of a request
 }
+
+type capsule struct{ header, data []byte }
 
 // queue is one connection of a controller.
 type queue struct {
 	controller *controller
 	socket     net.Conn
 	ids        chan uint16 // that no command uses
-
-	mu      sync.Mutex
-	waiting map[uint16]chan answer
+	waiting    []atomic.Pointer[call]
+	outgoing   chan capsule
+	workers    sync.WaitGroup
 }
 
 // ReadPDU reads one PDU. If the target terminates the connection, its reason is the error.
@@ -61,7 +78,8 @@ func ReadPDU(r io.Reader) (nvme.PDU, error) {
 // login initializes the connection, and returns the controller's id.
 func (q *queue) login(ctx context.Context, x nvme.Connect) (uint16, error) {
 	c := q.controller
-	q.waiting = map[uint16]chan answer{}
+	q.waiting = make([]atomic.Pointer[call], x.Depth)
+	q.outgoing = make(chan capsule, x.Depth)
 	q.ids = make(chan uint16, x.Depth)
 	for id := range x.Depth - 1 { // a full queue has one free entry
 		q.ids <- uint16(id)
@@ -72,69 +90,136 @@ func (q *queue) login(ctx context.Context, x nvme.Connect) (uint16, error) {
 	if p, err := ReadPDU(q.socket); err != nil || p.Type != nvme.PDUInitResponse {
 		return 0, errors.Join(errProtocol, err)
 	}
-	c.workers.Go(func() { c.abandon(q.receive()) })
+	q.workers.Go(func() { c.abandon(q.receive()) })
+	q.workers.Go(func() { c.abandon(q.send()) })
 	return nvme.Login(func(cmd nvme.Command, data []byte) (uint64, []byte, error) {
 		a, err := q.exchange(ctx, cmd, data)
-		return a.Result, a.data, err
+		return a.completion.Result, a.into, err
 	}, x, c.opt.Key)
 }
 
+// send writes all capsules that are ready with one system call.
+func (q *queue) send() (err error) {
+	var batch net.Buffers
+	for err == nil {
+		select {
+		case first := <-q.outgoing:
+			batch = append(batch[:0], first.header, first.data)
+		case <-q.controller.abandoned:
+			return q.controller.cause
+		}
+		runtime.Gosched() // lets requests that were completed together submit their successors
+		for len(q.outgoing) > 0 {
+			next := <-q.outgoing
+			batch = append(batch, next.header, next.data)
+		}
+		consumed := batch
+		_, err = consumed.WriteTo(q.socket)
+	}
+	return err
+}
+
 func (q *queue) receive() error {
-	in := bufio.NewReader(q.socket)
-	data := map[uint16][]byte{}
+	in := bufio.NewReaderSize(q.socket, receiveBytes)
 	for {
-		p, err := ReadPDU(in)
+		header, err := in.Peek(dataHeaderBytes) // no PDU is shorter
+		switch {
+		case err != nil:
+		case nvme.PDUType(header[0]) == nvme.PDUData:
+			err = q.receiveData(in, header)
+		default:
+			err = q.receiveCompletion(in)
+		}
 		if err != nil {
 			return err
 		}
-		id := p.Completion.ID
-		if p.Type == nvme.PDUData {
-			data[id] = p.Data
-			continue
-		}
-		q.mu.Lock()
-		waiter := q.waiting[id]
-		delete(q.waiting, id)
-		q.mu.Unlock()
-		if p.Type != nvme.PDUResponse || waiter == nil {
-			return errProtocol
-		}
-		waiter <- answer{p.Completion, data[id]}
-		delete(data, id)
-		q.ids <- id
 	}
 }
 
-// exchange runs a command. Like Linux, it gives up on one only by abandoning the whole controller.
-func (q *queue) exchange(ctx context.Context, cmd nvme.Command, data []byte) (answer, error) {
+func (q *queue) running(id uint16) *call {
+	if int(id) >= len(q.waiting) {
+		return nil
+	}
+	return q.waiting[id].Load()
+}
+
+func (q *queue) receiveData(in *bufio.Reader, header []byte) error {
+	id := binary.LittleEndian.Uint16(header[nvme.HeaderBytes:])
+	x := q.running(id)
+	if x == nil || !bytes.Equal(header, nvme.DataHeader(id, len(x.into))) {
+		return errProtocol
+	}
+	_, _ = in.Discard(len(header)) // it is in the buffer
+	_, err := io.ReadFull(in, x.into)
+	x.filled = true
+	return err
+}
+
+func (q *queue) receiveCompletion(in io.Reader) error {
+	p, err := ReadPDU(in)
+	if err != nil {
+		return err
+	}
+	x := q.running(p.Completion.ID)
+	switch {
+	case p.Type != nvme.PDUResponse || x == nil:
+		return errProtocol
+	case p.Completion.Status != nvme.Success:
+		x.err = p.Completion.Status
+	case len(x.into) > 0 && !x.filled:
+		return errProtocol
+	default:
+		x.err = nil
+	}
+	x.completion = p.Completion
+	q.waiting[p.Completion.ID].Store(nil)
+	q.ids <- p.Completion.ID
+	x.done <- struct{}{}
+	return nil
+}
+
+// run runs calls concurrently, and sets their errors. Like Linux, it gives up on one only by
+// abandoning the whole controller. timeout may be nil.
+func (q *queue) run(ctx context.Context, timeout <-chan time.Time, calls ...*call) {
 	c := q.controller
-	defer c.abandonWith(ctx)()
-	var id uint16
-	select {
-	case id = <-q.ids:
-	case <-c.abandoned:
-		return answer{}, c.cause
+	done := make(chan struct{}, len(calls))
+	for _, x := range calls {
+		*x = call{cmd: x.cmd, data: x.data, into: x.into, done: done, err: errUnanswered}
 	}
-	waiter := make(chan answer, 1)
-	q.mu.Lock()
-	q.waiting[id] = waiter
-	q.mu.Unlock()
-	if _, err := q.socket.Write(cmd.PDU(id, data)); err != nil {
-		c.abandon(err)
-	}
-	select {
-	case a := <-waiter:
-		if a.Status != nvme.Success {
-			return a, a.Status
+	ids := q.ids
+	for sent, completed := 0, 0; completed < len(calls); {
+		select {
+		case id := <-ids:
+			x := calls[sent]
+			q.waiting[id].Store(x)
+			q.outgoing <- capsule{x.cmd.Header(id, len(x.data)), x.data}
+			if sent++; sent == len(calls) {
+				ids = nil
+			}
+		case <-done:
+			completed++
+		case <-timeout:
+			c.abandon(errTimeout)
+		case <-ctx.Done():
+			c.abandon(context.Cause(ctx))
+		case <-c.abandoned:
+			q.workers.Wait() // they use the buffers
+			return
 		}
-		if data == nil && len(a.data) != cmd.DataBytes() {
-			c.abandon(errProtocol)
-			return a, errProtocol
-		}
-		return a, nil
-	case <-c.abandoned:
-		return answer{}, c.cause
 	}
+}
+
+// exchange runs one command.
+func (q *queue) exchange(ctx context.Context, cmd nvme.Command, data []byte) (*call, error) {
+	x := &call{cmd: cmd, data: data}
+	if data == nil {
+		x.into = make([]byte, cmd.DataBytes())
+	}
+	q.run(ctx, nil, x)
+	if errors.Is(x.err, errUnanswered) {
+		return x, q.controller.cause
+	}
+	return x, x.err
 }
 
 // within runs a command with a timeout, and returns the target's data.
@@ -142,5 +227,5 @@ func (q *queue) within(ctx context.Context, timeout time.Duration, cmd nvme.Comm
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
 	defer cancel()
 	a, err := q.exchange(ctx, cmd, data)
-	return a.data, err
+	return a.into, err
 }

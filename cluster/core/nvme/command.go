@@ -93,16 +93,19 @@ func (c *Command) Check(data []byte) Status {
 }
 
 // PDU returns the command's capsule, with a copy of the data.
-func (c Command) PDU(id uint16, data []byte) []byte {
-	b := newPDU(PDUCommand, CommandHeaderBytes, len(data))
+func (c Command) PDU(id uint16, data []byte) []byte { return append(c.Header(id, len(data)), data...) }
+
+// Header returns the part of the capsule that precedes the data.
+func (c Command) Header(id uint16, dataBytes int) []byte {
+	b := newPDU(PDUCommand, CommandHeaderBytes, dataBytes)
 	le.PutUint16(c[2:], id)
-	if len(data) > 0 {
+	if dataBytes > 0 {
 		b[3] = byte(CommandHeaderBytes)
 		c[39] = sglInCapsule
-		c.setDataBytes(len(data))
+		c.setDataBytes(dataBytes)
 	}
 	copy(b[HeaderBytes:], c[:])
-	return append(b, data...)
+	return b
 }
 
 // Range is a run of blocks.
