@@ -141,7 +141,10 @@ func (r *Result) WriteText(w io.Writer) {
 	l := &r.Latency
 	fmt.Fprintf(w, "  latency      p50 %s, p90 %s, p99 %s, p99.9 %s, max %s, mean %s\n", took(l.P50), took(l.P90), took(l.P99), took(l.P999), took(l.Max), took(l.Mean))
 	fmt.Fprintf(w, "  longest gap  %s without any answer\n", took(r.LongestGapUs))
-	fmt.Fprintf(w, "  frames       %s sent, %s of them again; %s answers too late\n", humanize.Comma(int64(r.FramesSent)), humanize.Comma(int64(r.Resent)), humanize.Comma(int64(r.Unexpected)))
+	if r.FramesSent > 0 {
+		fmt.Fprintf(w, "  frames       %s sent, %s of them again; %s answers too late\n",
+			humanize.Comma(int64(r.FramesSent)), humanize.Comma(int64(r.Resent)), humanize.Comma(int64(r.Unexpected)))
+	}
 	fmt.Fprintf(w, "  CPU per I/O  client %.1f µs", r.ClientUsPerIO)
 	if len(r.Targets) > 0 {
 		fmt.Fprintf(w, ", target %.1f µs; others kept %.2f cores busy", r.TargetUsPerIO, r.Others)

@@ -25,8 +25,9 @@ type engine struct {
 	ports    []*port
 	sessions []*session
 	byName   map[sessionName]*session
-	pool     []lane // with Config.TotalDepth: all operations but those that fill
-	turn     int    // the session that gets the next of them
+	pool     []lane       // with Config.TotalDepth: all operations but those that fill
+	turn     int          // the session that gets the next of them
+	calls    *deviceCalls // nil for AoE
 	poller   *link.Poller
 	rx       []link.RxFrame
 	dirty    []*session      // have effects to take
@@ -39,8 +40,10 @@ type engine struct {
 	phase       phase
 	err         error // of the first operation that failed
 	tally
-	toldNs  int64
-	toldOps uint64
+	told struct { // at the last report of progress
+		ns  int64
+		ops uint64
+	}
 }
 
 // tally counts what ended since the last reset.
@@ -79,6 +82,7 @@ type sessionName struct {
 // session is one initiator on one volume.
 type session struct {
 	dev    *initiator.Device
+	device Device // instead of dev
 	volume Volume
 	lanes  []lane
 	rng    *rand.PCG
@@ -109,6 +113,9 @@ func Run(cfg Config) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
+	if e.calls != nil {
+		return e.measure()
+	}
 	defer e.close()
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -116,6 +123,11 @@ func Run(cfg Config) (*Result, error) {
 		return nil, err
 	}
 	defer e.leave()
+	return e.measure()
+}
+
+func (e *engine) measure() (*Result, error) {
+	cfg := &e.cfg
 	if err := e.layOut(); err != nil {
 		return nil, err
 	}
@@ -150,12 +162,16 @@ func Run(cfg Config) (*Result, error) {
 }
 
 func newEngine(cfg Config) (*engine, error) {
-	if len(cfg.Ports) == 0 {
+	if len(cfg.Ports)+len(cfg.Devices) == 0 {
 		return nil, errors.New("bench: a run needs at least one port")
 	}
 	started := time.Now()
 	e := &engine{cfg: cfg, clock: func() int64 { return int64(time.Since(started)) + 1 }, byName: make(map[sessionName]*session),
 		rx: make([]link.RxFrame, 64)}
+	if len(cfg.Devices) > 0 {
+		e.openDevices()
+		return e, nil
+	}
 	var mtus []int
 	for _, p := range cfg.Ports {
 		e.ports = append(e.ports, &port{Port: p})
@@ -373,12 +389,15 @@ func (e *engine) reset() int64 {
 	now := e.clock()
 	e.ops, e.reads, e.writes, e.gapNs, e.lastNs = 0, 0, 0, 0, now
 	e.latency.Reset()
-	e.toldNs, e.toldOps = now, 0
+	e.told.ns, e.told.ops = now, 0
 	return now
 }
 
 // stats sums the counters of all sessions.
 func (e *engine) stats() (sum initiator.Stats) {
+	if e.calls != nil {
+		return sum
+	}
 	now := e.clock()
 	for _, s := range e.sessions {
 		st := s.dev.Stats(now)

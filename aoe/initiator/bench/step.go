@@ -20,7 +20,7 @@ func (e *engine) begin(p phase) {
 	now := e.clock()
 	p.beganNs = now
 	e.phase = p
-	e.toldNs, e.toldOps = now, e.ops
+	e.told.ns, e.told.ops = now, e.ops
 	start := func(lanes []lane) {
 		for i := range lanes {
 			if op := &lanes[i].op; op.SubmitNs == 0 || op.DoneNs != 0 { // else it is in flight from the phase before
@@ -43,7 +43,7 @@ func (e *engine) begin(p phase) {
 	e.settle(now)
 	for e.err == nil && e.clock() < p.endNs && !(p.fill && e.idle()) {
 		e.step(p.endNs)
-		if now = e.clock(); now-e.toldNs >= secondNs {
+		if now = e.clock(); now-e.told.ns >= secondNs {
 			e.tell(now)
 			if e.stopped() {
 				e.err = ErrStopped
@@ -67,11 +67,18 @@ func (e *engine) drain() error {
 }
 
 func (e *engine) idle() bool {
+	if e.calls != nil {
+		return e.calls.pending == 0
+	}
 	return !slices.ContainsFunc(e.sessions, func(s *session) bool { return s.dev.Pending() > 0 })
 }
 
 // step takes what has arrived, lets timers fire, and sends what follows; with nothing to do it sleeps, at most until a time.
 func (e *engine) step(untilNs int64) {
+	if e.calls != nil {
+		e.stepDevices(untilNs)
+		return
+	}
 	got := e.receive()
 	now := e.clock()
 	if now >= e.wakeNs {
@@ -272,6 +279,10 @@ func mix(x uint64) uint64 {
 }
 
 func (e *engine) submit(s *session, now int64, op *initiator.Op) {
+	if s.device != nil {
+		e.submitToDevice(s.device, now, op)
+		return
+	}
 	s.dev.Submit(now, op)
 	e.mark(s)
 }
@@ -282,8 +293,8 @@ func below(s *session, n uint64) uint64 { return s.rng.Uint64() % max(n, 1) }
 func (e *engine) tell(now int64) {
 	p := &e.phase
 	if e.cfg.Tell != nil {
-		out := Progress{Phase: p.name, Seconds: float64(now-p.beganNs) / 1e9, Ops: e.ops - e.toldOps,
-			IOPS: float64(e.ops-e.toldOps) / (float64(now-e.toldNs) / 1e9)}
+		out := Progress{Phase: p.name, Seconds: float64(now-p.beganNs) / 1e9, Ops: e.ops - e.told.ops,
+			IOPS: float64(e.ops-e.told.ops) / (float64(now-e.told.ns) / 1e9)}
 		if p.fill {
 			var filled uint64
 			for _, s := range e.sessions {
@@ -295,7 +306,7 @@ func (e *engine) tell(now int64) {
 		}
 		e.cfg.Tell(out)
 	}
-	e.toldNs, e.toldOps = now, e.ops
+	e.told.ns, e.told.ops = now, e.ops
 }
 
 // queue keeps a frame for the next flush.

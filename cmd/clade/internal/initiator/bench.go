@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"time"
 
@@ -45,6 +46,7 @@ func newBenchCommandWith(o *benchOptions) *cobra.Command {
 		Use:   "bench e<shelf>.<slot> ...",
 		Short: "Measure the speed of any AoE target",
 		Long: `Measure the speed of any AoE target: Clade, vblade, ggaoed or a Coraid shelf.
+With --nvme, measure a Clade volume over NVMe/TCP, which needs no privileges.
 
 It keeps a fixed number of operations in flight: each answer starts the next one.
 The initiator caches nothing. If several volumes are named, each initiator uses
@@ -62,6 +64,7 @@ reads of a new volume, write it first, with --fill.`,
   clade bench -i eth1 e7.1 --op read --size 1MiB --sequential --depth 8
   clade bench -i eth1 e7.1 e7.2 e7.3 --macs 8 --total-depth 64
   clade bench -i eth1 e7.1 --pid 812 --pid 813 --json
+  clade bench --nvme 10.0.1.11 --key-file web1.key e7.1 --depth 16
   clade bench null-target -i eth1 e9.1`,
 		Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: o.run,
@@ -90,6 +93,7 @@ reads of a new volume, write it first, with --fill.`,
 	f.StringVar(&o.sourceMAC, "source-mac", "", "source MAC address (default: the interface's own)")
 	f.BoolVar(&o.JSON, "json", false, "print the result as JSON")
 	f.BoolVar(&o.progress, "progress", false, "show progress even if stderr is not a terminal")
+	o.nvme.add(cmd)
 	cmd.SetFlagErrorFunc(cli.UnknownFlag)
 	cmd.AddCommand(o.nullCommand())
 	return cmd
@@ -169,6 +173,9 @@ func (o *benchOptions) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	if o.nvme.given() {
+		return o.runOverNVMe(cmd, args, c)
+	}
 	ports, mac, err := o.OpenPorts()
 	if err != nil {
 		return err
@@ -178,6 +185,27 @@ func (o *benchOptions) run(cmd *cobra.Command, args []string) error {
 	if len(c.MACs) == 0 {
 		c.MACs = []aoe.MAC{mac}
 	}
+	return explain(o.measure(cmd, args, c))
+}
+
+func (o *benchOptions) runOverNVMe(cmd *cobra.Command, args []string, c bench.Config) error {
+	if o.macs > 1 || cmd.Flags().Changed("max-out") {
+		return cli.UsageError("--macs and --max-out are for AoE: with --nvme, use --depth")
+	}
+	for _, v := range append([]bench.Volume{{Shelf: c.Shelf, Slot: c.Slot}}, c.Also...) {
+		h, err := o.connectNVMe(cmd, cli.Address{Shelf: v.Shelf, Slot: v.Slot})
+		if err != nil {
+			return err
+		}
+		defer h.Close()
+		c.Devices = append(c.Devices, h)
+	}
+	// One thread, as for AoE: waking further ones costs more than a small request.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	return explainNVMe(cli.Address{Shelf: c.Shelf, Slot: c.Slot}, o.measure(cmd, args, c))
+}
+
+func (o *benchOptions) measure(cmd *cobra.Command, args []string, c bench.Config) error {
 	stderr := cmd.ErrOrStderr()
 	if c.Op.Writes() || c.Fill {
 		fmt.Fprintf(stderr, "clade: overwriting %s: THIS DESTROYS ITS DATA\n", strings.Join(args, " "))
@@ -200,7 +228,7 @@ func (o *benchOptions) run(cmd *cobra.Command, args []string) error {
 		return cli.UsageError("%w", err)
 	}
 	if err != nil {
-		return explain(err)
+		return err
 	}
 	return o.Print(cmd, result, result.WriteText)
 }

@@ -31,7 +31,7 @@ func (o *Options) copyCommand() *cobra.Command {
 address, as in e7.1; write the name of a file that looks like one as ./e7.1.
 The file - is standard input or output.
 
-The holes of a thin volume are skipped, and files are written sparse.
+Over AoE, the holes of a thin volume are skipped. Files are written sparse.
 With --verify everything is read back and its SHA-256 compared.`,
 		Example: "  clade initiator copy -i eth1 disk.img e7.1 --verify\n  clade initiator copy -i eth1 e7.1 - | gzip >backup.img.gz\n" +
 			"  gunzip <backup.img.gz | clade initiator copy -i eth1 - e7.1",
@@ -83,8 +83,8 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 		})
 	}
 	return t.withVolume(cmd, []string{volume}, func(ctx context.Context, v *connected) error {
-		if roundUp(size) > v.volume.Size() {
-			return cli.UsageError("%s has %d bytes, %s only %d", file, size, v.at, v.volume.Size())
+		if roundUp(size) > v.size {
+			return cli.UsageError("%s has %d bytes, %s only %d", file, size, v.at, v.size)
 		}
 		started := time.Now()
 		title, find := "copy to "+v.at.String(), either(v.findData, fileData(f)) // old data must be zeroed
@@ -114,7 +114,7 @@ func (o *Options) copyToFile(cmd *cobra.Command, t *transferOptions, volume, fil
 			return err
 		}
 		defer func() { err = errors.Join(err, f.Close()) }()
-		size := v.volume.Size()
+		size := v.size
 		st, err := f.Stat()
 		sparse, find := err == nil && st.Mode().IsRegular(), dataFinder(allData)
 		if sparse { // a block device needs its zeros written
@@ -172,7 +172,7 @@ func (v *connected) unfinished(ctx context.Context, err error, done, total int64
 	if ctx.Err() == nil {
 		out.Err = err
 		var known *cli.Error
-		if errors.As(diagnose(v.client, err), &known) {
+		if errors.As(v.diagnose(err), &known) {
 			out.Code, out.Err = known.Code, known.Err
 			out.Next = strings.TrimSpace(known.Next + "\n" + left)
 		}

@@ -46,6 +46,7 @@ type transferOptions struct {
 func (t *transferOptions) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&t.chunkText, "chunk", "256KiB", "bytes per operation")
 	cmd.Flags().IntVar(&t.depth, "depth", 8, "operations in flight")
+	t.o.nvme.add(cmd)
 }
 
 func (t *transferOptions) parse() error {
@@ -86,19 +87,31 @@ func parseBytes(flag, s string) (int64, error) {
 	return int64(n), nil
 }
 
+// transport is a session with a volume, over AoE or NVMe/TCP.
+type transport interface {
+	ReadAt(ctx context.Context, p []byte, off int64) error
+	WriteAt(ctx context.Context, p []byte, off int64) error
+	Stats() initiator.Stats
+}
+
 // connected is a volume that answered, for a transfer.
 type connected struct {
 	*transferOptions
-	client *initiator.Client
-	volume *initiator.Volume
+	client transport
+	size   int64
 	at     cli.Address
 	errOut io.Writer
 	began  time.Time
-	thin   bool
+
+	findData dataFinder
+	diagnose func(error) error
 }
 
 // withVolume runs work with a volume that answers.
 func (t *transferOptions) withVolume(cmd *cobra.Command, args []string, work func(ctx context.Context, v *connected) error) error {
+	if t.o.nvme.given() {
+		return t.withNVMeVolume(cmd, args, work)
+	}
 	return t.o.withClient(args, func(_ *session, c *initiator.Client) error {
 		v, err := t.connect(cmd.Context(), cmd, c)
 		if err != nil {
@@ -126,8 +139,9 @@ func (t *transferOptions) connect(ctx context.Context, cmd *cobra.Command, c *in
 	if err != nil {
 		return nil, err
 	}
-	return &connected{transferOptions: t, client: c, volume: v, at: at, errOut: cmd.ErrOrStderr(),
-		began: time.Now(), thin: thin}, nil
+	return &connected{transferOptions: t, client: c, size: v.Size(), at: at, errOut: cmd.ErrOrStderr(),
+		began: time.Now(), findData: t.o.volumeData(c, thin),
+		diagnose: func(err error) error { return diagnose(c, err) }}, nil
 }
 
 // letInMax is how long letIn waits for its read.
@@ -246,14 +260,14 @@ func (o *Options) readCommand() *cobra.Command {
 			}
 			defer untilSignal(cmd)()
 			return t.withVolume(cmd, args, func(ctx context.Context, v *connected) (err error) {
-				bytes := v.volume.Size() - from
+				bytes := v.size - from
 				if length != "" {
 					if bytes, err = parseBytes("length", length); err != nil {
 						return err
 					}
 				}
-				if bytes < 0 || from > v.volume.Size()-bytes {
-					return cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", bytes, from, v.at, v.volume.Size())
+				if bytes < 0 || from > v.size-bytes {
+					return cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", bytes, from, v.at, v.size)
 				}
 				return o.readTo(ctx, cmd, v, from, bytes, output)
 			})
@@ -324,9 +338,9 @@ of 512 bytes is filled up with zeros.`,
 // writeFrom writes what a reader has, in order of reading, depth chunks at a
 // time. size is -1 if it is not known.
 func (v *connected) writeFrom(ctx context.Context, r io.Reader, size, from int64) (int64, error) {
-	room := v.volume.Size() - from
+	room := v.size - from
 	if room < 0 || roundUp(size) > room {
-		return 0, cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at, v.volume.Size())
+		return 0, cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at, v.size)
 	}
 	bar := v.o.newProgress(v.errOut, "write "+v.at.String(), size)
 	defer bar.Finish()

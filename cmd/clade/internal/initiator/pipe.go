@@ -93,7 +93,7 @@ func (v *connected) copyToStream(ctx context.Context, cmd *cobra.Command, name s
 	}
 	defer func() { err = cli.NoReader(errors.Join(err, end())) }()
 	sum := sha256.New()
-	size := v.volume.Size()
+	size := v.size
 	started := time.Now()
 	if verify {
 		w = io.MultiWriter(w, sum)

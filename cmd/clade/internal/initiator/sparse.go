@@ -23,14 +23,16 @@ func isThin(ctx context.Context, c *initiator.Client) (bool, error) {
 	return err == nil && aoe.ParseFeatures(op.Data).Thin, err
 }
 
-// findData is the volume's dataFinder.
-func (v *connected) findData(ctx context.Context, off int64) (from, to int64, err error) {
-	if !v.thin {
-		return allData(ctx, off)
+// volumeData returns the dataFinder of an AoE volume.
+func (o *Options) volumeData(c *initiator.Client, thin bool) dataFinder {
+	if !thin {
+		return allData
 	}
-	ctx, cancel := context.WithTimeout(ctx, v.o.Timeout)
-	defer cancel()
-	return v.client.FindData(ctx, off)
+	return func(ctx context.Context, off int64) (from, to int64, err error) {
+		ctx, cancel := context.WithTimeout(ctx, o.Timeout)
+		defer cancel()
+		return c.FindData(ctx, off)
+	}
 }
 
 // either finds the ranges in which at least one of two sources may hold data.

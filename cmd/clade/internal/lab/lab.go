@@ -373,7 +373,9 @@ func printLab(w io.Writer, r *lab.Report) {
 	volumes.Render()
 	fmt.Fprintf(w, "nodes: %s\n", refusal.Command("status", "--dir", filepath.Dir(r.Nodes[0].Admin)))
 	if n := r.NVMe; n != nil {
-		fmt.Fprintf(w, "NVMe/TCP hosts: bridge %s in namespace %s, gateway %s/24\n", n.Bridge, n.Netns, n.Gateway)
+		fmt.Fprintf(w, "NVMe/TCP: %s %s\n", refusal.Command("lab", "exec", "--name", r.Name), refusal.Command("bench",
+			cli.Address{Shelf: r.Shelf, Slot: 1}, "--nvme", n.Addresses[0], "--nqn", n.NQN, "--key-file", n.KeyFile))
+		fmt.Fprintf(w, "hosts' switch: bridge %s in namespace %s, gateway %s/24\n", n.Bridge, n.Netns, n.Gateway)
 	}
 	if r.SAN.Bridge == "" {
 		return
