@@ -22,6 +22,7 @@ type Options struct {
 	Key            nvme.Key
 	KeepAlive      time.Duration // default 5 s
 	Timeout        time.Duration // of a command; default 30 s
+	IOTimeout      time.Duration // of a read, write or discard; default Timeout
 	ReconnectDelay time.Duration // default 1 s
 	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -29,6 +30,7 @@ type Options struct {
 func (o *Options) setDefaults() {
 	o.KeepAlive = cmp.Or(o.KeepAlive, 5*time.Second)
 	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
+	o.IOTimeout = cmp.Or(o.IOTimeout, o.Timeout)
 	o.ReconnectDelay = cmp.Or(o.ReconnectDelay, time.Second)
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext

@@ -55,7 +55,7 @@ func (h *Host) execute(ctx context.Context, calls []*call) error {
 		if err != nil {
 			return err
 		}
-		c.io.run(ctx, time.After(h.opt.Timeout), calls...)
+		c.io.run(ctx, time.After(h.opt.IOTimeout), calls...)
 		calls = slices.DeleteFunc(calls, func(x *call) bool { return x.err == nil })
 		for _, x := range calls {
 			if final(x.err) {

@@ -55,7 +55,7 @@ func (r *run) identify(ctx context.Context) (*identity, error) {
 }
 
 func (r *run) identifyOne(ctx context.Context, slot uint8) ([]byte, error) {
-	c, err := r.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: r.lab.Spec.Shelf, Slot: slot})
+	c, err := r.host.NewClient(initiator.Config{MAC: r.hosts.mac(checkerMAC), Shelf: r.lab.Spec.Shelf, Slot: slot})
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (r *run) discover(ctx context.Context, want int) ([]initiator.Found, error)
 	wait := discoverMin
 	for until := time.Now().Add(statusMax); time.Now().Before(until) && ctx.Err() == nil; wait += wait / 2 {
 		ctx, cancel := context.WithTimeout(ctx, wait)
-		list, err := r.host.Discover(ctx, initiator.NewMAC(), r.lab.Spec.Shelf, 0xFF)
+		list, err := r.host.Discover(ctx, r.hosts.mac(checkerMAC), r.lab.Spec.Shelf, 0xFF)
 		cancel()
 		if err != nil {
 			return nil, err

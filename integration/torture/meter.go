@@ -16,6 +16,7 @@ type timing uint8
 const (
 	libraryTiming timing = iota
 	linuxTiming
+	nvmeTiming
 	timings
 )
 

@@ -183,6 +183,7 @@ var faults = map[Kind]lab.Fault{
 	KillWorker: lab.FaultKill, KillMachine: lab.FaultKillAll, Pause: lab.FaultStop, CutSAN: lab.FaultCutSAN, DeafSAN: lab.FaultCutSANOneway,
 	MuteSAN: lab.FaultMuteSAN, CutCluster: lab.FaultCutCluster, DeafCluster: lab.FaultCutClusterOneway, MuteCluster: lab.FaultMuteCluster,
 	PowerLoss: lab.FaultPowerLoss, PowerLossAll: lab.FaultPowerLoss, RestartAll: lab.FaultKill,
+	CutHosts: lab.FaultCutHosts,
 }
 
 // end takes an act back.
@@ -192,7 +193,7 @@ func (n *nemesis) end(ctx context.Context, s struck) error {
 	switch s.kind {
 	case Pause:
 		return l.Do(lab.FaultCont, s.node)
-	case CutSAN, CutSANPath, SmallFrames, MACLost, DeafSAN, MuteSAN, CutCluster, DeafCluster, MuteCluster:
+	case CutSAN, CutSANPath, SmallFrames, MACLost, DeafSAN, MuteSAN, CutCluster, DeafCluster, MuteCluster, CutHosts:
 		return l.Do(lab.FaultHeal, s.node)
 	case Drain:
 		return operator(ctx, func() error { return l.Drain(ctx, s.node, true) })

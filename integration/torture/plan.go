@@ -24,6 +24,7 @@ const (
 	MuteSAN      Kind = "mute on the SAN"
 	SmallFrames  Kind = "one SAN port carries small frames only"
 	MACLost      Kind = "frames to one MAC are dropped"
+	CutHosts     Kind = "link to the NVMe hosts cut"
 	CutCluster   Kind = "cluster network cut"
 	DeafCluster  Kind = "deaf on the cluster network"
 	MuteCluster  Kind = "mute on the cluster network"
@@ -52,6 +53,7 @@ var traits = []trait{
 	{Drain, 2, false, false}, {Handoff, 3, false, false}, {PowerLoss, 3, true, false}, {PowerLossAll, 1, false, true}, {RestartAll, 1, false, true},
 	{LoseMost, 1, false, true},
 	{SmallFrames, 2, true, false}, {MACLost, 2, true, false}, {DiskWrites, 2, true, false}, {DiskReads, 2, true, false}, {DiskFull, 1, true, false},
+	{CutHosts, 5, true, false},
 }
 
 // Kinds lists all kinds.
@@ -111,7 +113,7 @@ func newPlan(seed uint64, spec lab.Spec, m int) *plan {
 	for _, t := range traits {
 		switch {
 		case t.kind == CutSANPath && spec.SANPaths < 2, t.kind == DiskFull && spec.SmallFS == 0, t.out && m < 1,
-			(t.kind == DiskReads || t.kind == DiskWrites) && !spec.DiskFaults:
+			(t.kind == DiskReads || t.kind == DiskWrites) && !spec.DiskFaults, t.kind == CutHosts && !spec.NVMe:
 			continue
 		}
 		p.traits = append(p.traits, t)

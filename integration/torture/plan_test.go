@@ -8,7 +8,7 @@ import (
 )
 
 func everything() lab.Spec {
-	return lab.Spec{Nodes: 5, Layout: "3+2", SANPaths: 2, DiskFaults: true, Slots: 3,
+	return lab.Spec{Nodes: 5, Layout: "3+2", SANPaths: 2, DiskFaults: true, Slots: 3, NVMe: true,
 		Hardware: lab.Hardware{SmallFS: 1}}
 }
 

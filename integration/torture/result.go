@@ -26,6 +26,7 @@ type Result struct {
 	Layout         string      `json:"layout"`
 	SANPaths       int         `json:"san_paths"`
 	BlockDevices   bool        `json:"block_devices"`
+	NVMe           bool        `json:"nvme,omitempty"`
 	Seed           uint64      `json:"seed"`
 	DurationMs     int64       `json:"duration_ms"`
 	Counts         Counts      `json:"operations"`
@@ -50,6 +51,7 @@ type Event struct {
 	HealthyMs    int    `json:"healthy_ms"`
 	StallMs      int    `json:"stall_ms"` // the longest wait of an initiator with this library's timing, until all was answered
 	LinuxStallMs int    `json:"stall_linux_timing_ms"`
+	NVMeStallMs  int    `json:"stall_nvme_ms,omitempty"`
 	Overlapped   bool   `json:"overlapped"` // with another fault: the stall is of both
 	Unsettled    bool   `json:"unsettled"`  // the run ended before the cluster was healthy again, so the stall is unknown
 }
@@ -61,6 +63,7 @@ type Row struct {
 	LongestMs      int  `json:"longest_stall_ms"`
 	MedianMs       int  `json:"median_stall_ms"`
 	LongestLinuxMs int  `json:"longest_stall_linux_timing_ms"`
+	LongestNVMeMs  int  `json:"longest_stall_nvme_ms,omitempty"`
 	Alone          int  `json:"alone"` // times without another fault
 }
 
@@ -88,6 +91,7 @@ func (r *Result) sum() {
 		for i := range seen {
 			ms = append(ms, seen[i].StallMs)
 			x.LongestLinuxMs = max(x.LongestLinuxMs, seen[i].LinuxStallMs)
+			x.LongestNVMeMs = max(x.LongestNVMeMs, seen[i].NVMeStallMs)
 		}
 		if slices.Sort(ms); len(ms) > 0 {
 			x.LongestMs, x.MedianMs = ms[len(ms)-1], ms[len(ms)/2]

@@ -59,6 +59,7 @@ type run struct {
 	cfg     Config
 	lab     *lab.Lab
 	host    *lab.Host
+	hosts   hosts
 	plan    *plan
 	nemesis *nemesis
 	meter   *meter
@@ -89,6 +90,9 @@ func Shape(s lab.Spec) string {
 	}
 	if s.BlockDevices {
 		out += "+block"
+	}
+	if s.NVMe {
+		out += "+nvme"
 	}
 	return out
 }
@@ -126,7 +130,7 @@ func newRun(cfg Config) (*run, error) {
 	*s = s.WithDefaults()
 	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{}}
 	r.result = &Result{Shape: Shape(*s), Nodes: s.Nodes, Witnesses: s.Witnesses, Layout: s.Layout, SANPaths: s.SANPaths,
-		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, Seed: cfg.Seed}
+		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, NVMe: s.NVMe, Seed: cfg.Seed}
 	layout, ok := raid.ParseLayout(s.Layout)
 	if !ok {
 		return nil, fmt.Errorf("torture: layout %q: write k+m, as in 2+1", s.Layout)
@@ -158,7 +162,10 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 	io, giveUp := context.WithCancel(context.WithoutCancel(parent))
 	defer giveUp()
 	context.AfterFunc(ctx, func() { time.AfterFunc(giveUpMax, giveUp) })
-	var err error
+	err := r.attachHosts(ctx)
+	if err != nil {
+		return err
+	}
 	if r.base, err = r.identify(ctx); err != nil {
 		return err
 	}
@@ -189,7 +196,7 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 func (r *run) startLoad(ctx, io context.Context, wg *sync.WaitGroup) {
 	for slot := 1; slot <= loadedSlots; slot++ {
 		t := &traffic{host: r.host, shelf: r.lab.Spec.Shelf, slot: uint8(slot), seed: r.cfg.Seed + uint64(slot), slice: r.cfg.Slice, meter: r.meter,
-			counts: &r.counts, worker: slot * sessions * depth, io: io, bad: r.violation}
+			counts: &r.counts, worker: slot * (sessions + nvmeSessions) * depth, hosts: &r.hosts, io: io, bad: r.violation}
 		wg.Go(func() { t.run(ctx) })
 	}
 	c := &control{host: r.host, shelf: r.lab.Spec.Shelf, slot: loadedSlots + 1, rnd: rand.New(rand.NewPCG(r.cfg.Seed, 3)), counts: &r.counts, io: io,
@@ -329,6 +336,7 @@ func (r *run) settle(ctx context.Context, events []*Event) {
 		}
 		e.HealthyMs = int(took.Milliseconds())
 		e.StallMs, e.LinuxStallMs = int(stall[libraryTiming]/1e6), int(stall[linuxTiming]/1e6)
+		e.NVMeStallMs = int(stall[nvmeTiming] / 1e6)
 		e.Overlapped = happened > 1
 		r.result.Events = append(r.result.Events, *e)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"clade/aoe"
 	"clade/aoe/initiator"
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -95,12 +96,12 @@ func newSnapshotter(ctx context.Context, r *run) (*snapshotter, error) {
 	if s.admin, err = client.New(cfg); err != nil {
 		return nil, err
 	}
-	s.writer, err = s.open(loadedSlots)
+	s.writer, err = s.open(loadedSlots, r.hosts.mac(snapshotterMAC))
 	return s, err
 }
 
-func (s *snapshotter) open(slot uint8) (*initiator.Client, error) {
-	return s.run.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: s.run.lab.Spec.Shelf, Slot: slot})
+func (s *snapshotter) open(slot uint8, mac aoe.MAC) (*initiator.Client, error) {
+	return s.run.host.NewClient(initiator.Config{MAC: mac, Shelf: s.run.lab.Spec.Shelf, Slot: slot})
 }
 
 // take takes a snapshot between two writes. It must contain the first, and not the second.
@@ -153,7 +154,7 @@ func (s *snapshotter) verifyAndDelete(ctx context.Context) error {
 
 // verifyClone compares a new clone with its snapshot's data, before and after a write.
 func (s *snapshotter) verifyClone(ctx context.Context, slot uint8, data []byte) error {
-	c, err := s.open(slot)
+	c, err := s.open(slot, initiator.NewMAC())
 	if err != nil {
 		return err
 	}

@@ -46,6 +46,7 @@ func TestTorture(t *testing.T) {
 	t.Parallel()
 	t.Run("disks that lose what is not synced", func(t *testing.T) { tortured(t, lab.Spec{Nodes: 3, SANPaths: 2}) })
 	t.Run("block devices", func(t *testing.T) { tortured(t, lab.Spec{Nodes: 3, SANPaths: 2, BlockDevices: true}) })
+	t.Run("hosts of both protocols", func(t *testing.T) { tortured(t, lab.Spec{Nodes: 3, NVMe: true}) })
 	t.Run("hard disks and slow links", func(t *testing.T) {
 		tortured(t, lab.Spec{Nodes: 3, SANPaths: 2, Hardware: lab.Hardware{HardDisks: true, LinkRate: 1e9}})
 	})
@@ -66,6 +67,9 @@ func tortured(t *testing.T, s lab.Spec) {
 	t.Logf("%d faults; %+v", len(res.Events), res.Counts)
 	if c := &res.Counts; len(res.Events) == 0 || c.Writes == 0 || c.Reads == 0 || c.Controls == 0 || c.Checked == 0 || c.Slices < 2 {
 		t.Errorf("nothing happened: %d faults, %+v", len(res.Events), c)
+	}
+	if s.NVMe && res.Counts.OverNVMe == 0 {
+		t.Error("no NVMe host was served")
 	}
 	if res.Counts.Snapshots == 0 {
 		t.Error("no snapshot was verified")

@@ -34,19 +34,21 @@ type Counts struct {
 	Checked  int64 `json:"checked"`  // operations on sectors whose order was decided
 	Slices   int64 `json:"slices"`
 
-	Snapshots int64 `json:"snapshots"` // that were verified through a clone
+	Snapshots int64 `json:"snapshots"`           // that were verified through a clone
+	OverNVMe  int64 `json:"over_nvme,omitempty"` // of the reads and writes
 }
 
-type counters struct{ reads, writes, flushes, controls, checked, slices, snapshots atomic.Int64 }
+type counters struct{ reads, writes, flushes, controls, checked, slices, snapshots, overNVMe atomic.Int64 }
 
 func (c *counters) counts() Counts {
 	return Counts{Reads: c.reads.Load(), Writes: c.writes.Load(), Flushes: c.flushes.Load(), Controls: c.controls.Load(),
-		Checked: c.checked.Load(), Slices: c.slices.Load(), Snapshots: c.snapshots.Load()}
+		Checked: c.checked.Load(), Slices: c.slices.Load(), Snapshots: c.snapshots.Load(), OverNVMe: c.overNVMe.Load()}
 }
 
 // traffic loads one slot, slice after slice.
 type traffic struct {
 	host   *lab.Host
+	hosts  *hosts
 	shelf  uint16
 	slot   uint8
 	seed   uint64
@@ -106,6 +108,9 @@ func (t *traffic) run(ctx context.Context) {
 }
 
 func (t *traffic) close() {
+	for _, s := range t.hosts.nvme[t.slot-1] {
+		s.close()
+	}
 	for _, c := range append(t.clients[:], t.sweeper) {
 		if c != nil {
 			_ = c.Close() // nothing is under way
@@ -119,7 +124,7 @@ const copyLife = time.Second
 // renew opens the sessions: all of them first, later one in turn has its MAC changed.
 func (t *traffic) renew(n int) error {
 	if t.sweeper == nil {
-		c, err := t.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: t.shelf, Slot: t.slot})
+		c, err := t.host.NewClient(initiator.Config{MAC: t.hosts.mac(sweeperMAC), Shelf: t.shelf, Slot: t.slot})
 		if err != nil {
 			return err
 		}
@@ -135,7 +140,7 @@ func (t *traffic) renew(n int) error {
 				return err
 			}
 		}
-		cfg := initiator.Config{MAC: initiator.NewMAC(), Shelf: t.shelf, Slot: t.slot}
+		cfg := initiator.Config{MAC: t.hosts.mac(i), Shelf: t.shelf, Slot: t.slot}
 		if i == sessions-1 {
 			cfg.Mode = initiator.ModeLinux
 		}
@@ -152,10 +157,18 @@ func (t *traffic) renew(n int) error {
 
 // timingOf returns the timing of a session.
 func timingOf(session int) timing {
+	if session >= sessions {
+		return nvmeTiming
+	}
 	if session == sessions-1 {
 		return linuxTiming
 	}
 	return libraryTiming
+}
+
+// session is an initiator of either protocol.
+type session interface {
+	Do(context.Context, *initiator.Op) error
 }
 
 // load is one slice: all sessions at once, until its time is over and everything is answered.
@@ -163,17 +176,24 @@ func (t *traffic) load(ctx context.Context, n int, p *passed) {
 	ctx, cancel := context.WithTimeout(ctx, t.slice)
 	defer cancel()
 	var wg sync.WaitGroup
-	for i, c := range t.clients {
+	var all []session
+	for _, c := range t.clients {
+		all = append(all, c)
+	}
+	for _, s := range t.hosts.nvme[t.slot-1] {
+		all = append(all, s)
+	}
+	for i, c := range all {
 		cfg := load.WorkloadConfig{BaseLBA: uint64(p.region) * regionSectors, Sectors: regionSectors, MaxSectors: maxSectors, HotPercent: 20, HotSectors: 256}
 		// A number of its own for each session of each slice makes every value unique.
-		client := n*sessions + i
+		client := n*len(all) + i
 		work := load.NewWorkload(cfg, client, t.seed)
 		for d := range depth {
 			wg.Go(func() {
 				rnd := rand.New(rand.NewPCG(t.seed, uint64(client)<<8|uint64(d)))
 				for ctx.Err() == nil {
-					if rnd.IntN(flushOneIn) == 0 {
-						t.flush(c)
+					if i < sessions && rnd.IntN(flushOneIn) == 0 {
+						t.flush(t.clients[i])
 					}
 					t.do(c, p.rec, client, i*depth+d, timingOf(i), work.Next())
 				}
@@ -185,7 +205,7 @@ func (t *traffic) load(ctx context.Context, n int, p *passed) {
 }
 
 // do does one operation and records it.
-func (t *traffic) do(c *initiator.Client, rec *load.Recorder, client, worker int, tm timing, next load.Operation) {
+func (t *traffic) do(c session, rec *load.Recorder, client, worker int, tm timing, next load.Operation) {
 	data := make([]byte, next.Sectors*load.SectorBytes)
 	op := &initiator.Op{Kind: initiator.OpRead, LBA: next.LBA, Data: data}
 	count := &t.counts.reads
@@ -209,6 +229,9 @@ func (t *traffic) do(c *initiator.Client, rec *load.Recorder, client, worker int
 		return
 	}
 	count.Add(1)
+	if tm == nvmeTiming {
+		t.counts.overNVMe.Add(1)
+	}
 }
 
 func (t *traffic) flush(c *initiator.Client) {

@@ -32,6 +32,7 @@ type tortureOptions struct {
 	perMachine int
 	sanPaths   int
 	block      bool
+	nvme       bool
 	seed       uint64
 	svg, keep  string
 	hardware   lab.Spec
@@ -77,6 +78,7 @@ witness, and 2+1 on block devices; --minutes is the time for all of them togethe
 	f.IntVar(&t.witnesses, "witness", 0, "witness nodes, without disks")
 	f.IntVar(&t.sanPaths, "san-paths", 2, "SAN switches, and interfaces of each node")
 	f.BoolVar(&t.block, "block-devices", false, "disks are loop devices (with --layout)")
+	f.BoolVar(&t.nvme, "nvme", false, "NVMe/TCP hosts share the loaded volumes with the AoE initiators")
 	t.hardware.HardwareFlags(f)
 	f.Uint64Var(&t.seed, "seed", 0, "seed of the fault plan (default: random)")
 	f.StringVar(&t.svg, "svg", "", "write a picture of throughput and faults to this file")
@@ -127,6 +129,7 @@ func (o *labOptions) torture(ctx context.Context, cmd *cobra.Command, t *torture
 	for i, s := range shapes {
 		s = s.WithHardwareOf(t.hardware)
 		s.SANPaths = t.sanPaths // and each shape has a plan of its own
+		s.NVMe = t.nvme
 		s.Name = fmt.Sprintf("torture-%d", os.Getpid())
 		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell, CheckEvents: true,
 			Snapshots: true}
@@ -176,22 +179,26 @@ func writeSVG(file string, results []*torture.Result) error {
 
 // printTorture prints one run.
 func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
-	t := cli.LinedTable(w, "fault ("+r.Shape+")", "times", "longest stall ms", "median stall ms", "longest, Linux timing ms")
+	t := cli.LinedTable(w, "fault ("+r.Shape+")", "times", "longest stall ms", "median stall ms",
+		"longest, Linux timing ms", "NVMe ms")
 	t.SetColumnConfigs([]table.ColumnConfig{{Number: 2, Align: text.AlignRight}, {Number: 3, Align: text.AlignRight},
 		{Number: 4, Align: text.AlignRight},
-		{Number: 5, Align: text.AlignRight}})
+		{Number: 5, Align: text.AlignRight}, {Number: 6, Align: text.AlignRight, Hidden: !r.NVMe}})
 	for _, x := range r.Faults {
 		if x.Alone == 0 { // only ever together with another one
-			t.AppendRow(table.Row{x.Kind, x.Times, "-", "-", "-"})
+			t.AppendRow(table.Row{x.Kind, x.Times, "-", "-", "-", "-"})
 			continue
 		}
-		t.AppendRow(table.Row{x.Kind, x.Times, x.LongestMs, x.MedianMs, x.LongestLinuxMs})
+		t.AppendRow(table.Row{x.Kind, x.Times, x.LongestMs, x.MedianMs, x.LongestLinuxMs, x.LongestNVMeMs})
 	}
 	t.Render()
 	c := &r.Counts
 	fmt.Fprintf(w, "%s on %d nodes: %d faults in %.0f s; %d operations (%d reads, %d writes, %d flushes, %d control), %d of a sector checked in %d slices; violations: %d\n",
 		r.Shape, r.Nodes+r.Witnesses, len(r.Events), float64(r.DurationMs)/1000, c.Operations(), c.Reads, c.Writes, c.Flushes, c.Controls, c.Checked,
 		c.Slices, len(r.Violations))
+	if r.NVMe {
+		fmt.Fprintf(w, "%d of the reads and writes used NVMe/TCP\n", c.OverNVMe)
+	}
 	if len(r.Violations) == 0 {
 		fmt.Fprintf(w, "%d snapshots were taken, cloned, verified and deleted\n", c.Snapshots)
 		fmt.Fprintf(w, "every node lists the same %d failovers and handoffs, also after a restart of all\n",
@@ -208,6 +215,9 @@ func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 	}
 	if r.PerMachine > 1 {
 		rerun += fmt.Sprintf(" --per-machine %d", r.PerMachine)
+	}
+	if r.NVMe {
+		rerun += " --nvme"
 	}
 	if r.BlockDevices {
 		rerun += " --block-devices"
