@@ -20,17 +20,19 @@ const (
 // so that only the nodes differ. Ratios are taken within each pair.
 func (b *bencher) compare(ctx context.Context) {
 	for _, row := range b.rows {
-		b.ok(b.compareRow(ctx, row))
+		b.ok(b.compareRow(ctx, row, false))
 	}
 }
 
-func (b *bencher) compareRow(ctx context.Context, row string) (err error) {
+func (b *bencher) compareRow(ctx context.Context, row string, overNVMe bool) (err error) {
 	spec := b.shape(row)
+	spec.NVMe = overNVMe
 	current, err := b.startLab(ctx, row+", new", spec)
 	if err != nil {
 		return err
 	}
 	defer b.remove(current)
+	spec.NVMe = false
 	if spec.Binary, err = filepath.Abs(b.against); err != nil {
 		return err
 	}
@@ -39,6 +41,12 @@ func (b *bencher) compareRow(ctx context.Context, row string) (err error) {
 		return err
 	}
 	defer b.remove(baseline)
+	if overNVMe {
+		baseline.bridged = true
+		if err := current.useNVMe(ctx); err != nil {
+			return err
+		}
+	}
 	table := fmt.Sprintf("%s: %s relative to %s", row, filepath.Base(b.binary), filepath.Base(b.against))
 	for _, l := range b.loads {
 		for round := 0; round < b.rounds && l.appliesTo(row); round++ {

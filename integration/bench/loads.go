@@ -133,7 +133,7 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 			return nil, fmt.Errorf("%s: emptying the caches: %w", s.row, err)
 		}
 		before := s.readCounters(ctx)
-		r, err := b.bench(ctx, s, each, l.args(s.addresses[0], l.span(), warmUp)...)
+		r, err := b.runLoad(ctx, s, l, each, warmUp)
 		if err != nil {
 			return nil, err
 		}
@@ -155,6 +155,13 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		return &measurement{r, coreUs}, nil
 	}
 	return nil, fmt.Errorf("%s: %s: most reads were answered from memory", s.row, l.title)
+}
+
+func (b *bencher) runLoad(ctx context.Context, s *site, l *load, each, warmUp time.Duration) (*bench.Result, error) {
+	if s.bridged && !l.large {
+		return b.readThroughBridge(ctx, s, l, each, warmUp)
+	}
+	return b.bench(ctx, s, each, l.args(s.addresses[0], l.span(), warmUp)...)
 }
 
 // note records a result and logs it.

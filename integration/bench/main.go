@@ -4,6 +4,7 @@
 //	bench scale       more volumes, nodes and initiators; takeover and resync (scale.go)
 //	bench sustained   long runs of writes, also with snapshots (sustained.go)
 //	bench compare     two builds of Clade by turns (compare.go)
+//	bench nvme        the same, with the new build over NVMe/TCP (nvme.go)
 //
 // All of them fill one record (record.go), which report.go renders. docs/dev/performance.md
 // explains the figures.
@@ -46,7 +47,7 @@ type benchmark struct {
 
 var benchmarks = map[string]*benchmark{
 	"targets": &targetsBenchmark, "scale": &scaleBenchmark, "sustained": &sustainedBenchmark,
-	"compare": &compareBenchmark,
+	"compare": &compareBenchmark, "nvme": &nvmeBenchmark,
 }
 
 // bencher is one run of a benchmark.
@@ -95,7 +96,8 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	var hardware pflag.FlagSet
 	b.hardware.HardwareFlags(&hardware)
 	hardware.VisitAll(func(h *pflag.Flag) { f.Var(h.Value, h.Name, h.Usage) })
-	if kind == &compareBenchmark {
+	compares := kind == &compareBenchmark || kind == &nvmeBenchmark
+	if compares {
 		f.StringVar(&b.against, "against", "", "the program to compare with, such as an earlier release")
 	}
 	if err := f.Parse(args); err != nil {
@@ -113,7 +115,7 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 			b.loads = append(b.loads, findLoad(name))
 		}
 	}
-	noBaseline := kind == &compareBenchmark && b.against == ""
+	noBaseline := compares && b.against == ""
 	if b.each <= 0 || b.rounds < 1 || len(b.rows) == 0 || len(chosen) == 0 || f.NArg() > 0 || noBaseline {
 		return errNothingToMeasure
 	}

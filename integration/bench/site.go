@@ -36,6 +36,9 @@ type site struct {
 	disks     []string // files whose pages are thrown away before a cold read
 	filled    uint64   // bytes at the start of the volume that have been written
 	down      func() error
+
+	nvme    *lab.NVMeReport // nil: the initiator uses AoE
+	bridged bool            // small reads go through the NBD bridge
 }
 
 // command runs a program that has to end well, and returns what it printed.
@@ -250,8 +253,9 @@ func (s *site) look(ctx context.Context) error {
 // bench runs `clade bench` where a site's initiator is.
 func (b *bencher) bench(ctx context.Context, s *site, each time.Duration, more ...string) (*bench.Result, error) {
 	seconds := each.Seconds()
-	args := []string{"netns", "exec", s.netns, b.binary, "bench", "-i", s.nic, "--json", "--destroy",
+	args := []string{"netns", "exec", s.netns, b.binary, "bench", "--json", "--destroy",
 		"--seconds", fmt.Sprint(seconds), "--warm-up", fmt.Sprint(min(0.5, seconds/3))}
+	args = append(args, s.transportArgs()...)
 	for _, pid := range s.pids {
 		args = append(args, "--pid", strconv.Itoa(pid))
 	}
