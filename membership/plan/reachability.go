@@ -133,6 +133,7 @@ func cutOffBeside(h *Health, id, owner raid.NodeID, nowNs int64) bool {
 // wait while takeoverVolumes are moving; full says that they do.
 func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]int,
 	nowNs int64) (out []Decision, full bool) {
+	cause := handoffRule{choose: p.betterSAN, flaps: true, san: true}
 	for i := range s.Nodes {
 		o := &s.Nodes[i]
 		if p.census.onSAN[o.ID] == 0 || sanOf(h, o.ID, nowNs).notDead > 0 || !outdone(s, h, o, nowNs) {
@@ -144,7 +145,7 @@ func (p *Planner) rescue(s *membership.State, h *Health, owned map[raid.NodeID]i
 		}
 		for _, v := range s.Volumes {
 			if v.Data.Owner == o.ID && v.Handoff == 0 && (moving < takeoverVolumes || h.inUse(v)) {
-				move, wanted := p.handOff(handoffRule{choose: p.betterSAN, flaps: true, san: true}, s, h, v, owned, nowNs)
+				move, wanted := p.handOff(cause, s, h, v, owned, nowNs)
 				out = append(out, move...)
 				moving += boolRank(wanted || p.made[epochKey("handoff", v)] != nil)
 			}

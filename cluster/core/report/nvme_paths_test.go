@@ -15,7 +15,8 @@ import (
 func withoutSAN(nodes string) *View {
 	w := settled()
 	w.State.Hosts = membership.Hosts{{Name: "web", NVMe: membership.NVMeLogin{NQN: "nqn.web"}}}
-	w.State.Volumes[0].Access = membership.Access{Restricted: true, Hosts: membership.Hosts{{Name: "web", NVMeIndex: 1}}}
+	w.State.Volumes[0].Access = membership.Access{Restricted: true,
+		Hosts: membership.Hosts{{Name: "web", NVMeIndex: 1}}}
 	for i, kind := range nodes {
 		w.State.Nodes[i].SANPaths = 0
 		w.Heard[i].Said.Paths = nil
