@@ -142,7 +142,7 @@ func (c Conflicts) problems(s *membership.State, out *Status) {
 		out.notice("slots", addShelfAdvice(s.FeatureLevel), "fewer than %d addresses are left for new volumes",
 			fewSlots)
 	}
-	if open > membership.SlotsPerShelf {
+	if open > membership.SlotsPerShelf && out.HasSAN() {
 		out.notice("open-volumes", "attach each volume to the hosts that use it: clade volume attach VOLUME HOST; "+
 			"for new volumes: clade volume default-access nobody",
 			"%d volumes are open to all hosts: every Linux host creates a device for each, which slows all its AoE I/O",
