@@ -10,6 +10,7 @@ import (
 
 func TestMutationsOfAccess(t *testing.T) {
 	rules.Noticed(t, map[string]string{
+		"LOGIN_LATE":     "TestALateDuplicateRestoresNoKey",
 		"ATTACH_LATE":    "TestALateAttachLetsNoHostIn",
 		"DETACH_LATE":    "TestALateDetachShutsNoHostOut",
 		"DETACH_CONTROL": "TestADetachedHostsRequestHasNoEffect",

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"clade/aoe"
+	"clade/raid/rule"
 )
 
 // Limits of the table of hosts.
@@ -23,7 +24,8 @@ type Host struct {
 	Name string    `json:"name"`
 	MACs []aoe.MAC `json:"macs"` // sorted
 
-	NVMe NVMeLogin `json:"nvme,omitzero"` // only in State.Hosts; feature level 12
+	NVMe       NVMeLogin `json:"nvme,omitzero"`         // only in State.Hosts; feature level 12
+	LoginIndex uint64    `json:"login_index,omitempty"` // of the command that set NVMe
 	// NVMeIndex is set only in Access.Hosts, instead of MACs: the Raft index of the command that
 	// attached the host over NVMe/TCP. It is part of the subsystem's name. Feature level 12.
 	NVMeIndex uint64 `json:"nvme_index,omitempty"`
@@ -78,7 +80,7 @@ func (l Hosts) without(names ...string) Hosts {
 // valid reports whether commands could have produced the list.
 func (l Hosts) valid(most int) bool {
 	for i := range l {
-		if len(l[i].MACs) > MaxHostMACs || (i > 0 && l[i-1].Name >= l[i].Name) {
+		if len(l[i].MACs) > MaxHostMACs || l[i].NVMe.valid() != nil || (i > 0 && l[i-1].Name >= l[i].Name) {
 			return false
 		}
 	}
@@ -92,13 +94,16 @@ type HostAdd struct {
 	MACs    []aoe.MAC `json:"macs"`
 	NVMe    NVMeLogin `json:"nvme,omitzero"`
 	Replace bool      `json:"replace,omitempty"` // change an existing host
+	// Seen, if set, is the last Raft index that the proposer has applied. It keeps a late duplicate
+	// from restoring a key that has been replaced since.
+	Seen uint64 `json:"seen,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
 func (*HostAdd) CommandType() string { return "host_add" }
 
 func (c *HostAdd) needs() Capability {
-	if c.NVMe != (NVMeLogin{}) {
+	if c.NVMe != (NVMeLogin{}) || c.Seen != 0 {
 		return CapNVMe
 	}
 	return CapHosts
@@ -140,6 +145,20 @@ func (c *HostAdd) Host() Host {
 	return Host{Name: c.Name, MACs: slices.Compact(macs), NVMe: c.NVMe}
 }
 
+// updated returns the host after the command at a Raft index. What the command omits is kept,
+// because a program that knows only one transport must not erase the other.
+func (h *Host) updated(given Host, index uint64) Host {
+	if len(given.MACs) == 0 {
+		given.MACs = h.MACs
+	}
+	given.NVMe = cmp.Or(given.NVMe, h.NVMe)
+	given.LoginIndex = h.LoginIndex
+	if given.NVMe != h.NVMe {
+		given.LoginIndex = index
+	}
+	return given
+}
+
 func (c *HostAdd) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return Result{Err: err}
@@ -147,14 +166,8 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	if err := c.Valid(); err != nil {
 		return Result{Err: err}
 	}
-	h := c.Host()
 	was := s.Hosts.Named(c.Name)
-	if was != nil { // a program that knows only one transport must not erase the other
-		h.NVMe = cmp.Or(h.NVMe, was.NVMe)
-		if len(h.MACs) == 0 {
-			h.MACs = was.MACs
-		}
-	}
+	h := cmp.Or(was, &Host{}).updated(c.Host(), s.Applied)
 	switch {
 	case was == nil && len(s.Hosts) >= MaxHosts:
 		return void("there are %d hosts: remove those that are gone: %w", len(s.Hosts), ErrNoSpace)
@@ -165,6 +178,8 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	case was != nil && !c.Replace:
 		return void("host name %q is %w, with %s; to change its addresses: --replace", c.Name,
 			ErrExists, cmp.Or(macsText(was.MACs), was.NVMe.NQN))
+	case was != nil && c.Seen != 0 && was.LoginIndex > c.Seen && !rule.Off("LOGIN_LATE"):
+		return void("host name %q is %w, and its login has changed meanwhile; repeat the command", c.Name, ErrExists)
 	}
 	for _, m := range h.MACs {
 		if o := s.Hosts.At(m); o != nil && o != was {

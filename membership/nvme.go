@@ -3,6 +3,7 @@ package membership
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -83,6 +84,15 @@ func (a *Access) has(nvme bool) bool {
 		}
 	}
 	return false
+}
+
+// validNVMe reports whether each NVMe attachment has a registered host, whose NQN is part of the
+// subsystem's name, and admits no MAC.
+func (a *Access) validNVMe(registered Hosts) bool {
+	return !slices.ContainsFunc(a.Hosts, func(attached Host) bool {
+		h := registered.Named(attached.Name)
+		return attached.OverNVMe() && (h == nil || h.NVMe.NQN == "" || len(attached.MACs) > 0)
+	})
 }
 
 func (h *Host) checkNQN() error {

@@ -97,10 +97,11 @@ func countMigrations(counts map[string]int, step statetest.Step) {
 // that they do not know.
 func TestFormerLevel(t *testing.T) {
 	for level, newer := range map[int][]string{
-		6: {"invites", "tokens", "ancestors", "founded", "public", "unsure"},
-		7: {"founded", "repairs"},
-		8: {"hosts", "moving", "pool", "round", "machine", "access", "limit", "shown"},
-		9: {"replication", "labels", "origin", "priority", "copy_of"},
+		6:  {"invites", "tokens", "ancestors", "founded", "public", "unsure"},
+		7:  {"founded", "repairs"},
+		8:  {"hosts", "moving", "pool", "round", "machine", "access", "limit", "shown"},
+		9:  {"replication", "labels", "origin", "priority", "copy_of"},
+		11: {"nqn", "nvme_index", "login_index"},
 	} {
 		for seed := range uint64(5) {
 			statetest.History(seed, level, 300, func(step statetest.Step) {
@@ -112,5 +113,24 @@ func TestFormerLevel(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestStatesWithNVMeCanBeRestored(t *testing.T) {
+	attachments := 0
+	for seed := range uint64(8) {
+		statetest.History(seed, int(membership.CapNVMe), 300, func(step statetest.Step) {
+			snapshot := step.State.Snapshot()
+			if !bytes.Contains(snapshot, []byte("nvme_index")) {
+				return
+			}
+			attachments++
+			if s, err := membership.Restore(snapshot); err != nil || !bytes.Equal(s.Snapshot(), snapshot) {
+				t.Fatalf("seed %d: %v:\n%s", seed, err, snapshot)
+			}
+		})
+	}
+	if attachments == 0 {
+		t.Error("no history has attached a host over NVMe/TCP")
 	}
 }

@@ -244,7 +244,7 @@ func (s *State) check() error {
 		return bad("feature level or time out of range")
 	}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.ID == 0 || n.ID >= s.NextNode || i > 0 && s.Nodes[i-1].ID >= n.ID {
+		if n := &s.Nodes[i]; n.ID == 0 || n.ID >= s.NextNode || (i > 0 && s.Nodes[i-1].ID >= n.ID) || !n.NVMe.valid() {
 			return bad("nodes")
 		}
 	}
@@ -274,7 +274,7 @@ func (s *State) checkVolume(v *Volume) error {
 		return bad("layout")
 	}
 	if len(v.Control.Config) > aoe.StringBytesMax || len(v.Control.Mask) > aoe.MaskMax || len(v.Control.Reserved) > aoe.ReserveMax ||
-		!v.Access.Hosts.valid(MaxAttached) || v.Limit.Valid() != nil {
+		!v.Access.Hosts.valid(MaxAttached) || !v.Access.validNVMe(s.Hosts) || v.Limit.Valid() != nil {
 		return bad("control")
 	}
 	if v.Slot.ShelfIndex() > len(s.Shelves.Further) {

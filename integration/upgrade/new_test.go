@@ -42,7 +42,8 @@ var newCommands = map[int][]string{
 		"node set n1 --rack a", "volume create --size 1MiB --domain rack",
 		"disk set 1 --class hdd", "volume create --size 1MiB --class any", "volume migrate e7.4 --class any",
 		"volume default-access nobody", "volume create --size 1MiB --attach h"},
-	12: {"jumbo-frames off", "volume default-class any", "rack prefer a", "backup create e7.4 --to nas"},
+	12: {"jumbo-frames off", "volume default-class any", "rack prefer a", "backup create e7.4 --to nas",
+		"host add routed --nqn nqn.2026-01.test:routed"},
 }
 
 // refusesTheNew checks that nothing can be stored which the former release could not read, as long

@@ -36,6 +36,8 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 	for h.s.Applied < uint64(length) {
 		v := h.volume()
 		switch n := r.IntN(100); {
+		case maxLevel >= 12 && h.oneIn(12):
+			h.apply(h.node().ID, h.nvmeCommand(v))
 		case maxLevel >= 11 && h.oneIn(4):
 			h.apply(h.node().ID, h.level11Command(v))
 		case maxLevel >= 10 && h.oneIn(6):

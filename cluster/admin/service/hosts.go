@@ -73,6 +73,7 @@ func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) 
 	}
 	st, err := s.cluster.latest(ctx)
 	if err == nil && spec.NVMe != nil {
+		c.Seen = st.Cluster.Applied
 		err = checkNVMeLevel(&st.Cluster)
 	}
 	if err == nil && spec.NVMe.RequestsKey() {
