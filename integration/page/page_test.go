@@ -44,7 +44,7 @@ func TestWebUI(t *testing.T) {
 		{"clones", testClones}, {"stale", testStaleLooksStale}, {"sizes", testSizes},
 		{"text stays text", testTypedTextStaysText}, {"replication states", testReplicationStates},
 		{"thousands of volumes", testThousandsOfVolumes}, {"cluster", testCluster}, {"replication", testReplication},
-		{"backups", testBackups},
+		{"backups", testBackups}, {"nvme", testNVMe},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b.newTab(t)

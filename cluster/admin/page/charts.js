@@ -20,7 +20,7 @@ const measures = {
 };
 
 const clusterSpecs = [
-  { id: "chart-iops", title: "IOPS (AoE frames)", ...measures.iops, series: [["requests", "iops", "--blue"]] },
+  { id: "chart-iops", title: "IOPS (frames or commands)", ...measures.iops, series: [["requests", "iops", "--blue"]] },
   {
     id: "chart-bytes",
     title: "Throughput",
@@ -54,7 +54,7 @@ const readWrite = (suffix) => [
   ["write", `write_${suffix}`, "--violet"],
 ];
 const volumeSpecs = [
-  { id: "chart-iops", title: "IOPS (AoE frames)", ...measures.iops, series: readWrite("iops") },
+  { id: "chart-iops", title: "IOPS (frames or commands)", ...measures.iops, series: readWrite("iops") },
   { id: "chart-bytes", title: "Throughput", ...measures.bytes, series: readWrite("bytes") },
   { id: "chart-latency", title: "Mean latency", ...measures.latency, series: readWrite("latency_ns") },
 ];

@@ -120,16 +120,18 @@ export function openDialog(spec) {
 }
 
 /**
- * showSecret shows what the cluster does not store, and so cannot show again.
+ * showSecret shows a token or a key.
  * @param {string} title
  * @param {string} instruction
  * @param {string} secret
+ * @param {boolean} stored whether the cluster can show it again
  */
-export function showSecret(title, instruction, secret) {
+export function showSecret(title, instruction, secret, stored = false) {
+  const caution = stored ? "Keep this secret." : "Keep this secret. It is not shown again.";
   const dialog = /** @type {HTMLDialogElement} */ ($("dialog"));
   dialog.replaceChildren(
     el("h2", { id: "dialog-title" }, title),
-    el("p", { id: "dialog-text" }, `Keep this secret. It is not shown again. ${instruction} `, command(secret)),
+    el("p", { id: "dialog-text" }, `${caution} ${instruction} `, command(secret)),
     el(
       "div",
       { class: "buttons" },

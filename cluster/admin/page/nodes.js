@@ -3,6 +3,7 @@ import { path, request } from "./api.js";
 import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, clade, moment, part, whole } from "./format.js";
+import { hasNVMe, hasSAN } from "./nvme.js";
 import { activity } from "./problems.js";
 import { racksCard, setRack } from "./racks.js";
 import { iops } from "./volumes.js";
@@ -56,7 +57,12 @@ export function nodesPage(s) {
             sort: (n) => n.addr,
             cell: (n) => [n.addr, el("div", {}, n.release && quiet(`version ${n.release}`))],
           },
-          {
+          hasNVMe(s) && {
+            title: "NVMe/TCP",
+            look: "wide",
+            cell: (n) => n.nvme?.map((address) => el("div", {}, address)) ?? none(),
+          },
+          hasSAN(s) && {
             title: "SAN paths",
             look: "wide",
             cell: (n) =>

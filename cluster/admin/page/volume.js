@@ -7,6 +7,7 @@ import { clone, clonesCard, clonesOf, originCard } from "./clones.js";
 import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, duration, latency, moment, rate, whole } from "./format.js";
+import { hasNVMe, hasSAN, nvmeOf } from "./nvme.js";
 import { migration, problem, progress } from "./problems.js";
 import { changeDomain } from "./racks.js";
 import { isReplica, replicateButton, replicationCard } from "./replication.js";
@@ -70,7 +71,7 @@ export function volumePage(s, which) {
         el(
           "p",
           { class: "quiet note" },
-          "IOPS count frames. The QoS limit counts the frames of a large request as one.",
+          "IOPS count AoE frames and NVMe commands. The QoS limit counts the frames of a large request as one.",
         ),
     ),
     el(
@@ -83,7 +84,7 @@ export function volumePage(s, which) {
     spaceCard(v),
     replicationCard(v),
     originCard(s, v),
-    connectCard(v),
+    connectCard(s, v),
     volumeCharts(v),
     snapshots(s, v),
     backupsCard(v),
@@ -113,7 +114,7 @@ function summary(s, v) {
     ["Owner", el("span", { class: "name short", title: v.owner_name }, v.owner_name || none())],
     scrubFact(v),
     v.group && ["Group", groupLink(v.group)],
-    ["IOPS", [whole(iops(v)), quiet(" frames/s")]],
+    ["IOPS", [whole(iops(v)), !v.nvme && quiet(" frames/s")]],
     ["Throughput", rate(throughput(v))],
     ["Latency", iops(v) ? latency(meanLatency(v)) : none()],
     [
@@ -297,13 +298,18 @@ function hosts(s, v) {
       .map((c) => ({ name: c.host, attached: false, macs: [c.mac], clients: [c] })),
   ];
   /** @param {(typeof rows)[number]} r */
-  const state = (r) =>
-    r.clients.some((c) => c.shut_out) ? "fenced" : r.clients.some((c) => c.open) ? "open" : "not in use";
+  const state = (r) => {
+    const nvme = nvmeOf(v, r.name);
+    if (nvme) return nvme.paths ? "connected" : "not connected";
+    return r.clients.some((c) => c.shut_out) ? "fenced" : r.clients.some((c) => c.open) ? "open" : "not in use";
+  };
+  /** @param {(typeof rows)[number]} r */
+  const paths = (r) => (nvmeOf(v, r.name) ? nvmeOf(v, r.name).paths : r.macs)?.join(", ") ?? none();
   /** @param {(typeof rows)[number]} r */
   const lastIO = (r) => Math.min(...r.clients.map((c) => c.io_age_ns).filter((ns) => ns >= 0));
   /** @type {Record<string, string>} */
   const who = {
-    open: "any host on the SAN has access",
+    open: hasSAN(s) ? "any host on the SAN has access" : "no host has access",
     hosts: "only attached hosts have access",
     nobody: "no host has access",
   };
@@ -316,9 +322,10 @@ function hosts(s, v) {
       rows,
       [
         { title: "Host", cell: (r) => el("span", { class: "name" }, r.name ?? r.macs[0]) },
-        { title: "MAC addresses", look: "wide wrap", cell: (r) => r.macs.join(", ") },
+        hasNVMe(s) && { title: "Transport", cell: (r) => (nvmeOf(v, r.name) ? "NVMe/TCP" : "AoE") },
+        { title: hasNVMe(s) ? "Paths" : "MAC addresses", look: "wide wrap", cell: paths },
         { title: "State", cell: (r) => [badge(state(r)), r.attached && quiet(" attached")] },
-        {
+        hasSAN(s) && {
           title: "Last I/O",
           look: "wide",
           cell: (r) => (lastIO(r) < Infinity ? `${duration(lastIO(r) / 1e6)} ago` : none()),
@@ -345,26 +352,37 @@ function disks(s, v) {
 
 /**
  * connectCard says how a host starts to use the volume.
+ * @param {Status} s
  * @param {Volume} v
  */
-function connectCard(v) {
+function connectCard(s, v) {
   if (isReplica(v)) return null;
+  const onlyNVMe = !hasSAN(s) || (v.nvme?.length === v.attached?.length && Boolean(v.nvme));
+  const address = s.nodes.find((n) => n.state === "up" && n.nvme)?.nvme[0] ?? "ADDRESS";
   return card(
     "connect",
     "Connect",
     null,
-    v.access !== "open" &&
+    (v.access !== "open" || onlyNVMe) &&
       el(
         "p",
         {},
         "Only attached hosts can use it. To attach one: ",
         command(clade("volume", "attach", v.address, "HOST")),
       ),
-    el(
-      "p",
-      {},
-      "On a Linux host of the SAN, this prints its block device: ",
-      command(clade("host", "connect", v.address)),
-    ),
+    v.nvme &&
+      el(
+        "p",
+        {},
+        "On an NVMe/TCP host, this prints its block device: ",
+        command(clade("host", "connect", v.name, "--transport", "nvme", "--nvme", address)),
+      ),
+    !onlyNVMe &&
+      el(
+        "p",
+        {},
+        "On a Linux host of the SAN, this prints its block device: ",
+        command(clade("host", "connect", v.address)),
+      ),
   );
 }

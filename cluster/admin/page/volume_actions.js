@@ -4,6 +4,7 @@ import { path, request } from "./api.js";
 import { classFields, classFlags, classOf } from "./classes.js";
 import { openDialog } from "./dialog.js";
 import { bytes, clade, count, moment, parseSize } from "./format.js";
+import { hasNVMe, hasSAN, nvmeOf } from "./nvme.js";
 import { domainFields, domainOf } from "./racks.js";
 
 export const periods = /** @type {const} */ (["hourly", "daily", "weekly"]);
@@ -351,6 +352,12 @@ export const unexport = (v, x) =>
 /** @param {Status} s @param {Volume} v */
 export function attach(s, v) {
   const options = s.hosts.map((h) => h.name).filter((name) => !v.attached?.includes(name));
+  /** @type {Field[]} */
+  const fields = [{ name: "host", label: "Host", options, value: options[0] }];
+  if (hasNVMe(s) && hasSAN(s))
+    fields.push({ name: "nvme", type: "checkbox", label: "Over NVMe/TCP (implied for a host without MAC addresses)" });
+  /** @param {Values} i */
+  const nvme = (i) => i.nvme || !hasSAN(s);
   openDialog({
     title: `Attach ${nameOf(v)}`,
     verb: "Attach",
@@ -358,9 +365,9 @@ export function attach(s, v) {
     text: options.length
       ? "Only attached hosts can read and write the volume."
       : "There is no host to attach. Add one on the Hosts page first.",
-    fields: [{ name: "host", label: "Host", options, value: options[0] }],
-    cli: (i) => clade("volume", "attach", v.address, i.host || "HOST", force(i)),
-    run: (i) => request("PUT", of(v, "attachments", i.host), { query: { force: i.force } }),
+    fields,
+    cli: (i) => clade("volume", "attach", v.address, i.host || "HOST", nvme(i) && "--nvme", force(i)),
+    run: (i) => request("PUT", of(v, "attachments", i.host), { query: { nvme: nvme(i), force: i.force } }),
   });
 }
 
@@ -370,7 +377,7 @@ export const detach = (v, host) =>
     title: `Detach ${nameOf(v)} from ${host}`,
     verb: "Detach",
     text: `${host} loses access immediately. Unmount the volume there first, or unwritten data is lost.`,
-    confirm: v.clients?.some((c) => c.host === host && c.open) ? host : undefined,
+    confirm: nvmeOf(v, host) || v.clients?.some((c) => c.host === host && c.open) ? host : undefined,
     cli: () => clade("volume", "detach", v.address, host),
     run: () => request("DELETE", of(v, "attachments", host)),
   });
