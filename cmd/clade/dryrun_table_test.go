@@ -18,6 +18,7 @@ var dryRunStories = map[string]struct {
 }{
 	"volumes":     {threeDisks, volumeStages},
 	"access":      {threeDisks, accessStages},
+	"nvme":        {oneNVMeNode, nvmeStages},
 	"restores":    {threeDisks, restoreStages},
 	"nodes":       {threeNodes, nodeStages},
 	"groups":      {threeDisks, groupStages},
@@ -75,6 +76,23 @@ var volumeStages = []stage{
 		refused(recoverLab+" --accept-loss nothing", ""),
 		accepted(recoverLab+" --accept-loss db", ""),
 	}},
+}
+
+// An NVMe attachment counts as open, although its host has never connected.
+var nvmeStages = []stage{
+	{at: "n1", prepare: running("n1", addWeb, "volume create db --size 4MiB --thin --attach web",
+		"snapshot create db a", "volume create os --size 4MiB --thin --attach web", "group create vm os",
+		"group snapshot vm s"),
+		actions: []action{
+			refused("volume attach db --everybody", ""),
+			accepted("volume attach db web --nvme", ""),
+			refused("snapshot rollback db@a --yes", "POST /v1/volumes/db/snapshots/a/rollback"),
+			accepted("snapshot rollback db@a --yes --force", "POST /v1/volumes/db/snapshots/a/rollback?force=true"),
+			refused("volume delete db --yes", "DELETE /v1/volumes/db"),
+			accepted("volume delete db --yes --force", "DELETE /v1/volumes/db?force=true"),
+			refused("group rollback vm@s --yes", "POST /v1/group-snapshots/vm@s/rollback"),
+			accepted("group rollback vm@s --yes --force", "POST /v1/group-snapshots/vm@s/rollback?force=true"),
+		}},
 }
 
 var accessStages = []stage{

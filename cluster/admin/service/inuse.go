@@ -20,6 +20,9 @@ const closeWait = time.Second
 // the result instead. command has the words of the command line, for the advice.
 func (g gateway) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
 	command ...any) error {
+	if err := checkDetached(v, force, result, command); err != nil {
+		return err
+	}
 	var address string
 	var open []report.ClientStatus
 	_, _, err := g.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
@@ -52,6 +55,35 @@ func (g gateway) checkClosed(ctx context.Context, v *report.VolumeStatus, force 
 		"'clade initiator nbd' or run %s. If the host is gone, or may lose the volume: %s",
 		refusal.Shell("umount", "/dev/etherd/"+address), refusal.Command("host", "disconnect", address), forced),
 		"%s may still be in use by %s", what, hosts)
+}
+
+// openOverNVMe returns the NVMe/TCP hosts that may have a volume mounted. Connections do not tell,
+// because a host that is cut off keeps its mount. No host can use a replica.
+func openOverNVMe(v *report.VolumeStatus) []string {
+	if v.IsReplica() {
+		return nil
+	}
+	return v.NVMeHosts()
+}
+
+// checkDetached is checkClosed for NVMe/TCP hosts.
+func checkDetached(v *report.VolumeStatus, force bool, result *api.Result, command []any) error {
+	open := openOverNVMe(v)
+	if len(open) == 0 {
+		return nil
+	}
+	hosts := strings.Join(open, ", ") + " over NVMe/TCP"
+	if force {
+		result.Warnings = append(result.Warnings, "It may still be in use by "+hosts+", whose I/O will fail.")
+		return nil
+	}
+	detach := []any{"volume", "detach", v.Address}
+	for _, host := range open {
+		detach = append(detach, host)
+	}
+	return fail(api.CodeInUse, fmt.Sprintf("unmount it there, then run %s. If the host may lose the volume: %s",
+		refusal.Command(detach...), refusal.Command(append(command, "--force")...)),
+		"volume %s (%s) is attached to %s, so it may still be in use", v.Address, v.Name, hosts)
 }
 
 // openClients returns the clients that a command would cut off, and the address that they use. A

@@ -182,6 +182,11 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 		if err != nil {
 			return nil, err
 		}
+		if !st.Cluster.HasSAN() {
+			return nil, fail(api.CodeConflict, "clone the snapshot instead: "+
+				refusal.Command("volume", "clone", v.Address+"@"+x.Name, "NAME", "--attach", "HOST"),
+				"snapshots are exported only over AoE, and no node has a SAN")
+		}
 		slot := 0
 		switch {
 		case x.Slot != nil && (spec.Slot == nil || *spec.Slot == *x.Slot):

@@ -152,6 +152,9 @@ func describeResync(result *api.Result, it *replicated, x *api.Replication) {
 // openOnlyBeforeOutage reports whether a volume counts as open only on hosts that have been silent
 // since the nodes were restarted. Hosts that fail together with their site never close it.
 func openOnlyBeforeOutage(v *report.VolumeStatus) bool {
+	if len(openOverNVMe(v)) > 0 {
+		return false
+	}
 	open := slices.DeleteFunc(slices.Clone(v.Clients), func(c report.ClientStatus) bool { return !c.Open || c.Former })
 	return len(open) > 0 && !slices.ContainsFunc(open, func(c report.ClientStatus) bool { return c.HeardAgeNs >= 0 })
 }

@@ -46,6 +46,9 @@ func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 		}
 	}
 	local.Open = r.steps.Rehearse != "" && len(c.v.front.OpenHosts()) > 0
+	if local.Open && has.Link.Role == blockmap.Replica { // NVMe hosts are attached to it in advance
+		local.Open = c.v.openOverAoE()
+	}
 	if m := c.m; m != nil {
 		local.Short, local.OthersTight = m.short(), m.reclaim.othersTight
 		local.Tight = m.tight()

@@ -98,6 +98,9 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 		if t.NeedBytes > 0 && has.Copying.ID == h.ID {
 			open = nil // the sender has just closed the volume, and hosts have had only errors since
 		}
+		if (has.Empty || has.Copying.Unfinished()) && !c.v.openOverAoE() {
+			open = nil // NVMe hosts count as open from the attach on, but have had nothing to mount
+		}
 		target := transfer.Target{Has: *has, Open: len(open) > 0}
 		if has.Empty && h.Base == [16]byte{} { // a schedule may have backed up the new volume already
 			target.Has.Snapshots = slices.DeleteFunc(slices.Clone(has.Snapshots), c.m.Member.ofBackup)

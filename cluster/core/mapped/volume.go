@@ -162,3 +162,14 @@ func (v *Volume) Completed(c raid.Completion) {
 	c.Token &^= tokenOfMap
 	v.Map.Blocks.Ended(&c)
 }
+
+// openOverAoE reports whether OpenHosts has more than the NVMe attachments, which always count.
+func (v *Volume) openOverAoE() bool {
+	open := len(v.front.OpenHosts())
+	for _, h := range v.Conf.Access.Hosts {
+		if h.OverNVMe() {
+			open--
+		}
+	}
+	return open > 0
+}

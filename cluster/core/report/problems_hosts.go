@@ -2,15 +2,21 @@ package report
 
 import (
 	"fmt"
+	"strings"
 
 	"clade/aoe"
 )
 
 // hostProblems reports hosts whose ports lose large frames, those that have a deleted volume open,
-// and those that would lose data at the next long stall.
+// those that a mask excludes, and those that would lose data at the next long stall.
 func (w *View) hostProblems(out *Status) {
 	for i := range w.Volumes {
 		slot, title := w.State.Volumes[i].Slot, out.Volumes[i].Title
+		if v := &out.Volumes[i]; len(v.NVMe) > 0 && v.ExcludesNVMe() != "" {
+			out.notice(fmt.Sprintf("volume-%d-excludes-nvme", v.ID),
+				"remove the mask or the reservation from an AoE host, or detach the NVMe/TCP hosts",
+				"%s cannot use %s: %s", strings.Join(v.NVMeHosts(), ", "), title(), v.ExcludesNVMe())
+		}
 		for _, c := range w.Volumes[i].Narrow {
 			out.notice(fmt.Sprintf("client-%s-%d", c.MAC, c.Path),
 				fmt.Sprintf("on that host and its switch port, set the MTU to at least %d",

@@ -258,7 +258,7 @@ func warnAboutClones(cmd *cobra.Command, t *Target, g *api.Group, access *access
 			continue
 		}
 		if parent, err := findVolume(s, v.Origin.Address); err == nil {
-			access.warnIfExposed(cmd, parent, v)
+			access.warnIfExposed(cmd, s, parent, v)
 			warnAboutParent(cmd, v)
 		}
 	}

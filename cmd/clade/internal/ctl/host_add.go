@@ -74,7 +74,8 @@ func hostAddCommand(t *Target) *cobra.Command {
 				}
 				fmt.Fprintf(w, "host %s is registered, with %s\n", h.Name, hostText(&h.HostStatus))
 				if h.Key != "" && f.replace {
-					fmt.Fprintln(w, "its key is new: install it on the host now, because no other key can log in")
+					fmt.Fprintln(w, "its key is new. Install it as /etc/nvme/hostkey on the host now, and repeat\n"+
+						"'clade host connect' for each volume: a path with an old key cannot reconnect")
 				}
 			})
 		},
@@ -95,7 +96,7 @@ func (f *hostFlags) spec(cmd *cobra.Command, name string) (spec api.HostSpec, er
 	given := cmd.Flags().Changed
 	switch {
 	case !given("mac") && !given("nqn"):
-		return spec, cli.WrongUsage(cmd, "give --mac for AoE, --nqn for NVMe/TCP, or both")
+		return spec, cli.WrongUsage(cmd, "missing: --mac for AoE, --nqn for NVMe/TCP, or both")
 	case !given("nqn") && (given("key-file") || given("from") || f.login.NoAuth):
 		return spec, cli.WrongUsage(cmd, "--key-file, --no-auth and --from require --nqn")
 	case f.login.NoAuth && given("key-file"):

@@ -71,7 +71,8 @@ func lastTransfer(ctx context.Context, t *Target, limit time.Duration) (lagging 
 			why = "its peer has been removed"
 		case x.Role == api.RolePrimary:
 			why = cmp.Or(failures[v.Address], failures["group "+x.Group])
-			if why == "" && slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open }) {
+			open := slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open })
+			if why == "" && (open || len(connectedOverNVMe(v)) > 0) {
 				why = "a host still had it open after the last transfer"
 			}
 		case x.State == api.ReplicationSending:

@@ -163,8 +163,8 @@ The command names those whose replicas may still lack writes.`,
 // confirmSiteOff checks that the volumes may stop, and asks. A dry run prints the effect instead.
 func confirmSiteOff(cmd *cobra.Command, t *Target, s *report.LocalStatus, opt siteOffOptions) error {
 	if used := siteUsers(s); len(used) > 0 && !opt.force && !siteIsOff(s) {
-		return cli.Refuse(refusal.InUse, "Unmount them there, and stop any 'clade initiator nbd'. Then try again. "+
-			"To stop the volumes anyway: clade site off --force",
+		return cli.Refuse(refusal.InUse, "Unmount them there, stop any 'clade initiator nbd', and disconnect "+
+			"NVMe/TCP hosts. Then try again. To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
 	}
 	effect := fmt.Sprintf(
@@ -320,6 +320,9 @@ func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text st
 func siteUsers(s *report.LocalStatus) (out []string) {
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
+		if hosts := connectedOverNVMe(v); len(hosts) > 0 {
+			out = append(out, v.Address+" by "+strings.Join(hosts, ", ")+" (connected over NVMe/TCP)")
+		}
 		for _, target := range append([]report.ShownStatus{{Address: v.Address, Clients: v.Clients}}, v.Shown...) {
 			var hosts []string
 			for _, c := range target.Clients {

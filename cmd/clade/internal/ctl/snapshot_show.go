@@ -26,8 +26,8 @@ func snapshotExportCommand(t *Target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export VOLUME@NAME", Aliases: []string{"show"}, Args: cli.ExactArgs(1),
 		Short: "Export a snapshot on the SAN, read-only",
-		Long: `Export a snapshot on the SAN, read-only, in a slot of its own. The same hosts can access
-it as its volume. It cannot be deleted until it is unexported.
+		Long: `Export a snapshot on the SAN, read-only, in a slot of its own. The volume's AoE hosts
+can access it. It cannot be deleted until it is unexported.
 
 A file system that was mounted when the snapshot was taken has to replay its journal.
 To mount it, use clade initiator nbd --scratch.`,
@@ -49,6 +49,10 @@ To mount it, use clade initiator nbd --scratch.`,
 			shown, err := t.export(cmd.Context(), v, x, spec)
 			if err != nil {
 				return err
+			}
+			if len(v.NVMe) > 0 {
+				warn(cmd, "NVMe/TCP hosts cannot use an exported snapshot. Attach a clone to them: "+
+					refusal.Command("volume", "clone", v.Address+"@"+x.Name, "NAME", "--attach", "HOST", "--nvme"))
 			}
 			return t.Print(cmd, shown, func(w io.Writer) {
 				fmt.Fprintf(w, "snapshot %s is exported as %s, read-only\n", namedSnapshot(v, x.Name), shown.Address)

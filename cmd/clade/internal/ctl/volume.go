@@ -236,7 +236,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 	warnInOneRack(cmd, s, v)
 	warnIfOutside(cmd, v)
 	t.warnIfFull(cmd)
-	f.access.warnIfExposed(cmd, f.source, v)
+	f.access.warnIfExposed(cmd, s, f.source, v)
 	warnAboutParent(cmd, v)
 	protection := t.checkProtection(cmd, id, v.Served())
 	return t.Print(cmd, v, func(w io.Writer) {

@@ -53,8 +53,9 @@ func (f *accessFlags) restricts() bool {
 
 // warnIfExposed warns if a new volume gives every host the data of a restricted source, which may
 // be nil, and the operator has not asked for that.
-func (f *accessFlags) warnIfExposed(cmd *cobra.Command, source, v *report.VolumeStatus) {
-	if source != nil && restricted(source) && !restricted(v) && f.access == "" {
+func (f *accessFlags) warnIfExposed(cmd *cobra.Command, s *report.LocalStatus, source, v *report.VolumeStatus) {
+	exposed := !restricted(v) && s.HasSAN()
+	if source != nil && restricted(source) && exposed && f.access == "" {
 		warn(cmd, fmt.Sprintf("volume %s is open to all hosts, although its source %s is %s. To restrict it: %s. "+
 			"To create a volume restricted, use --attach or --access nobody", named(v), named(source),
 			accessText(source), refusal.Command("volume", "attach", v.Address, "HOST")))

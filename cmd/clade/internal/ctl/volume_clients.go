@@ -23,7 +23,10 @@ sends one when the last user closes the device. RESENDS counts requests that the
 retransmitted before they were answered.
 
 A host that has not been heard from for minutes is powered off or disconnected, or uses
-an initiator that is silent when idle (clade initiator nbd).`,
+an initiator that is silent when idle (clade initiator nbd).
+
+An NVMe/TCP host counts as open while it is attached. With --json, only
+'clade volume show' lists those hosts.`,
 		Example: "  clade volume clients e7.1",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			if v.Clients == nil {
@@ -36,8 +39,13 @@ an initiator that is silent when idle (clade initiator nbd).`,
 }
 
 func printClients(w io.Writer, v *report.VolumeStatus) {
-	if len(v.Clients) == 0 {
+	for _, x := range v.NVMe {
+		fmt.Fprintf(w, "%s is attached over NVMe/TCP, and %s\n", x.Host, pathsText(&x))
+	}
+	if len(v.Clients)+len(v.NVMe) == 0 {
 		fmt.Fprintf(w, "no host has used %s since its nodes were started\n", named(v))
+	}
+	if len(v.Clients) == 0 {
 		return
 	}
 	tw := cli.PlainTable(w, "HOST", "STATE", "LAST I/O", "PATHS", "READS", "WRITES", "RESENDS")

@@ -66,6 +66,9 @@ system. To cancel a growth in progress, give the volume's current size.`,
 				case noWait:
 					fmt.Fprintf(w, "volume %s is growing to %s: %s\n", named(v), humanize.IBytes(bytes),
 						refusal.Command("volume", "show", v.Address))
+				case !s.HasSAN(), len(v.NVMe) > 0 && len(v.NVMe) == len(v.Attached):
+					fmt.Fprintf(w, "volume %s now has %s. NVMe/TCP hosts see the new size automatically.\n",
+						named(v), humanize.IBytes(v.SizeBytes))
 				default:
 					fmt.Fprintf(w, "volume %s now has %s. To see the new size on a Linux host: %s\n", named(v),
 						humanize.IBytes(v.SizeBytes), refusal.Shell("aoe-revalidate", v.Address))

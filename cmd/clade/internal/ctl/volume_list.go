@@ -170,7 +170,7 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 			limit = strings.Join(limitValues(v.Limit), ", ")
 		}
 		row := []any{v.Address, v.Name, humanize.IBytes(v.SizeBytes), allocated, v.Layout, v.HealthText(),
-			cmp.Or(v.OwnerName, "-"), hostsCell(v), limit}
+			cmp.Or(v.OwnerName, "-"), hostsCell(s, v), limit}
 		row = classes.insert(row, 5, v.Class)
 		if replicated {
 			row = append(row, roleCell(v))
@@ -188,11 +188,11 @@ func printVolumeList(w io.Writer, s *report.LocalStatus, wide bool) {
 	printLimited(w, s)
 }
 
-func hostsCell(v *report.VolumeStatus) string {
-	switch v.Access {
-	case report.AccessHosts:
+func hostsCell(s *report.LocalStatus, v *report.VolumeStatus) string {
+	switch {
+	case v.Access == report.AccessHosts:
 		return strings.Join(v.Attached, ",")
-	case report.AccessNobody:
+	case v.Access == report.AccessNobody, !s.HasSAN():
 		return "(none)"
 	}
 	return "(all)"

@@ -27,7 +27,7 @@ func connectOverNVMe(s *report.LocalStatus, v *report.VolumeStatus) string {
 
 // connectAdvice returns the lines that follow an attach, if one of its hosts uses NVMe/TCP.
 func (t *Target) connectAdvice(cmd *cobra.Command, v *report.VolumeStatus, hosts []string) string {
-	if !slices.ContainsFunc(hosts, func(host string) bool { return v.NVMeOf(host) != nil }) {
+	if v.IsReplica() || !slices.ContainsFunc(hosts, func(host string) bool { return v.NVMeOf(host) != nil }) {
 		return ""
 	}
 	if why := v.ExcludesNVMe(); why != "" {
@@ -68,4 +68,15 @@ func printSubsystems(line fieldPrinter, v *report.VolumeStatus) {
 	if why := v.ExcludesNVMe(); why != "" {
 		line("", "%s", why)
 	}
+}
+
+// connectedOverNVMe returns the hosts that can use a volume now. It suffices for commands that only
+// pause the volume: those that change its contents must count every attachment.
+func connectedOverNVMe(v *report.VolumeStatus) (hosts []string) {
+	for _, x := range v.NVMe {
+		if len(x.Paths) > 0 {
+			hosts = append(hosts, x.Host)
+		}
+	}
+	return hosts
 }

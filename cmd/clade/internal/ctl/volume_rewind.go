@@ -89,6 +89,10 @@ func (p *forcePlan) mayUseOldData(v *report.VolumeStatus) error {
 // rewindEffects says what a rewind means for everything that depends on a volume.
 func rewindEffects(v *report.VolumeStatus, clones []string) []string {
 	says := []string{"Hosts that have the volume open get no answers until they have unmounted it."}
+	if len(v.NVMe) > 0 {
+		says = append(says, "Its NVMe/TCP hosts get I/O errors, and must unmount it and connect again: "+
+			strings.Join(v.NVMeHosts(), ", ")+".")
+	}
 	if v.Space != nil {
 		says = append(says, "Snapshots taken since then are lost, and snapshots deleted since then return.")
 	}
