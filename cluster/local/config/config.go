@@ -92,7 +92,7 @@ type Timing struct {
 	RaftTick      Duration `toml:"raft_tick" comment:"resolution of the Raft timers"`
 	RaftHeartbeat Duration `toml:"raft_heartbeat" comment:"interval between the Raft leader's heartbeats"`
 	Election      Duration `toml:"election" comment:"Raft election timeout; at least 3 * raft_heartbeat"`
-	Drain         Duration `toml:"drain" comment:"time limit for handoffs when the node stops; off: no handoff"`
+	Drain         Duration `toml:"drain" comment:"time limit for handoffs at a stop, plus 10s with NVMe; off: none"`
 }
 
 // WithDefaults returns c with its zero fields filled in.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"clade/membership"
 )
@@ -13,13 +14,26 @@ const NVMePort = 4420
 
 // NVMe says where a node serves NVMe/TCP. By default it does not.
 type NVMe struct {
-	Listen    []string `toml:"listen,omitempty" comment:"IP addresses for NVMe/TCP, one per network; default port: 4420"`
+	Listen    []string `toml:"listen,omitempty" comment:"IP:PORT for NVMe/TCP, one per network; default port: 4420"`
 	Advertise []string `toml:"advertise,omitempty" comment:"for each, the address that hosts use; default: listen"`
 }
 
 // Listeners returns the addresses that hosts connect to.
 func (n NVMe) Listeners() membership.Listeners {
 	return membership.Listeners(strings.Join(n.advertised(), ","))
+}
+
+// hostReconnectDelay is the default of Linux.
+const hostReconnectDelay = 10 * time.Second
+
+// DrainBound returns how long a stopping node may hand off its volumes; below 0: not at all. In a
+// rolling restart, it must first wait until NVMe hosts have reconnected to the previous nodes.
+func (c *Config) DrainBound() time.Duration {
+	bound := time.Duration(c.Timing.Drain)
+	if bound > 0 && len(c.NVMe.Listen) > 0 {
+		bound += hostReconnectDelay
+	}
+	return bound
 }
 
 func (n NVMe) advertised() []string {

@@ -254,7 +254,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	case sig := <-signals:
 		log.Info("stopping", "signal", sig.String())
 	}
-	drainThenStop(r, time.Duration(c.Timing.Drain), log)
+	drainThenStop(r, c.DrainBound(), log)
 	return r.Err()
 }
 
