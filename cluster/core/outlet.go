@@ -3,7 +3,6 @@ package core
 import (
 	"slices"
 
-	"clade/cluster/core/front"
 	"clade/membership"
 	"clade/membership/consensus"
 	"clade/raid"
@@ -17,17 +16,9 @@ type outlet struct {
 	now     int64
 	group   *consensus.Group
 
-	handed  Effects // result of the last Turn
-	free    lists
-	applied uint64 // index of the state at the last Turn
+	handed  Effects // result of the last Turn; its lists are used again after the next one
+	applied uint64  // index of the state at the last Turn
 	sent    sentFrames
-}
-
-// lists are those effects of the last Turn whose memory is used again after the next one.
-type lists struct {
-	frames []front.TxFrame
-	peers  []PeerOut
-	disk   []raid.DiskRequest
 }
 
 // flush returns the effects since the last Turn, and starts to collect those of the next one.
@@ -37,13 +28,12 @@ func (o *outlet) flush() *Effects {
 		slices.ContainsFunc(o.Peers, func(p PeerOut) bool { return p.Msg.AdminReply != nil })
 	o.applied = applied
 	o.sent.endTurn(len(o.Frames))
+	last := o.handed
 	o.handed = o.Effects
-	last := o.free
-	o.free = lists{o.Frames, o.Peers, o.Disk}
-	clear(last.frames) // so that payloads can be freed
-	clear(last.peers)
-	clear(last.disk)
-	o.Effects = Effects{Frames: last.frames[:0], Peers: last.peers[:0], Disk: last.disk[:0]}
+	clear(last.Frames) // so that payloads can be freed
+	clear(last.Peers)
+	clear(last.Disk)
+	o.Effects = Effects{Frames: last.Frames[:0], Peers: last.Peers[:0], Disk: last.Disk[:0]}
 	return &o.handed
 }
 

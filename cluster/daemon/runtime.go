@@ -172,16 +172,7 @@ func (r *Runtime) open() error {
 	if r.cfg.Advertise == "" {
 		r.cfg.Advertise = r.opt.Listener.Addr().String()
 	}
-	r.san, err = san.Open(san.Options{Interfaces: r.cfg.SAN, Ports: r.opt.Ports, Shelf: r.id.Shelf, SectorCount: r.id.SectorCount, Log: r.log, Errors: r.stats.sanErrors,
-		Node: uint32(r.id.Node), Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) },
-		Cluster:        r.id.Cluster,
-		SocketBytesMax: r.opt.SocketBytesMax,
-		Dropped:        func(path int) { r.node.PathDropped(clock.NearBootNs(), path) }})
-	if err != nil {
-		return err
-	}
-	r.inbox.Wake, r.inbox.Quit = r.san.Wake, r.quit
-	if r.nvme, err = serveNVMe(r.cfg.NVMe, r.san.Wake); err != nil {
+	if err := r.openHostNetworks(); err != nil {
 		return err
 	}
 	logEnd, err := r.raft.LastIndex()
@@ -207,6 +198,22 @@ func (r *Runtime) open() error {
 		return nil
 	}
 	r.door, err = r.opt.Admin(r) // last: it answers requests at once, which need the core
+	return err
+}
+
+// openHostNetworks opens the SAN interfaces and the NVMe/TCP addresses.
+func (r *Runtime) openHostNetworks() (err error) {
+	r.san, err = san.Open(san.Options{Interfaces: r.cfg.SAN, Ports: r.opt.Ports, Shelf: r.id.Shelf,
+		SectorCount: r.id.SectorCount, Log: r.log, Errors: r.stats.sanErrors,
+		Node: uint32(r.id.Node), Hand: func(frames []front.SANFrame) { r.node.Frames(clock.NearBootNs(), frames) },
+		Cluster:        r.id.Cluster,
+		SocketBytesMax: r.opt.SocketBytesMax,
+		Dropped:        func(path int) { r.node.PathDropped(clock.NearBootNs(), path) }})
+	if err != nil {
+		return err
+	}
+	r.inbox.Wake, r.inbox.Quit = r.san.Wake, r.quit
+	r.nvme, err = serveNVMe(r.cfg.NVMe, r.san.Wake)
 	return err
 }
 

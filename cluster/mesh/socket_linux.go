@@ -32,8 +32,9 @@ func (s *socket) counted() (tcpCounts, bool) {
 		busyUs: i.Busy_time - min(i.Busy_time, i.Rwnd_limited+i.Sndbuf_limited)}, true
 }
 
-// DontPace replaces BBR, if that is the system's congestion control. To measure the network, BBR keeps only four segments in flight for 0.2 s of each 10 s,
-// and it paces data that the cluster network could carry at once. Other algorithms that the administrator has chosen stay.
+// DontPace replaces BBR, if that is the system's congestion control. To measure the network, BBR
+// keeps only four segments in flight for 0.2 s of each 10 s, and it paces data that the network
+// could carry immediately. Other algorithms that the administrator has chosen stay.
 func DontPace(fd int) {
 	name, err := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 	if err != nil || !strings.HasPrefix(name, "bbr") {

@@ -41,7 +41,8 @@ func (r *run) holds(key raid.RowKey, role int) bool {
 // runs are the runs that have not ended.
 type runs struct {
 	cache     *cache
-	blocksMin int // of a range that bypasses the cache
+	allowed   bool // the volume is neither strict nor forced
+	blocksMin int  // of a range that bypasses the cache
 	byRegion  map[raid.RegionKey][]*run
 	byAge     []*run // it may include ended ones
 	unsent    []*run
@@ -174,7 +175,7 @@ func (t *runs) gather(e *Effects, spans []raid.Span) [][]byte {
 func (l *reader) mayBypass(spans []raid.Span) bool {
 	c := l.cache
 	nearlyFull := c.blocks >= c.limit-c.limit/bypassCachePart
-	return l.bypasses && len(spans) >= l.runs.blocksMin && nearlyFull && !rule.Off("BYPASS")
+	return l.runs.allowed && len(spans) >= l.runs.blocksMin && nearlyFull && !rule.Off("BYPASS")
 }
 
 // bypass puts all blocks of a range into runs, or none, and reports which.

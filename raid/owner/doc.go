@@ -15,7 +15,8 @@
 // commit.go.
 //
 //	takeover    fencing.go; recovery.go and force.go after the loss of metadata or of disks
-//	writes      queue.go, batching.go, groupcommit.go, stripewait.go, batch.go, encode.go, commit.go
+//	writes      queue.go, batching.go, groupcommit.go, stripewait.go, batch.go, encode.go,
+//	            commit.go
 //	reads       read.go, fetch.go, cache.go, readahead.go, inflightreads.go, strictread.go,
 //	            unreadable.go; bypass.go for long reads
 //	disks       disks.go, diskhealth.go, flowcontrol.go, insynclist.go, shardmap.go

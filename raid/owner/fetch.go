@@ -24,12 +24,10 @@ type reader struct {
 	away   awaited
 
 	mirrored bool // all shards hold the same data: k is 1, and the volume was not forced
-	bypasses bool // long reads may bypass the cache: the volume is neither strict nor forced
 	runs     runs
 
 	inFlight outs
 	want     []readWant // blocks to request this turn
-	sends    []*readOut // the Reads made of them
 	stuck    []*fetch   // waiting: too few disks can be read now
 	failed   []*fetch   // too few good blocks: their requests end after this turn's loops
 	ending   []*readOut // answered, and being processed
@@ -348,8 +346,8 @@ func (l *reader) merge() []*readOut {
 		}
 		return cmp.Compare(uint64(a.key.Extent)<<32|uint64(a.key.Block), uint64(b.key.Extent)<<32|uint64(b.key.Block))
 	})
-	clear(l.sends)
-	l.sends = l.sends[:0]
+	clear(l.free.merged)
+	l.free.merged = l.free.merged[:0]
 	for i := 0; i < len(want); {
 		a := &want[i]
 		j := i + 1
@@ -360,10 +358,10 @@ func (l *reader) merge() []*readOut {
 		out := l.free.out()
 		out.x, out.ext, out.first, out.role = a.x, a.key.Extent, a.key.Block, a.role
 		out.fetches = append(out.fetches, want[i:j]...)
-		l.sends = append(l.sends, out)
+		l.free.merged = append(l.free.merged, out)
 		i = j
 	}
 	clear(want)
 	l.want = want[:0]
-	return l.sends
+	return l.free.merged
 }

@@ -125,6 +125,7 @@ func (l *outs) all() []*readOut {
 type readFree struct {
 	outs, endedOuts       []*readOut
 	fetches, endedFetches []*fetch
+	merged                []*readOut // the result of merge
 }
 
 // readFreeMax bounds the Reads, and the fetches, that are kept.

@@ -97,7 +97,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		claim: &o.claims.hosts}
 	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks,
 		queue: &o.queue, mirrored: v.Layout.K == 1 && !v.Holes,
-		bypasses: !o.cfg.Strict && !v.Holes, runs: runs{cache: o.cache, blocksMin: o.cfg.LongBytes / raid.BlockBytes},
+		runs:   runs{cache: o.cache, allowed: !o.cfg.Strict && !v.Holes, blocksMin: o.cfg.LongBytes / raid.BlockBytes},
 		repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
 	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
 		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width()), false},
@@ -139,7 +139,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	}
 	o.v = v
 	o.reads.mirrored = v.Layout.K == 1 && !v.Holes
-	o.reads.bypasses = !o.cfg.Strict && !v.Holes
+	o.reads.runs.allowed = !o.cfg.Strict && !v.Holes
 	if v.Ver != old.Ver || v.Active != old.Active {
 		o.proposal.pending = false
 		o.reads.away.volumeChanged(v)

@@ -15,7 +15,7 @@ import (
 const (
 	// stripeWaitNs is how long a host has to continue after all its other writes were answered.
 	stripeWaitNs = 5 * ms
-	// stripeSkipBytes is how much is then written without such a wait, if the host did not continue.
+	// stripeSkipBytes is how much is written without such a wait if the host did not continue.
 	// It probably waits for each write, as the log of a database does.
 	stripeSkipBytes = 16 << 20
 )

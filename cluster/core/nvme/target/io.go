@@ -62,7 +62,7 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 	}
 }
 
-// refuseRange fails a command that ends beyond the volume. But the host may have learned of a growth
+// refuseRange fails a command beyond the volume's end. But the host may have learned of a growth
 // from a node that is ahead of this one, and must then retry (N9).
 func (t *Target) refuseRange(c *controller, id uint16, end uint64) {
 	t.barriers.await(c.io, func() {

@@ -17,8 +17,9 @@ type groupDelay struct {
 	expected int
 	endedNs  int64 // when the last group with blocks ended
 
-	waiting int   // blocks of the next group
-	grewNs  int64 // when their number last grew
+	waiting int         // blocks of the next group
+	grewNs  int64       // when their number last grew
+	timer   *time.Timer // wakes the disk when the delay ends
 }
 
 const (
@@ -72,10 +73,10 @@ func (w *Disk) delayed() bool {
 	switch {
 	case wait == 0:
 		return false
-	case w.delayTimer == nil:
-		w.delayTimer = time.AfterFunc(wait, w.ring)
+	case w.delay.timer == nil:
+		w.delay.timer = time.AfterFunc(wait, w.ring)
 	default:
-		w.delayTimer.Reset(wait)
+		w.delay.timer.Reset(wait)
 	}
 	return true
 }

@@ -67,8 +67,7 @@ type Disk struct {
 	look    workLook
 	event   *Event // reused for the next replies; nil: none is free
 
-	delay      groupDelay
-	delayTimer *time.Timer
+	delay groupDelay
 
 	mu      sync.Mutex
 	queue   []raid.DiskRequest
