@@ -98,10 +98,13 @@ func (w *world) outlivesRacks() {
 		asked := w.operator.anyone(w.newestState())
 		rack := report.Judge(asked.node.View(asked.now())).Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
-			if w.shape.rates[faultEmpty] == 0 {
+			if w.shape.rates[faultEmpty] > 0 {
+				continue
+			}
+			// After much rot, status advises against a stop, but still promises service.
+			if !rack.Stop.AtRisk {
 				w.fail("all is well, but rack %s may not fail: %+v", w.shape.topology.rackOf(h.index), rack.Stop)
 			}
-			continue
 		}
 		w.count.hit("rack may fail")
 		w.outlives("rack "+rack.Name, h.rack())
