@@ -177,7 +177,7 @@ var mutations = []mutation{
 		rule: "no run begins beside an unfinished write"},
 	{name: "BYPASS_MEMORY", always: true, features: featNVMe,
 		rule: "a run's memory outlives its answers"},
-	{name: "N2", always: true, features: featNVMe,
+	{name: "N2_GRANT", always: true, features: featNVMe,
 		rule: "an NVMe write needs the grant"},
 	{name: "N4_EPOCH", always: true, features: featNVMe,
 		rule: "a grant ends with the epoch"},
@@ -241,7 +241,7 @@ func TestMutationsOfScenarios(t *testing.T) {
 		"L11":       "TestTheAgeRuleStarvesNobodyWhenCommitsAreSlow_L11",
 		"DETACHED":  "TestFenceSeeds",
 		"UNCOPIED":  "TestAnAnsweredSettingOutlivesAllLogs",
-		"N2":        "TestNoGhostWriteOnAnOldConnection",
+		"N2_GRANT":  "TestNoGhostWriteOnAnOldConnection",
 		"N4_EPOCH":  "TestNoGhostWriteAfterOwnershipReturns",
 		"N4_JUMP":   "TestNoGhostWriteOfADeadHost",
 	}, "-lines", "1")

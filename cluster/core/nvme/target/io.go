@@ -48,7 +48,7 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 	switch writes := r.Op == OpWrite; {
 	case v.Epoch == 0:
 		t.drop(cmd)
-	case writes && !c.grantIs(grantHeld) && !rule.Off("N2"):
+	case writes && !c.grantIs(grantHeld) && !rule.Off("N2_GRANT"):
 		t.drop(cmd)
 		t.challenge(c)
 	case writes && t.now-readNs > pauseMaxNs && !rule.Off("N1_LATE"):

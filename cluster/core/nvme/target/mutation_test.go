@@ -12,7 +12,7 @@ func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"N1_OWNER":      "TestOnlyTheOwnerIsAccessible",
 		"N1_LATE":       "TestAWriteThatHasWaitedIsDropped",
-		"N2":            "TestGhostWriteOnAnAbandonedConnection",
+		"N2_GRANT":      "TestGhostWriteOnAnAbandonedConnection",
 		"N3_CHALLENGE":  "TestALateProofGivesNoGrant",
 		"N3_ANY_AER":    "TestAProofMustFollowItsNotice",
 		"N3_ONCE":       "TestAQueueConnectsOnce",
@@ -38,8 +38,8 @@ func TestMutations(t *testing.T) {
 		"N11_FLOOD":     "TestAFloodLocksNobodyOut",
 		"N12":           "TestShutdownFollowsTheCloseOfTheIOQueue",
 	})
-	rules.Noticed(t, map[string]string{"N2": "TestGhostWriteAfterOwnershipReturns"})
+	rules.Noticed(t, map[string]string{"N2_GRANT": "TestGhostWriteAfterOwnershipReturns"})
 	t.Setenv("CLADE_SEED", "") // few histories notice N4_PAUSE, so fresh seeds might miss it
-	rules.Noticed(t, map[string]string{"N2": "TestRandomHistories", "N4_EPOCH": "TestRandomHistories",
+	rules.Noticed(t, map[string]string{"N2_GRANT": "TestRandomHistories", "N4_EPOCH": "TestRandomHistories",
 		"N4_PAUSE": "TestRandomHistories"}, "-seeds", "100")
 }
