@@ -5,6 +5,7 @@
 //	bench sustained   long runs of writes, also with snapshots (sustained.go)
 //	bench compare     two builds of Clade by turns (compare.go)
 //	bench nvme        the same, with the new build over NVMe/TCP (nvme.go)
+//	bench attachments the cost of idle NVMe/TCP hosts (attachments.go)
 //
 // All of them fill one record (record.go), which report.go renders. docs/dev/performance.md
 // explains the figures.
@@ -47,7 +48,7 @@ type benchmark struct {
 
 var benchmarks = map[string]*benchmark{
 	"targets": &targetsBenchmark, "scale": &scaleBenchmark, "sustained": &sustainedBenchmark,
-	"compare": &compareBenchmark, "nvme": &nvmeBenchmark,
+	"compare": &compareBenchmark, "nvme": &nvmeBenchmark, "attachments": &attachmentsBenchmark,
 }
 
 // bencher is one run of a benchmark.
@@ -78,6 +79,9 @@ func main() {
 }
 
 func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error {
+	if slices.Equal(args, []string{holdCommand}) {
+		return holdAttachments(ctx, os.Stdin)
+	}
 	name := "targets"
 	if len(args) > 0 && benchmarks[args[0]] != nil {
 		name, args = args[0], args[1:]
@@ -115,8 +119,9 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 			b.loads = append(b.loads, findLoad(name))
 		}
 	}
+	noLoad := len(chosen) == 0 && len(kind.loads) > 0
 	noBaseline := compares && b.against == ""
-	if b.each <= 0 || b.rounds < 1 || len(b.rows) == 0 || len(chosen) == 0 || f.NArg() > 0 || noBaseline {
+	if b.each <= 0 || b.rounds < 1 || len(b.rows) == 0 || noLoad || f.NArg() > 0 || noBaseline {
 		return errNothingToMeasure
 	}
 	if err := b.session(ctx, *root, kind); err != nil {

@@ -196,16 +196,12 @@ func (b *bencher) measureMemory(ctx context.Context, at *scaleLab) error {
 	if b.find(tableFootprint, at.name, figRSS) != nil {
 		return nil
 	}
-	largest, owned := 0, 0
-	for _, pid := range at.pids {
-		var size, residentPages int
-		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
-		if _, malformed := fmt.Sscan(string(raw), &size, &residentPages); malformed != nil {
-			return fmt.Errorf("%s: memory of process %d: %w", at.name, pid, errors.Join(err, malformed))
-		}
-		largest = max(largest, residentPages*os.Getpagesize())
+	largest, err := largestRSS(at.pids)
+	if err != nil {
+		return fmt.Errorf("%s: %w", at.name, err)
 	}
-	err := lab.Await(ctx, at.lab, "an answer", func(st *lab.NodeStatus) bool {
+	owned := 0
+	err = lab.Await(ctx, at.lab, "an answer", func(st *lab.NodeStatus) bool {
 		for i := range st.Nodes {
 			owned = max(owned, st.Nodes[i].Owns)
 		}
@@ -215,4 +211,17 @@ func (b *bencher) measureMemory(ctx context.Context, at *scaleLab) error {
 	b.add(tableFootprint, at.name, figOwned, float64(owned))
 	b.add(tableFootprint, at.name, figShardMiB, at.shardMiB())
 	return err
+}
+
+// largestRSS returns the resident bytes of the largest process.
+func largestRSS(pids []int) (largest int, _ error) {
+	for _, pid := range pids {
+		var size, residentPages int
+		raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+		if _, malformed := fmt.Sscan(string(raw), &size, &residentPages); malformed != nil {
+			return 0, fmt.Errorf("memory of process %d: %w", pid, errors.Join(err, malformed))
+		}
+		largest = max(largest, residentPages*os.Getpagesize())
+	}
+	return largest, nil
 }
