@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/consensus"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/store/raftlog"
 )
@@ -539,4 +540,24 @@ func TestWhatAMajorityHasForgottenIsNotLost(t *testing.T) {
 	now.start(false)
 	l.isolate(now, false)
 	s.expectSector(1, 0, 2)
+}
+
+func TestANonVoterReportsALostQuorum(t *testing.T) {
+	l := runningLab(t, plan.DefaultMaxVoters+1)
+	l.pass(2 * second)
+	voters := l.box(1).node.State().Voters.Cur
+	asked := l.boxes[slices.IndexFunc(l.boxes, func(b *box) bool { return !slices.Contains(voters, b.id) })]
+	leader := asked.status().Leader
+	if leader == 0 {
+		t.Fatal("a healthy cluster has no leader")
+	}
+	for _, id := range voters {
+		if id != leader {
+			l.box(id).kill()
+		}
+	}
+	l.pass(3 * second)
+	if s := asked.status(); s.Leader != 0 {
+		t.Errorf("node %d still leads, and the cluster is %s", s.Leader, s.Health)
+	}
 }

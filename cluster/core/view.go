@@ -43,7 +43,7 @@ func (n *Node) View(nowNs int64, volumes ...string) *report.View {
 
 // viewOfNodes returns a View without the volumes and their reports, which take most of the time.
 func (n *Node) viewOfNodes(nowNs int64) *report.View {
-	lead, _ := n.group.Leader()
+	lead := n.group.LiveLeader(nowNs)
 	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead,
 		Stats:      n.front.Stats,
 		LeaseValid: n.lease.Valid(nowNs), LeaseLeastNs: n.lease.LeastNs(),

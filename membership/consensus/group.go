@@ -94,6 +94,7 @@ type Group struct {
 	state   *membership.State
 	conf    *raftpb.ConfState
 	lastNs  int64
+	ledNs   int64  // when a leader was last heard
 	quiet   int64  // lower bound on the ticks since Raft's election timer was reset
 	idle    int64  // upcoming ticks that would change nothing: see countIdle
 	applied uint64 // last applied index, conf changes and empty entries included
@@ -203,6 +204,18 @@ func (g *Group) Leader() (raid.NodeID, uint64) {
 
 // IsLeader reports whether this node is the leader.
 func (g *Group) IsLeader() bool { return g.rn.BasicStatus().RaftState == raft.StateLeader }
+
+// LiveLeader is Leader for status. A non-voter never campaigns, so Raft lets it keep a leader that
+// has long lost its quorum.
+func (g *Group) LiveLeader(nowNs int64) raid.NodeID {
+	const silentElections = 4
+	silent := nowNs-g.ledNs > silentElections*int64(g.opt.ElectionTicks)*g.opt.TickNs
+	if silent && slices.Contains(g.conf.GetLearners(), uint64(g.opt.Node)) {
+		return 0
+	}
+	lead, _ := g.Leader()
+	return lead
+}
 
 // Applied returns the index of the last applied entry.
 func (g *Group) Applied() uint64 { return g.applied }
@@ -326,6 +339,9 @@ func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
 	}
 	g.lostLog(from, m)
 	err := g.rn.Step(m)
+	if t := m.GetType(); t == raftpb.MsgHeartbeat || t == raftpb.MsgApp || t == raftpb.MsgSnap {
+		g.ledNs = nowNs
+	}
 	g.heard(m)
 	g.pump()
 	if errors.Is(err, raft.ErrProposalDropped) || errors.Is(err, raft.ErrStepPeerNotFound) {
