@@ -35,6 +35,9 @@ func deviceDir(address string) string {
 	return filepath.Join(runDir, fmt.Sprintf("%s@%010d", address, namespace.Ino))
 }
 
+// connectedOverSAN decides what an address means if an NVMe volume of another cluster has it too.
+func connectedOverSAN(address string) bool { return machine.Exists(deviceDir(address)) }
+
 // exclusively runs a change while no other connect or disconnect holds the same lock.
 func exclusively(name string, change func() error) error {
 	if err := os.MkdirAll(runDir, 0o700); err != nil {

@@ -20,7 +20,6 @@ import (
 	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 )
 
 func (h *hostOptions) disconnectCommand() *cobra.Command {
@@ -66,7 +65,7 @@ func disconnect(cmd *cobra.Command, finder *ctl.VolumeFinder, arg string, force 
 	if err != nil {
 		return "", err
 	}
-	if v != nil && !machine.Exists(deviceDir(arg)) { // an address prefers the SAN
+	if v != nil && !connectedOverSAN(arg) {
 		return v.Address, v.disconnect(ctx, force)
 	}
 	d, err := findDevice(ctx, finder, arg)

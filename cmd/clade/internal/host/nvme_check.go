@@ -54,7 +54,7 @@ func (h *hostOptions) checkNVMe(ctx context.Context, r *hostReport) error {
 	var listed discovered
 	var volumes []*nvmeVolume
 	var err error
-	if h.running() {
+	if h.running() && os.Geteuid() == 0 {
 		listed = discoverAll(ctx, subsystems)
 		volumes, err = nvmeVolumes()
 	}
@@ -93,7 +93,7 @@ func (r *hostReport) judgeSubsystem(ctx context.Context, s *fabrics.Subsystem, l
 		r.add(connect, "%s has no path to %s, so it cannot fail over there.", name,
 			strings.Join(cli.Texts(v.Missing(s), netip.AddrPort.String), ", "))
 	}
-	if listed[s.NQN] != nil && os.Geteuid() == 0 && s.KeyIsOutdated(ctx) {
+	if listed[s.NQN] != nil && s.KeyIsOutdated(ctx) {
 		r.add(connect, "%s has an outdated key, so its paths cannot reconnect. First store the new key in %s.",
 			name, fabrics.KeyFile)
 	}

@@ -30,7 +30,7 @@ func (o *connectOptions) wantsNVMe(volume string) (bool, error) {
 		return true, nil
 	case hasFlags:
 		return false, cli.UsageError("--nvme and --key-file need --transport nvme")
-	case o.transport != "auto" || len(o.Interfaces) > 0:
+	case o.transport != "auto" || len(o.Interfaces) > 0 || connectedOverSAN(volume):
 		return false, nil
 	}
 	known, err := findNVMe(volume)
@@ -66,53 +66,46 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 	return row, err
 }
 
-// AdoptNVMe makes a volume that fabrics.Connect has connected one of 'clade host connect', so that
-// its paths are maintained.
-func AdoptNVMe(ctx context.Context, found *fabrics.Volume, keyFile string) error {
-	return exclusively(nvmeLock, func() error {
-		v, err := recordOf(found, keyFile)
-		if err != nil {
-			return err
-		}
-		err = v.save(nvmeConnected)
-		if v.subsystem != nil && v.persistent() {
-			err = errors.Join(err, v.link())
-		}
-		return errors.Join(err, updateFollower(ctx))
-	})
-}
-
+// locate asks the nodes of --nvme, or else those that the admin API names.
 func (o *connectOptions) locate(ctx context.Context, nodes []netip.AddrPort, arg string) (*fabrics.Volume, error) {
 	h, err := fabrics.LocalHost(o.keyFile)
-	if err == nil && len(nodes) == 0 {
-		nodes, arg, err = o.knownNodes(ctx, arg)
+	if err != nil {
+		return nil, err
+	}
+	if len(nodes) > 0 {
+		return fabrics.Locate(ctx, h, nodes, arg)
+	}
+	listeners, address, err := o.finder.FindNVMe(ctx, arg)
+	if errors.Is(err, ctl.ErrNoAPI) {
+		return locateInKnownCluster(ctx, h, arg)
+	}
+	if err == nil {
+		nodes, err = fabrics.ParseNodes(ctx, listeners)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return fabrics.Locate(ctx, h, nodes, arg)
+	return fabrics.Locate(ctx, h, nodes, address)
 }
 
-// knownNodes takes the place of --nvme. It returns the nodes to ask, and what to ask them for.
-func (o *connectOptions) knownNodes(ctx context.Context, arg string) ([]netip.AddrPort, string, error) {
-	addresses, address, apiErr := o.finder.FindNVMe(ctx, arg)
-	if apiErr == nil {
-		nodes, err := fabrics.ParseNodes(ctx, addresses)
-		return nodes, address, err
+func locateInKnownCluster(ctx context.Context, h fabrics.Host, arg string) (*fabrics.Volume, error) {
+	known, err := findNVMe(arg)
+	if err != nil {
+		return nil, err
 	}
-	if !errors.Is(apiErr, ctl.ErrNoAPI) {
-		return nil, "", apiErr
-	}
-	switch known, err := findNVMe(arg); {
-	case err != nil:
-		return nil, "", err
-	case known != nil:
-		return known.Nodes, known.NGUID, nil
+	if known != nil {
+		found, err := fabrics.Locate(ctx, h, known.Nodes, arg)
+		if refusal.CodeOf(err) == refusal.NotFound {
+			if renamed, _ := fabrics.Locate(ctx, h, known.Nodes, known.NGUID); renamed != nil {
+				return renamed, nil
+			}
+		}
+		return found, err
 	}
 	if clusters := fabrics.ByLogin(fabrics.List()); len(clusters) == 1 {
-		return fabrics.AddressesOf(clusters[0]), arg, nil
+		return fabrics.Locate(ctx, h, fabrics.AddressesOf(clusters[0]), arg)
 	}
-	return nil, "", cli.Fail(cli.Usage, "Add the NVMe address of any node, as in: "+
+	return nil, cli.Fail(cli.Usage, "Add the NVMe address of any node, as in: "+
 		refusal.Command("host", "connect", arg, "--nvme", "10.0.1.11"), "this host does not know which cluster to ask")
 }
 
