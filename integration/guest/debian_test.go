@@ -49,7 +49,12 @@ func (i *installed) on() {
 		return
 	}
 	began := time.Now()
-	m, err := Boot(within(i.t, 20*time.Minute), Spec{Image: &i.system.Image, Dir: i.dir, Name: "deb", Space: i.lab.SANNamespace(), Nics: []Nic{{i.lab.SANBridge(0), 9000}},
+	space, bridge := i.lab.SANNamespace(), i.lab.SANBridge(0)
+	if i.lab.Spec.NoSAN {
+		space, bridge = i.lab.RouterNamespace(), lab.HostBridge
+	}
+	m, err := Boot(within(i.t, 20*time.Minute), Spec{Image: &i.system.Image, Dir: i.dir, Name: "deb",
+		Space: space, Nics: []Nic{{bridge, 9000}},
 		Disk: "format=raw,cache=unsafe,file=" + i.disk, Append: debianArgs, MiB: 1024})
 	must(i.t, err)
 	i.m = m

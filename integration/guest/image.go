@@ -93,7 +93,7 @@ func (f Features) contents() (packages, modules, programs []string) {
 	}
 	if f.NVMe {
 		packages = append(packages, "nvme-cli")
-		modules = append(modules, "nvme-tcp")
+		modules = append(modules, "nvme-tcp", "tcp_diag")
 		programs = append(programs, "nvme", "blkdiscard")
 	}
 	if f.XFS {

@@ -39,6 +39,8 @@ type Spec struct {
 	Disk string
 	// Disks are files of the host that the guest may write as further disks: /dev/disk/by-id/virtio-NAME, by the name of the file.
 	Disks []string
+	// Capture is a pcap file for the traffic of the first NIC.
+	Capture string
 	// QEMU has further arguments of QEMU, such as other kinds of disks.
 	QEMU []string
 	// Append is the kernel's command line, for images that are no initramfs of ours.
@@ -146,7 +148,12 @@ func Boot(ctx context.Context, spec Spec) (*Machine, error) {
 		if err := m.addTap(ctx, i, n); err != nil {
 			return nil, errors.Join(err, m.removeTaps())
 		}
-		args = append(args, "-netdev", fmt.Sprintf("tap,id=n%d,ifname=%s,script=no,downscript=no", i, m.tap(i)),
+		tap := fmt.Sprintf("tap,id=n%d,ifname=%s,script=no,downscript=no", i, m.tap(i))
+		if i == 0 && spec.Capture != "" {
+			tap += ",vnet_hdr=off" // QEMU 7 would capture that header as part of each frame
+			args = append(args, "-object", "filter-dump,id=capture,netdev=n0,file="+spec.Capture)
+		}
+		args = append(args, "-netdev", tap,
 			"-device", fmt.Sprintf("virtio-net-pci,netdev=n%d,mac=%s,host_mtu=%d,romfile=", i, m.mac(i), n.MTU))
 	}
 	m.cmd = exec.Command("timeout", append(args, spec.QEMU...)...)

@@ -12,6 +12,7 @@ import (
 
 	"clade/cluster/core/nvme"
 	"clade/integration/nvmehost"
+	"clade/integration/nvmehost/nvmetest"
 )
 
 // capture builds a pcap file from what a host reads and writes, which needs no privileges.
@@ -90,5 +91,6 @@ func TestWiresharkFindsNothingMalformed(t *testing.T) {
 
 	file := filepath.Join(t.TempDir(), "nvme.pcap")
 	must(t, os.WriteFile(file, c.file, 0o600))
-	s.Dissect(t, file, "Connect", "Discovery", "Authentication", "Identify", "Write", "Read", "Dataset", "Termination")
+	nvmetest.Dissect(t, file, s.Addresses,
+		"Connect", "Discovery", "Authentication", "Identify", "Write", "Read", "Dataset", "Termination")
 }

@@ -52,7 +52,7 @@ func Start(t testing.TB, state *targettest.Cluster) *Cluster {
 		c.Addresses = append(c.Addresses, netip.MustParseAddrPort(l.Addr().String()))
 		t.Cleanup(func() { c.Kill(node) })
 	}
-	c.Advertise(c.Addresses[0].Addr())
+	c.advertise()
 	var workers sync.WaitGroup
 	t.Cleanup(workers.Wait)
 	for node := range c.servers {
@@ -94,14 +94,11 @@ func (c *Cluster) Do(f func(*targettest.Cluster)) {
 	f(c.state)
 }
 
-// Advertise sets the IP address that discovery reports for all nodes.
-func (c *Cluster) Advertise(ip netip.Addr) {
+func (c *Cluster) advertise() {
 	var ports []nvme.Port
 	for node, address := range c.Addresses {
-		ports = append(ports, nvme.Port{ID: uint16(node), Address: netip.AddrPortFrom(ip, address.Port())})
+		ports = append(ports, nvme.Port{ID: uint16(node), Address: address})
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	for _, n := range c.state.Nodes {
 		n.SetPorts(ports)
 	}

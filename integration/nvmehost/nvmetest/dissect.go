@@ -2,6 +2,7 @@ package nvmetest
 
 import (
 	"fmt"
+	"net/netip"
 	"os/exec"
 	"strings"
 	"testing"
@@ -9,13 +10,13 @@ import (
 	"clade/integration/need"
 )
 
-// Dissect fails a test if Wireshark finds a malformed PDU in a capture of the cluster's traffic, or
+// Dissect fails a test if Wireshark finds a malformed PDU in a capture of a cluster's traffic, or
 // if its summaries of the PDUs lack one of the expected texts.
-func (c *Cluster) Dissect(t testing.TB, capture string, expected ...string) {
+func Dissect(t testing.TB, capture string, listeners []netip.AddrPort, expected ...string) {
 	t.Helper()
 	args := []string{"-n", "-r", capture, "-Y", "nvme-tcp || _ws.malformed",
 		"-T", "fields", "-e", "frame.number", "-e", "_ws.col.Info", "-e", "_ws.malformed"}
-	for _, address := range c.Addresses {
+	for _, address := range listeners {
 		args = append(args, "-d", fmt.Sprintf("tcp.port==%d,nvme-tcp", address.Port()))
 	}
 	out, err := exec.CommandContext(t.Context(), need.Program(t, "tshark", "tshark"), args...).Output()
@@ -24,7 +25,7 @@ func (c *Cluster) Dissect(t testing.TB, capture string, expected ...string) {
 	}
 	for line := range strings.Lines(string(out)) {
 		if strings.Contains(strings.ToLower(line), "malformed") {
-			t.Errorf("frame %s", line)
+			t.Fatalf("frame %s", line)
 		}
 	}
 	for _, text := range expected {
