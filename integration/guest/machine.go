@@ -104,8 +104,10 @@ type result struct {
 const lifeMax = "40m"
 
 // kernelArgs is the command line of every guest's kernel. Mitigations, five levels of page tables
-// and the self-tests of ciphers only make an emulated CPU slower.
-const kernelArgs = "console=ttyS0 panic=-1 loglevel=5 rdinit=/init mitigations=off no5lvl cryptomgr.notests"
+// and the self-tests of ciphers only make an emulated CPU slower. On a busy host an emulated timer
+// may be late, which the kernel would take for a broken one.
+const kernelArgs = "console=ttyS0 panic=-1 loglevel=5 rdinit=/init mitigations=off no5lvl cryptomgr.notests " +
+	"no_timer_check"
 
 // cpuModel lacks the features that QEMU emulates more slowly than the code which they replace.
 const cpuModel = "max,erms=off,avx=off,avx2=off"

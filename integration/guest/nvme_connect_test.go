@@ -160,7 +160,7 @@ func TestNVMeHostConnectWithoutAuthentication(t *testing.T) {
 // TestNVMePersistent: Debian mounts a volume from fstab, even if it boots before the cluster.
 func TestNVMePersistent(t *testing.T) {
 	if !*debian {
-		t.Skip("takes five minutes: -guest.debian")
+		t.Skip("takes ten minutes: -guest.debian")
 	}
 	i := newNVMeLab(t, lab.Spec{NoSAN: true}).install()
 	i.on()
@@ -168,14 +168,15 @@ func TestNVMePersistent(t *testing.T) {
 	i.attachGuest(i.sh("cat /etc/nvme/hostnqn"), nvmeNoAuth)
 	i.clade("volume create scratch --thin --size 16MiB")
 	i.clade("volume attach scratch web --nvme")
-	i.sh(`set -ex; ` + nvmeConnect + `; clade host connect scratch --transport nvme
+	i.sh(`set -ex; ` + nvmeConnect + `
+vgcreate busy $(clade host connect scratch --transport nvme); lvcreate -l 1 busy # in use during the shutdown
 [ $(clade host connect db --persistent) = /dev/clade/db ]; mkfs.ext4 -q /dev/clade/db
 echo "/dev/clade/db /srv ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0" >> /etc/fstab
-systemctl daemon-reload; mount /srv; echo unsynced > /srv/file; clade host devices; ls /dev/disk/by-id`)
+systemctl daemon-reload; systemctl restart clade-nvme; mount /srv; echo unsynced > /srv/file`)
 	i.off()
 	i.shelf(false)
 	i.on()
-	i.sh("clade host devices | grep 'db.*waiting' && ! clade host devices | grep scratch")
+	i.sh("journalctl -u clade-nvme; clade host devices | grep 'db.*waiting' && ! clade host devices | grep scratch")
 	i.shelf(true)
 	i.eventually(5*time.Minute, "journalctl -u clade-nvme; grep -q unsynced /srv/file && clade host check")
 	i.sh(`set -ex; umount /srv; clade host disconnect /dev/clade/db

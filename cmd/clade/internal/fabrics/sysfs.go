@@ -159,6 +159,15 @@ func (s *Subsystem) Addresses() (all []netip.AddrPort) {
 	return all
 }
 
+// LimitReconnects makes I/O fail, instead of waiting, once each path has failed to reconnect 15
+// times in a row.
+func (s *Subsystem) LimitReconnects() (err error) {
+	for _, p := range s.Paths {
+		err = errors.Join(err, p.write("ctrl_loss_tmo", "15"))
+	}
+	return err
+}
+
 // Rescan makes the kernel read the volume's size again, in the background.
 func (s *Subsystem) Rescan() (err error) {
 	for _, p := range s.Paths {

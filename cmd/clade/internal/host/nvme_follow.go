@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -58,14 +59,40 @@ func follow(ctx context.Context, log *slog.Logger, service bool) error {
 	} else {
 		syscall.CloseOnExec(blockdev.InheritedLock)
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.Go(func() error { return fabrics.Follow(ctx, log) })
 	go maintainVolumes(ctx, log) // not awaited: whoever stops the follower holds nvmeLock
 	for poll.Sleep(ctx, time.Second) && !follower.StopWanted() {
 	}
 	cancel()
-	return workers.Wait()
+	err := workers.Wait()
+	if service && systemIsStopping() {
+		return errors.Join(err, prepareShutdown(context.WithoutCancel(ctx)))
+	}
+	return err
+}
+
+func systemIsStopping() bool {
+	state, _ := machine.Run("systemctl", "show", "--property=SystemState", "--value") // if in doubt, it is not
+	return strings.TrimSpace(state) == "stopping"
+}
+
+// prepareShutdown runs while the network is still up. Later steps of a shutdown, such as LVM's,
+// read every disk, and would wait forever. A device that is in use works as long as the network.
+func prepareShutdown(ctx context.Context) error {
+	all, err := nvmeVolumes()
+	all = slices.DeleteFunc(all, func(v *nvmeVolume) bool { return v.subsystem == nil })
+	for _, v := range all {
+		err = errors.Join(err, v.subsystem.LimitReconnects())
+	}
+	syscall.Sync() // for file systems that were mounted without _netdev
+	for _, v := range all {
+		if checkUnused(v.device(), "") == nil {
+			err = errors.Join(err, fabrics.Disconnect(ctx, v.subsystem.NQN))
+		}
+	}
+	return err
 }
 
 func maintainVolumes(ctx context.Context, log *slog.Logger) {

@@ -238,5 +238,6 @@ func (o *serverOptions) serve(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer lock.Close() //nolint:errcheck // only its lock matters
-	return d.Serve(cmd.Context(), log, func(path string) error { return createLink(d.Address, path, udevMatch(d, path)) })
+	link := func(path string) error { return createLink(d.Address, path, udevMatch(d, path)) }
+	return d.Serve(cmd.Context(), log, link)
 }
