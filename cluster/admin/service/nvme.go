@@ -82,7 +82,8 @@ func CheckTransport(s *report.Status, hosts []string, overNVMe bool) error {
 			continue
 		}
 		if !overNVMe && len(h.MACs) > 0 && !s.HasSAN() {
-			return fail(api.CodeConflict, "attach it over NVMe/TCP with --nvme", "no node has a SAN, so host %s cannot use AoE", h.Name)
+			return fail(api.CodeConflict, "attach it over NVMe/TCP with --nvme",
+				"no node has a SAN, so host %s cannot use AoE", h.Name)
 		}
 		if (overNVMe || len(h.MACs) == 0) && len(s.NVMeAddresses()) == 0 {
 			return cmp.Or[error](checkNVMeLevel(s), fail(api.CodeConflict,
