@@ -97,6 +97,22 @@ func (w *world) requiredHosts() (names []string) {
 	return names
 }
 
+// connected reports whether every attached host has a controller on every running node.
+func (f *fabric) connected() bool {
+	s := f.w.newestState()
+	for _, d := range f.devices {
+		a := d.attachmentIn(s)
+		for _, h := range f.w.hosts {
+			needed := a != attachment{} && h.proc != nil && s.Node(h.id()) != nil
+			works := func(c *nvmeController) bool { return c.live && c.io.proc == h.proc && c.mount.attachment == a }
+			if needed && !slices.ContainsFunc(d.controllers, works) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
 // injectFaults has its own clock, so that the nodes fail as often as without NVMe.
 func (f *fabric) injectFaults() {
 	f.w.sched.after(f.rnd.delay(250*ms), func() {

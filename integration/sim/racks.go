@@ -94,6 +94,7 @@ func (w *world) outlivesRacks() {
 		if w.shape.topology.rackOf(h.index) == "" || h.rack()[0] != h {
 			continue
 		}
+		w.await("NVMe hosts have reconnected", 3*keepAliveMaxNs, w.fabric.connected)
 		w.sleep(noticeNs) // votes have moved by then
 		asked := w.operator.anyone(w.newestState())
 		rack := report.Judge(asked.node.View(asked.now())).Racks.Of(h.id())
