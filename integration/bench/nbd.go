@@ -47,8 +47,8 @@ func (b *bencher) readThroughBridge(ctx context.Context, s *site, l *load,
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as `clade bench --nvme` does
 	var unlocked sync.WaitGroup                     // this goroutine is locked to its thread
 	unlocked.Go(func() {
-		result, err = bench.Run(bench.Config{Devices: []bench.Device{reader}, Op: bench.Read, Depth: l.depth,
-			SpanBytes: l.span(), Seed: rand.Uint64(), WarmUpNs: int64(warmUp), MeasureNs: int64(each), Pids: s.pids})
+		result, err = bench.RunOn(bench.Config{Op: bench.Read, Depth: l.depth, SpanBytes: l.span(),
+			Seed: rand.Uint64(), WarmUpNs: int64(warmUp), MeasureNs: int64(each), Pids: s.pids}, reader)
 	})
 	unlocked.Wait()
 	return result, err

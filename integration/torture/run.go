@@ -196,7 +196,8 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 func (r *run) startLoad(ctx, io context.Context, wg *sync.WaitGroup) {
 	for slot := 1; slot <= loadedSlots; slot++ {
 		t := &traffic{host: r.host, shelf: r.lab.Spec.Shelf, slot: uint8(slot), seed: r.cfg.Seed + uint64(slot), slice: r.cfg.Slice, meter: r.meter,
-			counts: &r.counts, worker: slot * (sessions + nvmeSessions) * depth, hosts: &r.hosts, io: io, bad: r.violation}
+			counts: &r.counts, worker: slot * (sessions + nvmeSessions) * depth, hosts: &r.hosts,
+			io: io, bad: r.violation}
 		wg.Go(func() { t.run(ctx) })
 	}
 	c := &control{host: r.host, shelf: r.lab.Spec.Shelf, slot: loadedSlots + 1, rnd: rand.New(rand.NewPCG(r.cfg.Seed, 3)), counts: &r.counts, io: io,

@@ -71,8 +71,6 @@ type Config struct {
 	Also []Volume
 	// MACs are the initiators, each with a session and a window of its own. Default: the first port's address.
 	MACs []aoe.MAC
-	// Devices replace Ports and MACs, with one for each volume.
-	Devices []Device
 
 	Op          Op
 	ReadPercent int // of Mixed; default 50
@@ -124,9 +122,6 @@ func (c Config) withDefaults() Config {
 	c.MeasureNs = cmp.Or(c.MeasureNs, 10*secondNs)
 	c.RTOMinNs = cmp.Or(c.RTOMinNs, secondNs/10)
 	c.TimeoutNs = cmp.Or(c.TimeoutNs, 30*secondNs)
-	if len(c.Devices) > 0 {
-		c.MACs = []aoe.MAC{{}} // one initiator
-	}
 	if len(c.MACs) == 0 && len(c.Ports) > 0 {
 		c.MACs = []aoe.MAC{c.Ports[0].MAC()}
 	}
@@ -152,9 +147,6 @@ func (c Config) Validate() error {
 	}
 	if n := len(c.volumes()); n > volumesMax {
 		bad("%d volumes: choose 1 to %d", n, volumesMax)
-	}
-	if n := len(c.Devices); n > 0 && n != len(c.volumes()) {
-		bad("%d devices for %d volumes", n, len(c.volumes()))
 	}
 	for i, v := range c.volumes() {
 		if slices.Contains(c.volumes()[:i], v) {

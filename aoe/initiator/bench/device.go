@@ -2,9 +2,11 @@ package bench
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
+	"clade/aoe"
 	"clade/aoe/initiator"
 )
 
@@ -15,7 +17,7 @@ type Device interface {
 	Write(ctx context.Context, offset uint64, b []byte) error
 }
 
-// deviceCalls runs each operation on Config.Devices in a goroutine. Only the engine changes an Op.
+// deviceCalls runs each operation on a Device in a goroutine. Only the engine changes an Op.
 type deviceCalls struct {
 	pending int
 	ended   chan deviceResult
@@ -28,15 +30,25 @@ type deviceResult struct {
 	err    error
 }
 
-func (e *engine) openDevices() {
-	c := &e.cfg
-	inFlight := len(c.Devices)*max(c.Depth, placesAtOnce) + c.TotalDepth
-	e.calls = &deviceCalls{ended: make(chan deviceResult, inFlight), timer: time.NewTimer(0)}
-	e.volumeBytes = c.Devices[0].Bytes()
-	for i, v := range c.volumes() {
-		e.sessions = append(e.sessions, &session{volume: v, device: c.Devices[i], rng: rand.NewPCG(c.Seed, uint64(i))})
-		e.volumeBytes = min(e.volumeBytes, c.Devices[i].Bytes())
+// RunOn is Run with a Device for each volume, instead of Config.Ports and Config.MACs.
+func RunOn(c Config, devices ...Device) (*Result, error) {
+	c.MACs = []aoe.MAC{{}} // one initiator
+	c = c.withDefaults()
+	if err := c.Validate(); err != nil {
+		return nil, err
 	}
+	if len(devices) != len(c.volumes()) {
+		return nil, fmt.Errorf("bench: %d devices for %d volumes", len(devices), len(c.volumes()))
+	}
+	e := &engine{cfg: c, clock: newClock()}
+	inFlight := len(devices)*max(c.Depth, placesAtOnce) + c.TotalDepth
+	e.calls = &deviceCalls{ended: make(chan deviceResult, inFlight), timer: time.NewTimer(0)}
+	e.volumeBytes = devices[0].Bytes()
+	for i, v := range c.volumes() {
+		e.sessions = append(e.sessions, &session{volume: v, device: devices[i], rng: rand.NewPCG(c.Seed, uint64(i))})
+		e.volumeBytes = min(e.volumeBytes, devices[i].Bytes())
+	}
+	return e.measure()
 }
 
 func (e *engine) submitToDevice(d Device, now int64, op *initiator.Op) {

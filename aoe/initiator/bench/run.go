@@ -113,9 +113,6 @@ func Run(cfg Config) (*Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e.calls != nil {
-		return e.measure()
-	}
 	defer e.close()
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -161,17 +158,18 @@ func (e *engine) measure() (*Result, error) {
 	return e.result(&measured, tookNs, warm, now, before, after), nil
 }
 
+// newClock returns a clock that never shows 0.
+func newClock() func() int64 {
+	started := time.Now()
+	return func() int64 { return int64(time.Since(started)) + 1 }
+}
+
 func newEngine(cfg Config) (*engine, error) {
-	if len(cfg.Ports)+len(cfg.Devices) == 0 {
+	if len(cfg.Ports) == 0 {
 		return nil, errors.New("bench: a run needs at least one port")
 	}
-	started := time.Now()
-	e := &engine{cfg: cfg, clock: func() int64 { return int64(time.Since(started)) + 1 }, byName: make(map[sessionName]*session),
+	e := &engine{cfg: cfg, clock: newClock(), byName: make(map[sessionName]*session),
 		rx: make([]link.RxFrame, 64)}
-	if len(cfg.Devices) > 0 {
-		e.openDevices()
-		return e, nil
-	}
 	var mtus []int
 	for _, p := range cfg.Ports {
 		e.ports = append(e.ports, &port{Port: p})

@@ -185,27 +185,30 @@ func (o *benchOptions) run(cmd *cobra.Command, args []string) error {
 	if len(c.MACs) == 0 {
 		c.MACs = []aoe.MAC{mac}
 	}
-	return explain(o.measure(cmd, args, c))
+	return explain(o.measure(cmd, args, c, bench.Run))
 }
 
 func (o *benchOptions) runOverNVMe(cmd *cobra.Command, args []string, c bench.Config) error {
 	if o.macs > 1 || cmd.Flags().Changed("max-out") {
 		return cli.UsageError("--macs and --max-out are for AoE: with --nvme, use --depth")
 	}
+	var devices []bench.Device
 	for _, v := range append([]bench.Volume{{Shelf: c.Shelf, Slot: c.Slot}}, c.Also...) {
 		h, err := o.connectNVMe(cmd, cli.Address{Shelf: v.Shelf, Slot: v.Slot})
 		if err != nil {
 			return err
 		}
 		defer h.Close()
-		c.Devices = append(c.Devices, h)
+		devices = append(devices, h)
 	}
+	run := func(c bench.Config) (*bench.Result, error) { return bench.RunOn(c, devices...) }
 	// One thread, as for AoE: waking further ones costs more than a small request.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	return explainNVMe(cli.Address{Shelf: c.Shelf, Slot: c.Slot}, o.measure(cmd, args, c))
+	return explainNVMe(cli.Address{Shelf: c.Shelf, Slot: c.Slot}, o.measure(cmd, args, c, run))
 }
 
-func (o *benchOptions) measure(cmd *cobra.Command, args []string, c bench.Config) error {
+func (o *benchOptions) measure(cmd *cobra.Command, args []string, c bench.Config,
+	run func(bench.Config) (*bench.Result, error)) error {
 	stderr := cmd.ErrOrStderr()
 	if c.Op.Writes() || c.Fill {
 		fmt.Fprintf(stderr, "clade: overwriting %s: THIS DESTROYS ITS DATA\n", strings.Join(args, " "))
@@ -220,7 +223,7 @@ func (o *benchOptions) measure(cmd *cobra.Command, args []string, c bench.Config
 	}
 	defer untilSignal(cmd)()
 	c.Stop = cmd.Context().Done()
-	result, err := bench.Run(c)
+	result, err := run(c)
 	if answered(); line {
 		fmt.Fprint(stderr, "\r\x1b[K")
 	}

@@ -267,7 +267,8 @@ func (o *Options) readCommand() *cobra.Command {
 					}
 				}
 				if bytes < 0 || from > v.size-bytes {
-					return cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", bytes, from, v.at, v.size)
+					return cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d",
+						bytes, from, v.at, v.size)
 				}
 				return o.readTo(ctx, cmd, v, from, bytes, output)
 			})
@@ -340,7 +341,8 @@ of 512 bytes is filled up with zeros.`,
 func (v *connected) writeFrom(ctx context.Context, r io.Reader, size, from int64) (int64, error) {
 	room := v.size - from
 	if room < 0 || roundUp(size) > room {
-		return 0, cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at, v.size)
+		return 0, cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d",
+			max(size, 0), from, v.at, v.size)
 	}
 	bar := v.o.newProgress(v.errOut, "write "+v.at.String(), size)
 	defer bar.Finish()
