@@ -21,8 +21,13 @@ func (h *Host) Read(ctx context.Context, offset uint64, b []byte) error {
 
 // Write returns when b is durable. After an error, the write may still take effect.
 func (h *Host) Write(ctx context.Context, offset uint64, b []byte) error {
+	return h.WriteObserved(ctx, offset, b, nil)
+}
+
+// WriteObserved is Write, and calls sending before each command, including retries.
+func (h *Host) WriteObserved(ctx context.Context, offset uint64, b []byte, sending func(nvme.Range)) error {
 	return h.split(ctx, offset, uint64(len(b)), nvme.DataBytesMax, func(r nvme.Range, done uint64) *call {
-		return &call{cmd: nvme.NewIO(nvme.OpWrite, r), data: b[done:][:r.Count*nvme.BlockBytes]}
+		return &call{cmd: nvme.NewIO(nvme.OpWrite, r), data: b[done:][:r.Count*nvme.BlockBytes], sending: sending}
 	})
 }
 
@@ -54,6 +59,11 @@ func (h *Host) execute(ctx context.Context, calls []*call) error {
 		p, c, err := h.awaitPath(ctx)
 		if err != nil {
 			return err
+		}
+		for _, x := range calls {
+			if x.sending != nil {
+				x.sending(x.cmd.Range())
+			}
 		}
 		c.io.run(ctx, time.After(h.opt.IOTimeout), calls...)
 		calls = slices.DeleteFunc(calls, func(x *call) bool { return x.err == nil })

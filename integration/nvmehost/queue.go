@@ -30,7 +30,8 @@ var dataHeaderBytes = len(nvme.DataHeader(0, 0))
 // call is a command with its buffers, which belong to the queue while the command runs.
 type call struct {
 	cmd        nvme.Command
-	data, into []byte // to and from the target
+	data, into []byte           // to and from the target
+	sending    func(nvme.Range) // may be nil
 
 	completion nvme.Completion
 	err        error

@@ -11,6 +11,8 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/aoe/initiator/load"
+	"clade/cluster/core/nvme"
 	"clade/integration/nvmehost"
 )
 
@@ -66,8 +68,7 @@ func (r *run) attachHosts(ctx context.Context) error {
 	return r.lab.AddAoEHost(ctx, "aoe", r.hosts.macs, slots...)
 }
 
-// nvmeSession is a host with one volume. It records no copies of its writes, so the checker
-// requires each write to take effect once, before it completes.
+// nvmeSession is a host with one volume.
 type nvmeSession struct {
 	opt   nvmehost.Options
 	nodes []netip.AddrPort
@@ -81,9 +82,12 @@ type nvmeSession struct {
 func (s *nvmeSession) Do(ctx context.Context, op *initiator.Op) error {
 	ctx, cancel := context.WithTimeout(ctx, opMax)
 	defer cancel()
-	do := (*nvmehost.Host).Read
-	if op.Kind == initiator.OpWrite {
-		do = (*nvmehost.Host).Write
+	do := func(h *nvmehost.Host) error {
+		offset := op.LBA * initiator.SectorBytes
+		if op.Kind == initiator.OpWrite {
+			return writeRecorded(ctx, h, offset, op.Data, op.User.(*load.Record))
+		}
+		return h.Read(ctx, offset, op.Data)
 	}
 	var failed *nvmehost.Host
 	var failure error
@@ -92,11 +96,24 @@ func (s *nvmeSession) Do(ctx context.Context, op *initiator.Op) error {
 		if err != nil {
 			return fmt.Errorf("host %s: %w", s.opt.NQN, errors.Join(failure, err))
 		}
-		if failure = do(h, ctx, op.LBA*initiator.SectorBytes, op.Data); failure == nil {
+		if failure = do(h); failure == nil {
 			return nil
 		}
 		failed = h
 	}
+}
+
+// writeRecorded records each copy of a write: if an answer is lost, the retry executes it again.
+// Unlike with AoE, no copy may take effect after the write has completed.
+func writeRecorded(ctx context.Context, h *nvmehost.Host, offset uint64, b []byte, record *load.Record) error {
+	err := h.WriteObserved(ctx, offset, b, func(r nvme.Range) {
+		sent := load.CopyRecord{LBA: r.First, Sectors: int(r.Count), SentNs: initiator.BootNs()}
+		record.Copies = append(record.Copies, sent)
+	})
+	if err == nil {
+		record.ClosedNs = initiator.BootNs()
+	}
+	return err
 }
 
 // connection returns another connection than the one that has failed, which may be nil.
