@@ -56,7 +56,11 @@ func (o *Owner) committed(b *batch) {
 		}
 	}
 	b.findDone(o.disks)
+	result := raid.DoneWrite
 	for _, br := range b.rows {
+		if o.forming.encoder.unstored(&br) {
+			result = raid.DoneMuted
+		}
 		for role, block := range br.fresh {
 			if isNoParity(block) {
 				o.cache.drop(br.row, role)
@@ -77,7 +81,7 @@ func (o *Owner) committed(b *batch) {
 		o.reads.away.written(br.row.key)
 	}
 	for _, r := range b.reqs {
-		o.queue.finish(r, raid.DoneWrite, nil)
+		o.queue.finish(r, result, nil)
 	}
 	o.queue.dirty = true
 }

@@ -46,8 +46,9 @@ func (e *encoder) oldNeeded(v *raid.Volume, x *row) raid.Roles {
 		}
 	}
 	switch {
-	case delta&x.lost != 0 && rebuild&x.lost != 0 && e.writesBesideHoles(v) && x.lostVer == v.Ver:
-		// Otherwise a disk may have returned that has them.
+	case delta&x.lost != 0 && rebuild&x.lost != 0 && e.writesBesideHoles(v) && x.lostVer == v.Ver &&
+		len(e.staleTargets(x)) == 0:
+		// In another version, a disk may have returned that has them.
 		return x.torn()
 	case delta&x.lost != 0:
 		return rebuild
@@ -149,6 +150,31 @@ func (e *encoder) encode(br *batchRow, holes bool) {
 var noParity = make([]byte, raid.BlockBytes)
 
 func isNoParity(block []byte) bool { return block != nil && &block[0] == &noParity[0] }
+
+// staleTargets returns the disks of a row's overwritten blocks that are not in sync. Without
+// parities, no other disk would hold the new data, and a resync would mark it as lost.
+func (e *encoder) staleTargets(x *row) (stale raid.DiskSet) {
+	for role, c := range x.cover {
+		if d := e.shards.disk(x.key, role); c != 0 && !d.inSync && !rule.Off("FORCE_TARGET") {
+			stale = stale.With(d.id)
+		}
+	}
+	return stale
+}
+
+// unstored reports whether a committed row without parities has new data for a disk that was
+// dropped in the meantime. Such a write must not be acknowledged.
+func (e *encoder) unstored(br *batchRow) bool {
+	if !isNoParity(br.fresh[len(br.fresh)-1]) || rule.Off("FORCE_DROPPED") {
+		return false
+	}
+	for role, block := range br.fresh[:e.code.K] {
+		if block != nil && !e.shards.disk(br.row.key, role).inSync {
+			return true
+		}
+	}
+	return false
+}
 
 // torn returns the roles whose old data is needed, because it is only partly overwritten.
 func (r *row) torn() (out raid.Roles) {

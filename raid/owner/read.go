@@ -208,6 +208,11 @@ func (o *Owner) fetchFailed(f *fetch) {
 			o.scrub.doubt(x.key, o.now)
 			result = raid.DoneDropped // the host repeats the write, which reads the row again
 		}
+		if stale := o.forming.encoder.staleTargets(x); o.v.Holes && len(stale) > 0 && x.torn()&x.lost == 0 {
+			if _, long := o.reads.away.add(f, stale, o.now); !long {
+				result = raid.DoneDropped // the write can succeed after the resync
+			}
+		}
 		o.queue.finish(r, result, nil)
 		o.fx.Done[len(o.fx.Done)-1].Stuck = stuck
 		return true

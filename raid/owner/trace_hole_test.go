@@ -6,6 +6,53 @@ import (
 	. "clade/raid"
 )
 
+func init() {
+	stories = append(stories, story{"FORCE_TARGET", aWriteBesideAHoleWaitsForItsDisk},
+		story{"FORCE_DROPPED", aWriteBesideAHoleNeedsItsDisksAnswer})
+}
+
+// holeyTrace has lost block 3 and the parity of the first row of 4+1. Block 0 is on diskA.
+func holeyTrace(t testing.TB) (*trace, *tracedOwner) {
+	tr := newTrace(t, Layout{K: 4, M: 1, UnitBytes: 4096})
+	o := tr.serve()
+	for block := range 4 {
+		o.write(block, 1)
+	}
+	tr.pass(second)
+	w := tr.giveUp(false, 3, 4)
+	tr.blank(3)
+	tr.blank(4)
+	tr.serves(w)
+	tr.until("all are filled", func() bool { return tr.inSync(1, 2, 3, 4, 5) })
+	w.write(2, 2) // discards the parity
+	return tr, w
+}
+
+func aWriteBesideAHoleWaitsForItsDisk(t testing.TB) {
+	tr, w := holeyTrace(t)
+	tr.leaveOut(diskA, DiskSet{2, 3, 4, 5})
+	token := w.begin(0, 2)
+	tr.pass(second)
+	if kind := w.done[token].Kind; kind != DoneDropped {
+		t.Fatalf("a write that no disk can store has ended with %d", kind)
+	}
+	tr.bringBack(diskA, DiskSet{1, 2, 3, 4, 5})
+	w.write(0, 2)
+	w.restart().mustRead(0, 2)
+}
+
+func aWriteBesideAHoleNeedsItsDisksAnswer(t testing.TB) {
+	tr, w := holeyTrace(t)
+	w.held = func(r DiskRequest) bool { return is[*ReqPrepare](r) && r.Env().Disk == diskA }
+	token := w.begin(0, 2)
+	tr.run()
+	tr.leaveOut(diskA, DiskSet{2, 3, 4, 5})
+	tr.pass(second)
+	if kind := w.done[token].Kind; kind != DoneMuted {
+		t.Fatalf("a write that no disk has stored has ended with %d", kind)
+	}
+}
+
 // part begins a write of a block's first sector.
 func (w *tracedOwner) part(block int, val byte) uint64 {
 	w.tr.tokens++
