@@ -99,8 +99,12 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 	if former != nil && former.Held && d.State != DiskDetached {
 		return void("disk %d is open on node %q, which is up; detach it first: %w", d.ID, former.Name, ErrInUse)
 	}
+	admit := s.CheckDomains
+	if d.Node == 0 && len(s.Recoveries.Ancestors) > 0 && s.Has(CapFoundDisks) {
+		admit = s.admitFoundDisk
+	}
 	if d.Node != c.Node {
-		if err := s.CheckDomains(d.ID, c.Node); err != nil {
+		if err := admit(d.ID, c.Node); err != nil {
 			return Result{Err: err}
 		}
 	}
@@ -113,20 +117,50 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 // moves to node n.
 func (s *State) CheckDomains(d raid.DiskID, n raid.NodeID) error {
 	for _, v := range s.Volumes {
-		if v.Domain == DomainDisk || !v.Uses(d) {
+		if err := v.Domain.check(s, v, d, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// admitFoundDisk replaces CheckDomains for a disk that a recovery has missed. Its location was
+// unknown, so other shards may have migrated to its machine or rack. Its data must still be able to
+// return, and those shards then migrate apart.
+func (s *State) admitFoundDisk(d raid.DiskID, n raid.NodeID) error {
+	var crowded []Volume
+	for _, v := range s.Volumes {
+		if v.Domain.check(s, v, d, n) == nil {
 			continue
 		}
-		extents := v.allExtents()
-		for i := range extents {
-			if v.Domain.meets(s, extents[i].Shards, d, n) {
-				return fmt.Errorf("its %s has another shard of extent %d of volume %q: %w", v.Domain.Text(s, n), i, v.Name, ErrInUse)
-			}
+		if err := DomainNode.check(s, v, d, n); err != nil {
+			return err
 		}
-		for _, t := range v.Destinations() { // and after the move
-			if v.Domain.meets(s, v.shardsAfter(t), d, n) {
-				return fmt.Errorf("another shard of extent %d of volume %q is on its %s, or is migrating there: %w",
-					t.Extent, v.Name, v.Domain.Text(s, n), ErrInUse)
-			}
+		crowded = append(crowded, *v)
+	}
+	for _, v := range crowded {
+		v.Separating = true
+		s.putVolume(&v)
+	}
+	return nil
+}
+
+// check is CheckDomains for one volume.
+func (d FailureDomain) check(s *State, v *Volume, disk raid.DiskID, n raid.NodeID) error {
+	if d == DomainDisk || !v.Uses(disk) {
+		return nil
+	}
+	extents := v.allExtents()
+	for i := range extents {
+		if d.meets(s, extents[i].Shards, disk, n) {
+			return fmt.Errorf("its %s has another shard of extent %d of volume %q: %w",
+				d.Text(s, n), i, v.Name, ErrInUse)
+		}
+	}
+	for _, t := range v.Destinations() { // and after the move
+		if d.meets(s, v.shardsAfter(t), disk, n) {
+			return fmt.Errorf("another shard of extent %d of volume %q is on its %s, or is migrating there: %w",
+				t.Extent, v.Name, d.Text(s, n), ErrInUse)
 		}
 	}
 	return nil

@@ -459,6 +459,36 @@ func TestRecoveryKnowsMachinesBeforeTheirNodesBoot(t *testing.T) {
 	}
 }
 
+func TestADiskThatARecoveryHasMissedMayShareARack(t *testing.T) {
+	for _, level := range []int{int(CapRacks), int(CapFoundDisks)} {
+		m := inRacks(t, "abc")
+		create := statetest.Create(1, 2, 1, 1<<10)
+		create.Domain = DomainRack
+		m.join("a")
+		m.Must(1, create)
+		m.State.FeatureLevel = level
+		s, err := m.State.Recover(&Recovery{Cluster: UUID{2},
+			Nodes: []RecoveryNode{{Name: "n1"}, {Name: "n2"}, {Name: "n4"}},
+			Disks: []FoundDisk{{UUID: UUID{1}}, {UUID: UUID{2}, Node: 1}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		*m.State = *s
+		attach := func(node int) *DiskAttach {
+			return &DiskAttach{Disk: 3, Node: s.Nodes[node].ID, Gen: s.Disk(3).AttachGen}
+		}
+		m.Rejects(attach(0), ErrInUse)
+		if !CapFoundDisks.At(level) {
+			m.Rejects(attach(2), ErrInUse)
+			continue
+		}
+		m.Must(s.Nodes[0].ID, attach(2))
+		if v := m.State.Volumes[0]; !v.Separating || v.Domain != DomainRack {
+			t.Errorf("domain %s, separating: %v", v.Domain, v.Separating)
+		}
+	}
+}
+
 func TestRecoveryKeepsRacks(t *testing.T) {
 	m := inRacks(t, "abc")
 	s, err := m.State.Recover(&Recovery{Cluster: UUID{2},
