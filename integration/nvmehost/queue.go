@@ -185,7 +185,7 @@ func (q *queue) run(ctx context.Context, timeout <-chan time.Time, calls ...*cal
 	c := q.controller
 	done := make(chan struct{}, len(calls))
 	for _, x := range calls {
-		*x = call{cmd: x.cmd, data: x.data, into: x.into, done: done, err: errUnanswered}
+		*x = call{cmd: x.cmd, data: x.data, into: x.into, sending: x.sending, done: done, err: errUnanswered}
 	}
 	ids := q.ids
 	for sent, completed := 0, 0; completed < len(calls); {
