@@ -162,11 +162,11 @@ func TestNVMePersistent(t *testing.T) {
 	if !*debian {
 		t.Skip("takes ten minutes: -guest.debian")
 	}
-	i := newNVMeLab(t, lab.Spec{NoSAN: true}).install()
+	i := newNVMeLab(t, lab.Spec{NoSAN: true, Slots: 2}).install()
 	i.on()
 	i.sh(fmt.Sprintf("printf '\\tup %s\\n' >> /etc/network/interfaces; %[1]s; ! %s", nvmeNetwork, nvmeConnect))
 	i.attachGuest(i.sh("cat /etc/nvme/hostnqn"), nvmeNoAuth)
-	i.clade("volume create scratch --thin --size 16MiB")
+	i.clade("volume rename e7.2 scratch")
 	i.clade("volume attach scratch web --nvme")
 	i.sh(`set -ex; ` + nvmeConnect + `
 vgcreate busy $(clade host connect scratch --transport nvme); lvcreate -l 1 busy # in use during the shutdown
