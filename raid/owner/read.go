@@ -171,6 +171,9 @@ func (o *Owner) fetchFailed(f *fetch) {
 		}
 	} else {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Text: o.geo.RowText(x.key)})
+		if o.scrub.Lost == 0 && !o.v.Holes { // status knows only what a scrub has counted
+			o.scrub.suspect(x.key.Region())
+		}
 	}
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
 		for i, s := range r.spans[:len(r.rows)] {

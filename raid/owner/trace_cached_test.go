@@ -57,3 +57,20 @@ func TestAScrubNeverHidesALossBehindTheCache(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailedReadShowsTheLossWithoutAPass(t *testing.T) {
+	tr, w := scrubbedTrace(t)
+	w = w.restart()
+	for _, d := range tr.disks[:2] {
+		d.Spoil(0)
+	}
+	for range 3 {
+		if _, ok := w.look(0); ok {
+			t.Fatal("the block is readable")
+		}
+		tr.pass(second)
+	}
+	if s := w.o.Status().Scrub; s.Lost != 1 {
+		t.Errorf("%+v", s)
+	}
+}
