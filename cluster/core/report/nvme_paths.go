@@ -34,7 +34,7 @@ const listenAdvice = `set listen = ["IP:4420"] under [nvme] in config.toml, and 
 // nvmeProblems reports attachments that lack listeners, and hosts that lack paths. A host without
 // any path is not reported, because it may be switched off.
 func (w *View) nvmeProblems(out *Status) {
-	var listeners []*NodeStatus
+	var listeners, unreachable []*NodeStatus
 	servers := 0
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
@@ -44,6 +44,8 @@ func (w *View) nvmeProblems(out *Status) {
 		servers++
 		if len(n.NVMe) > 0 {
 			listeners = append(listeners, n)
+		} else if n.NoSAN {
+			unreachable = append(unreachable, n)
 		}
 	}
 	var attached []string
@@ -61,6 +63,7 @@ func (w *View) nvmeProblems(out *Status) {
 	if len(attached) == 0 {
 		return
 	}
+	out.sharedAddressProblems(listeners)
 	names := namesByAddress(out.Volumes)
 	if len(listeners) == 0 {
 		out.add("nvme-no-listener", "on each node, "+listenAdvice,
@@ -69,9 +72,29 @@ func (w *View) nvmeProblems(out *Status) {
 		out.notice("nvme-one-listener", "on the other nodes, "+listenAdvice,
 			"only node %s listens for NVMe/TCP: if it fails, NVMe hosts cannot use %s", listeners[0].Name,
 			listVolumes(attached, names))
+	} else if len(unreachable) > 0 {
+		out.notice("nvme-missing-listener", "there, "+listenAdvice,
+			"%s cannot serve volumes without a SAN or an NVMe/TCP listener", nodeNames(unreachable))
 	}
 	for _, key := range slices.Sorted(maps.Keys(gaps)) {
 		out.gapProblem(key, gaps[key], listVolumes(gaps[key].volumes, names))
+	}
+}
+
+// sharedAddressProblems reports nodes that advertise the address of another node.
+func (s *Status) sharedAddressProblems(listeners []*NodeStatus) {
+	advertiser := map[string]string{}
+	for _, n := range listeners {
+		for _, address := range n.NVMe {
+			if other := advertiser[address]; other != "" {
+				s.add(fmt.Sprintf("nvme-shared-address-%d", n.ID),
+					"give each node its own address under [nvme] in config.toml, and restart the node that you change",
+					"nodes %s and %s both advertise %s for NVMe/TCP, so hosts reach only one of them there",
+					other, n.Name, address)
+				break
+			}
+			advertiser[address] = n.Name
+		}
 	}
 }
 
@@ -149,7 +172,7 @@ func (s *Status) gapProblem(key string, gap *pathGap, volumes string) {
 		addresses = append(addresses, n.NVMe[0])
 	}
 	do := fmt.Sprintf("after a node's restart, wait 10 s for the host to reconnect. "+
-		"Otherwise check that it reaches %s; then on the host, for each volume: %s",
+		"Otherwise check that it reaches %s and has its current key; then on the host, for each volume: %s",
 		strings.Join(addresses, ", "),
 		refusal.Command("host", "connect", gap.volumes[0], "--transport", "nvme"))
 	nodes := nodeNames(gap.nodes)

@@ -34,12 +34,12 @@ func TestMissingPathsAndListeners(t *testing.T) {
 	for nodes, want := range map[string]string{
 		"cccc": "healthy",
 		"llll": "healthy",
-		"cc--": "healthy",
-		"ccl-": "healthy host-web-missing-path",
+		"cc--": "healthy nvme-missing-listener",
+		"ccl-": "healthy nvme-missing-listener host-web-missing-path",
 		"c---": "healthy nvme-one-listener",
 		"clll": "degraded host-web-single-path",
 		"lccc": "degraded host-web-no-owner-path",
-		"-ccc": "degraded volume-1-transport",
+		"-ccc": "degraded volume-1-transport nvme-missing-listener",
 		"----": "degraded nvme-no-listener",
 	} {
 		s := Judge(withoutSAN(nodes))
@@ -54,6 +54,14 @@ func TestMissingPathsAndListeners(t *testing.T) {
 		if paths := s.Volumes[0].NVMe[0].Paths; got != want || len(paths) != strings.Count(nodes, "c") {
 			t.Errorf("%s: %q with the paths %v, want %q", nodes, got, paths, want)
 		}
+	}
+}
+
+func TestTwoNodesAdvertiseOneAddress(t *testing.T) {
+	w := withoutSAN("llll")
+	w.State.Nodes[2].NVMe = w.State.Nodes[0].NVMe
+	if problems := Judge(w).Problems; len(problems) != 1 || !strings.Contains(problems[0].What, "n1 and n3") {
+		t.Errorf("%+v", problems)
 	}
 }
 
