@@ -182,6 +182,8 @@ func (c *Config) Validate() error {
 			bad(key, "%q is not host:port: write, for example, %s", addr, example)
 		} else if n, err := strconv.Atoi(port); err != nil || n < 0 || n > 65535 {
 			bad(key, "port %q: write a number below 65536", port)
+		} else if c.NVMe.occupies(addr) {
+			bad("nvme.listen", "port %s is already used by %s: choose another, such as %d", port, key, NVMePort)
 		}
 	}
 	listens("listen", c.Listen, "10.0.0.1:7770")

@@ -155,7 +155,7 @@ func plainly(text string) string {
 	case m != nil && m[1] == "bool":
 		return "write true or false, without quotes"
 	case m != nil && m[1] == "[]string":
-		return `write a list, as in ["eth1", "eth2"]`
+		return `write a list, as in ["value"] or ["first", "second"]`
 	case m != nil && m[1] == "string", strings.Contains(text, "at start of value"), strings.Contains(text, "expected keyword"),
 		strings.Contains(text, "strings must be quoted"):
 		return `put the value in quotes, as in "n1"`

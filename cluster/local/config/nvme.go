@@ -56,6 +56,19 @@ func (n NVMe) withPorts() NVMe {
 	return NVMe{Listen: complete(n.Listen), Advertise: complete(n.Advertise)}
 }
 
+// occupies reports whether a listener would collide with another one at host:port.
+func (n NVMe) occupies(address string) bool {
+	if strings.HasPrefix(address, ":") {
+		address = "0.0.0.0" + address
+	}
+	other, _ := netip.ParseAddrPort(address) // a host name yields port 0
+	return slices.ContainsFunc(n.Listen, func(text string) bool {
+		own, _ := netip.ParseAddrPort(text)
+		overlap := own.Addr() == other.Addr() || own.Addr().IsUnspecified() || other.Addr().IsUnspecified()
+		return overlap && own.Port() == other.Port() && own.Port() != 0
+	})
+}
+
 func (n NVMe) validate(bad func(key, format string, args ...any)) {
 	if len(n.Listen) > membership.MaxListeners {
 		bad("nvme.listen", "%d addresses: at most %d", len(n.Listen), membership.MaxListeners)
