@@ -24,8 +24,8 @@ func newRootCommand() *cobra.Command {
 		Use:   "clade",
 		Short: "A clustered ATA-over-Ethernet target",
 		Long: `Clade is highly available block storage. It erasure-codes volumes across the disks of
-several nodes, and serves them over ATA over Ethernet. When a node fails, another takes
-over, and hosts see only a slow request.
+several nodes, and serves them over ATA over Ethernet or NVMe/TCP. When a node fails,
+another takes over, and hosts see only a slow request.
 
 A first cluster, on machines with an empty disk each:
   n1# clade init          # shows what it found, and asks before it changes anything

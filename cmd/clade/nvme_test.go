@@ -92,6 +92,10 @@ func TestNVMeHostsAreRegistered(t *testing.T) {
 	} {
 		n.fails(nil, "host add x "+flags, 2, why)
 	}
+	n.ok(nil, "host add old --nqn nqn.old --replace")
+	n.prints("host show old", "(key, from 10.0.2.13/32)")
+	n.ok(nil, "host add old --nqn nqn.old --replace --from any")
+	n.prints("host show old", "(key)")
 	n.ok(nil, "volume create db --size 1MiB")
 	for _, line := range []string{"attach db web --nvme", "attach db old", "create x --size 1MiB --attach old"} {
 		n.fails(nil, "volume "+line+" --dry-run", 4, "no node listens")
@@ -113,11 +117,13 @@ func TestNVMeWithoutASAN(t *testing.T) {
 	defer host.Close()
 	s.check(host.Write(t.Context(), 0, bytes.Repeat([]byte{1}, 4096)))
 	s.await("n1", "volume clients db", "connected to n1")
+	n.prints("volume clients db --json", `"host": "web"`, `"open": true`)
 	for _, line := range []string{"status", "volume show db", "node show n1", "host show web"} {
 		if out := s.expect("n1", line, "/TCP"); strings.Contains(out, "SAN") {
 			t.Errorf("clade %s mentions a SAN", line)
 		}
 	}
+	s.expect("n1", addWeb+" --replace", "clade host check", "existing connections continue")
 	s.both("n1", "site off --yes", "web (connected", "[exit")
 	s.expect("n1", "volume detach db web --dry-run", "web may have")
 	s.expect("n1", "volume grow db --size 8MiB", "NVMe/TCP hosts see")
@@ -133,10 +139,11 @@ func TestNVMeWithoutASAN(t *testing.T) {
 		"restored": "backup restore db restored",
 	} {
 		n.ok(stream, line+" --attach web --nvme")
-		n.prints("volume show "+name, "healthy", "attached to web (NVMe/TCP)")
+		s.await("n1", "volume show "+name, "healthy") // the status follows with the next heartbeat
+		n.prints("volume show "+name, "attached to web (NVMe/TCP)")
 	}
 	n.ok(nil, "snapshot create db b")
-	n.fails(n.ok(nil, "snapshot send db@b --from a"), "snapshot receive received", 8, "NVMe/TCP")
+	n.fails(n.ok(nil, "snapshot send db@b --from a"), "snapshot receive received", 8, "detach")
 	s.expect("n1", "volume delete copy --yes", "clade volume detach", "[exit")
 	running("n1", "volume detach copy web", "volume delete copy --yes")(s)
 
@@ -145,6 +152,22 @@ func TestNVMeWithoutASAN(t *testing.T) {
 	s.check(err)
 	t.Log(s.tryRequest("n1", "POST /v1/request "+string(reserve), false))
 	s.await("n1", "status", "web cannot use")
+}
+
+func TestNVMeAttachmentsDoNotKeepARejectedCopy(t *testing.T) {
+	t.Parallel()
+	s := oneNVMeNode(t)
+	n := &oneNode{script: s.script}
+	n.ok(nil, "volume create db --size 8MiB")
+	host, err := s.connectWeb(n.ok(nil, addWeb))
+	s.check(err)
+	defer host.Close()
+	for i := range uint64(8) {
+		s.check(host.Write(t.Context(), i<<20, bytes.Repeat([]byte{1}, 1<<20)))
+	}
+	n.ok(nil, "snapshot create db a")
+	n.fillDisk(5)
+	n.fails(nil, "volume create copy --from db@a --attach web", 4, "no volume was created")
 }
 
 func TestNVMeAttachmentsInASwitchover(t *testing.T) {
@@ -164,6 +187,9 @@ func TestNVMeAttachmentsInASwitchover(t *testing.T) {
 	s.both("prod", "replication demote db --force", "NVMe/TCP")
 	s.both("dr", "replication promote db")
 	s.both("dr", "replication resync --group vm") // a replica's attachment is no obstacle
+	s.expect("dr", "volume detach os web")
+	s.expect("dr", "volume attach os --everybody", "no host can use")
+	s.expect("dr", "replication promote --group vm --force --dry-run", "No host may use")
 }
 
 func TestNVMeKeysStaySecret(t *testing.T) {
@@ -222,6 +248,9 @@ func TestNVMeKeysStaySecret(t *testing.T) {
 		t.Errorf("others can read the metadata backup, which has the keys: %v", err)
 	}
 
+	if !strings.Contains(seen.String(), "all NVMe/TCP hosts will stop") {
+		t.Error("the recovery plan does not mention the NVMe hosts")
+	}
 	if !strings.Contains(seen.String(), addWeb+" --replace") {
 		t.Error("the audit log was not examined")
 	}

@@ -121,7 +121,10 @@ func (s Groups) clonePoint(ctx context.Context, point *api.GroupSnapshot, spec a
 	var clones, fresh []string
 	defer func() {
 		for i := 0; err != nil && i < len(fresh); i++ {
-			_, failed := s.service.DeleteVolume(ctx, fresh[i], api.DeleteOptions{})
+			_, v, failed := lookUp(ctx, s.cluster.about(fresh[i]).latest, findVolume, fresh[i])
+			if failed == nil {
+				_, failed = s.service.DeleteVolume(ctx, fresh[i], DiscardOptions(v))
+			}
 			err = errors.Join(err, failed)
 		}
 	}()

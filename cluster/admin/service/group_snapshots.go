@@ -219,8 +219,12 @@ func (s Groups) Rollback(ctx context.Context, name string, opt api.RollbackOptio
 				continue
 			}
 			members = append(members, v.Name)
-			if err := s.cluster.checkClosed(ctx, v, opt.Force, result, "group", "rollback", x.name()); err != nil {
+			var own api.Result
+			if err := s.cluster.checkClosed(ctx, v, opt.Force, &own, "group", "rollback", x.name()); err != nil {
 				return nil, err
+			}
+			for _, warning := range own.Warnings {
+				result.Warnings = append(result.Warnings, v.Address+strings.TrimPrefix(warning, "It"))
 			}
 		}
 		for _, m := range x.Members {

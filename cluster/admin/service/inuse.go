@@ -86,6 +86,14 @@ func checkDetached(v *report.VolumeStatus, force bool, result *api.Result, comma
 		"volume %s (%s) is attached to %s, so it may still be in use", v.Address, v.Name, hosts)
 }
 
+// DiscardOptions returns how to delete a volume that a failed command has just created. Its
+// NVMe/TCP attachments are as new as the volume, so they count only if a host has connected.
+func DiscardOptions(v *report.VolumeStatus) api.DeleteOptions {
+	_, open := openClients(v, true)
+	connected := slices.ContainsFunc(v.NVMe, func(x api.NVMeAttachment) bool { return len(x.Paths) > 0 })
+	return api.DeleteOptions{ID: uint64(v.ID), Force: len(v.NVMe) > 0 && !connected && len(open) == 0}
+}
+
 // openClients returns the clients that a command would cut off, and the address that they use. A
 // deletion also ends the exports, and is nothing to a fenced host, whose cache a rollback outdates.
 func openClients(v *report.VolumeStatus, deleting bool) (address string, open []report.ClientStatus) {

@@ -10,6 +10,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/membership"
 )
 
@@ -82,8 +83,11 @@ func CheckTransport(s *report.Status, hosts []string, overNVMe bool) error {
 			continue
 		}
 		if !overNVMe && len(h.MACs) > 0 && !s.HasSAN() {
-			return fail(api.CodeConflict, "attach it over NVMe/TCP with --nvme",
-				"no node has a SAN, so host %s cannot use AoE", h.Name)
+			next := "attach it over NVMe/TCP with --nvme"
+			if h.NQN == "" {
+				next = "run " + refusal.Command("host", "add", h.Name, "--nqn", "NQN", "--replace") + ", then " + next
+			}
+			return fail(api.CodeConflict, next, "no node has a SAN, so host %s cannot use AoE", h.Name)
 		}
 		if (overNVMe || len(h.MACs) == 0) && len(s.NVMeAddresses()) == 0 {
 			return cmp.Or[error](checkNVMeLevel(s), fail(api.CodeConflict,

@@ -67,6 +67,9 @@ func (r *Replication) Promote(ctx context.Context, ref Ref, opt api.PromoteOptio
 func (r *Replication) promote(ctx context.Context, it *replicated, opt api.PromoteOptions, before time.Time) (
 	*api.Result, error) {
 	p := promotion{it: it, opt: opt}
+	if st, err := r.cluster.about(it.keys()...).status(ctx); err == nil {
+		p.withoutSAN = !st.Cluster.HasSAN()
+	}
 	if opt.Force {
 		if err := r.choosePoint(ctx, &p, before); err != nil {
 			return nil, err
@@ -127,6 +130,8 @@ func (r *Replication) missedGrouping(ctx context.Context, it *replicated) string
 type promotion struct {
 	it  *replicated // as it was before
 	opt api.PromoteOptions
+
+	withoutSAN bool // so no host can use a volume that is open to all
 
 	// Only a forced promotion has these.
 	point   *replication.Promotion
@@ -205,7 +210,7 @@ func (p *promotion) describe(now time.Time) *api.Result {
 		if slices.Contains(left, v.Name) {
 			result.Effects[0] += fmt.Sprintf(" Volume %s is not part of that recovery point, "+
 				"because it was added later. It stays closed to hosts, and leaves the group.", v.Name)
-		} else if v.Access == report.AccessNobody {
+		} else if v.Access == report.AccessNobody || (p.withoutSAN && len(v.NVMe) == 0) {
 			result.Effects = append(result.Effects, fmt.Sprintf("No host may use %s yet: %s", v.Address,
 				refusal.Command("volume", "attach", v.Address, "HOST")))
 		}

@@ -112,6 +112,9 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 			out.Has, err = true, nil
 		case t.Clone && out.Has:
 			err = transfer.ErrNotEmpty
+		case errors.Is(err, transfer.ErrOpen) && c.v.Conf.Access.UsesNVMe():
+			err = fmt.Errorf("it is %w by %v; unmount it on these hosts, and detach those that use NVMe/TCP: %s",
+				membership.ErrInUse, open, coded.Command("volume", "detach", c.v.Conf.Name, "HOST"))
 		case errors.Is(err, transfer.ErrOpen):
 			err = fmt.Errorf("it is %w by %v; close it on these hosts first "+
 				"(if they are gone: clade snapshot rollback --force)", membership.ErrInUse, open)

@@ -30,6 +30,7 @@ func NewKey(random [32]byte) Key { return Key{secret: new(string(random[:]))} }
 
 // ParseKey reads the form that nvme-cli uses.
 func ParseKey(text string) (Key, error) {
+	text = strings.TrimPrefix(text, "\ufeff") // some editors add a byte order mark
 	fields := strings.Split(strings.TrimSpace(text), ":")
 	if len(fields) != 4 || fields[0] != "DHHC-1" || fields[3] != "" {
 		return Key{}, ErrKey

@@ -10,7 +10,7 @@ import (
 const exampleKey = "DHHC-1:00:QUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUFBQUEebzGt:"
 
 func TestKeyFormat(t *testing.T) {
-	key, err := ParseKey(exampleKey + "\n")
+	key, err := ParseKey("\ufeff" + exampleKey + "\n")
 	same(t, err, nil)
 	same(t, *key.secret, strings.Repeat("A", 32))
 	same(t, key.Reveal(), exampleKey)

@@ -148,7 +148,16 @@ func planRecovery(machines []*remains) (*Plan, error) {
 		p.Volumes = append(p.Volumes, v)
 	}
 	p.inheritLosses()
+	p.noteNVMeHosts()
 	return p, nil
+}
+
+// noteNVMeHosts warns that a recovery ends all NVMe subsystems, although the attachments remain.
+func (p *Plan) noteNVMeHosts() {
+	if slices.ContainsFunc(p.state.Volumes, func(v *membership.Volume) bool { return v.Access.UsesNVMe() }) {
+		p.Notes = append(p.Notes, "the devices of all NVMe/TCP hosts will stop working. After the recovery, "+
+			"unmount each volume on those hosts, and repeat 'clade host connect'")
+	}
 }
 
 // inheritLosses reports a parent's loss for each clone that depends on it, which would otherwise

@@ -27,9 +27,20 @@ key, and prints only that on standard output. Install it as /etc/nvme/hostkey on
 If the host's kernel cannot authenticate, use --no-auth with --from.
 
 Adding the same host again succeeds, and prints the same key. With --replace, --mac
-replaces the addresses, and --nqn replaces the NQN, the key and --from.
+replaces the addresses, and --nqn replaces the NQN and the key. The previous --from
+still applies, unless you give another one, or --from any.
 
 No volume is affected until you attach it: see 'clade volume attach --help'.`
+
+const newKeyAdvice = `its key is new, and paths with the old key cannot reconnect. On the host, install the key
+as /etc/nvme/hostkey now, repeat 'clade host connect' for each volume, and verify with
+'clade host check'`
+
+const laterLoginsAdvice = `existing connections continue, even with an old key or from an address that is no longer
+admitted. To end them, detach the host from its volumes and attach it again`
+
+// fromAny is the value of --from that removes the restriction.
+const fromAny = "any"
 
 // keyFileMax is more than any key takes. It keeps a wrong path, such as a disk's, from being read.
 const keyFileMax = 1024
@@ -61,9 +72,15 @@ func hostAddCommand(t *Target) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := f.keepSource(cmd, t, spec); err != nil {
+				return err
+			}
 			h, err := f.register(cmd, t, spec)
 			if err != nil {
 				return err
+			}
+			if f.login.NoAuth && strings.HasSuffix(h.From, "/0") {
+				warn(cmd, "anyone who reaches a node and knows this NQN can use the host's volumes")
 			}
 			return t.Print(cmd, h, func(w io.Writer) {
 				if h.Key != "" {
@@ -74,8 +91,10 @@ func hostAddCommand(t *Target) *cobra.Command {
 				}
 				fmt.Fprintf(w, "host %s is registered, with %s\n", h.Name, hostText(&h.HostStatus))
 				if h.Key != "" && f.replace {
-					fmt.Fprintln(w, "its key is new. Install it as /etc/nvme/hostkey on the host now, and repeat\n"+
-						"'clade host connect' for each volume: a path with an old key cannot reconnect")
+					fmt.Fprintln(w, newKeyAdvice)
+				}
+				if spec.NVMe != nil && f.replace && len(h.Volumes) > 0 {
+					fmt.Fprintln(w, laterLoginsAdvice)
 				}
 			})
 		},
@@ -101,7 +120,7 @@ func (f *hostFlags) spec(cmd *cobra.Command, name string) (spec api.HostSpec, er
 		return spec, cli.WrongUsage(cmd, "--key-file, --no-auth and --from require --nqn")
 	case f.login.NoAuth && given("key-file"):
 		return spec, cli.WrongUsage(cmd, "give either --key-file or --no-auth")
-	case f.login.From == "" && (f.login.NoAuth || given("from")):
+	case f.login.From == "" && (f.login.NoAuth || given("from")), f.login.From == fromAny && f.login.NoAuth:
 		return spec, cli.WrongUsage(cmd, "name the addresses that the host connects from, as in --from 10.0.2.0/24")
 	case given("nqn"):
 		spec.NVMe = &f.login
@@ -117,6 +136,24 @@ func (f *hostFlags) spec(cmd *cobra.Command, name string) (spec api.HostSpec, er
 		f.login.Key, err = readHostKey(cmd, f.keyFile)
 	}
 	return spec, err
+}
+
+// keepSource completes --from, so that replacing a key does not admit the host from everywhere.
+func (f *hostFlags) keepSource(cmd *cobra.Command, t *Target, spec api.HostSpec) error {
+	switch {
+	case spec.NVMe == nil:
+	case spec.NVMe.From == fromAny:
+		spec.NVMe.From = ""
+	case spec.NVMe.From == "" && f.replace:
+		s, err := t.Status(cmd.Context())
+		if err != nil {
+			return err
+		}
+		if h, err := findHost(s, spec.Name); err == nil {
+			spec.NVMe.From = h.From
+		}
+	}
+	return nil
 }
 
 func readHostKey(cmd *cobra.Command, path string) (string, error) {

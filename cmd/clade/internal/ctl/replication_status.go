@@ -182,8 +182,12 @@ func printReplication(line fieldPrinter, x *api.Replication) {
 // noteReplica tells the user of an attach that the hosts cannot use the volume yet.
 func noteReplica(cmd *cobra.Command, v *report.VolumeStatus) {
 	if v.IsReplica() && v.Access != report.AccessNobody {
-		warn(cmd, fmt.Sprintf("%s is a replica. Hosts can use only its exported snapshots, until you run: %s",
-			v.Address, report.LinkCommand(v.Replication, "promote")))
+		usable := "exported snapshots"
+		if len(v.NVMe) > 0 {
+			usable = "clones"
+		}
+		warn(cmd, fmt.Sprintf("%s is a replica. Hosts can use only its %s, until you run: %s",
+			v.Address, usable, report.LinkCommand(v.Replication, "promote")))
 	}
 }
 

@@ -106,6 +106,7 @@ func (t *Target) changeAccess(change *api.AccessUpdate, dryRun *bool) func(*cobr
 				return outcome{}, err
 			}
 			noteReplica(cmd, v)
+			t.warnIfOpenWithoutSAN(cmd, v)
 			text := fmt.Sprintf("volume %s is %s", named(v), accessText(v))
 			text += t.connectAdvice(cmd, v, change.Hosts)
 			return outcome{volumeAccess{v.Address, v.Access, v.Attached, v.NVMe}, text}, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin/service"
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 )
@@ -25,17 +26,37 @@ retransmitted before they were answered.
 A host that has not been heard from for minutes is powered off or disconnected, or uses
 an initiator that is silent when idle (clade initiator nbd).
 
-An NVMe/TCP host counts as open while it is attached. With --json, only
-'clade volume show' lists those hosts.`,
+An NVMe/TCP host counts as open while it is attached. With --json, its entry has only
+the keys host, open, transport and nodes.`,
 		Example: "  clade volume clients e7.1",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			if v.Clients == nil {
 				return cli.Fail(cli.Refused, "Ask a node that runs this release: --api host:port",
 					"the release of this node does not know which hosts use a volume")
 			}
-			return t.Print(cmd, v.Clients, func(w io.Writer) { printClients(w, v) })
+			return t.Print(cmd, allClients(v), func(w io.Writer) { printClients(w, v) })
 		}),
 	}
+}
+
+// nvmeClient is the JSON form of an NVMe/TCP host, which has no MAC address and no counters.
+type nvmeClient struct {
+	Host      string   `json:"host"`
+	Open      bool     `json:"open"`
+	Transport string   `json:"transport"`
+	Nodes     []string `json:"nodes"` // that it is connected to
+}
+
+func allClients(v *report.VolumeStatus) []any {
+	all := make([]any, 0, len(v.Clients)+len(v.NVMe))
+	for i := range v.Clients {
+		all = append(all, &v.Clients[i])
+	}
+	for _, x := range v.NVMe {
+		all = append(all, nvmeClient{Host: x.Host, Open: !v.IsReplica(), Transport: api.TransportNVMe,
+			Nodes: append([]string{}, x.Paths...)})
+	}
+	return all
 }
 
 func printClients(w io.Writer, v *report.VolumeStatus) {

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -86,13 +87,20 @@ func (t *Target) awaitCopy(cmd *cobra.Command, v *api.Volume, created bool) erro
 	case op.State == api.StateRunning:
 		return cli.Fail(cli.Failed, next,
 			"stopped waiting; the copy into volume %q continues in the background", v.Name)
-	case created && afterRefusedCopy[code] != "" && t.do(func(c *client.Client) error {
-		return errorOf(c.DeleteVolume(cmd.Context(), api.VolumeByID(v.ID), api.DeleteOptions{}))
-	}) == nil:
+	case created && afterRefusedCopy[code] != "" && t.discardCopy(cmd.Context(), v) == nil:
 		return cli.Refuse(code, afterRefusedCopy[code], "no volume was created: %s", op.Message)
 	}
 	return refusal.WithCode(code,
 		cli.Fail(cli.Failed, next, "volume %q was created, but the copy has failed: %s", v.Name, op.Message))
+}
+
+// discardCopy deletes the volume that was created for a copy.
+func (t *Target) discardCopy(ctx context.Context, created *api.Volume) error {
+	var opt api.DeleteOptions
+	if v, err := t.volume(ctx, created.Address); err == nil && uint64(v.ID) == created.ID {
+		opt = service.DiscardOptions(v)
+	}
+	return t.do(func(c *client.Client) error { return errorOf(c.DeleteVolume(ctx, api.VolumeByID(created.ID), opt)) })
 }
 
 // stoppedCopy returns the volume that the flags name if it has an unfinished copy, or else nil.

@@ -40,6 +40,17 @@ func (t *Target) connectAdvice(cmd *cobra.Command, v *report.VolumeStatus, hosts
 	return "\non the host, run: " + connectOverNVMe(s, v)
 }
 
+// warnIfOpenWithoutSAN warns that opening a volume admits only AoE hosts.
+func (t *Target) warnIfOpenWithoutSAN(cmd *cobra.Command, v *report.VolumeStatus) {
+	if v.Access != report.AccessOpen {
+		return
+	}
+	if s, err := t.Status(cmd.Context(), byID(v)); err == nil && !s.HasSAN() {
+		warn(cmd, fmt.Sprintf("no host can use %s: the cluster has no SAN, and NVMe/TCP hosts must be attached: %s",
+			v.Address, refusal.Command("volume", "attach", v.Address, "HOST", "--nvme")))
+	}
+}
+
 // printFirstUse says how to put a file system on a new volume.
 func printFirstUse(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	where, connect := "a Linux host of the SAN", refusal.Command("host", "connect", v.Address)

@@ -53,16 +53,21 @@ func explainNVMe(at cli.Address, err error) error {
 	switch {
 	case explained:
 	case errors.Is(err, context.DeadlineExceeded):
-		return cli.Fail(cli.NotFound, "Check that this host reaches all nodes. On a node: clade status",
+		return cli.Fail(cli.NotFound,
+			"The volume may be suspended or out of space, or a node unreachable. On a node: clade status",
 			"no answer over NVMe/TCP in time: %w", err)
 	case errors.Is(err, nvme.ErrAuthentication):
 		return cli.Fail(cli.Refused, "Give the key that 'clade host add' has printed: --key-file FILE", "%w", err)
+	case errors.Is(err, nvme.ReadError):
+		return cli.Fail(cli.Failed, "On a node: "+refusal.Command("volume", "show", at),
+			"a block is unreadable, or the volume is still receiving its data: %w", err)
 	case errors.Is(err, nvme.CapacityExceeded):
 		return explain(initiator.ErrNoSpace)
 	case errors.Is(err, nvme.AccessDenied), errors.Is(err, nvme.ConnectInvalid),
 		errors.Is(err, nvme.ConnectInvalidHost):
 		return cli.Fail(cli.Refused, "On a node, see who has access: "+refusal.Command("volume", "show", at),
-			"this host is detached or excluded, or the volume is a replica: %w", err)
+			"this host is detached or excluded, the volume is a replica or deleted, "+
+				"or a rollback or a recovery has ended the connection: %w", err)
 	}
 	return explain(err)
 }

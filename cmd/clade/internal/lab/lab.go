@@ -373,8 +373,12 @@ func printLab(w io.Writer, r *lab.Report) {
 	volumes.Render()
 	fmt.Fprintf(w, "nodes: %s\n", refusal.Command("status", "--dir", filepath.Dir(r.Nodes[0].Admin)))
 	if n := r.NVMe; n != nil {
+		volume := "VOLUME"
+		if len(r.Volumes) > 0 {
+			volume = r.Volumes[0].Address
+		}
 		fmt.Fprintf(w, "NVMe/TCP: %s %s\n", refusal.Command("lab", "exec", "--name", r.Name), refusal.Command("bench",
-			cli.Address{Shelf: r.Shelf, Slot: 1}, "--nvme", n.Addresses[0], "--nqn", n.NQN, "--key-file", n.KeyFile))
+			volume, "--nvme", n.Addresses[0], "--nqn", n.NQN, "--key-file", n.KeyFile))
 		fmt.Fprintf(w, "hosts' switch: bridge %s in namespace %s, gateway %s/24\n", n.Bridge, n.Netns, n.Gateway)
 	}
 	if r.SAN.Bridge == "" {
