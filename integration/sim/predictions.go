@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
 	"clade/aoe/initiator"
+	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
 	"clade/membership"
 	"clade/raid"
@@ -181,6 +183,14 @@ func (p *predictor) accepts(s *session, lba, sectors uint64) bool {
 	s.extra++
 	s.begin(op)
 	p.w.await("the write ends or times out", 2*writeNs, func() bool { return !slices.Contains(s.out, op) })
+	if op.Err != nil {
+		p.w.note("the write to lba %d fails: %v", lba, op.Err)
+	}
+	// The operator's last group rollback may come this late. The checker has verified the fence.
+	if errors.Is(op.Err, nvme.AccessDenied) && p.w.shape.features.has(featGroup) {
+		p.w.await("NVMe hosts have reconnected", 3*keepAliveMaxNs, p.w.fabric.connected)
+		return p.accepts(s, lba, sectors)
+	}
 	return op.Err == nil
 }
 
