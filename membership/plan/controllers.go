@@ -21,8 +21,8 @@ const (
 )
 
 // offered returns the transports that work on a node.
-func (h *NodeHealth) offered(n *membership.Node) Transports {
-	return Offered(n, slices.ContainsFunc(h.Paths, func(p PathHealth) bool { return p.Carrier && p.MTUOK }))
+func (n *NodeHealth) offered(row *membership.Node) Transports {
+	return Offered(row, slices.ContainsFunc(n.Paths, func(p PathHealth) bool { return p.Carrier && p.MTUOK }))
 }
 
 // coverage returns whom a node would serve as a volume's owner. n may be nil.

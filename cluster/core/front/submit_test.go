@@ -81,7 +81,10 @@ func (s *submitter) expect(want ...Result) {
 		return a.Handle == b.Handle && a.Status == b.Status && bytes.Equal(a.Data, b.Data)
 	}
 	if !slices.EqualFunc(got, want, same) {
-		s.Fatalf("the results are %.2x, want %.2x", got, want)
+		for _, r := range got {
+			s.Logf("handle %d: status %d, data %.2x", r.Handle, r.Status, r.Data)
+		}
+		s.Fatalf("these are not the %d expected results", len(want))
 	}
 }
 
