@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"clade/cluster/core/front"
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/lease"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
@@ -24,11 +25,12 @@ type nvmeFront struct {
 	target  *target.Target // nil: this node does not listen
 	front   *front.Front
 	out     *outlet
-	results []front.Result
+	results []hostio.Result
 	again   bool // the target has made work for the next turn
 
-	hosts       membership.Hosts // that the target knows
-	growing     volumes          // whose new size waits for metadata backups
+	nodes       []membership.Node // whose listeners the target knows
+	hosts       membership.Hosts  // that the target knows
+	growing     volumes           // whose new size waits for metadata backups
 	barrier     nvmeBarrier
 	listenersNs int64 // when NodeListeners may be proposed again
 }
@@ -72,8 +74,7 @@ func (x *nvmeFront) turn(vols volumes, term raid.Term) {
 	x.again = false
 	x.results = x.front.Results(x.results[:0])
 	for _, r := range x.results {
-		x.target.Complete(x.out.now, target.Result{Handle: r.Handle, Status: target.Status(r.Status), Data: r.Data,
-			Done: r.Done, Found: target.Extent(r.Found)})
+		x.target.Complete(x.out.now, r)
 	}
 	clear(x.results)
 	for v := range vols.ready(x.front) {

@@ -34,20 +34,29 @@ func (x *nvmeFront) followCluster(vols volumes) {
 		return
 	}
 	s := x.out.group.State()
-	var ports []nvme.Port
-	for i := range s.Nodes {
-		first := uint16(s.Nodes[i].ID%controllerRanges) * membership.MaxListeners
-		for k, address := range s.Nodes[i].NVMe.List() {
-			ports = append(ports, nvme.Port{ID: first + uint16(k), Address: address})
-		}
-	}
-	x.target.SetPorts(ports)
+	x.followListeners(s.Nodes)
 	if !slices.EqualFunc(x.hosts, s.Hosts, func(a, b membership.Host) bool { return a.NVMe == b.NVMe }) {
 		for _, v := range vols {
 			v.nvme.conf = nil
 		}
 	}
 	x.hosts = s.Hosts
+}
+
+// followListeners tells the target the cluster's ports, if any node's listeners have changed.
+func (x *nvmeFront) followListeners(nodes []membership.Node) {
+	if slices.EqualFunc(x.nodes, nodes, func(a, b membership.Node) bool { return a.ID == b.ID && a.NVMe == b.NVMe }) {
+		return
+	}
+	x.nodes = slices.Clone(nodes)
+	var ports []nvme.Port
+	for i := range nodes {
+		first := uint16(nodes[i].ID%controllerRanges) * membership.MaxListeners
+		for k, address := range nodes[i].NVMe.List() {
+			ports = append(ports, nvme.Port{ID: first + uint16(k), Address: address})
+		}
+	}
+	x.target.SetPorts(ports)
 }
 
 // nodeDied tells the hosts that a node's term has ended.

@@ -2,6 +2,7 @@ package front
 
 import (
 	"clade/aoe"
+	"clade/cluster/core/hostio"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -44,27 +45,27 @@ func (fr *Front) absorbs(v *Volume, r *Request) bool {
 }
 
 // errorRegisters holds the ATA error for each way in which an admitted request can fail.
-var errorRegisters = map[Status]uint8{
-	Unreadable: aoe.ErrRegUNC,
-	NoSpace:    aoe.ErrRegNoSpace,
-	Incomplete: aoe.ErrRegIncomplete,
+var errorRegisters = map[hostio.Status]uint8{
+	hostio.Unreadable: aoe.ErrRegUNC,
+	hostio.NoSpace:    aoe.ErrRegNoSpace,
+	hostio.Incomplete: aoe.ErrRegIncomplete,
 }
 
 // answerFrames answers the newest frame of a request that has ended, and its recent earlier ones.
-func (fr *Front) answerFrames(t *token, outcome Status, data [][]byte) {
+func (fr *Front) answerFrames(t *token, outcome hostio.Status, data [][]byte) {
 	const command = 19
 	v := t.v
 	status, errReg := uint8(aoe.StatusReady), uint8(0)
 	var payload [][]byte
 	switch {
-	case outcome == Dropped:
+	case outcome == hostio.Dropped:
 		return
 	case t.reply != nil:
-		if outcome == Done {
+		if outcome == hostio.Done {
 			fr.answerDirectly(v, t.frame.header[command], int(t.frame.path), t.reply)
 		}
 		return
-	case outcome != Done:
+	case outcome != hostio.Done:
 		if fr.heedless.has(t.Host.mac(), fr.now) {
 			return
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"clade/aoe"
+	"clade/cluster/core/hostio"
 	"clade/raid"
 	"clade/raid/blockmap"
 )
@@ -67,43 +68,17 @@ type Request struct {
 	frame frameHandle // replaces Handle if the request came in a frame
 }
 
-// Status is how a request has ended.
-type Status uint8
-
-// The statuses.
-const (
-	Done       Status = iota + 1
-	Dropped           // the host should retry, perhaps at another node; a write may still take effect
-	Excluded          // the host is fenced, or the volume is a replica
-	Invalid           // the volume does not have this range or operation
-	Unreadable        // blocks are lost
-	NoSpace
-	Incomplete // the volume holds an unfinished copy
-)
-
 // statusOf translates the way in which an owner or block map has ended a request.
-func statusOf(kind raid.DoneKind) Status {
+func statusOf(kind raid.DoneKind) hostio.Status {
 	switch kind {
 	case raid.DoneRead, raid.DoneWrite, raid.DoneBarrier:
-		return Done
+		return hostio.Done
 	case raid.DoneUnreadable:
-		return Unreadable
+		return hostio.Unreadable
 	case blockmap.DoneNoSpace:
-		return NoSpace
+		return hostio.NoSpace
 	case blockmap.DoneIncomplete:
-		return Incomplete
+		return hostio.Incomplete
 	}
-	return Dropped
+	return hostio.Dropped
 }
-
-// Result is the outcome of a request that was passed to Submit.
-type Result struct {
-	Handle uint64
-	Status Status
-	Data   []byte // of a successful read; it belongs to the receiver
-	Done   func() // gives Data back to its pool, see raid.Loan; nil: it is not pooled
-	Found  Extent // of a successful OpFind
-}
-
-// Extent is the bytes from From up to, but not including, To.
-type Extent struct{ From, To uint64 }

@@ -3,6 +3,7 @@ package front
 import (
 	"fmt"
 
+	"clade/cluster/core/hostio"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -19,7 +20,7 @@ type token struct {
 	// A token without an operation stands for one of these.
 	ctl     *pendingControl // a change of settings, which waits for a barrier
 	reply   []byte          // a frame to send when the disks have confirmed the epoch
-	refusal Status          // a result to return then
+	refusal hostio.Status   // a result to return then
 }
 
 // tokenTable holds the requests in progress. Its rows are reused.
@@ -66,7 +67,7 @@ func (fr *Front) drop(r *Request, counter *uint64) {
 		*counter++
 	}
 	if !r.framed() {
-		fr.stageResult(&token{Request: Request{Handle: r.Handle}}, Dropped, nil)
+		fr.stageResult(&token{Request: Request{Handle: r.Handle}}, hostio.Dropped, nil)
 	}
 }
 
@@ -163,7 +164,7 @@ func (fr *Front) finish(v *Volume, c raid.Completion) {
 	switch status := statusOf(c.Kind); {
 	case t.framed():
 		fr.answerFrames(t, status, c.Data)
-	case status == Done && t.refusal != 0:
+	case status == hostio.Done && t.refusal != 0:
 		fr.stageResult(t, t.refusal, nil)
 	default:
 		fr.stageResult(t, status, c.Data)

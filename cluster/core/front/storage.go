@@ -19,17 +19,7 @@ func (f *frontend) Opened() bool             { return f.v.opened }
 func (f *frontend) HandingOff() bool         { return f.v.handoff.beganNs != 0 }
 func (f *frontend) Announce()                { f.v.startAnnouncing(f.fr.now) }
 func (f *frontend) Finish(c raid.Completion) { f.fr.finish(f.v, c) }
-
-// OpenHosts counts every NVMe attachment: a host without a connection may still have its mount.
-func (f *frontend) OpenHosts() []string {
-	open := f.fr.Clients.open(f.v)
-	for _, h := range f.v.Conf.Access.Hosts {
-		if h.OverNVMe() {
-			open = append(open, h.Name+" (attached over NVMe/TCP)")
-		}
-	}
-	return open
-}
+func (f *frontend) AoEHosts() []string       { return f.fr.Clients.open(f.v) }
 
 func (f *frontend) Occupant(slot membership.Slot) string {
 	if v := f.fr.slots.get(slot); v != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"clade/aoe"
+	"clade/cluster/core/hostio"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -27,11 +28,11 @@ func (fr *Front) Submit(id raid.VolumeID, epoch raid.Epoch, r Request) {
 	}
 	switch {
 	case !v.attached(r.Host):
-		fr.stageResult(&token{Request: r, v: v}, Excluded, nil)
+		fr.stageResult(&token{Request: r, v: v}, hostio.Excluded, nil)
 	case !v.unmasked(r.Host):
-		fr.refuse(v, &r, Excluded)
+		fr.refuse(v, &r, hostio.Excluded)
 	case !v.valid(&r):
-		fr.refuse(v, &r, Invalid)
+		fr.refuse(v, &r, hostio.Invalid)
 	default:
 		if r.Zeros {
 			r.Data = nothing[:r.Bytes]
@@ -80,7 +81,7 @@ func (v *Volume) valid(r *Request) bool {
 
 // refuse fails a request because of the volume's mask, reservation or size. A strict volume first
 // lets the disks confirm that these are current: see confirmed.go.
-func (fr *Front) refuse(v *Volume, r *Request, status Status) {
+func (fr *Front) refuse(v *Volume, r *Request, status hostio.Status) {
 	t := token{Request: Request{Host: r.Host, Handle: r.Handle, rxNs: r.rxNs}, v: v, refusal: status}
 	if !v.Conf.Strict {
 		fr.stageResult(&t, status, nil)
@@ -91,24 +92,25 @@ func (fr *Front) refuse(v *Volume, r *Request, status Status) {
 
 // stagedResult is a Result that has yet to pass the serving rule.
 type stagedResult struct {
-	Result
+	hostio.Result
 
 	answer answer // without a frame
 	rxNs   int64
 }
 
-func (fr *Front) stageResult(t *token, status Status, data [][]byte) {
-	x := stagedResult{Result: Result{Handle: t.Handle, Status: status}, answer: answer{v: t.v}, rxNs: t.rxNs}
+func (fr *Front) stageResult(t *token, status hostio.Status, data [][]byte) {
+	result := hostio.Result{Handle: t.Handle, Status: status}
+	x := stagedResult{Result: result, answer: answer{v: t.v}, rxNs: t.rxNs}
 	if t.admittedNs != 0 {
 		x.answer.counted, x.answer.rxNs = t.Op, t.admittedNs
 	}
-	if status == Done && t.Op == OpRead {
+	if status == hostio.Done && t.Op == OpRead {
 		x.Data, x.Done = fr.join(data, t.Bytes)
 	}
-	if status == Done && t.Op == OpFind {
+	if status == hostio.Done && t.Op == OpFind {
 		sectors, ok := aoe.ParseDataRange(data[0], t.Offset/raid.SectorBytes)
 		rule.Assert(ok, "a search advances")
-		x.Found = Extent{sectors.From * raid.SectorBytes, sectors.To * raid.SectorBytes}
+		x.Found = hostio.Extent{From: sectors.From * raid.SectorBytes, To: sectors.To * raid.SectorBytes}
 	}
 	fr.tx.staged = append(fr.tx.staged, x)
 }
@@ -131,10 +133,10 @@ func (fr *Front) releaseResults(nowNs int64, leaseValid bool) {
 	for i := range fr.tx.staged {
 		x := &fr.tx.staged[i]
 		switch {
-		case x.Status == Dropped:
+		case x.Status == hostio.Dropped:
 		case !fr.may(&x.answer, leaseValid) || x.rxNs < fr.doubt.notBefore:
 			fr.Stats.DropLease++
-			x.Result = Result{Handle: x.Handle, Status: Dropped}
+			x.Result = hostio.Result{Handle: x.Handle, Status: hostio.Dropped}
 		case x.answer.counted != 0:
 			x.answer.observe(nowNs, &fr.Latencies)
 		}
@@ -145,7 +147,7 @@ func (fr *Front) releaseResults(nowNs int64, leaseValid bool) {
 }
 
 // Results appends the results that Turn has released since the last call.
-func (fr *Front) Results(out []Result) []Result {
+func (fr *Front) Results(out []hostio.Result) []hostio.Result {
 	out = append(out, fr.tx.results...)
 	clear(fr.tx.results)
 	fr.tx.results = fr.tx.results[:0]

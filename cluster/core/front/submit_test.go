@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"clade/aoe"
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/lease"
 	"clade/membership"
 	"clade/raid"
@@ -73,11 +74,11 @@ func (s *submitter) read(handle uint64, h Host) {
 }
 
 // expect ends a turn, and compares its results.
-func (s *submitter) expect(want ...Result) {
+func (s *submitter) expect(want ...hostio.Result) {
 	s.Helper()
 	s.fr.Turn(s.fr.now, nil)
 	got := s.fr.Results(nil)
-	same := func(a, b Result) bool {
+	same := func(a, b hostio.Result) bool {
 		return a.Handle == b.Handle && a.Status == b.Status && bytes.Equal(a.Data, b.Data)
 	}
 	if !slices.EqualFunc(got, want, same) {
@@ -96,13 +97,14 @@ func TestSubmitReadsAndWrites(t *testing.T) {
 	s.pass(5 * ms)
 	s.read(3, db)
 	s.pass(5 * ms)
-	s.expect(Result{Handle: 1, Status: Done}, Result{Handle: 2, Status: Done},
-		Result{Handle: 3, Status: Done, Data: filled(7)})
+	s.expect(hostio.Result{Handle: 1, Status: hostio.Done}, hostio.Result{Handle: 2, Status: hostio.Done},
+		hostio.Result{Handle: 3, Status: hostio.Done, Data: filled(7)})
 	s.fr.Submit(s.v.ID, s.v.Epoch, Request{Host: web, Op: OpWrite, Zeros: true, Bytes: SubmitBytesMax, Handle: 4})
 	s.pass(5 * ms)
 	s.read(5, db)
 	s.pass(5 * ms)
-	s.expect(Result{Handle: 4, Status: Done}, Result{Handle: 5, Status: Done, Data: filled(0)})
+	s.expect(hostio.Result{Handle: 4, Status: hostio.Done},
+		hostio.Result{Handle: 5, Status: hostio.Done, Data: filled(0)})
 	if s.v.IO.Read.Ops != 2 || s.v.IO.Write.Ops != 2 {
 		t.Errorf("the volume has counted %+v", s.v.IO)
 	}
@@ -114,13 +116,13 @@ func TestSubmitIsLimited(t *testing.T) {
 	s.write(1, web, 1)
 	s.write(2, web, 2)
 	s.pass(50 * ms)
-	s.expect(Result{Handle: 1, Status: Done})
+	s.expect(hostio.Result{Handle: 1, Status: hostio.Done})
 	s.pass(20 * ms)
-	s.expect(Result{Handle: 2, Status: Done})
+	s.expect(hostio.Result{Handle: 2, Status: hostio.Done})
 	s.change(func(c *membership.Volume) { c.Limit = membership.Limit{} })
 	s.read(3, web)
 	s.pass(5 * ms)
-	s.expect(Result{Handle: 3, Status: Done, Data: filled(2)})
+	s.expect(hostio.Result{Handle: 3, Status: hostio.Done, Data: filled(2)})
 }
 
 func TestAWithdrawnWriteNeverRuns(t *testing.T) {
@@ -132,14 +134,14 @@ func TestAWithdrawnWriteNeverRuns(t *testing.T) {
 	s.fr.Withdraw(s.v.ID, 2)
 	s.read(3, db)
 	s.pass(100 * ms)
-	s.expect(Result{Handle: 2, Status: Dropped}, Result{Handle: 1, Status: Done},
-		Result{Handle: 3, Status: Done, Data: filled(1)})
+	s.expect(hostio.Result{Handle: 2, Status: hostio.Dropped}, hostio.Result{Handle: 1, Status: hostio.Done},
+		hostio.Result{Handle: 3, Status: hostio.Done, Data: filled(1)})
 }
 
 func TestARequestForAnotherEpochIsDropped(t *testing.T) {
 	s := newSubmitter(t)
 	s.fr.Submit(s.v.ID, s.v.Epoch+1, Request{Host: web, Op: OpFlush, Handle: 1})
-	s.expect(Result{Handle: 1, Status: Dropped})
+	s.expect(hostio.Result{Handle: 1, Status: hostio.Dropped})
 }
 
 func TestSubmitIsFenced(t *testing.T) {
@@ -156,21 +158,22 @@ func TestSubmitIsFenced(t *testing.T) {
 		t.Error("a host is fenced while its write is in flight")
 	}
 	s.write(3, web, 3)
-	s.expect(Result{Handle: 2, Status: Dropped}, Result{Handle: 3, Status: Excluded})
+	s.expect(hostio.Result{Handle: 2, Status: hostio.Dropped}, hostio.Result{Handle: 3, Status: hostio.Excluded})
 	s.read(4, db)
 	s.pass(70 * ms)
-	s.expect(Result{Handle: 1, Status: Done}, Result{Handle: 4, Status: Done, Data: filled(1)})
+	s.expect(hostio.Result{Handle: 1, Status: hostio.Done},
+		hostio.Result{Handle: 4, Status: hostio.Done, Data: filled(1)})
 	if !s.v.Fenced(s.fr) {
 		t.Error("the fence never completes")
 	}
 	s.change(func(c *membership.Volume) { c.Control.Reserved = []aoe.MAC{{2, 1}} })
 	s.read(5, db)
-	s.expect(Result{Handle: 5, Status: Excluded})
+	s.expect(hostio.Result{Handle: 5, Status: hostio.Excluded})
 	s.change(func(c *membership.Volume) { c.Strict = true })
 	s.read(6, db)
 	s.expect() // until the owner has confirmed its epoch
 	s.pass(5 * ms)
-	s.expect(Result{Handle: 6, Status: Excluded})
+	s.expect(hostio.Result{Handle: 6, Status: hostio.Excluded})
 }
 
 func TestAResultNeedsTheLease(t *testing.T) {
@@ -179,7 +182,7 @@ func TestAResultNeedsTheLease(t *testing.T) {
 	s.pass(5 * ms)
 	s.lease.End()
 	s.read(2, web)
-	s.expect(Result{Handle: 1, Status: Dropped}, Result{Handle: 2, Status: Dropped})
+	s.expect(hostio.Result{Handle: 1, Status: hostio.Dropped}, hostio.Result{Handle: 2, Status: hostio.Dropped})
 }
 
 func TestEveryRequestEndsWithItsOwner(t *testing.T) {
@@ -190,8 +193,8 @@ func TestEveryRequestEndsWithItsOwner(t *testing.T) {
 		s.write(2, web, 2)
 		end(s.fr, s.v)
 		s.write(3, web, 3)
-		s.expect(Result{Handle: 1, Status: Dropped}, Result{Handle: 2, Status: Dropped},
-			Result{Handle: 3, Status: Dropped})
+		s.expect(hostio.Result{Handle: 1, Status: hostio.Dropped}, hostio.Result{Handle: 2, Status: hostio.Dropped},
+			hostio.Result{Handle: 3, Status: hostio.Dropped})
 	}
 }
 
@@ -210,7 +213,7 @@ func TestSubmitRefusesInvalidRequests(t *testing.T) {
 		r.Host = web
 		r.Handle = uint64(i)
 		s.fr.Submit(s.v.ID, s.v.Epoch, r)
-		s.expect(Result{Handle: r.Handle, Status: Invalid})
+		s.expect(hostio.Result{Handle: r.Handle, Status: hostio.Invalid})
 	}
 }
 

@@ -1,6 +1,9 @@
 package front
 
-import "clade/raid/rule"
+import (
+	"clade/cluster/core/hostio"
+	"clade/raid/rule"
+)
 
 // TxFrame is a frame to send: Header and the slices of Payload, gathered.
 type TxFrame struct {
@@ -12,9 +15,9 @@ type TxFrame struct {
 // txQueue holds the frames staged since the last Turn. There are two sets of buffers: one is filled
 // while the caller uses the other.
 type txQueue struct {
-	answers []answer       // emitted only under the serving rule
-	staged  []stagedResult // likewise
-	results []Result       // that have passed it
+	answers []answer        // emitted only under the serving rule
+	staged  []stagedResult  // likewise
+	results []hostio.Result // that have passed it
 	buffers
 	free buffers // those of the last Turn, once the next one ends
 }

@@ -43,7 +43,7 @@ func withID(list []blockmap.Snapshot, id [16]byte) *blockmap.Snapshot {
 func (g *Member) checkRollback(o groups.Order) error {
 	have, known := g.v.Map.Blocks.Snapshots.Have()
 	set := g.state().Set(o.Set)
-	open := g.v.front.OpenHosts()
+	open := g.v.openHosts()
 	switch {
 	case !known || set == nil || !g.working():
 		return blockmap.ErrBusy

@@ -45,7 +45,7 @@ func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 			return nil, err // the final points would be from before and after the rollback
 		}
 	}
-	local.Open = r.steps.Rehearse != "" && len(c.v.front.OpenHosts()) > 0
+	local.Open = r.steps.Rehearse != "" && len(c.v.openHosts()) > 0
 	if local.Open && has.Link.Role == blockmap.Replica { // NVMe hosts are attached to it in advance
 		local.Open = c.v.openOverAoE()
 	}

@@ -380,7 +380,7 @@ func (c *snapshotCall) fenceHosts(force bool, alternative string, then func()) {
 		c.end(nil, err)
 		return
 	}
-	if open := c.v.front.OpenHosts(); len(open) > 0 && !force {
+	if open := c.v.openHosts(); len(open) > 0 && !force {
 		c.end(nil, fmt.Errorf("it is %w by %v; close it on these hosts first, or %s",
 			membership.ErrInUse, open, alternative))
 		return

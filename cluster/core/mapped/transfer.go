@@ -94,7 +94,7 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 func (c *snapshotCall) begin(t *wire.TransferRequest) {
 	h, out := &t.Stream, &wire.TransferReply{}
 	begins := func(has *blockmap.Result) (yes bool, err error) {
-		open := c.v.front.OpenHosts()
+		open := c.v.openHosts()
 		if t.NeedBytes > 0 && has.Copying.ID == h.ID {
 			open = nil // the sender has just closed the volume, and hosts have had only errors since
 		}

@@ -34,8 +34,8 @@ type Frontend interface {
 	Opened() bool
 	// HandingOff reports whether the volume is being handed off to another node.
 	HandingOff() bool
-	// OpenHosts names the hosts that have the volume open.
-	OpenHosts() []string
+	// AoEHosts names the hosts that have the volume open over AoE.
+	AoEHosts() []string
 	// Occupant names the volume or exported snapshot in a slot; "" means that the slot is free.
 	Occupant(slot membership.Slot) string
 	// Announce tells hosts that the volume is available.
@@ -163,13 +163,16 @@ func (v *Volume) Completed(c raid.Completion) {
 	v.Map.Blocks.Ended(&c)
 }
 
-// openOverAoE reports whether OpenHosts has more than the NVMe attachments, which always count.
-func (v *Volume) openOverAoE() bool {
-	open := len(v.front.OpenHosts())
+// openHosts names the hosts that have the volume open. Every NVMe attachment counts, because a host
+// without a connection may still have its mount.
+func (v *Volume) openHosts() []string {
+	open := v.front.AoEHosts()
 	for _, h := range v.Conf.Access.Hosts {
 		if h.OverNVMe() {
-			open--
+			open = append(open, h.Name+" (attached over NVMe/TCP)")
 		}
 	}
-	return open > 0
+	return open
 }
+
+func (v *Volume) openOverAoE() bool { return len(v.front.AoEHosts()) > 0 }

@@ -3,6 +3,7 @@ package target
 import (
 	"slices"
 
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/nvme"
 	"clade/raid"
 	"clade/raid/rule"
@@ -15,7 +16,7 @@ const discardWindow = 32
 // discard is too long for one request. It alternates between finding data and zeroing it, so the
 // retry of an overdue discard skips what has been done.
 type discard struct {
-	Extent
+	hostio.Extent
 
 	next    uint64 // all before this offset has been submitted, or holds no data
 	dataEnd uint64 // the data that was found last ends here
@@ -34,14 +35,14 @@ func (t *Target) Discarding(id raid.VolumeID, offset uint64, bytes int) bool {
 	})
 }
 
-func (t *Target) startDiscard(cmd *command, e Extent) {
+func (t *Target) startDiscard(cmd *command, e hostio.Extent) {
 	v := cmd.controller.subsystem.volume
 	cmd.discard = &discard{Extent: e, next: e.From, dataEnd: e.From}
 	v.discards = append(v.discards, cmd)
 	t.continueDiscard(cmd)
 }
 
-func (t *Target) discardStepDone(cmd *command, found Extent) {
+func (t *Target) discardStepDone(cmd *command, found hostio.Extent) {
 	if d := cmd.discard; d.finding {
 		if !rule.Assert(found.From <= found.To && found.To > d.next, "a search advances") {
 			t.drop(cmd)

@@ -3,6 +3,7 @@ package target
 import (
 	"math"
 
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/nvme"
 	"clade/raid/rule"
 )
@@ -56,7 +57,7 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 	case t.Discarding(v.ID, r.Offset, r.Bytes):
 		t.drop(cmd)
 	case entry.Opcode() == nvme.OpDataset:
-		t.startDiscard(cmd, Extent{r.Offset, r.Offset + uint64(r.Bytes)})
+		t.startDiscard(cmd, hostio.Extent{From: r.Offset, To: r.Offset + uint64(r.Bytes)})
 	default:
 		t.submit(cmd, r)
 	}
@@ -141,17 +142,17 @@ func (t *Target) submit(cmd *command, r Request) {
 }
 
 // finalErrors are the outcomes that a retry would not change (N6).
-var finalErrors = map[Status]nvme.Status{
-	Excluded:   nvme.AccessDenied,
-	Invalid:    nvme.OutOfRange,
-	Unreadable: nvme.ReadError,
-	Incomplete: nvme.ReadError,
-	NoSpace:    nvme.CapacityExceeded,
+var finalErrors = map[hostio.Status]nvme.Status{
+	hostio.Excluded:   nvme.AccessDenied,
+	hostio.Invalid:    nvme.OutOfRange,
+	hostio.Unreadable: nvme.ReadError,
+	hostio.Incomplete: nvme.ReadError,
+	hostio.NoSpace:    nvme.CapacityExceeded,
 }
 
 // Complete takes the result of a request. The node has checked its lease, so the result is valid
 // however late it reaches the host (N7). Complete may submit the next step of a discard.
-func (t *Target) Complete(nowNs int64, r Result) {
+func (t *Target) Complete(nowNs int64, r hostio.Result) {
 	t.advance(nowNs)
 	cmd := t.submitted[r.Handle]
 	if cmd == nil {
@@ -162,7 +163,7 @@ func (t *Target) Complete(nowNs int64, r Result) {
 	switch status, final := finalErrors[r.Status]; {
 	case final:
 		t.finish(cmd, status)
-	case r.Status != Done:
+	case r.Status != hostio.Done:
 		t.drop(cmd)
 	case cmd.discard != nil:
 		t.discardStepDone(cmd, r.Found)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 )
@@ -41,19 +42,19 @@ func TestAnOverdueWriteIsWithdrawn(t *testing.T) {
 }
 
 func TestOnlyPathErrorsAreDelayed(t *testing.T) {
-	for status, want := range map[target.Status]nvme.Status{
-		target.Dropped:    nvme.InternalPathError,
-		target.Excluded:   nvme.AccessDenied,
-		target.Invalid:    nvme.OutOfRange,
-		target.Unreadable: nvme.ReadError,
-		target.Incomplete: nvme.ReadError,
-		target.NoSpace:    nvme.CapacityExceeded,
+	for status, want := range map[hostio.Status]nvme.Status{
+		hostio.Dropped:    nvme.InternalPathError,
+		hostio.Excluded:   nvme.AccessDenied,
+		hostio.Invalid:    nvme.OutOfRange,
+		hostio.Unreadable: nvme.ReadError,
+		hostio.Incomplete: nvme.ReadError,
+		hostio.NoSpace:    nvme.CapacityExceeded,
 	} {
 		w, p := granted(t)
 		n := w.Nodes[0]
 		began := w.NowNs
 		id := p.sendWrite(2)
-		n.Complete(w.NowNs, target.Result{Handle: n.Waiting[0].Handle, Status: status})
+		n.Complete(w.NowNs, hostio.Result{Handle: n.Waiting[0].Handle, Status: status})
 		p.io.expect(id, want)
 		same(t, w.NowNs-began >= 100*ms, want.PathError())
 	}

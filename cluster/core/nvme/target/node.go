@@ -41,32 +41,3 @@ type Request struct {
 	Data     []byte // only valid during the call
 	Handle   uint64
 }
-
-// Status has the values of front.Status.
-type Status uint8
-
-// The statuses.
-const (
-	Done    Status = iota + 1
-	Dropped        // a write may still take effect
-	Excluded
-	Invalid
-	Unreadable
-	NoSpace
-	Incomplete
-)
-
-// Extent is the bytes from From up to, but not including, To.
-type Extent struct{ From, To uint64 }
-
-// Result corresponds to front.Result.
-type Result struct {
-	Handle uint64
-	Status Status
-	Data   []byte // of OpRead; it belongs to the target
-	Done   func() // see Output
-
-	// Found answers OpFind: these bytes may hold data, and those before them hold none. It ends
-	// after the request's offset, and is empty if the search has stopped there.
-	Found Extent
-}

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"slices"
 
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/nvme/target"
 	"clade/raid"
 )
@@ -69,13 +70,13 @@ func (c *Cluster) Grow(moreBytes int) {
 	c.Publish()
 }
 
-func (c *Cluster) execute(r target.Request) target.Result {
-	result := target.Result{Handle: r.Handle, Status: target.Done}
+func (c *Cluster) execute(r target.Request) hostio.Result {
+	result := hostio.Result{Handle: r.Handle, Status: hostio.Done}
 	switch end := r.Offset + uint64(r.Bytes); {
 	case r.Epoch != c.Epoch:
-		result.Status = target.Dropped
+		result.Status = hostio.Dropped
 	case end > uint64(len(c.Data)):
-		result.Status = target.Invalid
+		result.Status = hostio.Invalid
 	case r.Op == target.OpRead:
 		result.Data = bytes.Clone(c.Data[r.Offset:end])
 	case r.Op == target.OpFind:
@@ -89,10 +90,10 @@ func (c *Cluster) execute(r target.Request) target.Result {
 }
 
 // find looks only so far, like a block map, and its answer may include zeros.
-func (c *Cluster) find(offset uint64) target.Extent {
+func (c *Cluster) find(offset uint64) hostio.Extent {
 	end := min(offset+256<<10, uint64(len(c.Data)))
 	data := uint64(len(bytes.TrimLeft(c.Data[offset:end], "\x00")))
-	return target.Extent{From: (end - data) &^ (raid.SectorBytes - 1), To: end}
+	return hostio.Extent{From: (end - data) &^ (raid.SectorBytes - 1), To: end}
 }
 
 // Node implements target.Node. It does not check hosts or leases, so that tests see what the target
@@ -106,7 +107,7 @@ type Node struct {
 	BarrierID uint64           // of the barrier that waits, or 0
 
 	cluster *Cluster
-	results []target.Result
+	results []hostio.Result
 }
 
 func (n *Node) follow() {
@@ -129,7 +130,7 @@ func (n *Node) Submit(r target.Request) {
 func (n *Node) Withdraw(_ raid.VolumeID, handle uint64) {
 	if i := slices.IndexFunc(n.Waiting, func(r target.Request) bool { return r.Handle == handle }); i >= 0 {
 		n.Waiting = slices.Delete(n.Waiting, i, i+1)
-		n.results = append(n.results, target.Result{Handle: handle, Status: target.Dropped})
+		n.results = append(n.results, hostio.Result{Handle: handle, Status: hostio.Dropped})
 	}
 }
 

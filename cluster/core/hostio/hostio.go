@@ -1,0 +1,32 @@
+// Package hostio describes how a host's I/O request has ended. Package front produces these
+// results, and the NVMe/TCP target consumes them.
+package hostio
+
+// Status is how a request has ended.
+type Status uint8
+
+// The statuses.
+const (
+	Done       Status = iota + 1
+	Dropped           // the host should retry, perhaps at another node; a write may still take effect
+	Excluded          // the host is fenced, or the volume is a replica
+	Invalid           // the volume does not have this range or operation
+	Unreadable        // blocks are lost
+	NoSpace
+	Incomplete // the volume holds an unfinished copy
+)
+
+// Result is the outcome of a submitted request.
+type Result struct {
+	Handle uint64
+	Status Status
+	Data   []byte // of a successful read; it belongs to the receiver
+	Done   func() // gives Data back to its pool, see raid.Loan; nil: it is not pooled
+
+	// Found answers a search for data: these bytes may hold data, and those before them hold none.
+	// It ends after the request's offset, and is empty if the search has stopped there.
+	Found Extent
+}
+
+// Extent is the bytes from From up to, but not including, To.
+type Extent struct{ From, To uint64 }
