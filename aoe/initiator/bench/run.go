@@ -12,7 +12,7 @@ import (
 	"clade/aoe/link"
 )
 
-// drainNs is how long the operations in flight have to end after the last measurement.
+// drainNs is how long the operations in flight have to end after a failure or an interrupt.
 const drainNs = 5 * secondNs
 
 // ErrStopped says that Config.Stop ended a run.

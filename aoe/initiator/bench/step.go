@@ -56,12 +56,15 @@ func (e *engine) begin(p phase) {
 // drain waits for the operations in flight and returns the error of the run.
 func (e *engine) drain() error {
 	e.phase.submit = false
+	for e.err == nil && !e.idle() { // under a QoS limit this is slow, but each operation has a timeout
+		e.step(e.clock() + secondNs)
+		if e.stopped() {
+			e.err = ErrStopped
+		}
+	}
 	until := e.clock() + drainNs
 	for !e.idle() && e.clock() < until {
 		e.step(until)
-	}
-	if e.err == nil && !e.idle() {
-		e.err = fmt.Errorf("bench: e%d.%d: operations were not answered within %d s after the end", e.cfg.Shelf, e.cfg.Slot, drainNs/secondNs)
 	}
 	return e.err
 }
