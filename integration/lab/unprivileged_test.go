@@ -155,12 +155,12 @@ func TestUnprivilegedNodesWithoutASAN(t *testing.T) {
 	data := make([]byte, 2*mib)
 	verifyAndOverwrite := func() {
 		t.Helper()
-		if !bytes.Equal(s.run("initiator read"+login+last.Address), data) {
+		if !bytes.Equal(s.run("initiator read"+login+last.Name), data) {
 			t.Fatal("the volume does not hold what was written")
 		}
 		rand.Read(data)
 		must(t, os.WriteFile(s.path("data"), data, 0o644))
-		s.run("initiator copy --verify data" + login + last.Address)
+		s.run("initiator copy --verify data" + login + last.Name)
 	}
 	verifyAndOverwrite()
 
@@ -184,13 +184,14 @@ func TestUnprivilegedNodesWithoutASAN(t *testing.T) {
 
 	var result struct{ Reads, Writes int }
 	const mixed = "bench --json --op mixed --fill --destroy --depth 64 --seconds 1 --warm-up 0"
-	must(t, json.Unmarshal(s.run(mixed+login+last.Address), &result))
+	must(t, json.Unmarshal(s.run(mixed+login+last.Name), &result))
 	if result.Reads+result.Writes == 0 {
 		t.Error("clade bench has measured nothing")
 	}
 	must(t, os.WriteFile(s.path("wrong"), []byte(nvme.NewKey([32]byte{}).Reveal()), 0o644))
 	s.says("initiator read"+login+last.Address+" --key-file wrong", 4, "--key-file")
 	s.says("initiator read"+login+"e1.1", 4, "clade volume attach")
+	s.says("initiator copy"+login+last.Name+" "+last.Name, 2, "./NAME")
 	s.says("init --dir n4 --advertise 127.0.0.1 --san none,lo", 2, "either")
 	var invitation struct{ Token string }
 	must(t, json.Unmarshal(s.run("node invite --json --dir n1"), &invitation))

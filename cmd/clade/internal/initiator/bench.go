@@ -64,7 +64,7 @@ reads of a new volume, write it first, with --fill.`,
   clade bench -i eth1 e7.1 --op read --size 1MiB --sequential --depth 8
   clade bench -i eth1 e7.1 e7.2 e7.3 --macs 8 --total-depth 64
   clade bench -i eth1 e7.1 --pid 812 --pid 813 --json
-  clade bench --nvme 10.0.1.11 --key-file web1.key e7.1 --depth 16
+  clade bench --nvme 10.0.1.11 --key-file web1.key db --depth 16
   clade bench null-target -i eth1 e9.1`,
 		Args: cli.Args(cobra.MinimumNArgs(1)),
 		RunE: o.run,
@@ -169,6 +169,9 @@ func benchSize(flag, s string) (uint64, error) {
 }
 
 func (o *benchOptions) run(cmd *cobra.Command, args []string) error {
+	if err := o.nvme.resolveNames(cmd.Context(), args); err != nil {
+		return err
+	}
 	c, err := o.config(args)
 	if err != nil {
 		return err

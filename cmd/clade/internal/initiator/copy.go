@@ -28,8 +28,8 @@ func (o *Options) copyCommand() *cobra.Command {
 		Use:   "copy SOURCE DESTINATION",
 		Short: "Copy a file to a volume, or a volume to a file",
 		Long: `Copy a file to a volume, or a volume to a file. One of the two is a volume's
-address, as in e7.1; write the name of a file that looks like one as ./e7.1.
-The file - is standard input or output.
+address, as in e7.1, or with --nvme its name. Write a file with such a name as
+./e7.1. The file - is standard input or output.
 
 Over AoE, the holes of a thin volume are skipped. Files are written sparse.
 With --verify everything is read back and its SHA-256 compared.`,
@@ -43,6 +43,9 @@ With --verify everything is read back and its SHA-256 compared.`,
 			if o.Shelf >= 0 || o.Slot >= 0 {
 				return cli.UsageError("copy takes the volume as an argument, not as --shelf and --slot")
 			}
+			if err := o.nvme.resolveNamesAmongFiles(cmd.Context(), args); err != nil {
+				return err
+			}
 			_, sourceErr := cli.ParseAddress(args[0])
 			_, targetErr := cli.ParseAddress(args[1])
 			if sourceErr == nil && targetErr == nil { // a device may stand for its volume, or be the file
@@ -53,7 +56,8 @@ With --verify everything is read back and its SHA-256 compared.`,
 				}
 			}
 			if (sourceErr == nil) == (targetErr == nil) {
-				return cli.UsageError("copy %s %s: exactly one of the two has to be a volume's address, as in e7.1", args[0], args[1])
+				return cli.UsageError("copy %s %s: exactly one of the two has to be a volume's address, "+
+					"as in e7.1, or with --nvme an attached volume's name; write a file as ./NAME", args[0], args[1])
 			}
 			if o.JSON && args[1] == cli.StandardStream {
 				return cli.UsageError("--json and the data would both go to standard output: name a file")

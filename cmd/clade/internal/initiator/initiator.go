@@ -54,7 +54,7 @@ func newCommand(o *Options) *cobra.Command {
 A volume is named by its address, e<shelf>.<slot>, as in e7.1, or with --shelf
 and --slot. Sending and receiving raw Ethernet frames needs root or the
 capability CAP_NET_RAW. With --nvme, read, write and copy use NVMe/TCP instead,
-which needs no privileges.
+which needs no privileges and also accepts volume names.
 
 Exit codes:
   0  done
@@ -64,7 +64,7 @@ Exit codes:
   4  refused: a config string is present already, or the volume is reserved`,
 		Example: `  clade initiator discover -i eth1
   clade initiator copy -i eth1 disk.img e7.1 --verify
-  clade initiator copy --nvme 10.0.1.11 --key-file web1.key e7.1 backup.img
+  clade initiator copy --nvme 10.0.1.11 --key-file web1.key db backup.img
   clade initiator config -i eth1 e7.1 --set mine
   clade initiator reserve -i eth1 e7.1 --set`,
 		SilenceUsage: true, SilenceErrors: true,

@@ -31,6 +31,31 @@ func (f *nvmeFlags) add(cmd *cobra.Command) {
 
 func (f *nvmeFlags) given() bool { return len(f.nodes) > 0 || f.nqn != "" || f.keyFile != "" }
 
+// resolveNames replaces volume names in args by addresses. AoE has no names, so it needs --nvme.
+func (f *nvmeFlags) resolveNames(ctx context.Context, args []string) error {
+	for i, arg := range args {
+		if _, err := cli.ParseAddress(arg); err == nil || len(f.nodes) == 0 {
+			continue
+		}
+		address, err := f.addressOf(ctx, arg)
+		if err != nil {
+			return err
+		}
+		args[i] = address
+	}
+	return nil
+}
+
+// resolveNamesAmongFiles is resolveNames for arguments that may also be files.
+func (f *nvmeFlags) resolveNamesAmongFiles(ctx context.Context, args []string) error {
+	for i := range args {
+		if err := f.resolveNames(ctx, args[i:i+1]); err != nil && refusal.CodeOf(err) != refusal.NotFound {
+			return err
+		}
+	}
+	return nil
+}
+
 // connectNVMe connects to a volume through all nodes.
 func (o *Options) connectNVMe(cmd *cobra.Command, at cli.Address) (*nvmehost.Host, error) {
 	switch {
@@ -54,7 +79,8 @@ func explainNVMe(at cli.Address, err error) error {
 	case explained:
 	case errors.Is(err, context.DeadlineExceeded):
 		return cli.Fail(cli.NotFound,
-			"The volume may be suspended or out of space, or a node unreachable. On a node: clade status",
+			"The volume may be suspended or out of space, or a node unreachable. On a node: clade status\n"+
+				"Under a QoS limit, lower --depth or raise --timeout.",
 			"no answer over NVMe/TCP in time: %w", err)
 	case errors.Is(err, nvme.ErrAuthentication):
 		return cli.Fail(cli.Refused, "Give the key that 'clade host add' has printed: --key-file FILE", "%w", err)
@@ -75,6 +101,9 @@ func explainNVMe(at cli.Address, err error) error {
 // withNVMeVolume is withVolume for NVMe/TCP.
 func (t *transferOptions) withNVMeVolume(cmd *cobra.Command, args []string,
 	work func(ctx context.Context, v *connected) error) error {
+	if err := t.o.nvme.resolveNames(cmd.Context(), args); err != nil {
+		return err
+	}
 	at, err := t.o.volumeArg(args)
 	if err != nil {
 		return err

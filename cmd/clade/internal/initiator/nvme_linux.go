@@ -11,16 +11,30 @@ import (
 	"clade/integration/nvmehost"
 )
 
-func (f *nvmeFlags) connect(ctx context.Context, at cli.Address) (*nvmehost.Host, error) {
+func (f *nvmeFlags) hostNQN() string { return cmp.Or(f.nqn, fabrics.LocalNQN()) }
+
+func (f *nvmeFlags) locate(ctx context.Context, volume string) (*fabrics.Volume, error) {
 	nodes, err := fabrics.ParseNodes(ctx, f.nodes)
 	if err != nil {
 		return nil, err
 	}
-	host := fabrics.Host{NQN: cmp.Or(f.nqn, fabrics.LocalNQN())}
+	host := fabrics.Host{NQN: f.hostNQN()}
 	if host.NQN == "" {
 		return nil, cli.UsageError("this host has no %s: give the --nqn that 'clade host list' shows", fabrics.NQNFile)
 	}
-	v, err := fabrics.Locate(ctx, host, nodes, at.String())
+	return fabrics.Locate(ctx, host, nodes, volume)
+}
+
+func (f *nvmeFlags) addressOf(ctx context.Context, name string) (string, error) {
+	v, err := f.locate(ctx, name)
+	if err != nil {
+		return "", err
+	}
+	return v.Address, nil
+}
+
+func (f *nvmeFlags) connect(ctx context.Context, at cli.Address) (*nvmehost.Host, error) {
+	v, err := f.locate(ctx, at.String())
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +42,7 @@ func (f *nvmeFlags) connect(ctx context.Context, at cli.Address) (*nvmehost.Host
 		return nil, cli.Fail(cli.Refused, "Use its block device, or the --nqn of a second host.",
 			"this host's kernel is connected to %s", at)
 	}
-	opt := nvmehost.Options{NQN: host.NQN, KeepAlive: 2 * time.Second}
+	opt := nvmehost.Options{NQN: f.hostNQN(), KeepAlive: 2 * time.Second}
 	if v.NeedsKey {
 		if opt.Key, err = fabrics.ReadKey(f.keyFile); err != nil {
 			return nil, err

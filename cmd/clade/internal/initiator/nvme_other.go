@@ -12,3 +12,5 @@ import (
 func (f *nvmeFlags) connect(context.Context, cli.Address) (*nvmehost.Host, error) {
 	return nil, cli.ErrLinux
 }
+
+func (f *nvmeFlags) addressOf(context.Context, string) (string, error) { return "", cli.ErrLinux }
