@@ -94,6 +94,21 @@ func TestErrorsNeverQuoteAKey(t *testing.T) {
 	wantError(t, err, "damaged")
 }
 
+func TestKeyFilesFromOtherSystems(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "key")
+	line := web.Key.Reveal() + "\r\n"
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(line, ""), "\x00") + "\x00"
+	for _, text := range []string{"\ufeff" + line, utf16} {
+		put(t, file, text)
+		if key, err := ReadKey(file); err != nil || key.Reveal() != web.Key.Reveal() {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+	put(t, file, "")
+	_, err := ReadKey(file)
+	wantError(t, err, "empty")
+}
+
 func TestANoticeAffectsOneNodeOfOneCluster(t *testing.T) {
 	root := t.TempDir()
 	for i, c := range [][3]string{

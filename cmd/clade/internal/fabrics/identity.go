@@ -5,7 +5,6 @@ package fabrics
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/machine"
 	"clade/store/device"
@@ -35,10 +35,13 @@ type Host struct {
 }
 
 // LocalNQN returns this machine's NQN, or "".
-func LocalNQN() string { return machine.Text(NQNFile) }
+func LocalNQN() string {
+	lines, _ := datadir.ReadLines(NQNFile) // a machine need not have an NQN
+	return cmp.Or(lines...)
+}
 
 // LocalHost returns this machine's identity, and creates its NQN if it has none. An empty keyFile
-// means KeyFile, if that exists.
+// means KeyFile, which a host without a key may lack or leave empty.
 func LocalHost(keyFile string) (Host, error) {
 	key, err := ReadKey(keyFile)
 	h := Host{LocalNQN(), key}
@@ -58,17 +61,17 @@ func ReadKey(file string) (nvme.Key, error) {
 		return nvme.Key{}, cli.UsageError("give the name of a file that contains the key, not the key itself")
 	}
 	path := cmp.Or(file, KeyFile)
-	text, err := os.ReadFile(path)
-	if file == "" && errors.Is(err, fs.ErrNotExist) {
+	text, err := datadir.ReadSecret(path)
+	if file == "" && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, datadir.ErrEmpty)) {
 		return nvme.Key{}, nil
 	}
+	const advice = "The file must contain what 'clade host add' has printed."
 	if err != nil {
-		return nvme.Key{}, fmt.Errorf("read this host's key: %w", err)
+		return nvme.Key{}, cli.Fail(cli.Failed, advice, "this host's key: %w", err)
 	}
-	key, err := nvme.ParseKey(string(text))
+	key, err := nvme.ParseKey(text)
 	if err != nil {
-		return key, cli.Fail(cli.Failed, "The file must contain what 'clade host add' has printed.",
-			"%s: %w", path, err)
+		return key, cli.Fail(cli.Failed, advice, "%s: %w", path, err)
 	}
 	return key, nil
 }

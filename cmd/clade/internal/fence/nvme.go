@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/local/datadir"
 )
 
 const transportAuto = "auto"
@@ -18,8 +18,8 @@ const transportAuto = "auto"
 var nqnFile = "/etc/nvme/hostnqn"
 
 func localNQN() string {
-	text, _ := os.ReadFile(nqnFile) // a machine need not have an NQN
-	return strings.TrimSpace(string(text))
+	lines, _ := datadir.ReadLines(nqnFile) // a machine need not have an NQN
+	return cmp.Or(lines...)
 }
 
 // hasNQN reports whether a host is registered with this machine's NQN.

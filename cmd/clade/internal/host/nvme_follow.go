@@ -62,7 +62,7 @@ func follow(ctx context.Context, log *slog.Logger, service bool) error {
 	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.Go(func() error { return fabrics.Follow(ctx, log) })
-	go maintainVolumes(ctx, log) // not awaited: whoever stops the follower holds nvmeLock
+	go maintainVolumes(ctx, log) // not awaited: the command that stops the follower holds nvmeLock
 	for poll.Sleep(ctx, time.Second) && !follower.StopWanted() {
 	}
 	cancel()
