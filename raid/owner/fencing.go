@@ -540,7 +540,7 @@ func (o *Owner) activate(before raid.DiskSet) {
 		o.cfg.Missed.passOn(o.disks, o.v)
 	}
 	o.cfg.Missed = nil
-	if !o.forcedResync.short { // else part of a write may be lost: its initiator sends it again
+	if keptWritesAreStored(o.v) { // otherwise their hosts repeat them
 		o.lists.rollForward(kept)
 	}
 	o.fence.reports = nil

@@ -19,6 +19,14 @@ func goneOf(v *raid.Volume, in []diskReport) raid.DiskSet {
 	return gone
 }
 
+// keptWritesAreStored reports whether a takeover may acknowledge the writes that it rolls forward.
+// A short volume may have lost a part of one. A write beside a hole has no parity, so it is lost if
+// its disk has missed it, and the disks' reports do not identify such writes.
+func keptWritesAreStored(v *raid.Volume) bool {
+	holes := v.Holes || v.LostRows > 0
+	return !v.Short() && (!holes || rule.Off("FORCE_FORWARD"))
+}
+
 // forcedResync is an owner's state for a volume that was forced.
 type forcedResync struct {
 	short    bool  // see Volume.Short

@@ -8,7 +8,8 @@ import (
 
 func init() {
 	stories = append(stories, story{"FORCE_TARGET", aWriteBesideAHoleWaitsForItsDisk},
-		story{"FORCE_DROPPED", aWriteBesideAHoleNeedsItsDisksAnswer})
+		story{"FORCE_DROPPED", aWriteBesideAHoleNeedsItsDisksAnswer},
+		story{"FORCE_FORWARD", aTakeoverAnswersNoWriteBesideAHole})
 }
 
 // holeyTrace has lost block 3 and the parity of the first row of 4+1. Block 0 is on diskA.
@@ -50,6 +51,39 @@ func aWriteBesideAHoleNeedsItsDisksAnswer(t testing.TB) {
 	tr.pass(second)
 	if kind := w.done[token].Kind; kind != DoneMuted {
 		t.Fatalf("a write that no disk has stored has ended with %d", kind)
+	}
+}
+
+func aTakeoverAnswersNoWriteBesideAHole(t testing.TB) {
+	_, w := holeyTrace(t)
+	w.loseWriteInTakeover()
+}
+
+func TestATakeoverAnswersNoWriteToALostRow(t *testing.T) {
+	_, w := traceWithLostRows(t, 1)
+	w.loseWriteInTakeover()
+}
+
+// loseWriteInTakeover lets a write to block 0 reach only the disk that discards the parity. The
+// next owner keeps that batch without diskA, and must not acknowledge the write.
+func (w *tracedOwner) loseWriteInTakeover() {
+	const value = 9
+	tr, all := w.tr, w.tr.v.Disks()
+	w.held = func(r DiskRequest) bool { return is[*ReqPrepare](r) && r.Env().Disk == diskA }
+	w.begin(0, value)
+	tr.run()
+	w.kill()
+	tr.lose(diskA)
+	next := tr.serve()
+	if next.o.Committed() != w.o.Committed()+1 {
+		tr.t.Fatal("the batch was not rolled forward")
+	}
+	tr.bringBack(diskA, all)
+	for _, f := range next.forward {
+		if f.Req.AgeUs == value {
+			got, readable := next.look(0)
+			tr.t.Fatalf("a write that no disk has stored is acknowledged; readable: %v, value %v", readable, got)
+		}
 	}
 }
 
