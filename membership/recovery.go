@@ -131,6 +131,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		out.Volumes[i] = &w
 	}
 	f.recordMachines(out)
+	out.separateFoundDisks(s)
 	for i := range out.Nodes {
 		out.Nodes[i].askForRack(out)
 	}
@@ -146,6 +147,33 @@ func (f *Recovery) recordMachines(s *State) {
 	}
 	for i := range s.Nodes {
 		s.Nodes[i].Held = false
+	}
+}
+
+// separateFoundDisks does what admitFoundDisk does, for disks that an earlier recovery has missed
+// and this one has found. Their volumes keep the failure domain that they have in the backup,
+// unless too few machines or racks are left for it.
+func (s *State) separateFoundDisks(backup *State) {
+	if !s.Has(CapFoundDisks) {
+		return
+	}
+	var found raid.DiskSet
+	for i := range s.Disks {
+		if was := backup.Disk(s.Disks[i].ID); was != nil && was.Node == 0 && s.Disks[i].Node != 0 {
+			found = found.With(was.ID)
+		}
+	}
+	for _, was := range backup.Volumes {
+		v := *s.Volume(was.ID())
+		if !was.Domain.SpansMachines() || !slices.ContainsFunc(found, v.Uses) {
+			continue
+		}
+		fits := was.Domain.Count(s, nodesWith(s.Disks, nil)) >= v.Data.Layout.Width()
+		if fits && v.Concentration(s, was.Domain).Shards > 1 {
+			v.Domain, v.Separating = was.Domain, true
+			v.Choice.HadRackDomain, v.Choice.PerRack = was.Choice.HadRackDomain, was.Choice.PerRack
+			s.putVolume(&v)
+		}
 	}
 }
 

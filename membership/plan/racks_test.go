@@ -489,6 +489,46 @@ func TestADiskThatARecoveryHasMissedMayShareARack(t *testing.T) {
 	}
 }
 
+func TestASecondRecoverySeparatesTheDiskThatItFinds(t *testing.T) {
+	for name, c := range map[string]struct {
+		level     Capability
+		first     string // the machine of each disk in the first recovery; "-": it is missed
+		second    string
+		want      FailureDomain
+		separates bool
+	}{
+		"found beside another shard": {CapFoundDisks, "ab-c", "abac", DomainMachine, true},
+		"found on its own machine":   {CapFoundDisks, "ab-c", "abdc", DomainMachine, false},
+		"too few machines are left":  {CapFoundDisks, "ab-c", "abab", DomainNode, false},
+		"moved by the operator":      {CapFoundDisks, "abdc", "abac", DomainNode, false},
+		"an earlier level":           {CapRacks, "ab-c", "abac", DomainNode, false},
+	} {
+		m := inRacks(t, "----")
+		create := statetest.Create(1, 2, 1, 1<<10)
+		create.Domain, create.Disks = DomainMachine, raid.DiskSet{1, 2, 3}
+		m.Must(1, create)
+		s := m.State
+		s.FeatureLevel = int(c.level)
+		for round, machines := range []string{c.first, c.second} {
+			f := &Recovery{Cluster: UUID{byte(2 + round)}}
+			for i, on := range machines {
+				if on != '-' {
+					f.Disks = append(f.Disks, FoundDisk{UUID: UUID{byte(i + 1)}, Node: len(f.Nodes)})
+					f.Nodes = append(f.Nodes, RecoveryNode{Name: "n" + string(rune('1'+i)),
+						Info: NodeInfo{Machine: Machine{Name: string(on), Named: true}}})
+				}
+			}
+			var err error
+			if s, err = s.Recover(f); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if v := s.Volumes[0]; v.Domain != c.want || v.Separating != c.separates {
+			t.Errorf("%s: domain %s, separating: %v", name, v.Domain, v.Separating)
+		}
+	}
+}
+
 func TestRecoveryKeepsRacks(t *testing.T) {
 	m := inRacks(t, "abc")
 	s, err := m.State.Recover(&Recovery{Cluster: UUID{2},
