@@ -26,6 +26,7 @@ type hostDisk struct {
 	lied        *lie
 	slow        int64 // factor on all times
 	recoverNs   int64 // how much longer it takes to open
+	rotten      bool  // sectors have gone bad
 	rottenImage bool
 }
 
@@ -229,6 +230,7 @@ func (d *hostDisk) rotData(r random) {
 }
 
 func (d *hostDisk) rotIn(r random, from, within int64) {
+	d.rotten = true
 	n := r.between(1, 64) * sectorBytes
 	off := (from + r.Int64N(max(within-n, sectorBytes))) / sectorBytes * sectorBytes
 	if r.chance(0.5) {

@@ -37,7 +37,8 @@ const (
 	forgottenDisk
 	damagedBeforeActive
 	unusedClone
-	loweredDomain
+	rottenDisk
+	lateRollback
 	exemptionKinds
 )
 
@@ -68,7 +69,8 @@ var exemptionNames = [exemptionKinds]string{
 	forgottenDisk:        "operator replaces a disk that recovery has not found",
 	damagedBeforeActive:  "operator abandons a disk that was damaged after recovery",
 	unusedClone:          "recovery loses a clone that has answered no host",
-	loweredDomain:        "recovery finds two shards on one machine, and status warns",
+	rottenDisk:           "status advises against a stop after rot",
+	lateRollback:         "group rollback fences a predicted write",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -6,6 +6,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
 	"clade/membership"
 	"clade/raid"
@@ -189,11 +190,24 @@ var finalExemptions = map[exemption]exemptionCase{
 		nodes := []membership.Node{{ID: 1}, {ID: 2}, {ID: 3}}
 		return b.w.tooFewMachines(&membership.State{Nodes: nodes[:choose(legal, 2, 3)]})
 	}),
-	loweredDomain: predicateCase(func(b *badState, legal bool) bool {
-		b.w.count.hit("machine withheld")
-		b.w.count.hit("founded anew again")
-		volume := report.VolumeStatus{Crowded: choose(legal, &report.Crowded{Shards: 2}, nil)}
-		return b.w.crowdedByRecovery(&report.Status{Volumes: []report.VolumeStatus{volume}})
+	rottenDisk: predicateCase(func(b *badState, legal bool) bool {
+		s := &report.Status{Disks: []report.DiskStatus{{ID: 1, BadPlaces: 8}}}
+		atRisk := &report.StopStatus{AtRisk: true}
+		withoutRot := b.w.atRiskFromRot(s, atRisk)
+		b.d.hd.rotData(b.w.rnd)
+		if legal {
+			return b.w.atRiskFromRot(s, atRisk)
+		}
+		return withoutRot || b.w.atRiskFromRot(s, nil) || b.w.atRiskFromRot(s, &report.StopStatus{})
+	}),
+	lateRollback: predicateCase(func(b *badState, legal bool) bool {
+		b.w.shape.features |= featGroup
+		excused := func(err error, current attachment) bool { return b.w.fencedByRollback(err, attachment{}, current) }
+		if legal {
+			return excused(nvme.AccessDenied, attachment{rollbacks: 1})
+		}
+		return excused(nvme.AccessDenied, attachment{}) || excused(nvme.ReadError, attachment{rollbacks: 1}) ||
+			excused(nvme.AccessDenied, attachment{index: 1, rollbacks: 1})
 	}),
 	notADrill: predicateCase(func(b *badState, legal bool) bool {
 		return (&recovery{w: b.w, founded: choose(legal, 1, 0)}).recoveredBefore()

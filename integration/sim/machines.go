@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/aoe"
-	"clade/cluster/core/report"
 	"clade/membership"
 )
 
@@ -80,17 +79,6 @@ func (w *world) tooFewMachines(s *membership.State) bool {
 	return w.history.exempt.when(twoMachines, len(left) < 3)
 }
 
-// crowdedByRecovery reports whether status warns of shards that share a machine, after a recovery
-// without some machine. The recovered cluster does not know where the missing disks are, so a
-// migration may put a second shard on their machine. A later recovery that finds the disks must
-// accept them, and lowers the volume's failure domain.
-func (w *world) crowdedByRecovery(s *report.Status) bool {
-	warns := slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Crowded != nil })
-	counts := w.count.counts
-	return w.history.exempt.when(loweredDomain,
-		warns && counts["machine withheld"] > 0 && counts["founded anew again"] > 0)
-}
-
 // outlivesMachines cuts the power of one machine after the other, when all is well. The volumes
 // must be served without that machine.
 func (w *world) outlivesMachines() {
@@ -102,9 +90,6 @@ func (w *world) outlivesMachines() {
 			continue
 		}
 		w.sleep(2 * second) // votes have moved by then
-		if p := h.proc; p != nil && w.shape.recovers && w.crowdedByRecovery(report.Judge(p.node.View(p.now()))) {
-			return
-		}
 		w.count.hit("machine may fail")
 		w.outlives("machine "+w.shape.machineOf(h.index).Name, h.machine())
 	}

@@ -177,7 +177,30 @@ func (p *predictor) write(promise string, chosen func(*volumeShape) bool) {
 	}
 }
 
+// accepts reports whether a write succeeds in time. The operator's last group rollback may come
+// this late, so a host that it has fenced gets one more attempt.
 func (p *predictor) accepts(s *session, lba, sectors uint64) bool {
+	if s.nvme == nil || s.nvme.mount == nil {
+		return p.attempt(s, lba, sectors) == nil
+	}
+	mounted := s.nvme.mount.attachment
+	err := p.attempt(s, lba, sectors)
+	if p.w.fencedByRollback(err, mounted, s.nvme.attachmentIn(p.w.newestState())) {
+		p.w.await("NVMe hosts have reconnected", 3*keepAliveMaxNs, p.w.fabric.connected)
+		err = p.attempt(s, lba, sectors)
+	}
+	return err == nil
+}
+
+// fencedByRollback reports whether a write was refused because a group rollback, and nothing else,
+// has ended the attachment that its host had mounted.
+func (w *world) fencedByRollback(err error, mounted, current attachment) bool {
+	rolledBack := w.shape.features.has(featGroup) && current.rollbacks > mounted.rollbacks
+	mounted.rollbacks = current.rollbacks
+	return w.history.exempt.when(lateRollback, errors.Is(err, nvme.AccessDenied) && rolledBack && mounted == current)
+}
+
+func (p *predictor) attempt(s *session, lba, sectors uint64) error {
 	op := s.writeOf(lba, sectors)
 	op.DeadlineNs = p.w.sched.nowNs + writeNs
 	s.extra++
@@ -186,12 +209,7 @@ func (p *predictor) accepts(s *session, lba, sectors uint64) bool {
 	if op.Err != nil {
 		p.w.note("the write to lba %d fails: %v", lba, op.Err)
 	}
-	// The operator's last group rollback may come this late. The checker has verified the fence.
-	if errors.Is(op.Err, nvme.AccessDenied) && p.w.shape.features.has(featGroup) {
-		p.w.await("NVMe hosts have reconnected", 3*keepAliveMaxNs, p.w.fabric.connected)
-		return p.accepts(s, lba, sectors)
-	}
-	return op.Err == nil
+	return op.Err
 }
 
 // volumesOf turns a condition on the status of a volume into one on its shape.

@@ -97,17 +97,29 @@ func (w *world) outlivesRacks() {
 		w.await("NVMe hosts have reconnected", 3*keepAliveMaxNs, w.fabric.connected)
 		w.sleep(noticeNs) // votes have moved by then
 		asked := w.operator.anyone(w.newestState())
-		rack := report.Judge(asked.node.View(asked.now())).Racks.Of(h.id())
+		status := report.Judge(asked.node.View(asked.now()))
+		rack := status.Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
 			if w.shape.rates[faultEmpty] > 0 {
 				continue
 			}
-			// After much rot, status advises against a stop, but still promises service.
-			if !rack.Stop.AtRisk {
-				w.fail("all is well, but rack %s may not fail: %+v", w.shape.topology.rackOf(h.index), rack.Stop)
+			if rack == nil {
+				w.fail("all is well, but status lacks rack %s", w.shape.topology.rackOf(h.index))
+			} else if !w.atRiskFromRot(status, rack.Stop) {
+				w.fail("all is well, but rack %s may not fail: %+v", rack.Name, rack.Stop)
 			}
 		}
 		w.count.hit("rack may fail")
 		w.outlives("rack "+rack.Name, h.rack())
 	}
+}
+
+// atRiskFromRot reports whether status advises against a stop only because of bad blocks, on a disk
+// that the run has really damaged. Status still promises service then.
+func (w *world) atRiskFromRot(s *report.Status, stop *report.StopStatus) bool {
+	rotten := slices.ContainsFunc(s.Disks, func(d report.DiskStatus) bool {
+		driver := w.driverOf(d.ID)
+		return d.BadPlaces > 0 && driver != nil && driver.hd.rotten
+	})
+	return w.history.exempt.when(rottenDisk, stop != nil && stop.AtRisk && rotten)
 }
