@@ -134,3 +134,20 @@ func TestTheOfferedSizeCanBeCreated(t *testing.T) {
 		t.Errorf("only %d clusters had space", offers)
 	}
 }
+
+// Kubernetes provisions nothing while CSI reports a capacity of 0.
+func TestADrainKeepsTheOfferedCapacity(t *testing.T) {
+	s := newClusterAt(t, membership.MaxFeatureLevel, 3, 1).State
+	offered := func() uint64 {
+		offer, err := NewVolume(s, DiskHealth{Working: s.Working()}, *statetest.Create(1, 2, 1, 1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return min(offer.FreeBytes, offer.LargestBytes)
+	}
+	before := offered()
+	s.Nodes[0].Draining = true
+	if during := offered(); during == 0 || during != before {
+		t.Errorf("%d bytes are offered during a drain, and %d before it", during, before)
+	}
+}
