@@ -182,7 +182,7 @@ func (d *demo) race() error {
 	if err := json.Unmarshal([]byte(out), &r); err != nil {
 		return err
 	}
-	d.Say("8 hosts claim the volume simultaneously, and only one may win; winners: %d", r.Winners)
-	d.Check("8 hosts claim the volume", fmt.Sprintf("%d winner: %s", r.Winners, r.Winner), "1", r.Winners == 1)
+	d.Say("8 hosts try to lock the volume simultaneously, and only one may win; winners: %d", r.Winners)
+	d.Check("8 hosts race for one lock", fmt.Sprintf("%d winner: %s", r.Winners, r.Winner), "1", r.Winners == 1)
 	return nil
 }

@@ -25,7 +25,7 @@ const (
 )
 
 // ProbesText introduces the Probes to the reader.
-const ProbesText = "two hosts keep writing, to measure stalls: A retries quickly, B as slowly as Linux does"
+const ProbesText = "two hosts keep writing, to measure I/O stalls: A retries quickly, B like Linux's driver"
 
 // Probes are two initiators that write to the volume continuously: one with the timing of Clade's
 // library, and one with that of the Linux driver.
@@ -159,11 +159,11 @@ func (f *Failover) MeasureDrain() error {
 		}
 		library, linux = append(library, o.Library), append(linux, o.Linux)
 	}
-	f.Say("three planned handoffs: host A stalled for %s (host B: %s)", allInMs(library), allInMs(linux))
+	f.Say("three planned failovers: host A stalled for %s (host B: %s)", allInMs(library), allInMs(linux))
 	slices.Sort(library)
 	slices.Sort(linux)
 	median := Outage{Library: library[1], Linux: linux[1]}
-	f.Time("stall: planned handoff, median", median.String(), drainLimit, median.Library < drainLimit)
+	f.Time("stall: planned failover, median", median.String(), drainLimit, median.Library < drainLimit)
 	return nil
 }
 
@@ -189,7 +189,7 @@ func (f *Failover) ComeBack(node string) error {
 		return err
 	}
 	took := fmt.Sprintf("%.1f s", time.Since(began).Seconds())
-	f.Say("it caught up automatically in %s, copying only the writes it missed", took)
+	f.Say("%s caught up automatically in %s, copying only the writes it missed", node, took)
 	f.Check("the node that came back is in sync", took, "automatic", true)
 	return nil
 }

@@ -187,7 +187,7 @@ func (d *demo) up() (openHost func() (*lab.Host, error), err error) {
 		}
 		d.Site, openHost, d.Kill, d.KillLimit = m, m.OpenHost, "crash", story.LeaseLimit
 	}
-	d.Say("the cluster is up; its volume has 2 data shards and 1 of parity, so any one node may fail")
+	d.Say("the cluster is up; its volume is erasure-coded (2 parts data, 1 parity), so any node may fail")
 	if s, err := d.Site.AskCluster(d.Ctx); err == nil && s.Page != "" {
 		d.Say("web UI: %s", s.Page)
 	}
@@ -250,12 +250,12 @@ func (d *demo) race() error {
 		}
 	}
 	err = res.Check()
-	d.Say("%d hosts claim the volume simultaneously, and only one may win; winners: %d (%s)",
+	d.Say("%d hosts try to lock the volume simultaneously, and only one may win; winners: %d (%s)",
 		demoRacers, res.Winners, winner)
 	if err != nil {
 		d.Say("the race had a wrong result: %v", err)
 	}
-	d.Check("8 hosts claim the volume", fmt.Sprintf("%d winner: %s", res.Winners, winner), "1", err == nil)
+	d.Check("8 hosts race for one lock", fmt.Sprintf("%d winner: %s", res.Winners, winner), "1", err == nil)
 	return nil
 }
 

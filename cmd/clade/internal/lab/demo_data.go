@@ -261,19 +261,14 @@ func (d *demo) readBack() (err error) {
 	same := [sha256.Size]byte(h.Sum(nil)) == d.sum
 	d.Say("%s read in %.1f s (%.0f MB/s)", sizeText(demoImageBytes), took.Seconds(), demoImageBytes/1e6/took.Seconds())
 	d.Check("SHA-256 of the data read", fmt.Sprintf("%x...", h.Sum(nil)[:4]), fmt.Sprintf("%x...", d.sum[:4]), same)
+	verdict := "clean"
 	out, err := d.tool("e2fsck", "-fn", back)
 	if err != nil {
+		verdict = "errors: see above"
 		d.Say("e2fsck: %v\n%s", err, out)
 	}
-	d.Check("file system check (e2fsck)", lastLine(out), "clean", err == nil)
+	d.Check("file system check (e2fsck)", verdict, "clean", err == nil)
 	return nil
-}
-
-// lastLine returns what e2fsck sums up, without the file's name.
-func lastLine(out string) string {
-	lines := strings.Split(strings.TrimSpace(out), "\n")
-	_, text, _ := strings.Cut(lines[len(lines)-1], ": ")
-	return text
 }
 
 // lookTool finds a program, also where root's programs are: these are not in everybody's PATH.
