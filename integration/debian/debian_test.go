@@ -74,7 +74,7 @@ func build(t *testing.T, top, version string) (deb string) {
 // typed is a command line in a document, as n1# clade init.
 type typed struct{ at, line string }
 
-var promptLine = regexp.MustCompile(`(?m)^    (each node|n[0-9]|host)# +(.*?)(?:  +#.*)?$`)
+var promptLine = regexp.MustCompile(`(?m)^    (all|n[0-9]|host)# +(.*?)(?:  +#.*)?$`)
 
 // readme returns what README.md has a newcomer type.
 func readme(t *testing.T, top string) (lines []typed) {
@@ -82,11 +82,11 @@ func readme(t *testing.T, top string) (lines []typed) {
 	text, err := os.ReadFile(filepath.Join(top, "README.md"))
 	must(t, err)
 	for _, m := range promptLine.FindAllStringSubmatch(string(text), -1) {
-		if m[1] != "each node" {
+		if m[1] != "all" {
 			lines = append(lines, typed{m[1], m[2]})
 			continue
 		}
-		for _, n := range []string{"n1", "n2", "n3"} {
+		for _, n := range []string{"n1", "n2", "n3", "host"} {
 			lines = append(lines, typed{n, m[2]})
 		}
 	}
@@ -97,7 +97,7 @@ func readme(t *testing.T, top string) (lines []typed) {
 func TestReadme(t *testing.T) {
 	top := wanted(t)
 	lines := readme(t, top)
-	if len(lines) > 8 {
+	if len(lines) > 9 {
 		t.Errorf("%d commands from nothing to a mounted volume: %q", len(lines), lines)
 	}
 	deb := build(t, top, "")
@@ -113,7 +113,9 @@ func TestReadme(t *testing.T) {
 	for _, l := range lines {
 		m := machines[l.at]
 		if m == nil {
-			s.mount(l.line)
+			if !strings.HasPrefix(l.line, "apt install") { // the guest has no apt
+				s.mount(deb, l.line)
+			}
 			continue
 		}
 		line := strings.Replace(l.line, "clade join ...", join, 1)
@@ -135,8 +137,9 @@ func TestReadme(t *testing.T) {
 	t.Logf("%d commands", len(lines))
 }
 
-// mount types a line on a host with Linux' own driver, and checks that a file system is mounted then. A guest has its modules in a directory of its own.
-func (s *site) mount(line string) {
+// mount runs a line on a host with the package's program and Linux' own driver, and checks that a
+// file system is mounted then. A guest has its modules in a directory of its own.
+func (s *site) mount(deb, line string) {
 	t := s.t
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -145,14 +148,19 @@ func (s *site) mount(line string) {
 	must(t, err)
 	img, err := guest.BuildImage(ctx, filepath.Join(cache, "clade-guest"), guest.Features{})
 	must(t, err)
-	host, err := guest.Boot(ctx, guest.Spec{Image: img, Dir: s.dir, Name: "host", Space: s.space, Nics: []guest.Nic{{Bridge: "san", MTU: sanMTU}}})
+	unpacked := t.TempDir()
+	must(t, exec.CommandContext(ctx, "dpkg-deb", "-x", deb, unpacked).Run())
+	host, err := guest.Boot(ctx, guest.Spec{Image: img, Dir: s.dir, Name: "host", Space: s.space,
+		Drive: filepath.Join(unpacked, "usr/bin/clade"), Nics: []guest.Nic{{Bridge: "san", MTU: sanMTU}}})
 	must(t, err)
 	t.Cleanup(func() { must(t, host.Close()) })
 	out, err := host.Run(ctx, `ip link set eth0 mtu 9000 up; rmmod aoe
-modprobe() { insmod /modules/$1.ko; }
+rm -f /bin/modprobe /sbin/modprobe
+printf '#!/bin/sh\nmodule=$1; shift; insmod /modules/$module.ko "$@"\n' > /bin/modprobe
+cp /dev/vda /bin/clade; chmod +x /bin/clade /bin/modprobe
 set -x
 `+line+`
-grep etherd /proc/mounts`)
+grep -x 86400 /sys/module/aoe/parameters/aoe_deadsecs && grep etherd /proc/mounts`)
 	t.Logf("\nhost# %s\n%s", line, out)
 	must(t, err)
 	if !strings.Contains(out, " ext4 rw") {

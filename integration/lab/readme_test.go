@@ -10,7 +10,7 @@ import (
 	"clade/integration/need"
 )
 
-// TestReadmeWithoutTheDriver runs what README.md says for hosts whose kernel has no module aoe,
+// TestReadmeWithoutTheDriver runs the README's command for the host without the module aoe,
 // until a file system is mounted. integration/debian runs the README's other commands.
 func TestReadmeWithoutTheDriver(t *testing.T) {
 	t.Parallel()
@@ -20,16 +20,15 @@ func TestReadmeWithoutTheDriver(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		need.Missing(t, "/dev/fuse")
 	}
-	_, after, _ := strings.Cut(manualPage(t, "README.md"), "has no `aoe` module")
-	steps := stepsOf(after)
-	if len(steps) == 0 || !strings.Contains(steps[0].commands[0], "host connect") {
-		t.Fatalf("README.md has other commands now: %q", steps)
+	_, after, _ := strings.Cut(manualPage(t, "README.md"), "    host# ")
+	line, _, _ := strings.Cut(after, "\n")
+	if !strings.Contains(line, "host connect e1.1") {
+		t.Fatalf("README.md has another command for the host now: %q", line)
 	}
 	l := newLab(t, Spec{Nodes: 3})
 	dir := t.TempDir()
 	// The transport is chosen, so that this machine's kernel loads no module.
-	typed := strings.NewReplacer("/mnt", dir, "eth1", sanNIC(0)+" --transport nbdfuse", "e1.1", "e7.1").
-		Replace(strings.Join(steps[0].commands, "\n"))
+	typed := strings.NewReplacer("/mnt", dir, "e1.1", "e7.1 --transport nbdfuse").Replace(line)
 	// Mounts are those of this command alone. An empty /run hides systemd and other devices.
 	script := `set -e
 mount -t tmpfs tmpfs /run

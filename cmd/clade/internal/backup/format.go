@@ -1,8 +1,8 @@
 // Package backup reads and writes backup repositories, in a directory or on S3. It needs no
 // cluster: a Source supplies the blocks, and the caller numbers and commits the runs.
 //
-// Start with format.go, then plan.go, run.go and restore.go. docs/backup.md describes the format
-// for users, and docs/dev/backup.md has the rules, which comments cite as B2, B3 and so on.
+// Start with format.go, then plan.go, run.go and restore.go. docs/reference-backup.md describes
+// the format, and docs/dev/backup.md has the rules, which comments cite as B2, B3 and so on.
 package backup
 
 import (

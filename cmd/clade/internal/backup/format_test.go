@@ -72,7 +72,8 @@ func TestTheManualsRecipe(t *testing.T) {
 	for _, tool := range []string{"age", "zstd", "jq", "tar", "bash"} {
 		need.Program(t, tool, tool)
 	}
-	recipe := regexp.MustCompile("(?s)```bash\n(.*?)```").FindSubmatch(readFile(t, "../../../../docs/backup.md"))[1]
+	page := readFile(t, "../../../../docs/reference-backup.md")
+	recipe := regexp.MustCompile("(?s)```bash\n(.*?)```").FindSubmatch(page)[1]
 	c := Config{URL: t.TempDir()}
 	f := initialized(t, &c, 64)
 	f.partBlocks = 32
