@@ -28,6 +28,7 @@ type picture struct {
 	status  *report.Status
 	own     []report.Problem // those that only this process knows: see localProblems
 	notices []report.Problem // likewise
+	due     report.PathDeadlines
 	filling []report.Filling
 	state   *membership.State
 	atNs    int64
@@ -48,7 +49,8 @@ func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*pi
 	if err != nil {
 		return nil, err // the core may still write the others
 	}
-	p.status, p.state = report.Judge(view), view.State
+	p.status, p.due = report.JudgeAfter(view, r.looks.pathDeadlines())
+	p.state = view.State
 	p.atNs = view.NowNs
 	if p.partial = view.Partial(); p.partial {
 		return p, nil
@@ -91,6 +93,15 @@ func (r *Runtime) watchProblems() {
 			return
 		}
 	}
+}
+
+func (l *looks) pathDeadlines() report.PathDeadlines {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.last == nil {
+		return nil
+	}
+	return l.last.due
 }
 
 // problems returns the cluster's status as of the last second, and the problems that only this node knows.

@@ -106,7 +106,12 @@ func TestNVMeController(t *testing.T) {
 	write(v, nvmeSecret+"2")
 	log, err := os.ReadFile(s.controller.socket + ".log")
 	must(t, err)
-	public := fmt.Sprint(string(log), v.context, s.clade("status", "--json"), s.clade("events"))
+	var status string
+	wait.NoError(t, func() (err error) { // it fails while the cluster is degraded
+		status, err = s.lab.Run(within(t), 0, []string{"status", "--json", "--dir", s.lab.DataDir("n1")})
+		return err
+	})
+	public := fmt.Sprint(string(log), v.context, status, s.clade("events"))
 	if strings.Contains(public, "DHHC-1") || strings.Contains(public, nvmeSecret) {
 		t.Error("a key is visible")
 	}

@@ -20,6 +20,13 @@ import (
 // Judge says how the cluster is, what is wrong, and what to do about it. With large volumes it
 // takes some milliseconds.
 func Judge(w *View) *Status {
+	status, _ := JudgeAfter(w, nil)
+	return status
+}
+
+// JudgeAfter is Judge for a caller that passes on the deadlines from one whole view to the next. It
+// does not report the missing paths of an NVMe host that may be connecting or disconnecting.
+func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 	s := w.State
 	out := &Status{Name: s.Name, Cluster: UUIDText(s.Cluster), Shelf: s.Shelf, FeatureLevel: s.FeatureLevel,
 		SectorCount: s.SectorCount,
@@ -61,7 +68,8 @@ func Judge(w *View) *Status {
 		}
 	} else {
 		addCapacity(w, out)
-		w.problems(out)
+		due = due.next(w, out)
+		w.problems(out, due)
 	}
 	out.inheritHealth(s)
 	markReceiving(out.Volumes)
@@ -73,7 +81,7 @@ func Judge(w *View) *Status {
 			"from then on a machine needs a token to join: clade node invite",
 			"any machine that reaches this cluster can join it until the first volume is created")
 	}
-	return out
+	return out, due
 }
 
 func nodeName(s *membership.State, id raid.NodeID) string {

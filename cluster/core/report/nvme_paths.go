@@ -33,7 +33,7 @@ const listenAdvice = `set listen = ["IP:4420"] under [nvme] in config.toml, and 
 
 // nvmeProblems reports attachments that lack listeners, and hosts that lack paths. A host without
 // any path is not reported, because it may be switched off.
-func (w *View) nvmeProblems(out *Status) {
+func (w *View) nvmeProblems(out *Status, due PathDeadlines) {
 	var listeners, unreachable []*NodeStatus
 	servers := 0
 	for i := range out.Nodes {
@@ -57,7 +57,7 @@ func (w *View) nvmeProblems(out *Status) {
 		}
 		attached = append(attached, v.Address)
 		if v.Served() && !out.transportProblem(v, plan.Needed(w.State, w.State.Volumes[i])) {
-			findGaps(gaps, v, listeners)
+			findGaps(gaps, v, listeners, due, w.NowNs)
 		}
 	}
 	if len(attached) == 0 {
@@ -133,9 +133,9 @@ type pathGap struct {
 }
 
 // findGaps adds the missing paths of a served volume's hosts to gaps, by the keys of the problems.
-func findGaps(gaps map[string]*pathGap, v *VolumeStatus, listeners []*NodeStatus) {
+func findGaps(gaps map[string]*pathGap, v *VolumeStatus, listeners []*NodeStatus, due PathDeadlines, nowNs int64) {
 	for _, a := range v.NVMe {
-		if len(a.Paths) == 0 || len(a.Paths) == len(listeners) {
+		if !due.passed(nowNs, v.Address, a.Host) {
 			continue
 		}
 		missing := matching(listeners, func(n *NodeStatus) bool { return !slices.Contains(a.Paths, n.Name) })

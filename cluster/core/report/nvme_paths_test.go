@@ -57,6 +57,38 @@ func TestMissingPathsAndListeners(t *testing.T) {
 	}
 }
 
+func TestOnlyALastingLackOfPathsDegrades(t *testing.T) {
+	due := PathDeadlines{}
+	for _, step := range []struct {
+		second      int64
+		nodes, want string
+		restarted   bool
+	}{
+		{1, "lcll", "healthy", false},
+		{2, "cccc", "healthy", false},
+		{10, "clll", "healthy", false},
+		{14, "lcll", "healthy", false},
+		{15, "clll", "degraded", false},
+		{16, "cccc", "healthy", false},
+		{17, "clll", "degraded", true},
+		{18, "clll", "degraded", false},
+	} {
+		w := withoutSAN(step.nodes)
+		w.NowNs += step.second * 1e9
+		for i := range w.Heard {
+			w.Heard[i].AtNs = w.NowNs
+		}
+		if step.restarted {
+			w.Heard[1].TermNs = w.NowNs
+		}
+		s, next := JudgeAfter(w, due)
+		if s.Health != step.want || (step.nodes == "clll" && s.Nodes[0].Stop.May) {
+			t.Errorf("%+v: %+v; stop: %+v", step, s.Problems, s.Nodes[0].Stop)
+		}
+		due = next
+	}
+}
+
 func TestTwoNodesAdvertiseOneAddress(t *testing.T) {
 	w := withoutSAN("llll")
 	w.State.Nodes[2].NVMe = w.State.Nodes[0].NVMe

@@ -25,7 +25,7 @@ type Problem struct {
 
 // problems lists what is wrong and what to do, by topic: each has a file problems_*.go. Causes come
 // before their effects.
-func (w *View) problems(out *Status) {
+func (w *View) problems(out *Status, due PathDeadlines) {
 	w.diskPlaces(out)
 	w.admissionProblems(out)
 	if w.State.Former(w.Self) { // other nodes ignore it, so it knows nothing about them
@@ -42,7 +42,7 @@ func (w *View) problems(out *Status) {
 	w.clockNotices(out)
 	w.settingNotices(out)
 	w.sanProblems(out)
-	w.nvmeProblems(out)
+	w.nvmeProblems(out, due)
 	w.diskProblems(out)
 	w.volumeProblems(out)
 	out.poolProblems()
@@ -57,7 +57,7 @@ func (w *View) problems(out *Status) {
 	rackReport{out, w.State}.problems()
 	rackReport{out, w.State}.notices()
 	w.copyProblems(out)
-	w.stopProblems(out)
+	w.stopProblems(out, due)
 	out.explain()
 	rackReport{out, w.State}.roomsProblem()
 	WorstFirst(out.Problems)

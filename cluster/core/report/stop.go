@@ -214,8 +214,8 @@ func (s *standing) node(id raid.NodeID) *nodeStanding {
 }
 
 // stopProblems fills in which nodes may stop now. HEALTHY includes that each node may stop whose
-// loss the cluster tolerates.
-func (w *View) stopProblems(out *Status) {
+// loss the cluster tolerates, except during the seconds in which a host connects.
+func (w *View) stopProblems(out *Status, due PathDeadlines) {
 	s := w.standing(out)
 	for _, pair := range s.apart() {
 		a, b := out.Node(pair[0]), out.Node(pair[1])
@@ -234,7 +234,7 @@ func (w *View) stopProblems(out *Status) {
 		}
 		x.Stop = s.stopping(x.ID)
 		x.Stop.Warning = out.StopWarning(x)
-		if well && x.Stop.After != "" {
+		if well && x.Stop.After != "" && !due.pending(w.NowNs, x.Stop.Volumes) {
 			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node",
 				"do not stop node %s now: that would stop %s", x.Name, out.outageText(x.Stop))
 		}
