@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
@@ -45,6 +46,8 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 	p.followGroups(ctx, st, theirs)
 	declined := map[membership.UUID]error{}
 	links := st.Replication.Index()
+	// In the leader's periodic status, a replica that has just been deleted still takes its slot.
+	fresh := sync.OnceValues(func() (*report.Status, error) { return p.s.local.statusOf(ctx, linkedVolumes(st)...) })
 	for i := range theirs.Links {
 		far := &theirs.Links[i]
 		id := membership.UUID(far.ID)
@@ -52,7 +55,11 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			links.ByID[id] != nil || len(declined) == membership.MaxVolumes || ctx.Err() != nil {
 			continue
 		}
-		if err := p.createReplica(ctx, st, far); err != nil {
+		status, err := fresh()
+		if err == nil {
+			err = p.createReplica(ctx, st, status, far)
+		}
+		if err != nil {
 			declined[id] = fmt.Errorf("cannot create the replica: %w", err)
 		}
 	}
@@ -71,8 +78,8 @@ func peerGroup(st *membership.State, row *membership.Link, far *linkInfo) string
 }
 
 // createReplica creates the volume and the link for an offer, in one command.
-func (p *session) createReplica(ctx context.Context, st *membership.State, far *linkInfo) error {
-	edit := func(st *membership.State) (*membership.ReplicationEdit, error) { return p.planReplica(st, far) }
+func (p *session) createReplica(ctx context.Context, st *membership.State, status *report.Status, far *linkInfo) error {
+	edit := func(st *membership.State) (*membership.ReplicationEdit, error) { return p.planReplica(st, status, far) }
 	if _, err := edit(st); err != nil { // so that a declined offer costs no write to the Raft log
 		return err
 	}
@@ -84,8 +91,9 @@ func (p *session) createReplica(ctx context.Context, st *membership.State, far *
 	return p.s.settle(ctx, membership.UUID(far.ID))
 }
 
-func (p *session) planReplica(st *membership.State, far *linkInfo) (*membership.ReplicationEdit, error) {
-	peer, status, id := st.Replication.Peer(p.id), p.s.status.Load(), membership.UUID(far.ID)
+func (p *session) planReplica(st *membership.State, status *report.Status, far *linkInfo) (
+	*membership.ReplicationEdit, error) {
+	peer, id := st.Replication.Peer(p.id), membership.UUID(far.ID)
 	if err := mayTalk(peer); err != nil || st.Replication.LinkWithID(id) != nil {
 		return nil, err
 	}

@@ -37,6 +37,26 @@ func TestTheSlotOfADeletedReplicaIsFreeImmediately(t *testing.T) {
 	}
 }
 
+func TestANewReplicaTakesTheSlotThatWasJustFreed(t *testing.T) {
+	t.Parallel()
+	dr := newSite(t, "dr", 1)
+	newMock(dr, 6*mib)
+	vol := dr.create(20, mib, true)
+	node := dr.any()
+	lagging, err := node.local.statusOf(dr.ctx())
+	check(t, err)
+	check(t, node.local.propose(dr.ctx(), &membership.Delete{Vol: vol}))
+
+	s := New(node.local.Node, node.opt) // it does not run, so its status stays behind
+	s.status.Store(lagging)
+	st := dr.state()
+	p := newSession(dr.ctx(), s, st.Replication.Peers[0].ID)
+	p.reconcile(st, &poll{Links: []linkInfo{offered(1, "db", 1, mib)}})
+	if dr.state().Slot(20) == nil {
+		t.Error("slot 20 has no replica")
+	}
+}
+
 func TestAFirstTransferThatDoesNotFitStallsAlone(t *testing.T) {
 	waitsLong(t)
 	dr := newSite(t, "dr", 1)
