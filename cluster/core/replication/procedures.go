@@ -2,6 +2,7 @@ package replication
 
 import (
 	"errors"
+	"math"
 
 	"clade/raid/rule"
 )
@@ -28,7 +29,12 @@ type Newest struct {
 const overtakenMs = 10_000
 
 // Admit notes a view, and reports whether it may be acted on. nowMs is from a monotonic clock.
+// A nil view, which says that the link has ended, is newer than any other.
 func (n *Newest) Admit(v *View, nowMs int64) bool {
+	if v == nil {
+		*n = Newest{math.MaxUint64, nowMs}
+		return true
+	}
 	if v.Gen < n.gen && nowMs-n.atMs < overtakenMs && !rule.Off("REPL_OVERTAKEN") {
 		return false
 	}
@@ -66,7 +72,7 @@ func Answer(local Side, peer *View) (View, error) {
 }
 
 func (s Side) observe(peer *View, gen uint64) (Reply, error) {
-	if peer != nil && !s.Admit(peer) {
+	if !s.Admit(peer) {
 		reply, err := s.Owner(Request{Op: OpView})
 		reply.Obsolete = true
 		return reply, err

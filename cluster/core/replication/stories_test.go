@@ -439,6 +439,20 @@ func TestOvertakenViewsRaiseNoAlarm(t *testing.T) {
 	}
 }
 
+func TestAnOvertakenViewDoesNotReviveALink(t *testing.T) {
+	if why := tell(func(w *world, prod, dr *side) {
+		w.replicate()
+		old := w.must(prod, Request{Op: OpView}).View
+		local := w.direct(dr).side(dr)
+		for _, heard := range []*View{nil, &old} {
+			view, _ := Answer(local, heard)
+			expect(view.State == PeerGone, "the replica does not know that its primary was deleted")
+		}
+	}); why != "" {
+		t.Error(why)
+	}
+}
+
 // TestRestoredPrimaryNeedsResync: the replica keeps the newer data, and both sides say why.
 func TestRestoredPrimaryNeedsResync(t *testing.T) {
 	if why := tell(func(w *world, prod, dr *side) {
