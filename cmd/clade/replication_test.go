@@ -50,7 +50,7 @@ func (s sites) expect(site, command string, texts ...string) string {
 	}
 	for _, text := range texts {
 		if !strings.Contains(out, text) {
-			s.t.Errorf("the output lacks %q", text)
+			s.t.Fatalf("the output lacks %q", text)
 		}
 	}
 	return out
@@ -185,7 +185,7 @@ func TestReplicationWhenOneSideGoesAway(t *testing.T) {
 		s.expect("prod", "replication start "+name+" --to dr --every 1h")
 	}
 	if out := s.expect("prod", "site off --yes"); strings.Contains(out, "may lack") {
-		t.Error("the last transfer has failed")
+		t.Fatal("the last transfer has failed")
 	}
 	s.expect("prod", "replication status", "the site is off")
 	s.await("dr", "replication status", "its site is off")
@@ -196,7 +196,7 @@ func TestReplicationWhenOneSideGoesAway(t *testing.T) {
 	s.expect("prod", "replication resync logs --force", "e7.2 is now a replica")
 	out := s.expect("prod", "replication promote logs --force", "the data that it had before")
 	if strings.Contains(out, "missing") {
-		t.Error("the only primary is told that it lacks writes")
+		t.Fatal("the only primary is told that it lacks writes")
 	}
 	s.expect("prod", "site off --yes --sync-timeout 1s", "the replica of e7.1 (db) may lack the last writes")
 	s.expect("prod", "site on")

@@ -1,7 +1,7 @@
 // Command summary reads the output of `go test -json`. It prints each failure immediately, and ends
-// with the slowest tests, the failed ones, and one line of totals. It writes the skipped tests to a
-// file, by reason. It exits with 1 if a package has failed, or if no test has run. Its arguments
-// are the packages that the run has left out, except for a sample.
+// with the slowest tests, the failed ones and their messages, and one line of totals. It writes the
+// skipped tests to a file, by reason. It exits with 1 if a package has failed, or if no test has
+// run. Its arguments are the packages that the run has left out, except for a sample.
 package main
 
 import (
@@ -37,12 +37,13 @@ type summary struct {
 	pending map[testID][]string // output of the tests and packages that are still running
 	skipped map[string]string   // reasons by test name
 	failed  []string
+	digests map[string][]string // by the names in failed
 	passed  int
 	timings []timing
 }
 
 // logPrefix begins a message of t.Log or t.Skip.
-var logPrefix = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
+var logPrefix = regexp.MustCompile(`^\s+(\S+\.go):(\d+): `)
 
 func (s *summary) add(e event) {
 	id := testID{e.Package, e.Test}
@@ -65,6 +66,7 @@ func (s *summary) add(e event) {
 		}
 		if !slices.ContainsFunc(s.failed, func(other string) bool { return strings.HasPrefix(other, part) }) {
 			s.failed = append(s.failed, name)
+			s.digests[name] = digest(strings.TrimPrefix(e.Package, "clade/"), s.pending[id])
 		}
 		// A panic or a timeout leaves tests without a verdict. Their output holds the cause.
 		for other := range s.pending {
@@ -124,7 +126,8 @@ func skipReason(output []string) string {
 
 // summarize copies the events of in to out as text, and reports whether all packages have passed.
 func summarize(in io.Reader, out io.Writer, slowest int, skipFile string, omitted ...string) bool {
-	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string]string{}}
+	s := &summary{out: out, pending: map[testID][]string{}, skipped: map[string]string{},
+		digests: map[string][]string{}}
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 16<<20)
 	for lines.Scan() {
@@ -148,7 +151,10 @@ func summarize(in io.Reader, out io.Writer, slowest int, skipFile string, omitte
 	verdict := "PASS"
 	if len(s.failed) > 0 {
 		verdict = "FAIL"
-		fmt.Fprintf(out, "\nFailed:\n    %s\n", strings.Join(s.failed, "\n    "))
+		fmt.Fprintln(out, "\nFailed:")
+	}
+	for _, name := range s.failed {
+		fmt.Fprintf(out, "  %s\n%s", name, strings.Join(s.digests[name], ""))
 	}
 	skipped := fmt.Sprintf("%d skipped", len(s.skipped))
 	if len(omitted) > 0 {

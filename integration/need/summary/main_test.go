@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -70,6 +71,22 @@ func TestFailuresAreShown(t *testing.T) {
 		if ok := summarize(in, &out, 0, skipFile(t)); ok || !strings.Contains(out.String(), want) {
 			t.Errorf("%t, want %q in\n%s", ok, want, out.String())
 		}
+	}
+}
+
+func TestAFailedCheckIsRepeatedWithoutTheLog(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("a_test.go", []byte("t.Log(x)\nt.Error(x)\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const event = `{"Package":"clade/.","Test":"TestSum","Action":%q,"Output":%q}` + "\n"
+	const failure = "    a_test.go:2: wrong sum:\n        7\n"
+	noise := strings.Repeat("    a_test.go:1: noise\n        more\n", 100)
+	events := fmt.Sprintf(event+event, "output", noise+failure+noise, "fail", "")
+	var out strings.Builder
+	summarize(strings.NewReader(events), &out, 0, skipFile(t))
+	if !strings.Contains(out.String(), "Failed:\n  . TestSum\n"+failure+"\nFAIL") {
+		t.Error(out.String())
 	}
 }
 
