@@ -71,6 +71,7 @@ func (c *routedCluster) check(err error) {
 
 func (c *routedCluster) start(i int) {
 	c.nodes[i] = must(c.cluster.Start(c.dirs[i], func(opt *daemon.Options) {
+		inprocess.RelaxTiming(&opt.Config)
 		opt.Admin = Serve(Options{Dir: opt.Dir, Config: opt.Config, Log: opt.Log})
 	}))
 }

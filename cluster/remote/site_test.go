@@ -96,8 +96,7 @@ func (s *site) addNode() {
 	addr, disk := need.Port(t, "127.0.0.1"), filepath.Join(n.dir, "disk")
 	cfg := config.Config{Node: fmt.Sprintf("n%d", len(s.nodes)+1), Listen: addr, Advertise: addr,
 		Admin: config.Admin{Peer: need.Port(t, "127.0.0.1")}}.WithDefaults()
-	// These nodes have no precedence over other tests, which must not cost a lease or a leader.
-	cfg.Timing.Lease, cfg.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
+	inprocess.RelaxTiming(&cfg)
 	opt := setup.JoinOptions{Dir: n.dir, Config: cfg, Disks: []string{disk}, DiskBytes: 256 * mib}
 	if len(s.nodes) > 0 {
 		opt.Addr = s.nodes[0].r.Addr()

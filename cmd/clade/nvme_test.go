@@ -22,6 +22,7 @@ import (
 	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/node"
+	"clade/integration/inprocess"
 	"clade/integration/nvmehost"
 )
 
@@ -200,6 +201,7 @@ func TestNVMeKeysStaySecret(t *testing.T) {
 	s.stop("n1")
 	_, err := s.cluster.Start(s.work+"/n1", func(opt *daemon.Options) {
 		opt.Log = slog.New(slog.NewTextHandler(&seen, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		inprocess.RelaxTiming(&opt.Config)
 		opt.Admin = node.OpenAdmin
 	})
 	s.check(err)

@@ -9,13 +9,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/datadriven"
 	"github.com/spf13/cobra"
 
 	"clade/cluster/daemon"
-	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/node"
 	"clade/integration/inprocess"
@@ -197,9 +195,7 @@ func (s *script) start(dir string) {
 		if !s.joins {
 			opt.Config.Listen = "127.0.0.1:0"
 		}
-		// These nodes share a process with other tests, which can delay them for longer than the
-		// default timeouts. Commands would then report failovers that no test has caused.
-		opt.Config.Timing.Lease, opt.Config.Timing.Election = config.Duration(time.Second), config.Duration(time.Second)
+		inprocess.RelaxTiming(&opt.Config)
 		opt.Admin = node.OpenAdmin
 	})
 	if err != nil {

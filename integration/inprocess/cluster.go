@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"clade/aoe"
 	"clade/aoe/initiator"
@@ -80,6 +81,13 @@ func (c *Cluster) Start(dir string, edit func(*daemon.Options)) (*daemon.Runtime
 		c.nodes[index] = node
 	}
 	return node, err
+}
+
+// RelaxTiming is for nodes that have no priority over other tests. Those can delay a node for
+// longer than the default timeouts, which would cause failovers that its test does not expect.
+func RelaxTiming(cfg *config.Config) {
+	cfg.Timing.Lease = config.Duration(time.Second)
+	cfg.Timing.Election = config.Duration(time.Second)
 }
 
 // Stop stops the nodes that still run.

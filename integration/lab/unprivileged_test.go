@@ -20,6 +20,8 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
+	"clade/cluster/local/config"
+	"clade/integration/inprocess"
 	"clade/integration/need"
 	"clade/integration/wait"
 )
@@ -78,6 +80,15 @@ func (s *userSite) says(line string, code int, text string) {
 	}
 }
 
+// relaxTiming allows for the nodes of other labs, which run at a higher priority.
+func (s *userSite) relaxTiming(name string) {
+	cfg, err := config.Load(s.path(name))
+	must(s.t, err)
+	inprocess.RelaxTiming(&cfg)
+	must(s.t, config.Save(s.path(name), cfg))
+	must(s.t, os.Chmod(s.path(name+"/config.toml"), 0o644)) // it may now belong to root
+}
+
 func (s *userSite) start(name string) {
 	log, err := os.Create(s.path(name + ".log"))
 	must(s.t, err)
@@ -126,10 +137,14 @@ func TestUnprivilegedNodesWithoutASAN(t *testing.T) {
 		cluster, listener := need.Port(t, "127.0.0.1"), need.Port(t, "127.0.0.1")
 		s.run(fmt.Sprintf("%s --nvme %s --advertise %s --dir %[4]s --node %[4]s --machine %[4]s --admin-page none "+
 			"--disk %[4]s.img --disk-size 1GiB", setUp, listener, cluster, name))
+		s.relaxTiming(name)
 		s.start(name)
 		listeners = append(listeners, listener)
 		setUp = "join " + cluster
 	}
+	s.await("n1", "all disks", func(st *NodeStatus) bool {
+		return st.Health == "healthy" && len(st.Disks) == len(names) && allVote(st)
+	})
 	s.run("shelf auto on --dir n1")
 	admin, err := client.New(client.Config{Addresses: []string{"unix:" + s.path("n1/admin.sock")}})
 	must(t, err)
