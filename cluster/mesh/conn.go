@@ -158,7 +158,7 @@ func (p *Conn) write() {
 				return
 			}
 		}
-		bufs := p.enc.encode(msgs, p.reads)
+		bufs := p.encode(msgs)
 		p.encoded.Add(1)
 		n, err := p.sealAll(bufs)
 		p.txBytes.Add(uint64(n))
@@ -168,6 +168,13 @@ func (p *Conn) write() {
 			return
 		}
 	}
+}
+
+// encode returns the frames of msgs, in the form that the peer reads on this connection.
+func (p *Conn) encode(msgs []*wire.PeerMessage) net.Buffers {
+	to := p.reads
+	to.Unsummed = to.Unsummed && p.sealer != nil
+	return p.enc.encode(msgs, to)
 }
 
 // sent lets go of messages that are with the kernel, or lost.
@@ -239,6 +246,7 @@ func (p *Conn) got(n int) (batch Frames, err error) {
 		p.dec.got(n)
 		err = p.decode(&batch)
 	} else {
+		p.dec.authenticated = true
 		p.opener.Got(n)
 		for err == nil {
 			if n, err = p.opener.Take(p.dec.room()); n == 0 {

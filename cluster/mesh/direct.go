@@ -75,7 +75,7 @@ func (p *Conn) Flush() bool {
 		p.out.ring() // its writer is at work, or shall be
 		return false
 	}
-	bufs := p.enc.encode(p.sending, p.reads)
+	bufs := p.encode(p.sending)
 	if p.sealer != nil {
 		p.sealed, _ = p.sealer.Seal(p.sealed[:0], bufs, math.MaxInt)
 		bufs = net.Buffers{p.sealed}

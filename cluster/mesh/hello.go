@@ -101,8 +101,10 @@ func (e *RefusedError) Error() string { return e.Why }
 
 // NewHello returns what this process says of itself.
 func NewHello(purpose string, by Self) wire.Hello {
+	reads := wire.ReadsAll
+	reads.Unsummed = true
 	return wire.Hello{Magic: wire.HelloMagic, Protocol: wire.ProtocolVersion, Feature: membership.MaxFeatureLevel,
-		Cluster: by.Cluster, Node: by.Node, Name: by.Name, Purpose: purpose, RealNs: link.RealtimeNs(), Reads: wire.ReadsAll}
+		Cluster: by.Cluster, Node: by.Node, Name: by.Name, Purpose: purpose, RealNs: link.RealtimeNs(), Reads: reads}
 }
 
 func writeHello(w io.Writer, v any) error {

@@ -52,12 +52,13 @@ const (
 
 // decoder cuts the bytes of a connection into messages: read into room, say how many bytes with got, and call next until it returns nil.
 type decoder struct {
-	buf      []byte
-	from, to int // buf[from:to] has arrived and is not decoded yet
-	head     [wire.FrameHeaderBytes]byte
-	in       *wire.Incoming // a message that has arrived in part; nil: none
-	have     int            // how many bytes of its body have arrived
-	long     bool           // the last message was long
+	buf           []byte
+	from, to      int // buf[from:to] has arrived and is not decoded yet
+	head          [wire.FrameHeaderBytes]byte
+	in            *wire.Incoming // a message that has arrived in part; nil: none
+	have          int            // how many bytes of its body have arrived
+	long          bool           // the last message was long
+	authenticated bool           // the bytes come from encrypted records
 }
 
 func newDecoder() *decoder { return &decoder{buf: make([]byte, readBufferBytes)} }
@@ -95,8 +96,10 @@ func (d *decoder) next() (*wire.PeerMessage, int, error) {
 	}
 	in, n := d.in, len(d.in.Body)+len(d.head) // it belongs to the message
 	d.in, d.have = nil, 0
-	if err := wire.CheckFrame(d.head[:], in.Body); err != nil {
-		return nil, 0, err
+	if !d.authenticated || !wire.MayBeUnsummed(in.Body) {
+		if err := wire.CheckFrame(d.head[:], in.Body); err != nil {
+			return nil, 0, err
+		}
 	}
 	m, err := in.Decode()
 	return m, n, err

@@ -108,9 +108,13 @@ type Reads struct {
 	Long   bool `json:"long"`   // those that are too long though they are packed
 
 	Raw bool `json:"raw"` // a transfer's data after the CBOR, not within it
+
+	// Unsummed are disk replies without a checksum. They are sent only on encrypted connections,
+	// whose authentication tags cover the same bytes.
+	Unsummed bool `json:"unsummed"`
 }
 
-// ReadsAll is what this version reads.
+// ReadsAll is what this version reads on any connection.
 var ReadsAll = Reads{CBOR: true, Sums: true, Packed: true, Long: true, Raw: true}
 
 // HelloMagic opens every Hello.
@@ -120,20 +124,25 @@ const HelloMagic = "clade-peer"
 func Seal(hdr []byte, payload [][]byte) error { return seal(hdr, payload, MessageBytesMax) }
 
 func seal(hdr []byte, payload [][]byte, longest int) error {
-	n := len(hdr) - FrameHeaderBytes
 	crc := crc32.Update(0, castagnoli, hdr[FrameHeaderBytes:])
-	summed := hdr[FrameHeaderBytes] == wireSummed
-	for _, p := range payload {
-		n += len(p)
-		if !summed {
+	if hdr[FrameHeaderBytes] != wireSummed {
+		for _, p := range payload {
 			crc = crc32.Update(crc, castagnoli, p)
 		}
+	}
+	binary.BigEndian.PutUint32(hdr[4:], crc)
+	return putLength(hdr, payload, longest)
+}
+
+func putLength(hdr []byte, payload [][]byte, longest int) error {
+	n := len(hdr) - FrameHeaderBytes
+	for _, p := range payload {
+		n += len(p)
 	}
 	if n > longest {
 		return fmt.Errorf("%w: %d bytes, at most %d", ErrTooLong, n, longest)
 	}
 	binary.BigEndian.PutUint32(hdr, uint32(n))
-	binary.BigEndian.PutUint32(hdr[4:], crc)
 	return nil
 }
 
@@ -156,6 +165,9 @@ func CheckFrame(h, body []byte) error {
 	}
 	return nil
 }
+
+// MayBeUnsummed reports whether a body needs no CheckFrame if it has arrived encrypted.
+func MayBeUnsummed(body []byte) bool { return len(body) > 0 && body[0] == wireReply }
 
 // EncodeMessage appends the frame of m to hdr without the raw blocks, which it appends to blocks, to be gathered behind it; both must be empty.
 // Nothing of m is copied but its small fields. to is what whoever it is for can read.
@@ -237,6 +249,9 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 	longest := MessageBytesMax
 	if to.Long && (kind == wirePacked || kind == wireReply) { // a disk's report on a long journal
 		longest = LongBytesMax
+	}
+	if to.Unsummed && kind == wireReply {
+		return w.b, w.payload, putLength(w.b, w.payload, longest)
 	}
 	return w.b, w.payload, seal(w.b, w.payload, longest)
 }
