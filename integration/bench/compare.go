@@ -48,6 +48,16 @@ func (b *bencher) compareRow(ctx context.Context, row string, overNVMe bool) (er
 		}
 	}
 	table := fmt.Sprintf("%s: %s relative to %s", row, filepath.Base(b.binary), filepath.Base(b.against))
+	b.measurePairs(ctx, table, row, baseline, current)
+	if b.stalls && spec.Nodes >= 3 { // fewer nodes have no quorum without the owner
+		b.compareStalls(ctx, baseline, current)
+		b.moveToFront(tableStall)
+	}
+	b.moveToFront(table)
+	return nil
+}
+
+func (b *bencher) measurePairs(ctx context.Context, table, row string, baseline, current *site) {
 	for _, l := range b.loads {
 		for round := 0; round < b.rounds && l.appliesTo(row); round++ {
 			results := map[*site]*measurement{}
@@ -63,10 +73,4 @@ func (b *bencher) compareRow(ctx context.Context, row string, overNVMe bool) (er
 			}
 		}
 	}
-	if b.stalls && spec.Nodes >= 3 { // fewer nodes have no quorum without the owner
-		b.compareStalls(ctx, baseline, current)
-		b.moveToFront(tableStall)
-	}
-	b.moveToFront(table)
-	return nil
 }

@@ -48,7 +48,8 @@ type benchmark struct {
 
 var benchmarks = map[string]*benchmark{
 	"targets": &targetsBenchmark, "scale": &scaleBenchmark, "sustained": &sustainedBenchmark,
-	"compare": &compareBenchmark, "nvme": &nvmeBenchmark, "attachments": &attachmentsBenchmark,
+	"compare": &compareBenchmark, "nvme": &nvmeBenchmark, "thin": &thinBenchmark,
+	"attachments": &attachmentsBenchmark,
 }
 
 // bencher is one run of a benchmark.

@@ -199,6 +199,12 @@ func (b *bencher) startLab(ctx context.Context, row string, spec lab.Spec) (*sit
 
 func (b *bencher) remove(s *site) { b.ok(s.down()) }
 
+// operate runs an admin command on the site's first node.
+func (s *site) operate(ctx context.Context, args ...string) error {
+	_, err := s.lab.Run(ctx, 0, append(args, "--dir", s.lab.DataDir(s.lab.Nodes[0].Name)))
+	return err
+}
+
 // emptyCaches restarts all nodes, and drops their disks from the page cache.
 func (s *site) emptyCaches(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)

@@ -78,7 +78,7 @@ func (b *bencher) measureSustained(ctx context.Context) {
 		}
 		v := &sustainedVolume{volumeKind: kind, at: at, address: fmt.Sprintf("e%d.%d", at.lab.Spec.Shelf, 2+i),
 			each: b.each / 5}
-		err := v.operate(ctx, "volume", "create", "--slot", fmt.Sprint(2+i), "--size", fmt.Sprintf("%dB", volumeBytes),
+		err := v.at.operate(ctx, "volume", "create", "--slot", fmt.Sprint(2+i), "--size", fmt.Sprintf("%dB", volumeBytes),
 			"--layout", at.lab.Spec.Layout, fmt.Sprint("--thin=", kind.thin))
 		if b.ok(err) && b.ok(b.age(ctx, v)) {
 			volumes = append(volumes, v)
@@ -87,14 +87,9 @@ func (b *bencher) measureSustained(ctx context.Context) {
 	b.sustain(ctx, volumes...)
 }
 
-func (v *sustainedVolume) operate(ctx context.Context, args ...string) error {
-	_, err := v.at.lab.Run(ctx, 0, append(args, "--dir", v.at.lab.DataDir(v.at.lab.Nodes[0].Name)))
-	return err
-}
-
 func (v *sustainedVolume) snapshot(ctx context.Context) error {
 	v.taken++
-	return v.operate(ctx, "snapshot", "create", v.address, fmt.Sprint("s", v.taken))
+	return v.at.operate(ctx, "snapshot", "create", v.address, fmt.Sprint("s", v.taken))
 }
 
 // age fills a volume and takes its snapshots.
