@@ -195,7 +195,7 @@ func (f *forming) worthwhile(writes int) bool {
 	if inFlight == 0 && writes > 0 {
 		return f.queue.writes[0].deferred || !f.groupCommit.shouldWait(f.now, writes)
 	}
-	return writes >= inFlight || f.stream.wait.on
+	return writes >= inFlight || f.stream.wait.hard
 }
 
 // writesInFlight returns the number of writes in flight.

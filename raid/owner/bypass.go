@@ -7,9 +7,10 @@ import (
 	"clade/raid/rule"
 )
 
-// Long reads bypass the cache once it is nearly full. Their blocks would only pass through it, at
-// the cost of a row, a fetch and a copy each. Instead the owner keeps the disks' replies as runs,
-// and answers point into them. Reading ahead makes runs too, which serves AoE's short frames.
+// Streams and transfers bypass the cache, and so do other long reads once it is nearly full. Their
+// blocks would only pass through it, at the cost of a row, a fetch and a copy each. Instead the
+// owner keeps the disks' replies as runs, and answers point into them. Reading ahead makes runs
+// too, which serves AoE's short frames.
 //
 // A run always equals the committed view: none begins while a write of its rows is unfinished, and
 // the admission of such a write ends it (A.4.6). Ending a run is always safe, because a read whose
@@ -171,16 +172,35 @@ func (t *runs) gather(e *Effects, spans []raid.Span) [][]byte {
 	return e.parts[at:len(e.parts):len(e.parts)]
 }
 
-// mayBypass reports whether new runs may begin. While the cache has free space, it keeps all data.
-func (l *reader) mayBypass(spans []raid.Span) bool {
-	c := l.cache
-	nearlyFull := c.blocks >= c.limit-c.limit/bypassCachePart
-	return l.runs.allowed && len(spans) >= l.runs.blocksMin && nearlyFull && !rule.Off("BYPASS")
+// isStream reports whether sequential I/O of this length is a stream: 16 MiB, or less if it would
+// displace much of the cache.
+func (c *cache) isStream(bytes uint64) bool {
+	return bytes > min(16<<20, uint64(c.limit)*raid.BlockBytes/longCachePart)
+}
+
+// mayBypass reports whether new runs may begin. once says that the data is unlikely to be read
+// again. The cache keeps all other data while it has free space.
+func (l *reader) mayBypass(spans []raid.Span, once bool) bool {
+	unwanted := l.cache.nearlyFull() || (once && !rule.Off("BYPASS_STREAM"))
+	return l.runs.allowed && len(spans) >= l.runs.blocksMin && unwanted && !rule.Off("BYPASS")
+}
+
+// fromRuns answers a read from runs, or lets it wait for them. If it does neither, the read has to
+// go through the cache.
+func (o *Owner) fromRuns(r *request) (answered, waiting bool) {
+	covered, arrived := o.reads.runs.cover(r.spans)
+	if arrived {
+		o.queue.finish(r, raid.DoneRead, o.reads.runs.gather(&o.fx, r.spans))
+		return true, false
+	}
+	long := r.long
+	r.long = false // a second attempt would meet the same fault
+	return false, covered || (long && o.reads.bypass(r.spans))
 }
 
 // bypass puts all blocks of a range into runs, or none, and reports which.
 func (l *reader) bypass(spans []raid.Span) bool {
-	if !l.mayBypass(spans) || l.cache.inRuns+len(spans) > l.cache.limit/bypassCachePart {
+	if !l.runs.allowed || l.cache.inRuns+len(spans) > l.cache.limit/bypassCachePart {
 		return false
 	}
 	popular := 0

@@ -62,6 +62,7 @@ type cache struct {
 
 	streamed    []raid.RowKey // rows that were read ahead for long sequences, oldest first
 	streamedMin int           // the newest ones are still needed
+	written     []raid.RowKey // see Owner.writeAround
 }
 
 // rowsTogether is how many rows are allocated at once, so that the garbage collector has fewer pieces of memory to look at.
@@ -162,6 +163,8 @@ func (c *cache) correct(rebuilt *raid.ReqFill, role int) {
 
 func (c *cache) full() bool { return c.blocks+c.inRuns > c.limit || len(c.rows) > c.limit }
 
+func (c *cache) nearlyFull() bool { return c.blocks >= c.limit-c.limit/bypassCachePart }
+
 // evictStreamed makes space at the expense of long sequential reads, so that a backup does not
 // displace the data that hosts use often. It evicts the oldest rows that such reads have consumed.
 // While the cache has free space, these rows stay.
@@ -181,6 +184,7 @@ const sparedMax = 8
 // shrink evicts unpinned rows until the cache is within its bound. It starts at the end of the list, and spares rows that were used since they were
 // put there (CLOCK, or second chance; Corbato 1968).
 func (c *cache) shrink(commit raid.Seq) {
+	c.evictWritten(commit)
 	c.evictStreamed(commit)
 	spared := 0
 	for r := c.head.prev; r != &c.head && c.full(); {

@@ -68,6 +68,8 @@ func TestMutationsOfHardDisks(t *testing.T) {
 		"HARD_DISK":   "TestAHardDiskGetsMoreTime",
 		"CREDIT_HANG": "TestAHardDiskHangsWhileItOwesCredit",
 
+		"BYPASS_STREAM":  "TestStreamsAndTransfersAreCachedOnlyIfTheyAreRepeated",
+		"WRITE_AROUND":   "TestAStreamOfWritesEvictsNoOtherData",
 		"WHOLE_STRIPES":  "TestAStreamReachesHardDisksInWholeStripes",
 		"STRIPE_TIMEOUT": "TestAHostThatDoesNotCompleteItsStripeWaitsOnlyOnce",
 	})

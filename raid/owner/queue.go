@@ -197,12 +197,13 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
 	if r := o.queue.admitUnpinned(o.now, io, o.AdmittingReads()); r != nil {
 		o.queue.reads = append(o.queue.reads, r)
-		r.long = o.reads.mayBypass(r.spans)
+		var sequential uint64
+		if len(io.Pieces) == 0 {
+			sequential = o.reads.ahead.follow(io.Offset, io.Bytes, r.order)
+		}
+		r.long = o.reads.mayBypass(r.spans, io.Background || o.cache.isStream(sequential))
 		if !r.long && len(o.reads.runs.byRegion) == 0 {
 			o.queue.pin(r)
-		}
-		if len(io.Pieces) == 0 {
-			o.reads.ahead.follow(io.Offset, io.Bytes, r.order)
 		}
 	}
 }

@@ -233,15 +233,8 @@ func (o *Owner) startReads() {
 	}
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
 		if len(r.rows) == 0 {
-			covered, arrived := o.reads.runs.cover(r.spans)
-			if arrived {
-				o.queue.finish(r, raid.DoneRead, o.reads.runs.gather(&o.fx, r.spans))
-				return true
-			}
-			long := r.long
-			r.long = false // a second attempt would meet the same fault
-			if covered || (long && o.reads.bypass(r.spans)) {
-				return false
+			if answered, waiting := o.fromRuns(r); answered || waiting {
+				return answered
 			}
 			o.queue.pin(r)
 		}

@@ -31,8 +31,9 @@ type sequences struct {
 	spans []raid.Span // of what is being looked at
 }
 
-// follow notes a read of n bytes at off, the one with that admission number.
-func (q *sequences) follow(off uint64, n int, order uint64) {
+// follow notes a read of n bytes at off, the one with that admission number. It returns the length
+// of the read's sequence.
+func (q *sequences) follow(off uint64, n int, order uint64) uint64 {
 	oldest := &q.list[0]
 	for i := range q.list {
 		s := &q.list[i]
@@ -43,13 +44,14 @@ func (q *sequences) follow(off uint64, n int, order uint64) {
 			if len(q.due) == 0 || q.due[len(q.due)-1] != s {
 				q.due = append(q.due, s)
 			}
-			return
+			return s.length
 		}
 		if s.usedAt < oldest.usedAt {
 			oldest = s
 		}
 	}
 	*oldest = sequence{next: off + uint64(n), length: uint64(n), usedAt: order}
+	return oldest.length
 }
 
 // longerThan counts the sequences that have read more than the given number of bytes.
@@ -82,7 +84,7 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 		if from, to, due := s.wants(window, size); due {
 			l.cache.streamedMin = q.longerThan(long) * int(2*window/raid.BlockBytes)
 			s.ahead = 0
-			if from < to && l.fetchRange(from, int(to-from), s.length > long) {
+			if from < to && l.fetchRange(from, int(to-from), s.length > long, l.cache.isStream(s.length)) {
 				s.ahead = to
 				used += int(to - from)
 			}
@@ -102,9 +104,9 @@ func (l *reader) lacking(off uint64) bool {
 
 // fetchRange starts to fetch the blocks of a range that the cache lacks, and reports whether there
 // are any.
-func (l *reader) fetchRange(off uint64, n int, long bool) (any bool) {
+func (l *reader) fetchRange(off uint64, n int, long, stream bool) (any bool) {
 	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off, n)
-	if l.bypass(l.ahead.spans) {
+	if l.mayBypass(l.ahead.spans, stream) && l.bypass(l.ahead.spans) {
 		return true
 	}
 	for _, s := range l.ahead.spans {

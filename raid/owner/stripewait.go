@@ -8,13 +8,17 @@ import (
 	"clade/raid/rule"
 )
 
+// A stream arrives in frames, but is written in whole stripes. Its incomplete last stripe waits for
+// the rest, so that no old block is read, and no parity is written twice.
+//
 // A hard disk loses a rotation for each journal group, so it collects a host's whole window of
-// writes first. The owner must therefore pass on each stripe of a stream as soon as it is complete.
-// The incomplete last stripe waits for its rest, because reading its old blocks would cost a seek.
+// writes first. It therefore gets each stripe as soon as that is complete. SSDs get larger batches.
 
 const (
 	// stripeWaitNs is how long a host has to continue after all its other writes were answered.
-	stripeWaitNs = 5 * ms
+	stripeWaitNs = ms
+	// hardStripeWaitNs is longer, because reading the old blocks would cost a seek.
+	hardStripeWaitNs = 5 * ms
 	// stripeSkipBytes is how much is written without such a wait if the host did not continue.
 	// It probably waits for each write, as the log of a database does.
 	stripeSkipBytes = 16 << 20
@@ -22,9 +26,17 @@ const (
 
 // stripeWait is the state of the wait for a stream's last stripe.
 type stripeWait struct {
-	on        bool  // a stream is being written to hard disks
+	hard      bool  // a stream is being written to hard disks
+	pipelined bool  // its host has had more than the last stripe in flight, as a log does not
 	untilNs   int64 // 0: no write waits, or an answer that may bring the rest is still to come
 	skipBytes int
+}
+
+func (w *stripeWait) durationNs() int64 {
+	if w.hard {
+		return hardStripeWaitNs
+	}
+	return stripeWaitNs
 }
 
 // admitted notes a new write.
@@ -48,9 +60,10 @@ func (w *stripeWait) suspend() { *w = stripeWait{skipBytes: stripeSkipBytes} }
 // wholeStripes returns the queue's first writes (cand) without those that wait for their stripe.
 func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 	s, geo := &f.stream, f.shards.geo
-	s.wait.on = s.next-s.from >= enoughBytes && s.wait.skipBytes == 0 && !rule.Off("WHOLE_STRIPES") &&
-		slices.ContainsFunc(disks, func(x *disk) bool { return x.drive.hard })
-	if !s.wait.on || geo.Layout.K == 1 || geo.Layout.M == 0 {
+	streaming := s.next-s.from >= enoughBytes && s.wait.skipBytes == 0 && !rule.Off("WHOLE_STRIPES")
+	s.wait.hard = streaming && slices.ContainsFunc(disks, func(x *disk) bool { return x.drive.hard })
+	if !streaming || geo.Layout.K == 1 || geo.Layout.M == 0 {
+		s.wait.pipelined = false
 		return cand
 	}
 	n := beforeLastStripe(geo, cand)
@@ -60,8 +73,12 @@ func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 	if n == len(cand) || cand[len(cand)-1].end() != s.next {
 		return cand
 	}
+	s.wait.pipelined = s.wait.pipelined || n > 0 || len(f.queue.batches) > 0
+	if !s.wait.pipelined && !s.wait.hard {
+		return cand
+	}
 	if len(f.queue.batches) == 0 && s.wait.untilNs == 0 {
-		s.wait.untilNs = f.now + stripeWaitNs
+		s.wait.untilNs = f.now + s.wait.durationNs()
 	}
 	return cand[:n]
 }

@@ -6,19 +6,21 @@ import (
 	. "clade/raid"
 )
 
-// hardStream writes one block after the other to hard disks, in stripes of 8 blocks.
-type hardStream struct {
+// blockStream writes one block after the other, in stripes of 8 blocks.
+type blockStream struct {
 	writers
 
 	next  int
 	reads int // of old blocks
 }
 
-// newHardStream returns a stream that has 8 stripes in flight.
-func newHardStream(t *testing.T) *hardStream {
-	s := &hardStream{}
+// newBlockStream returns a stream that has 8 stripes in flight.
+func newBlockStream(t *testing.T, hardDisks bool) *blockStream {
+	s := &blockStream{}
 	s.tracedOwner = newTrace(t, Layout{K: 2, M: 1, UnitBytes: 4 * BlockBytes}).serve()
-	s.asHardDisks(silent())
+	if hardDisks {
+		s.asHardDisks(silent())
+	}
 	s.write(200, 1)
 	s.held = func(r DiskRequest) bool {
 		if is[*ReqRead](r) {
@@ -32,7 +34,7 @@ func newHardStream(t *testing.T) *hardStream {
 }
 
 // send writes more blocks, and returns the token of the last one.
-func (s *hardStream) send(blocks int) (token uint64) {
+func (s *blockStream) send(blocks int) (token uint64) {
 	for range blocks {
 		token = s.begin(s.next, byte(s.next))
 		s.next++
@@ -42,7 +44,7 @@ func (s *hardStream) send(blocks int) (token uint64) {
 }
 
 func TestAStreamReachesHardDisksInWholeStripes(t *testing.T) {
-	s := newHardStream(t)
+	s := newBlockStream(t, true)
 	before := s.underWay()
 	last := s.send(8 + 3)
 	if batches := s.underWay() - before; batches != 1 {
@@ -60,14 +62,38 @@ func TestAStreamReachesHardDisksInWholeStripes(t *testing.T) {
 	}
 }
 
+func TestALogOnSSDsNeverWaitsForItsStripe(t *testing.T) {
+	w := newTrace(t, Layout{K: 2, M: 1, UnitBytes: 4 * BlockBytes}).serve()
+	for block := range 100 {
+		w.write(block, 1) // fails unless it is answered before the clock advances
+	}
+}
+
+func TestAStreamToSSDsReadsNoOldBlocks(t *testing.T) {
+	s := newBlockStream(t, false)
+	var last uint64
+	for range 8 {
+		last = s.send(3)
+		s.answered(ms / 2)
+	}
+	s.answered(ms / 2)
+	if !s.acked(last) || s.reads > 0 {
+		t.Fatalf("the stream is acknowledged: %v, after %d reads", s.acked(last), s.reads)
+	}
+}
+
 func TestAHostThatDoesNotCompleteItsStripeWaitsOnlyOnce(t *testing.T) {
-	s := newHardStream(t)
+	newBlockStream(t, true).waitsOnce(t, 5*ms)
+	newBlockStream(t, false).waitsOnce(t, ms)
+}
+
+func (s *blockStream) waitsOnce(t *testing.T, wantNs int64) {
 	last := s.send(3)
 	s.answered(40 * ms)
-	if wait := s.o.NextTickNs() - s.tr.now; wait != 5*ms || s.acked(last) {
+	if wait := s.o.NextTickNs() - s.tr.now; wait != wantNs || s.acked(last) {
 		t.Fatalf("the stripe waits for %d ms; acknowledged: %v", wait/ms, s.acked(last))
 	}
-	s.answered(5 * ms)
+	s.answered(wantNs)
 	if !s.acked(last) {
 		t.Fatal("the stripe still waits")
 	}
