@@ -18,6 +18,9 @@ type IO struct {
 	// Background says that no host waits for the request: it belongs to a flatten, a transfer or
 	// the block map. Rebuilds are not throttled for it.
 	Background bool
+
+	// Allocated says that the block map has chosen the location: see Geometry.StreamOffset.
+	Allocated bool
 }
 
 // Piece is one contiguous part of a scattered IO. The pieces of a write commit atomically, and do

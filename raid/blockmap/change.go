@@ -53,7 +53,7 @@ func (c *change) request(fx *Effects) (io raid.IO) {
 	for _, p := range c.pieces {
 		io.Bytes += p.Bytes
 	}
-	if len(c.pieces) == 1 { // the owner can follow a stream of these
+	if len(c.pieces) == 1 {
 		io.Offset = c.pieces[0].Offset
 		return io
 	}
@@ -117,6 +117,7 @@ func (m *Map) handChange(o *op) {
 func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 	o.round = m.round // the map may have discarded its state while o waited
 	io.Token, io.Req, io.Era, io.Mapped = o.id, o.sent.req, o.round, true
+	io.Allocated = io.Offset >= m.cfg.Home*raid.BlockBytes
 	io.Background = o.sent.background || o.then != nil
 	if o.then != nil {
 		io.Req.Path = raid.NoPath

@@ -81,6 +81,7 @@ type opTable struct {
 	unused []*op
 	number uint64 // of the last one
 	hosts  int    // number of host requests
+	readTo uint64 // the end of the last read, in bytes of the volume
 }
 
 // Effects are what the caller has to do, in this order. They are valid until the next Take.

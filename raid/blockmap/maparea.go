@@ -1,6 +1,9 @@
 package blockmap
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // A disk writes a sequential overwrite only once if it covers a whole region (store/longwrites.go).
 // One block of the map among the data would prevent that. So the map blocks that sequential writes
@@ -15,6 +18,7 @@ type mapArea struct {
 	next, end uint64
 	found     int    // blocks of freeSpace.found that are from this area and not allocated yet
 	streamAt  uint64 // the logical block after the last write that needed space
+	streamed  uint64 // blocks that were allocated without a gap since the last alignment
 }
 
 // streamGap is how far a write may be from the previous one and still count as sequential. Frames
@@ -26,6 +30,7 @@ func (a *mapArea) find(m *Map, o *op, data, maps int) (ok, full bool) {
 	r := &m.space
 	sequential := max(o.first, a.streamAt)-min(o.first, a.streamAt) <= streamGap
 	if data > 0 {
+		a.align(m, o, data)
 		a.streamAt = o.last + 1
 	}
 	if maps == 0 || !sequential { // a random write shares a parity block with its map block
@@ -46,6 +51,26 @@ func (a *mapArea) find(m *Map, o *op, data, maps int) (ok, full bool) {
 		a.open(m)
 	}
 	return true, false
+}
+
+// alignAfter is the length, in blocks, of a stream for which alignment is worth a gap.
+const alignAfter = 1024
+
+// align skips free blocks until a stream's stripes begin where the volume's do. Otherwise each
+// request of an overwrite would share a row with the next, whose parity would be written twice.
+func (a *mapArea) align(m *Map, o *op, blocks int) {
+	first := o.last + 1 - uint64(blocks)
+	if first != a.streamAt {
+		a.streamed = 0
+	}
+	a.streamed += uint64(blocks)
+	if a.streamed < alignAfter || m.cfg.K == 1 || rule.Off("ALIGN_STREAM") {
+		return
+	}
+	a.streamed = 0
+	stripe := uint64(m.cfg.K * m.cfg.UnitBlocks)
+	position := m.head.next & (1<<32 - 1)
+	m.head.next += (first + stripe - position%stripe) % stripe
 }
 
 // open gives the map the rest of the region in which the search for free blocks stands.

@@ -327,6 +327,7 @@ func (m *Map) read(o *op) bool {
 		return true
 	}
 	m.hand(Read, o, m.askSaid())
+	m.readAhead(root, o)
 	return true
 }
 

@@ -47,17 +47,17 @@ type runs struct {
 	byRegion  map[raid.RegionKey][]*run
 	byAge     []*run // it may include ended ones
 	unsent    []*run
-	last      *run // that was found
+	last      [raid.ShardsMax]*run // that was found, by role
 	recent    recentBlocks
 }
 
 func (t *runs) find(key raid.RowKey, role int) *run {
-	if t.last != nil && t.last.holds(key, role) {
-		return t.last
+	if r := t.last[role]; r != nil && r.holds(key, role) {
+		return r
 	}
 	for _, r := range t.byRegion[key.Region()] {
 		if r.holds(key, role) {
-			t.last = r
+			t.last[role] = r
 			return r
 		}
 	}
@@ -94,7 +94,7 @@ func (t *runs) end(r *run) {
 		delete(t.byRegion, region)
 	}
 	t.cache.inRuns -= int(r.count)
-	t.last = nil
+	t.last[r.role] = nil
 	if r.done != nil {
 		t.cache.memory.DoneLater(r.done)
 	}

@@ -70,6 +70,7 @@ func TestMutationsOfHardDisks(t *testing.T) {
 
 		"BYPASS_STREAM":  "TestStreamsAndTransfersAreCachedOnlyIfTheyAreRepeated",
 		"WRITE_AROUND":   "TestAStreamOfWritesEvictsNoOtherData",
+		"ROW_ORDER":      "TestAStreamOfAThinVolumeIsReadAhead",
 		"WHOLE_STRIPES":  "TestAStreamReachesHardDisksInWholeStripes",
 		"STRIPE_TIMEOUT": "TestAHostThatDoesNotCompleteItsStripeWaitsOnlyOnce",
 	})

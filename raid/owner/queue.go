@@ -27,10 +27,10 @@ type request struct {
 	settled  bool     // read: all earlier writes of its rows have a seq, so waitSeq is known
 	waitSeq  raid.Seq // read: may run when commit has reached it
 	heldPass uint64
-	offset   uint64
-	deferred bool // write: a batch went without it once, to wait for the rest of its stripe (stream)
-	base     bool // write: if it is dropped, so are all others of its era
-	mapped   bool // write: its header does not give its location
+	offset   uint64 // write: see raid.Geometry.StreamOffset
+	deferred bool   // write: a batch went without it once, to wait for the rest of its stripe (stream)
+	base     bool   // write: if it is dropped, so are all others of its era
+	mapped   bool   // write: its header does not give its location
 	era      uint32
 	host     bool // it is not a background request
 
@@ -128,8 +128,9 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 		if m := o.shards.rewriter; m != nil {
 			m.admit(r)
 		}
-		if len(io.Pieces) == 0 {
-			o.forming.stream.follow(io.Offset, io.Bytes)
+		if offset, ok := o.geo.StreamOffset(io); ok {
+			r.offset = offset
+			o.forming.stream.follow(offset, io.Bytes)
 		}
 	}
 }
@@ -198,8 +199,8 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 	if r := o.queue.admitUnpinned(o.now, io, o.AdmittingReads()); r != nil {
 		o.queue.reads = append(o.queue.reads, r)
 		var sequential uint64
-		if len(io.Pieces) == 0 {
-			sequential = o.reads.ahead.follow(io.Offset, io.Bytes, r.order)
+		if offset, ok := o.geo.StreamOffset(io); ok {
+			sequential = o.reads.ahead.follow(offset, io.Bytes, r.order)
 		}
 		r.long = o.reads.mayBypass(r.spans, io.Background || o.cache.isStream(sequential))
 		if !r.long && len(o.reads.runs.byRegion) == 0 {

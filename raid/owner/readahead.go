@@ -10,6 +10,7 @@ import "clade/raid"
 const (
 	sequencesMax   = 16      // sequences of one volume that are tracked at a time
 	aheadBytesMax  = 2 << 20 // the most that is read ahead
+	gapBytesMax    = 4 << 20 // a stream may skip this much, such as a block map's own blocks
 	aheadCachePart = 32      // each sequence gets this part of the cache, so all together at most half
 	longCachePart  = 4       // a sequence is long once it has read this part of the cache
 )
@@ -20,6 +21,8 @@ type sequence struct {
 	length uint64 // bytes read so far
 	ahead  uint64 // end of what was read ahead; 0: the cache had everything
 	usedAt uint64 // admission number of its last read
+
+	beforeGap uint64 // length of a sequence that it probably continues
 }
 
 // sequences holds the most recent sequences.
@@ -35,22 +38,26 @@ type sequences struct {
 // of the read's sequence.
 func (q *sequences) follow(off uint64, n int, order uint64) uint64 {
 	oldest := &q.list[0]
+	var beforeGap uint64
 	for i := range q.list {
 		s := &q.list[i]
 		if s.length > 0 && s.next == off {
 			s.next += uint64(n)
-			s.length += uint64(n)
+			s.length = max(s.length, s.beforeGap) + uint64(n)
 			s.usedAt = order
 			if len(q.due) == 0 || q.due[len(q.due)-1] != s {
 				q.due = append(q.due, s)
 			}
 			return s.length
 		}
+		if s.length > gapBytesMax && off-s.next <= gapBytesMax {
+			beforeGap = max(beforeGap, s.length)
+		}
 		if s.usedAt < oldest.usedAt {
 			oldest = s
 		}
 	}
-	*oldest = sequence{next: off + uint64(n), length: uint64(n), usedAt: order}
+	*oldest = sequence{next: off + uint64(n), length: uint64(n), beforeGap: beforeGap, usedAt: order}
 	return oldest.length
 }
 

@@ -60,3 +60,25 @@ func TestAStreamOfWritesEvictsNoOtherData(t *testing.T) {
 		t.Errorf("%d blocks were evicted", blocks)
 	}
 }
+
+// A block map stores each pair of a stream's blocks in one row, and leaves gaps for its own blocks.
+func TestAStreamOfAThinVolumeIsReadAhead(t *testing.T) {
+	const stripes, stripeBytes = 256, 2 * commandBytes
+	e := newEchoed(streamLayout, 1<<30)
+	requests := 0
+	e.onRead = func(*raid.ReqRead) { requests++ }
+	for stripe := range uint64(stripes) {
+		start := (stripe + stripe/64) * stripeBytes
+		for offset := start; offset < start+commandBytes; offset += raid.BlockBytes {
+			row := []raid.Piece{
+				{Offset: offset, Bytes: raid.BlockBytes},
+				{Offset: offset + commandBytes, Bytes: raid.BlockBytes},
+			}
+			e.o.Read(e.now, &raid.IO{Bytes: 2 * raid.BlockBytes, Pieces: row})
+			e.awaitOne()
+		}
+	}
+	if requests > stripes {
+		t.Errorf("%d stripes take %d disk reads", stripes, requests)
+	}
+}
