@@ -12,7 +12,8 @@ import (
 // writeAround lists the rows of a committed batch that the current stream has left behind.
 func (o *Owner) writeAround(b *batch) {
 	s := &o.forming.stream
-	if !o.cache.isStream(s.next-s.from) || !o.cache.nearlyFull() || rule.Off("WRITE_AROUND") {
+	streamed := b.bytes >= o.cfg.LongBytes && o.cache.isStream(s.next-s.from)
+	if !streamed || !o.cache.nearlyFull() || rule.Off("WRITE_AROUND") {
 		return
 	}
 	for _, br := range b.rows {
