@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"github.com/fxamacker/cbor/v2"
+
 	"clade/membership"
 	"clade/raid"
 )
@@ -15,12 +17,19 @@ type ReportSync struct {
 	// Follows lists the nodes whose set the sender has, and from which it accepts changes.
 	Follows []membership.NodeTerm `json:",omitempty"`
 	// Controllers belongs to the whole set, so it is sent only if Changes is nil.
-	Controllers Controllers `json:",omitempty"`
+	Controllers Controllers `json:",omitzero"`
 }
 
 // Controllers lists, for each volume, the hosts that have a live NVMe controller on one node. The
 // lists are sorted, and never modified.
 type Controllers map[raid.VolumeID][]string
+
+// MarshalCBOR sorts the volumes, so that a simulation sends the same bytes in each run.
+func (c Controllers) MarshalCBOR() ([]byte, error) {
+	return sortedKeys.Marshal(map[raid.VolumeID][]string(c))
+}
+
+var sortedKeys, _ = cbor.CanonicalEncOptions().EncMode() // the library's own options are valid
 
 // ReportChanges turns the set of reports with the number From into that with ReportSync.Seq.
 type ReportChanges struct {
@@ -28,5 +37,5 @@ type ReportChanges struct {
 	Changed []VolumeReport  `json:",omitempty"`
 	Gone    []raid.VolumeID `json:",omitempty"`
 
-	Controllers Controllers `json:",omitempty"` // the new lists, which may be empty
+	Controllers Controllers `json:",omitzero"` // the new lists, which may be empty
 }
