@@ -12,7 +12,10 @@ func (g *Geometry) StreamOffset(io *IO) (offset uint64, ok bool) {
 	case rule.Off("ROW_ORDER") || (len(io.Pieces) == 0 && !io.Allocated):
 		return io.Offset, len(io.Pieces) == 0
 	case len(io.Pieces) == 0:
-		return g.rowOrderRange(io.Offset, io.Offset+uint64(io.Bytes), io.Bytes)
+		if offset, ok = g.rowOrderRange(io.Offset, io.Offset+uint64(io.Bytes), io.Bytes); ok {
+			return offset, true
+		}
+		return io.Offset, true // it was allocated while the volume was a mirror
 	}
 	last := io.Pieces[len(io.Pieces)-1]
 	return g.rowOrderRange(io.Pieces[0].Offset, last.Offset+uint64(last.Bytes), io.Bytes)

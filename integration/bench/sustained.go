@@ -78,8 +78,8 @@ func (b *bencher) measureSustained(ctx context.Context) {
 		}
 		v := &sustainedVolume{volumeKind: kind, at: at, address: fmt.Sprintf("e%d.%d", at.lab.Spec.Shelf, 2+i),
 			each: b.each / 5}
-		err := v.at.operate(ctx, "volume", "create", "--slot", fmt.Sprint(2+i), "--size", fmt.Sprintf("%dB", volumeBytes),
-			"--layout", at.lab.Spec.Layout, fmt.Sprint("--thin=", kind.thin))
+		err := v.at.operate(ctx, "volume", "create", "--slot", fmt.Sprint(2+i),
+			"--size", fmt.Sprintf("%dB", volumeBytes), "--layout", at.lab.Spec.Layout, fmt.Sprint("--thin=", kind.thin))
 		if b.ok(err) && b.ok(b.age(ctx, v)) {
 			volumes = append(volumes, v)
 		}

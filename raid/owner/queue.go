@@ -199,8 +199,10 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 	if r := o.queue.admitUnpinned(o.now, io, o.AdmittingReads()); r != nil {
 		o.queue.reads = append(o.queue.reads, r)
 		var sequential uint64
-		if offset, ok := o.geo.StreamOffset(io); ok {
-			sequential = o.reads.ahead.follow(offset, io.Bytes, r.order)
+		if offset, ok := o.geo.StreamOffset(io); ok && io.Bytes > 0 {
+			s := o.reads.ahead.follow(offset, io.Bytes, r.order)
+			s.last = r.spans[len(r.spans)-1]
+			sequential = s.length
 		}
 		r.long = o.reads.mayBypass(r.spans, io.Background || o.cache.isStream(sequential))
 		if !r.long && len(o.reads.runs.byRegion) == 0 {

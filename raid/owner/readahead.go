@@ -22,7 +22,8 @@ type sequence struct {
 	ahead  uint64 // end of what was read ahead; 0: the cache had everything
 	usedAt uint64 // admission number of its last read
 
-	beforeGap uint64 // length of a sequence that it probably continues
+	last      raid.Span // of its last read
+	beforeGap uint64    // length of a sequence that it probably continues
 }
 
 // sequences holds the most recent sequences.
@@ -34,9 +35,9 @@ type sequences struct {
 	spans []raid.Span // of what is being looked at
 }
 
-// follow notes a read of n bytes at off, the one with that admission number. It returns the length
-// of the read's sequence.
-func (q *sequences) follow(off uint64, n int, order uint64) uint64 {
+// follow notes a read of n bytes at off, the one with that admission number, and returns its
+// sequence.
+func (q *sequences) follow(off uint64, n int, order uint64) *sequence {
 	oldest := &q.list[0]
 	var beforeGap uint64
 	for i := range q.list {
@@ -48,7 +49,7 @@ func (q *sequences) follow(off uint64, n int, order uint64) uint64 {
 			if len(q.due) == 0 || q.due[len(q.due)-1] != s {
 				q.due = append(q.due, s)
 			}
-			return s.length
+			return s
 		}
 		if s.length > gapBytesMax && off-s.next <= gapBytesMax {
 			beforeGap = max(beforeGap, s.length)
@@ -58,7 +59,7 @@ func (q *sequences) follow(off uint64, n int, order uint64) uint64 {
 		}
 	}
 	*oldest = sequence{next: off + uint64(n), length: uint64(n), beforeGap: beforeGap, usedAt: order}
-	return oldest.length
+	return oldest
 }
 
 // longerThan counts the sequences that have read more than the given number of bytes.
@@ -83,7 +84,7 @@ func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
 func (l *reader) readAhead(size uint64, budget int) (used int) {
 	q := &l.ahead
 	for _, s := range q.due {
-		if s.length < q.after || (s.ahead == 0 && !l.lacking(s.next)) || len(l.stuck) > 0 || used >= budget {
+		if s.length < q.after || (s.ahead == 0 && !l.lacking(s.last)) || len(l.stuck) > 0 || used >= budget {
 			continue
 		}
 		cacheBytes := uint64(l.cache.limit) * raid.BlockBytes
@@ -101,10 +102,8 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 	return used
 }
 
-// lacking reports whether the data before off are still being fetched.
-func (l *reader) lacking(off uint64) bool {
-	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off-raid.SectorBytes, raid.SectorBytes)
-	s := l.ahead.spans[0]
+// lacking reports whether a block is still being fetched.
+func (l *reader) lacking(s raid.Span) bool {
 	x := l.cache.rows[s.Key]
 	return (x != nil && x.fetch != nil) || l.runs.find(s.Key, s.Role) != nil
 }

@@ -82,3 +82,17 @@ func TestAStreamOfAThinVolumeIsReadAhead(t *testing.T) {
 		t.Errorf("%d stripes take %d disk reads", stripes, requests)
 	}
 }
+
+func TestAThinVolumeThatWasAMirrorIsReadAhead(t *testing.T) {
+	const reads, length = 4096, 2 * raid.BlockBytes
+	e := newEchoed(streamLayout, 1<<30)
+	requests := 0
+	e.onRead = func(*raid.ReqRead) { requests++ }
+	for i := range uint64(reads) {
+		e.o.Read(e.now, &raid.IO{Offset: i * length, Bytes: length, Allocated: true})
+		e.awaitOne()
+	}
+	if requests > reads/16 {
+		t.Errorf("%d reads take %d disk reads", reads, requests)
+	}
+}

@@ -16,7 +16,7 @@ import (
 
 const (
 	// stripeWaitNs is how long a host has to continue after all its other writes were answered.
-	stripeWaitNs = ms
+	stripeWaitNs = 2 * ms
 	// hardStripeWaitNs is longer, because reading the old blocks would cost a seek.
 	hardStripeWaitNs = 5 * ms
 	// stripeSkipBytes is how much is written without such a wait if the host did not continue.
@@ -41,7 +41,9 @@ func (w *stripeWait) durationNs() int64 {
 
 // admitted notes a new write.
 func (w *stripeWait) admitted(bytes int) {
-	w.untilNs = 0
+	if w.hard { // on SSDs, a slow writer would wait longer than the old blocks take
+		w.untilNs = 0
+	}
 	w.skipBytes = max(w.skipBytes-bytes, 0)
 }
 

@@ -62,6 +62,18 @@ func TestAStreamReachesHardDisksInWholeStripes(t *testing.T) {
 	}
 }
 
+func TestASlowWriterDoesNotProlongTheWaitOnSSDs(t *testing.T) {
+	s := newBlockStream(t, false)
+	first := s.send(1)
+	for range 4 {
+		s.answered(ms)
+		s.send(1)
+	}
+	if !s.acked(first) {
+		t.Fatal("the first write of the stripe still waits")
+	}
+}
+
 func TestALogOnSSDsNeverWaitsForItsStripe(t *testing.T) {
 	w := newTrace(t, Layout{K: 2, M: 1, UnitBytes: 4 * BlockBytes}).serve()
 	for block := range 100 {
@@ -84,7 +96,7 @@ func TestAStreamToSSDsReadsNoOldBlocks(t *testing.T) {
 
 func TestAHostThatDoesNotCompleteItsStripeWaitsOnlyOnce(t *testing.T) {
 	newBlockStream(t, true).waitsOnce(t, 5*ms)
-	newBlockStream(t, false).waitsOnce(t, ms)
+	newBlockStream(t, false).waitsOnce(t, 2*ms)
 }
 
 func (s *blockStream) waitsOnce(t *testing.T, wantNs int64) {
