@@ -74,6 +74,9 @@ func (l logins) keyOf(nqn string) (nvme.Key, error) {
 	if err != nil {
 		return nvme.Key{}, cli.Fail(cli.Failed, advice, "--nvme-secret-file: %w", err)
 	}
+	if text, notes := datadir.Text(secret); notes == nil { // a binary secret is used as it is
+		secret = text
+	}
 	secret = bytes.TrimSpace(secret)
 	if len(secret) < secretBytesMin {
 		return nvme.Key{}, cli.Fail(cli.Failed, advice, "--nvme-secret-file: %s has fewer than %d bytes",

@@ -34,3 +34,21 @@ func TestAHostKeepsItsOwnNQN(t *testing.T) {
 		t.Error("a damaged identity is replaced silently")
 	}
 }
+
+func TestTheEncodingOfTheSecretDoesNotChangeKeys(t *testing.T) {
+	l := logins{secretFile: filepath.Join(t.TempDir(), "secret")}
+	keyFrom := func(prefix, character string) string {
+		os.WriteFile(l.secretFile, []byte(prefix+strings.Repeat(character, secretBytesMin)), 0o600)
+		key, err := l.keyOf("nqn")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return key.Reveal()
+	}
+	if plain := keyFrom("", "s"); plain != keyFrom("\ufeff", "s") || plain != keyFrom("\xff\xfe", "s\x00") {
+		t.Error("a byte order mark or UTF-16 changes the key")
+	}
+	if keyFrom("", "\x80") == keyFrom("", "\x81") {
+		t.Error("different binary secrets give the same key")
+	}
+}
