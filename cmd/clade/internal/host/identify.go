@@ -54,6 +54,9 @@ func choose(ctx context.Context, finder *ctl.VolumeFinder, arg string, list func
 // identify finds the volume to connect, and checks that it answers.
 func (o *connectOptions) identify(ctx context.Context, arg string) (*blockdev.Device, error) {
 	interfaces, _, err := blockdev.FindInterfaces(ctx, o.Interfaces)
+	if noSAN, ok := errors.AsType[*cli.Error](err); ok && noSAN.Code == cli.Usage {
+		noSAN.Next += "\nFor NVMe/TCP, add: --transport nvme"
+	}
 	if err != nil {
 		return nil, err
 	}
