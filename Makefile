@@ -142,6 +142,7 @@ initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in
 	  [ -z "$$need" ] || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends $$need; }
 	CI=true $(GO) test ./integration/initiators -count=1 -v
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 80m -guest.long
+	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 60m -guest.debian -run Persistent
 
 openapi-client: ## generate a TypeScript client from the OpenAPI description, and use a cluster with it (npm)
 	$(GO) run ./integration/openapi

@@ -1,10 +1,8 @@
 package guest
 
 import (
+	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,29 +20,23 @@ unfence clade
 func TestGFS2OverNVMe(t *testing.T) {
 	needLong(t)
 	s := newSite(t, lab.Spec{Nodes: 3, SizeBytes: 128 << 20, NVMe: true, NoSAN: true})
-	clade := func(args string) string {
-		out, err := s.lab.Run(within(t, time.Minute), 0, strings.Fields(args+" --dir "+s.lab.DataDir("n1")))
-		must(t, err)
-		return strings.TrimSpace(out)
-	}
-	path := filepath.Join(s.lab.DataDir("n1"), "config.toml")
-	config, err := os.ReadFile(path)
-	must(t, err)
-	withAPI := strings.Replace(string(config), "\n[admin]\n", "\n[admin]\nhttps = '10.78.0.1:7772'\n", 1)
-	must(t, os.WriteFile(path, []byte(withAPI), 0o600))
-	must(t, s.lab.Do(lab.FaultKillAll, "n1"))
-	must(t, s.lab.Do(lab.FaultRestart, "n1"))
-	s.healthy()
-	token := clade("token create dlm --role admin")
+	token := s.enableAPI()
 	image := imageWith(t, Features{GFS2: true, NVMe: true})
 	boot := func(number int) *Machine {
 		name := fmt.Sprint("g", number)
 		nqn := "nqn.2026-01.example:" + name
-		clade("host add " + name + " --no-auth --from 10.79.0.0/24 --nqn " + nqn)
+		s.clade("host add " + name + " --no-auth --from 10.79.0.0/24 --nqn " + nqn)
 		m, err := Boot(within(t, 15*time.Minute), Spec{Image: image, Drive: built(t), Dir: s.dir, Name: name,
 			Space: s.lab.RouterNamespace(), Nics: []Nic{{lab.HostBridge, s.lab.Spec.MTU}}})
 		must(t, err)
-		t.Cleanup(func() { must(t, m.Close()) })
+		t.Cleanup(func() {
+			if t.Failed() {
+				ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+				defer cancel()
+				t.Log(m.Run(ctx, "dmesg | tail -n 40; tail -n 20 /var/log/dlm_controld/* /run/clade-host/follow/log"))
+			}
+			must(t, m.Close())
+		})
 		s.run(m, gfs2Setup(number)+fmt.Sprintf(`ip link set eth0 up
 ip addr add 10.79.0.1%d/24 dev eth0; ip route add 10.78.0.0/24 via %s
 mkdir /etc/nvme; echo %s > /etc/nvme/hostnqn; echo %s > /etc/clade.token; printf '%s' > /etc/dlm/dlm.conf
@@ -58,7 +50,14 @@ ln -s /bin/clade /usr/sbin/fence_clade; corosync`, number, lab.HostGateway, nqn,
 	s.run(one, "mkfs.gfs2 -q -O -p lock_dlm -t clade:vol -j 2 -J 8 /dev/nvme?n1 && "+mount)
 	s.run(two, mount)
 	must(t, two.Start(within(t, time.Minute), Load{Name: "files", Kind: "files", Path: "/mnt/of2", Bytes: 4 << 20}))
-	s.awaitOperations(two, 20)
+	s.awaitOperations(two, 10)
+	owner := s.owner()
+	must(t, s.lab.Do(lab.FaultKill, owner))
+	s.run(one, "dd if=/dev/urandom of=/mnt/of1 bs=64k count=4 conv=fsync")
+	s.awaitOperations(two, 10)
+	must(t, s.lab.Do(lab.FaultRestart, owner))
+	s.healthy()
+	s.expectNotLogged(two, "(WRITE", "withdr")
 
 	must(t, two.Freeze())
 	before := s.run(one, "echo survivor > /mnt/of2/mine || exit; "+sums) // this needs the frozen guest's locks

@@ -110,7 +110,7 @@ func (s *site) gfs2Join(m *Machine) {
 	s.run(m, `for i in $(seq 1500); do corosync-quorumtool -s | grep -q 'Total votes: *2' && break; sleep 0.2; done
 corosync-quorumtool -s | grep -q 'Total votes: *2' || { corosync-quorumtool -s; tail -20 /var/log/corosync.log; exit 1; }
 dlm_controld
-for i in $(seq 1500); do dlm_tool status | grep -q 'quorate 1' && exit; sleep 0.2; done
+for i in $(seq 1500); do dlm_tool status | grep -q 'quorate 1' && exit; pidof dlm_controld || break; sleep 0.2; done
 dlm_tool status
 exit 1`)
 }

@@ -148,11 +148,12 @@ func (s *site) run(m *Machine, script string) string {
 	return out
 }
 
-// clade runs a command on the first node.
-func (s *site) clade(line string) {
+// clade runs a command on the first node, and returns its output.
+func (s *site) clade(line string) string {
 	s.t.Helper()
-	_, err := s.lab.Run(within(s.t, 10*time.Minute), 0, append(strings.Fields(line), "--dir", s.lab.DataDir("n1")))
+	out, err := s.lab.Run(within(s.t, 10*time.Minute), 0, append(strings.Fields(line), "--dir", s.lab.DataDir("n1")))
 	must(s.t, err)
+	return strings.TrimSpace(out)
 }
 
 func (s *site) owner() string {

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -59,11 +60,26 @@ func newNVMeSite(t *testing.T, kernel Kernel, spec lab.Spec) *nvmeSite {
 
 // attachGuest registers the guest as web, attaches db, and returns the guest's key.
 func (s *site) attachGuest(nqn, flags string) string {
-	key, err := s.lab.Run(within(s.t, time.Minute), 0,
-		strings.Fields("host add web --nqn "+nqn+" "+flags+" --dir "+s.lab.DataDir("n1")))
-	must(s.t, err)
+	key := s.clade("host add web --nqn " + nqn + " " + flags)
 	s.clade("volume attach db web --nvme")
-	return strings.TrimSpace(key)
+	return key
+}
+
+// reconfigure replaces text in a node's config.toml, and restarts the node.
+func (s *site) reconfigure(node, from, to string) {
+	path := filepath.Join(s.lab.DataDir(node), "config.toml")
+	config, err := os.ReadFile(path)
+	must(s.t, err)
+	must(s.t, os.WriteFile(path, []byte(strings.ReplaceAll(string(config), from, to)), 0o600))
+	must(s.t, s.lab.Do(lab.FaultKillAll, node))
+	must(s.t, s.lab.Do(lab.FaultRestart, node))
+	s.healthy()
+}
+
+// enableAPI lets guests reach the admin API of n1, and returns a token.
+func (s *site) enableAPI() string {
+	s.reconfigure("n1", "\n[admin]\n", "\n[admin]\nhttps = '10.78.0.1:7772'\n")
+	return s.clade("token create guests --role admin")
 }
 
 func (s *nvmeSite) logEvidence() {
