@@ -8,6 +8,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
@@ -45,7 +46,8 @@ func TestANewReplicaTakesTheSlotThatWasJustFreed(t *testing.T) {
 	node := dr.any()
 	lagging, err := node.local.statusOf(dr.ctx())
 	check(t, err)
-	check(t, node.local.propose(dr.ctx(), &membership.Delete{Vol: vol}))
+	_, err = node.local.control.Ask(dr.ctx(), wire.AdminRequest{Kind: "delete", Vol: vol})
+	check(t, err)
 
 	s := New(node.local.Node, node.opt) // it does not run, so its status stays behind
 	s.status.Store(lagging)
