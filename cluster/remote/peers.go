@@ -24,6 +24,8 @@ const (
 	invitationValidity = 24 * time.Hour
 	// portsWait is how long an invitation waits for all running nodes to open their ports.
 	portsWait = 5 * time.Second
+	// leaderPortWait lets a busy leader try again, and ends before a client's timeout.
+	leaderPortWait = 3 * stepTimeout
 	// slowestMBps is the lowest bandwidth limit. Below it, connections would time out.
 	slowestMBps = 0.05
 	fastestMBps = 1_000_000
@@ -99,7 +101,7 @@ func (s *Service) awaitPorts(ctx context.Context) (*membership.State, error) {
 		switch {
 		case leader && (late || !missing):
 			return st, nil
-		case late:
+		case time.Since(began) > leaderPortWait:
 			return nil, refusal.New("see its log, and admin.peer in its config.toml",
 				"the leader, node %s, has not opened its port for peers", status.LeaderName)
 		}
