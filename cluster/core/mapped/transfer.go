@@ -277,7 +277,8 @@ func (p *pieceCall) failure() error {
 		return blockmap.ErrGivenUp
 	}
 	return coded.WithCode(coded.Damaged,
-		fmt.Errorf("its blocks near byte %d are lost; scrub the volume, then see clade status", p.failed-1))
+		fmt.Errorf("its blocks near byte %d are lost, unless a missing disk has them; "+
+			"scrub the volume, then see clade status", p.failed-1))
 }
 
 // receiving returns what a list says of the snapshot that is being received, or else of the one
