@@ -142,12 +142,10 @@ func makeCertificate(certPath, keyPath string, names []string) error {
 
 // loadKeyPair is tls.LoadX509KeyPair with a limit on the size of the files.
 func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
-	cert, certErr := datadir.ReadFile(certFile, datadir.SmallFileBytes)
-	key, keyErr := datadir.ReadFile(keyFile, datadir.SmallFileBytes)
+	cert, certErr := datadir.ReadPEM(certFile)
+	key, keyErr := datadir.ReadPEM(keyFile)
 	if err := cmp.Or(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err
 	}
-	cert, _ = datadir.Text(cert)
-	key, _ = datadir.Text(key)
 	return tls.X509KeyPair(cert, key)
 }

@@ -1,12 +1,16 @@
 package datadir
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"strings"
 	"unicode"
+
+	encoding "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // These functions read token, key and credential files. Their errors never quote the contents.
@@ -66,4 +70,23 @@ func onlyLine(lines []string) (string, error) {
 		return lines[0], nil
 	}
 	return "", fmt.Errorf("it has %d lines, but must hold one value on one line", len(lines))
+}
+
+// ReadPEM returns a file of certificates or keys in the form that encoding/pem accepts.
+func ReadPEM(path string) ([]byte, error) {
+	lines, err := ReadLines(path)
+	return []byte(strings.Join(append(lines, ""), "\n")), err
+}
+
+// FirstLine returns the first line of a stream that is neither blank nor a comment, or "". It does
+// not wait for the end of the stream, which may be a terminal.
+func FirstLine(r io.Reader) (string, error) {
+	decoded := transform.NewReader(io.LimitReader(r, SmallFileBytes), encoding.BOMOverride(transform.Nop))
+	scanner := bufio.NewScanner(decoded)
+	for scanner.Scan() {
+		if lines := Lines(scanner.Bytes()); len(lines) > 0 {
+			return lines[0], nil
+		}
+	}
+	return "", scanner.Err()
 }

@@ -11,6 +11,9 @@ func TestASecretIsReadHoweverItWasSaved(t *testing.T) {
 		if got, err := SecretFrom(strings.NewReader(text)); got != "k1" || err != nil {
 			t.Errorf("%q was read as %q: %v", text, got, err)
 		}
+		if got, err := FirstLine(strings.NewReader(text)); got != "k1" || err != nil {
+			t.Errorf("the first line of %q is %q: %v", text, got, err)
+		}
 	}
 	for _, text := range []string{"", "# k1\n", "k1\nk2\n", strings.Repeat("k1", SmallFileBytes)} {
 		if _, err := SecretFrom(strings.NewReader(text)); err == nil || strings.Contains(err.Error(), "k1") {

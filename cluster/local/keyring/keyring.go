@@ -73,7 +73,7 @@ func LoadKey(path string) (*secure.Key, error) {
 
 // loadKeys reads a file of one key or more.
 func loadKeys(path string) (out []*secure.Key, err error) {
-	raw, err := datadir.ReadFile(path, datadir.SmallFileBytes)
+	raw, err := datadir.ReadPEM(path)
 	if err != nil {
 		return nil, fmt.Errorf("this node's key: %w", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,24 +16,14 @@ import (
 
 // No error in this file may quote a file's contents.
 
-func readSecret(file string) (string, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return "", err
-	}
-	raw, err := io.ReadAll(io.LimitReader(f, 1<<20))
-	text, _ := datadir.Text(raw)
-	return string(text), errors.Join(err, f.Close())
-}
-
 // ReadKey returns the key in an age identity file.
 func ReadKey(file string) (string, error) {
-	text, err := readSecret(file)
+	lines, err := datadir.ReadLines(file)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the key file: %w", err)
 	}
-	for line := range strings.Lines(text) {
-		if key, err := age.ParseX25519Identity(strings.TrimSpace(line)); err == nil {
+	for _, line := range lines {
+		if key, err := age.ParseX25519Identity(line); err == nil {
 			return key.String(), nil
 		}
 	}
@@ -64,10 +53,11 @@ func writeKey(file, key string) error {
 // ReadCredentials returns the S3 keys in an AWS credentials file or an environment file. If the
 // file has several profiles, it takes the default profile.
 func ReadCredentials(file string) (access, secret string, err error) {
-	text, err := readSecret(file)
+	lines, err := datadir.ReadLines(file)
 	if err != nil {
 		return "", "", fmt.Errorf("cannot read the credentials: %w", err)
 	}
+	text := strings.Join(lines, "\n")
 	if _, profile, ok := strings.Cut("\n"+text, "\n[default]"); ok {
 		text, _, _ = strings.Cut(profile, "\n[")
 	}

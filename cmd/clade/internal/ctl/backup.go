@@ -19,6 +19,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/agent"
 	"clade/cmd/clade/internal/backup"
@@ -114,7 +115,7 @@ func (f *backupSource) readFiles(c *backup.Config) (err error) {
 	}
 	if err == nil && f.caFile != "" {
 		var pem []byte
-		pem, err = os.ReadFile(f.caFile)
+		pem, err = datadir.ReadPEM(f.caFile)
 		c.CA = string(pem)
 	}
 	return err

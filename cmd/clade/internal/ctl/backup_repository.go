@@ -66,7 +66,7 @@ func (f *repositorySettings) change(cmd *cobra.Command) (u api.BackupRepositoryU
 		u.AccessKey, u.SecretKey = &access, &secret
 	}
 	if f.caFile != "" {
-		pem, err := datadir.ReadFile(f.caFile, datadir.SmallFileBytes)
+		pem, err := datadir.ReadPEM(f.caFile)
 		if err != nil {
 			return u, fmt.Errorf("--ca-file: %w", err)
 		}

@@ -98,12 +98,11 @@ func apiToken(file string) (string, error) {
 	if file = cmp.Or(file, os.Getenv("CLADE_TOKEN_FILE")); file == "" {
 		return "", cli.Fail(cli.Refused, "On a node: clade token create NAME --role admin. Store the token in a file, and set CLADE_TOKEN_FILE to the file's name.", "https needs a token")
 	}
-	raw, err := datadir.ReadFile(file, datadir.SmallFileBytes)
+	token, err := datadir.ReadSecret(file)
 	if err != nil {
 		return "", cli.Fail(cli.Refused, "CLADE_TOKEN_FILE must name a file with a token.", "the token cannot be read: %w", err)
 	}
-	text, _ := datadir.Text(raw)
-	return strings.TrimSpace(string(text)), nil
+	return token, nil
 }
 
 // get reads a low-level route. It does not report a slow node, because commands poll with it.

@@ -3,7 +3,6 @@ package ctl
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
+	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -41,9 +41,6 @@ admitted. To end them, detach the host from its volumes and attach it again`
 
 // fromAny is the value of --from that removes the restriction.
 const fromAny = "any"
-
-// keyFileMax is more than any key takes. It keeps a wrong path, such as a disk's, from being read.
-const keyFileMax = 1024
 
 // hostFlags are the flags of host add.
 type hostFlags struct {
@@ -160,20 +157,17 @@ func readHostKey(cmd *cobra.Command, path string) (string, error) {
 	if strings.Contains(path, "DHHC-1:") { // an error about the file would repeat the key
 		return "", cli.WrongUsage(cmd, "--key-file takes the name of a file, not the key itself")
 	}
-	source := cmd.InOrStdin()
-	if path != cli.StandardStream {
-		file, err := os.Open(path)
-		if err != nil {
-			return "", cli.WrongUsage(cmd, "--key-file: %w", err)
-		}
-		defer file.Close() //nolint:errcheck // it was only read
-		source = file
+	var text string
+	var err error
+	if path == cli.StandardStream {
+		text, err = datadir.SecretFrom(cmd.InOrStdin())
+	} else {
+		text, err = datadir.ReadSecret(path)
 	}
-	text, err := io.ReadAll(io.LimitReader(source, keyFileMax))
 	if err != nil {
 		return "", cli.WrongUsage(cmd, "--key-file: %w", err)
 	}
-	key, err := nvme.ParseKey(string(text))
+	key, err := nvme.ParseKey(text)
 	if err != nil {
 		return "", cli.WrongUsage(cmd, "--key-file %s: %w", path, err)
 	}

@@ -147,8 +147,10 @@ input, which keeps it out of the process list.`,
 		Example: "  clade peer add TOKEN --capacity 20TiB --slots 20-39 --mbps 50",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if spec.Token = args[0]; spec.Token == "-" {
-				line, _ := cli.ReadAnswer(cmd) // the cluster rejects an incomplete token
-				spec.Token = strings.TrimSpace(line)
+				var err error
+				if spec.Token, err = cli.ReadInvitation(cmd, "clade peer add"); err != nil {
+					return err
+				}
 			}
 			spec.CapacityBytes, spec.Slots = uint64(limits.capacity), limits.slots.slots
 			spec.MBps = float64(limits.mbps)

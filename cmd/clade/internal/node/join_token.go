@@ -1,17 +1,12 @@
 package node
 
 import (
-	"bufio"
-	"errors"
-	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
 	"unsafe"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"clade/cmd/clade/internal/cli"
 )
@@ -28,18 +23,7 @@ func takeToken(cmd *cobra.Command, args []string) (string, error) {
 		args[0] = token
 		return token, nil
 	}
-	if in, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		fmt.Fprint(cmd.ErrOrStderr(), "token: ")
-	}
-	line, err := bufio.NewReader(io.LimitReader(cmd.InOrStdin(), 4096)).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
-		return "", cli.Fail(cli.Failed, "", "read the token from standard input: %w", err)
-	}
-	token := strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(line), "clade join ")) // people copy the whole line
-	if token == "" || strings.ContainsAny(token, " \t") {
-		return "", cli.WrongUsage(cmd, "standard input has no token; write: clade join - < FILE")
-	}
-	return token, nil
+	return cli.ReadInvitation(cmd, "clade join")
 }
 
 // hide overwrites a secret that is part of one of this process's arguments, in the memory from which the kernel shows them. Strings from
