@@ -2,6 +2,7 @@ package page
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
 
 	"clade/cluster/core/report"
@@ -34,10 +35,13 @@ func testBackups(t *testing.T, b *browser) {
 	c.begin(t, "#backups", "Restore", "name", "again")
 	c.finish(t)
 	c.shows(t, "#restores .badge", "restored")
-	c.begin(t, "#backups", "Restore by name", "volume", "vol1", "name", "early", "time", "2001-01-01")
+	c.begin(t, "#backups", "Restore by name", "volume", "vol1", "name", strings.Repeat("early", 12),
+		"time", "2001-01-01")
 	c.finish(t)
 	c.shows(t, "#restores .badge", "failed", "restored")
 	c.shows(t, "#restores a.name", "again")
+	c.resize(t, 1280, "light")
+	tablesFit(t, b, "backups")
 	picture(t, c.browser, "real-backups")
 	c.resize(t, 360, "dark")
 	c.holds(t, "document.documentElement.scrollWidth <= innerWidth")

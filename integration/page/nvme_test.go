@@ -1,6 +1,7 @@
 package page
 
 import (
+	"fmt"
 	"net/netip"
 	"os/exec"
 	"path/filepath"
@@ -31,8 +32,9 @@ func testNVMe(t *testing.T, b *browser) {
 	cfg.Admin.Page = need.Port(t, "127.0.0.1")
 	cfg.NVMe.Listen = []string{need.Port(t, "127.0.0.1")}
 	check(cluster.Prepare(t.Context(), setup.JoinOptions{Dir: dir, Config: cfg,
-		Disks: []string{filepath.Join(t.TempDir(), "a")}, DiskBytes: 64 << 20}))
+		Disks: []string{filepath.Join(t.TempDir(), "a")}, DiskBytes: 256 << 20}))
 	_, err := cluster.Start(dir, func(opt *daemon.Options) {
+		inprocess.RelaxTiming(&opt.Config)
 		opt.Admin = admin.Serve(admin.Options{Dir: dir, Config: opt.Config, Log: opt.Log})
 	})
 	check(err)
@@ -64,6 +66,17 @@ func testNVMe(t *testing.T, b *browser) {
 	check(err)
 	defer host.Close()
 	c.shows(t, "#hosts .badge", "connected")
+	for i, dialog := range [][3]string{{"volumes", "#volumes", "Create volume"}, {"volumes/e7.1", "#volume", "Clone"}} {
+		c.visit(t, dialog[0])
+		c.begin(t, dialog[1], dialog[2], "name", fmt.Sprint("new", i), "hosts", "web1")
+		if i == 0 {
+			c.fill(t, "#dialog [name=size]", "4MiB")
+		}
+		c.click(t, "#dialog [name=nvme]")
+		c.holds(t, `document.querySelector("#dialog .cli").textContent.includes("--attach web1 --nvme")`)
+		c.finish(t)
+		c.shows(t, "#hosts .badge", "not connected")
+	}
 	for _, page := range []string{"volumes/e7.1", "hosts", "nodes"} {
 		c.visit(t, page)
 		tablesFit(t, b, page)

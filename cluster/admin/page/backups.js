@@ -3,7 +3,7 @@ import { request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { clade, moment, part } from "./format.js";
-import { action, actionsColumn, badge, card, quiet, table, volumeLink } from "./widgets.js";
+import { action, actionsColumn, badge, card, clipped, quiet, table, volumeLink } from "./widgets.js";
 
 // Repositories and restores are not in the status. They are fetched again with each new status.
 /** @type {{status?: Status, repositories?: api.BackupRepository[], restores?: api.BackupRestore[], error?: string}} */
@@ -49,7 +49,12 @@ const seriesTable = (name, volumes) =>
     volumes.flatMap((v) => (v.backups ?? []).map((series) => ({ v, series }))),
     [
       { title: "Volume", sort: (r) => r.v.name, cell: (r) => volumeLink(r.v) },
-      { title: "Repository", look: "wide", sort: (r) => r.series.repository, cell: (r) => r.series.repository },
+      {
+        title: "Repository",
+        look: "wide",
+        sort: (r) => r.series.repository,
+        cell: (r) => [clipped(r.series.repository), r.series.group && el("div", {}, quiet("with its group"))],
+      },
       {
         title: "Last backup",
         sort: (r) => r.series.last_ms,
@@ -101,8 +106,12 @@ function restoresCard(s, restores) {
       "restores",
       restores.toReversed(),
       [
-        { title: "New volume", cell: (x) => (target(x) ? volumeLink(target(x)) : x.name) },
-        { title: "From", look: "wide", cell: (x) => `${x.volume}${x.time ? `@${x.time}` : ""} in ${x.repository}` },
+        { title: "New volume", cell: (x) => (target(x) ? volumeLink(target(x)) : clipped(x.name)) },
+        {
+          title: "From",
+          look: "wide wrap",
+          cell: (x) => `${x.volume}${x.time ? `@${x.time}` : ""} in ${x.repository}`,
+        },
         { title: "Requested", look: "wide", cell: (x) => moment(x.created_ms) },
         { title: "State", look: "wrap", cell: restoreState },
       ],

@@ -6,7 +6,7 @@ import { el } from "./dom.js";
 import { MiB, bytes, clade } from "./format.js";
 import { progress } from "./problems.js";
 import { accessFields, accessFlags, accessOf, accessWarning, nameOf, of, protection } from "./volume_actions.js";
-import { action, actionsColumn, badge, card, quiet, table, volumeLink } from "./widgets.js";
+import { action, actionsColumn, badge, card, clipped, quiet, table, volumeLink } from "./widgets.js";
 
 /** @param {Volume} v */
 export const dependsOnParent = (v) => Boolean(v.origin) && v.origin.state !== "independent";
@@ -74,12 +74,7 @@ export function clonesCard(s, v) {
         clones,
         [
           { title: "Name", sort: (c) => c.name, cell: (c) => volumeLink(c) },
-          {
-            title: "Snapshot",
-            look: "wide",
-            sort: (c) => c.origin.snapshot,
-            cell: (c) => el("span", { class: "name" }, c.origin.snapshot),
-          },
+          { title: "Snapshot", look: "wide", sort: (c) => c.origin.snapshot, cell: (c) => clipped(c.origin.snapshot) },
           { title: "State", sort: (c) => c.origin.state, cell: (c) => stateBadge(c.origin) },
           { title: "Written", look: "number wide", sort: (c) => c.written_bytes, cell: (c) => bytes(c.written_bytes) },
           actionsColumn(flattenButton),
@@ -111,7 +106,7 @@ export const clone = (s, v, snapshot) =>
         label: "Flatten: copy the data in the background, to make the clone independent",
       },
       ...classFields(s),
-      ...accessFields,
+      ...accessFields(s),
     ],
     cli: (i) =>
       clade(

@@ -71,7 +71,11 @@ const classColumn = { title: "Class", sort: (d) => d.class ?? "", cell: (d) => d
 /** @param {Status} s @returns {Column<Disk>[]} */
 export const diskColumns = (s) => [
   { title: "Disk", sort: (d) => d.id, cell: (d) => el("b", {}, String(d.id)) },
-  { title: "Node", sort: (d) => d.node_name, cell: (d) => el("span", { class: "name short" }, d.node_name || none()) },
+  {
+    title: "Node",
+    sort: (d) => d.node_name,
+    cell: (d) => el("span", { class: "name short whole" }, d.node_name || none()),
+  },
   { title: "Path", look: "wide", sort: (d) => d.label, cell: (d) => tail(d.label, d.stable_path) },
   ...(classesMatter(s) ? [classColumn] : []),
   { title: "State", sort: (d) => severity(diskState(s, d)), cell: (d) => badge(diskState(s, d)) },

@@ -151,8 +151,12 @@ const echoWithinMs = 10_000;
 function withoutEchoes(all) {
   const commands = all.filter((e) => e.kind === "command" && e.outcome === "done");
   /** @param {api.Event} e @param {api.Event} c */
-  const echoes = (e, c) =>
-    c.volume === e.volume && c.message.startsWith(echoOf[e.kind]) && Math.abs(c.time_ms - e.time_ms) < echoWithinMs;
+  const causes = (e, c) =>
+    c.message.startsWith("volume clone ") // its event belongs to the parent
+      ? e.kind === "volume_created" && c.message.includes(` --name ${e.volume} `)
+      : c.volume === e.volume && c.message.startsWith(echoOf[e.kind]);
+  /** @param {api.Event} e @param {api.Event} c */
+  const echoes = (e, c) => causes(e, c) && Math.abs(c.time_ms - e.time_ms) < echoWithinMs;
   return all.filter((e) => !echoOf[e.kind] || !commands.some((c) => echoes(e, c)));
 }
 

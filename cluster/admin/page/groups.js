@@ -122,7 +122,7 @@ export function groupPage(s, name) {
     ),
     g.replication && replicationCard({ ...members[0], replication: g.replication }),
     membersCard(g, members),
-    snapshotsCard(g, members),
+    snapshotsCard(s, g, members),
   ];
 }
 
@@ -140,7 +140,11 @@ const membersCard = (g, members) =>
         { title: "Address", look: "wide", cell: (v) => v.address },
         { title: "Health", cell: (v) => healthBadge(v) },
         { title: "Size", look: "number", sort: (v) => v.size_bytes, cell: (v) => bytes(v.size_bytes) },
-        { title: "Owner", look: "wide", cell: (v) => el("span", { class: "name short" }, v.owner_name || none()) },
+        {
+          title: "Owner",
+          look: "wide",
+          cell: (v) => el("span", { class: "name", title: v.owner_name }, v.owner_name || none()),
+        },
         actionsColumn((v) => action("Remove", () => remove(g, v))),
       ],
       { key: (v) => v.id, empty: "The group has no volumes." },
@@ -168,8 +172,8 @@ function snapshotList(g) {
   return listed;
 }
 
-/** @param {api.Group} g @param {Volume[]} members */
-function snapshotsCard(g, members) {
+/** @param {Status} s @param {api.Group} g @param {Volume[]} members */
+function snapshotsCard(s, g, members) {
   const { all, error } = snapshotList(g);
   const kept = keptText(g.schedule);
   return card(
@@ -197,7 +201,7 @@ function snapshotsCard(g, members) {
           { title: "Pause", look: "number wide", cell: (x) => (x.pause_us ? latency(x.pause_us * 1000) : none()) },
           actionsColumn((x) => [
             x.kind !== "point" && action("Roll back", () => rollBack(x)),
-            x.complete && action("Clone", () => clone(x, members)),
+            x.complete && action("Clone", () => clone(s, x, members)),
             action("Delete", () => deleteSnapshot(x), "plain danger"),
           ]),
         ],
@@ -244,7 +248,10 @@ const remove = (g, v) =>
   openDialog({
     title: `Remove ${v.name} from ${g.name}`,
     verb: "Remove",
-    text: "The volume keeps its data, and stays in existing group snapshots.",
+    text: [
+      "The volume keeps its data, and stays in existing group snapshots.",
+      g.replication && " Its replication ends.",
+    ],
     force: "Remove the volume although its rollback has not finished",
     cli: (i) => clade("group", "remove", g.name, v.address, i.force && "--force"),
     run: (i) => request("PATCH", of(g), { body: { remove: [`id:${v.id}`], force: i.force } }),
@@ -309,8 +316,8 @@ const rollBack = (x) =>
     },
   });
 
-/** @param {api.GroupSnapshot} x @param {Volume[]} members */
-const clone = (x, members) =>
+/** @param {Status} s @param {api.GroupSnapshot} x @param {Volume[]} members */
+const clone = (s, x, members) =>
   openDialog({
     title: `Clone ${ref(x)}`,
     verb: "Clone",
@@ -318,7 +325,7 @@ const clone = (x, members) =>
       "The new group has an instant clone of each member, which is named after the group.",
       members.map(accessWarning).find(Boolean),
     ],
-    fields: [{ name: "name", label: "Name of the new group" }, ...accessFields],
+    fields: [{ name: "name", label: "Name of the new group" }, ...accessFields(s)],
     cli: (i) => clade("group", "clone", ref(x), i.name || "NAME", accessFlags(i)),
     run: async (i) =>
       visit(

@@ -46,7 +46,7 @@ export function nodesPage(s) {
             title: "Name",
             sort: (n) => n.name,
             cell: (n) => [
-              el("b", { class: "name short", title: n.name }, n.name),
+              el("b", { class: "name short whole", title: n.name }, n.name),
               el("div", {}, quiet(roles(n).join(", "))),
             ],
           },

@@ -154,7 +154,7 @@ function node(s, n) {
   return el(
     "article",
     { class: `node ${n.state}`, "data-key": n.id, "data-node": n.name },
-    el("div", { class: "head" }, el("b", { class: "name", title: n.name }, n.name), badge(nodeState(n))),
+    el("div", { class: "head" }, el("b", { class: "name whole", title: n.name }, n.name), badge(nodeState(n))),
     el("p", { class: "quiet" }, n.witness ? "witness" : count(n.owns, "volume"), n.id === s.leader && " · leader"),
     el(
       "div",

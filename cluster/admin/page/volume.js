@@ -18,6 +18,7 @@ import {
   actionsColumn,
   badge,
   card,
+  clipped,
   command,
   facts,
   groupLink,
@@ -256,7 +257,12 @@ function snapshots(s, v) {
           all.some((x) => x.group_snapshot_id) && {
             title: "Group",
             look: "wide",
-            cell: (x) => (x.group ? groupLink(x.group) : x.group_snapshot_id ? quiet("a list of volumes") : none()),
+            cell: (x) =>
+              x.group
+                ? el("span", { class: "list" }, groupLink(x.group))
+                : x.group_snapshot_id
+                  ? quiet("a list of volumes")
+                  : none(),
           },
           v.clones?.length > 0 && {
             title: "Clones",
@@ -270,7 +276,7 @@ function snapshots(s, v) {
             action("Copy", () => change.copySnapshot(s, v, x)),
             x.export
               ? action("Unexport", () => change.unexport(v, x))
-              : action("Export", () => change.exportSnapshot(v, x)),
+              : hasSAN(s) && action("Export", () => change.exportSnapshot(v, x)),
             !x.group_snapshot_id && action("Delete", () => change.deleteSnapshot(v, x), "plain danger"),
           ]),
         ],
@@ -321,7 +327,7 @@ function hosts(s, v) {
       "volume-hosts",
       rows,
       [
-        { title: "Host", cell: (r) => el("span", { class: "name" }, r.name ?? r.macs[0]) },
+        { title: "Host", cell: (r) => clipped(r.name ?? r.macs[0]) },
         hasNVMe(s) && { title: "Transport", cell: (r) => (nvmeOf(v, r.name) ? "NVMe/TCP" : "AoE") },
         { title: hasNVMe(s) ? "Paths" : "MAC addresses", look: "wide wrap", cell: paths },
         { title: "State", cell: (r) => [badge(state(r)), r.attached && quiet(" attached")] },

@@ -50,34 +50,46 @@ export function protection({ health, tolerates }) {
   return `It is ${health}, and ${tolerates ? `tolerates ${count(tolerates, "failed disk")}` : "has no redundancy"}.`;
 }
 
-/** @type {Field[]} */
-export const accessFields = [
+/** @param {Status} s @returns {Field[]} */
+const transportFields = (s) =>
+  hasNVMe(s)
+    ? [{ name: "nvme", type: "checkbox", label: "Attach over NVMe/TCP (implied for a host without MAC addresses)" }]
+    : [];
+
+/** @param {Status} s @returns {Field[]} */
+export const accessFields = (s) => [
   {
     name: "access",
     label: "Access",
     options: ["default", "open", "nobody"],
-    hint: "open admits every host. The cluster's default is open, unless clade volume default-access has changed it.",
+    hint: "open admits every AoE host. The cluster's default is open, unless clade volume default-access has changed it.",
   },
   { name: "hosts", label: "Or attach to hosts", optional: true, placeholder: "web1, web2" },
+  ...transportFields(s),
 ];
 
 /**
  * accessOf returns the part of a new volume's specification that accessFields describe.
  * @param {Values} i
- * @returns {{ access?: string, hosts?: string[] }}
+ * @returns {{ access?: string, hosts?: string[], nvme?: boolean }}
  */
 export function accessOf(i) {
   const hosts = i.hosts.split(/[\s,]+/).filter(Boolean);
   return {
     access: ["open", "nobody"].includes(i.access) ? i.access : undefined,
     hosts: hosts.length ? hosts : undefined,
+    nvme: i.nvme || undefined,
   };
 }
 
 /** @param {Values} i */
 export function accessFlags(i) {
-  const { access, hosts } = accessOf(i);
-  return [...(access ? ["--access", access] : []), ...(hosts ? ["--attach", hosts.join(",")] : [])];
+  const { access, hosts, nvme } = accessOf(i);
+  return [
+    ...(access ? ["--access", access] : []),
+    ...(hosts ? ["--attach", hosts.join(",")] : []),
+    ...(nvme ? ["--nvme"] : []),
+  ];
 }
 
 /**
@@ -107,7 +119,7 @@ export const createVolume = (s) =>
       ...domainFields(s),
       ...classFields(s),
       { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
-      ...accessFields,
+      ...accessFields(s),
     ],
     cli: (i) =>
       clade(
@@ -140,7 +152,7 @@ export const copySnapshot = (s, v, x) =>
     title: `Copy ${x.name} to a new volume`,
     verb: "Copy",
     text: "The new volume is a full, independent copy. The copy continues if you leave this page." + accessWarning(v),
-    fields: [{ name: "name", label: "Name of the new volume" }, ...classFields(s), ...accessFields],
+    fields: [{ name: "name", label: "Name of the new volume" }, ...classFields(s), ...accessFields(s)],
     cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x), classFlags(i), accessFlags(i)),
     run: (i) =>
       create({ name: i.name, from_snapshot: { volume: v.address, snapshot: x.id }, class: classOf(i), ...accessOf(i) }),
@@ -333,7 +345,7 @@ export const exportSnapshot = (v, x) =>
   openDialog({
     title: `Export ${x.name}`,
     verb: "Export",
-    text: "Hosts can read the snapshot at an address of its own.",
+    text: "AoE hosts can read the snapshot at an address of its own. NVMe/TCP hosts need a clone instead.",
     cli: () => clade("snapshot", "export", ref(v, x)),
     run: async () =>
       `Exported as ${(await request("PUT", of(v, "snapshots", x.id, "export"), { body: {} })).export.address}`,
@@ -353,9 +365,10 @@ export const unexport = (v, x) =>
 export function attach(s, v) {
   const options = s.hosts.map((h) => h.name).filter((name) => !v.attached?.includes(name));
   /** @type {Field[]} */
-  const fields = [{ name: "host", label: "Host", options, value: options[0] }];
-  if (hasNVMe(s) && hasSAN(s))
-    fields.push({ name: "nvme", type: "checkbox", label: "Over NVMe/TCP (implied for a host without MAC addresses)" });
+  const fields = [
+    { name: "host", label: "Host", options, value: options[0] },
+    ...(hasSAN(s) ? transportFields(s) : []),
+  ];
   /** @param {Values} i */
   const nvme = (i) => i.nvme || !hasSAN(s);
   openDialog({

@@ -9,6 +9,7 @@ import { createVolume } from "./volume_actions.js";
 import {
   action,
   card,
+  clipped,
   command,
   groupLink,
   healthBadge,
@@ -109,7 +110,7 @@ export const volumeColumns = (s) => [
     look: "wide",
     overview: true,
     sort: (v) => v.owner_name,
-    cell: (v) => el("span", { class: "name short" }, v.owner_name || none()),
+    cell: (v) => clipped(v.owner_name, "short"),
   },
   { ...figure("IOPS", iops, whole, "number"), overview: true },
   { ...figure("Throughput", throughput, rate, "number wide"), overview: true },
@@ -120,12 +121,7 @@ export const volumeColumns = (s) => [
 const parentName = (v) => (dependsOnParent(v) ? v.origin.parent : "");
 
 /** @type {Column<Volume>} */
-const parentColumn = {
-  title: "Parent",
-  look: "wide",
-  sort: parentName,
-  cell: (v) => el("span", { class: "name short" }, parentName(v) || none()),
-};
+const parentColumn = { title: "Parent", look: "wide", sort: parentName, cell: (v) => clipped(parentName(v), "short") };
 
 /** @type {Column<Volume>} */
 const groupColumn = {
@@ -146,7 +142,7 @@ const detailColumns = (s) => [
     title: "Hosts",
     look: "wide",
     sort: accessText,
-    cell: (v) => (v.access === "hosts" ? el("span", { class: "name short" }, accessText(v)) : quiet(accessText(v))),
+    cell: (v) => (v.access === "hosts" ? clipped(accessText(v), "short") : quiet(accessText(v))),
   },
   figure("Snapshots", (v) => v.room?.snapshots ?? 0, whole, "number wide"),
   {

@@ -68,6 +68,13 @@ export const volumeLink = (v, text = v.name || v.address) =>
  */
 export const tail = (text, title = text) => el("span", { class: "name tail", title }, el("bdi", {}, text));
 
+/**
+ * clipped shows a name that may be cut off. Its tooltip has all of it.
+ * @param {string} text
+ * @param {string} look
+ */
+export const clipped = (text, look = "") => (text ? el("span", { class: `name ${look}`, title: text }, text) : none());
+
 /** @param {string} name */
 export const groupLink = (name) => el("a", { href: `#/groups/${name}`, class: "name", title: name }, name);
 
