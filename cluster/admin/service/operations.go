@@ -232,7 +232,12 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 	stuck := st.stuckVolumes(n)
 	staying := st.withoutSuccessor(n)
 	awaited := st.awaitedPath(staying)
-	switch left := n.Owns - len(stuck); {
+	left := n.Owns - len(stuck)
+	serves := fmt.Sprintf("node %s still serves %d volumes", n.Name, left)
+	if left == 1 {
+		serves = strings.TrimSuffix(serves, "s")
+	}
+	switch {
 	case !n.Draining:
 		op.State = api.StateCancelled
 	case left <= 0 && len(stuck) > 0:
@@ -242,12 +247,12 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 	case left <= 0:
 		op.State = api.StateDone
 	case awaited != "": // not blocked: hosts reconnect without an operator
-		op.Message = fmt.Sprintf("node %s still serves %d volumes: %s", n.Name, left, awaited)
+		op.Message = serves + ": " + awaited
 	case len(staying) >= left:
 		op.State = api.StateBlocked
-		op.Message = fmt.Sprintf("node %s still serves %d volumes, and no other node can take them", n.Name, left)
+		op.Message = serves + ", and no other node can take over"
 	default:
-		op.Message = fmt.Sprintf("node %s still serves %d volumes", n.Name, left)
+		op.Message = serves
 	}
 	return op
 }

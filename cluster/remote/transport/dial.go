@@ -24,7 +24,7 @@ var (
 	ErrUnknown  = errors.New("it does not know this cluster's key")
 	ErrProof    = errors.New("it could not prove that it is the peer")
 	ErrVersion  = errors.New("its release has no replication protocol in common with this one")
-	ErrNoLeader = errors.New("its leader cannot be reached, or it has none")
+	ErrNoLeader = errors.New("the peer cluster has no reachable leader")
 	ErrBusy     = errors.New("it has too many connections from this cluster")
 )
 

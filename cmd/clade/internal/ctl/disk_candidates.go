@@ -30,9 +30,12 @@ between them. The command changes nothing.`,
 }
 
 func printCandidates(w io.Writer, found *api.DiskCandidates) {
-	if len(found.Devices) == 0 {
+	switch {
+	case len(found.Devices) == 0 && len(found.Unknown) > 0:
+		fmt.Fprintln(w, "The search is incomplete, and has found no blank device.")
+	case len(found.Devices) == 0:
 		fmt.Fprintln(w, "No blank device was found. To use one that holds data, see: clade disk add --help")
-	} else {
+	default:
 		tw := cli.PlainTable(w, "NODE", "SIZE", "MODEL", "SERIAL", "PATH")
 		for _, d := range found.Devices {
 			tw.AppendRow(table.Row{d.Node, humanize.IBytes(d.SizeBytes), cmp.Or(d.Model, "-"), cmp.Or(d.Serial, "-"),

@@ -222,8 +222,8 @@ func (d drained) await(cmd *cobra.Command, t *Target, started *api.Result) (err 
 		case op.State == api.StateBlocked && started.DryRun:
 			return cli.Fail(cli.Failed, "This was a dry run: nothing was changed.", "%s", op.Message)
 		case op.State == api.StateBlocked:
-			return cli.Fail(cli.Failed, "They are handed off as soon as another node can serve them. "+
-				"To let it serve again: "+d.undo, "%s", op.Message)
+			return cli.Fail(cli.Failed, "The handoff waits for an undrained node that the hosts can reach, "+
+				"over AoE or NVMe/TCP.\nTo let it serve again: "+d.undo, "%s", op.Message)
 		case started.DryRun:
 		case op.State != api.StateDone:
 			return cli.Fail(cli.Failed, "See: clade status. To let it serve again: "+d.undo,

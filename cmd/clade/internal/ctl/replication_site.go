@@ -88,7 +88,11 @@ func runOnSite(cmd *cobra.Command, t *Target, call func(client.Replication) (*ap
 	case err != nil:
 		return err
 	case len(failed) > 0:
-		return cli.Fail(cli.Refused, "Correct that, and repeat the command; finished volumes stay as they are.",
+		next := "Correct that, and repeat the command; finished volumes stay as they are."
+		if cmd.Name() == "promote" {
+			next += "\nIf the other site is lost, restore volumes without a recovery point from a backup."
+		}
+		return cli.Fail(cli.Refused, next,
 			"%d of %d %s failed: %s", len(failed), len(result.Outcomes), noun, strings.Join(failed, ", "))
 	case !slices.ContainsFunc(result.Outcomes, func(o api.SiteOutcome) bool { return o.Result != nil }):
 		return cli.Fail(cli.Refused, "Is this the right site? See: clade replication status",
