@@ -57,6 +57,8 @@ type DiskSpec struct {
 	Destroy   []string `json:"destroy,omitempty" maxItems:"1024" doc:"Cluster data to overwrite, as the error lists it"`
 	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject the request if the device is a disk already"`
 	Class     string   `json:"class,omitempty" maxLength:"64" doc:"Default: detected. Not for a replacement"`
+
+	DryRun bool `json:"dry_run,omitempty" doc:"Only check the request. A new disk in the reply has id 0"`
 }
 
 // ReplacementSpec describes the replacement for a disk.

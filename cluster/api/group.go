@@ -43,6 +43,8 @@ type GroupUpdate struct {
 	Add    []string `json:"add,omitempty" maxItems:"1024"`
 	Remove []string `json:"remove,omitempty" maxItems:"1024" doc:"Instead of add. The volumes are not deleted"`
 	Force  bool     `json:"force,omitempty" doc:"Remove a member even if its rollback has not finished"`
+
+	DryRun bool `json:"dry_run,omitempty" doc:"With remove: only check the request"`
 }
 
 // Values of GroupSnapshot.Kind.

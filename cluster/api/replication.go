@@ -156,6 +156,8 @@ type ReplicationUpdate struct {
 	Hourly          *uint16 `json:"hourly,omitempty"`
 	Daily           *uint16 `json:"daily,omitempty"`
 	Weekly          *uint16 `json:"weekly,omitempty"`
+
+	DryRun bool `json:"dry_run,omitempty" doc:"Only check the request"`
 }
 
 // DemoteOptions are the query parameters for a demotion or a resync.

@@ -82,7 +82,8 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 	case *membership.DiskEvacuate, *membership.VolumeMove, *membership.SetMoving, *membership.SetDraining,
 		*membership.GroupDelete, *membership.SetDelete, *membership.DiskRemove, *membership.Force,
 		*membership.DiskSetState, *membership.DiskForget, *membership.NodeKey, *membership.HostRemove,
-		*membership.TokenRevoke:
+		*membership.TokenRevoke, *membership.HostAdd, *membership.GroupRemove, *membership.GroupSchedule,
+		*membership.ShelfRetire, *membership.DiskDismiss:
 	default: // Runtime.Command or the leader may check more than the state does
 		err = refusal.New("", "the command %s has no dry run", c.CommandType())
 	}

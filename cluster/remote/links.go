@@ -251,6 +251,9 @@ func (s *Service) Set(ctx context.Context, it membership.Replicated, change api.
 	wanted := membership.Link{IntervalSeconds: intervalMin} // a stopped replica has only a retention
 	apply(&wanted)
 	err = checkSettings(&wanted)
+	if change.DryRun {
+		return err
+	}
 	if err == nil && cmp.Or(change.Hourly, change.Daily, change.Weekly) != nil {
 		err = x.keep(ctx, replication.Retention(wanted.Retention))
 	}

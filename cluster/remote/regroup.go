@@ -108,7 +108,7 @@ func rowsWithout(links []*membership.Link, leaving []raid.VolumeID) (rows []memb
 
 // RemoveMembers takes volumes out of a primary group, and stops their links. It reports whether the
 // peer has followed within a few polls.
-func (s *Service) RemoveMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) (
+func (s *Service) RemoveMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID, dryRun bool) (
 	followed bool, _ error) {
 	x, err := s.find(ctx, membership.Replicated{Group: id})
 	if err != nil {
@@ -120,6 +120,7 @@ func (s *Service) RemoveMembers(ctx context.Context, id membership.GroupID, volu
 		return false, refusal.WithCode(refusal.NotFound, refusal.New("see clade group list",
 			"not all of these volumes are members of group %s", g.row.Name))
 	}
+	g.DryRun = dryRun
 	err = g.regroup(ctx, leaving[0].Peer, func(st *membership.State) ([]raid.VolumeID, []membership.Link, error) {
 		rows, original := rowsWithout(linksOf(st, g.volumes), volumes)
 		if original == 0 {
@@ -129,6 +130,9 @@ func (s *Service) RemoveMembers(ctx context.Context, id membership.GroupID, volu
 		}
 		return except(g.volumes, volumes), rows, nil
 	})
+	if dryRun {
+		return false, err
+	}
 	for began := time.Now(); err == nil && time.Since(began) < contactLost; err = polling.Pause(ctx, lookEvery) {
 		if theirs, err := glance(ctx, g.st, g.st.Replication.Peer(leaving[0].Peer)); err == nil {
 			if far := theirs.link(leaving[0].ID); far == nil || far.Ended {
@@ -145,6 +149,10 @@ func (g *group) regroup(ctx context.Context, peer membership.UUID,
 	theirs, err := checkRegroups(ctx, g.st, g.st.Replication.Peer(peer))
 	if err != nil {
 		return err
+	}
+	if g.DryRun {
+		_, links, err := plan(g.st)
+		return cmp.Or(err, checkLocalGroups(g.st, theirs, links))
 	}
 	edit := membership.ReplicationEdit{Join: g.row.Name, GroupVersion: g.row.Version}
 	err = g.s.local.edit(ctx, func(st *membership.State) (_ *membership.ReplicationEdit, err error) {

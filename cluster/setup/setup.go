@@ -69,6 +69,8 @@ type InitOptions struct {
 	Class       membership.DiskClass // of the disks; empty: the detected one
 	// MTUs replaces the MTUs of the SAN interfaces, for nodes whose ports are injected.
 	MTUs []int
+	// DryRun runs the checks, and changes neither Dir nor a disk.
+	DryRun bool
 }
 
 // Prepared is the result of Init and Join.
@@ -85,11 +87,13 @@ func Init(opt InitOptions) (*Prepared, error) {
 	if err := cmp.Or(cfg.Validate(), diskformat.CheckClass(opt.Class, membership.MaxFeatureLevel)); err != nil {
 		return nil, err
 	}
-	lock, err := emptyDir(opt.Dir)
-	if err != nil {
-		return nil, err
-	}
-	defer lock.Close() //nolint:errcheck // nothing was written
+	return inEmptyDir(opt.Dir, opt.DryRun, func(dir string) (*Prepared, error) {
+		opt.Dir = dir
+		return create(opt, cfg)
+	})
+}
+
+func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	mtus, err := sanMTUs(cfg.SAN, opt.MTUs)
 	if err != nil {
 		return nil, err
@@ -118,7 +122,8 @@ func Init(opt InitOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, id.Cluster, id.Key, diskformat.Consent{Force: opt.Force, Names: opt.Destroy}, nil) // a new cluster has no disks yet
+	may := diskformat.Consent{Force: opt.Force, Names: opt.Destroy, DryRun: opt.DryRun}
+	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, id.Cluster, id.Key, may, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +149,7 @@ func Init(opt InitOptions) (*Prepared, error) {
 		}
 	}
 	for _, p := range probes {
-		if err != nil {
+		if err != nil || opt.DryRun {
 			break
 		}
 		p.Classify(opt.Class, membership.MaxFeatureLevel)
@@ -155,6 +160,9 @@ func Init(opt InitOptions) (*Prepared, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if opt.DryRun {
+		return out.foresee(opt.Disks, probes), nil
 	}
 	return out, savePrepared(opt.Dir, cfg, id, out.Disks, membership.MaxFeatureLevel,
 		[]membership.KeyOf{{Node: id.Node, Public: keys.Own().Public}})
@@ -193,6 +201,22 @@ func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []di
 		return err
 	}
 	return os.Remove(filepath.Join(dir, newKeyFileName))
+}
+
+// inEmptyDir calls prepare with the locked data directory, or for a dry run with a temporary one.
+func inEmptyDir(dir string, dryRun bool, prepare func(dir string) (*Prepared, error)) (_ *Prepared, err error) {
+	if dryRun {
+		if dir, err = scratchCopy(dir); err != nil {
+			return nil, err
+		}
+		defer os.RemoveAll(dir) //nolint:errcheck // it is temporary
+	}
+	lock, err := emptyDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close() //nolint:errcheck // nothing was written
+	return prepare(dir)
 }
 
 // emptyDir makes the data directory and removes the leftovers of a failed attempt. Of two simultaneous attempts one is refused: their files would be
@@ -384,7 +408,8 @@ type JoinOptions struct {
 	Transport mesh.Transport
 	MTUs      []int // as in InitOptions
 
-	Class membership.DiskClass // as in InitOptions
+	Class  membership.DiskClass // as in InitOptions
+	DryRun bool                 // as in InitOptions
 }
 
 // Join makes this node a member of an existing cluster and prepares its data directory, so that Start needs nothing else. It
@@ -394,11 +419,13 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	lock, err := emptyDir(opt.Dir)
-	if err != nil {
-		return nil, err
-	}
-	defer lock.Close() //nolint:errcheck // nothing was written
+	return inEmptyDir(opt.Dir, opt.DryRun, func(dir string) (*Prepared, error) {
+		opt.Dir = dir
+		return join(ctx, opt, cfg)
+	})
+}
+
+func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, error) {
 	if opt.Witness && len(opt.Disks) > 0 {
 		return nil, refusal.New("give the disks to another node", "a witness has no disks")
 	}
@@ -439,11 +466,18 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, w.Cluster, key, diskformat.Consent{Force: opt.Force, Names: opt.Destroy}, func(p *diskformat.Device) error { return door.needed(ctx, p) })
+	may := diskformat.Consent{Force: opt.Force, Names: opt.Destroy, DryRun: opt.DryRun}
+	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, w.Cluster, key, may,
+		func(p *diskformat.Device) error { return door.needed(ctx, p) })
 	if err != nil {
 		return nil, err
 	}
 	defer diskformat.CloseAll(probes)
+	if opt.DryRun {
+		out.Identity.ClusterName = w.Joined.Name
+		out.Warnings = append(out.Warnings, "the cluster checks the node's name and address only when it joins")
+		return out.foresee(opt.Disks, probes), nil
+	}
 	w, err = door.ask(ctx, &membership.NodeJoin{Name: cfg.Node, Key: key, Witness: opt.Witness, Rack: opt.Rack,
 		Node: cfg.NodeInfo(len(mtus))})
 	if err != nil {

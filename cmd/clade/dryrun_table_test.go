@@ -18,6 +18,7 @@ var dryRunStories = map[string]struct {
 }{
 	"volumes":     {threeDisks, volumeStages},
 	"access":      {threeDisks, accessStages},
+	"join":        {threeDisks, joinStages},
 	"nvme":        {oneNVMeNode, nvmeStages},
 	"restores":    {threeDisks, restoreStages},
 	"nodes":       {threeNodes, nodeStages},
@@ -40,6 +41,9 @@ var volumeStages = []stage{
 		accepted("snapshot rollback db@b --yes", "POST /v1/volumes/db/snapshots/b/rollback"),
 		accepted("snapshot delete db@b --yes", "DELETE /v1/volumes/db/snapshots/b"),
 		refused("snapshot rollback db@b --yes", "POST /v1/volumes/db/snapshots/b/rollback"),
+		refused("snapshot unexport db@a", ""),
+		accepted("snapshot unexport db@c", ""),
+		refused("snapshot schedule db --hourly 5000", ""),
 		refused("volume flatten db", "PUT /v1/volumes/db/flatten"),
 		accepted("volume flatten copy --no-wait", "PUT /v1/volumes/copy/flatten"),
 		accepted("volume delete copy --yes", "DELETE /v1/volumes/copy"),
@@ -86,6 +90,10 @@ var nvmeStages = []stage{
 		actions: []action{
 			refused("volume attach db --everybody", ""),
 			accepted("volume attach db web --nvme", ""),
+			accepted(addWeb, ""),
+			refused(addWeb+" --from 10.0.0.1", ""),
+			accepted(addWeb+" --replace", ""),
+			refused(addWeb+"2 --replace", ""), // it is attached
 			refused("snapshot rollback db@a --yes", "POST /v1/volumes/db/snapshots/a/rollback"),
 			accepted("snapshot rollback db@a --yes --force", "POST /v1/volumes/db/snapshots/a/rollback?force=true"),
 			refused("volume delete db --yes", "DELETE /v1/volumes/db"),
@@ -97,7 +105,7 @@ var nvmeStages = []stage{
 
 var accessStages = []stage{
 	{at: "n1", prepare: running("n1", "volume create db --size 4MiB --thin", "host add web --mac 02:00:00:00:00:01",
-		"token create ops --role read"), actions: []action{
+		"token create ops --role read", "shelf add 8 --no-wait"), actions: []action{
 		refused("volume detach db web", ""), // it is open to all
 		refused("volume attach db typo", ""),
 		accepted("volume attach db web", ""),
@@ -111,6 +119,13 @@ var accessStages = []stage{
 		accepted("snapshot receive db --abort", ""),
 		refused("snapshot receive typo --abort", ""),
 		refused("disk repair $WORK/none --yes", ""),
+		refused("disk add $WORK/a --force", ""),
+		accepted("disk add $WORK/e --size 64MiB", ""),
+		refused("disk dismiss 9", ""),
+		accepted("disk dismiss 1", ""),
+		refused("shelf retire 9", ""),
+		accepted("shelf retire 8", ""),
+		accepted("snapshot schedule db --daily 1", ""),
 		accepted("upgrade finish --yes", ""),
 		accepted("site off --yes", ""),
 	}},
@@ -120,9 +135,20 @@ var accessStages = []stage{
 		refused("upgrade finish --yes", ""),
 		accepted("disk repair --yes", ""),
 	}},
-	{at: "new", prepare: running("new", "init --node new --advertise $HOST:7780 --disk $WORK/d --disk-size 64MiB"),
-		actions: []action{accepted("init --undo --yes", "")}},
+	{at: "new", actions: []action{
+		refused("init"+newNode+"$WORK/a", ""), // a disk of n1
+		accepted("init"+newNode+"$WORK/d", ""),
+		accepted("init --undo --yes", ""),
+	}},
 }
+
+const newNode = " --node new --advertise $HOST:7780 --disk-size 64MiB --disk "
+
+var joinStages = []stage{{at: "new", actions: []action{
+	refused("join $HOST:7770"+newNode+"$WORK/a", ""),
+	accepted("join $HOST:7770"+newNode+"$WORK/d", ""),
+	refused("join $HOST:7770"+newNode+"$WORK/d", ""),
+}}}
 
 const recoverLab = "recover --confirm lab --disk $WORK/a,$WORK/b,$WORK/d --timeout 1ms"
 
@@ -212,6 +238,10 @@ var replicationStages = []stage{
 			refused("replication promote e9.20 --force --at x --yes", "POST "+replica+"/promote?force=true&at=x"),
 			refused("replication promote e9.20 --yes", "POST "+replica+"/promote"), // prod is primary
 			refused("replication promote --peer prod --yes", ""),
+			refused("replication set e9.20 --daily 5000", ""),
+			accepted("replication set e9.20 --daily 2 --every 2h", ""),
+			refused("snapshot schedule e9.20 --daily 1", ""),
+			refused("group remove vm b", ""),
 			refused("replication promote --group vm --yes", "POST "+linked+"/promote"),
 			refused("replication promote --group vm --force --at x --yes", "POST "+linked+"/promote?force=true&at=x"),
 			refused("replication promote a --force --yes", "POST /v1/volumes/a/replication/promote?force=true"),
@@ -220,6 +250,8 @@ var replicationStages = []stage{
 		refused("replication resync db --yes", "POST "+primary+"/resync"), // it is the only primary
 		refused("replication resync --peer dr --yes", ""),
 		refused("replication resync --group vm --yes", "POST "+linked+"/resync"),
+		refused("group remove vm a b", ""),
+		accepted("group remove vm b", ""),
 		accepted("replication demote --group vm --yes", "POST "+linked+"/demote"),
 		accepted("replication demote db --yes", "POST "+primary+"/demote"),
 		accepted("", "POST /v1/peers/dr/replication/demote"),

@@ -118,7 +118,11 @@ func (s sites) configuration(at string) string {
 		out += fmt.Sprintln("disk", d.ID, d.UUID, d.Evacuating, d.State == membership.DiskDetached)
 	}
 	for _, v := range state.Volumes {
-		out += fmt.Sprintln("volume", v.Name, v.Choice.Disks, v.Rollbacks(), v.Data.ForcedIn, v.Access.Hosts)
+		out += fmt.Sprintln("volume", v.Name, v.Choice.Disks, v.Rollbacks(), v.Data.ForcedIn, v.Access.Hosts,
+			len(v.Exports), state.Groups.Of(v.ID()) != nil)
+	}
+	for _, h := range state.Hosts {
+		out += fmt.Sprintln("host", h.Name, h.MACs, h.LoginIndex)
 	}
 	out += fmt.Sprintln("hosts", len(state.Hosts), "tokens", len(state.Credentials.Tokens))
 	return out + fmt.Sprintln("groups", len(state.Groups.All), len(state.Groups.Sets))
@@ -184,7 +188,7 @@ func TestEveryDryRunIsInTheTable(t *testing.T) {
 	need := func(what string) { missing["accepted: "+what], missing["refused: "+what] = true, true }
 	var walk func(*cobra.Command)
 	walk = func(cmd *cobra.Command) {
-		if cmd.Flags().Lookup("dry-run") != nil {
+		if cmd.Flags().Lookup("dry-run") != nil && cmd.Parent().Name() != "initiator" { // it has its own table
 			need(cmd.CommandPath())
 		}
 		for _, c := range cmd.Commands() {
@@ -194,6 +198,10 @@ func TestEveryDryRunIsInTheTable(t *testing.T) {
 	walk(newRootCommand())
 	delete(missing, "accepted: clade disk forget")       // testdata/script/forget has the orphaned data for it
 	delete(missing, "accepted: clade invitation revoke") // ids are random: see the next test
+	for _, privileged := range []string{"clade host disconnect", "clade lab down"} {
+		delete(missing, "accepted: "+privileged)
+		delete(missing, "refused: "+privileged)
+	}
 	routes := http.NewServeMux()
 	for _, pattern := range dryRunRoutes(t) {
 		need(pattern)

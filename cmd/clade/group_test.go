@@ -196,6 +196,10 @@ var groupStages = []stage{
 		refused("group delete vm --yes", "DELETE /v1/groups/vm"),
 	}},
 	{at: "n1", prepare: running("n1", "snapshot unexport e7.8"), actions: []action{
+		accepted("group remove vm data", ""),
+		refused("group schedule vm --hourly 5000", ""),
+		refused("group schedule vm --when-full wait", ""),
+		accepted("group schedule vm --off", ""),
 		accepted("group delete vm --yes", "DELETE /v1/groups/vm"),
 		accepted("", "DELETE /v1/volumes/os"),
 	}},

@@ -21,6 +21,8 @@ var restoreStages = []stage{{at: "n1", prepare: func(s sites) {
 	accepted("backup restore db", ""),
 	refused("backup restore db", ""),
 	refused("backup restore --group pg@2026-03-01", ""), // db is from another day
+	accepted("backup extract db $WORK/db.img", ""),
+	refused("backup extract db $WORK/db.img", ""),
 	refused("backup prune --series 00 --yes", ""),
 	accepted("backup prune --series 00 --cluster prod --yes", ""),
 }}}

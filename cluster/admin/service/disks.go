@@ -22,7 +22,6 @@ type DiskRequest struct {
 	NodeID  raid.NodeID     `json:"-"` // of Node
 	Replace raid.DiskID     `json:"replace,omitempty"`
 	GiveUp  []raid.VolumeID `json:"give_up,omitempty"`
-	DryRun  bool            `json:"dry_run,omitempty"`
 }
 
 // Formatted is the result of a DiskRequest.
@@ -103,7 +102,8 @@ func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 		case !membership.CapRemoteFormat.At(st.Cluster.FeatureLevel):
 			return DiskRequest{}, WrongNode(n.Name)
 		case n.State == "down":
-			return DiskRequest{}, fail(api.CodeConflict, "start it first", "node %s is down", n.Name)
+			return DiskRequest{}, fail(api.CodeConflict, "retry when clade status shows it as up",
+				"node %s is down or unreachable", n.Name)
 		default:
 			q.Node, q.NodeID = n.Name, n.ID
 		}
@@ -140,6 +140,11 @@ func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, 
 	added, err := s.cluster.format(ctx, q)
 	if err != nil {
 		return nil, false, err
+	}
+	if spec.DryRun {
+		blank := st.diskOf(&report.DiskStatus{NodeName: spec.Node, Label: spec.Path, State: "ok"})
+		blank.Destroyed = added.Destroyed
+		return &blank, false, nil
 	}
 	d, err := s.newDisk(ctx, added, spec.Path)
 	return d, true, err
@@ -194,6 +199,7 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 	if err != nil {
 		return nil, err
 	}
+	opt.DryRun = opt.DryRun || spec.DryRun
 	q.Replace, q.DryRun = old.ID, opt.DryRun
 	added := Formatted{Disk: st.replacementOf(old.ID, st.existing(spec.DiskSpec))}
 	shards := humanize.IBytes(old.UsedMiB << 20)

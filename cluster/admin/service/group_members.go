@@ -121,16 +121,18 @@ func shrinkable(st *Status, g *api.Group, leaving []raid.VolumeID) bool {
 }
 
 // removeMembers takes volumes out of a shrinkable group, and returns warnings for the operator.
-func (r *Replication) removeMembers(ctx context.Context, st *Status, g *api.Group, volumes []raid.VolumeID) (
-	warnings []string, _ error) {
+func (r *Replication) removeMembers(ctx context.Context, st *Status, g *api.Group, volumes []raid.VolumeID,
+	dryRun bool) (warnings []string, _ error) {
 	removed := addresses(collect(volumes, func(id *raid.VolumeID) *report.VolumeStatus { return st.volumeByID(*id) }))
-	followed, err := r.links.RemoveMembers(ctx, membership.GroupID(g.ID), volumes)
-	r.audit(ctx, "group remove "+g.Name+" "+strings.Join(removed, " "), err)
+	followed, err := r.links.RemoveMembers(ctx, membership.GroupID(g.ID), volumes, dryRun)
+	if !dryRun {
+		r.audit(ctx, "group remove "+g.Name+" "+strings.Join(removed, " "), err)
+	}
 	for _, address := range removed {
 		warnings = append(warnings, fmt.Sprintf("%s is no longer replicated. Its replica on %s keeps its recovery "+
 			"points until you delete it.", address, g.Replication.Peer))
 	}
-	if !followed {
+	if !followed && !dryRun {
 		warnings = append(warnings, "The other site has not confirmed the change yet. To wait for that: "+
 			report.LinkCommand(g.Replication, "sync"))
 	}

@@ -129,6 +129,8 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 		return nil, invalid("give either add or remove")
 	case change.Force && len(change.Remove) == 0:
 		return nil, invalid("force is an option of remove")
+	case change.DryRun && len(change.Remove) == 0:
+		return nil, invalid("dry_run is an option of remove")
 	}
 	st, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
 	if err != nil {
@@ -141,10 +143,11 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	var warnings []string
 	switch id := membership.GroupID(g.ID); {
 	case g.Closed == "" && len(change.Remove) > 0 && shrinkable(st, g, volumes):
-		warnings, err = s.service.Replication.removeMembers(ctx, st, g, volumes)
+		warnings, err = s.service.Replication.removeMembers(ctx, st, g, volumes, change.DryRun)
 	case len(change.Remove) > 0:
 		if err = checkRemovable(st, g, volumes); err == nil || change.Force {
-			_, err = s.cluster.propose(ctx, &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force})
+			c := &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force}
+			err = s.cluster.apply(ctx, c, newResult(change.DryRun))
 		}
 	case g.Replication != nil:
 		warnings, err = s.service.Replication.addMembers(ctx, st, g, volumes)

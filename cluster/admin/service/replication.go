@@ -40,7 +40,8 @@ type Replicator interface {
 	Verify(ctx context.Context, vol raid.VolumeID) (bytes uint64, err error)
 	AddMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) error
 	// RemoveMembers reports whether the peer has removed their replicas from its group.
-	RemoveMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID) (followed bool, err error)
+	RemoveMembers(ctx context.Context, id membership.GroupID, volumes []raid.VolumeID, dryRun bool) (
+		followed bool, err error)
 
 	// CheckDemote warns if the other side could not be promoted after a demotion.
 	CheckDemote(ctx context.Context, it membership.Replicated, force bool) (warnings []string, err error)
@@ -267,6 +268,9 @@ func (r *Replication) Update(ctx context.Context, ref Ref, change api.Replicatio
 	applied, err := checkUpdate(it.link, change)
 	if err == nil && changesRetention(change) {
 		_, err = r.cluster.awaitOwners(ctx, it, isServed)
+	}
+	if err == nil && change.DryRun {
+		return it.link, r.links.Set(ctx, it.id, change)
 	}
 	if err == nil {
 		err = r.audited(ctx, it, "set", asJSON(change), r.links.Set(ctx, it.id, change))

@@ -6,8 +6,8 @@ import (
 )
 
 func TestASecretIsReadHoweverItWasSaved(t *testing.T) {
-	for _, text := range []string{"k1", "k1\r\n", "\ufeffk1\n", "\n \tk1\u00a0\u200b\n\n", "# a note\rk1\r", "k1\r\n\x1a",
-		"\xff\xfek\x001\x00\n\x00", "\xfe\xff\x00k\x001\x00\n"} {
+	for _, text := range []string{"k1", "k1\r\n", "\ufeffk1\n", "\n \tk1\u00a0\u200b\n\n", "# a note\rk1\r",
+		"k1\r\n\x1a", "\xff\xfek\x001\x00\n\x00", "\xfe\xff\x00k\x001\x00\n"} {
 		if got, err := SecretFrom(strings.NewReader(text)); got != "k1" || err != nil {
 			t.Errorf("%q was read as %q: %v", text, got, err)
 		}

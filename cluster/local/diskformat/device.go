@@ -32,6 +32,8 @@ import (
 type Consent struct {
 	Force bool     // whatever no cluster needs
 	Names []string // volumes, or the disk's UUID
+
+	DryRun bool // ProbeAll writes nothing, and omits the files that it would create
 }
 
 // Device is an opened device that may be formatted.
@@ -327,7 +329,7 @@ func Wipe(opt WipeOptions) (held string, err error) {
 		err = p.askNode(opt)
 	}
 	if err == nil {
-		err = p.Permit(Consent{true, opt.Destroy})
+		err = p.Permit(Consent{Force: true, Names: opt.Destroy})
 	}
 	if opt.DryRun {
 		return p.Holds, errors.Join(err, p.Dev.Close())

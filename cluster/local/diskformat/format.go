@@ -75,6 +75,12 @@ func ProbeAll(paths []string, sizeBytes uint64, cluster, key membership.UUID, ma
 		if slices.Contains(paths[:i], path) {
 			return out, refusal.New(listOnce, "disk %s is listed twice", path)
 		}
+		if _, err := os.Stat(path); err != nil && sizeBytes > 0 && may.DryRun {
+			if err := checkFileSize(sizeBytes); err != nil {
+				return out, err
+			}
+			continue
+		}
 		if sizeBytes > 0 {
 			if err := MakeFile(path, sizeBytes); err != nil {
 				return out, err
@@ -109,8 +115,11 @@ func ProbeAll(paths []string, sizeBytes uint64, cluster, key membership.UUID, ma
 	}
 	if !may.Force {
 		if i, err := device.Fit(devs); err != nil {
-			return out, noRoom(paths[i], err)
+			return out, noRoom(out[i].Path, err)
 		}
+	}
+	if may.DryRun { // the last check writes marks
+		return out, nil
 	}
 	one, other, err := store.Shared(devs)
 	if err == nil && one >= 0 {
@@ -152,16 +161,23 @@ func (p *Device) begunBefore() bool {
 // attempt.
 const diskFileLeast = 16 << 20
 
-// MakeFile makes a file of a size to serve as a disk. An existing file is left alone.
-func MakeFile(path string, sizeBytes uint64) error {
-	if _, err := os.Stat(path); err == nil {
-		return nil
-	}
+func checkFileSize(sizeBytes uint64) error {
 	if sizeBytes > 1<<62 {
 		return refusal.New("", "a disk of %d bytes is too large", sizeBytes)
 	}
 	if sizeBytes < diskFileLeast {
 		return refusal.New("give it 16MiB at least", "a disk of %d bytes is too small", sizeBytes)
+	}
+	return nil
+}
+
+// MakeFile makes a file of a size to serve as a disk. An existing file is left alone.
+func MakeFile(path string, sizeBytes uint64) error {
+	if _, err := os.Stat(path); err == nil {
+		return nil
+	}
+	if err := checkFileSize(sizeBytes); err != nil {
+		return err
 	}
 	err := device.CreateFile(path, int64(sizeBytes))
 	var lacks *device.NoSpaceError

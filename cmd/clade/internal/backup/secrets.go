@@ -81,11 +81,14 @@ func ReadCredentials(file string) (access, secret string, err error) {
 	return access, secret, nil
 }
 
-var trailingComment = regexp.MustCompile(`\s+[#;].*`)
+var (
+	trailingComment = regexp.MustCompile(`\s+[#;].*`)
+	plainQuotes     = strings.NewReplacer("\u201c", `"`, "\u201d", `"`, "\u2018", "'", "\u2019", "'")
+)
 
 // settingValue returns the value of a setting without its quotes, and without a comment after it.
 func settingValue(text string) string {
-	text = strings.TrimSpace(text)
+	text = plainQuotes.Replace(strings.TrimSpace(text))
 	if strings.HasPrefix(text, `"`) || strings.HasPrefix(text, "'") {
 		value, _, _ := strings.Cut(text[1:], text[:1])
 		return value

@@ -37,6 +37,8 @@ func AcceptSpellings(cmd *cobra.Command) {
 			}}
 			if f.DefValue == "0s" {
 				f.DefValue = "0" // which the help omits
+			} else if usual > 0 {
+				f.DefValue = config.Duration(usual).String()
 			}
 		case kind == "size":
 			f.Value = respelled{f.Value, func(text string) string {

@@ -57,7 +57,7 @@ func (r *restoredVolume) printGaps(w io.Writer) {
 
 type extractFlags struct {
 	backupSource
-	salvage, force bool
+	salvage, force, dryRun bool
 }
 
 func backupExtractCommand(t *Target) *cobra.Command {
@@ -74,7 +74,7 @@ TIME selects the newest backup at or before that time, in UTC. With a directory 
 	f.add(cmd)
 	cmd.Flags().BoolVar(&f.salvage, "salvage", false, salvageUsage)
 	cmd.Flags().BoolVar(&f.force, "force", false, "replace the file if it exists")
-	return cmd
+	return cli.WithDryRun(&f.dryRun, cmd)
 }
 
 func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file string) error {
@@ -94,6 +94,10 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	b, err := c.find(f.query, func(text string) { warn(cmd, text) })
 	if err != nil {
 		return err
+	}
+	if f.dryRun {
+		return t.printEffect(cmd, fmt.Sprintf("Backup %s@%s is written to %s, and replaces any file of that name.",
+			f.query.Volume, b.Stamp(), file))
 	}
 	ctx, stop := interruptible(cmd)
 	defer stop()

@@ -167,6 +167,9 @@ controllers do not reveal it, and get ssd. See also: clade disk set.`,
 			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
+			if device.DryRun {
+				return t.printEffect(cmd, FormatEffect(device.added(d)))
+			}
 			return t.Print(cmd, device.added(d), func(w io.Writer) {
 				remarks := cmd.ErrOrStderr()
 				if s, err := t.Status(cmd.Context()); err == nil && report.Classes(s.Disks).Matter() {
@@ -178,7 +181,7 @@ controllers do not reveal it, and get ssd. See also: clade disk set.`,
 	}
 	device.add(cmd)
 	ClassFlag(cmd, &device.Class)
-	return cmd
+	return cli.WithDryRun(&device.DryRun, cmd)
 }
 
 func diskReplaceCommand(t *Target) *cobra.Command {
@@ -243,7 +246,7 @@ it loses nothing.`,
 	f.add(cmd, "cancel the replacement of a working disk")
 	cmd.Flags().Lookup("yes").Usage = "has no effect: this command does not ask"
 	device.add(cmd)
-	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes whose data is lost with the disk, as in db,logs")
+	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes that are lost with the old disk, as in db,logs")
 	return cmd
 }
 
@@ -274,6 +277,14 @@ func printReplaced(cmd *cobra.Command, t *Target, r *diskformat.Added, old *repo
 			"empty, and is then removed; follow it with: clade migration", old.ID, r.Disk, how, old.ID), "  ",
 			cli.Columns))
 	})
+}
+
+// FormatEffect describes for a dry run what formatting a device does.
+func FormatEffect(d *diskformat.Added) string {
+	if d.Destroyed == "" {
+		return d.Path + " is formatted as a new disk."
+	}
+	return d.Path + " is formatted as a new disk. This destroys " + d.Destroyed + "."
 }
 
 // PrintDiskAdded shows a disk that was formatted.

@@ -12,7 +12,8 @@ import (
 )
 
 func diskDismissCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	return cli.WithDryRun(&dryRun, &cobra.Command{
 		Use:   "dismiss DISK",
 		Short: "Clear the bad block count of a disk, and keep using it",
 		Long: `Clear the bad block count of a disk, and keep using it.
@@ -22,8 +23,14 @@ or dismiss the warning.`,
 		Example: "  clade disk dismiss 3",
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
-			if d.BadBlocks > 0 {
-				c := &membership.DiskDismiss{Disk: d.ID, Gen: s.AttachGens[d.ID]}
+			c := &membership.DiskDismiss{Disk: d.ID, Gen: s.AttachGens[d.ID]}
+			switch {
+			case dryRun && d.BadBlocks == 0:
+				return t.printEffect(cmd, fmt.Sprintf("Disk %d has no bad blocks.", d.ID))
+			case dryRun:
+				return t.rehearse(cmd, c,
+					fmt.Sprintf("Disk %d: the bad block count of %d is cleared.", d.ID, d.BadBlocks))
+			case d.BadBlocks > 0:
 				if err := t.propose(cmd.Context(), c); err != nil {
 					return err
 				}
@@ -32,5 +39,5 @@ or dismiss the warning.`,
 				fmt.Fprintf(w, "disk %d: the bad block count is cleared; it was %d\n", d.ID, d.BadBlocks)
 			})
 		}),
-	}
+	})
 }

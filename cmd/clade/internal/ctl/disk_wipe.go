@@ -64,7 +64,8 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 
 // DestroyFlag adds the flag that names the data which a command may destroy.
 func DestroyFlag(cmd *cobra.Command, names *[]string) {
-	cmd.Flags().StringSliceVar(names, "destroy", nil, "volumes that are lost with the disk, as in db,logs, or the disk's UUID")
+	cmd.Flags().StringSliceVar(names, "destroy", nil,
+		"volumes whose data on the device may be overwritten, as in db,logs, or its UUID")
 }
 
 // SayDestroy gives a refusal its exit code. If the refusal can be overridden, it prints the complete command to copy.

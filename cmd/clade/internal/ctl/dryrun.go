@@ -9,12 +9,6 @@ import (
 	"clade/membership"
 )
 
-// withDryRun gives a command the flag --dry-run.
-func withDryRun(dryRun *bool, cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, "run all checks and show the effects, but change nothing")
-	return cmd
-}
-
 // dryRun sends the dry run of a request, and prints its effects.
 func (t *Target) dryRun(cmd *cobra.Command, request func(*client.Client) (*api.Result, error)) error {
 	planned, err := ask(t, request)
@@ -36,15 +30,15 @@ func joinDryRuns(plans []*api.Result) *api.Result {
 
 // printEffect ends the dry run of a command without a route in the resource API.
 func (t *Target) printEffect(cmd *cobra.Command, effects ...string) error {
-	return t.printDryRun(cmd, &api.Result{DryRun: true, Effects: effects, Warnings: []string{}})
+	return t.printDryRun(cmd, cli.Effects(effects...))
 }
 
 // rehearse has the node check a command, and prints its effect.
-func (t *Target) rehearse(cmd *cobra.Command, c membership.Body, effect string) error {
+func (t *Target) rehearse(cmd *cobra.Command, c membership.Body, effects ...string) error {
 	if _, err := t.plan(cmd.Context(), c); err != nil {
 		return err
 	}
-	return t.printEffect(cmd, effect)
+	return t.printEffect(cmd, effects...)
 }
 
 // needQuorum fails unless the cluster could commit a change now.

@@ -122,7 +122,7 @@ part of the group's recovery points after its first full transfer.`,
 }
 
 func groupRemoveCommand(t *Target) *cobra.Command {
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use: "remove GROUP VOLUME...", Short: "Remove volumes from a group", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Remove volumes from a group. They keep their data, and stay in existing group snapshots.
@@ -136,13 +136,25 @@ because a member is lost, remove that member with --force: the others then open 
 			if err != nil {
 				return err
 			}
-			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
-				return c.Update(cmd.Context(), api.GroupByID(g.ID), api.GroupUpdate{Remove: ids, Force: force})
-			})
+			remove := func(c client.Groups) (*api.Group, error) {
+				change := api.GroupUpdate{Remove: ids, Force: force, DryRun: dryRun}
+				return c.Update(cmd.Context(), api.GroupByID(g.ID), change)
+			}
+			if !dryRun {
+				return changeMembers(cmd, t, remove)
+			}
+			checked, err := askGroups(t, remove)
+			if err != nil {
+				return err
+			}
+			result := cli.Effects(fmt.Sprintf("Group %s no longer includes %s. No data is deleted.", g.Name,
+				strings.Join(args[1:], ", ")))
+			result.Warnings = append(result.Warnings, checked.Warnings...)
+			return t.printDryRun(cmd, result)
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove a member even if its rollback has not finished")
-	return cmd
+	return cli.WithDryRun(&dryRun, cmd)
 }
 
 func groupListCommand(t *Target) *cobra.Command {
@@ -223,7 +235,7 @@ type confirmation struct{ yes, dryRun bool }
 
 func (f *confirmation) add(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
-	return withDryRun(&f.dryRun, cmd)
+	return cli.WithDryRun(&f.dryRun, cmd)
 }
 
 // run sends a request as a dry run, has its effects confirmed, and sends it again for real.

@@ -165,6 +165,9 @@ snapshot expires, or is deleted when the disks are full, only as a whole.`,
 		Example: "  clade group schedule vm1 --hourly 24 --daily 7\n  clade group schedule vm1 --off",
 		RunE: aboutGroup(t, func(cmd *cobra.Command, _ []string, g *api.Group) error {
 			have := &g.Schedule
+			if f.dryRun {
+				return rehearseGroupSchedule(cmd, t, g, f.over(cmd, wire.Schedule(*have)))
+			}
 			if want := api.Schedule(f.over(cmd, wire.Schedule(*have))); want != *have {
 				var err error
 				have, err = askGroups(t, func(c client.Groups) (*api.Schedule, error) {

@@ -123,7 +123,7 @@ func pathsText(x *api.NVMeAttachment) string {
 
 func hostRemoveCommand(t *Target) *cobra.Command {
 	var dryRun bool
-	return withDryRun(&dryRun, &cobra.Command{
+	return cli.WithDryRun(&dryRun, &cobra.Command{
 		Use: "remove HOST", Short: "Unregister a host that is attached to no volume", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dryRun {

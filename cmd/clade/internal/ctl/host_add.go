@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,6 +49,7 @@ type hostFlags struct {
 	login   api.HostLogin
 	keyFile string
 	replace bool
+	dryRun  bool
 }
 
 // addedHost is what host add prints as JSON.
@@ -71,6 +73,9 @@ func hostAddCommand(t *Target) *cobra.Command {
 			}
 			if err := f.keepSource(cmd, t, spec); err != nil {
 				return err
+			}
+			if f.dryRun {
+				return f.rehearse(cmd, t, spec)
 			}
 			h, err := f.register(cmd, t, spec)
 			if err != nil {
@@ -103,7 +108,7 @@ func hostAddCommand(t *Target) *cobra.Command {
 	fl.BoolVar(&f.login.NoAuth, "no-auth", false, "admit the host without a key; requires --from")
 	fl.StringVar(&f.login.From, "from", "", "admit the host's NQN only from this IP address or prefix")
 	fl.BoolVar(&f.replace, "replace", false, "if the host is already registered, replace its addresses or its key")
-	return cmd
+	return cli.WithDryRun(&f.dryRun, cmd)
 }
 
 // spec turns the flags into a specification.
@@ -165,13 +170,39 @@ func readHostKey(cmd *cobra.Command, path string) (string, error) {
 		text, err = datadir.ReadSecret(path)
 	}
 	if err != nil {
-		return "", cli.WrongUsage(cmd, "--key-file: %w", err)
+		return "", cli.WrongUsage(cmd, "--key-file has no DHHC-1 key: %w", err)
 	}
 	key, err := nvme.ParseKey(text)
 	if err != nil {
 		return "", cli.WrongUsage(cmd, "--key-file %s: %w", path, err)
 	}
 	return key.Reveal(), nil
+}
+
+// rehearse is the dry run of register.
+func (f *hostFlags) rehearse(cmd *cobra.Command, t *Target, spec api.HostSpec) error {
+	c, err := service.HostCommand(spec, f.replace)
+	if err != nil {
+		return cli.WrongUsage(cmd, "%s", err.Error())
+	}
+	s, err := t.Status(cmd.Context())
+	if err != nil {
+		return err
+	}
+	wanted := report.HostOf(c.Host())
+	effects := []string{fmt.Sprintf("Host %s is registered, with %s.", spec.Name, hostText(&wanted))}
+	switch old, err := findHost(s, spec.Name); {
+	case err != nil:
+	case f.replace:
+		effects = append(effects, "Until now it has "+hostText(old)+".")
+		if old.NQN != "" && spec.NVMe.RequestsKey() {
+			effects = append(effects, "It gets a new key, and paths with the old key cannot reconnect.")
+		}
+	case spec.NVMe.RequestsKey() && old.NQN == wanted.NQN && old.From == wanted.From && old.Auth == wanted.Auth:
+		// The real request would keep the present key, which only the node knows.
+		c.Replace = len(wanted.MACs) == 0 || slices.Equal(wanted.MACs, old.MACs)
+	}
+	return t.rehearse(cmd, c, effects...)
 }
 
 // register adds the host. The result has its key, unless the operator has supplied that.

@@ -56,7 +56,7 @@ func NewInvitationCommand() *cobra.Command {
 	}
 	return cli.ExitByCode(t.group(&cobra.Command{
 		Use: "invitation", Short: "List and revoke the tokens of 'node invite' and 'peer invite'",
-	}, list, withDryRun(&dryRun, revoke)))
+	}, list, cli.WithDryRun(&dryRun, revoke)))
 }
 
 func rehearseRevocation(cmd *cobra.Command, t *Target, id string) error {

@@ -13,6 +13,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 )
@@ -160,6 +161,7 @@ func startedText(x *api.Replication, isNew bool) string {
 
 func replicationSetCommand(t *Target) *cobra.Command {
 	var settings linkSettings
+	var dryRun bool
 	set := func(cmd *cobra.Command, it replicated) error {
 		change := settings.given(cmd)
 		if change == (api.ReplicationUpdate{}) {
@@ -168,11 +170,15 @@ func replicationSetCommand(t *Target) *cobra.Command {
 		if err := it.withStatus(cmd, t); err != nil {
 			return err
 		}
+		change.DryRun = dryRun
 		x, err := replicate(t, func(r client.Replication) (*api.Replication, error) {
 			return it.client(r).Update(cmd.Context(), it.ref, change)
 		})
 		if err != nil {
 			return err
+		}
+		if dryRun {
+			return t.printEffect(cmd, settingsEffect(x, change))
 		}
 		there := fmt.Sprintf("run on %s: %s", x.Peer, report.PeerCommand(x, "set"))
 		if x.Role == api.RolePrimary && changesRetention(change) {
@@ -197,7 +203,20 @@ threshold on both sides: the replica derives its default threshold from its own 
 	}
 	onOne(t, cmd, set)
 	settings.addFlags(cmd)
-	return cmd
+	return cli.WithDryRun(&dryRun, cmd)
+}
+
+// settingsEffect says whether a change of settings deletes recovery points.
+func settingsEffect(x *api.Replication, change api.ReplicationUpdate) string {
+	old := x.Retention
+	keep := wire.Schedule{Hourly: *cmp.Or(change.Hourly, &old.Hourly), Daily: *cmp.Or(change.Daily, &old.Daily),
+		Weekly: *cmp.Or(change.Weekly, &old.Weekly)}
+	lowered := keep.Hourly < old.Hourly || keep.Daily < old.Daily || keep.Weekly < old.Weekly
+	if !lowered || x.Role != api.RoleReplica {
+		return "The settings of this side change. No recovery point is deleted because of that."
+	}
+	return fmt.Sprintf("The retention falls to %s. The replica has %s, and those beyond the retention are deleted.",
+		cmp.Or(keptText(keep), "the newest point"), cli.Plural(x.Points, "recovery point"))
 }
 
 func replicationStopCommand(t *Target) *cobra.Command {

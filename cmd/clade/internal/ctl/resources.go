@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -71,13 +70,5 @@ func show[T any](cmd *cobra.Command, t *Target, text func(io.Writer, T),
 
 // printDryRun prints what the cluster says that a command would do.
 func (t *Target) printDryRun(cmd *cobra.Command, result *api.Result) error {
-	return t.Print(cmd, result, func(w io.Writer) {
-		for _, text := range result.Effects {
-			fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
-		}
-		for _, text := range result.Warnings {
-			fmt.Fprintln(w, cli.Wrap("warning: "+text, "  ", cli.Columns))
-		}
-		fmt.Fprintln(w, "this was a dry run: nothing was changed")
-	})
+	return cli.PrintDryRun(cmd, t.JSON, result)
 }

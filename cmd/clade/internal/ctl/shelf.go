@@ -186,7 +186,8 @@ func printShelf(w io.Writer, x *api.Shelf) {
 }
 
 func shelfRetireCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	return cli.WithDryRun(&dryRun, &cobra.Command{
 		Use: "retire NUMBER", Short: "Create no more volumes on a shelf", Args: cli.ExactArgs(1),
 		Long: `Create no more volumes on a shelf. Its volumes keep their addresses, and are served as before.
 For a shelf that is still being searched for, this cancels the search.`,
@@ -196,11 +197,15 @@ For a shelf that is still being searched for, this cancels the search.`,
 			if err != nil {
 				return err
 			}
+			if dryRun {
+				return t.rehearse(cmd, &membership.ShelfRetire{Number: uint16(number)},
+					fmt.Sprintf("Shelf %d gets no new volumes. Its volumes keep their addresses.", number))
+			}
 			return show(cmd, t, printShelf, func(c *client.Client) (*api.Shelf, error) {
 				return c.Shelves().Retire(cmd.Context(), number)
 			})
 		},
-	}
+	})
 }
 
 func shelfAutoCommand(t *Target) *cobra.Command {

@@ -74,8 +74,10 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 				return cli.WrongUsage(cmd, "--keep %d: keep 1 or more; the next transfer needs the newest one", keep)
 			case abort && (where || keep > 0):
 				return cli.WrongUsage(cmd, "--abort cannot be combined with --where or --keep")
+			case dryRun && keep > 0:
+				return rehearseKeep(cmd, t, args[0], keep)
 			case dryRun && !abort:
-				return cli.WrongUsage(cmd, "--dry-run needs --abort")
+				return cli.WrongUsage(cmd, "--dry-run needs --abort or --keep")
 			case dryRun:
 				return rehearseAbort(cmd, t, args[0])
 			case abort:
@@ -90,7 +92,7 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 	}
 	cmd.Flags().BoolVar(&where, "where", false, "only print the byte offset at which an interrupted transfer resumes")
 	cmd.Flags().BoolVar(&abort, "abort", false, "discard the volume's unfinished transfer or copy")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --abort: show what would be discarded, and change nothing")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show what --abort or --keep would delete")
 	cmd.Flags().IntVar(&keep, "keep", 0,
 		"afterwards, delete all but this number of the newest snapshots (default: keep all)")
 	cmd.Flags().StringVar(&class, "class", "",
@@ -145,6 +147,28 @@ func rehearseAbort(cmd *cobra.Command, t *Target, arg string) error {
 	}
 	return t.printEffect(cmd, fmt.Sprintf("The unfinished transfer into volume %s is discarded. It has reached %s.",
 		named(v), humanize.IBytes(has.Receiving.AtBytes)))
+}
+
+// rehearseKeep names what --keep would delete after one more snapshot. It reads no stream.
+func rehearseKeep(cmd *cobra.Command, t *Target, arg string, keep int) error {
+	v, err := t.receiver(cmd.Context(), arg)
+	if err != nil {
+		return err
+	}
+	var names []string
+	if v != nil {
+		has, err := t.snapshots(cmd.Context(), v)
+		if err != nil {
+			return err
+		}
+		for _, x := range beyondKeep(has.Snapshots, keep-1) {
+			if len(x.PinnedBy) == 0 {
+				names = append(names, x.Name)
+			}
+		}
+	}
+	return t.printEffect(cmd, "After one new snapshot, --keep deletes: "+listOrNone(names)+".",
+		"The stream was not read or checked.")
 }
 
 // abortReceive discards a volume's unfinished copy. It succeeds if there is none.

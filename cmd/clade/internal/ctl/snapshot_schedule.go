@@ -19,6 +19,7 @@ type scheduleFlags struct {
 	keep     wire.Schedule
 	whenFull string
 	off      bool
+	dryRun   bool
 }
 
 func snapshotScheduleCommand(t *Target) *cobra.Command {
@@ -41,11 +42,16 @@ oldest, if none is), and writes that need space wait instead. Each deletion is l
 			if err != nil {
 				return err
 			}
-			if want := f.over(cmd, *have.Schedule); want != *have.Schedule {
-				if want.Off() && want.Wait {
-					return cli.WrongUsage(cmd, "volume %s has no schedule: give --hourly, --daily or --weekly as well",
-						named(v))
-				}
+			want := f.over(cmd, *have.Schedule)
+			changes := want != *have.Schedule
+			if changes && want.Off() && want.Wait {
+				return cli.WrongUsage(cmd, "volume %s has no schedule: give --hourly, --daily or --weekly as well",
+					named(v))
+			}
+			if f.dryRun {
+				return rehearseSchedule(cmd, t, v, want, have.Snapshots)
+			}
+			if changes {
 				if err := t.do(func(c *client.Client) error {
 					return errorOf(c.SetSchedule(cmd.Context(), byID(v), api.Schedule(want)))
 				}); err != nil {
@@ -68,7 +74,7 @@ func (f *scheduleFlags) add(cmd *cobra.Command) *cobra.Command {
 	fl.Uint16Var(&f.keep.Weekly, "weekly", 0, "number of weekly snapshots to retain")
 	fl.StringVar(&f.whenFull, "when-full", "delete", "when the disks are full: delete all scheduled snapshots, or keep one and let writes wait")
 	fl.BoolVar(&f.off, "off", false, "end the schedule; its snapshots stay until deleted, or until space runs out")
-	return cmd
+	return cli.WithDryRun(&f.dryRun, cmd)
 }
 
 func (f *scheduleFlags) check(cmd *cobra.Command) error {

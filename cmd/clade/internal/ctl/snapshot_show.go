@@ -123,7 +123,8 @@ func shownNamed(s *report.LocalStatus, arg string) (*report.VolumeStatus, *repor
 }
 
 func snapshotUnexportCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	var dryRun bool
+	return cli.WithDryRun(&dryRun, &cobra.Command{
 		Use: "unexport ADDRESS", Aliases: []string{"hide"}, Args: cli.ExactArgs(1),
 		Short: "Stop exporting a snapshot, without deleting it",
 		Long: `Stop exporting a snapshot, without deleting it. Name it by its address, or as VOLUME@NAME.
@@ -140,6 +141,9 @@ slot until it has closed the device, even after the slot has been reused.`,
 			v, x, err := shownNamed(s, args[0])
 			if err != nil {
 				return err
+			}
+			if dryRun {
+				return rehearseUnexport(cmd, t, v, x)
 			}
 			if err := t.do(func(c *client.Client) error { return c.Unexport(ctx, byID(v), x.Snapshot) }); err != nil {
 				return err
@@ -158,7 +162,22 @@ slot until it has closed the device, even after the slot has been reused.`,
 					fmt.Fprintf(w, "snapshot %s is unexported; %s is free\n", namedSnapshot(v, x.Name), x.Address)
 				})
 		},
+	})
+}
+
+// rehearseUnexport checks all that an unexport needs: the volume's owner, and a quorum.
+func rehearseUnexport(cmd *cobra.Command, t *Target, v *report.VolumeStatus, x *report.ShownStatus) error {
+	if _, err := t.snapshots(cmd.Context(), v); err != nil {
+		return err
 	}
+	if err := t.needQuorum(cmd); err != nil {
+		return err
+	}
+	effect := fmt.Sprintf("Hosts can no longer read %s. Snapshot %s is kept.", x.Address, namedSnapshot(v, x.Name))
+	if open := openOn(x); len(open) > 0 {
+		effect += " It may still be open on " + cli.SomeMACs(open) + "."
+	}
+	return t.printEffect(cmd, effect)
 }
 
 // openOn returns the hosts that have a shown snapshot open.

@@ -113,7 +113,7 @@ func tokenListCommand(t *Target) *cobra.Command {
 
 func tokenRevokeCommand(t *Target) *cobra.Command {
 	var dryRun bool
-	return withDryRun(&dryRun, &cobra.Command{
+	return cli.WithDryRun(&dryRun, &cobra.Command{
 		Use: "revoke TOKEN-NAME", Aliases: []string{"delete", "remove", "rm"},
 		Short: "Revoke a token immediately, on all nodes", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -39,7 +39,7 @@ Separate several volumes with commas, as in db,logs.`,
 	cmd.Flags().BoolVar(&c.Exclusive, "exclusive", false, "refuse if any other host is attached")
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false,
 		"remove all attachments, and open the volume to all hosts again")
-	return cli.ExitByCode(withDryRun(&dryRun, cmd))
+	return cli.ExitByCode(cli.WithDryRun(&dryRun, cmd))
 }
 
 func volumeDetachCommand(t *Target) *cobra.Command {
@@ -62,7 +62,7 @@ Separate several volumes with commas, as in db,logs.`,
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "detach all hosts, even from a volume that is open to all")
 	cmd.Flags().BoolVar(&c.Force, "force", false, "close a volume that is open to all, even if hosts use it")
 	cmd.Flags().StringVar(&c.By, "by", "", "refuse unless this host is attached: of two hosts that fence each other, only one succeeds")
-	return cli.ExitByCode(withDryRun(&dryRun, cmd))
+	return cli.ExitByCode(cli.WithDryRun(&dryRun, cmd))
 }
 
 // hostArgs checks for a volume and either hosts or --everybody.

@@ -24,7 +24,7 @@ import (
 
 func (h *hostOptions) disconnectCommand() *cobra.Command {
 	var finder *ctl.VolumeFinder
-	var force bool
+	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "disconnect VOLUME",
 		Short: disconnectShort,
@@ -42,6 +42,9 @@ stops the server: the kernel's driver keeps the device and its I/O.`,
 		Args:    cli.ExactArgs(1),
 		PreRunE: h.onThisHost,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if dryRun {
+				return rehearseDisconnect(cmd, finder, args[0], force)
+			}
 			address, err := disconnect(cmd, finder, args[0], force)
 			if err != nil {
 				return err
@@ -55,7 +58,7 @@ stops the server: the kernel's driver keeps the device and its I/O.`,
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "disconnect even if the device is in use, and fail its I/O")
 	finder = ctl.NewVolumeFinder(cmd)
-	return cli.ExitByCode(cmd)
+	return cli.ExitByCode(cli.WithDryRun(&dryRun, cmd))
 }
 
 // disconnect returns the volume's address.
@@ -83,6 +86,31 @@ func disconnect(cmd *cobra.Command, finder *ctl.VolumeFinder, arg string, force 
 			"its I/O waits until aoe_deadsecs expires.\n", cli.Etherd+address)
 	}
 	return address, err
+}
+
+// rehearseDisconnect is the dry run of disconnect.
+func rehearseDisconnect(cmd *cobra.Command, finder *ctl.VolumeFinder, arg string, force bool) error {
+	v, err := findNVMe(arg)
+	if err != nil {
+		return err
+	}
+	var address, path string
+	if v != nil && !connectedOverSAN(arg) {
+		address, path = v.Address, v.device()
+	} else {
+		d, err := findDevice(cmd.Context(), finder, arg)
+		if err != nil {
+			return err
+		}
+		address, path = d.Address.String(), d.Path()
+	}
+	result := cli.Effects("Volume " + address + " is disconnected from this host.")
+	if force {
+		result.Warnings = append(result.Warnings, "If the device is in use, cached writes may be lost.")
+	} else if err := awaitUnused(cmd.Context(), path, ""); err != nil {
+		return err
+	}
+	return cli.PrintDryRun(cmd, finder.JSON(), result)
 }
 
 // remove disconnects a device that nothing uses.

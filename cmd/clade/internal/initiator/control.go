@@ -33,6 +33,7 @@ type configFlags struct {
 
 func (o *Options) configCommand() *cobra.Command {
 	var f configFlags
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "config e<shelf>.<slot>",
 		Short: "Read, test or set a volume's config string",
@@ -47,6 +48,9 @@ strings at the same moment.`,
   clade initiator config -i eth1 e7.1 --race 8 --reset`,
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if dryRun {
+				return o.rehearseConfig(cmd, args, &f)
+			}
 			if cmd.Flags().Changed("race") {
 				return o.race(cmd, args, &f)
 			}
@@ -63,7 +67,7 @@ strings at the same moment.`,
 	fs.StringVar(&f.raceText, "race-text", "contender-", "what the strings of a race begin with")
 	fs.BoolVar(&f.reset, "reset", false, "with --race: make the string empty first")
 	cmd.Args = oneOf(cmd.Args, "test", "prefix", "set", "force-set", "clear", "race")
-	return cmd
+	return cli.WithDryRun(&dryRun, cmd)
 }
 
 func (o *Options) config(cmd *cobra.Command, args []string, f *configFlags) error {
@@ -194,7 +198,7 @@ type reserved struct {
 }
 
 func (o *Options) reserveCommand() *cobra.Command {
-	var set, force, release bool
+	var set, force, release, dryRun bool
 	var macs []string
 	cmd := &cobra.Command{
 		Use:   "reserve e<shelf>.<slot>",
@@ -221,6 +225,9 @@ flight any more.`,
 				if set && len(list) == 0 {
 					list = []aoe.MAC{s.mac}
 				}
+				if dryRun && (set || release) {
+					return o.rehearseReserve(cmd, c, list, force)
+				}
 				command, outcome := initiator.ReserveRead, "read"
 				switch {
 				case set:
@@ -241,7 +248,7 @@ flight any more.`,
 	fs.BoolVar(&force, "force", false, "replace or release the reservation of others")
 	fs.StringSliceVar(&macs, "mac", nil, "a MAC to reserve for, instead of the source (repeat for several)")
 	cmd.Args = oneOf(cmd.Args, "set", "release")
-	return cmd
+	return cli.WithDryRun(&dryRun, cmd)
 }
 
 func (o *Options) reserve(cmd *cobra.Command, c *initiator.Client, command initiator.ReserveCommand, list []aoe.MAC, outcome string) error {
@@ -277,6 +284,7 @@ type masked struct {
 
 func (o *Options) maskCommand() *cobra.Command {
 	var add, remove []string
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "mask e<shelf>.<slot>",
 		Short: "Show or edit the list of MACs that may talk to a volume",
@@ -299,6 +307,9 @@ discovery: add your own MAC first.`,
 			return o.withClient(args, func(_ *session, c *initiator.Client) error {
 				ctx, cancel := o.within(cmd)
 				defer cancel()
+				if dryRun {
+					return o.rehearseMask(ctx, cmd, c, edit)
+				}
 				list, err := c.Mask(ctx, edit...)
 				if err != nil {
 					return err
@@ -318,7 +329,7 @@ discovery: add your own MAC first.`,
 	}
 	cmd.Flags().StringSliceVar(&add, "add", nil, "a MAC to add (repeat for several)")
 	cmd.Flags().StringSliceVar(&remove, "delete", nil, "a MAC to remove (repeat for several)")
-	return cmd
+	return cli.WithDryRun(&dryRun, cmd)
 }
 
 func parseMACs(list []string) ([]aoe.MAC, error) {

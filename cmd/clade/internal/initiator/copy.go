@@ -71,7 +71,7 @@ With --verify everything is read back and its SHA-256 compared.`,
 	}
 	t.flags(cmd)
 	cmd.Flags().BoolVar(&verify, "verify", false, "read everything back and compare the SHA-256")
-	return cmd
+	return cli.WithDryRun(&t.dryRun, cmd)
 }
 
 func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, volume string, verify bool) error {
@@ -80,6 +80,11 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 		return err
 	}
 	defer func() { _ = r.Close() }()
+	if t.dryRun {
+		return t.withVolume(cmd, []string{volume}, func(_ context.Context, v *connected) error {
+			return v.rehearseWrite(cmd, size, 0)
+		})
+	}
 	f, ok := r.(*os.File)
 	if !ok || size < 0 {
 		return t.withVolume(cmd, []string{volume}, func(ctx context.Context, v *connected) error {
@@ -110,6 +115,10 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 
 func (o *Options) copyToFile(cmd *cobra.Command, t *transferOptions, volume, file string, verify bool) error {
 	return t.withVolume(cmd, []string{volume}, func(ctx context.Context, v *connected) (err error) {
+		if t.dryRun {
+			return o.printEffect(cmd, "%s is overwritten with the %s of %s.",
+				file, humanize.IBytes(uint64(v.size)), v.at)
+		}
 		if streams(file) {
 			return v.copyToStream(ctx, cmd, file, verify)
 		}

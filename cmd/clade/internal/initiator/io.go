@@ -41,6 +41,7 @@ type transferOptions struct {
 	chunkText string
 	depth     int
 	chunk     int64
+	dryRun    bool
 }
 
 func (t *transferOptions) flags(cmd *cobra.Command) {
@@ -321,6 +322,9 @@ of 512 bytes is filled up with zeros.`,
 			}
 			defer func() { _ = r.Close() }()
 			return t.withVolume(cmd, args, func(ctx context.Context, v *connected) error {
+				if t.dryRun {
+					return v.rehearseWrite(cmd, size, from)
+				}
 				n, err := v.writeFrom(ctx, r, size, from)
 				if err != nil {
 					return err
@@ -333,17 +337,23 @@ of 512 bytes is filled up with zeros.`,
 	t.flags(cmd)
 	cmd.Flags().StringVar(&offset, "offset", "0", "where to begin, in bytes")
 	cmd.Flags().StringVar(&input, "input", "-", "file to read, - for standard input")
-	return cmd
+	return cli.WithDryRun(&t.dryRun, cmd)
+}
+
+func (v *connected) checkFit(size, from int64) error {
+	if from > v.size || roundUp(size) > v.size-from {
+		return cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at, v.size)
+	}
+	return nil
 }
 
 // writeFrom writes what a reader has, in order of reading, depth chunks at a
 // time. size is -1 if it is not known.
 func (v *connected) writeFrom(ctx context.Context, r io.Reader, size, from int64) (int64, error) {
-	room := v.size - from
-	if room < 0 || roundUp(size) > room {
-		return 0, cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d",
-			max(size, 0), from, v.at, v.size)
+	if err := v.checkFit(size, from); err != nil {
+		return 0, err
 	}
+	room := v.size - from
 	bar := v.o.newProgress(v.errOut, "write "+v.at.String(), size)
 	defer bar.Finish()
 	g, writing := chunks.NewWindow(ctx, v.depth)

@@ -162,11 +162,14 @@ func (o *labOptions) upCommand() *cobra.Command {
 }
 
 func (o *labOptions) downCommand() *cobra.Command {
-	var all bool
+	var all, dryRun bool
 	cmd := &cobra.Command{
 		Use: "down", Short: "Remove a lab: processes, namespaces, files", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			_ = enterLabs(false) // this user has no labs
+			if dryRun {
+				return o.rehearseDown(cmd, all)
+			}
 			swept, err := lab.Sweep()
 			if err != nil {
 				return err
@@ -198,7 +201,24 @@ func (o *labOptions) downCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "all labs of this machine")
-	return cmd
+	return cli.WithDryRun(&dryRun, cmd)
+}
+
+func (o *labOptions) rehearseDown(cmd *cobra.Command, all bool) (err error) {
+	names := []string{o.name}
+	if all {
+		if names, err = lab.List(); err != nil {
+			return err
+		}
+	}
+	result := cli.Effects("The remains of abandoned labs, if any, are removed.")
+	for _, name := range names {
+		if _, err := lab.Open(name); err != nil {
+			return err
+		}
+		result.Effects = append(result.Effects, "Lab "+name+" is removed, with all its volumes.")
+	}
+	return cli.PrintDryRun(cmd, o.json, result)
 }
 
 func (o *labOptions) statusCommand() *cobra.Command {

@@ -20,7 +20,6 @@ import (
 	"golang.org/x/term"
 
 	"clade/aoe"
-	"clade/cluster/api"
 	"clade/cluster/local/config"
 	"clade/cluster/local/drives"
 	"clade/cluster/refusal"
@@ -72,6 +71,9 @@ func (f *nodeFlags) find(cmd *cobra.Command, member string, cluster string, shel
 		return err
 	}
 	fmt.Fprintln(cmd.ErrOrStderr(), text)
+	if f.dryRun {
+		return nil
+	}
 	if len(f.disks) > 0 {
 		return cli.Confirm(cmd, false, "The disks will be formatted.")
 	}
@@ -203,7 +205,7 @@ func nearest(member string) netip.Addr {
 var errDryRun = errors.New("dry run")
 
 // undo undoes init.
-func (f *nodeFlags) undo(cmd *cobra.Command, yes, dryRun bool) error {
+func (f *nodeFlags) undo(cmd *cobra.Command, yes bool) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil {
 		return cli.Fail(cli.Usage, "", "%w", err)
@@ -216,16 +218,13 @@ func (f *nodeFlags) undo(cmd *cobra.Command, yes, dryRun bool) error {
 			disks = "Its disks become blank: " + strings.Join(u.Disks, ", ") + "."
 		}
 		effect = fmt.Sprintf("This deletes cluster %s and its only node, %s. %s", u.Cluster, u.Node, disks)
-		if dryRun {
+		if f.dryRun {
 			return errDryRun
 		}
 		return cli.Confirm(cmd, yes, "%s", effect)
 	})
 	if errors.Is(err, errDryRun) {
-		result := api.Result{DryRun: true, Effects: []string{effect}, Warnings: []string{}}
-		return t.Print(cmd, result, func(w io.Writer) {
-			fmt.Fprintln(w, effect+"\nthis was a dry run: nothing was changed")
-		})
+		return cli.PrintDryRun(cmd, f.json, cli.Effects(effect))
 	}
 	if err != nil {
 		return ctl.LocalError(err)

@@ -43,6 +43,7 @@ type nodeFlags struct {
 	diskBytes                    uint64 // what diskSize says
 	witness, force, json, serve  bool
 	service                      bool // the packages' service is to run the node, and this command starts it
+	dryRun                       bool
 	token                        string
 }
 
@@ -64,6 +65,7 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	ctl.DestroyFlag(cmd, &f.destroy)
 	ctl.ClassFlag(cmd, &f.class)
 	fl.BoolVar(&f.json, "json", false, "print the result as JSON")
+	fl.BoolVar(&f.dryRun, "dry-run", false, "run the checks and show the effects, but change nothing")
 	cli.OtherName(cmd, "size", "disk-size")
 	fl.BoolVar(&f.serve, "serve", false, "then run the node, like 'clade serve'; if the directory is prepared already, only run the node")
 }
@@ -120,7 +122,7 @@ func NewInitCommand() *cobra.Command {
 	var f nodeFlags
 	var name string
 	var shelf, sectors uint
-	var undo, yes, dryRun bool
+	var undo, yes bool
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Create a cluster on this node",
@@ -154,18 +156,18 @@ start: if the directory is already prepared, the command only runs the node.`,
 				return cli.WrongUsage(cmd, "--sectors %d: at most 255", sectors)
 			}
 			if undo {
-				return f.undo(cmd, yes, dryRun)
-			}
-			if dryRun {
-				return cli.WrongUsage(cmd, "--dry-run needs --undo")
+				return f.undo(cmd, yes)
 			}
 			find := func() error { return f.find(cmd, "", name, &shelf) }
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: name, Shelf: uint16(shelf), SectorCount: uint8(sectors),
 					Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
-					Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class)})
+					Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class), DryRun: f.dryRun})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
+				}
+				if f.dryRun {
+					return f.printDryRun(cmd, out, "Cluster "+name+" is created, with node "+cfg.Node+".")
 				}
 				if len(cfg.SAN) == 0 && len(cfg.NVMe.Listen) > 0 {
 					return f.print(cmd, out, "cluster "+name+" is created, for NVMe/TCP hosts only\n"+strictAdvice)
@@ -180,7 +182,6 @@ start: if the directory is already prepared, the command only runs the node.`,
 	cmd.Flags().UintVar(&shelf, "shelf", 1, "shelf (AoE major) of the cluster; no other target on the SAN may have it")
 	cmd.Flags().BoolVar(&undo, "undo", false, "undo init, for a cluster of one stopped node without volumes")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --undo: do not ask")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --undo: run all checks, but change nothing")
 	cmd.Flags().UintVar(&sectors, "sectors", 0, "largest request in sectors (default: what the SAN interfaces' MTU carries, at most 16)")
 	return cmd
 }
@@ -219,9 +220,12 @@ only runs the node.`,
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := f.join(cmd, setup.JoinOptions{Dir: f.dir, Addr: token, Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes,
 					Force: f.force, Destroy: f.destroy, Class: membership.DiskClass(f.class),
-					Rack: f.rack})
+					Rack: f.rack, DryRun: f.dryRun})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
+				}
+				if f.dryRun {
+					return f.printDryRun(cmd, out, "Node "+cfg.Node+" joins cluster "+out.Identity.ClusterName+".")
 				}
 				return f.print(cmd, out, fmt.Sprintf("node %s is member %d of cluster %s, shelf %d", cfg.Node, out.Identity.Node, out.Identity.ClusterName,
 					out.Identity.Shelf))
@@ -240,6 +244,7 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 		return cli.Fail(cli.Usage, "", "%w", err)
 	}
 	f.dir = dir
+	f.serve = f.serve && !f.dryRun
 	prepared := false
 	if f.serve {
 		if prepared, err = setup.IsPrepared(f.dir); err != nil {
@@ -259,7 +264,7 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 		if err != nil {
 			return err
 		}
-		if err := prepare(cfg); err != nil {
+		if err := prepare(cfg); err != nil || f.dryRun {
 			return err
 		}
 		if err := handOver(f.dir, f.disks); err != nil {
@@ -321,4 +326,13 @@ func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) er
 			fmt.Fprintf(w, "then, on the next machine: %s\n", refusal.Command("join", p.Token))
 		}
 	})
+}
+
+func (f *nodeFlags) printDryRun(cmd *cobra.Command, p *setup.Prepared, effect string) error {
+	result := cli.Effects(effect)
+	for i := range p.Disks {
+		result.Effects = append(result.Effects, ctl.FormatEffect(&p.Disks[i]))
+	}
+	result.Warnings = p.Warnings
+	return cli.PrintDryRun(cmd, f.json, result)
 }
