@@ -191,7 +191,8 @@ func describeSchedule(before, after *membership.State, c *membership.BackupSched
 	}
 	if len(thick) > 0 {
 		result.Warnings = append(result.Warnings, "Backups keep a snapshot. With one, a thick volume can run out of "+
-			"space, and 'clade volume force --old-data' is restricted. This applies to: "+membership.ShortList(thick))
+			"space, and may be lost entirely if more disks fail than its layout tolerates. This applies to: "+
+			membership.ShortList(thick))
 	}
 }
 

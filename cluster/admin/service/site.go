@@ -303,7 +303,7 @@ func (c *siteContents) afterPromotion(promoted []*replicated, opt api.PromoteOpt
 		}
 	}
 	list("These are damaged, so check their data", damaged)
-	list("No host may use these yet (see clade volume attach)", closed)
+	list("No host is attached to these yet (see clade volume attach)", closed)
 	if opt.Schedule {
 		list("These now have a snapshot schedule, with the retention of their recovery points", unscheduled)
 	} else {

@@ -2,6 +2,8 @@ package disks
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -79,13 +81,22 @@ func (m *Manager) replaceable(ctx context.Context, q *AddRequest, room uint64) (
 		trial := c
 		trial.Node, trial.UUID, trial.CapacityMiB = m.opt.ID.Node, membership.UUID(uuid.New()), room
 		if _, terr := membership.LevelFor(s.Clone(), &trial); terr != nil {
-			err = refusal.New("", "%v", terr)
+			err = refusal.New(m.previousNodeAdvice(s, row, terr), "%v", terr)
 		}
 	})
 	if ierr != nil { // the core may still write the other results
 		return membership.DiskReplace{}, 0, ierr
 	}
 	return c, wait, err
+}
+
+// previousNodeAdvice returns what to do if a replacement may have been refused for its node.
+func (m *Manager) previousNodeAdvice(s *membership.State, old *membership.Disk, cause error) string {
+	n := s.Node(old.Node)
+	if n == nil || n.ID == m.opt.ID.Node || !errors.Is(cause, membership.ErrInUse) {
+		return ""
+	}
+	return fmt.Sprintf("disk %d was on %s: to replace it there, add --node %s", old.ID, n.Name, n.Name)
 }
 
 // countOn checks the volumes that list disk d as in sync. If other disks suffice, a volume is about to drop d, and wait says for how long to wait for
