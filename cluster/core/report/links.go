@@ -182,7 +182,7 @@ func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 	case row != nil && !row.Started, o == nil && l.volume.Active && r.PeerVolume == "":
 		return api.ReplicationStarting, "", ""
 	case o == nil:
-		return api.ReplicationStalled, "the node that serves the volume has sent no replication status", ""
+		return api.ReplicationStalled, "the volume's owner has sent no replication status", ""
 	case row == nil || l.peer == nil || replication.ID(row.ID) != o.Link:
 		return api.ReplicationStalled, "the volume belongs to a link that the cluster metadata does not contain",
 			LinkCommand(r, "stop")

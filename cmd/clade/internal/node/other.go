@@ -21,7 +21,7 @@ func (f *nodeFlags) asks(*cobra.Command) bool { return false }
 
 func (f *nodeFlags) find(*cobra.Command, string, string, *uint) error { return cli.ErrLinux }
 
-func (f *nodeFlags) undo(*cobra.Command, bool, bool) error { return cli.ErrLinux }
+func (f *nodeFlags) undo(*cobra.Command, bool) error { return cli.ErrLinux }
 
 type heap struct{}
 
