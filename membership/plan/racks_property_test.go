@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	. "clade/membership"
+	"clade/raid"
 )
 
 // The operations and rules of TestPlacementProperties that concern racks.
@@ -39,6 +40,18 @@ func (p *placementRun) keepsRacksApart(_ string, _, v *Volume) error {
 	return nil
 }
 
+// reservedMiB returns the space on a disk for evacuations that wait for their volume's resync.
+// They have priority, and resyncs never end in this test.
+func (p *placementRun) reservedMiB(disk raid.DiskID) (mib int64) {
+	for _, m := range Migrations(p.State, CurrentOptions(p.State)).Moves {
+		v := p.State.Volume(m.Vol)
+		if m.To == disk && m.Why == MoveEvacuate && len(v.Whole()) < len(v.Data.Members) {
+			mib += int64(m.MiB)
+		}
+	}
+	return mib
+}
+
 // isSpreadOverRacks checks that a rack has more shards of an extent than the volume's limit only if
 // none of them could migrate to a better rack, and that a new volume has the lowest limit possible.
 func (p *placementRun) isSpreadOverRacks(_ string, was, v *Volume) error {
@@ -61,8 +74,8 @@ func (p *placementRun) isSpreadOverRacks(_ string, was, v *Volume) error {
 			now := inRackOf(*p.State.Disk(shard.Disk))
 			for i := 0; now > limit && i < len(lasting); i++ {
 				move := ShardMove{Extent: uint32(no), From: shard.Disk, To: lasting[i].ID}
-				if _, err := move.Check(p.State, v); err == nil && lasting[i].FreeMiB >= int64(x.Regions) &&
-					inRackOf(*p.State.Disk(move.To))+1 < now {
+				if _, err := move.Check(p.State, v); err == nil && inRackOf(*p.State.Disk(move.To))+1 < now &&
+					lasting[i].FreeMiB-p.reservedMiB(move.To) >= int64(x.Regions) {
 					return fmt.Errorf("a rack has %d shards, and %+v is left undone", now, move)
 				}
 			}
