@@ -19,6 +19,27 @@ type Loan struct {
 	Done  func() // gives it back. Any goroutine may call it
 }
 
+// Join returns a and b as one slice, if b follows a within the capacity of a. Otherwise it returns
+// a and false.
+func Join(a, b []byte) ([]byte, bool) {
+	rest := a[len(a):cap(a)]
+	if len(b) == 0 || len(b) > len(rest) || (&rest[0] != &b[0] && !rule.Off("JOIN_ANY")) {
+		return a, false
+	}
+	return a[:len(a)+len(b)], true
+}
+
+// AppendJoined appends b to a list of buffers, as part of the last one if Join allows it.
+func AppendJoined(list [][]byte, b []byte) [][]byte {
+	if last := len(list) - 1; last >= 0 {
+		if both, ok := Join(list[last], b); ok {
+			list[last] = both
+			return list
+		}
+	}
+	return append(list, b)
+}
+
 // Blocks is a free list of 4 KiB blocks. One goroutine at a time calls its methods. The zero value is ready.
 type Blocks struct {
 	free []*[BlockBytes]byte // the last is taken first

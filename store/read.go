@@ -143,7 +143,7 @@ func (a *reader) finish(r *raid.ReqRead, p *page, x readPlan, out [][]byte, plac
 		}
 		no := r.First + uint32(x.from+i)
 		at := no % raid.BlocksPerRegion
-		b := place[i*raid.BlockBytes : (i+1)*raid.BlockBytes : (i+1)*raid.BlockBytes]
+		b := place[i*raid.BlockBytes : (i+1)*raid.BlockBytes] // with its capacity, for raid.Join
 		if want := p.crc[at]; raid.ChecksumOf(b) != want {
 			if a.left.hurried {
 				a.left.waits = true

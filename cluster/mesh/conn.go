@@ -76,13 +76,13 @@ type Conn struct {
 func newConn(id, by raid.NodeID, c net.Conn, h *wire.Hello, direct bool) (*Conn, error) {
 	p := &Conn{ID: id, By: by, Remote: c.RemoteAddr().String(), ClockDiff: time.Duration(h.RealNs - link.RealtimeNs()),
 		run: h.Run, host: h.Host, reads: h.Reads, c: c, out: newLanes[*wire.PeerMessage](queueBytesMax),
-		since: link.BoottimeNs(), done: make(chan struct{}), drain: make(chan struct{}, 1)}
+		since: link.BoottimeNs(), done: make(chan struct{}), drain: make(chan struct{}, 1), dec: newDecoder()}
 	if tcp, ok := c.(*net.TCPConn); ok && direct { // with other types it is unknown what a read or a write does
 		sock, err := takeSocket(tcp)
 		if err != nil {
 			return nil, fmt.Errorf("a peer's connection: %w", err)
 		}
-		p.c, p.sock, p.dec = nil, sock, newDecoder()
+		p.c, p.sock = nil, sock
 		p.source.FD = sock.fd
 		p.ended, p.dropped = make(chan error, 1), make(chan struct{})
 	}
@@ -99,6 +99,7 @@ func (p *Conn) secure(s *secure.Session, plain bool) (err error) {
 		return nil
 	}
 	p.sealer, p.opener, err = s.Records()
+	p.dec.authenticated = err == nil
 	return err
 }
 
@@ -214,7 +215,6 @@ func (p *Conn) writeAll(bufs net.Buffers) (int, error) {
 // receive is the reader's goroutine: it returns why the connection ended. Messages that have arrived together go to the core
 // together.
 func (p *Conn) receive(put func(any) bool) error {
-	p.dec = newDecoder()
 	for {
 		n, err := p.c.Read(p.room())
 		batch, derr := p.got(n)
@@ -246,7 +246,6 @@ func (p *Conn) got(n int) (batch Frames, err error) {
 		p.dec.got(n)
 		err = p.decode(&batch)
 	} else {
-		p.dec.authenticated = true
 		p.opener.Got(n)
 		for err == nil {
 			if n, err = p.opener.Take(p.dec.room()); n == 0 {

@@ -11,9 +11,11 @@ import (
 // TestMutations runs the test of a rule once more with the rule switched off: it must fail.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"ANY_KEY":       "TestAKeyBelongsToOneNode",
-		"KEEPS_REMOVED": "TestARemovedNodeIsCutOffAtOnce",
-		"PLAIN_TEXT":    "TestPlainTextIsRefusedOnceTheClusterGoesByKeys",
-		"TWINS":         "TestASecondProcessOfANodeIsRefused",
+		"ANY_KEY":        "TestAKeyBelongsToOneNode",
+		"KEEPS_REMOVED":  "TestARemovedNodeIsCutOffAtOnce",
+		"PLAIN_TEXT":     "TestPlainTextIsRefusedOnceTheClusterGoesByKeys",
+		"PLAIN_UNSUMMED": "TestOnlyEncryptedRepliesToNewPeersLackAChecksum",
+		"JOIN_ANY":       "TestOnlyAdjacentBlocksAreSentAsOneBuffer",
+		"TWINS":          "TestASecondProcessOfANodeIsRefused",
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // encoder turns messages into what one writev sends. Headers are written into buffers that it keeps; blocks are gathered.
@@ -34,7 +35,10 @@ func (e *encoder) encode(msgs []*wire.PeerMessage, to wire.Reads) net.Buffers {
 		if cap(head) <= 16<<10 {
 			e.heads[i] = head
 		}
-		bufs = append(append(bufs, head), payload...)
+		bufs = append(bufs, head)
+		for _, block := range payload {
+			bufs = raid.AppendJoined(bufs, block)
+		}
 		clear(payload)
 		e.blocks = payload
 	}
@@ -96,7 +100,7 @@ func (d *decoder) next() (*wire.PeerMessage, int, error) {
 	}
 	in, n := d.in, len(d.in.Body)+len(d.head) // it belongs to the message
 	d.in, d.have = nil, 0
-	if !d.authenticated || !wire.MayBeUnsummed(in.Body) {
+	if (!d.authenticated && !rule.Off("PLAIN_UNSUMMED")) || !wire.MayBeUnsummed(in.Body) {
 		if err := wire.CheckFrame(d.head[:], in.Body); err != nil {
 			return nil, 0, err
 		}

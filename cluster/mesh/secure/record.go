@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"golang.org/x/crypto/chacha20poly1305"
 
@@ -112,25 +113,48 @@ func (s *Sealer) Seal(dst []byte, bufs net.Buffers, most int) ([]byte, net.Buffe
 	for len(bufs) > 0 && len(dst) < most {
 		head := len(dst)
 		dst = append(dst, 0, 0, 0, 0)
-		for len(bufs) > 0 {
-			room := recordMax - (len(dst) - head - recordHead)
-			if len(bufs[0]) > room {
-				dst = append(dst, bufs[0][:room]...)
-				bufs[0] = bufs[0][room:]
-				break
-			}
-			dst = append(dst, bufs[0]...)
-			bufs = bufs[1:]
+		var plain []byte
+		if len(bufs[0]) >= directBytesMin {
+			plain, bufs = cut(bufs, recordMax)
+		} else {
+			dst, bufs = gather(dst, bufs)
+			plain = dst[head+recordHead:]
 		}
-		n := len(dst) - head - recordHead
-		if n == 0 {
-			return dst[:head], bufs
+		if len(plain) == 0 {
+			dst = dst[:head]
+			continue
 		}
-		binary.BigEndian.PutUint32(dst[head:], uint32(n+tagBytes))
-		dst = s.d.aead.Seal(dst[:head+recordHead], s.d.next(), dst[head+recordHead:], nil)
-		s.d.count(n)
+		binary.BigEndian.PutUint32(dst[head:], uint32(len(plain)+tagBytes))
+		dst = slices.Grow(dst[:head+recordHead], len(plain)+tagBytes)
+		dst = s.d.aead.Seal(dst, s.d.next(), plain, nil)
+		s.d.count(len(plain))
 	}
 	return dst, bufs
+}
+
+// directBytesMin is the length from which a buffer gets records of its own. It is then encrypted
+// without a copy, and the receiver decrypts it directly into its message.
+const directBytesMin = 16 << 10
+
+// gather appends the first short buffers to dst, as far as one record holds them.
+func gather(dst []byte, bufs net.Buffers) ([]byte, net.Buffers) {
+	end := len(dst) + recordMax
+	for len(dst) < end && len(bufs) > 0 && len(bufs[0]) < directBytesMin {
+		var part []byte
+		part, bufs = cut(bufs, end-len(dst))
+		dst = append(dst, part...)
+	}
+	return dst, bufs
+}
+
+// cut removes at most n bytes from the first buffer.
+func cut(bufs net.Buffers, n int) (part []byte, rest net.Buffers) {
+	part = bufs[0]
+	if len(part) <= n {
+		return part, bufs[1:]
+	}
+	bufs[0] = part[n:]
+	return part[:n], bufs
 }
 
 // Opener opens records. Read from the connection into Room, say how many bytes with Got, and get the contents from Take.
