@@ -83,6 +83,17 @@ type longPart struct {
 	n     uint32
 }
 
+// bytes returns the part's blocks in one piece: in the record's buffer, or else copied to space.
+func (p *longPart) bytes(space []byte) []byte {
+	if all := p.r.buffer.Bytes; all != nil {
+		return all[p.from*raid.BlockBytes:][:p.n*raid.BlockBytes]
+	}
+	for _, b := range p.r.Blocks[p.from : p.from+p.n] {
+		space = append(space, b.Data...)
+	}
+	return space
+}
+
 // allowsLongWrites reports whether the volume's writes may bypass the journal. They may not during
 // a resync, which also writes blocks in place.
 func (v *volume) allowsLongWrites() bool {
@@ -198,13 +209,13 @@ func (w *longWriter) region(out []device.Write, data []byte, g *group, parts []l
 				return out, data
 			}
 			at := len(data)
+			var pieces [][]byte
 			for i := range parts[:n] {
 				p := &parts[i]
-				begin := len(data)
-				for _, b := range p.r.Blocks[p.from : p.from+p.n] {
-					data = append(data, b.Data...)
-				}
-				p.r.long = append(p.r.long, longRun{p.from, p.n, h.chunk, xxh3.Hash(data[begin:])})
+				piece := p.bytes(data[len(data):])
+				data = data[:len(data)+len(piece)]
+				pieces = raid.AppendJoined(pieces, piece)
+				p.r.long = append(p.r.long, longRun{p.from, p.n, h.chunk, xxh3.Hash(piece)})
 				p.e.long = p.r.long
 				g.meta += longRunBytes
 			}
@@ -213,7 +224,7 @@ func (w *longWriter) region(out []device.Write, data []byte, g *group, parts []l
 			}
 			h.end = end
 			out = append(out, device.Write{Off: w.super.blockOffset(h.chunk, first),
-				Bytes: data[at:len(data):len(data)]})
+				Bytes: data[at:len(data):len(data)], Pieces: pieces})
 			g.blocks -= int(end - first)
 			w.since += int64(len(data) - at)
 		}

@@ -1,6 +1,10 @@
 package store
 
-import "clade/raid"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+	"clade/store/device"
+)
 
 // record is a record that is in the journal and not applied.
 type record struct {
@@ -12,6 +16,7 @@ type record struct {
 	placing bool      // a job is writing it in place
 	dead    []bool    // by block: replaced by a later Fill (B: C21); nil: none
 	long    []longRun // the runs that bypassed the journal
+	buffer  raid.Loan // all blocks of a long record; without it, each has its own memory
 }
 
 // repairFrom takes blocks that are lost from a later copy of the record.
@@ -38,7 +43,51 @@ const (
 	recordBlocksMax = 1 << 16
 )
 
-// copyOf returns a copy of a record with its blocks, not yet durable.
+// bufferedBytesMax is the backlog up to which long records stay in one buffer. It bounds the waste,
+// because a Loan may have twice the requested size. Streams keep less than that (streamedBytes).
+const bufferedBytesMax = 2 * streamedBytes
+
+// recordOf returns the disk's own record for a Prepare.
+func (d *Disk) recordOf(q *raid.ReqPrepare) *record {
+	r := d.records.copyOf(q.Rec)
+	if len(r.Blocks) < d.cfg.LongBlocks || (d.vols.pinned >= bufferedBytesMax && !rule.Off("BUFFER_BOUND")) {
+		for i := range r.Blocks {
+			r.Blocks[i].Data = d.records.memory.Copy(r.Blocks[i].Data)
+		}
+	} else if !r.adoptBuffer(q) {
+		r.copyToBuffer()
+	}
+	return r
+}
+
+// adoptBuffer takes over the buffer in which a Prepare was received, if the device can write from
+// it. A Prepare of a local owner has none.
+func (r *record) adoptBuffer(q *raid.ReqPrepare) bool {
+	all := r.Blocks[0].Data
+	ok := q.Done != nil && device.Aligned(all)
+	for i := 1; ok && i < len(r.Blocks); i++ {
+		all, ok = raid.Join(all, r.Blocks[i].Data)
+	}
+	if !ok {
+		return false
+	}
+	r.buffer = raid.Loan{Bytes: all, Done: q.Done}
+	if !rule.Off("BUFFER_KEPT") {
+		q.Done = nil
+	}
+	return true
+}
+
+func (r *record) copyToBuffer() {
+	r.buffer = *Lend(len(r.Blocks) * raid.BlockBytes)
+	for i := range r.Blocks {
+		block := r.buffer.Bytes[i*raid.BlockBytes:][:raid.BlockBytes]
+		copy(block, r.Blocks[i].Data)
+		r.Blocks[i].Data = block
+	}
+}
+
+// copyOf returns a copy of a record that shares the data of its blocks.
 func (p *recordPool) copyOf(rec *raid.Record) *record {
 	var r *record
 	if n := len(p.free); n > 0 {
@@ -52,9 +101,6 @@ func (p *recordPool) copyOf(rec *raid.Record) *record {
 		append(own.Blocks[:0], rec.Blocks...)
 	*own = *rec
 	own.Parts, own.Reqs, own.Blocks = parts, reqs, blocks
-	for i := range blocks {
-		blocks[i].Data = p.memory.Copy(blocks[i].Data)
-	}
 	r.Record = own
 	return r
 }
@@ -65,8 +111,12 @@ func (p *recordPool) give(r *record) {
 		return // it was read from the journal
 	}
 	own := r.own
-	for i := range own.Blocks {
-		p.memory.Give(own.Blocks[i].Data)
+	if r.buffer.Done != nil {
+		r.buffer.Done()
+	} else {
+		for i := range own.Blocks {
+			p.memory.Give(own.Blocks[i].Data)
+		}
 	}
 	clear(own.Blocks)
 	*r = record{own: raid.Record{Parts: own.Parts[:0], Reqs: own.Reqs[:0], Blocks: own.Blocks[:0]}}

@@ -278,7 +278,7 @@ func (d *Disk) doPrepare(out []raid.DiskReply, v *volume, r *raid.ReqPrepare) []
 		if bad := d.jrn.misfit(v, rec.Blocks); bad != "" {
 			return d.refuse(out, r, "volume %d seq %d: %s", v.id, rec.Seq, bad)
 		}
-		own := d.records.copyOf(rec)
+		own := d.recordOf(r)
 		if d.vols.hardDisk || len(v.from(releasing)) > 0 {
 			own.parking = parked
 		}

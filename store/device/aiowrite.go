@@ -56,6 +56,7 @@ type aioWrite struct {
 	begun  int     // how many of them the kernel has accepted
 	ended  int     // and how many events have been taken
 	cbs    [togetherMax]iocb
+	pieces [togetherMax][]unix.Iovec
 	list   [togetherMax]*iocb
 	events [togetherMax]ioEvent
 
@@ -108,6 +109,9 @@ func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) bool {
 			buf: uint64(uintptr(unsafe.Pointer(unsafe.SliceData(w.Bytes)))), bytes: uint64(len(w.Bytes)), offset: w.Off,
 			flags: iocbEventfd, eventfd: uint32(bell),
 		}
+		if len(w.Pieces) > 0 {
+			a.gather(i, w.Pieces)
+		}
 		a.list[i] = &a.cbs[i]
 	}
 	a.writes = append(a.writes, writes...)
@@ -126,6 +130,16 @@ func (a *aioWrite) submit(fd uintptr, writes []Write, bell int) bool {
 	return true
 }
 
+// gather makes write i take its data from several buffers.
+func (a *aioWrite) gather(i int, pieces [][]byte) {
+	for _, b := range pieces {
+		a.pieces[i] = append(a.pieces[i], pieceOf(b))
+	}
+	a.cbs[i].opcode = iocbPwritev
+	a.cbs[i].buf = uint64(uintptr(unsafe.Pointer(&a.pieces[i][0])))
+	a.cbs[i].bytes = uint64(len(pieces))
+}
+
 // accepted learns how many writes the submitter has started, if it has not told yet.
 func (a *aioWrite) accepted(wait bool) {
 	if r, ok := a.submitter.result(wait); ok {
@@ -138,6 +152,10 @@ func (a *aioWrite) accepted(wait bool) {
 
 // forget releases the memory of writes that the kernel no longer has.
 func (a *aioWrite) forget() {
+	for i := range a.writes {
+		clear(a.pieces[i])
+		a.pieces[i] = a.pieces[i][:0]
+	}
 	clear(a.writes)
 	a.writes = a.writes[:0]
 }
@@ -216,7 +234,7 @@ func destroyContext(ctx uintptr) error {
 // StartThrough starts a background write of p, if the kernel can write it past the page cache and
 // without blocking the caller. A write through the cache would be executed within the call.
 func (d *fileDevice) StartThrough(p []byte, off int64, bell int) bool {
-	return d.StartTogether([]Write{{off, p}}, bell)
+	return d.StartTogether([]Write{{Off: off, Bytes: p}}, bell)
 }
 
 // StartTogether is the same for a group of the journal, which is the last of the writes, and its

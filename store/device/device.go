@@ -135,6 +135,21 @@ type SideStarter interface {
 type Write struct {
 	Off   int64
 	Bytes []byte
+	// Pieces, if set, hold the data: whole pages, aligned in memory. Bytes is then only space of
+	// their total length, for devices that need one buffer.
+	Pieces [][]byte
+}
+
+// durable executes the write synchronously.
+func (w *Write) durable(dev Device) error {
+	if len(w.Pieces) == 1 {
+		return WriteDurable(dev, w.Pieces[0], w.Off)
+	}
+	at := 0
+	for _, piece := range w.Pieces {
+		at += copy(w.Bytes[at:], piece)
+	}
+	return WriteDurable(dev, w.Bytes, w.Off)
 }
 
 // Errors of EndThrough that are not the write's.
@@ -238,7 +253,7 @@ func WriteTogether(dev Device, list []Write, turn uint64) error {
 	if _, queue := dev.(Starter); !queue {
 		for i := range list {
 			w := &list[(uint64(i)+turn)%uint64(len(list))]
-			if err := WriteDurable(dev, w.Bytes, w.Off); err != nil {
+			if err := w.durable(dev); err != nil {
 				return err
 			}
 		}
@@ -247,9 +262,9 @@ func WriteTogether(dev Device, list []Write, turn uint64) error {
 	errs := make([]error, len(list))
 	var all sync.WaitGroup
 	for i := range list[1:] {
-		all.Go(func() { errs[i+1] = WriteDurable(dev, list[i+1].Bytes, list[i+1].Off) })
+		all.Go(func() { errs[i+1] = list[i+1].durable(dev) })
 	}
-	errs[0] = WriteDurable(dev, list[0].Bytes, list[0].Off)
+	errs[0] = list[0].durable(dev)
 	all.Wait()
 	return errors.Join(errs...)
 }

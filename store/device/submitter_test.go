@@ -3,10 +3,12 @@
 package device
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -94,7 +96,7 @@ func TestARefusedSubmissionIsRepeatedAndReportedOnce(t *testing.T) {
 	var early, late []Fallback
 	OnFallback(d, func(f Fallback) { early = append(early, f) })
 	p := AlignedBytes(PageBytes)[:PageBytes]
-	if !d.aio.submit(1<<30, []Write{{0, p}}, bell) { // no such descriptor
+	if !d.aio.submit(1<<30, []Write{{Bytes: p}}, bell) { // no such descriptor
 		t.Fatal("not started")
 	}
 	awaitBell(t, bell)
@@ -131,5 +133,32 @@ func TestWaitingForADeferredWriteSubmitsIt(t *testing.T) {
 	deferred()
 	if len(d.aio.submitter.results) > 0 {
 		t.Error("the write was submitted twice")
+	}
+}
+
+func TestAWriteGathersItsPieces(t *testing.T) {
+	pages := func(n int, fill byte) []byte {
+		return append(AlignedBytes(n*PageBytes), bytes.Repeat([]byte{fill}, n*PageBytes)...)
+	}
+	for _, background := range []bool{true, false} {
+		d, bell := writtenFile(t, t.TempDir())
+		writes := []Write{
+			{Off: 0, Bytes: pages(3, 9), Pieces: [][]byte{pages(2, 1), pages(1, 2)}},
+			{Off: 3 * PageBytes, Bytes: pages(1, 9), Pieces: [][]byte{pages(1, 3)}},
+			{Off: 4 * PageBytes, Bytes: pages(1, 4)},
+		}
+		err := errors.New("not started")
+		if !background {
+			err = WriteTogether(d, writes, 0)
+		} else if d.StartTogether(writes, bell) {
+			_, err = d.EndThrough(true)
+		}
+		got := make([]byte, 5*PageBytes)
+		if err := errors.Join(err, ReadFull(d, got, 0)); err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(got, slices.Concat(pages(2, 1), pages(1, 2), pages(1, 3), pages(1, 4))) {
+			t.Errorf("in the background: %v: the file holds other data", background)
+		}
 	}
 }

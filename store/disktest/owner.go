@@ -194,7 +194,11 @@ func (h *History) restream(v *volume) error {
 }
 
 func (h *History) prepare(v *volume, rec *raid.Record) error {
-	return h.send(v, &raid.ReqPrepare{Rec: rec, Commit: v.commit, Touch: v.touch(v.commit)}, func(r *raid.DiskReply) error {
+	q := &raid.ReqPrepare{Rec: rec, Commit: v.commit, Touch: v.touch(v.commit)}
+	if rec.BID%2 == 0 {
+		asReceived(q)
+	}
+	return h.send(v, q, func(r *raid.DiskReply) error {
 		return fmt.Errorf("volume %d: prepare %d after %d answered by %d (nack %d %q, end %d)", v.id, rec.Seq, rec.Prev, r.Kind, r.Nack, r.Err, r.EndSeq)
 	})
 }

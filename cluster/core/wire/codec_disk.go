@@ -175,7 +175,9 @@ func (r *reader) blocks(room []raid.Block) []raid.Block {
 // data reads the blocks' bytes. A block that does not fit its checksum fails the message.
 func (r *reader) data(bs []raid.Block) {
 	for i := range bs {
-		bs[i].Data = r.take(raid.BlockBytes)
+		rest := r.b
+		block := r.take(raid.BlockBytes)
+		bs[i].Data = rest[:len(block)] // with its capacity, for raid.Join
 		r.raw += raid.BlockBytes
 		if r.sums && raid.ChecksumOf(bs[i].Data) != bs[i].Sum {
 			r.failed = true

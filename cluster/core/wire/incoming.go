@@ -9,9 +9,8 @@ type Incoming struct {
 
 	// Done is called when no goroutine uses the body any more, nor anything that was decoded from
 	// it, so both can be reused. It is called only for frequent or large messages: for a Prepare,
-	// Commit, Read or resync Fill when the disk has executed it, for an Ack when the owner has
-	// taken it, for the reply to a Read when its blocks have been copied. nil: the memory is left
-	// to the garbage collector.
+	// Commit, Read or resync Fill when the disk no longer needs it, and for an Ack or the reply to
+	// a Read when the owner does not. nil: the memory is left to the garbage collector.
 	Done func()
 
 	msg   PeerMessage
