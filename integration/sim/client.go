@@ -212,6 +212,9 @@ func (s *session) choose() *initiator.Op {
 		s.wrote = lba + n
 		return s.writeOf(lba, n)
 	}
+	if c.shape.unaligned && r.chance(0.03) {
+		return s.unalignedStream(sectors)
+	}
 	if c.shape.scans && r.chance(0.8) {
 		return s.scan(sectors)
 	}
@@ -235,6 +238,16 @@ func (s *session) choose() *initiator.Op {
 		return s.writeOf(lba, n)
 	}
 	return op
+}
+
+// unalignedStream returns a write that is long enough for the owner to hold back its last stripe.
+// It ends where other hosts read and write.
+func (s *session) unalignedStream(sectors uint64) *initiator.Op {
+	r := s.c.rnd
+	n := 2*streamSectors + r.Uint64N(streamSectors)
+	end := (pick(r, s.hot...) + r.Uint64N(32)) % sectors
+	s.c.w.count.hit("unaligned stream")
+	return s.writeOf(max(end, n)-n, n)
 }
 
 // scan reads the next two blocks, or writes to one that the owner may be reading ahead.

@@ -40,6 +40,9 @@ func (s *shape) combine(set featureSet) {
 			x.add(s, newRandom(s.seed, "feature "+x.name))
 		}
 	}
+	if generation(s.seed) >= genUnaligned {
+		s.initiators[1].unaligned = r.chance(0.4)
+	}
 }
 
 // resize gives a volume a number of extents of the smallest size.

@@ -13,6 +13,9 @@ import (
 	"clade/store/disktest"
 )
 
+// longBlocks is the length of a long write. It is short, so that many writes bypass the journal.
+const longBlocks = 8
+
 // diskKeeper carries out the orders of a node's disk policy, as cluster/daemon/disks does with
 // goroutines. Here they take virtual time, during which the cluster's state may change: a spare
 // disk takes number and shards of one that has been lost for long, and each process finds out when
@@ -141,7 +144,7 @@ func (k *diskKeeper) recover(o diskpolicy.Order, d *hostDisk) {
 	k.rename(s, d, o.Identity)
 	d.confess()
 	disk, err := store.Open(d.gate, store.Config{Node: p.h.id(), BootID: p.h.boot, CacheBytes: 256 << 10, LateBytes: p.w.shape.lateBytes,
-		AttachGen: d.gen, Patient: o.Patient, Format: s.DiskFormat(), LongBlocks: 8,
+		AttachGen: d.gen, Patient: o.Patient, Format: s.DiskFormat(), LongBlocks: longBlocks,
 		HardDisk: p.w.shape.features.has(featHardDisks) && d.number%5 != 0, ReplayNs: int64(1+d.number%3) * 200 * ms})
 	if errors.Is(err, errCrashed) {
 		p.h.crashNow()

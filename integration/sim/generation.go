@@ -14,6 +14,7 @@ const (
 	genSendQueue                // frames that wait for a sender on another core
 	genCombined                 // each seed draws a subset of the feature table
 	genNVMe                     // it may also draw NVMe hosts, and a cluster without a SAN
+	genUnaligned                // streams of writes that begin and end within stripes
 )
 
 // firstSeeds holds the first seed of each generation.
@@ -27,6 +28,7 @@ var firstSeeds = [...]uint64{
 	genSendQueue:   10_000_000,
 	genCombined:    100_000_000,
 	genNVMe:        1_000_000_000,
+	genUnaligned:   10_000_000_000,
 }
 
 // generation returns the generation of a seed. It includes all earlier generations.

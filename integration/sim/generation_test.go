@@ -41,3 +41,11 @@ func TestHardRecoveries(t *testing.T) {
 		})
 	}
 }
+
+func TestUnalignedStreams(t *testing.T) {
+	var total totals
+	for i := range uint64(6) {
+		total.run(t, firstSeeds[genUnaligned]+i, options{})
+	}
+	total.expect(t, "unaligned stream")
+}

@@ -177,6 +177,8 @@ var mutations = []mutation{
 		rule: "no run begins beside an unfinished write"},
 	{name: "BYPASS_MEMORY", always: true, features: featNVMe,
 		rule: "a run's memory outlives its answers"},
+	{name: "BUFFER_KEPT", always: true, features: featNVMe,
+		rule: "a long record keeps its received buffer"},
 	{name: "N2_GRANT", always: true, features: featNVMe,
 		rule: "an NVMe write needs the grant"},
 	{name: "N4_EPOCH", always: true, features: featNVMe,

@@ -16,6 +16,7 @@ import (
 	"clade/raid"
 	"clade/raid/owner"
 	"clade/store"
+	"clade/store/device"
 	"clade/store/raftlog"
 )
 
@@ -244,6 +245,10 @@ func (p *process) peerDown(peer raid.NodeID, reset bool) {
 
 // decode reads a message whose memory is another one's as soon as it may be.
 func decode(body []byte) (*wire.PeerMessage, error) {
+	if len(body) > longBlocks*raid.BlockBytes { // the transport aligns blocks, so that disks can keep them
+		padding := -len(body) & (raid.BlockBytes - 1)
+		body = append(device.AlignedBytes(padding + len(body))[padding:padding], body...)
+	}
 	in := &wire.Incoming{Body: body}
 	in.Done = func() {
 		raid.Spoil(in.Body)

@@ -38,6 +38,7 @@ type initiatorShape struct {
 	thinkNs    int64
 	control    float64 // fraction of operations that are config or reservation requests
 	streams    bool    // most of its writes are long ones, from one end of the volume to the other
+	unaligned  bool    // now and then it writes a stream that ends within a stripe
 	scans      bool    // it reads sequentially, and writes just ahead of that
 	nvme       bool    // it uses NVMe/TCP instead of AoE
 }
