@@ -75,7 +75,7 @@ type Measure struct {
 // Load describes a load in a guest: see the agent's loadJob.
 type Load struct {
 	Name  string `json:"name"`
-	Kind  string `json:"kind"` // probe or files
+	Kind  string `json:"kind"` // probe, files or stream
 	Path  string `json:"path"`
 	Bytes int64  `json:"bytes"`
 	Seed  uint64 `json:"seed"`

@@ -70,6 +70,9 @@ func (s *site) reconfigure(node, from, to string) {
 	path := filepath.Join(s.lab.DataDir(node), "config.toml")
 	config, err := os.ReadFile(path)
 	must(s.t, err)
+	if !strings.Contains(string(config), from) {
+		s.t.Fatalf("%s lacks %q", path, from)
+	}
 	must(s.t, os.WriteFile(path, []byte(strings.ReplaceAll(string(config), from, to)), 0o600))
 	must(s.t, s.lab.Do(lab.FaultKillAll, node))
 	must(s.t, s.lab.Do(lab.FaultRestart, node))

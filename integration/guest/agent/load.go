@@ -20,6 +20,7 @@ type loadJob struct {
 	Name string `json:"name"`
 	// Kind is "probe": O_DIRECT writes of 4 KiB, one after the other, over the first Bytes of a file or device; or "files": files of up to 1 MiB in a
 	// directory, Bytes at most in all, which are written, synced, read from the disk again and compared.
+	// "stream" writes the first Bytes of a device sequentially, verifies them, and starts again.
 	Kind  string `json:"kind"`
 	Path  string `json:"path"`
 	Bytes int64  `json:"bytes"`
@@ -48,12 +49,15 @@ func startLoad(j loadJob) (*load, error) {
 	l := &load{job: j, quit: make(chan struct{}), done: make(chan struct{})}
 	body := l.files
 	switch j.Kind {
-	case "probe":
+	case "probe", "stream":
 		f, err := os.OpenFile(j.Path, os.O_RDWR|unix.O_DIRECT, 0)
 		if err != nil {
 			return nil, err
 		}
 		body = func() { l.probe(f) }
+		if j.Kind == "stream" {
+			body = func() { l.stream(f) }
+		}
 	case "files":
 		if err := os.MkdirAll(j.Path, 0o755); err != nil {
 			return nil, err
