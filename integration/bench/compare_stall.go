@@ -28,13 +28,13 @@ var stallHosts = []struct {
 
 // compareStalls kills the owner of each site by turns. The leader's death also costs an election,
 // so each round has both cases.
-func (b *bencher) compareStalls(ctx context.Context, baseline, current *site) {
-	phases := rand.New(rand.NewPCG(1, 1))
-	for round := range b.rounds {
+func (b *bencher) compareStalls(ctx context.Context, c *comparison, turn, rounds int) {
+	phases := rand.New(rand.NewPCG(1, uint64(turn)))
+	for round := range rounds {
 		for _, leads := range []bool{false, true} {
 			// A fixed delay would always meet heartbeats and the driver's tick in the same phase.
 			delay := time.Duration(phases.Int64N(int64(100 * time.Millisecond)))
-			for _, s := range byTurns(round, baseline, current) {
+			for _, s := range byTurns(turn+round, c.baseline.site, c.current.site) {
 				b.ok(b.measureStall(ctx, s, leads, delay))
 			}
 		}
