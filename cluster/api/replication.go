@@ -115,6 +115,7 @@ type Replication struct {
 	AlertSeconds    int64     `json:"alert_seconds" doc:"A greater lag is reported as a problem"`
 	IntervalSeconds int64     `json:"interval_seconds" doc:"Time between recovery points"`
 	Points          int       `json:"points" doc:"Recovery points on the replica"`
+	PointsUnknown   bool      `json:"points_unknown,omitempty" doc:"No replica reports, so points may be wrong"`
 	CurrentPoint    string    `json:"current_point,omitempty" doc:"On a replica: the snapshot that it equals"`
 	Retention       Retention `json:"retention" doc:"What this side keeps while it is the replica"`
 	Transfer        *Transfer `json:"transfer,omitempty" doc:"Present while a point is in transit"`

@@ -56,7 +56,7 @@ func (p *session) news() report.PeerNews {
 func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	news, l := report.LinkNews{ID: row.ID}, p.links[row.ID]
+	news, l := report.LinkNews{ID: row.ID, Unconfirmed: true}, p.links[row.ID]
 	if l == nil {
 		return news
 	}
@@ -70,6 +70,7 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	}
 	if l.far.View != nil {
 		news.PeerPoints = l.far.View.Points
+		news.Unconfirmed = l.far.View.Role != replication.Replica
 	}
 	// Points move only over connections that the replica makes.
 	news.OneWay = (l.mine.Role == replication.Replica && p.silent(p.polled)) ||

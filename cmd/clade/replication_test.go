@@ -111,6 +111,7 @@ func TestReplicationCommands(t *testing.T) {
 	s.expect("prod", "replication promote db --force", " old.", "clade replication resync e9.20")
 	for _, site := range []string{"prod", "dr"} {
 		s.await(site, "status", "split brain: both")
+		s.await(site, "replication status", "unknown")
 	}
 	s.expect("dr", "replication resync e9.20", "kept as e9.20@diverged-")
 	s.expect("prod", "replication demote db") // immediately after the resync
@@ -268,4 +269,14 @@ func (s sites) label(site, volume string, pairs ...string) {
 	if err != nil {
 		s.t.Fatal(err)
 	}
+}
+
+func TestAForcedPromotionShowsWhatIsUnknown(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	running("prod", "volume create db --size 4MiB --thin", "replication start db --to dr", "replication sync db")(s)
+	s.stop("prod")
+	s.expect("dr", "replication promote db --force")
+	s.await("dr", "replication status", "unknown")
+	s.expect("dr", "snapshot list db", "point-")
 }

@@ -123,7 +123,7 @@ var varying = []struct {
 	{regexp.MustCompile(`(?m)^( +\d+ +n\d +\w+) +(?:-|[0-9.]+ \w+) +((?:[0-9.]+ \w+ +){3}\S+)$`), "$1  WRITTEN  $2"},
 	{regexp.MustCompile(`[0-9.]+ \w?i?B written`), "N written"},
 	{regexp.MustCompile(`(?m)^(written|release) +.*$`), "$1 ..."},
-	{regexp.MustCompile(`(?m)^waiting for the cluster\n`), ""}, // on a busy machine
+	{regexp.MustCompile(`(?m)^waiting for the cluster(: .*)?\n`), ""}, // on a busy machine
 	{regexp.MustCompile(`(?m)^note: node \w+ gets too little CPU time.*\n  -> .*\n`), ""},
 	{regexp.MustCompile(` since [0-9]{2}:[0-9]{2}\b`), " since TIME"},
 	{regexp.MustCompile(`\d{8}-\d{6}|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(  | UTC)`), "TIME$1"}, // of snapshots

@@ -24,6 +24,8 @@ const lags = (r) => r.lag_seconds > r.alert_seconds;
  */
 const lagText = (r) => (r.empty ? "no data" : r.lag_seconds < -5 ? "unknown" : duration(r.lag_seconds * 1000));
 /** @param {api.Replication} r */
+const pointsText = (r) => (r.points_unknown ? "unknown" : String(r.points));
+/** @param {api.Replication} r */
 const farSide = (r) => [r.peer_volume || r.peer_group, r.peer || "its previous peer"].filter(Boolean).join(" on ");
 /**
  * The members of a group are replicated together, so their dialogs act on the group.
@@ -94,12 +96,7 @@ export function replicationPage(s) {
             (r) => period(r.interval_seconds),
             "number wide",
           ),
-          column(
-            "Recovery points",
-            (r) => r.points,
-            (r) => String(r.points),
-            "number wide",
-          ),
+          column("Recovery points", (r) => r.points, pointsText, "number wide"),
           column("Transfer", (r) => r.transfer?.done_bytes ?? -1, transfer, "number wide"),
         ],
         {
@@ -140,7 +137,7 @@ export function replicationCard(v) {
       [isReplica(v) ? "Source" : "Replica", farSide(r)],
       ["Lag", [lagText(r), quiet(` alert at ${period(r.alert_seconds)}`)], lags(r) && "bad"],
       ["Interval", period(r.interval_seconds)],
-      ["Recovery points", [String(r.points), isReplica(v) && quiet(` ${kept}`)]],
+      ["Recovery points", [pointsText(r), isReplica(v) && quiet(` ${kept}`)]],
     ]),
     r.transfer &&
       progress(

@@ -288,7 +288,8 @@ func (p *Policy) Failed(now int64, d *Disk, t *Trouble) {
 func (p *Policy) Stop(d *Disk, why string) {
 	p.order(Order{Disk: d, Do: Release, Why: why})
 	d.State, d.Err, d.released = Refused, why, true
-	d.Do = fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d", d.ID)
+	d.Do = fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; "+
+		"to replace it with an empty disk: clade disk replace %[1]d PATH", d.ID)
 }
 
 // reject takes a disk that could not be opened, read or recovered out of use until it is tried
@@ -378,7 +379,9 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 		d.Do = fmt.Sprintf("to move it to this node: clade disk attach %d", row.ID)
 		return
 	case row.State == membership.DiskDetached:
-		d.Err, d.Do = "it is detached", fmt.Sprintf("to use it again: clade disk attach %d", row.ID)
+		d.Err = "it is detached"
+		d.Do = fmt.Sprintf("to use it again: clade disk attach %d; "+
+			"to replace it with an empty disk: clade disk replace %[1]d PATH", row.ID)
 		return
 	// Generations of a previous cluster say nothing: this one may have been recovered from an older
 	// state.

@@ -112,7 +112,7 @@ func TestRebuildVerdict(t *testing.T) {
 	for want, edit := range map[string]func(s *membership.State){
 		"could be rebuilt":       func(*membership.State) {},
 		"needs disks on 3 nodes": func(s *membership.State) { s.Disks = s.Disks[:3] },
-		"add a disk":             func(s *membership.State) { s.Disks[3].CapacityMiB = 39 << 10 },
+		"too little space":       func(s *membership.State) { s.Disks[3].CapacityMiB = 39 << 10 },
 		"has no redundancy":      func(s *membership.State) { s.Volumes[0].Data.Layout = raid.Layout{K: 3} },
 		"too few disks left":     func(s *membership.State) { s.Disks[0].State = membership.DiskFailed },
 	} {
@@ -120,6 +120,7 @@ func TestRebuildVerdict(t *testing.T) {
 		edit(w.State)
 		r := fullStatus(hearAll(w)).Capacity.Rebuild
 		if !strings.Contains(r.Text(), want) || r.Possible != (len(r.Volumes) == 0) ||
+			strings.Contains(r.Text(), "add a ") ||
 			strings.HasPrefix(r.Text(), "another") != (want == "too few disks left") {
 			t.Errorf("want %q: %+v", want, r)
 		}

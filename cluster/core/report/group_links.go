@@ -122,6 +122,7 @@ func GroupReplication(members []*api.Replication) *api.Replication {
 		out.LagSeconds = max(out.LagSeconds, r.LagSeconds)
 		if !r.Added { // the points from before a member was added are complete without it
 			out.Points = min(out.Points, r.Points)
+			out.PointsUnknown = out.PointsUnknown || r.PointsUnknown
 		}
 		out.Empty, out.Damaged, out.Own = out.Empty || r.Empty, out.Damaged || r.Damaged, out.Own && r.Own
 		if r.CurrentPoint != out.CurrentPoint {

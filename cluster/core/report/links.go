@@ -145,6 +145,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 	}
 	out.State, out.Message, out.Next = l.state(out)
 	out.Empty = out.Empty || (l.owner == nil && out.State == api.ReplicationStarting)
+	out.PointsUnknown = l.pointsUnknown(out)
 	addedInRow := l.row != nil && l.row.Group.Added
 	addedByOwner := l.owner != nil && l.owner.Added
 	out.Added = l.group != "" && (addedInRow || addedByOwner)
@@ -156,6 +157,17 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 			TotalBytes: o.SizeBytes, BytesPerSecond: l.news.BytesPerSecond}
 	}
 	return out
+}
+
+// pointsUnknown reports whether there is no current report from a replica that should exist.
+func (l *linkFacts) pointsUnknown(r *api.Replication) bool {
+	switch {
+	case r.PeerVolume == "":
+		return false
+	case r.Role == api.RoleReplica:
+		return l.owner == nil && !r.Empty
+	}
+	return l.news.Unconfirmed || l.peer == nil || l.peer.State != api.PeerConnected
 }
 
 // linkStates are the states in a volume's head that have a name of their own in the API.

@@ -42,6 +42,9 @@ type LinkNews struct {
 	PeerPoints int             `json:"peer_points,omitempty"`
 	OneWay     bool            `json:"one_way,omitempty"` // the replica's cluster cannot connect to the primary's
 
+	// Unconfirmed says that the peer has not reported its side as a replica.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
+
 	// CheckedLost is the number of lost rows after whose discovery the replica was last read.
 	CheckedLost uint64 `json:"checked_lost,omitempty"`
 

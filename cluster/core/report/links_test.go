@@ -76,6 +76,26 @@ func TestTheStatusOfALink(t *testing.T) {
 	}
 }
 
+func TestPointsAreUnknownUnlessAReplicaReports(t *testing.T) {
+	for _, c := range []struct {
+		role                            replication.Role
+		connected, unconfirmed, unknown bool
+	}{
+		{replication.Primary, true, false, false},
+		{replication.Primary, true, true, true}, // just promoted by force
+		{replication.Primary, false, false, true},
+		{replication.Replica, false, true, false},
+	} {
+		w := newReplicaWorld()
+		w.owner.Role = c.role
+		w.news.Peers[0].Connected = c.connected
+		w.news.Links[0].Unconfirmed = c.unconfirmed
+		if r := w.status().Volumes[0].Replication; r.PointsUnknown != c.unknown {
+			t.Errorf("%+v: %+v", c, r)
+		}
+	}
+}
+
 func TestAVolumeThatRunsOutOfSnapshotNumbersIsReported(t *testing.T) {
 	w := newReplicaWorld()
 	w.owner.PointsLeft = 364 * 24 * 60

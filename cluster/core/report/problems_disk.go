@@ -189,7 +189,8 @@ func (s *Status) diskProblem(d *DiskStatus, x *wire.DiskNote, unused bool) {
 			"gone permanently: clade disk remove %d", d.ID, d.ID),
 			"disk %d (%s) is detached", d.ID, d.location())
 	case d.State == "detached":
-		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d", d.ID),
+		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; "+
+			"to replace it with an empty disk: clade disk replace %d PATH", d.ID, d.ID),
 			"disk %d (%s) is detached", d.ID, d.location())
 	}
 }

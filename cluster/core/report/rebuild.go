@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"clade/membership"
 	"clade/membership/plan"
@@ -142,6 +143,7 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 		}
 		if out.Possible || (out.Borrows && !trial.Borrows) {
 			out.Possible, out.Reason, out.Unprotected = false, trial.Reason, trial.Unprotected
+			out.Reason, _, _ = strings.Cut(out.Reason, ": add a ") // that advice is for an actual failure
 			out.Borrows = trial.Borrows
 		}
 		for _, address := range trial.Volumes {

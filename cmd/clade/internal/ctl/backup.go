@@ -5,13 +5,10 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -254,14 +251,6 @@ func (c *catalog) renamed(q backup.Query) error {
 		}
 	}
 	return nil
-}
-
-// interruptible lets a command clean up after the first signal. The second one ends the process,
-// which may be stuck on a hung file server.
-func interruptible(cmd *cobra.Command) (context.Context, context.CancelFunc) {
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop)
-	return ctx, stop
 }
 
 // showTransfer draws a bar on a terminal, and elsewhere prints a line every ten seconds.

@@ -2,10 +2,7 @@ package ctl
 
 import (
 	"log/slog"
-	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +28,7 @@ admin token, and --secrets with the files NAME.key and NAME.credentials of each 
 			if a.Client, err = t.client(); err != nil {
 				return err
 			}
-			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+			ctx, stop := cli.Interruptible(cmd.Context())
 			defer stop()
 			a.Restore = t.restoreOne
 			a.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))

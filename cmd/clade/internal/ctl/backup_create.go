@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
-	"os/signal"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -84,7 +81,7 @@ func printCreatedBackup(w io.Writer, x *api.BackupSeries) {
 
 // requestRun asks the agents for a run, and returns its series.
 func (t *Target) requestRun(cmd *cobra.Command, spec api.BackupSpec, wait bool) (*api.BackupSeries, error) {
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := cli.Interruptible(cmd.Context())
 	var own sync.WaitGroup
 	defer own.Wait()
 	defer stop()

@@ -99,7 +99,7 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 		return t.printEffect(cmd, fmt.Sprintf("Backup %s@%s is written to %s, and replaces any file of that name.",
 			f.query.Volume, b.Stamp(), file))
 	}
-	ctx, stop := interruptible(cmd)
+	ctx, stop := cli.Interruptible(cmd.Context())
 	defer stop()
 	if c.continues(b.Series) {
 		defer t.pinBackup(ctx, b)()

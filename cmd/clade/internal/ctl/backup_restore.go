@@ -127,7 +127,7 @@ func (f *restoreFlags) restore(cmd *cobra.Command, args []string) (err error) {
 	if err := cli.Confirm(cmd, f.yes || !f.many(), "%s", strings.Join(plan.Effects, "\n")); err != nil {
 		return err
 	}
-	ctx, stop := interruptible(cmd)
+	ctx, stop := cli.Interruptible(cmd.Context())
 	defer stop()
 	return f.runAll(ctx, cmd, jobs)
 }

@@ -228,6 +228,8 @@ it loses nothing.`,
 				}
 				spec.GiveUp = append(spec.GiveUp, byID(v))
 			}
+			defer t.onInterrupt("A replacement that has already started continues. " +
+				"Repeat the command if the new disk does not appear in: clade disk list")()
 			result, err := ask(t, func(c *client.Client) (*api.Result, error) {
 				return c.ReplaceDisk(cmd.Context(), d.UUID, spec, api.ActionOptions{DryRun: f.dryRun})
 			})
@@ -361,6 +363,7 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 			return t.Print(cmd, map[string]any{"disk": d.ID, "detached": true}, func(w io.Writer) {
 				fmt.Fprintf(w, "disk %d is detached from node %s; to use it again, on the machine that has it then: clade disk attach %d\n", d.ID,
 					d.NodeName, d.ID)
+				fmt.Fprintf(w, "to replace it with an empty disk: clade disk replace %d PATH\n", d.ID)
 			})
 		}),
 	}

@@ -96,6 +96,7 @@ func awaitUse(ctx context.Context, t *Target, done []recovery.DiskRepair) {
 	if len(done) == 0 {
 		return
 	}
+	defer t.sayIfInterrupted()()
 	poll.Until(ctx, usedAgainMax, func() bool {
 		s, err := t.Status(ctx)
 		return err != nil || !slices.ContainsFunc(done, func(r recovery.DiskRepair) bool { return !inUse(s, r.UUID) })

@@ -2,11 +2,8 @@ package ctl
 
 import (
 	"fmt"
-	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +11,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/poll"
+	"clade/cmd/clade/internal/cli"
 )
 
 const (
@@ -29,7 +27,7 @@ type patience struct{ total, blocked time.Duration }
 // follow prints the progress of an operation after a label, and returns its last state. That has
 // not ended if the command was interrupted, or has run out of patience.
 func (t *Target) follow(cmd *cobra.Command, label string, op api.Operation, p patience) (api.Operation, error) {
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := cli.Interruptible(cmd.Context())
 	defer stop()
 	c, err := t.client()
 	if err != nil || op.Ended() {
@@ -60,8 +58,7 @@ func (t *Target) follow(cmd *cobra.Command, label string, op api.Operation, p pa
 		return op.Ended() || heard.Sub(moved) > p.blocked
 	})
 	if ctx.Err() != nil {
-		signal.Ignore(os.Interrupt, syscall.SIGTERM) // timeout(1) sends its signal twice
-		cmd.SetContext(ctx)                          // a command with several objects waits for none of the others
+		cmd.SetContext(ctx) // a command with several objects waits for none of the others
 		return op, nil
 	}
 	return op, t.explain(err)

@@ -219,7 +219,8 @@ func groupShowCommand(t *Target) *cobra.Command {
 						refusal.Command("group", "snapshots", g.Name))
 				}
 				if g.IsReplica() {
-					line("points", "%d; see: %s", g.Replication.Points, refusal.Command("group", "snapshots", g.Name))
+					line("points", "%s; see: %s", pointsText(g.Replication),
+						refusal.Command("group", "snapshots", g.Name))
 				}
 				printReplication(line, g.Replication)
 				for _, warning := range g.Warnings {

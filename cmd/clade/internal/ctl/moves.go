@@ -186,6 +186,7 @@ const (
 
 // awaitMoves waits until nothing moves, and prints the progress from time to time.
 func (t *Target) awaitMoves(cmd *cobra.Command) (s *report.LocalStatus, err error) {
+	defer t.onInterrupt("The migrations continue. See: clade migration")()
 	moved, printed := time.Now(), time.Now()
 	poll.Until(cmd.Context(), poll.Forever, func() bool {
 		if s, err = t.Status(cmd.Context()); err != nil || len(s.Moves) == 0 {

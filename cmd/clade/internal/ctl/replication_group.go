@@ -26,6 +26,13 @@ func oneVolume(v *report.VolumeStatus) replicated {
 
 func oneGroup(name string) replicated { return replicated{ref: name, isGroup: true} }
 
+func (x replicated) includes(link *api.Replication) bool {
+	if x.isGroup {
+		return link.Group == x.ref
+	}
+	return x.link != nil && link.Address == x.link.Address
+}
+
 // client returns the calls that take x.ref.
 func (x replicated) client(r client.Replication) client.Replication {
 	if x.isGroup {

@@ -55,7 +55,10 @@ func replicationStatusCommand(t *Target) *cobra.Command {
 LAG is the age of the newest data on the replica: what a failover would lose now. It is
 "no data" until the first transfer has finished. Above ALERT AT, 'clade status' reports a
 problem. POINTS counts the replica's recovery points. For a group, only recovery points that
-all members have received count towards the lag.`,
+all members have received count towards the lag.
+
+On a primary, POINTS is "unknown" while no replica reports, as after a forced promotion.
+'clade snapshot list' shows the recovery points that remain on this side.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return show(cmd, replicated{})
@@ -99,7 +102,7 @@ func printReplications(w io.Writer, list []api.Replication) {
 			near = "  " + near
 		}
 		tw.AppendRow(table.Row{near, x.Role, strings.TrimSpace(cmp.Or(x.Peer, "-") + " " + far),
-			lagText(x), report.SecondsText(float64(x.AlertSeconds)), fmt.Sprint(x.Points),
+			lagText(x), report.SecondsText(float64(x.AlertSeconds)), pointsText(x),
 			replicationState(x)})
 	}
 	tw.Render()
@@ -134,6 +137,13 @@ func lagText(x *api.Replication) string {
 	return report.SecondsText(x.LagSeconds)
 }
 
+func pointsText(x *api.Replication) string {
+	if x.PointsUnknown {
+		return "unknown"
+	}
+	return fmt.Sprint(x.Points)
+}
+
 func replicationState(x *api.Replication) string {
 	state := strings.ReplaceAll(x.State, "_", " ")
 	if transfer := x.Transfer; transfer != nil && x.Message == "" && x.State != api.ReplicationStopped {
@@ -141,6 +151,9 @@ func replicationState(x *api.Replication) string {
 			state += fmt.Sprintf(" in full (%d%%)", 100*transfer.DoneBytes/transfer.TotalBytes)
 		}
 		state += fmt.Sprintf(", %s/s", humanize.Bytes(uint64(transfer.BytesPerSecond)))
+	}
+	if x.PointsUnknown && x.Role == api.RolePrimary && x.Message == "" {
+		state += ", replica unconfirmed"
 	}
 	if x.Membership == api.MemberJoining {
 		state += ", joining"

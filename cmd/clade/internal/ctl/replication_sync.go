@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -18,17 +19,20 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
+const syncContinues = "Replication continues. See: clade replication status"
+
 func replicationSyncCommand(t *Target) *cobra.Command {
 	var timeout time.Duration
 	sync := func(cmd *cobra.Command, it replicated) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), cmp.Or(timeout, math.MaxInt64))
 		defer cancel()
+		defer t.watchSync(it.includes)()
 		result, err := replicate(t, func(r client.Replication) (*api.Result, error) {
 			return it.client(r).Sync(ctx, it.ref)
 		})
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return refusal.WithCode(refusal.NoAnswer, cli.Fail(cli.Unreachable,
-				"Replication continues. See: clade replication status", "the point has not arrived within %s", timeout))
+				syncContinues, "the point has not arrived within %s", timeout))
 		}
 		if err != nil {
 			return err
@@ -40,11 +44,47 @@ func replicationSyncCommand(t *Target) *cobra.Command {
 	}, sync)
 	cli.TimeoutFlag(cmd, &timeout, 0, "stop waiting after this time; the transfer continues (default: no limit)")
 	orPeer(cmd, func(cmd *cobra.Command, peer string) error {
+		defer t.watchSync(func(x *api.Replication) bool { return x.Peer == peer })()
 		return runOnSite(cmd, t, func(r client.Replication) (*api.SiteResult, error) {
 			return r.Site(peer).Sync(cmd.Context(), syncWithin(timeout))
 		})
 	})
 	return cmd
+}
+
+// watchSync makes slow requests print the progress of the selected links.
+func (t *Target) watchSync(selected func(*api.Replication) bool) (done func()) {
+	t.progress = func(ctx context.Context) string {
+		s, err := t.Status(ctx)
+		if err != nil {
+			return "the progress is unknown"
+		}
+		var busy []*api.Replication
+		for i := range s.Volumes {
+			if x := s.Volumes[i].Replication; x != nil && selected(x) && x.State != api.ReplicationIdle {
+				busy = append(busy, x)
+			}
+		}
+		return syncProgress(busy)
+	}
+	return t.onInterrupt(syncContinues)
+}
+
+// syncProgress describes one of the links, preferably one whose data is moving.
+func syncProgress(busy []*api.Replication) string {
+	if len(busy) == 0 {
+		return "no recovery point is in transit"
+	}
+	moving := func(x *api.Replication) bool { return x.Transfer != nil && x.Transfer.BytesPerSecond > 0 }
+	x := busy[max(0, slices.IndexFunc(busy, moving))]
+	line := x.Address + " " + replicationState(x)
+	if x.Message != "" {
+		line += " (" + x.Message + ")"
+	}
+	if len(busy) > 1 {
+		line += fmt.Sprintf("; %d volumes left", len(busy))
+	}
+	return line
 }
 
 // syncWithin rounds a timeout up, because 0 means no limit.

@@ -25,7 +25,8 @@ func (t *Target) request(requests func(*client.Client) error) error {
 		return err
 	}
 	if t.cmd != nil {
-		defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "waiting for the cluster")()
+		defer t.sayIfSlow()()
+		defer t.sayIfInterrupted()()
 	}
 	return t.explain(requests(c))
 }

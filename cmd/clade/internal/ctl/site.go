@@ -179,6 +179,7 @@ func confirmSiteOff(cmd *cobra.Command, t *Target, s *report.LocalStatus, opt si
 }
 
 func (t *Target) stopSite(cmd *cobra.Command, limit time.Duration) error {
+	defer t.onInterrupt("Some volumes may still be served. Before you power off, repeat: clade site off")()
 	var refused error
 	last, err := t.WaitFor(cmd.Context(), limit, func(s *report.LocalStatus) bool {
 		if !siteIsOff(s) {
@@ -217,6 +218,7 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 		Example: "  clade site on\n  clade site on --without n3",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			defer t.onInterrupt("Some volumes may still be switched off. Repeat: clade site on")()
 			s, err := t.awaitSite(cmd, without, wait)
 			if err != nil {
 				return err

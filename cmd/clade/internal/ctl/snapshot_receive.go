@@ -87,6 +87,8 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 			case atTerminal(cmd.InOrStdin()):
 				return cli.Fail(cli.Usage, "Put before it: clade snapshot send VOLUME@NAME |, or add: < FILE", "a snapshot is not read from a terminal")
 			}
+			defer t.onInterrupt("Hosts cannot use a partly received volume until you resume or --abort " +
+				"the transfer. See: " + refusal.Command("snapshot", "receive", args[0], "--where"))()
 			return t.receive(cmd, args[0], keep, class, &access)
 		},
 	}

@@ -56,6 +56,7 @@ same --from, and pass the offset that clade snapshot receive --where prints as -
 					}
 				}
 			}
+			defer t.onInterrupt("The stream is incomplete. To resume it, see: clade snapshot send --help")()
 			return t.send(cmd, v, x, from, offset)
 		},
 	}

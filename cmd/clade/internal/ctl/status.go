@@ -298,6 +298,7 @@ func printVolumes(w io.Writer, s *report.LocalStatus) {
 
 // WaitFor polls the status until done returns true, the time is over, or the command is interrupted.
 func (t *Target) WaitFor(ctx context.Context, limit time.Duration, done func(*report.LocalStatus) bool) (*report.LocalStatus, error) {
+	defer t.sayIfInterrupted()()
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var last *report.LocalStatus

@@ -388,6 +388,7 @@ func (t *Target) awaitOutcome(ctx context.Context, v *report.VolumeStatus, p *fo
 
 // awaitForced waits until a forced volume is served, or is being filled up.
 func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (now *report.VolumeStatus, err error) {
+	defer t.sayIfInterrupted()()
 	done := poll.Until(ctx, forcedWait, func() bool {
 		now, err = t.changed(ctx, v)
 		return err == nil && (now.Forcing == nil || (now.Forcing.Resyncing && now.Forcing.Empty > 0))

@@ -125,6 +125,7 @@ func (t *Target) awaitRewound(ctx context.Context, v *report.VolumeStatus) (now 
 		f := now.Forcing
 		return f.Ver > v.Forcing.Ver && !f.Rewinding && !f.Needless && now.Rewinds == v.Rewinds
 	}
+	defer t.sayIfInterrupted()()
 	poll.Until(ctx, forcedWait, func() bool {
 		now, err = t.changed(ctx, v)
 		return err == nil && (now.Forcing == nil || cancelled())

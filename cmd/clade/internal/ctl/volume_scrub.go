@@ -79,6 +79,7 @@ func (t *Target) askScrub(ctx context.Context, v *report.VolumeStatus) error {
 // when the pass was requested. It reads the status, because that is what the command prints.
 func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.VolumeStatus) (
 	v *report.VolumeStatus, err error) {
+	defer t.onInterrupt("The scrub continues. See: " + refusal.Command("volume", "show", before.Address))()
 	p := cli.NewRegionProgress(w, "scrub")
 	defer p.Finish()
 	progressed := time.Now()

@@ -67,7 +67,7 @@ strings at the same moment.`,
 	fs.StringVar(&f.raceText, "race-text", "contender-", "what the strings of a race begin with")
 	fs.BoolVar(&f.reset, "reset", false, "with --race: make the string empty first")
 	cmd.Args = oneOf(cmd.Args, "test", "prefix", "set", "force-set", "clear", "race")
-	return cli.WithDryRun(&dryRun, cmd)
+	return withDryRun(&dryRun, controlChecks, cmd)
 }
 
 func (o *Options) config(cmd *cobra.Command, args []string, f *configFlags) error {
@@ -248,7 +248,7 @@ flight any more.`,
 	fs.BoolVar(&force, "force", false, "replace or release the reservation of others")
 	fs.StringSliceVar(&macs, "mac", nil, "a MAC to reserve for, instead of the source (repeat for several)")
 	cmd.Args = oneOf(cmd.Args, "set", "release")
-	return cli.WithDryRun(&dryRun, cmd)
+	return withDryRun(&dryRun, controlChecks, cmd)
 }
 
 func (o *Options) reserve(cmd *cobra.Command, c *initiator.Client, command initiator.ReserveCommand, list []aoe.MAC, outcome string) error {
@@ -329,7 +329,7 @@ discovery: add your own MAC first.`,
 	}
 	cmd.Flags().StringSliceVar(&add, "add", nil, "a MAC to add (repeat for several)")
 	cmd.Flags().StringSliceVar(&remove, "delete", nil, "a MAC to remove (repeat for several)")
-	return cli.WithDryRun(&dryRun, cmd)
+	return withDryRun(&dryRun, controlChecks, cmd)
 }
 
 func parseMACs(list []string) ([]aoe.MAC, error) {

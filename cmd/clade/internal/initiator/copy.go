@@ -8,9 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -29,7 +27,8 @@ func (o *Options) copyCommand() *cobra.Command {
 		Short: "Copy a file to a volume, or a volume to a file",
 		Long: `Copy a file to a volume, or a volume to a file. One of the two is a volume's
 address, as in e7.1, or with --nvme its name. Write a file with such a name as
-./e7.1. The file - is standard input or output.
+./e7.1. A volume name that is also an existing file is refused. The file - is
+standard input or output.
 
 Over AoE, the holes of a thin volume are skipped. Files are written sparse.
 With --verify everything is read back and its SHA-256 compared.`,
@@ -43,7 +42,7 @@ With --verify everything is read back and its SHA-256 compared.`,
 			if o.Shelf >= 0 || o.Slot >= 0 {
 				return cli.UsageError("copy takes the volume as an argument, not as --shelf and --slot")
 			}
-			if err := o.nvme.resolveNamesAmongFiles(cmd.Context(), args); err != nil {
+			if err := resolveNamesAmongFiles(cmd.Context(), args, o.nvme.resolveNames); err != nil {
 				return err
 			}
 			_, sourceErr := cli.ParseAddress(args[0])
@@ -71,7 +70,7 @@ With --verify everything is read back and its SHA-256 compared.`,
 	}
 	t.flags(cmd)
 	cmd.Flags().BoolVar(&verify, "verify", false, "read everything back and compare the SHA-256")
-	return cli.WithDryRun(&t.dryRun, cmd)
+	return withDryRun(&t.dryRun, transferChecks, cmd)
 }
 
 func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, volume string, verify bool) error {
@@ -164,16 +163,15 @@ func (v *connected) copied(cmd *cobra.Command, f io.ReaderAt, file string, size 
 	r := v.result(size, took)
 	if verify {
 		if err := v.verify(cmd.Context(), f, file, size, r); err != nil {
-			return err
+			return unverified(cmd.Context(), err)
 		}
 	}
 	return v.o.Print(cmd, r, r.print)
 }
 
-// untilSignal has the command's context end with the first signal, so that it can say how far it came; a second one ends the process at once.
+// untilSignal makes a signal end the command's context, so that it can report its progress.
 func untilSignal(cmd *cobra.Command) (stop func()) {
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop)
+	ctx, stop := cli.Interruptible(cmd.Context())
 	cmd.SetContext(ctx)
 	return stop
 }
@@ -196,6 +194,15 @@ func (v *connected) unfinished(ctx context.Context, err error, done, total int64
 	}
 	out.Err = fmt.Errorf("%w; done until then: %s%s", out.Err, humanize.IBytes(uint64(done)), of)
 	return out
+}
+
+// unverified explains the error of a verification if a signal has caused it.
+func unverified(ctx context.Context, err error) error {
+	if ctx.Err() == nil {
+		return err
+	}
+	return cli.Fail(cli.Failed, "To verify it, repeat the command.",
+		"interrupted; the copy is complete, but was not verified")
 }
 
 // verify compares a file with the beginning of the volume by their SHA-256.

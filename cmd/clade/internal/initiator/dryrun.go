@@ -18,6 +18,16 @@ import (
 // A target cannot be asked whether it would accept a change. These dry runs read its state, and
 // apply the rules of the protocol.
 
+const (
+	transferChecks = "check only that the volume answers and that an input file fits, not write access or free space"
+	controlChecks  = "read the current value and predict the result; the target may still refuse the change"
+)
+
+func withDryRun(dryRun *bool, checks string, cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().BoolVar(dryRun, "dry-run", false, "change nothing: "+checks)
+	return cmd
+}
+
 func (o *Options) printEffect(cmd *cobra.Command, format string, args ...any) error {
 	return cli.PrintDryRun(cmd, o.JSON, cli.Effects(fmt.Sprintf(format, args...)))
 }

@@ -337,7 +337,7 @@ of 512 bytes is filled up with zeros.`,
 	t.flags(cmd)
 	cmd.Flags().StringVar(&offset, "offset", "0", "where to begin, in bytes")
 	cmd.Flags().StringVar(&input, "input", "-", "file to read, - for standard input")
-	return cli.WithDryRun(&t.dryRun, cmd)
+	return withDryRun(&t.dryRun, transferChecks, cmd)
 }
 
 func (v *connected) checkFit(size, from int64) error {

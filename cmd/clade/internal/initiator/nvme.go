@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
@@ -46,11 +47,16 @@ func (f *nvmeFlags) resolveNames(ctx context.Context, args []string) error {
 	return nil
 }
 
-// resolveNamesAmongFiles is resolveNames for arguments that may also be files.
-func (f *nvmeFlags) resolveNamesAmongFiles(ctx context.Context, args []string) error {
-	for i := range args {
-		if err := f.resolveNames(ctx, args[i:i+1]); err != nil && refusal.CodeOf(err) != refusal.NotFound {
+// resolveNamesAmongFiles applies resolve to arguments that may also be files. It refuses a name
+// that is both, because a wrong guess would reverse the direction of a copy.
+func resolveNamesAmongFiles(ctx context.Context, args []string, resolve func(context.Context, []string) error) error {
+	for i, name := range args {
+		if err := resolve(ctx, args[i:i+1]); err != nil && refusal.CodeOf(err) != refusal.NotFound {
 			return err
+		}
+		if file, err := os.Stat(name); err == nil && !file.IsDir() && args[i] != name {
+			return cli.Fail(cli.Usage, fmt.Sprintf("Write ./%s for the file, or %s for the volume.", name, args[i]),
+				"%s is the name of both a file and a volume; nothing was copied", name)
 		}
 	}
 	return nil

@@ -113,7 +113,7 @@ func (v *connected) streamed(ctx context.Context, w io.Writer, size int64, took 
 	if verify {
 		got, err := v.hash(ctx, 0, size)
 		if err != nil {
-			return err
+			return unverified(ctx, err)
 		}
 		if got != sum {
 			return fmt.Errorf("verify: the copy and %s differ: SHA-256 %s and %s", v.at, sum, got)
