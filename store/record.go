@@ -28,9 +28,9 @@ func (r *record) repairFrom(from *raid.Record) {
 	}
 }
 
-// recordPool keeps empty records for reuse, and the memory of their blocks. Hundreds of MiB may
-// wait to be applied, for seconds: as Loans, which the garbage collector frees between two bursts
-// of writes, they cost a third of the CPU time of the next one.
+// recordPool keeps empty records for reuse, and the memory of blocks that are not in one buffer.
+// Hundreds of MiB of these may wait to be applied, for seconds. As Loans, which the garbage
+// collector frees between two bursts of writes, they cost a third of the CPU time of the next one.
 type recordPool struct {
 	free   []*record
 	blocks int // their total capacity
@@ -44,7 +44,7 @@ const (
 )
 
 // bufferedBytesMax is the backlog up to which long records stay in one buffer. It bounds the waste,
-// because a Loan may have twice the requested size. Streams keep less than that (streamedBytes).
+// because a Loan may have twice the requested size. Up to three streams stay below it.
 const bufferedBytesMax = 2 * streamedBytes
 
 // recordOf returns the disk's own record for a Prepare.

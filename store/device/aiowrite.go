@@ -242,6 +242,9 @@ func (d *fileDevice) StartThrough(p []byte, off int64, bell int) bool {
 func (d *fileDevice) StartTogether(writes []Write, bell int) bool {
 	for _, w := range writes {
 		whole := Aligned(w.Bytes) && (int64(len(w.Bytes))|w.Off)%PageBytes == 0
+		for _, piece := range w.Pieces {
+			whole = whole && Aligned(piece)
+		}
 		if !whole || len(w.Bytes) == 0 || w.Off < 0 || w.Off+int64(len(w.Bytes)) > d.size {
 			return false
 		}
