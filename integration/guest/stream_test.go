@@ -27,16 +27,8 @@ func TestAStreamSurvivesFailovers(t *testing.T) {
 			s.run(m, found("e7.1")+"true")
 			load := Load{Name: "stream", Kind: "stream", Path: "/dev/etherd/e7.1", Bytes: streamMiB << 20}
 			must(t, m.Start(within(t, progressMax), load))
-			for _, at := range []int{streamMiB / 2, streamMiB * 3 / 2} {
-				owner := s.owner()
-				s.awaitStreamAt(m, at)
-				must(t, s.lab.Do(lab.FaultKillAll, owner))
-				s.awaitStreamAt(m, at+streamMiB/2)
-				must(t, m.Pause(within(t, progressMax), true))
-				must(t, s.lab.Do(lab.FaultRestart, owner))
-				s.healthy()
-				must(t, m.Pause(within(t, progressMax), false))
-			}
+			s.interruptStream(m, 0)
+			s.interruptStream(m, streamMiB)
 			result := s.stopLoad(within(t, progressMax), m, load.Name)
 			t.Logf("%d MiB written and verified", result.Operations/2)
 			s.expectNotLogged(m, "I/O error")
@@ -44,16 +36,33 @@ func TestAStreamSurvivesFailovers(t *testing.T) {
 	}
 }
 
-// awaitStreamAt waits until the stream is shortly after a position in its cycle of writing and
-// reading, in MiB.
-func (s *site) awaitStreamAt(m *Machine, position int) {
-	const cycle = 2 * streamMiB
-	for ctx := within(s.t, progressMax); ; time.Sleep(20 * time.Millisecond) {
-		now, err := m.Take(ctx, "stream")
-		must(s.t, err)
-		s.reportErrors(m, "stream", now)
-		if (now.Operations+cycle-position)%cycle < streamMiB/4 {
-			return
+// interruptStream kills the owner during the pass that begins at an offset of the load's cycle, in
+// MiB. It tries again if the pass may have ended before the kill.
+func (s *site) interruptStream(m *Machine, start int) {
+	ctx := within(s.t, progressMax)
+	await := func(reached func(mib int) bool) int {
+		for ; ; time.Sleep(20 * time.Millisecond) {
+			now, err := m.Take(ctx, "stream")
+			must(s.t, err)
+			s.reportErrors(m, "stream", now)
+			if reached(now.Operations) {
+				return now.Operations
+			}
 		}
+	}
+	for interrupted := false; !interrupted; {
+		owner := s.owner()
+		before := await(func(mib int) bool {
+			done := mib%(2*streamMiB) - start
+			return streamMiB/4 <= done && done < streamMiB/2
+		})
+		must(s.t, s.lab.Do(lab.FaultKillAll, owner))
+		after := await(func(int) bool { return true })
+		interrupted = before/streamMiB == after/streamMiB
+		await(func(mib int) bool { return mib/streamMiB > after/streamMiB })
+		must(s.t, m.Pause(ctx, true))
+		must(s.t, s.lab.Do(lab.FaultRestart, owner))
+		s.healthy()
+		must(s.t, m.Pause(ctx, false))
 	}
 }
