@@ -63,9 +63,9 @@ const clustersEach = 4
 
 func (b *bencher) compareClusters(ctx context.Context, c *comparison) error {
 	defer b.moveToFront(c.table)
-	each := (b.rounds + clustersEach - 1) / clustersEach
-	for first := 0; first < b.rounds; first += each {
-		if err := b.compareOnNewClusters(ctx, c, first/each, min(each, b.rounds-first)); err != nil {
+	for turn := range min(clustersEach, b.rounds) {
+		rounds := (b.rounds - turn + clustersEach - 1) / clustersEach
+		if err := b.compareOnNewClusters(ctx, c, turn, rounds); err != nil {
 			return err
 		}
 	}
