@@ -192,7 +192,7 @@ func (v *connected) unfinished(ctx context.Context, err error, done, total int64
 	if total >= 0 {
 		of = " of " + humanize.IBytes(uint64(total))
 	}
-	out.Err = fmt.Errorf("%w; done until then: %s%s", out.Err, humanize.IBytes(uint64(done)), of)
+	out.Err = fmt.Errorf("%w; transferred in total: %s%s", out.Err, humanize.IBytes(uint64(done)), of)
 	return out
 }
 

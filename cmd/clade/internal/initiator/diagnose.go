@@ -30,8 +30,8 @@ func diagnose(c *initiator.Client, err error) error {
 	case errors.Is(err, initiator.ErrTimeout) && c.Stats().Answers > 0:
 		next := at.String() + " has stopped answering. Check the link, and on a node: clade status"
 		if _, silent := c.Identify(ctx); silent == nil {
-			next = at.String() + " is reachable, but its I/O waits: the cluster is full, or disks are missing. " +
-				"On a node: clade status"
+			next = at.String() + " is reachable, but its I/O waits: probably the cluster is full or overloaded, " +
+				"or disks are missing. On a node: clade status"
 		}
 		return &cli.Error{Code: cli.NotFound, Err: err, Next: next}
 	case errors.Is(err, initiator.ErrReserved):

@@ -234,7 +234,7 @@ func TestAnInterruptedTransferSaysHowFarItCame(t *testing.T) {
 		left string
 	}{
 		{0x24, []string{"copy", "-i", "san", "e7.1", back}, "only a part of e7.1"},
-		{0x24, []string{"read", "-i", "san", "e7.1", "-o", back}, "Only the beginning was written"},
+		{0x24, []string{"read", "-i", "san", "e7.1", "-o", back}, "The output is incomplete"},
 		{0x34, []string{"write", "-i", "san", "e7.1", "--input", image}, "e7.1 holds a part"},
 	} {
 		t.Run(c.args[0], func(t *testing.T) {

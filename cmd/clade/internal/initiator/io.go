@@ -291,7 +291,7 @@ func (o *Options) readTo(ctx context.Context, cmd *cobra.Command, v *connected, 
 	if done, err := v.stream(ctx, "read "+v.at.String(), from, bytes, w); errors.Is(err, syscall.EPIPE) {
 		return cli.NoReader(err)
 	} else if err != nil {
-		return v.unfinished(ctx, err, done, bytes, "Only the beginning was written.")
+		return v.unfinished(ctx, err, done, bytes, "The output is incomplete.")
 	}
 	if output == "-" {
 		return nil
@@ -365,7 +365,7 @@ func (v *connected) writeFrom(ctx context.Context, r io.Reader, size, from int64
 	}
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		err = v.unfinished(ctx, err, bar.Count(), size,
-			v.at.String()+" holds a part of the input only: write it again.")
+			v.at.String()+" holds a part of the input only, possibly with gaps: write all of it again.")
 	}
 	return bar.Count(), err
 }

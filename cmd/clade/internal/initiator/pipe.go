@@ -102,7 +102,7 @@ func (v *connected) copyToStream(ctx context.Context, cmd *cobra.Command, name s
 		if errors.Is(err, syscall.EPIPE) {
 			return err
 		}
-		return v.unfinished(ctx, err, done, size, "Only the beginning was written.")
+		return v.unfinished(ctx, err, done, size, "The output is incomplete.")
 	}
 	return v.streamed(ctx, cmd.ErrOrStderr(), size, time.Since(started), verify, hex.EncodeToString(sum.Sum(nil)))
 }
