@@ -212,6 +212,8 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 		return "an operator has paused all migrations"
 	case some(func(_, to *membership.Disk) bool { return to.Leaving(s) }):
 		return "a destination disk is being evacuated"
+	case v.Planned != nil && some(func(_, to *membership.Disk) bool { return to.OrphanedMiB > 0 }):
+		return "a destination disk holds orphaned data" // it was reported after the plan was made
 	case why == membership.MoveEvacuate && some(func(from, _ *membership.Disk) bool { return !from.Leaving(s) }):
 		return "the evacuation was cancelled"
 	case why == membership.MoveLost &&

@@ -105,6 +105,11 @@ func TestMovesEndWhenTheyAreNotWanted(t *testing.T) {
 	}{
 		{"taken back", func(m *machine) { m.Must(1, &DiskEvacuate{Disk: 3, Gen: 1, Undo: true}) }, 6e9},
 		{"stopped", func(m *machine) { m.Must(1, &SetMoving{Stopped: &yes}) }, 6e9},
+		{"orphaned data is found", func(m *machine) {
+			for _, d := range m.State.Disks {
+				m.Must(1, &DiskOrphans{Disk: d.ID, Gen: 1, MiB: 1})
+			}
+		}, 6e9},
 		{"the new disk is away", func(m *machine) {
 			for _, v := range m.State.Volumes {
 				if v.Planned != nil {
