@@ -125,15 +125,15 @@ func (s *State) CheckDomains(d raid.DiskID, n raid.NodeID) error {
 }
 
 // admitFoundDisk replaces CheckDomains for a disk that a recovery has missed. Its location was
-// unknown, so other shards may have migrated to its machine or rack. Its data must still be able to
-// return, and those shards then migrate apart.
+// unknown, so other shards may have been placed on its node, machine or rack. Its data must still
+// be able to return, and those shards then migrate apart.
 func (s *State) admitFoundDisk(d raid.DiskID, n raid.NodeID) error {
 	var crowded []Volume
 	for _, v := range s.Volumes {
 		if v.Domain.check(s, v, d, n) == nil {
 			continue
 		}
-		if err := DomainNode.check(s, v, d, n); err != nil {
+		if err := DomainNode.check(s, v, d, n); err != nil && v.cameFromAnotherNode(s, d, n) {
 			return err
 		}
 		crowded = append(crowded, *v)
@@ -143,6 +143,15 @@ func (s *State) admitFoundDisk(d raid.DiskID, n raid.NodeID) error {
 		s.putVolume(&v)
 	}
 	return nil
+}
+
+// cameFromAnotherNode reports whether disk d shared an extent with a disk of node n before the
+// volume's first recovery. Then the conflict is the operator's choice of node, not a placement.
+func (v *Volume) cameFromAnotherNode(s *State, d raid.DiskID, n raid.NodeID) bool {
+	placedSince := func(p raid.Placement) bool { return len(v.Unknown) > 0 && p.Gen >= v.Unknown[0].End }
+	return slices.ContainsFunc(v.Data.Extents, func(x raid.Extent) bool {
+		return DomainNode.meets(s, slices.DeleteFunc(slices.Clone(x.Shards), placedSince), d, n)
+	})
 }
 
 // check is CheckDomains for one volume.

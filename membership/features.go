@@ -91,7 +91,7 @@ const (
 	CapCreateDryRun  Capability = 12 // nodes can check a Create without proposing it
 	CapRewind        Capability = 12 // Force.Rewind
 	CapBackups       Capability = 12 // Groups.Backups, SetBackup
-	CapFoundDisks    Capability = 12 // a disk that a recovery has missed may return to any rack
+	CapFoundDisks    Capability = 12 // a disk that a recovery has missed may return beside other shards
 	CapNVMe          Capability = 12 // Host.NVMe, VolumeAttach.NVMe, NodeListeners
 )
 

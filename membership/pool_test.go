@@ -218,3 +218,32 @@ func TestThinVolumesNeedTheirLevel(t *testing.T) {
 		t.Errorf("%d bytes take %d MiB of a disk", m.vol().SizeBytes(), m.s.UsedMiB(1))
 	}
 }
+
+func TestAMissedDiskReturnsToANodeThatThePoolHasGrownOn(t *testing.T) {
+	m := newClusterAt(t, int(CapFoundDisks), 3, 1)
+	m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true, Disks: []raid.DiskID{1, 2},
+		Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}})
+	f := &Recovery{Cluster: UUID{0xEE}}
+	for i, d := range m.s.Disks[1:] {
+		info := NodeInfo{Addr: fmt.Sprint("new:", i+1), MaxFeature: MaxFeatureLevel}
+		f.Nodes = append(f.Nodes, RecoveryNode{Name: fmt.Sprint("new", i), Info: info})
+		f.Disks = append(f.Disks, FoundDisk{UUID: d.UUID, Node: i})
+	}
+	s := mustRecover(t, m.s, f)
+	for i := range s.Nodes {
+		s.Nodes[i].Held = true
+	}
+	s.Disk(2).CapacityMiB = s.UsedMiB(2) // so the next part is on disk 3 and the missed disk 1
+	c, err := s.Volumes[0].NextPoolPart(s, s.Working(), 1<<40)
+	if err != nil {
+		t.Fatal(err)
+	}
+	applyNext(t, s, c)
+	if s.admitFoundDisk(1, s.Disk(2).Node) == nil {
+		t.Error("the disk may join its mirror from before the recovery")
+	}
+	applyNext(t, s, &DiskAttach{Disk: 1, Node: s.Disk(3).Node, Gen: s.Disk(1).AttachGen})
+	if _, err := Restore(s.Snapshot()); err != nil || !s.Volumes[0].Separating {
+		t.Errorf("separating: %v, %v", s.Volumes[0].Separating, err)
+	}
+}
