@@ -39,6 +39,7 @@ const (
 	unusedClone
 	rottenDisk
 	lateRollback
+	fullRack
 	exemptionKinds
 )
 
@@ -71,6 +72,7 @@ var exemptionNames = [exemptionKinds]string{
 	unusedClone:          "recovery loses a clone that has answered no host",
 	rottenDisk:           "status advises against a stop after rot",
 	lateRollback:         "group rollback fences a predicted write",
+	fullRack:             "shards share a rack because another one is full",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -200,6 +200,15 @@ var finalExemptions = map[exemption]exemptionCase{
 		}
 		return withoutRot || b.w.atRiskFromRot(s, nil) || b.w.atRiskFromRot(s, &report.StopStatus{})
 	}),
+	fullRack: predicateCase(func(b *badState, legal bool) bool {
+		warning := &report.Status{Notices: []report.Problem{{Key: "shards-in-one-rack"}}}
+		full := membership.Space{{Rack: 1, FreeMiB: 9}, {Rack: 2}}
+		if legal {
+			return b.w.lacksSpaceToSpread(warning, full)
+		}
+		oneFullDisk := membership.Space{{Rack: 1, FreeMiB: 9}, {Rack: 1}}
+		return b.w.lacksSpaceToSpread(warning, oneFullDisk) || b.w.lacksSpaceToSpread(&report.Status{}, full)
+	}),
 	lateRollback: predicateCase(func(b *badState, legal bool) bool {
 		b.w.shape.features |= featGroup
 		excused := func(err error, current attachment) bool { return b.w.fencedByRollback(err, attachment{}, current) }

@@ -49,3 +49,13 @@ func TestUnalignedStreams(t *testing.T) {
 	}
 	total.expect(t, "unaligned stream")
 }
+
+// TestPlacementsAfterARecovery runs a seed in which a migration's destination turns out to hold
+// orphaned data, and one in which a pool grows onto a missed disk and another disk of its node.
+func TestPlacementsAfterARecovery(t *testing.T) {
+	var total totals
+	for _, seed := range []uint64{10000100590, 10000100858} {
+		total.run(t, seed, options{})
+	}
+	total.expect(t, "founded anew again", "pool grown without a disk")
+}

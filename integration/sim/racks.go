@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 
 	"clade/cluster/core/report"
 	"clade/membership"
+	"clade/raid"
 )
 
 // With -racks, the hosts stand in racks that lose power as a whole, and their disks may be of two
@@ -100,7 +102,7 @@ func (w *world) outlivesRacks() {
 		status := report.Judge(asked.node.View(asked.now()))
 		rack := status.Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
-			if w.shape.rates[faultEmpty] > 0 {
+			if w.shape.rates[faultEmpty] > 0 || (rack != nil && w.lacksSpaceToSpread(status, w.newestState().Space())) {
 				continue
 			}
 			if rack == nil {
@@ -112,6 +114,18 @@ func (w *world) outlivesRacks() {
 		w.count.hit("rack may fail")
 		w.outlives("rack "+rack.Name, h.rack())
 	}
+}
+
+// lacksSpaceToSpread reports whether status warns of shards that share a rack, while some rack has
+// no space for them. A node without a rack counts as one.
+func (w *world) lacksSpaceToSpread(s *report.Status, space membership.Space) bool {
+	warned := slices.ContainsFunc(s.Notices, func(n report.Problem) bool { return n.Key == "shards-in-one-rack" })
+	free := map[raid.NodeID]int64{}
+	for _, d := range space {
+		free[d.Rack] = max(free[d.Rack], d.FreeMiB)
+	}
+	full := slices.Contains(slices.Collect(maps.Values(free)), 0)
+	return w.history.exempt.when(fullRack, warned && full)
 }
 
 // atRiskFromRot reports whether status advises against a stop only because of bad blocks, on a disk
