@@ -3,6 +3,7 @@ package sim
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"clade/cluster/core/report"
 	"clade/membership"
@@ -119,7 +120,10 @@ func (w *world) outlivesRacks() {
 // lacksSpaceToSpread reports whether status warns of shards that share a rack, while some rack has
 // no space for them. A node without a rack counts as one.
 func (w *world) lacksSpaceToSpread(s *report.Status, space membership.Space) bool {
-	warned := slices.ContainsFunc(s.Notices, func(n report.Problem) bool { return n.Key == "shards-in-one-rack" })
+	warned := slices.ContainsFunc(slices.Concat(s.Problems, s.Notices), func(p report.Problem) bool {
+		weakened := strings.HasPrefix(p.Key, "volume-") && strings.HasSuffix(p.Key, "-rack")
+		return weakened || p.Key == "shards-in-one-rack"
+	})
 	free := map[raid.NodeID]int64{}
 	for _, d := range space {
 		free[d.Rack] = max(free[d.Rack], d.FreeMiB)
