@@ -23,7 +23,8 @@ import (
 // bridge's CPU time does not count as the nodes'.
 func (b *bencher) readThroughBridge(ctx context.Context, s *site, l *load,
 	each, warmUp time.Duration) (result *bench.Result, err error) {
-	socket := filepath.Join(b.dir, "nbd.sock")
+	// The bridge remembers its volume beside the socket, and refuses another one at that address.
+	socket := filepath.Join(b.dir, s.lab.Spec.Name+".sock")
 	bridge := exec.Command("ip", "netns", "exec", s.netns, s.lab.Spec.Binary,
 		"initiator", "nbd", "-i", s.nic, s.addresses[0], "--socket", socket)
 	bridge.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
