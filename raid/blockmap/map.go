@@ -21,6 +21,9 @@ type Config struct {
 	// Written is the owner's method of that name: it says which home blocks may hold data. If it is
 	// nil, all of them may.
 	Written func(nowNs int64, offset uint64) (pieces []raid.Piece, end uint64, ok bool)
+
+	// Guard is shared with the owner, so that a violated invariant stops both. Default: a new one.
+	Guard *rule.Guard
 }
 
 // Thin reports whether the volume allocates space only for data that was written.
@@ -66,6 +69,9 @@ const cacheMin = 256 // blocks: a deletion step needs up to 2*stepMaps + stepPag
 func New(cfg Config) *Map { return newMap(cfg, fullShape) }
 
 func newMap(cfg Config, s shape) *Map {
+	if cfg.Guard == nil {
+		cfg.Guard = &rule.Guard{}
+	}
 	m := &Map{
 		cfg: cfg, shape: s, cache: newCache(max(cfg.CacheBlocks, cacheMin)),
 		space: newFreeSpace(&cfg, &s), readers: map[uint32]int{},

@@ -274,6 +274,9 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	}
 	f.Requests, f.Done, f.Results, f.Fetches = f.Requests[:0], f.Done[:0], f.Results[:0], f.Fetches[:0]
 	f.memory, f.pieces = f.memory[:0], f.pieces[:0]
+	if m.cfg.Guard.Violation() != nil {
+		return &Effects{}
+	}
 	return m.out
 }
 

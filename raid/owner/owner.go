@@ -21,7 +21,7 @@ type Owner struct {
 	epoch raid.Epoch
 	progress
 	state raid.OwnerState
-	dead  string // why, once DEAD
+	guard rule.Guard
 
 	fx, free   Effects // one is being filled, the caller has the other
 	ownsBlocks bool    // Config.Blocks is not shared with other owners
@@ -350,8 +350,14 @@ func (o *Owner) Turn() *Effects {
 	disorder(o)
 	o.fx, o.free = o.free, o.fx
 	o.fx.reset()
+	if o.guard.Violation() != nil {
+		o.free.reset()
+	}
 	return &o.free
 }
+
+// Guard returns the guard of the volume's invariants. After a violation, Turn returns no effects.
+func (o *Owner) Guard() *rule.Guard { return &o.guard }
 
 func (e *Effects) reset() {
 	if !e.any() {
@@ -417,7 +423,7 @@ func (o *Owner) die(why string) {
 	if o.state == raid.OwnerDead {
 		return
 	}
-	o.state, o.dead = raid.OwnerDead, why
+	o.state = raid.OwnerDead
 	o.queue.end()
 	for _, j := range o.joins {
 		j.x.away.restoreMissed(j.missed) // for the next owner, see Missed: the disk may lack all that was to be copied

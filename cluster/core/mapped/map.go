@@ -55,7 +55,7 @@ func newMap(v *Volume) *Map {
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K,
 		UnitBlocks: l.UnitBytes / raid.BlockBytes}
 	cfg.CopyOf = p.CopyOf
-	cfg.Written = v.Owner.Written
+	cfg.Written, cfg.Guard = v.Owner.Written, v.Owner.Guard()
 	if o := v.Conf.Origin; o != nil {
 		cfg.Origin.Blocks, cfg.Origin.Strict = (o.SizeBytes+raid.BlockBytes-1)/raid.BlockBytes, v.Conf.Strict
 	}
