@@ -9,7 +9,7 @@ import "fmt"
 // to the previous release.
 const (
 	MinFeatureLevel = 1
-	MaxFeatureLevel = 12
+	MaxFeatureLevel = 13
 	autoLevel       = 6
 )
 

@@ -30,7 +30,8 @@ var errorKinds = []error{
 // apply the same log. Any difference in their results would split the cluster without an error.
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	effective := map[string]int{}
-	for _, c := range []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}} {
+	levels := []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}}
+	for _, c := range levels {
 		var digests []string
 		for seed := range c.seeds {
 			sum := sha256.New()
@@ -63,11 +64,11 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 				"Never regenerate these digests: put the change behind a capability of a new feature level.")
 		})
 	}
-	fields, err := os.ReadFile("testdata/fields-level11.txt")
+	fields, err := os.ReadFile("testdata/fields-level12.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := []string{"cutover", "cutover to a new layout", "added parity", "shrunk pool"}
+	wanted := []string{"cutover", "cutover to a new layout", "added parity", "shrunk pool", "rewound volume"}
 	for line := range strings.Lines(string(fields)) {
 		wanted = append(wanted, strings.Fields(line)[0])
 	}
@@ -90,6 +91,8 @@ func countMigrations(counts map[string]int, step statetest.Step) {
 		counts["shrunk pool"]++
 	case v.Data.Unrotated > 0:
 		counts["added parity"]++
+	case v.Data.Rewinds > 0:
+		counts["rewound volume"]++
 	}
 }
 

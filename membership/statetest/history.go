@@ -36,8 +36,12 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 	for h.s.Applied < uint64(length) {
 		v := h.volume()
 		switch n := r.IntN(100); {
+		case maxLevel >= 12 && h.oneIn(4):
+			h.apply(h.node().ID, h.backupCommand(v))
 		case maxLevel >= 12 && h.oneIn(12):
 			h.apply(h.node().ID, h.nvmeCommand(v))
+		case maxLevel >= 12 && v != nil && h.oneIn(10):
+			h.apply(v.Data.Owner, h.level12Command(v))
 		case maxLevel >= 11 && h.oneIn(4):
 			h.apply(h.node().ID, h.level11Command(v))
 		case maxLevel >= 10 && h.oneIn(6):
@@ -69,6 +73,9 @@ func (h *history) apply(by raid.NodeID, b membership.Body) {
 	}
 	if h.s.FeatureLevel >= 11 && h.oneIn(2) {
 		h.addLevel11Fields(b)
+	}
+	if h.s.FeatureLevel >= 12 && h.oneIn(2) {
+		h.addLevel12Fields(b)
 	}
 	h.clockMs += h.r.Int64N(4000)
 	index := h.s.Applied + 1

@@ -5,7 +5,48 @@ import (
 	"net/netip"
 
 	"clade/membership"
+	"clade/raid"
 )
+
+// level12Command returns a command that feature level 12 has added or extended, apart from those
+// about NVMe/TCP and backups.
+func (h *history) level12Command(v *membership.Volume) membership.Body {
+	d := v.Data
+	switch h.r.IntN(9) {
+	case 0:
+		return &membership.SetJumboFrames{On: h.oneIn(2)}
+	case 1:
+		return &membership.SetDefaultClass{Class: h.class()}
+	case 2:
+		return &membership.PreferRack{Rack: h.rack()}
+	case 3:
+		return &membership.SetWinner{Was: h.s.Rooms.Winner, Rack: h.rack()}
+	case 4:
+		lost := raid.VolumeCommand{Kind: raid.CmdLost, Vol: d.ID, Epoch: d.Epoch, Ver: d.Ver, LostRows: h.r.Uint64N(3)}
+		return &membership.VolumeCommand{VolumeCommand: lost}
+	case 5:
+		return &membership.ReplicationEdit{Version: h.s.Replication.Version, Join: fmt.Sprint("g", h.r.IntN(6)),
+			Members: []raid.VolumeID{d.ID}, CreatedMs: h.clockMs}
+	}
+	stale := d.Disks().Minus(d.InSync())
+	if len(stale) == 0 {
+		return h.ownerCommand(d)
+	}
+	h.apply(d.Owner, &membership.NodeDead{Node: d.Owner, Term: d.OwnerTerm})
+	return &membership.Force{Vol: d.ID, Epoch: d.Epoch, Ver: d.Ver, Gone: d.InSync(), OldData: true, Rewind: stale}
+}
+
+// addLevel12Fields fills in the fields that feature level 12 has added to an owner's commands.
+func (h *history) addLevel12Fields(b membership.Body) {
+	c, ok := b.(*membership.VolumeCommand)
+	if !ok || h.s.Volume(c.Vol) == nil {
+		return
+	}
+	c.Watermarks = map[raid.DiskID]raid.Watermark{c.Disk: {Seq: c.S, Epoch: c.Epoch, Steps: 1}}
+	if to := h.s.Volume(c.Vol).Data.RewindTo; len(to) > 0 {
+		c.Rewind, c.F = true, to
+	}
+}
 
 // nvmeCommand returns a command about NVMe/TCP, of feature level 12. v may be nil.
 func (h *history) nvmeCommand(v *membership.Volume) membership.Body {

@@ -65,6 +65,9 @@ var finishBrings = map[int][]string{
 		"thin volumes and snapshots can allocate space after a recovery without one of their machines",
 		"a rack that fell behind can be salvaged whole, with its thin volumes and snapshots",
 	},
+	13: {
+		"volumes with many snapshots return their unused space",
+	},
 }
 
 // upgradeStatus is what 'clade upgrade status' prints as JSON.
