@@ -1,6 +1,9 @@
-// Package cluster has no code. Its directories make up a node, and each imports only from the
-// floors below it. integration/tidy enforces that.
+// Package cluster has no code. Floors 0 to 6 make up a node, and the higher ones use a cluster.
+// Each directory imports only from the floors below it. integration/tidy enforces that.
 //
+//	9  csi       the CSI plugin for Kubernetes and Nomad
+//	8  backup    backups of volumes: the repository format, the agent, restore
+//	8  host      volumes as block devices of a host, over AoE, NBD or NVMe/TCP
 //	7  client    the public Go client of the admin API
 //	6  admin     the HTTP server: admin API, management logic, web UI
 //	5  daemon    the running node: drives core with sockets, disks and clocks

@@ -19,8 +19,8 @@
 //     the basic commands. The others are in files named for their topic.
 //   - create.go, grow.go and capacity.go allocate space. migration.go, layout.go and parity.go
 //     move shards, and pool.go manages the space of thin volumes and snapshots.
-//   - snapshot.go encodes the state. backup.go and recovery*.go restore a cluster that has lost
-//     its Raft logs.
+//   - snapshot.go encodes the state. metadata_backup.go and recovery*.go restore a cluster that
+//     has lost its Raft logs.
 //
 // # Related packages
 //

@@ -18,10 +18,10 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/nvme"
 	"clade/cluster/daemon"
+	"clade/cluster/host/nvmehost"
 	"clade/cluster/local/config"
 	"clade/cluster/setup"
 	"clade/integration/inprocess"
-	"clade/integration/nvmehost"
 	"clade/integration/wait"
 )
 

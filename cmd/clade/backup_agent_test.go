@@ -17,7 +17,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/ctl"
 	"clade/integration/wait"
 )
@@ -134,7 +134,7 @@ func TestAgentsNameAndRepairFaultsOfARepository(t *testing.T) {
 	n, s, _, image := newBackupNode(t)
 	first := strings.Fields(string(n.ok(nil, "backup create db")))[2]
 	s.check(os.Rename(s.work+"/nas", s.work+"/away"))
-	n.fails(nil, "backup create db", cli.Failed, "mounted")
+	n.fails(nil, "backup create db", refusal.Failed, "mounted")
 	s.await("n1", "events --kind backup", "cannot be used")
 	s.check(os.Rename(s.work+"/away", s.work+"/nas"))
 

@@ -16,6 +16,7 @@ import (
 
 	"clade/cluster/local/config"
 	"clade/cluster/local/drives"
+	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/need"
@@ -170,7 +171,7 @@ func TestAPersonNeedsNoFlags(t *testing.T) {
 			t.Errorf("no %q on the screen:\n%s", want, screen)
 		}
 	}
-	if _, err := os.Stat(d1); code != cli.Refused || !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(d1); code != refusal.Refused || !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after a no: code %d, %v", code, err)
 	}
 	if screen, code = atTerminal(t, a, "y", bin, "init", "--dir", d1, "--node", "n1", "--disk", disk); code != cli.OK {

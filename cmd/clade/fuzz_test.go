@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -39,7 +40,7 @@ func FuzzArguments(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		root := parsed()
-		if code := cli.Run(root, strings.Split(text, "\n")); !slices.Contains([]int{cli.OK, cli.Failed, cli.Usage}, code) {
+		if code := cli.Run(root, strings.Split(text, "\n")); !slices.Contains([]int{cli.OK, refusal.Failed, refusal.Usage}, code) {
 			t.Fatalf("exit code %d", code)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/host/machine"
 )
 
 // forManPages prepares the texts of a command, and of those below it, for man pages. cobra makes these from Markdown, which drops <shelf> as HTML and
@@ -16,7 +16,7 @@ func forManPages(cmd *cobra.Command) {
 	for _, flags := range []*pflag.FlagSet{cmd.NonInheritedFlags(), cmd.PersistentFlags()} {
 		flags.VisitAll(func(f *pflag.Flag) {
 			f.Usage = markdown(f.Usage)
-			if f.DefValue == cli.HostName() { // of the machine where the package is built
+			if f.DefValue == machine.HostName() { // of the machine where the package is built
 				f.DefValue = "HOSTNAME"
 			}
 		})

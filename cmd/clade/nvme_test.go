@@ -20,10 +20,10 @@ import (
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon"
+	"clade/cluster/host/nvmehost"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/node"
 	"clade/integration/inprocess"
-	"clade/integration/nvmehost"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
-	"clade/cmd/clade/internal/cli"
 )
 
 var updateReferences = flag.Bool("reference.update", false, "regenerate the reference pages of the manual")
@@ -117,7 +117,7 @@ func writeFlags(page *strings.Builder, title string, flags *pflag.FlagSet) {
 		case "", "false", "0", "0s", "[]", "-1":
 			value = ""
 		}
-		if f.Name == "node" && f.DefValue == cli.HostName() {
+		if f.Name == "node" && f.DefValue == machine.HostName() {
 			value = "the host name"
 		}
 		fmt.Fprintf(page, "| `%s` | %s | %s |\n", name, tableCell(usage), value)

@@ -12,7 +12,7 @@ import (
 )
 
 var restoreStages = []stage{{at: "n1", prepare: func(s sites) {
-	if err := os.CopyFS(s.work+"/old", os.DirFS("internal/backup/testdata")); err != nil {
+	if err := os.CopyFS(s.work+"/old", os.DirFS("../../cluster/backup/testdata")); err != nil {
 		s.t.Fatal(err)
 	}
 	s.expect("n1", "backup repository add old $WORK/old/v1 --key-file $WORK/old/v1.key")
@@ -65,7 +65,7 @@ func TestASiteIsRestoredIntoAFreshCluster(t *testing.T) {
 		t.Errorf("the image differs: %v", err)
 	}
 	old.says("backup extract db $WORK/db.img --from "+repository, "exists", "[exit 5]")
-	old.says("backup list --from $WORK/nas --key-file internal/backup/testdata/v1.key", "wrong key", "[exit 1]")
+	old.says("backup list --from $WORK/nas --key-file ../../cluster/backup/testdata/v1.key", "wrong key", "[exit 1]")
 
 	n := newOneNode(t)
 	n.says("backup restore --all --from "+repository, "as wal", "not confirmed", "[exit 4]")

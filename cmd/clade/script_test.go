@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/daemon"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/node"
 	"clade/integration/inprocess"
@@ -226,7 +227,7 @@ func TestMissingPermissionSaysWhatToDo(t *testing.T) {
 		return fmt.Errorf("open config.toml: %w", os.ErrPermission)
 	}}
 	cmd.SetErr(&out)
-	if code := cli.Run(cmd, nil); code != cli.Failed || !strings.Contains(out.String(), "sudo") {
+	if code := cli.Run(cmd, nil); code != refusal.Failed || !strings.Contains(out.String(), "sudo") {
 		t.Errorf("code %d:\n%s", code, out.String())
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/cluster/local/datadir"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 	"clade/integration/need"
 )
 
@@ -102,7 +102,7 @@ func TestNodeOfAnotherUser(t *testing.T) {
 		again := command()
 		late := time.AfterFunc(3*time.Minute, func() { _ = again.Process.Signal(syscall.SIGTERM) })
 		_ = again.Run() // its exit code tells
-		if late.Stop(); again.ProcessState.ExitCode() != cli.Refused || !strings.Contains(log.String(), x.want) {
+		if late.Stop(); again.ProcessState.ExitCode() != refusal.Refused || !strings.Contains(log.String(), x.want) {
 			t.Errorf("without a readable list of its disks it ends with %v:\n%s", again.ProcessState, log.String())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"clade/cluster/local/guardian"
+	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -205,8 +206,8 @@ func TestJoinServeEnds(t *testing.T) {
 	addr := freeAddress(t)
 	s := startServing(t, bin, "join", addr, "--serve", "--dir", work, "--node", "n2", "--advertise", freeAddress(t))
 	eventually(t, "word that it waits", func() bool { return strings.Contains(s.out.String(), "waiting: ") }, s)
-	if code := s.stop(t); code != cli.Unreachable {
-		t.Errorf("code %d, want %d:\n%s", code, cli.Unreachable, s.out.String())
+	if code := s.stop(t); code != refusal.Unreachable {
+		t.Errorf("code %d, want %d:\n%s", code, refusal.Unreachable, s.out.String())
 	}
 }
 

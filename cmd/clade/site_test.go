@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 )
 
 // TestASiteInUseStaysOn: hosts would lose what they have not written yet.
@@ -25,7 +25,7 @@ func TestASiteInUseStaysOn(t *testing.T) {
 	defer node.Close()
 	out, code := execute("site", "off", "--yes", "--api", strings.TrimPrefix(node.URL, "http://"))
 	said := strings.Join(strings.Fields(out), " ")
-	if code != cli.Refused || asked != "" || !strings.Contains(said, "e7.1 by 02:00:00:00:00:01; e7.8 by 02:00:00:00:00:03") {
+	if code != refusal.Refused || asked != "" || !strings.Contains(said, "e7.1 by 02:00:00:00:00:01; e7.8 by 02:00:00:00:00:03") {
 		t.Errorf("code %d, asked for %q:\n%s", code, asked, out)
 	}
 }
@@ -53,7 +53,7 @@ func TestSiteOnAdvisesOnItsLastObservation(t *testing.T) {
 		t.Cleanup(node.Close)
 		out, code := execute("site", "on", "--timeout", "2s", "--api", strings.TrimPrefix(node.URL, "http://"))
 		said := strings.Join(strings.Fields(out), " ")
-		if code != cli.Unreachable || !strings.Contains(said, "waiting for node n2") ||
+		if code != refusal.Unreachable || !strings.Contains(said, "waiting for node n2") ||
 			!strings.Contains(said, c.advice) {
 			t.Errorf("exit code %d, want the advice %q:\n%s", code, c.advice, out)
 		}

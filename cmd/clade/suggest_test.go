@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -27,8 +28,8 @@ func TestWhatIsPossibleInsteadIsSaidWithFlagsToo(t *testing.T) {
 		root := newRootCommand()
 		root.SetOut(&said)
 		root.SetErr(&said)
-		if code := cli.Run(root, strings.Fields(line)); code != cli.Usage || !strings.Contains(strings.Join(strings.Fields(said.String()), " "), want) {
-			t.Errorf("clade %s: exit code %d, not %d with %q:\n%s", line, code, cli.Usage, want, said.String())
+		if code := cli.Run(root, strings.Fields(line)); code != refusal.Usage || !strings.Contains(strings.Join(strings.Fields(said.String()), " "), want) {
+			t.Errorf("clade %s: exit code %d, not %d with %q:\n%s", line, code, refusal.Usage, want, said.String())
 		}
 	}
 }

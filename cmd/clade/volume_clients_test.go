@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"clade/cluster/admin/lowlevel"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 )
 
 // TestAVolumeInUseIsNotDeleted: its host is named, and what to type; --force deletes it. One that was closed, or never used, goes as ever.
@@ -56,8 +56,8 @@ func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 	clients = closed + "," + open
 	before := deleted
 	_, err := run("delete", "e7.5", "--yes")
-	var e *cli.Error
-	if !errors.As(err, &e) || e.Code != cli.Refused || !strings.Contains(err.Error(), "02:00:00:00:00:02 (last I/O 4s ago)") ||
+	var e *refusal.Failure
+	if !errors.As(err, &e) || e.Code != refusal.Refused || !strings.Contains(err.Error(), "02:00:00:00:00:02 (last I/O 4s ago)") ||
 		!strings.Contains(err.Error(), "umount /dev/etherd/e7.5") || !strings.Contains(err.Error(), "clade volume delete e7.5 --force") ||
 		deleted != before {
 		t.Errorf("in use: %v; deleted %d times", err, deleted-before)

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/host/nvmehost"
 	"clade/cluster/poll"
 	"clade/integration/lab"
-	"clade/integration/nvmehost"
 )
 
 // Each row has as many hosts as volumes, and attaches every volume to every host.

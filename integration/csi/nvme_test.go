@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/host/nvmehost"
 	"clade/integration/lab"
-	"clade/integration/nvmehost"
 	"clade/integration/wait"
 )
 

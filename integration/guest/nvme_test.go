@@ -14,7 +14,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/core/nvme"
 	"clade/integration/lab"
-	"clade/integration/nvmehost/nvmetest"
+	"clade/integration/nvmetest"
 )
 
 // TestNVMeWithNVMeCLI: a host with default settings keeps ext4 intact through faults of the nodes.

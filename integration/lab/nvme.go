@@ -9,8 +9,8 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/nvme"
+	"clade/cluster/host/nvmehost"
 	"clade/cluster/local/config"
-	"clade/integration/nvmehost"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/integration/nvmehost"
+	"clade/cluster/host/nvmehost"
 )
 
 // A volume leaves a node that its host cannot reach. After a recovery from the disks alone, the

@@ -12,11 +12,11 @@ import (
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
 	"clade/cluster/daemon"
+	"clade/cluster/host/nvmehost"
 	"clade/cluster/local/config"
 	"clade/cluster/setup"
 	"clade/integration/inprocess"
 	"clade/integration/need"
-	"clade/integration/nvmehost"
 )
 
 // testNVMe adds and attaches a host, which then logs in with the key that the web UI has shown.

@@ -13,7 +13,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/load"
 	"clade/cluster/core/nvme"
-	"clade/integration/nvmehost"
+	"clade/cluster/host/nvmehost"
 )
 
 // nvmeSessions is how many NVMe hosts share each loaded volume with its AoE initiators.

@@ -3,8 +3,8 @@
 // results. The cluster's state may change in the meantime; for example, another disk may have taken
 // over an id.
 //
-// Start with policy.go. belongs.go decides whether a disk is the node's, and backups.go schedules
-// the metadata backups on the disks.
+// Start with policy.go. belongs.go decides whether a disk is the node's, and
+// metadata_backup.go schedules the metadata backups on the disks.
 package diskpolicy
 
 import (

@@ -13,8 +13,8 @@ import (
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/nvme/targettest"
-	"clade/integration/nvmehost"
-	"clade/integration/nvmehost/nvmetest"
+	"clade/cluster/host/nvmehost"
+	"clade/integration/nvmetest"
 	"clade/integration/wait"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"clade/cluster/core/nvme"
-	"clade/integration/nvmehost"
+	"clade/cluster/host/nvmehost"
 )
 
 // rawConn is a connection on which a test can break the protocol.

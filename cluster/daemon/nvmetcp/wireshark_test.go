@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"clade/cluster/core/nvme"
-	"clade/integration/nvmehost"
-	"clade/integration/nvmehost/nvmetest"
+	"clade/cluster/host/nvmehost"
+	"clade/integration/nvmetest"
 )
 
 // capture builds a pcap file from what a host reads and writes, which needs no privileges.

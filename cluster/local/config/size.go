@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"math/bits"
 	"regexp"
 	"strconv"
 	"strings"
@@ -84,3 +85,23 @@ func ParseSize(text string) (uint64, error) {
 func badSize(text string) error {
 	return fmt.Errorf("%q is not a size: write a number with a unit, as in 10GiB", text)
 }
+
+// DecimalUnit matches a unit that other tools read as binary. Its group is the first letter.
+var DecimalUnit = regexp.MustCompile(`(?i)([kmgtp])b?\s*$`)
+
+// AsBinary reads 64K as 64KiB where 64000 bytes cannot be meant. n is the size as it was read.
+func AsBinary(text string, n uint64, fits func(uint64) bool) uint64 {
+	if fits(n) {
+		return n
+	}
+	if b, err := ParseSize(DecimalUnit.ReplaceAllString(text, "${1}iB")); err == nil && fits(b) {
+		return b
+	}
+	return n
+}
+
+// MultipleOf is for AsBinary.
+func MultipleOf(bytes uint64) func(uint64) bool { return func(n uint64) bool { return n%bytes == 0 } }
+
+// PowerOfTwo is for AsBinary.
+func PowerOfTwo(n uint64) bool { return bits.OnesCount64(n) == 1 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"clade/cluster/refusal"
 )
 
 // Confirm asks before an irreversible change. Without a terminal to ask at, --yes is needed.
@@ -18,10 +20,10 @@ func Confirm(cmd *cobra.Command, yes bool, format string, args ...any) error {
 	line, err := ReadAnswer(cmd)
 	if err != nil && line == "" {
 		fmt.Fprintln(cmd.ErrOrStderr())
-		return Fail(Refused, "In a script, add --yes.", "not confirmed; nothing was done")
+		return refusal.Fail(refusal.Refused, "In a script, add --yes.", "not confirmed; nothing was done")
 	}
 	if a := strings.ToLower(strings.TrimSpace(line)); a != "y" && a != "yes" {
-		return Fail(Refused, "", "not confirmed; nothing was done")
+		return refusal.Fail(refusal.Refused, "", "not confirmed; nothing was done")
 	}
 	return nil
 }

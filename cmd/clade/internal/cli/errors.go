@@ -2,7 +2,6 @@
 package cli
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,47 +9,14 @@ import (
 	"clade/cluster/refusal"
 )
 
-// Exit codes of all commands but serve, which adds 10: its worker died.
+// Exit codes besides those of refusal.Failure. serve adds 10: its worker died.
 const (
-	OK          = 0
-	Failed      = 1
-	Usage       = 2
-	Unreachable = 3 // no answer from the node
-	NotFound    = 3 // no such volume, or no answer in time
-	Refused     = 4
+	OK       = 0
+	NotFound = 3 // no such volume, or no answer in time
 )
 
 // Columns is how wide what commands print may be; scripts in tests are not wrapped, since their paths vary.
 var Columns = 100
-
-// Error is an error with the exit code that scripts see and the next step for people.
-type Error struct {
-	Code int
-	Err  error
-	Next string
-}
-
-func (e *Error) Error() string {
-	if e.Next == "" {
-		return e.Err.Error()
-	}
-	return e.Err.Error() + "\n" + e.Next
-}
-
-func (e *Error) Unwrap() error { return e.Err }
-
-// ExitCode is what the process should exit with.
-func (e *Error) ExitCode() int { return e.Code }
-
-// Fail returns an error with an exit code and the next step, which may be empty.
-func Fail(code int, next, format string, args ...any) error {
-	return &Error{code, fmt.Errorf(format, args...), next}
-}
-
-// Refuse returns a refusal with a code for programs, and the next step for people.
-func Refuse(code refusal.Code, next, format string, args ...any) error {
-	return refusal.WithCode(code, Fail(Refused, next, format, args...))
-}
 
 // exitByCode has the exit codes that take the place of Refused in commands that ExitByCode has marked.
 var exitByCode = map[refusal.Code]int{refusal.Exists: 5, refusal.NotFound: 6, refusal.NoRoom: 7,
@@ -75,25 +41,17 @@ func refusedWith(cmd *cobra.Command, code refusal.Code) int {
 			return exit
 		}
 	}
-	return Refused
+	return refusal.Refused
 }
 
 // ErrLinux is what a command returns that needs Linux. On other systems the program is a client: it talks to nodes and to volumes.
-var ErrLinux = Fail(Failed,
+var ErrLinux = refusal.Fail(refusal.Failed,
 	"Run it on a node. Commands that use the admin API work from here, with --api https://HOST:PORT.",
 	"this command needs Linux")
 
-// seeHelp, as the next step, stands for the help of the command that was called.
-const seeHelp = "See: --help"
-
-// UsageError is an error that points to the help of the command that was called.
-func UsageError(format string, args ...any) error {
-	return Fail(Usage, seeHelp, format, args...)
-}
-
 // WrongUsage is an error that --help resolves.
 func WrongUsage(cmd *cobra.Command, format string, args ...any) error {
-	return Fail(Usage, "See: "+cmd.CommandPath()+" --help", format, args...)
+	return refusal.Fail(refusal.Usage, "See: "+cmd.CommandPath()+" --help", format, args...)
 }
 
 // ExactArgs is cobra.ExactArgs with the exit code of wrong usage.

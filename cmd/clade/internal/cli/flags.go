@@ -10,9 +10,6 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// DefaultDir is where a node's data is unless --dir says otherwise.
-const DefaultDir = "/var/lib/clade"
-
 // EnvOr returns an environment variable, or the default if it is empty.
 func EnvOr(key, otherwise string) string { return cmp.Or(os.Getenv(key), otherwise) }
 
@@ -65,13 +62,4 @@ func (n negated) Set(text string) error {
 func TimeoutFlag(cmd *cobra.Command, timeout *time.Duration, byDefault time.Duration, usage string) {
 	cmd.Flags().DurationVar(timeout, "timeout", byDefault, usage)
 	OtherName(cmd, "wait", "timeout")
-}
-
-// HostName returns this machine's name; empty: it is unknown.
-func HostName() string {
-	name, err := os.Hostname()
-	if err != nil {
-		return ""
-	}
-	return name
 }

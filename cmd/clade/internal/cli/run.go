@@ -14,7 +14,6 @@ import (
 
 	"clade/cluster/local/logging"
 	"clade/cluster/refusal"
-	"clade/membership"
 )
 
 // firstOutput knows whether anything was printed.
@@ -59,20 +58,20 @@ func Run(root *cobra.Command, args []string) int {
 	} else if m := requiredFlags.FindStringSubmatch(text); m != nil {
 		err = WrongUsage(cmd, "missing: --%s", strings.ReplaceAll(strings.ReplaceAll(m[1], `", "`, ", --"), `"`, ""))
 	}
-	code := Failed
+	code := refusal.Failed
 	if errors.As(err, &coder) {
 		code = coder.ExitCode()
 	}
 	kind := refusal.CodeOf(err)
-	if code == Refused {
+	if code == refusal.Refused {
 		code = refusedWith(cmd, kind)
 	}
 	what := err.Error()
 	next := ""
-	if e := (*Error)(nil); errors.As(err, &e) && e.Next != "" {
-		what, next = strings.TrimSuffix(what, "\n"+e.Next), strings.Replace(e.Next, seeHelp, "See: "+cmd.CommandPath()+" --help", 1)
+	if e := (*refusal.Failure)(nil); errors.As(err, &e) && e.Next != "" {
+		what, next = strings.TrimSuffix(what, "\n"+e.Next), strings.Replace(e.Next, refusal.SeeHelp, "See: "+cmd.CommandPath()+" --help", 1)
 	}
-	what = ForPeople(what)
+	what = refusal.ForPeople(what)
 	if next == "" && errors.Is(err, os.ErrPermission) {
 		next = "Run this with sudo, or as the owner of that file."
 	}
@@ -87,20 +86,7 @@ func Run(root *cobra.Command, args []string) int {
 	return code
 }
 
-var (
-	requiredFlags = regexp.MustCompile(`^required flag\(s\) "(.*)" not set$`) // cobra's own
-	noFile        = regexp.MustCompile(`(?:stat|open) (\S+): no such file or directory`)
-	packageNames  = regexp.MustCompile(`(^|: )(store|membership|link|raftlog|cluster|initiator): `)
-)
-
-// ForPeople takes out of an error what only programmers need: the packages that it went through, and the class of a wrong value.
-func ForPeople(text string) string {
-	text = noFile.ReplaceAllString(text, "$1 does not exist")
-	for packageNames.MatchString(text) {
-		text = packageNames.ReplaceAllString(text, "$1")
-	}
-	return strings.TrimSuffix(text, ": "+membership.ErrInvalid.Error())
-}
+var requiredFlags = regexp.MustCompile(`^required flag\(s\) "(.*)" not set$`) // cobra's own
 
 // logFlushMax is how long a process that ends waits for the reader of its log.
 const logFlushMax = time.Second

@@ -14,12 +14,12 @@ import (
 // Scripts for former releases expect exit code 4 from every refusal of their commands. New commands tell the kinds apart.
 func TestCodesInJSONAndExit(t *testing.T) {
 	for code, exit := range map[refusal.Code]int{refusal.Exists: 5, refusal.NotFound: 6, refusal.NoRoom: 7, refusal.InUse: 8, refusal.OpenToAll: 4, "": 4} {
-		for group, want := range map[string]int{"old": Refused, "new": exit} {
+		for group, want := range map[string]int{"old": refusal.Refused, "new": exit} {
 			root, out := &cobra.Command{SilenceErrors: true, SilenceUsage: true}, &bytes.Buffer{}
 			root.PersistentFlags().Bool("json", false, "")
 			root.AddCommand(&cobra.Command{Use: "old"}, ExitByCode(&cobra.Command{Use: "new"}))
 			for _, c := range root.Commands() {
-				c.AddCommand(&cobra.Command{Use: "do", RunE: func(*cobra.Command, []string) error { return Refuse(code, "Wait.", "not now") }})
+				c.AddCommand(&cobra.Command{Use: "do", RunE: func(*cobra.Command, []string) error { return refusal.Refuse(code, "Wait.", "not now") }})
 			}
 			root.SetOut(out)
 			root.SetErr(io.Discard)

@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"math/bits"
 	"regexp"
 	"strconv"
 	"strings"
@@ -31,7 +30,7 @@ func ParseSize(cmd *cobra.Command, s string) (uint64, error) {
 // ParseAligned is ParseSize for a size that must fit a rule, which decides what 64K means.
 func ParseAligned(cmd *cobra.Command, s string, fits func(uint64) bool) (uint64, error) {
 	n, err := ParseBytes(cmd, s)
-	return AsBinary(s, n, fits), err
+	return config.AsBinary(s, n, fits), err
 }
 
 // ParseBytes is ParseSize without the note, for a size that goes on to WholeBlocks.
@@ -49,25 +48,6 @@ func ParseBytes(cmd *cobra.Command, s string) (uint64, error) {
 	return n, nil
 }
 
-var decimalUnit = regexp.MustCompile(`(?i)([kmgtp])b?\s*$`)
-
-// AsBinary reads 64K as 64KiB where 64000 bytes cannot be meant. n is the size as it was read.
-func AsBinary(text string, n uint64, fits func(uint64) bool) uint64 {
-	if fits(n) {
-		return n
-	}
-	if b, err := config.ParseSize(decimalUnit.ReplaceAllString(text, "${1}iB")); err == nil && fits(b) {
-		return b
-	}
-	return n
-}
-
-// MultipleOf is for AsBinary.
-func MultipleOf(bytes uint64) func(uint64) bool { return func(n uint64) bool { return n%bytes == 0 } }
-
-// PowerOfTwo is for AsBinary.
-func PowerOfTwo(n uint64) bool { return bits.OnesCount64(n) == 1 }
-
 // WholeBlocks rounds a volume's size up to whole blocks. It says if it has rounded, and
 // calls NoteDecimal.
 func WholeBlocks(cmd *cobra.Command, text string, bytes uint64) uint64 {
@@ -83,7 +63,7 @@ func WholeBlocks(cmd *cobra.Command, text string, bytes uint64) uint64 {
 
 // NoteDecimal prints a note if the unit of a size is one that other tools read as binary.
 func NoteDecimal(cmd *cobra.Command, text string, bytes uint64) {
-	if unit := decimalUnit.FindStringSubmatchIndex(text); unit != nil {
+	if unit := config.DecimalUnit.FindStringSubmatchIndex(text); unit != nil {
 		binary := text[:unit[0]] + strings.ToUpper(text[unit[2]:unit[3]]) + "iB"
 		fmt.Fprintf(cmd.ErrOrStderr(),
 			"note: %s is a decimal size (%s); for what zfs, lvcreate and qemu-img mean, write %s\n",

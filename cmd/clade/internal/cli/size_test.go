@@ -2,6 +2,8 @@ package cli
 
 import (
 	"testing"
+
+	"clade/cluster/local/config"
 )
 
 // TestUnitsThatMustBeBinary: a stripe unit of 64K cannot be 64000 bytes.
@@ -11,10 +13,10 @@ func TestUnitsThatMustBeBinary(t *testing.T) {
 		n    uint64
 		fits func(uint64) bool
 		want uint64
-	}{{"64K", 64000, PowerOfTwo, 65536}, {"64kB", 64000, PowerOfTwo, 65536}, {"512K", 512000, PowerOfTwo, 512 << 10},
-		{"256M", 256e6, MultipleOf(1 << 20), 256 << 20},
-		{"64KiB", 65536, PowerOfTwo, 65536}, {"3K", 3000, PowerOfTwo, 3000}, {"4096", 4096, PowerOfTwo, 4096}, {"1G", 1e9, MultipleOf(512), 1e9}} {
-		if got := AsBinary(c.text, c.n, c.fits); got != c.want {
+	}{{"64K", 64000, config.PowerOfTwo, 65536}, {"64kB", 64000, config.PowerOfTwo, 65536}, {"512K", 512000, config.PowerOfTwo, 512 << 10},
+		{"256M", 256e6, config.MultipleOf(1 << 20), 256 << 20},
+		{"64KiB", 65536, config.PowerOfTwo, 65536}, {"3K", 3000, config.PowerOfTwo, 3000}, {"4096", 4096, config.PowerOfTwo, 4096}, {"1G", 1e9, config.MultipleOf(512), 1e9}} {
+		if got := config.AsBinary(c.text, c.n, c.fits); got != c.want {
 			t.Errorf("%s: %d, want %d", c.text, got, c.want)
 		}
 	}

@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"syscall"
+
+	"clade/cluster/refusal"
 )
 
 // StandardStream instead of a file's name means standard input or output.
@@ -15,7 +17,7 @@ const ReaderGone = 128 + int(syscall.SIGPIPE)
 // NoReader makes the error of a pipe without a reader one that says nothing.
 func NoReader(err error) error {
 	if errors.Is(err, syscall.EPIPE) {
-		return &Error{Code: ReaderGone, Err: errors.New("")}
+		return &refusal.Failure{Code: ReaderGone, Err: errors.New("")}
 	}
 	return err
 }

@@ -49,7 +49,7 @@ var instead = map[string]string{
 // unknownCommand is the error for a word that is no command of cmd.
 func unknownCommand(cmd *cobra.Command, typed string) error {
 	err := WrongUsage(cmd, "unknown command %q for %q", typed, cmd.CommandPath())
-	e := (*Error)(nil)
+	e := (*refusal.Failure)(nil)
 	if !errors.As(err, &e) {
 		return err
 	}
@@ -89,7 +89,7 @@ func UnknownFlag(cmd *cobra.Command, err error) error {
 	}
 	wrong := WrongUsage(cmd, "%w", err)
 	var none *pflag.NotExistError
-	e := (*Error)(nil)
+	e := (*refusal.Failure)(nil)
 	if !errors.As(err, &none) || !errors.As(wrong, &e) {
 		return wrong
 	}

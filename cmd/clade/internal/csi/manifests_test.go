@@ -55,7 +55,6 @@ func TestManifestsFitTheProgram(t *testing.T) {
 		var doc struct {
 			Kind, Provisioner string
 			Metadata          struct{ Name string }
-			Parameters        map[string]string
 			Spec              struct {
 				Template struct {
 					Spec struct {
@@ -73,10 +72,9 @@ func TestManifestsFitTheProgram(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := parseParameters(doc.Parameters); err != nil ||
-			(doc.Kind == "CSIDriver" && doc.Metadata.Name != driver) ||
+		if (doc.Kind == "CSIDriver" && doc.Metadata.Name != driver) ||
 			(doc.Kind == "StorageClass" && doc.Provisioner != driver) {
-			t.Errorf("%s %s: %v", doc.Kind, doc.Metadata.Name, err)
+			t.Errorf("%s %s does not name the driver %s", doc.Kind, doc.Metadata.Name, driver)
 		}
 		for _, c := range doc.Spec.Template.Spec.Containers {
 			if c.Name != "clade" {

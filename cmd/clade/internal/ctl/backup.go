@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/backup"
+	"clade/cluster/backup/agent"
 	"clade/cluster/client"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/agent"
-	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -71,7 +71,7 @@ func (f *backupSource) add(cmd *cobra.Command) {
 func (f *backupSource) selectName(field *string, arg string) error {
 	name, at, timed := strings.Cut(arg, "@")
 	if name == "" || (timed && (at == "" || f.query.Time != "")) {
-		return cli.UsageError("%q: write NAME, or NAME@TIME without --at", arg)
+		return refusal.UsageError("%q: write NAME, or NAME@TIME without --at", arg)
 	}
 	*field = name
 	if timed {
@@ -86,7 +86,7 @@ func (f *backupSource) byURL() bool { return strings.Contains(f.from, "/") }
 func (f *backupSource) configFromFlags() (c backup.Config, err error) {
 	c = backup.Config{URL: f.from, Endpoint: f.endpoint, Region: f.region, ReadOnly: true}
 	if f.keyFile == "" {
-		return c, cli.UsageError("--from with a directory or URL needs --key-file")
+		return c, refusal.UsageError("--from with a directory or URL needs --key-file")
 	}
 	if !strings.Contains(f.from, ":/") {
 		if c.URL, err = filepath.Abs(f.from); err != nil {
@@ -97,7 +97,7 @@ func (f *backupSource) configFromFlags() (c backup.Config, err error) {
 		return c, err
 	}
 	if err := c.Check(); err != nil {
-		return c, cli.UsageError("%w", err)
+		return c, refusal.UsageError("%w", err)
 	}
 	return c, nil
 }
@@ -189,10 +189,10 @@ func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config
 	}
 	switch {
 	case len(all) == 0:
-		return config, cli.Refuse(refusal.NotFound, "Add one, or give --from with a directory or URL, and --key-file.",
+		return config, refusal.Refuse(refusal.NotFound, "Add one, or give --from with a directory or URL, and --key-file.",
 			"the cluster has no backup repository")
 	case f.from == "":
-		return config, cli.UsageError("choose a repository with --from: %s", strings.Join(names, ", "))
+		return config, refusal.UsageError("choose a repository with --from: %s", strings.Join(names, ", "))
 	}
 	fetch := agent.Config
 	if t.addr != "" && f.keyFile != "" {
@@ -246,7 +246,7 @@ func (c *catalog) renamed(q backup.Query) error {
 		}
 		b, err := backup.Find([]backup.Series{s}, backup.Query{Time: q.Time, Cluster: q.Cluster, Series: q.Series})
 		if err == nil && b.Group == "" && !b.Unreadable {
-			return cli.Refuse(refusal.NotFound, fmt.Sprintf("Ask for %s@%s instead.", b.Name(), b.Stamp()),
+			return refusal.Refuse(refusal.NotFound, fmt.Sprintf("Ask for %s@%s instead.", b.Name(), b.Stamp()),
 				"%s was named %s when it was backed up", q.Volume, b.Name())
 		}
 	}

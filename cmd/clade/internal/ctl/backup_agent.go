@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cmd/clade/internal/agent"
+	"clade/cluster/backup/agent"
 	"clade/cmd/clade/internal/cli"
 )
 

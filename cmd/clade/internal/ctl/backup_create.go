@@ -14,9 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/backup/agent"
 	"clade/cluster/client"
 	"clade/cluster/poll"
-	"clade/cmd/clade/internal/agent"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -140,7 +141,7 @@ func (w *runWaiter) wait(ctx context.Context) error {
 		heard = time.Now()
 		switch {
 		case x.Request.Error != "":
-			return cli.Fail(cli.Failed, "", "%s", x.Request.Error)
+			return refusal.Fail(refusal.Failed, "", "%s", x.Request.Error)
 		case x.Request.Ended:
 			return nil
 		case time.Since(printedAt) < progressInterval:
@@ -157,7 +158,7 @@ func (w *runWaiter) wait(ctx context.Context) error {
 		}
 		printed, printedAt = line, time.Now()
 	}
-	return cli.Fail(cli.Failed, "An agent may still finish it. See: clade backup schedule", "interrupted")
+	return refusal.Fail(refusal.Failed, "An agent may still finish it. See: clade backup schedule", "interrupted")
 }
 
 // progress describes the request, and reports whether agents are working on it or ahead of it.
@@ -194,9 +195,9 @@ func (w *runWaiter) giveUp(ctx context.Context, idle time.Duration) error {
 	case err != nil || now.Request.Begun != x.Request.Begun:
 		return w.target.explain(err)
 	case r.Error != "":
-		return cli.Fail(cli.Failed, "", "repository %s cannot be used %s", r.Name, r.Error)
+		return refusal.Fail(refusal.Failed, "", "repository %s cannot be used %s", r.Name, r.Error)
 	}
-	return cli.Fail(cli.Failed, "Start one on a node: systemctl start clade-backup-agent, or: clade backup agent",
+	return refusal.Fail(refusal.Failed, "Start one on a node: systemctl start clade-backup-agent, or: clade backup agent",
 		"no backup agent is serving the request")
 }
 

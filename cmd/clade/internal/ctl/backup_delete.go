@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/backup"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -87,13 +87,13 @@ func (d *backupDeletion) find(volume, group string) error {
 		return x.Repository == from && x.Volume == volume && x.Group == group && x.LastRun != ""
 	})
 	if i < 0 {
-		return cli.Refuse(refusal.NotFound,
+		return refusal.Refuse(refusal.NotFound,
 			"For a group's backups, use --group. For idle series: clade backup prune --help",
 			"repository %s has no active series of %q", from, volume+group)
 	}
 	d.row = rows[i]
 	if d.row.Restoring {
-		return cli.Refuse(refusal.InUse, "Try again when it has finished. One that was killed counts for a day.",
+		return refusal.Refuse(refusal.InUse, "Try again when it has finished. One that was killed counts for a day.",
 			"a restore is reading these backups")
 	}
 	stored, err := d.repository.List(ctx, d.row.ID)
@@ -119,7 +119,7 @@ func (d *backupDeletion) check(b backup.Backup) (api.BackupSpec, error) {
 
 func checkUnlocked(b backup.Backup) error {
 	if b.LockedUntil.After(time.Now()) {
-		return cli.Refuse(refusal.InUse, "", "object lock protects the backup %s@%s until at least %s UTC",
+		return refusal.Refuse(refusal.InUse, "", "object lock protects the backup %s@%s until at least %s UTC",
 			b.Name(), b.Stamp(), b.LockedUntil.UTC().Format(time.DateTime))
 	}
 	return nil
@@ -129,12 +129,12 @@ func (d *backupDeletion) deleteOne(at string) error {
 	name := d.row.Volume + d.row.Group + "@" + at
 	i := slices.IndexFunc(d.stored.Backups, func(b backup.Backup) bool { return b.Stamp() == at || b.Run == at })
 	if i < 0 {
-		return cli.Refuse(refusal.NotFound, "Give the exact time from: "+
+		return refusal.Refuse(refusal.NotFound, "Give the exact time from: "+
 			refusal.Command("backup", "list", "--from", d.row.Repository), "the active series has no backup %s", name)
 	}
 	b := d.stored.Backups[i]
 	if b.Time.UnixMilli() == d.row.LastMs || i == len(d.stored.Backups)-1 {
-		return cli.Refuse(refusal.InUse, "Create another backup first, or delete all with --all.",
+		return refusal.Refuse(refusal.InUse, "Create another backup first, or delete all with --all.",
 			"%s is the newest backup, which is the base of the next one", name)
 	}
 	spec, err := d.check(b)
@@ -158,7 +158,7 @@ func (d *backupDeletion) deleteAll() error {
 			return c.Backups().SetSchedule(ctx, off, api.ActionOptions{DryRun: dry})
 		})
 		if err == nil && len(result.Warnings) > 0 {
-			return cli.Refuse(refusal.InUse, result.Warnings[0], "the series of %s cannot end", subjectText(&d.row))
+			return refusal.Refuse(refusal.InUse, result.Warnings[0], "the series of %s cannot end", subjectText(&d.row))
 		}
 		return err
 	}

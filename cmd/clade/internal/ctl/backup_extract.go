@@ -12,8 +12,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/backup"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -83,9 +83,9 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	}
 	switch info, err := os.Lstat(file); {
 	case file == "" || file == cli.StandardStream || (err == nil && !info.Mode().IsRegular()):
-		return cli.UsageError("%q: the image must be a regular file, because it is written out of order", file)
+		return refusal.UsageError("%q: the image must be a regular file, because it is written out of order", file)
 	case err == nil && !f.force:
-		return cli.Refuse(refusal.Exists, "Choose another name, or add --force.", "%s exists", file)
+		return refusal.Refuse(refusal.Exists, "Choose another name, or add --force.", "%s exists", file)
 	}
 	c, err := f.open(cmd.Context(), t, false)
 	if err != nil {
@@ -114,7 +114,7 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	})
 	finish()
 	if errors.Is(err, backup.ErrDamaged) {
-		return cli.Fail(cli.Failed, salvageAdvice, "%s was not written: %w", file, err)
+		return refusal.Fail(refusal.Failed, salvageAdvice, "%s was not written: %w", file, err)
 	} else if err != nil {
 		return fmt.Errorf("%s was not written: %w", file, err)
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/backup"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -139,7 +139,7 @@ func (c *catalog) selected(q backup.Query) (list []backup.Series, _ error) {
 		}
 	}
 	if len(list) == 0 && q != (backup.Query{}) {
-		return nil, cli.Refuse(refusal.NotFound, "See: clade backup list", "the repository has no backup of %q",
+		return nil, refusal.Refuse(refusal.NotFound, "See: clade backup list", "the repository has no backup of %q",
 			cmp.Or(q.Volume, q.Group, q.Series, q.Cluster))
 	}
 	slices.SortStableFunc(list, func(a, b backup.Series) int {
@@ -157,7 +157,7 @@ func seriesCommand(t *Target, cmd *cobra.Command, write bool,
 	cmd.Args = cli.Args(cobra.MaximumNArgs(1))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if source.query.Volume = strings.Join(args, ""); strings.Contains(source.query.Volume, "@") {
-			return cli.UsageError("this command covers all backups of a volume; omit the time")
+			return refusal.UsageError("this command covers all backups of a volume; omit the time")
 		}
 		c, err := source.open(cmd.Context(), t, write)
 		if err != nil {
@@ -224,7 +224,7 @@ blocks from the volume again. Older backups stay damaged. With a directory or UR
 		if err := t.Print(cmd, list, func(io.Writer) {}); err != nil || damaged == 0 {
 			return err
 		}
-		return cli.Fail(cli.Failed, "To get the remaining data of a damaged backup, restore it with --salvage.",
+		return refusal.Fail(refusal.Failed, "To get the remaining data of a damaged backup, restore it with --salvage.",
 			"found %s", cli.Plural(damaged, "damaged backup"))
 	})
 }

@@ -39,9 +39,9 @@ longer writes them. --series deletes one idle series of any age, even an unreada
 func (f *pruneFlags) prune(cmd *cobra.Command, t *Target) error {
 	switch {
 	case f.byURL():
-		return cli.UsageError("--from needs a repository's name, because only a cluster knows which series are idle")
+		return refusal.UsageError("--from needs a repository's name, because only a cluster knows which series are idle")
 	case f.idle < 0:
-		return cli.UsageError("--idle cannot be negative")
+		return refusal.UsageError("--idle cannot be negative")
 	case f.query.Series != "" && !cmd.Flags().Changed("idle"):
 		f.idle = 0
 	}
@@ -50,7 +50,7 @@ func (f *pruneFlags) prune(cmd *cobra.Command, t *Target) error {
 		return err
 	}
 	if !c.writable {
-		return cli.Fail(cli.Refused, "See: clade backup repository list",
+		return refusal.Fail(refusal.Refused, "See: clade backup repository list",
 			"repository %s is read-only or suspended", f.from)
 	}
 	idle, err := f.choose(cmd, t, c)
@@ -90,7 +90,7 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 	}
 	named := f.query.Series != ""
 	if named && len(selected) > 1 {
-		return nil, cli.UsageError("--series %s matches several series; give the whole id", f.query.Series)
+		return nil, refusal.UsageError("--series %s matches several series; give the whole id", f.query.Series)
 	}
 	for _, s := range selected {
 		newest := s.Newest()
@@ -99,9 +99,9 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		ageKnown := len(s.Backups) > 0 && !s.Backups[len(s.Backups)-1].Unreadable
 		switch locked := checkUnlocked(newest); {
 		case named && active:
-			return nil, cli.Refuse(refusal.InUse, "", "series %s is not idle: this cluster continues it", s.ID)
+			return nil, refusal.Refuse(refusal.InUse, "", "series %s is not idle: this cluster continues it", s.ID)
 		case named && foreign:
-			return nil, cli.Fail(cli.Refused, "To delete it anyway, add --cluster "+newest.Cluster,
+			return nil, refusal.Fail(refusal.Refused, "To delete it anyway, add --cluster "+newest.Cluster,
 				"series %s belongs to another cluster", s.ID)
 		case active || foreign:
 		case !ageKnown && !named:
@@ -110,7 +110,7 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		case locked != nil:
 			return nil, fmt.Errorf("%w; to prune other series, raise --idle or use --series", locked)
 		case len(idle) > 0 && idle[0].ClusterName == f.query.Cluster && idle[0].Cluster != newest.Cluster:
-			return nil, cli.UsageError("several clusters are named %s; give --cluster %s or --cluster %s",
+			return nil, refusal.UsageError("several clusters are named %s; give --cluster %s or --cluster %s",
 				f.query.Cluster, idle[0].Cluster, newest.Cluster)
 		default:
 			idle = append(idle, c.describe(s))

@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/backup"
+	"clade/cluster/backup/agent"
 	"clade/cluster/client"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/agent"
-	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/backup"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/backup"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -78,9 +78,9 @@ func (f *restoreFlags) many() bool { return f.all || len(f.labels) > 0 }
 func (f *restoreFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	switch {
 	case f.claims && f.restorer.t.JSON:
-		err = cli.UsageError("--claims cannot be combined with --json")
+		err = refusal.UsageError("--claims cannot be combined with --json")
 	case f.since < 0 || (f.since > 0 && !f.many()):
-		err = cli.UsageError("--since needs a positive duration, and --all or --label")
+		err = refusal.UsageError("--since needs a positive duration, and --all or --label")
 	case f.many() && f.group == "" && len(args) == 0:
 		if _, err = f.labels.filter(cmd, nil); err == nil && f.query.Time != "" {
 			err = LocalError(errorOf(backup.ParseTime(f.query.Time)))
@@ -92,7 +92,7 @@ func (f *restoreFlags) parse(cmd *cobra.Command, args []string) (err error) {
 		f.newName = strings.Join(args[1:], "")
 		err = f.selectName(&f.query.Volume, args[0])
 	default:
-		err = cli.UsageError("name one volume, or use one of --group, --label and --all")
+		err = refusal.UsageError("name one volume, or use one of --group, --label and --all")
 	}
 	return cmp.Or(err, f.access.enter(cmd, &f.restorer.chosen))
 }
@@ -163,7 +163,7 @@ func (f *restoreFlags) jobs(cmd *cobra.Command) (jobs []*restoreJob, _ error) {
 		}
 	}
 	if len(jobs) == 0 {
-		return nil, cli.Refuse(refusal.NotFound, "See: clade backup list", "the repository has no matching backup")
+		return nil, refusal.Refuse(refusal.NotFound, "See: clade backup list", "the repository has no matching backup")
 	}
 	return jobs, nil
 }
@@ -247,7 +247,7 @@ func restoreFailure(jobs []*restoreJob) error {
 	if len(jobs) == 1 || len(failed) == 0 {
 		return jobs[0].err
 	}
-	return cli.Fail(cli.Failed, "If you repeat the command, it skips finished volumes. --prefix chooses other names.",
+	return refusal.Fail(refusal.Failed, "If you repeat the command, it skips finished volumes. --prefix chooses other names.",
 		"%d of %d backups cannot be restored:\n%s", len(failed), len(jobs),
 		strings.Join(cli.Texts(failed, (*restoreJob).failure), "\n"))
 }

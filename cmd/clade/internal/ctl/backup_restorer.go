@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/backup"
+	"clade/cluster/backup/blocks"
 	"clade/cluster/client"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/backup"
-	"clade/cmd/clade/internal/blocks"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -100,7 +100,7 @@ func (r *restorer) check(ctx context.Context, j *restoreJob) error {
 		}
 		members := slices.Sorted(slices.Values(j.names()))
 		if err == nil && !slices.Equal(slices.Sorted(slices.Values(g.Volumes)), members) {
-			return cli.Refuse(refusal.Exists, "Choose another name.", "group %s exists with other members", j.group)
+			return refusal.Refuse(refusal.Exists, "Choose another name.", "group %s exists with other members", j.group)
 		}
 	}
 	for _, m := range j.members {
@@ -118,17 +118,17 @@ func (r *restorer) checkMember(ctx context.Context, j *restoreJob, m *restoreMem
 	}
 	switch {
 	case status.FeatureLevel < int(membership.CapBackups):
-		return cli.Refuse(refusal.NeedsUpgrade, "Upgrade all nodes, then run: clade upgrade finish",
+		return refusal.Refuse(refusal.NeedsUpgrade, "Upgrade all nodes, then run: clade upgrade finish",
 			"a restore needs a finished upgrade; until then, clade backup extract can write an image")
 	case siteIsOff(status):
-		return cli.Fail(cli.Refused, "To switch it on: clade site on", "the site is switched off")
+		return refusal.Fail(refusal.Refused, "To switch it on: clade site on", "the site is switched off")
 	}
 	v, err := findVolume(status, m.Name)
 	if err != nil {
 		// In the same cluster, a host may still know the old address as the original volume.
 		return r.fit(ctx, m, m.Name == m.Source && status.Cluster != j.backup.Cluster)
 	}
-	exists := cli.Refuse(refusal.Exists, "A restore never overwrites a volume. Choose another name, or delete it.",
+	exists := refusal.Refuse(refusal.Exists, "A restore never overwrites a volume. Choose another name, or delete it.",
 		"volume %s exists", m.Name)
 	if v.CopyOf != hex.EncodeToString(m.contents[:]) {
 		return exists
@@ -207,7 +207,7 @@ func (r *restorer) run(ctx context.Context, j *restoreJob) error {
 			if errors.Is(err, backup.ErrDamaged) {
 				next = salvageAdvice
 			}
-			return cli.Fail(cli.Failed, next, "volume %s is incomplete, and closed to hosts: %w", m.Name, err)
+			return refusal.Fail(refusal.Failed, next, "volume %s is incomplete, and closed to hosts: %w", m.Name, err)
 		}
 	}
 	for _, m := range j.members {

@@ -9,7 +9,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/cli"
 )
 
 // restoreSpace checks that the volumes of a restore fit together, before any is created. Each
@@ -38,7 +37,7 @@ func (s *restoreSpace) reserve(ctx context.Context, t *Target, members []*restor
 			continue
 		}
 		if free := uint64(float64(offer.FreeBytes) * max(1-reserved[class], 0)); m.DataBytes > free {
-			return cli.Refuse(refusal.NoRoom, "Free some space, add disks, or choose another --layout or --class.",
+			return refusal.Refuse(refusal.NoRoom, "Free some space, add disks, or choose another --layout or --class.",
 				"not enough space for %s: it has %s of data, and %s is left for layout %s",
 				m.Name, humanize.IBytes(m.DataBytes), humanize.IBytes(free), v.Layout)
 		}

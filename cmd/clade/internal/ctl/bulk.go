@@ -51,7 +51,7 @@ func (l labelSelector) volumes(cmd *cobra.Command, t *Target, args []string) (ou
 			return nil, err
 		}
 		if out, err = l.filter(cmd, s.Volumes); err == nil && len(out) == 0 {
-			err = cli.Refuse(refusal.NotFound, "See: clade volume list --wide", "no volume has the labels %s",
+			err = refusal.Refuse(refusal.NotFound, "See: clade volume list --wide", "no volume has the labels %s",
 				refusal.Names(l))
 		}
 		return out, err

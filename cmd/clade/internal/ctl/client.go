@@ -22,11 +22,12 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/machine"
 	"clade/membership"
 )
 
@@ -53,7 +54,7 @@ type Target struct {
 func (t *Target) addFlags(cmd *cobra.Command) {
 	t.cmd = cmd
 	f := cmd.PersistentFlags()
-	f.StringVar(&t.Dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory of the node on this host to talk to (also CLADE_DIR)")
+	f.StringVar(&t.Dir, "dir", cli.EnvOr("CLADE_DIR", machine.DefaultDir), "data directory of the node on this host to talk to (also CLADE_DIR)")
 	f.StringVar(&t.addr, "api", os.Getenv("CLADE_API"),
 		"talk to a node on another machine, https://host:port, with the token in CLADE_TOKEN_FILE or CLADE_TOKEN (also CLADE_API)")
 	f.BoolVar(&t.JSON, "json", false, "print the result as JSON")
@@ -72,9 +73,18 @@ func Connect(dir string, addresses []string, tokenFile string) (*client.Client, 
 	token := func() (string, error) { return apiToken(tokenFile) }
 	c, err := client.New(client.Config{Addresses: addresses, TokenFunc: token})
 	if err != nil {
-		return nil, cli.UsageError("--api: %w", err)
+		return nil, refusal.UsageError("--api: %w", err)
 	}
 	return c, nil
+}
+
+// ConnectWithToken is Connect for a service: a missing token fails now, not at the first request.
+func ConnectWithToken(dir string, addresses []string) (*client.Client, error) {
+	c, err := Connect(dir, addresses, "")
+	if err == nil && slices.ContainsFunc(addresses, func(a string) bool { return strings.Contains(a, "https://") }) {
+		_, err = apiToken("")
+	}
+	return c, err
 }
 
 // client returns the client of the target. A remote one is kept, because it remembers which node
@@ -99,11 +109,11 @@ func apiToken(file string) (string, error) {
 		return token, nil
 	}
 	if file = cmp.Or(file, os.Getenv("CLADE_TOKEN_FILE")); file == "" {
-		return "", cli.Fail(cli.Refused, "On a node: clade token create NAME --role admin. Store the token in a file, and set CLADE_TOKEN_FILE to the file's name.", "https needs a token")
+		return "", refusal.Fail(refusal.Refused, "On a node: clade token create NAME --role admin. Store the token in a file, and set CLADE_TOKEN_FILE to the file's name.", "https needs a token")
 	}
 	token, err := datadir.ReadSecret(file)
 	if err != nil {
-		return "", cli.Fail(cli.Refused, "CLADE_TOKEN_FILE must name a file with a token.", "the token cannot be read: %w", err)
+		return "", refusal.Fail(refusal.Refused, "CLADE_TOKEN_FILE must name a file with a token.", "the token cannot be read: %w", err)
 	}
 	return token, nil
 }
@@ -140,29 +150,29 @@ func (t *Target) explain(err error) error {
 	if e, ok := errors.AsType[*client.UnreachableError](err); ok {
 		return t.unreachable(e.Err)
 	}
-	if _, ok := errors.AsType[*cli.Error](err); ok || err == nil {
+	if _, ok := errors.AsType[*refusal.Failure](err); ok || err == nil {
 		return err
 	}
-	return cli.Fail(cli.Failed, "Do both ends run the same release? See: clade version", "%w", err)
+	return refusal.Fail(refusal.Failed, "Do both ends run the same release? See: clade version", "%w", err)
 }
 
 func (t *Target) unreachable(err error) error {
 	if errors.Is(err, client.ErrNoProof) {
-		return cli.Fail(cli.Refused, "Is it a token of this cluster, and still valid? See on a node: clade token list.",
+		return refusal.Fail(refusal.Refused, "Is it a token of this cluster, and still valid? See on a node: clade token list.",
 			"%s: %w", t.addr, client.ErrNoProof)
 	}
 	if t.addr != "" {
-		return cli.Fail(cli.Unreachable, "Does a node serve its admin API there? See admin.https in its config.toml.", "no answer from %s: %w", t.addr, err)
+		return refusal.Fail(refusal.Unreachable, "Does a node serve its admin API there? See admin.https in its config.toml.", "no answer from %s: %w", t.addr, err)
 	}
 	if errors.Is(err, os.ErrPermission) {
-		return cli.Fail(cli.Unreachable, "Run this as the user that runs the node, or with sudo.", "no access to the node in %s: %w", t.Dir, err)
+		return refusal.Fail(refusal.Unreachable, "Run this as the user that runs the node, or with sudo.", "no access to the node in %s: %w", t.Dir, err)
 	}
 	if free := datadir.FreeMiB(t.Dir); free >= 0 && free < fullMiB {
-		return cli.Fail(cli.Unreachable,
+		return refusal.Fail(refusal.Unreachable,
 			"Free some space there, then start the node: "+machine.StartCommand(context.Background(), t.Dir),
 			"the node in %s does not answer, and the file system there is full", t.Dir)
 	}
-	return cli.Fail(cli.Unreachable,
+	return refusal.Fail(refusal.Unreachable,
 		"Is it running? Start it: "+machine.StartCommand(context.Background(), t.Dir)+"\nIs it another directory? Use --dir, or --api https://host:port.",
 		"the node in %s does not answer", t.Dir)
 }
@@ -172,23 +182,23 @@ func apiError(e *api.Error) error {
 		return &refusal.Error{What: strings.TrimSuffix(e.Message, "; "+e.Next), Next: e.Next, Destroy: e.Destroy}
 	}
 	if e.Code == api.CodeNoRoute || (e.Status == http.StatusNotFound && e.Code == "") {
-		return refusal.WithCode(api.CodeNeedsUpgrade, cli.Fail(cli.Failed,
+		return refusal.WithCode(api.CodeNeedsUpgrade, refusal.Fail(refusal.Failed,
 			"If it runs an older release, upgrade it, or ask an upgraded node with --dir or --api.",
 			"the node does not support this command: %s", e.Message))
 	}
-	code := cli.Failed
+	code := refusal.Failed
 	switch {
 	case e.Refused:
-		code = cli.Refused
+		code = refusal.Refused
 	case e.Status == http.StatusServiceUnavailable && e.Code != api.CodeUnfinished:
-		code = cli.Unreachable
+		code = refusal.Unreachable
 	}
 	what, hasNext := strings.CutSuffix(e.Message, "; "+e.Next)
 	next := ""
 	if hasNext && e.Next != "" {
 		next = strings.ToUpper(e.Next[:1]) + e.Next[1:]
 	}
-	return refusal.WithCode(refusal.Code(e.Code), cli.Fail(code, next, "%s", what))
+	return refusal.WithCode(refusal.Code(e.Code), refusal.Fail(code, next, "%s", what))
 }
 
 // Status asks the node for the cluster's status. Commands look names up in it, and print from it:
@@ -210,7 +220,7 @@ func (t *Target) reread(ctx context.Context, v *report.VolumeStatus) (*report.Vo
 	if now := s.Volume(v.ID); now != nil {
 		return now, nil
 	}
-	return nil, cli.Refuse(refusal.NotFound, "See: clade events", "volume %s has been deleted", named(v))
+	return nil, refusal.Refuse(refusal.NotFound, "See: clade events", "volume %s has been deleted", named(v))
 }
 
 // volume asks the node for one volume, as findVolume names it.
@@ -266,14 +276,14 @@ func findNode(s *report.LocalStatus, arg string) (*report.NodeStatus, error) {
 		}
 	}
 	names := cli.Texts(s.Nodes, func(n report.NodeStatus) string { return n.Name })
-	return nil, cli.Refuse(refusal.NotFound, "The nodes are: "+strings.Join(names, ", "), "there is no node %q", arg)
+	return nil, refusal.Refuse(refusal.NotFound, "The nodes are: "+strings.Join(names, ", "), "there is no node %q", arg)
 }
 
 // findVolume finds a volume by address, name or slot number. An argument that looks like an address is never taken for a name. The name of
 // one volume may be the address or slot of another, and a command such as delete must not hit the wrong one.
 func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
 	var found *report.VolumeStatus
-	at, err := cli.ParseAddress(arg)
+	at, err := volref.ParseAddress(arg)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		if err == nil && arg[0] == 'E' && v.Name == arg { // earlier releases took E7.1 for a name
@@ -285,7 +295,7 @@ func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error)
 			continue
 		}
 		if found != nil {
-			return nil, cli.Fail(cli.Refused, "Give its address: "+found.Address+" or "+v.Address, "%q is the slot of one volume and the name of another", arg)
+			return nil, refusal.Fail(refusal.Refused, "Give its address: "+found.Address+" or "+v.Address, "%q is the slot of one volume and the name of another", arg)
 		}
 		found = v
 	}
@@ -312,7 +322,7 @@ func findDisk(s *report.LocalStatus, arg string) (*report.DiskStatus, error) {
 			}
 		}
 	}
-	return nil, cli.Refuse(refusal.NotFound, "See: clade disk list", "there is no disk %q", arg)
+	return nil, refusal.Refuse(refusal.NotFound, "See: clade disk list", "there is no disk %q", arg)
 }
 
 // noVolume is the error for what names no volume of a cluster.
@@ -332,5 +342,5 @@ func noVolume(s *report.LocalStatus, arg string) error {
 	if near := config.Nearest(arg, names); near != "" && strings.Trim(arg, "e.0123456789") != "" { // of addresses each is near to the next
 		next = "Did you mean: " + near + " (" + addresses[slices.Index(names, near)] + ")"
 	}
-	return cli.Refuse(refusal.NotFound, next, "there is no volume %q", arg)
+	return refusal.Refuse(refusal.NotFound, next, "there is no volume %q", arg)
 }

@@ -16,7 +16,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 	"clade/raid"
 )
 
@@ -56,17 +56,17 @@ func TestAGrowthThatIsHeldIsNotAwaitedForEver(t *testing.T) {
 		cmd := &cobra.Command{}
 		cmd.SetContext(ctx)
 		err := c.awaitGrowth(cmd, &report.VolumeStatus{Address: "e7.1", SizeBytes: 4096}, 8192)
-		var e *cli.Error
+		var e *refusal.Failure
 		if !errors.As(err, &e) || e.Code != code || !strings.Contains(err.Error(), want) ||
 			!strings.Contains(err.Error(), " is still growing to 8.0 KiB: waits") {
 			t.Errorf("%v", err)
 		}
 	}
-	wait(t.Context(), cli.Refused, "once that is resolved")
+	wait(t.Context(), refusal.Refused, "once that is resolved")
 	state.Store(api.StateRunning)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	wait(ctx, cli.Failed, "It continues automatically. To cancel it: clade volume grow e7.1 --size 4096")
+	wait(ctx, refusal.Failed, "It continues automatically. To cancel it: clade volume grow e7.1 --size 4096")
 }
 
 // TestAScrubGoesOnWhereAVolumeHasMovedTo: nobody has to ask again because a cluster spreads its volumes.

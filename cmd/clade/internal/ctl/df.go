@@ -14,6 +14,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -96,9 +97,9 @@ func (t *Target) offer(ctx context.Context, s *report.LocalStatus) *api.VolumeOf
 // notReported is the error for a status that lacks the figures which release 0.10.0 has added.
 func notReported(s *report.LocalStatus, what string) error {
 	if !knowsItself(s) || s.FeatureLevel == 0 {
-		return cli.Fail(cli.Unreachable, "See: clade status", "this node has not heard from its cluster yet")
+		return refusal.Fail(refusal.Unreachable, "See: clade status", "this node has not heard from its cluster yet")
 	}
-	return cli.Fail(cli.Refused, "Upgrade that node, or ask an upgraded one with --dir or --api.",
+	return refusal.Fail(refusal.Refused, "Upgrade that node, or ask an upgraded one with --dir or --api.",
 		"the node runs a release that does not report %s", what)
 }
 

@@ -18,6 +18,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/local/diskformat"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -122,12 +123,12 @@ func (f *deviceFlags) add(cmd *cobra.Command) {
 // parse completes the specification of the device at a path.
 func (f *deviceFlags) parse(cmd *cobra.Command, t *Target, path string) (err error) {
 	if f.Node == "" && strings.Contains(t.addr, ",") {
-		return cli.UsageError("--api lists several nodes: name the one that has the device with --node")
+		return refusal.UsageError("--api lists several nodes: name the one that has the device with --node")
 	}
 	f.Path, f.Exclusive = path, true
 	if f.Node == "" { // another node has another working directory
 		if f.Path, err = filepath.Abs(path); err != nil {
-			return cli.Fail(cli.Usage, "", "%w", err)
+			return refusal.Fail(refusal.Usage, "", "%w", err)
 		}
 	}
 	f.SizeBytes, err = cli.ParseSize(cmd, f.size)
@@ -314,7 +315,7 @@ or if config.toml names it.`,
 				return attachPath(cmd, t, d, args[1])
 			}
 			if !slices.ContainsFunc(s.LocalDisks, func(x report.LocalDisk) bool { return x.UUID == d.UUID && x.State != "absent" }) {
-				return cli.Fail(cli.Refused, fmt.Sprintf("Say where it is: clade disk attach %d PATH", d.ID), "this node does not find disk %d", d.ID)
+				return refusal.Fail(refusal.Refused, fmt.Sprintf("Say where it is: clade disk attach %d PATH", d.ID), "this node does not find disk %d", d.ID)
 			}
 			c := &membership.DiskAttach{Disk: d.ID, Node: s.Self, Gen: s.AttachGens[d.ID]}
 			if err := t.propose(cmd.Context(), c); err != nil {
@@ -329,11 +330,11 @@ or if config.toml names it.`,
 // attachPath attaches a disk whose path may be new to the node.
 func attachPath(cmd *cobra.Command, t *Target, d *report.DiskStatus, path string) error {
 	if strings.Contains(t.addr, ",") {
-		return cli.UsageError("--api lists several nodes: give only the one that has the device")
+		return refusal.UsageError("--api lists several nodes: give only the one that has the device")
 	}
 	path, err := filepath.Abs(path)
 	if err != nil {
-		return cli.Fail(cli.Usage, "", "%w", err)
+		return refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	var r diskformat.Added
 	q := disks.AddRequest{Path: path, Attach: uint32(d.ID)} // the resource API only formats devices

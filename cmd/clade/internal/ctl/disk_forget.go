@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -27,7 +28,7 @@ clade status reports it. This command deletes the orphaned data and nothing else
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if len(d.Keeps) == 0 {
-				return cli.Fail(cli.Refused, "See what is wrong: clade status", "disk %d has no orphaned data", d.ID)
+				return refusal.Fail(refusal.Refused, "See what is wrong: clade status", "disk %d has no orphaned data", d.ID)
 			}
 			effect := fmt.Sprintf("Disk %d (%s on node %s) may have the only copy of %s: it will be lost.",
 				d.ID, d.Label, d.NodeName, s.KeptText(d.Keeps))
@@ -57,7 +58,7 @@ func (t *Target) awaitForgotten(ctx context.Context, d *report.DiskStatus) error
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil && last != nil:
-		return cli.Fail(cli.Failed, "See: clade status",
+		return refusal.Fail(refusal.Failed, "See: clade status",
 			"disk %d has not deleted its orphaned data yet; it does so as soon as its node runs", d.ID)
 	}
 	return err

@@ -12,11 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/host/machine"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/machine"
 )
 
 // usedAgainMax is how long a repaired disk may take until its node uses it: the node looks for it every few seconds, and recovery takes a while.
@@ -43,7 +43,7 @@ automatically.`,
 			if len(args) == 1 {
 				path, err := filepath.Abs(args[0])
 				if err != nil {
-					return cli.Fail(cli.Usage, "", "%w", err)
+					return refusal.Fail(refusal.Usage, "", "%w", err)
 				}
 				opt.Path = path
 			}

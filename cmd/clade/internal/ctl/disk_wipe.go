@@ -33,7 +33,7 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := filepath.Abs(args[0])
 			if err != nil {
-				return cli.Fail(cli.Usage, "", "%w", err)
+				return refusal.Fail(refusal.Usage, "", "%w", err)
 			}
 			effect := func(holds string) string { return fmt.Sprintf("This DESTROYS what %s holds: %s.", path, holds) }
 			opt := diskformat.WipeOptions{Dir: t.Dir, Path: path, Destroy: destroy, DryRun: f.dryRun,
@@ -75,7 +75,7 @@ func SayDestroy(cmd *cobra.Command, args []string, err error) error {
 		return LocalError(err)
 	}
 	next := "Next: " + refused.Next + "."
-	return cli.Fail(cli.Refused, next+"\nTo destroy that data permanently: "+typed(cmd, args, refused.Destroy),
+	return refusal.Fail(refusal.Refused, next+"\nTo destroy that data permanently: "+typed(cmd, args, refused.Destroy),
 		"%s", refused.What)
 }
 

@@ -3,11 +3,10 @@ package ctl
 import (
 	"errors"
 
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
-	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/machine"
 )
 
 // LocalError gives an error of init, join and the start of a node its exit code.
@@ -17,15 +16,15 @@ func LocalError(err error) error {
 	var config *config.Error
 	switch {
 	case errors.As(err, &config):
-		return cli.Fail(cli.Usage, "", "%w", err)
+		return refusal.Fail(refusal.Usage, "", "%w", err)
 	case errors.As(err, &refused):
 		next := ""
 		if refused.Next != "" {
 			next = "Next: " + machine.AsService(refused.Next) + "."
 		}
-		return cli.Refuse(refusal.CodeOf(err), next, "%s", refused.What)
+		return refusal.Refuse(refusal.CodeOf(err), next, "%s", refused.What)
 	case errors.As(err, &silent):
-		return cli.Fail(cli.Unreachable, "", "%w", err)
+		return refusal.Fail(refusal.Unreachable, "", "%w", err)
 	}
 	return err
 }

@@ -17,6 +17,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/events"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -69,7 +70,7 @@ line instead of an array.`,
 func completeEventQuery(cmd *cobra.Command, q *api.EventQuery, follow bool) error {
 	for _, name := range []string{"since", "volume", "node", "severity", "kind"} {
 		if f := cmd.Flag(name); f.Changed && f.Value.String() == "" {
-			return cli.UsageError("--%s is empty", name)
+			return refusal.UsageError("--%s is empty", name)
 		}
 	}
 	q.Severity, q.Kind = strings.ToLower(q.Severity), strings.ToLower(q.Kind)
@@ -77,18 +78,18 @@ func completeEventQuery(cmd *cobra.Command, q *api.EventQuery, follow bool) erro
 		q.Severity = api.SeverityWarning
 	}
 	if q.Severity != "" && !slices.Contains(events.Severities, q.Severity) {
-		return cli.UsageError("--severity must be info, warning or error, not %.40q", q.Severity)
+		return refusal.UsageError("--severity must be info, warning or error, not %.40q", q.Severity)
 	}
 	if q.Since != "" {
 		since, err := service.ParseSince(q.Since, time.Now())
 		if err != nil {
-			return cli.UsageError("--since: %w", err)
+			return refusal.UsageError("--since: %w", err)
 		}
 		q.Since = since.Format(time.RFC3339Nano)
 	}
 	switch {
 	case cmd.Flag("limit").Changed && q.Limit < 1:
-		return cli.UsageError("--limit must be at least 1")
+		return refusal.UsageError("--limit must be at least 1")
 	case follow && q.Since == "":
 		q.Limit = cmp.Or(q.Limit, followBacklog)
 	}

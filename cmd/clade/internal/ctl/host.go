@@ -82,7 +82,7 @@ func findHost(s *report.LocalStatus, name string) (*report.HostStatus, error) {
 	if i := slices.IndexFunc(s.Hosts, func(h report.HostStatus) bool { return h.Name == name }); i >= 0 {
 		return &s.Hosts[i], nil
 	}
-	return nil, cli.Refuse(refusal.NotFound, "See: clade host list", "there is no host %.80q", name)
+	return nil, refusal.Refuse(refusal.NotFound, "See: clade host list", "there is no host %.80q", name)
 }
 
 func hostShowCommand(t *Target) *cobra.Command {

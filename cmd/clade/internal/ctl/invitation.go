@@ -69,5 +69,5 @@ func rehearseRevocation(cmd *cobra.Command, t *Target, id string) error {
 			return t.printEffect(cmd, fmt.Sprintf("Invitation %s is revoked: no %s can redeem it.", id, i.Kind))
 		}
 	}
-	return cli.Refuse(refusal.NotFound, "See: clade invitation list", "there is no open invitation %.40q", id)
+	return refusal.Refuse(refusal.NotFound, "See: clade invitation list", "there is no open invitation %.40q", id)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -48,7 +49,7 @@ MTU 1500 keep working. Before you lower the MTU again, run 'clade jumbo-frames o
 				"off": "off: volumes offer only requests below 8 KiB",
 			}[now.JumboFrames]
 			if !known {
-				return cli.Fail(cli.Refused, "See: clade upgrade", "the node's release has no such setting")
+				return refusal.Fail(refusal.Refused, "See: clade upgrade", "the node's release has no such setting")
 			}
 			return t.Print(cmd, now, func(w io.Writer) { fmt.Fprintln(w, text) })
 		},

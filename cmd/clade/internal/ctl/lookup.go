@@ -9,8 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
-	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/machine"
+	"clade/cluster/host/machine"
 )
 
 // ErrNoAPI means that this host is not a node, and that no node was named.
@@ -46,7 +45,7 @@ func (f *VolumeFinder) FindNVMe(ctx context.Context, arg string) (listeners []st
 
 func (f *VolumeFinder) find(ctx context.Context, arg string) (*report.LocalStatus, *report.VolumeStatus, error) {
 	t := &f.target
-	if t.addr == "" && t.Dir == cli.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
+	if t.addr == "" && t.Dir == machine.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
 		return nil, nil, ErrNoAPI
 	}
 	return lookUp(ctx, t, arg, findVolumeOrSerial)

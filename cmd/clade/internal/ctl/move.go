@@ -220,13 +220,13 @@ func (d drained) await(cmd *cobra.Command, t *Target, started *api.Result) (err 
 		case err != nil:
 			return err
 		case op.State == api.StateBlocked && started.DryRun:
-			return cli.Fail(cli.Failed, "This was a dry run: nothing was changed.", "%s", op.Message)
+			return refusal.Fail(refusal.Failed, "This was a dry run: nothing was changed.", "%s", op.Message)
 		case op.State == api.StateBlocked:
-			return cli.Fail(cli.Failed, "The handoff waits for an undrained node that the hosts can reach, "+
+			return refusal.Fail(refusal.Failed, "The handoff waits for an undrained node that the hosts can reach, "+
 				"over AoE or NVMe/TCP.\nTo let it serve again: "+d.undo, "%s", op.Message)
 		case started.DryRun:
 		case op.State != api.StateDone:
-			return cli.Fail(cli.Failed, "See: clade status. To let it serve again: "+d.undo,
+			return refusal.Fail(refusal.Failed, "See: clade status. To let it serve again: "+d.undo,
 				"the drain has not finished: %s", cmp.Or(op.Message, "it was ended"))
 		case op.Message != "":
 			fmt.Fprintln(cmd.ErrOrStderr(), op.Message+"; see clade status")

@@ -13,6 +13,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -199,7 +200,7 @@ func (t *Target) awaitMoves(cmd *cobra.Command) (s *report.LocalStatus, err erro
 		if slices.ContainsFunc(s.Moves, func(m report.Move) bool { return !m.Held }) {
 			moved = time.Now()
 		} else if s.Moving.Stopped || time.Since(moved) > movesHeldMax {
-			err = cli.Fail(cli.Refused, "See: clade status",
+			err = refusal.Fail(refusal.Refused, "See: clade status",
 				"the migration of %s is blocked: %s", s.Moves[0].What, s.Moves[0].Waits)
 		}
 		return err != nil

@@ -30,7 +30,7 @@ The node stays in the list, and its disks count as failed, until you replace the
 		Args: cli.ExactArgs(1),
 		RunE: about(t, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, n *report.NodeStatus) error {
 			if n.ID == s.Self {
-				return cli.Fail(cli.Refused, "Ask another node: --dir, --api.", "node %s is the one that answers", n.Name)
+				return refusal.Fail(refusal.Refused, "Ask another node: --dir, --api.", "node %s is the one that answers", n.Name)
 			}
 			effect := fmt.Sprintf("The machine of node %s and its disks are locked out of cluster %s permanently.",
 				n.Name, s.Name)

@@ -26,7 +26,7 @@ func (t *Target) self(ctx context.Context) (*report.NodeStatus, error) {
 			return &s.Nodes[i], nil
 		}
 	}
-	return nil, cli.Fail(cli.Unreachable, "See: clade status", "node %d does not know its cluster yet", s.Self)
+	return nil, refusal.Fail(refusal.Unreachable, "See: clade status", "node %d does not know its cluster yet", s.Self)
 }
 
 func nodeInviteCommand(t *Target) *cobra.Command {

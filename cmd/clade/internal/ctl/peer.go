@@ -93,7 +93,7 @@ func (s *slotsFlag) Set(text string) error {
 func replicate[T any](t *Target, call func(client.Replication) (T, error)) (out T, _ error) {
 	err := t.request(func(c *client.Client) (err error) {
 		if out, err = call(c.Replication()); api.HasCode(err, api.CodeInvalid) {
-			return cli.UsageError("%v", err)
+			return refusal.UsageError("%v", err)
 		}
 		return err
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -44,7 +45,7 @@ whole cluster until it is changed.`,
 				chosen = raid.RebuildPriority(args[0])
 				c := &membership.SetRebuildPriority{Priority: chosen}
 				if c.Valid() != nil {
-					return cli.Fail(cli.Usage, "Choose hosts, balanced or redundancy.",
+					return refusal.Fail(refusal.Usage, "Choose hosts, balanced or redundancy.",
 						"unknown priority %.40q", chosen)
 				}
 				if err := t.propose(cmd.Context(), c); err != nil {

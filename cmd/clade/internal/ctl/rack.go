@@ -118,7 +118,7 @@ func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
 	r, err := s.Racks.Find(name)
 	if refused, ok := errors.AsType[*refusal.Error](err); ok {
 		next := strings.ToUpper(refused.Next[:1]) + refused.Next[1:]
-		return nil, cli.Refuse(refusal.NotFound, next, "%s", refused.What)
+		return nil, refusal.Refuse(refusal.NotFound, next, "%s", refused.What)
 	}
 	return r, err
 }
@@ -127,7 +127,7 @@ func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
 func findNodeToDrain(s *report.LocalStatus, name string) (*report.NodeStatus, error) {
 	n, err := findNodeOrMachine(s, name)
 	if rack, _ := s.Racks.Find(name); err != nil && rack != nil {
-		return nil, cli.Refuse(refusal.NotFound, "For a rack, give --rack "+rack.Name, "there is no node %q", name)
+		return nil, refusal.Refuse(refusal.NotFound, "For a rack, give --rack "+rack.Name, "there is no node %q", name)
 	}
 	return n, err
 }
@@ -154,7 +154,7 @@ says whether a rack may fail, and names the older volumes that its failure would
 				return cli.WrongUsage(cmd, "give the rack: --rack NAME")
 			}
 			if err := membership.CheckRackName(rack); err != nil {
-				return cli.WrongUsage(cmd, "%s", cli.ForPeople(err.Error()))
+				return cli.WrongUsage(cmd, "%s", refusal.ForPeople(err.Error()))
 			}
 			return setRack(cmd, t, strings.Split(strings.Join(args, ","), ","), rack)
 		},

@@ -13,23 +13,9 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/csi"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-)
-
-// The labels in which the CSI driver describes a volume's Kubernetes claim.
-const (
-	LabelClaim     = "kubernetes.claim"
-	LabelNamespace = "kubernetes.namespace"
-	LabelClass     = "kubernetes.class"
-	// LabelUse has the file system or UseBlock, and then the access modes, separated by spaces.
-	LabelUse = "kubernetes.use"
-)
-
-// How a claim is used, if not with a named file system.
-const (
-	UseBlock   = "block"   // without a file system
-	UseDefault = "default" // with the driver's default file system
 )
 
 // claim is what the manifests say about a volume.
@@ -51,19 +37,19 @@ var (
 	kubernetesUse  = regexp.MustCompile(`^[a-z0-9]+( (ReadWriteOnce|ReadWriteOncePod|ReadOnlyMany|ReadWriteMany))+$`)
 )
 
-// claimOf reads a volume's labels. Volumes of earlier releases have no LabelUse.
+// claimOf reads a volume's labels. Volumes of earlier releases have no csi.LabelUse.
 func claimOf(v *report.VolumeStatus, driver, class string) (*claim, error) {
-	c := &claim{Name: v.Labels[LabelClaim], Namespace: v.Labels[LabelNamespace],
-		Class:  cmp.Or(class, v.Labels[LabelClass]),
+	c := &claim{Name: v.Labels[csi.LabelClaim], Namespace: v.Labels[csi.LabelNamespace],
+		Class:  cmp.Or(class, v.Labels[csi.LabelClass]),
 		Driver: driver, Serial: v.Serial, Address: v.Address, SizeBytes: v.SizeBytes,
 		replicated: v.Replication != nil && v.Replication.State != api.ReplicationStopped}
-	use := cmp.Or(v.Labels[LabelUse], UseDefault+" ReadWriteOnce")
+	use := cmp.Or(v.Labels[csi.LabelUse], csi.UseDefault+" ReadWriteOnce")
 	if !kubernetesName.MatchString(c.Name) || !kubernetesName.MatchString(c.Namespace) ||
 		!kubernetesName.MatchString(cmp.Or(c.Class, "none")) || !kubernetesUse.MatchString(use) {
 		return nil, errors.New("its labels do not describe a valid claim")
 	}
 	words := strings.Fields(use)
-	if c.Block, c.AccessModes = words[0] == UseBlock, words[1:]; !c.Block && words[0] != UseDefault {
+	if c.Block, c.AccessModes = words[0] == csi.UseBlock, words[1:]; !c.Block && words[0] != csi.UseDefault {
 		c.FileSystem = words[0]
 	}
 	return c, nil
@@ -136,7 +122,7 @@ func replicationManifestsCommand(t *Target) *cobra.Command {
 		for _, v := range volumes {
 			c, err := claimOf(v, driver, class)
 			switch {
-			case v.Labels[LabelClaim] == "":
+			case v.Labels[csi.LabelClaim] == "":
 				warn(cmd, fmt.Sprintf("%s (%s) is left out: it holds no Kubernetes claim", v.Address, v.Name))
 			case v.IsReplica():
 				warn(cmd, fmt.Sprintf("%s (%s) is left out: it has not been promoted", v.Address, v.Name))
@@ -147,14 +133,14 @@ func replicationManifestsCommand(t *Target) *cobra.Command {
 			}
 		}
 		if len(claims) == 0 {
-			return cli.Refuse(api.CodeNotFound, "See: clade replication status", "no promoted volume holds a claim")
+			return refusal.Refuse(api.CodeNotFound, "See: clade replication status", "no promoted volume holds a claim")
 		}
 		claims, warnings := oneVolumePerClaim(claims)
 		for _, warning := range warnings {
 			warn(cmd, warning)
 		}
 		if len(claims) == 0 {
-			return cli.Fail(cli.Refused, "Name the volume to use.", "every claim is held by several volumes")
+			return refusal.Fail(refusal.Refused, "Name the volume to use.", "every claim is held by several volumes")
 		}
 		for _, c := range claims {
 			if err := manifests.Execute(cmd.OutOrStdout(), c); err != nil {
@@ -200,10 +186,10 @@ func createdByPeer(cmd *cobra.Command, t *Target, peer string) ([]*report.Volume
 		if x := v.Replication; x != nil {
 			return x.Peer == peer && x.PeerName != ""
 		}
-		return v.Space != nil && v.Space.FormerReplica && v.Labels[LabelClaim] != ""
+		return v.Space != nil && v.Space.FormerReplica && v.Labels[csi.LabelClaim] != ""
 	})
 	if len(volumes) == 0 && s.Peer(peer) == nil {
-		return nil, cli.Refuse(api.CodeNotFound, "See: clade peer list", "there is no peer %.80q", peer)
+		return nil, refusal.Refuse(api.CodeNotFound, "See: clade peer list", "there is no peer %.80q", peer)
 	}
 	for _, v := range volumes {
 		if v.Replication == nil {

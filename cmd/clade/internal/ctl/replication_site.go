@@ -12,6 +12,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -92,10 +93,10 @@ func runOnSite(cmd *cobra.Command, t *Target, call func(client.Replication) (*ap
 		if cmd.Name() == "promote" {
 			next += "\nIf the other site is lost, restore volumes without a recovery point from a backup."
 		}
-		return cli.Fail(cli.Refused, next,
+		return refusal.Fail(refusal.Refused, next,
 			"%d of %d %s failed: %s", len(failed), len(result.Outcomes), noun, strings.Join(failed, ", "))
 	case !slices.ContainsFunc(result.Outcomes, func(o api.SiteOutcome) bool { return o.Result != nil }):
-		return cli.Fail(cli.Refused, "Is this the right site? See: clade replication status",
+		return refusal.Fail(refusal.Refused, "Is this the right site? See: clade replication status",
 			"the command applies to none of the %d %s", len(result.Outcomes), noun)
 	}
 	return nil
@@ -109,7 +110,7 @@ func printOutcomes(w io.Writer, result *api.SiteResult) {
 		line := o.Summary
 		switch {
 		case o.Error != "":
-			line = outcomeLabel(o) + " FAILED: " + cli.ForPeople(o.Error)
+			line = outcomeLabel(o) + " FAILED: " + refusal.ForPeople(o.Error)
 		case o.Skipped != "":
 			line = outcomeLabel(o) + " is skipped: " + o.Skipped
 		}

@@ -31,7 +31,7 @@ func replicationSyncCommand(t *Target) *cobra.Command {
 			return it.client(r).Sync(ctx, it.ref)
 		})
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-			return refusal.WithCode(refusal.NoAnswer, cli.Fail(cli.Unreachable,
+			return refusal.WithCode(refusal.NoAnswer, refusal.Fail(refusal.Unreachable,
 				syncContinues, "the point has not arrived within %s", timeout))
 		}
 		if err != nil {
@@ -143,7 +143,7 @@ func syncPeers(ctx context.Context, r client.Replication, peers []api.Peer, limi
 	failures := map[string]string{}
 	for _, result := range results {
 		for _, o := range result.Outcomes {
-			failures[outcomeLabel(o)] = cli.ForPeople(o.Error)
+			failures[outcomeLabel(o)] = refusal.ForPeople(o.Error)
 		}
 	}
 	return failures, nil

@@ -35,8 +35,8 @@ func (t *Target) request(requests func(*client.Client) error) error {
 // cluster has not answered.
 func (t *Target) do(requests func(*client.Client) error) error {
 	err := t.request(requests)
-	if e, ok := errors.AsType[*cli.Error](err); ok && refusal.CodeOf(err) == refusal.NoAnswer {
-		e.Code = cli.Refused
+	if e, ok := errors.AsType[*refusal.Failure](err); ok && refusal.CodeOf(err) == refusal.NoAnswer {
+		e.Code = refusal.Refused
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -163,7 +164,7 @@ func (t *Target) awaitShelf(cmd *cobra.Command, shelf *api.Shelf) (*api.Shelf, e
 			return now, err
 		}
 	}
-	return nil, cli.Fail(cli.Refused,
+	return nil, refusal.Fail(refusal.Refused,
 		fmt.Sprintf("See clade status. The cluster keeps trying; to cancel: clade shelf retire %d", shelf.Number),
 		"shelf %d is not ready yet: it needs a steady link to the SAN, and disks that take metadata backups",
 		shelf.Number)

@@ -163,7 +163,7 @@ The command names those whose replicas may still lack writes.`,
 // confirmSiteOff checks that the volumes may stop, and asks. A dry run prints the effect instead.
 func confirmSiteOff(cmd *cobra.Command, t *Target, s *report.LocalStatus, opt siteOffOptions) error {
 	if used := siteUsers(s); len(used) > 0 && !opt.force && !siteIsOff(s) {
-		return cli.Refuse(refusal.InUse, "Unmount them there, stop any 'clade initiator nbd', and disconnect "+
+		return refusal.Refuse(refusal.InUse, "Unmount them there, stop any 'clade initiator nbd', and disconnect "+
 			"NVMe/TCP hosts. Then try again. To stop the volumes anyway: clade site off --force",
 			"hosts still use volumes: %s", strings.Join(used, "; "))
 	}
@@ -198,7 +198,7 @@ func (t *Target) stopSite(cmd *cobra.Command, limit time.Duration) error {
 				still = append(still, fmt.Sprintf("%s on %s", v.Address, v.OwnerName))
 			}
 		}
-		return cli.Fail(cli.Failed,
+		return refusal.Fail(refusal.Failed,
 			"They stop automatically: run this command again. To keep the site on: clade site on",
 			"volumes that have not stopped yet: %s", membership.ShortList(still))
 	}
@@ -235,7 +235,7 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 				return refused
 			}
 			if err != nil {
-				return cli.Fail(cli.Failed, "See: clade status", "the site is on, but not all volumes are served yet: %w", err)
+				return refusal.Fail(refusal.Failed, "See: clade status", "the site is on, but not all volumes are served yet: %w", err)
 			}
 			return t.Print(cmd, map[string]any{"site": "on"}, func(w io.Writer) {
 				fmt.Fprintf(w, "the site is on; volumes served: %d\n", len(s.Volumes))
@@ -285,7 +285,7 @@ func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Durat
 		return s, err
 	}
 	return nil, cmp.Or(cmd.Context().Err(),
-		cli.Fail(cli.Unreachable, next, "the site stays off: after %s it still waits for %s", wait, said))
+		refusal.Fail(refusal.Unreachable, next, "the site stays off: after %s it still waits for %s", wait, said))
 }
 
 // siteLacks says which nodes and disks of the site are not there yet.

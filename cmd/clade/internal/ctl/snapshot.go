@@ -13,6 +13,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
@@ -44,7 +45,7 @@ func (t *Target) askSnapshot(ctx context.Context, v *report.VolumeStatus, q wire
 		return nil, err
 	}
 	if reply.Snapshots == nil {
-		return nil, cli.Fail(cli.Failed, "Are both ends of the same version? See: clade version", "the answer of the node has no snapshots")
+		return nil, refusal.Fail(refusal.Failed, "Are both ends of the same version? See: clade version", "the answer of the node has no snapshots")
 	}
 	return reply.Snapshots, nil
 }
@@ -69,7 +70,7 @@ func (t *Target) listSnapshots(ctx context.Context, v *report.VolumeStatus, usag
 func (t *Target) snapshot(ctx context.Context, arg string) (*report.VolumeStatus, *wire.Snapshot, error) {
 	volume, name, _ := strings.Cut(arg, "@")
 	if volume == "" || name == "" {
-		return nil, nil, cli.Fail(cli.Usage, "Write VOLUME@NAME, as in e7.1@before-upgrade. For the names: clade snapshot list VOLUME",
+		return nil, nil, refusal.Fail(refusal.Usage, "Write VOLUME@NAME, as in e7.1@before-upgrade. For the names: clade snapshot list VOLUME",
 			"%q names no snapshot", arg)
 	}
 	v, err := t.volume(ctx, volume)
@@ -89,7 +90,7 @@ func (t *Target) snapshot(ctx context.Context, arg string) (*report.VolumeStatus
 	if near := config.Nearest(name, cli.Texts(have.Snapshots, func(s wire.Snapshot) string { return s.Name })); near != "" {
 		next = fmt.Sprintf("Did you mean %q? %s", near, next)
 	}
-	return nil, nil, cli.Refuse(refusal.NotFound, next, "volume %s has no snapshot %q", named(v), name)
+	return nil, nil, refusal.Refuse(refusal.NotFound, next, "volume %s has no snapshot %q", named(v), name)
 }
 
 func snapshotCreateCommand(t *Target) *cobra.Command {
@@ -137,11 +138,11 @@ func checkCreate(cmd *cobra.Command, args []string) error {
 		return cli.WrongUsage(cmd, "the snapshot needs a name, as in: %s",
 			refusal.Command("snapshot", "create", args[0], "before-upgrade"))
 	}
-	if _, err := cli.ParseAddress(args[len(args)-1]); err == nil && len(args) == 2 {
+	if _, err := volref.ParseAddress(args[len(args)-1]); err == nil && len(args) == 2 {
 		return cli.WrongUsage(cmd, "the name %s would be taken for a volume's address: choose another", args[1])
 	}
 	if len(args) > 2 {
-		return cli.Fail(cli.Usage, "For a consistent snapshot of several volumes, see: clade group --help. "+
+		return refusal.Fail(refusal.Usage, "For a consistent snapshot of several volumes, see: clade group --help. "+
 			"Quote a name that contains spaces.",
 			"a snapshot covers one volume: give one volume and one name")
 	}

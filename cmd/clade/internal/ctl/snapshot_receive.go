@@ -21,6 +21,7 @@ import (
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
@@ -85,7 +86,7 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 			case where:
 				return t.printWhere(cmd, args[0])
 			case atTerminal(cmd.InOrStdin()):
-				return cli.Fail(cli.Usage, "Put before it: clade snapshot send VOLUME@NAME |, or add: < FILE", "a snapshot is not read from a terminal")
+				return refusal.Fail(refusal.Usage, "Put before it: clade snapshot send VOLUME@NAME |, or add: < FILE", "a snapshot is not read from a terminal")
 			}
 			defer t.onInterrupt("Hosts cannot use a partly received volume until you resume or --abort " +
 				"the transfer. See: " + refusal.Command("snapshot", "receive", args[0], "--where"))()
@@ -109,7 +110,7 @@ func (t *Target) receiver(ctx context.Context, arg string) (*report.VolumeStatus
 	if s == nil || refusal.CodeOf(err) != refusal.NotFound {
 		return v, err
 	}
-	if at, err := cli.ParseAddress(arg); err == nil {
+	if at, err := volref.ParseAddress(arg); err == nil {
 		if _, err := slotAt(s, at); err != nil {
 			return nil, err
 		}
@@ -213,17 +214,17 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int, class string,
 		return err
 	}
 	if v != nil && class != "" && class != string(v.Class) {
-		return cli.Refuse(refusal.Exists, "Leave out --class, or first: "+
+		return refusal.Refuse(refusal.Exists, "Leave out --class, or first: "+
 			refusal.Command("volume", "migrate", v.Address, "--class", class),
 			"volume %s exists, and is not of class %q", named(v), class)
 	}
 	stdin := bufio.NewReader(cmd.InOrStdin())
 	if _, err := stdin.Peek(1); errors.Is(err, io.EOF) {
-		return cli.Fail(cli.Refused, "Has clade snapshot send failed?", "nothing has come on standard input")
+		return refusal.Fail(refusal.Refused, "Has clade snapshot send failed?", "nothing has come on standard input")
 	}
 	stream, err := transfer.NewCutter(stdin)
 	if err != nil {
-		return cli.Fail(cli.Refused, "Nothing was changed.", "standard input: %w", err)
+		return refusal.Fail(refusal.Refused, "Nothing was changed.", "standard input: %w", err)
 	}
 	out := received{Created: v == nil, Deleted: []string{}}
 	if v == nil {
@@ -317,17 +318,17 @@ func (r *received) print(w io.Writer) {
 }
 
 // slotAt returns the slot of an address on one of the cluster's shelves.
-func slotAt(s *report.LocalStatus, at cli.Address) (int, error) {
+func slotAt(s *report.LocalStatus, at volref.Address) (int, error) {
 	slots := report.SlotsOf(s.Status)
 	slot, ours := slots.At(at.Shelf, at.Slot)
 	switch {
 	case ours:
 		return slot, nil
 	case slots.Several():
-		return 0, cli.Refuse(refusal.NotFound, "Is this the right cluster? See clade shelf list.",
+		return 0, refusal.Refuse(refusal.NotFound, "Is this the right cluster? See clade shelf list.",
 			"%s is on none of this cluster's shelves", at)
 	}
-	return 0, cli.Refuse(refusal.NotFound, fmt.Sprintf("Is this the right cluster? Then write e%d.%d.", s.Shelf,
+	return 0, refusal.Refuse(refusal.NotFound, fmt.Sprintf("Is this the right cluster? Then write e%d.%d.", s.Shelf,
 		at.Slot),
 		"%s is not on this cluster's shelf, which is %d", at, s.Shelf)
 }
@@ -339,12 +340,12 @@ var likeAddress = regexp.MustCompile(`^e\d+\.\d*$`)
 func (t *Target) createFor(ctx context.Context, arg string, h *transfer.Header, spec api.VolumeSpec) (
 	*report.VolumeStatus, error) {
 	if h.Base != [16]byte{} || h.From > 0 {
-		return nil, cli.Refuse(refusal.NotFound, "Send a full stream, without --from and --at.",
+		return nil, refusal.Refuse(refusal.NotFound, "Send a full stream, without --from and --at.",
 			"there is no volume %q, and the stream has only a part of snapshot %q", arg, h.Name)
 	}
 	spec.SizeBytes, spec.Thin, spec.Receives = h.Size, true, hex.EncodeToString(h.ID[:])
 	slot, noSlot := strconv.Atoi(arg)
-	switch at, noAddress := cli.ParseAddress(arg); {
+	switch at, noAddress := volref.ParseAddress(arg); {
 	case noAddress == nil:
 		s, err := t.Status(ctx)
 		if err == nil {
@@ -380,7 +381,7 @@ func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer
 		}
 		code := refusal.Code(e.Code)
 		next := afterReceive(v.Address, one.Header(), has.Receiving, code)
-		return got, refusal.WithCode(code, cli.Fail(cli.Failed, next, "%s", e.Message))
+		return got, refusal.WithCode(code, refusal.Fail(refusal.Failed, next, "%s", e.Message))
 	case answered:
 		return got, t.explain(err)
 	case err != nil:
@@ -390,7 +391,7 @@ func (t *Target) pour(ctx context.Context, v *report.VolumeStatus, one *transfer
 	err = json.NewDecoder(resp.Body).Decode(&got)
 	_, _ = io.Copy(io.Discard, stream)
 	if err == nil && one.Broken() != nil {
-		err = cli.Fail(cli.Failed, "Whatever was to follow it has not been received.",
+		err = refusal.Fail(refusal.Failed, "Whatever was to follow it has not been received.",
 			"snapshot %s@%s was there already, but %w", v.Address, got.Name, one.Broken())
 	}
 	return got, err

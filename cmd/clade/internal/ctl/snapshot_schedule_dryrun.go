@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/mapped"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid/blockmap"
@@ -25,7 +26,7 @@ func rehearseSchedule(cmd *cobra.Command, t *Target, v *report.VolumeStatus, wan
 		err = blockmap.ErrReplica
 	}
 	if err != nil {
-		return cli.Fail(cli.Refused, "", "volume %s: %w", named(v), err)
+		return refusal.Fail(refusal.Refused, "", "volume %s: %w", named(v), err)
 	}
 	if err := t.needQuorum(cmd); err != nil {
 		return err
@@ -46,7 +47,7 @@ func rehearseSchedule(cmd *cobra.Command, t *Target, v *report.VolumeStatus, wan
 // rehearseGroupSchedule is the dry run of group schedule.
 func rehearseGroupSchedule(cmd *cobra.Command, t *Target, g *api.Group, want wire.Schedule) error {
 	if want.Off() && want.Wait {
-		return cli.Fail(cli.Refused, "Give --hourly, --daily or --weekly as well.", "group %s has no schedule", g.Name)
+		return refusal.Fail(refusal.Refused, "Give --hourly, --daily or --weekly as well.", "group %s has no schedule", g.Name)
 	}
 	have, err := askGroups(t, func(c client.Groups) ([]api.GroupSnapshot, error) {
 		return c.Snapshots(cmd.Context(), api.GroupSnapshotQuery{Group: g.Name})

@@ -42,7 +42,7 @@ same --from, and pass the offset that clade snapshot receive --where prints as -
 			case cmd.Flags().Changed("from") && from == "":
 				return cli.WrongUsage(cmd, "--from needs the name of an older snapshot")
 			case atTerminal(cmd.OutOrStdout()):
-				return cli.Fail(cli.Usage, "Add: | ssh HOST clade snapshot receive VOLUME, or: > FILE", "a snapshot is not written to a terminal")
+				return refusal.Fail(refusal.Usage, "Add: | ssh HOST clade snapshot receive VOLUME, or: > FILE", "a snapshot is not written to a terminal")
 			}
 			v, x, err := t.snapshot(cmd.Context(), args[0])
 			if err != nil {
@@ -108,12 +108,12 @@ func (t *Target) send(cmd *cobra.Command, v *report.VolumeStatus, x *wire.Snapsh
 	in.bar.Finish()
 	switch why := resp.Trailer.Get(lowlevel.TrailerError); {
 	case err != nil && in.err != nil && in.err != io.EOF: //nolint:errorlint // readers return it as it is
-		return cli.Fail(cli.Unreachable, resumeSend, "the node has stopped sending: %w", err)
+		return refusal.Fail(refusal.Unreachable, resumeSend, "the node has stopped sending: %w", err)
 	case err != nil:
 		return cli.NoReader(err)
 	case why != "":
 		has, unknown := t.snapshots(cmd.Context(), v)
-		return cli.Fail(cli.Failed, afterSend(has, unknown, x.ID, from), "the stream is incomplete: %s", why)
+		return refusal.Fail(refusal.Failed, afterSend(has, unknown, x.ID, from), "the stream is incomplete: %s", why)
 	}
 	return nil
 }

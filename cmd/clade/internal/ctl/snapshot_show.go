@@ -13,6 +13,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -97,7 +98,7 @@ func findShown(s *report.LocalStatus, wanted func(*report.VolumeStatus, *report.
 
 // shownNamed finds a shown snapshot by its address, its slot, or as VOLUME@NAME.
 func shownNamed(s *report.LocalStatus, arg string) (*report.VolumeStatus, *report.ShownStatus, error) {
-	at, bad := cli.ParseAddress(arg)
+	at, bad := volref.ParseAddress(arg)
 	wanted := func(_ *report.VolumeStatus, x *report.ShownStatus) bool {
 		return (bad == nil && x.Address == at.String()) || fmt.Sprint(x.Slot) == arg
 	}
@@ -119,7 +120,7 @@ func shownNamed(s *report.LocalStatus, arg string) (*report.VolumeStatus, *repor
 			next = "Exported snapshots: " + strings.Join(all, ", ")
 		}
 	}
-	return nil, nil, cli.Refuse(refusal.NotFound, next, "%q is not an exported snapshot", arg)
+	return nil, nil, refusal.Refuse(refusal.NotFound, next, "%q is not an exported snapshot", arg)
 }
 
 func snapshotUnexportCommand(t *Target) *cobra.Command {

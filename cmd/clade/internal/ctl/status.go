@@ -18,6 +18,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/poll"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -55,7 +56,7 @@ Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down.`,
 				return err
 			}
 			if s.Health != "healthy" {
-				return cli.Fail(cli.Refused, "", "the cluster is %s", s.Health)
+				return refusal.Fail(refusal.Refused, "", "the cluster is %s", s.Health)
 			}
 			return nil
 		},

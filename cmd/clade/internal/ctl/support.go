@@ -22,6 +22,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/daemon"
+	"clade/cluster/host/machine"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -57,7 +59,7 @@ no keys, tokens or config strings of volumes. To see its contents before you sen
 			now := time.Now()
 			if output == cli.StandardStream {
 				if t.JSON {
-					return cli.UsageError("--json and the archive would both go to standard output: name a file")
+					return refusal.UsageError("--json and the archive would both go to standard output: name a file")
 				}
 				missing, err := packSupport(cmd.Context(), cmd.OutOrStdout(), now, t.secrets(cmd.Context()), t.supportItems())
 				for _, m := range missing {
@@ -66,14 +68,14 @@ no keys, tokens or config strings of volumes. To see its contents before you sen
 				return cli.NoReader(err)
 			}
 			if output == "" {
-				output = fmt.Sprintf("clade-support-%s-%s.tar.gz", cli.HostName(), now.Format("20060102-150405"))
+				output = fmt.Sprintf("clade-support-%s-%s.tar.gz", machine.HostName(), now.Format("20060102-150405"))
 			}
 			f, err := os.OpenFile(output, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if errors.Is(err, os.ErrExist) {
-				return cli.Fail(cli.Failed, "Name another file: --output FILE", "%s exists already", output)
+				return refusal.Fail(refusal.Failed, "Name another file: --output FILE", "%s exists already", output)
 			}
 			if err != nil {
-				return cli.Fail(cli.Failed, "Name a file that you may write: --output FILE", "%w", err)
+				return refusal.Fail(refusal.Failed, "Name a file that you may write: --output FILE", "%w", err)
 			}
 			missing, err := packSupport(cmd.Context(), f, now, t.secrets(cmd.Context()), t.supportItems())
 			if err = errors.Join(err, f.Close()); err != nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -82,7 +83,7 @@ func TestSupportWorksWithoutANode(t *testing.T) {
 	}
 	file := filepath.Join(dir, "out.tar.gz")
 	var out bytes.Buffer
-	for want := range []int{cli.OK, cli.Failed} { // the second time the file is there
+	for want := range []int{cli.OK, refusal.Failed} { // the second time the file is there
 		cmd := NewSupportCommand()
 		cmd.SetOut(&out)
 		cmd.SetErr(&out)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -34,7 +35,7 @@ func lookUp[T any](ctx context.Context, t *Target, arg string, find func(*report
 		return s, found, err
 	}
 	if s, err = t.WaitFor(ctx, newsMax, knowsItself); err != nil {
-		return nil, nil, cli.Fail(cli.Refused, "See: clade status", "this node has not heard from its cluster yet")
+		return nil, nil, refusal.Fail(refusal.Refused, "See: clade status", "this node has not heard from its cluster yet")
 	}
 	found, err = find(s, arg)
 	return s, found, err

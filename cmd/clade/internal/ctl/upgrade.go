@@ -130,7 +130,7 @@ and no machine that runs the previous release can join.`,
 			case err != nil:
 				return err
 			case len(u.Missing) > 0:
-				return cli.Fail(cli.Refused, strings.Join(u.Missing, "\n"), "the upgrade cannot be finished yet; nothing was done")
+				return refusal.Fail(refusal.Refused, strings.Join(u.Missing, "\n"), "the upgrade cannot be finished yet; nothing was done")
 			case !u.Finished:
 				effect := fmt.Sprintf(
 					"%sNo node of cluster %s can run the previous release after this, and none can join with it.",
@@ -161,13 +161,13 @@ func upgradeOf(s *report.LocalStatus) (*upgradeStatus, error) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.ID == s.Self && n.MaxFeature == 0 {
-			return nil, cli.Fail(cli.Refused, "Install the new release there and start the node again, or ask another node: --dir, --api.",
+			return nil, refusal.Fail(refusal.Refused, "Install the new release there and start the node again, or ask another node: --dir, --api.",
 				"node %s, which answers, runs an older release than this command", n.Name)
 		}
 		u.Nodes = append(u.Nodes, upgradeNode{Name: n.Name, State: n.State, Release: n.Release, MaxFeature: n.MaxFeature})
 	}
 	if s.FeatureLevel == 0 {
-		return nil, cli.Fail(cli.Unreachable, "See: clade status", "node %d does not know its cluster yet", s.Self)
+		return nil, refusal.Fail(refusal.Unreachable, "See: clade status", "node %d does not know its cluster yet", s.Self)
 	}
 	if !u.Finished {
 		u.Missing = append(u.Missing, missingFor(s.Status)...)

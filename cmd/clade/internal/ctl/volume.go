@@ -16,6 +16,8 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/local/config"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
 )
@@ -158,7 +160,7 @@ func (f *createFlags) takeName(cmd *cobra.Command, args []string) error {
 func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (*api.Volume, error) {
 	spec.Name, spec.Exclusive, spec.NoWait = cmp.Or(spec.Name, "vol"+api.SlotPlaceholder), true, true
 	if err := service.CheckVolumeSpec(spec); err != nil {
-		return nil, cli.UsageError("%w", err)
+		return nil, refusal.UsageError("%w", err)
 	}
 	return ask(t, func(c *client.Client) (*api.Volume, error) { return c.CreateVolume(ctx, spec) })
 }
@@ -183,8 +185,8 @@ func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) 
 		return spec, err
 	}
 	size, errSize := cli.ParseBytes(cmd, f.size)
-	unit, errUnit := cli.ParseAligned(cmd, f.unit, cli.PowerOfTwo)
-	extent, errExtent := cli.ParseAligned(cmd, f.extent, cli.MultipleOf(1<<20))
+	unit, errUnit := cli.ParseAligned(cmd, f.unit, config.PowerOfTwo)
+	extent, errExtent := cli.ParseAligned(cmd, f.extent, config.MultipleOf(1<<20))
 	if err := cmp.Or(errSize, errUnit, errExtent); err != nil {
 		return spec, err
 	}
@@ -227,7 +229,7 @@ func (f *createFlags) await(cmd *cobra.Command, t *Target, name string, id raid.
 		return v != nil && (f.noWait || v.Served())
 	})
 	if err != nil {
-		return cli.Fail(cli.Failed, "This may take a while. See what is wrong: clade status",
+		return refusal.Fail(refusal.Failed, "This may take a while. See what is wrong: clade status",
 			"volume %q exists but is not served yet: %w", name, err)
 	}
 	v := s.Volume(id)

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -31,7 +32,7 @@ the keys host, open, transport and nodes.`,
 		Example: "  clade volume clients e7.1",
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			if v.Clients == nil {
-				return cli.Fail(cli.Refused, "Ask a node that runs this release: --api host:port",
+				return refusal.Fail(refusal.Refused, "Ask a node that runs this release: --api host:port",
 					"the release of this node does not know which hosts use a volume")
 			}
 			return t.Print(cmd, allClients(v), func(w io.Writer) { printClients(w, v) })

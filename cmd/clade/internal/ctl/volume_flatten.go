@@ -89,7 +89,7 @@ func onlyClones(cmd *cobra.Command, selected []report.VolumeStatus, cancel bool)
 		}
 	}
 	if len(clones) == 0 {
-		return nil, cli.Refuse(api.CodeConflict, "See: clade volume list --wide",
+		return nil, refusal.Refuse(api.CodeConflict, "See: clade volume list --wide",
 			"none of the selected volumes is a clone: %s", membership.ShortList(skipped))
 	}
 	if len(skipped) > 0 {
@@ -123,15 +123,15 @@ func (t *Target) awaitFlatten(cmd *cobra.Command, v *report.VolumeStatus, op api
 	again := refusal.Command("volume", "flatten", v.Address)
 	switch {
 	case refusal.CodeOf(err) == refusal.NotFound:
-		return cli.Refuse(refusal.NotFound, "", "volume %s was deleted while it was being flattened", named(v))
+		return refusal.Refuse(refusal.NotFound, "", "volume %s was deleted while it was being flattened", named(v))
 	case !op.Ended():
-		return cli.Fail(cli.Failed, "To wait for it: "+again+". To cancel it, add --cancel.",
+		return refusal.Fail(refusal.Failed, "To wait for it: "+again+". To cancel it, add --cancel.",
 			"stopped waiting; the flatten of volume %s continues in the background", named(v))
 	case op.State == api.StateFailed:
-		return cli.Refuse(refusal.NoRoom, "The clone still works. Free some space (see clade df), then run: "+again,
+		return refusal.Refuse(refusal.NoRoom, "The clone still works. Free some space (see clade df), then run: "+again,
 			"the flatten of volume %s was cancelled because the disks are full", named(v))
 	case op.State == api.StateCancelled:
-		return cli.Fail(cli.Failed, "The clone still works. To start again: "+again,
+		return refusal.Fail(refusal.Failed, "The clone still works. To start again: "+again,
 			"the flatten of volume %s was cancelled", named(v))
 	}
 	return nil

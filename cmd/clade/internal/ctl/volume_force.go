@@ -116,7 +116,7 @@ func volumeForceCommand(t *Target) *cobra.Command {
 				}
 			}
 			if name != v.Name {
-				return cli.Fail(cli.Refused, "", "the volume is called %s, not %s; nothing was done", v.Name, name)
+				return refusal.Fail(refusal.Refused, "", "the volume is called %s, not %s; nothing was done", v.Name, name)
 			}
 			if err := t.propose(cmd.Context(), c); err != nil {
 				return err
@@ -142,19 +142,19 @@ func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error
 	f := v.Forcing
 	switch {
 	case !membership.CapRecovery.At(s.FeatureLevel):
-		return cli.Fail(cli.Refused, "See what is missing: clade upgrade status", "volumes can be forced only when the cluster's upgrade is finished")
+		return refusal.Fail(refusal.Refused, "See what is missing: clade upgrade status", "volumes can be forced only when the cluster's upgrade is finished")
 	case f == nil:
-		return cli.Fail(cli.Refused, "", "volume %s is served, so it need not be forced", named(v))
+		return refusal.Fail(refusal.Refused, "", "volume %s is served, so it need not be forced", named(v))
 	case f.Resyncing:
-		return cli.Fail(cli.Refused, "", "%s", forcedText(v))
+		return refusal.Fail(refusal.Refused, "", "%s", forcedText(v))
 	case f.Needless:
-		return cli.Fail(cli.Refused, "See why it is not served: clade status",
+		return refusal.Fail(refusal.Refused, "See why it is not served: clade status",
 			"volume %s has enough disks: forcing it would only lose data", named(v))
 	case f.OldDataOnly && len(f.Behind) == 0:
-		return cli.Fail(cli.Refused, bringBackAdvice(v),
+		return refusal.Fail(refusal.Refused, bringBackAdvice(v),
 			"no working disk has data of volume %s", named(v))
 	case f.OldDataOnly && !oldData:
-		return cli.Fail(cli.Refused,
+		return refusal.Fail(refusal.Refused,
 			"To use the old data: "+refusal.Command("volume", "force", v.Address, "--old-data"),
 			"no working disk has all writes of volume %s; %s old data", named(v), have(f.Behind))
 	}
@@ -360,7 +360,7 @@ func AskName(cmd *cobra.Command, question, name string) (string, error) {
 	line, err := cli.ReadAnswer(cmd)
 	if line = strings.TrimSpace(line); err != nil && line == "" {
 		fmt.Fprintln(cmd.ErrOrStderr())
-		return "", cli.Fail(cli.Refused, "In a script: --confirm "+refusal.Quote(name),
+		return "", refusal.Fail(refusal.Refused, "In a script: --confirm "+refusal.Quote(name),
 			"not confirmed; nothing was done")
 	}
 	return line, nil
@@ -397,10 +397,10 @@ func (t *Target) awaitForced(ctx context.Context, v *report.VolumeStatus) (now *
 	case err != nil || done || now.Active:
 		return now, err
 	case now.Forcing.Unsure:
-		return nil, cli.Fail(cli.Failed, fmt.Sprintf("Bring back one of %s: clade disk attach", v.Forcing.Gone.Text()),
+		return nil, refusal.Fail(refusal.Failed, fmt.Sprintf("Bring back one of %s: clade disk attach", v.Forcing.Gone.Text()),
 			"volume %s is not served: probably no working disk has all writes. The disks keep their data", named(v))
 	}
-	return nil, cli.Fail(cli.Failed, "See: clade status", "volume %s is not served yet", named(v))
+	return nil, refusal.Fail(refusal.Failed, "See: clade status", "volume %s is not served yet", named(v))
 }
 
 func forcedText(v *report.VolumeStatus) string {

@@ -55,8 +55,8 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	}
 	// A lack of slots has the same code as a lack of space, but comes with its own advice.
 	next := afterRefusedCopy[refusal.CodeOf(err)]
-	if e, ok := errors.AsType[*cli.Error](err); ok && e.Next == "" && next != "" && stopped == nil {
-		return cli.Refuse(refusal.CodeOf(err), next, "no volume was created: %v", err)
+	if e, ok := errors.AsType[*refusal.Failure](err); ok && e.Next == "" && next != "" && stopped == nil {
+		return refusal.Refuse(refusal.CodeOf(err), next, "no volume was created: %v", err)
 	} else if err != nil {
 		return err
 	}
@@ -85,13 +85,13 @@ func (t *Target) awaitCopy(cmd *cobra.Command, v *api.Volume, created bool) erro
 	case refusal.CodeOf(err) == refusal.NotFound:
 		return err
 	case op.State == api.StateRunning:
-		return cli.Fail(cli.Failed, next,
+		return refusal.Fail(refusal.Failed, next,
 			"stopped waiting; the copy into volume %q continues in the background", v.Name)
 	case created && afterRefusedCopy[code] != "" && t.discardCopy(cmd.Context(), v) == nil:
-		return cli.Refuse(code, afterRefusedCopy[code], "no volume was created: %s", op.Message)
+		return refusal.Refuse(code, afterRefusedCopy[code], "no volume was created: %s", op.Message)
 	}
 	return refusal.WithCode(code,
-		cli.Fail(cli.Failed, next, "volume %q was created, but the copy has failed: %s", v.Name, op.Message))
+		refusal.Fail(refusal.Failed, next, "volume %q was created, but the copy has failed: %s", v.Name, op.Message))
 }
 
 // discardCopy deletes the volume that was created for a copy.

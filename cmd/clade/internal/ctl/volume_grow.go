@@ -107,7 +107,7 @@ func (t *Target) growBy(cmd *cobra.Command, v *report.VolumeStatus, more uint64,
 			return 0, err
 		}
 		if !wait {
-			return 0, cli.Fail(cli.Refused,
+			return 0, refusal.Fail(refusal.Refused,
 				"See "+refusal.Command("volume", "show", v.Address)+", then grow it by the rest.",
 				"another command is growing volume %s: %s were not added", named(v), humanize.IBytes(more))
 		}
@@ -123,7 +123,7 @@ var growHeldMax = 30 * time.Second
 func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes uint64) error {
 	growth := api.Operation{ID: fmt.Sprintf("%s-%d-%d", api.KindGrow, v.ID, bytes)}
 	op, err := t.follow(cmd, "growing", growth, patience{poll.Forever, growHeldMax})
-	code, next := cli.Failed, "It continues automatically."
+	code, next := refusal.Failed, "It continues automatically."
 	switch {
 	case err != nil:
 		return err
@@ -138,11 +138,11 @@ func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes u
 		})
 		return nil
 	case op.State == api.StateCancelled:
-		return cli.Fail(cli.Failed, "Unless it was cancelled on purpose, grow the volume again.",
+		return refusal.Fail(refusal.Failed, "Unless it was cancelled on purpose, grow the volume again.",
 			"the growth of volume %s was cancelled", named(v))
 	case op.State == api.StateBlocked:
-		code, next = cli.Refused, "It continues automatically once that is resolved: see clade status."
+		code, next = refusal.Refused, "It continues automatically once that is resolved: see clade status."
 	}
-	return cli.Fail(code, next+" To cancel it: "+refusal.Command("volume", "grow", v.Address, "--size", v.SizeBytes),
+	return refusal.Fail(code, next+" To cancel it: "+refusal.Command("volume", "grow", v.Address, "--size", v.SizeBytes),
 		"volume %s is still growing to %s: %s", named(v), humanize.IBytes(bytes), op.Message)
 }

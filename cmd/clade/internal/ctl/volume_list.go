@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -107,7 +108,7 @@ func parseVolumeFilter(terms []string) (volumeFilter, error) {
 			return nil, fmt.Errorf("filter %q: %w", term, err)
 		}
 		// e7.1 is an address, not the beginning of e7.10.
-		if _, notAddress := cli.ParseAddress(glob); key == "name" && notAddress != nil &&
+		if _, notAddress := volref.ParseAddress(glob); key == "name" && notAddress != nil &&
 			!strings.ContainsAny(glob, "*?[") {
 			glob = "*" + glob + "*"
 		}
@@ -126,7 +127,7 @@ func (f volumeFilter) checkClasses(s *report.LocalStatus) error {
 			continue
 		}
 		if err := membership.DiskClass(term.glob).Among(classes); err != nil {
-			return cli.Refuse(refusal.Invalid, "", "%w", err)
+			return refusal.Refuse(refusal.Invalid, "", "%w", err)
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -16,7 +17,7 @@ func volumeRenameCommand(t *Target) *cobra.Command {
 	var force bool
 	rename := func(cmd *cobra.Command, args []string, s *report.LocalStatus, v *report.VolumeStatus) (err error) {
 		if !membership.CapRename.At(s.FeatureLevel) {
-			return cli.Fail(cli.Refused, "When all nodes run the new release: clade upgrade finish",
+			return refusal.Fail(refusal.Refused, "When all nodes run the new release: clade upgrade finish",
 				"volumes can be renamed only after the upgrade of the cluster is finished")
 		}
 		previous := v.Name

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
 
@@ -30,7 +29,7 @@ func (t *Target) planRewind(ctx context.Context, s *report.LocalStatus, v *repor
 			return err
 		}
 		if reply.Rewind == nil || reply.Rewind.Ver != p.Ver {
-			return cli.Fail(cli.Refused, "Run the command again.", "volume %s has changed meanwhile", named(v))
+			return refusal.Fail(refusal.Refused, "Run the command again.", "volume %s has changed meanwhile", named(v))
 		}
 		p.Rewind, p.NoRewind = reply.Rewind.Disks, reply.Rewind.Why
 		p.Restored = reply.Rewind.Restored
@@ -54,11 +53,11 @@ func (p *forcePlan) checkNoRewindSaves(v *report.VolumeStatus, surveyErr error) 
 	switch {
 	case !p.mapped:
 	case surveyErr != nil:
-		return cli.Fail(cli.Refused, "Run the command again. "+anyway,
+		return refusal.Fail(refusal.Refused, "Run the command again. "+anyway,
 			risk+"and it is unknown whether a rewind would save it: %v", named(v), surveyErr)
 	case p.CouldRewind:
 		rewind := refusal.Command("volume", "force", v.Address, "--old-data")
-		return cli.Fail(cli.Refused, "To rewind it: "+rewind+"\n"+anyway,
+		return refusal.Fail(refusal.Refused, "To rewind it: "+rewind+"\n"+anyway,
 			risk+"but it can be rewound to a complete older state", named(v))
 	}
 	return nil
@@ -69,7 +68,7 @@ func (p *forcePlan) checkNoRewindSaves(v *report.VolumeStatus, surveyErr error) 
 func (p *forcePlan) mayUseOldData(v *report.VolumeStatus) error {
 	mixesShards := len(p.Rewind) == 0 && v.Space == nil && !strings.HasPrefix(v.Layout, "1+")
 	if mixesShards && len(p.Restored) > 0 {
-		return cli.Fail(cli.Refused,
+		return refusal.Fail(refusal.Refused,
 			fmt.Sprintf("Bring back the missing disks, or first run: clade disk detach %d", p.Restored[0]),
 			"disk %d was restored from an older image, so forcing volume %s would erase its data there",
 			p.Restored[0], named(v))
@@ -81,7 +80,7 @@ func (p *forcePlan) mayUseOldData(v *report.VolumeStatus) error {
 	if p.OldDataOnly {
 		next = bringBackAdvice(v)
 	}
-	return cli.Fail(cli.Refused, next,
+	return refusal.Fail(refusal.Refused, next,
 		"volume %s is thin or has had snapshots, so it cannot use old data unless all of it is rewound, but %s",
 		named(v), cmp.Or(p.NoRewind, "no stale disk would help"))
 }
@@ -138,9 +137,9 @@ func (t *Target) awaitRewound(ctx context.Context, v *report.VolumeStatus) (now 
 	case now.Forcing == nil:
 		return now, fmt.Sprintf("volume %s is rewound, and is served; now replace the lost disks", named(v)), nil
 	case cancelled():
-		return nil, "", cli.Fail(cli.Refused,
+		return nil, "", refusal.Fail(refusal.Refused,
 			"See why: "+refusal.Command("volume", "force", v.Address, "--old-data", "--dry-run"),
 			"volume %s was not rewound, because its disks have changed; no data was erased", named(v))
 	}
-	return nil, "", cli.Fail(cli.Failed, "See: clade status", "volume %s is not served yet", named(v))
+	return nil, "", refusal.Fail(refusal.Failed, "See: clade status", "volume %s is not served yet", named(v))
 }

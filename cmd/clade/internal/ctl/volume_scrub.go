@@ -62,7 +62,7 @@ Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 					refusal.Command("volume", "scrub", v.Origin.Address))
 			}
 			if v.Scrub.Lost > 0 {
-				return cli.Fail(cli.Refused, "See: clade status", "some blocks are lost: they can be neither read nor rebuilt from the other disks")
+				return refusal.Fail(refusal.Refused, "See: clade status", "some blocks are lost: they can be neither read nor rebuilt from the other disks")
 			}
 			return nil
 		}),
@@ -105,7 +105,7 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 			p.SetRegions(v.Scrub.Total-v.Scrub.Left, v.Scrub.Total)
 		case time.Since(progressed) <= scrubSilence:
 		case tries == scrubTries:
-			err = cli.Fail(cli.Failed,
+			err = refusal.Fail(refusal.Failed,
 				"Try again when it stays on one node: "+refusal.Command("volume", "scrub", v.Address),
 				"the volume keeps failing over between nodes, and each node restarts the scrub")
 		default:

@@ -14,8 +14,8 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
 	"clade/raid"
@@ -86,7 +86,7 @@ func (a *agent) ownHost(s *report.LocalStatus) (*report.HostStatus, error) {
 func (a *agent) lookups() []string {
 	out := slices.Clone(a.volumes)
 	for i, name := range out {
-		address, err := cli.ParseAddress(name)
+		address, err := volref.ParseAddress(name)
 		if err == nil {
 			out[i] = address.String()
 		}

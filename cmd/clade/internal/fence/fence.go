@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/poll"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 )
 
 // Program is the name under which the clade program is the fence agent.
@@ -71,9 +71,9 @@ Exit codes:
 			}
 			switch {
 			case errors.Is(err, errOff):
-				return cli.Fail(exitOff, "", "")
+				return refusal.Fail(exitOff, "", "")
 			case err != nil:
-				return cli.Fail(exitFailed, "", "%s", err)
+				return refusal.Fail(exitFailed, "", "%s", err)
 			}
 			return nil
 		},

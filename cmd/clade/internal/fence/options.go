@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"clade/cluster/api"
+	"clade/cluster/host/machine"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -53,7 +54,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.volumeList, "volumes", "", "the volumes that the hosts share, by address or name, separated by commas")
 	f.StringVar(&o.cluster.API, "api", "", "admin API of the storage nodes, as https://host:port, separated by commas: any that works is used")
 	f.StringVar(&o.cluster.TokenFile, "token-file", "", "file with a token of the role admin, for https")
-	f.StringVar(&o.cluster.Dir, "dir", "", "without api: data directory of the storage node on this machine (default "+cli.DefaultDir+")")
+	f.StringVar(&o.cluster.Dir, "dir", "", "without api: data directory of the storage node on this machine (default "+machine.DefaultDir+")")
 	f.StringVar(&o.self, "self", "", "name of this machine in 'clade host list' (default: its host name)")
 	f.StringVar(&o.stateDir, "state-dir", "/run/"+Program, "where 'on' tells the watchdog script what to check")
 	f.StringVar(&o.transport, "transport", transportAuto,
@@ -89,8 +90,8 @@ func (o *options) read(f *pflag.FlagSet, args []string, in io.Reader) error {
 	if c.Dir == "" {
 		c.API = cmp.Or(c.API, os.Getenv("CLADE_API"))
 	}
-	c.Dir, c.TokenFile = cmp.Or(c.Dir, cli.EnvOr("CLADE_DIR", cli.DefaultDir)), cmp.Or(c.TokenFile, os.Getenv("CLADE_TOKEN_FILE"))
-	o.action, o.plug, o.self = strings.ToLower(o.action), cmp.Or(o.plug, o.nodename), cmp.Or(o.self, cli.HostName())
+	c.Dir, c.TokenFile = cmp.Or(c.Dir, cli.EnvOr("CLADE_DIR", machine.DefaultDir)), cmp.Or(c.TokenFile, os.Getenv("CLADE_TOKEN_FILE"))
+	o.action, o.plug, o.self = strings.ToLower(o.action), cmp.Or(o.plug, o.nodename), cmp.Or(o.self, machine.HostName())
 	o.transport = strings.ToLower(o.transport)
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator"
 	"clade/aoe/link"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/core/volref"
 )
 
 // hostAnswer is a target that answered on one interface of this host.
@@ -123,7 +123,7 @@ func askVolumes(ports []link.Port) []*hostAnswer {
 	identify, read := []question{}, []question{}
 	for _, a := range found {
 		port := slices.IndexFunc(ports, func(p link.Port) bool { return p.Name() == a.nic })
-		at, err := cli.ParseAddress(a.volume)
+		at, err := volref.ParseAddress(a.volume)
 		if err != nil {
 			continue // no initiator can use it
 		}

@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/host/blockdev"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -193,7 +193,7 @@ is wrong.`,
 				return err
 			}
 			if len(r.Problems) > 0 {
-				return cli.Fail(cli.Refused, "", "%d found", len(r.Problems))
+				return refusal.Fail(refusal.Refused, "", "%d found", len(r.Problems))
 			}
 			return nil
 		},

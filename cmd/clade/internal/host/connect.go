@@ -16,12 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/aoe/initiator"
+	"clade/cluster/host/blockdev"
+	"clade/cluster/host/fabrics"
+	"clade/cluster/host/machine"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/fabrics"
-	"clade/cmd/clade/internal/machine"
 )
 
 // runDir has a directory for each connected volume.
@@ -56,10 +56,10 @@ func exclusively(name string, change func() error) error {
 // onThisHost refuses what connect, disconnect and devices cannot do.
 func (h *hostOptions) onThisHost(*cobra.Command, []string) error {
 	if !h.running() {
-		return cli.UsageError("--root belongs to 'host setup' and 'host check'")
+		return refusal.UsageError("--root belongs to 'host setup' and 'host check'")
 	}
 	if os.Geteuid() != 0 {
-		return cli.Fail(cli.Failed, "Try: sudo", "this command needs root")
+		return refusal.Fail(refusal.Failed, "Try: sudo", "this command needs root")
 	}
 	return nil
 }
@@ -131,13 +131,13 @@ func (o *connectOptions) connect(ctx context.Context, volume string) (row device
 		return row, err
 	}
 	if volume == "" {
-		return row, cli.UsageError("which volume? Give its address, as in e7.1")
+		return row, refusal.UsageError("which volume? Give its address, as in e7.1")
 	}
 	if o.timeout <= 0 {
-		return row, cli.UsageError("--timeout %s: choose more than 0", o.timeout)
+		return row, refusal.UsageError("--timeout %s: choose more than 0", o.timeout)
 	}
 	if o.persistent && !machine.HasSystemd() {
-		return row, cli.Fail(cli.Failed, "Run the command without --persistent, at each boot.",
+		return row, refusal.Fail(refusal.Failed, "Run the command without --persistent, at each boot.",
 			"--persistent needs systemd, and the host's own network namespace")
 	}
 	switch overNVMe, err := o.wantsNVMe(volume); {
@@ -183,7 +183,7 @@ func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) e
 	disconnect := "First disconnect it: " + refusal.Command("host", "disconnect", old.Address)
 	switch {
 	case old.Volume != d.Volume && (old.ServerRuns() || isPersistent(old.Address)):
-		return cli.Refuse(refusal.Exists, disconnect,
+		return refusal.Refuse(refusal.Exists, disconnect,
 			"%s is connected as the volume with the serial number %q, which it no longer is", old.Address, old.Volume)
 	case old.Volume != d.Volume || (!old.Works() && !old.Resumable()):
 		if err := o.open(ctx, d); err != nil { // first, or a refusal would cost the service
@@ -192,7 +192,7 @@ func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) e
 		o.persistent = o.persistent || isPersistent(old.Address)
 		return remove(ctx, old)
 	case o.transport != "auto" && o.transport != string(old.Transport):
-		return cli.Refuse(refusal.Exists, disconnect,
+		return refusal.Refuse(refusal.Exists, disconnect,
 			"%s is connected with the transport %s", old.Address, old.Transport)
 	}
 	*d = *old
@@ -203,7 +203,7 @@ func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) e
 func (o *connectOptions) open(ctx context.Context, d *blockdev.Device) error {
 	_, err := d.Ask(ctx, o.timeout, blockdev.Open)
 	if errors.Is(err, initiator.ErrReserved) {
-		return cli.Fail(cli.Refused, "On a node, see: clade volume attach --help",
+		return refusal.Fail(refusal.Refused, "On a node, see: clade volume attach --help",
 			"%s refuses this host: it is not attached, or another host has reserved the volume", d.Address)
 	}
 	return err

@@ -21,10 +21,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/host/blockdev"
+	"clade/cluster/host/fabrics"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/fabrics"
 )
 
 // The states of a device.
@@ -129,7 +130,7 @@ func connectedDevices() (all []*blockdev.Device, err error) {
 	units, _ := os.ReadDir(persistentUnits)
 	for _, unit := range units {
 		name, ours := strings.CutPrefix(unit.Name(), "clade-volume-")
-		at, err := cli.ParseAddress(strings.TrimSuffix(name, ".service"))
+		at, err := volref.ParseAddress(strings.TrimSuffix(name, ".service"))
 		listed := slices.ContainsFunc(all, func(d *blockdev.Device) bool { return d.Address == at })
 		if ours && err == nil && !listed && isPersistent(at) {
 			all = append(all, &blockdev.Device{Dir: deviceDir(at.String()), Address: at, Standalone: true})

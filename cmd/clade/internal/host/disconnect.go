@@ -14,10 +14,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/host/blockdev"
 	"clade/cluster/local/drives"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )
@@ -83,7 +84,7 @@ func disconnect(cmd *cobra.Command, finder *ctl.VolumeFinder, arg string, force 
 	err = exclusively(address, func() error { return action(ctx, d) })
 	if err == nil && force && d.Transport == blockdev.AoE {
 		fmt.Fprintf(cmd.ErrOrStderr(), "Note: the kernel's AoE driver keeps %s. If the volume is gone, "+
-			"its I/O waits until aoe_deadsecs expires.\n", cli.Etherd+address)
+			"its I/O waits until aoe_deadsecs expires.\n", volref.Etherd+address)
 	}
 	return address, err
 }
@@ -166,11 +167,11 @@ func awaitUnused(ctx context.Context, path, orForce string) (err error) {
 // checkUnused names what uses a block device.
 func checkUnused(path, orForce string) error {
 	if mounts := mountPoints(path); len(mounts) > 0 {
-		return cli.Refuse(refusal.InUse, "Unmount it first: "+refusal.Shell("umount", mounts[0])+orForce,
+		return refusal.Refuse(refusal.InUse, "Unmount it first: "+refusal.Shell("umount", mounts[0])+orForce,
 			"%s is mounted at %s", path, strings.Join(mounts, ", "))
 	}
 	if blockdev.Claimed(path) {
-		return cli.Refuse(refusal.InUse, "See: "+refusal.Shell("lsblk", path)+orForce,
+		return refusal.Refuse(refusal.InUse, "See: "+refusal.Shell("lsblk", path)+orForce,
 			"%s is in use: a partition or a container has it mounted, or LVM, RAID, LUKS or a program holds it", path)
 	}
 	var users []string
@@ -180,7 +181,7 @@ func checkUnused(path, orForce string) error {
 		}
 	})
 	if len(users) > 0 {
-		return cli.Refuse(refusal.InUse, "Stop that first"+orForce, "%s is open in %s", path, strings.Join(users, ", "))
+		return refusal.Refuse(refusal.InUse, "Stop that first"+orForce, "%s is open in %s", path, strings.Join(users, ", "))
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/host/machine"
 	"clade/cluster/local/datadir"
-	"clade/cmd/clade/internal/cli"
 	"clade/store/device"
 )
 
@@ -35,7 +35,7 @@ func (h *hostOptions) files(interfaces []string) []hostFile {
 	if isNode(h.root) {
 		out = append(out, nodeFile)
 	}
-	if further, _ := filepath.Glob(filepath.Join(h.root, cli.DefaultDir+"-*", datadir.IdentityFile)); len(further) > 0 { // the pattern is good
+	if further, _ := filepath.Glob(filepath.Join(h.root, machine.DefaultDir+"-*", datadir.IdentityFile)); len(further) > 0 { // the pattern is good
 		out = append(out, furtherNodesFile)
 	}
 	return out

@@ -14,10 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/link"
+	"clade/cluster/host/machine"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/cmd/clade/internal/initiator"
-	"clade/cmd/clade/internal/machine"
 )
 
 // NewCommand returns 'clade host'.
@@ -39,10 +40,10 @@ func newCommand(h *hostOptions) *cobra.Command {
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			if f := cmd.Flags(); slices.Contains(registry, cmd) && (f.Changed("interface") || f.Changed("root")) {
-				return cli.UsageError("--interface and --root belong to 'host setup' and 'host check'")
+				return refusal.UsageError("--interface and --root belong to 'host setup' and 'host check'")
 			}
 			if i, err := os.Stat(h.root); err != nil || !i.IsDir() {
-				return cli.UsageError("--root %s: there is no such directory", h.root)
+				return refusal.UsageError("--root %s: there is no such directory", h.root)
 			}
 			return nil
 		},
@@ -91,14 +92,14 @@ func (h *hostOptions) sanInterfaces() ([]string, error) {
 	for _, spec := range h.Interfaces {
 		if !h.running() {
 			if _, err := netip.ParseAddr(spec); err == nil || !isInterfaceName.MatchString(spec) {
-				return nil, cli.UsageError("--interface %s: with --root, give the name that the interface has on that host, as in eth1", spec)
+				return nil, refusal.UsageError("--interface %s: with --root, give the name that the interface has on that host, as in eth1", spec)
 			}
 			names = append(names, spec)
 			continue
 		}
 		nic, err := link.Resolve(spec)
 		if err != nil {
-			return nil, cli.Fail(cli.Usage, "See the interfaces: ip link", "%w", err)
+			return nil, refusal.Fail(refusal.Usage, "See the interfaces: ip link", "%w", err)
 		}
 		names = append(names, nic.Name)
 	}
@@ -114,7 +115,7 @@ func (h *hostOptions) sanInterfaces() ([]string, error) {
 		names = union(names, nodeInterfaces())
 	}
 	if len(names) == 0 {
-		return nil, cli.Fail(cli.Usage, "Name the interface that the storage is on: clade host setup --interface NAME (see: ip link)",
+		return nil, refusal.Fail(refusal.Usage, "Name the interface that the storage is on: clade host setup --interface NAME (see: ip link)",
 			"no volume answers on any network of this host")
 	}
 	return names, nil

@@ -18,7 +18,7 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator/initiatortest"
 	"clade/aoe/link"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/initiator"
 	"clade/integration/need"
 )
@@ -38,8 +38,8 @@ func runHost(t *testing.T, root string, sw *link.Switch, args ...string) (string
 	err := cmd.Execute()
 	code := 0
 	if err != nil {
-		code = cli.Failed
-		if e := (*cli.Error)(nil); errors.As(err, &e) {
+		code = refusal.Failed
+		if e := (*refusal.Failure)(nil); errors.As(err, &e) {
 			code = e.Code
 		}
 		fmt.Fprintln(&out, err)
@@ -99,7 +99,7 @@ func TestHostSetup(t *testing.T) {
 	if got := files(t, root)["/etc/modprobe.d/aoe.conf"]; !strings.Contains(got, `aoe_deadsecs=3600 aoe_iflist="eth3"`) {
 		t.Errorf("other options: %s", got)
 	}
-	want(cli.Usage, "--dead-after", "--dead-after", "0s")
+	want(refusal.Usage, "--dead-after", "--dead-after", "0s")
 
 	// A file that somebody changed stays, and then nothing else is done.
 	edited := files(t, root)["/etc/modprobe.d/aoe.conf"] + "options aoe aoe_maxout=16\n"
@@ -109,8 +109,8 @@ func TestHostSetup(t *testing.T) {
 	if err := os.Remove(filepath.Join(root, "/etc/systemd/system/aoe.service")); err != nil {
 		t.Fatal(err)
 	}
-	want(cli.Refused, "aoe.conf", "-i", "eth1")
-	want(cli.Refused, "left alone", "--undo")
+	want(refusal.Refused, "aoe.conf", "-i", "eth1")
+	want(refusal.Refused, "left alone", "--undo")
 	if got := files(t, root); (len(got) != 1 && len(got) != 2) || got["/etc/modprobe.d/aoe.conf"] != edited {
 		t.Errorf("after refusals: %v", got)
 	}
@@ -138,14 +138,14 @@ func TestHostSetupWithLinks(t *testing.T) {
 	const conf, wants = "/etc/modprobe.d/aoe.conf", "/etc/systemd/system/remote-fs.target.wants/aoe.service"
 	root := t.TempDir()
 	put(t, root, map[string]string{conf: "-> ../../srv/aoe.conf"})
-	if out, code := runHost(t, root, nil, "setup", "-i", "eth1"); code != cli.Refused || len(files(t, root)) != 1 {
+	if out, code := runHost(t, root, nil, "setup", "-i", "eth1"); code != refusal.Refused || len(files(t, root)) != 1 {
 		t.Errorf("over a link that leads nowhere: exit code %d, left %v\n%s", code, files(t, root), out)
 	}
 	put(t, root, map[string]string{"/srv/aoe.conf": strings.TrimSuffix(sealed(hostFiles([]string{"eth1"}, 86400)[0].text), "\n"),
 		wants: "-> ../aoe.service"})
 	before := files(t, root)
 	for _, args := range [][]string{{"setup", "-i", "eth2"}, {"setup", "--undo"}} {
-		if out, code := runHost(t, root, nil, args...); code != cli.Refused || fmt.Sprint(files(t, root)) != fmt.Sprint(before) {
+		if out, code := runHost(t, root, nil, args...); code != refusal.Refused || fmt.Sprint(files(t, root)) != fmt.Sprint(before) {
 			t.Errorf("%v: exit code %d, left %v\n%s", args, code, files(t, root), out)
 		}
 	}
@@ -153,7 +153,7 @@ func TestHostSetupWithLinks(t *testing.T) {
 		files(t, root)[wants] != "-> ../aoe.service" {
 		t.Errorf("with the wanted text behind the link: exit code %d, left %v\n%s", code, files(t, root), out)
 	}
-	if out, code := runHost(t, filepath.Join(root, "mistyped"), nil, "setup", "-i", "eth1"); code != cli.Usage ||
+	if out, code := runHost(t, filepath.Join(root, "mistyped"), nil, "setup", "-i", "eth1"); code != refusal.Usage ||
 		!strings.Contains(out, "no such directory") {
 		t.Errorf("--root of nothing: exit code %d\n%s", code, out)
 	}
@@ -180,7 +180,7 @@ func put(t *testing.T, root string, files map[string]string) {
 func TestHostSetupForAnImage(t *testing.T) {
 	for _, spec := range []string{"10.1.0.0/24", "10.1.0.1", "02:00:00:00:00:01", "eth1 eth2", "$(reboot)"} {
 		root := t.TempDir()
-		if out, code := runHost(t, root, nil, "setup", "-i", spec); code != cli.Usage || len(files(t, root)) != 0 {
+		if out, code := runHost(t, root, nil, "setup", "-i", spec); code != refusal.Usage || len(files(t, root)) != 0 {
 			t.Errorf("-i %q: exit code %d, left %v\n%s", spec, code, files(t, root), out)
 		}
 	}
@@ -197,7 +197,7 @@ func TestHostSetupKeepsPaths(t *testing.T) {
 		t.Errorf("in use: %s", got)
 	}
 	out, code := runHost(t, root, link.NewSwitch(link.SwitchConfig{}), "check")
-	if flat := strings.Join(strings.Fields(out), " "); code != cli.Refused || !strings.Contains(flat, "also answer on san, san2,") {
+	if flat := strings.Join(strings.Fields(out), " "); code != refusal.Refused || !strings.Contains(flat, "also answer on san, san2,") {
 		t.Errorf("check, exit code %d:\n%s", code, out)
 	}
 }
@@ -228,7 +228,7 @@ func TestHostUndoWithVolumesInUse(t *testing.T) {
 			runHost(t, root, nil, "setup", "-i", "eth1")
 			before := len(files(t, root))
 			out, code := runHost(t, root, nil, "setup", "--undo")
-			if refused := tc.says != ""; refused != (code == cli.Refused) || refused != (len(files(t, root)) == before) || !strings.Contains(out, tc.says) {
+			if refused := tc.says != ""; refused != (code == refusal.Refused) || refused != (len(files(t, root)) == before) || !strings.Contains(out, tc.says) {
 				t.Errorf("exit code %d, want to read %q:\n%s", code, tc.says, out)
 			}
 			if _, code := runHost(t, root, nil, "setup", "--undo", "--force"); code != 0 || len(files(t, root)) != before-4 {
@@ -339,7 +339,7 @@ func TestHostCheck(t *testing.T) {
 				t.Cleanup(target.Stop)
 			}
 			out, code := runHost(t, root, sw, "check", "-i", "san")
-			if want := map[bool]int{true: 0, false: cli.Refused}[tc.want[0] == well]; code != want {
+			if want := map[bool]int{true: 0, false: refusal.Refused}[tc.want[0] == well]; code != want {
 				t.Errorf("exit code %d, want %d", code, want)
 			}
 			flat := strings.Join(strings.Fields(out), " ")

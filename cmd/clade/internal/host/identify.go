@@ -9,8 +9,9 @@ import (
 	"fmt"
 	"strings"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/host/blockdev"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )
@@ -21,7 +22,7 @@ func choose(ctx context.Context, finder *ctl.VolumeFinder, arg string, list func
 	*blockdev.Device, error) {
 	v, unresolved := finder.Find(ctx, arg)
 	if unresolved == nil {
-		at, err := cli.ParseAddress(v.Address)
+		at, err := volref.ParseAddress(v.Address)
 		return &blockdev.Device{Address: at, Volume: v.Serial}, err
 	}
 	all, err := list()
@@ -41,10 +42,10 @@ func choose(ctx context.Context, finder *ctl.VolumeFinder, arg string, list func
 		return found[0], nil
 	case len(found) > 1:
 		addresses := cli.Texts(found, func(d *blockdev.Device) string { return d.Address.String() })
-		return nil, cli.Fail(cli.Refused, "Give its address: "+strings.Join(addresses, " or "),
+		return nil, refusal.Fail(refusal.Refused, "Give its address: "+strings.Join(addresses, " or "),
 			"%q matches several volumes", arg)
 	case bySlot:
-		return nil, cli.Refuse(refusal.NotFound, "Give the volume's address, as in e7.1. "+
+		return nil, refusal.Refuse(refusal.NotFound, "Give the volume's address, as in e7.1. "+
 			"For a name, add --api https://NODE:7772 and set CLADE_TOKEN_FILE.",
 			"no volume here has the serial number or slot %q, and %w", arg, unresolved)
 	}
@@ -54,14 +55,14 @@ func choose(ctx context.Context, finder *ctl.VolumeFinder, arg string, list func
 // identify finds the volume to connect, and checks that it answers.
 func (o *connectOptions) identify(ctx context.Context, arg string) (*blockdev.Device, error) {
 	interfaces, _, err := blockdev.FindInterfaces(ctx, o.Interfaces)
-	if noSAN, ok := errors.AsType[*cli.Error](err); ok && noSAN.Code == cli.Usage {
+	if noSAN, ok := errors.AsType[*refusal.Failure](err); ok && noSAN.Code == refusal.Usage {
 		noSAN.Next += "\nFor NVMe/TCP, add: --transport nvme"
 	}
 	if err != nil {
 		return nil, err
 	}
 	d := &blockdev.Device{}
-	if d.Address, err = cli.ParseAddress(arg); err != nil {
+	if d.Address, err = volref.ParseAddress(arg); err != nil {
 		d, err = choose(ctx, o.finder, arg, func() ([]*blockdev.Device, error) {
 			return blockdev.Discover(ctx, interfaces)
 		})
@@ -88,9 +89,9 @@ func findDevice(ctx context.Context, finder *ctl.VolumeFinder, arg string) (*blo
 			return d, nil
 		}
 	}
-	notConnected := cli.Refuse(refusal.NotFound, "See: clade host devices", "%q is not connected on this host", arg)
+	notConnected := refusal.Refuse(refusal.NotFound, "See: clade host devices", "%q is not connected on this host", arg)
 	wanted := &blockdev.Device{}
-	if wanted.Address, err = cli.ParseAddress(arg); err != nil {
+	if wanted.Address, err = volref.ParseAddress(arg); err != nil {
 		if len(all) == 0 || arg == "" || strings.HasPrefix(arg, "/") {
 			return nil, notConnected
 		}

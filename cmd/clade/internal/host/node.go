@@ -13,8 +13,10 @@ import (
 
 	"clade/aoe/link"
 	"clade/cluster/core/report"
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )
@@ -44,13 +46,13 @@ var furtherNodesFile = hostFile{path: "/etc/systemd/system/clade@.service.d/own-
 
 // isNode reports whether a host has a node that systemd runs.
 func isNode(root string) bool {
-	_, err := os.Stat(filepath.Join(root, cli.DefaultDir, datadir.IdentityFile))
+	_, err := os.Stat(filepath.Join(root, machine.DefaultDir, datadir.IdentityFile))
 	return err == nil
 }
 
 // nodeInterfaces returns the SAN interfaces of this host's node. It cannot be heard on them before it serves its host.
 func nodeInterfaces() (names []string) {
-	c, err := config.Load(cli.DefaultDir)
+	c, err := config.Load(machine.DefaultDir)
 	if err != nil {
 		return nil // the node says what is wrong
 	}
@@ -67,7 +69,7 @@ func ownNode() *report.LocalStatus {
 	if !isNode("/") {
 		return nil
 	}
-	s, err := (&ctl.Target{Dir: cli.DefaultDir}).Status(context.Background())
+	s, err := (&ctl.Target{Dir: machine.DefaultDir}).Status(context.Background())
 	if err != nil {
 		return nil
 	}
@@ -101,7 +103,7 @@ func renewNode(w io.Writer, s *report.LocalStatus, restart func() error) error {
 
 func restartNode() error {
 	if out, err := exec.Command("systemctl", "restart", "clade").CombinedOutput(); err != nil {
-		return cli.Fail(cli.Failed, "See why: journalctl -u clade", "systemctl restart clade: %w\n%s", err, out)
+		return refusal.Fail(refusal.Failed, "See why: journalctl -u clade", "systemctl restart clade: %w\n%s", err, out)
 	}
 	return nil
 }

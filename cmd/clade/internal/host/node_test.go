@@ -14,11 +14,12 @@ import (
 	"testing"
 
 	"clade/cluster/core/report"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/host/machine"
+	"clade/cluster/refusal"
 	"clade/integration/need"
 )
 
-const nodeJSON = cli.DefaultDir + "/node.json"
+const nodeJSON = machine.DefaultDir + "/node.json"
 
 // TestHostSetupOnANode: the host of a node gets one file more, which --undo takes away.
 func TestHostSetupOnANode(t *testing.T) {
@@ -42,7 +43,7 @@ func TestHostSetupWithoutTheDriver(t *testing.T) {
 		put(t, root, map[string]string{name: "{}", "/proc/sys/kernel/osrelease": "6.1.0-cloud"})
 		before := files(t, root)
 		out, code := runHost(t, root, nil, "setup", "-i", "eth1")
-		if code != cli.Refused || !strings.Contains(out, "this host's kernel has no AoE driver") {
+		if code != refusal.Refused || !strings.Contains(out, "this host's kernel has no AoE driver") {
 			t.Errorf("with %s: exit code %d\n%s", name, code, out)
 		}
 		after := files(t, root)

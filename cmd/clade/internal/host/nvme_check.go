@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
+	"clade/cluster/host/fabrics"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/fabrics"
 )
 
 const endedCause = "the volume was detached or rolled back, or its cluster was recovered"
@@ -47,7 +47,7 @@ func (d discovered) ended(s *fabrics.Subsystem) bool {
 // checkNVMe also covers volumes that nvme-cli has connected.
 func (h *hostOptions) checkNVMe(ctx context.Context, r *hostReport) error {
 	subsystems := fabrics.ListBelow(h.root)
-	var off *cli.Error
+	var off *refusal.Failure
 	if len(subsystems) > 0 && errors.As(fabrics.CheckMultipath(h.root), &off) {
 		r.add(off.Next, "NVMe volumes are connected, but %v.", off.Err)
 	}

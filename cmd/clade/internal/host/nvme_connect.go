@@ -11,12 +11,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/host/blockdev"
+	"clade/cluster/host/fabrics"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
-	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/fabrics"
 )
 
 // wantsNVMe reports whether the flags, or an earlier connection of the volume, select NVMe.
@@ -25,11 +25,11 @@ func (o *connectOptions) wantsNVMe(volume string) (bool, error) {
 	switch {
 	case o.transport == string(blockdev.NVMe) || (o.transport == "auto" && hasFlags):
 		if len(o.Interfaces) > 0 {
-			return false, cli.UsageError("--interface does not apply to NVMe, which follows this host's IP routes")
+			return false, refusal.UsageError("--interface does not apply to NVMe, which follows this host's IP routes")
 		}
 		return true, nil
 	case hasFlags:
-		return false, cli.UsageError("--nvme and --key-file need --transport nvme")
+		return false, refusal.UsageError("--nvme and --key-file need --transport nvme")
 	case o.transport != "auto" || len(o.Interfaces) > 0 || connectedOverSAN(volume):
 		return false, nil
 	}
@@ -105,7 +105,7 @@ func locateInKnownCluster(ctx context.Context, h fabrics.Host, arg string) (*fab
 	if clusters := fabrics.ByLogin(fabrics.List()); len(clusters) == 1 {
 		return fabrics.Locate(ctx, h, fabrics.AddressesOf(clusters[0]), arg)
 	}
-	return nil, cli.Fail(cli.Usage, "Add the NVMe address of any node, as in: "+
+	return nil, refusal.Fail(refusal.Usage, "Add the NVMe address of any node, as in: "+
 		refusal.Command("host", "connect", arg, "--nvme", "10.0.1.11"), "this host does not know which cluster to ask")
 }
 
@@ -123,7 +123,7 @@ func recordOf(found *fabrics.Volume, keyFile string) (*nvmeVolume, error) {
 	}
 	for _, other := range all {
 		if other != v && other.Name == v.Name {
-			return nil, cli.Refuse(refusal.Exists, "First disconnect it: "+refusal.Command("host", "disconnect", v),
+			return nil, refusal.Refuse(refusal.Exists, "First disconnect it: "+refusal.Command("host", "disconnect", v),
 				"another volume is connected as %s, with the serial number %q", v, other.Serial)
 		}
 	}
@@ -161,8 +161,8 @@ func (v *nvmeVolume) connect(ctx context.Context, found *fabrics.Volume, timeout
 
 // persist waits until the device has its stable name.
 func (v *nvmeVolume) persist(ctx context.Context) error {
-	if at, err := cli.ParseAddress(v.Name); err == nil && (isPersistent(at) || hasUnit(runtimeUnits, at)) {
-		return cli.Refuse(refusal.Exists, "Give the volume a name: clade volume rename --help",
+	if at, err := volref.ParseAddress(v.Name); err == nil && (isPersistent(at) || hasUnit(runtimeUnits, at)) {
+		return refusal.Refuse(refusal.Exists, "Give the volume a name: clade volume rename --help",
 			"%s belongs to a connection with another transport", stableName(v))
 	}
 	if err := errors.Join(v.save(nvmePersistent), v.link()); err != nil {
@@ -170,7 +170,7 @@ func (v *nvmeVolume) persist(ctx context.Context) error {
 	}
 	linked := func() bool { return blockdev.Number(stableName(v)) == blockdev.Number(v.device()) }
 	if !poll.Until(ctx, 3*blockdev.AnswerMax, linked) {
-		return cli.Fail(cli.Failed, "See: journalctl -u systemd-udevd", "udev has not created %s", stableName(v))
+		return refusal.Fail(refusal.Failed, "See: journalctl -u systemd-udevd", "udev has not created %s", stableName(v))
 	}
 	return nil
 }

@@ -19,11 +19,11 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"clade/cluster/host/blockdev"
+	"clade/cluster/host/fabrics"
+	"clade/cluster/host/machine"
 	"clade/cluster/poll"
-	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/fabrics"
-	"clade/cmd/clade/internal/machine"
 	"clade/store/device"
 )
 

@@ -14,11 +14,10 @@ import (
 	"slices"
 	"strings"
 
+	"clade/cluster/host/blockdev"
+	"clade/cluster/host/fabrics"
+	"clade/cluster/host/machine"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
-	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/fabrics"
-	"clade/cmd/clade/internal/machine"
 )
 
 // A volume that was connected over NVMe since the boot has a file in nvmeConnected. A persistent
@@ -108,7 +107,7 @@ func findNVMe(arg string) (*nvmeVolume, error) {
 	case 1:
 		return found[0], nil
 	}
-	return nil, cli.Fail(cli.Refused, "Give its device. See: clade host devices", "%q matches several volumes", arg)
+	return nil, refusal.Fail(refusal.Refused, "Give its device. See: clade host devices", "%q matches several volumes", arg)
 }
 
 // link gives the device its stable name.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 )
 
 // fstabLinks are the directories of the names that fstab gives file systems.
@@ -91,6 +91,6 @@ func (r *hostRelies) refusal() error {
 		why = append(why, "/etc/fstab mounts volumes on "+strings.Join(r.fstab, ", ")+", which would be missing after the next boot")
 		first = append(first, "take these lines out of /etc/fstab")
 	}
-	return cli.Fail(cli.Refused, "First "+strings.Join(first, "; then ")+". To remove the files all the same: clade host setup --undo --force",
+	return refusal.Fail(refusal.Refused, "First "+strings.Join(first, "; then ")+". To remove the files all the same: clade host setup --undo --force",
 		"nothing was removed, as this host needs its volumes: %s", strings.Join(why, "; "))
 }

@@ -17,11 +17,12 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/host/blockdev"
+	"clade/cluster/host/machine"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/blockdev"
 	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/machine"
 )
 
 // Where systemd runs, each device's server is a service. Its unit is in runtimeUnits, and for a
@@ -53,7 +54,7 @@ LimitMEMLOCK=infinity
 WantedBy=remote-fs.target
 `
 
-func unitName(at cli.Address) string { return "clade-volume-" + at.String() + ".service" }
+func unitName(at volref.Address) string { return "clade-volume-" + at.String() + ".service" }
 
 func stableName(volume fmt.Stringer) string { return "/dev/clade/" + volume.String() }
 
@@ -61,14 +62,14 @@ func ruleFile(volume fmt.Stringer) string {
 	return "/run/udev/rules.d/61-clade-" + volume.String() + ".rules"
 }
 
-func hasUnit(dir string, at cli.Address) bool {
+func hasUnit(dir string, at volref.Address) bool {
 	return machine.HasSystemd() && machine.Exists(filepath.Join(dir, unitName(at)))
 }
 
-func isPersistent(at cli.Address) bool { return hasUnit(persistentUnits, at) }
+func isPersistent(at volref.Address) bool { return hasUnit(persistentUnits, at) }
 
 // unitText returns the unit that runs a command line.
-func unitText(at cli.Address, command []string) string {
+func unitText(at volref.Address, command []string) string {
 	return serviceText("volume "+at.String(), refusal.Command("host", "disconnect", at), command)
 }
 
@@ -101,7 +102,7 @@ func startService(ctx context.Context, d *blockdev.Device, args []string) error 
 	}
 	ready := func() bool { return d.Works() && blockdev.Number(stableName(d.Address)) == blockdev.Number(d.Path()) }
 	if !poll.Until(ctx, 3*blockdev.AnswerMax, ready) {
-		return cli.Fail(cli.Failed, "See: journalctl -u "+unit, "the server of %s has connected no device", d.Address)
+		return refusal.Fail(refusal.Failed, "See: journalctl -u "+unit, "the server of %s has connected no device", d.Address)
 	}
 	return nil
 }
@@ -126,7 +127,7 @@ func persist(d *blockdev.Device) error {
 }
 
 // removeService stops and removes a device's service and its stable name, if it has them.
-func removeService(at cli.Address) error {
+func removeService(at volref.Address) error {
 	if !isPersistent(at) && !hasUnit(runtimeUnits, at) {
 		return nil
 	}
@@ -209,7 +210,7 @@ func (h *hostOptions) serverCommand() *cobra.Command {
 }
 
 func (o *serverOptions) serve(cmd *cobra.Command, args []string) error {
-	at, err := cli.ParseAddress(args[0])
+	at, err := volref.ParseAddress(args[0])
 	if err != nil {
 		return err
 	}

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"testing"
 
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/core/volref"
 	"clade/integration/need"
 )
 
 func TestVolumeUnit(t *testing.T) {
-	at := cli.Address{Shelf: 7, Slot: 1}
+	at := volref.Address{Shelf: 7, Slot: 1}
 	text := unitText(at, []string{"/bin/true", `--serial=a "b" 100% $HOME\`})
 	if want := `ExecStart="/bin/true" "--serial=a \"b\" 100%% $$HOME\\"` + "\n"; !strings.Contains(text, want) {
 		t.Errorf("want %s in:\n%s", want, text)

@@ -15,9 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/host/machine"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/initiator"
-	"clade/cmd/clade/internal/machine"
 )
 
 // hostOptions are the flags of the host commands.
@@ -52,10 +53,10 @@ nothing if one of the files was written or edited by hand.`,
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if h.force && !h.undo {
-				return cli.UsageError("--force is for --undo")
+				return refusal.UsageError("--force is for --undo")
 			}
 			if h.deadAfter < time.Second {
-				return cli.UsageError("--dead-after %s: choose a second or more. The driver never leaves a dead path if it is 0", h.deadAfter)
+				return refusal.UsageError("--dead-after %s: choose a second or more. The driver never leaves a dead path if it is 0", h.deadAfter)
 			}
 			if h.undo {
 				return h.takeBack(cmd.OutOrStdout())
@@ -100,7 +101,7 @@ func (h *hostOptions) setUp(cmd *cobra.Command) error {
 		}
 	}
 	if len(foreign) > 0 {
-		return cli.Fail(cli.Refused, "Nothing was done. See what it should say: clade host setup --dry-run. Then move it away, as in: mv "+foreign[0]+" "+foreign[0]+".old",
+		return refusal.Fail(refusal.Refused, "Nothing was done. See what it should say: clade host setup --dry-run. Then move it away, as in: mv "+foreign[0]+" "+foreign[0]+".old",
 			"written or changed by somebody else: %s", strings.Join(foreign, ", "))
 	}
 	changed := 0
@@ -144,7 +145,7 @@ func (h *hostOptions) setUp(cmd *cobra.Command) error {
 
 // noDriver is the end of a setup for a driver that the kernel does not have.
 func noDriver() error {
-	return cli.Fail(cli.Refused, "Connect volumes over NBD instead: clade host connect --help",
+	return refusal.Fail(refusal.Refused, "Connect volumes over NBD instead: clade host connect --help",
 		"this host's kernel has no AoE driver")
 }
 
@@ -154,7 +155,7 @@ func (h *hostOptions) renew(w io.Writer) error {
 		return nil
 	}
 	node := ownNode()
-	if !machine.HasService(context.Background(), cli.DefaultDir) {
+	if !machine.HasService(context.Background(), machine.DefaultDir) {
 		if node != nil && unserved(node) != "" {
 			fmt.Fprintln(w, "\n"+cli.Wrap("! systemd does not run this host's node. Give it the rights that "+nodeFile.path+
 				" lists, and restart it.", "  ", cli.Columns))
@@ -162,7 +163,7 @@ func (h *hostOptions) renew(w io.Writer) error {
 		return nil
 	}
 	if out, err := exec.Command("systemctl", "daemon-reload").CombinedOutput(); err != nil {
-		return cli.Fail(cli.Failed, "See why: systemctl status clade", "systemctl daemon-reload: %w\n%s", err, out)
+		return refusal.Fail(refusal.Failed, "See why: systemctl status clade", "systemctl daemon-reload: %w\n%s", err, out)
 	}
 	return renewNode(w, node, restartNode)
 }
@@ -248,7 +249,7 @@ func (h *hostOptions) takeBack(w io.Writer) error {
 		}
 	}
 	if len(foreign) > 0 {
-		return cli.Fail(cli.Refused, "Remove it manually if it is not needed.",
+		return refusal.Fail(refusal.Refused, "Remove it manually if it is not needed.",
 			"left alone, as somebody else wrote or changed it: %s",
 			strings.Join(foreign, ", "))
 	}

@@ -17,6 +17,8 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/bench"
 	"clade/aoe/link"
+	"clade/cluster/core/volref"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -102,20 +104,20 @@ reads of a new volume, write it first, with --fill.`,
 // config reads the flags.
 func (o *benchOptions) config(args []string) (bench.Config, error) {
 	var c bench.Config
-	at, err := cli.ParseAddress(args[0])
+	at, err := volref.ParseAddress(args[0])
 	if err != nil {
 		return c, err
 	}
 	c.Shelf, c.Slot = at.Shelf, at.Slot
 	for _, name := range args[1:] {
-		more, err := cli.ParseAddress(name)
+		more, err := volref.ParseAddress(name)
 		if err != nil {
 			return c, err
 		}
 		c.Also = append(c.Also, bench.Volume{Shelf: more.Shelf, Slot: more.Slot})
 	}
 	if c.Op, err = bench.ParseOp(o.op); err != nil {
-		return c, cli.UsageError("%w", err)
+		return c, refusal.UsageError("%w", err)
 	}
 	size, err := benchSize("size", o.size)
 	if err != nil {
@@ -131,14 +133,14 @@ func (o *benchOptions) config(args []string) (bench.Config, error) {
 		}
 	}
 	if o.random && o.sequential {
-		return c, cli.UsageError("--random and --sequential exclude each other")
+		return c, refusal.UsageError("--random and --sequential exclude each other")
 	}
 	if o.macs < 1 || (o.macs > 1 && o.sourceMAC != "") {
-		return c, cli.UsageError("--macs %d: choose 1 or more; with --source-mac, 1", o.macs)
+		return c, refusal.UsageError("--macs %d: choose 1 or more; with --source-mac, 1", o.macs)
 	}
 	const hour = 3600
 	if !(o.seconds > 0 && o.seconds <= 100*hour) || !(o.warmUp >= 0 && o.warmUp <= hour) || o.Timeout <= 0 || o.depth == 0 {
-		return c, cli.UsageError("--seconds, --timeout and --depth have to be more than 0, --warm-up not less")
+		return c, refusal.UsageError("--seconds, --timeout and --depth have to be more than 0, --warm-up not less")
 	}
 	c.TotalDepth, c.Places = o.totalDepth, o.places
 	c.Depth, c.ReadPercent, c.Sequential, c.Fill, c.MaxOut, c.Pids = o.depth, o.readPercent, o.sequential, o.fill, o.maxOut, o.pids
@@ -149,7 +151,7 @@ func (o *benchOptions) config(args []string) (bench.Config, error) {
 		if !c.Op.Writes() {
 			what = "--fill"
 		}
-		return c, &cli.Error{Code: cli.Refused, Err: fmt.Errorf("%s DESTROYS the data of %s; nothing was done", what, strings.Join(args, " ")),
+		return c, &refusal.Failure{Code: refusal.Refused, Err: fmt.Errorf("%s DESTROYS the data of %s; nothing was done", what, strings.Join(args, " ")),
 			Next: "If that is what you want, add --destroy."}
 	}
 	for range o.macs {
@@ -158,7 +160,7 @@ func (o *benchOptions) config(args []string) (bench.Config, error) {
 		}
 	}
 	if err := c.Validate(); err != nil {
-		return c, cli.UsageError("%w", err)
+		return c, refusal.UsageError("%w", err)
 	}
 	return c, nil
 }
@@ -193,11 +195,11 @@ func (o *benchOptions) run(cmd *cobra.Command, args []string) error {
 
 func (o *benchOptions) runOverNVMe(cmd *cobra.Command, args []string, c bench.Config) error {
 	if o.macs > 1 || cmd.Flags().Changed("max-out") {
-		return cli.UsageError("--macs and --max-out are for AoE: with --nvme, use --depth")
+		return refusal.UsageError("--macs and --max-out are for AoE: with --nvme, use --depth")
 	}
 	var devices []bench.Device
 	for _, v := range append([]bench.Volume{{Shelf: c.Shelf, Slot: c.Slot}}, c.Also...) {
-		h, err := o.connectNVMe(cmd, cli.Address{Shelf: v.Shelf, Slot: v.Slot})
+		h, err := o.connectNVMe(cmd, volref.Address{Shelf: v.Shelf, Slot: v.Slot})
 		if err != nil {
 			return err
 		}
@@ -207,7 +209,7 @@ func (o *benchOptions) runOverNVMe(cmd *cobra.Command, args []string, c bench.Co
 	run := func(c bench.Config) (*bench.Result, error) { return bench.RunOn(c, devices...) }
 	// One thread, as for AoE: waking further ones costs more than a small request.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	return explainNVMe(cli.Address{Shelf: c.Shelf, Slot: c.Slot}, o.measure(cmd, args, c, run))
+	return explainNVMe(volref.Address{Shelf: c.Shelf, Slot: c.Slot}, o.measure(cmd, args, c, run))
 }
 
 func (o *benchOptions) measure(cmd *cobra.Command, args []string, c bench.Config,
@@ -231,7 +233,7 @@ func (o *benchOptions) measure(cmd *cobra.Command, args []string, c bench.Config
 		fmt.Fprint(stderr, "\r\x1b[K")
 	}
 	if errors.Is(err, bench.ErrSpan) {
-		return cli.UsageError("%w", err)
+		return refusal.UsageError("%w", err)
 	}
 	if err != nil {
 		return err
@@ -263,7 +265,7 @@ and the initiator set: no AoE storage can be faster. Reads return random data.`,
 }
 
 func (o *benchOptions) runNull(cmd *cobra.Command, name, size string) error {
-	at, err := cli.ParseAddress(name)
+	at, err := volref.ParseAddress(name)
 	if err != nil {
 		return err
 	}
@@ -272,10 +274,10 @@ func (o *benchOptions) runNull(cmd *cobra.Command, name, size string) error {
 		return err
 	}
 	if bytes < aoe.SectorBytes || bytes > 1<<50 {
-		return cli.UsageError("--size %s: choose 512B to 1PiB", size)
+		return refusal.UsageError("--size %s: choose 512B to 1PiB", size)
 	}
 	if len(o.Interfaces) != 1 {
-		return cli.UsageError("a null target has one interface: --interface NAME")
+		return refusal.UsageError("a null target has one interface: --interface NAME")
 	}
 	o.mapped = true // as a node of Clade does
 	ports, _, err := o.OpenPorts()

@@ -15,6 +15,7 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator/bench"
 	"clade/aoe/link"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/need"
 )
@@ -109,7 +110,7 @@ func TestBenchSaysThatItWaits(t *testing.T) {
 func TestBenchSaysWhatItDestroys(t *testing.T) {
 	b := newInitiatorBench(t)
 	_, complaint, code := b.runBench("-i", "san", "e7.1", "--op", "write")
-	if code != cli.Refused || !strings.Contains(complaint, "DESTROYS") || !strings.Contains(complaint, "e7.1") ||
+	if code != refusal.Refused || !strings.Contains(complaint, "DESTROYS") || !strings.Contains(complaint, "e7.1") ||
 		!strings.Contains(complaint, "--destroy") {
 		t.Fatalf("refused with code %d: %s", code, complaint)
 	}

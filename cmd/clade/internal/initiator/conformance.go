@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/initiator/conformance"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -74,7 +75,7 @@ func (o *Options) conformance(cmd *cobra.Command, args []string, f *conformanceF
 			return !slices.ContainsFunc(f.only, func(s string) bool { return strings.HasPrefix(c.Name, s) })
 		})
 		if len(checks) == 0 {
-			return cli.UsageError("no check begins with %s: see --list", strings.Join(f.only, ", "))
+			return refusal.UsageError("no check begins with %s: see --list", strings.Join(f.only, ", "))
 		}
 	}
 	if f.list {
@@ -85,7 +86,7 @@ func (o *Options) conformance(cmd *cobra.Command, args []string, f *conformanceF
 		return err
 	}
 	if len(o.Interfaces) > 1 {
-		return cli.UsageError("conformance checks one path: give one --interface")
+		return refusal.UsageError("conformance checks one path: give one --interface")
 	}
 	ports, mac, err := o.OpenPorts()
 	if err != nil {

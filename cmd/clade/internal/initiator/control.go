@@ -13,6 +13,9 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/cluster/core/volref"
+	"clade/cluster/host/machine"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -75,7 +78,7 @@ func (o *Options) config(cmd *cobra.Command, args []string, f *configFlags) erro
 		ctx, cancel := o.within(cmd)
 		defer cancel()
 		shelf, slot := c.Address()
-		r := configured{Volume: cli.Address{Shelf: shelf, Slot: slot}.String()}
+		r := configured{Volume: volref.Address{Shelf: shelf, Slot: slot}.String()}
 		var text []byte
 		var err error
 		changed := cmd.Flags().Changed
@@ -142,7 +145,7 @@ type contender struct {
 
 func (o *Options) race(cmd *cobra.Command, args []string, f *configFlags) error {
 	if f.race < 1 || f.race > 1024 {
-		return cli.UsageError("--race %d: want 1 to 1024 initiators", f.race)
+		return refusal.UsageError("--race %d: want 1 to 1024 initiators", f.race)
 	}
 	return o.withClient(args, func(s *session, c *initiator.Client) error {
 		ctx, cancel := o.within(cmd)
@@ -157,7 +160,7 @@ func (o *Options) race(cmd *cobra.Command, args []string, f *configFlags) error 
 		if err != nil {
 			return err
 		}
-		r := raced{Volume: cli.Address{Shelf: shelf, Slot: slot}.String(), Before: res.Before, Final: res.Final, Winners: res.Winners}
+		r := raced{Volume: volref.Address{Shelf: shelf, Slot: slot}.String(), Before: res.Before, Final: res.Final, Winners: res.Winners}
 		for i := range res.Contenders {
 			n := &res.Contenders[i]
 			line := contender{MAC: cli.MACText(n.MAC), Wanted: n.Wanted, Outcome: "lost", Told: n.Told, TookMs: ms(n.TookNs)}
@@ -173,7 +176,7 @@ func (o *Options) race(cmd *cobra.Command, args []string, f *configFlags) error 
 			return err
 		}
 		if res.Winners == 0 && res.Before != "" {
-			return &cli.Error{Code: cli.Refused, Err: fmt.Errorf("no initiator could win: %s already had the string %s", r.Volume, printable(r.Before)),
+			return &refusal.Failure{Code: refusal.Refused, Err: fmt.Errorf("no initiator could win: %s already had the string %s", r.Volume, printable(r.Before)),
 				Next: "Make it empty first: --reset"}
 		}
 		return res.Check()
@@ -215,7 +218,7 @@ flight any more.`,
 		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if force && !set && !release || len(macs) > 0 && !set {
-				return cli.UsageError("--force goes with --set or --release, --mac with --set")
+				return refusal.UsageError("--force goes with --set or --release, --mac with --set")
 			}
 			list, err := parseMACs(macs)
 			if err != nil {
@@ -259,7 +262,7 @@ func (o *Options) reserve(cmd *cobra.Command, c *initiator.Client, command initi
 		return err
 	}
 	shelf, slot := c.Address()
-	r := reserved{Volume: cli.Address{Shelf: shelf, Slot: slot}.String(), Reserved: cli.Texts(now, cli.MACText), Source: cli.MACText(c.MAC()),
+	r := reserved{Volume: volref.Address{Shelf: shelf, Slot: slot}.String(), Reserved: cli.Texts(now, cli.MACText), Source: cli.MACText(c.MAC()),
 		Outcome: outcome}
 	if err != nil {
 		r.Outcome = "refused"
@@ -315,7 +318,7 @@ discovery: add your own MAC first.`,
 					return err
 				}
 				shelf, slot := c.Address()
-				r := masked{Volume: cli.Address{Shelf: shelf, Slot: slot}.String(), Mask: cli.Texts(list, cli.MACText)}
+				r := masked{Volume: volref.Address{Shelf: shelf, Slot: slot}.String(), Mask: cli.Texts(list, cli.MACText)}
 				return o.Print(cmd, r, func(w io.Writer) {
 					if len(list) == 0 {
 						fmt.Fprintf(w, "%s has no mask: it answers all hosts\n", r.Volume)
@@ -335,7 +338,7 @@ discovery: add your own MAC first.`,
 func parseMACs(list []string) ([]aoe.MAC, error) {
 	var macs []aoe.MAC
 	for _, s := range list {
-		m, err := cli.ParseMAC(s)
+		m, err := machine.ParseMAC(s)
 		if err != nil {
 			return nil, err
 		}

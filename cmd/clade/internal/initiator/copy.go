@@ -14,6 +14,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -40,26 +42,26 @@ With --verify everything is read back and its SHA-256 compared.`,
 				return err
 			}
 			if o.Shelf >= 0 || o.Slot >= 0 {
-				return cli.UsageError("copy takes the volume as an argument, not as --shelf and --slot")
+				return refusal.UsageError("copy takes the volume as an argument, not as --shelf and --slot")
 			}
 			if err := resolveNamesAmongFiles(cmd.Context(), args, o.nvme.resolveNames); err != nil {
 				return err
 			}
-			_, sourceErr := cli.ParseAddress(args[0])
-			_, targetErr := cli.ParseAddress(args[1])
+			_, sourceErr := volref.ParseAddress(args[0])
+			_, targetErr := volref.ParseAddress(args[1])
 			if sourceErr == nil && targetErr == nil { // a device may stand for its volume, or be the file
-				if strings.HasPrefix(args[0], cli.Etherd) {
+				if strings.HasPrefix(args[0], volref.Etherd) {
 					sourceErr = errIsFile
-				} else if strings.HasPrefix(args[1], cli.Etherd) {
+				} else if strings.HasPrefix(args[1], volref.Etherd) {
 					targetErr = errIsFile
 				}
 			}
 			if (sourceErr == nil) == (targetErr == nil) {
-				return cli.UsageError("copy %s %s: exactly one of the two has to be a volume's address, "+
+				return refusal.UsageError("copy %s %s: exactly one of the two has to be a volume's address, "+
 					"as in e7.1, or with --nvme an attached volume's name; write a file as ./NAME", args[0], args[1])
 			}
 			if o.JSON && args[1] == cli.StandardStream {
-				return cli.UsageError("--json and the data would both go to standard output: name a file")
+				return refusal.UsageError("--json and the data would both go to standard output: name a file")
 			}
 			defer untilSignal(cmd)()
 			if targetErr == nil {
@@ -92,7 +94,7 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 	}
 	return t.withVolume(cmd, []string{volume}, func(ctx context.Context, v *connected) error {
 		if roundUp(size) > v.size {
-			return cli.UsageError("%s has %d bytes, %s only %d", file, size, v.at, v.size)
+			return refusal.UsageError("%s has %d bytes, %s only %d", file, size, v.at, v.size)
 		}
 		started := time.Now()
 		title, find := "copy to "+v.at.String(), either(v.findData, fileData(f)) // old data must be zeroed
@@ -179,10 +181,10 @@ func untilSignal(cmd *cobra.Command) (stop func()) {
 // unfinished says how far a transfer came that did not get to its end, and what it has left. ctx is what a signal ends; total is -1 if it is
 // not known.
 func (v *connected) unfinished(ctx context.Context, err error, done, total int64, left string) error {
-	out := &cli.Error{Code: cli.Failed, Err: errors.New("interrupted"), Next: left}
+	out := &refusal.Failure{Code: refusal.Failed, Err: errors.New("interrupted"), Next: left}
 	if ctx.Err() == nil {
 		out.Err = err
-		var known *cli.Error
+		var known *refusal.Failure
 		if errors.As(v.diagnose(err), &known) {
 			out.Code, out.Err = known.Code, known.Err
 			out.Next = strings.TrimSpace(known.Next + "\n" + left)
@@ -201,7 +203,7 @@ func unverified(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
-	return cli.Fail(cli.Failed, "To verify it, repeat the command.",
+	return refusal.Fail(refusal.Failed, "To verify it, repeat the command.",
 		"interrupted; the copy is complete, but was not verified")
 }
 

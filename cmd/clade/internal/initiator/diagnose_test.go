@@ -8,6 +8,7 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator/initiatortest"
 	"clade/aoe/link"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -18,7 +19,7 @@ func TestAFailedWriteNamesItsCause(t *testing.T) {
 		want, wrong string
 	}{
 		{false, cli.NotFound, "the cluster is full", "right interface"},
-		{true, cli.Refused, "not attached", "--force"},
+		{true, refusal.Refused, "not attached", "--force"},
 	} {
 		target := &initiatortest.Target{}
 		target.Fault = func(frame []byte, answer bool) int {

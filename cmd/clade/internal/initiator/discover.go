@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/initiator"
+	"clade/cluster/core/volref"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -43,7 +45,7 @@ func (o *Options) discoverCommand() *cobra.Command {
 				return err
 			}
 			if wait <= 0 {
-				return cli.UsageError("--duration %s: choose more than 0", wait)
+				return refusal.UsageError("--duration %s: choose more than 0", wait)
 			}
 			s, err := o.open()
 			if err != nil {
@@ -58,7 +60,7 @@ func (o *Options) discoverCommand() *cobra.Command {
 			}
 			lines := make([]discovered, len(found))
 			for i, f := range found {
-				lines[i] = discovered{Volume: cli.Address{Shelf: f.Shelf, Slot: f.Slot}.String(), Shelf: f.Shelf, Slot: f.Slot, MAC: cli.MACText(f.MAC),
+				lines[i] = discovered{Volume: volref.Address{Shelf: f.Shelf, Slot: f.Slot}.String(), Shelf: f.Shelf, Slot: f.Slot, MAC: cli.MACText(f.MAC),
 					Interface: s.ports[f.Interface].Name(), BufferCount: f.BufferCount, SectorCount: f.SectorCount,
 					Firmware: f.Firmware, Config: string(f.Config)}
 			}
@@ -66,7 +68,7 @@ func (o *Options) discoverCommand() *cobra.Command {
 				return err
 			}
 			if len(found) == 0 {
-				return &cli.Error{Code: cli.NotFound, Err: errors.New("no volume answered"),
+				return &refusal.Failure{Code: cli.NotFound, Err: errors.New("no volume answered"),
 					Next: "Is this the right interface? Does the cluster serve volumes (clade status)? A volume with a MAC mask does not answer other hosts."}
 			}
 			return nil
@@ -83,7 +85,7 @@ func (o *Options) pattern(args []string) (uint16, uint8, error) {
 		at, err := o.volumeArg(args)
 		return at.Shelf, at.Slot, err
 	}
-	at, err := cli.CheckAddress(max(o.Shelf, 0), max(o.Slot, 0))
+	at, err := volref.CheckAddress(max(o.Shelf, 0), max(o.Slot, 0))
 	if err != nil {
 		return 0, 0, err
 	}
@@ -153,7 +155,7 @@ func (o *Options) identifyCommand() *cobra.Command {
 					return err
 				}
 				shelf, slot := c.Address()
-				r := identified{Volume: cli.Address{Shelf: shelf, Slot: slot}.String(), Sectors: id.Sectors, Bytes: id.Bytes(), Model: id.Model,
+				r := identified{Volume: volref.Address{Shelf: shelf, Slot: slot}.String(), Sectors: id.Sectors, Bytes: id.Bytes(), Model: id.Model,
 					Serial: id.Serial, Firmware: id.Firmware, LBA48: id.LBA48}
 				for _, p := range c.Paths() {
 					r.Paths = append(r.Paths, cli.MACText(p.MAC)+" on "+s.ports[p.Interface].Name())

@@ -12,6 +12,7 @@ import (
 
 	"clade/aoe"
 	"clade/aoe/initiator"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -46,7 +47,7 @@ func (v *connected) rehearseWrite(cmd *cobra.Command, size, from int64) error {
 func (o *Options) rehearseConfig(cmd *cobra.Command, args []string, f *configFlags) error {
 	given := cmd.Flags().Changed
 	if !given("set") && !given("force-set") && !f.clear {
-		return cli.UsageError("--dry-run goes with --set, --force-set or --clear")
+		return refusal.UsageError("--dry-run goes with --set, --force-set or --clear")
 	}
 	return o.withClient(args, func(_ *session, c *initiator.Client) error {
 		ctx, cancel := o.within(cmd)

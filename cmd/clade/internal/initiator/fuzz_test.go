@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/host/machine"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -15,13 +17,13 @@ func FuzzValues(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		if a, err := cli.ParseAddress(s); err == nil {
-			if b, err := cli.ParseAddress(a.String()); err != nil || b != a {
+		if a, err := volref.ParseAddress(s); err == nil {
+			if b, err := volref.ParseAddress(a.String()); err != nil || b != a {
 				t.Fatalf("%q became %v, then %v", s, a, b)
 			}
 		}
-		if m, err := cli.ParseMAC(s); err == nil {
-			if again, err := cli.ParseMAC(m.String()); err != nil || again != m {
+		if m, err := machine.ParseMAC(s); err == nil {
+			if again, err := machine.ParseMAC(m.String()); err != nil || again != m {
 				t.Fatalf("%q became %v, then %v", s, m, again)
 			}
 		}

@@ -15,6 +15,9 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator"
 	"clade/aoe/link"
+	"clade/cluster/core/volref"
+	"clade/cluster/host/machine"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -97,7 +100,7 @@ func oneOf(check cobra.PositionalArgs, flags ...string) cobra.PositionalArgs {
 			}
 		}
 		if len(given) > 1 {
-			return cli.UsageError("%s exclude each other", strings.Join(given, " and "))
+			return refusal.UsageError("%s exclude each other", strings.Join(given, " and "))
 		}
 		return check(cmd, args)
 	}
@@ -105,37 +108,37 @@ func oneOf(check cobra.PositionalArgs, flags ...string) cobra.PositionalArgs {
 
 // explain gives an error of the initiator its exit code and its next step.
 func explain(err error) error {
-	var already *cli.Error
+	var already *refusal.Failure
 	switch {
 	case err == nil || errors.As(err, &already):
 		return err
 	case errors.Is(err, initiator.ErrTimeout):
-		return &cli.Error{Code: cli.NotFound, Err: err, Next: "Is the volume served, and is this the right interface? Try: clade initiator discover"}
+		return &refusal.Failure{Code: cli.NotFound, Err: err, Next: "Is the volume served, and is this the right interface? Try: clade initiator discover"}
 	case errors.Is(err, initiator.ErrNoSpace):
-		return &cli.Error{Code: cli.Failed, Err: err, Next: "Delete snapshots or add disks. On a node: clade status"}
+		return &refusal.Failure{Code: refusal.Failed, Err: err, Next: "Delete snapshots or add disks. On a node: clade status"}
 	case errors.Is(err, initiator.ErrIncomplete):
-		return &cli.Error{Code: cli.Failed, Err: err, Next: "Finish or discard the copy. On a node: clade status"}
+		return &refusal.Failure{Code: refusal.Failed, Err: err, Next: "Finish or discard the copy. On a node: clade status"}
 	case errors.Is(err, initiator.ErrConfigPresent):
-		return &cli.Error{Code: cli.Refused, Err: err, Next: "To replace the current string, use --force-set."}
+		return &refusal.Failure{Code: refusal.Refused, Err: err, Next: "To replace the current string, use --force-set."}
 	case errors.Is(err, initiator.ErrReserved):
-		return &cli.Error{Code: cli.Refused, Err: err, Next: "To see who holds the reservation: clade initiator reserve e<shelf>.<slot>. To take it over: --set --force.\n" +
+		return &refusal.Failure{Code: refusal.Refused, Err: err, Next: "To see who holds the reservation: clade initiator reserve e<shelf>.<slot>. To take it over: --set --force.\n" +
 			"If there is none, this host is not attached. On a node: clade volume attach --help"}
 	}
-	return &cli.Error{Code: cli.Failed, Err: err}
+	return &refusal.Failure{Code: refusal.Failed, Err: err}
 }
 
 // volumeArg takes the volume from the arguments or the flags.
-func (o *Options) volumeArg(args []string) (cli.Address, error) {
+func (o *Options) volumeArg(args []string) (volref.Address, error) {
 	if len(args) > 0 {
 		if o.Shelf >= 0 || o.Slot >= 0 {
-			return cli.Address{}, cli.UsageError("give either the address %s or --shelf and --slot, not both", args[0])
+			return volref.Address{}, refusal.UsageError("give either the address %s or --shelf and --slot, not both", args[0])
 		}
-		return cli.ParseAddress(args[0])
+		return volref.ParseAddress(args[0])
 	}
 	if o.Shelf < 0 || o.Slot < 0 {
-		return cli.Address{}, cli.UsageError("which volume? Give its address, as in e7.1, or --shelf and --slot")
+		return volref.Address{}, refusal.UsageError("which volume? Give its address, as in e7.1, or --shelf and --slot")
 	}
-	return cli.CheckAddress(o.Shelf, o.Slot)
+	return volref.CheckAddress(o.Shelf, o.Slot)
 }
 
 // session is an open host with the address that it speaks as.
@@ -154,14 +157,14 @@ func (s *session) close() {
 func (o *Options) OpenPorts() ([]link.Port, aoe.MAC, error) {
 	var mac aoe.MAC
 	if len(o.Interfaces) == 0 {
-		return nil, mac, cli.UsageError("which network? Name the interface that the storage is on: --interface NAME (see: ip link)")
+		return nil, mac, refusal.UsageError("which network? Name the interface that the storage is on: --interface NAME (see: ip link)")
 	}
 	if o.Timeout <= 0 {
-		return nil, aoe.MAC{}, cli.UsageError("--timeout %s: choose more than 0", o.Timeout)
+		return nil, aoe.MAC{}, refusal.UsageError("--timeout %s: choose more than 0", o.Timeout)
 	}
 	if o.sourceMAC != "" {
 		var err error
-		if mac, err = cli.ParseMAC(o.sourceMAC); err != nil {
+		if mac, err = machine.ParseMAC(o.sourceMAC); err != nil {
 			return nil, aoe.MAC{}, err
 		}
 	}
@@ -178,7 +181,7 @@ func (o *Options) OpenPorts() ([]link.Port, aoe.MAC, error) {
 			if errors.Is(err, os.ErrPermission) {
 				next = "Raw Ethernet needs root or CAP_NET_RAW. Try: sudo"
 			}
-			return nil, aoe.MAC{}, &cli.Error{Code: cli.Failed, Err: err, Next: next}
+			return nil, aoe.MAC{}, &refusal.Failure{Code: refusal.Failed, Err: err, Next: next}
 		}
 		ports = append(ports, p)
 	}

@@ -20,7 +20,7 @@ import (
 	"clade/aoe"
 	"clade/aoe/initiator/initiatortest"
 	"clade/aoe/link"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 )
 
 // initiatorBench is a volume e7.1 of 1 MiB and the initiator commands before it.
@@ -80,7 +80,7 @@ func (b *initiatorBench) run(args ...string) (string, int, error) {
 	err := cmd.Execute()
 	code := 0
 	if err != nil {
-		code = cli.Failed
+		code = refusal.Failed
 		var e interface{ ExitCode() int }
 		if errors.As(err, &e) {
 			code = e.ExitCode()
@@ -158,7 +158,7 @@ func TestARefusedTransferSaysWhatToDo(t *testing.T) {
 	b := newInitiatorBench(t)
 	b.want(0, "reserve", "-i", "san", "e7.1", "--set", "--mac", "02:00:00:00:00:07")
 	b.stdin = strings.NewReader("data")
-	if _, code, err := b.run("write", "-i", "san", "e7.1"); code != cli.Refused || !strings.Contains(err.Error(), "To take it over: --set --force") {
+	if _, code, err := b.run("write", "-i", "san", "e7.1"); code != refusal.Refused || !strings.Contains(err.Error(), "To take it over: --set --force") {
 		t.Errorf("code %d: %v", code, err)
 	}
 }
@@ -218,7 +218,7 @@ func TestInitiatorCopyFindsCorruption(t *testing.T) {
 	}
 	b := newBenchWith(t, fresh)
 	_, code, err := b.run("copy", "-i", "san", image, "e7.1", "--verify")
-	if code != cli.Failed || !strings.Contains(fmt.Sprint(err), "differ") {
+	if code != refusal.Failed || !strings.Contains(fmt.Sprint(err), "differ") {
 		t.Fatalf("exit code %d: %v", code, err)
 	}
 }
@@ -263,7 +263,7 @@ func TestAnInterruptedTransferSaysHowFarItCame(t *testing.T) {
 			b := newBenchWith(t, fresh)
 			_, code, err := b.run(append(c.args, "--chunk", "64KiB", "--depth", "1")...)
 			for _, want := range []string{"interrupted", "320 KiB of 1.0 MiB", c.left} {
-				if code != cli.Failed || !strings.Contains(fmt.Sprint(err), want) {
+				if code != refusal.Failed || !strings.Contains(fmt.Sprint(err), want) {
 					t.Errorf("exit code %d, no %q: %v", code, want, err)
 				}
 			}
@@ -285,7 +285,7 @@ func TestATransferIsInterruptedBeforeTheVolumeAnswers(t *testing.T) {
 		_ = syscall.Kill(os.Getpid(), syscall.SIGINT)
 	}()
 	_, code, err := b.run("read", "-i", "san", "e7.1")
-	if code != cli.Failed || !strings.Contains(fmt.Sprint(err), "e7.1 had not answered yet") {
+	if code != refusal.Failed || !strings.Contains(fmt.Sprint(err), "e7.1 had not answered yet") {
 		t.Errorf("exit code %d: %v", code, err)
 	}
 }

@@ -16,7 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/initiator"
+	"clade/cluster/core/volref"
 	"clade/cluster/local/config"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/chunks"
 	"clade/cmd/clade/internal/cli"
 )
@@ -56,7 +58,7 @@ func (t *transferOptions) parse() error {
 		return err
 	}
 	if n < initiator.SectorBytes || n > 64<<20 || n%initiator.SectorBytes != 0 || t.depth < 1 || t.depth > 1024 {
-		return cli.UsageError("--chunk %s, --depth %d: want a multiple of 512 bytes up to 64MiB, and 1 to 1024", t.chunkText, t.depth)
+		return refusal.UsageError("--chunk %s, --depth %d: want a multiple of 512 bytes up to 64MiB, and 1 to 1024", t.chunkText, t.depth)
 	}
 	t.chunk = n
 	return nil
@@ -69,7 +71,7 @@ func (t *transferOptions) parseFrom(offset string) (int64, error) {
 		err = t.parse()
 	}
 	if err == nil && from%initiator.SectorBytes != 0 {
-		err = cli.UsageError("--offset %s: want a multiple of 512 bytes", offset)
+		err = refusal.UsageError("--offset %s: want a multiple of 512 bytes", offset)
 	}
 	return from, err
 }
@@ -80,10 +82,10 @@ func parseBytes(flag, s string) (int64, error) {
 		err = fmt.Errorf("%q is too large", s)
 	}
 	if err != nil {
-		return 0, cli.UsageError("--%s %w", flag, err)
+		return 0, refusal.UsageError("--%s %w", flag, err)
 	}
 	if flag != "length" { // all others need whole sectors
-		n = cli.AsBinary(s, n, cli.MultipleOf(initiator.SectorBytes))
+		n = config.AsBinary(s, n, config.MultipleOf(initiator.SectorBytes))
 	}
 	return int64(n), nil
 }
@@ -100,7 +102,7 @@ type connected struct {
 	*transferOptions
 	client transport
 	size   int64
-	at     cli.Address
+	at     volref.Address
 	errOut io.Writer
 	began  time.Time
 
@@ -127,7 +129,7 @@ func (t *transferOptions) connect(ctx context.Context, cmd *cobra.Command, c *in
 	first, cancel := t.o.firstContact(cmd)
 	defer cancel()
 	shelf, slot := c.Address()
-	at := cli.Address{Shelf: shelf, Slot: slot}
+	at := volref.Address{Shelf: shelf, Slot: slot}
 	thin, err := isThin(first, c)
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("interrupted; %s had not answered yet", at)
@@ -257,7 +259,7 @@ func (o *Options) readCommand() *cobra.Command {
 				return err
 			}
 			if o.JSON && output == "-" {
-				return cli.UsageError("--json and the data would both go to standard output: name a file with --output")
+				return refusal.UsageError("--json and the data would both go to standard output: name a file with --output")
 			}
 			defer untilSignal(cmd)()
 			return t.withVolume(cmd, args, func(ctx context.Context, v *connected) (err error) {
@@ -268,7 +270,7 @@ func (o *Options) readCommand() *cobra.Command {
 					}
 				}
 				if bytes < 0 || from > v.size-bytes {
-					return cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d",
+					return refusal.UsageError("%d bytes from %d are beyond the end of %s: it has %d",
 						bytes, from, v.at, v.size)
 				}
 				return o.readTo(ctx, cmd, v, from, bytes, output)
@@ -342,7 +344,7 @@ of 512 bytes is filled up with zeros.`,
 
 func (v *connected) checkFit(size, from int64) error {
 	if from > v.size || roundUp(size) > v.size-from {
-		return cli.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at, v.size)
+		return refusal.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at, v.size)
 	}
 	return nil
 }
@@ -428,7 +430,7 @@ func readFull(ctx context.Context, r io.Reader, p []byte) (int, error) {
 // fileSize is the size of a file or a block device, -1 for a pipe.
 func fileSize(f *os.File) (int64, error) {
 	if st, err := f.Stat(); err != nil || st.IsDir() { // whose end is anywhere
-		return 0, cmp.Or(err, cli.UsageError("%s is a directory", f.Name()))
+		return 0, cmp.Or(err, refusal.UsageError("%s is a directory", f.Name()))
 	}
 	n, err := f.Seek(0, io.SeekEnd)
 	if err != nil {

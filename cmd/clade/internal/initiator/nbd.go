@@ -18,6 +18,8 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/nbd"
+	"clade/cluster/core/volref"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -69,15 +71,15 @@ and write the volume. The socket is open to its owner and, with --group, to a gr
 
 func (o *Options) serveNBD(cmd *cobra.Command, n *nbdOptions, args []string) error {
 	if n.timeout < 0 {
-		return cli.UsageError("--timeout %s: choose 0 or more", n.timeout)
+		return refusal.UsageError("--timeout %s: choose 0 or more", n.timeout)
 	}
 	if n.group != "" && n.socket == "" {
-		return cli.UsageError("--group is for --socket")
+		return refusal.UsageError("--group is for --socket")
 	}
 	if n.readOnly && n.scratch {
-		return cli.UsageError("--read-only refuses writes, and --scratch takes them: choose one")
+		return refusal.UsageError("--read-only refuses writes, and --scratch takes them: choose one")
 	}
-	var volumes []cli.Address
+	var volumes []volref.Address
 	for _, arg := range args {
 		at, err := o.volumeArg([]string{arg})
 		if err != nil {
@@ -98,7 +100,7 @@ func (o *Options) serveNBD(cmd *cobra.Command, n *nbdOptions, args []string) err
 	}
 	defer s.close()
 	server := &nbd.Server{Log: func(format string, args ...any) {
-		fmt.Fprintln(cmd.ErrOrStderr(), cli.ForPeople(fmt.Sprintf(format, args...)))
+		fmt.Fprintln(cmd.ErrOrStderr(), refusal.ForPeople(fmt.Sprintf(format, args...)))
 	}}
 	for _, at := range volumes {
 		cfg := initiator.Config{MAC: s.mac, Shelf: at.Shelf, Slot: at.Slot}
@@ -113,7 +115,7 @@ func (o *Options) serveNBD(cmd *cobra.Command, n *nbdOptions, args []string) err
 		e := &nbd.Export{Name: at.String(), Client: c, Aside: aside, ReadOnly: n.readOnly, Timeout: n.timeout}
 		if n.scratch {
 			if e.Scratch, err = nbd.NewScratch(""); err != nil {
-				return cli.Fail(cli.Failed, "Name another directory in TMPDIR.", "%w", err)
+				return refusal.Fail(refusal.Failed, "Name another directory in TMPDIR.", "%w", err)
 			}
 			defer e.Scratch.Close() //nolint:errcheck // what it has is given up
 		}
@@ -145,14 +147,14 @@ func (n *nbdOptions) open() (net.Listener, func(export string) string, error) {
 		host, port, err = n.listen, nbdPort, nil
 	}
 	if _, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil {
-		return nil, nil, cli.UsageError("--listen %s: want HOST:PORT, as in localhost:%s", n.listen, nbdPort)
+		return nil, nil, refusal.UsageError("--listen %s: want HOST:PORT, as in localhost:%s", n.listen, nbdPort)
 	}
 	if host == "" {
 		host = "localhost"
 	}
 	l, err := net.Listen("tcp", net.JoinHostPort(host, port))
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, nil, cli.Fail(cli.Failed, "Choose another port, as in --listen localhost:10810, or use --socket.",
+		return nil, nil, refusal.Fail(refusal.Failed, "Choose another port, as in --listen localhost:10810, or use --socket.",
 			"--listen %s: another program listens there", n.listen)
 	}
 	if err != nil {
@@ -174,7 +176,7 @@ func listenUnix(path, group string) (net.Listener, error) {
 	if group != "" {
 		g, err := user.LookupGroup(group)
 		if err != nil {
-			return nil, cli.UsageError("--group %s: there is no such group", group)
+			return nil, refusal.UsageError("--group %s: there is no such group", group)
 		}
 		if gid, err = strconv.Atoi(g.Gid); err != nil {
 			return nil, fmt.Errorf("--group %s: %w", group, err)
@@ -182,11 +184,11 @@ func listenUnix(path, group string) (net.Listener, error) {
 	}
 	if st, err := os.Lstat(path); err == nil {
 		if st.Mode()&fs.ModeSocket == 0 {
-			return nil, cli.Fail(cli.Failed, "Choose another path.", "%s exists and is not a socket", path)
+			return nil, refusal.Fail(refusal.Failed, "Choose another path.", "%s exists and is not a socket", path)
 		}
 		if c, err := net.Dial("unix", path); err == nil {
 			_ = c.Close()
-			return nil, cli.Fail(cli.Failed, "Use that one, or choose another path.", "another program serves %s", path)
+			return nil, refusal.Fail(refusal.Failed, "Use that one, or choose another path.", "another program serves %s", path)
 		}
 		if err := os.Remove(path); err != nil {
 			return nil, err

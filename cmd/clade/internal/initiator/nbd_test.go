@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 	"clade/integration/need"
 )
 
@@ -116,7 +116,7 @@ func TestNBDClients(t *testing.T) {
 	same("qemu-io")
 
 	// A second server of the same socket leaves the first one alone; one that died is replaced.
-	b.want(cli.Failed, "nbd", "-i", "san", "e7.1", "--socket", socket)
+	b.want(refusal.Failed, "nbd", "-i", "san", "e7.1", "--socket", socket)
 	if got := b.serveNBD("e7.1", "--listen", "localhost:0", "--read-only"); !strings.HasPrefix(got, "nbd://127.0.0.1:") &&
 		!strings.HasPrefix(got, "nbd://[::1]:") {
 		t.Errorf("--listen: %s", got)
@@ -133,9 +133,9 @@ func TestNBDWrongUsage(t *testing.T) {
 		code int
 		args string
 	}{
-		{cli.Usage, ""}, {cli.Usage, "7.1"}, {cli.Usage, "e7.1 --listen localhost:99999"}, {cli.Usage, "e7.1 --socket s --listen localhost"},
-		{cli.Usage, "e7.1 --group root"}, {cli.Usage, "e7.1 --socket s --group nobody-has-this"}, {cli.Usage, "e7.1 --timeout -1s"},
-		{cli.Failed, "e7.1 --socket " + file},
+		{refusal.Usage, ""}, {refusal.Usage, "7.1"}, {refusal.Usage, "e7.1 --listen localhost:99999"}, {refusal.Usage, "e7.1 --socket s --listen localhost"},
+		{refusal.Usage, "e7.1 --group root"}, {refusal.Usage, "e7.1 --socket s --group nobody-has-this"}, {refusal.Usage, "e7.1 --timeout -1s"},
+		{refusal.Failed, "e7.1 --socket " + file},
 	} {
 		b.want(tc.code, append([]string{"nbd", "-i", "san"}, strings.Fields(tc.args)...)...)
 	}

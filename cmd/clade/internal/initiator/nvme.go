@@ -12,9 +12,10 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/nvme"
+	"clade/cluster/core/volref"
+	"clade/cluster/host/nvmehost"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/integration/nvmehost"
 )
 
 // nvmeFlags make a command use NVMe/TCP instead of AoE.
@@ -35,7 +36,7 @@ func (f *nvmeFlags) given() bool { return len(f.nodes) > 0 || f.nqn != "" || f.k
 // resolveNames replaces volume names in args by addresses. AoE has no names, so it needs --nvme.
 func (f *nvmeFlags) resolveNames(ctx context.Context, args []string) error {
 	for i, arg := range args {
-		if _, err := cli.ParseAddress(arg); err == nil || len(f.nodes) == 0 {
+		if _, err := volref.ParseAddress(arg); err == nil || len(f.nodes) == 0 {
 			continue
 		}
 		address, err := f.addressOf(ctx, arg)
@@ -55,7 +56,7 @@ func resolveNamesAmongFiles(ctx context.Context, args []string, resolve func(con
 			return err
 		}
 		if file, err := os.Stat(name); err == nil && !file.IsDir() && args[i] != name {
-			return cli.Fail(cli.Usage, fmt.Sprintf("Write ./%s for the file, or %s for the volume.", name, args[i]),
+			return refusal.Fail(refusal.Usage, fmt.Sprintf("Write ./%s for the file, or %s for the volume.", name, args[i]),
 				"%s is the name of both a file and a volume; nothing was copied", name)
 		}
 	}
@@ -63,14 +64,14 @@ func resolveNamesAmongFiles(ctx context.Context, args []string, resolve func(con
 }
 
 // connectNVMe connects to a volume through all nodes.
-func (o *Options) connectNVMe(cmd *cobra.Command, at cli.Address) (*nvmehost.Host, error) {
+func (o *Options) connectNVMe(cmd *cobra.Command, at volref.Address) (*nvmehost.Host, error) {
 	switch {
 	case len(o.nvme.nodes) == 0:
-		return nil, cli.UsageError("--nqn and --key-file need --nvme, the address of a node")
+		return nil, refusal.UsageError("--nqn and --key-file need --nvme, the address of a node")
 	case len(o.Interfaces) > 0 || o.sourceMAC != "":
-		return nil, cli.UsageError("--interface and --source-mac are for AoE: omit them, or --nvme")
+		return nil, refusal.UsageError("--interface and --source-mac are for AoE: omit them, or --nvme")
 	case o.Timeout <= 0:
-		return nil, cli.UsageError("--timeout %s: choose more than 0", o.Timeout)
+		return nil, refusal.UsageError("--timeout %s: choose more than 0", o.Timeout)
 	}
 	ctx, cancel := o.within(cmd)
 	defer cancel()
@@ -79,25 +80,25 @@ func (o *Options) connectNVMe(cmd *cobra.Command, at cli.Address) (*nvmehost.Hos
 }
 
 // explainNVMe is explain for NVMe/TCP.
-func explainNVMe(at cli.Address, err error) error {
-	_, explained := errors.AsType[*cli.Error](err)
+func explainNVMe(at volref.Address, err error) error {
+	_, explained := errors.AsType[*refusal.Failure](err)
 	switch {
 	case explained:
 	case errors.Is(err, context.DeadlineExceeded):
-		return cli.Fail(cli.NotFound,
+		return refusal.Fail(cli.NotFound,
 			"The volume may be suspended or out of space, or a node unreachable. On a node: clade status\n"+
 				"Under a QoS limit, lower --depth or raise --timeout.",
 			"no answer over NVMe/TCP in time: %w", err)
 	case errors.Is(err, nvme.ErrAuthentication):
-		return cli.Fail(cli.Refused, "Give the key that 'clade host add' has printed: --key-file FILE", "%w", err)
+		return refusal.Fail(refusal.Refused, "Give the key that 'clade host add' has printed: --key-file FILE", "%w", err)
 	case errors.Is(err, nvme.ReadError):
-		return cli.Fail(cli.Failed, "On a node: "+refusal.Command("volume", "show", at),
+		return refusal.Fail(refusal.Failed, "On a node: "+refusal.Command("volume", "show", at),
 			"a block is unreadable, or the volume is still receiving its data: %w", err)
 	case errors.Is(err, nvme.CapacityExceeded):
 		return explain(initiator.ErrNoSpace)
 	case errors.Is(err, nvme.AccessDenied), errors.Is(err, nvme.ConnectInvalid),
 		errors.Is(err, nvme.ConnectInvalidHost):
-		return cli.Fail(cli.Refused, "On a node, see who has access: "+refusal.Command("volume", "show", at),
+		return refusal.Fail(refusal.Refused, "On a node, see who has access: "+refusal.Command("volume", "show", at),
 			"this host is detached or excluded, the volume is a replica or deleted, "+
 				"or a rollback or a recovery has ended the connection: %w", err)
 	}

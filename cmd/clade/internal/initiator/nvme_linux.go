@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"clade/cmd/clade/internal/cli"
-	"clade/cmd/clade/internal/fabrics"
-	"clade/integration/nvmehost"
+	"clade/cluster/core/volref"
+	"clade/cluster/host/fabrics"
+	"clade/cluster/host/nvmehost"
+	"clade/cluster/refusal"
 )
 
 func (f *nvmeFlags) hostNQN() string { return cmp.Or(f.nqn, fabrics.LocalNQN()) }
@@ -20,7 +21,7 @@ func (f *nvmeFlags) locate(ctx context.Context, volume string) (*fabrics.Volume,
 	}
 	host := fabrics.Host{NQN: f.hostNQN()}
 	if host.NQN == "" {
-		return nil, cli.UsageError("this host has no %s: give the --nqn that 'clade host list' shows", fabrics.NQNFile)
+		return nil, refusal.UsageError("this host has no %s: give the --nqn that 'clade host list' shows", fabrics.NQNFile)
 	}
 	return fabrics.Locate(ctx, host, nodes, volume)
 }
@@ -33,13 +34,13 @@ func (f *nvmeFlags) addressOf(ctx context.Context, name string) (string, error) 
 	return v.Address, nil
 }
 
-func (f *nvmeFlags) connect(ctx context.Context, at cli.Address) (*nvmehost.Host, error) {
+func (f *nvmeFlags) connect(ctx context.Context, at volref.Address) (*nvmehost.Host, error) {
 	v, err := f.locate(ctx, at.String())
 	if err != nil {
 		return nil, err
 	}
 	if fabrics.Find(v.NQN) != nil { // two initiators with one NQN close each other's controllers (N3)
-		return nil, cli.Fail(cli.Refused, "Use its block device, or the --nqn of a second host.",
+		return nil, refusal.Fail(refusal.Refused, "Use its block device, or the --nqn of a second host.",
 			"this host's kernel is connected to %s", at)
 	}
 	opt := nvmehost.Options{NQN: f.hostNQN(), KeepAlive: 2 * time.Second}

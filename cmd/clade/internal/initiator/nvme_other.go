@@ -5,11 +5,12 @@ package initiator
 import (
 	"context"
 
+	"clade/cluster/core/volref"
+	"clade/cluster/host/nvmehost"
 	"clade/cmd/clade/internal/cli"
-	"clade/integration/nvmehost"
 )
 
-func (f *nvmeFlags) connect(context.Context, cli.Address) (*nvmehost.Host, error) {
+func (f *nvmeFlags) connect(context.Context, volref.Address) (*nvmehost.Host, error) {
 	return nil, cli.ErrLinux
 }
 

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -32,10 +33,10 @@ func TestCopiesGoThroughPipes(t *testing.T) {
 	if files, err := os.ReadDir("."); err != nil || len(files) != 0 {
 		t.Errorf("there are files now: %v, %v", files, err)
 	}
-	b.want(cli.Usage, "copy", "-i", "san", "e7.1", "-", "--json")
-	b.want(cli.Usage, "copy", "-i", "san", "-", "-")
+	b.want(refusal.Usage, "copy", "-i", "san", "e7.1", "-", "--json")
+	b.want(refusal.Usage, "copy", "-i", "san", "-", "-")
 	b.stdin = bytes.NewReader(make([]byte, 2<<20))
-	b.want(cli.Failed, "copy", "-i", "san", "-", "e7.1") // it has room for half of it
+	b.want(refusal.Failed, "copy", "-i", "san", "-", "e7.1") // it has room for half of it
 }
 
 // TestAPipeWithoutAReaderEndsQuietly, as in: | head.

@@ -15,6 +15,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/poll"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -110,7 +111,7 @@ waits, also at the start. It runs until interrupted.`,
 				return err
 			}
 			if off%probeBytes != 0 || every <= 0 || pause < 0 || count < 0 {
-				return cli.UsageError("--offset %s, --every %s, --pause %s, --count %d: want a multiple of 4KiB, and no negative numbers", offset, every,
+				return refusal.UsageError("--offset %s, --every %s, --pause %s, --count %d: want a multiple of 4KiB, and no negative numbers", offset, every,
 					pause, count)
 			}
 			return o.withClient(args, func(s *session, c *initiator.Client) error {

@@ -74,7 +74,7 @@ func labError(cmd *cobra.Command, err error) error {
 	case errors.As(err, &usage):
 		return cli.WrongUsage(cmd, "%w", err)
 	case errors.Is(err, lab.ErrNoLab):
-		return cli.Fail(cli.Unreachable, "", "%w", err)
+		return refusal.Fail(refusal.Unreachable, "", "%w", err)
 	}
 	return err
 }

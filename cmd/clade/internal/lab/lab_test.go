@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
 	"clade/integration/need"
@@ -39,27 +40,27 @@ func TestLabRefuses(t *testing.T) {
 		want string
 		code int
 	}{
-		{[]string{"up", "--layout", "4+2"}, "needs 6 storage nodes", cli.Usage},
-		{[]string{"up", "--layout", "9"}, "k+m", cli.Usage},
-		{[]string{"up", "--size", "0"}, "--size", cli.Usage},
-		{[]string{"up", "--nodes", "0"}, "--nodes", cli.Usage},
-		{[]string{"up", "--slots", "-1"}, "--slots", cli.Usage},
-		{[]string{"up", "--size", "much"}, "--size", cli.Usage},
-		{[]string{"up", "--size", "1,5G"}, "write 1.5G", cli.Usage},
-		{[]string{"up", "--name", "Not/This"}, "name", cli.Usage},
-		{[]string{"status", "--name", "no-such-lab"}, "no such lab", cli.Unreachable},
-		{[]string{"down", "--name", "no-such-lab"}, "no such lab", cli.Unreachable},
-		{[]string{"fault", "kill", "n1", "--name", "no-such-lab"}, "no such lab", cli.Unreachable},
-		{[]string{"fault", "stop", "n1", "--all-processes"}, "kill only", cli.Usage},
-		{[]string{"fault", "kill"}, "clade lab fault FAULT NODE", cli.Usage},
-		{[]string{"torture", "--layout", "2x1"}, "k+m", cli.Usage},
-		{[]string{"torture", "--layout", "2+1", "--nodes", "2"}, "needs 3 storage nodes", cli.Usage},
-		{[]string{"torture", "--nodes", "4"}, "go with --layout", cli.Usage},
-		{[]string{"torture", "--minutes", "0"}, "--minutes", cli.Usage},
-		{[]string{"conformance", "--client", "solaris"}, `no client "solaris"`, cli.Usage},
-		{[]string{"conformance", "--mtu", "100"}, "--mtu 100", cli.Usage},
-		{[]string{"calm", "--minutes", "-1"}, "--minutes", cli.Usage},
-		{[]string{"calm", "--loss", "100"}, "loss", cli.Usage},
+		{[]string{"up", "--layout", "4+2"}, "needs 6 storage nodes", refusal.Usage},
+		{[]string{"up", "--layout", "9"}, "k+m", refusal.Usage},
+		{[]string{"up", "--size", "0"}, "--size", refusal.Usage},
+		{[]string{"up", "--nodes", "0"}, "--nodes", refusal.Usage},
+		{[]string{"up", "--slots", "-1"}, "--slots", refusal.Usage},
+		{[]string{"up", "--size", "much"}, "--size", refusal.Usage},
+		{[]string{"up", "--size", "1,5G"}, "write 1.5G", refusal.Usage},
+		{[]string{"up", "--name", "Not/This"}, "name", refusal.Usage},
+		{[]string{"status", "--name", "no-such-lab"}, "no such lab", refusal.Unreachable},
+		{[]string{"down", "--name", "no-such-lab"}, "no such lab", refusal.Unreachable},
+		{[]string{"fault", "kill", "n1", "--name", "no-such-lab"}, "no such lab", refusal.Unreachable},
+		{[]string{"fault", "stop", "n1", "--all-processes"}, "kill only", refusal.Usage},
+		{[]string{"fault", "kill"}, "clade lab fault FAULT NODE", refusal.Usage},
+		{[]string{"torture", "--layout", "2x1"}, "k+m", refusal.Usage},
+		{[]string{"torture", "--layout", "2+1", "--nodes", "2"}, "needs 3 storage nodes", refusal.Usage},
+		{[]string{"torture", "--nodes", "4"}, "go with --layout", refusal.Usage},
+		{[]string{"torture", "--minutes", "0"}, "--minutes", refusal.Usage},
+		{[]string{"conformance", "--client", "solaris"}, `no client "solaris"`, refusal.Usage},
+		{[]string{"conformance", "--mtu", "100"}, "--mtu 100", refusal.Usage},
+		{[]string{"calm", "--minutes", "-1"}, "--minutes", refusal.Usage},
+		{[]string{"calm", "--loss", "100"}, "loss", refusal.Usage},
 	} {
 		_, err := runLab(t, c.args...)
 		var coder interface{ ExitCode() int }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
 )
@@ -32,7 +33,7 @@ func (o *labOptions) open() (*lab.Lab, error) {
 }
 
 func cannotCreateLab(why error) error {
-	return cli.Fail(cli.Failed, "Use sudo, or a privileged container. This needs no privileges: clade lab demo --keep",
+	return refusal.Fail(refusal.Failed, "Use sudo, or a privileged container. This needs no privileges: clade lab demo --keep",
 		"a lab needs root or a user namespace: %w", why)
 }
 

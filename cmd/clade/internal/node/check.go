@@ -36,7 +36,7 @@ Exit codes: 0 sound, 1 the check could not be made, 4 damage was found.`,
 func checkDisk(cmd *cobra.Command, t *ctl.Target, path string) error {
 	dev, err := device.OpenFile(path)
 	if errors.Is(err, device.ErrLocked) {
-		return cli.Fail(cli.Failed, "Stop the node that uses it first, or name another disk.", "%w", err)
+		return refusal.Fail(refusal.Failed, "Stop the node that uses it first, or name another disk.", "%w", err)
 	}
 	if err != nil {
 		return err
@@ -49,21 +49,21 @@ func checkDisk(cmd *cobra.Command, t *ctl.Target, path string) error {
 		err = cerr
 	}
 	if headless {
-		return cli.Fail(cli.Refused, "To restore the beginning: "+refusal.Command("disk", "repair", path),
+		return refusal.Fail(refusal.Refused, "To restore the beginning: "+refusal.Command("disk", "repair", path),
 			"%s is a Clade disk whose beginning was overwritten; its data is intact", path)
 	}
 	if errors.Is(err, store.ErrNotFormatted) {
-		return cli.Fail(cli.Failed, "Name a Clade disk: 'clade disk list' shows their paths.",
+		return refusal.Fail(refusal.Failed, "Name a Clade disk: 'clade disk list' shows their paths.",
 			"%s is %w", path, store.ErrNotFormatted)
 	}
 	if err != nil {
-		return cli.Fail(cli.Failed, "", "%w", err)
+		return refusal.Fail(refusal.Failed, "", "%w", err)
 	}
 	if err := t.Print(cmd, readableCheck(&report), func(w io.Writer) { printCheck(w, path, &report) }); err != nil {
 		return err
 	}
 	if len(report.Damage) > 0 {
-		return &cli.Error{Code: cli.Refused, Err: errors.New("disk " + path + " is damaged"),
+		return &refusal.Failure{Code: refusal.Refused, Err: errors.New("disk " + path + " is damaged"),
 			Next: "A running node repairs the damage from the other disks: clade volume scrub ADDRESS, for each volume on this disk."}
 	}
 	return nil

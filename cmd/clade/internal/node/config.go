@@ -12,8 +12,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe/link"
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 )
@@ -105,20 +107,20 @@ func loadValidConfig(dir string, args []string) (c config.Config, path string, e
 	}
 	c, err = config.LoadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return c, path, cli.Fail(cli.Usage, "Name the file, or the node's data directory with --dir.", "%w", err)
+		return c, path, refusal.Fail(refusal.Usage, "Name the file, or the node's data directory with --dir.", "%w", err)
 	}
 	if err != nil {
-		return c, path, cli.Fail(cli.Usage, "", "%w", err)
+		return c, path, refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	c.FindMachine()
 	if err := c.Validate(); err != nil {
-		return c, path, cli.Fail(cli.Usage, "", "%s: %w", path, err)
+		return c, path, refusal.Fail(refusal.Usage, "", "%s: %w", path, err)
 	}
 	return c, path, nil
 }
 
 func withConfigFlags(cmd *cobra.Command, t *ctl.Target) *cobra.Command {
-	cmd.Flags().StringVar(&t.Dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory (also CLADE_DIR)")
+	cmd.Flags().StringVar(&t.Dir, "dir", cli.EnvOr("CLADE_DIR", machine.DefaultDir), "data directory (also CLADE_DIR)")
 	cmd.Flags().BoolVar(&t.JSON, "json", false, "print the result as JSON")
 	return cmd
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -18,8 +19,8 @@ func TestConfigCheck(t *testing.T) {
 		{valid, "is valid", cli.OK},
 		{valid + "san = ['no-such-nic']", `no interface "no-such-nic"`, cli.OK},
 		{valid + "disks = ['/no/such/disk']", "warning: disks:", cli.OK},
-		{valid + "scrubb = '1h'", "did you mean scrub?", cli.Usage},
-		{valid + "priority = 'low'", "priority:", cli.Usage},
+		{valid + "scrubb = '1h'", "did you mean scrub?", refusal.Usage},
+		{valid + "priority = 'low'", "priority:", refusal.Usage},
 	} {
 		dir := t.TempDir()
 		path := filepath.Join(dir, "config.toml")

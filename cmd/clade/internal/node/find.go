@@ -20,13 +20,13 @@ import (
 	"golang.org/x/term"
 
 	"clade/aoe"
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/local/drives"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 )
 
 // findings are the interfaces and disks of this machine that a node could use.
@@ -120,7 +120,7 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 		address, otherAddrs = near, nil
 	}
 	if !address.IsValid() {
-		return "", cli.Fail(cli.Refused, "Give an interface an address, or name one: --advertise host:port",
+		return "", refusal.Fail(refusal.Refused, "Give an interface an address, or name one: --advertise host:port",
 			"no network interface of this machine has an address that other nodes could connect to")
 	}
 	f.advertise = net.JoinHostPort(address.String(), config.ClusterPort)
@@ -208,7 +208,7 @@ var errDryRun = errors.New("dry run")
 func (f *nodeFlags) undo(cmd *cobra.Command, yes bool) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil {
-		return cli.Fail(cli.Usage, "", "%w", err)
+		return refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	t := ctl.Target{JSON: f.json}
 	var effect string

@@ -15,13 +15,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 	"clade/membership"
 )
 
@@ -57,7 +57,7 @@ first one shows what would be lost, and asks before it changes anything.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory, old or new (also CLADE_DIR)")
+	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", machine.DefaultDir), "data directory, old or new (also CLADE_DIR)")
 	cli.DryRunFlag(cmd, &f.plan, "show what was found on this machine, and change nothing")
 	fl.BoolVar(&f.json, "json", false, "print the result as JSON")
 	fl.StringVar(&f.confirm, "confirm", "", "name of the cluster, instead of typing it when asked")
@@ -93,11 +93,11 @@ func (f *recoverFlags) options() (recovery.Options, error) {
 	opt.Config.FindMachine()
 	var err error
 	if opt.Dir, err = filepath.Abs(f.dir); err != nil {
-		return opt, cli.Fail(cli.Usage, "", "%w", err)
+		return opt, refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	for _, d := range f.disks {
 		if d, err = filepath.Abs(d); err != nil {
-			return opt, cli.Fail(cli.Usage, "", "%w", err)
+			return opt, refusal.Fail(refusal.Usage, "", "%w", err)
 		}
 		opt.Disks = append(opt.Disks, d)
 	}
@@ -176,10 +176,10 @@ func (f *recoverFlags) show(cmd *cobra.Command, p *recovery.Plan) error {
 func (f *recoverFlags) accepts(p *recovery.Plan) error {
 	lost, unknown := p.Losses(f.accept)
 	if len(unknown) > 0 {
-		return cli.Fail(cli.Refused, "", "--accept-loss: the cluster has no volume %s", strings.Join(unknown, ", "))
+		return refusal.Fail(refusal.Refused, "", "--accept-loss: the cluster has no volume %s", strings.Join(unknown, ", "))
 	}
 	if len(lost) > 0 {
-		return cli.Fail(cli.Refused, "Run clade recover --with on the machines that have the missing disks.\n"+
+		return refusal.Fail(refusal.Refused, "Run clade recover --with on the machines that have the missing disks.\n"+
 			"If the disks are permanently lost: --accept-loss "+refusal.Quote(strings.Join(lost, ",")),
 			"data of %s would be lost", strings.Join(lost, ", "))
 	}
@@ -295,7 +295,7 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 		}
 	}
 	if name != r.Plan.Name {
-		return cli.Fail(cli.Refused, "", "the cluster is called %s, not %s; nothing was done", r.Plan.Name, name)
+		return refusal.Fail(refusal.Refused, "", "the cluster is called %s, not %s; nothing was done", r.Plan.Name, name)
 	}
 	if err := r.Alone(ctx); err != nil { // a node may have been started meanwhile
 		return ctl.LocalError(err)
@@ -320,7 +320,7 @@ func (f *recoverFlags) finish(ctx context.Context, cmd *cobra.Command, r *recove
 			last = left
 		}
 		if _, err := r.Await(ctx, time.Minute); err != nil {
-			return cli.Fail(cli.Failed, "Run the same command again to resume.",
+			return refusal.Fail(refusal.Failed, "Run the same command again to resume.",
 				"these machines do not know the recovered cluster yet: %s",
 				strings.Join(left, ", "))
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/daemon"
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/local/guardian"
 	"clade/cluster/local/logging"
@@ -66,7 +67,7 @@ SIGHUP, so it outlives the terminal from which it was started.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory (also CLADE_DIR)")
+	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", machine.DefaultDir), "data directory (also CLADE_DIR)")
 	fl.BoolVar(&f.restart, "restart", false, "start the worker again when it dies")
 	fl.StringVar(&f.listen, "listen", "", "override listen in config.toml")
 	fl.StringVar(&f.advertise, "advertise", "", "override advertise in config.toml")
@@ -91,7 +92,7 @@ func (f *serveFlags) config() (config.Config, error) {
 	}
 	c, err := config.Load(f.dir)
 	if err != nil {
-		return c, cli.Fail(cli.Usage, "", "%w", err)
+		return c, refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	set := func(p *string, v string) {
 		if v != "" {
@@ -108,7 +109,7 @@ func (f *serveFlags) config() (config.Config, error) {
 		return c, err
 	}
 	if err := c.Validate(); err != nil {
-		return c, cli.Fail(cli.Usage, "Correct "+f.dir+"/config.toml, or the flags.", "%w", err)
+		return c, refusal.Fail(refusal.Usage, "Correct "+f.dir+"/config.toml, or the flags.", "%w", err)
 	}
 	return c, nil
 }
@@ -148,7 +149,7 @@ func (f *serveFlags) runGuardian(cmd *cobra.Command) error {
 	}
 	log, err := logging.NewLogger(detach(cmd), c.Log)
 	if err != nil {
-		return cli.Fail(cli.Usage, "", "%w", err)
+		return refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	// A Go program that crashes exits with 2, which tells systemd that a restart is useless.
 	debug.SetTraceback("crash")
@@ -170,11 +171,11 @@ func (f *serveFlags) runGuardian(cmd *cobra.Command) error {
 	case 0:
 		return nil
 	case guardian.ExitRefused:
-		return cli.Fail(code, "", "") // the worker has said why
+		return refusal.Fail(code, "", "") // the worker has said why
 	case guardian.ExitWorkerDied:
-		return cli.Fail(code, "Its log says why. Start the node again, let systemd do it, or use --restart.", "the worker process died")
+		return refusal.Fail(code, "Its log says why. Start the node again, let systemd do it, or use --restart.", "the worker process died")
 	}
-	return &cli.Error{Code: code, Err: fmt.Errorf("the worker ended with code %d; its log says why", code)}
+	return &refusal.Failure{Code: code, Err: fmt.Errorf("the worker ended with code %d; its log says why", code)}
 }
 
 // alone refuses a node that answers already. One that does not may be ending: the worker waits for its lock.
@@ -183,7 +184,7 @@ func (f *serveFlags) alone(ctx context.Context) error {
 	defer cancel()
 	t := ctl.Target{Dir: f.dir}
 	if s, err := t.Status(ctx); err == nil {
-		return cli.Fail(cli.Refused, "See its status: "+refusal.Command("status", "--dir", f.dir),
+		return refusal.Fail(refusal.Refused, "See its status: "+refusal.Command("status", "--dir", f.dir),
 			"the node in %s is running already, as process %d", f.dir, s.Pid)
 	}
 	return nil
@@ -224,7 +225,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	}
 	log, err := logging.NewLogger(detach(cmd), c.Log)
 	if err != nil {
-		return cli.Fail(cli.Usage, "", "%w", err)
+		return refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)

@@ -13,7 +13,6 @@ import (
 	"clade/cluster/local/datadir"
 	"clade/cluster/local/ownuse"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/cli"
 )
 
 // readable refuses to start a node whose data directory has files that it cannot read. Without the list of its disks, for example, it would
@@ -31,11 +30,11 @@ func readable(dir string) error {
 			if u, err := user.Current(); err == nil {
 				name = u.Username
 			}
-			return cli.Fail(cli.Refused, "As root: chown -Rh "+name+" "+refusal.Quote(dir), "%w", err)
+			return refusal.Fail(refusal.Refused, "As root: chown -Rh "+name+" "+refusal.Quote(dir), "%w", err)
 		}
 	}
 	if _, _, err := datadir.Disks(dir); err != nil && !errors.Is(err, fs.ErrPermission) {
-		return cli.Fail(cli.Refused, `Correct it. It lists paths of the node's disks, as in ["/dev/sdb", "/dev/sdc"].`, "%w", err)
+		return refusal.Fail(refusal.Refused, `Correct it. It lists paths of the node's disks, as in ["/dev/sdb", "/dev/sdc"].`, "%w", err)
 	}
 	return nil
 }
@@ -49,7 +48,7 @@ func standsAlone(dir string) error {
 	var known front.KnownClients
 	_ = datadir.ReadJSON(filepath.Join(dir, datadir.ClientsFile), &known) // it may be missing
 	if v := (ownuse.Host{Cluster: id.Cluster}).Under(dir, append(known.FurtherShelves, id.Shelf)...); v != "" {
-		return cli.Fail(cli.Refused, "Move the directory to a local disk, and name it with --dir.",
+		return refusal.Fail(refusal.Refused, "Move the directory to a local disk, and name it with --dir.",
 			"%s is stored on %s, a volume of this node's own cluster", dir, v)
 	}
 	return nil

@@ -8,10 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/host/machine"
 	"clade/cluster/refusal"
-	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 )
 
 // serviceUpWithin is far more than a node needs until it takes part in its cluster.
@@ -22,10 +21,10 @@ func (f *nodeFlags) startService(cmd *cobra.Command) error {
 	if err := machine.EnableService(cmd.Context()); err != nil {
 		return err
 	}
-	t := ctl.Target{Dir: cli.DefaultDir}
+	t := ctl.Target{Dir: machine.DefaultDir}
 	s, err := t.WaitFor(cmd.Context(), serviceUpWithin, takesPart)
 	if err != nil {
-		return cli.Fail(cli.Failed, "See: clade status, and journalctl -u clade",
+		return refusal.Fail(refusal.Failed, "See: clade status, and journalctl -u clade",
 			"the service runs, but the node or a disk of it does not take part in the cluster yet: %w", err)
 	}
 	out := cmd.OutOrStdout()

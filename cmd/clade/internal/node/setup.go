@@ -16,13 +16,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe"
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
-	"clade/cmd/clade/internal/machine"
 	"clade/membership"
 )
 
@@ -49,8 +49,8 @@ type nodeFlags struct {
 
 func (f *nodeFlags) add(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory to prepare (also CLADE_DIR)")
-	fl.StringVar(&f.node, "node", cli.HostName(), "name of this node, unique in the cluster")
+	fl.StringVar(&f.dir, "dir", cli.EnvOr("CLADE_DIR", machine.DefaultDir), "data directory to prepare (also CLADE_DIR)")
+	fl.StringVar(&f.node, "node", machine.HostName(), "name of this node, unique in the cluster")
 	fl.StringVar(&f.machine, "machine", "", "name of this machine, the same for all its nodes (also CLADE_MACHINE;\ndefault: the UUID of its firmware)")
 	fl.StringVar(&f.rack, "rack", "", "rack of this machine: any group of machines that can fail together")
 	fl.StringVar(&f.listen, "listen", "", "cluster address to listen on (default: --advertise)")
@@ -104,14 +104,14 @@ func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
 	}
 	err := membership.CheckRackName(f.rack)
 	if err != nil {
-		return c, cli.WrongUsage(cmd, "%s", cli.ForPeople(err.Error()))
+		return c, cli.WrongUsage(cmd, "%s", refusal.ForPeople(err.Error()))
 	}
 	if f.diskBytes, err = cli.ParseSize(cmd, f.diskSize); err != nil {
 		return c, err
 	}
 	for i, d := range f.disks {
 		if f.disks[i], err = filepath.Abs(d); err != nil {
-			return c, cli.Fail(cli.Usage, "", "%w", err)
+			return c, refusal.Fail(refusal.Usage, "", "%w", err)
 		}
 	}
 	return c, nil
@@ -241,7 +241,7 @@ only runs the node.`,
 func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(config.Config) error) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil {
-		return cli.Fail(cli.Usage, "", "%w", err)
+		return refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	f.dir = dir
 	f.serve = f.serve && !f.dryRun

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/host/machine"
+	"clade/cluster/refusal"
 	"clade/cluster/setup/recovery"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -32,7 +34,7 @@ data directories are lost. The node may be running.`,
 			t := ctl.Target{JSON: json}
 			if args[0] == cli.StandardStream {
 				if json {
-					return cli.UsageError("--json and the state would both go to standard output: name a file")
+					return refusal.UsageError("--json and the state would both go to standard output: name a file")
 				}
 				raw, out, err := recovery.NewestState(dir, disks)
 				if err == nil {
@@ -47,7 +49,7 @@ data directories are lost. The node may be running.`,
 			}
 			file, err := filepath.Abs(args[0])
 			if err != nil {
-				return cli.Fail(cli.Usage, "", "%w", err)
+				return refusal.Fail(refusal.Usage, "", "%w", err)
 			}
 			out, err := recovery.ExportState(dir, disks, file)
 			if err != nil {
@@ -59,7 +61,7 @@ data directories are lost. The node may be running.`,
 			})
 		},
 	}
-	export.Flags().StringVar(&dir, "dir", cli.EnvOr("CLADE_DIR", cli.DefaultDir), "data directory of the node (also CLADE_DIR)")
+	export.Flags().StringVar(&dir, "dir", cli.EnvOr("CLADE_DIR", machine.DefaultDir), "data directory of the node (also CLADE_DIR)")
 	export.Flags().StringSliceVar(&disks, "disk", nil, "disk to read it from (default: those of the node)")
 	export.Flags().BoolVar(&json, "json", false, "print the result as JSON")
 	cmd.AddCommand(export)

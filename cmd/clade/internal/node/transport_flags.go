@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"clade/cluster/local/config"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/refusal"
 )
 
 // noSAN is the value of --san for a node that serves no AoE.
@@ -30,7 +30,7 @@ func (f *transportFlags) withoutSAN() bool { return slices.Contains(trimmed(f.sa
 func (f *transportFlags) apply(c *config.Config) error {
 	switch san := trimmed(f.san); {
 	case f.withoutSAN() && len(san) > 1:
-		return cli.UsageError("--san: give either interfaces or none")
+		return refusal.UsageError("--san: give either interfaces or none")
 	case f.withoutSAN():
 		c.SAN = []string{}
 	case len(san) > 0:
@@ -41,7 +41,7 @@ func (f *transportFlags) apply(c *config.Config) error {
 		c.NVMe.Advertise = trimmed(f.nvmeAdvertise)
 		c.NVMe = c.WithDefaults().NVMe // adds the ports
 	} else if len(f.nvmeAdvertise) > 0 {
-		return cli.UsageError("--nvme-advertise needs --nvme, the address to listen on")
+		return refusal.UsageError("--nvme-advertise needs --nvme, the address to listen on")
 	}
 	return nil
 }

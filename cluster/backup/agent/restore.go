@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"clade/cluster/backup"
+	"clade/cluster/poll"
+	"clade/membership"
+)
+
+// restore claims a restore that the API has asked for, and executes it.
+func (a *Agent) restore(ctx context.Context, r *repository, x *membership.BackupRestore) (claimed bool) {
+	opening, cancel := context.WithTimeout(ctx, answerPatience)
+	defer cancel()
+	from, failure := r.open(opening)
+	if failure != nil {
+		poll.Sleep(ctx, 15*time.Second) // an agent that can reach the repository claims it first
+	}
+	claim := membership.RestoreProgress{ID: x.ID, Attempt: x.Attempts + 1, Claim: membership.Claim{Agent: a.id}}
+	if a.report(ctx, &claim, nil) != nil {
+		return false
+	}
+	w := watch{every: renewWatched}
+	w.renew = func(ctx context.Context, p backup.Progress) error {
+		c := claim
+		c.Claim.DoneBytes, c.Claim.TotalBytes = p.DoneBytes, p.TotalBytes
+		return a.report(ctx, &c, nil)
+	}
+	w.end = func(err error) {
+		if a.interrupted(ctx, err) {
+			return
+		}
+		c := claim
+		c.Ended, c.Error = true, errorText(err)
+		a.Log.Info("a restore has ended", "volume", x.Name, "err", errors.Join(err, a.report(ctx, &c, nil)))
+	}
+	w.run(ctx, func(ctx context.Context, progress func(backup.Progress)) error {
+		if failure != nil {
+			return failure
+		}
+		b, volume, err := a.findBackup(ctx, from, x)
+		if err != nil {
+			return err
+		}
+		c := claim
+		c.Chosen = b.Stamp() // a later attempt must continue with the same backup
+		if err := a.report(ctx, &c, nil); err != nil {
+			return err
+		}
+		return a.Restore(ctx, from, b, volume, x.Name, progress)
+	})
+	return true
+}
+
+// findBackup returns the backup to restore, and the name that the volume has in it.
+func (a *Agent) findBackup(ctx context.Context, from *backup.Repository, x *membership.BackupRestore) (
+	b backup.Backup, volume string, _ error) {
+	rows, err := a.Client.Backups().Series(ctx)
+	if err != nil {
+		return b, "", err
+	}
+	all, err := from.ListExpecting(ctx, x.Series, x.Repository, rows)
+	if err != nil {
+		return b, "", err
+	}
+	q := backup.Query{Series: x.Series, Time: cmp.Or(x.Chosen, x.Time)}
+	if x.Serial == "" {
+		q.Volume = x.Volume
+	}
+	if b, err = backup.Find(all, q); err != nil {
+		return b, "", err
+	}
+	for _, v := range b.Volumes {
+		if v.Serial == x.Serial || v.Name == q.Volume {
+			return b, v.Name, nil
+		}
+	}
+	return b, "", fmt.Errorf("the backup of %s does not contain volume %s; see: clade backup list", b.Stamp(), x.Volume)
+}

@@ -1,0 +1,159 @@
+//go:build linux
+
+package fabrics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"clade/cluster/core/nvme"
+	"clade/cluster/poll"
+	"clade/cluster/refusal"
+)
+
+const deleteMax = 90 * time.Second // longer than the timeout of an admin command
+
+// Connect gives a volume a path to every node that answers, and waits until its device works or ctx
+// ends. It first disconnects the volume's predecessor, even if that is in use. Repeating it is
+// harmless. After a failure, paths may remain.
+func Connect(ctx context.Context, h Host, v *Volume) (*Subsystem, error) {
+	if err := Load(); err != nil {
+		return nil, err
+	}
+	switch {
+	case !v.NeedsKey:
+		h.Key = nvme.Key{}
+	case !CanAuthenticate(): // such a driver may write the key to the kernel's log
+		return nil, refusal.Fail(refusal.Failed, "Use a kernel with CONFIG_NVME_HOST_AUTH, such as Debian's 6.12, "+
+			"or register this host with --no-auth --from PREFIX.",
+			"this host is registered with a key, but its kernel lacks NVMe authentication")
+	case h.Key.IsZero():
+		return nil, refusal.Fail(refusal.Refused, keyAdvice, "this host is registered with a key, but has none")
+	}
+	if err := removePredecessor(ctx, h, v); err != nil {
+		return nil, err
+	}
+	if err := replaceKey(ctx, h, v.NQN); err != nil {
+		return nil, err
+	}
+	up := answering(ctx, h, v.Missing(Find(v.NQN)))
+	pathErr := exclusively(ctx, func() error { return addPaths(ctx, h, v.NQN, up) })
+	var s *Subsystem
+	poll.Until(ctx, poll.Forever, func() bool {
+		s = Find(v.NQN)
+		return s == nil || s.Serves()
+	})
+	switch {
+	case s != nil && s.Serves():
+		return s, nil // Follow adds the other paths
+	case pathErr != nil:
+		return nil, pathErr
+	}
+	return nil, refusal.Fail(refusal.Failed, "Check the route to each node. On a node, see: clade status",
+		"%s is offline, or this host cannot reach its owner among %v", v.Address, v.Ports)
+}
+
+// Predecessor returns the subsystem of an earlier attachment of the volume, or nil. While that is
+// connected, Linux ignores the new namespace, because both have the same NGUID.
+func (v *Volume) Predecessor() *Subsystem {
+	for _, s := range List() {
+		if s.NGUID == v.NGUID && s.NQN != v.NQN {
+			return s
+		}
+	}
+	return nil
+}
+
+func removePredecessor(ctx context.Context, h Host, v *Volume) error {
+	old := v.Predecessor()
+	if old == nil {
+		return nil
+	}
+	if old.HostNQN != h.NQN || clusterOf(old.NQN) != clusterOf(v.NQN) { // it may still be attached
+		if ended, _ := old.Ended(ctx); !ended && old.Serves() {
+			disconnect := refusal.Shell("nvme", "disconnect", "-n", old.NQN)
+			return refusal.Refuse(refusal.Exists, "First disconnect it: "+disconnect,
+				"%s is already connected as %s, with another host NQN or from another cluster", v.Address, old.Device)
+		}
+	}
+	if err := Disconnect(ctx, old.NQN); err != nil {
+		return err
+	}
+	if hidden := Find(v.NQN); hidden != nil {
+		return hidden.Rescan()
+	}
+	return nil
+}
+
+// Missing returns the listeners to which a subsystem, which may be nil, has no path.
+func (v *Volume) Missing(s *Subsystem) []netip.AddrPort {
+	if s == nil {
+		return v.Ports
+	}
+	return except(v.Ports, s.Addresses())
+}
+
+func except(all, unwanted []netip.AddrPort) []netip.AddrPort {
+	return slices.DeleteFunc(slices.Clone(all), func(at netip.AddrPort) bool { return slices.Contains(unwanted, at) })
+}
+
+// addPaths needs the lock. It tries every listener, and returns the last failure.
+func addPaths(ctx context.Context, h Host, nqn string, listeners []netip.AddrPort) (failure error) {
+	for _, at := range listeners {
+		if err := createController(h, nqn, at); err != nil {
+			failure = explain(ctx, h, nqn, at, err)
+		}
+	}
+	if s := Find(nqn); s != nil {
+		for _, p := range s.Paths {
+			p.adopt()
+		}
+	}
+	return failure
+}
+
+// adopt also takes over a path that nvme-cli has made. It fails only if the path has just gone.
+func (p Path) adopt() {
+	_ = p.write("reconnect_delay", "1")
+	_ = p.write("ctrl_loss_tmo", "-1")
+	_ = os.Chmod(p.file(keyAttribute), 0o600) // Linux shows the key to every user
+}
+
+func (p Path) adopted() bool {
+	return !p.deleting() && !p.GivesUp() && p.read("reconnect_delay") == "1"
+}
+
+// explain repeats a failed login in user space, because error numbers differ between kernels.
+func explain(ctx context.Context, h Host, nqn string, at netip.AddrPort, failure error) error {
+	switch err := withSession(ctx, h, nqn, at, nil); {
+	case errors.Is(err, nvme.ErrAuthentication):
+		return errWrongKey
+	case errors.Is(err, nvme.ConnectInvalidHost):
+		return refusal.Fail(refusal.Refused, "On a node, see: clade host list",
+			"%s refuses this host: it was detached, or connects from an address outside its --from prefix", at)
+	}
+	return refusal.Fail(refusal.Failed, "See: dmesg", "the kernel cannot connect to %s: %w", at, failure)
+}
+
+// Disconnect deletes a subsystem's paths, if it has any, and so its device. Waiting I/O fails.
+func Disconnect(ctx context.Context, nqn string) error {
+	if Find(nqn) == nil {
+		return nil
+	}
+	return exclusively(ctx, func() error {
+		if s := Find(nqn); s != nil {
+			for _, p := range s.Paths {
+				p.trigger("delete_controller")
+			}
+		}
+		if !poll.Until(ctx, deleteMax, func() bool { return Find(nqn) == nil }) {
+			return fmt.Errorf("the kernel has not deleted the controllers of %s: see dmesg", nqn)
+		}
+		return nil
+	})
+}

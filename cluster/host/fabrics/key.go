@@ -1,0 +1,75 @@
+//go:build linux
+
+package fabrics
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"clade/cluster/core/nvme"
+	"clade/cluster/refusal"
+)
+
+// The kernel keeps a copy of the key with each path, and needs it for every reconnect.
+
+const (
+	keyAttribute = "dhchap_secret"
+	keyAdvice    = "Store the key that 'clade host add' has printed in " + KeyFile + "."
+)
+
+var errWrongKey = refusal.Fail(refusal.Refused, keyAdvice, "the cluster rejects this host's key")
+
+// host returns the identity with which the subsystem's paths log in.
+func (s *Subsystem) host() Host {
+	for _, p := range s.Paths {
+		if key, err := nvme.ParseKey(p.read(keyAttribute)); err == nil {
+			return Host{s.HostNQN, key}
+		}
+	}
+	return Host{NQN: s.HostNQN}
+}
+
+// tryLogin asks the first node that answers, and begins with those that have a live path.
+func (s *Subsystem) tryLogin(ctx context.Context, h Host) (err error) {
+	live := slices.DeleteFunc(slices.Clone(s.Paths), func(p Path) bool { return !p.Live() })
+	for _, p := range append(live, s.Paths...) {
+		switch err = withSession(ctx, h, s.NQN, p.Address, nil); {
+		case err == nil:
+			return nil
+		case errors.Is(err, nvme.ErrAuthentication):
+			return errWrongKey
+		}
+	}
+	return err
+}
+
+// KeyIsOutdated reports whether the paths would be refused when they next reconnect. It needs root.
+func (s *Subsystem) KeyIsOutdated(ctx context.Context) bool {
+	return errors.Is(s.tryLogin(ctx, s.host()), errWrongKey)
+}
+
+// replaceKey gives existing paths a new key, but never a wrong one. Linux then logs a failed
+// reauthentication, which the target does not support, and keeps the paths.
+func replaceKey(ctx context.Context, h Host, nqn string) error {
+	s := Find(nqn)
+	if s == nil || h.Key.IsZero() {
+		return nil
+	}
+	outdated := slices.DeleteFunc(slices.Clone(s.Paths), func(p Path) bool {
+		return p.deleting() || p.read(keyAttribute) == h.Key.Reveal()
+	})
+	if len(outdated) == 0 {
+		return nil
+	}
+	if err := s.tryLogin(ctx, h); err != nil {
+		return err
+	}
+	for _, p := range outdated {
+		if err := p.write(keyAttribute, h.Key.Reveal()); err != nil {
+			return refusal.Fail(refusal.Failed, "Disconnect the volume, and connect it again.",
+				"the kernel does not accept a new key for %s: %w", s.Device, err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,179 @@
+//go:build linux
+
+package fabrics
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"clade/cluster/core/nvme/target"
+	"clade/cluster/host/machine"
+)
+
+// Subsystem is what the kernel knew about a connected volume when it was listed.
+type Subsystem struct {
+	NQN     string
+	HostNQN string
+	Serial  string
+	NGUID   [16]byte // zero until the kernel has accepted the namespace
+	Device  string   // empty until a path has been accessible
+	Paths   []Path
+}
+
+// Path is a controller: the connection to one listener.
+type Path struct {
+	controller
+
+	Address netip.AddrPort `json:"address"`
+	State   string         `json:"state"` // the kernel's, such as live or connecting
+	ANA     string         `json:"ana"`   // optimized, non-optimized or inaccessible
+}
+
+// controller is a directory in sysfs.
+type controller string
+
+func (c controller) file(name string) string       { return filepath.Join(string(c), name) }
+func (c controller) read(name string) string       { return machine.Text(c.file(name)) }
+func (c controller) write(name, text string) error { return writeKernel(c.file(name), text) }
+
+// trigger starts a reset or a deletion, either of which can wait a minute for a silent node. The
+// controller's state shows the outcome.
+func (c controller) trigger(name string) {
+	go func() { _ = c.write(name, "1") }()
+}
+
+// GivesUp reports whether the kernel deletes the path after a long outage.
+func (c controller) GivesUp() bool { return c.read("ctrl_loss_tmo") != "off" }
+
+func (c controller) address() netip.AddrPort {
+	fields := parseFields(c.read("address"), ",")
+	at, _ := netip.ParseAddrPort(net.JoinHostPort(fields["traddr"], fields["trsvcid"])) // zero if it is gone
+	return at
+}
+
+// parseFields reads a list of NAME=VALUE.
+func parseFields(text, separator string) map[string]string {
+	fields := map[string]string{}
+	for field := range strings.SplitSeq(text, separator) {
+		name, value, _ := strings.Cut(field, "=")
+		fields[name] = value
+	}
+	return fields
+}
+
+func controllers(root string) (all []controller) {
+	dirs, _ := filepath.Glob(filepath.Join(root, "/sys/class/nvme/nvme*")) // the pattern is valid
+	for _, dir := range dirs {
+		all = append(all, controller(dir))
+	}
+	return all
+}
+
+// clusterOf returns the part of a subsystem's NQN that names its cluster, or "" for other vendors.
+func clusterOf(nqn string) string {
+	rest, ours := strings.CutPrefix(nqn, target.NQNPrefix)
+	if !ours {
+		return ""
+	}
+	cluster, _, _ := strings.Cut(rest, ":")
+	return cluster
+}
+
+// List returns Clade's subsystems on this machine, whichever program has connected them.
+func List() []*Subsystem { return ListBelow("/") }
+
+// ListBelow is List for the system below a directory.
+func ListBelow(root string) []*Subsystem {
+	return list(root, func(nqn string) bool { return clusterOf(nqn) != "" })
+}
+
+// Find returns a subsystem, or nil if it has no controller.
+func Find(nqn string) *Subsystem {
+	if found := list("/", func(other string) bool { return other == nqn && clusterOf(nqn) != "" }); found != nil {
+		return found[0]
+	}
+	return nil
+}
+
+func list(root string, wanted func(nqn string) bool) (all []*Subsystem) {
+	byNQN := map[string]*Subsystem{}
+	for _, c := range controllers(root) {
+		nqn := c.read("subsysnqn")
+		if !wanted(nqn) {
+			continue
+		}
+		if byNQN[nqn] == nil {
+			byNQN[nqn] = &Subsystem{NQN: nqn, HostNQN: c.read("hostnqn"), Serial: c.read("serial")}
+			all = append(all, byNQN[nqn])
+		}
+		byNQN[nqn].readPath(root, c)
+	}
+	return all
+}
+
+// controllerPart distinguishes a path's hidden device, nvme0c2n1, from the volume's, nvme0n1.
+var controllerPart = regexp.MustCompile(`c\d+`)
+
+func (s *Subsystem) readPath(root string, c controller) {
+	p := Path{controller: c, Address: c.address(), State: c.read("state")}
+	namespaces, _ := filepath.Glob(c.file("nvme*n*")) // the pattern is valid
+	for _, dir := range namespaces {
+		p.ANA = machine.Text(filepath.Join(dir, "ana_state"))
+		if id, err := uuid.Parse(machine.Text(filepath.Join(dir, "nguid"))); err == nil {
+			s.NGUID = id
+		}
+		device := "/dev/" + controllerPart.ReplaceAllString(filepath.Base(dir), "")
+		if machine.Exists(filepath.Join(root, device)) {
+			s.Device = device
+		}
+	}
+	s.Paths = append(s.Paths, p)
+}
+
+// Live reports whether the path is connected.
+func (p Path) Live() bool { return p.State == "live" }
+
+func (p Path) deleting() bool { return strings.HasPrefix(p.State, "deleting") }
+
+// Serves reports whether I/O completes instead of waiting. If the subsystem has ended, it completes
+// with an error.
+func (s *Subsystem) Serves() bool {
+	accessible := func(p Path) bool { return p.Live() && strings.HasSuffix(p.ANA, "optimized") }
+	return s.Device != "" && slices.ContainsFunc(s.Paths, accessible)
+}
+
+// Addresses returns the listeners to which the subsystem has a path, live or not.
+func (s *Subsystem) Addresses() (all []netip.AddrPort) {
+	for _, p := range s.Paths {
+		if !p.deleting() && p.Address.IsValid() {
+			all = append(all, p.Address)
+		}
+	}
+	return all
+}
+
+// LimitReconnects makes I/O fail, instead of waiting, once each path has failed to reconnect 15
+// times in a row.
+func (s *Subsystem) LimitReconnects() (err error) {
+	for _, p := range s.Paths {
+		err = errors.Join(err, p.write("ctrl_loss_tmo", "15"))
+	}
+	return err
+}
+
+// Rescan makes the kernel read the volume's size again, in the background.
+func (s *Subsystem) Rescan() (err error) {
+	for _, p := range s.Paths {
+		if p.Live() {
+			err = errors.Join(err, p.write("rescan_controller", "1"))
+		}
+	}
+	return err
+}
