@@ -39,7 +39,8 @@ type node struct {
 
 func newNode(ctx context.Context, o *Options, log *slog.Logger) (*node, error) {
 	n := &node{log: log, logins: o.logins(), boot: machine.Text("/proc/sys/kernel/random/boot_id")}
-	n.host.name = cmp.Or(o.NodeName, strings.TrimLeft(notInName.ReplaceAllString(machine.HostName(), ""), "._-"), "host")
+	n.host.name = cmp.Or(o.NodeName, strings.TrimLeft(notInName.ReplaceAllString(machine.HostName(), ""), "._-"),
+		"host")
 	var err error
 	if o.overNVMe() {
 		n.transport = blockdev.NVMe
@@ -68,7 +69,8 @@ func newNode(ctx context.Context, o *Options, log *slog.Logger) (*node, error) {
 			err = os.MkdirAll(n.cgroup, 0o755)
 		}
 		if err != nil {
-			return nil, refusal.Fail(refusal.Failed, "Name a directory in the host's hierarchy of cgroup v2.", "--cgroup %s: %w", o.Cgroup, err)
+			return nil, refusal.Fail(refusal.Failed, "Name a directory in the host's hierarchy of cgroup v2.",
+				"--cgroup %s: %w", o.Cgroup, err)
 		}
 	}
 	return n, nil

@@ -93,8 +93,9 @@ func (l logins) loadDriver() error {
 		return err
 	}
 	if l.secretFile != "" && !fabrics.CanAuthenticate() {
-		return refusal.Fail(refusal.Failed, "Use a kernel with CONFIG_NVME_HOST_AUTH, or admit hosts by their addresses: "+
-			"replace --nvme-secret-file by --nvme-from PREFIX, also on the controller (Helm: nvme.from).",
+		return refusal.Fail(refusal.Failed,
+			"Use a kernel with CONFIG_NVME_HOST_AUTH, or admit hosts by their addresses: "+
+				"replace --nvme-secret-file by --nvme-from PREFIX, also on the controller (Helm: nvme.from).",
 			"this kernel lacks NVMe authentication")
 	}
 	return nil

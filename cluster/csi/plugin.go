@@ -75,7 +75,8 @@ func (o *Options) socket() (string, error) {
 	case !slices.Contains([]string{"all", "controller", "node"}, o.Mode):
 		return "", refusal.UsageError("--mode %q: choose controller, node or all", o.Mode)
 	case !driverName.MatchString(o.Driver):
-		return "", refusal.UsageError("--driver-name %q: up to 63 letters and digits, with '-' and '.' between them", o.Driver)
+		return "", refusal.UsageError("--driver-name %q: up to 63 letters and digits, with '-' and '.' between them",
+			o.Driver)
 	case o.NodeName != "" && !hostName.MatchString(o.NodeName):
 		return "", refusal.UsageError("--node-id %q: up to 253 letters, digits, '-', '_' and '.', beginning with a letter or digit", o.NodeName)
 	}
@@ -160,7 +161,8 @@ const stopMax = 5 * time.Second
 func listen(socket string) (net.Listener, error) {
 	if st, err := os.Lstat(socket); err == nil {
 		if st.Mode()&fs.ModeSocket == 0 {
-			return nil, refusal.Fail(refusal.Failed, "Choose another --endpoint.", "%s exists and is not a socket", socket)
+			return nil, refusal.Fail(refusal.Failed, "Choose another --endpoint.",
+				"%s exists and is not a socket", socket)
 		}
 		if c, err := net.Dial("unix", socket); err == nil {
 			_ = c.Close() // nothing was sent

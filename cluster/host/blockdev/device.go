@@ -64,7 +64,8 @@ func ChooseTransport(wanted string, interfaces []string) (Transport, error) {
 		}
 		lacks = errors.Join(lacks, fmt.Errorf("%s: %w", t, err))
 	}
-	return "", refusal.Fail(refusal.Failed, "Load the kernel module aoe or nbd, or install nbdfuse (Debian: libnbd-bin).",
+	return "", refusal.Fail(refusal.Failed,
+		"Load the kernel module aoe or nbd, or install nbdfuse (Debian: libnbd-bin).",
 		"volumes cannot become block devices on this host:\n%w", lacks)
 }
 

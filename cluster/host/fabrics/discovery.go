@@ -119,7 +119,8 @@ func Discover(ctx context.Context, h Host, nodes []netip.AddrPort) ([]*Volume, e
 			failures = errors.Join(failures, err)
 		}
 	}
-	return nil, refusal.Fail(refusal.Failed, "Check the address, the route and the firewall. On a node, see: clade status",
+	return nil, refusal.Fail(refusal.Failed,
+		"Check the address, the route and the firewall. On a node, see: clade status",
 		"no node answers over NVMe/TCP, or the cluster has no quorum:\n%w", failures)
 }
 

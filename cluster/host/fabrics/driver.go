@@ -30,7 +30,8 @@ func Load() error {
 		}
 	}
 	if !machine.Exists(controlDevice) {
-		return refusal.Fail(refusal.Failed, "In a container, mount the host's /dev.", "%s does not exist", controlDevice)
+		return refusal.Fail(refusal.Failed, "In a container, mount the host's /dev.",
+			"%s does not exist", controlDevice)
 	}
 	return CheckMultipath("/")
 }

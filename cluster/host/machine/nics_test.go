@@ -28,7 +28,8 @@ func TestTheSANIsFoundByWhatIsHeard(t *testing.T) {
 	} {
 		san, also := ChooseSAN(c.nics)
 		addr, _ := ChooseAddress(c.nics, san)
-		if got := strings.Join(Names(san), " "); got != c.san || strings.Join(Names(also), " ") != c.also || addr.String() != c.addr {
+		if got := strings.Join(Names(san), " "); got != c.san || strings.Join(Names(also),
+			" ") != c.also || addr.String() != c.addr {
 			t.Errorf("%s: SAN %q, or %v, address %s", c.name, got, Names(also), addr)
 		}
 	}

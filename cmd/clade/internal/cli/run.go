@@ -69,7 +69,8 @@ func Run(root *cobra.Command, args []string) int {
 	what := err.Error()
 	next := ""
 	if e := (*refusal.Failure)(nil); errors.As(err, &e) && e.Next != "" {
-		what, next = strings.TrimSuffix(what, "\n"+e.Next), strings.Replace(e.Next, refusal.SeeHelp, "See: "+cmd.CommandPath()+" --help", 1)
+		what, next = strings.TrimSuffix(what, "\n"+e.Next), strings.Replace(e.Next, refusal.SeeHelp,
+			"See: "+cmd.CommandPath()+" --help", 1)
 	}
 	what = refusal.ForPeople(what)
 	if next == "" && errors.Is(err, os.ErrPermission) {

@@ -52,7 +52,8 @@ The id of a volume is its serial number. For more than 255 volumes, see 'clade s
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.Endpoint, "endpoint", os.Getenv("CSI_ENDPOINT"), "the socket to listen on, as in unix:///csi/csi.sock (also CSI_ENDPOINT)")
+	f.StringVar(&o.Endpoint, "endpoint", os.Getenv("CSI_ENDPOINT"),
+		"the socket to listen on, as in unix:///csi/csi.sock (also CSI_ENDPOINT)")
 	f.StringVar(&o.Mode, "mode", "all", "the services to run: controller, node or all")
 	f.StringVar(&o.Driver, "driver-name", "csi.clade", "the plugin's name; each Clade cluster needs its own")
 	f.StringVar(&o.Dir, "dir", cli.EnvOr("CLADE_DIR", machine.DefaultDir), "data directory of the node on this host to talk to (also CLADE_DIR)")
@@ -68,8 +69,10 @@ The id of a volume is its serial number. For more than 255 volumes, see 'clade s
 		"file with at least 32 random bytes, from which the keys of NVMe hosts are derived")
 	f.StringVar(&o.NVMeFrom, "nvme-from", "",
 		"admit NVMe hosts only from this IP prefix; without a secret, they do not authenticate")
-	f.StringVar(&o.StateDir, "state-dir", "/var/lib/clade-csi", "where the node service keeps its notes; they must survive a restart of the host")
-	f.StringVar(&o.Cgroup, "cgroup", "", "put NBD servers into this cgroup (v2) so that they outlive a container, as in /sys/fs/cgroup/clade-csi")
+	f.StringVar(&o.StateDir, "state-dir", "/var/lib/clade-csi",
+		"where the node service keeps its notes; they must survive a restart of the host")
+	f.StringVar(&o.Cgroup, "cgroup", "",
+		"put NBD servers into this cgroup (v2) so that they outlive a container, as in /sys/fs/cgroup/clade-csi")
 	cmd.AddCommand(newServerCommand(), newPingCommand())
 	return cmd
 }

@@ -158,7 +158,8 @@ func (t *Target) explain(err error) error {
 
 func (t *Target) unreachable(err error) error {
 	if errors.Is(err, client.ErrNoProof) {
-		return refusal.Fail(refusal.Refused, "Is it a token of this cluster, and still valid? See on a node: clade token list.",
+		return refusal.Fail(refusal.Refused,
+			"Is it a token of this cluster, and still valid? See on a node: clade token list.",
 			"%s: %w", t.addr, client.ErrNoProof)
 	}
 	if t.addr != "" {

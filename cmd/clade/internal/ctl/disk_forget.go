@@ -28,7 +28,8 @@ clade status reports it. This command deletes the orphaned data and nothing else
 		Args:    cli.ExactArgs(1),
 		RunE: about(t, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus, d *report.DiskStatus) error {
 			if len(d.Keeps) == 0 {
-				return refusal.Fail(refusal.Refused, "See what is wrong: clade status", "disk %d has no orphaned data", d.ID)
+				return refusal.Fail(refusal.Refused, "See what is wrong: clade status",
+					"disk %d has no orphaned data", d.ID)
 			}
 			effect := fmt.Sprintf("Disk %d (%s on node %s) may have the only copy of %s: it will be lost.",
 				d.ID, d.Label, d.NodeName, s.KeptText(d.Keeps))

@@ -47,7 +47,8 @@ func rehearseSchedule(cmd *cobra.Command, t *Target, v *report.VolumeStatus, wan
 // rehearseGroupSchedule is the dry run of group schedule.
 func rehearseGroupSchedule(cmd *cobra.Command, t *Target, g *api.Group, want wire.Schedule) error {
 	if want.Off() && want.Wait {
-		return refusal.Fail(refusal.Refused, "Give --hourly, --daily or --weekly as well.", "group %s has no schedule", g.Name)
+		return refusal.Fail(refusal.Refused, "Give --hourly, --daily or --weekly as well.",
+			"group %s has no schedule", g.Name)
 	}
 	have, err := askGroups(t, func(c client.Groups) ([]api.GroupSnapshot, error) {
 		return c.Snapshots(cmd.Context(), api.GroupSnapshotQuery{Group: g.Name})

@@ -66,7 +66,8 @@ func TestTopExplainsIOPSAboveALimit(t *testing.T) {
 func TestTopAndDFRefuseANodeThatDoesNotReport(t *testing.T) {
 	old := &report.Status{FeatureLevel: 9, Volumes: []report.VolumeStatus{{Address: "e7.1"}}}
 	for _, cmd := range []*cobra.Command{NewTopCommand(), NewDFCommand()} {
-		if out, code := runAgainst(t, old, cmd); code != refusal.Refused || !strings.Contains(out, "Upgrade that node") {
+		if out, code := runAgainst(t, old, cmd); code != refusal.Refused || !strings.Contains(out,
+			"Upgrade that node") {
 			t.Errorf("%s: exit code %d:\n%s", cmd.Name(), code, out)
 		}
 	}

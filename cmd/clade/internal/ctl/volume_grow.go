@@ -143,6 +143,7 @@ func (t *Target) awaitGrowth(cmd *cobra.Command, v *report.VolumeStatus, bytes u
 	case op.State == api.StateBlocked:
 		code, next = refusal.Refused, "It continues automatically once that is resolved: see clade status."
 	}
-	return refusal.Fail(code, next+" To cancel it: "+refusal.Command("volume", "grow", v.Address, "--size", v.SizeBytes),
+	return refusal.Fail(code, next+" To cancel it: "+refusal.Command("volume", "grow", v.Address,
+		"--size", v.SizeBytes),
 		"volume %s is still growing to %s: %s", named(v), humanize.IBytes(bytes), op.Message)
 }

@@ -181,7 +181,8 @@ func checkUnused(path, orForce string) error {
 		}
 	})
 	if len(users) > 0 {
-		return refusal.Refuse(refusal.InUse, "Stop that first"+orForce, "%s is open in %s", path, strings.Join(users, ", "))
+		return refusal.Refuse(refusal.InUse, "Stop that first"+orForce,
+			"%s is open in %s", path, strings.Join(users, ", "))
 	}
 	return nil
 }

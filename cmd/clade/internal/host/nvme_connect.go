@@ -170,7 +170,8 @@ func (v *nvmeVolume) persist(ctx context.Context) error {
 	}
 	linked := func() bool { return blockdev.Number(stableName(v)) == blockdev.Number(v.device()) }
 	if !poll.Until(ctx, 3*blockdev.AnswerMax, linked) {
-		return refusal.Fail(refusal.Failed, "See: journalctl -u systemd-udevd", "udev has not created %s", stableName(v))
+		return refusal.Fail(refusal.Failed, "See: journalctl -u systemd-udevd",
+			"udev has not created %s", stableName(v))
 	}
 	return nil
 }

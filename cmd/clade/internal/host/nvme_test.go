@@ -32,7 +32,8 @@ func TestCheckOfAHostWithOnlyNVMe(t *testing.T) {
 		})
 		put(t, root, damage)
 		out, code := runHost(t, root, nil, "check")
-		if !strings.Contains(out, want) || strings.Contains(out, "AoE") || (code == refusal.Refused) != (damage != nil) {
+		if !strings.Contains(out, want) || strings.Contains(out,
+			"AoE") || (code == refusal.Refused) != (damage != nil) {
 			t.Errorf("exit code %d, want %q in:\n%s", code, want, out)
 		}
 	}

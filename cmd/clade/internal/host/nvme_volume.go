@@ -107,7 +107,8 @@ func findNVMe(arg string) (*nvmeVolume, error) {
 	case 1:
 		return found[0], nil
 	}
-	return nil, refusal.Fail(refusal.Refused, "Give its device. See: clade host devices", "%q matches several volumes", arg)
+	return nil, refusal.Fail(refusal.Refused, "Give its device. See: clade host devices",
+		"%q matches several volumes", arg)
 }
 
 // link gives the device its stable name.

@@ -102,7 +102,8 @@ func startService(ctx context.Context, d *blockdev.Device, args []string) error 
 	}
 	ready := func() bool { return d.Works() && blockdev.Number(stableName(d.Address)) == blockdev.Number(d.Path()) }
 	if !poll.Until(ctx, 3*blockdev.AnswerMax, ready) {
-		return refusal.Fail(refusal.Failed, "See: journalctl -u "+unit, "the server of %s has connected no device", d.Address)
+		return refusal.Fail(refusal.Failed, "See: journalctl -u "+unit,
+			"the server of %s has connected no device", d.Address)
 	}
 	return nil
 }

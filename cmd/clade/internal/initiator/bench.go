@@ -151,7 +151,8 @@ func (o *benchOptions) config(args []string) (bench.Config, error) {
 		if !c.Op.Writes() {
 			what = "--fill"
 		}
-		return c, &refusal.Failure{Code: refusal.Refused, Err: fmt.Errorf("%s DESTROYS the data of %s; nothing was done", what, strings.Join(args, " ")),
+		return c, &refusal.Failure{Code: refusal.Refused,
+			Err:  fmt.Errorf("%s DESTROYS the data of %s; nothing was done", what, strings.Join(args, " ")),
 			Next: "If that is what you want, add --destroy."}
 	}
 	for range o.macs {

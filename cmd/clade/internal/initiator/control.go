@@ -176,7 +176,8 @@ func (o *Options) race(cmd *cobra.Command, args []string, f *configFlags) error 
 			return err
 		}
 		if res.Winners == 0 && res.Before != "" {
-			return &refusal.Failure{Code: refusal.Refused, Err: fmt.Errorf("no initiator could win: %s already had the string %s", r.Volume, printable(r.Before)),
+			return &refusal.Failure{Code: refusal.Refused,
+				Err:  fmt.Errorf("no initiator could win: %s already had the string %s", r.Volume, printable(r.Before)),
 				Next: "Make it empty first: --reset"}
 		}
 		return res.Check()

@@ -41,12 +41,14 @@ func diagnose(c *initiator.Client, err error) error {
 			break
 		}
 		if len(holders) == 0 || slices.Contains(holders, c.MAC()) {
-			return refusal.Fail(refusal.Refused, "On a node, see who has access: "+refusal.Command("volume", "show", at)+
-				"\nTo attach this host: clade volume attach --help",
+			return refusal.Fail(refusal.Refused,
+				"On a node, see who has access: "+refusal.Command("volume", "show", at)+
+					"\nTo attach this host: clade volume attach --help",
 				"%s refuses this host (%s): it is not attached, or the volume is a replica", at, cli.MACText(c.MAC()))
 		}
-		return &refusal.Failure{Code: refusal.Refused, Err: err, Next: fmt.Sprintf("It is reserved by %s. To take it over: "+
-			"--set --force, as flags of clade initiator reserve", strings.Join(cli.Texts(holders, cli.MACText), ", "))}
+		return &refusal.Failure{Code: refusal.Refused, Err: err,
+			Next: fmt.Sprintf("It is reserved by %s. To take it over: "+
+				"--set --force, as flags of clade initiator reserve", strings.Join(cli.Texts(holders, cli.MACText), ", "))}
 	}
 	return explain(err)
 }

@@ -113,16 +113,22 @@ func explain(err error) error {
 	case err == nil || errors.As(err, &already):
 		return err
 	case errors.Is(err, initiator.ErrTimeout):
-		return &refusal.Failure{Code: cli.NotFound, Err: err, Next: "Is the volume served, and is this the right interface? Try: clade initiator discover"}
+		return &refusal.Failure{Code: cli.NotFound, Err: err,
+			Next: "Is the volume served, and is this the right interface? Try: clade initiator discover"}
 	case errors.Is(err, initiator.ErrNoSpace):
-		return &refusal.Failure{Code: refusal.Failed, Err: err, Next: "Delete snapshots or add disks. On a node: clade status"}
+		return &refusal.Failure{Code: refusal.Failed, Err: err,
+			Next: "Delete snapshots or add disks. On a node: clade status"}
 	case errors.Is(err, initiator.ErrIncomplete):
-		return &refusal.Failure{Code: refusal.Failed, Err: err, Next: "Finish or discard the copy. On a node: clade status"}
+		return &refusal.Failure{Code: refusal.Failed, Err: err,
+			Next: "Finish or discard the copy. On a node: clade status"}
 	case errors.Is(err, initiator.ErrConfigPresent):
-		return &refusal.Failure{Code: refusal.Refused, Err: err, Next: "To replace the current string, use --force-set."}
+		return &refusal.Failure{Code: refusal.Refused, Err: err,
+			Next: "To replace the current string, use --force-set."}
 	case errors.Is(err, initiator.ErrReserved):
-		return &refusal.Failure{Code: refusal.Refused, Err: err, Next: "To see who holds the reservation: clade initiator reserve e<shelf>.<slot>. To take it over: --set --force.\n" +
-			"If there is none, this host is not attached. On a node: clade volume attach --help"}
+		return &refusal.Failure{Code: refusal.Refused, Err: err,
+			Next: "To see who holds the reservation: clade initiator reserve e<shelf>.<slot>. " +
+				"To take it over: --set --force.\n" +
+				"If there is none, this host is not attached. On a node: clade volume attach --help"}
 	}
 	return &refusal.Failure{Code: refusal.Failed, Err: err}
 }

@@ -344,7 +344,8 @@ of 512 bytes is filled up with zeros.`,
 
 func (v *connected) checkFit(size, from int64) error {
 	if from > v.size || roundUp(size) > v.size-from {
-		return refusal.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at, v.size)
+		return refusal.UsageError("%d bytes from %d are beyond the end of %s: it has %d", max(size, 0), from, v.at,
+			v.size)
 	}
 	return nil
 }

@@ -56,7 +56,8 @@ func resolveNamesAmongFiles(ctx context.Context, args []string, resolve func(con
 			return err
 		}
 		if file, err := os.Stat(name); err == nil && !file.IsDir() && args[i] != name {
-			return refusal.Fail(refusal.Usage, fmt.Sprintf("Write ./%s for the file, or %s for the volume.", name, args[i]),
+			return refusal.Fail(refusal.Usage,
+				fmt.Sprintf("Write ./%s for the file, or %s for the volume.", name, args[i]),
 				"%s is the name of both a file and a volume; nothing was copied", name)
 		}
 	}
@@ -90,7 +91,8 @@ func explainNVMe(at volref.Address, err error) error {
 				"Under a QoS limit, lower --depth or raise --timeout.",
 			"no answer over NVMe/TCP in time: %w", err)
 	case errors.Is(err, nvme.ErrAuthentication):
-		return refusal.Fail(refusal.Refused, "Give the key that 'clade host add' has printed: --key-file FILE", "%w", err)
+		return refusal.Fail(refusal.Refused, "Give the key that 'clade host add' has printed: --key-file FILE",
+			"%w", err)
 	case errors.Is(err, nvme.ReadError):
 		return refusal.Fail(refusal.Failed, "On a node: "+refusal.Command("volume", "show", at),
 			"a block is unreadable, or the volume is still receiving its data: %w", err)

@@ -21,7 +21,8 @@ func (f *nvmeFlags) locate(ctx context.Context, volume string) (*fabrics.Volume,
 	}
 	host := fabrics.Host{NQN: f.hostNQN()}
 	if host.NQN == "" {
-		return nil, refusal.UsageError("this host has no %s: give the --nqn that 'clade host list' shows", fabrics.NQNFile)
+		return nil, refusal.UsageError("this host has no %s: give the --nqn that 'clade host list' shows",
+			fabrics.NQNFile)
 	}
 	return fabrics.Locate(ctx, host, nodes, volume)
 }

@@ -33,7 +33,8 @@ func (o *labOptions) open() (*lab.Lab, error) {
 }
 
 func cannotCreateLab(why error) error {
-	return refusal.Fail(refusal.Failed, "Use sudo, or a privileged container. This needs no privileges: clade lab demo --keep",
+	return refusal.Fail(refusal.Failed,
+		"Use sudo, or a privileged container. This needs no privileges: clade lab demo --keep",
 		"a lab needs root or a user namespace: %w", why)
 }
 

@@ -107,7 +107,8 @@ func loadValidConfig(dir string, args []string) (c config.Config, path string, e
 	}
 	c, err = config.LoadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return c, path, refusal.Fail(refusal.Usage, "Name the file, or the node's data directory with --dir.", "%w", err)
+		return c, path, refusal.Fail(refusal.Usage, "Name the file, or the node's data directory with --dir.",
+			"%w", err)
 	}
 	if err != nil {
 		return c, path, refusal.Fail(refusal.Usage, "", "%w", err)
