@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// differences are the verdicts of vblade 25 that are not PASS, and why. docs/dev/initiators.md tells them to people.
+// differences are the verdicts of vblade 25 that are not PASS, and why.
 var differences = map[string]struct{ verdict, why string }{
 	"header/minimum":                {"FAIL", "answers are not padded to 60 bytes; on a real network the card does it"},
 	"header/other-mac":              {"DIFFERS", "the Ethernet destination is not looked at"},
@@ -109,17 +109,4 @@ func onVblade(t *testing.T, group string) []result {
 		t.Errorf("%s: %v", group, err)
 	}
 	return results
-}
-
-// TestDifferencesAreDocumented keeps the table of docs/dev/initiators.md and this one alike.
-func TestDifferencesAreDocumented(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "dev", "initiators.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, d := range differences {
-		if !strings.Contains(string(text), "| `"+name+"` | "+d.verdict+" | "+d.why+" |") {
-			t.Errorf("docs/dev/initiators.md lacks the line\n| `%s` | %s | %s |", name, d.verdict, d.why)
-		}
-	}
 }

@@ -24,7 +24,7 @@ import (
 // and a migration can be cancelled. The placement changes only between epochs, so no owner sees it
 // change. membership/migration.go has the steps in Raft.
 //
-// These invariants hold. Comments and the table of mutations refer to the label after each rule.
+// These invariants hold. Comments and mutation tests refer to the label after each rule.
 //
 // At the cutover, a destination shard has everything that its source has:
 //

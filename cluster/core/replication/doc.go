@@ -31,7 +31,7 @@
 //
 // # Invariants
 //
-// Comments and the table of mutations refer to each rule by the label that follows it.
+// Comments and mutation tests refer to each rule by the label that follows it.
 //
 // A replica can always return to a complete point, which has the same contents on both sides:
 //
