@@ -69,7 +69,8 @@ func (n *node) connectNVMe(ctx context.Context, s *session) error {
 	ctx, cancel := context.WithTimeout(ctx, clusterMax)
 	defer cancel()
 	subsystem, err := fabrics.Connect(ctx, fabrics.Host{NQN: n.host.nqn, Key: key}, s.NVMe.found)
-	if e, ok := errors.AsType[*refusal.Failure](err); ok && strings.Contains(e.Next, fabrics.KeyFile) {
+	badKey := errors.Is(err, fabrics.ErrNoKey) || errors.Is(err, fabrics.ErrWrongKey)
+	if e, ok := errors.AsType[*refusal.Failure](err); ok && badKey {
 		return status.Errorf(codes.FailedPrecondition, "%v: give both services the same --nvme-secret-file. "+
 			"After changing the secret, drain this host", e.Err)
 	}

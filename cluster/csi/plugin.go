@@ -78,7 +78,8 @@ func (o *Options) socket() (string, error) {
 		return "", refusal.UsageError("--driver-name %q: up to 63 letters and digits, with '-' and '.' between them",
 			o.Driver)
 	case o.NodeName != "" && !hostName.MatchString(o.NodeName):
-		return "", refusal.UsageError("--node-id %q: up to 253 letters, digits, '-', '_' and '.', beginning with a letter or digit", o.NodeName)
+		return "", refusal.UsageError("--node-id %q: up to 253 letters, digits, '-', '_' and '.', "+
+			"beginning with a letter or digit", o.NodeName)
 	}
 	if err := blockdev.CheckTransport(&o.Transport); err != nil {
 		return "", err

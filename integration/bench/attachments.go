@@ -157,9 +157,9 @@ func holdAttachments(ctx context.Context, input io.Reader) error {
 		if err != nil {
 			return err
 		}
-		for nqn, addresses := range found {
+		for _, v := range found {
 			connecting.Go(func() error {
-				_, err := nvmehost.Connect(ctx, opt, nqn, addresses)
+				_, err := nvmehost.Connect(ctx, opt, v.NQN, v.Ports)
 				return err
 			})
 		}

@@ -22,9 +22,7 @@ func TestHostsBehindARouter(t *testing.T) {
 		if len(found) != 1 {
 			t.Fatalf("discovered %v: %v", found, err)
 		}
-		for nqn := range found {
-			h, err = nvmehost.Connect(ctx, opt, nqn, l.NVMeAddrs())
-		}
+		h, err = nvmehost.Connect(ctx, opt, found[0].NQN, l.NVMeAddrs())
 		must(t, err)
 		t.Cleanup(h.Close)
 		return h

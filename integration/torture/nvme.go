@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/load"
 	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/host/nvmehost"
 )
 
@@ -123,7 +123,7 @@ func (s *nvmeSession) connection(ctx context.Context, failed *nvmehost.Host) (*n
 	if s.host != failed {
 		return s.host, nil
 	}
-	var found map[string][]netip.AddrPort
+	var found []nvmehost.Volume
 	tries := 0
 	if err := retry(ctx, "discovery", func(ctx context.Context) (err error) {
 		tries++
@@ -132,13 +132,13 @@ func (s *nvmeSession) connection(ctx context.Context, failed *nvmehost.Host) (*n
 	}); err != nil {
 		return nil, err
 	}
-	for nqn := range found {
-		cluster := strings.Split(nqn, ":")[1]
+	for _, v := range found {
+		cluster := target.ClusterOf(v.NQN)
 		if cluster == s.cluster {
 			return nil, errors.New("the cluster has not been recovered")
 		}
 		// Right after a recovery, discovery may not list every node yet.
-		h, err := nvmehost.Connect(ctx, s.opt, nqn, s.nodes)
+		h, err := nvmehost.Connect(ctx, s.opt, v.NQN, s.nodes)
 		if err != nil {
 			return nil, err
 		}

@@ -59,7 +59,10 @@ func (s *site) connect() *nvmehost.Host {
 	found, err := nvmehost.Discover(s.t.Context(), s.opt, s.Addresses[1])
 	must(s.t, err)
 	nqn := s.nqn(web1)
-	h, err := nvmehost.Connect(s.t.Context(), s.opt, nqn, found[nqn])
+	if len(found) != 1 || found[0].NQN != nqn {
+		s.t.Fatalf("discovered %v, want %s", found, nqn)
+	}
+	h, err := nvmehost.Connect(s.t.Context(), s.opt, nqn, found[0].Ports)
 	must(s.t, err)
 	s.t.Cleanup(h.Close)
 	return h

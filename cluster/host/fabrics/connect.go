@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 )
@@ -33,7 +34,7 @@ func Connect(ctx context.Context, h Host, v *Volume) (*Subsystem, error) {
 			"or register this host with --no-auth --from PREFIX.",
 			"this host is registered with a key, but its kernel lacks NVMe authentication")
 	case h.Key.IsZero():
-		return nil, refusal.Fail(refusal.Refused, keyAdvice, "this host is registered with a key, but has none")
+		return nil, ErrNoKey
 	}
 	if err := removePredecessor(ctx, h, v); err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func removePredecessor(ctx context.Context, h Host, v *Volume) error {
 	if old == nil {
 		return nil
 	}
-	if old.HostNQN != h.NQN || clusterOf(old.NQN) != clusterOf(v.NQN) { // it may still be attached
+	if old.HostNQN != h.NQN || target.ClusterOf(old.NQN) != target.ClusterOf(v.NQN) { // it may still be attached
 		if ended, _ := old.Ended(ctx); !ended && old.Serves() {
 			disconnect := refusal.Shell("nvme", "disconnect", "-n", old.NQN)
 			return refusal.Refuse(refusal.Exists, "First disconnect it: "+disconnect,
@@ -130,9 +131,9 @@ func (p Path) adopted() bool {
 
 // explain repeats a failed login in user space, because error numbers differ between kernels.
 func explain(ctx context.Context, h Host, nqn string, at netip.AddrPort, failure error) error {
-	switch err := withSession(ctx, h, nqn, at, nil); {
+	switch err := h.probe(ctx, nqn, at); {
 	case errors.Is(err, nvme.ErrAuthentication):
-		return errWrongKey
+		return ErrWrongKey
 	case errors.Is(err, nvme.ConnectInvalidHost):
 		return refusal.Fail(refusal.Refused, "On a node, see: clade host list",
 			"%s refuses this host: it was detached, or connects from an address outside its --from prefix", at)

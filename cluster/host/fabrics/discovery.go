@@ -9,31 +9,22 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"clade/cluster/core/nvme"
+	"clade/cluster/host/nvmehost"
 	"clade/cluster/local/config"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 )
 
-const (
-	// headStart is how long a node may take before the next one is asked as well.
-	headStart = 200 * time.Millisecond
+// headStart is how long a node may take before the next one is asked as well.
+const headStart = 200 * time.Millisecond
 
-	entriesMax = 1 << 16
-)
-
-// Volume is a volume that is attached to a host.
-type Volume struct {
-	nvme.VolumeEntry
-
-	Ports []netip.AddrPort // the listeners of all nodes
-}
+// Volume is a discovered volume, which the kernel can connect.
+type Volume nvmehost.Volume
 
 // ParseNodes parses the values of --nvme, and resolves host names.
 func ParseNodes(ctx context.Context, texts []string) (nodes []netip.AddrPort, err error) {
@@ -124,89 +115,10 @@ func Discover(ctx context.Context, h Host, nodes []netip.AddrPort) ([]*Volume, e
 		"no node answers over NVMe/TCP, or the cluster has no quorum:\n%w", failures)
 }
 
-func discoverAt(ctx context.Context, h Host, at netip.AddrPort) (volumes []*Volume, err error) {
-	err = withSession(ctx, h, nvme.DiscoveryNQN, at, func(s session) error {
-		volumes, err = s.discover()
-		return err
-	})
-	return volumes, err
-}
-
-// discover reads the logs until they have not changed meanwhile.
-func (s session) discover() ([]*Volume, error) {
-	if _, _, err := s.exchange(nvme.NewSetProperty(nvme.PropertyConfig, nvme.ConfigEnable), nil); err != nil {
-		return nil, err
-	}
-	for range 20 {
-		before, err := s.header(nvme.LogVolumes)
-		if err != nil || before.Entries == 0 {
-			return nil, err
-		}
-		volumes, readErr := s.volumes(before.Entries)
-		after, err := s.header(nvme.LogVolumes)
-		if err != nil || after == before {
-			return volumes, errors.Join(readErr, err)
-		}
-	}
-	return nil, errors.New("the discovery log keeps changing")
-}
-
-func (s session) header(page uint8) (nvme.DiscoveryHeader, error) {
-	_, record, err := s.exchange(nvme.NewGetLog(page, 0, nvme.DiscoveryRecordBytes), nil)
-	if err != nil {
-		return nvme.DiscoveryHeader{}, err
-	}
-	return nvme.ParseDiscoveryHeader(record)
-}
-
-// entries reads the first entries of a log.
-func entries[T any](s session, page uint8, count uint64, parse func([]byte) (T, error)) (all []T, err error) {
-	if count > entriesMax {
-		return nil, errProtocol
-	}
-	const size = nvme.DiscoveryRecordBytes
-	for len(all) < int(count) {
-		length := min((int(count)-len(all))*size, nvme.AdminDataBytesMax)
-		_, data, err := s.exchange(nvme.NewGetLog(page, uint64(1+len(all))*size, length), nil)
-		if err != nil {
-			return nil, err
-		}
-		for record := range slices.Chunk(data, size) {
-			entry, err := parse(record)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, entry)
-		}
-	}
-	return all, nil
-}
-
-// plainName matches what is safe in a file name, a udev rule and the driver's options. Nodes do not
-// authenticate themselves, so their answers are not trusted.
-var plainName = regexp.MustCompile(`^(\w[\w.:-]*)?$`).MatchString
-
-func (s session) volumes(count uint64) (volumes []*Volume, err error) {
-	header, err := s.header(nvme.LogDiscovery)
-	if err != nil {
-		return nil, err
-	}
-	// All subsystems have the same ports, so those of the first are enough.
-	paths, err := entries(s, nvme.LogDiscovery, header.Entries/count, nvme.ParseDiscoveryEntry)
-	if err != nil {
-		return nil, err
-	}
-	var ports []netip.AddrPort
-	for _, p := range paths {
-		at := p.Port.Address
-		ports = append(ports, netip.AddrPortFrom(at.Addr().WithZone(""), at.Port()))
-	}
-	listed, err := entries(s, nvme.LogVolumes, count, nvme.ParseVolumeEntry)
-	for _, e := range listed {
-		if clusterOf(e.NQN) == "" || !plainName(e.NQN) || !plainName(e.Name) || !plainName(e.Address) {
-			return nil, errProtocol
-		}
-		volumes = append(volumes, &Volume{e, ports})
+func discoverAt(ctx context.Context, h Host, at netip.AddrPort) (volumes []*Volume, _ error) {
+	found, err := nvmehost.Discover(ctx, h.options(), at)
+	for _, v := range found {
+		volumes = append(volumes, new(Volume(v)))
 	}
 	return volumes, err
 }

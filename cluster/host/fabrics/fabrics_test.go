@@ -62,7 +62,7 @@ func TestLocate(t *testing.T) {
 	wantError(t, err, "no node answers")
 	addVolume(c, 20, "../db")
 	_, err = Locate(t.Context(), web, c.Addresses[1:], "e7.20")
-	wantError(t, err, errProtocol.Error())
+	wantError(t, err, "not that of a Clade node")
 }
 
 func TestAFailedLoginIsExplained(t *testing.T) {
@@ -126,7 +126,7 @@ func TestANoticeAffectsOneNodeOfOneCluster(t *testing.T) {
 	if got := liveControllers(root, "aa", 1); !slices.Equal(got, controllers(root)[:2]) {
 		t.Error(got)
 	}
-	if got := liveControllers(root, clusterOf("nqn.2014-08.com.example:ssd"), 1); got != nil {
+	if got := liveControllers(root, target.ClusterOf("nqn.2014-08.com.example:ssd"), 1); got != nil {
 		t.Errorf("another vendor's notice affects %v", got)
 	}
 }

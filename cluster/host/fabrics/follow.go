@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/poll"
 )
 
@@ -51,7 +52,7 @@ type follower struct {
 func ByLogin(all []*Subsystem) (groups [][]*Subsystem) {
 	for _, s := range all {
 		i := slices.IndexFunc(groups, func(g []*Subsystem) bool {
-			return g[0].HostNQN == s.HostNQN && clusterOf(g[0].NQN) == clusterOf(s.NQN)
+			return g[0].HostNQN == s.HostNQN && target.ClusterOf(g[0].NQN) == target.ClusterOf(s.NQN)
 		})
 		if i < 0 {
 			groups = append(groups, []*Subsystem{s})
@@ -124,7 +125,7 @@ func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
 // host that was detached during an outage would hang instead of failing.
 func (f *follower) deleteRefusedPaths(ctx context.Context, s *Subsystem) {
 	for _, p := range s.Paths {
-		if !p.Live() && errors.Is(withSession(ctx, s.host(), s.NQN, p.Address, nil), nvme.ConnectInvalidHost) {
+		if !p.Live() && errors.Is(s.host().probe(ctx, s.NQN, p.Address), nvme.ConnectInvalidHost) {
 			f.deletePath(s, p, "the attachment has ended")
 		}
 	}

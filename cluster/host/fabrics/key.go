@@ -18,7 +18,11 @@ const (
 	keyAdvice    = "Store the key that 'clade host add' has printed in " + KeyFile + "."
 )
 
-var errWrongKey = refusal.Fail(refusal.Refused, keyAdvice, "the cluster rejects this host's key")
+// Connect returns these errors if the host's key is the obstacle.
+var (
+	ErrNoKey    = refusal.Fail(refusal.Refused, keyAdvice, "this host is registered with a key, but has none")
+	ErrWrongKey = refusal.Fail(refusal.Refused, keyAdvice, "the cluster rejects this host's key")
+)
 
 // host returns the identity with which the subsystem's paths log in.
 func (s *Subsystem) host() Host {
@@ -34,11 +38,11 @@ func (s *Subsystem) host() Host {
 func (s *Subsystem) tryLogin(ctx context.Context, h Host) (err error) {
 	live := slices.DeleteFunc(slices.Clone(s.Paths), func(p Path) bool { return !p.Live() })
 	for _, p := range append(live, s.Paths...) {
-		switch err = withSession(ctx, h, s.NQN, p.Address, nil); {
+		switch err = h.probe(ctx, s.NQN, p.Address); {
 		case err == nil:
 			return nil
 		case errors.Is(err, nvme.ErrAuthentication):
-			return errWrongKey
+			return ErrWrongKey
 		}
 	}
 	return err
@@ -46,7 +50,7 @@ func (s *Subsystem) tryLogin(ctx context.Context, h Host) (err error) {
 
 // KeyIsOutdated reports whether the paths would be refused when they next reconnect. It needs root.
 func (s *Subsystem) KeyIsOutdated(ctx context.Context) bool {
-	return errors.Is(s.tryLogin(ctx, s.host()), errWrongKey)
+	return errors.Is(s.tryLogin(ctx, s.host()), ErrWrongKey)
 }
 
 // replaceKey gives existing paths a new key, but never a wrong one. Linux then logs a failed

@@ -49,7 +49,7 @@ func (f *follower) handle(event map[string]string) {
 	notice, _ := strconv.ParseUint(event["NVME_AEN"], 0, 32) // 0: a controller has come or gone
 	if node, ok := nvme.ParseNoticeDead(uint32(notice)); ok {
 		sender := controller(filepath.Join("/sys", event["DEVPATH"]))
-		f.abandon(liveControllers("/", clusterOf(sender.read("subsysnqn")), node))
+		f.abandon(liveControllers("/", target.ClusterOf(sender.read("subsysnqn")), node))
 		return
 	}
 	select {
@@ -65,7 +65,7 @@ func liveControllers(root, cluster string, node uint16) (found []controller) {
 		if err != nil || id/target.ControllerIDs != int(node) {
 			continue
 		}
-		if cluster != "" && clusterOf(c.read("subsysnqn")) == cluster && c.read("state") == "live" {
+		if cluster != "" && target.ClusterOf(c.read("subsysnqn")) == cluster && c.read("state") == "live" {
 			found = append(found, c)
 		}
 	}

@@ -76,27 +76,17 @@ func controllers(root string) (all []controller) {
 	return all
 }
 
-// clusterOf returns the part of a subsystem's NQN that names its cluster, or "" for other vendors.
-func clusterOf(nqn string) string {
-	rest, ours := strings.CutPrefix(nqn, target.NQNPrefix)
-	if !ours {
-		return ""
-	}
-	cluster, _, _ := strings.Cut(rest, ":")
-	return cluster
-}
-
 // List returns Clade's subsystems on this machine, whichever program has connected them.
 func List() []*Subsystem { return ListBelow("/") }
 
 // ListBelow is List for the system below a directory.
 func ListBelow(root string) []*Subsystem {
-	return list(root, func(nqn string) bool { return clusterOf(nqn) != "" })
+	return list(root, func(nqn string) bool { return target.ClusterOf(nqn) != "" })
 }
 
 // Find returns a subsystem, or nil if it has no controller.
 func Find(nqn string) *Subsystem {
-	if found := list("/", func(other string) bool { return other == nqn && clusterOf(nqn) != "" }); found != nil {
+	if found := list("/", func(other string) bool { return other == nqn && target.ClusterOf(nqn) != "" }); found != nil {
 		return found[0]
 	}
 	return nil

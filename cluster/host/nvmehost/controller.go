@@ -25,8 +25,6 @@ type controller struct {
 }
 
 func connectController(ctx context.Context, opt *Options, at netip.AddrPort, subsystem string) (*controller, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, opt.Timeout, errTimeout)
-	defer cancel()
 	c := &controller{opt: opt, abandoned: make(chan struct{})}
 	var err error
 	c.admin, err = c.dial(ctx, at)
@@ -44,6 +42,8 @@ func connectController(ctx context.Context, opt *Options, at netip.AddrPort, sub
 }
 
 func (c *controller) dial(ctx context.Context, at netip.AddrPort) (*queue, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.opt.Timeout)
+	defer cancel()
 	socket, err := c.opt.Dial(ctx, "tcp", at.String())
 	if err != nil {
 		return nil, err
@@ -51,11 +51,27 @@ func (c *controller) dial(ctx context.Context, at netip.AddrPort) (*queue, error
 	return &queue{controller: c, socket: socket}, nil
 }
 
-func (c *controller) setUp(ctx context.Context, subsystem string) (err error) {
-	defer c.abandonWith(ctx)()
+// Probe logs in to a subsystem and disconnects. It opens no I/O queue, so it does not displace the
+// controllers that the host already has.
+func Probe(ctx context.Context, opt Options, subsystem string, at netip.AddrPort) (err error) {
+	opt.setDefaults()
+	c := &controller{opt: &opt, abandoned: make(chan struct{})}
+	defer c.close()
+	if c.admin, err = c.dial(ctx, at); err != nil {
+		return err
+	}
+	_, err = c.admin.login(ctx, c.adminConnect(subsystem))
+	return err
+}
+
+func (c *controller) adminConnect(subsystem string) nvme.Connect {
 	hostID := sha256.Sum256([]byte(c.opt.NQN))
-	x := nvme.Connect{Depth: nvme.AdminQueueDepth, KeepAliveMs: uint32(c.opt.KeepAlive.Milliseconds()),
+	return nvme.Connect{Depth: nvme.AdminQueueDepth, KeepAliveMs: uint32(c.opt.KeepAlive.Milliseconds()),
 		Controller: nvme.AnyController, HostID: [16]byte(hostID[:]), Subsystem: subsystem, Host: c.opt.NQN}
+}
+
+func (c *controller) setUp(ctx context.Context, subsystem string) (err error) {
+	x := c.adminConnect(subsystem)
 	if x.Controller, err = c.admin.login(ctx, x); err != nil {
 		return err
 	}
@@ -88,10 +104,6 @@ func (c *controller) abandon(cause error) {
 		c.cause = cause
 		close(c.abandoned)
 	})
-}
-
-func (c *controller) abandonWith(ctx context.Context) (stop func() bool) {
-	return context.AfterFunc(ctx, func() { c.abandon(context.Cause(ctx)) })
 }
 
 func (c *controller) close() {

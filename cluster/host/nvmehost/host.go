@@ -1,6 +1,9 @@
-// Package nvmehost is a multipath NVMe/TCP initiator for tests, 'clade bench' and 'clade
-// initiator'. It needs neither root nor a driver, and fails over as Linux does. It shares the
-// target's codecs and their mistakes, so only the kernels of package guest can judge conformance.
+// Package nvmehost is Clade's one NVMe/TCP host in user space. It needs neither root nor a driver.
+//
+// Discover lists a host's volumes, and Probe tries a login; package fabrics uses both to guide the
+// kernel. Connect returns a multipath initiator that fails over as Linux does, for tests and
+// 'clade initiator'. It shares the target's codecs and their mistakes, so only the kernels of
+// integration/guest can judge conformance.
 package nvmehost
 
 import (

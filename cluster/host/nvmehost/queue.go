@@ -3,6 +3,7 @@ package nvmehost
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -17,9 +18,9 @@ import (
 )
 
 var (
-	errProtocol   = errors.New("nvmehost: unexpected PDU")
+	errProtocol   = errors.New("the answer is not that of a Clade node's NVMe/TCP listener")
 	errUnanswered = errors.New("nvmehost: the controller was abandoned")
-	errTimeout    = errors.New("nvmehost: a command has timed out")
+	errTimeout    = errors.New("the node does not answer in time")
 )
 
 // receiveBytes holds several small answers, while most of a large one bypasses the buffer.
@@ -85,18 +86,32 @@ func (q *queue) login(ctx context.Context, x nvme.Connect) (uint16, error) {
 	for id := range x.Depth - 1 { // a full queue has one free entry
 		q.ids <- uint16(id)
 	}
-	if _, err := q.socket.Write(nvme.InitRequest()); err != nil {
+	if err := q.initialize(ctx); err != nil {
 		return 0, err
-	}
-	if p, err := ReadPDU(q.socket); err != nil || p.Type != nvme.PDUInitResponse {
-		return 0, errors.Join(errProtocol, err)
 	}
 	q.workers.Go(func() { c.abandon(q.receive()) })
 	q.workers.Go(func() { c.abandon(q.send()) })
 	return nvme.Login(func(cmd nvme.Command, data []byte) (uint64, []byte, error) {
+		ctx, cancel := context.WithTimeoutCause(ctx, c.opt.Timeout, errTimeout)
+		defer cancel()
 		a, err := q.exchange(ctx, cmd, data)
 		return a.completion.Result, a.into, err
 	}, x, c.opt.Key)
+}
+
+func (q *queue) initialize(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, q.controller.opt.Timeout, errTimeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { q.controller.abandon(context.Cause(ctx)) })
+	defer stop()
+	if _, err := q.socket.Write(nvme.InitRequest()); err != nil {
+		return err
+	}
+	p, err := ReadPDU(q.socket)
+	if err == nil && p.Type != nvme.PDUInitResponse {
+		return errProtocol
+	}
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // send writes all capsules that are ready with one system call.

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"strings"
 
 	"clade/membership"
 	"clade/raid"
@@ -34,4 +35,14 @@ func NQNOf(s *membership.State, v *membership.Volume, attached *membership.Host)
 func NGUID(origin [16]byte, volume raid.VolumeID) [16]byte {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(origin[:], uint64(volume)))
 	return [16]byte(sum[:])
+}
+
+// ClusterOf returns the part of a subsystem's NQN that names its cluster, or "" for other vendors.
+func ClusterOf(nqn string) string {
+	rest, ours := strings.CutPrefix(nqn, NQNPrefix)
+	if !ours {
+		return ""
+	}
+	cluster, _, _ := strings.Cut(rest, ":")
+	return cluster
 }
