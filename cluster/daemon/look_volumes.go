@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 )
 
 // lookAt returns a picture that has at least the named volumes, and everything that a status says
@@ -56,7 +57,7 @@ func (p *picture) listOnly(volumes []string) {
 	}
 	listed := []report.VolumeStatus{}
 	groups := map[string]bool{}
-	for _, row := range report.Named(p.state, volumes) {
+	for _, row := range volref.Candidates(volumes, volref.InState(p.state)) {
 		v := p.status.Volume(row.ID())
 		listed = append(listed, *v)
 		groups[v.Group] = true

@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/cluster/local/clock"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -80,7 +81,7 @@ func findSubject(state *membership.State, volume, group string) (x membership.Su
 	if volume == "" {
 		return x, nil
 	}
-	switch found := report.Named(state, []string{volume}); len(found) {
+	switch found := volref.Find(volref.Parse(volume, volref.AllForms), volref.InState(state)); len(found) {
 	case 0:
 		return x, fail(api.CodeNotFound, listCommands["volume"], "there is no volume %.300q", volume)
 	case 1:

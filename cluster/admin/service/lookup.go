@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/raid"
 )
 
@@ -46,15 +46,9 @@ func lookUp[T any](ctx context.Context, read func(context.Context) (*Status, err
 	return st, found, err
 }
 
-// findVolume finds a volume by name, address or id. Early releases allowed names that look like
-// addresses; as in the CLI, such an argument always means the address. Only E7.1 is a name first.
+// findVolume finds a volume by name, address or id. These forms are never ambiguous.
 func findVolume(st *Status, name string) (*report.VolumeStatus, error) {
-	isAddress := addressPattern.MatchString(name)
-	named := func(v *report.VolumeStatus) bool {
-		return (!isAddress && v.Name == name) || api.VolumeByID(uint64(v.ID)) == name
-	}
-	at := func(v *report.VolumeStatus) bool { return strings.EqualFold(v.Address, name) }
-	return orNotFound(cmp.Or(first(st.Cluster.Volumes, named), first(st.Cluster.Volumes, at)), "volume", name)
+	return orNotFound(cmp.Or(st.Cluster.FindVolumes(name, volref.VolumeRoutes)...), "volume", name)
 }
 
 func findNode(st *Status, name string) (*report.NodeStatus, error) {

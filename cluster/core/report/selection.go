@@ -1,60 +1,31 @@
 package report
 
 import (
-	"slices"
-	"strconv"
-	"strings"
-
 	"clade/cluster/api"
+	"clade/cluster/core/volref"
 	"clade/membership"
 	"clade/raid"
 )
 
-// Named returns the volumes with the given names, addresses, slots, serial numbers or ids, sorted
-// by id. A key may match several volumes; the caller decides what that means.
-func Named(s *membership.State, keys []string) (out []*membership.Volume) {
-	texts := map[string]bool{}
-	slots := map[int]bool{}
-	ids := map[raid.VolumeID]bool{}
-	for _, key := range keys {
-		texts[key] = true
-		if slot, ok := parseSlot(s, key); ok {
-			slots[slot] = true
+// FindVolumes returns the volume that a word means, or several if the word is ambiguous.
+func (s *Status) FindVolumes(word string, forms volref.Forms) []*VolumeStatus {
+	return volref.Find(volref.Parse(word, forms), func(yield func(*VolumeStatus, volref.Volume) bool) {
+		for i := range s.Volumes {
+			v := &s.Volumes[i]
+			at, _ := volref.ParseAddress(v.Address) // every volume has a valid address
+			if !yield(v, volref.Volume{ID: v.ID, Name: v.Name, Serial: v.Serial, Slot: v.Slot, Address: at}) {
+				return
+			}
 		}
-		if number, ok := strings.CutPrefix(key, "id:"); ok {
-			id, _ := strconv.ParseUint(number, 10, 32) // a malformed id matches no volume
-			ids[raid.VolumeID(id)] = true
-		}
-	}
-	for _, v := range s.Volumes {
-		if ids[v.ID()] || slots[int(v.Slot)] || texts[v.Name] || texts[v.Identity.Serial] {
-			out = append(out, v)
-		}
-	}
-	return out
+	})
 }
 
-// Keys returns the keys for Named and View.Select that match exactly the given volumes.
+// Keys returns the keys for View.Select that match exactly the given volumes.
 func Keys(volumes []raid.VolumeID) (keys []string) {
 	for _, id := range volumes {
 		keys = append(keys, api.VolumeByID(uint64(id)))
 	}
 	return keys
-}
-
-// parseSlot reads a slot's number, or its address.
-func parseSlot(s *membership.State, key string) (int, bool) {
-	if slot, err := strconv.Atoi(key); err == nil {
-		return slot, true
-	}
-	major, minor, _ := strings.Cut(strings.TrimPrefix(strings.ToLower(key), "e"), ".")
-	shelf, shelfErr := strconv.ParseUint(major, 10, 16)
-	slot, slotErr := strconv.ParseUint(minor, 10, 8)
-	index := slices.Index(s.Addresses().Numbers(), uint16(shelf))
-	if shelfErr != nil || slotErr != nil || index < 0 || slot > membership.MaxMinor {
-		return 0, false
-	}
-	return int(membership.SlotOn(index, uint8(slot))), true
 }
 
 // Select narrows a view to the named volumes and those on which their status depends: their
@@ -86,7 +57,7 @@ func (w *View) Select(keys []string) {
 			}
 		}
 	}
-	for _, v := range Named(whole, keys) {
+	for _, v := range volref.Candidates(keys, volref.InState(whole)) {
 		if v.Choice.Busy() {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"clade/cluster/api"
+	"clade/cluster/core/volref"
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/membership/statetest"
@@ -28,7 +29,7 @@ func TestVolumesAreFoundByEveryKindOfName(t *testing.T) {
 		"none": nil, "e8.5": nil, "id:x": nil, "": nil,
 	} {
 		var got []raid.VolumeID
-		for _, v := range Named(c.State, []string{key}) {
+		for _, v := range volref.Candidates([]string{key}, volref.InState(c.State)) {
 			got = append(got, v.ID())
 		}
 		if !slices.Equal(got, want) {

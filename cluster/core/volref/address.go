@@ -1,4 +1,3 @@
-// Package volref parses the ways in which users name a volume.
 package volref
 
 import (

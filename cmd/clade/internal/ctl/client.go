@@ -280,35 +280,22 @@ func findNode(s *report.LocalStatus, arg string) (*report.NodeStatus, error) {
 	return nil, refusal.Refuse(refusal.NotFound, "The nodes are: "+strings.Join(names, ", "), "there is no node %q", arg)
 }
 
-// findVolume finds a volume by address, name or slot number. An argument that looks like an address is never taken for a name. The name of
-// one volume may be the address or slot of another, and a command such as delete must not hit the wrong one.
+// findVolume finds a volume by address, name or slot number.
 func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
-	var found *report.VolumeStatus
-	at, err := volref.ParseAddress(arg)
-	for i := range s.Volumes {
-		v := &s.Volumes[i]
-		if err == nil && arg[0] == 'E' && v.Name == arg { // earlier releases took E7.1 for a name
-			return v, nil
-		}
-		byAddress := err == nil && v.Address == at.String()
-		byNameOrSlot := err != nil && (v.Name == arg || fmt.Sprint(v.Slot) == arg)
-		if !byAddress && !byNameOrSlot {
-			continue
-		}
-		if found != nil {
-			return nil, refusal.Fail(refusal.Refused, "Give its address: "+found.Address+" or "+v.Address, "%q is the slot of one volume and the name of another", arg)
-		}
-		found = v
-	}
-	if found != nil {
-		return found, nil
-	}
-	return nil, noVolume(s, arg)
+	return FindVolume(s, arg, volref.Commands)
 }
 
-// FindVolume finds a volume as all commands do.
-func FindVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
-	return findVolume(s, arg)
+// FindVolume returns the one volume that an argument means, or an error with advice.
+func FindVolume(s *report.LocalStatus, arg string, forms volref.Forms) (*report.VolumeStatus, error) {
+	found := s.FindVolumes(arg, forms)
+	switch len(found) {
+	case 0:
+		return nil, noVolume(s, arg)
+	case 1:
+		return found[0], nil
+	}
+	return nil, refusal.Fail(refusal.Refused, "Give its address: "+found[0].Address+" or "+found[1].Address,
+		"%q is the slot of one volume and the name of another", arg)
 }
 
 // findDisk finds a disk by number or UUID, or by its path on the node that answers.

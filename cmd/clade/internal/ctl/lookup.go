@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
 	"clade/cluster/host/machine"
 )
 
@@ -48,14 +48,7 @@ func (f *VolumeFinder) find(ctx context.Context, arg string) (*report.LocalStatu
 	if t.addr == "" && t.Dir == machine.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
 		return nil, nil, ErrNoAPI
 	}
-	return lookUp(ctx, t, arg, findVolumeOrSerial)
-}
-
-func findVolumeOrSerial(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
-	v, err := findVolume(s, arg)
-	i := slices.IndexFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Serial == arg })
-	if err != nil && i >= 0 {
-		return &s.Volumes[i], nil
-	}
-	return v, err
+	return lookUp(ctx, t, arg, func(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
+		return FindVolume(s, arg, volref.Commands|volref.BySerial)
+	})
 }

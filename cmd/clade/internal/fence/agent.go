@@ -97,7 +97,7 @@ func (a *agent) lookups() []string {
 // find returns the agent's volumes, sorted by id: two hosts that fence each other then meet at the same volume first, where one of them loses.
 func (a *agent) find(s *report.LocalStatus) (out []*report.VolumeStatus, _ error) {
 	for _, name := range a.volumes {
-		v, err := ctl.FindVolume(s, name)
+		v, err := ctl.FindVolume(s, name, volref.Commands)
 		if refusal.CodeOf(err) == refusal.NotFound { // its advice assumes that s lists all volumes
 			err = fmt.Errorf("there is no volume %q; see: clade volume list", name)
 		}
