@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/md5"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -13,14 +11,11 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
-	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"clade/raid/rule"
 )
@@ -43,32 +38,8 @@ type bucket struct {
 	versions sync.Map // by object name: the ids of its versions, newest first
 
 	lockingUnknown bool // the credentials may not read the lock configuration
-}
 
-func newBucket(c Config) (*bucket, error) {
-	name, dir, _ := strings.Cut(strings.TrimRight(strings.TrimPrefix(c.URL, "s3://"), "/"), "/")
-	endpoint, err := url.Parse(c.Endpoint)
-	switch {
-	case s3utils.CheckValidBucketName(name) != nil || dir == "." || (dir != "" && !fs.ValidPath(dir)):
-		return nil, errors.New("invalid bucket or directory name; the form is s3://BUCKET/DIR")
-	case err != nil || endpoint.Host == "" || (endpoint.Scheme != "https" && endpoint.Scheme != "http"):
-		return nil, errors.New("an S3 repository needs --endpoint with a URL, such as https://s3.example.com")
-	case endpoint.User != nil || endpoint.RawQuery != "" || strings.Trim(endpoint.Path, "/") != "":
-		return nil, errors.New("--endpoint takes only a scheme, a host and a port")
-	case c.AccessKey == "" || c.SecretKey == "":
-		return nil, errors.New("an S3 repository needs --credentials")
-	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, DisableCompression: true,
-		MaxIdleConnsPerHost: 8, IdleConnTimeout: stallTimeout / 2}
-	if c.CA != "" {
-		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(c.CA)) {
-			return nil, errors.New("the CA file contains no PEM certificate")
-		}
-	}
-	s3, err := minio.NewCore(endpoint.Host, &minio.Options{Secure: endpoint.Scheme == "https", Region: c.Region,
-		Creds: credentials.NewStaticV4(c.AccessKey, c.SecretKey, ""), Transport: transport, MaxRetries: 5})
-	return &bucket{s3: s3, name: name, prefix: strings.TrimPrefix(dir+"/", "/")}, err
+	archived sync.Map // the names of objects that the last listing found in an archive
 }
 
 func openBucket(ctx context.Context, c Config) (*bucket, error) {
@@ -174,6 +145,7 @@ func (b *bucket) list(ctx context.Context, series string, found func(string, int
 
 func (b *bucket) listPrefix(ctx context.Context, prefix string, found func(string, int64)) error {
 	versions := map[string][]string{}
+	cold := nameSet{}
 	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, Recursive: true, WithVersions: b.locking}
 	for o := range b.s3.ListObjectsIter(ctx, b.name, options) {
 		if o.Err != nil {
@@ -184,6 +156,7 @@ func (b *bucket) listPrefix(ctx context.Context, prefix string, found func(strin
 		}
 		name := strings.TrimPrefix(o.Key, b.prefix)
 		found(name, o.Size) // the oldest version comes last, so its size prevails
+		b.noteClass(cold, name, o.StorageClass)
 		if b.locking {
 			versions[name] = append(versions[name], o.VersionID)
 		}
@@ -194,6 +167,7 @@ func (b *bucket) listPrefix(ctx context.Context, prefix string, found func(strin
 	for name, ids := range versions {
 		b.versions.Store(name, ids)
 	}
+	b.confirmArchived(ctx, cold, versions)
 	return nil
 }
 

@@ -72,6 +72,8 @@ func (l *listing) fault(o Object) error {
 		return damaged(l.path(o.Name), fs.ErrNotExist)
 	case size != o.Bytes:
 		return damaged(l.path(o.Name), fmt.Errorf("it has %d bytes instead of %d", size, o.Bytes))
+	case l.isArchived(l.path(o.Name)):
+		return damaged(l.path(o.Name), errors.New("it is in an archive storage class; retrieve it first"))
 	case noted:
 		return damaged(l.path(o.Name), errors.New("it failed verification"))
 	}

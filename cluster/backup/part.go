@@ -74,6 +74,9 @@ func (l *listing) readPart(ctx context.Context, buffer *bytes.Buffer, o Object) 
 		buffer.Grow(partBytesMax) // growing by doubling would waste memory
 	}
 	if err := l.get(ctx, buffer, l.path(o.Name), partBytesMax); err != nil {
+		if errors.Is(err, ErrDamaged) {
+			l.suspects.Store(l.path(o.Name), true)
+		}
 		return part{}, nil, err
 	}
 	p, data, err := parsePart(buffer.Bytes())

@@ -3,7 +3,10 @@ package backup
 import "sync"
 
 // Progress says how far an operation has come. The total of a group grows with each member.
-type Progress struct{ DoneBytes, TotalBytes uint64 }
+type Progress struct {
+	DoneBytes, TotalBytes uint64
+	Waiting               string // the outage that the operation is waiting out, if any
+}
 
 // meter reports progress, from one goroutine at a time.
 type meter struct {

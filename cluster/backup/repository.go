@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,20 +14,6 @@ import (
 	"filippo.io/age"
 	"golang.org/x/time/rate"
 )
-
-// Config says where a repository is, and how to access it.
-type Config struct {
-	URL string // s3://bucket/dir, or an absolute path
-	Key string // an age identity
-
-	Endpoint, Region     string
-	AccessKey, SecretKey string
-	CA                   string        // PEM certificates to trust instead of the system's
-	Lock                 time.Duration // minimum object lock after each run; 0: none
-
-	BytesPerSecond uint64 // limits uploads; 0: unlimited
-	ReadOnly       bool
-}
 
 // store holds objects under names with slashes.
 type store interface {
@@ -47,6 +32,7 @@ type store interface {
 // Repository is an open repository. It is safe for concurrent use, and need not be closed.
 type Repository struct {
 	url      string
+	id       string // that the marker must have; empty: any
 	store    store
 	key      *age.X25519Identity
 	lock     time.Duration
@@ -54,6 +40,7 @@ type Repository struct {
 	limiter  *rate.Limiter
 
 	encoders, decoders *sync.Pool
+	suspects           *sync.Map // the paths of objects that readers have found to be damaged
 
 	partBlocks uint64
 	beat       func() // called whenever a request makes progress
@@ -61,29 +48,13 @@ type Repository struct {
 
 var errReadOnly = errors.New("the repository is read-only")
 
-func (c Config) isS3() bool { return strings.HasPrefix(c.URL, "s3://") }
-
-// Check validates everything but the key, without I/O.
-func (c Config) Check() error {
-	switch {
-	case c.isS3():
-		_, err := newBucket(c)
-		return err
-	case !filepath.IsAbs(c.URL):
-		return errors.New("a repository must be s3://BUCKET/DIR or the absolute path of a directory")
-	case c.Endpoint != "" || c.AccessKey != "" || c.Lock != 0:
-		return errors.New("--endpoint, --credentials and --lock apply only to s3:// repositories")
-	}
-	return nil
-}
-
 func connect(ctx context.Context, c Config) (r *Repository, err error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	r = &Repository{url: c.URL, store: directory(c.URL), lock: c.Lock, readOnly: c.ReadOnly,
+	r = &Repository{url: c.URL, id: c.ID, store: directory(c.URL), lock: c.Lock, readOnly: c.ReadOnly,
 		limiter: rate.NewLimiter(rate.Inf, burstBytes), partBlocks: partBlocksMax, beat: func() {},
-		encoders: &sync.Pool{New: newEncoder}, decoders: &sync.Pool{New: newDecoder}}
+		encoders: &sync.Pool{New: newEncoder}, decoders: &sync.Pool{New: newDecoder}, suspects: &sync.Map{}}
 	if c.BytesPerSecond != 0 {
 		r.limiter.SetLimit(rate.Limit(c.BytesPerSecond))
 	}
@@ -113,6 +84,8 @@ func Open(ctx context.Context, c Config) (*Repository, error) {
 func (r *Repository) present(ctx context.Context) error {
 	err := r.getJSON(ctx, markerName, &versioned{})
 	switch {
+	case err == nil:
+		return r.checkID(ctx)
 	case !errors.Is(err, ErrDamaged) && !storageFault(err):
 		return err
 	case r.readOnly && r.tryManifests(ctx) == nil:
@@ -162,77 +135,4 @@ func (r *Repository) tryManifests(ctx context.Context) error {
 		}
 	}
 	return r.wrongKey()
-}
-
-// Init prepares a repository for use, and returns its key. It creates the repository and the key
-// file if necessary, and overwrites neither (B13). c.Key is ignored.
-func Init(ctx context.Context, c Config, keyFile string) (key string, created bool, err error) {
-	c.Key, err = ReadKey(keyFile)
-	newKey := errors.Is(err, fs.ErrNotExist) && !c.ReadOnly
-	if newKey {
-		c.Key, err = generateKey()
-	}
-	if err != nil {
-		return "", false, err
-	}
-	r, err := connect(ctx, c)
-	if err != nil {
-		return "", false, err
-	}
-	err = r.present(ctx)
-	if errors.Is(err, ErrNoRepository) && !c.ReadOnly {
-		created, err = r.create(ctx, keyFile, newKey)
-	}
-	if newKey && errors.Is(err, ErrWrongKey) {
-		err = fmt.Errorf("a repository exists at %s, but the key file %s does not; use the key file that it was "+
-			"created with", c.URL, keyFile)
-	}
-	if err == nil && !c.ReadOnly {
-		err = r.Probe(ctx)
-	}
-	return c.Key, created, err
-}
-
-// create writes the marker of an empty repository, or of one that has lost it.
-func (r *Repository) create(ctx context.Context, keyFile string, newKey bool) (empty bool, err error) {
-	err = r.tryManifests(ctx)
-	empty = errors.Is(err, ErrNoRepository)
-	if err != nil && !empty {
-		return false, err
-	}
-	if d, ok := r.store.(directory); ok {
-		if err := d.create(); err != nil {
-			return false, err
-		}
-	}
-	if newKey {
-		if err := writeKey(keyFile, r.key.String()); err != nil {
-			return false, err
-		}
-	}
-	if _, err := r.putJSON(ctx, markerName, versioned{Version}, time.Time{}); err != nil {
-		return false, err
-	}
-	return empty, r.present(ctx)
-}
-
-// Probe checks that objects can be written, read, listed and deleted (B12).
-func (r *Repository) Probe(ctx context.Context) error {
-	dir := randomID()
-	name := path.Join(dir, "probe")
-	if _, err := r.putJSON(ctx, name, versioned{Version}, time.Time{}); err != nil {
-		return err
-	}
-	listed := false
-	err := r.store.list(ctx, dir, func(found string, _ int64) { listed = listed || found == name })
-	if err == nil && !listed {
-		err = fmt.Errorf("%s does not list an object that was just written", r.url)
-	}
-	if err == nil {
-		err = r.getJSON(ctx, name, &versioned{})
-	}
-	if failed := r.delete(ctx, name); err == nil && !errors.Is(failed, ErrLocked) { // a bucket may lock all objects
-		err = failed
-	}
-	return err
 }

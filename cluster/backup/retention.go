@@ -17,12 +17,9 @@ type Keep struct{ Hourly, Daily, Weekly, Monthly int }
 // apply returns the list, oldest first, with surplus backups marked as expired. They leave the list
 // a day later, so that restores can finish, and a mistaken schedule can be corrected (B18).
 func (k Keep) apply(list []Retained, now time.Time) (out []Retained) {
-	wanted := k.wanted(list)
-	// If a period's first backup is damaged, its first intact one stays too.
-	maps.Copy(wanted, k.wanted(slices.DeleteFunc(slices.Clone(list), func(b Retained) bool { return b.Damaged })))
-	for i, b := range list {
-		stays := k == Keep{} || b.Manual || b.Final || wanted[b.Run] || i == len(list)-1
-		if stays {
+	surplus := k.surplus(list)
+	for _, b := range list {
+		if !slices.Contains(surplus, b.Run) {
 			b.Expired = time.Time{}
 		} else if b.Expired.IsZero() {
 			b.Expired = now
@@ -33,6 +30,19 @@ func (k Keep) apply(list []Retained, now time.Time) (out []Retained) {
 		}
 	}
 	return out
+}
+
+// surplus returns the runs whose backups need not be kept.
+func (k Keep) surplus(list []Retained) (runs []string) {
+	wanted := k.wanted(list)
+	// If a period's first backup is damaged, its first intact one stays too.
+	maps.Copy(wanted, k.wanted(slices.DeleteFunc(slices.Clone(list), func(b Retained) bool { return b.Damaged })))
+	for i, b := range list {
+		if stays := (k == Keep{}) || b.Manual || b.Final || wanted[b.Run] || i == len(list)-1; !stays {
+			runs = append(runs, b.Run)
+		}
+	}
+	return runs
 }
 
 // wanted counts only periods that have backups, in run order, so neither a pause nor a clock jump

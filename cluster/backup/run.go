@@ -51,6 +51,8 @@ type Job struct {
 
 	// Progress is optional. It is called often, also when only a request has advanced.
 	Progress func(Progress)
+	// Admit is optional. It is told how much a backup will read, and can end it before any upload.
+	Admit func(ctx context.Context, bytes uint64) error
 	// Commit records the run in the cluster. It must fail if a later run has begun (B3).
 	Commit func(context.Context, *Result) error
 }
@@ -128,6 +130,11 @@ func (x *run) history(ctx context.Context) []Retained {
 			list[len(list)-1].Final = !rule.Off("BACKUP_FINAL")
 		}
 	}
+	return x.markDamaged(ctx, list)
+}
+
+// markDamaged updates the list, so that retention does not count on damaged backups.
+func (x *run) markDamaged(ctx context.Context, list []Retained) []Retained {
 	if slices.ContainsFunc(x.previous.objects(), x.faulty) {
 		for i := range list {
 			m, err := x.manifest(ctx, list[i].Run)
@@ -149,6 +156,9 @@ func (x *run) commit(ctx context.Context, m *Manifest) error {
 	}
 	size, err := x.putJSON(ctx, x.path(manifestName(m.Run)), m, x.lockUntil)
 	if err != nil {
+		return err
+	}
+	if err := x.checkID(ctx); err != nil { // the mount may have been lost during the run
 		return err
 	}
 	x.result.UploadedBytes += uint64(size)
@@ -213,7 +223,7 @@ func (x *run) planAll(ctx context.Context) (all []plannedMember, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	var parts uint64
+	var parts, total uint64
 	for _, m := range x.job.Members {
 		p, err := x.planMember(ctx, m, leftovers[m.Serial])
 		if err != nil {
@@ -222,6 +232,7 @@ func (x *run) planAll(ctx context.Context) (all []plannedMember, _ error) {
 		all = append(all, p)
 		blocks := p.plan.read.GetCardinality()
 		x.meter.add(0, blocks*BlockBytes)
+		total += blocks * BlockBytes
 		parts += blocks / x.partBlocks
 		for _, layer := range p.Layers {
 			parts += uint64(len(layer.Parts))
@@ -230,6 +241,9 @@ func (x *run) planAll(ctx context.Context) (all []plannedMember, _ error) {
 	if parts > backupPartsMax {
 		return nil, errors.New("the backup would exceed the limit of 100 TiB of data; " +
 			"use smaller volumes or groups, or replication")
+	}
+	if x.job.Admit != nil {
+		return all, x.job.Admit(ctx, total)
 	}
 	return all, nil
 }

@@ -50,12 +50,26 @@ func writeKey(file, key string) error {
 	return syncDirectory(os.Open(filepath.Dir(file)))
 }
 
-// ReadCredentials returns the S3 keys in an AWS credentials file or an environment file. If the
-// file has several profiles, it takes the default profile.
+// ReadCredentials returns S3 keys for a cluster to keep, so it rejects temporary ones.
 func ReadCredentials(file string) (access, secret string, err error) {
+	var c Config
+	if err := c.LoadCredentials(file); err != nil {
+		return "", "", err
+	}
+	if c.SessionToken != "" {
+		return "", "", fmt.Errorf("%s contains AWS_SESSION_TOKEN: backups would stop when these temporary "+
+			"credentials expire; use a permanent access key", file)
+	}
+	return c.AccessKey, c.SecretKey, nil
+}
+
+// LoadCredentials takes the S3 keys from an AWS credentials file or an environment file. If the
+// file has several profiles, it takes the default profile.
+func (c *Config) LoadCredentials(file string) error {
+	var access, secret, token string
 	lines, err := datadir.ReadLines(file)
 	if err != nil {
-		return "", "", fmt.Errorf("cannot read the credentials: %w", err)
+		return fmt.Errorf("cannot read the credentials: %w", err)
 	}
 	text := strings.Join(lines, "\n")
 	if _, profile, ok := strings.Cut("\n"+text, "\n[default]"); ok {
@@ -67,18 +81,21 @@ func ReadCredentials(file string) (access, secret string, err error) {
 		switch strings.ToLower(strings.TrimSpace(name)) {
 		case "aws_access_key_id":
 			if access != "" {
-				return "", "", fmt.Errorf("%s contains several credentials; use a file with only one profile", file)
+				return fmt.Errorf("%s contains several credentials; use a file with only one profile", file)
 			}
 			access = value
 		case "aws_secret_access_key":
 			secret = value
+		case "aws_session_token":
+			token = value
 		}
 	}
 	if access == "" || secret == "" {
-		return "", "", fmt.Errorf("%s contains no credentials; it needs the lines AWS_ACCESS_KEY_ID=ID and "+
+		return fmt.Errorf("%s contains no credentials; it needs the lines AWS_ACCESS_KEY_ID=ID and "+
 			"AWS_SECRET_ACCESS_KEY=SECRET", file)
 	}
-	return access, secret, nil
+	c.AccessKey, c.SecretKey, c.SessionToken = access, secret, token
+	return nil
 }
 
 var (

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"math"
 	"slices"
@@ -38,9 +39,11 @@ func (x *run) sweep(ctx context.Context, m *Manifest) error {
 	needed := nameSet{}
 	needed.add(m)
 	for _, b := range m.Retained {
-		if kept, err := l.manifest(ctx, b.Run); err == nil {
+		switch kept, err := l.manifest(ctx, b.Run); {
+		case err == nil:
 			needed.add(kept)
-		} else if !rule.Off("BACKUP_UNREADABLE") { // B5
+		case errors.Is(err, fs.ErrNotExist) && !b.Expired.IsZero(): // see forget
+		case !rule.Off("BACKUP_UNREADABLE"): // B5
 			return fmt.Errorf("nothing was deleted, because the backup of %s is unreadable: %w", stamp(b.Time), err)
 		}
 	}
@@ -99,12 +102,39 @@ func (r *Repository) Forget(ctx context.Context, job Job, runs []string) (*Resul
 	case job.Committed == "" || slices.Contains(runs, job.Committed) || slices.Contains(runs, x.previous.origin()):
 		return nil, errors.New("the newest backup can only be deleted with its whole series")
 	}
+	return x.forget(ctx, runs)
+}
+
+// Reclaim frees space in a full repository, where no backup can succeed and expire the older ones
+// (B27). It deletes the backups that job.Keep does not retain, without a grace period. It also
+// deletes the uploads of failed runs below pending, which is the first run whose snapshot remains.
+func (r *Repository) Reclaim(ctx context.Context, job Job, pending uint64) (*Result, error) {
+	x, err := r.begin(ctx, job)
+	if err != nil || job.Pinned {
+		return &Result{}, err
+	}
+	needed := nameSet{}
+	for name := range x.sizes {
+		_, number, _ := splitName(name)
+		needed[name] = !x.uncommitted(name) || number >= pending
+	}
+	if err := x.deleteExcept(ctx, needed); err != nil && !errors.Is(err, ErrLocked) {
+		return nil, err
+	}
+	surplus := job.Keep.surplus(x.markDamaged(ctx, slices.Clone(x.previous.Retained)))
+	if len(surplus) == 0 {
+		return &x.result, nil
+	}
+	return x.forget(ctx, surplus)
+}
+
+func (x *run) forget(ctx context.Context, runs []string) (*Result, error) {
 	m := *x.previous
 	m.Retained = slices.DeleteFunc(slices.Clone(m.Retained), func(b Retained) bool {
 		return slices.Contains(runs, b.Run)
 	})
 	shortened := m
-	err = x.commit(ctx, &m)
+	err := x.commit(ctx, &m)
 	// To make space, repeat the committed run's sweep without these backups. No later run builds
 	// on them. If the commit fails again, they show as damaged until the deletion is repeated.
 	if errors.Is(err, ErrFull) && x.sweep(ctx, &shortened) == nil {

@@ -2,18 +2,70 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strings"
 	"time"
+
+	"clade/cluster/api"
 )
 
 // VerifyOptions select the objects that Verify reads. The zero value selects all.
 type VerifyOptions struct {
 	Slice, Of int // each object belongs to one slice, from 0 to Of-1
-	Progress  func(Progress)
+	Count     int // of slices, from Slice on and wrapping around; 0 means 1
+	// Only selects objects by their paths instead, unless it is nil.
+	Only []string
+	// Pause is optional. It is called between slices with the number of finished ones, and can end
+	// the verification there.
+	Pause    func(finished int) bool
+	Progress func(Progress)
+}
+
+// position returns how many slices come before that of an object.
+func (o VerifyOptions) position(object Object) int {
+	if o.Of == 0 {
+		return 0
+	}
+	slice := int(crc32.ChecksumIEEE([]byte(object.Name)) % uint32(o.Of))
+	return (slice - o.Slice + o.Of) % o.Of
+}
+
+// Suspects returns the paths of the objects that readers have found to be damaged, by series.
+func (r *Repository) Suspects() map[string][]string {
+	found := map[string][]string{}
+	for key := range r.suspects.Range {
+		name := key.(string)
+		series, _, _ := strings.Cut(name, "/")
+		found[series] = append(found[series], name)
+	}
+	return found
+}
+
+// Tally counts the backups that cannot be restored completely. The cluster knows of a committed run
+// that retains some backups. If its manifest is lost, only that number shows how many are missing.
+func (s Series) Tally(committed string, retained int) api.BackupDamage {
+	s.Backups, s.Damaged = slices.Clip(s.Backups), nil
+	s.Expect(committed, time.Time{})
+	damage := api.BackupDamage{Newest: s.NeedsRepair()}
+	intact := 0
+	for _, b := range s.Backups {
+		switch {
+		case b.Expired:
+		case b.Damage != "":
+			damage.Backups++
+		default:
+			intact++
+		}
+	}
+	if s.Newest().Run < committed && damage.Newest {
+		damage.Backups = max(damage.Backups, retained-intact)
+	}
+	return damage
 }
 
 // Verify reads objects of a series and returns the state of its backups. Unless the repository is
@@ -33,7 +85,11 @@ func (r *Repository) Verify(ctx context.Context, series string, o VerifyOptions)
 	}
 	verdicts := map[string]error{}
 	var buffer bytes.Buffer
-	for _, object := range objects {
+	for i, object := range objects {
+		newSlice := i > 0 && o.position(object) > o.position(objects[i-1])
+		if newSlice && o.Pause != nil && o.Pause(o.position(object)) {
+			break
+		}
 		if strings.Contains(object.Name, "/index-") {
 			_, err = l.index(ctx, object.Name)
 		} else {
@@ -51,7 +107,7 @@ func (r *Repository) Verify(ctx context.Context, series string, o VerifyOptions)
 	return r.freshCatalog(ctx, series, verdicts) // omits backups that were deleted meanwhile
 }
 
-// sample returns the objects to read. A missing or truncated object needs no reading.
+// sample returns the objects to read, by slice. The listing shows the damage of the others.
 func (l *listing) sample(ctx context.Context, o VerifyOptions) (objects []Object, err error) {
 	seen := nameSet{}
 	for _, run := range l.runs() {
@@ -62,13 +118,18 @@ func (l *listing) sample(ctx context.Context, o VerifyOptions) (objects []Object
 			return nil, err
 		}
 		for _, object := range m.objects() {
-			selected := o.Of == 0 || crc32.ChecksumIEEE([]byte(object.Name))%uint32(o.Of) == uint32(o.Slice)
-			if selected && !seen[object.Name] && l.sizes[object.Name] == object.Bytes {
+			selected := o.position(object) < max(o.Count, 1)
+			if o.Only != nil {
+				selected = slices.Contains(o.Only, l.path(object.Name))
+			}
+			readable := l.sizes[object.Name] == object.Bytes && !l.isArchived(l.path(object.Name))
+			if selected && readable && !seen[object.Name] {
 				seen[object.Name] = true
 				objects = append(objects, object)
 			}
 		}
 	}
+	slices.SortStableFunc(objects, func(a, b Object) int { return cmp.Compare(o.position(a), o.position(b)) })
 	return objects, nil
 }
 

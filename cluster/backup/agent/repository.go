@@ -67,6 +67,9 @@ func (r *repository) openToWrite(ctx context.Context, asked membership.SeriesReq
 	if err == nil {
 		err = opened.Probe(attempt)
 	}
+	if errors.Is(err, backup.ErrUndeletable) {
+		err = nil
+	}
 	if opened != nil && asked.Open() && asked.Delete != "" && errors.Is(err, backup.ErrFull) {
 		err = nil // the run is meant to free space
 	}

@@ -48,6 +48,7 @@ type backupSource struct {
 
 	keyFile, credentials, caFile string
 	endpoint, region             string
+	proxy, addressing            string
 }
 
 func (f *backupSource) addNamed(cmd *cobra.Command, fromUsage string) {
@@ -65,6 +66,7 @@ func (f *backupSource) add(cmd *cobra.Command) {
 	fl.StringVar(&f.credentials, "credentials", "", "file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	fl.StringVar(&f.region, "region", "", "the bucket's region (default: ask the server)")
 	fl.StringVar(&f.caFile, "ca-file", "", "PEM file with the CA certificates of the S3 server")
+	addRouteFlags(cmd, &f.proxy, &f.addressing)
 }
 
 // selectName enters NAME[@TIME] into a field of the query.
@@ -102,13 +104,15 @@ func (f *backupSource) configFromFlags() (c backup.Config, err error) {
 	return c, nil
 }
 
-// readFiles enters the secrets that flags name.
+// readFiles enters the secrets that flags name, and the route to the server.
 func (f *backupSource) readFiles(c *backup.Config) (err error) {
+	c.Proxy = cmp.Or(f.proxy, c.Proxy)
+	c.Addressing = cmp.Or(f.addressing, c.Addressing)
 	if f.keyFile != "" {
 		c.Key, err = backup.ReadKey(f.keyFile)
 	}
 	if err == nil && f.credentials != "" {
-		c.AccessKey, c.SecretKey, err = backup.ReadCredentials(f.credentials)
+		err = c.LoadCredentials(f.credentials)
 	}
 	if err == nil && f.caFile != "" {
 		var pem []byte

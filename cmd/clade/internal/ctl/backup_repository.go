@@ -48,6 +48,11 @@ func (f *repositorySettings) add(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
+func addRouteFlags(cmd *cobra.Command, proxy, addressing *string) {
+	cmd.Flags().StringVar(proxy, "proxy", "", "URL of an HTTP proxy for the S3 server, or none")
+	cmd.Flags().StringVar(addressing, "addressing", "", "S3 addressing style: auto, path or virtual (BUCKET.HOST)")
+}
+
 // change returns the flags that were given.
 func (f *repositorySettings) change(cmd *cobra.Command) (u api.BackupRepositoryUpdate, _ error) {
 	const day, lockDaysMax = 24 * time.Hour, 3650
@@ -115,6 +120,7 @@ backup can be restored without it. The cluster stores the key and the credential
 		},
 	})
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "file with the encryption key; created if it does not exist")
+	cmd.Flags().Bool("create", false, "create a new repository although the key file exists")
 	return cmd
 }
 
@@ -127,6 +133,7 @@ func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec
 	if err := config.Check(); err != nil {
 		return cli.WrongUsage(cmd, "%v", err)
 	}
+	config.Create, _ = cmd.Flags().GetBool("create")
 	trial := spec // a refusal must leave neither a key file nor a repository behind
 	trial.DryRun = true
 	trial.Key = "not yet known"
@@ -135,6 +142,9 @@ func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec
 	}
 	answered := cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+spec.URL)
 	key, created, err := backup.Init(ctx, config, keyFile)
+	if config.Key = key; err == nil {
+		_, err = rehearse(cmd, config)
+	}
 	answered()
 	if err != nil {
 		return err
@@ -230,9 +240,21 @@ func (t *Target) openChanged(cmd *cobra.Command, name string, change api.BackupR
 	}
 	defer cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+config.URL)()
 	changed := changedConfig(config, change)
-	r, err := backup.Open(ctx, changed)
-	if err == nil && changed != config && !changed.ReadOnly {
-		err = r.Probe(ctx)
+	if changed == config {
+		return backup.Open(ctx, config)
+	}
+	return rehearse(cmd, changed)
+}
+
+// rehearse opens a repository, and tests it from this machine.
+func rehearse(cmd *cobra.Command, config backup.Config) (*backup.Repository, error) {
+	r, err := backup.Open(cmd.Context(), config)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := r.Rehearse(cmd.Context())
+	for _, text := range warnings {
+		warn(cmd, text)
 	}
 	return r, err
 }
