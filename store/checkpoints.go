@@ -228,8 +228,8 @@ func (c *checkpoints) stop(nowNs int64) error {
 // make does a whole checkpoint. Everything that was logged must be durable. Records that are not
 // applied and would hold back the tail are copied forward under the same identity (B: L12).
 func (c *checkpoints) make(nowNs int64) error {
-	if !c.jrn.idle() {
-		panic("store: checkpoint with entries that are not durable")
+	if err := rule.Check(c.jrn.idle(), "a whole checkpoint covers only durable entries"); err != nil {
+		return err
 	}
 	if !rule.Off("L12") {
 		if err := c.jrn.copyForward(); err != nil {
@@ -268,7 +268,13 @@ func (c *checkpoints) write(nowNs int64) error {
 // writeImage writes the volumes' state, the lists on unfinished resyncs, and the superblock that
 // names the state and the tail. The checkpoint counts when that is durable.
 func (c *checkpoints) writeImage(nowNs int64) error {
-	rule.Assert(len(c.pages.writing) == 0, "a checkpoint's pages are written before its image (S4)")
+	keepsRecords := c.jrn.tail.lsn <= c.cp.tail.lsn && c.cp.tail.lsn <= c.jrn.oldestStart().lsn
+	if err := cmp.Or(
+		rule.Check(len(c.pages.writing) == 0, "a checkpoint's pages are written before its image (S4)"),
+		rule.Check(keepsRecords, "the journal keeps every record that is not in place (S4)"),
+	); err != nil {
+		return err
+	}
 	img, next := c.cp.image, *c.super
 	if c.cp.blank != nil {
 		if rule.Off("BLANK_LATE") {

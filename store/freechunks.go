@@ -58,7 +58,9 @@ func (g *reusableChunks) take(near, chunks uint64, stream bool) (chunk uint64, o
 	if near >= chunks {
 		return 0, false
 	}
-	rule.Assert(g.free(near), "no checkpoint names the chunk of a long write (S18)")
+	if !rule.Assert(g.free(near), "no checkpoint names the chunk of a long write (S18)") {
+		return 0, false // the write goes to the journal instead
+	}
 	g.use(run{near, 1})
 	g.quarantined.add(near)
 	return near, true

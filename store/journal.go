@@ -2,7 +2,6 @@ package store
 
 import (
 	"encoding/binary"
-	"fmt"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -130,7 +129,9 @@ func (j *journal) groupWanted() bool {
 
 // beginGroup makes building inflight. Its job is yet to be run.
 func (j *journal) beginGroup() *SyncJob {
-	rule.Assert(j.inflight == nil, "at most one group is not synced (S1)")
+	if err := rule.Check(j.inflight == nil, "at most one group is not synced (S1)"); err != nil {
+		return &SyncJob{err: err}
+	}
 	j.release()
 	g := j.building
 	j.building = j.newGroup()
@@ -178,8 +179,6 @@ func (j *journal) distance(p position) int64 {
 
 // trim moves the tail.
 func (j *journal) trim(tail position) {
-	rule.Assert(j.tail.lsn <= tail.lsn && tail.lsn <= j.oldestStart().lsn,
-		"the journal keeps every record that is not in place (S4)")
 	j.tail = tail
 	n := 0
 	for n < len(j.starts) && j.starts[n].lsn < tail.lsn {
@@ -265,8 +264,8 @@ func (j *journal) formMeta(g *group) (bytes []byte, off int64) {
 	crc := raid.ChecksumOf(w.b[8:metaPadded])
 	le.PutUint32(w.b[4:], crc)
 	off, ok := j.place(length)
-	if !ok {
-		panic(fmt.Sprintf("store: group of %d bytes in a journal of %d with %d used", length, j.size, j.used()))
+	if err := rule.Check(ok, "the journal has space for every group"); err != nil {
+		g.job.dev, g.job.err = nil, err // the job fails without writing
 	}
 	g.lsn = j.head.lsn
 	j.starts = append(j.starts, position{off: off, lsn: g.lsn, chain: j.head.chain})

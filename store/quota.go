@@ -310,6 +310,9 @@ func (j *journal) copyWhile(wanted func() bool) error {
 			g.add(entry{kind: entryRecord, vol: list[n].vol, rec: list[n].Record})
 		}
 		bytes, off := j.form(g)
+		if g.job.err != nil {
+			return g.job.err
+		}
 		if err := device.WriteDurable(j.dev, bytes, off); err != nil {
 			return fmt.Errorf("copy forward: %w", err)
 		}

@@ -55,7 +55,9 @@ type applier struct {
 
 // start returns the job that writes the collected blocks in place.
 func (p *applier) start(a *applying) *SyncJob {
-	rule.Assert(p.job == nil, "one job at a time writes in place (S12)")
+	if err := p.check(a); err != nil {
+		return &SyncJob{apply: a, err: err}
+	}
 	sortPuts(a.puts)
 	a.scratch.hardDisk = p.vols.hardDisk
 	a.scratch.wrote = p.wrote
@@ -65,6 +67,22 @@ func (p *applier) start(a *applying) *SyncJob {
 	a.job = SyncJob{dev: p.dev, apply: a}
 	p.job, p.lastWasResync = &a.job, len(a.resyncFills) > 0
 	return p.job
+}
+
+// check returns the invariant that a job would violate. A write in place cannot be undone.
+func (p *applier) check(a *applying) error {
+	durable, inBounds := true, true
+	for _, part := range a.parts {
+		durable = durable && part.v.log[part.n-1].Seq <= part.v.durable
+	}
+	for i := range a.puts {
+		inBounds = inBounds && a.puts[i].chunk < p.super.regions
+	}
+	return cmp.Or(
+		rule.Check(p.job == nil, "one job at a time writes in place (S12)"),
+		rule.Check(durable, "nothing above the durable commit point is written in place (S3)"),
+		rule.Check(inBounds, "blocks are written only to the disk's data area"),
+	)
 }
 
 // applyPart is a volume's oldest records.
@@ -258,8 +276,10 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 	}
 	for _, part := range a.parts {
 		v := part.v
-		if len(v.log) < part.n || v.log[0] != part.first {
-			panic("store: records went while they were being applied")
+		kept := len(v.log) >= part.n && v.log[0] == part.first
+		if err := rule.Check(kept, "records stay in the log while they are written in place"); err != nil {
+			_ = d.fail(err)
+			return
 		}
 		for i, r := range v.log[:part.n] {
 			v.drop(r)
@@ -268,7 +288,6 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 			v.log[i] = nil
 			d.records.give(r)
 		}
-		rule.Assert(v.applied <= v.durable, "nothing above the durable commit point is in place (S3)")
 		d.vols.budget.wrote = true
 		v.log = v.log[part.n:]
 		d.stats.Applied += uint64(part.n)

@@ -109,6 +109,7 @@ func (n *Node) beatAfter(ns int64) {
 		Sync: n.book.own.refresh(n.now, n.vols, n.front, &n.san), NoSpace: n.vols.noSpace(n.front),
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
+	hb.Violations = m.Violations[:min(len(m.Violations), violationsReported)]
 	hb.Apart = n.peers.apart(n.group.State())
 	n.book.own.reportHosts(n.nvme.target, &hb.Sync, &n.ready)
 	hb.Sync.Follows = n.book.followed()

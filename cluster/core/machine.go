@@ -17,6 +17,8 @@ type Machine struct {
 	Settings *wire.Settings
 	Links    []wire.LinkReport // replaced, never changed
 
+	Violations []string // the violated invariants of this process, oldest first; only appended to
+
 	// CacheBytes replaces Options.CacheBytes while the machine has 1, 2, ... nodes; empty: that
 	// option applies to any number of nodes.
 	CacheBytes []int

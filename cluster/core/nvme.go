@@ -10,7 +10,6 @@ import (
 	"clade/cluster/core/nvme/target"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // NVMeOptions configure a node's NVMe/TCP target. Without listeners, it has none.
@@ -114,7 +113,6 @@ func (x *nvmeFront) Withdraw(volume raid.VolumeID, handle uint64) { x.front.With
 
 // NVMe returns the inputs for the connections of a node that listens.
 func (n *Node) NVMe() target.Inputs {
-	rule.Assert(n.nvme.target != nil, "the node listens")
 	return nvmeInputs{n}
 }
 

@@ -206,7 +206,9 @@ func (n *Node) dropOwner(v *volume) {
 	for _, c := range v.Owner.Turn().Done { // of its last effects, only the ends of requests matter
 		v.Completed(c)
 	}
-	v.scrubbed, v.missed = v.Owner.Status().Scrub, v.Owner.Missed()
+	if v.violation() == nil {
+		v.scrubbed, v.missed = v.Owner.Status().Scrub, v.Owner.Missed()
+	}
 	n.front.Drop(v.Volume)
 }
 
@@ -264,6 +266,9 @@ func (n *Node) runOwner(v *volume) {
 		if v.Map == nil || !v.Pump() {
 			break
 		}
+	}
+	if v.violation() != nil {
+		n.stopVolume(v)
 	}
 	if n.front.Wants.Any() {
 		n.takeFront()

@@ -37,6 +37,7 @@ func (r *Runtime) core() {
 			}
 			r.disks.Tick(began)
 			r.clients.follow(began)
+			r.reportViolations()
 		}
 		more := r.turn(began)
 		if !r.loop.End() {
@@ -48,6 +49,7 @@ func (r *Runtime) core() {
 		}
 	}
 	r.shutdown()
+	r.reportViolations()
 	close(r.done)
 }
 

@@ -63,9 +63,14 @@ func newMetrics(r *Runtime) metrics {
 		events:     prometheus.NewCounterVec(prometheus.CounterOpts{Name: "clade_events_total", Help: "Events, by kind."}, []string{"kind"}),
 		sanErrors:  prometheus.NewCounter(prometheus.CounterOpts{Name: "clade_san_errors_total", Help: "Errors of SAN interfaces besides link loss."}),
 	}
+	violated := prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "clade_invariant_violations_total",
+		Help: "Internal errors (failed assertions) since the node started."}, func() float64 {
+		_, total := violations.read()
+		return float64(total)
+	})
 	for _, registry := range []*prometheus.Registry{m.registry, m.owned} {
 		registry.MustRegister(m.turnSecs, m.lateSecs, m.beatSecs, m.commitSecs, m.stepSecs, m.syncSecs, m.requests,
-			m.events, m.sanErrors, collectors.NewGoCollector(),
+			m.events, m.sanErrors, violated, collectors.NewGoCollector(),
 			collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), newBuildInfo(),
 			&nodeCollector{r: r, ownedOnly: registry == m.owned})
 	}

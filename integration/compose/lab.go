@@ -127,8 +127,9 @@ func (l *containers) up(ctx context.Context) error {
 
 // Down removes everything, including the disks and an engine that was started for the lab.
 func (l *containers) Down() error {
+	logs, _ := l.runCompose(context.Background(), "logs") // if Docker fails, so does the next call
 	_, err := l.runCompose(context.Background(), "down", "-v", "--remove-orphans", "-t", stopSeconds)
-	return errors.Join(err, l.stop())
+	return errors.Join(lab.CheckLog([]byte(logs)), err, l.stop())
 }
 
 // clade runs a clade command in a service's container and returns what it printed.

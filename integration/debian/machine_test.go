@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"clade/integration/lab"
 )
 
 //go:embed machine.sh
@@ -90,6 +92,12 @@ func (s *site) start(name string, number int, env ...string) *machine {
 	go func() { ended <- cmd.Wait() }()
 	m := &machine{t: s.t, name: name}
 	s.t.Cleanup(func() {
+		if m.pid != "" {
+			out, _ := m.command("journalctl", "--no-pager", "--unit=clade").Output() // the machine may be off
+			if err := lab.CheckLog(out); err != nil {
+				s.t.Error(err)
+			}
+		}
 		if s.t.Failed() && m.pid != "" {
 			out, _ := m.command("journalctl", "--no-pager", "--lines=60", "--unit=clade").CombinedOutput() // for the reader of the failure only
 			s.t.Logf("log of %s:\n%s", name, out)

@@ -40,6 +40,7 @@ func TestDrivesAreIdentified(t *testing.T) {
 		cat /tmp/list; clade disk show 2; clade disk candidates; clade status || true`)
 	t.Log(out)
 	must(t, err)
+	must(t, lab.CheckLog([]byte(out))) // status shows violations
 	out = strings.Join(strings.Fields(out), " ")
 	for _, want := range []string{"A model with a long name ATA-1", "QEMU NVMe Ctrl NVME-1", "failing, 0% worn",
 		"128 MiB QEMU NVMe Ctrl NVME-2", "serial number NVME-1) predicts its own failure"} {

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -83,6 +84,12 @@ mount /dev/vdb /data
 clade join %s --dir /data/node --node %s --advertise 10.77.0.200:7790 --san eth0 --disk /dev/vdc
 sed -i '%s' /data/node/config.toml`, s.lab.Spec.MTU, invited.Token, name, longLease)))
 	g.serve()
+	s.t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(s.t.Context()), time.Minute)
+		defer cancel()
+		log, _ := m.Run(ctx, "grep ERROR /data/log") // fails if there is none
+		must(s.t, lab.CheckLog([]byte(log)))
+	})
 	return g
 }
 

@@ -14,7 +14,13 @@ import (
 const killMax = time.Minute
 
 // Down takes a lab away: processes, namespaces, files. It can be repeated after a failure, and works on what a killed Up has left.
+// If a node has logged a violated invariant, Down removes the lab and returns ErrViolation.
 func (l *Lab) Down() error {
+	violations := l.CheckLogs()
+	return errors.Join(violations, l.remove())
+}
+
+func (l *Lab) remove() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var errs []error
@@ -130,7 +136,7 @@ func sweepOne(name string) (bool, error) {
 	if l.Phase == phaseUp && !l.Spec.Held {
 		return false, nil
 	}
-	return true, l.Down()
+	return true, l.remove()
 }
 
 func sameFile(f *os.File, path string) (bool, error) {

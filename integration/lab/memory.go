@@ -347,7 +347,8 @@ func (m *Memory) Down() error {
 		}
 	}
 	if m.log != nil {
-		errs = append(errs, m.log.Close(), os.Remove(filepath.Join(m.spec.Dir, "log")))
+		log := filepath.Join(m.spec.Dir, "log")
+		errs = append(errs, m.log.Close(), CheckLogFile(log), os.Remove(log))
 	}
 	_ = os.Remove(m.spec.Dir) // fails if it holds other files: they stay
 	return errors.Join(errs...)

@@ -126,6 +126,9 @@ func (l *Lab) newMachine(i int) error {
 	if err := removeNamespace(oldSpace); err != nil { // its cables go with it
 		return err
 	}
+	if err := CheckLogFile(l.LogPath(l.Nodes[i].Name)); err != nil { // the log is about to be removed
+		return err
+	}
 	if err := l.removeFiles(i); err != nil {
 		return err
 	}

@@ -109,6 +109,7 @@ func (s *userSite) kill(name string) {
 	s.nodes[name][0].Wait()
 	delete(s.nodes, name)
 	log, _ := os.ReadFile(s.path(name + ".log"))
+	must(s.t, CheckLog(log))
 	if line := regexp.MustCompile(`WARN.*(SAN|MTU|CAP_).*`).Find(log); line != nil {
 		s.t.Errorf("%s logs %s", name, line)
 	}

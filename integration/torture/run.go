@@ -185,6 +185,9 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 	if r.cfg.CheckEvents && ctx.Err() == nil {
 		r.checkEvents(ctx)
 	}
+	if err := r.lab.CheckLogs(); err != nil {
+		r.violation("the nodes' logs", err, nil)
+	}
 	r.finish()
 	if len(r.result.Violations) > 0 || r.cfg.KeepDir != "" {
 		return errors.Join(r.evidence(), parent.Err())

@@ -37,6 +37,9 @@ func newNode(t *testing.T, name string) *node {
 		if n.proc != nil {
 			n.stop()
 		}
+		if err := lab.CheckLogFile(n.dir + ".log"); err != nil {
+			t.Error(err)
+		}
 	})
 	return n
 }

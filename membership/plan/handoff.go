@@ -128,6 +128,9 @@ func (p *Planner) handOff(cause handoffRule, s *membership.State, h *Health, v *
 	if !served || (cause.san && !needsSAN(s, v)) || (cause.flaps && p.held(h, d.ID, o.ID, nowNs, cause.evens)) {
 		return nil, false
 	}
+	if h.volume(d.ID).Halted && !o.Draining { // a handoff resumes it, which is the operator's decision
+		return nil, false
+	}
 	target, why := cause.choose(s, h, v, o, owned, nowNs)
 	if target == nil || !p.oncePerEpoch(nowNs, "handoff", v) {
 		return nil, target != nil

@@ -56,6 +56,7 @@ type VolumeHealth struct {
 	FenceSeen raid.Epoch // the highest fence of a disk that rejected the owner (B: L7)
 	CalmNs    int64      // how long initiators have been heard without a gap
 	Suspended bool       // its owner waits for disks
+	Halted    bool       // its owner has stopped it after a violated invariant
 	Unreached bool       // frames to its serving MACs do not arrive at its owner
 }
 
@@ -90,7 +91,7 @@ func (h *Health) indexVolumes() {
 		all := h.byVolume[x.Vol]
 		h.byVolume[x.Vol] = VolumeHealth{Vol: x.Vol, FenceSeen: max(all.FenceSeen, x.FenceSeen),
 			CalmNs: max(all.CalmNs, x.CalmNs), Suspended: all.Suspended || x.Suspended,
-			Unreached: all.Unreached || x.Unreached}
+			Unreached: all.Unreached || x.Unreached, Halted: all.Halted || x.Halted}
 	}
 }
 

@@ -277,12 +277,14 @@ func (f *forming) needsLost(v *raid.Volume, x *row, writes ...*request) bool {
 // makeBatch gives writes their seq and sends them. From now on the seq is never reused in this
 // epoch (A.4.2).
 func (o *Owner) makeBatch(take []*request) {
+	o.guard.Require(o.v.Active && o.v.Epoch == o.epoch, "only the owner of the active epoch writes")
 	b := o.forming.build(o.v, take, o.next)
 	o.next++
 	o.forming.address(b, o.disks, o.epoch)
 	for _, x := range b.disks {
 		p := x.part.prepare
 		x.part.prepare = nil
+		o.guard.Require(x.chain.prev < b.seq, "a disk gets each record once, in order")
 		o.prepare(x, p)
 	}
 	for _, br := range b.rows {
@@ -296,7 +298,7 @@ func (o *Owner) makeBatch(take []*request) {
 			}
 		}
 		x.pendSeq, x.fresh = b.seq, nil
-		o.locks.inflight[x.key.Region()]++
+		o.locks.prepared(x.key.Region())
 		o.scrub.unreadable.written(&br)
 		o.joins.touched(&br, b.seq, &o.shards)
 	}

@@ -59,6 +59,7 @@ type cache struct {
 	head   row  // sentinel of the list of all rows: those that came or were spared last are first
 	free   *row // evicted rows for reuse, linked by next
 	memory *raid.Blocks
+	guard  *rule.Guard
 
 	streamed    []raid.RowKey // rows that were read ahead for long sequences, oldest first
 	streamedMin int           // the newest ones are still needed
@@ -127,7 +128,7 @@ func (c *cache) give(r *row) {
 
 // install stores a committed block; ours says that it comes from the pool, and that nothing else refers to it.
 func (c *cache) install(r *row, role int, block []byte, ours bool) {
-	rule.Assert(r.prev != nil, "a row is not used after its eviction")
+	c.guard.Require(r.prev != nil, "a row is not used after its eviction")
 	bit := raid.Roles(0).With(role)
 	c.drop(r, role)
 	c.blocks++
@@ -205,7 +206,9 @@ func (c *cache) shrink(commit raid.Seq) {
 }
 
 func (c *cache) forget(r *row) {
-	rule.Assert(r.refs == 0 && r.fetch == nil && len(r.queued) == 0, "no request refers to an evicted row")
+	if !c.guard.Assert(r.refs == 0 && r.fetch == nil && len(r.queued) == 0, "no request refers to an evicted row") {
+		return // other volumes would reuse its blocks
+	}
 	for role := range r.comm {
 		c.drop(r, role)
 	}

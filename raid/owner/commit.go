@@ -1,11 +1,9 @@
 package owner
 
 import (
-	"fmt"
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // settle commits batch commit+1, and so on, when every participant that is in W now has acknowledged it (A.4.3).
@@ -19,10 +17,8 @@ func (o *Owner) settle() {
 		if !all {
 			return
 		}
-		if acked == 0 {
-			// I12: the guard of Stale keeps k of every extent in-sync and every row's parities are parts, so one is left.
-			panic(fmt.Sprintf("raid: volume %d epoch %d: batch %d has no part left in W", o.v.ID, o.epoch, b.seq))
-		}
+		// Stale keeps k disks of every extent in sync, and every row's parities are participants.
+		o.guard.Require(acked > 0, "a batch has a participant left in W (I12)")
 		o.queue.batches = slices.Delete(o.queue.batches, 0, 1)
 		o.committed(b)
 		o.forming.give(b)
@@ -45,9 +41,7 @@ func (b *batch) acked() (n int, all bool) {
 
 // committed makes a batch visible: its participants learn of it with their next message, reads see it, initiators are answered.
 func (o *Owner) committed(b *batch) {
-	if b.seq != o.commit+1 {
-		panic(fmt.Sprintf("raid: volume %d epoch %d: commit %d after %d", o.v.ID, o.epoch, b.seq, o.commit))
-	}
+	o.guard.Require(b.seq == o.commit+1, "batches commit in order")
 	o.commit, o.commitMoved = b.seq, o.now
 	o.forming.groupCommit.committed(o.now, o.now-b.atNs, len(b.reqs)+len(o.queue.writes), b.bytes)
 	for _, x := range b.disks {
@@ -72,7 +66,7 @@ func (o *Owner) committed(b *batch) {
 				o.cache.install(br.row, role, block, done)
 			}
 		}
-		rule.Assert(br.row.commSeq < b.seq && b.seq <= br.row.pendSeq, "the batches of a row commit in order")
+		o.guard.Require(br.row.commSeq < b.seq && b.seq <= br.row.pendSeq, "the batches of a row commit in order")
 		br.row.commSeq = b.seq
 		if br.row.pendSeq == b.seq {
 			clear(br.row.pend)

@@ -265,8 +265,8 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 			}
 			o.endJoin(x)
 			o.event(raid.OwnerEvent{Kind: raid.EventInSync, Disk: x.id})
-		case !x.inW && m.InSync:
-			panic(fmt.Sprintf("raid: volume %d: disk %d is in-sync and not in W (I1)", o.v.ID, x.id))
+		case m.InSync:
+			o.guard.Require(x.inW, "every in-sync disk is in W (I1)")
 		}
 	}
 	if was := o.forcedResync.short; was && !o.v.Short() {

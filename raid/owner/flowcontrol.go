@@ -31,7 +31,6 @@ func recordBytes(r *raid.Record) uint64 {
 
 // spend notes a record that the disk is sent.
 func (c *credit) spend(r *raid.Record) {
-	rule.Assert(len(c.owed) == 0 || c.owed[len(c.owed)-1].seq < r.Seq, "a disk is charged once for a record, in order")
 	n := recordBytes(r)
 	c.owed = append(c.owed, owed{r.Seq, n})
 	c.used += n

@@ -68,8 +68,9 @@ type proposal struct {
 
 // release says whether the owner is ending on request, and since when.
 type release struct {
-	on      bool
-	sinceNs int64
+	on       bool
+	sinceNs  int64
+	withheld bool // see Halt
 }
 
 // progress is an owner's time and commit point. Its parts read them; only the owner advances them.
@@ -89,6 +90,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 	o.claims = &claims{}
 	o.ownsBlocks = cfg.Blocks == nil
 	o.cache = newCache(v.Layout, o.cfg.CacheBytes, o.cfg.Blocks)
+	o.cache.guard, o.locks.guard = &o.guard, &o.guard
 	for _, m := range v.Members {
 		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs}})
 	}
@@ -126,6 +128,7 @@ func (o *Owner) SetCacheBytes(bytes int) { o.cache.bound(bytes) }
 // SetVolume gives the owner the volume's state after an applied command. Only here does a disk that
 // has left the in-sync set leave W (I1).
 func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
+	defer o.guard.Contain()
 	o.tick(nowNs)
 	old := o.v
 	for _, x := range o.disks {
@@ -171,6 +174,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 
 // Connected says that a FIFO to d can be opened, or that the one there was has broken.
 func (o *Owner) Connected(nowNs int64, d raid.DiskID, up bool) {
+	defer o.guard.Contain()
 	o.tick(nowNs)
 	x := o.disks.find(d)
 	if x == nil || (x.link.up == up && !up) || o.state == raid.OwnerDead {
@@ -234,6 +238,7 @@ func (o *Owner) NodeAlive(nowNs int64, disks raid.DiskSet) {
 
 // Reply takes a disk's answer. Replies from previous streams and epochs are ignored.
 func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
+	defer o.guard.Contain()
 	o.tick(nowNs)
 	x := o.disks.find(r.Disk)
 	if x == nil || r.Vol != o.v.ID || r.Epoch != o.epoch || o.state == raid.OwnerDead {
@@ -334,6 +339,19 @@ func (o *Owner) NextTickNs() int64 {
 
 // Turn does what is due and returns the effects. They are valid until the next call of any method.
 func (o *Owner) Turn() *Effects {
+	if o.guard.Violation() == nil {
+		o.step()
+	}
+	o.fx, o.free = o.free, o.fx
+	o.fx.reset()
+	if o.guard.Violation() != nil {
+		o.free.reset()
+	}
+	return &o.free
+}
+
+func (o *Owner) step() {
+	defer o.guard.Contain()
 	if o.ownsBlocks {
 		o.cfg.Blocks.Turn()
 	}
@@ -348,16 +366,7 @@ func (o *Owner) Turn() *Effects {
 		o.deadStep()
 	}
 	disorder(o)
-	o.fx, o.free = o.free, o.fx
-	o.fx.reset()
-	if o.guard.Violation() != nil {
-		o.free.reset()
-	}
-	return &o.free
 }
-
-// Guard returns the guard of the volume's invariants. After a violation, Turn returns no effects.
-func (o *Owner) Guard() *rule.Guard { return &o.guard }
 
 func (e *Effects) reset() {
 	if !e.any() {
@@ -435,7 +444,8 @@ func (o *Owner) die(why string) {
 // deadStep proposes Release until it has applied or is void. Otherwise no node could take the
 // volume over while this node's term lives (B: L9).
 func (o *Owner) deadStep() {
-	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch || rule.Off("L9") {
+	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch ||
+		o.release.withheld || rule.Off("L9") {
 		return
 	}
 	if o.proposal.pending && o.proposal.kind == raid.CmdRelease && o.now-o.proposal.atNs < 300*ms {
@@ -459,12 +469,14 @@ func (o *Owner) mayPropose() bool { return !o.proposal.pending || o.now-o.propos
 // Release begins a planned handoff: admit nothing more, drop requests without a seq, finish the
 // batches in flight, then propose Release (A.4.9).
 func (o *Owner) Release(nowNs int64) {
+	defer o.guard.Contain()
 	o.tick(nowNs)
+	o.release.withheld = false
 	switch {
 	case o.state == raid.OwnerFencing:
 		o.die("released before it was active")
 	case o.state == raid.OwnerActive && !o.release.on:
-		o.release = release{true, o.now}
+		o.release = release{on: true, sinceNs: o.now}
 		o.queue.drop()
 	}
 }

@@ -120,6 +120,7 @@ func (o *Owner) queueUses(n int) bool {
 // Write admits a write. This fixes its place in the order of all requests for the same sectors
 // (A.4.1).
 func (o *Owner) Write(nowNs int64, io *raid.IO) {
+	defer o.guard.Contain()
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
@@ -195,6 +196,7 @@ func (r *request) keep(memory *raid.Blocks, data []byte) {
 
 // Read admits a read. It sees every write admitted before it, and nothing that is not committed.
 func (o *Owner) Read(nowNs int64, io *raid.IO) {
+	defer o.guard.Contain()
 	o.tick(nowNs)
 	if r := o.queue.admitUnpinned(o.now, io, o.AdmittingReads()); r != nil {
 		o.queue.reads = append(o.queue.reads, r)
@@ -302,8 +304,8 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 	q.pace.budgets.hosts.resize(q.claim, min(q.claim.bytes, q.wireBytes))
 	if r.write {
 		i, ok := slices.BinarySearch(q.open, r.order)
-		if !ok {
-			panic("raid: a write was finished twice")
+		if !q.cache.guard.Assert(ok, "a write finishes once") {
+			return
 		}
 		q.open = slices.Delete(q.open, i, i+1)
 	}
@@ -335,6 +337,7 @@ func (r *request) leave() {
 // DropQueued drops every request that has no seq yet, for instance because the lease is not valid
 // (A.4.10).
 func (o *Owner) DropQueued(nowNs int64) {
+	defer o.guard.Contain()
 	o.tick(nowNs)
 	o.queue.drop()
 }

@@ -11,6 +11,7 @@ import (
 type locks struct {
 	held     map[raid.RegionKey]*lock
 	inflight map[raid.RegionKey]int // rows of batches above the commit point
+	guard    *rule.Guard
 }
 
 type lock struct {
@@ -20,6 +21,13 @@ type lock struct {
 
 // taken reports whether writes to the region have to wait.
 func (l *locks) taken(k raid.RegionKey) bool { return l.held[k] != nil }
+
+// prepared is called for each row of a new batch.
+func (l *locks) prepared(k raid.RegionKey) {
+	x := l.held[k]
+	l.guard.Require(x == nil || !x.granted, "no batch writes to a locked region")
+	l.inflight[k]++
+}
 
 // lock calls grant when the caller has the region, now or later. The caller ends it with unlock.
 func (l *locks) lock(k raid.RegionKey, grant func()) {
@@ -47,7 +55,7 @@ func (l *locks) grant(k raid.RegionKey) {
 // of it is waiting.
 func (l *locks) unlock(k raid.RegionKey) bool {
 	x := l.held[k]
-	rule.Assert(x.granted, "only a granted region lock is released")
+	l.guard.Require(x.granted, "only a granted region lock is released")
 	x.granted = false
 	if len(x.waiters) == 0 {
 		delete(l.held, k)
@@ -59,7 +67,7 @@ func (l *locks) unlock(k raid.RegionKey) bool {
 
 // committed is called when a row of a batch has committed.
 func (l *locks) committed(k raid.RegionKey) {
-	rule.Assert(l.inflight[k] > 0, "a committed row was in flight")
+	l.guard.Require(l.inflight[k] > 0, "a committed row was in flight")
 	l.inflight[k]--
 	if l.inflight[k] == 0 {
 		delete(l.inflight, k)

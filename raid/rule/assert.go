@@ -4,11 +4,15 @@ import (
 	"fmt"
 	"path"
 	"runtime"
+	"strings"
 	"testing"
 )
 
 // asserting is true in every test binary, which includes the simulator.
 var asserting = testing.Testing()
+
+// Violated begins the text of every violation, in errors and in the log.
+const Violated = "invariant violated"
 
 // Violation is an invariant that did not hold. The cause is a bug, or damaged memory or data.
 type Violation struct {
@@ -18,7 +22,7 @@ type Violation struct {
 
 // Error implements error.
 func (v *Violation) Error() string {
-	return fmt.Sprintf("invariant violated at %s: %s", v.Place, v.Invariant)
+	return fmt.Sprintf("%s at %s: %s", Violated, v.Place, v.Invariant)
 }
 
 var observer = func(Violation) {}
@@ -32,33 +36,38 @@ func Observe(f func(Violation)) { observer = f }
 // doing. integration/tidy rejects a call that ignores the result. The condition is always
 // evaluated, so keep it cheap.
 func Assert(holds bool, invariant string) bool {
-	if !holds {
-		_ = violated(invariant)
-	}
-	return holds
+	return holds || Check(holds, invariant) == nil
 }
 
 // Check is Assert for callers that return an error. The error is a *Violation.
 func Check(holds bool, invariant string) error {
-	if holds {
+	if holds || mutating {
 		return nil
 	}
 	return violated(invariant)
 }
 
-// violated reports a violation in its caller's caller.
 func violated(invariant string) *Violation {
 	if asserting {
 		panic("assertion failed: " + invariant)
 	}
-	_, file, line, _ := runtime.Caller(2)
-	return report(invariant, file, line)
-}
-
-func report(invariant, file string, line int) *Violation {
-	v := Violation{invariant, fmt.Sprintf("%s/%s:%d", path.Base(path.Dir(file)), path.Base(file), line)}
+	v := Violation{invariant, place()}
 	observer(v)
 	return &v
+}
+
+// place returns the innermost caller in Clade's other packages. During a panic, that is where the
+// panic began.
+func place() string {
+	var callers [32]uintptr
+	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers[:])])
+	for {
+		f, more := frames.Next()
+		ours := strings.HasPrefix(f.Function, "clade/") && !strings.HasPrefix(f.Function, "clade/raid/rule.")
+		if ours || !more {
+			return fmt.Sprintf("%s/%s:%d", path.Base(path.Dir(f.File)), path.Base(f.File), f.Line)
+		}
+	}
 }
 
 // WithoutAssertions runs f as production would. It is for tests that feed damaged input on purpose,

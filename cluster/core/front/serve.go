@@ -1,8 +1,6 @@
 package front
 
 import (
-	"fmt"
-
 	"clade/cluster/core/hostio"
 	"clade/raid"
 	"clade/raid/rule"
@@ -143,12 +141,12 @@ func (fr *Front) admit(v *Volume, r *Request, sinceNs int64) {
 
 // finish answers a request that the owner has completed, or drops it.
 func (fr *Front) finish(v *Volume, c raid.Completion) {
-	i := int(c.Token)
+	i, guard := int(c.Token), v.Owner.Guard()
 	if i < len(fr.tokens.rows) && fr.tokens.rows[i].v != nil && fr.tokens.rows[i].v.shown.of == v {
 		v = fr.tokens.rows[i].v
 	}
-	if i >= len(fr.tokens.rows) || fr.tokens.rows[i].v != v {
-		panic(fmt.Sprintf("front: volume %d ended token %d, which it does not have", v.ID, i))
+	if !guard.Assert(i < len(fr.tokens.rows) && fr.tokens.rows[i].v == v, "a volume ends only its own requests") {
+		return
 	}
 	t := &fr.tokens.rows[i]
 	defer fr.tokens.give(i)

@@ -109,7 +109,9 @@ func (fr *Front) stageResult(t *token, status hostio.Status, data [][]byte) {
 	}
 	if status == hostio.Done && t.Op == OpFind {
 		sectors, ok := aoe.ParseDataRange(data[0], t.Offset/raid.SectorBytes)
-		rule.Assert(ok, "a search advances")
+		if !rule.Assert(ok, "a search advances") {
+			x.Status = hostio.Dropped
+		}
 		x.Found = hostio.Extent{From: sectors.From * raid.SectorBytes, To: sectors.To * raid.SectorBytes}
 	}
 	fr.tx.staged = append(fr.tx.staged, x)

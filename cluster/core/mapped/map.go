@@ -121,8 +121,10 @@ func (v *Volume) Pump() bool {
 	if m.pumping {
 		return false
 	}
+	guard := v.Owner.Guard()
+	defer guard.Contain()
 	m.pumping, m.again = true, false
-	for m.more {
+	for m.more && guard.Violation() == nil {
 		m.more, m.admits = false, v.Owner.Admitting() && v.node.Lease.Valid(v.node.now)
 		v.continueDeletion(v.node.now)
 		m.Fetches.start()

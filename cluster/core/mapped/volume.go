@@ -92,6 +92,7 @@ func (v *Volume) Admitting(read, ofSnapshot bool) bool {
 // Write admits a write. Its data is not needed after the call. With allocate, zeros take space in
 // a thin volume as other data does.
 func (v *Volume) Write(io *raid.IO, allocate bool) {
+	defer v.Owner.Guard().Contain()
 	m := v.Map
 	if m == nil {
 		v.Owner.Write(v.node.now, io)
@@ -114,6 +115,7 @@ func (v *Volume) Write(io *raid.IO, allocate bool) {
 
 // Read admits a read.
 func (v *Volume) Read(io *raid.IO) {
+	defer v.Owner.Guard().Contain()
 	if v.Map == nil {
 		v.Owner.Read(v.node.now, io)
 		return
@@ -142,6 +144,7 @@ func (v *Volume) WaitsWith(token uint64, data []byte) bool {
 
 // DropQueued drops every request that is in no batch yet.
 func (v *Volume) DropQueued() {
+	defer v.Owner.Guard().Contain()
 	if v.Map != nil && !rule.Off("MAP_KEEPS") {
 		v.Map.Blocks.Drop()
 	}
@@ -155,6 +158,7 @@ func (v *Volume) Drained() bool {
 
 // Completed passes on a request that the owner has ended, to the map or to the host that made it.
 func (v *Volume) Completed(c raid.Completion) {
+	defer v.Owner.Guard().Contain()
 	if c.Token&tokenOfMap == 0 {
 		v.front.Finish(c)
 		return

@@ -36,6 +36,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	if w.restProblems(out) {
 		return
 	}
+	w.violationProblems(out)
 	w.nodeProblems(out)
 	w.dataDirProblems(out)
 	w.strainProblems(out, w.linkProblems(out))

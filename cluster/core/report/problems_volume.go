@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 
 	"clade/cluster/refusal"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // volumeProblems reports the volumes that are not served, or that could not lose as many disks as
@@ -46,6 +48,9 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 				do = fmt.Sprintf("disks that it still needs: %d. Bring lost ones back, "+
 					"or replace them with empty disks: clade disk replace", f.Empty)
 			}
+		}
+		if strings.HasPrefix(v.Suspended, rule.Violated) {
+			do = violationAdvice(v.OwnerName)
 		}
 		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).
 			urgent().among("volumes are suspended ("+v.Suspended+")", v.Address)

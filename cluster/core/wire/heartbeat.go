@@ -40,6 +40,8 @@ type Heartbeat struct {
 	Rival  int64         `json:",omitempty"` // ns since another cluster with the same shelf was heard; 0: none is there
 
 	Shelves ShelvesReport `json:",omitzero"`
+
+	Violations []string `json:",omitempty"` // the first invariants that the process found violated
 }
 
 // Volume returns the report on a volume, or nil if there is none. h may be nil.

@@ -53,7 +53,10 @@ type conn struct {
 
 // Open takes a new connection. Hosts prefer a node's listener 0 to its others.
 func (t *Target) Open(nowNs int64, id ConnID, listener int, from netip.Addr) {
-	rule.Assert(t.conns[id] == nil, "connection ids are unique")
+	if !rule.Assert(t.conns[id] == nil, "connection ids are unique") {
+		t.close(t.conns[id])
+		return
+	}
 	t.advance(nowNs)
 	q := &conn{id: id, listener: listener, from: from.Unmap().WithZone(""), login: &login{}, depth: 1}
 	q.expiry.fire = func() { t.close(q) }
@@ -61,6 +64,9 @@ func (t *Target) Open(nowNs int64, id ConnID, listener int, from netip.Addr) {
 	t.conns[id] = q
 	if evicted := t.untrusted.add(q); evicted != nil {
 		t.close(evicted)
+	}
+	if !t.cfg.usable() {
+		t.close(q)
 	}
 }
 
@@ -75,7 +81,6 @@ func (t *Target) Closed(nowNs int64, id ConnID) {
 // Receive takes one PDU, which left its socket at readNs. The clock must be read for nowNs after
 // that, or a pause could go unnoticed. The target does not keep the bytes.
 func (t *Target) Receive(nowNs int64, id ConnID, readNs int64, b []byte) {
-	rule.Assert(readNs <= nowNs, "the clock is read after the socket")
 	t.advance(nowNs)
 	q := t.conns[id]
 	if q == nil {
@@ -83,6 +88,8 @@ func (t *Target) Receive(nowNs int64, id ConnID, readNs int64, b []byte) {
 	}
 	fresh := q.login != nil && q.login.step == awaitInit
 	switch p, fault := nvme.ParsePDU(b); {
+	case !rule.Assert(readNs <= nowNs, "the clock is read after the socket"):
+		t.close(q)
 	case fault != nil:
 		t.terminate(q, fault, b)
 	case p.Type == nvme.PDUHostTerminate:
@@ -115,12 +122,17 @@ func (t *Target) dispatch(q *conn, cmd *nvme.Command, data []byte, readNs int64)
 }
 
 func (t *Target) send(q *conn, b []byte) {
-	rule.Assert(!q.closed, "a closed connection has no commands")
+	if !rule.Assert(!q.closed, "a closed connection has no commands") {
+		return
+	}
 	t.out = append(t.out, Output{Conn: q.id, Action: Send, Bytes: b})
 }
 
 func (t *Target) respond(q *conn, id uint16, status nvme.Status, result uint64) {
-	rule.Assert(q.unanswered > 0, "a command completes once")
+	if !rule.Assert(q.unanswered > 0, "a command completes once") {
+		t.close(q)
+		return
+	}
 	q.unanswered--
 	head := uint16(q.received % uint64(q.depth))
 	t.send(q, nvme.Completion{Result: result, Head: head, Queue: q.queue, ID: id, Status: status}.PDU())

@@ -66,7 +66,7 @@ func (t *Target) continueDiscard(cmd *command) {
 		t.submit(cmd, Request{Op: OpFind, Offset: d.next, Bytes: nvme.BlockBytes})
 	default:
 		window := max(discardWindow/len(cmd.controller.commands), 1)
-		for len(cmd.handles) < window && d.next < d.dataEnd {
+		for len(cmd.handles) < window && d.next < d.dataEnd && !cmd.dropped {
 			// Steps are aligned: a block that two of them shared would stay allocated.
 			length := min(nvme.DataBytesMax-d.next%nvme.DataBytesMax, d.dataEnd-d.next)
 			t.submit(cmd, Request{Op: OpWrite, Zeros: true, Offset: d.next, Bytes: int(length)})

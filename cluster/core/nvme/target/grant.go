@@ -40,7 +40,9 @@ func (c *controller) grantIs(state grantState) bool {
 // controller could write in between, the proof would be outdated when it arrives (N3).
 func (t *Target) challenge(c *controller) {
 	s := c.subsystem
-	rule.Assert(t.leased && s.volume.Epoch != 0 && !s.ended, "only the active owner challenges")
+	if !rule.Assert(t.leased && s.volume.Epoch != 0 && !s.ended, "only the active owner challenges") {
+		return
+	}
 	if s.grant.controller == c {
 		return
 	}
@@ -102,7 +104,9 @@ func (t *Target) revokeAll() {
 	if t.grants > 0 {
 		t.eachSubsystem(t.revoke)
 	}
-	rule.Assert(t.grants == 0, "an ended subsystem has no grant")
+	if !rule.Assert(t.grants == 0, "an ended subsystem has no grant") {
+		t.grants = 0 // an ended subsystem admits no write, so only the count is wrong
+	}
 }
 
 // ClockJumped says that the machine may have been paused without its clock showing it (N4).

@@ -130,7 +130,10 @@ func (t *Target) newCommand(c *controller, id uint16, r *Request) *command {
 
 func (t *Target) submit(cmd *command, r Request) {
 	s := cmd.controller.subsystem
-	rule.Assert(r.Op != OpWrite || cmd.controller.grantIs(grantHeld), "a write has a grant")
+	if !rule.Assert(r.Op != OpWrite || cmd.controller.grantIs(grantHeld), "a write has a grant") {
+		t.drop(cmd)
+		return
+	}
 	t.lastHandle++
 	r.Handle = t.lastHandle
 	r.Volume = s.volume.ID

@@ -57,10 +57,14 @@ type Target struct {
 	nonces     uint64
 }
 
+// usable reports whether the target may accept connections.
+func (c *Config) usable() bool {
+	return rule.Assert(c.Seed != [32]byte{}, "the seed is random") &&
+		rule.Assert(c.FirstController <= nvme.ControllerIDMax-ControllerIDs, "controller ids are valid")
+}
+
 // New returns a target without volumes, and without a lease.
 func New(cfg Config, node Node) *Target {
-	rule.Assert(cfg.Seed != [32]byte{}, "the seed is random")
-	rule.Assert(cfg.FirstController <= nvme.ControllerIDMax-ControllerIDs, "controller ids are valid")
 	t := &Target{
 		cfg:        cfg,
 		node:       node,

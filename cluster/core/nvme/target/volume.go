@@ -81,7 +81,9 @@ type subsystem struct {
 // SetVolume takes a volume's current state, and must be called before the next input after any
 // change. The target forgets a volume without attachments.
 func (t *Target) SetVolume(nowNs int64, state Volume) {
-	rule.Assert(state.Owner || state.Epoch == 0, "only an owner has an epoch")
+	if !rule.Assert(state.Owner || state.Epoch == 0, "only an owner has an epoch") {
+		state.Epoch = 0 // admits no I/O
+	}
 	t.advance(nowNs)
 	v := t.volumes[state.ID]
 	if v == nil {

@@ -28,6 +28,13 @@ groups:
           summary: No majority of Clade's voters is up, so all volumes stand still.
           command: clade status
 
+      - alert: CladeInvariantViolated
+        expr: clade_invariant_violations_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The node at {{ $labels.instance }} had an internal error, and may have stopped a volume or disk."
+          command: clade status
+
       - alert: CladeVolumeDown
         expr: max by (job, volume) (clade_volume_health{health=~"healthy|degraded|receiving"}) == 0 unless on (job) max by (job) (clade_quorum) == 0
         for: 1m

@@ -342,6 +342,20 @@ tests:
           - exp_labels: {severity: warning, name: web, repository: "off"}
             exp_annotations: {summary: Backups of volume web in off are damaged., command: clade status}
 
+  - name: a violated invariant, until the node restarts
+    interval: 1m
+    input_series:
+      - {series: 'clade_invariant_violations_total{instance="n1"}', values: "0 1 1 0"}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CladeInvariantViolated
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: n1}
+            exp_annotations:
+              summary: The node at n1 had an internal error, and may have stopped a volume or disk.
+              command: clade status
+      - {eval_time: 3m, alertname: CladeInvariantViolated}
+
   - name: a host with a single path, unless the cluster has a single node
     interval: 1m
     input_series:
