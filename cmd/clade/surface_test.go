@@ -1,14 +1,18 @@
+//go:build linux
+
 package main
 
 import (
 	"bytes"
 	"flag"
+	"fmt"
 	"go/ast"
 	"go/doc"
 	"go/parser"
 	"go/printer"
 	"go/token"
-	"io/fs"
+	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -19,48 +23,199 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/tools/go/ssa"
 
-	"clade/cluster/core/report"
+	"clade/cluster/admin/rest"
+	"clade/cluster/admin/service"
 	"clade/cluster/local/config"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
 var releaseSurface = flag.Bool("surface.release", false, "add what is new to testdata/surface.txt, as a release does: from then on it stays")
 
-const surfaceFile = "testdata/surface.txt"
-
-// What a release offers to programs stays in every later one (docs/upgrade.md).
-// testdata/surface.txt lists it, a line each; a line is added by a release and never taken out.
+// What a release offers to programs stays in every later one (docs/upgrade.md). The two files list
+// it. A release adds to them, and nothing is ever removed.
 func TestSurfaceStays(t *testing.T) {
-	now := surface(t)
-	promised := strings.Split(strings.TrimSpace(readText(t, surfaceFile)), "\n")
-	for _, line := range promised {
-		if !slices.Contains(now, line) {
+	program, source := loadCode(t)
+	names, keys := surface(t, program, source), jsonSurface(t, program, source)
+	lines := func(file string) []string { return strings.Split(strings.TrimSpace(readText(t, file)), "\n") }
+	const namesFile, keysFile = "testdata/surface.txt", "testdata/surface-json.txt"
+	now := slices.Sorted(slices.Values(slices.Concat(names, keys)))
+	for _, line := range append(lines(namesFile), unfoldKeys(lines(keysFile))...) {
+		if _, found := slices.BinarySearch(now, line); !found {
 			t.Errorf("gone, though a release had it: %s", line)
 		}
 	}
-	if *releaseSurface && !t.Failed() {
-		all := slices.Compact(slices.Sorted(slices.Values(append(now, promised...))))
-		if err := os.WriteFile(surfaceFile, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
+	if !*releaseSurface || t.Failed() {
+		return
+	}
+	for file, all := range map[string][]string{namesFile: names, keysFile: foldKeys(keys)} {
+		if err := os.WriteFile(file, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// surface lists what programs may rely on.
-func surface(t *testing.T) (out []string) {
+// foldKeys turns lines of the form "COMMAND: PATH" into sections. Each names some commands, and
+// then the indented paths that all of them have.
+func foldKeys(keys []string) (lines []string) {
+	owners, sections := map[string][]string{}, map[string][]string{}
+	for _, line := range keys {
+		owner, path, _ := strings.Cut(line, ": ")
+		owners[path] = append(owners[path], owner)
+	}
+	for _, path := range slices.Sorted(maps.Keys(owners)) {
+		heading := strings.Join(owners[path], ", ")
+		sections[heading] = append(sections[heading], "\t"+path)
+	}
+	for _, heading := range slices.Sorted(maps.Keys(sections)) {
+		lines = append(append(lines, heading), sections[heading]...)
+	}
+	return lines
+}
+
+func unfoldKeys(lines []string) (keys []string) {
+	var owners []string
+	for _, line := range lines {
+		path, indented := strings.CutPrefix(line, "\t")
+		if !indented {
+			owners = strings.Split(line, ", ")
+			continue
+		}
+		for _, owner := range owners {
+			keys = append(keys, owner+": "+path)
+		}
+	}
+	return keys
+}
+
+// jsonSurface lists the JSON of each command, low-level route and type of the resource API.
+// integration/upgrade also compares that API's OpenAPI descriptions.
+func jsonSurface(t *testing.T, program *ssa.Program, source code) (out []string) {
+	add := func(owner string, paths []string) {
+		for _, path := range paths {
+			out = append(out, owner+": "+path)
+		}
+	}
+	runs := source.commandCode()
+	for list := []*cobra.Command{newRootCommand()}; len(list) > 0; list = list[1:] {
+		c := list[0]
+		if c.Hidden {
+			continue
+		}
+		list = append(list, c.Commands()...)
+		paths := mentionedBy(runs[[2]string{c.Name(), c.Short}]...).jsonOf("Encode")
+		add(c.CommandPath(), paths)
+		if len(paths) == 0 && c.Flag("json") != nil && !c.HasSubCommands() &&
+			!slices.Contains(withoutJSONResult, c.CommandPath()) {
+			t.Errorf("cannot find what %s --json prints", c.CommandPath())
+		}
+	}
+	for route, handler := range source.routeCode() {
+		add(route, mentionedBy(handler...).jsonOf("Encode"))
+		add(route+" (request)", mentionedBy(handler...).jsonOf("Decode"))
+	}
+	run := program.ImportedPackage("clade/cmd/clade/internal/cli").Func("Run")
+	add("any failed command", mentionedBy(run).jsonOf("Encode"))
+	for name, member := range program.ImportedPackage("clade/cluster/api").Members {
+		if member.Token() == token.TYPE && token.IsExported(name) {
+			w := jsonWalk{open: map[any]bool{}}
+			w.typed("", member.Type())
+			add("api."+name, w.paths)
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// withoutJSONResult lists the commands in which --json affects only errors, and the one that
+// prints the keys of config.toml.
+var withoutJSONResult = []string{"clade backup agent", "clade initiator nbd", "clade lab exec",
+	"clade replication manifests", "clade snapshot send", "clade config show"}
+
+// surface lists the names that programs may rely on.
+func surface(t *testing.T, program *ssa.Program, source code) (out []string) {
 	t.Helper()
 	commands("clade", newRootCommand(), &out)
-	jsonKeys("json status", reflect.TypeFor[report.LocalStatus](), &out)
 	configKeys("config ", reflect.TypeFor[config.Config](), &out)
-	literals(t, &out)
-	// Commands only read these from the status, whose paths above keep them.
-	out = append(out, "json key heard_age_ns", "json key shown")
+	out = slices.Concat(out, routeSurface(source), metricSurface(t), errorCodes(program), keyNames(t))
 	for _, pkg := range []string{"aoe", "aoe/link", "aoe/initiator", "cluster/api", "cluster/client"} {
 		exported(t, pkg, &out)
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// keyNames lists JSON keys without their paths. It also covers the files that a release leaves on
+// hosts and in backup repositories.
+func keyNames(t *testing.T) []string {
+	// Commands only read these from the status, whose paths keep them.
+	out := []string{"json key heard_age_ns", "json key shown"}
+	key := regexp.MustCompile("`json:\"([a-z0-9_]+)")
+	dirs := []string{"cmd", "cluster/api", "cluster/backup", "cluster/csi", "cluster/host", "integration/story"}
+	for _, dir := range dirs {
+		for _, text := range productSources(t, "../../"+dir) {
+			for _, m := range key.FindAllStringSubmatch(text, -1) {
+				out = append(out, "json key "+m[1])
+			}
+		}
+	}
+	return out
+}
+
+func routeSurface(source code) (out []string) {
+	for route := range source.routeCode() {
+		out = append(out, "route "+route)
+	}
+	for _, update := range instructions[*ssa.MapUpdate](source) {
+		if path := constantText(update.Key); strings.HasPrefix(path, "/debug/") { // for any method
+			out = append(out, "route "+path)
+		}
+	}
+	s := service.New(nil)
+	s.EnableReplication(nil, nil)
+	parameter := regexp.MustCompile(`\{\w+\}`)
+	for _, r := range rest.Routes(s) {
+		out = append(out, "route "+parameter.ReplaceAllString(r.Pattern, "{}"))
+	}
+	return out
+}
+
+// metricSurface lists the metrics with their types and labels.
+func metricSurface(t *testing.T) (out []string) {
+	row := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\| ([^|]*)")
+	for _, m := range row.FindAllStringSubmatch(metricReference(t), -1) {
+		name := "metric " + m[1]
+		out = append(out, name, name+" type "+m[2])
+		for _, label := range strings.Fields(m[3]) {
+			out = append(out, name+" label "+strings.TrimSuffix(label, ","))
+		}
+	}
+	return out
+}
+
+// errorCodes lists the codes of the API's errors, and those of the commands with their exit codes.
+func errorCodes(program *ssa.Program) (out []string) {
+	for name, member := range program.ImportedPackage("clade/cluster/api").Members {
+		if c, ok := member.(*ssa.NamedConst); ok && strings.HasPrefix(name, "Code") {
+			out = append(out, "error of the API "+constantText(c.Value))
+		}
+	}
+	for _, member := range program.ImportedPackage("clade/cluster/refusal").Members {
+		c, ok := member.(*ssa.NamedConst)
+		if !ok || c.Type().String() != "clade/cluster/refusal.Code" {
+			continue
+		}
+		kind := refusal.Code(constantText(c.Value))
+		cmd := &cobra.Command{RunE: func(*cobra.Command, []string) error { return refusal.Refuse(kind, "", "refused") }}
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(io.Discard)
+		plain := cli.Run(cmd, []string{})
+		byCode := cli.Run(cli.ExitByCode(cmd), []string{})
+		out = append(out, fmt.Sprintf("error of a command %s, exit code %d or %d", kind, plain, byCode))
+	}
+	return out
 }
 
 // commands lists a command with its flags and subcommands, under every name that they have.
@@ -69,7 +224,10 @@ func commands(path string, c *cobra.Command, out *[]string) {
 		return
 	}
 	*out = append(*out, "command "+path)
-	c.Flags().VisitAll(func(f *pflag.Flag) {
+	c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Shorthand != "" {
+			*out = append(*out, "flag "+path+" -"+f.Shorthand)
+		}
 		for _, name := range append([]string{f.Name}, cli.OtherNames(f)...) {
 			if !f.Hidden {
 				*out = append(*out, "flag "+path+" --"+name)
@@ -83,29 +241,6 @@ func commands(path string, c *cobra.Command, out *[]string) {
 	}
 }
 
-// jsonKeys lists the paths of all values in the JSON of a type.
-func jsonKeys(path string, t reflect.Type, out *[]string) {
-	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice || t.Kind() == reflect.Map {
-		if t.Kind() != reflect.Pointer {
-			path += "[]"
-		}
-		t = t.Elem()
-	}
-	if t.Kind() != reflect.Struct {
-		*out = append(*out, path)
-		return
-	}
-	for f := range t.Fields() {
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		switch {
-		case f.Anonymous && name == "":
-			jsonKeys(path, f.Type, out)
-		case f.IsExported() && name != "-":
-			jsonKeys(path+"."+name, f.Type, out)
-		}
-	}
-}
-
 func configKeys(path string, t reflect.Type, out *[]string) {
 	for f := range t.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("toml"), ",")
@@ -115,36 +250,6 @@ func configKeys(path string, t reflect.Type, out *[]string) {
 			configKeys(path+name+".", f.Type, out)
 		default:
 			*out = append(*out, path+name)
-		}
-	}
-}
-
-// literals lists names that stand in the source as strings: metrics, routes of the admin API, JSON keys of what commands print.
-func literals(t *testing.T, out *[]string) {
-	t.Helper()
-	metric, route, key := regexp.MustCompile(`"(clade_[a-z_]+)"`), regexp.MustCompile(`"(?:GET |POST )?(/(?:v1|metrics|debug|healthz)[a-z0-9/]*)"`), regexp.MustCompile("`json:\"([a-z0-9_]+)")
-	for _, dir := range []string{"../../cluster", "../../cluster/api", ".", "../../integration/story"} {
-		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
-				return err
-			}
-			text := readText(t, path)
-			if dir != "../../cluster" {
-				for _, m := range key.FindAllStringSubmatch(text, -1) {
-					*out = append(*out, "json key "+m[1])
-				}
-				return nil
-			}
-			for _, m := range metric.FindAllStringSubmatch(text, -1) {
-				*out = append(*out, "metric "+m[1])
-			}
-			for _, m := range route.FindAllStringSubmatch(text, -1) {
-				*out = append(*out, "route "+m[1])
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
 		}
 	}
 }
