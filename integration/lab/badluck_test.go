@@ -11,6 +11,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/integration/manual"
 	"clade/integration/wait"
 	"clade/raid"
 )
@@ -22,7 +23,7 @@ type mishap struct {
 	happens func(*dialogue)
 	stops   string // this node is stopped before the commands are typed
 	// besides does what the page asks for without showing the command, after each step.
-	besides func(*drill, step)
+	besides func(*drill, manual.Step)
 }
 
 var mishaps = []mishap{
@@ -73,8 +74,8 @@ var mishaps = []mishap{
 // drillAddresses are those of the volumes that makeHistory creates.
 var drillAddresses = []string{"e7.2", "e7.3", "e7.4", "e7.9"}
 
-func (d *drill) unmaskOthers(s step) {
-	if command := strings.TrimPrefix(s.commands[0], "clade "); strings.HasPrefix(command, "initiator mask") {
+func (d *drill) unmaskOthers(s manual.Step) {
+	if command := strings.TrimPrefix(s.Commands[0], "clade "); strings.HasPrefix(command, "initiator mask") {
 		d.powerCut()
 		awaitVolumes(d.t, d.l)
 		for _, address := range drillAddresses {
@@ -85,8 +86,8 @@ func (d *drill) unmaskOthers(s step) {
 
 // salvageOthers forces the other volumes as status advises. Their stale disk has missed no write,
 // so they must lose nothing.
-func (d *drill) salvageOthers(s step) {
-	if !strings.HasPrefix(s.commands[0], "clade volume force") {
+func (d *drill) salvageOthers(s manual.Step) {
+	if !strings.HasPrefix(s.Commands[0], "clade volume force") {
 		d.restoreFirstVolume()
 		return
 	}
@@ -119,7 +120,7 @@ func (d *drill) restoreFirstVolume() {
 // report the symptom, and after the steps the cluster must be healthy and hold the same data.
 // Each procedure is also a drill: see drill_test.go.
 func TestRecoveryProcedures(t *testing.T) {
-	page, _, _ := strings.Cut(manualPage(t, "docs/recovery.md"), "\n## Special cases\n")
+	page, _, _ := strings.Cut(manual.Page(t, "docs/recovery.md").String(), "\n## Special cases\n")
 	sections := strings.Split(page, "\n## ")[1:]
 	if len(sections) != len(mishaps) {
 		t.Errorf("the page has %d procedures, the test has %d", len(sections), len(mishaps))
@@ -183,7 +184,7 @@ func (m *mishap) comesTrue(t *testing.T, section string) {
 	same := writeData(t, d.c)
 	drill := &drill{dialogue: d}
 	drill.makeHistory()
-	d.afterStep = func(s step) {
+	d.afterStep = func(s manual.Step) {
 		drill.secondFailure(s)
 		if m.besides != nil {
 			m.besides(drill, s)
@@ -194,7 +195,7 @@ func (m *mishap) comesTrue(t *testing.T, section string) {
 	if m.stops != "" {
 		must(t, d.l.Do(FaultPowerLoss, m.stops))
 	}
-	d.play(stepsOf(section))
+	d.play(manual.StepsOf(section))
 	must(t, Await(within(t, ample), d.l, "health", func(s *NodeStatus) bool {
 		return IsHealthy(drill.spec(), s)
 	}))

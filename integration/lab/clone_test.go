@@ -18,6 +18,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/integration/manual"
 	"clade/integration/need"
 )
 
@@ -310,8 +311,8 @@ func TestTheGoldenImageRecipe(t *testing.T) {
 	image := ext4Image(t, 8*mib)
 	l := newLab(t, Spec{Nodes: 3, Slots: -1})
 	script := "set -e\nclade volume create db --size 4MiB\nclade snapshot create db monday\n"
-	for _, s := range stepsOf(manualPage(t, "docs/clones.md")) {
-		script += strings.Join(s.commands, "\n") + "\n"
+	for _, s := range manual.Page(t, "docs/clones.md").Steps() {
+		script += s.Script() + "\n"
 	}
 	script += "for slot in 21 22; do clade initiator read -i eth1 e7.$slot --length 8MiB | cmp - golden.img; done\n"
 	need.Namespaces(t)

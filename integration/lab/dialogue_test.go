@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
+	"clade/integration/manual"
 	"clade/integration/wait"
 )
 
@@ -25,7 +26,7 @@ type dialogue struct {
 	c     *initiator.Client // of volume 1, if the test needs one
 	token string            // what clade node invite has printed last; TOKEN on the page
 
-	afterStep func(step) // may be nil
+	afterStep func(manual.Step) // may be nil
 }
 
 // service starts a node where the package is installed. A lab's nodes are started by what it runs.
@@ -62,26 +63,26 @@ func placesIn(text string, previous []string) []string {
 
 // play runs the steps of a procedure, and compares the output where the page shows it. Machines
 // that recover a cluster wait for each other, so clade recover runs beside the following commands.
-func (d *dialogue) play(steps []step) {
+func (d *dialogue) play(steps []manual.Step) {
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	var places []string
 	for _, s := range steps {
-		if places = placesIn(s.prose, places); places == nil {
-			d.t.Fatalf("the page does not say where to run %q", s.commands)
+		if places = placesIn(s.Prose, places); places == nil {
+			d.t.Fatalf("the page does not say where to run %q", s.Commands)
 		}
 		for _, node := range places {
-			for _, command := range s.commands {
+			for _, command := range s.Commands {
 				typed := strings.TrimPrefix(strings.Replace(command, service, "clade serve", 1), "clade ")
 				if strings.HasPrefix(typed, "recover") {
-					waiting.Go(func() { d.runs(node, typed, s.output) })
+					waiting.Go(func() { d.runs(node, typed, s.Output) })
 					continue
 				}
 				waiting.Wait()
 				if typed == "status" {
 					d.awaitHealthy(node)
 				} else {
-					d.runs(node, typed, s.output)
+					d.runs(node, typed, s.Output)
 				}
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/integration/manual"
 	"clade/integration/need"
 )
 
@@ -35,10 +36,10 @@ var (
 	changingValue = regexp.MustCompile(`\b\d+s\b|\d{8}-\d{6}|\d+ +(idle|receiving.*)`)
 )
 
-func (r *rehearsal) section(heading string) []step {
+func (r *rehearsal) section(heading string) []manual.Step {
 	_, text, _ := strings.Cut(r.page, "\n## "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
-	steps := stepsOf(text)
+	steps := manual.StepsOf(text)
 	if len(steps) == 0 {
 		r.t.Fatalf("the page has no commands under %q", heading)
 	}
@@ -46,17 +47,17 @@ func (r *rehearsal) section(heading string) []step {
 }
 
 // play runs steps at the site that the text before each of them names, and compares their output.
-func (r *rehearsal) play(steps ...step) {
+func (r *rehearsal) play(steps ...manual.Step) {
 	r.t.Helper()
 	comparable := func(text string) string {
 		return strings.Join(strings.Fields(changingValue.ReplaceAllString(text, "X")), " ")
 	}
 	for _, s := range steps {
 		dir := ""
-		if sites := siteOfStep.FindAllStringSubmatch(s.prose, -1); sites != nil {
+		if sites := siteOfStep.FindAllStringSubmatch(s.Prose, -1); sites != nil {
 			dir = r.lab(sites[len(sites)-1][1]).nodeDir("n1")
 		}
-		for _, command := range s.commands {
+		for _, command := range s.Commands {
 			command, _, _ = strings.Cut(command, " | ") // there is no Kubernetes here
 			line := strings.Replace(siteName.ReplaceAllString(command, "${1}"+r.suffix), "TOKEN", r.token, 1)
 			line = strings.Replace(line, "POINT", r.point, 1)
@@ -68,8 +69,8 @@ func (r *rehearsal) play(steps ...step) {
 			if r.t.Logf("%s\n%s", command, out); err != nil {
 				r.t.Fatal(err)
 			}
-			if !strings.Contains(comparable(out), comparable(s.output)) {
-				r.t.Errorf("the page shows instead:\n%s", s.output)
+			if !strings.Contains(comparable(out), comparable(s.Output)) {
+				r.t.Errorf("the page shows instead:\n%s", s.Output)
 			}
 			if strings.HasPrefix(command, "clade group snapshots") {
 				r.point = groupPoint.FindString(out)
@@ -92,7 +93,7 @@ func (r *rehearsal) lab(site string) *Lab {
 func TestDisasterRecoveryManual(t *testing.T) {
 	t.Parallel()
 	need.Root(t, "for network namespaces")
-	r := &rehearsal{t: t, binary: need.Clade(t), page: manualPage(t, "docs/disaster-recovery.md"),
+	r := &rehearsal{t: t, binary: need.Clade(t), page: manual.Page(t, "docs/disaster-recovery.md").String(),
 		suffix: fmt.Sprint("-", os.Getpid())}
 	t.Cleanup(func() {
 		for _, site := range []string{"prod", "dr"} {

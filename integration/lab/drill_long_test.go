@@ -16,6 +16,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"clade/cluster/core/report"
+	"clade/integration/manual"
 )
 
 // These drills follow the procedures that the manual gives in prose.
@@ -73,7 +74,7 @@ var specialCases = map[string]func(*drill){
 }
 
 func TestDrillsOfTheSpecialCases(t *testing.T) {
-	for _, section := range strings.Split(manualPage(t, "docs/recovery.md"), "\n### ")[1:] {
+	for _, section := range strings.Split(manual.Page(t, "docs/recovery.md").String(), "\n### ")[1:] {
 		heading, _, _ := strings.Cut(section, "\n")
 		t.Run(heading, func(t *testing.T) {
 			if specialCases[heading] == nil {

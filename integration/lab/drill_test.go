@@ -11,6 +11,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/integration/manual"
 )
 
 // A drill surrounds a procedure of docs/recovery.md with what a real disaster has: a cluster with a
@@ -83,8 +84,8 @@ func awaitRedundancy(t *testing.T, l *Lab) {
 
 // secondFailure cuts the power of all nodes after a step that starts a node or changes a disk. That
 // is when the rebuild, or the recovered cluster, has just begun.
-func (d *drill) secondFailure(s step) {
-	commands := strings.Join(s.commands, "\n")
+func (d *drill) secondFailure(s manual.Step) {
+	commands := s.Script()
 	if !strings.Contains(commands, service) && !strings.Contains(commands, "clade disk ") {
 		return
 	}

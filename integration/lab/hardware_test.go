@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"github.com/vishvananda/netlink"
+
+	"clade/integration/manual"
 )
 
 func TestHardwareFlags(t *testing.T) {
@@ -45,7 +47,7 @@ func TestHardwareFlags(t *testing.T) {
 
 func TestNodesRunAsPackaged(t *testing.T) {
 	t.Parallel()
-	unit := manualPage(t, "cmd/clade/package/clade.service")
+	unit := manual.Page(t, "cmd/clade/package/clade.service").String()
 	if !strings.Contains(unit, "\nCapabilityBoundingSet=CAP_NET_RAW CAP_SYS_NICE\n") {
 		t.Error("the unit's capabilities differ from packagedCapabilities")
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/integration/manual"
 	"clade/integration/need"
 )
 
@@ -20,7 +21,7 @@ func TestReadmeWithoutTheDriver(t *testing.T) {
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		need.Missing(t, "/dev/fuse")
 	}
-	_, after, _ := strings.Cut(manualPage(t, "README.md"), "    host# ")
+	_, after, _ := strings.Cut(manual.Page(t, "README.md").String(), "    host# ")
 	line, _, _ := strings.Cut(after, "\n")
 	if !strings.Contains(line, "host connect e1.1") {
 		t.Fatalf("README.md has another command for the host now: %q", line)

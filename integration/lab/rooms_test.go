@@ -10,24 +10,26 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"clade/integration/manual"
 )
 
 // followRacksPage runs the commands of a section of docs/racks.md on the witness. Each command that
 // can be repeated is, until it prints the lines that the page shows.
 func followRacksPage(t *testing.T, l *Lab, heading string) {
 	t.Helper()
-	_, section, _ := strings.Cut(manualPage(t, "docs/racks.md"), "\n## "+heading+"\n")
+	_, section, _ := strings.Cut(manual.Page(t, "docs/racks.md").String(), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	steps := stepsOf(section)
+	steps := manual.StepsOf(section)
 	if len(steps) == 0 {
 		t.Fatalf("the section %q has no commands", heading)
 	}
 	for _, s := range steps {
-		for _, command := range s.commands {
+		for _, command := range s.Commands {
 			if strings.Contains(command, "volume create") || strings.Contains(command, "--confirm") {
-				must(t, printsOnLastNode(t, l, command, s.output))
+				must(t, printsOnLastNode(t, l, command, s.Output))
 			} else {
-				awaitOutput(t, l, command, s.output)
+				awaitOutput(t, l, command, s.Output)
 			}
 		}
 	}

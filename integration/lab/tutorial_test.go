@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"clade/integration/manual"
 	"clade/integration/need"
 )
 
@@ -62,17 +63,17 @@ func TestTutorial(t *testing.T) {
 	shell, name := readersShell(t), fmt.Sprintf("tut%d", os.Getpid())
 	t.Cleanup(func() { _ = shell(context.Background(), "clade lab down --name "+name).Run() }) // after a failure
 
-	steps := stepsOf(manualPage(t, "docs/tutorial.md"))
-	if len(steps) < 10 || steps[0].commands[0] != "make build" {
+	steps := manual.Page(t, "docs/tutorial.md").Steps()
+	if len(steps) < 10 || steps[0].Commands[0] != "make build" {
 		t.Fatalf("the tutorial does not begin with the build, or has too few steps: %q", steps)
 	}
 	steps = steps[1:] // the program is built already
 	const separator = "--- end of step ---"
 	script := tutorialPrelude
 	for _, s := range steps {
-		for _, command := range s.commands {
+		for _, command := range s.Commands {
 			if command == "clade status" {
-				command = "await " + regexp.MustCompile(`HEALTHY|DEGRADED`).FindString(s.output)
+				command = "await " + regexp.MustCompile(`HEALTHY|DEGRADED`).FindString(s.Output)
 			}
 			script += strings.ReplaceAll(command, "tutorial", name) + "\n"
 		}
@@ -83,9 +84,9 @@ func TestTutorial(t *testing.T) {
 	t.Logf("the tutorial prints:\n%s", out)
 	must(t, err)
 	for i, printed := range strings.Split(string(out), separator)[:len(steps)] {
-		for _, fact := range tutorialFact.FindAllString(steps[i].output, -1) {
+		for _, fact := range tutorialFact.FindAllString(steps[i].Output, -1) {
 			if !strings.Contains(printed, fact) {
-				t.Errorf("%q prints no %q, but the tutorial shows it", steps[i].commands, fact)
+				t.Errorf("%q prints no %q, but the tutorial shows it", steps[i].Commands, fact)
 			}
 		}
 	}
