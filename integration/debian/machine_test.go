@@ -201,7 +201,9 @@ func bare(t *testing.T, release string) string {
 	must(t, err)
 	defer os.RemoveAll(tmp)
 	must(t, os.Chmod(tmp, 0o755))
-	if out, err := exec.CommandContext(t.Context(), "debootstrap", "--variant=minbase", "--include=systemd-sysv,iproute2,dbus,kmod", release, tmp).CombinedOutput(); err != nil {
+	debootstrap := exec.CommandContext(t.Context(), "debootstrap", "--variant=minbase",
+		"--include=systemd-sysv,iproute2,dbus,kmod,curl", release, tmp)
+	if out, err := debootstrap.CombinedOutput(); err != nil {
 		t.Fatalf("debootstrap: %v\n%s", err, out[max(0, len(out)-3000):])
 	}
 	must(t, os.Rename(tmp, root))

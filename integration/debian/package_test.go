@@ -82,7 +82,7 @@ func TestPackageKeepsData(t *testing.T) {
 	running("0.13.1")
 	m.run(`chown root:root /var/lib/clade/*
 		apt-get install --reinstall -yq /root/second.deb | tr -d '\r' >/tmp/said
-		sh -ec "$(sed -n 's/.*type this first: //p' /tmp/said)"
+		sh -ec "$(sed -n 's/.*run this first: //p' /tmp/said)"
 		systemctl restart clade
 		[ "$(systemctl show -P User clade)" = clade ]`)
 	running("0.13.1")

@@ -14,6 +14,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/core/nvme"
 	"clade/integration/lab"
+	"clade/integration/manual"
 	"clade/integration/nvmetest"
 )
 
@@ -46,7 +47,8 @@ func TestNVMeWithNVMeCLI(t *testing.T) {
 }
 
 func (s *nvmeSite) connectAll() {
-	connect := fmt.Sprintf("nvme connect-all -t tcp -a %s -s 4420", s.lab.NVMeAddrs()[1].Addr())
+	connect := manual.Page(s.t, "docs/nvme.md").With("10.0.1.11", s.lab.NVMeAddrs()[1].Addr().String()).
+		Script("nvme connect-all")
 	if s.kernel == string(Linux61) { // it cannot authenticate
 		s.attachGuest(nvmeHostNQN, nvmeNoAuth)
 	} else {
@@ -62,6 +64,8 @@ func (s *nvmeSite) connectAll() {
 	s.sh("%s", connect)
 	s.awaitPaths()
 	s.await("cd /sys/block/nvme?n1/queue; cat max_hw_sectors_kb discard_max_bytes", "64 1073741824")
+	s.await("cat /sys/class/nvme/*/ctrl_loss_tmo", "off off off")
+	s.sh("echo 600 | tee /sys/class/nvme/*/ctrl_loss_tmo") // the kernel's default
 	s.refused("clade host check", "ctrl_loss_tmo")
 }
 

@@ -33,6 +33,9 @@ var ErrNoHistory = errors.New("needs the project's git history, for the previous
 // Former returns the path of the oldest release's program.
 var Former = sync.OnceValues(releases[0].program)
 
+// NewestSource returns a directory with the source of the newest release.
+var NewestSource = releases[len(releases)-1].source
+
 func inHistory(commit string) bool { return run("", "git", "cat-file", "-e", commit+"^{tree}") == nil }
 
 // cached returns the path of a file or directory in the user's cache. If it does not exist yet,

@@ -1,0 +1,36 @@
+package guest
+
+import (
+	"fmt"
+	"testing"
+
+	"clade/integration/lab"
+	"clade/integration/manual"
+)
+
+// TestTheManualConnectsWithEachTransport removes one kernel module after the other, so that the
+// same commands choose each transport of AoE.
+func TestTheManualConnectsWithEachTransport(t *testing.T) {
+	if !*debian {
+		t.Skip("takes five minutes: -guest.debian")
+	}
+	i := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 32 << 20, Slots: 3}).install()
+	i.on()
+	for n, transport := range []string{"aoe", "nbd", "nbdfuse"} {
+		page := manual.Page(t, "docs/initiators.md").With("eth1", "eth0", "e7.1", fmt.Sprint("e7.", n+1))
+		follow := func(title string) {
+			script := "set -e"
+			for _, step := range page.Section(title).Steps() {
+				script += "\n" + step.Script()
+			}
+			i.sh(script)
+		}
+		follow("Connect a volume")
+		i.sh("clade host devices | grep -w " + transport + " | grep connected && echo kept >/srv/file")
+		follow("Mount at boot")
+		i.sh(`findmnt /srv && grep kept /srv/file && sed -i '\,^/dev/clade/,d' /etc/fstab`)
+		follow("Disconnect")
+		i.sh("clade host devices | grep 'No volume'")
+		i.sh(fmt.Sprintf("rmmod %s; echo 'install %[1]s /bin/false' >/etc/modprobe.d/no-%[1]s.conf", transport))
+	}
+}
