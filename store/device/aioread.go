@@ -121,7 +121,14 @@ func (a *aioReads) close() error {
 }
 
 // StartReads begins reads past the page cache, if that can be.
-func (d *fileDevice) StartReads(list []*Read, bell int) int { return d.reads.start(list, bell) }
+func (d *fileDevice) StartReads(list []*Read, bell int) int {
+	for _, r := range list {
+		if d.buffer.overlaps(r.Off, len(r.P)) {
+			r.Err = unix.EAGAIN // the device has outdated data, so ReadAt must repeat the read
+		}
+	}
+	return d.reads.start(list, bell)
+}
 
 // EndedReads returns what has been read.
 func (d *fileDevice) EndedReads(list []*Read) []*Read { return d.reads.ended(list) }

@@ -38,10 +38,10 @@ type aioPlaces struct {
 // disable ends the use of AIO for write-back.
 func (a *aioPlaces) disable(lacks string, err error) {
 	a.never = true
-	a.fallbacks.add(lacks, "write-back goes through the page cache", err)
+	a.fallbacks.add(lacks, "write-back is synchronous, in separate threads", err)
 }
 
-// write writes spans and waits for them. It returns false if WriteAt has to write all of them.
+// write writes spans and waits for them. It returns false if all of them have to be repeated.
 func (a *aioPlaces) write(spans []Span) (bool, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -87,7 +87,7 @@ func (a *aioPlaces) write(spans []Span) (bool, error) {
 // dropKept makes sure that the page cache holds no old versions of blocks that were written past it: no checksum tells an old block from a new one
 // (B: C33). Linux drops cached pages after such a write, but not for asynchronous writes to a block device. So if anything is cached, which is
 // seldom, the blocks are written once more, synchronously. Before Linux 6.5 it cannot be found out what is cached: there everything is written
-// through the page cache.
+// synchronously.
 func (a *aioPlaces) dropKept(spans []Span) (bool, error) {
 	for i := range spans {
 		p, kept := &spans[i], unix.Cachestat_t{}
@@ -209,7 +209,7 @@ func (a *aioPlaces) wait(under int) (int, error) {
 	}
 }
 
-// outcome returns the result of a write; false if WriteAt has to repeat it.
+// outcome returns the result of a write; false if it has to be repeated.
 func (a *aioPlaces) outcome(e *ioEvent) (bool, error) {
 	if e.res == int64(a.bytes[e.data]) {
 		return true, nil
@@ -252,5 +252,13 @@ func (d *fileDevice) writePlaces(spans []Span) (bool, error) {
 	if d.memory {
 		return d.mapped.write(spans), nil
 	}
-	return d.placed.write(spans)
+	for i := range spans {
+		if !d.mayWriteDirectly(spans[i].Off, spans[i].bytes()) {
+			return false, nil
+		}
+		if err := d.flushOverlap(spans[i].Off, spans[i].bytes()); err != nil {
+			return false, err
+		}
+	}
+	return true, d.writeDirectly(spans)
 }

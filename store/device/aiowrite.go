@@ -241,18 +241,18 @@ func (d *fileDevice) StartThrough(p []byte, off int64, bell int) bool {
 // long writes.
 func (d *fileDevice) StartTogether(writes []Write, bell int) bool {
 	for _, w := range writes {
-		whole := Aligned(w.Bytes) && (int64(len(w.Bytes))|w.Off)%PageBytes == 0
+		whole := Aligned(w.Bytes) && d.mayWriteDirectly(w.Off, len(w.Bytes))
 		for _, piece := range w.Pieces {
 			whole = whole && Aligned(piece)
 		}
-		if !whole || len(w.Bytes) == 0 || w.Off < 0 || w.Off+int64(len(w.Bytes)) > d.size {
+		if !whole || len(w.Bytes) == 0 || d.buffer.overlaps(w.Off, len(w.Bytes)) {
 			return false
 		}
 	}
 	if len(writes) > togetherMax || (len(writes) > 1 && d.aio.single) {
 		return false
 	}
-	if d.memory || !d.direct.Load() || len(d.aio.writes) > 0 || d.fault() != nil || !d.aio.open() {
+	if len(d.aio.writes) > 0 || d.fault() != nil || !d.aio.open() {
 		return false
 	}
 	return d.aio.submit(d.through.Fd(), writes, bell)
@@ -297,11 +297,7 @@ func (d *fileDevice) EndThrough(wait bool) (int, error) {
 	return len(a.writes[len(a.writes)-1].Bytes), nil
 }
 
-// folioBytesMax is the largest piece in which the page cache keeps data. Such a piece is only
-// dropped as a whole.
-const folioBytesMax = 2 << 20
-
-// Uncache drops pages from the page cache, with their neighbours. If that fails, some writes are
+// Uncache drops pages from the page cache, in whole folios. If that fails, some writes are
 // repeated and some reads are slower (ReadPast).
 func (d *fileDevice) Uncache(off, n int64) {
 	from := off &^ (folioBytesMax - 1)
@@ -310,6 +306,9 @@ func (d *fileDevice) Uncache(off, n int64) {
 
 // ReadPast reads past the page cache, if possible.
 func (d *fileDevice) ReadPast(p []byte, off int64) error {
+	if err := d.flushOverlap(off, len(p)); err != nil {
+		return err
+	}
 	n, err := d.placed.f.ReadAt(p, off)
 	if n == len(p) {
 		return nil

@@ -172,6 +172,14 @@ func Uncache(dev Device, off, n int64) {
 	}
 }
 
+// CacheWrites lets the device write n bytes at off through the kernel's page cache, which suits
+// small writes that are read again. No other call may be in progress. See writebuffer.go.
+func CacheWrites(dev Device, off, n int64) {
+	if d, ok := dev.(interface{ cacheWrites(off, n int64) }); ok {
+		d.cacheWrites(off, n)
+	}
+}
+
 // pastReader is a Device with a cache of what was read. ReadPast is like ReadFull, but ignores the
 // cache for whole pages that are read into memory from AlignedBytes, Scratch or Lend.
 type pastReader interface {

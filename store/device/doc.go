@@ -7,5 +7,5 @@
 // writes), aioscatter.go (write-back), aioread.go and mmap.go. fallback.go reports which of them a
 // device lacks. stack.go finds out whether two paths share storage, and freespace.go whether a
 // sparse file can be filled. fault.go and volatile.go wrap a device to inject errors and power
-// cuts.
+// cuts. writebuffer.go keeps direct and cached writes apart.
 package device

@@ -174,3 +174,5 @@ func (d *FaultDevice) Prewrite(off, n int64) error {
 	}
 	return nil
 }
+
+func (d *FaultDevice) cacheWrites(off, n int64) { CacheWrites(d.Device, off, n) }

@@ -3,6 +3,7 @@
 package device
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,6 +30,8 @@ type fileDevice struct {
 	reads     aioReads
 	mapped    mapping
 	fallbacks fallbacks
+	cached    byteRange // see CacheWrites
+	buffer    writeBuffer
 
 	syncing sync.Mutex // held during Sync
 	mu      sync.Mutex
@@ -275,7 +278,12 @@ func SyncDir(dir string) error {
 	return err
 }
 
-func (d *fileDevice) ReadAt(p []byte, off int64) (int, error) { return d.f.ReadAt(p, off) }
+func (d *fileDevice) ReadAt(p []byte, off int64) (int, error) {
+	if err := d.flushOverlap(off, len(p)); err != nil {
+		return 0, err
+	}
+	return d.f.ReadAt(p, off)
+}
 
 // ReadCached reads what is in the page cache.
 func (d *fileDevice) ReadCached(p []byte, off int64) bool {
@@ -283,7 +291,7 @@ func (d *fileDevice) ReadCached(p []byte, off int64) bool {
 		n, _ := d.f.ReadAt(p, off) // the caller then reads again, and gets the error
 		return n == len(p)
 	}
-	if d.waits.Load() {
+	if d.waits.Load() || d.buffer.overlaps(off, len(p)) {
 		return false
 	}
 	n, err := unix.Preadv2(int(d.f.Fd()), [][]byte{p}, off, unix.RWF_NOWAIT)
@@ -301,12 +309,23 @@ func (d *fileDevice) Prefetch(off, n int64) {
 	}
 }
 
-// WriteAt never extends a file: only the size at opening belongs to this disk.
-func (d *fileDevice) WriteAt(p []byte, off int64) (int, error) {
-	if off < 0 || off+int64(len(p)) > d.size {
-		return 0, fmt.Errorf("write beyond the device's %d bytes: %w", d.size, io.ErrShortWrite)
+// checkBounds keeps writes from extending a file: only the size at opening belongs to this disk.
+func (d *fileDevice) checkBounds(off int64, n int) error {
+	if off < 0 || off+int64(n) > d.size {
+		return fmt.Errorf("write beyond the device's %d bytes: %w", d.size, io.ErrShortWrite)
 	}
-	return writeSmall(d.f, p, off)
+	return nil
+}
+
+// WriteAt writes to the page cache or to the write buffer.
+func (d *fileDevice) WriteAt(p []byte, off int64) (written int, err error) {
+	err = d.checkBounds(off, len(p))
+	for written < len(p) && err == nil {
+		var n int
+		n, err = d.writePrefix(p[written:], off+int64(written))
+		written += n
+	}
+	return written, err
 }
 
 // smallBytesMax is the most that is written to the page cache at once. The kernel keeps it in pieces of that size, and goes through all blocks of a
@@ -327,16 +346,21 @@ func writeSmall(f *os.File, p []byte, off int64) (int, error) {
 // which comes before anything is written: this file system or device does not support O_DIRECT, or our alignment. Then the page cache is used from
 // now on.
 func (d *fileDevice) WriteThrough(p []byte, off int64) (int, error) {
-	if off < 0 || off+int64(len(p)) > d.size {
-		return 0, fmt.Errorf("write beyond the device's %d bytes: %w", d.size, io.ErrShortWrite)
-	}
-	if err := d.fault(); err != nil {
+	if err := cmp.Or(d.checkBounds(off, len(p)), d.fault()); err != nil {
 		return 0, err
 	}
+	if d.bypassesCache() && !d.mayWriteDirectly(off, len(p)) {
+		n, err := d.WriteAt(p, off)
+		return n, cmp.Or(err, d.Sync())
+	}
+	if err := d.flushOverlap(off, len(p)); err != nil {
+		return 0, err
+	}
+	if d.bypassesCache() && !Aligned(p) {
+		p = append(AlignedBytes(len(p)), p...)
+	}
 	n, err := d.through.WriteAt(p, off)
-	if n == 0 && errors.Is(err, unix.EINVAL) && setDirect(d.through, false) == nil {
-		d.direct.Store(false)
-		d.fallbacks.add(lacksDirectIO, "journal writes go through the page cache", err)
+	if n == 0 && errors.Is(err, unix.EINVAL) && d.stopDirectWrites(err) == nil {
 		n, err = d.through.WriteAt(p, off)
 	}
 	if err != nil {
@@ -348,7 +372,7 @@ func (d *fileDevice) WriteThrough(p []byte, off int64) (int, error) {
 // writeGathered copies the blocks to the mapped file, if it is mapped.
 func (d *fileDevice) writeGathered(p *Span) (int, error) {
 	n := p.bytes()
-	if p.Off >= 0 && p.Off+int64(n) <= d.size && d.fault() == nil && d.mapped.write([]Span{*p}) {
+	if d.checkBounds(p.Off, n) == nil && d.fault() == nil && d.mapped.write([]Span{*p}) {
 		return n, nil
 	}
 	return d.WriteThrough(p.appendTo(AlignedBytes(n)), p.Off)
@@ -375,6 +399,9 @@ func (d *fileDevice) Prewrite(off, n int64) error {
 func (d *fileDevice) Sync() error {
 	d.syncing.Lock()
 	defer d.syncing.Unlock()
+	if err := d.flush(); err != nil {
+		return err
+	}
 	for d.fault() == nil {
 		err := unix.Fdatasync(int(d.f.Fd()))
 		if err == nil {
@@ -405,7 +432,13 @@ func (d *fileDevice) Size() int64 { return d.size }
 
 // Close waits for a write that was started, then closes both descriptors, the one with the lock last.
 func (d *fileDevice) Close() error {
-	return errors.Join(d.aio.close(), d.reads.close(), d.placed.close(), d.mapped.close(), d.through.Close(), d.f.Close())
+	var err error
+	if d.fault() == nil {
+		err = d.flush()
+	}
+	d.fail(os.ErrClosed)
+	return errors.Join(err, d.aio.close(), d.reads.close(), d.placed.close(), d.mapped.close(),
+		d.through.Close(), d.f.Close())
 }
 
 // ForgetPartitions is refused by devices that have no partitions, or one that is in use, which

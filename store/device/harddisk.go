@@ -195,6 +195,8 @@ func (d *HardDisk) EndedReads(list []*Read) []*Read {
 // Uncache is the underlying device's own.
 func (d *HardDisk) Uncache(off, n int64) { Uncache(d.Device, off, n) }
 
+func (d *HardDisk) cacheWrites(off, n int64) { CacheWrites(d.Device, off, n) }
+
 // Close waits for the reads in flight.
 func (d *HardDisk) Close() error {
 	d.reading.Wait()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync"
 )
@@ -21,6 +22,7 @@ type volatileCache struct {
 	dev    Device
 	mu     sync.Mutex
 	dirty  map[int64][]byte // by sector number
+	run    []byte           // reused by flushRun
 	failed error            // of a Sync: what became of its writes is unknown (S7)
 }
 
@@ -138,33 +140,34 @@ func (c *volatileCache) Sync() error {
 	return err
 }
 
+// flush releases the lock between runs of sectors, because dev may have to wait for the hardware.
 func (c *volatileCache) flush() error {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.failed != nil {
-		return c.failed
-	}
-	sectors := make([]int64, 0, len(c.dirty))
-	for s := range c.dirty {
-		sectors = append(sectors, s)
-	}
+	sectors, err := slices.Collect(maps.Keys(c.dirty)), c.failed
+	c.mu.Unlock()
 	slices.Sort(sectors)
-	var run []byte
-	for i, s := range sectors {
-		run = append(run, c.dirty[s]...)
-		if i+1 < len(sectors) && sectors[i+1] == s+1 && len(run) < 1<<20 {
-			continue
-		}
-		at := (s+1)*sectorBytes - int64(len(run))
-		if _, err := c.dev.WriteAt(run[:min(int64(len(run)), c.dev.Size()-at)], at); err != nil {
-			c.failed = err
-			return err
-		}
-		run = run[:0]
+	for i := 0; i < len(sectors) && err == nil; i++ {
+		err = c.flushRun(sectors[i])
 	}
-	clear(c.dirty)
-	return nil
+	return err
 }
+
+// flushRun passes up to 1 MiB of consecutive unsynced sectors to dev.
+func (c *volatileCache) flushRun(first int64) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.run = c.run[:0]
+	for s := first; c.failed == nil && c.dirty[s] != nil && len(c.run) < 1<<20; s++ {
+		c.run = append(c.run, c.dirty[s]...)
+		delete(c.dirty, s)
+	}
+	if at := first * sectorBytes; len(c.run) > 0 {
+		_, c.failed = c.dev.WriteAt(c.run[:min(int64(len(c.run)), c.dev.Size()-at)], at)
+	}
+	return c.failed
+}
+
+func (c *volatileCache) cacheWrites(off, n int64) { CacheWrites(c.dev, off, n) }
 
 // Size is dev's.
 func (c *volatileCache) Size() int64 { return c.dev.Size() }
