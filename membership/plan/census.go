@@ -47,6 +47,9 @@ func (p *Planner) takeCensus(s *membership.State) {
 		}
 	}
 	p.census = c
+	maps.DeleteFunc(p.staleSinceNs, func(id raid.VolumeID, _ int64) bool {
+		return s.Volume(id) == nil || !hasStaleDisk(s.Volume(id))
+	})
 	forgetDeleted(s, p.holds)
 	forgetDeleted(s, p.tries)
 	forgetDeleted(s, p.unreached)

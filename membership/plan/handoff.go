@@ -308,7 +308,7 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 // serve does not count, or the others would follow it around.
 func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Volume,
 	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
-	if v.Placed == o.ID || beingSalvaged(v) || nowNs-h.LeadNs < handoffHoldMinNs {
+	if v.Placed == o.ID || beingSalvaged(v) || nowNs-h.LeadNs < handoffHoldMinNs || p.awaitsResync(v, nowNs) {
 		return nil, ""
 	}
 	for i := range s.Nodes {
@@ -321,6 +321,26 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) &&
 			p.mayGet(s, h, v, n, own, nowNs)
 	}), "that node owns fewer volumes"
+}
+
+// resyncWaitNs is how long a stale disk delays the balancing of its volume.
+const resyncWaitNs = 3600e9
+
+// awaitsResync reports whether a volume should stay with its owner until a stale disk is back. Only
+// the owner knows which blocks the disk has missed; another node would copy whole regions.
+func (p *Planner) awaitsResync(v *membership.Volume, nowNs int64) bool {
+	if !hasStaleDisk(v) || rule.Off("RESYNC_STAYS") {
+		return false
+	}
+	if _, waiting := p.staleSinceNs[v.ID()]; !waiting {
+		p.staleSinceNs[v.ID()] = nowNs
+	}
+	return nowNs-p.staleSinceNs[v.ID()] < resyncWaitNs
+}
+
+// hasStaleDisk reports whether a disk of the volume needs a resync, as opposed to a full rebuild.
+func hasStaleDisk(v *membership.Volume) bool {
+	return slices.ContainsFunc(v.Data.Members, func(m raid.Member) bool { return !m.InSync && m.Stale > 0 })
 }
 
 // beingSalvaged reports whether a volume was forced, and still has too few disks in sync. Only its

@@ -29,6 +29,7 @@ func TestMutations(t *testing.T) {
 		"STALL_NOT_SAN":   "TestAStallIsNotBlamedOnTheSAN",
 		"HEAD_START":      "TestVolumesInUseGetAHeadStart",
 		"REPEAT_BACKLOG":  "TestTakeoversInTheLogAreNotRepeated",
+		"RESYNC_STAYS":    "TestBalancingWaitsAnHourForAStaleDisk",
 		"FORCE_STAYS":     "TestAForcedVolumeIsNotHandedOffForBalance",
 		"IN_USE_FIRST":    "TestVolumesInUseAreTakenOverFirst",
 		"WAVE_PENDING":    "TestRebalancingDoesNotOvershoot",

@@ -76,6 +76,8 @@ type Planner struct {
 	balancing   wave
 	separatedNs int64
 	moves       migrationState
+
+	staleSinceNs map[raid.VolumeID]int64 // see awaitsResync
 }
 
 // hold is a volume's hold-off: after a handoff, it stays with its owner for a while.
@@ -92,7 +94,8 @@ func New(opt Config) *Planner {
 	opt.MaxVoters = cmp.Or(opt.MaxVoters, DefaultMaxVoters)
 	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]*made{}, rescanNs: map[int]int64{},
 		holds: map[raid.VolumeID]hold{}, losing: map[raid.VolumeID]bool{}, tries: map[raid.VolumeID][]try{},
-		doubts: doubts{}, cutOff: doubts{}, guesses: doubts{}, unreached: map[raid.VolumeID][]unreached{}}
+		doubts: doubts{}, cutOff: doubts{}, guesses: doubts{}, unreached: map[raid.VolumeID][]unreached{},
+		staleSinceNs: map[raid.VolumeID]int64{}}
 }
 
 // Plan returns what to do now, most urgent first. The leader calls it every few ticks and after

@@ -696,3 +696,16 @@ func TestAForcedVolumeIsNotHandedOffForBalance(t *testing.T) {
 	w.Must(1, &Force{Vol: 1, Epoch: d.Epoch, Ver: d.Ver, Gone: d.Disks()[1:]})
 	w.want("3/0/0", "handoff v2 n2, handoff v3 n3")
 }
+
+func TestBalancingWaitsAnHourForAStaleDisk(t *testing.T) {
+	w := newWorld(t, 3, 2)
+	for _, v := range w.State.Volumes {
+		d := v.Data
+		w.Must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdStale, Vol: d.ID, Epoch: d.Epoch, Ver: d.Ver, Disk: 3, S: 5}))
+	}
+	w.want("a disk is stale", "")
+	w.tell(resyncWaitNs-1, 1, 2, 3)
+	w.want("within the hour", "")
+	w.tell(1, 1, 2, 3)
+	w.want("after an hour", "handoff v1 n2")
+}

@@ -63,7 +63,8 @@ type forming struct {
 	prepares []*prepare     // for reuse
 	room     int            // number of blocks for which prepares has room
 
-	waiting     bool // writes are waiting for more writes: see worthwhile
+	waiting     bool     // writes are waiting for more writes: see worthwhile
+	changed     []uint64 // reused by locate
 	groupCommit groupCommit
 	stream      stream
 }

@@ -380,11 +380,8 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 		h := r.req
 		h.AgeUs += uint32(min((f.now-r.atNs)/1000, 1<<30))
 		b.headers = append(b.headers, h)
-		if r.mapped && !rule.Off("MAPPED") {
-			// Config.Written does not know it: whole regions are compared
-			b.headers = append(b.headers, raid.ReqHeader{Path: raid.NoPath})
-		}
 	}
+	f.locate(b)
 	for _, x := range b.disks {
 		if rule.Off("C24a") {
 			bid = f.newBID()

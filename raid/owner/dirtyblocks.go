@@ -2,6 +2,7 @@ package owner
 
 import (
 	"math/bits"
+	"slices"
 
 	"clade/raid"
 	"clade/raid/rule"
@@ -13,14 +14,14 @@ import (
 // disks (A.4.5).
 type missed struct {
 	from    raid.Seq // the list includes all batches from here on
-	regions map[raid.RegionKey]blockSet
+	rows    rowSet
 	whole   map[raid.RegionKey]bool  // regions to be copied whole
 	refused map[raid.RegionKey]int64 // since when the disk refuses even that: see noteRefusal
 }
 
-// missedMax is the number of regions that are tracked: 20 MiB of memory. Beyond it whole regions
-// are copied.
-const missedMax = 1 << 18
+// missedBytesMax limits a list to about two million scattered blocks. A longer list is discarded
+// whole, because a block that is not listed counts as not missed.
+const missedBytesMax = 20 << 20
 
 // trackMissed starts to record what x misses, unless that is being done. Batches in flight count,
 // since x will be stale as of the commit point.
@@ -28,7 +29,7 @@ func (x *disk) trackMissed(commit raid.Seq, inflight []*batch, at *shardMap) {
 	if x.away.missed != nil {
 		return
 	}
-	x.away.missed = &missed{from: commit + 1, regions: map[raid.RegionKey]blockSet{}}
+	x.away.missed = &missed{from: commit + 1}
 	if rule.Off("MISSED_INFLIGHT") {
 		return
 	}
@@ -55,23 +56,24 @@ func (x *disk) trackLeftOut(v *raid.Volume, c *choice, kept []*raid.RecordID,
 	if c.unsure || c.forced || s == 0 || s < c.c0 || s > c.end {
 		return
 	}
-	x.away.missed = &missed{from: s + 1, regions: map[raid.RegionKey]blockSet{}}
+	x.away.missed = &missed{from: s + 1}
 	if rule.Off("MISSED_INFLIGHT") {
 		return
 	}
+	outside := func(p raid.Piece) bool { return p.Offset >= v.Size || uint64(p.Bytes) > v.Size-p.Offset }
 	told := map[raid.Seq]bool{}
 	for _, id := range kept {
 		if id.Seq <= s {
 			continue
 		}
 		told[id.Seq] = true
-		for i := range id.Reqs {
-			off, n := written(&id.Reqs[i])
-			if n <= 0 || off >= v.Size || uint64(n) > v.Size-off {
-				x.away.missed = nil
-				return
-			}
-			x.missesWrite(off, n, at)
+		pieces := changedBy(id.Reqs, written)
+		if pieces == nil || slices.ContainsFunc(pieces, outside) {
+			x.away.missed = nil
+			return
+		}
+		for _, p := range pieces {
+			x.missesWrite(p.Offset, p.Bytes, at)
 		}
 	}
 	if uint64(len(told)) != uint64(c.end-s) {
@@ -96,27 +98,19 @@ func (a *absence) misses(key raid.RowKey) {
 	if a.missed == nil {
 		return
 	}
-	set, known := a.missed.regions[key.Region()]
-	if !known && len(a.missed.regions) == missedMax {
+	a.missed.rows.add(key)
+	a.limitMissed()
+}
+
+func (a *absence) limitMissed() {
+	if a.missed.rows.bytes > missedBytesMax {
 		a.missed = nil
-		return
 	}
-	set.add(key.Block)
-	a.missed.regions[key.Region()] = set
 }
 
 // covers reports whether the list has all that a disk has missed since it was stale as of s. It
 // works for nil, too.
 func (m *missed) covers(s raid.Seq) bool { return m != nil && s != 0 && m.from <= s+1 }
-
-// byExtent returns the numbers of the missed regions, in any order.
-func (m *missed) byExtent() map[uint32][]uint32 {
-	out := map[uint32][]uint32{}
-	for k := range m.regions {
-		out[k.Extent] = append(out[k.Extent], k.Region)
-	}
-	return out
-}
 
 // takeMissed returns the list of what the disk has missed if it is stale as of s, for its resync;
 // nil: unknown. A new list begins, because the disk will lack later changes too if the join fails.
@@ -125,14 +119,14 @@ func (a *absence) takeMissed(s raid.Seq) *missed {
 	if !m.covers(s) {
 		return nil
 	}
-	a.missed = &missed{from: m.from, regions: map[raid.RegionKey]blockSet{}}
+	a.missed = &missed{from: m.from}
 	return m
 }
 
 // complete reports whether the disk is known to have missed nothing since it was stale as of s.
 // Then no other disk is needed to take it back, not even while the volume is suspended.
 func (a *absence) complete(s raid.Seq) bool {
-	return a.missed.covers(s) && len(a.missed.regions) == 0
+	return a.missed.covers(s) && a.missed.rows.empty()
 }
 
 // restoreMissed merges the list of a failed join with the newer one. If the newer list was lost and
@@ -141,18 +135,9 @@ func (a *absence) restoreMissed(m *missed) {
 	if m == nil || a.missed == nil || a.missed.from != m.from {
 		return
 	}
-	for k, now := range a.missed.regions {
-		set, known := m.regions[k]
-		if !known && len(m.regions) == missedMax {
-			a.missed = nil
-			return
-		}
-		for i := range set {
-			set[i] |= now[i]
-		}
-		m.regions[k] = set
-	}
+	m.rows.addAll(&a.missed.rows)
 	a.missed = m
+	a.limitMissed()
 }
 
 // copyWhole marks a region to be copied whole from now on.
@@ -173,18 +158,13 @@ func (m *missed) noteRefusal(k raid.RegionKey, nowNs int64) {
 	if since, known := m.refused[k]; !known {
 		m.refused[k] = nowNs
 	} else if nowNs-since >= lostAfterNs {
-		var all blockSet
-		for i := range all {
-			all[i] = 0xFF
-		}
-		m.regions[k] = all
+		m.rows.addRun(raid.RowKey{Extent: k.Extent, Block: k.Region * raid.BlocksPerRegion}, raid.BlocksPerRegion)
 	}
 }
 
 // nothingOf reports whether a disk has missed nothing of a region.
 func (m *missed) nothingOf(k raid.RegionKey) bool {
-	_, known := m.regions[k]
-	return !known
+	return m.rows.region(k) == blockSet{}
 }
 
 // A Read and its reply cost as much as a few blocks, so short gaps are read as well. Many Reads
@@ -203,7 +183,7 @@ func (m *missed) ranges(k raid.RegionKey) []blockRange {
 	}
 	var out []blockRange
 	total := uint32(0)
-	for i, b := range m.regions[k] {
+	for i, b := range m.rows.region(k) {
 		for ; b != 0; b &= b - 1 {
 			no := k.Region*raid.BlocksPerRegion + uint32(8*i+bits.TrailingZeros8(b))
 			if n := len(out) - 1; n >= 0 && no-out[n].end() <= rangeGapMax {

@@ -12,13 +12,13 @@ func TestWhatWasForgottenStaysForgotten(t *testing.T) {
 	x := &disk{}
 	x.trackMissed(2, nil, nil)
 	m := x.away.takeMissed(2)
-	for i := range uint32(missedMax + 1) {
-		x.away.misses(raid.RowKey{Block: i * raid.BlocksPerRegion})
+	for i := range uint32(missedBytesMax / sectionBytes) {
+		x.away.misses(raid.RowKey{Extent: i})
 	}
 	x.trackMissed(9, nil, nil)
 	x.away.restoreMissed(m)
 	if m := x.away.takeMissed(2); m != nil {
-		t.Fatalf("it is said to have missed blocks of %d regions since %d", len(m.regions), m.from)
+		t.Fatalf("it is said to have missed only known blocks since %d", m.from)
 	}
 	if x.away.takeMissed(9) == nil {
 		t.Fatal("what it has missed since is forgotten")

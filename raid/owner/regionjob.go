@@ -154,7 +154,7 @@ func (c *fillJob) lacks(no uint32) bool {
 	if c.kind != jobResync || c.join.missed == nil {
 		return true
 	}
-	set := c.join.missed.regions[c.key]
+	set := c.join.missed.rows.region(c.key)
 	return set.has(no)
 }
 

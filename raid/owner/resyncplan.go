@@ -176,7 +176,7 @@ func (j *join) askHeld(nowNs int64) (asks []regionsAsk) {
 	j.step, j.againNs, j.held = joinResuming, nowNs+heldAgainNs, regionSeqs{}
 	var missed map[uint32][]uint32
 	if m := j.x.away.missed; m.covers(j.stale) {
-		missed = m.byExtent()
+		missed = m.rows.regionsByExtent()
 	}
 	for i, s := range j.x.resyncShards {
 		// The first question also tells the disk that a resync begins.
@@ -209,7 +209,7 @@ func (j *join) askChanged(commit raid.Seq, nowNs int64, at *shardMap) (asks []re
 	}
 	j.missed = j.x.away.takeMissed(j.stale)
 	if j.missed != nil { // to answer, a disk reads the checksums of each region
-		missed := j.missed.byExtent()
+		missed := j.missed.rows.regionsByExtent()
 		asks = slices.DeleteFunc(asks, func(a regionsAsk) bool { return missed[a.shard.Extent] == nil })
 		shards = slices.DeleteFunc(slices.Clone(shards), func(s raid.ShardRef) bool { return missed[s.Extent] == nil })
 		for i := range asks {

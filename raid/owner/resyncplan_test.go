@@ -153,7 +153,8 @@ func TestOnlyWhatWasMissedIsAskedAbout(t *testing.T) {
 	at := newShardMap(v, raid.NewGeometry(v), l)
 	x := l[0]
 	x.inW, x.inSync = false, false
-	x.away.missed = &missed{from: 6, regions: map[raid.RegionKey]blockSet{{Extent: 1, Region: 2}: {1}}}
+	x.away.missed = &missed{from: 6}
+	x.away.misses(raid.RowKey{Extent: 1, Block: 2 * raid.BlocksPerRegion})
 	j := newJoin(x, 5)
 	j.enter(10)
 	for range 2 { // the second time because a source was away
@@ -161,11 +162,11 @@ func TestOnlyWhatWasMissedIsAskedAbout(t *testing.T) {
 		if !ready || len(asks) != 2 || asks[0].shard.Extent != 1 || asks[1].shard.Extent != 1 {
 			t.Fatalf("%+v", asks)
 		}
-		if x.away.misses(raid.RowKey{Extent: 2, Block: 0}); len(x.away.missed.regions) != 1 ||
-			len(j.missed.regions) != 1 {
+		if x.away.misses(raid.RowKey{Extent: 2, Block: 0}); len(x.away.missed.rows.sections) != 1 ||
+			len(j.missed.rows.sections) != 1 {
 			t.Fatalf("%+v, %+v", x.away.missed, j.missed)
 		}
-		delete(x.away.missed.regions, raid.RegionKey{Extent: 2, Region: 0})
+		x.away.missed.rows = rowSet{}
 		joins{j}.restartAsking()
 	}
 }

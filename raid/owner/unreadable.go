@@ -149,7 +149,7 @@ func (x *disk) mayHave(key raid.RowKey, v *raid.Volume, j *join) bool {
 
 // has reports whether a block is among the missed ones.
 func (m *missed) has(key raid.RowKey) bool {
-	set := m.regions[key.Region()]
+	set := m.rows.region(key.Region())
 	return set.has(key.Block)
 }
 
