@@ -93,6 +93,9 @@ const (
 	CapBackups       Capability = 12 // Groups.Backups, SetBackup
 	CapFoundDisks    Capability = 12 // a disk that a recovery has missed may return beside other shards
 	CapNVMe          Capability = 12 // Host.NVMe, VolumeAttach.NVMe, NodeListeners
+
+	CapMoveRecords Capability = 13 // block maps move a block in several commits
+	CapDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
 )
 
 // At reports whether a cluster at the given feature level has the capability.

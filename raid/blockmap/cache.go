@@ -14,9 +14,20 @@ type block struct {
 	data  []byte
 	used  bool   // since the last eviction scan
 	mark  uint64 // the last change that it is a part of
+
+	moves *moveRecord // of its map; nil: there is none
 }
 
-func (b *block) entry(i uint64) entry       { return entry(binary.LittleEndian.Uint64(b.data[8*i:])) }
+// entry returns an entry, redirected to the new location if its block is being moved.
+func (b *block) entry(i uint64) entry {
+	if b.moves == nil || b.moves.redirects == nil {
+		return b.stored(i)
+	}
+	return b.moves.apply(b.stored(i))
+}
+
+// stored returns an entry as it is on disk. Only moves may use it.
+func (b *block) stored(i uint64) entry      { return entry(binary.LittleEndian.Uint64(b.data[8*i:])) }
 func (b *block) setEntry(i uint64, e entry) { binary.LittleEndian.PutUint64(b.data[8*i:], uint64(e)) }
 
 func (b *block) bit(i uint64) bool { return b.data[i/8]>>(i%8)&1 != 0 }
@@ -28,6 +39,9 @@ type cache struct {
 	ring  []*block
 	hand  int
 	free  [][]byte
+
+	moves  *moveRecord
+	pinned map[uint64]bool // blocks that stay, in addition to the limit: see Map.pin
 }
 
 // CacheBytesFor returns the cache size beyond which a map gains little: enough for the whole tree
@@ -36,7 +50,9 @@ func CacheBytesFor(sizeBytes uint64) uint64 {
 	return 2*sizeBytes>>fullShape.fanBits + cacheMin*raid.BlockBytes
 }
 
-func newCache(limit int) cache { return cache{limit: limit, known: map[uint64]*block{}} }
+func newCache(limit int) cache {
+	return cache{limit: limit, known: map[uint64]*block{}, pinned: map[uint64]bool{}}
+}
 
 // get returns the block at a place, or nil.
 func (c *cache) get(place uint64) *block {
@@ -51,7 +67,7 @@ func (c *cache) get(place uint64) *block {
 func (c *cache) put(place uint64, from []byte) *block {
 	b := c.known[place]
 	if b == nil {
-		b = &block{place: place}
+		b = &block{place: place, moves: c.moves}
 		if n := len(c.free); n > 0 {
 			b.data, c.free = c.free[n-1], c.free[:n-1]
 		} else {
@@ -68,12 +84,12 @@ func (c *cache) put(place uint64, from []byte) *block {
 // trim evicts blocks that were not used recently, down to the limit. No block that get has returned
 // may be in use.
 func (c *cache) trim() {
-	for len(c.ring) > c.limit {
+	for len(c.ring) > c.limit+len(c.pinned) {
 		if c.hand >= len(c.ring) {
 			c.hand = 0
 		}
 		b := c.ring[c.hand]
-		if b.used {
+		if b.used || c.pinned[b.place] {
 			b.used = false
 			c.hand++
 			continue
@@ -82,13 +98,21 @@ func (c *cache) trim() {
 		c.ring[c.hand], c.ring[last] = c.ring[last], nil
 		c.ring = c.ring[:last]
 		delete(c.known, b.place)
+		c.recycle(b)
+	}
+}
+
+// recycle keeps a few buffers for reuse. The others are garbage, so a cache that shrinks returns
+// its memory.
+func (c *cache) recycle(b *block) {
+	if len(c.free) < cacheMin {
 		c.free = append(c.free, b.data)
 	}
 }
 
 func (c *cache) clear() {
 	for _, b := range c.ring {
-		c.free = append(c.free, b.data)
+		c.recycle(b)
 	}
 	clear(c.ring)
 	clear(c.known)

@@ -124,6 +124,9 @@ func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 	} else {
 		io.Req.AgeUs += uint32(min((m.now-o.sent.atNs)/1000, 1<<30))
 	}
+	if kind == Write {
+		m.Snapshots.Sweep.overwritten(&io)
+	}
 	if kind == Read {
 		o.read.active, o.read.half = true, m.space.rest.begin()
 		if o.of.gen != 0 {

@@ -28,15 +28,24 @@ func (r *run) committedHead() (h head) {
 	if err := h.decode(r.owner.disk[r.cfg.Home], &r.cfg); err != nil {
 		panic(err)
 	}
+	r.record = h.move.move
 	return h
 }
 
+// mapBlock returns a committed map block, as it will be when the recorded move has finished.
 func (r *run) mapBlock(place uint64) *block {
 	b := r.owner.disk[place]
 	if b == nil {
 		panic(fmt.Sprintf("block %d is no part of the map: it was never written", place))
 	}
-	return &block{data: b}
+	out := &block{data: b}
+	for _, x := range r.record.blocks {
+		if out.stored(x.index) == x.from {
+			out.data = slices.Clone(out.data[:8<<small.fanBits])
+			out.setEntry(x.index, x.to)
+		}
+	}
+	return out
 }
 
 // entryOf returns the committed entry of a logical block in a tree.
@@ -90,6 +99,7 @@ func (r *run) check(answered uint32, crash bool) {
 			r.least[reg] = i
 		}
 	}
+	r.checkDifferences(table)
 	there := map[uint32]bool{}
 	for _, s := range table {
 		if there[s.Gen] = true; s.Flags&Deleted != 0 {
@@ -157,6 +167,9 @@ func (r *run) checkAllocation(h *head, table []Snapshot) {
 			panic(fmt.Sprintf("block %d is named for %v and %v", place, old, as))
 		}
 		named[place] = as
+	}
+	for _, x := range h.move.blocks {
+		name(x.source(), small.levels+1, 0) // in use, but by no tree
 	}
 	var walk func(e entry, depth int, l, gone uint64)
 	walk = func(e entry, depth int, l, gone uint64) {

@@ -165,10 +165,7 @@ var cloneStories = map[string]func(t testing.TB) string{
 			if n == 20 {
 				return "the base tree stays in a part that is being vacated"
 			}
-			if !r.More {
-				r.Next = 0
-			}
-			r = c.ask(func(t uint64) { c.m.Snapshots.Vacate(t, r.Next) })
+			r = c.vacateStep()
 		}
 		maps.DeleteFunc(c.owner.disk, func(place uint64, _ []byte) bool { return place >= 100 })
 		c.m = New(c.cfg)

@@ -74,10 +74,44 @@
 //
 //   - No block is allocated in a part that is being vacated. Every owner learns of such parts from
 //     the replicated state before its first write (V18).
-//   - Data there is not overwritten in place, because it may already have been read for relocation
-//     (V15).
-//   - A relocated block is updated atomically in all trees that refer to it (V16).
-//   - Parts count as vacated only when their allocation bitmaps are empty (V17).
+//   - Data there is not overwritten in place, or a busy block would never leave (V15).
+//   - Parts count as vacated only when their allocation bitmaps are empty (V17). They are checked
+//     again after a dropped change (VACATE_RECOUNT).
+//
+// # Moving blocks
+//
+// A sweep (sweep.go) visits all addresses, and moves the blocks that are in the wrong place. Its
+// cursor is stored in the head, so a takeover does not restart it (SWEEP_CURSOR). A move (move.go)
+// copies up to 128 blocks, relinks the map blocks that refer to them, and frees the old blocks. If
+// possible, that is one commit. But 2,016 snapshots may each have a leaf that refers to one block.
+// The first commit then adds a move record to the head, and further commits do the rest.
+//
+// A move changes nothing but locations:
+//
+//   - A block moves in all trees (V16), including those of deleted snapshots (MOVE_HIDDEN). Equal
+//     entries thus stay equal: snapshots stay shared, and incrementals do not grow.
+//   - Entries keep their generation, or a shared block would look exclusive (MOVE_GENERATION).
+//   - Only entries that name a place move. Original home blocks, whose entry is 0, stay.
+//   - A move does not count as a write to the volume (MOVE_UNCHANGED).
+//   - A block that is written (MOVE_OVERWRITTEN) or freed (MOVE_RELEASED) after its read was issued
+//     leaves the move. A dropped change discards all that was read (MOVE_FORGET). Map blocks are
+//     copied from the cache, in the turn that commits them.
+//   - In a tree that is being deleted, the entries before the deletion's cursor do not count. Their
+//     blocks may have been reused (MOVE_FREED).
+//   - Unreadable data stays where it is (MOVE_LOST_DATA).
+//
+// While a record exists, the map behaves as if the move were complete:
+//
+//   - The record commits with the copies (MOVE_DURABLE), and block.entry applies it to every entry
+//     that is read (MOVE_REDIRECT). Roots are not read that way, so they always move in one commit
+//     (MOVE_ROOTS). No other move starts meanwhile (MOVE_ONE).
+//   - The old blocks stay allocated, so no write can recreate an old entry (MOVE_KEEP_OLD).
+//   - They are freed in a turn that sees all trees without an old entry (MOVE_RELINK_ALL), and that
+//     has their bitmap blocks (MOVE_BITMAPS). The cache grows to hold all that (MOVE_PIN).
+//   - If a tree is unreadable there (MOVE_LOST_MAP) or unwritable (MOVE_UNWRITABLE), no move
+//     starts, and an existing record stays. Hosts and deletions continue.
+//   - Earlier releases refuse a head with a record, so creating one needs a feature level
+//     (MOVE_LEVEL). Finishing one does not, because a recovery can restore an earlier level.
 //
 // # Clones
 //

@@ -45,6 +45,9 @@ func (e entry) place() (uint64, bool) {
 	return p - 1, p != 0
 }
 
+// placed reports whether e names a block.
+func (e entry) placed() bool { return e&(1<<40-1) != 0 }
+
 // head is the first block of the map.
 type head struct {
 	gen      uint32 // of current writes
@@ -66,6 +69,8 @@ type head struct {
 	parts    uint32 // parts of the pool that may hold blocks
 	clone    cloneHead
 	link     Link
+	move     moveRecord
+	sweep    sweepHead
 }
 
 // Copy is the progress of a snapshot that is being received. Meanwhile, hosts can neither read nor
@@ -146,6 +151,8 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
 	h.trend.encode(b[atTrend:])
+	h.move.encode(b[atMove:])
+	h.sweep.encode(b[atSweep:])
 	h.link.encode(b[atReplication:])
 	h.clone.encode(b[atClone:])
 	sealFeatures(b)
@@ -175,6 +182,10 @@ func (h *head) decode(b []byte, c *Config) error {
 	h.trend.decode(b[atTrend:])
 	h.link.decode(b[atReplication:])
 	if h.clone.decode(b[atClone:]); c.Origin.Blocks != 0 && c.Origin.Blocks != h.clone.blocks {
+		return errNoMap
+	}
+	h.sweep.decode(b[atSweep:])
+	if !h.move.decode(b[atMove:], c.Parts[len(c.Parts)-1]) {
 		return errNoMap
 	}
 	// The disks and the cluster metadata may be from different points in time.

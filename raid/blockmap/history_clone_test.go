@@ -101,6 +101,7 @@ func (r *run) replyAll() {
 }
 
 func (r *run) flatten() {
+	r.note("flatten steps")
 	r.m.Clone.Flatten(r.op(&hostOp{result: r.flattened}))
 }
 

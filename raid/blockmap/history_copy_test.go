@@ -40,7 +40,7 @@ func (r *run) abortedCopy() {
 			r.crash()
 		}
 		r.finish()
-		r.count["discards"]++
+		r.note("discards")
 	}
 	after, table := r.committed()
 	if !slices.Equal(r.values(after.root), r.fixed[base.Gen]) {
@@ -82,6 +82,8 @@ func (r *run) duringCopy(id [16]byte, gen uint32) {
 		r.m.Snapshots.Step(true)
 	case x < 24 && r.parent != nil:
 		pick(r.rnd, r.flatten, r.replyOne, r.replyOne)()
+	case x < 27:
+		r.churn()
 	default:
 		pick(r.rnd, r.owner.form, r.owner.commit, r.owner.answer)()
 	}

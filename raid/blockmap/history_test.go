@@ -46,7 +46,6 @@ type hostOp struct {
 	snap     uint32
 	barrier  bool
 	create   bool
-	vacates  bool
 	copies   bool // it is admitted during an unfinished copy
 	ended    raid.DoneKind
 	result   func(Result)
@@ -64,26 +63,26 @@ type run struct {
 	owner *fakeOwner
 	m     *Map
 
+	sweeper
+
 	parent  *modelParent // nil: the volume is not a clone
 	clockNs int64
 
-	now, barred       int
-	last              int64
-	writes            [2 * logical][]value
-	least             []int // place of the oldest value that may still be read
-	times             map[int64][2]int
-	ops               map[uint64]*hostOp
-	token             uint64
-	moments           map[uint32]moment
-	fixed             map[uint32][]int64 // values of snapshots that were answered, or seen after a crash
-	deleted           map[uint32]bool
-	zeros             float64
-	lazy              float64 // how often the map is told late
-	count             map[string]int
-	actions           []action
-	keep              int // parts that the map is confined to; 0: all
-	vacating, emptied bool
-	weight            float64 // of all actions
+	now, barred int
+	last        int64
+	writes      [2 * logical][]value
+	least       []int // place of the oldest value that may still be read
+	times       map[int64][2]int
+	ops         map[uint64]*hostOp
+	token       uint64
+	moments     map[uint32]moment
+	fixed       map[uint32][]int64 // values of snapshots that were answered, or seen after a crash
+	deleted     map[uint32]bool
+	zeros       float64
+	lazy        float64 // how often the map is told late
+	count       map[string]int
+	actions     []action
+	weight      float64 // of all actions
 }
 
 const never = 1 << 60
@@ -110,6 +109,7 @@ func newRun(seed int64) *run {
 	for i := range r.writes {
 		r.writes[i] = []value{{}}
 	}
+	r.differs = map[[2][16]byte]uint64{}
 	r.owner = newFakeOwner(rnd, map[uint64][]byte{})
 	if rnd.IntN(3) == 0 {
 		r.cfg.Parts = append(r.cfg.Parts, end+40, end+80)
@@ -132,7 +132,9 @@ func (r *run) takeover() {
 	s := small
 	s.stepMaps, s.stepPages = 4+r.rnd.IntN(5), 1+r.rnd.IntN(3)
 	s.stepCopies = 1 + s.stepPages
-	r.m, r.vacating = newMap(r.cfg, s), false
+	r.limitMoves(&s)
+	r.m, r.sweeping = newMap(r.cfg, s), false
+	r.m.Snapshots.Sweep.AllowRecords(r.rnd.IntN(8) > 0)
 	r.m.Confine(r.keep)
 	r.owner.committed = func(token uint64) {
 		o := r.m.ops.list[token]
@@ -217,6 +219,7 @@ func (r *run) answered(c raid.Completion) {
 	case c.Kind == raid.DoneBarrier:
 		r.barred = max(r.barred, o.admitted)
 		r.count["barriers"]++
+	case c.Kind == raid.DoneUnreadable && r.owner.lost != nil:
 	case c.Kind == raid.DoneUnreadable && r.parent != nil && r.parent.failed:
 	case c.Kind == raid.DoneUnreadable && !r.deleted[o.snap], c.Kind == DoneIncomplete:
 		panic(fmt.Sprintf("a request ends as unreadable: %+v", *o))
@@ -232,11 +235,8 @@ func (r *run) result(x Result) {
 	if o.result != nil {
 		o.result(x)
 	}
-	if o.vacates {
-		r.vacated(x)
-	}
 	if x.Err == nil && o.create {
-		r.count["snapshots"]++
+		r.note("snapshots")
 		r.check(x.Snapshots[0].Gen, false)
 	}
 }
@@ -253,6 +253,11 @@ func (r *run) write() *hostOp {
 	l := r.rnd.IntN(logical)
 	if r.rnd.Float64() > 0.6 {
 		l = r.rnd.IntN(6)
+	}
+	if p := r.m.Snapshots.Sweep.pending; p != nil && r.rnd.IntN(2) == 0 {
+		l = r.addressIn(&p.move)
+	} else if record := &r.m.head.move; len(record.blocks) > 0 && r.rnd.IntN(2) == 0 {
+		l = r.addressIn(&record.move)
 	}
 	from, n := 2*l, 2
 	switch x := r.rnd.Float64(); {
@@ -340,7 +345,7 @@ func (r *run) delete() {
 func (r *run) remove(g uint32) {
 	r.deleted[g] = true
 	r.m.Snapshots.Delete(r.op(&hostOp{snap: g}), g)
-	r.count["deleted"]++
+	r.note("deleted")
 }
 
 func (r *run) evict() {
@@ -356,7 +361,7 @@ func (r *run) evict() {
 func (r *run) dropQueued() {
 	r.owner.dropQueued()
 	r.m.Drop()
-	r.count["drops"]++
+	r.note("drops")
 }
 
 // dropOne ends a single write, which needed an unreadable block.
@@ -403,36 +408,6 @@ func (r *run) grow() {
 	r.count["grown"]++
 }
 
-// shrink begins to vacate the last parts of the pool, or continues with that, or sometimes aborts
-// it.
-func (r *run) shrink() {
-	switch {
-	case r.vacating || len(r.cfg.Parts) == 1 || len(r.owner.bad) > 0:
-	case r.emptied:
-		r.cfg.Parts, r.keep, r.emptied = r.cfg.Parts[:r.keep], 0, false
-		r.crash()
-		end := r.cfg.Parts[len(r.cfg.Parts)-1] // a part that is added later gets new, empty shards
-		maps.DeleteFunc(r.owner.disk, func(place uint64, _ []byte) bool { return place >= end })
-		r.count["shrunk"]++
-	case r.keep == 0 && r.rnd.IntN(3) > 0: // so that the last part gets blocks
-		r.m.head.next = uint64(r.m.space.parts[len(r.cfg.Parts)-1].page) << 32
-	case r.keep == 0 || r.rnd.IntN(20) == 0:
-		r.keep = r.rnd.IntN(len(r.cfg.Parts))
-		r.m.Confine(r.keep)
-	default:
-		r.vacating = true
-		r.m.Snapshots.Vacate(r.op(&hostOp{vacates: true}), 0)
-	}
-}
-
-func (r *run) vacated(x Result) {
-	if r.vacating = x.More; x.More {
-		r.count["vacate steps"]++
-		r.m.Snapshots.Vacate(r.op(&hostOp{vacates: true}), x.Next)
-	}
-	r.emptied = x.Empty
-}
-
 // rollback: no host has the volume open.
 func (r *run) rollback() {
 	r.finish()
@@ -469,7 +444,7 @@ func (r *run) rollback() {
 // rolled notes what the volume has after a rollback: the same values again, of which only the newest place counts.
 func (r *run) rolled(to, undo uint32, now []int64) {
 	r.fixed[undo] = now
-	r.count["rollbacks"]++
+	r.note("rollbacks")
 	for reg, w := range r.writes {
 		v := r.fixed[to][reg]
 		if v <= 0 {
@@ -495,6 +470,7 @@ func (r *run) relieve() {
 		r.finish()
 	}
 	r.drain()
+	r.finishMove()
 	r.count["relieved"]++
 	for n, failed := 0, 0; n < 10; n++ {
 		o := r.write()
@@ -507,7 +483,7 @@ func (r *run) relieve() {
 }
 
 func (r *run) crash() {
-	r.count["crashes"]++
+	r.note("crashes")
 	for range r.rnd.IntN(len(r.owner.flight) + 1) {
 		r.owner.commit()
 	}
@@ -544,7 +520,8 @@ func (r *run) choose() {
 		{18, func() { r.owner.form() }}, {18, func() { r.owner.commit() }}, {25, func() { r.owner.answer() }},
 		{2, r.create}, {1.5, r.delete}, {5, func() { r.m.Snapshots.Step(true) }}, {0.4, r.rollback}, {0.1, r.relieve},
 		{0.5, func() { r.owner.closed = !r.owner.closed }}, {1, r.evict}, {0.5, r.dropQueued}, {0.3, r.dropOne}, {0.6, r.crash}, {0.2, r.grow},
-		{2, r.shrink}, {0.2, r.abortedCopy}, {0.1, r.predictedDeletion},
+		{4, r.shrink}, {4, r.churn}, {1, r.interruptMove}, {0.2, r.loseRows}, {0.2, r.incremental},
+		{0.2, r.abortedCopy}, {0.1, r.predictedDeletion},
 	}
 	if r.parent != nil {
 		r.actions = append(r.actions, r.cloneActions()...)
@@ -571,7 +548,8 @@ func history(seed int64) (r *run, found any) {
 func TestHistories(t *testing.T) { testHistories(t, 0) }
 
 func TestHistoriesOfClones(t *testing.T) {
-	testHistories(t, firstClone, "fetches", "failed fetches", "flattened", "cancellations", "ranges checked")
+	testHistories(t, firstClone, "fetches", "failed fetches", "flattened", "cancellations", "ranges checked",
+		"flatten steps during a move")
 }
 
 // testHistories runs the histories from a seed on. Besides the usual events, the given ones must
@@ -593,7 +571,9 @@ func testHistories(t *testing.T, from int64, events ...string) {
 	}
 	t.Log(total)
 	for _, k := range append(events, "written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers",
-		"grown", "shrunk", "vacate steps", "relieved", "drops", "discards", "blocks tallied") {
+		"grown", "shrunk", "vacate steps", "relieved", "drops", "discards", "blocks tallied", "moved", "skipped",
+		"snapshots during a move", "deleted during a move", "rollbacks during a move", "crashes during a move",
+		"drops during a move", "discards during a move", "lost rows during a move", "incrementals during a move") {
 		if total[k] == 0 && *seedFlag < 0 {
 			t.Errorf("no history has any %s", k)
 		}

@@ -29,6 +29,9 @@ type Config struct {
 // Thin reports whether the volume allocates space only for data that was written.
 func (c *Config) Thin() bool { return c.Home == 0 }
 
+// contains reports whether the volume has a block. A damaged map may name others.
+func (c *Config) contains(place uint64) bool { return place < c.Parts[len(c.Parts)-1] }
+
 // Map translates the requests for one volume during one epoch. It has no goroutine, clock or I/O.
 // After one or more calls, the caller carries out what Take returns, and passes the owner's
 // completions to Ended.
@@ -78,6 +81,7 @@ func newMap(cfg Config, s shape) *Map {
 		admits: true, busy: map[uint64]bool{}, loading: map[uint64]bool{}, lost: map[uint64]bool{}, fx: &Effects{}, out: &Effects{},
 	}
 	m.Snapshots.m, m.Snapshots.Sets.k, m.Clone.m = m, &m.Snapshots, m
+	m.Snapshots.Sweep.m, m.cache.moves = m, &m.head.move
 	return m
 }
 
@@ -311,7 +315,7 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false
 	clear(m.loading)
-	clear(m.space.vacate.staged)
+	m.Snapshots.Sweep.forget()
 	clear(m.lost)
 	for i := range m.space.pages {
 		m.space.pages[i] = -1

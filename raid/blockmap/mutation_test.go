@@ -17,7 +17,8 @@ var (
 		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END COPY_AGAIN COPY_READ COPY_BASE COPY_TORN CLONE_END CLONE_OPEN "+
 		"LINK_PIN REPLICA_CLOSED DEMOTE_DRAIN POINT_ARRIVAL "+
 		"LEAVES_AHEAD ALIGN_STREAM "+
-		"RETAINED G2 G10 "+cloneRules, "which rules are switched off, one after the other")
+		"RETAINED G2 G10 "+moveRules+" "+cloneRules,
+		"which rules are switched off, one after the other")
 	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
 )
 
@@ -52,3 +53,7 @@ func TestMutations(t *testing.T) {
 		t.Logf("%s: history %d: %v", name, first+seed-1, found)
 	}
 }
+
+const moveRules = "MOVE_REDIRECT MOVE_DURABLE MOVE_HIDDEN MOVE_FREED MOVE_PIN MOVE_LOST_MAP MOVE_LOST_DATA " +
+	"MOVE_OVERWRITTEN MOVE_BITMAPS MOVE_RELEASED MOVE_LEVEL MOVE_ROOTS MOVE_GENERATION MOVE_UNCHANGED MOVE_KEEP_OLD " +
+	"MOVE_UNWRITABLE MOVE_RELINK_ALL MOVE_ONE MOVE_FORGET SWEEP_CURSOR VACATE_RECOUNT"

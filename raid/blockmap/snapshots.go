@@ -43,14 +43,16 @@ type Result struct {
 	Link      Link       // List
 	Entries   int        // List: entries of the table in use, including those of deleted snapshots
 	Deletions int        // List: deleted snapshots whose blocks are waiting to be freed
-	More      bool       // Vacate: the pass is not over
+	More      bool       // Sweep: the pass is not over
+	Skipped   error      // Sweep: why the step has left blocks where they are
 	Ranges    []Range    // Changes
-	Next      uint64     // Changes, Vacate: where to resume
+	Next      uint64     // Changes: where to resume
 }
 
 // Keeper takes, lists and deletes the snapshots of a volume.
 type Keeper struct {
-	Sets Sets
+	Sets  Sets
+	Sweep Sweep
 
 	m       *Map
 	table   []Snapshot // by place in the volume; nil: not read

@@ -95,10 +95,10 @@ var stories = map[string]func(t testing.TB) string{
 	"V15": func(t testing.TB) string {
 		s := newSpilt(t)
 		s.m.Confine(1)
-		s.owner.reads = s.late(func() { s.m.Snapshots.Vacate(99, 0) }).reads
-		s.owner.answer() // the block is read for its move, and the map has yet to hear that
 		s.write(0, filled(2))
-		s.vacate()
+		if !s.vacateStep().Empty {
+			return "a block that hosts keep overwriting would never leave"
+		}
 		return s.has(0, 2)
 	},
 	"V16": func(t testing.TB) string {
@@ -138,10 +138,7 @@ func (s *straight) vacate() {
 	s.t.Helper()
 	var r Result
 	for n := 0; !r.Empty; n++ {
-		if !r.More {
-			r.Next = 0
-		}
-		if r = s.ask(func(t uint64) { s.m.Snapshots.Vacate(t, r.Next) }); r.Err != nil || n > 100 {
+		if r = s.vacateStep(); r.Err != nil || n > 100 {
 			s.t.Fatalf("step %d: %v", n, r.Err)
 		}
 	}
@@ -152,7 +149,7 @@ func (s *straight) vacate() {
 			delete(s.owner.disk, place)
 		}
 	}
-	s.m = New(c)
+	s.m, s.owner.era = New(c), 0
 }
 
 // TestAMapKnowsHowManyPartsItNeeds: with cluster metadata that has fewer, it reads nothing rather

@@ -10,15 +10,24 @@ type shape struct {
 	stepPages int // blocks of the bitmap that it changes
 
 	stepCopies int // blocks that one step of a flatten copies
+
+	sweepEntries int // entries that one step of a sweep looks at
+	moveBlocks   int // blocks that one move copies
+	relinkBlocks int // map blocks that one step of a recorded move changes
+	commitBlocks int // blocks in any commit of a move; small journals refuse more than 256
 }
 
-var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64, stepCopies: 48}
+var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64, stepCopies: 48,
+	sweepEntries: 1 << 16, moveBlocks: moveBlocksMax, relinkBlocks: 64, commitBlocks: 192}
 
 const levelsMax = 4
 
 // bits returns log2 of the number of logical blocks below an entry at a depth. Depth 0 is the root,
 // and depth levels is the data.
 func (s *shape) bits(depth int) int { return s.fanBits * (s.levels - depth) }
+
+// start returns the first logical block in the range of the entry at a depth that covers l.
+func (s *shape) start(depth int, l uint64) uint64 { return l >> s.bits(depth) << s.bits(depth) }
 
 // end returns the first logical block after the range of the entry at a depth that covers l.
 func (s *shape) end(depth int, l uint64) uint64 { return (l>>s.bits(depth) + 1) << s.bits(depth) }

@@ -11,7 +11,7 @@ func (m *Map) NextNs() int64 {
 	if endNs, holding := m.Blocks.Snapshots.Sets.HoldEndNs(); holding {
 		next = min(next, endNs)
 	}
-	hasWork := m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying())
+	hasWork := m.admits && (m.upkeep.deleting || m.upkeep.lookedNs == 0 || m.Flatten.copying() || m.v.hasSweepTurn())
 	if hasWork || m.closed > 0 || len(m.calls) > 0 || m.Member.rollback.closed {
 		return min(next, m.upkeep.nextNs)
 	}
@@ -26,7 +26,7 @@ func (m *Map) IdleUntilNs(busyNs, intervalNs int64) int64 {
 	switch {
 	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !m.Blocks.Idle() || !m.Flatten.idle():
 		return 0
-	case !m.Member.idle() || m.Evicting():
+	case !m.Member.idle() || m.Evicting() || v.hasSweepTurn():
 		return 0
 	case !u.known || u.lookedNs == 0 || u.deleting || u.cannotGrow || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
 		return 0

@@ -32,6 +32,7 @@ type Map struct {
 	calls  []*snapshotCall
 	upkeep upkeep
 	shrink shrinking
+	sweep  sweeper
 
 	reclaim reclaiming
 	usage   usageCache

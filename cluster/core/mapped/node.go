@@ -99,6 +99,9 @@ type Node struct {
 
 	Groups Groups
 
+	MovedBlocks uint64 // by the sweeps of all volumes
+	shrinks     sweepQueue
+
 	now    int64
 	maps   map[raid.VolumeID]*Map // of the volumes that are owned here; only for lookups
 	clones cloneIndex

@@ -1,6 +1,7 @@
 package mapped
 
 import (
+	"cmp"
 	"errors"
 
 	"clade/membership"
@@ -16,14 +17,24 @@ type shrinking struct {
 	restMs  int64 // after it could not vacate them: when it tries again
 	askedNs int64 // its last proposal
 	ver     uint64
-	busy    bool // a step is under way
-	passes  int  // over the map
+	attempt
+}
+
+// attempt is the latest attempt to vacate the last parts.
+type attempt struct {
+	current  membership.Shrink
+	passes   int   // over the map, and steps that have failed
+	obstacle error // why blocks were left behind
+	empty    bool
 }
 
 const (
 	spareMs   = 60_000 // parts stay unused for this long before they are returned: hosts may be about to write again
 	restMs    = 3600_000
-	passesMax = 3 // the second one finds that they are empty
+	passesMax = 3 // the first may be partial. Leaked blocks belong to no tree, so they never leave
+
+	// deletionWaitMs bounds the wait for a deletion, which may free blocks that would have to move.
+	deletionWaitMs = 5 * 60_000
 )
 
 // backsOff reports whether the pool has recently failed to vacate its last parts.
@@ -44,26 +55,31 @@ func (v *Volume) shrinkStep() {
 	free := m.Blocks.Space().Free * raid.BlockBytes
 	switch c.ShrinkStage() {
 	case membership.ShrinkNone:
-		s.passes = 0
+		if errors.Is(s.obstacle, blockmap.ErrShared) && v.node.Known.State.Has(membership.CapMoveRecords) {
+			s.restMs = 0
+		}
 		switch parts := c.PartsNeeded(free); {
-		case parts == len(c.Pool.Parts) || m.upkeep.deleting || !c.MayShrink():
+		case parts == len(c.Pool.Parts) || !c.MayShrink(), m.upkeep.deleting && rule.Off("SHRINK_DELETING"):
 			s.sinceMs = 0
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
 			s.sinceMs = nowMs
+		case m.upkeep.deleting && nowMs-s.sinceMs < deletionWaitMs:
 		case nowMs-s.sinceMs >= spareMs && !s.backsOff(nowMs):
 			v.proposeShrink(parts, membership.ShrinkLeaving)
 		}
 	case membership.ShrinkLeaving:
 		s.sinceMs = 0
+		if s.current != *c.Pool.Shrink {
+			s.attempt = attempt{current: *c.Pool.Shrink}
+		}
 		switch {
 		case s.passes >= passesMax:
 			s.restMs = nowMs + restMs
 			fallthrough
 		case !c.FitsInParts(c.Pool.Shrink.Parts, free) || !c.MayShrink():
 			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkNone)
-		case !s.busy && !m.upkeep.deleting:
-			s.busy = true
-			v.vacate(c.Pool.Shrink.Parts, 0)
+		case s.empty:
+			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkEmpty)
 		}
 	case membership.ShrinkEmpty:
 		if v.node.Backups.Know(c.Pool.Shrink.Index, c.Data.Layout.M) || rule.Off("SHRINK_UNCOPIED") {
@@ -75,25 +91,23 @@ func (v *Volume) shrinkStep() {
 	}
 }
 
-// vacate moves blocks out of the parts to be returned, one step after the other.
-func (v *Volume) vacate(parts int, from uint64) {
-	m, s, began := v.Map, &v.Map.shrink, *v.Conf.Pool.Shrink
-	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Vacate(token, from) }, func(r blockmap.Result) {
-		switch now := v.Conf.Pool.Shrink; {
-		case now == nil || *now != began || errors.Is(r.Err, blockmap.ErrBusy):
-			// The map may have used these parts meanwhile.
-		case r.Err != nil:
-			s.passes = passesMax
-		case r.Empty:
-			v.proposeShrink(parts, membership.ShrinkEmpty)
-		case r.More:
-			v.vacate(parts, r.Next)
-			return
-		default:
-			s.passes++
-		}
-		s.busy = false
-	})
+// vacates reports whether blocks have to be moved out of the parts to be returned.
+func (v *Volume) vacates() bool {
+	s := &v.Map.shrink
+	return v.Conf.ShrinkStage() == membership.ShrinkLeaving && v.Conf.MayShrink() &&
+		s.current == *v.Conf.Pool.Shrink && !s.empty && s.passes < passesMax
+}
+
+// vacated takes the result of a step that began during the given Shrink.
+func (v *Volume) vacated(began membership.Shrink, r blockmap.Result) {
+	s := &v.Map.shrink
+	if s.current != began || errors.Is(r.Err, blockmap.ErrBusy) { // the map may have used these parts meanwhile
+		return
+	}
+	s.obstacle, s.empty = cmp.Or(r.Err, r.Skipped, s.obstacle), r.Empty
+	if !r.More && !r.Empty {
+		s.passes++
+	}
 }
 
 // proposeShrink asks for a stage, once a second for each version of the volume.

@@ -61,6 +61,7 @@ func (v *Volume) Maintain() {
 	}
 	if !v.front.Opened() || !m.admits {
 		v.expireEviction()
+		v.leaveSweepQueue()
 		return
 	}
 	k, d := &m.Blocks.Snapshots, v.Conf.Data
@@ -83,6 +84,7 @@ func (v *Volume) Maintain() {
 	m.Blocks.RefuseFull(u.fullNs != 0 && v.node.now-u.fullNs > fullWaitNs)
 	if u.known && m.Blocks.Space().Known {
 		v.shrinkStep()
+		v.sweepStep()
 	}
 	m.Flatten.step()
 	m.Member.rollBack()

@@ -50,6 +50,7 @@ func (v *Volume) Start(o *owner.Owner) {
 		v.Space = nil
 		v.eviction = Eviction{}
 	}
+	v.leaveSweepQueue()
 	v.Owner, v.Epoch = o, v.Conf.Data.Epoch
 	v.Map = newMap(v)
 	v.node.maps[v.ID] = v.Map
@@ -61,6 +62,7 @@ func (v *Volume) Start(o *owner.Owner) {
 
 // Stop discards the owner and the map, with all requests that wait in them.
 func (v *Volume) Stop() {
+	v.leaveSweepQueue()
 	v.Owner, v.Map = nil, nil
 	delete(v.node.maps, v.ID)
 }
@@ -98,7 +100,7 @@ func (v *Volume) Write(io *raid.IO, allocate bool) {
 		v.Owner.Write(v.node.now, io)
 		return
 	}
-	m.upkeep.deletion.delaying = true
+	m.upkeep.deletion.delaying, m.sweep.delaying = true, true
 	m.reclaim.wroteNs = v.node.now
 	if !m.admits {
 		v.Pump()
@@ -120,7 +122,7 @@ func (v *Volume) Read(io *raid.IO) {
 		v.Owner.Read(v.node.now, io)
 		return
 	}
-	v.Map.upkeep.deletion.delaying = true
+	v.Map.upkeep.deletion.delaying, v.Map.sweep.delaying = true, true
 	v.Map.Blocks.Read(io, 0)
 }
 

@@ -1,0 +1,137 @@
+package mapped
+
+import (
+	"errors"
+	"slices"
+
+	"clade/membership"
+	"clade/raid/blockmap"
+)
+
+// sweeper paces the steps in which a volume's map moves blocks (blockmap.Sweep). As in a deletion,
+// a step that has delayed a host is followed by a pause of the same length.
+type sweeper struct {
+	queue    *sweepQueue // in which the volume waits or has its turn; nil: none
+	busy     bool        // a step is in flight
+	delaying bool        // a host request has arrived since that step began
+	resumeNs int64       // when the next step may begin
+	stuck    error       // why the last step could not continue an unfinished move
+}
+
+const (
+	sweepTurnNs     = second // how long a volume sweeps while others wait
+	sweepPauseMaxNs = second
+	sweepRetryNs    = 5 * second // after a step has met an obstacle
+)
+
+// sweepQueue lets a node's volumes sweep in turn. A sweep caches a path through all of a volume's
+// snapshots, which can take 32 MiB, and simultaneous sweeps would make hard disks seek.
+type sweepQueue struct {
+	volumes []*Volume // the first one has its turn
+	sinceNs int64
+}
+
+// sweepJob is a reason to move blocks.
+type sweepJob struct {
+	queue *sweepQueue
+	step  func(token uint64)
+	ended func(blockmap.Result)
+}
+
+// sweepJob returns the most important job that the volume has, if any.
+func (v *Volume) sweepJob() (job sweepJob, ok bool) {
+	sweep := &v.Map.Blocks.Snapshots.Sweep
+	switch {
+	case !v.Map.admits || v.front.HandingOff():
+	case v.vacates():
+		began := *v.Conf.Pool.Shrink
+		return sweepJob{&v.node.shrinks, sweep.Vacate, func(r blockmap.Result) { v.vacated(began, r) }}, true
+	case sweep.Status().Recorded:
+		return sweepJob{&v.node.shrinks, sweep.Finish, func(blockmap.Result) {}}, true
+	}
+	return job, false
+}
+
+// sweepStep starts the next step, if one is due and it is the volume's turn.
+func (v *Volume) sweepStep() {
+	m, s, beganNs := v.Map, &v.Map.sweep, v.node.now
+	if s.busy || beganNs < s.resumeNs {
+		return
+	}
+	job, ok := v.sweepJob()
+	if !ok {
+		v.leaveSweepQueue()
+		return
+	}
+	v.joinSweepQueue(job.queue)
+	if !v.hasSweepTurn() {
+		return
+	}
+	sweep := &m.Blocks.Snapshots.Sweep
+	sweep.AllowRecords(v.node.Known.State.Has(membership.CapMoveRecords))
+	moved := sweep.Status().Moved
+	s.busy, s.delaying = true, false
+	m.Ask(func(_ *blockmap.Keeper, token uint64) { job.step(token) }, func(r blockmap.Result) {
+		if r.Err == nil {
+			v.node.MovedBlocks += sweep.Status().Moved - moved
+		}
+		job.ended(r)
+		v.sweepEnded(beganNs, r.Err)
+	})
+}
+
+// sweepEnded decides when the next step begins.
+func (v *Volume) sweepEnded(beganNs int64, err error) {
+	s, nowNs := &v.Map.sweep, v.node.now
+	recorded := v.Map.Blocks.Snapshots.Sweep.Status().Recorded
+	s.busy, s.stuck = false, nil
+	switch {
+	case err != nil && !errors.Is(err, blockmap.ErrBusy):
+		if recorded {
+			s.stuck = err
+		}
+		s.resumeNs = nowNs + sweepRetryNs
+	case err != nil, nowNs == beganNs, v.Owner.Crowded(): // steps without I/O must not fill the core loop
+		s.resumeNs = nowNs + upkeepNs
+	case s.delaying:
+		s.resumeNs = nowNs + min(nowNs-beganNs, sweepPauseMaxNs)
+	}
+	turnOver := s.queue != nil && len(s.queue.volumes) > 1 && nowNs-s.queue.sinceNs >= sweepTurnNs
+	if err != nil || (turnOver && !recorded) {
+		v.leaveSweepQueue()
+	}
+	v.sweepStep()
+}
+
+func (v *Volume) hasSweepTurn() bool {
+	q := v.Map.sweep.queue
+	return q != nil && q.volumes[0] == v
+}
+
+// joinSweepQueue makes the volume a member of only that queue.
+func (v *Volume) joinSweepQueue(q *sweepQueue) {
+	if v.Map.sweep.queue == q {
+		return
+	}
+	v.leaveSweepQueue()
+	if len(q.volumes) == 0 {
+		q.sinceNs = v.node.now
+	}
+	q.volumes = append(q.volumes, v)
+	v.Map.sweep.queue = q
+}
+
+// leaveSweepQueue ends the volume's turn, or its wait for one.
+func (v *Volume) leaveSweepQueue() {
+	if v.Map == nil || v.Map.sweep.queue == nil {
+		return
+	}
+	q := v.Map.sweep.queue
+	if v.hasSweepTurn() && len(q.volumes) > 1 {
+		q.sinceNs = v.node.now
+		q.volumes[1].front.Wake()
+	}
+	q.volumes = slices.DeleteFunc(q.volumes, func(other *Volume) bool { return other == v })
+	v.Map.sweep.queue = nil
+	v.Map.Blocks.Snapshots.Sweep.Rest()
+}

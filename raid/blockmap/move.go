@@ -1,0 +1,320 @@
+package blockmap
+
+import (
+	"errors"
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// Why blocks cannot be moved, besides ErrLost and ErrFull.
+var (
+	ErrUnreadable = errors.New("some of the volume's data cannot be read")
+	ErrUnwritable = errors.New("a part of the volume's block map cannot be written")
+	ErrShared     = errors.New("too many snapshots share some blocks for the cluster's feature level")
+)
+
+// pendingMove is a move that has been planned, and has not changed anything yet. Hosts and
+// deletions continue while its blocks are read, so it is checked again before it commits.
+type pendingMove struct {
+	move
+	find func(n int) (ok, full bool) // looks for the new locations
+	next uint64                      // where the scan resumes if all blocks have moved
+
+	// staged has the data by old location. A value is nil until its read has ended.
+	staged map[uint64][]byte
+	reads  int   // in flight
+	failed error // why a read has failed
+}
+
+// stage starts to read data blocks. If they are unreadable together, each is read on its own.
+func (p *pendingMove) stage(m *Map, places []uint64) {
+	o := m.ops.take(Read)
+	o.then = func(kind raid.DoneKind, data [][]byte) {
+		p.reads--
+		switch {
+		case kind == raid.DoneRead:
+			all := slices.Concat(data...)
+			for i, place := range places {
+				if _, wanted := p.staged[place]; wanted {
+					p.staged[place] = all[i*raid.BlockBytes:][:raid.BlockBytes]
+				}
+			}
+		case kind != raid.DoneUnreadable:
+			p.failed = ErrBusy
+		case len(places) > 1:
+			for i := range places {
+				p.stage(m, places[i:i+1])
+			}
+		case rule.Off("MOVE_LOST_DATA"):
+			p.staged[places[0]] = zeroBlock[:]
+		case p.failed == nil:
+			p.failed = ErrUnreadable
+		}
+	}
+	var read change
+	for _, place := range places {
+		p.staged[place] = nil
+		read.add(place*raid.BlockBytes, raid.BlockBytes)
+	}
+	p.reads++
+	m.hand(Read, o, read.request(m.fx))
+}
+
+// overwritten is told of every write that the owner gets. The blocks of that write leave the
+// pending move, which would otherwise publish their previous contents. This also covers a block
+// that was freed and allocated again, because a new block is always written (V10).
+func (s *Sweep) overwritten(io *raid.IO) {
+	if s.pending == nil || rule.Off("MOVE_OVERWRITTEN") {
+		return
+	}
+	pieces := io.Pieces
+	if len(pieces) == 0 {
+		pieces = []raid.Piece{{Offset: io.Offset, Bytes: io.Bytes}}
+	}
+	for _, p := range pieces {
+		for place := p.Offset / raid.BlockBytes; place*raid.BlockBytes < p.Offset+uint64(p.Bytes); place++ {
+			delete(s.pending.staged, place)
+		}
+	}
+}
+
+// sources returns the old locations of some blocks.
+func sources(list []relocation) (places []uint64) {
+	for _, x := range list {
+		places = append(places, x.source())
+	}
+	return places
+}
+
+// bitmapsOf returns the distinct bitmap blocks that cover some blocks.
+func (m *Map) bitmapsOf(places []uint64) (bitmaps []uint64) {
+	for _, place := range places {
+		_, bitmap, _ := m.space.page(place)
+		bitmaps = append(bitmaps, bitmap)
+	}
+	slices.Sort(bitmaps)
+	return slices.Compact(bitmaps)
+}
+
+// prepareRelease loads the bitmap blocks of the old locations. Without them, release would leak.
+func (m *Map) prepareRelease(list []relocation) error {
+	if rule.Off("MOVE_BITMAPS") {
+		return nil
+	}
+	bitmaps := m.bitmapsOf(sources(list))
+	if slices.ContainsFunc(bitmaps, func(place uint64) bool { return m.space.stuck[place] }) {
+		return ErrUnwritable
+	}
+	if _, err := m.pin(bitmaps); err != nil {
+		return err
+	}
+	for _, place := range sources(list) {
+		// The map of a volume that was forced online may name free blocks.
+		if _, bitmap, bit := m.space.page(place); m.cache.get(bitmap).bit(bit) != (place >= m.cfg.Home) {
+			return ErrLost
+		}
+	}
+	return nil
+}
+
+// movable returns the blocks of the pending move that are still in use and unchanged, and the layer
+// above them. All that their move needs is then in memory.
+func (s *Sweep) movable() (list []relocation, above layer, err error) {
+	m, p := s.m, s.pending
+	if above, err = m.Snapshots.parents(&p.move); err != nil {
+		return nil, above, err
+	}
+	inUse := above.refersTo
+	if p.depth == 0 {
+		roots := m.Snapshots.roots().entries
+		inUse = func(x relocation) bool { return slices.Contains(roots, x.from) }
+	}
+	isData := p.depth == m.shape.levels
+	for _, x := range p.blocks {
+		if (!isData || p.staged[x.source()] != nil) && (inUse(x) || rule.Off("MOVE_RELEASED")) {
+			list = append(list, x)
+		}
+	}
+	if !isData {
+		if _, err := m.pin(sources(list)); err != nil {
+			return nil, above, err
+		}
+	}
+	return list, above, m.prepareRelease(list)
+}
+
+// rootSlots returns the slots of the table that have one of the given roots.
+func (k *Keeper) rootSlots(list []relocation) (slots []int) {
+	for i := range k.table {
+		if slices.ContainsFunc(list, func(x relocation) bool { return x.from == k.table[i].root }) {
+			slots = append(slots, i)
+		}
+	}
+	return slots
+}
+
+// relinked returns the blocks that relinking would write, as far as one commit could hold them.
+func (s *Sweep) relinked(list []relocation, above *layer) (places []uint64) {
+	m := s.m
+	if s.pending.depth == 0 {
+		for _, slot := range m.Snapshots.rootSlots(list) {
+			places = append(places, m.cfg.Home+1+uint64(slot/perTable))
+		}
+	}
+	for _, b := range above.referrers(list, m.shape.commitBlocks) {
+		places = append(places, b.place)
+	}
+	return slices.Compact(places)
+}
+
+// fit finds new locations for the first n blocks of a list, as many as one commit can copy. atomic
+// says that the same commit can also relink and free them, so that the move needs no record.
+func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err error) {
+	m := s.m
+	// Snapshot.Same compares roots directly, so a record must never redirect one.
+	mayRecord := (s.records || rule.Off("MOVE_LEVEL")) && (s.pending.depth > 0 || rule.Off("MOVE_ROOTS"))
+	for n = len(list); n > 0; n /= 2 {
+		if ok, full := s.pending.find(n); full {
+			err = ErrFull
+			continue
+		} else if !ok {
+			return 0, false, errWait
+		}
+		relinked := s.relinked(list[:n], above)
+		if slices.ContainsFunc(relinked, func(place uint64) bool { return m.space.stuck[place] }) {
+			return 0, false, ErrUnwritable
+		}
+		copying := 1 + n + len(m.bitmapsOf(m.space.found[:n]))
+		freeing := 1 + len(m.bitmapsOf(sources(list[:n])))
+		atomic = copying+len(relinked)+freeing-1 <= m.shape.commitBlocks
+		if atomic || (mayRecord && max(copying, freeing) <= m.shape.commitBlocks) {
+			return n, atomic, nil
+		}
+		err = ErrShared
+	}
+	return 0, false, err
+}
+
+// copyBlocks begins a change that writes blocks to the locations that fit has found.
+func (s *Sweep) copyBlocks(list []relocation) {
+	m, p := s.m, s.pending
+	m.change.begin()
+	for i := range list {
+		x, place := &list[i], m.take(forData)
+		x.to = at(x.from.gen(), place)
+		if rule.Off("MOVE_GENERATION") {
+			x.to = at(m.head.gen, place)
+		}
+		if rule.Off("MOVE_UNCHANGED") {
+			m.head.written++
+		}
+		if p.depth == m.shape.levels {
+			m.change.write(place*raid.BlockBytes, p.staged[x.source()])
+		} else { // from the cache, which has the entries that were written while the move was pending
+			m.change.touch(m.cache.put(place, m.cache.get(x.source()).data))
+		}
+	}
+	s.status.Moved += uint64(len(list))
+}
+
+// start begins the change that starts the pending move, and that completes a small one. It returns
+// the blocks that did not fit.
+func (s *Sweep) start() (rest []relocation, err error) {
+	m, p := s.m, s.pending
+	list, above, err := s.movable()
+	if err != nil {
+		return nil, err
+	}
+	if len(list) == 0 && p.failed != nil {
+		return nil, p.failed
+	}
+	n, atomic, err := s.fit(list, &above)
+	if err != nil {
+		m.space.forgetFound()
+		return nil, err
+	}
+	list, rest = list[:n], list[n:]
+	s.copyBlocks(list)
+	switch {
+	case n == 0:
+	case !atomic:
+		m.head.move = newMoveRecord(move{p.depth, p.address, list})
+		if rule.Off("MOVE_KEEP_OLD") {
+			m.releaseSources(list)
+		}
+	case p.depth == 0:
+		m.Snapshots.relinkRoots(list)
+		m.releaseSources(list)
+	default:
+		m.relink(above.referrers(list, len(above.blocks)), list)
+		m.releaseSources(list)
+	}
+	return rest, nil
+}
+
+// relink replaces old entries in place, even in map blocks that snapshots share: their meaning does
+// not change.
+func (m *Map) relink(referrers []*block, list []relocation) {
+	for _, b := range referrers {
+		for _, x := range list {
+			if b.stored(x.index) == x.from {
+				b.setEntry(x.index, x.to)
+			}
+		}
+		m.change.touch(b)
+		if rule.Off("V16") {
+			return
+		}
+	}
+}
+
+// relinkRoots is relink for the entries in the head and the table.
+func (k *Keeper) relinkRoots(list []relocation) {
+	h, moved, slots := &k.m.head, newMoveRecord(move{blocks: list}), k.rootSlots(list)
+	h.root, h.clone.base = moved.apply(h.root), moved.apply(h.clone.base)
+	for _, slot := range slots {
+		k.table[slot].root = moved.apply(k.table[slot].root)
+	}
+	for _, slot := range slices.CompactFunc(slots, func(a, b int) bool { return a/perTable == b/perTable }) {
+		k.tabled(slot)
+	}
+}
+
+func (m *Map) releaseSources(list []relocation) {
+	for _, x := range list {
+		m.release(x.source())
+	}
+}
+
+// resume begins the next change of the recorded move. It keeps no progress: it searches the current
+// trees for old entries, and frees the old blocks only when it has seen all trees without any. So
+// snapshots, rollbacks, takeovers and dropped commits need no special care. It needs no space.
+func (s *Sweep) resume() error {
+	m, record := s.m, &s.m.head.move
+	above, err := m.Snapshots.parents(&record.move)
+	if err != nil {
+		return err
+	}
+	referrers := above.referrers(record.blocks, m.shape.relinkBlocks)
+	if slices.ContainsFunc(referrers, func(b *block) bool { return m.space.stuck[b.place] }) {
+		if !rule.Off("MOVE_UNWRITABLE") {
+			return ErrUnwritable
+		}
+		referrers = nil
+	}
+	done := len(referrers) == 0 || rule.Off("MOVE_RELINK_ALL")
+	if done {
+		if err := m.prepareRelease(record.blocks); err != nil {
+			return err
+		}
+	}
+	m.change.begin()
+	m.relink(referrers, record.blocks)
+	if done {
+		m.releaseSources(record.blocks)
+		*record = moveRecord{}
+	}
+	return nil
+}

@@ -1,0 +1,312 @@
+package blockmap
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// Sweep moves blocks in the background. A pass visits all mapped addresses in ascending order, in
+// small steps. The caller starts one step at a time, and paces them. A step's result has More
+// unless the step has ended a pass. After an error, the caller tries again later.
+type Sweep struct {
+	m       *Map
+	records bool // see AllowRecords
+	pending *pendingMove
+	status  SweepStatus
+	ahead   Range // the addresses whose leaves were last read ahead
+	unsaved int   // steps since the sweep last committed its cursor
+}
+
+// SweepStatus describes the work of a Sweep.
+type SweepStatus struct {
+	Moved    uint64 // blocks that were copied in this epoch
+	Recorded bool   // a move is unfinished, and needs further steps
+	VacateAt uint64 // the logical block that Vacate has reached
+}
+
+// sweepHead is the sweep's region of the head. It only says where to continue, so it needs no
+// feature bit: earlier releases ignore it and overwrite it with zeros.
+type sweepHead struct {
+	vacateAt uint64
+}
+
+func (h *sweepHead) encode(b []byte) {
+	if !rule.Off("SWEEP_CURSOR") {
+		binary.LittleEndian.PutUint64(b, h.vacateAt)
+	}
+}
+
+func (h *sweepHead) decode(b []byte) { h.vacateAt = binary.LittleEndian.Uint64(b) }
+
+// saveSteps is how many steps without a move a takeover may have to repeat.
+const saveSteps = 64
+
+// AllowRecords says whether all possible owners understand move records. Without records, blocks
+// that very many snapshots share cannot move. An existing record is honoured in any case.
+func (s *Sweep) AllowRecords(yes bool) { s.records = yes }
+
+// Status returns the sweep's progress, including changes that have not committed yet.
+func (s *Sweep) Status() SweepStatus {
+	status, h := s.status, &s.m.head
+	status.Recorded, status.VacateAt = len(h.move.blocks) > 0, h.sweep.vacateAt
+	return status
+}
+
+// Rest releases the extra cache of the last step. Call it if no further step follows soon.
+func (s *Sweep) Rest() { s.m.cache.pinned = map[uint64]bool{} }
+
+// Finish does a step of an unfinished move, and starts no new one.
+func (s *Sweep) Finish(token uint64) {
+	s.step(token, func() error {
+		s.m.Snapshots.result(Result{Token: token})
+		return nil
+	})
+}
+
+// step queues a step. An unfinished move takes precedence over run, because the head has only one
+// record. Unless run fails, it has arranged for a result.
+func (s *Sweep) step(token uint64, run func() error) {
+	m := s.m
+	s.pending = nil
+	m.Snapshots.do(token, func(j *job) bool {
+		if !m.Snapshots.snapshots() || (s.pending != nil && s.pending.reads > 0) {
+			return false
+		}
+		clear(m.cache.pinned)
+		var err error
+		switch {
+		case m.space.stuck[m.cfg.Home]:
+			err = ErrUnwritable
+		case len(m.head.move.blocks) == 0 || rule.Off("MOVE_ONE"):
+			err = run()
+		default:
+			if err = s.resume(); err == nil {
+				s.commit(Result{Token: token, More: true})
+			}
+		}
+		if errors.Is(err, errWait) {
+			return false
+		}
+		s.pending = nil
+		return j.fail(err)
+	})
+}
+
+// commit commits the change of a step, and then answers.
+func (s *Sweep) commit(r Result) {
+	o := s.m.ops.take(Write)
+	o.then = func(kind raid.DoneKind, _ [][]byte) {
+		if !committed(kind) {
+			r = Result{Token: r.Token, Err: ErrBusy}
+		}
+		s.m.Snapshots.result(r)
+	}
+	s.unsaved = 0
+	s.m.commit(o)
+}
+
+// forget discards what may depend on a dropped change. The reads of a pending move never end then.
+func (s *Sweep) forget() {
+	if !rule.Off("MOVE_FORGET") {
+		s.pending = nil
+	}
+	if !rule.Off("VACATE_RECOUNT") {
+		s.m.space.vacate.emptyPages = 0
+	}
+}
+
+// scan is one attempt to find the next move of a pass.
+type scan struct {
+	m      *Map
+	cursor *uint64 // the first logical block that the pass has not dealt with
+	roots  references
+	evicts func(place uint64) bool     // whether a block has to leave its location
+	find   func(n int) (ok, full bool) // see pendingMove
+
+	looked  int // entries
+	planned *pendingMove
+	skipped error
+}
+
+// advance does a step of a pass.
+func (s *Sweep) advance(token uint64, c *scan) error {
+	m, from := s.m, *c.cursor
+	if s.pending == nil {
+		if err := c.visit(c.roots, 0); err != nil && *c.cursor == from {
+			return err
+		}
+		s.pending = c.planned
+		if p := s.pending; p != nil && p.depth == m.shape.levels {
+			p.staged = map[uint64][]byte{}
+			p.stage(m, slices.Sorted(slices.Values(sources(p.blocks))))
+			m.lack = 0
+			return errWait
+		}
+	}
+	changed := false
+	if s.pending != nil {
+		var err error
+		if changed, err = s.startPending(c); err != nil {
+			return err
+		}
+	}
+	r := Result{Token: token, More: *c.cursor < m.shape.end(0, 0), Skipped: c.skipped}
+	if !r.More {
+		*c.cursor, s.ahead = 0, Range{}
+	}
+	s.unsaved++
+	if !changed && r.More && s.unsaved < saveSteps {
+		m.Snapshots.result(r)
+		return nil
+	}
+	if !changed {
+		m.change.begin()
+	}
+	s.commit(r)
+	return nil
+}
+
+// startPending starts the pending move or skips its blocks, and advances the cursor accordingly.
+func (s *Sweep) startPending(c *scan) (changed bool, err error) {
+	p, shape := s.pending, &s.m.shape
+	if errors.Is(p.failed, ErrBusy) {
+		return false, ErrBusy
+	}
+	addressOf := func(x relocation) uint64 {
+		if p.depth < shape.levels {
+			return p.address
+		}
+		return shape.start(p.depth-1, p.address) + x.index
+	}
+	rest, err := s.start()
+	switch {
+	case errors.Is(err, errWait), errors.Is(err, ErrFull):
+		return false, err
+	case err != nil:
+		*c.cursor, c.skipped = shape.end(p.depth, addressOf(p.blocks[len(p.blocks)-1])), err
+	case len(rest) > 0:
+		*c.cursor, c.skipped = addressOf(rest[0]), p.failed
+	default:
+		*c.cursor, c.skipped = p.next, p.failed
+	}
+	return err == nil, nil
+}
+
+// stops reports whether the scan has done enough for one step.
+func (c *scan) stops() bool {
+	return c.planned != nil || c.skipped != nil || c.looked >= c.m.shape.sweepEntries
+}
+
+// visit scans the subtrees that refs name from the cursor on, until it has planned a move or done
+// enough. Its only error is errWait.
+func (c *scan) visit(refs references, depth int) error {
+	shape := &c.m.shape
+	end := shape.end(depth, *c.cursor)
+	if len(refs.entries) == 0 || *c.cursor >= shape.end(0, 0) {
+		*c.cursor = end
+		return nil
+	}
+	for _, e := range refs.entries {
+		if c.chooses(e) && !c.plan(depth, *c.cursor, e) {
+			break
+		}
+	}
+	if c.planned != nil {
+		return nil
+	}
+	y, err := c.m.loadLayer(refs, depth, *c.cursor)
+	switch {
+	case errors.Is(err, ErrLost): // the lost block may refer to any block in this range
+		*c.cursor, c.skipped = end, err
+		return nil
+	case err != nil:
+		return err
+	case depth == shape.levels-1:
+		c.visitLeaves(&y, end)
+		return nil
+	}
+	for *c.cursor < end && !c.stops() && err == nil {
+		err = c.visit(y.children(shape.index(depth, *c.cursor)), depth+1)
+		c.looked += 2 + len(y.blocks)
+	}
+	if err != nil && depth == shape.levels-2 {
+		c.readAhead(&y, end)
+	}
+	return err
+}
+
+// chooses reports whether the block that an entry names has to move. Entry 0 names none, although
+// it may stand for a home block: it also means "no tree" and "inherited".
+func (c *scan) chooses(e entry) bool {
+	place, has := e.place()
+	return has && c.evicts(place) && c.m.cfg.contains(place)
+}
+
+// visitLeaves plans a move of the next data blocks before logical block end.
+func (c *scan) visitLeaves(y *layer, end uint64) {
+	shape, l := &c.m.shape, *c.cursor
+addresses:
+	for ; l < end && c.looked < shape.sweepEntries; l++ {
+		i, previous := shape.index(shape.levels-1, l), entry(0)
+		for _, b := range y.validAt(i) {
+			if e := b.entry(i); e != previous {
+				if c.chooses(e) && !c.plan(shape.levels, l, e) {
+					break addresses
+				}
+				previous = e
+			}
+		}
+		c.looked += 1 + len(y.blocks)
+	}
+	if c.planned != nil {
+		c.planned.next = l
+	} else {
+		*c.cursor = l
+	}
+}
+
+// plan adds a block to the move, and reports whether the move could hold it.
+func (c *scan) plan(depth int, l uint64, e entry) bool {
+	if c.planned == nil {
+		c.planned = &pendingMove{move: move{depth: depth, address: l}, find: c.find, next: l}
+	}
+	p, x := c.planned, relocation{from: e}
+	if depth > 0 {
+		x.index = c.m.shape.index(depth-1, l)
+	}
+	if slices.Contains(p.blocks, x) {
+		return true
+	}
+	if len(p.blocks) == c.m.shape.moveBlocks {
+		return false
+	}
+	p.blocks = append(p.blocks, x)
+	return true
+}
+
+// readAhead starts to load the leaves that follow the cursor below a layer, up to logical block end.
+func (c *scan) readAhead(y *layer, end uint64) {
+	m, ahead, leafDepth := c.m, &c.m.Snapshots.Sweep.ahead, c.m.shape.levels-1
+	if ahead.From <= *c.cursor && *c.cursor < ahead.To {
+		return
+	}
+	l := *c.cursor
+	for leaves := 0; l < end && c.looked < m.shape.sweepEntries; l = m.shape.end(leafDepth, l) {
+		next := y.children(m.shape.index(leafDepth-1, l)).entries
+		c.looked += len(y.blocks)
+		leaves += len(next)
+		if leaves > sweepLoads {
+			break
+		}
+		for _, e := range next {
+			if place, _ := e.place(); !m.lost[place] && m.cfg.contains(place) {
+				m.block(place)
+			}
+		}
+	}
+	*ahead = Range{*c.cursor, l}
+}
