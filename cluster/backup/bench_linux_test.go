@@ -48,7 +48,7 @@ func benchmarkFixture(b *testing.B, rest string) *fixture {
 
 func (f *fixture) backUpSynthetic(size, stride uint64) *Result {
 	f.row.Members = []Member{{Volume{Name: "db", Serial: "1", Snapshot: randomID(), Size: size},
-		&synthetic{size, stride, f.row.Number, f.image}}}
+		&synthetic{size, stride, f.row.Number, f.image}, nil}}
 	result, err := f.Run(f.t.Context(), f.job())
 	must(f.t, err)
 	return result
@@ -108,7 +108,7 @@ func BenchmarkIncrement(b *testing.B) {
 	f := benchmarkFixture(b, "random") // needs the most memory
 	pad := &padded{store: f.store}
 	f.store = pad
-	x, err := f.begin(b.Context(), f.job())
+	_, x, err := f.begin(b.Context(), f.job())
 	must(b, err)
 	u := &uploader{run: x, indexedAt: time.Now()}
 	for block := uint64(0); block < size/BlockBytes; block += partBlocksMax {

@@ -25,8 +25,6 @@ const (
 	stallTimeout   = time.Minute
 )
 
-var errServer = errors.New("the S3 server failed")
-
 // bucket is a store on an S3 server. It uses only plain requests, which all servers support (B12).
 type bucket struct {
 	s3           *minio.Core
@@ -47,22 +45,42 @@ func openBucket(ctx context.Context, c Config) (*bucket, error) {
 	if err != nil {
 		return nil, err
 	}
+	began := time.Now()
+	unproven := c.FailIfUnreachable
+	return b, Retry(ctx, func() error {
+		err := b.readLocking(ctx, c)
+		unproven = unproven && errors.Is(err, errConnection)
+		if waited := time.Since(began); unproven && waited > briefPatience {
+			return &abandonedError{err, waited}
+		}
+		return err
+	})
+}
+
+// readLocking finds out whether the bucket has object lock.
+func (b *bucket) readLocking(ctx context.Context, c Config) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	state, _, _, _, err := b.s3.GetObjectLockConfig(ctx, b.name)
+	if e := minio.ToErrorResponse(err); c.Region == "" && e.Region != "" && e.StatusCode != http.StatusNotFound {
+		state, _, _, _, err = b.s3.GetObjectLockConfig(ctx, b.name) // the library has just learned the region
+	}
 	b.locking = state == "Enabled"
 	reply := minio.ToErrorResponse(err)
+	failure := b.explain("open", "", err)
 	// Many servers lack this request, and many policies deny it.
-	declined := reply.StatusCode/100 == 4 || reply.StatusCode == http.StatusNotImplemented
-	noAccess := reply.StatusCode == http.StatusForbidden || reply.Code == "NoSuchBucket"
+	declined := (reply.StatusCode/100 == 4 || reply.StatusCode == http.StatusNotImplemented) && !wrongRegion(reply)
+	noAccess := reply.StatusCode == http.StatusForbidden || reply.Code == "NoSuchBucket" ||
+		errors.Is(failure, ErrCredentials)
 	switch {
-	case errors.As(err, new(net.Error)), reply.StatusCode != 0 && !declined, c.Lock != 0 && noAccess:
-		return nil, b.explain("open", "", err)
+	case Temporary(failure), errors.As(err, new(net.Error)), reply.StatusCode != 0 && !declined,
+		c.Lock != 0 && noAccess:
+		return failure
 	case c.Lock != 0 && !b.locking:
-		return nil, fmt.Errorf("bucket %s does not have object lock enabled; enable it, or omit --lock", b.name)
+		return fmt.Errorf("bucket %s does not have object lock enabled; enable it, or omit --lock", b.name)
 	}
 	b.lockingUnknown = reply.StatusCode == http.StatusForbidden
-	return b, nil
+	return nil
 }
 
 // watchedConn fails when no data moves for too long. A slow transfer may take any time.
@@ -84,37 +102,6 @@ func (c watchedConn) Read(p []byte) (int, error) {
 func (c watchedConn) Write(p []byte) (int, error) {
 	_ = c.SetDeadline(time.Now().Add(stallTimeout))
 	return c.Conn.Write(p)
-}
-
-// explain names the cause of a failed request.
-func (b *bucket) explain(action, name string, err error) error {
-	reply := minio.ToErrorResponse(err)
-	text := strings.ToLower(reply.Code + " " + reply.Message)
-	switch {
-	case err == nil:
-		return nil
-	case reply.Code == "NoSuchKey" || reply.Code == "NoSuchVersion":
-		err = fs.ErrNotExist
-	case reply.Code == "NoSuchBucket":
-		return fmt.Errorf("bucket %s does not exist at %s; check its name, or create it", b.name, b.s3.EndpointURL())
-	case reply.StatusCode == http.StatusInsufficientStorage, strings.Contains(text, "quota"),
-		strings.Contains(text, "storage cap"):
-		err = fmt.Errorf("%w (%s); raise its quota, or delete backups", ErrFull, reply.Code)
-	case reply.Code == "RequestTimeTooSkewed":
-		err = errors.New("this machine's clock differs too much from the S3 server's")
-	case reply.Code == "InvalidObjectState":
-		err = errors.New("the object is in an archive storage class; retrieve it first")
-	case reply.StatusCode == http.StatusForbidden || reply.StatusCode == http.StatusUnauthorized:
-		// The server's message may quote the access key.
-		err = fmt.Errorf("%w (%s); check the keys and their permissions", ErrCredentials, reply.Code)
-	case errors.As(err, new(net.Error)):
-		err = fmt.Errorf("the connection to the S3 server failed: %w", err)
-	case reply.StatusCode/100 == 5 && reply.Code != "SlowDown":
-		err = fmt.Errorf("%w with status %d: %.200q", errServer, reply.StatusCode, reply.Error())
-	case reply.StatusCode != 0:
-		err = fmt.Errorf("the S3 server answered with status %d: %.200q", reply.StatusCode, reply.Error())
-	}
-	return fmt.Errorf("cannot %s s3://%s/%s: %w", action, b.name, b.prefix+name, err)
 }
 
 func (b *bucket) put(ctx context.Context, name string, p *payload, lockUntil time.Time) error {
@@ -203,6 +190,8 @@ func (b *bucket) delete(ctx context.Context, name string) error {
 		err := b.s3.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{VersionID: id})
 		if err = b.explain("delete", name, err); err == nil || errors.Is(err, fs.ErrNotExist) {
 			continue
+		} else if Temporary(err) {
+			return err
 		}
 		if until := b.lockedUntil(ctx, name, id); until.After(time.Now()) {
 			return fmt.Errorf("%s is %w until %s", name, ErrLocked, until.UTC().Format(time.RFC3339))
@@ -214,10 +203,15 @@ func (b *bucket) delete(ctx context.Context, name string) error {
 
 // lockedUntil returns the zero time if no lock is known.
 func (b *bucket) lockedUntil(ctx context.Context, name, version string) time.Time {
-	if _, until, err := b.s3.GetObjectRetention(ctx, b.name, b.prefix+name, version); err == nil && until != nil {
-		return *until
+	var until *time.Time
+	err := Retry(ctx, func() (err error) {
+		_, until, err = b.s3.GetObjectRetention(ctx, b.name, b.prefix+name, version)
+		return b.explain("read the lock of", name, err)
+	})
+	if err != nil || until == nil {
+		return time.Time{}
 	}
-	return time.Time{}
+	return *until
 }
 
 func (b *bucket) lock(ctx context.Context, name string, until time.Time) error {
@@ -226,6 +220,9 @@ func (b *bucket) lock(ctx context.Context, name string, until time.Time) error {
 		options := minio.PutObjectRetentionOptions{Mode: new(minio.Compliance), RetainUntilDate: &until,
 			VersionID: version}
 		err = b.explain("lock", name, b.s3.PutObjectRetention(ctx, b.name, b.prefix+name, options))
+	}
+	if Temporary(err) {
+		return err
 	}
 	// A server refuses to shorten a lock.
 	if err == nil || errors.Is(err, fs.ErrNotExist) || !b.lockedUntil(ctx, name, version).Before(until) {

@@ -168,8 +168,8 @@ func testS3BehindAProxy(t *testing.T) {
 	wantError(t, err, ErrFull)
 	full.Store(false)
 	faults.Store(4)
-	if _, err := f.Verify(t.Context(), testSeries, VerifyOptions{}); err == nil || f.series().NeedsRepair() {
-		t.Fatal("a broken download must be an error, and not damage")
+	if _, err := f.Verify(t.Context(), testSeries, VerifyOptions{}); err != nil || f.series().NeedsRepair() {
+		t.Fatal("a broken download must be repeated, and is no damage:", err)
 	}
 	locked := Series{Backups: []Backup{{Manifest: Manifest{LockedUntil: time.Now()}}}}
 	if f.MayHideBackups([]Series{f.series()}) || !f.MayHideBackups([]Series{locked}) {

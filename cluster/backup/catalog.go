@@ -22,6 +22,7 @@ type Backup struct {
 	Unreadable bool   // only Series, Run and perhaps Time are known
 
 	successor string
+	continued bool // the cluster that asks still writes its series
 }
 
 // Series is the backups of one volume or group.
@@ -126,6 +127,9 @@ func (r *Repository) ListExpecting(ctx context.Context, id, name string, rows []
 			i = len(list)
 			list = append(list, Series{ID: row.ID})
 		}
+		for k := range list[i].Backups {
+			list[i].Backups[k].continued = true
+		}
 		list[i].Expect(row.LastRun, time.UnixMilli(row.LastMs))
 	}
 	return list, nil
@@ -155,8 +159,8 @@ func linkRecoveries(list []Series) {
 	}
 }
 
-// site returns the id of the backup's cluster, or of the cluster that was recovered from it.
-func (b Backup) site() string { return cmp.Or(b.successor, b.Cluster) }
+// SiteID returns the id of the backup's cluster, or of the cluster that was recovered from it.
+func (b Backup) SiteID() string { return cmp.Or(b.successor, b.Cluster) }
 
 func (r *Repository) freshCatalog(ctx context.Context, id string, verdicts map[string]error) (Series, error) {
 	l, err := r.listSeries(ctx, id)
@@ -212,6 +216,9 @@ func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Serie
 				}
 			}
 			b.Manifest = m.summary()
+			if older := s.Newest().Site; older != nil && b.Site != nil { // one list of hosts is enough
+				*older = SiteSettings{Applied: older.Applied}
+			}
 		}
 		s.Backups = append(s.Backups, b)
 	}
@@ -221,7 +228,7 @@ func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Serie
 
 // unreadable reports whether an error concerns only one manifest, which must not hide the others.
 func (l *listing) unreadable(ctx context.Context, err error) bool {
-	return err != nil && l.present(ctx) == nil
+	return err != nil && !Temporary(err) && !errors.Is(err, ErrNoRepository) && l.present(ctx) == nil
 }
 
 // retained returns the newest readable run, and the times of the unexpired backups that it lists.

@@ -23,8 +23,10 @@ type Config struct {
 	Lock                 time.Duration // minimum object lock after each run; 0: none
 
 	BytesPerSecond uint64 // limits uploads; 0: unlimited
-	ReadOnly       bool
-	Create         bool // lets Init create a repository for a key that already exists
+	// FailIfUnreachable keeps a long job from waiting for an S3 server that has never answered.
+	FailIfUnreachable bool
+	ReadOnly          bool
+	Create            bool // lets Init create a repository for a key that already exists
 
 	Transport http.RoundTripper // replaces the network in tests
 }

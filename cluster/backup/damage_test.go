@@ -184,6 +184,10 @@ func TestNothingIsDeletedWhileAManifestIsUnreadable(t *testing.T) {
 }
 
 func TestAnObjectThatTheServerCannotReadIsRepaired(t *testing.T) {
+	synctest.Test(t, testUnreadableObject)
+}
+
+func testUnreadableObject(t *testing.T) {
 	f := twoBackups(t)
 	failing := map[string]error{f.memory.names("part")[0]: errServer}
 	outage := true
@@ -226,7 +230,9 @@ func TestASeriesThatNeedsANewerWriterIsOnlyRead(t *testing.T) {
 	f.restoreAll(2)
 }
 
-func TestAnUnreadableMarkerPreventsNoRestore(t *testing.T) {
+func TestAnUnreadableMarkerPreventsNoRestore(t *testing.T) { synctest.Test(t, testUnreadableMarker) }
+
+func testUnreadableMarker(t *testing.T) {
 	f := twoBackups(t)
 	failing := map[string]error{markerName: errServer}
 	f.memory.hook = func(_, name string) error { return failing[name] }

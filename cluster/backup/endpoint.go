@@ -44,8 +44,8 @@ func newBucket(c Config) (*bucket, error) {
 		return nil, err
 	}
 	s3, err := minio.NewCore(endpoint.Host, &minio.Options{Secure: endpoint.Scheme == "https", Region: c.Region,
-		Creds: credentials.NewStaticV4(c.AccessKey, c.SecretKey, c.SessionToken), Transport: transport,
-		BucketLookup: lookup, MaxRetries: 5})
+		Creds:     credentials.NewStaticV4(c.AccessKey, c.SecretKey, c.SessionToken),
+		Transport: faultTransport{transport}, BucketLookup: lookup, MaxRetries: 1}) // Retry repeats requests
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (c Config) transport() (http.RoundTripper, error) {
 		return c.Transport, nil
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial, DisableCompression: true,
-		MaxIdleConnsPerHost: 8, IdleConnTimeout: stallTimeout / 2}
+		MaxIdleConnsPerHost: partsAhead + indexesAhead, IdleConnTimeout: stallTimeout / 2}
 	if c.CA != "" {
 		transport.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM([]byte(c.CA)) {

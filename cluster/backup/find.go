@@ -80,7 +80,7 @@ func Find(all []Series, q Query) (Backup, error) {
 			continue
 		}
 		matches = append(matches, found)
-		if best.Run == "" || found.Time.After(best.Time) {
+		if best.Run == "" || q.names(found) || (!q.names(best) && NewestFirst(found, best) < 0) {
 			best, doubt = found, unreadable
 		}
 	}
@@ -102,15 +102,33 @@ func Find(all []Series, q Query) (Backup, error) {
 	return best, nil
 }
 
+// Doubts returns warnings about backups of other series that may be newer than the one that Find
+// has chosen.
+func Doubts(all []Series, q Query, chosen Backup) (warnings []string) {
+	for _, s := range all {
+		if len(s.Backups) == 0 || s.ID == chosen.Series || q.Series != "" {
+			continue
+		}
+		if last := s.Backups[len(s.Backups)-1]; last.Unreadable && (s.Newest().Run == "" || q.Matches(s.Newest())) {
+			warnings = append(warnings,
+				fmt.Sprintf("series %s may hold a newer backup, which is unreadable: %s", s.ID, last.Damage))
+		}
+		if passed, err := Find([]Series{s}, q); err == nil {
+			warnings = append(warnings, clockWarning(cmp.Or(q.Volume, q.Group), chosen, passed)...)
+		}
+	}
+	return warnings
+}
+
 // distinct returns the newest backup of each volume or group. Two groups of one name are the same
 // if they have a member in common.
 func (q Query) distinct(matches []Backup) (choices []Backup) {
-	slices.SortStableFunc(matches, func(a, b Backup) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(matches, NewestFirst)
 	seen := map[string]bool{}
 	for _, b := range matches {
 		known := false
 		for _, v := range b.Volumes {
-			if identity := b.site() + "/" + v.Serial; q.Volume == "" || q.Volume == v.Name {
+			if identity := b.SiteID() + "/" + v.Serial; q.Volume == "" || q.Volume == v.Name {
 				known = known || seen[identity]
 				seen[identity] = true
 			}

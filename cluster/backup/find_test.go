@@ -56,7 +56,7 @@ func TestSite(t *testing.T) {
 	if _, _, err := Site(twoSites, Query{}, time.Time{}); err == nil {
 		t.Error("two clusters were mixed")
 	}
-	for since, want := range map[int]string{1: "e:pg:2 d:web:1 b:db:1 2 notes", 7: "f:wal:1 0 notes"} {
+	for since, want := range map[int]string{1: "e:pg:2 d:web:1 b:db:1 2 notes", 7: "f:wal:1 4 notes"} {
 		chosen, notes, err := Site(twoSites, Query{Cluster: "c1"}, time.Date(2026, 3, since, 0, 0, 0, 0, time.UTC))
 		must(t, err)
 		got := ""
@@ -87,6 +87,48 @@ func TestARecreatedGroupIsAmbiguousUnlessItSharesAMember(t *testing.T) {
 		all := []Series{seriesOf("a", "c1", "pg", "data/1 wal/2", 1), seriesOf("b", "c1", "pg", members, 2)}
 		if b, err := Find(all, Query{Group: "pg"}); (err != nil) != ambiguous || b.Series == "a" {
 			t.Errorf("with %s: series %q, %v", members, b.Series, err)
+		}
+	}
+}
+
+func TestAWrongClockDoesNotChooseStaleData(t *testing.T) {
+	for name, c := range map[string]struct {
+		stale, fresh time.Duration // from now
+		logged       bool
+		continued    bool
+	}{
+		"an idle series in the future":      {stale: day, fresh: -time.Hour},
+		"both in the future":                {stale: 2 * day, fresh: day, logged: true},
+		"the future has passed":             {stale: -time.Hour, fresh: -day, logged: true, continued: true},
+		"the newer one is in the future":    {stale: -day, fresh: day, logged: true},
+		"likewise, but by an older release": {stale: -day, fresh: day, continued: true},
+	} {
+		all := []Series{seriesOf("stale", "c1", "", "db/1", 1), seriesOf("fresh", "c1", "", "db/1", 1)}
+		stale, fresh := &all[0].Backups[0], &all[1].Backups[0]
+		stale.Time, fresh.Time = time.Now().Add(c.stale), time.Now().Add(c.fresh)
+		if fresh.continued = c.continued; c.logged {
+			stale.Site, fresh.Site = &SiteSettings{Applied: 1}, &SiteSettings{Applied: 2}
+		}
+		b, err := Find(all, Query{Volume: "db"})
+		must(t, err)
+		chosen, notes, err := Site(all, Query{}, time.Time{})
+		must(t, err)
+		warned := len(notes) == 1 && len(Doubts(all, Query{Volume: "db"}, b)) == 1
+		if b.Series != "fresh" || chosen[0].Series != "fresh" || warned != (c.stale > c.fresh) {
+			t.Errorf("%s: %s and %s, with %q", name, b.Series, chosen[0].Series, notes)
+		}
+	}
+}
+
+func TestSiteNamesWhatItCannotChooseOrLeavesOut(t *testing.T) {
+	_, _, err := Site(twoSites, Query{}, time.Time{})
+	_, since, _ := Site(twoSites, Query{Cluster: "c1"}, time.Date(2026, 3, 5, 0, 0, 0, 0, time.UTC))
+	_, at, _ := Site(twoSites, Query{Cluster: "c1", Time: "2026-03-05"}, time.Time{})
+	for want, got := range map[string]any{
+		"last backup 2026-03-08T12:00:00.005Z, with pg": err, "db is left out": since, "wal is left out": at,
+	} {
+		if !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%v lacks %q", got, want)
 		}
 	}
 }

@@ -184,8 +184,8 @@ func (f *fixture) snapshot() {
 	id := fmt.Sprint("s", len(f.snapshots))
 	f.snapshots[id] = slices.Clone(f.image)
 	f.row.Time = time.Now()
-	f.row.Members = []Member{{Volume{Name: "db", Serial: "1", Snapshot: id, Size: uint64(len(f.image))},
-		snapshot{f, f.snapshots[id]}}}
+	f.row.Members = []Member{{Volume: Volume{Name: "db", Serial: "1", Snapshot: id, Size: uint64(len(f.image))},
+		Source: snapshot{f, f.snapshots[id]}}}
 }
 
 // job begins a run as the cluster does.
@@ -218,15 +218,19 @@ func (f *fixture) series() Series {
 	return all[0]
 }
 
-func extract(ctx context.Context, r *Repository, b Backup, v Volume, salvage bool) ([]byte, []Span, error) {
-	image := make([]byte, v.Size)
-	write := func(_ context.Context, spans []Span, data []byte) error {
+// into returns a Target.Write for an image.
+func into(image []byte) func(context.Context, []Span, []byte) error {
+	return func(_ context.Context, spans []Span, data []byte) error {
 		for _, s := range spans {
 			data = data[copy(image[s.Offset:][:s.Bytes], data):]
 		}
 		return nil
 	}
-	gaps, err := r.Restore(ctx, b, v.Name, Target{Write: write, Salvage: salvage})
+}
+
+func extract(ctx context.Context, r *Repository, b Backup, v Volume, salvage bool) ([]byte, []Span, error) {
+	image := make([]byte, v.Size)
+	gaps, err := r.Restore(ctx, b, v.Name, Target{Write: into(image), Salvage: salvage})
 	return image, gaps, err
 }
 

@@ -1,7 +1,8 @@
 // Package backup reads and writes backup repositories, in a directory or on S3. It needs no
 // cluster: a Source supplies the blocks, and the caller numbers and commits the runs.
 //
-// Start with format.go, then plan.go, run.go and restore.go. docs/reference-backup.md describes
+// Start with format.go, then plan.go, run.go and restore.go. errors.go classifies failures, and
+// retry.go repeats requests. Package restore creates volumes. docs/reference-backup.md describes
 // the format, and docs/dev/backup.md has the rules, which comments cite as B2, B3 and so on.
 package backup
 
@@ -14,8 +15,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"clade/cluster/api"
 )
 
 // Version is the format that this release writes. Readers ignore unknown JSON keys, so the version
@@ -44,6 +43,7 @@ const (
 var (
 	ErrWrongKey     = errors.New("wrong key")
 	ErrCredentials  = errors.New("the S3 server rejected the credentials")
+	ErrDenied       = errors.New("the S3 server denied the request")
 	ErrFull         = errors.New("the repository is full")
 	ErrNoRepository = errors.New("no backup repository")
 	ErrDamaged      = errors.New("damaged")
@@ -65,6 +65,8 @@ type Manifest struct {
 	Time        time.Time `json:"time"` // of the snapshot
 	Manual      bool      `json:"manual,omitempty"`
 	Volumes     []Volume  `json:"volumes"`
+
+	Site *SiteSettings `json:"site,omitempty"` // nil in backups of the format's first release
 
 	// Retained lists the backups to keep, oldest first. The last entry is this backup. It names an
 	// earlier run if this manifest only repeats that run's, to record a deletion.
@@ -99,17 +101,6 @@ type Volume struct {
 	Layers    []Layer           `json:"layers"` // oldest first
 }
 
-// Settings are the properties of a volume that a restore applies.
-type Settings struct {
-	Layout        string  `json:"layout,omitempty"`
-	FailureDomain string  `json:"failure_domain,omitempty"`
-	Class         string  `json:"class,omitempty"`
-	Slot          int     `json:"slot"`
-	Restricted    bool    `json:"restricted,omitempty"` // not open to all hosts
-	IOPS          uint32  `json:"iops,omitempty"`
-	MBps          float64 `json:"mbps,omitempty"`
-}
-
 // Layer is an index, and those of its parts that a backup uses. They have no block in common.
 type Layer struct {
 	Index Object   `json:"index"`
@@ -134,17 +125,6 @@ type part struct {
 	Object
 	Data  extents `json:"data,omitempty"`
 	Zeros extents `json:"zeros,omitempty"`
-}
-
-// Describe returns what a manifest records about a volume, except for its snapshot.
-func Describe(v *api.Volume) Volume {
-	settings := Settings{Layout: v.Layout, FailureDomain: v.FailureDomain, Slot: v.Slot,
-		Restricted: v.Access != "open", IOPS: v.Limit.IOPS, MBps: v.Limit.MBps}
-	if v.ClassNamed {
-		settings.Class = v.Class
-	}
-	return Volume{Name: v.Name, Serial: v.Serial, Group: v.Group, Size: v.SizeBytes, Settings: settings,
-		Labels: v.Labels}
 }
 
 var (

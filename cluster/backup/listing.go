@@ -20,7 +20,15 @@ type listing struct {
 }
 
 // listAll lists one series, or all if id is empty. It ignores objects that belong to no run.
-func (r *Repository) listAll(ctx context.Context, id string) (map[string]*listing, error) {
+func (r *Repository) listAll(ctx context.Context, id string) (all map[string]*listing, err error) {
+	err = Retry(ctx, func() error {
+		all, err = r.listOnce(ctx, id)
+		return err
+	})
+	return all, err
+}
+
+func (r *Repository) listOnce(ctx context.Context, id string) (map[string]*listing, error) {
 	all := map[string]*listing{}
 	err := r.store.list(ctx, id, func(name string, bytes int64) {
 		r.beat()

@@ -73,7 +73,7 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 	for _, name := range names {
 		requests.Go(func() error {
 			x.beat()
-			return x.store.lock(ctx, name, x.lockUntil)
+			return Retry(ctx, func() error { return x.store.lock(ctx, name, x.lockUntil) })
 		})
 	}
 	return requests.Wait()

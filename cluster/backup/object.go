@@ -8,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"syscall"
 	"time"
 
 	"filippo.io/age"
@@ -26,7 +24,6 @@ const (
 	skippableFrame = 0x184D2A50
 	windowBytes    = 1 << 20
 	windowBytesMax = 8 << 20
-	readAttempts   = 3
 )
 
 func newEncoder() any {
@@ -94,68 +91,6 @@ func (r *Repository) unseal(into *bytes.Buffer, name string, stored io.Reader, l
 	return err
 }
 
-func damaged(name string, cause error) error {
-	return fmt.Errorf("object %s is %w: %w", name, ErrDamaged, cause)
-}
-
-// download remembers a failed read, which must not be mistaken for damage.
-type download struct {
-	io.Reader
-	beat func()
-	err  error
-}
-
-func (d *download) Read(p []byte) (int, error) {
-	n, err := d.Reader.Read(p)
-	if err != nil && !errors.Is(err, io.EOF) {
-		d.err = err
-	}
-	d.beat()
-	return n, err
-}
-
-// get reads an object's contents. The error is ErrDamaged if the object is missing or invalid, or
-// if the storage keeps failing for this object alone.
-func (r *Repository) get(ctx context.Context, into *bytes.Buffer, name string, limit int64) error {
-	for attempt := 1; ; attempt++ {
-		stored, err := r.store.get(ctx, name)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return damaged(name, fs.ErrNotExist)
-		case err == nil:
-			in := &download{Reader: io.LimitReader(stored, 2*limit), beat: r.beat}
-			err = r.unseal(into, name, in, limit)
-			_ = stored.Close()
-			if err == nil {
-				return nil
-			} else if in.err == nil {
-				return damaged(name, err)
-			}
-			err = fmt.Errorf("cannot read %s: %w", name, in.err)
-		case !storageFault(err):
-			return err
-		}
-		switch {
-		case storageFault(err) && (name == markerName || r.failsAsAWhole(ctx)):
-			return err
-		case attempt < readAttempts:
-		case storageFault(err):
-			return damaged(name, err)
-		default:
-			return err
-		}
-	}
-}
-
-// failsAsAWhole reports whether a fault in reading an object must not be taken for its damage.
-// Read-only callers change nothing, may lack the marker, and confirm damage with present.
-func (r *Repository) failsAsAWhole(ctx context.Context) bool {
-	return !r.readOnly && r.getJSON(ctx, markerName, &versioned{}) != nil
-}
-
-// storageFault reports whether a server or a file system has reported a failure of its own.
-func storageFault(err error) bool { return errors.Is(err, errServer) || errors.Is(err, syscall.EIO) }
-
 func (r *Repository) getJSON(ctx context.Context, name string, value any) error {
 	var text bytes.Buffer
 	if err := r.get(ctx, &text, name, jsonBytesMax); err != nil {
@@ -204,7 +139,12 @@ func (r *Repository) put(ctx context.Context, name string, data *pagedBuffer, lo
 		r.beat()
 		return r.limiter.WaitN(ctx, n)
 	}
-	return r.store.put(ctx, name, &payload{data.reader(), data, pace}, lockUntil)
+	return Retry(ctx, func() error { return r.store.put(ctx, name, &payload{data.reader(), data, pace}, lockUntil) })
+}
+
+// list may report an object more than once.
+func (r *Repository) list(ctx context.Context, series string, found func(name string, bytes int64)) error {
+	return Retry(ctx, func() error { return r.store.list(ctx, series, found) })
 }
 
 func (r *Repository) delete(ctx context.Context, name string) error {
@@ -212,7 +152,7 @@ func (r *Repository) delete(ctx context.Context, name string) error {
 		return errReadOnly
 	}
 	r.beat()
-	return r.store.delete(ctx, name)
+	return Retry(ctx, func() error { return r.store.delete(ctx, name) })
 }
 
 const burstBytes = 256 << 10

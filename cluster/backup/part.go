@@ -66,10 +66,20 @@ func (w *partWriter) add(blocks []uint64, data []byte) error {
 	return nil
 }
 
+// fileBytes estimates the size of the part's tar file.
+func (p part) fileBytes() int {
+	const headerBytes, spareHeaders = 512, 64 // for the trailer, and for extents that were split
+	size := ((len(p.Data)+len(p.Zeros))/2 + spareHeaders) * headerBytes
+	for i := 1; i < len(p.Data); i += 2 {
+		size += int(p.Data[i]) * BlockBytes
+	}
+	return size
+}
+
 // readPart downloads a part. It returns the part's description, and its data blocks in rising
 // order, which are valid until the buffer is used again.
 func (l *listing) readPart(ctx context.Context, buffer *bytes.Buffer, o Object) (part, []byte, error) {
-	if o.Bytes > 1<<20 {
+	if o.Bytes > 1<<20 && int64(buffer.Cap()) < o.Bytes/2 {
 		buffer.Reset()
 		buffer.Grow(partBytesMax) // growing by doubling would waste memory
 	}

@@ -1,6 +1,9 @@
 package backup
 
-import "sync"
+import (
+	"context"
+	"sync"
+)
 
 // Progress says how far an operation has come. The total of a group grows with each member.
 type Progress struct {
@@ -25,10 +28,18 @@ func (m *meter) add(done, total uint64) {
 	}
 }
 
-// metered returns a view of the repository that also reports whenever a request advances.
-func (r *Repository) metered(report func(Progress)) (*Repository, *meter) {
+func (m *meter) wait(cause string) {
+	m.mu.Lock()
+	m.state.Waiting = cause
+	m.mu.Unlock()
+	m.add(0, 0)
+}
+
+// metered begins a long job. It returns a context that waits out outages, and a view of the
+// repository that also reports whenever a request advances.
+func (r *Repository) metered(ctx context.Context, report func(Progress)) (context.Context, *Repository, *meter) {
 	m := &meter{report: report}
 	view := *r
 	view.beat = func() { m.add(0, 0) }
-	return &view, m
+	return WaitOutOutages(ctx, m.wait), &view, m
 }

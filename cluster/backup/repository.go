@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -73,6 +74,9 @@ func Open(ctx context.Context, c Config) (*Repository, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, err := os.Stat(c.URL); !c.isS3() && errors.Is(err, fs.ErrNotExist) { // a long job would wait for it
+		return nil, noRepository(c.URL)
+	}
 	if err := r.present(ctx); err != nil {
 		return nil, err
 	}
@@ -88,17 +92,23 @@ func (r *Repository) present(ctx context.Context) error {
 		return r.checkID(ctx)
 	case !errors.Is(err, ErrDamaged) && !storageFault(err):
 		return err
-	case r.readOnly && r.tryManifests(ctx) == nil:
-		return nil
-	case storageFault(err):
-		return fmt.Errorf("%w; if only %s fails, delete it, and add the repository again with the same key",
-			err, markerName)
+	case r.readOnly:
+		switch other := r.tryManifests(ctx); {
+		case other == nil:
+			return nil
+		case Temporary(other):
+			return other
+		}
+	}
+	switch {
+	case storageFault(err): // it may pass, so this is no reason to delete anything
+		return err
 	case errors.Is(err, fs.ErrNotExist):
 		return noRepository(r.url)
 	case errors.Is(err, ErrWrongKey):
 		return r.wrongKey()
 	}
-	return fmt.Errorf("%w; delete that object, and add the repository again with the same key", err)
+	return fmt.Errorf("%w; delete that object, and run: clade backup repository check NAME --adopt", err)
 }
 
 func noRepository(url string) error {
@@ -117,7 +127,7 @@ func (r *Repository) wrongKey() error {
 // tryManifests checks the key without the marker.
 func (r *Repository) tryManifests(ctx context.Context) error {
 	var names []string
-	err := r.store.list(ctx, "", func(name string, _ int64) {
+	err := r.list(ctx, "", func(name string, _ int64) {
 		_, rest, _ := strings.Cut(name, "/")
 		if _, number, file := splitName(rest); number != 0 && file == "manifest" && len(names) < 10 {
 			names = append(names, name)

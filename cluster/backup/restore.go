@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +10,20 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"clade/raid/rule"
 )
 
-const restoreWorkers = 3
+// A restore is a pipeline of three stages, which all see the parts in the same order: walk starts
+// their downloads, write starts their writes, and retire frees their memory and records
+// checkpoints.
+const (
+	indexesAhead   = 8
+	partsAhead     = 16
+	bytesAhead     = 4 * partBytesMax // the memory of all parts in the pipeline
+	writesInFlight = 4
+)
 
 // Target receives a volume. It must read as zeros to begin with.
 type Target struct {
@@ -23,6 +31,13 @@ type Target struct {
 	Write    func(ctx context.Context, spans []Span, data []byte) error
 	Salvage  bool // skip damaged parts
 	Progress func(Progress)
+
+	// Checkpoint is optional. It records that the first doneBytes of the backup's data have been
+	// written, in an order that depends only on the manifest. Checkpoints outlive the program, so
+	// that order must never change. No checkpoint passes a gap, which a resumed restore would miss.
+	Checkpoint func(ctx context.Context, doneBytes uint64) error
+	// ResumeAt is the last checkpoint of an interrupted restore of the same backup.
+	ResumeAt uint64
 }
 
 // restorer walks the layers of a volume, newest first.
@@ -31,17 +46,33 @@ type restorer struct {
 	to      Target
 	size    uint64
 	meter   *meter
-	covered *blockSet
-	workers *errgroup.Group
-	buffers chan *bytes.Buffer
+	tasks   *errgroup.Group // all goroutines; the first error cancels the others
+	memory  *semaphore.Weighted
+	buffers sync.Pool // of large parts
 
-	mu   sync.Mutex
-	lost *blockSet
+	covered  *blockSet // by the layers that walk has passed
+	position uint64    // the live data of the parts that walk has passed
+	complete bool      // walk knows the blocks of all parts so far
+	lost     *blockSet // belongs to retire
 }
 
-// Restore writes a volume of a backup. With Salvage, it returns the ranges that it had to skip.
+// partCopy is a part in the pipeline.
+type partCopy struct {
+	part
+	live       *blockSet // its blocks that no newer layer has
+	checkpoint uint64    // 0: it has none
+
+	downloaded chan struct{}
+	buffer     *bytes.Buffer
+	data       []byte // nil: the part is damaged
+	written    chan struct{}
+	batches    int // how many values written will get
+}
+
+// Restore writes a volume of a backup. With Salvage, it returns the ranges that it had to skip. It
+// waits out outages, also in any Retry that the target calls with the given context.
 func (r *Repository) Restore(ctx context.Context, b Backup, volume string, to Target) (gaps []Span, err error) {
-	r, meter := r.metered(to.Progress)
+	ctx, r, meter := r.metered(ctx, to.Progress)
 	l := &listing{Repository: r, id: b.Series}
 	m, err := l.manifest(ctx, b.Run)
 	if err != nil {
@@ -51,25 +82,31 @@ func (r *Repository) Restore(ctx context.Context, b Backup, volume string, to Ta
 	if v == nil {
 		return nil, fmt.Errorf("the backup has no volume %q", volume)
 	}
-	workers, working := errgroup.WithContext(ctx)
-	x := &restorer{listing: l, to: to, size: v.Size, meter: meter, workers: workers,
-		covered: roaring64.New(), lost: roaring64.New(), buffers: make(chan *bytes.Buffer, restoreWorkers)}
-	for range restoreWorkers {
-		x.buffers <- &bytes.Buffer{}
+	meter.add(0, v.DataBytes)
+	tasks, ctx := errgroup.WithContext(ctx)
+	x := &restorer{listing: l, to: to, size: v.Size, meter: meter, tasks: tasks, complete: true,
+		memory: semaphore.NewWeighted(bytesAhead), covered: roaring64.New(), lost: roaring64.New()}
+	x.buffers.New = func() any { return &bytes.Buffer{} }
+	// The memory limit admits at most partsAhead parts, so sending to these never blocks.
+	downloading := make(chan *partCopy, partsAhead)
+	writing := make(chan *partCopy, partsAhead)
+	tasks.Go(func() error { return x.walk(ctx, v.Layers, downloading) })
+	tasks.Go(func() error { return x.write(ctx, downloading, writing) })
+	tasks.Go(func() error { return x.retire(ctx, writing) })
+	if err := tasks.Wait(); err != nil {
+		return nil, err
 	}
-	x.meter.add(0, v.DataBytes)
-	complete := false
-	workers.Go(func() (err error) {
-		complete, err = x.walk(working, v.Layers)
-		return err
-	})
-	if err = workers.Wait(); err == nil {
-		gaps = x.gaps(complete)
+	return x.gaps(), nil
+}
+
+// await receives the result of a task. A task that fails sends none, and cancels the context.
+func await[T any](ctx context.Context, result <-chan T) (value T, _ error) {
+	select {
+	case value = <-result:
+		return value, nil
+	case <-ctx.Done():
+		return value, context.Cause(ctx)
 	}
-	if errors.Is(err, ErrDamaged) || len(gaps) > 0 {
-		err = cmp.Or(r.present(ctx), err)
-	}
-	return gaps, err
 }
 
 // tolerate drops an error that a salvage ignores.
@@ -82,36 +119,48 @@ func (x *restorer) tolerate(err error) error {
 
 // walk starts a download for each part with live data. It stops after a layer whose blocks are not
 // all known, because any older block might be outdated.
-func (x *restorer) walk(ctx context.Context, layers []Layer) (complete bool, err error) {
-	for _, layer := range slices.Backward(layers) {
-		parts, err := x.parts(ctx, layer, x.size)
-		if errors.Is(err, ErrDamaged) {
+func (x *restorer) walk(ctx context.Context, layers []Layer, downloading chan<- *partCopy) error {
+	defer close(downloading)
+	var indexes []<-chan []part
+	for i, layer := range slices.Backward(layers) {
+		for len(indexes) < min(indexesAhead, i+1) {
+			indexes = append(indexes, x.fetchIndex(ctx, layers[i-len(indexes)]))
+		}
+		parts, err := await(ctx, indexes[0])
+		indexes = indexes[1:]
+		if err == nil && parts == nil {
 			parts, err = x.rebuildIndex(ctx, layer)
 		}
 		if err != nil {
-			return false, err
+			return err
 		}
+		x.complete = len(parts) == len(layer.Parts) || rule.Off("BACKUP_STALE")
 		for _, p := range parts {
-			live := roaring64.AndNot(p.Data.set(), x.covered)
-			if live.IsEmpty() {
-				continue
+			if err := x.start(ctx, p, downloading); err != nil {
+				return err
 			}
-			if err := ctx.Err(); err != nil {
-				return false, err
-			}
-			buffer := <-x.buffers
-			x.workers.Go(func() error {
-				defer func() { x.buffers <- buffer }()
-				return x.copyPart(ctx, buffer, p, live)
-			})
 		}
 		all, _ := blocksOf(parts)
 		x.covered.Or(all)
-		if len(parts) < len(layer.Parts) && !rule.Off("BACKUP_STALE") {
-			return false, nil
+		if !x.complete {
+			break
 		}
 	}
-	return true, nil
+	return nil
+}
+
+// fetchIndex delivers a layer's parts, or nil if its index is damaged.
+func (x *restorer) fetchIndex(ctx context.Context, layer Layer) <-chan []part {
+	result := make(chan []part, 1)
+	x.tasks.Go(func() error {
+		parts, err := x.parts(ctx, layer, x.size)
+		if err != nil && !errors.Is(err, ErrDamaged) {
+			return err
+		}
+		result <- parts
+		return nil
+	})
+	return result
 }
 
 // rebuildIndex learns from the parts themselves which blocks they hold.
@@ -131,44 +180,150 @@ func (x *restorer) rebuildIndex(ctx context.Context, layer Layer) (parts []part,
 	return parts, nil
 }
 
-func (x *restorer) copyPart(ctx context.Context, buffer *bytes.Buffer, want part, live *blockSet) error {
-	got, data, err := x.readPart(ctx, buffer, want.Object)
-	if err == nil && (!slices.Equal(got.Data, want.Data) || !slices.Equal(got.Zeros, want.Zeros)) {
-		err = damaged(x.path(want.Name), errors.New("it does not match its index"))
+// start begins the download of a part, unless none of its data is needed.
+func (x *restorer) start(ctx context.Context, p part, downloading chan<- *partCopy) error {
+	c := &partCopy{part: p, live: roaring64.AndNot(p.Data.set(), x.covered)}
+	liveBytes := min(c.live.GetCardinality()*BlockBytes, x.size-x.position)
+	x.position += liveBytes
+	if x.complete { // otherwise the position lacks the missing parts
+		c.checkpoint = x.position
 	}
-	if err != nil {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.lost.Or(live)
-		return x.tolerate(err)
+	if c.live.IsEmpty() || (x.complete && x.position <= x.to.ResumeAt) {
+		x.meter.add(liveBytes, 0)
+		return nil
 	}
-	for blocks := range slices.Chunk(got.Data.set().ToArray(), batchBlocks) {
-		var spans []Span
-		batch := data[:0] // live blocks move to the front
-		for _, block := range blocks {
-			if live.Contains(block) {
-				spans = appendBlock(spans, block, x.size)
-				batch = append(batch, data[:BlockBytes]...)
-			}
-			data = data[BlockBytes:]
+	if err := x.memory.Acquire(ctx, c.memoryBytes()); err != nil {
+		return context.Cause(ctx)
+	}
+	c.downloaded = make(chan struct{})
+	x.tasks.Go(func() error { return x.download(ctx, c) })
+	downloading <- c
+	return nil
+}
+
+// memoryBytes returns the part's share of bytesAhead. Large parts reuse buffers of one size.
+func (c *partCopy) memoryBytes() int64 {
+	if c.fileBytes() > bytesAhead/partsAhead {
+		return partBytesMax
+	}
+	return bytesAhead / partsAhead
+}
+
+func (x *restorer) download(ctx context.Context, c *partCopy) error {
+	if c.memoryBytes() == partBytesMax {
+		c.buffer = x.buffers.Get().(*bytes.Buffer)
+		c.buffer.Reset()
+		c.buffer.Grow(partBytesMax)
+	} else {
+		c.buffer = bytes.NewBuffer(make([]byte, 0, c.fileBytes()+bytes.MinRead))
+	}
+	got, data, err := x.readPart(ctx, c.buffer, c.Object)
+	if err == nil && (!slices.Equal(got.Data, c.Data) || !slices.Equal(got.Zeros, c.Zeros)) {
+		err = damaged(x.path(c.Name), errors.New("it does not match its index"))
+	}
+	if err == nil {
+		c.data = data
+	} else if x.tolerate(err) != nil {
+		return err
+	}
+	close(c.downloaded)
+	return nil
+}
+
+// write keeps writesInFlight batches in flight, also from one part to the next.
+func (x *restorer) write(ctx context.Context, downloading <-chan *partCopy, writing chan<- *partCopy) error {
+	defer close(writing)
+	inFlight := semaphore.NewWeighted(writesInFlight)
+	for c := range downloading {
+		if _, err := await(ctx, c.downloaded); err != nil {
+			return err
 		}
-		if size := spanBytes(spans); size > 0 {
-			if err := x.to.Write(ctx, spans, batch[:size]); err != nil {
+		c.written = make(chan struct{}, partBlocksMax/batchBlocks)
+		for _, b := range c.liveBatches(x.size) {
+			if err := inFlight.Acquire(ctx, 1); err != nil {
+				return context.Cause(ctx)
+			}
+			c.batches++
+			x.tasks.Go(func() error {
+				if err := x.to.Write(ctx, b.spans, b.data); err != nil {
+					return err
+				}
+				x.meter.add(uint64(len(b.data)), 0)
+				inFlight.Release(1)
+				c.written <- struct{}{}
+				return nil
+			})
+		}
+		writing <- c
+	}
+	return nil
+}
+
+// writeBatch has the arguments of one Target.Write.
+type writeBatch struct {
+	spans []Span
+	data  []byte
+}
+
+// liveBatches compacts the part's data in place.
+func (c *partCopy) liveBatches(volumeBytes uint64) (batches []writeBatch) {
+	rest := c.data
+	if rest == nil {
+		return nil
+	}
+	for blocks := range slices.Chunk(c.Data.set().ToArray(), batchBlocks) {
+		var spans []Span
+		data := rest[:0]
+		for _, block := range blocks {
+			if c.live.Contains(block) {
+				spans = appendBlock(spans, block, volumeBytes)
+				data = append(data, rest[:BlockBytes]...)
+			}
+			rest = rest[BlockBytes:]
+		}
+		if len(spans) > 0 {
+			batches = append(batches, writeBatch{spans, data[:spanBytes(spans)]})
+		}
+	}
+	return batches
+}
+
+// retire records a checkpoint only when all earlier parts have been written completely (BR3).
+func (x *restorer) retire(ctx context.Context, writing <-chan *partCopy) error {
+	unrecorded := 0
+	for c := range writing {
+		for range c.batches {
+			if _, err := await(ctx, c.written); err != nil {
 				return err
 			}
-			x.meter.add(size, 0)
+		}
+		if c.data == nil {
+			x.lost.Or(c.live)
+		}
+		if c.memoryBytes() == partBytesMax {
+			x.buffers.Put(c.buffer)
+		}
+		x.memory.Release(c.memoryBytes())
+		unrecorded += len(c.data)
+		due := uint64(unrecorded) >= x.partBlocks*BlockBytes/2
+		intact := c.checkpoint != 0 && (x.lost.IsEmpty() || rule.Off("BACKUP_CHECKPOINT"))
+		if x.to.Checkpoint != nil && due && intact {
+			if err := x.to.Checkpoint(ctx, c.checkpoint); err != nil {
+				return err
+			}
+			unrecorded = 0
 		}
 	}
 	return nil
 }
 
-func (x *restorer) gaps(complete bool) (gaps []Span) {
+func (x *restorer) gaps() (gaps []Span) {
 	add := func(first, end uint64) {
 		if first < end {
 			gaps = append(gaps, Span{first * BlockBytes, min(end*BlockBytes, x.size) - first*BlockBytes})
 		}
 	}
-	if complete {
+	if x.complete {
 		for first, count := range ranges(x.lost) {
 			add(first, first+count)
 		}

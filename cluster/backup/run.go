@@ -27,6 +27,7 @@ type Source interface {
 type Member struct {
 	Volume
 	Source Source
+	Site   *SiteSettings // optional; the manifest gets that of the last member
 }
 
 // Job describes a run.
@@ -78,19 +79,19 @@ type run struct {
 	objects   int // named so far
 }
 
-func (r *Repository) begin(ctx context.Context, job Job) (x *run, err error) {
+func (r *Repository) begin(ctx context.Context, job Job) (_ context.Context, x *run, err error) {
 	x = &run{job: job, result: Result{Run: newRun(job.Number)}}
-	r, x.meter = r.metered(job.Progress)
+	ctx, r, x.meter = r.metered(ctx, job.Progress)
 	if x.listing, x.previous, err = r.continueSeries(ctx, job.Series, job.Number-1, job.Committed); err != nil {
-		return nil, err
+		return ctx, nil, err
 	}
 	x.lockUntil = lockDate(x.previous.LockedUntil, time.Now(), r.lock)
-	return x, nil
+	return ctx, x, nil
 }
 
 // Run takes a backup, commits it, and then deletes the objects that are no longer needed.
 func (r *Repository) Run(ctx context.Context, job Job) (*Result, error) {
-	x, err := r.begin(ctx, job)
+	ctx, x, err := r.begin(ctx, job)
 	if err != nil {
 		return nil, err
 	}
@@ -107,6 +108,7 @@ func (r *Repository) Run(ctx context.Context, job Job) (*Result, error) {
 			return nil, fmt.Errorf("volume %s: %w", member.Name, err)
 		}
 		m.Volumes = append(m.Volumes, v)
+		m.Site = member.Site
 	}
 	own := Retained{Run: x.result.Run, Time: m.Time, Manual: m.Manual}
 	m.Retained = job.Keep.apply(append(x.history(ctx), own), time.Now().Add(job.ClockOffset).UTC())

@@ -300,7 +300,7 @@ func TestAnOversizedGroupFailsBeforeAnyRead(t *testing.T) {
 	size := f.partBlocks * BlockBytes * backupPartsMax
 	for serial, want := range []string{"injected", "100 TiB"} {
 		v := Volume{Serial: fmt.Sprint(serial), Snapshot: "s", Size: size}
-		f.row.Members = append(f.row.Members, Member{v, unreadable(size)})
+		f.row.Members = append(f.row.Members, Member{Volume: v, Source: unreadable(size)})
 		if _, err := f.Run(t.Context(), f.job()); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -76,10 +76,20 @@ func (r *Repository) create(ctx context.Context, keyFile string, newKey bool) (e
 
 // ID tells repositories apart, even if they have the same key. It is a hash of the stored marker,
 // which encryption makes unique. A copy of a repository has the same id.
-func (r *Repository) ID(ctx context.Context) (string, error) {
+func (r *Repository) ID(ctx context.Context) (id string, err error) {
+	err = Retry(ctx, func() error {
+		id, err = r.hashMarker(ctx)
+		return err
+	})
+	return id, err
+}
+
+func (r *Repository) hashMarker(ctx context.Context) (string, error) {
 	const markerBytesMax = 1 << 20
 	stored, err := r.store.get(ctx, markerName)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", noRepository(r.url)
+	} else if err != nil {
 		return "", err
 	}
 	defer stored.Close() //nolint:errcheck // it was only read
@@ -131,7 +141,7 @@ func (r *Repository) Probe(ctx context.Context) error {
 		return err
 	}
 	listed := false
-	err := r.store.list(ctx, dir, func(found string, _ int64) { listed = listed || found == name })
+	err := r.list(ctx, dir, func(found string, _ int64) { listed = listed || found == name })
 	if err == nil && !listed {
 		err = fmt.Errorf("%s does not list an object that was just written", r.url)
 	}
@@ -148,7 +158,7 @@ func (r *Repository) Probe(ctx context.Context) error {
 // succeed now, but causes trouble later.
 func (r *Repository) Rehearse(ctx context.Context) (warnings []string, err error) {
 	if r.readOnly {
-		return nil, r.store.list(ctx, randomID(), func(string, int64) {})
+		return nil, r.list(ctx, randomID(), func(string, int64) {})
 	}
 	switch err := r.Probe(ctx); {
 	case errors.Is(err, ErrLocked): // the bucket has a default retention
@@ -171,7 +181,7 @@ func (r *Repository) rehearseLock(ctx context.Context, b *bucket) error {
 	const dir = "lock-probes"
 	const brief = 20 * time.Minute // S3 accepts clocks that differ by 15 minutes
 	var earlier []string
-	if err := b.list(ctx, dir, func(name string, _ int64) { earlier = append(earlier, name) }); err != nil {
+	if err := r.list(ctx, dir, func(name string, _ int64) { earlier = append(earlier, name) }); err != nil {
 		return err
 	}
 	for _, name := range earlier {
@@ -183,7 +193,7 @@ func (r *Repository) rehearseLock(ctx context.Context, b *bucket) error {
 		return fmt.Errorf("object lock needs s3:PutObjectRetention: %w", err)
 	}
 	until = until.Add(time.Minute)
-	if err := b.lock(ctx, name, until); err != nil {
+	if err := Retry(ctx, func() error { return b.lock(ctx, name, until) }); err != nil {
 		return err
 	}
 	version, err := b.oldest(ctx, name)

@@ -3,12 +3,12 @@ package backup
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"clade/cluster/refusal"
+	"clade/membership"
 )
 
 // Choice is a backup to restore, without the volumes that a newer backup supersedes.
@@ -21,7 +21,7 @@ type Choice struct {
 // explain what it has left out.
 func Site(all []Series, q Query, since time.Time) (chosen []Choice, notes []string, err error) {
 	var unreadable, candidates []Choice
-	clusters := map[string]bool{}
+	var outside []Backup // of the period that was asked for
 	for _, s := range all {
 		newest := s.Newest()
 		if len(s.Backups) == 0 {
@@ -35,33 +35,77 @@ func Site(all []Series, q Query, since time.Time) (chosen []Choice, notes []stri
 			continue
 		}
 		b, err := Find([]Series{s}, q)
-		if refusal.CodeOf(err) == refusal.NotFound || (err == nil && b.Time.Before(since)) {
+		if refusal.CodeOf(err) == refusal.NotFound {
+			outside = append(outside, newest)
 			continue
 		} else if err != nil || b.Unreadable {
 			b, err = newest, errors.Join(err, b.Err())
 		}
-		candidates = append(candidates, Choice{b, err})
-		candidates = append(candidates, s.formerMembers(b, since)...)
-		clusters[fmt.Sprintf("--cluster %s (%s)", b.site(), b.ClusterName)] = true
+		for _, c := range append([]Choice{{b, err}}, s.formerMembers(b)...) {
+			if c.Err == nil && c.Time.Before(since) {
+				outside = append(outside, c.Backup)
+			} else {
+				candidates = append(candidates, c)
+			}
+		}
 	}
-	if len(clusters) > 1 {
-		return nil, nil, refusal.New("choose "+strings.Join(slices.Sorted(maps.Keys(clusters)), " or "),
+	slices.SortStableFunc(candidates, func(a, b Choice) int { return NewestFirst(a.Backup, b.Backup) })
+	if flags := clusterFlags(candidates); len(flags) > 1 {
+		return nil, nil, refusal.New("choose "+strings.Join(flags, " or "),
 			"the repository has backups of several clusters")
 	}
-	slices.SortStableFunc(candidates, func(a, b Choice) int { return b.Time.Compare(a.Time) })
 	chosen, superseded := supersede(candidates)
-	return append(chosen, unreadable...), append(notes, superseded...), nil
+	return append(chosen, unreadable...), slices.Concat(notes, superseded, omissions(candidates, outside)), nil
+}
+
+// clusterFlags describes each cluster by its backups, because a new cluster often has the old name.
+func clusterFlags(newestFirst []Choice) (flags []string) {
+	var newest []Backup
+	names := map[string][]string{}
+	for _, c := range newestFirst {
+		if names[c.SiteID()] == nil {
+			newest = append(newest, c.Backup)
+		}
+		names[c.SiteID()] = append(names[c.SiteID()], c.Name())
+	}
+	for _, b := range newest {
+		sorted := slices.Compact(slices.Sorted(slices.Values(names[b.SiteID()])))
+		flags = append(flags, fmt.Sprintf("--cluster %s (%s, last backup %s, with %s)",
+			b.SiteID(), b.ClusterName, b.Stamp(), membership.ShortList(sorted)))
+	}
+	return flags
+}
+
+// omissions names the volumes that have backups only outside the period.
+func omissions(candidates []Choice, outside []Backup) (notes []string) {
+	seen := map[string]bool{}
+	for _, c := range candidates {
+		for _, v := range c.Volumes {
+			seen[v.Serial] = true
+		}
+	}
+	slices.SortStableFunc(outside, NewestFirst)
+	for _, b := range outside {
+		for _, v := range b.Volumes {
+			if !seen[v.Serial] {
+				notes = append(notes, fmt.Sprintf("%s is left out: --since or --at excludes its backup of %s",
+					v.Name, b.Stamp()))
+			}
+			seen[v.Serial] = true
+		}
+	}
+	return notes
 }
 
 // formerMembers returns the last backup of each volume that had left a group before a backup.
-func (s Series) formerMembers(last Backup, since time.Time) (former []Choice) {
+func (s Series) formerMembers(last Backup) (former []Choice) {
 	seen := map[string]bool{}
 	for _, b := range slices.Backward(s.Backups) {
 		if b.Run > last.Run {
 			continue
 		}
 		for _, v := range b.Volumes {
-			if !seen[v.Serial] && b.Run != last.Run && !b.Time.Before(since) {
+			if !seen[v.Serial] && b.Run != last.Run {
 				alone := b
 				alone.Group, v.Group = "", ""
 				alone.Volumes = []Volume{v}
@@ -82,13 +126,15 @@ func supersede(candidates []Choice) (chosen []Choice, notes []string) {
 			grouped[[2]string{c.Group, v.Serial}] = c.Group != ""
 		}
 	}
-	serials, names, groups := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	serials, names, groups := map[string]Backup{}, map[string]bool{}, map[string]bool{}
 	for _, c := range candidates {
 		members := c.Volumes
 		c.Volumes = nil
 		for _, v := range members {
 			switch {
-			case serials[v.Serial]:
+			case serials[v.Serial].Run != "":
+				notes = append(notes, clockWarning(v.Name, serials[v.Serial], c.Backup)...)
+				continue
 			case c.Group == "" && grouped[[2]string{v.Group, v.Serial}]:
 				notes = append(notes, fmt.Sprintf("%s is restored with its group %s, although %[1]s@%[3]s is newer",
 					v.Name, v.Group, c.Stamp()))
@@ -99,7 +145,7 @@ func supersede(candidates []Choice) (chosen []Choice, notes []string) {
 				c.Volumes = append(c.Volumes, v)
 				names[v.Name] = true
 			}
-			serials[v.Serial] = true
+			serials[v.Serial] = c.Backup
 		}
 		if len(c.Volumes) == 0 {
 			continue

@@ -93,7 +93,7 @@ func (l *listing) deleteExcept(ctx context.Context, needed nameSet) (locked erro
 // Forget deletes the backups of some runs. It is a run without data, which repeats the committed
 // manifest with fewer retained backups. Locked backups expire instead, and SweepError is ErrLocked.
 func (r *Repository) Forget(ctx context.Context, job Job, runs []string) (*Result, error) {
-	x, err := r.begin(ctx, job)
+	ctx, x, err := r.begin(ctx, job)
 	switch {
 	case err != nil:
 		return nil, err
@@ -109,7 +109,7 @@ func (r *Repository) Forget(ctx context.Context, job Job, runs []string) (*Resul
 // (B27). It deletes the backups that job.Keep does not retain, without a grace period. It also
 // deletes the uploads of failed runs below pending, which is the first run whose snapshot remains.
 func (r *Repository) Reclaim(ctx context.Context, job Job, pending uint64) (*Result, error) {
-	x, err := r.begin(ctx, job)
+	ctx, x, err := r.begin(ctx, job)
 	if err != nil || job.Pinned {
 		return &Result{}, err
 	}

@@ -71,7 +71,7 @@ func (s Series) Tally(committed string, retained int) api.BackupDamage {
 // Verify reads objects of a series and returns the state of its backups. Unless the repository is
 // read-only, it leaves a note beside each bad object, which makes the next run replace it (B9).
 func (r *Repository) Verify(ctx context.Context, series string, o VerifyOptions) (Series, error) {
-	r, meter := r.metered(o.Progress)
+	ctx, r, meter := r.metered(ctx, o.Progress)
 	l, err := r.listSeries(ctx, series)
 	if err != nil {
 		return Series{}, err

@@ -52,6 +52,7 @@ func TestASiteIsRestoredIntoAFreshCluster(t *testing.T) {
 	old.says("backup create web")
 	old.says("backup restore --group pg pg2", "as pg2-wal", "in group pg2")
 	old.says("backup restore web", "never overwrites", "[exit 5]")
+	old.says("backup restore db 5", `the name "5" would be mistaken`, "[exit 4]")
 	old.says("backup prune --idle 0 --yes", "nothing to delete")
 	old.says("volume rename web www")
 	old.says("backup restore www copy", "was named web", "[exit 6]")

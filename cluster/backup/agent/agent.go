@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"clade/cluster/admin/lowlevel"
-	"clade/cluster/backup"
 	"clade/cluster/client"
 	"clade/cluster/core/events"
 	"clade/cluster/poll"
@@ -44,9 +43,6 @@ type Agent struct {
 	// SecretsDir has the files NAME.key and NAME.credentials of each repository. If it is empty,
 	// the node provides the secrets.
 	SecretsDir string
-	// Restore restores one volume of a backup under a new name, or finishes doing so.
-	Restore func(ctx context.Context, from *backup.Repository, b backup.Backup, volume, name string,
-		progress func(backup.Progress)) error
 	// Request restricts the agent to one request, unless it is 0.
 	Request uint64
 

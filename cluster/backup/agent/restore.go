@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"clade/cluster/backup"
+	"clade/cluster/backup/restore"
 	"clade/cluster/poll"
 	"clade/membership"
 )
@@ -39,6 +40,10 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 		a.Log.Info("a restore has ended", "volume", x.Name, "err", errors.Join(err, a.report(ctx, &c, nil)))
 	}
 	w.run(ctx, func(ctx context.Context, progress func(backup.Progress)) error {
+		ctx = backup.WaitOutOutages(ctx, func(cause string) { progress(backup.Progress{Waiting: cause}) })
+		if backup.Temporary(failure) {
+			from, failure = r.open(ctx)
+		}
 		if failure != nil {
 			return failure
 		}
@@ -51,7 +56,8 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 		if err := a.report(ctx, &c, nil); err != nil {
 			return err
 		}
-		return a.Restore(ctx, from, b, volume, x.Name, progress)
+		warn := func(text string) { a.Log.Warn("a restored volume differs from the original", "what", text) }
+		return restore.One(ctx, a.Client, from, b, volume, x.Name, restore.Hooks{Warn: warn, Progress: progress})
 	})
 	return true
 }

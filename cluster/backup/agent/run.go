@@ -197,11 +197,8 @@ func (x *run) sets(ctx context.Context) (sets lowlevel.BackupSets, err error) {
 
 func (x *run) member(ctx context.Context, set *membership.Set, m membership.SetMember) (out backup.Member, _ error) {
 	c := x.agent.Client
-	err := persist(ctx, func() error {
-		v, err := c.Volume(ctx, api.VolumeByID(uint64(m.Vol)))
-		if err == nil {
-			out.Volume = backup.Describe(v)
-		}
+	err := persist(ctx, func() (err error) {
+		out.Volume, out.Site, err = backup.Describe(ctx, c, m.Vol, x.Series.Repository)
 		return err
 	})
 	out.Snapshot = snapshotID(set, m)

@@ -138,15 +138,23 @@ type Writer struct {
 	request wire.TransferRequest
 }
 
+// Transfer describes what a Writer fills a volume with.
+type Transfer struct {
+	Volume    uint64
+	ID        [16]byte // stands for the contents
+	SizeBytes uint64
+	DataBytes uint64 // the disks must have space for these
+	ResumeAt  uint64 // a checkpoint that the volume must still have; 0: none
+}
+
 // Begin starts to fill a new volume, or one that an interrupted Writer with the same id has left.
-// The id stands for the contents. done reports that the volume has received all of them before.
-// Begin fails if the disks have no space for dataBytes.
-func Begin(ctx context.Context, c *client.Client, volume uint64, id [16]byte, size, dataBytes uint64) (
-	_ *Writer, done bool, _ error) {
-	w := &Writer{target: Snapshot{Client: c, Volume: volume}, request: wire.TransferRequest{
-		Step: wire.StepBegin, Clone: true, Stream: transfer.Header{ID: id, Name: "restore", Size: size}}}
+// done reports that the volume has received all its contents before.
+func Begin(ctx context.Context, c *client.Client, t Transfer) (_ *Writer, done bool, _ error) {
+	w := &Writer{target: Snapshot{Client: c, Volume: t.Volume}, request: wire.TransferRequest{
+		Step: wire.StepBegin, Clone: true, Stream: transfer.Header{ID: t.ID, Name: "restore", Size: t.SizeBytes}}}
 	begin := w.request
-	begin.NeedBytes = max(dataBytes, 1) // with 0, a host that probes the closed volume would block the request
+	begin.Stream.From = t.ResumeAt
+	begin.NeedBytes = max(t.DataBytes, 1) // with 0, a host that probes the closed volume would block the request
 	reply, err := w.target.step(ctx, begin, nil, nil)
 	if err != nil {
 		return nil, false, err
@@ -164,6 +172,16 @@ func (w *Writer) Write(ctx context.Context, spans []Span, data []byte) error {
 		_, err := w.target.step(ctx, q, data, nil)
 		return err
 	})
+}
+
+// Checkpoint stores a position in the volume, durably. The list of its snapshots reports the
+// highest.
+func (w *Writer) Checkpoint(ctx context.Context, doneBytes uint64) error {
+	q := w.request
+	q.Step = wire.StepNote
+	q.Stream.From = doneBytes
+	_, err := w.target.step(ctx, q, nil, nil)
+	return err
 }
 
 // Finish opens the volume to hosts. It leaves no snapshot.

@@ -197,6 +197,7 @@ func (s *Status) cloneProblems(state *membership.State) {
 			". Until then, reads of inherited blocks wait or fail; blocks that a clone has written are not affected",
 			"%s, which affects its clones: %s", o.Unavailable, membership.ShortList(affected[o.culprit])).urgent()
 	}
+	s.restoreSpaceNotice()
 	if len(weak) > 0 {
 		var likewise []string
 		for _, v := range weak[1:] {

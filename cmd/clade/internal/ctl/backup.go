@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -43,8 +44,9 @@ and its key file, so keep a copy of that file off site.`,
 
 // backupSource has the flags that say which repository to read, and which of its series.
 type backupSource struct {
-	from  string
-	query backup.Query
+	from    string
+	query   backup.Query
+	longJob bool // the command waits out an outage from its start
 
 	keyFile, credentials, caFile string
 	endpoint, region             string
@@ -125,10 +127,10 @@ func (f *backupSource) readFiles(c *backup.Config) (err error) {
 // catalog is an open repository with its contents.
 type catalog struct {
 	*backup.Repository
-	name     string
-	series   []backup.Series
-	rows     map[string]api.BackupSeries // the series that the cluster continues; nil: unknown
-	writable bool
+	name, url string
+	series    []backup.Series
+	rows      map[string]api.BackupSeries // the series that the cluster continues; nil: unknown
+	writable  bool
 }
 
 var wholeSeriesID = regexp.MustCompile(`^[0-9a-f]{16}$`)
@@ -145,10 +147,16 @@ func (f *backupSource) open(ctx context.Context, t *Target, write bool) (c *cata
 	if err != nil {
 		return nil, err
 	}
-	c.name = f.from
+	c.name, c.url = f.from, config.URL
 	c.writable = write && !config.ReadOnly
 	config.ReadOnly = !c.writable
 	defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "reading the repository")()
+	if f.longJob {
+		// An endpoint that was just typed, and that has never answered, is more likely wrong than
+		// down.
+		config.FailIfUnreachable = f.endpoint != ""
+		ctx = backup.WaitOutOutages(ctx, showWaiting(t.cmd))
+	}
 	if c.Repository, err = backup.Open(ctx, config); err != nil {
 		return nil, err
 	}
@@ -193,7 +201,8 @@ func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config
 	}
 	switch {
 	case len(all) == 0:
-		return config, refusal.Refuse(refusal.NotFound, "Add one, or give --from with a directory or URL, and --key-file.",
+		return config, refusal.Refuse(refusal.NotFound,
+			"Add one, or give --from with a directory or URL, and --key-file.",
 			"the cluster has no backup repository")
 	case f.from == "":
 		return config, refusal.UsageError("choose a repository with --from: %s", strings.Join(names, ", "))
@@ -231,13 +240,8 @@ func (c *catalog) find(q backup.Query, warn func(string)) (backup.Backup, error)
 	if err := cmp.Or(err, b.Err()); err != nil {
 		return b, LocalError(err)
 	}
-	for _, s := range c.series {
-		if len(s.Backups) == 0 || s.ID == b.Series || q.Series != "" {
-			continue
-		}
-		if last := s.Backups[len(s.Backups)-1]; last.Unreadable && (s.Newest().Run == "" || q.Matches(s.Newest())) {
-			warn(fmt.Sprintf("series %s may hold a newer backup, which is unreadable: %s", s.ID, last.Damage))
-		}
+	for _, text := range backup.Doubts(c.series, q, b) {
+		warn(text)
 	}
 	return b, nil
 }
@@ -263,7 +267,13 @@ func showTransfer(cmd *cobra.Command, title string) (report func(backup.Progress
 	terminal := cli.IsTerminal(w)
 	bar := cli.NewRegionProgress(w, title)
 	last := time.Now()
+	waiting := showWaiting(cmd)
 	return func(p backup.Progress) {
+		if p.Waiting != "" {
+			bar.Finish()
+			waiting(p.Waiting)
+			return
+		}
 		if terminal && p.DoneBytes > 0 {
 			bar.SetRegions(p.DoneBytes>>20, p.TotalBytes>>20+1)
 		} else if !terminal && time.Since(last) > 10*time.Second {
@@ -271,6 +281,20 @@ func showTransfer(cmd *cobra.Command, title string) (report func(backup.Progress
 			fmt.Fprintf(w, "%s: %s of %s\n", title, humanize.IBytes(p.DoneBytes), humanize.IBytes(p.TotalBytes))
 		}
 	}, bar.Finish
+}
+
+// showWaiting returns a function that says why a command waits, at most twice a minute.
+func showWaiting(cmd *cobra.Command) func(cause string) {
+	var mu sync.Mutex
+	var last time.Time
+	return func(cause string) {
+		mu.Lock()
+		defer mu.Unlock()
+		if cause != "" && time.Since(last) > 30*time.Second {
+			last = time.Now()
+			fmt.Fprintf(cmd.ErrOrStderr(), "waiting to retry: %s\n", cause)
+		}
+	}
 }
 
 func backupAge(b backup.Backup) string {

@@ -30,7 +30,6 @@ admin token, and --secrets with the files NAME.key and NAME.credentials of each 
 			}
 			ctx, stop := cli.Interruptible(cmd.Context())
 			defer stop()
-			a.Restore = t.restoreOne
 			a.Log = slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
 			a.Log.Info("the backup agent has started", "node", a.Client.Address())
 			a.Run(ctx)

@@ -13,40 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/backup"
+	"clade/cluster/backup/restore"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
-const (
-	salvageUsage  = "skip damaged data, and list the ranges that are missing"
-	salvageAdvice = "Choose another backup, or add --salvage to get the remaining data.\n" +
-		"To find all damage and have the next backup repair it: clade backup verify"
-)
+const salvageUsage = "skip damaged data, and list the ranges that are missing"
 
-// restoredVolume is the result of backup restore and backup extract for one volume.
-type restoredVolume struct {
-	Source    string        `json:"source"`
-	Time      string        `json:"time"`
-	Series    string        `json:"series"`
-	SizeBytes uint64        `json:"size_bytes"`
-	DataBytes uint64        `json:"data_bytes"`
-	Gaps      []backup.Span `json:"gaps,omitempty"`
-
-	File string `json:"file,omitempty"`
-
-	Name    string `json:"name,omitempty"`
-	Address string `json:"address,omitempty"`
-	Group   string `json:"group,omitempty"`
-	Layout  string `json:"layout,omitempty"`
-	Access  string `json:"access,omitempty"`
-	Skipped bool   `json:"skipped,omitempty"` // an earlier command has restored it
-}
-
-func restoredFrom(b backup.Backup, v *backup.Volume) restoredVolume {
-	return restoredVolume{Source: v.Name, Time: b.Stamp(), Series: b.Series, SizeBytes: v.Size, DataBytes: v.DataBytes}
-}
-
-func (r *restoredVolume) printGaps(w io.Writer) {
+func printGaps(w io.Writer, r restore.Result) {
 	if len(r.Gaps) > 0 {
 		fmt.Fprintf(w, "warning: %s is incomplete. These ranges are missing, and read as zeros:\n", r.Name+r.File)
 	}
@@ -87,6 +61,7 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	case err == nil && !f.force:
 		return refusal.Refuse(refusal.Exists, "Choose another name, or add --force.", "%s exists", file)
 	}
+	f.longJob = !f.dryRun
 	c, err := f.open(cmd.Context(), t, false)
 	if err != nil {
 		return err
@@ -104,7 +79,7 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	if c.continues(b.Series) {
 		defer t.pinBackup(ctx, b)()
 	}
-	out := restoredFrom(b, b.Volume(f.query.Volume))
+	out := restore.ResultOf(b, b.Volume(f.query.Volume))
 	out.File = file
 	report, finish := showTransfer(cmd, "extracting "+out.Source)
 	err = writeImage(file, out.SizeBytes, func(image *os.File) (err error) {
@@ -114,14 +89,23 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	})
 	finish()
 	if errors.Is(err, backup.ErrDamaged) {
-		return refusal.Fail(refusal.Failed, salvageAdvice, "%s was not written: %w", file, err)
+		return refusal.Fail(refusal.Failed, restore.SalvageAdvice, "%s was not written: %w", file, err)
 	} else if err != nil {
 		return fmt.Errorf("%s was not written: %w", file, err)
 	}
 	return t.Print(cmd, out, func(w io.Writer) {
 		fmt.Fprintf(w, "extracted %s@%s to %s (%s)\n", out.Source, out.Time, file, humanize.IBytes(out.SizeBytes))
-		out.printGaps(w)
+		printGaps(w, out)
 	})
+}
+
+// pinBackup keeps the cluster from deleting a backup until release is called.
+func (t *Target) pinBackup(ctx context.Context, b backup.Backup) (release func()) {
+	c, err := t.client()
+	if err != nil {
+		return func() {}
+	}
+	return restore.Into(c).Pin(ctx, b)
 }
 
 // writeImage gives a file its name only after fill has succeeded.

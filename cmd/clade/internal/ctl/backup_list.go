@@ -151,7 +151,7 @@ func (c *catalog) selected(q backup.Query) (list []backup.Series, _ error) {
 // seriesCommand completes a command that works on the series that [VOLUME] and the flags select.
 func seriesCommand(t *Target, cmd *cobra.Command, write bool,
 	run func(cmd *cobra.Command, c *catalog, selected []backup.Series) error) *cobra.Command {
-	var source backupSource
+	source := backupSource{longJob: write}
 	source.add(cmd)
 	cmd.Flags().StringVar(&source.query.Group, "group", "", "select this group")
 	cmd.Args = cli.Args(cobra.MaximumNArgs(1))

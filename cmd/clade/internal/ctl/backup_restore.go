@@ -2,18 +2,18 @@ package ctl
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
 	"clade/cluster/backup"
+	"clade/cluster/backup/restore"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
@@ -22,8 +22,9 @@ import (
 type restoreFlags struct {
 	backupSource
 	confirmation
-	restorer restorer
-	access   accessFlags
+	t       *Target
+	request restore.Request
+	access  accessFlags
 
 	group, prefix string
 	newName       string // of the volume or group
@@ -36,7 +37,7 @@ type restoreFlags struct {
 }
 
 func backupRestoreCommand(t *Target) *cobra.Command {
-	f := &restoreFlags{restorer: restorer{t: t}}
+	f := &restoreFlags{t: t}
 	cmd := &cobra.Command{
 		Use: "restore [VOLUME[@TIME]] [NEW]", Short: "Restore a volume, a group or a whole site into new volumes",
 		Long: `Restore a volume, a group or a whole site into new thin volumes. Nothing is overwritten.
@@ -44,9 +45,12 @@ func backupRestoreCommand(t *Target) *cobra.Command {
 TIME selects the newest backup at or before that time, in UTC. NEW defaults to the original
 name. The members of a group named NEW are called NEW-MEMBER.
 
-A volume gets the original's labels and QoS limit, and its layout and class if they fit.
-If the original was not open to all hosts, it admits none. It is closed to hosts until it
-is complete. After a failure, repeat the command: finished volumes are skipped.`,
+A volume gets the original's properties, as far as they fit this cluster. --all also
+restores shelves, addresses and schedules. The preview and the result list what differs.
+If the original was not open to all hosts, the volume admits none, unless you add --hosts.
+
+A volume is closed to hosts until it is complete. The command waits up to 15 minutes for a
+repository that is unavailable. After an interruption, repeat the command to continue.`,
 		Example: `  clade backup restore db@2026-03-01 db2 --from off
   clade backup restore --group pg pg2 --from off
   clade backup restore --all --from /mnt/nas/clade --key-file nas.key`,
@@ -62,9 +66,11 @@ is complete. After a failure, repeat the command: finished volumes are skipped.`
 	fl.StringVar(&f.query.Time, "at", "", "restore the newest backups at or before this time")
 	fl.DurationVar(&f.since, "since", 0, "with --all or --label: omit backups older than this, such as 7d")
 	fl.StringVar(&f.prefix, "prefix", "", "put this before the original names")
-	fl.StringVar(&f.restorer.chosen.Layout, "layout", "", "layout of the new volumes (default: the original's)")
-	fl.StringVar(&f.restorer.chosen.Class, "class", "", "disk class of the new volumes (default: the original's)")
-	fl.BoolVar(&f.restorer.salvage, "salvage", false, salvageUsage)
+	fl.StringVar(&f.request.Chosen.Layout, "layout", "", "layout of the new volumes (default: the original's)")
+	fl.StringVar(&f.request.Chosen.Class, "class", "", "disk class of the new volumes (default: the original's)")
+	fl.BoolVar(&f.request.Salvage, "salvage", false, salvageUsage)
+	fl.BoolVar(&f.request.Hosts, "hosts", false, "also restore hosts and their attachments")
+	fl.BoolVar(&f.request.NoShelves, "no-shelves", false, "do not add the original site's shelves, as in a drill")
 	fl.BoolVar(&f.claims, "claims", false, "print Kubernetes manifests for the volumes that held claims")
 	fl.StringVar(&f.driver, "driver-name", "csi.clade", "with --claims: the name of the CSI driver")
 	fl.StringVar(&f.storageClass, "storage-class", "", "with --claims: the storage class (default: the recorded one)")
@@ -77,8 +83,10 @@ func (f *restoreFlags) many() bool { return f.all || len(f.labels) > 0 }
 
 func (f *restoreFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	switch {
-	case f.claims && f.restorer.t.JSON:
+	case f.claims && f.t.JSON:
 		err = refusal.UsageError("--claims cannot be combined with --json")
+	case f.request.Hosts && (f.access.access != "" || len(f.access.hosts) > 0):
+		err = refusal.UsageError("--hosts cannot be combined with --access or --attach")
 	case f.since < 0 || (f.since > 0 && !f.many()):
 		err = refusal.UsageError("--since needs a positive duration, and --all or --label")
 	case f.many() && f.group == "" && len(args) == 0:
@@ -94,73 +102,119 @@ func (f *restoreFlags) parse(cmd *cobra.Command, args []string) (err error) {
 	default:
 		err = refusal.UsageError("name one volume, or use one of --group, --label and --all")
 	}
-	return cmp.Or(err, f.access.enter(cmd, &f.restorer.chosen))
+	return cmp.Or(err, f.access.enter(cmd, &f.request.Chosen))
 }
 
-func (f *restoreFlags) restore(cmd *cobra.Command, args []string) (err error) {
+func (f *restoreFlags) restore(cmd *cobra.Command, args []string) error {
 	if err := f.parse(cmd, args); err != nil {
 		return err
 	}
-	r := &f.restorer
-	r.warn = func(text string) { warn(cmd, text) }
-	r.progress = func(title string) (func(backup.Progress), func()) { return showTransfer(cmd, title) }
-	if r.catalog, err = f.open(cmd.Context(), r.t, false); err != nil {
-		return err
-	}
-	jobs, err := f.jobs(cmd)
+	f.longJob = !f.dryRun
+	from, err := f.open(cmd.Context(), f.t, false)
 	if err != nil {
 		return err
 	}
-	plan := &api.Result{DryRun: true, Warnings: []string{}}
-	for _, j := range jobs {
-		if j.err == nil {
-			j.err = r.check(cmd.Context(), j)
-		}
-		plan.Effects = append(plan.Effects, j.effects()...)
-	}
-	if !slices.ContainsFunc(jobs, func(j *restoreJob) bool { return j.err == nil }) {
-		return restoreFailure(jobs)
-	}
-	if f.dryRun {
-		return cmp.Or(r.t.printDryRun(cmd, plan), restoreFailure(jobs))
-	}
-	if err := cli.Confirm(cmd, f.yes || !f.many(), "%s", strings.Join(plan.Effects, "\n")); err != nil {
+	plan, err := f.plan(cmd, from)
+	if err != nil {
 		return err
 	}
-	ctx, stop := cli.Interruptible(cmd.Context())
-	defer stop()
-	return f.runAll(ctx, cmd, jobs)
+	viable := slices.ContainsFunc(plan.Jobs, func(j *restore.Job) bool { return j.Err == nil })
+	preview := previewRestore(plan)
+	if f.dryRun && viable {
+		return cmp.Or(f.t.printDryRun(cmd, preview), f.failure(plan.Jobs))
+	}
+	for _, text := range plan.Warnings {
+		warn(cmd, text)
+	}
+	if !viable {
+		return f.failure(plan.Jobs)
+	}
+	if err := cli.Confirm(cmd, f.yes || !f.many(), "%s", strings.Join(preview.Effects, "\n")); err != nil {
+		return err
+	}
+	return f.run(cmd, plan, from)
 }
 
-func (f *restoreFlags) jobs(cmd *cobra.Command) (jobs []*restoreJob, _ error) {
-	r := &f.restorer
-	if f.query.Volume != "" {
-		j, err := r.volumeJob(f.query, cmp.Or(f.newName, f.prefix+f.query.Volume))
-		return []*restoreJob{j}, err
+func (f *restoreFlags) plan(cmd *cobra.Command, from *catalog) (*restore.Plan, error) {
+	q := f.request
+	q.Series, q.Repository = from.series, from.url
+	q.Newest = f.query.Time == ""
+	q.Exclusive = f.query.Volume != ""
+	switch {
+	case !f.many() || f.prefix != "":
+	case len(f.labels) > 0 || f.query.Series != "":
+		q.Scope = restore.PartOfSite
+	default:
+		q.Scope = restore.WholeSite
+	}
+	var notes []string
+	var err error
+	if q.Jobs, err = f.jobs(cmd, from, func(text string) { notes = append(notes, text) }); err != nil {
+		for _, text := range notes {
+			warn(cmd, text)
+		}
+		return nil, err
+	}
+	c, err := f.t.client()
+	if err != nil {
+		return nil, err
+	}
+	plan, err := restore.NewPlan(cmd.Context(), restore.Into(c), q)
+	if err != nil {
+		return nil, f.explain(err)
+	}
+	plan.Warnings = append(notes, plan.Warnings...)
+	return plan, nil
+}
+
+func (f *restoreFlags) jobs(cmd *cobra.Command, from *catalog, note func(string)) ([]*restore.Job, error) {
+	if f.many() {
+		return f.siteJobs(cmd, from.series, note)
+	}
+	b, err := from.find(f.query, note)
+	if err != nil {
+		return nil, err
 	}
 	if f.query.Group != "" {
-		b, err := r.catalog.find(f.query, r.warn)
-		return []*restoreJob{f.wholeJob(backup.Choice{Backup: b})}, err
+		return []*restore.Job{f.wholeJob(backup.Choice{Backup: b})}, nil
 	}
+	j := &restore.Job{Backup: b}
+	j.Add(b.Volume(f.query.Volume), cmp.Or(f.newName, f.prefix+f.query.Volume))
+	return []*restore.Job{j}, nil
+}
+
+func (f *restoreFlags) siteJobs(cmd *cobra.Command, all []backup.Series, note func(string)) (
+	jobs []*restore.Job, _ error) {
 	var since time.Time
 	if f.since > 0 {
 		since = time.Now().Add(-f.since)
 	}
-	chosen, notes, err := backup.Site(r.catalog.series, f.query, since)
+	chosen, notes, err := backup.Site(all, f.query, since)
+	if err != nil && f.prefix == "" {
+		if status, unknown := f.t.Status(cmd.Context()); unknown == nil {
+			chosen, notes, err = backup.Site(restore.WithoutOwnBackups(all, status.Status), f.query, since)
+		}
+	}
 	if err != nil {
 		return nil, LocalError(err)
-	}
-	for _, note := range notes {
-		r.warn(note)
 	}
 	labeled := func(v backup.Volume) bool {
 		matches, _ := f.labels.filter(cmd, []report.VolumeStatus{{Labels: v.Labels}}) // parse has checked the labels
 		return len(matches) > 0
 	}
+	var unlabeled []string
 	for _, c := range chosen {
 		if c.Unreadable || slices.ContainsFunc(c.Volumes, labeled) {
 			jobs = append(jobs, f.wholeJob(c))
+		} else {
+			unlabeled = append(unlabeled, c.Name())
 		}
+	}
+	for _, text := range notes {
+		note(text)
+	}
+	if len(unlabeled) > 0 {
+		note("--label leaves out " + strings.Join(unlabeled, ", "))
 	}
 	if len(jobs) == 0 {
 		return nil, refusal.Refuse(refusal.NotFound, "See: clade backup list", "the repository has no matching backup")
@@ -168,110 +222,68 @@ func (f *restoreFlags) jobs(cmd *cobra.Command) (jobs []*restoreJob, _ error) {
 	return jobs, nil
 }
 
-func (f *restoreFlags) wholeJob(c backup.Choice) *restoreJob {
-	j := &restoreJob{backup: c.Backup, err: c.Err}
+func (f *restoreFlags) wholeJob(c backup.Choice) *restore.Job {
+	j := &restore.Job{Backup: c.Backup, Err: c.Err}
 	if c.Group != "" {
-		j.group = cmp.Or(f.newName, f.prefix+c.Group)
+		j.Group = cmp.Or(f.newName, f.prefix+c.Group)
 	}
 	prefix := f.prefix
-	if prefix == "" && j.group != c.Group {
-		prefix = j.group + "-"
+	if prefix == "" && j.Group != c.Group {
+		prefix = j.Group + "-"
 	}
 	for i, v := range c.Volumes {
-		j.add(&c.Volumes[i], prefix+v.Name)
+		j.Add(&c.Volumes[i], prefix+v.Name)
 	}
 	return j
 }
 
-func (j *restoreJob) failure() string {
-	cause, _, _ := strings.Cut(j.err.Error(), "\n")
-	return fmt.Sprintf("cannot restore %s: %s", cmp.Or(j.backup.Name(), "a series"), cause)
-}
-
-func (j *restoreJob) effects() []string {
-	if j.err != nil {
-		return []string{j.failure()}
+func (f *restoreFlags) run(cmd *cobra.Command, plan *restore.Plan, from *catalog) error {
+	ctx, stop := cli.Interruptible(cmd.Context())
+	defer stop()
+	out := &restorePrinter{cmd: cmd, w: cmd.OutOrStdout()}
+	if f.claims || f.t.JSON {
+		out.w = cmd.ErrOrStderr()
 	}
-	lines := cli.Texts(j.members, func(m *restoreMember) string {
-		if m.Skipped {
-			return fmt.Sprintf("This skips %s, which is already restored.", m.Name)
-		}
-		return fmt.Sprintf("This restores %s@%s (%s old, %s of data) as %s.", m.Source, m.Time, backupAge(j.backup),
-			humanize.IBytes(m.DataBytes), m.Name)
-	})
-	if j.backup.Damage != "" {
-		lines = append(lines, "That may fail: "+j.backup.Damage+".")
-	}
-	return lines
-}
-
-// runAll continues after a failure.
-func (f *restoreFlags) runAll(ctx context.Context, cmd *cobra.Command, jobs []*restoreJob) error {
-	r := &f.restorer
-	w := cmd.OutOrStdout()
-	if f.claims || r.t.JSON {
-		w = cmd.ErrOrStderr()
-	}
-	for _, j := range jobs {
-		defer r.t.pinBackup(ctx, j.backup)()
-	}
-	var done []restoredVolume
-	for _, j := range jobs {
-		if j.err = cmp.Or(j.err, context.Cause(ctx)); j.err == nil {
-			j.err = r.run(ctx, j)
-		}
-		for _, m := range j.members {
-			if j.err != nil {
-				m.printGaps(w) // a repeated command may skip this volume
-				continue
-			}
-			done = append(done, m.restoredVolume)
-			m.print(w)
-		}
-	}
+	failure := f.explain(plan.Run(ctx, from, out.hooks()))
 	var err error
 	switch {
-	case len(done) == 0:
+	case len(out.done) == 0:
 	case f.claims:
-		err = f.printClaims(cmd, done)
-	case r.t.JSON && jobs[0].single:
-		err = cli.PrintJSON(cmd.OutOrStdout(), done[0])
-	case r.t.JSON:
-		err = cli.PrintJSON(cmd.OutOrStdout(), done)
+		err = f.printClaims(cmd, out.done)
+	case f.t.JSON && f.query.Volume != "":
+		err = cli.PrintJSON(cmd.OutOrStdout(), out.done[0])
+	case f.t.JSON:
+		err = cli.PrintJSON(cmd.OutOrStdout(), out.done)
 	}
-	return cmp.Or(restoreFailure(jobs), err)
+	if ofJobs := f.failure(plan.Jobs); ofJobs != nil && failure != nil {
+		return errors.Join(ofJobs, failure)
+	}
+	return cmp.Or(f.failure(plan.Jobs), failure, err)
 }
 
-func restoreFailure(jobs []*restoreJob) error {
-	failed := slices.DeleteFunc(slices.Clone(jobs), func(j *restoreJob) bool { return j.err == nil })
+// explain words the errors of requests to the node, unless the restore has done so.
+func (f *restoreFlags) explain(err error) error {
+	ofNode := errors.As(err, new(*api.Error)) || errors.As(err, new(*client.UnreachableError))
+	if ofNode && !errors.As(err, new(*refusal.Failure)) {
+		return f.t.explain(err)
+	}
+	return LocalError(err)
+}
+
+func (f *restoreFlags) failure(jobs []*restore.Job) error {
+	failed := slices.DeleteFunc(slices.Clone(jobs), func(j *restore.Job) bool { return j.Err == nil })
 	if len(jobs) == 1 || len(failed) == 0 {
-		return jobs[0].err
+		return f.explain(jobs[0].Err)
 	}
-	return refusal.Fail(refusal.Failed, "If you repeat the command, it skips finished volumes. --prefix chooses other names.",
+	return refusal.Fail(refusal.Failed,
+		"If you repeat the command, it continues where it has stopped. --prefix chooses other names.",
 		"%d of %d backups cannot be restored:\n%s", len(failed), len(jobs),
-		strings.Join(cli.Texts(failed, (*restoreJob).failure), "\n"))
-}
-
-func (r *restoredVolume) print(w io.Writer) {
-	if r.Skipped {
-		fmt.Fprintf(w, "skipped %s (%s): it was restored earlier, and keeps any later writes\n", r.Name, r.Address)
-		return
-	}
-	text := fmt.Sprintf("restored %s@%s as %s (%s), %s, layout %s", r.Source, r.Time, r.Name, r.Address,
-		humanize.IBytes(r.SizeBytes), r.Layout)
-	if r.Group != "" {
-		text += ", in group " + r.Group
-	}
-	if r.Access == api.AccessNobody {
-		text += "\n  it admits no host yet: " + refusal.Command("volume", "attach", r.Name, "HOST")
-	}
-	fmt.Fprintln(w, text)
-	r.printGaps(w)
+		strings.Join(cli.Texts(failed, jobFailure), "\n"))
 }
 
 // printClaims relies on the newest backups coming first: a recreated claim had several volumes.
-func (f *restoreFlags) printClaims(cmd *cobra.Command, restored []restoredVolume) error {
-	status, err := f.restorer.t.Status(cmd.Context())
+func (f *restoreFlags) printClaims(cmd *cobra.Command, restored []restore.Result) error {
+	status, err := f.t.Status(cmd.Context())
 	if err != nil {
 		return err
 	}
