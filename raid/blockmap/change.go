@@ -67,6 +67,7 @@ func (c *change) request(fx *Effects) (io raid.IO) {
 func (m *Map) commit(o *op) {
 	c := &m.change
 	m.head.changes++
+	m.updateHints()
 	m.head.parts = max(m.head.parts, uint32(m.space.usable()))
 	if !rule.Off("V2") || m.rooted() {
 		b := m.cache.put(m.cfg.Home, nil)

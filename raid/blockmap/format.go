@@ -58,6 +58,7 @@ type head struct {
 	cursor   uint64 // the first logical block that the deletion has not passed
 	changes  uint64 // of the map, since it was made (V2)
 	next     uint64 // where to look for free blocks: page and place in it
+	hints    hints  // where to look after that
 	taken    int64  // blocks in use besides the home blocks; a freed home block counts as -1
 	written  uint64 // blocks allocated since the newest snapshot
 	keep     Schedule
@@ -137,6 +138,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint64(b[atCursor:], h.cursor)
 	le.PutUint64(b[atChanges:], h.changes)
 	le.PutUint64(b[atNext:], h.next)
+	copy(b[atHints:], h.hints[:])
 	le.PutUint64(b[atTaken:], uint64(h.taken))
 	le.PutUint64(b[atWritten:], h.written)
 	h.keep.encode(b[atKeep:])
@@ -175,6 +177,7 @@ func (h *head) decode(b []byte, c *Config) error {
 		deleting: le.Uint32(b[atDeleting:]), below: le.Uint32(b[atBelow:]), cursor: le.Uint64(b[atCursor:]),
 		changes: le.Uint64(b[atChanges:]), next: le.Uint64(b[atNext:]), taken: int64(le.Uint64(b[atTaken:])), written: le.Uint64(b[atWritten:]),
 	}
+	h.hints = hints(b[atHints:])
 	h.keep.decode(b[atKeep:])
 	h.copying = Copy{ID: [16]byte(b[atCopyID:]), Base: [16]byte(b[atCopyBase:]), Done: le.Uint64(b[atCopyDone:]),
 		Discarded: b[atCopyDiscarded] == 1}

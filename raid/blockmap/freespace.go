@@ -1,11 +1,8 @@
 package blockmap
 
 import (
-	"math"
-	"math/bits"
-	"slices"
+	"sort"
 
-	"clade/raid"
 	"clade/raid/rule"
 )
 
@@ -28,12 +25,15 @@ type freeSpace struct {
 	pool   int64   // blocks of the pool for data and for blocks of the map
 	rest   resting
 	stuck  map[uint64]bool // blocks that cannot be written now (V13)
-	lookAt int             // the page at which count resumes
-	single int             // pages left to count one by one, after a combined read failed
 	found  []uint64        // free blocks for the change that is being made
 	taken  int             // of found
 	vacate vacating
 	area   mapArea
+
+	index         pageIndex
+	search        searching
+	segmentBlocks uint64
+	evacuating    map[segment]bool // see evacuate
 
 	refuses bool // writes that find no space fail with an error
 
@@ -55,17 +55,21 @@ func newFreeSpace(cfg *Config, s *shape) freeSpace {
 		pages += int(n)
 		from = end
 	}
-	r.pages = slices.Repeat([]int32{-1}, pages) // 3 MiB at 100 TiB, and hosts wait for the takeover
+	stripe := cfg.stripeBlocks()
+	r.segmentBlocks = (max(s.pageBits/segmentsPerPage, 1<<s.fanBits) + stripe - 1) / stripe * stripe
+	r.forgetCounts()
 	return r
 }
 
 // of returns the part that contains a block.
 func (r *freeSpace) of(place uint64) *part {
-	i := len(r.parts) - 1
-	for r.parts[i].from > place {
-		i--
-	}
-	return &r.parts[i]
+	return &r.parts[sort.Search(len(r.parts), func(i int) bool { return r.parts[i].from > place })-1]
+}
+
+// allocatable reports whether a block is within the volume, and is not a fixed block of the map.
+func (r *freeSpace) allocatable(place uint64) bool {
+	p := r.of(place)
+	return place < p.meta || (place >= p.start && place < p.end)
 }
 
 // page returns the number of a block's page, its bitmap block, and its bit in that bitmap block.
@@ -78,60 +82,6 @@ func (r *freeSpace) page(place uint64) (n int, bitmap, bit uint64) {
 // free returns how many blocks are free.
 func (m *Map) free() int64 { return m.space.pool - m.head.taken }
 
-// nearPages is how many uncounted pages find reads itself before it has pages counted in bulk.
-const nearPages = 3
-
-// find looks for n free blocks, which take then returns. ok is false if a bitmap block has to be
-// read first, or if there is not enough space; in the latter case full is true. Blocks are
-// allocated row by row, so that first writes share their parity blocks.
-func (m *Map) find(n int) (ok, full bool) {
-	r := &m.space
-	r.found, r.taken = r.found[:r.area.found], 0
-	if n == len(r.found) {
-		return true, false
-	}
-	if m.free() < int64(n) && !rule.Off("V11") {
-		return false, true
-	}
-	if m.head.next == 0 {
-		first, _, _ := m.space.page(r.parts[0].start)
-		m.head.next = uint64(first) << 32
-	}
-	page, i := int(m.head.next>>32), m.head.next&(1<<32-1)
-	unknown := false
-	for turn := range len(r.pages) + 1 {
-		if page >= len(r.pages) {
-			page, i = 0, 0
-		}
-		bitmap := r.bitmapOf(page)
-		switch {
-		case r.stuck[bitmap] || (m.space.leaves(bitmap) && !rule.Off("V18")):
-		case r.pages[page] > 0 || (r.pages[page] < 0 && turn < nearPages):
-			b := m.cache.get(bitmap)
-			if b == nil && m.lost[bitmap] { // skip this page; there are others
-				break
-			}
-			if b == nil {
-				m.load(bitmap, 1, m.cached(bitmap), func(raid.DoneKind) { m.head.next = uint64(page+1) << 32 })
-				return false, false
-			}
-			i = m.space.search(page, b, i, math.MaxUint64, n)
-			if len(r.found) == n {
-				m.head.next = uint64(page)<<32 | i
-				return true, false
-			}
-		case r.pages[page] < 0:
-			unknown = true
-		}
-		page, i = page+1, 0
-	}
-	if unknown { // the counted pages do not have enough free blocks
-		m.count()
-		return false, false
-	}
-	return rule.Off("V11"), true
-}
-
 // bitmapOf returns the block of the bitmap for a page.
 func (r *freeSpace) bitmapOf(page int) uint64 {
 	p := r.partOf(page)
@@ -139,11 +89,7 @@ func (r *freeSpace) bitmapOf(page int) uint64 {
 }
 
 func (r *freeSpace) partOf(page int) *part {
-	i := len(r.parts) - 1
-	for r.parts[i].page > page {
-		i--
-	}
-	return &r.parts[i]
+	return &r.parts[sort.Search(len(r.parts), func(i int) bool { return r.parts[i].page > page })-1]
 }
 
 // bounds returns the blocks of a page.
@@ -151,34 +97,6 @@ func (r *freeSpace) bounds(page int) (p *part, from, to uint64) {
 	p = r.partOf(page)
 	from = p.from + uint64(page-p.page)*r.shape.pageBits
 	return p, from, min(from+r.shape.pageBits, p.end)
-}
-
-// search adds free blocks of a page to r.found until that holds n. It scans positions [i, end) in
-// row order, and returns the position at which it stopped.
-func (r *freeSpace) search(page int, b *block, i, end uint64, n int) uint64 {
-	p, from, to := r.bounds(page)
-	k, unit := uint64(r.cfg.K), uint64(r.cfg.UnitBlocks)
-	stripe := k * unit
-	first := from / stripe * stripe
-	for ; first+i/stripe*stripe < to && i < end; i++ {
-		if len(r.found) == n {
-			break
-		}
-		j := i % stripe
-		place := first + i/stripe*stripe + j%k*unit + j/k
-		outside := place < from || place >= to
-		metadata := place >= p.meta && place < p.start
-		if outside || metadata || b.bit(place-from) == (place >= r.cfg.Home) {
-			continue
-		}
-		resting := r.rest.blocks[place] != 0 && !rule.Off("V6")
-		stuck := r.stuck[place] && !rule.Off("V13")
-		if resting || stuck || slices.Contains(r.found, place) {
-			continue
-		}
-		r.found = append(r.found, place)
-	}
-	return i
 }
 
 func (r *freeSpace) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
@@ -199,14 +117,19 @@ func (m *Map) take(use blockUse) uint64 {
 	} else {
 		r.area.found = max(r.area.found-1, 0)
 	}
-	if r.taken == len(r.found) {
-		panic("blockmap: a change of the map has begun without enough free space")
+	guard := m.cfg.Guard
+	if guard.Assert(r.taken < len(r.found), "a change begins only if there is space for all of it (V11)") {
+		place := r.found[r.taken]
+		r.taken++
+		if guard.Assert(r.available(place), "a new block is writable, and is not being read (V6, V13)") &&
+			guard.Assert(!r.leaves(place), "no block is allocated in a part that is being vacated (V18)") &&
+			m.flip(place, 1) {
+			return place
+		}
 	}
-	place := r.found[r.taken]
-	r.taken++
-	rule.Assert(r.rest.blocks[place] == 0, "no read is in flight to a newly allocated block (V6)")
-	m.flip(place, 1)
-	return place
+	// The volume has stopped, so the change never reaches the owner. An unused address beyond the
+	// volume lets the caller complete the change in memory.
+	return m.cfg.Parts[len(m.cfg.Parts)-1] + uint64(len(m.cache.ring))
 }
 
 // release marks a block as free. The block is not reused until all reads that may be in flight to
@@ -220,62 +143,29 @@ func (m *Map) release(place uint64) {
 	m.space.rest.add(place)
 }
 
-// flip changes a block's bit. Its page is in memory.
-func (m *Map) flip(place uint64, taken int64) {
-	n, bitmap, bit := m.space.page(place)
+// flip changes a block's bit, unless that would violate an invariant.
+func (m *Map) flip(place uint64, taken int) bool {
+	r, guard := &m.space, m.cfg.Guard
+	page, bitmap, bit := r.page(place)
 	b := m.cache.get(bitmap)
-	p := m.space.of(place)
-	allocatable := place < p.meta || (place >= p.start && place < p.end)
-	used := b.bit(bit) == (place >= m.cfg.Home)
-	if !rule.Assert(allocatable, "the map's fixed blocks are never allocated or released") ||
-		!rule.Assert(used == (taken < 0), "a block is not allocated or released twice") {
-		return
+	if !guard.Assert(r.allocatable(place), "the map's fixed blocks are never allocated or released") ||
+		!guard.Assert(b != nil, "a bitmap block is in memory when it changes") {
+		return false
 	}
+	p := r.bitmap(page, b.data)
+	if !guard.Assert(p.isFree(place) == (taken > 0), "a block is not allocated or released twice") ||
+		!guard.Assert(int(r.pages[page]) >= max(taken, 0), "a page's count of free blocks is not negative") {
+		return false
+	}
+	free := p.freeIn(p.segmentAt(place - p.origin))
 	m.change.touch(b)
 	b.flip(bit)
-	m.head.taken += taken
-	m.space.pages[n] -= int32(taken)
-	rule.Assert(m.space.pages[n] >= 0, "a page's count of free blocks is not negative")
-}
-
-// loaded counts the free blocks of a page.
-func (r *freeSpace) loaded(place uint64, b []byte) {
-	if p := r.of(place); place >= p.bitmap && place < p.start {
-		r.counted(p.page+int(place-p.bitmap), b)
-	}
-}
-
-// counted records the number of free blocks in a page whose bitmap has been read.
-func (r *freeSpace) counted(page int, bitmap []byte) {
-	if r.pages[page] >= 0 {
-		return
-	}
-	p, from, to := r.bounds(page)
-	n := ones(bitmap, 0, clamp(r.cfg.Home, from, to)-from) // home blocks that are free
-	for _, x := range [][2]uint64{{r.cfg.Home, p.meta}, {p.start, to}} {
-		if a, b := max(clamp(x[0], from, to), clamp(r.cfg.Home, from, to)), clamp(x[1], from, to); a < b {
-			n += b - a - ones(bitmap, a-from, b-from)
-		}
-	}
-	r.pages[page] = int32(n)
+	m.head.taken += int64(taken)
+	r.addFree(page, -taken, p.ifOpen(free-taken)-p.ifOpen(free))
+	return true
 }
 
 func clamp(x, from, to uint64) uint64 { return min(max(x, from), to) }
-
-// ones counts the set bits in [from, to).
-func ones(b []byte, from, to uint64) (n uint64) {
-	for from < to && from%8 != 0 {
-		n += uint64(b[from/8] >> (from % 8) & 1)
-		from++
-	}
-	for ; from+8 <= to; from += 8 {
-		n += uint64(bits.OnesCount8(b[from/8]))
-	}
-	for ; from < to; from++ {
-		n += uint64(b[from/8] >> (from % 8) & 1)
-	}
-	return n
-}
 
 // resting holds freed blocks that may not be reused yet, in two halves. The reads that were in
 // flight when a block was freed belong to the block's half or to the previous half.
@@ -303,13 +193,13 @@ func (r *resting) begin() int {
 	return r.now
 }
 
-func (r *resting) end(half int) {
-	rule.Assert(r.reads[half] > 0, "a read ends only once")
+func (r *resting) end(half int, guard *rule.Guard) {
+	guard.Require(r.reads[half] > 0, "a read ends only once")
 	r.reads[half]--
 }
 
-// turn makes those blocks reusable for which no read is in flight any more.
-func (r *resting) turn() {
+// turn makes those blocks reusable for which no read is in flight any more, and reports each.
+func (r *resting) turn(rested func(place uint64)) {
 	for range 2 {
 		other := 1 - r.now
 		if r.reads[other] > 0 || len(r.blocks) == 0 {
@@ -318,6 +208,7 @@ func (r *resting) turn() {
 		for _, f := range r.lists[other] {
 			if r.blocks[f.place] == f.number {
 				delete(r.blocks, f.place)
+				rested(f.place)
 			}
 		}
 		r.lists[other] = r.lists[other][:0]

@@ -23,6 +23,7 @@ func TestDoubleRelease(t *testing.T) {
 		t.Errorf("in production, the second release changes the free space: %d blocks, were %d", s.m.free(), free)
 	}
 
+	*s.m.cfg.Guard = rule.Guard{} // only the first violation is reported
 	defer func() {
 		if p := fmt.Sprint(recover()); !strings.Contains(p, "assertion failed") {
 			t.Errorf("in tests, the second release ends with %s", p)

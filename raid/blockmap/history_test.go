@@ -467,7 +467,9 @@ func (r *run) relieve() {
 	r.m.Confine(0)
 	for g := r.anySnapshot(); g != 0; g = r.anySnapshot() {
 		r.remove(g)
-		r.finish()
+		if r.finish(); !r.deleted[g] {
+			panic(fmt.Sprintf("snapshot %d cannot be deleted", g))
+		}
 	}
 	r.drain()
 	r.finishMove()

@@ -1,8 +1,6 @@
 package blockmap
 
 import (
-	"slices"
-
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -275,36 +273,6 @@ func (m *Map) load(place, n uint64, take func(i uint64, data []byte), fail func(
 	m.hand(Read, o, raid.IO{Offset: place * raid.BlockBytes, Bytes: int(n) * raid.BlockBytes})
 }
 
-// count reads the next pages whose free blocks are uncounted, several at a time if possible.
-func (m *Map) count() {
-	const most = 64
-	r := &m.space
-	page := max(r.lookAt, int(m.head.next>>32))
-	for page < len(r.pages) && r.pages[page] >= 0 {
-		page++
-	}
-	if page >= len(r.pages) {
-		page = slices.Index(r.pages, -1)
-	}
-	p := r.partOf(page)
-	n := 1
-	for n < most && r.single == 0 && page+n < len(r.pages) && r.pages[page+n] < 0 && r.bitmapOf(page+n) < p.start {
-		n++
-	}
-	place := r.bitmapOf(page)
-	r.single = max(r.single-1, 0)
-	r.lookAt = page + n
-	m.load(place, uint64(n), func(uint64, []byte) {}, func(kind raid.DoneKind) {
-		delete(m.lost, place)
-		switch {
-		case n > 1:
-			r.lookAt, r.single = page, n
-		case kind == raid.DoneUnreadable:
-			r.pages[page] = 0 // the blocks of this page cannot be allocated
-		}
-	})
-}
-
 // forget discards the cached state, because a change on which it depends was dropped (V8). Requests
 // that have not reached the owner yet are dropped here.
 func (m *Map) forget() {
@@ -317,9 +285,7 @@ func (m *Map) forget() {
 	clear(m.loading)
 	m.Snapshots.Sweep.forget()
 	clear(m.lost)
-	for i := range m.space.pages {
-		m.space.pages[i] = -1
-	}
+	m.space.forgetCounts()
 	for _, o := range m.waiting {
 		o.need, o.old = 0, [2][]byte{}
 	}

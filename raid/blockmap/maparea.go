@@ -39,7 +39,8 @@ func (a *mapArea) find(m *Map, o *op, data, maps int) (ok, full bool) {
 	r.forgetFound()
 	next, bitmap := a.next, r.bitmapOf(a.page)
 	if b := m.cache.get(bitmap); b != nil && r.pages[a.page] > 0 && !r.stuck[bitmap] && !r.leaves(bitmap) {
-		next = r.search(a.page, b, a.next, a.end, maps)
+		p := r.bitmap(a.page, b.data)
+		next = r.collect(&p, a.next, a.end, maps)
 	}
 	a.found = len(r.found)
 	if ok, full = m.find(data + maps); !ok {

@@ -16,7 +16,7 @@ var (
 	rules = flag.String("rules", "V1 V2 V3 V4 V4b V5 V6 V7 V8 V9 V10 V11 V12 V12b V13 V15 V16 V17 V18 REPEAT_PASSED "+
 		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END COPY_AGAIN COPY_READ COPY_BASE COPY_TORN CLONE_END CLONE_OPEN "+
 		"LINK_PIN REPLICA_CLOSED DEMOTE_DRAIN POINT_ARRIVAL "+
-		"LEAVES_AHEAD ALIGN_STREAM "+
+		allocationRules+
 		"RETAINED G2 G10 "+moveRules+" "+cloneRules,
 		"which rules are switched off, one after the other")
 	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
@@ -26,6 +26,10 @@ var (
 const cloneRules = "INHERIT_ZEROS INHERIT_PART INHERIT_REWALK INHERIT_STRICT INHERIT_LOST INHERIT_EXPIRE " +
 	"INHERIT_DROP INHERIT_FIND INHERIT_SEND INHERIT_EMPTY FLATTEN_OLDEST FLATTEN_FREED FLATTEN_LOST FLATTEN_COMMIT " +
 	"INHERIT_JOIN FLATTEN_VOID FLATTEN_RESTART BASE_IN_PLACE BASE_UNLINK BASE_VACATE"
+
+// allocationRules concern the search for free blocks, their placement, and streams.
+const allocationRules = "HINTS HINTS_KEPT HINT_RANGE COUNT_AHEAD SEARCH_PAUSE SKIP_RESTED SKIP_RETRY " +
+	"LEAVES_AHEAD ALIGN_STREAM "
 
 // TestMutations: without any of the rules its story goes wrong, or else some random history.
 func TestMutations(t *testing.T) {

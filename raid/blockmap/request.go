@@ -135,7 +135,7 @@ func (m *Map) unreadable() bool {
 func (m *Map) Ended(c *raid.Completion) {
 	o, kind := m.ops.list[c.Token], c.Kind
 	if o.read.active {
-		m.space.rest.end(o.read.half)
+		m.space.rest.end(o.read.half, m.cfg.Guard)
 		if o.of.gen != 0 {
 			if m.readers[o.of.gen]--; m.readers[o.of.gen] == 0 {
 				delete(m.readers, o.of.gen)
@@ -190,7 +190,10 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 func (m *Map) RefuseFull(yes bool) { m.space.refuses = yes }
 
 // Retry is called when a disk has returned: blocks that could not be written may be writable again.
-func (m *Map) Retry() { clear(m.space.stuck) }
+func (m *Map) Retry() {
+	clear(m.space.stuck)
+	m.space.reconsider()
+}
 
 // Repeats reports whether a queued write has this data. If the write has reached the owner, ask is
 // true, and the caller asks owner.Owner.Repeats with the token inner.
@@ -256,7 +259,7 @@ const memoryKept = 4 << 20
 func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	m.now, m.admits = nowNs, admits
 	m.Snapshots.Sets.expire(nowNs)
-	m.space.rest.turn()
+	m.space.beginTurn()
 	if m.head.clone.dependent() {
 		m.Clone.expire()
 	}

@@ -42,7 +42,7 @@ func (m *Map) write(o *op) bool {
 		return true
 	}
 	data, maps, ok := m.needs(o)
-	if !ok {
+	if !ok || (data+maps > 0 && m.pauseSearch()) {
 		return false
 	}
 	ok, full := m.space.area.find(m, o, data, maps)
@@ -70,6 +70,7 @@ func (m *Map) write(o *op) bool {
 		}
 		switch {
 		case x.mine && !x.zeros:
+			m.cfg.Guard.Require(m.space.allocatable(x.place), "data never overwrites a fixed block of the map")
 			c.write(x.place*raid.BlockBytes+uint64(x.from), x.data)
 		case x.zeros:
 			changes, o.gaps = true, true
