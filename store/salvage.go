@@ -272,3 +272,11 @@ func tails(img *imageState, groups []foundGroup) (out []foundGroup) {
 	}
 	return out
 }
+
+// Damage says what has happened to the beginning of the disk.
+func (r *Remains) Damage() string {
+	if r.Covered == "" {
+		return "overwritten"
+	}
+	return "overwritten by " + r.Covered
+}

@@ -37,7 +37,7 @@ func (s *Server) blocks(w http.ResponseWriter, req *http.Request) {
 	vol := raid.VolumeID(id)
 	reply, err := s.work.Copies.Batch(req.Context(), vol, &q)
 	if q.Step == wire.StepEnd {
-		s.record(req, "restore into volume "+s.stateOrEmpty(req.Context()).VolumeName(vol), err)
+		s.audit(req.Context(), vol, "restore into volume "+s.stateOrEmpty(req.Context()).VolumeName(vol), err)
 	}
 	switch {
 	case snapcopy.IsLost(err):

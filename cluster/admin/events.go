@@ -12,6 +12,7 @@ import (
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/core/events"
+	"clade/cluster/core/volref"
 	"clade/cluster/daemon/eventlog"
 	"clade/membership"
 )
@@ -35,7 +36,8 @@ func (s *Server) listEvents(ctx context.Context, q *api.EventQuery) (*api.EventL
 	if err != nil {
 		return nil, err
 	}
-	if v := volumeCalled(state, q.Volume); v != nil {
+	current := volref.Find(volref.Parse(q.Volume, volref.VolumeRoutes), volref.InState(state))
+	if v := cmp.Or(current...); v != nil {
 		filter.Current = events.About(state, v.ID(), 0)
 	}
 	if q.After == "" {
@@ -78,17 +80,6 @@ func parseEventFilter(q *api.EventQuery, now time.Time) (events.Filter, error) {
 	}
 	f.SinceMs = since.UnixMilli()
 	return f, nil
-}
-
-// volumeCalled returns the volume that has a name, an address or an id as in id:5, or nil.
-func volumeCalled(s *membership.State, called string) *membership.Volume {
-	for _, v := range s.Volumes {
-		if called == v.Name || strings.EqualFold(called, s.Address(v.Slot)) ||
-			called == fmt.Sprintf("id:%d", v.ID()) {
-			return v
-		}
-	}
-	return nil
 }
 
 // checkEventObjects rejects a volume or node that neither exists nor has events. An empty list for

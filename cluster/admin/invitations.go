@@ -94,7 +94,7 @@ func (x invitations) Revoke(ctx context.Context, id string) error {
 	for i, revoke := range all {
 		if i.ID == id {
 			_, err := outcome(x.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: revoke}))
-			x.s.audit(ctx, fmt.Sprintf("invitation revoke %s (of a %s)", id, i.Kind), err)
+			x.s.audit(ctx, 0, fmt.Sprintf("invitation revoke %s (of a %s)", id, i.Kind), err)
 			return err
 		}
 	}

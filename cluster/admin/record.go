@@ -5,9 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"regexp"
-	"strings"
 	"time"
 
 	"clade/aoe"
@@ -20,21 +17,12 @@ import (
 	"clade/raid"
 )
 
-// record is audit for the caller of a request.
-func (s *Server) record(req *http.Request, what string, err error) { s.audit(req.Context(), what, err) }
-
-// audit records a command and its result, as an event and in the log of every node. The event is
-// about the first volume whose address the text contains.
-func (s *Server) audit(ctx context.Context, what string, err error) {
+// audit records a command and its result, as an event and in the log of every node. vol is the
+// volume that the command is about, or 0.
+func (s *Server) audit(ctx context.Context, vol raid.VolumeID, what string, err error) {
 	var about api.EventObjects
-	if at := volumeAddress.FindStringIndex(what); at != nil {
-		st := s.stateOrEmpty(context.WithoutCancel(ctx))
-		if v := volumeCalled(st, what[at[0]:at[1]]); v != nil {
-			about = events.About(st, v.ID(), 0)
-			if rest := what[at[1]:]; !strings.HasPrefix(rest, " (") {
-				what = what[:at[0]] + st.VolumeName(v.ID()) + rest
-			}
-		}
+	if vol != 0 {
+		about = events.About(s.stateOrEmpty(context.WithoutCancel(ctx)), vol, 0)
 	}
 	s.auditAbout(ctx, about, what, err)
 }
@@ -51,8 +39,6 @@ func (s *Server) auditDisk(ctx context.Context, q *disks.AddRequest, node string
 	}
 	s.auditAbout(ctx, about, what, err)
 }
-
-var volumeAddress = regexp.MustCompile(`\be\d+\.\d+\b`)
 
 func (s *Server) auditAbout(ctx context.Context, about api.EventObjects, what string, err error) {
 	e := events.Command(time.Now().UnixMilli(), what, callerOf(ctx).name, s.opt.Config.Node, err)

@@ -360,7 +360,7 @@ func (s *Server) fault(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	err := s.node.Disks().SetFault(q)
-	s.record(req, "fault of disk "+q.Path, err)
+	s.audit(req.Context(), 0, "fault of disk "+q.Path, err)
 	if err != nil {
 		refuse(w, http.StatusConflict, err)
 		return

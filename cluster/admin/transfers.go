@@ -81,7 +81,7 @@ func (s *Server) send(w http.ResponseWriter, req *http.Request) {
 	from := snapcopy.Source{Vol: raid.VolumeID(vol), Name: req.URL.Query().Get("name"),
 		From: req.URL.Query().Get("from"), At: at}
 	h, err := s.work.Copies.Describe(ctx, from)
-	s.record(req, fmt.Sprintf("snapshot send of %q of volume %s begins", from.Name,
+	s.audit(ctx, from.Vol, fmt.Sprintf("snapshot send of %q of volume %s begins", from.Name,
 		s.stateOrEmpty(ctx).VolumeName(from.Vol)), err)
 	if err != nil {
 		failed(w, err)
@@ -102,7 +102,7 @@ func (s *Server) receive(w http.ResponseWriter, req *http.Request) {
 	}
 	ctx := context.WithoutCancel(req.Context()) // what has come from a client that is gone is still written
 	got, err := s.work.Copies.Receive(ctx, raid.VolumeID(vol), &flowing{w: w, req: req})
-	s.record(req, fmt.Sprintf("snapshot receive of %q into volume %s", got.Name,
+	s.audit(ctx, raid.VolumeID(vol), fmt.Sprintf("snapshot receive of %q into volume %s", got.Name,
 		s.stateOrEmpty(ctx).VolumeName(raid.VolumeID(vol))), err)
 	w.Header().Set("Connection", "close") // so that the answer need not wait for the rest of a stream that is of no use
 	if err != nil {
@@ -128,5 +128,5 @@ func (s *Server) copySnapshot(w http.ResponseWriter, req *http.Request) {
 // startCopy is snapcopy.Supervisor.Start on behalf of a request's caller.
 func (s *Server) startCopy(ctx context.Context, to, from raid.VolumeID, name string) (
 	wait func(context.Context) (snapcopy.Received, error)) {
-	return s.work.Copies.Start(to, from, name, func(what string, err error) { s.audit(ctx, what, err) })
+	return s.work.Copies.Start(to, from, name, func(what string, err error) { s.audit(ctx, from, what, err) })
 }

@@ -21,6 +21,9 @@ type looks struct {
 	paces report.Paces
 	moves report.MoveWatch
 	last  *picture // nil: there is none yet
+
+	newsMu sync.Mutex // apart from mu, so that decoding delays no other part of a look
+	news   report.News
 }
 
 // picture is the cluster as this node sees it.
@@ -49,6 +52,7 @@ func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*pi
 	if err != nil {
 		return nil, err // the core may still write the others
 	}
+	view.News = r.looks.decode(view.News)
 	p.status, p.due = report.JudgeAfter(view, r.looks.pathDeadlines())
 	p.state = view.State
 	p.atNs = view.NowNs
@@ -93,6 +97,13 @@ func (r *Runtime) watchProblems() {
 			return
 		}
 	}
+}
+
+func (l *looks) decode(news report.News) report.News {
+	l.newsMu.Lock()
+	defer l.newsMu.Unlock()
+	l.news = news.Decode(l.news)
+	return l.news
 }
 
 func (l *looks) pathDeadlines() report.PathDeadlines {

@@ -190,12 +190,11 @@ func (p *peers) follow(s *membership.State) bool {
 // problems reports nodes that refuse this one's connections.
 func (p *peers) problems() (out []report.Problem) {
 	for why, id := range p.mesh.Refusals() {
-		what, do := cutAdvice(why)
-		out = append(out, report.Problem{Key: fmt.Sprintf("refused-by-%d", id), What: fmt.Sprintf("node %d refuses this node: %s", id, what), Do: do, Urgent: true})
+		out = append(out, report.Problem{Key: fmt.Sprintf("refused-by-%d", id),
+			What: fmt.Sprintf("node %d refuses this node: %s", id, why.What), Do: adviceOn(why), Urgent: true})
 	}
 	for id, why := range p.mesh.Duplicates() {
-		what, do := cutAdvice(why)
-		out = append(out, report.Problem{Key: fmt.Sprintf("twin-%d", id), What: what, Do: do, Urgent: true})
+		out = append(out, report.Problem{Key: fmt.Sprintf("twin-%d", id), What: why.What, Do: why.Next, Urgent: true})
 	}
 	slices.SortFunc(out, func(a, b report.Problem) int { return cmp.Compare(a.Key, b.Key) })
 	return out

@@ -1,11 +1,10 @@
 package daemon
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 
 	"clade/cluster/core/report"
 	"clade/cluster/local/config"
@@ -29,19 +28,14 @@ func (r *Runtime) localNotices() []report.Problem {
 // not be restarted. Otherwise it may be the real node, which its service manager restarts.
 func copied(x mesh.Copied) error {
 	if x.Connected {
-		return errors.New(x.Why)
+		return x.Why
 	}
-	what, do := cutAdvice(x.Why)
-	return refusal.New(do, "%s", what)
+	return refusal.New(adviceOn(x.Why), "%s", x.Why.What)
 }
 
-// cutAdvice splits a refusal into what is wrong and what to do.
-func cutAdvice(why string) (what, do string) {
-	what, do, ok := strings.Cut(why, "; ")
-	if !ok {
-		do = "check that each node has its own data directory and cluster address"
-	}
-	return what, do
+// adviceOn returns what to do when a peer refuses this node.
+func adviceOn(why mesh.Reason) string {
+	return cmp.Or(why.Next, "check that each node has its own data directory and cluster address")
 }
 
 // adminNotices reports admin addresses that let other machines command the cluster, or be overheard.

@@ -66,7 +66,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		t.Helper()
 		_, err := x.Call(t.Context(), at, h)
 		var no *mesh.RefusedError
-		if !errors.As(err, &no) || !strings.Contains(no.Why, want) {
+		if !errors.As(err, &no) || !strings.Contains(no.Error(), want) {
 			t.Errorf("%s: %v; want a refusal with %q", what, err, want)
 		}
 	}

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"cmp"
-	"fmt"
 	"net"
 	"os"
 	"time"
@@ -86,9 +85,10 @@ func (m *Mesh) alone(h *Hello, from string) error {
 		<-old.done
 		return nil
 	}
-	err := duplicateError(fmt.Sprintf("node %q runs on %s already, and a second process on %s "+
-		"has the same identity: its data directory is a copy; "+
-		"stop the wrong one of the two, and make that machine a node of its own with a new directory (clade join); if the right one has ended, start it again: systemctl start clade", h.Name, place(old.host, old.Remote), place(h.Host, from)))
+	err := refuse("stop the wrong one of the two, and make that machine a node of its own with a new directory "+
+		"(clade join); if the right one has ended, start it again: systemctl start clade",
+		"node %q runs on %s already, and a second process on %s has the same identity: its data directory is a copy",
+		h.Name, place(old.host, old.Remote), place(h.Host, from))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.duplicates == nil {
@@ -101,15 +101,10 @@ func (m *Mesh) alone(h *Hello, from string) error {
 	return err
 }
 
-// duplicateError refuses a second process.
-type duplicateError string
-
-func (e duplicateError) Error() string { return string(e) }
-
 // duplicate is a second process that was refused.
 type duplicate struct {
 	atNs int64
-	err  error
+	err  Reason
 }
 
 // living returns a connection to another process of the node that sends h, or nil. A process with another key is not a copy. Connections without keys
@@ -152,13 +147,13 @@ func (p *Conn) endsWithin(d time.Duration) bool {
 }
 
 // Duplicates returns the nodes of which a second process was refused lately, and why.
-func (m *Mesh) Duplicates() map[raid.NodeID]string {
+func (m *Mesh) Duplicates() map[raid.NodeID]Reason {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	out := map[raid.NodeID]string{}
+	out := map[raid.NodeID]Reason{}
 	for id, t := range m.duplicates {
 		if link.BoottimeNs()-t.atNs < duplicateShown {
-			out[id] = t.err.Error()
+			out[id] = t.err
 		}
 	}
 	return out
@@ -166,7 +161,7 @@ func (m *Mesh) Duplicates() map[raid.NodeID]string {
 
 // Copied says that peers have taken this process for a copy of a node that runs elsewhere, for so long that it must end.
 type Copied struct {
-	Why string // as a peer says
+	Why Reason // as a peer says
 	// Connected: this process has connections to other peers. So it may be the real node, and a copy keeps it from one peer.
 	Connected bool
 }
@@ -182,6 +177,6 @@ func (m *Mesh) refusedAsDuplicate(err *RefusedError) {
 	}
 	m.duplicateLast = now
 	if now-m.duplicateSince >= int64(duplicateEnds) {
-		m.opt.Put(Copied{err.Why, len(m.conns) > 0})
+		m.opt.Put(Copied{err.Reason, len(m.conns) > 0})
 	}
 }

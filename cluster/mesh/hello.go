@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"clade/aoe/link"
 	"clade/cluster/core/wire"
 	"clade/cluster/mesh/secure"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
@@ -62,6 +64,8 @@ type Welcome struct {
 	Disk      *wire.AdminReply `json:"disk,omitempty"`
 	Use       *DiskUse         `json:"use,omitempty"` // of the disk that Formats names; older binaries say nothing
 
+	Reason Reason `json:"reason,omitzero"` // Err in two parts, if it has advice; older binaries omit it
+
 	Reply json.RawMessage `json:"reply,omitempty"` // to Hello.Request
 }
 
@@ -91,13 +95,23 @@ type Joined struct {
 	NVMe  bool `json:"nvme,omitempty"`   // a member serves NVMe/TCP
 }
 
-// RefusedError is a peer's own word on why it will not talk.
-type RefusedError struct {
-	Why       string
-	Duplicate bool // another process lives with the same identity
+// Reason says why a node refuses a peer, and what to do. Next may be empty.
+type Reason struct {
+	What string `json:"what"`
+	Next string `json:"next"`
 }
 
-func (e *RefusedError) Error() string { return e.Why }
+func (r Reason) Error() string { return (&refusal.Error{What: r.What, Next: r.Next}).Error() }
+
+func refuse(next, format string, args ...any) Reason {
+	return Reason{What: fmt.Sprintf(format, args...), Next: next}
+}
+
+// RefusedError is a peer's own word on why it will not talk.
+type RefusedError struct {
+	Reason
+	Duplicate bool // another process lives with the same identity
+}
 
 // NewHello returns what this process says of itself.
 func NewHello(purpose string, by Self) wire.Hello {
@@ -170,11 +184,11 @@ func greet(c net.Conn, h Hello) (Welcome, error) {
 	}
 	switch {
 	case w.Err != "":
-		return w, &RefusedError{w.Err, w.Duplicate}
+		return w, &RefusedError{cmp.Or(w.Reason, Reason{What: w.Err}), w.Duplicate}
 	case h.Cluster != membership.UUID{} && w.Cluster != h.Cluster:
-		return w, &RefusedError{Why: "the node there belongs to another cluster"}
+		return w, &RefusedError{Reason: refuse("", "the node there belongs to another cluster")}
 	case h.To != 0 && w.Node != h.To:
-		return w, &RefusedError{Why: fmt.Sprintf("node %d answers where node %d was expected", w.Node, h.To)}
+		return w, &RefusedError{Reason: refuse("", "node %d answers where node %d was expected", w.Node, h.To)}
 	}
 	return w, nil
 }

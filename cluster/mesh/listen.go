@@ -74,10 +74,11 @@ func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
 	}
 	if err == nil && h.Purpose == ForPeer {
 		err = m.alone(&h, c.RemoteAddr().String())
+		w.Duplicate = err != nil
 	}
 	if err != nil {
 		w.Err = err.Error()
-		_, w.Duplicate = err.(duplicateError) //nolint:errorlint // alone has made it
+		w.Reason, _ = errors.AsType[Reason](err)
 	}
 	if werr := writeHello(said, w); werr != nil || err != nil {
 		return nil, errors.Join(err, werr)
@@ -131,8 +132,8 @@ type Death struct {
 func (m *Mesh) judge(h *Hello) error {
 	switch {
 	case m.opt.Keys != nil && m.opt.Keys.Trusts() && h.From == membership.PublicKey{} && !rule.Off("PLAIN_TEXT"):
-		return fmt.Errorf("cluster %q accepts only authenticated nodes; install the release that its nodes run",
-			m.opt.Self.ClusterName)
+		return refuse("install the release that its nodes run",
+			"cluster %q accepts only authenticated nodes", m.opt.Self.ClusterName)
 	case h.Purpose == ForJoin:
 		return nil
 	case h.Cluster != m.opt.Self.Cluster:
@@ -145,13 +146,15 @@ func (m *Mesh) judge(h *Hello) error {
 	case h.Purpose != ForPeer && h.Purpose != ForDeath && h.Purpose != ForRequest:
 		return fmt.Errorf("unknown purpose %q: is the other side newer?", h.Purpose)
 	case m.former(h.Node):
-		return fmt.Errorf("node %d was removed from the cluster; to use its machine again, join with a new data directory: clade join", h.Node)
+		return refuse("to use its machine again, join with a new data directory: clade join",
+			"node %d was removed from the cluster", h.Node)
 	case m.opt.Keys != nil && m.opt.Keys.Trusts() && m.opt.Keys.Of(h.Node) == membership.PublicKey{}:
-		return fmt.Errorf("node %q was away, and has not heard of node %d yet; wait until it has reached another member of the cluster, which tells it",
-			m.opt.Self.Name, h.Node)
+		return refuse("wait until it has reached another member of the cluster, which tells it",
+			"node %q was away, and has not heard of node %d yet", m.opt.Self.Name, h.Node)
 	case m.opt.Keys != nil && !m.opt.Keys.fits(h.Node, h.From):
-		return fmt.Errorf("node %d is known here by another key than this one shows; its data directory may be a copy from before an upgrade or 'clade node rekey': "+
-			"start it from the newest one, or join as a new node", h.Node)
+		return refuse("its data directory may be a copy from before an upgrade or 'clade node rekey': "+
+			"start it from the newest one, or join as a new node",
+			"node %d is known here by another key than this one shows", h.Node)
 	}
 	return nil
 }

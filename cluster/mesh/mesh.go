@@ -143,7 +143,7 @@ type member struct {
 
 	timedOut time.Time // when a new connection with large segments timed out: see suspectMTU
 
-	refusal string // what it said last when it refused this node; empty: it did not
+	refusal Reason // what it said last when it refused this node; empty: it did not
 	saidNs  int64  // when the log said so
 }
 
@@ -217,7 +217,7 @@ func (m *Mesh) dialer(ctx context.Context, p *member) {
 		}
 		var refused *RefusedError
 		if errors.As(err, &refused) {
-			if m.refused(p, addr, refused.Why); refused.Duplicate {
+			if m.refused(p, addr, refused.Reason); refused.Duplicate {
 				m.refusedAsDuplicate(refused)
 			}
 			pause = redialMax
@@ -228,7 +228,7 @@ func (m *Mesh) dialer(ctx context.Context, p *member) {
 }
 
 // refused notes why a peer refuses this node. It is asked again twice a second; the log says it once a minute, and when it changes.
-func (m *Mesh) refused(p *member, addr, why string) {
+func (m *Mesh) refused(p *member, addr string, why Reason) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if now := link.BoottimeNs(); why != p.refusal || now-p.saidNs >= refusalAgain {
@@ -238,12 +238,12 @@ func (m *Mesh) refused(p *member, addr, why string) {
 }
 
 // Refusals returns the reasons why peers refuse this node: each reason once, with the lowest id of the peers that give it.
-func (m *Mesh) Refusals() map[string]raid.NodeID {
+func (m *Mesh) Refusals() map[Reason]raid.NodeID {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	out := map[string]raid.NodeID{}
+	out := map[Reason]raid.NodeID{}
 	for id, p := range m.peers {
-		if at, ok := out[p.refusal]; p.refusal != "" && (!ok || id < at) {
+		if at, ok := out[p.refusal]; p.refusal.What != "" && (!ok || id < at) {
 			out[p.refusal] = id
 		}
 	}
@@ -390,7 +390,7 @@ func (m *Mesh) suspectMTU(id raid.NodeID) {
 func (m *Mesh) count(id raid.NodeID, by int) {
 	if mp := m.peers[id]; mp != nil {
 		mp.live += by
-		mp.refusal = ""
+		mp.refusal = Reason{}
 		mp.signal()
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"clade/raid"
@@ -30,7 +29,7 @@ func (m *Mesh) Ask(ctx context.Context, to raid.NodeID, request json.RawMessage)
 	}
 	m.mu.Unlock()
 	if addr == "" {
-		return nil, &RefusedError{Why: fmt.Sprintf("node %d is not a member", to)}
+		return nil, &RefusedError{Reason: refuse("", "node %d is not a member", to)}
 	}
 	h := Hello{Hello: NewHello(ForRequest, m.opt.Self), To: to, Request: request}
 	w, err := m.opt.Keys.Caller(m.opt.Transport, to).Call(ctx, addr, h)

@@ -24,7 +24,7 @@ func as(t *testing.T, m *Mesh, node raid.NodeID, key *secure.Key, logEnd uint64)
 func refusedWith(t *testing.T, err error, want string) {
 	t.Helper()
 	var refused *RefusedError
-	if !errors.As(err, &refused) || !strings.Contains(refused.Why, want) {
+	if !errors.As(err, &refused) || !strings.Contains(refused.Error(), want) {
 		t.Errorf("%v; want a refusal with %q", err, want)
 	}
 }

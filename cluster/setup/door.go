@@ -77,9 +77,10 @@ func (d *door) same(ok bool) error {
 	if ok {
 		return nil
 	}
-	return &mesh.RefusedError{Why: "the node at that address does not have the key that the token names: " +
-		"check the address; the node may have a new key. " +
-		"For a new token, on any node of the cluster: clade node invite"}
+	return &mesh.RefusedError{Reason: mesh.Reason{
+		What: "the node at that address does not have the key that the token names: " +
+			"check the address; the node may have a new key. " +
+			"For a new token, on any node of the cluster: clade node invite"}}
 }
 
 // call sends a hello with the purpose join.
@@ -89,7 +90,7 @@ func (d *door) call(ctx context.Context, h mesh.Hello) (mesh.Welcome, error) {
 	var refused *mesh.RefusedError
 	switch {
 	case errors.As(err, &refused):
-		return w, refusal.New("", "the cluster at %s refuses: %s", d.addr, refused.Why)
+		return w, refusal.New("", "the cluster at %s refuses: %s", d.addr, refused.Error())
 	case err != nil:
 		return w, &UnreachableError{d.addr, err}
 	}

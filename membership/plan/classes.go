@@ -1,9 +1,7 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"clade/membership"
 	"clade/raid"
@@ -57,7 +55,7 @@ func (p *scheduler) returnBorrowed() {
 			continue
 		}
 		borrowed := v.Choice.Outside(p.s, v).And(v.Choice.Borrowed).And(p.working)
-		if len(borrowed) == 0 || p.whyImmobile(v) != "" {
+		if len(borrowed) == 0 || p.whyImmobile(v).exists() {
 			continue
 		}
 		if reserved == nil {
@@ -137,28 +135,3 @@ func rebuildsInClass(s *membership.State, lost raid.DiskID) bool {
 			return m.From == lost && s.Disk(m.To).Class != s.Disk(lost).Class
 		})
 }
-
-// inClass adapts the reason why shards find no space, which has the form "cause: remedy", to a
-// volume that is bound to a class.
-func inClass(c *membership.Choice, why string) string {
-	if !c.Class.Binds() || len(c.Pinned()) > 0 {
-		return why
-	}
-	disks := fmt.Sprintf("the disks of class %s", c.Class.Name)
-	cause, remedy, _ := strings.Cut(why, ": ")
-	if strings.HasPrefix(remedy, bringBack) {
-		return fmt.Sprintf("%s: %s, or add a disk of class %s first", cause, bringBack, c.Class.Name)
-	}
-	if strings.Contains(cause, chosenDisks) {
-		cause = strings.Replace(cause, chosenDisks, disks, 1)
-	} else {
-		cause += ", counting only " + disks
-	}
-	return cause + ": add a disk of that class first, or choose another class (clade volume migrate --class)"
-}
-
-// bringBack begins the remedy for a migration that waits for an unavailable disk or node.
-const bringBack = "bring it back"
-
-// chosenDisks is how the reasons of blocked migrations refer to Choice.Disks.
-const chosenDisks = "the chosen disks"

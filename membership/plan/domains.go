@@ -11,7 +11,7 @@ import (
 // separate schedules migrations for the shards of a volume that share a failure domain. Either of
 // two such shards may migrate.
 func (p *scheduler) separate(v *membership.Volume) {
-	if !v.Separating || p.whyImmobile(v) != "" {
+	if !v.Separating || p.whyImmobile(v).exists() {
 		return
 	}
 	for no := 0; no < len(v.Data.Extents) && !p.enough() && p.steps < searchMax; no++ {

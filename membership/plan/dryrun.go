@@ -142,7 +142,7 @@ func checkReplacement(c *membership.DiskEvacuate, s *membership.State) error {
 // blockedError says why migrations could not complete.
 type blockedError struct{ *Blocked }
 
-func (e blockedError) Error() string { return e.Why }
+func (e blockedError) Error() string { return e.Why.String() }
 
 func (e blockedError) Is(target error) bool {
 	return e.NoSpace && errors.Is(target, membership.ErrNoSpace)

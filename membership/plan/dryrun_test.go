@@ -125,7 +125,7 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 	}
 	m.Must(1, &DiskSetState{Disk: 9, Gen: 1, State: DiskFailed})
 	if p := Migrations(m.State, Options{}); len(p.Moves) > 0 || len(p.Blocked) == 0 ||
-		!strings.Contains(p.Blocked[0].Why, "bring it back") {
+		!strings.Contains(p.Blocked[0].Why.String(), "bring it back") {
 		t.Errorf("while it is away: %+v", p)
 	}
 }

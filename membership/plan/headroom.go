@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"fmt"
 	"slices"
 
 	"clade/membership"
@@ -18,10 +17,10 @@ import (
 // pool would have more than starvedShare times as much.
 const starvedShare = 8
 
-// starvedPool returns why v must not have the destination shards dests, or "". They must not leave
+// starvedPool returns why v must not have the destination shards dests, if so. They must not leave
 // a pool both less space than its next part needs and a small share of what it would have
 // otherwise. free is the free space without dests.
-func starvedPool(v *membership.Volume, s *membership.State, free membership.Space, dests []raid.DestShard) string {
+func starvedPool(v *membership.Volume, s *membership.State, free membership.Space, dests []raid.DestShard) Obstacle {
 	left := slices.Clone(free)
 	for _, t := range dests {
 		left.Disk(t.Disk).FreeMiB -= int64(t.Regions)
@@ -36,19 +35,19 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 		usable := func(free membership.Space) uint64 { return free.Only(disks).UsableMiB(o.Data.Layout, o.Domain) }
 		if mib := usable(left); mib < o.Pool.StepMiB() && mib*starvedShare < usable(free) {
 			l := v.Choice.Layout
-			return fmt.Sprintf("%s as %d+%d would use the space that %s needs to grow, "+
-				"because that volume is thin or has had snapshots: add a disk first",
+			return lacksSpace("%s as %d+%d would use the space that %s needs to grow, "+
+				"because that volume is thin or has had snapshots",
 				s.Address(v.Slot), l.K, l.M, s.Address(o.Slot))
 		}
 	}
-	return ""
+	return Obstacle{}
 }
 
 // starvedPoolWith is starvedPool for the shards in kept, which are already deducted from free, and
 // those in more. It modifies free.
 func starvedPoolWith(
 	v *membership.Volume, s *membership.State, free membership.Space, kept, more []raid.DestShard,
-) string {
+) Obstacle {
 	for i := range free {
 		free[i].FreeMiB = max(free[i].FreeMiB, 0)
 	}

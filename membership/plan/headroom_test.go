@@ -45,7 +45,7 @@ func TestAnotherLayoutGivesWayToAPool(t *testing.T) {
 	p = New(Config{})
 	did, stuck := m.leads(p, &now, 60e9), Migrations(m.State, Options{}).Blocked
 	if len(m.vol().Destinations()) > 0 || m.vol().Data.Layout.K != 2 ||
-		len(stuck) != 1 || !strings.Contains(stuck[0].Why, "e7.3") {
+		len(stuck) != 1 || !strings.Contains(stuck[0].Why.Cause, "e7.3") {
 		t.Fatalf("%v: %d twins, stuck: %+v", did, len(m.vol().Destinations()), stuck)
 	}
 	for n := range raid.NodeID(3) {
@@ -68,7 +68,7 @@ func TestStarvedPoolNamesBothVolumes(t *testing.T) {
 	for _, d := range s.Space() {
 		all = append(all, raid.DestShard{Placement: raid.Placement{Disk: d.ID}, Regions: uint32(d.FreeMiB)})
 	}
-	why := starvedPool(s.Slot(2), s, s.Space(), all)
+	why := starvedPool(s.Slot(2), s, s.Space(), all).String()
 	if !strings.HasPrefix(why, fmt.Sprintf("e%d.2 as 3+1 ", s.Shelf)) ||
 		!strings.Contains(why, fmt.Sprintf(" e%d.1 ", s.Shelf)) {
 		t.Errorf("%q does not name the converted volume, its layout, and the thin volume", why)

@@ -14,7 +14,7 @@ import (
 func nextLayoutMigration(v *membership.Volume, s *membership.State, avoid raid.DiskSet) *membership.Move {
 	c := &membership.Move{Vol: v.ID(), Why: membership.MoveLayout, Avoid: avoid}
 	after, r := s.DryRun(c)
-	if r.OK() && starvedPoolWith(v, s, s.Space(), v.Destinations(), after.Volume(c.Vol).Planned.Shards) == "" {
+	if r.OK() && !starvedPoolWith(v, s, s.Space(), v.Destinations(), after.Volume(c.Vol).Planned.Shards).exists() {
 		return c
 	}
 	if len(avoid) > 0 {
@@ -69,14 +69,14 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 		Reason: membership.MoveLayout, Why: p.whyImmobile(v)}
 	dests := v.PlaceLayout(p.s, from, free)
 	switch {
-	case x.Why != "":
+	case x.Why.exists():
 	case dests == nil:
 		free = free.Only(v.Choice.Within(p.s, p.s.Eligible(0), membership.Fallback))
 		x.Why, x.NoSpace = inClass(&v.Choice, whyLayoutBlocked(v, p.s, free, x.MiB)), true
 	default:
 		x.Why, x.NoSpace = starvedPoolWith(v, p.s, spaceOf(p.disks), kept, dests), true
 	}
-	if x.Why != "" {
+	if x.Why.exists() {
 		p.plan.Blocked = append(p.plan.Blocked, x)
 		return from > 0
 	}
@@ -139,7 +139,7 @@ func (p *scheduler) releaseOldLayouts() {
 }
 
 // whyLayoutBlocked says what an operator must do so that mib of new shards can be placed.
-func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership.Space, mib uint64) string {
+func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership.Space, mib uint64) Obstacle {
 	l := v.Choice.Layout
 	var only raid.DiskSet
 	if v.Choice.Moves {
@@ -154,21 +154,18 @@ func whyLayoutBlocked(v *membership.Volume, s *membership.State, free membership
 	}
 	switch shards := len(v.Data.Extents) * l.Width(); {
 	case shards > membership.LayoutShardsMax(s.FeatureLevel):
-		return fmt.Sprintf("%s would need %d new shards in one step, and the limit is %d: copy it to a new volume",
-			name, shards, membership.LayoutShardsMax(s.FeatureLevel))
+		return Obstacle{Cause: fmt.Sprintf("%s would need %d new shards in one step, and the limit is %d",
+			name, shards, membership.LayoutShardsMax(s.FeatureLevel)), Remedy: "copy it to a new volume"}
 	case has < l.Width() && only != nil:
-		return fmt.Sprintf("%s needs %s, but the chosen disks provide %d: choose more disks", name, needs, has)
+		return tooFewChosenDisks(name, needs, has)
 	case has < l.Width():
-		return fmt.Sprintf("%s needs %s, but only %d are available: add a %s first%s", name, needs, has, unit,
-			v.Domain.SpreadAdvice(v.Name))
+		return lacksDomain(v, unit, "%s needs %s, but only %d are available", name, needs, has)
 	case only != nil:
-		return fmt.Sprintf("%s needs %d MiB in addition to its current shards, "+
-			"and the chosen disks have too little space: "+
-			"choose more disks", name, mib)
+		return lacksChosenDisks(fmt.Sprintf("%s needs %d MiB in addition to its current shards, and ", name, mib),
+			" have too little space")
 	}
-	return fmt.Sprintf("%s needs %d MiB in addition to its current shards, in equal parts on %d %ss, "+
-		"and there is not enough space: add a disk first",
-		name, mib, l.Width(), unit)
+	return lacksSpace("%s needs %d MiB in addition to its current shards, in equal parts on %d %ss, "+
+		"and there is not enough space", name, mib, l.Width(), unit)
 }
 
 // layoutUnwanted returns why a layout migration should be cancelled, or "". It leaves out the

@@ -233,7 +233,7 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 	case why == membership.MoveLayout && layoutUnwanted(v) != "":
 		return layoutUnwanted(v)
 	case why == membership.MoveLayout && !v.ReadyForCutover(s) &&
-		starvedPoolWith(v, s, s.Space(), v.Destinations(), nil) != "":
+		starvedPoolWith(v, s, s.Space(), v.Destinations(), nil).exists():
 		// the cutover frees space too
 		return "a thin or snapshotted volume needs the space"
 	case why == membership.MoveReturn && some(func(from, to *membership.Disk) bool {

@@ -23,12 +23,12 @@ func (p *scheduler) parity(v *membership.Volume) {
 	candidates := spaceOf(p.list).Only(v.Choice.Within(p.s, v.Choice.For, membership.Fallback))
 	why := p.whyImmobile(v)
 	dests := v.PlaceParity(p.s, spaceOf(p.disks), candidates, at)
-	if why != "" || dests == nil {
+	if why.exists() || dests == nil {
+		unavailable := Obstacle{Cause: fmt.Sprintf("%s needs %s for more parity, which cannot receive shards now",
+			p.name(v), v.Choice.For.Text()), Remedy: "bring back what is missing, or repeat the command"}
 		p.plan.Blocked = append(p.plan.Blocked, Blocked{Vol: v.ID(), MiB: columnMiB(v) * uint64(v.MissingParity()),
-			Reason: membership.MoveParity, NoSpace: why == "",
-			Why: cmp.Or(why, fmt.Sprintf("%s needs %s for more parity, which cannot receive shards now: "+
-				"bring back what is missing, or repeat the command",
-				p.name(v), v.Choice.For.Text()))})
+			Reason: membership.MoveParity, NoSpace: !why.exists(),
+			Why: cmp.Or(why, unavailable)})
 		return
 	}
 	for added := range slices.Chunk(dests, v.MissingParity()) {
@@ -91,7 +91,7 @@ func reserveParityAmong(c *membership.VolumeMove, s *membership.State, candidate
 	for i := range max(len(domains)-l.Width(), 0) {
 		tries = append(tries, raid.NewDiskSet(slices.Concat(domains[:i+1]...)...))
 	}
-	why := ""
+	var why Obstacle
 	for _, c.For = range tries {
 		after, r := s.DryRun(c)
 		if r.Err != nil {
@@ -122,17 +122,16 @@ func reserveParityAmong(c *membership.VolumeMove, s *membership.State, candidate
 	name := fmt.Sprintf("%s as %d+%d", s.Address(v.Slot), l.K, c.Parity)
 	unit := v.Domain.Noun(s)
 	switch {
-	case why != "":
+	case why.exists():
 		return &Blocked{Why: why}
 	case len(domains) < l.K+c.Parity && len(c.Disks) > 0:
-		why = fmt.Sprintf("%s needs disks on %d %ss, but the chosen disks provide %d: choose more disks",
-			name, l.K+c.Parity, unit, len(domains))
+		why = tooFewChosenDisks(name, fmt.Sprintf("disks on %d %ss", l.K+c.Parity, unit), len(domains))
 	case len(domains) < l.K+c.Parity:
-		why = fmt.Sprintf("%s needs disks on %d %ss, but only %d are available: add a %s first%s",
-			name, l.K+c.Parity, unit, len(domains), unit, v.Domain.SpreadAdvice(v.Name))
+		why = lacksDomain(v, unit, "%s needs disks on %d %ss, but only %d are available",
+			name, l.K+c.Parity, unit, len(domains))
 	default:
-		why = fmt.Sprintf("%s needs %d MiB more, on disks that hold none of its shards, "+
-			"and there is not enough space: add a disk first", name,
+		why = lacksSpace("%s needs %d MiB more, on disks that hold none of its shards, "+
+			"and there is not enough space", name,
 			columnMiB(v)*uint64(c.Parity-l.M))
 	}
 	return &Blocked{Why: why, NoSpace: true}

@@ -68,7 +68,7 @@ func (p *scheduler) noteWeakened(v *membership.Volume, disks []raid.DiskID, pari
 func (p *scheduler) spreadOverRacks(v *membership.Volume) {
 	limit := v.Choice.PerRack
 	if p.racks == 0 || limit == 0 || v.Choice.Busy() || p.before.MostInRack(v).Shards <= limit ||
-		p.whyImmobile(v) != "" || rule.Off("P11_RESTORE") {
+		p.whyImmobile(v).exists() || rule.Off("P11_RESTORE") {
 		return
 	}
 	lasting := p.before.Lasting(p.s, v)

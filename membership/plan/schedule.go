@@ -35,7 +35,7 @@ type Blocked struct {
 	Disk    raid.DiskID
 	MiB     uint64
 	Reason  membership.MoveReason // why they should migrate
-	Why     string                // why they cannot, and what to do
+	Why     Obstacle              // why they cannot, and what to do
 	NoSpace bool                  // there are too few disks, or too little free space
 }
 
@@ -394,18 +394,18 @@ func (p *scheduler) leave(v *membership.Volume, disks raid.DiskSet, why membersh
 			continue
 		}
 		for _, from := range p.at(k) {
-			if !disks.Has(from) || (still == "" && p.place(k, from, why)) {
+			if !disks.Has(from) || (!still.exists() && p.place(k, from, why)) {
 				continue
 			}
 			if blocked[from] == nil {
 				blocked[from] = &Blocked{Vol: v.ID(), Disk: from, Reason: why, Why: still}
-				if still == "" {
+				if !still.exists() {
 					blocked[from].Why, blocked[from].NoSpace = p.whyBlocked(k, from, why)
 					if blocked[from].NoSpace && why != membership.MoveLost {
 						blocked[from].Why = inClass(&v.Choice, blocked[from].Why)
 					}
 					if blocked[from].NoSpace {
-						blocked[from].Why += membership.Racks(p.s.Nodes).MissingAdvice()
+						blocked[from].Why.Remedy += membership.Racks(p.s.Nodes).MissingAdvice()
 					}
 				}
 			}
@@ -516,30 +516,34 @@ func (p *scheduler) name(v *membership.Volume) string {
 	return fmt.Sprintf("%s (%d+%d)", p.s.Address(v.Slot), v.Data.Layout.K, v.Data.Layout.M)
 }
 
-// whyImmobile returns why no shard of a volume can migrate, or "". The volume must be served,
+// whyImmobile returns why no shard of a volume can migrate, if so. The volume must be served,
 // because its owner does the copying.
-func (p *scheduler) whyImmobile(v *membership.Volume) string {
+func (p *scheduler) whyImmobile(v *membership.Volume) Obstacle {
 	switch {
 	case v.Resting():
-		return p.name(v) + " is switched off, and can be migrated only while it is served: clade site on"
+		return Obstacle{Cause: p.name(v) + " is switched off, and can be migrated only while it is served",
+			Remedy: "clade site on"}
 	case v.Frozen():
-		return p.name(v) +
-			" may have lost disks permanently, and cannot be migrated until it is fully redundant: see clade status"
+		return Obstacle{
+			Cause:  p.name(v) + " may have lost disks permanently, and cannot be migrated until it is fully redundant",
+			Remedy: "see clade status"}
 	case !v.Data.EveryExtentKeeps(v.Whole().And(p.working)):
-		return p.name(v) + " has too few working disks, and can be migrated only while it is served: " +
-			"bring them back first"
+		return Obstacle{Cause: p.name(v) + " has too few working disks, and can be migrated only while it is served",
+			Remedy: "bring them back first"}
 	}
-	return ""
+	return Obstacle{}
 }
 
 // whyBlocked says what an operator must do so that a shard can be placed, and whether that takes
 // more disks.
-func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.MoveReason) (text string, noSpace bool) {
+func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.MoveReason) (_ Obstacle, noSpace bool) {
 	v, at := k.vol, p.at(k)
 	if x := p.replacement(from); x != nil && x.away {
-		return fmt.Sprintf(
-			"the disk that replaces disk %d does not work, or node %s is down or drained: bring it back, "+
-				"or migrate the data to other disks: clade disk evacuate %d", from, p.s.NodeName(x.Node), from), false
+		return Obstacle{
+			Cause: fmt.Sprintf("the disk that replaces disk %d does not work, or node %s is down or drained",
+				from, p.s.NodeName(x.Node)),
+			Remedy: fmt.Sprintf("bring it back, or migrate the data to other disks: clade disk evacuate %d", from),
+		}, false
 	}
 	var nodes []raid.NodeID
 	disks := 0
@@ -552,9 +556,9 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 			continue
 		}
 		if x.away && x.ID != from && x.FreeMiB >= p.mib(k) && p.apart(v, at, from, x) {
-			return fmt.Sprintf("%s needs space on disk %d, but that disk is unavailable, "+
-				"or node %s is down or drained: %s, or add a disk first",
-				p.name(v), x.ID, p.s.NodeName(x.Node), bringBack), true
+			cause := fmt.Sprintf("%s needs space on disk %d, but that disk is unavailable, "+
+				"or node %s is down or drained", p.name(v), x.ID, p.s.NodeName(x.Node))
+			return Obstacle{Cause: cause, Remedy: "bring it back, or add a disk first", Lacks: LacksAbsentDisk}, true
 		}
 		disks++
 		if !slices.Contains(nodes, x.Node) {
@@ -581,16 +585,14 @@ func (p *scheduler) whyBlocked(k extentKey, from raid.DiskID, why membership.Mov
 	}
 	switch {
 	case why == membership.MoveChosen && has < width:
-		return fmt.Sprintf("%s needs %s, but the chosen disks provide %d: choose more disks",
-			p.name(v), needs, has), true
+		return tooFewChosenDisks(p.name(v), needs, has), true
 	case why == membership.MoveChosen:
-		return fmt.Sprintf("the chosen disks have too little space for %s: choose more disks", p.name(v)), true
+		return lacksChosenDisks("", " have too little space for "+p.name(v)), true
 	case has < width:
-		return fmt.Sprintf("%s needs %s, without %s there are %d: add a %s first%s", p.name(v),
-			needs, without, has, unit, v.Domain.SpreadAdvice(v.Name)), true
+		return lacksDomain(v, unit, "%s needs %s, without %s there are %d", p.name(v), needs, without, has), true
 	}
-	return fmt.Sprintf("the other disks that %s may use have too little space for its data on disk %d: "+
-		"add a disk first", p.name(v), from), true
+	return lacksSpace("the other disks that %s may use have too little space for its data on disk %d",
+		p.name(v), from), true
 }
 
 // inService reports whether a node is up and not retiring.

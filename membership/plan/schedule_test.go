@@ -122,7 +122,7 @@ func TestPlansEnd(t *testing.T) {
 			}
 		}
 		for _, x := range p.Blocked {
-			if !strings.Contains(x.Why, "add a ") || x.MiB == 0 {
+			if !strings.Contains(x.Why.String(), "add a ") || x.MiB == 0 {
 				t.Fatalf("seed %d: %+v", seed, x)
 			}
 		}
@@ -169,7 +169,7 @@ func TestWhatCannotLeaveSaysWhy(t *testing.T) {
 		p := Migrations(s, Options{})
 		why := ""
 		if len(p.Blocked) > 0 {
-			why = p.Blocked[0].Why
+			why = p.Blocked[0].Why.String()
 		}
 		if why != c.why {
 			t.Errorf("%q, want %q", why, c.why)

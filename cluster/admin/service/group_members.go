@@ -38,7 +38,7 @@ func (r *Replication) addMembers(ctx context.Context, st *Status, g *api.Group, 
 			refusal.Command("peer", "set", st.Cluster.Name, "--capacity", "SIZE", "--slots", "FIRST-LAST")))
 	}
 	err := r.links.AddMembers(ctx, membership.GroupID(g.ID), volumes)
-	r.audit(ctx, "group add "+g.Name+" "+strings.Join(addresses(added), " "), err)
+	r.auditMembers(ctx, st, "group add "+g.Name, volumes, err)
 	return warnings, err
 }
 
@@ -126,7 +126,7 @@ func (r *Replication) removeMembers(ctx context.Context, st *Status, g *api.Grou
 	removed := addresses(collect(volumes, func(id *raid.VolumeID) *report.VolumeStatus { return st.volumeByID(*id) }))
 	followed, err := r.links.RemoveMembers(ctx, membership.GroupID(g.ID), volumes, dryRun)
 	if !dryRun {
-		r.audit(ctx, "group remove "+g.Name+" "+strings.Join(removed, " "), err)
+		r.auditMembers(ctx, st, "group remove "+g.Name, volumes, err)
 	}
 	for _, address := range removed {
 		warnings = append(warnings, fmt.Sprintf("%s is no longer replicated. Its replica on %s keeps its recovery "+
@@ -153,4 +153,11 @@ func checkRemovable(st *Status, g *api.Group, volumes []raid.VolumeID) error {
 		}
 	}
 	return nil
+}
+
+// auditMembers records a command that lists volumes. Its event belongs to the first of them.
+func (r *Replication) auditMembers(ctx context.Context, st *Status, command string, volumes []raid.VolumeID,
+	outcome error) {
+	titles := collect(volumes, func(id *raid.VolumeID) string { return st.volumeByID(*id).Title() })
+	r.audit(ctx, cmp.Or(volumes...), command+" "+strings.Join(titles, " "), outcome)
 }

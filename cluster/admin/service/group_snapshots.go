@@ -219,12 +219,12 @@ func (s Groups) Rollback(ctx context.Context, name string, opt api.RollbackOptio
 				continue
 			}
 			members = append(members, v.Name)
-			var own api.Result
-			if err := s.cluster.checkClosed(ctx, v, opt.Force, &own, "group", "rollback", x.name()); err != nil {
+			users, err := s.cluster.overriddenUsers(ctx, v, opt.Force, "group", "rollback", x.name())
+			if err != nil {
 				return nil, err
 			}
-			for _, warning := range own.Warnings {
-				result.Warnings = append(result.Warnings, v.Address+strings.TrimPrefix(warning, "It"))
+			for _, hosts := range users {
+				result.Warnings = append(result.Warnings, inUseWarning(v.Address, hosts))
 			}
 		}
 		for _, m := range x.Members {

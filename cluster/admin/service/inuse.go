@@ -20,17 +20,33 @@ const closeWait = time.Second
 // the result instead. command has the words of the command line, for the advice.
 func (g gateway) checkClosed(ctx context.Context, v *report.VolumeStatus, force bool, result *api.Result,
 	command ...any) error {
-	if err := checkDetached(v, force, result, command); err != nil {
-		return err
+	users, err := g.overriddenUsers(ctx, v, force, command...)
+	for _, hosts := range users {
+		result.Warnings = append(result.Warnings, inUseWarning("It", hosts))
+	}
+	return err
+}
+
+func inUseWarning(subject, hosts string) string {
+	return subject + " may still be in use by " + hosts + ", whose I/O will fail."
+}
+
+// overriddenUsers is checkClosed for callers that word the warning themselves. It returns the hosts
+// that force overrides, as one text for each transport.
+func (g gateway) overriddenUsers(ctx context.Context, v *report.VolumeStatus, force bool, command ...any) (
+	[]string, error) {
+	users, err := checkDetached(v, force, command)
+	if err != nil {
+		return nil, err
 	}
 	var address string
 	var open []report.ClientStatus
-	_, _, err := g.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
+	_, _, err = g.awaitVolume(ctx, v.ID, closeWait, func(v *report.VolumeStatus) bool {
 		address, open = openClients(v, slices.Contains(command, any("delete")))
 		return force || len(open) == 0
 	})
 	if err != nil || len(open) == 0 {
-		return err
+		return users, err
 	}
 	what := fmt.Sprintf("volume %s (%s)", v.Address, v.Name)
 	if address != v.Address {
@@ -43,15 +59,14 @@ func (g gateway) checkClosed(ctx context.Context, v *report.VolumeStatus, force 
 	forced := refusal.Command(append(command, "--force")...)
 	switch {
 	case force:
-		result.Warnings = append(result.Warnings, "It may still be in use by "+hosts+", whose I/O will fail.")
-		return nil
+		return append(users, hosts), nil
 	case first(open, func(c *report.ClientStatus) bool { return Silence(c.HeardAgeNs) == "" }) == nil:
-		return fail(api.CodeInUse, "if they are gone permanently: "+forced+
+		return nil, fail(api.CodeInUse, "if they are gone permanently: "+forced+
 			". If they are only powered off, they will need the volume when they return",
 			"%s is still open on hosts that do not answer: %s", what, hosts)
 	}
 	// The cluster cannot tell which initiator a host runs.
-	return fail(api.CodeInUse, fmt.Sprintf("on that host: %s. If it uses NBD, unmount that device, then stop "+
+	return nil, fail(api.CodeInUse, fmt.Sprintf("on that host: %s. If it uses NBD, unmount that device, then stop "+
 		"'clade initiator nbd' or run %s. If the host is gone, or may lose the volume: %s",
 		refusal.Shell("umount", "/dev/etherd/"+address), refusal.Command("host", "disconnect", address), forced),
 		"%s may still be in use by %s", what, hosts)
@@ -66,22 +81,21 @@ func openOverNVMe(v *report.VolumeStatus) []string {
 	return v.NVMeHosts()
 }
 
-// checkDetached is checkClosed for NVMe/TCP hosts.
-func checkDetached(v *report.VolumeStatus, force bool, result *api.Result, command []any) error {
+// checkDetached is overriddenUsers for NVMe/TCP hosts.
+func checkDetached(v *report.VolumeStatus, force bool, command []any) ([]string, error) {
 	open := openOverNVMe(v)
 	if len(open) == 0 {
-		return nil
+		return nil, nil
 	}
 	hosts := strings.Join(open, ", ") + " over NVMe/TCP"
 	if force {
-		result.Warnings = append(result.Warnings, "It may still be in use by "+hosts+", whose I/O will fail.")
-		return nil
+		return []string{hosts}, nil
 	}
 	detach := []any{"volume", "detach", v.Address}
 	for _, host := range open {
 		detach = append(detach, host)
 	}
-	return fail(api.CodeInUse, fmt.Sprintf("unmount it there, then run %s. If the host may lose the volume: %s",
+	return nil, fail(api.CodeInUse, fmt.Sprintf("unmount it there, then run %s. If the host may lose the volume: %s",
 		refusal.Command(detach...), refusal.Command(append(command, "--force")...)),
 		"volume %s (%s) is attached to %s, so it may still be in use", v.Address, v.Name, hosts)
 }

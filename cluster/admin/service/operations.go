@@ -233,9 +233,9 @@ func (st *Status) drainOperation(id raid.NodeID) *api.Operation {
 	staying := st.withoutSuccessor(n)
 	awaited := st.awaitedPath(staying)
 	left := n.Owns - len(stuck)
-	serves := fmt.Sprintf("node %s still serves %d volumes", n.Name, left)
-	if left == 1 {
-		serves = strings.TrimSuffix(serves, "s")
+	serves := fmt.Sprintf("node %s still serves %d volume", n.Name, left)
+	if left != 1 {
+		serves += "s"
 	}
 	switch {
 	case !n.Draining:

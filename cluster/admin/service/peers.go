@@ -78,7 +78,7 @@ func (r *Replication) Invite(ctx context.Context, spec api.InvitationSpec) (*api
 		return nil, err
 	}
 	token, expiresMs, err := r.links.Invite(ctx, spec.Name, spec.Addresses)
-	if r.audit(ctx, "peer invite", err); err != nil {
+	if r.audit(ctx, 0, "peer invite", err); err != nil {
 		return nil, err
 	}
 	capacity, slots := suggestLimits(state)
@@ -143,7 +143,7 @@ func (r *Replication) AddPeer(ctx context.Context, spec api.PeerSpec) (*api.Peer
 		return nil, err
 	}
 	name, err := r.links.AddPeer(ctx, spec)
-	r.audit(ctx, strings.TrimSpace("peer add "+cmp.Or(name, spec.Name)), err)
+	r.audit(ctx, 0, strings.TrimSpace("peer add "+cmp.Or(name, spec.Name)), err)
 	return r.changedPeer(ctx, name, err)
 }
 
@@ -160,7 +160,7 @@ func (r *Replication) UpdatePeer(ctx context.Context, name string, change api.Pe
 		return nil, err
 	}
 	err = r.links.UpdatePeer(ctx, name, change)
-	r.audit(ctx, "peer set "+name+" "+asJSON(change), err)
+	r.audit(ctx, 0, "peer set "+name+" "+asJSON(change), err)
 	return r.changedPeer(ctx, name, err)
 }
 
@@ -171,7 +171,7 @@ func (r *Replication) ResumePeer(ctx context.Context, name string) (*api.Peer, e
 		return p, err
 	}
 	err = r.links.ResumePeer(ctx, name)
-	r.audit(ctx, "peer resume "+name, err)
+	r.audit(ctx, 0, "peer resume "+name, err)
 	return r.changedPeer(ctx, name, err)
 }
 
@@ -196,7 +196,7 @@ func (r *Replication) RemovePeer(ctx context.Context, name string, opt api.Actio
 	}
 	if !opt.DryRun {
 		err = r.links.RemovePeer(ctx, name)
-		r.audit(ctx, "peer remove "+name, err)
+		r.audit(ctx, 0, "peer remove "+name, err)
 	}
 	return result, err
 }

@@ -48,6 +48,7 @@ func (r *Replication) Promote(ctx context.Context, ref Ref, opt api.PromoteOptio
 	if err != nil {
 		return nil, err
 	}
+	schedules := opt.Schedule && !it.scheduled()
 	var result *api.Result
 	switch {
 	case !it.all(isPrimary):
@@ -57,8 +58,11 @@ func (r *Replication) Promote(ctx context.Context, ref Ref, opt api.PromoteOptio
 			"%s is already primary", it)
 	default:
 		result = unchanged(opt.DryRun, it)
+		if schedules {
+			result.Effects[0] = it.subject() + " is already the primary."
+		}
 	}
-	if err == nil && opt.Schedule && !it.scheduled() {
+	if err == nil && schedules {
 		err = r.schedule(ctx, it, result)
 	}
 	return result, err
@@ -334,7 +338,6 @@ func (r *Replication) schedule(ctx context.Context, it *replicated, result *api.
 		return fail(api.CodeUnfinished, "run: "+it.scheduleCommand(),
 			"%s is primary, but its snapshots could not be scheduled: %v", it, err)
 	}
-	result.Effects[0] = strings.Replace(result.Effects[0], "; nothing changes", "", 1)
 	result.Effects = append(result.Effects, fmt.Sprintf("A schedule keeps %d hourly, %d daily and %d weekly snapshots.",
 		x.Hourly, x.Daily, x.Weekly))
 	return nil

@@ -60,11 +60,14 @@ type Replication struct {
 	service *Service
 	cluster gateway
 	links   Replicator
-	audit   func(ctx context.Context, what string, err error)
+	audit   Auditor
 }
 
+// Auditor writes a command to the audit log. vol is the volume that it is about, or 0.
+type Auditor func(ctx context.Context, vol raid.VolumeID, what string, err error)
+
 // EnableReplication sets s.Replication. audit is called with the outcome of every change.
-func (s *Service) EnableReplication(links Replicator, audit func(ctx context.Context, what string, err error)) {
+func (s *Service) EnableReplication(links Replicator, audit Auditor) {
 	s.Replication = &Replication{service: s, cluster: s.cluster, links: links, audit: audit}
 }
 
@@ -121,7 +124,13 @@ func (r *Replication) checkSubject(ctx context.Context, it *replicated, ref Ref,
 
 // audited writes the outcome of a command to the audit log, and returns it.
 func (r *Replication) audited(ctx context.Context, it *replicated, verb, detail string, outcome error) error {
-	r.audit(ctx, strings.TrimSpace(fmt.Sprintln(append(it.words(verb), detail)...)), outcome)
+	words := it.words(verb)
+	var vol raid.VolumeID
+	if it.group == nil {
+		vol = it.members[0].ID
+		words = append(words, "("+it.members[0].Name+")")
+	}
+	r.audit(ctx, vol, strings.TrimSpace(fmt.Sprintln(append(words, detail)...)), outcome)
 	return outcome
 }
 

@@ -50,7 +50,7 @@ func newFakeSite(t *testing.T) *fakeSite {
 	f.edit(&membership.ReplicationEdit{Peer: &membership.Peer{ID: prodID, Name: "prod", Key: membership.Secret{1}}})
 	f.service = New(f)
 	f.state = f.meta.State
-	f.service.EnableReplication(f, func(context.Context, string, error) {})
+	f.service.EnableReplication(f, func(context.Context, raid.VolumeID, string, error) {})
 	return f
 }
 

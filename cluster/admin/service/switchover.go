@@ -41,18 +41,18 @@ func unchanged(dryRun bool, it *replicated) *api.Result {
 // first, so that nobody unmounts a volume in vain.
 func (r *Replication) checkUnused(ctx context.Context, it *replicated, verb string, result *api.Result,
 	despite func(*report.VolumeStatus) bool) error {
-	open := map[string][]string{} // the members' addresses, by warning
+	open := map[string][]string{} // the members' addresses, by their hosts
 	for _, v := range it.members {
-		var own api.Result
-		if err := r.cluster.checkClosed(ctx, v, despite(v), &own, it.words(verb)...); err != nil {
+		users, err := r.cluster.overriddenUsers(ctx, v, despite(v), it.words(verb)...)
+		if err != nil {
 			return err
 		}
-		for _, warning := range own.Warnings {
-			open[warning] = append(open[warning], v.Address)
+		for _, hosts := range users {
+			open[hosts] = append(open[hosts], v.Address)
 		}
 	}
-	for _, warning := range slices.Sorted(maps.Keys(open)) {
-		result.Warnings = append(result.Warnings, strings.Join(open[warning], ", ")+strings.TrimPrefix(warning, "It"))
+	for _, hosts := range slices.Sorted(maps.Keys(open)) {
+		result.Warnings = append(result.Warnings, inUseWarning(strings.Join(open[hosts], ", "), hosts))
 	}
 	return nil
 }

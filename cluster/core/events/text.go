@@ -13,7 +13,8 @@ import (
 const commandBytesMax = 400
 
 // Command returns the event of a command that a node has executed. Its message is the line of the
-// audit log. The caller adds the objects.
+// audit log. That line is a stored format, which the web UI parses: never reword it. The caller
+// adds the objects.
 func Command(nowMs int64, what, by, node string, err error) api.Event {
 	e := api.Event{TimeMs: nowMs, Severity: api.SeverityInfo, Kind: api.EventCommand, By: by, Outcome: api.OutcomeDone}
 	result := "done"

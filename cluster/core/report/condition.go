@@ -1,6 +1,8 @@
 package report
 
 import (
+	"strings"
+
 	"clade/cluster/api"
 )
 
@@ -22,13 +24,18 @@ func markConditions(volumes []VolumeStatus) {
 
 // HealthText combines the health and the condition of a volume or group for people.
 func HealthText(health, condition string) string {
+	return strings.Join(HealthTerms(health, condition), ", ")
+}
+
+// HealthTerms returns the parts of HealthText.
+func HealthTerms(health, condition string) []string {
 	switch {
 	case condition == "":
-		return health
+		return []string{health}
 	case health == "healthy":
-		return condition
+		return []string{condition}
 	}
-	return health + ", " + condition
+	return []string{health, condition}
 }
 
 // HealthText returns the volume's health as tables show it.

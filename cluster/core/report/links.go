@@ -16,17 +16,14 @@ import (
 // addReplication fills in the peers, and each volume's side of its link.
 func (w *View) addReplication(out *Status) {
 	r := &w.State.Replication
-	news, err := w.News.about(r.Links)
-	current := err == nil && w.NowNs-w.News.AtNs < newsLastNs
+	news := w.News.Decode(w.News).decoded
+	current := news.valid && w.NowNs-w.News.AtNs < newsLastNs
 	for i := range r.Peers {
-		out.Peers = append(out.Peers, peerStatus(&r.Peers[i], &news, current))
+		out.Peers = append(out.Peers, peerStatus(&r.Peers[i], &news.ReplicationNews, current))
 	}
-	rows, linkNews := map[raid.VolumeID]*membership.Link{}, map[membership.UUID]LinkNews{}
+	rows := map[raid.VolumeID]*membership.Link{}
 	for i := range r.Links {
 		rows[r.Links[i].Vol] = &r.Links[i]
-	}
-	for _, n := range news.Links {
-		linkNews[n.ID] = n
 	}
 	for i := range out.Volumes {
 		v := &out.Volumes[i]
@@ -44,7 +41,7 @@ func (w *View) addReplication(out *Status) {
 			if k := slices.IndexFunc(r.Peers, func(p membership.Peer) bool { return p.ID == l.row.Peer }); k >= 0 {
 				l.peer = &out.Peers[k]
 			}
-			n, known := linkNews[l.row.ID]
+			n, known := news.byLink[l.row.ID]
 			if known {
 				l.news = n
 				l.news.LagMs += (w.NowNs - w.News.AtNs) / 1e6

@@ -3,7 +3,6 @@ package report
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 
 	"clade/cluster/core/replication"
 	"clade/membership"
@@ -24,6 +23,8 @@ type ReplicationNews struct {
 type News struct {
 	JSON []byte
 	AtNs int64
+
+	decoded *decodedNews // nil until Decode; never changed afterwards
 }
 
 // PeerNews is the state of the connection to a peer.
@@ -59,35 +60,25 @@ type LinkNews struct {
 	LagMs int64            `json:"lag_ms,omitempty"`
 }
 
-// searchedLinksMax is the number of links up to which searching the news beats decoding all of it.
-const searchedLinksMax = 64
+type decodedNews struct {
+	ReplicationNews
+	valid  bool
+	byLink map[membership.UUID]LinkNews
+}
 
-// about decodes the news of all peers, and of at least the given links. A question about one volume
-// thus does not pay for thousands of links. Messages cannot match the search, because JSON escapes
-// their quotes.
-func (n News) about(links []membership.Link) (news ReplicationNews, err error) {
-	peers, list, found := bytes.Cut(n.JSON, []byte(`"links":[`))
-	if !found || len(links) > searchedLinksMax {
-		err = json.Unmarshal(n.JSON, &news)
-		return news, err
+// Decode returns n ready for Judge, which otherwise decodes it. It reuses the work that was done
+// for previous, so that questions about single volumes do not each pay for thousands of links.
+func (n News) Decode(previous News) News {
+	if previous.decoded != nil && bytes.Equal(n.JSON, previous.JSON) {
+		n.decoded = previous.decoded
+		return n
 	}
-	if err := json.Unmarshal(slices.Concat(peers, []byte(`"links":[]}`)), &news); err != nil {
-		return news, err
+	d := &decodedNews{}
+	d.valid = json.Unmarshal(n.JSON, &d.ReplicationNews) == nil
+	d.byLink = make(map[membership.UUID]LinkNews, len(d.Links))
+	for _, link := range d.Links {
+		d.byLink[link.ID] = link
 	}
-	for i := range links {
-		id, err := json.Marshal(links[i].ID)
-		if err != nil {
-			return news, err
-		}
-		start := bytes.Index(list, slices.Concat([]byte(`{"id":`), id))
-		if start < 0 {
-			continue
-		}
-		var link LinkNews
-		if err := json.NewDecoder(bytes.NewReader(list[start:])).Decode(&link); err != nil {
-			return news, err
-		}
-		news.Links = append(news.Links, link)
-	}
-	return news, nil
+	n.decoded = d
+	return n
 }

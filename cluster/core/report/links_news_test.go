@@ -2,26 +2,28 @@ package report
 
 import (
 	"encoding/json"
-	"slices"
 	"testing"
 
 	"clade/membership"
 )
 
-func TestNewsAboutOneLinkDecodesNoOther(t *testing.T) {
-	wanted := LinkNews{ID: membership.UUID{1}, PeerVolume: "db"}
-	id, _ := json.Marshal(wanted.ID)
-	lookalike := `"links":[{"id":` + string(id) + `}`
-	sent := ReplicationNews{
-		Peers: []PeerNews{{ID: wanted.ID, Message: lookalike}},
-		Links: []LinkNews{{ID: membership.UUID{2}, Message: lookalike}, wanted, {ID: membership.UUID{3}}},
+func TestNewsIsDecodedOnceUntilItChanges(t *testing.T) {
+	id := membership.UUID{1}
+	news := func(message string) News {
+		encoded, err := json.MarshalIndent(ReplicationNews{Links: []LinkNews{{ID: id, Message: message}}}, "", " ")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return News{JSON: encoded}
 	}
-	encoded, err := json.Marshal(sent)
-	if err != nil {
-		t.Fatal(err)
+	first := news("reset").Decode(News{})
+	if news("reset").Decode(first).decoded != first.decoded {
+		t.Error("the same news was decoded twice")
 	}
-	got, err := News{JSON: encoded}.about([]membership.Link{{ID: wanted.ID}, {ID: membership.UUID{9}}})
-	if err != nil || !slices.Equal(got.Peers, sent.Peers) || !slices.Equal(got.Links, []LinkNews{wanted}) {
-		t.Errorf("got %+v, %v", got, err)
+	if got := news("refused").Decode(first).decoded; !got.valid || got.byLink[id].Message != "refused" {
+		t.Errorf("changed news became %+v", got)
+	}
+	if (News{}).Decode(first).decoded.valid {
+		t.Error("missing news is valid")
 	}
 }

@@ -37,12 +37,13 @@ type Move struct {
 	// LeaveClass lists the volumes with shards that migrate out of their class. Dry runs only.
 	LeaveClass []string `json:"leave_class,omitempty"`
 
-	leftMiB uint64
-	dataMiB float64 // estimate of the written part of leftMiB
-	owners  []raid.NodeID
-	runs    bool // one of its volumes is migrating
-	filling bool // it has become a resync, which no operator stops
-	heals   bool // shards of a disk that does not work are among it
+	obstacle plan.Obstacle // the parts of Waits, if Held
+	leftMiB  uint64
+	dataMiB  float64 // estimate of the written part of leftMiB
+	owners   []raid.NodeID
+	runs     bool // one of its volumes is migrating
+	filling  bool // it has become a resync, which no operator stops
+	heals    bool // shards of a disk that does not work are among it
 }
 
 // Warnings describes Weakens and LeaveClass.
@@ -163,7 +164,7 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 		m := l.of(v, x.Disk, x.Reason)
 		l.add(m, v, x.Disk, 0, x.MiB)
 		if !m.Held {
-			m.Waits, m.Held = x.Why, true
+			m.waitFor(x.Why)
 		}
 	}
 	for _, x := range plan.Deferred {
@@ -174,7 +175,7 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 			m.Waits = l.address(v) + " gets its new layout first"
 		}
 		if layout := l.of(v, 0, membership.MoveLayout); layout.Held && !m.Held {
-			m.Waits, m.Held = layout.Waits, true
+			m.waitFor(layout.obstacle)
 		}
 	}
 	out := make([]Move, 0, len(l.moves))
@@ -192,7 +193,8 @@ func (l *moveList) asked() {
 		switch n := &s.Nodes[i]; {
 		case n.Retires && n.Leaving && voteNeeded(s, n.ID):
 			m := l.retire(n)
-			m.Waits, m.Held = "too few of the other nodes that vote are up: start them before you stop this one", true
+			m.waitFor(plan.Obstacle{Cause: "too few of the other nodes that vote are up",
+				Remedy: "start them before you stop this one"})
 		case n.Retires && (!n.Leaving || n.ID != l.w.Self): // a node may never hear of its own removal
 			l.retire(n)
 		}
@@ -203,8 +205,9 @@ func (l *moveList) asked() {
 		leavesOrphans := d.Leaving(s) && d.OrphanedMiB > 0
 		if evacuating || leavesOrphans {
 			if m := l.of(nil, d.ID, membership.MoveEvacuate); d.OrphanedMiB > 0 {
-				m.Waits, m.Held = fmt.Sprintf("disk %d holds orphaned data from before clade recover: clade disk "+
-					"forget %d", d.ID, d.ID), true
+				m.waitFor(plan.Obstacle{
+					Cause:  fmt.Sprintf("disk %d holds orphaned data from before clade recover", d.ID),
+					Remedy: fmt.Sprintf("clade disk forget %d", d.ID)})
 			}
 		}
 	}
@@ -255,7 +258,7 @@ func (l *moveList) layout(v *membership.Volume, r *wire.VolumeReport) {
 	for _, d := range raid.DestDisks(dests) {
 		l.add(m, v, 0, d, left[d])
 	}
-	m.Waits, m.Held = l.w.migrationWaits(v, dests, r)
+	m.waitFor(l.w.migrationWaits(v, dests, r))
 	if m.Waits == "" && v.Data.Full() && v.Growth != nil {
 		m.Waits = fmt.Sprintf("volume %s grows first", v.Name)
 	}
@@ -419,7 +422,7 @@ func (l *moveList) migration(i int) {
 	if r != nil && v.Planned == nil {
 		full = max(full, uint64(r.Move.Full)) // Raft hears of it every ten seconds only
 	}
-	waits, held := l.w.migrationWaits(v, dests, r)
+	waits := l.w.migrationWaits(v, dests, r)
 	for _, t := range dests {
 		x := &v.Data.Extents[t.Extent]
 		done := min(full, uint64(x.Regions))
@@ -431,45 +434,50 @@ func (l *moveList) migration(i int) {
 			// The state does not say how much that was at first.
 			m.TotalMiB += uint64(x.Regions)
 		}
-		m.runs = m.runs || waits == ""
-		if waits != "" && !m.Held {
-			m.Waits, m.Held = waits, held
+		m.runs = m.runs || waits.Cause == ""
+		if waits.Cause != "" && !m.Held {
+			m.waitFor(waits)
 		}
 	}
 }
 
-// migrationWaits says what a migration waits for, and whether an operator has to act. r is the
+// migrationWaits says what a migration waits for, with a remedy if an operator has to act. r is the
 // report of the volume's owner, nil if there is none.
-func (w *View) migrationWaits(
-	v *membership.Volume, dests []raid.DestShard, r *wire.VolumeReport,
-) (text string, held bool) {
+func (w *View) migrationWaits(v *membership.Volume, dests []raid.DestShard, r *wire.VolumeReport) plan.Obstacle {
 	for _, t := range dests {
 		if row := w.State.Disk(t.Disk); row != nil && w.DiskState(row) != "ok" {
-			return fmt.Sprintf("destination disk %d %s", t.Disk, stateText(w.DiskState(row))), false
+			return plan.Obstacle{Cause: fmt.Sprintf("destination disk %d %s", t.Disk, stateText(w.DiskState(row)))}
 		}
 	}
 	for i := range w.Heard {
 		if h := &w.Heard[i]; v.Planned != nil && h.Said != nil && w.NowNs-h.AtNs < NodeDownNs {
 			sameVolume := func(x wire.NoSpaceReport) bool { return x.Vol == v.ID() }
 			if k := slices.IndexFunc(h.Said.NoSpace, sameVolume); k >= 0 {
-				return h.Said.NoSpace[k].Why, false // it may be about to delete shards that have moved
+				return plan.Obstacle{Cause: h.Said.NoSpace[k].Why} // it may be about to delete shards that have moved
 			}
 		}
 	}
 	switch {
 	case r == nil:
 	case r.Suspended != "":
-		return fmt.Sprintf("volume %s is suspended", v.Name), false
+		return plan.Obstacle{Cause: fmt.Sprintf("volume %s is suspended", v.Name)}
 	case len(r.Resync) > 0:
-		return fmt.Sprintf("disk %d is resynced first", r.Resync[0].Disk), false
+		return plan.Obstacle{Cause: fmt.Sprintf("disk %d is resynced first", r.Resync[0].Disk)}
 	case r.Move.Unreadable > 0:
-		return fmt.Sprintf("%d MiB of volume %s have blocks that no disk can read (the log names them), "+
-			"so their shard stays: bring missing disks back, "+
-			"or write these blocks again; if no host can write them, "+
-			"copy the volume to a new one with clade initiator copy, and delete it",
-			r.Move.Unreadable, v.Name), true
+		return plan.Obstacle{
+			Cause: fmt.Sprintf("%d MiB of volume %s have blocks that no disk can read (the log names them), "+
+				"so their shard stays", r.Move.Unreadable, v.Name),
+			Remedy: "bring missing disks back, or write these blocks again; if no host can write them, " +
+				"copy the volume to a new one with clade initiator copy, and delete it"}
 	}
-	return "", false
+	return plan.Obstacle{}
+}
+
+// waitFor records what the migration waits for. An obstacle with a remedy needs an operator.
+func (m *Move) waitFor(o plan.Obstacle) {
+	m.obstacle = o
+	m.Waits = o.String()
+	m.Held = o.Remedy != ""
 }
 
 // finish computes what follows from the sums.
@@ -482,7 +490,8 @@ func (l *moveList) finish(m *Move) {
 	switch {
 	case m.Held:
 	case s.Moving.Stopped && m.leftMiB > 0 && !m.filling:
-		m.Waits, m.Held = "all migrations are paused: clade migration resume", true
+		m.waitFor(plan.Obstacle{Cause: "all migrations are paused",
+			Remedy: "clade migration resume"})
 	case m.runs:
 		m.Waits = ""
 	case m.Waits != "":
@@ -528,17 +537,20 @@ func Part(doneMiB, totalMiB uint64) string {
 }
 
 // About formats an estimated duration without false precision: "about 5 hours".
-func About(ns int64) string {
+func About(ns int64) string { return "about " + RoughDuration(ns) }
+
+// RoughDuration rounds a duration to one unit: "5 hours".
+func RoughDuration(ns int64) string {
 	seconds := uint64(max(ns/1e9, 1))
 	for _, u := range []struct {
 		seconds uint64
 		name    string
 	}{{24 * 3600, "day"}, {3600, "hour"}, {60, "minute"}} {
 		if seconds >= 2*u.seconds {
-			return "about " + count((seconds+u.seconds/2)/u.seconds, u.name)
+			return count((seconds+u.seconds/2)/u.seconds, u.name)
 		}
 	}
-	return "about " + count(seconds, "second")
+	return count(seconds, "second")
 }
 
 // nextLayout returns the layout that an operator has asked for, if the volume does not have it yet.

@@ -11,8 +11,8 @@ import (
 // TestAnUnreadableBlockHasAWayOut, also if no host can write it.
 func TestAnUnreadableBlockHasAWayOut(t *testing.T) {
 	w := movingCluster()
-	text, held := w.migrationWaits(w.State.Volumes[0], nil, &wire.VolumeReport{Move: raid.MoveStatus{Unreadable: 1}})
-	if _, do, _ := strings.Cut(text, ": "); !held || !strings.Contains(do, "clade initiator copy") {
-		t.Errorf("%q", text)
+	waits := w.migrationWaits(w.State.Volumes[0], nil, &wire.VolumeReport{Move: raid.MoveStatus{Unreadable: 1}})
+	if !strings.Contains(waits.Remedy, "clade initiator copy") {
+		t.Errorf("%q", waits)
 	}
 }

@@ -216,16 +216,17 @@ func (p *Past) said(e *api.Event, volume, text string) {
 func (p *Past) did(e *api.Event) {
 	text := e.Message
 	kind := storyDid
-	if done := strings.HasSuffix(text, ": done"); done && strings.HasPrefix(text, "volume create ") {
+	// The message begins with the command line, whose words never change.
+	if strings.HasPrefix(text, "volume create ") {
 		kind = storyCreated
-	} else if done && strings.HasPrefix(text, "volume delete ") {
+	} else if strings.HasPrefix(text, "volume delete ") {
 		kind = storyDeleted
 	}
-	if i := strings.LastIndex(text, "; by "); i >= 0 && kind != storyDid {
+	if kind != storyDid && e.Outcome == api.OutcomeDone {
 		t := p.join(kind, "", e.TimeMs)
 		t.text = text
-		if by, _, _ := strings.Cut(text[i+len("; by "):], ", through node "); !slices.Contains(t.by, by) {
-			t.by = append(t.by, by)
+		if !slices.Contains(t.by, e.By) {
+			t.by = append(t.by, e.By)
 		}
 		return
 	}

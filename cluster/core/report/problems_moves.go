@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -106,9 +105,8 @@ func (w *View) moveProblems(out *Status) {
 	s, problems := w.State, len(out.Problems)
 	for i := range out.Moves {
 		if m := &out.Moves[i]; m.Held && !s.Moving.Stopped {
-			what, do, _ := strings.Cut(m.Waits, ": ")
-			out.add(fmt.Sprintf("move-%s-%d-%s%s", m.Reason, m.Disk, m.Node, m.Volume), do+m.undoHint(),
-				"moving %s is blocked: %s", m.What, what)
+			out.add(fmt.Sprintf("move-%s-%d-%s%s", m.Reason, m.Disk, m.Node, m.Volume), m.obstacle.Remedy+m.undoHint(),
+				"moving %s is blocked: %s", m.What, m.obstacle.Cause)
 		}
 	}
 	heals := slices.ContainsFunc(out.Moves, func(m Move) bool { return m.Reason == MoveHeal || m.heals })

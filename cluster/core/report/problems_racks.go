@@ -19,9 +19,9 @@ func (r rackReport) toleranceProblems() {
 		if space == nil {
 			space = r.state.Space()
 		}
-		do := r.spreadAdvice(space, []*VolumeStatus{v})
-		if accept := refusal.Command("volume", "domain", v.Address, string(v.Domain)); !strings.Contains(do, accept) {
-			do += ". To accept the risk: " + accept
+		do, sameDomain := r.spreadAdvice(space, []*VolumeStatus{v})
+		if !sameDomain {
+			do += ". To accept the risk: " + refusal.Command("volume", "domain", v.Address, string(v.Domain))
 		}
 		r.out.add(volumeKey(v.ID)+"-rack", do,
 			"the failure of one rack would now stop volume %s: rack %s has %d shards of an extent (%s)",

@@ -246,17 +246,20 @@ func (r rackReport) shardNotices() {
 			v.Layout)
 	}
 	if len(stops) > 0 {
-		r.out.notice("shards-in-one-rack", r.spreadAdvice(space, stops),
+		do, _ := r.spreadAdvice(space, stops)
+		r.out.notice("shards-in-one-rack", do,
 			"the failure of one rack would stop %s: rack %s", addresses(stops), example(stops[0]))
 	}
 	if len(uneven) > 0 {
-		r.out.notice("shards-share-racks", r.spreadAdvice(space, uneven),
+		do, _ := r.spreadAdvice(space, uneven)
+		r.out.notice("shards-share-racks", do,
 			"the shards of %s could be spread over more racks: rack %s", addresses(uneven), example(uneven[0]))
 	}
 }
 
 // spreadAdvice says how the first of some volumes gets its shards spread over the racks.
-func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus) (do string) {
+// sameDomain reports that the advice is to set the failure domain that the volume already has.
+func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus) (do string, sameDomain bool) {
 	x, v := volumes[0], r.state.Volume(volumes[0].ID)
 	l := v.Data.Layout
 	least := space.Lasting(r.state, v).LeastPerRack(v.Domain, l.Width())
@@ -269,8 +272,10 @@ func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus
 			"If a rack is full (clade disk list), add a disk there"
 	case least == 1:
 		do = spread + refusal.Command("volume", "domain", x.Address, "rack")
+		sameDomain = v.Domain == membership.DomainRack
 	case least <= l.M:
 		do = spread + refusal.Command("volume", "domain", x.Address, string(v.Domain))
+		sameDomain = true
 	case len(v.Choice.Disks) > 0:
 		do = "choose disks in more racks: " + refusal.Command("volume", "migrate", x.Address, "--disks", "LIST")
 	default:
@@ -286,5 +291,5 @@ func (r rackReport) spreadAdvice(space membership.Space, volumes []*VolumeStatus
 	if len(volumes) > 1 {
 		do = "for " + x.Address + ", " + do
 	}
-	return do
+	return do, sameDomain
 }

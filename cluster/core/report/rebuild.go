@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"clade/membership"
 	"clade/membership/plan"
@@ -25,7 +24,8 @@ type Rebuild struct {
 	// Pending says that there is no verdict yet, because not all disks have been examined.
 	Pending bool `json:"pending,omitempty"`
 
-	borrowers []string // addresses of the volumes that would be rebuilt in another class
+	obstacle  plan.Obstacle // the parts of Reason, if the rebuild is blocked
+	borrowers []string      // addresses of the volumes that would be rebuilt in another class
 }
 
 // Summary returns the verdict in a few words.
@@ -143,7 +143,9 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 		}
 		if out.Possible || (out.Borrows && !trial.Borrows) {
 			out.Possible, out.Reason, out.Unprotected = false, trial.Reason, trial.Unprotected
-			out.Reason, _, _ = strings.Cut(out.Reason, ": add a ") // that advice is for an actual failure
+			if trial.obstacle.Lacks == plan.LacksHardware {
+				out.Reason = trial.obstacle.Cause // the remedy is for an actual failure
+			}
 			out.Borrows = trial.Borrows
 		}
 		for _, address := range trial.Volumes {
@@ -161,7 +163,7 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 // tryRebuild plans the rebuild of all lost disks, and judges the outcome for those in subject.
 func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 	out := Rebuild{Possible: true}
-	stuck := map[raid.VolumeID]string{}
+	stuck := map[raid.VolumeID]plan.Obstacle{}
 	left := s.Working().Minus(lost)
 	schedule := plan.Migrations(s, plan.Options{Lost: lost})
 	borrows := map[raid.VolumeID]bool{}
@@ -181,14 +183,14 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 		}
 		address := s.Address(v.Slot)
 		layout := v.Data.Layout.Shards()
-		reason := ""
+		var reason plan.Obstacle
 		why, blocked := stuck[v.ID()]
 		unprotected := true
 		switch {
 		case v.Data.Layout.M == 0:
-			reason = fmt.Sprintf("%s (%s) has no redundancy", address, layout)
+			reason.Cause = fmt.Sprintf("%s (%s) has no redundancy", address, layout)
 		case !v.Data.EveryExtentKeeps(v.Whole().And(left)):
-			reason = fmt.Sprintf("%s (%s) would have too few disks left to rebuild from", address, layout)
+			reason.Cause = fmt.Sprintf("%s (%s) would have too few disks left to rebuild from", address, layout)
 		case blocked:
 			reason, unprotected = why, false
 		case borrows[v.ID()]:
@@ -199,7 +201,8 @@ func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 		}
 		out.Volumes = append(out.Volumes, address)
 		if out.Possible {
-			out.Possible, out.Reason, out.Unprotected = false, reason, unprotected
+			out.Possible, out.Reason, out.Unprotected = false, reason.String(), unprotected
+			out.obstacle = reason
 		}
 	}
 	return out

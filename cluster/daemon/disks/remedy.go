@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/user"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -23,7 +22,7 @@ import (
 type headlessError struct{ left *store.Remains }
 
 func (e *headlessError) Error() string {
-	return strings.TrimSuffix("its beginning was overwritten by "+e.left.Covered, " by ") + "; its data is intact"
+	return "its beginning was " + e.left.Damage() + "; its data is intact"
 }
 
 // remedy says what to do about a disk that cannot be used.

@@ -15,7 +15,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -47,6 +46,8 @@ type Device struct {
 	lives bool                // this node's cluster uses the volumes in dies, so naming the disk instead does not suffice
 	have  string              // how to use the data instead, if there are any
 	uuid  membership.UUID     // UUID for the new disk; zero: any
+
+	repairable bool // its beginning was overwritten, and have says how to repair that
 
 	class    membership.DiskClass // see Classify
 	detected membership.Detection
@@ -118,9 +119,10 @@ func (p *Device) look(cluster membership.UUID) (err error) {
 		if p.Has, err = remains.Holdings(p.Dev); err != nil {
 			p.Has = membership.Unreadable()
 		}
+		p.repairable = true
 		p.have = "to restore its data: clade disk repair " + refusal.Quote(p.Path)
 		p.dies = []string{name} // also if only zeros are there: an installer may have written them, and the data be whole
-		p.Holds += strings.TrimSuffix(", whose beginning was overwritten by "+remains.Covered, " by ")
+		p.Holds += ", whose beginning was " + remains.Damage()
 		return nil
 	}
 	p.Has, err = store.HoldingsOn(p.Dev)
@@ -241,24 +243,22 @@ func UseOf(s *membership.State, x store.Identity, has membership.Holdings) (u me
 // Judge applies the cluster's answer about a disk. have says how to use the disk as it is. It refuses a member that no volume uses, because its
 // number would be left behind.
 func (p *Device) Judge(u mesh.DiskUse, have string) error {
-	repair := strings.Contains(p.have, "clade disk repair")
 	switch {
 	case u.Unheard:
 		p.dies = []string{uuid.UUID(p.Ident.UUID).String()}
 		p.Holds = fmt.Sprintf("disk %d of this cluster, which the node that was asked does not know yet", p.Ident.Disk)
-		if !repair {
+		if !p.repairable {
 			p.have = "wait until clade disk list shows it, then: " +
 				refusal.Command("disk", "attach", p.Ident.Disk, p.Path)
 		}
 	case u.Disk == 0 && p.Ident.Cluster == [16]byte{}: // it may belong to any cluster
 	case u.Disk == 0:
-		p.Holds = strings.Replace(p.Holds, "disk", "the removed disk",
-			1) // after a replacement another disk has its number
+		p.Holds = "the removed " + p.Holds // after a replacement another disk has its number
 		names, next := p.dies, p.have
 		if p.Unneeded(); !u.Keeps {
 			return nil
 		}
-		if !repair {
+		if !p.repairable {
 			next = "to read it: clade recover with this disk alone, on a machine that cannot reach the cluster"
 		}
 		if p.Keep(next); len(names) > 0 {
@@ -275,7 +275,7 @@ func (p *Device) Judge(u mesh.DiskUse, have string) error {
 	default:
 		p.dies, p.lives = u.Volumes, true
 		p.Holds = fmt.Sprintf("disk %d of this cluster, with data of volumes %s", u.Disk, refusal.Names(u.Volumes))
-		if !repair {
+		if !p.repairable {
 			p.have = fmt.Sprintf("%s; if it is lost, replace it with an empty disk: clade disk replace %d PATH",
 				have, u.Disk)
 		}

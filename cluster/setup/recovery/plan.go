@@ -174,8 +174,11 @@ func (p *Plan) inheritLosses() {
 			isClone := slices.ContainsFunc(clones, func(c *membership.Volume) bool { return c.ID() == v.ID })
 			if isClone && v.Parent == "" {
 				v.Parent = damaged.Address
+				if v.Loss == membership.LossNone {
+					v.Says = v.disksFound()
+				}
 				v.Says = fmt.Sprintf("%s; it is a clone, and the blocks that it inherits from %s may be lost",
-					strings.TrimSuffix(v.Says, nothingLost), damaged.Title())
+					v.Says, damaged.Title())
 			}
 		}
 		if len(clones) > 0 {
@@ -184,7 +187,9 @@ func (p *Plan) inheritLosses() {
 	}
 }
 
-const nothingLost = "; nothing is lost"
+func (v *Volume) disksFound() string {
+	return fmt.Sprintf("%d of %d disks were found", len(v.Found), len(v.Found)+len(v.Missing))
+}
 
 // outdated reports whether a volume may have been in use after the chosen metadata was written: the
 // metadata is from a backup file, or a disk has seen a later epoch of the volume.
@@ -231,10 +236,10 @@ func (v *Volume) says() string {
 	const since = " after the newest cluster metadata that was found"
 	const unknownPlace = ", so the location of its data is unknown: it stays offline until newer metadata is found"
 	disks := raid.DiskSet(v.Missing).Text()
-	all := fmt.Sprintf("%d of %d disks were found", len(v.Found), len(v.Found)+len(v.Missing))
+	all := v.disksFound()
 	switch v.Loss {
 	case membership.LossNone:
-		return all + nothingLost
+		return all + "; nothing is lost"
 	case membership.LossNewer:
 		return fmt.Sprintf("%s; newer writes may be on %s alone, and would be lost", all, disks)
 	case membership.LossData:

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -159,7 +158,7 @@ func printMoveTable(w io.Writer, s *report.LocalStatus) {
 				speed = fmt.Sprintf("%.0f MiB/s", m.MiBPerSecond)
 			}
 			if m.Waits == "" {
-				left = strings.TrimPrefix(report.About(m.LeftNs), "about ")
+				left = report.RoughDuration(m.LeftNs)
 			}
 			tw.AppendRow(table.Row{cmp.Or(reasonWords[m.Reason], m.Reason), m.What,
 				report.Part(m.DoneMiB, m.TotalMiB), speed, left})

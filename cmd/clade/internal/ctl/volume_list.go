@@ -68,7 +68,7 @@ var filterKeys = map[string]func(v *report.VolumeStatus) []string{
 	"name":   func(v *report.VolumeStatus) []string { return []string{v.Name, v.Address} },
 	"group":  func(v *report.VolumeStatus) []string { return []string{v.Group} },
 	"class":  func(v *report.VolumeStatus) []string { return []string{string(v.Class)} },
-	"health": func(v *report.VolumeStatus) []string { return strings.Split(v.HealthText(), ", ") },
+	"health": func(v *report.VolumeStatus) []string { return report.HealthTerms(v.Health, v.Condition) },
 	"owner":  func(v *report.VolumeStatus) []string { return []string{v.OwnerName} },
 	"host":   func(v *report.VolumeStatus) []string { return v.Attached },
 	"label":  labelTerms,
