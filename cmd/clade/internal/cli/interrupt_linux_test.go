@@ -18,6 +18,8 @@ func TestInterrupts(t *testing.T) {
 	case "waiting":
 		signalGrace = time.Hour
 		defer SayIfInterrupted(os.Stderr, "It continues.")()
+		SayIfInterrupted(os.Stderr, "This step has ended.")()
+		defer SayIfInterrupted(os.Stderr, "")()
 		interrupt()
 		time.Sleep(time.Minute)
 		return

@@ -3,12 +3,9 @@
 package csi
 
 import (
-	"context"
 	"log/slog"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -45,9 +42,8 @@ The id of a volume is its serial number. For more than 255 volumes, see 'clade s
     --api https://10.0.0.1:7772,https://10.0.0.2:7772`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+			ctx, stop := cli.Interruptible(cmd.Context())
 			defer stop()
-			context.AfterFunc(ctx, stop)
 			return o.Run(ctx, logger(cmd))
 		},
 	}

@@ -46,8 +46,7 @@ type Target struct {
 	remote atomic.Pointer[client.Client]
 	cmd    *cobra.Command // whose standard error hears of long waits
 
-	interruptAdvice string                       // see onInterrupt
-	progress        func(context.Context) string // describes a slow request; may be nil
+	progress func(context.Context) string // describes a slow request; may be nil
 }
 
 // addFlags gives a command the flags of a target.

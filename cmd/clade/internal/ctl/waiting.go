@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -19,17 +18,14 @@ const (
 
 // onInterrupt sets the advice that Ctrl-C prints until done is called.
 func (t *Target) onInterrupt(advice string) (done func()) {
-	t.interruptAdvice = advice
-	return t.sayIfInterrupted()
-}
-
-func (t *Target) sayIfInterrupted() (done func()) {
 	if t.cmd == nil {
 		return func() {}
 	}
-	return cli.SayIfInterrupted(t.cmd.ErrOrStderr(), cmp.Or(t.interruptAdvice,
-		"Any change that was already requested may still take effect. See: clade events"))
+	return cli.SayIfInterrupted(t.cmd.ErrOrStderr(), advice)
 }
+
+// sayIfInterrupted is onInterrupt for a step that has no advice of its own.
+func (t *Target) sayIfInterrupted() (done func()) { return t.onInterrupt("") }
 
 // sayIfSlow reports a slow request, with its progress if that is known, until done is called.
 func (t *Target) sayIfSlow() (done func()) {
