@@ -48,7 +48,8 @@ func diagnose(c *initiator.Client, err error) error {
 		}
 		return &refusal.Failure{Code: refusal.Refused, Err: err,
 			Next: fmt.Sprintf("It is reserved by %s. To take it over: "+
-				"--set --force, as flags of clade initiator reserve", strings.Join(cli.Texts(holders, cli.MACText), ", "))}
+				"--set --force, as flags of clade initiator reserve", strings.Join(cli.Texts(holders, cli.MACText),
+				", "))}
 	}
 	return explain(err)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -17,7 +16,7 @@ import (
 )
 
 // A target cannot be asked whether it would accept a change. These dry runs read its state, and
-// apply the rules of the protocol.
+// apply the target's own rules to it: aoe.Control.Apply.
 
 const (
 	transferChecks = "check only that the volume answers and that an input file fits, not write access or free space"
@@ -25,7 +24,7 @@ const (
 )
 
 func withDryRun(dryRun *bool, checks string, cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().BoolVar(dryRun, "dry-run", false, "change nothing: "+checks)
+	cli.WithDryRun(dryRun, cmd).Flag("dry-run").Usage = "change nothing: " + checks
 	return cmd
 }
 
@@ -56,10 +55,15 @@ func (o *Options) rehearseConfig(cmd *cobra.Command, args []string, f *configFla
 		if err != nil {
 			return err
 		}
-		if given("set") && len(now) > 0 && string(now) != f.set {
-			return fmt.Errorf("%w: %s", initiator.ErrConfigPresent, printable(string(now)))
+		change := aoe.ControlRequest{Kind: aoe.ControlConfigForce, Config: []byte(f.set + f.forceSet)}
+		if given("set") {
+			change.Kind = aoe.ControlConfigSet
 		}
-		return o.printEffect(cmd, "The config string changes from %q to %q.", now, f.set+f.forceSet)
+		after, err := predict(aoe.Control{Config: now}, change)
+		if err != nil {
+			return err
+		}
+		return o.printEffect(cmd, "The config string changes from %q to %q.", now, after.Config)
 	})
 }
 
@@ -70,8 +74,12 @@ func (o *Options) rehearseReserve(cmd *cobra.Command, c *initiator.Client, wante
 	if err != nil {
 		return err
 	}
-	if !force && len(now) > 0 && !slices.Contains(now, c.MAC()) {
-		return initiator.ErrReserved
+	change := aoe.ControlRequest{Kind: aoe.ControlReserveSet, Src: c.MAC(), MACs: wanted}
+	if force {
+		change.Kind = aoe.ControlReserveForce
+	}
+	if _, err := predict(aoe.Control{Reserved: now}, change); err != nil {
+		return err
 	}
 	return o.printEffect(cmd, "Read and write access changes from %s to %s.", admitted(now), admitted(wanted))
 }
@@ -82,15 +90,35 @@ func (o *Options) rehearseMask(ctx context.Context, cmd *cobra.Command, c *initi
 	if err != nil {
 		return err
 	}
-	wanted := slices.Clone(now)
+	change := aoe.ControlRequest{Kind: aoe.ControlMaskEdit}
 	for _, d := range edit {
-		wanted = slices.DeleteFunc(wanted, func(m aoe.MAC) bool { return m == d.MAC })
-		if !d.Delete {
-			wanted = append(wanted, d.MAC)
+		step := aoe.Directive{Command: aoe.MaskAdd, MAC: d.MAC}
+		if d.Delete {
+			step.Command = aoe.MaskDelete
 		}
+		change.Directives = append(change.Directives, step)
+	}
+	after, err := predict(aoe.Control{Mask: now}, change)
+	if err != nil {
+		return err
 	}
 	return o.printEffect(cmd, "If the target accepts edits, its mask changes from %s to %s.",
-		admitted(now), admitted(wanted))
+		admitted(now), admitted(after.Mask))
+}
+
+// predict returns a volume's settings after a change, or why a target would refuse the change.
+func predict(now aoe.Control, change aoe.ControlRequest) (aoe.Control, error) {
+	after, result := now.Apply(change)
+	switch {
+	case result.OK():
+		return after, nil
+	case result.AoEError == aoe.ErrorStringPresent:
+		return now, fmt.Errorf("%w: %s", initiator.ErrConfigPresent, printable(string(now.Config)))
+	case result.AoEError == aoe.ErrorReserved:
+		return now, initiator.ErrReserved
+	}
+	return now, fmt.Errorf("a volume holds a config string of up to %d bytes, %d MACs in its mask, and %d in its "+
+		"reservation", aoe.StringBytesMax, aoe.MaskMax, aoe.ReserveMax)
 }
 
 // admitted describes a mask or a reservation.
