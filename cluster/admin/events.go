@@ -44,6 +44,10 @@ func (s *Server) listEvents(ctx context.Context, q *api.EventQuery) (*api.EventL
 		if err := checkEventObjects(log, state, &filter); err != nil {
 			return nil, err
 		}
+		if q.Volume != "" {
+			records, _ := log.Records()
+			filter.Deleted = records.DeletedAs(q.Volume)
+		}
 		return log.Newest(filter, limit), nil
 	}
 	after, valid := eventlog.ParseCursor(q.After)

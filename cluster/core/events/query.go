@@ -31,6 +31,8 @@ type Filter struct {
 	// Current is the volume that Volume names today, if any. It selects the events from before a
 	// rename, and those that list the volume only by its address.
 	Current api.EventObjects
+	// Deleted holds the result of Records.DeletedAs. It too selects events from before a rename.
+	Deleted map[uint64]bool
 }
 
 // Match reports whether f selects an event.
@@ -46,9 +48,20 @@ func (f *Filter) matchVolume(e *api.Event) bool {
 	if e.VolumeID == 0 && e.Volume == "" {
 		return slices.Contains(e.Addresses, cmp.Or(f.Current.Address, f.Volume))
 	}
-	sameID := e.VolumeID != 0 && e.VolumeID == f.Current.VolumeID
+	sameID := e.VolumeID != 0 && (e.VolumeID == f.Current.VolumeID || f.Deleted[e.VolumeID])
 	namedByID := strings.HasPrefix(f.Volume, "id:") && f.Volume == fmt.Sprintf("id:%d", e.VolumeID)
 	return f.Volume == e.Volume || f.Volume == e.Address || sameID || namedByID
+}
+
+// DeletedAs returns the ids of the volumes that had a name when they were deleted.
+func (r Records) DeletedAs(name string) map[uint64]bool {
+	ids := map[uint64]bool{}
+	for i := range r {
+		if e := &r[i].Event; e.Kind == api.EventVolumeDeleted && e.Volume == name {
+			ids[e.VolumeID] = true
+		}
+	}
+	return ids
 }
 
 // Newest returns the newest events that f selects, the oldest first, and whether there are more.
