@@ -47,6 +47,14 @@ func (b backend) Status(ctx context.Context, seen *service.Status, volumes ...st
 	return out, nil
 }
 
+var _ service.Outliner = backend{}
+
+func (b backend) Outline(ctx context.Context) (*report.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return b.s.work.Status.Outline(ctx)
+}
+
 func (b backend) Tokens(ctx context.Context) ([]api.Token, error) {
 	state, err := b.s.node.State(ctx)
 	if err != nil {

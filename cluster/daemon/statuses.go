@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"clade/cluster/core/report"
+	"clade/cluster/daemon/inbox"
+	"clade/cluster/local/clock"
 	"clade/cluster/poll"
 )
 
@@ -23,6 +25,7 @@ const statusPausePerVolume = 25 * time.Microsecond
 type Statuses struct {
 	Node    *Runtime
 	shared  poll.Shared[*report.LocalStatus]
+	outline poll.Shared[*report.Status]
 	volumes atomic.Int64 // in the last status
 	waiting atomic.Int64 // calls of Next for named volumes
 }
@@ -31,6 +34,17 @@ type Statuses struct {
 // judged: see report.View.Select.
 func (s *Statuses) Now(ctx context.Context, volumes ...string) (*report.LocalStatus, error) {
 	return s.since(ctx, time.Now(), volumes)
+}
+
+// Outline returns a report.Outline that was taken after the call began.
+func (s *Statuses) Outline(ctx context.Context) (*report.Status, error) {
+	return s.outline.Get(ctx, time.Now(), func(ctx context.Context) (*report.Status, error) {
+		view, err := inbox.Ask(ctx, &s.Node.inbox, func() *report.View { return s.Node.node.View(clock.BootNs()) })
+		if err != nil {
+			return nil, err
+		}
+		return report.Outline(view), nil
+	})
 }
 
 // Listing returns a status with all keys, which lists only the named volumes if there are any.

@@ -65,7 +65,7 @@ func (st *Status) diskOf(d *report.DiskStatus) api.Disk {
 
 // Disks lists the disks of all nodes.
 func (s *Service) Disks(ctx context.Context) ([]api.Disk, error) {
-	st, err := s.cluster.status(ctx)
+	st, err := s.cluster.outline(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (s *Service) Disks(ctx context.Context) ([]api.Disk, error) {
 
 // Disk returns one disk, by id or UUID.
 func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
-	st, d, err := lookUp(ctx, s.cluster.status, findDisk, id)
+	st, d, err := lookUp(ctx, s.cluster.outline, findDisk, id)
 	if err != nil {
 		return nil, err
 	}

@@ -48,6 +48,25 @@ func (g gateway) status(ctx context.Context) (*Status, error) {
 	return st, err
 }
 
+// Outliner is a Backend that can describe its nodes and disks without the status of all volumes.
+type Outliner interface {
+	Outline(ctx context.Context) (*report.Status, error)
+}
+
+// outline is status for requests that only read nodes and disks: see report.Outline.
+func (g gateway) outline(ctx context.Context) (*Status, error) {
+	if node, ok := g.node.(Outliner); ok {
+		st, err := node.Outline(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if st.Leader != 0 {
+			return &Status{Cluster: *st}, nil
+		}
+	}
+	return g.status(ctx) // it waits for an election
+}
+
 // latest returns a status that includes every change committed before the call. Changes are based
 // on it, so that a lagging node cannot report an existing volume as deleted.
 func (g gateway) latest(ctx context.Context) (*Status, error) {

@@ -44,7 +44,7 @@ func (st *Status) nodeOf(n *report.NodeStatus) api.Node {
 
 // Nodes lists the nodes.
 func (s *Service) Nodes(ctx context.Context) ([]api.Node, error) {
-	st, err := s.cluster.status(ctx)
+	st, err := s.cluster.outline(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (s *Service) Nodes(ctx context.Context) ([]api.Node, error) {
 
 // Node returns one node.
 func (s *Service) Node(ctx context.Context, node NodeRef) (*api.Node, error) {
-	st, n, err := lookUp(ctx, s.cluster.status, node.find, node.Name)
+	st, n, err := lookUp(ctx, s.cluster.outline, node.find, node.Name)
 	if err != nil {
 		return nil, err
 	}

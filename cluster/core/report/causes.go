@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"clade/raid"
 )
@@ -105,9 +104,7 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath strin
 
 // deadPathKey returns the key of the first problem with a SAN path that is down, or "".
 func deadPathKey(problems []Problem) string {
-	i := slices.IndexFunc(problems, func(p Problem) bool {
-		return strings.HasPrefix(p.Kind, noCarrier) || strings.HasPrefix(p.Kind, noInterface)
-	})
+	i := slices.IndexFunc(problems, func(p Problem) bool { return p.deadPath })
 	if i < 0 {
 		return ""
 	}

@@ -17,7 +17,8 @@ type Finding struct {
 }
 
 // Findings sums up problems: effects are listed with their cause, and problems of one kind in one
-// entry, in the place of the first. Urgent ones come first.
+// entry, in the place of the first. Urgent ones come first. Some details are not part of a
+// problem's JSON, so clients should prefer the findings that the node reports.
 func Findings(problems []Problem) []Finding {
 	out := []Finding{}
 	cause := Roots(problems)
@@ -32,7 +33,7 @@ func Findings(problems []Problem) []Finding {
 	effects := make([][]Problem, len(groups))
 	for _, p := range problems {
 		if c := cause[p.Key]; c != p.Key {
-			p.Do = furtherAdvice(p.Do)
+			p.Do = p.fallback
 			effects[at[c]] = append(effects[at[c]], p)
 		}
 	}
@@ -145,17 +146,6 @@ func merge(all []Problem) Problem {
 		out.Do = "for each, as for " + out.Of + ": " + out.Do
 	}
 	return out
-}
-
-// permanentLossAdvice begins the part of the advice that is for disks that do not come back.
-const permanentLossAdvice = ". If "
-
-// furtherAdvice returns what there is to do about an effect besides removing its cause.
-func furtherAdvice(do string) string {
-	if _, more, ok := strings.Cut(do, permanentLossAdvice); ok {
-		return "if " + more
-	}
-	return ""
 }
 
 // rangesMax is how many volumes or ranges of them a line names.

@@ -46,6 +46,7 @@ func (s *Status) mayForce(v *VolumeStatus) bool {
 
 // forceHint returns the advice to force a volume whose disks are dead. It is silent while they are
 // only on a node that is down, because they may be intact, unless a whole rack may be destroyed.
+// The text is for Problem.OrIf.
 func (s *Status) forceHint(v *VolumeStatus) string {
 	dead := func(d DiskStatus) bool {
 		rack := s.Racks.Of(d.Node)
@@ -55,7 +56,7 @@ func (s *Status) forceHint(v *VolumeStatus) string {
 	if !s.mayForce(v) || !slices.ContainsFunc(s.Disks, dead) {
 		return ""
 	}
-	return fmt.Sprintf(". If %s lost permanently, to continue with what is left: %s", areText(v.Forcing.Gone),
+	return fmt.Sprintf("%s lost permanently, to continue with what is left: %s", areText(v.Forcing.Gone),
 		v.forceCommand())
 }
 

@@ -40,7 +40,6 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 	for i, v := range s.Volumes {
 		x := w.volume(i)
 		x.IO = volumeIO(w.Heard, w.NowNs, x.ID, w.Volumes[i].IO)
-		x.PossibleOwners = w.possibleOwners(v)
 		x.Tolerates = max(tolerates(v.Data, v.Whole().And(working)), 0)
 		if rule.Off("TOLERATES_STALE") {
 			x.Tolerates = v.Data.Layout.M
@@ -201,35 +200,24 @@ func Needed(d *raid.Volume, in raid.DiskSet) (out raid.DiskSet) {
 func (w *View) volume(i int) VolumeStatus {
 	s, v := w.State, w.State.Volumes[i]
 	d := v.Data
-	out := VolumeStatus{ID: d.ID, Name: v.Name, Slot: v.Slot, Address: s.Address(v.Slot),
-		SizeBytes:  v.SizeBytes(),
+	out := VolumeStatus{Slot: v.Slot, SizeBytes: v.SizeBytes(),
 		DisksBytes: v.TakesMiB() << 20, Layout: d.Layout.Shards(), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch,
-		Active:      d.Active,
 		ServingMACs: servingMACs(s, v, w.Paths), MACsPerPath: v.Identity.MACsPerPath(),
 		InSync: d.InSync(), Serial: v.Identity.Serial,
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp,
 		Clients: w.Volumes[i].Clients}
+	w.outlineVolume(i, &out)
 	out.Domain, out.Parting = v.Domain, v.Separating
 	if len(d.Extents) > 0 {
 		out.ExtentBytes = uint64(d.Extents[0].Regions) * uint64(d.Layout.K) * raid.RegionBytes
 	}
-	inCutover := w.Volumes[i].InCutover && w.Up(d.Owner) && d.EveryExtentKeeps(v.Whole().And(w.Working()))
-	if s.OwnerLives(d) || inCutover {
-		out.Owner, out.OwnerName = d.Owner, nodeName(s, d.Owner)
-	}
 	out.ChosenDisks, out.NextLayout = v.Choice.Pinned(), nextLayout(v)
 	out.Class, out.ClassNamed, out.OutsideClass = v.Choice.Class.Name, v.Choice.Class.Named, v.Choice.Outside(s, v)
-	for _, m := range d.Members {
-		if !m.InSync && (!d.Recodes() || v.UsedMiB(m.Disk) > 0) {
-			// The volume does not depend on the shards of another layout.
-			out.Stale = append(out.Stale, m.Disk)
-		}
-	}
 	out.Shown = w.Volumes[i].shown(s.Addresses(), v.Exports)
 	r := w.ownerReport(i)
 	out.Limit, out.Labels = limitStatus(v.Limit, r), v.Labels
 	if r != nil {
-		out.Suspended, out.Resync, out.Scrub, out.Commit = r.Suspended, r.Resync, r.Scrub, r.Commit
+		out.Resync, out.Scrub, out.Commit = r.Resync, r.Scrub, r.Commit
 		if r.Awaited.Blocks > 0 {
 			out.Awaited = &r.Awaited
 		}
@@ -237,18 +225,6 @@ func (w *View) volume(i int) VolumeStatus {
 	if g := v.Growth; v.Enlarges() {
 		out.Growing, out.GrowthHeld = w.growing(v, r)
 		out.GrowsToBytes = g.SizeBytes
-	}
-	switch {
-	case v.Lost():
-		out.Health = "lost"
-	case out.Owner == 0 || (!d.Active && !inCutover) || !w.alive(out.Owner):
-		out.Health, out.Behind = "down", w.behind(d.ID)
-	case out.Suspended != "", d.Short(): // the owner reports that only with its next heartbeat
-		out.Health = "suspended"
-	case len(out.Stale) > 0 && !rule.Off("HEALTHY_STALE"):
-		out.Health = "degraded"
-	default:
-		out.Health = "healthy"
 	}
 	return out
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Problem says what is wrong, for how long, and what to do about it. Notices have the same form.
@@ -20,7 +21,10 @@ type Problem struct {
 	Name  string `json:"name,omitempty"`  // of the volume with the address Of
 	Cause string `json:"cause,omitempty"` // key of the problem that explains this one; empty: none does
 
-	alerts bool // a notice that is sent to operators as problems are
+	alerts   bool   // a notice that is sent to operators as problems are
+	deadPath bool   // a SAN path is down
+	replayed int    // progress of a disk's journal replay, in percent; 0: none
+	fallback string // the end of Do, which still applies if the problem is listed under its cause
 }
 
 // problems lists what is wrong and what to do, by topic: each has a file problems_*.go. Causes come
@@ -108,6 +112,16 @@ func (s *Status) notice(key, do, f string, a ...any) *Problem {
 // urgent marks a problem to be shown first.
 func (p *Problem) urgent() *Problem {
 	p.Urgent = true
+	return p
+}
+
+// OrIf adds advice for the case that the first advice does not help. Each text continues "If ".
+// Empty texts are skipped.
+func (p *Problem) OrIf(texts ...string) *Problem {
+	if text := strings.Join(matching(texts, func(s string) bool { return s != "" }), ". If "); text != "" {
+		p.Do += ". If " + text
+		p.fallback = "if " + text
+	}
 	return p
 }
 

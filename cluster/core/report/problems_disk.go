@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -80,22 +79,21 @@ func (w *View) openingProblem(out *Status, d *DiskStatus) {
 	if w.startedWithin(d.Node, startingNs) {
 		what = fmt.Sprintf("node %s is starting, and has not opened disk %d (%s) yet", d.NodeName, d.ID, d.Label)
 	}
+	replayed := 0
 	if note := w.Note(w.State.Disk(d.ID)); note != nil && note.Replayed > 0 {
-		what += fmt.Sprintf("%s%d %%", replayText, note.Replayed)
+		replayed = note.Replayed
+		what += fmt.Sprintf(": journal replay is at %d %%", replayed)
 	}
 	out.add(DiskKey(d.ID), "nothing: volumes use the disk as soon as it is open", "%s", what).
-		among("disks are being opened", fmt.Sprint(d.ID))
+		among("disks are being opened", fmt.Sprint(d.ID)).replayed = replayed
 }
-
-const replayText = ": journal replay is at "
 
 // slowestReplay returns the progress to show for problems that share a line, if they have any.
 func slowestReplay(all []Problem) string {
 	var percents []int
 	for _, p := range all {
-		_, text, _ := strings.Cut(p.What, replayText)
-		if percent, err := strconv.Atoi(strings.TrimSuffix(text, " %")); err == nil {
-			percents = append(percents, percent)
+		if p.replayed > 0 {
+			percents = append(percents, p.replayed)
 		}
 	}
 	if len(percents) == 0 {
@@ -129,10 +127,9 @@ func (s *Status) sharedProblems(cut []*DiskStatus) {
 			}
 		}
 		s.add(key, "check what they share on that machine: controller, cables, power (journalctl -k). "+
-			"They are used again as soon as they answer"+
-			permanentLossAdvice+"some are lost, replace each with an empty disk: clade disk replace DISK PATH",
+			"They are used again as soon as they answer",
 			"%d of the %d disks of node %s cannot be used, so something that they share may have failed", len(gone),
-			all, x.Name)
+			all, x.Name).OrIf("some are lost, replace each with an empty disk: clade disk replace DISK PATH")
 	}
 }
 

@@ -31,9 +31,9 @@ func (w *View) nodeProblems(out *Status) {
 			start = "check that this node reaches the others"
 		}
 		out.add("quorum", start+". A majority of the voters must be up; "+
-			"until then no volume is served, and hosts keep trying. "+
-			"If the data directories of a majority are lost permanently, stop all nodes, then: clade recover",
-			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
+			"until then no volume is served, and hosts keep trying",
+			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent().
+			OrIf("the data directories of a majority are lost permanently, stop all nodes, then: clade recover")
 		if moved {
 			out.add("moved", "if the other nodes have new addresses, too, "+
 				"add these to config.toml of each node, then restart it: "+peersLine(out),
@@ -57,9 +57,9 @@ func (w *View) nodeProblems(out *Status) {
 				". Otherwise, "+out.startAdvice(x), "node %s is %s; no volume has data on it", x.Name, x.State).
 				among("empty nodes are down", x.Name)
 		case x.ID != out.Self && out.Leader != 0:
-			out.add(nodeKey(x), out.startAdvice(x)+". If it is running, check its cluster network. "+
-				"If it is lost permanently, replace it with a new node: clade node invite",
-				"node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
+			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name).
+				OrIf("it is running, check its cluster network",
+					"it is lost permanently, replace it with a new node: clade node invite")
 		case x.ID != out.Self:
 			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
 		case !refused: // this node itself: it runs, since it answers

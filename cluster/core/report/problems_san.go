@@ -28,12 +28,6 @@ func (w *View) sanProblems(out *Status) {
 	}
 }
 
-// noCarrier begins the kind of the problem that a node's interface has no carrier.
-const noCarrier = "nodes have no carrier on SAN path "
-
-// noInterface begins the kind of the problems that interfaceProblem reports.
-const noInterface = "nodes cannot use SAN path "
-
 // interfaceProblem reports a SAN path that is down because of its interface, not its cable.
 func (s *Status) interfaceProblem(x *NodeStatus, p int) {
 	name := x.Paths[p].Interface
@@ -47,7 +41,8 @@ func (s *Status) interfaceProblem(x *NodeStatus, p int) {
 		what, do = "is administratively down", "on the node: "+refusal.Shell("ip", "link", "set", name, "up")
 	}
 	cause := fmt.Sprintf("%d: the interface %s %s", p, name, what)
-	s.add(PathKey(x.ID, p), do, "node %s cannot use SAN path %s", x.Name, cause).among(noInterface+cause, x.Name)
+	s.add(PathKey(x.ID, p), do, "node %s cannot use SAN path %s", x.Name, cause).
+		among("nodes cannot use SAN path "+cause, x.Name).deadPath = true
 }
 
 // pathProblems reports the SAN paths of a node that carry no volume, or not every one.
@@ -60,7 +55,7 @@ func (s *Status) pathProblems(x *NodeStatus, addresses membership.Addresses) {
 		case !path.Carrier:
 			s.add(PathKey(x.ID, p), "check its cable or switch port", "node %s has no carrier on SAN path %d", x.Name,
 				p).
-				among(fmt.Sprintf("%s%d", noCarrier, p), x.Name)
+				among(fmt.Sprintf("nodes have no carrier on SAN path %d", p), x.Name).deadPath = true
 		case !path.MTUOK:
 			s.add(fmt.Sprintf("%s-mtu-%d", nodeKey(x), p),
 				fmt.Sprintf("raise the MTU of the interface to %d", aoe.MTUFor(s.SectorCount)),

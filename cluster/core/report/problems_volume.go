@@ -41,9 +41,11 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	case "down":
 		downProblem(s, v)
 	case "suspended":
-		do := "bring that disk back; hosts can then use the volume again" + s.forceHint(v)
+		do := "bring that disk back; hosts can then use the volume again"
+		force := s.forceHint(v)
 		if f := v.Forcing; f != nil && f.Resyncing {
 			do = "nothing: it accepts writes again when enough disks have been resynced"
+			force = ""
 			if f.Empty > 0 {
 				do = fmt.Sprintf("disks that it still needs: %d. Bring lost ones back, "+
 					"or replace them with empty disks: clade disk replace", f.Empty)
@@ -52,7 +54,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		if strings.HasPrefix(v.Suspended, rule.Violated) {
 			do = violationAdvice(v.OwnerName)
 		}
-		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).
+		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).OrIf(force).
 			urgent().among("volumes are suspended ("+v.Suspended+")", v.Address)
 	case "degraded":
 		do := "nothing: it resyncs automatically"
@@ -82,47 +84,53 @@ func downProblem(s *Status, v *VolumeStatus) {
 			v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
 		return
 	}
-	do := "start the nodes that are down. Hosts can then use it again automatically"
+	if len(v.Behind) > 0 {
+		s.differentTimes(key, v)
+		return
+	}
+	do, fallback := downAdvice(s, v)
+	s.add(key, do, "volume %s (%s) is not served", v.Address, v.Name).OrIf(fallback, s.forceHint(v)).
+		urgent().among("volumes are not served", v.Address)
+}
+
+// downAdvice tries the most specific causes first. fallback is for Problem.OrIf.
+func downAdvice(s *Status, v *VolumeStatus) (do, fallback string) {
+	if d := s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)); d != 0 {
+		return orphanHolderText(d), ""
+	}
 	allUp := !slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State != "up" })
+	away := slices.DeleteFunc(slices.Clone(v.InSync), func(d raid.DiskID) bool {
+		return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && x.State == "detached" })
+	})
+	if len(away) > 0 && allUp {
+		fallback = fmt.Sprintf("the disks are lost, so is its data: %s, then create it "+
+			"again, and restore its data from a backup", refusal.Command("volume", "delete", v.Address))
+		if s.mayForce(v) {
+			fallback = "the disks are lost permanently, to continue with what is left: " + v.forceCommand()
+		}
+		return fmt.Sprintf("these are detached: %s. To attach each again, on the machine that has it now: "+
+			"clade disk attach DISK", away.Text()), fallback
+	}
+	if lost := s.lostOf(v.InSync); allUp && len(lost) > 0 {
+		return fmt.Sprintf("bring back %s: this list also says what is wrong with each. "+
+			"Hosts can then use the volume again", lost.Text()), ""
+	}
+	if s.Leader != 0 && v.PossibleOwners == nil && !slices.ContainsFunc(s.Nodes,
+		func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
+		return "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node", ""
+	}
+	do = "start the nodes that are down. Hosts can then use it again automatically"
 	if allUp {
 		do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
 	} else if f := v.Forcing; s.Leader != 0 && f != nil && f.Needless && !f.Unsure {
 		do = "a failover should end this in a moment; if not, start the nodes that are down, and see the other problems"
 	}
 	if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
-		do += ". If the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
+		fallback = "the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
 			"To continue without those writes: clade disk detach N, then " + v.forceCommand() +
 			", then clade disk attach N"
 	}
-	if s.Leader != 0 && v.PossibleOwners == nil && !slices.ContainsFunc(s.Nodes,
-		func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
-		do = "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node"
-	}
-	if lost := s.lostOf(v.InSync); allUp && len(lost) > 0 {
-		do = fmt.Sprintf("bring back %s: this list also says what is wrong with each. "+
-			"Hosts can then use the volume again", lost.Text())
-	}
-	away := slices.DeleteFunc(slices.Clone(v.InSync), func(d raid.DiskID) bool {
-		return !slices.ContainsFunc(s.Disks, func(x DiskStatus) bool { return x.ID == d && x.State == "detached" })
-	})
-	if len(away) > 0 && allUp {
-		lost := fmt.Sprintf("If the disks are lost, so is its data: %s, then create it "+
-			"again, and restore its data from a backup", refusal.Command("volume", "delete", v.Address))
-		if s.mayForce(v) {
-			lost = "If the disks are lost permanently, to continue with what is left: " + v.forceCommand()
-		}
-		do = fmt.Sprintf("these are detached: %s. To attach each again, on the machine that has it now: "+
-			"clade disk attach DISK. %s", away.Text(), lost)
-	}
-	if d := s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)); d != 0 {
-		do = orphanHolderText(d)
-	}
-	if len(v.Behind) > 0 {
-		s.differentTimes(key, v)
-		return
-	}
-	s.add(key, do+s.forceHint(v), "volume %s (%s) is not served", v.Address,
-		v.Name).urgent().among("volumes are not served", v.Address)
+	return do, fallback
 }
 
 func degradedText(v *VolumeStatus) string {

@@ -226,15 +226,11 @@ func (w *View) stopProblems(out *Status, due PathDeadlines) {
 			"nodes %s and %s do not reach each other: if a node that reaches both stops, volumes may stop too", a.Name,
 			b.Name)
 	}
+	s.judgeNodes(out)
 	well := len(out.Problems) == 0
 	for i := range out.Nodes {
 		x := &out.Nodes[i]
-		if x.State != "up" {
-			continue
-		}
-		x.Stop = s.stopping(x.ID)
-		x.Stop.Warning = out.StopWarning(x)
-		if well && x.Stop.After != "" && !due.pending(w.NowNs, x.Stop.Volumes) {
+		if well && x.Stop != nil && x.Stop.After != "" && !due.pending(w.NowNs, x.Stop.Volumes) {
 			out.add(nodeKey(x)+"-needed", "wait until this message is gone before you stop the node",
 				"do not stop node %s now: that would stop %s", x.Name, out.outageText(x.Stop))
 		}
@@ -246,6 +242,16 @@ func (w *View) stopProblems(out *Status, due PathDeadlines) {
 		}
 	}
 	rackReport{out, w.State}.verdicts(s)
+}
+
+// judgeNodes fills in whether each node that is up may stop.
+func (s *standing) judgeNodes(out *Status) {
+	for i := range out.Nodes {
+		if x := &out.Nodes[i]; x.State == "up" {
+			x.Stop = s.stopping(x.ID)
+			x.Stop.Warning = out.StopWarning(x)
+		}
+	}
 }
 
 // outageText names the volumes that would stop with a node or a machine.
@@ -319,7 +325,7 @@ func (w *View) standing(st *Status) *standing {
 				return mv.Data.EveryExtentKeeps(in)
 			}})
 		if mv.Origin.Pins() {
-			out.volumes[i].parent = x.Origin.Address
+			out.volumes[i].parent = s.Address(s.Volume(mv.Origin.Parent).Slot)
 		}
 	}
 	return out

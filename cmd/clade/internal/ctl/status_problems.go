@@ -12,7 +12,10 @@ import (
 
 // printProblems says what is wrong, since when, what follows from it, and what to do.
 func printProblems(w io.Writer, s *report.LocalStatus) {
-	findings := report.Findings(s.Problems)
+	findings := s.Findings
+	if len(findings) == 0 { // early releases report only problems
+		findings = report.Findings(s.Problems)
+	}
 	for i := range findings {
 		if i == statusProblemsMax && !findings[i].Urgent {
 			fmt.Fprintf(w, "  and %d more: clade status --json\n", len(findings)-i)

@@ -29,8 +29,9 @@ func TestProblemsOfOneKindAreOneLine(t *testing.T) {
 	say(82, "volumes have LOST their data", "clade volume delete AT", true)
 	s.Problems[0].AgeNs = 60e9
 	for slot := 90; slot < 93; slot++ {
-		say(slot, "volumes are not served", "start the nodes. If disk 3 is lost for good, to go on with what is left: clade volume force AT", true)
-		s.Problems[len(s.Problems)-1].Cause = "node-3"
+		say(slot, "volumes are not served", "start the nodes", true)
+		p := &s.Problems[len(s.Problems)-1]
+		p.OrIf("disk 3 is lost for good, to go on with what is left: clade volume force " + p.Of).Cause = "node-3"
 	}
 	s.Problems = append(s.Problems, report.Problem{Key: "node-3", What: "node n3 is down", Do: "start it", Kind: "nodes are down", Of: "n3"})
 	report.WorstFirst(s.Problems)
