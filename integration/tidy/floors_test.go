@@ -1,6 +1,7 @@
 package tidy
 
 import (
+	"bytes"
 	"go/ast"
 	"go/token"
 	"os"
@@ -45,10 +46,16 @@ var floors = []floor{
 		"cluster/host cluster/backup/blocks"},
 	{"cluster", ""},
 	{"integration", "aoe raid store membership cluster"},
-	{"cmd", "aoe raid store membership cluster integration"},
+	{"cmd", "aoe raid store membership cluster"},
 }
 
 func within(name, dir string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
+
+// labUsers are the only packages of the program that import from integration, and what they import.
+var labUsers = map[string]string{
+	"cmd/clade/internal/lab":  "integration",
+	"cmd/clade/internal/node": "integration/lab/outside",
+}
 
 // floorOf returns the index of a package's floor, or -1.
 func floorOf(name string) int {
@@ -62,7 +69,8 @@ func mayImport(from, to string) bool {
 		return false
 	}
 	named := func(dir string) bool { return within(to, dir) }
-	return anyone || floorOf(to) == i || slices.ContainsFunc(strings.Fields(floors[i].imports), named)
+	allowed := strings.Fields(floors[i].imports + " " + labUsers[from])
+	return anyone || floorOf(to) == i || slices.ContainsFunc(allowed, named)
 }
 
 // isPure reports whether a package does no I/O: time, randomness and bytes enter as inputs, and
@@ -94,6 +102,41 @@ func TestImportsFollowTheFloors(t *testing.T) {
 	}
 }
 
+func TestLibrariesHaveNoUnwantedDependencies(t *testing.T) {
+	all := packages(t)
+	for _, c := range []struct{ dir, unwanted string }{
+		{"cluster", "github.com/spf13/cobra"},
+		{"cluster/csi", "github.com/minio/minio-go"},
+		{"cluster/csi", "clade/cluster/daemon"},
+		{"cluster/host", "clade/cluster/daemon"},
+		{"cluster/backup", "clade/cluster/daemon"},
+	} {
+		unwanted := func(dep string) bool { return within(dep, c.unwanted) }
+		for _, p := range all {
+			if within(p.name(), c.dir) && slices.ContainsFunc(p.Deps, unwanted) {
+				t.Errorf("%s depends on %s", p.name(), c.unwanted)
+			}
+		}
+	}
+}
+
+func TestOnePackageReadsNVMeResponsesFromSockets(t *testing.T) {
+	var readers []string
+	for _, p := range packages(t) {
+		if !slices.Contains(p.Imports, "net") || !slices.Contains(p.Imports, "clade/cluster/core/nvme") {
+			continue
+		}
+		eachFile(t, p, func(_ *token.FileSet, _ *ast.File, src []byte) {
+			if bytes.Contains(src, []byte("nvme.ParsePDU(")) {
+				readers = append(readers, p.name())
+			}
+		})
+	}
+	if !slices.Equal(slices.Compact(readers), []string{"cluster/host/nvmehost"}) {
+		t.Errorf("%v parse NVMe PDUs; only nvmehost should", readers)
+	}
+}
+
 func TestFloorsNeverLeadUp(t *testing.T) {
 	for i, f := range floors {
 		for dir := range strings.FieldsSeq(f.imports) {
@@ -105,6 +148,8 @@ func TestFloorsNeverLeadUp(t *testing.T) {
 	for _, up := range [][2]string{
 		{"cluster/core/report", "cluster/daemon"}, {"cluster/remote", "cluster/setup"}, {"aoe/link", "raid"},
 		{"cluster/client", "cluster/admin"}, {"cluster/new", "raid"},
+		{"cluster/host/fabrics", "cluster/client"}, {"cluster/csi", "cluster/backup"},
+		{"cmd/clade/internal/ctl", "integration/lab"}, {"cmd/clade/internal/node", "integration/lab"},
 	} {
 		if mayImport(up[0], up[1]) {
 			t.Errorf("%s may import %s", up[0], up[1])

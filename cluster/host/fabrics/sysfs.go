@@ -86,7 +86,8 @@ func ListBelow(root string) []*Subsystem {
 
 // Find returns a subsystem, or nil if it has no controller.
 func Find(nqn string) *Subsystem {
-	if found := list("/", func(other string) bool { return other == nqn && target.ClusterOf(nqn) != "" }); found != nil {
+	wanted := func(other string) bool { return other == nqn && target.ClusterOf(nqn) != "" }
+	if found := list("/", wanted); found != nil {
 		return found[0]
 	}
 	return nil

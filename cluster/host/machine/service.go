@@ -1,4 +1,5 @@
-// Package machine tells what this machine has: its disks, its network interfaces, and the service of the packages.
+// Package machine describes this machine: its name, its network interfaces, the installed programs,
+// and the service that runs its node.
 package machine
 
 import (
