@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"clade/raid"
 )
 
 // aioPlaces writes to many places at once by Linux' native AIO, past the page cache. Blocks that are written in place are seldom read again soon, and
@@ -153,16 +155,15 @@ func (p *Span) aligned() bool {
 
 // appendPieces appends the blocks' places in memory, merging neighbours.
 func (p *Span) appendPieces(pieces []unix.Iovec) []unix.Iovec {
-	var end uintptr // of the last piece; no block begins at 0
-	for _, b := range p.Blocks {
-		if at := uintptr(unsafe.Pointer(unsafe.SliceData(b))); at == end {
-			pieces[len(pieces)-1].Len += uint64(len(b))
-		} else {
-			pieces, end = append(pieces, pieceOf(b)), at
+	run := p.Blocks[0]
+	for _, b := range p.Blocks[1:] {
+		var joined bool
+		if run, joined = raid.Join(run, b); !joined {
+			pieces = append(pieces, pieceOf(run))
+			run = b
 		}
-		end += uintptr(len(b))
 	}
-	return pieces
+	return append(pieces, pieceOf(run))
 }
 
 func pieceOf(b []byte) unix.Iovec { return unix.Iovec{Base: unsafe.SliceData(b), Len: uint64(len(b))} }
