@@ -73,6 +73,12 @@ func (a *application) request(host, member int, op *initiator.Op, then func()) {
 		a.writing++
 	}
 	s.then = func() {
+		if a.rewound() {
+			return
+		}
+		if op.Err != nil && a.w.shape.loses { // the history has judged the error, and this host gives up
+			return
+		}
 		if op.Err != nil {
 			a.w.fail("slot %d: %s of lba %d: %v", member, op.Kind, op.LBA, op.Err)
 		}
@@ -82,6 +88,12 @@ func (a *application) request(host, member int, op *initiator.Op, then func()) {
 		then()
 	}
 	s.begin(op)
+}
+
+// rewound reports whether a member has returned to an older state than the others. That ends the
+// application.
+func (a *application) rewound() bool {
+	return a.w.shape.loses && a.w.history.any(func(v *volumeHistory) bool { return v.losses.rewound })
 }
 
 // valueWrite writes a value to some sectors. The value 0 is a trim.
@@ -104,7 +116,7 @@ func (a *application) write() {
 	}
 	step, block := len(a.images), a.rnd.IntN(chainBlocks)
 	member, value, sectors := step%a.members, uint64(step), pick[uint64](a.rnd, 1, sectorsEach)
-	if a.rnd.chance(0.1) {
+	if a.rnd.chance(0.1) && !a.w.operator.paused {
 		value = 0
 	}
 	next := a.images[step-1]
@@ -229,7 +241,7 @@ func (a *application) judge(c *capture, member int, data []byte) {
 	}
 	c.copied = max(c.copied, int(valueAt(data[copyLBA*sectorBytes:], copyLBA)%(1<<copyShift)))
 	c.read[member] = true
-	if slices.Contains(c.read[:a.members], false) {
+	if slices.Contains(c.read[:a.members], false) || a.rewound() {
 		return
 	}
 	from := max(c.from, c.copied)

@@ -278,7 +278,7 @@ func (s *session) writeOf(lba, n uint64) *initiator.Op {
 		value |= inheritable
 	}
 	op := &initiator.Op{Kind: initiator.OpWrite, LBA: lba, Data: make([]byte, n*sectorBytes)}
-	if s.vol.snapshots && s.c.rnd.chance(0.15) { // zeros take no room
+	if s.vol.snapshots && s.c.rnd.chance(0.15) && !s.c.w.operator.paused { // zeros take no space
 		return op
 	}
 	for i := range n {

@@ -86,7 +86,7 @@ func (c *cloner) turn() {
 	w := c.w
 	w.sched.after(c.rnd.delay(40*ms), c.turn)
 	s := w.newestState()
-	if s == nil {
+	if s == nil || w.operator.paused {
 		return
 	}
 	c.countCrossings(s)

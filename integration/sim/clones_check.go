@@ -63,11 +63,13 @@ func (h *history) addOrigins() {
 			continue
 		}
 		values := o.values()
-		if values == nil && len(v.touched) > 0 {
+		if values == nil && h.exempt.when(unreadOrigin, o.parent.salvaged()) {
+			v.inheritAnything()
+		} else if values == nil && len(v.touched) > 0 {
 			h.fail("slot %d: the origin of volume %d was gone before it could be read", v.slot, v.vol)
 		}
 		for _, lba := range slices.Sorted(maps.Keys(values)) {
-			v.add(lba, register.Op{Write: true, Value: values[lba], Label: "inherited"})
+			v.add(lba, register.Op{Write: true, Value: values[lba], Label: inheritedLabel})
 		}
 		if o.live && values != nil {
 			o.parent.moments.all = append(o.parent.moments.all,
@@ -76,22 +78,49 @@ func (h *history) addOrigins() {
 	}
 }
 
+// inheritAnything is for a clone whose origin was lost before the keeper could read it. Each sector
+// may begin with any value that was sent to an ancestor before the clone existed.
+func (v *volumeHistory) inheritAnything() {
+	for o := v.origin; o != nil; o = o.parent.origin {
+		for _, c := range o.parent.copies {
+			for i := 0; i < len(c.values) && c.at <= o.seenNs; i++ {
+				v.add(c.lba+uint64(i), register.Op{Write: true, Optional: true, Value: c.values[i], Label: inheritedLabel})
+			}
+		}
+	}
+}
+
+const inheritedLabel = "inherited"
+
 // inherited adds the sectors of a block whose entry is 0 in a clone's tree.
-func (f *foundMap) inherited(out map[uint64]uint64, l uint64) {
+func (f *foundMap) inherited(out *foundTree, l uint64) {
 	head, le := f.image[0], binary.LittleEndian
 	if l < le.Uint64(head[264:]) {
-		if e := f.entry(le.Uint64(head[272:]), l); e != 0 {
-			f.named[e&(1<<40-1)-1] = true
-			noteSectors(out, f.image[e&(1<<40-1)-1], f.mv.Slot, l*sectorsEach)
+		if e, ok := f.entry(le.Uint64(head[272:]), l); !ok {
+			out.lost[l] = mapLost
+		} else if e != 0 {
+			f.data(out, l, e&(1<<40-1)-1)
 		}
 		return
 	}
-	values := f.w.history.volume(f.mv.Slot, uint64(f.mv.ID())).origin.values()
+	origin := f.origin()
+	if origin == nil || origin.lost[l] != intact {
+		out.lost[l] = dataLost
+		return
+	}
 	for lba := l * sectorsEach; lba < (l+1)*sectorsEach; lba++ {
-		if values[lba] != 0 {
-			out[lba] = values[lba]
+		if origin.values[lba] != 0 {
+			out.values[lba] = origin.values[lba]
 		}
 	}
+}
+
+// origin returns what a clone inherits, or nil if a salvage has cost the whole snapshot.
+func (f *foundMap) origin() *foundTree {
+	if found := f.w.history.withID(uint64(f.mv.Origin.Parent)).losses.survey; found != nil {
+		return found.snapshots[f.mv.Origin.Snapshot]
+	}
+	return &foundTree{values: f.w.history.volume(f.mv.Slot, uint64(f.mv.ID())).origin.values()}
 }
 
 // checkOrigin compares a clone's head with the replicated state, once nothing is under way.

@@ -13,5 +13,5 @@ func TestCloneSeeds(t *testing.T) {
 		total.run(t, c.seed, modes{clone: true, recover: c.recover}.apply(options{}))
 	}
 	total.expect(t, "clone with 2 ancestors", "live volume cloned", "crossed owners", "clone flattened",
-		"flatten cancelled", "volume deleted", "disks full", "founded anew")
+		"flatten cancelled", "volume deleted", "disks full", "cluster recovered")
 }

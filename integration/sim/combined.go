@@ -137,6 +137,9 @@ func addFullDisks(s *shape, r random) {
 		s.initiators[0].streams = true
 	}
 	mirror := s.topology.racks == "" && r.chance(0.8) // it has the smallest pools
+	if s.features.has(featForce) && r.chance(0.5) {   // but never gets holes
+		mirror = false
+	}
 	for i := range s.volumes {
 		v := &s.volumes[i]
 		v.tight = true
@@ -150,6 +153,18 @@ func addFullDisks(s *shape, r random) {
 	}
 	if !s.topology.classes {
 		s.disksPerNode = 1
+	}
+}
+
+// addLosses makes some volumes with block maps mirrors, because those can usually be rewound.
+func addLosses(s *shape, r random) {
+	s.loses = true
+	if !s.features.has(featMapped) || s.features.has(featFull|featRacks) || !r.chance(0.3) {
+		return
+	}
+	for i := range s.volumes {
+		s.volumes[i].k, s.volumes[i].m = 1, 2
+		s.volumes[i].resize(1)
 	}
 }
 
@@ -248,6 +263,10 @@ func (w *world) playCombined() {
 	}
 	if has(featForce) {
 		w.losses()
+	}
+	if has(featMapped) && w.history.any((*volumeHistory).salvaged) {
+		w.salvage()
+		return
 	}
 	w.runUntil(endNs, nil)
 	w.prolong()

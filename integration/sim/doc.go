@@ -21,7 +21,7 @@
 // it. Earlier seeds have one profile (profile.go). docs/dev/testing.md describes the features.
 //
 //	recover   recover.go, copies.go, refounded.go
-//	force     force.go, lost.go
+//	force     force.go, lost.go; with block maps salvage.go, salvage_model.go
 //	move      moves.go
 //	snap      snapshots.go, shown.go, moments.go
 //	clone     clones.go, clones_check.go

@@ -40,6 +40,7 @@ const (
 	rottenDisk
 	lateRollback
 	fullRack
+	unreadOrigin
 	exemptionKinds
 )
 
@@ -73,6 +74,7 @@ var exemptionNames = [exemptionKinds]string{
 	rottenDisk:           "status advises against a stop after rot",
 	lateRollback:         "group rollback fences a predicted write",
 	fullRack:             "shards share a rack because another one is full",
+	unreadOrigin:         "a salvage costs a clone's origin before it is read",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -94,6 +94,13 @@ var historyExemptions = map[exemption]exemptionCase{
 		failure[offATACmd], failure[offATAErr] = ataStatusErr, ataErrorUNC
 		s.emitted(30, 1, 1, failure)
 	}),
+	unreadOrigin: historyCase("not linearizable", func(s *scriptedHistory, legal bool) {
+		sent := &dataCopy{at: choose[int64](legal, 10, 30), lba: 5, values: []uint64{100}}
+		parent := &volumeHistory{copies: []*dataCopy{sent}, losses: lossHistory{forced: true}}
+		s.volume(0, 1).origin = &origin{parent: parent, seenNs: 20}
+		s.delivered(40, 1, 1, true, request(macX, 2, ataRead, 5, 0))
+		s.emitted(50, 1, 1, answer(macX, 2, 5, 100, true))
+	}),
 	oldData: historyCase("not linearizable", func(s *scriptedHistory, legal bool) {
 		s.write(10, 1, macX, 1, 5, 100)
 		s.write(30, 1, macX, 2, 5, 200)
@@ -201,13 +208,17 @@ var finalExemptions = map[exemption]exemptionCase{
 		return withoutRot || b.w.atRiskFromRot(s, nil) || b.w.atRiskFromRot(s, &report.StopStatus{})
 	}),
 	fullRack: predicateCase(func(b *badState, legal bool) bool {
-		warning := &report.Status{Notices: []report.Problem{{Key: "shards-in-one-rack"}}}
+		warning := &report.Status{Problems: []report.Problem{{Key: "volume-9-rack", Of: "e7.9"}},
+			Notices: []report.Problem{{Key: "shards-in-one-rack", What: "would stop e7.1 to e7.3, e7.40"}}}
+		excused := func(space membership.Space, stopped ...string) bool {
+			return b.w.lacksSpaceToSpread(warning, &report.StopStatus{Volumes: stopped}, space)
+		}
 		full := membership.Space{{Rack: 1, FreeMiB: 9}, {Rack: 2}}
 		if legal {
-			return b.w.lacksSpaceToSpread(warning, full)
+			return excused(full, "e7.2", "e7.9")
 		}
 		oneFullDisk := membership.Space{{Rack: 1, FreeMiB: 9}, {Rack: 1}}
-		return b.w.lacksSpaceToSpread(warning, oneFullDisk) || b.w.lacksSpaceToSpread(&report.Status{}, full)
+		return excused(oneFullDisk, "e7.2") || excused(full, "e7.2", "e7.4") || excused(full)
 	}),
 	lateRollback: predicateCase(func(b *badState, legal bool) bool {
 		b.w.shape.features |= featGroup

@@ -65,8 +65,8 @@ var features = []feature{
 	{featStand, "stand", 0.15, addStoppedClocks, namesOf(faultClockStands)},
 	{featSpare, "spare", 0.3, addSpares, []string{"spare disk used"}},
 	{featDamage, "damage", 0.25, addDamage, namesOf(faultRot, faultDiskGone, faultReads)},
-	{featRecover, "recover", 0.35, func(s *shape, _ random) { s.recovers = true }, []string{"founded anew"}},
-	{featForce, "force", 0.3, func(s *shape, _ random) { s.loses = true }, []string{"volume forced"}},
+	{featRecover, "recover", 0.35, func(s *shape, _ random) { s.recovers = true }, []string{"cluster recovered"}},
+	{featForce, "force", 0.3, addLosses, []string{"volume forced"}},
 	{featMove, "move", 0.45, func(s *shape, _ random) { withMoves(s) }, []string{"shards moved"}},
 	{featPredict, "predict", 0.15, nil, []string{"may stop", "is healthy", "tolerates disks", "tolerates nodes"}},
 	{featHardDisks, "hdd", 0.3, nil, []string{"hard disk opened"}},
@@ -85,7 +85,6 @@ var exclusions = []struct {
 	{featGroup, featControl | featAccess, "the application does not expect a request to be refused"},
 	{featClone, featGrow | featRecreate | featAccess,
 		"the cloner deletes and creates the volumes that the other operator works on"},
-	{featForce, featSnap | featClone | featGroup | featFull, "the checker has no model of a block map with lost rows"},
 	{featForce, featControl | featAccess | featRecreate, "a forced volume must accept a complete rewrite"},
 	{featForce, featDamage, "the checker cannot tell which rows are lost if the remaining disks are damaged"},
 	{featRecover, featRecreate | featAccess,
@@ -104,6 +103,14 @@ func (f featureSet) conflict() error {
 		}
 	}
 	return nil
+}
+
+// conflictFor is conflict for the generation of a seed.
+func (f featureSet) conflictFor(seed uint64) error {
+	if f.has(featForce) && f.has(featMapped) && generation(seed) < genSalvage {
+		return fmt.Errorf("%s needs a seed of at least %d", f&(featForce|featMapped), firstSeeds[genSalvage])
+	}
+	return f.conflict()
 }
 
 // String returns the flags that select the set.
@@ -127,7 +134,7 @@ func drawFeatures(seed uint64, required featureSet) featureSet {
 		known = slices.IndexFunc(features, func(x feature) bool { return x.id == featNVMe })
 	}
 	for _, i := range r.Perm(known) {
-		if with := set | features[i].id; r.chance(features[i].chance) && with.conflict() == nil {
+		if with := set | features[i].id; r.chance(features[i].chance) && with.conflictFor(seed) == nil {
 			set = with
 		}
 	}

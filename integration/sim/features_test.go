@@ -40,7 +40,7 @@ var earlierCombinations = []featureSet{
 func (o options) require(seed uint64, set featureSet) (options, error) {
 	if o.combines(seed) {
 		o.features |= set
-		return o, o.features.conflict()
+		return o, o.features.conflictFor(seed)
 	}
 	if !slices.ContainsFunc(earlierCombinations, func(all featureSet) bool { return set&^(all|featShelves) == 0 }) {
 		return o, fmt.Errorf("%s needs a seed of at least %d", set, firstSeeds[genCombined])
@@ -104,7 +104,7 @@ func (m meetings) String() string {
 func TestSeedsDrawEveryPermittedPair(t *testing.T) {
 	var drawn meetings
 	for i := range uint64(1000) {
-		set := drawFeatures(firstSeeds[genNVMe]+i, 0)
+		set := drawFeatures(firstSeeds[genSalvage]+i, 0)
 		if err := set.conflict(); err != nil {
 			t.Fatal(err)
 		}
@@ -145,6 +145,7 @@ func TestFlagsCombineOrAreRefused(t *testing.T) {
 		{earlier, featDamage, true},
 		{combined, featClone | featMove | featRacks | featRecover, false},
 		{combined, featForce | featSnap, true},
+		{firstSeeds[genSalvage], featForce | featSnap, false},
 	} {
 		o, err := options{}.require(c.seed, c.set)
 		if (err != nil) != c.refused {
@@ -165,5 +166,5 @@ func TestCombinedSeeds(t *testing.T) {
 	for i := range uint64(8) {
 		total.run(t, firstSeeds[genCombined]+i, options{})
 	}
-	total.expect(t, "snapshot read", "consistent state read", "clone with 1 ancestors", "founded anew")
+	total.expect(t, "snapshot read", "consistent state read", "clone with 1 ancestors", "cluster recovered")
 }

@@ -25,9 +25,20 @@ type forcer struct {
 func (w *world) losses() {
 	f := &forcer{w: w, rnd: newRandom(w.shape.seed, "force")}
 	w.sleep(f.rnd.between(100, 1500) * ms)
+	if w.shape.features.has(featMapped) {
+		w.prolong()
+	}
 	f.look()
 	for again := true; again; again = f.forced < 3 && f.rnd.chance(0.35) {
+		// A block map is most likely to survive if it does not change while a disk is stale.
+		if w.shape.features.has(featMapped) && f.rnd.chance(0.6) {
+			w.operator.paused, w.inject.calm = true, true
+			w.sleep(300 * ms)
+		}
 		f.strike()
+		if w.operator.paused {
+			w.operator.paused, w.inject.calm = false, false
+		}
 		w.sleep(f.rnd.between(1, 3000) * ms)
 	}
 	w.inject.stop()
@@ -56,7 +67,7 @@ func (f *forcer) strike() {
 	disks := v.Disks()
 	order := f.rnd.Perm(len(disks))
 	behind := f.rnd.IntN(v.Layout.M + 1)
-	if v.Layout.K == 1 { // of a mirror nothing would be left
+	if v.Layout.K == 1 || w.operator.paused { // otherwise nothing would be left
 		behind = max(behind, 1)
 	}
 	for _, i := range order[:min(behind, len(order)-1)] {
@@ -81,10 +92,20 @@ func (f *forcer) strike() {
 	w.count.hit("too many disks lost")
 	for _, d := range slices.Clone(f.taken) { // those that were behind before may be back at any time
 		if !gone.Has(d.id) {
-			w.sched.after(f.rnd.delay(3*second), func() { f.giveBack(d) })
+			delay := f.rnd.delay(3 * second)
+			if w.shape.features.has(featMapped) { // a rewind needs them
+				delay /= 10
+			}
+			w.sched.after(delay, func() { f.giveBack(d) })
 		}
 	}
 	w.sleep(f.rnd.delay(3 * second))
+	if w.shape.features.has(featMapped) { // the other runs cover disks that return just in time
+		w.runUntil(w.sched.nowNs+10*second, func() bool {
+			now := volume()
+			return now == nil || len(now.InSync().And(gone)) == 0
+		})
+	}
 	for _, d := range slices.Clone(f.taken) {
 		w.sched.after(f.rnd.delay(4*second), func() { f.restore(d) })
 	}
@@ -162,19 +183,48 @@ func (f *forcer) look() {
 			continue
 		}
 		f.asking = true
-		w.note("operator: slot %d goes on without disks %v, old data %v", status.Volumes[i].Slot, c.Gone, c.OldData)
-		p.ask(proposal("force", c), func(r wire.AdminReply) {
-			f.asking = false
-			if r.Err != "" {
-				w.note("operator: %s", r.Err)
-				return
-			}
-			w.count.hit("volume forced")
-			f.forced++
-		})
+		if w.shape.features.has(featMapped) {
+			f.rewindOrForce(p, c, status.Volumes[i].Forcing)
+		} else {
+			f.force(p, c)
+		}
 		w.sched.after(operatorAgainNs, func() { f.asking = false })
 		return
 	}
+}
+
+func (f *forcer) force(p *process, c *membership.Force) {
+	f.w.note("operator: volume %d continues without disks %v, old data %v, rewind to %v",
+		c.Vol, c.Gone, c.OldData, c.Rewind)
+	p.ask(proposal("force", c), func(r wire.AdminReply) {
+		f.asking = false
+		if r.Err != "" {
+			f.w.note("operator: %s", r.Err)
+			return
+		}
+		f.w.count.hit("volume forced")
+		f.forced++
+	})
+}
+
+// rewindOrForce is for volumes that have a block map, or may get one. They can use old data only by
+// a rewind.
+func (f *forcer) rewindOrForce(p *process, c *membership.Force, preview *membership.Forcing) {
+	p.ask(wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: c.Vol}, func(r wire.AdminReply) {
+		if r.Rewind != nil && r.Rewind.Ver == c.Ver {
+			c.Rewind = r.Rewind.Disks
+		}
+		c.OldData = len(c.Rewind) > 0
+		f.w.sched.after(0, func() {
+			if c.OldData || !preview.OldDataOnly {
+				f.force(p, c)
+				return
+			}
+			f.asking = false
+			f.w.note("operator: volume %d cannot be rewound: %+v %s", c.Vol, r.Rewind, r.Err)
+			f.giveBack(f.w.called[pick(f.rnd, c.Gone...)])
+		})
+	})
 }
 
 // order returns what the operator says when he sees this, nil if he waits.
@@ -182,7 +232,8 @@ func (f *forcer) order(v *report.VolumeStatus) *membership.Force {
 	g := v.Forcing
 	away := func(d *hostDisk) bool { return g.Gone.Has(d.id) }
 	switch {
-	case g == nil || g.Needless || !slices.ContainsFunc(f.taken, away):
+	case g == nil || g.Needless || g.Rewinding || !slices.ContainsFunc(f.taken, away):
+	case g.OldDataOnly && len(g.Missing) > 0 && f.w.shape.features.has(featMapped) && f.rnd.chance(0.9):
 	case g.OldDataOnly && len(g.Behind) == 0: // "Bring one of them back"
 		f.giveBack(f.taken[slices.IndexFunc(f.taken, away)])
 	default:
@@ -201,6 +252,9 @@ func (w *world) refilled(f *forcer) {
 	w.await("all disks are filled", 120*second, func() bool { return len(f.taken) == 0 && w.stats.steps%16 == 0 && w.unfilled() == "" })
 	f.over = true
 	w.note("all disks are filled")
+	if w.shape.features.has(featMapped) {
+		return // see salvage
+	}
 	w.idle()
 	w.history.each(func(v *volumeHistory) { v.losses.filled = true })
 	for _, s := range w.clients[0].sessions {
@@ -213,8 +267,15 @@ func (w *world) refilled(f *forcer) {
 	w.idle()
 	w.note("everything is written anew")
 	w.history.each(func(v *volumeHistory) { v.losses.whole = true })
+	w.scrubUntilWhole(func(*membership.Volume) bool { return true })
+}
+
+// scrubUntilWhole demands that a scrub finds no holes in the volumes that were restored.
+func (w *world) scrubUntilWhole(restored func(*membership.Volume) bool) {
 	whole := func() bool {
-		return !slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool { return v.Data.Holes })
+		return !slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool {
+			return v.Data.Holes && restored(v)
+		})
 	}
 	for range 6 {
 		for _, mv := range w.newestState().Volumes {
@@ -230,11 +291,13 @@ func (w *world) refilled(f *forcer) {
 }
 
 // idle waits for all answers.
-func (w *world) idle() {
+func (w *world) idle() { w.idleExcept(func(*session) bool { return false }) }
+
+func (w *world) idleExcept(excused func(*session) bool) {
 	waiting := func() *session {
 		for _, c := range w.clients {
 			for _, s := range c.sessions {
-				if len(s.out) > 0 {
+				if len(s.out) > 0 && !excused(s) {
 					return s
 				}
 			}

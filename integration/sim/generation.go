@@ -15,6 +15,7 @@ const (
 	genCombined                 // each seed draws a subset of the feature table
 	genNVMe                     // it may also draw NVMe hosts, and a cluster without a SAN
 	genUnaligned                // streams of writes that begin and end within stripes
+	genSalvage                  // volumes with block maps are forced and rewound
 )
 
 // firstSeeds holds the first seed of each generation.
@@ -29,6 +30,7 @@ var firstSeeds = [...]uint64{
 	genCombined:    100_000_000,
 	genNVMe:        1_000_000_000,
 	genUnaligned:   10_000_000_000,
+	genSalvage:     100_000_000_000,
 }
 
 // generation returns the generation of a seed. It includes all earlier generations.

@@ -28,7 +28,7 @@ func TestEveryGeneration(t *testing.T) {
 	}
 	t.Log("exemptions:", &total.exempt)
 	if !testing.Short() {
-		total.expect(t, "snapshot taken", "founded anew", "shards moved")
+		total.expect(t, "snapshot taken", "cluster recovered", "shards moved")
 	}
 }
 
@@ -57,5 +57,5 @@ func TestPlacementsAfterARecovery(t *testing.T) {
 	for _, seed := range []uint64{10000100590, 10000100858} {
 		total.run(t, seed, options{})
 	}
-	total.expect(t, "founded anew again", "pool grown without a disk")
+	total.expect(t, "cluster recovered again", "pool grown without a disk")
 }

@@ -130,6 +130,9 @@ func (g *grouper) tryUnforcedRollback() {
 func (g *grouper) tick() {
 	w := g.w
 	w.sched.after(g.rnd.delay(30*ms), g.tick)
+	if w.operator.paused {
+		return
+	}
 	for _, h := range w.hosts {
 		if h.proc != nil && !w.inject.stopped {
 			h.proc.node.Machine().WallNs = 1e18 + 6000*w.sched.nowNs
@@ -246,7 +249,7 @@ func (g *grouper) delete(s *membership.State, id membership.SetID) {
 // makeRoom deletes sets once the faults are over, in a run whose disks may be full. If they are, it
 // first takes another set.
 func (g *grouper) makeRoom(s *membership.State) {
-	if g.full && !g.takenFull {
+	if g.full && !g.takenFull && !g.w.shape.loses {
 		g.takenFull = true
 		q := &groups.Request{Op: groups.Take, Group: theGroup, Name: "full"}
 		g.ask(s, "take "+q.Name, wire.AdminRequest{Kind: wire.KindGroup, Group: q}, func(r wire.AdminReply) {

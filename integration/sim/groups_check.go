@@ -131,7 +131,7 @@ func (g *grouper) followSets(s *membership.State) {
 			c.to, g.unread = g.app.sent(), append(g.unread, c)
 			g.w.count.hit(fmt.Sprint("set ready: ", set.Kind))
 		}
-		if !set.Complete() && !g.w.shape.recovers {
+		if !set.Complete() && !g.w.shape.recovers && !g.app.rewound() {
 			g.w.fail("set %s is incomplete", set.Name)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func TestGroupSeeds(t *testing.T) {
 	runUntilSeen(t, modes{group: true}, 6, "set ready: manual", "set ready: scheduled", "group rolled back",
 		"late rollback proposed", "group cloned", "consistent state read", "disks full")
-	runUntilSeen(t, modes{group: true, recover: true}, 2, "founded anew", "member rolled back")
+	runUntilSeen(t, modes{group: true, recover: true}, 2, "cluster recovered", "member rolled back")
 }
 
 // In this run, the leader is paused before it reads a forwarded request. The next leader rolls the

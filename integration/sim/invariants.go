@@ -171,6 +171,9 @@ func (c *invariants) waitSet(p *process, o core.OwnerView) {
 // ends checks the ends of epochs that a process knows.
 func (c *invariants) ends(p *process) {
 	for _, v := range p.node.State().Volumes {
+		if v.Data.LastActive < c.forcedIn[v.ID()] { // a rewind has changed the ends that it knows
+			continue
+		}
 		for _, r := range v.Data.Hist {
 			if k := (endKey{v.ID(), r}); !v.Data.Unsure && !c.known[k] { // an unsure volume's history is about to be written anew
 				c.known[k] = true

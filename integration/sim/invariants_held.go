@@ -155,9 +155,12 @@ func (c *invariants) follow(s *membership.State) {
 		case i < 0:
 			c.latest = append(c.latest, v)
 		case c.latest[i].Data.Ver < v.Data.Ver:
-			was := c.latest[i].Data
-			if c.latest[i] = v; v.Data.ForcedIn > was.ForcedIn {
-				c.forced(v.Data)
+			was := c.latest[i]
+			if c.latest[i] = v; v.Data.ForcedIn > was.Data.ForcedIn {
+				c.forced(v.Data, v.Data.ForcedIn, v.Data.OldData)
+			}
+			if c.w.shape.loses {
+				c.followSalvage(was, v)
 			}
 		case c.latest[i].Data.Ver == v.Data.Ver && len(v.Data.InSync()) == len(v.Data.Members):
 			c.wholeNs[v.ID()] = c.w.sched.nowNs

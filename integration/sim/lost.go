@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"iter"
+	"slices"
+
 	"clade/aoe/initiator/load/register"
 	"clade/membership"
 	"clade/raid"
@@ -18,6 +21,11 @@ type lossHistory struct {
 	rows   map[uint64][]uint64 // by block: those of its row
 	rowsOf uint64              // the size that rows is for
 	rowsK  int                 // and its data shards
+
+	// See salvage_model.go.
+	mapped, forced, rewound bool
+	spared                  raid.DiskSet // disks that have been in sync ever since the first force
+	survey                  *survey
 }
 
 // goneBack is a time at which every sector may have got an older value: one that it had at some time since.
@@ -39,6 +47,11 @@ func (h *history) each(do func(*volumeHistory)) {
 	}
 }
 
+// any reports whether the history of some volume matches.
+func (h *history) any(matches func(*volumeHistory) bool) bool {
+	return slices.ContainsFunc(slices.Concat(h.slots...), matches)
+}
+
 func (l *lossHistory) wrote(lba uint64, v *raid.Volume) {
 	if v == nil || !v.Holes {
 		return
@@ -52,7 +65,7 @@ func (l *lossHistory) wrote(lba uint64, v *raid.Volume) {
 // mayBeLost reports whether an error is right: the sender knows of rows with holes, and one of the blocks may be in such a row. A row has no holes once all its
 // blocks were written since the volume was forced. A write fails only if it needs the rest of a block.
 func (v *volumeHistory) mayBeLost(h *history, c *dataCopy, b []byte) bool {
-	lost := b[offATACmd]&ataBad == ataStatusErr && b[offATAErr] == ataErrorUNC && v.losses.affects(c, h.sender)
+	lost := b[offATACmd]&ataBad == ataStatusErr && b[offATAErr] == ataErrorUNC && v.mayFail(c, h.sender)
 	if lost && c.write() { // it may have been executed before, and may be again
 		c.answered, c.closedNs = false, h.lastNs
 	}
@@ -64,12 +77,25 @@ func (l *lossHistory) affects(c *dataCopy, now *raid.Volume) bool {
 	if now == nil || !now.Holes || l.whole {
 		return false
 	}
-	lost := false
-	for x := c.lba / sectorsEach; x <= (c.lba+uint64(c.sectors)-1)/sectorsEach; x++ {
-		part := x*sectorsEach < c.lba || (x+1)*sectorsEach > c.lba+uint64(c.sectors)
-		lost = lost || ((!c.write() || part) && l.hole(x, now))
+	for block, needsOld := range c.blocks() {
+		if needsOld && l.hole(block, now) {
+			return true
+		}
 	}
-	return lost
+	return false
+}
+
+// blocks yields the blocks of a command, and whether the command needs their previous contents.
+func (c *dataCopy) blocks() iter.Seq2[uint64, bool] {
+	return func(yield func(uint64, bool) bool) {
+		end := c.lba + uint64(c.sectors)
+		for x := c.lba / sectorsEach; x*sectorsEach < end; x++ {
+			partial := x*sectorsEach < c.lba || (x+1)*sectorsEach > end
+			if !yield(x, !c.write() || partial) {
+				return
+			}
+		}
+	}
 }
 
 // hole reports whether a block may be in a row that has lost more than its parities bear.
@@ -126,15 +152,15 @@ func (l *lossHistory) old(ops []register.Op) []register.Op {
 }
 
 // forced begins anew with what speaks of a volume's batches when it has been forced: some that were committed are on lost disks alone.
-func (c *invariants) forced(v *raid.Volume) {
-	c.forcedIn[v.ID] = v.ForcedIn
+func (c *invariants) forced(v *raid.Volume, in raid.Epoch, oldData bool) {
+	c.forcedIn[v.ID] = in
 	for k := range c.commits {
-		if k.vol == v.ID && k.epoch < v.ForcedIn {
+		if k.vol == v.ID && k.epoch < in {
 			delete(c.commits, k)
 		}
 	}
 	for k := range c.appliedTo {
-		if k.vol == v.ID && k.epoch < v.ForcedIn {
+		if k.vol == v.ID && k.epoch < in {
 			delete(c.appliedTo, k)
 		}
 	}
@@ -142,7 +168,7 @@ func (c *invariants) forced(v *raid.Volume) {
 	if c.begun == nil {
 		c.begun = map[raid.VolumeID]raid.Epoch{}
 	}
-	c.begun[v.ID] = v.ForcedIn - 1
+	c.begun[v.ID] = in - 1
 	for k, s := range c.shadows {
 		if k.vol == v.ID {
 			s.held, s.verified = nil, 0
@@ -153,7 +179,7 @@ func (c *invariants) forced(v *raid.Volume) {
 			s.rolled = true
 		}
 	}
-	if v.OldData {
+	if oldData {
 		h := c.w.history.volume(slotOf(c.latest, v.ID), uint64(v.ID))
 		h.losses.backs = append(h.losses.backs, goneBack{c.wholeNs[v.ID], c.w.sched.nowNs})
 	}

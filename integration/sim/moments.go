@@ -24,6 +24,9 @@ type moment struct {
 	values       map[uint64]uint64 // by sector, but for zeros; nil: it was not read
 	doomed       bool              // it may be deleted
 	gone         bool              // it was
+
+	unreadable bool            // a read has failed after a salvage
+	lost       map[uint64]loss // blocks about which values says nothing
 }
 
 // rollback is a request for one, from which on it may have taken effect.
@@ -36,6 +39,7 @@ type rollback struct {
 // moments are the snapshots of a volume.
 type moments struct {
 	all       []*moment
+	remains   []*moment // what a survey has found of snapshots that were never read
 	byID      map[string]*moment
 	askedNs   map[string]int64 // by name
 	listedNs  int64            // when the last list was asked for
@@ -140,9 +144,11 @@ func (v *volumeHistory) sentBlocks() map[uint64]bool {
 func (v *volumeHistory) addMoments(h *history) {
 	type written struct{ lba, value uint64 }
 	firstNs := map[written]int64{}
-	if v.origin != nil {
-		for lba, value := range v.origin.values() {
-			firstNs[written{lba, value}] = 1
+	for lba, ops := range v.ops {
+		for _, op := range ops {
+			if op.Label == inheritedLabel {
+				firstNs[written{lba, op.Value}] = 1
+			}
 		}
 	}
 	for _, c := range v.copies {
@@ -152,7 +158,7 @@ func (v *volumeHistory) addMoments(h *history) {
 			}
 		}
 	}
-	for _, x := range v.moments.all {
+	for _, x := range slices.Concat(v.moments.all, v.moments.remains) {
 		from := x.fromNs
 		for _, lba := range slices.Sorted(maps.Keys(x.values)) {
 			at := firstNs[written{lba, x.values[lba]}]
@@ -162,7 +168,7 @@ func (v *volumeHistory) addMoments(h *history) {
 			}
 		}
 		for _, lba := range v.touched {
-			if x.values != nil {
+			if x.values != nil && x.lost[lba/sectorsEach] == intact {
 				v.add(lba, register.Op{Start: from, End: x.toNs, Value: x.values[lba], Label: "snapshot " + x.name})
 			}
 		}
@@ -173,7 +179,9 @@ func (v *volumeHistory) addMoments(h *history) {
 		}
 	}
 	// If the volume was deleted before the keeper looked again, a rollback without an answer may have taken effect.
-	if r, all := v.moments.rolling, h.slots[position(v.slot)]; r != nil && (all[len(all)-1] != v || v.moments.deleted) {
+	// The same holds if a salvage has cost the list of snapshots.
+	all := h.slots[position(v.slot)]
+	if r := v.moments.rolling; r != nil && (all[len(all)-1] != v || v.moments.deleted || v.salvaged()) {
 		h.exempt[unansweredRollback]++
 		for _, lba := range v.touched {
 			v.add(lba, register.Op{Start: r.fromNs, End: forever, Optional: true, Write: true, Value: r.to.values[lba], Label: "rollback to " + r.to.name})
@@ -200,7 +208,7 @@ func (w *world) settleMap(mv *membership.Volume) {
 	if mv.Origin != nil {
 		f.checkOrigin()
 	}
-	present := f.values(le.Uint64(head[40:]))
+	present := f.tree(le.Uint64(head[40:])).values
 	for lba := range mv.SizeBytes() / sectorBytes {
 		if value := present[lba]; value != 0 || len(h.ops[lba]) > 0 {
 			h.add(lba, register.Op{Start: w.sched.nowNs, End: w.sched.nowNs, Value: value, Label: fmt.Sprintf("lba %d on disk at the end", lba)})
@@ -211,7 +219,7 @@ func (w *world) settleMap(mv *membership.Volume) {
 			if le.Uint32(s) == 0 {
 				continue
 			}
-			values, deleted := f.values(le.Uint64(s[8:])), le.Uint32(s[56:])&4 != 0
+			values, deleted := f.tree(le.Uint64(s[8:])).values, le.Uint32(s[56:])&4 != 0
 			if x := h.moments.byID[hex.EncodeToString(s[16:32])]; x != nil && !deleted {
 				x.saw(w, values, "on disk at the end")
 			}
@@ -222,39 +230,54 @@ func (w *world) settleMap(mv *membership.Volume) {
 	}
 }
 
-// entry returns the entry of a logical block below a root.
-func (f *foundMap) entry(e, l uint64) uint64 {
+// entry returns the entry of a logical block below a root. ok is false if a map block is lost.
+func (f *foundMap) entry(e, l uint64) (entry uint64, ok bool) {
 	for shift := 27; shift >= 0 && e<<24 != 0; shift -= 9 {
 		place := e&(1<<40-1) - 1
 		f.named[place] = true
+		if f.image[place] == nil {
+			return 0, false
+		}
 		e = binary.LittleEndian.Uint64(f.image[place][8*(l>>shift&511):])
 	}
-	return e
+	return e, true
 }
 
-// values returns the sectors below a root that are not zeros.
-func (f *foundMap) values(root uint64) map[uint64]uint64 {
-	out := map[uint64]uint64{}
+// tree returns the contents below a root.
+func (f *foundMap) tree(root uint64) *foundTree {
+	out := &foundTree{values: map[uint64]uint64{}, lost: map[uint64]loss{}}
 	for l := range max(f.mv.SizeBytes()/raid.BlockBytes, f.mv.Pool.Home) {
-		e := f.entry(root, l)
-		if e == 0 && f.mv.Origin != nil {
+		switch e, ok := f.entry(root, l); {
+		case !ok:
+			out.lost[l] = mapLost
+		case e == 0 && f.mv.Origin != nil:
 			f.inherited(out, l)
-			continue
+		case e == 0 && l < f.mv.Pool.Home:
+			f.data(out, l, l)
+		case e<<24 != 0:
+			f.data(out, l, e&(1<<40-1)-1)
 		}
-		place := e&(1<<40-1) - 1
-		if e == 0 && l < f.mv.Pool.Home {
-			place = l
-		} else if e<<24 == 0 {
-			continue
-		}
-		f.named[place] = true
-		noteSectors(out, f.image[place], f.mv.Slot, l*sectorsEach)
+	}
+	if len(out.lost) > 0 && !f.w.shape.loses {
+		f.w.fail("slot %d: a tree refers to blocks outside of the volume", f.mv.Slot)
 	}
 	return out
 }
 
-// checkBitmaps compares them with the trees. If the map says that it has passed over blocks that it could not read, some may be in use for nothing.
-func (f *foundMap) checkBitmaps(leaks bool) {
+// data adds a logical block that is stored at place.
+func (f *foundMap) data(out *foundTree, l, place uint64) {
+	f.named[place] = true
+	if f.image[place] == nil {
+		out.lost[l] = dataLost
+	}
+	noteSectors(out.values, f.image[place], f.mv.Slot, l*sectorsEach)
+}
+
+// allocation is what a bitmap says about a block.
+type allocation struct{ used, unknown bool }
+
+// allocations yields all blocks but the map's fixed ones.
+func (f *foundMap) allocations(yield func(uint64, allocation) bool) {
 	p, from := f.mv.Pool, uint64(0)
 	for i, end := range p.Parts {
 		meta, bitmap := from, from
@@ -266,11 +289,21 @@ func (f *foundMap) checkBitmaps(leaks bool) {
 				continue
 			}
 			bit := b - from
-			used := f.image[bitmap+bit>>15][bit&(1<<15-1)/8]>>(bit%8)&1 != 0 != (b < p.Home)
-			if used != f.named[b] && !f.w.history.exempt.when(leakedBlock, used && leaks) {
-				f.w.fail("slot %d: block %d is in use: %t, and some tree has it: %t", f.mv.Slot, b, used, f.named[b])
+			page := f.image[bitmap+bit>>15]
+			used := page != nil && page[bit&(1<<15-1)/8]>>(bit%8)&1 != 0 != (b < p.Home)
+			if !yield(b, allocation{used, page == nil}) {
+				return
 			}
 		}
 		from = end
+	}
+}
+
+// checkBitmaps compares them with the trees. If the map says that it has passed over blocks that it could not read, some may be in use for nothing.
+func (f *foundMap) checkBitmaps(leaks bool) {
+	for b, a := range f.allocations {
+		if a.used != f.named[b] && !f.w.history.exempt.when(leakedBlock, a.used && leaks) {
+			f.w.fail("slot %d: block %d is in use: %t, and some tree has it: %t", f.mv.Slot, b, a.used, f.named[b])
+		}
 	}
 }

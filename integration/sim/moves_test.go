@@ -62,7 +62,7 @@ func TestNoRoundBeginsBeforeCopiesKnowIt(t *testing.T) {
 		})
 		w.loseAllLogs()
 		if r := (&recovery{w: w, rnd: newRandom(w.shape.seed, "recover")}); !r.recover(w.hosts) {
-			w.fail("the cluster is not founded anew")
+			w.fail("the cluster is not recovered")
 		}
 		w.heal()
 		w.await("the disk is empty", 60*second, func() bool { return w.newestState() != nil && w.newestState().UsedMiB(members[0]) == 0 })

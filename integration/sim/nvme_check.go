@@ -113,7 +113,7 @@ func (q *nvmeConn) judgeError(c *dataCopy, status nvme.Status) {
 	case status == nvme.AccessDenied && (!q.attachedIn(state) || v.control.reserved || v.control.maskAsked):
 		w.count.hit("NVMe host fenced")
 		c.eligible = c.eligible && c.command == nvme.OpDataset // its first steps may have run
-	case status == nvme.ReadError && mv != nil && w.history.exempt.when(lostData, v.losses.affects(c, mv.Data)):
+	case status == nvme.ReadError && mv != nil && w.history.exempt.when(lostData, v.mayFail(c, mv.Data)):
 		c.closedNs = w.sched.nowNs
 	default:
 		q.fail("N6: command %#x of lba %d+%d fails: %v", c.command, c.lba, c.sectors, status)

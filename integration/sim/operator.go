@@ -26,6 +26,7 @@ type operator struct {
 	grouper  *grouper // nil: the run has no group
 
 	intervened bool
+	paused     bool // nobody changes snapshots, clones or sets, and hosts do not trim
 }
 
 // task is one thing that shall come about.

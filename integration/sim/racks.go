@@ -1,8 +1,12 @@
 package sim
 
 import (
+	"cmp"
+	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"clade/cluster/core/report"
@@ -103,7 +107,8 @@ func (w *world) outlivesRacks() {
 		status := report.Judge(asked.node.View(asked.now()))
 		rack := status.Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
-			if w.shape.rates[faultEmpty] > 0 || (rack != nil && w.lacksSpaceToSpread(status, w.newestState().Space())) {
+			if w.shape.rates[faultEmpty] > 0 ||
+				(rack != nil && w.lacksSpaceToSpread(status, rack.Stop, w.newestState().Space())) {
 				continue
 			}
 			if rack == nil {
@@ -117,13 +122,37 @@ func (w *world) outlivesRacks() {
 	}
 }
 
-// lacksSpaceToSpread reports whether status warns of shards that share a rack, while some rack has
-// no space for them. A node without a rack counts as one.
-func (w *world) lacksSpaceToSpread(s *report.Status, space membership.Space) bool {
-	warned := slices.ContainsFunc(slices.Concat(s.Problems, s.Notices), func(p report.Problem) bool {
-		weakened := strings.HasPrefix(p.Key, "volume-") && strings.HasSuffix(p.Key, "-rack")
-		return weakened || p.Key == "shards-in-one-rack"
+// warnsOfSharedRack reports whether status says that the failure of a rack would stop a volume.
+func warnsOfSharedRack(s *report.Status, address string) bool {
+	return slices.ContainsFunc(slices.Concat(s.Problems, s.Notices), func(p report.Problem) bool {
+		if p.Key == "shards-in-one-rack" {
+			return listsVolume(p.What, address)
+		}
+		return strings.HasPrefix(p.Key, "volume-") && strings.HasSuffix(p.Key, "-rack") && p.Of == address
 	})
+}
+
+var addressRange = regexp.MustCompile(`e(\d+)\.(\d+)(?: to e\d+\.(\d+))?`)
+
+// listsVolume reports whether a text has an address, also within a range such as "e7.1 to e7.3".
+func listsVolume(text, address string) bool {
+	for _, m := range addressRange.FindAllStringSubmatch(text, -1) {
+		first, _ := strconv.Atoi(m[2])
+		last, _ := strconv.Atoi(cmp.Or(m[3], m[2]))
+		for slot := first; slot <= last; slot++ {
+			if address == fmt.Sprintf("e%s.%d", m[1], slot) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// lacksSpaceToSpread reports whether status warns of each volume that would stop with a rack, while
+// some rack has no space for more shards. A node without a rack counts as one.
+func (w *world) lacksSpaceToSpread(s *report.Status, stop *report.StopStatus, space membership.Space) bool {
+	warned := stop != nil && len(stop.Volumes) > 0 &&
+		!slices.ContainsFunc(stop.Volumes, func(address string) bool { return !warnsOfSharedRack(s, address) })
 	free := map[raid.NodeID]int64{}
 	for _, d := range space {
 		free[d.Rack] = max(free[d.Rack], d.FreeMiB)

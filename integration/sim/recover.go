@@ -97,7 +97,7 @@ func (r *recovery) disaster() {
 			continue
 		}
 		if len(away) == 0 {
-			w.fail("all machines are there, and the cluster is not founded anew")
+			w.fail("all machines are there, and the cluster is not recovered")
 		}
 		w.count.hit("another machine brought")
 		there, away = append(there, away[0]), away[1:]
@@ -246,8 +246,8 @@ func (r *recovery) recover(there []*host) bool {
 	if err != nil {
 		w.fail("founding: %v", err)
 	}
-	w.note("founded anew on %d machines from %s: %s", len(there), chosen.Where, chosen.Why)
-	w.count.hit("founded anew")
+	w.note("cluster recovered on %d machines from %s: %s", len(there), chosen.Where, chosen.Why)
+	w.count.hit("cluster recovered")
 	for _, x := range older {
 		r.gaveUp = true
 		w.count.hit("newer writes given up")
@@ -256,7 +256,7 @@ func (r *recovery) recover(there []*host) bool {
 		h.losses.backs = append(h.losses.backs, goneBack{w.checks.wholeNs[x.ID], w.sched.nowNs})
 	}
 	if r.founded++; r.founded > 1 {
-		w.count.hit("founded anew again")
+		w.count.hit("cluster recovered again")
 	}
 	return r.settle(there, f.Cluster, s, snap)
 }

@@ -29,7 +29,7 @@ func TestAnAnsweredSettingOutlivesAllLogs(t *testing.T) {
 			w.await("the string is set", 5*second, func() bool { return !slices.Contains(s.out, op) })
 			w.loseAllLogs()
 			if !r.recover(w.hosts) {
-				w.fail("all disks are there, and the cluster is not founded anew")
+				w.fail("all disks are there, and the cluster is not recovered")
 			}
 			for _, h := range w.hosts {
 				h.start()

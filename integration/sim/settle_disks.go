@@ -114,17 +114,23 @@ func (w *world) driverOf(id raid.DiskID) *driver {
 	return nil
 }
 
-func (w *world) settleVolume(slot membership.Slot, v *raid.Volume) {
+// commitAtRest returns the commit point of a volume without batches in flight.
+func (w *world) commitAtRest(v *raid.Volume) raid.Seq {
 	owner := w.ownerOf(v)
 	var commit raid.Seq
 	for _, o := range owner.node.Owners(owner.now()) {
 		if o.Vol == v.ID {
 			commit = o.Status.Commit
 			if o.Status.Next != commit+1 {
-				w.fail("slot %d: at rest, but batches %d..%d are not committed", slot, commit+1, o.Status.Next-1)
+				w.fail("volume %d: at rest, but batches %d..%d are not committed", v.ID, commit+1, o.Status.Next-1)
 			}
 		}
 	}
+	return commit
+}
+
+func (w *world) settleVolume(slot membership.Slot, v *raid.Volume) {
+	commit := w.commitAtRest(v)
 	geo, code := raid.NewGeometry(v), raid.NewCoder(v.Layout)
 	for x := range v.Extents {
 		for region := range v.Extents[x].Regions {
@@ -133,18 +139,24 @@ func (w *world) settleVolume(slot membership.Slot, v *raid.Volume) {
 	}
 }
 
+// readRegion returns the blocks of a region from all its disks, by role.
+func (w *world) readRegion(v *raid.Volume, geo *raid.Geometry, k raid.RegionKey, commit raid.Seq) [][][]byte {
+	byRole := make([][][]byte, v.Layout.Width())
+	for _, pl := range v.Extents[k.Extent].Shards {
+		blocks, err := w.rawRead(v, pl, k.Extent, k.Region*raid.BlocksPerRegion, commit)
+		if err != nil {
+			w.fail("volume %d extent %d region %d: disk %d: %v", v.ID, k.Extent, k.Region, pl.Disk, err)
+		}
+		byRole[geo.RoleOn(pl.Disk, k.Extent, k.Region)] = blocks
+	}
+	return byRole
+}
+
 // settleRegion compares the parities of one region of all shards and reads its data.
 func (w *world) settleRegion(slot membership.Slot, v *raid.Volume, geo *raid.Geometry, code *raid.Coder, x,
 	region uint32, commit raid.Seq) {
 	k, width := v.Layout.K, v.Layout.Width()
-	byRole := make([][][]byte, width)
-	for _, pl := range v.Extents[x].Shards {
-		blocks, err := w.rawRead(v, pl, x, region*raid.BlocksPerRegion, commit)
-		if err != nil {
-			w.fail("slot %d extent %d region %d: disk %d: %v", slot, x, region, pl.Disk, err)
-		}
-		byRole[geo.RoleOn(pl.Disk, x, region)] = blocks
-	}
+	byRole := w.readRegion(v, geo, raid.RegionKey{Extent: x, Region: region}, commit)
 	shards := make([][]byte, width)
 	for i := range raid.BlocksPerRegion {
 		row := region*raid.BlocksPerRegion + uint32(i)

@@ -110,7 +110,7 @@ const viewerDepth = 16
 // follow looks after the reads every few milliseconds. So many of them have been submitted.
 func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads []*initiator.Op, submitted int) {
 	w, now := v.w, v.w.sched.nowNs
-	if x.gone && !w.shape.recovers {
+	if x.gone && !w.shape.recovers && !h.losses.rewound {
 		w.fail("slot %d: snapshot %s was deleted while it was shown", v.slot, x.name)
 	}
 	if s := w.newestState(); s != nil && !v.served(s.Volume(raid.VolumeID(h.vol)), slot) {
@@ -127,7 +127,8 @@ func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads
 	}
 	values := map[uint64]uint64{}
 	for _, op := range reads {
-		if lost := (*initiator.ATAError)(nil); errors.As(op.Err, &lost) && !w.shape.damage && !w.shape.recovers {
+		mayFail := w.shape.damage || w.shape.recovers || h.salvaged()
+		if lost := (*initiator.ATAError)(nil); errors.As(op.Err, &lost) && !mayFail {
 			w.fail("slot %d: shown snapshot %s: %v", v.slot, x.name, op.Err)
 		}
 		if op.Err != nil { // or the host was detached

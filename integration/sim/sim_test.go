@@ -123,8 +123,8 @@ func TestRecoverSeeds(t *testing.T) {
 	for _, seed := range []uint64{1, 2, 12, 1084, 1000005} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := runSeed(t, seed, options{profile: refounded})
-			if printRun(t, r); r.faults.counts["founded anew"] == 0 {
-				t.Error("it was not founded anew")
+			if printRun(t, r); r.faults.counts["cluster recovered"] == 0 {
+				t.Error("it was not recovered")
 			}
 		})
 	}

@@ -150,7 +150,7 @@ func (k *keeper) ask(h *volumeHistory, q wire.SnapshotRequest, then func(wire.Ad
 func (k *keeper) look() {
 	w := k.w
 	s := w.newestState()
-	if s == nil || s.Slot(k.slot) == nil {
+	if s == nil || s.Slot(k.slot) == nil || w.operator.paused {
 		k.later()
 		return
 	}
@@ -181,7 +181,10 @@ func (k *keeper) look() {
 
 // readNew reads a snapshot that was never read, or sometimes one that was. If there is none to read, it goes on to a change.
 func (k *keeper) readNew(h *volumeHistory, list []wire.Snapshot) {
-	i := slices.IndexFunc(list, func(s wire.Snapshot) bool { return h.moments.byID[s.ID].values == nil })
+	i := slices.IndexFunc(list, func(s wire.Snapshot) bool {
+		x := h.moments.byID[s.ID]
+		return x.values == nil && !x.unreadable
+	})
 	if i < 0 && len(list) > 0 && !k.w.inject.stopped && k.rnd.chance(0.2) {
 		i = k.rnd.IntN(len(list))
 	}
@@ -239,6 +242,7 @@ func (k *keeper) read(h *volumeHistory, o *core.OwnerView, list []wire.Snapshot,
 			switch {
 			case k.turn != turn:
 			case c.Kind != raid.DoneRead: // the schedule may have deleted it
+				h.moments.byID[s.ID].unreadable = c.Kind == raid.DoneUnreadable && h.salvaged()
 				k.later()
 			default:
 				noteSectors(values, slices.Concat(c.Data...), k.slot, first*sectorsEach)
@@ -279,6 +283,10 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 		k.later()
 	case len(list) > 0 && x < 8 && m.rolling == nil:
 		s := m.byID[list[k.rnd.IntN(len(list))].ID]
+		if s.values == nil { // nobody would know what the volume should contain
+			k.later()
+			return
+		}
 		back := &rollback{to: s, askedNs: now, fromNs: now}
 		m.rolling = back
 		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: s.name, ID: s.id, Force: true}, func(r wire.AdminReply) {
@@ -298,7 +306,7 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: name}, func(r wire.AdminReply) {
 			if r.Err == "" {
 				m.seen(w, &r.Snapshots.Snapshots[0])
-			} else if r.Code == refusal.Exists || strings.Contains(r.Err, "cannot be read") {
+			} else if r.Code == refusal.Exists || (strings.Contains(r.Err, "cannot be read") && !h.losses.forced) {
 				w.fail("slot %d: snapshot %s: %s", k.slot, name, r.Err)
 			}
 			k.later()

@@ -1,0 +1,211 @@
+package sim
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// What a volume with a block map may lose.
+//
+// A force never changes what a read returns, whether from the volume, a snapshot or a clone: the
+// read is right, or it fails. While disks are missing, any request to the volume or its clones may
+// fail, as the command's preview says. Once all disks are in sync, a survey reads them, and walks
+// the map itself. From then on, a read fails only if the disks lack its data or a map block above
+// it, and a write of whole blocks only in the latter case. A disk that stayed in sync has lost no
+// data block.
+//
+// A rewind causes no errors, but may undo whatever happened since all disks were last in sync:
+// writes, snapshots and their deletion. A clone of a discarded snapshot loses what it inherited.
+
+// loss is the state of a logical block.
+type loss int
+
+const (
+	intact   loss = iota
+	dataLost      // until it is overwritten
+	mapLost       // permanently
+)
+
+// survey is what the disks hold of a volume.
+type survey struct {
+	live      map[uint64]loss
+	snapshots map[[16]byte]*foundTree
+	tableLost bool // the list of snapshots is unreadable
+	spaceLost bool // an allocation bitmap is unreadable
+	damaged   bool // some lost block is in use, or may be
+}
+
+// foundTree is the contents of a volume or snapshot.
+type foundTree struct {
+	values map[uint64]uint64 // by sector, except zeros
+	lost   map[uint64]loss   // by block
+}
+
+// salvaged reports whether a volume or one of its ancestors was forced or rewound.
+func (v *volumeHistory) salvaged() bool {
+	return v.losses.forced || v.losses.rewound || (v.origin != nil && v.origin.parent.salvaged())
+}
+
+// mayFail reports whether a command may end with a medium error. now is the sender's state.
+func (v *volumeHistory) mayFail(c *dataCopy, now *raid.Volume) bool {
+	l := &v.losses
+	switch {
+	case !l.mapped:
+		return l.affects(c, now)
+	case l.survey == nil:
+		return l.forced || (v.origin != nil && v.origin.parent.salvaged())
+	}
+	for block, needsOld := range c.blocks() {
+		if x := l.survey.live[block]; x == mapLost || (x == dataLost && needsOld) {
+			return true
+		}
+	}
+	return false
+}
+
+// survey finds out what each volume has lost. Parents come before their clones.
+func (w *world) survey() {
+	w.rest()
+	for _, mv := range w.newestState().Volumes {
+		h := w.history.volume(mv.Slot, uint64(mv.ID()))
+		f := &foundMap{w: w, mv: mv, image: w.readableBlocks(mv.Data, h.losses.spared), named: map[uint64]bool{}}
+		h.losses.survey = f.survey(h)
+	}
+}
+
+// readableBlocks returns the blocks that a volume's disks hold or can rebuild, by address.
+func (w *world) readableBlocks(v *raid.Volume, spared raid.DiskSet) map[uint64][]byte {
+	geo, code, image := raid.NewGeometry(v), raid.NewCoder(v.Layout), map[uint64][]byte{}
+	commit := w.commitAtRest(v)
+	for i := range geo.Regions() {
+		region := geo.RegionAt(i)
+		byRole := w.readRegion(v, geo, region, commit)
+		for no := range uint32(raid.BlocksPerRegion) {
+			key := raid.RowKey{Extent: region.Extent, Block: region.Region*raid.BlocksPerRegion + no}
+			for role, block := range decodeRow(code, byRole, no) {
+				if d := geo.Placement(key, role).Disk; block == nil && (!v.Holes || spared.Has(d)) {
+					w.fail("volume %d has needlessly lost %s on disk %d", v.ID, geo.RowText(key), d)
+				}
+				if block != nil && geo.Holds(key.Extent, key.Block, role) {
+					image[geo.Address(key, role)/raid.BlockBytes] = bytes.Clone(block)
+				}
+			}
+		}
+	}
+	return image
+}
+
+// decodeRow returns the data blocks of a row, with nil for those that are lost.
+func decodeRow(code *raid.Coder, byRole [][][]byte, no uint32) [][]byte {
+	row := make([][]byte, len(byRole))
+	var missing raid.Roles
+	good := 0
+	for role := range row {
+		if row[role] = byRole[role][no]; row[role] != nil {
+			good++
+		} else {
+			missing = missing.With(role)
+		}
+	}
+	if missing != 0 && good >= code.K {
+		code.Rebuild(row, missing)
+	}
+	return row[:code.K]
+}
+
+func (f *foundMap) survey(h *volumeHistory) *survey {
+	out := &survey{live: map[uint64]loss{}, snapshots: map[[16]byte]*foundTree{}}
+	pool, le := f.mv.Pool, binary.LittleEndian
+	if pool == nil || f.image[pool.Home] == nil {
+		for block := range f.mv.SizeBytes() / raid.BlockBytes {
+			if pool != nil {
+				out.live[block], out.tableLost = mapLost, true
+			} else if f.image[block] == nil {
+				out.live[block] = dataLost
+			}
+		}
+		out.damaged = len(out.live) > 0
+		return out
+	}
+	head := f.image[pool.Home]
+	out.live = f.tree(le.Uint64(head[40:])).lost
+	for b := range uint64(le.Uint32(head[160:])) {
+		table := f.image[pool.Home+1+b]
+		out.tableLost = out.tableLost || table == nil
+		for s := range slices.Chunk(table, 128) {
+			if deleted := le.Uint32(s[56:])&4 != 0; le.Uint32(s) != 0 && !deleted {
+				id := [16]byte(s[16:])
+				out.snapshots[id] = f.tree(le.Uint64(s[8:]))
+				f.judgeSnapshot(h, hex.EncodeToString(id[:]), out.snapshots[id])
+			}
+		}
+	}
+	if out.tableLost {
+		clear(out.snapshots)
+	}
+	for block, a := range f.allocations {
+		switch {
+		case a.unknown:
+			out.spaceLost = true
+		case a.used:
+			out.damaged = out.damaged || f.image[block] == nil
+		case f.named[block]:
+			f.w.fail("slot %d: block %d is free, but a tree refers to it", f.mv.Slot, block)
+		}
+	}
+	out.damaged = out.damaged || out.tableLost || out.spaceLost
+	if h.losses.forced {
+		f.w.count.hit("block map survived a force")
+	}
+	return out
+}
+
+// judgeSnapshot adds what is left of a snapshot to the history.
+func (f *foundMap) judgeSnapshot(h *volumeHistory, id string, found *foundTree) {
+	x := h.moments.byID[id]
+	if x == nil {
+		return
+	}
+	if x.values == nil {
+		h.moments.remains = append(h.moments.remains,
+			&moment{name: x.name, fromNs: x.fromNs, toNs: x.toNs, values: found.values, lost: found.lost})
+		return
+	}
+	values := joined(found.values, nil)
+	for lba, value := range x.values {
+		if found.lost[lba/sectorsEach] != intact {
+			values[lba] = value
+		}
+	}
+	x.saw(f.w, values, "after a salvage")
+}
+
+// followSalvage notes what a new version of a volume's state permits the volume to lose.
+func (c *invariants) followSalvage(was, now *membership.Volume) {
+	h, d := c.w.history.volume(now.Slot, uint64(now.ID())), now.Data
+	if d.ForcedIn > was.Data.ForcedIn && !h.losses.forced {
+		h.losses.forced, h.losses.spared = true, d.InSync()
+	}
+	h.losses.spared = h.losses.spared.And(d.InSync())
+	h.losses.mapped = now.Pool != nil
+	if d.Rewinds == was.Data.Rewinds {
+		return
+	}
+	c.w.count.hit("volume rewound")
+	h.losses.rewound = true
+	for k := range c.ended {
+		if k.vol == d.ID {
+			delete(c.ended, k)
+		}
+	}
+	c.forced(d, d.LastActive, true)
+	for _, x := range h.moments.all {
+		x.doomed = x.doomed || x.toNs >= c.wholeNs[d.ID]
+		x.gone = false
+	}
+}
