@@ -84,7 +84,8 @@ func (v *volumeHistory) inheritAnything() {
 	for o := v.origin; o != nil; o = o.parent.origin {
 		for _, c := range o.parent.copies {
 			for i := 0; i < len(c.values) && c.at <= o.seenNs; i++ {
-				v.add(c.lba+uint64(i), register.Op{Write: true, Optional: true, Value: c.values[i], Label: inheritedLabel})
+				v.add(c.lba+uint64(i),
+					register.Op{Write: true, Optional: true, Value: c.values[i], Label: inheritedLabel})
 			}
 		}
 	}

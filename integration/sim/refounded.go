@@ -69,9 +69,11 @@ func (c *controlHistory) refounded(now *aoe.Control, lastNs, atNs int64, all boo
 	}{{cmdConfig, &c.config, c.strings.id(string(now.Config))}, {cmdReserve, &c.reserve, c.lists.id(text(now.Reserved))}, {cmdMask, &c.mask, c.masks.id(text(now.Mask))}} {
 		if all {
 			start := max(from, c.lastKept(x.command)) // and before the write that follows: operations that touch may be in any order
-			*x.ops = append(*x.ops, register.Op{Start: start, End: max(start, atNs-1), Value: x.value, Label: "found when the cluster was recovered"})
+			*x.ops = append(*x.ops, register.Op{Start: start, End: max(start, atNs-1), Value: x.value,
+				Label: "found when the cluster was recovered"})
 		}
-		*x.ops = append(*x.ops, register.Op{Start: atNs, End: atNs, Write: true, Value: x.value, Label: "cluster recovered"})
+		*x.ops = append(*x.ops, register.Op{Start: atNs, End: atNs, Write: true, Value: x.value,
+			Label: "cluster recovered"})
 	}
 	for _, r := range c.requests {
 		if r.changes && !r.answered { // it may take effect now, be forgotten, and take effect again when it is repeated

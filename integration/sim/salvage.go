@@ -130,7 +130,8 @@ func (w *world) deleteDamaged() {
 func nextStepToDelete(s *membership.State, id raid.VolumeID) wire.AdminRequest {
 	for _, g := range s.Groups.All {
 		if slices.Contains(g.Volumes, id) {
-			return proposal("group_remove", &membership.GroupRemove{Group: g.ID, Volumes: []raid.VolumeID{id}, Force: true})
+			return proposal("group_remove",
+				&membership.GroupRemove{Group: g.ID, Volumes: []raid.VolumeID{id}, Force: true})
 		}
 	}
 	for _, set := range s.Groups.Sets {
