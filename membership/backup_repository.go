@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/raid"
 	"clade/raid/rule"
 )
 
 // The cluster only coordinates the backups of volumes: agents move the data. This file has the
-// repositories, backup_series.go what is backed up, backup_series_run.go the agents' claims, and
-// backup_series_restore.go the restores that agents run. docs/dev/backup.md has the rules B1 to
-// B24. Metadata backups, in metadata_backup.go, are unrelated.
+// repositories, backup_series.go what is backed up, and backup_series_run.go the agents' commands.
+// docs/dev/backup.md has the rules that comments cite as B1, B2 and so on.
 
 // Limits of backups.
 const (
@@ -28,6 +28,11 @@ type Backups struct {
 	Schedules    []BackupSchedule `json:"schedules,omitempty"`
 	Series       []*Series        `json:"series,omitempty"`
 	Restores     []BackupRestore  `json:"restores,omitempty"` // oldest first
+
+	// These need feature level 13.
+	Idle    []*Series         `json:"idle,omitempty"`    // no longer continued, but still verified; oldest first
+	Dormant []DormantSchedule `json:"dormant,omitempty"` // oldest first
+	Checks  []AgentCheck      `json:"checks,omitempty"`  // of the repositories' present versions
 }
 
 // Backups returns the tables of backups. The result points into s.
@@ -50,6 +55,11 @@ type Repository struct {
 	ReadOnly bool              `json:"read_only,omitempty"`
 	Secrets  RepositorySecrets `json:"secrets"`
 
+	// These need feature level 13.
+	ID          string `json:"id,omitempty"` // that agents must find at the URL (B25)
+	Addressing  string `json:"addressing,omitempty"`
+	DailySlices int    `json:"daily_slices,omitempty"` // to verify; 0: the default; negative: none
+
 	Version   uint64 `json:"version"`             // the Raft index of its last change
 	Suspended bool   `json:"suspended,omitempty"` // by a recovery, which may be a drill
 	// Error says why an agent could not use the repository. The next run that begins clears it.
@@ -62,6 +72,7 @@ type RepositorySecrets struct {
 	Key       string `json:"key"`
 	AccessKey string `json:"access_key,omitempty"`
 	SecretKey string `json:"secret_key,omitempty"`
+	Proxy     string `json:"proxy,omitempty"` // its URL may contain a password
 }
 
 // String keeps the secrets out of formatted text.
@@ -98,7 +109,7 @@ func (b *Backups) putRepository(r Repository) {
 
 // suspendBackups follows a recovery. The original cluster may still be writing its series, or may
 // have continued them after the metadata backup, so the recovered cluster gives them up.
-func (t *Groups) suspendBackups() {
+func (t *Groups) suspendBackups(before *State) {
 	if rule.Off("BACKUP_RECOVERED") {
 		return
 	}
@@ -107,8 +118,8 @@ func (t *Groups) suspendBackups() {
 		r.Suspended = true
 		b.putRepository(r)
 	}
-	b.Restores = nil
-	t.dropSeries(func(*Series) bool { return true })
+	b.Restores, b.Checks = nil, nil
+	t.endSeries(before, func(*Series) bool { return true })
 }
 
 // RepositorySet adds a repository, or changes the one that still has the given version.
@@ -158,6 +169,7 @@ func (c *RepositorySet) apply(s *State, _ Header) Result {
 	r.Version = s.Applied
 	r.Error, r.ErrorMs = "", 0
 	b.putRepository(r)
+	b.Checks = without(b.Checks, func(x AgentCheck) bool { return x.Repository == r.Name })
 	return Result{}
 }
 
@@ -181,6 +193,9 @@ func (c *RepositoryRemove) apply(s *State, _ Header) Result {
 	b.Repositories = without(b.Repositories, func(r Repository) bool { return r.Name == c.Name })
 	b.Schedules = without(b.Schedules, func(x BackupSchedule) bool { return x.Repository == c.Name })
 	b.Restores = without(b.Restores, func(x BackupRestore) bool { return x.Repository == c.Name })
+	b.Idle = without(b.Idle, func(x *Series) bool { return x.Repository == c.Name })
+	b.Dormant = without(b.Dormant, func(x DormantSchedule) bool { return x.Schedule.Repository == c.Name })
+	b.Checks = without(b.Checks, func(x AgentCheck) bool { return x.Repository == c.Name })
 	s.Groups.dropSeries(func(x *Series) bool { return x.Repository == c.Name })
 	return Result{}
 }
@@ -204,6 +219,55 @@ func (c *RepositoryFail) apply(s *State, _ Header) Result {
 	r := *old
 	r.Error, r.ErrorMs = c.Error, c.TimeMs
 	s.Backups().putRepository(r)
+	return Result{}
+}
+
+// maxAgentChecks bounds Backups.Checks. The oldest check makes way, and its agent repeats it.
+const maxAgentChecks = 2 * MaxNodes * MaxRepositories
+
+// AgentCheck says whether the agent on one machine can use a repository (B26).
+type AgentCheck struct {
+	Repository string      `json:"repository"`
+	Node       raid.NodeID `json:"node"` // to which the agent has reported
+	Host       string      `json:"host"`
+	Done       bool        `json:"done,omitempty"`
+	Error      string      `json:"error,omitempty"`
+}
+
+// Check returns the check of a repository by one agent, or nil. The result is read-only.
+func (b *Backups) Check(repository string, node raid.NodeID, host string) *AgentCheck {
+	return rowWhere(b.Checks, func(x *AgentCheck) bool {
+		return x.Repository == repository && x.Node == node && x.Host == host
+	})
+}
+
+// RepositoryCheck records that an agent has begun or finished a check.
+type RepositoryCheck struct {
+	Check   AgentCheck `json:"check"`
+	Version uint64     `json:"version"` // of the repository
+	Stamp
+}
+
+// CommandType returns the tag on the wire.
+func (*RepositoryCheck) CommandType() string { return "repository_check" }
+
+func (c *RepositoryCheck) apply(s *State, h Header) Result {
+	b := s.Backups()
+	check := c.Check
+	check.Node = h.By
+	r, err := b.Repository(check.Repository)
+	if err := cmp.Or(err, checkBackupTexts(check.Host, check.Error)); err != nil {
+		return Result{Err: err}
+	}
+	if r.Version != c.Version {
+		return Result{Err: errBackupChanged}
+	}
+	b.Checks = without(b.Checks, func(x AgentCheck) bool { return s.Node(x.Node) == nil })
+	if old := b.Check(check.Repository, check.Node, check.Host); old == nil {
+		b.Checks = lastOf(append(b.Checks, check), maxAgentChecks)
+	} else if check.Done { // a failure stands until another attempt has ended
+		*old = check
+	}
 	return Result{}
 }
 

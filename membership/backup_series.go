@@ -70,12 +70,18 @@ type BackupKeep struct {
 // Off reports whether no backups are taken.
 func (k BackupKeep) Off() bool { return k == BackupKeep{} }
 
+// Lowers reports whether some count is below that of before.
+func (k BackupKeep) Lowers(before BackupKeep) bool {
+	return k.Hourly < before.Hourly || k.Daily < before.Daily || k.Weekly < before.Weekly || k.Monthly < before.Monthly
+}
+
 // Series is the row of the backups of one subject in one repository. Times are Unix times.
 type Series struct {
 	ID string `json:"id"`
 	SeriesKey
-	Keep    BackupKeep `json:"keep,omitzero"` // the highest counts of its schedules
-	SinceMs int64      `json:"since_ms"`      // when the row was created
+	Keep    BackupKeep `json:"keep,omitzero"`   // the highest counts of its schedules
+	Start   TimeOfDay  `json:"start,omitempty"` // of its most specific schedule that has one
+	SinceMs int64      `json:"since_ms"`        // when the row was created
 
 	Number    uint64 `json:"number,omitempty"`    // of the last run that has begun (B3)
 	Committed string `json:"committed,omitempty"` // the name of the run that the next one builds on
@@ -91,16 +97,28 @@ type Series struct {
 	Last        LastBackup `json:"last,omitzero"`
 	ScheduledMs int64      `json:"scheduled_ms,omitempty"` // the time of the last scheduled backup
 	AttemptMs   int64      `json:"attempt_ms,omitempty"`   // when the last backup ended
-	Failures    int        `json:"failures,omitempty"`     // in a row
-	Error       string     `json:"error,omitempty"`        // of the last run
-	NoCompact   bool       `json:"no_compact,omitempty"`   // a run has met lost blocks (B22)
+	BackupAttempts
 
-	VerifiedMs int64        `json:"verified_ms,omitempty"`
-	Verified   int          `json:"verified,omitempty"` // how often; it selects the next objects to read
-	Damage     BackupDamage `json:"damage,omitzero"`
-	Pins       []BackupPin  `json:"pins,omitempty"`
+	VerifiedMs   int64        `json:"verified_ms,omitempty"` // when the last attempt ended
+	Verified     int          `json:"verified,omitempty"`    // how often
+	Verification Verification `json:"verification,omitzero"`
+	Damage       BackupDamage `json:"damage,omitzero"`
+	Pins         []BackupPin  `json:"pins,omitempty"`
 
 	Request SeriesRequest `json:"request,omitzero"` // the last one
+
+	Idle      *IdleSeries `json:"idle,omitempty"`      // nil: the cluster continues the series
+	Restarted bool        `json:"restarted,omitempty"` // it replaces a series that has diverged
+}
+
+// BackupAttempts is what unfinished and failed backups leave behind for the next run.
+type BackupAttempts struct {
+	Failures  int    `json:"failures,omitempty"`   // in a row
+	Error     string `json:"error,omitempty"`      // of the last run
+	NoCompact bool   `json:"no_compact,omitempty"` // a run has met lost blocks (B22)
+	Lane      int    `json:"lane,omitempty"`       // of the unfinished backup (B19)
+	NoSpace   bool   `json:"no_space,omitempty"`   // the last backup has found the repository full
+	Reclaim   bool   `json:"reclaim,omitempty"`    // a RunReclaim is due
 }
 
 // LastBackup describes the newest backup of a series.
@@ -167,6 +185,11 @@ func (s *State) newSeriesID(key SeriesKey, timeMs int64) string {
 // putSeries stores a row, and deletes the sets that only its previous version names.
 func (t *Groups) putSeries(x *Series) {
 	b := &t.Backups
+	if x.Idle != nil {
+		b.Idle = slices.Clone(b.Idle)
+		b.Idle[slices.IndexFunc(b.Idle, func(old *Series) bool { return old.ID == x.ID })] = x
+		return
+	}
 	b.Series = slices.Clone(b.Series)
 	i := slices.IndexFunc(b.Series, func(old *Series) bool { return old.SeriesKey == x.SeriesKey })
 	if i < 0 {
@@ -215,6 +238,7 @@ type BackupSchedule struct {
 	SeriesKey
 	Label string     `json:"label,omitempty"` // KEY=VALUE, or KEY
 	Keep  BackupKeep `json:"keep"`
+	Start TimeOfDay  `json:"start,omitempty"`
 	Stamp
 }
 
@@ -232,6 +256,9 @@ func (c *BackupSchedule) Text(s *State) string {
 	counts := "--off"
 	if k := c.Keep; !k.Off() {
 		counts = fmt.Sprintf("--hourly %d --daily %d --weekly %d --monthly %d", k.Hourly, k.Daily, k.Weekly, k.Monthly)
+	}
+	if c.Start != "" {
+		counts += fmt.Sprintf(" --start %.5q", c.Start)
 	}
 	return fmt.Sprintf("backup schedule %s --to %s %s", selection, c.Repository, counts)
 }
@@ -255,6 +282,17 @@ func (c *BackupSchedule) Subjects(s *State) (subjects []Subject) {
 	return subjects
 }
 
+// specificity ranks a name above a label, and a label above all volumes.
+func (c *BackupSchedule) specificity() int {
+	switch {
+	case c.Subject != Subject{}:
+		return 2
+	case c.Label != "":
+		return 1
+	}
+	return 0
+}
+
 func (c *BackupSchedule) check(s *State) error {
 	_, err := s.Backups().Repository(c.Repository)
 	if !c.Keep.Off() {
@@ -266,6 +304,8 @@ func (c *BackupSchedule) check(s *State) error {
 		return err
 	case int(k.Hourly)+int(k.Daily)+int(k.Weekly)+int(k.Monthly) > MaxScheduledBackups:
 		return fmt.Errorf("a schedule keeps at most %d backups: %w", MaxScheduledBackups, ErrInvalid)
+	case c.Start.ms() < 0:
+		return fmt.Errorf("start time %.20q: write HH:MM, in UTC: %w", c.Start, ErrInvalid)
 	case c.Label != "" && c.Subject != Subject{}:
 		return fmt.Errorf("a schedule selects by name or by label, not both: %w", ErrInvalid)
 	case c.Label != "":
@@ -277,7 +317,7 @@ func (c *BackupSchedule) check(s *State) error {
 }
 
 func (c *BackupSchedule) apply(s *State, _ Header) Result {
-	if err := c.check(s); err != nil {
+	if err := cmp.Or(FitsLevel(c, s.FeatureLevel), c.check(s)); err != nil {
 		return Result{Err: err}
 	}
 	b := s.Backups()
@@ -286,7 +326,7 @@ func (c *BackupSchedule) apply(s *State, _ Header) Result {
 	switch {
 	case c.Keep.Off():
 		b.Schedules = others
-		s.Groups.dropSeries(func(x *Series) bool { return x.SeriesKey == c.SeriesKey && x.Keep.Off() })
+		s.Groups.endSeries(s, func(x *Series) bool { return x.SeriesKey == c.SeriesKey && x.Keep.Off() })
 	case len(others) >= MaxSeries:
 		return void("a cluster has at most %d backup schedules: %w", MaxSeries, ErrNoSpace)
 	default:
@@ -302,13 +342,19 @@ func (s *State) WantedSeries() (rows []*Series, differs bool) {
 	b := s.Backups()
 	wanted := map[SeriesKey]*Series{} // only for lookups
 	var scheduled []*Series
-	for i := range b.Schedules {
-		c := &b.Schedules[i]
+	startRanks := map[SeriesKey]int{} // only for lookups
+	schedules, dormant := s.resumedSchedules()
+	differs = len(dormant) < len(b.Dormant)
+	for i := range schedules {
+		c := &schedules[i]
 		for _, subject := range c.Subjects(s) {
 			key := SeriesKey{c.Repository, subject}
 			if wanted[key] == nil {
 				wanted[key] = &Series{SeriesKey: key, SinceMs: c.TimeMs}
 				scheduled = append(scheduled, wanted[key])
+			}
+			if c.Start != "" && c.specificity() >= startRanks[key] {
+				wanted[key].Start, startRanks[key] = c.Start, c.specificity()
 			}
 			k := &wanted[key].Keep
 			*k = BackupKeep{max(k.Hourly, c.Keep.Hourly), max(k.Daily, c.Keep.Daily),
@@ -320,10 +366,10 @@ func (s *State) WantedSeries() (rows []*Series, differs bool) {
 		case want == nil && !x.Keep.Off():
 			differs = true
 			continue
-		case want != nil && want.Keep != x.Keep:
+		case want != nil && (want.Keep != x.Keep || want.Start != x.Start):
 			differs = true
 			x = new(*x)
-			x.Keep = want.Keep
+			x.Keep, x.Start = want.Keep, want.Start
 		}
 		delete(wanted, x.SeriesKey)
 		rows = append(rows, x)
@@ -338,6 +384,7 @@ func (s *State) WantedSeries() (rows []*Series, differs bool) {
 }
 
 func (s *State) syncSeries(timeMs int64) {
+	s.Backups().Schedules, s.Backups().Dormant = s.resumedSchedules()
 	rows, _ := s.WantedSeries()
 	rows = rows[:min(len(rows), MaxSeries)] // the rest becomes overdue
 	stays := map[SeriesKey]bool{}           // only for lookups
@@ -348,8 +395,25 @@ func (s *State) syncSeries(timeMs int64) {
 			x.SinceMs = timeMs
 		}
 	}
-	s.Groups.dropSeries(func(x *Series) bool { return !stays[x.SeriesKey] })
+	s.Groups.endSeries(s, func(x *Series) bool { return !stays[x.SeriesKey] })
+	s.Backups().reclaimLowered(rows, timeMs)
 	s.Backups().Series = rows
+}
+
+// reclaimLowered makes a lower retention take effect immediately in a full repository (B27). The
+// rows that it changes are copies, because their counts have changed.
+func (b *Backups) reclaimLowered(rows []*Series, nowMs int64) {
+	full := map[string]bool{}         // only for lookups
+	before := map[string]BackupKeep{} // only for lookups
+	for _, x := range b.Series {
+		full[x.Repository] = full[x.Repository] || (x.NoSpace && !apart(nowMs, x.AttemptMs, dayMs))
+		before[x.ID] = x.Keep
+	}
+	for _, x := range rows {
+		if full[x.Repository] && x.Keep.Lowers(before[x.ID]) {
+			x.Reclaim = true
+		}
+	}
 }
 
 // BackupSync makes the rows follow the schedules. A node proposes it when an agent asks for work.

@@ -3,6 +3,8 @@ package membership
 import (
 	"cmp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"clade/raid/rule"
 )
@@ -47,20 +49,51 @@ func daysIntoMonth(days int64) int64 {
 // inFuture tolerates the usual differences between the nodes' clocks.
 func inFuture(ms, nowMs int64) bool { return ms-nowMs > hourMs }
 
-// Due returns the run that the series needs now, or "". It does not ask whether one is in progress.
-func (x *Series) Due(nowMs int64) RunKind {
-	startMs, _ := x.Keep.period(nowMs)
-	scheduled := !x.Keep.Off() && (x.ScheduledMs < startMs || inFuture(x.ScheduledMs, nowMs))
-	switch {
-	case x.Request.Open():
-		return x.requestedRun()
-	case x.Committed != "" && apart(nowMs, cmp.Or(x.VerifiedMs, x.SinceMs), dayMs):
-		return RunVerify // first, because old backups matter most while no new ones can be taken
-	case x.Failures > 0 && !apart(nowMs, x.AttemptMs, x.retryMs()):
-	case x.Damage.Newest, scheduled && (x.ScheduledMs == 0 || apart(nowMs, x.AttemptMs, minuteMs)):
-		return RunScheduled
+// TimeOfDay is HH:MM in UTC. It may be empty, which means midnight.
+type TimeOfDay string
+
+// ms returns the time since midnight, or -1 if the text is invalid.
+func (t TimeOfDay) ms() int64 {
+	hours, minutes, _ := strings.Cut(cmp.Or(string(t), "00:00"), ":")
+	h, badHours := strconv.ParseUint(hours, 10, 8)
+	m, badMinutes := strconv.ParseUint(minutes, 10, 8)
+	if badHours != nil || badMinutes != nil || len(hours) > 2 || len(minutes) != 2 || h > 23 || m > 59 {
+		return -1
 	}
-	return ""
+	return int64(h)*hourMs + int64(m)*minuteMs
+}
+
+// Due returns the run that the series needs most, or "". A run may be in progress already.
+func (x *Series) Due(nowMs int64) RunKind { return cmp.Or(x.dueRuns(nowMs)...) }
+
+// dueRuns returns the runs that the series needs now, the most urgent first.
+func (x *Series) dueRuns(nowMs int64) (due []RunKind) {
+	switch {
+	case x.Reclaim:
+		return []RunKind{RunReclaim}
+	case x.Request.Open():
+		return []RunKind{x.requestedRun()}
+	case x.verifyDue(nowMs): // first, because old backups matter most while no new ones can be taken
+		due = append(due, RunVerify)
+	}
+	if x.backupDue(nowMs) {
+		due = append(due, RunScheduled)
+	}
+	if x.Verification.Left > 0 && x.Verification.Error == "" {
+		due = append(due, RunVerify)
+	}
+	return due
+}
+
+func (x *Series) backupDue(nowMs int64) bool {
+	if x.Failures > 0 && !apart(nowMs, x.AttemptMs, x.retryMs()) {
+		return false
+	}
+	offsetMs := x.Start.ms()
+	startMs, _ := x.Keep.period(nowMs - offsetMs)
+	scheduled := !x.Keep.Off() && (x.ScheduledMs < startMs+offsetMs || inFuture(x.ScheduledMs, nowMs))
+	rested := x.ScheduledMs == 0 || apart(nowMs, x.AttemptMs, minuteMs)
+	return x.Damage.Newest || (scheduled && rested)
 }
 
 // retryMs is the pause after a failure. Only a host can replace a lost block, and each attempt
@@ -82,15 +115,14 @@ func (x *Series) Overdue(nowMs int64) bool {
 	return !x.Keep.Off() && (nowMs-lastMs > limitMs || (inFuture(lastMs, nowMs) && !rule.Off("B14")))
 }
 
-// DueSeries returns the series of a repository that need a run and would get one, including those
-// that are claimed. Requests come first, then the series that have waited longest (B19).
+// DueSeries returns the series of a repository that need a run, including those that are
+// claimed. Requests come first, then the series that have waited longest (B19).
 func (s *State) DueSeries(repository string, nowMs int64) (due []*Series) {
 	if s.Backups().Writable(repository) != nil {
 		return nil
 	}
-	full := len(s.claimedSeries(repository, nowMs)) >= RunsPerRepository
-	for _, x := range s.Backups().Series {
-		if x.Repository == repository && x.Due(nowMs) != "" && (!full || x.Claim.Live(s, nowMs)) {
+	for _, x := range s.Backups().AllSeries() {
+		if x.Repository == repository && x.Due(nowMs) != "" {
 			due = append(due, x)
 		}
 	}
@@ -98,13 +130,8 @@ func (s *State) DueSeries(repository string, nowMs int64) (due []*Series) {
 		if x.Request.Open() {
 			return -1
 		}
-		return x.AttemptMs
+		return max(x.AttemptMs, x.VerifiedMs)
 	}
 	slices.SortStableFunc(due, func(x, y *Series) int { return cmp.Compare(rank(x), rank(y)) })
 	return due
-}
-
-func (s *State) claimedSeries(repository string, nowMs int64) []*Series {
-	return without(s.Backups().Series,
-		func(x *Series) bool { return !x.Claim.Live(s, nowMs) || x.Repository != repository })
 }

@@ -111,6 +111,8 @@ type BackupUpdate struct {
 	Unpin  string        `json:"unpin,omitempty"`
 	Damage *BackupDamage `json:"damage,omitempty"`
 	Cancel uint64        `json:"cancel,omitempty"` // withdraws this request, unless it has begun
+	// Verified says that Damage is the result of reading all objects.
+	Verified bool `json:"verified,omitempty"`
 	Stamp
 }
 
@@ -126,7 +128,11 @@ func (c *BackupUpdate) apply(s *State, _ Header) Result {
 	if c.Pin != "" {
 		x.Pins = append(x.Pins[max(len(x.Pins)+1-maxPins, 0):], BackupPin{c.Pin, c.TimeMs})
 	}
-	x.Damage = *cmp.Or(c.Damage, &x.Damage)
+	x.noteDamage(c.Damage)
+	if c.Verified {
+		x.VerifiedMs, x.Verification.DoneMs = c.TimeMs, c.TimeMs
+		x.Verification.Error, x.Verification.Left = "", 0
+	}
 	if r := &x.Request; r.Open() && r.ID == c.Cancel && !r.Begun {
 		r.Ended = true
 		r.Error = "the request was withdrawn"
@@ -137,7 +143,7 @@ func (c *BackupUpdate) apply(s *State, _ Header) Result {
 
 // edit returns a copy of the row that a command is about to change.
 func (b *Backups) edit(id string) (*Series, error) {
-	x := b.SeriesByID(id)
+	x := b.AnySeries(id)
 	if x == nil {
 		return nil, fmt.Errorf("backup series %.80q: %w", id, ErrNotFound)
 	}

@@ -89,7 +89,7 @@ func (c *RestoreProgress) apply(s *State, h Header) Result {
 	if !continues && c.Attempt != x.Attempts+1 {
 		return Result{Err: errBackupChanged}
 	}
-	if err := checkBackupTexts(c.Claim.Agent, c.Chosen, c.Error); err != nil {
+	if err := checkBackupTexts(c.Claim.Agent, c.Claim.Waiting, c.Chosen, c.Error); err != nil {
 		return Result{Err: err}
 	}
 	b.Restores = slices.Clone(b.Restores)

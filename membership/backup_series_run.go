@@ -29,42 +29,10 @@ const (
 	RunManual    RunKind = "manual"
 	RunDelete    RunKind = "delete"
 	RunVerify    RunKind = "verify"
+	RunReclaim   RunKind = "reclaim" // frees space in a full repository (B27)
 )
 
-const (
-	// RunsPerRepository is how many runs use a repository simultaneously (B19).
-	RunsPerRepository = 2
-	// ClaimLifeMs is how long a claim lasts without progress.
-	ClaimLifeMs = 5 * minuteMs
-)
-
-// Claim says that an agent is working on a run or a restore. It only avoids duplicate work: the
-// run number makes it safe to take a series over at any time.
-type Claim struct {
-	Agent      string      `json:"agent"`
-	Kind       RunKind     `json:"kind,omitempty"`
-	Node       raid.NodeID `json:"node"` // to which the agent last reported
-	Term       raid.Term   `json:"term"`
-	TimeMs     int64       `json:"time_ms"`
-	DoneBytes  uint64      `json:"done_bytes,omitempty"`
-	TotalBytes uint64      `json:"total_bytes,omitempty"`
-}
-
-// Live reports whether the agent is presumed to be working. c may be nil.
-func (c *Claim) Live(s *State, nowMs int64) bool {
-	if c == nil {
-		return false
-	}
-	n := s.Node(c.Node)
-	return n != nil && n.Term == c.Term && !apart(nowMs, c.TimeMs, ClaimLifeMs)
-}
-
-func (c Claim) renewed(s *State, h Header, timeMs int64) *Claim {
-	c.Node = h.By
-	c.Term = cmp.Or(s.Node(h.By), &Node{}).Term
-	c.TimeMs = timeMs
-	return &c
-}
+func (k RunKind) backsUp() bool { return k == RunScheduled || k == RunManual }
 
 // RunRef identifies a run in the commands of its agent.
 type RunRef struct {
@@ -92,6 +60,9 @@ type BackupBegin struct {
 	// Diverged says that the repository contradicts the row. No run begins, and a new series
 	// replaces this one, whose objects the cluster then never deletes (B8).
 	Diverged bool `json:"diverged,omitempty"`
+	// RepositoryID is for a repository that was added without an id. The agent has found the
+	// committed run there, so it is the right one (B25).
+	RepositoryID string `json:"repository_id,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -103,42 +74,60 @@ func (c *BackupBegin) apply(s *State, h Header) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	others := without(s.claimedSeries(x.Repository, c.TimeMs), func(y *Series) bool { return y.ID == x.ID })
-	switch err := cmp.Or(b.Writable(x.Repository), checkBackupTexts(c.Agent)); {
+	others := s.rivals(x, c.Kind, c.TimeMs)
+	switch err := cmp.Or(b.Writable(x.Repository), checkBackupTexts(c.Agent, c.RepositoryID)); {
 	case err != nil:
 		return Result{Err: err}
 	case c.Number != x.Number+1, c.Committed != x.Committed && !rule.Off("B3_BEGIN"):
 		return Result{Err: errBackupChanged}
-	case c.Diverged && !rule.Off("B8_RESTART"):
+	case c.Diverged && x.Idle == nil && !rule.Off("B8_RESTART"):
+		if x.Committed != "" {
+			x.Verification.Left = max(x.Verification.Left, 1) // find out immediately what is lost
+		}
+		b.addIdle(s, x)
 		s.Groups.putSeries(x.restarted(s, c.TimeMs))
 		return Result{}
-	case x.Request.Open() && c.Kind != x.requestedRun(),
-		!x.Request.Open() && c.Kind != RunScheduled && c.Kind != RunVerify:
+	case !x.accepts(c.Kind):
 		return Result{Err: errBackupChanged}
-	case len(others) >= RunsPerRepository && !rule.Off("B19"):
-		return void("repository %s is %w by %d other runs", x.Repository, ErrInUse, len(others))
+	case others >= RunsPerLane && !rule.Off("B19"):
+		return void("repository %s is %w by %d other runs", x.Repository, ErrInUse, others)
 	}
 	x.Number = c.Number
 	x.Claim = Claim{Agent: c.Agent, Kind: c.Kind}.renewed(s, h, c.TimeMs)
 	// An interrupted backup continues with its set (B15), but a requested one must not be older
 	// than its request.
 	fresh := c.Kind == RunManual && !x.Request.Begun && !rule.Off("BACKUP_FRESH")
-	if (c.Kind == RunManual || c.Kind == RunScheduled) && (fresh || !x.canContinue(s)) {
+	if c.Kind.backsUp() && (fresh || !x.canContinue(s)) {
 		x.Pending = x.Number
 	}
-	x.Request.Begun = x.Request.Begun || (x.Request.Open() && c.Kind != RunScheduled)
+	x.Request.Begun = x.Request.Begun || (x.Request.Open() && c.Kind != RunScheduled && c.Kind != RunReclaim)
 	s.Groups.putSeries(x)
-	if r, _ := b.Repository(x.Repository); r.Error != "" {
+	if r, _ := b.Repository(x.Repository); r.Error != "" || c.RepositoryID != "" {
 		working := *r
+		working.ID = cmp.Or(r.ID, c.RepositoryID)
 		working.Error = ""
 		b.putRepository(working)
 	}
 	return Result{}
 }
 
+// accepts reports whether a run of a kind may begin.
+func (x *Series) accepts(kind RunKind) bool {
+	switch {
+	case x.Idle != nil:
+		return kind == RunVerify
+	case x.Reclaim:
+		return kind == RunReclaim
+	case x.Request.Open():
+		return kind == x.requestedRun()
+	}
+	return kind == RunScheduled || kind == RunVerify
+}
+
 func (x *Series) restarted(s *State, timeMs int64) *Series {
-	next := &Series{ID: s.newSeriesID(x.SeriesKey, timeMs), SeriesKey: x.SeriesKey, Keep: x.Keep,
-		SinceMs: cmp.Or(x.Last.TimeMs, x.SinceMs), VerifiedMs: timeMs, Request: x.Request}
+	next := &Series{ID: s.newSeriesID(x.SeriesKey, timeMs), SeriesKey: x.SeriesKey, Keep: x.Keep, Start: x.Start,
+		SinceMs: cmp.Or(x.Last.TimeMs, x.SinceMs), VerifiedMs: timeMs, Request: x.Request,
+		Restarted: s.Has(CapBackupCare)}
 	if r := &next.Request; r.Open() && r.Delete != "" {
 		r.Ended = true
 		r.Error = "the series is no longer this cluster's, so nothing was deleted; see: clade events"
@@ -174,6 +163,7 @@ type BackupProgress struct {
 	RunRef
 	DoneBytes  uint64 `json:"done_bytes"`
 	TotalBytes uint64 `json:"total_bytes"`
+	Waiting    string `json:"waiting,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -181,10 +171,11 @@ func (*BackupProgress) CommandType() string { return "backup_progress" }
 
 func (c *BackupProgress) apply(s *State, h Header) Result {
 	x, err := c.running(s)
-	if err != nil {
+	if err := cmp.Or(err, checkBackupTexts(c.Waiting)); err != nil {
 		return Result{Err: err}
 	}
 	x.Claim = x.Claim.renewed(s, h, c.TimeMs)
+	x.Claim.Waiting = c.Waiting
 	x.Claim.DoneBytes, x.Claim.TotalBytes = c.DoneBytes, c.TotalBytes
 	s.Groups.putSeries(x)
 	return Result{}
@@ -218,6 +209,9 @@ func (c *BackupCommit) apply(s *State, _ Header) Result {
 	if x.Claim.Kind == RunScheduled {
 		x.ScheduledMs = x.Last.TimeMs
 	}
+	if x.Claim.Kind == RunReclaim {
+		x.Failures = min(x.Failures, 1) // space is being freed, so try again soon
+	}
 	s.Groups.putSeries(x)
 	return Result{}
 }
@@ -228,6 +222,10 @@ type BackupEnd struct {
 	Error  string        `json:"error,omitempty"`
 	Lost   bool          `json:"lost,omitempty"`   // its set cannot be read completely (B22)
 	Damage *BackupDamage `json:"damage,omitempty"` // nil: the run has not looked
+
+	NoSpace    bool   `json:"no_space,omitempty"`    // the repository is full
+	SlicesRead uint16 `json:"slices_read,omitempty"` // by a verification
+	SlicesLeft uint16 `json:"slices_left,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -240,16 +238,14 @@ func (c *BackupEnd) apply(s *State, _ Header) Result {
 	}
 	kind := x.Claim.Kind
 	x.Claim = nil
-	x.Damage = *cmp.Or(c.Damage, &x.Damage)
+	x.noteDamage(c.Damage)
 	switch kind {
 	case RunManual, RunScheduled:
 		c.endBackup(x, kind)
 	case RunVerify:
-		x.VerifiedMs = c.TimeMs
-		x.Verified++
-		if x.Failures == 0 { // the error of a backup is more important
-			x.Error = c.Error
-		}
+		c.endVerification(s, x)
+	case RunReclaim:
+		x.Reclaim = false
 	}
 	// A request also fails with the scheduled backup that has to precede it.
 	if x.Request.Open() && kind == x.requestedRun() {
@@ -271,4 +267,7 @@ func (c *BackupEnd) endBackup(x *Series, kind RunKind) {
 		x.Pending = 0
 	}
 	x.NoCompact = x.NoCompact || c.Lost
+	x.Lane = 0
+	x.NoSpace = c.NoSpace
+	x.Reclaim = c.NoSpace && !rule.Off("BACKUP_RECLAIM")
 }

@@ -100,6 +100,9 @@ var commands = byName(
 	nodes[BackupProgress]("backup_progress"),
 	nodes[BackupCommit]("backup_commit"),
 	nodes[BackupEnd]("backup_end"),
+	nodes[BackupAdmit]("backup_admit"),
+	nodes[BackupAcknowledge]("backup_acknowledge"),
+	nodes[RepositoryCheck]("repository_check"),
 	nodes[RestoreProgress]("restore_progress"),
 
 	operators[HostAdd]("host_add"),

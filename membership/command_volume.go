@@ -35,6 +35,7 @@ func (c *Delete) apply(s *State, h Header) Result {
 	if err := c.CheckGroups(s); err != nil {
 		return Result{Err: err}
 	}
+	s.retireSubject(Subject{Vol: c.Vol})
 	s.Groups.dropVolume(c.Vol)
 	i, _ := s.volumeIndex(c.Vol)
 	s.Volumes = slices.Delete(s.Volumes, i, i+1)

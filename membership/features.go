@@ -96,6 +96,7 @@ const (
 
 	CapMoveRecords Capability = 13 // block maps move a block in several commits
 	CapDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
+	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
 )
 
 // At reports whether a cluster at the given feature level has the capability.

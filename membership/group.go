@@ -137,7 +137,7 @@ func (t *Groups) valid(s *State) bool {
 	sorted := func(l []*Set) bool {
 		return !slices.Contains(l, nil) && slices.IsSortedFunc(l, func(a, b *Set) int { return compareSet(a, b.ID) })
 	}
-	return len(t.All) <= MaxGroups && sorted(t.Sets) && sorted(t.Taking) && !slices.Contains(t.Backups.Series, nil)
+	return len(t.All) <= MaxGroups && sorted(t.Sets) && sorted(t.Taking) && !slices.Contains(t.Backups.AllSeries(), nil)
 }
 
 // Name returns the name of a group.
@@ -388,6 +388,7 @@ func (c *GroupDelete) apply(s *State, _ Header) Result {
 			return Result{Err: err}
 		}
 	}
+	s.retireSubject(Subject{Group: g.ID})
 	belongs := func(set *Set) bool { return set.Group == g.ID }
 	t.Sets, t.Taking = without(t.Sets, belongs), without(t.Taking, belongs)
 	t.All = without(t.All, func(other *Group) bool { return other.ID == g.ID })

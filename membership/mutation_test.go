@@ -72,6 +72,12 @@ func TestMutationsOfTables(t *testing.T) {
 		"BACKUP_FRESH":     "TestASeriesKeepsOnlyTheSetsThatItNeeds",
 		"BACKUP_RECOVERED": "TestRecoverySuspendsBackups",
 
+		"BACKUP_DORMANT":      "TestARestoredVolumeGetsItsScheduleBack",
+		"BACKUP_IDLE":         "TestIdleSeriesAreVerifiedUntilTheyArePruned",
+		"BACKUP_LANES":        "TestAShortBackupPassesLongOnes",
+		"BACKUP_RECLAIM":      "TestAFullRepositoryIsReclaimed",
+		"BACKUP_VERIFY_ERROR": "TestOnlyAVerificationClearsAFailedOne",
+
 		"PARENT_DELETE": "TestAParentOutlivesItsClones",
 		"PARENT_LATE":   "TestALateCloneDoesNothing",
 		"PARENT_DEPTH":  "TestTheDepthOfClonesIsLimited",

@@ -111,7 +111,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	out.Replication = s.Replication.recovered()
 	if out.Has(CapGroups) {
 		out.Groups = s.Groups.recovered(len(out.Recoveries.Ancestors))
-		out.Groups.suspendBackups()
+		out.Groups.suspendBackups(s)
 	}
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
 	out.recoverDisks(f, f.listedDisks(s))

@@ -15,9 +15,7 @@ import (
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/core/groups"
-	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/cluster/local/clock"
 	"clade/cluster/poll"
 	"clade/membership"
 	"clade/raid"
@@ -25,10 +23,7 @@ import (
 )
 
 const (
-	// agentSilenceMax is how long an agent may fail to poll before its node gives its work away.
-	agentSilenceMax = 10 * time.Second
-	// offeredRuns is how many runs of one repository an agent can choose from.
-	offeredRuns = 2 * membership.RunsPerRepository
+	agentSilenceMax = membership.AgentSilenceMs * time.Millisecond
 	// pausesFresh is how old the status may be that tells which series are paused.
 	pausesFresh = 5 * time.Second
 )
@@ -88,45 +83,31 @@ func (a *backupAgents) Connected() (n int) {
 	return n
 }
 
+// NowMs implements service.BackupAgents.
+func (a *backupAgents) NowMs(ctx context.Context) int64 { return a.s.node.ClusterTimeMs(ctx) }
+
 // Record implements service.BackupAgents.
 func (a *backupAgents) Record(ctx context.Context, c service.Stamped) error {
-	c.SetTime(clock.Wall().UnixMilli())
+	c.SetTime(a.NowMs(ctx))
 	_, err := outcome(a.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: c}))
 	return err
 }
 
-// watch lets any agent continue the work of one that has stopped polling this node.
+// watch lets any agent continue the work of one that has stopped polling, or hangs.
 func (a *backupAgents) watch(ctx context.Context) {
+	var claims membership.ClaimWatch
+	began := time.Now()
 	for poll.Sleep(ctx, agentSilenceMax/2) {
 		state, err := a.State(ctx)
 		if err != nil {
 			continue
 		}
-		for _, c := range a.releases(state, clock.Wall().UnixMilli()) {
+		polls := a.recent(nil)
+		running := func(agent, id string) bool { return slices.Contains(polls[agent].Running, id) }
+		for _, c := range claims.Releases(state, a.s.node.Identity().Node, time.Since(began).Milliseconds(), running) {
 			_, _ = a.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: c}) // or in the next round
 		}
 	}
-}
-
-// releases returns commands that renew the abandoned claims with the time 0, so that they expire.
-func (a *backupAgents) releases(state *membership.State, nowMs int64) (commands []membership.Body) {
-	polls := a.recent(nil)
-	abandoned := func(c *membership.Claim, id string) bool {
-		here := c.Live(state, nowMs) && state.Node(c.Node).Name == a.s.opt.Config.Node
-		return here && nowMs-c.TimeMs > agentSilenceMax.Milliseconds() && !slices.Contains(polls[c.Agent].Running, id)
-	}
-	for _, x := range state.Backups().Series {
-		if abandoned(x.Claim, x.ID) {
-			run := membership.RunRef{Series: x.ID, Number: x.Number}
-			commands = append(commands, &membership.BackupProgress{RunRef: run})
-		}
-	}
-	for _, x := range state.Backups().Restores {
-		if !x.Ended && abandoned(x.Claim, fmt.Sprint(x.ID)) {
-			commands = append(commands, &membership.RestoreProgress{ID: x.ID, Attempt: x.Attempts, Claim: *x.Claim})
-		}
-	}
-	return commands
 }
 
 // syncedState returns a state whose series follow the schedules.
@@ -150,35 +131,8 @@ func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowle
 	if err != nil {
 		return nil, err
 	}
-	b := state.Backups()
-	out := &lowlevel.BackupWork{Cluster: report.UUIDText(state.ID()), ClusterName: state.Name,
-		Versions: map[string]uint64{}}
-	ids := append([]membership.UUID{state.Cluster}, state.Recoveries.Ancestors...)
-	for _, id := range ids[:len(ids)-1] {
-		out.Ancestors = append(out.Ancestors, report.UUIDText(id))
-	}
-	nowMs := clock.Wall().UnixMilli()
-	// Only so few are offered that every agent has a free place for them.
-	open := slices.DeleteFunc(slices.Clone(b.Restores), func(x membership.BackupRestore) bool { return x.Ended })
-	for _, x := range open[:min(len(open), membership.RunsPerRepository)] {
-		if q.Request == 0 && !x.Claim.Live(state, nowMs) {
-			out.Restores = append(out.Restores, x)
-		}
-	}
-	for _, r := range b.Repositories {
-		out.Versions[r.Name] = r.Version
-		limit := len(out.Runs) + offeredRuns
-		for _, x := range state.DueSeries(r.Name, nowMs) {
-			wanted := len(out.Runs) < limit && x.Request.ID == cmp.Or(q.Request, x.Request.ID)
-			if !wanted || x.Claim.Live(state, nowMs) {
-				continue
-			}
-			if kind := x.Due(nowMs); kind != membership.RunScheduled || !a.paused(ctx, state, x) {
-				out.Runs = append(out.Runs, lowlevel.DueRun{Series: x, Kind: kind, Name: cmp.Or(x.Names(state))})
-			}
-		}
-	}
-	return out, nil
+	paused := func(x *membership.Series) bool { return a.paused(ctx, state, x) }
+	return q.Answer(state, a.s.node.Identity().Node, a.NowMs(ctx), paused), nil
 }
 
 // paused spares a series attempts that its volumes' owners would refuse.
@@ -209,16 +163,14 @@ func (a *backupAgents) report(ctx context.Context, q *lowlevel.BackupReport) (*m
 	if failure, ok := c.(*membership.RepositoryFail); ok {
 		a.announce(ctx, failure)
 	}
-	err = a.Record(ctx, c)
-	begin, begins := c.(*membership.BackupBegin)
-	if err != nil || !begins {
+	if err := a.Record(ctx, c); err != nil {
 		return nil, err
 	}
 	state, err := a.State(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return state.Backups().SeriesByID(begin.Series), nil
+	return lowlevel.ReportReply(state, c), nil
 }
 
 // announce records an event, unless the repository is already known to fail.

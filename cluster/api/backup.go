@@ -13,6 +13,19 @@ type BackupRepository struct {
 	Suspended bool    `json:"suspended" doc:"The cluster was recovered, and writes nothing until it is resumed"`
 	Error     string  `json:"error,omitempty" doc:"Why an agent could not use it since the last run began"`
 	ErrorMs   int64   `json:"error_ms,omitempty"`
+
+	ID            string  `json:"id,omitempty" doc:"Agents refuse any other repository at the URL"`
+	Proxy         string  `json:"proxy,omitempty" doc:"URL of an HTTP proxy, without its password; or none"`
+	Addressing    string  `json:"addressing,omitempty" doc:"S3 addressing style: path or virtual"`
+	VerifyPercent float64 `json:"verify_percent" doc:"The share of the stored data that is read daily"`
+}
+
+// BackupRepositoryCheck says whether one agent can use a repository with its present settings.
+type BackupRepositoryCheck struct {
+	Node  string `json:"node" doc:"The node that the agent talks to"`
+	Host  string `json:"host" doc:"The machine that the agent runs on"`
+	Done  bool   `json:"done"`
+	Error string `json:"error,omitempty"`
 }
 
 // BackupSecrets are the key and the credentials of a repository.
@@ -20,6 +33,7 @@ type BackupSecrets struct {
 	Key       string `json:"key" doc:"The age identity"`
 	AccessKey string `json:"access_key,omitempty"`
 	SecretKey string `json:"secret_key,omitempty"`
+	Proxy     string `json:"proxy,omitempty"`
 }
 
 // BackupRepositorySpec registers a repository that "clade backup repository add" has initialized.
@@ -42,6 +56,11 @@ type BackupRepositoryUpdate struct {
 	MBps      *float64 `json:"mbps,omitempty" minimum:"0" maximum:"1000000" doc:"0 removes the limit"`
 	ReadOnly  *bool    `json:"read_only,omitempty"`
 	Resume    bool     `json:"resume,omitempty" doc:"End the suspension after a recovery"`
+
+	ID            *string  `json:"id,omitempty" maxLength:"64"`
+	Proxy         *string  `json:"proxy,omitempty" maxLength:"1024" doc:"A URL, or none. Empty: as HTTPS_PROXY says"`
+	Addressing    *string  `json:"addressing,omitempty" doc:"auto, path or virtual"`
+	VerifyPercent *float64 `json:"verify_percent,omitempty" minimum:"0" maximum:"100"`
 }
 
 // BackupKeep says how many backups a schedule keeps. One is taken in each shortest period, in UTC.
@@ -60,6 +79,7 @@ type BackupSchedule struct {
 	Label      string     `json:"label,omitempty" doc:"KEY=VALUE or KEY. A matching volume selects its whole group"`
 	All        bool       `json:"all,omitempty"`
 	Keep       BackupKeep `json:"keep" doc:"Without counts, the schedule is removed"`
+	Start      string     `json:"start,omitempty" doc:"HH:MM in UTC, when backups start. Default: 00:00"`
 }
 
 // BackupSeries describes the backups of one volume or group in one repository.
@@ -84,7 +104,15 @@ type BackupSeries struct {
 	Running *BackupRun     `json:"running,omitempty"`
 	Request *BackupRequest `json:"request,omitempty" doc:"The last run that an operator has asked for"`
 
-	Restoring bool `json:"restoring,omitempty" doc:"A restore has pinned a backup, so none is deleted"`
+	Restoring bool   `json:"restoring,omitempty" doc:"A restore has pinned a backup, so none is deleted"`
+	Queued    bool   `json:"queued,omitempty" doc:"A backup is waiting for others of a similar size"`
+	Idle      bool   `json:"idle,omitempty" doc:"The cluster verifies the series, but does not continue it"`
+	Start     string `json:"start,omitempty" doc:"HH:MM in UTC"`
+
+	VerifiedMs   int64  `json:"verified_ms,omitempty" doc:"When a verification last ended without an error"`
+	VerifyError  string `json:"verify_error,omitempty" doc:"Why the backups cannot be verified"`
+	Acknowledged int    `json:"acknowledged,omitempty" doc:"Damaged backups that status no longer reports"`
+	Lost         int    `json:"lost,omitempty" doc:"Damaged or missing backups of the series that this one replaces"`
 }
 
 // BackupDamage is the result of a verification.
@@ -95,10 +123,11 @@ type BackupDamage struct {
 
 // BackupRun is what an agent is doing.
 type BackupRun struct {
-	Kind       string `json:"kind,omitempty" doc:"scheduled, manual, delete or verify"`
+	Kind       string `json:"kind,omitempty" doc:"scheduled, manual, delete, verify or reclaim"`
 	Node       string `json:"node" doc:"The node that the agent talks to"`
 	DoneBytes  uint64 `json:"done_bytes"`
 	TotalBytes uint64 `json:"total_bytes"`
+	Waiting    string `json:"waiting,omitempty" doc:"The outage that the agent is waiting out"`
 }
 
 // BackupRequest is the progress of a BackupSpec.
@@ -125,6 +154,9 @@ type BackupSeriesUpdate struct {
 	Unpin  string        `json:"unpin,omitempty"`
 	Damage *BackupDamage `json:"damage,omitempty"`
 	Cancel uint64        `json:"cancel,omitempty" doc:"Withdraw the request with this id, unless it has begun"`
+
+	Partial     bool `json:"partial,omitempty" doc:"The damage was found without reading all objects"`
+	Acknowledge bool `json:"acknowledge,omitempty" doc:"Stop reporting the known damage"`
 }
 
 // BackupRestoreSpec asks an agent to restore a backup into a new volume.
@@ -151,5 +183,6 @@ type BackupRestore struct {
 
 // BackupAgents describes the backup agents of the node that responds.
 type BackupAgents struct {
-	Connected int `json:"connected" doc:"How many have asked this node for work in the last seconds"`
+	Connected int   `json:"connected" doc:"How many have asked this node for work in the last seconds"`
+	NowMs     int64 `json:"now_ms,omitempty" doc:"The time by which the cluster dates backups"`
 }

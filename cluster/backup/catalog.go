@@ -118,6 +118,11 @@ func (r *Repository) ListExpecting(ctx context.Context, id, name string, rows []
 	if err != nil {
 		return nil, err
 	}
+	return ExpectAll(list, id, name, rows), nil
+}
+
+// ExpectAll calls Expect for the rows of a repository, or for one of them unless id is empty.
+func ExpectAll(list []Series, id, name string, rows []api.BackupSeries) []Series {
 	for _, row := range rows {
 		if row.Repository != name || row.LastRun == "" || row.ID != cmp.Or(id, row.ID) {
 			continue
@@ -132,7 +137,7 @@ func (r *Repository) ListExpecting(ctx context.Context, id, name string, rows []
 		}
 		list[i].Expect(row.LastRun, time.UnixMilli(row.LastMs))
 	}
-	return list, nil
+	return list
 }
 
 // linkRecoveries sets the successors. A cluster that kept taking backups after a recovery has none,

@@ -47,6 +47,11 @@ func (b Backups) RemoveRepository(ctx context.Context, name string, opt api.Acti
 	return remove(ctx, b.client, q)
 }
 
+// RepositoryChecks lists the agents' checks of a repository. Every update makes them check again.
+func (b Backups) RepositoryChecks(ctx context.Context, name string) ([]api.BackupRepositoryCheck, error) {
+	return get[[]api.BackupRepositoryCheck](ctx, b.client, "backup-repositories", name, "checks")
+}
+
 // Schedules lists the schedules.
 func (b Backups) Schedules(ctx context.Context) ([]api.BackupSchedule, error) {
 	return get[[]api.BackupSchedule](ctx, b.client, "backup-schedules")
@@ -63,12 +68,22 @@ func (b Backups) Series(ctx context.Context) ([]api.BackupSeries, error) {
 	return get[[]api.BackupSeries](ctx, b.client, "backup-series")
 }
 
+// IdleSeries lists the series that the cluster has stopped writing, but still verifies.
+func (b Backups) IdleSeries(ctx context.Context) ([]api.BackupSeries, error) {
+	return get[[]api.BackupSeries](ctx, b.client, "backup-idle-series")
+}
+
+// ForgetSeries ends the verification of an idle series. It deletes no backup.
+func (b Backups) ForgetSeries(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	return remove(ctx, b.client, request{method: http.MethodDelete, path: path("backup-idle-series", id), options: opt})
+}
+
 // OneSeries returns a series by its id, or by that of its last request.
 func (b Backups) OneSeries(ctx context.Context, id string) (*api.BackupSeries, error) {
 	return get[*api.BackupSeries](ctx, b.client, "backup-series", id)
 }
 
-// UpdateSeries pins a backup, reports damage, or withdraws a request.
+// UpdateSeries pins a backup, reports or acknowledges damage, or withdraws a request.
 func (b Backups) UpdateSeries(ctx context.Context, id string, u api.BackupSeriesUpdate) (*api.BackupSeries, error) {
 	q := request{method: http.MethodPatch, path: path("backup-series", id), body: u}
 	return call[*api.BackupSeries](ctx, b.client, q)

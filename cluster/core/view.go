@@ -52,7 +52,8 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 		Connected: slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()),
 		Notes: slices.Clone(n.disks.notes),
 		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
-	w.WallMs, w.News = n.book.machine.wallMs(nowNs), report.News(n.admin.news)
+	w.WallMs, w.News = n.ClusterTimeMs(nowNs), report.News(n.admin.news)
+	w.AheadMs = n.book.machine.wallMs(nowNs) - w.WallMs
 	w.Conflicts = shelfConflicts(&n.san, nowNs)
 	for i := range n.book.rows {
 		x := &n.book.rows[i]

@@ -41,13 +41,13 @@ var backupStages = []stage{
 }
 
 // startAgent runs the backup agent of a node until the test ends. It returns the node's API.
-func (s sites) startAgent(node string) client.Backups {
+func (s sites) startAgent(node string, flags ...string) client.Backups {
 	dir := filepath.Join(s.work, node)
 	ctx, stop := context.WithCancel(context.Background())
 	var log outputBuffer
 	root := newRootCommand()
 	root.SetErr(&log)
-	root.SetArgs([]string{"backup", "agent", "--dir", dir})
+	root.SetArgs(append([]string{"backup", "agent", "--dir", dir}, flags...))
 	ended := make(chan error)
 	go func() { ended <- root.ExecuteContext(ctx) }()
 	s.t.Cleanup(func() {
@@ -194,4 +194,12 @@ func TestAReplicaIsBackedUpAfterItsPromotion(t *testing.T) {
 	running("dr", "replication sync db", "replication demote db")(s)
 	s.expect("prod", "replication promote db", "will not be backed up")
 	s.expect("prod", "backup create db", "incremental")
+}
+
+func TestARepositoryThatNoAgentCanUseIsNotAdded(t *testing.T) {
+	t.Parallel()
+	s := sites{newOneNode(t).script}
+	s.startAgent("n1", "--secrets", t.TempDir())
+	s.expect("n1", addNAS, "node n1", "was not added", "[exit 1]")
+	s.expect("n1", "backup repository list", "no repositories")
 }

@@ -22,7 +22,7 @@ var withoutDryRun = map[string][]string{
 		"shelf add", "snapshot create", "snapshot export", "snapshot keep", "volume clone", "volume grow",
 		"volume scrub", "volume widen", "backup create", "backup repository add", "backup repository resume",
 		"peer add", "peer invite", "peer resume", "replication start", "replication sync", "node invite",
-		"node rekey", "token create", "site on", "host connect"},
+		"node rekey", "token create", "site on", "host connect", "backup repository check", "backup acknowledge"},
 	"it changes a setting that can be changed back": {"disk set", "jumbo-frames", "migration", "rebalance off",
 		"shelf auto", "volume default-access", "volume default-class", "volume domain", "volume label",
 		"volume limit", "volume rename", "backup repository set", "peer set", "node set", "rack prefer", "handoff"},

@@ -45,7 +45,8 @@ var commandRoutes = map[string]string{
 	"backup repository resume": "PATCH backup-repositories/{name}",
 	"backup repository remove": "DELETE backup-repositories/{name}",
 	"backup schedule":          "POST backup-schedules", "backup create": "POST backups",
-	"backup delete": "POST backups",
+	"backup delete": "POST backups", "backup acknowledge": "PATCH backup-series/{id}",
+	"backup repository check": "GET backup-repositories/{name}/checks",
 
 	"shelf list": "GET shelves", "shelf add": "POST shelves", "shelf retire": "PUT shelves/{number}/retirement",
 	"shelf auto": "PATCH settings", "jumbo-frames": "PATCH settings",

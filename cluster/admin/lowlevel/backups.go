@@ -10,7 +10,7 @@ import (
 const (
 	// PathBackupWork takes a BackupPoll, and returns BackupWork.
 	PathBackupWork = "/v1/backup-agent/work"
-	// PathBackupReport takes a BackupReport. If that begins a run, it returns the series' row.
+	// PathBackupReport takes a BackupReport. If that begins or admits a run, it returns the row.
 	PathBackupReport = "/v1/backup-agent/report"
 	// PathBackupSet takes a membership.RunRef. It returns BackupSets, after taking the run's set if
 	// necessary.
@@ -23,6 +23,7 @@ const (
 // BackupPoll asks for work, and tells the node that the agent is alive.
 type BackupPoll struct {
 	Agent   string   `json:"agent"`
+	Host    string   `json:"host,omitempty"`
 	Running []string `json:"running,omitempty"` // ids of its series and restores
 	Request uint64   `json:"request,omitempty"` // the agent is a command, and serves only this request
 }
@@ -35,13 +36,18 @@ type BackupWork struct {
 	Versions    map[string]uint64          `json:"versions,omitempty"` // of all repositories
 	Runs        []DueRun                   `json:"runs,omitempty"`
 	Restores    []membership.BackupRestore `json:"restores,omitempty"`
+
+	FeatureLevel int `json:"feature_level,omitempty"`
+	// Checks has the agent's last check, or nil, for each repository that it has yet to pass.
+	Checks map[string]*membership.AgentCheck `json:"checks,omitempty"`
 }
 
 // DueRun is a series that needs a run.
 type DueRun struct {
 	Series *membership.Series `json:"series"`
 	Kind   membership.RunKind `json:"kind"`
-	Name   string             `json:"name"` // of its volume or group
+	Name   string             `json:"name"`             // of its volume or group
+	Slices int                `json:"slices,omitempty"` // that a verification reads
 }
 
 // BackupSets are the sets that a run compares.

@@ -35,6 +35,11 @@ func repositoryRoutes(r *router, s *service.Backups) {
 		}) (int, *api.Result, error) {
 			return deleted(s.RemoveRepository(ctx, in.Name, in.ActionOptions))
 		}))
+	handle(r, endpoint{"GET /v1/backup-repositories/{name}/checks", "listBackupRepositoryChecks",
+		"List which agents can use a repository", statusOK},
+		func(ctx context.Context, in *NamePath) (int, []api.BackupRepositoryCheck, error) {
+			return ok(s.RepositoryChecks(ctx, in.Name))
+		})
 }
 
 func backupRoutes(r *router, s *service.Backups) {
@@ -59,12 +64,25 @@ func backupRoutes(r *router, s *service.Backups) {
 			return ok(s.OneSeries(ctx, in.ID))
 		})
 	handle(r, endpoint{"PATCH /v1/backup-series/{id}", "updateBackupSeries",
-		"Pin a backup, report damage, or withdraw a request", statusOK},
+		"Pin a backup, report or acknowledge damage, or withdraw a request", statusOK},
 		func(ctx context.Context, in *struct {
 			IDPath
 			Body api.BackupSeriesUpdate
 		}) (int, *api.BackupSeries, error) {
 			return ok(s.UpdateSeries(ctx, in.ID, in.Body))
+		})
+	handle(r, endpoint{"GET /v1/backup-idle-series", "listIdleBackupSeries",
+		"List the series that are verified, but not continued", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.BackupSeries, error) {
+			return ok(s.IdleSeries(ctx))
+		})
+	handle(r, endpoint{"DELETE /v1/backup-idle-series/{id}", "forgetBackupSeries",
+		"Stop verifying an idle series", statusDeleted},
+		func(ctx context.Context, in *struct {
+			IDPath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.ForgetSeries(ctx, in.ID, in.ActionOptions))
 		})
 	handle(r, endpoint{"POST /v1/backups", "requestBackup", "Have an agent take or delete a backup", statusOK},
 		func(ctx context.Context, in *struct{ Body api.BackupSpec }) (int, *api.BackupSeries, error) {
@@ -80,7 +98,7 @@ func backupRoutes(r *router, s *service.Backups) {
 			return ok(s.Restore(ctx, in.Body))
 		})
 	handle(r, endpoint{"GET /v1/backup-agents", "getBackupAgents", "Count this node's backup agents", statusOK},
-		func(context.Context, *struct{}) (int, api.BackupAgents, error) {
-			return ok(api.BackupAgents{Connected: s.Agents.Connected()}, nil)
+		func(ctx context.Context, _ *struct{}) (int, api.BackupAgents, error) {
+			return ok(api.BackupAgents{Connected: s.Agents.Connected(), NowMs: s.Agents.NowMs(ctx)}, nil)
 		})
 }

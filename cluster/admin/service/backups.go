@@ -10,7 +10,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/volref"
-	"clade/cluster/local/clock"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -26,6 +25,8 @@ type Stamped interface {
 type BackupAgents interface {
 	// Connected returns how many agents ask this node for work.
 	Connected() int
+	// NowMs returns the cluster's Unix time, which does not depend on this node's clock (B29).
+	NowMs(context.Context) int64
 	// Record proposes a command that is too frequent for the audit log.
 	Record(context.Context, Stamped) error
 }
@@ -52,7 +53,7 @@ func (s *Backups) latest(ctx context.Context) (*membership.State, error) {
 func (s *Backups) change(ctx context.Context, state *membership.State, c membership.Body, dryRun bool) (
 	*membership.State, error) {
 	if stamped, ok := c.(Stamped); ok {
-		stamped.SetTime(clock.Wall().UnixMilli())
+		stamped.SetTime(s.Agents.NowMs(ctx))
 	}
 	if !dryRun {
 		if _, err := s.cluster.propose(ctx, c); err != nil {
@@ -98,7 +99,8 @@ func (s *Backups) Schedules(ctx context.Context) ([]api.BackupSchedule, error) {
 		return nil, err
 	}
 	return collect(state.Backups().Schedules, func(x *membership.BackupSchedule) api.BackupSchedule {
-		out := api.BackupSchedule{Repository: x.Repository, Label: x.Label, Keep: api.BackupKeep(x.Keep)}
+		out := api.BackupSchedule{Repository: x.Repository, Label: x.Label, Keep: api.BackupKeep(x.Keep),
+			Start: string(x.Start)}
 		out.Volume, out.Group = x.Names(state)
 		out.All = out.Volume+out.Group+out.Label == ""
 		return out
@@ -116,7 +118,7 @@ func (s *Backups) SetSchedule(ctx context.Context, x api.BackupSchedule, opt api
 		return nil, err
 	}
 	c := &membership.BackupSchedule{Label: x.Label, Keep: membership.BackupKeep(x.Keep)}
-	c.Repository = x.Repository
+	c.Repository, c.Start = x.Repository, membership.TimeOfDay(x.Start)
 	if c.Subject, err = findSubject(state, x.Volume, x.Group); err != nil {
 		return nil, err
 	}
@@ -148,14 +150,14 @@ func (s *Backups) SetSchedule(ctx context.Context, x api.BackupSchedule, opt api
 func warnOfExpiry(before, after *membership.State, result *api.Result) {
 	var names []string
 	for _, x := range before.Backups().Series {
-		was, now := x.Keep, cmp.Or(after.Backups().SeriesByID(x.ID), x).Keep
-		if now.Hourly < was.Hourly || now.Daily < was.Daily || now.Weekly < was.Weekly || now.Monthly < was.Monthly {
+		if cmp.Or(after.Backups().SeriesByID(x.ID), x).Keep.Lowers(x.Keep) {
 			names = append(names, cmp.Or(x.Names(before)))
 		}
 	}
 	if len(names) > 0 {
 		result.Warnings = append(result.Warnings, "Fewer backups are kept of "+membership.ShortList(names)+
-			". The others expire with the next backup, and are deleted a day later.")
+			". The others expire with the next backup, and are deleted a day later. "+
+			"In a full repository, they are deleted immediately.")
 	}
 }
 
@@ -174,7 +176,8 @@ func describeSchedule(before, after *membership.State, c *membership.BackupSched
 		}
 	}
 	result.Effects = []string{fmt.Sprintf("Scheduled backups to %s (%s) of: %s.", c.Repository,
-		report.BackupKeepText(api.BackupKeep(c.Keep)), cmp.Or(membership.ShortList(names), "no volume yet"))}
+		report.BackupScheduleText(api.BackupKeep(c.Keep), string(c.Start)),
+		cmp.Or(membership.ShortList(names), "no volume yet"))}
 	if c.Subject == (membership.Subject{}) {
 		result.Effects = append(result.Effects, "The schedule also covers future volumes that match it.")
 	}
@@ -221,10 +224,35 @@ func (s *Backups) Series(ctx context.Context) ([]api.BackupSeries, error) {
 		return nil, err
 	}
 	list := []api.BackupSeries{}
+	nowMs := s.Agents.NowMs(ctx)
 	for _, x := range state.Backups().Series {
-		list = append(list, st.Cluster.SeriesOf(state, x, clock.Wall().UnixMilli()))
+		list = append(list, st.Cluster.SeriesOf(state, x, nowMs))
 	}
 	return list, nil
+}
+
+// IdleSeries lists the series that this cluster only verifies.
+func (s *Backups) IdleSeries(ctx context.Context) ([]api.BackupSeries, error) {
+	state, err := s.cluster.node.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	list := []api.BackupSeries{}
+	nowMs := s.Agents.NowMs(ctx)
+	for _, x := range state.Backups().Idle {
+		list = append(list, report.SeriesOf(state, x, nowMs))
+	}
+	return list, nil
+}
+
+// ForgetSeries ends the verification of an idle series.
+func (s *Backups) ForgetSeries(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	state, err := s.latest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.change(ctx, state, &membership.BackupAcknowledge{Series: id, Forget: true}, opt.DryRun)
+	return newResult(opt.DryRun, "The series is no longer verified. Its backups stay in the repository."), err
 }
 
 // OneSeries returns the series with an id, or the one that has the request with that id.
@@ -233,7 +261,7 @@ func (s *Backups) OneSeries(ctx context.Context, id string) (*api.BackupSeries, 
 	if err != nil {
 		return nil, err
 	}
-	for _, x := range state.Backups().Series {
+	for _, x := range state.Backups().AllSeries() {
 		if x.ID == id || (x.Request.ID != 0 && fmt.Sprint(x.Request.ID) == id) {
 			return s.describe(ctx, state, x)
 		}
@@ -247,14 +275,22 @@ func (s *Backups) describe(ctx context.Context, state *membership.State, x *memb
 	if err != nil {
 		return nil, err
 	}
-	return new(st.Cluster.SeriesOf(state, x, clock.Wall().UnixMilli())), nil
+	return new(st.Cluster.SeriesOf(state, x, s.Agents.NowMs(ctx))), nil
 }
 
-// UpdateSeries records a pin, the result of a verification, or the withdrawal of a request.
+// UpdateSeries records a pin, damage or its acknowledgement, or the withdrawal of a request.
 func (s *Backups) UpdateSeries(ctx context.Context, id string, u api.BackupSeriesUpdate) (*api.BackupSeries, error) {
 	c := &membership.BackupUpdate{Series: id, Pin: u.Pin, Unpin: u.Unpin, Cancel: u.Cancel,
 		Damage: (*membership.BackupDamage)(u.Damage)}
-	if err := s.Agents.Record(ctx, c); err != nil {
+	state, err := s.cluster.node.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.Verified = u.Damage != nil && !u.Partial && state.Has(membership.CapBackupCare)
+	if err = s.Agents.Record(ctx, c); err == nil && u.Acknowledge {
+		_, err = s.cluster.propose(ctx, &membership.BackupAcknowledge{Series: id})
+	}
+	if err != nil {
 		return nil, err
 	}
 	return s.OneSeries(ctx, id)
@@ -301,7 +337,7 @@ func restoreOf(state *membership.State, x *membership.BackupRestore) api.BackupR
 	out := api.BackupRestore{ID: x.ID, Repository: x.Repository, Volume: x.Volume, Name: x.Name, CreatedMs: x.TimeMs,
 		Time: x.Chosen, Ended: x.Ended, Error: x.Error}
 	if !x.Ended {
-		out.Running = report.RunOf(state, x.Claim, clock.Wall().UnixMilli())
+		out.Running = report.RunOf(state, x.Claim)
 	}
 	return out
 }

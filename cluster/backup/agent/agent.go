@@ -2,8 +2,8 @@
 // it asks a node for work, claims it through Raft, and moves data between the cluster and a
 // repository. Any number of agents may run, and each may die or freeze at any time.
 //
-// Start with agent.go, then run.go. restore.go runs the restores of the API, and watch.go renews
-// claims. docs/dev/backup.md has the rules.
+// Start with agent.go, then run.go. restore.go runs the restores of the API, verify.go verifies,
+// and watch.go renews claims. docs/dev/backup.md has the rules.
 package agent
 
 import (
@@ -15,11 +15,14 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"clade/cluster/admin/lowlevel"
+	"clade/cluster/backup"
 	"clade/cluster/client"
 	"clade/cluster/core/events"
 	"clade/cluster/poll"
@@ -46,9 +49,13 @@ type Agent struct {
 	// Request restricts the agent to one request, unless it is 0.
 	Request uint64
 
-	id   string
-	jobs sync.WaitGroup
-	wake chan struct{} // a job has finished, so more may be due
+	transport http.RoundTripper // replaces the network to S3 in tests
+
+	id    string
+	host  string
+	level atomic.Int64 // the cluster's feature level
+	jobs  sync.WaitGroup
+	wake  chan struct{} // a job has finished, so more may be due
 
 	mu           sync.Mutex
 	running      map[string]string // the queue of each job, by the id of its series or restore
@@ -58,6 +65,7 @@ type Agent struct {
 // Run works until ctx ends.
 func (a *Agent) Run(ctx context.Context) {
 	a.id = rand.Text()[:10]
+	a.host, _ = os.Hostname() // it only helps people to find the agent
 	a.wake = make(chan struct{}, 1)
 	a.running = map[string]string{}
 	a.repositories = map[string]*repository{}
@@ -91,16 +99,25 @@ func (a *Agent) poll(ctx context.Context) error {
 	a.mu.Lock()
 	q := lowlevel.BackupPoll{Agent: a.id, Request: a.Request, Running: slices.Collect(maps.Keys(a.running))}
 	a.mu.Unlock()
+	if a.hasLevel13() { // older nodes reject unknown keys
+		q.Host = a.host
+	}
 	var work lowlevel.BackupWork
 	if err := a.post(ctx, lowlevel.PathBackupWork, q, &work); err != nil {
 		return err
 	}
+	a.level.Store(int64(work.FeatureLevel))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.repositories, func(name string, r *repository) bool { return r.version != work.Versions[name] })
 	for name, version := range work.Versions {
 		if a.repositories[name] == nil {
 			a.repositories[name] = &repository{agent: a, name: name, version: version}
+		}
+	}
+	for name, last := range work.Checks {
+		if r := a.repositories[name]; q.Host == a.host && time.Now().After(r.checkAt) {
+			a.start(r.queue(), r.queue(), func() bool { return r.check(ctx, last) })
 		}
 	}
 	for _, x := range work.Restores {
@@ -110,9 +127,9 @@ func (a *Agent) poll(ctx context.Context) error {
 	}
 	for _, due := range work.Runs {
 		r := a.repositories[due.Series.Repository]
-		if r.mayTry(due.Series) {
+		if checking := a.running[r.queue()] != ""; !checking && r.mayTry(due.Series) {
 			x := &run{agent: a, work: &work, DueRun: due}
-			a.start(due.Series.ID, fmt.Sprint(r.name, "/", r.version), func() bool { return x.try(ctx, r) })
+			a.start(due.Series.ID, r.queue(), func() bool { return x.try(ctx, r) })
 		}
 	}
 	return nil
@@ -127,7 +144,7 @@ func (a *Agent) start(id, queue string, job func() (claimed bool)) {
 			busy++
 		}
 	}
-	if (a.running[id] != "" || busy >= membership.RunsPerRepository) && !rule.Off("B1") {
+	if (a.running[id] != "" || busy >= membership.MaxRunsPerRepository) && !rule.Off("B1") {
 		return
 	}
 	a.running[id] = queue
@@ -140,6 +157,17 @@ func (a *Agent) start(id, queue string, job func() (claimed bool)) {
 			a.wake <- struct{}{}
 		}
 	})
+}
+
+// hasLevel13 reports whether commands may use the fields of membership.CapBackupCare.
+func (a *Agent) hasLevel13() bool { return membership.CapBackupCare.At(int(a.level.Load())) }
+
+// waiting returns what a claim may say about an outage.
+func (a *Agent) waiting(p backup.Progress) string {
+	if p.Waiting == "" || !a.hasLevel13() {
+		return ""
+	}
+	return errorText(errors.New(p.Waiting))
 }
 
 // interrupted reports whether a job has failed only because this agent or its node has stopped. Its

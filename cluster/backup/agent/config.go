@@ -25,6 +25,7 @@ func Config(ctx context.Context, c *client.Client, name string) (backup.Config, 
 	}
 	config.Key = secrets.Key
 	config.AccessKey, config.SecretKey = secrets.AccessKey, secrets.SecretKey
+	config.Proxy = secrets.Proxy
 	return config, nil
 }
 
@@ -56,7 +57,10 @@ func Settings(ctx context.Context, c *client.Client, name string) (backup.Config
 			Message: "there is no backup repository named " + name + "; " + next}
 	}
 	r := &list[i]
+	if strings.Contains(r.Proxy, "@") { // its password is hidden, so the environment must name the proxy
+		r.Proxy = ""
+	}
 	return backup.Config{URL: r.URL, Endpoint: r.Endpoint, Region: r.Region, CA: r.CACert,
 		Lock: time.Duration(r.LockDays) * 24 * time.Hour, BytesPerSecond: uint64(r.MBps * 1e6),
-		ReadOnly: r.ReadOnly || r.Suspended}, nil
+		ReadOnly: r.ReadOnly || r.Suspended, ID: r.ID, Proxy: r.Proxy, Addressing: r.Addressing}, nil
 }

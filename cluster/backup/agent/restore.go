@@ -29,6 +29,7 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 	w.renew = func(ctx context.Context, p backup.Progress) error {
 		c := claim
 		c.Claim.DoneBytes, c.Claim.TotalBytes = p.DoneBytes, p.TotalBytes
+		c.Claim.Waiting = a.waiting(p)
 		return a.report(ctx, &c, nil)
 	}
 	w.end = func(err error) {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,8 +16,8 @@ import (
 	"clade/raid/rule"
 )
 
-// verifySlices is the number of days in which the daily verifications read all objects (B9).
-const verifySlices = 30
+// errQueued ends a backup whose lane is full. The cluster offers it again later.
+var errQueued = errors.New("other backups of a similar size are running")
 
 // run is one run of a series.
 type run struct {
@@ -27,23 +28,20 @@ type run struct {
 	ref             membership.RunRef
 	committed       atomic.Bool
 	damage          atomic.Pointer[membership.BackupDamage] // nil: the run has not looked
+	slicesRead      atomic.Int64
 }
 
 // try claims the run and executes it.
 func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 	a := x.agent
 	var err error
-	if x.repository, err = r.openToWrite(ctx, x.Series.Request); err != nil {
+	if x.repository, err = r.openFor(ctx, x.DueRun); err != nil {
 		return false
 	}
 	log := a.Log.With("repository", r.name, "name", x.Name, "series", x.Series.ID, "kind", x.Kind)
 	x.ref = membership.RunRef{Series: x.Series.ID, Number: x.Series.Number + 1}
 	begin := &membership.BackupBegin{RunRef: x.ref, Committed: x.Series.Committed, Agent: a.id, Kind: x.Kind}
-	// The run meets any other error again, and then records it for this series alone.
-	checking, cancel := context.WithTimeout(ctx, stallMax)
-	contradiction := x.repository.CheckSeries(checking, x.Series.ID, x.Series.Number, x.Series.Committed)
-	cancel()
-	begin.Diverged = errors.Is(contradiction, backup.ErrDiverged) && !rule.Off("B8")
+	contradiction := x.inspect(ctx, r, begin)
 	x.Series = nil
 	switch err := a.report(ctx, begin, &x.Series); {
 	case err == nil && begin.Diverged:
@@ -58,13 +56,15 @@ func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 	}
 	began := time.Now()
 	w.end = func(err error) {
+		if errors.Is(err, errQueued) {
+			log.Info("the backup is queued", "cause", err)
+			return
+		}
 		if a.interrupted(ctx, err) || (ctx.Err() == nil && x.worthContinuing(err, time.Since(began))) {
 			log.Warn("the run was interrupted, and will be continued", "err", err)
 			return
 		}
-		c := &membership.BackupEnd{RunRef: x.ref, Error: errorText(err), Lost: blocks.IsLost(err),
-			Damage: x.damage.Load()}
-		if err := errors.Join(err, a.report(context.WithoutCancel(ctx), c, nil)); err != nil {
+		if err := errors.Join(err, a.report(context.WithoutCancel(ctx), x.ending(err), nil)); err != nil {
 			log.Error("the run has failed", "err", err)
 		} else {
 			log.Info("the run has finished")
@@ -72,6 +72,49 @@ func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 	}
 	w.run(ctx, x.execute)
 	return true
+}
+
+// inspect compares the repository with the row, and enters the result into begin. The run meets any
+// other error again, and then records it for this series alone.
+func (x *run) inspect(ctx context.Context, r *repository, begin *membership.BackupBegin) error {
+	if x.Series.Idle != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, membership.ClaimLifeMs*time.Millisecond)
+	defer cancel()
+	err := x.repository.CheckSeries(ctx, x.Series.ID, x.Series.Number, x.Series.Committed)
+	begin.Diverged = errors.Is(err, backup.ErrDiverged) && !rule.Off("B8")
+	if err == nil && x.Series.Committed != "" && r.lacksID() {
+		begin.RepositoryID, err = x.repository.ID(ctx)
+	}
+	return err
+}
+
+// ending returns the command that ends the run.
+func (x *run) ending(err error) *membership.BackupEnd {
+	c := &membership.BackupEnd{RunRef: x.ref, Error: errorText(err), Lost: blocks.IsLost(err), Damage: x.damage.Load()}
+	switch {
+	case !x.agent.hasLevel13():
+	case x.Kind == membership.RunVerify:
+		c.SlicesRead = uint16(x.slicesRead.Load())
+		c.SlicesLeft = uint16(x.Slices) - c.SlicesRead
+	default:
+		c.NoSpace = errors.Is(err, backup.ErrFull)
+	}
+	return c
+}
+
+// admit moves a backup to the lane for its size (B19).
+func (x *run) admit(ctx context.Context, bytes uint64) error {
+	if !x.agent.hasLevel13() || membership.LaneOf(bytes) <= x.Series.Lane {
+		return nil
+	}
+	var row membership.Series
+	err := x.agent.report(ctx, &membership.BackupAdmit{RunRef: x.ref, Bytes: bytes}, &row)
+	if err == nil && (row.Claim == nil || row.Number != x.ref.Number) {
+		return errQueued
+	}
+	return err
 }
 
 // worthContinuing reports whether a requested backup has uploaded too much to fail. Ending it would
@@ -83,25 +126,23 @@ func (x *run) worthContinuing(err error, took time.Duration) bool {
 }
 
 func (x *run) renew(ctx context.Context, p backup.Progress) error {
-	c := &membership.BackupProgress{RunRef: x.ref, DoneBytes: p.DoneBytes, TotalBytes: p.TotalBytes}
+	c := &membership.BackupProgress{RunRef: x.ref, DoneBytes: p.DoneBytes, TotalBytes: p.TotalBytes,
+		Waiting: x.agent.waiting(p)}
 	return x.agent.report(ctx, c, nil)
 }
 
 func (x *run) execute(ctx context.Context, progress func(backup.Progress)) error {
 	row := x.Series
 	if x.Kind == membership.RunVerify {
-		found, err := x.repository.Verify(ctx, row.ID,
-			backup.VerifyOptions{Slice: row.Verified % verifySlices, Of: verifySlices, Progress: progress})
-		if err != nil {
-			return fmt.Errorf("verification: %w", err)
-		}
-		x.noteDamage(found)
-		return nil
+		return x.verify(ctx, progress)
 	}
 	job := backup.Job{Series: row.ID, Number: row.Number, Committed: row.Committed, Progress: progress,
 		Pinned: len(row.Pinned(row.Claim.TimeMs)) > 0, ClockOffset: time.Until(time.UnixMilli(row.Claim.TimeMs))}
+	k := row.Keep
+	job.Keep = backup.Keep{Hourly: int(k.Hourly), Daily: int(k.Daily), Weekly: int(k.Weekly), Monthly: int(k.Monthly)}
 	action := x.backUp
-	if x.Kind == membership.RunDelete {
+	deletes := x.Kind == membership.RunDelete || x.Kind == membership.RunReclaim
+	if deletes {
 		action = x.forget
 	}
 	result, err := action(ctx, job)
@@ -113,23 +154,13 @@ func (x *run) execute(ctx context.Context, progress func(backup.Progress)) error
 			x.noteDamage(list[0])
 		}
 	}
-	if d := x.damage.Load(); d != nil && d.Newest && x.Kind != membership.RunDelete { // so that the next repair waits
+	if d := x.damage.Load(); d != nil && d.Newest && !deletes { // so that the next repair waits
 		return errors.New("the new backup is damaged too; check the repository's storage")
 	}
 	if result.SweepError != nil {
 		return fmt.Errorf("the run is complete, but old objects remain: %w", result.SweepError)
 	}
 	return nil
-}
-
-func (x *run) noteDamage(found backup.Series) {
-	damage := &membership.BackupDamage{Newest: found.NeedsRepair()}
-	for _, b := range found.Backups {
-		if b.Damage != "" && !b.Expired {
-			damage.Backups++
-		}
-	}
-	x.damage.Store(damage)
 }
 
 func (x *run) commit(ctx context.Context, r *backup.Result, taken *membership.LastBackup) error {
@@ -141,6 +172,9 @@ func (x *run) commit(ctx context.Context, r *backup.Result, taken *membership.La
 
 func (x *run) forget(ctx context.Context, job backup.Job) (*backup.Result, error) {
 	job.Commit = func(ctx context.Context, r *backup.Result) error { return x.commit(ctx, r, nil) }
+	if x.Kind == membership.RunReclaim {
+		return x.repository.Reclaim(ctx, job, cmp.Or(x.Series.Pending, x.Series.Number))
+	}
 	return x.repository.Forget(ctx, job, []string{x.Series.Request.Delete})
 }
 
@@ -167,8 +201,7 @@ func (x *run) backUp(ctx context.Context, job backup.Job) (*backup.Result, error
 	if x.Series.Group != 0 {
 		job.Group = x.Name
 	}
-	k := x.Series.Keep
-	job.Keep = backup.Keep{Hourly: int(k.Hourly), Daily: int(k.Daily), Weekly: int(k.Weekly), Monthly: int(k.Monthly)}
+	job.Admit = x.admit
 	job.Cluster, job.ClusterName = x.work.Cluster, x.work.ClusterName
 	job.Ancestors = x.work.Ancestors
 	job.Time = time.UnixMilli(set.TimeMs)

@@ -10,7 +10,6 @@ import (
 
 	"clade/cluster/backup"
 	"clade/cluster/poll"
-	"clade/membership"
 )
 
 // Each renewal of a claim is a Raft command, so they are frequent only while somebody may watch.
@@ -19,8 +18,12 @@ const (
 	renewUnwatched = 15 * time.Second
 )
 
-// stallMax ends a job shortly before its claim would expire.
-const stallMax = membership.ClaimLifeMs*time.Millisecond - 2*renewUnwatched
+// A hard NFS mount hangs during an outage, and returns no error. So a job without progress says that
+// it is waiting, and ends only after as long as other outages may last.
+const (
+	stallNoticed = time.Minute
+	stallMax     = 15 * time.Minute
+)
 
 // watch keeps a claim alive while its job makes progress.
 type watch struct {
@@ -39,14 +42,22 @@ func (w watch) run(ctx context.Context, job func(context.Context, func(backup.Pr
 		once.Do(func() { w.end(err) })
 	}
 	go func() {
+		const silent = "the repository or the volume does not respond"
+		var last backup.Progress
 		for moved := time.Now(); poll.Sleep(ctx, w.every); {
-			if p := latest.Swap(nil); p != nil {
-				moved = time.Now()
-				if err := w.renew(ctx, *p); err != nil {
-					cancel(err)
-				}
-			} else if time.Since(moved) > stallMax {
-				end(fmt.Errorf("no progress for %v: the repository or the volume does not respond", stallMax))
+			switch p := latest.Swap(nil); {
+			case p != nil:
+				moved, last = time.Now(), *p
+			case time.Since(moved) < stallNoticed:
+				continue
+			case time.Since(moved) < stallMax:
+				last.Waiting = silent
+			default:
+				end(fmt.Errorf("no progress for %v: %s", stallMax, silent))
+				return
+			}
+			if err := w.renew(ctx, last); err != nil {
+				cancel(err)
 			}
 		}
 	}()

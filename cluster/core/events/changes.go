@@ -176,7 +176,7 @@ func (d *diff) backups() {
 		switch {
 		case x.ID != was.ID:
 			what = fmt.Sprintf("starts over in a new series: series %s has lost its newest manifest, or has runs "+
-				"that this cluster has not made. Its backups stay", was.ID)
+				"that this cluster has not made. Earlier backups may be lost; see: clade backup list", was.ID)
 		case x.Failures == 1 && was.Failures == 0:
 			what = "has failed: " + x.Error
 		default:

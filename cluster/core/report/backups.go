@@ -7,31 +7,34 @@ import (
 	"strings"
 
 	"clade/cluster/api"
-	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
 
 // SeriesOf describes a series.
 func (s *Status) SeriesOf(state *membership.State, x *membership.Series, nowMs int64) api.BackupSeries {
-	out := seriesOf(state, x, nowMs)
-	if why := s.BackupPause(x.Volumes(state)); why != "" {
+	out := SeriesOf(state, x, nowMs)
+	if why := s.BackupPause(x.Volumes(state)); why != "" && x.Idle == nil {
 		out.Paused = why
 		out.Overdue = false
 	}
 	return out
 }
 
-func seriesOf(s *membership.State, x *membership.Series, nowMs int64) api.BackupSeries {
+// SeriesOf describes a series as far as the state tells, which is complete for an idle one.
+func SeriesOf(s *membership.State, x *membership.Series, nowMs int64) api.BackupSeries {
 	out := api.BackupSeries{ID: x.ID, Repository: x.Repository, Keep: api.BackupKeep(x.Keep), Backups: x.Backups,
 		LastMs: x.Last.TimeMs, LastRun: x.Committed, ReadBytes: x.Last.ReadBytes, UploadedBytes: x.Last.UploadedBytes,
 		Full: x.Last.Full, Overdue: x.Overdue(nowMs), Damage: api.BackupDamage(x.Damage), Error: x.Error,
-		Running: RunOf(s, x.Claim, nowMs), Restoring: len(x.Pinned(nowMs)) > 0}
+		Running: RunOf(s, x.Claim), Restoring: len(x.Pinned(nowMs)) > 0, Queued: x.Lane > 0 && x.Claim == nil,
+		Idle: x.Idle != nil, Start: string(x.Start), VerifiedMs: x.Verification.DoneMs,
+		VerifyError: x.Verification.Error, Acknowledged: x.Verification.Acknowledged, Lost: lostBefore(s, x)}
+	out.Volume, out.Group = x.Names(s)
 	var createdMs int64
 	if v := s.Volume(x.Vol); v != nil {
-		out.Volume, createdMs = v.Name, v.CreatedMs
+		createdMs = v.CreatedMs
 	} else if g := s.Groups.Group(x.Group); g != nil {
-		out.Group, createdMs = g.Name, g.CreatedMs
+		createdMs = g.CreatedMs
 	}
 	if x.ID == "" { // its schedule may be much older than its subject
 		out.Overdue = (&membership.Series{Keep: x.Keep, SinceMs: max(x.SinceMs, createdMs)}).Overdue(nowMs)
@@ -43,17 +46,45 @@ func seriesOf(s *membership.State, x *membership.Series, nowMs int64) api.Backup
 		out.Paused = err.Error()
 	} else if r, _ := s.Backups().Repository(x.Repository); out.Running == nil && x.Due(nowMs) != "" {
 		out.Error = cmp.Or(r.Error, out.Error)
+		if x.VerifyOverdue(nowMs) {
+			out.VerifyError = cmp.Or(r.Error, out.VerifyError)
+		}
 	}
 	return out
 }
 
-// RunOf describes a claim. It returns nil unless the claim is live.
-func RunOf(s *membership.State, c *membership.Claim, nowMs int64) *api.BackupRun {
-	if !c.Live(s, nowMs) {
+// lostBefore counts the unacknowledged damage of the series that x has replaced.
+func lostBefore(s *membership.State, x *membership.Series) (lost int) {
+	if !x.Restarted {
+		return 0
+	}
+	for _, old := range s.Backups().Idle {
+		if old.SeriesKey == x.SeriesKey {
+			lost += old.Damage.Backups - old.Verification.Acknowledged
+		}
+	}
+	return lost
+}
+
+// RepositoryChecks lists the checks of a repository by the agents of the present nodes.
+func RepositoryChecks(s *membership.State, repository string) []api.BackupRepositoryCheck {
+	list := []api.BackupRepositoryCheck{}
+	for _, x := range s.Backups().Checks {
+		if n := s.Node(x.Node); n != nil && x.Repository == repository {
+			list = append(list, api.BackupRepositoryCheck{Node: n.Name, Host: x.Host, Done: x.Done, Error: x.Error})
+		}
+	}
+	slices.SortStableFunc(list, func(a, b api.BackupRepositoryCheck) int { return cmp.Compare(a.Node, b.Node) })
+	return list
+}
+
+// RunOf describes a claim. It returns nil unless the claim is held.
+func RunOf(s *membership.State, c *membership.Claim) *api.BackupRun {
+	if !c.Held(s) {
 		return nil
 	}
 	return &api.BackupRun{Kind: string(c.Kind), Node: nodeName(s, c.Node), DoneBytes: c.DoneBytes,
-		TotalBytes: c.TotalBytes}
+		TotalBytes: c.TotalBytes, Waiting: c.Waiting}
 }
 
 // BackupPause says why volumes are not expected to be backed up now, or returns "". Only their
@@ -115,6 +146,14 @@ func BackupKeepText(k api.BackupKeep) string {
 	return cmp.Or(strings.Join(parts, ", "), "no schedule")
 }
 
+// BackupScheduleText is BackupKeepText with the start time, which may be empty.
+func BackupScheduleText(k api.BackupKeep, start string) string {
+	if start == "" {
+		return BackupKeepText(k)
+	}
+	return BackupKeepText(k) + ", at " + start + " UTC"
+}
+
 // BackupText sums a series up in one line.
 func BackupText(x *api.BackupSeries, nowMs int64) string {
 	parts := []string{"no backup yet"}
@@ -129,7 +168,15 @@ func BackupText(x *api.BackupSeries, nowMs int64) string {
 	if x.Damage.Backups > 0 {
 		parts = append(parts, fmt.Sprintf("%d DAMAGED", x.Damage.Backups))
 	}
+	if x.Lost > 0 {
+		parts = append(parts, fmt.Sprintf("%d earlier backups LOST", x.Lost))
+	}
+	if x.VerifyError != "" {
+		parts = append(parts, "VERIFICATION FAILED: "+x.VerifyError)
+	}
 	switch r := x.Running; {
+	case r != nil && r.Waiting != "":
+		parts = append(parts, fmt.Sprintf("a %s run on %s is waiting: %s", r.Kind, r.Node, r.Waiting))
 	case r != nil:
 		parts = append(parts, fmt.Sprintf("a %s run on %s is at %d%%",
 			r.Kind, r.Node, 100*r.DoneBytes/max(r.TotalBytes, r.DoneBytes, 1)))
@@ -137,60 +184,10 @@ func BackupText(x *api.BackupSeries, nowMs int64) string {
 		parts = append(parts, "paused: "+x.Paused)
 	case x.Error != "":
 		parts = append(parts, "the last attempt failed: "+x.Error)
+	case x.Queued:
+		parts = append(parts, "queued behind backups of a similar size")
 	case x.Request != nil && !x.Request.Ended:
 		parts = append(parts, "a request is waiting for an agent")
 	}
 	return strings.Join(parts, "; ")
-}
-
-// backupProblems reports backups that are overdue (B14), damaged or failing.
-func backupProblems(w *View, out *Status) {
-	for _, r := range w.State.Backups().Repositories {
-		if r.Suspended && !r.ReadOnly {
-			out.notice("backup-suspended-"+r.Name,
-				"unless this is a drill: "+refusal.Command("backup", "repository", "resume", r.Name),
-				"no backups are written to repository %s, because the cluster was recovered", r.Name)
-		}
-	}
-	for i := range out.Volumes {
-		v := &out.Volumes[i]
-		for k := range v.Backups {
-			x := &v.Backups[k]
-			if g := w.State.Groups.Of(v.ID); x.Group == "" {
-				seriesProblems(out, x, fmt.Sprint("volume-", uint64(v.ID)), "volume "+x.Volume, w.WallMs)
-			} else if g.Volumes[0] == v.ID {
-				seriesProblems(out, x, fmt.Sprint("group-", g.ID), "group "+x.Group, w.WallMs)
-			}
-		}
-	}
-}
-
-func seriesProblems(out *Status, x *api.BackupSeries, id, subject string, nowMs int64) {
-	key := id + "-" + x.Repository
-	name := cmp.Or(x.Volume, x.Group)
-	do := "agents try again automatically; for all series and their errors: clade backup schedule"
-	if x.Error == "" && x.Paused == "" && x.Running == nil {
-		do = "check the nodes' clocks, and that an agent runs: systemctl status clade-backup-agent"
-	}
-	switch {
-	case x.Overdue:
-		known := *x
-		known.Overdue = false
-		out.add("backup-overdue-"+key, do, "backup overdue for %s in repository %s: %s",
-			subject, x.Repository, BackupText(&known, nowMs)).among("backups to "+x.Repository+" are overdue", name)
-	case x.Error != "" && x.Paused == "" && x.Keep != api.BackupKeep{}:
-		out.notice("backup-failing-"+key, do, "the backup of %s to repository %s is failing: %s",
-			subject, x.Repository, x.Error).among("backups to "+x.Repository+" are failing", name)
-	}
-	if x.Damage.Backups == 0 {
-		return
-	}
-	newest := "the newest is intact"
-	if x.Damage.Newest {
-		newest = "so is the newest, which an agent will replace"
-	}
-	out.add("backup-damaged-"+key, "check the repository's storage, then delete the damaged backups; to see them: "+
-		refusal.Command("backup", "list", "--from", x.Repository),
-		"backups of %s in repository %s are damaged (%d); %s", subject, x.Repository, x.Damage.Backups, newest).
-		among("series in "+x.Repository+" have damaged backups", name)
 }

@@ -47,7 +47,7 @@ func (w *View) addReplication(out *Status) {
 				l.news.LagMs += (w.NowNs - w.News.AtNs) / 1e6
 			}
 		}
-		ownersNowMs := w.WallMs
+		ownersNowMs := w.WallMs + w.AheadMs
 		if h := w.heard(v.Owner); h != nil && v.Owner != w.Self {
 			ownersNowMs += h.AheadMs
 		}

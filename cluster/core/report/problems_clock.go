@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// clockOffMs is the offset at which a wall clock counts as wrong. Logs, certificates, tokens and
+// ClockOffMs is the offset at which a wall clock counts as wrong. Logs, certificates, tokens and
 // snapshots of other programs depend on it; volumes do not.
-const clockOffMs = 10_000
+const ClockOffMs = 10_000
 
 // clockNotices reports nodes whose wall clock is far from that of most others.
 func (w *View) clockNotices(out *Status) {
@@ -24,7 +24,7 @@ func (w *View) clockNotices(out *Status) {
 	}
 	const do = "set the wrong one, and let NTP keep it right: timedatectl set-ntp true"
 	slices.Sort(ahead)
-	if off := ahead[len(ahead)-1] - ahead[0]; len(up) == 2 && off >= clockOffMs {
+	if off := ahead[len(ahead)-1] - ahead[0]; len(up) == 2 && off >= ClockOffMs {
 		out.notice("clocks", do, "the clocks of nodes %s differ by %s", nodeNames(up), about(off))
 		return
 	}
@@ -32,9 +32,9 @@ func (w *View) clockNotices(out *Status) {
 	for _, x := range up {
 		switch off := w.heard(x.ID).AheadMs - right; {
 		case len(up) == 2:
-		case off >= clockOffMs:
+		case off >= ClockOffMs:
 			out.notice(nodeKey(x)+"-clock", do, "the clock of node %s is %s ahead of the others", x.Name, about(off))
-		case off <= -clockOffMs:
+		case off <= -ClockOffMs:
 			out.notice(nodeKey(x)+"-clock", do, "the clock of node %s is %s behind the others", x.Name, about(-off))
 		}
 	}

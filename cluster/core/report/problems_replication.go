@@ -15,7 +15,7 @@ import (
 
 // clockToleranceSeconds is how negative a lag may be before a clock counts as set back. The lag is
 // computed from the clocks of several nodes, which never agree exactly.
-const clockToleranceSeconds = clockOffMs / 1000
+const clockToleranceSeconds = ClockOffMs / 1000
 
 // replicationProblems reports every link that needs an operator or lags too far behind. An
 // unreachable peer alone is no problem: the alert threshold says how long an outage may last.

@@ -38,8 +38,9 @@ type View struct {
 	Conflicts Conflicts
 	Plan9     []aoe.MAC // hosts that lose data at the next long stall
 
-	WallMs int64 // this node's wall clock
-	News   News
+	WallMs  int64 // the cluster's Unix time, which is the median of the nodes' wall clocks
+	AheadMs int64 // how far this node's wall clock is ahead of WallMs
+	News    News
 
 	whole *membership.State // nil unless Select has narrowed State
 }

@@ -163,6 +163,9 @@ func (w *runWaiter) wait(ctx context.Context) error {
 
 // progress describes the request, and reports whether agents are working on it or ahead of it.
 func (w *runWaiter) progress(ctx context.Context) (line string, busy bool) {
+	if r := w.series.Running; r != nil && r.Waiting != "" {
+		return "waiting: " + r.Waiting, true
+	}
 	if r := w.series.Running; r != nil && w.series.Request.Begun {
 		if r.TotalBytes == 0 {
 			return "running on " + r.Node, true
@@ -197,7 +200,8 @@ func (w *runWaiter) giveUp(ctx context.Context, idle time.Duration) error {
 	case r.Error != "":
 		return refusal.Fail(refusal.Failed, "", "repository %s cannot be used %s", r.Name, r.Error)
 	}
-	return refusal.Fail(refusal.Failed, "Start one on a node: systemctl start clade-backup-agent, or: clade backup agent",
+	return refusal.Fail(refusal.Failed,
+		"Start one on a node: systemctl start clade-backup-agent, or: clade backup agent",
 		"no backup agent is serving the request")
 }
 

@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -84,7 +85,7 @@ func (d *backupDeletion) find(volume, group string) error {
 		return err
 	}
 	i := slices.IndexFunc(rows, func(x api.BackupSeries) bool {
-		return x.Repository == from && x.Volume == volume && x.Group == group && x.LastRun != ""
+		return x.Repository == from && x.Volume == volume && x.Group == group
 	})
 	if i < 0 {
 		return refusal.Refuse(refusal.NotFound,
@@ -107,7 +108,7 @@ func (d *backupDeletion) find(volume, group string) error {
 func (d *backupDeletion) check(b backup.Backup) (api.BackupSpec, error) {
 	spec := api.BackupSpec{Repository: d.row.Repository, Volume: d.row.Volume, Group: d.row.Group,
 		Delete: cmp.Or(b.Run, d.row.LastRun)}
-	if err := checkUnlocked(b); err != nil {
+	if err := checkUnlocked(b); err != nil || d.row.LastRun == "" { // a first backup has failed
 		return spec, err
 	}
 	trial := spec
@@ -149,30 +150,32 @@ func (d *backupDeletion) deleteOne(at string) error {
 	})
 }
 
+// endSeries makes a series idle, by ending the schedule of its volume or group.
+func (t *Target) endSeries(ctx context.Context, row *api.BackupSeries, dryRun bool) error {
+	off := api.BackupSchedule{Repository: row.Repository, Volume: row.Volume, Group: row.Group}
+	result, err := ask(t, func(c *client.Client) (*api.Result, error) {
+		return c.Backups().SetSchedule(ctx, off, api.ActionOptions{DryRun: dryRun})
+	})
+	if err == nil && len(result.Warnings) > 0 {
+		return refusal.Refuse(refusal.InUse, result.Warnings[0], "the series of %s cannot end", subjectText(row))
+	}
+	return err
+}
+
 // deleteAll removes the row first, so that no run builds on objects that are being deleted.
 func (d *backupDeletion) deleteAll() error {
 	ctx := d.cmd.Context()
-	endSeries := func(dry bool) error {
-		off := api.BackupSchedule{Repository: d.row.Repository, Volume: d.row.Volume, Group: d.row.Group}
-		result, err := ask(d.target, func(c *client.Client) (*api.Result, error) {
-			return c.Backups().SetSchedule(ctx, off, api.ActionOptions{DryRun: dry})
-		})
-		if err == nil && len(result.Warnings) > 0 {
-			return refusal.Refuse(refusal.InUse, result.Warnings[0], "the series of %s cannot end", subjectText(&d.row))
-		}
-		return err
-	}
-	if err := cmp.Or(errorOf(d.check(d.stored.Newest())), endSeries(true)); err != nil {
+	if err := cmp.Or(errorOf(d.check(d.stored.Newest())), d.target.endSeries(ctx, &d.row, true)); err != nil {
 		return err
 	}
 	what := fmt.Sprintf("backups of %s (%d)", subjectText(&d.row), len(d.stored.Backups))
 	planned := &api.Result{DryRun: true, Warnings: []string{}, Effects: []string{"All " + what +
 		" will be permanently deleted from repository " + d.row.Repository + ", and no more will be taken."}}
 	return d.perform(d.cmd, d.target, planned, func() (outcome, error) {
-		if err := endSeries(false); err != nil {
+		if err := d.target.endSeries(ctx, &d.row, false); err != nil {
 			return outcome{}, err
 		}
 		return outcome{map[string]any{"series": d.row.ID, "deleted": true}, "all " + what + " are deleted"},
-			d.repository.DeleteSeries(ctx, d.row.ID)
+			d.target.deleteSeries(ctx, d.repository, d.row.ID, true)
 	})
 }

@@ -46,7 +46,8 @@ type listedBackup struct {
 
 func (c *catalog) describe(s backup.Series) listedSeries {
 	newest := s.Newest()
-	row, active := c.rows[s.ID]
+	row := c.row(s.ID)
+	_, active := c.rows[s.ID]
 	out := listedSeries{Series: s.ID, Group: cmp.Or(newest.Group, row.Group), Cluster: newest.Cluster,
 		ClusterName: newest.ClusterName, StoredBytes: s.Bytes, Damaged: s.Damaged, Backups: []listedBackup{}}
 	if out.Group == "" {
@@ -132,7 +133,7 @@ func (c *catalog) selected(q backup.Query) (list []backup.Series, _ error) {
 	asGroup := backup.Query{Group: cmp.Or(q.Group, q.Volume), Cluster: q.Cluster, Series: q.Series}
 	matches := func(b backup.Backup) bool { return q.Matches(b) || asGroup.Matches(b) }
 	for _, s := range c.series {
-		row := c.rows[s.ID]
+		row := c.row(s.ID)
 		known := backup.Manifest{Series: s.ID, Group: row.Group, Volumes: []backup.Volume{{Name: row.Volume}}}
 		if matches(backup.Backup{Manifest: known}) || slices.ContainsFunc(s.Backups, matches) {
 			list = append(list, s)
@@ -159,7 +160,7 @@ func seriesCommand(t *Target, cmd *cobra.Command, write bool,
 		if source.query.Volume = strings.Join(args, ""); strings.Contains(source.query.Volume, "@") {
 			return refusal.UsageError("this command covers all backups of a volume; omit the time")
 		}
-		c, err := source.open(cmd.Context(), t, write)
+		c, err := source.openWithIdle(cmd.Context(), t, write)
 		if err != nil {
 			return err
 		}
@@ -230,34 +231,34 @@ blocks from the volume again. Older backups stay damaged. With a directory or UR
 }
 
 // verifySeries reports the result to the cluster too, which raises or clears its problem.
-func (t *Target) verifySeries(cmd *cobra.Command, c *catalog, s backup.Series) (_ listedSeries, damaged int, _ error) {
+func (t *Target) verifySeries(cmd *cobra.Command, c *catalog, s backup.Series) (
+	_ listedSeries, damaged int, _ error) {
 	report, finish := showTransfer(cmd, "verifying "+s.Newest().Name())
 	s, err := c.Verify(cmd.Context(), s.ID, backup.VerifyOptions{Progress: report})
 	finish()
 	if err != nil {
 		return listedSeries{}, 0, err
 	}
-	if row := c.rows[s.ID]; c.continues(s.ID) {
-		s.Expect(row.LastRun, time.UnixMilli(row.LastMs))
+	row := c.row(s.ID)
+	if row.Repository != c.name { // this repository might be a copy
+		row = api.BackupSeries{}
 	}
+	damage := s.Tally(row.LastRun, row.Backups)
+	damaged = damage.Backups
+	s.Expect(row.LastRun, time.UnixMilli(row.LastMs))
 	out := c.describe(s)
-	for _, b := range s.Backups {
-		if b.Damage != "" && !b.Expired {
-			damaged++
-		}
-	}
 	verdict := "ok"
 	if damaged > 0 {
 		verdict = fmt.Sprint(damaged, " damaged")
 	}
-	if c.writable && c.continues(s.ID) {
-		change := api.BackupSeriesUpdate{Damage: &api.BackupDamage{Backups: damaged, Newest: s.NeedsRepair()}}
+	if c.writable && row.ID != "" {
+		change := api.BackupSeriesUpdate{Damage: &damage}
 		err := t.do(func(c *client.Client) error {
 			return errorOf(c.Backups().UpdateSeries(cmd.Context(), s.ID, change))
 		})
 		if err != nil {
 			warn(cmd, "the cluster has not recorded the result: "+err.Error())
-		} else if s.NeedsRepair() {
+		} else if s.NeedsRepair() && !row.Idle {
 			verdict += "; a new backup is requested"
 		}
 	}

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -27,7 +28,8 @@ func backupPruneCommand(t *Target) *cobra.Command {
 
 A series is idle if this cluster does not continue it, for example because its volume was
 deleted. Another cluster's series are deleted only with --cluster: make sure that it no
-longer writes them. --series deletes one idle series of any age, even an unreadable one.`,
+longer writes them. --series deletes one idle series of any age, even an unreadable one.
+The uploads of a failed first backup are deleted too, unless a schedule will continue it.`,
 		Example: "  clade backup prune --from off --idle 90d --dry-run",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.prune(cmd, t) },
 	}
@@ -39,13 +41,14 @@ longer writes them. --series deletes one idle series of any age, even an unreada
 func (f *pruneFlags) prune(cmd *cobra.Command, t *Target) error {
 	switch {
 	case f.byURL():
-		return refusal.UsageError("--from needs a repository's name, because only a cluster knows which series are idle")
+		return refusal.UsageError("--from needs a repository's name, " +
+			"because only a cluster knows which series are idle")
 	case f.idle < 0:
 		return refusal.UsageError("--idle cannot be negative")
 	case f.query.Series != "" && !cmd.Flags().Changed("idle"):
 		f.idle = 0
 	}
-	c, err := f.open(cmd.Context(), t, true)
+	c, err := f.openWithIdle(cmd.Context(), t, true)
 	if err != nil {
 		return err
 	}
@@ -72,8 +75,29 @@ func (f *pruneFlags) prune(cmd *cobra.Command, t *Target) error {
 	}
 	return forEach(cmd, t, idle, func(s *listedSeries) (outcome, error) {
 		defer cli.SayIfSlow(cmd.ErrOrStderr(), "deleting series "+s.Series)()
-		return outcome{s, "deleted the backups of " + s.title()}, c.DeleteSeries(cmd.Context(), s.Series)
+		return outcome{s, "deleted the backups of " + s.title()}, t.pruneSeries(cmd.Context(), c, s.Series)
 	})
+}
+
+// abandoned reports whether a series has only the parts of a failed backup, which no run continues.
+func abandoned(row api.BackupSeries) bool {
+	ended := row.Request != nil && row.Request.Ended && row.Keep == api.BackupKeep{}
+	return row.LastRun == "" && (row.Idle || ended)
+}
+
+func (t *Target) pruneSeries(ctx context.Context, c *catalog, id string) error {
+	rows, err := t.backupRows(ctx) // the confirmation may have taken long
+	if err != nil {
+		return err
+	}
+	if row, active := rows[id]; active && !abandoned(row) {
+		return refusal.Refuse(refusal.InUse, "", "series %s is no longer idle", id)
+	} else if active {
+		if err := t.endSeries(ctx, &row, false); err != nil {
+			return err
+		}
+	}
+	return t.deleteSeries(ctx, c.Repository, id, c.row(id).Repository == c.name)
 }
 
 func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []listedSeries, _ error) {
@@ -82,6 +106,10 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		return nil, err
 	}
 	if c.rows, err = t.backupRows(cmd.Context()); err != nil { // a series may have begun during the listing
+		return nil, err
+	}
+	now, err := t.backupTime(cmd.Context())
+	if err != nil {
 		return nil, err
 	}
 	selected, err := c.selected(f.query)
@@ -98,6 +126,8 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		foreign := newest.Run != "" && newest.Cluster != status.Cluster && f.query.Cluster == ""
 		ageKnown := len(s.Backups) > 0 && !s.Backups[len(s.Backups)-1].Unreadable
 		switch locked := checkUnlocked(newest); {
+		case len(s.Backups) == 0 && c.row(s.ID).Repository == c.name && abandoned(c.row(s.ID)):
+			idle = append(idle, c.describe(s))
 		case named && active:
 			return nil, refusal.Refuse(refusal.InUse, "", "series %s is not idle: this cluster continues it", s.ID)
 		case named && foreign:
@@ -106,7 +136,7 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		case active || foreign:
 		case !ageKnown && !named:
 			warn(cmd, fmt.Sprintf("the age of series %s is unknown, so only --series deletes it", s.ID))
-		case f.idle > 0 && time.Since(newest.Time) < f.idle:
+		case f.idle > 0 && now.Sub(newest.Time) < f.idle:
 		case locked != nil:
 			return nil, fmt.Errorf("%w; to prune other series, raise --idle or use --series", locked)
 		case len(idle) > 0 && idle[0].ClusterName == f.query.Cluster && idle[0].Cluster != newest.Cluster:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"time"
 
@@ -23,17 +24,19 @@ func backupRepositoryCommand(t *Target) *cobra.Command {
 		Short: "Manage the buckets and directories that hold backups",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(repositoryAddCommand(t), repositoryListCommand(t), repositorySetCommand(t),
-		repositoryResumeCommand(t), repositoryRemoveCommand(t))
+		repositoryCheckCommand(t), repositoryResumeCommand(t), repositoryRemoveCommand(t))
 	return cmd
 }
 
 // repositorySettings are the flags of repository add and repository set.
 type repositorySettings struct {
 	endpoint, region, credentials, caFile string
+	proxy, addressing                     string
 
-	lock     time.Duration
-	mbps     cli.Bandwidth
-	readOnly bool
+	lock          time.Duration
+	mbps          cli.Bandwidth
+	readOnly      bool
+	verifyPercent float64
 }
 
 func (f *repositorySettings) add(cmd *cobra.Command) *cobra.Command {
@@ -45,6 +48,9 @@ func (f *repositorySettings) add(cmd *cobra.Command) *cobra.Command {
 	fl.DurationVar(&f.lock, "lock", 0, "protect backups with S3 object lock for this long, such as 30d")
 	fl.Var(&f.mbps, "mbps", "upload rate limit of each agent, in MB/s; 0 is unlimited")
 	fl.BoolVar(&f.readOnly, "read-only", false, "only restore from the repository")
+	fl.Float64Var(&f.verifyPercent, "verify-percent", 0,
+		"share of the data that is read daily, from 0 to 100 (initially 3.3)")
+	addRouteFlags(cmd, &f.proxy, &f.addressing)
 	return cmd
 }
 
@@ -59,10 +65,14 @@ func (f *repositorySettings) change(cmd *cobra.Command) (u api.BackupRepositoryU
 	if f.lock < 0 || f.lock%day != 0 || f.lock > lockDaysMax*day {
 		return u, cli.WrongUsage(cmd, "--lock takes whole days, such as 30d, and at most %dd", lockDaysMax)
 	}
+	if f.verifyPercent < 0 || f.verifyPercent > 100 || math.IsNaN(f.verifyPercent) {
+		return u, cli.WrongUsage(cmd, "--verify-percent takes a number from 0 to 100")
+	}
 	u = api.BackupRepositoryUpdate{Endpoint: ifGiven(cmd, "endpoint", f.endpoint),
 		Region: ifGiven(cmd, "region", f.region), LockDays: ifGiven(cmd, "lock", uint16(f.lock/day)),
 		MBps: ifGiven(cmd, "mbps", float64(f.mbps)), ReadOnly: ifGiven(cmd, "read-only", f.readOnly),
-		CACert: ifGiven(cmd, "ca-file", "")}
+		CACert: ifGiven(cmd, "ca-file", ""), VerifyPercent: ifGiven(cmd, "verify-percent", f.verifyPercent),
+		Proxy: ifGiven(cmd, "proxy", f.proxy), Addressing: ifGiven(cmd, "addressing", f.addressing)}
 	if f.credentials != "" {
 		access, secret, err := backup.ReadCredentials(f.credentials)
 		if err != nil {
@@ -88,6 +98,8 @@ func changedConfig(c backup.Config, u api.BackupRepositoryUpdate) backup.Config 
 	c.AccessKey = *cmp.Or(u.AccessKey, &c.AccessKey)
 	c.SecretKey = *cmp.Or(u.SecretKey, &c.SecretKey)
 	c.ReadOnly = *cmp.Or(u.ReadOnly, &c.ReadOnly)
+	c.Proxy = *cmp.Or(u.Proxy, &c.Proxy)
+	c.Addressing = *cmp.Or(u.Addressing, &c.Addressing)
 	if u.LockDays != nil {
 		c.Lock = time.Duration(*u.LockDays) * 24 * time.Hour
 	}
@@ -103,7 +115,11 @@ func repositoryAddCommand(t *Target) *cobra.Command {
 of a directory that every node has mounted. The bucket must exist.
 
 If the key file does not exist, a new key is written to it. Keep a copy off site: no
-backup can be restored without it. The cluster stores the key and the credentials.`,
+backup can be restored without it. The cluster stores the key and the credentials.
+If the key file exists, so must the repository, unless --create is given.
+
+This command and all backup agents test the repository. If no agent can use it, it is not
+added.`,
 		Example: `  clade backup repository add nas /mnt/nas/clade --key-file nas.key
   clade backup repository add off s3://bucket/clade --key-file off.key \
       --endpoint https://s3.example.com --credentials s3.env`,
@@ -142,15 +158,19 @@ func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec
 	}
 	answered := cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+spec.URL)
 	key, created, err := backup.Init(ctx, config, keyFile)
-	if config.Key = key; err == nil {
-		_, err = rehearse(cmd, config)
-	}
 	answered()
 	if err != nil {
 		return err
 	}
-	spec.Key = key
-	return show(cmd, t, func(w io.Writer, r *api.BackupRepository) {
+	spec.Key, config.Key = key, key
+	r, err := t.registerRepository(cmd, spec, config)
+	if err != nil {
+		if created {
+			warn(cmd, fmt.Sprintf("an empty repository remains at %s, and its key in %s", spec.URL, keyFile))
+		}
+		return err
+	}
+	return t.Print(cmd, r, func(w io.Writer) {
 		if !created {
 			fmt.Fprintf(w, "added the existing repository %s at %s\nto see its backups: %s\n",
 				r.Name, r.URL, refusal.Command("backup", "list", "--from", r.Name))
@@ -159,7 +179,7 @@ func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec
 		fmt.Fprintf(w, "created repository %s at %s\n", r.Name, r.URL)
 		fmt.Fprintf(w, "keep a copy of %s off site: no backup can be restored without it\n", keyFile)
 		fmt.Fprintln(w, "next:", refusal.Command("backup", "schedule", "--all", "--to", r.Name, "--daily", 7))
-	}, func(c *client.Client) (*api.BackupRepository, error) { return c.Backups().AddRepository(ctx, spec) })
+	})
 }
 
 func printRepositories(w io.Writer, list []api.BackupRepository) {
@@ -167,7 +187,7 @@ func printRepositories(w io.Writer, list []api.BackupRepository) {
 		fmt.Fprintln(w, "there are no repositories; to add one: clade backup repository add --help")
 		return
 	}
-	tw := cli.PlainTable(w, "NAME", "URL", "ENDPOINT", "ACCESS", "LOCK", "RATE LIMIT")
+	tw := cli.PlainTable(w, "NAME", "URL", "ENDPOINT", "ACCESS", "LOCK", "RATE LIMIT", "VERIFIED DAILY")
 	for _, r := range list {
 		access := "read-write"
 		if r.Suspended {
@@ -179,10 +199,14 @@ func printRepositories(w io.Writer, list []api.BackupRepository) {
 		if r.LockDays > 0 {
 			lock = cli.Plural(int(r.LockDays), "day")
 		}
-		tw.AppendRow([]any{r.Name, r.URL, cmp.Or(r.Endpoint, "-"), access, lock, bandwidthText(r.MBps)})
+		tw.AppendRow([]any{r.Name, r.URL, cmp.Or(r.Endpoint, "-"), access, lock, bandwidthText(r.MBps),
+			fmt.Sprintf("%.3g%%", r.VerifyPercent)})
 	}
 	tw.Render()
 	for _, r := range list {
+		if r.Proxy != "" {
+			fmt.Fprintf(w, "the proxy for %s is %s\n", r.Name, r.Proxy)
+		}
 		if r.Error != "" {
 			fmt.Fprintln(w, cli.Wrap("the last attempt to use "+r.Name+" failed "+r.Error, "  ", cli.Columns))
 		}
@@ -210,7 +234,7 @@ A new key needs a new repository.`,
 		Example: "  clade backup repository set off --credentials new.env\n  clade backup repository set off --mbps 50",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change, err := f.change(cmd)
-			harmless := api.BackupRepositoryUpdate{MBps: change.MBps}
+			harmless := api.BackupRepositoryUpdate{MBps: change.MBps, VerifyPercent: change.VerifyPercent}
 			if f.readOnly {
 				harmless.ReadOnly = change.ReadOnly
 			}
@@ -219,12 +243,18 @@ A new key needs a new repository.`,
 				return err
 			case change == api.BackupRepositoryUpdate{}:
 				return cli.WrongUsage(cmd, "give a setting to change, such as --credentials or --mbps")
-			case change != harmless:
-				if _, err := t.openChanged(cmd, args[0], change); err != nil {
-					return err
-				}
+			case change == harmless:
+				return t.updateRepository(cmd, args[0], change)
 			}
-			return t.updateRepository(cmd, args[0], change)
+			if _, err := t.openChanged(cmd, args[0], change); err != nil {
+				return err
+			}
+			if err := t.updateRepository(cmd, args[0], change); err != nil {
+				return err
+			}
+			checks, err := t.awaitChecks(cmd, args[0])
+			warnOfChecks(cmd, checks)
+			return err
 		},
 	})
 }
@@ -244,19 +274,6 @@ func (t *Target) openChanged(cmd *cobra.Command, name string, change api.BackupR
 		return backup.Open(ctx, config)
 	}
 	return rehearse(cmd, changed)
-}
-
-// rehearse opens a repository, and tests it from this machine.
-func rehearse(cmd *cobra.Command, config backup.Config) (*backup.Repository, error) {
-	r, err := backup.Open(cmd.Context(), config)
-	if err != nil {
-		return nil, err
-	}
-	warnings, err := r.Rehearse(cmd.Context())
-	for _, text := range warnings {
-		warn(cmd, text)
-	}
-	return r, err
 }
 
 func (t *Target) updateRepository(cmd *cobra.Command, name string, change api.BackupRepositoryUpdate) error {

@@ -23,25 +23,27 @@ func backupScheduleCommand(t *Target) *cobra.Command {
 		Long: `Set or show backup schedules. Without counts or --off, show them with their last backups.
 
 The first backup is taken immediately, and then one in each hour, day, week or month (UTC),
-whichever is the shortest with a count. Omitted counts are unchanged. If schedules overlap,
-the highest counts apply. --label and --all also cover future volumes, and a matching
-volume selects its whole group.
+whichever is the shortest with a count. --start sets the time of day; hourly backups use
+its minutes. Omitted settings are unchanged. If schedules overlap, the highest counts and
+the start time of the most specific one apply. --label and --all also cover future volumes,
+and a matching volume selects its whole group.
 
 Once no schedule covers a volume, its backups stay, but its base snapshot is deleted, so
 a later backup is a full one.`,
-		Example: `  clade backup schedule db --to off --daily 7 --monthly 12
+		Example: `  clade backup schedule db --to off --daily 7 --monthly 12 --start 02:30
   clade backup schedule --all --to nas --hourly 24 --daily 7
   clade backup schedule db --to off --off
   clade backup schedule`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			x.Volume = cmp.Or(args...)
-			counts := slices.ContainsFunc([]string{"hourly", "daily", "weekly", "monthly"}, cmd.Flags().Changed)
+			counts := slices.ContainsFunc([]string{"hourly", "daily", "weekly", "monthly", "start"},
+				cmd.Flags().Changed)
 			given := []bool{x.Volume != "", x.Group != "", x.Label != "", x.All}
 			switch selections := len(slices.DeleteFunc(given, func(yes bool) bool { return !yes })); {
 			case selections > 1, selections == 0 && (counts || off):
 				return cli.WrongUsage(cmd, "give exactly one of: a volume, --group, --label or --all")
 			case counts && off:
-				return cli.WrongUsage(cmd, "--off cannot be combined with counts")
+				return cli.WrongUsage(cmd, "--off cannot be combined with counts or --start")
 			case !counts && !off && selections == 1 && x.Repository != "":
 				return cli.WrongUsage(cmd, "give --hourly, --daily, --weekly, --monthly or --off")
 			}
@@ -73,6 +75,7 @@ a later backup is a full one.`,
 	f.Uint16Var(&x.Keep.Daily, "daily", 0, "number of daily backups to retain")
 	f.Uint16Var(&x.Keep.Weekly, "weekly", 0, "number of weekly backups to retain")
 	f.Uint16Var(&x.Keep.Monthly, "monthly", 0, "number of monthly backups to retain")
+	f.StringVar(&x.Start, "start", "", "time of day at which backups start, as HH:MM in UTC (default 00:00)")
 	f.BoolVar(&off, "off", false, "end the schedule")
 	cli.DryRunFlag(cmd, &dryRun, "run all checks and show the effects, but change nothing")
 	return cmd
@@ -105,6 +108,7 @@ func (t *Target) keepOmittedCounts(cmd *cobra.Command, x *api.BackupSchedule) er
 		if old.Repository != x.Repository || selectionText(old) != selectionText(*x) {
 			continue
 		}
+		x.Start = *cmp.Or(ifGiven(cmd, "start", x.Start), &old.Start)
 		k := &x.Keep
 		k.Hourly = *cmp.Or(ifGiven(cmd, "hourly", k.Hourly), &old.Keep.Hourly)
 		k.Daily = *cmp.Or(ifGiven(cmd, "daily", k.Daily), &old.Keep.Daily)
@@ -112,7 +116,7 @@ func (t *Target) keepOmittedCounts(cmd *cobra.Command, x *api.BackupSchedule) er
 		k.Monthly = *cmp.Or(ifGiven(cmd, "monthly", k.Monthly), &old.Keep.Monthly)
 	}
 	if err == nil && x.Keep == (api.BackupKeep{}) {
-		return cli.WrongUsage(cmd, "that would retain no backups; to end the schedule, use --off")
+		return cli.WrongUsage(cmd, "that would retain no backups; give a count, or end the schedule with --off")
 	}
 	return err
 }
@@ -154,6 +158,7 @@ func subjectText(x *api.BackupSeries) string {
 type backupSchedules struct {
 	Schedules []api.BackupSchedule `json:"schedules"`
 	Series    []api.BackupSeries   `json:"series"`
+	now       time.Time
 }
 
 // showBackupSchedules leaves out what is certainly about other repositories, volumes or groups.
@@ -166,6 +171,9 @@ func (t *Target) showBackupSchedules(cmd *cobra.Command, only api.BackupSchedule
 		if out.Schedules, err = c.Backups().Schedules(cmd.Context()); err == nil {
 			out.Series, err = c.Backups().Series(cmd.Context())
 		}
+		if err == nil {
+			out.now, err = t.backupTime(cmd.Context())
+		}
 		out.Schedules = slices.DeleteFunc(out.Schedules,
 			func(x api.BackupSchedule) bool { return other(x.Repository, x.Volume, x.Group) })
 		out.Series = slices.DeleteFunc(out.Series,
@@ -177,7 +185,7 @@ func (t *Target) showBackupSchedules(cmd *cobra.Command, only api.BackupSchedule
 func printBackupSchedules(w io.Writer, all backupSchedules) {
 	tw := cli.PlainTable(w, "SCHEDULE FOR", "REPOSITORY", "KEEPS")
 	for _, x := range all.Schedules {
-		tw.AppendRow([]any{selectionText(x), x.Repository, report.BackupKeepText(x.Keep)})
+		tw.AppendRow([]any{selectionText(x), x.Repository, report.BackupScheduleText(x.Keep, x.Start)})
 	}
 	if len(all.Schedules) == 0 {
 		fmt.Fprintln(w, "no backups are scheduled; see: clade backup schedule --help")
@@ -190,7 +198,10 @@ func printBackupSchedules(w io.Writer, all backupSchedules) {
 	fmt.Fprintln(w)
 	tw = cli.PlainTable(w, "BACKUPS OF", "REPOSITORY", "STATE")
 	for _, x := range all.Series {
-		state := report.BackupText(&x, time.Now().UnixMilli())
+		state := report.BackupText(&x, all.now.UnixMilli())
+		if x.VerifiedMs != 0 {
+			state += "; verified " + cli.ShortDuration(max(all.now.UnixMilli()-x.VerifiedMs, 0)) + " ago"
+		}
 		tw.AppendRow([]any{subjectText(&x), x.Repository, cli.Wrap(state, "", 60)})
 	}
 	tw.Render()
@@ -203,6 +214,6 @@ func printBackups(line fieldPrinter, list []api.BackupSeries, nowMs int64) {
 		if x.Group != "" {
 			where += ", with group " + x.Group
 		}
-		line("backup", "to %s (%s): %s", where, report.BackupKeepText(x.Keep), report.BackupText(&x, nowMs))
+		line("backup", "to %s (%s): %s", where, report.BackupScheduleText(x.Keep, x.Start), report.BackupText(&x, nowMs))
 	}
 }

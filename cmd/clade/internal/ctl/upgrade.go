@@ -66,6 +66,8 @@ var finishBrings = map[int][]string{
 		"a rack that fell behind can be salvaged whole, with its thin volumes and snapshots",
 	},
 	13: {
+		"lost backups are reported, idle ones are verified, and short backups do not wait for long ones",
+		"backups can have a start time, a proxy, and a share that is verified daily",
 		"volumes with many snapshots return their unused space",
 	},
 }
