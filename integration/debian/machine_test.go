@@ -66,7 +66,9 @@ type machine struct {
 // boot starts a machine with an empty disk, an address on the LAN, which is also its way out, and an interface on the SAN.
 func (s *site) boot(name, release string, number int) *machine {
 	s.t.Helper()
-	return s.start(name, number, "BASE="+bare(s.t, release))
+	m := s.start(name, number, "BASE="+bare(s.t, release))
+	m.run(`echo 'APT::Install-Recommends "false";' >/etc/apt/apt.conf.d/offline`) // it reaches no mirror
+	return m
 }
 
 // start is boot with the variables BASE and INIT of machine.sh.

@@ -42,7 +42,6 @@ func (m *machine) follow(script string) string {
 func (s *site) installByManual(deb string) (nodes []*machine) {
 	for i, command := range []string{"clade init", "clade join", "clade join"} {
 		m := s.boot(fmt.Sprint("n", i+1), "bookworm", 11+i)
-		m.run(`echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/yes`) // as the reader answers
 		m.put(deb, manualsDeb)
 		page := manual.Page(s.t, "docs/install.md").With("10.0.0.1", "192.168.7.11",
 			"10.0.0.2", fmt.Sprint("192.168.7.", 11+i), "n2", m.name, "/dev/sdb", "/dev/loop[0-9]*")
