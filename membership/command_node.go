@@ -357,7 +357,7 @@ func (c *SetDraining) apply(s *State, h Header) Result {
 	if n.Retires && !c.On {
 		return void("node %q is being retired: %w; to keep it: clade node retire %s --undo", n.Name, ErrInUse, n.Name)
 	}
-	n.Draining = c.On
+	c.mark(s, n)
 	return Result{Node: n.ID}
 }
 

@@ -134,6 +134,7 @@ func (c *NodeRetire) apply(s *State, _ Header) Result {
 		s.Disk(d).startEvacuation(s)
 	}
 	n.Retires, n.Draining = !c.Undo, !c.Undo
+	n.Drains = 0
 	return Result{Node: n.ID}
 }
 

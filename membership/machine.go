@@ -229,10 +229,12 @@ func (c *SetDraining) applyToAll(s *State) Result {
 	case c.Rack:
 		nodes = Racks(s.Nodes).With(c.Node)
 	}
+	var staying []*Node
 	for _, id := range nodes {
 		if n := s.Node(id); !n.Leaving && !n.Retires {
-			n.Draining = c.On
+			staying = append(staying, n)
 		}
 	}
+	c.mark(s, staying...)
 	return Result{Node: c.Node}
 }

@@ -70,6 +70,8 @@ type Node struct {
 	NeedsRack bool `json:"needs_rack,omitempty"`
 
 	NVMe Listeners `json:"nvme,omitempty"` // feature level 12
+
+	Drains DrainScopes `json:"drains,omitempty"` // why it is Draining, if known; feature level 13
 }
 
 // DiskState says whether a disk can be used.

@@ -130,7 +130,7 @@ const undrain = (rack) =>
   openDialog({
     title: `Undrain rack ${rack}`,
     verb: "Confirm",
-    text: "Its nodes can serve volumes again.",
+    text: "Its nodes can serve volumes again, unless they were also drained separately.",
     cli: () => clade("drain", "--rack", rack, "--undo"),
     run: () => request("DELETE", path("racks", rack, "drain")),
   });

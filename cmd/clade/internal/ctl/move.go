@@ -68,7 +68,8 @@ If the cluster needs the node because another one is down, a warning says what t
 for before you stop the node.
 
 To drain all nodes of a machine together, give the name of the machine, or --machine
-and one of its nodes. To drain a whole rack, give --rack and its name.`,
+and one of its nodes. To drain a whole rack, give --rack and its name. When that drain
+ends, nodes that were also drained separately stay drained.`,
 		Example: "  clade drain n2\n  clade drain n2 --undo\n  clade drain --machine n2\n  clade drain --rack a",
 		Args: func(cmd *cobra.Command, args []string) error {
 			switch {
@@ -168,7 +169,13 @@ func (f *drainFlags) run(cmd *cobra.Command, t *Target, d drained) error {
 	})
 	text := d.text + " can serve volumes again"
 	switch {
-	case err != nil || f.undo:
+	case err != nil:
+	case f.undo && (d.rack != nil || d.machine != nil):
+		var still []string
+		if still, err = d.stillDrained(cmd, t); len(still) > 0 {
+			text = "the drain of " + d.text + " has ended; still drained: " + strings.Join(still, ", ")
+		}
+	case f.undo:
 	case f.noWait:
 		text = d.text + " is draining; see clade status"
 	default:
@@ -187,6 +194,26 @@ func (f *drainFlags) run(cmd *cobra.Command, t *Target, d drained) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+why)
 	}
 	return t.Print(cmd, d.json, func(w io.Writer) { fmt.Fprintln(w, text) })
+}
+
+// stillDrained warns of the nodes that have a separate drain, and returns their names.
+func (d drained) stillDrained(cmd *cobra.Command, t *Target) (names []string, _ error) {
+	ctx := cmd.Context()
+	if err := t.request(func(c *client.Client) error { return c.Sync(ctx) }); err != nil {
+		return nil, err
+	}
+	s, err := t.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range d.ids {
+		if n := s.Node(id); n != nil && n.Draining && !n.Leaving && !n.Retiring {
+			names = append(names, n.Name)
+			warn(cmd, "node "+n.Name+" was also drained separately; to end that: "+
+				refusal.Command("drain", n.Name, "--undo"))
+		}
+	}
+	return names, nil
 }
 
 // stopWarning says why the nodes must not be stopped yet, though they serve nothing.
