@@ -25,6 +25,7 @@ func (d *Device) ataReply(nowNs int64, r *reply) {
 		d.rtt.sample(nowNs - c.sentNs)
 	}
 	d.noteAnswer(c.path, late)
+	d.noteWriteLatency(nowNs, c)
 	if c.probe {
 		d.probeAnswered(c)
 		return

@@ -48,6 +48,7 @@ type Config struct {
 	IgnoreErrors bool
 	// Patient suits ModeLibrary to targets whose latency varies, such as hard disks: the time-out
 	// is at least three round trips, and a frame that is answered late does not shrink the window.
+	// While all writes take over half a second, their time-out may exceed RTOMaxNs, up to 10 s.
 	// A Client always sets it.
 	Patient bool
 	// TagSeed is where the tags of config, mask and reserve commands start. A

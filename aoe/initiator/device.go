@@ -6,8 +6,9 @@ import "clade/aoe"
 // One goroutine at a time calls it; time enters as nanoseconds of any monotonic
 // clock. Everything it does follows from its inputs alone.
 type Device struct {
-	cfg Config
-	rtt estimator
+	cfg  Config
+	rtt  estimator
+	slow slowTarget
 
 	paths   []*path
 	turn    int // round robin over paths
@@ -64,6 +65,7 @@ type command struct {
 	sectors  int
 	tag      uint32
 	path     *path
+	firstNs  int64 // when the first copy was sent
 	sentNs   int64
 	dueNs    int64 // when it times out
 	waitedNs int64 // before sentNs, since the first copy

@@ -142,6 +142,9 @@ func (d *Device) sendData(nowNs int64, c *command, p *path) {
 	if c.copies == 0 || d.cfg.Mode != ModeIPXE {
 		c.tag = d.nextTag(nowNs)
 	}
+	if c.copies == 0 {
+		c.firstNs = nowNs
+	}
 	c.copies++
 	asks := c.kind == OpIdentify && d.cfg.Mode == ModeLibrary && !c.op.Closes
 	if !c.probe && c.kind != OpFlush && !asks {
@@ -152,6 +155,9 @@ func (d *Device) sendData(nowNs int64, c *command, p *path) {
 	}
 	c.path, c.sentNs = p, nowNs
 	rto := d.rtt.rtoNs(c.copies)
+	if c.writes() {
+		rto = max(rto, d.slow.timeoutNs)
+	}
 	if d.cfg.Mode == ModeIPXE {
 		rto = 250 * millisecond << min(c.copies-1, 10)
 	}

@@ -63,8 +63,7 @@ type forming struct {
 	prepares []*prepare     // for reuse
 	room     int            // number of blocks for which prepares has room
 
-	waiting     bool     // writes are waiting for more writes: see worthwhile
-	changed     []uint64 // reused by locate
+	waiting     bool // writes are waiting for more writes: see worthwhile
 	groupCommit groupCommit
 	stream      stream
 }

@@ -135,14 +135,15 @@ func (o *Owner) watchMembers() {
 		overdue := x.overdueNs(&o.clock)
 		timeoutNs := o.cfg.AckTimeoutNs * x.drive.patience()
 		reconnected := x.link.up && x.link.started && overdue < o.cfg.DisconnectNs
+		othersAsSlow := func() bool { return overdue <= o.disks.slackNs(x, &o.clock) }
 		switch {
 		case !x.inW:
-			if overdue > timeoutNs/2 {
+			if overdue > timeoutNs/2 && !othersAsSlow() {
 				o.leave(x, "it is too slow")
 				// Writes may have waited for its credit: wait longer each time.
 				x.away.backOff(o.now, o.cfg.RejoinBaseNs, backoffSlowMaxNs)
 			}
-		case x.away.drop == dropSlow && overdue == 0, x.away.drop == dropDisconnected && reconnected:
+		case x.away.drop == dropSlow && othersAsSlow(), x.away.drop == dropDisconnected && reconnected:
 			x.away.drop = dropNone
 		case x.away.drop != dropNone:
 		case !x.link.up && (x.link.nodeDead || o.now-x.link.downNs >= o.cfg.DisconnectNs):
@@ -150,7 +151,7 @@ func (o *Owner) watchMembers() {
 		case x.link.up && x.link.nodeDead && overdue >= o.cfg.DisconnectNs:
 			o.dropDisk(x, dropDisconnected, "its node has lost its lease and does not answer")
 		case (overdue > timeoutNs || (o.disks.hangs(x, &o.clock, o.cfg.HangNs) && survivesWithout(o.v, x.id))) &&
-			(slowest == nil || overdue > slowest.overdueNs(&o.clock)):
+			(slowest == nil || overdue > slowest.overdueNs(&o.clock)) && !othersAsSlow():
 			slowest = x
 		}
 	}

@@ -13,6 +13,7 @@ import (
 // epoch begins (A.4 FENCING).
 type fencing struct {
 	startNs    int64
+	slackNs    int64 // see fenceSlackNs
 	alive      raid.DiskSet
 	aliveKnown bool
 	hardDisks  raid.DiskSet // as far as previous owners have learnt
@@ -126,13 +127,13 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		if v.CutoverDisks().Minus(heard).SubsetOf(f.hardDisks) {
 			limitNs *= hardDiskPatience
 		}
-		if waited >= limitNs {
+		if waited >= max(limitNs, f.slackNs) {
 			releaseWhy = "the destination disk of a migration does not answer"
 		}
 		return nil, releaseWhy
 	}
 	if !v.SufficesOf(asked, heard) {
-		if waited >= releaseAfterNs {
+		if waited >= max(releaseAfterNs, f.slackNs) {
 			releaseWhy = "fewer than k in-sync disks of an extent answered the fence"
 		}
 		return nil, releaseWhy
@@ -472,7 +473,8 @@ func (o *Owner) fencingStep() {
 	}
 	nodeDead := func(d raid.DiskID) bool { return o.disks.find(d).link.nodeDead }
 	o.fence.hardDisks = o.cfg.Pace.Classes.hardDisks
-	c, releaseWhy := o.fence.decide(o.v, o.now, o.cfg.FenceWaitNs, nodeDead)
+	o.fence.slackNs = o.disks.fenceSlackNs(&o.fence)
+	c, releaseWhy := o.fence.decide(o.v, o.now, max(o.cfg.FenceWaitNs, o.fence.slackNs), nodeDead)
 	o.suspendedFor = o.fence.why
 	switch {
 	case releaseWhy != "":

@@ -20,6 +20,7 @@ const (
 type drive struct {
 	hard      bool
 	congested bool
+	writes    writeLatency
 	// Since when a hard disk has owed credit without an acknowledgement; 0: it does not. One that
 	// works sends an acknowledgement every second while it withholds credit.
 	creditDueNs int64

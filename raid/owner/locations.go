@@ -34,16 +34,16 @@ func (f *forming) locate(b *batch) {
 		return
 	}
 	geo := f.shards.geo
-	f.changed = f.changed[:0]
+	changed := make([]uint64, 0, rowsPerBatchMax)
 	for _, br := range b.rows {
 		for role, block := range br.fresh[:geo.Layout.K] {
 			if block != nil {
-				f.changed = append(f.changed, geo.Address(br.row.key, role)/raid.BlockBytes)
+				changed = append(changed, geo.Address(br.row.key, role)/raid.BlockBytes)
 			}
 		}
 	}
-	slices.Sort(f.changed)
-	b.headers = appendLocations(b.headers, f.changed)
+	slices.Sort(changed)
+	b.headers = appendLocations(b.headers, changed)
 }
 
 // appendLocations appends the location headers for ascending block numbers.

@@ -257,13 +257,18 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 		return
 	}
 	if o.state == raid.OwnerFencing {
+		x.noteReport(&o.fence, &o.clock)
 		o.fence.take(r)
 		return
 	}
 	if r.Stream != x.link.stream {
 		return
 	}
+	owed, waitedNs := !x.idle(), x.overdueNs(&o.clock)
 	o.activeReply(x, r)
+	if owed {
+		x.noteReply(waitedNs, &o.clock)
+	}
 }
 
 func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
@@ -384,7 +389,7 @@ func (o *Owner) activeStep() {
 	o.cfg.Pace.advance(o.now)
 	o.reads.free.turn()
 	for _, x := range o.disks {
-		if x.link.silent(o.now) {
+		if x.link.silent(o.now) && (x.link.stream == 0 || o.now-x.link.askedNs >= o.disks.slackNs(x, &o.clock)) {
 			o.openStream(x)
 		}
 	}

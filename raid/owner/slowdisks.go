@@ -1,0 +1,69 @@
+package owner
+
+import "clade/raid/rule"
+
+// If all disks are slow, as throttled cloud disks are, dropping one gains nothing and costs
+// redundancy. So a disk's timeouts stretch with the latency of the volume's other disks.
+const (
+	// slackFactor allows for a request that waits behind a journal write and a checkpoint.
+	slackFactor = 4
+	slackMaxNs  = 30 * second
+)
+
+// writeLatency is how long a disk took for its latest durable reply.
+type writeLatency struct {
+	ns         int64
+	answeredNs int64
+}
+
+// slackNs returns for how long x may owe an answer because the other disks of W are slow too. Only
+// those count that have had work since x began to owe it, and the fastest of them decides. Silence
+// alone gives no slack, because the owner may be cut off.
+func (l disks) slackNs(x *disk, t *clock) int64 {
+	if rule.Off("ALL_SLOW") {
+		return 0
+	}
+	sinceNs := t.now - x.overdueNs(t)
+	fastestNs, provenNs := slackMaxNs, int64(0)
+	for _, y := range l {
+		last := y.drive.writes
+		if y != x && y.inW && y.link.up && (!y.idle() || last.answeredNs >= sinceNs) {
+			fastestNs = min(fastestNs, max(last.ns, y.overdueNs(t)))
+			provenNs = max(provenNs, last.ns)
+		}
+	}
+	return min(slackFactor*min(fastestNs, provenNs), slackMaxNs)
+}
+
+// fenceSlackNs is like slackNs for the reports of a takeover: the fastest report decides. Before
+// the first one, an owner that is connected to all in-sync disks waits, as no other would do better.
+func (l disks) fenceSlackNs(f *fencing) int64 {
+	slackNs, reported, connected := slackMaxNs, false, true
+	for _, x := range l {
+		if !f.lacks(x.id) {
+			reported = true
+			slackNs = min(slackNs, slackFactor*x.drive.writes.ns)
+		} else if x.inSync && (!x.link.up || f.of(x.id) != nil) {
+			connected = false
+		}
+	}
+	if (!reported && !connected) || rule.Off("ALL_SLOW_FENCE") {
+		return 0
+	}
+	return slackNs
+}
+
+// noteReport measures a disk's latency by its first report.
+func (x *disk) noteReport(f *fencing, t *clock) {
+	if f.lacks(x.id) {
+		x.drive.writes = writeLatency{t.now - max(f.startNs, x.link.backNs, t.sleptNs), t.now}
+	}
+}
+
+// noteReply measures a disk's latency if a reply has ended the wait for its oldest request, which
+// had lasted for waitedNs.
+func (x *disk) noteReply(waitedNs int64, t *clock) {
+	if x.idle() || x.overdueNs(t) < waitedNs {
+		x.drive.writes = writeLatency{waitedNs, t.now}
+	}
+}
