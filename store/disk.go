@@ -23,6 +23,7 @@ type Config struct {
 	HardDisk   bool        // the device seeks: see harddisk.go
 	ReplayNs   int64       // disk time for which a hard disk may write in place after a crash; default 8 s
 	Progress   Progress    // of Open; may be nil
+	Reserve    Reserve     // limits the memory of Open; may be nil
 
 	justFormatted bool // see FinishFormat
 }

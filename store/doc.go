@@ -13,7 +13,7 @@
 //	allocation  volume.go, volumeset.go, shards.go, shard.go, shardinit.go, space.go, blank.go,
 //	            capacity.go
 //	format      super.go, format.go, convert.go, mirror.go, insynclist.go, metadatabackup.go
-//	recovery    open.go, check.go, salvage.go, survey.go
+//	recovery    open.go, replaymemory.go, check.go, salvage.go, survey.go
 //	identity    signature.go, partitions.go, multipath.go
 //	blocking    nonblocking.go says which callers may wait for the device
 //

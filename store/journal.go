@@ -66,6 +66,7 @@ type journal struct {
 	long        *longWriter
 	patient     bool // what cannot be read now is not given up
 	progress    Progress
+	memory      Reserve
 
 	// Group commit: what is logged while a group is being written becomes the next one.
 	building *group
@@ -377,6 +378,9 @@ func (j *journal) each(f func(e *entry, lsn uint64)) (end position, err error) {
 // parse reads a group's entries and blocks; ok is false if a checksum does not fit. A block's checksum cannot tell an old block in its place from the
 // new one, but the hash of all blocks does (B: C33).
 func (j *journal) parse(h *header, blocksAt int64) (entries []entry, ok bool, err error) {
+	if err := j.memory.pages(h.meta/pageBytes + h.blocks); err != nil {
+		return nil, false, err
+	}
 	r := view{b: h.body[groupHeaderBytes:h.meta]}
 	var sums []uint32
 	for len(r.b) > 0 && !r.bad {

@@ -387,6 +387,9 @@ func (j *journal) readBeside(entries []entry) (torn bool, err error) {
 				blocks[0].No%raid.BlocksPerRegion+l.n > raid.BlocksPerRegion {
 				return true, nil
 			}
+			if err := j.memory.pages(len(blocks)); err != nil {
+				return false, err
+			}
 			at := blocks[0].No % raid.BlocksPerRegion
 			b := make([]byte, len(blocks)*raid.BlockBytes)
 			bad := []bool(nil)

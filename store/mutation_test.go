@@ -10,7 +10,9 @@ import (
 
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"A10":       "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
-		"A10_STALE": "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
+		"REPLAY_ABORT": "TestAbortedReplayDamagesNothing",
+		"REPLAY_COPY":  "TestReplayKeepsOnlyUnappliedRecordsInMemory",
+		"A10":          "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
+		"A10_STALE":    "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
 	})
 }

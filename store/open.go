@@ -69,6 +69,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 	}
 	d.pages.replaying = false
 	d.applier.wrote = nil
+	d.vols.releaseReplayMemory()
 	if cfg.Identity != nil {
 		d.super.Identity = *cfg.Identity
 	}
@@ -161,6 +162,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.vols.hardDisk = cfg.HardDisk
 		d.vols.budget.limitNs = cmp.Or(cfg.ReplayNs, defaultReplayNs)
 		d.jrn.progress = cfg.Progress
+		d.jrn.memory = cfg.Reserve
 		d.streamless = d.vols.keepHeld(readHeld(dev, s))
 		d.saved.findBackups()
 		return d, img, nil
@@ -175,6 +177,9 @@ func (d *Disk) replay(img *imageState) (damaged bool, err error) {
 	var last []entry
 	for {
 		entries, at, next, ok, err := d.jrn.read(p)
+		if errors.Is(err, ErrAborted) && !rule.Off("REPLAY_ABORT") {
+			return false, err // unlike a read error, this says nothing about the disk
+		}
 		if err != nil {
 			if d.cfg.Patient {
 				return false, fmt.Errorf("journal: %w: %w", ErrUnread, err)

@@ -115,6 +115,8 @@ type Manager struct {
 	notedNs int64 // when the cluster was last told about the disks
 	triedNs int64 // when disks that volumes do not use, because they were slow, last had to write something
 
+	replays replayMemory
+
 	adding sync.Map // paths for which Add is running
 
 	faultMu sync.Mutex
@@ -302,7 +304,7 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 	dev := x.dev
 	m.wg.Go(func() {
 		f := &x.found
-		if f.disk, f.err = store.Open(dev, cfg); f.err == nil {
+		if f.disk, f.err = m.replays.open(dev, cfg, int64(memory)/4); f.err == nil {
 			f.has = f.disk.Holdings()
 			f.usage = &usage{}
 			f.usage.count(f.disk)
@@ -459,6 +461,7 @@ func (m *Manager) overflow(s *local, reqs []raid.DiskRequest) {
 
 // Close stops and closes all disks. Call it when the core has ended.
 func (m *Manager) Close() {
+	m.replays.stop()
 	for _, s := range m.locals {
 		s.stopDriveWatch()
 		if s.runner != nil {

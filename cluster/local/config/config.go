@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pelletier/go-toml/v2"
@@ -148,16 +149,11 @@ func defaultCache(memory uint64) ByteSize {
 	return ByteSize(min(max(memory/32, 64<<20), 4<<30) >> 20 << 20)
 }
 
-// MemoryBytes returns how much memory this process may have: the machine's, or its control group's if that is less.
-func MemoryBytes() uint64 {
-	n := machineBytes()
-	if raw, err := os.ReadFile("/sys/fs/cgroup/memory.max"); err == nil { // else there is no bound, or none that can be seen
-		if most, err := strconv.ParseUint(strings.TrimSpace(string(raw)), 10, 64); err == nil {
-			n = min(n, most)
-		}
-	}
-	return n
-}
+// MemoryBytes returns how much memory this process may use: the machine's, or less if a control
+// group or RLIMIT_DATA limits it.
+func MemoryBytes() uint64 { return min(machineBytes(), cgroupLimit(), dataLimitBytes()) }
+
+var cgroupLimit = sync.OnceValue(func() uint64 { return cgroupBytes(os.DirFS("/")) })
 
 // Error is everything that is wrong with a configuration.
 type Error struct{ Err error }

@@ -10,3 +10,11 @@ func machineBytes() uint64 {
 	}
 	return info.Totalram * uint64(info.Unit)
 }
+
+func dataLimitBytes() uint64 {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_DATA, &limit) != nil {
+		return unix.RLIM_INFINITY
+	}
+	return limit.Cur
+}

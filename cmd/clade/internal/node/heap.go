@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"clade/cluster/local/config"
 )
 
 const (
@@ -50,6 +52,7 @@ func prepareHeap(cacheBytes int64, log *slog.Logger) heap {
 	most := reservableBytes()
 	if most < 2*heapFloorLeast {
 		setPercent(gcPercent)
+		limitHeap(0)
 		return heap{}
 	}
 	floor := max(heapFloorLeast, min(cacheBytes, most/16)) // at most 1/32 of the machine's memory, the default size of the caches
@@ -74,7 +77,16 @@ func prepareHeap(cacheBytes int64, log *slog.Logger) heap {
 		}()
 	}
 	runtime.GC()
+	limitHeap(floor)
 	return h
+}
+
+// limitHeap makes the collector run early when the process nears the end of its memory. Otherwise
+// garbage could add half of the live heap, which is large while journals are replayed.
+func limitHeap(floorBytes int64) {
+	if memory := int64(config.MemoryBytes()); memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(memory/8*7 + floorBytes)
+	}
 }
 
 // hold has the floor allocated until it is called.
