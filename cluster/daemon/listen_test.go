@@ -10,11 +10,12 @@ import (
 
 // TestAnAddressOfAnotherMachineIsNamed: it may come yet, so the node is to be started again, which a refusal would prevent.
 func TestOnlyACopyWithoutConnectionsStaysDown(t *testing.T) {
+	why := mesh.Reason{What: "it runs already", Next: "stop one"}
 	var refused *refusal.Error
-	if err := copied(mesh.Copied{Why: "it runs already; stop one"}); !errors.As(err, &refused) || refused.Next != "stop one" {
+	if err := copied(mesh.Copied{Why: why}); !errors.As(err, &refused) || refused.Next != "stop one" {
 		t.Errorf("without a connection: %v", err)
 	}
-	if err := copied(mesh.Copied{Why: "it runs already; stop one", Connected: true}); err == nil || errors.As(err, &refused) {
+	if err := copied(mesh.Copied{Why: why, Connected: true}); err == nil || errors.As(err, &refused) {
 		t.Errorf("with a connection: %v", err)
 	}
 }
