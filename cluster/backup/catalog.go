@@ -191,7 +191,7 @@ func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Serie
 	for _, run := range slices.Compact(runs) {
 		s.lastRun = run
 		taken, kept := retained[run]
-		b := Backup{Manifest: Manifest{Series: l.id, Run: run, Time: taken}, Expired: !kept && run < newest}
+		b := Backup{Manifest: Manifest{Series: l.id, Run: run, Time: taken}, Expired: !kept && run < newest.Run}
 		note := func(name string, fault error) {
 			if b.Damage == "" {
 				b.Damage = fault.Error()
@@ -200,7 +200,10 @@ func (l *listing) catalog(ctx context.Context, verdicts map[string]error) (Serie
 				bad[name] = true
 			}
 		}
-		m, err := l.manifest(ctx, run)
+		m, err := newest, error(nil)
+		if run != newest.Run {
+			m, err = l.manifest(ctx, run)
+		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && !kept, err == nil && readable[m.origin()]:
 			continue // just deleted, or only a repetition
@@ -236,24 +239,25 @@ func (l *listing) unreadable(ctx context.Context, err error) bool {
 	return err != nil && !Temporary(err) && !errors.Is(err, ErrNoRepository) && l.present(ctx) == nil
 }
 
-// retained returns the newest readable run, and the times of the unexpired backups that it lists.
-func (l *listing) retained(ctx context.Context) (newest string, times map[string]time.Time, err error) {
+// retained returns the newest readable manifest, or an empty one, and the times of the unexpired
+// backups that it lists.
+func (l *listing) retained(ctx context.Context) (newest *Manifest, times map[string]time.Time, err error) {
 	times = map[string]time.Time{}
 	for _, run := range slices.Backward(l.runs()) {
 		m, err := l.manifest(ctx, run)
 		if l.unreadable(ctx, err) {
 			continue
 		} else if err != nil {
-			return "", nil, err
+			return nil, nil, err
 		}
 		for _, b := range m.Retained {
 			if b.Expired.IsZero() {
 				times[b.Run] = b.Time
 			}
 		}
-		return run, times, nil
+		return m, times, nil
 	}
-	return "", times, nil
+	return &Manifest{}, times, nil
 }
 
 // summary omits the long lists.

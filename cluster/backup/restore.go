@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"golang.org/x/sync/errgroup"
@@ -42,13 +41,13 @@ type Target struct {
 
 // restorer walks the layers of a volume, newest first.
 type restorer struct {
-	*listing
+	from    *listing
 	to      Target
 	size    uint64
 	meter   *meter
 	tasks   *errgroup.Group // all goroutines; the first error cancels the others
 	memory  *semaphore.Weighted
-	buffers sync.Pool // of large parts
+	buffers chan *bytes.Buffer // for as many large parts as memory admits
 
 	covered  *blockSet // by the layers that walk has passed
 	position uint64    // the live data of the parts that walk has passed
@@ -84,9 +83,12 @@ func (r *Repository) Restore(ctx context.Context, b Backup, volume string, to Ta
 	}
 	meter.add(0, v.DataBytes)
 	tasks, ctx := errgroup.WithContext(ctx)
-	x := &restorer{listing: l, to: to, size: v.Size, meter: meter, tasks: tasks, complete: true,
+	x := &restorer{from: l, to: to, size: v.Size, meter: meter, tasks: tasks, complete: true,
 		memory: semaphore.NewWeighted(bytesAhead), covered: roaring64.New(), lost: roaring64.New()}
-	x.buffers.New = func() any { return &bytes.Buffer{} }
+	x.buffers = make(chan *bytes.Buffer, bytesAhead/partBytesMax)
+	for range cap(x.buffers) {
+		x.buffers <- &bytes.Buffer{}
+	}
 	// The memory limit admits at most partsAhead parts, so sending to these never blocks.
 	downloading := make(chan *partCopy, partsAhead)
 	writing := make(chan *partCopy, partsAhead)
@@ -153,7 +155,7 @@ func (x *restorer) walk(ctx context.Context, layers []Layer, downloading chan<- 
 func (x *restorer) fetchIndex(ctx context.Context, layer Layer) <-chan []part {
 	result := make(chan []part, 1)
 	x.tasks.Go(func() error {
-		parts, err := x.parts(ctx, layer, x.size)
+		parts, err := x.from.parts(ctx, layer, x.size)
 		if err != nil && !errors.Is(err, ErrDamaged) {
 			return err
 		}
@@ -167,9 +169,9 @@ func (x *restorer) fetchIndex(ctx context.Context, layer Layer) <-chan []part {
 func (x *restorer) rebuildIndex(ctx context.Context, layer Layer) (parts []part, err error) {
 	var buffer bytes.Buffer
 	for _, o := range layer.Parts {
-		p, _, err := x.readPart(ctx, &buffer, o)
+		p, _, err := x.from.readPart(ctx, &buffer, o)
 		if err == nil && p.blocks().Maximum() >= blocksIn(x.size) {
-			err = damaged(x.path(o.Name), errors.New("it does not fit the volume"))
+			err = damaged(x.from.path(o.Name), errors.New("it does not fit the volume"))
 		}
 		if err == nil {
 			parts = append(parts, p)
@@ -211,15 +213,15 @@ func (c *partCopy) memoryBytes() int64 {
 
 func (x *restorer) download(ctx context.Context, c *partCopy) error {
 	if c.memoryBytes() == partBytesMax {
-		c.buffer = x.buffers.Get().(*bytes.Buffer)
+		c.buffer = <-x.buffers
 		c.buffer.Reset()
 		c.buffer.Grow(partBytesMax)
 	} else {
 		c.buffer = bytes.NewBuffer(make([]byte, 0, c.fileBytes()+bytes.MinRead))
 	}
-	got, data, err := x.readPart(ctx, c.buffer, c.Object)
+	got, data, err := x.from.readPart(ctx, c.buffer, c.Object)
 	if err == nil && (!slices.Equal(got.Data, c.Data) || !slices.Equal(got.Zeros, c.Zeros)) {
-		err = damaged(x.path(c.Name), errors.New("it does not match its index"))
+		err = damaged(x.from.path(c.Name), errors.New("it does not match its index"))
 	}
 	if err == nil {
 		c.data = data
@@ -301,11 +303,11 @@ func (x *restorer) retire(ctx context.Context, writing <-chan *partCopy) error {
 			x.lost.Or(c.live)
 		}
 		if c.memoryBytes() == partBytesMax {
-			x.buffers.Put(c.buffer)
+			x.buffers <- c.buffer
 		}
 		x.memory.Release(c.memoryBytes())
 		unrecorded += len(c.data)
-		due := uint64(unrecorded) >= x.partBlocks*BlockBytes/2
+		due := uint64(unrecorded) >= x.from.partBlocks*BlockBytes/2
 		intact := c.checkpoint != 0 && (x.lost.IsEmpty() || rule.Off("BACKUP_CHECKPOINT"))
 		if x.to.Checkpoint != nil && due && intact {
 			if err := x.to.Checkpoint(ctx, c.checkpoint); err != nil {

@@ -24,6 +24,7 @@ const (
 const (
 	pauseFirst    = 100 * time.Millisecond
 	pauseMax      = 5 * time.Second
+	quietWait     = time.Second     // a shorter wait is not worth a message
 	retryAfterMax = 2 * time.Minute // limits a pause that a server asks for
 )
 
@@ -88,7 +89,9 @@ func Retry(ctx context.Context, request func() error) error {
 			return &abandonedError{err, time.Since(began)}
 		}
 		for pause := min(pauseAfter(attempt, err), left); pause > 0; pause -= pauseMax {
-			waiting(err.Error())
+			if time.Since(began)+pause >= quietWait {
+				waiting(err.Error())
+			}
 			if !poll.Sleep(ctx, min(pause, pauseMax)) {
 				return fmt.Errorf("%w while waiting: %w", context.Cause(ctx), err)
 			}

@@ -51,7 +51,8 @@ func TestLongJobsWaitOutAnOutageAtAnyRequest(t *testing.T) {
 		},
 		"salvage": func(f *fixture, b Backup, progress func(Progress)) {
 			image := make([]byte, len(f.image))
-			gaps, err := f.Restore(f.t.Context(), b, "db", Target{Write: into(image), Salvage: true, Progress: progress})
+			gaps, err := f.Restore(f.t.Context(), b, "db",
+				Target{Write: into(image), Salvage: true, Progress: progress})
 			if err != nil || gaps != nil || !bytes.Equal(image, f.image) {
 				f.t.Error(gaps, err)
 			}

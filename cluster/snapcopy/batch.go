@@ -47,7 +47,7 @@ func (r *Runner) pieces(ctx context.Context, vol raid.VolumeID, q *wire.Transfer
 	defer cancel()
 	out := &wire.TransferReply{}
 	p := &pipeline{runner: r, vol: vol, kind: wire.TransferRequest{Step: q.Step, Stream: q.Stream, Gen: q.Gen},
-		take: func(*piece) error { return nil }}
+		take: func(*piece) error { return nil }, sharesData: true}
 	if q.Step == wire.StepRead {
 		out.Data = make([]byte, total)
 		unread := out.Data

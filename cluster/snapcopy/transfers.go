@@ -145,12 +145,14 @@ type pipeline struct {
 	take   func(*piece) error   // gets those that have succeeded
 	// takesLost says that take also gets the pieces that have lost blocks, without a reply.
 	takesLost bool
+	// sharesData says that added data never changes, so a whole piece needs no copy.
+	sharesData bool
 
 	open    *piece // being gathered
 	running []*piece
 }
 
-// add adds a span, with its data if it is to be written and no zeros. The data are copied.
+// add adds a span, with its data if it is to be written and no zeros.
 func (p *pipeline) add(ctx context.Context, s wire.Span, data []byte) error {
 	for s.Bytes > 0 {
 		if p.open == nil {
@@ -159,7 +161,9 @@ func (p *pipeline) add(ctx context.Context, s wire.Span, data []byte) error {
 		x := p.open
 		n := min(s.Bytes, wire.PieceBytesMax-x.bytes)
 		x.Spans, x.bytes = append(x.Spans, wire.Span{Offset: s.Offset, Bytes: n, Zeros: s.Zeros}), x.bytes+n
-		if data != nil {
+		if data != nil && p.sharesData && n == wire.PieceBytesMax {
+			x.Data, data = data[:n:n], data[n:]
+		} else if data != nil {
 			x.Data = slices.Grow(x.Data, int(wire.PieceBytesMax-x.bytes+n)) // once for the whole piece
 			x.Data, data = append(x.Data, data[:n]...), data[n:]
 		}

@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"flag"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -13,6 +14,8 @@ import (
 
 	"clade/aoe/initiator"
 )
+
+var restoreMiB = flag.Uint64("restore.mib", 1024, "the data of BenchmarkRestore")
 
 // directoryAsS3 serves a directory as a read-only bucket. A real server would take CPU time from
 // the nodes.
@@ -43,8 +46,8 @@ func directoryAsS3(dir string, latency time.Duration) http.HandlerFunc {
 // whole restore commands for the same data, with and without 50 ms of latency to S3. It reports
 // medians. Run it with -benchtime 3x.
 func BenchmarkRestore(b *testing.B) {
-	const size = 1024 * mib
-	l := newLab(b, Spec{Slots: -1, DiskBytes: 4 * size})
+	size := *restoreMiB * mib
+	l := newLab(b, Spec{Slots: -1, DiskBytes: 2*size + 2048*mib})
 	c, host := newS3Console(b, l), openHost(b, l)
 	data := make([]byte, size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(data)
@@ -53,7 +56,7 @@ func BenchmarkRestore(b *testing.B) {
 		time.Sleep(2 * time.Second) // transfers yield to a host that was active a second ago
 		began := time.Now()
 		work()
-		samples[unit] = append(samples[unit], size/1e6/time.Since(began).Seconds())
+		samples[unit] = append(samples[unit], float64(size)/1e6/time.Since(began).Seconds())
 	}
 	restore := func(latency time.Duration) {
 		cmd, out := c.start(l, "exec clade backup restore db --from s3://bucket --key-file key --region x "+

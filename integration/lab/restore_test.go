@@ -90,7 +90,8 @@ func (c s3Console) serve(h http.HandlerFunc) string {
 // seaweedFS starts a server with a bucket that has object lock, and returns a proxy for it.
 func (c s3Console) seaweedFS() http.Handler {
 	const address = "127.0.0.1:8333"
-	cmd, _ := c.start(c.network, `set -a; . ./s3.env; mkdir weed; exec weed -logdir=weed server -dir=weed -ip=127.0.0.1 \
+	cmd, _ := c.start(c.network, `set -a; . ./s3.env; mkdir weed
+		exec weed -logdir=weed server -dir=weed -ip=127.0.0.1 \
 		-master.telemetry=false -volume.max=100 -volume.minFreeSpace=0 -s3 -s3.port.iceberg=0`)
 	c.t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test has killed it
 	transport := &http.Transport{DialContext: func(context.Context, string, string) (conn net.Conn, err error) {
@@ -138,7 +139,9 @@ func fillSite(c s3Console, old *Lab) map[string][]byte {
 		}
 		data := images[address][offset:][:length]
 		_, _ = random.Read(data)
-		use(t, host, address, func(x *initiator.Client) error { return x.WriteAt(within(t, ample), data, int64(offset)) })
+		use(t, host, address, func(x *initiator.Client) error {
+			return x.WriteAt(within(t, ample), data, int64(offset))
+		})
 	}
 	c.run(old, "clade volume create gone --slot 1 --size 1MiB --thin")
 	write("e7.1", mib, 0, mib)
@@ -167,6 +170,7 @@ func TestASiteIsRestoredByTheManual(t *testing.T) {
 		t.Skip("searches the SAN for a shelf, twice")
 	}
 	need.Program(t, "weed", "seaweedfs (conda-forge)")
+	t.Parallel()
 	old := newLab(t, Spec{Nodes: 1, Layout: "1+0", Slots: -1, DiskBytes: 2048 * mib})
 	fresh := newLab(t, Spec{Nodes: 1, Layout: "1+0", Slots: -1, DiskBytes: 2048 * mib})
 	c := newS3Console(t, fresh)

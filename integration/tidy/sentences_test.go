@@ -20,7 +20,7 @@ var textReaders = map[string]string{
 	"cluster/core/report/past.go":         "command names and the volume's name in stored events",
 	"cmd/clade/internal/lab/demo_data.go": "go.mod",
 	"cluster/local/config/file.go":        "errors of the TOML library",
-	"cluster/backup/bucket.go":            "errors of S3 servers",
+	"cluster/backup/bucket_errors.go":     "errors of S3 servers",
 	"cluster/refusal/failure.go":          "shortens an error for printing",
 	"cmd/clade/internal/cli/run.go":       "errors of cobra; prints an error's advice apart",
 	"cmd/clade/internal/ctl/client.go":    "prints an error's advice apart",

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
+	"sync"
 	"time"
 
 	"clade/cluster/admin/lowlevel"
@@ -75,19 +75,27 @@ func (s Snapshot) Read(ctx context.Context, spans []Span, into []byte) error {
 	})
 }
 
+// bodies saves allocating and clearing megabytes for each write.
+var bodies = sync.Pool{New: func() any { return &bytes.Buffer{} }}
+
 // step sends a request with its data, and reads the reply with its data. It may be repeated.
 func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into []byte) (*wire.TransferReply, error) {
 	line, err := json.Marshal(q)
 	if err != nil {
 		return nil, err
 	}
-	body := slices.Concat(line, []byte("\n"), data)
+	body := bodies.Get().(*bytes.Buffer)
+	body.Reset()
+	body.Write(append(line, '\n'))
+	body.Write(data)
+	attempts := 0
 	path := fmt.Sprint(lowlevel.PathBlocks, "?volume=", s.Volume)
 	reply := &wire.TransferReply{}
-	return reply, s.Client.Failover(ctx, func(node *client.Client) error {
+	err = s.Client.Failover(ctx, func(node *client.Client) error {
+		attempts++
 		ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 		defer cancel()
-		resp, err := node.Open(ctx, http.MethodPost, path, bytes.NewReader(body))
+		resp, err := node.Open(ctx, http.MethodPost, path, bytes.NewReader(body.Bytes()))
 		if err != nil {
 			return err
 		}
@@ -103,6 +111,10 @@ func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into [
 		_, _ = in.Peek(1) // reaching the end lets the connection be reused
 		return json.Unmarshal(line, reply)
 	})
+	if err == nil && attempts == 1 { // a failed request may still be reading its body
+		bodies.Put(body)
+	}
+	return reply, err
 }
 
 // inBatches divides spans and their data into requests that a node accepts.

@@ -192,7 +192,8 @@ func withShelves(status *report.Status, numbers []int) *report.Status {
 		return x.Slots == nil || slices.Contains(numbers, x.Number)
 	})
 	for _, number := range numbers {
-		after.Shelves = append(after.Shelves, api.Shelf{Number: number, State: api.ShelfActive, Slots: &api.SlotRange{}})
+		after.Shelves = append(after.Shelves,
+			api.Shelf{Number: number, State: api.ShelfActive, Slots: &api.SlotRange{}})
 	}
 	return &after
 }
@@ -203,12 +204,12 @@ func (r *runner) addShelves(ctx context.Context) error {
 		return nil
 	}
 	for _, number := range r.newShelves {
-		r.say("adding shelf %d, after a search of the SAN for other users of that number", number)
+		r.hooks.say("adding shelf %d, after a search of the SAN for other users of that number", number)
 		_, err := retry(ctx, r.cluster.shelves.Add, api.ShelfSpec{Number: &number, NoWait: true})
 		if backup.Temporary(err) {
 			return err
 		} else if err != nil {
-			r.Warn(err.Error())
+			r.hooks.Warn(err.Error())
 		}
 	}
 	var status *report.Status
@@ -223,7 +224,7 @@ func (r *runner) addShelves(ctx context.Context) error {
 	}
 	for _, shelf := range status.Shelves {
 		if slices.Contains(r.newShelves, shelf.Number) && shelf.State != api.ShelfActive {
-			r.Warn(fmt.Sprintf("shelf %d was not added: %s", shelf.Number, shelf.Message))
+			r.hooks.Warn(fmt.Sprintf("shelf %d was not added: %s", shelf.Number, shelf.Message))
 		}
 	}
 	r.planAddresses(status)

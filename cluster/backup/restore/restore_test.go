@@ -51,7 +51,8 @@ func failAt(prefix string, err error) func(string) error {
 
 func TestProperties(t *testing.T) {
 	runScenarios(t, func() Request {
-		return requestFor(Volumes, backupOf("db", "e7.5", 1, settings{Layout: "2+1", FailureDomain: "node", Class: "hdd",
+		return requestFor(Volumes, backupOf("db", "e7.5", 1, settings{Layout: "2+1", FailureDomain: "node",
+			Class:  "hdd",
 			Strict: true, IOPS: 9, Snapshots: api.Schedule{Daily: 3}}))
 	}, map[string]scenario{
 		"all fit": {nil, "create db e7.5 open strict=true class=hdd|limit id:1 9\nopen|daily=3|!instead|!error"},
@@ -161,7 +162,9 @@ func TestSchedules(t *testing.T) {
 			f.repositories, f.schedules = renamed, []api.BackupSchedule{{Repository: "old", All: true}}
 		}, "back up group|!back up all"},
 		"no repository": {nil, "!back up|add repository nas"},
-		"a drill": {func(f *fake, _ *Request) { f.repositories = []api.BackupRepository{{URL: "/nas", ReadOnly: true}} },
+		"a drill": {func(f *fake, _ *Request) {
+			f.repositories = []api.BackupRepository{{URL: "/nas", ReadOnly: true}}
+		},
 			"!back up|read-only"},
 	})
 }

@@ -64,8 +64,8 @@ func (h Hooks) say(format string, args ...any) {
 
 type runner struct {
 	*Plan
-	Hooks
-	from Source
+	hooks Hooks
+	from  Source
 }
 
 // retry sends an idempotent request to the cluster, and waits out an outage.
@@ -129,7 +129,7 @@ func (r *runner) apply(ctx context.Context, steps []step) (failures error) {
 		}
 		err := backup.Retry(ctx, func() error { return s.apply(ctx) })
 		if err == nil {
-			r.say("restored %s", s.what)
+			r.hooks.say("restored %s", s.what)
 			continue
 		}
 		failures = errors.Join(failures, refusal.Fail(refusal.Failed, "", "cannot restore %s: %w", s.what, err))
@@ -201,12 +201,12 @@ func (r *runner) fill(ctx context.Context, b backup.Backup, m *Member) error {
 	if err != nil || m.Skipped {
 		return err
 	}
-	to := backup.Target{Write: m.write, Salvage: r.Salvage, Progress: r.Progress, ResumeAt: m.ResumeAt}
+	to := backup.Target{Write: m.write, Salvage: r.Salvage, Progress: r.hooks.Progress, ResumeAt: m.ResumeAt}
 	if m.mark != legacyMark(m.source) {
 		to.Checkpoint = m.checkpoint
 	}
-	if r.Transfer != nil {
-		progress, finish := r.Transfer(m)
+	if r.hooks.Transfer != nil {
+		progress, finish := r.hooks.Transfer(m)
 		defer finish()
 		to.Progress = progress
 	}

@@ -21,10 +21,10 @@ import (
 
 type restoreFlags struct {
 	backupSource
-	confirmation
-	t       *Target
-	request restore.Request
-	access  accessFlags
+	confirmation confirmation
+	t            *Target
+	request      restore.Request
+	access       accessFlags
 
 	group, prefix string
 	newName       string // of the volume or group
@@ -32,8 +32,8 @@ type restoreFlags struct {
 	all           bool
 	since         time.Duration
 
-	claims               bool
-	driver, storageClass string
+	claims bool
+	csi    struct{ driver, storageClass string }
 }
 
 func backupRestoreCommand(t *Target) *cobra.Command {
@@ -72,8 +72,9 @@ repository that is unavailable. After an interruption, repeat the command to con
 	fl.BoolVar(&f.request.Hosts, "hosts", false, "also restore hosts and their attachments")
 	fl.BoolVar(&f.request.NoShelves, "no-shelves", false, "do not add the original site's shelves, as in a drill")
 	fl.BoolVar(&f.claims, "claims", false, "print Kubernetes manifests for the volumes that held claims")
-	fl.StringVar(&f.driver, "driver-name", "csi.clade", "with --claims: the name of the CSI driver")
-	fl.StringVar(&f.storageClass, "storage-class", "", "with --claims: the storage class (default: the recorded one)")
+	fl.StringVar(&f.csi.driver, "driver-name", "csi.clade", "with --claims: the name of the CSI driver")
+	fl.StringVar(&f.csi.storageClass, "storage-class", "",
+		"with --claims: the storage class (default: the recorded one)")
 	f.confirmation.add(cmd)
 	fl.Lookup("dry-run").Usage = "show what would be restored, without reading the data"
 	return cmd
@@ -109,7 +110,7 @@ func (f *restoreFlags) restore(cmd *cobra.Command, args []string) error {
 	if err := f.parse(cmd, args); err != nil {
 		return err
 	}
-	f.longJob = !f.dryRun
+	f.longJob = !f.confirmation.dryRun
 	from, err := f.open(cmd.Context(), f.t, false)
 	if err != nil {
 		return err
@@ -120,7 +121,7 @@ func (f *restoreFlags) restore(cmd *cobra.Command, args []string) error {
 	}
 	viable := slices.ContainsFunc(plan.Jobs, func(j *restore.Job) bool { return j.Err == nil })
 	preview := previewRestore(plan)
-	if f.dryRun && viable {
+	if f.confirmation.dryRun && viable {
 		return cmp.Or(f.t.printDryRun(cmd, preview), f.failure(plan.Jobs))
 	}
 	for _, text := range plan.Warnings {
@@ -129,7 +130,7 @@ func (f *restoreFlags) restore(cmd *cobra.Command, args []string) error {
 	if !viable {
 		return f.failure(plan.Jobs)
 	}
-	if err := cli.Confirm(cmd, f.yes || !f.many(), "%s", strings.Join(preview.Effects, "\n")); err != nil {
+	if err := cli.Confirm(cmd, f.confirmation.yes || !f.many(), "%s", strings.Join(preview.Effects, "\n")); err != nil {
 		return err
 	}
 	return f.run(cmd, plan, from)
@@ -293,7 +294,7 @@ func (f *restoreFlags) printClaims(cmd *cobra.Command, restored []restore.Result
 		if err != nil {
 			return err
 		}
-		switch c, err := claimOf(v, f.driver, f.storageClass); {
+		switch c, err := claimOf(v, f.csi.driver, f.csi.storageClass); {
 		case err != nil:
 			warn(cmd, fmt.Sprintf("%s gets no manifest: %v", r.Name, err))
 		case printed[[2]string{c.Namespace, c.Name}]:

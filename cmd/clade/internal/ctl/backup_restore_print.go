@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -55,8 +56,11 @@ func previewVolume(b backup.Backup, m *restore.Member) (lines []string) {
 }
 
 func jobFailure(j *restore.Job) string {
-	cause, _, _ := strings.Cut(j.Err.Error(), "\n")
-	return fmt.Sprintf("cannot restore %s: %s", cmp.Or(j.Backup.Name(), "a series"), cause)
+	cause := j.Err
+	if failure, ok := errors.AsType[*refusal.Failure](cause); ok && !errors.Is(cause, backup.ErrDamaged) {
+		cause = failure.Err // the command gives one piece of advice for all
+	}
+	return fmt.Sprintf("cannot restore %s: %v", cmp.Or(j.Backup.Name(), "a series"), cause)
 }
 
 // restorePrinter shows a running restore, and collects its results.
