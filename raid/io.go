@@ -21,6 +21,24 @@ type IO struct {
 
 	// Allocated says that the block map has chosen the location: see Geometry.StreamOffset.
 	Allocated bool
+
+	Logical  Logical     // Read through a block map: what the host has asked for
+	Combined []ReqHeader // Write: the headers of further writes that share this request
+}
+
+// Logical is a range of a volume or snapshot, as hosts address it. Sequential reads follow each
+// other in these addresses, wherever a block map has stored their data.
+type Logical struct {
+	Piece
+	Map      Locator // nil: the volume has no block map, or the read is the map's own
+	Snapshot uint32  // 0: the live volume
+}
+
+// Locator tells an owner which blocks to read ahead.
+type Locator interface {
+	// Locate appends the locations of the data in [from, to) to pieces. It never waits: end is
+	// where its knowledge ends for now.
+	Locate(pieces []Piece, snapshot uint32, from, to uint64) (_ []Piece, end uint64)
 }
 
 // Piece is one contiguous part of a scattered IO. The pieces of a write commit atomically, and do

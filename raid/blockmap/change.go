@@ -14,6 +14,8 @@ type change struct {
 	data   [][]byte // write: of the pieces, in their order
 	items  []item   // of the write that is being translated
 	said   []uint64 // blocks of the map that say where zeros are
+
+	relocated []*item // see Map.relocations
 }
 
 func (c *change) begin() {
@@ -84,7 +86,9 @@ func (m *Map) commit(o *op) {
 	}
 	o.fresh = append(o.fresh, m.space.found[:m.space.taken]...)
 	m.space.forgetFound()
-	m.handChange(o)
+	if !m.combine(o) {
+		m.handChange(o)
+	}
 }
 
 // rooted reports whether the head has changed in more than its counters. If it has not, a mutation
@@ -102,29 +106,43 @@ func (m *Map) handChange(o *op) {
 		c.write(b.place*raid.BlockBytes, b.data)
 	}
 	io := c.request(fx)
-	if cap(fx.memory)-len(fx.memory) < io.Bytes {
-		fx.memory = make([]byte, 0, max(2*cap(fx.memory), io.Bytes, 64<<10)) // earlier requests keep the old buffer
-	}
-	from := len(fx.memory)
-	for _, b := range c.data {
-		fx.memory = append(fx.memory, b...)
-	}
-	io.Data = fx.memory[from:len(fx.memory):len(fx.memory)]
+	io.Data = fx.concat(io.Bytes, c.data...)
 	o.base, io.Base = true, true
 	m.hand(Write, o, io)
 }
 
+// concat copies the data of a request, which has the given length, into one buffer.
+func (fx *Effects) concat(bytes int, data ...[]byte) []byte {
+	if cap(fx.memory)-len(fx.memory) < bytes {
+		fx.memory = make([]byte, 0, max(2*cap(fx.memory), bytes, 64<<10)) // earlier requests keep the old buffer
+	}
+	from := len(fx.memory)
+	for _, b := range data {
+		fx.memory = append(fx.memory, b...)
+	}
+	return fx.memory[from:len(fx.memory):len(fx.memory)]
+}
+
+// header returns what the journal records about a request.
+func (o *op) header(nowNs int64) raid.ReqHeader {
+	h := o.sent.req
+	if o.then != nil {
+		h.Path = raid.NoPath
+	} else {
+		h.AgeUs += uint32(min((nowNs-o.sent.atNs)/1000, 1<<30))
+	}
+	return h
+}
+
 // hand adds a request for the owner.
 func (m *Map) hand(kind Kind, o *op, io raid.IO) {
+	if !rule.Off("COMBINE_ORDER") {
+		m.sendCombined()
+	}
 	o.round = m.round // the map may have discarded its state while o waited
-	io.Token, io.Req, io.Era, io.Mapped = o.id, o.sent.req, o.round, true
+	io.Token, io.Req, io.Era, io.Mapped = o.id, o.header(m.now), o.round, true
 	io.Allocated = io.Offset >= m.cfg.Home*raid.BlockBytes
 	io.Background = o.sent.background || o.then != nil
-	if o.then != nil {
-		io.Req.Path = raid.NoPath
-	} else {
-		io.Req.AgeUs += uint32(min((m.now-o.sent.atNs)/1000, 1<<30))
-	}
 	if kind == Write {
 		m.Snapshots.Sweep.overwritten(&io)
 	}

@@ -30,6 +30,9 @@ type freeSpace struct {
 	vacate vacating
 	area   mapArea
 
+	reserved    int // the next blocks of found, which were chosen for one use
+	reservedFor blockUse
+
 	index         pageIndex
 	search        searching
 	segmentBlocks uint64
@@ -99,7 +102,7 @@ func (r *freeSpace) bounds(page int) (p *part, from, to uint64) {
 	return p, from, min(from+r.shape.pageBits, p.end)
 }
 
-func (r *freeSpace) forgetFound() { r.found, r.taken, r.area.found = r.found[:0], 0, 0 }
+func (r *freeSpace) forgetFound() { r.found, r.taken, r.reserved = r.found[:0], 0, 0 }
 
 // blockUse says what a block is allocated for.
 type blockUse int
@@ -112,10 +115,12 @@ const (
 // take returns one of the free blocks that find has found, and marks it as used.
 func (m *Map) take(use blockUse) uint64 {
 	r := &m.space
-	if other := r.taken + r.area.found; use == forData && other < len(r.found) { // the area's come first
-		r.found[r.taken], r.found[other] = r.found[other], r.found[r.taken]
+	if other := r.taken + r.reserved; use != r.reservedFor && other < len(r.found) {
+		place := r.found[other]
+		copy(r.found[r.taken+1:], r.found[r.taken:other])
+		r.found[r.taken] = place
 	} else {
-		r.area.found = max(r.area.found-1, 0)
+		r.reserved = max(r.reserved-1, 0)
 	}
 	guard := m.cfg.Guard
 	if guard.Assert(r.taken < len(r.found), "a change begins only if there is space for all of it (V11)") {

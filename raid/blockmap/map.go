@@ -20,6 +20,9 @@ type Config struct {
 	// nil, all of them may.
 	Written func(nowNs int64, offset uint64) (pieces []raid.Piece, end uint64, ok bool)
 
+	// BatchBlocks is the owner's method of that name. It limits combined requests, and may be nil.
+	BatchBlocks func() int
+
 	// Guard is shared with the owner, so that a violated invariant stops both. Default: a new one.
 	Guard *rule.Guard
 }
@@ -89,7 +92,9 @@ type opTable struct {
 	unused []*op
 	number uint64 // of the last one
 	hosts  int    // number of host requests
-	readTo uint64 // the end of the last read, in bytes of the volume
+
+	streams  writeStreams
+	combined combined
 }
 
 // Effects are what the caller has to do, in this order. They are valid until the next Take.
@@ -147,6 +152,7 @@ type op struct {
 
 	keep  bool // write: blocks of zeros are stored like data
 	read  reading
+	write writing
 	base  bool     // it changes the map
 	idle  bool     // write: zeros over zeros; the owner only reads
 	gaps  bool     // write: some of its blocks are unmapped zeros, or have been relocated since
@@ -167,6 +173,17 @@ type reading struct {
 	active bool
 	half   int   // of the resting blocks
 	parts  []int // bytes that are stored, then bytes that are not, and so on; empty: all are stored
+}
+
+// writing is the state of a host's write.
+type writing struct {
+	stream     *writeStream
+	behind     uint64   // blocks that the stream had written before
+	unreadable []uint64 // see Map.loadBitmapOf
+
+	carrier *op   // the first write of its combined request; nil: it has a request of its own
+	at      int   // where its data begins in that request
+	carried []*op // of a carrier: the other writes
 }
 
 // subject is the snapshot that a request refers to. The zero value is the live volume.
@@ -278,6 +295,9 @@ func (m *Map) load(place, n uint64, take func(i uint64, data []byte), fail func(
 func (m *Map) forget() {
 	if rule.Off("V8") {
 		return
+	}
+	if !rule.Off("COMBINE_FORGET") {
+		m.sendCombined()
 	}
 	m.round++
 	m.cache.clear()

@@ -441,17 +441,17 @@ func TestARepeatedCreate(t *testing.T) {
 func TestRepeats(t *testing.T) {
 	s := newStraight(t, hundred)
 	s.m.Write(0, &raid.IO{Token: 3, Bytes: raid.BlockBytes, Data: filled(1)}) // the head has to be read first
-	if same, _, ask := s.m.Repeats(3, filled(1)); !same || ask {
+	if !s.m.Repeats(3, filled(1), nil) {
 		t.Error("a copy of a write that waits here is not known")
 	}
-	if same, _, _ := s.m.Repeats(3, filled(2)); same {
+	if s.m.Repeats(3, filled(2), nil) {
 		t.Error("another write is taken for a copy")
 	}
 	s.settle()
 	s.m.Write(0, &raid.IO{Token: 4, Bytes: raid.BlockBytes, Data: filled(1)})
 	r := s.m.Take(0, true).Requests[0]
-	if _, inner, ask := s.m.Repeats(4, filled(1)); !ask || inner != r.IO.Token {
-		t.Errorf("the owner is asked for token %d (%v), and has %d", inner, ask, r.IO.Token)
+	if !s.m.Repeats(4, filled(1), func(token uint64, _ int, _ []byte) bool { return token == r.IO.Token }) {
+		t.Errorf("the owner is not asked for token %d", r.IO.Token)
 	}
 }
 

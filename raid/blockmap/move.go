@@ -73,10 +73,8 @@ func (s *Sweep) overwritten(io *raid.IO) {
 	if len(pieces) == 0 {
 		pieces = []raid.Piece{{Offset: io.Offset, Bytes: io.Bytes}}
 	}
-	for _, p := range pieces {
-		for place := p.Offset / raid.BlockBytes; place*raid.BlockBytes < p.Offset+uint64(p.Bytes); place++ {
-			delete(s.pending.staged, place)
-		}
+	for place := range blocksOf(pieces) {
+		delete(s.pending.staged, place)
 	}
 }
 

@@ -67,6 +67,14 @@ func (o *fakeOwner) submit(r *Request) {
 	if bytes != f.Bytes || (r.Kind == Write && len(f.Data) != bytes) {
 		panic("the bytes of a request are not those of its pieces")
 	}
+	for i, p := range f.Pieces {
+		meets := func(q raid.Piece) bool {
+			return p.Offset-q.Offset < uint64(q.Bytes) || q.Offset-p.Offset < uint64(p.Bytes)
+		}
+		if r.Kind == Write && slices.ContainsFunc(f.Pieces[:i], meets) {
+			panic("the pieces of a write overlap")
+		}
+	}
 	switch {
 	case r.Kind == Write && o.closed:
 		if f.Base {

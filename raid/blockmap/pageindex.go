@@ -202,9 +202,9 @@ func (m *Map) loadPage(page int) bool {
 	return true
 }
 
-// countAhead counts more pages in the background while little of the free space is known.
-func (m *Map) countAhead() {
-	if m.space.index.free < min(m.free(), reservePages*int64(m.shape.pageBits)) && !rule.Off("COUNT_AHEAD") {
+// countAhead counts more pages in the background while few suitable blocks are known.
+func (m *Map) countAhead(known int64) {
+	if known < reservePages*int64(m.shape.pageBits) && m.space.index.free < m.free() && !rule.Off("COUNT_AHEAD") {
 		m.countAll()
 		m.lack = 0
 	}

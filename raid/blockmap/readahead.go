@@ -9,18 +9,34 @@ import (
 // the map until the disks had read it.
 const leavesAhead = 4
 
-// readAhead starts to load the next leaves when sequential reads reach a new one.
-func (m *Map) readAhead(root entry, o *op) {
-	offset := o.first*raid.BlockBytes + uint64(o.off)
-	sequential := offset == m.ops.readTo
-	m.ops.readTo = offset + uint64(o.bytes)
-	next := m.shape.end(m.shape.levels-1, o.first)
-	if !sequential || m.ops.readTo < next*raid.BlockBytes || rule.Off("LEAVES_AHEAD") {
-		return
+// Locate implements raid.Locator. The owner decides when to read ahead, and how far, and asks here
+// where the data is. Locate also starts to load the leaves that the stream will need next.
+func (m *Map) Locate(pieces []raid.Piece, snapshot uint32, from, to uint64) (_ []raid.Piece, end uint64) {
+	if !m.known {
+		return pieces, from
 	}
-	for i := 0; i < leavesAhead && next < m.shape.end(0, 0); i++ {
-		m.walk(root, next)
+	root := m.head.root
+	if snapshot != 0 {
+		s, _ := m.Snapshots.snapshot(snapshot)
+		if s == nil {
+			return pieces, from
+		}
+		root = s.root
+	}
+	limit := m.shape.end(0, 0)
+	l := from / raid.BlockBytes
+	for ; l*raid.BlockBytes < to && l < limit; l++ {
+		s, _, ok := m.resolve(root, l)
+		if !ok {
+			break
+		}
+		if s.has && m.cfg.contains(s.place) {
+			pieces = append(pieces, raid.Piece{Offset: s.place * raid.BlockBytes, Bytes: raid.BlockBytes})
+		}
+	}
+	for i, next := 0, l; i <= leavesAhead && next < limit && !rule.Off("LEAVES_AHEAD"); i++ {
+		m.resolve(root, next)
 		next = m.shape.end(m.shape.levels-1, next)
 	}
-	m.lack = 0 // the read does not wait for them
+	return pieces, max(from, l*raid.BlockBytes)
 }

@@ -1,6 +1,7 @@
 package blockmap
 
 import (
+	"cmp"
 	"slices"
 
 	"clade/raid"
@@ -35,6 +36,9 @@ func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 	o.token, o.bytes, o.data, o.sent = io.Token, io.Bytes, io.Data, arrival{io.Req, m.now, io.Background}
 	o.first, o.off = io.Offset/raid.BlockBytes, int(io.Offset%raid.BlockBytes)
 	o.last = (io.Offset + uint64(io.Bytes) - 1) / raid.BlockBytes
+	if kind == Write {
+		m.ops.streams.follow(o)
+	}
 	return o
 }
 
@@ -152,6 +156,8 @@ func (m *Map) Ended(c *raid.Completion) {
 		if current {
 			then(kind, c.Data)
 		}
+	case len(o.write.carried) > 0:
+		m.endCombined(o, kind)
 	case o.idle && kind == raid.DoneRead:
 		m.answer(o, raid.DoneWrite, nil)
 	case kind == raid.DoneRead && o.data != nil: // Find
@@ -193,22 +199,23 @@ func (m *Map) RefuseFull(yes bool) { m.space.refuses = yes }
 func (m *Map) Retry() {
 	clear(m.space.stuck)
 	m.space.reconsider()
+	m.ops.combined.disabled = false
 }
 
-// Repeats reports whether a queued write has this data. If the write has reached the owner, ask is
-// true, and the caller asks owner.Owner.Repeats with the token inner.
-func (m *Map) Repeats(token uint64, data []byte) (same bool, inner uint64, ask bool) {
+// Repeats reports whether an unanswered write has this data. If the write has left the map, the
+// answer is that of inOwner, which stands for owner.Owner.Repeats.
+func (m *Map) Repeats(token uint64, data []byte, inOwner func(token uint64, at int, data []byte) bool) bool {
 	for _, o := range m.waiting {
 		if o.kind == Write && o.token == token {
-			return slices.Equal(o.data, data), 0, false
+			return slices.Equal(o.data, data)
 		}
 	}
 	for _, o := range m.ops.list {
 		if o.kind == Write && o.token == token && o.then == nil {
-			return false, o.id, !o.idle && !o.gaps
+			return !o.idle && !o.gaps && inOwner(cmp.Or(o.write.carrier, o).id, o.write.at, data)
 		}
 	}
-	return false, 0, false
+	return false
 }
 
 // Waiting returns the number of queued requests. While there are any, a new request is queued too,
@@ -220,7 +227,12 @@ func (m *Map) SetCacheBlocks(n int) { m.cache.limit = max(n, cacheMin) }
 
 // Drop drops the host requests that are queued here, as owner.Owner.DropQueued does with those in
 // the owner.
-func (m *Map) Drop() { m.refuseAll(func(*op) bool { return true }) }
+func (m *Map) Drop() {
+	m.refuseAll(func(*op) bool { return true })
+	if m.ops.combined.unsent && !rule.Off("COMBINE_DROP") {
+		m.forget()
+	}
+}
 
 // refuse drops the requests that wait for a block that the owner cannot read now. Hosts resend
 // them.
@@ -264,7 +276,14 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 		m.Clone.expire()
 	}
 	m.pump()
+	if !rule.Off("COMBINE_MOVE") {
+		m.sendCombined() // a move must know which blocks have been overwritten
+	}
 	m.Snapshots.work()
+	if rule.Off("COMBINE_MOVE") {
+		m.sendCombined()
+	}
+	m.ops.combined.unsent = false
 	m.cache.trim()
 	clear(m.lost) // each block is tried again when it is needed again
 	m.fx, m.out = m.out, m.fx

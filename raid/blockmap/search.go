@@ -34,7 +34,7 @@ func splitCursor(cursor uint64) (page int, position uint64) {
 // read first, or if there is not enough space; in the latter case full is true.
 func (m *Map) find(n int) (ok, full bool) {
 	r := &m.space
-	r.found, r.taken = r.found[:r.area.found], 0
+	r.found, r.taken = r.found[:r.reserved], 0
 	switch {
 	case n == len(r.found):
 		return true, false
@@ -51,7 +51,7 @@ func (m *Map) find(n int) (ok, full bool) {
 	r.search.awaited = 0
 	switch result := s.run(); {
 	case result == searchFound:
-		m.countAhead()
+		m.countAhead(r.index.free)
 		return true, false
 	case result == searchWaits || !m.countAll():
 		r.search.awaited = m.lack
@@ -99,10 +99,8 @@ func (s *search) run() searchResult {
 	r := &s.m.space
 	limit := r.usablePages()
 	current, position := splitCursor(*s.cursor)
-	if current < limit {
-		if result := s.visit(current, position); result != searchShort {
-			return result
-		}
+	if result := s.visit(current, position); result != searchShort {
+		return result
 	}
 	// A pool that is being filled for the first time continues in the next page.
 	if next := current + 1; next < limit && r.countable(next) && s.m.loadPage(next) {
@@ -149,14 +147,18 @@ func (m *Map) pauseSearch() bool {
 	return true
 }
 
+// searchable reports whether a page may have blocks that can be allocated (V13, V18).
+func (r *freeSpace) searchable(page int) bool {
+	return page < r.usablePages() && r.pages[page] != 0 && !r.index.skipped[page] && !r.stuck[r.bitmapOf(page)]
+}
+
 // visit collects the usable blocks of a page, from a position on.
 func (s *search) visit(page int, position uint64) searchResult {
 	r := &s.m.space
-	place := r.bitmapOf(page)
-	if r.pages[page] == 0 || r.index.skipped[page] || r.stuck[place] {
+	if !r.searchable(page) {
 		return searchShort
 	}
-	b := s.m.cache.get(place)
+	b := s.m.cache.get(r.bitmapOf(page))
 	if b == nil {
 		if s.m.loadPage(page) {
 			return searchWaits

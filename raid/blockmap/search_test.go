@@ -47,8 +47,7 @@ func fullPool(t testing.TB, pages int, free map[int]int) *straight {
 // the most pages that one turn has scanned.
 func (s *straight) searchCost(l uint64) (read, scanned int) {
 	s.t.Helper()
-	s.token++
-	s.m.Write(0, &raid.IO{Token: s.token, Offset: l * raid.BlockBytes, Bytes: raid.BlockBytes, Data: filled(1)})
+	s.begins(l, 1)
 	for scanned = s.m.space.search.scanned; s.m.Waiting() > 0; {
 		turn := s.late(func() {})
 		scanned = max(scanned, s.m.space.search.scanned)
@@ -59,13 +58,18 @@ func (s *straight) searchCost(l uint64) (read, scanned int) {
 		}
 		s.owner.queue, s.owner.reads = turn.writes, turn.reads
 		s.owner.answer()
-		for _, c := range s.owner.done {
-			s.m.Ended(&c)
-		}
-		s.owner.done = nil
+		s.deliver()
 	}
 	s.settle()
 	return read, scanned
+}
+
+// deliver passes the owner's completions to the map, without a turn.
+func (s *straight) deliver() {
+	for _, c := range s.owner.done {
+		s.m.Ended(&c)
+	}
+	s.owner.done = nil
 }
 
 func TestTheFirstWriteToAFullPoolWithoutHints(t *testing.T) {

@@ -87,7 +87,7 @@ var stories = map[string]func(t testing.TB) string{
 		s.write(0, filled(1))
 		s.late(func() { s.m.Write(0, &raid.IO{Token: 98, Bytes: raid.BlockBytes, Data: filled(2)}) })
 		s.write(0, filled(0))
-		if _, _, ask := s.m.Repeats(98, filled(2)); ask {
+		if s.m.Repeats(98, filled(2), func(uint64, int, []byte) bool { return true }) {
 			return "a write that comes after the zeros were answered is taken for one from before them"
 		}
 		return ""

@@ -35,6 +35,8 @@ func aStreamWaitsOnlyForItsFirstLeaf(t testing.TB) string {
 			return "a read waits for its leaf"
 		}
 		s.settle()
+		s.m.Locate(nil, 0, l*raid.BlockBytes, (l+1)*raid.BlockBytes)
+		s.settle()
 	}
 	return ""
 }

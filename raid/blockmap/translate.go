@@ -15,6 +15,7 @@ type item struct {
 	path     path
 	mine     bool // only the live volume refers to that block
 	leaves   bool // likewise, but it must be relocated: it is being vacated (V15), or a base block
+	optional bool // it leaves only for the sake of a stream: see Map.relocations
 	zeros    bool // it no longer needs a block
 	from, to int  // the bytes of the block that are written
 	data     []byte
@@ -42,10 +43,10 @@ func (m *Map) write(o *op) bool {
 		return true
 	}
 	data, maps, ok := m.needs(o)
-	if !ok || (data+maps > 0 && m.pauseSearch()) {
+	if !ok {
 		return false
 	}
-	ok, full := m.space.area.find(m, o, data, maps)
+	ok, full := m.place(o, data, maps)
 	if data+maps > 0 {
 		m.full = full
 	}
@@ -82,7 +83,9 @@ func (m *Map) write(o *op) bool {
 			changes = true
 			place := m.take(forData)
 			m.set(&m.head.root, m.head.gen, x.l, at(m.head.gen, place))
-			m.head.written++
+			if !x.optional {
+				m.head.written++
+			}
 			if x.leaves {
 				m.release(x.place)
 			}
@@ -102,25 +105,33 @@ func (m *Map) write(o *op) bool {
 	return true
 }
 
+// resolve returns where a tree has the data of l, and the path to its entry. ok is false if a map
+// block has to be read first.
+func (m *Map) resolve(root entry, l uint64) (s source, p path, ok bool) {
+	if p, ok = m.walk(root, l); !ok {
+		return s, p, false
+	}
+	if e := p[m.shape.levels]; e == 0 && l < m.head.clone.blocks {
+		s, ok = m.Clone.locate(l)
+	} else {
+		s.place, s.has = m.where(e, l)
+	}
+	return s, p, ok
+}
+
 // look resolves the locations of a write's blocks.
 func (m *Map) look(o *op) bool {
 	m.change.items = m.change.items[:0]
 	data, from := o.data, o.off
 	for l := o.first; l <= o.last; l++ {
-		p, ok := m.walk(m.head.root, l)
+		s, p, ok := m.resolve(m.head.root, l)
 		if !ok {
 			return false
 		}
-		x := item{l: l, path: p, from: from, to: min(raid.BlockBytes, from+len(data)), old: min(int(l-o.first), 1)}
+		x := item{source: s, l: l, path: p, old: min(int(l-o.first), 1)}
+		x.from, x.to = from, min(raid.BlockBytes, from+len(data))
 		x.data, data, from = data[:x.to-from], data[x.to-from:], 0
-		e := p[m.shape.levels]
-		x.place, x.has = m.where(e, l)
-		if e == 0 && l < m.head.clone.blocks {
-			if x.source, ok = m.Clone.locate(l); !ok {
-				return false
-			}
-		}
-		x.mine = x.has && e.gen() >= m.since(l+1)
+		x.mine = x.has && p[m.shape.levels].gen() >= m.since(l+1)
 		if x.mine && x.baseLeaf != nil && !rule.Off("BASE_IN_PLACE") {
 			x.mine, x.leaves = false, !m.space.stuck[x.baseLeaf.place]
 		}
@@ -233,7 +244,7 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 		}
 		if x.mine || x.leaves {
 			// The block will become free.
-			if _, bitmap, _ := m.space.page(x.place); m.block(bitmap) == nil && !m.lost[bitmap] && !rule.Off("V11") {
+			if _, waits := m.loadBitmapOf(o, x.place); waits && !rule.Off("V11") {
 				return 0, 0, false
 			}
 		}
@@ -247,6 +258,23 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 		}
 	}
 	return data, maps, true
+}
+
+// loadBitmapOf makes the bitmap of a block available to a write that frees the block. If neither
+// result is true, the bitmap is unreadable. The write remembers that, or it would read two such
+// bitmaps alternately and forever.
+func (m *Map) loadBitmapOf(o *op, place uint64) (cached, waits bool) {
+	_, bitmap, _ := m.space.page(place)
+	switch {
+	case m.cache.get(bitmap) != nil:
+		return true, false
+	case slices.Contains(o.write.unreadable, bitmap) && !rule.Off("BITMAPS_LOST"):
+	case m.lost[bitmap]:
+		o.write.unreadable = append(o.write.unreadable, bitmap)
+	default:
+		return false, m.block(bitmap) == nil
+	}
+	return false, false
 }
 
 var zeroBlock [raid.BlockBytes]byte
@@ -294,19 +322,11 @@ func (m *Map) read(o *op) bool {
 	left, from := o.bytes, o.off
 	var missing Range
 	for l := o.first; l <= o.last; l++ {
-		p, ok := m.walk(root, l)
+		s, p, ok := m.resolve(root, l)
 		if !ok {
 			return false
 		}
-		var s source
-		e := p[m.shape.levels]
-		s.place, s.has = m.where(e, l)
 		if l < m.head.clone.blocks {
-			if e == 0 {
-				if s, ok = m.Clone.locate(l); !ok {
-					return false
-				}
-			}
 			m.Clone.collect(o, l, s.inherited, &missing)
 		}
 		n := min(raid.BlockBytes-from, left)
@@ -327,8 +347,10 @@ func (m *Map) read(o *op) bool {
 		m.answer(o, raid.DoneRead, o.gather(nil))
 		return true
 	}
-	m.hand(Read, o, m.askSaid())
-	m.readAhead(root, o)
+	io := m.askSaid()
+	io.Logical = raid.Logical{Map: m, Snapshot: o.of.gen}
+	io.Logical.Piece = raid.Piece{Offset: o.first*raid.BlockBytes + uint64(o.off), Bytes: o.bytes}
+	m.hand(Read, o, io)
 	return true
 }
 

@@ -62,6 +62,12 @@ func batchCapacity(disks []*disk) (rows int, ok bool) {
 	return rows, true
 }
 
+// BatchBlocks returns how many blocks a write may have to stay within the disks' quotas.
+func (o *Owner) BatchBlocks() int {
+	rows, _ := batchCapacity(o.disks)
+	return o.forming.rowsFor(rows)
+}
+
 // rowsFor returns how many rows a batch may have if each disk may get at most the given number of
 // blocks. With two layouts it may get one of each row of both.
 func (f *forming) rowsFor(blocks int) int {
@@ -377,9 +383,11 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 	b.parts = f.partsOf(b, disks)
 	bid := f.newBID()
 	for _, r := range b.reqs {
-		h := r.req
-		h.AgeUs += uint32(min((f.now-r.atNs)/1000, 1<<30))
-		b.headers = append(b.headers, h)
+		from := len(b.headers)
+		b.headers = append(append(b.headers, r.req), r.combined...)
+		for i := from; i < len(b.headers); i++ {
+			b.headers[i].AgeUs += uint32(min((f.now-r.atNs)/1000, 1<<30))
+		}
 	}
 	f.locate(b)
 	for _, x := range b.disks {

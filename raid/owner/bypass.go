@@ -22,12 +22,14 @@ const (
 	sampledBlocks   = 16 // recentBlocks remembers one of this many
 )
 
-// run is the data of one Read: consecutive blocks of a data role, within one region.
+// run is the data of one Read: consecutive blocks of a data role, within one region. It may
+// have gaps, which are read only to save a Read, and which it does not hold.
 type run struct {
 	first  raid.RowKey
 	role   int
 	count  uint32
-	unread int // bytes; the run ends when hosts have had them all
+	gaps   [raid.BlocksPerRegion / 64]uint64 // by block, from first
+	unread int                               // bytes; the run ends when hosts have had them all
 	atNs   int64
 	sent   bool
 	ended  bool
@@ -36,8 +38,10 @@ type run struct {
 }
 
 func (r *run) holds(key raid.RowKey, role int) bool {
-	return r.role == role && r.first.Extent == key.Extent && key.Block-r.first.Block < r.count
+	return r.role == role && r.first.Extent == key.Extent && r.wants(key.Block-r.first.Block)
 }
+
+func (r *run) wants(i uint32) bool { return i < r.count && r.gaps[i/64]>>(i%64)&1 == 0 }
 
 // runs are the runs that have not ended.
 type runs struct {
@@ -64,11 +68,15 @@ func (t *runs) find(key raid.RowKey, role int) *run {
 	return nil
 }
 
-// add puts a block that is in no run into one that has yet to be sent.
-func (t *runs) add(nowNs int64, s raid.Span) {
+// add puts a block that is in no run into one that has yet to be sent, and that ends at most gapMax
+// blocks before it.
+func (t *runs) add(nowNs int64, s raid.Span, gapMax uint32) {
 	region := s.Key.Region()
-	r := t.find(raid.RowKey{Extent: s.Key.Extent, Block: s.Key.Block - 1}, s.Role)
-	if r == nil || r.sent || r.first.Region() != region {
+	var r *run
+	for back := uint32(1); r == nil && back <= min(gapMax+1, s.Key.Block%raid.BlocksPerRegion); back++ {
+		r = t.find(raid.RowKey{Extent: s.Key.Extent, Block: s.Key.Block - back}, s.Role)
+	}
+	if r == nil || r.sent || r.first.Block+r.count > s.Key.Block {
 		r = &run{first: s.Key, role: s.Role, atNs: nowNs}
 		if t.byRegion == nil {
 			t.byRegion = map[raid.RegionKey][]*run{}
@@ -76,6 +84,12 @@ func (t *runs) add(nowNs int64, s raid.Span) {
 		t.byRegion[region] = append(t.byRegion[region], r)
 		t.byAge = append(t.byAge, r)
 		t.unsent = append(t.unsent, r)
+	}
+	for ; r.first.Block+r.count < s.Key.Block; r.count++ {
+		if !rule.Off("BYPASS_GAP") {
+			r.gaps[r.count/64] |= 1 << (r.count % 64)
+		}
+		t.cache.inRuns++
 	}
 	r.count++
 	r.unread += raid.BlockBytes
@@ -130,7 +144,10 @@ func (t *runs) expire(nowNs int64) {
 
 // answered keeps the blocks of a reply, if they are all good.
 func (t *runs) answered(r *run, reply *raid.DiskReply, commit raid.Seq) {
-	bad := slices.ContainsFunc(reply.Blocks, func(b []byte) bool { return len(b) != raid.BlockBytes })
+	bad := false
+	for i, b := range reply.Blocks {
+		bad = bad || (len(b) != raid.BlockBytes && r.wants(uint32(i)))
+	}
 	if (bad || reply.R > commit) && !rule.Off("BYPASS_BAD") {
 		t.end(r)
 	}
@@ -195,11 +212,12 @@ func (o *Owner) fromRuns(r *request) (answered, waiting bool) {
 	}
 	long := r.long
 	r.long = false // a second attempt would meet the same fault
-	return false, covered || (long && o.reads.bypass(r.spans))
+	return false, covered || (long && o.reads.bypass(r.spans, false))
 }
 
-// bypass puts all blocks of a range into runs, or none, and reports which.
-func (l *reader) bypass(spans []raid.Span) bool {
+// bypass puts all blocks of a range into runs, or none, and reports which. The runs of scattered
+// blocks may have gaps.
+func (l *reader) bypass(spans []raid.Span, scattered bool) bool {
 	if !l.runs.allowed || l.cache.inRuns+len(spans) > l.cache.limit/bypassCachePart {
 		return false
 	}
@@ -222,8 +240,12 @@ func (l *reader) bypass(spans []raid.Span) bool {
 		return false
 	}
 	for _, s := range spans {
+		var gapMax uint32
+		if scattered && l.cache.inRuns < l.cache.limit/bypassCachePart {
+			gapMax = gapRowsMax
+		}
 		if l.runs.find(s.Key, s.Role) == nil {
-			l.runs.add(l.now, s)
+			l.runs.add(l.now, s, gapMax)
 		}
 	}
 	return true

@@ -50,6 +50,8 @@ type fetch struct {
 	tries   int
 	locked  bool
 	partly  bool // the other blocks cannot be read now
+
+	scattered bool // it is read ahead through a block map: see reader.merge
 }
 
 // fetch starts to read the wanted blocks of a row into the cache.
@@ -336,32 +338,54 @@ func (l *reader) otherSources(out *readOut) bool {
 	})
 }
 
+const (
+	// gapRowsMax is how many unwanted blocks cost an SSD about as much as another Read.
+	gapRowsMax = 8
+	// seekGapsPerBlock limits the longer gaps of hard disks, which take memory and bandwidth.
+	seekGapsPerBlock = 4
+)
+
 // merge makes Reads of what is wanted, each of neighbouring blocks of one disk and region. They are
-// valid until the next call.
+// valid until the next call. Scattered blocks are joined across gaps. No fetch refers to a gap, so
+// it does not matter whether a gap is readable or up to date.
 func (l *reader) merge() []*readOut {
 	want := l.want
 	slices.SortFunc(want, func(a, b readWant) int { // no two are equal
 		if a.x != b.x {
 			return cmp.Compare(a.x.id, b.x.id)
 		}
-		return cmp.Compare(uint64(a.key.Extent)<<32|uint64(a.key.Block), uint64(b.key.Extent)<<32|uint64(b.key.Block))
+		return compareRows(a.key, b.key)
 	})
 	clear(l.free.merged)
 	l.free.merged = l.free.merged[:0]
-	for i := 0; i < len(want); {
-		a := &want[i]
-		j := i + 1
-		for j < len(want) && want[j].x == a.x && want[j].f.asOf == a.f.asOf && want[j].key.Region() == a.key.Region() &&
-			want[j].key.Block == a.key.Block+uint32(j-i) {
-			j++
+	var out *readOut
+	spare := seekGapsPerBlock * len(want)
+	for _, w := range want {
+		gap, joins := out.gapTo(&w)
+		switch {
+		case joins && (gap == 0 || (w.f.scattered && gap <= gapRowsMax)):
+		case joins && w.f.scattered && w.x.drive.hard && gap <= min(seekCost, spare):
+			spare -= gap
+		default:
+			out, gap = l.free.out(), 0
+			out.x, out.ext, out.first, out.role = w.x, w.key.Extent, w.key.Block, w.role
+			l.free.merged = append(l.free.merged, out)
 		}
-		out := l.free.out()
-		out.x, out.ext, out.first, out.role = a.x, a.key.Extent, a.key.Block, a.role
-		out.fetches = append(out.fetches, want[i:j]...)
-		l.free.merged = append(l.free.merged, out)
-		i = j
+		out.fetches = append(out.fetches, make([]readWant, gap)...)
+		out.fetches = append(out.fetches, w)
 	}
 	clear(want)
 	l.want = want[:0]
 	return l.free.merged
+}
+
+// gapTo reports whether a Read, which may be nil, can be extended to a block, and across how many
+// others.
+func (out *readOut) gapTo(w *readWant) (gap int, ok bool) {
+	if out == nil {
+		return 0, false
+	}
+	first := &out.fetches[0]
+	gap = int(w.key.Block) - int(out.first) - len(out.fetches)
+	return gap, gap >= 0 && w.x == out.x && w.f.asOf == first.f.asOf && w.key.Region() == first.key.Region()
 }

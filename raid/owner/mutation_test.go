@@ -70,7 +70,10 @@ func TestMutationsOfHardDisks(t *testing.T) {
 
 		"BYPASS_STREAM":  "TestStreamsAndTransfersAreCachedOnlyIfTheyAreRepeated",
 		"WRITE_AROUND":   "TestAStreamOfWritesEvictsNoOtherData",
-		"ROW_ORDER":      "TestAStreamOfAThinVolumeIsReadAhead",
+		"ROW_ORDER":      "TestAStreamOverwritesAThinVolumeInWholeStripes",
+		"AHEAD_GAPS":     "TestStreamsReadAnAgedVolumeWithFewRequests/thin",
+		"AHEAD_SORTED":   "TestStreamsReadAnAgedVolumeWithFewRequests/thin",
+		"AHEAD_SKIPS":    "TestStreamsReadAnAgedVolumeWithFewRequests/thin",
 		"WHOLE_STRIPES":  "TestAStreamReachesHardDisksInWholeStripes",
 		"STRIPE_TIMEOUT": "TestAHostThatDoesNotCompleteItsStripeWaitsOnlyOnce",
 	})

@@ -174,9 +174,9 @@ func TestWhatCommitsWaitFor(t *testing.T) {
 // What a sequence reads ahead grows with it, and continues when half of it is used up.
 func TestWhatIsReadAhead(t *testing.T) {
 	q := sequences{}
-	for n := range 4 {
-		q.follow(uint64(n*100), 100, uint64(n+1))
-		q.follow(uint64(5000-n*100), 100, uint64(n+1)) // backwards is no sequence
+	for n := range uint64(4) {
+		q.follow(hostRange(&raid.IO{Offset: n * 100, Bytes: 100}), n+1)
+		q.follow(hostRange(&raid.IO{Offset: 5000 - n*100, Bytes: 100}), n+1) // backwards is no sequence
 	}
 	if len(q.due) != 1 || q.due[0].length != 400 {
 		t.Fatalf("sequences that got further: %+v", q.due)

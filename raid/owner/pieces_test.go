@@ -72,11 +72,11 @@ func TestPiecesCommitTogether(t *testing.T) {
 		}
 		second, fresh := w.scatter(100)
 		for _, n := range []int{1024, BlockBytes, len(fresh)} { // what follows the host's data is the caller's own
-			if !w.o.Repeats(second, slices.Clip(fresh[:n])) {
+			if !w.o.Repeats(second, 0, slices.Clip(fresh[:n])) {
 				t.Errorf("a copy of the write with %d bytes is not taken for one", n)
 			}
 		}
-		if w.o.Repeats(second, old[:BlockBytes]) {
+		if w.o.Repeats(second, 0, old[:BlockBytes]) {
 			t.Error("another write is taken for a copy")
 		}
 		tr.run()

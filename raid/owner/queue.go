@@ -34,7 +34,8 @@ type request struct {
 	era      uint32
 	host     bool // it is not a background request
 
-	neighbours []neighbour // write: see rewriter
+	combined   []raid.ReqHeader // write: see raid.IO
+	neighbours []neighbour      // write: see rewriter
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and
@@ -138,35 +139,36 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 
 // Repeats reports whether a waiting write has this data at the same place and will be answered:
 // then one execution serves both frames. If a later write has overwritten some bytes meanwhile,
-// those are compared as they are now; both become visible together.
-func (o *Owner) Repeats(token uint64, data []byte) bool {
+// those are compared as they are now; both become visible together. at is where the data begins in
+// the request, which may combine several writes.
+func (o *Owner) Repeats(token uint64, at int, data []byte) bool {
 	for _, r := range o.queue.writes {
 		if r.token == token {
-			return r.has(data)
+			return r.has(at, data)
 		}
 	}
 	for _, b := range o.queue.batches {
 		for _, r := range b.reqs {
 			if r.token == token {
-				return !r.mute && r.has(data)
+				return !r.mute && r.has(at, data)
 			}
 		}
 	}
 	return false
 }
 
-// has reports whether a write begins with this data. What follows them in its pieces is the
-// caller's own.
-func (r *request) has(data []byte) bool {
+// has reports whether a write has this data from an offset on.
+func (r *request) has(at int, data []byte) bool {
 	for i, s := range r.spans {
-		if s.At >= len(data) {
-			break
+		from, to := max(s.At, at), min(s.At+s.Bytes, at+len(data))
+		if from >= to {
+			continue
 		}
 		kept := r.blocks[i]
 		if kept == nil {
 			kept = r.data[s.At : s.At+s.Bytes]
 		}
-		if n := min(s.Bytes, len(data)-s.At); !bytes.Equal(kept[:n], data[s.At:s.At+n]) {
+		if !bytes.Equal(kept[from-s.At:to-s.At], data[from-at:to-at]) {
 			return false
 		}
 	}
@@ -201,8 +203,8 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 	if r := o.queue.admitUnpinned(o.now, io, o.AdmittingReads()); r != nil {
 		o.queue.reads = append(o.queue.reads, r)
 		var sequential uint64
-		if offset, ok := o.geo.StreamOffset(io); ok && io.Bytes > 0 {
-			s := o.reads.ahead.follow(offset, io.Bytes, r.order)
+		if read := hostRange(io); read.Bytes > 0 {
+			s := o.reads.ahead.follow(read, r.order)
 			s.last = r.spans[len(r.spans)-1]
 			sequential = s.length
 		}
@@ -256,6 +258,7 @@ func (q *queue) pin(r *request) {
 // addWrite puts an admitted write behind all others.
 func (q *queue) addWrite(r *request, io *raid.IO) {
 	r.write, r.offset, r.mapped = true, io.Offset, io.Mapped
+	r.combined = slices.Clone(io.Combined)
 	r.keep(q.cache.memory, io.Data)
 	q.writes = append(q.writes, r)
 	q.open = append(q.open, r.order)
@@ -316,7 +319,9 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 		kind = raid.DoneMuted
 	}
 	if r.host && (kind == raid.DoneRead || kind == raid.DoneWrite) {
-		q.hosts.served(r.atNs, q.pace)
+		for range 1 + len(r.combined) {
+			q.hosts.served(r.atNs, q.pace)
+		}
 	}
 	q.fx.done(r.token, kind, data)
 	q.give(r)

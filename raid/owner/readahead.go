@@ -1,16 +1,25 @@
 package owner
 
-import "clade/raid"
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // Reading ahead. Initiators read large amounts in small frames, one after the other, so disks would
 // be asked for a few blocks at a time. When reads follow each other and the cache lacks their data,
 // the next blocks are fetched in long runs before they are requested. These fetches follow the same
 // rules as all others (A.4.6).
+//
+// Sequences follow the hosts' addresses. If the volume has a block map, that says where the data
+// is. A whole window is then fetched in physical order, and Reads continue through short gaps.
 
 const (
 	sequencesMax   = 16      // sequences of one volume that are tracked at a time
 	aheadBytesMax  = 2 << 20 // the most that is read ahead
-	gapBytesMax    = 4 << 20 // a stream may skip this much, such as a block map's own blocks
 	aheadCachePart = 32      // each sequence gets this part of the cache, so all together at most half
 	longCachePart  = 4       // a sequence is long once it has read this part of the cache
 )
@@ -22,8 +31,11 @@ type sequence struct {
 	ahead  uint64 // end of what was read ahead; 0: the cache had everything
 	usedAt uint64 // admission number of its last read
 
-	last      raid.Span // of its last read
-	beforeGap uint64    // length of a sequence that it probably continues
+	last raid.Span // of its last read
+
+	locator  raid.Locator // nil: the volume has no block map
+	snapshot uint32
+	skipped  uint64 // bytes that it has passed over, less those that it has read since
 }
 
 // sequences holds the most recent sequences.
@@ -31,35 +43,68 @@ type sequences struct {
 	list [sequencesMax]sequence
 	due  []*sequence // those that got further in this turn
 
-	after uint64      // bytes read in order before reading ahead begins
-	spans []raid.Span // of what is being looked at
+	after  uint64      // bytes read in order before reading ahead begins
+	spans  []raid.Span // of what is being looked at
+	pieces []raid.Piece
 }
 
-// follow notes a read of n bytes at off, the one with that admission number, and returns its
-// sequence.
-func (q *sequences) follow(off uint64, n int, order uint64) *sequence {
+// hostRange returns the addresses by which a read may continue a sequence. It is empty for a block
+// map's own reads.
+func hostRange(io *raid.IO) raid.Logical {
+	if io.Mapped || len(io.Pieces) > 0 {
+		return io.Logical
+	}
+	return raid.Logical{Piece: raid.Piece{Offset: io.Offset, Bytes: io.Bytes}}
+}
+
+// follow notes the read with the given admission number, and returns its sequence.
+func (q *sequences) follow(read raid.Logical, order uint64) *sequence {
+	n := uint64(read.Bytes)
+	s, continues := q.find(read)
+	if !continues {
+		*s = sequence{next: read.Offset, locator: read.Map, snapshot: read.Snapshot}
+	} else if len(q.due) == 0 || q.due[len(q.due)-1] != s {
+		q.due = append(q.due, s)
+	}
+	s.skipped -= min(s.skipped, n)
+	s.skipped += max(read.Offset, s.next) - s.next
+	s.next = max(s.next, read.Offset+n)
+	s.length += n
+	s.usedAt = order
+	return s
+}
+
+// find returns the sequence that a read continues, or else the one to replace.
+func (q *sequences) find(read raid.Logical) (_ *sequence, continues bool) {
 	oldest := &q.list[0]
-	var beforeGap uint64
+	var near *sequence
 	for i := range q.list {
 		s := &q.list[i]
-		if s.length > 0 && s.next == off {
-			s.next += uint64(n)
-			s.length = max(s.length, s.beforeGap) + uint64(n)
-			s.usedAt = order
-			if len(q.due) == 0 || q.due[len(q.due)-1] != s {
-				q.due = append(q.due, s)
-			}
-			return s
-		}
-		if s.length > gapBytesMax && off-s.next <= gapBytesMax {
-			beforeGap = max(beforeGap, s.length)
+		switch {
+		case s.length == 0 || s.snapshot != read.Snapshot:
+		case s.next == read.Offset:
+			return s, true
+		case s.locator != nil && s.tolerates(read.Offset) && (near == nil || s.length > near.length):
+			near = s
 		}
 		if s.usedAt < oldest.usedAt {
 			oldest = s
 		}
 	}
-	*oldest = sequence{next: off + uint64(n), length: uint64(n), beforeGap: beforeGap, usedAt: order}
-	return oldest
+	return cmp.Or(near, oldest), near != nil
+}
+
+// tolerates reports whether a read is close enough, as long as the sequence reads at least half of
+// its range. Backups skip holes and read in parallel, and a clone shares a stream with its parent.
+func (s *sequence) tolerates(offset uint64) bool {
+	reach := min(s.length, aheadBytesMax)
+	switch {
+	case rule.Off("AHEAD_SKIPS"):
+		return false
+	case offset < s.next:
+		return s.skipped > 0 && s.next-offset <= reach
+	}
+	return s.skipped+offset-s.next <= reach
 }
 
 // longerThan counts the sequences that have read more than the given number of bytes.
@@ -75,6 +120,10 @@ func (q *sequences) longerThan(bytes uint64) (n int) {
 // wants returns the range to read ahead, for a window of the given size. due is false while at
 // least half of the window has been read ahead.
 func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
+	if s.locator != nil { // a full window is then the range of one leaf, whose blocks are close together
+		window = 1 << (bits.Len64(window) - 1)
+		return max(s.ahead, s.next), (s.next+window/2)/window*window + window, s.ahead <= s.next+window/2
+	}
 	return max(s.ahead, s.next), min(s.next+window, size), s.ahead <= s.next+window/2
 }
 
@@ -92,9 +141,9 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 		if from, to, due := s.wants(window, size); due {
 			l.cache.streamedMin = q.longerThan(long) * int(2*window/raid.BlockBytes)
 			s.ahead = 0
-			if from < to && l.fetchRange(from, int(to-from), s.length > long, l.cache.isStream(s.length)) {
+			if to = l.locate(s, from, to); l.fetchAhead(s, s.length > long) {
 				s.ahead = to
-				used += int(to - from)
+				used += len(q.spans) * raid.BlockBytes
 			}
 		}
 	}
@@ -108,14 +157,35 @@ func (l *reader) lacking(s raid.Span) bool {
 	return (x != nil && x.fetch != nil) || l.runs.find(s.Key, s.Role) != nil
 }
 
-// fetchRange starts to fetch the blocks of a range that the cache lacks, and reports whether there
-// are any.
-func (l *reader) fetchRange(off uint64, n int, long, stream bool) (any bool) {
-	l.ahead.spans = l.shards.geo.Spans(l.ahead.spans[:0], off, n)
-	if l.mayBypass(l.ahead.spans, stream) && l.bypass(l.ahead.spans) {
+// locate lists the blocks of a sequence's range in l.ahead.spans, and returns how far they reach.
+func (l *reader) locate(s *sequence, from, to uint64) (end uint64) {
+	q, geo := &l.ahead, l.shards.geo
+	q.spans = q.spans[:0]
+	if s.locator == nil {
+		q.spans = geo.Spans(q.spans, from, int(max(from, to)-from))
+		return to
+	}
+	q.pieces, end = s.locator.Locate(q.pieces[:0], s.snapshot, from, to)
+	q.spans = geo.SpansOf(q.spans, &raid.IO{Pieces: q.pieces})
+	if !rule.Off("AHEAD_SORTED") {
+		slices.SortFunc(q.spans, func(a, b raid.Span) int { return compareRows(a.Key, b.Key) })
+	}
+	return end
+}
+
+func compareRows(a, b raid.RowKey) int {
+	return cmp.Compare(uint64(a.Extent)<<32|uint64(a.Block), uint64(b.Extent)<<32|uint64(b.Block))
+}
+
+// fetchAhead starts to fetch the located blocks that the cache lacks, and reports whether there are
+// any.
+func (l *reader) fetchAhead(of *sequence, long bool) (any bool) {
+	spans, scattered := l.ahead.spans, of.locator != nil && !rule.Off("AHEAD_GAPS")
+	if l.mayBypass(spans, l.cache.isStream(of.length)) && l.bypass(spans, scattered) {
 		return true
 	}
-	for _, s := range l.ahead.spans {
+	var roles raid.Roles // they are fetched together, or each would wait for the previous one
+	for i, s := range spans {
 		x := l.cache.rows[s.Key]
 		if x == nil || !x.streamed { // reading ahead must not make a streamed row count as consumed
 			isNew := x == nil
@@ -125,8 +195,14 @@ func (l *reader) fetchRange(off uint64, n int, long, stream bool) (any bool) {
 			}
 		}
 		if x.comm[s.Role] == nil && (x.fetch == nil || !(x.fetch.want | x.fetch.more).Has(s.Role)) {
-			l.fetch(x, raid.Roles(0).With(s.Role))
-			any = true
+			roles = roles.With(s.Role)
+		}
+		if roles != 0 && (i+1 == len(spans) || spans[i+1].Key != s.Key) {
+			l.fetch(x, roles)
+			if x.fetch != nil {
+				x.fetch.scattered = scattered
+			}
+			roles, any = 0, true
 		}
 	}
 	return any

@@ -60,39 +60,3 @@ func TestAStreamOfWritesEvictsNoOtherData(t *testing.T) {
 		t.Errorf("%d blocks were evicted", blocks)
 	}
 }
-
-// A block map stores each pair of a stream's blocks in one row, and leaves gaps for its own blocks.
-func TestAStreamOfAThinVolumeIsReadAhead(t *testing.T) {
-	const stripes, stripeBytes = 256, 2 * commandBytes
-	e := newEchoed(streamLayout, 1<<30)
-	requests := 0
-	e.onRead = func(*raid.ReqRead) { requests++ }
-	for stripe := range uint64(stripes) {
-		start := (stripe + stripe/64) * stripeBytes
-		for offset := start; offset < start+commandBytes; offset += raid.BlockBytes {
-			row := []raid.Piece{
-				{Offset: offset, Bytes: raid.BlockBytes},
-				{Offset: offset + commandBytes, Bytes: raid.BlockBytes},
-			}
-			e.o.Read(e.now, &raid.IO{Bytes: 2 * raid.BlockBytes, Pieces: row})
-			e.awaitOne()
-		}
-	}
-	if requests > stripes {
-		t.Errorf("%d stripes take %d disk reads", stripes, requests)
-	}
-}
-
-func TestAThinVolumeThatWasAMirrorIsReadAhead(t *testing.T) {
-	const reads, length = 4096, 2 * raid.BlockBytes
-	e := newEchoed(streamLayout, 1<<30)
-	requests := 0
-	e.onRead = func(*raid.ReqRead) { requests++ }
-	for i := range uint64(reads) {
-		e.o.Read(e.now, &raid.IO{Offset: i * length, Bytes: length, Allocated: true})
-		e.awaitOne()
-	}
-	if requests > reads/16 {
-		t.Errorf("%d reads take %d disk reads", reads, requests)
-	}
-}

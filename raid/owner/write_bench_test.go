@@ -15,17 +15,23 @@ type echo struct {
 	replies []DiskReply
 	next    []DiskReply
 	onRead  func(*ReqRead) // nil: nobody wants to know
+
+	onPrepare func(*ReqPrepare) // likewise
+	traits    uint32
 }
 
 func (e *echo) take(q DiskRequest) {
 	env := q.Env()
-	rep := DiskReply{Vol: env.Vol, Disk: env.Disk, Epoch: env.Epoch, Stream: env.Stream, ID: env.ID}
+	rep := DiskReply{Vol: env.Vol, Disk: env.Disk, Epoch: env.Epoch, Stream: env.Stream, ID: env.ID, First: e.traits}
 	switch r := q.(type) {
 	case *ReqFence:
 		rep.Kind, rep.Report = RepReport, &Report{}
 	case *ReqStart:
 		rep.Kind, rep.Quota = RepStarted, 16<<20
 	case *ReqPrepare:
+		if e.onPrepare != nil {
+			e.onPrepare(r)
+		}
 		e.end[r.Disk] = r.Rec.Seq
 		rep.Kind, rep.Seq, rep.Commit = RepAck, r.Rec.Seq, r.Commit
 	case *ReqCommit:
@@ -51,8 +57,13 @@ type echoed struct {
 	ended       func(*Completion) // nil: nobody wants to know
 }
 
-func newEchoed(l Layout, size uint64) *echoed {
+func newEchoed(l Layout, size uint64) *echoed { return newEchoedOn(l, size, false) }
+
+func newEchoedOn(l Layout, size uint64, hardDisks bool) *echoed {
 	e := &echoed{now: second}
+	if hardDisks {
+		e.traits = TraitHardDisk
+	}
 	for range BlocksPerRegion {
 		e.zeros = append(e.zeros, make([]byte, BlockBytes))
 	}

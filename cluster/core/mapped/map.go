@@ -57,6 +57,7 @@ func newMap(v *Volume) *Map {
 		UnitBlocks: l.UnitBytes / raid.BlockBytes}
 	cfg.CopyOf = p.CopyOf
 	cfg.Written, cfg.Guard = v.Owner.Written, v.Owner.Guard()
+	cfg.BatchBlocks = v.Owner.BatchBlocks
 	if o := v.Conf.Origin; o != nil {
 		cfg.Origin.Blocks, cfg.Origin.Strict = (o.SizeBytes+raid.BlockBytes-1)/raid.BlockBytes, v.Conf.Strict
 	}

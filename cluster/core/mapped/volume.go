@@ -110,7 +110,9 @@ func (v *Volume) Write(io *raid.IO, allocate bool) {
 	} else {
 		m.Blocks.Write(v.node.now, io)
 	}
-	if m.Blocks.Waiting() == 0 { // otherwise the map has copied the data
+	if m.Blocks.Combining() {
+		m.wake()
+	} else if m.Blocks.Waiting() == 0 { // otherwise the map has copied the data
 		v.Pump()
 	}
 }
@@ -138,10 +140,11 @@ func (v *Volume) Barrier(token uint64) {
 // WaitsWith reports whether the write with a token has this data, and will be answered.
 func (v *Volume) WaitsWith(token uint64, data []byte) bool {
 	if v.Map == nil {
-		return v.Owner.Repeats(token, data)
+		return v.Owner.Repeats(token, 0, data)
 	}
-	same, inner, ask := v.Map.Blocks.Repeats(token, data)
-	return same || (ask && v.Owner.Repeats(inner|tokenOfMap, data))
+	return v.Map.Blocks.Repeats(token, data, func(inner uint64, at int, data []byte) bool {
+		return v.Owner.Repeats(inner|tokenOfMap, at, data)
+	})
 }
 
 // DropQueued drops every request that is in no batch yet.
@@ -155,7 +158,7 @@ func (v *Volume) DropQueued() {
 
 // Drained reports whether all requests that were admitted are in batches, or were read.
 func (v *Volume) Drained() bool {
-	return v.Owner.Status().Queued == 0 && (v.Map == nil || v.Map.Blocks.Waiting() == 0)
+	return v.Owner.Status().Queued == 0 && (v.Map == nil || v.Map.Blocks.Drained())
 }
 
 // Completed passes on a request that the owner has ended, to the map or to the host that made it.

@@ -1,0 +1,189 @@
+package blockmap
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+func init() { maps.Copy(stories, placementStories) }
+
+// begins admits a write of one block, and returns its token.
+func (s *straight) begins(l uint64, c byte) uint64 {
+	s.token++
+	s.m.Write(0, &raid.IO{Token: s.token, Offset: l * raid.BlockBytes, Bytes: raid.BlockBytes, Data: filled(c)})
+	return s.token
+}
+
+// stream writes the blocks [from, to) in one turn, and reports whether all writes succeed.
+func (s *straight) stream(from, to uint64, c byte) bool {
+	var tokens []uint64
+	for l := from; l < to; l++ {
+		tokens = append(tokens, s.begins(l, c))
+	}
+	s.settle()
+	return !slices.ContainsFunc(tokens, func(token uint64) bool { return s.done[token].Kind != raid.DoneWrite })
+}
+
+// scatter writes the first 256 blocks, out of order.
+func (s *straight) scatter() *straight {
+	for i := range uint64(256) {
+		s.write(i*101%256*perBlock, filled(1))
+	}
+	return s
+}
+
+// streamed returns a thin volume in which a stream has reached block 64.
+func streamed(t testing.TB, c Config) *straight {
+	s := newStraight(t, c)
+	s.stream(0, 64, 1)
+	s.blocks = nil
+	return s
+}
+
+// fragmentedThick returns a thick volume without snapshots, whose first blocks are scattered.
+func fragmentedThick(t testing.TB, poolBlocks uint64) *straight {
+	s := newStraight(t, Config{Home: 512, Parts: []uint64{512 + poolBlocks}, K: 2, UnitBlocks: 16})
+	gen := s.create("a")
+	s.scatter().ask(func(token uint64) { s.m.Snapshots.Delete(token, gen) })
+	for s.m.Snapshots.Deleting() {
+		s.m.Snapshots.Step(true)
+		s.settle()
+	}
+	return s
+}
+
+func unless(ok bool, why string) string {
+	if ok {
+		return ""
+	}
+	return why
+}
+
+var placementStories = map[string]func(t testing.TB) string{
+	"BESIDE": func(t testing.TB) string {
+		s := writtenStream(t)
+		s.write(2001*perBlock, filled(0))
+		s.create("a")
+		s.write(2010*perBlock, filled(2))
+		return unless(s.m.space.segmentOf(s.placeOf(2010)) == s.m.space.segmentOf(s.placeOf(2011)),
+			"a small write is stored far from its neighbours")
+	},
+	"STREAM_OPEN": func(t testing.TB) string {
+		s := fullPool(t, 10, map[int]int{0: 72, 1: 200, 5: 256})
+		s.stream(0, 64, 1)
+		s.stream(64, 128, 1)
+		return unless(s.m.space.segmentOf(s.placeOf(127)).page == 5, "a stream goes to a crowded segment")
+	},
+	"RELOCATE_BETWEEN": func(t testing.TB) string {
+		s := newStraight(t, thin)
+		s.write(100*perBlock, filled(1))
+		before := s.placeOf(100)
+		s.stream(0, 128, 2)
+		return unless(s.placeOf(100) != before && s.m.head.written == 128, "a block interrupts the stream")
+	},
+	"RELOCATE_FRAGMENTED": func(t testing.TB) string {
+		s := fragmentedThick(t, 2048)
+		free := s.m.free()
+		s.stream(0, 512, 2)
+		return unless(s.m.breaks(0) < 72 && s.m.free() == free, "an overwritten leaf stays fragmented")
+	},
+	"RELOCATE_OPTIONAL": func(t testing.TB) string {
+		s := fragmentedThick(t, 2048)
+		s.owner.lost = map[uint64]bool{s.m.space.bitmapOf(0): true}
+		s.m.space.index.skip(0, false)
+		return unless(s.stream(0, 512, 2), "a thick volume without snapshots waits for space")
+	},
+	"RELOCATE_SPARE": func(t testing.TB) string {
+		s := fragmentedThick(t, 1024)
+		s.m.space.rest.begin()
+		s.stream(0, 512, 2)
+		s.create("b")
+		return unless(s.stream(0, 512, 3), "relocation has used space that other writes need")
+	},
+	"RELOCATE_BITMAP": func(t testing.TB) string {
+		s := newStraight(t, thin).scatter()
+		s.owner.lost = map[uint64]bool{s.m.space.bitmapOf(0): true}
+		s.m = New(thin)
+		s.write(1000*perBlock, filled(1))
+		return unless(s.stream(0, 256, 2) && s.m.Space().Lost == 0, "relocation leaks blocks")
+	},
+	"BITMAPS_LOST": func(t testing.TB) string {
+		s := newStraight(t, thin)
+		s.write(63*perBlock, filled(1))
+		s.m.head.next = cursorAt(1, 0)
+		s.write(64*perBlock, filled(1))
+		s.owner.lost = map[uint64]bool{s.m.space.bitmapOf(0): true, s.m.space.bitmapOf(1): true}
+		s.m = New(thin)
+		s.read(0, 0, raid.BlockBytes)
+		zeros := make([]byte, 2*raid.BlockBytes)
+		s.m.Write(0, &raid.IO{Offset: 63 * raid.BlockBytes, Bytes: len(zeros), Data: zeros})
+		for range 10 {
+			s.late(func() {})
+			s.deliver()
+		}
+		return unless(s.m.Waiting() == 0, "a trim reads two lost bitmaps forever")
+	},
+	"COMBINE": func(t testing.TB) string {
+		s := streamed(t, thin)
+		return unless(s.stream(64, 96, 2) && slices.Equal(s.blocks, []int{35}), fmt.Sprint("requests of ", s.blocks))
+	},
+	"COMBINE_QUOTA": func(t testing.TB) string {
+		c := thin
+		c.BatchBlocks = func() int { return 16 }
+		s := streamed(t, c)
+		return unless(s.stream(64, 96, 2) && slices.Max(s.blocks) <= 16, fmt.Sprint("requests of ", s.blocks))
+	},
+	"COMBINE_DROP": func(t testing.TB) string {
+		s := streamed(t, thin)
+		token := s.begins(64, 2)
+		s.m.Drop()
+		s.settle()
+		return unless(s.done[token].Kind == raid.DoneDropped && len(s.blocks) == 0, "a dropped write is executed")
+	},
+	"COMBINE_BLAME": func(t testing.TB) string {
+		s := streamed(t, thin)
+		innocent := s.begins(64, 2)
+		s.begins(65, 2)
+		s.owner.bad = map[uint64]bool{s.placeOf(65): true}
+		s.settle()
+		return unless(s.done[innocent].Kind == raid.DoneDropped && s.stream(64, 66, 2), "a write fails for another")
+	},
+	"COMBINE_MOVE": func(t testing.TB) string {
+		s := newSpilt(t)
+		s.m.Confine(1)
+		s.owner.reads = s.late(func() { s.m.Snapshots.Sweep.Vacate(99) }).reads
+		s.owner.answer()
+		s.deliver()
+		s.m.Confine(0) // the first block is overwritten in place, and the second is allocated
+		s.m.ops.streams = writeStreams{{blocks: streamGap}}
+		s.m.Write(0, &raid.IO{Bytes: 2 * raid.BlockBytes, Data: bytes.Repeat(filled(2), 2)})
+		s.m.Confine(1)
+		s.settle()
+		return s.has(0, 2)
+	},
+}
+
+func TestACombinedWriteKeepsItsIdentity(t *testing.T) {
+	s := streamed(t, thin)
+	s.begins(64, 2)
+	header := raid.ReqHeader{Path: 1, Header: [36]byte{7}}
+	s.m.Write(0, &raid.IO{Token: 99, Offset: 65 * raid.BlockBytes, Bytes: raid.BlockBytes, Data: filled(3), Req: header})
+	if !s.m.Combining() || s.m.Drained() {
+		t.Error("the writes are not reported as put off")
+	}
+	io := s.m.Take(0, true).Requests[0].IO
+	inOwner := func(token uint64, at int, data []byte) bool {
+		return token == io.Token && bytes.HasPrefix(io.Data[at:], data)
+	}
+	if !s.m.Repeats(99, filled(3), inOwner) || s.m.Repeats(99, filled(2), inOwner) {
+		t.Error("a retransmission is not told from another write")
+	}
+	if !slices.Equal(io.Combined, []raid.ReqHeader{header}) || !s.m.Drained() {
+		t.Errorf("the journal gets the further headers %v", io.Combined)
+	}
+}

@@ -1,0 +1,52 @@
+package blockmap
+
+const (
+	writeStreamsMax = 8
+	// streamGap is how far a write may be from the previous one and still count as sequential.
+	// Frames of one request can arrive out of order.
+	streamGap = 256
+)
+
+// writeStream is a series of writes in which each begins about where the previous one ended.
+type writeStream struct {
+	next   uint64 // the logical block after its furthest write
+	blocks uint64 // that it has written
+	usedAt uint64 // the number of its last write
+
+	relocateTo uint64 // it relocates the blocks before this address: see Map.worthRelocating
+	judgedTo   uint64 // the end of the last leaf whose fragmentation it has measured
+}
+
+// writeStreams holds the most recent streams. A single write begins one too.
+type writeStreams [writeStreamsMax]writeStream
+
+// follow assigns a newly admitted write to its stream.
+func (t *writeStreams) follow(o *op) {
+	weakest := &t[0]
+	for i := range t {
+		s := &t[i]
+		if s.blocks > 0 && max(o.first, s.next)-min(o.first, s.next) <= min(s.blocks, streamGap) {
+			o.write.stream, o.write.behind = s, s.blocks
+			if o.last >= s.next { // rewriting the same blocks makes no stream
+				s.blocks += o.last + 1 - max(o.first, s.next)
+				s.next = o.last + 1
+			}
+			s.usedAt = o.number
+			return
+		}
+		if s.strength() < weakest.strength() {
+			weakest = s
+		}
+	}
+	*weakest = writeStream{next: o.last + 1, blocks: o.last + 1 - o.first, usedAt: o.number}
+	o.write.stream = weakest
+}
+
+// strength lets a long stream outlast a burst of random writes.
+func (s *writeStream) strength() uint64 { return s.usedAt + min(s.blocks, streamGap) }
+
+// streaming reports whether a write follows at least an eighth of a leaf, which is 256 KiB.
+func (m *Map) streaming(o *op) bool { return o.write.behind >= m.shape.leafPart(8) }
+
+// leafPart returns 1/n of the number of blocks that a leaf maps, but at least 2.
+func (s *shape) leafPart(n uint64) uint64 { return max(1<<s.fanBits/n, 2) }
