@@ -29,9 +29,10 @@ type row struct {
 	need   raid.Roles // old blocks that a write of this row needs (choose)
 	fresh  [][]byte   // new blocks while a batch is being formed
 
-	streamed   bool // only a long sequential read has asked for it: see cache.evictStreamed
-	used       bool // used since it was last moved in the list
-	prev, next *row // list in which rows are evicted; nil when not in it
+	ahead      raid.Roles // blocks that were read ahead for a long sequence, which has yet to read them
+	demoted    bool       // a stream has finished with it: see cache.demote
+	used       bool       // used since it was last moved in the list
+	prev, next *row       // list in which rows are evicted; nil when not in it
 }
 
 // latest returns the newest version of a role's block, pending or committed, or nil.
@@ -60,10 +61,6 @@ type cache struct {
 	free   *row // evicted rows for reuse, linked by next
 	memory *raid.Blocks
 	guard  *rule.Guard
-
-	streamed    []raid.RowKey // rows that were read ahead for long sequences, oldest first
-	streamedMin int           // the newest ones are still needed
-	written     []raid.RowKey // see Owner.writeAround
 }
 
 // rowsTogether is how many rows are allocated at once, so that the garbage collector has fewer pieces of memory to look at.
@@ -166,33 +163,18 @@ func (c *cache) full() bool { return c.blocks+c.inRuns > c.limit || len(c.rows) 
 
 func (c *cache) nearlyFull() bool { return c.blocks >= c.limit-c.limit/bypassCachePart }
 
-// evictStreamed makes space at the expense of long sequential reads, so that a backup does not
-// displace the data that hosts use often. It evicts the oldest rows that such reads have consumed.
-// While the cache has free space, these rows stay.
-func (c *cache) evictStreamed(commit raid.Seq) {
-	for (len(c.streamed) > c.streamedMin && c.full()) || len(c.streamed) > c.limit {
-		r := c.rows[c.streamed[0]]
-		c.streamed = c.streamed[1:]
-		if r != nil && r.streamed && r.used && r.commSeq == 0 && !r.pinned(commit) {
-			c.forget(r)
-		}
-	}
-}
-
 // sparedMax is how many rows shrink may skip for each that it evicts: all may have been used.
 const sparedMax = 8
 
 // shrink evicts unpinned rows until the cache is within its bound. It starts at the end of the list, and spares rows that were used since they were
 // put there (CLOCK, or second chance; Corbato 1968).
 func (c *cache) shrink(commit raid.Seq) {
-	c.evictWritten(commit)
-	c.evictStreamed(commit)
 	spared := 0
-	for r := c.head.prev; r != &c.head && c.full(); {
+	for r := c.head.prev; r != &c.head && (c.full() || (r.demoted && c.nearlyFull())); {
 		p := r.prev
 		switch {
-		case r.used && spared < sparedMax:
-			r.used = false
+		case r.used && (r.demoted || spared < sparedMax):
+			r.used, r.demoted = false, false
 			r.unlink()
 			c.first(r)
 			spared++

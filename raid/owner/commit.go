@@ -74,7 +74,7 @@ func (o *Owner) committed(b *batch) {
 		o.locks.committed(br.row.key.Region())
 		o.reads.away.written(br.row.key)
 	}
-	o.writeAround(b)
+	o.demoteWritten(b)
 	for _, r := range b.reqs {
 		o.queue.finish(r, result, nil)
 	}

@@ -70,6 +70,7 @@ func TestMutationsOfHardDisks(t *testing.T) {
 
 		"BYPASS_STREAM":  "TestStreamsAndTransfersAreCachedOnlyIfTheyAreRepeated",
 		"WRITE_AROUND":   "TestAStreamOfWritesEvictsNoOtherData",
+		"READ_AROUND":    "TestAStreamOnHardDisksEvictsNoOtherData",
 		"ROW_ORDER":      "TestAStreamOverwritesAThinVolumeInWholeStripes",
 		"AHEAD_GAPS":     "TestStreamsReadAnAgedVolumeWithFewRequests/thin",
 		"AHEAD_SORTED":   "TestStreamsReadAnAgedVolumeWithFewRequests/thin",

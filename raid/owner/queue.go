@@ -302,6 +302,9 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 	for _, n := range r.neighbours {
 		n.row.refs--
 	}
+	if kind == raid.DoneRead {
+		q.cache.demoteRead(r)
+	}
 	q.bytes -= r.bytes
 	q.wireBytes -= len(r.spans) * raid.BlockBytes
 	q.pace.budgets.hosts.resize(q.claim, min(q.claim.bytes, q.wireBytes))

@@ -107,16 +107,6 @@ func (s *sequence) tolerates(offset uint64) bool {
 	return s.skipped+offset-s.next <= reach
 }
 
-// longerThan counts the sequences that have read more than the given number of bytes.
-func (q *sequences) longerThan(bytes uint64) (n int) {
-	for i := range q.list {
-		if q.list[i].length > bytes {
-			n++
-		}
-	}
-	return n
-}
-
 // wants returns the range to read ahead, for a window of the given size. due is false while at
 // least half of the window has been read ahead.
 func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
@@ -139,7 +129,6 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 		cacheBytes := uint64(l.cache.limit) * raid.BlockBytes
 		window, long := min(s.length, aheadBytesMax, cacheBytes/aheadCachePart), cacheBytes/longCachePart
 		if from, to, due := s.wants(window, size); due {
-			l.cache.streamedMin = q.longerThan(long) * int(2*window/raid.BlockBytes)
 			s.ahead = 0
 			if to = l.locate(s, from, to); l.fetchAhead(s, s.length > long) {
 				s.ahead = to
@@ -187,12 +176,10 @@ func (l *reader) fetchAhead(of *sequence, long bool) (any bool) {
 	var roles raid.Roles // they are fetched together, or each would wait for the previous one
 	for i, s := range spans {
 		x := l.cache.rows[s.Key]
-		if x == nil || !x.streamed { // reading ahead must not make a streamed row count as consumed
-			isNew := x == nil
-			x = l.cache.get(s.Key)
-			if isNew && long {
-				x.streamed, l.cache.streamed = true, append(l.cache.streamed, s.Key)
-			}
+		streamed := long && (x == nil || x.ahead != 0 || x.demoted) // other rows are there for other reasons
+		x = l.cache.get(s.Key)
+		if streamed {
+			x.ahead = x.ahead.With(s.Role)
 		}
 		if x.comm[s.Role] == nil && (x.fetch == nil || !(x.fetch.want | x.fetch.more).Has(s.Role)) {
 			roles = roles.With(s.Role)

@@ -60,3 +60,17 @@ func TestAStreamOfWritesEvictsNoOtherData(t *testing.T) {
 		t.Errorf("%d blocks were evicted", blocks)
 	}
 }
+
+// Reads of hard disks never bypass the cache.
+func TestAStreamOnHardDisksEvictsNoOtherData(t *testing.T) {
+	const hot, hotEnd, length = 512 << 20, 516 << 20, 32 << 20
+	e := newEchoedOn(streamLayout, 1<<30, true)
+	e.o.SetCacheBytes(8 << 20)
+	e.readEach(hot, hotEnd, 2*commandBytes, false)
+	if blocks := e.readEach(0, length, commandBytes, false); blocks > length/raid.BlockBytes+64 {
+		t.Errorf("the stream reads %d blocks", blocks)
+	}
+	if blocks := e.readEach(hot, hotEnd, 2*commandBytes, false); blocks > 0 {
+		t.Errorf("%d blocks were evicted", blocks)
+	}
+}

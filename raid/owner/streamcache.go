@@ -1,0 +1,47 @@
+package owner
+
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// A stream passes through a nearly full cache without staying there: each row that it has finished
+// reading or writing is evicted first. So a stream does not displace the data that hosts use often,
+// and its next blocks reuse memory that the CPU has still cached. Until then, its rows are like all
+// others, so ordering and faults need no further rules.
+
+// demote makes a row the next one to be evicted, unless it is used again.
+func (c *cache) demote(r *row) {
+	r.unlink()
+	r.prev, r.next = c.head.prev, &c.head
+	r.prev.next, r.next.prev = r, r
+	r.used, r.demoted = false, true
+}
+
+// demoteWritten demotes the rows of a committed batch that the current stream has left behind.
+func (o *Owner) demoteWritten(b *batch) {
+	s := &o.forming.stream
+	if b.bytes < o.cfg.LongBytes || !o.cache.isStream(s.next-s.from) || rule.Off("WRITE_AROUND") {
+		return
+	}
+	for _, br := range b.rows {
+		end := o.geo.Address(br.row.key, o.cache.k-1) + raid.BlockBytes
+		if s.from < end && end <= s.next {
+			o.cache.demote(br.row)
+		}
+	}
+}
+
+// demoteRead demotes the rows in which a read has consumed the last block that was read ahead.
+func (c *cache) demoteRead(r *request) {
+	for i, x := range r.rows {
+		s := r.spans[i]
+		if !x.ahead.Has(s.Role) || s.Off+s.Bytes < raid.BlockBytes {
+			continue
+		}
+		x.ahead &^= raid.Roles(0).With(s.Role)
+		if x.ahead == 0 && x.commSeq == 0 && !rule.Off("READ_AROUND") {
+			c.demote(x)
+		}
+	}
+}
