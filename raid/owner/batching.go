@@ -100,7 +100,6 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 	f.pass++
 	turn := f.pass
 	f.lacks = f.lacks[:0]
-	awaiting := f.leaveUnfinished(cand, turn)
 	for first := true; ; first = false {
 		f.pass++
 		for _, r := range cand {
@@ -126,15 +125,7 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 			bytes += r.bytes
 		}
 	}
-	if awaiting > 0 && (ready == 0 || awaiting >= ready+q.writesInFlight()) {
-		// The others have to wait anyway, or would go now as a small batch.
-		for _, r := range cand {
-			r.deferred = r.deferred || f.stream.awaits(f.shards.geo, r)
-		}
-		q.dirty = true // choose again
-		return nil
-	}
-	if bytes < enoughBytes && !f.worthwhile(ready+awaiting) {
+	if bytes < enoughBytes && !f.worthwhile(ready) {
 		f.waiting = true
 		return nil // their old bytes are being fetched
 	}
@@ -144,7 +135,6 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 		if i < len(cand) && r.heldPass != turn {
 			take = append(take, r)
 		} else {
-			r.deferred = r.deferred || (awaiting > 0 && f.stream.awaits(f.shards.geo, r))
 			rest = append(rest, r)
 		}
 	}
@@ -161,33 +151,6 @@ func (r *request) hold(turn uint64) {
 	}
 }
 
-// leaveUnfinished holds back writes whose rows the next writes of the stream will complete, unless
-// there are no others. It returns their number.
-func (f *forming) leaveUnfinished(cand []*request, turn uint64) (n int) {
-	if !f.stream.unfinished(f.shards.geo) {
-		return 0
-	}
-	bytes := 0 // in flight
-	for _, b := range f.queue.batches {
-		bytes += b.bytes
-	}
-	for _, r := range cand {
-		bytes += r.bytes
-		if f.stream.awaits(f.shards.geo, r) {
-			n++
-		}
-	}
-	if n == 0 || n == len(cand) || uint64(bytes) <= f.shards.geo.RowSpread() {
-		return 0
-	}
-	for _, r := range cand {
-		if f.stream.awaits(f.shards.geo, r) {
-			r.hold(turn)
-		}
-	}
-	return n
-}
-
 // enoughBytes is the size from which a batch's own overhead is small. Such a batch is sent whatever
 // is in flight. Otherwise disks and network would take turns being idle.
 const enoughBytes = 256 << 10
@@ -199,7 +162,7 @@ const enoughBytes = 256 << 10
 func (f *forming) worthwhile(writes int) bool {
 	inFlight := f.queue.writesInFlight()
 	if inFlight == 0 && writes > 0 {
-		return f.queue.writes[0].deferred || !f.groupCommit.shouldWait(f.now, writes)
+		return !f.groupCommit.shouldWait(f.now, writes)
 	}
 	return writes >= inFlight || f.stream.wait.hard
 }

@@ -240,7 +240,8 @@ func TestStreamsShareABudgetForReadingAhead(t *testing.T) {
 			blocks[i] += int(r.Count)
 		}
 	}
-	if blocks[8] == 0 || blocks[0] != 2*blocks[8] {
+	// Reading ahead fetches both blocks of a row together, and a read one after the other.
+	if blocks[8] == 0 || blocks[0] != 3*blocks[8] {
 		t.Errorf("the last owner must not read ahead, unlike the first; blocks in flight: %v", blocks)
 	}
 }

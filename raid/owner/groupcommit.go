@@ -1,7 +1,5 @@
 package owner
 
-import "clade/raid"
-
 // groupCommit is an adaptive group-commit delay. After a commit, initiators usually send their next
 // writes within moments. If the first write became a batch of its own, the others would wait behind
 // it, and batches would stay small. So while no batch is in flight, the first writes wait until
@@ -72,50 +70,4 @@ func (c *groupCommit) expired(nowNs int64) bool {
 	}
 	c.waiting = false
 	return true
-}
-
-// stream tracks writes that each begin where the last one ended, as when a large file is written. A
-// batch that ends within a stripe has to encode parity that the next batch encodes again, perhaps
-// after reading old blocks. So the writes of an incomplete last stripe are left for the next batch,
-// once, if there are other writes.
-type stream struct {
-	from, next uint64 // offsets in the volume
-	stripe     uint64 // start of the stripe that contains next
-	wait       stripeWait
-}
-
-func (s *stream) follow(offset uint64, bytes int) {
-	if offset != s.next {
-		s.from = offset
-	}
-	s.next = offset + uint64(bytes)
-	s.wait.admitted(bytes)
-}
-
-// unfinished reports whether the stream has written a whole stripe and is in the middle of the next
-// one.
-func (s *stream) unfinished(g *raid.Geometry) bool {
-	if g.Layout.K == 1 || g.Layout.M == 0 {
-		return false
-	}
-	bytes := uint64(g.Layout.K) * uint64(g.Layout.UnitBytes)
-	s.stripe = stripeStart(g, s.next)
-	return s.stripe < s.next && s.from+bytes <= s.stripe
-}
-
-// stripeStart returns the start of the stripe that contains an offset.
-func stripeStart(g *raid.Geometry, offset uint64) uint64 {
-	bytes := uint64(g.Layout.K) * uint64(g.Layout.UnitBytes)
-	start := g.Starts[g.ExtentAt(offset)]
-	return start + (offset-start)/bytes*bytes
-}
-
-// awaits reports whether the rest of a write's rows is still to come. Call unfinished first.
-func (s *stream) awaits(g *raid.Geometry, r *request) bool {
-	unit := uint64(g.Layout.UnitBytes)
-	if r.deferred || r.offset < s.stripe || r.offset+uint64(r.bytes) > s.next || uint64(r.bytes) > unit {
-		return false
-	}
-	last := s.stripe + g.RowSpread() + (r.offset-s.stripe)%unit // the corresponding place in the rows' last data blocks
-	return last+uint64(r.bytes) > s.next
 }

@@ -208,7 +208,7 @@ func TestAStreamsParitiesAreWrittenOnce(t *testing.T) {
 		pieces [][]int
 		first  int
 	}{
-		{"the stream ends within a stripe", [][]int{upTo(0, 13)}, 10},
+		{"the stream ends within a stripe", [][]int{upTo(0, 13)}, 8},
 		{"more would be left than goes", [][]int{upTo(0, 8), upTo(8, 13)}, 8},
 		{"there is no whole stripe before", [][]int{upTo(0, 6)}, 6},
 		{"it began within a stripe", [][]int{upTo(3, 14)}, 11},

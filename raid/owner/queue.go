@@ -28,7 +28,6 @@ type request struct {
 	waitSeq  raid.Seq // read: may run when commit has reached it
 	heldPass uint64
 	offset   uint64 // write: see raid.Geometry.StreamOffset
-	deferred bool   // write: a batch went without it once, to wait for the rest of its stripe (stream)
 	base     bool   // write: if it is dropped, so are all others of its era
 	mapped   bool   // write: its header does not give its location
 	era      uint32

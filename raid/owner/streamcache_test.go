@@ -70,6 +70,7 @@ func TestAStreamOnHardDisksEvictsNoOtherData(t *testing.T) {
 	if blocks := e.readEach(0, length, commandBytes, false); blocks > length/raid.BlockBytes+64 {
 		t.Errorf("the stream reads %d blocks", blocks)
 	}
+	e.turn() // sends the rest of its last window
 	if blocks := e.readEach(hot, hotEnd, 2*commandBytes, false); blocks > 0 {
 		t.Errorf("%d blocks were evicted", blocks)
 	}

@@ -9,7 +9,8 @@ import (
 )
 
 // A stream arrives in frames, but is written in whole stripes. Its incomplete last stripe waits for
-// the rest, so that no old block is read, and no parity is written twice.
+// the rest, so that no old block is read, and no parity is written twice. It always waits while earlier
+// writes are unanswered. After that, only a long stream's host gets a moment to continue.
 //
 // A hard disk loses a rotation for each journal group, so it collects a host's whole window of
 // writes first. It therefore gets each stripe as soon as that is complete. SSDs get larger batches.
@@ -23,6 +24,20 @@ const (
 	// It probably waits for each write, as the log of a database does.
 	stripeSkipBytes = 16 << 20
 )
+
+// stream tracks writes that each begin where the last one ended, as when a large file is written.
+type stream struct {
+	from, next uint64 // offsets in the volume
+	wait       stripeWait
+}
+
+func (s *stream) follow(offset uint64, bytes int) {
+	if offset != s.next {
+		s.from = offset
+	}
+	s.next = offset + uint64(bytes)
+	s.wait.admitted(bytes)
+}
 
 // stripeWait is the state of the wait for a stream's last stripe.
 type stripeWait struct {
@@ -62,10 +77,10 @@ func (w *stripeWait) suspend() { *w = stripeWait{skipBytes: stripeSkipBytes} }
 // wholeStripes returns the queue's first writes (cand) without those that wait for their stripe.
 func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 	s, geo := &f.stream, f.shards.geo
-	streaming := s.next-s.from >= enoughBytes && s.wait.skipBytes == 0 && !rule.Off("WHOLE_STRIPES")
-	s.wait.hard = streaming && slices.ContainsFunc(disks, func(x *disk) bool { return x.drive.hard })
-	if !streaming || geo.Layout.K == 1 || geo.Layout.M == 0 {
-		s.wait.pipelined = false
+	patient := s.next-s.from >= enoughBytes && s.wait.skipBytes == 0
+	s.wait.hard = patient && slices.ContainsFunc(disks, func(x *disk) bool { return x.drive.hard })
+	s.wait.pipelined = s.wait.pipelined && patient
+	if geo.Layout.K == 1 || geo.Layout.M == 0 || (!patient && !f.canFillRows(cand)) || rule.Off("WHOLE_STRIPES") {
 		return cand
 	}
 	n := beforeLastStripe(geo, cand)
@@ -79,10 +94,35 @@ func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 	if !s.wait.pipelined && !s.wait.hard {
 		return cand
 	}
-	if len(f.queue.batches) == 0 && s.wait.untilNs == 0 {
+	if patient && len(f.queue.batches) == 0 && s.wait.untilNs == 0 {
 		s.wait.untilNs = f.now + s.wait.durationNs()
 	}
 	return cand[:n]
+}
+
+// canFillRows reports whether the stream has written a whole stripe, and has enough in flight to
+// reach from the first to the last block of a row. Otherwise its host would wait for itself.
+func (f *forming) canFillRows(cand []*request) bool {
+	s, geo := &f.stream, f.shards.geo
+	if s.next-s.from < stripeBytes(geo) || s.from+stripeBytes(geo) > stripeStart(geo, s.next) {
+		return false
+	}
+	bytes := 0
+	for _, b := range f.queue.batches {
+		bytes += b.bytes
+	}
+	for _, r := range cand {
+		bytes += r.bytes
+	}
+	return uint64(bytes) > geo.RowSpread()
+}
+
+func stripeBytes(g *raid.Geometry) uint64 { return uint64(g.Layout.K) * uint64(g.Layout.UnitBytes) }
+
+// stripeStart returns the start of the stripe that contains an offset.
+func stripeStart(g *raid.Geometry, offset uint64) uint64 {
+	start := g.Starts[g.ExtentAt(offset)]
+	return offset - (offset-start)%stripeBytes(g)
 }
 
 // beforeLastStripe returns the number of writes, without the last ones if these follow each other
