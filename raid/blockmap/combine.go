@@ -57,7 +57,7 @@ func (m *Map) combine(o *op) bool {
 	if !m.streaming(o) || all.disabled || rule.Off("COMBINE") {
 		return false
 	}
-	limit := m.shape.commitBlocks
+	limit := fullShape.commitBlocks
 	if m.cfg.BatchBlocks != nil && !rule.Off("COMBINE_QUOTA") {
 		limit = min(limit, m.cfg.BatchBlocks())
 	}

@@ -113,6 +113,23 @@
 //   - Earlier releases refuse a head with a record, so creating one needs a feature level
 //     (MOVE_LEVEL). Finishing one does not, because a recovery can restore an earlier level.
 //
+// # Free space and placement
+//
+// Bitmaps in the pool say which blocks are free. The search (search.go) reads only as many of them
+// as it needs, starting from hints in the head, and does bounded work in each turn. placement.go
+// keeps logical neighbours close together, so that a volume can still be read in order after years
+// of snapshots. combine.go lets the writes of a stream share their copies of the map blocks.
+//
+//   - A hint is never taken for a count, and may name a page that no longer exists (HINT_RANGE).
+//   - A page without usable blocks is skipped until one has rested (SKIP_RESTED), or a search has
+//     failed (SKIP_RETRY).
+//   - A stream relocates a block that it could overwrite only if that needs no new map block
+//     (RELOCATE_OWNED), leaks nothing (RELOCATE_BITMAP), and space is at hand (RELOCATE_OPTIONAL,
+//     RELOCATE_SPARE). So a thick volume without snapshots never waits for space.
+//   - Combined writes leave before any later request (COMBINE_ORDER) and before each step of a move
+//     (COMBINE_MOVE). They are dropped like writes in the owner's queue (COMBINE_FORGET,
+//     COMBINE_DROP), and none fails because of another (COMBINE_BLAME).
+//
 // # Clones
 //
 // A clone (clone.go) inherits blocks from its parent, and has further rules. Their mutations are

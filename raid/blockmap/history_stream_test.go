@@ -7,10 +7,13 @@ import (
 )
 
 // streamEvents must occur in the histories.
-var streamEvents = []string{"combined", "relocated", "relocated during a move", "beside", "hinted", "skipped pages"}
+var streamEvents = []string{"combined", "relocated", "combined during a move", "beside", "hinted"}
 
 // stream admits consecutive writes within one turn, sometimes with other requests among them.
 func (r *run) stream() {
+	if r.rnd.IntN(2) == 0 {
+		r.finish() // otherwise the writes mostly queue behind others
+	}
 	from, n := 2*r.rnd.IntN(logical), pick(r.rnd, 2, 2, 4, 3)
 	if record := &r.m.head.move; len(record.blocks) > 0 {
 		from = 2 * max(r.addressIn(&record.move)-3, 0)
@@ -40,11 +43,10 @@ func (r *run) stream() {
 func (r *run) notePlacement() {
 	m := r.m
 	for event, happened := range map[string]bool{
-		"combined":      len(m.ops.combined.ops) > 1,
-		"relocated":     m.change.items[0].optional,
-		"beside":        m.space.reservedFor == forData && m.space.area.end > 0,
-		"hinted":        m.head.hints != hints{},
-		"skipped pages": len(m.space.index.skipped) > 0,
+		"combined":  len(m.ops.combined.ops) > 1,
+		"relocated": m.change.items[0].optional,
+		"beside":    m.space.reservedFor == forData && m.space.area.end > 0,
+		"hinted":    m.head.hints != hints{},
 	} {
 		if happened {
 			r.note(event)

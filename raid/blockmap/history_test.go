@@ -268,6 +268,13 @@ func (r *run) write() *hostOp {
 	case x < 0.6 && l+1 < logical:
 		from, n = from+1, 2
 	}
+	o := r.send(from, n)
+	r.turn()
+	return o
+}
+
+// send admits a write of n half blocks.
+func (r *run) send(from, n int) *hostOp {
 	r.last++
 	o := &hostOp{write: true, regs: map[int]int{}, val: r.last}
 	if ((n%2 == 0 && from%2 == 0) || r.parent != nil) && r.rnd.Float64() < r.zeros {
@@ -283,7 +290,6 @@ func (r *run) write() *hostOp {
 	}
 	r.times[o.val] = [2]int{r.now, never}
 	r.m.Write(r.clockNs, &raid.IO{Token: r.op(o), Offset: uint64(from) * half, Bytes: len(data), Data: data})
-	r.turn()
 	return o
 }
 
@@ -525,6 +531,7 @@ func (r *run) choose() {
 		{4, r.shrink}, {4, r.churn}, {1, r.interruptMove}, {0.2, r.loseRows}, {0.2, r.incremental},
 		{0.2, r.abortedCopy}, {0.1, r.predictedDeletion},
 	}
+	r.actions = append(r.actions, action{2, r.stream})
 	if r.parent != nil {
 		r.actions = append(r.actions, r.cloneActions()...)
 	}
@@ -572,6 +579,7 @@ func testHistories(t *testing.T, from int64, events ...string) {
 		}
 	}
 	t.Log(total)
+	events = append(events, streamEvents...)
 	for _, k := range append(events, "written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers",
 		"grown", "shrunk", "vacate steps", "relieved", "drops", "discards", "blocks tallied", "moved", "skipped",
 		"snapshots during a move", "deleted during a move", "rollbacks during a move", "crashes during a move",

@@ -220,7 +220,7 @@ func TestShrinkingWithTheMostSnapshots(t *testing.T) {
 		if s.m.Snapshots.Sweep.Status().Recorded {
 			recorded++
 		}
-		if steps%50 == 49 {
+		if steps%50 == 49 && !r.Empty {
 			s.resumeShrinking()
 		}
 	}

@@ -39,7 +39,8 @@ func (m *Map) place(o *op, data, maps int) (ok, full bool) {
 			return false, false
 		}
 	}
-	usesArea := maps > 0 && o.write.behind > 0 && r.reserved == 0 // a random write shares a row with its leaf
+	sequential := o.write.behind > 0 || o.first == r.area.streamAt
+	usesArea := maps > 0 && sequential && r.reserved == 0 // a random write shares a row with its leaf
 	if usesArea {
 		r.area.reserve(m, maps)
 	}

@@ -145,6 +145,15 @@ var placementStories = map[string]func(t testing.TB) string{
 		s.settle()
 		return unless(s.done[token].Kind == raid.DoneDropped && len(s.blocks) == 0, "a dropped write is executed")
 	},
+	"COMBINE_FORGET": func(t testing.TB) string {
+		s := streamed(t, thin)
+		first := s.late(func() { s.begins(64, 2) })
+		second := s.begins(65, 2)
+		s.owner.fall(first.writes[0], raid.DoneDropped)
+		s.deliver()
+		s.settle()
+		return unless(s.done[second].Kind == raid.DoneDropped, "a change commits without the one that it builds on")
+	},
 	"COMBINE_BLAME": func(t testing.TB) string {
 		s := streamed(t, thin)
 		innocent := s.begins(64, 2)

@@ -22,24 +22,33 @@ type writeStreams [writeStreamsMax]writeStream
 
 // follow assigns a newly admitted write to its stream.
 func (t *writeStreams) follow(o *op) {
+	s := t.continuedAt(o.first)
+	o.write.stream, o.write.behind = s, s.blocks
+	if o.last >= s.next { // rewriting the same blocks makes no stream
+		s.blocks += o.last + 1 - max(o.first, s.next)
+		s.next = o.last + 1
+	}
+	s.usedAt = o.number
+}
+
+// continuedAt returns the longest stream that ends near a logical block, or else a new one.
+func (t *writeStreams) continuedAt(l uint64) (longest *writeStream) {
 	weakest := &t[0]
 	for i := range t {
 		s := &t[i]
-		if s.blocks > 0 && max(o.first, s.next)-min(o.first, s.next) <= min(s.blocks, streamGap) {
-			o.write.stream, o.write.behind = s, s.blocks
-			if o.last >= s.next { // rewriting the same blocks makes no stream
-				s.blocks += o.last + 1 - max(o.first, s.next)
-				s.next = o.last + 1
-			}
-			s.usedAt = o.number
-			return
+		near := max(l, s.next)-min(l, s.next) <= min(s.blocks, streamGap)
+		if near && (longest == nil || s.blocks > longest.blocks) {
+			longest = s
 		}
 		if s.strength() < weakest.strength() {
 			weakest = s
 		}
 	}
-	*weakest = writeStream{next: o.last + 1, blocks: o.last + 1 - o.first, usedAt: o.number}
-	o.write.stream = weakest
+	if longest == nil {
+		*weakest = writeStream{next: l}
+		return weakest
+	}
+	return longest
 }
 
 // strength lets a long stream outlast a burst of random writes.
