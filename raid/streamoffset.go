@@ -2,8 +2,8 @@ package raid
 
 import "clade/raid/rule"
 
-// StreamOffset returns an offset by which sequential requests follow each other. ok is false if the
-// request is not sequential in itself.
+// StreamOffset returns an offset by which sequential writes follow each other. ok is false if the
+// write is not sequential in itself.
 //
 // A block map allocates row by row, so its streams alternate between the units of a stripe. Their
 // offsets count each stripe's bytes in that order, and so stay within the same stripe.

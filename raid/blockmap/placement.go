@@ -39,7 +39,7 @@ func (m *Map) place(o *op, data, maps int) (ok, full bool) {
 			return false, false
 		}
 	}
-	sequential := o.write.behind > 0 || o.first == r.area.streamAt
+	sequential := o.write.behind > 0 || o.first == 0
 	usesArea := maps > 0 && sequential && r.reserved == 0 // a random write shares a row with its leaf
 	if usesArea {
 		r.area.reserve(m, maps)

@@ -74,7 +74,7 @@ var placementStories = map[string]func(t testing.TB) string{
 			"a small write is stored far from its neighbours")
 	},
 	"STREAM_OPEN": func(t testing.TB) string {
-		s := fullPool(t, 10, map[int]int{0: 72, 1: 200, 5: 256})
+		s := fullPool(t, 10, map[int]int{0: 72, 1: 72, 2: 200, 5: 256})
 		s.stream(0, 64, 1)
 		s.stream(64, 128, 1)
 		return unless(s.m.space.segmentOf(s.placeOf(127)).page == 5, "a stream goes to a crowded segment")

@@ -162,7 +162,7 @@ const enoughBytes = 256 << 10
 func (f *forming) worthwhile(writes int) bool {
 	inFlight := f.queue.writesInFlight()
 	if inFlight == 0 && writes > 0 {
-		return !f.groupCommit.shouldWait(f.now, writes)
+		return f.queue.writes[0].deferred || !f.groupCommit.shouldWait(f.now, writes+f.stream.wait.writes)
 	}
 	return writes >= inFlight || f.stream.wait.hard
 }

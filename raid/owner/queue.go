@@ -28,6 +28,7 @@ type request struct {
 	waitSeq  raid.Seq // read: may run when commit has reached it
 	heldPass uint64
 	offset   uint64 // write: see raid.Geometry.StreamOffset
+	deferred bool   // write: it has waited for the rest of its stripe, so it skips the group-commit delay
 	base     bool   // write: if it is dropped, so are all others of its era
 	mapped   bool   // write: its header does not give its location
 	era      uint32

@@ -33,9 +33,10 @@ type sequence struct {
 
 	last raid.Span // of its last read
 
-	locator  raid.Locator // nil: the volume has no block map
-	snapshot uint32
-	skipped  uint64 // bytes that it has passed over, less those that it has read since
+	locator   raid.Locator // nil: the volume has no block map
+	snapshot  uint32
+	skipped   uint64 // bytes that it has passed over, less those that it has read since
+	skippedTo uint64 // the end of the last range that it passed over
 }
 
 // sequences holds the most recent sequences.
@@ -67,7 +68,10 @@ func (q *sequences) follow(read raid.Logical, order uint64) *sequence {
 		q.due = append(q.due, s)
 	}
 	s.skipped -= min(s.skipped, n)
-	s.skipped += max(read.Offset, s.next) - s.next
+	if read.Offset > s.next {
+		s.skipped += read.Offset - s.next
+		s.skippedTo = read.Offset
+	}
 	s.next = max(s.next, read.Offset+n)
 	s.length += n
 	s.usedAt = order
@@ -102,7 +106,7 @@ func (s *sequence) tolerates(offset uint64) bool {
 	case rule.Off("AHEAD_SKIPS"):
 		return false
 	case offset < s.next:
-		return s.skipped > 0 && s.next-offset <= reach
+		return offset < s.skippedTo && s.next-offset <= reach
 	}
 	return s.skipped+offset-s.next <= reach
 }

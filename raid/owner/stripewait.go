@@ -45,6 +45,7 @@ type stripeWait struct {
 	pipelined bool  // its host has had more than the last stripe in flight, as a log does not
 	untilNs   int64 // 0: no write waits, or an answer that may bring the rest is still to come
 	skipBytes int
+	writes    int // that are waiting
 }
 
 func (w *stripeWait) durationNs() int64 {
@@ -77,6 +78,7 @@ func (w *stripeWait) suspend() { *w = stripeWait{skipBytes: stripeSkipBytes} }
 // wholeStripes returns the queue's first writes (cand) without those that wait for their stripe.
 func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 	s, geo := &f.stream, f.shards.geo
+	s.wait.writes = 0
 	patient := s.next-s.from >= enoughBytes && s.wait.skipBytes == 0
 	s.wait.hard = patient && slices.ContainsFunc(disks, func(x *disk) bool { return x.drive.hard })
 	s.wait.pipelined = s.wait.pipelined && patient
@@ -97,6 +99,10 @@ func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 	if patient && len(f.queue.batches) == 0 && s.wait.untilNs == 0 {
 		s.wait.untilNs = f.now + s.wait.durationNs()
 	}
+	for _, r := range cand[n:] {
+		r.deferred = true
+	}
+	s.wait.writes = len(cand) - n
 	return cand[:n]
 }
 
