@@ -60,6 +60,18 @@ func TestS3(t *testing.T) {
 	t.Run("errors", testS3Errors)
 	t.Run("proxy", testS3BehindAProxy)
 	t.Run("lock", testS3Lock)
+	t.Run("rehearsal", testS3Rehearsal)
+}
+
+func testS3Rehearsal(t *testing.T) {
+	c, _ := makeBucket(t, true)
+	c.Lock = day
+	f := initialized(t, &c, 1)
+	for range 2 {
+		if warnings, err := f.Rehearse(t.Context()); err != nil || len(warnings) > 0 {
+			t.Fatal(warnings, err)
+		}
+	}
 }
 
 func makeBucket(t *testing.T, locking bool) (Config, *bucket) {

@@ -36,6 +36,8 @@ func TestMutations(t *testing.T) {
 		"BACKUP_FINAL":           "TestAVolumeThatLeavesAGroupKeepsABackup",
 		"BACKUP_GRACE":           "TestRetention",
 		"BACKUP_PINNED":          "TestRetention",
+		"BACKUP_ID":              "TestNoBackupGoesIntoAnotherRepository",
+		"BACKUP_SAVED_KEY":       "TestASavedKeyCreatesNoRepositoryUnasked",
 		"BACKUP_EXTEND":          "TestLocksFollowRetention",
 	}, "-test.failfast")
 }

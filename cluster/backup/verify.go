@@ -35,10 +35,12 @@ func (o VerifyOptions) position(object Object) int {
 	return (slice - o.Slice + o.Of) % o.Of
 }
 
-// Suspects returns the paths of the objects that readers have found to be damaged, by series.
-func (r *Repository) Suspects() map[string][]string {
+// TakeSuspects returns the paths of the objects that readers have found to be damaged since the
+// last call, by series.
+func (r *Repository) TakeSuspects() map[string][]string {
 	found := map[string][]string{}
 	for key := range r.suspects.Range {
+		r.suspects.Delete(key)
 		name := key.(string)
 		series, _, _ := strings.Cut(name, "/")
 		found[series] = append(found[series], name)
@@ -99,6 +101,7 @@ func (r *Repository) Verify(ctx context.Context, series string, o VerifyOptions)
 			return Series{}, err
 		}
 		verdicts[object.Name] = err
+		r.suspects.Delete(l.path(object.Name))
 		if err := l.record(ctx, object.Name, err); err != nil {
 			return Series{}, err
 		}

@@ -110,6 +110,8 @@ func TestADamagedGroupStaysClosedUnlessSalvaged(t *testing.T) {
 	}
 
 	n.says("backup extract wal $WORK/wal.img", "is damaged", "--salvage", "[exit 1]")
+	n.says("backup list", "failed verification")
+	n.says("backup schedule", "DAMAGED")
 	if left, _ := filepath.Glob(n.work + "/wal.img*"); len(left) > 0 {
 		t.Error(left)
 	}

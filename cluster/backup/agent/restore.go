@@ -58,7 +58,11 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 			return err
 		}
 		warn := func(text string) { a.Log.Warn("a restored volume differs from the original", "what", text) }
-		return restore.One(ctx, a.Client, from, b, volume, x.Name, restore.Hooks{Warn: warn, Progress: progress})
+		err = restore.One(ctx, a.Client, from, b, volume, x.Name, restore.Hooks{Warn: warn, Progress: progress})
+		if errors.Is(err, backup.ErrDamaged) {
+			err = errors.Join(err, ReportSuspects(ctx, a.Client, r.name, from, from.TakeSuspects()))
+		}
+		return err
 	})
 	return true
 }

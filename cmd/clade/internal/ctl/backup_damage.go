@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/backup"
+	"clade/cluster/backup/agent"
 	"clade/cluster/client"
 	"clade/cmd/clade/internal/cli"
 )
@@ -70,4 +71,26 @@ func (t *Target) deleteSeries(ctx context.Context, from *backup.Repository, id s
 	return t.do(func(c *client.Client) error {
 		return unlessUnknown(errorOf(c.Backups().ForgetSeries(ctx, id, api.ActionOptions{})))
 	})
+}
+
+// reportDamage makes the damage that a reader has met known to the cluster.
+func (t *Target) reportDamage(cmd *cobra.Command, from *catalog) {
+	suspects := from.TakeSuspects()
+	if len(suspects) == 0 || from.rows == nil {
+		return
+	}
+	err := t.do(func(c *client.Client) error {
+		config, err := agent.Config(cmd.Context(), c, from.name)
+		if err != nil {
+			return err
+		}
+		writable, err := backup.Open(cmd.Context(), config)
+		if err != nil {
+			return err
+		}
+		return agent.ReportSuspects(cmd.Context(), c, from.name, writable, suspects)
+	})
+	if err != nil {
+		warn(cmd, "the damage is not recorded, so run clade backup verify on a node: "+err.Error())
+	}
 }

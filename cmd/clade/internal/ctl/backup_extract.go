@@ -66,6 +66,7 @@ func (f *extractFlags) extract(cmd *cobra.Command, t *Target, source, file strin
 	if err != nil {
 		return err
 	}
+	defer t.reportDamage(cmd, c)
 	b, err := c.find(f.query, func(text string) { warn(cmd, text) })
 	if err != nil {
 		return err

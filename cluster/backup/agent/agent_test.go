@@ -1,0 +1,118 @@
+package agent
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"clade/membership"
+)
+
+var daily = membership.BackupKeep{Daily: 7}
+
+func TestALongBackupSurvivesWrongClocks(t *testing.T) {
+	for _, level := range []int{int(membership.CapBackups), membership.MaxFeatureLevel} {
+		simulate(t, 1, level, func(w *world) {
+			w.skew[2], w.skew[3] = -time.Hour, 6*time.Minute
+			w.network.partTime = 12 * time.Minute
+			db := w.addVolume("db", 1)
+			w.schedule(db, daily)
+			if w.settle(); w.series(db).Number != 1 {
+				t.Errorf("at level %d, the backup has taken %d runs", level, w.series(db).Number)
+			}
+		})
+	}
+}
+
+func TestASeriesContinuesAfterAnUpgrade(t *testing.T) {
+	simulate(t, 1, int(membership.CapBackups), func(w *world) {
+		db := w.addVolume("db", 600)
+		w.schedule(db, daily)
+		for range 2 {
+			w.settle()
+			w.nextDay()
+		}
+		w.State.FeatureLevel = membership.MaxFeatureLevel
+		w.settle()
+		w.audit()
+		if x := w.series(db); x.Backups != 3 || x.Last.Full || w.State.Backups().Repositories[0].ID == "" {
+			t.Errorf("the repository has no id, or the series has not continued: %+v", x)
+		}
+	})
+}
+
+func TestAShortBackupDoesNotWaitForLongOnes(t *testing.T) {
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		w.network.partTime = 3 * time.Minute
+		for _, name := range []string{"a", "b", "c"} {
+			w.schedule(w.addVolume(name, 768), daily)
+		}
+		w.pass(2 * time.Minute)
+		short := w.addVolume("short", 1)
+		w.schedule(short, daily)
+		w.await("the short backup", 4*time.Minute, func() bool { return w.series(short).Backups == 1 })
+		if parts := w.bucket.Names("/part-"); len(parts) != 1 {
+			t.Errorf("a long backup has finished first: %v", parts)
+		}
+		w.settle()
+		w.audit()
+	})
+}
+
+func TestALowerRetentionFreesAFullRepository(t *testing.T) {
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		db := w.addVolume("db", 1)
+		w.schedule(db, daily)
+		for range 4 {
+			w.settle()
+			w.nextDay()
+		}
+		w.bucket.QuotaBytes = w.bucket.UsedBytes()
+		if w.pass(30 * time.Minute); !strings.Contains(w.series(db).Error, "full") || w.series(db).Backups != 4 {
+			t.Errorf("in a full repository: %+v", w.series(db))
+		}
+		w.schedule(db, membership.BackupKeep{Daily: 2})
+		w.await("a backup", 3*time.Minute, func() bool { return w.series(db).Error == "" })
+		w.audit()
+	})
+}
+
+func TestVerificationReadsItsShareInTurns(t *testing.T) {
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		w.verifyDaily(-1)
+		db := w.addVolume("db", 1)
+		w.schedule(db, membership.BackupKeep{Daily: 30})
+		for range 8 {
+			w.settle()
+			w.nextDay()
+		}
+		for _, name := range w.bucket.Names("/part-") {
+			w.bucket.Objects[name][200]++
+		}
+		if w.settle(); w.series(db).HasNewDamage() {
+			t.Error("data was read, although the share is 0")
+		}
+		w.verifyDaily(membership.VerifySlices / 2)
+		w.network.partTime = 6 * time.Minute
+		before := w.series(db).Verified
+		for range 2 {
+			w.nextDay()
+			w.settle()
+		}
+		if x := w.series(db); x.Damage.Backups != 8 || x.Verified-before <= 2 {
+			t.Errorf("%d runs have found %d damaged backups", x.Verified-before, x.Damage.Backups)
+		}
+	})
+}
+
+func TestDamageThatARestoreMeetsIsReportedAndRepaired(t *testing.T) {
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		w.schedule(w.addVolume("db", 1), daily)
+		w.settle()
+		w.bucket.Objects[w.someObject("/part-")][200]++
+		w.restoreDB("copy")
+		w.settle()
+		w.deleteVolume("copy")
+		w.audit()
+	})
+}
