@@ -54,9 +54,12 @@ func TestIdleSeriesAreVerifiedUntilTheyArePruned(t *testing.T) {
 		"grouped":     func(m *machine) { m.must(1, &GroupCreate{Name: "new", Volumes: []raid.VolumeID{3}}) },
 		"unscheduled": func(m *machine) { m.scheduleBackups(Subject{}, "", BackupKeep{}) },
 		"diverged": func(m *machine) {
-			begin := m.nextRun(1, RunScheduled)
+			begin := m.nextRun(1, RunVerify)
 			begin.Diverged = true
 			m.must(1, begin)
+			if m.apply(2, begin).OK() {
+				t.Error("a second agent that notices it gets a claim")
+			}
 		},
 	} {
 		m := caredFor(t)

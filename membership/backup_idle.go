@@ -7,7 +7,7 @@ import (
 	"clade/raid/rule"
 )
 
-// MaxIdleSeries is how many idle series a cluster verifies, and how many dormant schedules it keeps.
+// MaxIdleSeries bounds the idle series that a cluster verifies, and its dormant schedules.
 const MaxIdleSeries = 1024
 
 // IdleSeries describes a series that the cluster has stopped writing. Its row stays until it is

@@ -98,7 +98,7 @@ func (x *Series) backupDue(nowMs int64) bool {
 
 // retryMs is the pause after a failure. Only a host can replace a lost block, and each attempt
 // reads all changes up to that block, so those attempts become rare.
-func (x *Series) retryMs() int64 {
+func (x *BackupAttempts) retryMs() int64 {
 	doubling := int64(5000) << min(x.Failures, 16)
 	if x.NoCompact {
 		return min(doubling, 6*hourMs)

@@ -80,9 +80,12 @@ func (c *BackupBegin) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	case c.Number != x.Number+1, c.Committed != x.Committed && !rule.Off("B3_BEGIN"):
 		return Result{Err: errBackupChanged}
-	case c.Diverged && x.Idle == nil && !rule.Off("B8_RESTART"):
-		if x.Committed != "" {
-			x.Verification.Left = max(x.Verification.Left, 1) // find out immediately what is lost
+	case c.Diverged && x.Idle != nil: // another agent has noticed it first
+		return Result{Err: errBackupChanged}
+	case c.Diverged && !rule.Off("B8_RESTART"):
+		if x.Committed != "" { // a problem until a verification, which is due now, has counted the loss
+			x.Verification.Error = "the repository does not match the cluster's record, so backups may be lost"
+			x.VerifiedMs = c.TimeMs - dayMs
 		}
 		b.addIdle(s, x)
 		s.Groups.putSeries(x.restarted(s, c.TimeMs))
@@ -258,13 +261,17 @@ func (c *BackupEnd) apply(s *State, _ Header) Result {
 
 func (c *BackupEnd) endBackup(x *Series, kind RunKind) {
 	x.AttemptMs = c.TimeMs
+	x.noteEnd(c)
+	if kind == RunManual || (c.Lost && !rule.Off("B22_SET")) { // no run would finish this set
+		x.Pending = 0
+	}
+}
+
+func (x *BackupAttempts) noteEnd(c *BackupEnd) {
 	x.Error = c.Error
 	x.Failures++
 	if c.Error == "" {
 		x.Failures = 0
-	}
-	if kind == RunManual || (c.Lost && !rule.Off("B22_SET")) { // no run would finish this set
-		x.Pending = 0
 	}
 	x.NoCompact = x.NoCompact || c.Lost
 	x.Lane = 0

@@ -14,8 +14,8 @@ const VerifySlices = 3000
 // SlicesPerDay returns how many slices of each series are read daily.
 func (r *Repository) SlicesPerDay() int { return max(cmp.Or(r.DailySlices, VerifySlices/30), 0) }
 
-// Verification is the progress and the outcome of a series' verifications. Only another verification
-// or an administrator ends a problem that it records (B28). Feature level 13.
+// Verification is the progress and the outcome of a series' verifications. Only another
+// verification or an administrator ends a problem that it records (B28). Feature level 13.
 type Verification struct {
 	Next         int    `json:"next,omitempty"`    // the slice to read next
 	Left         int    `json:"left,omitempty"`    // slices of the day's share that a run has not reached

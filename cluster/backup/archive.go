@@ -71,8 +71,8 @@ func (b *bucket) lifecycleWarnings(ctx context.Context) (warnings []string) {
 		tagged := !filter.Tag.IsEmpty() || len(filter.And.Tags) > 0
 		harms := !x.Expiration.IsDaysNull() || !x.Expiration.IsDateNull() || isArchiveClass(x.Transition.StorageClass)
 		if x.Status == "Enabled" && covers && !tagged && harms {
-			warnings = append(warnings, fmt.Sprintf("the bucket's lifecycle rule %.80q deletes or archives old objects, "+
-				"which new backups depend on; remove that rule", x.ID))
+			warnings = append(warnings, fmt.Sprintf("the bucket's lifecycle rule %.80q deletes or archives "+
+				"old objects, which new backups depend on; remove that rule", x.ID))
 		}
 	}
 	return warnings

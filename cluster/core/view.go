@@ -53,7 +53,7 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 		Notes: slices.Clone(n.disks.notes),
 		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
 	w.WallMs, w.News = n.ClusterTimeMs(nowNs), report.News(n.admin.news)
-	w.AheadMs = n.book.machine.wallMs(nowNs) - w.WallMs
+	ownAheadMs := n.book.machine.wallMs(nowNs) - w.WallMs
 	w.Conflicts = shelfConflicts(&n.san, nowNs)
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
@@ -61,7 +61,7 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 			Said: x.hb,
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs),
-			Beats: x.strain.Beats(), AheadMs: x.aheadMs})
+			Beats: x.strain.Beats(), AheadMs: ownAheadMs + x.aheadMs})
 	}
 	return w
 }

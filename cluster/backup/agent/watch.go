@@ -18,8 +18,8 @@ const (
 	renewUnwatched = 15 * time.Second
 )
 
-// A hard NFS mount hangs during an outage, and returns no error. So a job without progress says that
-// it is waiting, and ends only after as long as other outages may last.
+// A hard NFS mount hangs during an outage, and returns no error. So a job without progress says
+// that it is waiting, and ends only after as long as other outages may last.
 const (
 	stallNoticed = time.Minute
 	stallMax     = 15 * time.Minute

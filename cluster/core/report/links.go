@@ -47,8 +47,8 @@ func (w *View) addReplication(out *Status) {
 				l.news.LagMs += (w.NowNs - w.News.AtNs) / 1e6
 			}
 		}
-		ownersNowMs := w.WallMs + w.AheadMs
-		if h := w.heard(v.Owner); h != nil && v.Owner != w.Self {
+		ownersNowMs := w.WallMs
+		if h := w.heard(v.Owner); h != nil {
 			ownersNowMs += h.AheadMs
 		}
 		v.Replication = l.status(ownersNowMs)

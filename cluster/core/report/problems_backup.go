@@ -91,7 +91,8 @@ func verificationProblems(out *Status, x *api.BackupSeries, key, subject string)
 func repositoryNotices(w *View, out *Status, name string) {
 	checks := RepositoryChecks(w.State, name)
 	checks = slices.DeleteFunc(checks, func(x api.BackupRepositoryCheck) bool { return x.Error == "" })
-	for _, x := range slices.CompactFunc(checks, func(a, b api.BackupRepositoryCheck) bool { return a.Node == b.Node }) {
+	sameNode := func(a, b api.BackupRepositoryCheck) bool { return a.Node == b.Node }
+	for _, x := range slices.CompactFunc(checks, sameNode) {
 		out.notice("backup-agent-"+x.Node+"-"+name, "correct that, then: "+
 			refusal.Command("backup", "repository", "check", name),
 			"the backup agent of node %s cannot use repository %s: %s", x.Node, name, x.Error).

@@ -38,9 +38,8 @@ type View struct {
 	Conflicts Conflicts
 	Plan9     []aoe.MAC // hosts that lose data at the next long stall
 
-	WallMs  int64 // the cluster's Unix time, which is the median of the nodes' wall clocks
-	AheadMs int64 // how far this node's wall clock is ahead of WallMs
-	News    News
+	WallMs int64 // the cluster's Unix time, which is the median of the nodes' wall clocks
+	News   News
 
 	whole *membership.State // nil unless Select has narrowed State
 }
@@ -59,7 +58,7 @@ type Heard struct {
 	Restarts                        int // see Strain
 	Beats                           int // heartbeats a second while it is starved
 
-	AheadMs int64 // how far its wall clock is ahead of this node's
+	AheadMs int64 // how far its wall clock is ahead of View.WallMs
 }
 
 // KnownVolume is what a node knows of a volume besides the replicated state.

@@ -214,6 +214,7 @@ func printBackups(line fieldPrinter, list []api.BackupSeries, nowMs int64) {
 		if x.Group != "" {
 			where += ", with group " + x.Group
 		}
-		line("backup", "to %s (%s): %s", where, report.BackupScheduleText(x.Keep, x.Start), report.BackupText(&x, nowMs))
+		line("backup", "to %s (%s): %s", where, report.BackupScheduleText(x.Keep, x.Start),
+			report.BackupText(&x, nowMs))
 	}
 }
