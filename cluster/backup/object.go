@@ -62,7 +62,9 @@ func (r *Repository) seal(into io.Writer, name string, fill func(io.Writer) erro
 	return errors.Join(z.Close(), encrypted.Close())
 }
 
-// unseal is the reverse of seal.
+var errTooLarge = errors.New("it is too large")
+
+// unseal is the reverse of seal. After an error, into holds at most an authentic prefix.
 func (r *Repository) unseal(into *bytes.Buffer, name string, stored io.Reader, limit int64) error {
 	decrypted, err := age.Decrypt(stored, r.key)
 	if errors.As(err, new(*age.NoIdentityMatchError)) {
@@ -86,7 +88,7 @@ func (r *Repository) unseal(into *bytes.Buffer, name string, stored io.Reader, l
 	into.Reset()
 	n, err := into.ReadFrom(io.LimitReader(z, limit+1))
 	if n > limit {
-		return errors.New("it is too large")
+		return errTooLarge
 	}
 	return err
 }

@@ -16,6 +16,7 @@ var withoutDryRun = map[string][]string{
 	"it only reads, or writes the output file that it is given": {"df", "events", "status", "top", "check", "support",
 		"version", "generate", "completion", "config", "state export", "upgrade status", "disk candidates",
 		"group snapshots", "snapshot send", "volume clients", "backup verify", "replication manifests",
+		"backup connect",
 		"replication status", "replication verify", "host check", "host devices", "initiator discover",
 		"initiator identify", "initiator read"},
 	"it only creates, extends or repairs": {"disk attach", "group add", "group clone", "group create", "group snapshot",

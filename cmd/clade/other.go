@@ -14,7 +14,7 @@ import (
 func clientsOnly(root *cobra.Command) {
 	for _, name := range []string{
 		"init", "join", "serve", "check", "recover", "lab", "csi",
-		"host setup", "host check", "host connect", "host disconnect", "host devices",
+		"host setup", "host check", "host connect", "host disconnect", "host devices", "backup connect",
 	} {
 		if c, _, err := root.Find(strings.Fields(name)); err == nil && c != root {
 			c.Short += " (needs Linux)"

@@ -83,7 +83,7 @@ var withoutRoute = map[string][]string{
 	"it acts on the machine where it runs": {"csi", "fence", "host connect", "host disconnect", "support",
 		"disk wipe", "disk repair", "backup agent"},
 	"it reads a backup repository, which nodes never do": {"backup list", "backup verify", "backup extract",
-		"backup prune"},
+		"backup connect", "backup prune"},
 	"its data is a stream, which has a low-level route": {"snapshot send", "snapshot receive"},
 	"it can lose data or lock a node out, so a person must read what it asks": {"volume force", "disk forget",
 		"node block", "upgrade finish"},

@@ -14,6 +14,12 @@ import (
 	"clade/aoe/initiator"
 )
 
+// Image is data that never changes, such as a backup.
+type Image interface {
+	Size() int64
+	ReadAt(ctx context.Context, p []byte, offset int64) error
+}
+
 // Export is a volume under the name that clients ask for.
 type Export struct {
 	Name   string
@@ -21,6 +27,8 @@ type Export struct {
 	// Aside is a second session with the volume. It asks which volume that is, also while requests fill the first one's window.
 	Aside    *initiator.Client
 	ReadOnly bool
+	// Image is served instead of a volume, without Client and Aside. It needs Scratch.
+	Image Image
 	// Scratch takes all writes instead of the volume; nil: there is none.
 	Scratch *Scratch
 	// Grows lets a connection use what the volume gains later: the volume itself then refuses what lies beyond its end.
@@ -81,6 +89,9 @@ func (e *Export) identify(ctx context.Context) (traits, error) {
 }
 
 func (e *Export) ask(ctx context.Context) (t traits, err error) {
+	if e.Image != nil {
+		return traits{size: e.Image.Size(), Features: aoe.Features{ReadOnly: e.ReadOnly}}, nil
+	}
 	if err = e.volume.gone(); err != nil {
 		return t, err
 	}
@@ -172,6 +183,9 @@ func (e *Export) succeed() {
 // open begins a client's use of the volume. done ends it; the client may come back if it is the server that ends. left says that it has
 // ended the connection with no request open, and said that it has announced that.
 func (e *Export) open(ctx context.Context) (done func(mayReturn, left, said bool)) {
+	if e.Image != nil {
+		return func(_, _, _ bool) {}
+	}
 	e.users.Add(1)
 	e.volume.remember(e.Memory, &e.users, false)
 	e.touch(ctx)
@@ -276,7 +290,11 @@ func (e *Export) flush(ctx context.Context, cached bool) error {
 func (e *Export) get(ctx context.Context, p []byte, at int64) error {
 	ctx, cancel := e.limit(ctx)
 	defer cancel()
-	if err := e.Client.ReadAt(ctx, p, at); err != nil || e.Scratch == nil {
+	read := e.Client.ReadAt
+	if e.Image != nil {
+		read = e.Image.ReadAt
+	}
+	if err := read(ctx, p, at); err != nil || e.Scratch == nil {
 		return err
 	}
 	return e.Scratch.cover(p, at)

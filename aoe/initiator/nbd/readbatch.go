@@ -39,6 +39,9 @@ var smallReadPool = sync.Pool{New: func() any { return new(smallRead) }}
 // to end at some time.
 func newSmallReads(connected context.Context, l *link, running *sync.WaitGroup) *smallReads {
 	s := &smallReads{link: l, running: running, connected: func() bool { return connected.Err() == nil }}
+	if l.export.Scratch != nil { // gather takes nothing
+		return s
+	}
 	ctx, cancel := context.WithCancel(l.export.volume.life())
 	context.AfterFunc(connected, cancel)
 	s.queue = l.export.Client.NewQueue(ctx, l.export.Timeout, s.ended)

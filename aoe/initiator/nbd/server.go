@@ -53,8 +53,10 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, e := range s.Exports {
-		e.succeed()
-		go s.watch(ctx, e)
+		if e.Image == nil {
+			e.succeed()
+			go s.watch(ctx, e)
+		}
 	}
 	for {
 		conn, err := l.Accept()

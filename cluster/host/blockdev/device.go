@@ -3,6 +3,7 @@
 package blockdev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +44,18 @@ func CheckTransport(wanted *string) error {
 
 // ChooseTransport returns the wanted transport, or for "auto" the first that works on this host.
 func ChooseTransport(wanted string, interfaces []string) (Transport, error) {
+	t, err := firstWorking(transports, wanted, interfaces)
+	if err != nil {
+		return "", refusal.Fail(refusal.Failed,
+			"Load the kernel module aoe or nbd, or install nbdfuse (Debian: libnbd-bin).",
+			"volumes cannot become block devices on this host:\n%w", err)
+	}
+	return t, nil
+}
+
+func firstWorking(candidates []Transport, wanted string, interfaces []string) (Transport, error) {
 	var lacks error
-	for _, t := range transports {
+	for _, t := range candidates {
 		if wanted != "auto" && wanted != string(t) {
 			continue
 		}
@@ -64,9 +75,7 @@ func ChooseTransport(wanted string, interfaces []string) (Transport, error) {
 		}
 		lacks = errors.Join(lacks, fmt.Errorf("%s: %w", t, err))
 	}
-	return "", refusal.Fail(refusal.Failed,
-		"Load the kernel module aoe or nbd, or install nbdfuse (Debian: libnbd-bin).",
-		"volumes cannot become block devices on this host:\n%w", lacks)
+	return "", cmp.Or(lacks, errors.ErrUnsupported)
 }
 
 // Device is one connection of a volume to a block device.
@@ -82,6 +91,8 @@ type Device struct {
 	// transport, which waits for the volume and follows its growth. With the NBD transport, I/O
 	// pauses while that server is restarted.
 	Standalone bool `json:"standalone,omitempty"`
+
+	image bool // see ServeImage
 }
 
 // connected is the content of deviceFile.

@@ -50,12 +50,17 @@ func fuseCommand(file, socket string) *exec.Cmd {
 
 // connectFUSE starts nbdfuse and puts a loop device on its file. Neither may cache, since another host may write to the volume.
 func (d *Device) connectFUSE(ctx context.Context, size int64) (connected, error) {
-	if err := os.Mkdir(fuseDir, 0o700); err != nil {
+	if err := os.Mkdir(d.file(fuseDir), 0o700); err != nil {
 		return connected{}, err
 	}
 	file := filepath.Join(d.file(fuseDir), d.fuseName())
-	cmd := fuseCommand(file, socketFile)
+	cmd := fuseCommand(file, d.socket())
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	options := []string{"--sizelimit", strconv.FormatInt(size, 10)}
+	if d.image {
+		cmd.SysProcAttr.Setsid = true // Ctrl-C must reach only the server
+		options = append(options, "--partscan")
+	}
 	if err := cmd.Start(); err != nil {
 		return connected{}, err
 	}
@@ -64,7 +69,7 @@ func (d *Device) connectFUSE(ctx context.Context, size int64) (connected, error)
 	if !poll.Until(ctx, AnswerMax, func() bool { return machine.Exists(file) }) {
 		return connected{}, errors.New("nbdfuse has made no file")
 	}
-	device, err := AttachLoop(file, "--sizelimit", strconv.FormatInt(size, 10))
+	device, err := AttachLoop(file, options...)
 	return connected{Device: device}, errors.Join(err, d.dropFuse())
 }
 

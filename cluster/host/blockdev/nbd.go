@@ -85,9 +85,9 @@ type nbdClient struct {
 	flags uint16
 }
 
-// dialNBD connects to the server in the current directory. It waits until the volume answers.
-func dialNBD(ctx context.Context) (*nbdClient, error) {
-	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socketFile, Net: "unix"})
+// dialNBD connects to a server. It waits until the volume answers.
+func dialNBD(ctx context.Context, socket string) (*nbdClient, error) {
+	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: socket, Net: "unix"})
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func dialNBD(ctx context.Context) (*nbdClient, error) {
 // connectNBD hands a new connection to the kernel: for an existing device, or, if path is empty,
 // for a free one that the kernel chooses.
 func (d *Device) connectNBD(ctx context.Context, path string) (connected, error) {
-	c, err := dialNBD(ctx)
+	c, err := dialNBD(ctx, d.socket())
 	if err != nil {
 		return connected{}, err
 	}

@@ -128,7 +128,7 @@ func (s *server) run(signaled context.Context, ready func(path string) error) er
 	if s.Standalone && s.Transport == NBD {
 		// This idle connection keeps the volume open while the kernel is between two connections.
 		var anchor *nbdClient
-		if anchor, err = dialNBD(ctx); err == nil {
+		if anchor, err = dialNBD(ctx, socketFile); err == nil {
 			defer anchor.Close() //nolint:errcheck // nothing was sent
 		}
 	}

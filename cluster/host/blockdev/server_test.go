@@ -47,7 +47,7 @@ func (k *fakeKernel) attach(ctx context.Context, _ int64) (connected, error) {
 	if k.refusal != nil {
 		return connected{}, k.refusal
 	}
-	c, err := dialNBD(ctx)
+	c, err := dialNBD(ctx, socketFile)
 	if err == nil {
 		k.t.Cleanup(func() { _ = c.Close() })
 		k.conn.Store(c)

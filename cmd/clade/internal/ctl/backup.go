@@ -39,7 +39,7 @@ and its key file, so keep a copy of that file off site.`,
   clade backup restore db db2 --from nas`,
 	}, backupRepositoryCommand(&t), backupScheduleCommand(&t), backupCreateCommand(&t), backupListCommand(&t),
 		backupVerifyCommand(&t), backupRestoreCommand(&t), backupExtractCommand(&t), backupDeleteCommand(&t),
-		backupPruneCommand(&t), backupAcknowledgeCommand(&t), backupAgentCommand(&t)))
+		backupConnectCommand(&t), backupPruneCommand(&t), backupAcknowledgeCommand(&t), backupAgentCommand(&t)))
 }
 
 // backupSource has the flags that say which repository to read, and which of its series.
