@@ -90,8 +90,8 @@ func fromDisk(r *bench.Result) bool { return r.DiskReadPerIO >= float64(r.SizeBy
 
 // span returns the part of the volume that the load uses. A stream from disk has to outlast the
 // measurement.
-func (l *load) span() uint64 {
-	if l.cold && l.large {
+func (l *load) span(s *site) uint64 {
+	if s.aged || (l.cold && l.large) {
 		return volumeBytes
 	}
 	return spanBytes
@@ -116,14 +116,20 @@ type measurement struct {
 
 // measure runs a load on a site, and records the result.
 func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, error) {
-	if s.filled < l.span() {
-		args := append(l.args(s.addresses[0], l.span(), newTime), "--fill")
+	if s.filled < l.span(s) {
+		args := append(l.args(s.addresses[0], l.span(s), newTime), "--fill")
 		if _, err := b.bench(ctx, s, fillTime, args...); err != nil {
 			return nil, err
 		}
-		s.filled = l.span()
+		s.filled = l.span(s)
 	}
 	each, warmUp := b.each, warmTime
+	if s.aged {
+		if err := b.ageFurther(ctx, s); err != nil {
+			return nil, err
+		}
+		warmUp = 0
+	}
 	if l.cold {
 		each = min(each, coldTime)
 		warmUp = each / 3
@@ -161,7 +167,7 @@ func (b *bencher) runLoad(ctx context.Context, s *site, l *load, each, warmUp ti
 	if s.bridged && !l.large {
 		return b.readThroughBridge(ctx, s, l, each, warmUp)
 	}
-	return b.bench(ctx, s, each, l.args(s.addresses[0], l.span(), warmUp)...)
+	return b.bench(ctx, s, each, l.args(s.addresses[0], l.span(s), warmUp)...)
 }
 
 // note records a result and logs it.

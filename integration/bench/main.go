@@ -5,6 +5,7 @@
 //	bench sustained   long runs of writes, also with snapshots (sustained.go)
 //	bench compare     two builds of Clade by turns (compare.go)
 //	bench nvme        the same, with the new build over NVMe/TCP (nvme.go)
+//	bench aged        two builds on a volume that was overwritten under snapshots (aged.go)
 //	bench attachments the cost of idle NVMe/TCP hosts (attachments.go)
 //
 // All of them fill one record (record.go), which report.go renders. docs/dev/performance.md
@@ -49,7 +50,7 @@ type benchmark struct {
 var benchmarks = map[string]*benchmark{
 	"targets": &targetsBenchmark, "scale": &scaleBenchmark, "sustained": &sustainedBenchmark,
 	"compare": &compareBenchmark, "nvme": &nvmeBenchmark, "thin": &thinBenchmark,
-	"attachments": &attachmentsBenchmark,
+	"attachments": &attachmentsBenchmark, "aged": &agedBenchmark,
 }
 
 // bencher is one run of a benchmark.
@@ -101,7 +102,7 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	var hardware pflag.FlagSet
 	b.hardware.HardwareFlags(&hardware)
 	hardware.VisitAll(func(h *pflag.Flag) { f.Var(h.Value, h.Name, h.Usage) })
-	compares := kind == &compareBenchmark || kind == &nvmeBenchmark
+	compares := kind == &compareBenchmark || kind == &nvmeBenchmark || kind == &agedBenchmark
 	if compares {
 		f.StringVar(&b.against, "against", "", "the program to compare with, such as an earlier release")
 	}

@@ -48,7 +48,7 @@ func (b *bencher) readThroughBridge(ctx context.Context, s *site, l *load,
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as `clade bench --nvme` does
 	var unlocked sync.WaitGroup                     // this goroutine is locked to its thread
 	unlocked.Go(func() {
-		result, err = bench.RunOn(bench.Config{Op: bench.Read, Depth: l.depth, SpanBytes: l.span(),
+		result, err = bench.RunOn(bench.Config{Op: bench.Read, Depth: l.depth, SpanBytes: l.span(s),
 			Seed: rand.Uint64(), WarmUpNs: int64(warmUp), MeasureNs: int64(each), Pids: s.pids}, reader)
 	})
 	unlocked.Wait()

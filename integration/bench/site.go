@@ -39,6 +39,9 @@ type site struct {
 
 	nvme    *lab.NVMeReport // nil: the initiator uses AoE
 	bridged bool            // small reads go through the NBD bridge
+
+	aged      bool // its volume is aged before each measurement
+	snapshots int  // taken for that
 }
 
 // command runs a program that has to end well, and returns what it printed.
