@@ -19,6 +19,7 @@ type fakeOwner struct {
 	fences []*fakeRequest
 	done   []raid.Completion
 	order  uint64
+	turns  int
 	era    uint32
 	bad    map[uint64]bool // blocks that cannot be written
 	lost   map[uint64]bool // blocks that cannot be read
@@ -131,7 +132,14 @@ func overlap(a, b []uint64) bool {
 	return slices.ContainsFunc(a, func(x uint64) bool { return slices.Contains(b, x) })
 }
 
+// turnsMax ends a test that waits for something that a mutation has made impossible.
+const turnsMax = 1 << 20
+
 func (o *fakeOwner) form() {
+	o.turns++
+	if o.turns > turnsMax {
+		panic("the test makes no progress")
+	}
 	var held []uint64
 	var take, rest []*fakeRequest
 	for _, f := range o.queue {
