@@ -150,7 +150,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 			return Result{Err: err}
 		}
 		s.Credentials.Invites = slices.DeleteFunc(slices.Clone(s.Credentials.Invites),
-			func(i Invite) bool { return i.Secret == c.Secret && !rule.Off("TOKEN_TWICE") })
+			func(i Invite) bool { return i.Secret == c.Secret && !i.Reusable && !rule.Off("TOKEN_TWICE") })
 	}
 	id := s.NextNode
 	s.NextNode++

@@ -94,6 +94,8 @@ const (
 	CapFoundDisks    Capability = 12 // a disk that a recovery has missed may return beside other shards
 	CapNVMe          Capability = 12 // Host.NVMe, VolumeAttach.NVMe, NodeListeners
 
+	CapJoinSecret Capability = 13 // Invite.Reusable
+
 	CapMoveRecords Capability = 13 // block maps move a block in several commits
 	CapDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
 	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories

@@ -41,14 +41,33 @@ func unhex(into, text []byte) error {
 }
 
 // Open reports whether any machine may join without an invite. Until the first volume is created,
-// there is no data to protect.
-func (s *State) Open() bool { return !s.Has(CapKeys) || s.NextVolume <= 1 }
+// there is no data to protect. A cluster that has had a join secret is never open.
+func (s *State) Open() bool {
+	return !s.Has(CapKeys) || (s.NextVolume <= 1 && !s.Credentials.JoinSecret().Reusable)
+}
+
+// JoinSecret returns the reusable invite, even if it is revoked, or the zero value.
+func (c *Credentials) JoinSecret() Invite {
+	for _, i := range c.Invites {
+		if i.Reusable {
+			return i
+		}
+	}
+	return Invite{}
+}
 
 // Invite lets one machine join until UntilMs.
 type Invite struct {
 	Secret  Hash  `json:"secret"`
 	UntilMs int64 `json:"until_ms"` // Unix time
+
+	// Reusable marks the cluster's join secret, which admits any number of machines. A new one
+	// replaces it. A revoked one is kept with an UntilMs of 0, so that the cluster stays closed.
+	Reusable bool `json:"reusable,omitempty"`
 }
+
+// NeverExpiresMs is the UntilMs of a join secret: the start of the year 9999.
+const NeverExpiresMs = 253_370_764_800_000
 
 // MaxInvites limits the unused invites. Expired invites do not count.
 const MaxInvites = 64
@@ -62,18 +81,29 @@ type NodeInvite struct {
 // CommandType returns the tag on the wire.
 func (*NodeInvite) CommandType() string { return "node_invite" }
 
-func (*NodeInvite) needs() Capability { return CapKeys }
+func (c *NodeInvite) needs() Capability {
+	if c.Reusable {
+		return CapJoinSecret
+	}
+	return CapKeys
+}
 
 func (c *NodeInvite) apply(s *State, h Header) Result {
 	switch {
-	case !s.Has(CapKeys): // the same error as from binaries that do not know the command
+	case !s.Has(c.needs()): // the same error as from binaries that do not know the command
 		return void("node_invite: %w", ErrNotRelease)
 	case c.Secret == Hash{} || c.UntilMs <= c.NowMs:
 		return void("invite: %w", ErrInvalid)
+	case c.Reusable:
 	case slices.ContainsFunc(s.Credentials.Invites, func(i Invite) bool { return i.Secret == c.Secret }):
 		return Result{}
 	}
-	left := slices.DeleteFunc(slices.Clone(s.Credentials.Invites), func(i Invite) bool { return i.UntilMs <= c.NowMs })
+	left := slices.DeleteFunc(slices.Clone(s.Credentials.Invites), func(i Invite) bool {
+		if i.Reusable {
+			return c.Reusable
+		}
+		return i.UntilMs <= c.NowMs
+	})
 	if len(left) >= MaxInvites {
 		return void("%d machines are invited and have not joined: %w", len(left), ErrNoSpace)
 	}
@@ -99,6 +129,10 @@ func (c *NodeUninvite) apply(s *State, _ Header) Result {
 	if len(left) == len(s.Credentials.Invites) {
 		return void("invite: %w", ErrNotFound)
 	}
+	if revoked := s.Credentials.JoinSecret(); revoked.Reusable && revoked.Secret == c.Secret {
+		revoked.UntilMs = 0
+		left = append(left, revoked)
+	}
 	s.Credentials.Invites = normalise(left)
 	return Result{}
 }
@@ -113,6 +147,9 @@ func (s *State) Invited(secret Hash, nowMs int64) error {
 	switch {
 	case s.Open():
 		return nil
+	case secret == Hash{} && s.Credentials.JoinSecret().Reusable:
+		return fmt.Errorf("%w: joining cluster %q needs its join secret (--secret-file) or a token; "+
+			"on any of its nodes: clade node invite", ErrToken, s.Name)
 	case secret == Hash{}:
 		return fmt.Errorf("%w: cluster %q holds volumes, so joining it needs a token; on any of its nodes: "+
 			"clade node invite", ErrToken, s.Name)

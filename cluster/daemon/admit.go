@@ -3,6 +3,8 @@ package daemon
 import (
 	"cmp"
 	"context"
+	"crypto/hmac"
+	"errors"
 	"fmt"
 	"net"
 
@@ -13,12 +15,16 @@ import (
 	"clade/cluster/local/diskformat"
 	"clade/cluster/mesh"
 	"clade/cluster/mesh/secure"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
 
 // admit is the member's side of Join. A hello without a join or a disk only asks about the cluster.
 func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) error {
+	if len(h.Proof) > 0 {
+		return r.proveJoinSecret(ctx, h, w)
+	}
 	reply := wire.AdminReply{}
 	err := r.mayEnter(ctx, h)
 	switch {
@@ -30,6 +36,7 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 		w.Disk = &reply
 	}
 	if err != nil {
+		w.Temporary = ctx.Err() != nil || errors.Is(err, inbox.ErrStopped) || refusal.CodeOf(err) == refusal.NoAnswer
 		return err
 	}
 	r.recordAdmission(h)
@@ -51,13 +58,38 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 		if removed := r.node.Removed(); removed != nil {
 			out.Err = removed.Error()
 		} else if !s.Initialised() {
-			out.Err = "this node does not know its cluster yet: try again, or another member"
+			out.Err, out.Temporary = errStarting.Error(), true
 		}
 	})
 	if err == nil { // after an error the core may still write to it
 		w.Joined, w.Use, w.Err = out.Joined, out.Use, out.Err
+		w.Temporary = out.Temporary
 	}
 	return err
+}
+
+var errStarting = errors.New("this node does not know its cluster yet: try again, or another member")
+
+// proveJoinSecret answers a machine's proof that it knows the join secret with this node's proof.
+func (r *Runtime) proveJoinSecret(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) error {
+	invite, err := inbox.Ask(ctx, &r.inbox, func() *membership.Invite {
+		if s := r.node.State(); s.Initialised() {
+			return new(s.Credentials.JoinSecret())
+		}
+		return nil
+	})
+	const advice = "to set one, on any of its nodes: clade node invite --secret-file FILE"
+	switch {
+	case err != nil || invite == nil:
+		w.Temporary = true
+		return cmp.Or(err, errStarting)
+	case invite.UntilMs == 0:
+		return errors.New("it has no join secret, or the secret was revoked; " + advice)
+	case !hmac.Equal(h.Proof, secure.JoinerProof(invite.Secret, h.From)):
+		return errors.New("it has another join secret; " + advice)
+	}
+	w.Proof = secure.MemberProof(invite.Secret, r.keys.Own().Public, h.From)
+	return nil
 }
 
 // addNode makes the sender of a hello a member.

@@ -49,6 +49,8 @@ type Hello struct {
 	DiskAdd *membership.DiskAdd `json:"disk_add,omitempty"` // of a node that is joining
 	Key     membership.UUID     `json:"key"`                // that node's
 
+	Proof []byte `json:"proof,omitempty"` // see secure.JoinerProof
+
 	Request json.RawMessage `json:"request,omitempty"`
 
 	From membership.PublicKey `json:"-"` // what the connection has proven; zero: it is a plain one, as the former release makes them
@@ -65,6 +67,9 @@ type Welcome struct {
 	Use       *DiskUse         `json:"use,omitempty"` // of the disk that Formats names; older binaries say nothing
 
 	Reason Reason `json:"reason,omitzero"` // Err in two parts, if it has advice; older binaries omit it
+
+	Proof     []byte `json:"proof,omitempty"`     // see secure.MemberProof
+	Temporary bool   `json:"temporary,omitempty"` // a later attempt to join may not get Err
 
 	Reply json.RawMessage `json:"reply,omitempty"` // to Hello.Request
 }
@@ -111,6 +116,7 @@ func refuse(next, format string, args ...any) Reason {
 type RefusedError struct {
 	Reason
 	Duplicate bool // another process lives with the same identity
+	Temporary bool // the member is starting, or has no quorum
 }
 
 // NewHello returns what this process says of itself.
@@ -184,7 +190,7 @@ func greet(c net.Conn, h Hello) (Welcome, error) {
 	}
 	switch {
 	case w.Err != "":
-		return w, &RefusedError{cmp.Or(w.Reason, Reason{What: w.Err}), w.Duplicate}
+		return w, &RefusedError{cmp.Or(w.Reason, Reason{What: w.Err}), w.Duplicate, w.Temporary}
 	case h.Cluster != membership.UUID{} && w.Cluster != h.Cluster:
 		return w, &RefusedError{Reason: refuse("", "the node there belongs to another cluster")}
 	case h.To != 0 && w.Node != h.To:

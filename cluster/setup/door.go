@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"crypto/hmac"
 	"errors"
 	"fmt"
 	"net"
@@ -27,6 +28,12 @@ func NewInvite(addr string, public membership.PublicKey) (string, *membership.No
 	}
 	now := time.Now().UnixMilli()
 	return t.String(), &membership.NodeInvite{NowMs: now, Invite: membership.Invite{Secret: t.Secret.Hash(), UntilMs: now + inviteLasts.Milliseconds()}}, nil
+}
+
+// JoinSecretInvite returns the command that sets the join secret of a cluster.
+func JoinSecretInvite(secret secure.Secret) *membership.NodeInvite {
+	return &membership.NodeInvite{NowMs: time.Now().UnixMilli(),
+		Invite: membership.Invite{Secret: secret.Hash(), UntilMs: membership.NeverExpiresMs, Reusable: true}}
 }
 
 // door connects a machine that wants to join to the member that admits it: with a token always to the node that has made it, otherwise always to the node that
@@ -83,6 +90,35 @@ func (d *door) same(ok bool) error {
 			"For a new token, on any node of the cluster: clade node invite"}}
 }
 
+// useJoinSecret has later calls present a join secret, once the member has proven that it knows the
+// secret too. Without a secret it does nothing.
+func (d *door) useJoinSecret(ctx context.Context, secret secure.Secret) error {
+	if secret == (secure.Secret{}) {
+		return nil
+	}
+	d.Plain = false
+	w, err := d.call(ctx, mesh.Hello{Proof: secure.JoinerProof(secret.Hash(), d.Key.Public)})
+	if err != nil {
+		return err
+	}
+	if !hmac.Equal(w.Proof, secure.MemberProof(secret.Hash(), d.seen, d.Key.Public)) {
+		return refusal.New("check the address; if that node runs an older release, use a token: clade node invite",
+			"the node at %s does not know the join secret", d.addr)
+	}
+	d.secret = secret
+	return nil
+}
+
+// temporaryError is a member's refusal that may end without the operator's help.
+type temporaryError struct{ error }
+
+func (e temporaryError) Unwrap() error { return e.error }
+
+// Temporary reports whether a join has failed because the cluster is not up yet.
+func Temporary(err error) bool {
+	return errors.As(err, new(*UnreachableError)) || errors.As(err, new(temporaryError))
+}
+
 // call sends a hello with the purpose join.
 func (d *door) call(ctx context.Context, h mesh.Hello) (mesh.Welcome, error) {
 	h.Hello, h.Secret = mesh.NewHello(mesh.ForJoin, mesh.Self{}), d.secret
@@ -90,7 +126,11 @@ func (d *door) call(ctx context.Context, h mesh.Hello) (mesh.Welcome, error) {
 	var refused *mesh.RefusedError
 	switch {
 	case errors.As(err, &refused):
-		return w, refusal.New("", "the cluster at %s refuses: %s", d.addr, refused.Error())
+		err = refusal.New("", "the cluster at %s refuses: %s", d.addr, refused.Error())
+		if refused.Temporary {
+			err = temporaryError{err}
+		}
+		return w, err
 	case err != nil:
 		return w, &UnreachableError{d.addr, err}
 	}

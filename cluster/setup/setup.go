@@ -28,6 +28,7 @@ import (
 	"clade/cluster/local/keyring"
 	"clade/cluster/local/ownuse"
 	"clade/cluster/mesh"
+	"clade/cluster/mesh/secure"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/membership/consensus"
@@ -71,6 +72,8 @@ type InitOptions struct {
 	MTUs []int
 	// DryRun runs the checks, and changes neither Dir nor a disk.
 	DryRun bool
+	// Secret is the join secret. With one, the cluster is never open, and Init creates no token.
+	Secret secure.Secret
 }
 
 // Prepared is the result of Init and Join.
@@ -142,7 +145,9 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	if err == nil && opt.Rack != "" {
 		_, err = f.propose(&membership.SetRack{Node: id.Node, Rack: opt.Rack})
 	}
-	if err == nil {
+	if err == nil && opt.Secret != (secure.Secret{}) {
+		_, err = f.propose(JoinSecretInvite(opt.Secret))
+	} else if err == nil {
 		var c *membership.NodeInvite
 		if out.Token, c, err = NewInvite(cfg.Advertise, keys.Own().Public); err == nil {
 			_, err = f.propose(c)
@@ -163,6 +168,9 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	}
 	if opt.DryRun {
 		return out.foresee(opt.Disks, probes), nil
+	}
+	if err := saveChoices(opt.Dir, choices{opt.Rack, opt.Class, secretID(opt.Secret.Hash())}); err != nil {
+		return nil, err
 	}
 	return out, savePrepared(opt.Dir, cfg, id, out.Disks, membership.MaxFeatureLevel,
 		[]membership.KeyOf{{Node: id.Node, Public: keys.Own().Public}})
@@ -410,6 +418,10 @@ type JoinOptions struct {
 
 	Class  membership.DiskClass // as in InitOptions
 	DryRun bool                 // as in InitOptions
+	Secret secure.Secret        // the cluster's join secret, instead of a token
+
+	// Complete fills in the settings whose defaults depend on the cluster. It may be nil.
+	Complete func(*config.Config, *mesh.Joined) error
 }
 
 // Join makes this node a member of an existing cluster and prepares its data directory, so that Start needs nothing else. It
@@ -438,20 +450,21 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, e
 	if err != nil {
 		return nil, err
 	}
+	if err := door.useJoinSecret(ctx, opt.Secret); err != nil {
+		return nil, err
+	}
 	// First ask about the cluster, so that anything that cannot work is found before the cluster has a new member.
 	w, err := door.ask(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
+	if opt.Complete != nil {
+		if err := opt.Complete(&cfg, w.Joined); err != nil {
+			return nil, err
+		}
+	}
 	out.Warnings = append(transportWarnings(&cfg, mtus, opt.Witness, w.Joined), out.Warnings...)
-	if opt.Rack != "" && !membership.CapRacks.At(w.Feature) { // that node would ignore the rack
-		return nil, refusal.New("join without --rack, and name it after clade upgrade finish: clade node set",
-			"the node at %s runs a release that knows no racks", door.addr)
-	}
-	if err := checkMTUs(mtus, cfg.SAN, w.Joined.SectorCount, swappedHere(&cfg)); err != nil {
-		return nil, err
-	}
-	if err := diskformat.CheckClass(opt.Class, max(w.Joined.FeatureLevel, int(membership.CapClasses)-1)); err != nil {
+	if err := checkFit(&opt, &cfg, mtus, door.addr, &w); err != nil {
 		return nil, err
 	}
 	if d := time.Until(time.Unix(0, w.RealNs)); d > time.Second || d < -time.Second {
@@ -502,8 +515,23 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, e
 			return nil, err
 		}
 	}
+	if err := saveChoices(opt.Dir, choices{Rack: opt.Rack, Class: opt.Class}); err != nil {
+		return nil, err
+	}
 	out.Identity = id
 	return out, savePrepared(opt.Dir, cfg, id, out.Disks, j.FeatureLevel, j.Keys)
+}
+
+// checkFit returns an error if the cluster at addr cannot support the new node's settings.
+func checkFit(opt *JoinOptions, cfg *config.Config, mtus []int, addr string, w *mesh.Welcome) error {
+	if opt.Rack != "" && !membership.CapRacks.At(w.Feature) { // that node would ignore the rack
+		return refusal.New("join without --rack, and name it after clade upgrade finish: clade node set",
+			"the node at %s runs a release that knows no racks", addr)
+	}
+	if err := checkMTUs(mtus, cfg.SAN, w.Joined.SectorCount, swappedHere(cfg)); err != nil {
+		return err
+	}
+	return diskformat.CheckClass(opt.Class, max(w.Joined.FeatureLevel, int(membership.CapClasses)-1))
 }
 
 // needed asks the cluster whether it needs a disk of its own that is about to be formatted.

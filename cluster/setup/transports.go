@@ -12,13 +12,16 @@ import (
 )
 
 // Describe asks about the cluster that a token or a member's address names. It changes nothing.
-func Describe(ctx context.Context, addr string) (*mesh.Joined, error) {
+func Describe(ctx context.Context, addr string, secret secure.Secret) (*mesh.Joined, error) {
 	key, err := secure.NewKey()
 	if err != nil {
 		return nil, err
 	}
 	d, err := doorAt(mesh.Caller{Key: key}, addr)
 	if err != nil {
+		return nil, err
+	}
+	if err := d.useJoinSecret(ctx, secret); err != nil {
 		return nil, err
 	}
 	w, err := d.ask(ctx, nil)

@@ -103,6 +103,7 @@ func TestTheManualsUpgrade(t *testing.T) {
 	for _, m := range nodes {
 		m.put(deb, manualsDeb)
 		m.follow(page.Script("apt install"))
+		m.follow(page.With("n1", m.name).Script("--may-stop"))
 		m.run(untilHealthy)
 	}
 	nodes[0].follow(page.Script("upgrade finish"))

@@ -47,6 +47,8 @@ func (l *Lab) memberFlags(i int, disks []string) []string {
 	}
 	if l.Spec.NVMe {
 		args = append(args, "--nvme", l.nvmeAddr(i).String())
+	} else if l.Spec.NoSAN {
+		args = append(args, "--nvme", "none")
 	}
 	for _, d := range disks {
 		args = append(args, "--disk", d)

@@ -211,6 +211,6 @@ func TestUnprivilegedNodesWithoutASAN(t *testing.T) {
 	s.says("init --dir n4 --advertise 127.0.0.1 --san none,lo", 2, "either")
 	var invitation struct{ Token string }
 	must(t, json.Unmarshal(s.run("node invite --json --dir n1"), &invitation))
-	s.says("join "+invitation.Token+" --dir n4 --node n4 --advertise "+need.Port(t, "127.0.0.1"), 0,
+	s.says("join "+invitation.Token+" --dir n4 --node n4 --nvme none --advertise "+need.Port(t, "127.0.0.1"), 0,
 		"other nodes serve NVMe/TCP")
 }

@@ -109,7 +109,7 @@ func (s Groups) Create(ctx context.Context, spec api.GroupSpec) (_ *api.Group, c
 	g, err := s.Get(ctx, spec.Name)
 	if err == nil && !created && !sameVolumes(g.VolumeIDs, c.Volumes) {
 		return nil, false, fail(api.CodeExists, "choose another name",
-			"group %s already exists with other members", g.Name)
+			"group %s already exists with other members: %s", g.Name, membership.ShortList(g.Volumes))
 	}
 	return g, created, err
 }

@@ -61,6 +61,11 @@ func (w *View) nvmeProblems(out *Status, due PathDeadlines) {
 		}
 	}
 	if len(attached) == 0 {
+		if servers > 1 && len(unreachable) == servers-1 {
+			out.add("no-failover", "there, name a SAN interface in san, or "+listenAdvice,
+				"volumes cannot fail over: %s cannot serve hosts without a SAN or an NVMe/TCP listener",
+				nodeNames(unreachable))
+		}
 		return
 	}
 	out.sharedAddressProblems(listeners)
@@ -69,7 +74,7 @@ func (w *View) nvmeProblems(out *Status, due PathDeadlines) {
 		out.add("nvme-no-listener", "on each node, "+listenAdvice,
 			"no node listens for NVMe/TCP, so NVMe hosts cannot use %s", listVolumes(attached, names)).urgent()
 	} else if len(listeners) == 1 && servers > 1 {
-		out.notice("nvme-one-listener", "on the other nodes, "+listenAdvice,
+		out.add("nvme-one-listener", "on the other nodes, "+listenAdvice,
 			"only node %s listens for NVMe/TCP: if it fails, NVMe hosts cannot use %s", listeners[0].Name,
 			listVolumes(attached, names))
 	} else if len(unreachable) > 0 {

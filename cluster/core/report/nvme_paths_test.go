@@ -36,7 +36,7 @@ func TestMissingPathsAndListeners(t *testing.T) {
 		"llll": "healthy",
 		"cc--": "healthy nvme-missing-listener",
 		"ccl-": "healthy nvme-missing-listener host-web-missing-path",
-		"c---": "healthy nvme-one-listener",
+		"c---": "degraded nvme-one-listener",
 		"clll": "degraded host-web-single-path",
 		"lccc": "degraded host-web-no-owner-path",
 		"-ccc": "degraded volume-1-transport nvme-missing-listener",
@@ -53,6 +53,16 @@ func TestMissingPathsAndListeners(t *testing.T) {
 		}
 		if paths := s.Volumes[0].NVMe[0].Paths; got != want || len(paths) != strings.Count(nodes, "c") {
 			t.Errorf("%s: %q with the paths %v, want %q", nodes, got, paths, want)
+		}
+	}
+}
+
+func TestAClusterThatCannotFailOverIsDegradedBeforeAHostIsAttached(t *testing.T) {
+	for nodes, want := range map[string]string{"l---": "degraded", "ll--": "healthy"} {
+		w := withoutSAN(nodes)
+		w.State.Volumes[0].Access = membership.Access{}
+		if s := Judge(w); s.Health != want {
+			t.Errorf("%s: %s, want %s: %v", nodes, s.Health, want, s.Problems)
 		}
 	}
 }

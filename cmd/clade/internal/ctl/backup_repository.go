@@ -137,7 +137,7 @@ added.`,
 	})
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "file with the encryption key; created if it does not exist")
 	cmd.Flags().Bool("create", false, "create a new repository although the key file exists")
-	return cmd
+	return t.repeatable(cmd)
 }
 
 func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec, keyFile string) error {
@@ -148,6 +148,9 @@ func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec
 	config := changedConfig(backup.Config{URL: spec.URL}, spec.Settings)
 	if err := config.Check(); err != nil {
 		return cli.WrongUsage(cmd, "%v", err)
+	}
+	if err := t.repeatRepositoryAdd(cmd, spec, keyFile); err != nil || t.repeat.found() {
+		return err
 	}
 	config.Create, _ = cmd.Flags().GetBool("create")
 	trial := spec // a refusal must leave neither a key file nor a repository behind

@@ -47,6 +47,7 @@ type Target struct {
 	cmd    *cobra.Command // whose standard error hears of long waits
 
 	progress func(context.Context) string // describes a slow request; may be nil
+	repeat   repetition
 }
 
 // addFlags gives a command the flags of a target.
@@ -255,9 +256,15 @@ func sendProposal(ctx context.Context, c *client.Client, b membership.Body) erro
 // Print writes v as JSON, or what text writes.
 func (t *Target) Print(cmd *cobra.Command, v any, text func(w io.Writer)) error {
 	w := cmd.OutOrStdout()
+	if t.repeat.found() {
+		text = t.repeat.print
+	}
 	if !t.JSON {
 		text(w)
 		return nil
+	}
+	if t.repeat.allowed {
+		v = cli.WithChanged(v, !t.repeat.found())
 	}
 	return cli.PrintJSON(w, v)
 }

@@ -162,6 +162,9 @@ controllers do not reveal it, and get ssd. See also: clade disk set.`,
 			if err := device.parse(cmd, t, args[0]); err != nil {
 				return err
 			}
+			if err := t.repeatDiskAdd(cmd, &device); err != nil || t.repeat.found() {
+				return err
+			}
 			d, err := ask(t, func(c *client.Client) (*api.Disk, error) {
 				return c.AddDisk(cmd.Context(), device.DiskSpec)
 			})
@@ -182,7 +185,7 @@ controllers do not reveal it, and get ssd. See also: clade disk set.`,
 	}
 	device.add(cmd)
 	ClassFlag(cmd, &device.Class)
-	return cli.WithDryRun(&device.DryRun, cmd)
+	return t.repeatable(cli.WithDryRun(&device.DryRun, cmd))
 }
 
 func diskReplaceCommand(t *Target) *cobra.Command {

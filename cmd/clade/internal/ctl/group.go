@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -80,7 +81,7 @@ func changeMembers(cmd *cobra.Command, t *Target, request func(client.Groups) (*
 }
 
 func groupCreateCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	return t.repeatable(&cobra.Command{
 		Use: "create NAME VOLUME...", Short: "Create a group of volumes", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Create a group of up to 32 volumes. A volume belongs to at most one group.
 
@@ -92,15 +93,20 @@ same peer, they become a replicated group, and keep their replicas.`,
 			if err != nil {
 				return err
 			}
+			if _, err := existing(t, "group "+args[0], func(c *client.Client) (*api.Group, error) {
+				return c.Groups().Get(cmd.Context(), args[0])
+			}); err != nil {
+				return err
+			}
 			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
-				return c.Create(cmd.Context(), api.GroupSpec{Name: args[0], Volumes: ids, Exclusive: true})
+				return c.Create(cmd.Context(), api.GroupSpec{Name: args[0], Volumes: ids, Exclusive: !t.repeat.allowed})
 			})
 		},
-	}
+	})
 }
 
 func groupAddCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	return t.repeatable(&cobra.Command{
 		Use: "add GROUP VOLUME...", Short: "Add volumes to a group", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Add volumes to a group. They are part of the group snapshots that are taken from now on.
 
@@ -114,11 +120,18 @@ part of the group's recovery points after its first full transfer.`,
 			if err != nil {
 				return err
 			}
+			isNew := func(ref string) bool {
+				return !slices.ContainsFunc(g.VolumeIDs, func(id uint64) bool { return api.VolumeByID(id) == ref })
+			}
+			t.repeat.note("the membership in group "+g.Name, !slices.ContainsFunc(ids, isNew))
+			if t.repeat.found() {
+				return t.Print(cmd, g, nil)
+			}
 			return changeMembers(cmd, t, func(c client.Groups) (*api.Group, error) {
 				return c.Update(cmd.Context(), api.GroupByID(g.ID), api.GroupUpdate{Add: ids})
 			})
 		}),
-	}
+	})
 }
 
 func groupRemoveCommand(t *Target) *cobra.Command {

@@ -74,6 +74,9 @@ func hostAddCommand(t *Target) *cobra.Command {
 			if err := f.keepSource(cmd, t, spec); err != nil {
 				return err
 			}
+			if err := t.checkSameHost(cmd, spec); err != nil {
+				return err
+			}
 			if f.dryRun {
 				return f.rehearse(cmd, t, spec)
 			}
@@ -83,6 +86,11 @@ func hostAddCommand(t *Target) *cobra.Command {
 			}
 			if f.login.NoAuth && strings.HasSuffix(h.From, "/0") {
 				warn(cmd, "anyone who reaches a node and knows this NQN can use the host's volumes")
+			}
+			if t.repeat.found() && h.Key != "" && !t.JSON { // standard output may be a key file
+				fmt.Fprintln(cmd.OutOrStdout(), h.Key)
+				t.repeat.print(cmd.ErrOrStderr())
+				return nil
 			}
 			return t.Print(cmd, h, func(w io.Writer) {
 				if h.Key != "" {
@@ -108,6 +116,7 @@ func hostAddCommand(t *Target) *cobra.Command {
 	fl.BoolVar(&f.login.NoAuth, "no-auth", false, "admit the host without a key; requires --from")
 	fl.StringVar(&f.login.From, "from", "", "admit the host's NQN only from this IP address or prefix")
 	fl.BoolVar(&f.replace, "replace", false, "if the host is already registered, replace its addresses or its key")
+	t.repeatable(cmd).MarkFlagsMutuallyExclusive("replace", "if-not-exists")
 	return cli.WithDryRun(&f.dryRun, cmd)
 }
 

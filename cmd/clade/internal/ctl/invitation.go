@@ -12,6 +12,7 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 // NewInvitationCommand returns 'clade invitation'.
@@ -30,6 +31,9 @@ func NewInvitationCommand() *cobra.Command {
 				tw := cli.PlainTable(w, "ID", "KIND", "NAME", "EXPIRES")
 				for _, i := range open {
 					expires := time.UnixMilli(i.ExpiresMs).Format("2006-01-02 15:04")
+					if i.ExpiresMs == membership.NeverExpiresMs {
+						expires = "never (join secret)"
+					}
 					tw.AppendRow([]any{i.ID, i.Kind, cmp.Or(i.Name, "-"), expires})
 				}
 				tw.Render()

@@ -30,19 +30,26 @@ func (t *Target) self(ctx context.Context) (*report.NodeStatus, error) {
 }
 
 func nodeInviteCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	var secretFile string
+	cmd := &cobra.Command{
 		Use:   "invite",
 		Short: "Print the command that lets another machine join",
 		Long: `Print the command that lets another machine join.
 
 The command contains a token that works once, within a day. The token authenticates
 the machine and the cluster to each other, so keep it secret. The machine
-joins through the node that prints the command; that node must be running.`,
+joins through the node that prints the command; that node must be running.
+
+With --secret-file, the command instead sets or replaces the cluster's join secret. That
+admits any number of machines, through any node, until 'clade invitation revoke'.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			self, err := t.self(cmd.Context())
 			if err != nil {
 				return err
+			}
+			if cmd.Flags().Changed(secretFlag) {
+				return t.setJoinSecret(cmd, secretFile, self.Addr)
 			}
 			out := map[string]any{"token": self.Addr, "command": refusal.Command("join", self.Addr)}
 			note := "Any machine can join until the upgrade of this cluster is finished: clade upgrade finish"
@@ -67,6 +74,8 @@ joins through the node that prints the command; that node must be running.`,
 			})
 		},
 	}
+	JoinSecretFlag(cmd, &secretFile)
+	return cmd
 }
 
 func nodeRekeyCommand(t *Target) *cobra.Command {

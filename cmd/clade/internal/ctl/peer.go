@@ -157,6 +157,9 @@ input, which keeps it out of the process list.`,
 			if err := checkBandwidth(cmd, spec.MBps); err != nil {
 				return err
 			}
+			if err := t.checkSamePeer(cmd, spec); err != nil {
+				return err
+			}
 			p, err := replicate(t, func(r client.Replication) (*api.Peer, error) {
 				return r.AddPeer(cmd.Context(), spec)
 			})
@@ -165,7 +168,7 @@ input, which keeps it out of the process list.`,
 	}
 	cmd.Flags().StringVar(&spec.Name, "name", "", "what to call the peer here (default: the name of its cluster)")
 	limits.addFlags(cmd)
-	return cmd
+	return t.repeatable(cmd)
 }
 
 // checkBandwidth also rejects NaN and infinity, which JSON cannot express.

@@ -115,6 +115,7 @@ func replicationStartCommand(t *Target) *cobra.Command {
 			}
 		}
 		isNew := it.link == nil || it.link.Link != x.Link
+		t.repeat.note("the replication to "+x.Peer, !isNew)
 		return t.Print(cmd, x, func(w io.Writer) { printSentences(w, startedText(x, isNew)) })
 	}
 	cmd := &cobra.Command{
@@ -137,7 +138,7 @@ consistent state of them. Members that already replicate to the peer keep their 
 	_ = cmd.MarkFlagRequired("to") // fails only for a flag that does not exist
 	completeFlag(cmd, "to", "PEER")
 	settings.addFlags(cmd)
-	return cmd
+	return t.repeatable(cmd)
 }
 
 func startedText(x *api.Replication, isNew bool) string {

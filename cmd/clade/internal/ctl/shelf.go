@@ -131,6 +131,15 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 					return err
 				}
 				spec.Number = &number
+				if _, err := existing(t, "shelf "+args[0], func(c *client.Client) (*api.Shelf, error) {
+					all, err := c.Shelves().List(cmd.Context())
+					inUse := func(s api.Shelf) bool { return s.Number == number && s.State == api.ShelfActive }
+					return firstOf(all, inUse), err
+				}); err != nil {
+					return err
+				}
+			} else if t.repeat.allowed {
+				return cli.WrongUsage(cmd, "--if-not-exists needs the number of the shelf")
 			}
 			shelf, err := t.addShelf(cmd.Context(), spec)
 			if err == nil && shelf.State == api.ShelfClaiming && !noWait {
@@ -143,7 +152,7 @@ when the shelf takes volumes. If it is interrupted, the cluster continues.
 		},
 	}
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return as soon as the search has begun")
-	return cmd
+	return t.repeatable(cmd)
 }
 
 func (t *Target) addShelf(ctx context.Context, spec api.ShelfSpec) (*api.Shelf, error) {

@@ -94,7 +94,7 @@ func (t *Target) snapshot(ctx context.Context, arg string) (*report.VolumeStatus
 }
 
 func snapshotCreateCommand(t *Target) *cobra.Command {
-	return &cobra.Command{
+	return t.repeatable(&cobra.Command{
 		Use: "create VOLUME NAME", Short: "Take a snapshot of a volume while it is in use",
 		Long: `Take a snapshot of a volume while it is in use.
 
@@ -117,8 +117,14 @@ request. For a consistent snapshot of several volumes, see clade group.`,
 			if err != nil {
 				return err
 			}
+			if _, err := existing(t, "snapshot "+v.Name+"@"+args[1], func(c *client.Client) (*api.Snapshot, error) {
+				return c.Snapshot(cmd.Context(), byID(v), args[1])
+			}); err != nil {
+				return err
+			}
+			spec := api.SnapshotSpec{Name: args[1], Exclusive: !t.repeat.allowed}
 			made, err := ask(t, func(c *client.Client) (*api.Snapshot, error) {
-				return c.CreateSnapshot(cmd.Context(), byID(v), api.SnapshotSpec{Name: args[1], Exclusive: true})
+				return c.CreateSnapshot(cmd.Context(), byID(v), spec)
 			})
 			if err != nil {
 				return err
@@ -129,7 +135,7 @@ request. For a consistent snapshot of several volumes, see clade group.`,
 				fmt.Fprintf(w, "snapshot %s is taken\n", namedSnapshot(v, args[1]))
 			})
 		},
-	}
+	})
 }
 
 // checkCreate returns what is wrong with the arguments of snapshot create.

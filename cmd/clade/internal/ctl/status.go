@@ -18,7 +18,6 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/poll"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -33,20 +32,25 @@ const (
 func NewStatusCommand() *cobra.Command {
 	var t Target
 	var watch, events bool
+	var goal statusGoal
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the health of the cluster, its problems, and what to do about them",
 		Long: `Show the health of the cluster, its problems, and what to do about them.
 
-Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down.`,
+Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down. With --may-stop,
+0 means that stopping the node interrupts no volume. A wait that times out has the exit
+code of its last check.`,
+		Example: `  clade status --wait --nodes 3 --timeout 5m
+  clade status --wait --may-stop n2 && ssh n2 systemctl restart clade`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if watch {
 				return watchStatus(cmd, &t)
 			}
-			s, err := t.Status(cmd.Context())
-			if err != nil {
-				return err
+			s, missed := goal.await(cmd, &t)
+			if s == nil {
+				return missed
 			}
 			if err := t.Print(cmd, s, func(w io.Writer) {
 				printStatus(w, s, events)
@@ -55,15 +59,13 @@ Exit codes: 0 healthy, 3 the node does not answer, 4 degraded or down.`,
 			}); err != nil {
 				return err
 			}
-			if s.Health != "healthy" {
-				return refusal.Fail(refusal.Refused, "", "the cluster is %s", s.Health)
-			}
-			return nil
+			return missed
 		},
 	}
 	t.addFlags(cmd)
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every second, with the resync rate, until interrupted")
 	cmd.Flags().BoolVar(&events, "events", false, "also show the latest events; clade events has them all")
+	goal.addFlags(cmd)
 	return cmd
 }
 

@@ -51,6 +51,9 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 				}
 				spec.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
 			}
+			if err := t.repeatTokenCreate(cmd, spec, now); err != nil || t.repeat.found() {
+				return err
+			}
 			out, err := ask(t, func(c *client.Client) (*api.NewToken, error) {
 				return c.CreateToken(cmd.Context(), spec)
 			})
@@ -70,7 +73,7 @@ func tokenCreateCommand(t *Target) *cobra.Command {
 	cmd.Flags().StringVar(&role, "role", "", "what the token allows: metrics, read or admin")
 	cmd.Flags().StringVar(&expires, "expires", "", "how long the token is valid, as in 90d (default: until it is revoked)")
 	_ = cmd.MarkFlagRequired("role") // fails only for a flag that does not exist
-	return cmd
+	return t.repeatable(cmd)
 }
 
 func expiryText(t *api.Token, now time.Time) string {

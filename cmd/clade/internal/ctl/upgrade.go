@@ -66,6 +66,8 @@ var finishBrings = map[int][]string{
 		"a rack that fell behind can be salvaged whole, with its thin volumes and snapshots",
 	},
 	13: {
+		"a join secret admits any number of machines: clade node invite --secret-file",
+		"volumes are defragmented, on hard disks automatically: clade volume defragment",
 		"lost backups are reported, idle ones are verified, and short backups do not wait for long ones",
 		"backups can have a start time, a proxy, and a share that is verified daily",
 		"volumes with many snapshots return their unused space",
@@ -96,7 +98,7 @@ func NewUpgradeCommand() *cobra.Command {
 		Short: "Show the progress of an upgrade, and finish it",
 		Long: `Show the progress of an upgrade, and finish it.
 
-A cluster is upgraded node by node: wait until 'clade status' says HEALTHY, install
+A cluster is upgraded node by node: wait for HEALTHY with 'clade status --wait', install
 the new release, and restart the node: systemctl restart clade. It hands off its volumes
 first. Until 'clade upgrade finish', every node can be downgraded to the
 previous release.`,

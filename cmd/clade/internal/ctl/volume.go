@@ -115,7 +115,7 @@ immediately, without copying, see clade volume clone.`,
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the request and show the layout, but create nothing")
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "from")
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
-	return cmd
+	return t.repeatable(cmd)
 }
 
 // add adds the flags that volume create and volume clone share.
@@ -156,11 +156,14 @@ func (f *createFlags) takeName(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// create creates a volume that must not exist yet. It does not wait until the volume is served.
+// create creates a volume. It does not wait until the volume is served.
 func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (*api.Volume, error) {
-	spec.Name, spec.Exclusive, spec.NoWait = cmp.Or(spec.Name, "vol"+api.SlotPlaceholder), true, true
+	spec.Name, spec.NoWait = cmp.Or(spec.Name, "vol"+api.SlotPlaceholder), true
 	if err := service.CheckVolumeSpec(spec); err != nil {
 		return nil, refusal.UsageError("%w", err)
+	}
+	if err := t.allowExistingVolume(ctx, &spec); err != nil {
+		return nil, err
 	}
 	return ask(t, func(c *client.Client) (*api.Volume, error) { return c.CreateVolume(ctx, spec) })
 }

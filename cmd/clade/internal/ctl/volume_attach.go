@@ -39,7 +39,7 @@ Separate several volumes with commas, as in db,logs.`,
 	cmd.Flags().BoolVar(&c.Exclusive, "exclusive", false, "refuse if any other host is attached")
 	cmd.Flags().BoolVar(&c.Everybody, "everybody", false,
 		"remove all attachments, and open the volume to all hosts again")
-	return cli.ExitByCode(cli.WithDryRun(&dryRun, cmd))
+	return t.repeatable(cli.ExitByCode(cli.WithDryRun(&dryRun, cmd)))
 }
 
 func volumeDetachCommand(t *Target) *cobra.Command {
@@ -97,6 +97,7 @@ func (t *Target) changeAccess(change *api.AccessUpdate, dryRun *bool) func(*cobr
 		if *dryRun {
 			return rehearseAccess(cmd, t, volumes, change)
 		}
+		t.repeat.note("the attachment", isAttached(volumes, change))
 		return forEachOf(cmd, t, volumes, len(names) == 1, func(v *report.VolumeStatus) (outcome, error) {
 			err := t.request(func(c *client.Client) error { return c.ChangeAccess(ctx, byID(v), *change) })
 			if err == nil {
@@ -112,6 +113,14 @@ func (t *Target) changeAccess(change *api.AccessUpdate, dryRun *bool) func(*cobr
 			return outcome{volumeAccess{v.Address, v.Access, v.Attached, v.NVMe}, text}, nil
 		})
 	}
+}
+
+// isAttached reports whether an attach would change none of the volumes.
+func isAttached(volumes []report.VolumeStatus, change *api.AccessUpdate) bool {
+	return !slices.ContainsFunc(volumes, func(v report.VolumeStatus) bool {
+		lacks := func(host string) bool { return !slices.Contains(v.Attached, host) }
+		return change.Everybody != (v.Access == report.AccessOpen) || slices.ContainsFunc(change.Hosts, lacks)
+	})
 }
 
 // rehearseAccess is the dry run of attach and detach.

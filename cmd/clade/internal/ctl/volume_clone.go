@@ -54,7 +54,7 @@ For a full copy, see clade volume create --from.`,
 	}
 	cmd.Flag("unit").DefValue = ""
 	cmd.Flags().BoolVar(&flatten, "flatten", false, "make the clone independent of its parent in the background")
-	return cli.ExitByCode(cmd)
+	return t.repeatable(cli.ExitByCode(cmd))
 }
 
 // clone clones the volume or the snapshot that f.from names.
@@ -73,7 +73,10 @@ func (f *createFlags) clone(cmd *cobra.Command, t *Target, flatten bool) error {
 	if !cmd.Flags().Changed("unit") {
 		spec.UnitBytes = 0
 	}
-	spec.Name, spec.Exclusive, spec.NoWait = cmp.Or(f.name, "vol"+api.SlotPlaceholder), true, f.noWait
+	spec.Name, spec.NoWait = cmp.Or(f.name, "vol"+api.SlotPlaceholder), f.noWait
+	if err := t.allowExistingVolume(cmd.Context(), &spec.VolumeSpec); err != nil {
+		return err
+	}
 	parent, err := f.cloneSource(cmd, t, &spec)
 	if err != nil {
 		return err

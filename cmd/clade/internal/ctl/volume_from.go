@@ -60,6 +60,9 @@ func (f *createFlags) createFrom(cmd *cobra.Command, t *Target) error {
 	} else if err != nil {
 		return err
 	}
+	if t.repeat.found() { // and complete, or it would count as stopped
+		return f.await(cmd, t, v.Name, raid.VolumeID(v.ID))
+	}
 	if err := t.awaitCopy(cmd, v, stopped == nil); err != nil {
 		return err
 	}

@@ -35,20 +35,21 @@ type findings struct {
 	disks []drives.Disk
 }
 
-// asks reports whether the command finds the node's settings itself and asks before it uses them: its address was left out, and there is a
-// terminal. Scripts get an error instead.
-func (f *nodeFlags) asks(cmd *cobra.Command) bool {
+// detects reports whether the command detects the node's settings: its address was left out, and
+// either --yes accepts them, or there is a terminal to ask at.
+func (f *nodeFlags) detects(cmd *cobra.Command) bool {
 	in, ok := cmd.InOrStdin().(*os.File)
 	out, ok2 := cmd.ErrOrStderr().(*os.File)
-	return f.advertise == "" && f.listen == "" && !f.json && ok && ok2 && term.IsTerminal(int(in.Fd())) && term.IsTerminal(int(out.Fd()))
+	terminal := !f.json && ok && ok2 && term.IsTerminal(int(in.Fd())) && term.IsTerminal(int(out.Fd()))
+	return f.advertise == "" && f.listen == "" && (f.script.yes || terminal)
 }
 
 // find fills in the flags that were left out, shows them, and returns an error unless the user agrees. member is the address of a node of
 // the cluster to join; empty: this node founds a cluster, with the shelf number *shelf.
 func (f *nodeFlags) find(cmd *cobra.Command, member string, cluster string, shelf *uint) error {
 	fmt.Fprintln(cmd.ErrOrStderr(), "looking at this machine's networks and disks ...")
-	if member != "" && !cmd.Flags().Changed("san") && servesOnlyNVMe(cmd.Context(), member) {
-		f.transports.san = []string{noSAN}
+	if err := f.askCluster(cmd); err != nil {
+		return err
 	}
 	member, _, _ = strings.Cut(member, "/") // a token goes on with secrets
 	var have findings
@@ -75,17 +76,30 @@ func (f *nodeFlags) find(cmd *cobra.Command, member string, cluster string, shel
 		return nil
 	}
 	if len(f.disks) > 0 {
-		return cli.Confirm(cmd, false, "The disks will be formatted.")
+		return cli.Confirm(cmd, f.script.yes, "The disks will be formatted.")
 	}
-	return cli.Confirm(cmd, false, "")
+	return cli.Confirm(cmd, f.script.yes, "")
 }
 
-// servesOnlyNVMe asks the cluster of a token. If that fails, the join itself reports why.
-func servesOnlyNVMe(ctx context.Context, token string) bool {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-	defer cancel()
-	cluster, err := setup.Describe(ctx, token)
-	return err == nil && cluster.NoSAN && cluster.NVMe
+// askCluster takes defaults from the cluster to join. Unless the wait for the cluster times out, a
+// failure is left to the join itself to report.
+func (f *nodeFlags) askCluster(cmd *cobra.Command) error {
+	if f.joins.addr == "" {
+		return nil
+	}
+	err := f.retry(cmd, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		cluster, err := setup.Describe(ctx, f.joins.addr, f.script.secret)
+		if err == nil {
+			f.followCluster(cluster)
+		}
+		return err
+	})
+	if f.waits(cmd) && setup.Temporary(err) {
+		return ctl.LocalError(err)
+	}
+	return nil
 }
 
 // choose fills in the flags that were left out and returns the screen that shows all of them.
@@ -141,8 +155,8 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 	} else if !f.witness {
 		line("SAN", "--san", "%s", strings.Join(f.transports.san, ", "))
 	}
-	if f.transports.withoutSAN() && !f.witness && !cmd.Flags().Changed("nvme") {
-		f.transports.nvme = []string{netip.AddrPortFrom(address, config.NVMePort).String()}
+	if err := f.defaultListener(cmd); err != nil {
+		return "", err
 	}
 	if len(f.transports.nvme) > 0 {
 		line("NVMe/TCP", "--nvme", "%s", strings.Join(f.transports.nvme, ", "))
@@ -189,7 +203,7 @@ func (f *nodeFlags) chooseDisks(cmd *cobra.Command, disks []drives.Disk, line fu
 
 // nearest returns the address of this machine from which a member is reached; invalid: there is none, or no member.
 func nearest(member string) netip.Addr {
-	c, err := net.Dial("udp", member) // sends nothing
+	c, err := net.Dial("udp", config.WithPort(member)) // sends nothing
 	if err != nil {
 		return netip.Addr{}
 	}
@@ -205,7 +219,7 @@ func nearest(member string) netip.Addr {
 var errDryRun = errors.New("dry run")
 
 // undo undoes init.
-func (f *nodeFlags) undo(cmd *cobra.Command, yes bool) error {
+func (f *nodeFlags) undo(cmd *cobra.Command) error {
 	dir, err := filepath.Abs(f.dir)
 	if err != nil {
 		return refusal.Fail(refusal.Usage, "", "%w", err)
@@ -221,7 +235,7 @@ func (f *nodeFlags) undo(cmd *cobra.Command, yes bool) error {
 		if f.dryRun {
 			return errDryRun
 		}
-		return cli.Confirm(cmd, yes, "%s", effect)
+		return cli.Confirm(cmd, f.script.yes, "%s", effect)
 	})
 	if errors.Is(err, errDryRun) {
 		return cli.PrintDryRun(cmd, f.json, cli.Effects(effect))

@@ -17,11 +17,11 @@ import (
 // OpenAdmin opens no admin API here.
 var OpenAdmin = func(*daemon.Runtime) (io.Closer, error) { return nil, cli.ErrLinux }
 
-func (f *nodeFlags) asks(*cobra.Command) bool { return false }
+func (f *nodeFlags) detects(*cobra.Command) bool { return false }
 
 func (f *nodeFlags) find(*cobra.Command, string, string, *uint) error { return cli.ErrLinux }
 
-func (f *nodeFlags) undo(*cobra.Command, bool) error { return cli.ErrLinux }
+func (f *nodeFlags) undo(*cobra.Command) error { return cli.ErrLinux }
 
 type heap struct{}
 

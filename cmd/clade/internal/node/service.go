@@ -27,6 +27,9 @@ func (f *nodeFlags) startService(cmd *cobra.Command) error {
 		return refusal.Fail(refusal.Failed, "See: clade status, and journalctl -u clade",
 			"the service runs, but the node or a disk of it does not take part in the cluster yet: %w", err)
 	}
+	if f.json {
+		return nil
+	}
 	out := cmd.OutOrStdout()
 	fmt.Fprintf(out, "the node is running and starts at boot: %s\n", machine.ServiceUnit)
 	if f.token != "" {

@@ -3,7 +3,7 @@ package node
 
 import (
 	"cmp"
-	"errors"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -18,6 +18,8 @@ import (
 	"clade/aoe"
 	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
+	"clade/cluster/mesh"
+	"clade/cluster/mesh/secure"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
@@ -26,7 +28,7 @@ import (
 	"clade/membership"
 )
 
-// joinAgain is how long 'clade join --serve' waits for a member that did not answer.
+// joinAgain is the pause between the attempts of a join that waits.
 const joinAgain = time.Second
 
 // strictAdvice is for clusters without a SAN, most of which run in clouds.
@@ -45,6 +47,23 @@ type nodeFlags struct {
 	service                      bool // the packages' service is to run the node, and this command starts it
 	dryRun                       bool
 	token                        string
+
+	script scriptFlags
+	joins  joinTarget
+}
+
+// joinTarget is the cluster that join asks. For init, it is empty.
+type joinTarget struct {
+	addr    string      // of a member, or a token
+	members []mesh.Peer // once the cluster has answered
+}
+
+// scriptFlags let init and join run unattended, repeatedly, and in any order.
+type scriptFlags struct {
+	yes, ifNotExists bool
+	wait             cli.Wait
+	secretFile       string
+	secret           secure.Secret // from secretFile
 }
 
 func (f *nodeFlags) add(cmd *cobra.Command) {
@@ -56,7 +75,8 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.listen, "listen", "", "cluster address to listen on (default: --advertise)")
 	fl.StringVar(&f.advertise, "advertise", "", "cluster address that other nodes connect to, host:port")
 	f.transports.add(fl, "SAN interface: a name, its MAC, or an IP prefix on it (repeat for several paths); or none",
-		"address to serve NVMe/TCP on, as in 10.0.1.11:4420 (repeat for several; default: off)")
+		"address to serve NVMe/TCP on, as in 10.0.1.11:4420 (repeat for several), or none\n"+
+			"(default: off, but without a SAN, the cluster address with port 4420)")
 	fl.StringSliceVar(&f.disks, "disk", nil, "block device or file to format as a disk (repeat for several)")
 	fl.StringVar(&f.diskSize, "disk-size", "", "create missing disk files with this size, as in 10GiB")
 	f.admin.add(fl, false)
@@ -66,6 +86,10 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	ctl.ClassFlag(cmd, &f.class)
 	fl.BoolVar(&f.json, "json", false, "print the result as JSON")
 	fl.BoolVar(&f.dryRun, "dry-run", false, "run the checks and show the effects, but change nothing")
+	fl.BoolVarP(&f.script.yes, "yes", "y", false,
+		"do not ask; without --advertise and --disk, this formats all blank disks")
+	cli.RepeatFlag(cmd, &f.script.ifNotExists)
+	ctl.JoinSecretFlag(cmd, &f.script.secretFile)
 	cli.OtherName(cmd, "size", "disk-size")
 	fl.BoolVar(&f.serve, "serve", false, "then run the node, like 'clade serve'; if the directory is prepared already, only run the node")
 }
@@ -93,9 +117,6 @@ func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
 	if c.Listen == "" {
 		c.Listen = f.advertise
 	}
-	if f.advertise == "" && f.listen == "" {
-		return c, cli.WrongUsage(cmd, "give the address that other nodes connect to: --advertise host:port; at a terminal (ssh -t) this command finds it")
-	}
 	for _, flag := range [][2]string{{"--advertise", f.advertise}, {"--listen", f.listen}} {
 		if host, port := config.UnclearPort(flag[1]); port != "" {
 			return c, cli.WrongUsage(cmd, "%s %s: is %s the port? Write [%s]:%s. If all of it is the address: [%s]:%s",
@@ -122,21 +143,23 @@ func NewInitCommand() *cobra.Command {
 	var f nodeFlags
 	var name string
 	var shelf, sectors uint
-	var undo, yes bool
+	var undo bool
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Create a cluster on this node",
 		Long: `Create a cluster with this node as its first member.
 
-In a terminal and without --advertise, the command detects the SAN interface, the
-cluster address and empty disks, and asks for confirmation. In scripts, omitted flags
-take their defaults.
+Without --advertise, the command detects the SAN interface, the cluster address and
+blank disks, and asks for confirmation. A script confirms with --yes.
+
+With --secret-file, only machines with that secret or a token can join. Generate it
+beforehand: head -c 32 /dev/urandom | base64 > join.secret
 
 init prepares the data directory, from which 'clade serve --dir DIR' runs the node.
 --sectors 16 (8 KiB) needs an MTU of at least 8228 on the SAN interfaces of all nodes;
 --sectors 2 works with an MTU of 1500. To change that later, see 'clade jumbo-frames'.
 
-With --san none and --nvme, hosts use only NVMe/TCP, and the node needs no privileges.
+With --san none, hosts use only NVMe/TCP, and the node needs no privileges.
 
 With --serve, init also runs the node. A container can use this command at every
 start: if the directory is already prepared, the command only runs the node.`,
@@ -156,12 +179,16 @@ start: if the directory is already prepared, the command only runs the node.`,
 				return cli.WrongUsage(cmd, "--sectors %d: at most 255", sectors)
 			}
 			if undo {
-				return f.undo(cmd, yes)
+				return f.undo(cmd)
 			}
 			find := func() error { return f.find(cmd, "", name, &shelf) }
 			return f.run(cmd, find, func(cfg config.Config) error {
+				if err := f.completeTransports(cmd, &cfg, &mesh.Joined{}); err != nil {
+					return err
+				}
 				out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: name, Shelf: uint16(shelf), SectorCount: uint8(sectors),
 					Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
+					Secret:  f.script.secret,
 					Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class), DryRun: f.dryRun})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
@@ -181,7 +208,6 @@ start: if the directory is already prepared, the command only runs the node.`,
 	cmd.Flags().StringVar(&name, "cluster", "clade", "name of the cluster")
 	cmd.Flags().UintVar(&shelf, "shelf", 1, "shelf (AoE major) of the cluster; no other target on the SAN may have it")
 	cmd.Flags().BoolVar(&undo, "undo", false, "undo init, for a cluster of one stopped node without volumes")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "with --undo: do not ask")
 	cmd.Flags().UintVar(&sectors, "sectors", 0, "largest request in sectors (default: what the SAN interfaces' MTU carries, at most 16)")
 	return cmd
 }
@@ -193,12 +219,15 @@ func NewJoinCommand() *cobra.Command {
 		Use:   "join TOKEN",
 		Short: "Join this node to a cluster, with a token from 'clade node invite'",
 		Long: `Join this node to a cluster, with a token from 'clade init' or 'clade node invite'.
-Until the cluster has its first volume, the cluster address of any member is enough.
+Until the cluster has a volume or a join secret, the address of any member is enough.
 If TOKEN is -, the token is read from standard input, so that 'ps' never shows it.
 
-In a terminal and without --advertise, the command detects the SAN interface, the
-cluster address and empty disks, and asks for confirmation. In a cluster without a SAN,
-it proposes an address for --nvme instead of an interface.
+If the cluster has a join secret, give any member's address and --secret-file. With
+--wait, the machines can then be set up in any order.
+
+Without --advertise, the command detects the SAN interface, the cluster address and
+blank disks, and asks for confirmation. A script confirms with --yes. In a cluster
+without a SAN, the node serves NVMe/TCP by default.
 
 join prepares the data directory, from which 'clade serve --dir DIR' runs the node.
 It is safe to run the command again after a failure.
@@ -208,6 +237,7 @@ can use this command at every start: if the directory is already prepared, the c
 only runs the node.`,
 		Example: `  clade join 10.0.0.1:7770/VnJ2wQ...
   clade join - < token-file
+  clade join 10.0.0.1:7770 --secret-file join.secret --wait --if-not-exists
   clade join 10.0.0.1:7770/VnJ2wQ... --dir /var/lib/clade --node n2 \
         --advertise 10.0.0.2:7770 --san eth1 --disk /dev/sdb`,
 		Args: cli.ExactArgs(1),
@@ -216,11 +246,15 @@ only runs the node.`,
 			if err != nil {
 				return err
 			}
+			if f.script.secretFile != "" && secure.IsToken(token) {
+				return cli.WrongUsage(cmd, "give either a token, or an address and --secret-file")
+			}
+			f.joins.addr = token
 			find := func() error { return f.find(cmd, token, "", nil) }
 			return f.run(cmd, find, func(cfg config.Config) error {
 				out, err := f.join(cmd, setup.JoinOptions{Dir: f.dir, Addr: token, Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes,
 					Force: f.force, Destroy: f.destroy, Class: membership.DiskClass(f.class),
-					Rack: f.rack, DryRun: f.dryRun})
+					Rack: f.rack, DryRun: f.dryRun, Secret: f.script.secret})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
 				}
@@ -233,6 +267,7 @@ only runs the node.`,
 		},
 	}
 	f.add(cmd)
+	f.script.wait.AddFlags(cmd, "the cluster answers")
 	return cmd
 }
 
@@ -245,20 +280,32 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	}
 	f.dir = dir
 	f.serve = f.serve && !f.dryRun
+	if f.script.secret, err = ctl.ReadJoinSecret(cmd, f.script.secretFile); err != nil {
+		return err
+	}
 	prepared := false
-	if f.serve {
+	if f.serve || f.script.ifNotExists {
 		if prepared, err = setup.IsPrepared(f.dir); err != nil {
 			return err
 		}
 	} else if err := setup.Unprepared(f.dir); err != nil {
 		return ctl.LocalError(err)
 	}
+	if prepared && f.script.ifNotExists {
+		if err := f.repeat(cmd); err != nil {
+			return err
+		}
+	}
 	if !prepared {
-		if f.asks(cmd) {
+		if f.detects(cmd) {
 			if err := find(); err != nil {
 				return err
 			}
 			f.service = !f.serve && machine.HasService(cmd.Context(), f.dir)
+		}
+		if f.advertise == "" && f.listen == "" {
+			return cli.WrongUsage(cmd, "give the address that other nodes connect to: --advertise host:port; "+
+				"at a terminal, or with --yes, this command detects it")
 		}
 		cfg, err := f.config(cmd)
 		if err != nil {
@@ -281,35 +328,56 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	return s.become()
 }
 
-// join joins; with --serve it waits until the member answers, since both may have been started at the same time.
-func (f *nodeFlags) join(cmd *cobra.Command, opt setup.JoinOptions) (*setup.Prepared, error) {
-	if !f.serve {
-		return setup.Join(cmd.Context(), opt)
+func (f *nodeFlags) join(cmd *cobra.Command, opt setup.JoinOptions) (out *setup.Prepared, _ error) {
+	opt.Complete = func(c *config.Config, cluster *mesh.Joined) error { return f.completeTransports(cmd, c, cluster) }
+	err := f.retry(cmd, func(ctx context.Context) (err error) {
+		out, err = setup.Join(ctx, opt)
+		return err
+	})
+	return out, err
+}
+
+func (f *nodeFlags) waits(cmd *cobra.Command) bool { return f.serve || f.script.wait.Wanted(cmd) }
+
+// retry sends a request to the cluster. With --wait or --serve, it repeats the request until the
+// cluster is up, because all machines may have been started simultaneously.
+func (f *nodeFlags) retry(cmd *cobra.Command, request func(context.Context) error) error {
+	if !f.waits(cmd) {
+		return request(cmd.Context())
 	}
 	// As process 1 of a container a signal without a handler would not end it.
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	waiting, cancel := f.script.wait.Limit(ctx, cmd) // the timeout does not abort a join that has begun
+	defer cancel()
 	for said := false; ; said = true {
-		out, err := setup.Join(ctx, opt)
-		var silent *setup.UnreachableError
-		if !errors.As(err, &silent) || ctx.Err() != nil {
-			return out, err
+		err := request(ctx)
+		if !setup.Temporary(err) || ctx.Err() != nil {
+			return err
 		}
 		if !said {
 			fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", err)
 		}
-		if !poll.Sleep(ctx, joinAgain) {
-			return nil, err
+		if !poll.Sleep(waiting, joinAgain) {
+			return fmt.Errorf("stopped waiting: %w", err)
 		}
 	}
 }
 
-func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) error {
+func printWarnings(cmd *cobra.Command, p *setup.Prepared) {
 	for _, w := range p.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap("warning: "+w, "  ", cli.Columns))
 	}
+}
+
+func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) error {
+	printWarnings(cmd, p)
+	var result any = readablePrepared(p)
+	if f.script.ifNotExists {
+		result = cli.WithChanged(result, true)
+	}
 	t := ctl.Target{JSON: f.json}
-	return t.Print(cmd, readablePrepared(p), func(w io.Writer) {
+	return t.Print(cmd, result, func(w io.Writer) {
 		fmt.Fprintln(w, done)
 		for i := range p.Disks {
 			ctl.PrintNewDisk(w, cmd.ErrOrStderr(), p.Disks[i])

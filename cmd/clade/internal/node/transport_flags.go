@@ -36,7 +36,9 @@ func (f *transportFlags) apply(c *config.Config) error {
 	case len(san) > 0:
 		c.SAN = san
 	}
-	if len(f.nvme) > 0 {
+	if slices.Equal(trimmed(f.nvme), []string{"none"}) {
+		c.NVMe = config.NVMe{}
+	} else if len(f.nvme) > 0 {
 		c.NVMe.Listen = trimmed(f.nvme)
 		c.NVMe.Advertise = trimmed(f.nvmeAdvertise)
 		c.NVMe = c.WithDefaults().NVMe // adds the ports

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"net"
+	"net/netip"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/local/config"
+	"clade/cluster/mesh"
+	"clade/cmd/clade/internal/cli"
+)
+
+// followCluster gives a node that joins a cluster without a SAN the default --san none.
+func (f *nodeFlags) followCluster(cluster *mesh.Joined) {
+	if len(f.transports.san) == 0 && cluster.NoSAN && cluster.NVMe {
+		f.transports.san = []string{noSAN}
+	}
+	f.joins.members = cluster.Members
+}
+
+// defaultListener has a node without a SAN serve NVMe/TCP on its cluster address, because no host
+// could use the node otherwise. Nodes that share an address get consecutive ports.
+func (f *nodeFlags) defaultListener(cmd *cobra.Command) error {
+	if !f.transports.withoutSAN() || f.witness || len(f.transports.nvme) > 0 {
+		return nil
+	}
+	own := config.Config{Listen: f.listen, Advertise: f.advertise}.WithDefaults()
+	port := uint16(config.NVMePort)
+	for _, member := range f.joins.members {
+		if member.Addr != own.Advertise && hostOf(member.Addr) == hostOf(own.Advertise) {
+			port++
+		}
+	}
+	for _, address := range []string{own.Listen, own.Advertise} {
+		found, err := net.DefaultResolver.LookupNetIP(cmd.Context(), "ip", hostOf(address))
+		if err == nil && !found[0].Unmap().IsUnspecified() {
+			f.transports.nvme = []string{netip.AddrPortFrom(found[0].Unmap(), port).String()}
+			return nil
+		}
+	}
+	return cli.WrongUsage(cmd, "%q has no IP address to serve NVMe/TCP on: give --nvme IP:4420, or --nvme none",
+		own.Advertise)
+}
+
+// completeTransports is setup.JoinOptions.Complete. For init, cluster is empty.
+func (f *nodeFlags) completeTransports(cmd *cobra.Command, c *config.Config, cluster *mesh.Joined) error {
+	f.followCluster(cluster)
+	if err := f.defaultListener(cmd); err != nil {
+		return err
+	}
+	return f.transports.apply(c)
+}
+
+func hostOf(address string) string {
+	host, _, _ := net.SplitHostPort(address) // Config.Validate reports a malformed address
+	return host
+}
