@@ -52,7 +52,7 @@ for arch; do
 	install -D "$work/generated/_clade" "$other/share/zsh/site-functions/_clade"
 	install -D "$work/generated/clade.fish" "$usr/share/fish/vendor_completions.d/clade.fish"
 	cp "$work/generated/config.toml" "$doc/examples/"
-	cp -r "$here/monitoring" "$here/csi" "$doc/examples/"
+	cp -r "$here/ansible" "$here/monitoring" "$here/csi" "$doc/examples/"
 	"$here/manual.sh" "$doc"
 	{ sed "s/@VERSION@/$VERSION/; s/@DATE@/$(date -u -R -d "@$epoch")/" "$here/changelog" | gzip -9n; } >"$debian/share/doc/clade/changelog.Debian.gz"
 	cp "$here/copyright" "$doc/"
