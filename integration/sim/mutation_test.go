@@ -173,6 +173,8 @@ var mutations = []mutation{
 		rule: "available space excludes parity"},
 	{name: "BYPASS_WRITE", always: true, features: featNVMe,
 		rule: "a write ends the runs that it changes"},
+	{name: "ZERO_ONLY_UNUSED", always: true, features: featForce | featSnap, first: []uint64{firstSeeds[genSalvage]},
+		rule: "lost blocks that are in use never turn into zeros"},
 	{name: "BYPASS_PENDING", always: true, features: featNVMe,
 		rule: "no run begins beside an unfinished write"},
 	{name: "BYPASS_MEMORY", always: true, features: featNVMe,

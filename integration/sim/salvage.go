@@ -106,10 +106,13 @@ func (w *world) deleteDamaged() {
 	w.operator.paused = true
 	w.operator.grouper = nil
 	for _, v := range w.newestState().Volumes {
-		if v.Origin != nil { // see nextStepToDelete
+		if v.Origin != nil { // it may pin a set of a damaged volume
 			w.operator.doomed[v.ID()] = true
 		}
 		if !v.Data.Holes {
+			if v.Pool != nil && w.history.withID(uint64(v.ID())).losses.forced {
+				w.count.hit("mapped volume whole again")
+			}
 			continue
 		}
 		for _, x := range append(membership.Descendants(w.newestState().Volumes, v.ID()), v) {
@@ -127,6 +130,7 @@ func (w *world) deleteDamaged() {
 	}
 }
 
+// nextStepToDelete removes what depends on a volume, and then the volume.
 func nextStepToDelete(s *membership.State, id raid.VolumeID) wire.AdminRequest {
 	for _, g := range s.Groups.All {
 		if slices.Contains(g.Volumes, id) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"maps"
 	"slices"
 
 	"clade/membership"
@@ -36,7 +37,6 @@ type survey struct {
 	live      map[uint64]loss
 	snapshots map[[16]byte]*foundTree
 	tableLost bool // the list of snapshots is unreadable
-	spaceLost bool // an allocation bitmap is unreadable
 	damaged   bool // some lost block is in use, or may be
 }
 
@@ -151,14 +151,14 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 	for block, a := range f.allocations {
 		switch {
 		case a.unknown:
-			out.spaceLost = true
+			out.damaged = true
 		case a.used:
 			out.damaged = out.damaged || f.image[block] == nil
 		case f.named[block]:
 			f.w.fail("slot %d: block %d is free, but a tree refers to it", f.mv.Slot, block)
 		}
 	}
-	out.damaged = out.damaged || out.tableLost || out.spaceLost
+	out.damaged = out.damaged || out.tableLost
 	if h.losses.forced {
 		f.w.count.hit("block map survived a force")
 	}
@@ -176,7 +176,7 @@ func (f *foundMap) judgeSnapshot(h *volumeHistory, id string, found *foundTree) 
 			&moment{name: x.name, fromNs: x.fromNs, toNs: x.toNs, values: found.values, lost: found.lost})
 		return
 	}
-	values := joined(found.values, nil)
+	values := maps.Clone(found.values)
 	for lba, value := range x.values {
 		if found.lost[lba/sectorsEach] != intact {
 			values[lba] = value

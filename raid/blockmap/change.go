@@ -108,6 +108,7 @@ func (m *Map) handChange(o *op) {
 	io := c.request(fx)
 	io.Data = fx.concat(io.Bytes, c.data...)
 	o.base, io.Base = true, true
+	io.Fresh = o.fresh
 	m.hand(Write, o, io)
 }
 

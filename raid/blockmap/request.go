@@ -125,15 +125,10 @@ func (m *Map) attempt(o *op) bool {
 	return ok
 }
 
-// unreadable reports whether the block that the last attempt was missing could not be read. The
-// next attempt reads it again.
-func (m *Map) unreadable() bool {
-	if m.lack == 0 || !m.lost[m.lack-1] {
-		return false
-	}
-	delete(m.lost, m.lack-1)
-	return true
-}
+// unreadable reports whether the block that the last attempt was missing could not be read. One
+// failed read ends all requests that wait for the block: hosts resend faster than a read each would
+// take.
+func (m *Map) unreadable() bool { return m.lack != 0 && m.lost[m.lack-1] }
 
 // Ended processes the completion of a request that Take returned.
 func (m *Map) Ended(c *raid.Completion) {

@@ -207,8 +207,10 @@ func (r *request) cover(pass uint64) {
 		x := r.rows[i]
 		if x.pass != pass {
 			x.pass = pass
+			x.protected = false
 			clear(x.cover)
 		}
+		x.protected = x.protected || slices.Contains(r.protected, x)
 		x.cover[s.Role] |= uint8((1<<(s.Bytes/raid.SectorBytes) - 1) << (s.Off / raid.SectorBytes))
 	}
 }

@@ -29,6 +29,8 @@ type row struct {
 	need   raid.Roles // old blocks that a write of this row needs (choose)
 	fresh  [][]byte   // new blocks while a batch is being formed
 
+	protected bool // by one of the pass's writes: see protectFresh
+
 	ahead      raid.Roles // blocks that were read ahead for a long sequence, which has yet to read them
 	demoted    bool       // a stream has finished with it: see cache.demote
 	used       bool       // used since it was last moved in the list

@@ -14,7 +14,6 @@ type encoder struct {
 	code   *raid.Coder
 	memory *raid.Blocks
 	row    [][]byte // the row being encoded: its k+m blocks by role, and the k old ones
-	mapped bool     // see writesBesideHoles
 }
 
 // fullCover is the mask of a block whose eight sectors are all overwritten.
@@ -47,7 +46,7 @@ func (e *encoder) oldNeeded(v *raid.Volume, x *row) raid.Roles {
 	}
 	switch {
 	case delta&x.lost != 0 && rebuild&x.lost != 0 && e.writesBesideHoles(v) && x.lostVer == v.Ver &&
-		len(e.staleTargets(x)) == 0:
+		!x.protected && len(e.staleTargets(x)) == 0:
 		// In another version, a disk may have returned that has them.
 		return x.torn()
 	case delta&x.lost != 0:

@@ -13,7 +13,7 @@ import (
 // RecordLostRows tells the owner that all nodes understand raid.CmdLost. mapped says that the
 // volume has a block map.
 func (o *Owner) RecordLostRows(mapped bool) {
-	o.forming.encoder.mapped = mapped
+	o.scrub.mapped = mapped
 	if o.scrub.records {
 		return
 	}
@@ -39,14 +39,72 @@ func (o *Owner) recordLostStep() {
 
 // writesBesideHoles reports whether a write may discard the parities of a row that has lost too
 // many blocks. Hosts rarely write two blocks of a row simultaneously, so they could not restore
-// such a row otherwise. A block map avoids the row instead, because its own blocks need redundancy.
+// such a row otherwise.
 func (e *encoder) writesBesideHoles(v *raid.Volume) bool {
 	if v.Holes || v.LostRows == 0 {
 		return v.Holes
 	}
 	// During a rebuild, a single passing read error would make an intact row look lost.
 	steady := len(v.Dests) == 0 && len(v.InSync()) == len(v.Members)
-	return steady && !e.mapped && !rule.Off("LOST_WRITABLE")
+	return steady && !rule.Off("LOST_WRITABLE")
+}
+
+// protectFresh keeps a write from discarding the parities of its newly allocated blocks: the write
+// fails instead, and the block map chooses another row. A forced volume may have no other rows.
+func (o *Owner) protectFresh(r *request, fresh []uint64) {
+	if o.v.Holes || o.v.LostRows == 0 || rule.Off("LOST_AVOIDED") {
+		return
+	}
+	for i, s := range r.spans {
+		if slices.Contains(fresh, o.geo.Address(s.Key, s.Role)/raid.BlockBytes) {
+			r.protected = append(r.protected, r.rows[i])
+		}
+	}
+}
+
+// lostRegion has the lost data blocks that a scrub has found in a region, by role.
+type lostRegion struct {
+	key    raid.RegionKey
+	blocks []blockSet
+}
+
+// noteLost keeps a region's lost rows for TakeLostRows.
+func (s *scrubber) noteLost(c *fillJob, rows blockSet) {
+	if !s.mapped || rows == (blockSet{}) || len(s.lost) == unreadableRegionsMax {
+		return
+	}
+	found := lostRegion{c.key, make([]blockSet, s.geo.Layout.K)}
+	for role := range found.blocks {
+		for i := range c.count {
+			if rows.has(c.first+i) && len(c.got[role][i]) != raid.BlockBytes {
+				found.blocks[role].add(c.first + i)
+			}
+		}
+	}
+	s.lost = append(s.lost, found)
+}
+
+// TakeLostRows returns some of the lost rows that scrubbing has found in a volume with a block map,
+// each as the addresses of its lost data blocks. The rows may have been written since.
+func (o *Owner) TakeLostRows() (rows [][]uint64) {
+	if len(o.scrub.lost) == 0 {
+		return nil
+	}
+	found := o.scrub.lost[0]
+	o.scrub.lost = o.scrub.lost[1:]
+	for i := range uint32(raid.BlocksPerRegion) {
+		key := found.key.Row(i)
+		var row []uint64
+		for role := range found.blocks {
+			if found.blocks[role].has(key.Block) && o.geo.Holds(key.Extent, key.Block, role) {
+				row = append(row, o.geo.Address(key, role)/raid.BlockBytes)
+			}
+		}
+		if row != nil {
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }
 
 // confirmLossNs is how long a row has to stay unreadable before a write may discard its parities.

@@ -82,6 +82,18 @@ func aTransientErrorCostsNoParity(t testing.TB) {
 	w.restart().mustRead(3, 4)
 }
 
+// aNewBlockIsNotStoredWithoutParity (LOST_AVOIDED): the block map can choose another row for it.
+func aNewBlockIsNotStoredWithoutParity(t testing.TB) {
+	tr, w := traceWithLostRows(t, 1)
+	tr.tokens++
+	w.o.Write(tr.now, &IO{Token: tr.tokens, Bytes: BlockBytes, Data: make([]byte, BlockBytes), Fresh: []uint64{0}})
+	tr.run()
+	if d := w.done[tr.tokens]; d.Kind != DoneUnreadable || d.Stuck != 1 {
+		t.Fatalf("the write ends with %+v", d)
+	}
+	w.write(0, 7)
+}
+
 func TestRestoringLostRowsWaitsAtMostOncePerRegion(t *testing.T) {
 	tr, w := traceWithLostRows(t, 3)
 	w.write(0, 7) // the scrub was the first finding

@@ -102,7 +102,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		runs:   runs{cache: o.cache, allowed: !o.cfg.Strict && !v.Holes, blocksMin: o.cfg.LongBytes / raid.BlockBytes},
 		repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
 	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
-		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width()), false},
+		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width())},
 		bids:    cfg.Seed ^ uint64(v.ID)<<40 ^ uint64(v.Epoch)}
 	if o.cfg.Missed.Outdated(v) {
 		o.cfg.Missed = nil

@@ -35,7 +35,7 @@ func newParts(l raid.Layout) *parts {
 	p.queue = queue{geo: g, cache: c, pace: &Pace{}, claim: &claim{}, fx: &p.fx}
 	p.reads = reader{progress: p.progress, shards: &p.shards, cache: c, code: code, locks: &p.locks, queue: &p.queue}
 	p.form = forming{progress: p.progress, shards: &p.shards, queue: &p.queue, locks: &p.locks,
-		encoder: encoder{&p.shards, code, memory, make([][]byte, l.K+l.Width()), false}}
+		encoder: encoder{&p.shards, code, memory, make([][]byte, l.K+l.Width())}}
 	return p
 }
 

@@ -36,6 +36,7 @@ type request struct {
 
 	combined   []raid.ReqHeader // write: see raid.IO
 	neighbours []neighbour      // write: see rewriter
+	protected  []*row           // write: see protectFresh
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and
@@ -125,6 +126,7 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
+		o.protectFresh(r, io.Fresh)
 		o.reads.runs.overwritten(r.spans)
 		o.written.mark(o.now, r.spans)
 		if m := o.shards.rewriter; m != nil {

@@ -67,6 +67,7 @@ func (o *Owner) compare(c *fillJob) {
 		cached = nil
 	}
 	wrong, lostRows, found := c.check(o.code, cached)
+	o.scrub.noteLost(c, lostRows)
 	c.forgetRead()
 	o.scrub.unreadable.add(c.key, lostRows, o.now)
 	if o.scrub.current.forWrite {

@@ -17,7 +17,9 @@ type scrubber struct {
 	passNs int64 // duration of a normal pass; 0: only requested ones
 
 	records    bool // see RecordLostRows
+	mapped     bool // likewise
 	unreadable unreadableRows
+	lost       []lostRegion // see TakeLostRows
 
 	dueNs   int64        // when the next region is due, unless a pass was requested
 	turnNs  int64        // when the last region was read: see scrubTurns

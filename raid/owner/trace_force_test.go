@@ -24,6 +24,7 @@ func init() {
 		{"FORCE_BARE", parityBesideHolesIsLost},
 		{"LOST_RECORDED", lostRowsOutlastARestart},
 		{"LOST_WRITABLE", lostRowsOutlastARestart},
+		{"LOST_AVOIDED", aNewBlockIsNotStoredWithoutParity},
 		{"LOST_CONFIRMED", aTransientErrorCostsNoParity},
 	}...)
 }

@@ -417,6 +417,16 @@ func (m *Disk) Spoil(i int) bool {
 	return true
 }
 
+// Block returns what the disk has in place of a row, or nil. gen is that of its shard.
+func (m *Disk) Block(row raid.RowKey, gen uint64) []byte {
+	return m.place[blockKey{row.Extent, row.Block, gen}]
+}
+
+// SpoilRow makes the disk's block of a row unreadable.
+func (m *Disk) SpoilRow(row raid.RowKey, gen uint64) {
+	m.bad[blockKey{row.Extent, row.Block, gen}] = true
+}
+
 // SpoilPage makes the checksums of a region unreadable: all its blocks are bad, and nobody knows when it changed last.
 func (m *Disk) SpoilPage(extent, region uint32) { m.noPage[regionAt{extent, region}] = true }
 

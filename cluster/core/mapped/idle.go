@@ -26,7 +26,7 @@ func (m *Map) IdleUntilNs(busyNs, intervalNs int64) int64 {
 	switch {
 	case !m.admits || m.more || m.again || m.closed > 0 || calls > 0 || !m.Blocks.Idle() || !m.Flatten.idle():
 		return 0
-	case !m.Member.idle() || m.Evicting() || v.hasSweepTurn():
+	case !m.Member.idle() || m.Evicting() || !u.repair.idle() || v.hasSweepTurn():
 		return 0
 	case !u.known || u.lookedNs == 0 || u.deleting || u.cannotGrow || u.fullNs != 0 || u.ver != v.Conf.Data.Ver:
 		return 0

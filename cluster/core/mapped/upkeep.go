@@ -7,6 +7,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // upkeep is the background work of a mapped volume's owner: it frees the blocks of deleted
@@ -27,6 +28,7 @@ type upkeep struct {
 
 	spareBytes uint64       // see SetSpare
 	sending    []sentStream // recent transfers
+	repair     rowRepair
 }
 
 const (
@@ -86,6 +88,7 @@ func (v *Volume) Maintain() {
 		v.shrinkStep()
 		v.sweepStep()
 	}
+	u.repair.step(v)
 	m.Flatten.step()
 	m.Member.rollBack()
 	if u.lookedNs == 0 || !u.known || v.node.now-u.lookedNs >= lookNs {
@@ -94,6 +97,9 @@ func (v *Volume) Maintain() {
 		m.Fetches.forgetIdle()
 		m.Origin.probe()
 		u.have, u.known = m.Member.have()
+		if !u.known && v.damaged() { // the snapshot table may be lost permanently
+			u.nextNs = v.node.now + lookNs
+		}
 		if !u.known {
 			return
 		}
@@ -112,10 +118,10 @@ func (v *Volume) Maintain() {
 // short reports whether the pool is nearly used up, and cannot grow.
 func (m *Map) short() bool { return m.upkeep.cannotGrow && m.NearlyFull() }
 
-// full reports whether writes find no space.
+// full reports whether writes find no space. The free blocks of a lost bitmap cannot be used.
 func (m *Map) full() bool {
 	r := m.Blocks.Space()
-	return r.Full && (!r.Known || r.Free < fullBlocks)
+	return r.Full && (!r.Known || r.Free < fullBlocks || m.v.damaged())
 }
 
 // runJob takes or deletes a snapshot in the background. Only one such job runs at a time.
@@ -203,6 +209,9 @@ type PoolWant struct {
 func (v *Volume) PoolWant() PoolWant {
 	m, p := v.Map, v.Conf.Pool
 	r := m.Blocks.Space()
+	if v.damaged() && m.full() && !rule.Off("DAMAGED_GROWS") { // its free space and snapshots may be unknown
+		return PoolWant{MostMiB: 1 << 40, Urgent: true}
+	}
 	if !r.Known || !m.upkeep.known {
 		return PoolWant{}
 	}

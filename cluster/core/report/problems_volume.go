@@ -171,7 +171,7 @@ func (s *Status) scrubProblem(v *VolumeStatus) {
 		where := "the log names the blocks"
 		if v.Space != nil { // the log has offsets in the allocated space, which hosts cannot use
 			where = "to find it, read the whole volume on a host; snapshots may have lost it too; " +
-				"if writing it fails too, restore to a new volume"
+				"if writing it fails too, the block map is damaged and more is lost: restore to a new volume"
 		}
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup ("+where+"), then: "+
 			refusal.Command("volume", "scrub", v.Address),

@@ -1,0 +1,51 @@
+package mapped
+
+import (
+	"clade/raid/blockmap"
+	"clade/raid/rule"
+)
+
+// rowRepair restores the lost rows that scrubbing finds in a volume's free space.
+type rowRepair struct {
+	list blockmap.LostRows
+	busy bool // the map is working on the list
+
+	recount uint64 // the number of the scrub that the last repair has requested
+}
+
+// damaged reports whether the volume may have lost blocks, including those of its map.
+func (v *Volume) damaged() bool { return v.Conf.Data.Holes || v.Conf.Data.LostRows > 0 }
+
+func (r *rowRepair) idle() bool { return len(r.list.Rows) == 0 && !r.list.Zeroed }
+
+// step passes the owner's findings to the map, and then has the remaining lost rows counted.
+func (r *rowRepair) step(v *Volume) {
+	if r.busy || rule.Off("ZERO_LOST_ROWS") {
+		return
+	}
+	if len(r.list.Rows) == 0 {
+		r.list.Rows = v.Owner.TakeLostRows()
+	}
+	if len(r.list.Rows) > 0 {
+		r.busy = true
+		v.Map.Ask(func(k *blockmap.Keeper, token uint64) { k.ZeroUnused(token, &r.list) }, func(out blockmap.Result) {
+			r.busy = false
+			if out.Err != nil { // the next scrub finds these rows again
+				r.list.Rows = nil
+			}
+		})
+		return
+	}
+	if !r.list.Zeroed {
+		return
+	}
+	scrub := v.Owner.Status().Scrub
+	if scrub.Left > 0 {
+		return
+	}
+	r.list.Zeroed = false
+	if r.recount == 0 || r.recount != scrub.Asked { // or disks that lose every write would be scrubbed forever
+		r.recount = scrub.Asked + 1
+		v.Owner.Scrub(v.node.now)
+	}
+}
