@@ -121,7 +121,7 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 	ready, bytes := 0, 0
 	for _, r := range cand {
 		if r.heldPass != turn {
-			ready++
+			ready += hostWrites(r)
 			bytes += r.bytes
 		}
 	}
@@ -167,10 +167,19 @@ func (f *forming) worthwhile(writes int) bool {
 	return writes >= inFlight || f.stream.wait.hard
 }
 
+// hostWrites counts each of the writes that a block map has combined. Otherwise a single write
+// would seem as worthwhile as a long request in flight.
+func hostWrites(requests ...*request) (n int) {
+	for _, r := range requests {
+		n += 1 + len(r.combined)
+	}
+	return n
+}
+
 // writesInFlight returns the number of writes in flight.
 func (q *queue) writesInFlight() (n int) {
 	for _, b := range q.batches {
-		n += len(b.reqs)
+		n += hostWrites(b.reqs...)
 	}
 	return n
 }
