@@ -181,7 +181,8 @@ func TestACombinedWriteKeepsItsIdentity(t *testing.T) {
 	s := streamed(t, thin)
 	s.begins(64, 2)
 	header := raid.ReqHeader{Path: 1, Header: [36]byte{7}}
-	s.m.Write(0, &raid.IO{Token: 99, Offset: 65 * raid.BlockBytes, Bytes: raid.BlockBytes, Data: filled(3), Req: header})
+	s.m.Write(0, &raid.IO{Token: 99, Offset: 65 * raid.BlockBytes, Bytes: raid.BlockBytes, Data: filled(3),
+		Req: header})
 	if !s.m.Combining() || s.m.Drained() {
 		t.Error("the writes are not reported as put off")
 	}

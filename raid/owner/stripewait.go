@@ -9,8 +9,8 @@ import (
 )
 
 // A stream arrives in frames, but is written in whole stripes. Its incomplete last stripe waits for
-// the rest, so that no old block is read, and no parity is written twice. It always waits while earlier
-// writes are unanswered. After that, only a long stream's host gets a moment to continue.
+// the rest, so that no old block is read, and no parity is written twice. It always waits while
+// earlier writes are unanswered. After that, only a long stream's host gets a moment to continue.
 //
 // A hard disk loses a rotation for each journal group, so it collects a host's whole window of
 // writes first. It therefore gets each stripe as soon as that is complete. SSDs get larger batches.
