@@ -92,7 +92,9 @@ func TestIdleSeriesAreVerifiedUntilTheyArePruned(t *testing.T) {
 func TestTheOldestIntactIdleSeriesMakesWay(t *testing.T) {
 	s := caredFor(t).s
 	for i := range MaxIdleSeries + 1 {
-		s.Backups().addIdle(s, &Series{ID: fmt.Sprint(i), Number: 1, Damage: BackupDamage{Backups: max(1-i, 0)}})
+		x := &Series{ID: fmt.Sprint(i), Number: 1}
+		x.Damage.Backups = max(1-i, 0)
+		s.Backups().addIdle(s, x)
 	}
 	if idle := s.Backups().Idle; len(idle) != MaxIdleSeries || idle[0].ID != "0" || idle[1].ID != "2" {
 		t.Errorf("%d idle series, beginning with %s and %s", len(idle), idle[0].ID, idle[1].ID)

@@ -51,10 +51,11 @@ func (b *Backups) addIdle(s *State, ended ...*Series) {
 	idle := slices.Clone(b.Idle)
 	for _, x := range ended {
 		if x.Number > 0 { // or else it has no objects
+			findings := x.SeriesFindings
+			findings.Damage.Newest = false
 			idle = append(idle, &Series{ID: x.ID, SeriesKey: x.SeriesKey, SinceMs: x.SinceMs, Number: x.Number,
 				Committed: x.Committed, Backups: x.Backups, Last: LastBackup{TimeMs: x.Last.TimeMs}, Pins: x.Pins,
-				VerifiedMs: x.VerifiedMs, Verification: x.Verification, Damage: BackupDamage{Backups: x.Damage.Backups},
-				Idle: &IdleSeries{cmp.Or(x.Names(s))}})
+				VerifiedMs: x.VerifiedMs, SeriesFindings: findings, Idle: &IdleSeries{cmp.Or(x.Names(s))}})
 		}
 	}
 	for len(idle) > MaxIdleSeries { // a row that reports damage goes last

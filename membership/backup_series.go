@@ -99,11 +99,9 @@ type Series struct {
 	AttemptMs   int64      `json:"attempt_ms,omitempty"`   // when the last backup ended
 	BackupAttempts
 
-	VerifiedMs   int64        `json:"verified_ms,omitempty"` // when the last attempt ended
-	Verified     int          `json:"verified,omitempty"`    // how often
-	Verification Verification `json:"verification,omitzero"`
-	Damage       BackupDamage `json:"damage,omitzero"`
-	Pins         []BackupPin  `json:"pins,omitempty"`
+	VerifiedMs int64 `json:"verified_ms,omitempty"` // when the last attempt ended
+	SeriesFindings
+	Pins []BackupPin `json:"pins,omitempty"`
 
 	Request SeriesRequest `json:"request,omitzero"` // the last one
 

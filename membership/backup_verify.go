@@ -24,8 +24,15 @@ type Verification struct {
 	Acknowledged int    `json:"acknowledged,omitempty"` // damaged backups that are no longer reported
 }
 
+// SeriesFindings is what verifications have found out about a series.
+type SeriesFindings struct {
+	Verified     int          `json:"verified,omitempty"` // how often
+	Verification Verification `json:"verification,omitzero"`
+	Damage       BackupDamage `json:"damage,omitzero"`
+}
+
 // HasNewDamage reports whether more backups are damaged than an administrator has acknowledged.
-func (x *Series) HasNewDamage() bool { return x.Damage.Backups > x.Verification.Acknowledged }
+func (x *SeriesFindings) HasNewDamage() bool { return x.Damage.Backups > x.Verification.Acknowledged }
 
 // noteDamage records what a verification has found, unless that is nil.
 func (x *Series) noteDamage(found *BackupDamage) {
