@@ -169,7 +169,9 @@ func (w *world) settle() {
 	w.T.Helper()
 	busy := func(x *membership.Series) bool {
 		due := x.Due(w.nowMs(1)) != "" || x.Due(w.nowMs(1)+30*time.Minute.Milliseconds()) != ""
-		return due || x.Claim.Held(w.State)
+		// The node that has dated a failure may be ahead.
+		retries := x.Failures > 0 && x.Due(w.nowMs(1)+2*time.Hour.Milliseconds()) != ""
+		return due || retries || x.Verification.Error != "" || x.Claim.Held(w.State)
 	}
 	restoring := func(x membership.BackupRestore) bool { return !x.Ended }
 	w.await("all work is done", 6*time.Hour, func() bool {

@@ -115,6 +115,7 @@ func (f *restoreFlags) restore(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	defer f.t.reportDamage(cmd, from)
 	plan, err := f.plan(cmd, from)
 	if err != nil {
 		return err
