@@ -32,7 +32,8 @@ const (
 // node, and the node never opens a repository, so neither can stall it (B1).
 type backupAgents struct {
 	backend
-	status poll.Shared[*service.Status]
+	status   poll.Shared[*service.Status]
+	listings backupListings
 
 	mu    sync.Mutex
 	polls map[string]agentPoll // by agent
@@ -132,7 +133,9 @@ func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowle
 		return nil, err
 	}
 	paused := func(x *membership.Series) bool { return a.paused(ctx, state, x) }
-	return q.Answer(state, a.s.node.Identity().Node, a.NowMs(ctx), paused), nil
+	work := q.Answer(state, a.s.node.Identity().Node, a.NowMs(ctx), paused)
+	work.Listings = a.listings.assign(q)
+	return work, nil
 }
 
 // paused spares a series attempts that its volumes' owners would refuse.

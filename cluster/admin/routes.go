@@ -68,6 +68,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("POST "+lowlevel.PathBackupWork, membership.RoleAdmin, serveJSON(s.agents.work))
 		route("POST "+lowlevel.PathBackupReport, membership.RoleAdmin, serveJSON(s.agents.report))
 		route("POST "+lowlevel.PathBackupSet, membership.RoleAdmin, serveJSON(s.agents.set))
+		route("POST "+lowlevel.PathBackupListing, membership.RoleAdmin, serveJSON(s.agents.listings.receive))
 		route("GET "+lowlevel.PathBackupSecrets, membership.RoleAdmin, s.agents.secrets, "repository")
 		for _, r := range s.resources {
 			mux.Handle(r.Pattern, needs(r.Role, r.Handler))

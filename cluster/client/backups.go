@@ -52,6 +52,13 @@ func (b Backups) RepositoryChecks(ctx context.Context, name string) ([]api.Backu
 	return get[[]api.BackupRepositoryCheck](ctx, b.client, "backup-repositories", name, "checks")
 }
 
+// List returns the backups in a repository. Repeat it while the result is pending.
+func (b Backups) List(ctx context.Context, repository string, opt api.BackupListingOptions) (
+	*api.BackupListing, error) {
+	q := request{method: http.MethodGet, path: path("backup-repositories", repository, "backups"), options: opt}
+	return call[*api.BackupListing](ctx, b.client, q)
+}
+
 // Schedules lists the schedules.
 func (b Backups) Schedules(ctx context.Context) ([]api.BackupSchedule, error) {
 	return get[[]api.BackupSchedule](ctx, b.client, "backup-schedules")

@@ -3,6 +3,7 @@ package lowlevel
 import (
 	"encoding/json"
 
+	"clade/cluster/api"
 	"clade/membership"
 )
 
@@ -15,6 +16,8 @@ const (
 	// PathBackupSet takes a membership.RunRef. It returns BackupSets, after taking the run's set if
 	// necessary.
 	PathBackupSet = "/v1/backup-agent/set"
+	// PathBackupListing takes a ListingPage.
+	PathBackupListing = "/v1/backup-agent/listing"
 	// PathBackupSecrets returns the api.BackupSecrets of the parameter "repository". Only the unix
 	// socket serves it (B24).
 	PathBackupSecrets = "/v1/backup-agent/secrets"
@@ -37,7 +40,8 @@ type BackupWork struct {
 	Runs        []DueRun                   `json:"runs,omitempty"`
 	Restores    []membership.BackupRestore `json:"restores,omitempty"`
 
-	FeatureLevel int `json:"feature_level,omitempty"`
+	Listings     []ListingJob `json:"listings,omitempty"`
+	FeatureLevel int          `json:"feature_level,omitempty"`
 	// Checks has the agent's last check, or nil, for each repository that it has yet to pass.
 	Checks map[string]*membership.AgentCheck `json:"checks,omitempty"`
 }
@@ -60,4 +64,18 @@ type BackupSets struct {
 type BackupReport struct {
 	Type string          `json:"type"`
 	Body json.RawMessage `json:"body"`
+}
+
+// ListingJob asks an agent for the backups in a repository, or in one of its series.
+type ListingJob struct {
+	ID         string `json:"id"`
+	Repository string `json:"repository"`
+	Series     string `json:"series,omitempty"`
+}
+
+// ListingPage is a part of the result of a ListingJob. All parts but the last are pending.
+type ListingPage struct {
+	ID     string `json:"id"`
+	Offset int    `json:"offset"` // how many backups the earlier pages have
+	api.BackupListing
 }

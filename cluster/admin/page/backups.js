@@ -1,21 +1,27 @@
-// The volumes' last backups, and restores. Agents do the work, so it continues without this page.
-import { request } from "./api.js";
+// The Backups page: how each volume is protected. Agents do the work, so it continues without this page.
+import { path, request } from "./api.js";
+import { listPage, restoreByName, restoreVolume, showBackups } from "./backup_restore.js";
+import { editSchedule, repositoriesCard, schedulesCard } from "./backup_settings.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { clade, moment, part } from "./format.js";
-import { action, actionsColumn, badge, card, clipped, quiet, table, volumeLink } from "./widgets.js";
+import { action, actionsColumn, badge, card, clipped, none, quiet, search, table, volumeLink } from "./widgets.js";
 
-// Repositories and restores are not in the status. They are fetched again with each new status.
-/** @type {{status?: Status, repositories?: api.BackupRepository[], restores?: api.BackupRestore[], error?: string}} */
+/**
+ * These lists are not in the status. They are fetched again with each new status.
+ * @type {{status?: Status, repositories?: api.BackupRepository[], schedules?: api.BackupSchedule[],
+ *   idle?: api.BackupSeries[], restores?: api.BackupRestore[], error?: string}}
+ */
 const fetched = {};
 
 /** @param {Status} s */
 function lists(s) {
   if (fetched.status !== s) {
     fetched.status = s;
-    Promise.all([request("GET", "/v1/backup-repositories"), request("GET", "/v1/backup-restores")])
+    Promise.all(["repositories", "schedules", "idle-series", "restores"].map((x) => request("GET", `/v1/backup-${x}`)))
       .then(
-        ([repositories, restores]) => Object.assign(fetched, { repositories, restores, error: "" }),
+        ([repositories, schedules, idle, restores]) =>
+          Object.assign(fetched, { repositories, schedules, idle, restores, error: "" }),
         (e) => Object.assign(fetched, { error: e.message }),
       )
       .then(redraw);
@@ -23,69 +29,154 @@ function lists(s) {
   return fetched;
 }
 
-/** @param {Status} s */
-export function backupsPage(s) {
-  const { repositories, restores, error } = lists(s);
-  const uncovered = s.volumes.filter((v) => !v.backups).length;
+/** @param {api.BackupSeries} x */
+const isScheduled = (x) => Object.values(x.keep).some(Boolean);
+
+/** @param {Status} s @param {string} which a repository, or REPOSITORY/SERIES */
+export function backupsPage(s, which) {
+  if (which) return listPage(which);
+  const { repositories, schedules, idle, restores, error } = lists(s);
+  const uncovered = s.volumes.filter((v) => !v.backups?.some(isScheduled)).length;
   return [
+    Boolean(error) && el("p", { class: "error" }, `Repositories, schedules and restores may be out of date: ${error}`),
     restores?.length > 0 && restoresCard(s, restores),
+    repositories && repositoriesCard(s, repositories),
+    repositories?.length > 0 && schedulesCard(schedules, repositories),
     card(
       "backups",
-      ["Backups ", uncovered > 0 && quiet(`${uncovered} of ${s.volumes.length} volumes have none`)],
-      repositories?.length > 0 && action("Restore by name", () => restoreByName(repositories)),
-      el("p", { class: "error", hidden: !error }, `The restores cannot be listed: ${error}`),
+      ["Volumes ", uncovered > 0 && quiet(`${uncovered} of ${s.volumes.length} without a backup schedule`)],
+      [
+        search("backups", "Search volumes"),
+        repositories?.length > 0 && action("Restore by name", () => restoreByName(repositories)),
+      ],
       seriesTable("backups", s.volumes),
     ),
+    idle?.length > 0 && idleCard(idle),
   ];
 }
 
 /** @param {Volume} v */
 export const backupsCard = (v) => v.backups && card("backups", "Backups", null, seriesTable("volume-backups", [v]));
 
+/** @type {Column<{series?: api.BackupSeries, v?: Volume, name?: string}>[]} an unprotected volume has no series */
+const seriesColumns = [
+  {
+    title: "Repository",
+    look: "wide",
+    sort: ({ series }) => series?.repository ?? "",
+    cell: ({ series }) => [clipped(series?.repository), series?.group && el("div", {}, quiet("as a group"))],
+  },
+  {
+    title: "Last backup",
+    sort: ({ series }) => series?.last_ms ?? 0,
+    cell: ({ series }) => (series?.last_ms ? moment(series.last_ms) : "none"),
+  },
+  {
+    title: "Last verified",
+    look: "wide",
+    sort: ({ series }) => series?.verified_ms ?? 0,
+    cell: ({ series }) => (series?.verified_ms ? moment(series.verified_ms) : series ? quiet("not yet") : none()),
+  },
+  { title: "Kept", look: "number wide", cell: ({ series }) => String(series?.backups ?? 0) },
+  {
+    title: "State",
+    look: "wrap",
+    cell: ({ series }) => (series ? seriesState(series) : badge("degraded", "unprotected")),
+  },
+  { title: "History", cell: ({ series }) => series?.last_ms > 0 && showBackups(series.repository, series.id) },
+];
+
 /** @param {string} name @param {Volume[]} volumes */
 const seriesTable = (name, volumes) =>
   table(
     name,
-    volumes.flatMap((v) => (v.backups ?? []).map((series) => ({ v, series }))),
+    volumes.flatMap((v) => (v.backups ?? [undefined]).map((series) => ({ v, series }))),
     [
       { title: "Volume", sort: (r) => r.v.name, cell: (r) => volumeLink(r.v) },
-      {
-        title: "Repository",
-        look: "wide",
-        sort: (r) => r.series.repository,
-        cell: (r) => [clipped(r.series.repository), r.series.group && el("div", {}, quiet("with its group"))],
-      },
-      {
-        title: "Last backup",
-        sort: (r) => r.series.last_ms,
-        cell: (r) => (r.series.last_ms ? moment(r.series.last_ms) : "none"),
-      },
-      { title: "Kept", look: "number wide", cell: (r) => String(r.series.backups) },
-      { title: "State", look: "wrap", cell: (r) => seriesState(r.series) },
-      actionsColumn(({ v, series }) => [
-        !series.paused && action("Back up now", () => backUp(series)),
-        series.last_ms > 0 && action("Restore", () => restoreVolume(v, series)),
-      ]),
+      ...seriesColumns,
+      actionsColumn(({ v, series }) => (series ? seriesActions(v, series) : scheduleAction(v))),
     ],
     {
-      key: (r) => `${r.v.id}/${r.series.repository}/${r.series.group}`,
-      empty: "Nothing is backed up. To begin: clade backup repository add --help",
+      key: (r) => `${r.v.id}/${r.series?.repository}/${r.series?.group}`,
+      text: (r) => [r.v.name, r.v.address, r.series?.repository ?? "unprotected"],
+      empty: "There are no volumes.",
     },
   );
 
+/** @param {Volume} v @param {api.BackupSeries} series */
+const seriesActions = (v, series) => [
+  !series.paused && action("Back up now", () => backUp(series)),
+  series.last_ms > 0 && action("Restore", () => restoreVolume(v, series)),
+  acknowledgeAction(series),
+];
+
+/** @param {Volume} v */
+const scheduleAction = (v) =>
+  fetched.repositories?.length > 0 &&
+  action("Schedule", () => editSchedule(v.group ? { group: v.group } : { volume: v.name }, fetched.repositories));
+
+/** @param {api.BackupSeries[]} idle */
+const idleCard = (idle) =>
+  card(
+    "idle-backups",
+    "Deleted volumes and ended series",
+    search("idle-backups", "Search names"),
+    table(
+      "idle-backups",
+      idle.toReversed().map((series) => ({ series, name: series.volume ?? series.group })),
+      [
+        { title: "Name", sort: (r) => r.name, cell: (r) => clipped(r.name) },
+        ...seriesColumns,
+        actionsColumn((r) => acknowledgeAction(r.series)),
+      ],
+      { key: (r) => r.series.id, text: (r) => [r.name, r.series.id] },
+    ),
+  );
+
 /** @param {api.BackupRun} run */
-const runText = (run) => `running on ${run.node}${run.total_bytes ? `: ${part(run.done_bytes, run.total_bytes)}` : ""}`;
+function runText(run) {
+  if (run.waiting) return `waiting: ${run.waiting}`;
+  const progress = run.total_bytes ? `: ${part(run.done_bytes, run.total_bytes)}` : "";
+  return `${run.kind === "verify" ? "verifying" : "running"} on ${run.node}${progress}`;
+}
 
 /** @param {api.BackupSeries} x */
+function activity(x) {
+  if (x.running) return runText(x.running);
+  if (x.queued) return "queued behind backups of a similar size";
+  const waiting = (!x.last_ms && isScheduled(x)) || (x.request && !x.request.ended);
+  return x.paused || x.error || x.verify_error || (waiting ? "waiting for an agent" : "");
+}
+
+/**
+ * seriesState is green only if the volume has intact backups, and will get more.
+ * @param {api.BackupSeries} x
+ */
 function seriesState(x) {
-  const waiting = !x.last_ms || (x.request && !x.request.ended);
-  const text = x.running ? runText(x.running) : x.paused || x.error || (waiting ? "waiting for an agent" : "");
-  return [
+  const text = activity(x);
+  const badges = [
     x.overdue && badge("failed", "overdue"),
     x.damage.backups > 0 && badge("failed", `${x.damage.backups} damaged`),
-    text ? quiet(` ${text}`) : !x.overdue && x.damage.backups === 0 && badge("ok"),
-  ];
+    x.lost > 0 && badge("failed", `${x.lost} lost`),
+    x.verify_error && badge("failed", "unverified"),
+    x.error && badge("degraded", "failing"),
+    x.idle ? badge("", "idle") : !isScheduled(x) && badge("degraded", "no schedule"),
+  ].filter(Boolean);
+  return text || badges.length ? [badges, quiet(` ${text}`)] : badge("ok");
 }
+
+/** @param {api.BackupSeries} x */
+const acknowledgeAction = (x) =>
+  x.damage.backups > (x.acknowledged ?? 0) &&
+  action("Acknowledge", () =>
+    openDialog({
+      title: `Acknowledge the damaged backups of ${x.volume ?? x.group}`,
+      verb: "Acknowledge",
+      text: "They no longer count as a problem. Nothing is deleted, and further damage is reported again.",
+      cli: () => clade("backup", "acknowledge", x.id),
+      run: () => request("PATCH", path("backup-series", x.id), { body: { acknowledge: true } }),
+    }),
+  );
 
 /** @param {api.BackupRestore} x */
 function restoreState(x) {
@@ -132,50 +223,3 @@ const backUp = ({ repository, volume, group }) =>
       return "The backup is requested";
     },
   });
-
-/** @param {Volume} v @param {api.BackupSeries} x */
-const restoreVolume = (v, x) => restore({ repository: x.repository, series: x.id, volume: v.name }, []);
-
-/** @param {api.BackupRepository[]} repositories */
-const restoreByName = (repositories) =>
-  restore({}, [
-    { name: "repository", label: "Repository", value: repositories[0].name, options: repositories.map((r) => r.name) },
-    { name: "volume", label: "Volume", hint: "It may have been deleted, or be from another cluster" },
-  ]);
-
-/**
- * @param {Values} known
- * @param {Field[]} fields these ask for the rest of the source
- */
-function restore(known, fields) {
-  /** @param {Values} i */
-  const specOf = (i) => {
-    const { repository, series, volume, time, name } = { ...known, ...i };
-    return { repository, series, volume, time, name };
-  };
-  openDialog({
-    title: `Restore ${known.volume ?? "a volume"}`,
-    verb: "Restore",
-    text: "The backup becomes a new thin volume, which hosts can use once it is complete. No other volume changes.",
-    fields: [
-      ...fields,
-      { name: "name", label: "Name of the new volume" },
-      {
-        name: "time",
-        label: "Newest backup up to",
-        optional: true,
-        hint: "A time in UTC, such as 2026-03-01 or 2026-03-01T14:30. Default: now",
-      },
-    ],
-    cli: (i) => {
-      const x = specOf(i);
-      const source = `${x.volume || "VOLUME"}${x.time && `@${x.time}`}`;
-      return clade("backup", "restore", source, x.name || "NAME", "--from", x.repository);
-    },
-    run: async (i) => {
-      await request("POST", "/v1/backup-restores", { body: specOf(i) });
-      location.hash = "#/backups";
-      return `The restore into ${i.name} is requested`;
-    },
-  });
-}

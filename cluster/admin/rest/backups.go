@@ -35,6 +35,14 @@ func repositoryRoutes(r *router, s *service.Backups) {
 		}) (int, *api.Result, error) {
 			return deleted(s.RemoveRepository(ctx, in.Name, in.ActionOptions))
 		}))
+	handle(r, endpoint{"GET /v1/backup-repositories/{name}/backups", "listBackups",
+		"Have an agent list the backups in a repository", statusOK},
+		func(ctx context.Context, in *struct {
+			NamePath
+			api.BackupListingOptions
+		}) (int, *api.BackupListing, error) {
+			return ok(s.Agents.Listing(ctx, in.Name, in.BackupListingOptions))
+		})
 	handle(r, endpoint{"GET /v1/backup-repositories/{name}/checks", "listBackupRepositoryChecks",
 		"List which agents can use a repository", statusOK},
 		func(ctx context.Context, in *NamePath) (int, []api.BackupRepositoryCheck, error) {

@@ -27,6 +27,8 @@ type BackupAgents interface {
 	Connected() int
 	// NowMs returns the cluster's Unix time, which does not depend on this node's clock (B29).
 	NowMs(context.Context) int64
+	// Listing has one of them list a repository. It does not wait.
+	Listing(ctx context.Context, repository string, opt api.BackupListingOptions) (*api.BackupListing, error)
 	// Record proposes a command that is too frequent for the audit log.
 	Record(context.Context, Stamped) error
 }

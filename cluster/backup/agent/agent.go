@@ -125,6 +125,11 @@ func (a *Agent) poll(ctx context.Context) error {
 		// Restores have their own limit, so that they never wait for backups.
 		a.start(fmt.Sprint(x.ID), "restores from "+r.name, func() bool { return a.restore(ctx, r, &x) })
 	}
+	for _, job := range work.Listings {
+		if r := a.repositories[job.Repository]; r != nil {
+			a.start(job.ID, "listings of "+r.name, func() bool { return a.list(ctx, r, job) })
+		}
+	}
 	for _, due := range work.Runs {
 		r := a.repositories[due.Series.Repository]
 		if checking := a.running[r.queue()] != ""; !checking && r.mayTry(due.Series) {

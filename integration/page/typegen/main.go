@@ -18,7 +18,7 @@ import (
 func main() {
 	d := declarations{}
 	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{}, api.GroupSnapshot{},
-		api.DiskCandidates{}, api.Result{}, api.Host{},
+		api.DiskCandidates{}, api.Result{}, api.Host{}, api.BackupSchedule{}, api.BackupListing{},
 		api.EventList{}, api.BackupRepository{}, api.BackupRestore{}, api.Token{}, wire.SnapshotReply{}} {
 		d.name(reflect.TypeOf(answer))
 	}
