@@ -40,8 +40,9 @@ func TestCrashedNodeReturnsWithinItsMemory(t *testing.T) {
 	must(t, l.Install("n1", limited))
 	online := func() int {
 		log, err := os.ReadFile(l.LogPath("n1"))
-		if err != nil || bytes.Contains(log, []byte("fatal error")) {
-			t.Fatalf("the node has crashed: %v", err)
+		must(t, err)
+		if _, why, crashed := bytes.Cut(log, []byte("fatal error: ")); crashed {
+			t.Fatalf("the node has crashed: %.100s", why)
 		}
 		return bytes.Count(log, []byte("disk online"))
 	}

@@ -36,7 +36,7 @@ func (l disks) slackNs(x *disk, t *clock) int64 {
 }
 
 // fenceSlackNs is like slackNs for the reports of a takeover: the fastest report decides. Before
-// the first one, an owner that is connected to all in-sync disks waits, as no other would do better.
+// the first one, an owner that is connected to all in-sync disks waits: no other would do better.
 func (l disks) fenceSlackNs(f *fencing) int64 {
 	slackNs, reported, connected := slackMaxNs, false, true
 	for _, x := range l {

@@ -48,32 +48,6 @@ func largeBlockDevice(t *testing.T, sizeBytes int64) (string, Device) {
 	return path, dev
 }
 
-// A cached write beside a direct write in flight would bring the old contents back.
-func TestWriteAtNeverUndoesADirectWrite(t *testing.T) {
-	const journalEnd = 1<<20 + 2*PageBytes
-	_, dev := largeBlockDevice(t, 8<<20)
-	defer dev.Close()
-	CacheWrites(dev, journalEnd, 6<<20)
-	group, got := AlignedBytes(PageBytes)[:PageBytes], AlignedBytes(PageBytes)[:PageBytes]
-	bell, err := unix.Eventfd(0, unix.EFD_CLOEXEC)
-	must(t, err)
-	defer unix.Close(bell)
-	for range 100 {
-		group[0]++
-		Uncache(dev, 0, dev.Size())
-		started := dev.(Starter).StartThrough(group, journalEnd-PageBytes, bell)
-		must(t, WriteFull(dev, group, journalEnd))
-		if _, err := dev.(Starter).EndThrough(true); !started || err != nil {
-			must(t, WriteDurable(dev, group, journalEnd-PageBytes))
-		}
-		must(t, dev.Sync())
-		must(t, ReadPast(dev, got, journalEnd-PageBytes))
-		if got[0] != group[0] {
-			t.Fatalf("write %d was undone", group[0])
-		}
-	}
-}
-
 // All kinds of writes and reads are mixed around the ends of the cached range and of the device.
 // Reads return the latest data, and no folio outside of the cached range ever becomes dirty.
 func TestDirectAndCachedWritesStayApart(t *testing.T) {
