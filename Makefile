@@ -52,7 +52,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -135,6 +135,9 @@ fuzz: ## every fuzz target for FUZZTIME=30s (FUZZED="./store ./aoe": only these 
 
 model: ## the Spin model: the protocol holds, each seeded bug is found (needs spin and gcc)
 	docs/model/check.sh quick
+
+arm64: ## under emulation: a node on a disk from amd64, one simulator seed, and the short pure tests (needs qemu-user)
+	GO="$(GO)" integration/portability/arm64.sh $$($(GO) list ./... | grep -xE '$(PURE)' | grep -v /integration/)
 
 initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in QEMU, OCFS2, GFS2, vblade beside us (root; installs packages)
 	@for p in qemu-system-x86 seabios ipxe-qemu ipxe ovmf systemd-boot-efi kmod syslinux mtools dosfstools vblade aoetools tshark tcpdump libvirt-daemon-driver-qemu; do \
