@@ -12,8 +12,8 @@ func TestSalvageSeeds(t *testing.T) {
 		feature featureSet
 		event   string
 	}{
-		{featSnap, "block map survived a force"},
-		{featClone, "lost block restored"},
+		{featSnap, "damaged volume deleted"},
+		{featClone, "damaged volume deleted"},
 		{featGroup, "salvaged set read"},
 		{featFull, "volume rewound"},
 	} {
