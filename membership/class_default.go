@@ -6,10 +6,12 @@ import (
 	"slices"
 )
 
-// VolumeDefaults are the cluster's settings for new volumes.
+// VolumeDefaults are the cluster's settings for volumes, mostly for new ones.
 type VolumeDefaults struct {
 	Closed bool      // they admit no host unless they say so; feature level 11
 	Class  DiskClass // empty: Clade chooses; feature level 12
+
+	ManualDefragment bool // see SetAutoDefragment; feature level 13
 }
 
 // SetDefaultClass sets the class that new volumes prefer, unless they name or inherit one. Existing

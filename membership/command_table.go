@@ -120,6 +120,7 @@ var commands = byName(
 	core[ShelfReady]("shelf_ready"),
 	operators[ShelfRetire]("shelf_retire"),
 	operators[SetJumboFrames]("set_jumbo_frames"),
+	operators[SetAutoDefragment]("set_auto_defragment"),
 	operators[SetAutoShelves]("set_auto_shelves"),
 
 	core[VotersBegin]("voters_begin"),

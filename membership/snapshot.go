@@ -97,6 +97,8 @@ type snapshotJSON struct {
 	Groups        Groups      `json:"groups,omitzero"`          // feature level 11
 
 	DefaultClass DiskClass `json:"default_class,omitempty"` // feature level 12
+
+	ManualDefragment bool `json:"manual_defragment,omitempty"` // feature level 13
 }
 
 type snapshotVolume struct {
@@ -116,6 +118,7 @@ func (s *State) Snapshot() []byte {
 		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.LastApplied,
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 		DefaultClosed: s.Defaults.Closed, DefaultClass: s.Defaults.Class, Shelves: s.Shelves, Groups: s.Groups,
+		ManualDefragment: s.Defaults.ManualDefragment,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -202,7 +205,7 @@ func Restore(data []byte) (*State, error) {
 		Credentials: Credentials{Invites: j.Invites, Tokens: j.Tokens},
 		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
-		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass},
+		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, ManualDefragment: j.ManualDefragment},
 		Shelves:  j.Shelves, Groups: j.Groups,
 		Rooms: j.Rooms,
 	}

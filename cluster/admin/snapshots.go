@@ -63,10 +63,11 @@ func describeSnapshot(volume string, q *wire.SnapshotRequest) string {
 			text += " --flatten"
 		}
 		return text
-	case q.Op == wire.SnapshotFlatten && q.Cancel:
-		return "volume flatten " + volume + " --cancel"
-	case q.Op == wire.SnapshotFlatten:
-		return "volume flatten " + volume
+	case q.Op == wire.SnapshotFlatten, q.Op == wire.SnapshotDefragment:
+		if q.Cancel {
+			volume += " --cancel"
+		}
+		return "volume " + q.Op + " " + volume
 	case q.Schedule != nil:
 		return fmt.Sprintf("snapshot %s %s --hourly %d --daily %d --weekly %d", q.Op, volume, q.Schedule.Hourly, q.Schedule.Daily, q.Schedule.Weekly)
 	case q.Op == wire.SnapshotHide:

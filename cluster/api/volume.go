@@ -53,6 +53,8 @@ type Volume struct {
 	Labels      map[string]string `json:"labels,omitempty"`
 	Backups     []BackupSeries    `json:"backups,omitempty" doc:"The backup series that it is in"`
 	NVMe        []NVMeAttachment  `json:"nvme,omitempty" doc:"Its attachments over NVMe/TCP"`
+
+	FragmentationPercent *int `json:"fragmentation_percent,omitempty" doc:"An estimate; omitted unless measured"`
 }
 
 // IO is a volume's load, averaged over about two seconds.

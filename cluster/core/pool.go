@@ -53,6 +53,10 @@ func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
 		return fmt.Errorf("clones need %w %d, the cluster is at %d; when all nodes run the new release: "+
 			"clade upgrade finish", membership.ErrFeature, needs, level)
 	}
+	if needs := membership.CapDefragment; q != nil && !needs.At(level) && q.Op == wire.SnapshotDefragment {
+		return fmt.Errorf("defragmenting needs %w %d, the cluster is at %d; when all nodes run the new release: "+
+			"clade upgrade finish", membership.ErrFeature, needs, level)
+	}
 	return mapped.CheckSnapshot(q)
 }
 

@@ -40,6 +40,8 @@ const (
 	reclaimVolumeNs = ms / 10
 	// releaseLagNs is how long this node's state may take to show space that a volume has released.
 	releaseLagNs = 500 * ms
+	// shrinkWaitNs is half the time after which writes without space fail.
+	shrinkWaitNs = 60 * second
 )
 
 // poolView is a volume with a pool, and what its owner has last reported of it.
@@ -105,6 +107,33 @@ func anyPressure(fr *front.Front, book *peerBook) bool {
 type reclaimer struct {
 	dueNs    int64
 	pressure bool // at the last step, so the volumes may have to be told that it is over
+
+	awaitedNs map[raid.VolumeID]int64 // since when writes have waited for each volume that is shrinking
+}
+
+// skipSlowShrinks withdraws the offers of the volumes that have kept writes waiting for too long.
+// Shrinking a large volume can take hours, so the later steps must not wait for its end.
+func (r *reclaimer) skipSlowShrinks(nowNs int64, pools []poolView) {
+	before := r.awaitedNs
+	r.awaitedNs = map[raid.VolumeID]int64{}
+	if !slices.ContainsFunc(pools, func(p poolView) bool { return p.Short }) {
+		return
+	}
+	writesWait := slices.ContainsFunc(pools, func(p poolView) bool { return p.Full })
+	for i := range pools {
+		p := &pools[i]
+		sinceNs, awaited := before[p.conf.ID()]
+		if p.conf.ShrinkStage() != membership.ShrinkLeaving || (!awaited && !writesWait) {
+			continue
+		}
+		if !awaited {
+			sinceNs = nowNs
+		}
+		r.awaitedNs[p.conf.ID()] = sinceNs
+		if nowNs-sinceNs > shrinkWaitNs && !rule.Off("RECLAIM_SLOW_SHRINK") {
+			p.Offer = wire.Offer{}
+		}
+	}
 }
 
 // reclaimStep does what the order asks of the volumes that are owned here.
@@ -121,6 +150,7 @@ func reclaimStep(n *Node) {
 	}
 	s := n.group.State()
 	pools := n.vols.poolViews(n.now, s, &n.book)
+	r.skipSlowShrinks(n.now, pools)
 	needy, giver := neediest(s, pools)
 	tight := slices.DeleteFunc(slices.Clone(pools), func(p poolView) bool { return p.headroomMiB() == 0 })
 	anyShort := slices.ContainsFunc(pools, func(p poolView) bool { return p.Short })

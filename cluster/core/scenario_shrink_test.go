@@ -2,9 +2,13 @@ package core
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -39,11 +43,60 @@ func TestSpaceReturnsWhileManySnapshotsExpire(t *testing.T) {
 		l.setWall(1e12 + n*40_000)
 		l.mustSnap(vol, wire.SnapshotDelete, fmt.Sprint("s", n))
 	}
-	if moved := l.server(1).node.front.Mapped.MovedBlocks; moved < 20 {
+	if moved := l.server(1).node.Stats().MovedBlocks; moved < 20 {
 		t.Errorf("%d blocks have moved", moved)
 	}
 	s.shut()
 	l.mustSnap(vol, wire.SnapshotRollback, "s77")
 	s.expect(0, 1, 77)
 	s.expect(1, 20, 3)
+}
+
+func TestWritesWaitAMinuteForAShrinkingVolume(t *testing.T) {
+	volume := func(id raid.VolumeID, shrink *membership.Shrink) *membership.Volume {
+		return &membership.Volume{Data: &raid.Volume{ID: id}, Pool: &membership.Pool{Shrink: shrink}}
+	}
+	var r reclaimer
+	for _, c := range []struct {
+		atS   int64
+		full  bool
+		giver raid.VolumeID
+	}{{0, false, 2}, {1000, true, 2}, {1059, true, 2}, {1061, true, 3}, {1062, false, 3}} {
+		pools := []poolView{
+			{wire.PoolReport{Short: true, Full: c.full}, volume(1, nil)},
+			{wire.PoolReport{Offer: wire.Offer{Step: wire.ReclaimUnused}},
+				volume(2, &membership.Shrink{Stage: membership.ShrinkLeaving})},
+			{wire.PoolReport{Offer: wire.Offer{Step: wire.ReclaimSnapshot}}, volume(3, nil)},
+		}
+		r.skipSlowShrinks(c.atS*second, pools)
+		if got := nextToGive(pools, &pools[0]).conf.ID(); got != c.giver {
+			t.Errorf("after %d s, volume %d gives way, want %d", c.atS, got, c.giver)
+		}
+	}
+}
+
+func TestStatusSaysThatShrinkingNeedsTheUpgrade(t *testing.T) {
+	l := newLab(t, 3)
+	l.level = int(membership.CapMoveRecords) - 1
+	l.found()
+	l.sharedSpareParts(l.station(1))
+	before := l.space()
+	if before.Shrinking == nil || before.Shrinking.State != "pending" {
+		t.Fatalf("before the first attempt: %+v", before.Shrinking)
+	}
+	l.setWall(1e12 + 120_000)
+	l.pass(2 * second)
+	notices := l.server(1).status().Notices
+	if !slices.ContainsFunc(notices, func(p report.Problem) bool {
+		return strings.Contains(p.What, "too many snapshots") && strings.Contains(p.Do, "clade upgrade finish")
+	}) {
+		t.Fatalf("the notices are %+v, and the space is %+v", notices, l.space().Shrinking)
+	}
+	l.must(1, &membership.SetFeatureLevel{Level: int(membership.CapMoveRecords)})
+	l.pass(second)
+	l.setWall(1e12 + 240_000)
+	l.pass(2 * second)
+	if after := l.space(); after.PoolBytes != before.PoolBytes-before.Shrinking.Bytes || after.Shrinking != nil {
+		t.Errorf("the pool had %d bytes, and has %+v after the upgrade", before.PoolBytes, after)
+	}
 }

@@ -10,6 +10,7 @@ import (
 
 func TestSweepMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"SHRINK_DELETING": "TestSpaceReturnsWhileManySnapshotsExpire",
+		"SHRINK_DELETING":     "TestSpaceReturnsWhileManySnapshotsExpire",
+		"RECLAIM_SLOW_SHRINK": "TestWritesWaitAMinuteForAShrinkingVolume",
 	})
 }

@@ -188,6 +188,8 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 		counter("clade_repeats_total", "Requests that initiators repeated while the first copy still waited here.", float64(s.Repeats)),
 		counter("clade_rolled_forward_total",
 			"Writes of a previous owner answered by this node.", float64(s.RolledForward)),
+		counter("clade_moved_blocks_total", "Blocks of 4 KiB moved to return unused space or to defragment volumes.",
+			float64(s.MovedBlocks)),
 		counter("clade_peer_bad_total", "Invalid messages from other nodes.", float64(s.BadPeer)),
 		gauge("clade_raft_leader", "1 on the Raft leader.", b2f(r.node.Group().IsLeader())),
 		gauge("clade_raft_applied", "Index of the last applied entry.", float64(r.node.Group().Applied())),

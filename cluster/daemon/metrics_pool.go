@@ -29,6 +29,10 @@ func collectSpace(v *report.VolumeStatus) []prometheus.Metric {
 			"Used share of the space available to a thin or snapshotted volume.",
 			float64(r.Percent)/100, of...))
 	}
+	if f := r.Fragmentation; f != nil && f.Percent != nil {
+		out = append(out, gauge("clade_volume_fragmentation_ratio",
+			"Estimated share of a volume's data that is fragmented.", float64(*f.Percent)/100, of...))
+	}
 	if r.DaysLeft > 0 {
 		out = append(out, gauge("clade_volume_room_left_seconds",
 			"Time until a volume is out of space, at the recent rate.", r.DaysLeft*86400, of...))

@@ -25,6 +25,7 @@ var withoutDryRun = map[string][]string{
 		"peer add", "peer invite", "peer resume", "replication start", "replication sync", "node invite",
 		"node rekey", "token create", "site on", "host connect", "backup repository check", "backup acknowledge"},
 	"it changes a setting that can be changed back": {"disk set", "jumbo-frames", "migration", "rebalance off",
+		"volume auto-defragment",
 		"shelf auto", "volume default-access", "volume default-class", "volume domain", "volume label",
 		"volume limit", "volume rename", "backup repository set", "peer set", "node set", "rack prefer", "handoff"},
 	"it serves another program": {"serve", "csi", "fence", "backup agent", "initiator nbd", "host follow",

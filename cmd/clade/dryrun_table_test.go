@@ -46,6 +46,8 @@ var volumeStages = []stage{
 		refused("snapshot schedule db --hourly 5000", ""),
 		refused("volume flatten db", "PUT /v1/volumes/db/flatten"),
 		accepted("volume flatten copy --no-wait", "PUT /v1/volumes/copy/flatten"),
+		refused("volume defragment none", "PUT /v1/volumes/none/defragment"),
+		accepted("volume defragment db", "PUT /v1/volumes/db/defragment"),
 		accepted("volume delete copy --yes", "DELETE /v1/volumes/copy"),
 		refused("volume force db --confirm db", ""),
 		refused("disk remove 1 --yes", "DELETE /v1/disks/1"),

@@ -21,6 +21,7 @@ var commandRoutes = map[string]string{
 	"volume grow": "PATCH volumes/{name}", "volume limit": "PATCH volumes/{name}",
 	"volume rename": "PATCH volumes/{name}", "volume label": "PATCH volumes/{name}",
 	"volume attach": "PATCH volumes/{name}/access", "volume detach": "PATCH volumes/{name}/access",
+	"volume defragment": "PUT volumes/{name}/defragment", "volume auto-defragment": "GET settings",
 	"volume clone": "POST volumes/{name}/clones", "volume flatten": "PUT volumes/{name}/flatten",
 	"volume migrate": "PUT volumes/{name}/migration", "volume scrub": "POST volumes/{name}/scrub",
 	"volume default-class":  "GET settings",

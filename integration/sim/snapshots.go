@@ -75,6 +75,8 @@ type keeper struct {
 	next   func()  // begins a turn
 	viewer *viewer // of the same slot
 	purges bool    // he deletes all snapshots, and takes none for a while
+
+	moved map[*process]uint64 // shared by all keepers: see watchSweeps
 }
 
 // keeperPatienceNs is how long a keeper waits for an answer.
@@ -82,6 +84,7 @@ const keeperPatienceNs = 3 * second
 
 // planSnapshots starts the keepers. Wall clocks then go fast, so that schedules have work.
 func (w *world) planSnapshots() {
+	moved := map[*process]uint64{}
 	for _, v := range w.shape.volumes {
 		if !v.snapshots {
 			continue
@@ -90,7 +93,7 @@ func (w *world) planSnapshots() {
 			w.lasting = map[membership.Slot]uint32{}
 		}
 		w.lasting[v.slot] = 1
-		k := &keeper{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("keeper", v.slot)), slot: v.slot}
+		k := &keeper{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("keeper", v.slot)), slot: v.slot, moved: moved}
 		k.next, k.viewer = k.look, newViewer(w, v.slot)
 		w.operator.keepers = append(w.operator.keepers, k)
 		k.later()
@@ -149,6 +152,7 @@ func (k *keeper) ask(h *volumeHistory, q wire.SnapshotRequest, then func(wire.Ad
 // look lists the snapshots.
 func (k *keeper) look() {
 	w := k.w
+	w.watchSweeps(k.moved)
 	s := w.newestState()
 	if s == nil || s.Slot(k.slot) == nil || w.operator.paused {
 		k.later()
@@ -279,6 +283,8 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 	case w.inject.stopped:
 		k.idle = true
 		k.later()
+	case w.shape.defragments() && k.rnd.chance(0.25):
+		k.defragment(h)
 	case k.purges:
 		k.later()
 	case len(list) > 0 && x < 8 && m.rolling == nil:

@@ -36,6 +36,8 @@ type snapshotter struct {
 	writer *initiator.Client
 	live   []byte // what the range holds now
 	kept   []snapshot
+	comb   []byte            // see fragment
+	moved  map[string]uint64 // each node's counter, when it was last read
 }
 
 type snapshot struct {
@@ -62,6 +64,7 @@ func (r *run) snapshots(ctx, io context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.countMoved(io)
 	return retry(io, "list the snapshots", func(ctx context.Context) error {
 		left, err := s.admin.Snapshots(ctx, s.volume)
 		if len(left) > 0 {
@@ -84,7 +87,10 @@ func (r *run) dropClones(s *lab.NodeStatus) {
 
 func newSnapshotter(ctx context.Context, r *run) (*snapshotter, error) {
 	s := &snapshotter{run: r, rnd: rand.New(rand.NewPCG(r.cfg.Seed, 4)), volume: fmt.Sprint("vol", loadedSlots),
-		live: make([]byte, chunks*chunkBytes)}
+		live: make([]byte, chunks*chunkBytes), comb: make([]byte, combBytes), moved: map[string]uint64{}}
+	for i := range s.comb {
+		s.comb[i] = byte(s.rnd.Uint32())
+	}
 	status, err := r.lab.Status(ctx)
 	if err != nil {
 		return nil, err
@@ -92,6 +98,7 @@ func newSnapshotter(ctx context.Context, r *run) (*snapshotter, error) {
 	var cfg client.Config
 	for _, n := range status.Nodes {
 		cfg.Addresses = append(cfg.Addresses, "unix:"+n.Admin)
+		s.moved[n.Name] = 0
 	}
 	if s.admin, err = client.New(cfg); err != nil {
 		return nil, err
@@ -106,6 +113,9 @@ func (s *snapshotter) open(slot uint8, mac aoe.MAC) (*initiator.Client, error) {
 
 // take takes a snapshot between two writes. It must contain the first, and not the second.
 func (s *snapshotter) take(ctx context.Context, n int) error {
+	if err := s.fragment(ctx, n); err != nil {
+		return err
+	}
 	if err := s.write(ctx, s.writer, s.live, 2*n); err != nil {
 		return err
 	}
@@ -160,6 +170,9 @@ func (s *snapshotter) verifyClone(ctx context.Context, slot uint8, data []byte) 
 	}
 	defer c.Close() //nolint:errcheck // no request is in progress
 	if err := compare(ctx, c, data); err != nil {
+		return err
+	}
+	if err := s.compareTeeth(ctx, c); err != nil {
 		return err
 	}
 	if err := s.write(ctx, c, data, s.rnd.IntN(chunks)); err != nil {

@@ -36,13 +36,15 @@ type Counts struct {
 
 	Snapshots int64 `json:"snapshots"`           // that were verified through a clone
 	OverNVMe  int64 `json:"over_nvme,omitempty"` // of the reads and writes
+	Moved     int64 `json:"moved_blocks"`        // at least, by shrinking and defragmenting
 }
 
-type counters struct{ reads, writes, flushes, controls, checked, slices, snapshots, overNVMe atomic.Int64 }
+type counters struct{ reads, writes, flushes, controls, checked, slices, snapshots, overNVMe, moved atomic.Int64 }
 
 func (c *counters) counts() Counts {
 	return Counts{Reads: c.reads.Load(), Writes: c.writes.Load(), Flushes: c.flushes.Load(), Controls: c.controls.Load(),
-		Checked: c.checked.Load(), Slices: c.slices.Load(), Snapshots: c.snapshots.Load(), OverNVMe: c.overNVMe.Load()}
+		Checked: c.checked.Load(), Slices: c.slices.Load(), Snapshots: c.snapshots.Load(), OverNVMe: c.overNVMe.Load(),
+		Moved: c.moved.Load()}
 }
 
 // traffic loads one slot, slice after slice.

@@ -44,7 +44,8 @@ var newCommands = map[int][]string{
 		"volume default-access nobody", "volume create --size 1MiB --attach h"},
 	12: {"jumbo-frames off", "volume default-class any", "rack prefer a", "backup create e7.4 --to nas",
 		"host add routed --nqn nqn.2026-01.test:routed"},
-	13: {"backup repository check nas"},
+	13: {"volume defragment e7.4", "volume auto-defragment off",
+		"backup repository check nas"},
 }
 
 // refusesTheNew checks that nothing can be stored which the former release could not read, as long

@@ -113,6 +113,10 @@
 //   - Earlier releases refuse a head with a record, so creating one needs a feature level
 //     (MOVE_LEVEL). Finishing one does not, because a recovery can restore an earlier level.
 //
+// Defragmenting (defragment.go) uses the same moves. It is optional work, so it leaves 1,024 blocks
+// free (DEFRAG_SPARE). Unless an operator has asked for it, it writes at most four blocks for each
+// block that hosts have allocated (DEFRAG_CREDIT).
+//
 // # Free space and placement
 //
 // Bitmaps in the pool say which blocks are free. The search (search.go) reads only as many of them

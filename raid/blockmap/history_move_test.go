@@ -20,6 +20,7 @@ type sweeper struct {
 func (r *run) limitMoves(s *shape) {
 	s.sweepEntries, s.moveBlocks = pick(r.rnd, 1, 20, 1000), 1+r.rnd.IntN(6)
 	s.relinkBlocks, s.commitBlocks = 1+r.rnd.IntN(2), pick(r.rnd, 5, 5, 5, 8, 30)
+	s.leafRuns, s.spareBlocks = 1, 2
 }
 
 // note counts an event, and also whether it interrupts a recorded move.
@@ -58,9 +59,30 @@ func (r *run) churn() {
 	}
 	r.sweep(func(token uint64) {
 		k.Sweep.step(token, func() error {
-			return k.Sweep.advance(token, &scan{m: m, cursor: &r.churnAt, roots: k.roots(), evicts: evicts, find: m.find})
+			return k.Sweep.advance(token,
+				&scan{m: m, cursor: &r.churnAt, roots: k.roots(), evicts: evicts, find: m.find})
 		})
 	})
+}
+
+// defragment does a step of a requested or automatic run, or starts or cancels one.
+func (r *run) defragment() {
+	s := &r.m.Snapshots.Sweep
+	switch state := s.Defragmentation(); {
+	case r.rnd.IntN(40) == 0:
+		s.Request(r.op(&hostOp{}), true)
+	case state.Running || state.Due:
+		if state.Evacuating {
+			r.count["evacuation steps"]++
+		}
+		r.count["defragment steps"]++
+		r.sweep(func(token uint64) { s.Defragment(token, false) })
+	case r.rnd.IntN(2) == 0:
+		s.SetAutomatic(true)
+		r.sweep(s.Measure)
+	default:
+		s.Request(r.op(&hostOp{}), false)
+	}
 }
 
 // interruptMove advances the sweep until it is in the middle of a move.
@@ -164,6 +186,7 @@ func (r *run) checkDifferences(table []Snapshot) {
 
 // incremental compares the result of Changes with what the checker knows.
 func (r *run) incremental() {
+	r.interruptMove()
 	r.finish()
 	_, table := r.committed()
 	r.checkDifferences(table)

@@ -416,6 +416,7 @@ func (r *run) grow() {
 
 // rollback: no host has the volume open.
 func (r *run) rollback() {
+	r.interruptMove()
 	r.finish()
 	to := r.anySnapshot()
 	if to == 0 || len(r.fixed) >= 6 {
@@ -528,7 +529,7 @@ func (r *run) choose() {
 		{18, func() { r.owner.form() }}, {18, func() { r.owner.commit() }}, {25, func() { r.owner.answer() }},
 		{2, r.create}, {1.5, r.delete}, {5, func() { r.m.Snapshots.Step(true) }}, {0.4, r.rollback}, {0.1, r.relieve},
 		{0.5, func() { r.owner.closed = !r.owner.closed }}, {1, r.evict}, {0.5, r.dropQueued}, {0.3, r.dropOne}, {0.6, r.crash}, {0.2, r.grow},
-		{4, r.shrink}, {4, r.churn}, {1, r.interruptMove}, {0.2, r.loseRows}, {0.2, r.incremental},
+		{4, r.shrink}, {4, r.churn}, {1, r.interruptMove}, {4, r.defragment}, {0.2, r.loseRows}, {0.2, r.incremental},
 		{0.2, r.abortedCopy}, {0.1, r.predictedDeletion},
 	}
 	r.actions = append(r.actions, action{2, r.stream})
@@ -582,6 +583,7 @@ func testHistories(t *testing.T, from int64, events ...string) {
 	events = append(events, streamEvents...)
 	for _, k := range append(events, "written", "read", "snapshots", "deleted", "rollbacks", "crashes", "barriers",
 		"grown", "shrunk", "vacate steps", "relieved", "drops", "discards", "blocks tallied", "moved", "skipped",
+		"defragment steps", "evacuation steps",
 		"snapshots during a move", "deleted during a move", "rollbacks during a move", "crashes during a move",
 		"drops during a move", "discards during a move", "lost rows during a move", "incrementals during a move") {
 		if total[k] == 0 && *seedFlag < 0 {

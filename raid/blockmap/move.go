@@ -15,12 +15,15 @@ var (
 	ErrShared     = errors.New("too many snapshots share some blocks for the cluster's feature level")
 )
 
+// finder is a search for free blocks, such as Map.find.
+type finder func(n int) (ok, full bool)
+
 // pendingMove is a move that has been planned, and has not changed anything yet. Hosts and
 // deletions continue while its blocks are read, so it is checked again before it commits.
 type pendingMove struct {
 	move
-	find func(n int) (ok, full bool) // looks for the new locations
-	next uint64                      // where the scan resumes if all blocks have moved
+	find finder // looks for the new locations
+	next uint64 // where the scan resumes if all blocks have moved
 
 	// staged has the data by old location. A value is nil until its read has ended.
 	staged map[uint64][]byte
@@ -198,6 +201,7 @@ func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err er
 // copyBlocks begins a change that writes blocks to the locations that fit has found.
 func (s *Sweep) copyBlocks(list []relocation) {
 	m, p := s.m, s.pending
+	m.cfg.Guard.Require(len(m.head.move.blocks) == 0, "no move starts while another is recorded")
 	m.change.begin()
 	for i := range list {
 		x, place := &list[i], m.take(forData)

@@ -178,7 +178,7 @@ var moveStories = map[string]func(t testing.TB) string{
 			s.write((l+1)*512*perBlock, filled(2))
 		}
 		s.m.shape.sweepEntries = 16
-		s.m.head.sweep.vacateAt = 1 // past the block that has to move
+		s.m.head.sweep.VacateAt = 1 // past the block that has to move
 		for range 100 {
 			for range saveSteps {
 				if s.vacateStep(); s.m.Snapshots.Sweep.Status().VacateAt > 5*512 {

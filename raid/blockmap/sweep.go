@@ -19,6 +19,9 @@ type Sweep struct {
 	status  SweepStatus
 	ahead   Range // the addresses whose leaves were last read ahead
 	unsaved int   // steps since the sweep last committed its cursor
+
+	automatic  bool // see SetAutomatic
+	evacuation evacuation
 }
 
 // SweepStatus describes the work of a Sweep.
@@ -30,17 +33,49 @@ type SweepStatus struct {
 
 // sweepHead is the sweep's region of the head. It only says where to continue, so it needs no
 // feature bit: earlier releases ignore it and overwrite it with zeros.
+// The fields are stored in this order, and are exported for package binary.
 type sweepHead struct {
-	vacateAt uint64
+	VacateAt, OrderAt, EvacuateAt uint64 // cursors: see scan
+
+	Credit    int64  // blocks that automatic runs may still write
+	Allocated int64  // blocks, since the last estimate
+	Requests  uint32 // this and the following fields: see Defragmentation
+	Requested bool
+	Outcome   Outcome
+	Measured  bool
+	Percent   uint8
+	Lacked    bool
+
+	Phase      phase
+	Ending     Outcome // of the current run, so far
+	Futile     bool    // no leaf has moved since the last evacuation began
+	Worthwhile bool    // an estimate since the last run has found fragmented data
 }
 
+// encode writes the region. Every change of the map does that, and reflection is slow.
 func (h *sweepHead) encode(b []byte) {
-	if !rule.Off("SWEEP_CURSOR") {
-		binary.LittleEndian.PutUint64(b, h.vacateAt)
+	if rule.Off("SWEEP_CURSOR") {
+		return
 	}
+	b = b[:0]
+	for _, n := range [...]uint64{h.VacateAt, h.OrderAt, h.EvacuateAt, uint64(h.Credit), uint64(h.Allocated)} {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	b = binary.LittleEndian.AppendUint32(b, h.Requests)
+	copy(b[len(b):cap(b)], []byte{byteOf(h.Requested), byte(h.Outcome), byteOf(h.Measured), h.Percent, byteOf(h.Lacked),
+		byte(h.Phase), byte(h.Ending), byteOf(h.Futile), byteOf(h.Worthwhile)})
 }
 
-func (h *sweepHead) decode(b []byte) { h.vacateAt = binary.LittleEndian.Uint64(b) }
+func byteOf(yes bool) byte {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+func (h *sweepHead) decode(b []byte) {
+	_, _ = binary.Decode(b, binary.LittleEndian, h) // the region is long enough
+}
 
 // saveSteps is how many steps without a move a takeover may have to repeat.
 const saveSteps = 64
@@ -49,10 +84,18 @@ const saveSteps = 64
 // that very many snapshots share cannot move. An existing record is honoured in any case.
 func (s *Sweep) AllowRecords(yes bool) { s.records = yes }
 
+// Stress lowers the sweep's limits, so that the simulator's small volumes count as fragmented and
+// need move records.
+func (s *Sweep) Stress() {
+	limits := &s.m.shape
+	limits.moveBlocks, limits.relinkBlocks, limits.commitBlocks = 4, 1, 7
+	limits.leafRuns, limits.leafGain, limits.spareBlocks = 0, 0, 128
+}
+
 // Status returns the sweep's progress, including changes that have not committed yet.
 func (s *Sweep) Status() SweepStatus {
 	status, h := s.status, &s.m.head
-	status.Recorded, status.VacateAt = len(h.move.blocks) > 0, h.sweep.vacateAt
+	status.Recorded, status.VacateAt = len(h.move.blocks) > 0, h.sweep.VacateAt
 	return status
 }
 
@@ -106,6 +149,7 @@ func (s *Sweep) commit(r Result) {
 		s.m.Snapshots.result(r)
 	}
 	s.unsaved = 0
+	s.charge()
 	s.m.commit(o)
 }
 
@@ -124,8 +168,13 @@ type scan struct {
 	m      *Map
 	cursor *uint64 // the first logical block that the pass has not dealt with
 	roots  references
-	evicts func(place uint64) bool     // whether a block has to leave its location
-	find   func(n int) (ok, full bool) // see pendingMove
+	evicts func(place uint64) bool // whether a block has to leave its location
+	find   finder
+
+	// wholeLeaf replaces evicts in a scan of one tree. It says whether all of a leaf's data moves.
+	wholeLeaf func(*block) (bool, error)
+	// stepped, if set, may change the head before a step commits.
+	stepped func(r Result, moved bool)
 
 	looked  int // entries
 	planned *pendingMove
@@ -157,6 +206,9 @@ func (s *Sweep) advance(token uint64, c *scan) error {
 	r := Result{Token: token, More: *c.cursor < m.shape.end(0, 0), Skipped: c.skipped}
 	if !r.More {
 		*c.cursor, s.ahead = 0, Range{}
+	}
+	if c.stepped != nil {
+		c.stepped(r, changed)
 	}
 	s.unsaved++
 	if !changed && r.More && s.unsaved < saveSteps {
@@ -202,7 +254,7 @@ func (c *scan) stops() bool {
 }
 
 // visit scans the subtrees that refs name from the cursor on, until it has planned a move or done
-// enough. Its only error is errWait.
+// enough. Its errors are errWait and those of wholeLeaf.
 func (c *scan) visit(refs references, depth int) error {
 	shape := &c.m.shape
 	end := shape.end(depth, *c.cursor)
@@ -211,7 +263,7 @@ func (c *scan) visit(refs references, depth int) error {
 		return nil
 	}
 	for _, e := range refs.entries {
-		if c.chooses(e) && !c.plan(depth, *c.cursor, e) {
+		if c.wholeLeaf == nil && c.chooses(e) && !c.plan(depth, *c.cursor, e) {
 			break
 		}
 	}
@@ -226,14 +278,13 @@ func (c *scan) visit(refs references, depth int) error {
 	case err != nil:
 		return err
 	case depth == shape.levels-1:
-		c.visitLeaves(&y, end)
-		return nil
+		return c.visitLeaves(&y, end)
 	}
 	for *c.cursor < end && !c.stops() && err == nil {
 		err = c.visit(y.children(shape.index(depth, *c.cursor)), depth+1)
 		c.looked += 2 + len(y.blocks)
 	}
-	if err != nil && depth == shape.levels-2 {
+	if errors.Is(err, errWait) && depth == shape.levels-2 {
 		c.readAhead(&y, end)
 	}
 	return err
@@ -243,12 +294,22 @@ func (c *scan) visit(refs references, depth int) error {
 // it may stand for a home block: it also means "no tree" and "inherited".
 func (c *scan) chooses(e entry) bool {
 	place, has := e.place()
-	return has && c.evicts(place) && c.m.cfg.contains(place)
+	return has && c.m.cfg.contains(place) && (c.wholeLeaf != nil || c.evicts(place))
 }
 
 // visitLeaves plans a move of the next data blocks before logical block end.
-func (c *scan) visitLeaves(y *layer, end uint64) {
+func (c *scan) visitLeaves(y *layer, end uint64) error {
 	shape, l := &c.m.shape, *c.cursor
+	if c.wholeLeaf != nil && l == shape.start(shape.levels-1, l) { // otherwise the leaf's moves have begun
+		switch moves, err := c.wholeLeaf(y.blocks[0]); {
+		case err != nil:
+			return err
+		case !moves:
+			*c.cursor = end
+			c.looked += 4 << shape.fanBits // sorting its entries costs more than reading them
+			return nil
+		}
+	}
 addresses:
 	for ; l < end && c.looked < shape.sweepEntries; l++ {
 		i, previous := shape.index(shape.levels-1, l), entry(0)
@@ -267,6 +328,7 @@ addresses:
 	} else {
 		*c.cursor = l
 	}
+	return nil
 }
 
 // plan adds a block to the move, and reports whether the move could hold it.
@@ -288,7 +350,7 @@ func (c *scan) plan(depth int, l uint64, e entry) bool {
 	return true
 }
 
-// readAhead starts to load the leaves that follow the cursor below a layer, up to logical block end.
+// readAhead starts to load the leaves that follow the cursor below a layer, up to address end.
 func (c *scan) readAhead(y *layer, end uint64) {
 	m, ahead, leafDepth := c.m, &c.m.Snapshots.Sweep.ahead, c.m.shape.levels-1
 	if ahead.From <= *c.cursor && *c.cursor < ahead.To {

@@ -86,6 +86,7 @@ func (m *Map) write(o *op) bool {
 			if !x.optional {
 				m.head.written++
 			}
+			m.Snapshots.Sweep.allocated(!x.optional)
 			if x.leaves {
 				m.release(x.place)
 			}

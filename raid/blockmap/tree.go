@@ -15,10 +15,16 @@ type shape struct {
 	moveBlocks   int // blocks that one move copies
 	relinkBlocks int // map blocks that one step of a recorded move changes
 	commitBlocks int // blocks in any commit of a move; small journals refuse more than 256
+
+	gapRows     uint64 // unwanted rows that one disk read bridges
+	leafRuns    int    // a leaf's data is fragmented if it needs more disk reads
+	leafGain    int    // and it moves if that divides the reads by this number
+	spareBlocks int64  // free blocks that defragmenting never uses
 }
 
 var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64, stepCopies: 48,
-	sweepEntries: 1 << 16, moveBlocks: moveBlocksMax, relinkBlocks: 64, commitBlocks: 192}
+	sweepEntries: 1 << 16, moveBlocks: moveBlocksMax, relinkBlocks: 64, commitBlocks: 192,
+	gapRows: 8, leafRuns: 32, leafGain: 2, spareBlocks: 1024}
 
 const levelsMax = 4
 

@@ -45,14 +45,24 @@ func (s *Sweep) Vacate(token uint64) {
 		case !ok:
 			return errWait
 		case !empty:
-			return s.advance(token,
-				&scan{m: m, cursor: &m.head.sweep.vacateAt, roots: k.roots(), evicts: m.space.leaves, find: m.find})
+			return s.advance(token, &scan{m: m, cursor: &m.head.sweep.VacateAt, roots: k.roots(),
+				evicts: m.space.leaves, find: m.findTogether})
 		}
+		m.cfg.Guard.Require(len(m.head.move.blocks) == 0, "no move is recorded when parts are released")
 		m.change.begin()
-		m.head.parts, m.head.sweep.vacateAt = uint32(m.space.vacate.parts), 0
+		m.head.parts, m.head.sweep.VacateAt = uint32(m.space.vacate.parts), 0
+		m.head.sweep.Allocated = s.dataBlocks() // the moves have outdated the estimate of fragmentation
 		k.settle(Result{Token: token, Empty: true}, nil)
 		return nil
 	})
+}
+
+// findTogether prefers open segments, so that vacating does not fragment the volume.
+func (m *Map) findTogether(n int) (ok, full bool) {
+	if ok, none := m.findOpen(n); !none {
+		return ok, false
+	}
+	return m.find(n)
 }
 
 // vacatedPages bounds the pages that one call of vacated looks at.

@@ -23,7 +23,7 @@ var enums = map[string]string{
 	"GroupSnapshot.kind":    "manual scheduled undo point",
 	"BackupRun.kind":        "scheduled manual delete verify",
 	"Origin.state":          "linked flattening cancelling independent",
-	"Operation.kind":        "copy flatten grow migrate drain retire evacuate replace rebuild rebalance",
+	"Operation.kind":        "copy flatten grow migrate drain retire evacuate replace rebuild rebalance defragment",
 	"Operation.state":       "running blocked done failed cancelled",
 	"Peer.state":            "pairing connected unreachable suspended",
 	"Replication.role":      "primary replica",

@@ -63,6 +63,7 @@ func Routes(s *service.Service) []Route {
 	snapshotRoutes(r, s)
 	if s.Replication != nil { // a release that lacks these routes lacks the features too
 		cloneRoutes(r, s.Clones)
+		defragmentRoutes(r, s)
 		settingsRoutes(r, s.Settings)
 		shelfRoutes(r, s.Shelves)
 		classRoutes(r, s.Classes)

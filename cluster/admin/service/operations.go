@@ -65,7 +65,7 @@ func (g gateway) operations(ctx context.Context, st *Status) []api.Operation {
 		if v.Growing != "" {
 			add(growOperation(v, v.GrowsToBytes))
 		}
-		add(st.migrateOperation(v), flattenOperation(v))
+		add(st.migrateOperation(v), flattenOperation(v), requestedDefragment(v))
 	}
 	for _, n := range st.Cluster.Nodes {
 		add(st.drainOperation(n.ID), st.retireOperation(n.ID))
@@ -103,6 +103,9 @@ func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, err
 		op = growOperation(v, size)
 	case kind == api.KindFlatten && v != nil:
 		op = flattenOperation(v)
+	case kind == api.KindDefragment && v != nil:
+		run, _ := strconv.ParseUint(target, 10, 32)
+		op = defragmentOperation(v, uint32(run))
 	case kind == api.KindMigrate && v != nil:
 		op = st.migrateOperation(v)
 	case kind == api.KindDrain:

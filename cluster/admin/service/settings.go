@@ -26,6 +26,10 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 	if usesJumboFrames(&st.Cluster) {
 		out.JumboFrames = "on"
 	}
+	out.AutoDefragment = "off"
+	if st.Cluster.AutoDefragment {
+		out.AutoDefragment = "on"
+	}
 	return out, nil
 }
 
@@ -57,6 +61,12 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 	}
 	if change.JumboFrames != "" {
 		if _, err := s.cluster.propose(ctx, &membership.SetJumboFrames{On: change.JumboFrames == "on"}); err != nil {
+			return nil, err
+		}
+	}
+	if change.AutoDefragment != "" {
+		automatic := &membership.SetAutoDefragment{On: change.AutoDefragment == "on"}
+		if _, err := s.cluster.propose(ctx, automatic); err != nil {
 			return nil, err
 		}
 	}

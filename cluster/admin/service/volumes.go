@@ -74,6 +74,9 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 	if v.Space != nil {
 		out.SnapshotCount = v.Space.Snapshots
 	}
+	if f := v.Fragmentation(); f != nil {
+		out.FragmentationPercent = f.Percent
+	}
 	for _, op := range running {
 		if op.Volume == v.Name {
 			out.Operations = append(out.Operations, op)

@@ -107,7 +107,8 @@ func New(cfg Config, record *lease.Record) *Front {
 	fr := &Front{cfg: cfg, lease: record}
 	fr.Clients.vols, fr.Schedule.fr = &fr.slots, fr
 	fr.Mapped = mapped.NewNode(mapped.Config{ID: cfg.Node, Cluster: cfg.Cluster, Known: &fr.Known.Known,
-		Wants: &fr.Wants.Wants, Lease: record, Backups: &fr.Copies, Pace: &fr.pace, Lend: cfg.Lend})
+		Wants: &fr.Wants.Wants, Lease: record, Backups: &fr.Copies, Pace: &fr.pace, Lend: cfg.Lend,
+		MovedBlocks: &fr.Stats.MovedBlocks})
 	return fr
 }
 

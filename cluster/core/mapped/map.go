@@ -34,6 +34,8 @@ type Map struct {
 	shrink shrinking
 	sweep  sweeper
 
+	defragment defragmenting
+
 	reclaim reclaiming
 	usage   usageCache
 	pins    pins

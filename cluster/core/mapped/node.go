@@ -31,6 +31,8 @@ type Config struct {
 	Backups Backups
 	Pace    *owner.Pace                // throttles transfers and flattening
 	Lend    func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
+
+	MovedBlocks *uint64 // counts the blocks that sweeps have moved
 }
 
 // Known is what the volumes have to know about the cluster. The node keeps it up to date.
@@ -99,8 +101,7 @@ type Node struct {
 
 	Groups Groups
 
-	MovedBlocks uint64 // by the sweeps of all volumes
-	shrinks     sweepQueue
+	shrinks, defragments sweepQueue // separate, because other volumes may be waiting for space
 
 	now    int64
 	maps   map[raid.VolumeID]*Map // of the volumes that are owned here; only for lookups

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
@@ -26,6 +27,8 @@ type attempt struct {
 	passes   int   // over the map, and steps that have failed
 	obstacle error // why blocks were left behind
 	empty    bool
+	beganNs  int64
+	beganAt  float64 // vacatedShare at that time
 }
 
 const (
@@ -58,7 +61,7 @@ func (v *Volume) shrinkStep() {
 		if errors.Is(s.obstacle, blockmap.ErrShared) && v.node.Known.State.Has(membership.CapMoveRecords) {
 			s.restMs = 0
 		}
-		switch parts := c.PartsNeeded(free); {
+		switch parts := c.PartsNeeded(v.surplus()); {
 		case parts == len(c.Pool.Parts) || !c.MayShrink(), m.upkeep.deleting && rule.Off("SHRINK_DELETING"):
 			s.sinceMs = 0
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
@@ -70,7 +73,7 @@ func (v *Volume) shrinkStep() {
 	case membership.ShrinkLeaving:
 		s.sinceMs = 0
 		if s.current != *c.Pool.Shrink {
-			s.attempt = attempt{current: *c.Pool.Shrink}
+			s.attempt = attempt{current: *c.Pool.Shrink, beganNs: v.node.now, beganAt: v.vacatedShare()}
 		}
 		switch {
 		case s.passes >= passesMax:
@@ -117,4 +120,31 @@ func (v *Volume) proposeShrink(parts int, stage membership.ShrinkStage) {
 		v.node.Wants.Commands = append(v.node.Wants.Commands,
 			&membership.ShrinkPool{Vol: v.ID, Ver: s.ver, Parts: parts, Stage: stage})
 	}
+}
+
+// vacatedShare returns how much of the volume the current pass has scanned, from 0 to 1.
+func (v *Volume) vacatedShare() float64 {
+	scanned := v.Map.Blocks.Snapshots.Sweep.Status().VacateAt * raid.BlockBytes
+	return min(float64(scanned)/float64(v.Conf.SizeBytes()), 1)
+}
+
+func (v *Volume) shrinkReport() (out wire.ShrinkReport) {
+	s, c := &v.Map.shrink, v.Conf
+	parts := cmp.Or(confined(c), c.PartsNeeded(v.surplus()))
+	out.Moving = c.ShrinkStage() != membership.ShrinkNone
+	switch {
+	case v.vacates():
+		share := v.vacatedShare()
+		out.Percent, out.Seconds = int(100*share), (v.node.now-s.beganNs)/second
+		if s.passes == 0 && share > s.beganAt {
+			out.Left = int64(float64(out.Seconds) * (1 - share) / (share - s.beganAt))
+		}
+	case out.Moving && (s.empty || c.ShrinkStage() > membership.ShrinkLeaving):
+		out.Percent = 100
+	case !out.Moving && s.backsOff(v.node.nowMs()):
+		parts = min(parts, max(s.current.Parts, v.partsNeededAfter(0))) // another volume may have asked for more
+		out.Obstacle = cmp.Or(errorText(s.obstacle), "it holds blocks that were leaked when its block map was damaged")
+	}
+	out.Bytes = (c.Pool.Parts[len(c.Pool.Parts)-1] - c.Pool.Parts[parts-1]) * raid.BlockBytes
+	return out
 }

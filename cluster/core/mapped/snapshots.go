@@ -49,11 +49,12 @@ var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotClone:    func(c *snapshotCall) { newCloneCall(c).start() },
 	wire.SnapshotFlatten:  flatten,
 
-	wire.SnapshotReplicate: replicate,
+	wire.SnapshotReplicate:  replicate,
+	wire.SnapshotDefragment: defragment,
 }
 
 // dryRunOps are the operations that end after their checks if the request is a dry run.
-var dryRunOps = []string{wire.SnapshotDelete, wire.SnapshotRollback, wire.SnapshotFlatten}
+var dryRunOps = []string{wire.SnapshotDelete, wire.SnapshotRollback, wire.SnapshotFlatten, wire.SnapshotDefragment}
 
 // HasDryRun reports whether the owner honors wire.AdminRequest.DryRun for a request.
 func HasDryRun(q *wire.SnapshotRequest) bool { return q != nil && slices.Contains(dryRunOps, q.Op) }
@@ -63,10 +64,10 @@ func CheckSnapshot(q *wire.SnapshotRequest) error {
 	switch {
 	case q == nil || snapshotOps[q.Op] == nil || (q.Op == wire.SnapshotTransfer && q.Transfer == nil):
 		return errors.New(`a request about snapshots needs an "op": ` +
-			"create, list, delete, rollback, schedule, show, hide, keep, abort, clone or flatten")
+			"create, list, delete, rollback, schedule, show, hide, keep, abort, clone, flatten or defragment")
 	case q.Op == wire.SnapshotClone && q.Clone == nil:
 		return errors.New(`the request has no "clone"`)
-	case q.Op == wire.SnapshotFlatten, q.Op == wire.SnapshotClone && q.Called() == "":
+	case q.Op == wire.SnapshotFlatten, q.Op == wire.SnapshotDefragment, q.Op == wire.SnapshotClone && q.Called() == "":
 		return nil
 	case q.Op == wire.SnapshotReplicate:
 		return q.Replication.Check()

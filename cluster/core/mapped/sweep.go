@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid/blockmap"
 )
@@ -22,6 +23,8 @@ const (
 	sweepTurnNs     = second // how long a volume sweeps while others wait
 	sweepPauseMaxNs = second
 	sweepRetryNs    = 5 * second // after a step has met an obstacle
+
+	sweepStepBlocks = 128 // what a step counts in the node's throttle
 )
 
 // sweepQueue lets a node's volumes sweep in turn. A sweep caches a path through all of a volume's
@@ -36,20 +39,25 @@ type sweepJob struct {
 	queue *sweepQueue
 	step  func(token uint64)
 	ended func(blockmap.Result)
+
+	throttled bool // it also yields to the hosts of other volumes
 }
 
 // sweepJob returns the most important job that the volume has, if any.
 func (v *Volume) sweepJob() (job sweepJob, ok bool) {
 	sweep := &v.Map.Blocks.Snapshots.Sweep
 	switch {
-	case !v.Map.admits || v.front.HandingOff():
+	case !v.Map.admits || v.front.HandingOff() || !v.Map.Blocks.Space().Known:
+		return job, false
 	case v.vacates():
 		began := *v.Conf.Pool.Shrink
-		return sweepJob{&v.node.shrinks, sweep.Vacate, func(r blockmap.Result) { v.vacated(began, r) }}, true
-	case sweep.Status().Recorded:
-		return sweepJob{&v.node.shrinks, sweep.Finish, func(blockmap.Result) {}}, true
+		ended := func(r blockmap.Result) { v.vacated(began, r) }
+		return sweepJob{queue: &v.node.shrinks, step: sweep.Vacate, ended: ended}, true
 	}
-	return job, false
+	if job, ok = v.defragmentJob(); ok || !sweep.Status().Recorded {
+		return job, ok
+	}
+	return sweepJob{queue: &v.node.shrinks, step: sweep.Finish, ended: func(blockmap.Result) {}}, true
 }
 
 // sweepStep starts the next step, if one is due and it is the volume's turn.
@@ -67,14 +75,21 @@ func (v *Volume) sweepStep() {
 	if !v.hasSweepTurn() {
 		return
 	}
+	endTransfer := func(int64) {}
+	if job.throttled {
+		if endTransfer, ok = v.node.Pace.BeginTransfer(beganNs, sweepStepBlocks); !ok {
+			return
+		}
+	}
 	sweep := &m.Blocks.Snapshots.Sweep
 	sweep.AllowRecords(v.node.Known.State.Has(membership.CapMoveRecords))
 	moved := sweep.Status().Moved
 	s.busy, s.delaying = true, false
 	m.Ask(func(_ *blockmap.Keeper, token uint64) { job.step(token) }, func(r blockmap.Result) {
 		if r.Err == nil {
-			v.node.MovedBlocks += sweep.Status().Moved - moved
+			*v.node.MovedBlocks += sweep.Status().Moved - moved
 		}
+		endTransfer(v.node.now)
 		job.ended(r)
 		v.sweepEnded(beganNs, r.Err)
 	})
@@ -134,4 +149,16 @@ func (v *Volume) leaveSweepQueue() {
 	q.volumes = slices.DeleteFunc(q.volumes, func(other *Volume) bool { return other == v })
 	v.Map.sweep.queue = nil
 	v.Map.Blocks.Snapshots.Sweep.Rest()
+}
+
+func (v *Volume) sweepReport() wire.SweepReport {
+	return wire.SweepReport{Shrink: v.shrinkReport(), Defragment: v.defragmentReport(),
+		Stuck: errorText(v.Map.sweep.stuck)}
+}
+
+func errorText(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
 }

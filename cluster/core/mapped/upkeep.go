@@ -93,6 +93,7 @@ func (v *Volume) Maintain() {
 	m.Member.rollBack()
 	if u.lookedNs == 0 || !u.known || v.node.now-u.lookedNs >= lookNs {
 		u.lookedNs = v.node.now
+		k.Sweep.SetAutomatic(v.Conf.AutoDefragments(v.node.Known.State))
 		m.pins.update()
 		m.Fetches.forgetIdle()
 		m.Origin.probe()
@@ -216,13 +217,13 @@ func (v *Volume) PoolWant() PoolWant {
 		return PoolWant{}
 	}
 	if !p.Low(r.Free * raid.BlockBytes) {
-		return m.Flatten.poolWant(PoolWant{})
+		return v.withWorkspace(m.Flatten.poolWant(PoolWant{}))
 	}
 	w := PoolWant{MostMiB: v.Conf.UnreservedMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
 	if len(m.upkeep.have.Snapshots) > 0 || (m.full() && !m.upkeep.deleting) {
 		w.MostMiB = 1 << 40
 	}
-	return m.Flatten.poolWant(w)
+	return v.withWorkspace(m.Flatten.poolWant(w))
 }
 
 // Cramped says whether the disks have no space for the part that the pool wants.
@@ -240,7 +241,7 @@ func (v *Volume) report() *wire.PoolReport {
 		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting,
 		Full: m.full() && u.cannotGrow}
 	out.Receiving, out.Parts = m.Receiving(), len(v.Conf.Pool.Parts)
-	out.Clone = m.Origin.report()
+	out.Clone, out.Sweep = m.Origin.report(), v.sweepReport()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && v.node.now-m.reclaim.wroteNs < writingNs
 	out.Replication, out.Promoted = replication.ReportOf(&u.have), u.have.Link.PromotedMs != 0
 	reportHoldings(v, out)

@@ -42,6 +42,10 @@ type VolumeSpace struct {
 	// It was created as a replica, and has been promoted. This outlasts its replication.
 	FormerReplica bool `json:"former_replica,omitempty"`
 
+	Shrinking     *Shrinking     `json:"shrinking,omitempty"`
+	Fragmentation *Fragmentation `json:"fragmentation,omitempty"`
+
+	stuckMove         string // as in wire.SweepReport
 	scheduled, dayOld int    // as in wire.PoolReport
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
 	replicaGroup      string // name of its group, if only the retention can delete its recovery points
@@ -58,6 +62,7 @@ const (
 
 // addSpace adds space usage to the volumes that have a pool.
 func (s *Status) addSpace(w *View) {
+	s.AutoDefragment = w.State.AutoDefragments()
 	works := w.Working()
 	space := w.wholeState().Space()
 	rates := 0.0                                     // bytes of the disks that all pools take in a day
@@ -109,6 +114,8 @@ func (s *Status) addSpace(w *View) {
 		if g := w.State.Groups.Of(v.ID()); g != nil && p.Replication.KeepsSets() {
 			x.replicaGroup = g.Name
 		}
+		x.Shrinking, x.stuckMove = shrinkingOf(v, p.Sweep.Shrink), p.Sweep.Stuck
+		x.Fragmentation = fragmentationOf(w.State, v, p.Sweep.Defragment)
 		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
 		if !w.Partial() && p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			rate := rates
@@ -190,6 +197,7 @@ func (s *Status) poolProblems() {
 	}
 	s.alertOnce(much)
 	s.alertOnce(soon)
+	sweepNotices(s)
 }
 
 // Alerts returns what an operator is notified of: all problems, and the notes that a volume's space

@@ -51,6 +51,8 @@ type Status struct {
 	DefaultAccess string `json:"default_access,omitempty"` // of new volumes: open or nobody
 	// The class of new volumes; missing: Clade chooses.
 	DefaultClass membership.DiskClass `json:"default_class,omitempty"`
+	// Volumes on hard disks are defragmented without a request.
+	AutoDefragment bool `json:"auto_defragment,omitempty"`
 
 	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
 
@@ -294,4 +296,5 @@ type Stats struct {
 	ReadBytes     uint64 `json:"read_bytes"`
 	WriteBytes    uint64 `json:"write_bytes"`
 	Takeovers     uint64 `json:"takeovers"`
+	MovedBlocks   uint64 `json:"moved_blocks"` // to shrink or defragment volumes
 }

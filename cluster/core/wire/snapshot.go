@@ -24,6 +24,8 @@ const (
 	SnapshotAbort    = "abort"    // discards the unfinished copy, or only the one with ID; no error if there is none
 	SnapshotClone    = "clone"    // creates a clone of a snapshot, or without Name and ID of the live volume
 	SnapshotFlatten  = "flatten"  // starts to make a clone independent of its parent, or cancels that
+
+	SnapshotDefragment = "defragment" // starts to defragment the volume, or cancels that
 )
 
 // SnapshotReplicate asks for SnapshotRequest.Replication. Only nodes send it.
@@ -45,7 +47,7 @@ type SnapshotRequest struct {
 	Usage    bool      `json:"usage,omitempty"`    // list: also count Snapshot.FreesBytes, which may take a second
 	// Total extends Usage to all snapshots together. That count cannot be cached while hosts write.
 	Total  bool `json:"total,omitempty"`
-	Cancel bool `json:"cancel,omitempty"` // flatten
+	Cancel bool `json:"cancel,omitempty"` // flatten, defragment
 
 	Clone *CloneRequest `json:"clone,omitempty"`
 
@@ -74,6 +76,8 @@ type SnapshotReply struct {
 	Discarded bool `json:"discarded,omitempty"`
 
 	Clone raid.VolumeID `json:"clone,omitempty"` // clone: the new volume
+
+	Defragment uint32 `json:"defragment,omitempty"` // defragment: the number of the run
 
 	Transfer *TransferReply `json:"transfer,omitempty"`
 
@@ -159,6 +163,7 @@ type PoolReport struct {
 	Holds []Holding `json:",omitempty"` // in the order of release
 
 	Clone *CloneReport `json:",omitempty"` // nil: the volume is not a clone
+	Sweep SweepReport  `json:",omitzero"`
 }
 
 // ReclaimStep is a way in which a volume can return space to the disks. The values are part of the

@@ -37,7 +37,8 @@ type volumeSpace struct {
 	WrittenBytes     uint64 `json:"written_bytes"`
 	RawBytes         uint64 `json:"raw_bytes"`
 
-	Class membership.DiskClass `json:"class,omitempty"`
+	Class     membership.DiskClass `json:"class,omitempty"`
+	Shrinking *report.Shrinking    `json:"shrinking,omitempty"`
 }
 
 // NewDFCommand returns 'clade df'.
@@ -70,7 +71,10 @@ what deleting a snapshot would free.`,
 			out := spaceUsage{s.Capacity, s.Classes, make([]volumeSpace, len(s.Volumes)), t.offer(cmd.Context(), s)}
 			for i, v := range byAddress(s.Volumes) {
 				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
-					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes, v.Class}
+					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes, v.Class, nil}
+				if v.Space != nil {
+					out.Volumes[i].Shrinking = v.Space.Shrinking
+				}
 			}
 			return t.Print(cmd, out, out.print)
 		}),
@@ -161,6 +165,12 @@ func (u spaceUsage) print(w io.Writer) {
 		tw.AppendRow(classes.insert(row, 2, v.Class))
 	}
 	tw.Render()
+	for _, v := range u.Volumes {
+		if v.Shrinking != nil {
+			text := fmt.Sprintf("%s (%s) %s", v.Address, v.Name, v.Shrinking.Text())
+			fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+		}
+	}
 	printHolders(w, u.Holders)
 }
 

@@ -32,7 +32,7 @@ func NewVolumeCommand() *cobra.Command {
 		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
 		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t),
 		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t), volumeDefaultAccessCommand(&t),
-		volumeDefaultClassCommand(&t),
+		volumeDefaultClassCommand(&t), volumeDefragmentCommand(&t), volumeAutoDefragmentCommand(&t),
 		volumeLabelCommand(&t))
 }
 

@@ -106,7 +106,11 @@ func printVolumeSpace(line fieldPrinter, v *report.VolumeStatus) {
 		if r.Deleting {
 			line("", "the space of deleted snapshots is being freed")
 		}
+		if r.Shrinking != nil {
+			line("", "it %s", r.Shrinking.Text())
+		}
 		line("snapshots", "%d; the volume %s", r.Snapshots, scheduleText(r.Schedule))
+		printFragmentation(line, v)
 	}
 }
 

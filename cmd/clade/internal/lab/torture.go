@@ -201,6 +201,7 @@ func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 	}
 	if len(r.Violations) == 0 {
 		fmt.Fprintf(w, "%d snapshots were taken, cloned, verified and deleted\n", c.Snapshots)
+		fmt.Fprintf(w, "at least %d blocks were moved to shrink or defragment volumes\n", c.Moved)
 		fmt.Fprintf(w, "every node lists the same %d failovers and handoffs, also after a restart of all\n",
 			r.OwnerChanges)
 	}

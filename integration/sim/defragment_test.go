@@ -1,0 +1,12 @@
+package sim
+
+import "testing"
+
+// TestDefragmentSeeds moves blocks that snapshots share, while nodes and disks fail.
+func TestDefragmentSeeds(t *testing.T) {
+	var total totals
+	for seed := uint64(0); seed < 8 && total.faults["block moved"] == 0; seed++ {
+		total.run(t, firstSeeds[genSalvage]+seed, options{features: featSnap, only: true})
+	}
+	total.expect(t, "block moved")
+}

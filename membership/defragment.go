@@ -1,0 +1,73 @@
+package membership
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// SetAutoDefragment chooses whether volumes on hard disks are defragmented without a request.
+type SetAutoDefragment struct {
+	On bool `json:"on"`
+}
+
+// CommandType returns the tag on the wire.
+func (*SetAutoDefragment) CommandType() string { return "set_auto_defragment" }
+
+func (*SetAutoDefragment) needs() Capability { return CapDefragment }
+
+// Text is the command line.
+func (c *SetAutoDefragment) Text(*State) string {
+	if c.On {
+		return "volume auto-defragment on"
+	}
+	return "volume auto-defragment off"
+}
+
+func (c *SetAutoDefragment) apply(s *State, _ Header) Result {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return Result{Err: err}
+	}
+	s.Defaults.ManualDefragment = !c.On
+	return Result{}
+}
+
+// AutoDefragments reports whether volumes on hard disks are defragmented without a request.
+func (s *State) AutoDefragments() bool { return s.Has(CapDefragment) && !s.Defaults.ManualDefragment }
+
+// AutoDefragments reports whether that applies to this volume. On SSDs, it would double the wear
+// for little gain.
+func (v *Volume) AutoDefragments(s *State) bool {
+	return s.AutoDefragments() &&
+		slices.ContainsFunc(v.Data.Members, func(m raid.Member) bool { return s.Disk(m.Disk).IsHardDisk() })
+}
+
+// DefragmentWaitsFor returns what keeps a volume with a pool from being defragmented now, or "".
+func (v *Volume) DefragmentWaitsFor() string {
+	switch {
+	case v.Data.LostRows > 0:
+		return "the volume has lost blocks"
+	case v.ShrinkStage() != ShrinkNone:
+		return "the volume is returning unused space"
+	case v.Growth != nil:
+		return "the volume is allocating more space"
+	case len(v.Destinations()) > 0:
+		return "the volume is migrating"
+	case !v.MayShrink():
+		return "the volume is degraded"
+	}
+	return ""
+}
+
+// DisksFullPercent returns how much of the volume's disks is allocated, to any volume.
+func (v *Volume) DisksFullPercent(s *State) int {
+	space := s.Space()
+	var capacity, free int64
+	for _, m := range v.Data.Members {
+		if d := s.Disk(m.Disk); d != nil {
+			capacity += int64(d.CapacityMiB)
+			free += space.Disk(m.Disk).FreeMiB
+		}
+	}
+	return int(100 - 100*free/max(capacity, 1))
+}

@@ -1,0 +1,186 @@
+package blockmap
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+const leafBlocks = 512
+
+// numberedBlock returns the contents that newScattered gives a logical block.
+func numberedBlock(l uint64) []byte {
+	b := filled(1)
+	binary.LittleEndian.PutUint64(b, l)
+	return b
+}
+
+// newScattered returns a thin volume as years of random overwrites left it in earlier releases: its
+// data and its free blocks are spread evenly over the pool.
+func newScattered(t testing.TB, leaves, free uint64) *straight {
+	blocks, mapBlocks := leaves*leafBlocks, leaves+levelsMax-1
+	first := uint64(1 + tableBlocks + 1)
+	s := newStraight(t, Config{Volume: 8, Parts: []uint64{first + mapBlocks + blocks + free}, K: 2, UnitBlocks: 16})
+	m := s.m
+	s.ask(m.Snapshots.List)
+	m.block(m.space.bitmapOf(0))
+	s.settle()
+	m.change.begin()
+	for place := range mapBlocks {
+		m.space.found = append(m.space.found, first+place)
+	}
+	for l, slot := range rand.New(rand.NewPCG(1, 2)).Perm(int(blocks + free))[:blocks] {
+		place := first + mapBlocks + uint64(slot)
+		m.flip(place, 1)
+		m.set(&m.head.root, m.head.gen, uint64(l), at(m.head.gen, place))
+		s.owner.disk[place] = numberedBlock(uint64(l))
+	}
+	s.ask(func(token uint64) { m.Snapshots.settle(Result{Token: token}, nil) })
+	s.takeOverSweep()
+	return s
+}
+
+// takeOverSweep starts a new epoch, and returns when the head is known.
+func (s *straight) takeOverSweep() {
+	automatic := s.m.Snapshots.Sweep.automatic
+	s.m = New(s.m.cfg)
+	s.m.Snapshots.Sweep.AllowRecords(true)
+	s.m.Snapshots.Sweep.SetAutomatic(automatic)
+	s.ask(s.m.Snapshots.List)
+}
+
+func (s *straight) defragmentation() Defragmentation { return s.m.Snapshots.Sweep.Defragmentation() }
+
+func (s *straight) requestDefragment() {
+	s.ask(func(token uint64) { s.m.Snapshots.Sweep.Request(token, false) })
+}
+
+// defragment does all steps that are due, through takeovers, and returns the blocks that moved.
+func (s *straight) defragment() (moved uint64) {
+	s.t.Helper()
+	for n := 1; s.defragmentation().Running || s.defragmentation().Due; n++ {
+		sweep := &s.m.Snapshots.Sweep
+		before := sweep.Status().Moved
+		if r := s.ask(func(token uint64) { sweep.Defragment(token, false) }); r.Err != nil || n == 10_000 {
+			s.t.Fatalf("step %d: %v", n, r.Err)
+		}
+		moved += sweep.Status().Moved - before
+		if n%100 == 0 {
+			s.takeOverSweep()
+		}
+	}
+	return moved
+}
+
+// scatteredReads checks the data of a scattered volume, and returns its disk reads per MiB.
+func (s *straight) scatteredReads(gen uint32, leaves uint64) int {
+	s.t.Helper()
+	runs := 0
+	for l := uint64(0); l < leaves*leafBlocks; l += leafBlocks {
+		data := s.read(gen, l*perBlock, leafBlocks*raid.BlockBytes)
+		for i := range uint64(leafBlocks) {
+			if !bytes.HasPrefix(data[i*raid.BlockBytes:], numberedBlock(l+i)) {
+				s.t.Fatalf("block %d has changed", l+i)
+			}
+		}
+		delete(s.done, s.token)
+		p, _ := s.m.walk(s.m.head.root, l)
+		leaf, _ := p[levelsMax-1].place()
+		runs += s.m.runs(s.m.placesIn(s.m.block(leaf)))
+	}
+	return runs / int(2*leaves)
+}
+
+func TestAnAgedVolumeIsRepairedInItsOwnSpace(t *testing.T) {
+	const leaves = 48
+	s := newScattered(t, leaves, leaves*leafBlocks*12/100)
+	older := s.create("older")
+	s.write(700*perBlock, numberedBlock(700))
+	newer := s.create("newer")
+	s.ask(s.m.Snapshots.Sweep.Measure)
+	before, free := s.scatteredReads(0, leaves), s.m.Space().Free
+	if state := s.defragmentation(); state.Percent != 100 || state.Due {
+		t.Errorf("with %d reads per MiB: %+v", before, state)
+	}
+	s.requestDefragment()
+	moved := s.defragment()
+	after := s.scatteredReads(0, leaves)
+	t.Logf("%d reads per MiB, then %d; moved %.2f times the data", before, after, float64(moved)/leaves/leafBlocks)
+	if state := s.defragmentation(); after > 16 || state.Outcome != Completed || state.Percent > 10 {
+		t.Errorf("%d reads per MiB: %+v", after, state)
+	}
+	s.scatteredReads(older, leaves)
+	changes := s.ask(func(token uint64) { s.m.Snapshots.Changes(token, older, newer, 0) }).Ranges
+	if !slices.Equal(changes, []Range{{700, 701}}) || s.m.Space().Free != free || moved > 2*leaves*leafBlocks {
+		t.Errorf("the incremental is %v; %d blocks were free, now %d", changes, free, s.m.Space().Free)
+	}
+}
+
+func TestDefragmentingSettles(t *testing.T) {
+	s := newScattered(t, 8, 24*leafBlocks)
+	for _, want := range []uint64{8 * leafBlocks, 0} {
+		s.requestDefragment()
+		if moved := s.defragment(); moved != want {
+			t.Errorf("%d blocks have moved, want %d", moved, want)
+		}
+	}
+}
+
+func TestDefragmentingWaitsForThePoolToGrow(t *testing.T) {
+	s := newScattered(t, 8, 100)
+	s.requestDefragment()
+	var r Result
+	for n := 0; n < 10 && r.Err == nil; n++ {
+		r = s.ask(func(token uint64) { s.m.Snapshots.Sweep.Defragment(token, true) })
+	}
+	if !errors.Is(r.Err, ErrFull) {
+		t.Fatalf("without space, a step ends with %+v", r)
+	}
+	s.m.cfg.Parts = append(s.m.cfg.Parts, 2*s.m.cfg.Parts[0])
+	s.takeOverSweep()
+	if s.defragment(); s.scatteredReads(0, 8) > 16 || !s.defragmentation().Lacked {
+		t.Errorf("%d reads per MiB: %+v", s.scatteredReads(0, 8), s.defragmentation())
+	}
+}
+
+func TestTheSweepsRegionOfTheHeadIsRestored(t *testing.T) {
+	want := sweepHead{1, 2, 3, -4, 5, 6, true, Cancelled, false, 7, true, concluding, OutOfSpace, false, true}
+	b := make([]byte, 512)
+	want.encode(b)
+	var got sweepHead
+	if got.decode(b); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func init() {
+	maps.Copy(stories, map[string]func(t testing.TB) string{
+		"DEFRAG_SPARE": func(t testing.TB) string {
+			s := newScattered(t, 8, 1100)
+			s.requestDefragment()
+			if s.defragment() > 0 || s.defragmentation().Outcome != OutOfSpace {
+				return "defragmenting takes the last free blocks"
+			}
+			return ""
+		},
+		"DEFRAG_CREDIT": func(t testing.TB) string {
+			s := newScattered(t, 8, 24*leafBlocks)
+			s.m.Snapshots.Sweep.SetAutomatic(true)
+			s.create("a")
+			for l := range uint64(200) {
+				s.write(2*l*perBlock, numberedBlock(2*l))
+			}
+			s.ask(s.m.Snapshots.Sweep.Measure)
+			if moved := s.defragment(); moved < 600 || moved > 200*creditPerBlock+moveBlocksMax {
+				return "an automatic run does not follow the hosts' writes"
+			}
+			return ""
+		},
+	})
+}
