@@ -52,7 +52,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test release demo lab torture calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -190,6 +190,10 @@ lab: build ## a cluster in namespaces that stays up: NODES=3 LAYOUT=2+1
 torture: build ## kill, pause, cut and rob nodes of real labs under a verifying load, MINUTES=10 over four shapes (SEED=n again; root)
 	bin/clade lab torture --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) --svg bin/torture.svg $(ARGS)
 
+year: MINUTES = 60
+year: build ## age volumes under thousands of snapshots, backups and faults, on both disk classes, for MINUTES=60 (root)
+	cd integration/lab && CI=true $(GO) test -vet=off -v -timeout 0 -run TestAYearInAnHour -lab.year $(MINUTES)m
+
 calm: build ## busy processors and 1 % lost frames for MINUTES=10: no volume may change its owner (root)
 	bin/clade lab calm --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
@@ -230,7 +234,7 @@ bench-compare: ## Go benchmarks of the hot packages at REF=commit against this t
 ci: ## what CI runs
 	.ci/run
 
-nightly: ## what is too slow or too random for CI: mutations, fuzzing, the model and fresh seeds (root; about two hours)
+nightly: ## what is too slow or too random for CI: mutations, fuzzing, the model and fresh seeds (root; about three hours)
 	.ci/run nightly
 
 clean: ## remove what was built
