@@ -54,8 +54,8 @@ func newController(t *testing.T) *controller {
 	inventory, _, _ = strings.Cut(inventory, "```")
 	must(t, os.WriteFile(filepath.Join(c.dir, "inventory"), []byte(inventory), 0o600))
 	must(t, os.WriteFile(filepath.Join(c.dir, "ssh"), []byte(enterMachine), 0o700))
-	c.sh(`cd $0; cp $1 $2 .; dpkg-deb -x $2 host; `+c.page.Script("urandom"),
-		c.dir, filepath.Join(top, c.page.Script("ansible/clade.yml")), build(t, top, ""))
+	c.sh(`cd $0; cp $1 .; dpkg-deb -x $1 host; `+c.page.Script("dpkg-deb")+"; "+c.page.Script("urandom"),
+		c.dir, build(t, top, ""))
 	return c
 }
 
