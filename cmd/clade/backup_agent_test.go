@@ -35,6 +35,12 @@ var backupStages = []stage{
 			accepted("backup schedule db --daily 1", ""),
 			accepted("backup schedule --all --off", ""),
 			accepted("backup delete db --all --yes", ""),
+		}},
+	{at: "n1", prepare: running("n1", "backup create db"),
+		actions: []action{
+			refused("", "DELETE /v1/backup-idle-series/$SERIES"),
+			accepted("backup schedule db --off", ""),
+			accepted("", "DELETE /v1/backup-idle-series/$SERIES"),
 			accepted("backup repository remove nas --yes", "DELETE /v1/backup-repositories/nas"),
 			refused("backup repository remove nas --yes", "DELETE /v1/backup-repositories/nas"),
 		}},

@@ -145,6 +145,9 @@ func (s sites) tryCommand(at, command string, dry bool) (verdict, output string)
 
 // tryRequest returns the HTTP status and the error code as the verdict, or "" on success.
 func (s sites) tryRequest(at, request string, dry bool) (verdict, output string) {
+	if manifests, _ := filepath.Glob(s.work + "/nas/*/*/manifest"); len(manifests) > 0 { // its id is random
+		request = strings.ReplaceAll(request, "$SERIES", filepath.Base(filepath.Join(manifests[0], "../..")))
+	}
 	method, path, body := splitRequest(strings.ReplaceAll(request, "$WORK", s.work))
 	if dry && strings.Contains(path, "?") {
 		path += "&dry_run=true"
