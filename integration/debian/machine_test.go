@@ -156,7 +156,8 @@ func (m *machine) put(from, to string) {
 	}
 }
 
-// types types a command line at a terminal of the machine, answers "y" to the question that it may ask, and returns what the screen showed.
+// types runs a command line at a terminal of the machine, answers each question with "y", and
+// returns what the screen showed.
 func (m *machine) types(line string) (screen string, err error) {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), 5*time.Minute)
@@ -170,12 +171,12 @@ func (m *machine) types(line string) (screen string, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })
 	defer stop()
 	var seen strings.Builder
-	asked := false
+	answered := 0
 	for b := make([]byte, 4096); ; {
 		n, err := shows.Read(b)
 		seen.Write(b[:n])
-		if !asked && strings.Contains(seen.String(), "[y/N]") {
-			asked = true
+		if strings.Count(seen.String(), "[y/N]") > answered {
+			answered++
 			_, err := io.WriteString(keys, "y\n")
 			must(m.t, err)
 		}
