@@ -6,9 +6,8 @@ import "clade/aoe"
 // One goroutine at a time calls it; time enters as nanoseconds of any monotonic
 // clock. Everything it does follows from its inputs alone.
 type Device struct {
-	cfg  Config
-	rtt  estimator
-	slow slowTarget
+	cfg Config
+	rtt estimator
 
 	paths   []*path
 	turn    int // round robin over paths

@@ -156,7 +156,7 @@ func (d *Device) sendData(nowNs int64, c *command, p *path) {
 	c.path, c.sentNs = p, nowNs
 	rto := d.rtt.rtoNs(c.copies)
 	if c.writes() {
-		rto = max(rto, d.slow.timeoutNs)
+		rto = max(rto, d.rtt.slow.timeoutNs)
 	}
 	if d.cfg.Mode == ModeIPXE {
 		rto = 250 * millisecond << min(c.copies-1, 10)

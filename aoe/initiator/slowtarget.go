@@ -23,15 +23,15 @@ func (d *Device) noteWriteLatency(nowNs int64, c *command) {
 	switch {
 	case !d.cfg.Patient || d.cfg.Mode != ModeLibrary || !c.writes():
 	case tookNs < slowWriteNs:
-		d.slow = slowTarget{}
-	case d.slow.sinceNs == 0:
-		d.slow.sinceNs = nowNs
-	case c.firstNs >= d.slow.sinceNs:
-		if d.slow.timeoutNs == 0 {
+		d.rtt.slow = slowTarget{}
+	case d.rtt.slow.sinceNs == 0:
+		d.rtt.slow.sinceNs = nowNs
+	case c.firstNs >= d.rtt.slow.sinceNs:
+		if d.rtt.slow.timeoutNs == 0 {
 			for _, p := range d.paths {
 				p.window = p.limit
 			}
 		}
-		d.slow.timeoutNs = min(3*tookNs, slowTimeoutMaxNs)
+		d.rtt.slow.timeoutNs = min(3*tookNs, slowTimeoutMaxNs)
 	}
 }

@@ -19,7 +19,7 @@ func (b *bench) answerAfter(delayNs int64) (writes, frames int) {
 func TestSlowTargetGetsAFullWindow(t *testing.T) {
 	b := newBench(t, Config{Patient: true}).online()
 	b.submit(&Op{Kind: OpWrite, Data: make([]byte, 8<<20)})
-	if b.answerAfter(2 * second); b.d.slow.timeoutNs != 0 {
+	if b.answerAfter(2 * second); b.d.rtt.slow.timeoutNs != 0 {
 		t.Error("a single stall has lengthened the time-out")
 	}
 	for range 3 {
@@ -28,7 +28,7 @@ func TestSlowTargetGetsAFullWindow(t *testing.T) {
 	if writes, frames := b.answerAfter(4 * second); writes != 64 || frames != 64 {
 		t.Errorf("one round trip carries %d writes in %d frames, want 64", writes, frames)
 	}
-	if b.answerAfter(millisecond); b.d.slow.timeoutNs != 0 {
+	if b.answerAfter(millisecond); b.d.rtt.slow.timeoutNs != 0 {
 		t.Error("the time-out stays long although the target is fast again")
 	}
 }

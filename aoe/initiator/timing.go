@@ -11,6 +11,8 @@ type estimator struct {
 	samples                   int
 	avgScaledUs, devScaledUs  int64 // Linux: scaled by 2^8 and 2^3
 	minRTTNs, maxRTTNs, count int64
+
+	slow slowTarget
 }
 
 // The driver's scales and start values: 250 ms and 2 s.

@@ -39,7 +39,7 @@ func (b *bencher) compareAged(ctx context.Context) {
 }
 
 func (s *site) useAgedVolume(ctx context.Context) error {
-	s.aged = true
+	s.contents.aged = true
 	if err := s.useThinVolume(ctx); err != nil || !s.lab.Spec.NVMe {
 		return err
 	}
@@ -48,8 +48,8 @@ func (s *site) useAgedVolume(ctx context.Context) error {
 
 // ageFurther takes a snapshot of the site's volume, and overwrites a tenth of it at random.
 func (b *bencher) ageFurther(ctx context.Context, s *site) error {
-	s.snapshots++
-	if err := s.operate(ctx, "snapshot", "create", s.addresses[0], fmt.Sprint("s", s.snapshots)); err != nil {
+	s.contents.snapshots++
+	if err := s.operate(ctx, "snapshot", "create", s.addresses[0], fmt.Sprint("s", s.contents.snapshots)); err != nil {
 		return err
 	}
 	for written := 0; written < agedWrites; {

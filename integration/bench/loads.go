@@ -91,7 +91,7 @@ func fromDisk(r *bench.Result) bool { return r.DiskReadPerIO >= float64(r.SizeBy
 // span returns the part of the volume that the load uses. A stream from disk has to outlast the
 // measurement.
 func (l *load) span(s *site) uint64 {
-	if s.aged || (l.cold && l.large) {
+	if s.contents.aged || (l.cold && l.large) {
 		return volumeBytes
 	}
 	return spanBytes
@@ -116,15 +116,15 @@ type measurement struct {
 
 // measure runs a load on a site, and records the result.
 func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, error) {
-	if s.filled < l.span(s) {
+	if s.contents.filled < l.span(s) {
 		args := append(l.args(s.addresses[0], l.span(s), newTime), "--fill")
 		if _, err := b.bench(ctx, s, fillTime, args...); err != nil {
 			return nil, err
 		}
-		s.filled = l.span(s)
+		s.contents.filled = l.span(s)
 	}
 	each, warmUp := b.each, warmTime
-	if s.aged {
+	if s.contents.aged {
 		if err := b.ageFurther(ctx, s); err != nil {
 			return nil, err
 		}

@@ -34,14 +34,18 @@ type site struct {
 	pids      []int
 	lab       *lab.Lab // nil: the target is no Clade
 	disks     []string // files whose pages are thrown away before a cold read
-	filled    uint64   // bytes at the start of the volume that have been written
+	contents  contents
 	down      func() error
 
 	nvme    *lab.NVMeReport // nil: the initiator uses AoE
 	bridged bool            // small reads go through the NBD bridge
+}
 
-	aged      bool // its volume is aged before each measurement
-	snapshots int  // taken for that
+// contents describes what was written to a site's volume.
+type contents struct {
+	filled    uint64 // bytes at the start of the volume that have been written
+	aged      bool   // it is aged before each measurement
+	snapshots int    // taken for that
 }
 
 // command runs a program that has to end well, and returns what it printed.
