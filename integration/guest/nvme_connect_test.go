@@ -7,6 +7,7 @@ import (
 
 	"clade/cluster/core/nvme"
 	"clade/integration/lab"
+	"clade/integration/manual"
 )
 
 const (
@@ -21,7 +22,8 @@ func TestNVMeWithHostConnect(t *testing.T) {
 	key := s.attachGuest(nvmeHostNQN, "")
 	s.sh("echo %s > /tmp/wrong; echo %s > /etc/nvme/hostkey", nvme.NewKey([32]byte{2}).Reveal(), key)
 	s.refused(nvmeConnect+" --key-file /tmp/wrong", "rejects this host's key")
-	s.sh("[ -b \"$(%s)\" ]", nvmeConnect)
+	page := manual.Page(t, "docs/nvme.md").With("10.0.1.11", "10.78.0.2")
+	s.sh("[ -b \"$(%s)\" ]", page.Script("clade host connect db"))
 	s.awaitPaths()
 	s.await("cd /sys/class/nvme/nvme1; cat reconnect_delay kato ctrl_loss_tmo; stat -c %a dhchap_secret", "1 2 off 600")
 	s.mountAndProbe()

@@ -18,7 +18,7 @@ func TestReferencesResolve(t *testing.T) {
 	}
 	link := regexp.MustCompile(`\]\(([^)#\s]*)(#[\w-]+)?[^)]*\)`)
 	path := regexp.MustCompile("`((?:aoe|cluster|cmd|docs|integration|membership|raid|store)/[\\w./*-]+)`")
-	target := regexp.MustCompile("(?m)(?:^    |`)make ([a-z-]+)")
+	target := regexp.MustCompile("(?m)(?:^    |`)make ([a-z0-9-]+)")
 	page := regexp.MustCompile(`\b(docs/[\w/.-]+\.(?:md|pml))\b`)
 	elsewhere := regexp.MustCompile(`\b(DESIGN|PROTOCOL\.md|facts: |facts M?\d|traps? \d)`) // documents that are in nobody's checkout
 	for name, text := range trackedFiles(t, "*.md", "*.go") {
