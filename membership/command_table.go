@@ -111,6 +111,8 @@ var commands = byName(
 	operators[VolumeDetach]("detach"),
 	operators[SetDefaultAccess]("set_default_access"),
 	operators[SetDefaultClass]("set_default_class"),
+	operators[SetDefaultStrict]("set_default_strict"),
+	operators[SetStrict]("set_strict"),
 	operators[SetLimit]("limit"),
 	operators[SetLabels]("labels"),
 	operators[Barrier]("barrier"),

@@ -61,6 +61,8 @@ type Create struct {
 	Class  VolumeClass  `json:"class,omitzero"` // empty: that of the disks that the volume gets
 	// DefaultRack says that Domain is DomainRack only because that is the default.
 	DefaultRack bool `json:"default_rack,omitempty"`
+
+	NotStrict bool `json:"not_strict,omitempty"` // ignore State.Defaults.Strict; feature level 13
 }
 
 // SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
@@ -83,6 +85,8 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
+	case c.NotStrict:
+		return CapStrict
 	case c.NVMe:
 		return CapNVMe
 	case c.Slot.needs() == CapShelves:
@@ -129,7 +133,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	}
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
 	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id, d.Members), Domain: c.domain(s),
-		Strict: c.Strict, CreatedMs: c.CreatedMs}
+		Strict: c.StrictIn(s), CreatedMs: c.CreatedMs}
 	v.Choice.DefaultRack = c.defaultsToRack(v.Domain)
 	c.pooled(v)
 	v.Access = c.access(s)

@@ -99,6 +99,7 @@ type snapshotJSON struct {
 	DefaultClass DiskClass `json:"default_class,omitempty"` // feature level 12
 
 	ManualDefragment bool `json:"manual_defragment,omitempty"` // feature level 13
+	DefaultStrict    bool `json:"default_strict,omitempty"`    // feature level 13
 }
 
 type snapshotVolume struct {
@@ -119,6 +120,7 @@ func (s *State) Snapshot() []byte {
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 		DefaultClosed: s.Defaults.Closed, DefaultClass: s.Defaults.Class, Shelves: s.Shelves, Groups: s.Groups,
 		ManualDefragment: s.Defaults.ManualDefragment,
+		DefaultStrict:    s.Defaults.Strict,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -205,8 +207,9 @@ func Restore(data []byte) (*State, error) {
 		Credentials: Credentials{Invites: j.Invites, Tokens: j.Tokens},
 		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
-		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, ManualDefragment: j.ManualDefragment},
-		Shelves:  j.Shelves, Groups: j.Groups,
+		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, Strict: j.DefaultStrict,
+			ManualDefragment: j.ManualDefragment},
+		Shelves: j.Shelves, Groups: j.Groups,
 		Rooms: j.Rooms,
 	}
 	for i := range j.Volumes {

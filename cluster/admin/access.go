@@ -187,5 +187,8 @@ func socketUser(req *http.Request) string {
 	if cerr := raw.Control(func(fd uintptr) { user, err = peerUser(int(fd)) }); cerr != nil || err != nil {
 		return unknown
 	}
+	if user == 0 {
+		return unknown + ", user root"
+	}
 	return fmt.Sprintf("%s, user %d", unknown, user)
 }

@@ -15,6 +15,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
 	"clade/raid"
+	"clade/raid/blockmap/transfer"
 )
 
 // stallMax is how long the client of a transfer may neither send nor read.
@@ -90,7 +91,9 @@ func (s *Server) send(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Trailer", lowlevel.TrailerError)
 	w.WriteHeader(http.StatusOK)
-	if err := s.work.Copies.Send(ctx, from.Vol, h, &flowing{w: w, req: req}); err != nil {
+	source := s.stateOrEmpty(ctx).Volume(from.Vol)
+	properties := transfer.Properties{Strict: source != nil && source.Strict}
+	if err := s.work.Copies.SendWith(ctx, from.Vol, h, properties, &flowing{w: w, req: req}); err != nil {
 		w.Header().Set(lowlevel.TrailerError, events.OneLine(err.Error(), 400))
 	}
 }

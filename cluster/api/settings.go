@@ -6,6 +6,7 @@ type Settings struct {
 	AutoShelves   string `json:"auto_shelves,omitempty" enum:"on,off" doc:"Add a shelf when few slots are free"`
 	JumboFrames   string `json:"jumbo_frames,omitempty" enum:"on,off" doc:"Volumes offer requests of 8 KiB"`
 	DefaultClass  string `json:"default_class,omitempty" doc:"The disk class of new volumes, or auto"`
+	DefaultStrict string `json:"default_strict,omitempty" enum:"on,off" doc:"New volumes are strict"`
 
 	AutoDefragment string `json:"auto_defragment,omitempty" enum:"on,off" doc:"Defragment volumes on hard disks"`
 }

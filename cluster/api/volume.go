@@ -28,6 +28,7 @@ type Volume struct {
 	AllocatedBytes uint64      `json:"allocated_bytes" doc:"Space reserved for it and its snapshots, without parity"`
 	WrittenBytes   uint64      `json:"written_bytes" doc:"The part of the allocated space that holds data"`
 	Thin           bool        `json:"thin"`
+	Strict         bool        `json:"strict,omitempty" doc:"The disks confirm the lease before each read"`
 	Tolerates      int         `json:"tolerates" doc:"How many more of its disks may fail"`
 	IO             *IO         `json:"io,omitempty" doc:"Omitted by nodes of older releases"`
 	Layout         string      `json:"layout" doc:"Data and parity shards, such as 2+1"`
@@ -106,6 +107,7 @@ type VolumeSpec struct {
 	Serial      string `json:"serial,omitempty" doc:"Serial number that hosts see. Default: generated"`
 	MACs        uint8  `json:"macs,omitempty" doc:"Serving MAC addresses on each SAN path"`
 	Strict      bool   `json:"strict,omitempty" doc:"Check the lease with the disks before each read"`
+	NotStrict   bool   `json:"not_strict,omitempty" doc:"Override a strict source, and the setting default_strict"`
 	Receives    string `json:"receives,omitempty" doc:"Keep it closed until it has received the snapshot with this id"`
 	Exclusive   bool   `json:"exclusive,omitempty" doc:"Reject the request if the volume exists"`
 	NoWait      bool   `json:"no_wait,omitempty" doc:"Respond before the volume is served"`
@@ -128,6 +130,7 @@ type VolumeUpdate struct {
 	NoWait    bool              `json:"no_wait,omitempty" doc:"Respond as soon as a growth has begun"`
 
 	FailureDomain string `json:"failure_domain,omitempty" enum:"rack,machine,node,disk" doc:"Shards migrate to fit it"`
+	Strict        *bool  `json:"strict,omitempty" doc:"Check the lease with the disks before each read"`
 }
 
 // LimitUpdate changes a QoS limit. An omitted value is kept, and 0 removes the limit.

@@ -56,6 +56,7 @@ type SiteSettings struct {
 	AutoShelves   bool                 `json:"auto_shelves,omitempty"`
 	NoSAN         bool                 `json:"no_san,omitempty"` // so no host could use an open volume
 	DefaultAccess string               `json:"default_access,omitempty"`
+	DefaultStrict bool                 `json:"default_strict,omitempty"`
 	Hosts         []Host               `json:"hosts,omitempty"`
 	Backups       []api.BackupSchedule `json:"backup_schedules,omitempty"` // of all volumes, or of a label
 }
@@ -136,7 +137,7 @@ func SettingsOf(v *report.VolumeStatus) Settings {
 // SiteOf returns the settings of a cluster, without those of its backups.
 func SiteOf(status *report.Status) *SiteSettings {
 	site := &SiteSettings{Applied: status.Applied, AutoShelves: status.AutoShelves, NoSAN: !status.HasSAN(),
-		DefaultAccess: status.DefaultAccess}
+		DefaultAccess: status.DefaultAccess, DefaultStrict: status.DefaultStrict}
 	for _, shelf := range status.Shelves {
 		if shelf.Slots != nil {
 			site.Shelves = append(site.Shelves, Shelf{shelf.Number, shelf.State == api.ShelfRetired})

@@ -54,6 +54,25 @@ func TestAFormerSizeRefusesNobody(t *testing.T) {
 	l.wakeUnaware(owner, stood, x.readRequest(1, sectors), x.write(1, sectors, 3))
 }
 
+// A volume that becomes strict while it is served must not answer from its cache after a pause.
+func TestStrictTakesEffectWhileServing(t *testing.T) {
+	l := runningLab(t, 3)
+	id := l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20,
+		Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}}).Volume
+	l.until("the volume is served", func() bool { return l.server(1) != nil })
+	x := l.station(1)
+	x.put(1, 0, 1)
+	l.must(1, &membership.SetStrict{Vol: id, On: true})
+	l.pass(second)
+	x.put(1, 0, 2)
+	x.ask(x.readRequest(1, 0))
+	owner := l.server(1)
+	owner.paused = true
+	stood := l.now
+	x.put(1, 0, 3)
+	l.wakeUnaware(owner, stood, x.readRequest(1, 0))
+}
+
 // wakeUnaware lets a previous owner continue as if no time had passed since it stood still, and
 // gives it requests. It must answer none.
 func (l *lab) wakeUnaware(owner *box, stoodNs int64, late ...[]byte) {

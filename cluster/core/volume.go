@@ -85,7 +85,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 // handOffToGrow lets an owner here hand the volume over to itself: the next epoch has the new size,
 // or a new placement for migrating shards. Disks that are being resynced, or have just returned,
 // are waited for, because a disk without its new shards would be copied whole. So are the disks
-// that the new part cannot do without.
+// that the new part cannot do without. A change of strict mode also needs a new epoch.
 func (n *Node) handOffToGrow(v *volume) {
 	c := v.Conf
 	turns := (c.Planned != nil || len(c.Data.Dests) > 0) && c.NeedsNewEpoch(n.group.State())
@@ -97,6 +97,9 @@ func (n *Node) handOffToGrow(v *volume) {
 	grows := v.growsNs != 0 && c.GrowsOn(n.reach().And(n.group.State().Working()))
 	turns = turns && n.now-v.turnsNs >= int64(c.Retries)*turnAgainNs
 	if ((grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growWaitNs)) || v.poolTurns(grows) {
+		v.Owner.Release(n.now)
+	}
+	if v.StrictChanged() {
 		v.Owner.Release(n.now)
 	}
 	v.poolStep(n.group.State(), n.reach, &n.ready)

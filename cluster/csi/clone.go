@@ -78,13 +78,13 @@ func (a *api) measure(ctx context.Context, o *order) error {
 		if err != nil {
 			return err
 		}
-		least, o.sourceClass = s.SizeBytes, v.Class
+		least, o.sourceClass, o.sourceStrict = s.SizeBytes, v.Class, v.Strict
 	case o.fromVolume != "":
 		_, v, err := a.volume(ctx, o.fromVolume)
 		if err != nil {
 			return err
 		}
-		least, o.sourceClass = v.SizeBytes, v.Class
+		least, o.sourceClass, o.sourceStrict = v.SizeBytes, v.Class, v.Strict
 	default:
 		return nil
 	}

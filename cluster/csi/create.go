@@ -26,6 +26,7 @@ type order struct {
 
 	fromSnapshot, fromVolume string // at most one
 	sourceClass              membership.DiskClass
+	sourceStrict             bool
 }
 
 func (o *order) copies() bool { return o.fromSnapshot != "" || o.fromVolume != "" }
@@ -35,6 +36,10 @@ func (o *order) spec(slot *int) resources.VolumeSpec {
 	v := resources.VolumeSpec{Name: o.name, SizeBytes: o.size, Slot: slot, Thin: o.thin != nil && *o.thin,
 		FailureDomain: string(o.domain), UnitBytes: uint64(o.layout.UnitBytes), Class: string(o.diskClass),
 		PreferClass: string(o.sourceClass), Access: resources.AccessNobody, Exclusive: true, NoWait: true}
+	v.Strict = o.sourceStrict
+	if o.strict != nil {
+		v.Strict, v.NotStrict = *o.strict, !*o.strict
+	}
 	if o.layout.K != 0 {
 		v.Layout = o.layout.Shards()
 	}

@@ -21,6 +21,7 @@ type parameters struct {
 	domain    membership.FailureDomain
 	diskClass membership.DiskClass
 	thin      *bool
+	strict    *bool
 	clone     string // how a volume with a content source gets its data
 	claim     membership.Labels
 
@@ -60,6 +61,12 @@ func parseParameters(given map[string]string) (*parameters, error) {
 				return nil, fmt.Errorf("parameter thin %q: write true or false", value)
 			}
 			p.thin = &thin
+		case "strict":
+			strict, err := strconv.ParseBool(value)
+			if err != nil {
+				return nil, fmt.Errorf("parameter strict %q: write true or false", value)
+			}
+			p.strict = &strict
 		case "clone":
 			p.clone = value
 			if value != cloneCopy && value != cloneLinked && value != cloneFlatten {
@@ -76,7 +83,7 @@ func parseParameters(given map[string]string) (*parameters, error) {
 				p.claim[label] = value
 			} else if !strings.HasPrefix(key, kubernetesKeys) {
 				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, class, thin, clone, "+
-					"replicateTo and className", key)
+					"strict, replicateTo and className", key)
 			}
 		}
 	}
@@ -101,6 +108,9 @@ func (p *parameters) match(v *report.VolumeStatus) error {
 	}
 	if p.diskClass != "" && p.diskClass != v.Class {
 		return fmt.Errorf("%s has the class %s, not %s", v.Address, v.Class, p.diskClass)
+	}
+	if p.strict != nil && *p.strict != v.Strict {
+		return fmt.Errorf("%s has strict=%t", v.Address, v.Strict)
 	}
 	if p.thin != nil && *p.thin != v.Thin {
 		return fmt.Errorf("%s has thin=%t", v.Address, v.Thin)

@@ -53,7 +53,8 @@ func (p *session) addLabels(st *membership.State, mine *poll) {
 	}
 }
 
-// followPrimary updates a replica's name and labels. The next poll repeats what fails.
+// followPrimary updates a replica's name and labels, and makes it strict if its primary is. The
+// next poll repeats what fails.
 func (p *session) followPrimary(ctx context.Context, st *membership.State, row *membership.Link, far *offer) {
 	plan := func(st *membership.State) (*membership.ReplicationEdit, error) {
 		return p.planIdentity(st, row.ID, far), nil
@@ -61,6 +62,9 @@ func (p *session) followPrimary(ctx context.Context, st *membership.State, row *
 	// Looking first saves a write to the Raft log in the usual case that nothing has changed.
 	if st.Has(membership.CapFollowPrimary) && p.planIdentity(st, row.ID, far) != nil {
 		_ = p.s.local.edit(ctx, plan)
+	}
+	if far.Strict && st.Has(membership.CapStrict) && p.running(st, row) && !st.Volume(row.Vol).Strict {
+		_ = p.s.local.propose(ctx, &membership.SetStrict{Vol: row.Vol, On: true})
 	}
 }
 

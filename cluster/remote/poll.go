@@ -230,6 +230,7 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 	if !row.Replica {
 		info.Offer = &offer{Name: v.Name, IntervalSeconds: row.IntervalSeconds, AlertSeconds: row.AlertSeconds,
 			Keep: replication.Retention(row.Retention), Class: membership.NamedClass(string(row.ReplicaClass))}
+		info.Offer.Strict = v.Strict
 		info.Offer.Class.Name = cmp.Or(row.ReplicaClass, v.Choice.Class.Name)
 	} else if st.Has(membership.CapFollowPrimary) {
 		info.LabelsSum = labelsSum(inheritedLabels(v, row))

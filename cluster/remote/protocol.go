@@ -130,7 +130,8 @@ type offer struct {
 	Labels *membership.Labels `json:"labels,omitempty"`
 
 	// Class is the class that an operator has named for the replica, or else the primary's.
-	Class membership.VolumeClass `json:"class,omitzero"`
+	Class  membership.VolumeClass `json:"class,omitzero"`
+	Strict bool                   `json:"strict,omitempty"`
 }
 
 var (

@@ -115,7 +115,7 @@ func (p *session) planReplica(st *membership.State, status *report.Status, far *
 	offer, err := plan.NewVolume(st, health, membership.Create{Slot: slot,
 		Name: replicaName(st, peer.Name, far.Offer.Name, 0), SizeBytes: far.View.SizeBytes,
 		Layout: raid.Layout{UnitBytes: replicaUnitBytes}, Class: far.Offer.Class, Thin: true, Nobody: true, CopyOf: id,
-		CreatedMs: p.s.nowMs()})
+		Strict: far.Offer.Strict, CreatedMs: p.s.nowMs()})
 	if err != nil {
 		return nil, refusal.OfLayout(err)
 	}

@@ -29,6 +29,7 @@ type choices struct {
 	Rack     string               `json:"rack,omitempty"`
 	Class    membership.DiskClass `json:"class,omitempty"`
 	SecretID membership.Hash      `json:"secret_id,omitzero"`
+	Strict   bool                 `json:"strict,omitempty"`
 }
 
 func saveChoices(dir string, c choices) error {
@@ -85,6 +86,12 @@ func (x *Existing) Racks() (racks []string) {
 		racks = append(racks, x.state.Node(x.Identity.Node).Rack)
 	}
 	return racks
+}
+
+// HasStrict reports whether on is the original or the present default of new volumes.
+func (x *Existing) HasStrict(on bool) bool {
+	original := x.chosen != nil && x.chosen.Strict
+	return original == on || (x.state != nil && x.state.Defaults.Strict == on)
 }
 
 // Classes returns the original and present classes of the node's disks, as far as they are known.

@@ -72,6 +72,8 @@ type InitOptions struct {
 	MTUs []int
 	// DryRun runs the checks, and changes neither Dir nor a disk.
 	DryRun bool
+	// Strict makes new volumes strict by default.
+	Strict bool
 	// Secret is the join secret. With one, the cluster is never open, and Init creates no token.
 	Secret secure.Secret
 }
@@ -142,6 +144,9 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 			Feature: membership.MaxFeatureLevel, NodeName: cfg.Node, NodeKey: id.Key, Witness: opt.Witness, Node: cfg.NodeInfo(len(mtus)),
 			Public: keys.Own().Public})
 	}
+	if err == nil && opt.Strict {
+		_, err = f.propose(&membership.SetDefaultStrict{On: true})
+	}
 	if err == nil && opt.Rack != "" {
 		_, err = f.propose(&membership.SetRack{Node: id.Node, Rack: opt.Rack})
 	}
@@ -169,7 +174,7 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	if opt.DryRun {
 		return out.foresee(opt.Disks, probes), nil
 	}
-	if err := saveChoices(opt.Dir, choices{opt.Rack, opt.Class, secretID(opt.Secret.Hash())}); err != nil {
+	if err := saveChoices(opt.Dir, choices{opt.Rack, opt.Class, secretID(opt.Secret.Hash()), opt.Strict}); err != nil {
 		return nil, err
 	}
 	return out, savePrepared(opt.Dir, cfg, id, out.Disks, membership.MaxFeatureLevel,

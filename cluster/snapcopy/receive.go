@@ -62,8 +62,26 @@ func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reade
 	if had, err := x.begin(ctx); had || err != nil {
 		return x.result(had), err
 	}
-	err = x.fill(ctx, x.stream(in))
+	err = x.fill(ctx, func(ctx context.Context, to *pipeline) error {
+		if err := x.stream(in)(ctx, to); err != nil {
+			return err
+		}
+		return x.adopt(ctx, in.Properties)
+	})
 	return x.result(false), err
+}
+
+// adopt applies the properties of a full stream, before hosts can use the volume. During an upgrade
+// they cannot be changed, which must not prevent a restore.
+func (x *receiver) adopt(ctx context.Context, p transfer.Properties) error {
+	if !p.Strict || x.header.Base != [16]byte{} {
+		return nil
+	}
+	err := x.propose(ctx, &membership.SetStrict{Vol: x.vol, On: true})
+	if refusal.CodeOf(err) == refusal.NeedsUpgrade {
+		return nil
+	}
+	return err
 }
 
 // receiver is one transfer into a volume.
@@ -119,13 +137,16 @@ func (x *receiver) begin(ctx context.Context) (had bool, err error) {
 	}
 }
 
-func (x *receiver) grow(ctx context.Context) error {
-	c := &membership.Grow{Vol: x.vol, SizeBytes: x.header.Size}
+func (x *receiver) propose(ctx context.Context, c membership.Body) error {
 	body, err := json.Marshal(c)
 	if err == nil {
 		_, err = x.runner.Ask(ctx, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
 	}
-	if err != nil {
+	return err
+}
+
+func (x *receiver) grow(ctx context.Context) error {
+	if err := x.propose(ctx, &membership.Grow{Vol: x.vol, SizeBytes: x.header.Size}); err != nil {
 		return fmt.Errorf("the volume has to grow to the snapshot's %d bytes: %w", x.header.Size, err)
 	}
 	return nil

@@ -57,10 +57,17 @@ func (r *Runner) Describe(ctx context.Context, s Source) (h transfer.Header, err
 
 // Send writes the stream that a header describes. After an error the stream lacks its end, so no receiver takes it for whole.
 func (r *Runner) Send(ctx context.Context, vol raid.VolumeID, h transfer.Header, w io.Writer) error {
+	return r.SendWith(ctx, vol, h, transfer.Properties{}, w)
+}
+
+// SendWith is Send for a stream that also carries the volume's properties.
+func (r *Runner) SendWith(ctx context.Context, vol raid.VolumeID, h transfer.Header, p transfer.Properties,
+	w io.Writer) error {
 	out, err := transfer.NewWriter(w, h)
 	if err != nil {
 		return err
 	}
+	out.Properties = p
 	if err := r.read(ctx, vol, h, func(x *piece) error { return writePiece(out, x) }); err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-// Command clade runs and controls a clustered ATA-over-Ethernet target.
+// Command clade runs and controls a highly available block store.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 func newRootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "clade",
-		Short: "A clustered ATA-over-Ethernet target",
+		Short: "Highly available block storage over AoE and NVMe/TCP",
 		Long: `Clade is highly available block storage. It erasure-codes volumes across the disks of
 several nodes, and serves them over ATA over Ethernet or NVMe/TCP. When a node fails,
 another takes over, and hosts see only a slow request.

@@ -24,6 +24,7 @@ var commandRoutes = map[string]string{
 	"volume defragment": "PUT volumes/{name}/defragment", "volume auto-defragment": "GET settings",
 	"volume clone": "POST volumes/{name}/clones", "volume flatten": "PUT volumes/{name}/flatten",
 	"volume migrate": "PUT volumes/{name}/migration", "volume scrub": "POST volumes/{name}/scrub",
+	"volume default-strict": "GET settings", "volume strict": "PATCH volumes/{name}",
 	"volume default-class":  "GET settings",
 	"volume default-access": "GET settings", "volume domain": "PATCH volumes/{name}",
 
@@ -85,7 +86,7 @@ var withoutRoute = map[string][]string{
 		"disk wipe", "disk repair", "backup agent"},
 	"it reads a backup repository, which nodes never do": {"backup list", "backup verify", "backup extract",
 		"backup connect", "backup prune"},
-	"its data is a stream, which has a low-level route": {"snapshot send", "snapshot receive"},
+	"its data is a stream, which has a low-level route": {"snapshot send", "snapshot receive", "volume import"},
 	"it can lose data or lock a node out, so a person must read what it asks": {"volume force", "disk forget",
 		"node block", "upgrade finish"},
 	"it belongs to work on the hardware or the keys of one machine": {"disk attach", "disk detach", "disk dismiss",

@@ -45,6 +45,8 @@ var newCommands = map[int][]string{
 	12: {"jumbo-frames off", "volume default-class any", "rack prefer a", "backup create e7.4 --to nas",
 		"host add routed --nqn nqn.2026-01.test:routed"},
 	13: {"volume defragment e7.4", "volume auto-defragment off",
+		"volume strict e7.4 off", "volume default-strict off",
+		"node invite --secret-file /proc/sys/kernel/random/boot_id",
 		"backup repository check nas"},
 }
 

@@ -102,13 +102,24 @@ const tokenNeeded = () => [
   ),
 ];
 
+/**
+ * serviceOf names the packaged service that runs the node of a data directory.
+ * @param {string} dir
+ */
+function serviceOf(dir) {
+  const instance = /^\/var\/lib\/clade-([\w.-]+)$/.exec(dir)?.[1];
+  return instance ? `clade@${instance}` : "clade";
+}
+
 const noAnswer = () => [
   el("h2", {}, "This node does not answer"),
   el("p", {}, status && `What you see is from ${moment(heardMs)}, and may be out of date. `, failure?.message),
   el(
     "p",
     {},
-    "Open the web UI of another node. If this node has stopped, start it: ",
+    "Open the web UI of another node. If this node has stopped, start its service: ",
+    command(`systemctl start ${serviceOf(status?.dir ?? "")}`),
+    " Without the package: ",
     command(clade("serve", status ? ["--dir", status.dir] : [])),
   ),
 ];

@@ -56,6 +56,7 @@ export function volumePage(s, which) {
           action("Grow", () => change.grow(v)),
           action("Limit", () => change.limit(v)),
           action("Layout", () => change.changeLayout(v)),
+          action("Strict", () => change.toggleStrict(v)),
           action("Scrub", () => change.scrub(v)),
           classesMatter(s) && action("Class", () => migrateToClass(s, v)),
           s.racks && action("Failure domain", () => changeDomain(v)),
@@ -101,6 +102,7 @@ function summary(s, v) {
   return facts([
     ["Size", [bytes(v.size_bytes), v.thin && quiet(" thin")]],
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
+    v.strict && ["Reads", "strict"],
     s.racks && [
       "Failure domain",
       [v.domain, v.in_rack && quiet(` ${v.in_rack.shards} shards in rack ${v.in_rack.rack}`)],

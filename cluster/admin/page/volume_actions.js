@@ -57,16 +57,18 @@ const transportFields = (s) =>
     : [];
 
 /** @param {Status} s @returns {Field[]} */
-export const accessFields = (s) => [
-  {
-    name: "access",
-    label: "Access",
-    options: ["default", "open", "nobody"],
-    hint: "open admits every AoE host. The cluster's default is open, unless clade volume default-access has changed it.",
-  },
-  { name: "hosts", label: "Or attach to hosts", optional: true, placeholder: "web1, web2" },
-  ...transportFields(s),
-];
+export function accessFields(s) {
+  const hosts = { name: "hosts", label: "Attach to hosts", optional: true, placeholder: "web1, web2" };
+  if (!hasSAN(s)) return [{ ...hosts, hint: "Only attached hosts can use a volume." }, ...transportFields(s)];
+  const hint = `open admits every AoE host. The cluster's default is ${s.default_access ?? "open"}.`;
+  return [
+    { name: "access", label: "Access", options: ["default", "open", "nobody"], hint },
+    { ...hosts, label: "Or attach to hosts" },
+    ...transportFields(s),
+  ];
+}
+
+const strictText = "Strict volumes read more slowly, but are safe on nodes that can be paused, as in a cloud.";
 
 /**
  * accessOf returns the part of a new volume's specification that accessFields describe.
@@ -119,6 +121,12 @@ export const createVolume = (s) =>
       ...domainFields(s),
       ...classFields(s),
       { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
+      {
+        name: "strict",
+        label: "Strict",
+        options: ["default", "on", "off"],
+        hint: `${strictText} The cluster's default is ${s.default_strict ? "on" : "off"}.`,
+      },
       ...accessFields(s),
     ],
     cli: (i) =>
@@ -132,6 +140,8 @@ export const createVolume = (s) =>
         domainOf(i) ? ["--domain", i.domain] : [],
         classFlags(i),
         i.thin && "--thin",
+        i.strict === "on" && "--strict",
+        i.strict === "off" && "--strict=false",
         accessFlags(i),
       ),
     run: (i) =>
@@ -139,6 +149,8 @@ export const createVolume = (s) =>
         name: i.name,
         size_bytes: parseSize(i.size),
         thin: i.thin,
+        strict: i.strict === "on" || undefined,
+        not_strict: i.strict === "off" || undefined,
         layout: i.layout || undefined,
         failure_domain: domainOf(i),
         class: classOf(i),
@@ -172,6 +184,16 @@ export const grow = (v) =>
       await request("PATCH", of(v), { body: { size_bytes: size, from_bytes: v.size_bytes } });
       return `Growing ${nameOf(v)} to ${bytes(size)}`;
     },
+  });
+
+/** @param {Volume} v */
+export const toggleStrict = (v) =>
+  openDialog({
+    title: `Strict mode of ${nameOf(v)}`,
+    verb: v.strict ? "Turn off" : "Turn on",
+    text: `${strictText} The volume stays online, and its I/O pauses briefly.`,
+    cli: () => clade("volume", "strict", v.address, v.strict ? "off" : "on"),
+    run: () => request("PATCH", of(v), { body: { strict: !v.strict } }),
   });
 
 /** @param {Volume} v */

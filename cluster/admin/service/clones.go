@@ -38,6 +38,7 @@ func (s *Clones) Create(ctx context.Context, name string, spec api.CloneSpec) (
 	full := spec.VolumeSpec
 	full.Thin, full.Layout = true, cmp.Or(spec.Layout, parent.Layout)
 	full.SizeBytes = cmp.Or(spec.SizeBytes, parent.SizeBytes)
+	full.Strict = inheritsStrict(full, parent)
 	cluster := s.cluster
 	if !spec.Flatten { // only a flatten is checked against the cluster's capacity
 		cluster = cluster.about(spec.Name)

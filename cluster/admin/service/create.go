@@ -30,6 +30,7 @@ const (
 func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api.Volume, created bool, _ error) {
 	var sourceID raid.VolumeID
 	var snapshot *wire.Snapshot
+	strict := spec.Strict
 	copyOf := (&wire.Snapshot{ID: spec.Receives}).RawID()
 	if from := spec.FromSnapshot; from != nil {
 		cluster := s.cluster.about(from.Volume)
@@ -38,6 +39,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return nil, false, err
 		}
 		sourceID, snapshot, copyOf = source.ID, x, x.RawID()
+		strict = inheritsStrict(spec, source)
 		spec.PreferClass = cmp.Or(spec.PreferClass, string(source.Class))
 		spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, snapshot.SizeBytes)
 		if spec.SizeBytes < snapshot.SizeBytes {
@@ -53,6 +55,7 @@ func (s *Service) CreateVolume(ctx context.Context, spec api.VolumeSpec) (_ *api
 			return cmp.Or(checkSameOrigin(st, v, copyOf), checkSame(st, v, spec))
 		},
 		create: func(st *Status, c *membership.Create) (raid.VolumeID, error) {
+			c.Strict = strict
 			c.SetCopyFrom(sourceID, copyOf, st.Cluster.FeatureLevel)
 			if spec.DryRun {
 				var err error
@@ -176,6 +179,8 @@ func parseSpec(spec api.VolumeSpec) (*membership.Create, error) {
 	switch {
 	case spec.SizeBytes == 0:
 		return nil, invalid("a volume needs a size: size_bytes is missing or 0")
+	case spec.Strict && spec.NotStrict:
+		return nil, invalid("strict and not_strict exclude each other")
 	case spec.ExtentBytes%(1<<20) != 0:
 		return nil, invalid("extent_bytes must be a multiple of 1 MiB")
 	case spec.Receives != "" && (!spec.Thin || (&wire.Snapshot{ID: spec.Receives}).RawID() == [16]byte{}):
@@ -245,6 +250,7 @@ func (x *creations) withDefaults(st *Status, asOf time.Time, spec api.VolumeSpec
 	} else if err := report.SlotsOf(&st.Cluster).Check(*spec.Slot); err != nil {
 		return nil, err
 	}
+	c.NotStrict = spec.NotStrict && membership.CapStrict.At(st.Cluster.FeatureLevel)
 	c.Inherit(membership.DiskClass(spec.PreferClass))
 	c.Name, c.CreatedMs = nameInSlot(spec.Name, c.Slot), time.Now().UnixMilli()
 	return &c, nil
@@ -279,7 +285,7 @@ func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = "serial " + v.Serial
 	case c.Nobody && v.Access == report.AccessOpen, c.Open && v.Access != report.AccessOpen:
 		differs = "access " + v.Access
-	case v.Strict != c.Strict:
+	case !sameStrict(st, v, spec):
 		differs = fmt.Sprintf("strict %t", v.Strict)
 	case spec.MACs != 0 && v.MACsPerPath != int(spec.MACs):
 		differs = fmt.Sprintf("macs %d", v.MACsPerPath)

@@ -58,6 +58,7 @@ func (g gateway) foreseeVolume(ctx context.Context, c *membership.Create) (*api.
 	_, domain := c.Candidates(state)
 	v := &report.VolumeStatus{Name: c.Name, Slot: c.Slot, Address: state.Address(c.Slot), SizeBytes: c.SizeBytes,
 		Thin: c.Thin, Layout: c.Layout.Shards(), Domain: domain, Labels: c.Labels, Attached: c.Hosts, Health: "down"}
+	v.Strict = c.StrictIn(state)
 	closedByDefault := state.Defaults.Closed && !c.Open
 	if len(c.Hosts) > 0 {
 		v.Access = api.AccessHosts

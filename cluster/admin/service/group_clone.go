@@ -82,6 +82,9 @@ func cloneCommand(st *Status, x foundSet, spec api.GroupCloneSpec) (*membership.
 		v := membership.Create{Name: cloneName(m.Volume, source, spec.Name), Slot: membership.Slot(slot),
 			Thin: true, Nobody: spec.Access == api.AccessNobody, Open: spec.Access == api.AccessOpen, Hosts: spec.Hosts,
 			NVMe: spec.NVMe, Class: membership.NamedClass(spec.Class)}
+		if parent, err := findVolume(st, api.VolumeByID(m.VolumeID)); err == nil {
+			v.Strict = parent.Strict
+		}
 		if err := checkVolumeName(v.Name); err != nil {
 			return nil, err
 		}

@@ -22,6 +22,10 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 	if st.Cluster.AutoShelves {
 		out.AutoShelves = "on"
 	}
+	out.DefaultStrict = "off"
+	if st.Cluster.DefaultStrict {
+		out.DefaultStrict = "on"
+	}
 	out.JumboFrames = "off"
 	if usesJumboFrames(&st.Cluster) {
 		out.JumboFrames = "on"
@@ -48,6 +52,12 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 	if change.DefaultAccess != "" {
 		closed := &membership.SetDefaultAccess{Closed: change.DefaultAccess == api.AccessNobody}
 		if _, err := s.cluster.propose(ctx, closed); err != nil {
+			return nil, err
+		}
+	}
+	if change.DefaultStrict != "" {
+		strict := &membership.SetDefaultStrict{On: change.DefaultStrict == "on"}
+		if _, err := s.cluster.propose(ctx, strict); err != nil {
 			return nil, err
 		}
 	}

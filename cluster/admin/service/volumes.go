@@ -48,7 +48,7 @@ func (s *Service) Volume(ctx context.Context, name string) (*api.Volume, error) 
 func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 	out := &api.Volume{
 		ID: uint64(v.ID), Name: v.Name, Address: v.Address, Slot: int(v.Slot), Serial: v.Serial,
-		SizeBytes: v.SizeBytes, RawBytes: v.DisksBytes, Thin: v.Thin,
+		SizeBytes: v.SizeBytes, RawBytes: v.DisksBytes, Thin: v.Thin, Strict: v.Strict,
 		AllocatedBytes: v.AllocatedBytes, WrittenBytes: v.WrittenBytes, Tolerates: v.Tolerates,
 		Layout: v.Layout, FailureDomain: string(v.Domain), Health: v.Health, Condition: v.Condition, Node: v.OwnerName,
 		Access: cmp.Or(v.Access, api.AccessOpen), Hosts: append([]string{}, v.Attached...), NVMe: v.NVMe,
@@ -102,6 +102,8 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 			err = s.cluster.changeAccess(ctx, st, 0, c)
 		case *membership.Handoff:
 			err = s.handOff(ctx, c)
+		case *membership.SetStrict:
+			err = s.cluster.setStrict(ctx, v, c)
 		case *membership.Grow:
 			if !change.NoWait {
 				limit, finished = growWait, func(v *report.VolumeStatus) bool { return v.Growing == "" && v.Active }
@@ -167,6 +169,9 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 		case n.ID != v.Owner || !v.Active:
 			commands = append(commands, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Target: n.ID})
 		}
+	}
+	if change.Strict != nil { // after a handoff, which names the present epoch
+		commands = append(commands, &membership.SetStrict{Vol: v.ID, On: *change.Strict})
 	}
 	if change.SizeBytes > v.SizeBytes && v.IsReplica() {
 		return nil, fail(api.CodeConflict, "grow the primary, "+report.FarSide(v.Replication),

@@ -198,6 +198,9 @@ func (p *Plan) planDefaults() {
 	if p.history.site.DefaultAccess == api.AccessNobody && p.status.DefaultAccess != api.AccessNobody {
 		set("the default access of new volumes: nobody", api.Settings{DefaultAccess: api.AccessNobody})
 	}
+	if p.history.site.DefaultStrict && !p.status.DefaultStrict {
+		set("the default of new volumes: strict", api.Settings{DefaultStrict: "on"})
+	}
 	if p.history.site.AutoShelves && !p.status.AutoShelves && !p.NoShelves {
 		set("automatic shelves", api.Settings{AutoShelves: "on"})
 	}

@@ -31,6 +31,7 @@ type Volume struct {
 	announcements announced
 	heard         heard
 
+	strict   bool         // Conf.Strict when the owner started
 	opened   bool         // the owner admits requests: frames go straight to it
 	early    []earlyFrame // frames received before that (A.4.12)
 	handoff  handoff
@@ -163,6 +164,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Wake()
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace,
 		writtenBy
+	v.strict = cfg.Strict
 	fr.pace.Classes.Of = fr.Known.classOf
 	v.Start(owner.New(cfg, v.Conf.Data, fr.now))
 	fr.cache.stale = true
@@ -170,6 +172,10 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 		wantedNs: v.announcements.wantedNs}
 	v.receive(&fr.Wants, true)
 }
+
+// StrictChanged reports whether the volume is served in another mode than it now asks for. Only a
+// new owner changes the mode, because reads and caches of the old mode must not outlive it.
+func (v *Volume) StrictChanged() bool { return v.strict != v.Conf.Strict && v.Serving() }
 
 // Drop ends an owner that is gone: there is another epoch, or our term is over.
 func (fr *Front) Drop(v *Volume) {

@@ -54,7 +54,7 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 	out.addHosts(s)
 	w.addPaths(out)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.Defaults.Closed})
-	out.DefaultClass = s.Defaults.Class
+	out.DefaultClass, out.DefaultStrict = s.Defaults.Class, s.Defaults.Strict
 	out.machines(s)
 	rackReport{out, s}.list()
 	out.forcings(s)

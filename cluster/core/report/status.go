@@ -53,6 +53,7 @@ type Status struct {
 	DefaultClass membership.DiskClass `json:"default_class,omitempty"`
 	// Volumes on hard disks are defragmented without a request.
 	AutoDefragment bool `json:"auto_defragment,omitempty"`
+	DefaultStrict  bool `json:"default_strict,omitempty"` // new volumes are strict
 
 	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
 

@@ -9,10 +9,10 @@ priority: optional
 maintainer: The Clade maintainers <maintainers@clade.invalid>
 license: none chosen yet
 description: |
-  clustered ATA-over-Ethernet target
-  Several nodes present ATA-over-Ethernet volumes. Every volume is erasure
-  coded across the disks of the nodes, and moves to another node when its node
-  fails, so fast that an initiator sees a slow disk and never a lost one.
+  highly available block storage over AoE and NVMe/TCP
+  Clade erasure-codes volumes across the disks of several nodes, and serves them
+  over ATA over Ethernet or NVMe/TCP. When a node fails, another one takes over,
+  and hosts continue after a pause.
 scripts:
   postinstall: postinstall.sh
   preremove: preremove.sh
@@ -45,5 +45,5 @@ overrides:
     recommends: [smartmontools]
 rpm:
   group: System Environment/Daemons
-  summary: clustered ATA-over-Ethernet target
+  summary: highly available block storage over AoE and NVMe/TCP
   buildhost: clade

@@ -10,6 +10,7 @@
 //	record  offset u64, length u32
 //	        sum  u32        CRC32C of the sum before this one, of both numbers, and of the data, which follow. So no record can be missing
 //	end     offset 1<<64 - 1, length 0    sum  u32        then the XXH3-128 of all before
+//	        length is 1<<31 | 1 if the volume is strict
 //
 // Numbers are little-endian. Records come by rising offset and do not overlap. What none of them covers is as in the base, or zeros if there is none.
 // The top bit of a length says that the bytes are zeros; then no data follow. from is where an interrupted copy is taken up: what lies before it is

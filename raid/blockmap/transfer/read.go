@@ -42,7 +42,8 @@ type Record struct {
 
 // Reader reads a stream.
 type Reader struct {
-	Header Header
+	Header     Header
+	Properties Properties // valid once Next has returned io.EOF
 
 	r    io.Reader
 	hash *xxh3.Hasher
@@ -125,6 +126,7 @@ func (s *Reader) record() (r Record, err error) {
 	_, _ = s.hash.Write(b)
 	_, _ = s.hash.Write(data)
 	if r.Offset == atEnd {
+		s.Properties.Strict = length&strictEnd == strictEnd
 		return r, s.end()
 	}
 	r.Bytes = uint64(length &^ zerosBit)

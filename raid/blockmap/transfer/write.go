@@ -22,6 +22,7 @@ const (
 	version     = 1
 	zerosBit    = 1 << 31
 	atEnd       = 1<<64 - 1
+	strictEnd   = zerosBit | 1 // the length of the last record, if the volume is strict
 
 	// RecordBytesMax is the most data that one record has.
 	RecordBytesMax = 1 << 20
@@ -58,8 +59,16 @@ func (h *Header) encode() []byte {
 	return b
 }
 
+// Properties are the settings of a volume that travel with its snapshots. They are at the end of a
+// stream, where earlier releases ignore them; those reject any flag in the header.
+type Properties struct {
+	Strict bool
+}
+
 // Writer writes a stream.
 type Writer struct {
+	Properties Properties // Close writes them
+
 	w     io.Writer
 	hash  *xxh3.Hasher
 	next  uint64 // the first offset that a record may have
@@ -201,7 +210,11 @@ func (s *Writer) Close() error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	if err := s.record(atEnd, 0, nil); err != nil {
+	var properties uint32
+	if s.Properties.Strict {
+		properties = strictEnd
+	}
+	if err := s.record(atEnd, properties, nil); err != nil {
 		return err
 	}
 	sum := s.hash.Sum128().Bytes()

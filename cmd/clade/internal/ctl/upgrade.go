@@ -68,6 +68,7 @@ var finishBrings = map[int][]string{
 	13: {
 		"a join secret admits any number of machines: clade node invite --secret-file",
 		"volumes are defragmented, on hard disks automatically: clade volume defragment",
+		"strict can be changed, and has a default: clade volume strict, clade volume default-strict",
 		"lost backups are reported, idle ones are verified, and short backups do not wait for long ones",
 		"backups can have a start time, a proxy, and a share that is verified daily",
 		"volumes with many snapshots return their unused space",

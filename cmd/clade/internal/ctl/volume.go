@@ -33,6 +33,7 @@ func NewVolumeCommand() *cobra.Command {
 		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t),
 		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t), volumeDefaultAccessCommand(&t),
 		volumeDefaultClassCommand(&t), volumeDefragmentCommand(&t), volumeAutoDefragmentCommand(&t),
+		volumeDefaultStrictCommand(&t), volumeStrictCommand(&t), volumeImportCommand(&t),
 		volumeLabelCommand(&t))
 }
 
@@ -134,8 +135,10 @@ func (f *createFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.class, "class", "", "use only disks of this class, or any (default: chosen, or the source's)")
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: generated)")
 	fl.Uint8Var(&f.macs, "macs", 0,
-		"MAC addresses on each SAN path; Linux queues 64 frames for each (default: enough for 2MiB, at most 8)")
-	fl.BoolVar(&f.strict, "strict", false, "check the lease with the disks before each read: for nodes in virtual machines whose clock may stop")
+		"for AoE: MAC addresses on each SAN path; Linux queues 64 frames for each (default: enough for 2MiB, at most 8)")
+	fl.BoolVar(&f.strict, "strict", false,
+		"check the lease with the disks before each read, for nodes in virtual machines\n"+
+			"(default: on if the source is strict, or see clade volume default-strict)")
 	fl.BoolVar(&f.thin, "thin", false,
 		"thin provisioning: allocate space on write; the size may exceed the capacity")
 	f.access.add(cmd)
@@ -172,6 +175,7 @@ func (t *Target) create(ctx context.Context, spec api.VolumeSpec) (*api.Volume, 
 func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) {
 	spec = api.VolumeSpec{Name: f.name, Thin: f.thin, FailureDomain: f.domain, Strict: f.strict,
 		Serial: f.serial, MACs: f.macs, Layout: f.layout, Class: f.class}
+	spec.NotStrict = cmd.Flags().Changed("strict") && !f.strict
 	if cmd.Flags().Changed("slot") {
 		spec.Slot = &f.slot
 		if err := checkSlotFlag(cmd, f.slot); err != nil {

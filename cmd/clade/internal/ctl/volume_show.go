@@ -68,6 +68,9 @@ func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	} else {
 		line("owner", "%s, epoch %d", v.OwnerName, v.Epoch)
 	}
+	if v.Strict {
+		line("strict", "yes: the disks confirm the lease before each read")
+	}
 	line("in sync", "%s", v.InSync.Text())
 	if len(v.Stale) > 0 {
 		line("stale", "%s, until resynced", raid.DiskSet(v.Stale).Text())

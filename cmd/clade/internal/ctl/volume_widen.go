@@ -14,8 +14,10 @@ import (
 func volumeWidenCommand(t *Target) *cobra.Command {
 	var macs uint8
 	cmd := &cobra.Command{
-		Use: "widen VOLUME", Short: "Raise the queue depth that hosts can use for a volume", Args: cli.ExactArgs(1),
-		Long: `Raise the queue depth that hosts can use for a volume, while it is in use.
+		Use: "widen VOLUME", Short: "Raise the queue depth that AoE hosts can use for a volume",
+		Args: cli.ExactArgs(1),
+		Long: `Raise the queue depth that AoE hosts can use for a volume, while it is in use.
+NVMe/TCP hosts are not affected, and need no such step.
 
 Linux keeps up to 64 frames (aoe_maxout) in flight to each MAC address that serves a
 volume: 64 KiB at MTU 1500. New volumes have enough addresses. Volumes from early
@@ -35,6 +37,9 @@ automatically. The number cannot be reduced, because initiators never forget an 
 			}
 			if v, err = t.changed(cmd.Context(), v); err != nil {
 				return err
+			}
+			if s, err := t.Status(cmd.Context()); err == nil && !s.HasSAN() {
+				warn(cmd, "this affects only AoE hosts, and this cluster has no SAN")
 			}
 			return t.Print(cmd, v, func(w io.Writer) {
 				fmt.Fprintf(w, "volume %s is served from %d MACs on each SAN path\n", named(v), v.MACsPerPath)

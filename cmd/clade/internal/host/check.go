@@ -29,7 +29,9 @@ type hostProblem struct {
 // asked, unused those where targets answer but which the driver does not use.
 func judgeHost(s *hostState, asked, unused []string, answers []*hostAnswer) (out []hostProblem) {
 	add := func(do, what string, args ...any) { out = append(out, hostProblem{fmt.Sprintf(what, args...), do}) }
-	s.judgeOptions(add)
+	if !s.overNBD {
+		s.judgeOptions(add)
+	}
 	for _, name := range asked {
 		if nic, ok := s.nics[name]; ok && !nic.up {
 			add("ip link set "+name+" up", "The interface %s is down.", name)
@@ -84,7 +86,8 @@ func judgeHost(s *hostState, asked, unused []string, answers []*hostAnswer) (out
 func (s *hostState) judgeOptions(add func(do, what string, args ...any)) {
 	const setup = "clade host setup"
 	if !s.available {
-		add("clade host connect --help", "This kernel has no AoE driver. Connect volumes over NBD instead.")
+		add("clade host connect --help", "No volume is connected, and this kernel has no AoE driver. "+
+			"Connect volumes over NVMe/TCP, or on a SAN over NBD.")
 		return
 	}
 	if s.loaded == nil {
@@ -211,6 +214,7 @@ func (h *hostOptions) check(ctx context.Context) (*hostReport, error) {
 	if usesNVMe && len(h.Interfaces)+len(s.wanted)+len(s.devices)+len(overSAN) == 0 {
 		return r, nil
 	}
+	s.overNBD = len(overSAN) > 0 && len(s.devices)+len(s.wanted) == 0 && s.loaded == nil
 	var unused []string
 	if len(r.Interfaces) == 0 {
 		found, err := h.answering()
@@ -224,6 +228,12 @@ func (h *hostOptions) check(ctx context.Context) (*hostReport, error) {
 			r.Interfaces, _, _ = blockdev.FindInterfaces(ctx, nil)
 		}
 		unused = slices.DeleteFunc(found, func(name string) bool { return slices.Contains(r.Interfaces, name) })
+	}
+	if len(r.Interfaces)+len(s.wanted)+len(s.devices)+len(overSAN) == 0 && s.loaded == nil {
+		r.add("clade host connect VOLUME --transport nvme --nvme NODE",
+			"No volume is connected, and no AoE target answers. On a SAN, check the link and run clade host setup. "+
+				"Without a SAN, use NVMe/TCP.")
+		return r, nil
 	}
 	var answers []*hostAnswer
 	if len(r.Interfaces) > 0 {

@@ -19,6 +19,8 @@ const aoeParameters = "/sys/module/aoe/parameters"
 
 // hostState is what a host says about its AoE driver.
 type hostState struct {
+	overNBD bool // its volumes are connected without the AoE driver
+
 	kernel    string            // its release; empty: unknown, as in an image
 	available bool              // the kernel has the driver, loaded or not
 	loaded    map[string]string // options in force; nil: the driver is not loaded

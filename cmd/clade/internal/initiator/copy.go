@@ -1,6 +1,7 @@
 package initiator
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -17,6 +18,7 @@ import (
 	"clade/cluster/core/volref"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
+	"clade/cmd/clade/internal/diskimage"
 )
 
 var errIsFile = errors.New("a file")
@@ -31,6 +33,9 @@ func (o *Options) copyCommand() *cobra.Command {
 address, as in e7.1, or with --nvme its name. Write a file with such a name as
 ./e7.1. A volume name that is also an existing file is refused. The file - is
 standard input or output.
+
+Bytes are copied unchanged. To create a volume from a qcow2 or sparse image, use
+clade volume import.
 
 Over AoE, the holes of a thin volume are skipped. Files are written sparse.
 With --verify everything is read back and its SHA-256 compared.`,
@@ -81,6 +86,7 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 		return err
 	}
 	defer func() { _ = r.Close() }()
+	input := warnIfImage(cmd, r, file, size)
 	if t.dryRun {
 		return t.withVolume(cmd, []string{volume}, func(_ context.Context, v *connected) error {
 			return v.rehearseWrite(cmd, size, 0)
@@ -89,7 +95,7 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 	f, ok := r.(*os.File)
 	if !ok || size < 0 {
 		return t.withVolume(cmd, []string{volume}, func(ctx context.Context, v *connected) error {
-			return v.copyFromStream(ctx, cmd, r, size, verify)
+			return v.copyFromStream(ctx, cmd, input, size, verify)
 		})
 	}
 	return t.withVolume(cmd, []string{volume}, func(ctx context.Context, v *connected) error {
@@ -112,6 +118,36 @@ func (o *Options) copyToVolume(cmd *cobra.Command, t *transferOptions, file, vol
 		}
 		return v.copied(cmd, f, file, size, time.Since(started), verify)
 	})
+}
+
+// warnIfImage warns if the input is not a raw image, and returns a reader of all its bytes.
+func warnIfImage(cmd *cobra.Command, r io.Reader, name string, size int64) io.Reader {
+	check := func(file io.ReaderAt, size int64) {
+		if format := diskimage.Detect(file, size); format != nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: this is a %s file, not a raw image, and is copied unchanged.\n"+
+				"  For a usable disk, see: %s\n", format.Name, refusal.Command("volume", "import", name))
+		}
+	}
+	if file, ok := r.(*os.File); ok && size >= 0 {
+		check(file, size)
+		return r
+	}
+	return &sniffer{Reader: r, check: check}
+}
+
+// sniffer checks the first bytes of a pipe when they arrive, since waiting for them could block.
+type sniffer struct {
+	io.Reader
+	check func(head io.ReaderAt, size int64)
+}
+
+func (s *sniffer) Read(p []byte) (int, error) {
+	n, err := s.Reader.Read(p)
+	if n > 0 && s.check != nil {
+		s.check(bytes.NewReader(p[:n]), int64(n))
+		s.check = nil
+	}
+	return n, err
 }
 
 func (o *Options) copyToFile(cmd *cobra.Command, t *transferOptions, volume, file string, verify bool) error {

@@ -51,12 +51,12 @@ func NewCommand() *cobra.Command {
 func newCommand(o *Options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "initiator",
-		Short: "Use AoE volumes from this host without a kernel driver",
-		Long: `Use AoE volumes from this host without a kernel driver.
+		Short: "Use volumes from this host without a kernel driver",
+		Long: `Use volumes from this host without a kernel driver, over AoE or NVMe/TCP.
 
 A volume is named by its address, e<shelf>.<slot>, as in e7.1, or with --shelf
 and --slot. Sending and receiving raw Ethernet frames needs root or the
-capability CAP_NET_RAW. With --nvme, read, write and copy use NVMe/TCP instead,
+capability CAP_NET_RAW. With --nvme, read, write, copy and probe use NVMe/TCP,
 which needs no privileges and also accepts volume names.
 
 Exit codes:

@@ -36,7 +36,7 @@ type probed struct {
 // prober writes one block again and again and remembers the longest wait of the present interval. A write that still waits
 // when an interval ends counts in it and, with its whole time, in those that follow.
 type prober struct {
-	client *initiator.Client
+	client transport
 	off    int64
 	pause  time.Duration
 
@@ -102,9 +102,13 @@ longest wait of a write in each interval, once with the timing of this program a
 once with that of the Linux driver.
 
 It overwrites 8 KiB of the volume, from --offset on. If the volume does not answer, it
-waits, also at the start. It runs until interrupted.`,
-		Example: "  clade initiator probe -i eth1 e7.1 --offset 1GiB",
-		Args:    cli.Args(cobra.MaximumNArgs(1)),
+waits, also at the start. It runs until interrupted.
+
+With --nvme, it overwrites 4 KiB, reports only the timing of this program, and needs a
+volume that is served at the start.`,
+		Example: "  clade initiator probe -i eth1 e7.1 --offset 1GiB\n" +
+			"  clade initiator probe --nvme 10.0.1.11 scratch --offset 0",
+		Args: cli.Args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			off, err := parseBytes("offset", offset)
 			if err != nil {
@@ -114,13 +118,27 @@ waits, also at the start. It runs until interrupted.`,
 				return refusal.UsageError("--offset %s, --every %s, --pause %s, --count %d: want a multiple of 4KiB, and no negative numbers", offset, every,
 					pause, count)
 			}
+			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
+			defer stop()
+			cmd.SetContext(ctx)
+			if o.nvme.given() {
+				return (&transferOptions{o: o}).withNVMeVolume(cmd, args, func(_ context.Context, v *connected) error {
+					return o.probe(cmd, []*prober{{client: v.client, off: off, pause: pause}}, every, count)
+				})
+			}
 			return o.withClient(args, func(s *session, c *initiator.Client) error {
 				shelf, slot := c.Address()
 				linux, err := s.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: shelf, Slot: slot, Mode: initiator.ModeLinux})
 				if err != nil {
 					return err
 				}
-				return o.probe(cmd, [2]*prober{{client: c, off: off, pause: pause}, {client: linux, off: off + probeBytes, pause: pause}}, every, count)
+				for _, client := range []*initiator.Client{c, linux} {
+					if err := awaitVolume(ctx, client); err != nil || ctx.Err() != nil {
+						return err
+					}
+				}
+				return o.probe(cmd, []*prober{{client: c, off: off, pause: pause},
+					{client: linux, off: off + probeBytes, pause: pause}}, every, count)
 			})
 		},
 	}
@@ -128,24 +146,18 @@ waits, also at the start. It runs until interrupted.`,
 	cmd.Flags().DurationVar(&every, "every", time.Second, "an interval")
 	cmd.Flags().DurationVar(&pause, "pause", 5*time.Millisecond, "between two writes")
 	cmd.Flags().IntVar(&count, "count", 0, "number of intervals to report (default: when interrupted)")
+	o.nvme.add(cmd)
 	_ = cmd.MarkFlagRequired("offset") // fails only for a flag that does not exist
 	return cmd
 }
 
-// probe waits for the volume, then prints a line for each interval.
-func (o *Options) probe(cmd *cobra.Command, both [2]*prober, every time.Duration, count int) error {
-	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	for _, p := range both {
-		if err := awaitVolume(ctx, p.client); err != nil || ctx.Err() != nil {
-			return err
-		}
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
+// probe prints a line for each interval. Over AoE, a second prober has the Linux driver's timing.
+func (o *Options) probe(cmd *cobra.Command, probers []*prober, every time.Duration, count int) error {
+	ctx, cancel := context.WithCancelCause(cmd.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel(nil)
-	for _, p := range both {
+	for _, p := range probers {
 		running.Go(func() {
 			if err := p.run(ctx); err != nil {
 				cancel(err)
@@ -163,7 +175,7 @@ func (o *Options) probe(cmd *cobra.Command, both [2]*prober, every time.Duration
 			}
 			return nil
 		}
-		if err := o.printProbed(cmd, both); err != nil || n == count {
+		if err := o.printProbed(cmd, probers); err != nil || n == count {
 			return err
 		}
 	}
@@ -188,12 +200,17 @@ func awaitVolume(ctx context.Context, c *initiator.Client) error {
 }
 
 // printProbed prints the interval that ends now, as one line.
-func (o *Options) printProbed(cmd *cobra.Command, both [2]*prober) error {
+func (o *Options) printProbed(cmd *cobra.Command, probers []*prober) error {
 	now := initiator.BootNs()
-	writes, longest := both[0].take(now)
-	linuxWrites, linux := both[1].take(now)
-	l := probed{UnixMs: time.Now().UnixMilli(), Writes: writes + linuxWrites, Warm: min(writes, linuxWrites) >= probeWarm, LongestMs: ms(longest),
-		LinuxMs: ms(linux)}
+	writes, longest := probers[0].take(now)
+	l := probed{UnixMs: time.Now().UnixMilli(), Writes: writes, Warm: true, LongestMs: ms(longest)}
+	linuxText := ""
+	if len(probers) > 1 {
+		linuxWrites, linux := probers[1].take(now)
+		l.Writes += linuxWrites
+		l.Warm, l.LinuxMs = min(writes, linuxWrites) >= probeWarm, ms(linux)
+		linuxText = fmt.Sprintf(", with Linux timing %7.1f ms", l.LinuxMs)
+	}
 	w := cmd.OutOrStdout()
 	if o.JSON {
 		return json.NewEncoder(w).Encode(l)
@@ -202,7 +219,7 @@ func (o *Options) printProbed(cmd *cobra.Command, both [2]*prober) error {
 	if !l.Warm {
 		warm = "  (not warm yet)"
 	}
-	_, err := fmt.Fprintf(w, "%s  longest wait %7.1f ms, with Linux timing %7.1f ms, %d writes%s\n",
-		time.UnixMilli(l.UnixMs).Format("15:04:05.000"), l.LongestMs, l.LinuxMs, l.Writes, warm)
+	_, err := fmt.Fprintf(w, "%s  longest wait %7.1f ms%s, %d writes%s\n",
+		time.UnixMilli(l.UnixMs).Format("15:04:05.000"), l.LongestMs, linuxText, l.Writes, warm)
 	return err
 }

@@ -161,6 +161,11 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 	if len(f.transports.nvme) > 0 {
 		line("NVMe/TCP", "--nvme", "%s", strings.Join(f.transports.nvme, ", "))
 	}
+	if f.strict {
+		line("volumes", "--strict", "strict by default")
+	} else if member == "" && f.transports.withoutSAN() {
+		line("volumes", "--strict", "not strict. In a cloud, say no and add --strict")
+	}
 	f.chooseDisks(cmd, have.disks, line)
 	if member == "" && slices.ContainsFunc(have.nics, func(n machine.NIC) bool { return len(n.Paths) > 0 }) {
 		fmt.Fprintf(&out, "\n  There is a Clade cluster on this network already. To add this machine to it, say no, then: clade join ADDRESS\n")

@@ -66,6 +66,9 @@ func (f *nodeFlags) compareConfig(cmd *cobra.Command, node *setup.Existing, want
 	if cmd.Name() == "init" {
 		sectors, _ := cmd.Flags().GetUint("sectors") // init has the flag
 		compare("cluster", id.ClusterName, cmd.Flag("cluster").Value)
+		if !node.HasStrict(f.strict) {
+			compare("strict", !f.strict, f.strict)
+		}
 		compare("shelf", id.Shelf, cmd.Flag("shelf").Value)
 		compare("sectors", id.SectorCount, cmp.Or(uint8(sectors), id.SectorCount))
 	}

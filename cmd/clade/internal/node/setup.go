@@ -32,7 +32,8 @@ import (
 const joinAgain = time.Second
 
 // strictAdvice is for clusters without a SAN, most of which run in clouds.
-const strictAdvice = "if its machines can be paused, as in a cloud, create volumes with --strict"
+const strictAdvice = "if its machines can be paused, as in a cloud, make --strict the default once\n" +
+	"  the node runs: clade volume default-strict on"
 
 // nodeFlags are what init and join ask of a new node.
 type nodeFlags struct {
@@ -45,7 +46,7 @@ type nodeFlags struct {
 	diskBytes                    uint64 // what diskSize says
 	witness, force, json, serve  bool
 	service                      bool // the packages' service is to run the node, and this command starts it
-	dryRun                       bool
+	dryRun, strict               bool
 	token                        string
 
 	script scriptFlags
@@ -159,14 +160,15 @@ init prepares the data directory, from which 'clade serve --dir DIR' runs the no
 --sectors 16 (8 KiB) needs an MTU of at least 8228 on the SAN interfaces of all nodes;
 --sectors 2 works with an MTU of 1500. To change that later, see 'clade jumbo-frames'.
 
-With --san none, hosts use only NVMe/TCP, and the node needs no privileges.
+With --san none, hosts use only NVMe/TCP, and the node needs no privileges. If the
+machines can be paused, as in a cloud, add --strict: see clade volume default-strict.
 
 With --serve, init also runs the node. A container can use this command at every
 start: if the directory is already prepared, the command only runs the node.`,
 		Example: `  clade init
   clade init --dir /var/lib/clade --cluster lab --shelf 7 --node n1 \
         --advertise 10.0.0.1:7770 --san eth1 --disk /dev/sdb
-  clade init --san none --nvme 10.0.1.11:4420`,
+  clade init --san none --nvme 10.0.1.11:4420 --strict`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if shelf > 0xFFFF {
@@ -188,7 +190,7 @@ start: if the directory is already prepared, the command only runs the node.`,
 				}
 				out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: name, Shelf: uint16(shelf), SectorCount: uint8(sectors),
 					Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
-					Secret:  f.script.secret,
+					Secret: f.script.secret, Strict: f.strict,
 					Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class), DryRun: f.dryRun})
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
@@ -197,7 +199,11 @@ start: if the directory is already prepared, the command only runs the node.`,
 					return f.printDryRun(cmd, out, "Cluster "+name+" is created, with node "+cfg.Node+".")
 				}
 				if len(cfg.SAN) == 0 && len(cfg.NVMe.Listen) > 0 {
-					return f.print(cmd, out, "cluster "+name+" is created, for NVMe/TCP hosts only\n"+strictAdvice)
+					note := strictAdvice
+					if f.strict {
+						note = "new volumes are strict"
+					}
+					return f.print(cmd, out, "cluster "+name+" is created, for NVMe/TCP hosts only\n"+note)
 				}
 				return f.print(cmd, out, fmt.Sprintf("cluster %s is created: shelf %d, requests of up to %d sectors",
 					name, shelf, out.Identity.SectorCount))
@@ -207,6 +213,8 @@ start: if the directory is already prepared, the command only runs the node.`,
 	f.add(cmd)
 	cmd.Flags().StringVar(&name, "cluster", "clade", "name of the cluster")
 	cmd.Flags().UintVar(&shelf, "shelf", 1, "shelf (AoE major) of the cluster; no other target on the SAN may have it")
+	cmd.Flags().BoolVar(&f.strict, "strict", false, "make new volumes strict by default, for nodes in virtual machines")
+	cli.OtherName(cmd, "default-strict", "strict")
 	cmd.Flags().BoolVar(&undo, "undo", false, "undo init, for a cluster of one stopped node without volumes")
 	cmd.Flags().UintVar(&sectors, "sectors", 0, "largest request in sectors (default: what the SAN interfaces' MTU carries, at most 16)")
 	return cmd

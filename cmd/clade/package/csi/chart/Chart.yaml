@@ -1,6 +1,6 @@
 apiVersion: v2
 name: clade-csi
-description: The CSI driver for Clade, a clustered ATA-over-Ethernet target
+description: The CSI driver for Clade, highly available block storage over AoE and NVMe/TCP
 type: application
 version: 0.13.0
 appVersion: 0.13.0

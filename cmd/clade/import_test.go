@@ -1,0 +1,49 @@
+package main
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"clade/integration/need"
+)
+
+func TestImport(t *testing.T) {
+	t.Parallel()
+	qemuImg := need.Program(t, "qemu-img", "qemu-utils")
+	n, image := newOneNode(t), make([]byte, 3<<20+512)
+	copy(image[2<<20-100:], bytes.Repeat([]byte("data"), 50_000))
+	image[len(image)-1] = 1
+	check := sites{script: n.script}.check
+	raw, qcow2 := n.work+"/disk.img", n.work+"/disk.qcow2"
+	check(os.WriteFile(raw, image, 0o600))
+	check(exec.Command(qemuImg, "convert", "-O", "qcow2", raw, qcow2).Run())
+	for _, args := range []string{raw, qcow2 + " a", "- b", "- c --size 8MiB"} {
+		n.ok(image, "volume import "+args)
+	}
+	for _, name := range []string{"disk", "a", "b", "c"} {
+		v := n.volume("volume show " + name)
+		n.has(uint8(v.Slot), image)
+		if snapshots := n.names(name); snapshots != "" || v.WrittenBytes > 1<<20 {
+			t.Errorf("%s has %d bytes of data, and the snapshots %q", name, v.WrittenBytes, snapshots)
+		}
+	}
+	n.prints("volume import "+raw+" --if-not-exists", "nothing changed")
+	n.prints("volume import "+raw+" bad --dry-run", "is created from")
+	check(os.Truncate(qcow2, 400_000))
+	for args, why := range map[string]string{
+		raw:                        "already",
+		raw + " a --if-not-exists": "another origin",
+		raw + " bad --size 1MiB":   "less than",
+		"- bad --size 2MiB":        "larger than --size",
+		qcow2 + " bad":             "truncated",
+		n.work + " bad":            "directory",
+	} {
+		if _, said, code := n.pipe(image, "volume import "+args); code == 0 || !strings.Contains(said, why) {
+			t.Errorf("import %s: exit %d: %s", args, code, said)
+		}
+		n.fails(nil, "volume show bad", 4, "no volume")
+	}
+}

@@ -1,0 +1,213 @@
+// Package diskimage reads the contents of raw and qcow2 disk images from files, block devices and
+// pipes. It recognizes other formats, so that they are not mistaken for raw images.
+package diskimage
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/google/uuid"
+
+	"clade/cluster/refusal"
+	"clade/raid"
+)
+
+// chunkBytes is the unit of reading. It is the largest cluster size of qcow2.
+const chunkBytes = 2 << 20
+
+var errEmpty = refusal.Fail(refusal.Refused, "", "it is empty")
+
+// Options say how to read an image.
+type Options struct {
+	Path   string // for the commands that errors suggest
+	Format string // Raw or Qcow2; empty: detect it
+	// NeedSize copies a raw image from a pipe to a temporary file first, to learn its size.
+	NeedSize bool
+}
+
+// Image is the contents of a disk.
+type Image struct {
+	Size int64 // of a raw image in a pipe: 0 until Walk has returned
+	// ID is the same for files with the same size, modification time and first chunk. For a pipe,
+	// it is random.
+	ID [16]byte
+
+	pipe     io.Reader // nil: use contents
+	contents io.ReaderAt
+	nextData func(offset int64) (int64, error) // skips holes
+	spooled  *os.File
+}
+
+// Open checks the format of an image. The caller closes the input after the image.
+func Open(input io.Reader, opt Options) (_ *Image, err error) {
+	m := &Image{ID: uuid.New()}
+	if file, ok := input.(*os.File); ok && seekable(file) {
+		err = m.openFile(file, opt)
+	} else {
+		err = m.openPipe(bufio.NewReader(input), opt)
+	}
+	if err != nil {
+		m.Close()
+		return nil, err
+	}
+	return m, nil
+}
+
+// seekable reports whether a file is a regular file or a block device that has not been read yet.
+func seekable(file *os.File) bool {
+	info, err := file.Stat()
+	if err != nil || info.Mode().Type()&^os.ModeDevice != 0 {
+		return false
+	}
+	offset, err := file.Seek(0, io.SeekCurrent)
+	return err == nil && offset == 0
+}
+
+// choose returns the format of a qcow2 image, or nil for a raw copy.
+func (opt Options) choose(file io.ReaderAt, size int64) (format *Format, _ error) {
+	if opt.Format != Raw {
+		format = Detect(file, size)
+	}
+	switch {
+	case size == 0:
+		return nil, errEmpty
+	case format == nil && opt.Format == Qcow2:
+		return nil, refusal.Fail(refusal.Refused, "Omit --format.", "it is not a qcow2 image")
+	case format != nil && format.Name != Qcow2:
+		return nil, format.refuse(opt.Path, "it is a "+format.Name+" file, not a raw or qcow2 image")
+	}
+	return format, nil
+}
+
+func (m *Image) openFile(file *os.File, opt Options) error {
+	size, errSeek := file.Seek(0, io.SeekEnd)
+	info, errStat := file.Stat()
+	if err := cmp.Or(errSeek, errStat); err != nil {
+		return err
+	}
+	format, err := opt.choose(file, size)
+	if err != nil {
+		return err
+	}
+	sum := sha256.New()
+	fmt.Fprintln(sum, size, info.ModTime().UnixNano(), format == nil)
+	if _, err := io.Copy(sum, io.NewSectionReader(file, 0, chunkBytes)); err != nil {
+		return err
+	}
+	if m.spooled == nil {
+		m.ID = [16]byte(sum.Sum(nil))
+	}
+	if format != nil {
+		return m.openQcow2(file, size, func(why string) error { return format.refuse(opt.Path, why) })
+	}
+	m.Size, m.contents = size, file
+	m.nextData = func(offset int64) (int64, error) { return seekData(file, offset) }
+	return nil
+}
+
+func (m *Image) openPipe(pipe *bufio.Reader, opt Options) error {
+	head, err := pipe.Peek(probeBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	format, err := opt.choose(bytes.NewReader(head), int64(len(head)))
+	if err != nil {
+		return err
+	}
+	if format == nil && !opt.NeedSize {
+		m.pipe = pipe
+		return nil
+	}
+	if err := m.spool(pipe); err != nil {
+		return refusal.Fail(refusal.Failed, "Set TMPDIR to a directory with enough space. "+
+			"With --size, a raw image needs no temporary file.", "copying it to a temporary file: %w", err)
+	}
+	return m.openFile(m.spooled, opt)
+}
+
+// spool copies a pipe to a sparse file that has no name, so that a crash leaves nothing behind.
+func (m *Image) spool(pipe io.Reader) (err error) {
+	dir := cmp.Or(os.Getenv("TMPDIR"), "/var/tmp") // /tmp is often in memory
+	if m.spooled, err = os.CreateTemp(dir, "clade-import-"); err != nil {
+		return err
+	}
+	if err := os.Remove(m.spooled.Name()); err != nil {
+		return err
+	}
+	size, err := walkPipe(pipe, func(offset int64, data []byte) (err error) {
+		if bytes.Count(data, []byte{0}) < len(data) {
+			_, err = m.spooled.WriteAt(data, offset)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return m.spooled.Truncate(size)
+}
+
+// Close frees the image's temporary file, if it has one.
+func (m *Image) Close() {
+	if m.spooled != nil {
+		_ = m.spooled.Close() // its contents are no longer needed
+	}
+}
+
+// Walk visits the chunks that may hold data, in ascending order. All others are zeros. The last
+// chunk is padded to whole blocks.
+func (m *Image) Walk(visit func(offset int64, data []byte) error) (err error) {
+	if m.pipe != nil {
+		m.Size, err = walkPipe(m.pipe, visit)
+		return err
+	}
+	buffer := make([]byte, chunkBytes)
+	for offset := int64(0); offset < m.Size; offset += chunkBytes {
+		if offset, err = m.nextData(offset); err != nil || offset >= m.Size {
+			return explain(err)
+		}
+		offset -= offset % chunkBytes
+		data := buffer[:min(chunkBytes, m.Size-offset)]
+		if n, err := m.contents.ReadAt(data, offset); n < len(data) {
+			return fmt.Errorf("at byte %d: %w", offset+int64(n), explain(err))
+		}
+		if err := visit(offset, padded(data)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func walkPipe(pipe io.Reader, visit func(offset int64, data []byte) error) (size int64, _ error) {
+	var buffer bytes.Buffer
+	for {
+		buffer.Reset()
+		n, err := buffer.ReadFrom(io.LimitReader(pipe, chunkBytes))
+		if err == nil && n > 0 {
+			err = visit(size, padded(buffer.Bytes()))
+		}
+		size += n
+		if err != nil || n < chunkBytes {
+			return size, err
+		}
+	}
+}
+
+func padded(data []byte) []byte {
+	missing := (raid.BlockBytes - len(data)%raid.BlockBytes) % raid.BlockBytes
+	return append(data, make([]byte, missing)...)
+}
+
+var errTruncated = errors.New("the image is truncated")
+
+func explain(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errTruncated
+	}
+	return err
+}
