@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -91,7 +92,12 @@ func TestPropertiesFollowToAReplica(t *testing.T) {
 	running("prod", "replication start db --to dr", "replication sync db")(s)
 	s.await("dr", "volume show db", `a="b"`)
 	show := func(site string) (v report.VolumeStatus) {
-		s.check(json.Unmarshal([]byte(s.do(site, "volume show db --json")), &v))
+		var out bytes.Buffer // s.do would mask serial numbers and MACs
+		root := newRootCommand()
+		root.SetOut(&out)
+		root.SetArgs([]string{"volume", "show", "db", "--json", "--dir", s.work + "/" + site})
+		s.check(root.Execute())
+		s.check(json.Unmarshal(out.Bytes(), &v))
 		return v
 	}
 	checkInheritance(t, "replica", show("prod"), show("dr"))

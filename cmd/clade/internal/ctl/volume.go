@@ -135,7 +135,7 @@ func (f *createFlags) add(cmd *cobra.Command) {
 	fl.StringVar(&f.class, "class", "", "use only disks of this class, or any (default: chosen, or the source's)")
 	fl.StringVar(&f.serial, "serial", "", "serial number that initiators see (default: generated)")
 	fl.Uint8Var(&f.macs, "macs", 0,
-		"for AoE: MAC addresses on each SAN path; Linux queues 64 frames for each (default: enough for 2MiB, at most 8)")
+		"for AoE: MACs on each SAN path; Linux queues 64 frames for each (default: enough for 2MiB, at most 8)")
 	fl.BoolVar(&f.strict, "strict", false,
 		"check the lease with the disks before each read, for nodes in virtual machines\n"+
 			"(default: on if the source is strict, or see clade volume default-strict)")

@@ -145,7 +145,7 @@ func (h *hostOptions) setUp(cmd *cobra.Command) error {
 
 // noDriver is the end of a setup for a driver that the kernel does not have.
 func noDriver() error {
-	return refusal.Fail(refusal.Refused, "Connect volumes over NVMe/TCP, or on a SAN over NBD: clade host connect --help",
+	return refusal.Fail(refusal.Refused, "Connect volumes over NVMe/TCP or NBD instead: clade host connect --help",
 		"this host's kernel has no AoE driver")
 }
 
