@@ -13,6 +13,7 @@ import (
 // epoch begins (A.4 FENCING).
 type fencing struct {
 	startNs    int64
+	restartNs  int64 // when the disks were last asked from scratch
 	slackNs    int64 // see fenceSlackNs
 	alive      raid.DiskSet
 	aliveKnown bool

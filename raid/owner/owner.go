@@ -153,6 +153,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 		o.activate(old.InSync())
 	case o.state == raid.OwnerFencing && v.Ver != old.Ver:
 		o.fence.restart(o.lastID)
+		o.fence.restartNs = o.now
 		if len(v.RewindTo) > 0 {
 			o.fence.startNs = o.now // the lost disks get their full time to answer again
 		}

@@ -56,7 +56,7 @@ func (l disks) fenceSlackNs(f *fencing) int64 {
 // noteReport measures a disk's latency by its first report.
 func (x *disk) noteReport(f *fencing, t *clock) {
 	if f.lacks(x.id) {
-		x.drive.writes = writeLatency{t.now - max(f.startNs, x.link.backNs, t.sleptNs), t.now}
+		x.drive.writes = writeLatency{t.now - max(f.startNs, f.restartNs, x.link.backNs, t.sleptNs), t.now}
 	}
 }
 
