@@ -206,13 +206,16 @@ func (s *session) choose() *initiator.Op {
 		return &initiator.Op{Kind: initiator.OpIdentify, Data: make([]byte, sectorBytes)}
 	}
 	sectors := uint64(c.w.shape.volumes[position(s.vol.slot)].sizeMiB) << 20 / sectorBytes // it may have grown
-	if c.shape.streams && c.w.streaming() && !c.w.operator.paused && r.chance(0.8) {
+	if c.w.operator.paused {
+		return s.writeOf((s.hot[0]%sectors)&^(sectorsEach-1), sectorsEach)
+	}
+	if c.shape.streams && c.w.streaming() && r.chance(0.8) {
 		lba := s.wrote % sectors
 		n := min(streamSectors, sectors-lba)
 		s.wrote = lba + n
 		return s.writeOf(lba, n)
 	}
-	if c.shape.unaligned && !c.w.operator.paused && r.chance(0.03) {
+	if c.shape.unaligned && r.chance(0.03) {
 		return s.unalignedStream(sectors)
 	}
 	if c.shape.scans && r.chance(0.8) {

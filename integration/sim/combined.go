@@ -156,18 +156,6 @@ func addFullDisks(s *shape, r random) {
 	}
 }
 
-// addLosses makes some volumes with block maps mirrors, because those can usually be rewound.
-func addLosses(s *shape, r random) {
-	s.loses = true
-	if !s.features.has(featMapped) || s.features.has(featFull|featRacks) || !r.chance(0.3) {
-		return
-	}
-	for i := range s.volumes {
-		s.volumes[i].k, s.volumes[i].m = 1, 2
-		s.volumes[i].resize(1)
-	}
-}
-
 func addControl(s *shape, _ random) {
 	for i := range s.initiators {
 		s.initiators[i].control = 0.1

@@ -66,7 +66,7 @@ var features = []feature{
 	{featSpare, "spare", 0.3, addSpares, []string{"spare disk used"}},
 	{featDamage, "damage", 0.25, addDamage, namesOf(faultRot, faultDiskGone, faultReads)},
 	{featRecover, "recover", 0.35, func(s *shape, _ random) { s.recovers = true }, []string{"cluster recovered"}},
-	{featForce, "force", 0.3, addLosses, []string{"volume forced"}},
+	{featForce, "force", 0.3, func(s *shape, _ random) { s.loses = true }, []string{"volume forced"}},
 	{featMove, "move", 0.45, func(s *shape, _ random) { withMoves(s) }, []string{"shards moved"}},
 	{featPredict, "predict", 0.15, nil, []string{"may stop", "is healthy", "tolerates disks", "tolerates nodes"}},
 	{featHardDisks, "hdd", 0.3, nil, []string{"hard disk opened"}},

@@ -33,7 +33,7 @@ func (w *world) losses() {
 		// A block map is most likely to survive if it does not change while a disk is stale.
 		if w.shape.features.has(featMapped) && f.rnd.chance(0.6) {
 			w.operator.paused, w.inject.calm = true, true
-			w.sleep(1500 * ms) // until the hosts' blocks are allocated
+			w.sleep(second) // until the hosts' blocks are allocated
 		}
 		f.strike()
 		if w.operator.paused {

@@ -26,7 +26,7 @@ type operator struct {
 	grouper  *grouper // nil: the run has no group
 
 	intervened bool
-	paused     bool // nobody changes snapshots, clones or sets, and hosts neither trim nor stream
+	paused     bool // nobody changes snapshots, clones or sets, and hosts keep overwriting the same blocks
 }
 
 // task is one thing that shall come about.

@@ -59,9 +59,16 @@ func barrierWaitsForThePipeline(t testing.TB) {
 func parityThatStaysTakesPart(t testing.TB) {
 	tr, o := writtenTrace(t)
 	tr.pass(second)
-	o.mute = func(r *DiskReply) bool { return r.Disk == diskA }
+	parityAcked := false
+	o.mute = func(r *DiskReply) bool {
+		parityAcked = parityAcked || (r.Disk == diskC && r.Kind == RepAck)
+		return r.Disk == diskA
+	}
 	token := o.begin(0, 1)
 	tr.run()
+	if !parityAcked {
+		t.Fatal("only disk A has the batch")
+	}
 	tr.lose(diskA)
 	tr.pass(second)
 	o.mustAck(token, 0, 1)
