@@ -181,7 +181,7 @@ func (r *run) turn() {
 
 // taken notes what may be in a snapshot that was taken just now.
 func (r *run) taken() {
-	for i := 0; i < perTable && r.m.Snapshots.table != nil; i++ {
+	for i := range r.m.Snapshots.table {
 		s := &r.m.Snapshots.table[i]
 		if s.Gen == 0 || r.moments[s.Gen].id == s.ID {
 			continue
