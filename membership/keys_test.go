@@ -13,7 +13,7 @@ func TestATokenLetsOneNodeIn(t *testing.T) {
 	join := func(i int, with Hash, now int64) error {
 		return m.apply(1, &NodeJoin{Name: "n" + string(rune('0'+i)), Key: UUID{byte(i)}, Node: infoAt(i, MaxFeatureLevel), Public: PublicKey{byte(i)}, Secret: with, NowMs: now}).Err
 	}
-	m.must(1, &NodeInvite{Invite{secret, day}, 0})
+	m.must(1, &NodeInvite{Invite{Secret: secret, UntilMs: day}, 0})
 	for name, err := range map[string]error{"no token": join(4, Hash{}, 1), "another token": join(4, Hash{2}, 1), "a day later": join(4, secret, day)} {
 		if !errors.Is(err, ErrToken) {
 			t.Errorf("%s: %v", name, err)
