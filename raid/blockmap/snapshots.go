@@ -56,6 +56,7 @@ type Keeper struct {
 
 	m       *Map
 	table   []Snapshot // by place in the volume; nil: not read
+	index   *lineage   // of the table; nil: not built since the table last changed
 	jobs    []*job
 	held    [][16]byte // see Hold
 	marking bool       // the mark of a deletion has not committed
@@ -134,7 +135,7 @@ func (k *Keeper) snapshots() bool {
 		used := uint64(k.m.head.tables)
 		table := make([]Snapshot, max(used, 1)*perTable)
 		if used == 0 {
-			k.table = table
+			k.table, k.index = table, nil
 			return true
 		}
 		k.m.load(k.m.cfg.Home+1, used, func(i uint64, b []byte) {
@@ -142,7 +143,7 @@ func (k *Keeper) snapshots() bool {
 				table[i*perTable+n].decode(b[n*snapshotBytes:])
 			}
 			if i == used-1 {
-				k.table = table
+				k.table, k.index = table, nil
 			}
 		}, nil)
 	}
@@ -168,6 +169,7 @@ func (k *Keeper) snapshot(gen uint32) (s *Snapshot, ok bool) {
 
 // tabled adds the table block that holds a slot to the change.
 func (k *Keeper) tabled(slot int) {
+	k.index = nil
 	first := slot / perTable * perTable
 	b := k.m.cache.put(k.m.cfg.Home+1+uint64(slot/perTable), nil)
 	for i := range perTable {
@@ -175,19 +177,6 @@ func (k *Keeper) tabled(slot int) {
 	}
 	k.m.change.touch(b)
 	k.m.head.tables = max(k.m.head.tables, uint32(slot/perTable+1))
-}
-
-// successors returns the number of children of s, including the live volume.
-func (k *Keeper) successors(s *Snapshot) (n int) {
-	for i := range k.table {
-		if k.table[i].Gen != 0 && k.table[i].Parent == s.Gen {
-			n++
-		}
-	}
-	if k.m.head.parent == s.Gen {
-		n++
-	}
-	return n
 }
 
 // CheckName returns why a snapshot cannot have this name.

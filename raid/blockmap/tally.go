@@ -9,12 +9,21 @@ type Tally struct {
 	Live   bool   // the count also depends on the live volume, so it grows as hosts write
 
 	gens   []uint32
-	at     int    // index into gens
-	cursor uint64 // the first logical block of that snapshot that is not counted yet
+	set    map[uint32]bool // of gens
+	at     int             // index into gens
+	cursor uint64          // the first logical block of that snapshot that is not counted yet
 }
 
 // NewTally returns a tally of the snapshots with the given numbers.
-func NewTally(gens ...uint32) *Tally { return &Tally{gens: slices.Clone(gens)} }
+func NewTally(gens ...uint32) *Tally { return &Tally{gens: slices.Clone(gens), set: setOf(gens)} }
+
+func setOf(gens []uint32) map[uint32]bool {
+	set := make(map[uint32]bool, len(gens))
+	for _, gen := range gens {
+		set[gen] = true
+	}
+	return set
+}
 
 // Done reports whether the count is complete.
 func (t *Tally) Done() bool { return t.at == len(t.gens) }
@@ -51,7 +60,8 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 		return true
 	}
 	s := &k.table[i]
-	next, ok := k.lastSuccessor(s, t.gens)
+	after := k.without(t.set)
+	next, ok := after.lastSuccessor(s)
 	beingFreed := s.Flags&Deleted != 0 && k.successors(s) < 2
 	if !ok || beingFreed {
 		t.Skip()
@@ -61,7 +71,7 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 		return j.fail(ErrBusy)
 	}
 	blocks := uint64(0)
-	d := difference{m: m, from: t.cursor, floor: k.keptAncestor(s, t.gens), maps: m.shape.stepMaps,
+	d := difference{m: m, from: t.cursor, floor: after.keptAncestor(s), maps: m.shape.stepMaps,
 		full: func() bool { return false }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
 		if d.named(depth, l, mine).has {
@@ -84,27 +94,47 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 // addBranchPoints adds the snapshots that are deleted already, but whose blocks wait for a branch
 // that the tally's deletions would end.
 func (k *Keeper) addBranchPoints(t *Tally) {
+	now := k.without(nil)
 	for i := range k.table {
 		s := &k.table[i]
-		if s.Gen != 0 && s.Flags&Deleted != 0 && !slices.Contains(t.gens, s.Gen) && len(k.branches(s, nil)) > 1 {
+		if s.Gen != 0 && s.Flags&Deleted != 0 && !t.set[s.Gen] && len(now.branches(s)) > 1 {
 			t.gens = append(t.gens, s.Gen)
+			t.set[s.Gen] = true
 		}
 	}
 }
 
-func outlasts(s *Snapshot, gens []uint32) bool {
-	return s.Flags&Deleted == 0 && !slices.Contains(gens, s.Gen)
+// forecast describes the snapshots as they would be after some deletions. It is valid for one step.
+type forecast struct {
+	k       *Keeper
+	deleted map[uint32]bool
+	leads   map[uint32]bool // results of leadsToSurvivor
 }
 
-// branches returns the successors of s that lead to the live volume, or to a snapshot that outlasts
-// the deletion of gens. The live volume itself has the number 0.
-func (k *Keeper) branches(s *Snapshot, gens []uint32) (out []*Snapshot) {
+func (k *Keeper) without(gens map[uint32]bool) *forecast {
+	return &forecast{k: k, deleted: gens, leads: map[uint32]bool{}}
+}
+
+func (f *forecast) survives(s *Snapshot) bool { return s.Flags&Deleted == 0 && !f.deleted[s.Gen] }
+
+// leadsToSurvivor reports whether s survives, or a descendant does, which may be the live volume.
+func (f *forecast) leadsToSurvivor(s *Snapshot) bool {
+	leads, known := f.leads[s.Gen]
+	if !known {
+		leads = f.survives(s) || len(f.branches(s)) > 0
+		f.leads[s.Gen] = leads
+	}
+	return leads
+}
+
+// branches returns the successors of s that lead to a survivor. The live volume has the number 0.
+func (f *forecast) branches(s *Snapshot) (out []*Snapshot) {
+	k := f.k
 	if k.m.head.parent == s.Gen {
 		out = append(out, &Snapshot{root: k.m.head.root})
 	}
-	for i := range k.table {
-		next := &k.table[i]
-		if next.Gen != 0 && next.Parent == s.Gen && (outlasts(next, gens) || len(k.branches(next, gens)) > 0) {
+	for _, slot := range k.lineage().children[s.Gen] {
+		if next := &k.table[slot]; f.leadsToSurvivor(next) {
 			out = append(out, next)
 		}
 	}
@@ -112,27 +142,26 @@ func (k *Keeper) branches(s *Snapshot, gens []uint32) (out []*Snapshot) {
 }
 
 // lastSuccessor returns the successor with which the deletion of s would compare it. A branch point
-// is freed only once a single branch is left (V9), so ok is false unless deleting gens leaves one.
-func (k *Keeper) lastSuccessor(s *Snapshot, gens []uint32) (next *Snapshot, ok bool) {
-	if k.successors(s) < 2 {
-		return &Snapshot{root: k.successorRoot(s)}, true
+// is freed only once a single branch is left (V9), so ok is false unless the deletions leave one.
+func (f *forecast) lastSuccessor(s *Snapshot) (next *Snapshot, ok bool) {
+	if f.k.successors(s) < 2 {
+		return &Snapshot{root: f.k.successorRoot(s)}, true
 	}
-	if left := k.branches(s, gens); len(left) == 1 {
+	if left := f.branches(s); len(left) == 1 {
 		return left[0], true
 	}
 	return nil, false
 }
 
-// keptAncestor returns the nearest ancestor whose blocks the deletion of s must leave alone, if
-// gens are deleted too; 0: none.
-func (k *Keeper) keptAncestor(s *Snapshot, gens []uint32) uint32 {
+// keptAncestor returns the nearest ancestor whose blocks the deletion of s must leave; 0: none.
+func (f *forecast) keptAncestor(s *Snapshot) uint32 {
 	for s.Parent != 0 {
-		parent := &k.table[k.slot(s.Parent)]
-		if outlasts(parent, gens) {
+		parent := f.k.parentOf(s)
+		if f.survives(parent) {
 			return parent.Gen
 		}
-		if k.successors(parent) > 1 {
-			if next, ok := k.lastSuccessor(parent, gens); !ok || next.Gen != s.Gen {
+		if f.k.successors(parent) > 1 {
+			if next, ok := f.lastSuccessor(parent); !ok || next.Gen != s.Gen {
 				return parent.Gen
 			}
 		}
@@ -176,6 +205,6 @@ func (k *Keeper) Unblocks(gens []uint32) bool {
 	if k.table == nil || !k.m.overwriteBlocked() {
 		return false
 	}
-	kept := k.keptAncestor(&Snapshot{Parent: k.m.head.parent}, gens)
+	kept := k.without(setOf(gens)).keptAncestor(&Snapshot{Parent: k.m.head.parent})
 	return kept == 0 || kept < k.m.space.blocked.written
 }

@@ -71,6 +71,7 @@ type gain struct {
 	blocks    uint64
 	known     bool
 	counting  bool
+	tally     *blockmap.Tally // unfinished; a deletion may interrupt it every minute
 	usedNs    int64
 	recountNs int64
 }
@@ -93,11 +94,14 @@ func (m *Map) freedBy(list []blockmap.Snapshot, enough uint64) (blocks uint64, k
 	if !g.counting && g.blocks < enough && node.now >= g.recountNs {
 		g.counting = true
 		beganNs := node.now
-		tally := blockmap.NewTally(gens...)
-		m.count(tally, enough, func(ok bool) {
+		if g.tally == nil {
+			g.tally = blockmap.NewTally(gens...)
+		}
+		m.count(g.tally, enough, func(ok bool) {
 			g.counting = false
 			if ok {
-				g.blocks, g.known = tally.Blocks, true
+				g.blocks, g.known = g.tally.Blocks, true
+				g.tally = nil
 				g.recountNs = node.now + max(lookNs, 10*(node.now-beganNs))
 			}
 		})
@@ -106,7 +110,7 @@ func (m *Map) freedBy(list []blockmap.Snapshot, enough uint64) (blocks uint64, k
 }
 
 // count advances a tally until it is complete or has enough blocks. ok is false if it has to be
-// repeated. If a part of a snapshot's map is lost, the count continues with the next snapshot.
+// resumed. If a part of a snapshot's map is lost, the count continues with the next snapshot.
 func (m *Map) count(tally *blockmap.Tally, enough uint64, then func(ok bool)) {
 	m.Ask(func(k *blockmap.Keeper, token uint64) { k.Count(token, tally) }, func(r blockmap.Result) {
 		if errors.Is(r.Err, blockmap.ErrLost) && !tally.Done() {

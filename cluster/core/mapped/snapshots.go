@@ -267,7 +267,7 @@ func (c *snapshotCall) listAll() {
 			c.end(out, nil)
 			return
 		}
-		tallies := c.m.talliesFor(&r)
+		tallies := c.m.usage.talliesFor(&c.m.Blocks.Snapshots, &r, c.v.Conf.Rollbacks())
 		total := tallies[len(out.Snapshots)]
 		if !c.q.Total {
 			tallies = tallies[:len(out.Snapshots)]

@@ -11,36 +11,43 @@ import (
 // next list resumes the count where this one has stopped.
 const usagePatienceNs = second
 
-// usageCache keeps these counts until the set of snapshots changes.
+// usageCache keeps these counts while they are valid. Replication takes and deletes a snapshot
+// every minute, which must not restart the counts of all others.
 type usageCache struct {
 	gen       uint32
 	snapshots int
+	rollbacks uint32
 	final     bool // no deletion was pending, which would have changed the counts
-	tallies   []*blockmap.Tally
+	tallies   map[usageKey]*blockmap.Tally
+}
+
+type usageKey struct {
+	gen        uint32 // 0: all snapshots together
+	neighbours blockmap.Neighbours
 }
 
 // talliesFor returns a tally for each snapshot of a list, and a last one for all of them together.
 // Some may be complete already.
-func (m *Map) talliesFor(have *blockmap.Result) []*blockmap.Tally {
-	u := &m.usage
-	if !u.final || u.gen != have.Gen || u.snapshots != len(have.Snapshots) {
-		*u = usageCache{gen: have.Gen, snapshots: len(have.Snapshots), final: !m.Blocks.Snapshots.Deleting()}
-	}
-	tallies := make([]*blockmap.Tally, len(have.Snapshots)+1)
-	copy(tallies, u.tallies)
-	renew := func(i int, gens ...uint32) {
-		if t := tallies[i]; t == nil || (t.Live && t.Done()) {
-			tallies[i] = blockmap.NewTally(gens...)
+func (u *usageCache) talliesFor(k *blockmap.Keeper, have *blockmap.Result, rollbacks uint32) (list []*blockmap.Tally) {
+	previous := *u
+	unchanged := u.final && u.gen == have.Gen && u.snapshots == len(have.Snapshots)
+	*u = usageCache{gen: have.Gen, snapshots: len(have.Snapshots), rollbacks: rollbacks, final: !k.Deleting(),
+		tallies: map[usageKey]*blockmap.Tally{}}
+	add := func(key usageKey, valid bool, gens ...uint32) {
+		t := previous.tallies[key]
+		if t == nil || !valid || (t.Live && t.Done()) {
+			t = blockmap.NewTally(gens...)
 		}
+		u.tallies[key] = t
+		list = append(list, t)
 	}
-	var all []uint32
-	for i := range have.Snapshots {
-		renew(i, have.Snapshots[i].Gen)
-		all = append(all, have.Snapshots[i].Gen)
+	all := generations(have.Snapshots)
+	for _, gen := range all {
+		neighbours, ok := k.Neighbours(gen)
+		add(usageKey{gen, neighbours}, unchanged || (ok && rollbacks == previous.rollbacks), gen)
 	}
-	renew(len(all), all...)
-	u.tallies = tallies
-	return tallies
+	add(usageKey{}, unchanged, all...)
+	return list
 }
 
 // talliedBytes returns the result of a tally, or nil if it is incomplete.
