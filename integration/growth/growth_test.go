@@ -1,6 +1,7 @@
 // Package growth_test checks how a node's work grows with the number of volumes, disks and nodes,
 // and with their sizes. It builds the workloads of cluster/core with Go's statement counters, so it
 // sees every loop, names the line that is at fault, and does not depend on the machine's speed.
+// aged_test.go checks how jobs grow with a volume's written data and snapshots.
 package growth_test
 
 import (
@@ -26,12 +27,16 @@ type counts map[string]int
 
 // build returns the path of a test binary of cluster/core that counts statements.
 func build(t *testing.T) string {
+	return compile(t, "-covermode=count", "-coverpkg="+counted, "clade/cluster/core")
+}
+
+// compile returns the path of a test binary.
+func compile(t *testing.T, args ...string) string {
 	if testing.Short() {
-		t.Skip("builds cluster/core again")
+		t.Skip("builds another package's tests again")
 	}
-	binary := filepath.Join(t.TempDir(), "core.test")
-	cmd := exec.Command("go", "test", "-c", "-vet=off", "-covermode=count", "-coverpkg="+counted, "-o", binary,
-		"clade/cluster/core")
+	binary := filepath.Join(t.TempDir(), "workload.test")
+	cmd := exec.Command("go", append([]string{"test", "-c", "-vet=off", "-o", binary}, args...)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

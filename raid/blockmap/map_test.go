@@ -25,6 +25,7 @@ type straight struct {
 	nowNs   int64
 	parent  func(Fetch) Reply // of a clone; nil: it is silent
 	fetches int
+	onTurn  func(*Effects) // may be nil
 }
 
 const gib = 1 << 30 / raid.BlockBytes
@@ -44,6 +45,9 @@ func newStraight(t testing.TB, c Config) *straight {
 func (s *straight) settle() {
 	for {
 		fx := s.m.Take(s.nowNs, true)
+		if s.onTurn != nil {
+			s.onTurn(fx)
+		}
 		for _, f := range fx.Fetches {
 			if s.fetches++; s.parent != nil {
 				s.m.Clone.Fetched(s.parent(f))

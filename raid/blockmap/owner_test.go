@@ -12,7 +12,7 @@ import (
 // is all that has no batch, and all that comes later in its era.
 type fakeOwner struct {
 	rnd    *rand.Rand
-	disk   map[uint64][]byte // committed blocks; the others are zeros
+	disk   map[uint64][]byte // committed blocks
 	queue  []*fakeRequest
 	flight [][]*fakeRequest
 	reads  []*fakeRequest
@@ -28,6 +28,7 @@ type fakeOwner struct {
 	quick  float64         // how often a read ends
 
 	committed func(token uint64)
+	initial   func(place uint64) []byte // the blocks that disk lacks; nil: zeros
 }
 
 type fakeRequest struct {
@@ -41,6 +42,16 @@ func newFakeOwner(rnd *rand.Rand, disk map[uint64][]byte) *fakeOwner {
 }
 
 func pick[T any](rnd *rand.Rand, list ...T) T { return list[rnd.IntN(len(list))] }
+
+func (o *fakeOwner) stored(place uint64) []byte {
+	switch {
+	case o.disk[place] != nil:
+		return o.disk[place]
+	case o.initial != nil:
+		return o.initial(place)
+	}
+	return zeroBlock[:]
+}
 
 func (o *fakeOwner) end(r *fakeRequest, kind raid.DoneKind, data [][]byte) {
 	o.done = append(o.done, raid.Completion{Token: r.Token, Kind: kind, Data: data})
@@ -168,7 +179,7 @@ func (o *fakeOwner) commit() {
 				b, in := off/raid.BlockBytes, off%raid.BlockBytes
 				n := min(raid.BlockBytes-in, p.Offset+uint64(p.Bytes)-off)
 				c := make([]byte, raid.BlockBytes)
-				copy(c, o.disk[b])
+				copy(c, o.stored(b))
 				copy(c[in:], data[:n])
 				o.disk[b] = c
 				data, off = data[n:], off+n
@@ -195,10 +206,7 @@ func (o *fakeOwner) answer() {
 			for off := p.Offset; off < p.Offset+uint64(p.Bytes); {
 				b, in := off/raid.BlockBytes, off%raid.BlockBytes
 				n := min(raid.BlockBytes-in, p.Offset+uint64(p.Bytes)-off)
-				c := o.disk[b]
-				if c == nil {
-					c = zeroBlock[:]
-				}
+				c := o.stored(b)
 				data, off = append(data, c[in:in+n]), off+n
 			}
 		}
