@@ -336,6 +336,18 @@ func TestScrubbingGoesOnInALargerVolume(t *testing.T) {
 	}
 }
 
+func TestScrubbingContinuesInASmallerVolume(t *testing.T) {
+	for _, c := range []struct{ next, left, endsAt uint64 }{{2, 3, 5}, {6, 14, 0}, {6, 17, 3}, {15, 9, 4}, {12, 2, 1}} {
+		tr := largeTrace(t, 1, 10)
+		tr.scrub = ScrubStatus{Next: c.next, Total: 20, Left: c.left}
+		w := tr.serve()
+		tr.until("the pass is over", func() bool { return w.o.Status().Scrub.Left == 0 })
+		if s := w.o.Status().Scrub; s != (ScrubStatus{Next: c.endsAt, Total: 10, Asked: 1}) {
+			t.Errorf("%+v: %+v", c, s)
+		}
+	}
+}
+
 // An owner that never becomes active hands on what it was told: somebody may wait for the pass that he has asked for.
 func TestScrubbingOutlivesAFailedTakeover(t *testing.T) {
 	tr, w := scrubbedTrace(t)

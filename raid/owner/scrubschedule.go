@@ -94,10 +94,27 @@ func (s *scrubber) start(nowNs int64, seed uint64) {
 		}
 		s.Total = total
 	}
+	if s.Total > total {
+		s.truncate(total)
+	}
 	if s.Total != total || s.Next >= total {
 		s.restart(seed)
 	}
 	s.dueNs = nowNs + s.everyNs()
+}
+
+// truncate continues the pass in a volume that has released its last regions. A pool may shrink
+// every day, and a pass takes weeks.
+func (s *scrubber) truncate(total uint64) {
+	if s.Left > 0 {
+		end := s.Next + s.Left
+		wrapped := end - min(end, s.Total) // the regions that remain at the volume's start
+		s.Left = max(min(end, total)-min(s.Next, total)+min(wrapped, total), 1)
+	}
+	if s.Next >= total {
+		s.Next = 0
+	}
+	s.Total = total
 }
 
 // restart forgets how far the pass has come: the volume's regions have changed, as after a change
