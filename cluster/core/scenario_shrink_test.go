@@ -41,7 +41,12 @@ func TestSpaceReturnsWhileManySnapshotsExpire(t *testing.T) {
 			t.Fatalf("the pool keeps its parts: %+v", l.conf(vol).Pool)
 		}
 		l.setWall(1e12 + n*40_000)
-		l.mustSnap(vol, wire.SnapshotDelete, fmt.Sprint("s", n))
+		owner := l.server(1).id
+		l.box(owner%3 + 1).pause(60 * ms) // so that the deletion lasts until the owner's next upkeep
+		expire := wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: fmt.Sprint("s", n)}
+		if r := l.snap(owner, vol, expire); r.Err != "" {
+			t.Fatal(r.Err)
+		}
 	}
 	if moved := l.server(1).node.Stats().MovedBlocks; moved < 20 {
 		t.Errorf("%d blocks have moved", moved)
