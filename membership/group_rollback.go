@@ -151,6 +151,9 @@ type MemberClone struct {
 func (*GroupClone) CommandType() string { return "group_clone" }
 
 func (c *GroupClone) needs() Capability {
+	if slices.ContainsFunc(c.Clones, func(m MemberClone) bool { return m.Volume.NotStrict }) {
+		return CapStrict
+	}
 	if slices.ContainsFunc(c.Clones, func(m MemberClone) bool { return m.Volume.NVMe }) {
 		return CapNVMe
 	}
