@@ -2,9 +2,6 @@ package membership
 
 import "slices"
 
-// CapDrainScopes is the capability of Node.Drains.
-const CapDrainScopes Capability = 13
-
 // DrainScopes is a set of the drains that cover a node. Maintenance of a rack can overlap with that
 // of one of its nodes, and ending the former must not put that node back into service.
 type DrainScopes uint8

@@ -94,8 +94,8 @@ const (
 	CapFoundDisks    Capability = 12 // a disk that a recovery has missed may return beside other shards
 	CapNVMe          Capability = 12 // Host.NVMe, VolumeAttach.NVMe, NodeListeners
 
-	CapJoinSecret Capability = 13 // Invite.Reusable
-
+	CapJoinSecret  Capability = 13 // Invite.Reusable
+	CapDrainScopes Capability = 13 // Node.Drains
 	CapMoveRecords Capability = 13 // block maps move a block in several commits
 	CapDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
 	CapStrict      Capability = 13 // SetStrict, SetDefaultStrict, Create.NotStrict
