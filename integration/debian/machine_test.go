@@ -175,7 +175,7 @@ func (m *machine) types(line string) (screen string, err error) {
 	for b := make([]byte, 4096); ; {
 		n, err := shows.Read(b)
 		seen.Write(b[:n])
-		if strings.Count(seen.String(), "[y/N]") > answered {
+		if strings.Count(strings.ToLower(seen.String()), "[y/n]") > answered {
 			answered++
 			_, err := io.WriteString(keys, "y\n")
 			must(m.t, err)
