@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +23,36 @@ func TestALongBackupSurvivesWrongClocks(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestABackupWaitsForTheLeaderToApplyItsClaim(t *testing.T) {
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		w.lag = 500 * time.Millisecond
+		db := w.addVolume("db", 1)
+		w.schedule(db, daily)
+		w.await("a backup", time.Minute, func() bool { return w.series(db).Backups == 1 })
+	})
+}
+
+func TestARequestedBackupStartsSoonAfterAnOutage(t *testing.T) {
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		db := w.addVolume("db", 1)
+		w.schedule(db, daily)
+		w.settle()
+		w.Must(1, &membership.BackupRequest{SeriesKey: w.series(db).SeriesKey, ID: 1,
+			Stamp: membership.Stamp{TimeMs: w.nowMs(1)}})
+		failure := func() string { return w.State.Backups().Repositories[0].Error }
+		w.network.s3Status = http.StatusForbidden
+		if w.pass(time.Minute); failure() == "" || IsOutage(failure()) {
+			t.Errorf("while requests are denied: %q", failure())
+		}
+		w.network.s3Status = http.StatusInternalServerError
+		if w.pass(12 * time.Minute); !IsOutage(failure()) {
+			t.Errorf("during an outage: %q", failure())
+		}
+		w.network.s3Status = 0
+		w.await("the backup", time.Minute, func() bool { return w.series(db).Request.Begun })
+	})
 }
 
 func TestASeriesContinuesAfterAnUpgrade(t *testing.T) {

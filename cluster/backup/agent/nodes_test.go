@@ -35,6 +35,7 @@ type nodes struct {
 	skipped time.Duration        // how far the nodes' clocks are ahead of the agents'
 	skew    [4]time.Duration     // by node
 	polls   map[string]heardPoll // by agent
+	lag     time.Duration        // how late the leader applies a claim
 
 	volumes   map[raid.VolumeID][]byte
 	receiving map[raid.VolumeID]bool
@@ -186,6 +187,9 @@ func (n *nodes) takeSet(run membership.RunRef) (sets lowlevel.BackupSets, _ erro
 	x := groups.Backups.SeriesByID(run.Series)
 	if x == nil || x.Number != run.Number || x.Pending == 0 {
 		return sets, membership.ErrNotFound
+	}
+	if n.lag > 0 && n.nowMs(1) < x.Claim.TimeMs+n.lag.Milliseconds() {
+		return sets, membership.ErrInvalid
 	}
 	if groups.BackupSet(x, x.Pending) == nil {
 		n.Must(1, &membership.SetBegin{Volumes: x.Volumes(n.State), Name: x.SetName(x.Pending),

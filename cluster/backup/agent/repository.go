@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +20,18 @@ const (
 	// An agent waits between these two times before it tries a failing repository again.
 	retryFirst = 5 * time.Second
 	retryMax   = 5 * time.Minute
+	// retryRequested applies instead while an operator's request waits for an outage to end.
+	retryRequested = 15 * time.Second
 )
+
+var errSilent = fmt.Errorf("the repository has not responded for %v", answerPatience)
+
+// outagePrefix begins a repository's error if it may pass without an operator. It is part of the
+// text, so that it works at every feature level.
+const outagePrefix = "at the moment "
+
+// IsOutage reports whether the error that an agent has recorded for a repository may be temporary.
+func IsOutage(repositoryError string) bool { return strings.HasPrefix(repositoryError, outagePrefix) }
 
 // repository is what an agent knows about one version of a repository's settings.
 type repository struct {
@@ -34,7 +46,7 @@ type repository struct {
 	checkAt time.Time          // when a failed check may be repeated
 	delay   time.Duration
 	retryAt time.Time
-	failed  map[uint64]bool // the requests that have met the present failure
+	failed  map[uint64]time.Time // when each request that has met the present failure may try again
 }
 
 // queue names the jobs that use this version of the repository. It is also the id of its check.
@@ -42,7 +54,7 @@ func (r *repository) queue() string { return fmt.Sprint(r.name, "/", r.version) 
 
 // mayTry holds runs back after a failure, unless an operator has asked again.
 func (r *repository) mayTry(x *membership.Series) bool {
-	return time.Now().After(r.retryAt) || (x.Request.Open() && !r.failed[x.Request.ID])
+	return time.Now().After(r.retryAt) || (x.Request.Open() && time.Now().After(r.failed[x.Request.ID]))
 }
 
 // open checks that the repository is there, and that the key fits.
@@ -77,7 +89,7 @@ func (r *repository) try(ctx context.Context, test func(context.Context, *backup
 	attempt, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(answerPatience, func() {
-		cancel(fmt.Errorf("the repository has not responded for %v", answerPatience))
+		cancel(errSilent)
 		tell(context.Cause(attempt))
 	})
 	opened, err := r.open(attempt)
@@ -143,11 +155,16 @@ func (r *repository) fail(ctx context.Context, request uint64, cause error) {
 		}
 		r.delay = min(max(2*r.delay, retryFirst), retryMax)
 		r.retryAt = time.Now().Add(r.delay)
-		r.failed = map[uint64]bool{}
+		r.failed = map[uint64]time.Time{}
 	}
-	r.failed[request] = true
+	r.failed[request] = r.retryAt
+	where := "on " + a.host
+	if backup.Temporary(cause) || errors.Is(cause, errSilent) {
+		r.failed[request] = time.Now().Add(retryRequested)
+		where = outagePrefix + where
+	}
 	a.mu.Unlock()
 	a.Log.Error("cannot use the repository", "repository", r.name, "err", cause)
-	c := &membership.RepositoryFail{Name: r.name, Error: errorText(fmt.Errorf("on %s: %w", a.host, cause))}
+	c := &membership.RepositoryFail{Name: r.name, Error: errorText(fmt.Errorf("%s: %w", where, cause))}
 	_ = a.report(ctx, c, nil) // the next attempt reports again
 }

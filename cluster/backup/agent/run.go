@@ -12,6 +12,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/backup"
 	"clade/cluster/backup/blocks"
+	"clade/cluster/poll"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -217,11 +218,13 @@ func (x *run) backUp(ctx context.Context, job backup.Job) (*backup.Result, error
 }
 
 // sets has the run's set taken. The cluster waits only seconds for a volume that is failing over.
+// A leader that applies the claim later than this node rejects the set as invalid until then.
 func (x *run) sets(ctx context.Context) (sets lowlevel.BackupSets, err error) {
 	const attempts = 3
 	for range attempts {
 		err = persist(ctx, func() error { return x.agent.post(ctx, lowlevel.PathBackupSet, x.ref, &sets) })
-		if !api.HasCode(err, api.CodeConflict) {
+		mayPass := api.HasCode(err, api.CodeConflict) || api.HasCode(err, api.CodeInvalid)
+		if !mayPass || !poll.Sleep(ctx, pollInterval) {
 			break
 		}
 	}

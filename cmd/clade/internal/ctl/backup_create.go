@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/backup"
 	"clade/cluster/backup/agent"
 	"clade/cluster/client"
 	"clade/cluster/poll"
@@ -148,9 +149,13 @@ func (w *runWaiter) wait(ctx context.Context) error {
 			continue
 		}
 		line, busy := w.progress(ctx)
+		r := w.repository(ctx, x.Repository)
 		if busy {
 			busyAt = time.Now()
-		} else if err := w.giveUp(ctx, time.Since(busyAt)); err != nil {
+		} else if cause := w.outage(r); cause != "" && time.Since(busyAt) < backup.OutageMax {
+			line = "waiting: " + cause
+			w.patience = backup.OutageMax // the error may be cleared before this request has its turn
+		} else if err := w.giveUp(ctx, r, time.Since(busyAt)); err != nil {
 			return err
 		}
 		if line != printed {
@@ -185,10 +190,17 @@ func (w *runWaiter) progress(ctx context.Context) (line string, busy bool) {
 	return "waiting for an agent", false
 }
 
+// outage describes a temporary failure that an agent has met since the request, or returns "".
+func (w *runWaiter) outage(r api.BackupRepository) string {
+	if r.ErrorMs == w.oldErrorMs || !agent.IsOutage(r.Error) {
+		return ""
+	}
+	return fmt.Sprintf("repository %s cannot be used %s", r.Name, r.Error)
+}
+
 // giveUp returns an error, and withdraws the request, once it is clear that no agent will serve it.
-func (w *runWaiter) giveUp(ctx context.Context, idle time.Duration) error {
+func (w *runWaiter) giveUp(ctx context.Context, r api.BackupRepository, idle time.Duration) error {
 	x := w.series
-	r := w.repository(ctx, x.Repository)
 	failed := r.Error != "" && r.ErrorMs != w.oldErrorMs
 	if idle < otherAgentsWait || (idle < w.patience && !failed) {
 		return nil
