@@ -31,7 +31,7 @@ func Init(ctx context.Context, c Config, keyFile string) (key string, created bo
 	}
 	err = r.present(ctx)
 	if errors.Is(err, ErrNoRepository) && !c.ReadOnly {
-		if !newKey && !c.Create && !rule.Off("BACKUP_SAVED_KEY") {
+		if !newKey && !c.Create && !freshKey(keyFile) && !rule.Off("BACKUP_SAVED_KEY") {
 			// A saved key belongs to a repository, so an empty location is probably the wrong one.
 			if err := r.tryManifests(ctx); errors.Is(err, ErrNoRepository) {
 				return "", false, fmt.Errorf("%w; to create a new repository with the existing key, add --create", err)

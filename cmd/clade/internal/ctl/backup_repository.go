@@ -116,7 +116,8 @@ of a directory that every node has mounted. The bucket must exist.
 
 If the key file does not exist, a new key is written to it. Keep a copy off site: no
 backup can be restored without it. The cluster stores the key and the credentials.
-If the key file exists, so must the repository, unless --create is given.
+If the key file exists, so must the repository, unless --create is given or age-keygen
+wrote the file within the last day.
 
 This command and all backup agents test the repository. If no agent can use it, it is not
 added.`,
