@@ -53,7 +53,10 @@ func (f *fake) do(format string, args ...any) error {
 func (f *fake) status(context.Context) (*report.Status, error) { return new(f.Status), nil }
 
 func (f *fake) snapshots(_ context.Context, volume uint64) (*wire.SnapshotReply, error) {
-	return &wire.SnapshotReply{Receiving: f.receiving[volume]}, nil
+	if part := f.receiving[volume]; part != nil {
+		return &wire.SnapshotReply{Receiving: part}, nil
+	}
+	return &wire.SnapshotReply{ClonedFrom: f.Volumes[volume-1].CopyOf}, nil
 }
 
 func (f *fake) CapacityFor(context.Context, api.CapacityOptions) (*api.Capacity, error) {
@@ -181,7 +184,7 @@ func backupOf(name, address string, day int, s backup.Settings) backup.Backup {
 
 // requestFor restores the backups under their names.
 func requestFor(scope Scope, backups ...backup.Backup) Request {
-	q := Request{Scope: scope, Repository: "/nas"}
+	q := Request{Scope: scope, Repository: Location{URL: "/nas"}}
 	for _, b := range backups {
 		j := &Job{Backup: b, Group: b.Group}
 		for i, v := range b.Volumes {

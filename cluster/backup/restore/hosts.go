@@ -58,6 +58,9 @@ func (p *Plan) planHosts() {
 			case slices.Contains(m.Hosts, x.Host), m.Access == api.AccessOpen: // as an earlier command left it
 			case obstacle != "":
 				m.differs("it is not attached to %s: %s", x.Host, obstacle)
+			case m.Skipped && len(m.Hosts) > 0: // a fenced host must not join the one that has taken over
+				m.differs("it is not attached to %s, which may have been detached since the restore; "+
+					"see clade volume attach", x.Host)
 			case p.Hosts:
 				m.attachments = append(m.attachments, x)
 				needed[x.Host] = true
@@ -89,6 +92,8 @@ func (m *Member) noteLostAccess(allowed []backup.Attachment) {
 	case old.Masked:
 		m.differs("the original's AoE mask list and attachments are not restored")
 		return
+	case old.Restricted && old.Address == "" && m.Access == api.AccessNobody && !m.replacesOriginal():
+		m.differs("an older release took its backup, without its hosts")
 	case !old.Restricted && m.Access != api.AccessOpen:
 		m.differs("it is not open to all hosts, as the original was at that time")
 	}

@@ -23,11 +23,14 @@ const (
 	WholeSite        // the other shelves and hosts, the schedules of all volumes, and the defaults
 )
 
+// Location says where a repository is. A directory has no endpoint.
+type Location struct{ URL, Endpoint string }
+
 // Request describes a restore. All its jobs are from one site.
 type Request struct {
 	Jobs       []*Job
 	Series     []backup.Series // all that the repository holds; optional
-	Repository string          // its URL
+	Repository Location
 	Scope      Scope
 
 	Chosen    api.VolumeSpec // the layout, class and access that override a backup's

@@ -130,6 +130,10 @@ func TestNoVolumeOpensToMoreHosts(t *testing.T) {
 		"restricted since": {changed(settings{}, attachedTo("b")), "nobody|attach id:1 b"},
 		"opened since":     {changed(attachedTo("a"), settings{}), "nobody|attach id:1 a"},
 		"masked":           {func(_ *fake, q *Request) { q.original().Masked = true }, "nobody|!attach id|mask list"},
+		"a copy from an older release": {func(_ *fake, q *Request) {
+			*q.original() = attachedTo()
+			q.Jobs[0].Members[0].Name = "copy"
+		}, "nobody|!attach id|without its hosts"},
 		"open without a SAN": {func(_ *fake, q *Request) {
 			*q.original() = settings{}
 			q.Jobs[0].Backup.Site.NoSAN = true
@@ -161,6 +165,16 @@ func TestSchedules(t *testing.T) {
 		"one exists": {func(f *fake, _ *Request) {
 			f.repositories, f.schedules = renamed, []api.BackupSchedule{{Repository: "old", All: true}}
 		}, "back up group|!back up all"},
+		"another server has the same bucket": {func(f *fake, q *Request) {
+			f.repositories = []api.BackupRepository{{Name: "east", URL: "s3://b", Endpoint: "https://east"},
+				{Name: "west", URL: "s3://b", Endpoint: "https://west", LockDays: 1}}
+			q.Repository = Location{URL: "s3://b", Endpoint: "https://west"}
+			q.Jobs[0].Backup.LockedUntil = time.Now()
+		}, "to west|!to east|!--lock"},
+		"object lock is forgotten": {func(f *fake, q *Request) {
+			f.repositories = renamed
+			q.Jobs[0].Backup.LockedUntil = time.Now()
+		}, "repository set old --lock"},
 		"no repository": {nil, "!back up|add repository nas"},
 		"a drill": {func(f *fake, _ *Request) {
 			f.repositories = []api.BackupRepository{{URL: "/nas", ReadOnly: true}}
@@ -193,6 +207,31 @@ func TestARepeatedRestoreContinues(t *testing.T) {
 			f.expect(t, q, strings.Split(s.want, "|")...)
 		})
 	}
+}
+
+func TestARepeatedRestoreKeepsAHostFenced(t *testing.T) {
+	request := func(hosts bool) Request {
+		q := requestFor(WholeSite, backupOf("db", "e7.1", 1, attachedTo("a", "b")))
+		q.Hosts = hosts
+		return q
+	}
+	f := newFake()
+	f.expect(t, request(false), "!attach id")
+	f.expect(t, request(true), "attach id:1 a", "attach id:1 b")
+	f.Volumes[0].Attached = []string{"b"}
+	f.expect(t, request(true), "!attach id", "a, which may have been detached")
+}
+
+func TestAnotherCommandFinishesTheSameRestore(t *testing.T) {
+	f := newFake()
+	f.fault = func(request string) error {
+		if request != "write run1 block 2" {
+			return nil
+		}
+		clear(f.receiving)
+		return errors.New("the transfer was aborted")
+	}
+	f.expect(t, requestFor(Volumes, backupOf("db", "e7.1", 1, settings{})), "block 1", "!open id", "!error")
 }
 
 func TestEveryStepSurvivesAnOutageAndAKill(t *testing.T) {

@@ -166,7 +166,7 @@ func (r *runner) create(ctx context.Context, m *Member) error {
 
 func (r *runner) runJob(ctx context.Context, j *Job) error {
 	for _, m := range j.Members {
-		if err := r.fill(ctx, j.Backup, m); err != nil {
+		if err := r.fill(ctx, j.Backup, m); err != nil && !r.overtaken(ctx, m, err) {
 			next := "To continue, repeat the restore. Or delete the volume."
 			if errors.Is(err, backup.ErrDamaged) {
 				next = SalvageAdvice
@@ -185,6 +185,17 @@ func (r *runner) runJob(ctx context.Context, j *Job) error {
 			"the data is restored, but a group, schedule or attachment is not: %w", err)
 	}
 	return nil
+}
+
+// overtaken reports whether a transfer has failed because another command has finished the same
+// restore meanwhile. The volume is then skipped.
+func (r *runner) overtaken(ctx context.Context, m *Member, failure error) bool {
+	if backup.Temporary(failure) || errors.Is(failure, backup.ErrDamaged) {
+		return false
+	}
+	has, err := r.cluster.snapshots(ctx, m.id)
+	m.Skipped = err == nil && has.Receiving == nil && has.ClonedFrom == m.mark.String()
+	return m.Skipped
 }
 
 // fill transfers the data of a volume.

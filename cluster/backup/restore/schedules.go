@@ -8,6 +8,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/refusal"
 )
 
 // planBackupSchedules adds those of the original's backup schedules that the cluster lacks.
@@ -29,6 +30,7 @@ func (p *Plan) planBackupSchedules(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.noteLostLock(repositories)
 	known := map[[2]string]bool{}
 	for _, x := range present {
 		known[[2]string{x.Repository, subject(x)}] = true
@@ -68,14 +70,25 @@ func (p *Plan) planBackupSchedules(ctx context.Context) error {
 	return nil
 }
 
+// noteLostLock warns if the original site has locked its backups, and this cluster would not.
+func (p *Plan) noteLostLock(all []api.BackupRepository) {
+	to := p.findRepository(all, p.history.site.Repository)
+	locked := slices.ContainsFunc(p.Jobs, func(j *Job) bool { return !j.Backup.LockedUntil.IsZero() })
+	if locked && to != nil && !to.ReadOnly && to.LockDays == 0 {
+		p.warn("these backups were written with object lock, but new ones will not be locked; to change that: %s",
+			refusal.Command("backup", "repository", "set", to.Name, "--lock", "PERIOD"))
+	}
+}
+
 // findRepository returns this cluster's counterpart of a repository of the original site, or nil.
 // The one that is being read may have another name here.
 func (p *Plan) findRepository(all []api.BackupRepository, name string) *api.BackupRepository {
-	if name == p.history.site.Repository {
-		name = p.Repository
-	}
+	same := func(a, b string) bool { return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") }
 	i := slices.IndexFunc(all, func(r api.BackupRepository) bool {
-		return r.Name == name || strings.TrimRight(r.URL, "/") == strings.TrimRight(name, "/")
+		if name == p.history.site.Repository { // two S3 servers may have buckets of the same name
+			return same(r.URL, p.Repository.URL) && same(r.Endpoint, p.Repository.Endpoint)
+		}
+		return r.Name == name
 	})
 	if i < 0 {
 		return nil

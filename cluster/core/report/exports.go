@@ -48,8 +48,8 @@ func (s *Status) receivingNotice(v *VolumeStatus) {
 			refusal.Command("volume", "delete", v.Address)
 	}
 	s.notice(volumeKey(v.ID)+"-receiving", do,
-		"volume %s (%s) is receiving a snapshot: hosts can neither read nor write it until the copy is complete",
-		v.Address, v.Name)
+		"volume %s (%s) is receiving a snapshot or a backup: hosts can neither read nor write it until the copy "+
+			"is complete", v.Address, v.Name)
 }
 
 // markReceiving keeps volumes that hold only part of a copy from being listed as healthy. A replica

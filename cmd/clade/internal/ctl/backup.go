@@ -128,6 +128,7 @@ func (f *backupSource) readFiles(c *backup.Config) (err error) {
 type catalog struct {
 	*backup.Repository
 	name, url string
+	endpoint  string
 	series    []backup.Series
 	rows      map[string]api.BackupSeries // the series that the cluster continues; nil: unknown
 	idle      map[string]api.BackupSeries // those that it only verifies; see openWithIdle
@@ -148,7 +149,7 @@ func (f *backupSource) open(ctx context.Context, t *Target, write bool) (c *cata
 	if err != nil {
 		return nil, err
 	}
-	c.name, c.url = f.from, config.URL
+	c.name, c.url, c.endpoint = f.from, config.URL, config.Endpoint
 	c.writable = write && !config.ReadOnly
 	config.ReadOnly = !c.writable
 	defer cli.SayIfSlow(t.cmd.ErrOrStderr(), "reading the repository")()

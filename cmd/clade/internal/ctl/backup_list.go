@@ -263,7 +263,8 @@ func (t *Target) verifySeries(cmd *cobra.Command, c *catalog, s backup.Series) (
 		}
 	}
 	if w := cmd.OutOrStdout(); !t.JSON {
-		fmt.Fprintf(w, "%s: %s verified, %s\n", out.title(), cli.Plural(len(s.Backups), "backup"), verdict)
+		count := max(len(s.Backups), damaged) // lost backups are not listed
+		fmt.Fprintf(w, "%s: %s verified, %s\n", out.title(), cli.Plural(count, "backup"), verdict)
 		out.printDamage(w)
 	}
 	return out, damaged, nil

@@ -139,7 +139,8 @@ func (f *restoreFlags) restore(cmd *cobra.Command, args []string) error {
 
 func (f *restoreFlags) plan(cmd *cobra.Command, from *catalog) (*restore.Plan, error) {
 	q := f.request
-	q.Series, q.Repository = from.series, from.url
+	q.Series = from.series
+	q.Repository = restore.Location{URL: from.url, Endpoint: from.endpoint}
 	q.Newest = f.query.Time == ""
 	q.Exclusive = f.query.Volume != ""
 	switch {
