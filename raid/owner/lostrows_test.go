@@ -94,6 +94,31 @@ func aNewBlockIsNotStoredWithoutParity(t testing.TB) {
 	w.write(0, 7)
 }
 
+// The block map avoids only the block that it is told of, and would choose the same row forever.
+func TestALostRowIsBlamedOnTheNewBlock(t *testing.T) {
+	tr := newTrace(t, Layout{K: 3, M: 1, UnitBytes: BlockBytes})
+	w := tr.serve()
+	w.write(2, 1)
+	tr.pass(second)
+	for _, d := range []DiskID{diskC, diskC + 1} {
+		tr.applyOn(d)
+		tr.disk(d).Spoil(0)
+	}
+	w = w.restart()
+	w.o.RecordLostRows(true)
+	w.o.Scrub(tr.now)
+	tr.until("the loss is recorded", func() bool { return tr.v.LostRows == 1 })
+	tr.pass(5 * second)
+	tr.tokens++
+	data := make([]byte, 2*BlockBytes)
+	w.o.Write(tr.now, &IO{Token: tr.tokens, Bytes: len(data), Data: data, Fresh: []uint64{1}})
+	tr.run()
+	if d := w.done[tr.tokens]; d.Kind != DoneUnreadable || d.Stuck != BlockBytes+1 {
+		t.Fatalf("the write ends with %+v", d)
+	}
+	w.write(0, 7)
+}
+
 func TestRestoringLostRowsWaitsAtMostOncePerRegion(t *testing.T) {
 	tr, w := traceWithLostRows(t, 3)
 	w.write(0, 7) // the scrub was the first finding

@@ -36,7 +36,7 @@ type request struct {
 
 	combined   []raid.ReqHeader // write: see raid.IO
 	neighbours []neighbour      // write: see rewriter
-	protected  []*row           // write: see protectFresh
+	protected  []int            // write: indexes of spans; see protectFresh
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and
@@ -177,9 +177,13 @@ func (r *request) has(at int, data []byte) bool {
 	return true
 }
 
-// in returns 1 + the offset of the first block that a write has in a row.
+// in returns 1 + the offset of the first block that a write has in a row. It prefers a protected
+// block, because the write may succeed without that one.
 func (r *request) in(x *row, g *raid.Geometry) uint64 {
 	i := slices.Index(r.rows, x)
+	if j := slices.IndexFunc(r.protected, func(span int) bool { return r.rows[span] == x }); j >= 0 {
+		i = r.protected[j]
+	}
 	return g.Address(x.key, r.spans[i].Role) + 1
 }
 
