@@ -126,10 +126,9 @@ func (m *Map) sendCombined() {
 	first.write.carried = all.ops[1:]
 	for _, o := range first.write.carried {
 		io.Combined = append(io.Combined, o.header(m.now))
+		first.fresh = append(first.fresh, o.fresh...)
 	}
-	for _, o := range all.ops {
-		io.Fresh = append(io.Fresh, o.fresh...)
-	}
+	io.Fresh = first.fresh
 	all.request.begin()
 	clear(all.slots)
 	all.ops, all.data, all.maps, all.mapData = nil, all.data[:0], all.maps[:0], all.mapData[:0]

@@ -129,7 +129,8 @@
 //     failed (SKIP_RETRY).
 //   - A stream relocates a block that it could overwrite only if that needs no new map block
 //     (RELOCATE_OWNED), leaks nothing (RELOCATE_BITMAP), and space is at hand (RELOCATE_OPTIONAL,
-//     RELOCATE_SPARE). So a thick volume without snapshots never waits for space.
+//     RELOCATE_SPARE). So a thick volume without snapshots never waits for space. If the map
+//     cannot be written, the host resends the write, which then stays in place (RELOCATE_RETRY).
 //   - Combined writes leave before any later request (COMBINE_ORDER) and before each step of a move
 //     (COMBINE_MOVE). They are dropped like writes in the owner's queue (COMBINE_FORGET,
 //     COMBINE_DROP), and none fails because of another (COMBINE_BLAME).

@@ -180,6 +180,7 @@ type writing struct {
 	stream     *writeStream
 	behind     uint64   // blocks that the stream had written before
 	unreadable []uint64 // see Map.loadBitmapOf
+	relocates  bool     // it has relocated blocks that it could overwrite in place
 
 	carrier *op   // the first write of its combined request; nil: it has a request of its own
 	at      int   // where its data begins in that request

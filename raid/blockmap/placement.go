@@ -49,6 +49,7 @@ func (m *Map) place(o *op, data, maps int) (ok, full bool) {
 	}
 	switch m.findForStream(o, data+maps+len(optional)) {
 	case searchFound:
+		o.write.relocates = len(optional) > 0
 		for _, x := range optional {
 			x.mine, x.leaves, x.optional = false, true, true
 		}

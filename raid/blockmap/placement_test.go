@@ -98,6 +98,15 @@ var placementStories = map[string]func(t testing.TB) string{
 		s.m.space.index.skip(0, false)
 		return unless(s.stream(0, 512, 2), "a thick volume without snapshots waits for space")
 	},
+	"RELOCATE_RETRY": func(t testing.TB) string {
+		s := fragmentedThick(t, 2048)
+		s.stream(0, 64, 2)
+		s.owner.bad = map[uint64]bool{s.m.cfg.Home: true}
+		token := s.begins(64, 2)
+		s.settle()
+		return unless(s.done[token].Kind == raid.DoneDropped && s.stream(64, 128, 2),
+			"an unwritable head fails a write that could stay in place")
+	},
 	"RELOCATE_SPARE": func(t testing.TB) string {
 		s := fragmentedThick(t, 1024)
 		s.m.space.rest.begin()
@@ -156,11 +165,12 @@ var placementStories = map[string]func(t testing.TB) string{
 	},
 	"COMBINE_BLAME": func(t testing.TB) string {
 		s := streamed(t, thin)
-		innocent := s.begins(64, 2)
-		s.begins(65, 2)
-		s.owner.bad = map[uint64]bool{s.placeOf(65): true}
+		s.owner.bad = map[uint64]bool{s.placeOf(63): true}
+		innocent := s.begins(65, 2)
+		// An unaligned write relocates nothing: block 63 stays in place, and 64 is allocated.
+		s.m.Write(0, &raid.IO{Offset: 64*raid.BlockBytes - raid.SectorBytes, Bytes: raid.BlockBytes, Data: filled(2)})
 		s.settle()
-		return unless(s.done[innocent].Kind == raid.DoneDropped && s.stream(64, 66, 2), "a write fails for another")
+		return unless(s.done[innocent].Kind == raid.DoneDropped && s.stream(65, 66, 2), "a write fails for another")
 	},
 	"COMBINE_MOVE": func(t testing.TB) string {
 		s := newSpilt(t)
@@ -175,6 +185,18 @@ var placementStories = map[string]func(t testing.TB) string{
 		s.settle()
 		return s.has(0, 2)
 	},
+}
+
+func TestAnUnwritableFreeBlockDoesNotStopCombining(t *testing.T) {
+	s := streamed(t, thin)
+	s.begins(64, 2)
+	s.begins(65, 2)
+	s.owner.bad = map[uint64]bool{s.placeOf(65): true}
+	s.settle()
+	s.blocks = nil
+	if !s.stream(64, 96, 2) || len(s.blocks) != 1 {
+		t.Errorf("the resent writes fail, or form requests of %v blocks", s.blocks)
+	}
 }
 
 func TestACombinedWriteKeepsItsIdentity(t *testing.T) {

@@ -179,7 +179,9 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 		return c.Kind
 	}
 	m.space.stuck[place] = true
-	if other { // the host resends the write, which then avoids that block (V13)
+	staysInPlace := o.write.relocates && !rule.Off("RELOCATE_RETRY") // once any block is stuck
+	if other || staysInPlace {
+		// The host resends the write, which then avoids that block (V13).
 		return raid.DoneDropped
 	}
 	return c.Kind
