@@ -36,6 +36,7 @@ type Features struct {
 	SMART bool // smartctl, and the drivers of ATA and NVMe disks
 	CSI   bool // what the CSI plugin needs besides that
 	NVMe  bool // the NVMe/TCP driver and nvme-cli
+	NFS   bool // the kernel's NFS client and server
 }
 
 // tools are the host's programs that an image and a machine need, and the Debian package of each.
@@ -95,6 +96,11 @@ func (f Features) contents() (packages, modules, programs []string) {
 		packages = append(packages, "nvme-cli")
 		modules = append(modules, "nvme-tcp", "tcp_diag")
 		programs = append(programs, "nvme", "blkdiscard")
+	}
+	if f.NFS {
+		packages = append(packages, "nfs-kernel-server")
+		modules = append(modules, "nfsd", "nfsv4")
+		programs = append(programs, "exportfs", "rpc.mountd")
 	}
 	if f.XFS {
 		packages = append(packages, "xfsprogs")
