@@ -36,6 +36,10 @@ type Received struct {
 
 	// Same says, with Had, that the volume is known to be unchanged since the snapshot.
 	Same bool `json:"same,omitempty"`
+
+	// StrictSkipped says that the source is strict, but that the cluster's feature level did not
+	// allow applying that setting.
+	StrictSkipped bool `json:"strict_skipped,omitempty"`
 }
 
 // Stopped is the error of a transfer that had begun. Unless the copy was discarded, the volume
@@ -79,6 +83,7 @@ func (x *receiver) adopt(ctx context.Context, p transfer.Properties) error {
 	}
 	err := x.propose(ctx, &membership.SetStrict{Vol: x.vol, On: true})
 	if refusal.CodeOf(err) == refusal.NeedsUpgrade {
+		x.strictSkipped = true
 		return nil
 	}
 	return err
@@ -94,6 +99,8 @@ type receiver struct {
 	gen    uint32 // see wire.TransferReply
 	same   bool   // see Received
 
+	strictSkipped bool // see Received
+
 	over     [16]byte                                   // see replication.Pull
 	progress func(doneBytes, writtenBytes uint64) error // may be nil
 
@@ -106,7 +113,7 @@ type receiver struct {
 
 func (x *receiver) result(had bool) Received {
 	return Received{Name: x.header.Name, ID: hex.EncodeToString(x.header.ID[:]), Bytes: x.written, Had: had,
-		Same: x.same}
+		Same: x.same, StrictSkipped: x.strictSkipped}
 }
 
 // begin makes the volume ready for the stream, unless it had all of it before.

@@ -244,6 +244,10 @@ func (t *Target) receive(cmd *cobra.Command, arg string, keep int, class string,
 		out.printCreated(cmd.ErrOrStderr()) // the volume stays, and a resumed transfer will not mention it
 		return err
 	}
+	if out.StrictSkipped && !v.Strict {
+		warn(cmd, fmt.Sprintf("the source is strict, but volume %s is not. After clade upgrade finish, run: %s",
+			named(v), refusal.Command("volume", "strict", v.Address, "on")))
+	}
 	if err := t.receiveRest(ctx, v, stdin, &out); err != nil {
 		return fmt.Errorf("snapshot %s@%s is received, but not what follows it on standard input: %w", v.Address, out.Name, err)
 	}

@@ -206,10 +206,7 @@ func (x *importer) fill(cmd *cobra.Command, v *api.Volume, image *diskimage.Imag
 		if ctx.Err() != nil {
 			err = errors.New("interrupted")
 		}
-		if t.discardCopy(context.WithoutCancel(ctx), v) != nil {
-			return x.failure(err, "Delete the unfinished volume: "+refusal.Command("volume", "delete", v.Address))
-		}
-		return x.failure(err, "No volume was created.")
+		return x.failure(err, importOutcome(v, t.discardCopy(context.WithoutCancel(ctx), v)))
 	}
 	if sizeUnknown && uint64(image.Size)+raid.BlockBytes <= v.SizeBytes {
 		warn(cmd, fmt.Sprintf("%s ended after %d bytes; the rest of the volume is zeros", x.from, image.Size))
@@ -220,6 +217,18 @@ func (x *importer) fill(cmd *cobra.Command, v *api.Volume, image *diskimage.Imag
 		warn(cmd, fmt.Sprintf("the import is complete, but its snapshot %s@%s stays: %v", v.Name, importSnapshot, err))
 	}
 	return nil
+}
+
+// importOutcome says what became of a failed import's volume, given the result of deleting it. If the
+// volume is gone, its address may already belong to another one, which the user must not delete.
+func importOutcome(v *api.Volume, deleteErr error) string {
+	switch {
+	case deleteErr == nil:
+		return "No volume was created."
+	case refusal.CodeOf(deleteErr) == refusal.NotFound:
+		return "Another command deleted the volume, or started the import over. See: clade volume list"
+	}
+	return "Delete the unfinished volume: " + refusal.Command("volume", "delete", v.Address)
 }
 
 func (x *importer) send(ctx context.Context, stderr io.Writer, v *api.Volume, image *diskimage.Image) error {

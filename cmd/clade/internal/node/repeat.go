@@ -44,7 +44,8 @@ func (f *nodeFlags) repeat(cmd *cobra.Command) error {
 		differences.Add(err)
 	}
 	name := fmt.Sprintf("node %s of cluster %s", node.Identity.Name, node.Identity.ClusterName)
-	const next = "Correct the flags, or change the node: see its config.toml, clade disk add, and clade node set."
+	const next = "Correct the flags, or change the node: see its config.toml, clade disk add, clade node set, " +
+		"and clade volume default-strict."
 	if err := differences.Refusal(name, next); err != nil {
 		return err
 	}
