@@ -20,6 +20,7 @@ func (c *BackupRestore) needs() Capability {
 }
 func (c *BackupSchedule) needs() Capability  { return backupLevel(c.Start != "") }
 func (c *BackupUpdate) needs() Capability    { return backupLevel(c.Verified) }
+func (c *RepositoryFail) needs() Capability  { return backupLevel(c.Outage) }
 func (c *RestoreProgress) needs() Capability { return backupLevel(c.Claim.Waiting != "") }
 
 func (c *BackupEnd) needs() Capability {
@@ -28,5 +29,5 @@ func (c *BackupEnd) needs() Capability {
 
 func (c *RepositorySet) needs() Capability {
 	r := &c.Repository
-	return backupLevel(r.ID != "" || r.Addressing != "" || r.DailySlices != 0 || r.Secrets.Proxy != "")
+	return backupLevel(r.ID != "" || r.Addressing != "" || r.DailySlices != 0 || r.Secrets.Proxy != "" || r.Outage)
 }

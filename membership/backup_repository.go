@@ -65,6 +65,7 @@ type Repository struct {
 	// Error says why an agent could not use the repository. The next run that begins clears it.
 	Error   string `json:"error,omitempty"`
 	ErrorMs int64  `json:"error_ms,omitempty"`
+	Outage  bool   `json:"outage,omitempty"` // the error may pass without an operator
 }
 
 // RepositorySecrets leave a node only through its unix socket, and in metadata backups (B24).
@@ -167,7 +168,7 @@ func (c *RepositorySet) apply(s *State, _ Header) Result {
 		return void("a cluster has at most %d backup repositories: %w", MaxRepositories, ErrNoSpace)
 	}
 	r.Version = s.Applied
-	r.Error, r.ErrorMs = "", 0
+	r.Error, r.ErrorMs, r.Outage = "", 0, false
 	b.putRepository(r)
 	b.Checks = without(b.Checks, func(x AgentCheck) bool { return x.Repository == r.Name })
 	return Result{}
@@ -203,8 +204,9 @@ func (c *RepositoryRemove) apply(s *State, _ Header) Result {
 // RepositoryFail records why an agent cannot use a repository. Other agents may still be able to.
 type RepositoryFail struct {
 	backupCommand
-	Name  string `json:"name"`
-	Error string `json:"error"`
+	Name   string `json:"name"`
+	Error  string `json:"error"`
+	Outage bool   `json:"outage,omitempty"`
 	Stamp
 }
 
@@ -217,7 +219,7 @@ func (c *RepositoryFail) apply(s *State, _ Header) Result {
 		return Result{Err: err}
 	}
 	r := *old
-	r.Error, r.ErrorMs = c.Error, c.TimeMs
+	r.Error, r.ErrorMs, r.Outage = c.Error, c.TimeMs, c.Outage
 	s.Backups().putRepository(r)
 	return Result{}
 }

@@ -108,7 +108,7 @@ func (c *BackupBegin) apply(s *State, h Header) Result {
 	if r, _ := b.Repository(x.Repository); r.Error != "" || c.RepositoryID != "" {
 		working := *r
 		working.ID = cmp.Or(r.ID, c.RepositoryID)
-		working.Error = ""
+		working.Error, working.Outage = "", false
 		b.putRepository(working)
 	}
 	return Result{}

@@ -13,6 +13,7 @@ type BackupRepository struct {
 	Suspended bool    `json:"suspended" doc:"The cluster was recovered, and writes nothing until it is resumed"`
 	Error     string  `json:"error,omitempty" doc:"Why an agent could not use it since the last run began"`
 	ErrorMs   int64   `json:"error_ms,omitempty"`
+	Outage    bool    `json:"outage,omitempty" doc:"The error may pass without an operator"`
 
 	ID            string  `json:"id,omitempty" doc:"Agents refuse any other repository at the URL"`
 	Proxy         string  `json:"proxy,omitempty" doc:"URL of an HTTP proxy, without its password; or none"`

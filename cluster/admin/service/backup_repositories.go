@@ -22,7 +22,7 @@ func repositoryOf(r *membership.Repository) api.BackupRepository {
 	}
 	return api.BackupRepository{Name: r.Name, URL: r.URL, Endpoint: r.Endpoint, Region: r.Region, CACert: r.CACert,
 		LockDays: r.LockDays, MBps: r.MBps, ReadOnly: r.ReadOnly, Suspended: r.Suspended,
-		Error: r.Error, ErrorMs: r.ErrorMs, ID: r.ID, Proxy: proxy, Addressing: r.Addressing,
+		Error: r.Error, ErrorMs: r.ErrorMs, Outage: r.Outage, ID: r.ID, Proxy: proxy, Addressing: r.Addressing,
 		VerifyPercent: float64(r.SlicesPerDay()) * 100 / membership.VerifySlices}
 }
 

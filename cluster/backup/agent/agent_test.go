@@ -41,14 +41,14 @@ func TestARequestedBackupStartsSoonAfterAnOutage(t *testing.T) {
 		w.settle()
 		w.Must(1, &membership.BackupRequest{SeriesKey: w.series(db).SeriesKey, ID: 1,
 			Stamp: membership.Stamp{TimeMs: w.nowMs(1)}})
-		failure := func() string { return w.State.Backups().Repositories[0].Error }
+		repository := func() membership.Repository { return w.State.Backups().Repositories[0] }
 		w.network.s3Status = http.StatusForbidden
-		if w.pass(time.Minute); failure() == "" || IsOutage(failure()) {
-			t.Errorf("while requests are denied: %q", failure())
+		if w.pass(time.Minute); repository().Error == "" || repository().Outage {
+			t.Errorf("while requests are denied: %q", repository().Error)
 		}
 		w.network.s3Status = http.StatusInternalServerError
-		if w.pass(12 * time.Minute); !IsOutage(failure()) {
-			t.Errorf("during an outage: %q", failure())
+		if w.pass(12 * time.Minute); !repository().Outage {
+			t.Errorf("during an outage: %q", repository().Error)
 		}
 		w.network.s3Status = 0
 		w.await("the backup", time.Minute, func() bool { return w.series(db).Request.Begun })

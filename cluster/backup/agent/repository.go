@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,13 +24,6 @@ const (
 )
 
 var errSilent = fmt.Errorf("the repository has not responded for %v", answerPatience)
-
-// outagePrefix begins a repository's error if it may pass without an operator. It is part of the
-// text, so that it works at every feature level.
-const outagePrefix = "at the moment "
-
-// IsOutage reports whether the error that an agent has recorded for a repository may be temporary.
-func IsOutage(repositoryError string) bool { return strings.HasPrefix(repositoryError, outagePrefix) }
 
 // repository is what an agent knows about one version of a repository's settings.
 type repository struct {
@@ -158,13 +150,13 @@ func (r *repository) fail(ctx context.Context, request uint64, cause error) {
 		r.failed = map[uint64]time.Time{}
 	}
 	r.failed[request] = r.retryAt
-	where := "on " + a.host
-	if backup.Temporary(cause) || errors.Is(cause, errSilent) {
+	outage := backup.Temporary(cause) || errors.Is(cause, errSilent)
+	if outage {
 		r.failed[request] = time.Now().Add(retryRequested)
-		where = outagePrefix + where
 	}
 	a.mu.Unlock()
 	a.Log.Error("cannot use the repository", "repository", r.name, "err", cause)
-	c := &membership.RepositoryFail{Name: r.name, Error: errorText(fmt.Errorf("%s: %w", where, cause))}
+	c := &membership.RepositoryFail{Name: r.name, Error: errorText(fmt.Errorf("on %s: %w", a.host, cause)),
+		Outage: outage && a.hasLevel13()}
 	_ = a.report(ctx, c, nil) // the next attempt reports again
 }

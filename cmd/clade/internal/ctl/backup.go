@@ -270,7 +270,14 @@ func showTransfer(cmd *cobra.Command, title string) (report func(backup.Progress
 	bar := cli.NewRegionProgress(w, title)
 	last := time.Now()
 	waiting := showWaiting(cmd)
+	// A hard NFS mount hangs during an outage, and returns no error.
+	silence := time.AfterFunc(time.Minute, func() { waiting("nothing has been transferred for a minute") })
+	finish = func() {
+		silence.Stop()
+		bar.Finish()
+	}
 	return func(p backup.Progress) {
+		silence.Reset(time.Minute)
 		if p.Waiting != "" {
 			bar.Finish()
 			waiting(p.Waiting)
@@ -282,7 +289,7 @@ func showTransfer(cmd *cobra.Command, title string) (report func(backup.Progress
 			last = time.Now()
 			fmt.Fprintf(w, "%s: %s of %s\n", title, humanize.IBytes(p.DoneBytes), humanize.IBytes(p.TotalBytes))
 		}
-	}, bar.Finish
+	}, finish
 }
 
 // showWaiting returns a function that says why a command waits, at most twice a minute.

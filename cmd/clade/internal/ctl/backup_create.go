@@ -192,7 +192,7 @@ func (w *runWaiter) progress(ctx context.Context) (line string, busy bool) {
 
 // outage describes a temporary failure that an agent has met since the request, or returns "".
 func (w *runWaiter) outage(r api.BackupRepository) string {
-	if r.ErrorMs == w.oldErrorMs || !agent.IsOutage(r.Error) {
+	if r.ErrorMs == w.oldErrorMs || !r.Outage {
 		return ""
 	}
 	return fmt.Sprintf("repository %s cannot be used %s", r.Name, r.Error)
