@@ -50,12 +50,13 @@ func TestUnalignedStreams(t *testing.T) {
 	total.expect(t, "unaligned stream")
 }
 
-// TestPlacementsAfterARecovery runs a seed in which a migration's destination turns out to hold
-// orphaned data, and one in which a pool grows onto a missed disk and another disk of its node.
+// TestPlacementsAfterARecovery runs seeds that allocate space after recoveries. In the last one, a
+// recovery misses a machine and a pool grows without one of its disks.
 func TestPlacementsAfterARecovery(t *testing.T) {
 	var total totals
 	for _, seed := range []uint64{10000100590, 10000100858} {
 		total.run(t, seed, options{})
 	}
+	total.run(t, 10000100026, options{features: featRecover | featSnap, only: true})
 	total.expect(t, "cluster recovered again", "pool grown without a disk")
 }
