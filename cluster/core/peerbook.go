@@ -3,14 +3,12 @@ package core
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // peerBook has what was last heard from each node of the cluster, this one included.
@@ -167,7 +165,7 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 				if mv := s.Volume(v.Vol); mv != nil && mv.Data.Epoch == v.Epoch {
 					// The last report of a previous owner is ignored.
 					said.CalmNs, said.Suspended, said.Unreached = v.CalmNs, v.Suspended != "", v.Unreached
-					said.Halted = strings.HasPrefix(v.Suspended, rule.Violated)
+					said.Halted = v.Halted
 				}
 				h.Volumes = append(h.Volumes, said)
 			}

@@ -16,3 +16,6 @@ func (o *Owner) Halt(why string) {
 	o.release.withheld = true
 	o.event(raid.OwnerEvent{Kind: raid.EventSuspended, Text: "stopped after an internal error"})
 }
+
+// Halted reports whether the owner is such a placeholder, and still keeps the volume.
+func (o *Owner) Halted() bool { return o.release.withheld }

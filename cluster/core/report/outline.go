@@ -29,7 +29,7 @@ func (w *View) outlineVolume(i int, out *VolumeStatus) {
 	out.Active = d.Active
 	out.PossibleOwners = w.possibleOwners(v)
 	if r := w.ownerReport(i); r != nil {
-		out.Suspended = r.Suspended
+		out.Suspended, out.Halted = r.Suspended, r.Halted
 	}
 	inCutover := w.Volumes[i].InCutover && w.Up(d.Owner) && d.EveryExtentKeeps(v.Whole().And(w.Working()))
 	if s.OwnerLives(d) || inCutover {

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/dustin/go-humanize"
 
 	"clade/cluster/refusal"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // volumeProblems reports the volumes that are not served, or that could not lose as many disks as
@@ -51,7 +49,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 					"or replace them with empty disks: clade disk replace", f.Empty)
 			}
 		}
-		if strings.HasPrefix(v.Suspended, rule.Violated) {
+		if v.Halted {
 			do = violationAdvice(v.OwnerName)
 		}
 		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).OrIf(force).

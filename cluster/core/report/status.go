@@ -178,6 +178,7 @@ type VolumeStatus struct {
 	Unreached bool         `json:"unreached,omitempty"`
 	GivenUp   raid.DiskSet `json:"given_up,omitempty"` // disks that were replaced although it needed them
 	Suspended string       `json:"suspended,omitempty"`
+	Halted    bool         `json:"halted,omitempty"` // by a violated invariant
 	// Blocks that cannot be read until a disk is back; nil: none.
 	Awaited *raid.AwaitedStatus `json:"awaited,omitempty"`
 	// It is not served, because these disks are older than the others.

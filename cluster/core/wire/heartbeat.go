@@ -146,6 +146,7 @@ type VolumeReport struct {
 	Unreached bool               `json:",omitempty"` // frames to its serving MACs are lost, though other frames arrive
 	Pool      *PoolReport        `json:",omitempty"`
 	Throttle  Throttle           `json:",omitzero"`
+	Halted    bool               `json:",omitempty"` // it is suspended after a violated invariant
 }
 
 // DiskNote is what heartbeats say about a disk of the node, besides what the cluster has agreed on.
