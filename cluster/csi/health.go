@@ -124,7 +124,7 @@ func (n *node) monitor(ctx context.Context) {
 			}
 			unreachable[s.Dir] = problems[i] != nil
 			if problems[i] != nil && !before[s.Dir] {
-				n.log.Warn("a volume is unreachable over "+s.network()+", and its I/O is blocked", "volume", s.Volume,
+				n.log.Warn("a volume is unreachable, and its I/O is blocked", "over", s.network(), "volume", s.Volume,
 					"address", s.Address, "err", problems[i])
 			} else if problems[i] == nil && before[s.Dir] && s.Works() {
 				n.log.Info("a volume is reachable again", "volume", s.Volume, "address", s.Address)

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"path/filepath"
 	"regexp"
@@ -59,5 +60,5 @@ func isLiteral(e ast.Expr) bool {
 		return isLiteral(sum.X) && isLiteral(sum.Y)
 	}
 	_, ok := e.(*ast.BasicLit)
-	return ok
+	return ok || types.ExprString(e) == "rule.Violated" // a constant, by which labs search the logs
 }

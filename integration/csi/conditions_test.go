@@ -54,7 +54,7 @@ func aLostSANIsReported(s *site, one, _ *host) {
 	if entries := health.GetVolumeHealth().GetHealthStatuses(); err != nil || len(entries) != 1 {
 		s.t.Fatalf("health without a link: %v, %v", health, err)
 	}
-	wait.Until(s.t, "the log reports it", func() bool { return one.plugin.hasLogged("unreachable over the SAN") })
+	wait.Until(s.t, "the log reports it", func() bool { return one.plugin.hasLogged("a volume is unreachable") })
 	one.sh(link + "up")
 	wait.Until(s.t, "the condition is normal", func() bool { return v.abnormal(one) == "" })
 	v.write(one, 0, "after")

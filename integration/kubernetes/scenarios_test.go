@@ -142,7 +142,7 @@ func TestLostSAN(t *testing.T) {
 	c.sh("! " + abnormal + "writer")
 	c.sh("ip link set san-h2 down")
 	c.await(abnormal + "'over the SAN'")
-	c.await(log + "'a volume is unreachable over the SAN'")
+	c.await(log + "'a volume is unreachable'")
 	c.sh("ip link set san-h2 up")
 	c.writerProgresses()
 	c.await(log + "'a volume is reachable again'")

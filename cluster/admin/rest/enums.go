@@ -21,7 +21,7 @@ var enums = map[string]string{
 	"Volume.health":         "healthy degraded receiving suspended down lost",
 	"Group.health":          "healthy degraded receiving suspended down lost closed",
 	"GroupSnapshot.kind":    "manual scheduled undo point",
-	"BackupRun.kind":        "scheduled manual delete verify",
+	"BackupRun.kind":        "scheduled manual delete verify reclaim",
 	"Origin.state":          "linked flattening cancelling independent",
 	"Operation.kind":        "copy flatten grow migrate drain retire evacuate replace rebuild rebalance defragment",
 	"Operation.state":       "running blocked done failed cancelled",
@@ -29,6 +29,7 @@ var enums = map[string]string{
 	"Replication.role":      "primary replica",
 	"Replication.state": "starting idle sending receiving unreachable demoted stalled stopped needs_resync " +
 		"split_brain",
+	"BackupRepositoryUpdate.addressing": "auto path virtual",
 }
 
 // addEnums enters the enums into the schemas of an OpenAPI description.

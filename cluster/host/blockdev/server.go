@@ -118,7 +118,7 @@ func (s *server) run(signaled context.Context, ready func(path string) error) er
 	defer stopServing()
 	listener := &countingListener{Listener: l, closed: s.connectionEnded}
 	nbdServer := &nbd.Server{Exports: []*nbd.Export{s.export},
-		Log: func(format string, args ...any) { s.log.Warn(fmt.Sprintf(format, args...)) }}
+		Log: func(format string, args ...any) { s.log.Warn("NBD server", "detail", fmt.Sprintf(format, args...)) }}
 	if s.Transport == NBD {
 		nbdServer.Disconnected = func() { s.end(errDisconnected) }
 	}
