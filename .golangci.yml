@@ -35,6 +35,8 @@ linters:
             - {pkg: time, desc: "pure package: time enters as nowNs"}
             - {pkg: log, desc: "pure package: emit an event"}
             - {pkg: math/rand, desc: "pure package: randomness enters as an input"}
+    misspell:
+      ignore-rules: [exportfs] # a program of NFS
     errcheck:
       exclude-functions: [fmt.Fprint, fmt.Fprintf, fmt.Fprintln]
     staticcheck:
@@ -50,7 +52,7 @@ linters:
         - {name: package-comments}
   exclusions:
     rules:
-      - {path: '(cluster/(admin|client|daemon|local|mesh|poll|remote|setup|snapcopy)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
+      - {path: '(cluster/(admin|backup|client|csi|daemon|host|local|mesh|poll|remote|setup|snapcopy)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
       - {path: 'store/device/harddisk\.go', linters: [forbidigo]} # it delays a lab's I/O in real time
       - {path: '_test\.go', linters: [forbidigo, errcheck]}
       - {path: 'aoe/link/raw', text: 'SA1019', linters: [staticcheck]} # the portable port is built on it on purpose

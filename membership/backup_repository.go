@@ -38,7 +38,7 @@ type Backups struct {
 // Backups returns the tables of backups. The result points into s.
 func (s *State) Backups() *Backups { return &s.Groups.Backups }
 
-// backupCommand is a part of every command about backups.
+// backupCommand is a part of the commands about backups that no later level has extended.
 type backupCommand struct{}
 
 func (backupCommand) needs() Capability { return CapBackups }
@@ -125,7 +125,6 @@ func (t *Groups) suspendBackups(before *State) {
 
 // RepositorySet adds a repository, or changes the one that still has the given version.
 type RepositorySet struct {
-	backupCommand
 	Repository Repository `json:"repository"` // version 0: it is new
 }
 
@@ -203,7 +202,6 @@ func (c *RepositoryRemove) apply(s *State, _ Header) Result {
 
 // RepositoryFail records why an agent cannot use a repository. Other agents may still be able to.
 type RepositoryFail struct {
-	backupCommand
 	Name   string `json:"name"`
 	Error  string `json:"error"`
 	Outage bool   `json:"outage,omitempty"`

@@ -232,7 +232,6 @@ func (t *Groups) dropSubject(gone Subject) {
 // BackupSchedule is both a schedule and the command that sets it. It selects a subject, the volumes
 // with a label, or else all volumes. Without counts, the command removes the schedule.
 type BackupSchedule struct {
-	backupCommand
 	SeriesKey
 	Label string     `json:"label,omitempty"` // KEY=VALUE, or KEY
 	Keep  BackupKeep `json:"keep"`

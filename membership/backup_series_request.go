@@ -105,7 +105,6 @@ func (x *Series) Pinned(nowMs int64) (runs []string) {
 
 // BackupUpdate records what commands that read a repository have to tell the cluster.
 type BackupUpdate struct {
-	backupCommand
 	Series string        `json:"series"`
 	Pin    string        `json:"pin,omitempty"`
 	Unpin  string        `json:"unpin,omitempty"`

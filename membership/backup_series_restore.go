@@ -11,7 +11,6 @@ const maxRestores = 16
 
 // BackupRestore is both a restore that an agent runs for the API, and the command that asks for it.
 type BackupRestore struct {
-	backupCommand
 	ID         uint64 `json:"id"`
 	Repository string `json:"repository"`
 	Series     string `json:"series,omitempty"`
@@ -66,7 +65,6 @@ func (c *BackupRestore) apply(s *State, _ Header) Result {
 
 // RestoreProgress claims a restore for its next attempt, renews that claim, or ends the restore.
 type RestoreProgress struct {
-	backupCommand
 	ID      uint64 `json:"id"`
 	Attempt uint64 `json:"attempt"`
 	Claim   Claim  `json:"claim"`

@@ -46,7 +46,7 @@ func Refuse(code Code, next, format string, args ...any) error {
 	return WithCode(code, Fail(Refused, next, format, args...))
 }
 
-// SeeHelp, as the next step, stands for the help of the command that was called.
+// SeeHelp is a next step that stands for the help of the command that was called.
 const SeeHelp = "See: --help"
 
 // UsageError is an error that points to the help of the command that was called.

@@ -132,22 +132,22 @@ func (s *nvmeSession) connection(ctx context.Context, failed *nvmehost.Host) (*n
 	}); err != nil {
 		return nil, err
 	}
-	for _, v := range found {
-		cluster := target.ClusterOf(v.NQN)
-		if cluster == s.cluster {
-			return nil, errors.New("the cluster has not been recovered")
-		}
-		// Right after a recovery, discovery may not list every node yet.
-		h, err := nvmehost.Connect(ctx, s.opt, v.NQN, s.nodes)
-		if err != nil {
-			return nil, err
-		}
-		s.close()
-		s.host = h
-		s.cluster = cluster
-		return h, nil
+	if len(found) == 0 {
+		return nil, errors.New("discovery lists no volume")
 	}
-	return nil, errors.New("discovery lists no volume")
+	cluster := target.ClusterOf(found[0].NQN)
+	if cluster == s.cluster {
+		return nil, errors.New("the cluster has not been recovered")
+	}
+	// Right after a recovery, discovery may not list every node yet.
+	h, err := nvmehost.Connect(ctx, s.opt, found[0].NQN, s.nodes)
+	if err != nil {
+		return nil, err
+	}
+	s.close()
+	s.host = h
+	s.cluster = cluster
+	return h, nil
 }
 
 func (s *nvmeSession) close() {
