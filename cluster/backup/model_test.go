@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,8 +34,8 @@ type model struct {
 }
 
 type modelAgent struct {
-	verdict chan error // lets one request proceed or fail
-	request string
+	verdict chan error   // lets one request proceed or fail
+	request atomic.Value // a string; after a failure, a timer makes the agent repeat it
 	done    bool
 }
 
@@ -103,7 +104,7 @@ func (m *model) start() *modelAgent {
 	}
 	a := &modelAgent{verdict: make(chan error)}
 	wait := func(request, _ string) error {
-		a.request = request
+		a.request.Store(request)
 		return <-a.verdict
 	}
 	r := *m.Repository
@@ -142,9 +143,9 @@ func (m *model) start() *modelAgent {
 // advance lets an agent work until it ends or freezes.
 func (m *model) advance(a *modelAgent) {
 	odds := map[string]int{"get": 80, "list": 30, "put": 15, "delete": 15, "commit": 8, "reply": 6}
-	for !a.done && !m.oneIn(odds[a.request]) {
+	for !a.done && !m.oneIn(odds[a.request.Load().(string)]) {
 		var verdict error
-		if m.oneIn(odds[a.request]) {
+		if m.oneIn(odds[a.request.Load().(string)]) {
 			verdict = []error{errInjected, fs.ErrNotExist}[m.dice.IntN(2)]
 		}
 		a.verdict <- verdict
