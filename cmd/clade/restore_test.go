@@ -23,6 +23,8 @@ var restoreStages = []stage{{at: "n1", prepare: func(s sites) {
 	refused("backup restore --group pg@2026-03-01", ""), // db is from another day
 	accepted("backup extract db $WORK/db.img", ""),
 	refused("backup extract db $WORK/db.img", ""),
+	accepted("volume import $WORK/db.img imported", ""),
+	refused("volume import $WORK/db.img db", ""),
 	refused("backup prune --series 00 --yes", ""),
 	accepted("backup prune --series 00 --cluster prod --yes", ""),
 }}}
