@@ -33,7 +33,7 @@ const (
 )
 
 // heap holds the heap floor of a process.
-type heap struct{ floor []byte }
+type heap struct{ spacer, floor []byte }
 
 // prepareHeap prepares the heap of a process whose stripe caches may take cacheBytes: it asks the kernel for huge pages, and sets how often the
 // collector runs. That touches no memory. Call hold when the process ends.
@@ -55,9 +55,14 @@ func prepareHeap(cacheBytes int64, log *slog.Logger) heap {
 		limitHeap(0)
 		return heap{}
 	}
+	// Go clears a whole allocation if its first page was used before. The spacer is as large as the
+	// heap so far, so the floor begins beyond all such pages.
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	spacer := make([]byte, stats.HeapSys)
 	floor := max(heapFloorLeast, min(cacheBytes, most/16)) // at most 1/32 of the machine's memory, the default size of the caches
-	h := heap{make([]byte, floor)}                         // allocate it first: Go would clear memory that was in use before
-	live := cacheBytes + cacheBytes/4                      // with blocks that the disks have only in their journals
+	h := heap{spacer, make([]byte, floor)}
+	live := cacheBytes + cacheBytes/4 // with blocks that the disks have only in their journals
 	room := make([]byte, min(live+heapRestBytes+(live+floor)*gcPercent/100, most))
 	for _, b := range [][]byte{h.floor, room} {
 		if err := unix.Madvise(b, unix.MADV_HUGEPAGE); err != nil {
@@ -90,7 +95,7 @@ func limitHeap(floorBytes int64) {
 }
 
 // hold has the floor allocated until it is called.
-func (h heap) hold() { runtime.KeepAlive(h.floor) }
+func (h heap) hold() { runtime.KeepAlive(h) }
 
 // reservableBytes returns how much memory may be allocated at once without being used. It is 0 if the system counts or limits such memory, because Go
 // would end the process if there were too little. Linux refuses an allocation larger than memory and swap, so at most half of that is requested.
