@@ -59,8 +59,9 @@ type Defragmentation struct {
 func (s *Sweep) Defragmentation() Defragmentation {
 	h := &s.m.head.sweep
 	funded := s.automatic && (h.Credit > 0 || rule.Off("DEFRAG_CREDIT"))
+	stale := (!h.Measured && s.dataBlocks() > 0) || h.Allocated > s.dataBlocks()/staleShare
 	return Defragmentation{
-		Measured: h.Measured, Percent: int(h.Percent), Stale: !h.Measured || h.Allocated > s.dataBlocks()/staleShare,
+		Measured: h.Measured, Percent: int(h.Percent), Stale: stale,
 		Due: h.Phase == idle && h.Worthwhile && funded, Running: h.Phase != idle && (h.Requested || funded),
 		Requested: h.Requested, Requests: h.Requests, Outcome: h.Outcome, Automatic: s.automatic,
 		At: h.OrderAt, Evacuating: h.Phase == evacuating, Lacked: h.Lacked,

@@ -1,6 +1,9 @@
 package owner
 
-import "clade/raid/rule"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // If all disks are slow, as throttled cloud disks are, dropping one gains nothing and costs
 // redundancy. So a disk's timeouts stretch with the latency of the volume's other disks.
@@ -39,11 +42,15 @@ func (l disks) slackNs(x *disk, t *clock) int64 {
 // the first one, an owner that is connected to all in-sync disks waits: no other would do better.
 func (l disks) fenceSlackNs(f *fencing) int64 {
 	slackNs, reported, connected := slackMaxNs, false, true
+	gone := make(map[raid.DiskID]bool, len(f.reports)) // of the disks that have answered
+	for _, r := range f.reports {
+		gone[r.disk] = r.gone
+	}
 	for _, x := range l {
-		if !f.lacks(x.id) {
+		if isGone, answered := gone[x.id]; answered && !isGone {
 			reported = true
 			slackNs = min(slackNs, slackFactor*x.drive.writes.ns)
-		} else if x.inSync && (!x.link.up || f.of(x.id) != nil) {
+		} else if x.inSync && (!x.link.up || answered) {
 			connected = false
 		}
 	}

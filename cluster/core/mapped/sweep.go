@@ -144,9 +144,12 @@ func (v *Volume) leaveSweepQueue() {
 	q := v.Map.sweep.queue
 	if v.hasSweepTurn() && len(q.volumes) > 1 {
 		q.sinceNs = v.node.now
-		q.volumes[1].front.Wake()
+		q.volumes[0] = nil
+		q.volumes = q.volumes[1:]
+		q.volumes[0].front.Wake()
+	} else {
+		q.volumes = slices.DeleteFunc(q.volumes, func(other *Volume) bool { return other == v })
 	}
-	q.volumes = slices.DeleteFunc(q.volumes, func(other *Volume) bool { return other == v })
 	v.Map.sweep.queue = nil
 	v.Map.Blocks.Snapshots.Sweep.Rest()
 }
