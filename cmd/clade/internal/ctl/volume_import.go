@@ -219,8 +219,8 @@ func (x *importer) fill(cmd *cobra.Command, v *api.Volume, image *diskimage.Imag
 	return nil
 }
 
-// importOutcome says what became of a failed import's volume, given the result of deleting it. If the
-// volume is gone, its address may already belong to another one, which the user must not delete.
+// importOutcome says what became of a failed import's volume, given the result of deleting it. If
+// the volume is gone, its address may already belong to another one, which must not be deleted.
 func importOutcome(v *api.Volume, deleteErr error) string {
 	switch {
 	case deleteErr == nil:
