@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -119,6 +120,32 @@ func TestADiskThatIsSlowToCloseHoldsNobodyUp(t *testing.T) {
 	n.status() // the core answers meanwhile
 	shrunk.Store(false)
 	free()
+}
+
+// The node must not mistake its own lock on a removed disk for that of another process.
+func TestAddingARemovedDiskWaitsUntilItIsClosed(t *testing.T) {
+	t.Parallel()
+	gate := make(chan struct{})
+	finishClosing := sync.OnceFunc(func() { close(gate) })
+	defer finishClosing()
+	l := readyLabWrapping(t, 1, func(_ int, _ string, dev device.Device) device.Device {
+		return &slowClose{dev, new(atomic.Bool), gate}
+	})
+	n := l.nodes[0]
+
+	path, id := n.addDisk("removed", 0)
+	n.propose(&membership.DiskRemove{Disk: id})
+	n.until("the path is forgotten", func(s *report.LocalStatus) bool { return len(s.LocalDisks) == 1 })
+	again := disks.AddRequest{Path: path, Force: true}
+	ctx, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(200*time.Millisecond, cancel)
+	if _, err := n.r.disks.Add(ctx, again); !errors.Is(err, context.Canceled) {
+		t.Fatalf("the request did not wait for the disk: %v", err)
+	}
+	finishClosing()
+	if _, err := n.r.disks.Add(l.within(patience), again); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // What could not be told while there was no quorum is told later.

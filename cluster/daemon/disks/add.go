@@ -366,14 +366,13 @@ func (m *Manager) inUse(path string) (used string, closed <-chan struct{}) {
 	d := m.policy.At(path)
 	switch {
 	case d == nil:
-		return "", nil
+		return "", m.closed[path]
 	case d.State == diskpolicy.Open || d.State == diskpolicy.Opening || d.State == diskpolicy.Probing:
 		return fmt.Sprintf("disk %d, %s", d.ID, d.State), nil
 	}
-	x := m.locals[d]
 	m.policy.Spare(clock.BootNs(), d)
 	m.Follow(m.opt.Node.State())
-	return "", x.closed
+	return "", m.closed[path]
 }
 
 // UseRequest asks what the cluster uses a disk for that is not open here.

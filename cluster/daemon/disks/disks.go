@@ -45,8 +45,7 @@ const (
 // their own, which post what they found.
 type local struct {
 	*diskpolicy.Disk
-	dev    device.Device   // nil: it is closed, or the runner's
-	closed <-chan struct{} // closed when the device that it had before is; nil: it had none
+	dev    device.Device // nil: it is closed, or the runner's
 	runner *runner.Disk
 	use    use
 	found  found
@@ -115,6 +114,10 @@ type Manager struct {
 	notedNs int64 // when the cluster was last told about the disks
 	triedNs int64 // when disks that volumes do not use, because they were slow, last had to write something
 
+	// closed signals, for each path, that the node has released the lock on its previous device.
+	// An entry outlives the path's local, because a removed disk is forgotten before it is closed.
+	closed map[string]<-chan struct{}
+
 	replays replayMemory
 
 	adding sync.Map // paths for which Add is running
@@ -127,6 +130,7 @@ type Manager struct {
 func New(opt Options) *Manager {
 	ancestors := func() []membership.UUID { return datadir.LoadFounded(opt.Dir).Ancestors }
 	m := &Manager{opt: opt, byID: map[raid.DiskID]*local{}, locals: map[*diskpolicy.Disk]*local{}, kept: list{dir: opt.Dir}, bell: link.Source{FD: -1},
+		closed: map[string]<-chan struct{}{},
 		policy: diskpolicy.New(diskpolicy.Options{Node: opt.ID.Node, Cluster: opt.ID.Cluster, Ancestors: ancestors})}
 	if opt.Poller.Watches() {
 		if fd, err := newBell(); err == nil { // else goroutines wait for disks
@@ -239,7 +243,7 @@ func (m *Manager) convert(x *local, format uint32, now int64) {
 
 // probe reads a disk's identity.
 func (m *Manager) probe(x *local) {
-	closed, others, earlier := x.closed, m.policy.Others(x.Disk), m.policy.Earlier(x.Disk)
+	closed, others, earlier := m.closed[x.Path], m.policy.Others(x.Disk), m.policy.Earlier(x.Disk)
 	m.wg.Go(func() {
 		if closed != nil {
 			<-closed
@@ -281,7 +285,8 @@ func (m *Manager) closeDevice(x *local) {
 		return
 	}
 	dev, closed := x.dev, make(chan struct{})
-	x.dev, x.closed = nil, closed
+	x.dev = nil
+	m.closed[x.Path] = closed
 	m.wg.Go(func() {
 		defer close(closed)
 		if err := dev.Close(); err != nil {
@@ -363,7 +368,7 @@ func (m *Manager) release(s *local, id raid.DiskID, why string) {
 	delete(m.byID, id)
 	m.tell(id, false, nil, why)
 	s.runner.Stop()
-	s.closed = s.runner.Done() // until then its device is locked, also for this node
+	m.closed[s.Path] = s.runner.Done()
 }
 
 // Event handles an event of a disk's runner.
@@ -378,7 +383,7 @@ func (m *Manager) Event(now int64, e *runner.Event) {
 		return
 	}
 	delete(m.byID, s.ID)
-	s.closed = e.Runner.Done() // as in release
+	m.closed[s.Path] = e.Runner.Done()
 	m.policy.Failed(now, s.Disk, failure(s.Disk, e.Failed))
 	m.opt.Log.Error("disk failed", "disk", s.ID, "path", s.Path, "err", e.Failed)
 	m.tell(s.ID, false, nil, "failed: "+e.Failed.Error())
