@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-const digestLinesMax, messageLinesMax = 40, 10
+const digestLinesMax, messageLinesMax = 60, 25
 
 var logCall = regexp.MustCompile(`\.Logf?\(`)
 
