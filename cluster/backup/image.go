@@ -142,7 +142,7 @@ func (x *Image) loadIndex(ctx context.Context, layer *imageLayer) error {
 	}
 	parts, err := x.from.parts(ctx, layer.Layer, x.size)
 	if errors.Is(err, ErrDamaged) {
-		parts, err = (&restorer{from: x.from, size: x.size}).rebuildIndex(ctx, layer.Layer)
+		parts, err = x.from.rebuildIndex(ctx, layer.Layer, x.size, false)
 	}
 	if errors.Is(err, ErrDamaged) {
 		layer.fault = err

@@ -1,14 +1,14 @@
 package backup
 
 import (
-	"archive/tar"
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
+
+	"github.com/RoaringBitmap/roaring/v2/roaring64"
 )
 
 const (
@@ -84,7 +84,7 @@ func (c *partCache) extend(ctx context.Context, from *listing, p part, cached *c
 	if fault != nil && !errors.Is(fault, ErrDamaged) {
 		return fault
 	}
-	data := packPrefix(c.buffer.Bytes(), p)
+	data := indexedPrefix(c.buffer.Bytes(), p)
 	if err := c.store(cached, data); err != nil {
 		return err
 	}
@@ -114,28 +114,14 @@ func (c *partCache) store(cached *cachedPart, data []byte) error {
 	return nil
 }
 
-// packPrefix moves the whole data blocks of a truncated tar file to its front, as far as they are
-// those that the index lists.
-func packPrefix(file []byte, p part) []byte {
-	entries := tar.NewReader(bytes.NewReader(file))
-	packed := file[:0]
-	var next, left uint64 // the blocks of the current entry
-	for _, block := range p.Data.set().ToArray() {
-		for left == 0 {
-			header, err := entries.Next()
-			if err != nil {
-				return packed
-			}
-			next, _ = parseEntryName(header.Name)
-			left = uint64(header.Size) / BlockBytes
-		}
-		var data [BlockBytes]byte
-		if _, err := io.ReadFull(entries, data[:]); err != nil || next != block {
-			return packed
-		}
-		packed = append(packed, data[:]...)
-		next++
-		left--
+// indexedPrefix returns the data blocks of a truncated tar file, as far as they match the index.
+func indexedPrefix(file []byte, indexed part) []byte {
+	found, data, _ := parsePart(file) // only a read of the blocks after a fault must fail
+	have, want := found.Data.set(), indexed.Data.set()
+	different := roaring64.Xor(have, want)
+	if different.IsEmpty() {
+		return data
 	}
-	return packed
+	matching := roaring64.And(have, want).Rank(different.Minimum())
+	return data[:matching*BlockBytes]
 }

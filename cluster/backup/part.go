@@ -97,34 +97,56 @@ func (l *listing) readPart(ctx context.Context, buffer *bytes.Buffer, o Object) 
 	return p, data, nil
 }
 
-// parsePart checks a tar file, and moves its data blocks to the front.
+// rebuildIndex learns from the parts themselves which blocks they hold. A salvage omits the
+// damaged parts.
+func (l *listing) rebuildIndex(ctx context.Context, layer Layer, size uint64, salvage bool) ([]part, error) {
+	var parts []part
+	var buffer bytes.Buffer
+	for _, o := range layer.Parts {
+		p, _, err := l.readPart(ctx, &buffer, o)
+		if err == nil && p.blocks().Maximum() >= blocksIn(size) {
+			err = damaged(l.path(o.Name), errors.New("it does not fit the volume"))
+		}
+		if err == nil {
+			parts = append(parts, p)
+		} else if !salvage || !errors.Is(err, ErrDamaged) {
+			return nil, err
+		}
+	}
+	return parts, nil
+}
+
+// parsePart checks a tar file, and moves its data blocks to the front. With an error, it also
+// returns the whole blocks before the fault, so that the beginning of a part can be used.
 func parsePart(file []byte) (part, []byte, error) {
 	rest := bytes.NewReader(file)
 	entries := tar.NewReader(rest)
 	data, zeros := roaring64.New(), roaring64.New()
 	packed := file[:0]
+	parsed := func() part { return part{Data: extentsOf(data), Zeros: extentsOf(zeros)} }
 	var next, total uint64
 	for {
-		header, err := entries.Next()
+		header, err := entries.Next() // also reports that the previous entry was truncated
 		if errors.Is(err, io.EOF) && total > 0 {
-			return part{Data: extentsOf(data), Zeros: extentsOf(zeros)}, packed, nil
+			return parsed(), packed, nil
 		} else if err != nil {
-			return part{}, nil, err
+			return parsed(), packed, err
 		}
 		first, count := parseEntryName(header.Name)
 		total += count
 		sized := header.Size == 0 || uint64(header.Size) == count*BlockBytes
-		plain := header.Typeflag == tar.TypeReg && header.PAXRecords == nil && header.Size <= int64(rest.Len())
+		plain := header.Typeflag == tar.TypeReg && header.PAXRecords == nil
 		if count == 0 || first < next || total > partBlocksMax || !sized || !plain {
-			return part{}, nil, fmt.Errorf("invalid entry %.50q", header.Name)
+			return parsed(), packed, fmt.Errorf("invalid entry %.50q", header.Name)
 		}
 		next = first + count
 		if header.Size == 0 {
 			addRange(zeros, first, next)
-		} else {
-			addRange(data, first, next)
-			packed = append(packed, file[len(file)-rest.Len():][:header.Size]...)
+			continue
 		}
+		present := min(count, uint64(rest.Len()/BlockBytes))
+		addRange(data, first, first+present)
+		packed = append(packed, file[len(file)-rest.Len():][:present*BlockBytes]...)
 	}
 }
 

@@ -111,9 +111,11 @@ func await[T any](ctx context.Context, result <-chan T) (value T, _ error) {
 	}
 }
 
+func (x *restorer) salvages() bool { return x.to.Salvage || rule.Off("BACKUP_GAPS") }
+
 // tolerate drops an error that a salvage ignores.
 func (x *restorer) tolerate(err error) error {
-	if errors.Is(err, ErrDamaged) && (x.to.Salvage || rule.Off("BACKUP_GAPS")) {
+	if errors.Is(err, ErrDamaged) && x.salvages() {
 		return nil
 	}
 	return err
@@ -131,7 +133,7 @@ func (x *restorer) walk(ctx context.Context, layers []Layer, downloading chan<- 
 		parts, err := await(ctx, indexes[0])
 		indexes = indexes[1:]
 		if err == nil && parts == nil {
-			parts, err = x.rebuildIndex(ctx, layer)
+			parts, err = x.from.rebuildIndex(ctx, layer, x.size, x.salvages())
 		}
 		if err != nil {
 			return err
@@ -163,23 +165,6 @@ func (x *restorer) fetchIndex(ctx context.Context, layer Layer) <-chan []part {
 		return nil
 	})
 	return result
-}
-
-// rebuildIndex learns from the parts themselves which blocks they hold.
-func (x *restorer) rebuildIndex(ctx context.Context, layer Layer) (parts []part, err error) {
-	var buffer bytes.Buffer
-	for _, o := range layer.Parts {
-		p, _, err := x.from.readPart(ctx, &buffer, o)
-		if err == nil && p.blocks().Maximum() >= blocksIn(x.size) {
-			err = damaged(x.from.path(o.Name), errors.New("it does not fit the volume"))
-		}
-		if err == nil {
-			parts = append(parts, p)
-		} else if x.tolerate(err) != nil {
-			return nil, err
-		}
-	}
-	return parts, nil
 }
 
 // start begins the download of a part, unless none of its data is needed.
