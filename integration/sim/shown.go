@@ -127,8 +127,8 @@ func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads
 	}
 	values := map[uint64]uint64{}
 	for _, op := range reads {
-		mayFail := w.shape.damage || w.shape.recovers || h.salvaged()
-		if lost := (*initiator.ATAError)(nil); errors.As(op.Err, &lost) && !mayFail {
+		unexpected := errors.As(op.Err, new(*initiator.ATAError)) && !w.shape.damage && !w.shape.recovers
+		if unexpected && !w.history.exempt.when(lostData, h.salvaged()) {
 			w.fail("slot %d: shown snapshot %s: %v", v.slot, x.name, op.Err)
 		}
 		if op.Err != nil { // or the host was detached

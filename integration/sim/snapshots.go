@@ -246,7 +246,8 @@ func (k *keeper) read(h *volumeHistory, o *core.OwnerView, list []wire.Snapshot,
 			switch {
 			case k.turn != turn:
 			case c.Kind != raid.DoneRead: // the schedule may have deleted it
-				h.moments.byID[s.ID].unreadable = c.Kind == raid.DoneUnreadable && h.salvaged()
+				lost := c.Kind == raid.DoneUnreadable && h.salvaged()
+				h.moments.byID[s.ID].unreadable = k.w.history.exempt.when(lostData, lost)
 				k.later()
 			default:
 				noteSectors(values, slices.Concat(c.Data...), k.slot, first*sectorsEach)
