@@ -30,7 +30,8 @@ func Unprepared(dir string) error {
 	if err != nil {
 		return err
 	}
-	next := "run 'clade serve --dir " + refusal.Quote(dir) + "', or choose another directory"
+	next := "run 'clade serve --dir " + refusal.Quote(dir) + "', or choose another directory; " +
+		"a script that repeats this command adds --if-not-exists"
 	if id.Node == 1 {
 		next += "; if the cluster was created by mistake and has no volumes yet: " +
 			refusal.Command("init", "--undo", "--dir", dir)
