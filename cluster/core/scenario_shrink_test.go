@@ -13,7 +13,7 @@ import (
 )
 
 // sharedSpareParts leaves a thin volume whose pool is mostly free. The blocks in its last parts are
-// shared by so many snapshots that moving them needs a record. Snapshot sN has N in block 0.
+// shared by enough snapshots that moving them needs a record. Snapshot sN has N in block 0.
 func (l *lab) sharedSpareParts(s *station) raid.VolumeID {
 	l.t.Helper()
 	l.setWall(1e12)

@@ -60,7 +60,7 @@ var formats = []Format{
 // Detect returns the format of a file, or nil if it seems to be a raw image.
 func Detect(file io.ReaderAt, size int64) *Format {
 	var head, foot [probeBytes]byte
-	_, _ = file.ReadAt(head[:], 0) // whoever reads the contents reports errors
+	_, _ = file.ReadAt(head[:], 0) // the later read of the contents reports errors
 	_, _ = file.ReadAt(foot[:], max(0, size-probeBytes))
 	for i, f := range formats {
 		probe := foot[:]
