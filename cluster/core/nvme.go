@@ -128,6 +128,11 @@ func (in nvmeInputs) Receive(nowNs int64, id target.ConnID, readNs int64, pdu []
 	in.n.nvme.target.Receive(nowNs, id, readNs, pdu)
 }
 
+func (in nvmeInputs) Reject(nowNs int64, id target.ConnID, b []byte, fault *nvme.Fault) {
+	in.n.tick(nowNs)
+	in.n.nvme.target.Reject(nowNs, id, b, fault)
+}
+
 func (in nvmeInputs) Closed(nowNs int64, id target.ConnID) {
 	in.n.tick(nowNs)
 	in.n.nvme.target.Closed(nowNs, id)

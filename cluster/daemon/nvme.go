@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"crypto/rand"
+	"log/slog"
 	"net"
 	"syscall"
 
@@ -14,9 +15,9 @@ import (
 )
 
 // serveNVMe opens the configured NVMe/TCP addresses. It returns nil if there are none.
-func serveNVMe(cfg config.NVMe, wake func()) (server *nvmetcp.Server, err error) {
-	opt := nvmetcp.Options{NowNs: clock.BootNs, Wake: wake}
-	for _, address := range cfg.Listen {
+func serveNVMe(cfg *config.Config, log *slog.Logger, wake func()) (server *nvmetcp.Server, err error) {
+	opt := nvmetcp.Options{NowNs: clock.BootNs, Wake: wake, Log: log}
+	for _, address := range cfg.NVMe.Listen {
 		l, err := listenTCP(address)
 		if err != nil {
 			for _, opened := range opt.Listeners {
@@ -28,6 +29,9 @@ func serveNVMe(cfg config.NVMe, wake func()) (server *nvmetcp.Server, err error)
 	}
 	if len(opt.Listeners) > 0 {
 		server = nvmetcp.Serve(opt)
+		for _, address := range cfg.DiscoveryAddresses() {
+			server.ServeDiscovery(address, listenTCP)
+		}
 	}
 	return server, nil
 }

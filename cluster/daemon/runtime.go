@@ -213,7 +213,7 @@ func (r *Runtime) openHostNetworks() (err error) {
 		return err
 	}
 	r.inbox.Wake, r.inbox.Quit = r.san.Wake, r.quit
-	r.nvme, err = serveNVMe(r.cfg.NVMe, r.san.Wake)
+	r.nvme, err = serveNVMe(&r.cfg, r.log, r.san.Wake)
 	return err
 }
 

@@ -4,18 +4,27 @@ import (
 	"fmt"
 	"net/netip"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
 	"clade/integration/need"
 )
 
-// Dissect fails a test if Wireshark finds a malformed PDU in a capture of a cluster's traffic, or
+// GoodDigests is in the summary of a PDU whose header and data digests Wireshark has verified.
+const GoodDigests = "\t1\t1\n"
+
+// badDigest matches a summary with the status 0 in one of its last two columns.
+var badDigest = regexp.MustCompile(`\t[\d,]*0[\d,\t]*\n`)
+
+// Dissect fails a test if Wireshark finds a malformed PDU or a wrong digest in a capture, or
 // if its summaries of the PDUs lack one of the expected texts.
 func Dissect(t testing.TB, capture string, listeners []netip.AddrPort, expected ...string) {
 	t.Helper()
 	args := []string{"-n", "-r", capture, "-Y", "nvme-tcp || _ws.malformed",
-		"-T", "fields", "-e", "frame.number", "-e", "_ws.col.Info", "-e", "_ws.malformed"}
+		"-T", "fields", "-e", "frame.number", "-e", "_ws.col.Info", "-e", "_ws.malformed",
+		"-o", "nvme-tcp.check_hdgst:TRUE", "-e", "nvme-tcp.hdgst.status",
+		"-o", "nvme-tcp.check_ddgst:TRUE", "-e", "nvme-tcp.ddgst.status"}
 	for _, address := range listeners {
 		args = append(args, "-d", fmt.Sprintf("tcp.port==%d,nvme-tcp", address.Port()))
 	}
@@ -24,7 +33,7 @@ func Dissect(t testing.TB, capture string, listeners []netip.AddrPort, expected 
 		t.Fatalf("tshark: %v", err)
 	}
 	for line := range strings.Lines(string(out)) {
-		if strings.Contains(strings.ToLower(line), "malformed") {
+		if strings.Contains(strings.ToLower(line), "malformed") || badDigest.MatchString(line) {
 			t.Fatalf("frame %s", line)
 		}
 	}

@@ -11,6 +11,7 @@ const DoNotRetry Status = 0x4000
 // The statuses.
 const (
 	Success           Status = 0
+	DamagedInTransit  Status = 0x22 // Transient Transport Error: the host retries a few times
 	ConnectBusy       Status = 0x181
 	InternalPathError Status = 0x300 // the host retries, without counting the attempt
 	PathInaccessible  Status = 0x302 // likewise, after reading the ANA log
@@ -72,10 +73,12 @@ func parseCompletion(entry []byte) Completion {
 const (
 	NoticeNamespace = LogChangedNamespaces<<16 | 0<<8 | 2
 	NoticeANA       = LogANA<<16 | 3<<8 | 2
+	NoticeDiscovery = LogDiscovery<<16 | 0xF0<<8 | 2
 )
 
 // The bits of FeatureEvents that enable these notices.
 const (
 	EventNamespace = 1 << 8
 	EventANA       = 1 << 11
+	EventDiscovery = 1 << 31
 )

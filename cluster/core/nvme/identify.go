@@ -55,7 +55,8 @@ func (c Controller) Data() []byte {
 	copy(b[768:1024], c.Subsystem)
 	if c.Subsystem == DiscoveryNQN {
 		b[77] = byte(bits.TrailingZeros(AdminDataBytesMax / 4096))
-		b[111] = 2 // CNTRLTYPE
+		le.PutUint32(b[92:], EventDiscovery) // OAES
+		b[111] = 2                           // CNTRLTYPE
 		return b
 	}
 	b[76] = 1<<0 | 1<<1 | 1<<3                    // CMIC: several ports, several controllers, ANA

@@ -37,24 +37,31 @@ const (
 // Fault is a fatal transport error, which ends the connection.
 type Fault struct {
 	Code   uint16
-	Offset uint32 // of the offending field
+	Offset uint32 // of the offending field; for FaultHeaderDigest, the digest that has arrived
 }
 
 // The codes of a Fault.
 const (
-	FaultField       = 1
-	FaultSequence    = 2
-	FaultTooLong     = 5
-	FaultUnsupported = 6
+	FaultField        = 1
+	FaultSequence     = 2
+	FaultHeaderDigest = 3
+	FaultTooLong      = 5
+	FaultUnsupported  = 6
 )
 
 func (f *Fault) Error() string {
+	if f.Code == FaultHeaderDigest {
+		return "nvme: the header of a PDU does not match its digest"
+	}
 	return fmt.Sprintf("nvme: fatal transport error %d at byte %d of a PDU", f.Code, f.Offset)
 }
 
 // PDU returns the target's last message, which quotes the header of the offending PDU.
 func (f *Fault) PDU(offending []byte) []byte {
-	quoted := offending[:min(len(offending), HeaderBytes)]
+	quoted := offending[:min(len(offending), quotedBytesMax)]
+	if len(quoted) > HeaderBytes {
+		quoted = quoted[:min(len(quoted), max(int(quoted[2]), HeaderBytes))]
+	}
 	b := newPDU(PDUTargetTerminate, shortBytes, len(quoted))
 	le.PutUint16(b[8:], f.Code)
 	le.PutUint32(b[10:], f.Offset)
@@ -88,11 +95,11 @@ func Length(h [HeaderBytes]byte) (int, *Fault) {
 	switch {
 	case header == 0:
 		return 0, &Fault{FaultField, 0}
-	case h[1]&^flagLastData != 0: // digests are never negotiated
+	case h[1]&^flagLastData != 0: // a Reader has removed the digests that were agreed
 		return 0, &Fault{FaultField, 1}
 	case int(h[2]) != header:
 		return 0, &Fault{FaultField, 2}
-	case hasData && int(h[3]) != header: // neither is padding
+	case hasData && int(h[3]) != header: // padding is never agreed
 		return 0, &Fault{FaultField, 3}
 	case length < int64(header):
 		return 0, &Fault{FaultField, 4}
@@ -108,11 +115,11 @@ type PDU struct {
 	Command    *Command   // of PDUCommand
 	Completion Completion // of PDUResponse; PDUData sets only its ID
 	Fault      Fault      // of the terminate PDUs
+	Digests    Digests    // of the first PDUs
 	Data       []byte
 }
 
-// ParsePDU decodes exactly one PDU. A header without its body is reported as too long, so a reader
-// can pass on the header of a PDU that it refuses to buffer.
+// ParsePDU decodes exactly one PDU.
 func ParsePDU(b []byte) (PDU, *Fault) {
 	if len(b) < HeaderBytes {
 		return PDU{}, &Fault{FaultField, 4}
@@ -133,6 +140,7 @@ func ParsePDU(b []byte) (PDU, *Fault) {
 		if alignment := b[10]; alignment != 0 {
 			return PDU{}, &Fault{FaultUnsupported, 10}
 		}
+		p.Digests = Digests(b[11]) & BothDigests
 	case PDUHostTerminate, PDUTargetTerminate:
 		p.Fault = Fault{le.Uint16(b[8:]), le.Uint32(b[10:])}
 	case PDUCommand:
@@ -157,12 +165,20 @@ func newPDU(t PDUType, headerBytes, dataBytes int) []byte {
 	return b
 }
 
-// InitRequest returns the first PDU of a host.
-func InitRequest() []byte { return newPDU(PDUInitRequest, initBytes, 0) }
+// InitRequest returns the first PDU of a host that wants no digests.
+func InitRequest() []byte { return Digests(0).InitRequest() }
 
-// InitResponse returns the first PDU of a target, which declines digests.
-func InitResponse() []byte {
+// InitRequest returns the first PDU of a host that wants these digests.
+func (d Digests) InitRequest() []byte {
+	b := newPDU(PDUInitRequest, initBytes, 0)
+	b[11] = byte(d)
+	return b
+}
+
+// InitResponse returns the first PDU of a target that agrees to these digests.
+func (d Digests) InitResponse() []byte {
 	b := newPDU(PDUInitResponse, initBytes, 0)
+	b[11] = byte(d)
 	le.PutUint32(b[12:], DataBytesMax) // MAXH2CDATA
 	return b
 }

@@ -59,8 +59,9 @@ func TestCommandsMustDescribeTheirData(t *testing.T) {
 func FuzzPDU(f *testing.F) {
 	connect, connectData := Connect{Depth: 32, Subsystem: DiscoveryNQN, Host: "nqn.host"}.Command()
 	discard, discardData := NewDiscard(Range{1, 2})
-	for _, seed := range [][]byte{nil, InitRequest(), InitResponse(), writePDU(), connect.PDU(1, connectData),
-		discard.PDU(2, discardData), Completion{1, 2, 3, 4, ReadError}.PDU(), append(DataHeader(1, 1), 5)} {
+	for _, seed := range [][]byte{nil, InitRequest(), BothDigests.InitResponse(), writePDU(),
+		connect.PDU(1, connectData), discard.PDU(2, discardData),
+		Completion{1, 2, 3, 4, ReadError}.PDU(), append(DataHeader(1, 1), 5)} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -3,7 +3,7 @@ package nvmetcp
 import (
 	"bufio"
 	"bytes"
-	"io"
+	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -32,6 +32,8 @@ type conn struct {
 	id          target.ConnID
 	trusted     atomic.Bool
 	undelivered atomic.Int64 // PDUs
+	sealer      nvme.Sealer  // the reader sets it up before the first answer, and then it is the writer's
+	damage      sync.Once
 
 	mu           sync.Mutex
 	pending      net.Buffers // that the writer has not taken yet
@@ -53,28 +55,57 @@ func (c *conn) limits() (commands, bytesEach int) {
 func (c *conn) read() {
 	s := c.server
 	defer s.post(event{kind: closed, conn: c})
-	in := bufio.NewReaderSize(c.socket, readAheadBytes)
-	for {
-		header, err := in.Peek(nvme.HeaderBytes)
+	in := nvme.Reader{In: bufio.NewReaderSize(c.socket, readAheadBytes)}
+	for first := true; ; first = false {
+		pdu, err := c.readPDU(&in)
 		if err != nil {
-			return
+			if !c.reject(pdu, err) {
+				return
+			}
+			continue
 		}
-		commands, bytesEach := c.limits()
-		if c.undelivered.Add(1) > int64(commands) {
-			return
+		if first {
+			p, _ := nvme.ParsePDU(pdu.Bytes) // the target closes the connection unless it agrees
+			in.Digests = p.Digests
+			c.sealer.Digests = p.Digests
 		}
-		length, fault := nvme.Length([nvme.HeaderBytes]byte(header))
-		if fault != nil || length > bytesEach {
-			// The target answers a bare header with the protocol's error.
-			s.post(event{received, c, raid.Loan{Bytes: header}, s.opt.NowNs()})
-			return
-		}
-		pdu := buffer(length)
-		if _, err := io.ReadFull(in, pdu.Bytes); err != nil {
-			return
-		}
-		s.post(event{received, c, pdu, s.opt.NowNs()})
+		s.post(event{kind: received, conn: c, pdu: pdu, readNs: s.opt.NowNs()})
 	}
+}
+
+var errBacklog = errors.New("the host sends more commands than its queue holds")
+
+// readPDU returns the next PDU without its digests. With a *nvme.Fault, it returns only the header.
+func (c *conn) readPDU(in *nvme.Reader) (raid.Loan, error) {
+	header, dataBytes, err := in.Header()
+	commands, bytesEach := c.limits()
+	switch {
+	case c.undelivered.Add(1) > int64(commands):
+		return raid.Loan{}, errBacklog
+	case err != nil:
+		return raid.Loan{Bytes: header}, err
+	case len(header)+dataBytes > bytesEach:
+		return raid.Loan{Bytes: header}, &nvme.Fault{Code: nvme.FaultTooLong}
+	}
+	pdu := buffer(len(header) + dataBytes)
+	copy(pdu.Bytes, header)
+	return pdu, in.Data(pdu.Bytes[len(header):])
+}
+
+// reject has the target answer a bad PDU, and reports whether the stream can continue.
+func (c *conn) reject(pdu raid.Loan, err error) bool {
+	fault, fatal := errors.AsType[*nvme.Fault](err)
+	if !fatal && !errors.Is(err, nvme.DamagedInTransit) {
+		return false
+	}
+	c.server.post(event{kind: rejected, conn: c, pdu: pdu, fault: fault})
+	if damaged := !fatal || fault.Code == nvme.FaultHeaderDigest; damaged && c.trusted.Load() {
+		c.damage.Do(func() {
+			c.server.opt.Log.Warn("an NVMe/TCP PDU did not match its digest, and was rejected; check the network",
+				"from", c.socket.RemoteAddr().String())
+		})
+	}
+	return !fatal
 }
 
 // buffer returns memory for a PDU, which is pooled if the PDU carries blocks.
@@ -121,6 +152,7 @@ func (c *conn) nextBatch() (batch net.Buffers, lent []func(), closing bool) {
 func (c *conn) write() {
 	for {
 		batch, lent, closing := c.nextBatch()
+		batch = c.sealer.Seal(batch)
 		if closing {
 			c.closeAfter(batch)
 			return
@@ -130,9 +162,9 @@ func (c *conn) write() {
 		}
 		if _, err := batch.WriteTo(c.socket); err != nil {
 			c.mu.Lock()
-			batch = append(batch, c.pending...) // writing stays set, so that no writer continues mid-PDU
+			rest := c.pending // writing stays set, so that no writer continues mid-PDU
 			c.mu.Unlock()
-			c.closeAfter(batch)
+			c.closeAfter(append(batch, c.sealer.Seal(rest)...))
 			return
 		}
 		for _, done := range lent {

@@ -19,7 +19,8 @@ func accepted(t *testing.T, stallTimeout time.Duration) (*conn, net.Conn) {
 	}
 	woken := make(chan struct{})
 	wake := sync.OnceFunc(func() { close(woken) })
-	s := Serve(Options{[]*net.TCPListener{l}, func() int64 { return 0 }, wake, stallTimeout})
+	s := Serve(Options{Listeners: []*net.TCPListener{l}, NowNs: func() int64 { return 0 }, Wake: wake,
+		StallTimeout: stallTimeout})
 	t.Cleanup(s.Close)
 	host, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {

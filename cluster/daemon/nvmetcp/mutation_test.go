@@ -10,7 +10,9 @@ import (
 
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"N7":          "TestUnreadAnswersAreBounded",
-		"N11_BUFFERS": "TestInputIsBoundedWhileTheTargetIsBusy",
+		"HEADER_DIGEST": "TestADamagedPDUNeverReachesADisk",
+		"DATA_DIGEST":   "TestADamagedPDUNeverReachesADisk",
+		"N7":            "TestUnreadAnswersAreBounded",
+		"N11_BUFFERS":   "TestInputIsBoundedWhileTheTargetIsBusy",
 	})
 }

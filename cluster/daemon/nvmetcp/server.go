@@ -7,11 +7,14 @@ package nvmetcp
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"log/slog"
 	"net"
 	"sync"
 	"time"
 
+	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 	"clade/raid"
 )
@@ -27,6 +30,7 @@ type Options struct {
 	Listeners []*net.TCPListener // the server closes them
 	NowNs     func() int64       // the target's clock; any goroutine may call it
 	Wake      func()             // says that Deliver has work; it must not block
+	Log       *slog.Logger       // may be nil
 
 	// StallTimeout is how long a host may leave its answers unread. The default is 30 s,
 	// after which Linux has given up on them.
@@ -38,6 +42,7 @@ type eventKind uint8
 const (
 	opened eventKind = iota
 	received
+	rejected
 	closed
 )
 
@@ -46,6 +51,7 @@ type event struct {
 	conn   *conn
 	pdu    raid.Loan
 	readNs int64
+	fault  *nvme.Fault // of a rejected header
 }
 
 // Server has the sockets of one target. Its methods are for that target's goroutine.
@@ -53,7 +59,8 @@ type Server struct {
 	opt         Options
 	conns       map[target.ConnID]*conn
 	unannounced chan struct{}
-	done        chan struct{}
+	life        context.Context
+	stop        context.CancelFunc
 	acceptors   sync.WaitGroup
 	workers     sync.WaitGroup
 	lastID      target.ConnID
@@ -65,21 +72,26 @@ type Server struct {
 // Serve starts to accept connections.
 func Serve(opt Options) *Server {
 	opt.StallTimeout = cmp.Or(opt.StallTimeout, 30*time.Second)
+	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	s := &Server{
 		opt:         opt,
 		conns:       map[target.ConnID]*conn{},
 		unannounced: make(chan struct{}, unannouncedMax),
-		done:        make(chan struct{}),
 	}
-	for i := range opt.Listeners {
-		s.acceptors.Go(func() { s.accept(i) })
+	s.life, s.stop = context.WithCancel(context.Background())
+	for i, l := range opt.Listeners {
+		s.acceptors.Go(func() { s.accept(l, i) })
 	}
 	return s
 }
 
-func (s *Server) accept(listener int) {
+func (s *Server) accept(l *net.TCPListener, listener int) {
+	s.workers.Go(func() {
+		<-s.life.Done()
+		_ = l.Close() // a listener has nothing to lose
+	})
 	for {
-		socket, err := s.opt.Listeners[listener].AcceptTCP()
+		socket, err := l.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -92,7 +104,7 @@ func (s *Server) accept(listener int) {
 		case s.unannounced <- struct{}{}:
 			s.post(event{kind: opened, conn: c})
 			s.workers.Go(c.read)
-		case <-s.done:
+		case <-s.life.Done():
 			c.abort()
 		}
 	}
@@ -131,11 +143,14 @@ func (s *Server) Deliver(t target.Inputs) {
 		case received:
 			c.undelivered.Add(-1)
 			t.Receive(nowNs, c.id, e.readNs, e.pdu.Bytes)
-			if e.pdu.Done != nil {
-				e.pdu.Done()
-			}
+		case rejected:
+			c.undelivered.Add(-1)
+			t.Reject(nowNs, c.id, e.pdu.Bytes, e.fault)
 		case closed:
 			t.Closed(nowNs, c.id)
+		}
+		if e.pdu.Done != nil {
+			e.pdu.Done()
 		}
 	}
 }
@@ -163,10 +178,7 @@ func (s *Server) Send(outputs []target.Output) {
 
 // Close closes all sockets, and waits for the server's goroutines. No other call may follow.
 func (s *Server) Close() {
-	close(s.done)
-	for _, l := range s.opt.Listeners {
-		_ = l.Close() // a listener has nothing to lose
-	}
+	s.stop()
 	s.acceptors.Wait()
 	for _, e := range s.takeEvents() {
 		e.conn.abort()

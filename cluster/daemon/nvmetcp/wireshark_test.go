@@ -80,6 +80,11 @@ func TestWiresharkFindsNothingMalformed(t *testing.T) {
 	s.move(1)
 	must(t, h.Discard(t.Context(), 0, 4096))
 	h.Close()
+	for _, s.opt.Digests = range []nvme.Digests{nvme.HeaderDigest, nvme.DataDigest, nvme.BothDigests} {
+		h := s.connect()
+		must(t, writeAndVerify(t.Context(), h, 0, 4096, 2))
+		h.Close()
+	}
 
 	socket, err := c.dial(t.Context(), "tcp", s.Addresses[0].String())
 	must(t, err)
@@ -92,5 +97,6 @@ func TestWiresharkFindsNothingMalformed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "nvme.pcap")
 	must(t, os.WriteFile(file, c.file, 0o600))
 	nvmetest.Dissect(t, file, s.Addresses,
-		"Connect", "Discovery", "Authentication", "Identify", "Write", "Read", "Dataset", "Termination")
+		"Connect", "Discovery", "Authentication", "Identify", "Write", "Read", "Dataset", "Termination",
+		nvmetest.GoodDigests)
 }

@@ -23,6 +23,7 @@ import (
 type Options struct {
 	NQN            string
 	Key            nvme.Key
+	Digests        nvme.Digests
 	KeepAlive      time.Duration // default 5 s
 	Timeout        time.Duration // of a command; default 30 s
 	IOTimeout      time.Duration // of a read, write or discard; default Timeout

@@ -20,13 +20,12 @@ import (
 var (
 	errProtocol   = errors.New("the answer is not that of a Clade node's NVMe/TCP listener")
 	errUnanswered = errors.New("nvmehost: the controller was abandoned")
+	errDigests    = errors.New("the node does not support digests; upgrade it, or connect without them")
 	errTimeout    = errors.New("the node does not answer in time")
 )
 
 // receiveBytes holds several small answers, while most of a large one bypasses the buffer.
 const receiveBytes = 32 << 10
-
-var dataHeaderBytes = len(nvme.DataHeader(0, 0))
 
 // call is a command with its buffers, which belong to the queue while the command runs.
 type call struct {
@@ -52,7 +51,7 @@ type queue struct {
 	workers    sync.WaitGroup
 }
 
-// ReadPDU reads one PDU. If the target terminates the connection, its reason is the error.
+// ReadPDU reads one PDU without digests, and nothing beyond it.
 func ReadPDU(r io.Reader) (nvme.PDU, error) {
 	var header [nvme.HeaderBytes]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
@@ -67,6 +66,11 @@ func ReadPDU(r io.Reader) (nvme.PDU, error) {
 	if _, err := io.ReadFull(r, b[len(header):]); err != nil {
 		return nvme.PDU{}, err
 	}
+	return parsePDU(b)
+}
+
+// parsePDU returns the reason as the error if the target terminates the connection.
+func parsePDU(b []byte) (nvme.PDU, error) {
 	p, fault := nvme.ParsePDU(b)
 	if fault != nil {
 		return p, errProtocol
@@ -104,12 +108,15 @@ func (q *queue) initialize(ctx context.Context) error {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { q.controller.abandon(context.Cause(ctx)) })
 	defer stop()
-	if _, err := q.socket.Write(nvme.InitRequest()); err != nil {
+	if _, err := q.socket.Write(q.controller.opt.Digests.InitRequest()); err != nil {
 		return err
 	}
 	p, err := ReadPDU(q.socket)
 	if err == nil && p.Type != nvme.PDUInitResponse {
 		return errProtocol
+	}
+	if err == nil && p.Digests != q.controller.opt.Digests {
+		return errDigests
 	}
 	return cmp.Or(context.Cause(ctx), err)
 }
@@ -117,6 +124,7 @@ func (q *queue) initialize(ctx context.Context) error {
 // send writes all capsules that are ready with one system call.
 func (q *queue) send() (err error) {
 	var batch net.Buffers
+	sealer := nvme.Sealer{Digests: q.controller.opt.Digests}
 	for err == nil {
 		select {
 		case first := <-q.outgoing:
@@ -129,22 +137,22 @@ func (q *queue) send() (err error) {
 			next := <-q.outgoing
 			batch = append(batch, next.header, next.data)
 		}
-		consumed := batch
+		consumed := net.Buffers(sealer.Seal(batch))
 		_, err = consumed.WriteTo(q.socket)
 	}
 	return err
 }
 
 func (q *queue) receive() error {
-	in := bufio.NewReaderSize(q.socket, receiveBytes)
+	in := &nvme.Reader{In: bufio.NewReaderSize(q.socket, receiveBytes), Digests: q.controller.opt.Digests}
 	for {
-		header, err := in.Peek(dataHeaderBytes) // no PDU is shorter
+		header, dataBytes, err := in.Header()
 		switch {
 		case err != nil:
 		case nvme.PDUType(header[0]) == nvme.PDUData:
 			err = q.receiveData(in, header)
 		default:
-			err = q.receiveCompletion(in)
+			err = q.receiveCompletion(in, header, dataBytes)
 		}
 		if err != nil {
 			return err
@@ -159,20 +167,23 @@ func (q *queue) running(id uint16) *call {
 	return q.waiting[id].Load()
 }
 
-func (q *queue) receiveData(in *bufio.Reader, header []byte) error {
+func (q *queue) receiveData(in *nvme.Reader, header []byte) error {
 	id := binary.LittleEndian.Uint16(header[nvme.HeaderBytes:])
 	x := q.running(id)
 	if x == nil || !bytes.Equal(header, nvme.DataHeader(id, len(x.into))) {
 		return errProtocol
 	}
-	_, _ = in.Discard(len(header)) // it is in the buffer
-	_, err := io.ReadFull(in, x.into)
 	x.filled = true
-	return err
+	return in.Data(x.into) // damaged data ends the controller, so the command is retried
 }
 
-func (q *queue) receiveCompletion(in io.Reader) error {
-	p, err := ReadPDU(in)
+func (q *queue) receiveCompletion(in *nvme.Reader, header []byte, dataBytes int) error {
+	b := make([]byte, len(header)+dataBytes)
+	copy(b, header)
+	if err := in.Data(b[len(header):]); err != nil {
+		return err
+	}
+	p, err := parsePDU(b)
 	if err != nil {
 		return err
 	}

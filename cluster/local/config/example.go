@@ -26,7 +26,8 @@ func Example() ([]byte, error) {
 	c.Notify = `logger -t clade "$CLADE_EVENT: $CLADE_PROBLEM ($CLADE_DO)"`
 	c.Admin = Admin{Page: "127.0.0.1:8770", HTTPS: "10.0.0.1:7772", Metrics: "10.0.0.1:7773",
 		Peer: "10.0.0.1:7870", Cert: "/etc/clade/cert.pem", Key: "/etc/clade/key.pem"}
-	c.NVMe = NVMe{Listen: []string{"10.0.1.11:4420"}, Advertise: []string{"192.0.2.11:4420"}}
+	c.NVMe = NVMe{Listen: []string{"10.0.1.11:4420"}, Advertise: []string{"192.0.2.11:4420"},
+		DiscoveryPort: new(NVMeDiscoveryPort)}
 	raw, err := toml.Marshal(c)
 	if err != nil {
 		return nil, fmt.Errorf("example of a configuration: %w", err)

@@ -1,8 +1,10 @@
 package config
 
 import (
+	"math"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -12,10 +14,38 @@ import (
 // NVMePort is the standard port of NVMe/TCP.
 const NVMePort = 4420
 
+// NVMeDiscoveryPort is where hosts look for a discovery controller by default.
+const NVMeDiscoveryPort = 8009
+
 // NVMe says where a node serves NVMe/TCP. By default it does not.
 type NVMe struct {
 	Listen    []string `toml:"listen,omitempty" comment:"IP:PORT for NVMe/TCP, one per network; default port: 4420"`
 	Advertise []string `toml:"advertise,omitempty" comment:"for each, the address that hosts use; default: listen"`
+
+	// The default is never written, because the previous release would reject the key.
+	DiscoveryPort *int `toml:"discovery_port,omitempty" comment:"extra port for discovery; 0: none; default: 8009"`
+}
+
+// DiscoveryAddresses returns the discovery port on each IP address of nvme.listen, except where the
+// node is configured to use that port for something else.
+func (c *Config) DiscoveryAddresses() (addresses []string) {
+	port := NVMeDiscoveryPort
+	if c.NVMe.DiscoveryPort != nil {
+		port = *c.NVMe.DiscoveryPort
+	}
+	hasPort := func(address string) bool { return strings.HasSuffix(address, ":"+strconv.Itoa(port)) }
+	others := []string{c.Listen, c.Admin.Page, c.Admin.HTTPS, c.Admin.Metrics, c.Admin.Peer}
+	if port == 0 || slices.ContainsFunc(others, hasPort) {
+		return nil
+	}
+	for _, text := range c.NVMe.Listen {
+		own, _ := netip.ParseAddrPort(text) // Validate has checked it
+		address := netip.AddrPortFrom(own.Addr(), uint16(port)).String()
+		if !c.NVMe.occupies(address) && !slices.Contains(addresses, address) {
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses
 }
 
 // Listeners returns the addresses that hosts connect to.
@@ -53,7 +83,9 @@ func (n NVMe) withPorts() NVMe {
 		}
 		return out
 	}
-	return NVMe{Listen: complete(n.Listen), Advertise: complete(n.Advertise)}
+	n.Listen = complete(n.Listen)
+	n.Advertise = complete(n.Advertise)
+	return n
 }
 
 // occupies reports whether a listener would collide with another one at host:port.
@@ -75,6 +107,9 @@ func (n NVMe) validate(bad func(key, format string, args ...any)) {
 	}
 	if len(n.advertised()) != len(n.Listen) {
 		bad("nvme.advertise", "needs as many addresses as nvme.listen, in the same order")
+	}
+	if port := n.DiscoveryPort; port != nil && (*port < 0 || *port > math.MaxUint16) {
+		bad("nvme.discovery_port", "%d is not a port: write 1 to 65535, or 0 for none", *port)
 	}
 	check := func(key string, addresses []string, forHosts bool) {
 		for i, text := range addresses {

@@ -1,6 +1,7 @@
 package target
 
 import (
+	"cmp"
 	"encoding/hex"
 
 	"clade/cluster/core/nvme"
@@ -34,6 +35,9 @@ func (t *Target) adminCommand(c *controller, cmd *nvme.Command) {
 		status = nvme.InvalidOpcode
 	}
 	t.respond(c.admin, cmd.ID(), status, result)
+	if c.subsystem == nil && c.events.enabled&nvme.EventDiscovery != 0 {
+		t.watchLog(c.admin)
+	}
 }
 
 func (c *controller) getProperty(cmd *nvme.Command) (status nvme.Status, value uint64) {
@@ -77,6 +81,10 @@ func (t *Target) feature(c *controller, cmd *nvme.Command) (nvme.Status, uint64)
 		return nvme.Success, 0 // counted from zero: one queue
 	case feature == nvme.FeatureKeepAlive && !sets:
 		return nvme.Success, uint64(c.keepAliveNs / ms)
+	case feature == nvme.FeatureKeepAlive && c.subsystem == nil:
+		c.keepAliveNs = cmp.Or(int64(cmd.FeatureValue())*ms, discoveryIdleMaxNs)
+		t.keepAlive(c)
+		return nvme.Success, 0
 	case feature == nvme.FeatureEvents:
 		if sets {
 			c.events.enabled = cmd.FeatureValue()

@@ -24,6 +24,7 @@ const (
 type Inputs interface {
 	Open(nowNs int64, id ConnID, listener int, from netip.Addr)
 	Receive(nowNs int64, id ConnID, readNs int64, pdu []byte)
+	Reject(nowNs int64, id ConnID, b []byte, fault *nvme.Fault)
 	Closed(nowNs int64, id ConnID)
 }
 
@@ -96,9 +97,29 @@ func (t *Target) Receive(nowNs int64, id ConnID, readNs int64, b []byte) {
 		t.close(q)
 	case p.Type == nvme.PDUInitRequest && fresh:
 		q.login.step = awaitConnect
-		t.send(q, nvme.InitResponse())
+		t.send(q, p.Digests.InitResponse()) // the transport computes them
 	case p.Type == nvme.PDUCommand && !fresh && q.unanswered < q.depth:
 		t.dispatch(q, p.Command, p.Data, readNs)
+	default:
+		t.terminate(q, &nvme.Fault{Code: nvme.FaultSequence}, b)
+	}
+}
+
+// Reject takes what the transport has refused. With a fault, that is a header, and the connection
+// ends. Otherwise it is a PDU whose data does not match its digest, and only its command fails.
+func (t *Target) Reject(nowNs int64, id ConnID, b []byte, fault *nvme.Fault) {
+	t.advance(nowNs)
+	q := t.conns[id]
+	if q == nil {
+		return
+	}
+	switch p, _ := nvme.ParsePDU(b); {
+	case fault != nil:
+		t.terminate(q, fault, b)
+	case p.Type == nvme.PDUCommand && q.unanswered < q.depth:
+		q.received++
+		q.unanswered++
+		t.respond(q, p.Command.ID(), nvme.DamagedInTransit, 0)
 	default:
 		t.terminate(q, &nvme.Fault{Code: nvme.FaultSequence}, b)
 	}
@@ -112,6 +133,8 @@ func (t *Target) dispatch(q *conn, cmd *nvme.Command, data []byte, readNs int64)
 		t.respond(q, cmd.ID(), status, 0)
 	case cmd.DataBytes() > nvme.AdminDataBytesMax && (q.controller == nil || q.controller.subsystem == nil):
 		t.respond(q, cmd.ID(), nvme.InvalidField, 0) // strangers get no large buffers
+	case q.listener == DiscoveryListener && connectsToVolume(cmd, data):
+		t.respond(q, cmd.ID(), nvme.ConnectInvalid, 0)
 	case q.login != nil:
 		t.loginCommand(q, cmd, data)
 	case q.queue == 0:
@@ -166,6 +189,7 @@ func (t *Target) close(q *conn) {
 	delete(t.conns, q.id)
 	t.timers.stop(&q.expiry)
 	t.untrusted.remove(q)
+	t.directory.watchers.remove(q)
 	t.barriers.forget(q)
 	t.out = append(t.out, Output{Conn: q.id, Action: Close})
 	c := q.controller

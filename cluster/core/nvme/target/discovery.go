@@ -1,11 +1,17 @@
 package target
 
 import (
+	"cmp"
 	"slices"
 
 	"clade/cluster/core/nvme"
 )
 
+// DiscoveryListener is the number of a listener that offers only discovery. Nodes open such a port
+// by default, so it must not become a way around a firewall.
+const DiscoveryListener = -1
+
+// discoveryIdleMaxNs ends a discovery controller whose host has set no keep-alive timeout.
 const discoveryIdleMaxNs = 120 * second
 
 // directory is the content of the discovery log.
@@ -13,20 +19,22 @@ type directory struct {
 	generation uint64 // tells a host that the log has changed between two reads
 	ports      []nvme.Port
 	byHost     map[string][]*subsystem
+
+	// watchers have asked for notices. They stay connected, so they must not crowd out logins.
+	watchers untrustedPool
 }
 
 // SetPorts takes the listeners of all nodes.
 func (t *Target) SetPorts(ports []nvme.Port) {
 	if d := &t.directory; !slices.Equal(ports, d.ports) {
 		d.ports = slices.Clone(ports)
-		d.generation++
+		t.logChanged(func(c *controller) bool { return len(d.byHost[c.hostNQN]) > 0 })
 		t.tellHosts(nvme.NoticePorts)
 	}
 }
 
 func (d *directory) add(s *subsystem) {
 	d.byHost[s.HostNQN] = append(d.byHost[s.HostNQN], s)
-	d.generation++
 }
 
 func (d *directory) remove(s *subsystem) {
@@ -34,15 +42,42 @@ func (d *directory) remove(s *subsystem) {
 	if len(d.byHost[s.HostNQN]) == 0 {
 		delete(d.byHost, s.HostNQN)
 	}
-	d.generation++
+}
+
+// entriesChanged says that a subsystem has appeared or ended, or admits other addresses.
+func (t *Target) entriesChanged(s *subsystem) {
+	t.logChanged(func(c *controller) bool { return c.hostNQN == s.HostNQN })
+}
+
+func (t *Target) logChanged(affects func(*controller) bool) {
+	t.directory.generation++
+	for _, q := range slices.Clone(t.directory.watchers.conns) {
+		if affects(q.controller) {
+			t.notify(q.controller, nvme.EventDiscovery)
+		}
+	}
+}
+
+// watchLog subscribes a discovery controller to changes. If there are too many, it may close it.
+func (t *Target) watchLog(q *conn) {
+	if slices.Contains(t.directory.watchers.conns, q) {
+		return
+	}
+	t.untrusted.remove(q)
+	if evicted := t.directory.watchers.add(q); evicted != nil {
+		t.close(evicted)
+	}
+}
+
+func connectsToVolume(cmd *nvme.Command, data []byte) bool {
+	x, _ := nvme.ParseConnect(cmd, data)
+	return cmd.IsFabrics(nvme.FabricsConnect) && x.Subsystem != nvme.DiscoveryNQN
 }
 
 // connectDiscovery does not authenticate, so the connection stays among the untrusted ones. It can
 // learn the names of a host's subsystems and volumes, which are no secret.
 func (t *Target) connectDiscovery(c *controller, id uint16) {
-	if c.keepAliveNs == 0 || c.keepAliveNs > discoveryIdleMaxNs {
-		c.keepAliveNs = discoveryIdleMaxNs
-	}
+	c.keepAliveNs = cmp.Or(c.keepAliveNs, discoveryIdleMaxNs)
 	c.id = t.cfg.FirstController
 	c.admin.login = nil
 	c.admin.controller = c

@@ -89,6 +89,9 @@ func (e *events) takeNotice() (notice uint32) {
 	case due&nvme.EventNamespace != 0:
 		notice = nvme.NoticeNamespace
 		e.pending &^= nvme.EventNamespace
+	case due&nvme.EventDiscovery != 0:
+		notice = nvme.NoticeDiscovery
+		e.pending &^= nvme.EventDiscovery
 	}
 	return notice
 }

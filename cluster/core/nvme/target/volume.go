@@ -138,6 +138,9 @@ func (t *Target) setAttachments(v *volume, attachments []Attachment) {
 			s = &subsystem{Attachment: a, nqn: nqn, volume: v}
 			t.subsystems[nqn] = s
 			t.directory.add(s)
+			t.entriesChanged(s)
+		} else if s.From != a.From {
+			t.entriesChanged(s)
 		}
 		sameHost := s.HostNQN == a.HostNQN && s.Host == a.Host
 		if rule.Assert(sameHost && !slices.Contains(v.subsystems, s), "an NQN names one host's attachment") {
@@ -157,6 +160,7 @@ func (t *Target) setAttachments(v *volume, attachments []Attachment) {
 func (t *Target) endSubsystem(s *subsystem) {
 	delete(t.subsystems, s.nqn)
 	t.directory.remove(s)
+	t.entriesChanged(s)
 	if rule.Off("N10_ENDED") {
 		return
 	}
