@@ -109,7 +109,9 @@ func (x *nvmeFront) Submit(r target.Request) {
 }
 
 // Withdraw implements target.Node.
-func (x *nvmeFront) Withdraw(volume raid.VolumeID, handle uint64) { x.front.Withdraw(volume, handle) }
+func (x *nvmeFront) Withdraw(volume raid.VolumeID, handle uint64) (data []byte, withdrawn bool) {
+	return x.front.Withdraw(volume, handle)
+}
 
 // NVMe returns the inputs for the connections of a node that listens.
 func (n *Node) NVMe() target.Inputs {

@@ -118,10 +118,14 @@ func (p *nvmePath) write(lba uint64, fill byte, want nvme.Status) {
 	p.t.Helper()
 	status := nvme.InternalPathError
 	for tries := 0; status == nvme.InternalPathError && tries < 10; tries++ {
-		if p.admin.answers[p.event] != nil {
-			p.event = p.admin.send(nvme.NewCommand(nvme.OpAsyncEvent), nil)
-		}
-		status = p.io.await(p.io.send(writeCommand(lba, fill)))
+		id := p.io.send(writeCommand(lba, fill))
+		p.until("a completion", func() bool {
+			if p.admin.answers[p.event] != nil {
+				p.event = p.admin.send(nvme.NewCommand(nvme.OpAsyncEvent), nil)
+			}
+			return p.io.answers[id] != nil
+		})
+		status = p.io.answers[id].Status
 	}
 	if status != want {
 		p.t.Fatalf("the write has ended with %v, want %v", status, want)

@@ -2,6 +2,7 @@
  *
  * One sector, nodes A and B, and two hosts. The first host writes version 1 and then version 2.
  * Like Linux, it retries after an error or after abandoning a controller. It may die at any step.
+ * It has two ports to A, and picks any controller for each write, which includes round-robin.
  * The second host writes once, a second after that death. Grants are per attachment, so only the
  * admission of that write is modelled.
  *
@@ -40,7 +41,7 @@ mtype reply[NC] = NONE;
 byte wire[NC];               /* the version on its way to the node; it outlives a close */
 byte rest[NC];               /* submitted, not admitted: in the limiter, or the rest of a discard */
 bool blocks[NC];             /* later requests cannot overtake that rest */
-byte parked[NC];             /* only with BUG_N1 */
+byte parked[NC];             /* read, and waiting for the grant */
 bool abandoned[NC];
 
 byte version = 1, via = NOBODY;
@@ -58,7 +59,7 @@ inline answer(x, status) { reply[x] = (abandoned[x] || dead -> NONE : status) }
 
 inline withdraw(x) {
   if
-  :: blocks[x] -> answer(x, RETRY); blocks[x] = false
+  :: blocks[x] -> parked[x] = rest[x]; blocks[x] = false
 #ifndef BUG_N5_WITHDRAW
      ; rest[x] = 0
 #endif
@@ -100,6 +101,14 @@ inline challenge() {
 #define PROVES (grant[c] == ASKED)
 #endif
 
+/* A host answers a notice only while it lives. So a proof that arrives a second after the host's
+ * death has taken over a second, which the node can measure. */
+#ifdef BUG_N1
+#define TIMELY true
+#else
+#define TIMELY (!secondPassed)
+#endif
+
 proctype controller(byte c) {
   do
   /* The host's end. Abandoning an idle controller is the same as never using it again. */
@@ -113,15 +122,11 @@ proctype controller(byte c) {
   :: d_step { RUNS(c) && wire[c] ->
        if
        :: SERVES(NODE(c)) && MAY_WRITE && !BLOCKED(NODE(c)) -> rest[c] = wire[c]; blocks[c] = true
-       :: else ->
-#ifdef BUG_N1
-          parked[c] = wire[c]
-#else
-          answer(c, RETRY)
-#endif
+       :: else -> parked[c] = wire[c]
        fi;
        wire[c] = 0 }
-  :: d_step { RUNS(c) && parked[c] && MAY_WRITE -> rest[c] = parked[c]; blocks[c] = true; parked[c] = 0 }
+  /* A waiting write may be dropped at any time, but only a proof releases it. */
+  :: d_step { RUNS(c) && parked[c] -> parked[c] = 0; answer(c, RETRY) }
 
   /* A write without a grant starts a challenge. It may be for another sector, and of any age. */
   :: d_step { RUNS(c) && MAY_CHALLENGE(NODE(c)) && grant[c] == NONE -> challenge() }
@@ -134,7 +139,11 @@ proctype controller(byte c) {
 #if defined(BUG_N3_GRANT) || defined(BUG_N3_CHALLENGE)
           revoke(NODE(c), ASKED); /* there is still only one holder */
 #endif
-          grant[c] = GRANTED
+          grant[c] = GRANTED;
+          if
+          :: parked[c] && TIMELY && !BLOCKED(NODE(c)) -> rest[c] = parked[c]; blocks[c] = true; parked[c] = 0
+          :: else
+          fi
        :: else
        fi }
 

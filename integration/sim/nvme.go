@@ -52,6 +52,22 @@ func (s *shape) listeners() int {
 	return pick(newRandom(s.seed, "listeners"), 1, 1, 2)
 }
 
+// nvmePaths returns a host's paths. In some runs, hosts have two ports.
+func (w *world) nvmePaths() (paths []nvmePath) {
+	ports := 1
+	if generation(w.shape.seed) >= genSalvage {
+		ports = pick(newRandom(w.shape.seed, "ports"), 1, 2)
+	}
+	for port := range ports {
+		for listener := range w.shape.listeners() {
+			for node := range w.hosts {
+				paths = append(paths, nvmePath{node, listener, port})
+			}
+		}
+	}
+	return paths
+}
+
 // longBytes returns the length from which reads bypass a full cache, or 0 for the default.
 func (s *shape) longBytes() int {
 	if !s.usesNVMe() {
@@ -69,9 +85,12 @@ func (p *process) nvmeOptions() core.NVMeOptions {
 		Seed: [32]byte{1, byte(p.number)}}
 }
 
-func (c *client) nqn() string         { return "nqn.2026-01.sim:" + hostName(c) }
-func (c *client) key() nvme.Key       { return nvme.NewKey([32]byte{byte(c.index)}) }
-func (c *client) address() netip.Addr { return netip.AddrFrom4([4]byte{10, 1, 0, byte(c.index)}) }
+func (c *client) nqn() string   { return "nqn.2026-01.sim:" + hostName(c) }
+func (c *client) key() nvme.Key { return nvme.NewKey([32]byte{byte(c.index)}) }
+
+func (c *client) address(port int) netip.Addr {
+	return netip.AddrFrom4([4]byte{10, 1, byte(c.index), byte(port)})
+}
 
 // registration makes a client a known host. Every other NVMe host authenticates.
 func (c *client) registration() *membership.HostAdd {
@@ -82,7 +101,7 @@ func (c *client) registration() *membership.HostAdd {
 	case c.index%2 == 0:
 		add.NVMe = membership.NVMeLogin{NQN: c.nqn(), Key: c.key().Reveal()}
 	default:
-		add.NVMe = membership.NVMeLogin{NQN: c.nqn(), From: netip.PrefixFrom(c.address(), 32)}
+		add.NVMe = membership.NVMeLogin{NQN: c.nqn(), From: netip.PrefixFrom(c.address(0), 24)}
 	}
 	return add
 }

@@ -23,6 +23,8 @@ type nvmeDevice struct {
 
 	keepAliveNs, reconnectNs int64
 	closeLoss                float64
+	policy                   ioPolicy
+	issued, pathErrors       int                   // commands
 	onWrite                  func(*nvmeController) // a fault that waits for the next write
 
 	mount       *nvmeMount // nil: not yet attached
@@ -32,6 +34,16 @@ type nvmeDevice struct {
 	waiting     []*nvmeRequest        // for a path
 	parts       map[*initiator.Op]int // requests that have not completed
 }
+
+// ioPolicy is how a host chooses among its paths.
+type ioPolicy int
+
+const (
+	firstPath ioPolicy = iota // Linux's "numa"
+	roundRobin
+	queueDepth
+	everyPath // round-robin that includes non-optimized paths, and so keeps moving the grant
+)
 
 // attachment is all that must end a subsystem's name when it changes (N8).
 type attachment struct {
@@ -67,6 +79,9 @@ func newNVMeDevice(s *session) *nvmeDevice {
 	d := &nvmeDevice{w: w, session: s, rnd: r, closeLoss: 0.6,
 		keepAliveNs: pick(r, second, 2*second, 2*second, keepAliveMaxNs), reconnectNs: pick(r, 0, 0, 100*ms, second),
 		connectNs: map[nvmePath]int64{}, parts: map[*initiator.Op]int{}}
+	if generation(w.shape.seed) >= genSalvage {
+		d.policy = pick(r, firstPath, roundRobin, queueDepth, everyPath)
+	}
 	w.fabric.devices = append(w.fabric.devices, d)
 	return d
 }
@@ -98,17 +113,14 @@ func (d *nvmeDevice) tick() {
 	for _, c := range slices.Clone(d.controllers) {
 		c.keepAlive()
 	}
-	for listener := range w.shape.listeners() {
-		for node, h := range w.hosts {
-			path := nvmePath{node, listener}
-			if d.mount == nil || h.proc == nil || w.sched.nowNs < d.connectNs[path] {
-				continue
-			}
-			c := &nvmeController{device: d, mount: d.mount, path: path, ana: nvme.Inaccessible, aliveNs: w.sched.nowNs}
-			d.connectNs[path] = forever
-			d.controllers = append(d.controllers, c)
-			c.connect()
+	for _, path := range w.nvmePaths() {
+		if d.mount == nil || w.hosts[path.node].proc == nil || w.sched.nowNs < d.connectNs[path] {
+			continue
 		}
+		c := &nvmeController{device: d, mount: d.mount, path: path, ana: nvme.Inaccessible, aliveNs: w.sched.nowNs}
+		d.connectNs[path] = forever
+		d.controllers = append(d.controllers, c)
+		c.connect()
 	}
 }
 
@@ -174,14 +186,27 @@ func (d *nvmeDevice) submit(op *initiator.Op) {
 	d.dispatch()
 }
 
-func (d *nvmeDevice) bestPath() (best *nvmeController) {
-	state := nvme.Inaccessible
-	for _, c := range d.controllers {
-		if c.blocks > 0 && c.ana < state {
-			best, state = c, c.ana
+func (d *nvmeDevice) bestPath() *nvmeController {
+	var best []*nvmeController
+	for _, state := range []nvme.ANAState{nvme.Optimized, nvme.NonOptimized} {
+		for _, c := range d.controllers {
+			if c.blocks > 0 && c.ana == state {
+				best = append(best, c)
+			}
+		}
+		if len(best) > 0 && d.policy != everyPath {
+			break
 		}
 	}
-	return best
+	switch {
+	case len(best) == 0:
+		return nil
+	case d.policy == firstPath:
+		return best[0]
+	case d.policy == queueDepth:
+		return slices.MinFunc(best, func(a, b *nvmeController) int { return len(a.inFlight) - len(b.inFlight) })
+	}
+	return best[d.issued%len(best)]
 }
 
 // dispatch sends what it can. A request beyond the device's end waits for the notice of growth.
@@ -211,6 +236,7 @@ func (r *nvmeRequest) command() (entry nvme.Command, data []byte) {
 func (d *nvmeDevice) issue(c *nvmeController, r *nvmeRequest) {
 	c.inFlight = append(c.inFlight, r)
 	r.op.FramesSent++
+	d.issued++
 	entry, data := r.command()
 	cmd := c.io.ask(entry, data, func(cmd *nvmeCommand) { d.complete(c, cmd) })
 	cmd.request = r
@@ -230,6 +256,7 @@ func (d *nvmeDevice) complete(c *nvmeController, cmd *nvmeCommand) {
 		copy(r.data, cmd.data)
 		d.finish(r.op)
 	case status.PathError():
+		d.pathErrors++
 		if status == nvme.PathInaccessible {
 			c.ana = nvme.Inaccessible
 			c.anaWork.queue(c.readANA)

@@ -14,8 +14,8 @@ type fabric struct {
 	cutUntilNs map[route]int64
 }
 
-// nvmePath is one listener of a node.
-type nvmePath struct{ node, listener int }
+// nvmePath leads from a port of a host to a listener of a node.
+type nvmePath struct{ node, listener, port int }
 
 type route struct {
 	client *client
@@ -87,8 +87,10 @@ func (s *stream) deliver() {
 // cutOff separates a node from all NVMe hosts, until the network heals.
 func (f *fabric) cutOff(node int) {
 	for _, c := range f.w.clients {
-		for listener := range f.w.shape.listeners() {
-			f.cutUntilNs[route{c, nvmePath{node, listener}}] = forever
+		for _, path := range f.w.nvmePaths() {
+			if path.node == node {
+				f.cutUntilNs[route{c, path}] = forever
+			}
 		}
 	}
 }
@@ -108,7 +110,7 @@ func (f *fabric) dial(c *nvmeController) *nvmeConn {
 	q.toNode.conn, q.toHost.conn = q, q
 	f.conns = append(f.conns, q)
 	q.transmit(func(nowNs, readNs int64) {
-		q.proc.node.NVMe().Open(nowNs, q.id, c.path.listener, host.address())
+		q.proc.node.NVMe().Open(nowNs, q.id, c.path.listener, host.address(c.path.port))
 		q.proc.node.NVMe().Receive(nowNs, q.id, readNs, nvme.InitRequest())
 	})
 	return q

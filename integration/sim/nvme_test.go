@@ -115,6 +115,24 @@ func TestADeadHostsLimitedWritesStayAheadOfTheSurvivors(t *testing.T) {
 	})
 }
 
+func TestAShortPauseCausesNoPathError(t *testing.T) {
+	nvmeScenario(t, func(w *world, _, s *session) {
+		before := s.nvme.pathErrors
+		s.complete(s.writeOf(0, 8)) // the first since its connect
+		limit := &membership.SetLimit{Vol: s.nvme.mount.volume, IOPS: new(uint32(100))}
+		w.operate(limit.CommandType(), limit)
+		for block := range uint64(20) {
+			s.begin(s.writeOf(block*sectorsEach, sectorsEach))
+		}
+		w.sleep(ms)
+		w.owner().freeze(150*ms, false)
+		s.complete(s.writeOf(20*sectorsEach, 8))
+		if n := s.nvme.pathErrors - before; n > 0 {
+			w.fail("%d path errors", n)
+		}
+	})
+}
+
 func TestNVMeSeeds(t *testing.T) {
 	var total totals
 	for i, set := range []featureSet{featAccess | featGrow, featSnap | featRecover, featGroup, featControl,

@@ -41,11 +41,20 @@ func (fr *Front) Submit(id raid.VolumeID, epoch raid.Epoch, r Request) {
 	}
 }
 
-// Withdraw drops a submitted request if it still waits for the volume's limit.
-func (fr *Front) Withdraw(id raid.VolumeID, handle uint64) {
-	if i, found := fr.index(id); found && !rule.Off("N5_LIMITER") {
-		fr.vols[i].limiter.drop(fr, func(r *Request) bool { return !r.framed() && r.Handle == handle })
+// Withdraw drops a request that still waits for the volume's limit, and returns its data.
+func (fr *Front) Withdraw(id raid.VolumeID, handle uint64) (data []byte, withdrawn bool) {
+	i, found := fr.index(id)
+	if !found || rule.Off("N5_LIMITER") {
+		return nil, false
 	}
+	fr.vols[i].limiter.drop(fr, func(r *Request) bool {
+		if r.framed() || r.Handle != handle {
+			return false
+		}
+		data, withdrawn = r.Data, true
+		return true
+	})
+	return data, withdrawn
 }
 
 // OpenEpoch returns the epoch in which this node admits requests to the volume, or 0.

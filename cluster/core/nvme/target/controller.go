@@ -1,6 +1,9 @@
 package target
 
 import (
+	"cmp"
+	"slices"
+
 	"clade/cluster/core/nvme"
 	"clade/raid/rule"
 )
@@ -18,6 +21,9 @@ type controller struct {
 	io       *conn
 	ioEnded  bool
 	commands []*command // of the I/O queue
+
+	challengedNs int64
+	lateProofs   int // in a row
 
 	events     events
 	ana        nvme.ANAState
@@ -38,10 +44,25 @@ func (c *controller) ready() bool {
 	return c.config&(nvme.ConfigEnable|nvme.ConfigShutdown) == nvme.ConfigEnable
 }
 
-// awaitsIOQueue is true only until the first I/O connection. A proof on the admin queue could not
-// tell a second connection from an abandoned one (N3).
-func (c *controller) awaitsIOQueue() bool {
-	return c.ready() && ((c.io == nil && !c.ioEnded) || rule.Off("N3_ONCE"))
+// takesIOQueue lets a host reopen its I/O queue, as SPDK does, even before the previous one's close
+// has arrived. Another route would mean another controller, whose id dates from before a restart.
+func (c *controller) takesIOQueue(q *conn) bool {
+	return c.ready() && (c.io == nil || c.io.sameRoute(q))
+}
+
+// startIO first ends the previous I/O connection, because a proof on the admin queue could not tell
+// the two apart (N3).
+func (t *Target) startIO(c *controller, q *conn) {
+	if !rule.Off("N3_ONCE") {
+		t.stopIO(c)
+	}
+	c.io = q
+	c.ioEnded = false
+	s := c.subsystem
+	t.presence.touch(s)
+	if c.outranks(s.preferred) {
+		t.prefer(s, c)
+	}
 }
 
 func (t *Target) keepAlive(c *controller) {
@@ -50,9 +71,13 @@ func (t *Target) keepAlive(c *controller) {
 	}
 }
 
-// stopIO permanently ends a controller's I/O queue, its commands and its grant (N4).
+// stopIO ends a controller's I/O queue, its commands and its grant (N4).
 func (t *Target) stopIO(c *controller) {
 	c.ioEnded = true
+	if c.events.requested && (!c.ready() || c.admin.closed) { // aborted, without an answer
+		c.events.requested = false
+		c.admin.unanswered--
+	}
 	if c.io == nil || rule.Off("N4_CLOSE") {
 		return
 	}
@@ -64,6 +89,9 @@ func (t *Target) stopIO(c *controller) {
 		t.revoke(c.subsystem)
 	}
 	t.close(c.io)
+	if c.subsystem.preferred == c {
+		t.preferAnother(c.subsystem)
+	}
 }
 
 func (t *Target) anaState(c *controller) nvme.ANAState {
@@ -72,7 +100,7 @@ func (t *Target) anaState(c *controller) nvme.ANAState {
 		return nvme.Optimized
 	case !c.subsystem.volume.Owner || !t.leased:
 		return nvme.Inaccessible
-	case c.admin.listener > 0: // a host that alternated between paths would keep moving the grant
+	case !c.isPreferred():
 		return nvme.NonOptimized
 	}
 	return nvme.Optimized
@@ -86,4 +114,14 @@ func (t *Target) updateANA(s *subsystem) {
 			t.notify(c, nvme.EventANA)
 		}
 	}
+}
+
+// leastUseful returns a controller without an I/O queue, or else the one that would expire first.
+func (s *subsystem) leastUseful() *controller {
+	if i := slices.IndexFunc(s.controllers, func(c *controller) bool { return !c.live() }); i >= 0 {
+		return s.controllers[i]
+	}
+	return slices.MinFunc(s.controllers, func(a, b *controller) int {
+		return cmp.Compare(a.admin.expiry.atNs, b.admin.expiry.atNs)
+	})
 }

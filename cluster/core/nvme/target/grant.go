@@ -1,8 +1,6 @@
 package target
 
 import (
-	"slices"
-
 	"clade/cluster/core/nvme"
 	"clade/raid/rule"
 )
@@ -15,9 +13,17 @@ import (
 // notice, but never on an abandoned controller. If the host abandons the controller after that, its
 // retries need another grant, which ends this one. docs/model/grant.pml checks the argument.
 
-// pauseMaxNs bounds how long a write may wait in this node before it is submitted. After longer,
-// its host may have been reset, and another host may have taken over its work (N4).
-const pauseMaxNs = 100 * ms
+const (
+	// pauseMaxNs bounds how long a write may wait in this node without a new proof. After longer,
+	// its host may have been reset, and another host may have taken over its work (N4).
+	pauseMaxNs = 100 * ms
+	// proofMaxNs bounds the age of a proof that releases held writes, for the same reason (N1).
+	proofMaxNs = 500 * ms
+	// lateProofsMax is how often a challenge is repeated before a slow host has to resend instead.
+	lateProofsMax = 3
+	// grantMinNs is how long a busy controller keeps the grant while another one waits for it.
+	grantMinNs = 20 * ms
+)
 
 type grantState uint8
 
@@ -30,10 +36,48 @@ const (
 type grant struct {
 	controller *controller
 	state      grantState
+	sinceNs    int64 // when the challenge or the grant began
 }
 
 func (c *controller) grantIs(state grantState) bool {
-	return c.subsystem != nil && c.subsystem.grant == grant{c, state}
+	return c.subsystem != nil && c.subsystem.grant.controller == c && c.subsystem.grant.state == state
+}
+
+// protectedUntilNs keeps two controllers from ending each other's challenges forever.
+func (g *grant) protectedUntilNs() int64 {
+	switch {
+	case g.controller == nil || len(g.controller.commands) == 0:
+		return 0
+	case g.state == grantHeld:
+		return g.sinceNs + grantMinNs
+	}
+	return g.sinceNs + proofMaxNs
+}
+
+// arbitrateSoon runs arbitrate before the next input or output.
+func (t *Target) arbitrateSoon(s *subsystem) {
+	s.arbitration.fire = func() { t.arbitrate(s) }
+	t.timers.set(&s.arbitration, t.now)
+}
+
+// arbitrate challenges the controllers with held writes in turn. It skips those without an event
+// request, so an abandoned controller delays the others only once.
+func (t *Target) arbitrate(s *subsystem) {
+	var next *controller
+	for _, c := range s.controllers {
+		reachable := c.events.requested || rule.Off("N3_ANY_AER")
+		waits := reachable && c != s.grant.controller && c.holdsWrites()
+		if waits && (next == nil || c.challengedNs < next.challengedNs) {
+			next = c
+		}
+	}
+	switch dueNs := s.grant.protectedUntilNs(); {
+	case next == nil:
+	case dueNs > t.now && !rule.Off("N2_TURNS"):
+		t.timers.set(&s.arbitration, min(dueNs, t.now+grantMinNs))
+	default:
+		t.challenge(next)
+	}
 }
 
 // challenge asks a controller for its proof. The previous grant or challenge ends first: if another
@@ -43,44 +87,45 @@ func (t *Target) challenge(c *controller) {
 	if !rule.Assert(t.leased && s.volume.Epoch != 0 && !s.ended, "only the active owner challenges") {
 		return
 	}
-	if s.grant.controller == c {
-		return
-	}
 	t.revoke(s)
-	s.grant = grant{c, grantWanted}
+	s.grant = grant{c, grantWanted, t.now}
+	c.challengedNs = t.now
+	t.arbitrateSoon(s)
 	t.grants++
 	t.notify(c, nvme.EventANA)
 }
 
 // checkProof is called for each event request, and gives the grant if the request follows a notice.
 func (t *Target) checkProof(c *controller) {
+	s := c.subsystem
+	if s == nil {
+		return
+	}
+	t.arbitrateSoon(s)
 	switch {
 	case c.grantIs(grantAsked):
 	case rule.Off("N3_ANY_AER") && c.grantIs(grantWanted):
-	case rule.Off("N3_CHALLENGE") && c.subsystem.grant.state == grantHeld:
+	case rule.Off("N3_CHALLENGE") && s.grant.state == grantHeld:
 	default:
 		return
 	}
-	s := c.subsystem
-	s.grant = grant{c, grantHeld}
-	for _, older := range slices.Clone(s.controllers[:slices.Index(s.controllers, c)]) {
-		if older.admin.listener == c.admin.listener { // the host has reconnected, and its close was lost
-			t.close(older.admin)
+	if late := t.now-s.grant.sinceNs > proofMaxNs; late && !rule.Off("N1_PROOF") {
+		if c.lateProofs < lateProofsMax {
+			c.lateProofs++
+			t.revoke(s)
+			return
 		}
+		t.dropHeld(c)
 	}
+	c.lateProofs = 0
+	s.grant = grant{c, grantHeld, t.now}
+	t.followGrant(c)
 	t.retryDropped(c)
-}
-
-// retryDropped ends the delay of a controller's path errors, because a retry can now succeed.
-func (t *Target) retryDropped(c *controller) {
-	for _, cmd := range slices.Clone(c.commands) {
-		if cmd.dropped {
-			t.finish(cmd, nvme.InternalPathError)
-		}
-	}
+	t.releaseHeld(c)
 }
 
 // revoke ends an attachment's grant or challenge, and withdraws what has not been admitted (N5).
+// Those writes wait for the next grant.
 func (t *Target) revoke(s *subsystem) {
 	c := s.grant.controller
 	if c == nil || (rule.Off("N4_CHALLENGE") && s.grant.state == grantAsked) {
@@ -88,15 +133,24 @@ func (t *Target) revoke(s *subsystem) {
 	}
 	s.grant = grant{}
 	t.grants--
+	t.arbitrateSoon(s)
 	if rule.Off("N5_REVOKE") {
 		return
 	}
 	for _, cmd := range c.commands {
 		if cmd.discard != nil {
 			t.drop(cmd)
-		} else if cmd.op == OpWrite {
-			t.withdraw(cmd) // if it has been admitted, it can still succeed
+		} else if cmd.request.Op == OpWrite {
+			t.takeBack(cmd)
 		}
+	}
+}
+
+// interrupt is revoke for events after which this node may be unable to give another grant.
+func (t *Target) interrupt(s *subsystem) {
+	t.revoke(s)
+	for _, c := range s.controllers {
+		t.dropHeld(c)
 	}
 }
 

@@ -31,23 +31,8 @@ func TestGhostWriteOnAnAbandonedConnection(t *testing.T) {
 		p.write(3)
 		abandoned.io.deliver(1)
 		w.expectVersion(3)
-		same(t, abandoned.admin.closed, listener == 0)
 		p.write(4)
 	}
-}
-
-func TestAGrantReleasesTheRetryButNotTheWrite(t *testing.T) {
-	w := newWorld(t)
-	p := w.connect(web1, 0, 0)
-	p.io.expect(p.sendRead(), nil)
-	began := w.NowNs
-	id := p.sendWrite(1)
-	w.tick()
-	same(t, p.renew(), nvme.NoticeANA)
-	p.io.expect(id, nvme.InternalPathError)
-	same(t, w.NowNs-began, 2*tickNs)
-	w.expectVersion(0)
-	p.io.expect(p.sendWrite(1), nil)
 }
 
 func TestNoGrantBeforeTheActivation(t *testing.T) {
@@ -65,7 +50,8 @@ func abandonWithProof(t *testing.T) (*world, *path) {
 	w := newWorld(t)
 	x, y := w.connect(web1, 0, 0), w.connect(web1, 0, 1)
 	x.write(1)
-	y.io.expect(y.sendWrite(2), nvme.InternalPathError)
+	y.sendWrite(2)
+	w.tick()
 	y.admin.delayed = true
 	y.io.delayed = true
 	same(t, y.renew(), nvme.NoticeANA)
@@ -85,6 +71,7 @@ func TestALateProofGivesNoGrant(t *testing.T) {
 func TestAProofMustFollowItsNotice(t *testing.T) {
 	w, y := abandonWithProof(t)
 	y.io.deliver(1)
+	w.run(50 * ms)
 	y.admin.deliver(1)
 	y.io.deliver(1)
 	w.expectVersion(3)
@@ -97,11 +84,30 @@ func TestASecondEventRequestEndsTheController(t *testing.T) {
 	same(t, p.io.closed, true)
 }
 
-func TestAQueueConnectsOnce(t *testing.T) {
-	w, p := granted(t)
-	w.dial(0).login(p.ioConnect, web1.Key, nvme.ConnectBusy)
-	p.io.close()
-	w.dial(0).login(p.ioConnect, web1.Key, nvme.ConnectBusy)
+func TestAReopenedQueueEndsThePreviousOne(t *testing.T) {
+	for name, leave := range map[string]func(*path){
+		"closed":     func(p *path) { p.io.close() },
+		"close lost": func(*path) {},
+		"reset": func(p *path) {
+			p.admin.must(nvme.NewSetProperty(nvme.PropertyConfig, 0))
+			p.admin.must(nvme.NewSetProperty(nvme.PropertyConfig, nvme.ConfigEnable))
+			p.requestEvent()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, p := granted(t)
+			previous := p.io
+			previous.delayed = true
+			p.sendWrite(2)
+			leave(p)
+			w.open(0, 0, secondPort).login(p.ioConnect, web1.Key, nvme.ConnectBusy)
+			p.io = w.dial(0)
+			p.io.login(p.ioConnect, web1.Key, nil)
+			same(t, p.complete(p.sendWrite(3)), nvme.Success)
+			previous.deliver(1)
+			w.expectVersion(3)
+		})
+	}
 }
 
 // Each event withdraws a write that waits for the limit, and refuses one that is in the socket.
@@ -143,8 +149,9 @@ func TestWhatEndsAGrant(t *testing.T) {
 func TestAPauseEndsAChallenge(t *testing.T) {
 	w := newWorld(t)
 	p := w.connect(web1, 0, 0)
-	p.io.expect(p.sendWrite(1), nvme.InternalPathError)
-	w.NowNs += 2 * second
+	p.sendWrite(1)
+	w.tick()
+	w.Nodes[0].ClockJumped() // the clock has stood still, so the proof will look recent
 	w.connect(web2, 0, 0).write(2)
 	same(t, p.renew(), nvme.NoticeANA)
 	p.sendWrite(1)

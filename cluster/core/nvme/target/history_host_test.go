@@ -13,7 +13,8 @@ type linuxHost struct {
 	*history
 
 	attachment target.Attachment
-	paths      [6]*hostPath // two listeners on each node
+	paths      [9]*hostPath // to each node: two listeners, and a second port to the first
+	turn       int          // of the round-robin policy
 	ioLinks    []*link      // including abandoned ones
 	operations [sectors]*operation
 	bootNs     int64
@@ -58,10 +59,14 @@ func (h *linuxHost) step() {
 }
 
 func (h *linuxHost) reconnect(i int) {
-	if h.Nodes[i/2].Lagging || !h.chance(100) {
+	if h.Nodes[i/3].Lagging || !h.chance(100) {
 		return
 	}
-	p := &hostPath{path: h.connect(h.attachment, i/2, i%2)}
+	from, listener := hostAddress, i%3
+	if listener == 2 {
+		from, listener = secondPort, 0
+	}
+	p := &hostPath{path: h.connectFrom(from, h.attachment, i/3, listener)}
 	p.state = p.ana()
 	p.admin.delayed = true
 	p.io.delayed = true
@@ -115,8 +120,9 @@ func (h *linuxHost) begin(sector uint64) {
 
 func (h *linuxHost) bestPath() (best *hostPath) {
 	state := nvme.Inaccessible
-	for _, p := range h.paths {
-		if p != nil && p.state < state {
+	h.turn++
+	for i := range h.paths {
+		if p := h.paths[(h.turn+i)%len(h.paths)]; p != nil && p.state < state {
 			best, state = p, p.state
 		}
 	}

@@ -15,13 +15,13 @@ const (
 	retryDelayNs = 100 * ms
 )
 
-// command is an I/O command that has not completed. It has no data: a write is submitted when it is
-// read, or never (N1).
+// command is an I/O command that has not completed.
 type command struct {
 	controller *controller
 	id         uint16
-	op         Op
-	bytes      int
+	request    Request  // with data only while it is held
+	dataset    bool     // the command is a discard
+	held       bool     // it waits for the grant
 	handles    []uint64 // of its requests that have no result yet
 	discard    *discard
 	dropped    bool  // it only waits for its path error
@@ -46,17 +46,27 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 		return
 	}
 	cmd := t.newCommand(c, entry.ID(), &r)
+	cmd.dataset = entry.Opcode() == nvme.OpDataset
 	switch writes := r.Op == OpWrite; {
 	case v.Epoch == 0:
 		t.drop(cmd)
 	case writes && !c.grantIs(grantHeld) && !rule.Off("N2_GRANT"):
-		t.drop(cmd)
-		t.challenge(c)
+		t.hold(cmd, r.Data)
 	case writes && t.now-readNs > pauseMaxNs && !rule.Off("N1_LATE"):
+		t.hold(cmd, r.Data)
+	default:
+		t.execute(cmd, r.Data)
+	}
+}
+
+// execute starts a read, or a write that has the grant.
+func (t *Target) execute(cmd *command, data []byte) {
+	r := cmd.request
+	r.Data = data
+	switch {
+	case t.Discarding(cmd.controller.subsystem.volume.ID, r.Offset, r.Bytes):
 		t.drop(cmd)
-	case t.Discarding(v.ID, r.Offset, r.Bytes):
-		t.drop(cmd)
-	case entry.Opcode() == nvme.OpDataset:
+	case cmd.dataset:
 		t.startDiscard(cmd, hostio.Extent{From: r.Offset, To: r.Offset + uint64(r.Bytes)})
 	default:
 		t.submit(cmd, r)
@@ -118,7 +128,8 @@ func decodeIO(entry *nvme.Command, data []byte, v *volume) (r Request, status nv
 }
 
 func (t *Target) newCommand(c *controller, id uint16, r *Request) *command {
-	cmd := &command{controller: c, id: id, op: r.Op, bytes: r.Bytes}
+	cmd := &command{controller: c, id: id, request: *r}
+	cmd.request.Data = nil
 	cmd.deadline.fire = func() { t.finish(cmd, nvme.InternalPathError) }
 	t.timers.set(&cmd.deadline, t.now+commandMaxNs)
 	if rule.Off("N6_DEADLINE") {
@@ -170,9 +181,9 @@ func (t *Target) Complete(nowNs int64, r hostio.Result) {
 		t.drop(cmd)
 	case cmd.discard != nil:
 		t.discardStepDone(cmd, r.Found)
-	case cmd.op != OpRead:
+	case cmd.request.Op != OpRead:
 		t.finish(cmd, nvme.Success)
-	case rule.Assert(len(r.Data) == cmd.bytes, "a read returns all its data"):
+	case rule.Assert(len(r.Data) == cmd.request.Bytes, "a read returns all its data"):
 		t.forget(cmd)
 		t.respondLent(cmd.controller.io, cmd.id, r.Data, r.Done)
 	default:
@@ -211,6 +222,7 @@ func (t *Target) cancel(cmd *command) {
 		delete(t.submitted, handle)
 	}
 	cmd.handles = nil
+	cmd.unhold()
 	if cmd.discard != nil {
 		v := cmd.controller.subsystem.volume
 		v.discards = without(v.discards, cmd)

@@ -24,13 +24,14 @@ func TestOnlyTheOwnerIsAccessible(t *testing.T) {
 	b.io.expect(b.sendRead(), nvme.PathInaccessible)
 }
 
-func TestAWriteThatHasWaitedIsDropped(t *testing.T) {
+func TestAWriteThatHasWaitedNeedsANewProof(t *testing.T) {
 	w, p := granted(t)
 	p.io.delayed = true
 	id := p.sendWrite(2)
 	w.Nodes[0].Receive(w.NowNs, p.io.id, w.NowNs-101*ms, p.io.network[0])
-	p.io.expect(id, nvme.InternalPathError)
 	w.expectVersion(1)
+	same(t, p.complete(id), nvme.Success)
+	w.expectVersion(2)
 }
 
 func TestAnOverdueWriteIsWithdrawn(t *testing.T) {

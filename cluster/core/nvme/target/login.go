@@ -9,8 +9,8 @@ const (
 	loginMaxNs = 15 * second
 
 	// controllersMax bounds one attachment's controllers on this node. A host needs one for each
-	// listener; the others are left over from reconnects.
-	controllersMax = 8
+	// pair of its ports and the listeners; the others are left over from reconnects.
+	controllersMax = 32
 )
 
 type loginStep uint8
@@ -30,6 +30,7 @@ const (
 type login struct {
 	step       loginStep
 	controller *controller // to be created or joined
+	previousIO *conn       // of that controller, at the time of Connect
 	challenge  nvme.Challenge
 	verdict    nvme.Verdict
 }
@@ -104,7 +105,7 @@ func (t *Target) connectIO(q *conn, id uint16, x *nvme.Connect) {
 	if s := t.subsystems[x.Subsystem]; s != nil && s.admits(x.Host, q.from) {
 		c = s.controller(x.Controller)
 	}
-	if c == nil || c.hostID != x.HostID || !c.awaitsIOQueue() {
+	if c == nil || c.hostID != x.HostID || !c.takesIOQueue(q) {
 		t.respond(q, id, nvme.ConnectBusy, 0)
 		return
 	}
@@ -113,6 +114,7 @@ func (t *Target) connectIO(q *conn, id uint16, x *nvme.Connect) {
 
 func (t *Target) acceptConnect(q *conn, id uint16, c *controller) {
 	q.login.controller = c
+	q.login.previousIO = c.io
 	exempt := c.subsystem.Key.IsZero() || (q.queue != 0 && rule.Off("N11_QUEUE"))
 	if !exempt {
 		q.login.step = awaitNegotiate
@@ -126,7 +128,7 @@ func (t *Target) acceptConnect(q *conn, id uint16, c *controller) {
 func (t *Target) establish(q *conn) bool {
 	c := q.login.controller
 	s := c.subsystem
-	vacant := c.awaitsIOQueue()
+	vacant := c.ready() && !c.admin.closed && c.io == q.login.previousIO
 	if q == c.admin {
 		vacant = s.controller(c.id) == nil
 	}
@@ -140,12 +142,11 @@ func (t *Target) establish(q *conn) bool {
 	t.untrusted.remove(q)
 	t.out = append(t.out, Output{Conn: q.id, Action: Trust})
 	if q != c.admin {
-		c.io = q
-		t.presence.touch(s)
+		t.startIO(c, q)
 		return true
 	}
 	if len(s.controllers) == controllersMax {
-		t.close(s.controllers[0].admin)
+		t.close(s.leastUseful().admin)
 	}
 	s.controllers = append(s.controllers, c)
 	c.ana = t.anaState(c)

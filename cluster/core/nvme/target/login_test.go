@@ -91,7 +91,7 @@ func TestReconnectsReplaceTheOldestController(t *testing.T) {
 	for range 2 * target.ControllerIDs {
 		same(t, w.connect(web2, 1, 0).ioConnect.Controller/target.ControllerIDs, 1)
 	}
-	same(t, w.openLinks(), 2*8)
+	same(t, w.openLinks(), 2*32)
 }
 
 func TestShutdownFollowsTheCloseOfTheIOQueue(t *testing.T) {
@@ -167,6 +167,7 @@ func FuzzCommand(f *testing.F) {
 		for _, l := range w.links {
 			l.close()
 		}
+		w.tick()
 		same(t, w.Nodes[0].NextNs(), 1<<63-1)
 	})
 }

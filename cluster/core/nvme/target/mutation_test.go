@@ -11,11 +11,13 @@ import (
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"N1_OWNER":      "TestOnlyTheOwnerIsAccessible",
-		"N1_LATE":       "TestAWriteThatHasWaitedIsDropped",
+		"N1_LATE":       "TestAWriteThatHasWaitedNeedsANewProof",
+		"N1_PROOF":      "TestTheProofOfADeadHostReleasesNothing",
+		"N2_TURNS":      "TestPathsTakeTurnsWithoutErrors",
 		"N2_GRANT":      "TestGhostWriteOnAnAbandonedConnection",
 		"N3_CHALLENGE":  "TestALateProofGivesNoGrant",
 		"N3_ANY_AER":    "TestAProofMustFollowItsNotice",
-		"N3_ONCE":       "TestAQueueConnectsOnce",
+		"N3_ONCE":       "TestAReopenedQueueEndsThePreviousOne",
 		"N4_EPOCH":      "TestGhostWriteAfterOwnershipReturns",
 		"N4_LEASE":      "TestWhatEndsAGrant",
 		"N4_KEEP_ALIVE": "TestWhatEndsAGrant",

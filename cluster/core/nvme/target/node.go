@@ -10,7 +10,8 @@ type Node interface {
 
 	// Withdraw drops a request that has not been admitted yet, and ignores any other. An admitted
 	// write must take effect before every request that is admitted later, on any node, or never.
-	Withdraw(volume raid.VolumeID, handle uint64)
+	// The data of a withdrawn write passes to the caller.
+	Withdraw(volume raid.VolumeID, handle uint64) (data []byte, withdrawn bool)
 
 	// Barrier asks for a call of BarrierPassed, once SetVolume and SetPorts have been told all that
 	// Raft has committed by now. Without a quorum, that call never comes.

@@ -75,6 +75,9 @@ type subsystem struct {
 	controllers []*controller // oldest first
 	lastID      uint16        // within this node's range
 	grant       grant
+	arbitration timer
+	preferred   *controller // nil: none has an I/O queue
+	preferredNs int64
 	ended       bool
 }
 
@@ -104,7 +107,7 @@ func (t *Target) SetVolume(nowNs int64, state Volume) {
 	fenced := v.Fence != previous.Fence
 	for _, s := range v.subsystems {
 		if (newEpoch && !rule.Off("N4_EPOCH")) || (fenced && !rule.Off("N10_MASK")) {
-			t.revoke(s)
+			t.interrupt(s)
 		}
 		t.updateANA(s)
 		if (newEpoch && v.Epoch != 0) || v.Owner != previous.Owner { // the handoff is over
@@ -166,7 +169,7 @@ func (t *Target) endSubsystem(s *subsystem) {
 	}
 	s.ended = true
 	t.presence.touch(s)
-	t.revoke(s)
+	t.interrupt(s)
 	for _, c := range s.controllers {
 		for _, cmd := range c.commands {
 			t.withdraw(cmd) // a waiting read must not see the volume after a rollback
@@ -183,7 +186,7 @@ func (t *Target) SetLease(nowNs int64, valid bool) {
 	}
 	t.leased = valid
 	if !rule.Off("N4_LEASE") {
-		t.revokeAll()
+		t.eachSubsystem(t.interrupt)
 	}
 	t.eachSubsystem(t.updateANA)
 }

@@ -21,6 +21,7 @@ const (
 
 var (
 	hostAddress = netip.MustParseAddr("192.0.2.1")
+	secondPort  = netip.MustParseAddr("192.0.2.2")
 	elsewhere   = netip.MustParseAddr("198.51.100.1")
 
 	// One command has attached both hosts. The first has a key, and the second a prefix.
@@ -225,8 +226,12 @@ func (w *world) enable(admin *link, x nvme.Connect, key nvme.Key) *path {
 }
 
 func (w *world) connect(a target.Attachment, node, listener int) *path {
-	p := w.enable(w.open(node, listener, hostAddress), w.adminConnect(a), a.Key)
-	p.io = w.open(node, listener, hostAddress)
+	return w.connectFrom(hostAddress, a, node, listener)
+}
+
+func (w *world) connectFrom(from netip.Addr, a target.Attachment, node, listener int) *path {
+	p := w.enable(w.open(node, listener, from), w.adminConnect(a), a.Key)
+	p.io = w.open(node, listener, from)
 	p.io.login(p.ioConnect, a.Key, nil)
 	p.requestEvent()
 	return p
@@ -266,13 +271,25 @@ func (p *path) sendWrite(version byte) uint16 {
 	return p.io.send(nvme.NewIO(nvme.OpWrite, firstSector), bytes.Repeat([]byte{version}, nvme.BlockBytes))
 }
 
+// complete answers notices until a command has ended.
+func (p *path) complete(id uint16) nvme.Status {
+	w := p.io.w
+	for limitNs := w.NowNs + 10*second; w.NowNs <= limitNs; w.tick() {
+		if a, arrived := p.io.poll(id); arrived {
+			return a.Status
+		}
+		p.renew()
+	}
+	w.t.Fatal("no answer within 10 s")
+	return 0
+}
+
 // write retries until the first sector has the version.
 func (p *path) write(version byte) {
 	for range 10 {
-		if _, _, err := p.io.await(p.sendWrite(version)); err == nil {
+		if p.complete(p.sendWrite(version)) == nvme.Success {
 			return
 		}
-		p.renew()
 	}
 	p.io.w.t.Fatal("a write keeps failing")
 }

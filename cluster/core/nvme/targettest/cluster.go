@@ -127,11 +127,13 @@ func (n *Node) Submit(r target.Request) {
 }
 
 // Withdraw drops a queued request.
-func (n *Node) Withdraw(_ raid.VolumeID, handle uint64) {
+func (n *Node) Withdraw(_ raid.VolumeID, handle uint64) (data []byte, withdrawn bool) {
 	if i := slices.IndexFunc(n.Waiting, func(r target.Request) bool { return r.Handle == handle }); i >= 0 {
+		data, withdrawn = n.Waiting[i].Data, true
 		n.Waiting = slices.Delete(n.Waiting, i, i+1)
 		n.results = append(n.results, hostio.Result{Handle: handle, Status: hostio.Dropped})
 	}
+	return data, withdrawn
 }
 
 // Barrier begins a barrier, which passes in a later step.

@@ -1,0 +1,109 @@
+package target_test
+
+import (
+	"testing"
+
+	"clade/cluster/core/nvme"
+)
+
+func TestTheFirstWriteWaitsForTheGrant(t *testing.T) {
+	w := newWorld(t)
+	p := w.connect(web1, 0, 0)
+	p.io.expect(p.sendRead(), nil)
+	id := p.sendWrite(1)
+	w.expectVersion(0)
+	same(t, p.renew(), nvme.NoticeANA)
+	p.io.expect(id, nil)
+	w.expectVersion(1)
+}
+
+func TestAPauseFailsNoWrite(t *testing.T) {
+	w, p := granted(t)
+	w.Nodes[0].Limited = true
+	limited := p.sendWrite(2)
+	w.NowNs += 150 * ms
+	w.tick()
+	w.Nodes[0].Limited = false
+	same(t, p.complete(limited), nvme.Success)
+	w.expectVersion(2)
+	w.NowNs += 150 * ms
+	same(t, p.complete(p.io.send(nvme.NewDiscard(firstSector))), nvme.Success)
+	w.expectVersion(0)
+}
+
+func TestTheProofOfADeadHostReleasesNothing(t *testing.T) {
+	w := newWorld(t)
+	p := w.connect(web1, 0, 0)
+	p.sendWrite(1)
+	w.tick()
+	p.admin.delayed = true
+	p.renew()
+	w.run(second)
+	w.connect(web2, 0, 0).write(2)
+	p.admin.deliver(1)
+	w.expectVersion(2)
+}
+
+func TestASlowHostStillGetsTheGrant(t *testing.T) {
+	for lateProofs, want := range map[int]nvme.Status{3: nvme.Success, 4: nvme.InternalPathError} {
+		w := newWorld(t)
+		p := w.connect(web1, 0, 0)
+		id := p.sendWrite(1)
+		for range lateProofs {
+			w.run(520 * ms)
+			p.renew()
+		}
+		same(t, p.complete(id), want)
+		p.io.expect(p.sendWrite(2), nil)
+	}
+}
+
+// twoByTwo connects two ports to two listeners of the owner.
+func (w *world) twoByTwo() []*path {
+	return []*path{w.connect(web1, 0, 1), w.connectFrom(secondPort, web1, 0, 1),
+		w.connect(web1, 0, 0), w.connectFrom(secondPort, web1, 0, 0)}
+}
+
+// This host ignores which path is optimized, and keeps a write open on each.
+func TestPathsTakeTurnsWithoutErrors(t *testing.T) {
+	w := newWorld(t)
+	paths := w.twoByTwo()
+	var open [4]uint16
+	var done [4]int
+	for i, p := range paths {
+		open[i] = p.sendWrite(1)
+	}
+	for range 300 {
+		w.tick()
+		for i, p := range paths {
+			p.renew()
+			if a, arrived := p.io.poll(open[i]); arrived {
+				same(t, a.Status, nvme.Success)
+				done[i]++
+				open[i] = p.sendWrite(1)
+			}
+		}
+	}
+	for i, p := range paths {
+		if done[i] < 15 || p.io.closed {
+			t.Errorf("path %d has completed %d writes; closed: %v", i, done[i], p.io.closed)
+		}
+	}
+}
+
+func TestOnePathIsOptimized(t *testing.T) {
+	w := newWorld(t)
+	paths := w.twoByTwo()
+	expect := func(optimized int) {
+		t.Helper()
+		for i, p := range paths {
+			same(t, p.ana() == nvme.Optimized, i == optimized)
+		}
+	}
+	expect(2)
+	paths[2].io.close()
+	expect(3)
+	w.run(second)
+	paths[0].write(1) // the host has lost the optimized path, which the node does not know yet
+	expect(0)
+}
