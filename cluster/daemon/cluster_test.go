@@ -19,6 +19,7 @@ import (
 	"clade/aoe/link"
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/inbox"
+	"clade/cluster/daemon/offload"
 	"clade/cluster/local/clock"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
@@ -49,6 +50,7 @@ type lab struct {
 	wrap     func(node int, path string, dev device.Device) device.Device
 	wrapPort func(link.Port) link.Port
 	edit     func(*config.Config) // nil: as they are
+	offload  offload.Rule
 }
 
 // inspect runs look in the core's goroutine.
@@ -148,6 +150,7 @@ func (n *labNode) run(listener net.Listener) {
 	var err error
 	n.r, err = l.cluster.Start(n.dir, func(opt *Options) {
 		opt.Listener, opt.Log, opt.FaultSocket = listener, cmp.Or(l.log, opt.Log), true
+		opt.Offload = l.offload
 		n.port = opt.Ports[0]
 		if l.wrapPort != nil {
 			opt.Ports[0] = l.wrapPort(n.port)

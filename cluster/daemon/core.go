@@ -11,7 +11,9 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks/runner"
 	"clade/cluster/daemon/inbox"
+	"clade/cluster/daemon/offload"
 	"clade/cluster/daemon/san"
+	"clade/cluster/daemon/unblock"
 	"clade/cluster/local/clock"
 	"clade/cluster/mesh"
 	"clade/membership"
@@ -39,11 +41,17 @@ func (r *Runtime) core() {
 			r.clients.follow(began)
 			r.reportViolations()
 		}
+		end := func(bool) {}
+		if r.opt.BeginTurn != nil {
+			end = r.opt.BeginTurn()
+		}
 		more := r.turn(began)
-		if !r.loop.End() {
+		continues := r.loop.End()
+		end(continues)
+		if !continues {
 			return // another goroutine has continued the loop
 		}
-		r.stats.turn(clock.NearBootNs() - began)
+		r.accountTurn(began, clock.NearBootNs())
 		if err := r.sleep(more); err != nil {
 			r.fail(err)
 		}
@@ -51,6 +59,24 @@ func (r *Runtime) core() {
 	r.shutdown()
 	r.reportViolations()
 	close(r.done)
+}
+
+// coreLoop says which system calls the core loop makes itself.
+type coreLoop struct {
+	unblock.Loop
+	offload offload.Policy
+}
+
+// usableCores follows the CPU affinity and the cgroup's quota, unless GOMAXPROCS overrides them.
+func usableCores() int { return goruntime.GOMAXPROCS(0) }
+
+// accountTurn notes the duration of a turn, and starts or stops offloading if that is due.
+func (r *Runtime) accountTurn(beganNs, endedNs int64) {
+	r.stats.turn(endedNs - beganNs)
+	if policy := &r.loop.offload; policy.Turn(beganNs, endedNs) {
+		r.peers.offload(policy.Active())
+		r.disks.Offload(policy.Active())
+	}
 }
 
 // clockChecks holds the results of the core loop's last checks of the host's clock.
@@ -89,7 +115,9 @@ func (r *Runtime) turn(began int64) bool {
 	if r.nvme != nil {
 		r.nvme.Deliver(r.node.NVMe())
 	}
-	r.disks.Collect()
+	if r.disks.Collect() {
+		r.next.woke = true
+	}
 	feedAll(r, r.inbox.Take())
 	if now := clock.NearBootNs(); now >= r.next.tickNs {
 		r.node.Tick(now)
@@ -216,7 +244,9 @@ func (r *Runtime) execute(rd *core.Effects) {
 	if r.peers.send(rd.Peers) { // before the requests to this node's own disks, which have the shorter way
 		r.next.woke = true
 	}
-	r.loop.Begin() // not earlier, or journal writes would wait for the whole turn
+	if !r.loop.offload.Active() {
+		r.loop.Begin() // not earlier, or journal writes would wait for the whole turn
+	}
 	if len(rd.Disk) > 0 && r.disks.Enqueue(rd.Disk) {
 		r.next.woke = true
 	}

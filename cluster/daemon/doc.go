@@ -25,6 +25,7 @@
 //	core       owns core.Node. It sleeps in a link.Poller over the SAN ports and the connections
 //	           to other nodes, which it reads itself. Each of the following can wake it.
 //	           If a system call blocks it, a new goroutine continues: see package unblock.
+//	           While it is busy, it leaves its I/O to mesh and disk: see package offload.
 //	sender     sends frames while the node is busy: see package sendqueue.
 //	storage    writes the Raft log and small durable values, in one bbolt transaction for all that
 //	           is queued. Raft's limit of uncommitted bytes bounds the queue.

@@ -191,6 +191,10 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 		counter("clade_moved_blocks_total", "Blocks of 4 KiB moved to return unused space or to defragment volumes.",
 			float64(s.MovedBlocks)),
 		counter("clade_peer_bad_total", "Invalid messages from other nodes.", float64(s.BadPeer)),
+		gauge("clade_core_offloading", "1 while a busy core loop leaves peer and disk I/O to other threads.",
+			b2f(r.loop.offload.Active())),
+		counter("clade_core_offload_switches_total", "Times that the core loop started or stopped offloading.",
+			float64(r.loop.offload.Switches())),
 		gauge("clade_raft_leader", "1 on the Raft leader.", b2f(r.node.Group().IsLeader())),
 		gauge("clade_raft_applied", "Index of the last applied entry.", float64(r.node.Group().Applied())),
 	}

@@ -41,6 +41,8 @@ type peers struct {
 	heard    func(mesh.Frames) // frames
 	applied  uint64            // index at which the members were last read
 	members  atomic.Pointer[[]mesh.Peer]
+
+	offloading bool // see package offload
 }
 
 func newPeers(r *Runtime) *peers {
@@ -63,11 +65,27 @@ func (p *peers) send(out []core.PeerOut) (woke bool) {
 		}
 	}
 	for _, c := range p.flushes {
-		woke = !c.Flush() || woke
+		if p.offloading {
+			c.WakeWriter()
+			woke = true
+		} else if !c.Flush() {
+			woke = true
+		}
 	}
 	clear(p.flushes)
 	p.flushes = p.flushes[:0]
 	return woke
+}
+
+// offload starts or stops leaving all reading and sending to the connections' goroutines.
+func (p *peers) offload(on bool) {
+	p.offloading = on
+	if on {
+		return // read lends each connection when it next has data
+	}
+	for _, c := range p.direct {
+		c.Recall()
+	}
 }
 
 // watch registers a connection that the core reads itself.
@@ -96,7 +114,7 @@ func (p *peers) read() (woke bool) {
 			s.Readable = false
 			if c.Read(p.heard) != nil {
 				p.san.Poller().Unwatch(s) // a broken connection stays readable for ever
-			} else if c.Streaming() && p.san.Unsent() > 0 { // writes wait for their replies, and would slow down
+			} else if p.offloading {
 				p.san.Poller().Unwatch(s)
 				c.Lend()
 				woke = true

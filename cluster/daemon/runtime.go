@@ -22,8 +22,8 @@ import (
 	"clade/cluster/daemon/inbox"
 	"clade/cluster/daemon/notify"
 	"clade/cluster/daemon/nvmetcp"
+	"clade/cluster/daemon/offload"
 	"clade/cluster/daemon/san"
-	"clade/cluster/daemon/unblock"
 	"clade/cluster/local/clock"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
@@ -58,6 +58,11 @@ type Options struct {
 	VolatileCache bool
 	// HardDisks gives all disks the timing of a hard disk.
 	HardDisks bool
+	// Offload says when the core loop leaves its I/O to other goroutines.
+	Offload offload.Rule
+	// BeginTurn, if set, is called before each turn of the core loop, and its result afterwards.
+	// continues is false if another goroutine has taken over the loop meanwhile.
+	BeginTurn func() (end func(continues bool))
 	// FaultSocket lets the admin API inject faults into disks.
 	FaultSocket bool
 	// Admin opens the node's admin API, once the node holds its lock. The result is closed when the node ends.
@@ -93,7 +98,7 @@ type Runtime struct {
 	callID uint64
 	next   nextSleep
 	clock  clockChecks
-	loop   unblock.Loop
+	loop   coreLoop
 
 	startedMs int64 // CLOCK_REALTIME
 
@@ -272,6 +277,7 @@ func (r *Runtime) start() {
 	}
 	r.clock.watch.Look()
 	r.clock.lookedNs, r.loop.Resume = clock.NearBootNs(), r.core
+	r.loop.offload = offload.Policy{Rule: r.opt.Offload, Cores: usableCores}
 	go r.core()
 }
 

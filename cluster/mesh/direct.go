@@ -40,13 +40,13 @@ func (p *Conn) Read(take func(Frames)) error {
 }
 
 func (p *Conn) read(take func(Frames)) error {
-	for p.sock.lastRead = 0; p.sock.lastRead < batchBytes; {
+	for total := 0; total < batchBytes; {
 		room := p.room()
 		n, err := p.sock.read(room)
 		if err != nil || n == 0 {
 			return err
 		}
-		p.sock.lastRead += n
+		total += n
 		batch, err := p.got(n)
 		take(batch)
 		if err != nil || n < len(room) {
@@ -63,6 +63,9 @@ func (p *Conn) end(err error) {
 	default: // that has been said
 	}
 }
+
+// WakeWriter leaves the queued messages to the writer goroutine.
+func (p *Conn) WakeWriter() { p.out.ring() }
 
 // Flush sends the queued messages, if they are few and the socket accepts them at once. Otherwise it wakes the writer goroutine, and returns false.
 func (p *Conn) Flush() bool {

@@ -2,34 +2,30 @@ package mesh
 
 import (
 	"net"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
 // The core reads a connection itself, because waking a goroutine costs more than a short message.
-// A busy core lends a connection that carries a stream to the connection's goroutine, which reads,
-// decrypts and verifies on another CPU. That goroutine's messages and its Returned pass through
-// the same inbox, so their order is kept.
+// A busy core lends the connection to the connection's goroutine, which reads, decrypts and
+// verifies on another CPU. That goroutine's messages and its Returned pass through the same inbox,
+// so their order is kept.
 
-const (
-	// streamBytes is how much data one Read has to find for the connection to carry a stream.
-	streamBytes = 192 << 10
-	// lendFor is when the core gets a connection back, and decides again. A pause of quietMs also
-	// returns it.
-	lendFor = 50 * time.Millisecond
-	quietMs = 10
-)
+// quietMs is how long a silent connection may stay lent after Recall. That delays no message.
+const quietMs = 50
 
 // Returned says that the core has to read a connection again, after Lend.
 type Returned struct{ Conn *Conn }
 
-// Streaming reports whether the last Read took so much data that Lend is worthwhile.
-func (p *Conn) Streaming() bool { return p.sock.lastRead >= streamBytes }
-
 // Lend leaves the reading to the connection's goroutine. The core must not call Read until it
 // receives Returned.
-func (p *Conn) Lend() { p.sock.lent <- struct{}{} }
+func (p *Conn) Lend() {
+	p.sock.recalled.Store(false)
+	p.sock.lent <- struct{}{}
+}
+
+// Recall asks for a connection back. If the connection is lent, Returned or Down follows.
+func (p *Conn) Recall() { p.sock.recalled.Store(true) }
 
 // assist reads the connection whenever it is lent, and returns why the connection has ended.
 func (p *Conn) assist(put func(any) bool, stopped <-chan struct{}) error {
@@ -39,7 +35,7 @@ func (p *Conn) assist(put func(any) bool, stopped <-chan struct{}) error {
 			return err
 		case <-p.sock.lent:
 		}
-		if err := p.readStream(put, stopped); err != nil {
+		if err := p.readLent(put, stopped); err != nil {
 			p.end(err) // an earlier reason takes precedence
 			return <-p.ended
 		}
@@ -47,11 +43,14 @@ func (p *Conn) assist(put func(any) bool, stopped <-chan struct{}) error {
 	}
 }
 
-// readStream reads until the connection is due to be returned.
-func (p *Conn) readStream(put func(any) bool, stopped <-chan struct{}) error {
+// readLent reads until the connection is recalled or ends.
+func (p *Conn) readLent(put func(any) bool, stopped <-chan struct{}) error {
 	open := true
 	take := func(batch Frames) { open = open && p.deliver(put, batch, stopped) }
-	for began := time.Now(); time.Since(began) < lendFor && len(p.ended) == 0 && p.sock.ready(unix.POLLIN, quietMs); {
+	for !p.sock.recalled.Load() && len(p.ended) == 0 {
+		if !p.sock.ready(unix.POLLIN, quietMs) {
+			continue
+		}
 		if err := p.read(take); err != nil {
 			return err
 		}

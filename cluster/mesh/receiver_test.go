@@ -40,6 +40,8 @@ func TestALentConnectionKeepsItsOrder(t *testing.T) {
 		stream = stream[n:]
 		if lend {
 			p.Lend()
+			take((<-inbox).(Frames))
+			p.Recall()
 			for f, ok := (<-inbox).(Frames); ok; f, ok = (<-inbox).(Frames) { // until Returned
 				take(f)
 			}

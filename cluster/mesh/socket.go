@@ -20,8 +20,8 @@ type socket struct {
 	iovs   []unix.Iovec  // of write
 	writes atomic.Uint64 // begun: orders what was read for them before what follows an answer. Only the kernels know that it was
 
-	lastRead int           // bytes that the last Conn.read took
 	lent     chan struct{} // capacity 1: see Conn.Lend
+	recalled atomic.Bool   // see Conn.Recall
 }
 
 // takeSocket takes a connection over, which is closed in any case.

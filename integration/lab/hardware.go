@@ -11,6 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"clade/cluster/local/config"
+	"clade/integration/lab/outside"
 )
 
 // Hardware makes a lab resemble a real installation, together with Spec.Disks and Spec.DiskBytes.
@@ -26,6 +27,8 @@ type Hardware struct {
 	// Privileged leaves the nodes all capabilities. By default they have those of the packaged
 	// unit, and the socket buffers of Debian 12.
 	Privileged bool `json:"privileged,omitempty"`
+	// Loop makes the core loops behave as on a machine with more cores.
+	Loop outside.Loop `json:"loop,omitzero"`
 }
 
 // largeDiskBytes is the size from which disks are loop devices. A node would fill the journal of a
@@ -47,6 +50,7 @@ func (s *Spec) HardwareFlags(f *pflag.FlagSet) {
 
 // WithHardwareOf returns s with the choices that HardwareFlags has stored in another Spec.
 func (s Spec) WithHardwareOf(chosen Spec) Spec {
+	chosen.Loop = s.Loop // no flag chooses it
 	s.Hardware = chosen.Hardware
 	s.DiskBytes = cmp.Or(chosen.DiskBytes, s.DiskBytes)
 	if chosen.Disks != 1 {

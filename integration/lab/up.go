@@ -200,6 +200,7 @@ func (l *Lab) Serve(i int) error {
 	defer log.Close() //nolint:errcheck // the node has it
 	cmd := l.command(n.Name, l.serveArgs(i))
 	cmd.Env = append(cmd.Env, outside.ClockVariable+"="+l.clockPath(n.Name))
+	cmd.Env = append(cmd.Env, l.Spec.Loop.Environment()...)
 	cmd.Stdout, cmd.Stderr = log, log
 	release := outside.PassPageListener(cmd)
 	defer release()

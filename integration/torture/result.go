@@ -40,6 +40,8 @@ type Result struct {
 	Events         []Event     `json:"events"`
 	BinMs          int64       `json:"bin_ms"`
 	Bins           []Bin       `json:"bins"` // what was done over time
+
+	OffloadSwitches int `json:"offload_switches"` // of all core loops; a lower bound
 }
 
 // Event is one fault.

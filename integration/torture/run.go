@@ -11,6 +11,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/load"
+	"clade/cluster/daemon/offload"
 	"clade/cluster/poll"
 	"clade/integration/lab"
 	"clade/raid"
@@ -76,6 +77,8 @@ type run struct {
 	result *Result
 	now    string
 	epochs map[uint8]uint64 // by slot: the highest seen
+
+	switches map[string]float64 // by node: its counter at the last countSwitches
 }
 
 // Shape returns a short name for what a lab is like: 2+1, 1+1+witness, 2+1+block for one on block devices, or 2+1+machines for one
@@ -127,8 +130,10 @@ func newRun(cfg Config) (*run, error) {
 	}
 	s.VolatileCache = !s.BlockDevices // it would stand before all that a device does by itself
 	s.Slots, s.SizeBytes = max(s.Slots, loadedSlots+1), slotBytes
+	s.Loop.Offload = offload.Alternate
 	*s = s.WithDefaults()
-	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{}}
+	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{},
+		switches: map[string]float64{}}
 	r.result = &Result{Shape: Shape(*s), Nodes: s.Nodes, Witnesses: s.Witnesses, Layout: s.Layout, SANPaths: s.SANPaths,
 		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, NVMe: s.NVMe, Seed: cfg.Seed}
 	layout, ok := raid.ParseLayout(s.Layout)
@@ -182,6 +187,7 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 	end()
 	load.Wait()
 	r.scrub(ctx)
+	r.countSwitches(ctx)
 	if r.cfg.CheckEvents && ctx.Err() == nil {
 		r.checkEvents(ctx)
 	}
@@ -270,6 +276,7 @@ func (r *run) round(ctx context.Context, rd round) {
 			return
 		}
 	}
+	r.countSwitches(ctx)
 	r.meter.reset()
 	began := time.Now()
 	events := make([]*Event, len(rd.acts))

@@ -71,6 +71,9 @@ func tortured(t *testing.T, s lab.Spec) {
 	if s.NVMe && res.Counts.OverNVMe == 0 {
 		t.Error("no NVMe host was served")
 	}
+	if res.OffloadSwitches == 0 {
+		t.Error("no core loop has changed its mode")
+	}
 	if res.Counts.Snapshots == 0 {
 		t.Error("no snapshot was verified")
 	}

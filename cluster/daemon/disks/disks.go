@@ -124,6 +124,8 @@ type Manager struct {
 
 	faultMu sync.Mutex
 	faults  map[string]*device.FaultDevice // by path
+
+	offloading bool // see Offload
 }
 
 // New returns a manager that Start has yet to start.
@@ -153,17 +155,26 @@ func (m *Manager) Runners(yield func(*runner.Disk) bool) {
 // Forward makes all timers of the disks advance, for tests of whole nodes.
 func (m *Manager) Forward(by time.Duration) { m.policy.Forward(int64(by)) }
 
-// Collect takes the results of asynchronous reads and writes, if the bell was signalled.
-func (m *Manager) Collect() {
+// Offload starts or stops leaving all requests and their results to the runners' goroutines.
+func (m *Manager) Offload(on bool) { m.offloading = on }
+
+// Collect takes the results of asynchronous reads and writes, if the bell was signalled. It reports
+// whether it has woken the runners for that.
+func (m *Manager) Collect() (woke bool) {
 	if !m.bell.Readable {
-		return
+		return false
 	}
 	m.bell.Readable = false
 	var count [8]byte
 	_, _ = unix.Read(m.bell.FD, count[:]) // resets the eventfd; the count does not matter
 	for _, s := range m.byID {
-		s.runner.CollectNow()
+		if m.offloading {
+			s.runner.CollectSoon()
+		} else {
+			s.runner.CollectNow()
+		}
 	}
+	return m.offloading
 }
 
 // Start probes all configured disks. Call it before the core runs.
@@ -444,7 +455,10 @@ func (m *Manager) Enqueue(reqs []raid.DiskRequest) (woke bool) {
 		if s == nil {
 			continue
 		}
-		wait, begun := s.runner.StepNow(m.batch)
+		wait, begun := m.batch, false
+		if !m.offloading {
+			wait, begun = s.runner.StepNow(m.batch)
+		}
 		woke = woke || begun || len(wait) > 0
 		if len(wait) > 0 && !s.runner.Enqueue(wait...) && !s.runner.Stopped() && !s.use.full { // else its last event, which is under way, says so
 			m.overflow(s, wait)

@@ -149,6 +149,9 @@ func (w *Disk) CollectNow() {
 	}
 }
 
+// CollectSoon leaves the work of CollectNow to the runner's goroutine.
+func (w *Disk) CollectSoon() { w.ring() }
+
 // tryHold takes the disk for the core, which must not wait for the device; false: another goroutine has it.
 func (w *Disk) tryHold() bool {
 	if !w.own.TryLock() {

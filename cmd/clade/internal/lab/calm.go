@@ -99,7 +99,14 @@ func printCalm(w io.Writer, r *torture.CalmResult) {
 	fmt.Fprintf(w, "%s, %d busy processes, %.3g %% of the frames lost, %.0f s: owner changes: %d, leader changes: %d; longest stall %d ms (Linux timing: %d ms); %d operations, violations: %d\n",
 		r.Shape, r.Busy, r.Loss*100, float64(r.DurationMs)/1000, len(r.Changes), r.Leaders, r.LongestMs, r.LongestLinuxMs, c.Operations(),
 		len(r.Violations))
+	printOffloadSwitches(w, r.Result)
 	printViolations(w, r.Violations)
+}
+
+func printOffloadSwitches(w io.Writer, r *torture.Result) {
+	if r.OffloadSwitches > 0 { // an interrupted run may not have counted
+		fmt.Fprintf(w, "the core loops started or stopped offloading at least %d times\n", r.OffloadSwitches)
+	}
 }
 
 // burnCommand is what calm starts beside the lab: it burns the time of one processor until its input ends.

@@ -196,6 +196,7 @@ func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 	fmt.Fprintf(w, "%s on %d nodes: %d faults in %.0f s; %d operations (%d reads, %d writes, %d flushes, %d control), %d of a sector checked in %d slices; violations: %d\n",
 		r.Shape, r.Nodes+r.Witnesses, len(r.Events), float64(r.DurationMs)/1000, c.Operations(), c.Reads, c.Writes, c.Flushes, c.Controls, c.Checked,
 		c.Slices, len(r.Violations))
+	printOffloadSwitches(w, r)
 	if r.NVMe {
 		fmt.Fprintf(w, "%d of the reads and writes used NVMe/TCP\n", c.OverNVMe)
 	}

@@ -244,7 +244,8 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	}
 	systemd := takeServiceManager()
 	r, err := daemon.Start(daemon.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
-		HardDisks: f.hardDisks, SocketBytesMax: outside.SocketBytesMax(), Admin: OpenAdmin})
+		HardDisks: f.hardDisks, SocketBytesMax: outside.SocketBytesMax(), Admin: OpenAdmin,
+		Offload: outside.OffloadRule(), BeginTurn: outside.SlowTurns(log)})
 	if err != nil {
 		return ctl.LocalError(err)
 	}
