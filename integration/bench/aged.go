@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"clade/raid"
@@ -13,51 +12,71 @@ const (
 	rowAoE  = "AoE"
 	rowNVMe = "NVMe/TCP"
 
-	// agedWrites is the number of random writes after each snapshot: a tenth of the blocks.
-	agedWrites = volumeBytes / raid.BlockBytes / 10
-	agingTime  = 250 * time.Millisecond // of writes between two looks at their number
+	agingTime = 250 * time.Millisecond // of random writes between two looks at their number
 )
 
-// A sequential write repairs what it passes. So each measurement ages the volume again, has no
-// warm-up, and should end before the stream wraps around.
+// A sequential write repairs what it passes. So it is the last load of a round, has no warm-up, and
+// should end before it wraps around. Each round ages the volume again.
 var agedBenchmark = benchmark{title: "Two builds by turns, on an aged thin volume", each: 3 * time.Second, rounds: 8,
-	rows: []string{rowAoE, rowNVMe}, loads: []string{"sd", "sw", "w16"}, measure: (*bencher).compareAged}
+	rows: []string{rowAoE, rowNVMe}, loads: []string{"sd", "w16", "sw"}, baseline: baselineRequired,
+	measure: (*bencher).compareAged, goals: agedGoals}
+
+func agedTable(row string) string { return "Aged, " + row + ": new relative to old" }
 
 func (b *bencher) compareAged(ctx context.Context) {
-	against, err := filepath.Abs(b.against)
-	if !b.ok(err) {
-		return
-	}
 	for _, row := range b.rows {
-		current := contender{name: row + ", new", spec: b.shape(row21), prepare: (*site).useAgedVolume}
-		current.spec.NVMe = row == rowNVMe
-		baseline := current
-		baseline.name, baseline.spec.Binary = row+", old", against
-		table := fmt.Sprintf("Aged, %s: %s relative to %s", row, filepath.Base(b.binary), filepath.Base(against))
-		b.ok(b.compareClusters(ctx, &comparison{table, row21, baseline, current}))
+		spec := b.shape(row21)
+		spec.NVMe = row == rowNVMe
+		baseline, current := b.bothBuilds(row, spec, (*site).useAgedVolume)
+		b.ok(b.compareClusters(ctx, &comparison{agedTable(row), row21, baseline, current}))
 	}
 }
 
 func (s *site) useAgedVolume(ctx context.Context) error {
 	s.contents.aged = true
-	if err := s.useThinVolume(ctx); err != nil || !s.lab.Spec.NVMe {
-		return err
+	return s.useThinVolume(ctx)
+}
+
+func (b *bencher) measureAgedPairs(ctx context.Context, c *comparison, turn, rounds int) {
+	for round := range rounds {
+		if !b.ok(b.ageFurther(ctx, c.baseline.site)) || !b.ok(b.ageFurther(ctx, c.current.site)) {
+			return
+		}
+		for _, l := range b.loads {
+			b.measurePair(ctx, c, l, turn+round)
+		}
 	}
-	return s.useNVMe(ctx)
 }
 
 // ageFurther takes a snapshot of the site's volume, and overwrites a tenth of it at random.
 func (b *bencher) ageFurther(ctx context.Context, s *site) error {
+	if err := b.fillFor(ctx, s, findLoad("sw")); err != nil {
+		return err
+	}
 	s.contents.snapshots++
 	if err := s.operate(ctx, "snapshot", "create", s.addresses[0], fmt.Sprint("s", s.contents.snapshots)); err != nil {
 		return err
 	}
-	for written := 0; written < agedWrites; {
-		r, err := b.bench(ctx, s, agingTime, findLoad("w64").args(s.addresses[0], volumeBytes, 0)...)
+	size := s.lab.Spec.SizeBytes
+	for written := uint64(0); written < size/raid.BlockBytes/10; {
+		r, err := b.bench(ctx, s, agingTime, findLoad("w127").args(s.addresses[0], size, 0)...)
 		if err != nil {
 			return err
 		}
-		written += int(r.Writes)
+		written += r.Writes
 	}
+	s.awaitWriteback(ctx)
 	return s.syncDisks(false)
+}
+
+// agedGoals hold against dca9ba3e.
+func agedGoals(r *record) (goals []goal) {
+	read, write := findLoad("sd").title, findLoad("sw").title
+	for _, row := range []string{rowAoE, rowNVMe} {
+		goals = append(goals,
+			atLeast(1.15, r.get(agedTable(row), read, figRateRatio), "x", row+": long reads"),
+			atLeast(1.35, r.get(agedTable(row), write, figSustainedRatio), "x", row+": long writes, with deferred ones"),
+			atMost(1.8, r.get(write, row+", new", figWrittenInAll), "x", row+": their disk writes per byte"))
+	}
+	return goals
 }

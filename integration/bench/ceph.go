@@ -167,12 +167,12 @@ func (b *bencher) measureCeph(ctx context.Context, row string) (err error) {
 	}
 	defer func() { err = errors.Join(err, c.down()) }()
 	c.image = cephImages[row]
-	if _, err := c.run(ctx, findLoad("sw"), newTime, 0); err != nil { // fills the span
+	if _, err := c.run(ctx, findLoad("sw"), newWarmUps*b.warmUp, 0); err != nil { // fills the span
 		return err
 	}
 	for _, l := range b.loads {
 		for round := 0; round < b.rounds && l.appliesTo(row); round++ {
-			if r, err := c.run(ctx, l, b.each, warmTime); b.ok(err) {
+			if r, err := c.run(ctx, l, b.each, b.warmUp); b.ok(err) {
 				b.note(l, row, r)
 			}
 		}

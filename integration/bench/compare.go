@@ -10,12 +10,15 @@ import (
 )
 
 var compareBenchmark = benchmark{title: "Two builds by turns", each: 2 * time.Second, rounds: 8,
-	rows: cladeRows, defaultRows: []string{row21}, loads: append(loadNames(), loadStall), measure: (*bencher).compare}
+	rows: cladeRows, defaultRows: []string{row21}, loads: append(loadNames(), loadStall), measure: (*bencher).compare,
+	baseline: baselineRequired}
 
 const (
-	figRateRatio = "rate" + withRange
-	figCPURatio  = "CPU time per operation" + withRange
-	figCoreRatio = "core loop time per operation" + withRange
+	figRateRatio      = "rate" + withRange
+	figSustainedRatio = "rate with deferred writes" + withRange
+	figMemoryRatio    = "memory" + withRange
+	figCPURatio       = "CPU time per operation" + withRange
+	figCoreRatio      = "core loop time per operation" + withRange
 )
 
 // compare measures two builds in pairs. Both clusters stay up and are used by the same initiator,
@@ -27,21 +30,30 @@ func (b *bencher) compare(ctx context.Context) {
 }
 
 func (b *bencher) compareRow(ctx context.Context, row string, overNVMe bool) error {
-	against, err := filepath.Abs(b.against)
-	if err != nil {
-		return err
+	spec := b.shape(row)
+	spec.NVMe = b.nvme
+	var prepare preparation
+	if b.thin {
+		prepare = (*site).useThinVolume
 	}
-	baseline := contender{name: row + ", old", spec: b.shape(row)}
-	baseline.spec.Binary = against
-	current := contender{name: row + ", new", spec: b.shape(row)}
+	baseline, current := b.bothBuilds(row, spec, prepare)
 	if overNVMe {
 		baseline.prepare = (*site).useBridge
-		current.prepare = (*site).useNVMe
 		current.spec.NVMe = true
 	}
 	table := fmt.Sprintf("%s: %s relative to %s", row, filepath.Base(b.binary), filepath.Base(b.against))
 	return b.compareClusters(ctx, &comparison{table, row, baseline, current})
 }
+
+// bothBuilds returns the same kind of cluster with the baseline program and the measured one.
+func (b *bencher) bothBuilds(name string, spec lab.Spec, prepare preparation) (baseline, current contender) {
+	current = contender{name: name + ", new", spec: spec, prepare: prepare}
+	spec.Binary = b.against
+	return contender{name: name + ", old", spec: spec, prepare: prepare}, current
+}
+
+// A preparation changes a cluster that has just started.
+type preparation func(*site, context.Context) error
 
 // comparison is two kinds of cluster, and the table that gets their ratios.
 type comparison struct {
@@ -52,19 +64,19 @@ type comparison struct {
 type contender struct {
 	name    string
 	spec    lab.Spec
-	prepare func(*site, context.Context) error // may be nil
-	site    *site                              // its running cluster
+	prepare preparation // may be nil
+	site    *site       // its running cluster
 }
 
-// clustersEach is the number of clusters over which each side's rounds are distributed. Two
+// clustersEach is the default number of clusters over which each side's rounds are spread. Two
 // clusters of one build can differ by a tenth or more for as long as they run, which no number of
 // rounds on the same two would average out.
 const clustersEach = 4
 
 func (b *bencher) compareClusters(ctx context.Context, c *comparison) error {
 	defer b.moveToFront(c.table)
-	for turn := range min(clustersEach, b.rounds) {
-		rounds := (b.rounds - turn + clustersEach - 1) / clustersEach
+	for turn := range min(b.clusters, b.rounds) {
+		rounds := (b.rounds - turn + b.clusters - 1) / b.clusters
 		if err := b.compareOnNewClusters(ctx, c, turn, rounds); err != nil {
 			return err
 		}
@@ -79,10 +91,13 @@ func (b *bencher) compareOnNewClusters(ctx context.Context, c *comparison, turn,
 			return err
 		}
 		defer b.remove(x.site)
-		if x.prepare == nil {
-			continue
+		if x.prepare != nil {
+			err = x.prepare(x.site, ctx)
 		}
-		if err := x.prepare(x.site, ctx); err != nil {
+		if err == nil && x.spec.NVMe {
+			err = x.site.useNVMe(ctx)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -95,20 +110,30 @@ func (b *bencher) compareOnNewClusters(ctx context.Context, c *comparison, turn,
 }
 
 func (b *bencher) measurePairs(ctx context.Context, c *comparison, turn, rounds int) {
-	baseline, current := c.baseline.site, c.current.site
+	if c.current.site.contents.aged {
+		b.measureAgedPairs(ctx, c, turn, rounds)
+		return
+	}
 	for _, l := range b.loads {
 		for round := 0; round < rounds && l.appliesTo(c.row); round++ {
-			results := map[*site]*measurement{}
-			for _, s := range byTurns(turn+round, baseline, current) {
-				if r, err := b.measure(ctx, s, l); b.ok(err) {
-					results[s] = r
-				}
-			}
-			if now, before := results[current], results[baseline]; now != nil && before != nil {
-				b.add(c.table, l.title, figRateRatio, now.IOPS/before.IOPS)
-				b.add(c.table, l.title, figCPURatio, known(now.TargetUsPerIO)/before.TargetUsPerIO)
-				b.add(c.table, l.title, figCoreRatio, now.coreUs/before.coreUs)
-			}
+			b.measurePair(ctx, c, l, turn+round)
 		}
 	}
+}
+
+func (b *bencher) measurePair(ctx context.Context, c *comparison, l *load, round int) {
+	results := map[*site]*measurement{}
+	for _, s := range byTurns(round, c.baseline.site, c.current.site) {
+		r, err := b.measure(ctx, s, l)
+		if !b.ok(err) {
+			return
+		}
+		results[s] = r
+	}
+	now, before := results[c.current.site], results[c.baseline.site]
+	b.add(c.table, l.title, figRateRatio, now.IOPS/before.IOPS)
+	b.add(c.table, l.title, figSustainedRatio, now.sustainedIOPS/before.sustainedIOPS)
+	b.add(c.table, l.title, figCPURatio, known(now.TargetUsPerIO)/before.TargetUsPerIO)
+	b.add(c.table, l.title, figCoreRatio, now.coreUs/before.coreUs)
+	b.add(c.table, l.title, figMemoryRatio, known(float64(now.rssBytes))/float64(before.rssBytes))
 }

@@ -14,10 +14,10 @@ const (
 	volumeBytes = 1 << 30
 	spanBytes   = 256 << 20 // the part of the volume that loads use
 
-	coldTime  = 600 * time.Millisecond  // of reads from disk: a fast target caches the whole span in a second
-	warmTime  = 1500 * time.Millisecond // of load before a measurement
-	newTime   = 5 * time.Second         // likewise on a new target: virtual machines fault in memory slowly
-	coldTries = 3
+	coldTime   = 600 * time.Millisecond  // of reads from disk: a fast target caches the whole span in a second
+	warmTime   = 1500 * time.Millisecond // of load before a measurement
+	newWarmUps = 3                       // on a new target: virtual machines fault in memory slowly
+	coldTries  = 3
 
 	// loadRepeated does not restart the nodes, so they remember what they have read before.
 	loadRepeated = "sa"
@@ -57,7 +57,10 @@ func loadNames() (names []string) {
 	return names
 }
 
-func findLoad(name string) *load { return loads[slices.Index(loadNames(), name)] }
+func findLoad(name string) *load {
+	all := slices.Concat(loads, deepLoads)
+	return all[slices.IndexFunc(all, func(l *load) bool { return l.name == name })]
+}
 
 // rate returns the figure by which targets are compared under this load.
 func (l *load) rate() string {
@@ -85,6 +88,11 @@ func (l *load) args(volume string, span uint64, warmUp time.Duration) []string {
 	return args
 }
 
+// argsFor is args for all volumes of a site.
+func (l *load) argsFor(s *site, warmUp time.Duration) []string {
+	return append(l.args(s.addresses[0], l.span(s), warmUp), s.addresses[1:]...)
+}
+
 // fromDisk reports whether at least half of what was read came from a disk.
 func fromDisk(r *bench.Result) bool { return r.DiskReadPerIO >= float64(r.SizeBytes)/2 }
 
@@ -92,15 +100,15 @@ func fromDisk(r *bench.Result) bool { return r.DiskReadPerIO >= float64(r.SizeBy
 // measurement.
 func (l *load) span(s *site) uint64 {
 	if s.contents.aged || (l.cold && l.large) {
-		return volumeBytes
+		return s.lab.Spec.SizeBytes
 	}
 	return spanBytes
 }
 
 // emptyCaches prepares a site for a measurement, if the load reads from disk.
-func (l *load) emptyCaches(ctx context.Context, s *site) error {
+func (b *bencher) emptyCaches(ctx context.Context, s *site, l *load) error {
 	switch {
-	case l.name == loadRepeated:
+	case l.name == loadRepeated, l.cold && b.noRestart && len(s.lab.Nodes) > 1:
 		return s.emptyCachesOnline(ctx)
 	case l.cold:
 		return s.emptyCaches(ctx)
@@ -111,23 +119,31 @@ func (l *load) emptyCaches(ctx context.Context, s *site) error {
 // measurement is the result of one load.
 type measurement struct {
 	*bench.Result
-	coreUs float64 // for each operation, in the busiest core loop
+	coreUs        float64 // for each operation, in the busiest core loop
+	sustainedIOPS float64 // of writes, if the time of their writeback is included
+	rssBytes      int     // of the largest process; 0: unknown
+}
+
+// fillFor writes the part of the site's volumes that a load uses, unless that has been done.
+func (b *bencher) fillFor(ctx context.Context, s *site, l *load) error {
+	if s.contents.filled >= l.span(s) {
+		return nil
+	}
+	if _, err := b.bench(ctx, s, fillTime, append(l.argsFor(s, newWarmUps*b.warmUp), "--fill")...); err != nil {
+		return err
+	}
+	s.contents.filled = l.span(s)
+	s.awaitWriteback(ctx)
+	return nil
 }
 
 // measure runs a load on a site, and records the result.
 func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, error) {
-	if s.contents.filled < l.span(s) {
-		args := append(l.args(s.addresses[0], l.span(s), newTime), "--fill")
-		if _, err := b.bench(ctx, s, fillTime, args...); err != nil {
-			return nil, err
-		}
-		s.contents.filled = l.span(s)
+	if err := b.fillFor(ctx, s, l); err != nil {
+		return nil, err
 	}
-	each, warmUp := b.each, warmTime
+	each, warmUp := b.each, b.warmUp
 	if s.contents.aged {
-		if err := b.ageFurther(ctx, s); err != nil {
-			return nil, err
-		}
 		warmUp = 0
 	}
 	if l.cold {
@@ -135,10 +151,10 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		warmUp = each / 3
 	}
 	for range coldTries {
-		if err := l.emptyCaches(ctx, s); err != nil {
+		if err := b.emptyCaches(ctx, s, l); err != nil {
 			return nil, fmt.Errorf("%s: emptying the caches: %w", s.row, err)
 		}
-		before := s.readCounters(ctx)
+		before, written := s.readCounters(ctx), s.writtenBytes()
 		r, err := b.runLoad(ctx, s, l, each, warmUp)
 		if err != nil {
 			return nil, err
@@ -146,6 +162,7 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		if l.cold && !fromDisk(r) { // pages that were being written have stayed in memory
 			continue
 		}
+		ended := time.Now()
 		after := s.readCounters(ctx)
 		seconds := after.at.Sub(before.at).Seconds()
 		b.note(l, s.row, r)
@@ -155,10 +172,16 @@ func (b *bencher) measure(ctx context.Context, s *site, l *load) (*measurement, 
 		b.add(l.title, s.row, "core loop µs", coreUs)
 		busyCores := (known(r.TargetUsPerIO)+r.ClientUsPerIO)*r.IOPS/1e6 + r.Others
 		b.add(l.title, s.row, "cores busy %", 100*busyCores/float64(runtime.NumCPU()))
+		m := &measurement{Result: r, coreUs: coreUs}
+		m.rssBytes, _ = largestRSS(s.pids)
 		if l.op == "write" {
 			b.add(l.title, s.row, "disks busy %", 100*(after.diskSeconds-before.diskSeconds)/(each+warmUp).Seconds())
+			deferred := time.Since(ended) + s.awaitWriteback(ctx)
+			ops := r.IOPS * (each + warmUp).Seconds()
+			m.sustainedIOPS = ops / (each + warmUp + deferred).Seconds()
+			b.add(l.title, s.row, figWrittenInAll, known(s.writtenBytes()-written)/ops/float64(r.SizeBytes))
 		}
-		return &measurement{r, coreUs}, nil
+		return m, nil
 	}
 	return nil, fmt.Errorf("%s: %s: most reads were answered from memory", s.row, l.title)
 }
@@ -167,7 +190,7 @@ func (b *bencher) runLoad(ctx context.Context, s *site, l *load, each, warmUp ti
 	if s.bridged && !l.large {
 		return b.readThroughBridge(ctx, s, l, each, warmUp)
 	}
-	return b.bench(ctx, s, each, l.args(s.addresses[0], l.span(s), warmUp)...)
+	return b.bench(ctx, s, each, l.argsFor(s, warmUp)...)
 }
 
 // note records a result and logs it.

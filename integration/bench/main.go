@@ -6,6 +6,8 @@
 //	bench compare     two builds of Clade by turns (compare.go)
 //	bench nvme        the same, with the new build over NVMe/TCP (nvme.go)
 //	bench aged        two builds on a volume that was overwritten under snapshots (aged.go)
+//	bench slowed      slowed core loops, as a model of servers with many cores (slowed.go)
+//	bench recovery    two builds during resyncs, and takeovers of 4,096 volumes (recovery.go)
 //	bench attachments the cost of idle NVMe/TCP hosts (attachments.go)
 //
 // All of them fill one record (record.go), which report.go renders. docs/dev/performance.md
@@ -45,12 +47,22 @@ type benchmark struct {
 	defaultRows []string      // nil: all
 	measure     func(*bencher, context.Context)
 	goals       func(*record) []goal // may be nil
+	baseline    baselineUse
 }
+
+// baselineUse says whether a benchmark takes --against.
+type baselineUse int
+
+const (
+	baselineOptional baselineUse = iota + 1
+	baselineRequired
+)
 
 var benchmarks = map[string]*benchmark{
 	"targets": &targetsBenchmark, "scale": &scaleBenchmark, "sustained": &sustainedBenchmark,
 	"compare": &compareBenchmark, "nvme": &nvmeBenchmark, "thin": &thinBenchmark,
-	"attachments": &attachmentsBenchmark, "aged": &agedBenchmark,
+	"attachments": &attachmentsBenchmark, "aged": &agedBenchmark, "slowed": &slowedBenchmark,
+	"recovery": &recoveryBenchmark,
 }
 
 // bencher is one run of a benchmark.
@@ -61,6 +73,11 @@ type bencher struct {
 	ram             string // a tmpfs below it
 	each            time.Duration
 	rounds          int
+	warmUp          time.Duration
+	clusters        int
+	sizeMiB         uint64
+	noRestart       bool
+	nvme, thin      bool
 	rows            []string
 	loads           []*load
 	stalls          bool // --loads includes loadStall
@@ -99,12 +116,22 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	f.DurationVar(&b.each, "each", kind.each, "duration of one measurement")
 	f.IntVar(&b.rounds, "rounds", kind.rounds, "how often each measurement is made")
 	f.Uint64Var(&b.limitMBps, "limit", 0, "limit the disk's writes to this many MB/s, for all nodes together")
+	f.DurationVar(&b.warmUp, "warm-up", warmTime, "load before each measurement")
+	f.IntVar(&b.clusters, "clusters", clustersEach, "clusters over which a comparison distributes each side's rounds")
+	f.Uint64Var(&b.sizeMiB, "size", volumeBytes/mib, "MiB of the volume that is aged or streamed from disk; at least 256")
+	f.BoolVar(&b.noRestart, "no-restart", false, "empty the caches with a handoff, which is quicker")
+	if kind == &compareBenchmark {
+		f.BoolVar(&b.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
+		f.BoolVar(&b.thin, "thin", false, "use thin volumes")
+	}
 	var hardware pflag.FlagSet
 	b.hardware.HardwareFlags(&hardware)
 	hardware.VisitAll(func(h *pflag.Flag) { f.Var(h.Value, h.Name, h.Usage) })
-	compares := kind == &compareBenchmark || kind == &nvmeBenchmark || kind == &agedBenchmark
-	if compares {
-		f.StringVar(&b.against, "against", "", "the program to compare with, such as an earlier release")
+	if kind.baseline != 0 {
+		f.Func("against", "the `program` to compare with, such as an earlier release", func(path string) (err error) {
+			b.against, err = filepath.Abs(path)
+			return err
+		})
 	}
 	if err := f.Parse(args); err != nil {
 		return err
@@ -122,12 +149,17 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 		}
 	}
 	noLoad := len(chosen) == 0 && len(kind.loads) > 0
-	noBaseline := compares && b.against == ""
-	if b.each <= 0 || b.rounds < 1 || len(b.rows) == 0 || noLoad || f.NArg() > 0 || noBaseline {
+	noBaseline := kind.baseline == baselineRequired && b.against == ""
+	tooLittle := b.each <= 0 || b.rounds < 1 || b.clusters < 1 || b.sizeMiB < spanBytes/mib
+	if tooLittle || len(b.rows) == 0 || noLoad || f.NArg() > 0 || noBaseline {
 		return errNothingToMeasure
 	}
-	if err := b.session(ctx, *root, kind); err != nil {
+	err := b.session(ctx, *root, kind)
+	if err != nil && len(b.Cells) == 0 {
 		return err
+	}
+	if err != nil {
+		b.Failed = append(b.Failed, "not all rounds may have run: "+err.Error())
 	}
 	return b.report(stdout, filepath.Join(*out, "bench-"+name), kind)
 }

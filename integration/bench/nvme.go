@@ -10,7 +10,7 @@ import (
 // that build's NBD bridge, which hosts without an AoE driver use.
 var nvmeBenchmark = benchmark{title: "NVMe/TCP against AoE (1 MiB) and its NBD bridge (4 KiB)", each: time.Second,
 	rounds: 8, rows: cladeRows, defaultRows: []string{row21}, loads: []string{"sw", "sd", "d1", "d64"},
-	measure: (*bencher).compareNVMe}
+	measure: (*bencher).compareNVMe, baseline: baselineRequired}
 
 func (b *bencher) compareNVMe(ctx context.Context) {
 	for _, row := range b.rows {

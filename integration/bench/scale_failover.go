@@ -29,13 +29,9 @@ const (
 func (m *manyVolumes) measureFailover(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stepMax)
 	defer cancel()
-	st, err := m.lab.AskCluster(ctx)
+	node, err := m.follower(ctx)
 	if err != nil {
 		return err
-	}
-	node := st.Nodes[len(st.Nodes)-1].Name
-	if node == st.LeaderName {
-		node = st.Nodes[len(st.Nodes)-2].Name
 	}
 	began := time.Now()
 	if err := m.run(ctx, "drain "+node); err != nil {
@@ -48,11 +44,28 @@ func (m *manyVolumes) measureFailover(ctx context.Context) error {
 	if err := m.measureKill(ctx, node); err != nil {
 		return err
 	}
-	began = time.Now()
+	return m.measureRestart(ctx, node)
+}
+
+// follower returns a node that is neither the leader nor the first.
+func (m *manyVolumes) follower(ctx context.Context) (string, error) {
+	st, err := m.lab.AskCluster(ctx)
+	if err != nil {
+		return "", err
+	}
+	node := st.Nodes[len(st.Nodes)-1].Name
+	if node == st.LeaderName {
+		node = st.Nodes[len(st.Nodes)-2].Name
+	}
+	return node, nil
+}
+
+func (m *manyVolumes) measureRestart(ctx context.Context, node string) error {
+	began := time.Now()
 	if err := m.lab.Do(lab.FaultRestart, node); err != nil {
 		return err
 	}
-	err = lab.AwaitEvery(ctx, m.lab, time.Second, "health", func(st *lab.NodeStatus) bool {
+	err := lab.AwaitEvery(ctx, m.lab, time.Second, "health", func(st *lab.NodeStatus) bool {
 		return lab.IsHealthy(m.lab.Spec, st)
 	})
 	if err == nil {

@@ -85,15 +85,19 @@ func progressIn(st *lab.NodeStatus) progress {
 	return progress{}
 }
 
+func (p progress) mbpsSince(first progress) float64 {
+	return float64(p.done-first.done) * mib / p.at.Sub(first.at).Seconds() / 1e6
+}
+
 func (s resyncLab) noteRate(row string, first, last progress) {
-	mbps := float64(last.done-first.done) * mib / last.at.Sub(first.at).Seconds() / 1e6
+	mbps := last.mbpsSince(first)
 	s.tell("resync beside %s: %.0f MB/s", row, mbps)
 	s.add(tableResync, row, figMBps, mbps)
 }
 
-// startResync overwrites the volume while a node that is not its owner is dead, restarts the node,
+// resyncAfter calls outage while a node that is not its owner is dead, restarts the node,
 // and waits until its resync has begun.
-func (s resyncLab) startResync(ctx context.Context) (first progress, err error) {
+func (s resyncLab) resyncAfter(ctx context.Context, outage func(context.Context) error) (first progress, err error) {
 	ctx, cancel := context.WithTimeout(ctx, resyncMax)
 	defer cancel()
 	l := s.at.lab
@@ -111,7 +115,7 @@ func (s resyncLab) startResync(ctx context.Context) (first progress, err error) 
 	err = lab.Await(ctx, l, "a stale disk", func(st *lab.NodeStatus) bool {
 		return len(st.Volumes) == 1 && len(st.Volumes[0].Stale) == 1 && st.Volumes[0].Health == "degraded"
 	})
-	if err := errors.Join(err, s.overwrite(ctx), l.Do(lab.FaultRestart, victim)); err != nil {
+	if err := errors.Join(err, outage(ctx), l.Do(lab.FaultRestart, victim)); err != nil {
 		return first, err
 	}
 	err = lab.Await(ctx, l, "a resync", func(st *lab.NodeStatus) bool {
@@ -139,7 +143,7 @@ func (s resyncLab) finishResync(ctx context.Context, row string, first progress)
 }
 
 func (s resyncLab) idleResync(ctx context.Context) error {
-	first, err := s.startResync(ctx)
+	first, err := s.resyncAfter(ctx, s.overwrite)
 	if err != nil {
 		return err
 	}
@@ -156,7 +160,7 @@ func (s resyncLab) lightResync(ctx context.Context) error {
 	if err := latency(figP50Without, func() error { return poll.Pause(ctx, 2*time.Second) }); err != nil {
 		return err
 	}
-	first, err := s.startResync(ctx)
+	first, err := s.resyncAfter(ctx, s.overwrite)
 	if err != nil {
 		return err
 	}
@@ -178,7 +182,7 @@ func (s resyncLab) busyResync(ctx context.Context, l hostLoad) error {
 	if err := undisturbed(); err != nil {
 		return err
 	}
-	first, err := s.startResync(ctx)
+	first, err := s.resyncAfter(ctx, s.overwrite)
 	if err != nil {
 		return err
 	}

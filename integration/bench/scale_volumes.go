@@ -58,20 +58,28 @@ type manyVolumes struct {
 	row   string
 }
 
+func (b *bencher) newManyVolumes(s *site) (*manyVolumes, error) {
+	m := &manyVolumes{bencher: b, site: s, lab: s.lab, row: s.row}
+	for _, name := range s.lab.NodeNames() {
+		socket := filepath.Join(s.lab.DataDir(name), "admin.sock")
+		node, err := client.New(client.Config{Addresses: []string{"unix:" + socket}})
+		if err != nil {
+			return nil, err
+		}
+		m.nodes = append(m.nodes, node)
+	}
+	return m, nil
+}
+
 func (b *bencher) measureVolumeCounts(ctx context.Context) error {
 	s, err := b.startLab(ctx, rowVolumes, lab.Spec{Nodes: 3, SizeBytes: busyVolumeBytes, DiskBytes: diskBytes})
 	if err != nil {
 		return err
 	}
 	defer b.remove(s)
-	m := &manyVolumes{bencher: b, site: s, lab: s.lab}
-	for _, name := range s.lab.NodeNames() {
-		socket := filepath.Join(s.lab.DataDir(name), "admin.sock")
-		node, err := client.New(client.Config{Addresses: []string{"unix:" + socket}})
-		if err != nil {
-			return err
-		}
-		m.nodes = append(m.nodes, node)
+	m, err := b.newManyVolumes(s)
+	if err != nil {
+		return err
 	}
 	for _, count := range volumeCounts {
 		m.row = countRow(count)
@@ -127,7 +135,7 @@ func (m *manyVolumes) awaitBalance(ctx context.Context) error {
 // run runs a command on the first node.
 func (m *manyVolumes) run(ctx context.Context, line string) error {
 	args := append(strings.Fields(line), "--dir", m.lab.DataDir(m.lab.Nodes[0].Name))
-	_, err := command(ctx, m.binary, args...)
+	_, err := command(ctx, m.lab.Spec.Binary, args...)
 	return err
 }
 

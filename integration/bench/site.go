@@ -44,7 +44,7 @@ type site struct {
 // contents describes what was written to a site's volume.
 type contents struct {
 	filled    uint64 // bytes at the start of the volume that have been written
-	aged      bool   // it is aged before each measurement
+	aged      bool   // it is aged before each round
 	snapshots int    // taken for that
 }
 
@@ -179,7 +179,7 @@ func (b *bencher) shape(row string) lab.Spec {
 		row21: {Layout: "2+1", Nodes: 3}, row21Small: {Layout: "2+1", Nodes: 3, MTU: 1500},
 		row12: {Layout: "1+2", Nodes: 3}, row42: {Layout: "4+2", Nodes: 6},
 	}[row]
-	spec.SizeBytes, spec.MTU = volumeBytes, cmp.Or(spec.MTU, 9000)
+	spec.SizeBytes, spec.MTU = b.sizeMiB*mib, cmp.Or(spec.MTU, 9000)
 	if row != rowRAM {
 		spec.DiskBytes = diskBytes
 	}
@@ -225,15 +225,17 @@ func (s *site) emptyCaches(ctx context.Context) error {
 
 // emptyCachesOnline empties the caches without a restart. A new owner has cached nothing.
 func (s *site) emptyCachesOnline(ctx context.Context) error {
-	st, err := s.lab.AskCluster(ctx)
-	if err != nil {
-		return err
+	return errors.Join(s.rotateOwners(ctx), s.syncDisks(true))
+}
+
+// rotateOwners hands the first volume to the next node, and each further one to the node after.
+func (s *site) rotateOwners(ctx context.Context) error {
+	owner, err := lab.OwnerOf(ctx, s.lab, 1)
+	nodes := s.lab.NodeNames()
+	for slot := 1; slot <= len(s.addresses) && err == nil; slot++ {
+		err = s.lab.Handoff(ctx, uint8(slot), nodes[(slices.Index(nodes, owner)+slot)%len(nodes)])
 	}
-	target := st.Nodes[0].Name
-	if target == st.Volumes[0].OwnerName {
-		target = st.Nodes[1].Name
-	}
-	return errors.Join(s.lab.Handoff(ctx, 1, target), s.syncDisks(true))
+	return err
 }
 
 // look notes which volumes, processes and files the site's lab has.

@@ -124,7 +124,7 @@ func (b *bencher) sustain(ctx context.Context, volumes ...*sustainedVolume) {
 
 func (b *bencher) writeTo(ctx context.Context, v *sustainedVolume, l *load) (*bench.Result, error) {
 	if !v.first {
-		return b.bench(ctx, v.at, v.each, l.args(v.address, volumeBytes, newTime)...)
+		return b.bench(ctx, v.at, v.each, l.args(v.address, volumeBytes, newWarmUps*b.warmUp)...)
 	}
 	if err := v.snapshot(ctx); err != nil {
 		return nil, err

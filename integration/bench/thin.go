@@ -22,6 +22,6 @@ func (s *site) useThinVolume(ctx context.Context) error {
 	if err := s.operate(ctx, "volume", "delete", s.addresses[0], "--yes"); err != nil {
 		return err
 	}
-	return s.operate(ctx, "volume", "create", "--thin", "--slot", "1", "--size", fmt.Sprintf("%dB", volumeBytes),
-		"--layout", s.lab.Spec.Layout)
+	return s.operate(ctx, "volume", "create", "--thin", "--slot", "1", "--layout", s.lab.Spec.Layout,
+		"--size", fmt.Sprintf("%dB", s.lab.Spec.SizeBytes))
 }
