@@ -224,6 +224,7 @@ func (c *Clone) create(s *State) Result {
 	r := c.Volume.apply(s, Header{})
 	if r.Err == nil {
 		s.Volume(r.Volume).Origin = new(c.Origin) // nothing else has seen the new volume yet
+		s.Volume(r.Volume).Identity.Physical4K = parent.Identity.Physical4K
 	}
 	return r
 }

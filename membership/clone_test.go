@@ -105,3 +105,26 @@ func TestTheDepthOfClonesIsLimited(t *testing.T) {
 	m.must(1, &Flattened{Vol: 2, Epoch: 1})
 	m.clone(last, 20)
 }
+
+func TestOnlyNewContentsGetPhysicalBlocksOf4KiB(t *testing.T) {
+	m := servedAt(t, int(CapPhysical4K)-1)
+	m.s.FeatureLevel = int(CapPhysical4K)
+	create := func(slot Slot, copyOf UUID, from raid.VolumeID) raid.VolumeID {
+		c := cloneCmd(m.s, 1, slot).Volume
+		c.CopyOf, c.CopyFrom = copyOf, from
+		return m.must(1, &c).Volume
+	}
+	const old = 1
+	fresh := create(8, UUID{}, 0)
+	m.must(1, &Takeover{Vol: fresh, Next: 1, Node: 1, Term: 1})
+	for want, volumes := range map[bool][]raid.VolumeID{
+		true:  {fresh, m.clone(fresh, 9), create(10, UUID{1}, fresh)},
+		false: {old, m.clone(old, 11), create(12, UUID{1}, old), create(13, UUID{1}, 0)},
+	} {
+		for _, id := range volumes {
+			if v := m.s.Volume(id); v.Identity.Physical4K != want {
+				t.Errorf("the volume in slot %d has %+v", v.Slot, v.Identity)
+			}
+		}
+	}
+}

@@ -85,6 +85,8 @@ func (*Create) CommandType() string { return "create" }
 
 func (c *Create) needs() Capability {
 	switch {
+	case c.Identity.Physical4K:
+		return CapPhysical4K
 	case c.NotStrict:
 		return CapStrict
 	case c.NVMe:
@@ -277,6 +279,7 @@ func (c *Create) identity(s *State, id raid.VolumeID, disks []raid.Member) Ident
 	if out.Serial == "" {
 		out.Serial = fmt.Sprintf("%x%012x", s.Cluster[:4], uint64(id)&(1<<48-1))
 	}
+	out.Physical4K = c.physical4K(s)
 	out.Model = cmp.Or(out.Model, "Clade volume")
 	out.Firmware = cmp.Or(out.Firmware, "1")
 	out.BufCount = cmp.Or(out.BufCount, defaultBufCount)
@@ -286,6 +289,16 @@ func (c *Create) identity(s *State, id raid.VolumeID, disks []raid.Member) Ident
 		out.MACs = usualMACs(s, out.BufCount, disks)
 	}
 	return out
+}
+
+// physical4K keeps a copy from having larger blocks than those for which its contents were
+// formatted. Smaller ones do no harm, so a copy from an unknown source gets those.
+func (c *Create) physical4K(s *State) bool {
+	if c.CopyOf == (UUID{}) {
+		return s.Has(CapPhysical4K)
+	}
+	source := s.Volume(c.CopyFrom)
+	return source != nil && source.Identity.Physical4K
 }
 
 // usualMACs is the default number of MACs that serve a volume on each SAN path. Hard disks lose a

@@ -98,6 +98,7 @@ const (
 	CapDrainScopes Capability = 13 // Node.Drains
 	CapMoveRecords Capability = 13 // block maps move a block in several commits
 	CapDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
+	CapPhysical4K  Capability = 13 // Identity.Physical4K
 	CapStrict      Capability = 13 // SetStrict, SetDefaultStrict, Create.NotStrict
 	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
 )

@@ -127,6 +127,9 @@ type Identity struct {
 	FirmwareWord uint16 `json:"firmware_word"`
 	BufCount     uint16 `json:"buf_count"`
 	MACs         uint8  `json:"macs,omitempty"` // see MACsPerPath; 0: one, as older binaries write it
+
+	// Physical4K tells NVMe hosts that physical blocks have 4 KiB, not 512 bytes. Apply sets it.
+	Physical4K bool `json:"physical_4k,omitempty"`
 }
 
 // MACsPerPath is how many MACs serve the volume on each SAN path.

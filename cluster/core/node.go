@@ -113,7 +113,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.leader.shelves = shelfDuty{searchNs: cmp.Or(opt.ShelfSearchNs, defaultShelfSearchNs), out: &n.ready,
 		book: &n.book, san: &n.san, copies: &n.front.Copies}
 	n.front.Known.Beacon = n.san.LastBeacon()
-	n.nvme.init(&opt, n.front, &n.ready)
+	n.nvme.init(&opt, n.front, &n.ready, &n.book, &n.vols)
 	n.syncState(true)
 	return n, nil
 }

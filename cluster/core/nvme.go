@@ -24,6 +24,8 @@ type nvmeFront struct {
 	target  *target.Target // nil: this node does not listen
 	front   *front.Front
 	out     *outlet
+	book    *peerBook
+	vols    *volumes
 	results []hostio.Result
 	again   bool // the target has made work for the next turn
 
@@ -41,8 +43,9 @@ func firstController(id raid.NodeID) uint16 {
 	return uint16(id%controllerRanges) * target.ControllerIDs
 }
 
-func (x *nvmeFront) init(opt *Options, fr *front.Front, out *outlet) {
+func (x *nvmeFront) init(opt *Options, fr *front.Front, out *outlet, book *peerBook, vols *volumes) {
 	x.front, x.out = fr, out
+	x.book, x.vols = book, vols
 	if opt.NVMe.Listeners == "" {
 		return
 	}
@@ -105,7 +108,7 @@ var frontOps = [...]front.Op{
 func (x *nvmeFront) Submit(r target.Request) {
 	x.again = true
 	x.front.Submit(r.Volume, r.Epoch, front.Request{Host: front.Host(r.Host), Op: frontOps[r.Op], Zeros: r.Zeros,
-		Allocate: r.Allocate, Offset: r.Offset, Bytes: r.Bytes, Data: r.Data, Handle: r.Handle})
+		Allocate: r.Allocate, Offset: r.Offset, Bytes: r.Bytes, Data: r.Data, Handle: r.Handle, Continues: r.Continues})
 }
 
 // Withdraw implements target.Node.

@@ -82,7 +82,7 @@ func (x *nvmeFront) followVolume(v *volume, term raid.Term) {
 	v.nvme.known = true
 	v.nvme.bytes = v.BackedUpBytes()
 	// A released volume keeps its owner until the takeover, which often is by the same node.
-	v.nvme.owner = c.Data.Owner == x.out.self && c.Data.OwnerTerm == term
+	v.nvme.owner = c.Data.Owner == x.out.self && c.Data.OwnerTerm == term && !x.standsBy(v, was.owner)
 	if v.nvme.owner {
 		v.nvme.epoch = v.OpenEpoch()
 	}
@@ -93,6 +93,16 @@ func (x *nvmeFront) followVolume(v *volume, term raid.Term) {
 		x.growing = append(x.growing, v)
 	}
 	x.target.SetVolume(x.out.now, v.nvme.describe(x.out.group.State(), x.hosts))
+}
+
+// standsBy reports whether a volume that is owned here may be a replica, whose paths must all stay
+// inaccessible: Linux scans for partitions only once, when the first path becomes accessible.
+func (x *nvmeFront) standsBy(v *volume, wasAccessible bool) bool {
+	if v.RoleKnown() {
+		return v.Map.Replica()
+	}
+	mayBeReplica := v.Conf.Pool.CopyOf != (membership.UUID{}) || x.out.group.State().Replication.Link(v.ID) != nil
+	return mayBeReplica && !wasAccessible
 }
 
 // forget ends the subsystems of a volume that is deleted, or has lost its last attachment.
@@ -109,6 +119,7 @@ func (w *nvmeView) describe(s *membership.State, hosts membership.Hosts) target.
 	c := w.conf
 	out := target.Volume{ID: c.ID(), Origin: s.Cluster, Serial: c.Identity.Serial, Bytes: w.bytes, Thin: c.Thin(),
 		Rollbacks: c.Rollbacks(), Owner: w.owner, Epoch: w.epoch, Name: c.Name, Address: s.Addresses().Text(c.Slot)}
+	out.Physical4K = c.Identity.Physical4K
 	out.Fence = uint64(len(c.Control.Mask) + len(c.Control.Reserved))
 	for _, attached := range c.Access.Hosts {
 		h := hosts.Named(attached.Name)

@@ -6,7 +6,6 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/membership"
-	"clade/raid"
 	"clade/raid/rule"
 )
 
@@ -14,7 +13,7 @@ import (
 // yet: no barrier and no takeover waits for them, and whether their host may still write is checked
 // again when their turn comes. They leave in the order of their arrival, and no later read or write
 // overtakes them, so a late copy of a write can undo no newer one. The requests of an owner that
-// ends are dropped, and their hosts repeat them.
+// ends are dropped, and their hosts repeat them. limit_order.go has the exceptions to the order.
 
 const (
 	// limitCreditNs is how much unused time a volume may save up. It makes up for turns that come
@@ -28,7 +27,7 @@ const (
 	heldBytesMax   = 16 << 20 // of one volume
 	heldBytesLeast = 1 << 10  // that a request counts as
 
-	requestBytesMax = 256 << 10 // of consecutive frames that count as one request
+	requestBytesMax = 256 << 10 // of consecutive frames or commands that count as one request
 )
 
 // budget is a pair of token buckets, each kept as the time up to which it is spent.
@@ -39,8 +38,7 @@ type budget struct {
 	oldest         int    // index into runs
 }
 
-// run is a host's request that may continue in the next frame. AoE does not mark the end of a
-// request, but all its other frames are full.
+// run is a host's request that may continue in the next frame or command.
 type run struct {
 	host  Host
 	op    Op
@@ -52,18 +50,13 @@ type run struct {
 func (b *budget) dueNs() int64 { return max(b.opsNs, b.bytesNs) }
 
 // spend pays for a request that passes now.
-func (b *budget) spend(nowNs int64, r *Request) {
-	size := r.Bytes
-	switch {
-	case r.Op == OpFlush:
+func (b *budget) spend(nowNs int64, v *Volume, r *Request) {
+	c := costOf(r, v.Conf.Thin())
+	if c == (cost{}) {
 		return
-	case r.Zeros: // a trim carries no data, and changes only the block map
-		size = raid.SectorBytes
-	case r.Op == OpFind:
-		size = 0
 	}
 	if b.limit.MBps > 0 {
-		b.bytesNs = max(b.bytesNs, nowNs-limitCreditNs) + int64(float64(size)*1000/b.limit.MBps)
+		b.bytesNs = max(b.bytesNs, nowNs-limitCreditNs) + int64(float64(c.bytes)*1000/b.limit.MBps)
 	}
 	if b.limit.IOPS == 0 {
 		return
@@ -73,11 +66,11 @@ func (b *budget) spend(nowNs int64, r *Request) {
 	if i >= 0 {
 		now, b.runs[i] = b.runs[i], run{}
 	} else {
-		b.opsNs = max(b.opsNs, nowNs-limitCreditNs) + second/int64(b.limit.IOPS)
+		b.opsNs = max(b.opsNs, nowNs-limitCreditNs) + c.shares*second/requestShares/int64(b.limit.IOPS)
 	}
 	now.next += uint64(r.Bytes)
-	now.bytes += size
-	if size > 0 && r.frame.partial && now.bytes < requestBytesMax {
+	now.bytes += c.bytes
+	if c.bytes > 0 && r.mayContinue() && now.bytes < requestBytesMax {
 		if i < 0 {
 			i, b.oldest = b.oldest, (b.oldest+1)%len(b.runs)
 		}
@@ -90,13 +83,15 @@ type heldRequest struct {
 	Request
 
 	firstNs int64
-	size    int // that it counts as
+	rankNs  int64 // see claimRank
+	size    int   // that it counts as
 }
 
 // limiter is a volume's limit, and the requests that wait for it.
 type limiter struct {
 	budget
 	held     []*heldRequest // in the order of their arrival
+	reserved []reservation  // oldest first
 	newest   map[repeatKey]*heldRequest
 	each     map[Host]int
 	bytes    int
@@ -131,6 +126,7 @@ func (l *limiter) drop(fr *Front, matches func(*Request) bool) {
 			return false
 		}
 		l.forget(h)
+		l.reserve(fr.now, h)
 		fr.drop(&h.Request, nil)
 		return true
 	})
@@ -162,14 +158,14 @@ func (l *limiter) overwritten(h *heldRequest) bool {
 		if x == h {
 			break
 		}
-		if x.Op == OpWrite && x.Offset < h.Offset+uint64(h.Bytes) && h.Offset < x.Offset+uint64(x.Bytes) {
+		if x.Op == OpWrite && h.overlaps(&x.Request) {
 			return true
 		}
 	}
 	return false
 }
 
-// hold puts a request at the end of the queue.
+// hold puts a request into the queue.
 func (l *limiter) hold(nowNs int64, r *Request) {
 	if l.newest == nil {
 		l.newest, l.each = map[repeatKey]*heldRequest{}, map[Host]int{}
@@ -185,7 +181,8 @@ func (l *limiter) hold(nowNs int64, r *Request) {
 	if r.framed() {
 		l.newest[r.repeatKey()] = h
 	}
-	l.held = append(l.held, h)
+	h.rankNs = l.claimRank(nowNs, r)
+	l.held = slices.Insert(l.held, l.position(h), h)
 	l.each[h.Host]++
 	l.bytes += h.size
 }
@@ -195,7 +192,7 @@ func (l *limiter) take(fr *Front, v *Volume, r *Request) {
 	switch {
 	case r.framed() && fr.repeatsUnderLimit(v, r):
 	case (len(l.held) == 0 || rule.Off("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now:
-		l.spend(fr.now, r)
+		l.spend(fr.now, v, r)
 		fr.admit(v, r, r.rxNs)
 	case l.bytes >= heldBytesMax || v.overQuota(r, l.each[r.Host], l.bytes >= heldBytesMax/2):
 		fr.drop(r, &fr.Stats.DropInitiator)
@@ -235,7 +232,7 @@ func (l *limiter) admit(fr *Front, v *Volume, r *Request) {
 	case !v.attached(r.Host) || !v.unmasked(r.Host): // the host hears why when it repeats the request
 		fr.drop(r, &fr.Stats.DropOther)
 	default:
-		l.spend(fr.now, r)
+		l.spend(fr.now, v, r)
 		fr.admit(v, r, fr.now) // latencies tell how well the cluster works, so they leave out the wait
 	}
 }

@@ -13,6 +13,8 @@ func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"P14_BACKUPS": "TestBackupsCountOnlyInTwoRacks",
 
+		"LIMIT_POSITION":  "TestARetryKeepsItsPosition",
+		"LIMIT_OVERLAP":   "TestARetryOvertakesNoOverlappingWriteOfAnotherHost",
 		"N5_LIMITER":      "TestAWithdrawnWriteNeverRuns",
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",

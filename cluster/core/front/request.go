@@ -58,6 +58,8 @@ type Request struct {
 	Zeros    bool // a write of zeros, which the host has not sent
 	Allocate bool // these zeros take space in a thin volume
 
+	Continues bool // a further step of a discard, whose first has passed the limiter
+
 	Offset uint64 // in bytes; the range consists of whole sectors
 	Bytes  int
 	Data   []byte // of a write; only needed during the call

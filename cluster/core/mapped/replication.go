@@ -83,6 +83,12 @@ func (r *replicationCall) committed(has blockmap.Result) {
 // Replica reports whether the volume is a replica. A nil map is that of a volume that is not.
 func (m *Map) Replica() bool { return m != nil && m.Blocks.Snapshots.Role() == blockmap.Replica }
 
+// RoleKnown reports whether Map.Replica is as accurate as it can get. A new owner first has to read
+// the block map, which a damaged volume may have lost.
+func (v *Volume) RoleKnown() bool {
+	return v.Conf.Pool == nil || (v.Map != nil && v.Map.Blocks.Space().Known) || v.damaged()
+}
+
 // tight reports whether the pool is past 90 %, and cannot grow enough to change that.
 func (m *Map) tight() bool {
 	space := m.Blocks.Space()

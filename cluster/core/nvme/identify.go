@@ -14,10 +14,13 @@ const (
 // IdentifyBytes is the length of every answer to Identify.
 const IdentifyBytes = 4096
 
-// DiscardBlocksMax bounds the range of one discard.
+// DiscardBlocksMax is the longest discard that hosts are asked to send.
 const DiscardBlocksMax = 1 << 30 / BlockBytes
 
 const anaGroup = 1
+
+// firmware is the same on all nodes, also during an upgrade.
+const firmware = "1"
 
 // NewIdentify returns an Identify command.
 func NewIdentify(selector uint8) Command {
@@ -43,12 +46,12 @@ func (c Controller) Data() []byte {
 	b := make([]byte, IdentifyBytes)
 	putPadded(b[4:24], c.Serial)
 	putPadded(b[24:64], "Clade")
-	putPadded(b[64:72], "1")                              // FR: the same on all nodes, also during an upgrade
+	putPadded(b[64:72], firmware)
 	b[77] = byte(bits.TrailingZeros(DataBytesMax / 4096)) // MDTS
 	le.PutUint16(b[78:], c.ID)
 	le.PutUint32(b[80:], Version)
 	b[96] = 1                         // CTRATT: host ids have 128 bits
-	b[261] = 1 << 2                   // LPA: log pages can be read from an offset
+	b[261] = 1 | 1<<2                 // LPA: health by namespace; logs can be read from an offset
 	le.PutUint16(b[320:], 1)          // KAS: 100 ms
 	le.PutUint16(b[514:], QueueDepth) // MAXCMD
 	le.PutUint32(b[536:], 1|1<<20)    // SGLS: supported, with offsets into the capsule
@@ -96,19 +99,44 @@ func (c Controller) Limits() []byte {
 
 // Namespace is what varies in the answer to Identify Namespace.
 type Namespace struct {
-	Blocks  uint64
-	GUID    [16]byte
-	Discard bool
+	Blocks     uint64
+	UsedBlocks uint64
+	GUID       [16]byte
+	Discard    bool
+	Physical4K bool // hosts should write whole, aligned blocks of 4 KiB
+}
+
+// Bits of NSFEAT.
+const (
+	namespaceThin      = 1 << 0
+	namespaceAtomic    = 1 << 1
+	namespacePreferred = 1 << 4
+)
+
+// putPhysical4K declares 4 KiB as the best unit of writes and discards. Linux takes it for the
+// physical block size only if it is also atomic. That holds for an aligned block: a command is
+// never split over batches, and a takeover keeps or drops each batch as a whole.
+func putPhysical4K(b []byte) {
+	const nawun, nawupf, nabsn, nabspf = 34, 36, 40, 44
+	const npwg, npwa, npdg, npda, nows = 64, 66, 68, 70, 72
+	b[24] |= namespaceAtomic | namespacePreferred
+	for _, field := range []int{nawun, nawupf, nabsn, nabspf, npwg, npwa, npdg, npda, nows} {
+		le.PutUint16(b[field:], 4096/BlockBytes-1)
+	}
 }
 
 // Data returns the answer.
 func (n Namespace) Data() []byte {
 	b := make([]byte, IdentifyBytes)
-	le.PutUint64(b[0:], n.Blocks)  // NSZE
-	le.PutUint64(b[8:], n.Blocks)  // NCAP
-	le.PutUint64(b[16:], n.Blocks) // NUSE
-	b[30] = 1                      // NMIC: shared between controllers
+	le.PutUint64(b[0:], n.Blocks)      // NSZE
+	le.PutUint64(b[8:], n.Blocks)      // NCAP
+	le.PutUint64(b[16:], n.UsedBlocks) // NUSE
+	b[30] = 1                          // NMIC: shared between controllers
+	if n.Physical4K {
+		putPhysical4K(b)
+	}
 	if n.Discard {
+		b[24] |= namespaceThin
 		b[33] = 1 | 1<<3 // DLFEAT: discarded blocks read as zeros, and Write Zeroes can discard
 	}
 	le.PutUint32(b[92:], anaGroup)
@@ -122,7 +150,8 @@ func ParseNamespace(b []byte) (Namespace, error) {
 	if len(b) != IdentifyBytes || int(b[130]) != bits.TrailingZeros(BlockBytes) {
 		return Namespace{}, ErrMalformed
 	}
-	return Namespace{Blocks: le.Uint64(b), GUID: [16]byte(b[104:]), Discard: b[33] != 0}, nil
+	return Namespace{Blocks: le.Uint64(b), GUID: [16]byte(b[104:]), Discard: b[33] != 0,
+		UsedBlocks: le.Uint64(b[16:]), Physical4K: b[24]&namespacePreferred != 0}, nil
 }
 
 // Descriptors returns the answer to IdentifyDescriptors.

@@ -71,10 +71,41 @@ func ParseANALog(b []byte) (ANAState, error) {
 	return ANAState(b[32]), nil
 }
 
-// HealthLog returns the page LogHealth, without warnings: the cluster monitors its own disks.
-func HealthLog() []byte {
+// Usage is what hosts learn about a volume's space and activity.
+type Usage struct {
+	AllocatedBytes     uint64
+	Reads, ReadBytes   uint64
+	Writes, WriteBytes uint64
+	Hours              uint64 // since its creation
+	DataLost           bool
+}
+
+// nominalKelvin is 20 °C. A volume has no sensor, but the field is mandatory, and tools show 0 as
+// -273 °C.
+const nominalKelvin = 293
+
+// HealthLog returns the page LogHealth. It says nothing of wear: the cluster monitors its disks.
+func (u Usage) HealthLog() []byte {
+	const unitBytes = 1000 * BlockBytes
 	b := make([]byte, 512)
+	if u.DataLost {
+		b[0] = 1 << 2 // critical warning: reliability is degraded
+	}
+	le.PutUint16(b[1:], nominalKelvin)
 	b[3] = 100 // available spare capacity, in percent
+	le.PutUint64(b[32:], (u.ReadBytes+unitBytes-1)/unitBytes)
+	le.PutUint64(b[48:], (u.WriteBytes+unitBytes-1)/unitBytes)
+	le.PutUint64(b[64:], u.Reads)
+	le.PutUint64(b[80:], u.Writes)
+	le.PutUint64(b[128:], u.Hours)
+	return b
+}
+
+// FirmwareLog returns the page LogFirmware.
+func FirmwareLog() []byte {
+	b := make([]byte, 512)
+	b[0] = 1 // the active slot
+	putPadded(b[8:16], firmware)
 	return b
 }
 

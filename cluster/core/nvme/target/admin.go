@@ -129,7 +129,8 @@ func (t *Target) identity(c *controller) nvme.Controller {
 
 func (t *Target) namespace(c *controller) nvme.Namespace {
 	v := c.subsystem.volume
-	return nvme.Namespace{Blocks: v.Bytes / nvme.BlockBytes, GUID: NGUID(v.Origin, v.ID), Discard: v.Thin}
+	return nvme.Namespace{Blocks: v.Bytes / nvme.BlockBytes, GUID: NGUID(v.Origin, v.ID), Discard: v.Thin,
+		UsedBlocks: min(t.node.Usage(v.ID).AllocatedBytes, v.Bytes) / nvme.BlockBytes, Physical4K: v.Physical4K}
 }
 
 func (t *Target) getLog(c *controller, cmd *nvme.Command) {
@@ -142,7 +143,7 @@ func (t *Target) getLog(c *controller, cmd *nvme.Command) {
 		t.respondPadded(c.admin, cmd, t.discoveryLog(c, cmd))
 		return
 	}
-	switch page := c.logPage(cmd); {
+	switch page := t.logPage(c, cmd); {
 	case page == nil:
 		t.respond(c.admin, cmd.ID(), nvme.InvalidLogPage, 0)
 	case offset > uint64(len(page)):
@@ -152,15 +153,17 @@ func (t *Target) getLog(c *controller, cmd *nvme.Command) {
 	}
 }
 
-func (c *controller) logPage(cmd *nvme.Command) []byte {
+func (t *Target) logPage(c *controller, cmd *nvme.Command) []byte {
 	if c.subsystem == nil {
 		return nil
 	}
 	switch cmd.Selector() {
-	case nvme.LogErrors, nvme.LogFirmware: // mandatory, and without entries
+	case nvme.LogFirmware:
+		return nvme.FirmwareLog()
+	case nvme.LogErrors: // mandatory, and without entries
 		return make([]byte, 512)
 	case nvme.LogHealth:
-		return nvme.HealthLog()
+		return t.node.Usage(c.subsystem.volume.ID).HealthLog()
 	case nvme.LogANA:
 		return nvme.ANALog(c.ana, c.anaChanges, cmd.GroupsOnly())
 	case nvme.LogChangedNamespaces:

@@ -1,6 +1,9 @@
 package target
 
-import "clade/raid"
+import (
+	"clade/cluster/core/nvme"
+	"clade/raid"
+)
 
 // Node is what a target needs from the node around it. No method may call the target.
 type Node interface {
@@ -16,6 +19,9 @@ type Node interface {
 	// Barrier asks for a call of BarrierPassed, once SetVolume and SetPorts have been told all that
 	// Raft has committed by now. Without a quorum, that call never comes.
 	Barrier(id uint64)
+
+	// Usage describes a volume, whichever node owns it.
+	Usage(raid.VolumeID) nvme.Usage
 }
 
 // Op is what a request does.
@@ -41,4 +47,6 @@ type Request struct {
 	Bytes    int
 	Data     []byte // only valid during the call
 	Handle   uint64
+
+	Continues bool // a further step of a discard
 }

@@ -21,6 +21,8 @@ type Volume struct {
 	Thin      bool
 	Rollbacks uint32
 
+	Physical4K bool
+
 	// Fence changes with whatever can exclude an attached host: a mask or a reservation.
 	Fence uint64
 

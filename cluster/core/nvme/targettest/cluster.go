@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"clade/cluster/core/hostio"
+	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 	"clade/raid"
 )
@@ -138,6 +139,9 @@ func (n *Node) Withdraw(_ raid.VolumeID, handle uint64) (data []byte, withdrawn 
 
 // Barrier begins a barrier, which passes in a later step.
 func (n *Node) Barrier(id uint64) { n.BarrierID = id }
+
+// Usage counts nothing.
+func (*Node) Usage(raid.VolumeID) nvme.Usage { return nvme.Usage{} }
 
 // Step is one turn of the node.
 func (n *Node) Step() []target.Output {

@@ -71,6 +71,7 @@ var finishBrings = map[int][]string{
 		"strict can be changed, and has a default: clade volume strict, clade volume default-strict",
 		"lost backups are reported, idle ones are verified, and short backups do not wait for long ones",
 		"backups can have a start time, a proxy, and a share that is verified daily",
+		"new volumes tell NVMe/TCP hosts that their physical blocks have 4 KiB",
 		"volumes with many snapshots return their unused space",
 		"ending the drain of a rack or a machine keeps the separate drains of its nodes",
 	},
