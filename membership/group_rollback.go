@@ -151,13 +151,11 @@ type MemberClone struct {
 func (*GroupClone) CommandType() string { return "group_clone" }
 
 func (c *GroupClone) needs() Capability {
-	if slices.ContainsFunc(c.Clones, func(m MemberClone) bool { return m.Volume.NotStrict }) {
-		return CapStrict
+	level := CapGroups
+	for i := range c.Clones {
+		level = max(level, c.Clones[i].Volume.needs())
 	}
-	if slices.ContainsFunc(c.Clones, func(m MemberClone) bool { return m.Volume.NVMe }) {
-		return CapNVMe
-	}
-	return CapGroups
+	return level
 }
 
 // Text is the command line.

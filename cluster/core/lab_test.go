@@ -47,6 +47,8 @@ type lab struct {
 
 	nvme map[target.ConnID]*nvmeQueue // nil: the nodes do not listen
 
+	recordedBytes int // of all blocks that owners have sent to disks
+
 	unchecked bool // no scan for missed work follows each turn
 	batching  bool // inputs that arrive simultaneously share a turn, as they do in the daemon
 }
@@ -485,6 +487,8 @@ func (b *box) serve(q raid.DiskRequest) {
 	}
 	d := b.volumes[at]
 	switch q := q.(type) {
+	case *raid.ReqPrepare:
+		b.lab.recordedBytes += len(q.Rec.Blocks) * raid.BlockBytes
 	case *raid.ReqMake:
 		rep := raid.DiskReply{Kind: raid.RepShards, Vol: q.Env().Vol, Disk: q.Env().Disk, ID: q.Env().ID, To: q.Env().From}
 		if b.refuse != "" || b.litter {

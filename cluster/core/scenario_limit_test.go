@@ -26,6 +26,7 @@ type pressure struct {
 	stride    uint64 // sectors from one frame to the next
 	writes    bool
 	zeros     bool
+	stores    bool // its writes and zeros take space in a thin volume
 	timeoutNs int64
 
 	sent, done, failed int
@@ -69,6 +70,11 @@ func (p *pressure) step() {
 		}
 		if p.zeros {
 			a.Command = aoe.ATAZeroExt
+		}
+		if p.stores && p.zeros {
+			a.Feature = aoe.ZeroAllocate
+		} else if p.stores && p.writes {
+			data[0] = 1
 		}
 		x := &pressed{frame: append(aoe.AppendATARequest(nil, p.header(1), a), data...)}
 		p.open = append(p.open, x)

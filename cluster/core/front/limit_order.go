@@ -69,8 +69,9 @@ func (l *limiter) position(h *heldRequest) int {
 // mustFollow reports whether r overlaps a waiting write, whose host may have died or abandoned it.
 // The submitted writes of one host are exempt: they share a grant, so the host awaits them all.
 func (r *Request) mustFollow(waiting *Request) bool {
-	concurrent := r.Op == OpWrite && r.Host == waiting.Host
-	return waiting.Op == OpWrite && r.overlaps(waiting) && !concurrent
+	concurrent := r.Op != OpRead && r.Host == waiting.Host
+	beginsDiscard := r.Op == OpFind && !r.Continues // of a range that is not known here
+	return waiting.Op == OpWrite && !concurrent && (beginsDiscard || r.overlaps(waiting))
 }
 
 func (r *Request) overlaps(x *Request) bool {

@@ -109,6 +109,7 @@ type stagedResult struct {
 
 func (fr *Front) stageResult(t *token, status hostio.Status, data [][]byte) {
 	result := hostio.Result{Handle: t.Handle, Status: status}
+	result.PoolFull = t.v != nil && t.v.Map != nil && t.v.Map.Blocks.Space().Full
 	x := stagedResult{Result: result, answer: answer{v: t.v}, rxNs: t.rxNs}
 	if t.admittedNs != 0 {
 		x.answer.counted, x.answer.rxNs = t.Op, t.admittedNs

@@ -23,6 +23,8 @@ type Result struct {
 	Data   []byte // of a successful read; it belongs to the receiver
 	Done   func() // gives Data back to its pool, see raid.Loan; nil: it is not pooled
 
+	PoolFull bool // the volume's last write that needed space has found none
+
 	// Found answers a search for data: these bytes may hold data, and those before them hold none.
 	// It ends after the request's offset, and is empty if the search has stopped there.
 	Found Extent

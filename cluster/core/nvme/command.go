@@ -140,22 +140,31 @@ func (c *Command) Deallocates() bool {
 }
 
 // NewDiscard returns a Dataset Management command and its data.
-func NewDiscard(r Range) (Command, []byte) {
+func NewDiscard(ranges ...Range) (Command, []byte) {
 	c := NewCommand(OpDataset)
 	c.setNamespace()
 	c.setDword(11, datasetDeallocate)
-	data := make([]byte, datasetRangeBytes)
-	le.PutUint32(data[4:], r.Count)
-	le.PutUint64(data[8:], r.First)
+	c[40] = byte(len(ranges) - 1)
+	data := make([]byte, len(ranges)*datasetRangeBytes)
+	for i, r := range ranges {
+		entry := data[i*datasetRangeBytes:]
+		le.PutUint32(entry[4:], r.Count)
+		le.PutUint64(entry[8:], r.First)
+	}
 	return c, data
 }
 
-// DatasetRange returns the blocks of Dataset Management, which must list exactly one range.
-func (c *Command) DatasetRange(data []byte) (Range, error) {
-	if furtherRanges := c[40]; furtherRanges != 0 || len(data) < datasetRangeBytes {
-		return Range{}, ErrMalformed
+// DatasetRanges returns the blocks of Dataset Management.
+func (c *Command) DatasetRanges(data []byte) ([]Range, error) {
+	ranges := make([]Range, int(c[40])+1)
+	if len(data) < len(ranges)*datasetRangeBytes {
+		return nil, ErrMalformed
 	}
-	return Range{le.Uint64(data[8:]), le.Uint32(data[4:])}, nil
+	for i := range ranges {
+		entry := data[i*datasetRangeBytes:]
+		ranges[i] = Range{le.Uint64(entry[8:]), le.Uint32(entry[4:])}
+	}
+	return ranges, nil
 }
 
 // NewSetFeatures returns a Set Features command.

@@ -2,6 +2,7 @@ package nvme
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 )
 
@@ -80,10 +81,10 @@ func FuzzPDU(f *testing.F) {
 				again, _ := ParseConnect(&c, data)
 				same(t, again, x)
 			}
-			if r, err := p.Command.DatasetRange(p.Data); err == nil {
-				c, data := NewDiscard(r)
-				again, _ := c.DatasetRange(data)
-				same(t, again, r)
+			if r, err := p.Command.DatasetRanges(p.Data); err == nil {
+				c, data := NewDiscard(r...)
+				again, _ := c.DatasetRanges(data)
+				same(t, slices.Equal(again, r), true)
 			}
 		}
 	})

@@ -50,6 +50,8 @@ type conn struct {
 	depth      int
 	received   uint64 // commands
 	unanswered int
+
+	awaitsSpace bool // see dropForSpace
 }
 
 // Open takes a new connection. Hosts prefer a node's listener 0 to its others.

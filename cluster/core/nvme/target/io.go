@@ -19,10 +19,10 @@ const (
 type command struct {
 	controller *controller
 	id         uint16
-	request    Request  // with data only while it is held
-	dataset    bool     // the command is a discard
-	held       bool     // it waits for the grant
-	handles    []uint64 // of its requests that have no result yet
+	request    Request         // with data only while it is held
+	ranges     []hostio.Extent // of a discard; nil for other commands
+	held       bool            // it waits for the grant
+	handles    []uint64        // of its requests that have no result yet
 	discard    *discard
 	dropped    bool  // it only waits for its path error
 	deadline   timer // sends that error
@@ -31,6 +31,11 @@ type command struct {
 func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, readNs int64) {
 	v := c.subsystem.volume
 	r, status := decodeIO(entry, data, v)
+	end := r.Offset + uint64(r.Bytes)
+	var ranges []hostio.Extent
+	if status == nvme.Success && entry.Opcode() == nvme.OpDataset {
+		ranges, end, status = decodeRanges(entry, data)
+	}
 	switch {
 	case c.subsystem.ended:
 		status = nvme.AccessDenied
@@ -41,12 +46,12 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 		t.respond(c.io, entry.ID(), status, 0)
 		return
 	}
-	if end := r.Offset + uint64(r.Bytes); end > v.Bytes {
+	if end > v.Bytes {
 		t.refuseRange(c, entry.ID(), end)
 		return
 	}
 	cmd := t.newCommand(c, entry.ID(), &r)
-	cmd.dataset = entry.Opcode() == nvme.OpDataset
+	cmd.ranges = ranges
 	switch writes := r.Op == OpWrite; {
 	case v.Epoch == 0:
 		t.drop(cmd)
@@ -64,10 +69,10 @@ func (t *Target) execute(cmd *command, data []byte) {
 	r := cmd.request
 	r.Data = data
 	switch {
+	case cmd.ranges != nil:
+		t.startDiscard(cmd)
 	case t.Discarding(cmd.controller.subsystem.volume.ID, r.Offset, r.Bytes):
 		t.drop(cmd)
-	case cmd.dataset:
-		t.startDiscard(cmd, hostio.Extent{From: r.Offset, To: r.Offset + uint64(r.Bytes)})
 	default:
 		t.submit(cmd, r)
 	}
@@ -90,8 +95,6 @@ func decodeIO(entry *nvme.Command, data []byte, v *volume) (r Request, status nv
 		return r, nvme.InvalidNamespace
 	}
 	blocks := entry.Range()
-	countMax := uint32(nvme.DataBytesMax / nvme.BlockBytes)
-	const end = uint64(math.MaxInt64 / nvme.BlockBytes)
 	switch op := entry.Opcode(); {
 	case op == nvme.OpFlush:
 		return Request{Op: OpFlush}, nvme.Success
@@ -102,30 +105,25 @@ func decodeIO(entry *nvme.Command, data []byte, v *volume) (r Request, status nv
 	case op == nvme.OpWriteZeroes:
 		r = Request{Op: OpWrite, Zeros: true, Allocate: !entry.Deallocates()}
 	case op == nvme.OpDataset && v.Thin:
-		var err error
-		if blocks, err = entry.DatasetRange(data); err != nil {
-			return r, nvme.InvalidField
-		}
-		if !entry.Deallocates() { // only a hint about future accesses
-			blocks.Count = 0
-		}
-		r = Request{Op: OpWrite, Zeros: true}
-		countMax = nvme.DiscardBlocksMax
+		return Request{Op: OpWrite, Zeros: true}, nvme.Success
 	default:
 		return r, nvme.InvalidOpcode
 	}
 	r.Offset = blocks.First * nvme.BlockBytes
 	r.Bytes = int(blocks.Count) * nvme.BlockBytes
 	switch {
-	case blocks.Count > countMax:
+	case blocks.Count > nvme.DataBytesMax/nvme.BlockBytes:
 		return r, nvme.InvalidField
-	case blocks.First > end || uint64(blocks.Count) > end-blocks.First:
+	case overflows(blocks):
 		return r, nvme.OutOfRange
 	case !r.Zeros && r.Bytes != entry.DataBytes():
 		return r, nvme.InvalidDataLength
 	}
 	return r, nvme.Success
 }
+
+// overflows reports whether a range cannot be expressed in bytes.
+func overflows(r nvme.Range) bool { return r.First > math.MaxInt64/nvme.BlockBytes-uint64(r.Count) }
 
 func (t *Target) newCommand(c *controller, id uint16, r *Request) *command {
 	cmd := &command{controller: c, id: id, request: *r}
@@ -174,9 +172,14 @@ func (t *Target) Complete(nowNs int64, r hostio.Result) {
 	}
 	delete(t.submitted, r.Handle)
 	cmd.handles = without(cmd.handles, r.Handle)
+	if r.Status == hostio.NoSpace || (r.Status == hostio.Done && !r.PoolFull) {
+		t.endWaitForSpace(cmd.controller)
+	}
 	switch status, final := finalErrors[r.Status]; {
 	case final:
 		t.finish(cmd, status)
+	case r.Status != hostio.Done && r.PoolFull && cmd.request.Op == OpWrite && cmd.discard == nil:
+		t.dropForSpace(cmd)
 	case r.Status != hostio.Done:
 		t.drop(cmd)
 	case cmd.discard != nil:
@@ -226,6 +229,7 @@ func (t *Target) cancel(cmd *command) {
 	if cmd.discard != nil {
 		v := cmd.controller.subsystem.volume
 		v.discards = without(v.discards, cmd)
+		v.keepProgress(t.now, cmd.discard)
 		cmd.discard = nil
 	}
 }

@@ -61,6 +61,20 @@ func TestOnlyPathErrorsAreDelayed(t *testing.T) {
 	}
 }
 
+func TestOnlyOneWriteProbesAFullPool(t *testing.T) {
+	w, p := granted(t)
+	n := w.Nodes[0]
+	for range 10 {
+		p.sendWrite(2)
+		n.Complete(w.NowNs, hostio.Result{Handle: n.Waiting[0].Handle, Status: hostio.Dropped, PoolFull: true})
+		n.Waiting = nil
+	}
+	w.run(second)
+	same(t, len(p.io.answers), 1)
+	p.io.expect(p.sendWrite(2), nil)
+	same(t, len(p.io.answers), 10)
+}
+
 func TestInvalidCommandsChangeNothing(t *testing.T) {
 	w, p := granted(t)
 	for _, c := range []struct {
@@ -72,7 +86,7 @@ func TestInvalidCommandsChangeNothing(t *testing.T) {
 		{nvme.OpWrite, nvme.Range{First: 1 << 55, Count: 1}, 512, nvme.OutOfRange}, // 0 as a byte offset
 		{nvme.OpWrite, nvme.Range{Count: 2}, 512, nvme.InvalidDataLength},
 		{nvme.OpWriteZeroes, nvme.Range{Count: 129}, 0, nvme.InvalidField},
-		{nvme.OpDataset, nvme.Range{First: 1, Count: 1}, 32, nvme.InvalidField}, // two ranges
+		{nvme.OpDataset, nvme.Range{First: 1, Count: 1}, 16, nvme.InvalidField}, // half of two ranges
 		{0x05, firstSector, 512, nvme.InvalidOpcode},
 	} {
 		p.io.expect(p.io.send(nvme.NewIO(c.opcode, c.blocks), make([]byte, c.bytes)), c.want)

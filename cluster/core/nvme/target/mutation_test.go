@@ -29,6 +29,8 @@ func TestMutations(t *testing.T) {
 		"N5_REVOKE":     "TestADiscardEndsWithItsGrant",
 		"N5_OVERLAP":    "TestNoWriteOvertakesADiscard",
 		"N6_DEADLINE":   "TestAnOverdueWriteIsWithdrawn",
+		"N5_RESUME":     "TestTheLongestDiscardResumesUnlessItsRangeMayHaveChanged",
+		"N6_FULL":       "TestOnlyOneWriteProbesAFullPool",
 		"N6_DELAY":      "TestOnlyPathErrorsAreDelayed",
 		"N8":            "TestAnEndedNameNeverReturns",
 		"N9_BARRIER":    "TestALaggingNodeRefusesNobody",

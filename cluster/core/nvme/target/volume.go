@@ -66,6 +66,7 @@ type volume struct {
 
 	subsystems []*subsystem
 	discards   []*command
+	unfinished []*discard // whose retries may resume
 	sizeRepeat timer
 }
 

@@ -87,8 +87,8 @@ func explainNVMe(at volref.Address, err error) error {
 	case explained:
 	case errors.Is(err, context.DeadlineExceeded):
 		return refusal.Fail(cli.NotFound,
-			"The volume may be suspended or out of space, or a node unreachable. On a node: clade status\n"+
-				"Under a QoS limit, lower --depth or raise --timeout.",
+			"The volume may be a replica, suspended or out of space, or a node unreachable.\n"+
+				"On a node: clade status\nUnder a QoS limit, lower --depth or raise --timeout.",
 			"no answer over NVMe/TCP in time: %w", err)
 	case errors.Is(err, nvme.ErrAuthentication):
 		return refusal.Fail(refusal.Refused, "Give the key that 'clade host add' has printed: --key-file FILE",
@@ -101,7 +101,7 @@ func explainNVMe(at volref.Address, err error) error {
 	case errors.Is(err, nvme.AccessDenied), errors.Is(err, nvme.ConnectInvalid),
 		errors.Is(err, nvme.ConnectInvalidHost):
 		return refusal.Fail(refusal.Refused, "On a node, see who has access: "+refusal.Command("volume", "show", at),
-			"this host is detached or excluded, the volume is a replica or deleted, "+
+			"this host is detached or excluded, the volume is demoted or deleted, "+
 				"or a rollback or a recovery has ended the connection: %w", err)
 	}
 	return explain(err)
