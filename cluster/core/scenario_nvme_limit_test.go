@@ -71,6 +71,9 @@ func (x *nvmeLoad) start(p *nvmePath, depth int) {
 func (x *nvmeLoad) rate(ns int64) float64 {
 	before := x.done
 	for end := x.now + ns; x.now < end; x.pass(ms) {
+		if x.admin.answers[x.event] != nil { // it may be a challenge
+			x.event = x.admin.send(nvme.NewCommand(nvme.OpAsyncEvent), nil)
+		}
 		for i := range x.open {
 			x.step(&x.open[i])
 		}
@@ -178,9 +181,11 @@ func TestAFullPoolCausesFewResends(t *testing.T) {
 		t.Fatalf("too much is resent, or the pool is not full: %.1f writes a second", progress)
 	}
 	p.mustRead(0, 1)
+	parts := len(l.conf(vol).Pool.Parts)
 	l.operate(1, wire.AdminRequest{Kind: "delete", Vol: other})
-	l.until("the pool grows", func() bool { return !l.server(1).status().Volumes[0].Space.Full })
+	l.until("the pool grows", func() bool { return l.server(1) != nil && len(l.conf(vol).Pool.Parts) > parts })
 	freedNs := l.now
+	l.limit(vol, 0, 100) // keeps the test short
 	x.rate(500 * ms)
 	for _, c := range x.open {
 		if c.beganNs < freedNs {

@@ -25,6 +25,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func digest(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
+func initDigests(pdu []byte) Digests { return Digests(pdu[11]) & BothDigests }
+
 // of returns the digests that a PDU carries.
 func (d Digests) of(t PDUType, hasData bool) Digests {
 	switch {
@@ -100,7 +102,7 @@ func (s *Sealer) sealHeader(plain []byte) []byte {
 // Reader splits a stream into PDUs. Calls of Header and Data alternate.
 type Reader struct {
 	In      *bufio.Reader
-	Digests Digests
+	Digests Digests // a host's first PDU sets them, because the target agrees to any
 
 	carried Digests // by the current PDU
 }
@@ -128,6 +130,9 @@ func (r *Reader) Header() (header []byte, dataBytes int, err error) {
 		return nil, 0, err
 	}
 	copy(header, common[:])
+	if t == PDUInitRequest {
+		r.Digests = initDigests(header)
+	}
 	afterHeader, _ := r.carried.lengths()
 	_, err = r.In.Discard(headerBytes + afterHeader)
 	return header, length - headerBytes, err

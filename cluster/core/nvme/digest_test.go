@@ -31,10 +31,10 @@ func readPDU(r *Reader) (string, error) {
 }
 
 func TestAReaderRemovesWhatASealerAdds(t *testing.T) {
-	pdus := [][]byte{InitRequest(), writePDU(), Completion{ID: 1}.PDU(), new(Fault).PDU(writePDU())}
 	for d := range BothDigests + 1 {
+		pdus := [][]byte{d.InitRequest(), writePDU(), Completion{ID: 1}.PDU(), new(Fault).PDU(writePDU())}
 		stream := append(seal(d, pdus...), seal(d, DataHeader(1, 2), []byte{5, 6}, nil)...)
-		r := newReader(d, stream)
+		r := newReader(0, stream)
 		for _, want := range append(pdus, append(DataHeader(1, 2), 5, 6)) {
 			got, err := readPDU(r)
 			same(t, err, nil)

@@ -140,7 +140,7 @@ func ParsePDU(b []byte) (PDU, *Fault) {
 		if alignment := b[10]; alignment != 0 {
 			return PDU{}, &Fault{FaultUnsupported, 10}
 		}
-		p.Digests = Digests(b[11]) & BothDigests
+		p.Digests = initDigests(b)
 	case PDUHostTerminate, PDUTargetTerminate:
 		p.Fault = Fault{le.Uint16(b[8:]), le.Uint32(b[10:])}
 	case PDUCommand:

@@ -65,9 +65,7 @@ func (c *conn) read() {
 			continue
 		}
 		if first {
-			p, _ := nvme.ParsePDU(pdu.Bytes) // the target closes the connection unless it agrees
-			in.Digests = p.Digests
-			c.sealer.Digests = p.Digests
+			c.sealer.Digests = in.Digests
 		}
 		s.post(event{kind: received, conn: c, pdu: pdu, readNs: s.opt.NowNs()})
 	}
