@@ -100,6 +100,7 @@ const (
 	CapDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
 	CapPhysical4K  Capability = 13 // Identity.Physical4K
 	CapStrict      Capability = 13 // SetStrict, SetDefaultStrict, Create.NotStrict
+	CapOldKeys     Capability = 13 // Host.OldKeys, HostAdd.Revoke
 	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
 )
 

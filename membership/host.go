@@ -24,8 +24,10 @@ type Host struct {
 	Name string    `json:"name"`
 	MACs []aoe.MAC `json:"macs"` // sorted
 
-	NVMe       NVMeLogin `json:"nvme,omitzero"`         // only in State.Hosts; feature level 12
-	LoginIndex uint64    `json:"login_index,omitempty"` // of the command that set NVMe
+	NVMe        NVMeLogin `json:"nvme,omitzero"`          // only in State.Hosts; feature level 12
+	LoginIndex  uint64    `json:"login_index,omitempty"`  // of the command that set NVMe
+	OldKeys     []OldKey  `json:"old_keys,omitempty"`     // oldest first; feature level 13
+	RevokeIndex uint64    `json:"revoke_index,omitempty"` // of the last command that revoked them
 	// NVMeIndex is set only in Access.Hosts, instead of MACs: the Raft index of the command that
 	// attached the host over NVMe/TCP. It is part of the subsystem's name. Feature level 12.
 	NVMeIndex uint64 `json:"nvme_index,omitempty"`
@@ -94,6 +96,7 @@ type HostAdd struct {
 	MACs    []aoe.MAC `json:"macs"`
 	NVMe    NVMeLogin `json:"nvme,omitzero"`
 	Replace bool      `json:"replace,omitempty"` // change an existing host
+	Revoke  bool      `json:"revoke,omitempty"`  // its old keys, and the connections that use them
 	// Seen, if set, is the last Raft index that the proposer has applied. It keeps a late duplicate
 	// from restoring a key that has been replaced since.
 	Seen uint64 `json:"seen,omitempty"`
@@ -103,6 +106,9 @@ type HostAdd struct {
 func (*HostAdd) CommandType() string { return "host_add" }
 
 func (c *HostAdd) needs() Capability {
+	if c.Revoke {
+		return CapOldKeys
+	}
 	if c.NVMe != (NVMeLogin{}) || c.Seen != 0 {
 		return CapNVMe
 	}
@@ -112,7 +118,7 @@ func (c *HostAdd) needs() Capability {
 // Text names the host and its addresses.
 func (c *HostAdd) Text(*State) string {
 	return "host add " + c.Name + flagText("mac "+macsText(c.MACs), len(c.MACs) > 0) + c.NVMe.text() +
-		flagText("replace", c.Replace)
+		flagText("replace", c.Replace) + flagText("revoke", c.Revoke)
 }
 
 // Valid returns an error if the host is invalid in any cluster.
@@ -168,10 +174,14 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	}
 	was := s.Hosts.Named(c.Name)
 	h := cmp.Or(was, &Host{}).updated(c.Host(), s.Applied)
+	c.retireKey(s, was, &h)
 	switch {
 	case was == nil && len(s.Hosts) >= MaxHosts:
 		return void("there are %d hosts: remove those that are gone: %w", len(s.Hosts), ErrNoSpace)
 	case was != nil && slices.Equal(was.MACs, h.MACs) && was.NVMe == h.NVMe:
+		if c.Revoke {
+			s.Hosts = s.Hosts.with(h)
+		}
 		return Result{}
 	case was != nil && was.NVMe != h.NVMe && !c.Replace:
 		return void("host name %q is %w; to change its NQN, key or prefix: --replace", c.Name, ErrExists)

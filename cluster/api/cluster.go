@@ -77,6 +77,10 @@ type Host struct {
 	Auth string `json:"auth,omitempty" doc:"How it authenticates over NVMe/TCP: dhchap or none"`
 	From string `json:"from,omitempty" doc:"Its NQN is admitted only from this prefix"`
 	Key  string `json:"key,omitempty" doc:"Only in the response to a registration without key and no_auth"`
+
+	OldKeys int      `json:"old_keys,omitempty" doc:"How many replaced keys are still valid"`
+	Sources []string `json:"sources,omitempty" doc:"IP addresses that it is connected from over NVMe/TCP"`
+	Refused []string `json:"refused,omitempty" doc:"IP addresses of other machines that lately used its NQN"`
 }
 
 // HostSpec describes a host to register. It needs MACs, an NVMe login or both.

@@ -18,6 +18,7 @@ type HostLogin struct {
 	Key    string `json:"key,omitempty" doc:"In DHHC-1 form. Default: keep or generate one, and return it"`
 	From   string `json:"from,omitempty" doc:"Admit it only from this IP address or prefix"`
 	NoAuth bool   `json:"no_auth,omitempty" doc:"Admit it without a key. Requires from"`
+	Revoke bool   `json:"revoke,omitempty" doc:"Revoke all replaced keys, and end the connections that use them"`
 }
 
 // RequestsKey reports whether the response will contain the host's key. The login may be nil.
@@ -29,4 +30,9 @@ type NVMeAttachment struct {
 	NQN   string   `json:"nqn" doc:"Of the subsystem. It changes after a detach, a rollback or a recovery"`
 	NGUID string   `json:"nguid" doc:"Of the namespace, in hexadecimal. It never changes"`
 	Paths []string `json:"paths,omitempty" doc:"Names of the nodes that the host is connected to"`
+
+	Sources []string `json:"sources,omitempty" doc:"IP addresses that the host is connected from"`
+	Refused []string `json:"refused,omitempty" doc:"IP addresses of other machines that lately used the host's NQN"`
+	Stale   []string `json:"stale,omitempty" doc:"Nodes on which the host is still connected to an ended attachment"`
+	OldKey  bool     `json:"old_key,omitempty" doc:"A connection uses a key that has been replaced"`
 }

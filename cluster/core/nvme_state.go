@@ -35,7 +35,10 @@ func (x *nvmeFront) followCluster(vols volumes) {
 	}
 	s := x.out.group.State()
 	x.followListeners(s.Nodes)
-	if !slices.EqualFunc(x.hosts, s.Hosts, func(a, b membership.Host) bool { return a.NVMe == b.NVMe }) {
+	sameLogin := func(a, b membership.Host) bool {
+		return a.NVMe == b.NVMe && a.RevokeIndex == b.RevokeIndex && slices.Equal(a.OldKeys, b.OldKeys)
+	}
+	if !slices.EqualFunc(x.hosts, s.Hosts, sameLogin) {
 		for _, v := range vols {
 			v.nvme.conf = nil
 		}
@@ -127,9 +130,14 @@ func (w *nvmeView) describe(s *membership.State, hosts membership.Hosts) target.
 			continue
 		}
 		a := target.Attachment{Index: attached.NVMeIndex, Host: uint64(front.HostNamed(h.Name)), HostNQN: h.NVMe.NQN,
-			HostName: h.Name}
+			HostName: h.Name, RevokeIndex: h.RevokeIndex}
 		if key, err := nvme.ParseKey(h.NVMe.Key); err == nil || h.NVMe.Key == "" { // a bad key admits nobody
 			a.Key, a.From = key, h.NVMe.From
+		}
+		for _, old := range h.OldKeysFor(&attached) {
+			if key, err := nvme.ParseKey(old.Key); err == nil {
+				a.OldKeys = append(a.OldKeys, key)
+			}
 		}
 		out.Attachments = append(out.Attachments, a)
 	}

@@ -3,7 +3,9 @@ package core
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"clade/cluster/core/nvme"
@@ -27,12 +29,12 @@ type nvmeQueue struct {
 	answers map[uint16]*nvme.Completion
 }
 
-func (b *box) dial() *nvmeQueue {
+func (b *box) dial(from netip.Addr) *nvmeQueue {
 	q := &nvmeQueue{box: b, id: target.ConnID(len(b.lab.nvme) + 1), data: map[uint16][]byte{},
 		answers: map[uint16]*nvme.Completion{}}
 	b.lab.nvme[q.id] = q
 	b.input(func(now int64) {
-		b.node.NVMe().Open(now, q.id, 0, netip.IPv6Loopback())
+		b.node.NVMe().Open(now, q.id, 0, from)
 		b.node.NVMe().Receive(now, q.id, now, nvme.InitRequest())
 	})
 	return q
@@ -83,10 +85,15 @@ type nvmePath struct {
 }
 
 func (b *box) login(vol raid.VolumeID, key nvme.Key) (*nvmePath, error) {
+	return b.loginFrom(netip.IPv6Loopback(), vol, key)
+}
+
+// loginFrom gives each address its own host ID.
+func (b *box) loginFrom(from netip.Addr, vol raid.VolumeID, key nvme.Key) (*nvmePath, error) {
 	s := b.node.State()
 	x := nvme.Connect{Depth: nvme.AdminQueueDepth, KeepAliveMs: 60_000, Controller: nvme.AnyController, Host: webNQN,
-		Subsystem: target.NQNOf(s, s.Volume(vol), s.Volume(vol).Access.Hosts.Named("web"))}
-	p := &nvmePath{lab: b.lab, admin: b.dial(), io: b.dial()}
+		Subsystem: target.NQNOf(s, s.Volume(vol), s.Volume(vol).Access.Hosts.Named("web")), HostID: from.As16()}
+	p := &nvmePath{lab: b.lab, admin: b.dial(from), io: b.dial(from)}
 	var err error
 	if x.Controller, err = nvme.Login(p.admin.exchange, x, key); err != nil {
 		return nil, err
@@ -205,19 +212,80 @@ func TestAnNVMeHostStaysFencedUntilItConnectsAgain(t *testing.T) {
 	l.server(1).path(vol).mustRead(0, 0)
 }
 
-func TestANewKeyAppliesToLaterLogins(t *testing.T) {
+func TestAnOldKeyIsValidUntilADetach(t *testing.T) {
 	l, vol, _ := nvmeLab(t)
 	p := l.server(1).path(vol)
 	next := nvme.NewKey([32]byte{2})
 	l.must(1, &membership.HostAdd{Name: "web", Replace: true,
 		NVMe: membership.NVMeLogin{NQN: webNQN, Key: next.Reveal()}})
-	if _, err := l.box(2).login(vol, webKey); !errors.Is(err, nvme.ErrAuthentication) {
-		t.Errorf("the previous key: %v", err)
-	}
+	l.box(2).path(vol)
 	if _, err := l.box(2).login(vol, next); err != nil {
 		t.Error(err)
 	}
 	p.write(0, 1, nvme.Success)
+	l.must(1, detach(vol, "web"))
+	l.must(1, attach(vol, "web"))
+	if _, err := l.box(2).login(vol, webKey); !errors.Is(err, nvme.ErrAuthentication) {
+		t.Errorf("the previous key: %v", err)
+	}
+	l.pass(200 * ms)
+	if s := l.box(1).status(); s.Hosts[1].OldKeys != 0 || len(s.Volumes[0].NVMe[0].Stale) == 0 {
+		t.Errorf("hosts %+v, attachments %+v", s.Hosts, s.Volumes[0].NVMe)
+	}
+}
+
+func TestACloneIsRefusedThroughAFailover(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	loginClone := func(b *box, want error) {
+		t.Helper()
+		if _, err := b.loginFrom(netip.MustParseAddr("192.0.2.2"), vol, webKey); !errors.Is(err, want) {
+			t.Fatalf("the clone's login at node %d: %v, want %v", b.id, err, want)
+		}
+	}
+	owner := l.server(1)
+	owner.path(vol).write(0, 1, nvme.Success)
+	l.awaitPaths("the original", 1)
+	for _, b := range l.boxes {
+		loginClone(b, nvme.ConnectInvalidHost)
+	}
+	l.pass(200 * ms)
+	for _, b := range l.boxes {
+		text := fmt.Sprint(b.status().Problems)
+		if !strings.Contains(text, "::1 is connected") || !strings.Contains(text, "192.0.2.2 was refused") {
+			t.Errorf("node %d reports: %s", b.id, text)
+		}
+	}
+	owner.kill()
+	l.pass(silentPeerNs - second)
+	loginClone(l.server(1), nvme.ConnectInvalidHost)
+	l.pass(2 * second) // the original has not returned
+	loginClone(l.server(1), nil)
+	l.pass(200 * ms)
+	if a := l.server(1).status().Volumes[0].NVMe[0]; len(a.Refused) > 0 || len(a.Sources) != 1 {
+		t.Errorf("the attachment is %+v", a)
+	}
+}
+
+func TestOneOfTwoSimultaneousMachinesStays(t *testing.T) {
+	for _, atOwner := range []bool{true, false} {
+		l, vol, _ := nvmeLab(t)
+		first := l.server(1)
+		if !atOwner {
+			first = l.box(first.id%3 + 1)
+		}
+		first.path(vol)
+		other := l.box(first.id%3 + 1)
+		other.node.nvme.book = &peerBook{} // the report has not arrived yet
+		if _, err := other.loginFrom(netip.MustParseAddr("192.0.2.2"), vol, webKey); err != nil {
+			t.Fatal(err)
+		}
+		other.node.nvme.book = &other.node.book
+		l.pass(500 * ms)
+		a := first.status().Volumes[0].NVMe[0]
+		if len(a.Sources) != 1 || len(a.Refused) != 1 || (atOwner && a.Sources[0] != "::1") {
+			t.Errorf("the attachment is %+v", a)
+		}
+	}
 }
 
 // The host of the discard may be dead, and the other one may have taken over its work.

@@ -30,6 +30,7 @@ type reportSet struct {
 	whole []wire.VolumeReport // all, as a heartbeat carries them; never modified; nil: outdated
 
 	controllers controllerSet // outdated while unknown
+	sessions    sessionSet    // likewise
 }
 
 // reportList is sorted by volume. The reports are never modified.
@@ -81,16 +82,18 @@ func (t *reportSet) take(hb *wire.Heartbeat, sameTerm bool) {
 	switch {
 	case changes == nil:
 		*t = reportSet{}
-		changes = &wire.ReportChanges{Changed: hb.Volumes, Controllers: hb.Sync.Controllers}
+		changes = &wire.ReportChanges{Changed: hb.Volumes, Controllers: hb.Sync.Controllers, Sessions: hb.Sync.Sessions}
 	case (t.unknown || !sameTerm || changes.From != t.seq) && !rule.Off("REPORT_GAP"):
 		if !sameTerm {
 			t.controllers = controllerSet{} // they may have ended with their process
+			t.sessions = sessionSet{}
 		}
 		t.unknown, t.notable, t.whole = true, nil, nil
 		return
 	}
 	t.seq = hb.Sync.Seq
 	t.controllers.apply(changes.Controllers)
+	t.sessions.apply(changes.Sessions)
 	for _, id := range changes.Gone {
 		t.put(id, nil)
 	}
@@ -120,6 +123,7 @@ func (t *reportSet) complete(hb *wire.Heartbeat) *wire.Heartbeat {
 	full := *hb
 	full.Volumes, full.Sync.Changes = t.whole, nil
 	full.Sync.Controllers = t.controllers.snapshot()
+	full.Sync.Sessions = t.sessions.snapshot()
 	return &full
 }
 
@@ -136,6 +140,7 @@ func (t *reportSet) about(hb *wire.Heartbeat, volumes []*membership.Volume) *wir
 		}
 	}
 	part.Sync.Controllers = t.controllers.snapshot()
+	part.Sync.Sessions = t.sessions.snapshot()
 	return &part
 }
 

@@ -122,7 +122,7 @@ func (s sites) configuration(at string) string {
 			len(v.Exports), state.Groups.Of(v.ID()) != nil)
 	}
 	for _, h := range state.Hosts {
-		out += fmt.Sprintln("host", h.Name, h.MACs, h.LoginIndex)
+		out += fmt.Sprintln("host", h.Name, h.MACs, h.LoginIndex, h.RevokeIndex)
 	}
 	out += fmt.Sprintln("hosts", len(state.Hosts), "tokens", len(state.Credentials.Tokens))
 	return out + fmt.Sprintln("groups", len(state.Groups.All), len(state.Groups.Sets))

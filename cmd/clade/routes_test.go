@@ -64,6 +64,8 @@ var commandRoutes = map[string]string{
 	"node retire": "PUT nodes/{name}/retirement", "node remove": "DELETE nodes/{name}",
 	"upgrade status": "GET nodes", "node set": "PATCH nodes/{name}",
 
+	"host revoke-key": "POST hosts",
+
 	"host add": "POST hosts", "host list": "GET hosts", "host remove": "DELETE hosts/{name}",
 	"host show":    "GET hosts/{name}",
 	"token create": "POST tokens", "token list": "GET tokens", "token revoke": "DELETE tokens/{name}",

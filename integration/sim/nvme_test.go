@@ -139,8 +139,13 @@ func TestNVMeSeeds(t *testing.T) {
 		featNoSAN | featClone} {
 		total.run(t, firstSeeds[genNVMe]+uint64(i), options{features: featNVMe | set, only: true})
 	}
-	total.expect(t, "NVMe read", "NVMe write", "NVMe discard", "NVMe host fenced", "NVMe host reset",
-		"NVMe write arrives after its retry")
+	for _, event := range []string{"NVMe host reset", "NVMe write arrives after its retry"} { // not in every run
+		for total.faults[event] == 0 && total.seeds < 30 {
+			total.run(t, firstSeeds[genSalvage]+uint64(total.seeds), options{features: featNVMe, only: true})
+		}
+		total.expect(t, event)
+	}
+	total.expect(t, "NVMe read", "NVMe write", "NVMe discard", "NVMe host fenced")
 }
 
 func TestSameSeedSameHistoryOverNVMe(t *testing.T) {

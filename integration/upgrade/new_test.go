@@ -47,6 +47,7 @@ var newCommands = map[int][]string{
 	13: {"volume defragment e7.4", "volume auto-defragment off",
 		"volume strict e7.4 off", "volume default-strict off",
 		"node invite --secret-file /proc/sys/kernel/random/boot_id",
+		"host add rekeyed --nqn nqn.rekeyed --replace --revoke",
 		"backup repository check nas"},
 }
 

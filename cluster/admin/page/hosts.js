@@ -3,7 +3,7 @@ import { path, request } from "./api.js";
 import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
 import { clade } from "./format.js";
-import { hasNVMe, hasSAN, nvmeOf } from "./nvme.js";
+import { hasNVMe, hasSAN, nvmeOf, sourcesText } from "./nvme.js";
 import { action, actionsColumn, card, none, quiet, search, table, volumeLinks } from "./widgets.js";
 
 /** @param {Status} s */
@@ -72,8 +72,15 @@ export function hostsPage(s) {
 const uses = (h, v) => nvmeOf(v, h.name)?.paths || v.clients?.some((c) => c.open && c.host === h.name);
 
 /** @param {report.HostStatus} h */
-const login = (h) =>
-  h.nqn ? [h.nqn, el("div", {}, quiet(h.auth === "none" ? "no key" : "key", h.from && `, from ${h.from}`))] : none();
+function login(h) {
+  if (!h.nqn) return none();
+  const key = h.auth === "none" ? "no key" : h.old_keys ? "key (an old key is still valid)" : "key";
+  return [
+    h.nqn,
+    el("div", {}, quiet(key, h.from && `, from ${h.from}`)),
+    h.sources && el("div", {}, quiet("connected ", sourcesText(h))),
+  ];
+}
 
 /** @param {Values} input */
 const macsOf = (input) => (input.macs ?? "").split(/[\s,]+/).filter(Boolean);

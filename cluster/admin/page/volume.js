@@ -7,7 +7,7 @@ import { clone, clonesCard, clonesOf, originCard } from "./clones.js";
 import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, duration, latency, moment, rate, whole } from "./format.js";
-import { hasNVMe, hasSAN, nvmeOf } from "./nvme.js";
+import { hasNVMe, hasSAN, nvmeOf, sourcesText } from "./nvme.js";
 import { migration, problem, progress } from "./problems.js";
 import { changeDomain } from "./racks.js";
 import { isReplica, replicateButton, replicationCard } from "./replication.js";
@@ -308,11 +308,15 @@ function hosts(s, v) {
   /** @param {(typeof rows)[number]} r */
   const state = (r) => {
     const nvme = nvmeOf(v, r.name);
-    if (nvme) return nvme.paths ? "connected" : "not connected";
+    if (nvme) return nvme.paths && !nvme.stale ? "connected" : "not connected";
     return r.clients.some((c) => c.shut_out) ? "fenced" : r.clients.some((c) => c.open) ? "open" : "not in use";
   };
   /** @param {(typeof rows)[number]} r */
-  const paths = (r) => (nvmeOf(v, r.name) ? nvmeOf(v, r.name).paths : r.macs)?.join(", ") ?? none();
+  const paths = (r) => {
+    const nvme = nvmeOf(v, r.name);
+    const list = (nvme ? nvme.paths : r.macs)?.join(", ") ?? none();
+    return [list, nvme?.sources && el("div", {}, quiet(sourcesText(nvme)))];
+  };
   /** @param {(typeof rows)[number]} r */
   const lastIO = (r) => Math.min(...r.clients.map((c) => c.io_age_ns).filter((ns) => ns >= 0));
   /** @type {Record<string, string>} */

@@ -21,7 +21,7 @@ func macTexts(macs []aoe.MAC) []string { return collect(macs, (*aoe.MAC).String)
 
 func (st *Status) hostOf(h *report.HostStatus) api.Host {
 	return api.Host{Name: h.Name, MACs: macTexts(h.MACs), Volumes: st.volumeNames(h.Volumes),
-		NQN: h.NQN, Auth: h.Auth, From: h.From}
+		NQN: h.NQN, Auth: h.Auth, From: h.From, OldKeys: h.OldKeys, Sources: h.Sources, Refused: h.Refused}
 }
 
 // Hosts lists the registered hosts.
@@ -54,6 +54,7 @@ func HostCommand(spec api.HostSpec, replace bool) (c *membership.HostAdd, err er
 		c.MACs = append(c.MACs, mac)
 	}
 	if spec.NVMe != nil {
+		c.Revoke = spec.NVMe.Revoke
 		if c.NVMe, err = parseLogin(spec.NVMe); err != nil {
 			return nil, err
 		}

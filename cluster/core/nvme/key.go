@@ -50,6 +50,14 @@ func ParseKey(text string) (Key, error) {
 // IsZero reports whether there is no key.
 func (k Key) IsZero() bool { return k.secret == nil }
 
+// Equal compares two keys that the caller already knows, so its time need not be constant.
+func (k Key) Equal(other Key) bool {
+	if k.IsZero() || other.IsZero() {
+		return k.secret == other.secret
+	}
+	return k.transform == other.transform && *k.secret == *other.secret
+}
+
 // Reveal is the reverse of ParseKey. The key must not be zero.
 func (k Key) Reveal() string {
 	raw := []byte(*k.secret)

@@ -26,6 +26,10 @@ type HostStatus struct {
 	NQN  string `json:"nqn,omitempty"`
 	Auth string `json:"auth,omitempty"` // api.AuthKey or api.AuthNone
 	From string `json:"from,omitempty"` // the prefix from which the NQN is admitted
+
+	OldKeys int      `json:"old_keys,omitempty"` // replaced, but still valid
+	Sources []string `json:"sources,omitempty"`  // of all its api.NVMeAttachments
+	Refused []string `json:"refused,omitempty"`  // likewise
 }
 
 // HostOf describes a host, without its key and its volumes.
@@ -50,6 +54,7 @@ func (s *Status) addHosts(state *membership.State) {
 			named[m] = h.Name
 		}
 	}
+	oldKeys := countOldKeys(state)
 	for i, v := range state.Volumes {
 		x := &s.Volumes[i]
 		x.Access, x.Attached = accessText(&v.Access), v.Access.Hosts.Names()
@@ -66,6 +71,7 @@ func (s *Status) addHosts(state *membership.State) {
 	s.Hosts = make([]HostStatus, 0, len(state.Hosts))
 	for _, h := range state.Hosts {
 		x := HostOf(h)
+		x.OldKeys = oldKeys[h.Name]
 		x.Volumes = append(x.Volumes, attached[h.Name]...)
 		s.Hosts = append(s.Hosts, x)
 	}

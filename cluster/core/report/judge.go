@@ -53,6 +53,7 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 	w.addVolumeUsage(out)
 	out.addHosts(s)
 	w.addPaths(out)
+	w.addSessions(out)
 	out.Applied, out.DefaultAccess = s.Applied, accessText(&membership.Access{Restricted: s.Defaults.Closed})
 	out.DefaultClass, out.DefaultStrict = s.Defaults.Class, s.Defaults.Strict
 	out.machines(s)

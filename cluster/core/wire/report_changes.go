@@ -3,6 +3,7 @@ package wire
 import (
 	"github.com/fxamacker/cbor/v2"
 
+	"clade/cluster/core/nvme"
 	"clade/membership"
 	"clade/raid"
 )
@@ -16,8 +17,9 @@ type ReportSync struct {
 	Changes *ReportChanges `json:",omitempty"`
 	// Follows lists the nodes whose set the sender has, and from which it accepts changes.
 	Follows []membership.NodeTerm `json:",omitempty"`
-	// Controllers belongs to the whole set, so it is sent only if Changes is nil.
+	// Controllers and Sessions belong to the whole set, so they are sent only if Changes is nil.
 	Controllers Controllers `json:",omitzero"`
+	Sessions    Sessions    `json:",omitzero"`
 }
 
 // Controllers lists, for each volume, the hosts that have a live NVMe controller on one node. The
@@ -29,6 +31,14 @@ func (c Controllers) MarshalCBOR() ([]byte, error) {
 	return sortedKeys.Marshal(map[raid.VolumeID][]string(c))
 }
 
+// Sessions has the details behind Controllers. Older releases do not send it.
+type Sessions map[raid.VolumeID][]nvme.Session
+
+// MarshalCBOR sorts the volumes, as for Controllers.
+func (s Sessions) MarshalCBOR() ([]byte, error) {
+	return sortedKeys.Marshal(map[raid.VolumeID][]nvme.Session(s))
+}
+
 var sortedKeys, _ = cbor.CanonicalEncOptions().EncMode() // the library's own options are valid
 
 // ReportChanges turns the set of reports with the number From into that with ReportSync.Seq.
@@ -38,4 +48,5 @@ type ReportChanges struct {
 	Gone    []raid.VolumeID `json:",omitempty"`
 
 	Controllers Controllers `json:",omitzero"` // the new lists, which may be empty
+	Sessions    Sessions    `json:",omitzero"`
 }

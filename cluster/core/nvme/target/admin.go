@@ -107,7 +107,7 @@ func (t *Target) identify(c *controller, cmd *nvme.Command) {
 	case selector == nvme.IdentifyLimits:
 		t.respondData(q, id, t.identity(c).Limits())
 	case selector == nvme.IdentifyActive:
-		t.respondData(q, id, nvme.NamespaceList(cmd.Namespace() < nvme.NamespaceID))
+		t.respondData(q, id, nvme.NamespaceList(cmd.Namespace() < nvme.NamespaceID && !c.subsystem.superseded))
 	case selector != nvme.IdentifyNamespace && selector != nvme.IdentifyDescriptors:
 		t.respond(q, id, nvme.InvalidField, 0)
 	case cmd.Namespace() != nvme.NamespaceID:

@@ -45,6 +45,8 @@ type conn struct {
 
 	login      *login      // until it has succeeded
 	controller *controller // from then on
+	key        nvme.Key    // of the last successful authentication
+	relogin    *login      // the last reauthentication
 
 	queue      uint16
 	depth      int
@@ -139,6 +141,8 @@ func (t *Target) dispatch(q *conn, cmd *nvme.Command, data []byte, readNs int64)
 		t.respond(q, cmd.ID(), nvme.ConnectInvalid, 0)
 	case q.login != nil:
 		t.loginCommand(q, cmd, data)
+	case q.controller.reauthenticates(cmd):
+		t.reauthenticate(q, cmd, data)
 	case q.queue == 0:
 		t.adminCommand(q.controller, cmd)
 	default:

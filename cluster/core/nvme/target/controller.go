@@ -60,6 +60,8 @@ func (t *Target) startIO(c *controller, q *conn) {
 	c.ioEnded = false
 	s := c.subsystem
 	t.presence.touch(s)
+	t.reviewLogin(s)
+	t.supersede(s)
 	if c.outranks(s.preferred) {
 		t.prefer(s, c)
 	}
@@ -68,6 +70,9 @@ func (t *Target) startIO(c *controller, q *conn) {
 func (t *Target) keepAlive(c *controller) {
 	if !rule.Off("N4_KEEP_ALIVE") {
 		t.timers.set(&c.admin.expiry, t.now+c.keepAliveNs)
+	}
+	if c.live() {
+		t.yieldToPeers(c.subsystem)
 	}
 }
 

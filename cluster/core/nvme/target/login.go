@@ -33,6 +33,7 @@ type login struct {
 	previousIO *conn       // of that controller, at the time of Connect
 	challenge  nvme.Challenge
 	verdict    nvme.Verdict
+	key        nvme.Key // that the host has proved
 }
 
 func (t *Target) loginCommand(q *conn, cmd *nvme.Command, data []byte) {
@@ -42,7 +43,7 @@ func (t *Target) loginCommand(q *conn, cmd *nvme.Command, data []byte) {
 	case step == awaitConnect || step == awaitNothing:
 		t.respond(q, cmd.ID(), nvme.SequenceError, 0)
 	default:
-		t.authenticate(q, cmd, data)
+		t.authenticate(q, q.login, cmd, data)
 	}
 }
 
@@ -99,7 +100,7 @@ func (t *Target) freeControllerID(s *subsystem) uint16 {
 	}
 }
 
-// connectIO never refuses permanently: the controller may just have expired.
+// connectIO permanently refuses only a second machine. An unknown controller may just have expired.
 func (t *Target) connectIO(q *conn, id uint16, x *nvme.Connect) {
 	var c *controller
 	if s := t.subsystems[x.Subsystem]; s != nil && s.admits(x.Host, q.from) {
@@ -107,6 +108,10 @@ func (t *Target) connectIO(q *conn, id uint16, x *nvme.Connect) {
 	}
 	if c == nil || c.hostID != x.HostID || !c.takesIOQueue(q) {
 		t.respond(q, id, nvme.ConnectBusy, 0)
+		return
+	}
+	if !t.admitMachine(c, q) {
+		t.respond(q, id, nvme.ConnectInvalidHost, 0)
 		return
 	}
 	t.acceptConnect(q, id, c)
@@ -132,7 +137,7 @@ func (t *Target) establish(q *conn) bool {
 	if q == c.admin {
 		vacant = s.controller(c.id) == nil
 	}
-	if !vacant || s.ended || !s.admits(c.hostNQN, q.from) {
+	if !vacant || s.ended || !s.admits(c.hostNQN, q.from) || (q != c.admin && !t.admitMachine(c, q)) {
 		t.close(q)
 		return false
 	}

@@ -40,6 +40,11 @@ func TestMutations(t *testing.T) {
 		"N10_MASK":      "TestWhatEndsAGrant",
 		"N11_QUEUE":     "TestAStrangerCannotTakeTheIOQueue",
 		"N11_FLOOD":     "TestAFloodLocksNobodyOut",
+		"N13_MACHINE":   "TestASecondMachineIsRefusedOnEveryNode",
+		"N13_PEERS":     "TestASecondMachineIsRefusedOnEveryNode",
+		"N13_YIELD":     "TestTheOwnerDecidesBetweenSimultaneousLogins",
+		"N14_LOGIN":     "TestARevocationEndsALogin",
+		"N14_REVOKE":    "TestARevocationEndsOnlyTheConnectionsWithOldKeys",
 		"N12":           "TestShutdownFollowsTheCloseOfTheIOQueue",
 	})
 	rules.Noticed(t, map[string]string{"N2_GRANT": "TestGhostWriteAfterOwnershipReturns"})

@@ -1,6 +1,8 @@
 package target
 
 import (
+	"iter"
+
 	"clade/cluster/core/nvme"
 	"clade/raid"
 )
@@ -22,6 +24,10 @@ type Node interface {
 
 	// Usage describes a volume, whichever node owns it.
 	Usage(raid.VolumeID) nvme.Usage
+
+	// PeerSessions yields what each other node last reported about a volume, highest rank first,
+	// and whether that node outranks this one. All nodes use the same ranking, led by the owner.
+	PeerSessions(volume raid.VolumeID) iter.Seq2[[]nvme.Session, bool]
 }
 
 // Op is what a request does.

@@ -4,12 +4,14 @@ import (
 	"net/netip"
 	"slices"
 
+	"clade/cluster/core/nvme"
 	"clade/raid"
 )
 
 // presence collects what the node has yet to learn about its hosts.
 type presence struct {
-	changed  map[raid.VolumeID][]string // ChangedHosts fills in the lists
+	changed  map[raid.VolumeID][]nvme.Session // ChangedSessions fills in the lists
+	ended    map[raid.VolumeID][]*subsystem   // until their hosts disconnect
 	refusals Refusals
 }
 
@@ -22,9 +24,33 @@ type Refusals struct {
 
 func (p *presence) touch(s *subsystem) {
 	if p.changed == nil {
-		p.changed = map[raid.VolumeID][]string{}
+		p.changed = map[raid.VolumeID][]nvme.Session{}
 	}
 	p.changed[s.volume.ID] = nil
+}
+
+func (p *presence) end(s *subsystem) {
+	if p.ended == nil {
+		p.ended = map[raid.VolumeID][]*subsystem{}
+	}
+	p.ended[s.volume.ID] = append(p.ended[s.volume.ID], s)
+	p.touch(s)
+}
+
+// endedSessions forgets the ended subsystems that no host sees any more, and describes the others.
+func (p *presence) endedSessions(id raid.VolumeID) (sessions []nvme.Session) {
+	seen := slices.DeleteFunc(p.ended[id], func(s *subsystem) bool {
+		return s.superseded || !slices.ContainsFunc(s.controllers, (*controller).live)
+	})
+	if len(seen) == 0 {
+		delete(p.ended, id)
+		return nil
+	}
+	p.ended[id] = seen
+	for _, s := range seen {
+		sessions = append(sessions, s.sessions()...)
+	}
+	return sessions
 }
 
 func (p *presence) refuse(q *conn, why string) {
@@ -34,22 +60,20 @@ func (p *presence) refuse(q *conn, why string) {
 // live reports whether the host could send I/O through the controller.
 func (c *controller) live() bool { return c.io != nil && !c.ioEnded }
 
-// ChangedHosts returns the sorted names of the hosts with a live controller, for each volume where
-// they may have changed since the last call.
-func (t *Target) ChangedHosts() map[raid.VolumeID][]string {
+// ChangedSessions returns the sessions of each volume where they may have changed since the last
+// call.
+func (t *Target) ChangedSessions() map[raid.VolumeID][]nvme.Session {
 	changed := t.presence.changed
 	t.presence.changed = nil
 	for id := range changed {
-		v := t.volumes[id]
-		if v == nil {
-			continue
-		}
-		for _, s := range v.subsystems {
-			if slices.ContainsFunc(s.controllers, (*controller).live) {
-				changed[id] = append(changed[id], s.HostName)
+		sessions := t.presence.endedSessions(id)
+		if v := t.volumes[id]; v != nil {
+			for _, s := range v.subsystems {
+				sessions = append(sessions, s.sessions()...)
+				sessions = append(sessions, s.rivals.refused...)
 			}
 		}
-		slices.Sort(changed[id])
+		changed[id] = sessions
 	}
 	return changed
 }

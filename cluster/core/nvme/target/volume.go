@@ -36,13 +36,16 @@ type Volume struct {
 }
 
 // Attachment lets one host use a volume. It needs a key, a prefix, or both. A change of either
-// applies to later logins: only a detach fences a host.
+// applies to later logins: only a detach or a revocation ends connections.
 type Attachment struct {
 	Index   uint64 // of the attach command in Raft's log
 	Host    uint64 // passed on in each Request
 	HostNQN string
 	Key     nvme.Key
 	From    netip.Prefix // where connections may come from
+
+	OldKeys     []nvme.Key // replaced, but still valid
+	RevokeIndex uint64     // a change ends the connections whose key is no longer valid
 
 	HostName string // for reports
 }
@@ -81,7 +84,10 @@ type subsystem struct {
 	arbitration timer
 	preferred   *controller // nil: none has an I/O queue
 	preferredNs int64
+	rivals      rivals
+	rescan      timer
 	ended       bool
+	superseded  bool // it has ended, and lists no namespace any more
 }
 
 // SetVolume takes a volume's current state, and must be called before the next input after any
@@ -150,7 +156,7 @@ func (t *Target) setAttachments(v *volume, attachments []Attachment) {
 		}
 		sameHost := s.HostNQN == a.HostNQN && s.Host == a.Host
 		if rule.Assert(sameHost && !slices.Contains(v.subsystems, s), "an NQN names one host's attachment") {
-			s.Attachment = a
+			t.updateAttachment(s, a)
 			v.subsystems = append(v.subsystems, s)
 		}
 	}
@@ -171,7 +177,7 @@ func (t *Target) endSubsystem(s *subsystem) {
 		return
 	}
 	s.ended = true
-	t.presence.touch(s)
+	t.presence.end(s)
 	t.interrupt(s)
 	for _, c := range s.controllers {
 		for _, cmd := range c.commands {
@@ -205,10 +211,14 @@ func (t *Target) eachSubsystem(visit func(*subsystem)) {
 
 func (t *Target) announceSize(v *volume) {
 	for _, s := range v.subsystems {
-		for _, c := range s.controllers {
-			c.resized = true
-			t.notify(c, nvme.EventNamespace)
-		}
+		t.announceNamespace(s)
+	}
+}
+
+func (t *Target) announceNamespace(s *subsystem) {
+	for _, c := range s.controllers {
+		c.resized = true
+		t.notify(c, nvme.EventNamespace)
 	}
 }
 

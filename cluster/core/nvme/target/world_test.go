@@ -46,6 +46,7 @@ type world struct {
 	links       []*link // by id
 	paused      [3]bool
 	keepAliveMs uint32
+	hostID      byte // of the next login
 }
 
 func newWorld(t testing.TB) *world {
@@ -212,7 +213,7 @@ type path struct {
 
 func (w *world) adminConnect(a target.Attachment) nvme.Connect {
 	return nvme.Connect{Depth: nvme.AdminQueueDepth, KeepAliveMs: w.keepAliveMs, Controller: nvme.AnyController,
-		Subsystem: w.NQN(a), Host: a.HostNQN}
+		Subsystem: w.NQN(a), Host: a.HostNQN, HostID: [16]byte{w.hostID}}
 }
 
 // enable creates a controller without an I/O queue.

@@ -4,6 +4,7 @@ package targettest
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 
 	"clade/cluster/core/hostio"
@@ -106,6 +107,8 @@ type Node struct {
 	Limited   bool             // requests wait, as for a rate limit
 	Waiting   []target.Request // submitted, but not admitted
 	BarrierID uint64           // of the barrier that waits, or 0
+	Silent    bool             // its sessions are not reported
+	Sessions  []nvme.Session   // as last reported
 
 	cluster *Cluster
 	results []hostio.Result
@@ -143,6 +146,21 @@ func (n *Node) Barrier(id uint64) { n.BarrierID = id }
 // Usage counts nothing.
 func (*Node) Usage(raid.VolumeID) nvme.Usage { return nvme.Usage{} }
 
+// PeerSessions ranks the nodes in a circle that begins with the owner.
+func (n *Node) PeerSessions(raid.VolumeID) iter.Seq2[[]nvme.Session, bool] {
+	c := n.cluster
+	return func(yield func([]nvme.Session, bool) bool) {
+		outranks := true
+		for i := range c.Nodes {
+			if peer := c.Nodes[(c.Owner+i)%len(c.Nodes)]; peer == n {
+				outranks = false
+			} else if !peer.Silent && !yield(peer.Sessions, outranks) {
+				return
+			}
+		}
+	}
+}
+
 // Step is one turn of the node.
 func (n *Node) Step() []target.Output {
 	c := n.cluster
@@ -161,6 +179,9 @@ func (n *Node) Step() []target.Output {
 	n.results = nil
 	for _, r := range results {
 		n.Complete(c.NowNs, r)
+	}
+	if sessions, changed := n.ChangedSessions()[c.Volume.ID]; changed {
+		n.Sessions = sessions
 	}
 	return n.Turn(c.NowNs, nil)
 }

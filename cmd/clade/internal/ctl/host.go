@@ -21,7 +21,7 @@ import (
 // HostCommands returns the subcommands of 'clade host' that talk to a node.
 func HostCommands() (out []*cobra.Command) {
 	for _, build := range []func(*Target) *cobra.Command{hostAddCommand, hostListCommand, hostShowCommand,
-		hostRemoveCommand} {
+		hostRevokeKeyCommand, hostRemoveCommand} {
 		t := &Target{}
 		cmd := cli.ExitByCode(build(t))
 		t.addFlags(cmd)
@@ -89,6 +89,9 @@ func hostShowCommand(t *Target) *cobra.Command {
 	show := func(cmd *cobra.Command, _ []string, s *report.LocalStatus, h *report.HostStatus) error {
 		return t.Print(cmd, h, func(w io.Writer) {
 			fmt.Fprintf(w, "host %s, with %s\n", h.Name, hostText(h))
+			if h.OldKeys > 0 {
+				fmt.Fprintf(w, "old keys that are still valid: %d; see: clade host revoke-key --help\n", h.OldKeys)
+			}
 			printHostVolumes(w, s, h)
 		})
 	}
@@ -113,12 +116,25 @@ func printHostVolumes(w io.Writer, s *report.LocalStatus, h *report.HostStatus) 
 	tw.Render()
 }
 
-// pathsText says which nodes a host is connected to.
+// pathsText says which nodes a host is connected to, and from where.
 func pathsText(x *api.NVMeAttachment) string {
-	if len(x.Paths) == 0 {
-		return "not connected"
+	text := "not connected"
+	if len(x.Paths) > 0 {
+		text = "connected to " + strings.Join(x.Paths, ", ")
 	}
-	return "connected to " + strings.Join(x.Paths, ", ")
+	if len(x.Sources) > 0 {
+		text += " from " + strings.Join(x.Sources, ", ")
+	}
+	if x.OldKey {
+		text += " with an old key"
+	}
+	if len(x.Stale) > 0 {
+		text += "; blocked by stale paths to " + strings.Join(x.Stale, ", ")
+	}
+	if len(x.Refused) > 0 {
+		text += "; refused a second machine at " + strings.Join(x.Refused, ", ")
+	}
+	return text
 }
 
 func hostRemoveCommand(t *Target) *cobra.Command {

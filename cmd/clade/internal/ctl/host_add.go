@@ -16,6 +16,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 const hostAddHelp = `Register a host, so that volumes can be attached to it. Give --mac, --nqn or both.
@@ -31,11 +32,19 @@ Adding the same host again succeeds, and prints the same key. With --replace, --
 replaces the addresses, and --nqn replaces the NQN and the key. The previous --from
 still applies, unless you give another one, or --from any.
 
+A replaced key stays valid for the volumes that are already attached, until you run
+'clade host revoke-key'. If the key was exposed, add --revoke: connections that use it
+end immediately, and the host loses those devices.
+
 No volume is affected until you attach it: see 'clade volume attach --help'.`
 
 const newKeyAdvice = `its key is new, and paths with the old key cannot reconnect. On the host, install the key
 as /etc/nvme/hostkey now, repeat 'clade host connect' for each volume, and verify with
 'clade host check'`
+
+const oldKeyAdvice = `its key is new, and the old key stays valid for now. On the host, install the key as
+/etc/nvme/hostkey, repeat 'clade host connect' for each volume, and verify with
+'clade host check'. Then revoke the old key: clade host revoke-key `
 
 const laterLoginsAdvice = `existing connections continue, even with an old key or from an address that is no longer
 admitted. To end them, detach the host from its volumes and attach it again`
@@ -100,11 +109,8 @@ func hostAddCommand(t *Target) *cobra.Command {
 					w = cmd.ErrOrStderr()
 				}
 				fmt.Fprintf(w, "host %s is registered, with %s\n", h.Name, hostText(&h.HostStatus))
-				if h.Key != "" && f.replace {
-					fmt.Fprintln(w, newKeyAdvice)
-				}
-				if spec.NVMe != nil && f.replace && len(h.Volumes) > 0 {
-					fmt.Fprintln(w, laterLoginsAdvice)
+				if spec.NVMe != nil && f.replace {
+					f.printLoginAdvice(w, h)
 				}
 			})
 		},
@@ -116,8 +122,23 @@ func hostAddCommand(t *Target) *cobra.Command {
 	fl.BoolVar(&f.login.NoAuth, "no-auth", false, "admit the host without a key; requires --from")
 	fl.StringVar(&f.login.From, "from", "", "admit the host's NQN only from this IP address or prefix")
 	fl.BoolVar(&f.replace, "replace", false, "if the host is already registered, replace its addresses or its key")
+	fl.BoolVar(&f.login.Revoke, "revoke", false, "with --replace: revoke the old key now, and end its connections")
 	t.repeatable(cmd).MarkFlagsMutuallyExclusive("replace", "if-not-exists")
 	return cli.WithDryRun(&f.dryRun, cmd)
+}
+
+// printLoginAdvice says what follows from replacing a host's NVMe login.
+func (f *hostFlags) printLoginAdvice(w io.Writer, h *addedHost) {
+	if h.OldKeys > 0 {
+		fmt.Fprintln(w, oldKeyAdvice+h.Name)
+	} else if h.Key != "" {
+		fmt.Fprintln(w, newKeyAdvice)
+	}
+	if f.login.Revoke {
+		fmt.Fprintln(w, "its old keys are revoked, which ends their connections")
+	} else if len(h.Volumes) > 0 {
+		fmt.Fprintln(w, laterLoginsAdvice)
+	}
 }
 
 // spec turns the flags into a specification.
@@ -129,6 +150,8 @@ func (f *hostFlags) spec(cmd *cobra.Command, name string) (spec api.HostSpec, er
 		return spec, cli.WrongUsage(cmd, "missing: --mac for AoE, --nqn for NVMe/TCP, or both")
 	case !given("nqn") && (given("key-file") || given("from") || f.login.NoAuth):
 		return spec, cli.WrongUsage(cmd, "--key-file, --no-auth and --from require --nqn")
+	case f.login.Revoke && (!f.replace || !given("nqn") || f.login.NoAuth):
+		return spec, cli.WrongUsage(cmd, "--revoke requires --nqn and --replace, and excludes --no-auth")
 	case f.login.NoAuth && given("key-file"):
 		return spec, cli.WrongUsage(cmd, "give either --key-file or --no-auth")
 	case f.login.From == "" && (f.login.NoAuth || given("from")), f.login.From == fromAny && f.login.NoAuth:
@@ -205,13 +228,23 @@ func (f *hostFlags) rehearse(cmd *cobra.Command, t *Target, spec api.HostSpec) e
 	case f.replace:
 		effects = append(effects, "Until now it has "+hostText(old)+".")
 		if old.NQN != "" && spec.NVMe.RequestsKey() {
-			effects = append(effects, "It gets a new key, and paths with the old key cannot reconnect.")
+			effects = append(effects, f.newKeyEffect(s, old))
 		}
 	case spec.NVMe.RequestsKey() && old.NQN == wanted.NQN && old.From == wanted.From && old.Auth == wanted.Auth:
 		// The real request would keep the present key, which only the node knows.
 		c.Replace = len(wanted.MACs) == 0 || slices.Equal(wanted.MACs, old.MACs)
 	}
 	return t.rehearse(cmd, c, effects...)
+}
+
+func (f *hostFlags) newKeyEffect(s *report.LocalStatus, old *report.HostStatus) string {
+	switch {
+	case f.login.Revoke:
+		return "It gets a new key, and connections with an old key end."
+	case membership.CapOldKeys.At(s.FeatureLevel) && old.Auth == api.AuthKey:
+		return "It gets a new key. The old key stays valid for the volumes that are attached now."
+	}
+	return "It gets a new key, and paths with the old key cannot reconnect."
 }
 
 // register adds the host. The result has its key, unless the operator has supplied that.

@@ -1,0 +1,68 @@
+package target_test
+
+import (
+	"testing"
+
+	"clade/cluster/core/nvme"
+)
+
+// loginClone logs in as web1 with another host ID and address.
+func (w *world) loginClone(node int, want error) *path {
+	w.t.Helper()
+	x := w.adminConnect(web1)
+	x.HostID = [16]byte{0xC}
+	p := w.enable(w.open(node, 0, elsewhere), x, web1.Key)
+	p.io = w.open(node, 0, elsewhere)
+	p.io.login(p.ioConnect, web1.Key, want)
+	p.requestEvent()
+	return p
+}
+
+func TestASecondMachineIsRefusedOnEveryNode(t *testing.T) {
+	w, p := granted(t)
+	for i := range 120 { // more than a node has controllers for
+		w.loginClone(i%3, nvme.ConnectInvalidHost)
+	}
+	p.io.expect(p.sendWrite(2), nil)
+	w.Move(1)
+	w.loginClone(1, nvme.ConnectInvalidHost)
+	w.run(119 * second) // the first machine is silent, and its controller expires
+	same(t, len(w.Nodes[1].Sessions), 1)
+	w.run(2 * second)
+	same(t, len(w.Nodes[1].Sessions), 0)
+	w.loginClone(1, nil).write(3)
+}
+
+func TestPortsAndRebootsAreNoSecondMachine(t *testing.T) {
+	w, _ := granted(t)
+	w.connectFrom(secondPort, web1, 0, 0).write(2)
+	w.hostID++
+	w.connectFrom(secondPort, web1, 1, 0)
+	w.connect(web1, 0, 0).write(3)
+	same(t, w.Nodes[0].TakeRefusals().Count, 0)
+}
+
+func TestTheOwnerDecidesBetweenSimultaneousLogins(t *testing.T) {
+	for _, reportIsLate := range []bool{false, true} {
+		w, p := granted(t)
+		w.Nodes[0].Silent = true
+		clone := w.loginClone(1, nil)
+		w.Nodes[0].Silent = reportIsLate
+		w.run(300 * ms)
+		same(t, clone.io.closed, !reportIsLate)
+		p.admin.must(nvme.NewCommand(nvme.OpKeepAlive))
+		w.Nodes[0].Silent = false
+		clone.admin.must(nvme.NewCommand(nvme.OpKeepAlive))
+		same(t, clone.io.closed, true)
+		p.io.expect(p.sendWrite(2), nil)
+	}
+}
+
+func TestOfTwoLoginsInProgressOnlyOneSucceeds(t *testing.T) {
+	w := newWorld(t)
+	p := w.enable(w.dial(0), w.adminConnect(web1), web1.Key)
+	p.io = w.dial(0)
+	p.io.expect(p.io.send(p.ioConnect.Command()), nil)
+	w.loginClone(0, nil)
+	same(t, nvme.Authenticate(p.io.exchange, p.ioConnect, web1.Key), errClosed)
+}

@@ -1,0 +1,36 @@
+package membership
+
+import (
+	"errors"
+	"testing"
+)
+
+func TestWhichOldKeysStayValid(t *testing.T) {
+	m := withNVMe(t)
+	replace := func(key string, revoke bool, want string) {
+		t.Helper()
+		m.must(1, &HostAdd{Name: "z", NVMe: NVMeLogin{NQN: "nqn.z", Key: key}, Replace: true, Revoke: revoke})
+		got := ""
+		for _, old := range m.s.Hosts.Named("z").OldKeysFor(m.s.Volume(1).Access.Hosts.Named("z")) {
+			got += old.Key
+		}
+		if got != want {
+			t.Fatalf("with the key %s, the old keys are %q, want %q", key, got, want)
+		}
+	}
+	replace("a", false, "") // older releases know only one key
+	if err := m.apply(1, &HostAdd{Name: "z", NVMe: loginZ, Revoke: true}).Err; !errors.Is(err, ErrFeature) {
+		t.Fatal(err)
+	}
+	m.s.FeatureLevel = int(CapOldKeys)
+	replace("b", false, "a")
+	replace("b", false, "a")
+	replace("a", false, "b")
+	replace("c", false, "ba")
+	replace("d", false, "bac")
+	replace("e", false, "bacd")
+	replace("f", false, "acde")
+	replace("f", true, "")
+	replace("g", false, "f")
+	replace("h", true, "")
+}
