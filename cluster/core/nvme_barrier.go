@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/cluster/core/nvme/target"
+	"clade/cluster/core/report"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -48,12 +49,25 @@ func (x *nvmeFront) applied(id uint64) {
 	}
 }
 
+// informed reports whether this process has had the chance to learn its peers' sessions. A
+// restarted owner would otherwise admit a clone, and the peers would disconnect the original (N13).
+func (x *nvmeFront) informed() bool {
+	x.informedNs = cmp.Or(x.informedNs, x.out.now+wholeReportsEveryNs+report.NodeDownNs)
+	if x.out.now >= x.informedNs {
+		return true
+	}
+	return !slices.ContainsFunc(x.nodes, func(n membership.Node) bool {
+		peer := x.book.last(n.ID)
+		return n.ID != x.out.self && n.NVMe != "" && (peer == nil || peer.hb == nil || peer.reports.unknown)
+	})
+}
+
 func (x *nvmeFront) passBarrier() {
 	b := &x.barrier
 	grown := func(v *volume) bool { return v.nvme.sizeIsCurrent() }
 	x.growing = slices.DeleteFunc(x.growing, grown)
 	b.growing = slices.DeleteFunc(b.growing, grown)
-	if b.applied && (len(b.growing) == 0 || rule.Off("N9_GROWING")) {
+	if x.informed() && b.applied && (len(b.growing) == 0 || rule.Off("N9_GROWING")) {
 		x.target.BarrierPassed(x.out.now, b.id)
 		*b = nvmeBarrier{}
 	}

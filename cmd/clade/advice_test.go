@@ -115,6 +115,8 @@ var unfollowedAdvice = map[string][]string{
 	"TestRecoveryProcedures follows it in a lab":                 {"recover", "volume scrub"},
 	"TestDrillOfReplacingARoom follows it in a lab":              {"node retire"},
 	"the problem needs a drive that corrupts data":               {"disk dismiss"},
+	"it needs a second machine with a host's NQN":                {"host add"},
+	"TestNVMeKeysAreReplacedAndRevoked follows it":               {"host revoke-key"},
 	"it needs a kernel with NVMe/TCP":                            {"host connect"},
 	"the problem needs a third site":                             {"peer remove"},
 	"TestAVolumeJoinsAReplicatedGroup follows it":                {"group remove"},
