@@ -45,7 +45,8 @@ func (n *node) discover(ctx context.Context, volume, listeners, staging string) 
 			nodes = append(nodes, at)
 		}
 	}
-	volumes, err := fabrics.Discover(ctx, fabrics.Host{NQN: n.host.nqn}, nodes)
+	cluster := fabrics.Cluster{Nodes: nodes, Volumes: []string{volume}}
+	volumes, err := cluster.Discover(ctx, fabrics.Host{NQN: n.host.nqn})
 	if err != nil && len(nodes) > 0 {
 		return nil, refusal.WithCode(refusal.NoAnswer, err)
 	}
@@ -68,7 +69,7 @@ func (n *node) connectNVMe(ctx context.Context, s *session) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterMax)
 	defer cancel()
-	subsystem, err := fabrics.Connect(ctx, fabrics.Host{NQN: n.host.nqn, Key: key}, s.NVMe.found)
+	subsystem, err := fabrics.Connect(ctx, fabrics.Host{NQN: n.host.nqn, Key: key}, s.NVMe.found, fabrics.Digests{})
 	badKey := errors.Is(err, fabrics.ErrNoKey) || errors.Is(err, fabrics.ErrWrongKey)
 	if e, ok := errors.AsType[*refusal.Failure](err); ok && badKey {
 		return status.Errorf(codes.FailedPrecondition, "%v: give both services the same --nvme-secret-file. "+
@@ -153,7 +154,7 @@ func (d *nvmeDevice) grow(ctx context.Context, wanted int64) (int64, error) {
 }
 
 func (n *node) followPaths(ctx context.Context) {
-	if err := fabrics.Follow(ctx, n.log); err != nil {
+	if err := fabrics.Follow(ctx, n.host.nqn, n.log); err != nil {
 		n.log.Error("NVMe paths to new nodes are no longer added: restart the plugin", "err", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"time"
 
@@ -22,7 +23,7 @@ const deleteMax = 90 * time.Second // longer than the timeout of an admin comman
 // Connect gives a volume a path to every node that answers, and waits until its device works or ctx
 // ends. It first disconnects the volume's predecessor, even if that is in use. Repeating it is
 // harmless. After a failure, paths may remain.
-func Connect(ctx context.Context, h Host, v *Volume) (*Subsystem, error) {
+func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsystem, error) {
 	if err := Load(); err != nil {
 		return nil, err
 	}
@@ -42,7 +43,10 @@ func Connect(ctx context.Context, h Host, v *Volume) (*Subsystem, error) {
 	if err := replaceKey(ctx, h, v.NQN); err != nil {
 		return nil, err
 	}
-	up := answering(ctx, h, v.Missing(Find(v.NQN)))
+	if err := exclusively(ctx, func() error { return setDigests(v.NQN, digests) }); err != nil {
+		return nil, err
+	}
+	up := loginOf(h.NQN, v.NQN).answering(ctx, v.Missing(Find(v.NQN)))
 	pathErr := exclusively(ctx, func() error { return addPaths(ctx, h, v.NQN, up) })
 	var s *Subsystem
 	poll.Until(ctx, poll.Forever, func() bool {
@@ -63,12 +67,19 @@ func Connect(ctx context.Context, h Host, v *Volume) (*Subsystem, error) {
 // connected, Linux ignores the new namespace, because both have the same NGUID.
 func (v *Volume) Predecessor() *Subsystem {
 	for _, s := range List() {
-		if s.NGUID == v.NGUID && s.NQN != v.NQN {
+		// An ended subsystem may have lost its namespace, and with it the NGUID.
+		sameVolume := s.NGUID == v.NGUID || withoutAttachment(s.NQN) == withoutAttachment(v.NQN)
+		if sameVolume && s.NQN != v.NQN {
 			return s
 		}
 	}
 	return nil
 }
+
+// attachmentPart matches the part of an NQN that changes with each attach and rollback.
+var attachmentPart = regexp.MustCompile(`:\d+:\d+$`)
+
+func withoutAttachment(nqn string) string { return attachmentPart.ReplaceAllString(nqn, "") }
 
 func removePredecessor(ctx context.Context, h Host, v *Volume) error {
 	old := v.Predecessor()
@@ -138,7 +149,11 @@ func explain(ctx context.Context, h Host, nqn string, at netip.AddrPort, failure
 		return refusal.Fail(refusal.Refused, "On a node, see: clade host list",
 			"%s refuses this host: it was detached, or connects from an address outside its --from prefix", at)
 	}
-	return refusal.Fail(refusal.Failed, "See: dmesg", "the kernel cannot connect to %s: %w", at, failure)
+	advice := "See dmesg. Nodes refuse a second machine with the same NQN. On a node, see: clade status"
+	if digestsOf(nqn) != (Digests{}) {
+		advice += "\nDigests need nodes that support feature level 13."
+	}
+	return refusal.Fail(refusal.Failed, advice, "the kernel cannot connect to %s: %w", at, failure)
 }
 
 // Disconnect deletes a subsystem's paths, if it has any, and so its device. Waiting I/O fails.
@@ -155,6 +170,6 @@ func Disconnect(ctx context.Context, nqn string) error {
 		if !poll.Until(ctx, deleteMax, func() bool { return Find(nqn) == nil }) {
 			return fmt.Errorf("the kernel has not deleted the controllers of %s: see dmesg", nqn)
 		}
-		return nil
+		return setDigests(nqn, Digests{})
 	})
 }

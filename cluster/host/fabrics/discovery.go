@@ -5,23 +5,16 @@ package fabrics
 import (
 	"context"
 	"encoding/hex"
-	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"clade/cluster/host/nvmehost"
 	"clade/cluster/local/config"
-	"clade/cluster/poll"
 	"clade/cluster/refusal"
 )
-
-// headStart is how long a node may take before the next one is asked as well.
-const headStart = 200 * time.Millisecond
 
 // Volume is a discovered volume, which the kernel can connect.
 type Volume nvmehost.Volume
@@ -48,17 +41,24 @@ func ParseNodes(ctx context.Context, texts []string) (nodes []netip.AddrPort, er
 	return nodes, nil
 }
 
-// Locate asks the nodes of one cluster for the attached volume that has an NQN, an NGUID in
-// hexadecimal, a name, an address or a serial number. One node that answers is enough.
+func (v *Volume) is(which string) bool {
+	names := []string{v.NQN, hex.EncodeToString(v.NGUID[:]), v.Name, v.Address, v.Serial}
+	return which != "" && slices.Contains(names, which)
+}
+
+// Locate is Cluster.Locate for a cluster of which only some addresses are known.
 func Locate(ctx context.Context, h Host, nodes []netip.AddrPort, which string) (*Volume, error) {
-	volumes, err := Discover(ctx, h, nodes)
+	return Cluster{Nodes: nodes, Volumes: []string{which}}.Locate(ctx, h, which)
+}
+
+// Locate returns the attached volume that has an NQN, an NGUID in hexadecimal, a name, an address
+// or a serial number. One node that answers is enough.
+func (c Cluster) Locate(ctx context.Context, h Host, which string) (*Volume, error) {
+	volumes, err := c.Discover(ctx, h)
 	if err != nil {
 		return nil, err
 	}
-	volumes = slices.DeleteFunc(volumes, func(v *Volume) bool {
-		names := []string{v.NQN, hex.EncodeToString(v.NGUID[:]), v.Name, v.Address, v.Serial}
-		return which == "" || !slices.Contains(names, which)
-	})
+	volumes = slices.DeleteFunc(volumes, func(v *Volume) bool { return !v.is(which) })
 	switch len(volumes) {
 	case 0:
 		return nil, refusal.Refuse(refusal.NotFound, "On a node, register this host, and attach the volume:\n  "+
@@ -74,51 +74,6 @@ func Locate(ctx context.Context, h Host, nodes []netip.AddrPort, which string) (
 
 // Ended asks the nodes whether a detach, rollback or recovery has ended the subsystem permanently.
 func (s *Subsystem) Ended(ctx context.Context) (bool, error) {
-	_, err := Locate(ctx, Host{NQN: s.HostNQN}, s.Addresses(), s.NQN)
-	if refusal.CodeOf(err) == refusal.NotFound {
-		return true, nil
-	}
-	return false, err
-}
-
-// Discover returns a host's volumes, according to the first node that answers. No node answers
-// from outdated metadata (N9).
-func Discover(ctx context.Context, h Host, nodes []netip.AddrPort) ([]*Volume, error) {
-	if len(nodes) == 0 {
-		return nil, refusal.Fail(refusal.Failed, "On a node, see: clade status", "no node's NVMe address is known")
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	found := make(chan []*Volume, len(nodes))
-	failed := make(chan error, len(nodes))
-	for i, at := range nodes {
-		go func() {
-			poll.Sleep(ctx, time.Duration(i)*headStart)
-			if volumes, err := discoverAt(ctx, h, at); err != nil {
-				failed <- fmt.Errorf("%s: %w", at, err)
-			} else {
-				found <- volumes
-			}
-		}()
-	}
-	var failures error
-	for range nodes {
-		select {
-		case volumes := <-found:
-			return volumes, nil
-		case err := <-failed:
-			failures = errors.Join(failures, err)
-		}
-	}
-	return nil, refusal.Fail(refusal.Failed,
-		"Check the address, the route and the firewall. On a node, see: clade status",
-		"no node answers over NVMe/TCP, or the cluster has no quorum:\n%w", failures)
-}
-
-func discoverAt(ctx context.Context, h Host, at netip.AddrPort) (volumes []*Volume, _ error) {
-	found, err := nvmehost.Discover(ctx, h.options(), at)
-	for _, v := range found {
-		volumes = append(volumes, new(Volume(v)))
-	}
-	return volumes, err
+	volumes, err := Rediscover(ctx, s)
+	return err == nil && !slices.ContainsFunc(volumes, func(v *Volume) bool { return v.NQN == s.NQN }), err
 }

@@ -18,7 +18,10 @@ import (
 	"clade/cluster/refusal"
 )
 
-const controlDevice = "/dev/nvme-fabrics"
+const (
+	controlDevice = "/dev/nvme-fabrics"
+	parametersDir = "/sys/module/nvme_core/parameters/"
+)
 
 // Load loads the driver, and checks that it can fail over between nodes.
 func Load() error {
@@ -38,10 +41,14 @@ func Load() error {
 
 // CheckMultipath fails if the loaded driver would create a separate device for each node.
 func CheckMultipath(root string) error {
-	switch machine.Text(filepath.Join(root, "/sys/module/nvme_core/parameters/multipath")) {
+	switch machine.Text(filepath.Join(root, parametersDir, "multipath")) {
 	case "Y":
 		return nil
 	case "":
+		// RHEL 10 cannot turn multipath off. Only kernels with multipath have an I/O policy.
+		if machine.Exists(filepath.Join(root, parametersDir, "iopolicy")) {
+			return nil
+		}
 		return refusal.Fail(refusal.Failed, "Use a kernel with CONFIG_NVME_MULTIPATH.",
 			"this kernel lacks native NVMe multipath, which failover needs")
 	}
@@ -80,7 +87,9 @@ func exclusively(ctx context.Context, change func() error) error {
 // this machine, so the caller must have checked that the node answers.
 func createController(h Host, nqn string, at netip.AddrPort) error {
 	options := fmt.Sprintf("transport=tcp,traddr=%s,trsvcid=%d,nqn=%s,hostnqn=%s,hostid=%s,"+
-		"nr_io_queues=1,reconnect_delay=1,keep_alive_tmo=2,ctrl_loss_tmo=-1", at.Addr(), at.Port(), nqn, h.NQN, h.id())
+		"nr_io_queues=1,reconnect_delay=1,keep_alive_tmo=2,ctrl_loss_tmo=-1",
+		at.Addr(), at.Port(), nqn, h.NQN, h.id("/"))
+	options += digestsOf(nqn).options()
 	if !h.Key.IsZero() {
 		options += ",dhchap_secret=" + h.Key.Reveal()
 	}

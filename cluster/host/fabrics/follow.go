@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/core/nvme"
-	"clade/cluster/core/nvme/target"
 	"clade/cluster/poll"
 )
 
@@ -23,16 +22,19 @@ const (
 )
 
 // Follow maintains the paths of the subsystems that Connect has made, until ctx ends. Linux alone
-// never finds a new node, and notices a silent one only after seconds.
-func Follow(ctx context.Context, log *slog.Logger) error {
+// never finds a new node, and notices a silent one only after seconds. If hostNQN is not empty,
+// Follow adds and deletes only the paths of that host.
+func Follow(ctx context.Context, hostNQN string, log *slog.Logger) error {
 	f := &follower{log: log, changed: make(chan struct{}, 1)}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.Go(func() error { return watchUevents(ctx, f.handle) })
 	for ctx.Err() == nil {
-		f.silent = map[Host][]netip.AddrPort{}
+		f.silent = map[login][]netip.AddrPort{}
 		f.failed = false
 		for _, subsystems := range ByLogin(List()) {
-			f.update(ctx, subsystems)
+			if hostNQN == "" || hostNQN == subsystems[0].HostNQN {
+				f.update(ctx, subsystems)
+			}
 		}
 		f.awaitChange(ctx)
 	}
@@ -44,7 +46,7 @@ type follower struct {
 	changed chan struct{}
 
 	// Of the last pass:
-	silent map[Host][]netip.AddrPort // listeners without a path, which did not answer
+	silent map[login][]netip.AddrPort // listeners without a path, which did not answer
 	failed bool
 }
 
@@ -52,7 +54,7 @@ type follower struct {
 func ByLogin(all []*Subsystem) (groups [][]*Subsystem) {
 	for _, s := range all {
 		i := slices.IndexFunc(groups, func(g []*Subsystem) bool {
-			return g[0].HostNQN == s.HostNQN && target.ClusterOf(g[0].NQN) == target.ClusterOf(s.NQN)
+			return loginOf(g[0].HostNQN, g[0].NQN) == loginOf(s.HostNQN, s.NQN)
 		})
 		if i < 0 {
 			groups = append(groups, []*Subsystem{s})
@@ -82,8 +84,8 @@ func (f *follower) awaitChange(ctx context.Context) {
 			return
 		default:
 		}
-		for h, listeners := range f.silent {
-			if len(answering(ctx, h, listeners)) > 0 {
+		for l, listeners := range f.silent {
+			if len(l.answering(ctx, listeners)) > 0 {
 				return
 			}
 		}
@@ -92,8 +94,8 @@ func (f *follower) awaitChange(ctx context.Context) {
 
 // update compares one group of ByLogin with discovery.
 func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
-	h := Host{NQN: subsystems[0].HostNQN}
-	volumes, err := Discover(ctx, h, AddressesOf(subsystems))
+	l := loginOf(subsystems[0].HostNQN, subsystems[0].NQN)
+	volumes, err := Rediscover(ctx, subsystems...)
 	if err != nil { // the kernel logs the outage
 		f.failed = true
 		return
@@ -108,9 +110,9 @@ func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
 			continue
 		}
 		v := volumes[i]
-		missing := except(v.Missing(s), f.silent[h])
-		up := answering(ctx, h, missing)
-		f.silent[h] = append(f.silent[h], except(missing, up)...)
+		missing := except(v.Missing(s), f.silent[l])
+		up := l.answering(ctx, missing)
+		f.silent[l] = append(f.silent[l], except(missing, up)...)
 		if len(up) == 0 && len(except(s.Addresses(), v.Ports)) == 0 {
 			continue
 		}

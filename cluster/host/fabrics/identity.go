@@ -13,17 +13,15 @@ import (
 	"github.com/google/uuid"
 
 	"clade/cluster/core/nvme"
-	"clade/cluster/host/machine"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 	"clade/store/device"
 )
 
-// The files that identify this machine. nvme-cli uses the same NQN and id.
+// The files that identify this machine. nvme-cli uses the same NQN.
 const (
 	NQNFile = "/etc/nvme/hostnqn"
 	KeyFile = "/etc/nvme/hostkey"
-	idFile  = "/etc/nvme/hostid"
 )
 
 const uuidNQNPrefix = "nqn.2014-08.org.nvmexpress:uuid:"
@@ -35,8 +33,10 @@ type Host struct {
 }
 
 // LocalNQN returns this machine's NQN, or "".
-func LocalNQN() string {
-	lines, _ := datadir.ReadLines(NQNFile) // a machine need not have an NQN
+func LocalNQN() string { return localNQN("/") }
+
+func localNQN(root string) string {
+	lines, _ := datadir.ReadLines(filepath.Join(root, NQNFile)) // a machine need not have an NQN
 	return cmp.Or(lines...)
 }
 
@@ -74,25 +74,4 @@ func ReadKey(file string) (nvme.Key, error) {
 		return key, refusal.Fail(refusal.Failed, advice, "%s: %w", path, err)
 	}
 	return key, nil
-}
-
-// id returns the host id. Linux rejects an NQN that it already knows with a different id, also
-// from the targets of other vendors.
-func (h Host) id() uuid.UUID {
-	var candidates []string
-	for _, c := range controllers("/") {
-		if c.read("hostnqn") == h.NQN {
-			candidates = append(candidates, c.read("hostid"))
-			break
-		}
-	}
-	if h.NQN == LocalNQN() {
-		candidates = append(candidates, machine.Text(idFile))
-	}
-	for _, text := range append(candidates, strings.TrimPrefix(h.NQN, uuidNQNPrefix)) {
-		if id, err := uuid.Parse(text); err == nil {
-			return id
-		}
-	}
-	return uuid.NewSHA1(uuid.Nil, []byte(h.NQN))
 }

@@ -53,8 +53,23 @@ func (s *Subsystem) KeyIsOutdated(ctx context.Context) bool {
 	return errors.Is(s.tryLogin(ctx, s.host()), ErrWrongKey)
 }
 
-// replaceKey gives existing paths a new key, but never a wrong one. Linux then logs a failed
-// reauthentication, which the target does not support, and keeps the paths.
+// ReloadKey gives the paths the key in a file, if they use a key and are still attached.
+func (s *Subsystem) ReloadKey(ctx context.Context, file string) error {
+	if s.host().Key.IsZero() {
+		return nil
+	}
+	key, err := ReadKey(file)
+	if err == nil {
+		err = replaceKey(ctx, Host{s.HostNQN, key}, s.NQN)
+	}
+	if errors.Is(err, nvme.ConnectInvalidHost) {
+		return nil
+	}
+	return err
+}
+
+// replaceKey gives existing paths a new key, but never a wrong one. Linux then authenticates again
+// without interrupting I/O.
 func replaceKey(ctx context.Context, h Host, nqn string) error {
 	s := Find(nqn)
 	if s == nil || h.Key.IsZero() {

@@ -5,10 +5,11 @@ package fabrics
 import (
 	"context"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
-	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/host/nvmehost"
 )
 
@@ -25,16 +26,24 @@ func (h Host) probe(ctx context.Context, nqn string, at netip.AddrPort) error {
 	return nvmehost.Probe(ctx, h.options(), nqn, at)
 }
 
-// answering returns the listeners that accept a login now.
-func answering(ctx context.Context, h Host, listeners []netip.AddrPort) (up []netip.AddrPort) {
-	errs := make([]error, len(listeners))
+// login is one host's access to one cluster.
+type login struct{ hostNQN, cluster string }
+
+func loginOf(hostNQN, subsystem string) login { return login{hostNQN, target.ClusterOf(subsystem)} }
+
+// answering returns the listeners at which the cluster accepts a login now.
+func (l login) answering(ctx context.Context, listeners []netip.AddrPort) (up []netip.AddrPort) {
+	answers := make([]bool, len(listeners))
 	var probes sync.WaitGroup
 	for i, at := range listeners {
-		probes.Go(func() { errs[i] = h.probe(ctx, nvme.DiscoveryNQN, at) })
+		probes.Go(func() {
+			cluster, err := nvmehost.ClusterAt(ctx, Host{NQN: l.hostNQN}.options(), at)
+			answers[i] = err == nil && strings.HasPrefix(l.cluster, cluster)
+		})
 	}
 	probes.Wait()
 	for i, at := range listeners {
-		if errs[i] == nil {
+		if answers[i] {
 			up = append(up, at)
 		}
 	}

@@ -34,13 +34,13 @@ func (f *VolumeFinder) Find(ctx context.Context, arg string) (*report.VolumeStat
 	return v, err
 }
 
-// FindNVMe returns the cluster's NVMe listeners, and the volume's address.
-func (f *VolumeFinder) FindNVMe(ctx context.Context, arg string) (listeners []string, address string, err error) {
+// FindNVMe returns the cluster's NVMe listeners, and the volume.
+func (f *VolumeFinder) FindNVMe(ctx context.Context, arg string) ([]string, *report.VolumeStatus, error) {
 	s, v, err := f.find(ctx, arg)
 	if err != nil {
-		return nil, "", err
+		return nil, nil, err
 	}
-	return s.NVMeAddresses(), v.Address, nil
+	return s.NVMeAddresses(), v, nil
 }
 
 func (f *VolumeFinder) find(ctx context.Context, arg string) (*report.LocalStatus, *report.VolumeStatus, error) {

@@ -71,6 +71,7 @@ type connectOptions struct {
 	transport  string
 	nodes      []string
 	keyFile    string
+	digests    fabrics.Digests
 	persistent bool
 	timeout    time.Duration
 }
@@ -93,7 +94,9 @@ A volume that is attached with --nvme needs the transport nvme. Name any node wi
 unless the admin API or a connected volume identifies the cluster. Volume names work
 without the admin API. The host logs in with the NQN in /etc/nvme/hostnqn, which is
 created if it is missing. A background process adds paths to new nodes, and speeds up
-failover. After replacing the key, repeat the command for each connected volume.
+failover. It applies a changed key file within a minute; repeating the command does so
+immediately, for all volumes of the cluster. A volume keeps its digests until it is
+disconnected.
 
 With --persistent, a systemd service connects the volume at every boot as
 /dev/clade/ADDRESS, or with nvme as /dev/clade/NAME, and waits if the cluster is not up
@@ -120,6 +123,8 @@ yet. In /etc/fstab, write:
 	f.StringVar(&o.transport, "transport", "auto", "aoe, nbd, nbdfuse, nvme, or auto for the first that works here")
 	f.StringSliceVar(&o.nodes, "nvme", nil, "NVMe address of any node, as HOST[:PORT]; implies --transport nvme")
 	f.StringVar(&o.keyFile, "key-file", "", "file with this host's NVMe key (default "+fabrics.KeyFile+")")
+	f.BoolVar(&o.digests.Header, "hdr-digest", false, "protect NVMe/TCP headers with a checksum")
+	f.BoolVar(&o.digests.Data, "data-digest", false, "protect NVMe/TCP data with a checksum")
 	f.BoolVar(&o.persistent, "persistent", false, "connect the volume at every boot, too (needs systemd)")
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "fail if the volume does not answer for this long")
 	o.finder = ctl.NewVolumeFinder(cmd)

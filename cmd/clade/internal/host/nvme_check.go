@@ -25,7 +25,7 @@ type discovered map[string]*fabrics.Volume
 func discoverAll(ctx context.Context, subsystems []*fabrics.Subsystem) discovered {
 	listed := discovered{}
 	for _, group := range fabrics.ByLogin(subsystems) {
-		volumes, err := fabrics.Discover(ctx, fabrics.Host{NQN: group[0].HostNQN}, fabrics.AddressesOf(group))
+		volumes, err := fabrics.Rediscover(ctx, group...)
 		if err != nil { // the states of the paths show it
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/volref"
 	"clade/cluster/host/blockdev"
 	"clade/cluster/host/fabrics"
@@ -21,7 +22,7 @@ import (
 
 // wantsNVMe reports whether the flags, or an earlier connection of the volume, select NVMe.
 func (o *connectOptions) wantsNVMe(volume string) (bool, error) {
-	hasFlags := len(o.nodes) > 0 || o.keyFile != ""
+	hasFlags := len(o.nodes) > 0 || o.keyFile != "" || o.digests != fabrics.Digests{}
 	switch {
 	case o.transport == string(blockdev.NVMe) || (o.transport == "auto" && hasFlags):
 		if len(o.Interfaces) > 0 {
@@ -29,7 +30,7 @@ func (o *connectOptions) wantsNVMe(volume string) (bool, error) {
 		}
 		return true, nil
 	case hasFlags:
-		return false, refusal.UsageError("--nvme and --key-file need --transport nvme")
+		return false, refusal.UsageError("--nvme, --key-file and digests need --transport nvme")
 	case o.transport != "auto" || len(o.Interfaces) > 0 || connectedOverSAN(volume):
 		return false, nil
 	}
@@ -54,6 +55,7 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 		if err != nil {
 			return err
 		}
+		v.Digests = cmp.Or(o.digests, v.Digests)
 		if err := v.connect(ctx, found, o.timeout); err != nil {
 			return err
 		}
@@ -61,7 +63,7 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 			err = v.persist(ctx)
 		}
 		row = v.describe()
-		return errors.Join(err, updateFollower(ctx))
+		return errors.Join(err, v.shareKey(ctx, o.keyFile != ""), updateFollower(ctx))
 	})
 	return row, err
 }
@@ -75,7 +77,7 @@ func (o *connectOptions) locate(ctx context.Context, nodes []netip.AddrPort, arg
 	if len(nodes) > 0 {
 		return fabrics.Locate(ctx, h, nodes, arg)
 	}
-	listeners, address, err := o.finder.FindNVMe(ctx, arg)
+	listeners, volume, err := o.finder.FindNVMe(ctx, arg)
 	if errors.Is(err, ctl.ErrNoAPI) {
 		return locateInKnownCluster(ctx, h, arg)
 	}
@@ -85,7 +87,7 @@ func (o *connectOptions) locate(ctx context.Context, nodes []netip.AddrPort, arg
 	if err != nil {
 		return nil, err
 	}
-	return fabrics.Locate(ctx, h, nodes, address)
+	return fabrics.Cluster{Nodes: nodes, Volumes: []string{volume.Serial}}.Locate(ctx, h, volume.Address)
 }
 
 func locateInKnownCluster(ctx context.Context, h fabrics.Host, arg string) (*fabrics.Volume, error) {
@@ -94,16 +96,16 @@ func locateInKnownCluster(ctx context.Context, h fabrics.Host, arg string) (*fab
 		return nil, err
 	}
 	if known != nil {
-		found, err := fabrics.Locate(ctx, h, known.Nodes, arg)
+		found, err := known.cluster().Locate(ctx, h, arg)
 		if refusal.CodeOf(err) == refusal.NotFound {
-			if renamed, _ := fabrics.Locate(ctx, h, known.Nodes, known.NGUID); renamed != nil {
+			if renamed, _ := known.cluster().Locate(ctx, h, known.NGUID); renamed != nil {
 				return renamed, nil
 			}
 		}
 		return found, err
 	}
 	if clusters := fabrics.ByLogin(fabrics.List()); len(clusters) == 1 {
-		return fabrics.Locate(ctx, h, fabrics.AddressesOf(clusters[0]), arg)
+		return fabrics.ClusterOf(clusters[0]...).Locate(ctx, h, arg)
 	}
 	return nil, refusal.Fail(refusal.Usage, "Add the NVMe address of any node, as in: "+
 		refusal.Command("host", "connect", arg, "--nvme", "10.0.1.11"), "this host does not know which cluster to ask")
@@ -130,6 +132,7 @@ func recordOf(found *fabrics.Volume, keyFile string) (*nvmeVolume, error) {
 	v.Address = found.Address
 	v.Serial = found.Serial
 	v.Nodes = found.Ports
+	v.Cluster = target.ClusterOf(found.NQN)
 	if keyFile != "" {
 		v.KeyFile, err = filepath.Abs(keyFile)
 	}
@@ -150,13 +153,48 @@ func (v *nvmeVolume) connect(ctx context.Context, found *fabrics.Volume, timeout
 	isNew := fabrics.Find(found.NQN) == nil
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if v.subsystem, err = fabrics.Connect(limited, h, found); err == nil {
+	if v.subsystem, err = fabrics.Connect(limited, h, found, v.Digests); err == nil {
 		err = v.save(nvmeConnected)
 	}
 	if err != nil && isNew {
 		return errors.Join(err, fabrics.Disconnect(context.WithoutCancel(ctx), found.NQN))
 	}
 	return err
+}
+
+// shareKey updates the keys of the cluster's other volumes, because a host has one key per cluster.
+// With newFile, they also adopt the volume's key file. It needs nvmeLock.
+func (v *nvmeVolume) shareKey(ctx context.Context, newFile bool) error {
+	all, err := nvmeVolumes()
+	for _, other := range all {
+		if other.currentCluster() != v.Cluster {
+			continue
+		}
+		if newFile && other.KeyFile != v.KeyFile {
+			other.KeyFile = v.KeyFile
+			err = errors.Join(err, other.update())
+		}
+		if other.KeyFile == v.KeyFile {
+			err = errors.Join(err, other.applyKey(ctx))
+		}
+	}
+	return err
+}
+
+// currentCluster prefers the kernel's knowledge to the record, which may lack the ID.
+func (v *nvmeVolume) currentCluster() string {
+	if v.subsystem == nil {
+		return v.Cluster
+	}
+	return target.ClusterOf(v.subsystem.NQN)
+}
+
+// applyKey gives the volume's paths the key in its key file.
+func (v *nvmeVolume) applyKey(ctx context.Context) error {
+	if v.subsystem == nil {
+		return nil
+	}
+	return v.subsystem.ReloadKey(ctx, v.KeyFile)
 }
 
 // persist waits until the device has its stable name.

@@ -61,8 +61,9 @@ func follow(ctx context.Context, log *slog.Logger, service bool) error {
 	}
 	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	workers, ctx := errgroup.WithContext(ctx)
-	workers.Go(func() error { return fabrics.Follow(ctx, log) })
+	workers.Go(func() error { return fabrics.Follow(ctx, "", log) })
 	go maintainVolumes(ctx, log) // not awaited: the command that stops the follower holds nvmeLock
+	go reloadKeys(ctx, log)
 	for poll.Sleep(ctx, time.Second) && !follower.StopWanted() {
 	}
 	cancel()
@@ -87,12 +88,28 @@ func prepareShutdown(ctx context.Context) error {
 		err = errors.Join(err, v.subsystem.LimitReconnects())
 	}
 	syscall.Sync() // for file systems that were mounted without _netdev
+	releaseHolders(all)
 	for _, v := range all {
 		if checkUnused(v.device(), "") == nil {
 			err = errors.Join(err, fabrics.Disconnect(ctx, v.subsystem.NQN))
 		}
 	}
 	return err
+}
+
+// releaseHolders stops the LVM, RAID and LUKS devices on top of the volumes, unless they are in use.
+// Otherwise they would keep the volumes connected until after the network has stopped.
+func releaseHolders(volumes []*nvmeVolume) {
+	var held []string
+	for _, v := range volumes {
+		if v.device() != "" && blockdev.Claimed(v.device()) {
+			held = append(held, v.device())
+		}
+	}
+	if len(held) > 0 { // after a failure, the devices count as in use
+		_, _ = machine.Run("blkdeactivate", append([]string{"--lvmoptions", "wholevg"}, held...)...)
+		_, _ = machine.Run("udevadm", "settle", "--timeout=10")
+	}
 }
 
 func maintainVolumes(ctx context.Context, log *slog.Logger) {
@@ -115,12 +132,24 @@ func maintainVolumes(ctx context.Context, log *slog.Logger) {
 	}
 }
 
+// reloadKeys lets an operator replace a key just by changing its file.
+func reloadKeys(ctx context.Context, log *slog.Logger) {
+	for poll.Sleep(ctx, time.Minute) {
+		all, _ := nvmeVolumes() // maintainVolumes logs the error
+		for _, v := range all {
+			if err := v.applyKey(ctx); err != nil {
+				log.Warn("cannot use the key file", "volume", v.Name, "error", err)
+			}
+		}
+	}
+}
+
 // maintain connects a volume only once per boot. After a fence, that is the operator's decision.
 func (v *nvmeVolume) maintain(ctx context.Context) error {
 	if !v.awaited() {
 		return v.recordNodes()
 	}
-	found, err := fabrics.Locate(ctx, fabrics.Host{NQN: fabrics.LocalNQN()}, v.Nodes, v.NGUID)
+	found, err := v.cluster().Locate(ctx, fabrics.Host{NQN: fabrics.LocalNQN()}, v.NGUID)
 	if err != nil {
 		return err
 	}
@@ -138,7 +167,10 @@ func (v *nvmeVolume) maintain(ctx context.Context) error {
 // recordNodes lets a host find its cluster after all of the original nodes have been replaced.
 func (v *nvmeVolume) recordNodes() error {
 	isNew := func(at netip.AddrPort) bool { return !slices.Contains(v.Nodes, at) }
-	if v.subsystem == nil || !slices.ContainsFunc(v.subsystem.Addresses(), isNew) {
+	if v.subsystem == nil {
+		return nil
+	}
+	if v.Cluster == v.currentCluster() && !slices.ContainsFunc(v.subsystem.Addresses(), isNew) {
 		return nil
 	}
 	return exclusively(nvmeLock, func() error {
@@ -146,11 +178,11 @@ func (v *nvmeVolume) recordNodes() error {
 		if v == nil || v.subsystem == nil {
 			return err
 		}
-		v.Nodes = v.subsystem.Addresses()
-		if v.persistent() {
-			return v.save(nvmePersistent)
+		if slices.ContainsFunc(v.subsystem.Addresses(), isNew) {
+			v.Nodes = v.subsystem.Addresses()
 		}
-		return v.save(nvmeConnected)
+		v.Cluster = v.currentCluster()
+		return v.update()
 	})
 }
 

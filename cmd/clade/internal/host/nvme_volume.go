@@ -38,6 +38,8 @@ type nvmeVolume struct {
 	NGUID   string           `json:"nguid"`
 	Nodes   []netip.AddrPort `json:"nodes"`
 	KeyFile string           `json:"key_file,omitempty"`
+	Cluster string           `json:"cluster,omitempty"` // its ID; earlier releases did not record it
+	Digests fabrics.Digests  `json:"digests,omitzero"`
 
 	subsystem *fabrics.Subsystem // nil: the kernel has none
 }
@@ -61,6 +63,20 @@ func (v *nvmeVolume) save(dir string) error {
 		return err
 	}
 	return blockdev.WriteJSON(v.file(dir), v)
+}
+
+// update rewrites the files that the volume has.
+func (v *nvmeVolume) update() (err error) {
+	for _, dir := range []string{nvmePersistent, nvmeConnected} {
+		if machine.Exists(v.file(dir)) {
+			err = errors.Join(err, v.save(dir))
+		}
+	}
+	return err
+}
+
+func (v *nvmeVolume) cluster() fabrics.Cluster {
+	return fabrics.Cluster{Nodes: v.Nodes, ID: v.Cluster, Volumes: []string{v.NGUID}}
 }
 
 func jsonFiles(dirs ...string) (files []string) {
