@@ -21,10 +21,13 @@ type installed struct {
 	m      *Machine
 }
 
-func (s *site) install() *installed {
+func (s *site) install(packages ...string) *installed {
 	s.t.Helper()
 	imageWith(s.t, Features{}) // with it comes the agent
 	system, err := BuildDebian(within(s.t, 25*time.Minute), cacheDir(s.t))
+	if err == nil && len(packages) > 0 {
+		system, err = system.With(within(s.t, 10*time.Minute), cacheDir(s.t), packages...)
+	}
 	if err != nil {
 		need.Missing(s.t, "a Debian system: "+err.Error())
 	}

@@ -79,6 +79,8 @@ type site struct {
 	t   testing.TB
 	lab *lab.Lab
 	dir string
+
+	nvmeGuests int
 }
 
 func newSite(t testing.TB, spec lab.Spec) *site {
@@ -107,7 +109,7 @@ func newSite(t testing.TB, spec lab.Spec) *site {
 			t.Error(err)
 		}
 	})
-	return &site{t, l, dir}
+	return &site{t: t, lab: l, dir: dir}
 }
 
 // boot starts a guest with a NIC on each SAN path.

@@ -29,6 +29,7 @@ type Features struct {
 	OCFS2 bool // the cluster file system and its tools
 	GFS2  bool // the cluster file system, its tools and its cluster stack, corosync and dlm_controld
 	LVM   bool // volume groups that several hosts share: LVM, its lock daemon, sanlock, and a watchdog
+	MD    bool // software RAID 1, and mdadm
 	XFS   bool // the file system and its tools
 	FIO   bool // the load generator: 70 MB of libraries
 	SQL   bool // SQLite
@@ -78,6 +79,11 @@ func (f Features) contents() (packages, modules, programs []string) {
 		modules = append(modules, "dm_mod", "softdog")
 		programs = append(programs, "lvm", "lvmlockd", "lvmlockctl", "sanlock", "wdmd")
 	}
+	if f.MD {
+		packages = append(packages, "mdadm")
+		modules = append(modules, "raid1")
+		programs = append(programs, "mdadm")
+	}
 	if f.Node {
 		modules = append(modules, "sch_ingress", "cls_bpf", "nbd")
 		programs = append(programs, "nbd-client", "blkdiscard")
@@ -125,7 +131,11 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 		return nil, fmt.Errorf("guest: cache: %w", err)
 	}
 	packages, modules, programs := f.contents()
-	t, err := unpack(ctx, cache, cmp.Or(f.Kernel, Linux61), packages)
+	linux, err := cmp.Or(f.Kernel, Linux61).unpack(ctx, cache)
+	if err != nil {
+		return nil, err
+	}
+	t, err := unpackPrograms(ctx, cache, packages)
 	if err != nil {
 		return nil, err
 	}
@@ -140,14 +150,14 @@ func BuildImage(ctx context.Context, cache string, f Features) (*Image, error) {
 		return nil, fmt.Errorf("guest: agent: %w", err)
 	}
 	h := sha256.New()
-	fmt.Fprintln(h, t.root, t.kernel, packages, modules, programs)
+	fmt.Fprintln(h, t.root, linux.root, packages, modules, programs)
 	_, _ = h.Write(program) // a hash takes everything
-	img := &Image{Kernel: filepath.Join(t.root, "boot", "vmlinuz-"+t.kernel), Version: t.kernel,
+	img := &Image{Kernel: linux.bzImage(), Version: linux.kernel,
 		Initrd: filepath.Join(cache, "initrd-"+hex.EncodeToString(h.Sum(nil)[:8]))}
 	if _, err := os.Stat(img.Initrd); err == nil {
 		return img, nil
 	}
-	files, err := t.modules(ctx, modules)
+	files, err := linux.modules(ctx, modules)
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,7 @@ func TestNVMeWithHostConnect(t *testing.T) {
 	s.failOwner("the owner is killed", lab.FaultRestart, lab.FaultKill)
 	if *long {
 		s.resetPath()
+		s.refused("clade host connect db --key-file /tmp/wrong", "rejects this host's key")
 		s.replaceKey()
 		s.restartAll()
 		s.killAll()
@@ -78,12 +80,13 @@ func (s *nvmeSite) resetPath() {
 	s.t.Log(s.sh("grep 'reset the paths' /run/clade-host/follow/log"))
 }
 
-// replaceKey leaves the file system mounted.
+// replaceKey follows the manual, while the volume is in use.
 func (s *nvmeSite) replaceKey() {
-	s.sh("echo %s > /etc/nvme/hostkey", s.attachGuest(nvmeHostNQN, "--replace"))
-	s.refused("clade host check", "outdated key")
-	s.refused("clade host connect db --key-file /tmp/wrong", "rejects this host's key")
-	s.sh("clade host connect db; clade host check")
+	page := manual.Page(s.t, "docs/nvme.md").Section("Replace a key").With("web1", "web")
+	s.sh("echo %s > /etc/nvme/hostkey", s.clade("host add web --replace --nqn "+nvmeHostNQN))
+	s.sh("%s", page.Script("clade host connect"))
+	s.clade(strings.TrimPrefix(page.Script("revoke-key"), "clade "))
+	s.sh("clade host check")
 }
 
 // reattach: a fenced device keeps failing, until connect replaces it.
@@ -175,7 +178,7 @@ vgcreate busy $(clade host connect scratch --transport nvme); lvcreate -l 1 busy
 [ $(clade host connect db --persistent) = /dev/clade/db ]; mkfs.ext4 -q /dev/clade/db
 echo "/dev/clade/db /srv ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0" >> /etc/fstab
 systemctl daemon-reload; systemctl restart clade-nvme; mount /srv; echo unsynced > /srv/file`)
-	i.off()
+	i.offWithoutWaiting()
 	i.shelf(false)
 	i.on()
 	i.sh("journalctl -u clade-nvme; clade host devices | grep 'db.*waiting' && ! clade host devices | grep scratch")

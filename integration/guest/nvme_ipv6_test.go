@@ -34,8 +34,7 @@ func (s *nvmeSite) listenOnIPv6() {
 	ctx := within(s.t, 10*time.Minute)
 	configure := func(namespace string, commands ...string) {
 		script := "cd /proc/sys/net/ipv6/conf/all; echo 0 > disable_ipv6; " + strings.Join(commands, "; ")
-		_, err := output(ctx, "", "ip", "netns", "exec", namespace, "sh", "-ec", script)
-		must(s.t, err)
+		s.inNamespace(namespace, script)
 	}
 	configure(s.lab.RouterNamespace(), "echo 1 > forwarding",
 		"ip addr add fd78::fe/64 nodad dev brnodes", "ip addr add fd79::fe/64 nodad dev "+lab.HostBridge)

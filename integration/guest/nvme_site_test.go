@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,8 +26,6 @@ const (
 // nvmeSite is three nodes with the thin volume db, and a guest behind a router.
 type nvmeSite struct {
 	*work
-
-	capture string // of the guest's traffic
 }
 
 func newNVMeLab(t *testing.T, spec lab.Spec) *site {
@@ -39,23 +38,35 @@ func newNVMeLab(t *testing.T, spec lab.Spec) *site {
 }
 
 func newNVMeSite(t *testing.T, kernel Kernel, spec lab.Spec) *nvmeSite {
-	s := &nvmeSite{work: &work{site: newNVMeLab(t, spec), kernel: string(kernel)}}
-	s.capture = filepath.Join(s.dir, "nvme.pcap")
-	img := imageWith(t, Features{Kernel: kernel, NVMe: true})
-	var err error
-	s.m, err = Boot(within(t, 15*time.Minute), Spec{Image: img, Dir: s.dir, Name: "nv", Drive: built(t),
-		Space: s.lab.RouterNamespace(), Nics: []Nic{{lab.HostBridge, s.lab.Spec.MTU}}, Capture: s.capture})
+	s := newNVMeLab(t, spec)
+	return s.bootNVMe(Features{Kernel: kernel}, Spec{Name: "nv", Capture: filepath.Join(s.dir, "nvme.pcap")}, 1)
+}
+
+// bootNVMe starts a guest behind the router, and configures its first port. Guests get the addresses
+// from 10.79.0.10 on.
+func (s *site) bootNVMe(f Features, spec Spec, ports int) *nvmeSite {
+	t := s.t
+	f.NVMe = true
+	spec.Image = imageWith(t, f)
+	spec.Dir = s.dir
+	spec.Drive = built(t)
+	spec.Space = s.lab.RouterNamespace()
+	spec.Nics = slices.Repeat([]Nic{{lab.HostBridge, s.lab.Spec.MTU}}, ports)
+	m, err := Boot(within(t, 15*time.Minute), spec)
 	must(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(s.m.console())
+			t.Log(m.console())
 		}
-		must(t, s.m.Close())
+		must(t, m.Close())
 	})
-	s.sh(`cp /dev/vda /bin/clade; chmod +x /bin/clade; ip link set eth0 up mtu %d; %s
+	network := strings.Replace(nvmeNetwork, ".10/", fmt.Sprintf(".%d/", 10+s.nvmeGuests), 1)
+	s.nvmeGuests++
+	guest := &nvmeSite{&work{site: s, m: m, kernel: string(f.Kernel)}}
+	guest.sh(`cp /dev/vda /bin/clade; chmod +x /bin/clade; ip link set eth0 up mtu %d; %s
 		mkdir /etc/nvme; echo %s > /etc/nvme/hostnqn; echo %s > /etc/nvme/hostid`,
-		s.lab.Spec.MTU, nvmeNetwork, nvmeHostNQN, nvmeHostID)
-	return s
+		s.lab.Spec.MTU, network, nvmeHostNQN, nvmeHostID)
+	return guest
 }
 
 // attachGuest registers the guest as web, attaches db, and returns the guest's key.

@@ -120,13 +120,17 @@ func (s *nvmeSite) drainOwner() {
 // restartAll waits only for what an operator sees, and not for the guest's paths.
 func (s *nvmeSite) restartAll() {
 	for i, node := range s.lab.NodeNames() {
-		must(s.t, lab.Await(within(s.t, 10*time.Minute), s.lab, node+" may stop", func(st *lab.NodeStatus) bool {
-			return i < len(st.Nodes) && st.Nodes[i].Stop != nil && st.Nodes[i].Stop.May
-		}))
+		s.awaitMayStop(i)
 		s.measure("rolling restart: "+node, func() { must(s.t, s.lab.Stop(node)) })
 		must(s.t, s.lab.Do(lab.FaultRestart, node))
 		s.healthy()
 	}
+}
+
+func (s *site) awaitMayStop(i int) {
+	must(s.t, lab.Await(within(s.t, 10*time.Minute), s.lab, "the next node may stop", func(st *lab.NodeStatus) bool {
+		return i < len(st.Nodes) && st.Nodes[i].Stop != nil && st.Nodes[i].Stop.May
+	}))
 }
 
 func (s *nvmeSite) growAndTrim() {
@@ -161,5 +165,5 @@ func (s *nvmeSite) detach() {
 
 func (s *nvmeSite) dissect() {
 	must(s.t, s.m.Close())
-	nvmetest.Dissect(s.t, s.capture, s.lab.NVMeAddrs(), "Discovery", "Identify", "Write", "Read", "Dataset")
+	nvmetest.Dissect(s.t, s.m.spec.Capture, s.lab.NVMeAddrs(), "Discovery", "Identify", "Write", "Read", "Dataset")
 }

@@ -15,31 +15,21 @@ import (
 	"strings"
 )
 
-// tree is an unpacked set of Debian packages with all that they depend on. It is never installed.
+// tree is an unpacked set of Debian packages. It is never installed.
 type tree struct {
 	root   string
 	kernel string // version, as in /lib/modules
 }
 
-// unpack returns the tree of some packages and of a kernel, from the cache or from Debian.
-func unpack(ctx context.Context, cache string, k Kernel, packages []string) (*tree, error) {
-	kernel, err := k.findPackage(ctx, cache)
-	if err != nil {
-		return nil, err
-	}
-	all, err := closure(ctx, cache, packages)
-	if err != nil {
-		return nil, err
-	}
-	all = append(all, kernel)
-	slices.Sort(all)
-	versions, err := aptCache(ctx, cache, append([]string{"show", "--no-all-versions"}, all...)...)
+// unpack returns the tree of some packages, from the cache or from Debian. If they are those of a
+// kernel, kernel is its version.
+func (a apt) unpack(ctx context.Context, cache, kernel string, all []string) (*tree, error) {
+	versions, err := a.query(ctx, append([]string{"show", "--no-all-versions"}, all...)...)
 	if err != nil {
 		return nil, err
 	}
 	sum := sha256.Sum256([]byte(versions))
-	t := &tree{root: filepath.Join(cache, "root-"+hex.EncodeToString(sum[:8])),
-		kernel: strings.TrimPrefix(kernel, "linux-image-")}
+	t := &tree{root: filepath.Join(cache, "root-"+hex.EncodeToString(sum[:8])), kernel: kernel}
 	if _, err := os.Stat(t.root); err == nil {
 		return t, nil
 	}
@@ -52,7 +42,7 @@ func unpack(ctx context.Context, cache string, k Kernel, packages []string) (*tr
 	if err := errors.Join(os.Mkdir(debs, 0o755), os.Mkdir(root, 0o755)); err != nil {
 		return nil, fmt.Errorf("guest: cache: %w", err)
 	}
-	if _, err := output(ctx, debs, "apt-get", append([]string{"-q", "download"}, all...)...); err != nil {
+	if _, err := a.run(ctx, debs, "apt-get", append([]string{"-q", "download"}, all...)...); err != nil {
 		return nil, err
 	}
 	list, err := filepath.Glob(filepath.Join(debs, "*.deb"))
@@ -64,8 +54,11 @@ func unpack(ctx context.Context, cache string, k Kernel, packages []string) (*tr
 			return nil, err
 		}
 	}
-	if _, err := output(ctx, "", "depmod", "-b", root, t.kernel); err != nil {
-		return nil, err
+	if kernel != "" {
+		_ = os.Symlink("usr/lib", filepath.Join(root, "lib")) // older packages have that directory
+		if _, err := output(ctx, "", "depmod", "-b", root, kernel); err != nil {
+			return nil, err
+		}
 	}
 	if err := os.Rename(root, t.root); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("guest: cache: %w", err)
@@ -73,17 +66,19 @@ func unpack(ctx context.Context, cache string, k Kernel, packages []string) (*tr
 	return t, nil
 }
 
-// aptCache runs apt-cache with an index in the cache directory. Container images turn apt's own
-// index off, and then each call parses all package lists.
-func aptCache(ctx context.Context, cache string, args ...string) (string, error) {
-	index := "-oDir::Cache::pkgcache=" + filepath.Join(cache, "pkgcache.bin")
-	return output(ctx, "", "apt-cache", append([]string{index}, args...)...)
+// unpackPrograms returns the tree of some packages and of all that they depend on.
+func unpackPrograms(ctx context.Context, cache string, packages []string) (*tree, error) {
+	all, err := closure(ctx, cache, packages)
+	if err != nil {
+		return nil, err
+	}
+	return hostApt(cache).unpack(ctx, cache, "", all)
 }
 
 // closure returns the packages and all that they depend on.
 func closure(ctx context.Context, cache string, packages []string) ([]string, error) {
 	args := []string{"depends", "--recurse", "--no-recommends", "--no-suggests", "--no-conflicts", "--no-breaks", "--no-replaces", "--no-enhances"}
-	out, err := aptCache(ctx, cache, append(args, packages...)...)
+	out, err := hostApt(cache).query(ctx, append(args, packages...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +99,7 @@ func (t *tree) modules(ctx context.Context, names []string) ([]string, error) {
 	var files []string
 	for _, m := range names {
 		out, err := output(ctx, "", "modprobe", "-d", t.root, "-S", t.kernel, "--show-depends", m)
-		if err != nil {
+		if err != nil && !strings.HasPrefix(m, "crc32c_") { // newer kernels have no such modules
 			return nil, err
 		}
 		for line := range strings.Lines(out) {
@@ -119,7 +114,8 @@ func (t *tree) modules(ctx context.Context, names []string) ([]string, error) {
 // binDirs and libDirs are where Debian puts programs and libraries.
 var (
 	binDirs = []string{"sbin", "bin", "usr/sbin", "usr/bin"}
-	libDirs = []string{"lib/x86_64-linux-gnu", "usr/lib/x86_64-linux-gnu", "lib", "usr/lib"}
+	libDirs = []string{"lib/x86_64-linux-gnu", "usr/lib/x86_64-linux-gnu", "lib", "usr/lib",
+		"usr/lib/x86_64-linux-gnu/ceph"}
 )
 
 // find returns the path, relative to the root, of a file in one of some directories.

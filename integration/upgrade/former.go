@@ -33,6 +33,9 @@ var ErrNoHistory = errors.New("needs the project's git history, for the previous
 // Former returns the path of the oldest release's program.
 var Former = sync.OnceValues(releases[0].program)
 
+// Newest returns the path of the newest release's program.
+var Newest = releases[len(releases)-1].program
+
 // NewestSource returns a directory with the source of the newest release.
 var NewestSource = releases[len(releases)-1].source
 
