@@ -90,8 +90,7 @@ func (h *matrixHost) standardTools() {
 		h.sh(`head -c 4096 /dev/urandom > /tmp/block; nvme write /dev/nvme?n1 -c 7 -z 4096 -d /tmp/block
 			nvme read /dev/nvme?n1 -c 7 -z 4096 -d /tmp/back; cmp /tmp/block /tmp/back`)
 	})
-	h.await("cd /sys/block/nvme?n1/queue; cat logical_block_size minimum_io_size", "512 4096")
-	h.t.Log(h.sh("cd /sys/block/nvme?n1/queue; grep . physical_block_size optimal_io_size; nvme list"))
+	h.await("cd /sys/block/nvme?n1/queue; cat logical_block_size physical_block_size minimum_io_size", "512 4096 4096")
 	h.prints("nvme list", `Clade .* (\d\.\d+ +MB|[\d.]+ +k?B) / +67\.11 +MB`)
 	h.prints("nvme smart-log /dev/nvme?n1", `critical_warning\s*: 0\ntemperature\s*: \d`)
 }

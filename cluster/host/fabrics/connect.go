@@ -60,7 +60,7 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 		return nil, pathErr
 	}
 	return nil, refusal.Fail(refusal.Failed, "Check the route to each node. On a node, see: clade status",
-		"%s is offline, or this host cannot reach its owner among %v", v.Address, v.Ports)
+		"%s is offline or an unpromoted replica, or this host cannot reach its owner among %v", v.Address, v.Ports)
 }
 
 // Predecessor returns the subsystem of an earlier attachment of the volume, or nil. While that is
