@@ -52,7 +52,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test manual-test release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test manual-test nvme-hosts release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -178,6 +178,9 @@ packages-test: ## type README.md's commands on bare Debian machines with systemd
 manual-test: ## the manual's commands on Debian machines: install, remote access, upgrade, uninstall, Ansible, and each transport (root, debootstrap, ansible-core, QEMU)
 	CI=true $(GO) test ./integration/debian -count=1 -v -timeout 60m -debian.long -run 'TheManual|Ansible'
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 60m -guest.debian -guest.long -run 'TheManual|NVMeCLI'
+
+nvme-hosts: ## NVMe/TCP on four Linux kernels, under fio through an upgrade and failures, and across a reboot (root, debootstrap, QEMU)
+	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 90m -guest.matrix -guest.long -guest.debian -run 'NVMe(Matrix|UnderFio|Persistent)'
 
 release: ## the files of a version with their checksums, in bin/release: the same commit gives the same bits
 	@[ -z "$$(git status --porcelain)" ] || { echo "a release needs a clean checkout: git status"; exit 2; }

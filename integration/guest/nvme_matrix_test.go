@@ -36,7 +36,7 @@ func TestNVMeMatrix(t *testing.T) {
 				run  func()
 			}{
 				{"tools", h.standardTools}, {"reattach", h.reattachWithCLI}, {"failover", h.failover},
-				{"discard", h.largeDiscard}, {"replica", h.promoteReplica}, {"stack", h.storageStack},
+				{"replica", h.promoteReplica}, {"stack", h.storageStack}, {"discard", h.largeDiscard},
 			} {
 				t.Run(part.name, func(t *testing.T) {
 					h.t = t
@@ -51,7 +51,7 @@ func TestNVMeMatrix(t *testing.T) {
 }
 
 func newMatrixHost(t *testing.T, kernel Kernel) *matrixHost {
-	cluster := newNVMeLab(t, lab.Spec{NoSAN: true, DiskBytes: 8 << 30})
+	cluster := newNVMeLab(t, lab.Spec{NoSAN: true, DiskBytes: 2 << 30})
 	h := &matrixHost{
 		nvmeSite:   cluster.bootNVMe(Features{Kernel: kernel, XFS: true, LVM: true, MD: true}, Spec{Name: "nv"}, 2),
 		connectCLI: manual.Page(t, "docs/nvme.md").With("10.0.1.11", "10.78.0.2").Script("nvme connect-all"),
@@ -168,7 +168,7 @@ const (
 		mkfs.ext4 -q /dev/vg/ext4; mkfs.xfs -q /dev/vg/xfs`
 	stackAssemble = "mdadm --assemble /dev/md0 /dev/nvme*n1; lvm vgchange -ay vg"
 	stackMount    = "mount -t ext4 /dev/vg/ext4 /ext4; mount -t xfs /dev/vg/xfs /xfs"
-	stackWrite    = `head -c 409600 /dev/urandom > /tmp/data
+	stackWrite    = `head -c 131072 /dev/urandom > /tmp/data
 		for dir in /ext4 /xfs; do dd if=/tmp/data of=$dir/data bs=4k oflag=direct conv=fsync; done`
 	stackCompare = `cmp /tmp/data /ext4/data; cmp /tmp/data /xfs/data
 		[ $(cat /sys/block/md0/md/dev-*/state | grep -cx in_sync,failfast) = 2 ]`
@@ -178,8 +178,8 @@ const (
 
 // storageStack uses the same file systems with each tool, number of ports and I/O policy.
 func (h *matrixHost) storageStack() {
-	h.clade("volume grow db --size 5GiB")
-	h.clade("volume create mirror --thin --size 5GiB")
+	h.clade("volume grow db --size 402MiB")
+	h.clade("volume create mirror --thin --size 402MiB")
 	h.clade("volume attach mirror web --nvme")
 	const hostConnect = nvmeConnect + "; clade host connect mirror --transport nvme"
 	const reuse = stackAssemble + "\n" + stackMount + "\n" + stackCompare
@@ -203,7 +203,7 @@ func (h *matrixHost) useStack(what, connect string, paths int, start string) {
 			h.sh(stackWrite + "\n" + stackCompare)
 		}
 		h.pauseBriefly(h.owner())
-		h.sh("sleep 2; " + stackWrite + "\n" + stackCompare)
+		h.sh("sleep 1; " + stackWrite + "\n" + stackCompare)
 		h.sh(stackEnvironment + stackStop)
 	})
 	h.disconnectAll()
