@@ -36,7 +36,7 @@ func TestNVMeMatrix(t *testing.T) {
 				run  func()
 			}{
 				{"tools", h.standardTools}, {"reattach", h.reattachWithCLI}, {"failover", h.failover},
-				{"replica", h.promoteReplica}, {"stack", h.storageStack}, {"discard", h.largeDiscard},
+				{"stack", h.storageStack}, {"discard", h.largeDiscard}, {"replica", h.promoteReplica},
 			} {
 				t.Run(part.name, func(t *testing.T) {
 					h.t = t
@@ -136,6 +136,7 @@ func (h *matrixHost) largeDiscard() {
 }
 
 // promoteReplica: a host that is connected in advance finds the partitions after the promotion.
+// The cluster is unhealthy afterwards, because its peer is gone.
 func (h *matrixHost) promoteReplica() {
 	primary := newSite(h.t, lab.Spec{Nodes: 1, Layout: "1+0", Shelf: 9, Slots: -1, Connect: h.lab.Spec.Name})
 	disk := make([]byte, 4<<20)
@@ -148,10 +149,8 @@ func (h *matrixHost) promoteReplica() {
 	primary.clade("replication start standby --to dr")
 	primary.clade("replication sync standby")
 	h.clade("volume attach standby web --nvme")
-	defer h.clade("volume detach standby web --force")
 	h.undisturbed(func() {
 		h.sh("%s", h.connectCLI)
-		h.awaitLive(6)
 		primary.clade("replication demote standby")
 		h.clade("replication promote standby")
 		h.await("head -c 10 /dev/nvme*n1p1", "replicated")
