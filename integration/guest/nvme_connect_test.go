@@ -9,6 +9,7 @@ import (
 	"clade/cluster/core/nvme"
 	"clade/integration/lab"
 	"clade/integration/manual"
+	"clade/integration/wait"
 )
 
 const (
@@ -85,6 +86,9 @@ func (s *nvmeSite) replaceKey() {
 	page := manual.Page(s.t, "docs/nvme.md").Section("Replace a key").With("web1", "web")
 	s.sh("echo %s > /etc/nvme/hostkey", s.clade("host add web --replace --nqn "+nvmeHostNQN))
 	s.sh("%s", page.Script("clade host connect"))
+	wait.Until(s.t, "all connections use the new key", func() bool {
+		return !strings.Contains(strings.Join(strings.Fields(s.clade("host show web")), " "), "with an old key")
+	})
 	s.clade(strings.TrimPrefix(page.Script("revoke-key"), "clade "))
 	s.sh("clade host check")
 }

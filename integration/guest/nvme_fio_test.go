@@ -3,12 +3,13 @@ package guest
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/integration/lab"
 	"clade/integration/upgrade"
-	"clade/integration/wait"
 )
 
 // TestNVMeUnderFio: a host with two ports and round-robin verifies its data through an upgrade, and
@@ -102,12 +103,12 @@ func (s *nvmeSite) refuseClone() {
 	clone.sh("echo '%s' | base64 -d | tar x", s.sh("tar c etc/nvme | base64"))
 	clone.refused(nvmeConnect, "second machine")
 	clone.sh("nvme connect-all -t tcp -a 10.78.0.1 -S $(cat /etc/nvme/hostkey) || true; ! ls /dev/nvme*n1")
-	wait.Until(s.t, "status names both machines", func() bool {
-		status, err := s.lab.StatusJSON(within(s.t, time.Minute), "n1")
-		must(s.t, err)
-		return bothMachines.Match(status)
-	})
+	must(s.t, lab.Await(within(s.t, time.Minute), s.lab, "status names both machines", func(st *lab.NodeStatus) bool {
+		return slices.ContainsFunc(st.Problems, func(p report.Problem) bool {
+			return bothMachines.MatchString(fmt.Sprint(p))
+		})
+	}))
 	s.awaitFio("the clone's attempts")
 }
 
-var bothMachines = regexp.MustCompile(`10\.79\.[01]\.10[^"]*10\.79\.0\.11|10\.79\.0\.11[^"]*10\.79\.[01]\.10`)
+var bothMachines = regexp.MustCompile(`10\.79\.[01]\.10.*10\.79\.0\.11|10\.79\.0\.11.*10\.79\.[01]\.10`)

@@ -13,6 +13,7 @@ import (
 
 	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/nvme/targettest"
+	"clade/cluster/host/machine"
 	"clade/integration/nvmetest"
 )
 
@@ -71,7 +72,11 @@ func TestClonesGetTheirOwnHostIDs(t *testing.T) {
 		put(t, root+idFile, text)
 		boot := func(firmware string) uuid.UUID {
 			put(t, root+firmwareFile, firmware)
-			return web.id(root)
+			id := web.id(root)
+			if machine.Text(root+idFile) != id.String() {
+				t.Errorf("nvme-cli would not use the ID %s", id)
+			}
+			return id
 		}
 		original := boot("a")
 		if original != boot("a") || (text != "" && original.String() != text) {
@@ -82,7 +87,7 @@ func TestClonesGetTheirOwnHostIDs(t *testing.T) {
 		}
 		put(t, root+"/sys/class/nvme/nvme0/hostnqn", web.NQN)
 		put(t, root+"/sys/class/nvme/nvme0/hostid", configured)
-		if boot("c").String() != configured {
+		if web.id(root).String() != configured {
 			t.Error("the ID differs from the one that the kernel knows")
 		}
 	}

@@ -28,10 +28,20 @@ func (h Host) id(root string) uuid.UUID {
 			return id
 		}
 	}
-	if id, err := uuid.Parse(read(idFile)); err == nil && h.NQN == localNQN(root) {
-		return renewIfCloned(root, id)
+	derived := uuid.NewSHA1(uuid.Nil, []byte(h.NQN+read(firmwareFile)+read("/etc/machine-id")))
+	if h.NQN != localNQN(root) {
+		return derived
 	}
-	return uuid.NewSHA1(uuid.Nil, []byte(h.NQN+read(firmwareFile)+read("/etc/machine-id")))
+	id, err := uuid.Parse(read(idFile))
+	if err != nil {
+		id = derived
+		_ = storeID(root, id) // the next boot computes the same ID
+	}
+	return renewIfCloned(root, id)
+}
+
+func storeID(root string, id uuid.UUID) error {
+	return device.ReplaceFile(filepath.Join(root, idFile), []byte(id.String()+"\n"), 0o644)
 }
 
 // renewIfCloned replaces the ID in idFile if a machine with another firmware UUID has used it.
@@ -44,7 +54,7 @@ func renewIfCloned(root string, id uuid.UUID) uuid.UUID {
 	}
 	if used {
 		id = uuid.NewSHA1(id, []byte(firmware))
-		if device.ReplaceFile(filepath.Join(root, idFile), []byte(id.String()+"\n"), 0o644) != nil {
+		if storeID(root, id) != nil {
 			return id // the next boot computes the same ID
 		}
 	}

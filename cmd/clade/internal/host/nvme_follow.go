@@ -99,17 +99,20 @@ func prepareShutdown(ctx context.Context) error {
 
 // releaseHolders stops the LVM, RAID and LUKS devices on top of the volumes, unless they are in use.
 // Otherwise they would keep the volumes connected until after the network has stopped.
+// After a failure, the volumes count as in use.
 func releaseHolders(volumes []*nvmeVolume) {
-	var held []string
 	for _, v := range volumes {
-		if v.device() != "" && blockdev.Claimed(v.device()) {
-			held = append(held, v.device())
+		if v.device() == "" || !blockdev.Claimed(v.device()) {
+			continue
+		}
+		stack, _ := machine.Run("lsblk", "--noheadings", "--raw", "--paths", "--output=NAME", v.device())
+		for _, holder := range slices.Backward(strings.Fields(stack)) {
+			if !strings.HasPrefix(holder, v.device()) && blockdev.Number(holder) != 0 {
+				_, _ = machine.Run("blkdeactivate", "--lvmoptions", "wholevg,retry", holder)
+			}
 		}
 	}
-	if len(held) > 0 { // after a failure, the devices count as in use
-		_, _ = machine.Run("blkdeactivate", append([]string{"--lvmoptions", "wholevg"}, held...)...)
-		_, _ = machine.Run("udevadm", "settle", "--timeout=10")
-	}
+	_, _ = machine.Run("udevadm", "settle", "--timeout=10")
 }
 
 func maintainVolumes(ctx context.Context, log *slog.Logger) {
