@@ -179,6 +179,7 @@ const (
 func (h *matrixHost) storageStack() {
 	h.clade("volume grow db --size 402MiB")
 	h.clade("volume create mirror --thin --size 402MiB")
+	h.lab.Spec.Slots++ // a healthy lab has that many volumes
 	h.clade("volume attach mirror web --nvme")
 	const hostConnect = nvmeConnect + "; clade host connect mirror --transport nvme"
 	const reuse = stackAssemble + "\n" + stackMount + "\n" + stackCompare
