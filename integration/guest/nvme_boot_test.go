@@ -11,7 +11,7 @@ import (
 	"clade/integration/manual"
 )
 
-// TestTheManualBootsWithNVMeCLI: LVM on a volume survives a reboot, although the cluster starts late.
+// TestTheManualBootsWithNVMeCLI: LVM survives a reboot, although the cluster starts late.
 func TestTheManualBootsWithNVMeCLI(t *testing.T) {
 	if !*debian {
 		t.Skip("takes five minutes: -guest.debian")

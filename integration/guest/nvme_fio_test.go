@@ -82,12 +82,14 @@ func (s *nvmeSite) startFio(flags string) {
 	s.awaitFio("its start")
 }
 
-// awaitFio waits for further writes. It returns while fio is writing, so the next event hits writes.
+// awaitFio waits for further writes. So the next event usually happens while fio is writing.
 func (s *nvmeSite) awaitFio(after string) {
 	s.t.Helper()
 	began := time.Now()
 	s.sh(`writes() { awk '{ n += $5 } END { print n }' /sys/block/nvme*c*n1/stat; }; goal=$(($(writes) + 40))
-		until [ $(writes) -ge $goal ]; do grep -q running /tmp/state || { tail -n 60 /tmp/fio; exit 1; }; sleep 1; done`)
+		until [ $(writes) -ge $goal ]; do
+			grep -q running /tmp/state || { tail -n 60 /tmp/fio; exit 1; }; sleep 1
+		done`)
 	s.t.Logf("fio has continued %.0f s after %s", time.Since(began).Seconds(), after)
 }
 

@@ -42,8 +42,8 @@ func newNVMeSite(t *testing.T, kernel Kernel, spec lab.Spec) *nvmeSite {
 	return s.bootNVMe(Features{Kernel: kernel}, Spec{Name: "nv", Capture: filepath.Join(s.dir, "nvme.pcap")}, 1)
 }
 
-// bootNVMe starts a guest behind the router, and configures its first port. Guests get the addresses
-// from 10.79.0.10 on.
+// bootNVMe starts a guest behind the router, and configures its first port. Guests get the
+// addresses from 10.79.0.10 on.
 func (s *site) bootNVMe(f Features, spec Spec, ports int) *nvmeSite {
 	t := s.t
 	f.NVMe = true

@@ -97,7 +97,7 @@ func prepareShutdown(ctx context.Context) error {
 	return err
 }
 
-// releaseHolders stops the LVM, RAID and LUKS devices on top of the volumes, unless they are in use.
+// releaseHolders stops the LVM, RAID and LUKS devices on the volumes, unless they are in use.
 // Otherwise they would keep the volumes connected until after the network has stopped.
 // After a failure, the volumes count as in use.
 func releaseHolders(volumes []*nvmeVolume) {
