@@ -39,10 +39,6 @@ func TestJobsDoNotGrowWithDataOrSnapshots(t *testing.T) {
 			limit = base.times(12)
 			limit.statements *= 10
 		}
-		if job == "shrinking" {
-			// To keep turns short, a move has 32 blocks instead of 128, and each relinks all trees.
-			limit.blocksWritten = 30 * base.blocksWritten
-		}
 		limit.longestTurn = 12 * base.longestTurn
 		limit.blocksRead += 63 // the table
 		limit.memoryKiB += 1 << 10

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -168,6 +169,19 @@ func init() {
 				return "defragmenting takes the last free blocks"
 			}
 			return ""
+		},
+		"MOVE_QUOTA": func(t testing.TB) string {
+			s := newScattered(t, 1, 24*leafBlocks)
+			for l := range uint64(70) {
+				s.create(fmt.Sprint("s", l))
+				s.write(l*perBlock, numberedBlock(l))
+			}
+			s.m.cfg.BatchBlocks = func() int { return 40 }
+			s.requestDefragment()
+			s.blocks = nil
+			moved := s.defragment()
+			return unless(moved == leafBlocks && slices.Max(s.blocks) <= 40 && s.scatteredReads(1, 1) > 0,
+				fmt.Sprint(moved, " blocks have moved in commits of ", s.blocks))
 		},
 		"DEFRAG_CREDIT": func(t testing.TB) string {
 			s := newScattered(t, 8, 24*leafBlocks)

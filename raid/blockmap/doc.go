@@ -84,7 +84,8 @@
 // cursor is stored in the head, so a takeover does not restart it (SWEEP_CURSOR). A move (move.go)
 // copies up to 128 blocks, relinks the map blocks that refer to them, and frees the old blocks. If
 // possible, that is one commit. But 2,016 snapshots may each have a leaf that refers to one block.
-// The first commit then adds a move record to the head, and further commits do the rest.
+// The first commit then adds a move record to the head, and further commits do the rest. Commits
+// are smaller if the volume's journal quota is small (MOVE_QUOTA).
 //
 // A move changes nothing but locations:
 //

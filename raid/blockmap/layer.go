@@ -1,6 +1,7 @@
 package blockmap
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 
@@ -68,6 +69,18 @@ func (y *layer) validAt(i uint64) []*block {
 		return y.blocks[:len(y.blocks)-1]
 	}
 	return y.blocks
+}
+
+// distinct returns the layer without the blocks whose entries [from, to) equal those of the
+// previous block. Successive snapshots differ in few entries, so that leaves little to look at.
+func (y *layer) distinct(from, to uint64) (out layer) {
+	for i, b := range y.blocks {
+		if i == 0 || b == y.doomed || !bytes.Equal(b.data[8*from:8*to], y.blocks[i-1].data[8*from:8*to]) {
+			out.blocks = append(out.blocks, b)
+		}
+	}
+	out.doomed, out.freed = y.doomed, y.freed
+	return out
 }
 
 // children returns what the layer refers to at an index.

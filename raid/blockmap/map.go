@@ -20,7 +20,7 @@ type Config struct {
 	// nil, all of them may.
 	Written func(nowNs int64, offset uint64) (pieces []raid.Piece, end uint64, ok bool)
 
-	// BatchBlocks is the owner's method of that name. It limits combined requests, and may be nil.
+	// BatchBlocks is the owner's method of that name. It limits streams and moves, and may be nil.
 	BatchBlocks func() int
 
 	// Guard is shared with the owner, so that a violated invariant stops both. Default: a new one.

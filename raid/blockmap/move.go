@@ -170,6 +170,19 @@ func (s *Sweep) relinked(list []relocation, above *layer) (places []uint64) {
 	return slices.Compact(places)
 }
 
+// quotaBlocksMin keeps moves efficient under tiny quotas. A disk accepts one record that exceeds
+// the quota.
+const quotaBlocksMin = 32
+
+// quotaBlocks returns how many blocks a commit of a move should have at most. A larger commit would
+// use up the volume's journal quota, and the hosts' writes would wait until the disks had applied it.
+func (m *Map) quotaBlocks() int {
+	if m.cfg.BatchBlocks == nil || rule.Off("MOVE_QUOTA") {
+		return fullShape.commitBlocks
+	}
+	return max(m.cfg.BatchBlocks(), quotaBlocksMin)
+}
+
 // fit finds new locations for the first n blocks of a list, as many as one commit can copy. atomic
 // says that the same commit can also relink and free them, so that the move needs no record.
 func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err error) {
@@ -189,8 +202,12 @@ func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err er
 		}
 		copying := 1 + n + len(m.bitmapsOf(m.space.found[:n]))
 		freeing := 1 + len(m.bitmapsOf(sources(list[:n])))
-		atomic = copying+len(relinked)+freeing-1 <= m.shape.commitBlocks
-		if atomic || (mayRecord && max(copying, freeing) <= m.shape.commitBlocks) {
+		limit := m.shape.commitBlocks
+		if mayRecord { // otherwise exceeding the quota may be the only way to move a block
+			limit = min(limit, m.quotaBlocks())
+		}
+		atomic = copying+len(relinked)+freeing-1 <= limit
+		if atomic || (mayRecord && max(copying, freeing) <= limit) {
 			return n, atomic, nil
 		}
 		err = ErrShared
@@ -299,7 +316,7 @@ func (s *Sweep) resume() error {
 	if err != nil {
 		return err
 	}
-	referrers := above.referrers(record.blocks, m.shape.relinkBlocks)
+	referrers := above.referrers(record.blocks, min(m.shape.relinkBlocks, m.quotaBlocks()-1))
 	if slices.ContainsFunc(referrers, func(b *block) bool { return m.space.stuck[b.place] }) {
 		if !rule.Off("MOVE_UNWRITABLE") {
 			return ErrUnwritable

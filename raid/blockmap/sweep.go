@@ -310,10 +310,16 @@ func (c *scan) visitLeaves(y *layer, end uint64) error {
 			return nil
 		}
 	}
+	var leaves layer
 addresses:
-	for ; l < end && c.looked < shape.sweepEntries; l++ {
+	for comparedTo := l; l < end && c.looked < shape.sweepEntries; l++ {
 		i, previous := shape.index(shape.levels-1, l), entry(0)
-		for _, b := range y.validAt(i) {
+		if l == comparedTo {
+			comparedTo = min(l+shape.leafPart(32), end)
+			leaves = y.distinct(i, i+comparedTo-l)
+			c.looked += len(y.blocks) - len(leaves.blocks)
+		}
+		for _, b := range leaves.validAt(i) {
 			if e := b.entry(i); e != previous {
 				if c.chooses(e) && !c.plan(shape.levels, l, e) {
 					break addresses
@@ -321,7 +327,7 @@ addresses:
 				previous = e
 			}
 		}
-		c.looked += 1 + len(y.blocks)
+		c.looked += 1 + len(leaves.blocks)
 	}
 	if c.planned != nil {
 		c.planned.next = l
@@ -343,7 +349,7 @@ func (c *scan) plan(depth int, l uint64, e entry) bool {
 	if slices.Contains(p.blocks, x) {
 		return true
 	}
-	if len(p.blocks) == c.m.shape.moveBlocks {
+	if len(p.blocks) >= min(c.m.shape.moveBlocks, c.m.quotaBlocks()*3/4) { // the rest is for the map
 		return false
 	}
 	p.blocks = append(p.blocks, x)
