@@ -4,6 +4,7 @@ import { backupsCard } from "./backups.js";
 import { volumeCharts } from "./charts.js";
 import { classesMatter, migrateToClass } from "./classes.js";
 import { clone, clonesCard, clonesOf, originCard } from "./clones.js";
+import { defragmentButton, fragmentationFact, sweepProgress } from "./defragment.js";
 import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, duration, latency, moment, rate, whole } from "./format.js";
@@ -156,13 +157,14 @@ function spaceCard(v) {
   return card(
     "space",
     "Space",
-    null,
+    defragmentButton(v),
     facts([
       ["Data", v.thin ? figure(ifKnown(data), "with its block map") : figure(data, reserved)],
       ["Snapshots", figure(ifKnown(held), "held only by snapshots"), "held"],
       ["Overhead", figure(ifKnown(v.allocated_bytes - data - held), "metadata and reserve")],
       ["Allocated in total", figure(v.allocated_bytes, `${bytes(v.disks_bytes)} with parity`)],
       r?.known && !r.safe && ["Free for new writes", figure(r.available_bytes, lasts), spaceTone(v) && "caution"],
+      fragmentationFact(v),
     ]),
   );
 }
@@ -174,6 +176,7 @@ function inProgress(s, v) {
       progress(`resync of disk ${r.disk}`, r.done, r.total, s.filling.find((f) => f.disk === r.disk)?.left_ns),
     ),
     ...(s.moves ?? []).filter((m) => m.volumes.includes(v.address)).map(migration),
+    ...sweepProgress(v),
     ...(v.growing ? [el("p", { class: "quiet note" }, `growing to ${bytes(v.grows_to_bytes)}: ${v.growing}`)] : []),
   ];
   return all.length > 0 && card("moves", "In progress", null, all);
