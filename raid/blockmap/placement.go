@@ -9,7 +9,7 @@ import (
 
 // Where a write's new blocks go decides how fast the volume can be read in order, years later:
 //
-//   - A small write goes to the segment that holds its logical neighbours, if that has space.
+//   - A small write goes to a segment that holds its logical neighbours, if one has space.
 //   - A stream goes to open segments. It also relocates blocks that it could overwrite in place, if
 //     they are scattered. It then writes whole rows, and leaves its range in order.
 //   - All else continues at head.next.
@@ -20,7 +20,10 @@ const (
 	// smallWriteBlocks is the most that is placed beside its neighbours. A longer write would lose
 	// too much by being split over several rows.
 	smallWriteBlocks = 4
-	neighbourSamples = 8
+	neighbourSamples = 32
+	// neighbourhoodsMax is how many segments a small write tries. The best ones are often full of
+	// data that snapshots hold.
+	neighbourhoodsMax = 8
 )
 
 // place finds the free blocks that a write needs for its data and for the map. Its results are
@@ -88,51 +91,58 @@ func (m *Map) findForStream(o *op, n int) searchResult {
 }
 
 // reserveBeside reserves up to n blocks for data, beside the neighbours of a logical block. It
-// returns false if their bitmap has to be read first.
+// returns false if a bitmap has to be read first, which it does only for the best segment.
 func (m *Map) reserveBeside(l uint64, n int) bool {
 	r := &m.space
-	near, ok := m.neighbourhood(l)
-	if !ok || !r.searchable(near.page) || r.evacuating[near] || rule.Off("BESIDE") {
-		return true
+	for i, near := range m.neighbourhoods(make([]neighbourhood, 0, neighbourSamples), l) {
+		if !r.searchable(near.page) || r.evacuating[near.segment] || rule.Off("BESIDE") {
+			continue
+		}
+		b := m.cache.get(r.bitmapOf(near.page))
+		if b == nil {
+			if i == 0 && m.loadPage(near.page) {
+				return false
+			}
+			continue
+		}
+		p := r.bitmap(near.page, b.data)
+		from, to := p.positions(near.index)
+		if cursorAt(near.page, from) < m.head.next && m.head.next < cursorAt(near.page, to) {
+			break // find continues there anyway, row by row
+		}
+		r.collect(&p, from, to, n)
+		if len(r.found) == n {
+			break
+		}
 	}
-	b := m.cache.get(r.bitmapOf(near.page))
-	if b == nil {
-		return !m.loadPage(near.page)
-	}
-	p := r.bitmap(near.page, b.data)
-	from, to := p.positions(near.index)
-	if cursorAt(near.page, from) < m.head.next && m.head.next < cursorAt(near.page, to) {
-		return true // find continues there anyway, row by row
-	}
-	r.collect(&p, from, to, n)
 	r.reserved, r.reservedFor = len(r.found), forData
 	return true
 }
 
-// neighbourhood returns the segment that holds the most of some live blocks around l. Their leaf is
-// the one of l, so it is cached.
-func (m *Map) neighbourhood(l uint64) (best segment, ok bool) {
-	span, most := m.shape.leafPart(8), 0
-	first := l - l%span
-	seen := make([]segment, 0, neighbourSamples)
-	leaf := m.liveLeaf(l)
-	for l := first; l < first+span; l += max(span/neighbourSamples, 1) {
-		place, has := m.placeIn(leaf, l)
+// neighbourhood is a segment, and the number of sampled blocks that it holds.
+type neighbourhood struct {
+	segment
+	samples int
+}
+
+// neighbourhoods fills an empty list with the segments that hold most of the live data in the leaf
+// of l, best first. A stream reads that data together. The leaf is cached.
+func (m *Map) neighbourhoods(list []neighbourhood, l uint64) []neighbourhood {
+	span, leaf := m.shape.leafPart(1), m.liveLeaf(l)
+	for distance := uint64(0); distance < span; distance += max(span/neighbourSamples, 1) {
+		place, has := m.placeIn(leaf, l-l%span+(l+smallWriteBlocks+distance)%span)
 		if !has || !m.cfg.contains(place) {
 			continue
 		}
-		s, votes := m.space.segmentOf(place), 1
-		for _, other := range seen {
-			if other == s {
-				votes++
-			}
-		}
-		seen = append(seen, s)
-		if votes > most {
-			best, most = s, votes
+		s := m.space.segmentOf(place)
+		if i := slices.IndexFunc(list, func(n neighbourhood) bool { return n.segment == s }); i >= 0 {
+			list[i].samples++
+		} else {
+			list = append(list, neighbourhood{s, 1})
 		}
 	}
-	return best, most > 0
+	slices.SortStableFunc(list, func(a, b neighbourhood) int { return b.samples - a.samples })
+	return list[:min(len(list), neighbourhoodsMax)]
 }
 
 // liveLeaf returns the cached leaf that maps l in the live volume, or nil if there is none.

@@ -284,6 +284,22 @@ func TestASequentialOverwriteUnderSnapshots(t *testing.T) {
 	}
 }
 
+// The pool cannot grow, so the stream gets only the space that expired snapshots have left. It
+// fills most of these holes, and reads the rest of their rows for the parity.
+func TestASequentialOverwriteIntoScatteredSpace(t *testing.T) {
+	const mib = agedMiB / 8
+	v := aged(t, true)
+	w := v.measure(false, func() {
+		for l := 0; l < mib*mibBlocks; l += 16 {
+			v.write(l, 16, 16)
+		}
+	})
+	t.Logf("%+v", w)
+	if ios := (w.reads + w.writes) / mib; ios > 128 {
+		t.Errorf("%d I/Os per MiB", ios)
+	}
+}
+
 // The disks write each of these blocks twice: to the journal, and in place.
 func TestRandomWritesToAnAgedVolume(t *testing.T) {
 	v := aged(t, true)
