@@ -26,6 +26,8 @@ func TestDefragmentCommands(t *testing.T) {
 		t.Error("the incremental stream has changed")
 	}
 	n.prints("volume show db", "fragmentation is about 0 %")
+	n.ok(nil, "volume clone db@a child")
+	n.prints("volume defragment child", "not counting the data that it inherits")
 	n.prints("volume defragment db --no-wait", "started")
 	n.ok(nil, "volume defragment db --cancel")
 	n.fails(nil, "volume defragment db --cancel --no-wait", 2, "cannot be combined")

@@ -133,6 +133,25 @@ func TestDefragmentingSettles(t *testing.T) {
 	}
 }
 
+func TestTrimsAndRollbacksOutdateTheEstimate(t *testing.T) {
+	s := newScattered(t, 2, 48*leafBlocks)
+	expect := func(when string, percent int) {
+		t.Helper()
+		if s.defragmentation().Stale {
+			s.must(s.m.Snapshots.Sweep.Measure)
+		}
+		if state := s.defragmentation(); state.Percent != percent {
+			t.Errorf("%s: %+v", when, state)
+		}
+	}
+	scattered := s.create("scattered")
+	expect("at first", 100)
+	s.stream(0, 2*leafBlocks, 0)
+	expect("after a trim", 0)
+	s.must(func(token uint64) { s.m.Snapshots.Rollback(token, scattered, Snapshot{Name: "undo", ID: [16]byte{1, 1}}) })
+	expect("after a rollback", 100)
+}
+
 func TestDefragmentingWaitsForThePoolToGrow(t *testing.T) {
 	s := newScattered(t, 8, 100)
 	s.requestDefragment()

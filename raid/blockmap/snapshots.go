@@ -438,6 +438,7 @@ func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 			return j.fail(err)
 		}
 		k.m.head.parent, k.m.head.root, k.m.head.copying = gen, root, Copy{}
+		k.m.head.sweep.Measured = false // the estimate of fragmentation was for another tree
 		k.settleClosed(Result{Token: token, Snapshots: []Snapshot{undo}})
 		return true
 	})

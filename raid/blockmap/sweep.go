@@ -38,7 +38,7 @@ type sweepHead struct {
 	VacateAt, OrderAt, EvacuateAt uint64 // cursors: see scan
 
 	Credit    int64  // blocks that automatic runs may still write
-	Allocated int64  // blocks, since the last estimate
+	Allocated int64  // or trimmed blocks, since the last estimate
 	Requests  uint32 // this and the following fields: see Defragmentation
 	Requested bool
 	Outcome   Outcome

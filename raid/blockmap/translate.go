@@ -76,6 +76,9 @@ func (m *Map) write(o *op) bool {
 		case x.zeros:
 			changes, o.gaps = true, true
 			m.set(&m.head.root, m.head.gen, x.l, zeros(m.head.gen))
+			if x.has {
+				m.head.sweep.Allocated++ // a trim outdates the estimate of fragmentation too
+			}
 			if x.mine || x.leaves {
 				m.release(x.place)
 			}

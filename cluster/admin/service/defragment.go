@@ -21,6 +21,10 @@ func (s *Service) Defragment(ctx context.Context, name string, opt api.ActionOpt
 		effect = "Volume %s is thick-provisioned and has never had a snapshot, so it is not fragmented."
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf(effect, v.Name))
+	if v.Space != nil && v.Health == "degraded" {
+		result.Warnings = append(result.Warnings,
+			fmt.Sprintf("Volume %s is degraded, so defragmenting waits until it is healthy.", v.Name))
+	}
 	q := wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotDefragment}}
 	reply, err := s.cluster.act(ctx, q, result)
 	if err == nil && !opt.DryRun {

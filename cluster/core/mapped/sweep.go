@@ -10,7 +10,7 @@ import (
 )
 
 // sweeper paces the steps in which a volume's map moves blocks (blockmap.Sweep). As in a deletion,
-// a step that has delayed a host is followed by a pause of the same length.
+// a step that has delayed a host is followed by a pause of at least the same length.
 type sweeper struct {
 	queue    *sweepQueue // in which the volume waits or has its turn; nil: none
 	busy     bool        // a step is in flight
@@ -25,6 +25,10 @@ const (
 	sweepRetryNs    = 5 * second // after a step has met an obstacle
 
 	sweepStepBlocks = 128 // what a step counts in the node's throttle
+
+	// defragmentPauses lengthens the pauses of defragmenting, for which no volume waits. On hard disks
+	// a request that meets a step takes several times as long as usual.
+	defragmentPauses = 3
 )
 
 // sweepQueue lets a node's volumes sweep in turn. A sweep caches a path through all of a volume's
@@ -108,6 +112,8 @@ func (v *Volume) sweepEnded(beganNs int64, err error) {
 		s.resumeNs = nowNs + sweepRetryNs
 	case err != nil, nowNs == beganNs, v.Owner.Crowded(): // steps without I/O must not fill the core loop
 		s.resumeNs = nowNs + upkeepNs
+	case s.delaying && s.queue == &v.node.defragments:
+		s.resumeNs = nowNs + defragmentPauses*min(nowNs-beganNs, sweepPauseMaxNs)
 	case s.delaying:
 		s.resumeNs = nowNs + min(nowNs-beganNs, sweepPauseMaxNs)
 	}

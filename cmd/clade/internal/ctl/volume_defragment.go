@@ -99,7 +99,7 @@ func (t *Target) defragment(cmd *cobra.Command, volumes []report.VolumeStatus, c
 		case !wait:
 			return outcome{v, "started to defragment volume " + named(v)}, nil
 		}
-		return outcome{v, "defragmented volume " + named(v) + "; " + fragmentationText(v.Fragmentation())}, nil
+		return outcome{v, "defragmented volume " + named(v) + "; " + fragmentationText(v)}, nil
 	})
 }
 
@@ -125,11 +125,16 @@ func (t *Target) awaitDefragment(cmd *cobra.Command, v *report.VolumeStatus, op 
 	return nil
 }
 
-func fragmentationText(f *report.Fragmentation) string {
+func fragmentationText(v *report.VolumeStatus) string {
+	f := v.Fragmentation()
 	if f == nil || f.Percent == nil {
 		return "fragmentation is not measured yet"
 	}
-	return fmt.Sprintf("fragmentation is about %d %%", *f.Percent)
+	text := fmt.Sprintf("fragmentation is about %d %%", *f.Percent)
+	if v.Origin != nil && v.Origin.State != report.OriginIndependent {
+		text += ", not counting the data that it inherits"
+	}
+	return text
 }
 
 // printFragmentation is a part of volume show.
@@ -138,7 +143,7 @@ func printFragmentation(line fieldPrinter, v *report.VolumeStatus) {
 	if f == nil {
 		return
 	}
-	line("data", "%s", fragmentationText(f))
+	line("data", "%s", fragmentationText(v))
 	switch {
 	case f.Waiting != "":
 		line("", "defragmenting is paused: %s", f.Waiting)
