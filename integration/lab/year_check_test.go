@@ -30,29 +30,32 @@ type figure struct {
 	noise float64 // by how much it may grow, beyond a quarter; 0: without limit
 }
 
-type measurement struct {
-	hours   int64 // of the slowest volume
-	figures []figure
-}
+func (f figure) String() string { return fmt.Sprintf("%.0f", f.value) }
 
 // measure verifies the volumes, keeps a recovery point of each, and returns the figures.
-func (y *year) measure(stage string) measurement {
-	m := measurement{hours: y.volumes[0].hours.Load()}
-	add := func(name string, value, noise float64) { m.figures = append(m.figures, figure{name, value, noise}) }
+func (y *year) measure(stage string) (figures []figure) {
+	add := func(name string, value, noise float64) { figures = append(figures, figure{name, value, noise}) }
 	y.keepRecoveryPoints()
 	var snapshots int64
 	for _, v := range y.volumes {
-		m.hours = min(m.hours, v.hours.Load())
 		snapshots += v.hours.Load()
 		y.handOff(v, "n2")
 	}
+	if *yearFor > 0 && y.rounds > 0 {
+		y.awaitSweeps()
+	}
 	for _, v := range y.volumes {
-		add(v.name+": disk reads per MiB", y.readsPerMiB(v), 16)
+		reads := y.readsPerMiB(v)
+		// A clone also reads what is left of its origin, which is scattered by its own writes.
+		if *yearFor > 0 && stage == "end" && v.name != "clone" && reads > y.readsMax {
+			y.t.Errorf("%s takes %.0f disk reads per MiB, want at most %.0f", v.name, reads, y.readsMax)
+		}
+		add(v.name+": disk reads per MiB", reads, 16)
 		add(v.name+": MiB used in its pool", float64(y.idleStatus(v).Space.UsedBytes)/mib, 8)
 	}
 	add("heap of n1 for volumes, MiB", (y.heapBytes("n1")-y.emptyHeapBytes)/mib, 32)
 	add("cluster metadata, KiB", float64(len(y.prod.run("state export -")))/1024, 8)
-	add("data directory of n1, MiB", y.bytesBelow(y.prod.l.DataDir("n1"))/mib, 32) // events, up to their limit
+	add("data directory of n1, MiB", y.bytesBelow(y.prod.l.DataDir("n1"))/mib, 32)
 	add("backup repository, MiB", y.bytesBelow(y.dir)/mib, float64(3*y.volumeBytes/mib))
 	c := y.capacity()
 	add("allocated without the ballast, MiB", float64(c.AllocatedBytes-y.ballastBytes)/mib, 128)
@@ -64,27 +67,39 @@ func (y *year) measure(stage string) measurement {
 	add("blocks moved", moved, 0)
 	add("snapshots taken", float64(snapshots), 0)
 	add("faults", float64(y.rounds), 0)
-	y.t.Logf("hour %d: measured the %s", m.hours, stage)
-	return m
+	y.t.Logf("hour %d: measured the %s: %v", y.hours(), stage, figures)
+	return figures
+}
+
+// awaitSweeps waits until automatic defragmenting and shrinking have ended. They start at most once
+// a minute, which is days in this test, so the figures would depend on when they last ran.
+func (y *year) awaitSweeps() {
+	for _, v := range y.volumes {
+		y.handOff(v, "n3") // a new owner does not wait for that minute
+	}
+	const quiet = 15 * time.Second // an owner measures the fragmentation after 10 s
+	busyAt := time.Now()
+	y.prod.await("the end of all sweeps", func(s *NodeStatus) bool {
+		for _, v := range s.Volumes {
+			if f := v.Fragmentation(); f != nil && (f.Running || v.Space.Shrinking != nil) {
+				busyAt = time.Now()
+			}
+		}
+		return time.Since(busyAt) > quiet
+	})
 }
 
 // compare prints the figures, and checks that they have stopped growing.
-func (y *year) compare(start, middle, end measurement) {
+func (y *year) compare(start, middle, end []figure) {
 	table := fmt.Sprintf("\n%-36s %10s %10s %10s", "", "start", "middle", "end")
-	// Until then, the retained snapshots and backups still grow, and much data is still in order.
-	const settledHours = 3 * 7 * 24
-	settled := *yearFor > 0 && middle.hours >= settledHours
-	for i, f := range end.figures {
-		before := middle.figures[i].value
-		table += fmt.Sprintf("\n%-36s %10.1f %10.1f %10.1f", f.name, start.figures[i].value, before, f.value)
-		if settled && f.noise > 0 && f.value > 1.25*before+f.noise {
+	for i, f := range end {
+		before := middle[i].value
+		table += fmt.Sprintf("\n%-36s %10.1f %10.1f %10.1f", f.name, start[i].value, before, f.value)
+		if y.settledHours > 0 && f.noise > 0 && f.value > 1.25*before+f.noise {
 			y.t.Errorf("%s: still grows, from %.1f to %.1f", f.name, before, f.value)
 		}
 	}
 	y.t.Log(table)
-	if !settled {
-		y.t.Logf("growth is not judged: that needs -lab.year, and %d hours in the first half", settledHours)
-	}
 }
 
 // readsPerMiB reads a volume in order, through a new owner, whose cache is empty.
@@ -160,11 +175,12 @@ func (y *year) heapBytes(node string) float64 {
 	return y.metric(node, "go_memstats_heap_alloc_bytes")
 }
 
+// bytesBelow leaves out the event log, which takes longer than a run to reach its limit.
 func (y *year) bytesBelow(dir string) (sum float64) {
 	wait.NoError(y.t, func() error { // a file may vanish meanwhile
 		sum = 0
 		return filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
-			if err == nil {
+			if err == nil && !strings.HasPrefix(info.Name(), "events.jsonl") {
 				sum += float64(info.Size())
 			}
 			return err

@@ -35,6 +35,7 @@ type yearScale struct {
 	days                   int // daily snapshots that are retained
 	backups                int // that are retained of each volume
 	roundHours             int // each round has at least this many hours, a backup and a fault
+	settledHours           int // until then, the retained copies still grow; 0: growth is not judged
 }
 
 // year is a cluster that ages, and the cluster that has its replicas.
@@ -48,6 +49,7 @@ type year struct {
 	dir      string
 	volumes  []*yearVolume
 
+	readsMax       float64 // per MiB, including checksums and the block map
 	rounds         int
 	ballastBytes   uint64
 	emptyHeapBytes float64 // of n1; most of it is never touched
@@ -74,13 +76,13 @@ func TestAYearInAnHour(t *testing.T) {
 			y := newYear(t, class)
 			y.createVolumes()
 			start := y.measure("start")
-			y.age(*yearFor/4, AllNodes, "n1", "n2", "n3")
+			y.age(*yearFor/4, y.settledHours/2, AllNodes, "n1", "n2", "n3")
 			// A restart would hide a memory leak, so n1 stays up from now on.
 			if *yearFor > 0 {
-				y.age(*yearFor/4, "n2", "n3")
+				y.age(*yearFor/4, y.settledHours, "n2", "n3")
 			}
 			middle := y.measure("middle")
-			y.age(*yearFor/2, "n2", "n3")
+			y.age(*yearFor/2, 2*y.settledHours, "n2", "n3")
 			y.compare(start, middle, y.measure("end"))
 			y.verifyCopies()
 			y.accountForSpace()
@@ -94,10 +96,13 @@ func newYear(t *testing.T, class string) *year {
 		roundHours: 6}
 	if *yearFor > 0 {
 		y.yearScale = yearScale{volumeBytes: 32 * mib, diskBytes: gib, dayHours: 24, days: 7, backups: 3,
-			roundHours: 72}
+			roundHours: 84, settledHours: 2 * 7 * 24}
 	}
+	y.readsMax = map[string]float64{"ssd": 96, "hdd": 16}[class]
+	// The class makes the nodes treat their disks as hard disks. Modelled seek times would only
+	// lower the number of snapshots.
 	prod := newLab(t, Spec{Slots: -1, DiskBytes: y.diskBytes, Classes: class, NVMe: true, VolatileCache: true,
-		BlockDevices: true, Hardware: Hardware{HardDisks: class == "hdd" && *yearFor > 0}})
+		BlockDevices: true})
 	dr := newLab(t, Spec{Slots: -1, DiskBytes: 2 * y.diskBytes, Classes: class, Nodes: 1, Layout: "1+0", Shelf: 9,
 		Connect: prod.Spec.Name})
 	y.prod = newSite(t, prod, 0)
@@ -186,9 +191,19 @@ func (y *year) adjustBallast() {
 	})
 }
 
-// age runs at least one round. The victims fail in turn.
-func (y *year) age(length time.Duration, victims ...string) {
-	for i, began := 0, time.Now(); i == 0 || time.Since(began) < length; i++ {
+// hours returns the age of the slowest volume.
+func (y *year) hours() int {
+	hours := y.volumes[0].hours.Load()
+	for _, v := range y.volumes {
+		hours = min(hours, v.hours.Load())
+	}
+	return int(hours)
+}
+
+// age runs at least one round. On a slow machine it takes longer, until all volumes have reached an
+// hour. The victims fail in turn.
+func (y *year) age(length time.Duration, hour int, victims ...string) {
+	for i, began := 0, time.Now(); i == 0 || time.Since(began) < length || y.hours() < hour; i++ {
 		y.round(victims[i%len(victims)])
 		y.adjustBallast()
 	}

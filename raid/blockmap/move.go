@@ -175,7 +175,7 @@ func (s *Sweep) relinked(list []relocation, above *layer) (places []uint64) {
 const quotaBlocksMin = 32
 
 // quotaBlocks returns how many blocks a commit of a move should have at most. A larger commit would
-// use up the volume's journal quota, and the hosts' writes would wait until the disks had applied it.
+// use up the volume's journal quota, and hosts would wait until the disks had applied it.
 func (m *Map) quotaBlocks() int {
 	if m.cfg.BatchBlocks == nil || rule.Off("MOVE_QUOTA") {
 		return fullShape.commitBlocks

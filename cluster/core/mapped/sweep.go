@@ -26,8 +26,8 @@ const (
 
 	sweepStepBlocks = 128 // what a step counts in the node's throttle
 
-	// defragmentPauses lengthens the pauses of defragmenting, for which no volume waits. On hard disks
-	// a request that meets a step takes several times as long as usual.
+	// defragmentPauses lengthens the pauses of defragmenting, for which no volume waits. On hard
+	// disks a request that meets a step takes several times as long as usual.
 	defragmentPauses = 3
 )
 
