@@ -148,7 +148,9 @@ func TestTrimsAndRollbacksOutdateTheEstimate(t *testing.T) {
 	expect("at first", 100)
 	s.stream(0, 2*leafBlocks, 0)
 	expect("after a trim", 0)
-	s.must(func(token uint64) { s.m.Snapshots.Rollback(token, scattered, Snapshot{Name: "undo", ID: [16]byte{1, 1}}) })
+	s.must(func(token uint64) {
+		s.m.Snapshots.Rollback(token, scattered, Snapshot{Name: "undo", ID: [16]byte{1, 1}})
+	})
 	expect("after a rollback", 100)
 }
 
