@@ -206,6 +206,9 @@ func (l *reader) fetched(f *fetch) {
 			}
 		}
 		l.code.Rebuild(f.got, f.want)
+		if len(x.queued) == 0 { // no write needs the row
+			l.queue.pace.readDegraded()
+		}
 	}
 	for role, b := range f.got {
 		// A block that a batch has installed since is newer than what was read as of asOf (A.4.2).

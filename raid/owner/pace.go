@@ -147,6 +147,13 @@ func (p *Pace) served(sinceNs int64) {
 	}
 }
 
+// readDegraded notes that a row was reconstructed for a read.
+func (p *Pace) readDegraded() {
+	if p.cycle.burstEndNs != 0 {
+		p.throttle.degradedReads++
+	}
+}
+
 // may reports whether a copy may begin, for work that has left regions to go in a volume on the
 // given disks. Call it only when there is something to copy, because asking holds back less urgent
 // work.

@@ -21,6 +21,7 @@ type throttle struct {
 	slow   bool // the latency goal is missed even with one region in flight
 
 	quiet, copying hostStats
+	degradedReads  float64 // rows that reads had to reconstruct from parity; it decays like hostStats
 }
 
 // goals is what a priority grants the hosts.
@@ -44,6 +45,10 @@ func goalsOf(p raid.RebuildPriority) goals {
 const (
 	dutyMax     = 0.97 // leaves rests in which to measure the baseline
 	dutyGrowing = 0.9  // shortens the cycles while the window grows, which it does once in each
+
+	// degradedBudgetMin is the part of the loss budget that degraded reads always leave for copying.
+	// Only copying ends them.
+	degradedBudgetMin = 0.6
 
 	windowMax = 2 * regionsInFlightMax // reached only while the latency shows that queues are short
 
@@ -103,6 +108,13 @@ func (t *throttle) loss() float64 {
 	return max(1-(t.copying.requests/t.copying.ns)/(baseline/t.quiet.ns), 0)
 }
 
+// budget returns the share of their rate that copies may cost the hosts. Degraded reads slow the
+// hosts during the rests too, where no experiment can show it, so they use up part of the budget.
+func (t *throttle) budget(g goals) float64 {
+	degraded := t.degradedReads / max(t.quiet.requests+t.copying.requests, 1)
+	return g.lossBudget * max(1-degraded, degradedBudgetMin)
+}
+
 // adjust ends a cycle in which at most peak regions were in flight.
 func (t *throttle) adjust(g goals, peak int) {
 	duty := dutyMax
@@ -123,15 +135,17 @@ func (t *throttle) adjust(g goals, peak int) {
 		t.copying.logSum, t.copying.latencies = 0, 0 // they say nothing about the next window
 	}
 	t.window = min(max(t.window, 1), windowMax)
-	t.duty = duty
 	if t.slow {
-		t.duty = g.slowDutyMax
+		duty = g.slowDutyMax
 	}
-	loss := t.loss()
-	saturated := loss*t.duty > g.lossBudget
+	loss, budget := t.loss(), t.budget(g)
+	saturated := loss*duty > budget
 	if saturated {
-		t.duty = g.lossBudget / loss
+		duty = budget / loss
 	}
+	// Bursts at most double. Otherwise one short cycle that happens to show no loss would start
+	// bursts of over a second, with too few rests to correct the mistake.
+	t.duty = min(duty, 2*t.duty/(1+t.duty))
 	// A smaller window copies less for the same loss of throughput. And if the load is too light to
 	// be measured, nothing else would undo a cut.
 	if saturated || t.quiet.latencies < latenciesMin {
@@ -139,6 +153,7 @@ func (t *throttle) adjust(g goals, peak int) {
 	}
 	t.quiet.decay()
 	t.copying.decay()
+	t.degradedReads *= historyWeight
 }
 
 // burstNs returns for how long copies may start, so that the rest is long enough to be measured.

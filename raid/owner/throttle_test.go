@@ -17,6 +17,7 @@ type model struct {
 	stepNs    int64 // service time of one step of a copy
 	depth     int   // of a host that sends its next request as soon as one is answered
 	perSecond int   // of a host that sends requests at random times
+	degraded  int   // percent of the requests; they need a second read
 	volumes   []modelVolume
 
 	rnd       *rand.Rand
@@ -59,7 +60,12 @@ func (m *model) execute(ns int64, then func()) {
 func (m *model) request(then func()) {
 	since := m.now
 	m.pace.admitted(since)
-	m.execute(m.requestNs, func() {
+	ns := m.requestNs
+	if m.degraded > 0 && m.rnd.IntN(100) < m.degraded {
+		m.pace.readDegraded()
+		ns += ns * 2 / 3
+	}
+	m.execute(ns, func() {
 		m.pace.advance(m.now)
 		m.pace.served(since)
 		m.latencies = append(m.latencies, m.now-since+modelWireNs)
@@ -136,6 +142,7 @@ func (m model) run(ns int64, volumes ...modelVolume) (outcome, *model) {
 // shares returns the outcome of a run with hosts and copies, relative to each of them alone.
 func (m model) shares(ns int64, v modelVolume) outcome {
 	both, _ := m.run(ns, v)
+	m.degraded = 0
 	hosts, _ := m.run(ns)
 	m.depth, m.perSecond = 0, 0
 	idle, _ := m.run(ns, v)
@@ -178,6 +185,8 @@ func TestCopiesTakeWhatHostsDoNotNeed(t *testing.T) {
 		{"saturated at depth 4", ssd(4, 0), migrating, 5, outcome{0.25, 0.6, 0}},
 		{"saturated at depth 16", ssd(16, 0), rebuilding, 5, outcome{0.25, 0.6, 0}},
 		{"saturated at depth 64", ssd(64, 0), rebuilding, 20, outcome{0.25, 0.6, 0}},
+		{"saturated by degraded reads", model{requestNs: 100_000, stepNs: 150_000, depth: 4, degraded: 40},
+			rebuilding, 5, outcome{0.15, 0.6, 0}},
 		{"hard disk, light load", hdd(0, 10), rebuilding, 120, outcome{0.75, 0.99, 2}},
 		{"hard disk, saturated", hdd(1, 0), rebuilding, 120, outcome{0.25, 0.6, 0}},
 		{"priority hosts, saturated", ssd(4, 0).with(hosts, false), rebuilding, 5, outcome{0.07, 0.88, 1.1}},
@@ -222,6 +231,16 @@ func TestASaturatingLoadCutsTheDutyAndNotTheWindow(t *testing.T) {
 	}
 	if th.adjust(g, g.windowFirst); th.window != g.windowFirst || th.duty > 0.5 {
 		t.Errorf("window %d, duty %.2f", th.window, th.duty)
+	}
+}
+
+func TestOneCycleWithoutLossOnlyDoublesTheBurst(t *testing.T) {
+	g := goalsOf("")
+	th := newThrottle(g)
+	first := th.burstNs()
+	th.adjust(g, g.windowFirst)
+	if got := th.burstNs(); got <= first || got > 2*first+ms {
+		t.Errorf("a burst of %d ns follows one of %d", got, first)
 	}
 }
 
