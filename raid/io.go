@@ -25,6 +25,7 @@ type IO struct {
 	Logical  Logical     // Read through a block map: what the host has asked for
 	Combined []ReqHeader // Write: the headers of further writes that share this request
 	Fresh    []uint64    // Write: the blocks that the block map has allocated for it
+	Uncached int         // Write: how many bytes at the start of Data are not worth caching
 }
 
 // Logical is a range of a volume or snapshot, as hosts address it. Sequential reads follow each

@@ -25,6 +25,7 @@ type combined struct {
 	mapData []byte         // their contents, in the same order
 	slots   map[uint64]int // all blocks of the request: their index in maps, or dataSlot
 
+	uncached bool // see Map.bypassesCache
 	unsent   bool // Take has yet to return some combined writes
 	disabled bool // a combined request has failed, and only one of its writes may be to blame
 }
@@ -65,10 +66,23 @@ func (m *Map) combine(o *op) bool {
 		m.sendCombined()
 	}
 	all.add(c, o)
+	all.uncached = m.bypassesCache(o)
 	if 2*len(all.slots) >= limit {
 		m.sendCombined()
 	}
 	return true
+}
+
+// uncachedAfterLeaves is the length from which a stream may bypass the cache: 16 MiB.
+const uncachedAfterLeaves = 8
+
+// bypassesCache reports whether a write belongs to a long stream that replaces stored blocks. An
+// overwrite in place reuses its cached rows, but this one would take new memory in every pass. A
+// write that ends within a block is cached, because the next one will complete that block.
+func (m *Map) bypassesCache(o *op) bool {
+	long := o.write.behind >= uncachedAfterLeaves<<m.shape.fanBits
+	endsBlock := (o.off+o.bytes)%raid.BlockBytes == 0
+	return long && endsBlock && slices.ContainsFunc(m.change.items, func(x item) bool { return x.has })
 }
 
 // accepts reports whether a change fits. The pieces of a request must not overlap.
@@ -129,6 +143,9 @@ func (m *Map) sendCombined() {
 		first.fresh = append(first.fresh, o.fresh...)
 	}
 	io.Fresh = first.fresh
+	if all.uncached {
+		io.Uncached = len(all.data)
+	}
 	all.request.begin()
 	clear(all.slots)
 	all.ops, all.data, all.maps, all.mapData = nil, all.data[:0], all.maps[:0], all.mapData[:0]

@@ -33,6 +33,7 @@ type row struct {
 
 	ahead      raid.Roles // blocks that were read ahead for a long sequence, which has yet to read them
 	demoted    bool       // a stream has finished with it: see cache.demote
+	unwanted   bool       // it is demoted, and is evicted even if the cache has space
 	used       bool       // used since it was last moved in the list
 	prev, next *row       // list in which rows are evicted; nil when not in it
 }
@@ -172,11 +173,11 @@ const sparedMax = 8
 // put there (CLOCK, or second chance; Corbato 1968).
 func (c *cache) shrink(commit raid.Seq) {
 	spared := 0
-	for r := c.head.prev; r != &c.head && (c.full() || (r.demoted && c.nearlyFull())); {
+	for r := c.head.prev; r != &c.head && (c.full() || r.unwanted || (r.demoted && c.nearlyFull())); {
 		p := r.prev
 		switch {
 		case r.used && (r.demoted || spared < sparedMax):
-			r.used, r.demoted = false, false
+			r.used, r.demoted, r.unwanted = false, false, false
 			r.unlink()
 			c.first(r)
 			spared++

@@ -37,6 +37,7 @@ type request struct {
 	combined   []raid.ReqHeader // write: see raid.IO
 	neighbours []neighbour      // write: see rewriter
 	protected  []int            // write: indexes of spans; see protectFresh
+	uncached   int              // write: see raid.IO
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and
@@ -126,6 +127,7 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
+		r.uncached = io.Uncached
 		o.protectFresh(r, io.Fresh)
 		o.reads.runs.overwritten(r.spans)
 		o.written.mark(o.now, r.spans)

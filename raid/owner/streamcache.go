@@ -20,6 +20,9 @@ func (c *cache) demote(r *row) {
 
 // demoteWritten demotes the rows of a committed batch that the current stream has left behind.
 func (o *Owner) demoteWritten(b *batch) {
+	for _, r := range b.reqs {
+		o.cache.demoteUncached(r)
+	}
 	s := &o.forming.stream
 	if b.bytes < o.cfg.LongBytes || !o.cache.isStream(s.next-s.from) || rule.Off("WRITE_AROUND") {
 		return
@@ -28,6 +31,17 @@ func (o *Owner) demoteWritten(b *batch) {
 		end := o.geo.Address(br.row.key, o.cache.k-1) + raid.BlockBytes
 		if s.from < end && end <= s.next {
 			o.cache.demote(br.row)
+		}
+	}
+}
+
+// demoteUncached demotes the rows that the uncached part of a write has completed. A block map
+// allocates row by row, so the next write may still need a row whose last block is unwritten.
+func (c *cache) demoteUncached(r *request) {
+	for i, s := range r.spans {
+		if s.At < r.uncached && s.Role == c.k-1 {
+			c.demote(r.rows[i])
+			r.rows[i].unwanted = true
 		}
 	}
 }

@@ -61,6 +61,24 @@ func TestAStreamOfWritesEvictsNoOtherData(t *testing.T) {
 	}
 }
 
+func TestOnlyTheStartOfAStreamAfterASnapshotIsCached(t *testing.T) {
+	v := newAgedVolume(t, true, 250)
+	v.snapshot()
+	v.measure(false, func() {
+		v.owner.o.SetCacheBytes(256 << 20)
+		v.overwrite(16)
+		for mib, want := range map[uint64]int{8: 0, 40: 1} {
+			reads := 0
+			v.owner.onRead = func(*raid.ReqRead) { reads++ }
+			v.m.Read(&raid.IO{Offset: mib << 20, Bytes: raid.BlockBytes}, 0)
+			v.sent(1)
+			if reads != want {
+				t.Errorf("a block at %d MiB takes %d disk reads, want %d", mib, reads, want)
+			}
+		}
+	})
+}
+
 // Reads of hard disks never bypass the cache.
 func TestAStreamOnHardDisksEvictsNoOtherData(t *testing.T) {
 	const hot, hotEnd, length = 512 << 20, 516 << 20, 32 << 20
