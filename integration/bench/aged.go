@@ -75,7 +75,7 @@ func agedGoals(r *record) (goals []goal) {
 	for _, row := range []string{rowAoE, rowNVMe} {
 		goals = append(goals,
 			atLeast(1.15, r.get(agedTable(row), read, figRateRatio), "x", row+": long reads"),
-			atLeast(1.35, r.get(agedTable(row), write, figSustainedRatio), "x", row+": long writes, with deferred ones"),
+			atLeast(1.35, r.get(agedTable(row), write, figSustainedRatio), "x", row+": sustained long writes"),
 			atMost(1.8, r.get(write, row+", new", figWrittenInAll), "x", row+": their disk writes per byte"))
 	}
 	return goals

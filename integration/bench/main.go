@@ -118,7 +118,7 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	f.Uint64Var(&b.limitMBps, "limit", 0, "limit the disk's writes to this many MB/s, for all nodes together")
 	f.DurationVar(&b.warmUp, "warm-up", warmTime, "load before each measurement")
 	f.IntVar(&b.clusters, "clusters", clustersEach, "clusters over which a comparison distributes each side's rounds")
-	f.Uint64Var(&b.sizeMiB, "size", volumeBytes/mib, "MiB of the volume that is aged or streamed from disk; at least 256")
+	b.sizeMiB = volumeBytes / mib
 	f.BoolVar(&b.noRestart, "no-restart", false, "empty the caches with a handoff, which is quicker")
 	if kind == &compareBenchmark {
 		f.BoolVar(&b.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
@@ -128,6 +128,7 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	b.hardware.HardwareFlags(&hardware)
 	hardware.VisitAll(func(h *pflag.Flag) { f.Var(h.Value, h.Name, h.Usage) })
 	if kind.baseline != 0 {
+		f.Uint64Var(&b.sizeMiB, "size", b.sizeMiB, "MiB that are aged, or streamed from disk; at least 256")
 		f.Func("against", "the `program` to compare with, such as an earlier release", func(path string) (err error) {
 			b.against, err = filepath.Abs(path)
 			return err

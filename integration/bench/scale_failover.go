@@ -16,11 +16,12 @@ import (
 )
 
 const (
-	tableFailover = "A node leaves, s"
-	figDrain      = "drain"
-	figInUse      = "kill -9, until 256 volumes in use are written"
-	figAllServed  = "kill -9, until all volumes are served"
-	figResynced   = "restart, until all volumes are healthy"
+	tableFailover  = "A node leaves, s"
+	figDrain       = "drain"
+	figInUse       = "kill -9, until 256 volumes in use are written"
+	figAllServed   = "kill -9, until all volumes are served"
+	figTakeoverCPU = "CPU time of the other nodes until then"
+	figResynced    = "restart, until all volumes are healthy"
 
 	volumesInUse = 256
 )
@@ -92,7 +93,10 @@ func (m *manyVolumes) measureKill(ctx context.Context, node string) error {
 	if err := poll.Pause(ctx, 2*time.Second); err != nil { // the other nodes learn which volumes are in use
 		return err
 	}
-	began := time.Now()
+	victim := 2 * slices.Index(m.lab.NodeNames(), node) // each node has a worker and a guardian
+	survivors := slices.Concat(m.site.pids[:victim], m.site.pids[victim+2:])
+	m.tell("%s: killing %s", m.row, node)
+	began, cpu := time.Now(), cpuTime(survivors)
 	if err := m.lab.Do(lab.FaultKillAll, node); err != nil {
 		return err
 	}
@@ -109,6 +113,7 @@ func (m *manyVolumes) measureKill(ctx context.Context, node string) error {
 	})
 	if err == nil {
 		m.add(tableFailover, m.row, figAllServed, asked.Sub(began).Seconds())
+		m.add(tableFailover, m.row, figTakeoverCPU, cpuTime(survivors)-cpu)
 	}
 	return err
 }

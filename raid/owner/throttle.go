@@ -46,7 +46,7 @@ const (
 	dutyMax     = 0.97 // leaves rests in which to measure the baseline
 	dutyGrowing = 0.9  // shortens the cycles while the window grows, which it does once in each
 
-	// degradedBudgetMin is the part of the loss budget that degraded reads always leave for copying.
+	// degradedBudgetMin is the part of the loss budget that degraded reads leave for copying.
 	// Only copying ends them.
 	degradedBudgetMin = 0.6
 

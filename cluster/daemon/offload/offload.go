@@ -9,7 +9,7 @@ package offload
 const (
 	windowNs = 50_000_000 // between two decisions
 
-	// Offloading halves the loop's utilization, so the thresholds are more than a factor of 2 apart.
+	// Offloading halves the loop's utilization, so the thresholds differ by more than that.
 	startAbove = 0.65
 	stopBelow  = 0.30
 
