@@ -18,7 +18,7 @@ type HostLogin struct {
 	Key    string `json:"key,omitempty" doc:"In DHHC-1 form. Default: keep or generate one, and return it"`
 	From   string `json:"from,omitempty" doc:"Admit it only from this IP address or prefix"`
 	NoAuth bool   `json:"no_auth,omitempty" doc:"Admit it without a key. Requires from"`
-	Revoke bool   `json:"revoke,omitempty" doc:"Revoke all replaced keys, and end the connections that use them"`
+	Revoke bool   `json:"revoke,omitempty" doc:"Revoke old keys. In a PUT, key defaults to a new one"`
 }
 
 // RequestsKey reports whether the response will contain the host's key. The login may be nil.

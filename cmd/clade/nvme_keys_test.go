@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"clade/cluster/core/nvme"
@@ -35,8 +36,12 @@ func TestNVMeKeysAreReplacedAndRevoked(t *testing.T) {
 	s.check(host.Write(t.Context(), 0, make([]byte, 4096)))
 
 	n.fails(nil, addWeb+" --revoke", 2, "--replace")
-	n.ok(nil, addWeb+" --replace --revoke")
+	s.tryRequest("n1", `PUT /v1/hosts/web {"nvme":{"nqn":"`+webNQN+`","revoke":true}}`, false)
 	if err := host.Write(t.Context(), 0, make([]byte, 4096)); !errors.Is(err, nvme.ErrAuthentication) {
 		t.Errorf("a write with the exposed key: %v", err)
+	}
+	n.ok(nil, addWeb+" --replace --revoke")
+	if shown := string(n.ok(nil, "host show web")); strings.Contains(shown, "still valid") {
+		t.Error(shown)
 	}
 }

@@ -77,7 +77,8 @@ func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) 
 		c.Seen = st.Cluster.Applied
 		err = checkNVMeLevel(&st.Cluster)
 	}
-	if err == nil && spec.NVMe.RequestsKey() {
+	exposed := replace && c.Revoke // the present key must not be kept
+	if err == nil && spec.NVMe.RequestsKey() && !exposed {
 		err = s.cluster.keepKey(ctx, c)
 	}
 	if err != nil {

@@ -107,7 +107,8 @@ func (s *Status) sessionProblems(names map[string]string) {
 		h := &s.Hosts[i]
 		if volumes := contested[h.Name]; len(volumes) > 0 {
 			s.add("host-"+h.Name+"-duplicate",
-				"stop the clone, or give it its own /etc/nvme/hostnqn and /etc/nvme/hostid, and register it: "+
+				"power off the refused machine first, or it takes over when the other disconnects. Then give "+
+					"the clone its own /etc/nvme/hostnqn and /etc/nvme/hostid, and register it: "+
 					refusal.Command("host", "add", "NAME", "--nqn", "NQN"),
 				"two machines use the NQN of host %s: the one at %s is connected to %s, and the one at %s was refused",
 				h.Name, strings.Join(winners[h.Name], ", "), listVolumes(volumes, names), strings.Join(h.Refused, ", "))

@@ -72,7 +72,7 @@ func (t *Target) keepAlive(c *controller) {
 		t.timers.set(&c.admin.expiry, t.now+c.keepAliveNs)
 	}
 	if c.live() {
-		t.yieldToPeers(c.subsystem)
+		t.heardFrom(c)
 	}
 }
 
@@ -87,6 +87,9 @@ func (t *Target) stopIO(c *controller) {
 		return
 	}
 	t.presence.touch(c.subsystem)
+	if timedOut := c.admin.expiry.atNs <= t.now; !timedOut {
+		c.subsystem.rivals.winnerUntilNs = 0
+	}
 	for len(c.commands) > 0 {
 		t.forget(c.commands[0])
 	}

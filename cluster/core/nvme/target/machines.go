@@ -19,6 +19,8 @@ const (
 	// refusedShownNs is how long status shows a refused machine after the last attempt.
 	refusedShownNs = 120 * second
 	refusedMax     = 8
+	// reconnectNs is how long a winner that has timed out keeps its place. Linux waits 10 s.
+	reconnectNs = 15 * second
 )
 
 // rivals is an attachment's state for N13.
@@ -26,6 +28,9 @@ type rivals struct {
 	refused []nvme.Session
 	expiry  timer // of refused
 	review  timer
+
+	winner        nvme.Session // it was heard after a refusal, so the refused machine is not its reboot
+	winnerUntilNs int64
 }
 
 // session describes a controller whose I/O queue is, or would be, q.
@@ -77,6 +82,9 @@ func (t *Target) admitMachine(c *controller, q *conn) bool {
 	if len(connected) == 0 && !rule.Off("N13_PEERS") {
 		connected, _ = t.peerSessions(s)
 	}
+	if len(connected) == 0 && t.now < s.rivals.winnerUntilNs && !rule.Off("N13_STALL") {
+		connected = []nvme.Session{s.rivals.winner}
+	}
 	x := c.session(q, nvme.SessionLive)
 	if len(connected) == 0 || slices.ContainsFunc(connected, x.SameMachine) || rule.Off("N13_MACHINE") {
 		return true
@@ -98,6 +106,15 @@ func (t *Target) yieldToPeers(s *subsystem) {
 			t.stopIO(c)
 		}
 	}
+}
+
+// heardFrom keeps a clone that retries constantly from winning when the original stalls.
+func (t *Target) heardFrom(c *controller) {
+	if r := &c.subsystem.rivals; len(r.refused) > 0 {
+		r.winner = c.session(c.io, nvme.SessionLive)
+		r.winnerUntilNs = t.now + c.keepAliveNs + reconnectNs
+	}
+	t.yieldToPeers(c.subsystem)
 }
 
 // reviewLogin looks for a simultaneous login. Keep Alive does so too, in case a report is late.

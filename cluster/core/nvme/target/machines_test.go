@@ -66,3 +66,19 @@ func TestOfTwoLoginsInProgressOnlyOneSucceeds(t *testing.T) {
 	w.loginClone(0, nil)
 	same(t, nvme.Authenticate(p.io.exchange, p.ioConnect, web1.Key), errClosed)
 }
+
+func TestAStalledWinnerKeepsItsPlace(t *testing.T) {
+	for _, stalls := range []bool{true, false} {
+		w, p := granted(t)
+		w.loginClone(0, nvme.ConnectInvalidHost)
+		p.admin.must(nvme.NewCommand(nvme.OpKeepAlive))
+		if stalls {
+			w.run((60 + 14) * second)
+			w.loginClone(0, nvme.ConnectInvalidHost)
+			w.run(second)
+		} else {
+			p.admin.close()
+		}
+		w.loginClone(0, nil)
+	}
+}

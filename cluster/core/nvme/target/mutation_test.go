@@ -42,6 +42,7 @@ func TestMutations(t *testing.T) {
 		"N11_FLOOD":     "TestAFloodLocksNobodyOut",
 		"N13_MACHINE":   "TestASecondMachineIsRefusedOnEveryNode",
 		"N13_PEERS":     "TestASecondMachineIsRefusedOnEveryNode",
+		"N13_STALL":     "TestAStalledWinnerKeepsItsPlace",
 		"N13_YIELD":     "TestTheOwnerDecidesBetweenSimultaneousLogins",
 		"N14_LOGIN":     "TestARevocationEndsALogin",
 		"N14_REVOKE":    "TestARevocationEndsOnlyTheConnectionsWithOldKeys",

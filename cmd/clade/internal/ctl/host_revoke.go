@@ -15,7 +15,8 @@ import (
 )
 
 const hostRevokeKeyHelp = `Revoke the NVMe/TCP keys that 'clade host add --replace' has replaced. The current key
-stays valid. The command refuses while the host is connected with an old key.
+stays valid. The command refuses while the host is connected with an old key. It cannot
+know the key of a host that is disconnected.
 
 If the current key was exposed, replace and revoke it in one step:
 clade host add HOST --nqn NQN --replace --revoke`
@@ -34,7 +35,7 @@ func hostRevokeKeyCommand(t *Target) *cobra.Command {
 			}
 			return t.rehearse(cmd, c, "The old keys of host "+h.Name+" are revoked, and their connections end.")
 		}
-		// Unlike PutHost, this fails if somebody has changed the host's NQN or prefix meanwhile.
+		// Unlike PutHost, this keeps the current key.
 		_, err := ask(t, func(c *client.Client) (*api.Host, error) { return c.CreateHost(cmd.Context(), spec) })
 		if err != nil {
 			return err
