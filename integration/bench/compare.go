@@ -31,9 +31,9 @@ func (b *bencher) compare(ctx context.Context) {
 
 func (b *bencher) compareRow(ctx context.Context, row string, overNVMe bool) error {
 	spec := b.shape(row)
-	spec.NVMe = b.nvme
+	spec.NVMe = b.setup.nvme
 	var prepare preparation
-	if b.thin {
+	if b.setup.thin {
 		prepare = (*site).useThinVolume
 	}
 	baseline, current := b.bothBuilds(row, spec, prepare)
@@ -75,8 +75,8 @@ const clustersEach = 4
 
 func (b *bencher) compareClusters(ctx context.Context, c *comparison) error {
 	defer b.moveToFront(c.table)
-	for turn := range min(b.clusters, b.rounds) {
-		rounds := (b.rounds - turn + b.clusters - 1) / b.clusters
+	for turn := range min(b.setup.clusters, b.rounds) {
+		rounds := (b.rounds - turn + b.setup.clusters - 1) / b.setup.clusters
 		if err := b.compareOnNewClusters(ctx, c, turn, rounds); err != nil {
 			return err
 		}

@@ -108,7 +108,7 @@ func (l *load) span(s *site) uint64 {
 // emptyCaches prepares a site for a measurement, if the load reads from disk.
 func (b *bencher) emptyCaches(ctx context.Context, s *site, l *load) error {
 	switch {
-	case l.name == loadRepeated, l.cold && b.noRestart && len(s.lab.Nodes) > 1:
+	case l.name == loadRepeated, l.cold && b.setup.noRestart && len(s.lab.Nodes) > 1:
 		return s.emptyCachesOnline(ctx)
 	case l.cold:
 		return s.emptyCaches(ctx)

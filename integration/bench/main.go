@@ -74,10 +74,7 @@ type bencher struct {
 	each            time.Duration
 	rounds          int
 	warmUp          time.Duration
-	clusters        int
-	sizeMiB         uint64
-	noRestart       bool
-	nvme, thin      bool
+	setup           setup
 	rows            []string
 	loads           []*load
 	stalls          bool // --loads includes loadStall
@@ -86,6 +83,14 @@ type bencher struct {
 	labs            int      // created so far
 	began           time.Time
 	log             io.Writer
+}
+
+// setup holds the flags that say how clusters are prepared.
+type setup struct {
+	clusters   int
+	sizeMiB    uint64
+	noRestart  bool
+	nvme, thin bool
 }
 
 func main() {
@@ -117,18 +122,18 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	f.IntVar(&b.rounds, "rounds", kind.rounds, "how often each measurement is made")
 	f.Uint64Var(&b.limitMBps, "limit", 0, "limit the disk's writes to this many MB/s, for all nodes together")
 	f.DurationVar(&b.warmUp, "warm-up", warmTime, "load before each measurement")
-	f.IntVar(&b.clusters, "clusters", clustersEach, "clusters over which a comparison distributes each side's rounds")
-	b.sizeMiB = volumeBytes / mib
-	f.BoolVar(&b.noRestart, "no-restart", false, "empty the caches with a handoff, which is quicker")
+	f.IntVar(&b.setup.clusters, "clusters", clustersEach, "clusters of each side in a comparison")
+	b.setup.sizeMiB = volumeBytes / mib
+	f.BoolVar(&b.setup.noRestart, "no-restart", false, "empty the caches with a handoff, which is quicker")
 	if kind == &compareBenchmark {
-		f.BoolVar(&b.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
-		f.BoolVar(&b.thin, "thin", false, "use thin volumes")
+		f.BoolVar(&b.setup.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
+		f.BoolVar(&b.setup.thin, "thin", false, "use thin volumes")
 	}
 	var hardware pflag.FlagSet
 	b.hardware.HardwareFlags(&hardware)
 	hardware.VisitAll(func(h *pflag.Flag) { f.Var(h.Value, h.Name, h.Usage) })
 	if kind.baseline != 0 {
-		f.Uint64Var(&b.sizeMiB, "size", b.sizeMiB, "MiB that are aged, or streamed from disk; at least 256")
+		f.Uint64Var(&b.setup.sizeMiB, "size", b.setup.sizeMiB, "MiB of the volume; at least 256")
 		f.Func("against", "the `program` to compare with, such as an earlier release", func(path string) (err error) {
 			b.against, err = filepath.Abs(path)
 			return err
@@ -151,7 +156,7 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	}
 	noLoad := len(chosen) == 0 && len(kind.loads) > 0
 	noBaseline := kind.baseline == baselineRequired && b.against == ""
-	tooLittle := b.each <= 0 || b.rounds < 1 || b.clusters < 1 || b.sizeMiB < spanBytes/mib
+	tooLittle := b.each <= 0 || b.rounds < 1 || b.setup.clusters < 1 || b.setup.sizeMiB < spanBytes/mib
 	if tooLittle || len(b.rows) == 0 || noLoad || f.NArg() > 0 || noBaseline {
 		return errNothingToMeasure
 	}

@@ -179,7 +179,7 @@ func (b *bencher) shape(row string) lab.Spec {
 		row21: {Layout: "2+1", Nodes: 3}, row21Small: {Layout: "2+1", Nodes: 3, MTU: 1500},
 		row12: {Layout: "1+2", Nodes: 3}, row42: {Layout: "4+2", Nodes: 6},
 	}[row]
-	spec.SizeBytes, spec.MTU = b.sizeMiB*mib, cmp.Or(spec.MTU, 9000)
+	spec.SizeBytes, spec.MTU = b.setup.sizeMiB*mib, cmp.Or(spec.MTU, 9000)
 	if row != rowRAM {
 		spec.DiskBytes = diskBytes
 	}

@@ -31,7 +31,7 @@ var deepLoads = []*load{
 func slowedTable(row string) string { return "Slowed loops, " + row + ": new relative to old" }
 
 func (b *bencher) compareSlowed(ctx context.Context) {
-	b.noRestart = true // a restart would not leave one volume on each node
+	b.setup.noRestart = true // a restart would not leave one volume on each node
 	for _, row := range b.rows {
 		spec := b.shape(row21)
 		spec.Slots, spec.SizeBytes, spec.NVMe = spec.Nodes, spanBytes, row == rowNVMe

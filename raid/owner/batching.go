@@ -219,7 +219,7 @@ func (r *request) cover(pass uint64) {
 			x.protected = false
 			clear(x.cover)
 		}
-		x.protected = x.protected || slices.Contains(r.protected, i)
+		x.protected = x.protected || slices.Contains(r.hints.protected, i)
 		x.cover[s.Role] |= uint8((1<<(s.Bytes/raid.SectorBytes) - 1) << (s.Off / raid.SectorBytes))
 	}
 }

@@ -57,7 +57,7 @@ func (o *Owner) protectFresh(r *request, fresh []uint64) {
 	}
 	for i, s := range r.spans {
 		if slices.Contains(fresh, o.geo.Address(s.Key, s.Role)/raid.BlockBytes) {
-			r.protected = append(r.protected, i)
+			r.hints.protected = append(r.hints.protected, i)
 		}
 	}
 }

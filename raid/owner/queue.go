@@ -36,8 +36,13 @@ type request struct {
 
 	combined   []raid.ReqHeader // write: see raid.IO
 	neighbours []neighbour      // write: see rewriter
-	protected  []int            // write: indexes of spans; see protectFresh
-	uncached   int              // write: see raid.IO
+	hints      writeHints
+}
+
+// writeHints is what a block map says about the blocks that it has allocated for a write.
+type writeHints struct {
+	protected []int // indexes of spans; see protectFresh
+	uncached  int   // see raid.IO
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and
@@ -127,7 +132,7 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	o.tick(nowNs)
 	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
 		o.queue.addWrite(r, io)
-		r.uncached = io.Uncached
+		r.hints.uncached = io.Uncached
 		o.protectFresh(r, io.Fresh)
 		o.reads.runs.overwritten(r.spans)
 		o.written.mark(o.now, r.spans)
@@ -183,8 +188,8 @@ func (r *request) has(at int, data []byte) bool {
 // block, because the write may succeed without that one.
 func (r *request) in(x *row, g *raid.Geometry) uint64 {
 	i := slices.Index(r.rows, x)
-	if j := slices.IndexFunc(r.protected, func(span int) bool { return r.rows[span] == x }); j >= 0 {
-		i = r.protected[j]
+	if j := slices.IndexFunc(r.hints.protected, func(span int) bool { return r.rows[span] == x }); j >= 0 {
+		i = r.hints.protected[j]
 	}
 	return g.Address(x.key, r.spans[i].Role) + 1
 }

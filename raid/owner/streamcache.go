@@ -39,7 +39,7 @@ func (o *Owner) demoteWritten(b *batch) {
 // allocates row by row, so the next write may still need a row whose last block is unwritten.
 func (c *cache) demoteUncached(r *request) {
 	for i, s := range r.spans {
-		if s.At < r.uncached && s.Role == c.k-1 {
+		if s.At < r.hints.uncached && s.Role == c.k-1 {
 			c.demote(r.rows[i])
 			r.rows[i].unwanted = true
 		}
