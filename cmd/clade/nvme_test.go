@@ -124,7 +124,7 @@ func TestNVMeWithoutASAN(t *testing.T) {
 			t.Errorf("clade %s mentions a SAN", line)
 		}
 	}
-	s.expect("n1", addWeb+" --replace", "clade host revoke-key web", "existing connections continue")
+	s.expect("n1", addWeb+" --replace", "clade host check", "existing connections continue")
 	s.both("n1", "site off --yes", "web (connected", "[exit")
 	s.expect("n1", "volume detach db web --dry-run", "web may have")
 	s.expect("n1", "volume grow db --size 8MiB", "NVMe/TCP hosts see")

@@ -28,7 +28,7 @@ type HostStatus struct {
 	From string `json:"from,omitempty"` // the prefix from which the NQN is admitted
 
 	OldKeys int      `json:"old_keys,omitempty"` // replaced, but still valid
-	Sources []string `json:"sources,omitempty"`  // of all its api.NVMeAttachments
+	Sources []string `json:"sources,omitempty"`  // of all its attachments
 	Refused []string `json:"refused,omitempty"`  // likewise
 }
 

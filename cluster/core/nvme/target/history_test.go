@@ -41,6 +41,8 @@ type history struct {
 	newestNs  [sectors]int64 // when the newest operation that has changed each sector began
 	stalls    map[*link]int64
 	resumeNs  [3]int64
+	returnNs  int64 // when ownership returns to previous; 0: never
+	previous  int
 	lastValue uint64
 	completed int
 }
@@ -88,11 +90,16 @@ func (h *history) injectFault(moves bool) {
 		host.die()
 	}
 	if moves && h.chance(2) {
+		h.previous, h.returnNs = h.Owner, untilNs-100*ms // in time for the stalled write
 		h.Move(h.random.IntN(len(h.Nodes)))
 	}
 }
 
 func (h *history) step() {
+	if h.returnNs != 0 && h.returnNs <= h.NowNs {
+		h.returnNs = 0
+		h.Move(h.previous)
+	}
 	for i, n := range h.Nodes {
 		if h.resumeNs[i] != 0 && h.resumeNs[i] <= h.NowNs {
 			h.resumeNs[i] = 0

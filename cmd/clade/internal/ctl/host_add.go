@@ -43,8 +43,8 @@ as /etc/nvme/hostkey now, repeat 'clade host connect' for each volume, and verif
 'clade host check'`
 
 const oldKeyAdvice = `its key is new, and the old key stays valid for now. On the host, install the key as
-/etc/nvme/hostkey, repeat 'clade host connect' for each volume, and verify with
-'clade host show'. Then revoke the old key: clade host revoke-key `
+/etc/nvme/hostkey, repeat 'clade host connect' and run 'clade host check'. When
+'clade host show' lists no connection with an old key: clade host revoke-key `
 
 const laterLoginsAdvice = `existing connections continue, even with an old key or from an address that is no longer
 admitted. To end them, detach the host from its volumes and attach it again`
