@@ -1,6 +1,11 @@
 package sim
 
-import "clade/cluster/core/wire"
+import (
+	"encoding/binary"
+	"slices"
+
+	"clade/cluster/core/wire"
+)
 
 // defragments reports whether the keepers have their volumes defragmented.
 func (s *shape) defragments() bool { return generation(s.seed) >= genSalvage }
@@ -34,5 +39,21 @@ func (p *process) stressSweeps(nowNs int64) {
 		if o.Map != nil {
 			o.Map.Blocks.Snapshots.Sweep.Stress()
 		}
+	}
+}
+
+// readMoveRecord decodes an unfinished move from a map's head. Until the move ends, its old blocks
+// must stay allocated, and entries that refer to them stand for the new blocks.
+func (f *foundMap) readMoveRecord(head []byte) {
+	const atRecord, headerBytes, relocationBytes, placeMask = 1024, 16, 15, 1<<40 - 1
+	le := binary.LittleEndian
+	count := le.Uint32(head[atRecord+4:])
+	f.moved = map[uint64]uint64{}
+	for x := range slices.Chunk(head[atRecord+headerBytes:][:count*relocationBytes], relocationBytes) {
+		old := le.Uint64(x[2:])
+		place := uint64(le.Uint32(x[10:])) | uint64(x[14])<<32
+		f.moved[old] = old&^placeMask | (place + 1)
+		f.named[old&placeMask-1] = true
+		f.w.count.hit("block still moving at the end")
 	}
 }

@@ -10,3 +10,10 @@ func TestDefragmentSeeds(t *testing.T) {
 	}
 	total.expect(t, "block moved")
 }
+
+// TestARunEndsDuringAMove checks the disks while a map's head holds a move record.
+func TestARunEndsDuringAMove(t *testing.T) {
+	var total totals
+	total.run(t, 100000600064, options{features: featNVMe})
+	total.expect(t, "block still moving at the end")
+}

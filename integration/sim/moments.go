@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -195,6 +196,8 @@ type foundMap struct {
 	mv    *membership.Volume
 	image map[uint64][]byte
 	named map[uint64]bool // blocks that some tree has
+
+	moved map[uint64]uint64 // the new entry for each old one, during a recorded move
 }
 
 // settleMap makes what the map of a volume says at the end one more read of the present and of each snapshot. Exactly the blocks that they have must
@@ -205,6 +208,7 @@ func (w *world) settleMap(mv *membership.Volume) {
 	f := &foundMap{w: w, mv: mv, image: h.moments.image, named: map[uint64]bool{}}
 	h.moments.image = nil
 	head := f.image[mv.Pool.Home]
+	f.readMoveRecord(head)
 	if mv.Origin != nil {
 		f.checkOrigin()
 	}
@@ -239,6 +243,7 @@ func (f *foundMap) entry(e, l uint64) (entry uint64, ok bool) {
 			return 0, false
 		}
 		e = binary.LittleEndian.Uint64(f.image[place][8*(l>>shift&511):])
+		e = cmp.Or(f.moved[e], e)
 	}
 	return e, true
 }

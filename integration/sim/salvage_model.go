@@ -133,6 +133,7 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 		return out
 	}
 	head := f.image[pool.Home]
+	f.readMoveRecord(head)
 	out.live = f.tree(le.Uint64(head[40:])).lost
 	for b := range uint64(le.Uint32(head[160:])) {
 		table := f.image[pool.Home+1+b]
