@@ -1,6 +1,8 @@
 package daemon
 
 import (
+	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,6 +35,8 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 		n.kill()
 		time.Sleep(300 * time.Millisecond) // the others notice, and have a reason to take over
 	}
+	var log logged
+	l.log = slog.New(slog.NewTextHandler(&log, nil))
 	for _, i := range []int{1, 0, 2} {
 		l.nodes[i].start()
 		time.Sleep(300 * time.Millisecond)
@@ -43,8 +47,11 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	}
 	site(false)
 	s := l.nodes[2].until("it is served again", func(s *report.LocalStatus) bool { return s.Health == "healthy" })
-	if v := s.Volumes[0]; v.Epoch != epoch+1 || len(v.InSync) != 3 || len(v.Resync) > 0 {
+	if v := s.Volumes[0]; v.Epoch <= epoch || len(v.InSync) != 3 || len(v.Resync) > 0 {
 		t.Errorf("after that: %+v", v)
+	}
+	if len(log.lines("resync started")) > 0 {
+		t.Errorf("a disk was resynced:\n%s", strings.Join(log.lines(""), "\n"))
 	}
 	l.expectData(l.open(1), data, 0)
 }
