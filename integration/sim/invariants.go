@@ -192,7 +192,9 @@ func (c *invariants) closed(k ownerKey, end raid.Seq) {
 		c.w.fail("volume %d epoch %d ended at %d, now at %d", k.vol, k.epoch, old, end)
 	}
 	c.ended[k] = end
-	if n := c.appliedTo[k]; n > end {
+	// After a recovery or a force, a disk can apply old records before their epoch becomes void.
+	voided := end == 0 && k.epoch <= c.begun[k.vol]
+	if n := c.appliedTo[k]; n > end && !c.w.history.exempt.when(voidEpoch, voided) {
 		c.w.fail("I3: volume %d epoch %d ended at %d, a disk has applied %d", k.vol, k.epoch, end, n)
 	}
 	if c.commits[k] > end {

@@ -90,6 +90,20 @@ func TestInvariantsNotice(t *testing.T) {
 			b.s.view = view(1, 1, 4, 4)
 			b.c.look(b.d, b.s, view(2, 2, 4, 4))
 		}},
+		{"I3", func(b *badState) { // an epoch after a recovery becomes void
+			b.c.begun = map[raid.VolumeID]raid.Epoch{1: 1}
+			b.c.applied(b.s, 5, 2)
+			b.c.closed(ownerKey{1, 2}, 0)
+		}},
+		{"I3", func(b *badState) { // an epoch before a recovery ends early, but is not void
+			b.c.begun = map[raid.VolumeID]raid.Epoch{1: 1}
+			b.c.applied(b.s, 5, 1)
+			b.c.closed(ownerKey{1, 1}, 4)
+		}},
+		{"I3", func(b *badState) { // an epoch becomes void without a recovery
+			b.c.applied(b.s, 5, 1)
+			b.c.closed(ownerKey{1, 1}, 0)
+		}},
 		{"I3", func(b *badState) { // the end is learnt later
 			b.s.set(5, heldRecord{1, 9, true})
 			b.s.view = view(1, 1, 4, 4)
