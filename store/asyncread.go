@@ -245,6 +245,9 @@ func (a *reader) start() {
 	a.next = a.next[:0]
 }
 
+// Reading reports whether the device has reads in flight.
+func (d *Disk) Reading() bool { return d.reads.under > 0 }
+
 // EndReads executes the Reads whose data the device has read, and those that were left over, and returns the replies. A holder in a hurry leaves those
 // that take long.
 func (d *Disk) EndReads() []raid.DiskReply {

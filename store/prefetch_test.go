@@ -92,8 +92,11 @@ func TestReadsOfAStepAreUnderWayTogether(t *testing.T) {
 	dev.full, dev.told = true, 0
 	clear(dev.said)
 	out := step(reqs...)
-	for range 100 {
+	for i := 0; i < 100 && u.Reading(); i++ { // a runner collects only while the disk is reading
 		out = append(out, u.EndReads()...)
+	}
+	if u.Reading() {
+		t.Error("the disk still reports reads in flight")
 	}
 	if len(out) != len(reqs) || dev.cold > 1 || dev.told < 29 { // the last one ends alone
 		t.Errorf("the device's queue is full: %d answers, %d blocks were read without a word before, %d were told of; of 30", len(out), dev.cold, dev.told)

@@ -149,8 +149,18 @@ func (w *Disk) CollectNow() {
 	}
 }
 
-// CollectSoon leaves the work of CollectNow to the runner's goroutine.
-func (w *Disk) CollectSoon() { w.ring() }
+// CollectSoon leaves the work of CollectNow to the runner's goroutine. All disks share the bell, so
+// one that expects no result is not woken.
+func (w *Disk) CollectSoon() {
+	expects := true
+	if w.own.TryLock() {
+		expects = w.started.job != nil || w.disk.Reading()
+		w.own.Unlock()
+	}
+	if expects {
+		w.ring()
+	}
+}
 
 // tryHold takes the disk for the core, which must not wait for the device; false: another goroutine has it.
 func (w *Disk) tryHold() bool {
@@ -453,15 +463,21 @@ func (w *Disk) work() error {
 	w.own.Unlock()
 	timer := time.NewTimer(backgroundIdle)
 	defer timer.Stop()
+	var due time.Time // of the timer; zero: it has fired
 	for {
 		wait, over, err := w.turn()
 		if over {
 			return err
 		}
-		timer.Reset(wait)
+		// Wake-ups must not postpone the timer: only it makes a quiet disk seal its journal (S11).
+		if next := time.Now().Add(wait); due.IsZero() || next.Before(due) {
+			due = next
+			timer.Reset(wait)
+		}
 		select {
 		case <-w.wake:
 		case <-timer.C:
+			due = time.Time{}
 			w.own.Lock()
 			w.look.more = true
 			w.own.Unlock()
