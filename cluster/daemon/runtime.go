@@ -277,7 +277,9 @@ func (r *Runtime) start() {
 	}
 	r.clock.watch.Look()
 	r.clock.lookedNs, r.loop.Resume = clock.NearBootNs(), r.core
-	r.loop.offload = offload.Policy{Rule: r.opt.Offload, Cores: usableCores}
+	var idle offload.IdleMeter
+	r.wg.Go(func() { idle.Run(r.quit) })
+	r.loop.offload = offload.Policy{Rule: r.opt.Offload, Cores: usableCores, IdleCores: idle.Cores}
 	go r.core()
 }
 

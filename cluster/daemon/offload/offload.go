@@ -2,7 +2,7 @@
 //
 // Normally the core loop does, because waking a goroutine costs more than a short system call. But
 // that I/O and its encryption take about half of the loop's time, and the loop limits the node. So
-// a busy loop offloads them to the goroutines of the connections and disks, if these have other
+// a busy loop offloads them to the goroutines of the connections and disks, if these have idle
 // cores to run on. The choice affects only speed: messages and requests keep their order.
 package offload
 
@@ -16,6 +16,11 @@ const (
 	// coresMin leaves cores for the goroutines. On two, offloading costs 40 % of the small reads.
 	coresMin = 4
 
+	// Other nodes or virtual machines may occupy those cores. The offloaded work takes about half a
+	// core, so these numbers of idle cores differ by more than that.
+	idleToStart = 1
+	idleToKeep  = 0.4
+
 	// phaseLengths is the number of durations that Alternate uses, each twice the previous one.
 	// It is odd, so that both modes get each. Long phases expose a missing wake-up.
 	phaseLengths = 5
@@ -28,7 +33,8 @@ type Rule string
 const (
 	WhenBusy  Rule = ""
 	Never     Rule = "never"
-	Alternate Rule = "alternate" // switch all the time, whatever the load and the cores
+	AsIfIdle  Rule = "as-if-idle" // WhenBusy on a machine with plenty of idle cores
+	Alternate Rule = "alternate"  // switch all the time, whatever the load and the cores
 )
 
 // Policy follows the utilization of one loop. At first the loop does not offload.
@@ -36,6 +42,8 @@ type Policy struct {
 	Rule Rule
 	// Cores returns how many CPUs the process may use, which can change while it runs.
 	Cores func() int
+	// IdleCores returns how many CPUs are left over: see IdleMeter.
+	IdleCores func() float64
 
 	windowBeganNs int64
 	busyNs        int64   // in this window
@@ -72,8 +80,12 @@ func (p *Policy) switchDue(nowNs int64) bool {
 	case p.Rule == Alternate:
 		return nowNs-p.switchedNs >= windowNs<<(p.switches%phaseLengths)
 	case p.Active():
-		return p.utilization < stopBelow || p.Cores() < coresMin
+		return p.utilization < stopBelow || !p.hasCores(idleToKeep)
 	default:
-		return p.Rule != Never && p.utilization > startAbove && p.Cores() >= coresMin
+		return p.Rule != Never && p.utilization > startAbove && p.hasCores(idleToStart)
 	}
+}
+
+func (p *Policy) hasCores(idle float64) bool {
+	return p.Cores() >= coresMin && (p.Rule == AsIfIdle || p.IdleCores() >= idle)
 }

@@ -8,11 +8,13 @@ const msNs = 1_000_000
 type loop struct {
 	Policy
 	nowNs    int64
-	reported uint64 // switches that Turn has returned
+	reported uint64  // switches that Turn has returned
+	occupied float64 // cores that are not idle
 }
 
 func (l *loop) run(ms, busyPercent, cores int) {
 	l.Cores = func() int { return cores }
+	l.IdleCores = func() float64 { return float64(cores) - l.occupied }
 	for range ms {
 		l.nowNs += msNs
 		if l.Turn(l.nowNs-int64(busyPercent)*msNs/100, l.nowNs) {
@@ -42,6 +44,21 @@ func TestOnlyABusyLoopWithSpareCoresOffloads(t *testing.T) {
 		l.run(step.ms, step.busyPercent, step.cores)
 		if l.Switches() != step.switches || l.reported != step.switches || l.Active() != (step.switches%2 == 1) {
 			t.Fatalf("%s: %+v, want %d switches", step.name, l, step.switches)
+		}
+	}
+}
+
+func TestOccupiedCoresAreNotSpare(t *testing.T) {
+	var l loop
+	for _, step := range []struct {
+		rule     Rule
+		occupied float64
+		active   bool
+	}{{WhenBusy, 7.1, false}, {WhenBusy, 7, true}, {WhenBusy, 7.5, true}, {WhenBusy, 7.7, false}, {AsIfIdle, 8, true}} {
+		l.Rule, l.occupied = step.rule, step.occupied
+		l.run(1000, 100, 8)
+		if l.Active() != step.active {
+			t.Errorf("%+v: the loop does the opposite", step)
 		}
 	}
 }

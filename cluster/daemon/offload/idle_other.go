@@ -1,0 +1,5 @@
+//go:build !linux
+
+package offload
+
+func readCPUs() cpuSample { return cpuSample{} }
