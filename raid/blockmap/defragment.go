@@ -59,7 +59,7 @@ type Defragmentation struct {
 func (s *Sweep) Defragmentation() Defragmentation {
 	h := &s.m.head.sweep
 	funded := s.automatic && (h.Credit > 0 || rule.Off("DEFRAG_CREDIT"))
-	stale := (!h.Measured && s.dataBlocks() > 0) || h.Allocated > s.dataBlocks()/staleShare
+	stale := (!h.Measured && s.dataBlocks() > 0) || h.Changed > s.dataBlocks()/staleShare
 	return Defragmentation{
 		Measured: h.Measured, Percent: int(h.Percent), Stale: stale,
 		Due: h.Phase == idle && h.Worthwhile && funded, Running: h.Phase != idle && (h.Requested || funded),
@@ -78,7 +78,7 @@ func (s *Sweep) dataBlocks() int64 { return int64(s.m.cfg.Home) + s.m.head.taken
 // stream relocates earns no credit, because it undoes fragmentation.
 func (s *Sweep) allocated(earns bool) {
 	h := &s.m.head.sweep
-	h.Allocated++
+	h.Changed++
 	if s.automatic && earns {
 		h.Credit = min(h.Credit+creditPerBlock, 2*s.dataBlocks())
 	}

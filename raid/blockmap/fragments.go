@@ -37,7 +37,7 @@ func (m *Map) placesIn(leaf *block) (places []uint64) {
 	return places
 }
 
-// fragmented reports whether a leaf's data has so many runs that it is worth moving. Even
+// fragmented reports whether a leaf's data has enough runs to be worth moving. Even
 // contiguous data has a run on each data disk.
 func (m *Map) fragmented(runs int) bool {
 	return runs > max(m.shape.leafRuns, m.shape.leafRuns/8*m.cfg.K)
@@ -104,7 +104,7 @@ func (s *Sweep) estimate(seed uint64) error {
 	}
 	h := &m.head.sweep
 	h.Percent = uint8(min(math.Ceil(100*fragmented/max(all, float64(m.cfg.Home), 1)), 100))
-	h.Measured, h.Allocated = true, 0
+	h.Measured, h.Changed = true, 0
 	return nil
 }
 

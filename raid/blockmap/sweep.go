@@ -38,7 +38,7 @@ type sweepHead struct {
 	VacateAt, OrderAt, EvacuateAt uint64 // cursors: see scan
 
 	Credit    int64  // blocks that automatic runs may still write
-	Allocated int64  // or trimmed blocks, since the last estimate
+	Changed   int64  // blocks that were allocated or trimmed since the last estimate
 	Requests  uint32 // this and the following fields: see Defragmentation
 	Requested bool
 	Outcome   Outcome
@@ -58,7 +58,7 @@ func (h *sweepHead) encode(b []byte) {
 		return
 	}
 	b = b[:0]
-	for _, n := range [...]uint64{h.VacateAt, h.OrderAt, h.EvacuateAt, uint64(h.Credit), uint64(h.Allocated)} {
+	for _, n := range [...]uint64{h.VacateAt, h.OrderAt, h.EvacuateAt, uint64(h.Credit), uint64(h.Changed)} {
 		b = binary.LittleEndian.AppendUint64(b, n)
 	}
 	b = binary.LittleEndian.AppendUint32(b, h.Requests)

@@ -77,7 +77,7 @@ func (m *Map) write(o *op) bool {
 			changes, o.gaps = true, true
 			m.set(&m.head.root, m.head.gen, x.l, zeros(m.head.gen))
 			if x.has {
-				m.head.sweep.Allocated++ // a trim outdates the estimate of fragmentation too
+				m.head.sweep.Changed++ // a trim outdates the estimate of fragmentation too
 			}
 			if x.mine || x.leaves {
 				m.release(x.place)

@@ -51,7 +51,7 @@ func (s *Sweep) Vacate(token uint64) {
 		m.cfg.Guard.Require(len(m.head.move.blocks) == 0, "no move is recorded when parts are released")
 		m.change.begin()
 		m.head.parts, m.head.sweep.VacateAt = uint32(m.space.vacate.parts), 0
-		m.head.sweep.Allocated = s.dataBlocks() // the moves have outdated the estimate of fragmentation
+		m.head.sweep.Changed = s.dataBlocks() // the moves have outdated the estimate of fragmentation
 		k.settle(Result{Token: token, Empty: true}, nil)
 		return nil
 	})
