@@ -22,6 +22,10 @@ type IO struct {
 	// Allocated says that the block map has chosen the location: see Geometry.StreamOffset.
 	Allocated bool
 
+	// Admitted says that the owner was admitting when this write reached the block map. It is not
+	// dropped if the queue has filled since, because the map would then lose its whole cache.
+	Admitted bool
+
 	Logical  Logical     // Read through a block map: what the host has asked for
 	Combined []ReqHeader // Write: the headers of further writes that share this request
 	Fresh    []uint64    // Write: the blocks that the block map has allocated for it

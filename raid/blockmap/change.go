@@ -108,9 +108,13 @@ func (m *Map) handChange(o *op) {
 	io := c.request(fx)
 	io.Data = fx.concat(io.Bytes, c.data...)
 	o.base, io.Base = true, true
-	io.Fresh = o.fresh
+	io.Fresh, io.Admitted = o.fresh, m.justAdmitted(o)
 	m.hand(Write, o, io)
 }
+
+// justAdmitted reports whether a host's write is being translated as it arrives. Writes that have
+// waited in the map are too many to exempt from the owner's budget.
+func (m *Map) justAdmitted(o *op) bool { return o.then == nil && len(m.waiting) == 0 }
 
 // concat copies the data of a request, which has the given length, into one buffer.
 func (fx *Effects) concat(bytes int, data ...[]byte) []byte {

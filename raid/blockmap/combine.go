@@ -27,10 +27,16 @@ type combined struct {
 
 	uncached bool // see Map.bypassesCache
 	unsent   bool // Take has yet to return some combined writes
-	disabled bool // a combined request has failed, and only one of its writes may be to blame
+	admitted bool // see raid.IO.Admitted
+
+	pausedToNs int64 // a combined request has failed, and only one of its writes may be to blame
 }
 
-const dataSlot = -1
+const (
+	dataSlot = -1
+	// combinePauseNs outlasts the longest time that a host waits before it resends a write.
+	combinePauseNs = 120e9
+)
 
 // Combining reports whether Take may be put off until the end of the caller's turn, so that more
 // writes can share a request. The map has copied their data.
@@ -55,7 +61,7 @@ func blocksOf(pieces []raid.Piece) iter.Seq[uint64] {
 // combine adds the current change to the combined request, and reports whether it has.
 func (m *Map) combine(o *op) bool {
 	c, all := &m.change, &m.ops.combined
-	if !m.streaming(o) || all.disabled || rule.Off("COMBINE") {
+	if !m.streaming(o) || m.now < all.pausedToNs || rule.Off("COMBINE") {
 		return false
 	}
 	limit := fullShape.commitBlocks
@@ -64,6 +70,9 @@ func (m *Map) combine(o *op) bool {
 	}
 	if !all.accepts(c, o, limit) {
 		m.sendCombined()
+	}
+	if len(all.ops) == 0 {
+		all.admitted = m.justAdmitted(o)
 	}
 	all.add(c, o)
 	all.uncached = m.bypassesCache(o)
@@ -142,7 +151,7 @@ func (m *Map) sendCombined() {
 		io.Combined = append(io.Combined, o.header(m.now))
 		first.fresh = append(first.fresh, o.fresh...)
 	}
-	io.Fresh = first.fresh
+	io.Fresh, io.Admitted = first.fresh, all.admitted
 	if all.uncached {
 		io.Uncached = len(all.data)
 	}
@@ -157,7 +166,8 @@ func (m *Map) sendCombined() {
 // all, and each then succeeds or fails on its own.
 func (m *Map) endCombined(o *op, kind raid.DoneKind) {
 	if kind == raid.DoneUnreadable && !rule.Off("COMBINE_BLAME") {
-		kind, m.ops.combined.disabled = raid.DoneDropped, true
+		kind = raid.DoneDropped
+		m.ops.combined.pausedToNs = m.now + combinePauseNs
 	}
 	carried := o.write.carried
 	m.answer(o, kind, nil)

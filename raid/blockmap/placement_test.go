@@ -199,6 +199,41 @@ func TestAnUnwritableFreeBlockDoesNotStopCombining(t *testing.T) {
 	}
 }
 
+func TestCombiningResumesAfterAnError(t *testing.T) {
+	s := streamed(t, thin)
+	s.owner.bad = map[uint64]bool{s.placeOf(63): true}
+	s.begins(65, 2)
+	s.m.Write(0, &raid.IO{Offset: 64*raid.BlockBytes - raid.SectorBytes, Bytes: raid.BlockBytes, Data: filled(2)})
+	s.settle()
+	s.stream(64, 66, 2)
+	for i, nowNs := range []int64{combinePauseNs - 1, combinePauseNs} {
+		s.m.Write(nowNs, &raid.IO{Offset: uint64(66+i) * raid.BlockBytes, Bytes: raid.BlockBytes, Data: filled(2)})
+		if s.m.Combining() != (nowNs == combinePauseNs) {
+			t.Errorf("combining after %d ns: %t", nowNs, s.m.Combining())
+		}
+		s.settle()
+	}
+}
+
+func TestOnlyChangesThatHaveNotWaitedAreExemptFromTheBudget(t *testing.T) {
+	for _, waited := range []bool{false, true} {
+		s := streamed(t, thin)
+		if waited {
+			s.m.rolling++
+		}
+		s.begins(64, 2)  // it is put off
+		s.begins(400, 2) // it is not part of the stream
+		s.m.rolling = 0
+		var admitted []bool
+		for _, r := range s.m.Take(0, true).Requests {
+			admitted = append(admitted, r.IO.Admitted)
+		}
+		if !slices.Equal(admitted, []bool{!waited, !waited}) {
+			t.Errorf("waited: %t, exempt: %v", waited, admitted)
+		}
+	}
+}
+
 func TestACombinedWriteKeepsItsIdentity(t *testing.T) {
 	s := streamed(t, thin)
 	s.begins(64, 2)

@@ -34,9 +34,23 @@ func (m *Map) Locate(pieces []raid.Piece, snapshot uint32, from, to uint64) (_ [
 			pieces = append(pieces, raid.Piece{Offset: s.place * raid.BlockBytes, Bytes: raid.BlockBytes})
 		}
 	}
-	for i, next := 0, l; i <= leavesAhead && next < limit && !rule.Off("LEAVES_AHEAD"); i++ {
-		m.resolve(root, next)
-		next = m.shape.end(m.shape.levels-1, next)
-	}
+	m.loadLeaves(root, l)
 	return pieces, max(from, l*raid.BlockBytes)
+}
+
+// loadLeavesFor loads the leaves ahead of a write's stream, whenever that enters another leaf.
+func (m *Map) loadLeavesFor(o *op) {
+	s, end := o.write.stream, m.shape.end(m.shape.levels-1, o.last)
+	if m.known && m.streaming(o) && end > s.loadedAt && !rule.Off("LEAVES_WRITTEN") {
+		s.loadedAt = end
+		m.loadLeaves(m.head.root, o.last)
+	}
+}
+
+// loadLeaves starts to load the leaf of a logical block, and the following ones.
+func (m *Map) loadLeaves(root entry, l uint64) {
+	for i := 0; i <= leavesAhead && l < m.shape.end(0, 0) && !rule.Off("LEAVES_AHEAD"); i++ {
+		m.resolve(root, l)
+		l = m.shape.end(m.shape.levels-1, l)
+	}
 }

@@ -38,6 +38,7 @@ func (m *Map) host(kind Kind, io *raid.IO, snapshot uint32) *op {
 	o.last = (io.Offset + uint64(io.Bytes) - 1) / raid.BlockBytes
 	if kind == Write {
 		m.ops.streams.follow(o)
+		m.loadLeavesFor(o)
 	}
 	return o
 }
@@ -196,7 +197,7 @@ func (m *Map) RefuseFull(yes bool) { m.space.refuses = yes }
 func (m *Map) Retry() {
 	clear(m.space.stuck)
 	m.space.reconsider()
-	m.ops.combined.disabled = false
+	m.ops.combined.pausedToNs = 0
 }
 
 // Repeats reports whether an unanswered write has this data. If the write has left the map, the

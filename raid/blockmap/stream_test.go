@@ -9,6 +9,7 @@ import (
 
 func init() {
 	stories["LEAVES_AHEAD"] = aStreamWaitsOnlyForItsFirstLeaf
+	stories["LEAVES_WRITTEN"] = anOverwriteWaitsOnlyForItsFirstLeaf
 	stories["ALIGN_STREAM"] = aStreamIsAlignedWithTheStripes
 }
 
@@ -36,6 +37,20 @@ func aStreamWaitsOnlyForItsFirstLeaf(t testing.TB) string {
 		}
 		s.settle()
 		s.m.Locate(nil, 0, l*raid.BlockBytes, (l+1)*raid.BlockBytes)
+		s.settle()
+	}
+	return ""
+}
+
+func anOverwriteWaitsOnlyForItsFirstLeaf(t testing.TB) string {
+	s := writtenStream(t)
+	s.m = New(thin)
+	data := bytes.Repeat(filled(2), streamStep)
+	for l := uint64(0); l < streamEnd; l += streamStep {
+		s.m.Write(0, &raid.IO{Offset: l * raid.BlockBytes, Bytes: len(data), Data: data})
+		if l > 0 && s.m.Waiting() > 0 {
+			return "a write waits for its leaf"
+		}
 		s.settle()
 	}
 	return ""

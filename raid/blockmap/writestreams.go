@@ -15,6 +15,7 @@ type writeStream struct {
 
 	relocateTo uint64 // it relocates the blocks before this address: see Map.worthRelocating
 	judgedTo   uint64 // the end of the last leaf whose fragmentation it has measured
+	loadedAt   uint64 // the end of the leaf in which it has last loaded leaves ahead
 }
 
 // writeStreams holds the most recent streams. A single write begins one too.

@@ -8,7 +8,33 @@ import (
 	. "clade/raid"
 )
 
-func init() { stories = append(stories, story{"ERA", whatReliesOnADroppedWrite}) }
+func init() {
+	stories = append(stories, story{"ERA", whatReliesOnADroppedWrite}, story{"ADMITTED", aWriteThatWasPutOff})
+}
+
+// A dropped change would cost the block map its whole cache.
+func aWriteThatWasPutOff(t testing.TB) {
+	tr := newTwoExtents(t)
+	w := tr.serve()
+	putOff := func() uint64 {
+		tr.tokens++
+		w.o.Write(tr.now, &IO{Token: tr.tokens, Bytes: BlockBytes, Data: make([]byte, BlockBytes), Admitted: true})
+		return tr.tokens
+	}
+	for w.o.Admitting() {
+		w.scatter(1)
+	}
+	token := putOff()
+	tr.run()
+	if !w.acked(token) {
+		t.Fatalf("a full queue drops a write that was admitted before")
+	}
+	w.o.Release(tr.now)
+	putOff()
+	if w.o.Status().Queued > 0 {
+		t.Fatalf("a write is queued after the volume was released")
+	}
+}
 
 // scattered are parts of a volume that lie in several rows, on all disks, and in two extents: the second part of a block comes before its first.
 var scattered = []Piece{

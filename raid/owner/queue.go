@@ -102,11 +102,10 @@ type barrier struct {
 
 // Admitting reports whether writes are admitted. If not, the caller drops frames silently, and the
 // initiator sends them again.
-func (o *Owner) Admitting() bool {
-	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.queueUses(1) {
-		return false
-	}
-	return o.disks.chained()
+func (o *Owner) Admitting() bool { return o.writable() && !o.queueUses(1) }
+
+func (o *Owner) writable() bool {
+	return o.state == raid.OwnerActive && !o.release.on && o.suspendedNs == 0 && o.disks.chained()
 }
 
 // AdmittingReads reports whether reads are admitted: also while the volume is suspended, since k
@@ -130,7 +129,8 @@ func (o *Owner) queueUses(n int) bool {
 func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	defer o.guard.Contain()
 	o.tick(nowNs)
-	if r := o.queue.admit(o.now, io, o.Admitting()); r != nil {
+	open := o.Admitting() || (io.Admitted && o.writable() && !rule.Off("ADMITTED"))
+	if r := o.queue.admit(o.now, io, open); r != nil {
 		o.queue.addWrite(r, io)
 		r.hints.uncached = io.Uncached
 		o.protectFresh(r, io.Fresh)
