@@ -1,6 +1,9 @@
 package nvme
 
-import "math/bits"
+import (
+	"math/bits"
+	"strings"
+)
 
 // Selectors of Identify (CNS).
 const (
@@ -40,6 +43,9 @@ type Controller struct {
 	Serial    string
 	Discard   bool
 }
+
+// SerialIn returns the serial number in an answer to Identify Controller.
+func SerialIn(data []byte) string { return strings.TrimRight(string(data[4:24]), " ") }
 
 // Data returns the answer. It declares no write cache, because completed writes are durable.
 func (c Controller) Data() []byte {

@@ -1,6 +1,7 @@
 package nvmetcp_test
 
 import (
+	"bufio"
 	"errors"
 	"io"
 	"net"
@@ -13,14 +14,17 @@ import (
 )
 
 // rawConn is a connection on which a test can break the protocol.
-type rawConn struct{ *net.TCPConn }
+type rawConn struct {
+	*net.TCPConn
+	in *nvme.Reader
+}
 
 func (s *site) dial() rawConn {
 	socket, err := net.DialTCP("tcp", nil, net.TCPAddrFromAddrPort(s.Addresses[0]))
 	must(s.t, err)
 	s.t.Cleanup(func() { socket.Close() })
 	must(s.t, socket.SetDeadline(time.Now().Add(5*time.Minute)))
-	return rawConn{socket}
+	return rawConn{socket, &nvme.Reader{In: bufio.NewReader(socket)}}
 }
 
 func (c rawConn) exchange(cmd nvme.Command, data []byte) (result uint64, read []byte, err error) {
@@ -28,7 +32,7 @@ func (c rawConn) exchange(cmd nvme.Command, data []byte) (result uint64, read []
 	var p nvme.PDU
 	for err == nil && p.Type != nvme.PDUResponse {
 		read = p.Data
-		p, err = nvmehost.ReadPDU(c)
+		p, err = nvmehost.ReadPDU(c.in)
 	}
 	if p.Completion.Status != nvme.Success {
 		err = p.Completion.Status
@@ -82,7 +86,7 @@ func TestBadPDUsGetTheProtocolsError(t *testing.T) {
 	} {
 		conn := c.dial()
 		conn.Write(c.sent)
-		if p, err := nvmehost.ReadPDU(conn); p.Fault.Code != c.want {
+		if p, err := nvmehost.ReadPDU(conn.in); p.Fault.Code != c.want {
 			t.Fatalf("%s: %v", name, err)
 		}
 		conn.expectClose(t)
@@ -98,7 +102,7 @@ func TestHalfAPDUDelaysNobody(t *testing.T) {
 	h := s.connect()
 	must(t, writeAndVerify(t.Context(), h, 0, 512, 1))
 	must(t, queue.CloseWrite())
-	_, err := nvmehost.ReadPDU(queue)
+	_, err := nvmehost.ReadPDU(queue.in)
 	expect(t, err, io.EOF)
 	s.Skip(15 * time.Second)
 	stranger.expectClose(t)

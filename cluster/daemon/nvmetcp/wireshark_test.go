@@ -1,6 +1,7 @@
 package nvmetcp_test
 
 import (
+	"bufio"
 	"context"
 	"encoding/binary"
 	"net"
@@ -89,9 +90,10 @@ func TestWiresharkFindsNothingMalformed(t *testing.T) {
 	socket, err := c.dial(t.Context(), "tcp", s.Addresses[0].String())
 	must(t, err)
 	defer socket.Close()
+	in := &nvme.Reader{In: bufio.NewReader(socket)}
 	for range 2 { // the second one is fatal
 		socket.Write(nvme.InitRequest())
-		nvmehost.ReadPDU(socket)
+		nvmehost.ReadPDU(in)
 	}
 
 	file := filepath.Join(t.TempDir(), "nvme.pcap")

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"time"
 
@@ -68,18 +67,13 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 func (v *Volume) Predecessor() *Subsystem {
 	for _, s := range List() {
 		// An ended subsystem may have lost its namespace, and with it the NGUID.
-		sameVolume := s.NGUID == v.NGUID || withoutAttachment(s.NQN) == withoutAttachment(v.NQN)
+		sameVolume := s.NGUID == v.NGUID || target.SameVolumeAndHost(s.NQN, v.NQN)
 		if sameVolume && s.NQN != v.NQN {
 			return s
 		}
 	}
 	return nil
 }
-
-// attachmentPart matches the part of an NQN that changes with each attach and rollback.
-var attachmentPart = regexp.MustCompile(`:\d+:\d+$`)
-
-func withoutAttachment(nqn string) string { return attachmentPart.ReplaceAllString(nqn, "") }
 
 func removePredecessor(ctx context.Context, h Host, v *Volume) error {
 	old := v.Predecessor()

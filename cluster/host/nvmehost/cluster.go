@@ -20,8 +20,8 @@ func ClusterAt(ctx context.Context, opt Options, at netip.AddrPort) (string, err
 	if err != nil {
 		return "", err
 	}
-	serial := string(data[4:20])
-	if _, err := hex.DecodeString(serial); err != nil {
+	serial := nvme.SerialIn(data)
+	if _, err := hex.DecodeString(serial); err != nil || len(serial) != 16 {
 		return "", errProtocol
 	}
 	return serial, nil

@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net"
 	"runtime"
 	"sync"
@@ -51,26 +50,25 @@ type queue struct {
 	workers    sync.WaitGroup
 }
 
-// ReadPDU reads one PDU without digests, and nothing beyond it.
-func ReadPDU(r io.Reader) (nvme.PDU, error) {
-	var header [nvme.HeaderBytes]byte
-	if _, err := io.ReadFull(r, header[:]); err != nil {
+// ReadPDU reads the next PDU. If the target terminates the connection, the error is its reason.
+func ReadPDU(in *nvme.Reader) (nvme.PDU, error) {
+	header, dataBytes, err := in.Header()
+	if _, malformed := errors.AsType[*nvme.Fault](err); malformed {
+		err = errProtocol
+	}
+	if err != nil {
 		return nvme.PDU{}, err
 	}
-	length, fault := nvme.Length(header)
-	if fault != nil {
-		return nvme.PDU{}, errProtocol
-	}
-	b := make([]byte, length)
-	copy(b, header[:])
-	if _, err := io.ReadFull(r, b[len(header):]); err != nil {
-		return nvme.PDU{}, err
-	}
-	return parsePDU(b)
+	return finishPDU(in, header, dataBytes)
 }
 
-// parsePDU returns the reason as the error if the target terminates the connection.
-func parsePDU(b []byte) (nvme.PDU, error) {
+// finishPDU is ReadPDU after the header.
+func finishPDU(in *nvme.Reader, header []byte, dataBytes int) (nvme.PDU, error) {
+	b := make([]byte, len(header)+dataBytes)
+	copy(b, header)
+	if err := in.Data(b[len(header):]); err != nil {
+		return nvme.PDU{}, err
+	}
 	p, fault := nvme.ParsePDU(b)
 	if fault != nil {
 		return p, errProtocol
@@ -90,10 +88,11 @@ func (q *queue) login(ctx context.Context, x nvme.Connect) (uint16, error) {
 	for id := range x.Depth - 1 { // a full queue has one free entry
 		q.ids <- uint16(id)
 	}
-	if err := q.initialize(ctx); err != nil {
+	in := &nvme.Reader{In: bufio.NewReaderSize(q.socket, receiveBytes), Digests: c.opt.Digests}
+	if err := q.initialize(ctx, in); err != nil {
 		return 0, err
 	}
-	q.workers.Go(func() { c.abandon(q.receive()) })
+	q.workers.Go(func() { c.abandon(q.receive(in)) })
 	q.workers.Go(func() { c.abandon(q.send()) })
 	return nvme.Login(func(cmd nvme.Command, data []byte) (uint64, []byte, error) {
 		ctx, cancel := context.WithTimeoutCause(ctx, c.opt.Timeout, errTimeout)
@@ -103,7 +102,7 @@ func (q *queue) login(ctx context.Context, x nvme.Connect) (uint16, error) {
 	}, x, c.opt.Key)
 }
 
-func (q *queue) initialize(ctx context.Context) error {
+func (q *queue) initialize(ctx context.Context, in *nvme.Reader) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, q.controller.opt.Timeout, errTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { q.controller.abandon(context.Cause(ctx)) })
@@ -111,7 +110,7 @@ func (q *queue) initialize(ctx context.Context) error {
 	if _, err := q.socket.Write(q.controller.opt.Digests.InitRequest()); err != nil {
 		return err
 	}
-	p, err := ReadPDU(q.socket)
+	p, err := ReadPDU(in)
 	if err == nil && p.Type != nvme.PDUInitResponse {
 		return errProtocol
 	}
@@ -143,8 +142,7 @@ func (q *queue) send() (err error) {
 	return err
 }
 
-func (q *queue) receive() error {
-	in := &nvme.Reader{In: bufio.NewReaderSize(q.socket, receiveBytes), Digests: q.controller.opt.Digests}
+func (q *queue) receive(in *nvme.Reader) error {
 	for {
 		header, dataBytes, err := in.Header()
 		switch {
@@ -178,12 +176,7 @@ func (q *queue) receiveData(in *nvme.Reader, header []byte) error {
 }
 
 func (q *queue) receiveCompletion(in *nvme.Reader, header []byte, dataBytes int) error {
-	b := make([]byte, len(header)+dataBytes)
-	copy(b, header)
-	if err := in.Data(b[len(header):]); err != nil {
-		return err
-	}
-	p, err := parsePDU(b)
+	p, err := finishPDU(in, header, dataBytes)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"clade/membership"
@@ -29,6 +30,14 @@ func NQN(cluster [16]byte, v *Volume, a *Attachment) string {
 func NQNOf(s *membership.State, v *membership.Volume, attached *membership.Host) string {
 	a := Attachment{Index: attached.NVMeIndex, HostNQN: s.Hosts.Named(attached.Name).NVMe.NQN}
 	return NQN(s.ID(), &Volume{ID: v.ID(), Rollbacks: v.Rollbacks()}, &a)
+}
+
+// attachmentPart matches the part of an NQN that changes with each attach and rollback.
+var attachmentPart = regexp.MustCompile(`:\d+:\d+$`)
+
+// SameVolumeAndHost reports whether two NQNs name attachments of one volume to one host.
+func SameVolumeAndHost(a, b string) bool {
+	return attachmentPart.ReplaceAllString(a, "") == attachmentPart.ReplaceAllString(b, "")
 }
 
 // NGUID identifies a volume permanently. Hosts name their devices after it.
