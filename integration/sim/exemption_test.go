@@ -301,12 +301,25 @@ func TestExemptions(t *testing.T) {
 			if c.play == nil || exemptionNames[e] == "" {
 				t.Fatal("an exemption needs a name and a case")
 			}
-			if verdict, counts := c.play(t, true); verdict != "" || counts[e] == 0 {
-				t.Errorf("the legal case: verdict %q, exemptions: %s", verdict, counts)
-			}
-			if verdict, _ := c.play(t, false); !strings.Contains(verdict, c.violation) {
-				t.Errorf("the violation: verdict %q, want %q", verdict, c.violation)
-			}
+			c.check(t, e)
 		})
 	}
+}
+
+func (c exemptionCase) check(t *testing.T, e exemption) {
+	t.Helper()
+	if verdict, counts := c.play(t, true); verdict != "" || counts[e] == 0 {
+		t.Errorf("the legal case: verdict %q, exemptions: %s", verdict, counts)
+	}
+	if verdict, _ := c.play(t, false); !strings.Contains(verdict, c.violation) {
+		t.Errorf("the violation: verdict %q, want %q", verdict, c.violation)
+	}
+}
+
+func TestOnlyAnEpochBeforeARecoveryBecomesVoidAfterItWasApplied(t *testing.T) {
+	stateCase("I3", func(b *badState, legal bool) {
+		b.c.begun = map[raid.VolumeID]raid.Epoch{1: choose[raid.Epoch](legal, 2, 1)}
+		b.c.applied(b.s, 5, 2)
+		b.c.closed(ownerKey{1, 2}, 0)
+	}).check(t, voidEpoch)
 }
