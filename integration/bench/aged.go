@@ -17,8 +17,9 @@ const (
 
 // A sequential write repairs what it passes. So it is the last load of a round, has no warm-up, and
 // should end before it wraps around. Each round ages the volume again.
-var agedBenchmark = benchmark{title: "Two builds by turns, on an aged thin volume", each: 3 * time.Second, rounds: 8,
-	rows: []string{rowAoE, rowNVMe}, loads: []string{"sd", "w16", "sw"}, baseline: baselineRequired,
+// Without --against, the baseline is a new thick volume.
+var agedBenchmark = benchmark{title: "An aged thin volume, by turns", each: 3 * time.Second, rounds: 8,
+	rows: []string{rowAoE, rowNVMe}, loads: []string{"sd", "w16", "sw"}, baseline: baselineOptional,
 	measure: (*bencher).compareAged, goals: agedGoals}
 
 func agedTable(row string) string { return "Aged, " + row + ": new relative to old" }
@@ -28,7 +29,12 @@ func (b *bencher) compareAged(ctx context.Context) {
 		spec := b.shape(row21)
 		spec.NVMe = row == rowNVMe
 		baseline, current := b.bothBuilds(row, spec, (*site).useAgedVolume)
-		b.ok(b.compareClusters(ctx, &comparison{agedTable(row), row21, baseline, current}))
+		table := agedTable(row)
+		if b.against == "" {
+			table = "Aged relative to thick, " + row
+			baseline = contender{name: row + ", thick", spec: spec}
+		}
+		b.ok(b.compareClusters(ctx, &comparison{table, row21, baseline, current}))
 	}
 }
 
@@ -50,6 +56,9 @@ func (b *bencher) measureAgedPairs(ctx context.Context, c *comparison, turn, rou
 
 // ageFurther takes a snapshot of the site's volume, and overwrites a tenth of it at random.
 func (b *bencher) ageFurther(ctx context.Context, s *site) error {
+	if !s.contents.aged {
+		return nil
+	}
 	if err := b.fillFor(ctx, s, findLoad("sw")); err != nil {
 		return err
 	}

@@ -14,6 +14,10 @@ const (
 	volumeBytes = 1 << 30
 	spanBytes   = 256 << 20 // the part of the volume that loads use
 
+	// filledCacheBytes is a cache that fills during the warm-up, like that of a node in service.
+	// While a cache grows, page faults take up to 40 % of the core loop's time.
+	filledCacheBytes = 64 << 20
+
 	coldTime   = 600 * time.Millisecond  // of reads from disk: a fast target caches the whole span in a second
 	warmTime   = 1500 * time.Millisecond // of load before a measurement
 	newWarmUps = 3                       // on a new target: virtual machines fault in memory slowly

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"clade/integration/lab"
 )
 
 // recoveryBenchmark repeats two parts of scaleBenchmark with two builds.
@@ -17,18 +19,20 @@ type trial func(context.Context) error
 
 func (b *bencher) compareRecovery(ctx context.Context) {
 	if b.wants(rowResync) {
-		b.ok(b.alternate(ctx, resyncCase.sizeBytes, b.prepareResync))
+		spec := b.shape(row21)
+		spec.SizeBytes, spec.CacheBytes = resyncCase.sizeBytes, filledCacheBytes
+		b.ok(b.alternate(ctx, spec, b.prepareResync))
 	}
 	if b.wants(rowTakeover) {
-		b.ok(b.alternate(ctx, busyVolumeBytes, b.prepareTakeover))
+		spec := b.shape(row21)
+		spec.SizeBytes = busyVolumeBytes
+		b.ok(b.alternate(ctx, spec, b.prepareTakeover))
 	}
 }
 
 // alternate starts a cluster of each build, and runs their trials by turns.
-func (b *bencher) alternate(ctx context.Context, sizeBytes uint64,
+func (b *bencher) alternate(ctx context.Context, spec lab.Spec,
 	prepare func(context.Context, *site) (trial, error)) error {
-	spec := b.shape(row21)
-	spec.SizeBytes = sizeBytes
 	baseline, current := b.bothBuilds(row21, spec, nil)
 	var trials [2]trial
 	for i, x := range []contender{baseline, current} {

@@ -35,7 +35,8 @@ func (b *bencher) compareSlowed(ctx context.Context) {
 	for _, row := range b.rows {
 		spec := b.shape(row21)
 		spec.Slots, spec.SizeBytes, spec.NVMe = spec.Nodes, spanBytes, row == rowNVMe
-		spec.Loop.Slowdown = slowdown
+		spec.Loop = outside.Loop{Slowdown: slowdown, Offload: offload.AsIfIdle}
+		spec.CacheBytes = filledCacheBytes
 		baseline, current := b.bothBuilds(row, spec, (*site).useSlowedLoops)
 		if b.against == "" {
 			baseline.spec.Loop.Offload = offload.Never

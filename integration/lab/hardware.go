@@ -29,6 +29,8 @@ type Hardware struct {
 	Privileged bool `json:"privileged,omitempty"`
 	// Loop makes the core loops behave as on a machine with more cores.
 	Loop outside.Loop `json:"loop,omitzero"`
+	// CacheBytes is cache.total of each node; 0: the default.
+	CacheBytes int64 `json:"-"`
 }
 
 // largeDiskBytes is the size from which disks are loop devices. A node would fill the journal of a
@@ -50,7 +52,7 @@ func (s *Spec) HardwareFlags(f *pflag.FlagSet) {
 
 // WithHardwareOf returns s with the choices that HardwareFlags has stored in another Spec.
 func (s Spec) WithHardwareOf(chosen Spec) Spec {
-	chosen.Loop = s.Loop // no flag chooses it
+	chosen.Loop, chosen.CacheBytes = s.Loop, s.CacheBytes // no flag chooses them
 	s.Hardware = chosen.Hardware
 	s.DiskBytes = cmp.Or(chosen.DiskBytes, s.DiskBytes)
 	if chosen.Disks != 1 {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/local/config"
 	"clade/cluster/poll"
 	"clade/integration/lab/outside"
 )
@@ -106,6 +107,9 @@ func (l *Lab) make(ctx context.Context, tell func(string)) error {
 		if _, err := l.Run(ctx, i, args); err != nil {
 			return err
 		}
+		if err := l.limitCache(i); err != nil {
+			return err
+		}
 		if err := l.Serve(i); err != nil {
 			return err
 		}
@@ -137,6 +141,20 @@ func (l *Lab) make(ctx context.Context, tell func(string)) error {
 		l.release()
 	}
 	return nil
+}
+
+// limitCache writes Spec.CacheBytes to a node's configuration.
+func (l *Lab) limitCache(i int) error {
+	if l.Spec.CacheBytes == 0 {
+		return nil
+	}
+	dir := l.DataDir(l.Nodes[i].Name)
+	c, err := config.Load(dir)
+	if err != nil {
+		return err
+	}
+	c.Cache = config.Cache{Total: config.ByteSize(l.Spec.CacheBytes)}
+	return config.Save(dir, c)
 }
 
 // makeFiles makes a node's directory and its disks: sparse files, or block devices over those.
