@@ -21,6 +21,16 @@ type batch struct {
 type batchRow struct {
 	row   *row
 	fresh [][]byte // by role; nil = unchanged
+	sums  []uint32 // of fresh
+}
+
+// checksum is called just after the row was encoded, while its blocks are in the CPU's cache.
+func (br *batchRow) checksum() {
+	for role, block := range br.fresh {
+		if block != nil {
+			br.sums[role] = raid.ChecksumOf(block)
+		}
+	}
 }
 
 // touch adds a row and returns the list for its new blocks, which is empty.
@@ -33,7 +43,7 @@ func (b *batch) touch(x *row, width int) [][]byte {
 	}
 	br := &b.rows[n]
 	if br.fresh == nil {
-		br.fresh = make([][]byte, width)
+		br.fresh, br.sums = make([][]byte, width), make([]uint32, width)
 	}
 	br.row = x
 	return br.fresh

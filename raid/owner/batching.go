@@ -297,6 +297,7 @@ func (f *forming) build(v *raid.Volume, take []*request, n raid.Seq) *batch {
 	clear(take)
 	for i := range b.rows {
 		f.encoder.encode(&b.rows[i], f.encoder.writesBesideHoles(v))
+		b.rows[i].checksum()
 	}
 	return b
 }
@@ -380,16 +381,15 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 				continue
 			}
 			at := raid.Block{Extent: br.row.key.Extent, Gen: f.shards.geo.Placement(br.row.key, role).Gen,
-				No: br.row.key.Block, Data: block}
+				No: br.row.key.Block, Data: block, Sum: br.sums[role]}
 			if isNoParity(block) {
 				at.No |= raid.LostBlock
 			}
 			if x := f.shards.disk(br.row.key, role); x.part.prepare != nil {
-				at.Sum = raid.ChecksumOf(block)
 				x.part.prepare.rec.Blocks = append(x.part.prepare.rec.Blocks, at)
 			}
 			if t := f.shards.destination(br.row.key, role); t != nil && t.x.part.prepare != nil && !rule.Off("T1") {
-				at.Gen, at.Sum = t.gen, at.Checksum()
+				at.Gen = t.gen
 				t.x.part.prepare.rec.Blocks = append(t.x.part.prepare.rec.Blocks, at)
 			}
 		}
