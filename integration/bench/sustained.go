@@ -117,6 +117,7 @@ func (b *bencher) sustain(ctx context.Context, volumes ...*sustainedVolume) {
 				if r, err := b.writeTo(ctx, v, l); b.ok(err) {
 					b.note(l, v.name, r)
 				}
+				v.at.awaitWriteback(ctx) // or the next volume would pay for it
 			}
 		}
 	}
