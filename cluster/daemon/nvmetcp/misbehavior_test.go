@@ -102,7 +102,7 @@ func TestHalfAPDUDelaysNobody(t *testing.T) {
 	h := s.connect()
 	must(t, writeAndVerify(t.Context(), h, 0, 512, 1))
 	must(t, queue.CloseWrite())
-	_, err := nvmehost.ReadPDU(queue.in)
+	_, err := queue.in.In.ReadByte()
 	expect(t, err, io.EOF)
 	s.Skip(15 * time.Second)
 	stranger.expectClose(t)
