@@ -9,7 +9,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
-	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/snapcopy"
@@ -36,16 +35,20 @@ func (s *site) rot(block []byte) {
 	}
 }
 
-// lose makes a site with one node lose a block. The first restart empties the journal, and the
-// second one the caches.
+// lose makes a site with one node and one volume lose a block. The block must have left the journal
+// first: damage there either affects the whole disk, or looks like a write that a crash has torn.
 func (s *site) lose(block []byte) {
 	s.t.Helper()
-	for _, whileDown := range []func(){func() {}, func() { s.rot(block) }} {
+	vol := s.status().Volumes[0].ID
+	restart := func(whileDown func()) {
 		s.nodes[0].kill()
 		whileDown()
 		s.nodes[0].start()
-		s.until("served", func(status *report.Status) bool { return status.Leader != 0 && status.Volumes[0].Active })
+		s.snapshots(vol) // needs the disk, whereas the status may still show the previous epoch
 	}
+	restart(func() {}) // the new epoch commits all records
+	restart(func() {}) // opening the disk writes committed records in place
+	restart(func() { s.rot(block) })
 }
 
 // loseMap makes the owners answer as if a snapshot's block map were lost. Damage to the disk would
