@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/snapcopy"
+	"clade/integration/wait"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
@@ -142,11 +144,21 @@ func TestACopyOfADamagedSnapshotIsDiscarded(t *testing.T) {
 	disk := must(os.OpenFile(n.dir+"/d1.img", os.O_RDWR, 0))
 	defer disk.Close()
 	block, intact := make([]byte, raid.BlockBytes), bytes.Repeat([]byte("data"), raid.BlockBytes/4)
-	for at := int64(0); at < diskBytes; at += raid.BlockBytes {
-		if must(disk.ReadAt(block, at)); bytes.Equal(block, intact) {
-			must(disk.WriteAt([]byte("lost"), at))
+	// Until its writeback, the disk has an intact copy in memory.
+	wait.Until(t, "the snapshot is unreadable", func() bool {
+		for at := int64(0); at < diskBytes; at += raid.BlockBytes {
+			if must(disk.ReadAt(block, at)); bytes.Equal(block, intact) {
+				must(disk.WriteAt([]byte("lost"), at))
+			}
 		}
-	}
+		response, err := n.overSocket().Get("http://node" + lowlevel.PathSend + "?volume=1&name=a")
+		if err != nil {
+			return true
+		}
+		defer response.Body.Close()
+		sent, _ := io.Copy(io.Discard, response.Body) // the node aborts the stream
+		return sent < 4<<20
+	})
 	n.createForCopy(2, 1)
 	ask(t, n.overSocket(), "POST", "http://node"+lowlevel.PathCopy, `{"vol":2,"from_vol":1,"name":"a"}`)
 	n.expect("GET /v1/snapshots?volume=2", "", 200, `"discarded":true`)

@@ -24,6 +24,7 @@ func TestADrillChangesNothingAtHome(t *testing.T) {
 	if err := l.open(1).WriteAt(l.within(20*time.Second), ours, 0); err != nil {
 		t.Fatal(err)
 	}
+	l.awaitInSync(1)
 	n := l.nodes[1]
 	n.copied()
 	l.stopAll()

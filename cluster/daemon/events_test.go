@@ -41,6 +41,7 @@ func TestEveryNodeAccountsForEveryFailoverAndCommand(t *testing.T) {
 			return volumeIn(s, 1).Health == "healthy"
 		})
 	}
+	l.must(l.nodes[0].r.Events().Ready(l.within(patience)))
 	// Under load there may be more failovers, and stopping the nodes one by one causes some, too.
 	want := l.nodes[0].eventsOf(api.EventFailover, api.EventHandoff)
 	missing := failed

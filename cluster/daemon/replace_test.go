@@ -94,6 +94,7 @@ func TestAVolumeLosesMoreDisksThanItCan(t *testing.T) {
 	l.create(1, layout21, 4<<20)
 	data := pattern(64<<10, 5)
 	l.write(l.open(1), data, 0)
+	l.awaitInSync(1)
 	vol := volumeIn(l.nodes[0].status(), 1).ID
 	disk := func(i int) string { return filepath.Join(l.nodes[i].dir, "disk") }
 	restart := func(change func(from, to string) error) {

@@ -18,6 +18,7 @@ func TestASiteIsSwitchedOffAndOn(t *testing.T) {
 	l.nodes[0].until("it is served", func(s *report.LocalStatus) bool { return s.Health == "healthy" && len(s.Volumes) == 1 })
 	data := pattern(64<<10, 5)
 	l.write(l.open(1), data, 0)
+	l.awaitInSync(1)
 	site := func(off bool) {
 		t.Helper()
 		e := l.nodes[1].status().Volumes[0].Epoch

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -100,7 +101,8 @@ func newBackupNode(t *testing.T) (*oneNode, sites, client.Backups, []byte) {
 
 func TestBackupsFollowAVolumeThroughItsLife(t *testing.T) {
 	n, s, backups, image := newBackupNode(t)
-	s.expect("n1", "backup schedule db --daily 7", "7 daily", "thick volume")
+	afterTheTest := time.Now().UTC().Add(12 * time.Hour).Format("15:04")
+	s.expect("n1", "backup schedule db --daily 7 --start "+afterTheTest, "7 daily", "thick volume")
 	s.expect("n1", "backup schedule db --monthly 2", "7 daily, 2 monthly")
 	s.await("n1", "volume show db", "1 kept")
 	s.expect("n1", "snapshot create db before")

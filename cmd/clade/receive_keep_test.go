@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -19,7 +20,9 @@ func TestKeepCountsOnlyBackups(t *testing.T) {
 		var got []string
 		for name := range strings.FieldsSeq(n.names("backup")) {
 			kind, _, _ := strings.Cut(name, "-")
-			got = append(got, kind)
+			if kind != "auto" || !slices.Contains(got, kind) { // midnight adds another
+				got = append(got, kind)
+			}
 		}
 		if strings.Join(got, " ") != want {
 			t.Fatalf("after %s, the snapshots are %q, want %q", send, got, want)
