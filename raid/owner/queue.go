@@ -129,8 +129,8 @@ func (o *Owner) queueUses(n int) bool {
 func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	defer o.guard.Contain()
 	o.tick(nowNs)
-	open := o.Admitting() || (io.Admitted && o.writable() && !rule.Off("ADMITTED"))
-	if r := o.queue.admit(o.now, io, open); r != nil {
+	fits := !o.queueUses(1) || (io.Admitted && !rule.Off("ADMITTED"))
+	if r := o.queue.admit(o.now, io, fits && o.writable()); r != nil {
 		o.queue.addWrite(r, io)
 		r.hints.uncached = io.Uncached
 		o.protectFresh(r, io.Fresh)
