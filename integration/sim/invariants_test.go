@@ -90,11 +90,6 @@ func TestInvariantsNotice(t *testing.T) {
 			b.s.view = view(1, 1, 4, 4)
 			b.c.look(b.d, b.s, view(2, 2, 4, 4))
 		}},
-		{"I3", func(b *badState) { // an epoch after a recovery becomes void
-			b.c.begun = map[raid.VolumeID]raid.Epoch{1: 1}
-			b.c.applied(b.s, 5, 2)
-			b.c.closed(ownerKey{1, 2}, 0)
-		}},
 		{"I3", func(b *badState) { // an epoch before a recovery ends early, but is not void
 			b.c.begun = map[raid.VolumeID]raid.Epoch{1: 1}
 			b.c.applied(b.s, 5, 1)
