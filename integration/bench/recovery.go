@@ -76,7 +76,7 @@ func (m *manyVolumes) killAndRestore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return m.awaitBalance(ctx)
+	return errors.Join(m.awaitBalance(ctx), m.site.look(ctx)) // the node has new process IDs
 }
 
 func (b *bencher) prepareResync(ctx context.Context, s *site) (trial, error) {
