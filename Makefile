@@ -52,7 +52,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test manual-test nvme-hosts release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test manual-test nvme-hosts release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-slowed bench-compare ci nightly clean
 
 help: ## this list
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -230,9 +230,18 @@ bench-commits: ## clusters of REF=commit and of this tree (or NEW=commit) by tur
 	@$(MAKE) --no-print-directory $(call program-of,$(REF)) $(if $(NEW),$(CANDIDATE),build)
 	$(GO) run ./integration/bench compare --against $(call program-of,$(REF)) --clade $(CANDIDATE) $(ARGS)
 
+bench-slowed: build bin/clade-slowed-dca9ba3e ## slowed core loops against the last release that did not offload (root; ARGS="--loads sw")
+	$(GO) run ./integration/bench slowed --against $(lastword $^) $(ARGS)
+
+# build-commit builds the program of commit $* as $@, after running the command $1 in its source.
+build-commit = source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $* | tar -xC "$$source" && \
+	cd "$$source" && $1 && $(GO) build -trimpath -buildvcs=false -o "$(CURDIR)/$@" ./cmd/clade
+
 bin/clade-at-%:
-	source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $* | tar -xC "$$source" && \
-	  $(GO) build -C "$$source" -trimpath -buildvcs=false -o "$(CURDIR)/$@" ./cmd/clade
+	$(call build-commit,true)
+
+bin/clade-slowed-%: integration/lab/outside/slowdown.go integration/bench/slowed-%.patch
+	$(call build-commit,cp "$(CURDIR)/$<" $< && git apply "$(CURDIR)/$(lastword $^)")
 
 bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, BENCHTIME=1s, PKGS="./store")
 	@[ -n "$(REF)" ] || { echo "which commit? make bench-compare REF=HEAD~10"; exit 2; }

@@ -56,7 +56,7 @@ func (s *site) useSlowedLoops(ctx context.Context) error {
 		return err
 	}
 	if !bytes.Contains(log, []byte(outside.SlowedMessage)) {
-		return fmt.Errorf("%s is too old to slow its core loop: leave out --against", s.lab.Spec.Binary)
+		return fmt.Errorf("%s is too old to slow its core loop: run make bench-slowed", s.lab.Spec.Binary)
 	}
 	return s.rotateOwners(ctx)
 }
