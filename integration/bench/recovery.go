@@ -64,7 +64,8 @@ func (b *bencher) prepareTakeover(ctx context.Context, s *site) (trial, error) {
 }
 
 func (m *manyVolumes) killAndRestore(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, stepMax)
+	// A node that is short of CPU time after its restart gets no volumes back for ten minutes.
+	ctx, cancel := context.WithTimeout(ctx, stepMax+10*time.Minute)
 	defer cancel()
 	node, err := m.follower(ctx)
 	if err == nil {
@@ -73,10 +74,13 @@ func (m *manyVolumes) killAndRestore(ctx context.Context) error {
 	if err == nil {
 		err = m.measureRestart(ctx, node)
 	}
+	if err == nil {
+		err = m.awaitBalance(ctx)
+	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(m.awaitBalance(ctx), m.site.look(ctx)) // the node has new process IDs
+	return m.site.look(ctx) // the node has new process IDs
 }
 
 func (b *bencher) prepareResync(ctx context.Context, s *site) (trial, error) {
