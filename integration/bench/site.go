@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/aoe/initiator/bench"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -233,7 +234,12 @@ func (s *site) rotateOwners(ctx context.Context) error {
 	owner, err := lab.OwnerOf(ctx, s.lab, 1)
 	nodes := s.lab.NodeNames()
 	for slot := 1; slot <= len(s.addresses) && err == nil; slot++ {
-		err = s.lab.Handoff(ctx, uint8(slot), nodes[(slices.Index(nodes, owner)+slot)%len(nodes)])
+		target := nodes[(slices.Index(nodes, owner)+slot)%len(nodes)]
+		// Until all nodes have reported that an NVMe host has left, it seems to lack some paths.
+		poll.Until(ctx, 5*time.Second, func() bool {
+			err = s.lab.Handoff(ctx, uint8(slot), target)
+			return err == nil
+		})
 	}
 	return err
 }
