@@ -156,8 +156,11 @@ func TestACopyOfADamagedSnapshotIsDiscarded(t *testing.T) {
 			return true
 		}
 		defer response.Body.Close()
-		sent, _ := io.Copy(io.Discard, response.Body) // the node aborts the stream
-		return sent < 4<<20
+		sent, _ := io.ReadAll(response.Body) // the node aborts the stream
+		if bytes.Contains(sent, []byte("lostdata")) {
+			t.Fatal("a corrupt block was sent")
+		}
+		return len(sent) < 4<<20
 	})
 	n.createForCopy(2, 1)
 	ask(t, n.overSocket(), "POST", "http://node"+lowlevel.PathCopy, `{"vol":2,"from_vol":1,"name":"a"}`)

@@ -1,9 +1,9 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // Snapshots that the cluster takes on the receiving volume are not backups.
@@ -20,9 +20,7 @@ func TestKeepCountsOnlyBackups(t *testing.T) {
 		var got []string
 		for name := range strings.FieldsSeq(n.names("backup")) {
 			kind, _, _ := strings.Cut(name, "-")
-			if kind != "auto" || !slices.Contains(got, kind) { // midnight adds another
-				got = append(got, kind)
-			}
+			got = append(got, kind)
 		}
 		if strings.Join(got, " ") != want {
 			t.Fatalf("after %s, the snapshots are %q, want %q", send, got, want)
@@ -36,6 +34,10 @@ func TestKeepCountsOnlyBackups(t *testing.T) {
 	got, want := n.volume("volume show backup").Space.NewestMs, n.volume("volume show db").Space.NewestMs
 	if got > want {
 		t.Errorf("the clone's temporary snapshot counts as the newest backup: %d, after %d", got, want)
+	}
+	const day = 24 * time.Hour
+	if left := time.Until(time.Now().Truncate(day).Add(day)); left < time.Minute {
+		time.Sleep(left + time.Second) // midnight in UTC would add a second scheduled snapshot
 	}
 	n.ok(nil, "snapshot schedule backup --daily 3")
 	n.untilPrints("snapshot list backup", "scheduled")
