@@ -138,6 +138,7 @@ func listMoves(w *View, plan *plan.Schedule, ways bool) []Move {
 	l.asked()
 	for i := range s.Volumes {
 		l.migration(i)
+		l.cutover(s.Volumes[i])
 	}
 	for _, p := range plan.Moves {
 		v := s.Volume(p.Vol)
@@ -430,14 +431,32 @@ func (l *moveList) migration(i int) {
 		full -= done
 		m := l.of(v, from, why)
 		l.add(m, v, from, t.Disk, uint64(x.Regions)-done)
-		if m.Disk == 0 && m.Node == "" && m.Volume == "" && m.Reason != MoveSpread {
-			// The state does not say how much that was at first.
-			m.TotalMiB += uint64(x.Regions)
-		}
+		m.addToTotal(uint64(x.Regions))
 		m.runs = m.runs || waits.Cause == ""
 		if waits.Cause != "" && !m.Held {
 			m.waitFor(waits)
 		}
+	}
+}
+
+// cutover lists a migration that has copied everything, but is not final yet: its source shards
+// still take space, and are needed again if a destination disk is missing.
+func (l *moveList) cutover(v *membership.Volume) {
+	if !v.Data.Swapped || v.Data.Recodes() { // asked lists a layout change until it is final
+		return
+	}
+	for _, source := range v.Data.Dests { // they have changed places with their destinations
+		m := l.of(v, source.Disk, v.MovesFor)
+		l.add(m, v, source.Disk, 0, 0)
+		m.addToTotal(uint64(source.MiB(v.Data)))
+		m.runs = true
+	}
+}
+
+// addToTotal counts a migrating shard, unless the state records the initial size of the move.
+func (m *Move) addToTotal(mib uint64) {
+	if m.Disk == 0 && m.Node == "" && m.Volume == "" && m.Reason != MoveSpread {
+		m.TotalMiB += mib
 	}
 }
 

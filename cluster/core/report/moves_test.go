@@ -62,6 +62,30 @@ func TestAMoveSaysHowFarItIs(t *testing.T) {
 	}
 }
 
+// TestAMigrationIsListedUntilItsCutoverIsFinal, because clade migration --wait relies on the list.
+func TestAMigrationIsListedUntilItsCutoverIsFinal(t *testing.T) {
+	for _, why := range []membership.MoveReason{membership.MoveRebalance, membership.MoveLost,
+		membership.MoveSeparate, membership.MoveReturn, membership.MoveMakeSpace} {
+		w := movingCluster()
+		v := w.State.Volumes[0]
+		v.MovesFor = why
+		v.Data.Dests = []raid.DestShard{{Position: 2, Placement: raid.Placement{Disk: 4, Gen: 2}}}
+		v.Data.Copied = v.Data.DestRegions()
+		copied := new(MoveWatch).look(w).Moves
+
+		v.Data.Exchange()
+		moves := new(MoveWatch).look(w).Moves
+		if len(moves) != 1 || moves[0].What != copied[0].What || moves[0].DoneMiB != copied[0].TotalMiB {
+			t.Errorf("%s, during the cutover: %+v, before it: %+v", why, moves, copied)
+		}
+
+		v.Data.DropDests()
+		if moves := new(MoveWatch).look(w).Moves; len(moves) > 0 {
+			t.Errorf("%s, after the cutover: %+v", why, moves)
+		}
+	}
+}
+
 // TestSpreadingIsOfferedOnce to an upgraded cluster, and planned in a new one.
 func TestSpreadingIsOfferedOnce(t *testing.T) {
 	w, watch := movingCluster(), &MoveWatch{}
