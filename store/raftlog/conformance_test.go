@@ -218,8 +218,7 @@ func TestTwinsAgreeOnRandomHistories(t *testing.T) {
 		m := NewMemory()
 		for i := range 60 {
 			var bs []Batch
-			tmp := NewMemory()
-			tmp.im = m.im
+			tmp := m.Clone()
 			for range 1 + r.IntN(3) {
 				b := randomBatch(r, tmp)
 				mustWrite(t, tmp, b)

@@ -78,7 +78,8 @@ type change struct {
 	meta     []KV
 }
 
-// apply returns the image after b and what has changed; im stays as it is.
+// apply returns the image after b and what has changed; im stays as it is. New entries go into the
+// spare capacity of im.ents, so only one successor of an image may be kept.
 func (im image) apply(b Batch) (image, change, error) {
 	var c change
 	if s := b.Snapshot; !raft.IsEmptySnap(s) && s.GetMetadata().GetIndex() > im.snapshot.GetMetadata().GetIndex() {
@@ -100,9 +101,9 @@ func (im image) apply(b Batch) (image, change, error) {
 		}
 		if first <= im.last() {
 			c.from = first
+			im.ents = slices.Clip(im.ents[:first-im.base.index-1]) // readers still see the replaced entries
 		}
-		keep := first - im.base.index - 1
-		im.ents = append(im.ents[:keep:keep], b.Entries...)
+		im.ents = append(im.ents, b.Entries...)
 		c.put = b.Entries
 	}
 	if b.HardState != nil && !raft.IsEmptyHardState(b.HardState) {

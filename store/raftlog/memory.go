@@ -3,6 +3,7 @@ package raftlog
 import (
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Memory is the twin of Log without a file, for the simulator. Begin queues batches like a disk that is writing; Complete
@@ -63,7 +64,9 @@ func (m *Memory) Fail(err error) {
 func (m *Memory) Clone() *Memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &Memory{reader: reader{im: m.im}}
+	im := m.im
+	im.ents = slices.Clip(im.ents) // both logs may be appended to
+	return &Memory{reader: reader{im: im}}
 }
 
 // Crash ends the process that used m, and returns the log that the next one finds: all complete writes, and the oldest of the others, as many as survivors
@@ -73,7 +76,5 @@ func (m *Memory) Crash(survivors int) *Memory {
 	if err := m.Complete(survivors); err != nil {
 		panic(fmt.Sprintf("raftlog: memory: %v", err))
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return &Memory{reader: reader{im: m.im}}
+	return m.Clone()
 }
