@@ -81,7 +81,7 @@ func (v *Volume) setCache(bytes int) {
 		v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
 	}
 	v.Owner.SetCacheBytes(bytes - maps)
-	if !v.scheduled.ready && v.idleUntilNs() == 0 { // it has blocks to evict
+	if !v.scheduled.ready && !v.scheduled.queued && v.idleUntilNs() == 0 { // it has blocks to evict
 		v.WakeSoon()
 	}
 }

@@ -16,6 +16,7 @@ func TestMutations(t *testing.T) {
 		"LIMIT_POSITION":  "TestARetryKeepsItsPosition",
 		"LIMIT_OVERLAP":   "TestARetryOvertakesNoOverlappingWriteOfAnotherHost",
 		"N5_LIMITER":      "TestAWithdrawnWriteNeverRuns",
+		"YIELD_TAKEOVERS": "TestIdleVolumesYieldToTakeovers",
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
 	})

@@ -28,8 +28,11 @@ const (
 	// advances every admitEveryNs if there is space, and by at least one volume if there is none.
 	readyMax     = 256
 	admitEveryNs = 10 * ms
-	// yieldNs is how long idle volumes leave the CPU to the takeovers when a node is lost.
-	yieldNs = 2 * second
+	// When a node is lost, idle volumes leave the CPU to the takeovers for yieldNs, and then for as
+	// long as takeovers follow each other within takeoverGapNs, up to yieldMaxNs.
+	yieldNs       = 2 * second
+	takeoverGapNs = second
+	yieldMaxNs    = 10 * second
 
 	never = math.MaxInt64
 )
@@ -43,8 +46,9 @@ type Schedule struct {
 	tickedNs int64
 	ticked   bool // since the last Retire
 
-	admittedNs int64 // when the queue last advanced
-	yieldsToNs int64 // see Yield
+	admittedNs   int64 // when the queue last advanced
+	yieldsToNs   int64 // see Yield
+	yieldLimitNs int64 // keeps a flapping peer from stopping the queue indefinitely
 }
 
 // scheduled is a volume's place in the Schedule.
@@ -89,15 +93,28 @@ func (v *Volume) WakeSoon() {
 	}
 }
 
-func (s *Schedule) hasSpace() bool { return len(s.ready) < readyMax && s.fr.now >= s.yieldsToNs }
+func (s *Schedule) hasSpace() bool { return len(s.ready) < readyMax && !s.yields() }
 
 // Yield says that a node may be lost. In a large cluster, the idle volumes then wait for a moment
 // before they mark its disks as stale, which would delay the takeovers that hosts are waiting for.
 func (s *Schedule) Yield() {
-	if len(s.fr.vols) > readyMax {
-		s.yieldsToNs = s.fr.now + yieldNs
+	if len(s.fr.vols) <= readyMax {
+		return
+	}
+	if s.fr.now >= s.yieldsToNs {
+		s.yieldLimitNs = s.fr.now + yieldMaxNs
+	}
+	s.yieldsToNs = s.fr.now + yieldNs
+}
+
+// noteTakeover prolongs a Yield, because more takeovers may follow.
+func (s *Schedule) noteTakeover() {
+	if s.fr.now < s.yieldLimitNs && !rule.Off("YIELD_TAKEOVERS") {
+		s.yieldsToNs = max(s.yieldsToNs, s.fr.now+takeoverGapNs)
 	}
 }
+
+func (s *Schedule) yields() bool { return s.fr.now < min(s.yieldsToNs, s.yieldLimitNs) }
 
 // Len returns the number of ready volumes.
 func (s *Schedule) Len() int { return len(s.ready) }
@@ -105,13 +122,13 @@ func (s *Schedule) Len() int { return len(s.ready) }
 // admit wakes queued volumes, as far as there is space on the ready list. Volumes that hosts keep
 // busy take no space, or they could hold up the queue indefinitely.
 func (s *Schedule) admit() {
-	nowNs, space := s.fr.now, 0
+	nowNs, space := s.fr.now, readyMax
 	if len(s.queue) == 0 || nowNs-s.admittedNs < admitEveryNs {
 		return
 	}
 	s.admittedNs = nowNs
-	if nowNs >= s.yieldsToNs {
-		space = readyMax
+	if s.yields() {
+		return
 	}
 	for _, v := range s.ready {
 		if v.CalmNs(nowNs) == 0 {

@@ -162,6 +162,7 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 // that initiators send meanwhile. They are executed only after Activate (B: L3).
 func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Wake()
+	fr.Schedule.noteTakeover()
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace,
 		writtenBy
 	v.strict = cfg.Strict
