@@ -36,7 +36,7 @@ func (n *Node) DiskPace(nowNs int64, us map[raid.DiskID]uint32) (leaveOut raid.D
 		n.disks.paces = map[raid.DiskID]*diskPace{}
 	}
 	n.disks.notes = slices.Clone(n.disks.notes) // heartbeats that are being sent still use the old slice
-	w := n.View(nowNs)
+	w := n.viewOfNodes(nowNs)
 	w.Notes = n.disks.notes
 	for i := range n.disks.notes {
 		x := &n.disks.notes[i]

@@ -115,7 +115,7 @@ func (p *Planner) forgetOutdated(s *membership.State, h *Health, nowNs int64) {
 	})
 	maps.DeleteFunc(p.doubts, func(id raid.VolumeID, _ doubt) bool {
 		o := s.Node(s.Volume(id).Data.Owner)
-		return o == nil || !outdone(s, h, o, nowNs)
+		return o == nil || !o.Held || !outdone(s, h, o, nowNs)
 	})
 }
 

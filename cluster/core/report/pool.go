@@ -157,6 +157,10 @@ func (s *Status) poolProblems() {
 		if r == nil || !r.Known || (r.Safe && !r.Full) {
 			continue
 		}
+		endsSoon := r.DaysLeft > 0 && r.DaysLeft <= spaceWarnDays
+		if !r.Full && r.Percent < spaceWarnPercent && !endsSoon {
+			continue
+		}
 		key, do := volumeKey(v.ID)+"-room-", "add disks (clade disk add), or delete a volume"
 		space := s.Capacity
 		if v.ClassNamed && s.Classes.Of(v.Class, nil) != nil {
@@ -189,7 +193,7 @@ func (s *Status) poolProblems() {
 				among("volumes have used 90 % of their space", v.Address)
 		case r.Percent >= spaceWarnPercent:
 			much = append(much, Problem{Key: key + "75", Do: do, What: left, Of: v.Address})
-		case r.DaysLeft > 0 && r.DaysLeft <= spaceWarnDays:
+		default:
 			soon = append(soon, Problem{Key: key + "soon", Do: do, Of: v.Address, What: fmt.Sprintf(
 				"volume %s (%s) will run out of space in %.1f days at the recent rate of growth", v.Address, v.Name,
 				r.DaysLeft)})

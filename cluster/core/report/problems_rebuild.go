@@ -15,8 +15,10 @@ type lossWatch struct {
 	leader  raid.NodeID           // a new leader starts its countdown from the beginning
 	sinceNs map[raid.DiskID]int64 // since when each disk has been lost under that leader
 
-	applied uint64 // of the state for which outcome was planned
-	outcome *Rebuild
+	outcome rebuildTrial
+	subject raid.DiskSet // the disks that outcome is about
+	rebuilt int          // the number of their volumes that can be rebuilt
+	restNs  int64        // see planRestNs
 }
 
 // step notes the lost disks, and returns those that hold data and whose rebuild has not started.
@@ -39,16 +41,33 @@ func (t *lossWatch) step(s *membership.State, leader raid.NodeID, nowNs int64) (
 	return waiting
 }
 
+// renew plans the rebuild of the waiting disks. A failover changes the state with every takeover,
+// so a large cluster pauses between two plans for the same disks.
+func (t *lossWatch) renew(s *membership.State, waiting raid.DiskSet, nowNs int64) {
+	if slices.Equal(waiting, t.subject) && (t.outcome.applied == s.Applied || nowNs < t.restNs) {
+		return
+	}
+	t.subject = waiting
+	t.outcome = rebuildTrial{s.Applied, tryRebuild(s, lostDisks(s), waiting)}
+	affected := 0
+	for _, v := range s.Volumes {
+		if slices.ContainsFunc(waiting, v.Uses) {
+			affected++
+		}
+	}
+	t.rebuilt = affected - len(t.outcome.Volumes)
+	if trialCost(s) >= planBudget/2 {
+		t.restNs = nowNs + planRestNs
+	}
+}
+
 // notices says what becomes of the data on lost disks. delayNs is the leader's setting "spare".
 func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int64) {
 	waiting := t.step(s, out.Leader, nowNs)
 	if len(waiting) == 0 || out.Leader == 0 {
 		return
 	}
-	if t.outcome == nil || t.applied != s.Applied {
-		outcome := tryRebuild(s, lostDisks(s), waiting)
-		t.applied, t.outcome = s.Applied, &outcome
-	}
+	t.renew(s, waiting, nowNs)
 	first := waiting[0]
 	if !t.outcome.Possible {
 		blocked := listVolumes(t.outcome.Volumes, namesByAddress(out.Volumes))
@@ -56,21 +75,14 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 			waiting.Text(), refusal.Command("disk", "replace", first, "PATH")),
 			"%s cannot be rebuilt on the other disks; %s", blocked, t.outcome.Reason)
 	}
-	rebuilt := 0
-	for _, v := range s.Volumes {
-		if slices.ContainsFunc(waiting, v.Uses) {
-			rebuilt++
-		}
-	}
-	rebuilt -= len(t.outcome.Volumes)
-	if rebuilt == 0 || s.Moving.Stopped {
+	if t.rebuilt == 0 || s.Moving.Stopped {
 		return
 	}
 	do := "to start the rebuild now: " + refusal.Command("disk", "evacuate", first)
 	if len(waiting) > 1 {
 		do += ", and likewise for the other disks"
 	}
-	what := fmt.Sprintf("the rebuild of %s (%s)", waiting.Text(), count(uint64(rebuilt), "volume"))
+	what := fmt.Sprintf("the rebuild of %s (%s)", waiting.Text(), count(uint64(t.rebuilt), "volume"))
 	leftNs := delayNs - (nowNs - t.sinceNs[first])
 	switch {
 	case delayNs == 0:

@@ -115,3 +115,27 @@ func TestAVolumeBetweenOwnersBlamesNoNode(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 }
+
+func TestALargeClusterPlansTheSameRebuildOnceASecond(t *testing.T) {
+	s := loseNode3(movingCluster()).State
+	d := s.Volumes[0].Data
+	d.Extents[0].Regions = 1
+	d.Extents = slices.Repeat(d.Extents[:1], planBudget/2)
+	var watch lossWatch
+	for _, c := range []struct {
+		nowNs int64
+		lost  raid.DiskSet
+		plans bool
+	}{
+		{0, raid.DiskSet{3}, true},
+		{planRestNs - 1, raid.DiskSet{3}, false},
+		{planRestNs, raid.DiskSet{3}, true},
+		{planRestNs + 1, raid.DiskSet{2, 3}, true},
+	} {
+		s.Applied++
+		watch.renew(s, c.lost, c.nowNs)
+		if planned := watch.outcome.applied == s.Applied; planned != c.plans {
+			t.Errorf("at %d ns, without %s: planned is %t", c.nowNs, c.lost.Text(), planned)
+		}
+	}
+}

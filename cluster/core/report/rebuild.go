@@ -88,6 +88,15 @@ const planBudget = 20_000
 // commands would have each status repeat the trials.
 const planRestNs = 1e9
 
+// trialCost returns how much of planBudget one trial uses.
+func trialCost(s *membership.State) int {
+	cost := 1
+	for _, v := range s.Volumes {
+		cost += len(v.Data.Extents) + len(v.Data.Members)
+	}
+	return cost
+}
+
 // add gives the cluster and each class its verdict.
 func (t *rebuildWatch) add(s *membership.State, nowNs int64, c *Capacity, classes ClassCapacities) {
 	t.renew(s, nowNs)
@@ -98,11 +107,8 @@ func (t *rebuildWatch) add(s *membership.State, nowNs int64, c *Capacity, classe
 }
 
 func (t *rebuildWatch) renew(s *membership.State, nowNs int64) {
-	cost := 1
+	cost := trialCost(s)
 	lost := lostDisks(s)
-	for _, v := range s.Volumes {
-		cost += len(v.Data.Extents) + len(v.Data.Members)
-	}
 	if t.byDisk == nil {
 		t.byDisk = map[raid.DiskID]rebuildTrial{}
 	}
@@ -110,7 +116,7 @@ func (t *rebuildWatch) renew(s *membership.State, nowNs int64) {
 	for n := 0; n < len(s.Disks) && spent < planBudget; n++ {
 		t.next = (t.next + 1) % len(s.Disks)
 		d := s.Disks[t.next].ID
-		if was, ok := t.byDisk[d]; !ok || (was.applied != s.Applied && nowNs >= t.restNs) {
+		if was, ok := t.byDisk[d]; !ok || (was.applied != s.Applied && nowNs >= t.restNs && !lost.Has(d)) {
 			t.byDisk[d], spent = rebuildTrial{s.Applied, tryRebuild(s, lost.With(d), raid.DiskSet{d})}, spent+cost
 		}
 	}
@@ -163,49 +169,63 @@ func (t *rebuildWatch) verdict(s *membership.State, class membership.DiskClass) 
 // tryRebuild plans the rebuild of all lost disks, and judges the outcome for those in subject.
 func tryRebuild(s *membership.State, lost, subject raid.DiskSet) Rebuild {
 	out := Rebuild{Possible: true}
-	stuck := map[raid.VolumeID]plan.Obstacle{}
 	left := s.Working().Minus(lost)
+	var stuck map[raid.VolumeID]plan.Obstacle
+	var borrows map[raid.VolumeID]bool
+	for _, v := range s.Volumes {
+		if !slices.ContainsFunc(subject, v.Uses) {
+			continue
+		}
+		unprotected := v.Data.Layout.M == 0 || !v.Data.EveryExtentKeeps(v.Whole().And(left))
+		if !unprotected && stuck == nil { // planning is slow, and often needless while a node is down
+			stuck, borrows = planRebuild(s, lost, subject)
+		}
+		why, blocked := stuck[v.ID()]
+		if !unprotected && !blocked {
+			if borrows[v.ID()] {
+				out.borrowers = append(out.borrowers, s.Address(v.Slot))
+			}
+			continue
+		}
+		out.Volumes = append(out.Volumes, s.Address(v.Slot))
+		if !out.Possible {
+			continue
+		}
+		if unprotected {
+			why = whyUnprotected(s, v)
+		}
+		out.Possible, out.Reason, out.Unprotected = false, why.String(), unprotected
+		out.obstacle = why
+	}
+	return out
+}
+
+// planRebuild returns the volumes whose shards on the disks in subject have no destination, and
+// those that would borrow disks of another class.
+func planRebuild(s *membership.State, lost, subject raid.DiskSet) (
+	stuck map[raid.VolumeID]plan.Obstacle, borrows map[raid.VolumeID]bool) {
 	schedule := plan.Migrations(s, plan.Options{Lost: lost})
-	borrows := map[raid.VolumeID]bool{}
+	borrows = map[raid.VolumeID]bool{}
 	for _, m := range schedule.Moves {
 		if subject.Has(m.From) && s.Volume(m.Vol).Choice.Suits(s.Disk(m.To)) < membership.Suitable {
 			borrows[m.Vol] = true
 		}
 	}
+	stuck = map[raid.VolumeID]plan.Obstacle{}
 	for _, x := range slices.Backward(schedule.Blocked) {
 		if subject.Has(x.Disk) {
 			stuck[x.Vol] = x.Why // the first reason remains
 		}
 	}
-	for _, v := range s.Volumes {
-		if !slices.ContainsFunc(subject, v.Uses) {
-			continue
-		}
-		address := s.Address(v.Slot)
-		layout := v.Data.Layout.Shards()
-		var reason plan.Obstacle
-		why, blocked := stuck[v.ID()]
-		unprotected := true
-		switch {
-		case v.Data.Layout.M == 0:
-			reason.Cause = fmt.Sprintf("%s (%s) has no redundancy", address, layout)
-		case !v.Data.EveryExtentKeeps(v.Whole().And(left)):
-			reason.Cause = fmt.Sprintf("%s (%s) would have too few disks left to rebuild from", address, layout)
-		case blocked:
-			reason, unprotected = why, false
-		case borrows[v.ID()]:
-			out.borrowers = append(out.borrowers, address)
-			continue
-		default:
-			continue
-		}
-		out.Volumes = append(out.Volumes, address)
-		if out.Possible {
-			out.Possible, out.Reason, out.Unprotected = false, reason.String(), unprotected
-			out.obstacle = reason
-		}
+	return stuck, borrows
+}
+
+func whyUnprotected(s *membership.State, v *membership.Volume) plan.Obstacle {
+	lack := "would have too few disks left to rebuild from"
+	if v.Data.Layout.M == 0 {
+		lack = "has no redundancy"
 	}
-	return out
+	return plan.Obstacle{Cause: fmt.Sprintf("%s (%s) %s", s.Address(v.Slot), v.Data.Layout.Shards(), lack)}
 }
 
 // lostDisks returns the disks that the leader will rebuild unless they return: those that have

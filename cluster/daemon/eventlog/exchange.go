@@ -88,6 +88,9 @@ func (l *Log) exchangeWith(id raid.NodeID, poke <-chan struct{}) {
 	defer timer.Stop()
 	for due, retry := false, time.Duration(0); ; {
 		records, changed := l.Records()
+		if !due && retry > 0 {
+			changed = nil // the peer is down, so each new event would encode a batch in vain
+		}
 		out := fill(records.After(sent), records.Last(), own)
 		if len(out.Events) == 0 {
 			sent = out.Cursor
