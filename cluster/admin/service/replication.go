@@ -351,7 +351,8 @@ func (r *Replication) Sync(ctx context.Context, ref Ref) (*api.Result, error) {
 		return nil, err
 	}
 	x, err := r.cluster.awaitRunning(ctx, it, func(x *api.Replication) bool {
-		return x.PeerVolume != "" && !x.Empty && (x.Group == "" || x.PeerGroup != "")
+		paired := x.PeerVolume != "" && (x.Group == "" || x.PeerGroup != "")
+		return paired && !x.Empty && x.State != api.ReplicationSplitBrain
 	})
 	if err != nil {
 		return nil, err

@@ -189,7 +189,11 @@ func (t *Target) awaitMoves(cmd *cobra.Command) (s *report.LocalStatus, err erro
 	defer t.onInterrupt("The migrations continue. See: clade migration")()
 	moved, printed := time.Now(), time.Now()
 	poll.Until(cmd.Context(), poll.Forever, func() bool {
-		if s, err = t.Status(cmd.Context()); err != nil || len(s.Moves) == 0 {
+		s, err = t.Status(cmd.Context())
+		if err == nil && len(s.Moves) == 0 && !hasLeft(s) { // a node that lags may not know of a migration yet
+			s, err = t.refreshed(cmd.Context(), s)
+		}
+		if err != nil || len(s.Moves) == 0 {
 			return err == nil || time.Since(moved) > movesHeldMax
 		}
 		if time.Since(printed) >= movesSayEvery {
@@ -205,4 +209,10 @@ func (t *Target) awaitMoves(cmd *cobra.Command) (s *report.LocalStatus, err erro
 		return err != nil
 	})
 	return s, cmp.Or(cmd.Context().Err(), err)
+}
+
+// hasLeft reports whether the node that answers has left the cluster, so that it cannot catch up.
+func hasLeft(s *report.LocalStatus) bool {
+	self := s.Node(s.Self)
+	return len(s.Nodes) > 0 && (self == nil || self.Leaving)
 }

@@ -99,19 +99,25 @@ func (g *statusGoal) probe(cmd *cobra.Command, t *Target) (*report.LocalStatus, 
 	if err := g.check(s); err != nil || (g.mayStop == "" && !g.wait.Wanted(cmd)) {
 		return s, err
 	}
+	if s, err = t.refreshed(cmd.Context(), s); err != nil {
+		return s, err
+	}
+	return s, g.check(s)
+}
+
+// refreshed reads the status again, after the node has applied all committed changes. If the node
+// cannot catch up, it returns the previous status with the error.
+func (t *Target) refreshed(ctx context.Context, previous *report.LocalStatus) (*report.LocalStatus, error) {
 	c, err := t.client()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)
+	short, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := c.Sync(ctx); err != nil {
-		return s, refusal.Fail(refusal.Refused, "", "the status may be out of date: %w", err)
+	if err := c.Sync(short); err != nil {
+		return previous, refusal.Fail(refusal.Refused, "", "the status may be out of date: %w", err)
 	}
-	if s, err = t.Status(cmd.Context()); err != nil {
-		return nil, err
-	}
-	return s, g.check(s)
+	return t.Status(ctx)
 }
 
 func isUnreachable(err error) bool {

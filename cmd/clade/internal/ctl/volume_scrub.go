@@ -98,11 +98,11 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 				named(v), v.Health)
 		}
 		switch {
-		case v.Scrub.Asked > before.Scrub.Asked: // a new owner counts from 0
-			return true
-		case v.Scrub.Left > 0:
+		case v.Scrub.Left > 0: // even if an overlapping request has completed: the findings are this pass's
 			progressed = time.Now()
 			p.SetRegions(v.Scrub.Total-v.Scrub.Left, v.Scrub.Total)
+		case v.Scrub.Asked > before.Scrub.Asked: // a new owner counts from 0
+			return true
 		case time.Since(progressed) <= scrubSilence:
 		case tries == scrubTries:
 			err = refusal.Fail(refusal.Failed,
