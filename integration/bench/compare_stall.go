@@ -92,7 +92,7 @@ func (s *site) placeVolume(ctx context.Context, onLeader bool) error {
 	fits := func(node string) bool { return (node == st.LeaderName) == onLeader }
 	for _, n := range st.Nodes {
 		if fits(n.Name) && !fits(lab.OwnerIn(st, 1)) {
-			return s.lab.Handoff(ctx, 1, n.Name)
+			return s.lab.Place(ctx, 1, n.Name)
 		}
 	}
 	return nil

@@ -151,10 +151,8 @@ func (b *bencher) fill(ctx context.Context, at *scaleLab) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*takeoverMax)
 	defer cancel()
 	for i := range at.perMachine {
-		// The leader leaves a volume where it was handed to. It refuses while the volume is in a
-		// handoff.
-		placed := func(*lab.NodeStatus) bool { return at.lab.Handoff(ctx, uint8(i+1), at.lab.Nodes[i].Name) == nil }
-		if err := lab.Await(ctx, at.lab, "a handoff", placed); err != nil {
+		// The leader leaves a volume where it was handed to.
+		if err := at.lab.Place(ctx, uint8(i+1), at.lab.Nodes[i].Name); err != nil {
 			return err
 		}
 	}

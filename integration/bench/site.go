@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/aoe/initiator/bench"
-	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
@@ -235,11 +234,7 @@ func (s *site) rotateOwners(ctx context.Context) error {
 	nodes := s.lab.NodeNames()
 	for slot := 1; slot <= len(s.addresses) && err == nil; slot++ {
 		target := nodes[(slices.Index(nodes, owner)+slot)%len(nodes)]
-		// Until all nodes have reported that an NVMe host has left, it seems to lack some paths.
-		poll.Until(ctx, 5*time.Second, func() bool {
-			err = s.lab.Handoff(ctx, uint8(slot), target)
-			return err == nil
-		})
+		err = s.lab.Place(ctx, uint8(slot), target)
 	}
 	return err
 }

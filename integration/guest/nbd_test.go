@@ -84,7 +84,7 @@ func TestQEMUOverNBD(t *testing.T) {
 	longest(600) // the driver's time-out has come down from 16 s
 	for range 3 {
 		owner := w.owner()
-		must(t, s.lab.Handoff(within(t, 10*time.Minute), 2, owner))
+		must(t, s.lab.Place(within(t, 10*time.Minute), 2, owner))
 		longest(100)
 		must(t, s.lab.Do(lab.FaultKill, owner))
 		ms := longest(100)

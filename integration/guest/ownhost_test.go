@@ -177,7 +177,7 @@ func TestAHostThatIsANode(t *testing.T) {
 		w.take()
 		g.takes("e7.1")
 		w.row("the host's own node takes the volume", w.progress(100))
-		must(t, s.lab.Handoff(within(t, 10*time.Minute), 1, "n1"))
+		must(t, s.lab.Place(within(t, 10*time.Minute), 1, "n1"))
 		w.row("another one takes it", w.progress(100))
 		g.takes("e7.1")
 		w.progress(100)

@@ -69,7 +69,7 @@ func TestScheduledBackupsSurviveANodesDeath(t *testing.T) {
 		return strings.Contains(out, "backup-")
 	})
 	if owner(t, l.Lab, 1) != victim {
-		l.clade("handoff e7.1 " + victim)
+		handOff(t, l.Lab, victim)
 	}
 	must(t, clientOf(t, l.host, l.Lab, 1).WriteAt(within(t, ample), make([]byte, mib), 0))
 	l.clade("backup repository set nas --mbps 0")

@@ -102,7 +102,7 @@ func (c cloneBench) compare(b *testing.B, p accessPattern) {
 		c.clade(b, "volume clone golden@v1 clone --slot 2")
 		c.clade(b, "volume create thin --slot 3 --size 1TiB --thin")
 		if parent := owner(b, c.l, 1); owner(b, c.l, 2) == parent {
-			must(b, c.l.Handoff(b.Context(), 2, map[bool]string{true: "n2", false: "n1"}[parent == "n1"]))
+			must(b, c.l.Place(b.Context(), 2, map[bool]string{true: "n2", false: "n1"}[parent == "n1"]))
 		}
 		slots := []uint8{1, 2}
 		if p.write {

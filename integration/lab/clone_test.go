@@ -204,7 +204,7 @@ func TestADetachWhileTheParentIsSilent(t *testing.T) {
 	must(t, hasData(within(t, ample), c, data[:4096], 0))
 
 	if owner(t, l, 1) != "n3" { // another owner could still answer from its cache
-		must(t, l.Handoff(within(t, ample), 1, "n3"))
+		must(t, l.Place(within(t, ample), 1, "n3"))
 		must(t, Await(within(t, ample), l, "the handoff", func(s *NodeStatus) bool { return OwnerIn(s, 1) == "n3" }))
 	}
 	must(t, l.Do(FaultKillAll, "n3"))

@@ -143,11 +143,10 @@ func loseTooMany(n *numbered, l *Lab, serves, behind, gone string) (lost raid.Di
 	return lost
 }
 
-// handOff has a node serve volume 1. It is refused while others do not hear that node, as on a busy machine.
+// handOff has a node serve volume 1.
 func handOff(t testing.TB, l *Lab, node string) {
 	t.Helper()
-	ctx := within(t, ample)
-	must(t, patiently(ctx, func() error { return l.Handoff(ctx, 1, node) }))
+	must(t, l.Place(within(t, ample), 1, node))
 }
 
 // One disk is behind when another one is lost for good: 2+1 does not bear that. What can be read after clade volume force was written last, and the rest is an

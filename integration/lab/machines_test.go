@@ -30,7 +30,7 @@ func TestMachinesWithTwoNodes(t *testing.T) {
 	says(0, "any one machine may stop now", "status")
 	for _, node := range []string{"n1", "n2", "n1"} { // between two nodes that share an interface
 		if owner(t, l, 1) != node {
-			must(t, l.Handoff(ctx, 1, node))
+			must(t, l.Place(ctx, 1, node))
 		}
 		v.progress(200)
 	}
@@ -42,7 +42,7 @@ func TestMachinesWithTwoNodes(t *testing.T) {
 	says(2, "can serve volumes again", "drain", "--machine", "n2", "--undo")
 	healthyAgain(t, l)
 
-	must(t, l.Handoff(ctx, 1, "n1"))
+	must(t, l.Place(ctx, 1, "n1"))
 	must(t, l.Do(FaultPowerLoss, "m1"))
 	v.progress(200)
 	must(t, Await(ctx, l, "one finding", func(s *NodeStatus) bool {

@@ -27,7 +27,7 @@ func TestAHostThatIsANode(t *testing.T) {
 				t.Helper()
 				healthyAgain(t, l)
 				if owner(t, l, 1) != own {
-					must(t, l.Handoff(ctx, 1, own))
+					must(t, l.Place(ctx, 1, own))
 				}
 				v.progress(300)
 			}
@@ -42,7 +42,7 @@ func TestAHostThatIsANode(t *testing.T) {
 				t.Errorf("%d bytes went to the SAN while the host wrote %d to its own node", sent, size)
 			}
 
-			must(t, l.Handoff(ctx, 1, "n2"))
+			must(t, l.Place(ctx, 1, "n2"))
 			v.progress(300)
 			comes()
 			must(t, l.Do(FaultKill, own))

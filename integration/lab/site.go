@@ -67,6 +67,14 @@ func (l *Lab) Handoff(ctx context.Context, slot uint8, target string) error {
 	return err
 }
 
+// Place is Handoff for setting up a test or a measurement. It retries, because the leader refuses
+// during another handoff, after a late heartbeat, and just after an NVMe host has left.
+func (l *Lab) Place(ctx context.Context, slot uint8, target string) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	return patiently(ctx, func() error { return l.Handoff(ctx, slot, target) })
+}
+
 // Grow runs `clade volume grow`.
 func (l *Lab) Grow(ctx context.Context, slot uint8, sizeBytes uint64) error {
 	_, err := l.Run(ctx, 0, append([]string{"volume", "grow", fmt.Sprintf("e%d.%d", l.Spec.Shelf, slot), "--size", fmt.Sprintf("%dB", sizeBytes)}, l.via(l.Nodes[0].Name)...))

@@ -24,7 +24,7 @@ func TestEquallySlowDisksStayInSync(t *testing.T) {
 	for round := range rounds(1, 2) {
 		if round > 0 {
 			others := slices.DeleteFunc(l.NodeNames(), func(name string) bool { return name == owner(t, l, 1) })
-			must(t, l.Handoff(within(t, ample), 1, others[0]))
+			must(t, l.Place(within(t, ample), 1, others[0]))
 		}
 		want, got := bytes.Repeat([]byte{byte(round + 1)}, mib), make([]byte, mib)
 		start := time.Now()

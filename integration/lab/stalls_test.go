@@ -90,7 +90,7 @@ func placeOwner(t *testing.T, l *Lab, leads bool) string {
 	name := owner(t, l, 1)
 	if (name == st.LeaderName) != leads {
 		name = l.Nodes[slices.IndexFunc(l.Nodes, func(n Member) bool { return (n.Name == st.LeaderName) == leads })].Name
-		must(t, l.Handoff(within(t, ample), 1, name))
+		must(t, l.Place(within(t, ample), 1, name))
 	}
 	return name
 }

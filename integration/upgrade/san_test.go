@@ -18,6 +18,7 @@ import (
 
 	"clade/aoe/initiator"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/integration/lab"
 	"clade/integration/need"
 	"clade/integration/torture"
@@ -242,7 +243,12 @@ func keysOf(v any, path string, into map[string]bool) {
 // finish ends the upgrade. From then on nobody speaks to the former release.
 func (u *upgrading) finish(ctx context.Context) error {
 	l := u.o.Lab
-	if _, err := l.Run(ctx, 1, []string{"upgrade", "finish", "--yes", "--dir", l.DataDir("n2")}); err != nil {
+	var err error
+	poll.Until(ctx, time.Minute, func() bool { // n2 may learn of the last restart later than the leader
+		_, err = l.Run(ctx, 1, []string{"upgrade", "finish", "--yes", "--dir", l.DataDir("n2")})
+		return err == nil || !strings.Contains(err.Error(), "cannot be finished yet")
+	})
+	if err != nil {
 		return err
 	}
 	return lab.Await(ctx, l, "the new feature level", func(s *lab.NodeStatus) bool { return s.FeatureLevel == membership.MaxFeatureLevel })
