@@ -8,8 +8,15 @@ import (
 	"clade/store/device"
 )
 
-// loans are the pools of free memory, by size: 1, 2, 4 .. 256 pages, which is a region, and loanBytesMax.
-var loans [10]sync.Pool
+// loans are the pools of free memory, by size: 1, 2, 4 .. 256 pages, which is a region.
+var loans [9]sync.Pool
+
+// loanBytes returns the size of the loans in a pool. The large ones also have space for the headers
+// of a message, which would otherwise double the memory for the most common sizes.
+func loanBytes(pool int) int {
+	pages := 1 << pool
+	return (pages + pages/64) * pageBytes
+}
 
 // loanBytesMax is the length of a region and of what a message has besides.
 const loanBytesMax = raid.RegionBytes + 4*pageBytes
@@ -20,9 +27,12 @@ func Lend(n int) *raid.Loan {
 		return &raid.Loan{Bytes: device.AlignedBytes(n)[:n], Done: func() {}}
 	}
 	size := bits.Len(uint(max(n-1, 0)) / pageBytes)
+	if size > 0 && n <= loanBytes(size-1) {
+		size--
+	}
 	l, ok := loans[size].Get().(*raid.Loan)
 	if !ok {
-		whole := min(pageBytes<<size, loanBytesMax)
+		whole := loanBytes(size)
 		l = &raid.Loan{Bytes: device.AlignedBytes(whole)[:whole]}
 		l.Done = func() {
 			l.Bytes = l.Bytes[:cap(l.Bytes)]

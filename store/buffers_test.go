@@ -36,3 +36,21 @@ func TestLoans(t *testing.T) {
 		}
 	}
 }
+
+func TestLoansFitEverySize(t *testing.T) {
+	for n := 0; n <= loanBytesMax+pageBytes; n += pageBytes / 2 {
+		loan := Lend(n)
+		if len(loan.Bytes) != n || cap(loan.Bytes) > 2*n+pageBytes {
+			t.Errorf("a loan of %d bytes has %d, with a capacity of %d", n, len(loan.Bytes), cap(loan.Bytes))
+		}
+		loan.Done()
+	}
+}
+
+func TestAHeaderDoesNotDoubleALargeLoan(t *testing.T) {
+	for data := raid.RegionBytes / 4; data <= raid.RegionBytes; data *= 2 {
+		if got := cap(Lend(data + pageBytes).Bytes); got > data*11/10 {
+			t.Errorf("a message with %d bytes of data takes %d", data, got)
+		}
+	}
+}

@@ -170,10 +170,10 @@ func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.
 			cmp.Compare(a.first, b.first))
 	})
 	if n := g.blocks * raid.BlockBytes; cap(w.buf) < n {
-		w.buf = device.AlignedBytes(n)
+		w.buf = device.AlignedBytes(max(n, min(2*n, streamedBytes))) // the next group may be longer
 	}
 	data := w.buf[:0]
-	if cap(w.buf) > bufBytesMax {
+	if cap(w.buf) > streamedBytes {
 		w.buf = nil
 	}
 	for len(parts) > 0 {
