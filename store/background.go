@@ -63,7 +63,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	if err := d.copyBacklog(); err != nil {
 		return false, nil, d.fail(err)
 	}
-	if idle || full || d.applier.backlogged() || d.applier.streamed() || d.vols.batchDue() {
+	if idle || full || d.applier.backlogged() || d.vols.batchDue() || d.applier.selectStream() {
 		n := d.applier.piece(idle, full)
 		if d.applier.memory() { // waking a goroutine would take longer
 			more, err = d.apply(n)

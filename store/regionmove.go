@@ -26,10 +26,11 @@ const (
 	streamedBytesEach = 2 << 20
 )
 
-// streamed reports whether more long writes can be applied than have to wait.
-func (p *applier) streamed() bool {
-	beside, keep := 0, streamedBytes
-	for _, v := range p.vols.active {
+// streamed reports whether more long writes can be applied than have to wait. fullest is the index
+// of the active volume that has most of them.
+func (p *applier) streamed() (fullest int, due bool) {
+	total, most, keep := 0, 0, streamedBytes
+	for i, v := range p.vols.active {
 		if len(v.long.targets) == 0 {
 			continue
 		}
@@ -38,6 +39,7 @@ func (p *applier) streamed() bool {
 				keep += streamedBytesEach
 			}
 		}
+		beside := 0
 		for _, r := range v.log {
 			if !p.mayApply(v, r) {
 				break
@@ -46,8 +48,23 @@ func (p *applier) streamed() bool {
 				beside += int(l.n) * raid.BlockBytes
 			}
 		}
+		total += beside
+		if beside > most {
+			fullest, most = i, beside
+		}
 	}
-	return beside > keep
+	return fullest, total > keep
+}
+
+// selectStream has the next job begin with the longest stream, and reports whether that job is due.
+// If volumes took turns, a slower stream would be applied before its region is complete, and so be
+// written twice.
+func (p *applier) selectStream() bool {
+	fullest, due := p.streamed()
+	if due && !rule.Off("LONG_FULLEST") {
+		p.turn = fullest - 1
+	}
+	return due
 }
 
 // moves reports whether a job moves the region of a block, and plans that if it is possible. The

@@ -512,3 +512,29 @@ func TestLongWritesDoNotWaitInMemory(t *testing.T) {
 		t.Errorf("%d of %d regions have moved", n, regions)
 	}
 }
+
+// TestASlowStreamCompletesItsRegion although faster streams keep the disk applying records.
+func TestASlowStreamCompletesItsRegion(t *testing.T) { slowStream(t) }
+
+func slowStream(t testing.TB) {
+	const fastVolumes = 5
+	r, _ := longRigOf(t, 512<<20, 256<<20)
+	for vol := range raid.VolumeID(fastVolumes) {
+		r.create(2 + vol)
+	}
+	r.write(1, 1, 0, whole/2, 0)
+	r.commit(1, 1)
+	for vol := range raid.VolumeID(fastVolumes) {
+		for n := raid.Seq(1); n <= 4; n++ {
+			r.write(2+vol, n, uint32(n-1)*whole, whole, n-1)
+			if _, err := r.disk.Background(r.now); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.commit(2+vol, 4)
+	}
+	r.write(1, 2, whole/2, whole/2, 1)
+	r.commit(1, 2)
+	r.apply()
+	r.moved(1 + 4*fastVolumes)
+}

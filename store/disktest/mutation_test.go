@@ -90,6 +90,7 @@ func TestMutations(t *testing.T) {
 		{"BUFFER_BOUND", boundsItsBuffers},
 		{"LONG_AGAIN", longTwice},
 		{"LONG_CROWDED", twoStreams},
+		{"LONG_FULLEST", slowStream},
 		{"LONG_DEAD", repairedLong},
 		{"LONG_EARLY", uncommittedLong},
 		{"LONG_FILL", repairWhileMoving},
