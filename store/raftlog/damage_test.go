@@ -60,7 +60,9 @@ func voted(t *testing.T) (path string, l *Log) {
 	for _, e := range big {
 		e.Data = bytes.Repeat([]byte{7}, 600) // several pages, with a branch above
 	}
-	for _, b := range []Batch{{Snapshot: snapshot(1, 1)}, {Entries: big, HardState: hard(1, 1, 2)},
+	snap := snapshot(1, 1)
+	snap.Data = bytes.Repeat([]byte{8}, 5000) // in another leaf than the hard state
+	for _, b := range []Batch{{Snapshot: snap}, {Entries: big, HardState: hard(1, 1, 2)},
 		{Entries: entries(61, 61, 1), Meta: []KV{{"revoked/1", []byte{1}}}}, {HardState: hard(2, 3, 2)}} {
 		mustWrite(t, l, b)
 	}

@@ -53,8 +53,8 @@ const (
 // errBatch marks a batch that does not fit the log: the caller's bug.
 var errBatch = errors.New("raftlog: batch does not fit the log")
 
-// image is the contents, immutable but for what is said to be durable. It is copied on write in its slices, so that entries
-// handed out stay what they were.
+// image is the contents of a log. No element of its slices is ever overwritten, so readers can use
+// one image while the next one is being written.
 type image struct {
 	hard     *raftpb.HardState
 	snapshot *raftpb.Snapshot

@@ -326,8 +326,8 @@ func (l *Log) commit(batches []Batch, changes []change, base entryID) error {
 
 // separateSnapshot adds empty keys that sort between the hard state and the snapshot. bbolt
 // rewrites a whole leaf for each change, and splits no leaf of fewer than five keys. So without
-// them, every commit would write the snapshot, which can have megabytes. Earlier releases ignore
-// these keys, but would not find the snapshot in a bucket of its own.
+// them, every commit would write the snapshot, which can be several megabytes. Earlier releases
+// ignore these keys, but would not find the snapshot in a bucket of its own.
 func separateSnapshot(state *bbolt.Bucket) error {
 	for _, key := range []string{"padding1", "padding2", "padding3"} {
 		if state.Get([]byte(key)) != nil {
