@@ -27,7 +27,7 @@ const (
 )
 
 // streamed reports whether more long writes can be applied than have to wait. fullest is the index
-// of the active volume that has most of them.
+// of the active volume that holds the most bytes of them.
 func (p *applier) streamed() (fullest int, due bool) {
 	total, most, keep := 0, 0, streamedBytes
 	for i, v := range p.vols.active {
@@ -39,26 +39,26 @@ func (p *applier) streamed() (fullest int, due bool) {
 				keep += streamedBytesEach
 			}
 		}
-		beside := 0
+		longBytes := 0
 		for _, r := range v.log {
 			if !p.mayApply(v, r) {
 				break
 			}
 			for _, l := range r.long {
-				beside += int(l.n) * raid.BlockBytes
+				longBytes += int(l.n) * raid.BlockBytes
 			}
 		}
-		total += beside
-		if beside > most {
-			fullest, most = i, beside
+		total += longBytes
+		if longBytes > most {
+			fullest, most = i, longBytes
 		}
 	}
 	return fullest, total > keep
 }
 
-// selectStream has the next job begin with the longest stream, and reports whether that job is due.
-// If volumes took turns, a slower stream would be applied before its region is complete, and so be
-// written twice.
+// selectStream makes the next job begin with the longest stream, and reports whether that job is
+// due. If volumes took turns, a slower stream would be applied before its region is complete, and
+// so be written twice.
 func (p *applier) selectStream() bool {
 	fullest, due := p.streamed()
 	if due && !rule.Off("LONG_FULLEST") {

@@ -106,6 +106,9 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 		a = &applying{}
 	}
 	for range p.vols.active {
+		if n <= 0 && !rule.Off("APPLY_ROTATES") {
+			break
+		}
 		p.turn++ // continue with the next volume, also in the next call
 		v, k := p.vols.active[p.turn%len(p.vols.active)], 0
 		for k < len(v.log) && n > 0 && p.mayApply(v, v.log[k]) && !p.resyncFillOlder(v, v.log[k]) {

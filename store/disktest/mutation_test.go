@@ -91,6 +91,7 @@ func TestMutations(t *testing.T) {
 		{"LONG_AGAIN", longTwice},
 		{"LONG_CROWDED", twoStreams},
 		{"LONG_FULLEST", slowStream},
+		{"APPLY_ROTATES", writebackRotates},
 		{"LONG_DEAD", repairedLong},
 		{"LONG_EARLY", uncommittedLong},
 		{"LONG_FILL", repairWhileMoving},
