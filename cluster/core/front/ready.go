@@ -28,8 +28,9 @@ const (
 	// advances every admitEveryNs if there is space, and by at least one volume if there is none.
 	readyMax     = 256
 	admitEveryNs = 10 * ms
-	// When a node is lost, idle volumes leave the CPU to the takeovers for yieldNs, and then for as
-	// long as takeovers follow each other within takeoverGapNs, up to yieldMaxNs.
+	// When a node is lost, the queue stops to leave the CPU to the takeovers: for yieldNs, and for
+	// takeoverGapNs after each takeover. From yieldMaxNs after the loss until the queue has drained,
+	// it only slows down, so that a flapping peer cannot stop it indefinitely.
 	yieldNs       = 2 * second
 	takeoverGapNs = second
 	yieldMaxNs    = 10 * second
@@ -48,7 +49,7 @@ type Schedule struct {
 
 	admittedNs   int64 // when the queue last advanced
 	yieldsToNs   int64 // see Yield
-	yieldLimitNs int64 // keeps a flapping peer from stopping the queue indefinitely
+	yieldLimitNs int64 // see yieldMaxNs; 0: the queue has drained since the last Yield
 }
 
 // scheduled is a volume's place in the Schedule.
@@ -93,7 +94,7 @@ func (v *Volume) WakeSoon() {
 	}
 }
 
-func (s *Schedule) hasSpace() bool { return len(s.ready) < readyMax && !s.yields() }
+func (s *Schedule) hasSpace() bool { return len(s.ready) < readyMax && s.fr.now >= s.yieldsToNs }
 
 // Yield says that a node may be lost. In a large cluster, the idle volumes then wait for a moment
 // before they mark its disks as stale, which would delay the takeovers that hosts are waiting for.
@@ -101,20 +102,18 @@ func (s *Schedule) Yield() {
 	if len(s.fr.vols) <= readyMax {
 		return
 	}
-	if s.fr.now >= s.yieldsToNs {
+	if s.yieldLimitNs == 0 {
 		s.yieldLimitNs = s.fr.now + yieldMaxNs
 	}
 	s.yieldsToNs = s.fr.now + yieldNs
 }
 
-// noteTakeover prolongs a Yield, because more takeovers may follow.
+// noteTakeover prolongs or resumes a recent Yield, because more takeovers may follow.
 func (s *Schedule) noteTakeover() {
 	if s.fr.now < s.yieldLimitNs && !rule.Off("YIELD_TAKEOVERS") {
 		s.yieldsToNs = max(s.yieldsToNs, s.fr.now+takeoverGapNs)
 	}
 }
-
-func (s *Schedule) yields() bool { return s.fr.now < min(s.yieldsToNs, s.yieldLimitNs) }
 
 // Len returns the number of ready volumes.
 func (s *Schedule) Len() int { return len(s.ready) }
@@ -122,12 +121,19 @@ func (s *Schedule) Len() int { return len(s.ready) }
 // admit wakes queued volumes, as far as there is space on the ready list. Volumes that hosts keep
 // busy take no space, or they could hold up the queue indefinitely.
 func (s *Schedule) admit() {
-	nowNs, space := s.fr.now, readyMax
+	nowNs, space := s.fr.now, 0
+	yields := nowNs < s.yieldsToNs
+	if len(s.queue) == 0 && !yields {
+		s.yieldLimitNs = 0
+	}
 	if len(s.queue) == 0 || nowNs-s.admittedNs < admitEveryNs {
 		return
 	}
 	s.admittedNs = nowNs
-	if s.yields() {
+	switch {
+	case !yields:
+		space = readyMax
+	case nowNs < s.yieldLimitNs:
 		return
 	}
 	for _, v := range s.ready {

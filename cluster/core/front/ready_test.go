@@ -7,11 +7,8 @@ import (
 	"clade/raid"
 )
 
-// waitOfAnIdleVolume returns how long an idle volume of a large cluster waits for the news that a
-// node is lost. meanwhile runs at each tick of the first forNs.
-func waitOfAnIdleVolume(forNs int64, meanwhile func(*Schedule)) int64 {
-	const lostNs = second
-	fr := &Front{now: lostNs}
+func largeSchedule() *Schedule {
+	fr := &Front{now: second}
 	s := &fr.Schedule
 	s.fr = fr
 	for id := range raid.VolumeID(readyMax + 1) {
@@ -20,16 +17,24 @@ func waitOfAnIdleVolume(forNs int64, meanwhile func(*Schedule)) int64 {
 		v.Conf = &membership.Volume{}
 		fr.vols = append(fr.vols, v)
 	}
+	return s
+}
+
+// waitOfAnIdleVolume returns how long an idle volume waits for the news that a node is lost.
+// meanwhile runs at each tick of the first forNs.
+func waitOfAnIdleVolume(s *Schedule, forNs int64, meanwhile func(*Schedule)) int64 {
+	lostNs := s.fr.now
+	idle := s.fr.vols[s.Len()]
 	s.Yield()
-	fr.vols[0].WakeSoon()
-	for s.Len() == 0 {
-		fr.now += admitEveryNs
-		if fr.now-lostNs <= forNs {
+	idle.WakeSoon()
+	for !idle.scheduled.ready {
+		s.fr.now += admitEveryNs
+		if s.fr.now-lostNs <= forNs {
 			meanwhile(s)
 		}
 		s.Tick()
 	}
-	return fr.now - lostNs
+	return s.fr.now - lostNs
 }
 
 func TestIdleVolumesYieldToTakeovers(t *testing.T) {
@@ -43,8 +48,19 @@ func TestIdleVolumesYieldToTakeovers(t *testing.T) {
 		{"takeovers for a minute", (*Schedule).noteTakeover, 60 * second, yieldMaxNs},
 		{"a flapping peer", (*Schedule).Yield, 60 * second, yieldMaxNs},
 	} {
-		if gotNs := waitOfAnIdleVolume(c.forNs, c.meanwhile); gotNs != c.wantNs {
+		if gotNs := waitOfAnIdleVolume(largeSchedule(), c.forNs, c.meanwhile); gotNs != c.wantNs {
 			t.Errorf("%s: the volume has waited for %d ms, want %d", c.name, gotNs/ms, c.wantNs/ms)
 		}
+	}
+}
+
+func TestEachLossStopsADrainedQueue(t *testing.T) {
+	s := largeSchedule()
+	for loss := range 3 {
+		if gotNs := waitOfAnIdleVolume(s, 0, nil); gotNs != yieldNs {
+			t.Errorf("loss %d: the volume has waited for %d ms", loss, gotNs/ms)
+		}
+		s.fr.now += yieldMaxNs
+		s.Tick()
 	}
 }
