@@ -51,7 +51,7 @@ func (n *Node) termApplied(r *membership.Result) {
 // whyRefused says why the cluster does not admit this node and what to do about it; nil if it does,
 // or has not answered.
 func whyRefused(removed bool, err error) *report.Problem {
-	p := &report.Problem{Key: "refused"}
+	p := &report.Problem{Key: report.RefusedKey}
 	switch {
 	case removed:
 		p.What = "this node was removed from the cluster"

@@ -445,7 +445,7 @@ func (l *moveList) cutover(v *membership.Volume) {
 	if !v.Data.Swapped || v.Data.Recodes() { // asked lists a layout change until it is final
 		return
 	}
-	for _, source := range v.Data.Dests { // they have changed places with their destinations
+	for _, source := range v.Data.Dests { // after the cutover, Dests holds the source shards
 		m := l.of(v, source.Disk, v.MovesFor)
 		l.add(m, v, source.Disk, 0, 0)
 		m.addToTotal(uint64(source.MiB(v.Data)))
@@ -453,7 +453,7 @@ func (l *moveList) cutover(v *membership.Volume) {
 	}
 }
 
-// addToTotal counts a migrating shard, unless the state records the initial size of the move.
+// addToTotal counts a migrating shard, unless the state records the size of the migration.
 func (m *Move) addToTotal(mib uint64) {
 	if m.Disk == 0 && m.Node == "" && m.Volume == "" && m.Reason != MoveSpread {
 		m.TotalMiB += mib

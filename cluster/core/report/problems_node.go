@@ -8,6 +8,9 @@ import (
 	"clade/cluster/refusal"
 )
 
+// RefusedKey is the key of the problem that this node was removed, or is not admitted.
+const RefusedKey = "refused"
+
 // admissionProblems reports why this node is not a working member.
 func (w *View) admissionProblems(out *Status) {
 	if w.LogHangs {

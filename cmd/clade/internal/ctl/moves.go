@@ -213,6 +213,9 @@ func (t *Target) awaitMoves(cmd *cobra.Command) (s *report.LocalStatus, err erro
 
 // hasLeft reports whether the node that answers has left the cluster, so that it cannot catch up.
 func hasLeft(s *report.LocalStatus) bool {
-	self := s.Node(s.Self)
-	return len(s.Nodes) > 0 && (self == nil || self.Leaving)
+	if self := s.Node(s.Self); self != nil {
+		return self.Leaving
+	}
+	// A new node is not listed either, until it has caught up.
+	return slices.ContainsFunc(s.Problems, func(p report.Problem) bool { return p.Key == report.RefusedKey })
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// awaitMovesOnLaggingNode waits on a node that learns of a paused migration only when it catches up.
-func awaitMovesOnLaggingNode(t *testing.T, nodes string) error {
+// awaitMovesOnLaggingNode waits on a node that learns of a paused migration when it catches up.
+func awaitMovesOnLaggingNode(t *testing.T, fields string) error {
 	var caughtUp atomic.Bool
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/sync") {
@@ -22,7 +22,7 @@ func awaitMovesOnLaggingNode(t *testing.T, nodes string) error {
 		if caughtUp.Load() {
 			moves = `{"what": "disk 3", "held": true}`
 		}
-		fmt.Fprintf(w, `{"self": 1, "nodes": [%s], "moves": [%s], "moving": {"stopped": true}}`, nodes, moves)
+		fmt.Fprintf(w, `{"self": 1, %s, "moves": [%s], "moving": {"stopped": true}}`, fields, moves)
 	}))
 	defer node.Close()
 	target := Target{addr: strings.TrimPrefix(node.URL, "http://"), cmd: &cobra.Command{}}
@@ -32,17 +32,17 @@ func awaitMovesOnLaggingNode(t *testing.T, nodes string) error {
 }
 
 func TestALaggingNodeDoesNotReportMigrationsAsComplete(t *testing.T) {
-	for _, nodes := range []string{``, `{"id": 1}`} {
-		if err := awaitMovesOnLaggingNode(t, nodes); !strings.Contains(fmt.Sprint(err), "disk 3 is blocked") {
-			t.Errorf("with the nodes [%s]: %v", nodes, err)
+	for _, fields := range []string{`"nodes": []`, `"nodes": [{"id": 1}]`, `"nodes": [{"id": 2}]`} {
+		if err := awaitMovesOnLaggingNode(t, fields); !strings.Contains(fmt.Sprint(err), "disk 3 is blocked") {
+			t.Errorf("with %s: %v", fields, err)
 		}
 	}
 }
 
 func TestARetiredNodeNeedNotCatchUp(t *testing.T) {
-	for _, nodes := range []string{`{"id": 2}`, `{"id": 1, "leaving": true}`} {
-		if err := awaitMovesOnLaggingNode(t, nodes); err != nil {
-			t.Errorf("with the nodes [%s]: %v", nodes, err)
+	for _, fields := range []string{`"problems": [{"key": "refused"}]`, `"nodes": [{"id": 1, "leaving": true}]`} {
+		if err := awaitMovesOnLaggingNode(t, fields); err != nil {
+			t.Errorf("with %s: %v", fields, err)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func (t *Target) awaitScrub(ctx context.Context, w io.Writer, before *report.Vol
 				named(v), v.Health)
 		}
 		switch {
-		case v.Scrub.Left > 0: // even if an overlapping request has completed: the findings are this pass's
+		case v.Scrub.Left > 0: // checked first, because Asked may count an earlier, overlapping scrub
 			progressed = time.Now()
 			p.SetRegions(v.Scrub.Total-v.Scrub.Left, v.Scrub.Total)
 		case v.Scrub.Asked > before.Scrub.Asked: // a new owner counts from 0
