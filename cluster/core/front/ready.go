@@ -29,8 +29,8 @@ const (
 	readyMax     = 256
 	admitEveryNs = 10 * ms
 	// When a node is lost, the queue stops to leave the CPU to the takeovers: for yieldNs, and for
-	// takeoverGapNs after each takeover. From yieldMaxNs after the loss until the queue has drained,
-	// it only slows down, so that a flapping peer cannot stop it indefinitely.
+	// takeoverGapNs after each takeover. From yieldMaxNs after the loss until the queue has
+	// drained, it only slows down, so that a flapping peer cannot stop it indefinitely.
 	yieldNs       = 2 * second
 	takeoverGapNs = second
 	yieldMaxNs    = 10 * second
