@@ -117,7 +117,11 @@ func (t *Target) refreshed(ctx context.Context, previous *report.LocalStatus) (*
 	if err := c.Sync(short); err != nil {
 		return previous, refusal.Fail(refusal.Refused, "", "the status may be out of date: %w", err)
 	}
-	return t.Status(ctx)
+	s, err := t.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 func isUnreachable(err error) bool {
