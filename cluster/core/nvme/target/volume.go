@@ -230,6 +230,10 @@ func (t *Target) repeatSize(v *volume) {
 	}
 }
 
+// without removes x from a list that has no duplicates.
 func without[T comparable](list []T, x T) []T {
-	return slices.DeleteFunc(list, func(y T) bool { return x == y })
+	if i := slices.Index(list, x); i >= 0 {
+		return slices.Delete(list, i, i+1)
+	}
+	return list
 }
