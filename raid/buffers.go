@@ -50,6 +50,9 @@ type Blocks struct {
 // keepBlocks is the number of free blocks that are kept.
 const keepBlocks = 64 << 20 / BlockBytes
 
+// Len returns how many blocks Take can return without allocating.
+func (b *Blocks) Len() int { return len(b.free) }
+
 // Take returns a block.
 func (b *Blocks) Take() []byte {
 	n := len(b.free)

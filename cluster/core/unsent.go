@@ -1,6 +1,9 @@
 package core
 
-import "clade/raid/rule"
+import (
+	"clade/raid"
+	"clade/raid/rule"
+)
 
 // sentFrames decides when evicted cache blocks can be reused. The payloads of queued frames point
 // into such blocks.
@@ -12,6 +15,9 @@ type sentFrames struct {
 // Unsent says that the driver has yet to send the newest frames, whose payloads have to stay valid.
 // A driver that queues frames calls it between any two turns.
 func (n *Node) Unsent(frames int) { n.ready.sent.unsent = frames }
+
+// FreeBlocks returns the free list of blocks, to which a driver may add memory between turns.
+func (n *Node) FreeBlocks() *raid.Blocks { return n.front.FreeBlocks() }
 
 // mayReuse reports whether this turn may advance the free list of blocks (raid.Blocks.Turn).
 func (s *sentFrames) mayReuse() bool { return s.unsent <= s.newer || rule.Off("QUEUE_PAYLOAD") }

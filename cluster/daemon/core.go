@@ -61,10 +61,11 @@ func (r *Runtime) core() {
 	close(r.done)
 }
 
-// coreLoop says which system calls the core loop makes itself.
+// coreLoop says which work the core loop does itself.
 type coreLoop struct {
 	unblock.Loop
-	offload offload.Policy
+	offload   offload.Policy
+	allocator offload.Allocator
 }
 
 // usableCores follows the CPU affinity and the cgroup's quota, unless GOMAXPROCS overrides them.
@@ -130,6 +131,9 @@ func (r *Runtime) turn(began int64) bool {
 	}
 	if r.peers.follow(r.node.State()) {
 		r.disks.Follow(r.node.State())
+	}
+	if r.loop.offload.Active() {
+		r.loop.allocator.Refill(r.node.FreeBlocks())
 	}
 	return more || r.inbox.Waiting()
 }

@@ -167,3 +167,6 @@ func (w *Wants) Done() {
 func (fr *Front) index(id raid.VolumeID) (int, bool) {
 	return slices.BinarySearchFunc(fr.vols, id, func(v *Volume, id raid.VolumeID) int { return cmp.Compare(v.ID, id) })
 }
+
+// FreeBlocks returns the free list that all owners share.
+func (fr *Front) FreeBlocks() *raid.Blocks { return &fr.blocks }
