@@ -230,7 +230,7 @@ func (s *Service) ReplaceDisk(ctx context.Context, id string, spec api.Replaceme
 	if added.Disk == old.ID { // the replacement of a lost disk takes over its id
 		kind = api.KindRebuild
 	}
-	result.Operation, err = s.Operation(ctx, operationID(kind, uint64(old.ID)))
+	result.Operation, err = s.knownOperation(ctx, operationID(kind, uint64(old.ID)))
 	return result, err
 }
 

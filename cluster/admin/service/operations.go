@@ -82,8 +82,25 @@ func (g gateway) operations(ctx context.Context, st *Status) []api.Operation {
 	return out
 }
 
-// Operation returns one operation, which may have finished.
+// Operation returns one operation, which may have finished. To a node that lags, an operation that
+// another node has just started looks ended or unknown, so it catches up before saying that.
 func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, error) {
+	op, err := s.knownOperation(ctx, id)
+	switch {
+	case rejectedAs(err, api.CodeNotFound):
+	case err != nil || !op.Ended():
+		return op, err
+	case op.Kind == api.KindRetire && op.State == api.StateDone:
+		return op, nil // a removal is final, and the removed node cannot catch up
+	}
+	if err := s.node.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	return s.knownOperation(ctx, id)
+}
+
+// knownOperation derives an operation from what this node has applied so far.
+func (s *Service) knownOperation(ctx context.Context, id string) (*api.Operation, error) {
 	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
@@ -153,7 +170,7 @@ func (s *Service) begin(ctx context.Context, c membership.Body, result *api.Resu
 	*api.Result, error) {
 	_, err := s.cluster.propose(ctx, c)
 	if err == nil {
-		result.Operation, err = s.Operation(ctx, operationID(kind, subject))
+		result.Operation, err = s.knownOperation(ctx, operationID(kind, subject))
 	}
 	return result, err
 }

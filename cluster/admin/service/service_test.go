@@ -115,6 +115,33 @@ func TestALaggingNodeDoesNotReportAVolumeAsDeleted(t *testing.T) {
 	}
 }
 
+func TestALaggingNodeDoesNotReportAnOperationAsEnded(t *testing.T) {
+	for _, id := range []string{"migrate-1", "migrate-2", "rebalance-0", "drain-1", "retire-1"} {
+		n := newFakeNode()
+		cluster := &n.status.Cluster
+		cluster.Nodes = []report.NodeStatus{{ID: 1, Name: "n1", Owns: 1}}
+		n.onBarrier = func() {
+			cluster.Nodes[0].Draining, cluster.Nodes[0].Retiring = true, true
+			cluster.Volumes = append(cluster.Volumes, report.VolumeStatus{ID: 2, Address: "e7.2"})
+			cluster.Moves = []report.Move{{Volume: "e7.1"}, {Volume: "e7.2"}, {}}
+			n.onBarrier = func() { t.Errorf("%s: a running operation needs no barrier", id) }
+		}
+		for range 2 {
+			if op, err := New(n).Operation(t.Context(), id); err != nil || op.Ended() {
+				t.Errorf("%s: %+v, %v", id, op, err)
+			}
+		}
+	}
+}
+
+func TestARetiredNodeReportsItsRemovalWithoutCatchingUp(t *testing.T) {
+	n := newFakeNode()
+	n.onBarrier = func() { t.Error("a removed node cannot propose a barrier") }
+	if op, err := New(n).Operation(t.Context(), "retire-1"); err != nil || op.State != api.StateDone {
+		t.Errorf("%+v, %v", op, err)
+	}
+}
+
 func TestANodeWithoutQuorumSendsTheCallerElsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFakeNode()
