@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -67,12 +69,17 @@ func (l *Lab) Handoff(ctx context.Context, slot uint8, target string) error {
 	return err
 }
 
-// Place is Handoff for setting up a test or a measurement. It retries, because the leader refuses
-// during another handoff, after a late heartbeat, and just after an NVMe host has left.
-func (l *Lab) Place(ctx context.Context, slot uint8, target string) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
-	defer cancel()
-	return patiently(ctx, func() error { return l.Handoff(ctx, slot, target) })
+// Place is Handoff for setting up a test or a measurement. It retries while the cluster does not
+// answer, or refuses: during another handoff, after a late heartbeat, and just after an NVMe host
+// has left.
+func (l *Lab) Place(ctx context.Context, slot uint8, target string) (err error) {
+	poll.Until(ctx, 10*time.Minute, func() bool {
+		err = l.Handoff(ctx, slot, target)
+		exit, exited := errors.AsType[*exec.ExitError](err)
+		retry := exited && (exit.ExitCode() == refusal.Refused || exit.ExitCode() == refusal.Unreachable)
+		return !retry
+	})
+	return err
 }
 
 // Grow runs `clade volume grow`.
