@@ -88,6 +88,7 @@ type bencher struct {
 // setup holds the flags that say how clusters are prepared.
 type setup struct {
 	clusters   int
+	slowdown   int
 	sizeMiB    uint64
 	noRestart  bool
 	nvme, thin bool
@@ -124,6 +125,7 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	f.DurationVar(&b.warmUp, "warm-up", warmTime, "load before each measurement")
 	f.IntVar(&b.setup.clusters, "clusters", clustersEach, "clusters of each side in a comparison")
 	b.setup.sizeMiB = volumeBytes / mib
+	f.IntVar(&b.setup.slowdown, "slowdown", 10, "factor by which the benchmark slowed stretches each turn")
 	f.BoolVar(&b.setup.noRestart, "no-restart", false, "empty the caches with a handoff, which is quicker")
 	if kind == &compareBenchmark {
 		f.BoolVar(&b.setup.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
@@ -156,7 +158,8 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	}
 	noLoad := len(chosen) == 0 && len(kind.loads) > 0
 	noBaseline := kind.baseline == baselineRequired && b.against == ""
-	tooLittle := b.each <= 0 || b.rounds < 1 || b.setup.clusters < 1 || b.setup.sizeMiB < spanBytes/mib
+	tooLittle := b.each <= 0 || b.rounds < 1 || b.setup.clusters < 1 || b.setup.sizeMiB < spanBytes/mib ||
+		b.setup.slowdown < 2
 	if tooLittle || len(b.rows) == 0 || noLoad || f.NArg() > 0 || noBaseline {
 		return errNothingToMeasure
 	}

@@ -17,10 +17,7 @@ var slowedBenchmark = benchmark{title: "Slowed core loops, by turns", each: 3 * 
 	rows: []string{rowNVMe, rowAoE}, loads: []string{"d127", "sd", "w127", "sw"}, baseline: baselineOptional,
 	measure: (*bencher).compareSlowed, goals: slowedGoals}
 
-const (
-	slowdown   = 10
-	figCeiling = "estimated IOPS of an unslowed node"
-)
+const figCeiling = "estimated IOPS of an unslowed node"
 
 // deepLoads fill an NVMe/TCP queue.
 var deepLoads = []*load{
@@ -35,7 +32,7 @@ func (b *bencher) compareSlowed(ctx context.Context) {
 	for _, row := range b.rows {
 		spec := b.shape(row21)
 		spec.Slots, spec.SizeBytes, spec.NVMe = spec.Nodes, spanBytes, row == rowNVMe
-		spec.Loop = outside.Loop{Slowdown: slowdown, Offload: offload.AsIfIdle}
+		spec.Loop = outside.Loop{Slowdown: b.setup.slowdown, Offload: offload.AsIfIdle}
 		spec.CacheBytes = filledCacheBytes
 		baseline, current := b.bothBuilds(row, spec, (*site).useSlowedLoops)
 		if b.against == "" {
@@ -44,7 +41,8 @@ func (b *bencher) compareSlowed(ctx context.Context) {
 		b.ok(b.compareClusters(ctx, &comparison{slowedTable(row), row21, baseline, current}))
 		for _, l := range b.loads {
 			for _, name := range []string{baseline.name, current.name} {
-				b.add(l.title, name, figCeiling, b.get(l.title, name, figIOPS)*slowdown/float64(spec.Nodes))
+				perNode := b.get(l.title, name, figIOPS) / float64(spec.Nodes)
+				b.add(l.title, name, figCeiling, perNode*float64(b.setup.slowdown))
 			}
 		}
 	}
