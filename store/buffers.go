@@ -18,8 +18,7 @@ func loanBytes(pool int) int {
 	return (pages + pages/64) * pageBytes
 }
 
-// loanBytesMax is the length of a region and of what a message has besides.
-const loanBytesMax = raid.RegionBytes + 4*pageBytes
+var loanBytesMax = loanBytes(len(loans) - 1)
 
 // Lend returns memory of n bytes. Up to loanBytesMax it is pooled. Any goroutine may call it. The rule for its use is at raid.Loan.
 func Lend(n int) *raid.Loan {
