@@ -5,6 +5,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/owner"
 )
 
 func largeSchedule() *Schedule {
@@ -51,6 +52,16 @@ func TestIdleVolumesYieldToTakeovers(t *testing.T) {
 		if gotNs := waitOfAnIdleVolume(largeSchedule(), c.forNs, c.meanwhile); gotNs != c.wantNs {
 			t.Errorf("%s: the volume has waited for %d ms, want %d", c.name, gotNs/ms, c.wantNs/ms)
 		}
+	}
+}
+
+func TestTakingAVolumeProlongsAYield(t *testing.T) {
+	fr, v := served(t, 1, nil)
+	fr.Drop(v)
+	fr.Schedule.yieldLimitNs = fr.now + yieldMaxNs
+	fr.Take(v, owner.Config{})
+	if gotNs := fr.Schedule.yieldsToNs - fr.now; gotNs != takeoverGapNs {
+		t.Errorf("idle volumes yield for %d ms, want %d", gotNs/ms, takeoverGapNs/ms)
 	}
 }
 
