@@ -38,6 +38,7 @@
 //	watch      checks carrier and MTU a few times a second, opens missing interfaces, and
 //	           stores the peers' addresses for the guardian.
 //	idle       measures once a second how many cores are idle: see offload.IdleMeter.
+//	allocate   short-lived: allocates blocks for a busy core loop: see offload.Allocator.
 //	clients    stores which hosts have volumes open, at most once a second.
 //	events     store events and exchange them with the other nodes: see package eventlog.
 //	probe      short-lived: read a disk's identity, recover a disk, report its state to the
