@@ -52,6 +52,7 @@ type fetch struct {
 	partly  bool // the other blocks cannot be read now
 
 	scattered bool // it is read ahead through a block map: see reader.merge
+	timeouts  int  // Reads that it has abandoned: see readOut.slackNs
 }
 
 // fetch starts to read the wanted blocks of a row into the cache.

@@ -13,6 +13,7 @@ func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 	out := o.reads.inFlight.take(x, r.ID)
 	x.drive.readAnswered(out, o.now-o.cfg.ReadTimeoutNs)
 	if out == nil {
+		x.readFailed = min(x.readFailed, o.now+second) // it was late, but does not hang
 		return
 	}
 	x.why = r.Err
@@ -79,18 +80,19 @@ func (o *Owner) overdueReads() {
 				o.copySourceLost(out)
 			}
 			continue
-		case wait < o.cfg.ReadTimeoutNs*out.x.drive.readPatience():
+		case wait < o.cfg.ReadTimeoutNs*out.x.drive.readPatience(), wait < out.slackNs(o.v.Layout.M):
 			continue
 		}
 		if out.late { // while it owes this reply it is no source for the same block
 			out.x.readFailed = max(out.x.readFailed, o.now+1)
 		} else {
-			out.x.readFailed = o.now + second
+			out.x.readFailed = max(out.x.readFailed, o.now+second)
 		}
 		if !o.reads.otherSources(out) {
 			out.late = true
 			continue
 		}
+		o.noteReadTimeout(out)
 		o.reads.inFlight.take(out.x, out.id)
 		o.requeue(out)
 	}
@@ -190,7 +192,8 @@ func (o *Owner) fetchFailed(f *fetch) {
 	}
 	x.lost, x.lostVer = 0, lostVer
 	for role := range o.v.Layout.Width() {
-		if x.comm[role] == nil && !o.reads.usable(f, role) {
+		unavailable := f.bad.Has(role) || !o.shards.disk(x.key, role).inSync // a late disk still has its block
+		if x.comm[role] == nil && unavailable {
 			x.lost = x.lost.With(role)
 		}
 	}

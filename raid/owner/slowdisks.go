@@ -2,6 +2,7 @@ package owner
 
 import (
 	"clade/raid"
+	"clade/raid/backoff"
 	"clade/raid/rule"
 )
 
@@ -73,4 +74,32 @@ func (x *disk) noteReply(waitedNs int64, t *clock) {
 	if x.idle() || x.overdueNs(t) < waitedNs {
 		x.drive.writes = writeLatency{waitedNs, t.now}
 	}
+}
+
+// noteReadTimeout notes that a Read is abandoned for other disks. Up to m-1 of those may hang too,
+// so its disk is avoided until they have timed out. Otherwise the hung disks would take turns.
+func (o *Owner) noteReadTimeout(out *readOut) {
+	if !rule.Off("SEVERAL_HUNG") {
+		waitedNs := min(o.now-out.sentNs, slackMaxNs)
+		avoidNs := int64(o.v.Layout.M-1)*waitedNs + o.cfg.ReadTimeoutNs
+		out.x.readFailed = max(out.x.readFailed, o.now+avoidNs)
+	}
+	for _, w := range out.fetches {
+		if w.f != nil {
+			w.f.timeouts++
+		}
+	}
+}
+
+var readSlacks = backoff.New(2*second, slackMaxNs)
+
+// slackNs returns how long a Read may take because other disks were slow too. A fetch with more
+// timeouts than parities has to use a slow disk, and would otherwise abandon each one in turn.
+func (out *readOut) slackNs(parities int) (ns int64) {
+	for _, w := range out.fetches {
+		if w.f != nil && w.f.timeouts > parities && !rule.Off("ALL_SLOW_READ") {
+			ns = max(ns, readSlacks.After(w.f.timeouts-parities-1))
+		}
+	}
+	return ns
 }

@@ -8,7 +8,8 @@ import (
 )
 
 func init() {
-	stories = append(stories, story{"ALL_SLOW", equallySlowDisksStay}, story{"ALL_SLOW_FENCE", slowDisksAreTakenOver})
+	stories = append(stories, story{"ALL_SLOW", equallySlowDisksStay}, story{"ALL_SLOW_FENCE", slowDisksAreTakenOver},
+		story{"ALL_SLOW_READ", readsFromSlowDisksEnd}, story{"SEVERAL_HUNG", readsPassSeveralHungHardDisks})
 }
 
 // slowDisks delays all replies by writeNs. Those of C take twice as long, as if its requests always
@@ -56,6 +57,69 @@ func slowDisksAreTakenOver(t testing.TB) {
 		w.waits(0, 2)
 		w.mustKeepAllDisks(EventSuspended)
 		tr.heal()
+	}
+}
+
+// slowReads delays the replies to Reads by readNs, and withholds those of the hung disks.
+func (w *tracedOwner) slowReads(readNs int64, hung ...DiskID) func(*DiskReply) bool {
+	dueNs := map[*DiskReply]int64{}
+	return func(r *DiskReply) bool {
+		if dueNs[r] == 0 {
+			dueNs[r] = w.tr.now + readNs
+		}
+		return r.Kind == RepRead && (slices.Contains(hung, r.Disk) || w.tr.now < dueNs[r])
+	}
+}
+
+func (w *tracedOwner) readsWithin(limitNs int64) bool {
+	_, answered := w.read(0)
+	for endNs := w.tr.now + limitNs; !answered && w.tr.now < endNs; {
+		w.tr.pass(100 * ms)
+		_, answered = w.answer(w.tr.tokens)
+	}
+	return answered
+}
+
+func readsFromSlowDisksEnd(t testing.TB) {
+	for _, l := range []Layout{{K: 1, M: 1}, {K: 1, M: 2}, {K: 2, M: 1}, {K: 2, M: 2}, {K: 4, M: 2}} {
+		l.UnitBytes = BlockBytes
+		for _, readNs := range []int64{500 * ms, 1500 * ms, 5 * second, 29 * second} {
+			for _, hung := range [][]DiskID{nil, {diskA}, {diskB}} {
+				w := newTrace(t, l).serve()
+				w.mute = w.slowReads(readNs, hung...)
+				if !w.readsWithin(min(10*readNs, 150*second)) { // Linux gives up on a device after 180 s
+					t.Fatalf("%d+%d, %d ms for each read, %v hung: no answer", l.K, l.M, readNs/ms, hung)
+				}
+			}
+		}
+	}
+}
+
+func readsPassSeveralHungHardDisks(t testing.TB) {
+	for m := 1; m <= 3; m++ {
+		w := newTrace(t, Layout{K: 2, M: m, UnitBytes: BlockBytes}).serve()
+		w.asHardDisks(silent())
+		w.write(2, 1)
+		w.asHardDisks(w.slowReads(0, []DiskID{diskA, diskB, diskC}[:m]...))
+		if !w.readsWithin(int64(m) * 1300 * ms) {
+			t.Fatalf("%d hung disks cost more than one timeout each", m)
+		}
+	}
+}
+
+func TestADiskIsReadAgainSoonAfterTheOwnerWasPaused(t *testing.T) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: BlockBytes})
+	w := tr.serve()
+	w.mute = w.slowReads(0, diskA)
+	w.read(0)
+	tr.now += 20 * second
+	tr.pass(10 * ms)
+	w.mute = nil
+	tr.pass(1100 * ms)
+	reads := w.reads()
+	w.mustRead(100, 0)
+	if reads[diskA] != 1 {
+		t.Errorf("blocks read, by disk: %v", reads)
 	}
 }
 
