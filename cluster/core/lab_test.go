@@ -44,6 +44,7 @@ type lab struct {
 	scrubNs       int64  // 0: no scheduled scrubs
 	disksEach     int    // 0: one
 	diskMiB       uint64 // 0: 1000
+	diskDelayNs   int64  // added to each request of an owner
 
 	nvme map[target.ConnID]*nvmeQueue // nil: the nodes do not listen
 
@@ -512,7 +513,9 @@ func (b *box) serve(q raid.DiskRequest) {
 		return
 	}
 	if rep := d.Handle(q); rep != nil {
-		b.lab.after(diskNs-linkNs, func() { b.input(func(now int64) { b.node.DiskReplies(now, []raid.DiskReply{*rep}) }) })
+		b.lab.after(diskNs-linkNs+b.lab.diskDelayNs, func() {
+			b.input(func(now int64) { b.node.DiskReplies(now, []raid.DiskReply{*rep}) })
+		})
 	}
 }
 

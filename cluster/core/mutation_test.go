@@ -42,6 +42,7 @@ func TestMutations(t *testing.T) {
 		"BEYOND_UNASKED":  "TestAFormerSizeRefusesNobody",
 		"HOLD_PROPOSED":   "TestASnapshotThatIsBeingShownIsNotDeleted",
 		"SHOWN_MASK":      "TestAShownSnapshotHasTheMaskOfItsVolume",
+		"SLOW_STEP":       "TestReplicationAdvancesOnSlowDisks",
 		"PIECE_DROPPED":   "TestAPieceWithoutRoomIsNotTakenForWritten",
 		"POOL_UNCOPIED":   "TestAPartComesAndGoesWhenCopiesKnowIt",
 		"SHRINK_UNCOPIED": "TestAPartComesAndGoesWhenCopiesKnowIt",

@@ -82,6 +82,11 @@ func (k *Keeper) do(token uint64, run func(*job) bool) {
 	k.jobs = append(k.jobs, &job{token: token, run: run})
 }
 
+// Queued reports whether Cancel would discard a request.
+func (k *Keeper) Queued(token uint64) bool {
+	return token != 0 && slices.ContainsFunc(k.jobs, func(j *job) bool { return j.token == token })
+}
+
 // Cancel discards a request that has not changed anything yet. Any other request is still answered.
 func (k *Keeper) Cancel(token uint64) {
 	k.jobs = slices.DeleteFunc(k.jobs, func(j *job) bool { return j.token == token && token != 0 })

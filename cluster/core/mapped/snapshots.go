@@ -30,10 +30,6 @@ type snapshotCall struct {
 	over    bool
 }
 
-// callLifeNs is how long a call may wait: it must not take effect long after its operator has given
-// up.
-const callLifeNs = 2 * second
-
 // snapshotOps has what operators can ask for.
 var snapshotOps = map[string]func(*snapshotCall){
 	wire.SnapshotCreate:   (*snapshotCall).create,

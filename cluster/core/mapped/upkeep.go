@@ -54,7 +54,7 @@ func (v *Volume) Maintain() {
 		m.pins.step()
 	}
 	for _, c := range m.calls {
-		if next := c.next; v.node.now > c.untilNs {
+		if next := c.next; c.expired() {
 			c.end(nil, blockmap.ErrBusy)
 		} else if next != nil {
 			c.next = nil

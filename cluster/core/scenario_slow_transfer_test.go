@@ -1,0 +1,17 @@
+package core
+
+import "testing"
+
+// slowDiskNs exceeds the time within which a request about snapshots has to begin its change.
+const slowDiskNs = 2500 * ms
+
+func TestReplicationAdvancesOnSlowDisks(t *testing.T) {
+	l := runningLab(t, 3)
+	k := l.link(l.createThin(1, 1<<20), 2)
+	l.station(1).put(1, 0, 1)
+	k.pull(1)
+	l.station(1).put(1, 0, 2)
+	l.diskDelayNs = slowDiskNs
+	l.pass(10 * second)
+	k.pull(1) // fails the test unless a new point is taken, copied and completed
+}
