@@ -45,7 +45,12 @@ func newNode(t *testing.T, edit func(*config.Config)) *node {
 	if err := n.start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(n.cluster.Stop)
+	t.Cleanup(func() {
+		n.cluster.Stop()
+		if t.Failed() {
+			t.Logf("the node's log:\n%s", n.log.String())
+		}
+	})
 	return n
 }
 
