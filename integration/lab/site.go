@@ -69,15 +69,17 @@ func (l *Lab) Handoff(ctx context.Context, slot uint8, target string) error {
 	return err
 }
 
-// Place is Handoff for setting up a test or a measurement. It retries while the cluster does not
-// answer, or refuses: during another handoff, after a late heartbeat, and just after an NVMe host
-// has left.
+// Place is Handoff for setting up a test or a measurement. It retries while the cluster is slow or
+// refuses: during another handoff, after a late heartbeat, and just after an NVMe host has left.
 func (l *Lab) Place(ctx context.Context, slot uint8, target string) (err error) {
 	poll.Until(ctx, 10*time.Minute, func() bool {
 		err = l.Handoff(ctx, slot, target)
 		exit, exited := errors.AsType[*exec.ExitError](err)
-		retry := exited && (exit.ExitCode() == refusal.Refused || exit.ExitCode() == refusal.Unreachable)
-		return !retry
+		if !exited {
+			return true
+		}
+		unfinished := strings.Contains(err.Error(), "has not finished") // it has no exit code of its own
+		return !unfinished && exit.ExitCode() != refusal.Refused && exit.ExitCode() != refusal.Unreachable
 	})
 	return err
 }

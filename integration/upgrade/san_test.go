@@ -149,6 +149,9 @@ func (u *upgrading) without3(ctx context.Context) error {
 				return err
 			}
 			err := lab.Await(ctx, l, "volumes that lack only the disk of n3", func(s *lab.NodeStatus) bool {
+				if own, err := l.AskNode(ctx, node); err != nil || !own.LeaseValid {
+					return false // the others may not have noticed the restart yet
+				}
 				return !slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.State != "up" && n.Name != "n3" }) &&
 					!slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Health != "degraded" })
 			})
