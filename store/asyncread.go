@@ -48,10 +48,10 @@ type reader struct {
 	streams streamReads
 	queued  []*raid.ReqRead // see mustQueue
 
-	slices [][]byte   // for the blocks of the next answers
-	bad    uint64     // blocks that were missing in replies
-	why    string     // what is wrong with the first one that is missing in the reply to the current Read
-	blind  bool       // the device has not read one of those
+	slices [][]byte // for the blocks of the next answers
+	bad    uint64   // blocks that were missing in replies
+	why    string   // what is wrong with the first one that is missing in the reply to the current Read
+	blind  blindness
 	lent   *raid.Loan // pooled buffer behind the current Read reply, or nil
 }
 

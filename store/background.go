@@ -34,6 +34,7 @@ func (d *Disk) Background(nowNs int64) (more bool, err error) {
 func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error) {
 	d.tick(nowNs)
 	d.runDeferred()
+	d.recheckDevice()
 	if d.failed != nil {
 		return false, nil, d.failed
 	}

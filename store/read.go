@@ -45,7 +45,7 @@ func (a *reader) page(r *raid.ReqRead, s *shard, id pageID) *page {
 // answer completes the reply to r, whose blocks are all of the region p. It returns false if r has
 // to wait for the device.
 func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page) bool {
-	a.blind = false
+	a.blind.suspected = false
 	rep.Extent, rep.First, rep.R = r.Extent, r.First, p.rseq
 	rep.Blocks = a.sliceFor(int(r.Count))
 	limit := r.S
@@ -78,7 +78,7 @@ func (a *reader) blocks(r *raid.ReqRead, v *volume, p *page, out [][]byte, limit
 	}
 	x := planRead(v, p, r.First, out, limit)
 	for range x.damaged {
-		a.blind = a.blind || p.unread
+		a.blind.suspected = a.blind.suspected || p.unread
 		a.distrusted("the checksums of region %d are lost", p.id.region)
 	}
 	switch {
@@ -155,7 +155,7 @@ func (a *reader) finish(r *raid.ReqRead, p *page, x readPlan, out [][]byte, plac
 			}
 			if sum := raid.ChecksumOf(b); sum != want {
 				if failed {
-					a.blind = true
+					a.blind.suspected = true
 					a.distrusted("block %d cannot be read", no)
 				} else {
 					a.distrusted("block %d has checksum %08x, not %08x as in version %d of its region's", no, sum, want,

@@ -455,7 +455,7 @@ func (d *Disk) doRead(out []raid.DiskReply, v *volume, r *raid.ReqRead) []raid.D
 	if !d.reads.answer(&rep, r, v, p) {
 		return out
 	}
-	if d.reads.blind && d.Answers() != nil && !rule.Off("BLIND") { // not some sectors, but the whole disk: it may come back with all that it has
+	if d.reads.blind.suspected && d.checkDevice() != nil && !rule.Off("BLIND") {
 		if rep.Done != nil {
 			rep.Done()
 		}

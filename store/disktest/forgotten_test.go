@@ -97,6 +97,48 @@ func deafDisk(t testing.TB) {
 	r.expect(1, 1, 0, 1)
 }
 
+func TestADiskThatStaysUnreadableFails(t *testing.T) { unreadableDiskFails(t) }
+
+func unreadableDiskFails(t testing.TB) {
+	dev := device.NewFaultDevice(memory())
+	r := rigWithVolume(t, dev)
+	r.write(1, 1, 0, 4, 0)
+	r.commit(1, 1)
+	r.rest()
+	for _, seconds := range []int{29, 29, 30} {
+		r.now += 1e9
+		r.background()
+		dev.Set(device.Faults{Read: errors.New("no answer")})
+		r.want(&raid.ReqRead{S: 1, Gen: 1, Count: 1}, raid.RepNack)
+		var err error
+		for range seconds {
+			r.now += 1e9
+			_, err = r.disk.Background(r.now)
+		}
+		if (err != nil) != (seconds == 30) {
+			t.Fatalf("after an outage of %d s: %v", seconds, err)
+		}
+		dev.Set(device.Faults{})
+	}
+	r.open()
+	r.takeover(1, 1, []raid.HistRange{{From: 1, To: 1, End: 1}}, 1)
+	r.expect(1, 1, 0, 1)
+}
+
+func TestOneReadableSuperblockKeepsADiskInUse(t *testing.T) {
+	dev := device.NewFaultDevice(memory())
+	r := rigWithVolume(t, dev)
+	for seq := raid.Seq(1); seq <= 4; seq++ { // the checkpoints alternate between the superblocks
+		r.write(1, seq, 0, 4, seq-1)
+		r.commit(1, seq)
+		r.rest()
+		dev.Set(device.Faults{Read: errors.New("bad sector"), From: raid.BlockBytes, To: dev.Size()})
+		r.expectBad(1, seq, 0)
+		r.rest()
+		dev.Set(device.Faults{})
+	}
+}
+
 func TestADiskBelowItsWatermarkStaysDamaged(t *testing.T) {
 	for mark, damaged := range map[raid.Watermark]bool{
 		{Seq: 1, Epoch: 1, Steps: 4}: false,

@@ -112,6 +112,7 @@ func TestMutations(t *testing.T) {
 		{"VOID", voidEpoch},
 		{"EMPTIED", emptiedDisk},
 		{"BLIND", deafDisk},
+		{"BLIND_FAILS", unreadableDiskFails},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			rule.SwitchOff(c.name)

@@ -1,0 +1,42 @@
+package store
+
+import (
+	"fmt"
+
+	"clade/raid/rule"
+)
+
+// blindness tells bad sectors from a device of which nothing can be read. Such a device may come
+// back with all its data, so its blocks are not reported as bad. But if it stays away, the disk
+// fails: until a write failed too, it would otherwise keep counting as redundancy.
+type blindness struct {
+	suspected bool   // the device has not delivered a block of the current Read
+	outage    Outage // of the whole device
+}
+
+const recheckNs = 1_000_000_000
+
+// checkDevice returns an error unless the device delivers one of its two superblocks.
+func (d *Disk) checkDevice() error {
+	err := d.Answers()
+	previous := *d.super
+	previous.seq--
+	if err == nil || previous.answers(d.dev) == nil {
+		d.reads.blind.outage = Outage{}
+		return nil
+	}
+	d.reads.blind.outage.Note(d.clockNs)
+	return err
+}
+
+// recheckDevice follows an outage until it ends, or until the disk has to fail.
+func (d *Disk) recheckDevice() {
+	outage := &d.reads.blind.outage
+	overdue := !outage.Patient(d.clockNs)
+	if outage.FirstNs == 0 || (!overdue && d.clockNs-outage.LastNs < recheckNs) {
+		return
+	}
+	if err := d.checkDevice(); err != nil && overdue && !rule.Off("BLIND_FAILS") {
+		_ = d.fail(fmt.Errorf("nothing can be read from it: %w", err)) // Failed returns it
+	}
+}
