@@ -125,10 +125,20 @@ type ScrubStatus struct {
 	// Earlier is the part of Lost that was found before the requested pass, and not yet again.
 	// These rows count as lost until the pass has ended.
 	Earlier uint64 `json:"earlier,omitempty"`
+	// Skipped counts the regions that were not verified, because a disk did not answer.
+	Skipped uint64 `json:"skipped,omitempty"`
 }
 
 // Found describes the findings for an operator.
 func (s *ScrubStatus) Found() string {
+	if s.Skipped > 0 {
+		return fmt.Sprintf("%d regions were not verified, because a disk did not answer; in the others, %s",
+			s.Skipped, s.damageText())
+	}
+	return s.damageText()
+}
+
+func (s *ScrubStatus) damageText() string {
 	if s.Bad+s.Odd+s.Lost == 0 {
 		return "nothing was wrong"
 	}

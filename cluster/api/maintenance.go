@@ -16,6 +16,7 @@ type Scrub struct {
 	CorruptBlocks    uint64 `json:"corrupt_blocks" doc:"Blocks that were unreadable or wrong"`
 	UnrepairedBlocks uint64 `json:"unrepaired_blocks" doc:"Those that their disks refused to rewrite"`
 	LostRows         uint64 `json:"lost_rows" doc:"Rows of blocks that can be neither read nor rebuilt"`
+	SkippedRegions   uint64 `json:"skipped_regions,omitempty" doc:"Not verified, because a disk did not answer"`
 }
 
 // OpenInvitation is an invitation that can still be redeemed, without its secret.

@@ -304,6 +304,8 @@ func collectProgress(v *report.VolumeStatus) []prometheus.Metric {
 	out := []prometheus.Metric{
 		gauge("clade_scrub_done_bytes", "Progress of a volume's current scrub, in bytes per disk.",
 			float64(min(v.Scrub.Next, v.Scrub.Total))*regionBytes, "volume", v.Address),
+		gauge("clade_scrub_skipped_regions", "Regions that scrubbing has skipped because a disk did not answer.",
+			float64(v.Scrub.Skipped), "volume", v.Address),
 		gauge("clade_scrub_total_bytes", "Bytes of each disk that a pass of a volume's scrub has to read in total.",
 			float64(v.Scrub.Total)*regionBytes, "volume", v.Address),
 	}

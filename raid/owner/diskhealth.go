@@ -162,7 +162,7 @@ func (o *Owner) watchMembers() {
 	o.proposeDrop()
 }
 
-// probe checks whether a resync source that does not reply has hung. A write would show that, but
+// probe checks whether a disk has hung that a resync or scrub reads. A write would show that, but
 // there may be none for days. So the disk has to make an empty Fill durable. It gets more time than
 // for a write, since no initiator waits and a drive may retry a bad sector for long. A disk that
 // the volume needs is not checked, as it is waited for anyway.
@@ -261,6 +261,7 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 			o.leave(x, x.away.dropText)
 		case x.inJ && m.InSync:
 			x.inJ, x.away.missed, x.away.inSyncNs = false, nil, o.now
+			o.scrub.outage = scrubOutage{}
 			if o.forcedResync.filled(o.joins.of(x), o.v) {
 				o.scrub.request()
 			}

@@ -71,10 +71,12 @@ func (o *Owner) overdueReads() {
 		case o.reads.inFlight.find(out.x, out.id) < 0: // it has ended meanwhile
 			continue
 		case out.copy != nil: // it holds a region's lock, which must not last forever
-			if wait > out.copy.patienceNs()*out.x.drive.patience() {
+			if wait > o.copyPatienceNs(out.copy)*out.x.drive.patience() {
 				o.reads.inFlight.take(out.x, out.id)
 				if c := out.copy; c.kind == jobResync {
 					c.join.slow[c.key]++
+					o.probe(out.x)
+				} else if c.kind == jobScrub {
 					o.probe(out.x)
 				}
 				o.copySourceLost(out)
@@ -104,17 +106,17 @@ const copyTimeoutNs = 2 * second
 
 var copyTimeouts = backoff.New(copyTimeoutNs, 16*copyTimeoutNs)
 
-// patienceNs returns how long this copy waits for a source. A drive may retry a bad sector for
+// copyPatienceNs returns how long a copy waits for a source. A drive may retry a bad sector for
 // seconds, each time it is read. So a resync doubles the time after each failure, or it would never
 // learn which blocks can be read. Such a drive holds up writes anyway.
-func (c *fillJob) patienceNs() int64 {
+func (o *Owner) copyPatienceNs(c *fillJob) int64 {
 	switch c.kind {
 	case jobMigrate:
 		return copyTimeouts.After(c.move.fails)
 	case jobResync:
 		return copyTimeouts.After(c.join.slow[c.key])
 	}
-	return copyTimeoutNs
+	return o.scrub.timeoutNs(c.key, o.queue.writes)
 }
 
 // sendReads sends the planned reads.

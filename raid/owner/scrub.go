@@ -38,7 +38,7 @@ func (o *Owner) mayScrub() bool {
 		return false
 	}
 	for _, x := range o.disks {
-		if !x.readable() {
+		if !x.readable() || x.probedNs != 0 {
 			return false
 		}
 	}
@@ -49,7 +49,7 @@ func (o *Owner) mayScrub() bool {
 func (o *Owner) passEnded(ended bool) {
 	if ended {
 		s := &o.scrub.ScrubStatus
-		o.forcedResync.whole = s.Lost+s.Kept == 0
+		o.forcedResync.whole = s.Lost+s.Kept+s.Skipped == 0
 		o.event(raid.OwnerEvent{Kind: raid.EventScrubbed, Text: s.Found()})
 	}
 }

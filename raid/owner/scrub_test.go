@@ -391,10 +391,11 @@ func TestScrubbingLetsWritesGoBetweenItsTries(t *testing.T) {
 	}
 	w.o.Scrub(tr.now)
 	tr.until("the region is locked", func() bool { return held })
-	began, token := tr.now, w.begin(0, 99)
-	tr.until("the write is answered", func() bool { return w.acked(token) })
-	if took := tr.now - began; took > 2500*ms {
-		t.Errorf("the write took %d ms", took/ms)
+	for try := range 3 {
+		if took := w.waits(0, byte(90+try)); took > 2500*ms {
+			t.Errorf("write %d took %d ms", try, took/ms)
+		}
+		tr.pass(10 * ms)
 	}
 }
 

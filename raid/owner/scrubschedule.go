@@ -5,6 +5,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/rule"
 )
 
 // scrubber decides when each region of a volume is read from all its disks, and counts what is
@@ -30,17 +31,19 @@ type scrubber struct {
 	ending   bool           // a requested pass ends when no suspect is left
 	suspects []*regionScrub // regions that are read first: a read has found a bad block there, or a repair has failed
 	table    regionTable
+	outage   scrubOutage
 }
 
 // regionScrub is the state of one region's scrub until the region is undamaged.
 type regionScrub struct {
-	key      raid.RegionKey
-	tries    int    // immediate retries
-	reported bool   // its problems have been reported
-	lost     uint64 // rows that were reported as lost
-	dueNs    int64  // not before: see again
-	rounds   int    // of unsuccessful tries
-	forWrite bool   // see doubt; its lost rows have usually been counted already
+	key        raid.RegionKey
+	tries      int    // immediate retries
+	reported   bool   // its problems have been reported
+	lost       uint64 // rows that were reported as lost
+	dueNs      int64  // not before: see again
+	rounds     int    // of unsuccessful tries
+	unanswered int    // attempts that a disk has not answered
+	forWrite   bool   // see doubt; its lost rows have usually been counted already
 }
 
 // reset forgets all but the region: its problems are reported again.
@@ -73,7 +76,7 @@ var rescrubs = backoff.New(againFirstNs, againFirstNs<<againRounds)
 func (s *scrubber) request() {
 	s.ScrubStatus = raid.ScrubStatus{Next: s.Next, Total: s.Total, Left: s.Total, Asked: s.Asked,
 		Lost: s.Lost, Earlier: s.Lost}
-	s.ending = false
+	s.ending, s.outage = false, scrubOutage{}
 	s.table.forget()
 	for _, l := range s.suspects {
 		l.reset()
@@ -156,7 +159,7 @@ func (s *scrubber) keep(l *regionScrub) bool {
 
 // due reports whether there is anything to do.
 func (s *scrubber) due(nowNs int64) bool {
-	return s.job == nil && (s.passDue(nowNs) || s.suspectDue(nowNs) != nil)
+	return s.job == nil && nowNs >= s.outage.resumeNs && (s.passDue(nowNs) || s.suspectDue(nowNs) != nil)
 }
 
 // passDue reports whether the next region of a pass is due.
@@ -245,10 +248,18 @@ func (s *scrubber) count(found raid.ScrubStatus) bool {
 // whether that ends a requested pass.
 func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 	s.turns.end(nowNs, nowNs-s.turnNs)
-	l, whole := s.current, heard && wrong == 0
+	l := s.current
 	s.job, s.current = nil, nil
+	switch {
+	case heard:
+		s.outage = scrubOutage{}
+	case s.outage.retries(nowNs, l):
+		return false
+	case (l == s.next || l.reported) && !rule.Off("SCRUB_UNANSWERED"): // a pass reads the other suspects too
+		s.Skipped++
+	}
 	l.tries++
-	if !whole && l.tries < scrubTries {
+	if wrong > 0 && l.tries < scrubTries {
 		return false
 	}
 	if wrong > 0 && l.rounds < againRounds && s.keep(l) {
@@ -288,7 +299,9 @@ func (s *scrubber) endPass() bool {
 		return false
 	}
 	s.ending, s.Left = false, 0
-	s.Lost -= s.Earlier
+	if s.Skipped == 0 { // otherwise the rows may be in a skipped region
+		s.Lost -= s.Earlier
+	}
 	s.Earlier = 0
 	s.Asked++
 	return true

@@ -2,6 +2,7 @@ package owner_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	. "clade/raid"
@@ -9,7 +10,8 @@ import (
 
 func init() {
 	stories = append(stories, story{"ALL_SLOW", equallySlowDisksStay}, story{"ALL_SLOW_FENCE", slowDisksAreTakenOver},
-		story{"ALL_SLOW_READ", readsFromSlowDisksEnd}, story{"SEVERAL_HUNG", readsPassSeveralHungHardDisks})
+		story{"ALL_SLOW_READ", readsFromSlowDisksEnd}, story{"SEVERAL_HUNG", readsPassSeveralHungHardDisks},
+		story{"SCRUB_UNANSWERED", scrubReportsSkippedRegions})
 }
 
 // slowDisks delays all replies by writeNs. Those of C take twice as long, as if its requests always
@@ -147,4 +149,48 @@ func TestAHungDiskAmongSlowOnesIsDropped(t *testing.T) {
 		t.Errorf("after %d ms, %v are in sync", took/ms, tr.v.InSync())
 	}
 	tr.heal()
+}
+
+func (w *tracedOwner) scrubFor(ns int64) ScrubStatus {
+	w.o.Scrub(w.tr.now)
+	w.tr.pass(ns)
+	return w.o.Status().Scrub
+}
+
+func scrubReportsSkippedRegions(t testing.TB) {
+	tr, w := scrubbedTrace(t)
+	tr.disk(diskA).Spoil(0)
+	tr.disk(diskB).Spoil(0)
+	w = w.restart() // its cache would restore the row
+	if s := w.scrubFor(5 * second); s.Lost != 1 {
+		t.Fatalf("with two bad blocks: %+v", s)
+	}
+	w.mute = w.slowReads(0, diskC)
+	s := w.scrubFor(300 * second)
+	if s.Left != 0 || s.Skipped != 2 || s.Lost != 1 || !strings.HasPrefix(s.Found(), "2 regions were not verified") {
+		t.Fatalf("%+v: %s", s, s.Found())
+	}
+}
+
+func TestAScrubRepairsSlowDisks(t *testing.T) {
+	tr, w := scrubbedTrace(t)
+	tr.disk(diskA).Spoil(0)
+	w = w.restart()
+	w.mute = w.slowReads(7900 * ms)
+	if s := w.scrubFor(60 * second); s.Left != 0 || s.Skipped != 0 || s.Bad != 1 || tr.disk(diskA).Spoilt() {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestAScrubFindsAHungDiskAndWaitsForItsReturn(t *testing.T) {
+	tr, w := scrubbedTrace(t)
+	w.mute = func(r *DiskReply) bool { return r.Disk == diskC && r.Kind != RepRegions }
+	if s := w.scrubFor(60 * second); s.Left == 0 || !tr.inSync(diskA, diskB) {
+		t.Fatalf("%v are in sync: %+v", tr.v.InSync(), s)
+	}
+	w.mute = nil
+	tr.pass(60 * second)
+	if s := w.o.Status().Scrub; s.Left != 0 || s.Skipped != 0 {
+		t.Errorf("after the disk's return: %+v", s)
+	}
 }

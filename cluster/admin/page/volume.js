@@ -133,10 +133,11 @@ function summary(s, v) {
  * scrubFact shows the progress or the findings of requested scrubs.
  * @param {Volume} v
  */
-function scrubFact({ scrub: { left, total, asked, bad, odd, kept, lost } }) {
+function scrubFact({ scrub: { left, total, asked, bad, odd, kept, lost, skipped } }) {
   if (left) return ["Scrub", `${Math.floor((100 * (total - left)) / total)} % done`];
   if (lost) return ["Scrub", `${count(lost, "row")} lost`, "caution"];
   if (kept) return ["Scrub", `${count(kept, "block")} not repaired`, "caution"];
+  if (skipped) return ["Scrub", `${count(skipped, "region")} not verified`, "caution"];
   return asked > 0 && ["Scrub", bad + odd ? `${count(bad + odd, "block")} repaired` : "no errors"];
 }
 

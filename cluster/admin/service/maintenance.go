@@ -95,7 +95,7 @@ func (s *Service) CancelMigration(ctx context.Context, name string) error {
 func scrubOf(v *report.VolumeStatus) *api.Scrub {
 	x := &v.Scrub
 	out := &api.Scrub{Running: x.Left > 0, Passes: x.Asked, CorruptBlocks: x.Bad + x.Odd, UnrepairedBlocks: x.Kept,
-		LostRows: x.Lost}
+		LostRows: x.Lost, SkippedRegions: x.Skipped}
 	if out.Running {
 		out.Percent = int(100 * (x.Total - x.Left) / x.Total)
 	}

@@ -37,7 +37,7 @@ Hosts can use the volume meanwhile, and their I/O has priority. The scrub pauses
 one of the volume's disks is missing. If you interrupt this command, the scrub
 continues. Nodes also scrub all volumes periodically: see scrub in config.toml.
 
-Exit codes: 0 no block is lost, 4 some blocks are lost.`,
+Exit codes: 0 no block is lost, 1 the scrub is incomplete, 4 some blocks are lost.`,
 		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 			if err := t.askScrub(cmd.Context(), v); err != nil {
 				return err
@@ -63,6 +63,10 @@ Exit codes: 0 no block is lost, 4 some blocks are lost.`,
 			}
 			if v.Scrub.Lost > 0 {
 				return refusal.Fail(refusal.Refused, "See: clade status", "some blocks are lost: they can be neither read nor rebuilt from the other disks")
+			}
+			if v.Scrub.Skipped > 0 {
+				return refusal.Fail(refusal.Failed, "Look for a slow or failing disk: clade status",
+					"the scrub is incomplete")
 			}
 			return nil
 		}),
