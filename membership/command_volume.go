@@ -138,6 +138,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	case raid.CmdActivate: // the other disks suffice
 		if c.Rewind {
 			s.Groups.noteFenced(c.Vol)
+			w.Origin = s.originForRewind(v)
 		}
 		if w.GivenUp = nil; v.Data.Swapped {
 			w.Retries = 0

@@ -101,6 +101,7 @@ const (
 	CapPhysical4K  Capability = 13 // Identity.Physical4K
 	CapStrict      Capability = 13 // SetStrict, SetDefaultStrict, Create.NotStrict
 	CapOldKeys     Capability = 13 // Host.OldKeys, HostAdd.Revoke
+	CapRewindPins  Capability = 13 // a rewind pins the origin of a flattened clone again
 	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
 )
 

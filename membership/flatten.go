@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Flatten tells a clone's owners to copy its inherited blocks, or to discard the copies again.
@@ -39,7 +40,7 @@ func (c *Flatten) apply(s *State, _ Header) Result {
 }
 
 // Flattened releases a clone's origin. The owner proposes it when the last step of a flatten has
-// committed. That cannot be undone, so the command applies even after a cancellation.
+// committed. Only a rewind undoes that, so the command applies even after a cancellation.
 type Flattened struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Epoch raid.Epoch    `json:"epoch"`
@@ -63,4 +64,17 @@ func (c *Flattened) apply(s *State, _ Header) Result {
 	w.Origin = &o
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
+}
+
+// originForRewind returns a volume's origin during and after a rewind. The older block map may
+// still inherit blocks, so the origin is pinned until the owner proposes Flattened again.
+func (s *State) originForRewind(v *Volume) *Origin {
+	flattened := v.Origin != nil && !v.Origin.Pins()
+	if !flattened || s.Volume(v.Origin.Parent) == nil || !s.Has(CapRewindPins) || rule.Off("REWIND_PINS") {
+		return v.Origin
+	}
+	o := *v.Origin
+	o.State = Flattening
+	o.Changes++
+	return &o
 }

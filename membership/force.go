@@ -67,6 +67,9 @@ func (c *Force) apply(s *State, h Header) Result {
 	}
 	w := *v
 	w.Data = d
+	if len(c.Rewind) > 0 {
+		w.Origin = s.originForRewind(v)
+	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

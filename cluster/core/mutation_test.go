@@ -43,6 +43,7 @@ func TestMutations(t *testing.T) {
 		"HOLD_PROPOSED":   "TestASnapshotThatIsBeingShownIsNotDeleted",
 		"SHOWN_MASK":      "TestAShownSnapshotHasTheMaskOfItsVolume",
 		"SLOW_STEP":       "TestReplicationAdvancesOnSlowDisks",
+		"REWIND_PINS":     "TestARewoundCloneKeepsItsParentUntilItIsFlattenedAgain",
 		"PIECE_DROPPED":   "TestAPieceWithoutRoomIsNotTakenForWritten",
 		"POOL_UNCOPIED":   "TestAPartComesAndGoesWhenCopiesKnowIt",
 		"SHRINK_UNCOPIED": "TestAPartComesAndGoesWhenCopiesKnowIt",

@@ -36,6 +36,12 @@ func (l *lab) stopNodes(ids ...raid.NodeID) {
 // rewindToSecondRoom loses the first room, starts the second, and rewinds a volume to it.
 func (l *lab) rewindToSecondRoom(vol raid.VolumeID) {
 	l.t.Helper()
+	slot := l.requestRewind(vol)
+	l.until("the volume is served", func() bool { return l.server(slot) != nil })
+}
+
+func (l *lab) requestRewind(vol raid.VolumeID) membership.Slot {
+	l.t.Helper()
 	l.stopNodes(1, 2)
 	l.box(3).start(true)
 	l.box(4).start(true)
@@ -47,7 +53,7 @@ func (l *lab) rewindToSecondRoom(vol raid.VolumeID) {
 	v := l.box(5).node.State().Volume(vol)
 	l.must(5, &membership.Force{Vol: vol, Epoch: v.Data.Epoch, Ver: r.Rewind.Ver, Gone: raid.DiskSet{1, 2},
 		OldData: true, Rewind: r.Rewind.Disks})
-	l.until("the volume is served", func() bool { return l.server(v.Slot) != nil })
+	return v.Slot
 }
 
 // returnToFirstRoom resyncs the first room, and then leaves only that room.
@@ -167,5 +173,42 @@ func TestOldDataDoesNotCountOnARestoredDisk(t *testing.T) {
 	r := l.operate(5, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: vol})
 	if r.Rewind == nil || len(r.Rewind.Disks) > 0 || r.Rewind.Restored.Text() != "disk 3" {
 		t.Fatalf("the plan is %+v: %+v", r.Rewind, r)
+	}
+}
+
+func TestARewoundCloneKeepsItsParentUntilItIsFlattenedAgain(t *testing.T) {
+	for _, undone := range []bool{true, false} {
+		l, parent, s := roomsLab(t, true)
+		l.mustSnap(parent, wire.SnapshotCreate, "base")
+		clone := l.clone(parent, cloning("base", 2))
+		l.mustSnap(clone, wire.SnapshotCreate, "early") // a disk without any write holds no old data
+		s.shut()
+		if undone {
+			l.stopNodes(3, 4)
+		}
+		if r := l.snap(1, clone, startFlatten); r.Err != "" {
+			t.Fatal(r.Err)
+		}
+		l.untilIndependent(clone)
+		if !undone {
+			l.stopNodes(3, 4)
+			l.mustSnap(clone, wire.SnapshotCreate, "late")
+		}
+		l.requestRewind(clone)
+		if !l.box(5).node.State().Volume(clone).Origin.Pins() {
+			t.Fatal("the parent can be deleted during the rewind")
+		}
+		l.until("the clone is served", func() bool { return l.server(2) != nil })
+		l.pass(3 * second)
+		err := (&membership.Delete{Vol: parent}).CheckClones(l.box(5).node.State())
+		if (err != nil) != undone {
+			t.Fatalf("flatten undone: %t; deleting the parent: %v", undone, err)
+		}
+		l.box(1).start(true) // for the parent
+		l.box(2).start(true)
+		l.until("the parent is served", func() bool { return l.server(1) != nil })
+		l.untilIndependent(clone)
+		l.mustSnap(parent, wire.SnapshotDelete, "base")
+		s.reads(2, 1, 1, 1, 1, 0)
 	}
 }
