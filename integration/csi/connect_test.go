@@ -68,6 +68,17 @@ func (c connector) copyMounts() {
 	c.t.Cleanup(func() { cmd.Wait() })
 }
 
+// removeStaleDevices removes what an interrupted run has left. Devices are recorded under the inode
+// number of their network namespace, which the kernel reuses.
+func (c connector) removeStaleDevices() {
+	c.t.Helper()
+	var rows []struct{ Volume string }
+	must(c.t, json.Unmarshal([]byte(c.run(0, "devices --json")), &rows))
+	for _, row := range rows {
+		c.t.Log("left by an earlier run:", c.run(0, "disconnect --force "+row.Volume))
+	}
+}
+
 // killServers kills the servers of the volume with a serial number, and returns their number.
 func killServers(serial string) (n int) {
 	lines, _ := filepath.Glob("/proc/[0-9]*/cmdline")
@@ -85,6 +96,7 @@ func killServers(serial string) (n int) {
 func TestHostConnect(t *testing.T) {
 	t.Parallel()
 	c := connector{newSiteWith(t, lab.Spec{DiskBytes: lab.SmallDiskBytes})}
+	c.removeStaleDevices()
 	serial, dir := filepath.Base(c.dir), filepath.Join(c.dir, "mnt")
 	c.clade("volume", "create", "--slot", "1", "--size", "32MiB", "--thin", "--serial", serial, "--name", "db")
 	const connect = "connect -i san0 --transport NBDfuse "
