@@ -9,7 +9,7 @@ import "fmt"
 // to the previous release.
 const (
 	MinFeatureLevel = 1
-	MaxFeatureLevel = 13
+	MaxFeatureLevel = 14
 	autoLevel       = 6
 )
 

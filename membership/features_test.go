@@ -114,6 +114,7 @@ func TestWhatIsNewNeedsTheNewLevel(t *testing.T) {
 		{"fields-level10.txt", int(CapClones) + 1, nil},
 		{"fields-level11.txt", int(CapGroups) + 1, nil},
 		{"fields-level12.txt", int(CapNVMe) + 1, nil},
+		{"fields-level13.txt", int(CapStrict) + 1, nil},
 	} {
 		text, err := os.ReadFile("testdata/" + c.file)
 		if err != nil {

@@ -30,7 +30,7 @@ var errorKinds = []error{
 // apply the same log. Any difference in their results would split the cluster without an error.
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	effective := map[string]int{}
-	levels := []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}}
+	levels := []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}}
 	for _, c := range levels {
 		var digests []string
 		for seed := range c.seeds {
@@ -64,7 +64,7 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 				"Never regenerate these digests: put the change behind a capability of a new feature level.")
 		})
 	}
-	fields, err := os.ReadFile("testdata/fields-level12.txt")
+	fields, err := os.ReadFile("testdata/fields-level13.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

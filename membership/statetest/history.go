@@ -36,6 +36,8 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 	for h.s.Applied < uint64(length) {
 		v := h.volume()
 		switch n := r.IntN(100); {
+		case maxLevel >= 13 && h.oneIn(12):
+			h.apply(h.node().ID, h.level13Command(v))
 		case maxLevel >= 12 && h.oneIn(4):
 			h.apply(h.node().ID, h.backupCommand(v))
 		case maxLevel >= 12 && h.oneIn(12):
@@ -76,6 +78,9 @@ func (h *history) apply(by raid.NodeID, b membership.Body) {
 	}
 	if h.s.FeatureLevel >= 12 && h.oneIn(2) {
 		h.addLevel12Fields(b)
+	}
+	if h.s.FeatureLevel >= 13 && h.oneIn(2) {
+		h.addLevel13Fields(b)
 	}
 	h.clockMs += h.r.Int64N(4000)
 	index := h.s.Applied + 1

@@ -76,6 +76,9 @@ var finishBrings = map[int][]string{
 		"volumes with many snapshots return their unused space",
 		"ending the drain of a rack or a machine keeps the separate drains of its nodes",
 	},
+	14: {
+		"a saturated SSD slows writes down, and is no longer dropped",
+	},
 }
 
 // upgradeStatus is what 'clade upgrade status' prints as JSON.
