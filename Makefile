@@ -204,7 +204,7 @@ year: build ## age volumes under thousands of snapshots, backups and faults, on 
 calm: build ## busy processors and 1 % lost frames for MINUTES=10: no volume may change its owner (root)
 	bin/clade lab calm --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-compose-up: build ## three nodes and an initiator in containers; starts a Docker engine of its own if none runs (docs/compose.md)
+compose-up: build ## three nodes and an initiator in containers; starts a Docker engine of its own if none runs (docs/start/containers.md)
 	@$(GO) run ./integration/compose up
 
 compose-demo: build ## the demo in containers: docker kill, pause and network disconnect; needs docker and docker-compose

@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-// docs/library.md promises that a module with these two files builds.
+// docs/hosts/go.md promises that a module with these two files builds.
 func TestLibraryPage(t *testing.T) {
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
-	raw, err := os.ReadFile(filepath.Join(root, "docs/library.md"))
+	raw, err := os.ReadFile(filepath.Join(root, "docs/hosts/go.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

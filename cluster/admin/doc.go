@@ -1,5 +1,5 @@
 // Package admin serves a node's admin API: HTTP with JSON, for the CLI, the web UI, other programs
-// and Prometheus. docs/reference-api.md describes the routes.
+// and Prometheus. docs/reference/api.md describes the routes.
 //
 // Package rest defines the routes of the resource API, and package service has their logic.
 // routes.go has the older, low-level routes, whose paths are in package lowlevel. This

@@ -2,7 +2,7 @@
 // cluster: a Source supplies the blocks, and the caller numbers and commits the runs.
 //
 // Start with format.go, then plan.go, run.go and restore.go. errors.go classifies failures, and
-// retry.go repeats requests. Package restore creates volumes. docs/reference-backup.md describes
+// retry.go repeats requests. Package restore creates volumes. docs/reference/backup.md describes
 // the format, and docs/dev/backup.md has the rules, which comments cite as B2, B3 and so on.
 package backup
 

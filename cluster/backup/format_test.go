@@ -72,7 +72,7 @@ func TestTheManualsRecipe(t *testing.T) {
 	for _, tool := range []string{"age", "zstd", "jq", "tar", "bash"} {
 		need.Program(t, tool, tool)
 	}
-	page := readFile(t, "../../docs/reference-backup.md")
+	page := readFile(t, "../../docs/reference/backup.md")
 	recipe := regexp.MustCompile("(?s)```bash\n(.*?)```").FindSubmatch(page)[1]
 	c := Config{URL: t.TempDir()}
 	f := initialized(t, &c, 64)

@@ -245,7 +245,7 @@ func TestThePeersAreKeptForTheGuardianWhenThereIsRoomAgain(t *testing.T) {
 	})
 }
 
-// The way that docs/disks.md names for a disk that has another name now.
+// The way that docs/operate/disks.md names for a disk that has another name now.
 func TestADiskThatCameBackUnderAnotherNameIsAttached(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()

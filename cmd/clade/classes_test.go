@@ -6,11 +6,13 @@ import (
 	"testing"
 )
 
-// playExample runs the worked example of docs/classes.md, with small files for its drives.
+// playExample runs the worked example of docs/operate/disk-classes.md, with small files for its
+// drives.
 func (s sites) playExample() {
 	s.t.Helper()
 	steps := regexp.MustCompile("(?s)```sh\n(.*?)\n```(?:\n\n```text(\n.*?\n)```)?")
-	all := steps.FindAllStringSubmatch(strings.ReplaceAll(readText(s.t, "../../docs/classes.md"), "\n   ", "\n"), -1)
+	page := readText(s.t, "../../docs/operate/disk-classes.md")
+	all := steps.FindAllStringSubmatch(strings.ReplaceAll(page, "\n   ", "\n"), -1)
 	if len(all) < 3 {
 		s.t.Fatalf("the page has only %d steps", len(all))
 	}

@@ -13,18 +13,23 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// pagesIn returns the Markdown files in a directory and in its immediate subdirectories.
+func pagesIn(t *testing.T, dir string) (pages []string) {
+	t.Helper()
+	for _, pattern := range []string{"*.md", "*/*.md"} {
+		found, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil || len(found) == 0 {
+			t.Fatalf("%s has no %s: %v", dir, pattern, err)
+		}
+		pages = append(pages, found...)
+	}
+	return pages
+}
+
 // A command in the docs has to be one that the program has, with its flags.
 func TestDocsNameCommands(t *testing.T) {
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	root, n := newRootCommand(), 0
-	more, err := filepath.Glob("../../docs/dev/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range append(append(pages, more...), "../../README.md") {
+	for _, page := range append(pagesIn(t, "../../docs"), "../../README.md") {
 		for _, line := range commandLines(readText(t, page)) {
 			n++
 			if err := checkLine(root, line); err != "" {
@@ -97,26 +102,22 @@ func checkLine(cmd *cobra.Command, line string) string {
 	return ""
 }
 
-// In the installed manual all pages lie side by side, without those for developers. Each link has to lead somewhere there as well.
+// The installed manual lacks the pages for developers. Its links must still lead somewhere.
 func TestInstalledManualHasNoDeadLinks(t *testing.T) {
 	dir := t.TempDir()
 	if out, err := exec.CommandContext(t.Context(), "package/manual.sh", dir).CombinedOutput(); err != nil {
 		t.Fatalf("manual.sh: %v\n%s", err, out)
 	}
-	pages, err := filepath.Glob(filepath.Join(dir, "*.md"))
-	if err != nil || len(pages) < 8 {
-		t.Fatalf("the manual has the pages %q, %v", pages, err)
-	}
 	link := regexp.MustCompile(`\]\(([^)#]*)[^)]*\)`)
 	source := regexp.MustCompile(`\b(?:docs|cmd|cluster|store|aoe|integration)/[\w/]+\.(?:md|go|yml)\b`)
 	links := 0
-	for _, page := range pages {
+	for _, page := range pagesIn(t, dir) {
 		text := readText(t, page)
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
 			if links++; m[1] == "" || strings.Contains(m[1], "://") {
 				continue
 			}
-			if _, err := os.Stat(filepath.Join(dir, m[1])); err != nil {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(page), m[1])); err != nil {
 				t.Errorf("%s links to %s, which is not installed", filepath.Base(page), m[1])
 			}
 		}
@@ -135,7 +136,7 @@ func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 	source := strings.Join(slices.Collect(maps.Values(productSources(t, "../../cluster", "internal"))), "\n")
 	program := regexp.MustCompile(`"\s*\+\s*"`).ReplaceAllString(source, "")
 	quote, quotes := regexp.MustCompile("`([^`]+)`"), 0
-	page := readText(t, "../../docs/troubleshooting.md")
+	page := readText(t, "../../docs/operate/troubleshooting.md")
 	for _, place := range regexp.MustCompile("(?m)^(?:### |\\| )`[^|\n]*").FindAllString(page, -1) {
 		for _, m := range quote.FindAllStringSubmatch(place, -1) {
 			quotes++

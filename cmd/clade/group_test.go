@@ -26,9 +26,10 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// groupManual runs the commands of docs/groups.md, and answers each question with yes.
+// groupManual runs the commands of docs/volumes/groups.md, and answers each question with yes.
 func groupManual(s sites) {
-	lines := regexp.MustCompile(`(?m)^ *clade (.*)$`).FindAllStringSubmatch(readText(s.t, "../../docs/groups.md"), -1)
+	page := readText(s.t, "../../docs/volumes/groups.md")
+	lines := regexp.MustCompile(`(?m)^ *clade (.*)$`).FindAllStringSubmatch(page, -1)
 	if len(lines) < 15 {
 		s.t.Fatalf("the page has only %d commands", len(lines))
 	}

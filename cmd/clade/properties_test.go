@@ -13,7 +13,7 @@ import (
 )
 
 // properties says which derived volumes inherit each field of api.VolumeSpec and api.VolumeUpdate.
-// docs/reference-volumes.md has the same table for users.
+// docs/reference/volumes.md has the same table for users.
 var properties = map[string]struct {
 	inheritedBy string
 	value       func(report.VolumeStatus) any

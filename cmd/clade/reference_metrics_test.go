@@ -19,7 +19,7 @@ import (
 const metricIntroduction = "# Metrics reference\n\n" +
 	"Each node serves these metrics at `/metrics`, along with the standard Go and process metrics. Some exist only\n" +
 	"while they apply, for example during a resync, or only on a volume's owner.\n" +
-	"[Monitoring](monitoring.md) explains how to collect them.\n\n" +
+	"[Monitoring](../operate/monitoring.md) explains how to collect them.\n\n" +
 	"| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n"
 
 // metricReference reads the metrics from the source, because no single node exports all of them.

@@ -34,7 +34,7 @@ func TestReferencePages(t *testing.T) {
 		"config":   configReference(t),
 		"metrics":  metricReference(t),
 	} {
-		path, text := "../../docs/reference-"+name+".md", generatedNotice+text
+		path, text := "../../docs/reference/"+name+".md", generatedNotice+text
 		if *updateReferences {
 			if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 				t.Fatal(err)

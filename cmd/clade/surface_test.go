@@ -34,8 +34,8 @@ import (
 
 var releaseSurface = flag.Bool("surface.release", false, "add what is new to testdata/surface.txt, as a release does: from then on it stays")
 
-// What a release offers to programs stays in every later one (docs/upgrade.md). The two files list
-// it. A release adds to them, and nothing is ever removed.
+// What a release offers to programs stays in every later one (docs/operate/upgrade.md). The two
+// files list it. A release adds to them, and nothing is ever removed.
 func TestSurfaceStays(t *testing.T) {
 	program, source := loadCode(t)
 	names, keys := surface(t, program, source), jsonSurface(t, program, source)

@@ -32,7 +32,7 @@ func (s *site) withPython() string {
 	return base + "-python"
 }
 
-// controller has three machines, and a directory that is prepared as docs/ansible.md says.
+// controller has three machines, and a directory that is prepared as docs/start/ansible.md says.
 type controller struct {
 	*site
 	page  manual.Text
@@ -42,7 +42,7 @@ type controller struct {
 func newController(t *testing.T) *controller {
 	top := wanted(t)
 	need.Program(t, "ansible-playbook", "ansible-core")
-	c := &controller{site: newSite(t), page: manual.Page(t, "docs/ansible.md")}
+	c := &controller{site: newSite(t), page: manual.Page(t, "docs/start/ansible.md")}
 	examples := []string{"10.0.0.", "192.168.7.1"}
 	for i := range 3 {
 		m := c.start(fmt.Sprint("n", i+1), 11+i, "BASE="+c.withPython())

@@ -43,7 +43,7 @@ func (s *site) installByManual(deb string) (nodes []*machine) {
 	for i, command := range []string{"clade init", "clade join", "clade join"} {
 		m := s.boot(fmt.Sprint("n", i+1), "bookworm", 11+i)
 		m.put(deb, manualsDeb)
-		page := manual.Page(s.t, "docs/install.md").With("10.0.0.1", "192.168.7.11",
+		page := manual.Page(s.t, "docs/start/install.md").With("10.0.0.1", "192.168.7.11",
 			"10.0.0.2", fmt.Sprint("192.168.7.", 11+i), "n2", m.name, "/dev/sdb", "/dev/loop[0-9]*")
 		m.follow(page.Script("apt install"))
 		m.run(page.Section("Create a cluster").Script(command)) // the manual has these for scripts
@@ -59,7 +59,7 @@ func TestTheManualFromInstallToUninstall(t *testing.T) {
 	top := wanted(t)
 	nodes := newSite(t).installByManual(build(t, top, ""))
 
-	remote := manual.Page(t, "docs/remote-access.md").With("10.0.0.1", "192.168.7.11")
+	remote := manual.Page(t, "docs/operate/remote-access.md").With("10.0.0.1", "192.168.7.11")
 	for range 2 { // the second time, the file has the key
 		nodes[0].follow(remote.Script("config.toml"))
 		nodes[0].run(untilHealthy)
@@ -76,7 +76,7 @@ func TestTheManualFromInstallToUninstall(t *testing.T) {
 		t.Error("the revoked token still works")
 	}
 
-	uninstall := manual.Page(t, "docs/install.md").Section("Uninstall")
+	uninstall := manual.Page(t, "docs/start/install.md").Section("Uninstall")
 	nodes[0].follow(uninstall.Script("volume delete"))
 	for step := range uninstall.Steps() {
 		for i, m := range nodes {
@@ -99,7 +99,7 @@ func TestTheManualsUpgrade(t *testing.T) {
 	const initiator = "cd $0; ip netns exec $1 host/usr/bin/clade initiator "
 	s.sh(initiator+"write -i san e7.1 --offset 0 <data", s.dir, s.space)
 
-	page := manual.Page(t, "docs/upgrade.md")
+	page := manual.Page(t, "docs/operate/upgrade.md")
 	for _, m := range nodes {
 		m.put(deb, manualsDeb)
 		m.follow(page.Script("apt install"))

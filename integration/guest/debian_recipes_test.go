@@ -22,7 +22,7 @@ func TestDebianRecipes(t *testing.T) {
 	i.givenUp()
 }
 
-// recipes does what docs/initiators.md says about the things that people put on volumes.
+// recipes does what docs/hosts/aoe.md says about the things that people put on volumes.
 func (i *installed) recipes() {
 	i.t.Helper()
 	i.sh(`set -e # a volume group of one host is left alone by another, which has another name

@@ -143,7 +143,7 @@ var faults = []fault{
 }
 
 // upgrade replaces the former release's program on every node, one after the other, as
-// docs/upgrade.md says.
+// docs/operate/upgrade.md says.
 func (w *work) upgrade() (longestMs float64) {
 	w.t.Helper()
 	for i := range w.lab.Nodes {

@@ -9,7 +9,7 @@ import (
 	"clade/integration/lab"
 )
 
-// dlmConf follows docs/cluster-file-systems.md.
+// dlmConf follows docs/hosts/shared-volumes.md.
 const dlmConf = `device clade /usr/sbin/fence_clade volumes=e7.1 token_file=/etc/clade.token api=https://10.78.0.1:7772
 connect clade node=1 plug=g1
 connect clade node=2 plug=g2

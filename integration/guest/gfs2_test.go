@@ -48,8 +48,9 @@ nodelist {
 }
 `
 
-// fenceAgent is the program of docs/cluster-file-systems.md that dlm_controld runs to fence a host: it is taken out of the reservation. Without
-// --force, so that of two who fence each other only the first succeeds.
+// fenceAgent is the program of docs/hosts/shared-volumes.md that dlm_controld runs to fence a host:
+// it is taken out of the reservation. Without --force, so that of two who fence each other only the
+// first succeeds.
 const fenceAgent = `#!/bin/sh
 while read -r line; do case $line in node=*) victim=${line#node=} ;; esac; done
 gone=$(sed -n "s/^$victim //p" /etc/dlm/macs)

@@ -21,7 +21,8 @@ const (
 	nogroup = "nogroup"
 )
 
-// domainXML is a machine for libvirt. The disk is the one of docs/initiators.md; the rest is what an Image and its agent need.
+// domainXML is a machine for libvirt. The disk is the one of docs/hosts/aoe.md; the rest is what an
+// Image and its agent need.
 const domainXML = `<domain type='qemu'>
   <name>%[1]s</name>
   <memory unit='MiB'>768</memory>

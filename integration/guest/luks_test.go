@@ -61,13 +61,13 @@ exec chroot /mnt systemd-socket-activate --accept --inetd --listen="$2" /usr/lib
 
 var commandBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n *```")
 
-// TestEncryptedDisk types what docs/security.md says about encrypted disks. The node then has its disk after each boot, as soon as Tang answers, and
-// serves what was written before.
+// TestEncryptedDisk types what docs/protect/security.md says about encrypted disks. The node then
+// has its disk after each boot, as soon as Tang answers, and serves what was written before.
 func TestEncryptedDisk(t *testing.T) {
 	if !*debian {
 		t.Skip("takes many minutes: -guest.debian")
 	}
-	text, err := os.ReadFile("../../docs/security.md")
+	text, err := os.ReadFile("../../docs/protect/security.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(text), "\n## Encrypted disks\n")
 	section, _, _ = strings.Cut(section, "\n## ")

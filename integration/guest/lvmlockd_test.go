@@ -9,7 +9,8 @@ import (
 	"clade/integration/lab"
 )
 
-// lockLVM sets a guest up as docs/cluster-file-systems.md says for hosts that share a volume group. The rest stands in for systemd and udev.
+// lockLVM sets a guest up as docs/hosts/shared-volumes.md says for hosts that share a volume group.
+// The rest stands in for systemd and udev.
 func (s *site) lockLVM(m *Machine, host int) {
 	s.t.Helper()
 	s.run(m, fmt.Sprintf(`set -e

@@ -17,7 +17,7 @@ func TestTheManualConnectsWithEachTransport(t *testing.T) {
 	i := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SizeBytes: 32 << 20, Slots: 3}).install()
 	i.on()
 	for n, transport := range []string{"aoe", "nbd", "nbdfuse"} {
-		page := manual.Page(t, "docs/initiators.md").With("eth1", "eth0", "e7.1", fmt.Sprint("e7.", n+1))
+		page := manual.Page(t, "docs/hosts/aoe.md").With("eth1", "eth0", "e7.1", fmt.Sprint("e7.", n+1))
 		follow := func(title string) {
 			script := "set -e"
 			for _, step := range page.Section(title).Steps() {

@@ -20,7 +20,7 @@ func TestTheManualBootsWithNVMeCLI(t *testing.T) {
 	i.on()
 	i.sh(fmt.Sprintf("printf '\\tup %s\\n' >> /etc/network/interfaces; %[1]s", nvmeNetwork))
 	i.attachGuest(i.sh("cat /etc/nvme/hostnqn"), nvmeNoAuth)
-	recipe := manual.Page(t, "docs/reference-nvme.md").Section("Boot and shutdown with nvme-cli").
+	recipe := manual.Page(t, "docs/reference/nvme.md").Section("Boot and shutdown with nvme-cli").
 		With("10.0.1.11", "10.78.0.1", "10.0.1.12", "10.78.0.2", "10.0.1.13", "10.78.0.3")
 	i.sh("set -e\n" + recipe.Script("systemctl enable"))
 	const connected = "[ $(cat /sys/class/nvme/*/state | grep -c live) = 3 ] && ls /dev/disk/by-id/nvme-Clade_*"

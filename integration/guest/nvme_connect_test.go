@@ -24,7 +24,7 @@ func TestNVMeWithHostConnect(t *testing.T) {
 	key := s.attachGuest(nvmeHostNQN, "")
 	s.sh("echo %s > /tmp/wrong; echo %s > /etc/nvme/hostkey", nvme.NewKey([32]byte{2}).Reveal(), key)
 	s.refused(nvmeConnect+" --key-file /tmp/wrong", "rejects this host's key")
-	page := manual.Page(t, "docs/nvme.md").With("10.0.1.11", "10.78.0.2")
+	page := manual.Page(t, "docs/hosts/nvme.md").With("10.0.1.11", "10.78.0.2")
 	s.sh("[ -b \"$(%s)\" ]", page.Script("clade host connect db"))
 	s.awaitPaths()
 	s.await("cd /sys/class/nvme/nvme1; cat reconnect_delay kato ctrl_loss_tmo; stat -c %a dhchap_secret", "1 2 off 600")
@@ -83,7 +83,7 @@ func (s *nvmeSite) resetPath() {
 
 // replaceKey follows the manual, while the volume is in use.
 func (s *nvmeSite) replaceKey() {
-	page := manual.Page(s.t, "docs/nvme.md").Section("Replace a key").With("web1", "web")
+	page := manual.Page(s.t, "docs/hosts/nvme.md").Section("Replace a key").With("web1", "web")
 	s.sh("echo %s > /etc/nvme/hostkey", s.clade("host add web --replace --nqn "+nvmeHostNQN))
 	s.sh("%s", page.Script("clade host connect"))
 	wait.Until(s.t, "all connections use the new key", func() bool {

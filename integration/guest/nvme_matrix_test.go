@@ -54,7 +54,7 @@ func newMatrixHost(t *testing.T, kernel Kernel) *matrixHost {
 	cluster := newNVMeLab(t, lab.Spec{NoSAN: true, DiskBytes: 2 << 30})
 	h := &matrixHost{
 		nvmeSite:   cluster.bootNVMe(Features{Kernel: kernel, XFS: true, LVM: true, MD: true}, Spec{Name: "nv"}, 2),
-		connectCLI: manual.Page(t, "docs/nvme.md").With("10.0.1.11", "10.78.0.2").Script("nvme connect-all"),
+		connectCLI: manual.Page(t, "docs/hosts/nvme.md").With("10.0.1.11", "10.78.0.2").Script("nvme connect-all"),
 		policies:   []string{"numa", "round-robin"},
 	}
 	h.kernel = h.sh("uname -r")

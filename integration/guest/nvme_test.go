@@ -47,7 +47,7 @@ func TestNVMeWithNVMeCLI(t *testing.T) {
 }
 
 func (s *nvmeSite) connectAll() {
-	connect := manual.Page(s.t, "docs/nvme.md").With("10.0.1.11", s.lab.NVMeAddrs()[1].Addr().String()).
+	connect := manual.Page(s.t, "docs/hosts/nvme.md").With("10.0.1.11", s.lab.NVMeAddrs()[1].Addr().String()).
 		Script("nvme connect-all")
 	if s.kernel == string(Linux61) { // it cannot authenticate
 		s.attachGuest(nvmeHostNQN, nvmeNoAuth)

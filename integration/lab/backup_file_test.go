@@ -86,7 +86,7 @@ func TestTheManualGetsAFileBack(t *testing.T) {
 	must(t, fill.Run())
 	backUpImage(t, dir, uint64(2*dataBytes))
 
-	page := manual.Page(t, "docs/backup.md").Section("Get a file back")
+	page := manual.Page(t, "docs/protect/backup.md").Section("Get a file back")
 	// The transport is chosen, so that this machine's kernel loads no module.
 	server := shell("exec " + page.With("offsite", "./nas --key-file key --transport nbdfuse").Script("connect"))
 	server.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

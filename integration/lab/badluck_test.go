@@ -16,7 +16,7 @@ import (
 	"clade/raid"
 )
 
-// mishap is the failure that a procedure of docs/recovery.md recovers from.
+// mishap is the failure that a procedure of docs/operate/recovery.md recovers from.
 type mishap struct {
 	heading string
 	spec    Spec
@@ -116,11 +116,11 @@ func (d *drill) restoreFirstVolume() {
 	d.clade("volume scrub vol1")
 }
 
-// TestRecoveryProcedures causes the failure of each procedure in docs/recovery.md. The program must
-// report the symptom, and after the steps the cluster must be healthy and hold the same data.
-// Each procedure is also a drill: see drill_test.go.
+// TestRecoveryProcedures causes the failure of each procedure in docs/operate/recovery.md. The
+// program must report the symptom, and after the steps the cluster must be healthy and hold the
+// same data. Each procedure is also a drill: see drill_test.go.
 func TestRecoveryProcedures(t *testing.T) {
-	page, _, _ := strings.Cut(manual.Page(t, "docs/recovery.md").String(), "\n## Special cases\n")
+	page, _, _ := strings.Cut(manual.Page(t, "docs/operate/recovery.md").String(), "\n## Special cases\n")
 	sections := strings.Split(page, "\n## ")[1:]
 	if len(sections) != len(mishaps) {
 		t.Errorf("the page has %d procedures, the test has %d", len(sections), len(mishaps))

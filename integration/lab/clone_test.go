@@ -305,13 +305,13 @@ func TestClonesThroughMigrationAndRecovery(t *testing.T) {
 	check()
 }
 
-// TestTheGoldenImageRecipe runs the commands of docs/clones.md with a small image.
+// TestTheGoldenImageRecipe runs the commands of docs/volumes/clones.md with a small image.
 func TestTheGoldenImageRecipe(t *testing.T) {
 	t.Parallel()
 	image := ext4Image(t, 8*mib)
 	l := newLab(t, Spec{Nodes: 3, Slots: -1})
 	script := "set -e\nclade volume create db --size 4MiB\nclade snapshot create db monday\n"
-	for _, s := range manual.Page(t, "docs/clones.md").Steps() {
+	for _, s := range manual.Page(t, "docs/volumes/clones.md").Steps() {
 		script += s.Script() + "\n"
 	}
 	script += "for slot in 21 22; do clade initiator read -i eth1 e7.$slot --length 8MiB | cmp - golden.img; done\n"

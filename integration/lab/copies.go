@@ -13,7 +13,8 @@ import (
 )
 
 // AwaitCopies waits until every disk has a copy of the control state that knows all that the cluster has agreed on until now. What is lost with the data
-// directories then is nothing of that: see docs/recovery.md, clade recover. All nodes must run.
+// directories then is nothing of that: see docs/operate/recovery.md, clade recover. All nodes must
+// run.
 func (l *Lab) AwaitCopies(ctx context.Context) error {
 	index := uint64(0)
 	for i := range l.Nodes {

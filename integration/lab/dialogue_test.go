@@ -18,8 +18,8 @@ import (
 	"clade/integration/wait"
 )
 
-// A dialogue runs the commands of docs/recovery.md in a lab: on a node, or on "the host", where
-// the initiators are.
+// A dialogue runs the commands of docs/operate/recovery.md in a lab: on a node, or on "the host",
+// where the initiators are.
 type dialogue struct {
 	t     *testing.T
 	l     *Lab
@@ -106,7 +106,7 @@ func (d *dialogue) awaitHealthy(node string) {
 func (d *dialogue) runs(node, typed, want string) {
 	text := intactExtra.ReplaceAllString(d.run(node, typed), "")
 	if want != "" && plain(text) != plain(want) {
-		d.t.Errorf("%s# clade %s prints\n%s\n\nbut docs/recovery.md says\n%s", node, typed, text, want)
+		d.t.Errorf("%s# clade %s prints\n%s\n\nbut docs/operate/recovery.md says\n%s", node, typed, text, want)
 	}
 }
 

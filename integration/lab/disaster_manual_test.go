@@ -17,7 +17,8 @@ import (
 	"clade/integration/need"
 )
 
-// A rehearsal runs the commands of docs/disaster-recovery.md, in labs with names of their own.
+// A rehearsal runs the commands of docs/protect/disaster-recovery.md, in labs with names of their
+// own.
 type rehearsal struct {
 	t      *testing.T
 	binary string
@@ -93,7 +94,7 @@ func (r *rehearsal) lab(site string) *Lab {
 func TestDisasterRecoveryManual(t *testing.T) {
 	t.Parallel()
 	need.Root(t, "for network namespaces")
-	r := &rehearsal{t: t, binary: need.Clade(t), page: manual.Page(t, "docs/disaster-recovery.md").String(),
+	r := &rehearsal{t: t, binary: need.Clade(t), page: manual.Page(t, "docs/protect/disaster-recovery.md").String(),
 		suffix: fmt.Sprint("-", os.Getpid())}
 	t.Cleanup(func() {
 		for _, site := range []string{"prod", "dr"} {

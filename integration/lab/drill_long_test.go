@@ -32,7 +32,7 @@ func newLongDrill(t *testing.T, spec Spec) *drill {
 	return d
 }
 
-// specialCases has a drill for each such section of docs/recovery.md.
+// specialCases has a drill for each such section of docs/operate/recovery.md.
 var specialCases = map[string]func(*drill){
 	"Disks that were missing during a recovery": func(d *drill) {
 		must(d.t, d.l.LoseDirectories("n1", "n2", "n3"))
@@ -74,7 +74,7 @@ var specialCases = map[string]func(*drill){
 }
 
 func TestDrillsOfTheSpecialCases(t *testing.T) {
-	for _, section := range strings.Split(manual.Page(t, "docs/recovery.md").String(), "\n### ")[1:] {
+	for _, section := range strings.Split(manual.Page(t, "docs/operate/recovery.md").String(), "\n### ")[1:] {
 		heading, _, _ := strings.Cut(section, "\n")
 		t.Run(heading, func(t *testing.T) {
 			if specialCases[heading] == nil {
@@ -267,8 +267,8 @@ func TestDrillOfRecoveringMachinesWithTwoNodes(t *testing.T) {
 	d.finish()
 }
 
-// Room a is lost permanently, and is replaced as docs/racks.md says. If it had won a cut before,
-// the volumes have to be rewound first.
+// Room a is lost permanently, and is replaced as docs/operate/racks.md says. If it had won a cut
+// before, the volumes have to be rewound first.
 func TestDrillOfReplacingARoom(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		t.Run(fmt.Sprint("after a cut: ", cut), func(t *testing.T) {

@@ -14,8 +14,9 @@ import (
 	"clade/integration/manual"
 )
 
-// A drill surrounds a procedure of docs/recovery.md with what a real disaster has: a cluster with a
-// history, a second failure during the procedure, and work that continues afterwards.
+// A drill surrounds a procedure of docs/operate/recovery.md with what a real disaster has: a
+// cluster with a history, a second failure during the procedure, and work that continues
+// afterwards.
 type drill struct {
 	*dialogue
 	console   string // the node on which commands are run; default: n1

@@ -103,7 +103,7 @@ nodelist {
 }
 `
 
-// pacemakerResources is what docs/hosts.md has pcs make.
+// pacemakerResources is what docs/hosts/access.md has pcs make.
 const pacemakerResources = `<resources>
 <primitive id="fence" class="stonith" type="fence_clade">
   <instance_attributes id="a"><nvpair id="a1" name="volumes" value="e7.1"/><nvpair id="a2" name="dir" value="/node"/>

@@ -17,8 +17,8 @@ func awaitOutput(t *testing.T, l *Lab, command, want string) {
 	must(t, patiently(within(t, ample), func() error { return printsOnLastNode(t, l, command, want) }))
 }
 
-// TestTwoRoomsOfTheManual runs the example of docs/racks.md. Then the room that serves the volume
-// loses its power under a verifying load.
+// TestTwoRoomsOfTheManual runs the example of docs/operate/racks.md. Then the room that serves the
+// volume loses its power under a verifying load.
 func TestTwoRoomsOfTheManual(t *testing.T) {
 	t.Parallel()
 	spec := twoRooms

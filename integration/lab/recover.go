@@ -47,8 +47,8 @@ func (l *Lab) loseDirectory(name string) error {
 	return nil
 }
 
-// Recover founds the cluster anew on a node, with the remains of the others, as docs/recovery.md describes, and starts all nodes. It returns the
-// commands that it used.
+// Recover founds the cluster anew on a node, with the remains of the others, as
+// docs/operate/recovery.md describes, and starts all nodes. It returns the commands that it used.
 func (l *Lab) Recover(ctx context.Context, at string) (typed []string, err error) {
 	first, err := l.index(at)
 	if err != nil {

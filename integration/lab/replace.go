@@ -12,9 +12,11 @@ import (
 	"clade/cluster/core/report"
 )
 
-// Replace lets a node's machine be lost with all its disks and puts a new one in its place, as docs/recovery.md says: another
-// name and address, empty disks that take over the lost ones' shards. The lost node is removed from the cluster; it returns the
-// new one's name. The disks are not filled yet: AwaitHealthy waits for that. All others have to be up, and to do without its disks.
+// Replace lets a node's machine be lost with all its disks and puts a new one in its place, as
+// docs/operate/recovery.md says: another name and address, empty disks that take over the lost
+// ones' shards. The lost node is removed from the cluster; it returns the new one's name. The disks
+// are not filled yet: AwaitHealthy waits for that. All others have to be up, and to do without its
+// disks.
 func (l *Lab) Replace(ctx context.Context, node string) (string, error) {
 	i, err := l.index(node)
 	if err != nil {

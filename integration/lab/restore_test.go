@@ -193,7 +193,7 @@ func TestASiteIsRestoredByTheManual(t *testing.T) {
 			server.ServeHTTP(w, r)
 		}
 	})
-	page := manual.Page(t, "docs/backup.md").With("https://s3.example.com", endpoint)
+	page := manual.Page(t, "docs/protect/backup.md").With("https://s3.example.com", endpoint)
 	c.run(old, page.Section("Set up backups").Script("repository add offsite"))
 	images := fillSite(c, old)
 	must(t, old.Do(FaultKillAll, "n1"))

@@ -14,11 +14,11 @@ import (
 	"clade/integration/manual"
 )
 
-// followRacksPage runs the commands of a section of docs/racks.md on the witness. Each command that
-// can be repeated is, until it prints the lines that the page shows.
+// followRacksPage runs the commands of a section of docs/operate/racks.md on the witness. Each
+// command that can be repeated is, until it prints the lines that the page shows.
 func followRacksPage(t *testing.T, l *Lab, heading string) {
 	t.Helper()
-	_, section, _ := strings.Cut(manual.Page(t, "docs/racks.md").String(), "\n## "+heading+"\n")
+	_, section, _ := strings.Cut(manual.Page(t, "docs/operate/racks.md").String(), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	steps := manual.StepsOf(section)
 	if len(steps) == 0 {

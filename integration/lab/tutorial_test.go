@@ -57,13 +57,13 @@ func readersShell(t *testing.T) func(ctx context.Context, script string) *exec.C
 	return shell
 }
 
-// TestTutorial runs the commands of docs/tutorial.md in one shell, as a reader does.
+// TestTutorial runs the commands of docs/start/tutorial.md in one shell, as a reader does.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	shell, name := readersShell(t), fmt.Sprintf("tut%d", os.Getpid())
 	t.Cleanup(func() { _ = shell(context.Background(), "clade lab down --name "+name).Run() }) // after a failure
 
-	steps := manual.Page(t, "docs/tutorial.md").Steps()
+	steps := manual.Page(t, "docs/start/tutorial.md").Steps()
 	if len(steps) < 10 || steps[0].Commands[0] != "make build" {
 		t.Fatalf("the tutorial does not begin with the build, or has too few steps: %q", steps)
 	}

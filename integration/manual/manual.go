@@ -17,7 +17,7 @@ type Text struct {
 	text  string
 }
 
-// Page returns a page by its path in the repository, such as "docs/install.md".
+// Page returns a page by its path in the repository, such as "docs/start/install.md".
 func Page(t testing.TB, path string) Text {
 	t.Helper()
 	dir, err := os.Getwd()

@@ -3,7 +3,6 @@ package tidy
 import (
 	"go/ast"
 	"go/token"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -43,17 +42,10 @@ func TestStandardTerms(t *testing.T) {
 			}
 		}
 	}
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
+	for page, text := range manualPages(t) {
+		check(filepath.Base(page), text)
 	}
-	for _, page := range append(pages, "../../README.md") {
-		text, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		check(filepath.Base(page), string(text))
-	}
+	check("README.md", read(t, "README.md"))
 	for _, p := range packages(t) {
 		if strings.Contains(p.ImportPath, "/integration/") || strings.HasSuffix(p.ImportPath, "test") {
 			continue

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// public lists the packages that other programs may import (docs/upgrade.md).
+// public lists the packages that other programs may import (docs/operate/upgrade.md).
 var public = []string{"aoe", "aoe/link", "aoe/initiator", "cluster/api", "cluster/client"}
 
 // TestPublicPackagesStayCompatible finds what a list of names cannot show, such as a struct that

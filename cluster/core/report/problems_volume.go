@@ -77,7 +77,7 @@ func downProblem(s *Status, v *VolumeStatus) {
 	if v.Unreached {
 		s.add(key, "let the machines of all nodes receive and send under other MACs than their own. "+
 			"In virtual machines that is a setting of the hypervisor's port: "+
-			"see \"Nodes in virtual machines\" in planning.md",
+			"see \"Nodes in virtual machines\" in start/planning.md",
 			"no host can reach volume %s (%s): other frames arrive, but no node receives those sent to its MACs",
 			v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
 		return

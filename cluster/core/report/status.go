@@ -171,7 +171,7 @@ type VolumeStatus struct {
 	// By an operator: it is not rebalanced to other disks.
 	ChosenDisks raid.DiskSet `json:"chosen_disks,omitempty"`
 	NextLayout  string       `json:"next_layout,omitempty"` // the layout that it is changing to
-	Health      string       `json:"health"`                // see docs/concepts.md
+	Health      string       `json:"health"`                // see docs/start/concepts.md
 	// Why some I/O waits or fails although the volume is served: see HealthText.
 	Condition string `json:"condition,omitempty"`
 	// It is served, but no host can reach it; then its health is down.

@@ -145,7 +145,8 @@ func (f *drainFlags) choose(cmd *cobra.Command, t *Target, args []string) (drain
 	}
 	if f.machine {
 		fmt.Fprintf(cmd.ErrOrStderr(),
-			"no other node is known to share the machine of %s; if one does, see racks.md in the manual\n", n.Name)
+			"no other node is known to share the machine of %s; if one does, see operate/racks.md in the manual\n",
+			n.Name)
 	} else if why := onlyTheNode(s, n, args[0]); why != "" {
 		warn(cmd, why)
 	}

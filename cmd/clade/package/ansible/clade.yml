@@ -1,4 +1,4 @@
-# Installs a Clade cluster, or upgrades it node by node. See ansible.md in the manual.
+# Installs a Clade cluster, or upgrades it node by node. See start/ansible.md in the manual.
 - name: Install Clade
   hosts: clade
   become: true

@@ -1,4 +1,4 @@
-# Clade's CSI plugin for Nomad: see kubernetes.md in the manual. Both services run on every client, so a controller is left when one is lost.
+# Clade's CSI plugin for Nomad: see hosts/kubernetes.md in the manual. Both services run on every client, so a controller is left when one is lost.
 variable "image" {
   description = "the image that the Dockerfile beside this file makes"
   type        = string
