@@ -35,4 +35,7 @@ type NVMeAttachment struct {
 	Refused []string `json:"refused,omitempty" doc:"IP addresses of other machines that lately used the host's NQN"`
 	Stale   []string `json:"stale,omitempty" doc:"Nodes on which the host is still connected to an ended attachment"`
 	OldKey  bool     `json:"old_key,omitempty" doc:"A connection uses a key that has been replaced"`
+
+	Ambiguous []string `json:"ambiguous,omitempty" doc:"Sources that use the same listener: ports, or clones"`
+	ReadOnly  bool     `json:"read_only,omitempty" doc:"Writes fail, because the host takes no ANA change notices"`
 }

@@ -22,6 +22,7 @@ const (
 	SequenceError       = DoNotRetry | 0x0C
 	InvalidDataLength   = DoNotRetry | 0x0F
 	InvalidSGLType      = DoNotRetry | 0x11
+	WriteProtected      = DoNotRetry | 0x20
 	OutOfRange          = DoNotRetry | 0x80
 	CapacityExceeded    = DoNotRetry | 0x81
 	EventLimitExceeded  = DoNotRetry | 0x105

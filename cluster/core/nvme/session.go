@@ -18,6 +18,11 @@ type Session struct {
 	From       string // an IP address
 	State      SessionState
 	OldKey     bool `json:",omitempty"` // it has authenticated with a key that has been replaced
+
+	// Ambiguous says that another address uses the same listener: a second port, or a clone.
+	Ambiguous bool `json:",omitempty"`
+	// ReadOnly says that its writes fail, because it does not answer ANA change notices.
+	ReadOnly bool `json:",omitempty"`
 }
 
 // SameMachine reports whether two sessions of a host may come from one machine. The ports of a

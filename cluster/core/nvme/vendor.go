@@ -14,6 +14,7 @@ type VolumeEntry struct {
 	Serial   string
 	NGUID    [16]byte
 	NeedsKey bool
+	InUse    bool // the host is connected to it, but only from other addresses
 }
 
 // Data returns the record.
@@ -21,6 +22,9 @@ func (e VolumeEntry) Data() []byte {
 	b := make([]byte, DiscoveryRecordBytes)
 	if e.NeedsKey {
 		b[0] = 1
+	}
+	if e.InUse {
+		b[0] |= 2
 	}
 	copy(b[16:32], e.NGUID[:])
 	copy(b[32:64], e.Serial)
@@ -37,6 +41,7 @@ func ParseVolumeEntry(b []byte) (VolumeEntry, error) {
 	}
 	return VolumeEntry{
 		NeedsKey: b[0]&1 != 0,
+		InUse:    b[0]&2 != 0,
 		NGUID:    [16]byte(b[16:32]),
 		Serial:   terminated(b[32:64]),
 		Address:  terminated(b[64:96]),

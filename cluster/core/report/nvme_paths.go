@@ -71,6 +71,7 @@ func (w *View) nvmeProblems(out *Status, due PathDeadlines) {
 	out.sharedAddressProblems(listeners)
 	names := namesByAddress(out.Volumes)
 	out.sessionProblems(names)
+	out.initiatorNotices(names)
 	if len(listeners) == 0 {
 		out.add("nvme-no-listener", "on each node, "+listenAdvice,
 			"no node listens for NVMe/TCP, so NVMe hosts cannot use %s", listVolumes(attached, names)).urgent()

@@ -74,6 +74,10 @@ func describeSessions(a *api.NVMeAttachment, sessions []nvme.Session) {
 			live = append(live, x)
 			a.Sources = addSorted(a.Sources, x.From)
 			a.OldKey = a.OldKey || x.OldKey
+			a.ReadOnly = a.ReadOnly || x.ReadOnly
+			if x.Ambiguous {
+				a.Ambiguous = addSorted(a.Ambiguous, x.From)
+			}
 		}
 	}
 	for _, x := range sessions {

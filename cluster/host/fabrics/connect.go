@@ -27,6 +27,8 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 		return nil, err
 	}
 	switch {
+	case v.usedByClone():
+		return nil, v.cloneError()
 	case !v.NeedsKey:
 		h.Key = nvme.Key{}
 	case !CanAuthenticate(): // such a driver may write the key to the kernel's log

@@ -135,8 +135,8 @@ func (t *Target) dispatch(q *conn, cmd *nvme.Command, data []byte, readNs int64)
 	switch status := cmd.Check(data); {
 	case status != nvme.Success:
 		t.respond(q, cmd.ID(), status, 0)
-	case cmd.DataBytes() > nvme.AdminDataBytesMax && (q.controller == nil || q.controller.subsystem == nil):
-		t.respond(q, cmd.ID(), nvme.InvalidField, 0) // strangers get no large buffers
+	case cmd.DataBytes() > t.dataBytesMax(q.controller):
+		t.respond(q, cmd.ID(), nvme.InvalidField, 0)
 	case q.listener == DiscoveryListener && connectsToVolume(cmd, data):
 		t.respond(q, cmd.ID(), nvme.ConnectInvalid, 0)
 	case q.login != nil:

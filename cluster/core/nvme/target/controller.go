@@ -22,8 +22,12 @@ type controller struct {
 	ioEnded  bool
 	commands []*command // of the I/O queue
 
+	ioSinceNs int64
+	heardNs   int64 // of the last admin command
+
 	challengedNs int64
-	lateProofs   int // in a row
+	lateProofs   int  // in a row
+	readOnly     bool // a write has failed for lack of a proof, and no grant has followed
 
 	events     events
 	ana        nvme.ANAState
@@ -58,6 +62,7 @@ func (t *Target) startIO(c *controller, q *conn) {
 	}
 	c.io = q
 	c.ioEnded = false
+	c.ioSinceNs = t.now
 	s := c.subsystem
 	t.presence.touch(s)
 	t.reviewLogin(s)

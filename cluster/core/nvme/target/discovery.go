@@ -85,6 +85,19 @@ func (t *Target) connectDiscovery(c *controller, id uint16) {
 	t.respond(c.admin, id, nvme.Success, uint64(c.id))
 }
 
+// dataBytesMax denies strangers large buffers (N11). But SPDK and FreeBSD read their whole
+// discovery log with one command, whatever limit the controller declares.
+func (t *Target) dataBytesMax(c *controller) int {
+	switch {
+	case c == nil:
+		return nvme.AdminDataBytesMax
+	case c.subsystem != nil:
+		return nvme.DataBytesMax
+	}
+	d := &t.directory
+	return nvme.AdminDataBytesMax + len(d.byHost[c.hostNQN])*len(d.ports)*nvme.DiscoveryRecordBytes
+}
+
 // discoveryLog answers Get Log Page for LogDiscovery and LogVolumes.
 func (t *Target) discoveryLog(c *controller, cmd *nvme.Command) []byte {
 	d := &t.directory
@@ -95,7 +108,7 @@ func (t *Target) discoveryLog(c *controller, cmd *nvme.Command) []byte {
 		}
 	}
 	if cmd.Selector() == nvme.LogVolumes {
-		return d.encode(cmd, len(visible), func(i int) []byte { return t.volumeEntry(visible[i]).Data() })
+		return d.encode(cmd, len(visible), func(i int) []byte { return t.volumeEntry(visible[i], c).Data() })
 	}
 	ports := len(d.ports)
 	return d.encode(cmd, len(visible)*ports, func(i int) []byte {
@@ -103,10 +116,10 @@ func (t *Target) discoveryLog(c *controller, cmd *nvme.Command) []byte {
 	})
 }
 
-func (t *Target) volumeEntry(s *subsystem) nvme.VolumeEntry {
+func (t *Target) volumeEntry(s *subsystem, asker *controller) nvme.VolumeEntry {
 	v := s.volume
 	return nvme.VolumeEntry{NQN: s.nqn, Name: v.Name, Address: v.Address, Serial: v.Serial,
-		NGUID: NGUID(v.Origin, v.ID), NeedsKey: !s.Key.IsZero()}
+		NGUID: NGUID(v.Origin, v.ID), NeedsKey: !s.Key.IsZero(), InUse: t.usedElsewhere(s, asker.admin.from)}
 }
 
 // encode returns only the requested part of a log, which as a whole may have megabytes.

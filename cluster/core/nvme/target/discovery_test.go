@@ -76,3 +76,16 @@ func TestTheDiscoveryPortServesNoVolume(t *testing.T) {
 	x.Subsystem = nvme.DiscoveryNQN
 	w.open(0, target.DiscoveryListener, hostAddress).login(x, nvme.Key{}, nil)
 }
+
+func TestOneCommandReadsALogOf63Entries(t *testing.T) {
+	w := newWorld(t)
+	many := make([]nvme.Port, 64)
+	for i := range many {
+		many[i] = nvme.Port{ID: uint16(i), Address: netip.AddrPortFrom(elsewhere, uint16(4420+i))}
+	}
+	w.Nodes[0].SetPorts(many)
+	l := w.discover(web2, hostAddress)
+	last, _ := nvme.ParseDiscoveryEntry(l.must(nvme.NewGetLog(nvme.LogDiscovery, 0, 64<<10))[63<<10:])
+	same(t, last.Port, many[62])
+	l.expect(l.send(nvme.NewGetLog(nvme.LogDiscovery, 0, 65<<10), nil), nvme.InvalidField)
+}

@@ -19,6 +19,9 @@ const (
 	pauseMaxNs = 100 * ms
 	// proofMaxNs bounds the age of a proof that releases held writes, for the same reason (N1).
 	proofMaxNs = 500 * ms
+	// silenceMaxNs after a host's last admin command, its writes need a new proof. The keep-alive
+	// timer would bound a dead host's writes too, but hosts choose it, and some choose minutes.
+	silenceMaxNs = 5 * second
 	// lateProofsMax is how often a challenge is repeated before a slow host has to resend instead.
 	lateProofsMax = 3
 	// grantMinNs is how long a busy controller keeps the grant while another one waits for it.
@@ -118,10 +121,19 @@ func (t *Target) checkProof(c *controller) {
 		t.dropHeld(c)
 	}
 	c.lateProofs = 0
+	t.setReadOnly(c, false)
 	s.grant = grant{c, grantHeld, t.now}
 	t.followGrant(c)
 	t.retryDropped(c)
 	t.releaseHeld(c)
+}
+
+// setReadOnly lets status name a host that cannot get the grant.
+func (t *Target) setReadOnly(c *controller, readOnly bool) {
+	if c.readOnly != readOnly {
+		c.readOnly = readOnly
+		t.presence.touch(c.subsystem)
+	}
 }
 
 // revoke ends an attachment's grant or challenge, and withdraws what has not been admitted (N5).

@@ -107,3 +107,38 @@ func TestOnePathIsOptimized(t *testing.T) {
 	paths[0].write(1) // the host has lost the optimized path, which the node does not know yet
 	expect(0)
 }
+
+func TestADeadHostsWriteExpiresWhateverItsKeepAlive(t *testing.T) {
+	for silenceNs, want := range map[int64]byte{4900 * ms: 2, 5010 * ms: 1} {
+		w, p := granted(t)
+		w.run(silenceNs)
+		id := p.sendWrite(2)
+		w.expectVersion(want)
+		same(t, p.complete(id), nvme.Success) // a host that is only quiet sees no error
+	}
+}
+
+func TestAHostWithoutANANoticesIsReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		notices uint32
+		want    nvme.Status
+	}{
+		"it chooses other notices": {nvme.EventNamespace, nvme.WriteProtected},
+		"it has not chosen yet":    {0, nvme.InternalPathError},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.connect(web1, 0, 0)
+			p.admin.must(nvme.NewSetFeatures(nvme.FeatureEvents, c.notices))
+			same(t, p.complete(p.sendWrite(1)), c.want)
+			p.io.expect(p.sendRead(), nil)
+			w.expectVersion(0)
+			same(t, w.Nodes[0].Sessions[0].ReadOnly, true)
+
+			p.admin.must(nvme.NewSetFeatures(nvme.FeatureEvents, nvme.EventANA))
+			p.write(2)
+			w.expectVersion(2)
+			same(t, w.Nodes[0].Sessions[0].ReadOnly, false)
+		})
+	}
+}

@@ -41,6 +41,9 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 		status = nvme.AccessDenied
 	case c.ana == nvme.Inaccessible && !rule.Off("N1_OWNER"):
 		status = nvme.PathInaccessible
+	case status == nvme.Success && r.Op == OpWrite && c.events.declinesANA():
+		status = nvme.WriteProtected // after a path error, the host would retry forever
+		t.setReadOnly(c, true)
 	}
 	if status != nvme.Success {
 		t.respond(c.io, entry.ID(), status, 0)
@@ -58,6 +61,8 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 	case writes && !c.grantIs(grantHeld) && !rule.Off("N2_GRANT"):
 		t.hold(cmd, r.Data)
 	case writes && t.now-readNs > pauseMaxNs && !rule.Off("N1_LATE"):
+		t.hold(cmd, r.Data)
+	case writes && t.now-c.heardNs > silenceMaxNs && !rule.Off("N4_SILENCE"):
 		t.hold(cmd, r.Data)
 	default:
 		t.execute(cmd, r.Data)
@@ -128,13 +133,22 @@ func overflows(r nvme.Range) bool { return r.First > math.MaxInt64/nvme.BlockByt
 func (t *Target) newCommand(c *controller, id uint16, r *Request) *command {
 	cmd := &command{controller: c, id: id, request: *r}
 	cmd.request.Data = nil
-	cmd.deadline.fire = func() { t.finish(cmd, nvme.InternalPathError) }
+	cmd.deadline.fire = func() { t.expire(cmd) }
 	t.timers.set(&cmd.deadline, t.now+commandMaxNs)
 	if rule.Off("N6_DEADLINE") {
 		t.timers.stop(&cmd.deadline)
 	}
 	c.commands = append(c.commands, cmd)
 	return cmd
+}
+
+func (t *Target) expire(cmd *command) {
+	c := cmd.controller
+	unchallenged := c.challengedNs == 0 || c.grantIs(grantWanted) // no notice could be sent
+	if cmd.held && unchallenged {
+		t.setReadOnly(c, true)
+	}
+	t.finish(cmd, nvme.InternalPathError)
 }
 
 func (t *Target) submit(cmd *command, r Request) {

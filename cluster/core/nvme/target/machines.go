@@ -2,6 +2,7 @@ package target
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"clade/cluster/core/nvme"
@@ -51,11 +52,32 @@ func (s *subsystem) sessions() (sessions []nvme.Session) {
 		}
 		x := c.session(c.io, state)
 		x.OldKey = c.usesOldKey()
+		x.Ambiguous = c.sharesListener()
+		x.ReadOnly = c.readOnly
 		if !slices.Contains(sessions, x) {
 			sessions = append(sessions, x)
 		}
 	}
 	return sessions
+}
+
+// sharesListener reports whether the host also uses c's listener from another address. Each must
+// have been heard after the other's login, which rules out a host that has changed its address.
+func (c *controller) sharesListener() bool {
+	return slices.ContainsFunc(c.subsystem.controllers, func(other *controller) bool {
+		simultaneous := min(c.heardNs, other.heardNs) > max(c.ioSinceNs, other.ioSinceNs)
+		return simultaneous && other.live() && other.io.listener == c.io.listener && other.io.from != c.io.from
+	})
+}
+
+// usedElsewhere reports whether an attachment is connected, but not from this address. A node
+// cannot tell a clone with the same host ID from a second port, but the machine that asks can: it
+// knows whether it has a path already.
+func (t *Target) usedElsewhere(s *subsystem, from netip.Addr) bool {
+	reported, _ := t.peerSessions(s)
+	connected := append(s.sessions(), reported...)
+	isAsker := func(x nvme.Session) bool { return x.From == from.String() }
+	return len(connected) > 0 && !slices.ContainsFunc(connected, isAsker)
 }
 
 // peerSessions returns an attachment's live sessions on the highest-ranking peer that has any.
@@ -108,8 +130,14 @@ func (t *Target) yieldToPeers(s *subsystem) {
 	}
 }
 
-// heardFrom keeps a clone that retries constantly from winning when the original stalls.
+// heardFrom is called for each admin command of a live controller.
 func (t *Target) heardFrom(c *controller) {
+	shared := c.sharesListener()
+	c.heardNs = t.now
+	if c.sharesListener() != shared {
+		t.presence.touch(c.subsystem)
+	}
+	// A clone that retries constantly must not win when the original stalls.
 	if r := &c.subsystem.rivals; len(r.refused) > 0 {
 		r.winner = c.session(c.io, nvme.SessionLive)
 		r.winnerUntilNs = t.now + c.keepAliveNs + reconnectNs

@@ -23,7 +23,7 @@ func TestASecondMachineIsRefusedOnEveryNode(t *testing.T) {
 	for i := range 120 { // more than a node has controllers for
 		w.loginClone(i%3, nvme.ConnectInvalidHost)
 	}
-	p.io.expect(p.sendWrite(2), nil)
+	same(t, p.complete(p.sendWrite(2)), nvme.Success)
 	w.Move(1)
 	w.loginClone(1, nvme.ConnectInvalidHost)
 	w.run(119 * second) // the first machine is silent, and its controller expires
@@ -80,5 +80,46 @@ func TestAStalledWinnerKeepsItsPlace(t *testing.T) {
 			p.admin.close()
 		}
 		w.loginClone(0, nil)
+	}
+}
+
+func TestTwoAddressesOnOneListenerAreReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		listener         int
+		firstLives, want bool
+	}{
+		"a clone with the same host ID": {0, true, true},
+		"a new address":                 {0, false, false},
+		"a port for each listener":      {1, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, first := granted(t)
+			other := w.connectFrom(secondPort, web1, 0, c.listener)
+			other.write(2)
+			if c.firstLives {
+				first.admin.must(nvme.NewCommand(nvme.OpKeepAlive))
+			}
+			w.tick()
+			same(t, w.Nodes[0].Sessions[0].Ambiguous, c.want)
+			same(t, w.Nodes[0].Sessions[1].Ambiguous, c.want)
+			other.admin.close()
+			w.tick()
+			same(t, w.Nodes[0].Sessions[0].Ambiguous, false)
+		})
+	}
+}
+
+func TestDiscoveryTellsASecondMachineOfTheFirst(t *testing.T) {
+	for node := range 2 { // the node that answers, and a peer
+		w := newWorld(t)
+		inUse := func(l *link) bool {
+			entry, _ := nvme.ParseVolumeEntry(l.must(nvme.NewGetLog(nvme.LogVolumes, 1024, 1024)))
+			return entry.InUse
+		}
+		p := w.connect(web1, node, 0)
+		same(t, inUse(w.discover(web1, hostAddress)), false)
+		same(t, inUse(w.discover(web1, elsewhere)), true)
+		p.admin.close()
+		same(t, inUse(w.discover(web1, elsewhere)), false)
 	}
 }

@@ -24,6 +24,7 @@ func TestMutations(t *testing.T) {
 		"N4_CLOSE":      "TestWhatEndsAGrant",
 		"N4_JUMP":       "TestWhatEndsAGrant",
 		"N4_PAUSE":      "TestWhatEndsAGrant",
+		"N4_SILENCE":    "TestADeadHostsWriteExpiresWhateverItsKeepAlive",
 		"N4_CHALLENGE":  "TestAPauseEndsAChallenge",
 		"N5_COMPLETE":   "TestAnOverdueWriteIsWithdrawn",
 		"N5_REVOKE":     "TestADiscardEndsWithItsGrant",

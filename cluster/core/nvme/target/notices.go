@@ -15,6 +15,10 @@ type events struct {
 	requestID        uint16
 }
 
+// declinesANA reports whether the host has chosen its notices, and left out those that challenge
+// it. Having chosen none yet is different: after a reconnect, Linux may send writes first.
+func (e *events) declinesANA() bool { return e.enabled != 0 && e.enabled&nvme.EventANA == 0 }
+
 func (t *Target) eventRequest(c *controller, id uint16) {
 	if c.events.requested {
 		// The next request of such a host would not prove that it has seen a notice.

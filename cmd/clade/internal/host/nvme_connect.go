@@ -46,11 +46,14 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 	if err := fabrics.Load(); err != nil {
 		return row, err
 	}
+	found, err := o.locate(ctx, nodes, arg)
+	if err != nil {
+		return row, err
+	}
+	if err := found.AwaitUnused(ctx, fabrics.Host{NQN: fabrics.LocalNQN()}); err != nil {
+		return row, err
+	}
 	err = exclusively(nvmeLock, func() error {
-		found, err := o.locate(ctx, nodes, arg)
-		if err != nil {
-			return err
-		}
 		v, err := recordOf(found, o.keyFile)
 		if err != nil {
 			return err
