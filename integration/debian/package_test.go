@@ -13,7 +13,7 @@ import (
 // TestPackageKeepsData through an upgrade, a removal and a purge.
 func TestPackageKeepsData(t *testing.T) {
 	top := wanted(t)
-	first, second := build(t, top, ""), build(t, top, "0.13.1")
+	first, second := build(t, top, ""), build(t, top, "0.14.1")
 	for _, deb := range []string{first, second} {
 		if out, err := exec.CommandContext(t.Context(), "lintian", "--allow-root", "--fail-on", "error", deb).CombinedOutput(); err != nil {
 			t.Errorf("lintian: %v\n%s", err, out)
@@ -66,26 +66,26 @@ func TestPackageKeepsData(t *testing.T) {
 		}
 	}
 
-	running("0.13.0")
+	running("0.14.0")
 	if out := m.run("apt-get install -yq /root/second.deb"); !strings.Contains(out, "systemctl restart clade") {
 		t.Errorf("the upgrade does not say how to go on:\n%s", out)
 	}
-	running("0.13.0")
+	running("0.14.0")
 	m.run("systemctl restart clade")
-	running("0.13.1")
+	running("0.14.1")
 	same("after the upgrade")
 
 	// A unit of root's, as the manual of the first release had it, takes the node back, and the package says how to go on.
 	m.run(`cp /usr/bin/clade /usr/local/bin/
 		printf '[Service]\nExecStart=/usr/local/bin/clade serve\n[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/clade.service
 		systemctl daemon-reload; systemctl reenable clade; systemctl restart clade`)
-	running("0.13.1")
+	running("0.14.1")
 	m.run(`chown root:root /var/lib/clade/*
 		apt-get install --reinstall -yq /root/second.deb | tr -d '\r' >/tmp/said
 		sh -ec "$(sed -n 's/.*run this first: //p' /tmp/said)"
 		systemctl restart clade
 		[ "$(systemctl show -P User clade)" = clade ]`)
-	running("0.13.1")
+	running("0.14.1")
 	same("after root has run the node")
 	m.run(`[ "$(stat -c %U /var/lib/clade/disks.json)" = clade ]`)
 
@@ -94,7 +94,7 @@ func TestPackageKeepsData(t *testing.T) {
 		t.Errorf("the purge does not say what stays:\n%s", out)
 	}
 	m.run("apt-get install -yq /root/second.deb; systemctl enable --now clade")
-	running("0.13.1")
+	running("0.14.1")
 	same("after a purge")
 }
 

@@ -114,7 +114,7 @@ spec:
       tolerations: [{"operator":"Exists"}]
       containers:
         - name: clade
-          image: REGISTRY/clade-csi:0.13.0
+          image: REGISTRY/clade-csi:0.14.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             exec:
@@ -200,7 +200,7 @@ spec:
       tolerations: []
       containers:
         - name: clade
-          image: REGISTRY/clade-csi:0.13.0
+          image: REGISTRY/clade-csi:0.14.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             exec:
