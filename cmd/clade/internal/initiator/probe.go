@@ -127,18 +127,21 @@ volume that is served at the start.`,
 				})
 			}
 			return o.withClient(args, func(s *session, c *initiator.Client) error {
-				shelf, slot := c.Address()
-				linux, err := s.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: shelf, Slot: slot, Mode: initiator.ModeLinux})
-				if err != nil {
+				if err := awaitVolume(ctx, c); err != nil || ctx.Err() != nil {
 					return err
 				}
-				for _, client := range []*initiator.Client{c, linux} {
-					if err := awaitVolume(ctx, client); err != nil || ctx.Err() != nil {
-						return err
-					}
+				probers := []*prober{{client: c, off: off, pause: pause}}
+				switch linux, err := s.linuxClient(ctx, c); {
+				case ctx.Err() != nil:
+					return nil
+				case errors.Is(err, errSecondMAC):
+					fmt.Fprintf(cmd.ErrOrStderr(), "Note: %v.\n", err)
+				case err != nil:
+					return err
+				default:
+					probers = append(probers, &prober{client: linux, off: off + probeBytes, pause: pause})
 				}
-				return o.probe(cmd, []*prober{{client: c, off: off, pause: pause},
-					{client: linux, off: off + probeBytes, pause: pause}}, every, count)
+				return o.probe(cmd, probers, every, count)
 			})
 		},
 	}
@@ -149,6 +152,37 @@ volume that is served at the start.`,
 	o.nvme.add(cmd)
 	_ = cmd.MarkFlagRequired("offset") // fails only for a flag that does not exist
 	return cmd
+}
+
+var errSecondMAC = errors.New("the Linux driver's timing is not measured: it needs a second MAC address, which the " +
+	"volume's attached hosts, mask or reservation exclude. To measure it, probe an unrestricted volume")
+
+// linuxClient returns a second client of c's volume, with the Linux driver's timing. That driver
+// ignores refusals, so they would look like a stall. An ordinary client tries its address first.
+func (s *session) linuxClient(ctx context.Context, c *initiator.Client) (*initiator.Client, error) {
+	short, cancel := context.WithTimeout(ctx, letInMax)
+	defer cancel()
+	if mask, _ := c.Mask(short); len(mask) > 0 { // not every target supports masks
+		return nil, errSecondMAC
+	}
+	shelf, slot := c.Address()
+	cfg := initiator.Config{MAC: initiator.NewMAC(), Shelf: shelf, Slot: slot}
+	trial, err := s.host.NewClient(cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err = awaitVolume(ctx, trial); err == nil {
+		err = trial.ReadAt(ctx, make([]byte, initiator.SectorBytes), 0)
+	}
+	if err = errors.Join(err, trial.Close()); errors.Is(err, initiator.ErrReserved) {
+		return nil, errSecondMAC
+	}
+	cfg.Mode = initiator.ModeLinux
+	linux, err := s.host.NewClient(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return linux, awaitVolume(ctx, linux)
 }
 
 // probe prints a line for each interval. Over AoE, a second prober has the Linux driver's timing.

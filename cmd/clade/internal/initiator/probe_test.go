@@ -62,3 +62,14 @@ func TestProberCountsWaitsAcrossIntervals(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeReportsNoStallOfAnExcludedClient(t *testing.T) {
+	b := newInitiatorBench(t)
+	const admitted = "02:00:00:00:00:07"
+	b.want(0, "reserve", "-i", "san", "e7.1", "--set", "--mac", admitted)
+	out := b.want(0, "probe", "-i", "san", "e7.1", "--source-mac", admitted,
+		"--offset", "0", "--every", "50ms", "--count", "2")
+	if strings.Count(out, "longest wait") != 2 || strings.Contains(out, "Linux") {
+		t.Errorf("want two intervals without the Linux driver's timing:\n%s", out)
+	}
+}
