@@ -54,28 +54,30 @@ GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(
 .DEFAULT_GOAL := help
 .PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 initiators openapi-client csi postgres kubernetes image manifest lint packages packages-test manual-test nvme-hosts release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-slowed bench-compare ci nightly clean
 
-help: ## this list
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help: ## Everyday: this list
+	@for group in Everyday Packaging Containers Simulation 'Slow checks' Benchmarks; do echo "$$group"; \
+	  awk -F":.*## $$group: " '/^[a-z0-9-]+:/ && NF == 2 {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST); \
+	done
 
-build: ## bin/clade, a static binary
+build: ## Everyday: build bin/clade
 	@[ -e bin/clade ] || echo "Building bin/clade. The first build takes one or two minutes."
 	$(GO) build -o bin/clade ./cmd/clade
 
 # Under sudo, go is often not in PATH: then the program of an earlier `make build` is installed.
-install: $(if $(shell command -v $(GO)),build) ## install the program as PREFIX/bin/clade (PREFIX=/usr/local, DESTDIR=)
+install: $(if $(shell command -v $(GO)),build) ## Packaging: install PREFIX/bin/clade (PREFIX=/usr/local DESTDIR=)
 	install -d "$(DESTDIR)$(PREFIX)/bin"
 	install -m 755 bin/clade "$(DESTDIR)$(PREFIX)/bin/clade"
 
-uninstall: ## remove what make install has installed
+uninstall: ## Packaging: undo make install
 	rm -f "$(DESTDIR)$(PREFIX)/bin/clade"
 
 # All suites feed one summary, so that the totals come last.
-test: ## the quick tests and a failover, in five minutes; ALL=1: every test that this machine can run, also those that download guests or use Docker (SUITES="pure disk io guests labs")
+test: ## Everyday: the quick tests, in five minutes (ALL=1: all tests)
 	@set -o pipefail; export CLADE_TEST_ALL=$(if $(ALL),1); { failed=0; \
 	  $(foreach s,$(SUITES),$(TEST) $(if $(ALL),,-short) $(flags-$s) $(packages-$s) || failed=1;) \
 	  exit $$failed; } | $(SUMMARY) $(if $(ALL),-slowest 30) $(if $(filter quick,$(SUITES)),$(packages-long))
 
-check: ## a quick look between commits: format, vet, and short tests of all packages but those in integration
+check: ## Everyday: format, vet and short tests, before a commit
 	@u=$$(gofmt -l $$(git ls-files "*.go")); [ -z "$$u" ] || { echo "gofmt these: $$u"; exit 1; }
 	$(GO) vet ./...
 	$(GO) test -short $(flags-io) $$($(GO) list ./... | grep -v /integration/)
@@ -91,7 +93,7 @@ race-skips = sed -nE '\,"$(DISK)",d; s,.*"Action":"skip".*"Package":"([^"]+)".*"
 # The pure suite has no goroutines. A block device's server is a detached process, so it reports races in files.
 # By default the detector maps the shadow memory of each large allocation again, which quadruples the page faults.
 race: export GORACE = atexit_sleep_ms=0 clear_shadow_mmap_threshold=16777216
-race: race-build ## the disk and io suites, except torture, and the server of block devices, under the race detector; then what io skipped there, without it
+race: race-build ## Slow checks: tests under the race detector
 	@rm -f bin/race-report.*; set -o pipefail; { failed=0; \
 	  CGO_ENABLED=1 $(TEST) $(RACE) -p 3 -parallel 2 $(packages-race) | tee bin/race.json || failed=1; \
 	  $(TEST) $(flags-io) -run "^($$($(call race-skips,2) | paste -sd '|'))$$" $$($(call race-skips,1)) || failed=1; \
@@ -107,39 +109,40 @@ race-build:
 # MOVE=1 is short for WITH=move, and so on.
 sim-short = $(foreach f,RECOVER FORCE MOVE SNAP CLONE GROUP SHELVES RACKS PREDICT,$(if $($(f)),$(f)))
 sim-flags = $(addprefix -,$(WITH) $(shell echo $(sim-short) | tr A-Z a-z)) $(if $(ONLY),-only) $(if $(PAIRS),-pairs)
-sim: ## simulated clusters: SEEDS=n from START, or SEED=n with its timeline; WITH="clone move" requires features
+sim: ## Simulation: simulate clusters (SEEDS=200 START=n, or SEED=n; WITH="clone move")
 	cd integration/sim && $(GO) test -vet=off -timeout 0 $(sim-flags) \
 	  $(if $(SEED),-run 'TestSeed$$' -v -seed $(SEED),-run TestManySeeds -seeds $(SEEDS) -start $(START))
 
 sim-hashes: SEEDS = 50
-sim-hashes: ## show that a refactoring changed no behaviour: the simulator's effect hashes at REF=commit against this tree (SEEDS=50)
+sim-hashes: ## Simulation: check that behaviour is the same as at REF=commit (SEEDS=50)
 	@[ -n "$(REF)" ] || { echo "which commit? make sim-hashes REF=HEAD"; exit 2; }
 	integration/sim/hashes.sh "$(REF)" "$(SEEDS)"
 
-soak: ## fresh simulated clusters for MINUTES=n, a process a core
+soak: ## Simulation: simulate fresh seeds on all cores (MINUTES=10)
 	$(GO) test -c -o bin/sim.test ./integration/sim
-	@cd integration/sim; for core in $$(seq $$(nproc)); do \
-	  timeout -s INT $(MINUTES)m ../../bin/sim.test -test.run TestManySeeds -test.timeout 0 -seeds 100000000 -start $$(($(START) + RANDOM * 1000000 + RANDOM * 10)) 2>&1 & \
-	done; wait
+	@cd integration/sim; trap 'kill $$runs' INT; for core in $$(seq $$(nproc)); do \
+	  ../../bin/sim.test -test.run TestManySeeds -test.timeout 0 -for $(MINUTES)m -seeds 100000000 \
+	    -start $$(($(START) + RANDOM * 1000000 + RANDOM * 10)) 2>&1 & runs="$$runs $$!"; \
+	done; failed=0; for run in $$runs; do wait $$run || failed=1; done; exit $$failed
 
-mutations: ## switch the protocol's rules off one by one: the tests must notice each
+mutations: ## Simulation: check that a test fails without each protocol rule
 	$(GO) test -tags mutation -count=1 -p 1 -timeout $(TIMEOUT) -vet=off -run Mutation \
 	  $$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
 
 FUZZED ?= $$(git grep -l '^func Fuzz' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
-fuzz: ## every fuzz target for FUZZTIME=30s (FUZZED="./store ./aoe": only these packages)
+fuzz: ## Simulation: run each fuzz target (FUZZTIME=30s FUZZED="./store ./aoe")
 	@failed=0; for p in $(FUZZED); do for f in $$(sed -nE 's/^func (Fuzz\w*).*/\1/p' $$p/*_test.go); do \
 	  echo "== $$p $$f"; \
 	  $(GO) test -vet=off -run '^$$' -fuzz "^$$f$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 20x $$p || failed=1; \
 	done; done; exit $$failed
 
-model: ## the Spin model: the protocol holds, each seeded bug is found (needs spin and gcc)
+model: ## Simulation: check the Spin models (spin, gcc)
 	docs/model/check.sh quick
 
-arm64: ## under emulation: a node on a disk from amd64, one simulator seed, and the short pure tests (needs qemu-user)
+arm64: ## Slow checks: a node and the pure tests on emulated arm64 (qemu-user)
 	GO="$(GO)" integration/portability/arm64.sh $$($(GO) list ./... | grep -xE '$(PURE)' | grep -v /integration/)
 
-initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in QEMU, OCFS2, GFS2, vblade beside us (root; installs packages)
+initiators: ## Slow checks: Linux, iPXE, OCFS2 and GFS2 in guests (root; installs packages)
 	@for p in qemu-system-x86 seabios ipxe-qemu ipxe ovmf systemd-boot-efi kmod syslinux mtools dosfstools vblade aoetools tshark tcpdump libvirt-daemon-driver-qemu; do \
 	  dpkg -s $$p >/dev/null 2>&1 || need="$$need $$p"; done; \
 	  [ -z "$$need" ] || { apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends $$need; }
@@ -147,90 +150,90 @@ initiators: ## real initiators against labs: aoetools, Linux' driver and iPXE in
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 80m -guest.long
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 60m -guest.debian -run Persistent
 
-openapi-client: ## generate a TypeScript client from the OpenAPI description, and use a cluster with it (npm)
+openapi-client: ## Slow checks: use the API from a generated TypeScript client (npm)
 	$(GO) run ./integration/openapi
 
-csi: ## the CSI plugin: csi-sanity, every fault after every call, 255 volumes, the kernel's drivers in a guest (root; needs what .ci/run installs)
+csi: ## Slow checks: csi-sanity, and faults of the CSI driver (root)
 	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -csi.long
 
-postgres: ## PostgreSQL under pgbench, restored from 20 group snapshots taken while owners are killed (root, postgresql)
+postgres: ## Slow checks: restore PostgreSQL from group snapshots (root, postgresql)
 	CI=true $(GO) test ./integration/csi -count=1 -v -timeout 60m -run TestPostgreSQL -csi.postgres 20 $(ARGS)
 
-kubernetes: build ## the CSI driver on a real Kubernetes cluster in namespaces: the chart, our scenarios, the external storage suite (root, micromamba; RUN=TestTwentyClaims)
+kubernetes: build ## Slow checks: the CSI driver on Kubernetes (root, micromamba; RUN=TestName)
 	$(GO) test ./integration/kubernetes -count=1 -v -timeout 3h -run '$(RUN)' -exec "$(CURDIR)/integration/kubernetes/cluster.sh" $(ARGS)
 
-image: build ## the CSI driver's image as an archive, bin/clade-csi.tar; needs no registry (root, debootstrap)
+image: build ## Packaging: the CSI driver's image, bin/clade-csi.tar (root, debootstrap)
 	cmd/clade/package/csi-image.sh bin/clade bin/clade-csi.tar
 
-manifest: ## generate the plain Kubernetes manifest from the Helm chart (needs helm)
+manifest: ## Packaging: generate the Kubernetes manifest from the chart (helm)
 	m=$$(cmd/clade/package/csi-manifest.sh) && echo "$$m" > cmd/clade/package/csi/kubernetes.yaml
 
-lint: ## golangci-lint with .golangci.yml, and the types and format of the web UI (needs Node.js)
+lint: ## Everyday: golangci-lint, and the web UI's types and format
 	$(GOLANGCI) run --allow-parallel-runners ./...
 	GO="$(GO)" integration/page/lint.sh
 
-packages: ## deb, rpm and tarball for this machine, in bin/packages (ARCHS="amd64 arm64"; ARCHS=all: for all systems)
+packages: ## Packaging: deb, rpm and tarball in bin/packages (ARCHS="amd64 arm64", or all)
 	GO="$(GO)" cmd/clade/package/build.sh bin/packages $(or $(ARCHS),$(shell $(GO) env GOHOSTARCH))
 
-packages-test: ## type README.md's commands on bare Debian machines with systemd, upgrade and remove the packages, build a release twice (root; half an hour)
+packages-test: ## Slow checks: install, upgrade and remove the packages on Debian (root)
 	CI=true $(GO) test ./integration/debian -count=1 -v -timeout 60m -debian.long
 
-manual-test: ## the manual's commands on Debian machines: install, remote access, upgrade, uninstall, Ansible, and each transport (root, debootstrap, ansible-core, QEMU)
+manual-test: ## Slow checks: the manual's commands on Debian (root, debootstrap, Ansible, QEMU)
 	CI=true $(GO) test ./integration/debian -count=1 -v -timeout 60m -debian.long -run 'TheManual|Ansible'
 	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 60m -guest.debian -guest.long -run 'TheManual|NVMeCLI'
 
-nvme-hosts: ## NVMe/TCP on four Linux kernels, under fio through an upgrade and failures, and across a reboot (root, debootstrap, QEMU)
-	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 90m -guest.matrix -guest.long -guest.debian -run 'NVMe(Matrix|UnderFio|Persistent)'
+nvme-hosts: ## Slow checks: NVMe/TCP on four Linux kernels (root, debootstrap, QEMU)
+	CI=true $(GO) test ./integration/guest -count=1 -v -timeout 90m -guest.matrix -guest.long -guest.debian -run 'NVMe(HostSurvives|Matrix|UnderFio|Persistent)'
 
-release: ## the files of a version with their checksums, in bin/release: the same commit gives the same bits
+release: ## Packaging: reproducible packages for all systems, in bin/release
 	@[ -z "$$(git status --porcelain)" ] || { echo "a release needs a clean checkout: git status"; exit 2; }
 	rm -rf bin/release
 	cmd/clade/package/build.sh bin/release all
 	cd bin/release && sha256sum * > SHA256SUMS && cat SHA256SUMS
 
-demo: build ## three nodes, real data, two deaths: what Clade is for, in under two minutes (KEEP=1 leaves it up)
+demo: build ## Everyday: three nodes and two node failures (KEEP=1 keeps the cluster)
 	@KEEP=$(KEEP) bin/clade lab demo
 
-lab: build ## a cluster in namespaces that stays up: NODES=3 LAYOUT=2+1
+lab: build ## Everyday: start a cluster in network namespaces (NODES=3 LAYOUT=2+1)
 	bin/clade lab up --nodes $(NODES) --layout $(LAYOUT) $(ARGS)
 
-torture: build ## kill, pause, cut and rob nodes of real labs under a verifying load, MINUTES=10 over four shapes (SEED=n again; root)
+torture: build ## Slow checks: faults under a verifying load (root; MINUTES=10 SEED=n)
 	bin/clade lab torture --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) --svg bin/torture.svg $(ARGS)
 
 year: MINUTES = 60
-year: build ## age volumes under thousands of snapshots, backups and faults, on both disk classes, for MINUTES=60 (root)
+year: build ## Slow checks: age volumes with snapshots, backups and faults (root; MINUTES=60)
 	cd integration/lab && CI=true $(GO) test -vet=off -v -timeout 0 -run TestAYearInAnHour -lab.year $(MINUTES)m
 
-calm: build ## busy processors and 1 % lost frames for MINUTES=10: no volume may change its owner (root)
+calm: build ## Slow checks: check that load and lost frames cause no failover (root; MINUTES=10)
 	bin/clade lab calm --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
 
-compose-up: build ## three nodes and an initiator in containers; starts a Docker engine of its own if none runs (docs/start/containers.md)
+compose-up: build ## Containers: start three nodes and a host with Docker Compose
 	@$(GO) run ./integration/compose up
 
-compose-demo: build ## the demo in containers: docker kill, pause and network disconnect; needs docker and docker-compose
+compose-demo: build ## Containers: the demo in containers
 	@$(GO) run ./integration/compose demo
 
-compose-down: ## remove the containers, their disks, and the engine if it was started for them
+compose-down: ## Containers: remove the containers and their disks
 	@$(GO) run ./integration/compose down
 
-bench: build ## speed against vblade, the wire alone and the disk, and the goals (root; about 15 minutes; ARGS="--rows 2+1")
+bench: build ## Benchmarks: compare with vblade, the network and the disk (root; ARGS=)
 	$(GO) run ./integration/bench $(ARGS)
 
-bench-scale: build ## the cost of more volumes, nodes, bytes and initiators; takeover and resync (root; about 5 minutes; ARGS="--rows all" adds 20)
+bench-scale: build ## Benchmarks: many volumes, nodes and hosts; failover and resync (root; ARGS=)
 	$(GO) run ./integration/bench scale $(ARGS)
 
-bench-sustained: build ## long runs of writes to whole volumes, also thin and with snapshots (root; about 8 minutes; ARGS="--loads sw")
+bench-sustained: build ## Benchmarks: long runs of writes (root; ARGS=)
 	$(GO) run ./integration/bench sustained $(ARGS)
 
 # program-of names the program of a commit. The abbreviated hash is part of the name, so the file never goes stale.
 program-of = bin/clade-at-$(or $(shell git rev-parse --quiet --verify --short=12 '$1^{commit}'),$(error "$1" is not a commit: make bench-commits REF=HEAD~10))
 CANDIDATE  = $(if $(NEW),$(call program-of,$(NEW)),bin/clade)
 
-bench-commits: ## clusters of REF=commit and of this tree (or NEW=commit) by turns: ratios of rate and CPU time for each load (root; ARGS="--loads sw,w1 --rounds 5")
+bench-commits: ## Benchmarks: compare clusters of REF=commit and this tree, or NEW=commit (root)
 	@$(MAKE) --no-print-directory $(call program-of,$(REF)) $(if $(NEW),$(CANDIDATE),build)
 	$(GO) run ./integration/bench compare --against $(call program-of,$(REF)) --clade $(CANDIDATE) $(ARGS)
 
-bench-slowed: build bin/clade-slowed-dca9ba3e ## slowed core loops against the last release that did not offload (root; ARGS="--loads sw")
+bench-slowed: build bin/clade-slowed-dca9ba3e ## Benchmarks: the gain of offloading, with slowed core loops (root; ARGS=)
 	$(GO) run ./integration/bench slowed --against $(lastword $^) $(ARGS)
 
 # build-commit builds the program of commit $* as $@, after running the command $1 in its source.
@@ -243,15 +246,15 @@ bin/clade-at-%:
 bin/clade-slowed-%: integration/lab/outside/slowdown.go integration/bench/slowed-%.patch
 	$(call build-commit,cp "$(CURDIR)/$<" $< && git apply "$(CURDIR)/$(lastword $^)")
 
-bench-compare: ## Go benchmarks of the hot packages at REF=commit against this tree (COUNT=6, BENCH=regexp, BENCHTIME=1s, PKGS="./store")
+bench-compare: ## Benchmarks: Go benchmarks against REF=commit (PKGS= BENCH= COUNT= BENCHTIME=)
 	@[ -n "$(REF)" ] || { echo "which commit? make bench-compare REF=HEAD~10"; exit 2; }
 	integration/bench/compare.sh "$(REF)" "$(COUNT)" "$(BENCH)" $(PKGS)
 
-ci: ## what CI runs
+ci: ## Everyday: everything that must pass before a merge
 	.ci/run
 
-nightly: ## what is too slow or too random for CI: mutations, fuzzing, the model and fresh seeds (root; about three hours)
+nightly: ## Slow checks: the checks that are too slow for CI (root; several hours)
 	.ci/run nightly
 
-clean: ## remove what was built
+clean: ## Everyday: remove bin
 	rm -rf bin

@@ -14,6 +14,7 @@ import (
 var (
 	seedFlag  = flag.Int64("seed", -1, "TestSeed: run this seed and print its timeline with -v")
 	seedsFlag = flag.Int("seeds", 0, "TestManySeeds: run so many seeds")
+	forFlag   = flag.Duration("for", 0, "TestManySeeds: begin no further seed after this long")
 	startFlag = flag.Uint64("start", 1, "TestManySeeds: the first seed")
 	stepFlag  = flag.Uint64("step", 1, "TestManySeeds: from one seed to the next; with 6 all have the same profile")
 	linesFlag = flag.Int("lines", 400, "lines of timeline to print for a failure")
@@ -171,8 +172,12 @@ func TestManySeeds(t *testing.T) {
 	began := time.Now()
 	for i := range *seedsFlag {
 		ok := total.run(t, *startFlag+uint64(i)**stepFlag, options{})
-		if !ok || (i+1)%50 == 0 || i+1 == *seedsFlag {
+		timeIsUp := *forFlag > 0 && time.Since(began) > *forFlag
+		if !ok || (i+1)%50 == 0 || i+1 == *seedsFlag || timeIsUp {
 			fmt.Fprintln(os.Stderr, total.line(time.Since(began)))
+		}
+		if timeIsUp {
+			break
 		}
 	}
 	if len(total.met) > 0 {
