@@ -112,7 +112,7 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 	}
 	out := &spec.ControllerPublishVolumeResponse{}
 	return out, c.change(ctx, req.GetVolumeId(), func(a *api) error {
-		s, v, err := a.volume(ctx, req.GetVolumeId())
+		s, v, err := a.latestVolume(ctx, req.GetVolumeId()) // unlike volumes, hosts are attached by name
 		if err != nil {
 			return err
 		}

@@ -181,6 +181,17 @@ func (a *api) volume(ctx context.Context, id string) (*report.LocalStatus, *repo
 	return nil, nil, status.Errorf(codes.NotFound, "no volume has the serial number %q; see: clade volume show", id)
 }
 
+// latestVolume is volume after a barrier.
+func (a *api) latestVolume(ctx context.Context, id string) (*report.LocalStatus, *report.VolumeStatus, error) {
+	if _, err := a.status(ctx, id); err != nil { // without a quorum, this fails sooner than a barrier
+		return nil, nil, err
+	}
+	if err := a.node.Sync(ctx); err != nil {
+		return nil, nil, a.translate(err)
+	}
+	return a.volume(ctx, id)
+}
+
 // watch returns a volume once it is as wanted. If the time is over before, it returns the volume as it is, and false.
 func (a *api) watch(ctx context.Context, id string, limit time.Duration, wanted func(*report.VolumeStatus) bool) (
 	v *report.VolumeStatus, ok bool, err error) {

@@ -37,7 +37,7 @@ and its key file, so keep a copy of that file off site.`,
 		Example: `  clade backup repository add nas /mnt/nas/clade --key-file nas.key
   clade backup schedule --all --to nas --daily 7 --monthly 12
   clade backup restore db db2 --from nas`,
-	}, backupRepositoryCommand(&t), backupScheduleCommand(&t), backupCreateCommand(&t), backupListCommand(&t),
+	}, backupRepositoryCommand(&t), backupScheduleCommand(&t), backupCreateCommand(&t), readOnly(backupListCommand(&t)),
 		backupVerifyCommand(&t), backupRestoreCommand(&t), backupExtractCommand(&t), backupDeleteCommand(&t),
 		backupConnectCommand(&t), backupPruneCommand(&t), backupAcknowledgeCommand(&t), backupAgentCommand(&t)))
 }
@@ -193,7 +193,9 @@ func (c *catalog) continues(series string) bool { return c.rows[series].Reposito
 
 // configFromCluster asks the node for the secrets too, unless they are given in files.
 func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config backup.Config, _ error) {
-	all, err := ask(t, func(c *client.Client) ([]api.BackupRepository, error) { return c.Backups().Repositories(ctx) })
+	all, err := askCurrent(ctx, t, func(c *client.Client) ([]api.BackupRepository, error) {
+		return c.Backups().Repositories(ctx)
+	})
 	if err != nil {
 		return config, err
 	}
@@ -225,7 +227,9 @@ func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config
 }
 
 func (t *Target) backupRows(ctx context.Context) (map[string]api.BackupSeries, error) {
-	list, err := ask(t, func(c *client.Client) ([]api.BackupSeries, error) { return c.Backups().Series(ctx) })
+	list, err := askCurrent(ctx, t, func(c *client.Client) ([]api.BackupSeries, error) {
+		return c.Backups().Series(ctx)
+	})
 	rows := map[string]api.BackupSeries{}
 	for _, row := range list {
 		rows[row.ID] = row

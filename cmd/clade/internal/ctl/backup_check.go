@@ -160,7 +160,7 @@ this node now finds at its location, and replaces a lost clade-repository object
 
 // requestChecks gives the repository a new version, which every agent then checks.
 func (t *Target) requestChecks(ctx context.Context, name string, adopt bool) error {
-	status, err := t.Status(ctx)
+	status, err := t.current(ctx)
 	if err != nil {
 		return err
 	} else if !membership.CapBackupCare.At(status.FeatureLevel) {

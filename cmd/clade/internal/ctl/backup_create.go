@@ -49,7 +49,7 @@ this node, the command does the work itself.`,
 				return cli.WrongUsage(cmd, "give either a volume or --group")
 			}
 			if spec.Repository, err = t.chooseRepository(cmd, "to"); err != nil {
-				return err
+				return noAnswerIsUnreachable(err)
 			}
 			x, err := t.requestRun(cmd, spec, !noWait)
 			if err != nil {
@@ -92,11 +92,14 @@ func (t *Target) requestRun(cmd *cobra.Command, spec api.BackupSpec, wait bool) 
 		return nil, err
 	}
 	w := &runWaiter{target: t, backups: c.Backups(), out: cmd.ErrOrStderr(), patience: hungAgentWait}
-	agents, err := w.backups.Agents(ctx)
-	if err == nil {
-		w.oldErrorMs = w.repository(ctx, spec.Repository).ErrorMs
-		w.series, err = w.backups.Request(ctx, spec)
+	agents, err := askCurrent(ctx, t, func(c *client.Client) (api.BackupAgents, error) {
+		return c.Backups().Agents(ctx)
+	})
+	if err != nil {
+		return nil, noAnswerIsUnreachable(err)
 	}
+	w.oldErrorMs = w.repository(ctx, spec.Repository).ErrorMs
+	w.series, err = w.backups.Request(ctx, spec)
 	switch {
 	case err != nil:
 		return nil, t.explain(err)

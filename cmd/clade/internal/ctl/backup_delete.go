@@ -80,7 +80,9 @@ func (d *backupDeletion) find(volume, group string) error {
 			volume = v.Name
 		}
 	}
-	rows, err := ask(d.target, func(c *client.Client) ([]api.BackupSeries, error) { return c.Backups().Series(ctx) })
+	rows, err := askCurrent(ctx, d.target, func(c *client.Client) ([]api.BackupSeries, error) {
+		return c.Backups().Series(ctx)
+	})
 	if err != nil {
 		return err
 	}

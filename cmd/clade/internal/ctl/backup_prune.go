@@ -101,7 +101,7 @@ func (t *Target) pruneSeries(ctx context.Context, c *catalog, id string) error {
 }
 
 func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []listedSeries, _ error) {
-	status, err := t.Status(cmd.Context())
+	status, err := t.current(cmd.Context())
 	if err != nil {
 		return nil, err
 	}

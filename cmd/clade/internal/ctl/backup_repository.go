@@ -268,7 +268,9 @@ A new key needs a new repository.`,
 func (t *Target) openChanged(cmd *cobra.Command, name string, change api.BackupRepositoryUpdate) (
 	*backup.Repository, error) {
 	ctx := cmd.Context()
-	config, err := ask(t, func(c *client.Client) (backup.Config, error) { return agent.Config(ctx, c, name) })
+	config, err := askCurrent(ctx, t, func(c *client.Client) (backup.Config, error) {
+		return agent.Config(ctx, c, name)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -158,6 +158,9 @@ func (f *restoreFlags) plan(cmd *cobra.Command, from *catalog) (*restore.Plan, e
 		}
 		return nil, err
 	}
+	if err := f.t.needQuorum(cmd); err != nil { // the plan resumes or skips volumes by their names
+		return nil, noAnswerIsUnreachable(err)
+	}
 	c, err := f.t.client()
 	if err != nil {
 		return nil, err
@@ -194,7 +197,7 @@ func (f *restoreFlags) siteJobs(cmd *cobra.Command, all []backup.Series, note fu
 	}
 	chosen, notes, err := backup.Site(all, f.query, since)
 	if err != nil && f.prefix == "" {
-		if status, unknown := f.t.Status(cmd.Context()); unknown == nil {
+		if status, unknown := f.t.current(cmd.Context()); unknown == nil {
 			chosen, notes, err = backup.Site(restore.WithoutOwnBackups(all, status.Status), f.query, since)
 		}
 	}
@@ -286,7 +289,7 @@ func (f *restoreFlags) failure(jobs []*restore.Job) error {
 
 // printClaims relies on the newest backups coming first: a recreated claim had several volumes.
 func (f *restoreFlags) printClaims(cmd *cobra.Command, restored []restore.Result) error {
-	status, err := f.t.Status(cmd.Context())
+	status, err := f.t.current(cmd.Context())
 	if err != nil {
 		return err
 	}

@@ -47,6 +47,9 @@ a later backup is a full one.`,
 			case !counts && !off && selections == 1 && x.Repository != "":
 				return cli.WrongUsage(cmd, "give --hourly, --daily, --weekly, --monthly or --off")
 			}
+			if !counts && !off {
+				cmd.SetContext(displayOnly(cmd.Context()))
+			}
 			if x.Volume != "" {
 				v, err := t.volume(cmd.Context(), x.Volume)
 				if err != nil {
@@ -86,7 +89,7 @@ func (t *Target) chooseRepository(cmd *cobra.Command, flag string) (string, erro
 	if name := cmd.Flag(flag).Value.String(); name != "" {
 		return name, nil
 	}
-	list, err := ask(t, func(c *client.Client) ([]api.BackupRepository, error) {
+	list, err := askCurrent(cmd.Context(), t, func(c *client.Client) ([]api.BackupRepository, error) {
 		return c.Backups().Repositories(cmd.Context())
 	})
 	if err != nil {
@@ -101,7 +104,7 @@ func (t *Target) chooseRepository(cmd *cobra.Command, flag string) (string, erro
 
 // keepOmittedCounts makes sure that changing one count does not expire the backups of the others.
 func (t *Target) keepOmittedCounts(cmd *cobra.Command, x *api.BackupSchedule) error {
-	list, err := ask(t, func(c *client.Client) ([]api.BackupSchedule, error) {
+	list, err := askCurrent(cmd.Context(), t, func(c *client.Client) ([]api.BackupSchedule, error) {
 		return c.Backups().Schedules(cmd.Context())
 	})
 	for _, old := range list {

@@ -45,9 +45,9 @@ func (l labelSelector) filter(cmd *cobra.Command, volumes []report.VolumeStatus)
 
 // volumes returns the volumes that the arguments name or the labels select, each once.
 func (l labelSelector) volumes(cmd *cobra.Command, t *Target, args []string) (out []report.VolumeStatus, err error) {
-	var s *report.LocalStatus
+	var s currentStatus
 	if len(args) == 0 {
-		if s, err = t.Status(cmd.Context()); err != nil {
+		if s, err = t.current(cmd.Context()); err != nil {
 			return nil, err
 		}
 		if out, err = l.filter(cmd, s.Volumes); err == nil && len(out) == 0 {

@@ -202,14 +202,24 @@ func apiError(e *api.Error) error {
 	return refusal.WithCode(refusal.Code(e.Code), refusal.Fail(code, next, "%s", what))
 }
 
-// Status asks the node for the cluster's status. Commands look names up in it, and print from it:
-// it needs no quorum, every release has it, and scripts know its JSON keys. If volumes are given,
-// the status may list only these.
+// Status returns the node's own status, which needs no quorum and may be stale. Commands print from
+// it, because every release has it, and scripts know its JSON keys. If volumes are given, the
+// status may list only these.
 func (t *Target) Status(ctx context.Context, volumes ...string) (*report.LocalStatus, error) {
+	c, err := t.client()
+	if err != nil {
+		return &report.LocalStatus{}, err
+	}
+	s, err := ReadStatus(ctx, c, volumes)
+	return s, t.explain(err)
+}
+
+// ReadStatus is Target.Status for a given client.
+func ReadStatus(ctx context.Context, c *client.Client, volumes []string) (*report.LocalStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	s := &report.LocalStatus{}
-	return s, t.get(ctx, lowlevel.StatusOf(volumes...), s)
+	return s, c.Do(ctx, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
 }
 
 // reread returns the present status of a volume, whose address may belong to another volume by now.
@@ -226,7 +236,7 @@ func (t *Target) reread(ctx context.Context, v *report.VolumeStatus) (*report.Vo
 
 // volume asks the node for one volume, as findVolume names it.
 func (t *Target) volume(ctx context.Context, arg string) (*report.VolumeStatus, error) {
-	s, err := t.Status(ctx, arg)
+	s, err := t.current(ctx, arg)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +280,7 @@ func (t *Target) Print(cmd *cobra.Command, v any, text func(w io.Writer)) error 
 }
 
 // findNode finds a node by name, number or cluster address. If the name of one node is the number of another, it returns the one with the name.
-func findNode(s *report.LocalStatus, arg string) (*report.NodeStatus, error) {
+func findNode(s currentStatus, arg string) (*report.NodeStatus, error) {
 	for _, called := range []func(*report.NodeStatus) string{
 		func(n *report.NodeStatus) string { return n.Name },
 		func(n *report.NodeStatus) string { return fmt.Sprint(n.ID) },
@@ -287,8 +297,8 @@ func findNode(s *report.LocalStatus, arg string) (*report.NodeStatus, error) {
 }
 
 // findVolume finds a volume by address, name or slot number.
-func findVolume(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
-	return FindVolume(s, arg, volref.Commands)
+func findVolume(s currentStatus, arg string) (*report.VolumeStatus, error) {
+	return FindVolume(s.LocalStatus, arg, volref.Commands)
 }
 
 // FindVolume returns the one volume that an argument means, or an error with advice.
@@ -305,7 +315,7 @@ func FindVolume(s *report.LocalStatus, arg string, forms volref.Forms) (*report.
 }
 
 // findDisk finds a disk by number or UUID, or by its path on the node that answers.
-func findDisk(s *report.LocalStatus, arg string) (*report.DiskStatus, error) {
+func findDisk(s currentStatus, arg string) (*report.DiskStatus, error) {
 	for _, called := range []func(*report.DiskStatus) bool{
 		func(d *report.DiskStatus) bool { return fmt.Sprint(d.ID) == arg || d.UUID == arg },
 		func(d *report.DiskStatus) bool { return d.Node == s.Self && d.Label == membership.PathText(arg) },

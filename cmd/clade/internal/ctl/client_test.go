@@ -112,7 +112,7 @@ func TestNamesThatLookLikeOthers(t *testing.T) {
 	}}
 	for arg, want := range map[string]string{"1": "e7.1", "e7.2": "e7.2", "e7.3": "e7.3", "3": "e7.3", "db": "e7.3", "2": "", "e7.5": ""} {
 		got := ""
-		if v, err := findVolume(s, arg); err == nil {
+		if v, err := findVolume(forDisplay(s), arg); err == nil {
 			got = v.Address
 		}
 		if got != want {
@@ -120,7 +120,7 @@ func TestNamesThatLookLikeOthers(t *testing.T) {
 		}
 	}
 	for arg, want := range map[string]raid.NodeID{"1": 2, "2": 3, "3": 1, "4": 4, "n4": 4} {
-		if n, err := findNode(s, arg); err != nil || n.ID != want {
+		if n, err := findNode(forDisplay(s), arg); err != nil || n.ID != want {
 			t.Errorf("node %q is %+v, not %d: %v", arg, n, want, err)
 		}
 	}
@@ -130,7 +130,7 @@ func TestNamesThatLookLikeOthers(t *testing.T) {
 func TestNoNameMeansTheVolumeAtZero(t *testing.T) {
 	s := &report.LocalStatus{Status: &report.Status{Volumes: []report.VolumeStatus{{Address: "e0.0", Name: "db"}, {Address: "e0.1", Slot: 1, Name: "web"}}}}
 	for arg, want := range map[string]string{"tmp": "", "7": "", "web": "e0.1", "1": "e0.1", "db": "e0.0", "0": "e0.0", "e0.0": "e0.0"} {
-		if v, err := findVolume(s, arg); (err != nil) != (want == "") || (err == nil && v.Address != want) {
+		if v, err := findVolume(forDisplay(s), arg); (err != nil) != (want == "") || (err == nil && v.Address != want) {
 			t.Errorf("volume %q is %+v, not %q: %v", arg, v, want, err)
 		}
 	}
@@ -148,11 +148,13 @@ func TestANodeThatHasJustJoinedIsGivenTimeToHearOfADisk(t *testing.T) {
 	}))
 	defer node.Close()
 	c := Target{addr: strings.TrimPrefix(node.URL, "http://")}
-	if _, d, err := lookUp(t.Context(), &c, "2", findDisk); err != nil || d.ID != 2 {
+	ctx := displayOnly(t.Context())
+	if _, d, err := lookUp(ctx, &c, "2", findDisk); err != nil || d.ID != 2 {
 		t.Errorf("%+v, %v", d, err)
 	}
 	before := asked.Load()
-	if _, _, err := lookUp(t.Context(), &c, "3", findDisk); err == nil || !strings.Contains(err.Error(), "no disk") || asked.Load() != before+1 {
+	_, _, err := lookUp(ctx, &c, "3", findDisk)
+	if err == nil || !strings.Contains(err.Error(), "no disk") || asked.Load() != before+1 {
 		t.Errorf("a disk that does not exist: %v after %d requests", err, asked.Load()-before)
 	}
 }

@@ -185,7 +185,7 @@ func completeGroup(ctx context.Context, t *Target, s *report.LocalStatus, argume
 // completeSnapshot offers the snapshots of the volume that stands before the @.
 func completeSnapshot(ctx context.Context, t *Target, s *report.LocalStatus, typed string) (out []cobra.Completion) {
 	volume, _, _ := strings.Cut(typed, "@")
-	v, err := findVolume(s, volume)
+	v, err := findVolume(forDisplay(s), volume)
 	if err != nil {
 		return nil
 	}

@@ -30,10 +30,10 @@ func NewDiskCommand() *cobra.Command {
 	return t.group(&cobra.Command{
 		Use:   "disk",
 		Short: "Add, replace, evacuate and remove disks",
-	}, diskListCommand(&t), diskShowCommand(&t), diskCandidatesCommand(&t), diskAddCommand(&t), diskReplaceCommand(&t),
-		diskAttachCommand(&t), diskDetachCommand(&t), diskRemoveCommand(&t),
-		diskWipeCommand(&t), diskRepairCommand(&t), diskForgetCommand(&t),
-		diskDismissCommand(&t), diskEvacuateCommand(&t), diskSetCommand(&t))
+	}, diskListCommand(&t), readOnly(diskShowCommand(&t)), diskCandidatesCommand(&t), diskAddCommand(&t),
+		diskReplaceCommand(&t), diskAttachCommand(&t), diskDetachCommand(&t), diskRemoveCommand(&t),
+		diskWipeCommand(&t), diskRepairCommand(&t), diskForgetCommand(&t), diskDismissCommand(&t),
+		diskEvacuateCommand(&t), diskSetCommand(&t))
 }
 
 func diskListCommand(t *Target) *cobra.Command {
@@ -226,7 +226,7 @@ it loses nothing.`,
 			}
 			spec := api.ReplacementSpec{DiskSpec: device.DiskSpec}
 			for _, name := range giveUp {
-				v, err := findVolume(s, name)
+				v, err := t.volume(cmd.Context(), name)
 				if err != nil {
 					return err
 				}

@@ -52,7 +52,7 @@ const forgetWait = 20 * time.Second
 
 func (t *Target) awaitForgotten(ctx context.Context, d *report.DiskStatus) error {
 	last, err := t.WaitFor(ctx, forgetWait, func(s *report.LocalStatus) bool {
-		now, err := findDisk(s, fmt.Sprint(d.ID))
+		now, err := findDisk(forDisplay(s), fmt.Sprint(d.ID))
 		return err == nil && len(now.Keeps) == 0
 	})
 	switch {

@@ -38,8 +38,11 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			effect := func(holds string) string { return fmt.Sprintf("This DESTROYS what %s holds: %s.", path, holds) }
 			opt := diskformat.WipeOptions{Dir: t.Dir, Path: path, Destroy: destroy, DryRun: f.dryRun,
 				Agreed: func(holds string) error { return cli.Confirm(cmd, f.yes, "%s", effect(holds)) }}
-			if _, err := t.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
+			if s, err := t.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
 				opt.Ask = func(q diskformat.UseRequest) (*diskformat.Use, error) {
+					if err := t.needQuorum(cmd); err != nil && !hasLeft(s) {
+						return nil, err
+					}
 					u := &diskformat.Use{}
 					return u, t.post(cmd.Context(), lowlevel.PathDiskUse, q, u) // the device may be no disk
 				}

@@ -41,7 +41,7 @@ func (t *Target) rehearse(cmd *cobra.Command, c membership.Body, effects ...stri
 	return t.printEffect(cmd, effects...)
 }
 
-// needQuorum fails unless the cluster could commit a change now.
+// needQuorum fails unless the cluster could commit a change now. It is also a barrier.
 func (t *Target) needQuorum(cmd *cobra.Command) error {
 	return t.do(func(c *client.Client) error { return c.Sync(cmd.Context()) })
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -28,9 +29,10 @@ func NewGroupCommand() *cobra.Command {
 
 A group names the volumes of one application, such as the disks of a virtual machine. A
 group snapshot captures all members at the same point in time, as a power cut would.`,
-	}, groupCreateCommand(&t), groupAddCommand(&t), groupRemoveCommand(&t), groupListCommand(&t), groupShowCommand(&t),
-		groupDeleteCommand(&t), groupSnapshotCommand(&t), groupSnapshotsCommand(&t), groupDeleteSnapshotCommand(&t),
-		groupScheduleCommand(&t), groupRollbackCommand(&t), groupCloneCommand(&t)))
+	}, groupCreateCommand(&t), groupAddCommand(&t), groupRemoveCommand(&t), groupListCommand(&t),
+		readOnly(groupShowCommand(&t)), groupDeleteCommand(&t), groupSnapshotCommand(&t), groupSnapshotsCommand(&t),
+		groupDeleteSnapshotCommand(&t), readOnlyIfBare(groupScheduleCommand(&t)), groupRollbackCommand(&t),
+		groupCloneCommand(&t)))
 }
 
 // askGroups is ask for a request about groups.
@@ -38,10 +40,14 @@ func askGroups[T any](t *Target, request func(client.Groups) (T, error)) (T, err
 	return ask(t, func(c *client.Client) (T, error) { return request(c.Groups()) })
 }
 
+func currentGroup(ctx context.Context, t *Target, name string) (*api.Group, error) {
+	return askCurrent(ctx, t, func(c *client.Client) (*api.Group, error) { return c.Groups().Get(ctx, name) })
+}
+
 // aboutGroup returns the RunE of a command whose first argument names a group.
 func aboutGroup(t *Target, run func(*cobra.Command, []string, *api.Group) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		g, err := askGroups(t, func(c client.Groups) (*api.Group, error) { return c.Get(cmd.Context(), args[0]) })
+		g, err := currentGroup(cmd.Context(), t, args[0])
 		if err != nil {
 			return err
 		}

@@ -21,8 +21,8 @@ import (
 func aboutGroupSnapshot(t *Target,
 	run func(*cobra.Command, []string, *api.GroupSnapshot) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		x, err := askGroups(t, func(c client.Groups) (*api.GroupSnapshot, error) {
-			return c.Snapshot(cmd.Context(), args[0])
+		x, err := askCurrent(cmd.Context(), t, func(c *client.Client) (*api.GroupSnapshot, error) {
+			return c.Groups().Snapshot(cmd.Context(), args[0])
 		})
 		if err != nil {
 			return err
@@ -256,11 +256,11 @@ func warnAboutClones(cmd *cobra.Command, t *Target, g *api.Group, access *access
 	}
 	t.warnIfFull(cmd)
 	for _, name := range g.Volumes {
-		v, err := findVolume(s, name)
+		v, err := findVolume(forDisplay(s), name)
 		if err != nil || v.Origin == nil {
 			continue
 		}
-		if parent, err := findVolume(s, v.Origin.Address); err == nil {
+		if parent, err := findVolume(forDisplay(s), v.Origin.Address); err == nil {
 			access.warnIfExposed(cmd, s, parent, v)
 			warnAboutParent(cmd, v)
 		}

@@ -78,7 +78,7 @@ func printHosts(w io.Writer, s *report.LocalStatus) {
 	tw.Render()
 }
 
-func findHost(s *report.LocalStatus, name string) (*report.HostStatus, error) {
+func findHost(s currentStatus, name string) (*report.HostStatus, error) {
 	if i := slices.IndexFunc(s.Hosts, func(h report.HostStatus) bool { return h.Name == name }); i >= 0 {
 		return &s.Hosts[i], nil
 	}
@@ -95,10 +95,10 @@ func hostShowCommand(t *Target) *cobra.Command {
 			printHostVolumes(w, s, h)
 		})
 	}
-	return &cobra.Command{
+	return readOnly(&cobra.Command{
 		Use: "show HOST", Short: "Show a registered host and its volumes", Args: cli.ExactArgs(1),
 		RunE: about(t, findHost, show),
-	}
+	})
 }
 
 // printHostVolumes lists the volumes that a host is attached to, or has open.

@@ -179,7 +179,7 @@ func (f *hostFlags) keepSource(cmd *cobra.Command, t *Target, spec api.HostSpec)
 	case spec.NVMe.From == fromAny:
 		spec.NVMe.From = ""
 	case spec.NVMe.From == "" && f.replace:
-		s, err := t.Status(cmd.Context())
+		s, err := t.current(cmd.Context())
 		if err != nil {
 			return err
 		}
@@ -217,7 +217,7 @@ func (f *hostFlags) rehearse(cmd *cobra.Command, t *Target, spec api.HostSpec) e
 	if err != nil {
 		return cli.WrongUsage(cmd, "%s", err.Error())
 	}
-	s, err := t.Status(cmd.Context())
+	s, err := t.current(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (f *hostFlags) rehearse(cmd *cobra.Command, t *Target, spec api.HostSpec) e
 	return t.rehearse(cmd, c, effects...)
 }
 
-func (f *hostFlags) newKeyEffect(s *report.LocalStatus, old *report.HostStatus) string {
+func (f *hostFlags) newKeyEffect(s currentStatus, old *report.HostStatus) string {
 	switch {
 	case f.login.Revoke:
 		return "It gets a new key, and connections with an old key end."
@@ -271,7 +271,7 @@ func (f *hostFlags) register(cmd *cobra.Command, t *Target, spec api.HostSpec) (
 		out.Key = reply.Key
 	}
 	if s, err := t.Status(cmd.Context()); err == nil { // otherwise the host is added all the same
-		if h, err := findHost(s, spec.Name); err == nil {
+		if h, err := findHost(forDisplay(s), spec.Name); err == nil {
 			out.HostStatus = *h
 		}
 	}

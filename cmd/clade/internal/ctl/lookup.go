@@ -43,12 +43,12 @@ func (f *VolumeFinder) FindNVMe(ctx context.Context, arg string) ([]string, *rep
 	return s.NVMeAddresses(), v, nil
 }
 
-func (f *VolumeFinder) find(ctx context.Context, arg string) (*report.LocalStatus, *report.VolumeStatus, error) {
+func (f *VolumeFinder) find(ctx context.Context, arg string) (currentStatus, *report.VolumeStatus, error) {
 	t := &f.target
 	if t.addr == "" && t.Dir == machine.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
-		return nil, nil, ErrNoAPI
+		return currentStatus{}, nil, ErrNoAPI
 	}
-	return lookUp(ctx, t, arg, func(s *report.LocalStatus, arg string) (*report.VolumeStatus, error) {
-		return FindVolume(s, arg, volref.Commands|volref.BySerial)
+	return lookUp(ctx, t, arg, func(s currentStatus, arg string) (*report.VolumeStatus, error) {
+		return FindVolume(s.LocalStatus, arg, volref.Commands|volref.BySerial)
 	})
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // findMachine returns the machine with a name or id, or that of the node with that name; nil if the status lists none such.
-func findMachine(s *report.LocalStatus, name string) *report.MachineStatus {
+func findMachine(s currentStatus, name string) *report.MachineStatus {
 	if i := slices.IndexFunc(s.Machines, func(m report.MachineStatus) bool {
 		return m.Name == name ||
 			(m.ID == name && name != "")
@@ -30,7 +30,7 @@ func findMachine(s *report.LocalStatus, name string) *report.MachineStatus {
 }
 
 // findNodeOrMachine is findNode, which also takes the name of a machine for its first node.
-func findNodeOrMachine(s *report.LocalStatus, name string) (*report.NodeStatus, error) {
+func findNodeOrMachine(s currentStatus, name string) (*report.NodeStatus, error) {
 	n, err := findNode(s, name)
 	if m := findMachine(s, name); err != nil && m != nil {
 		return s.Node(m.Nodes[0]), nil

@@ -28,8 +28,9 @@ func NewHandoffCommand() *cobra.Command {
 copied. Hosts see a pause of less than 0.15 s.`,
 		Example: "  clade handoff e7.1 n2",
 		Args:    cli.ExactArgs(2),
-		RunE: about(&t, findVolume, func(cmd *cobra.Command, args []string, s *report.LocalStatus, v *report.VolumeStatus) error {
-			n, err := findNode(s, args[1])
+		RunE: about(&t, findVolume, func(cmd *cobra.Command, args []string, _ *report.LocalStatus,
+			v *report.VolumeStatus) error {
+			_, n, err := lookUp(cmd.Context(), &t, args[1], findNode)
 			if err != nil {
 				return err
 			}
@@ -125,7 +126,7 @@ func (f *drainFlags) choose(cmd *cobra.Command, t *Target, args []string) (drain
 		if err != nil {
 			return drained{}, err
 		}
-		names := nodeNames(s, r.Nodes)
+		names := nodeNames(s.LocalStatus, r.Nodes)
 		return drained{node: s.Node(r.Nodes[0]), rack: r, ids: r.Nodes,
 			text: fmt.Sprintf("rack %s (%s)", r.Name, strings.Join(names, ", ")),
 			undo: refusal.Command("drain", "--rack", r.Name, "--undo"),
@@ -137,7 +138,7 @@ func (f *drainFlags) choose(cmd *cobra.Command, t *Target, args []string) (drain
 	}
 	_, notNode := findNode(s, args[0])
 	if m := findMachine(s, args[0]); m != nil && (f.machine || notNode != nil) {
-		names := nodeNames(s, m.Nodes)
+		names := nodeNames(s.LocalStatus, m.Nodes)
 		return drained{node: s.Node(m.Nodes[0]), machine: m, ids: m.Nodes,
 			text: fmt.Sprintf("machine %s (%s)", m.Name, strings.Join(names, ", ")),
 			undo: refusal.Command("drain", "--machine", names[0], "--undo"),
@@ -147,7 +148,7 @@ func (f *drainFlags) choose(cmd *cobra.Command, t *Target, args []string) (drain
 		fmt.Fprintf(cmd.ErrOrStderr(),
 			"no other node is known to share the machine of %s; if one does, see operate/racks.md in the manual\n",
 			n.Name)
-	} else if why := onlyTheNode(s, n, args[0]); why != "" {
+	} else if why := onlyTheNode(s.LocalStatus, n, args[0]); why != "" {
 		warn(cmd, why)
 	}
 	return drained{node: n, ids: []raid.NodeID{n.ID}, text: "node " + n.Name,

@@ -271,7 +271,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 			if err != nil {
 				return err
 			}
-			s, err := t.Status(cmd.Context())
+			s, err := t.current(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -283,7 +283,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 				warn(cmd, "each volume is planned separately: the space may not suffice for all of them")
 			}
 			return forEachOf(cmd, t, volumes, len(names) == 1, func(v *report.VolumeStatus) (outcome, error) {
-				return f.migrate(cmd, t, s, v, on)
+				return f.migrate(cmd, t, s.LocalStatus, v, on)
 			})
 		},
 	}
@@ -296,7 +296,7 @@ or, if there is none, unpins the volume. To have another node serve a volume, se
 }
 
 // check validates the flags, and returns the destination disks.
-func (f *migrateFlags) check(cmd *cobra.Command, t *Target, s *report.LocalStatus) (raid.DiskSet, error) {
+func (f *migrateFlags) check(cmd *cobra.Command, t *Target, s currentStatus) (raid.DiskSet, error) {
 	on, err := diskSet(cmd, f.disks)
 	if err == nil {
 		err = t.explain(service.CheckVolumeClass(s.Status, f.class))

@@ -18,7 +18,7 @@ func NewNodeCommand() *cobra.Command {
 	return t.group(&cobra.Command{
 		Use:   "node",
 		Short: "Manage the nodes of the cluster",
-	}, nodeListCommand(&t), nodeShowCommand(&t), nodeSetCommand(&t), nodeInviteCommand(&t),
+	}, nodeListCommand(&t), readOnly(nodeShowCommand(&t)), nodeSetCommand(&t), nodeInviteCommand(&t),
 		nodeRetireCommand(&t), nodeRemoveCommand(&t), nodeRekeyCommand(&t), nodeBlockCommand(&t))
 }
 

@@ -17,7 +17,7 @@ import (
 
 // self returns the node that answers.
 func (t *Target) self(ctx context.Context) (*report.NodeStatus, error) {
-	s, err := t.Status(ctx)
+	s, err := t.current(ctx)
 	if err != nil {
 		return nil, err
 	}

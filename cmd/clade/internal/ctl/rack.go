@@ -114,7 +114,7 @@ func preferRack(ctx context.Context, racks client.Racks, name string) error {
 	return err
 }
 
-func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
+func findRack(s currentStatus, name string) (*report.RackStatus, error) {
 	r, err := s.Racks.Find(name)
 	if refused, ok := errors.AsType[*refusal.Error](err); ok {
 		next := strings.ToUpper(refused.Next[:1]) + refused.Next[1:]
@@ -124,7 +124,7 @@ func findRack(s *report.LocalStatus, name string) (*report.RackStatus, error) {
 }
 
 // findNodeToDrain is findNodeOrMachine, which points to --rack if it is given the name of a rack.
-func findNodeToDrain(s *report.LocalStatus, name string) (*report.NodeStatus, error) {
+func findNodeToDrain(s currentStatus, name string) (*report.NodeStatus, error) {
 	n, err := findNodeOrMachine(s, name)
 	if rack, _ := s.Racks.Find(name); err != nil && rack != nil {
 		return nil, refusal.Refuse(refusal.NotFound, "For a rack, give --rack "+rack.Name, "there is no node %q", name)
@@ -171,7 +171,7 @@ func setRack(cmd *cobra.Command, t *Target, args []string, rack string) error {
 		if err != nil {
 			return err
 		}
-		before, names = s, slices.Concat(names, []string{n.Name}, neighbours(s, n))
+		before, names = s.LocalStatus, slices.Concat(names, []string{n.Name}, neighbours(s.LocalStatus, n))
 	}
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	for _, name := range names {

@@ -47,12 +47,7 @@ func existing[T any](t *Target, object string, get func(*client.Client) (*T, err
 	if !t.repeat.allowed {
 		return nil, nil
 	}
-	found, err := ask(t, func(c *client.Client) (*T, error) {
-		if err := c.Sync(t.cmd.Root().Context()); err != nil { // another node may just have created it
-			return nil, err
-		}
-		return get(c)
-	})
+	found, err := askCurrent(t.cmd.Root().Context(), t, get)
 	if refusal.CodeOf(err) == refusal.NotFound {
 		return nil, nil
 	}

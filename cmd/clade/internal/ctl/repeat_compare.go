@@ -29,7 +29,7 @@ func (t *Target) repeatDiskAdd(cmd *cobra.Command, f *deviceFlags) error {
 	ctx := cmd.Context()
 	local := t.addr == "" && f.Node == ""
 	disk, err := existing(t, "disk "+f.Path, func(c *client.Client) (*api.Disk, error) {
-		s, err := t.Status(ctx)
+		s, err := t.current(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -38,7 +38,7 @@ func (t *Target) repeatDiskAdd(cmd *cobra.Command, f *deviceFlags) error {
 			return nil, nil
 		}
 		_, _ = t.WaitFor(ctx, newsMax, func(s *report.LocalStatus) bool { // its node may be starting
-			now := f.findIn(s, local)
+			now := f.findIn(forDisplay(s), local)
 			return now == nil || now.State == "ok"
 		})
 		return c.Disk(ctx, fmt.Sprint(d.ID))
@@ -63,7 +63,7 @@ func (t *Target) repeatDiskAdd(cmd *cobra.Command, f *deviceFlags) error {
 }
 
 // findIn returns the disk at the device's path, or nil. A local path is on this machine.
-func (f *deviceFlags) findIn(s *report.LocalStatus, local bool) *report.DiskStatus {
+func (f *deviceFlags) findIn(s currentStatus, local bool) *report.DiskStatus {
 	node := s.Node(s.Self)
 	if f.Node != "" {
 		node, _ = findNode(s, f.Node) // the request reports an unknown node

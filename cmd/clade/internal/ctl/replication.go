@@ -39,9 +39,9 @@ all members at the same moment. With --peer, they act on a whole site.`,
 		Example: `  prod# clade replication start e7.1 --to dr --every 1m --hourly 24 --daily 30
   dr#   clade replication status`,
 	}, replicationStartCommand(&t), replicationSetCommand(&t), replicationStopCommand(&t),
-		replicationStatusCommand(&t), replicationSyncCommand(&t), replicationDemoteCommand(&t),
+		readOnly(replicationStatusCommand(&t)), replicationSyncCommand(&t), replicationDemoteCommand(&t),
 		replicationPromoteCommand(&t), replicationResyncCommand(&t), replicationVerifyCommand(&t),
-		replicationManifestsCommand(&t)))
+		readOnly(replicationManifestsCommand(&t))))
 }
 
 // secondsFlag is a duration in whole seconds.

@@ -73,10 +73,13 @@ func orGroup(cmd *cobra.Command, run func(*cobra.Command, replicated) error) *co
 // onOne makes cmd act on the volume that its argument names, or on a group.
 func onOne(t *Target, cmd *cobra.Command, run func(*cobra.Command, replicated) error) *cobra.Command {
 	cmd.Args = cli.ExactArgs(1)
-	onVolume := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		v, err := t.volume(cmd.Context(), args[0])
+		if err != nil {
+			return noAnswerIsUnreachable(err)
+		}
 		return run(cmd, oneVolume(v))
 	}
-	cmd.RunE = about(t, findVolume, onVolume)
 	return orGroup(cmd, run)
 }
 
@@ -85,7 +88,7 @@ func (x *replicated) withStatus(cmd *cobra.Command, t *Target) error {
 	if !x.isGroup {
 		return nil
 	}
-	g, err := askGroups(t, func(c client.Groups) (*api.Group, error) { return c.Get(cmd.Context(), x.ref) })
+	g, err := currentGroup(cmd.Context(), t, x.ref)
 	if err != nil {
 		return err
 	}

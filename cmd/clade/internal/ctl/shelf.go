@@ -97,7 +97,7 @@ func (t *Target) checkClusterSlot(cmd *cobra.Command, slot int) error {
 	if err := checkSlotFlag(cmd, slot); err != nil || slot <= membership.MaxMinor {
 		return err
 	}
-	s, err := t.Status(cmd.Context())
+	s, err := t.current(cmd.Context())
 	if err == nil && !report.SlotsOf(s.Status).Has(slot) {
 		return wrongSlot(cmd, slot)
 	}

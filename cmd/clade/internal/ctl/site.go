@@ -121,7 +121,11 @@ Replicated volumes first send a last recovery point, for up to --sync-timeout.
 The command names those whose replicas may still lack writes.`,
 		Example: "  clade site off\n  clade site off --yes --force   # from a UPS's script",
 		Args:    cli.Args(cobra.NoArgs),
-		RunE: t.withStatus(func(cmd *cobra.Command, s *report.LocalStatus) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			s, err := statusForSiteOff(cmd, t, opt.dryRun)
+			if err != nil {
+				return err
+			}
 			if opt.dryRun {
 				return confirmSiteOff(cmd, t, s, opt)
 			}
@@ -151,13 +155,28 @@ The command names those whose replicas may still lack writes.`,
 					strings.Join(cli.Texts(s.Nodes, func(n report.NodeStatus) string { return n.Name }), ", "))
 				fmt.Fprintln(w, "when they all run again: clade site on")
 			})
-		}),
+		},
 	}
 	opt.add(cmd)
 	cmd.Flags().BoolVar(&opt.force, "force", false, "stop the volumes even if hosts use them")
 	cmd.Flags().DurationVar(&opt.syncTimeout, "sync-timeout", 30*time.Second,
 		"how long replicated volumes may take for a last transfer")
 	return cmd
+}
+
+// statusForSiteOff lets every node run site off before it powers down, although the last ones have
+// no quorum.
+func statusForSiteOff(cmd *cobra.Command, t *Target, dryRun bool) (*report.LocalStatus, error) {
+	current, err := t.current(cmd.Context())
+	if refusal.CodeOf(err) != refusal.NoAnswer || dryRun {
+		return current.LocalStatus, err
+	}
+	s, unknown := t.Status(cmd.Context())
+	if unknown != nil || s.Leader != 0 || (len(s.Volumes) > 0 && !siteIsOff(s)) {
+		return nil, err
+	}
+	warn(cmd, "this node has no quorum, so it reports the last state that it knows")
+	return s, nil
 }
 
 // confirmSiteOff checks that the volumes may stop, and asks. A dry run prints the effect instead.
@@ -171,9 +190,6 @@ func confirmSiteOff(cmd *cobra.Command, t *Target, s *report.LocalStatus, opt si
 		"The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name, len(s.Volumes))
 	if !opt.dryRun {
 		return cli.Confirm(cmd, opt.yes, "%s", effect)
-	}
-	if err := t.needQuorum(cmd); err != nil {
-		return err
 	}
 	return t.printEffect(cmd, effect)
 }
@@ -256,7 +272,10 @@ func (t *Target) awaitSite(cmd *cobra.Command, without []string, wait time.Durat
 	var said, next string
 	if poll.Until(ctx, poll.Forever, func() bool {
 		lacking, nodes := "this node to answer", []string(nil)
-		if s, err = t.Status(ctx); err == nil {
+		if s, err = t.Status(ctx); err == nil && !siteIsOff(s) && s.Leader != 0 {
+			s, err = t.refreshed(ctx, s) // the node may have missed site off
+		}
+		if err == nil {
 			if !siteIsOff(s) && s.Leader != 0 {
 				return true
 			}
@@ -293,7 +312,7 @@ func siteLacks(s *report.LocalStatus, without []string) (nodes []string, text st
 	var parts []string
 	excused := map[string]bool{}
 	for _, name := range without {
-		n, err := findNode(s, name)
+		n, err := findNode(forDisplay(s), name)
 		if err != nil {
 			return nil, "", err
 		}

@@ -31,9 +31,9 @@ func NewSnapshotCommand() *cobra.Command {
 
 With --group GROUP in place of a volume, create, list, rollback, delete and schedule
 run the corresponding command of 'clade group'.`,
-	}, snapshotCreateCommand(&t), snapshotListCommand(&t), snapshotRollbackCommand(&t), snapshotDeleteCommand(&t),
-		snapshotScheduleCommand(&t), snapshotKeepCommand(&t), snapshotExportCommand(&t), snapshotUnexportCommand(&t),
-		snapshotSendCommand(&t), snapshotReceiveCommand(&t)))
+	}, snapshotCreateCommand(&t), readOnly(snapshotListCommand(&t)), snapshotRollbackCommand(&t),
+		snapshotDeleteCommand(&t), readOnlyIfBare(snapshotScheduleCommand(&t)), snapshotKeepCommand(&t),
+		snapshotExportCommand(&t), snapshotUnexportCommand(&t), snapshotSendCommand(&t), snapshotReceiveCommand(&t)))
 }
 
 // askSnapshot sends a request that has no route in the resource API to a volume's owner.
@@ -75,7 +75,7 @@ func (t *Target) snapshot(ctx context.Context, arg string) (*report.VolumeStatus
 	}
 	v, err := t.volume(ctx, volume)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, noAnswerIsUnreachable(err)
 	}
 	have, err := t.snapshots(ctx, v)
 	if err != nil {

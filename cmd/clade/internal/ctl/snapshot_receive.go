@@ -107,11 +107,11 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 // receiver returns the volume that an argument names; nil: it can be made.
 func (t *Target) receiver(ctx context.Context, arg string) (*report.VolumeStatus, error) {
 	s, v, err := lookUp(ctx, t, arg, findVolume)
-	if s == nil || refusal.CodeOf(err) != refusal.NotFound {
+	if s.LocalStatus == nil || refusal.CodeOf(err) != refusal.NotFound {
 		return v, err
 	}
 	if at, err := volref.ParseAddress(arg); err == nil {
-		if _, err := slotAt(s, at); err != nil {
+		if _, err := slotAt(s.LocalStatus, at); err != nil {
 			return nil, err
 		}
 	}
@@ -121,7 +121,7 @@ func (t *Target) receiver(ctx context.Context, arg string) (*report.VolumeStatus
 func (t *Target) printWhere(cmd *cobra.Command, arg string) error {
 	v, err := t.receiver(cmd.Context(), arg)
 	if err != nil {
-		return err
+		return noAnswerIsUnreachable(err)
 	}
 	var part wire.Receiving
 	if v != nil {
@@ -139,7 +139,7 @@ func (t *Target) printWhere(cmd *cobra.Command, arg string) error {
 func rehearseAbort(cmd *cobra.Command, t *Target, arg string) error {
 	v, err := t.volume(cmd.Context(), arg)
 	if err != nil {
-		return err
+		return noAnswerIsUnreachable(err)
 	}
 	has, err := t.snapshots(cmd.Context(), v)
 	if err != nil {
@@ -156,7 +156,7 @@ func rehearseAbort(cmd *cobra.Command, t *Target, arg string) error {
 func rehearseKeep(cmd *cobra.Command, t *Target, arg string, keep int) error {
 	v, err := t.receiver(cmd.Context(), arg)
 	if err != nil {
-		return err
+		return noAnswerIsUnreachable(err)
 	}
 	var names []string
 	if v != nil {

@@ -9,7 +9,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cmd/clade/internal/cli"
 )
@@ -37,7 +36,11 @@ all of them if necessary. When another volume does, all but the newest may be de
 With --when-full wait, the newest snapshot that is older than a day is also retained (the
 oldest, if none is), and writes that need space wait instead. Each deletion is logged.`,
 		Example: "  clade snapshot schedule e7.1 --hourly 24 --daily 7 --weekly 4\n  clade snapshot schedule e7.1 --off",
-		RunE: about(t, findVolume, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			v, err := t.volume(cmd.Context(), args[0])
+			if err != nil {
+				return noAnswerIsUnreachable(err)
+			}
 			have, err := t.snapshots(cmd.Context(), v)
 			if err != nil {
 				return err
@@ -62,7 +65,7 @@ oldest, if none is), and writes that need space wait instead. Each deletion is l
 			return t.Print(cmd, have.Schedule, func(w io.Writer) {
 				fmt.Fprintf(w, "volume %s %s\n", named(v), scheduleText(*have.Schedule))
 			})
-		}),
+		},
 	})
 }
 

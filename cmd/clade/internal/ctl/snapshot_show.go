@@ -97,7 +97,7 @@ func findShown(s *report.LocalStatus, wanted func(*report.VolumeStatus, *report.
 }
 
 // shownNamed finds a shown snapshot by its address, its slot, or as VOLUME@NAME.
-func shownNamed(s *report.LocalStatus, arg string) (*report.VolumeStatus, *report.ShownStatus, error) {
+func shownNamed(s currentStatus, arg string) (*report.VolumeStatus, *report.ShownStatus, error) {
 	at, bad := volref.ParseAddress(arg)
 	wanted := func(_ *report.VolumeStatus, x *report.ShownStatus) bool {
 		return (bad == nil && x.Address == at.String()) || fmt.Sprint(x.Slot) == arg
@@ -109,7 +109,7 @@ func shownNamed(s *report.LocalStatus, arg string) (*report.VolumeStatus, *repor
 		}
 		wanted = func(v *report.VolumeStatus, x *report.ShownStatus) bool { return v == of && x.Name == name }
 	}
-	if v, x := findShown(s, wanted); x != nil {
+	if v, x := findShown(s.LocalStatus, wanted); x != nil {
 		return v, x, nil
 	}
 	next := "No snapshot is exported."
@@ -135,7 +135,7 @@ slot until it has closed the device, even after the slot has been reused.`,
 		Example: "  clade snapshot unexport e7.8",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx := cmd.Context()
-			s, err := t.Status(ctx)
+			s, err := t.current(ctx)
 			if err != nil {
 				return err
 			}
@@ -166,12 +166,9 @@ slot until it has closed the device, even after the slot has been reused.`,
 	})
 }
 
-// rehearseUnexport checks all that an unexport needs: the volume's owner, and a quorum.
+// rehearseUnexport checks that the volume's owner answers.
 func rehearseUnexport(cmd *cobra.Command, t *Target, v *report.VolumeStatus, x *report.ShownStatus) error {
 	if _, err := t.snapshots(cmd.Context(), v); err != nil {
-		return err
-	}
-	if err := t.needQuorum(cmd); err != nil {
 		return err
 	}
 	effect := fmt.Sprintf("Hosts can no longer read %s. Snapshot %s is kept.", x.Address, namedSnapshot(v, x.Name))

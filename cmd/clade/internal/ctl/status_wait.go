@@ -54,7 +54,7 @@ func checkMayStop(s *report.LocalStatus, name string) error {
 	if !s.LeaseValid || !knowsItself(s) {
 		return refusal.Fail(refusal.Refused, "", "this node has no lease, so it cannot tell whether %s may stop", name)
 	}
-	n, err := findNode(s, name)
+	n, err := findNode(forDisplay(s), name)
 	switch {
 	case err != nil:
 		return err

@@ -24,18 +24,22 @@ func (t *Target) group(cmd *cobra.Command, commands ...*cobra.Command) *cobra.Co
 // newsMax is how long a command waits until a node that has just joined knows the cluster's nodes, disks and volumes.
 const newsMax = 10 * time.Second
 
-// lookUp asks the node for the status, and finds in it what an argument names: find is findNode, findVolume or findDisk.
-func lookUp[T any](ctx context.Context, t *Target, arg string, find func(*report.LocalStatus, string) (*T, error)) (*report.LocalStatus, *T, error) {
-	s, err := t.Status(ctx)
+// finder returns the object that an argument names, as findNode, findVolume and findDisk do.
+type finder[T any] func(s currentStatus, arg string) (*T, error)
+
+// lookUp reads the current status, and finds in it what an argument names.
+func lookUp[T any](ctx context.Context, t *Target, arg string, find finder[T]) (currentStatus, *T, error) {
+	s, err := t.current(ctx)
 	if err != nil {
-		return nil, nil, err
+		return currentStatus{}, nil, err
 	}
 	found, err := find(s, arg)
-	if err == nil || knowsItself(s) {
+	if err == nil || knowsItself(s.LocalStatus) {
 		return s, found, err
 	}
-	if s, err = t.WaitFor(ctx, newsMax, knowsItself); err != nil {
-		return nil, nil, refusal.Fail(refusal.Refused, "See: clade status", "this node has not heard from its cluster yet")
+	if s.LocalStatus, err = t.WaitFor(ctx, newsMax, knowsItself); err != nil {
+		return currentStatus{}, nil,
+			refusal.Fail(refusal.Refused, "See: clade status", "this node has not heard from its cluster yet")
 	}
 	found, err = find(s, arg)
 	return s, found, err
@@ -47,18 +51,18 @@ func knowsItself(s *report.LocalStatus) bool {
 }
 
 // about returns the RunE of a command whose first argument names a node, volume or disk. find is as for lookUp.
-func about[T any](t *Target, find func(*report.LocalStatus, string) (*T, error),
+func about[T any](t *Target, find finder[T],
 	run func(cmd *cobra.Command, args []string, s *report.LocalStatus, found *T) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		s, found, err := lookUp(cmd.Context(), t, args[0], find)
 		if err != nil {
 			return err
 		}
-		return run(cmd, args, s, found)
+		return run(cmd, args, s.LocalStatus, found)
 	}
 }
 
-// withStatus returns the RunE of a command that needs the cluster's status.
+// withStatus returns the RunE of a command that prints the node's own status.
 func (t *Target) withStatus(run func(cmd *cobra.Command, s *report.LocalStatus) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
 		s, err := t.Status(cmd.Context())

@@ -28,13 +28,13 @@ func NewVolumeCommand() *cobra.Command {
 	return t.group(&cobra.Command{
 		Use:   "volume",
 		Short: "Create and manage volumes",
-	}, volumeCreateCommand(&t), volumeListCommand(&t), volumeShowCommand(&t), volumeGrowCommand(&t), volumeWidenCommand(&t),
-		volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t), volumeClientsCommand(&t), volumeDeleteCommand(&t),
-		volumeAttachCommand(&t), volumeDetachCommand(&t), volumeLimitCommand(&t), volumeDomainCommand(&t),
-		volumeRenameCommand(&t), volumeCloneCommand(&t), volumeFlattenCommand(&t), volumeDefaultAccessCommand(&t),
-		volumeDefaultClassCommand(&t), volumeDefragmentCommand(&t), volumeAutoDefragmentCommand(&t),
-		volumeDefaultStrictCommand(&t), volumeStrictCommand(&t), volumeImportCommand(&t),
-		volumeLabelCommand(&t))
+	}, volumeCreateCommand(&t), volumeListCommand(&t), readOnly(volumeShowCommand(&t)), volumeGrowCommand(&t),
+		volumeWidenCommand(&t), volumeMoveCommand(&t), volumeScrubCommand(&t), volumeForceCommand(&t),
+		readOnly(volumeClientsCommand(&t)), volumeDeleteCommand(&t), volumeAttachCommand(&t), volumeDetachCommand(&t),
+		readOnlyIfBare(volumeLimitCommand(&t)), volumeDomainCommand(&t), volumeRenameCommand(&t),
+		volumeCloneCommand(&t), volumeFlattenCommand(&t), volumeDefaultAccessCommand(&t), volumeDefaultClassCommand(&t),
+		volumeDefragmentCommand(&t), volumeAutoDefragmentCommand(&t), volumeDefaultStrictCommand(&t),
+		readOnlyIfBare(volumeStrictCommand(&t)), volumeImportCommand(&t), readOnlyIfBare(volumeLabelCommand(&t)))
 }
 
 // createFlags are the flags of volume create.

@@ -90,7 +90,9 @@ func (t *Target) changeAccess(change *api.AccessUpdate, dryRun *bool) func(*cobr
 		ctx := cmd.Context()
 		names := strings.Split(args[0], ",")
 		volumes, err := labelSelector{}.volumes(cmd, t, names)
-		if err != nil {
+		if err != nil && !*dryRun {
+			return noAnswerIsUnreachable(err)
+		} else if err != nil {
 			return err
 		}
 		change.Hosts = args[1:]

@@ -13,6 +13,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid"
@@ -98,19 +99,19 @@ func (f *createFlags) clone(cmd *cobra.Command, t *Target, flatten bool) error {
 
 // cloneSource finds the parent, enters its snapshot into spec, and checks spec.
 func (f *createFlags) cloneSource(cmd *cobra.Command, t *Target, spec *api.CloneSpec) (*report.VolumeStatus, error) {
-	volume, _, hasSnapshot := strings.Cut(f.from, "@")
-	parent, err := t.volume(cmd.Context(), volume)
+	var parent *report.VolumeStatus
+	var err error
+	x := &wire.Snapshot{}
+	if strings.Contains(f.from, "@") {
+		parent, x, err = t.snapshot(cmd.Context(), f.from)
+	} else {
+		parent, err = t.volume(cmd.Context(), f.from)
+	}
 	if err != nil {
 		return nil, err
 	}
-	least := parent.SizeBytes
-	if hasSnapshot {
-		_, x, err := t.snapshot(cmd.Context(), f.from)
-		if err != nil {
-			return nil, err
-		}
-		spec.Snapshot, least = x.ID, x.SizeBytes
-	}
+	spec.Snapshot = x.ID
+	least := cmp.Or(x.SizeBytes, parent.SizeBytes)
 	sized := spec.VolumeSpec
 	if sized.Thin, sized.SizeBytes = true, cmp.Or(spec.SizeBytes, least); sized.SizeBytes < least {
 		return nil, cli.WrongUsage(cmd, "--size %s is less than the %s (%d bytes) of the source; leave it out",

@@ -94,6 +94,21 @@ func (a *agent) lookups() []string {
 	return out
 }
 
+// afterBarrier gives a step a status with all committed changes. Even a node with a valid lease may
+// lag, and then resolve a name to the wrong volume, or report an attached host as fenced.
+func (a *agent) afterBarrier(do step) step {
+	return func(ctx context.Context, node *client.Client, _ *report.LocalStatus) error {
+		if err := node.Sync(ctx); err != nil {
+			return err
+		}
+		s, err := ctl.ReadStatus(ctx, node, a.lookups())
+		if err != nil {
+			return err
+		}
+		return do(ctx, node, s)
+	}
+}
+
 // find returns the agent's volumes, sorted by id: two hosts that fence each other then meet at the same volume first, where one of them loses.
 func (a *agent) find(s *report.LocalStatus) (out []*report.VolumeStatus, _ error) {
 	for _, name := range a.volumes {
@@ -127,7 +142,7 @@ func admits(v *report.VolumeStatus, host string) bool {
 
 // on attaches the host. If that is this machine, it also connects the volumes that use NVMe/TCP.
 func (a *agent) on(ctx context.Context) error {
-	if err := a.insist(ctx, a.lookups(), a.attach); err != nil {
+	if err := a.insist(ctx, a.lookups(), a.afterBarrier(a.attach)); err != nil {
 		return err
 	}
 	if err := a.pending.connect(ctx, a.keyFile); err != nil {
@@ -166,7 +181,7 @@ func (a *agent) attach(ctx context.Context, node *client.Client, s *report.Local
 	if !local {
 		return nil
 	}
-	if s, err = statusOf(ctx, node, a.lookups()); err != nil {
+	if s, err = ctl.ReadStatus(ctx, node, a.lookups()); err != nil {
 		return err
 	}
 	if err := a.records.keep(a.Cluster, h.Name, s, volumes, subsystems); err != nil {
@@ -204,7 +219,7 @@ func (a *agent) off(ctx context.Context, node *client.Client, s *report.LocalSta
 			return err
 		}
 	}
-	if s, err = statusOf(ctx, node, a.lookups()); err != nil {
+	if s, err = ctl.ReadStatus(ctx, node, a.lookups()); err != nil {
 		return err
 	}
 	if on, err := a.isOn(s); err != nil || on {

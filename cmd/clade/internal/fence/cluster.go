@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"strings"
 	"time"
 
-	"clade/cluster/admin/lowlevel"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
@@ -28,7 +26,6 @@ type Cluster struct {
 const (
 	// attemptMax is how long one node may take. It answers a request within ten seconds, unless it has stopped.
 	attemptMax = 12 * time.Second
-	statusMax  = 5 * time.Second
 	againAfter = 300 * time.Millisecond
 )
 
@@ -65,7 +62,7 @@ func (c *Cluster) ask(ctx context.Context, volumes []string, do step) error {
 	return nodes.Failover(ctx, func(node *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, attemptMax)
 		defer cancel()
-		s, err := statusOf(ctx, node, volumes)
+		s, err := ctl.ReadStatus(ctx, node, volumes)
 		if err == nil && (s.Status == nil || s.Leader == 0 || !s.LeaseValid) {
 			err = errors.New("it has no quorum")
 		}
@@ -77,13 +74,6 @@ func (c *Cluster) ask(ctx context.Context, volumes []string, do step) error {
 		}
 		return do(ctx, node, s)
 	})
-}
-
-func statusOf(ctx context.Context, node *client.Client, volumes []string) (*report.LocalStatus, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusMax)
-	defer cancel()
-	s := &report.LocalStatus{}
-	return s, node.Do(ctx, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
 }
 
 // insist is ask, again and again until the context ends: an election or a restart takes a moment.

@@ -101,9 +101,9 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	case actionOn:
 		return a.on(ctx)
 	case actionOff:
-		return a.insist(ctx, a.lookups(), a.off)
+		return a.insist(ctx, a.lookups(), a.afterBarrier(a.off))
 	case actionStatus:
-		return a.ask(ctx, a.lookups(), a.status)
+		return a.ask(ctx, a.lookups(), a.afterBarrier(a.status))
 	case actionMonitor:
 		return a.ask(ctx, a.lookups(), a.monitor)
 	case actionList:
