@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"clade/raid/rule"
+	"clade/store/device"
 )
 
 // blindness tells bad sectors from a device of which nothing can be read. Such a device may come
@@ -16,12 +17,22 @@ type blindness struct {
 
 const recheckNs = 1_000_000_000
 
-// checkDevice returns an error unless the device delivers one of its two superblocks.
-func (d *Disk) checkDevice() error {
-	err := d.Answers()
-	previous := *d.super
+// eitherAnswers returns an error unless the device delivers one of its two superblocks. A single
+// unreadable superblock is just a bad sector.
+func (s *super) eitherAnswers(dev device.Device) error {
+	err := s.answers(dev)
+	previous := *s
 	previous.seq--
-	if err == nil || previous.answers(d.dev) == nil {
+	if err == nil || previous.answers(dev) == nil {
+		return nil
+	}
+	return err
+}
+
+// checkDevice is eitherAnswers, and tracks how long an outage has lasted.
+func (d *Disk) checkDevice() error {
+	err := d.super.eitherAnswers(d.dev)
+	if err == nil {
 		d.reads.blind.outage = Outage{}
 		return nil
 	}

@@ -273,7 +273,7 @@ func (d *Disk) maintain() error {
 
 // outage reports whether records wait for checksums that cannot be read, as nothing can: a cable is loose, or a controller has gone. They are not given up then to make room: that would be all blocks of
 // all regions that are written to. If the journal is full before the device answers again, the disk takes nothing more, and is given later what it has missed.
-func (d *Disk) outage() bool { return d.vols.budget.stalled && d.Answers() != nil }
+func (d *Disk) outage() bool { return d.vols.budget.stalled && d.checkDevice() != nil }
 
 // reclaim makes all room that can be made: everything logged becomes durable, what may be is applied, the tail moves.
 func (d *Disk) reclaim() error {

@@ -173,7 +173,7 @@ func (c *checksums) regionSeqs(v *volume, sh *shard, job *regionsJob, n uint32) 
 // only the other place is written then.
 func (c *checksums) renew(p, q *page) {
 	if p.bad || !q.bad ||
-		(q.unread && c.super.answers(c.dev) != nil) { // unread: it may be the whole disk, not these sectors
+		(q.unread && c.super.eitherAnswers(c.dev) != nil) { // unread: it may be the whole disk, not these sectors
 		return
 	}
 	p.remade = p.remade || !q.unread

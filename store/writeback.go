@@ -257,7 +257,7 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 		d.pages.blank.add(m.to)
 	}
 	if len(a.resyncFills) == 0 && !(d.pages.readable(a.puts) && d.pages.readable(a.inPlace)) &&
-		(mayWait || d.Answers() != nil) {
+		(mayWait || d.checkDevice() != nil) {
 		for _, part := range a.parts {
 			for _, r := range part.v.log[:part.n] {
 				r.placing = false
