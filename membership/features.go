@@ -103,6 +103,8 @@ const (
 	CapOldKeys     Capability = 13 // Host.OldKeys, HostAdd.Revoke
 	CapRewindPins  Capability = 13 // a rewind pins the origin of a flattened clone again
 	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
+
+	CapPacedDisks Capability = 14 // raid.TraitPaced
 )
 
 // At reports whether a cluster at the given feature level has the capability.

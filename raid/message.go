@@ -124,7 +124,7 @@ type DiskReply struct {
 	Report  *Report
 	EndSeq  Seq    // Started, NackGap, Ack
 	Damaged bool   // Started
-	Seq     Seq    // Ack: every record of this stream up to here is durable; Filled: S
+	Seq     Seq    // Ack: every record of this stream up to here is durable; Filled: S; Read: ReadFromDevice or 0
 	Commit  Seq    // Ack, Started: durable commit point, for the owner's credit
 	Quota   uint64 // Started, Ack: bytes of records that the disk takes above its durable commit point; 0: no change
 	Extent  uint32
@@ -139,6 +139,14 @@ type DiskReply struct {
 // TraitHardDisk is set in DiskReply.First by a disk that seeks. It answers more slowly under load,
 // and may report a Commit below its durable commit point until its write-back has caught up.
 const TraitHardDisk uint32 = 1
+
+// TraitPaced is set in DiskReply.First of an Ack if the disk may withhold the volume's credit until
+// its write-back has caught up. Meanwhile it repeats the Ack several times a second.
+const TraitPaced uint32 = 2
+
+// ReadFromDevice in DiskReply.Seq of a Read proves that the disk's device works: the blocks were
+// not in memory, and all were read without an error.
+const ReadFromDevice Seq = 1
 
 // Holding describes what a disk has of a volume when its node begins to use it.
 type Holding struct {

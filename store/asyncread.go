@@ -15,7 +15,9 @@ type pendingRead struct {
 	req     *raid.ReqRead
 	loan    *raid.Loan // the loan behind P; nil: a reply refers to it
 	written uint64     // pages of checksums until it began
-	passed  bool       // something was written there since, so the data may be old
+	beganNs int64
+	alone   bool // no other read was in flight when it began
+	passed  bool // something was written there since, so the data may be old
 }
 
 const (
@@ -46,7 +48,7 @@ type reader struct {
 	once  onceRead
 
 	streams streamReads
-	queued  []*raid.ReqRead // see mustQueue
+	queue   readQueue
 
 	slices [][]byte // for the blocks of the next answers
 	bad    uint64   // blocks that were missing in replies
@@ -60,6 +62,7 @@ type reader struct {
 func (d *Disk) ReadAsync(bell int) {
 	if dev, ok := d.dev.(device.AsyncReader); ok && !device.InMemory(d.dev) {
 		d.reads.async, d.reads.bell = dev, bell
+		d.reads.queue.depth.limit = readDepthStart
 	}
 }
 
@@ -77,9 +80,9 @@ func (a *reader) kept(off int64, n int) *raid.Loan {
 	return loan
 }
 
-// mayLeave reports whether the device can take another read.
+// mayLeave reports whether the current Read may be left to the device.
 func (a *reader) mayLeave() bool {
-	return a.async != nil && !a.wait && a.have == nil && a.under+len(a.next) < device.AsyncReadsMax
+	return a.async != nil && !a.wait && a.have == nil
 }
 
 // leave lets the device read n bytes at off for r. It returns false if that is not possible or not worthwhile.
@@ -87,10 +90,18 @@ func (a *reader) leave(r *raid.ReqRead, off int64, n int) bool {
 	if !a.mayLeave() {
 		return false
 	}
+	if !a.late {
+		a.pages.vols.load.Reads++
+	}
 	if a.mustQueue(off) {
-		a.queued = append(a.queued, r)
+		if a.late {
+			a.queue.resumed = append(a.queue.resumed, r)
+		} else {
+			a.queue.push(r)
+		}
 		return true
 	}
+	a.pages.vols.load.count(1, int64(n))
 	loan := Lend(n)
 	if !a.streams.current {
 		a.once.add(off, a.dev.Size(), a.cache)
@@ -101,7 +112,8 @@ func (a *reader) leave(r *raid.ReqRead, off int64, n int) bool {
 	last := len(a.free) - 1
 	x := a.free[last]
 	a.free = a.free[:last]
-	*x = pendingRead{req: r, loan: loan, written: a.pages.written}
+	*x = pendingRead{req: r, loan: loan, written: a.pages.written, beganNs: a.pages.nowNs,
+		alone: a.under+len(a.next) == 0}
 	x.io = device.Read{P: loan.Bytes, Off: off, Context: x}
 	a.next = append(a.next, &x.io)
 	return true
@@ -171,11 +183,11 @@ func (a *reader) gotPage(s *shard, id pageID) *page {
 	return a.pages.cached(chunk, id)
 }
 
-// mustQueue reports whether a read at off has to wait before a hard disk gets it: enough reads are
+// mustQueue reports whether a read at off has to wait before the device gets it: enough reads are
 // in flight, or one of them is bringing these checksums.
 func (a *reader) mustQueue(off int64) bool {
-	if !a.pages.vols.hardDisk {
-		return false
+	if a.depth() > hardDiskDepth { // a fast device reads checksums twice sooner than they are found
+		return a.atDepth()
 	}
 	brings := func(r *device.Read) bool { return r.Off <= off && off < r.Off+int64(len(r.P)) }
 	bringing := slices.ContainsFunc(a.next, brings) ||
@@ -183,24 +195,22 @@ func (a *reader) mustQueue(off int64) bool {
 	return a.atDepth() || (bringing && off < a.super.dataOffset(0))
 }
 
-func (a *reader) atDepth() bool { return a.under+len(a.next) >= hardDiskDepth }
-
-// resumeReads executes queued Reads, the oldest first, while the device can take more.
-func (d *Disk) resumeReads(out []raid.DiskReply) []raid.DiskReply {
-	a := &d.reads
-	queued, n := a.queued, 0
-	a.queued = nil
-	for ; n < len(queued) && !a.atDepth(); n++ {
-		out = d.step(out, queued[n])
-		if d.left.waits {
-			d.left.waits = false
-			a.again = append(a.again, queued[n])
-		}
+// depth returns how many reads the device may have in flight.
+func (a *reader) depth() int {
+	if a.pages.vols.hardDisk {
+		return hardDiskDepth
 	}
-	n -= len(a.queued) // those that were queued again keep their turn
-	copy(queued[n:], a.queued)
-	a.queued = queued[n:]
-	return out
+	return a.queue.depth.limit
+}
+
+func (a *reader) atDepth() bool { return a.under+len(a.next) >= a.depth() }
+
+// measure takes a read that has succeeded.
+func (a *reader) measure(x *pendingRead) {
+	nowNs, wanted := a.pages.nowNs, a.queue.len() > 0
+	if a.queue.depth.ended(nowNs-x.beganNs, x.alone, wanted) && wanted {
+		a.pages.vols.load.saturated(nowNs)
+	}
 }
 
 // streamReads recognizes the Reads of sequential streams, including the short ones at the edges of
@@ -274,6 +284,7 @@ func (d *Disk) endReads(out []raid.DiskReply) []raid.DiskReply {
 			continue
 		}
 		if a.have = x; x.io.Err == nil {
+			a.measure(x)
 			out = d.step(out, x.req)
 		}
 		if a.have = nil; x.io.Err != nil || d.left.waits {

@@ -32,12 +32,13 @@ func (d *Disk) Background(nowNs int64) (more bool, err error) {
 // there is none; the disk continues meanwhile. Only one such job exists at a time; more does not
 // count the work after it.
 func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error) {
-	d.tick(nowNs)
+	d.Tick(nowNs)
 	d.runDeferred()
 	d.recheckDevice()
 	if d.failed != nil {
 		return false, nil, d.failed
 	}
+	d.pace()
 	defer d.driveBacklog()
 	closing, err := d.continueClosing()
 	if err != nil {
@@ -56,7 +57,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 		d.busy.ns, d.busy.settled = nowNs, false
 	}
 	quietNs := nowNs - max(d.lastNs, d.busy.ns)
-	idle := quietNs >= hardDiskIdleNs || (quietNs >= idleNs && !d.vols.hardDisk)
+	idle := quietNs >= hardDiskIdleNs || (quietNs >= idleNs && !d.vols.parks())
 	reading := d.regionsOn(idle) || making || closing
 	if d.applier.job != nil || nowNs < d.applier.pauseNs {
 		return reading, nil, nil
@@ -66,6 +67,9 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	}
 	if idle || full || d.applier.backlogged() || d.vols.batchDue() || d.applier.selectStream() {
 		n := d.applier.piece(idle, full)
+		if d.vols.pacing.on {
+			d.applier.selectOldest()
+		}
 		if d.applier.memory() { // waking a goroutine would take longer
 			more, err = d.apply(n)
 		} else {
@@ -80,9 +84,9 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 		}
 	}
 	quiet := d.jrn.idle()
-	changed := d.saved.lsn < d.jrn.head.lsn-1 || d.saved.filled > 0 || (d.vols.hardDisk && d.vols.budget.wrote)
+	changed := d.saved.lsn < d.jrn.head.lsn-1 || d.saved.filled > 0 || (d.saved.inSteps() && d.vols.budget.wrote)
 	if quiet && idle && len(d.closing) == 0 && changed && (full || nowNs-d.checkNs >= checkpointNs) {
-		if d.vols.hardDisk { // in steps, or the next request could wait for seconds
+		if d.saved.inSteps() { // otherwise the next request could wait for seconds
 			d.checkNs = nowNs
 			d.saved.asked = d.saved.cp == nil
 			d.saved.ask()

@@ -34,14 +34,15 @@ const (
 
 // checkpoint is a checkpoint in progress.
 type checkpoint struct {
-	phase checkpointPhase
-	lsn   uint64 // of the last group that the image covers
-	blank chunkSet
-	tail  position
-	image []byte
-	held  heldState
-	slice int
-	next  *super
+	phase   checkpointPhase
+	lsn     uint64 // of the last group that the image covers
+	blank   chunkSet
+	tail    position
+	image   []byte
+	held    heldState
+	slice   int
+	stepped bool // each slice of pages gets a sync of its own
+	next    *super
 }
 
 // checkpoints makes what is in place durable, then the state of the volumes, and then frees the
@@ -149,7 +150,8 @@ func (c *checkpoints) durable(g *group) {
 // since its cut is not blank there: that may not be durable yet, and the journal says it again.
 func (c *checkpoints) assign() {
 	c.pages.begin()
-	if c.vols.hardDisk {
+	c.cp.stepped = c.inSteps()
+	if c.cp.stepped {
 		slices.SortFunc(c.pages.writing, func(a, b *page) int { return cmp.Compare(a.chunk, b.chunk) })
 	}
 	switch {
@@ -167,11 +169,12 @@ func (c *checkpoints) next(covered checkpointPhase, nowNs int64) (done bool, err
 	switch cp := c.cp; {
 	case cp == nil:
 	case cp.phase == phasePages:
-		if c.vols.hardDisk { // one sync of all pages would hold up the journal for seconds
+		cp.stepped = cp.stepped || c.inSteps()
+		if cp.stepped {
 			if c.flushAsked || c.flushing != nil {
 				break
 			}
-			cp.slice = pagesWithinDepth(c.pages.writing)
+			cp.slice = c.pagesPerSync()
 			c.flushAsked = true
 		}
 		if err := c.pages.write(cp.slice); err != nil {

@@ -21,7 +21,8 @@ type Config struct {
 	LongBlocks int         // fewer neighbouring blocks always go to the journal; default 32
 	AttachGen  uint64      // 0, or the generation that the cluster knows: a disk with an older one is a copy (B: M7)
 	HardDisk   bool        // the device seeks: see harddisk.go
-	ReplayNs   int64       // disk time for which a hard disk may write in place after a crash; default 8 s
+	Pacing     bool        // all owners understand raid.TraitPaced: see pacing.go
+	ReplayNs   int64       // disk time for which a disk may write in place after a crash; default 8 s
 	Progress   Progress    // of Open; may be nil
 	Reserve    Reserve     // limits the memory of Open; may be nil
 
@@ -81,8 +82,9 @@ type Stats struct {
 	RegionsUsed  uint64 `json:"regions_used"`
 }
 
-// tick notes the time.
-func (d *Disk) tick(nowNs int64) {
+// Tick notes the time. Call it before BeginSync, EndSync and EndReads, which measure the device.
+func (d *Disk) Tick(nowNs int64) {
+	d.vols.load.ReadWaitNs += uint64(max(nowNs-d.clockNs, 0)) * uint64(d.reads.under+d.reads.queue.len())
 	d.clockNs = max(d.clockNs, nowNs)
 	d.pages.nowNs = d.clockNs
 }
@@ -153,6 +155,7 @@ func (d *Disk) BeginSync() *SyncJob {
 		return &SyncJob{}
 	case d.groupWanted():
 		job := d.jrn.beginGroup()
+		job.beganNs = d.clockNs
 		job.contention = d.contention(job.g)
 		if (!d.left.hurried || !d.saved.large()) && d.checkpointWanted() {
 			d.saved.cut(d.jrn.oldestStart())
@@ -180,7 +183,7 @@ func (d *Disk) endSync(job *SyncJob, err error) {
 	if !ok {
 		return
 	}
-	if full := d.jrn.used() > d.jrn.size*3/8; d.left.hurried && (full || !device.InMemory(d.dev)) {
+	if full := d.jrn.crowded(); d.left.hurried && (full || !device.InMemory(d.dev)) {
 		d.left.sync = true
 		d.left.soon = full || d.saved.writing()
 		return
@@ -209,6 +212,7 @@ func (d *Disk) endJob(job *SyncJob, err error) (checkpointPhase, bool) {
 	}
 	covered := phaseCut
 	if job.g != nil {
+		d.measureGroup(job.g, d.clockNs-job.beganNs)
 		if d.jrn.inflight == job.g { // else a flush was quicker
 			d.settle()
 		}

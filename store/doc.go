@@ -8,6 +8,7 @@
 //	journal     journal.go, entry.go, record.go, overlay.go, quota.go, quotashares.go, syncjob.go
 //	write-back  background.go, writeback.go, checkpoints.go, resync.go, resyncprogress.go
 //	hard disks  harddisk.go, parking.go, replaybudget.go
+//	overload    pacing.go, speed.go, readqueue.go
 //	write once  longwrites.go, regionmove.go, freechunks.go
 //	reads       read.go, asyncread.go, checksums.go, page.go, pageloads.go, regionscan.go
 //	allocation  volume.go, volumeset.go, shards.go, shard.go, shardinit.go, space.go, blank.go,

@@ -2,6 +2,7 @@ package store
 
 import (
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -22,6 +23,7 @@ func (d *Disk) SetHardDisk(hard bool) {
 		return
 	}
 	d.vols.hardDisk = hard
+	d.vols.pacing.reset()
 	d.saved.asked = true // the budget has not counted what was written so far
 	for _, v := range d.vols.all {
 		if v.stream != 0 {
@@ -45,6 +47,14 @@ func (vs *volumes) traits() uint32 {
 	return 0
 }
 
+// ackTraits returns the traits for an acknowledgement to a volume's owner.
+func (vs *volumes) ackTraits(v *volume) uint32 {
+	if !vs.hardDisk && len(v.from(releasing)) > 0 {
+		return raid.TraitPaced
+	}
+	return vs.traits()
+}
+
 // driveBacklog requests a group if parked records need one and no write brings it: to release
 // them, to begin a checkpoint, or to show their owners that the disk still works.
 func (d *Disk) driveBacklog() {
@@ -54,7 +64,12 @@ func (d *Disk) driveBacklog() {
 	if d.vols.checkpointDue() {
 		d.saved.ask()
 	}
-	if d.clockNs-d.busy.keptAliveNs < keepAliveNs {
+	everyNs := int64(keepAliveNs)
+	if !d.vols.hardDisk {
+		everyNs = pacedKeepAliveNs
+	}
+	hung := d.vols.pacing.on && d.jobStuckFor(hungJobNs) && !rule.Off("PACED_HUNG")
+	if d.clockNs-d.busy.keptAliveNs < everyNs || hung {
 		return
 	}
 	d.busy.keptAliveNs = d.clockNs

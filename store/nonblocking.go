@@ -16,6 +16,7 @@ func (d *Disk) Hurry(on bool) { d.left.hurried = on }
 func (d *Disk) Left() bool {
 	l := &d.left
 	queued := len(l.reqs)+len(l.jobs) > 0 || len(d.reads.again)+len(d.reads.ended) > 0
+	queued = queued || (d.reads.under == 0 && d.reads.queue.len() > 0)
 	return queued || l.soon || (d.jrn.groupWanted() && d.groupIsSlow())
 }
 

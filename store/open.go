@@ -160,6 +160,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.applier = applier{dev: dev, super: s, vols: &d.vols, space: &d.space, long: &d.long, late: int64(cfg.LateBytes), journal: d.jrn.size}
 		d.applier.pages = &d.pages
 		d.vols.hardDisk = cfg.HardDisk
+		d.vols.pacing.allowed = cfg.Pacing
 		d.vols.budget.limitNs = cmp.Or(cfg.ReplayNs, defaultReplayNs)
 		d.jrn.progress = cfg.Progress
 		d.jrn.memory = cfg.Reserve

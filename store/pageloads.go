@@ -3,6 +3,7 @@ package store
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 
 	"clade/store/device"
 )
@@ -41,14 +42,14 @@ func (c *checksums) missing(a *applying) pageLoads {
 }
 
 // read reads the pages until the first error. Any goroutine may call it.
-func (l *pageLoads) read(dev device.Device, prefetch bool) {
+func (l *pageLoads) read(dev device.Device, steps *atomic.Int64) {
 	if len(l.list) == 0 {
 		return
 	}
 	loan := Lend(2 * pageBytes)
 	defer loan.Done()
 	for some := range slices.Chunk(l.list, hardDiskDepth) {
-		for i := 0; prefetch && i < len(some); i++ {
+		for i := range some {
 			device.Prefetch(dev, some[i].off, 2*pageBytes)
 		}
 		for i := range some {
@@ -57,6 +58,7 @@ func (l *pageLoads) read(dev device.Device, prefetch bool) {
 				return
 			}
 			x.page = decodePages(loan.Bytes, x.chunk, x.id, 0)
+			steps.Add(1)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"sort"
 
 	"clade/raid"
@@ -12,6 +13,7 @@ import (
 // as the replay budget allows (replaybudget.go). Recovery leaves parked records in the journal
 // (S23). They are acknowledged and read like all others, but the owner regains its credit only when
 // they are released. That slows hosts down to the disk's speed without delaying an acknowledgement.
+// Other disks park records only while their write-back is behind (pacing.go).
 
 // parking says whether a record may be written in place. Along a volume's log it never falls.
 type parking uint8
@@ -109,7 +111,7 @@ const (
 func (j *journal) ownersQuota(v *volume, extra uint64) uint64 {
 	quota := j.baseQuota(len(j.vols.all)) + extra
 	if !j.vols.hardDisk {
-		return quota
+		return min(quota, cmp.Or(v.quota.limit, quota))
 	}
 	quota = max(quota/uint64(max(j.size/hardDiskJournalBytes, 2)), 1)
 	return max(quota-min(quota, v.quota.backlog.inherited), min(quota, inheritedQuotaMin))
@@ -118,6 +120,9 @@ func (j *journal) ownersQuota(v *volume, extra uint64) uint64 {
 // unlimited reports whether records are released regardless of the budget. Parked records must
 // never fill the journal (S8), nor make hosts wait for a disk whose write-back is failing.
 func (j *journal) unlimited() bool {
+	if j.vols.pacing.on {
+		return j.vols.budget.stalled
+	}
 	return !j.vols.hardDisk || j.vols.budget.stalled || j.vols.pinned > j.pinnedBytesMax()*3/4 ||
 		rule.Off("REPLAY_BUDGET")
 }
@@ -138,6 +143,15 @@ func (j *journal) releasable() *volume {
 	if v == nil || j.unlimited() {
 		return v
 	}
+	if p := &j.vols.pacing; p.on {
+		switch {
+		case p.credit <= 0:
+			return nil
+		case j.crowded():
+			return j.vols.longestParked()
+		}
+		return v
+	}
 	if b := &j.vols.budget; b.batchFull() || !b.covers(v.nextToRelease()) {
 		return nil
 	}
@@ -152,8 +166,12 @@ func (j *journal) release() {
 		r.parking = releasing
 		b.releasing = append(b.releasing, r)
 		b.servedNs = max(b.servedNs, v.quota.backlog.servedNs)
-		v.quota.backlog.servedNs = b.servedNs + b.batch.add(v, r.Blocks)
-		b.charge(v, r.Blocks)
+		if j.vols.hardDisk {
+			v.quota.backlog.servedNs = b.servedNs + b.batch.add(v, r.Blocks)
+			b.charge(v, r.Blocks)
+		} else {
+			v.quota.backlog.servedNs = b.servedNs + j.vols.pacing.spend(r)
+		}
 		if v.earnCredit(r) {
 			j.offer(v, v.quota.offered)
 		}

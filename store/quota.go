@@ -268,6 +268,9 @@ func (d *Disk) maintain() error {
 	if used <= d.jrn.size*3/8 || used <= d.jrn.size/2 && (d.saved.cp != nil || d.jrn.frees(used)) || d.outage() {
 		return nil
 	}
+	if d.paceInstead() {
+		return nil
+	}
 	return d.reclaim()
 }
 
@@ -277,6 +280,7 @@ func (d *Disk) outage() bool { return d.vols.budget.stalled && d.checkDevice() !
 
 // reclaim makes all room that can be made: everything logged becomes durable, what may be is applied, the tail moves.
 func (d *Disk) reclaim() error {
+	d.vols.pacing.on = false // releases all parked records
 	if err := d.flush(); err != nil {
 		return err
 	}

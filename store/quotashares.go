@@ -27,6 +27,7 @@ const (
 type volumeQuota struct {
 	extra   uint64 // reserved in the journal
 	offered uint64 // what the owner is to use of it
+	limit   uint64 // of the whole quota, on a slow device; 0: none
 	no      uint64 // of the newest offer; a Start counts as one
 	firstNo uint64 // of the first offer since which offered is unchanged
 	told    offer  // for acknowledgements; zero: there was none in this stream

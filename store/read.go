@@ -58,6 +58,9 @@ func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page
 	}
 	ready := a.blocks(r, v, p, rep.Blocks, limit)
 	rep.Err, a.why = a.why, ""
+	if a.have != nil && rep.Err == "" {
+		rep.Seq = raid.ReadFromDevice
+	}
 	if a.lent != nil {
 		rep.Done = a.lent.Done
 		if !ready {

@@ -77,6 +77,7 @@ func (vs *volumes) checkpointDue() bool {
 func (vs *volumes) checkpointBegins() {
 	vs.budget.sinceCut = footprint{}
 	vs.budget.wrote = false
+	vs.pacing.replayNs = 0
 	if !vs.hardDisk {
 		return
 	}

@@ -143,7 +143,7 @@ func (d *Disk) continueClosing() (more bool, err error) {
 		return false, d.fail(err)
 	}
 	d.closeResyncs()
-	return d.saved.writing() && !d.vols.hardDisk, nil // there each sync brings the next step
+	return d.saved.writing() && !d.saved.cp.stepped, nil // otherwise each sync brings the next step
 }
 
 // reopen takes back a last Fill that is not durable yet, because its stream has ended. It was not

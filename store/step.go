@@ -12,7 +12,7 @@ import (
 // answered. A holder in a hurry executes records for which there is room, commit points, and reads of what is in memory, and leaves all requests from
 // the first other one on.
 func (d *Disk) Step(nowNs int64, reqs []raid.DiskRequest) []raid.DiskReply {
-	d.tick(nowNs)
+	d.Tick(nowNs)
 	d.mayRead = d.cfg.AtOnce
 	d.runDeferred()
 	if reqs = d.left.withLeft(reqs); len(reqs) > 0 {
@@ -279,18 +279,19 @@ func (d *Disk) doPrepare(out []raid.DiskReply, v *volume, r *raid.ReqPrepare) []
 			return d.refuse(out, r, "volume %d seq %d: %s", v.id, rec.Seq, bad)
 		}
 		own := d.recordOf(r)
-		if d.vols.hardDisk || len(v.from(releasing)) > 0 {
+		if d.vols.parks() || len(v.from(releasing)) > 0 {
 			own.parking = parked
 		}
 		v.push(own)
 		d.jrn.log(entry{kind: entryRecord, vol: v.id, rec: own.Record})
 		d.jrn.share(v, d.clockNs)
+		d.jrn.fitQuota(v, own)
 		d.stats.Records++
 	case known:
 		rep := d.reply(r, raid.RepAck)
 		d.jrn.hold(&out, func() []raid.DiskReply { // the reply may have been lost: send it again
 			rep.Seq, rep.Commit = v.durableEnd(), v.creditPoint()
-			rep.First = d.vols.traits()
+			rep.First = d.vols.ackTraits(v)
 			return []raid.DiskReply{rep}
 		})
 	default:
@@ -435,6 +436,9 @@ func (d *Disk) doRead(out []raid.DiskReply, v *volume, r *raid.ReqRead) []raid.D
 	if s == nil || v.endseq() < r.Touch || r.Count == 0 || r.Count > raid.BlocksPerRegion ||
 		uint64(r.First)+uint64(r.Count) > uint64(s.Regions)*raid.BlocksPerRegion || (r.First+r.Count-1)/raid.BlocksPerRegion != r.First/raid.BlocksPerRegion {
 		return d.refuse(out, r, "volume %d: read of extent %d blocks %d+%d", v.id, r.Extent, r.First, r.Count)
+	}
+	if d.reads.queue.len() >= queuedReadsMax && !d.reads.late {
+		return d.refuse(out, r, "volume %d: too many reads are queued", v.id)
 	}
 	if v.held.ended { // only disks in sync are read, so the resync is over
 		v.held = held{}

@@ -26,6 +26,7 @@ type SyncJob struct {
 	covers checkpointPhase // and how far it was
 
 	contention int64 // see ServiceNs
+	beganNs    int64 // of a group
 
 	state jobState  // written by the holder of the disk, before another goroutine gets the job
 	once  sync.Once // runs the job: from Run, or from a flush that needed it earlier
@@ -113,7 +114,7 @@ func (j *SyncJob) Run() error {
 		switch {
 		case j.state == jobEnded || j.dev == nil:
 		case j.apply != nil:
-			j.apply.loads.read(j.dev, j.apply.scratch.hardDisk)
+			j.apply.loads.read(j.dev, j.apply.scratch.steps)
 			j.err = writePuts(j.dev, j.apply.puts, &j.apply.scratch)
 		case j.g == nil:
 			j.err = j.dev.Sync()

@@ -18,6 +18,8 @@ type volumes struct {
 
 	hardDisk bool // Config.HardDisk
 	budget   replayBudget
+	pacing   pacing
+	load     loadMeter
 }
 
 // adopt fills an empty set with the volumes of a checkpoint, which are sorted by id.
@@ -132,7 +134,7 @@ func (vs *volumes) acks(from raid.DiskID, out []raid.DiskReply) []raid.DiskReply
 		v.acked, v.told, v.quota.unsent = max(v.acked, seq), v.creditPoint(), false
 		out = append(out, raid.DiskReply{Kind: raid.RepAck, Vol: v.id, Disk: from, Epoch: v.start, Stream: v.stream,
 			To: v.owner, Seq: seq, EndSeq: seq, Commit: v.told, ID: v.quota.told.no, Quota: v.quota.told.bytes,
-			First: vs.traits()})
+			First: vs.ackTraits(v)})
 	}
 	vs.prune()
 	return out

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync/atomic"
 
 	"clade/raid"
 	"clade/raid/rule"
@@ -64,6 +65,9 @@ func (p *applier) start(a *applying) *SyncJob {
 	if !p.memory() {
 		a.loads = p.pages.missing(a)
 	}
+	watch := &p.vols.pacing.job
+	p.vols.load.count(watch.begin(a, p.pages.nowNs), int64(len(a.puts))*raid.BlockBytes)
+	a.scratch.steps = &watch.stepsDone
 	a.job = SyncJob{dev: p.dev, apply: a}
 	p.job, p.lastWasResync = &a.job, len(a.resyncFills) > 0
 	return p.job
@@ -137,17 +141,18 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 // in memory while requests come, as these wait for it; more if much has piled up. A hard disk
 // takes all that was released, in one sweep.
 func (p *applier) piece(idle, full bool) int {
+	most := min(max(p.vols.pacing.writeBack.bytesIn(pieceNs)/raid.BlockBytes, 2*device.PlacesMax), applyBlocks)
 	switch {
 	case p.vols.hardDisk:
 		return math.MaxInt
 	case idle:
-		return applyBlocks
+		return int(most)
 	case p.memory() && !full:
 		return applyBlocks / 32
 	case p.memory():
 		return applyBlocks / 16
 	}
-	return int(min(max(p.applicable()/raid.BlockBytes/32, applyBlocks/8), applyBlocks))
+	return int(min(max(p.applicable()/raid.BlockBytes/32, applyBlocks/8), most))
 }
 
 // backlogged reports whether more records can be applied than may wait. The sum of all records is
@@ -166,7 +171,7 @@ func (p *applier) delayBytes() int64 {
 	if p.memory() {
 		return min(p.late, p.journal/32)
 	}
-	return min(p.late, p.journal*3/16)
+	return min(p.late, p.journal*3/16, p.vols.lazyBytes())
 }
 
 // applicable returns the bytes of records that can be applied.
@@ -177,7 +182,7 @@ func (p *applier) applicable() int64 {
 			if !p.mayApply(v, r) {
 				break
 			}
-			n += int64(len(r.Blocks)) * raid.BlockBytes
+			n += r.dataBytes()
 		}
 	}
 	return n
@@ -245,6 +250,7 @@ func (d *Disk) endApply(job *SyncJob, err error, mayWait bool) {
 		return
 	}
 	a.ended, d.applier.job = true, nil
+	d.measureWriteBack(true)
 	if err != nil {
 		_ = d.fail(err)
 	}
@@ -416,6 +422,7 @@ func sortPuts(puts []put) {
 type writeScratch struct {
 	hardDisk bool
 	wrote    func(blocks int) // may be nil
+	steps    *atomic.Int64    // see jobWatch; may be nil
 
 	spans  [device.PlacesMax]device.Span
 	blocks [device.PlacesBlocksMax][]byte
@@ -439,6 +446,9 @@ func writePuts(dev device.Device, puts []put, scratch *writeScratch) error {
 		}
 		if err := write(dev, spans); err != nil {
 			return fmt.Errorf("volume %d extent %d: %w", first.id.vol, first.id.extent, err)
+		}
+		if scratch.steps != nil {
+			scratch.steps.Add(int64(len(blocks)))
 		}
 		if scratch.wrote != nil {
 			scratch.wrote(len(blocks))

@@ -65,7 +65,11 @@ func (x *disk) answers(t *clock, hangNs int64) bool {
 // that was dropped recently is slow, not dead, and gets the full time; otherwise it would cost
 // redundancy again and again (B: L5).
 func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
-	silent := x.link.started && x.chain.quietNs(t) > hangNs*x.drive.patience()
+	quietNs := x.chain.quietNs(t)
+	if x.drive.paced && x.drive.creditDueNs != 0 {
+		quietNs = max(quietNs, t.now-max(x.drive.creditDueNs, t.wokeNs))
+	}
+	silent := x.link.started && quietNs > hangNs*x.drive.patience()
 	droppedRecently := x.away.backoffNs != 0 && !x.away.steady(t.now)
 	alsoLate := func(y *disk) bool {
 		return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4*y.drive.patience())
@@ -136,9 +140,10 @@ func (o *Owner) watchMembers() {
 		timeoutNs := o.cfg.AckTimeoutNs * x.drive.patience()
 		reconnected := x.link.up && x.link.started && overdue < o.cfg.DisconnectNs
 		othersAsSlow := func() bool { return overdue <= o.disks.slackNs(x, &o.clock) }
+		excused := func() bool { return othersAsSlow() || x.advances(&o.clock, o.cfg.HangNs) }
 		switch {
 		case !x.inW:
-			if overdue > timeoutNs/2 && !othersAsSlow() {
+			if overdue > timeoutNs/2 && !excused() {
 				o.leave(x, "it is too slow")
 				// Writes may have waited for its credit: wait longer each time.
 				x.away.backOff(o.now, o.cfg.RejoinBaseNs, backoffSlowMaxNs)
@@ -151,7 +156,7 @@ func (o *Owner) watchMembers() {
 		case x.link.up && x.link.nodeDead && overdue >= o.cfg.DisconnectNs:
 			o.dropDisk(x, dropDisconnected, "its node has lost its lease and does not answer")
 		case (overdue > timeoutNs || (o.disks.hangs(x, &o.clock, o.cfg.HangNs) && survivesWithout(o.v, x.id))) &&
-			(slowest == nil || overdue > slowest.overdueNs(&o.clock)) && !othersAsSlow():
+			(slowest == nil || overdue > slowest.overdueNs(&o.clock)) && !excused():
 			slowest = x
 		}
 	}

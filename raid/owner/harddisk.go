@@ -19,17 +19,23 @@ const (
 // drive is what an owner has learnt about the hardware of a disk.
 type drive struct {
 	hard      bool
+	paced     bool // see raid.TraitPaced
 	congested bool
 	writes    writeLatency
-	// Since when a hard disk has owed credit without an acknowledgement; 0: it does not. One that
-	// works sends an acknowledgement every second while it withholds credit.
+	// Since when the disk has owed credit without an acknowledgement; 0: it does not. One that
+	// works repeats its acknowledgement while it withholds credit.
 	creditDueNs int64
+
+	queue       *diskQueue
+	newestRead  uint64 // id of the latest Read that the device has answered
+	abandonedNs int64  // when the last Read that has timed out was sent
 }
 
 // hear takes any reply of the disk.
 func (d *drive) hear(r *raid.DiskReply, classes *ClassActivity) {
 	if r.Kind == raid.RepAck || r.Kind == raid.RepStarted || r.Kind == raid.RepReport {
 		d.hard = r.First&raid.TraitHardDisk != 0 && !rule.Off("HARD_DISK")
+		d.paced = r.First&raid.TraitPaced != 0 && !rule.Off("PACED_HANG")
 		d.creditDueNs = 0
 		if d.hard && !classes.hardDisks.Has(r.Disk) {
 			classes.hardDisks = classes.hardDisks.With(r.Disk)
@@ -59,11 +65,11 @@ func (d *drive) readAnswered(out *readOut, recentNs int64) {
 	d.congested = out == nil || (d.congested && out.sentNs < recentNs)
 }
 
-// withholdsCredit reports whether writes may be waiting for a hard disk to release committed
+// withholdsCredit reports whether writes may be waiting for the disk to release committed
 // records. No record is outstanding then, whose timeout would reveal that the disk hangs.
 func (x *disk) withholdsCredit() bool {
-	return x.drive.hard && x.takesPart() && x.credit.low() && x.credit.owed[0].seq <= x.chain.commitSent &&
-		!rule.Off("CREDIT_HANG")
+	return (x.drive.hard || x.drive.paced) && x.takesPart() && x.credit.low() &&
+		x.credit.owed[0].seq <= x.chain.commitSent && !rule.Off("CREDIT_HANG")
 }
 
 // watchCredit starts or stops the time for which the disk has owed credit.

@@ -19,6 +19,8 @@ type readOut struct {
 	copy    *fillJob
 	role    int
 	req     *raid.ReqRead // reused once it is answered
+
+	overtakenNs int64 // when it was found that the device had answered a later Read; 0: not yet
 }
 
 func (out *readOut) blocks() int {
@@ -41,6 +43,8 @@ type outs struct {
 	list   []outRef
 	live   int
 	blocks int // of the live Reads, except those of copies
+
+	checkNs int64 // overdueReads has nothing to do before
 }
 
 type outRef struct {

@@ -92,7 +92,8 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 	o.cache = newCache(v.Layout, o.cfg.CacheBytes, o.cfg.Blocks)
 	o.cache.guard, o.locks.guard = &o.guard, &o.guard
 	for _, m := range v.Members {
-		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs}})
+		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs},
+			drive: drive{queue: o.cfg.Pace.queues.of(m.Disk)}})
 	}
 	o.shards = newShardMap(v, o.geo, o.disks)
 	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx, hosts: hostActivity{disks: v.Disks()},
@@ -282,6 +283,9 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 		// counted, a disk that then loses power would seem to have lost what it had confirmed.
 		if !x.link.started && !rule.Off("EARLY_ACK") {
 			return
+		}
+		if sent := x.chain.sent; len(sent) > 0 && sent[0].rec.Seq <= r.Seq {
+			x.drive.queue.answered(sent[0].sentNs, o.now)
 		}
 		x.chain.acknowledge(r.Seq, o.now, &o.forming)
 		repaid := x.credit.repay(r.Commit) // it can apply records up to there, and free their space

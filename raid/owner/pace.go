@@ -32,6 +32,7 @@ type Pace struct {
 	throttle throttle
 	scrub    scrubTurns
 	budgets  budgets
+	queues   diskQueues
 }
 
 // urgency orders background work. Lower values go first.

@@ -12,6 +12,7 @@ import (
 func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 	out := o.reads.inFlight.take(x, r.ID)
 	x.drive.readAnswered(out, o.now-o.cfg.ReadTimeoutNs)
+	x.drive.noteRead(out, r, o.now)
 	if out == nil {
 		x.readFailed = min(x.readFailed, o.now+second) // it was late, but does not hang
 		return
@@ -27,7 +28,9 @@ func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 		o.reads.replan(out)
 		return
 	}
-	x.readFailed = 0
+	if o.now-out.sentNs < o.cfg.ReadTimeoutNs || !o.othersHaveCapacity(x) {
+		x.readFailed = 0
+	}
 	x.latency.add(o.now, o.now-out.sentNs)
 	o.reads.answered(out, r)
 	if out.run != nil {
@@ -66,12 +69,17 @@ func (o *Owner) overdueReads() {
 	if out := o.reads.inFlight.oldest(); out == nil || o.now-out.sentNs < min(o.cfg.ReadTimeoutNs, copyTimeoutNs) {
 		return // no later one is overdue either
 	}
+	if o.now < o.reads.inFlight.checkNs {
+		return
+	}
+	queued, silent := false, false
 	for _, out := range o.reads.inFlight.all() {
 		switch wait := o.now - out.sentNs; {
 		case o.reads.inFlight.find(out.x, out.id) < 0: // it has ended meanwhile
 			continue
 		case out.copy != nil: // it holds a region's lock, which must not last forever
-			if wait > o.copyPatienceNs(out.copy)*out.x.drive.patience() {
+			if wait > o.copyPatienceNs(out.copy)*out.x.drive.patience() && !o.advances(out) {
+				out.x.drive.abandonedNs = out.sentNs
 				o.reads.inFlight.take(out.x, out.id)
 				if c := out.copy; c.kind == jobResync {
 					c.join.slow[c.key]++
@@ -84,7 +92,14 @@ func (o *Owner) overdueReads() {
 			continue
 		case wait < o.cfg.ReadTimeoutNs*out.x.drive.readPatience(), wait < out.slackNs(o.v.Layout.M):
 			continue
+		case o.advances(out):
+			queued = true
+			if out.x.readFailed <= o.now && o.othersHaveCapacity(out.x) {
+				out.x.readFailed = o.now + second
+			}
+			continue
 		}
+		silent = true
 		if out.late { // while it owes this reply it is no source for the same block
 			out.x.readFailed = max(out.x.readFailed, o.now+1)
 		} else {
@@ -97,6 +112,9 @@ func (o *Owner) overdueReads() {
 		o.noteReadTimeout(out)
 		o.reads.inFlight.take(out.x, out.id)
 		o.requeue(out)
+	}
+	if queued && !silent { // a deep queue would otherwise be searched in every turn
+		o.reads.inFlight.checkNs = o.now + queueGrainNs
 	}
 }
 

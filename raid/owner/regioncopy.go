@@ -165,6 +165,7 @@ func (o *Owner) sendFill(c *fillJob) {
 		o.reportBadSources(c)
 	}
 	c.id = o.newID()
+	c.sentNs = o.now
 	o.ask(c.x, c.id, req)
 	c.forgetRead()
 	o.releaseCopy(c)
@@ -232,6 +233,7 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 		return
 	}
 	c.filled = true
+	x.drive.queue.answered(c.sentNs, o.now)
 	if c.loan != nil {
 		c.loan.Done()
 	}

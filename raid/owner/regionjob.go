@@ -49,6 +49,7 @@ type fillJob struct {
 	filled     bool // the disk has it
 	damage     damage
 	id         uint64
+	sentNs     int64 // of the Fill
 
 	ticket ticket // jobResync and jobMigrate
 }

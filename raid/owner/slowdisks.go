@@ -79,6 +79,7 @@ func (x *disk) noteReply(waitedNs int64, t *clock) {
 // noteReadTimeout notes that a Read is abandoned for other disks. Up to m-1 of those may hang too,
 // so its disk is avoided until they have timed out. Otherwise the hung disks would take turns.
 func (o *Owner) noteReadTimeout(out *readOut) {
+	out.x.drive.abandonedNs = out.sentNs
 	if !rule.Off("SEVERAL_HUNG") {
 		waitedNs := min(o.now-out.sentNs, slackMaxNs)
 		avoidNs := int64(o.v.Layout.M-1)*waitedNs + o.cfg.ReadTimeoutNs

@@ -316,6 +316,7 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 		cfg.Identity = &o.Identity
 	}
 	cfg.HardDisk = m.isHardDisk(m.opt.Node.State().Disk(o.Identity.Disk))
+	cfg.Pacing = m.opt.Node.State().Has(membership.CapPacedDisks)
 	cfg.Progress = m.replayProgress(x)
 	dev := x.dev
 	m.wg.Go(func() {

@@ -143,10 +143,16 @@ func (w *Disk) CollectNow() {
 		return
 	}
 	defer w.release()
-	w.reply(w.disk.EndReads(), w.PostNow)
+	w.endReads(w.PostNow)
 	if w.collect(w.PostNow) && w.over() {
 		w.ring() // run waits for the last job
 	}
+}
+
+// endReads answers the Reads that the device has completed. The caller holds own.
+func (w *Disk) endReads(post func(*Event)) {
+	w.disk.Tick(clock.NearBootNs())
+	w.reply(w.disk.EndReads(), post)
 }
 
 // CollectSoon leaves the work of CollectNow to the runner's goroutine. All disks share the bell, so
@@ -245,8 +251,10 @@ func (w *Disk) launch(job *store.SyncJob, post func(*Event)) bool {
 
 // end tells the disk how a job ended. The caller holds own.
 func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Event)) {
+	now := clock.NearBootNs()
+	w.disk.Tick(now)
 	if !job.Applies() {
-		took := clock.NearBootNs() - beganNs
+		took := now - beganNs
 		w.Stats.synced(took)
 		if job.Group() {
 			w.pace.add(job.ServiceNs(took))
@@ -258,7 +266,7 @@ func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Even
 	w.syncing--
 	w.stepped = true
 	w.reply(w.disk.EndSync(job, err), post)
-	if w.disk.HardDisk() {
+	if w.disk.HardDisk() || w.disk.Paced() {
 		w.ring() // owners may be waiting for credit, which background work brings
 	}
 }
@@ -272,6 +280,7 @@ func (w *Disk) begin(post func(*Event)) *store.SyncJob {
 		return nil
 	}
 	w.syncing++
+	w.disk.Tick(clock.NearBootNs())
 	return w.disk.BeginSync()
 }
 
@@ -423,6 +432,7 @@ func (w *Disk) ended(job *store.SyncJob, err error, beganNs int64) (mine *store.
 func (w *Disk) background(now int64) (more bool, job *store.SyncJob) {
 	more, job, _ = w.disk.BeginBackground(now) // errors that matter are final: Failed returns them
 	w.look.lastNs = now
+	w.pace.publish(w.disk.Load())
 	if job != nil {
 		w.syncing++
 	}
@@ -497,7 +507,7 @@ func (w *Disk) turn() (wait time.Duration, over bool, err error) {
 	w.own.Lock()
 	defer w.own.Unlock()
 	look := &w.look
-	w.reply(w.disk.EndReads(), w.Post)
+	w.endReads(w.Post)
 	w.collect(w.Post)
 	reqs, ok := w.take()
 	if ok && (len(reqs) > 0 || w.disk.Left()) {
@@ -531,7 +541,7 @@ func (w *Disk) turn() (wait time.Duration, over bool, err error) {
 		return backgroundBusy, false, nil // background work may be waiting for the sync
 	case look.more:
 		return 0, false, nil
-	case active:
+	case active || w.disk.Paced():
 		return backgroundEvery, false, nil
 	}
 	look.rest = backoff.New(backgroundIdle, backgroundRest).Next(look.rest)

@@ -5,6 +5,8 @@ import (
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"clade/store"
 )
 
 // Stats holds the counters of a disk's runner.
@@ -26,10 +28,25 @@ const (
 	paceKept  = 256
 )
 
-// pace collects the durations of a disk's durable writes.
+// pace collects the durations of a disk's durable writes, and its latest load.
 type pace struct {
 	mu sync.Mutex
 	ns []int64 // in this window
+
+	load store.Load
+}
+
+func (p *pace) publish(load store.Load) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.load = load
+}
+
+// Load returns how busy the disk was at its last background work. It does not wait for the disk.
+func (w *Disk) Load() store.Load {
+	w.pace.mu.Lock()
+	defer w.pace.mu.Unlock()
+	return w.pace.load
 }
 
 func (p *pace) add(ns int64) {

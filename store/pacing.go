@@ -1,0 +1,280 @@
+package store
+
+import (
+	"clade/raid"
+	"clade/raid/rule"
+	"clade/store/device"
+)
+
+// A disk with a cap on IOPS appends scattered blocks to its journal far faster than it can write
+// them in place. The journal would fill, and reclaim would then block the disk for so long that
+// owners drop it. So while write-back is behind, the disk is paced: it parks new records
+// (parking.go), and releases them at the rate of write-back. Hard disks always park, and use a
+// model of their seeks instead of measurements (replaybudget.go).
+
+// The amounts below are times at the device's measured rate.
+const (
+	lazyNs     = 2_000_000_000 // records that may wait in memory, as they may be overwritten
+	headroomNs = 1_000_000_000 // records that are released beyond those
+	pieceNs    = 500_000_000   // one job of write-back
+	quotasNs   = 500_000_000   // the quotas of all busy volumes
+	blockingNs = 250_000_000   // work that may keep journal writes waiting
+	pageStepNs = 50_000_000    // one step of a checkpoint
+)
+
+const (
+	// Pacing ends when no record has had to wait for this long.
+	pacedForNs = 5_000_000_000
+	// pacedKeepAliveNs is keepAliveNs for a paced disk, which owners drop after a second of silence.
+	pacedKeepAliveNs = 200_000_000
+	// A job without progress for slowJobNs disproves an earlier measurement. After hungJobNs the
+	// disk sends no more keep-alives, so that owners stop waiting for its credit.
+	slowJobNs = 50_000_000
+	hungJobNs = 10_000_000_000
+	// pacedQuotaMin still allows records that are long enough to bypass the journal.
+	pacedQuotaMin = 768 << 10
+)
+
+// pacing is the state of a disk's flow control by measurement.
+type pacing struct {
+	allowed bool // Config.Pacing
+	on      bool
+	untilNs int64
+	credit  int64 // bytes that may be released
+
+	journal   rateMeter
+	writeBack rateMeter
+	job       jobWatch
+	replayNs  int64 // time spent on write-back since the last checkpoint began
+}
+
+// AllowPacing sets Config.Pacing of an open disk.
+func (d *Disk) AllowPacing() { d.vols.pacing.allowed = true }
+
+// PacingAllowed returns Config.Pacing.
+func (d *Disk) PacingAllowed() bool { return d.vols.pacing.allowed }
+
+// Paced reports whether write-back is behind. Owners then depend on frequent calls of Background.
+func (d *Disk) Paced() bool { return d.vols.pacing.on }
+
+// mayPace reports whether the disk acts on its measurements.
+func (vs *volumes) mayPace() bool { return vs.pacing.allowed && !vs.hardDisk && !rule.Off("PACING") }
+
+// parks reports whether new records are parked.
+func (vs *volumes) parks() bool { return vs.hardDisk || vs.pacing.on }
+
+func (p *pacing) start(nowNs int64) {
+	p.on = true
+	p.untilNs = nowNs + pacedForNs
+}
+
+// reset ends pacing and discards the measurements.
+func (p *pacing) reset() {
+	p.on = false
+	p.journal = rateMeter{}
+	p.writeBack = rateMeter{}
+}
+
+// crowded reports whether the journal's oldest records have to make space soon.
+func (j *journal) crowded() bool { return j.used() > j.size*3/8 }
+
+// measureGroup takes a group that has become durable.
+func (d *Disk) measureGroup(g *group, tookNs int64) {
+	bytes := int64(0)
+	for i := range g.entries {
+		bytes += int64(len(g.entries[i].data())) * raid.BlockBytes
+	}
+	d.vols.load.count(1+len(g.job.beside), bytes+pageBytes)
+	if bytes < measuredBytesMin {
+		return
+	}
+	if tookNs > blockingNs {
+		d.vols.load.saturated(d.clockNs)
+	}
+	if d.vols.mayPace() {
+		d.vols.pacing.journal.add(work{ns: tookNs, bytes: bytes})
+	}
+}
+
+// measureWriteBack counts the progress of the running job, which earns credit. That is less than
+// was written, so an excess backlog shrinks while hosts continue.
+func (d *Disk) measureWriteBack(ended bool) {
+	p := &d.vols.pacing
+	done := p.job.look(d.clockNs, ended)
+	if !d.vols.mayPace() {
+		return
+	}
+	if p.job.total.bytes >= measuredBytesMin {
+		p.writeBack.add(done)
+		p.replayNs += done.ns
+	}
+	switch {
+	case !p.on || rule.Off("PACED_EARNS"):
+	case d.jrn.crowded():
+		p.credit += done.bytes / 2
+	default:
+		p.credit += done.bytes * 7 / 8
+	}
+}
+
+// pace starts and ends pacing, and decides how much the next groups may release.
+func (d *Disk) pace() {
+	p, j := &d.vols.pacing, &d.jrn
+	if d.applier.job != nil {
+		d.measureWriteBack(false)
+	}
+	if d.vols.parks() && d.vols.leastServed() != nil && j.releasable() == nil {
+		p.untilNs = d.clockNs + pacedForNs
+		d.vols.load.saturated(d.clockNs)
+	}
+	p.on = p.on && d.clockNs < p.untilNs
+	if !d.vols.mayPace() {
+		return
+	}
+	if d.saved.cp == nil && d.pacedCheckpointDue() {
+		d.saved.asked = true
+		d.saved.ask()
+	}
+	headroom := min(max(p.writeBack.bytesIn(headroomNs), measuredBytesMin), j.size/16)
+	limit := d.applier.delayBytes() + headroom
+	threshold := max(limit, p.writeBack.bytesIn(headroomNs))
+	if !p.on && d.vols.pinned > threshold && d.releasedBytes() > threshold {
+		p.start(d.clockNs)
+	}
+	if !p.on {
+		return
+	}
+	p.credit = min(p.credit, headroom)
+	checkpointLags := j.used() > j.size/2 && d.saved.cp != nil
+	if free := limit - d.releasedBytes(); free > 0 && !checkpointLags {
+		p.credit = free
+	}
+}
+
+// releasedBytes returns how much write-back has yet to write of the records that are not parked.
+func (d *Disk) releasedBytes() int64 {
+	n := d.applier.applicable()
+	for _, r := range d.vols.budget.releasing {
+		n += r.dataBytes()
+	}
+	if d.applier.job != nil {
+		n -= d.vols.pacing.job.counted.bytes
+	}
+	return n
+}
+
+// pacedCheckpointDue reports whether a recovery would take long, or the journal needs whatever can
+// be freed. Write-back has had about half of the device's time, and a recovery has all of it.
+func (d *Disk) pacedCheckpointDue() bool {
+	p, j := &d.vols.pacing, &d.jrn
+	if p.replayNs > 2*d.vols.budget.limitNs && !rule.Off("PACED_REPLAY") {
+		return true
+	}
+	return p.on && j.crowded() && j.used()-j.distance(j.oldestStart()) >= j.size/16
+}
+
+// paceInstead starts pacing if reclaim would block the disk for long, and reports whether pacing
+// takes care of the journal. Once the journal is full, only reclaim helps.
+func (d *Disk) paceInstead() bool {
+	p := &d.vols.pacing
+	if !d.vols.mayPace() || d.vols.budget.stalled || !d.jrn.fits(0, d.jrn.reserve()) || device.InMemory(d.dev) {
+		return false
+	}
+	if d.vols.pinned > p.writeBack.bytesIn(blockingNs) || d.saved.inSteps() || d.jobStuckFor(slowJobNs) {
+		p.start(d.clockNs)
+	}
+	return p.on
+}
+
+// jobStuckFor reports whether a job of write-back has made no progress for ns.
+func (d *Disk) jobStuckFor(ns int64) bool {
+	w := &d.vols.pacing.job
+	return d.applier.job != nil && w.stepsDone.Load() == w.stepsSeen && d.clockNs-w.movedNs > ns
+}
+
+// lazyBytes returns the limit that the device's speed sets for applier.delayBytes. Each stream
+// needs time to complete its region, or it would be written twice.
+func (vs *volumes) lazyBytes() int64 {
+	n := vs.pacing.writeBack.bytesIn(lazyNs)
+	for _, v := range vs.active {
+		if len(v.long.targets) > 0 && !rule.Off("PACED_STREAMS") {
+			n += streamedBytesEach
+		}
+	}
+	return n
+}
+
+// selectOldest makes the next job begin with the volume that holds back the journal's tail.
+func (p *applier) selectOldest() {
+	var oldest *record
+	for i, v := range p.vols.active {
+		if len(v.log) > 0 && p.mayApply(v, v.log[0]) && (oldest == nil || v.log[0].lsn < oldest.lsn) {
+			oldest = v.log[0]
+			p.turn = i - 1
+		}
+	}
+}
+
+// longestParked returns the volume with the oldest record that can be released, or nil.
+func (vs *volumes) longestParked() (longest *volume) {
+	for _, v := range vs.active {
+		if r := v.nextToRelease(); r != nil && (longest == nil || r.lsn < longest.nextToRelease().lsn) {
+			longest = v
+		}
+	}
+	return longest
+}
+
+// spend takes the credit for a record that is released, and returns its share of the disk's time,
+// on the scale of a hard disk.
+func (p *pacing) spend(r *record) (ns int64) {
+	p.credit = max(p.credit, 0) - r.dataBytes()
+	blocks := int64(len(r.Blocks))
+	for i := range r.Blocks {
+		if beginsRun(r.Blocks, i) {
+			blocks += blocksPerRequest
+		}
+	}
+	return device.TransferNs(blocks * raid.BlockBytes)
+}
+
+// fitQuota adapts a volume's quota to the device's speed, after a record was logged. That keeps
+// groups short and the backlog small.
+func (j *journal) fitQuota(v *volume, r *record) {
+	if !j.vols.mayPace() || rule.Off("PACED_QUOTA") {
+		return
+	}
+	p := &j.vols.pacing
+	total, most := p.journal.bytesIn(quotasNs), j.baseQuota(len(j.vols.all))+v.quota.offered
+	if p.on {
+		total = min(total, p.writeBack.bytesIn(quotasNs), j.size/16)
+	}
+	wanted := max(uint64(total)/uint64(max(j.vols.shares.busy, 1)), pacedQuotaMin)
+	switch current := j.ownersQuota(v, v.quota.offered); {
+	case wanted >= most && v.quota.limit != 0:
+		v.quota.limit = 0
+	case wanted >= most, current*2/3 <= wanted && wanted < 2*current:
+		return
+	case wanted < current && v.quota.limit != 0 && v.nextToRelease() != nil:
+		// The owner may have used all of it, and would get no credit until the excess is in place.
+		v.quota.limit = max(wanted, current-min(current, uint64(r.dataBytes())/4))
+	default:
+		v.quota.limit = wanted
+	}
+	j.offer(v, v.quota.offered)
+}
+
+// inSteps reports whether one sync of all dirty pages would hold up the journal for too long.
+func (c *checkpoints) inSteps() bool {
+	pages := int64(len(c.pages.dirty) + len(c.pages.writing))
+	slow := c.vols.pacing.on || pages > max(c.vols.pacing.writeBack.requestsIn(blockingNs), device.PlacesMax)
+	return c.vols.hardDisk || (slow && !rule.Off("PACED_PAGES"))
+}
+
+// pagesPerSync returns how many pages the next step of such a checkpoint writes.
+func (c *checkpoints) pagesPerSync() int {
+	if c.vols.hardDisk {
+		return pagesWithinDepth(c.pages.writing)
+	}
+	return int(min(max(c.vols.pacing.writeBack.requestsIn(pageStepNs), device.PlacesMax), applyBlocks))
+}
