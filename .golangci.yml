@@ -53,7 +53,7 @@ linters:
   exclusions:
     rules:
       - {path: '(cluster/(admin|backup|client|csi|daemon|host|local|mesh|poll|remote|setup|snapcopy)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
-      - {path: 'store/device/harddisk\.go', linters: [forbidigo]} # it delays a lab's I/O in real time
+      - {path: 'store/device/timed\.go', linters: [forbidigo]} # it delays a lab's I/O in real time
       - {path: '_test\.go', linters: [forbidigo, errcheck]}
       - {path: 'aoe/link/raw', text: 'SA1019', linters: [staticcheck]} # the portable port is built on it on purpose
 formatters:

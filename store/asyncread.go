@@ -116,6 +116,7 @@ func (a *reader) leave(r *raid.ReqRead, off int64, n int) bool {
 		alone: a.under+len(a.next) == 0}
 	x.io = device.Read{P: loan.Bytes, Off: off, Context: x}
 	a.next = append(a.next, &x.io)
+	a.queue.depth.bytes += len(x.io.P)
 	return true
 }
 
@@ -203,7 +204,10 @@ func (a *reader) depth() int {
 	return a.queue.depth.limit
 }
 
-func (a *reader) atDepth() bool { return a.under+len(a.next) >= a.depth() }
+func (a *reader) atDepth() bool {
+	long := !a.pages.vols.hardDisk && a.queue.depth.bytes >= a.depth()*readSlotBytes
+	return long || a.under+len(a.next) >= a.depth()
+}
 
 // measure takes a read that has succeeded.
 func (a *reader) measure(x *pendingRead) {
@@ -246,6 +250,7 @@ func (a *reader) start() {
 	}
 	for _, r := range a.next[n:] {
 		x := r.Context.(*pendingRead)
+		a.queue.depth.bytes -= len(r.P)
 		x.loan.Done()
 		a.again = append(a.again, x.req)
 	}
@@ -274,6 +279,9 @@ func (d *Disk) endReads(out []raid.DiskReply) []raid.DiskReply {
 		was := len(a.ended)
 		a.ended = a.async.EndedReads(a.ended)
 		a.under -= len(a.ended) - was
+		for _, r := range a.ended[was:] {
+			a.queue.depth.bytes -= len(r.P)
+		}
 	}
 	left := a.ended[:0]
 	a.late = true

@@ -25,6 +25,8 @@ const (
 const (
 	// Pacing ends when no record has had to wait for this long.
 	pacedForNs = 5_000_000_000
+	// Write-back does not pause for longer, so a new cap is noticed before the backlog is large.
+	remeasureNs = 500_000_000
 	// pacedKeepAliveNs is keepAliveNs for a paced disk, which owners drop after a second of silence.
 	pacedKeepAliveNs = 200_000_000
 	// A job without progress for slowJobNs disproves an earlier measurement. After hungJobNs the
@@ -194,8 +196,12 @@ func (d *Disk) jobStuckFor(ns int64) bool {
 
 // lazyBytes returns the limit that the device's speed sets for applier.delayBytes. Each stream
 // needs time to complete its region, or it would be written twice.
-func (vs *volumes) lazyBytes() int64 {
-	n := vs.pacing.writeBack.bytesIn(lazyNs)
+func (vs *volumes) lazyBytes(nowNs int64) int64 {
+	p := &vs.pacing
+	n := p.writeBack.bytesIn(lazyNs)
+	if vs.mayPace() && !p.on && nowNs-p.job.lookedNs > remeasureNs && !rule.Off("PACED_REMEASURE") {
+		n = min(n, raid.RegionBytes)
+	}
 	for _, v := range vs.active {
 		if len(v.long.targets) > 0 && !rule.Off("PACED_STREAMS") {
 			n += streamedBytesEach

@@ -13,6 +13,8 @@ import (
 const (
 	readDepthMin   = 8
 	readDepthStart = 32
+	// readSlotBytes is the length above which a read counts as several.
+	readSlotBytes = 128 << 10
 	// readDelayNs is how long reads may wait in the device's own queue.
 	readDelayNs = 20_000_000
 	// queuedReadsMax bounds the memory of the queue. Owners read elsewhere what a disk refuses.
@@ -22,6 +24,7 @@ const (
 // readDepth adapts the number of reads that the device gets simultaneously.
 type readDepth struct {
 	limit  int
+	bytes  int   // in flight
 	baseNs int64 // the device's latency without a queue
 }
 

@@ -276,3 +276,22 @@ func TestAPatientOpen(t *testing.T) {
 		}
 	}
 }
+
+// One bad superblock is no outage: the disk still makes space in its journal.
+func TestABadSuperblockIsNoOutage(t *testing.T) {
+	for _, bad := range []int64{0, 4096} {
+		medium := disktest.New(64<<20, 1)
+		dev := device.NewFaultDevice(medium)
+		u := newWritten(t, dev, 1, 2, 3)
+		u.open()
+		u.takeover(7, 2, 1, []raid.HistRange{{From: 1, To: 1, End: 1}}, 1)
+		medium.Latent(pagesAt(t, dev, []byte("CLPG"))[0], 8192)
+		dev.Set(device.Faults{Read: errors.New("bad sector"), From: bad, To: bad + 4096})
+		for n, before := raid.Seq(2), u.d.Status().Applied; u.d.Status().Applied == before; n++ {
+			out := u.prepare(7, n-1, n-1, rec(2, n, n-1, 8+uint32(n)%200))
+			if len(out) != 1 || out[0].Kind != raid.RepAck {
+				t.Fatalf("superblock at %d, seq %d: %+v", bad, n, out)
+			}
+		}
+	}
+}

@@ -171,7 +171,7 @@ func (p *applier) delayBytes() int64 {
 	if p.memory() {
 		return min(p.late, p.journal/32)
 	}
-	return min(p.late, p.journal*3/16, p.vols.lazyBytes())
+	return min(p.late, p.journal*3/16, p.vols.lazyBytes(p.pages.nowNs))
 }
 
 // applicable returns the bytes of records that can be applied.

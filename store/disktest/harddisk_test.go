@@ -15,7 +15,8 @@ import (
 type hardRig struct {
 	*rig
 	medium   *Device
-	model    *device.HardDisk
+	model    interface{ Used() device.DiskTime }
+	pacing   bool // the disk is a capped SSD instead
 	owners   map[raid.VolumeID]*hardOwner
 	replies  []raid.DiskReply // other than acknowledgements
 	progress []int            // of the last Open
@@ -33,8 +34,14 @@ const hardRegions = 256 << 10
 
 func newHardRig(t testing.TB, journalBytes int64, volumes raid.VolumeID) *hardRig {
 	h := &hardRig{medium: New(2<<40, 1), owners: map[raid.VolumeID]*hardOwner{}}
-	h.model = device.NewVirtualHardDisk(h.medium)
-	h.rig = &rig{t: t, dev: h.model, epoch: map[raid.VolumeID]raid.Epoch{}, strm: map[raid.VolumeID]raid.Stream{},
+	model := device.NewVirtualHardDisk(h.medium)
+	h.model = model
+	h.start(t, model, journalBytes, volumes)
+	return h
+}
+
+func (h *hardRig) start(t testing.TB, dev device.Device, journalBytes int64, volumes raid.VolumeID) {
+	h.rig = &rig{t: t, dev: dev, epoch: map[raid.VolumeID]raid.Epoch{}, strm: map[raid.VolumeID]raid.Stream{},
 		prev: map[raid.VolumeID]raid.Seq{}}
 	if err := store.Format(h.dev, ID, store.FormatOptions{JournalBytes: journalBytes}); err != nil {
 		t.Fatal(err)
@@ -46,7 +53,6 @@ func newHardRig(t testing.TB, journalBytes int64, volumes raid.VolumeID) *hardRi
 		h.owners[vol] = &hardOwner{newest: map[uint32]raid.Seq{}}
 		h.failOver(vol)
 	}
-	return h
 }
 
 // reopen cuts the power, opens the disk, and lets new owners take over.
@@ -57,7 +63,7 @@ func (h *hardRig) reopen() {
 	if h.disk != nil {
 		before = h.disk.Inspect(nil)
 	}
-	h.disk = h.opened(store.Config{HardDisk: true, Format: store.FormatLong,
+	h.disk = h.opened(store.Config{HardDisk: !h.pacing, Pacing: h.pacing, Format: store.FormatLong,
 		Progress: func(percent int) { h.progress = append(h.progress, percent) }})
 	for i, v := range h.disk.Inspect(nil) {
 		if v.Applied < before[i].Applied {
@@ -71,7 +77,7 @@ func (h *hardRig) failOver(vol raid.VolumeID) {
 	o, end := h.owners[vol], h.prev[vol]
 	o.hist = append(o.hist, raid.HistRange{From: h.epoch[vol], To: h.epoch[vol], End: end})
 	_, started := h.takeover(vol, h.epoch[vol], o.hist, end)
-	if started.Damaged || started.EndSeq != end || started.First != raid.TraitHardDisk {
+	if started.Damaged || started.EndSeq != end || (started.First == raid.TraitHardDisk) == h.pacing {
 		h.t.Fatalf("volume %d ends at %d, but starts with %+v", vol, end, started)
 	}
 	o.quota = int(started.Quota / raid.BlockBytes)

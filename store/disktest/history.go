@@ -32,6 +32,8 @@ type History struct {
 	Long    bool // the disk gets format 4, and volumes are also written from end to end
 	// The disk is opened as a hard disk three times in four, and sometimes changes while in use.
 	HardDisk bool
+	// Jobs of write-back take long, so the disk is often paced.
+	Slow bool
 
 	rng    *rand.Rand
 	disk   *store.Disk
@@ -98,7 +100,7 @@ func (h *History) open() error {
 	h.waits, h.job, h.aside = map[uint64]func(*raid.DiskReply) error{}, nil, nil
 	d, err := store.Open(h.Dev, store.Config{Node: 1, BootID: raid.BootID{h.boot}, CacheBytes: 64 << 10,
 		AtOnce: 1 + 9*int(h.Seed%2), Format: h.newest(), LongBlocks: 4, HardDisk: h.HardDisk && h.boot%4 != 0,
-		ReplayNs: int64(1+h.Seed%3) * 100_000_000})
+		ReplayNs: int64(1+h.Seed%3) * 100_000_000, Pacing: h.Slow})
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
@@ -279,6 +281,13 @@ func (h *History) Step() error {
 	}
 	if h.HardDisk && h.rng.IntN(100) == 0 {
 		h.disk.SetHardDisk(h.rng.IntN(4) > 0)
+	}
+	if h.Slow && h.aside != nil {
+		h.now += h.rng.Int64N(2_000_000_000)
+		h.disk.Tick(h.now)
+	}
+	if h.disk.Paced() {
+		h.Counts["paced"]++
 	}
 	v := h.vols[h.rng.IntN(len(h.vols))]
 	if h.Long && h.rng.IntN(12) == 0 {
