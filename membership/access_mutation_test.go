@@ -12,7 +12,7 @@ func TestMutationsOfAccess(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"LOGIN_LATE":     "TestALateDuplicateRestoresNoKey",
 		"ATTACH_LATE":    "TestALateAttachLetsNoHostIn",
-		"DETACH_LATE":    "TestALateDetachShutsNoHostOut",
+		"DETACH_LATE":    "TestALateDetachFencesNoHost",
 		"DETACH_CONTROL": "TestADetachedHostsRequestHasNoEffect",
 	})
 }

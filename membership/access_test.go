@@ -104,7 +104,7 @@ func TestALateAttachLetsNoHostIn(t *testing.T) {
 	}
 }
 
-func TestALateDetachShutsNoHostOut(t *testing.T) {
+func TestALateDetachFencesNoHost(t *testing.T) {
 	m := withHosts(t)
 	m.change(&VolumeAttach{Vol: 1, Hosts: []string{"x", "y"}})
 	late := &VolumeDetach{Vol: 1, Hosts: []string{"x"}}
@@ -129,7 +129,7 @@ func TestADetachedHostsRequestHasNoEffect(t *testing.T) {
 	}
 }
 
-func TestAccessAndLimitSurviveACopyAndAFounding(t *testing.T) {
+func TestAccessAndLimitSurviveABackupAndARecovery(t *testing.T) {
 	m := withHosts(t)
 	iops, mbps := uint32(2000), 12.5
 	m.change(&VolumeAttach{Vol: 1, Hosts: []string{"x"}})

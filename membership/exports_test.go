@@ -11,7 +11,7 @@ func showCmd(s *State, slot Slot, snapshot byte) *ExportSnapshot {
 		Name: "monday", SizeBytes: 1 << 30}
 }
 
-func TestAShownSnapshotHasASlotOfItsOwn(t *testing.T) {
+func TestAnExportHasItsOwnSlot(t *testing.T) {
 	if m := servedAt(t, levelFormat3); !errors.Is(m.apply(1, showCmd(m.s, 8, 1)).Err, ErrFeature) {
 		t.Error("a snapshot is shown before the upgrade is finished")
 	}

@@ -8,7 +8,8 @@ import (
 	"clade/raid"
 )
 
-// inPieces is a cluster of three nodes with a disk of 3000 MiB each, on which volumes 2, 4 and 5 are left of five with shards of 500 MiB.
+// inPieces returns a three-node cluster whose disks of 3000 MiB each have three separate free runs
+// of 500 MiB, as if the first and third of five volumes had been deleted.
 func inPieces(t *testing.T) (*machine, FreeRuns) {
 	m := newClusterAt(t, levelRoom, 3, 0)
 	p := FreeRuns{}
@@ -22,8 +23,7 @@ func inPieces(t *testing.T) (*machine, FreeRuns) {
 	return m, p
 }
 
-// TestRoomInPieces: what is refused names what fits, and that does fit.
-func TestRoomInPieces(t *testing.T) {
+func TestARefusalForFragmentedSpaceSuggestsSizesThatFit(t *testing.T) {
 	m, p := inPieces(t)
 	c := &Create{Slot: 9, Name: "v", SizeBytes: 1100 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}
 	err := c.FitFreeRuns(m.s, p)
@@ -38,10 +38,10 @@ func TestRoomInPieces(t *testing.T) {
 		}
 	}
 	if err := c.FitFreeRuns(m.s, FreeRuns{1: p[1]}); err == nil {
-		t.Error("one disk in pieces is enough")
+		t.Error("the volume is accepted although one disk is too fragmented")
 	}
 	if err := c.FitFreeRuns(m.s, nil); err != nil {
-		t.Errorf("disks that take shards in pieces: %v", err)
+		t.Errorf("disks that need no contiguous space: %v", err)
 	}
 	g := &Grow{Vol: 1, SizeBytes: 2100 << 20}
 	if err := g.FitFreeRuns(m.s, p); !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "--size 2000MiB") {
@@ -53,8 +53,8 @@ func TestRoomInPieces(t *testing.T) {
 	}
 }
 
-// TestAnotherDiskHasTheRoomInOnePiece: it is chosen, although it has less room.
-func TestAnotherDiskHasTheRoomInOnePiece(t *testing.T) {
+// The disk is chosen although it has less free space in total.
+func TestADiskWithContiguousSpaceIsPreferred(t *testing.T) {
 	m, p := inPieces(t)
 	m.must(1, &DiskAdd{Node: 1, UUID: UUID{9}, CapacityMiB: 1200})
 	c := &Create{Slot: 9, Name: "v", SizeBytes: 1100 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}

@@ -11,7 +11,8 @@ import (
 	"clade/raid"
 )
 
-// moving returns a cluster of five nodes with volume 1 (2+1) on disks 1 to 3, active at node 1. Its shards on disk 3 are planned to move to disk 4.
+// moving returns a five-node cluster in which node 1 serves volume 1 (2+1) from disks 1 to 3. A
+// migration from disk 3 to disk 4 is planned.
 func moving(t *testing.T) *machine {
 	t.Helper()
 	m := newClusterAt(t, levelMoves, 5, 1)
@@ -50,13 +51,13 @@ func (m *machine) makeRound(d raid.DiskID) {
 	m.must(m.s.Disk(d).Node, &Grown{Vol: 1, Gen: m.vol().Planned.Gen, Disk: d, UUID: m.s.Disk(d).UUID})
 }
 
-// release has the owner hand the volume over, to itself if there is a reason.
+// release makes the owner release the volume. If a new epoch is due, the same node gets it back.
 func (m *machine) release() {
 	m.t.Helper()
 	m.mustDo(raid.VolumeCommand{Kind: raid.CmdRelease})
 }
 
-// full is a volume whose twins on disk 4 are full.
+// full is like moving, but all data has been copied to the destination shards on disk 4.
 func full(t *testing.T) *machine {
 	m := moving(t)
 	m.makeRound(4)
@@ -77,20 +78,20 @@ func (m *machine) lies(where string, disks ...raid.DiskID) {
 	m.t.Helper()
 	for i, got := range places(m.vol()) {
 		if want := raid.NewDiskSet(disks...); !slices.Equal(got, want) {
-			m.t.Errorf("%s: extent %d lies on %v, want %v", where, i, got, want)
+			m.t.Errorf("%s: extent %d is on %v, want %v", where, i, got, want)
 		}
 	}
 }
 
-// TestShardsMove from disk 3 to disk 4: planned, copied, exchanged, forgotten.
-func TestShardsMove(t *testing.T) {
+// A migration is planned, copies the data, cuts over, and releases the source disk.
+func TestTheStagesOfAMigration(t *testing.T) {
 	m := moving(t)
 	if m.vol().NeedsNewEpoch(m.s) || m.s.UsedMiB(4) != 1024 || !m.vol().Uses(4) {
 		t.Fatalf("planned: turns %v, %d MiB used", m.vol().NeedsNewEpoch(m.s), m.s.UsedMiB(4))
 	}
 	m.makeRound(4)
 	if !m.vol().NeedsNewEpoch(m.s) {
-		t.Fatal("the disk has made its shards, and the owner is not to hand over")
+		t.Fatal("the disk has allocated its shards, but no handoff is due")
 	}
 	m.release()
 	v := m.vol()
@@ -98,7 +99,7 @@ func TestShardsMove(t *testing.T) {
 		v.Planned != nil || row == nil || !row.InSync || row.Came != 2 {
 		t.Fatalf("the next epoch: %+v", v.Data)
 	}
-	m.lies("with twins", 1, 2, 3)
+	m.lies("while copying", 1, 2, 3)
 	m.activate(1, 2, 3, 4)
 	if m.vol().NeedsNewEpoch(m.s) {
 		t.Fatal("nothing is copied yet")
@@ -108,7 +109,7 @@ func TestShardsMove(t *testing.T) {
 		t.Fatalf("all is copied: %v, turns %v", err, m.vol().NeedsNewEpoch(m.s))
 	}
 	m.release()
-	m.lies("exchanged", 1, 2, 4)
+	m.lies("after the cutover", 1, 2, 4)
 	m.activate(1, 2, 3, 4)
 	v = m.vol()
 	if len(v.Data.Dests) != 0 || v.Data.Swapped || v.Uses(3) || m.s.UsedMiB(3) != 0 {
@@ -118,26 +119,26 @@ func TestShardsMove(t *testing.T) {
 	roundTrip(t, m.s)
 }
 
-// TestTheExchangeNeedsAHandover: the former owner of any other epoch may be asleep, and ask disks of which none was fenced.
-func TestTheExchangeNeedsAHandover(t *testing.T) {
+// After a failover, the previous owner may only be paused, and could still use unfenced disks.
+func TestACutoverNeedsAHandoff(t *testing.T) {
 	m := full(t)
 	m.must(2, &NodeDead{Node: 1, Term: 1})
 	m.must(2, &Takeover{Vol: 1, Epoch: 2, Next: 3, Node: 2, Term: 1})
 	m.lies("taken over", 1, 2, 3)
 	m.activate(1, 2, 3, 4)
-	m.release() // the new owner does it
+	m.release() // a handoff by the new owner
 	m.lies("handed over", 1, 2, 4)
 }
 
-// TestNoExchangeBeforeAllIsCopied: blocks would read as zeros.
-func TestNoExchangeBeforeAllIsCopied(t *testing.T) {
+// Otherwise the missing blocks would read as zeros.
+func TestNoCutoverBeforeAllIsCopied(t *testing.T) {
 	m := moving(t)
 	m.makeRound(4)
 	m.release()
 	m.activate(1, 2, 3, 4)
 	m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.DestRegions() - 1})
 	if m.vol().NeedsNewEpoch(m.s) {
-		t.Error("the owner is to hand over")
+		t.Error("a handoff is due too early")
 	}
 	w := *m.vol()
 	w.Handoff = 1
@@ -146,27 +147,26 @@ func TestNoExchangeBeforeAllIsCopied(t *testing.T) {
 	m.lies("handed over early", 1, 2, 3)
 }
 
-// TestAnExchangeWaitsForTheNewDisk: the old shard is complete, and is not given up for one on a disk that is missing.
-func TestAnExchangeWaitsForTheNewDisk(t *testing.T) {
+// A complete source shard must not be discarded for a destination shard on a missing disk.
+func TestACutoverWaitsForTheNewDisk(t *testing.T) {
 	m := full(t)
 	m.release()
 	if err := m.do(raid.VolumeCommand{Kind: raid.CmdActivate, F: raid.NewDiskSet(1, 2, 3)}); !errors.Is(err, raid.ErrTooFew) {
 		t.Fatalf("without disk 4: %v", err)
 	}
-	m.release() // the candidate gives up
+	m.release() // the new owner aborts its takeover
 	v := m.vol()
 	if v.Data.Epoch != 4 || v.Data.Owner != 1 || v.Data.Swapped || v.Retries != 1 || !v.Data.Full() {
 		t.Fatalf("%+v, %d retries", v.Data, v.Retries)
 	}
-	m.lies("given up", 1, 2, 3)
+	m.lies("after the abort", 1, 2, 3)
 	m.activate(1, 2, 3)
 	if m.vol().NeedsNewEpoch(m.s) {
-		t.Error("disk 4 is stale, and the owner is to hand over again")
+		t.Error("disk 4 is stale, but another handoff is due")
 	}
 }
 
-// TestACandidateThatDiesTakesTheExchangeBack.
-func TestACandidateThatDiesTakesTheExchangeBack(t *testing.T) {
+func TestACutoverIsRevertedIfTheNewOwnerDies(t *testing.T) {
 	m := full(t)
 	m.release()
 	m.must(2, &NodeDead{Node: 1, Term: 1})
@@ -179,8 +179,9 @@ func TestACandidateThatDiesTakesTheExchangeBack(t *testing.T) {
 	}
 }
 
-// TestForceUsesFullTwins: disk 2 is stale, disk 3 is lost with the owner, and its twin on disk 4 is full. Disk 1 alone would be too few.
-func TestForceUsesFullTwins(t *testing.T) {
+// Disk 2 is stale, and disk 3 is lost with the owner. Disk 1 alone would not suffice, but disk 4
+// holds a complete copy of disk 3's shards.
+func TestForceUsesCompleteDestinationShards(t *testing.T) {
 	m := full(t)
 	m.mustDo(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 2})
 	m.must(2, &NodeDead{Node: 1, Term: 1})
@@ -196,12 +197,12 @@ func TestForceUsesFullTwins(t *testing.T) {
 	m.must(1, &Takeover{Vol: 1, Epoch: 2, Next: 3, Node: 1, Term: 3})
 	m.activate(1, 4)
 	if m.vol().Data.Holes {
-		t.Error("it counts as one that has lost data")
+		t.Error("the volume is marked as having lost data")
 	}
 }
 
-// TestForceTakesNoHalfTwinForAWholeDisk: the last old copy would be emptied without --old-data.
-func TestForceTakesNoHalfTwinForAWholeDisk(t *testing.T) {
+// Otherwise a force without --old-data would erase the last, stale copy.
+func TestForceIgnoresIncompleteDestinationShards(t *testing.T) {
 	m := newClusterAt(t, levelMoves, 3, 1)
 	c := createCmd(3, 1, 1, 1024)
 	c.Disks = raid.NewDiskSet(1, 2)
@@ -224,8 +225,8 @@ func TestForceTakesNoHalfTwinForAWholeDisk(t *testing.T) {
 	m.must(1, &Force{Vol: 1, Epoch: f.Epoch, Ver: f.Ver, Gone: f.Gone, OldData: true})
 }
 
-// TestWhereShardsMayMove: no disk and no failure domain gets two shards of an extent, now or when a disk is attached to another node.
-func TestWhereShardsMayMove(t *testing.T) {
+// No disk or failure domain may get two shards of an extent.
+func TestWhichMigrationsAreAllowed(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		move ShardMove
@@ -234,12 +235,12 @@ func TestWhereShardsMayMove(t *testing.T) {
 	}{
 		{"to a free node", ShardMove{0, 3, 4}, nil, nil},
 		{"to another disk of its node", ShardMove{0, 3, 8}, nil, nil},
-		{"where another shard is", ShardMove{0, 3, 2}, ErrInUse, nil},
-		{"beside another shard", ShardMove{0, 3, 7}, ErrInUse, nil},
-		{"from where it is not", ShardMove{0, 4, 5}, ErrExists, nil},
-		{"an extent that is not there", ShardMove{9, 3, 4}, ErrNotFound, nil},
-		{"to no disk", ShardMove{0, 3, 99}, ErrNotFound, nil},
-		{"to a disk that leaves", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) {
+		{"to a disk with another shard", ShardMove{0, 3, 2}, ErrInUse, nil},
+		{"to a node with another shard", ShardMove{0, 3, 7}, ErrInUse, nil},
+		{"from a disk without the shard", ShardMove{0, 4, 5}, ErrExists, nil},
+		{"of an unknown extent", ShardMove{9, 3, 4}, ErrNotFound, nil},
+		{"to an unknown disk", ShardMove{0, 3, 99}, ErrNotFound, nil},
+		{"to an evacuating disk", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) {
 			m.must(1, &DiskEvacuate{Disk: 4, Gen: 1})
 		}},
 		{"to a node that retires", ShardMove{0, 3, 4}, ErrInUse, func(m *machine) { m.must(1, &NodeRetire{Node: 4}) }},
@@ -265,15 +266,16 @@ func TestWhereShardsMayMove(t *testing.T) {
 	m := moving(t)
 	for name, m := range map[string]*machine{"planned": m, "under way": full(t)} {
 		if r := m.apply(1, &Move{Vol: 1, Shards: []ShardMove{{0, 1, 5}}}); !errors.Is(r.Err, ErrExists) {
-			t.Errorf("a second round while one is %s: %v", name, r.Err)
+			t.Errorf("a second migration while one is %s: %v", name, r.Err)
 		}
 	}
 	m.s.FeatureLevel = levelMoves - 1
-	m.rejects(&Move{Vol: 1, Shards: []ShardMove{{0, 1, 5}}}, ErrNotRelease) // beside former releases
+	m.rejects(&Move{Vol: 1, Shards: []ShardMove{{0, 1, 5}}}, ErrNotRelease) // older nodes may still be running
 }
 
-// TestADiskWithTwinsIsUsed: planned ones too. It is no spare, is not forgotten, and does not come to a node that has another shard of the extent.
-func TestADiskWithTwinsIsUsed(t *testing.T) {
+// Even while the migration is only planned, its destination disk cannot be removed, used as a
+// spare, or attached to a node that holds another shard of the extent.
+func TestADestinationDiskIsInUse(t *testing.T) {
 	for name, m := range map[string]*machine{"planned": moving(t), "under way": full(t)} {
 		if r := m.apply(1, &DiskRemove{Disk: 4}); !errors.Is(r.Err, ErrInUse) {
 			t.Errorf("%s, removed: %v", name, r.Err)
@@ -282,7 +284,7 @@ func TestADiskWithTwinsIsUsed(t *testing.T) {
 		if r := m.apply(1, &DiskAttach{Disk: 4, Node: 2, Gen: 1}); !errors.Is(r.Err, ErrInUse) {
 			t.Errorf("%s, attached beside disk 2: %v", name, r.Err)
 		}
-		m.must(1, &DiskAttach{Disk: 4, Node: 3, Gen: 1}) // beside the shard that it gets
+		m.must(1, &DiskAttach{Disk: 4, Node: 3, Gen: 1}) // the source disk's node is allowed
 		m.s.Disk(5).State = DiskFailed
 		if err := m.s.CheckSpare(m.s.Disk(4), m.s.Disk(5)); !errors.Is(err, ErrInUse) {
 			t.Errorf("%s, as a spare: %v", name, err)
@@ -290,8 +292,8 @@ func TestADiskWithTwinsIsUsed(t *testing.T) {
 	}
 }
 
-// TestMovesAreTakenBack: planned ones at once, others with the next epoch. What has moved stays.
-func TestMovesAreTakenBack(t *testing.T) {
+// A planned migration is cancelled immediately, and a running one in the next epoch.
+func TestCancellingAMigration(t *testing.T) {
 	m := moving(t)
 	m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().Planned.Gen})
 	if m.vol().Planned != nil || m.s.UsedMiB(4) != 0 {
@@ -302,7 +304,7 @@ func TestMovesAreTakenBack(t *testing.T) {
 	m.must(1, &MoveDrop{Vol: 1, Gen: gen})
 	m.rejects(&MoveDrop{Vol: 1, Gen: gen}, ErrNotFound) // twice
 	if !m.vol().NeedsNewEpoch(m.s) {
-		t.Error("the owner is not to hand over")
+		t.Error("no handoff is due")
 	}
 	m.release()
 	m.lies("dropped", 1, 2, 3)
@@ -311,23 +313,23 @@ func TestMovesAreTakenBack(t *testing.T) {
 	}
 }
 
-// TestABlankDiskHasMadeNoTwins: a disk that takes another one's place begins anew.
-func TestABlankDiskHasMadeNoTwins(t *testing.T) {
+func TestAReplacedDestinationDiskMustAllocateAgain(t *testing.T) {
 	m := moving(t)
 	m.makeRound(4)
 	m.must(1, &DiskReplace{Disk: 4, Gen: 1, Node: 4, UUID: UUID{99}, CapacityMiB: 10 << 10, Label: "new"})
 	if m.vol().migrationStarts(m.s) {
-		t.Error("the round begins without its shards")
+		t.Error("the migration begins without its shards")
 	}
 	m.makeRound(4)
 	if !m.vol().migrationStarts(m.s) {
-		t.Error("the round does not begin")
+		t.Error("the migration does not begin")
 	}
 }
 
-// TestRandomMoves: at any moment, with takeovers, disks that go stale, growth and rounds that are dropped. No extent has two shards on one node, k of its
-// shards are in sync, every shard is on a member, and the state is its snapshot.
-func TestRandomMoves(t *testing.T) {
+// Migrations interleave with takeovers, stale disks, growth and cancellations. Each extent must
+// keep k shards in sync, and all its shards on member disks of different nodes. The final state
+// must survive a round trip through a snapshot.
+func TestRandomMigrations(t *testing.T) {
 	moved, back := 0, 0
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 9))
@@ -403,7 +405,7 @@ func TestRandomMoves(t *testing.T) {
 		}
 	}
 	if moved < 60 || back < 20 {
-		t.Errorf("%d rounds have moved, %d were taken back: the histories test little", moved, back)
+		t.Errorf("only %d cutovers completed, and %d were reverted: the histories test little", moved, back)
 	}
 }
 

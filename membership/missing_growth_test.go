@@ -6,7 +6,8 @@ import (
 	"clade/raid"
 )
 
-// growsAside returns a cluster of four nodes with a mirror on disks 1 and 2, served by node 1, that grows onto disks 3 and 4. Both have made room.
+// growsAside returns a four-node cluster in which node 1 serves a mirror on disks 1 and 2. The
+// volume is growing onto disks 3 and 4, which have allocated their shards.
 func growsAside(t *testing.T, level int) *machine {
 	t.Helper()
 	m := newClusterAt(t, level, 4, 1)
@@ -22,7 +23,8 @@ func growsAside(t *testing.T, level int) *machine {
 	return m
 }
 
-// The whole volume would stop if it took in what no disk is there for. Binaries of the former release do so, and replicas must not differ.
+// An extent without any available disk would stop the whole volume. Below levelTrust the volume
+// grows anyway, because all nodes must compute the same state as older releases.
 func TestAVolumeDoesNotGrowOntoMissingDisks(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -30,10 +32,10 @@ func TestAVolumeDoesNotGrowOntoMissingDisks(t *testing.T) {
 		dead  []raid.NodeID
 		grows bool
 	}{
-		{"all are there", levelTrust, nil, true},
+		{"both disks are available", levelTrust, nil, true},
 		{"one is missing", levelTrust, []raid.NodeID{4}, true},
-		{"both are", levelTrust, []raid.NodeID{3, 4}, false},
-		{"both are, beside former binaries", levelTrust - 1, []raid.NodeID{3, 4}, true},
+		{"both are missing", levelTrust, []raid.NodeID{3, 4}, false},
+		{"both are missing, at an older level", levelTrust - 1, []raid.NodeID{3, 4}, true},
 	} {
 		for _, next := range []Body{volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: 1}), &Takeover{Vol: 1, Epoch: 1, Next: 2, Node: 2, Term: 1}} {
 			m := growsAside(t, c.level)
@@ -52,8 +54,8 @@ func TestAVolumeDoesNotGrowOntoMissingDisks(t *testing.T) {
 	}
 }
 
-// Disks 3 and 4 are missing when the cluster is founded anew. The volume goes on without them. When they return they keep what was written to them after
-// the old state, though that knows their shards as planned.
+// Disks 3 and 4 are missing in a recovery, and the volume continues without them. When they return,
+// they keep any data that was written to them, although the metadata lists their shards as planned.
 func TestAPlannedGrowthWaitsForMissingDisks(t *testing.T) {
 	m := growsAside(t, levelTrust)
 	gen, epoch := m.s.Volume(1).Growth.Gen, m.s.Volume(1).Data.Epoch
@@ -91,9 +93,10 @@ func TestAPlannedGrowthWaitsForMissingDisks(t *testing.T) {
 	}
 }
 
-// The cluster was founded anew, took the growth in, and was lost again. The next founding begins with the same old state, and knows of the lost one from a
-// disk's label. What disk 3 was given there is kept, though the lost cluster's epochs may lie farther from those of the old state.
-func TestAGrowthOfALostFoundingIsKept(t *testing.T) {
+// A recovered cluster completes the growth, and is lost too. The next recovery starts from the same
+// metadata, and learns of the lost cluster from a disk's label. Disk 3 keeps that cluster's writes,
+// however many epochs the lost cluster had skipped.
+func TestAGrowthOfALostRecoveryIsKept(t *testing.T) {
 	m := growsAside(t, levelTrust)
 	found := func(cluster, label UUID) *Volume {
 		f := &Recovery{Cluster: cluster, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}

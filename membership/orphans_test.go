@@ -8,7 +8,8 @@ import (
 	"clade/raid"
 )
 
-// founding is what is there when a cluster of recoverState is founded anew: its disks by number, each with this of the first volume.
+// founding returns the input for recovering a cluster from recoverState. disks maps the number of
+// each disk that was found to what it holds of volume 1.
 func founding(cluster byte, disks map[byte]FoundVolume) *Recovery {
 	f := &Recovery{Cluster: UUID{cluster},
 		Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}, {Name: "n2", Info: NodeInfo{Addr: "a:2"}}}}
@@ -21,9 +22,9 @@ func founding(cluster byte, disks map[byte]FoundVolume) *Recovery {
 	return f
 }
 
-// A volume has grown in the last second, and only disk 3 knows. When it returns, what was written there is kept until an operator lets it go, and the
-// room that it takes is given to nobody.
-func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
+// A volume grew just before the failure, and only the missing disk 3 recorded that. When the disk
+// returns, the data is kept, and its space stays reserved, until an operator discards it.
+func TestGrowthKnownOnlyToMissingDisksIsKept(t *testing.T) {
 	old := recoverState(t, 1, "db")
 	was := old.Volumes[0].Data
 	s, err := old.Recover(founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
@@ -33,26 +34,26 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next := s.Volumes[0].Data.Ver + 1 // the first generation that the new cluster gives
+	next := s.Volumes[0].Data.Ver + 1 // the first generation that the recovered cluster assigns
 	for _, c := range []struct {
 		name string
 		has  raid.Holding
 		kept bool
 	}{
-		{"what the state knows", raid.Holding{Vol: 1, Gen: was.Ver, Start: was.Epoch + 1}, false},
+		{"known shards", raid.Holding{Vol: 1, Gen: was.Ver, Start: was.Epoch + 1}, false},
 		{"a growth that was written to", raid.Holding{Vol: 1, Gen: was.Ver + 1, Start: was.Epoch + 1}, true},
-		{"one that never was", raid.Holding{Vol: 1, Gen: was.Ver + 1, Start: was.Epoch}, false},
+		{"a growth that was never written to", raid.Holding{Vol: 1, Gen: was.Ver + 1, Start: was.Epoch}, false},
 		{"a growth of this cluster", raid.Holding{Vol: 1, Gen: next, Start: was.Epoch + 9}, false},
 		{"an unknown volume", raid.Holding{Vol: 2, MiB: 1}, true},
-		{"one that this cluster has yet to make", raid.Holding{Vol: s.NextVolume, MiB: 1}, false},
-		{"what cannot be read", Unreadable()[0], true},
+		{"a volume that this cluster has yet to create", raid.Holding{Vol: s.NextVolume, MiB: 1}, false},
+		{"unreadable contents", Unreadable()[0], true},
 	} {
 		if s.Orphaned(3, &c.has) != c.kept {
 			t.Errorf("%s: kept %t", c.name, !c.kept)
 		}
 	}
 	if old.AnyOrphaned(0, Unreadable()) {
-		t.Error("a cluster that was never founded anew may have forgotten something")
+		t.Error("a cluster that was never recovered reports orphaned data")
 	}
 	do := func(b Body) {
 		t.Helper()
@@ -73,17 +74,17 @@ func TestAGrowthThatOnlyMissingDisksKnowIsKept(t *testing.T) {
 	}
 	do(&DiskForget{Disk: 3, Gen: d.AttachGen})
 	if s.Orphaned(3, &grown) {
-		t.Error("the disk does not let go of it")
+		t.Error("the discarded data still counts as orphaned")
 	}
 	do(&DiskSetState{Disk: 3, Gen: d.AttachGen, State: DiskDetached})
 	do(&DiskAttach{Disk: 3, Node: s.Nodes[1].ID, Gen: d.AttachGen})
 	if !s.Orphaned(3, &grown) {
-		t.Error("a disk that comes back once more lets go of what it has then")
+		t.Error("a disk that is attached again does not keep its orphaned data")
 	}
 }
 
-// Founded twice from the same state, as the first founding was lost: its generations are not given again.
-func TestALostFoundingsGenerationsAreNotGivenAgain(t *testing.T) {
+// The first recovery is lost too, so the cluster is recovered again from the same metadata.
+func TestGenerationsOfALostRecoveryAreNotReused(t *testing.T) {
 	old := recoverState(t, 1, "db")
 	first := mustRecover(t, old, founding(2, map[byte]FoundVolume{1: {}, 2: {}}))
 	f := founding(3, map[byte]FoundVolume{1: {}, 2: {}})
@@ -95,8 +96,9 @@ func TestALostFoundingsGenerationsAreNotGivenAgain(t *testing.T) {
 	}
 }
 
-// The disks that are there say that the volume has grown onto others: something is lost, and those disks can be attached later.
-func TestDisksThatAVolumeHasGrownOntoAreMissed(t *testing.T) {
+// An in-sync list shows that the volume has grown onto missing disks. The recovery reports the
+// loss, and allows those disks to be attached later.
+func TestGrowthOntoMissingDisksIsReportedAsLost(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	s.Disks = append(s.Disks, Disk{ID: 4, UUID: UUID{0xD, 4}, Node: 3, AttachGen: 1, CapacityMiB: 1 << 20, State: DiskOK})
 	s.NextDisk = 5
@@ -111,8 +113,9 @@ func TestDisksThatAVolumeHasGrownOntoAreMissed(t *testing.T) {
 	}
 }
 
-// The old state knows a growth as planned. If the disks have taken it in since, what was written to it stays; else disks make it as ever.
-func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
+// The metadata lists a growth as planned. If the disks show that it has taken effect, the recovery
+// adopts it with its data. Otherwise it stays planned.
+func TestARecoveryAdoptsAPlannedGrowthThatWasUsed(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	data := encode(t, Header{ID: 1, By: 1}, &Grow{Vol: 1, SizeBytes: 4 << 30})
 	if r := s.Apply(s.Applied+1, data); !r.OK() {
@@ -126,10 +129,10 @@ func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
 		taken bool
 	}{
 		{"an epoch has begun since", map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(5)}, 2: {Gen: gen}}, true},
-		{"none has", map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(0)}, 2: {Gen: gen}}, false},
-		{"one has, but a disk has not made its shards",
+		{"no epoch has begun", map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(0)}, 2: {Gen: gen}}, false},
+		{"an epoch has begun, but a disk lacks the new shards",
 			map[byte]FoundVolume{1: {Gen: gen, InSyncList: in(5)}, 2: {Gen: gen - 1}}, false},
-		{"nobody knows", map[byte]FoundVolume{1: {Gen: gen}, 2: {Gen: gen}}, false},
+		{"no in-sync list", map[byte]FoundVolume{1: {Gen: gen}, 2: {Gen: gen}}, false},
 	} {
 		recovered, err := s.Recover(founding(2, c.disks))
 		if err != nil {
@@ -144,8 +147,9 @@ func TestAPlannedGrowthThatWasUsedIsTakenIn(t *testing.T) {
 	}
 }
 
-// A disk that works is not removed while it may have the only copy of something. One that an operator lets go of is, and so is one that is gone.
-func TestADiskThatKeepsSomethingIsNotRemoved(t *testing.T) {
+// Orphaned data may be the only copy. Its disk can be removed only if the disk is unavailable, or
+// an operator has discarded the data.
+func TestADiskWithOrphanedDataIsNotRemoved(t *testing.T) {
 	for name, x := range map[string]struct {
 		before []Body
 		stays  bool
@@ -169,21 +173,36 @@ func TestADiskThatKeepsSomethingIsNotRemoved(t *testing.T) {
 	}
 }
 
-// A disk on which another cluster was founded comes back.
-func TestVolumesThatWouldGoOnWithWhatAnotherClusterHasWritten(t *testing.T) {
+// A disk returns after another cluster was recovered from it. Elsewhere must name the volumes that
+// would otherwise serve that cluster's writes.
+func TestWritesOfAnotherClusterAreDetected(t *testing.T) {
 	for name, x := range map[string]struct {
 		edit func(*Volume)
 		has  raid.Holding
 		want bool
 	}{
-		"it was written to elsewhere":            {has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
-		"it was not":                             {has: raid.Holding{Vol: 1, Start: 5}},
-		"it cannot be read":                      {has: Unreadable()[0], want: true},
-		"it has another volume":                  {has: raid.Holding{Vol: 2, Start: 1 << 20}},
-		"the volume has gone on without it":      {edit: func(v *Volume) { v.Data.Member(3).InSync = false }, has: raid.Holding{Vol: 1, Start: 1 << 20}},
-		"nobody knows whether it has":            {edit: func(v *Volume) { v.Data.Member(3).InSync, v.Data.Unsure = false, true }, has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
-		"the volume had grown onto it elsewhere": {edit: func(v *Volume) { v.Data.Members = v.Data.Members[:2] }, has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
-		"it was the volume's once":               {edit: func(v *Volume) { v.Data.Members, v.Data.Epoch = v.Data.Members[:2], 6 }, has: raid.Holding{Vol: 1, Start: 6}},
+		"written by the other cluster": {has: raid.Holding{Vol: 1, Start: 1 << 20}, want: true},
+		"not written":                  {has: raid.Holding{Vol: 1, Start: 5}},
+		"unreadable":                   {has: Unreadable()[0], want: true},
+		"another volume":               {has: raid.Holding{Vol: 2, Start: 1 << 20}},
+		"the disk is stale": {
+			edit: func(v *Volume) { v.Data.Member(3).InSync = false },
+			has:  raid.Holding{Vol: 1, Start: 1 << 20},
+		},
+		"the disk may be stale": {
+			edit: func(v *Volume) { v.Data.Member(3).InSync, v.Data.Unsure = false, true },
+			has:  raid.Holding{Vol: 1, Start: 1 << 20},
+			want: true,
+		},
+		"the other cluster grew the volume onto the disk": {
+			edit: func(v *Volume) { v.Data.Members = v.Data.Members[:2] },
+			has:  raid.Holding{Vol: 1, Start: 1 << 20},
+			want: true,
+		},
+		"the disk has left the volume": {
+			edit: func(v *Volume) { v.Data.Members, v.Data.Epoch = v.Data.Members[:2], 6 },
+			has:  raid.Holding{Vol: 1, Start: 6},
+		},
 	} {
 		s := recoverState(t, 1, "db")
 		v := s.Volumes[0]
@@ -201,9 +220,10 @@ func TestVolumesThatWouldGoOnWithWhatAnotherClusterHasWritten(t *testing.T) {
 	}
 }
 
-// The old state knows the epoch of an exchange, but not that it became active. The disks of the new layout are missing at the founding, and the
-// volume goes on without them. They alone have what hosts wrote in that epoch.
-func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
+// The metadata has the epoch of a cutover, but not its activation. The new layout's disks are
+// missing in the recovery, so the volume continues without them. Only they hold the writes of that
+// epoch.
+func TestDestinationsThatMayHaveServedAreKept(t *testing.T) {
 	m, c := newClusterAt(t, levelMoves, 6, 1), createCmd(1, 2, 1, 5<<10)
 	c.Disks = raid.NewDiskSet(1, 2, 3)
 	m.must(1, c)
@@ -219,7 +239,7 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 		Copied: m.vol().Data.DestRegions()}))
 	gen := m.vol().MigrationGen()
 	if m.release(); !m.vol().Data.Swapped {
-		t.Fatal("no exchange")
+		t.Fatal("no cutover")
 	}
 	epoch, f := m.vol().Data.Epoch,
 		&Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}}
@@ -233,13 +253,13 @@ func TestTwinsThatMayHaveServedAreKept(t *testing.T) {
 	v := s.Volume(1)
 	v.Data.DropDests()
 	v.updateMembers(v.Data, 0)
-	v.Data.Moved = v.Data.Ver // any round has ended, before or since
+	v.Data.Moved = v.Data.Ver // as if some migration had completed, before or after the recovery
 	if v.Data.Member(6) != nil {
 		t.Fatal("disk 6 is still the volume's")
 	}
 	for start, kept := range map[raid.Epoch]bool{epoch - 1: false, epoch: true} {
 		if s.Orphaned(6, &raid.Holding{Vol: 1, Gen: gen, Start: start, MiB: 5 << 10}) != kept {
-			t.Errorf("started in epoch %d, the exchange was in %d: kept %t", start, epoch, !kept)
+			t.Errorf("started in epoch %d, the cutover was in %d: kept %t", start, epoch, !kept)
 		}
 	}
 }

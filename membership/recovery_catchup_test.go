@@ -8,50 +8,52 @@ import (
 	"clade/raid"
 )
 
-// moment is what a cluster has left at some time: its control state, and the newest roster of volume 1.
+// moment is what a failure at some time would leave: the cluster metadata, and volume 1's newest
+// on-disk in-sync list.
 type moment struct {
 	what   string
 	state  *State
 	roster *raid.InSyncList
 	places []raid.DiskSet
-	twins  string
-	least  int // the oldest moment whose state enough disks have: that in which the last round was planned
+	dests  string
+	least  int // the oldest moment that backups can date from: when the last migration was planned
 }
 
-// history moves the shards of volume 1 from disk 3 to disk 4, then from disk 1 to disk 5, takes moves back in between, and lets the volume grow.
+// history records each step while volume 1 migrates from disk 3 to disk 4, and then from disk 1 to
+// disk 5. In between, a migration is cancelled and the volume grows.
 func history(t *testing.T) (all []moment) {
 	m, least := moving(t), 0
 	note := func(what string) {
 		v := m.vol()
 		x := moment{what: what, state: m.s.Clone(), least: least}
 		if n := len(all); n > 0 {
-			x.roster, x.places, x.twins = all[n-1].roster, all[n-1].places, all[n-1].twins
+			x.roster, x.places, x.dests = all[n-1].roster, all[n-1].places, all[n-1].dests
 		}
 		if v.Data.Active {
 			x.roster = &raid.InSyncList{Epoch: v.Data.Epoch, No: 1, In: v.Data.InSync(), Places: v.Data.Places()}
-			x.places, x.twins = places(v), fmt.Sprint(v.Data.Dests)
+			x.places, x.dests = places(v), fmt.Sprint(v.Data.Dests)
 		}
 		all = append(all, x)
 	}
 	note("planned")
-	round := func(d raid.DiskID, exchange bool) {
+	round := func(d raid.DiskID, cutover bool) {
 		least = len(all) - 1
 		m.makeRound(d)
-		note("made")
+		note("allocated")
 		m.release()
-		note("handed over for the twins")
+		note("handed off for copying")
 		m.activate(m.vol().Data.InSync()...)
-		note("with twins")
+		note("copying")
 		m.mustDo(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: m.vol().Data.DestRegions()})
-		note("full")
-		if !exchange {
+		note("copied")
+		if !cutover {
 			m.must(1, &MoveDrop{Vol: 1, Gen: m.vol().MigrationGen()})
 			note("dropped")
 		}
 		m.release()
-		note("handed over for the exchange")
+		note("handed off for the cutover")
 		m.activate(m.vol().Data.InSync()...)
-		note("exchanged")
+		note("cut over")
 	}
 	round(4, true)
 	m.must(1, &Move{Vol: 1, Shards: []ShardMove{{0, 1, 5}, {1, 1, 5}}})
@@ -67,9 +69,9 @@ func history(t *testing.T) (all []moment) {
 	return all
 }
 
-// TestAFoundingKnowsWhereShardsHaveMoved: whatever the state's age, as long as it knows the last round that has begun, as the disks' rosters say. An older one
-// is not taken for the truth.
-func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
+// A recovery finds the shards with the help of the in-sync lists, provided that its metadata
+// includes the last migration that has started. Older metadata must be reported as a loss.
+func TestARecoveryFindsMigratedShards(t *testing.T) {
 	all, old := history(t), 0
 	for j, now := range all {
 		for i, was := range all[:j+1] {
@@ -86,9 +88,9 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 				}
 				continue
 			}
-			if w := *was.state.Volume(1); now.roster.Epoch > w.Data.LastActive { // a majority of logs comes from a backup
+			if w := *was.state.Volume(1); now.roster.Epoch > w.Data.LastActive { // as if most logs were restored
 				w.adoptPlaces(now.roster.Places)
-				n := min(len(w.Data.Extents), len(now.places)) // a growth is another matter
+				n := min(len(w.Data.Extents), len(now.places)) // ignore extents that a growth has added
 				if fmt.Sprint(places(&w)[:n]) != fmt.Sprint(now.places[:n]) || w.Data.Elsewhere(now.roster.Places) {
 					t.Errorf("%s: an unsure volume is on %v, not %v", name, places(&w), now.places)
 				}
@@ -102,9 +104,9 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 			if got := places(v)[:len(now.places)]; fmt.Sprint(got) != fmt.Sprint(now.places) || v.Data.Swapped {
 				t.Errorf("%s: on %v, not %v", name, got, now.places)
 			}
-			if got := fmt.Sprint(v.Data.Dests); got != now.twins &&
+			if got := fmt.Sprint(v.Data.Dests); got != now.dests &&
 				was.roster != nil && now.roster.Epoch > was.roster.Epoch {
-				t.Errorf("%s: twins %v, not %v", name, got, now.twins)
+				t.Errorf("%s: dests %v, not %v", name, got, now.dests)
 			}
 			if err := soundPlaces(was.state, v); err != nil {
 				t.Errorf("%s: %v", name, err)
@@ -116,8 +118,8 @@ func TestAFoundingKnowsWhereShardsHaveMoved(t *testing.T) {
 	}
 }
 
-// TestMissingDisksMayHaveGoneOnWithTheTwins: disk 2 and a mirror's twin on disk 4 may have, while disk 1 is all that is there.
-func TestMissingDisksMayHaveGoneOnWithTheTwins(t *testing.T) {
+// The missing disks may have served newer writes after a cutover, so the recovery reports a loss.
+func TestMissingDisksMayHaveServedAfterACutover(t *testing.T) {
 	m := newClusterAt(t, levelMoves, 5, 1)
 	m.must(1, &Create{Slot: 1, Name: "v", SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 2, UnitBytes: 4096}, Disks: raid.NewDiskSet(1, 2, 3, 4)})
 	m.must(1, &Takeover{Vol: 1, Next: 1, Node: 1, Term: 1})
@@ -128,7 +130,7 @@ func TestMissingDisksMayHaveGoneOnWithTheTwins(t *testing.T) {
 	m.activate(1, 2, 3, 4, 5)
 	v := m.vol().Data
 	f := &Recovery{}
-	for _, d := range []raid.DiskID{1, 2, 3} { // disks 4 and 5 have two of the four shards once the twin is in place
+	for _, d := range []raid.DiskID{1, 2, 3} { // after a cutover, disks 4 and 5 hold two of the four shards
 		f.Disks = append(f.Disks, FoundDisk{UUID: m.s.Disk(d).UUID, Volumes: []FoundVolume{{ID: 1, Shards: 1,
 			InSyncList: &raid.InSyncList{Epoch: v.Epoch, No: 1, In: v.InSync(), Places: v.Places()}}}})
 	}

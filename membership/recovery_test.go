@@ -11,7 +11,8 @@ import (
 	"clade/raid"
 )
 
-// recoverState returns a cluster of three nodes with a disk each, and 2+1 volumes with these names in slots 1, 2 and so on.
+// recoverState returns a cluster of three nodes with one disk each. The named 2+1 volumes are in
+// slots 1, 2 and so on.
 func recoverState(t *testing.T, cluster byte, volumes ...string) *State {
 	t.Helper()
 	s := &State{}
@@ -51,7 +52,8 @@ func mustRecover(t *testing.T, s *State, f *Recovery) *State {
 	return recovered
 }
 
-// logOf returns a log that begins with a state and has further commands, each of a Raft term. The first committed ones are known to be committed.
+// logOf returns a Raft log that starts with a snapshot of s, followed by commands of the given
+// term. committed is the number of commands that are known to be committed.
 func logOf(t *testing.T, s *State, term uint64, committed int, more ...Body) *Log {
 	t.Helper()
 	at := s.Applied
@@ -63,7 +65,7 @@ func logOf(t *testing.T, s *State, term uint64, committed int, more ...Body) *Lo
 	return l
 }
 
-func TestChoose(t *testing.T) {
+func TestChooseFindsTheNewestMetadata(t *testing.T) {
 	old := recoverState(t, 1, "db")
 	create := func(slot Slot, name string) Body {
 		return &Create{Slot: slot, Name: name, SizeBytes: 1 << 30, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 64 << 10}}
@@ -88,42 +90,90 @@ func TestChoose(t *testing.T) {
 	before.FeatureLevel = levelTrust
 	silent := mustRecover(t, before, oneNode)
 	if bytes.Contains(silent.Snapshot(), []byte(`"founded"`)) {
-		t.Error("nodes of the former release do not know what the state has")
+		t.Error("the state has a key that nodes of that feature level do not know")
 	}
 	for _, c := range []struct {
 		name    string
 		sources []Source
 		where   string
-		volumes []string // that the newest state names
+		volumes []string // in the chosen metadata
 		err     error
 	}{
-		{name: "nothing", err: ErrNoSource},
-		{name: "the newest copy", sources: []Source{{Where: "a", Copy: copyOf(old, 1)}, {Where: "b", Copy: after(1, create(2, "new"))}},
-			where: "b", volumes: []string{"db", "new"}},
-		{name: "a log that holds what the newest copy does, and more", sources: []Source{{Where: "log", Log: logOf(t, old, 1, 1, create(2, "new"), create(3, "newer"))},
-			{Where: "b", Copy: after(1, create(2, "new"))}}, where: "log", volumes: []string{"db", "new", "newer"}},
-		{name: "a log from a backup", sources: []Source{{Where: "log", Log: logOf(t, old, 1, 0)}, {Where: "b", Copy: after(1, create(2, "new"))}},
-			where: "b", volumes: []string{"db", "new"}},
-		{name: "a log that went on with what was never committed", sources: []Source{{Where: "log", Log: logOf(t, old, 1, 0, create(2, "void"), create(3, "void2"))},
-			{Where: "b", Copy: after(2, create(2, "new"))}}, where: "b", volumes: []string{"db", "new"}},
-		{name: "the log that Raft would elect", sources: []Source{{Where: "long", Log: logOf(t, old, 1, 0, create(2, "void"), create(3, "void2"))},
-			{Where: "late", Log: logOf(t, old, 2, 0, create(2, "new"))}}, where: "late", volumes: []string{"db", "new"}},
-		{name: "a deletion that may not have been committed", sources: []Source{{Where: "log", Log: logOf(t, old, 1, 0, remove)}}, where: "log", volumes: []string{"db"}},
-		{name: "one that was", sources: []Source{{Where: "log", Log: logOf(t, old, 1, 1, remove)}}, where: "log"},
-		{name: "one that a disk knows to be committed", sources: []Source{{Where: "log", Log: logOf(t, old, 1, 0, remove)}, {Where: "b", Copy: after(1, remove)}}, where: "log"},
-		{name: "founded anew since", sources: []Source{{Where: "former", Copy: after(9, create(2, "old"), create(3, "older"))}, {Where: "b", Copy: copyOf(anew, 1)}},
-			where: "b", volumes: []string{"db"}},
-		{name: "founded anew since, by clocks", sources: []Source{{Where: "former", Copy: at(copyOf(old, 1), 100)}, {Where: "b", Copy: at(copyOf(anew, 1), 200)}},
-			where: "b", volumes: []string{"db"}},
-		{name: "founded anew since, and a former node was started later", where: "b", volumes: []string{"db"},
-			sources: []Source{{Where: "former", Copy: at(copyOf(old, 1), 300)}, {Where: "b", Copy: at(copyOf(anew, 1), 200)}}},
-		{name: "the same, and the founding has not recorded what it knew", err: ErrDrill,
-			sources: []Source{{Where: "former", Copy: at(copyOf(old, 1), 300)}, {Where: "b", Copy: at(copyOf(silent, 1), 200)}}},
+		{name: "no source", err: ErrNoSource},
+		{name: "the newest backup",
+			sources: []Source{
+				{Where: "a", Copy: copyOf(old, 1)},
+				{Where: "b", Copy: after(1, create(2, "new"))},
+			}, where: "b", volumes: []string{"db", "new"}},
+		{name: "a log that is ahead of the newest backup",
+			sources: []Source{
+				{Where: "log", Log: logOf(t, old, 1, 1, create(2, "new"), create(3, "newer"))},
+				{Where: "b", Copy: after(1, create(2, "new"))},
+			}, where: "log", volumes: []string{"db", "new", "newer"}},
+		{name: "a log that is behind a backup",
+			sources: []Source{
+				{Where: "log", Log: logOf(t, old, 1, 0)},
+				{Where: "b", Copy: after(1, create(2, "new"))},
+			}, where: "b", volumes: []string{"db", "new"}},
+		{name: "a log whose entries were never committed",
+			sources: []Source{
+				{Where: "log", Log: logOf(t, old, 1, 0, create(2, "void"), create(3, "void2"))},
+				{Where: "b", Copy: after(2, create(2, "new"))},
+			}, where: "b", volumes: []string{"db", "new"}},
+		{name: "the log that Raft would elect",
+			sources: []Source{
+				{Where: "long", Log: logOf(t, old, 1, 0, create(2, "void"), create(3, "void2"))},
+				{Where: "late", Log: logOf(t, old, 2, 0, create(2, "new"))},
+			}, where: "late", volumes: []string{"db", "new"}},
+		{name: "a deletion that may not have been committed",
+			sources: []Source{
+				{Where: "log", Log: logOf(t, old, 1, 0, remove)},
+			}, where: "log", volumes: []string{"db"}},
+		{name: "a committed deletion",
+			sources: []Source{
+				{Where: "log", Log: logOf(t, old, 1, 1, remove)},
+			}, where: "log"},
+		{name: "a deletion that a backup shows to be committed",
+			sources: []Source{
+				{Where: "log", Log: logOf(t, old, 1, 0, remove)},
+				{Where: "b", Copy: after(1, remove)},
+			}, where: "log"},
+		{name: "a recovered cluster with a lower Raft term",
+			sources: []Source{
+				{Where: "former", Copy: after(9, create(2, "old"), create(3, "older"))},
+				{Where: "b", Copy: copyOf(anew, 1)},
+			}, where: "b", volumes: []string{"db"}},
+		{name: "a recovered cluster with a later backup",
+			sources: []Source{
+				{Where: "former", Copy: at(copyOf(old, 1), 100)},
+				{Where: "b", Copy: at(copyOf(anew, 1), 200)},
+			}, where: "b", volumes: []string{"db"}},
+		{name: "a node of the previous cluster was started after the recovery", where: "b", volumes: []string{"db"},
+			sources: []Source{
+				{Where: "former", Copy: at(copyOf(old, 1), 300)},
+				{Where: "b", Copy: at(copyOf(anew, 1), 200)},
+			}},
+		{name: "likewise, but the recovery did not record its source", err: ErrDrill,
+			sources: []Source{
+				{Where: "former", Copy: at(copyOf(old, 1), 300)},
+				{Where: "b", Copy: at(copyOf(silent, 1), 200)},
+			}},
 		{name: "another cluster's disk was written later", err: ErrMixed,
-			sources: []Source{{Where: "a", Copy: at(copyOf(anew, 1), 200)}, {Where: "b", Copy: at(copyOf(recoverState(t, 7), 1), 300)}}},
-		{name: "founded anew in a drill", sources: []Source{{Where: "drill", Copy: at(copyOf(anew, 1), 200)},
-			{Where: "b", Copy: at(after(9, create(2, "new")), 300)}, {Where: "former", Copy: at(copyOf(old, 1), 100)}}, err: ErrDrill},
-		{name: "two clusters", sources: []Source{{Where: "a", Copy: copyOf(old, 1)}, {Where: "b", Copy: copyOf(recoverState(t, 7), 1)}}, err: ErrMixed},
+			sources: []Source{
+				{Where: "a", Copy: at(copyOf(anew, 1), 200)},
+				{Where: "b", Copy: at(copyOf(recoverState(t, 7), 1), 300)},
+			}},
+		{name: "a recovery in a drill",
+			sources: []Source{
+				{Where: "drill", Copy: at(copyOf(anew, 1), 200)},
+				{Where: "b", Copy: at(after(9, create(2, "new")), 300)},
+				{Where: "former", Copy: at(copyOf(old, 1), 100)},
+			}, err: ErrDrill},
+		{name: "two clusters",
+			sources: []Source{
+				{Where: "a", Copy: copyOf(old, 1)},
+				{Where: "b", Copy: copyOf(recoverState(t, 7), 1)},
+			}, err: ErrMixed},
 	} {
 		got, err := Choose(c.sources)
 		if err != nil || c.err != nil {
@@ -142,8 +192,8 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// A state with one of each that must stay, founded anew twice.
-func TestRefoundKeepsWhatInitiatorsSee(t *testing.T) {
+// A volume keeps its address, identity and AoE settings through two recoveries.
+func TestARecoveryKeepsWhatInitiatorsSee(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	v := *s.Volumes[0]
 	v.Control.Config, v.Control.Mask, v.Control.Reserved = []byte("boot"), append(v.Control.Mask, [6]byte{2, 1}), append(v.Control.Reserved, [6]byte{2, 2})
@@ -159,24 +209,24 @@ func TestRefoundKeepsWhatInitiatorsSee(t *testing.T) {
 		w := b.Volumes[0]
 		if b.Cluster != (UUID{1}) || b.Shelf != 7 || w.Slot != v.Slot || w.Identity != v.Identity || string(w.Control.Config) != "boot" ||
 			!slices.Equal(w.Control.Mask, v.Control.Mask) || !slices.Equal(w.Control.Reserved, v.Control.Reserved) {
-			t.Errorf("founded %d times: initiators see a change: %+v", i+1, w)
+			t.Errorf("recovered %d times: initiators see a change: %+v", i+1, w)
 		}
 		if len(b.Recoveries.Ancestors) != i+1 || b.ID() == (UUID{1}) || !b.Was(UUID{1}) || b.Nodes[0].ID <= 3 ||
 			!slices.Equal(b.Voters.Cur, []raid.NodeID{b.Nodes[0].ID}) {
-			t.Errorf("founded %d times: nodes of the former cluster would count: %+v", i+1, b)
+			t.Errorf("recovered %d times: nodes of the previous cluster would count: %+v", i+1, b)
 		}
 		if d := w.Data; !d.Unsure || d.Epoch < 9 || d.Ver <= 77 || d.Owner != 0 {
-			t.Errorf("founded %d times: the volume trusts its old state: %+v", i+1, d)
+			t.Errorf("recovered %d times: the volume trusts its old state: %+v", i+1, d)
 		}
 		if b.Disk(1).Node != b.Nodes[1].ID || b.Disk(2).State != DiskDetached || b.Disk(3).Node != b.Nodes[0].ID || b.Disk(1).AttachGen <= s.Disk(1).AttachGen {
-			t.Errorf("founded %d times: disks: %+v", i+1, b.Disks)
+			t.Errorf("recovered %d times: disks: %+v", i+1, b.Disks)
 		}
 	}
 }
 
-// A cluster was founded anew, and lost again before a disk had its state. The disks that it took say that they are of it: they are of the next one, too, to
-// which it is a former self.
-func TestDisksOfALostFoundingAreOurs(t *testing.T) {
+// A recovered cluster is lost before its first metadata backup, but has already labelled a disk.
+// The next recovery accepts that disk, and records the lost cluster as an ancestor.
+func TestDisksOfALostRecoveryAreAccepted(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	f := &Recovery{Cluster: UUID{3}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}},
 		Disks: []FoundDisk{{UUID: UUID{0xD, 1}, Cluster: UUID{2}, Gen: 9}, {UUID: UUID{0xD, 2}, Cluster: UUID{1}}, {UUID: UUID{0xE}, Cluster: UUID{9}}}}
@@ -186,8 +236,8 @@ func TestDisksOfALostFoundingAreOurs(t *testing.T) {
 	}
 }
 
-// What may live is not founded anew.
-func TestLives(t *testing.T) {
+// A cluster whose Raft logs still form a quorum must not be recovered.
+func TestWhichLogsFormAQuorum(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	s.Voters.Cur = []raid.NodeID{1, 2, 3}
 	of := func(n raid.NodeID, cluster byte) Source {
@@ -204,7 +254,7 @@ func TestLives(t *testing.T) {
 		{"two voters and another node", []Source{of(1, 1), of(2, 1), of(4, 1)}, 2, true},
 		{"one of three", []Source{of(1, 1)}, 1, false},
 		{"one, and a copy of it", []Source{of(1, 1), of(1, 1)}, 1, false},
-		{"one, and one of a former cluster", []Source{of(1, 1), of(2, 7)}, 1, false},
+		{"one, and one of a previous cluster", []Source{of(1, 1), of(2, 7)}, 1, false},
 		{"two of three, and a disk that knows more", []Source{of(1, 1), of(2, 1), newer}, 2, false},
 	} {
 		chosen, err := Choose(c.sources)
@@ -212,12 +262,12 @@ func TestLives(t *testing.T) {
 			t.Fatal(err)
 		}
 		if logs, lives := chosen.HasQuorum(c.sources); logs != c.logs || lives != c.lives {
-			t.Errorf("%s: %d logs, it lives: %t", c.name, logs, lives)
+			t.Errorf("%s: %d logs, quorum: %t", c.name, logs, lives)
 		}
 	}
 }
 
-func TestFates(t *testing.T) {
+func TestFatesReportEachVolumesLoss(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	mirror := &Create{Slot: 2, Name: "mirror", SizeBytes: 1 << 30, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, Disks: raid.DiskSet{1, 2}}
 	applyNext(t, s, mirror)
@@ -231,18 +281,18 @@ func TestFates(t *testing.T) {
 		loss   Loss
 		misses raid.DiskSet
 	}{
-		{"all there", 1, map[byte]FoundVolume{1: {}, 2: {}, 3: {}}, LossNone, nil},
+		{"all disks found", 1, map[byte]FoundVolume{1: {}, 2: {}, 3: {}}, LossNone, nil},
 		{"one of 2+1 is missing", 1, map[byte]FoundVolume{1: {}, 2: {}}, LossNone, raid.DiskSet{3}},
-		{"one is there", 1, map[byte]FoundVolume{1: {}}, LossData, raid.DiskSet{2, 3}},
+		{"one disk found", 1, map[byte]FoundVolume{1: {}}, LossData, raid.DiskSet{2, 3}},
 		{"one of the two that are there is damaged", 1, map[byte]FoundVolume{1: {}, 2: {Damaged: true}}, LossData, raid.DiskSet{2, 3}},
 		{"the disks that are there were not in sync", 1,
 			map[byte]FoundVolume{1: {InSyncList: in(5, 2, 3)}, 2: {}}, LossData, raid.DiskSet{3}},
 		{"half of a mirror", 2, map[byte]FoundVolume{1: {}}, LossNewer, raid.DiskSet{2}},
-		{"the half that went on alone", 2, map[byte]FoundVolume{1: {InSyncList: in(5, 1)}}, LossNone, nil},
+		{"the half that served alone", 2, map[byte]FoundVolume{1: {InSyncList: in(5, 1)}}, LossNone, nil},
 		{"the half that was left behind", 2,
 			map[byte]FoundVolume{2: {InSyncList: in(5, 1)}}, LossData, raid.DiskSet{1}},
 		{"grown since", 1, map[byte]FoundVolume{1: {Gen: 99}, 2: {}, 3: {}}, LossGrowth, nil},
-		{"made since", 9, map[byte]FoundVolume{1: {Shards: 1}}, LossVolume, nil},
+		{"created since", 9, map[byte]FoundVolume{1: {Shards: 1}}, LossVolume, nil},
 	} {
 		f := &Recovery{}
 		for d, v := range c.disks {
@@ -261,8 +311,9 @@ func TestFates(t *testing.T) {
 	}
 }
 
-// The id of a volume that only disks know is not given again: its old shards would pass for those of the next volume.
-func TestRefoundGivesNoIDAgain(t *testing.T) {
+// If the ID of a volume that only the disks know were reused, its shards would be mistaken for the
+// new volume's.
+func TestARecoveryReusesNoVolumeID(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	f := &Recovery{Cluster: UUID{2}, Nodes: []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}},
 		Disks: []FoundDisk{
@@ -281,15 +332,15 @@ func TestRefoundGivesNoIDAgain(t *testing.T) {
 			t.Errorf("volume %d may be one that only missing disks know: %t", id, !unknown)
 		}
 	}
-	f.Cluster, f.Disks = UUID{3}, []FoundDisk{{UUID: UUID{0xD, 1}, Cluster: UUID{2}}} // all logs and copies of the new cluster are lost
+	f.Cluster, f.Disks = UUID{3}, []FoundDisk{{UUID: UUID{0xD, 1}, Cluster: UUID{2}}} // the recovered metadata is lost
 	if again, err := s.Recover(f); err != nil || again.NextVolume <= anew.NextVolume ||
 		!again.UnknownVolume(anew.NextVolume) {
 		t.Errorf("volume %d may be given again: the next one is %d; %v", anew.NextVolume, again.NextVolume, err)
 	}
 }
 
-// Where no disk has a roster, one that Raft knows to be stale does not count as one that has the data.
-func TestFatesWithoutRosters(t *testing.T) {
+// Without on-disk in-sync lists, the metadata decides which disks are stale.
+func TestFatesWithoutInSyncLists(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	v := *s.Volumes[0]
 	v.Data = v.Data.Clone()
@@ -321,8 +372,8 @@ func FuzzDecodeCopy(f *testing.F) {
 	})
 }
 
-// A log from a backup goes on from what its disks know, and votes for nobody in terms that it may have voted in. One that holds all that the disks do
-// stays as it is, whatever else it has.
+// A restored Raft log continues from the metadata backup on its disks, and grants no vote in a term
+// in which it may already have voted. A log that includes the whole backup stays unchanged.
 func TestALogCatchesUpWithItsDisks(t *testing.T) {
 	s := recoverState(t, 1, "db")
 	more := []Body{&SetDraining{Node: 2, On: true}, &SetDraining{Node: 3, On: true}}
@@ -338,7 +389,7 @@ func TestALogCatchesUpWithItsDisks(t *testing.T) {
 		term uint64 // afterwards; 0: nothing changes
 		vote uint64
 	}{
-		{"it holds all of it", logOf(t, s, 4, 2, more...), &raftpb.HardState{Term: new(uint64(4))}, 0, 0},
+		{"the log includes the backup", logOf(t, s, 4, 2, more...), &raftpb.HardState{Term: new(uint64(4))}, 0, 0},
 		{"it ends before", logOf(t, s, 4, 0, more[0]), &raftpb.HardState{Term: new(uint64(4)), Vote: new(uint64(3))}, 5, 1},
 		{"it has other entries there", logOf(t, s, 3, 0, more...), &raftpb.HardState{Term: new(uint64(3))}, 5, 1},
 		{"it has voted since", logOf(t, s, 4, 0, more[0]), &raftpb.HardState{Term: new(uint64(7)), Vote: new(uint64(3))}, 7, 3},

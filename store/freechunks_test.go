@@ -7,8 +7,8 @@ import (
 	"clade/raid"
 )
 
-// TestGround compares with the plainest model: for each chunk, until which checkpoint it was in use.
-func TestGround(t *testing.T) {
+// The model records, for each chunk, the last checkpoint at which it was in use.
+func TestReusableChunksMatchAModel(t *testing.T) {
 	const chunks = 150
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 1))

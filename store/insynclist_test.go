@@ -9,7 +9,7 @@ import (
 	"clade/store/disktest"
 )
 
-// inSyncList is what a disk says to a Fence, which is durable by then.
+// inSyncList returns the list that the disk reports in reply to a fence. It is durable by then.
 func (u *user) inSyncList(e raid.Epoch) *raid.InSyncList {
 	u.t.Helper()
 	for _, r := range u.do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: e}}) {
@@ -21,8 +21,8 @@ func (u *user) inSyncList(e raid.Epoch) *raid.InSyncList {
 	return nil
 }
 
-// A disk knows who was in sync after a power cut, whether the journal says it or a checkpoint, and an older word never counts.
-func TestARosterStays(t *testing.T) {
+// The list is restored from the journal or from a checkpoint, and an older list never replaces it.
+func TestTheInSyncListSurvivesAPowerCut(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
 	u := newVolume(t, dev)
 	first := &raid.InSyncList{Epoch: 2, No: 1, In: raid.DiskSet{3, 4, 9}}

@@ -131,8 +131,7 @@ func TestAnImageComesBeforeACopy(t *testing.T) {
 	u.keepCopy(data[:700<<10])
 }
 
-// What a device carried before it was formatted is no copy of its new cluster.
-func TestACopyOfAFormerLife(t *testing.T) {
+func TestABackupFromBeforeFormattingIsIgnored(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
 	newUser(t, dev, 8<<20).keepCopy([]byte("old"))
 	store.MustFormat(t, dev, store.Identity{UUID: [16]byte{9}}, store.FormatOptions{JournalBytes: 8 << 20, Force: true})

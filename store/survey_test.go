@@ -11,8 +11,7 @@ import (
 	"clade/store/disktest"
 )
 
-// What a survey says without writing is what the disk itself says once it is open.
-func TestLook(t *testing.T) {
+func TestLookMatchesTheOpenedDiskAndWritesNothing(t *testing.T) {
 	for seed := range uint64(20) {
 		dev := disktest.New(64<<20, seed)
 		u := newUser(t, dev, 8<<20)
@@ -48,9 +47,8 @@ func TestLook(t *testing.T) {
 	}
 }
 
-// A volume's shards are in a part of the journal that has rotted, and the journal continues after
-// that: the disk does not pass for an empty one.
-func TestADamagedJournalIsNoEmptyDisk(t *testing.T) {
+// The journal record that created a volume is corrupt, but valid records follow it.
+func TestADamagedJournalIsNotMistakenForAnEmptyDisk(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
 	u := newUser(t, dev, 8<<20)
 	image := func() []byte {

@@ -10,9 +10,10 @@ import (
 	"clade/membership"
 )
 
-// TestNoDiskIsShownWhereAnotherOneIs: a disk has died, and another one has its name since. Whoever pulled out what is shown would pull the good
-// one. The path stays known while the node is down, which is when disks are pulled out.
-func TestNoDiskIsShownWhereAnotherOneIs(t *testing.T) {
+// A disk has died, and another disk now has its device name. Listing that path for the dead disk
+// would make an operator pull the good one. A path stays known while its node is down, which is
+// when disks are pulled.
+func TestADeadDiskIsNotListedAtAReusedPath(t *testing.T) {
 	l := runningLab(t, 3)
 	b := l.box(2)
 	good := b.disks[0]

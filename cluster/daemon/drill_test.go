@@ -14,9 +14,10 @@ import (
 	"clade/raid"
 )
 
-// TestADrillChangesNothingAtHome: one disk of a mirror is taken to another machine, where somebody founds the cluster anew for practice, and writes. At home the
-// volume was not served meanwhile. The disk is refused until it was served without; then the disk is filled anew.
-func TestADrillChangesNothingAtHome(t *testing.T) {
+// In a drill, one disk of a mirror is recovered and written to on another machine, while the real
+// cluster is off. The real cluster refuses the disk until it has served the volume without it, and
+// then resyncs the disk from scratch.
+func TestADrillDoesNotAffectTheRealCluster(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 2)
 	l.create(1, raid.Layout{K: 1, M: 1, UnitBytes: 64 << 10}, 8<<20)
@@ -48,7 +49,7 @@ func TestADrillChangesNothingAtHome(t *testing.T) {
 	n.until("two of three nodes make a cluster", func(s *report.LocalStatus) bool { return s.LeaseValid && s.Leader != 0 })
 	var refused *refusal.Error
 	if err := attach(); !errors.As(err, &refused) || !strings.Contains(refused.What, `"v1"`) || !strings.Contains(refused.Next, "clade disk replace 2") {
-		t.Fatalf("what was written elsewhere would replace what is here: %v", err)
+		t.Fatalf("the drill's writes would replace the real data: %v", err)
 	}
 	l.nodes[0].start()
 	n.until("the volume is served without it", func(s *report.LocalStatus) bool {
@@ -58,10 +59,10 @@ func TestADrillChangesNothingAtHome(t *testing.T) {
 	if err := attach(); err != nil {
 		t.Fatal(err)
 	}
-	n.until("the disk is filled anew", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "healthy" })
+	n.until("the disk is resynced", func(s *report.LocalStatus) bool { return volumeIn(s, 1).Health == "healthy" })
 	l.nodes[0].kill()
 	got := make([]byte, len(ours))
 	if err := l.open(1).ReadAt(l.within(30*time.Second), got, 0); err != nil || !bytes.Equal(got, ours) {
-		t.Errorf("the disk does not have what was written at home: %v", err)
+		t.Errorf("the disk does not hold the real cluster's data: %v", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"clade/cluster/core/report"
 )
 
-// TestLittleRoomIsToldEverywhere, early; if the node then ends, the others know why.
-func TestLittleRoomIsToldEverywhere(t *testing.T) {
+// The warning comes early, so the other nodes know the cause if the node then stops.
+func TestLowSpaceIsReportedOnAllNodes(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3, 3)
 	free := int64(150)

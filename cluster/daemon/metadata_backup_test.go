@@ -11,8 +11,8 @@ import (
 	"clade/raid"
 )
 
-// Two of three directories are restored from a backup, and the third node is down: the two would be a majority that has forgotten a volume, but their
-// disks tell them.
+// Two of three data directories are restored from a backup, and the third node is down. Without the
+// metadata backups on their disks, the two nodes would form a quorum that has forgotten a volume.
 func TestDirectoriesFromABackupCatchUpFromTheirDisks(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
@@ -32,7 +32,6 @@ func TestDirectoriesFromABackupCatchUpFromTheirDisks(t *testing.T) {
 	})
 }
 
-// A directory from before the cluster was founded anew is refused, and says what to do.
 func TestADirectoryFromBeforeARecoveryIsRefused(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 1, 1)
@@ -55,8 +54,8 @@ func TestADirectoryFromBeforeARecoveryIsRefused(t *testing.T) {
 	}
 }
 
-// A node whose log is damaged does not start, and says how to go on: the only node of a cluster founds it anew from its disks.
-func TestADamagedLog(t *testing.T) {
+// A single node with a damaged Raft log refuses to start, and recommends clade recover.
+func TestANodeWithADamagedLogIsRecoveredFromItsDisks(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
@@ -77,8 +76,7 @@ func TestADamagedLog(t *testing.T) {
 	})
 }
 
-// A disk of another cluster among a node's own says nothing of its directory.
-func TestCopiesOfAnotherClusterAreIgnored(t *testing.T) {
+func TestMetadataBackupsOfAnotherClusterAreIgnored(t *testing.T) {
 	t.Parallel()
 	own, other := newLab(t, 1, 1), newLab(t, 1, 1)
 	var paths []string
@@ -91,9 +89,9 @@ func TestCopiesOfAnotherClusterAreIgnored(t *testing.T) {
 	own.stopAll()
 	other.stopAll()
 	if c := newestCopy(t.TempDir(), paths[:1], id); c != nil {
-		t.Errorf("a copy of another cluster counts: %x", c.State.ID())
+		t.Errorf("another cluster's backup is used: %x", c.State.ID())
 	}
 	if c := newestCopy(t.TempDir(), paths, id); c == nil || c.State.ID() != id {
-		t.Errorf("the node's own copy is missed")
+		t.Errorf("the node's own backup is not found")
 	}
 }

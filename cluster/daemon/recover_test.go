@@ -22,7 +22,7 @@ import (
 	"clade/raid"
 )
 
-// loses deletes a node's data directory, but for the disk in it.
+// loses deletes a node's data directory, except for the disk file in it.
 func (n *labNode) loses() {
 	n.lab.t.Helper()
 	files, err := os.ReadDir(n.dir)
@@ -38,7 +38,8 @@ func (n *labNode) loses() {
 	}
 }
 
-// recovery returns what a node's machine has. It calls nobody but nodes of the lab that run, and the one at which clade recover listens, if any.
+// recovery returns the recovery options for a node's machine. They allow connections only to the
+// lab's running nodes, and to at, where clade recover listens. at may be nil.
 func (n *labNode) recovery(at *labNode) recovery.Options {
 	return recovery.Options{Dir: n.dir, Config: config.Config{Admin: n.config().Admin}, Disks: []string{filepath.Join(n.dir, "disk")}, Transport: mesh.Transport{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 		for _, x := range n.lab.nodes {
@@ -58,7 +59,7 @@ func (n *labNode) prepareRecovery() *recovery.Recovery {
 	return r
 }
 
-// offer offers what a node's machine has to the recovery that runs at another node.
+// offer joins the recovery that runs on another node, as clade recover --with does.
 func (n *labNode) offer(ctx context.Context, at *labNode) error {
 	o, err := recovery.Prepare(n.recovery(at), true)
 	if err != nil {
@@ -68,7 +69,7 @@ func (n *labNode) offer(ctx context.Context, at *labNode) error {
 	return errors.Join(err, o.Close())
 }
 
-// recoverAll founds the cluster anew at a node, with what all the others have, and starts it.
+// recoverAll runs a recovery on one node, joins all others to it, and starts the cluster.
 func (l *lab) recoverAll(at *labNode) *recovery.Plan {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
@@ -110,7 +111,8 @@ func (l *lab) recoverAll(at *labNode) *recovery.Plan {
 	return r.Plan
 }
 
-// Two of three directories are lost, then all: each time the data, the address and the MACs are what they were.
+// First two of three data directories are lost, then all. The volume keeps its data, serial number
+// and MACs both times.
 func TestRecoverAfterTheLossOfDirectories(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
@@ -141,7 +143,7 @@ func TestRecoverAfterTheLossOfDirectories(t *testing.T) {
 	}
 }
 
-// The half of a mirror that went on alone has burned: once that loss is accepted, the other half is served with what it has.
+// The newer half of a mirror is destroyed. Once that loss is accepted, the stale half is served.
 func TestAnAcceptedLossIsServed(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 2)
@@ -165,8 +167,8 @@ func TestAnAcceptedLossIsServed(t *testing.T) {
 	l.expectData(l.open(1), older, 0)
 }
 
-// A machine that was away is lost, and its disk is found later: a node that joins the new cluster takes it over.
-func TestANewNodeTakesOverADiskOfTheFormerCluster(t *testing.T) {
+// A disk that was missing in the recovery is found later, and attached to a new node.
+func TestANewNodeAttachesADiskOfThePreviousCluster(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
@@ -182,8 +184,8 @@ func TestANewNodeTakesOverADiskOfTheFormerCluster(t *testing.T) {
 	n.until("the volume is healthy", func(s *report.LocalStatus) bool { return volumeIn(s, 1) != nil && volumeIn(s, 1).Health == "healthy" })
 }
 
-// Too few disks are left to read a volume, and that is accepted: it is not served, and status says which disks would bring it back.
-func TestAVolumeWithTooFewDisksSaysSo(t *testing.T) {
+// A recovery accepts that too few disks are left to serve a volume.
+func TestStatusNamesTheDisksThatARecoveredVolumeNeeds(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
 	l.create(1, layout21, 8<<20)
@@ -195,15 +197,15 @@ func TestAVolumeWithTooFewDisksSaysSo(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 	l.withDisks(1)
-	l.nodes[0].until("it is said which disks are needed", func(s *report.LocalStatus) bool {
+	l.nodes[0].until("status names the missing disks", func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Problems, func(p report.Problem) bool {
 			return strings.Contains(p.What, "is not served") && strings.Contains(p.Do, "clade disk attach") && strings.Contains(p.Do, "disks 2 and 3")
 		})
 	})
 }
 
-// An exported state founds the cluster as a copy on a disk does. The disk is in use meanwhile.
-func TestExportedStateFoundsTheCluster(t *testing.T) {
+// The metadata is exported while the node runs, and then replaces the backups on the disks.
+func TestRecoverFromExportedMetadata(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 1, 1)
 	n := l.nodes[0]
@@ -216,7 +218,7 @@ func TestExportedStateFoundsTheCluster(t *testing.T) {
 	n.loses()
 	opt := n.recovery(nil)
 	opt.State, opt.Disks = file, nil
-	opt.Witness = true // no disk is looked for
+	opt.Witness = true // do not search for disks
 	r, err := recovery.Prepare(opt, false)
 	if err != nil {
 		t.Fatal(err)
@@ -227,8 +229,8 @@ func TestExportedStateFoundsTheCluster(t *testing.T) {
 	}
 }
 
-// A cluster that is well is not founded anew, nor one of which a node still runs.
-func TestRecoverRefusesALivingCluster(t *testing.T) {
+// A recovery is refused while any node runs, on this machine or another.
+func TestRecoverRefusesARunningCluster(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
 	var refused *refusal.Error
@@ -247,8 +249,9 @@ func TestRecoverRefusesALivingCluster(t *testing.T) {
 	}
 }
 
-// The disks that a new cluster has taken refuse the nodes of the former one.
-func TestRecoveredDisksRefuseFormerNodes(t *testing.T) {
+// A recovery gives the disks a new cluster ID, so that the previous cluster's nodes cannot use
+// them.
+func TestARecoveryRelabelsTheDisks(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 1, 1)
 	l.nodes[0].copied()

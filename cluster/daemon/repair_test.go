@@ -16,7 +16,7 @@ import (
 	"clade/raid"
 )
 
-// overwriteHead does to a disk what a tool does that writes a partition table to it.
+// overwriteHead writes a partition table to the start of a disk.
 func overwriteHead(t *testing.T, path string) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -34,7 +34,8 @@ func overwriteHead(t *testing.T, path string) {
 	}
 }
 
-// TestAnOverwrittenDiskIsRepaired: no command formats it, status says what to do, and the running node uses it again by itself.
+// No command formats the disk, and status recommends the repair. Afterwards the running node uses
+// the disk again automatically.
 func TestAnOverwrittenDiskIsRepaired(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 1, 1)
@@ -53,7 +54,7 @@ func TestAnOverwrittenDiskIsRepaired(t *testing.T) {
 	var refused *refusal.Error
 	for _, q := range []disks.AddRequest{{Path: path}, {Path: path, Force: true}} {
 		if _, err := n.r.disks.Add(l.within(patience), q); !errors.As(err, &refused) || !strings.Contains(refused.Next, "clade disk repair") {
-			t.Fatalf("adding it anew, forced %t: %v", q.Force, err)
+			t.Fatalf("adding it again, forced %t: %v", q.Force, err)
 		}
 	}
 	if _, err := diskformat.Wipe(diskformat.WipeOptions{Dir: n.dir, Path: path, Ask: n.use, Agreed: func(string) error { return nil }}); !errors.As(err, &refused) {
@@ -70,10 +71,10 @@ func TestAnOverwrittenDiskIsRepaired(t *testing.T) {
 	if done, err := recovery.Repair(opt); err != nil || len(done) != 1 || asked != 1 {
 		t.Fatalf("%+v, asked %d times, %v", done, asked, err)
 	}
-	n.forward(time.Minute) // it would look by itself in a moment
+	n.forward(time.Minute) // skip the retry delay
 	n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 	l.expectData(c, data, 0)
 	if done, err := recovery.Repair(opt); err != nil || len(done) != 0 {
-		t.Errorf("a disk that is whole: %+v, %v", done, err)
+		t.Errorf("an intact disk: %+v, %v", done, err)
 	}
 }

@@ -11,9 +11,10 @@ import (
 	"clade/raid"
 )
 
-// TestAVolumeGrowsOntoDisksThatKeptAFormerPart: a mirror on disks 1 and 2 has grown onto disks 3 and 4 when all but disk 1 are lost, which knows nothing of that, or
-// knows it as planned. The volume goes on alone. Disks 3 and 4 return, and keep what they have. When an operator lets it go, the volume grows onto them, and is served.
-func TestAVolumeGrowsOntoDisksThatKeptAFormerPart(t *testing.T) {
+// A mirror on disks 1 and 2 has grown onto disks 3 and 4. It is recovered from disk 1 alone, whose
+// metadata lacks the growth or lists it as planned. Disks 3 and 4 return with orphaned data. Once
+// an operator discards that, the volume can grow onto them.
+func TestAVolumeGrowsOntoDisksThatHeldOrphanedData(t *testing.T) {
 	t.Parallel()
 	for name, planned := range map[string]bool{"a growth that the state does not know": false, "one that it knows as planned": true} {
 		t.Run(name, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 	"clade/raid"
 )
 
-// invite has the cluster let one more machine join, and returns the token.
+// invite returns a token with which one more machine can join.
 func (l *lab) invite() string {
 	l.t.Helper()
 	n := l.nodes[0]
@@ -42,7 +42,7 @@ func (l *lab) door() string {
 	return l.nodes[0].addr
 }
 
-// stranger is a machine that knows all of a cluster but its keys.
+// stranger returns a caller whose key the cluster does not know.
 func stranger(t *testing.T) mesh.Caller {
 	t.Helper()
 	key, err := secure.NewKey()
@@ -52,7 +52,7 @@ func stranger(t *testing.T) mesh.Caller {
 	return mesh.Caller{Key: key}
 }
 
-// TestStrangersAreRefused: with the cluster's id, and in a node's name.
+// Knowing the cluster's ID and a node's name is not enough to connect.
 func TestStrangersAreRefused(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
@@ -89,7 +89,7 @@ func TestStrangersAreRefused(t *testing.T) {
 	}
 }
 
-// TestATokenWorksOnce, and for the node that has made it.
+// A token admits one machine, and only through the node that created it.
 func TestATokenWorksOnce(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
@@ -103,7 +103,7 @@ func TestATokenWorksOnce(t *testing.T) {
 	}
 	_, secret, _ := strings.Cut(token, "/")
 	if err := join("n4", l.nodes[1].addr+"/"+secret); err == nil || !strings.Contains(err.Error(), "does not have the key that the token names") {
-		t.Errorf("a node with another key is believed: %v", err)
+		t.Errorf("a node with another key is trusted: %v", err)
 	}
 	if err := join("n4", token); err != nil {
 		t.Fatal(err)
@@ -121,29 +121,29 @@ func TestATokenWorksOnce(t *testing.T) {
 	}
 }
 
-// TestAChangedKeyIsFollowed: the node goes on, also after a restart, and who has the former key is refused.
-func TestAChangedKeyIsFollowed(t *testing.T) {
+// The node stays connected, also after a restart, and its previous key is refused.
+func TestRekeyingRevokesThePreviousKey(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 0)
 	n := l.nodes[1]
-	old, err := keyring.LoadKey(filepath.Join(n.dir, datadir.OwnKeyFile)) // somebody steals it
+	old, err := keyring.LoadKey(filepath.Join(n.dir, datadir.OwnKeyFile)) // as if it were stolen
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.propose(&membership.NodeKey{Node: 2})
 	if _, err := n.r.proposeCommand(l.within(patience), &membership.NodeKey{Node: 1}); err == nil || !strings.Contains(err.Error(), "clade node rekey") {
-		t.Errorf("a node makes another one's key: %v", err)
+		t.Errorf("a node can rekey another node: %v", err)
 	}
-	n.until("the new key is written down", func(*report.LocalStatus) bool {
+	n.until("the new key is stored", func(*report.LocalStatus) bool {
 		own, err := keyring.LoadKey(filepath.Join(n.dir, datadir.OwnKeyFile))
 		return err == nil && own.Public != old.Public
 	})
 	l.allUp()
 	for _, to := range []*labNode{l.nodes[0], l.nodes[2]} {
-		to.until("it goes by the new key", func(*report.LocalStatus) bool { return to.r.keys.Of(2) != old.Public })
+		to.until("it knows the new key", func(*report.LocalStatus) bool { return to.r.keys.Of(2) != old.Public })
 		_, err := mesh.Caller{Key: old}.Call(t.Context(), to.addr, mesh.Hello{Hello: mesh.NewHello(mesh.ForPeer, n.r.id.Self())})
 		if err == nil || !strings.Contains(err.Error(), "another key") {
-			t.Errorf("the former key: %v", err)
+			t.Errorf("the previous key: %v", err)
 		}
 	}
 	n.kill()
@@ -151,7 +151,7 @@ func TestAChangedKeyIsFollowed(t *testing.T) {
 	l.allUp()
 }
 
-// TestARemovedNodeIsCutOff at once: it hears nothing more, though it runs.
+// The other nodes close their connections to a removed node, even if it keeps running.
 func TestARemovedNodeIsCutOff(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 4, 0)
@@ -160,7 +160,7 @@ func TestARemovedNodeIsCutOff(t *testing.T) {
 	l.awaitLastCutOff("was removed")
 }
 
-// TestANodeThatJoinsAsAnUpgradeEndsHasItsKey: it was let in when the cluster did not ask for keys yet, and became a member when it did.
+// The node was admitted before the cluster required keys, but became a member afterwards.
 func TestANodeThatJoinsAsAnUpgradeEndsHasItsKey(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, 1)

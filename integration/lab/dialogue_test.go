@@ -24,20 +24,20 @@ type dialogue struct {
 	t     *testing.T
 	l     *Lab
 	c     *initiator.Client // of volume 1, if the test needs one
-	token string            // what clade node invite has printed last; TOKEN on the page
+	token string            // the last token from clade node invite; TOKEN in the manual
 
 	afterStep func(manual.Step) // may be nil
 }
 
-// service starts a node where the package is installed. A lab's nodes are started by what it runs.
+// service is the manual's command for starting a node. A lab runs clade serve instead.
 const service = "systemctl enable --now clade"
 
-// words returns what the page calls things at a node, and what they are called in the lab.
+// words returns pairs of a name in the manual and its equivalent on one of the lab's nodes.
 func (d *dialogue) words(node string) []string {
 	return []string{"10.0.0.", "10.77.0.", "/dev/sdb", d.l.diskPath(node, 0), "/dev/sdc", d.l.diskPath(node, 1), "/var/lib/clade", d.l.nodeDir(node), "eth1", sanNIC(0), "prod", d.l.Spec.Name}
 }
 
-// asShown returns what the program printed in the page's words.
+// asShown translates the lab's names in a command's output back to the manual's.
 func (d *dialogue) asShown(text string) string {
 	var back []string
 	for i := range d.l.Nodes {
@@ -102,7 +102,7 @@ func (d *dialogue) awaitHealthy(node string) {
 	})
 }
 
-// runs types a command, and compares what it prints with the page.
+// runs runs a command, and compares its output with the manual's.
 func (d *dialogue) runs(node, typed, want string) {
 	text := intactExtra.ReplaceAllString(d.run(node, typed), "")
 	if want != "" && plain(text) != plain(want) {
@@ -121,21 +121,21 @@ var (
 	intactExtra = regexp.MustCompile(`(?m)^e7\.[2-9] .* disks were found; nothing is lost\.$`)
 )
 
-// plain returns a text without what differs from run to run: times, sizes, what is said of slow machines, and where lines end, as paths are longer
-// here.
+// plain removes what differs between runs: times, sizes, progress messages, and line breaks, which
+// depend on the length of paths.
 func plain(text string) string {
 	text = strings.Join(strings.Fields(progress.ReplaceAllString(text, "")), " ")
 	return size.ReplaceAllString(aTime.ReplaceAllString(text, "TIME"), "SIZE")
 }
 
-// run types a command that succeeds, and returns what it prints.
+// run runs a command that must succeed, and returns its output.
 func (d *dialogue) run(node, typed string) string {
 	if typed == "serve" {
 		at, err := d.l.index(node)
 		if err == nil {
 			err = d.l.Serve(at)
 		}
-		for began := time.Now(); err == nil; time.Sleep(statusRetryMs * time.Millisecond) { // until it can be told something
+		for began := time.Now(); err == nil; time.Sleep(statusRetryMs * time.Millisecond) { // until the node answers
 			if _, silent := d.l.AskNode(d.t.Context(), node); silent == nil {
 				return ""
 			} else if time.Since(began) > bootMax {
@@ -152,7 +152,7 @@ func (d *dialogue) run(node, typed string) string {
 	return text
 }
 
-// try types a command, and answers what it asks as the page does: with what follows "type", or yes.
+// try runs a command, and answers its prompts as the manual does: with the requested name, or yes.
 func (d *dialogue) try(node, typed string) (string, error) {
 	name, space := node, d.l.InitiatorNamespace()
 	if node == "host" {
@@ -174,7 +174,7 @@ func (d *dialogue) try(node, typed string) (string, error) {
 	return d.asShown(text), err
 }
 
-// answerMax is how long a command may take, among them those that wait for other machines.
+// answerMax is the timeout of a command, including any wait for other machines.
 const answerMax = ample
 
 // answer runs a command until it ends, and returns what a terminal shows.
@@ -214,7 +214,7 @@ func (d *dialogue) answer(cmd *exec.Cmd, space string) (string, error) {
 	late := time.AfterFunc(answerMax, func() { _ = cmd.Process.Kill() }) // it may have ended
 	err = cmd.Wait()
 	late.Stop()
-	_ = out.Close() // the end of what is read
+	_ = out.Close() // ends the reader
 	<-read
 	return got.String(), err
 }
@@ -224,14 +224,14 @@ func (d *dialogue) statuses() (texts []string) {
 	for i := range d.l.Nodes {
 		name := d.l.Nodes[i].Name
 		if n, err := d.l.Running(name); err == nil && n > 0 {
-			said, _ := d.try(name, "status") // its exit code says that something is wrong
+			said, _ := d.try(name, "status") // fails unless the cluster is healthy
 			texts = append(texts, said)
 		}
 	}
 	return texts
 }
 
-// emptyDisk makes a node's number-th disk, from 0.
+// emptyDisk creates a blank disk file for a node. Numbers start at 0.
 func (l *Lab) emptyDisk(t *testing.T, node string, number int) {
 	t.Helper()
 	must(t, os.WriteFile(l.diskPath(node, number), nil, 0o600))

@@ -17,13 +17,13 @@ import (
 	"clade/raid"
 )
 
-// numbered writes blocks with numbers that grow, and knows which of them each block may hold.
+// numbered writes increasing numbers to blocks, and tracks which numbers each block may hold.
 type numbered struct {
 	t      *testing.T
 	c      *initiator.Client
 	mu     sync.Mutex
 	next   uint64
-	may    [][]uint64 // by block: what was answered last, and what was not answered since
+	may    [][]uint64 // by block: the last acknowledged write, and all unacknowledged ones since
 	writes int
 }
 
@@ -49,8 +49,8 @@ func (n *numbered) write(ctx context.Context, block int) bool {
 	return true
 }
 
-// load writes blocks at random places of the volume's first half until the returned function is called. Disks miss nothing of the second half, however
-// fast the machine is.
+// load writes random blocks in the first half of the volume until stop is called. The second half
+// thus stays current on stale disks, however fast the machine is.
 func (n *numbered) load(seed int) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -65,7 +65,7 @@ func (n *numbered) load(seed int) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// progress waits until n more writes have been answered.
+// progress waits until the given number of further writes has been acknowledged.
 func (n *numbered) progress(more int) {
 	n.t.Helper()
 	done := func() int {
@@ -77,7 +77,7 @@ func (n *numbered) progress(more int) {
 	wait.Until(n.t, "more writes are answered", func() bool { return done() >= until })
 }
 
-// check reads all blocks: what is there was written last. It returns how many are errors.
+// check verifies that each readable block holds its latest write, and counts the unreadable blocks.
 func (n *numbered) check() (lost int) {
 	n.t.Helper()
 	for block, may := range n.may {
@@ -105,7 +105,8 @@ func (n *numbered) check() (lost int) {
 	return lost
 }
 
-// loseTooMany leaves a node's disk behind while one serves the volume, then loses another one's for good, which it returns. n is at work meanwhile.
+// loseTooMany lets the disk of the node behind become stale while the node serves owns the volume.
+// It then destroys the disk of the node gone, and returns that disk's ID. n must be writing.
 func loseTooMany(n *numbered, l *Lab, serves, behind, gone string) (lost raid.DiskID) {
 	t, ctx := n.t, within(n.t, ample)
 	epoch := func() (e raid.Epoch) {
@@ -127,7 +128,7 @@ func loseTooMany(n *numbered, l *Lab, serves, behind, gone string) (lost raid.Di
 	must(t, l.Do(FaultKillAll, gone))
 	must(t, os.Remove(l.diskPath(gone, 0)))
 	must(t, l.Do(FaultRestart, AllNodes))
-	for i := range l.Nodes { // the next command may be typed at any of them
+	for i := range l.Nodes { // the next command may run on any node
 		must(t, awaitAt(ctx, l, l.Nodes[i].Name, "a volume without enough disks", func(s *NodeStatus) bool {
 			i := slices.IndexFunc(s.Disks, func(d report.DiskStatus) bool {
 				return d.NodeName == gone && (d.State == "missing" || d.State == "failed")
@@ -143,20 +144,20 @@ func loseTooMany(n *numbered, l *Lab, serves, behind, gone string) (lost raid.Di
 	return lost
 }
 
-// handOff has a node serve volume 1.
+// handOff makes a node the owner of volume 1.
 func handOff(t testing.TB, l *Lab, node string) {
 	t.Helper()
 	must(t, l.Place(within(t, ample), 1, node))
 }
 
-// One disk is behind when another one is lost for good: 2+1 does not bear that. What can be read after clade volume force was written last, and the rest is an
-// error until it is written anew.
-func TestForce(t *testing.T) {
+// One disk is stale when another is lost permanently, which 2+1 does not tolerate. After clade
+// volume force, each block returns its latest write, or an error until it is overwritten.
+func TestAForcedVolumeReturnsCurrentDataOrErrors(t *testing.T) {
 	t.Parallel()
 	for _, ownerLost := range []bool{false, true}[:rounds(1, 2)] {
 		t.Run(fmt.Sprintf("owner lost %t", ownerLost), func(t *testing.T) {
 			t.Parallel()
-			l := newLab(t, Spec{Nodes: 3}) // the first one builds the program
+			l := newLab(t, Spec{Nodes: 3}) // the first lab builds the program
 			ctx := within(t, 3*ample)      // thousands of writes, one after the other
 			n := &numbered{t: t, c: clientOf(t, openHost(t, l), l, 1), may: make([][]uint64, numberedBlocks)}
 			for block := range n.may {
@@ -185,7 +186,7 @@ func TestForce(t *testing.T) {
 			if !ownerLost && lost > numberedBlocks/2 {
 				t.Errorf("the owner knows what was missed, and %d blocks are lost", lost)
 			}
-			if !*long { // it takes the better part of a minute to be sure that nobody has what is lost
+			if !*long { // confirming that no disk holds the lost blocks takes almost a minute
 				return
 			}
 			stop = n.load(2)
@@ -198,11 +199,11 @@ func TestForce(t *testing.T) {
 			n.check()
 			for block := range n.may {
 				if !n.write(ctx, block) {
-					t.Fatalf("block %d cannot be written anew", block)
+					t.Fatalf("block %d cannot be overwritten", block)
 				}
 			}
 			if lost := n.check(); lost > 0 {
-				t.Errorf("%d blocks are lost though they were written anew", lost)
+				t.Errorf("%d blocks are lost though they were overwritten", lost)
 			}
 		})
 	}

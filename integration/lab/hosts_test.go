@@ -99,9 +99,9 @@ func firstBlocks(t testing.TB, c *initiator.Client) []byte {
 	return b
 }
 
-// The fence agent shuts out a host that goes on writing, while the volume's owner works, stands still or dies. The watchdog's script notices it, and
-// the host stays shut out when the cluster is recovered from its disks.
-func TestTheFenceAgentShutsAWritingHostOut(t *testing.T) {
+// The host keeps writing while the volume's owner runs, pauses or dies. The watchdog's script
+// detects the fence, and the fence survives a recovery from the disks.
+func TestTheFenceAgentFencesAWritingHost(t *testing.T) {
 	l := newLab(t, Spec{})
 	h := openHost(t, l)
 	victim, survivor := clientOf(t, h, l, 1), clientOf(t, h, l, 1)

@@ -184,8 +184,9 @@ func TestDataSpreadOverAFourthNode(t *testing.T) {
 	m.sameWithout("n1")
 }
 
-// TestDisksAreReplacedEmptiedAndHealed: a disk that works is replaced, another is emptied, a volume gets other disks, and a lost disk needs no spare.
-func TestDisksAreReplacedEmptiedAndHealed(t *testing.T) {
+// A working disk is replaced, another is evacuated, a volume migrates to other disks, and a lost
+// disk is rebuilt without a spare.
+func TestDisksAreReplacedEvacuatedAndRebuilt(t *testing.T) {
 	t.Parallel()
 	m := newMover(t, Spec{Nodes: 4, DiskBytes: 128 * mib}, 32)
 	for _, n := range m.l.Nodes {

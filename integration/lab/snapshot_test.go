@@ -21,14 +21,14 @@ import (
 
 var snapshotsFor = flag.Duration("lab.snapshots", 0, "take a snapshot a second for so long while nodes die, as in 10m")
 
-// operator types commands on one node of a lab.
+// operator runs commands on one node of a lab.
 type operator struct {
 	t    testing.TB
 	l    *Lab
 	node string
 }
 
-// besides returns an operator on a node that does not serve a slot now, and the node that does.
+// besides returns an operator on a node other than the slot's owner, and the owner's name.
 func besides(t *testing.T, l *Lab, slot uint8) (o operator, serves string) {
 	t.Helper()
 	if serves = owner(t, l, slot); serves == l.Nodes[0].Name {
@@ -54,7 +54,7 @@ func (o operator) run(format string, args ...any) string {
 	return strings.TrimSpace(string(out))
 }
 
-// read returns a part of a snapshot of slot 1, which is shown meanwhile.
+// read exports a snapshot of slot 1, reads n bytes at the offset at, and unexports it.
 func (o operator) read(h *Host, name string, at, n int) []byte {
 	o.t.Helper()
 	o.run("snapshot show 1@%s --slot 8", name)
@@ -66,7 +66,8 @@ func (o operator) read(h *Host, name string, at, n int) []byte {
 	return data
 }
 
-// A counter writes 1, 2, 3 and so on, one after the other, each into the next of some blocks. So a snapshot tells of which moment it is.
+// The counter writes 1, 2, 3 and so on to a ring of blocks, one write at a time. A snapshot's
+// contents therefore show when it was taken.
 const (
 	numbersAt    = 32 * mib
 	numberBlocks = 251
@@ -83,7 +84,8 @@ func count(ctx context.Context, c *initiator.Client, answered *atomic.Uint64) er
 	return nil
 }
 
-// moment returns the last number that the counter's blocks have. They must have all that were written before, too.
+// moment returns the highest number in the counter's blocks, and checks that no earlier write is
+// missing.
 func moment(t *testing.T, data []byte) (last uint64) {
 	t.Helper()
 	for i := range numberBlocks {
@@ -98,8 +100,8 @@ func moment(t *testing.T, data []byte) (last uint64) {
 	return last
 }
 
-// TestSnapshotsWhileNodesDie takes a snapshot a second under load, and kills the volume's owner around some of them. Each is of one moment while its
-// command ran, and stays so until it is deleted.
+// The test takes a snapshot every second under load, and sometimes kills the owner at the same
+// time. Each snapshot must capture one instant during its command, and keep those contents.
 func TestSnapshotsWhileNodesDie(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, Spec{Nodes: 3, VolatileCache: true})
@@ -112,7 +114,7 @@ func TestSnapshotsWhileNodesDie(t *testing.T) {
 	go func() { counted <- count(ctx, counter, &answered) }()
 	v.progress(100)
 
-	var windows [][2]uint64 // by snapshot: the first and the last write that may be its last one
+	var windows [][2]uint64 // by snapshot: the range in which its last write must be
 	check := func(o operator, i int) {
 		if n := moment(t, o.read(h, fmt.Sprint("s", i), numbersAt, numberBlocks*4096)); n < windows[i][0] || n > windows[i][1] {
 			t.Fatalf("snapshot %d ends with write %d, and was taken between %v", i, n, windows[i])
@@ -154,7 +156,8 @@ func TestSnapshotsWhileNodesDie(t *testing.T) {
 	t.Logf("%d snapshots and %d deaths in %s", len(windows), kills, time.Since(began).Round(time.Second))
 }
 
-// carry pipes a send into a receive. After so many bytes it calls meanwhile, which says whether the rest follows.
+// carry pipes a send into a receive. When after bytes have passed, it calls meanwhile, and cuts the
+// stream off unless that returns true.
 func carry(t *testing.T, send, receive *exec.Cmd, after int64, meanwhile func() bool) (said string, err error) {
 	t.Helper()
 	var sender, receiver strings.Builder
@@ -166,15 +169,16 @@ func carry(t *testing.T, send, receive *exec.Cmd, after int64, meanwhile func() 
 	must(t, send.Start())
 	must(t, receive.Start())
 	if _, err := io.CopyN(to, from, after); err == nil && meanwhile() {
-		_, _ = io.Copy(to, from) // the commands tell what has failed
+		_, _ = io.Copy(to, from) // the commands report any failure
 	}
 	_, _, _ = from.Close(), to.Close(), send.Wait()
 	err = receive.Wait()
 	return sender.String() + receiver.String(), err
 }
 
-// TestSnapshotsTravelToAnotherCluster: the first stream breaks, and both owners die while its rest is on the way. Then the changes follow.
-func TestSnapshotsTravelToAnotherCluster(t *testing.T) {
+// The full stream is cut off and resumed, and both owners die during the remainder. An incremental
+// stream follows.
+func TestSendAndReceiveSurviveFailovers(t *testing.T) {
 	t.Parallel()
 	const size = 48 * mib
 	nearLab, farLab := newLab(t, Spec{Nodes: 3, SizeBytes: size}), newLab(t, Spec{Nodes: 3, Slots: -1, Shelf: 9, VolatileCache: true})
@@ -215,7 +219,7 @@ func TestSnapshotsTravelToAnotherCluster(t *testing.T) {
 	}
 	for name, want := range sums {
 		if sha256.Sum256(near.read(nearHost, name, 0, size)) != want || sha256.Sum256(far.read(farHost, name, 0, size)) != want {
-			t.Errorf("%s has another hash here or there", name)
+			t.Errorf("%s has the wrong contents in one of the clusters", name)
 		}
 	}
 }

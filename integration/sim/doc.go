@@ -20,10 +20,10 @@
 // A seed of the newest generation draws a subset of the table in features.go, and combined.go runs
 // it. Earlier seeds have one profile (profile.go). docs/dev/testing.md describes the features.
 //
-//	recover   recover.go, copies.go, refounded.go
+//	recover   recover.go, metadata_backup.go, recover_check.go
 //	force     force.go, lost.go; with block maps salvage.go, salvage_model.go
-//	move      moves.go
-//	snap      snapshots.go, shown.go, moments.go
+//	move      migrations.go
+//	snap      snapshots.go, exports.go, moments.go
 //	clone     clones.go, clones_check.go
 //	group     groups*.go, application.go
 //	predict   predictions.go

@@ -10,18 +10,19 @@ import (
 	"clade/raid"
 )
 
-// forcer is a run in which volumes lose more disks for good than they bear, and an operator who forces them: he sees what clade volume force
-// shows, and says what it says. Some disks that he has given up come back later, as they were; in the places of others he puts empty ones.
+// forcer removes more disks than a volume's layout tolerates, and plays the operator who follows
+// the preview of clade volume force. Some discarded disks later return unchanged; the others are
+// replaced with empty disks.
 type forcer struct {
 	w      *world
 	rnd    random
-	taken  []*hostDisk // that are away
+	taken  []*hostDisk // the disks that are currently removed
 	forced int
 	asking bool
 	over   bool
 }
 
-// losses is the safety phase of a run that loses disks for good.
+// losses is the safety phase of a run that loses disks permanently.
 func (w *world) losses() {
 	f := &forcer{w: w, rnd: newRandom(w.shape.seed, "force")}
 	w.sleep(f.rnd.between(100, 1500) * ms)
@@ -49,7 +50,8 @@ func (w *world) losses() {
 	w.refilled(f)
 }
 
-// strike takes disks of a volume until too few are in sync: at first some that it can do without, so that they are behind then.
+// strike removes a volume's disks until too few are in sync. It starts with disks whose loss the
+// volume tolerates, so that those are stale by the time the others fail.
 func (f *forcer) strike() {
 	w := f.w
 	s := w.newestState()
@@ -90,7 +92,7 @@ func (f *forcer) strike() {
 	}
 	w.note("disks %v of slot %d are lost", gone, slot)
 	w.count.hit("too many disks lost")
-	for _, d := range slices.Clone(f.taken) { // those that were behind before may be back at any time
+	for _, d := range slices.Clone(f.taken) { // the stale disks may return at any time
 		if !gone.Has(d.id) {
 			delay := f.rnd.delay(3 * second)
 			if w.shape.features.has(featMapped) { // a rewind needs them
@@ -122,7 +124,7 @@ func (f *forcer) take(id raid.DiskID) {
 				p.driver(d).fail(errGone)
 			}
 		}
-		if generation(f.w.shape.seed) >= genSpares && f.rnd.chance(0.7) { // reads fail before anybody notices
+		if generation(f.w.shape.seed) >= genSpares && f.rnd.chance(0.7) { // reads fail before the node notices
 			f.w.sched.after(f.rnd.delay(300*ms), notice)
 			return
 		}
@@ -130,7 +132,7 @@ func (f *forcer) take(id raid.DiskID) {
 	}
 }
 
-// giveBack brings a disk back as it was.
+// giveBack reinserts a disk with its contents unchanged.
 func (f *forcer) giveBack(d *hostDisk) {
 	if i := slices.Index(f.taken, d); i >= 0 {
 		f.taken = slices.Delete(f.taken, i, i+1)
@@ -139,7 +141,8 @@ func (f *forcer) giveBack(d *hostDisk) {
 	}
 }
 
-// restore brings a disk back after all, or puts an empty one in its place. That is refused as long as a volume counts on the lost one.
+// restore reinserts a lost disk, or replaces it with an empty one. A replacement waits until no
+// volume lists the lost disk as in sync.
 func (f *forcer) restore(d *hostDisk) {
 	if !slices.Contains(f.taken, d) {
 		return
@@ -161,7 +164,7 @@ func (f *forcer) restore(d *hostDisk) {
 	f.giveBack(d)
 }
 
-// look has an operator look at the status from time to time, and force what cannot go on without the disks that are away.
+// look checks the status periodically, and forces a volume that the missing disks have stopped.
 func (f *forcer) look() {
 	w := f.w
 	if f.over {
@@ -227,7 +230,7 @@ func (f *forcer) rewindOrForce(p *process, c *membership.Force, preview *members
 	})
 }
 
-// order returns what the operator says when he sees this, nil if he waits.
+// order returns the operator's command for a volume with this status, or nil to keep waiting.
 func (f *forcer) order(v *report.VolumeStatus) *membership.Force {
 	g := v.Forcing
 	away := func(d *hostDisk) bool { return g.Gone.Has(d.id) }
@@ -242,8 +245,8 @@ func (f *forcer) order(v *report.VolumeStatus) *membership.Force {
 	return nil
 }
 
-// refilled waits until all disks are filled, reads what is written, and has everything written anew: then nothing is lost any more, and the
-// volumes are as whole as any.
+// refilled waits until all disks are resynced, reads the volumes, and then overwrites them
+// completely. Afterwards no block may be lost.
 func (w *world) refilled(f *forcer) {
 	w.sleep(second)
 	for _, c := range w.clients {
@@ -287,10 +290,10 @@ func (w *world) scrubUntilWhole(restored func(*membership.Volume) bool) {
 			return
 		}
 	}
-	w.fail("a volume has holes though all of it was written anew")
+	w.fail("a volume has holes although it was overwritten completely")
 }
 
-// idle waits for all answers.
+// idle waits until every request has been answered.
 func (w *world) idle() { w.idleExcept(func(*session) bool { return false }) }
 
 func (w *world) idleExcept(excused func(*session) bool) {
@@ -311,7 +314,7 @@ func (w *world) idleExcept(excused func(*session) bool) {
 	}
 }
 
-// unfilled names a volume that lacks disks, or "".
+// unfilled names a volume that is not served or has a stale disk, or returns "".
 func (w *world) unfilled() string {
 	s := w.newestState()
 	if s == nil {

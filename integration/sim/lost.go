@@ -9,18 +9,19 @@ import (
 	"clade/raid"
 )
 
-// Volumes that were forced have lost data. What is read of them is right, or an error; or old, if the operator would rather have that.
+// A forced volume has lost data. Each read must return the correct data or an error. Outdated data
+// is allowed only if the operator has asked for it.
 
 // lossHistory is what a volume may have lost.
 type lossHistory struct {
-	fresh  map[uint64]raid.Epoch // by block of the volume: epoch of its last answered write
-	held   map[uint64]raid.Epoch // the same, but for what was written before a disk was replaced: beside a hole a block is on one disk alone
-	filled bool                  // all disks are in sync, so what is held can be read
-	whole  bool                  // everything was written anew, so nothing is lost any more
+	fresh  map[uint64]raid.Epoch // by block: the epoch of its last acknowledged write
+	held   map[uint64]raid.Epoch // like fresh, but reset when a disk is replaced, which may lose the only copy
+	filled bool                  // all disks are in sync, so the blocks in held must be readable
+	whole  bool                  // the volume was overwritten completely, so nothing is lost
 	backs  []goneBack
-	rows   map[uint64][]uint64 // by block: those of its row
-	rowsOf uint64              // the size that rows is for
-	rowsK  int                 // and its data shards
+	rows   map[uint64][]uint64 // by block: all blocks of its row
+	rowsOf uint64              // the volume size for which rows was computed
+	rowsK  int                 // the number of data shards for which rows was computed
 
 	// See salvage_model.go.
 	mapped, forced, rewound bool
@@ -28,7 +29,8 @@ type lossHistory struct {
 	survey                  *survey
 }
 
-// goneBack is a time at which every sector may have got an older value: one that it had at some time since.
+// goneBack records that at time at, each sector may have reverted to any value that it had between
+// since and at.
 type goneBack struct{ since, at int64 }
 
 const (
@@ -38,7 +40,7 @@ const (
 	sectorsEach  = raid.BlockBytes / sectorBytes // of a block
 )
 
-// each does something with the history of every volume.
+// each calls do with the history of every volume.
 func (h *history) each(do func(*volumeHistory)) {
 	for _, list := range h.slots {
 		for _, v := range list {
@@ -62,8 +64,9 @@ func (l *lossHistory) wrote(lba uint64, v *raid.Volume) {
 	l.fresh[lba/sectorsEach], l.held[lba/sectorsEach] = v.Epoch, v.Epoch
 }
 
-// mayBeLost reports whether an error is right: the sender knows of rows with holes, and one of the blocks may be in such a row. A row has no holes once all its
-// blocks were written since the volume was forced. A write fails only if it needs the rest of a block.
+// mayBeLost reports whether an error reply is justified: the sender knows of rows with holes, and
+// the command may need a block of such a row. A row has no holes once all its blocks have been
+// written since the force. A write may fail only if it covers part of a block.
 func (v *volumeHistory) mayBeLost(h *history, c *dataCopy, b []byte) bool {
 	lost := b[offATACmd]&ataBad == ataStatusErr && b[offATAErr] == ataErrorUNC && v.mayFail(c, h.sender)
 	if lost && c.write() { // it may have been executed before, and may be again
@@ -98,7 +101,7 @@ func (c *dataCopy) blocks() iter.Seq2[uint64, bool] {
 	}
 }
 
-// hole reports whether a block may be in a row that has lost more than its parities bear.
+// hole reports whether a block may be in a row that has lost more blocks than parity can restore.
 func (l *lossHistory) hole(block uint64, v *raid.Volume) bool {
 	if l.filled && l.held[block] >= v.ForcedIn {
 		return false
@@ -128,10 +131,10 @@ func (l *lossHistory) hole(block uint64, v *raid.Volume) bool {
 	return false
 }
 
-// old adds, to what happened to a sector, that it may have gone back to an older value.
+// old extends a sector's operations with an optional write of each value that it may revert to.
 func (l *lossHistory) old(ops []register.Op) []register.Op {
 	for _, g := range l.backs {
-		kept := int64(-1) // no value that was overwritten before can return
+		kept := int64(-1) // a value that was overwritten before this time cannot return
 		for _, o := range ops {
 			if o.Write && !o.Optional && o.End < g.since {
 				kept = max(kept, o.Start)
@@ -151,7 +154,8 @@ func (l *lossHistory) old(ops []register.Op) []register.Op {
 	return ops
 }
 
-// forced begins anew with what speaks of a volume's batches when it has been forced: some that were committed are on lost disks alone.
+// forced resets the checks on a forced volume's batches, because some committed batches existed
+// only on the lost disks.
 func (c *invariants) forced(v *raid.Volume, in raid.Epoch, oldData bool) {
 	c.forcedIn[v.ID] = in
 	for k := range c.commits {
@@ -174,7 +178,7 @@ func (c *invariants) forced(v *raid.Volume, in raid.Epoch, oldData bool) {
 			s.held, s.verified = nil, 0
 		}
 	}
-	for _, m := range v.Members { // what it holds may be anything, until it is wiped
+	for _, m := range v.Members { // such a disk may hold anything until it is wiped
 		if s := c.shadowOf(m.Disk, v.ID); s != nil && !m.InSync && m.Stale == 0 {
 			s.rolled = true
 		}

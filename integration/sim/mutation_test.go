@@ -241,7 +241,7 @@ func TestMutations(t *testing.T) {
 func TestMutationsOfScenarios(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"LATE_DISK": "TestASpareDiskWorksOnWhenTheFormerOneRecoversLate",
-		"T10":       "TestNoRoundBeginsBeforeCopiesKnowIt",
+		"T10":       "TestAMigrationWaitsForMetadataBackups",
 		"L11":       "TestTheAgeRuleStarvesNobodyWhenCommitsAreSlow_L11",
 		"DETACHED":  "TestFenceSeeds",
 		"UNCOPIED":  "TestAnAnsweredSettingOutlivesAllLogs",

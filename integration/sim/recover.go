@@ -15,18 +15,19 @@ import (
 	"clade/store/raftlog"
 )
 
-// recovery is a run's disasters, and who founds the cluster anew after each: an operator who has lost data directories, or taken older ones or
-// those of other nodes for them, and does not find all machines at once. What he goes by, and what he founds, is the code of clade recover.
+// recovery injects disasters, and plays the operator who recovers the cluster after each. Data
+// directories may be lost, outdated or mixed up, and some machines may be found only later. All
+// decisions are made by the code behind clade recover.
 type recovery struct {
 	w       *world
 	rnd     random
 	backups []backup
 	founded int
-	accepts bool // he would rather lose newer writes than look for the disks that may hold them: clade recover --accept-loss
-	gaveUp  bool // and did: with these disks the former cluster could go on, so its nodes stay off
+	accepts bool // the operator passes --accept-loss instead of looking for missing disks
+	gaveUp  bool // a loss was accepted, so the missing nodes must stay off: their disks could still serve
 }
 
-// backup is a data directory as it was.
+// backup is an earlier copy of a data directory.
 type backup struct {
 	host int
 	directory
@@ -63,14 +64,14 @@ func (r *recovery) backUp() {
 	})
 }
 
-// disaster ends all nodes, one after the other, loses some of what they had, and founds the cluster anew.
+// disaster stops the nodes one by one, destroys some data directories, and recovers the cluster.
 func (r *recovery) disaster() {
 	w := r.w
 	w.inject.calm = true
 	w.note("disaster")
 	r.accepts = generation(w.shape.seed) >= genSpares && r.rnd.chance(0.5) && !w.shape.volumes[0].snapshots &&
 		!w.shape.volumes[0].grouped
-	spread := pick(r.rnd, 0, 0, 20*ms, 800*ms) // the last ones may go on alone
+	spread := pick(r.rnd, 0, 0, 20*ms, 800*ms) // the last nodes may keep serving for a while
 	if w.shape.damage {
 		spread = 0
 	}
@@ -78,7 +79,7 @@ func (r *recovery) disaster() {
 		w.hosts[i].halt(r.rnd.chance(0.5))
 		w.runUntil(w.sched.nowNs+r.rnd.delay(spread), nil)
 	}
-	for _, h := range w.hosts { // one may have been told to start again
+	for _, h := range w.hosts { // a scheduled restart may have happened in between
 		h.halt(true)
 	}
 	var there, away []*host
@@ -107,7 +108,8 @@ func (r *recovery) disaster() {
 	}
 	for _, h := range away {
 		w.count.hit("machine withheld")
-		if twin := w.nodeIn(h.cluster, h.node); twin != h || h.lost || r.gaveUp || r.rnd.chance(0.2) { // of two copies of one directory only one may run
+		// If two machines hold copies of one data directory, only one of them may run.
+		if w.nodeIn(h.cluster, h.node) != h || h.lost || r.gaveUp || r.rnd.chance(0.2) {
 			continue
 		}
 		w.count.hit("former node returns")
@@ -126,7 +128,7 @@ func (r *recovery) lossIsUnavoidable() bool {
 // previous nodes ran after it. The operator knows that it was none.
 func (r *recovery) recoveredBefore() bool { return r.w.history.exempt.when(notADrill, r.founded > 0) }
 
-// halt ends a host that stays off until somebody starts it.
+// halt stops a host, which stays off until it is started explicitly.
 func (h *host) halt(power bool) {
 	if power || h.frozen || h.proc == nil {
 		h.powerLoss(0)
@@ -136,7 +138,7 @@ func (h *host) halt(power bool) {
 	h.downs++
 }
 
-// lose makes something of a data directory.
+// lose randomly deletes a host's data directory, replaces it with a backup, or leaves it intact.
 func (r *recovery) lose(h *host) {
 	hit := func(what string) {
 		r.w.count.hit(what)
@@ -158,7 +160,7 @@ func (r *recovery) lose(h *host) {
 	}
 }
 
-// found is what clade recover finds on a machine.
+// find adds a machine and its disks to f, and returns the metadata that clade recover finds there.
 func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membership.Source) {
 	f.Nodes = append(f.Nodes, membership.RecoveryNode{Name: fmt.Sprintf("n%d", h.index+1),
 		Key: r.key(h), Witness: h.witness, Info: r.w.nodeInfo(h.index)})
@@ -198,7 +200,7 @@ func (r *recovery) key(h *host) membership.UUID {
 	return membership.UUID{'k', byte(h.index), byte(r.founded + 1)}
 }
 
-// recover founds the cluster anew from what some machines have. It reports false if something is missing.
+// recover recovers the cluster from the given machines. It reports false if more are needed.
 func (r *recovery) recover(there []*host) bool {
 	w := r.w
 	if len(there) == 0 {
@@ -244,7 +246,7 @@ func (r *recovery) recover(there []*host) bool {
 	}
 	s, snap, err := chosen.Recover(f)
 	if err != nil {
-		w.fail("founding: %v", err)
+		w.fail("recovery: %v", err)
 	}
 	w.note("cluster recovered on %d machines from %s: %s", len(there), chosen.Where, chosen.Why)
 	w.count.hit("cluster recovered")
@@ -261,8 +263,8 @@ func (r *recovery) recover(there []*host) bool {
 	return r.settle(there, f.Cluster, s, snap)
 }
 
-// settle writes what was founded to each machine: its directory first, then its disks. The power may fail at any step. Then the same command
-// goes on, or what was founded is lost again.
+// settle writes the recovered cluster to each machine: first the data directory, then the disks.
+// The power may fail at any step. The recovery then either resumes, or is lost and starts over.
 func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State, snap *raftpb.Snapshot) bool {
 	w := r.w
 	cut := -1
@@ -295,7 +297,7 @@ func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State
 					}
 					return r.recover(there)
 				}
-				continue // this one is told when its node opens it
+				continue // this disk gets its new identity when its node opens it
 			}
 			if row := s.DiskUUID(d.uuid); row != nil {
 				d.id, d.gen, d.cluster = row.ID, row.AttachGen, id
@@ -308,7 +310,7 @@ func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State
 	return true
 }
 
-// reunite has those machines join that took no part, and brings their disks back.
+// reunite joins the machines that missed the recovery, and attaches their disks.
 func (r *recovery) reunite() {
 	w := r.w
 	for _, h := range w.hosts {
@@ -378,7 +380,7 @@ func (r *recovery) join(h *host) {
 	})
 }
 
-// attach brings a disk of the former cluster to the new one.
+// attach attaches a disk of the previous cluster to the recovered cluster.
 func (r *recovery) attach(d *hostDisk) {
 	r.w.operator.want(&task{
 		what: fmt.Sprintf("disk %d is attached", d.number),
@@ -403,7 +405,7 @@ func (r *recovery) attach(d *hostDisk) {
 	})
 }
 
-// forget makes a disk one that has never been in a cluster, as disk add does.
+// forget resets a disk's identity to that of a new disk, as clade disk add does.
 func (d *hostDisk) forget() {
 	if d.id == 0 {
 		return
@@ -414,7 +416,7 @@ func (d *hostDisk) forget() {
 	}
 }
 
-// nodeIn returns the host that is a node of a cluster, or nil.
+// nodeIn returns the host that runs the given node of a cluster, or nil.
 func (w *world) nodeIn(cluster membership.UUID, id raid.NodeID) *host {
 	for _, h := range w.hosts {
 		if h.node == id && h.cluster == cluster {
@@ -424,7 +426,7 @@ func (w *world) nodeIn(cluster membership.UUID, id raid.NodeID) *host {
 	return nil
 }
 
-// ownerOf returns the living process of a volume's owner, or nil.
+// ownerOf returns the running process of a volume's owner, or nil.
 func (w *world) ownerOf(v *raid.Volume) *process {
 	if h := w.nodeIn(w.cluster, v.Owner); h != nil {
 		return h.proc
@@ -432,5 +434,5 @@ func (w *world) ownerOf(v *raid.Volume) *process {
 	return nil
 }
 
-// current reports whether a process is a node of the cluster as it was founded last.
+// current reports whether a process belongs to the most recently recovered cluster.
 func (p *process) current() bool { return p.h.cluster == p.w.cluster }

@@ -23,10 +23,11 @@ func (s *shape) maySnapshot(o *options) {
 	}
 }
 
-// snapshotted adds thin volumes and snapshots to any other profile but bereft. In a third of the runs the disks have room for few of them.
+// snapshotted adds thin volumes and snapshots to any profile except bereft. In a third of the runs,
+// the disks have space for only a few snapshots.
 func snapshotted(s *shape) {
 	r := newRandom(s.seed, "snapshotted")
-	s.rates[faultLie] = 0 // a pool that grows begins an epoch, whose owner would not know a liar any more
+	s.rates[faultLie] = 0 // growing a pool starts an epoch, whose owner could not recognize a lying disk
 	bursts := generation(s.seed) >= genBursts
 	tight := r.chance(0.35) && (s.rates[faultEmpty] == 0 || bursts) && s.spareNs == 0 && !s.recovers
 	if tight {
@@ -34,7 +35,7 @@ func snapshotted(s *shape) {
 	}
 	if tight || r.chance(0.4) { // pools grow and shrink
 		s.initiators[0].streams, s.initiators[0].thinkNs = true, max(s.initiators[0].thinkNs, 10*ms)
-		if bursts { // regions get new places
+		if bursts { // regions are relocated
 			s.lateBytes = 32 << 20
 		}
 	}
@@ -44,7 +45,8 @@ func snapshotted(s *shape) {
 	}
 }
 
-// tightMiB returns the room of each disk in a run whose disks run full: the volume fits with its map, and little else. 0: it is no such run.
+// tightMiB returns the capacity of each disk in a run that fills its disks: enough for the volume
+// and its block map, but little else. It returns 0 for other runs.
 func (s *shape) tightMiB() uint64 {
 	v := &s.volumes[0]
 	if v.overcommitted {
@@ -62,19 +64,20 @@ func (s *shape) tightMiB() uint64 {
 	return uint64((v.sizeMiB+v.k-1)/v.k + (2+v.k-1)/v.k)
 }
 
-// keeper is an operator who takes, deletes and rolls back the snapshots of one slot, one request after the other, whatever else happens. After each he
-// lists them, and reads those that are new. What he sees is judged with the history (moments.go).
+// keeper plays an operator who creates, deletes and rolls back the snapshots of one slot, one
+// request at a time, regardless of faults. After each request it lists the snapshots, and reads the
+// new ones. The results are checked against the history (moments.go).
 type keeper struct {
 	w      *world
 	rnd    random
 	slot   membership.Slot
-	turn   int // what belongs to an earlier one is ignored
+	turn   int // replies from earlier turns are ignored
 	number int
-	parts  int // of the pool, when he looked last
+	parts  int // the pool's number of parts at the last check
 	idle   bool
 	next   func()  // begins a turn
 	viewer *viewer // of the same slot
-	purges bool    // he deletes all snapshots, and takes none for a while
+	purges bool    // it deletes all snapshots, and creates none for a while
 
 	moved map[*process]uint64 // shared by all keepers: see watchSweeps
 }
@@ -82,7 +85,7 @@ type keeper struct {
 // keeperPatienceNs is how long a keeper waits for an answer.
 const keeperPatienceNs = 3 * second
 
-// planSnapshots starts the keepers. Wall clocks then go fast, so that schedules have work.
+// planSnapshots starts the keepers. They speed up the wall clocks, so that schedules become due.
 func (w *world) planSnapshots() {
 	moved := map[*process]uint64{}
 	for _, v := range w.shape.volumes {
@@ -110,7 +113,7 @@ func (k *keeper) later() {
 	k.w.sched.after(k.rnd.delay(pauseNs), k.next)
 }
 
-// watch ends the turn if a process is gone, or silent for too long.
+// watch ends the turn if the process dies, or does not reply in time.
 func (k *keeper) watch(p *process) {
 	turn, until := k.turn, k.w.sched.nowNs+keeperPatienceNs
 	var look func()
@@ -126,7 +129,7 @@ func (k *keeper) watch(p *process) {
 	look()
 }
 
-// ask puts a request to any node. then is not called if there is no answer in time.
+// ask sends a request to a random node. It calls then only if the reply arrives in time.
 func (k *keeper) ask(h *volumeHistory, q wire.SnapshotRequest, then func(wire.AdminReply)) {
 	k.turn++
 	s, turn := k.w.newestState(), k.turn
@@ -183,7 +186,8 @@ func (k *keeper) look() {
 	})
 }
 
-// readNew reads a snapshot that was never read, or sometimes one that was. If there is none to read, it goes on to a change.
+// readNew reads a snapshot that has not been read yet, or sometimes rereads one. If there is
+// nothing to read, it makes the next change.
 func (k *keeper) readNew(h *volumeHistory, list []wire.Snapshot) {
 	i := slices.IndexFunc(list, func(s wire.Snapshot) bool {
 		x := h.moments.byID[s.ID]
@@ -258,7 +262,8 @@ func (k *keeper) read(h *volumeHistory, o *core.OwnerView, list []wire.Snapshot,
 	next()
 }
 
-// change asks for one thing. When the faults are over it only makes room, if writes wait for that.
+// change sends one random request. Once the faults have stopped, it only deletes snapshots, and
+// only if writes are waiting for space.
 func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 	w, m := k.w, &h.moments
 	room := k.room()
@@ -290,7 +295,7 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 		k.later()
 	case len(list) > 0 && x < 8 && m.rolling == nil:
 		s := m.byID[list[k.rnd.IntN(len(list))].ID]
-		if s.values == nil { // nobody would know what the volume should contain
+		if s.values == nil { // the expected contents after the rollback would be unknown
 			k.later()
 			return
 		}
@@ -328,7 +333,7 @@ func (k *keeper) reopen() {
 	}
 }
 
-// room returns what the volume's owner says of its pool, or nil.
+// room returns the owner's report on the volume's pool, or nil.
 func (k *keeper) room() *wire.PoolReport {
 	s := k.w.newestState()
 	if s == nil || s.Slot(k.slot) == nil {
@@ -347,13 +352,13 @@ func (k *keeper) room() *wire.PoolReport {
 	return nil
 }
 
-// unwell returns what is still under way, or "".
+// unwell describes the work that is still in progress, or returns "".
 func (k *keeper) unwell() string {
 	mv := k.w.newestState().Slot(k.slot)
 	switch room := k.room(); {
 	case mv == nil: // the cloner has left the slot empty
 	case !k.viewer.idle:
-		return fmt.Sprintf("slot %d: a shown snapshot is not read, or not hidden", k.slot)
+		return fmt.Sprintf("slot %d: an exported snapshot has yet to be read or unexported", k.slot)
 	case !k.idle:
 		return fmt.Sprintf("slot %d: its snapshots are not all listed and read", k.slot)
 	case mv.Growth != nil || mv.ShrinkStage() != membership.ShrinkNone:

@@ -95,7 +95,7 @@ func TestARetiredNodeRemembersThatItHadANeighbour(t *testing.T) {
 	}
 }
 
-func TestVolumesOfFormerReleasesLearnOfMachines(t *testing.T) {
+func TestVolumesOfEarlierReleasesLearnOfMachines(t *testing.T) {
 	m := newCluster(t, 4, 1)
 	for slot, disks := range []raid.DiskSet{{1, 2, 3}, {2, 3, 4}} {
 		c := statetest.Create(Slot(slot), 2, 1, 4<<10)
@@ -311,7 +311,7 @@ func TestABusyNodeDoesNotDrawItsNeighboursVolumes(t *testing.T) {
 	}
 }
 
-func TestShardsLieOnDifferentMachines(t *testing.T) {
+func TestShardsArePlacedOnDifferentMachines(t *testing.T) {
 	m := onMachines(t, "aabbcc", 1)
 	m.Must(1, statetest.Create(1, 2, 1, 6<<10))
 	m.Must(1, &Grow{Vol: 1, SizeBytes: 12 << 30})

@@ -105,8 +105,8 @@ func TestWhatCannotEndIsRefused(t *testing.T) {
 	}
 }
 
-// TestAnHeirTakesAllOrNothing, is no spare, and is waited for.
-func TestAnHeirTakesAllOrNothing(t *testing.T) {
+// A replacement disk is also never used as a spare, and the migration waits while it is missing.
+func TestAReplacementDiskTakesAllShardsOrNone(t *testing.T) {
 	m := fourNodes(t)
 	c := DiskEvacuate{Disk: 3, Gen: 1, Remove: true}
 	add := &DiskAdd{Node: 3, UUID: UUID{99}, CapacityMiB: m.State.UsedMiB(3) - 1}
@@ -130,8 +130,8 @@ func TestAnHeirTakesAllOrNothing(t *testing.T) {
 	}
 }
 
-// TestTwinsThatMayHaveTheLastCopyStay, though an operator stops all moves.
-func TestTwinsThatMayHaveTheLastCopyStay(t *testing.T) {
+// They are kept even if an operator pauses all migrations.
+func TestDestinationsThatMayHoldTheLastCopyAreKept(t *testing.T) {
 	m, yes, p := fourNodes(t), true, New(Config{})
 	m.Must(1, &DiskEvacuate{Disk: 1, Gen: 1})
 	c := p.planMigrations(m.State, 10e9)[0].Propose.(*Move)
@@ -151,8 +151,8 @@ func TestTwinsThatMayHaveTheLastCopyStay(t *testing.T) {
 	}
 }
 
-// TestHealingOutlastsTheLeader, and ends when the disk is back. What an operator has said for the time of the moves ends with them.
-func TestHealingOutlastsTheLeader(t *testing.T) {
+// The rebuild ends when the disk returns. Settings for the current migrations end with them.
+func TestARebuildSurvivesALeaderChange(t *testing.T) {
 	m, now, yes := fourNodes(t), int64(10e9), true
 	opt := Config{SpareNs: 60e9, RebuildNs: 60e9}
 	m.Must(1, &SetMoving{Rebalance: new(bool), Fast: &yes})

@@ -11,8 +11,8 @@ import (
 	"clade/raid"
 )
 
-// besideAPool is sixNodes with a thin volume 3. Each disk has so much room beyond what volume 1
-// needs there as 4+2.
+// besideAPool is sixNodes with a thin volume 3. Each disk has mib MiB more than volume 1 needs to
+// become 4+2.
 func besideAPool(t *testing.T, mib uint64) *machine {
 	m, c := sixNodes(t), statetest.Create(3, 2, 1, 100<<10)
 	c.Thin = true
@@ -24,20 +24,21 @@ func besideAPool(t *testing.T, mib uint64) *machine {
 	return m
 }
 
-func TestAnotherLayoutLeavesPoolsRoom(t *testing.T) {
+func TestALayoutChangeLeavesSpaceForPools(t *testing.T) {
 	err := besideAPool(t, 0).foresee(&VolumeMove{Vol: 1, Layout: raid.Layout{K: 4, M: 2}})
 	if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "e7.3") {
-		t.Errorf("it may take all the room of a thin volume: %v", err)
+		t.Errorf("the change may leave a thin volume no space: %v", err)
 	}
 }
 
-// TestAnotherLayoutGivesWayToAPool before that finds no room, and begins anew when there is enough.
-func TestAnotherLayoutGivesWayToAPool(t *testing.T) {
+// A layout change is discarded before a thin volume runs out of space, and restarts when there is
+// enough.
+func TestALayoutChangeYieldsToAPool(t *testing.T) {
 	m, now, p := besideAPool(t, 100), int64(10e9), New(Config{})
 	m.asksLayout(4, 2)
 	m.beginsLayout()
 	if did := m.leads(p, &now, 10e9); len(did) > 0 {
-		t.Fatalf("the pool has room: %v", did)
+		t.Fatalf("the leader acts although the pool has space: %v", did)
 	}
 	for i := range m.State.Disks { // as if other pools had grown
 		m.State.Disks[i].CapacityMiB -= 90
@@ -46,7 +47,7 @@ func TestAnotherLayoutGivesWayToAPool(t *testing.T) {
 	did, stuck := m.leads(p, &now, 60e9), Migrations(m.State, Options{}).Blocked
 	if len(m.vol().Destinations()) > 0 || m.vol().Data.Layout.K != 2 ||
 		len(stuck) != 1 || !strings.Contains(stuck[0].Why.Cause, "e7.3") {
-		t.Fatalf("%v: %d twins, stuck: %+v", did, len(m.vol().Destinations()), stuck)
+		t.Fatalf("%v: %d destination shards, stuck: %+v", did, len(m.vol().Destinations()), stuck)
 	}
 	for n := range raid.NodeID(3) {
 		m.Must(1, &DiskAdd{Node: n + 1, UUID: UUID{90, byte(n)}, CapacityMiB: 10 << 10})

@@ -153,8 +153,9 @@ func TestAVolumeGrowsOnItsWayToAnotherLayout(t *testing.T) {
 	}
 }
 
-// TestAFoundingKnowsOfAnotherLayout from the rosters, if its state has planned it. An older state must not serve the volume.
-func TestAFoundingKnowsOfAnotherLayout(t *testing.T) {
+// The in-sync lists reveal the change, provided that the metadata has planned it. With older
+// metadata, the volume must not be served.
+func TestARecoveryFindsAChangedLayout(t *testing.T) {
 	m := sixNodes(t)
 	m.asksLayout(3, 2)
 	older := m.vol()
@@ -222,8 +223,9 @@ func TestFewerShardsDoWithoutALostDisk(t *testing.T) {
 	}
 }
 
-// TestHealingGoesBeforeAnotherLayout whose copying does not end. That begins anew afterwards. An operator who gives the disk up does not hinder it.
-func TestHealingGoesBeforeAnotherLayout(t *testing.T) {
+// The unfinished layout change restarts after the rebuild. An operator who discards the disk does
+// not block the rebuild.
+func TestARebuildPreemptsALayoutChange(t *testing.T) {
 	for name, loses := range map[string]func(*machine){
 		"it fails": func(m *machine) { m.lose(3) },
 		"it is being emptied, and a spare would fit": func(m *machine) {

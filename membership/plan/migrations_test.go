@@ -152,8 +152,9 @@ func TestMovesEndWhenTheyAreNotWanted(t *testing.T) {
 	}
 }
 
-// TestTheClusterHealsWithoutASpare half an hour after it has lost a disk, but not if it has lost so many that they may be back soon.
-func TestTheClusterHealsWithoutASpare(t *testing.T) {
+// The rebuild starts 30 minutes after the loss, unless so many disks are missing that they probably
+// share a temporary cause.
+func TestTheClusterRebuildsWithoutASpare(t *testing.T) {
 	for lost := 1; lost <= 3; lost += 2 {
 		m, now := fourNodes(t), int64(10e9)
 		p := New(Config{SpareNs: DefaultSpareNs, RebuildNs: DefaultSpareNs})

@@ -11,15 +11,15 @@ import (
 // TestMutations runs the test of a rule once more with the rule switched off: it must fail.
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"HEAL_ALL":        "TestTheClusterHealsWithoutASpare",
+		"HEAL_ALL":        "TestTheClusterRebuildsWithoutASpare",
 		"SPREAD_CHOSEN":   "TestChosenDisksStay",
 		"PARITY_IN_SYNC":  "TestAVolumeGetsMoreParity",
-		"PARITY_UNTOLD":   "TestAFoundingKnowsOfMoreParity",
+		"PARITY_UNTOLD":   "TestARecoveryFindsAddedParity",
 		"T19":             "TestAVolumeGrowsOnItsWayToAnotherLayout",
-		"POOL_FIRST":      "TestAnotherLayoutGivesWayToAPool",
-		"HEAL_FIRST":      "TestHealingGoesBeforeAnotherLayout",
-		"DROP_LAST":       "TestTwinsThatMayHaveTheLastCopyStay",
-		"N1":              "TestShardsLieOnDifferentMachines",
+		"POOL_FIRST":      "TestALayoutChangeYieldsToAPool",
+		"HEAL_FIRST":      "TestARebuildPreemptsALayoutChange",
+		"DROP_LAST":       "TestDestinationsThatMayHoldTheLastCopyAreKept",
+		"N1":              "TestShardsArePlacedOnDifferentMachines",
 		"N2":              "TestVotesOutliveAnyMachine",
 		"ALL_WEAK":        "TestNothingMovesIfAllNodesAreWeak",
 		"WEAK_FORGOTTEN":  "TestAWeakOwnerGivesUpItsVolumes",

@@ -48,9 +48,9 @@ func TestAVolumeGetsMoreParity(t *testing.T) {
 	}
 }
 
-// TestAFoundingKnowsOfMoreParity from the rosters, if its state has planned it. An older state must not serve the volume: the new disk may have gone
-// on with one of the others.
-func TestAFoundingKnowsOfMoreParity(t *testing.T) {
+// The in-sync lists reveal the new parity, provided that the metadata has planned it. With older
+// metadata, the volume must not be served: the new disk and one other may hold newer writes.
+func TestARecoveryFindsAddedParity(t *testing.T) {
 	m, p := fourNodes(t), New(Config{})
 	if err := m.foresee(&VolumeMove{Vol: 1, Parity: 2}); err != nil {
 		t.Fatal(err)

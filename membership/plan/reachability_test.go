@@ -9,19 +9,19 @@ import (
 	"clade/raid"
 )
 
-// A volume leaves an owner whose SAN port carries small frames only, as soon as somebody can say that it is this port.
+// A volume is handed off once the nodes' reports single out its owner's SAN port as the faulty one.
 func TestPlanTakesAVolumeFromAPortThatLosesLargeFrames(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes int
 		pass  [][2]int // Full and SmallOnly of each node's path
 		moves bool
 	}{
-		"all is well":             {3, [][2]int{{2, 0}, {2, 0}, {2, 0}}, false},
-		"the owner's port":        {3, [][2]int{{0, 2}, {1, 1}, {1, 1}}, true},
-		"another one's":           {3, [][2]int{{1, 1}, {0, 2}, {1, 1}}, false},
-		"nobody's":                {3, [][2]int{{0, 2}, {0, 2}, {0, 2}}, false},
-		"the others do not speak": {3, [][2]int{{0, 0}, {0, 0}, {0, 0}}, false},
-		"two of them speak":       {3, [][2]int{{0, 1}, {0, 1}, {0, 0}}, false},
+		"no fault":              {3, [][2]int{{2, 0}, {2, 0}, {2, 0}}, false},
+		"the owner's port":      {3, [][2]int{{0, 2}, {1, 1}, {1, 1}}, true},
+		"another node's port":   {3, [][2]int{{1, 1}, {0, 2}, {1, 1}}, false},
+		"all ports":             {3, [][2]int{{0, 2}, {0, 2}, {0, 2}}, false},
+		"no node reports":       {3, [][2]int{{0, 0}, {0, 0}, {0, 0}}, false},
+		"only two nodes report": {3, [][2]int{{0, 1}, {0, 1}, {0, 0}}, false},
 	} {
 		w := newWorld(t, c.nodes, 1)
 		for i, p := range c.pass {
@@ -35,12 +35,13 @@ func TestPlanTakesAVolumeFromAPortThatLosesLargeFrames(t *testing.T) {
 	}
 }
 
-// Of two nodes that lose each other's large frames, one has the faulty port: the volume tries the other one, until a client shows which it is.
+// If two nodes lose each other's large frames, either port may be faulty. The volume alternates
+// between the nodes until a client's traffic shows which port works.
 func TestPlanFindsOutWhichOfTwoPortsLosesLargeFrames(t *testing.T) {
 	w := newWorld(t, 3, 1)
 	w.node(3).Paths = nil // it has no SAN port
 	clients := func(one, two int) { w.node(1).Paths[0].Clients, w.node(2).Paths[0].Clients = one, two }
-	next := func(forNs int64) (when int64, said string) { // what is decided first, and after how long
+	next := func(forNs int64) (when int64, said string) { // returns the next handoff and its delay
 		for from := w.now; w.now < from+forNs; {
 			w.tell(50*ms, 1, 2, 3)
 			if p := w.plan(); strings.Contains(p, "handoff") {
@@ -71,13 +72,13 @@ func TestPlanFindsOutWhichOfTwoPortsLosesLargeFrames(t *testing.T) {
 	}
 	w.own(1, 2)
 	clients(0, 0)
-	for range 20 { // nobody uses the volume
+	for range 20 { // the volume is idle
 		if after, said := next(2 * guessHoldMaxNs); said == "" || after > guessHoldMaxNs+2*guessAfterNs {
 			t.Fatalf("%q after %d ms", said, after/ms)
 		}
 		w.own(1, 3-w.State.Volume(1).Data.Owner)
 	}
-	for _, smallOnly := range []int{0, 1} { // the port is mended, and another one fails: the former moves do not delay the first guess
+	for _, smallOnly := range []int{0, 1} { // after a repair, earlier handoffs do not delay the next guess
 		w.node(1).Paths[0].SmallOnly, w.node(2).Paths[0].SmallOnly = smallOnly, smallOnly
 		if after, said := next(1000 * ms); (said != "") != (smallOnly > 0) {
 			t.Fatalf("%d ports lose large frames: %q after %d ms", smallOnly, said, after/ms)
@@ -85,15 +86,15 @@ func TestPlanFindsOutWhichOfTwoPortsLosesLargeFrames(t *testing.T) {
 	}
 }
 
-// A volume leaves an owner that frames to its MACs do not reach, and does not come back while that may still be so.
+// A volume leaves an owner that receives no frames for its MACs, and avoids that node for a while.
 func TestPlanTakesAVolumeFromWhereItsMACsAreFiltered(t *testing.T) {
 	w := newWorld(t, 3, 1)
-	w.want("all is well", "")
+	w.want("no fault", "")
 	w.h.Volumes = []VolumeHealth{{Vol: 1, Unreached: true}}
 	w.want("filtered", "handoff v1 n2")
 	w.own(1, 2)
 	w.tell(3000*ms, 1, 2, 3)
-	w.want("there as well", "handoff v1 n3")
+	w.want("filtered on node 2 too", "handoff v1 n3")
 	w.own(1, 3)
 	w.tell(3000*ms, 1, 2, 3)
 	w.want("everywhere", "")
@@ -104,11 +105,12 @@ func TestPlanTakesAVolumeFromWhereItsMACsAreFiltered(t *testing.T) {
 	}
 	w.tell(30_000*ms, 1, 2, 3)
 	if got := w.plan(); strings.Contains(got, "v1") {
-		t.Errorf("evened out to where it was lost: %q", got)
+		t.Errorf("rebalanced to a node that filters its MACs: %q", got)
 	}
 }
 
-// filteredOnBoth returns a cluster whose volume has left node 1 for node 2 because its MACs were filtered. Node 3 has no SAN.
+// filteredOnBoth returns a cluster whose volume has moved from node 1 to node 2, and whose MACs are
+// filtered on both. Node 3 has no SAN.
 func filteredOnBoth(t *testing.T) *world {
 	w := newWorld(t, 3, 1)
 	w.node(3).Paths = nil
@@ -116,7 +118,7 @@ func filteredOnBoth(t *testing.T) *world {
 	w.want("filtered", "handoff v1 n2")
 	w.own(1, 2)
 	w.tell(3000*ms, 1, 2, 3)
-	w.want("there as well", "")
+	w.want("filtered on node 2 too", "")
 	return w
 }
 
@@ -143,7 +145,7 @@ func TestPlanTriesANodeAgainWhereMACsWereFiltered(t *testing.T) {
 	w.want("the owner's cable is cut", "handoff v1 n1")
 }
 
-func TestPlanPrefersADrainingNodeToADeafOne(t *testing.T) {
+func TestPlanPrefersADrainingNodeToOneThatReceivesNothing(t *testing.T) {
 	w := newWorld(t, 3, 1)
 	w.node(3).Paths, w.node(1).Paths[0].BeaconNs = nil, 0
 	w.Must(1, &SetDraining{Node: 2, On: true})
@@ -170,7 +172,7 @@ func TestPlanDrainsANodeOnAnIsolatedPort(t *testing.T) {
 	w.want("only the owner hears its hosts", "handoff v1 n2")
 }
 
-func TestPlanTakesAllVolumesFromACutCableAtOnce(t *testing.T) {
+func TestPlanHandsOffAllVolumesTogetherAfterACableCut(t *testing.T) {
 	w := newWorld(t, 3, 4)
 	w.p.opt.NoOwnerBalance = true
 	w.node(1).Paths[0].Carrier = false

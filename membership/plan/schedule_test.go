@@ -13,7 +13,8 @@ import (
 	"clade/raid"
 )
 
-// clusterOf returns a state with so many disks on each node, each of 40 or 80 GiB, and random volumes.
+// clusterOf returns a cluster with random volumes. Each node has one to three disks of 40 or 80
+// GiB.
 func clusterOf(r *rand.Rand, nodes int) *State {
 	s := &State{FeatureLevel: levelMoves, NextVolume: 1, NextDisk: 1, NextNode: 1, Shelf: 7, SectorCount: 16}
 	for range nodes {
@@ -24,7 +25,7 @@ func clusterOf(r *rand.Rand, nodes int) *State {
 	for slot := range Slot(1 + r.IntN(4)) {
 		c := statetest.Create(slot, width-1, 1, uint64(1+r.IntN(40))<<10)
 		c.Domain = domain
-		applyTo(s, c) // there may be no room for it
+		applyTo(s, c) // may fail for lack of space
 	}
 	return s
 }
@@ -46,7 +47,7 @@ func addDisk(s *State, n raid.NodeID, mib uint64) raid.DiskID {
 	return d
 }
 
-// carryOut applies a plan move by move, as rounds do, and returns the state after it.
+// carryOut applies a plan one step at a time, and returns the resulting state.
 func carryOut(t *testing.T, s *State, plan *Schedule) *State {
 	t.Helper()
 	s = s.Clone()
@@ -72,10 +73,11 @@ func carryOut(t *testing.T, s *State, plan *Schedule) *State {
 	return s
 }
 
-// TestPlansEnd: a new cluster moves nothing. After a change the plan can be carried out in its order, no extent gets two shards in a failure domain, what
-// must leave has left unless there is no room, free room is even, and a second plan is empty.
-func TestPlansEnd(t *testing.T) {
-	done, stuck, spread := 0, 0, 0
+// A new cluster needs no migration. After a random change, the plan must be executable in order,
+// keep each extent's shards in different failure domains, and evacuate the departing disks unless
+// space is lacking. A second plan must then be empty.
+func TestPlansConverge(t *testing.T) {
+	done, stuck, rebalanced := 0, 0, 0
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 11))
 		s := clusterOf(r, 3+r.IntN(5))
@@ -132,21 +134,20 @@ func TestPlansEnd(t *testing.T) {
 		case len(leaves) > 0:
 			done++
 		case len(p.Moves) > 0:
-			spread++
+			rebalanced++
 		}
 		first := Migrations(s, Options{Lost: all.Lost, Rebalance: true, Limit: 3})
 		if n := min(3, len(p.Moves)); len(first.Moves) < n || !slices.Equal(first.Moves[:n], p.Moves[:n]) {
-			t.Fatalf("seed %d: the first moves alone are other ones", seed)
+			t.Fatalf("seed %d: a limited plan is not a prefix of the full plan", seed)
 		}
 	}
-	if done < 50 || stuck < 10 || spread < 30 {
-		t.Errorf("%d emptied, %d stuck, %d spread: the plans test little", done, stuck, spread)
+	if done < 50 || stuck < 10 || rebalanced < 30 {
+		t.Errorf("%d evacuated, %d blocked, %d rebalanced: the plans test little", done, stuck, rebalanced)
 	}
-	t.Logf("%d emptied, %d stuck, %d spread", done, stuck, spread)
+	t.Logf("%d evacuated, %d blocked, %d rebalanced", done, stuck, rebalanced)
 }
 
-// TestWhatCannotLeaveSaysWhy, in words that tell an operator what to do.
-func TestWhatCannotLeaveSaysWhy(t *testing.T) {
+func TestABlockedEvacuationNamesCauseAndRemedy(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	s := clusterOf(r, 0)
 	for range 3 {
@@ -157,13 +158,14 @@ func TestWhatCannotLeaveSaysWhy(t *testing.T) {
 	}
 	s.Nodes[0].Retires, s.Nodes[0].Draining = true, true
 	for _, c := range []struct {
+		name   string
 		change func()
 		why    string
 	}{
-		{func() {}, "e7.1 (2+1) needs disks on 3 nodes, without n1 there are 2: add a node first"},
-		{func() { addDisk(s, addNode(s, r, 0), 1<<10) },
+		{"too few nodes", func() {}, "e7.1 (2+1) needs disks on 3 nodes, without n1 there are 2: add a node first"},
+		{"the new node is too small", func() { addDisk(s, addNode(s, r, 0), 1<<10) },
 			"the other disks that e7.1 (2+1) may use have too little space for its data on disk 1: add a disk first"},
-		{func() { addDisk(s, 4, 40<<10) }, ""},
+		{"enough space", func() { addDisk(s, 4, 40<<10) }, ""},
 	} {
 		c.change()
 		p := Migrations(s, Options{})
@@ -172,13 +174,13 @@ func TestWhatCannotLeaveSaysWhy(t *testing.T) {
 			why = p.Blocked[0].Why.String()
 		}
 		if why != c.why {
-			t.Errorf("%q, want %q", why, c.why)
+			t.Errorf("%s: %q, want %q", c.name, why, c.why)
 		}
 	}
 }
 
-// TestADiskIsReplacedByItsHeir, though others have more room.
-func TestADiskIsReplacedByItsHeir(t *testing.T) {
+// The replacement disk gets all shards, although other disks have more free space.
+func TestADiskMigratesToItsReplacement(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	s := clusterOf(r, 0)
 	for range 4 {
@@ -188,18 +190,18 @@ func TestADiskIsReplacedByItsHeir(t *testing.T) {
 		t.Fatal(err)
 	}
 	from := s.Volumes[0].Data.Extents[0].Shards[0].Disk
-	heir := addDisk(s, s.Disk(from).Node, 40<<10)
+	replacement := addDisk(s, s.Disk(from).Node, 40<<10)
 	d := s.Disk(from)
-	d.Evacuating, d.Replacement = true, heir
+	d.Evacuating, d.Replacement = true, replacement
 	p := Migrations(s, Options{})
 	if len(p.Moves) == 0 || slices.ContainsFunc(p.Moves, func(m Step) bool {
-		return m.From != from || m.To != heir || m.Why != MoveEvacuate
+		return m.From != from || m.To != replacement || m.Why != MoveEvacuate
 	}) {
 		t.Errorf("%+v", p)
 	}
-	s.Node(s.Disk(heir).Node).Held = false
+	s.Node(s.Disk(replacement).Node).Held = false
 	if p = Migrations(s, Options{}); len(p.Moves) > 0 {
-		t.Errorf("the heir may yet return: %+v", p)
+		t.Errorf("the replacement may yet return: %+v", p)
 	}
 	if p = Migrations(s, Options{Lost: raid.NewDiskSet(from)}); len(p.Moves) == 0 || len(p.Blocked) > 0 {
 		t.Errorf("both have been away for long, and the volume stays degraded: %+v", p)

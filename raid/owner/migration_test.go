@@ -104,7 +104,7 @@ func aDestinationIsNoneOfK(t testing.TB) {
 }
 
 // While shards move, a disk that is back is resynced first.
-func TestARefillGoesBeforeAMove(t *testing.T) {
+func TestAResyncPrecedesAMigration(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.write(3*BlocksPerRegion, 2)
 	tr.leaveOut(diskB, DiskSet{diskA, diskC})
@@ -136,7 +136,7 @@ func TestAMoveDoesNotChangeARegion(t *testing.T) {
 
 // While a destination shard's disk is resynced, a block of the destination shard cannot be read
 // anywhere: it is not lost, as its shard may be readable again.
-func TestARefillCallsNothingLostInATwin(t *testing.T) {
+func TestAResyncMarksNoDestinationBlockAsLost(t *testing.T) {
 	tr, w := begun(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
 	tr.leaveOut(diskD, DiskSet{diskA, diskB, diskC})
@@ -156,7 +156,7 @@ func TestARefillCallsNothingLostInATwin(t *testing.T) {
 
 // A suspended volume does not wait for a resync that cannot end, if the cutover gives it enough
 // disks.
-func TestTheExchangeEndsASuspension(t *testing.T) {
+func TestTheCutoverEndsASuspension(t *testing.T) {
 	tr, w := begun(t)
 	tr.until("all is copied", func() bool { return tr.v.Full() })
 	tr.leaveOut(diskB, DiskSet{diskA, diskC, diskD})

@@ -12,9 +12,9 @@ func init() {
 	}
 }
 
-// TestARefoundedVolumeIsAboveAllItsDisks: a new cluster begins with a state that is older than the disks. What they have promised to others, the names of
-// their shards, and the epoch that they were fenced for must all be behind it.
-func TestARefoundedVolumeIsAboveAllItsDisks(t *testing.T) { refoundIsAboveItsDisks(t) }
+// A recovery starts from metadata that is older than the disks. The volume's counters must exceed
+// all that the disks have seen: their promises, shard generations and fence epochs.
+func TestARecoveredVolumeIsAheadOfAllItsDisks(t *testing.T) { refoundIsAboveItsDisks(t) }
 
 func refoundIsAboveItsDisks(t testing.TB) {
 	old := &Volume{ID: 1, Layout: Layout{K: 1, M: 2, UnitBytes: BlockBytes},

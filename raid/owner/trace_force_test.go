@@ -8,19 +8,19 @@ import (
 	"clade/raid/raidtest"
 )
 
-// Stories of volumes that have lost more than m disks permanently (docs/dev/lost-state.md). What is
-// read then is right, or an error.
+// Stories of volumes that have permanently lost more than m disks (docs/dev/lost-state.md). Each
+// read must then return the correct data or an error.
 
 func init() {
 	stories = append(stories, []story{
-		{"FORCE_MIX", nobodyKnowsWhatHasChanged},
-		{"FORCE_GAP", whatIsWholeAfterAGapCounts},
+		{"FORCE_MIX", staleParityIsNotUsed},
+		{"FORCE_GAP", batchesAfterAGapAreKept},
 		{"FORCE_SEQ", seqsContinueAboveWhatIsKnown},
-		{"FORCE_EARLY", nothingIsWrittenToTooFew},
-		{"FORCE_RETURN", whoIsGivenUpComesBackEmpty},
-		{"FORCE_ORDER", whoHasMissedLeastGoesFirst},
-		{"FORCE_UNC", noErrorBeforeAllHaveTheirSay},
-		{"FORCE_OLD", oldDataAreNoSource},
+		{"FORCE_EARLY", writesWaitForEnoughDisks},
+		{"FORCE_RETURN", aDiscardedDiskIsErased},
+		{"FORCE_ORDER", theLeastStaleDiskResyncsFirst},
+		{"FORCE_UNC", readsWaitForLateDisks},
+		{"FORCE_OLD", oldDataIsNotUsedToRebuild},
 		{"FORCE_BARE", parityBesideHolesIsLost},
 		{"LOST_RECORDED", lostRowsOutlastARestart},
 		{"LOST_WRITABLE", lostRowsOutlastARestart},
@@ -29,7 +29,7 @@ func init() {
 	}...)
 }
 
-// giveUp says that disks are gone permanently, and lets another owner take over.
+// giveUp forces the volume to discard disks permanently, and lets another owner take over.
 func (tr *trace) giveUp(oldData bool, gone ...DiskID) *tracedOwner {
 	tr.t.Helper()
 	for _, d := range gone {
@@ -43,14 +43,14 @@ func (tr *trace) giveUp(oldData bool, gone ...DiskID) *tracedOwner {
 	tr.run()
 	for _, w := range tr.owners {
 		if !w.over && w.o.State() == OwnerActive {
-			tr.t.Fatal("the owner continues as if nothing had been said")
+			tr.t.Fatal("the owner stays active after the force")
 		}
 		w.kill()
 	}
 	return tr.takeover()
 }
 
-// blank puts an empty disk in the place of one that is lost.
+// blank replaces a lost disk with an empty one.
 func (tr *trace) blank(d DiskID) {
 	tr.disks[d-1] = raidtest.New(d)
 	tr.restore(d)
@@ -73,7 +73,8 @@ func (w *tracedOwner) look(block int) (val byte, ok bool) {
 	return 0, false
 }
 
-// rightOrLost reads all that was written, and returns how many blocks are errors. No other value than the last one may be seen.
+// rightOrLost checks that each written block returns its latest value or an error, and counts the
+// errors.
 func (tr *trace) rightOrLost(w *tracedOwner) (lost int) {
 	tr.t.Helper()
 	for block := range int(tr.v.Size / BlockBytes) {
@@ -116,10 +117,9 @@ func (tr *trace) serves(w *tracedOwner) {
 	tr.until("the volume takes writes", func() bool { return w.o.State() == OwnerActive && w.o.Admitting() })
 }
 
-// nobodyKnowsWhatHasChanged (FORCE_MIX): C is stale, then B's block changes, of which B alone has
-// the new one. B is lost permanently. A has seen no change, and with C's parity it gives the old
-// block.
-func nobodyKnowsWhatHasChanged(t testing.TB) {
+// staleParityIsNotUsed (FORCE_MIX): B's block changes while C is stale, and then B is lost. A has
+// seen no change, and together with C's parity would reconstruct the outdated block.
+func staleParityIsNotUsed(t testing.TB) {
 	tr, o := leftC(t)
 	o.write(1, 2)
 	tr.pass(second)
@@ -130,7 +130,7 @@ func nobodyKnowsWhatHasChanged(t testing.TB) {
 		t.Fatalf("%d blocks are errors, not the one that is lost", n)
 	}
 	tr.blank(diskB)
-	tr.until("B is filled", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.until("B is resynced", func() bool { return tr.inSync(diskA, diskB, diskC) })
 	if n := tr.rightOrLost(w); n != 1 {
 		t.Fatalf("%d blocks are errors, not the one that is lost", n)
 	}
@@ -138,8 +138,9 @@ func nobodyKnowsWhatHasChanged(t testing.TB) {
 	tr.heal()
 }
 
-// whatIsWholeAfterAGapCounts (FORCE_GAP): 3 is on B alone, 4 on A. Both are answered, and A has not heard yet that they are committed.
-func whatIsWholeAfterAGapCounts(t testing.TB) {
+// batchesAfterAGapAreKept (FORCE_GAP): batch 3 is only on B, and batch 4 only on A. Both are
+// acknowledged, but A has not yet learned that they are committed.
+func batchesAfterAGapAreKept(t testing.TB) {
 	tr, o := leftC(t)
 	tr.pass(second)
 	o.mute = func(r *DiskReply) bool { return r.Disk == diskB && r.Kind == RepAck }
@@ -159,9 +160,8 @@ func whatIsWholeAfterAGapCounts(t testing.TB) {
 	}
 }
 
-// seqsContinueAboveWhatIsKnown (FORCE_SEQ): B and C have written up to 4, and C is stale as of
-// then. A has heard of no more than 2. Were 3 and 4 given again, C would not be told what they
-// change.
+// seqsContinueAboveWhatIsKnown (FORCE_SEQ): B and C have written up to seq 4, and C is stale as of
+// 4. A knows only seq 2. If 3 and 4 were reused, C's resync would miss their changes.
 func seqsContinueAboveWhatIsKnown(t testing.TB) {
 	tr, o := writtenTrace(t)
 	tr.pass(second)
@@ -180,8 +180,9 @@ func seqsContinueAboveWhatIsKnown(t testing.TB) {
 	tr.rightOrLost(w)
 }
 
-// nothingIsWrittenToTooFew (FORCE_EARLY): only A is left. A write of B's block would be nowhere.
-func nothingIsWrittenToTooFew(t testing.TB) {
+// writesWaitForEnoughDisks (FORCE_EARLY): only A is left, so no disk would store a write to B's
+// block.
+func writesWaitForEnoughDisks(t testing.TB) {
 	tr, _ := leftC(t)
 	w := tr.giveUp(false, diskB)
 	tr.until("A continues", func() bool { return w.o.State() == OwnerActive })
@@ -197,9 +198,10 @@ func nothingIsWrittenToTooFew(t testing.TB) {
 	tr.rightOrLost(w)
 }
 
-// whoIsGivenUpComesBackEmpty (FORCE_RETURN): B is stale when its block changes, so that C alone has that, in the parity. C is given up, and B keeps
-// the old block. When C comes back, its parity fits nothing any more.
-func whoIsGivenUpComesBackEmpty(t testing.TB) {
+// aDiscardedDiskIsErased (FORCE_RETURN): B's block changes while B is stale, so only C's parity
+// records the change. C is discarded, and B keeps the old block. When C returns, its parity is
+// wrong.
+func aDiscardedDiskIsErased(t testing.TB) {
 	tr, o := writtenTrace(t)
 	o.write(1, 1)
 	tr.pass(second)
@@ -217,12 +219,13 @@ func whoIsGivenUpComesBackEmpty(t testing.TB) {
 	tr.heal()
 }
 
-// whoHasMissedLeastGoesFirst (FORCE_ORDER): of RS(2+2) disk 3 has missed a write, and 4 has its parity. Were 3 filled first, its block would be an
-// error until 4 is there, though nothing is lost.
-func whoHasMissedLeastGoesFirst(t testing.TB) {
+// theLeastStaleDiskResyncsFirst (FORCE_ORDER): in a 2+2 volume, disk 3 has missed a write whose
+// parity is on disk 4. If disk 3 were resynced first, reads of that block would fail until disk 4
+// is back, although nothing is lost.
+func theLeastStaleDiskResyncsFirst(t testing.TB) {
 	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
 	o := tr.serve()
-	at := 2 * BlocksPerRegion // there 2 and 3 have the data, 4 and 1 the parities
+	at := 2 * BlocksPerRegion // there, disks 2 and 3 hold data, and disks 4 and 1 parity
 	o.write(at, 1)
 	o.write(at+1, 1)
 	tr.pass(second)
@@ -249,8 +252,8 @@ func (tr *trace) mustLackNothing(w *tracedOwner) {
 	}
 }
 
-// noErrorBeforeAllHaveTheirSay (FORCE_UNC): C is late. What it has is no error meanwhile.
-func noErrorBeforeAllHaveTheirSay(t testing.TB) {
+// readsWaitForLateDisks (FORCE_UNC): a read that C might satisfy must not fail before C is back.
+func readsWaitForLateDisks(t testing.TB) {
 	tr, _ := leftC(t)
 	w := tr.giveUp(false, diskB)
 	tr.until("A continues", func() bool { return w.o.State() == OwnerActive })
@@ -261,9 +264,9 @@ func noErrorBeforeAllHaveTheirSay(t testing.TB) {
 	}
 }
 
-// oldDataAreNoSource (FORCE_OLD): the operator rather has old data than errors. C keeps its old block, and the parity on A is of the new one: what B
-// had must not be made of these two.
-func oldDataAreNoSource(t testing.TB) {
+// oldDataIsNotUsedToRebuild (FORCE_OLD): the operator prefers old data to errors. C keeps its old
+// block, but A's parity covers the new one. B's block must not be reconstructed from these two.
+func oldDataIsNotUsedToRebuild(t testing.TB) {
 	tr := newTrace21(t)
 	o := tr.serve()
 	at := 2 * 2 * BlocksPerRegion / 2 // in region 1 B and C have the data, and A the parity
@@ -277,7 +280,7 @@ func oldDataAreNoSource(t testing.TB) {
 	tr.restore(diskC)
 	tr.serves(w)
 	tr.blank(diskB)
-	tr.until("B is filled", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	tr.until("B is resynced", func() bool { return tr.inSync(diskA, diskB, diskC) })
 	if got, ok := w.look(at + 1); !ok || got != 1 {
 		t.Fatalf("C's old block reads as %d (%v)", got, ok)
 	}
@@ -286,8 +289,9 @@ func oldDataAreNoSource(t testing.TB) {
 	}
 }
 
-// parityBesideHolesIsLost (FORCE_BARE): of RS(4+1) two data blocks of a row are lost. The other two are written, then one of the lost ones: were the
-// parity left as it is, the last one would be made of new and old.
+// parityBesideHolesIsLost (FORCE_BARE): a 4+1 row loses two data blocks. The other two are
+// overwritten, and then one of the lost ones. If the parity stayed valid, the last block would be
+// reconstructed from a mix of old and new data.
 func parityBesideHolesIsLost(t testing.TB) {
 	tr := newTrace(t, Layout{K: 4, M: 1, UnitBytes: 4096})
 	o := tr.serve()
@@ -299,7 +303,7 @@ func parityBesideHolesIsLost(t testing.TB) {
 	tr.blank(3)
 	tr.blank(4)
 	tr.serves(w)
-	tr.until("all are filled", func() bool { return tr.inSync(1, 2, 3, 4, 5) })
+	tr.until("all are resynced", func() bool { return tr.inSync(1, 2, 3, 4, 5) })
 	if n := tr.rightOrLost(w); n != 2 {
 		t.Fatalf("%d blocks are errors, not the two that are lost", n)
 	}
@@ -311,10 +315,10 @@ func parityBesideHolesIsLost(t testing.TB) {
 	}
 	w.write(3, 2)
 	tr.leaveOut(1, DiskSet{2, 3, 4, 5})
-	w.mustRead(0, 2) // and the row is whole again
+	w.mustRead(0, 2) // the row is redundant again
 	tr.restore(1)
 	tr.again(w)
-	for block := range int(tr.v.Size / BlockBytes) { // never written, and unknown all the same
+	for block := range int(tr.v.Size / BlockBytes) { // blocks that were never written are lost too
 		w.begin(block, 1)
 		tr.run()
 	}
@@ -323,8 +327,8 @@ func parityBesideHolesIsLost(t testing.TB) {
 	tr.until("it has no holes", func() bool { return !tr.v.Holes })
 }
 
-// Of a mirror that is lost but for a stale copy nothing is known. Old data is all that can be had,
-// and only on demand.
+// If only a mirror's stale copy is left, any block may be outdated. The copy is served only if the
+// operator asks for old data.
 func TestAStaleMirrorIsOldData(t *testing.T) {
 	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	o := tr.serve()
@@ -347,7 +351,8 @@ func TestAStaleMirrorIsOldData(t *testing.T) {
 	tr.heal()
 }
 
-// An empty disk in a lost one's place has no old data: those are on B alone. It may be there before the next owner asks.
+// The lost disk is replaced before the next takeover. The old data must come from B, not from the
+// empty replacement.
 func TestAnEmptyDiskHasNoOldData(t *testing.T) {
 	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	o := tr.serve()
@@ -372,8 +377,8 @@ func TestAnEmptyDiskHasNoOldData(t *testing.T) {
 	tr.heal()
 }
 
-// The owner that has seen C leave knows which blocks C has missed. The next one in the same process
-// continues with that, and calls nothing else lost.
+// The owner that saw C fail knows which blocks C has missed. A later owner in the same process
+// inherits that knowledge, so only those blocks are lost.
 func TestOnlyWhatWasMissedIsLost(t *testing.T) {
 	for _, memory := range []bool{false, true} {
 		tr := newTrace21(t)
@@ -389,7 +394,7 @@ func TestOnlyWhatWasMissedIsLost(t *testing.T) {
 		w := tr.giveUp(false, diskB)
 		tr.restore(diskC)
 		tr.serves(w)
-		want := 20 // B's
+		want := 20 // all of B's blocks
 		if memory {
 			want = 1
 		}
@@ -399,8 +404,8 @@ func TestOnlyWhatWasMissedIsLost(t *testing.T) {
 	}
 }
 
-// If the disk is back when the volume is taken over, the operator's word is void.
-func TestWhoIsBackInTimeIsNotGivenUp(t *testing.T) {
+// The force has no effect if the disk returns before the takeover.
+func TestADiskThatReturnsInTimeIsNotDiscarded(t *testing.T) {
 	tr, o := leftC(t)
 	o.write(1, 2)
 	tr.pass(second)
@@ -422,7 +427,7 @@ func TestWhoIsBackInTimeIsNotGivenUp(t *testing.T) {
 	tr.heal()
 }
 
-func TestForceIsForWhatLacksDisks(t *testing.T) {
+func TestInvalidForcesAreRefused(t *testing.T) {
 	tr, _ := leftC(t)
 	if _, err := tr.v.Force(DiskSet{diskC}, false); !errors.Is(err, ErrEnough) {
 		t.Errorf("without a stale disk: %v", err)

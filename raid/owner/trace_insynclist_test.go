@@ -7,7 +7,7 @@ import (
 	. "clade/raid"
 )
 
-// Stories of Raft's state that is lost, and what the disks' in-sync lists say then
+// Stories in which the cluster metadata is lost, so that the on-disk in-sync lists decide
 // (docs/dev/lost-state.md).
 
 func init() {
@@ -15,13 +15,14 @@ func init() {
 		{"R1", answeredWhenAllHaveStarted},
 		{"R2", namedWhenCaughtUp},
 		{"R3", othersAreToldFirst},
-		{"UNSURE", whoWentOnAloneIsWaitedFor},
-		{"ACCEPTED", whoWentOnAloneIsCopiedWhole},
+		{"UNSURE", aPossiblyNewerDiskIsAwaited},
+		{"ACCEPTED", aDiscardedNewerDiskIsResynced},
 		{"WIPED_EARLY", wipedDiskKnowsThatItIsOut},
 	}...)
 }
 
-// forget takes Raft's state away, with all nodes. What it was at a version is found somewhere, and all disks but those that are away.
+// forget kills all owners, and recovers the volume from an earlier version of its metadata, with
+// all disks except those in away.
 func (tr *trace) forget(version int, away ...DiskID) *tracedOwner {
 	for _, w := range tr.owners {
 		w.kill()
@@ -54,8 +55,8 @@ func rostered(t testing.TB, l Layout) (*trace, *tracedOwner) {
 	return tr, o
 }
 
-// answeredWhenAllHaveStarted (R1): the takeover keeps 2, which C never had. If Raft forgets the takeover before a disk has heard of it, and A is
-// away, then 2 never was.
+// answeredWhenAllHaveStarted (R1): the takeover keeps write 2, which C never received. If Raft
+// loses the takeover before any disk has recorded it, and A is missing, then write 2 is lost.
 func answeredWhenAllHaveStarted(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
@@ -70,14 +71,15 @@ func answeredWhenAllHaveStarted(t testing.TB) {
 		t.Fatalf("no takeover: %+v", n.o.Status())
 	}
 	if len(n.forward) > 0 {
-		tr.want[0] = 2 // its initiator is answered
+		tr.want[0] = 2 // the write is acknowledged
 	}
 	n = tr.forget(0, diskA)
 	tr.until("B and C serve", func() bool { return n.o.State() == OwnerActive && n.o.Admitting() })
 	tr.heal()
 }
 
-// namedWhenCaughtUp (R2): C joins. 2 commits on A alone, and C's last Fill is acknowledged before C has 2. Then A is lost.
+// namedWhenCaughtUp (R2): C is resyncing. Write 2 commits on A alone, and C's last Fill is
+// acknowledged before C has that write. Then A is lost.
 func namedWhenCaughtUp(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 	tr.lose(diskC)
@@ -90,7 +92,7 @@ func namedWhenCaughtUp(t testing.TB) {
 		return ends
 	}
 	tr.restore(diskC)
-	tr.until("C is about to be filled", func() bool { return closing })
+	tr.until("C is about to finish its resync", func() bool { return closing })
 	o.write(0, 3)
 	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqPrepare](r) }
 	tr.run()
@@ -99,7 +101,8 @@ func namedWhenCaughtUp(t testing.TB) {
 	tr.heal()
 }
 
-// othersAreToldFirst (R3): C has left, 2 changes A alone, and B has not heard of that. Then A is lost.
+// othersAreToldFirst (R3): C has become stale, but B has not recorded that yet. Write 2 changes
+// only A. Then A is lost.
 func othersAreToldFirst(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 	o.held = func(r DiskRequest) bool { return r.Env().Disk == diskB && is[*ReqInSyncList](r) }
@@ -114,7 +117,8 @@ func othersAreToldFirst(t testing.TB) {
 	tr.heal()
 }
 
-// wipedDiskKnowsThatItIsOut (WIPED_EARLY): C was damaged, and is wiped. B has not heard of that, and A is lost.
+// wipedDiskKnowsThatItIsOut (WIPED_EARLY): the damaged disk C is wiped before B has recorded that C
+// is stale. Then A is lost.
 func wipedDiskKnowsThatItIsOut(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 	o.write(0, 2)
@@ -134,8 +138,9 @@ func wipedDiskKnowsThatItIsOut(t testing.TB) {
 	tr.heal()
 }
 
-// whoWentOnAloneIsWaitedFor (UNSURE): A has gone on without B, and is away when B comes back to a Raft that knows neither.
-func whoWentOnAloneIsWaitedFor(t testing.TB) {
+// aPossiblyNewerDiskIsAwaited (UNSURE): A has served writes without B. The volume is then recovered
+// from B and from metadata that predates B's failure.
+func aPossiblyNewerDiskIsAwaited(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	tr.lose(diskB)
 	tr.pass(second)
@@ -148,9 +153,9 @@ func whoWentOnAloneIsWaitedFor(t testing.TB) {
 	tr.heal()
 }
 
-// whoWentOnAloneIsCopiedWhole (ACCEPTED): A has gone on without B and is given up, so B serves what it has. When A is found after all, nothing of it
-// counts.
-func whoWentOnAloneIsCopiedWhole(t testing.TB) {
+// aDiscardedNewerDiskIsResynced (ACCEPTED): A has served writes without B, but its loss is
+// accepted, so B serves older data. When A returns, none of its data may be used.
+func aDiscardedNewerDiskIsResynced(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	tr.lose(diskB)
 	tr.pass(second)
@@ -170,8 +175,8 @@ func whoWentOnAloneIsCopiedWhole(t testing.TB) {
 	tr.heal()
 }
 
-// TestAcceptedLossMixesNothing: of 2+2, A and B have gone on alone, and C left before D. What C and D have is of two times: it is not served,
-// accepted or not.
+// In a 2+2 volume, first C and then D became stale, and A and B are lost. C and D hold data from
+// different times, which must not be served even if the loss is accepted.
 func TestAcceptedLossMixesNothing(t *testing.T) {
 	tr, o := rostered(t, Layout{K: 2, M: 2, UnitBytes: 4096})
 	tr.lose(diskC)
@@ -188,8 +193,8 @@ func TestAcceptedLossMixesNothing(t *testing.T) {
 	}
 }
 
-// TestRaftHasForgottenWhoIsInSync: a majority of nodes came back from a backup in which B was in sync, not C. The disks know better, and nobody had
-// to say so.
+// A majority of the nodes is restored from a backup that lists the stale disk B as in sync. The
+// on-disk lists correct that without an operator.
 func TestRaftHasForgottenWhoIsInSync(t *testing.T) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
 	old := len(tr.versions) - 1

@@ -187,8 +187,8 @@ func TestAVolumeDoesNotDependOnItsNextLayout(t *testing.T) {
 	tr.recoded(tr.restartOwner(w))
 }
 
-// An exchange can be taken back, whatever the sizes are.
-func TestAnExchangeOfLayoutsKeepsAllAddresses(t *testing.T) {
+// A cutover can be reverted, whatever the sizes are.
+func TestALayoutCutoverKeepsAllAddresses(t *testing.T) {
 	for k := 1; k < 9; k++ {
 		tr, _ := recoding(t, k, 1)
 		v := tr.v.Clone()
@@ -238,8 +238,9 @@ func TestAScrubContinuesWithAnotherLayout(t *testing.T) {
 	}
 }
 
-// An exchange has 0.3 s, so a turn must not go through all shards once for each disk that has yet to report.
-func TestAnExchangeIsNoSlowerWithManyDisks(t *testing.T) {
+// A cutover has only 0.3 s, so a turn must not scan all shards for each disk that has yet to
+// report.
+func TestACutoverIsNoSlowerWithManyDisks(t *testing.T) {
 	const disks = 64
 	v := &Volume{ID: 1, Layout: Layout{K: 1, UnitBytes: BlockBytes}, Epoch: 2, Owner: 1}
 	v.Recoding.Layout = Layout{K: 2, UnitBytes: BlockBytes}

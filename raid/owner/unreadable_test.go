@@ -7,7 +7,8 @@ import (
 	. "clade/raid"
 )
 
-// A block cannot be read although all in-sync disks have answered: A has a bad sector, and B is away.
+// In these tests, a block is unreadable although all in-sync disks answer: disk A has a bad sector,
+// and disk B is missing.
 
 func init() {
 	stories = append(stories, story{"AWAY_IS_LOST", aDiskThatIsAwayIsWaitedFor}, story{"AWAITED_FOR_EVER", hostsAreToldInTime})
@@ -28,14 +29,14 @@ func badWithoutB(t testing.TB) (*trace, *tracedOwner) {
 	return tr, w
 }
 
-// ends returns how a request ends that needs no time.
+// ends returns the outcome of a request that completes immediately.
 func (w *tracedOwner) ends(token uint64) DoneKind {
 	w.tr.pass(10 * ms)
 	return w.done[token].Kind
 }
 
-// aDiskThatIsAwayIsWaitedFor: hosts are told nothing, and so ask again until B is back. Reads and
-// writes of other rows continue.
+// aDiskThatIsAwayIsWaitedFor: hosts get no reply, so they retry until B returns. Reads and writes
+// of other rows continue.
 func aDiskThatIsAwayIsWaitedFor(t testing.TB) {
 	tr, w := badWithoutB(t)
 	for range 3 {
@@ -62,8 +63,8 @@ func aDiskThatIsAwayIsWaitedFor(t testing.TB) {
 	tr.heal()
 }
 
-// hostsAreToldInTime (AWAITED_FOR_EVER): B stays away for longer than a host waits before it gives up the whole device. Meanwhile the volume's state
-// changes for another reason.
+// hostsAreToldInTime (AWAITED_FOR_EVER): B stays missing, so the requests must fail before a host
+// would fail the whole device. An unrelated change of the volume's state must not delay that.
 func hostsAreToldInTime(t testing.TB) {
 	tr, w := badWithoutB(t)
 	began := tr.now
@@ -120,7 +121,7 @@ func TestAWriteEndsTheWait(t *testing.T) {
 	if kind := w.ends(tr.tokens); kind != DoneDropped {
 		t.Fatalf("the read ends as %d while B is away", kind)
 	}
-	both := []uint64{w.begin(0, 7), w.begin(1, 8)} // together they need nothing old
+	both := []uint64{w.begin(0, 7), w.begin(1, 8)} // a full row needs no old data
 	tr.pass(second)
 	w.mustAck(both[0], 0, 7)
 	w.mustAck(both[1], 1, 8)
@@ -131,8 +132,8 @@ func TestAWriteEndsTheWait(t *testing.T) {
 	tr.heal()
 }
 
-// TestWhatADiskHasMissedIsNotAwaited: B was away when the only other copy of a block changed, so its return helps nobody.
-func TestWhatADiskHasMissedIsNotAwaited(t *testing.T) {
+// B was missing when the block's only other copy changed, so waiting for B would not help.
+func TestAStaleCopyIsNotAwaited(t *testing.T) {
 	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	w := tr.serve()
 	w.write(0, 1)

@@ -15,9 +15,9 @@ import (
 	"clade/integration/wait"
 )
 
-// TestAnotherVolumeInTheSameSlot gets nothing of what the deleted one's client writes: neither a request that waited, nor later ones, nor those that come
-// over a new connection.
-func TestAnotherVolumeInTheSameSlot(t *testing.T) {
+// No write from a deleted volume's client may reach a new volume in the same slot, whether the
+// write was waiting, is sent later, or uses a new connection.
+func TestANewVolumeInTheSlotGetsNoOldWrites(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 0)
 	c := b.open(true)
@@ -25,7 +25,7 @@ func TestAnotherVolumeInTheSameSlot(t *testing.T) {
 		t.Fatalf("write: error %d", code)
 	}
 	old := bytes.Repeat([]byte("old "), 128)
-	b.idle.Store(true) // as Clade is to a host that has a former volume open
+	b.idle.Store(true) // Clade ignores a host that still has the deleted volume open
 	b.target.Stop()
 	b.serve(b.target.Port, "second")
 	if code, _ := c.do(cmdWrite, 0, 512, old); code != uint32(errIO) {
@@ -44,8 +44,8 @@ func TestAnotherVolumeInTheSameSlot(t *testing.T) {
 	}
 }
 
-// TestAServerThatIsStartedAnew serves no other volume to clients that connect again. When they have left, it does.
-func TestAServerThatIsStartedAnew(t *testing.T) {
+// The server accepts the new volume only when no client of the previous volume can reconnect.
+func TestARestartedServerRefusesAReplacedVolume(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 0)
 	c := b.open(true)
@@ -63,7 +63,7 @@ func TestAServerThatIsStartedAnew(t *testing.T) {
 	wait.NoError(t, again)
 }
 
-// rollBack makes the volume one that has had one more rollback, and answers no I/O until the host has closed it.
+// rollBack imitates a rollback: the volume counts it, and ignores I/O until the host has closed it.
 func (b *bench) rollBack() {
 	b.idle.Store(true)
 	b.target.Stop()
@@ -71,8 +71,8 @@ func (b *bench) rollBack() {
 	b.serve(b.target.Port, "first")
 }
 
-// TestAClientThatMissedARollback writes nothing over the old state: not by a new connection, nor through a server that is started anew.
-func TestAClientThatMissedARollback(t *testing.T) {
+// The client's cache is stale, so it must not reconnect, even to a restarted server.
+func TestAClientThatMissedARollbackIsRefused(t *testing.T) {
 	t.Parallel()
 	b := newBenchOf(t, aoe.Features{Thin: true}, nil, 0)
 	c := b.open(true)
@@ -88,14 +88,14 @@ func TestAClientThatMissedARollback(t *testing.T) {
 		return err
 	}
 	if err := again(); !errors.Is(err, errRolledBack) || !strings.Contains(err.Error(), "remove "+b.export.Memory) {
-		t.Fatalf("a server that is started anew: %v", err)
+		t.Fatalf("a restarted server: %v", err)
 	}
 	must(t, os.Remove(b.export.Memory))
 	must(t, again())
 }
 
-// TestARollbackBetweenClients needs no new server. One under a client fails its requests.
-func TestARollbackBetweenClients(t *testing.T) {
+// A rollback between two clients needs no restart of the server.
+func TestARollbackFailsOnlyConnectedClients(t *testing.T) {
 	t.Parallel()
 	b := newBenchOf(t, aoe.Features{Thin: true}, nil, 0)
 	c := b.open(true)
@@ -113,8 +113,9 @@ func TestARollbackBetweenClients(t *testing.T) {
 	}
 }
 
-// TestAHostThatWasKilledWithAFormerVolumeOpen is let in: the server has Clade know that nothing on this host uses the volume yet.
-func TestAHostThatWasKilledWithAFormerVolumeOpen(t *testing.T) {
+// The host was killed with the slot's previous volume open. The server tells Clade that nothing on
+// this host uses the volume yet.
+func TestANewServerClearsTheHostsStaleOpenState(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 0)
 	b.idle.Store(true)
@@ -123,7 +124,7 @@ func TestAHostThatWasKilledWithAFormerVolumeOpen(t *testing.T) {
 	}
 }
 
-// lateCopy holds the first write back that a host sends, as a queue does that is stuck.
+// lateCopy delays a host's first write, as a stalled queue would.
 type lateCopy struct {
 	aoelink.Port
 	held *atomic.Bool
@@ -144,8 +145,7 @@ func (p *lateCopy) Send(frames []aoelink.TxFrame) (int, error) {
 	return len(frames), nil
 }
 
-// TestALateCopyOfAnAnsweredWrite does not undo what was written since.
-func TestALateCopyOfAnAnsweredWrite(t *testing.T) {
+func TestADelayedDuplicateDoesNotUndoALaterWrite(t *testing.T) {
 	t.Parallel()
 	const late = 600 * time.Millisecond
 	var held atomic.Bool
@@ -175,8 +175,8 @@ func TestALateCopyOfAnAnsweredWrite(t *testing.T) {
 	}
 }
 
-// TestDisconnect: what a client has written before it took its leave is carried out, also when the volume is silent for long.
-func TestDisconnect(t *testing.T) {
+// This holds even if the volume does not answer for a long time.
+func TestWritesBeforeADisconnectAreCompleted(t *testing.T) {
 	t.Parallel()
 	b := newBench(t, 0)
 	c := b.open(true)

@@ -44,7 +44,7 @@ func pair(t testing.TB) (dialled, accepted net.Conn) {
 	return dialled, accepted
 }
 
-// meet makes a handshake of two keys and returns both sessions.
+// meet runs a handshake between two keys, and returns both sessions.
 func meet(t testing.TB, client, server net.Conn, a, b *Key) (*Session, *Session) {
 	t.Helper()
 	type result struct {
@@ -72,15 +72,15 @@ func meet(t testing.TB, client, server net.Conn, a, b *Key) (*Session, *Session)
 	return here, r.s
 }
 
-// TestRecordsFollowTheHellosAtOnce: TLS must not have read what follows its last record, though that came together with it.
-func TestRecordsFollowTheHellosAtOnce(t *testing.T) {
+// TLS must not consume the sealed record that arrives together with its own last record.
+func TestARecordCanFollowTheHelloImmediately(t *testing.T) {
 	a, b := testKey(t), testKey(t)
 	client, server := pair(t)
 	here, there := meet(t, client, server, a, b)
 	if here.Peer != b.Public || there.Peer != a.Public {
 		t.Fatal("a side knows the other by a wrong key")
 	}
-	go func() { // the accepting side says its hello and goes on
+	go func() { // the server sends its hello, and then a record
 		seal, _, err := there.Records()
 		if err != nil {
 			t.Error(err)
@@ -94,7 +94,7 @@ func TestRecordsFollowTheHellosAtOnce(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	time.Sleep(20 * time.Millisecond) // so that both are there
+	time.Sleep(20 * time.Millisecond) // let both arrive before the first read
 	hello := make([]byte, 5)
 	if _, err := io.ReadFull(here, hello); err != nil || string(hello) != "hello" {
 		t.Fatalf("%q, %v", hello, err)
@@ -120,7 +120,7 @@ func TestRecordsFollowTheHellosAtOnce(t *testing.T) {
 	}
 }
 
-func TestAKeyOutlivesItsFile(t *testing.T) {
+func TestKeyRoundTrip(t *testing.T) {
 	k := testKey(t)
 	same, err := ParseKey(k.Marshal())
 	if err != nil || same.Public != k.Public {
@@ -133,8 +133,7 @@ func TestAKeyOutlivesItsFile(t *testing.T) {
 	}
 }
 
-// TestWhatIsNoNodeIsRefused: garbage that begins as TLS does.
-func TestWhatIsNoNodeIsRefused(t *testing.T) {
+func TestGarbageWithATLSHeaderIsRefused(t *testing.T) {
 	client, server := pair(t)
 	go func() {
 		_, _ = client.Write(append([]byte{FirstByte, 3, 1, 0, 10}, bytes.Repeat([]byte{1}, 10)...))
@@ -145,7 +144,7 @@ func TestWhatIsNoNodeIsRefused(t *testing.T) {
 	}
 }
 
-func TestTokenIsReadAsItIsWritten(t *testing.T) {
+func TestTokenRoundTripAndTypos(t *testing.T) {
 	k := testKey(t)
 	tok, err := NewToken("10.0.0.1:7770", k.Public)
 	if err != nil {
@@ -185,7 +184,7 @@ func FuzzParseToken(f *testing.F) {
 	})
 }
 
-// FuzzServer gives the listening side anything for a client's first words.
+// FuzzServer sends the server arbitrary bytes as the start of a handshake.
 func FuzzServer(f *testing.F) {
 	key := testKey(f)
 	here, there := net.Pipe()
@@ -202,7 +201,7 @@ func FuzzServer(f *testing.F) {
 	})
 }
 
-// recorded is a connection whose other side says what it says, and hears nothing.
+// recorded is a connection that replays fixed input, and discards all output.
 type recorded struct {
 	net.Conn
 	in io.Reader
@@ -214,8 +213,8 @@ func (r *recorded) Close() error                     { return nil }
 func (r *recorded) SetDeadline(time.Time) error      { return nil }
 func (r *recorded) SetWriteDeadline(time.Time) error { return nil }
 
-// TestRecordsUseTheProcessorsAES where it has any: all else costs several times as much.
-func TestRecordsUseTheProcessorsAES(t *testing.T) {
+// With AES instructions, any other cipher costs several times as much.
+func TestRecordsUseAESIfTheCPUHasIt(t *testing.T) {
 	if !cpu.X86.HasAES && !cpu.ARM64.HasAES {
 		need.Missing(t, "a CPU with AES instructions")
 	}

@@ -16,7 +16,7 @@ import (
 	"clade/store"
 )
 
-// founder is a clade recover on a machine of a cluster of two, which listens.
+// founder starts a recovery on machine at of a two-node cluster, and listens for the other machine.
 func founder(t *testing.T, at int, listeners []net.Listener) *Recovery {
 	t.Helper()
 	key, err := secure.NewKey()
@@ -49,8 +49,9 @@ func twoListeners(t *testing.T) (out []net.Listener) {
 	return out
 }
 
-// An operator types clade recover on two machines without --with: the second one names the command that joins the first.
-func TestTheSecondOfTwoFoundersIsSentToTheFirst(t *testing.T) {
+// An operator runs clade recover on two machines without --with. The second prints the command that
+// joins the first.
+func TestTheSecondRecoveryIsReferredToTheFirst(t *testing.T) {
 	t.Parallel()
 	l := twoListeners(t)
 	first := founder(t, 0, l)
@@ -63,18 +64,18 @@ func TestTheSecondOfTwoFoundersIsSentToTheFirst(t *testing.T) {
 	if !errors.As(err, &refused) || !strings.Contains(refused.Next, "clade recover --with "+l[0].Addr().String()) {
 		t.Errorf("the second: %v", err)
 	}
-	if err := first.Alone(t.Context()); err != nil { // it looks again before it founds anything
+	if err := first.Alone(t.Context()); err != nil { // it checks again before it changes anything
 		t.Errorf("the first: %v", err)
 	}
 }
 
-// The machine has another address now, or a name for it, and still listens at the one that the old state has.
-func TestAFounderIsNoRivalOfItself(t *testing.T) {
+// The machine advertises a new address or name, but still listens at the address in the metadata.
+func TestARecoveryDoesNotConflictWithItself(t *testing.T) {
 	t.Parallel()
 	l := twoListeners(t)
 	r := founder(t, 0, l)
 	r.machines[0].Info.Addr = "n1.lan:7770"
-	for range 2 { // it looks again before it founds anything
+	for range 2 { // it checks again before it changes anything
 		if err := r.Alone(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -85,8 +86,7 @@ func TestAFounderIsNoRivalOfItself(t *testing.T) {
 	}
 }
 
-// Both ask at the same time: one of them goes on, whatever comes first.
-func TestOneOfTwoFoundersGoesOn(t *testing.T) {
+func TestExactlyOneOfTwoSimultaneousRecoveriesContinues(t *testing.T) {
 	t.Parallel()
 	for range 20 {
 		l := twoListeners(t)
@@ -106,8 +106,7 @@ func TestOneOfTwoFoundersGoesOn(t *testing.T) {
 	}
 }
 
-// Clusters that have nothing to do with each other may be founded anew at the same time.
-func TestFoundersOfOtherClustersAreNoRivals(t *testing.T) {
+func TestRecoveriesOfDifferentClustersDoNotConflict(t *testing.T) {
 	t.Parallel()
 	a, b := &claims{mine: claim{ID: [16]byte{2}, Cluster: membership.UUID{1}}}, &claim{ID: [16]byte{1}, Cluster: membership.UUID{2}}
 	if v := a.judge(b); v.Stop || a.settle(nil) != nil {
@@ -115,8 +114,9 @@ func TestFoundersOfOtherClustersAreNoRivals(t *testing.T) {
 	}
 }
 
-// Two machines that cannot hear each other see the same disk. The first that founds the cluster has it; the other one changes nothing.
-func TestADiskThatWasTakenIsNotTakenAgain(t *testing.T) {
+// Two machines see the same disk, but cannot reach each other. The first recovery claims the disk,
+// and the second changes nothing.
+func TestOnlyOneRecoveryClaimsASharedDisk(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "disk")
@@ -140,7 +140,7 @@ func TestADiskThatWasTakenIsNotTakenAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := found(both[1], membership.UUID{3}); !errors.As(err, new(*refusal.Error)) {
-		t.Errorf("the second founding: %v", err)
+		t.Errorf("the second recovery: %v", err)
 	}
 	if id := datadir.LoadFounded(filepath.Join(dir, "n2")); id.Node != 0 {
 		t.Errorf("its directory belongs to %+v", id)

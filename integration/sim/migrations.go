@@ -10,7 +10,7 @@ import (
 	"clade/raid"
 )
 
-// empty has all shards of a disk move to others while the volumes are served.
+// empty evacuates a disk while the volumes are served.
 func (o *operator) empty(d raid.DiskID) {
 	asked := false
 	o.want(&task{
@@ -24,20 +24,21 @@ func (o *operator) empty(d raid.DiskID) {
 	})
 }
 
-// mover is an operator who types the commands about moves at any moment, and changes his mind. When the faults are over, all that can end must end.
+// mover plays an operator who starts and cancels migrations at random. After the faults, every
+// migration that can complete must do so.
 type mover struct {
 	w     *world
 	rnd   random
-	asked []*process // those that have yet to answer, once for each request
+	asked []*process // the recipient of each unanswered request
 	moved map[raid.VolumeID]uint64
 
-	layouts float64 // how often he asks for another layout, beside the other commands: some do little else
+	layouts float64 // the weight of layout changes among the commands; they dominate some runs
 }
 
-// moverLooksNs is how often the places of the shards are checked.
+// moverLooksNs is the interval at which the placement of shards is checked.
 const moverLooksNs = 20 * ms
 
-// mover returns the operator of moves. He begins with his first command.
+// mover returns the run's mover, which is created on first use.
 func (j *injector) mover() *mover {
 	if j.moves == nil {
 		j.moves = &mover{w: j.w, rnd: newRandom(j.w.shape.seed, "mover"), moved: map[raid.VolumeID]uint64{}}
@@ -48,14 +49,14 @@ func (j *injector) mover() *mover {
 	return j.moves
 }
 
-// command types one at random.
+// command sends a random command.
 func (m *mover) command(hit func(string, ...any)) {
 	s := m.w.newestState()
 	if s == nil || len(s.Disks) == 0 || len(s.Volumes) == 0 {
 		return
 	}
 	c := m.choose(s)
-	if _, err := plan.DryRun(s, c); err != nil && m.rnd.chance(0.8) { // else another command was faster
+	if _, err := plan.DryRun(s, c); err != nil && m.rnd.chance(0.8) { // otherwise, imitate a lost race
 		return
 	}
 	p := m.w.operator.anyone(s)
@@ -79,7 +80,7 @@ func (m *mover) choose(s *membership.State) membership.Command {
 		class := pick(r, membership.ClassSSD, membership.ClassHDD, membership.ClassAny)
 		return &membership.VolumeMove{Vol: v.ID(), Class: class}
 	}
-	stay := m.w.shape.recovers || m.w.shape.loses // such runs take disks and nodes away by themselves
+	stay := m.w.shape.recovers || m.w.shape.loses // these runs already remove disks and nodes
 	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, m.layouts}) {
 	case 0:
 		return &membership.DiskEvacuate{Disk: d.ID, Gen: d.AttachGen}
@@ -110,13 +111,14 @@ func (m *mover) choose(s *membership.State) membership.Command {
 		if v.Choice.Layout.K == 0 || r.chance(0.15) {
 			return &membership.VolumeMove{Vol: v.ID(), Layout: m.layout(s, v)}
 		}
-		return &membership.SetMoving{Stopped: new(r.chance(0.3))} // the copying rests, and more can happen meanwhile
+		return &membership.SetMoving{Stopped: new(r.chance(0.3))} // a pause leaves time for more faults
 	}
 	return &membership.SetMoving{Stopped: new(false), Fast: new(r.chance(0.5))}
 }
 
-// layout returns one that the cluster may be able to hold. It has the parity with which the volume began at least: the faults count on that. On tight
-// disks a thin volume gets no larger shards: it would fit while it is empty, and its hosts would wait for room later, rightly.
+// layout returns a layout that may fit the cluster. It has at least the volume's original parity,
+// on which fault injection relies. On small disks, a thin volume never gets larger shards: they
+// would fit while it is empty, but its hosts would later run out of space.
 func (m *mover) layout(s *membership.State, v *membership.Volume) raid.Layout {
 	l, domains := raid.Layout{M: v.Data.Layout.M}, len(s.Nodes)
 	for _, x := range m.w.shape.volumes {
@@ -134,7 +136,8 @@ func (m *mover) layout(s *membership.State, v *membership.Volume) raid.Layout {
 	return l
 }
 
-// undo returns a command that takes back what was asked for, or nil if there is nothing. With stuck, only what cannot end.
+// undo returns a command that cancels a random migration, or nil if there is none. If stuck is set,
+// only that blocked migration is considered.
 func (m *mover) undo(s *membership.State, stuck *plan.Blocked) membership.Command {
 	var all []membership.Command
 	for _, d := range s.Disks {
@@ -158,12 +161,12 @@ func (m *mover) undo(s *membership.State, stuck *plan.Blocked) membership.Comman
 	return pick(m.rnd, all...)
 }
 
-// finish lets the moves go on, takes back those that cannot end, and demands the end of all others.
+// finish resumes the migrations, cancels those that lack space, and requires the rest to complete.
 func (m *mover) finish() {
 	said := false
 	spread := m.rnd.chance(0.5)
 	quiet := func() bool { return !slices.ContainsFunc(m.asked, func(p *process) bool { return !p.dead }) }
-	late := false // the last request was sent when no other could come after it
+	late := false // the last request was sent with no other in flight that could override it
 	m.w.operator.want(&task{
 		what: "all moves end",
 		done: func(s *membership.State) bool {
@@ -189,7 +192,8 @@ func (m *mover) finish() {
 	})
 }
 
-// look checks that no failure domain has two shards of an extent, now or once the twins are in place, and switches retired nodes off.
+// look checks that no failure domain holds two shards of an extent, now or after the cutover. It
+// also switches retired nodes off.
 func (m *mover) look() {
 	m.w.sched.after(moverLooksNs, m.look)
 	s := m.w.newestState()
@@ -227,7 +231,8 @@ func (m *mover) look() {
 	}
 }
 
-// apart checks the shards of an extent. Disks that a founding has not found are on no node.
+// apart checks that an extent's shards are in different failure domains. A disk that was missing in
+// a recovery belongs to no node.
 func (m *mover) apart(s *membership.State, v *membership.Volume, shards []raid.Placement) {
 	for i, a := range shards {
 		for _, b := range shards[:i] {
@@ -239,23 +244,23 @@ func (m *mover) apart(s *membership.State, v *membership.Volume, shards []raid.P
 	}
 }
 
-// moving has shards move to other disks all the time, beside the faults of one of the other profiles.
+// moving is a profile that adds continuous migrations to the faults of another profile.
 func moving(s *shape) {
 	r := newRandom(s.seed, "moving")
 	base := r.weighted([]float64{4, 2, 2, 1, 1})
 	[]profile{stressed, damaged, spared, clocksStand, stressed}[base](s)
-	if base == 4 { // moves alone
+	if base == 4 { // only migrations and handoffs
 		s.rates = [faultKinds]float64{faultHandoff: 0.2}
 	}
 	s.nodes, s.disksPerNode, s.spares, s.safetyNs = int(r.between(3, 5)), pick(r, 1, 2, 2), 0, r.between(6, 12)*second
 	s.faultEachNs = r.between(100, 400) * ms
-	if v := &s.volumes[0]; r.chance(0.6) { // several extents, which fill their disks enough to be spread
+	if v := &s.volumes[0]; r.chance(0.6) { // several extents, and disks full enough to be rebalanced
 		v.extentMiB, v.sizeMiB, s.disk.sizeMiB = uint32(v.k), v.k*int(r.between(2, 4)), 40
 	}
 	withMoves(s)
 }
 
-// withMoves adds the commands about moves to the faults of a shape.
+// withMoves adds migration commands to the faults of a shape.
 func withMoves(s *shape) {
 	all := 0.0
 	for _, rate := range s.rates {
@@ -264,7 +269,7 @@ func withMoves(s *shape) {
 	s.rates[faultEmpty], s.livenessNs = max(all*0.7, 1), 30*second
 }
 
-// healNs is how long a disk is lost before its shards move to others; 0: they never do.
+// healNs returns how long a disk must be lost before it is rebuilt on other disks; 0 means never.
 func (s *shape) healNs() int64 {
 	if s.rates[faultEmpty] == 0 {
 		return 0

@@ -26,8 +26,8 @@ func refusedAs(t *testing.T, what string, err error, other string) {
 	}
 }
 
-// TestADiskIsUsedUnderOneNameOnly, whoever insists: two disks that are one would write over each other.
-func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
+// Not even --force adds a second path to a disk, because the two would overwrite each other.
+func TestASecondPathToADiskIsRefused(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 1, 1)
 	l.create(1, raid.Layout{K: 1, UnitBytes: 64 << 10}, 4<<20)
@@ -49,7 +49,7 @@ func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 	refuses(hard, path)
 	refuses(need.LoopDevice(t, path), path)
 
-	n.kill() // somebody writes the second path to the list
+	n.kill() // add the second path to the list by hand
 	if err := datadir.WriteJSON(filepath.Join(n.dir, datadir.DisksFile), []string{path, link}); err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,8 @@ func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 	n.start()
 	l.withDisks(1)
 
-	// Of a file that has no name any more, the kernel does not say that two devices share it, as it does not for a LUN with two cables.
+	// The kernel does not reveal that two loop devices share a deleted file. That imitates a LUN
+	// with two cables.
 	file := filepath.Join(t.TempDir(), "lun")
 	if err := diskformat.MakeFile(file, 64<<20); err != nil {
 		t.Fatal(err)
@@ -84,8 +85,7 @@ func TestADiskIsUsedUnderOneNameOnly(t *testing.T) {
 	}
 }
 
-// TestADiskIsGivenTwice in one command, which founds a cluster or joins one.
-func TestADiskIsGivenTwice(t *testing.T) {
+func TestSetupRefusesTwoPathsToOneDisk(t *testing.T) {
 	dir := t.TempDir()
 	file, link := filepath.Join(dir, "disk"), filepath.Join(dir, "link")
 	if err := errors.Join(diskformat.MakeFile(file, 64<<20), os.Symlink(file, link)); err != nil {

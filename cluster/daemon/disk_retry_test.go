@@ -16,8 +16,9 @@ import (
 	"clade/store/device"
 )
 
-// TestADiskThatHasFailedComesBackByItself when what ailed it is over; nobody is told to replace one that only lacks room.
-func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
+// A failed disk is used again once its fault has ended. Until then, status gives advice that fits
+// the error: a disk that only lacks space need not be replaced.
+func TestAFailedDiskIsRetriedAutomatically(t *testing.T) {
 	var dev atomic.Pointer[device.FaultDevice]
 	l := readyLabWrapping(t, 1, func(_ int, _ string, d device.Device) device.Device {
 		f := device.NewFaultDevice(d)
@@ -41,16 +42,16 @@ func TestADiskThatHasFailedComesBackByItself(t *testing.T) {
 			t.Errorf("%v: %q", x.err, do)
 		}
 		dev.Load().Set(device.Faults{})
-		n.forward(time.Minute) // else it takes half a minute
+		n.forward(time.Minute) // skip the retry delay of 30 s
 		n.until("it is used again", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "open" && s.Health == "healthy" })
 		l.must(<-wrote)
 		l.expectData(c, data, 0)
 	}
 }
 
-// TestADiskThatRecoversLateLeavesItsSuccessorAlone: while a failed disk is tried again, another takes its number. When the recovery of the first
-// one ends, the second one still gets the requests.
-func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
+// A failed disk is replaced while the node is reopening it. When the old disk finally opens,
+// requests must still go to the replacement.
+func TestALateRetryDoesNotDisplaceTheReplacementDisk(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 0, 0)
 	var first atomic.Pointer[device.FaultDevice]
@@ -84,14 +85,14 @@ func TestADiskThatRecoversLateLeavesItsSuccessorAlone(t *testing.T) {
 	healthy := func(s *report.LocalStatus) bool {
 		return volumeIn(s, 1).Health == "healthy" && len(volumeIn(s, 1).InSync) == 3
 	}
-	n.until("the other disk has the data", healthy)
+	n.until("the replacement has the data", healthy)
 	recoverNow()
 	n.until("the first one has recovered", func(s *report.LocalStatus) bool { return localDisk(s, path).State != "recovering" })
 	n.until("this node has forgotten it", func(s *report.LocalStatus) bool { return localDisk(s, path).State == "" })
 	l.write(c, data, 128<<10)
 	if s := n.status(); !healthy(s) || localDisk(s, next).State != "open" {
-		t.Fatalf("the other disk is %+v, the volume %+v", localDisk(s, next), volumeIn(s, 1))
+		t.Fatalf("the replacement is %+v, the volume %+v", localDisk(s, next), volumeIn(s, 1))
 	}
-	l.nodes[0].kill() // now the other disk is needed
+	l.nodes[0].kill() // now reads need the replacement
 	l.expectData(c, data, 128<<10)
 }

@@ -19,8 +19,8 @@ import (
 	"clade/store"
 )
 
-// onlyThirdKnows has three nodes do something that only the third one's disk still knows afterwards. That disk is missing when the cluster is founded anew. It
-// returns the disk's path.
+// onlyThirdKnows runs do, and then reverts disks 1 and 2, so that only disk 3 records the change.
+// It recovers the cluster without disk 3, and returns that disk's path.
 func (l *lab) onlyThirdKnows(do func()) string {
 	l.t.Helper()
 	l.awaitBackups()
@@ -42,9 +42,10 @@ func (l *lab) onlyThirdKnows(do func()) string {
 	return left
 }
 
-// TestAReturningDiskKeepsUnknownVolumes: only disk 3 knows a volume, and is missing when the cluster is founded anew. The cluster then makes other
-// volumes. When disk 3 returns, it keeps the old volume, and all that clade recover needs to serve it from that disk alone.
-func TestAReturningDiskKeepsUnknownVolumes(t *testing.T) {
+// A volume exists only on disk 3, which is missing in the recovery. The cluster then creates
+// another volume. When disk 3 returns, it keeps the orphaned volume, and the metadata that clade
+// recover needs to serve it from that disk alone.
+func TestAReturningDiskKeepsOrphanedVolumes(t *testing.T) {
 	waitsLong(t)
 	t.Parallel()
 	l := readyLab(t, 3, 3)
@@ -98,7 +99,8 @@ func (n *labNode) use(q diskformat.UseRequest) (*diskformat.Use, error) {
 	return &u, err
 }
 
-// keepsUnlessNamed detaches a disk that keeps something, and tries to format it: in its own place, and as a former disk when another one has its place.
+// keepsUnlessNamed detaches a disk with orphaned data, and checks that no command formats it,
+// either before or after another disk has replaced it.
 func (n *labNode) keepsUnlessNamed(path string, d raid.DiskID) {
 	t, ctx := n.lab.t, n.lab.within(patience)
 	t.Helper()
@@ -127,7 +129,7 @@ func (n *labNode) keepsUnlessNamed(path string, d raid.DiskID) {
 	_, err = n.r.disks.Add(ctx, disks.AddRequest{Path: path, Force: true})
 	refused(err, "clade recover")
 	if refused(wipe(), "clade recover"); !slices.Contains(named, "alone") {
-		t.Errorf("the volume that dies is not named: %q", named)
+		t.Errorf("the volume that would be destroyed is not named: %q", named)
 	}
 	restoreDisk := n.lab.saveFile(path)
 	overwriteHead(t, path)

@@ -6,9 +6,10 @@ import (
 	. "clade/raid"
 )
 
-// Of a mirror that was being filled, B is left, and Raft's memory is lost with A. B knows that it lacks something, and nobody knows what. To give A up must not
-// cost what B has. Who wants old data gets those.
-func TestTheLastCopyIsNotEmptied(t *testing.T) {
+// A mirror's disk B is resyncing when disk A and the cluster metadata are lost. B is incomplete,
+// and no record says which blocks it lacks. Discarding A must not erase B, and B is served only if
+// the operator asks for old data.
+func TestTheLastCopyIsNotErased(t *testing.T) {
 	for _, oldData := range []bool{false, true} {
 		tr, o := rostered(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 		o.write(1, 1)

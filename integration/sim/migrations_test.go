@@ -11,8 +11,7 @@ import (
 	"clade/raid"
 )
 
-// TestADiskIsEmptied: the shards of a disk move to another one while initiators read and write. Nobody notices.
-func TestADiskIsEmptied(t *testing.T) {
+func TestADiskIsEvacuatedUnderLoad(t *testing.T) {
 	printRun(t, runSeed(t, 1, options{quiet: true, nodes: 4, tweak: calm(4, 2, 1), script: func(w *world) {
 		w.sleep(500 * ms)
 		from := w.newestState().Slot(0).Data.Members[0].Disk
@@ -22,7 +21,7 @@ func TestADiskIsEmptied(t *testing.T) {
 	}}))
 }
 
-// TestMoveSeeds has shards move all the time, while nodes and disks fail and operators change their minds.
+// Shards migrate continuously, while nodes and disks fail and operators cancel their commands.
 func TestMoveSeeds(t *testing.T) {
 	for _, seed := range []uint64{1, 5} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -34,9 +33,9 @@ func TestMoveSeeds(t *testing.T) {
 	}
 }
 
-// TestNoRoundBeginsBeforeCopiesKnowIt, though the disks that take these copies are slow. So the cluster can be founded anew as soon as the round has
-// begun, without any log (T10).
-func TestNoRoundBeginsBeforeCopiesKnowIt(t *testing.T) {
+// A migration waits for metadata backups even if the disks are slow. The cluster can therefore be
+// recovered without any Raft log as soon as the migration has started (T10).
+func TestAMigrationWaitsForMetadataBackups(t *testing.T) {
 	tweak := func(s *shape) {
 		calm(4, 2, 1)(s)
 		s.recovers, s.afterNs = true, 300*ms
@@ -55,9 +54,9 @@ func TestNoRoundBeginsBeforeCopiesKnowIt(t *testing.T) {
 		if !slices.ContainsFunc(members, func(d raid.DiskID) bool {
 			return w.driverOf(d).copied >= volume().Planned.Index
 		}) {
-			w.fail("the round begins, and one disk at most has a copy of the control state that knows it")
+			w.fail("the migration starts, but at most one disk has a metadata backup that includes it")
 		}
-		w.await("the round is under way", 10*second, func() bool {
+		w.await("the migration is running", 10*second, func() bool {
 			return len(volume().Data.Dests) > 0 && volume().Data.Active
 		})
 		w.loseAllLogs()
@@ -69,7 +68,7 @@ func TestNoRoundBeginsBeforeCopiesKnowIt(t *testing.T) {
 	}}))
 }
 
-// TestAVolumeGetsMoreParity while it is served, and then bears the loss of two nodes' disks.
+// A volume gains a parity shard while it is served, and then tolerates the loss of two nodes.
 func TestAVolumeGetsMoreParity(t *testing.T) {
 	tweak := func(s *shape) {
 		calm(5, 2, 1)(s)

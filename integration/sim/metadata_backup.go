@@ -10,16 +10,16 @@ import (
 	"clade/store/raftlog"
 )
 
-// Nodes keep copies of the control state on their disks, as the runtime does, in runs that need them: a cluster is founded anew from those.
+// In runs that recover the cluster, nodes write metadata backups to their disks, as real nodes do.
 
-// copyKeeper is what a process knows of the copies on its disks.
+// copyKeeper tracks the metadata backups on the disks of one process.
 type copyKeeper struct {
 	policy diskpolicy.Copies[*driver]
-	told   []uint64 // what the node was told last
-	plans  int      // only the newest one counts
+	told   []uint64 // the Raft indices that were last reported to the node
+	plans  int      // counts the timers; all but the newest are ignored
 }
 
-// keepCopies lets each disk of a process keep a copy of the control state, as new as the policy wants it.
+// keepCopies schedules the next metadata backup for the time that the policy asks for.
 func (p *process) keepCopies() {
 	if !p.w.shape.recovers {
 		return
@@ -34,7 +34,7 @@ func (p *process) keepCopies() {
 	})
 }
 
-// hurryCopies has copies written for which an answer waits.
+// hurryCopies brings the next backup forward, because a reply is waiting for it.
 func (p *process) hurryCopies() {
 	p.copies.policy.Rush()
 	p.keepCopies()
@@ -52,7 +52,7 @@ func (p *process) writeCopies() {
 	p.tellCopies()
 }
 
-// tellCopies tells the node up to where the copies on its disks go.
+// tellCopies reports the Raft index of each disk's backup to the node.
 func (p *process) tellCopies() {
 	own := p.copies.policy.Indices()
 	if p.copies.told == nil || !slices.Equal(own, p.copies.told) {
@@ -61,7 +61,7 @@ func (p *process) tellCopies() {
 	}
 }
 
-// keepCopy writes one copy while the disk goes on.
+// keepCopy writes one backup while the disk continues to serve requests.
 func (d *driver) keepCopy(c *membership.Backup) {
 	c.Writer, c.WallMs = d.p.h.id(), d.p.w.sched.nowNs/ms
 	data, err := c.Encode()
@@ -106,7 +106,7 @@ func (d *driver) keepCopy(c *membership.Backup) {
 	})
 }
 
-// copied reports whether the copy on each disk includes the control state up to an index.
+// copied reports whether every disk has a metadata backup that includes index.
 func (w *world) copied(index uint64) bool {
 	for _, h := range w.hosts {
 		for _, d := range h.disks {
@@ -118,7 +118,7 @@ func (w *world) copied(index uint64) bool {
 	return true
 }
 
-// newestCopy returns the newest control state on the host's disks that a node of a cluster learns from, or nil.
+// newestCopy returns the newest backup on the host's disks that applies to its cluster, or nil.
 func (h *host) newestCopy() (newest *membership.Backup) {
 	for _, d := range h.disks {
 		copies, err := store.ReadCopies(d.dev)
@@ -134,8 +134,8 @@ func (h *host) newestCopy() (newest *membership.Backup) {
 	return newest
 }
 
-// catchUp checks whether the host's disks have a newer control state than its directory, as a node does before it starts. It returns false if the
-// node must not start, because its cluster was founded anew since.
+// catchUp updates the host's data directory if its disks hold newer metadata, as a starting node
+// does. It returns false if the node must not start, because the cluster has since been recovered.
 func (h *host) catchUp() bool {
 	if !h.w.shape.recovers {
 		return true

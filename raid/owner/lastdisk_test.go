@@ -6,14 +6,15 @@ import (
 	. "clade/raid"
 )
 
-// The last copy's disk says that it cannot be read now. Its initiator waits, and gets no error: that would make its file system read-only.
+// The disk with the last copy temporarily refuses reads. The initiator must wait, because an error
+// would make its file system read-only.
 func TestAReadWaitsForTheLastDisk(t *testing.T) {
 	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
 	tr.serve().write(0, 1)
 	tr.pass(second)
 	tr.leaveOut(diskB, DiskSet{diskA})
 	tr.owners[0].kill()
-	w := tr.serve() // that has nothing in its cache
+	w := tr.serve() // a new owner, with an empty cache
 	w.refuse = is[*ReqRead]
 	w.o.Read(tr.now, &IO{Token: 999, Bytes: BlockBytes})
 	tr.pass(5 * second)

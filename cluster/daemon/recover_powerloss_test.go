@@ -16,8 +16,8 @@ import (
 	"clade/store/device"
 )
 
-// The power fails while a cluster is founded anew: before node.json has its name, or before a disk has been told. Each time the same command, or the
-// start of the node, goes on.
+// The power fails during a recovery, before node.json is in place or before the disk is relabelled.
+// Repeating the command completes the first case, and starting the node completes the second.
 func TestRecoverAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 1, 1)
@@ -53,12 +53,12 @@ func TestRecoverAfterAPowerCut(t *testing.T) {
 		l.withDisks(1)
 		got := make([]byte, len(data))
 		if err := c.ReadAt(l.within(patience), got, 0); err != nil || !bytes.Equal(got, data) {
-			t.Fatalf("%s: the data are not what they were: %v", cut, err)
+			t.Fatalf("%s: the data has changed: %v", cut, err)
 		}
 		if n.copied(); cut == "before the disk" {
 			l.stopAll()
 			if now := n.diskIdentity(); now.Cluster == was.Cluster {
-				t.Errorf("%s: the disk still is of the former cluster", cut)
+				t.Errorf("%s: the disk still belongs to the previous cluster", cut)
 			}
 		}
 	}
@@ -78,8 +78,9 @@ func (n *labNode) diskIdentity() store.Identity {
 	return x
 }
 
-// One of the machines loses its power before it knows that the cluster is founded: the same command on both goes on, and one that knows it stays as it is.
-func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
+// The joining machines lose power before they learn the recovery's result. Repeating the commands
+// completes the same recovery.
+func TestRecoverResumesAfterJoiningMachinesLosePower(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 3)
 	l.awaitBackups()
@@ -152,7 +153,8 @@ func TestRecoverGoesOnWithMachinesThatHaveNotHeard(t *testing.T) {
 	l.startAll()
 	l.withDisks(3)
 
-	// The power went before the confirmations came. Later the others lose their directories: this is another disaster, not the rest of the first.
+	// The confirmations were not recorded, but the cluster has run since. A later clade recover
+	// must start a new recovery instead of resuming the first.
 	at.until("all nodes vote", func(*report.LocalStatus) bool { return at.voters() == 3 })
 	l.stopAll()
 	forgetConfirmations()

@@ -16,15 +16,16 @@ import (
 	"clade/membership"
 )
 
-// middle is a machine between two nodes. It passes on what the dialling side says record by record, and changes what change changes.
+// middle is a man in the middle between two nodes. It forwards the dialling side's records, and
+// passes each sealed record through change.
 type middle struct {
 	t      *testing.T
 	to     string
-	change func(no int, record []byte) [][]byte // sealed records only, from 1 on; nil: what it returns ends the connection
-	seen   chan int                             // numbers of sealed records that have come
+	change func(no int, record []byte) [][]byte // no starts at 1; a nil element closes the connection
+	seen   chan int                             // the number of each sealed record that arrives
 
 	mu    sync.Mutex
-	said  []byte // all that the dialling sides have said, handshakes included
+	said  []byte // everything that the dialling side has sent, including handshakes
 	conns []net.Conn
 }
 
@@ -34,7 +35,7 @@ func newMiddle(t *testing.T, to string, change func(int, []byte) [][]byte) *midd
 	return m
 }
 
-// dial is a Transport's.
+// dial implements Transport.Dial.
 func (m *middle) dial(context.Context, string) (net.Conn, error) {
 	there, err := net.Dial("tcp", m.to)
 	if err != nil {
@@ -64,7 +65,8 @@ func (m *middle) hangUp() {
 	}
 }
 
-// pass moves records of TLS, and then sealed ones, whose length has four bytes of which the first is always 0.
+// pass forwards TLS records, and then sealed records. A sealed record is recognized by its
+// four-byte length, whose first byte is always 0.
 func (m *middle) pass(from io.Reader, to io.Writer) {
 	for no := 0; ; {
 		head := make([]byte, 5)
@@ -101,7 +103,7 @@ func (m *middle) pass(from io.Reader, to io.Writer) {
 	}
 }
 
-// knowing returns two meshes that know each other by their keys, as in a cluster after 'upgrade finish'.
+// knowing returns two meshes that know each other's keys.
 func knowing(t *testing.T) (a, b *Mesh, ca, cb *collected) {
 	t.Helper()
 	ka, kb := newKeys(t), newKeys(t)
@@ -116,8 +118,8 @@ func isDown(x any) bool {
 	return ok
 }
 
-// TestNothingIsTakenOfWhatTheMiddleChanges: the receiving node hears whole messages up to the change, and then that the connection is over.
-func TestNothingIsTakenOfWhatTheMiddleChanges(t *testing.T) {
+// The receiver gets all messages before the tampered record, and none after it.
+func TestTamperingEndsTheConnection(t *testing.T) {
 	const messagesSent, changed = 8, 4
 	var held []byte
 	forged := func() (frame []byte) {
@@ -140,9 +142,9 @@ func TestNothingIsTakenOfWhatTheMiddleChanges(t *testing.T) {
 			held = r
 			return [][]byte{}
 		},
-		"leaves out": func([]byte, bool) [][]byte { return [][]byte{} },
-		"truncates":  func(r []byte, _ bool) [][]byte { return [][]byte{r[:len(r)/2], nil} },
-		"goes on in plain text": func([]byte, bool) [][]byte {
+		"drops":     func([]byte, bool) [][]byte { return [][]byte{} },
+		"truncates": func(r []byte, _ bool) [][]byte { return [][]byte{r[:len(r)/2], nil} },
+		"continues in plain text": func([]byte, bool) [][]byte {
 			return [][]byte{forged}
 		},
 		"puts plain text into a record": func([]byte, bool) [][]byte {
@@ -164,7 +166,7 @@ func TestNothingIsTakenOfWhatTheMiddleChanges(t *testing.T) {
 				conn.Flush()
 				select {
 				case <-between.seen: // one record for each message
-				case <-conn.done: // the connection is over
+				case <-conn.done: // the connection has ended
 				}
 			}
 			items := cb.until(t, "the end", func(x []any) bool { return slices.ContainsFunc(x, isDown) })
@@ -183,14 +185,14 @@ func TestNothingIsTakenOfWhatTheMiddleChanges(t *testing.T) {
 				want = changed // the first of the two is genuine
 			}
 			if len(got) != want {
-				t.Errorf("%d messages were taken, want %d", len(got), want)
+				t.Errorf("%d messages were accepted, want %d", len(got), want)
 			}
 		})
 	}
 }
 
-// TestARecordedConnectionIsWorthNothing: all that a node has said, handshake included, said again.
-func TestARecordedConnectionIsWorthNothing(t *testing.T) {
+// The replay includes the handshake.
+func TestAReplayedConnectionIsRejected(t *testing.T) {
 	a, b, ca, cb := knowing(t)
 	between := newMiddle(t, b.Addr(), nil)
 	a.opt.Transport.Dial = between.dial
@@ -203,7 +205,7 @@ func TestARecordedConnectionIsWorthNothing(t *testing.T) {
 	said := bytes.Clone(between.said)
 	between.mu.Unlock()
 	again := connect(t, b.Addr())
-	_, _ = again.Write(said)          // it may be hung up on meanwhile
+	_, _ = again.Write(said)          // the node may close the connection first
 	_, _ = io.Copy(io.Discard, again) // until the node hangs up
 	items := cb.until(t, "anything", func([]any) bool { return true })
 	if len(ups(items)) != 1 || len(messages(items)) != 1 {
@@ -211,8 +213,9 @@ func TestARecordedConnectionIsWorthNothing(t *testing.T) {
 	}
 }
 
-// TestNobodyIsTalkedIntoPlainText: the middle ends each TLS handshake, as a node of the former release does, or makes one of its own.
-func TestNobodyIsTalkedIntoPlainText(t *testing.T) {
+// The man in the middle either aborts each TLS handshake, like a node without TLS, or completes it
+// with its own key.
+func TestANodeCannotBeDowngradedToPlainText(t *testing.T) {
 	for _, own := range []bool{false, true} {
 		a, b, ca, _ := knowing(t)
 		l := listen(t)
@@ -241,7 +244,7 @@ func TestNobodyIsTalkedIntoPlainText(t *testing.T) {
 		a.SetPeers([]Peer{{2, l.Addr().String()}})
 		for range 3 {
 			if x := <-first; x != secure.FirstByte {
-				t.Errorf("the node goes on in plain text: its first byte is %#x", x)
+				t.Errorf("the node continues in plain text: its first byte is %#x", x)
 			}
 		}
 		ca.mu.Lock()

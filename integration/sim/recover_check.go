@@ -7,8 +7,9 @@ import (
 	"clade/raid"
 )
 
-// refounded begins anew with what speaks of epochs: Raft has forgotten some, and their ends may be others now. What was sent keeps its name, what
-// disks have promised stays promised, and the history judges every answer that was ever given.
+// refounded resets the checks that depend on epochs, because a recovery forgets some epochs, and
+// may end them at other seqs. The records of sent batches and of the disks' promises remain, and
+// the history still checks every reply.
 func (c *invariants) refounded(s *membership.State) {
 	clear(c.commits)
 	clear(c.ended)
@@ -24,7 +25,7 @@ func (c *invariants) refounded(s *membership.State) {
 		x.held, x.verified = nil, 0
 	}
 	for _, v := range s.Volumes {
-		for _, m := range v.Data.Members { // a disk that has given all its shards away may have deleted the volume, and makes it again
+		for _, m := range v.Data.Members { // an evacuated disk may have deleted the volume, and recreates it
 			if x := c.shadowOf(m.Disk, v.ID()); x != nil && v.UsedMiB(m.Disk) == 0 {
 				x.comes = true
 			}
@@ -32,7 +33,8 @@ func (c *invariants) refounded(s *membership.State) {
 	}
 }
 
-// anyDiskWorks reports whether a disk could take a copy of the control state. Without one, answers do not wait for copies.
+// anyDiskWorks reports whether some disk could store a metadata backup. If none can, replies do not
+// wait for backups.
 func (w *world) anyDiskWorks() bool {
 	for _, h := range w.hosts {
 		if h.proc == nil {
@@ -47,12 +49,13 @@ func (w *world) anyDiskWorks() bool {
 	return false
 }
 
-// settingsLostNs is how old a config string, mask or reservation may be that is lost with all logs, if nobody was told that it is set: disks have a
-// copy of the control state that is a second old at most, while nodes live.
+// settingsLostNs is the maximum age of an unacknowledged config string, mask or reservation that
+// may be lost with all Raft logs. Running nodes back up the metadata within this time.
 const settingsLostNs = second
 
-// refounded takes the settings with which a volume goes on. If all that was left has been found they are those of a moment in the cluster's last
-// second, and not older than any change that was answered: that waits until more disks have a copy of the control state than may fail.
+// refounded records a volume's settings after a recovery. If all machines took part, the settings
+// must date from the cluster's last second. They must also include every acknowledged change,
+// because an acknowledgement waits for metadata backups on more disks than may fail.
 func (c *controlHistory) refounded(now *aoe.Control, lastNs, atNs int64, all bool) {
 	from := lastNs - settingsLostNs
 	text := func(list []aoe.MAC) string {
@@ -68,7 +71,8 @@ func (c *controlHistory) refounded(now *aoe.Control, lastNs, atNs int64, all boo
 		value   uint64
 	}{{cmdConfig, &c.config, c.strings.id(string(now.Config))}, {cmdReserve, &c.reserve, c.lists.id(text(now.Reserved))}, {cmdMask, &c.mask, c.masks.id(text(now.Mask))}} {
 		if all {
-			start := max(from, c.lastKept(x.command)) // and before the write that follows: operations that touch may be in any order
+			// This read ends before the write below, or the checker could reorder the two.
+			start := max(from, c.lastKept(x.command))
 			*x.ops = append(*x.ops, register.Op{Start: start, End: max(start, atNs-1), Value: x.value,
 				Label: "found when the cluster was recovered"})
 		}
@@ -94,7 +98,7 @@ func (c *controlHistory) refounded(now *aoe.Control, lastNs, atNs int64, all boo
 	c.foundedNs = atNs
 }
 
-// lastKept returns the time after the newest answer that promises that a setting is kept.
+// lastKept returns the time just after the newest reply that guarantees a setting to be durable.
 func (c *controlHistory) lastKept(command byte) (at int64) {
 	for _, r := range c.requests {
 		if r.command == command && r.changes && r.answered && !r.uncopied {

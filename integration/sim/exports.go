@@ -14,17 +14,18 @@ import (
 	"clade/raid"
 )
 
-// viewer is a backup host with its operator. It has a snapshot of its keeper's slot shown, reads it over the SAN, and has it hidden again, while the
-// keeper goes on deleting and rolling back. From the answer to its show until it asks for the hide, the snapshot has to stay, and to be served.
+// viewer plays a backup host and its operator. It exports a snapshot, reads it over the SAN, and
+// unexports it, while the volume's keeper continues to delete and roll back snapshots. The snapshot
+// must exist and be served from the reply to the export until the request to unexport it.
 type viewer struct {
-	keeper // for its requests
+	keeper // sends the admin requests
 	ports  []*etherPort
 	mac    aoe.MAC
-	dev    *initiator.Device // nil: it does not read
-	tried  map[string]bool   // each snapshot is shown once, so that no late hide is meant for it
+	dev    *initiator.Device // nil unless the viewer is reading
+	tried  map[string]bool   // each snapshot is exported only once, so a delayed unexport cannot hit it
 }
 
-// Each viewer uses so many slots by turns, from viewerSlot on.
+// Each viewer cycles through its own viewerSlots slots. The first viewer's begin at viewerSlot.
 const (
 	viewerSlot  = 32
 	viewerSlots = 24
@@ -43,7 +44,7 @@ func newViewer(w *world, slot membership.Slot) *viewer {
 	return v
 }
 
-// choose hides what is shown, or else shows another snapshot.
+// choose unexports the exported snapshot, if there is one, and otherwise may export another.
 func (v *viewer) choose() {
 	w := v.w
 	v.dev, v.idle = nil, false
@@ -81,7 +82,7 @@ func (v *viewer) choose() {
 	})
 }
 
-// open reads all blocks of a shown snapshot that initiators have ever sent a write for.
+// open reads every block of an exported snapshot for which an initiator has ever sent a write.
 func (v *viewer) open(h *volumeHistory, x *moment, slot membership.Slot, size uint64) {
 	w := v.w
 	w.count.hit("snapshot shown")
@@ -90,7 +91,7 @@ func (v *viewer) open(h *volumeHistory, x *moment, slot membership.Slot, size ui
 		return
 	}
 	v.turn++
-	// A host that has no previous snapshot of the slot open.
+	// Use a new MAC, so that the host does not still have the slot's previous snapshot open.
 	v.mac = aoe.MAC{0x02, 0x1B, 0, byte(position(v.slot)), byte(v.number >> 8), byte(v.number)}
 	v.dev = initiator.NewDevice(initiator.Config{MAC: v.mac, Shelf: shelfOf(slot), Slot: slot.Minor(),
 		DiscoverEachNs: 200 * ms,
@@ -104,14 +105,14 @@ func (v *viewer) open(h *volumeHistory, x *moment, slot membership.Slot, size ui
 	v.follow(h, x, slot, reads, 0)
 }
 
-// viewerDepth is how many reads a viewer has under way.
+// viewerDepth is a viewer's queue depth.
 const viewerDepth = 16
 
-// follow looks after the reads every few milliseconds. So many of them have been submitted.
+// follow submits reads[submitted:], polls until all reads are complete, and checks their data.
 func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads []*initiator.Op, submitted int) {
 	w, now := v.w, v.w.sched.nowNs
 	if x.gone && !w.shape.recovers && !h.losses.rewound {
-		w.fail("slot %d: snapshot %s was deleted while it was shown", v.slot, x.name)
+		w.fail("slot %d: snapshot %s was deleted while it was exported", v.slot, x.name)
 	}
 	if s := w.newestState(); s != nil && !v.served(s.Volume(raid.VolumeID(h.vol)), slot) {
 		v.later()
@@ -129,7 +130,7 @@ func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads
 	for _, op := range reads {
 		unexpected := errors.As(op.Err, new(*initiator.ATAError)) && !w.shape.damage && !w.shape.recovers
 		if unexpected && !w.history.exempt.when(lostData, h.salvaged()) {
-			w.fail("slot %d: shown snapshot %s: %v", v.slot, x.name, op.Err)
+			w.fail("slot %d: exported snapshot %s: %v", v.slot, x.name, op.Err)
 		}
 		if op.Err != nil { // or the host was detached
 			v.later()
@@ -142,7 +143,7 @@ func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads
 	v.later()
 }
 
-// served reports whether the viewer can expect answers from a slot. The state may be older than the answer to its show.
+// served reports whether the viewer can expect replies from a slot. mv may predate the export.
 func (v *viewer) served(mv *membership.Volume, slot membership.Slot) bool {
 	if mv == nil || !mv.Control.Allows(v.mac) || !mv.Access.Admits(v.mac) {
 		return false
@@ -157,7 +158,8 @@ func (v *viewer) send() {
 	}
 }
 
-// judgeShown reports whether a process has answered for a shown snapshot. Only the owner of its volume may, from the snapshot's own MACs.
+// judgeShown reports whether a frame is a reply for an exported snapshot. It fails the run unless
+// the volume's owner has sent that reply from one of the snapshot's own MACs.
 func (p *process) judgeShown(path int, frame []byte) bool {
 	mv, x := membership.ExportInSlot(p.node.State().Volumes, frameSlot(frame))
 	if x == nil {

@@ -13,7 +13,7 @@ import (
 	"clade/integration/wait"
 )
 
-// writeOldTable writes a partition table to both ends of a disk, as sgdisk restores it from the backup of one that the disk had long ago.
+// writeOldTable makes sgdisk restore a saved partition table, which overwrites both ends of a disk.
 func writeOldTable(t *testing.T, disk string) {
 	t.Helper()
 	need.Program(t, "sgdisk", "gdisk")
@@ -32,9 +32,9 @@ func writeOldTable(t *testing.T, disk string) {
 	}
 }
 
-// TestAllHeadsOverwritten: a partitioning tool has written to the disks of all nodes, and in one case all data directories are lost, too. The operator types
-// what the program says, and the load goes on.
-func TestAllHeadsOverwritten(t *testing.T) {
+// A partitioning tool has written to the disks of all nodes. In one case, all data directories are
+// lost too. After the operator has run the recommended commands, the load resumes.
+func TestAllDiskHeadersAreRepaired(t *testing.T) {
 	t.Parallel()
 	for _, look := range []string{"status", "recover --disk /dev/sdb"}[:rounds(1, 2)] {
 		t.Run(look, func(t *testing.T) {
@@ -74,12 +74,12 @@ func TestAllHeadsOverwritten(t *testing.T) {
 
 var repairAdvice = regexp.MustCompile(`write it back: clade (disk repair \S+[^.\s])`)
 
-// repairs types at a node what a command there advises.
+// repairs runs the command look on a node, and then the repair command that it recommends.
 func (d *dialogue) repairs(node, look string) {
 	d.t.Helper()
 	text := wait.For(d.t, node+"# clade "+look+" says how to repair the disk", func() string {
 		text, _ := d.try(node, look)
-		return strings.Join(strings.Fields(text), " ") // its lines end anywhere
+		return strings.Join(strings.Fields(text), " ") // undo the line wrapping
 	}, repairAdvice.MatchString)
 	repair := repairAdvice.FindStringSubmatch(text)[1]
 	d.t.Logf("%s# clade %s\n%s", node, repair, d.run(node, repair))
