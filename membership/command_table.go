@@ -24,6 +24,7 @@ var commands = byName(
 	core[NodeBoot]("node_boot"),
 	core[NodeMachine]("node_machine"),
 	core[NodeListeners]("node_listeners"),
+	core[NodeStop]("node_stop"),
 	core[NodeDead]("node_dead"),
 	core[NodeRevoke]("node_revoke"),
 	operators[SetDraining]("set_draining"),

@@ -105,6 +105,9 @@ const (
 	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
 
 	CapPacedDisks Capability = 14 // raid.TraitPaced
+
+	CapStopWait       Capability = 14 // NodeStop, Node.Stop
+	CapNamedListeners Capability = 14 // config.toml may have host names in nvme.listen
 )
 
 // At reports whether a cluster at the given feature level has the capability.

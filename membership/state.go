@@ -72,6 +72,8 @@ type Node struct {
 	NVMe Listeners `json:"nvme,omitempty"` // feature level 12
 
 	Drains DrainScopes `json:"drains,omitempty"` // why it is Draining, if known; feature level 13
+
+	Stop StopRequest `json:"stop,omitzero"` // feature level 14
 }
 
 // DiskState says whether a disk can be used.

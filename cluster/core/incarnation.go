@@ -111,7 +111,7 @@ func (n *Node) beatAfter(ns int64) {
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	hb.Violations = m.Violations[:min(len(m.Violations), violationsReported)]
 	hb.Apart = n.peers.apart(n.group.State())
-	n.book.own.reportHosts(n.nvme.target, &hb.Sync, &n.ready)
+	n.book.reportHosts(n.nvme.target, &hb.Sync, &n.ready)
 	hb.Sync.Follows = n.book.followed()
 	n.heartbeatFrom(n.opt.ID, hb) // which adds the last fields
 	mayComplete := n.book.own.mayComplete(n.now)

@@ -302,6 +302,7 @@ func beyondVolumes(r membership.Result) bool {
 func (n *Node) syncState(all bool) {
 	s := n.group.State()
 	n.lease.SetVoters(s.Voters)
+	n.lease.FollowStop(s)
 	n.followSettings()
 	if all {
 		n.peers.rooms.follow(s, n.opt.ID)

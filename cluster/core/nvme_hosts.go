@@ -119,11 +119,17 @@ func (x *nvmeFront) PeerSessions(id raid.VolumeID) iter.Seq2[[]nvme.Session, boo
 }
 
 // reportHosts is called for each heartbeat. The target is nil if this node does not listen.
-func (t *ownReports) reportHosts(tg *target.Target, sync *wire.ReportSync, out *outlet) {
+func (b *peerBook) reportHosts(tg *target.Target, sync *wire.ReportSync, out *outlet) {
 	if tg == nil {
 		return
 	}
-	t.addSessions(sync, tg.ChangedSessions())
+	t := &b.own
+	changes := tg.ChangedSessions()
+	for id := range changes {
+		b.hosts.connected(out.now, id, t.controllers.byVolume[id])
+	}
+	t.addSessions(sync, changes)
+	sync.ShutDown = tg.TakeShutdowns()
 	t.events.connections(t.controllers.byVolume, out)
 	t.events.refusals(tg, out)
 }

@@ -17,6 +17,7 @@ type peerBook struct {
 	own     ownReports
 	rows    []peerRow // sorted by node
 	sent    sentLoads
+	hosts   recentHosts
 	machine Machine // what this node reports about its own machine
 }
 
@@ -91,8 +92,10 @@ func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (bef
 		before = r.hb
 	}
 	if from != b.self {
+		b.hosts.follow(r, hb)
 		r.reports.take(hb, before != nil)
 	}
+	b.hosts.shutDown(nowNs, hb.Sync.ShutDown)
 	if r.hb != nil {
 		r.stall.Note(nowNs, nowNs-r.heard)
 	}

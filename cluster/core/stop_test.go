@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
 	"clade/membership"
 )
@@ -90,4 +91,42 @@ func TestAllNodesHaveNewAddresses(t *testing.T) {
 		strings.Contains(fmt.Sprint(s.Problems), "clade serve") {
 		t.Errorf("%+v", s.Problems)
 	}
+}
+
+func TestAnNVMeHostCountsUntilItDisconnectsCleanly(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	expect := func(when string, afterNs int64, want bool) {
+		t.Helper()
+		l.pass(afterNs)
+		for _, b := range l.boxes[:2] {
+			if got := b.node.StopView(l.now).InUse[vol]; got != want {
+				t.Fatalf("%s: on node %d, in use is %t", when, b.id, got)
+			}
+		}
+	}
+	disconnect := func(p *nvmePath) { // as Linux does
+		p.io.hangUp()
+		l.pass(100 * ms)
+		p.admin.await(p.admin.send(nvme.NewSetProperty(nvme.PropertyConfig, nvme.ConfigEnable|1<<14), nil))
+		p.admin.hangUp()
+	}
+	expect("attached", 0, false)
+	first, other := l.box(1).path(vol), l.box(3).path(vol)
+	disconnect(first)
+	expect("one idle path is left", 200*ms, true)
+	disconnect(other)
+	expect("disconnected", 200*ms, false)
+
+	l.box(3).path(vol)
+	l.pass(200 * ms)
+	l.box(3).kill()
+	expect("the node of its only path is down", 2*second, true)
+	l.box(3).start(true)
+	expect("that node has restarted", 2*second, true)
+
+	broken := l.box(1).path(vol)
+	l.pass(200 * ms)
+	broken.admin.hangUp()
+	expect("it may still reconnect", hostReturnNs-second, true)
+	expect("it has not reconnected", 2*second, false)
 }

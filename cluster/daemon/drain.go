@@ -38,6 +38,7 @@ func (r *Runtime) Drain(ctx context.Context) error {
 		if n := r.node.State().Node(r.id.Node); n != nil {
 			row, draining = n.ID, n.Draining
 		}
+		r.node.AnnounceStop(clock.BootNs())
 		others = r.peers.hasSuccessor(r.node.State())
 		off = r.node.State().SiteOff()
 	})

@@ -20,6 +20,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 const (
@@ -54,6 +55,7 @@ type boot struct {
 	proven  bool      // the proof has been used
 	refused error     // why our last NodeBoot was rejected for a lasting reason; nil: it was not
 	current bool      // everything that was agreed before this process began has applied here
+	final   bool      // see Final
 	askedNs int64     // when NodeBoot was last proposed; 0: it is due
 	write   uint64    // id of the write that makes the new term durable; 0: none is under way
 }
@@ -99,7 +101,7 @@ func (l *Lease) Step(nowNs int64, s *membership.State) (ask *membership.NodeBoot
 		return nil, 0
 	}
 	row := s.Node(l.node)
-	if row == nil {
+	if row == nil || (b.final && !rule.Off("STOP_FINAL")) {
 		return nil, 0
 	}
 	proof := row.Held && !b.proven && b.proof == row.Term
@@ -112,6 +114,17 @@ func (l *Lease) Step(nowNs int64, s *membership.State) (ask *membership.NodeBoot
 	b.askedNs = nowNs
 	return &membership.NodeBoot{Node: l.node, Term: row.Term, Proof: proof}, held
 }
+
+// FollowStop notes whether the applied state permits this process to stop.
+func (l *Lease) FollowStop(s *membership.State) {
+	if row := s.Node(l.node); row != nil && row.Term == l.term && row.Stopping() {
+		l.boot.final = true
+	}
+}
+
+// Final reports whether this process has had permission to stop. It then begins no other term,
+// because the other nodes would count on it again.
+func (l *Lease) Final() bool { return l.boot.final }
 
 // AskAgain makes the next NodeBoot due immediately, because the last one may be lost.
 func (l *Lease) AskAgain() { l.boot.askedNs = 0 }

@@ -63,10 +63,9 @@ func (v *volumeStanding) reachedAt(x *nodeStanding) bool {
 	return x.serves && x.offers.Serves(v.needs) && (v.owners == nil || slices.Contains(v.owners, x.id))
 }
 
-// stopping says what would happen if some nodes stopped together.
-func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
-	stays := func(id raid.NodeID) bool { return !slices.Contains(ids, id) }
-	var rest []*nodeStanding // nodes that would still hear a majority of the voters
+// remaining returns the nodes that would still hear a majority of the voters without some nodes.
+func (s *standing) remaining(without []raid.NodeID) (rest []*nodeStanding) {
+	stays := func(id raid.NodeID) bool { return !slices.Contains(without, id) }
 	for i := range s.nodes {
 		x := &s.nodes[i]
 		heard := func(v raid.NodeID) bool { return stays(v) && s.hears(x, v, stays) }
@@ -74,13 +73,24 @@ func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
 			rest = append(rest, x)
 		}
 	}
+	return rest
+}
+
+// servedBy reports whether one of the candidates could serve the volume without some nodes' disks.
+func (v *volumeStanding) servedBy(candidates []*nodeStanding, without []raid.NodeID) bool {
+	return slices.ContainsFunc(candidates, func(x *nodeStanding) bool {
+		return v.reachedAt(x) && (v.keeps(v.whole.And(x.reach), without) || rule.Off("STOP_SHARDS"))
+	})
+}
+
+// stopping says what would happen if some nodes stopped together.
+func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
+	stays := func(id raid.NodeID) bool { return !slices.Contains(ids, id) }
+	rest := s.remaining(ids)
 	out := &StopStatus{May: len(rest) > 0}
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		canServe := func(x *nodeStanding) bool {
-			return v.reachedAt(x) && (v.keeps(v.whole.And(x.reach), ids) || rule.Off("STOP_SHARDS"))
-		}
-		if v.served && !slices.ContainsFunc(rest, canServe) {
+		if v.served && !v.servedBy(rest, ids) {
 			out.May = false
 			out.Volumes = append(out.Volumes, v.address)
 		} else if v.served && v.parent != "" && slices.Contains(out.Volumes, v.parent) {
@@ -216,6 +226,7 @@ func (s *standing) node(id raid.NodeID) *nodeStanding {
 // stopProblems fills in which nodes may stop now. HEALTHY includes that each node may stop whose
 // loss the cluster tolerates, except during the seconds in which a host connects.
 func (w *View) stopProblems(out *Status, due PathDeadlines) {
+	w.stopWaitProblems(out)
 	s := w.standing(out)
 	for _, pair := range s.apart() {
 		a, b := out.Node(pair[0]), out.Node(pair[1])
@@ -300,15 +311,23 @@ func (w *View) standing(st *Status) *standing {
 			out.failing = append(out.failing, d.ID)
 		}
 	}
+	var gone raid.DiskSet // the heartbeats of other nodes may still list these disks
 	for i := range st.Nodes {
 		x := &st.Nodes[i]
-		row := nodeStanding{id: x.ID, name: x.Name, up: x.State == "up"}
-		row.empty = !row.up && holdsNoData(st, x)
+		stopping := s.Node(x.ID).Stopping() && !rule.Off("STOP_PERMITTED")
+		row := nodeStanding{id: x.ID, name: x.Name, up: x.State == "up" && !stopping}
+		if !row.up {
+			gone = gone.Union(s.DisksOf(x.ID))
+		}
+		row.empty = x.State != "up" && holdsNoData(st, x)
 		if h := w.heard(x.ID); h != nil {
 			row.serves, row.peers, row.reach = !x.Witness && !x.Leaving, h.Said.Peers, h.Said.Reach
 			row.offers = plan.Offered(s.Node(x.ID), sanWorks(h.Said.Paths))
 		}
 		out.nodes = append(out.nodes, row)
+	}
+	for i := range out.nodes {
+		out.nodes[i].reach = out.nodes[i].reach.Minus(gone)
 	}
 	for i := range st.Volumes {
 		x, mv := &st.Volumes[i], s.Volume(st.Volumes[i].ID)

@@ -20,6 +20,8 @@ type ReportSync struct {
 	// Controllers and Sessions belong to the whole set, so they are sent only if Changes is nil.
 	Controllers Controllers `json:",omitzero"`
 	Sessions    Sessions    `json:",omitzero"`
+	// ShutDown lists the controllers that hosts have disconnected cleanly since the last heartbeat.
+	ShutDown Controllers `json:",omitzero"`
 }
 
 // Controllers lists, for each volume, the hosts that have a live NVMe controller on one node. The

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"time"
 
 	"clade/cluster/core/nvme"
 )
@@ -104,6 +105,13 @@ func (c *controller) abandon(cause error) {
 		c.cause = cause
 		close(c.abandoned)
 	})
+}
+
+// shutDown tells the node that the host will not reconnect, so that no stopping node waits for it.
+func (c *controller) shutDown() {
+	const normalShutdown, timeout = 1 << 14, 250 * time.Millisecond
+	cmd := nvme.NewSetProperty(nvme.PropertyConfig, nvme.ConfigEnable|configEntrySizes|normalShutdown)
+	_, _ = c.admin.within(context.Background(), timeout, cmd, nil) // the path may be down
 }
 
 func (c *controller) close() {

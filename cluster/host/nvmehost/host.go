@@ -77,6 +77,15 @@ func Connect(ctx context.Context, opt Options, subsystem string, addresses []net
 
 // Close disconnects, and fails the requests that wait.
 func (h *Host) Close() {
+	var shutdowns sync.WaitGroup
+	h.mu.Lock()
+	for _, p := range h.paths {
+		if p.controller != nil {
+			shutdowns.Go(p.controller.shutDown)
+		}
+	}
+	h.mu.Unlock()
+	shutdowns.Wait()
 	h.stop()
 	h.workers.Wait()
 }

@@ -58,8 +58,8 @@ type Options struct {
 	Restart bool     // start the worker again when it dies, instead of exiting
 	First   bool     // the guardian and its worker go before what else runs on the host, if the system allows it
 	Log     *slog.Logger
-	// Signals are passed on: the first as SIGTERM, which ends the worker gracefully, a second one as SIGINT, which does so at
-	// once. The guardian then exits as the worker did.
+	// Signals are passed on. The first ends the worker gracefully. The second becomes SIGINT, which
+	// then ends it immediately. The guardian exits as the worker did.
 	Signals <-chan os.Signal
 
 	Unprivileged bool // the node is meant to run without capabilities, so First may fail
@@ -191,7 +191,7 @@ func guardOnce(opt *Options) (end workerEnd, err error) {
 			opt.Log.Info("stopping the worker", "signal", sig.String(), "graceful", signals == 1)
 			switch signals { // the worker may have ended by itself meanwhile
 			case 1:
-				_ = cmd.Process.Signal(unix.SIGTERM)
+				_ = cmd.Process.Signal(sig)
 			case 2:
 				_ = cmd.Process.Signal(unix.SIGINT)
 			default:

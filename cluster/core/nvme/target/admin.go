@@ -71,6 +71,9 @@ func (t *Target) setProperty(c *controller, cmd *nvme.Command) nvme.Status {
 	if wasReady && !c.ready() {
 		t.stopIO(c)
 	}
+	if value&nvme.ConfigShutdown != 0 && c.io != nil {
+		t.presence.noteShutdown(c.subsystem)
+	}
 	return nvme.Success
 }
 

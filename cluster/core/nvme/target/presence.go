@@ -12,6 +12,7 @@ import (
 type presence struct {
 	changed  map[raid.VolumeID][]nvme.Session // ChangedSessions fills in the lists
 	ended    map[raid.VolumeID][]*subsystem   // until their hosts disconnect
+	shutDown map[raid.VolumeID][]string       // see TakeShutdowns
 	refusals Refusals
 }
 
@@ -76,6 +77,24 @@ func (t *Target) ChangedSessions() map[raid.VolumeID][]nvme.Session {
 		changed[id] = sessions
 	}
 	return changed
+}
+
+func (p *presence) noteShutdown(s *subsystem) {
+	if p.shutDown == nil {
+		p.shutDown = map[raid.VolumeID][]string{}
+	}
+	hosts := p.shutDown[s.volume.ID]
+	if i, found := slices.BinarySearch(hosts, s.HostName); !found {
+		p.shutDown[s.volume.ID] = slices.Insert(hosts, i, s.HostName)
+	}
+}
+
+// TakeShutdowns returns, by volume, the hosts that have shut down a controller since the last call.
+// A host does that when it disconnects, but not when it is going to reconnect.
+func (t *Target) TakeShutdowns() map[raid.VolumeID][]string {
+	hosts := t.presence.shutDown
+	t.presence.shutDown = nil
+	return hosts
 }
 
 // TakeRefusals returns the failed logins since the last call.

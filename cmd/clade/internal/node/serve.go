@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/signal"
 	"runtime/debug"
@@ -34,6 +33,7 @@ type serveFlags struct {
 	admin                      adminFlags
 	listen, advertise          string
 	transports                 transportFlags
+	stopWait                   time.Duration
 }
 
 // NewServeCommand returns 'clade serve'.
@@ -57,7 +57,11 @@ its port is in use, or its release is too old for the cluster.
 
 On SIGTERM or SIGINT the node hands its volumes over to other nodes, which may take up
 to timing.drain (10 s), and then stops. A second signal stops it immediately. It ignores
-SIGHUP, so it outlives the terminal from which it was started.`,
+SIGHUP, so it outlives the terminal from which it was started.
+
+With --stop-wait, a node that gets SIGTERM first keeps serving while a volume in use
+cannot do without it, as when all machines shut down together. 'clade status' says what
+it waits for, and SIGINT ends the wait. The packaged service waits for up to 2 minutes.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.worker {
@@ -75,6 +79,7 @@ SIGHUP, so it outlives the terminal from which it was started.`,
 	fl.StringVar(&f.logLevel, "log-level", "", "override log.level in config.toml: debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "", "override log.format in config.toml: text or json")
 	f.admin.add(fl, true)
+	addStopWaitFlag(fl, &f.stopWait)
 	fl.BoolVar(&f.worker, "worker", false, "be the worker, without a guardian")
 	fl.BoolVar(&f.volatileCache, "volatile-cache", false, "lose unsynced writes when killed, as in a power cut")
 	fl.BoolVar(&f.faultSocket, "fault-socket", false, "let the admin API inject disk faults")
@@ -206,6 +211,9 @@ func (f *serveFlags) workerArgs() []string {
 	add("--nvme", strings.Join(f.transports.nvme, ","))
 	add("--nvme-advertise", strings.Join(f.transports.nvmeAdvertise, ","))
 	args = append(args, f.admin.args()...)
+	if f.stopWait != 0 {
+		add("--stop-wait", f.stopWait.String())
+	}
 	if f.volatileCache {
 		args = append(args, "--volatile-cache")
 	}
@@ -255,24 +263,10 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 		return ctl.LocalError(r.Err()) // a second process of the same node is refused, not restarted
 	case sig := <-signals:
 		log.Info("stopping", "signal", sig.String())
+		if sig == syscall.SIGINT {
+			f.stopWait = 0
+		}
 	}
-	drainThenStop(r, c.DrainBound(), log)
+	stopNode(r, f.stopWait, c.DrainBound(), log)
 	return r.Err()
-}
-
-// drainThenStop hands all volumes over, as long as it is allowed to take, and stops. A bound below 0 asks for no handoff. Only SIGINT cuts it
-// short: systemd sends SIGTERM to the worker as well as to the guardian, which passes its own on.
-func drainThenStop(r *daemon.Runtime, bound time.Duration, log *slog.Logger) {
-	if bound < 0 {
-		r.Stop()
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), bound)
-	defer cancel()
-	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT)
-	defer stop()
-	if err := r.Drain(ctx); err != nil {
-		log.Warn("stopping before all volumes were handed over", "err", err)
-	}
-	r.Stop()
 }

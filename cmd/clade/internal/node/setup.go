@@ -63,6 +63,7 @@ type joinTarget struct {
 type scriptFlags struct {
 	yes, ifNotExists bool
 	wait             cli.Wait
+	stopWait         time.Duration // with --serve
 	secretFile       string
 	secret           secure.Secret // from secretFile
 }
@@ -91,6 +92,7 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 		"do not ask; without --advertise and --disk, this formats all blank disks")
 	cli.RepeatFlag(cmd, &f.script.ifNotExists)
 	ctl.JoinSecretFlag(cmd, &f.script.secretFile)
+	addStopWaitFlag(fl, &f.script.stopWait)
 	cli.OtherName(cmd, "size", "disk-size")
 	fl.BoolVar(&f.serve, "serve", false, "then run the node, like 'clade serve'; if the directory is prepared already, only run the node")
 }
@@ -287,6 +289,9 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 		return refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	f.dir = dir
+	if f.script.stopWait != 0 && !f.serve {
+		return cli.WrongUsage(cmd, "--stop-wait needs --serve; otherwise, give it to clade serve")
+	}
 	f.serve = f.serve && !f.dryRun
 	if f.script.secret, err = ctl.ReadJoinSecret(cmd, f.script.secretFile); err != nil {
 		return err
@@ -332,7 +337,8 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	if !f.serve {
 		return nil
 	}
-	s := serveFlags{dir: f.dir, listen: f.listen, advertise: f.advertise, transports: f.transports, admin: f.admin}
+	s := serveFlags{dir: f.dir, listen: f.listen, advertise: f.advertise, transports: f.transports, admin: f.admin,
+		stopWait: f.script.stopWait}
 	return s.become()
 }
 
