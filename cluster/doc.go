@@ -16,6 +16,7 @@
 //	0  api       the public types of the admin API
 //	0  poll      waiting for conditions that nothing announces
 //	0  refusal   errors that name a cause and the next command
+//	0  resolve   host names, despite a slow or dead name server
 //
 // The leader's policies are not here, but in membership/plan: failover, the handoffs of a drain,
 // voters, and data migrations.

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"clade/cluster/local/config"
+	"clade/cluster/resolve"
 )
 
 // page holds what a browser loads. It asks for nothing from elsewhere. uplot/ is the chart library uPlot as its authors publish it, with its licence.
@@ -57,7 +58,7 @@ func (s *Server) listenPage() (net.Listener, error) {
 	case at == pageNone:
 		return nil, nil
 	case at != "":
-		l, err := net.Listen("tcp", at)
+		l, err := resolve.Listen(at, resolve.ForAdmin)
 		if err != nil {
 			return nil, config.ListenError(settingPage, at, err)
 		}

@@ -21,6 +21,7 @@ import (
 	"clade/cluster/daemon/background"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
+	"clade/cluster/resolve"
 )
 
 // Options says where a node's admin API is.
@@ -93,7 +94,7 @@ func (s *Server) open() error {
 		if x.at == "" {
 			continue
 		}
-		l, err := net.Listen("tcp", x.at)
+		l, err := resolve.Listen(x.at, resolve.ForAdmin)
 		if err != nil {
 			return config.ListenError(x.setting, x.at, err)
 		}

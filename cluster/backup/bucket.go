@@ -17,6 +17,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"clade/cluster/resolve"
 	"clade/raid/rule"
 )
 
@@ -86,8 +87,8 @@ func (b *bucket) readLocking(ctx context.Context, c Config) error {
 // watchedConn fails when no data moves for too long. A slow transfer may take any time.
 type watchedConn struct{ net.Conn }
 
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
+func dial(ctx context.Context, _, address string) (net.Conn, error) {
+	conn, err := resolve.Dial(ctx, address, (&net.Dialer{Timeout: connectTimeout}).DialContext)
 	if err != nil {
 		return nil, err
 	}

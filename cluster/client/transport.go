@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"clade/cluster/admin/token"
+	"clade/cluster/resolve"
 )
 
 const (
@@ -115,7 +116,16 @@ func (b *bearer) RoundTrip(req *http.Request) (*http.Response, error) {
 // provenTransport connects only to servers that prove to be nodes, by knowing the token. A
 // server whose certificate this machine trusts needs no proof, so that a proxy may terminate TLS.
 func provenTransport(secret string) *http.Transport {
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return resolve.Dial(ctx, addr, provenDialer(addr, secret))
+	}
+	return &http.Transport{DialTLSContext: dial, IdleConnTimeout: idleMax}
+}
+
+// provenDialer connects to one of the IP addresses behind addr. The others may belong to another
+// cluster, so each has to give its own proof.
+func provenDialer(addr, secret string) resolve.DialFunc {
+	return func(ctx context.Context, network, ipPort string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, proofTimeout)
 		defer cancel()
 		host, _, err := net.SplitHostPort(addr)
@@ -124,7 +134,7 @@ func provenTransport(secret string) *http.Transport {
 		}
 		d := tls.Dialer{Config: &tls.Config{ServerName: host, MinVersion: tls.VersionTLS13,
 			InsecureSkipVerify: true}} //nolint:gosec // see trusted and proven
-		raw, err := d.DialContext(ctx, network, addr)
+		raw, err := d.DialContext(ctx, network, ipPort)
 		if err != nil {
 			return nil, err
 		}
@@ -137,7 +147,6 @@ func provenTransport(secret string) *http.Transport {
 		}
 		return c, nil
 	}
-	return &http.Transport{DialTLSContext: dial, IdleConnTimeout: idleMax}
 }
 
 // proven returns an error unless the other end is a node, or has a certificate that this machine trusts.

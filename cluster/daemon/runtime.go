@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -218,6 +219,9 @@ func (r *Runtime) openHostNetworks() (err error) {
 		return err
 	}
 	r.inbox.Wake, r.inbox.Quit = r.san.Wake, r.quit
+	if r.cfg.NVMe, err = r.cfg.NVMe.Resolved(context.Background()); err != nil {
+		return err
+	}
 	r.nvme, err = serveNVMe(&r.cfg, r.log, r.san.Wake)
 	return err
 }
@@ -268,6 +272,7 @@ func (r *Runtime) start() {
 	r.mesh.Start(r.id.Seeds, r.cfg.Peers)
 	r.disks.Start()
 	r.wg.Go(r.watch)
+	r.wg.Go(r.keepNames)
 	r.wg.Go(r.copies.run)
 	r.wg.Go(r.clients.run)
 	r.wg.Go(r.watchProblems)

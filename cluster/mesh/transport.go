@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"clade/cluster/resolve"
 )
 
 const (
@@ -30,18 +32,18 @@ type Transport struct {
 
 // Connect dials. With small, both sides send only small segments, which pass on any path.
 func (t Transport) Connect(ctx context.Context, addr string, small bool) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
 	if t.Dial != nil {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
 		return t.Dial(ctx, addr)
 	}
-	var d net.Dialer
+	d := net.Dialer{Timeout: dialTimeout}
 	if small {
 		d.Control = func(_, _ string, raw syscall.RawConn) error {
 			return raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, smallSegment) })
 		}
 	}
-	c, err := d.DialContext(ctx, "tcp", addr)
+	c, err := resolve.Dial(ctx, addr, d.DialContext)
 	if err != nil {
 		return nil, err
 	}

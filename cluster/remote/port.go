@@ -10,6 +10,7 @@ import (
 
 	"clade/cluster/local/config"
 	"clade/cluster/remote/transport"
+	"clade/cluster/resolve"
 	"clade/membership"
 	"clade/raid/rule"
 )
@@ -85,7 +86,7 @@ func (s *Service) serve(ctx context.Context, l net.Listener) (stop func()) {
 // had before, or else any.
 func (s *Service) listen(previous string) (l net.Listener, err error) {
 	if s.opt.Listen != "" {
-		if l, err = net.Listen("tcp", s.opt.Listen); err != nil {
+		if l, err = resolve.Listen(s.opt.Listen, resolve.ForNodes); err != nil {
 			return nil, config.ListenError("admin.peer", s.opt.Listen, err)
 		}
 		return l, nil

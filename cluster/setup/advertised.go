@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"clade/cluster/local/datadir"
+	"clade/cluster/resolve"
 )
 
 // advertiseWarnings warns if the address to which other nodes are to connect is not this machine's. Usually it is mistyped. But it may be right, as a
@@ -19,7 +20,7 @@ func advertiseWarnings(ctx context.Context, advertise string) []string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	found, err := resolve.Lookup(ctx, host)
 	if err != nil {
 		return []string{fmt.Sprintf("other nodes will connect to %s, but this host name cannot be resolved (%v); if it is mistyped, correct advertise in %s before the node starts", advertise, err, datadir.ConfigFile)}
 	}

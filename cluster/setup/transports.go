@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"time"
 
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh"
 	"clade/cluster/mesh/secure"
+	"clade/cluster/resolve"
 )
 
 // Describe asks about the cluster that a token or a member's address names. It changes nothing.
@@ -59,7 +61,13 @@ func transportWarnings(cfg *config.Config, mtus []int, witness bool, cluster *me
 // listenWarnings catches a cloud machine's public address, which none of its interfaces has.
 func listenWarnings(addresses []string) []string {
 	warnings := []string{}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
+	defer cancel()
 	for _, text := range addresses {
+		if _, err := resolve.Own(ctx, text, resolve.ForHosts); err != nil {
+			warnings = append(warnings, fmt.Sprintf("the node cannot start until nvme.listen in %s leads to this "+
+				"machine: %v", datadir.ConfigFile, err))
+		}
 		if at, err := netip.ParseAddrPort(text); err == nil && !at.Addr().IsUnspecified() && isForeign(at.Addr()) {
 			warnings = append(warnings, fmt.Sprintf("this machine does not have the NVMe/TCP address %s: correct "+
 				"nvme.listen in %s; behind NAT, the public address belongs in nvme.advertise", at, datadir.ConfigFile))

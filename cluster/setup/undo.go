@@ -101,6 +101,7 @@ func Undo(dir string, agreed func(*Undone) error) (*Undone, error) {
 	// Without the identity file the directory no longer holds a node. A new node overwrites whatever is left.
 	for _, name := range []string{datadir.IdentityFile, datadir.RaftFile, datadir.RaftNewest, datadir.DisksFile,
 		datadir.EventsFile, datadir.OldEventsFile, choicesFile,
+		datadir.NamesFile,
 		datadir.HeldFile, datadir.PeersFile, datadir.ClientsFile, datadir.ConfigFile, datadir.KeysFile, datadir.OwnKeyFile, datadir.OtherKeysFile} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("data directory: %w", err)

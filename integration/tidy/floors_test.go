@@ -16,7 +16,7 @@ import (
 type floor struct{ dir, imports string }
 
 // base is what every directory of cluster may import.
-const base = "aoe raid store membership cluster/api cluster/refusal cluster/poll "
+const base = "aoe raid store membership cluster/api cluster/refusal cluster/poll cluster/resolve "
 
 // floors lists the tree from the bottom up. The longest matching directory applies to a package.
 var floors = []floor{
@@ -26,6 +26,7 @@ var floors = []floor{
 	{"membership", "aoe raid"},
 	{"cluster/api", ""},
 	{"cluster/poll", ""},
+	{"cluster/resolve", ""},
 	{"cluster/refusal", "membership"},
 	{"cluster/core", base},
 	{"cluster/mesh/tlsauth", ""},

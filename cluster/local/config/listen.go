@@ -10,6 +10,7 @@ import (
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh"
 	"clade/cluster/refusal"
+	"clade/cluster/resolve"
 	"clade/membership"
 )
 
@@ -18,7 +19,7 @@ func (c *Config) ListenTo(t mesh.Transport) (net.Listener, error) {
 	if t.Listen != nil {
 		return t.Listen(c.Listen)
 	}
-	l, err := net.Listen("tcp", c.Listen)
+	l, err := resolve.Listen(c.Listen, resolve.ForNodes)
 	if err != nil {
 		return nil, ListenError("listen", c.Listen, err)
 	}

@@ -1,13 +1,17 @@
 package config
 
 import (
+	"context"
+	"fmt"
 	"math"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"clade/cluster/resolve"
 	"clade/membership"
 )
 
@@ -19,7 +23,7 @@ const NVMeDiscoveryPort = 8009
 
 // NVMe says where a node serves NVMe/TCP. By default it does not.
 type NVMe struct {
-	Listen    []string `toml:"listen,omitempty" comment:"IP:PORT for NVMe/TCP, one per network; default port: 4420"`
+	Listen    []string `toml:"listen,omitempty" comment:"HOST:PORT for NVMe/TCP, one per network; default port: 4420"`
 	Advertise []string `toml:"advertise,omitempty" comment:"for each, the address that hosts use; default: listen"`
 
 	// The default is never written, because the previous release would reject the key.
@@ -39,7 +43,7 @@ func (c *Config) DiscoveryAddresses() (addresses []string) {
 		return nil
 	}
 	for _, text := range c.NVMe.Listen {
-		own, _ := netip.ParseAddrPort(text) // Validate has checked it
+		own, _ := netip.ParseAddrPort(text) // the caller has resolved it
 		address := netip.AddrPortFrom(own.Addr(), uint16(port)).String()
 		if !c.NVMe.occupies(address) && !slices.Contains(addresses, address) {
 			addresses = append(addresses, address)
@@ -48,7 +52,32 @@ func (c *Config) DiscoveryAddresses() (addresses []string) {
 	return addresses
 }
 
-// Listeners returns the addresses that hosts connect to.
+// Resolved replaces host names by their present addresses: NVMe discovery cannot carry names.
+func (n NVMe) Resolved(ctx context.Context) (_ NVMe, err error) {
+	n.Listen, n.Advertise = slices.Clone(n.Listen), slices.Clone(n.Advertise)
+	for i := range n.Listen {
+		if n.Listen[i], err = resolve.Own(ctx, n.Listen[i], resolve.ForHosts); err != nil {
+			return n, fmt.Errorf("nvme.listen: %w", err)
+		}
+	}
+	for i := range n.Advertise {
+		if n.Advertise[i], err = resolve.Own(ctx, n.Advertise[i], resolve.Advertised); err != nil {
+			return n, fmt.Errorf("nvme.advertise: %w", err)
+		}
+	}
+	return n, nil
+}
+
+// namedAddress matches a host name with a port. Its last label has a letter, unlike that of a
+// mistyped IP address.
+var namedAddress = regexp.MustCompile(`^(?:[\w-]+\.)*[\w-]*[A-Za-z][\w-]*\.?:(\d+)$`)
+
+func isNamed(address string) bool {
+	match := namedAddress.FindStringSubmatch(address)
+	return match != nil && isPort(match[1])
+}
+
+// Listeners returns the addresses that hosts connect to. n must be Resolved.
 func (n NVMe) Listeners() membership.Listeners {
 	return membership.Listeners(strings.Join(n.advertised(), ","))
 }
@@ -78,6 +107,8 @@ func (n NVMe) withPorts() NVMe {
 		for _, text := range addresses {
 			if ip, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
 				text = netip.AddrPortFrom(ip, NVMePort).String()
+			} else if WithPort(text) != text { // a name with dots
+				text += ":" + strconv.Itoa(NVMePort)
 			}
 			out = append(out, text)
 		}
@@ -97,7 +128,7 @@ func (n NVMe) occupies(address string) bool {
 	return slices.ContainsFunc(n.Listen, func(text string) bool {
 		own, _ := netip.ParseAddrPort(text)
 		overlap := own.Addr() == other.Addr() || own.Addr().IsUnspecified() || other.Addr().IsUnspecified()
-		return overlap && own.Port() == other.Port() && own.Port() != 0
+		return text == address || (overlap && own.Port() == other.Port() && own.Port() != 0)
 	})
 }
 
@@ -114,8 +145,8 @@ func (n NVMe) validate(bad func(key, format string, args ...any)) {
 	check := func(key string, addresses []string, forHosts bool) {
 		for i, text := range addresses {
 			switch a, err := netip.ParseAddrPort(text); {
-			case err != nil || a.Port() == 0:
-				bad(key, "%q is not an IP address with a port: write, for example, 10.0.1.11:4420", text)
+			case !isNamed(text) && (err != nil || a.Port() == 0):
+				bad(key, "%q is not an IP address or host name with a port: write, for example, 10.0.1.11:4420", text)
 			case slices.Contains(addresses[:i], text):
 				bad(key, "%q is listed twice", text)
 			case forHosts && (a.Addr().IsUnspecified() || a.Addr().IsMulticast() || a.Addr().Zone() != ""):

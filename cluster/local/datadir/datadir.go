@@ -39,6 +39,7 @@ const (
 	DisksFile     = "disks.json"      // paths of disks that are not in config.toml
 	HeldFile      = "disks-held.json" // which disk each path last held
 	PeersFile     = "peers.json"      // addresses of the other nodes, for the guardian
+	NamesFile     = "names.json"      // the last known addresses of host names
 	ClientsFile   = "clients.json"    // which hosts have volumes open
 	OwnKeyFile    = "node.key"
 	OtherKeysFile = "node.key.other" // all keys by which the cluster may know the node: see mesh.Keys

@@ -253,6 +253,7 @@ func proveDeath(dir string, wait time.Duration) (death, error) {
 		return d, errors.New("the state file proves nothing: the worker had no term, " +
 			"or the file is a copy or not on a local file system")
 	}
+	datadir.RestoreNames(dir)
 	d.peers = d.id.Seeds
 	var known []mesh.Peer
 	if err := datadir.ReadJSON(filepath.Join(dir, datadir.PeersFile), &known); err == nil && len(known) > 0 {

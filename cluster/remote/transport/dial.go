@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"clade/cluster/poll"
+	"clade/cluster/resolve"
 	"clade/membership"
 )
 
@@ -126,12 +127,11 @@ func try(ctx context.Context, addr string, t *Target, results chan<- attempt) {
 
 // dial connects to one node.
 func dial(ctx context.Context, addr string, t *Target) (*Conn, error) {
-	deadline := time.Now().Add(handshakeTimeout)
-	raw, err := (&net.Dialer{Deadline: deadline}).DialContext(ctx, "tcp", addr)
+	raw, err := resolve.Dial(ctx, addr, (&net.Dialer{Timeout: handshakeTimeout}).DialContext)
 	if err != nil {
 		return nil, err
 	}
-	_ = raw.SetDeadline(deadline) // if it is closed, the handshake fails
+	_ = raw.SetDeadline(time.Now().Add(handshakeTimeout)) // if it is closed, the handshake fails
 	// The proofs take the place of certificates.
 	config := &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}
 	c := &Conn{Credential: t.Credential, raw: raw, tls: tls.Client(raw, config),

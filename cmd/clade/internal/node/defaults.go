@@ -2,13 +2,15 @@ package node
 
 import (
 	"net"
-	"net/netip"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/local/config"
 	"clade/cluster/mesh"
+	"clade/cluster/resolve"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 // followCluster gives a node that joins a cluster without a SAN the default --san none.
@@ -17,27 +19,35 @@ func (f *nodeFlags) followCluster(cluster *mesh.Joined) {
 		f.transports.san = []string{noSAN}
 	}
 	f.joins.members = cluster.Members
+	f.joins.needsIP = len(cluster.Members) > 0 && !membership.CapNamedListeners.At(cluster.FeatureLevel)
 }
 
 // defaultListener has a node without a SAN serve NVMe/TCP on its cluster address, because no host
 // could use the node otherwise. Nodes that share an address get consecutive ports.
-func (f *nodeFlags) defaultListener(cmd *cobra.Command) error {
+func (f *nodeFlags) defaultListener(cmd *cobra.Command) (err error) {
 	if !f.transports.withoutSAN() || f.witness || len(f.transports.nvme) > 0 {
 		return nil
 	}
 	own := config.Config{Listen: f.listen, Advertise: f.advertise}.WithDefaults()
-	port := uint16(config.NVMePort)
+	port := config.NVMePort
 	for _, member := range f.joins.members {
 		if member.Addr != own.Advertise && hostOf(member.Addr) == hostOf(own.Advertise) {
 			port++
 		}
 	}
 	for _, address := range []string{own.Listen, own.Advertise} {
-		found, err := net.DefaultResolver.LookupNetIP(cmd.Context(), "ip", hostOf(address))
-		if err == nil && !found[0].Unmap().IsUnspecified() {
-			f.transports.nvme = []string{netip.AddrPortFrom(found[0].Unmap(), port).String()}
-			return nil
+		host := hostOf(address)
+		if host == "" || net.ParseIP(host).IsUnspecified() {
+			continue
 		}
+		listener := net.JoinHostPort(host, strconv.Itoa(port))
+		if f.joins.needsIP {
+			if listener, err = resolve.Own(cmd.Context(), listener, resolve.ForHosts); err != nil {
+				return err
+			}
+		}
+		f.transports.nvme = []string{listener}
+		return nil
 	}
 	return cli.WrongUsage(cmd, "%q has no IP address to serve NVMe/TCP on: give --nvme IP:4420, or --nvme none",
 		own.Advertise)

@@ -15,6 +15,7 @@ import (
 	"clade/cluster/daemon"
 	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
 	"clade/cluster/local/guardian"
 	"clade/cluster/local/logging"
 	"clade/cluster/refusal"
@@ -249,6 +250,10 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 		stop := make(chan struct{})
 		defer close(stop)
 		go bePatient(stop, log)
+	}
+	datadir.RestoreNames(f.dir)
+	if !awaitOwnNames(cmd.Context(), &c, log) {
+		return nil
 	}
 	systemd := takeServiceManager()
 	r, err := daemon.Start(daemon.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,

@@ -57,6 +57,7 @@ type nodeFlags struct {
 type joinTarget struct {
 	addr    string      // of a member, or a token
 	members []mesh.Peer // once the cluster has answered
+	needsIP bool        // the node may be downgraded to a release without names in nvme.listen
 }
 
 // scriptFlags let init and join run unattended, repeatedly, and in any order.
