@@ -25,6 +25,8 @@ const (
 
 	// loadRepeated does not restart the nodes, so they remember what they have read before.
 	loadRepeated = "sa"
+	// loadRecords reads at random, in the default record size of ZFS.
+	loadRecords = "z4"
 )
 
 // load is one way to use a volume.
@@ -50,6 +52,7 @@ var loads = []*load{
 	{"d1", "4 KiB read from disk, qd 1", "read", true, false, 1},
 	{"d16", "4 KiB read from disk, qd 16", "read", true, false, 16},
 	{"d64", "4 KiB read from disk, qd 64", "read", true, false, 64},
+	{loadRecords, "128 KiB random read from disk, qd 4", "read", true, true, 4},
 	{"sd", "1 MiB sequential read from disk", "read", true, true, 4},
 	{loadRepeated, "1 MiB sequential read from disk, repeated", "read", true, true, 4},
 }
@@ -86,6 +89,9 @@ func (l *load) appliesTo(row string) bool {
 func (l *load) args(volume string, span uint64, warmUp time.Duration) []string {
 	args := []string{volume, "--op", l.op, "--depth", fmt.Sprint(l.depth), "--span", fmt.Sprintf("%dB", span),
 		"--warm-up", fmt.Sprint(warmUp.Seconds())}
+	if l.name == loadRecords {
+		return append(args, "--size", "128KiB", "--random")
+	}
 	if l.large {
 		args = append(args, "--size", "1MiB", "--sequential")
 	}

@@ -223,16 +223,20 @@ func TestEverythingCountsAsWrittenIfADiskIsSilent(t *testing.T) {
 func TestStreamsShareABudgetForReadingAhead(t *testing.T) {
 	const streams, streamBlocks, readBlocks = 16, 2048, 16
 	owners := ownersOfOneNode(t, 9, 1, 128)
-	for _, w := range owners {
-		w.o.SetCacheBytes(64 << 20)
-		w.held = is[*ReqRead]
-		for block := 0; block < streams*streamBlocks; block += streamBlocks {
-			for at := block; at < block+4*readBlocks; at += readBlocks {
-				w.o.Read(w.tr.now, &IO{Token: uint64(at + 1), Offset: uint64(at) * BlockBytes,
-					Bytes: readBlocks * BlockBytes})
-			}
+	read := func(w *tracedOwner, first, blocks int) {
+		for at := first; at < streams*streamBlocks; at += streamBlocks {
+			w.o.Read(w.tr.now, &IO{Token: uint64(at + 1), Offset: uint64(at) * BlockBytes, Bytes: blocks * BlockBytes})
 		}
 		w.tr.pass(ms)
+	}
+	for _, w := range owners {
+		w.o.SetCacheBytes(64 << 20)
+		read(w, 0, readBlocks) // the host waits twice, so these are streams
+		read(w, readBlocks, readBlocks)
+	}
+	for _, w := range owners {
+		w.held = is[*ReqRead]
+		read(w, 2*readBlocks, 2*readBlocks)
 	}
 	blocks := make([]int, len(owners))
 	for i, w := range owners {
@@ -240,7 +244,7 @@ func TestStreamsShareABudgetForReadingAhead(t *testing.T) {
 			blocks[i] += int(r.Count)
 		}
 	}
-	// Reading ahead fetches both blocks of a row together, and a read one after the other.
+	// Half of each stream is still unanswered, and reading ahead doubles the stream.
 	if blocks[8] == 0 || blocks[0] != 3*blocks[8] {
 		t.Errorf("the last owner must not read ahead, unlike the first; blocks in flight: %v", blocks)
 	}

@@ -50,6 +50,7 @@ type fetch struct {
 	tries   int
 	locked  bool
 	partly  bool // the other blocks cannot be read now
+	unsent  bool // its Reads are still in reader.want
 
 	scattered bool // it is read ahead through a block map: see reader.merge
 	timeouts  int  // Reads that it has abandoned: see readOut.slackNs
@@ -65,6 +66,26 @@ func (l *reader) fetch(x *row, want raid.Roles) {
 	x.fetch.row, x.fetch.want, x.fetch.bad = x, want, l.away.bad(x.key, want, l.now)
 	x.refs++
 	l.plan(x.fetch)
+}
+
+// fetchForRead is fetch for one block. A long read usually wants all the data blocks of a row, so
+// the block joins this turn's fetch of the row, unless that would need a new plan.
+func (l *reader) fetchForRead(x *row, role int) {
+	f, want := x.fetch, raid.Roles(0).With(role)
+	direct := f != nil && f.unsent && f.waiting > 0 && !f.decode && !f.partly && f.asOf == l.commit
+	if !direct || !l.usable(f, role) || l.away.bad(x.key, want, l.now) != 0 || rule.Off("FETCH_TOGETHER") {
+		l.fetch(x, want)
+		return
+	}
+	f.want |= want
+	f.src |= want
+	l.request(f, role)
+}
+
+func (l *reader) request(f *fetch, role int) {
+	f.waiting++
+	f.unsent = true
+	l.want = append(l.want, readWant{f: f, x: l.shards.disk(f.row.key, role), key: f.row.key, role: role})
 }
 
 // usable reports whether a fetch may read from the disk of a role.
@@ -133,8 +154,7 @@ func (l *reader) plan(f *fetch) {
 	clear(f.got)
 	for role := range l.shards.geo.Layout.Width() {
 		if src.Has(role) {
-			f.waiting++
-			l.want = append(l.want, readWant{f: f, x: l.shards.disk(f.row.key, role), key: f.row.key, role: role})
+			l.request(f, role)
 		}
 	}
 	if f.waiting == 0 {
@@ -365,6 +385,7 @@ func (l *reader) merge() []*readOut {
 	var out *readOut
 	spare := seekGapsPerBlock * len(want)
 	for _, w := range want {
+		w.f.unsent = false
 		gap, joins := out.gapTo(&w)
 		switch {
 		case joins && (gap == 0 || (w.f.scattered && gap <= gapRowsMax)):

@@ -219,6 +219,7 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 		if read := hostRange(io); read.Bytes > 0 {
 			s := o.reads.ahead.follow(read, r.order)
 			s.last = r.spans[len(r.spans)-1]
+			s.countWait(o.queue.reads)
 			sequential = s.length
 		}
 		r.long = o.reads.mayBypass(r.spans, io.Background || o.cache.isStream(sequential))

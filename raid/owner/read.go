@@ -268,7 +268,7 @@ func (o *Owner) startReads() {
 		for i, s := range r.spans {
 			if x := r.rows[i]; x.visible(s.Role) == nil {
 				if x.fetch == nil || !x.fetch.want.Has(s.Role) {
-					o.reads.fetch(x, raid.Roles(0).With(s.Role))
+					o.reads.fetchForRead(x, s.Role)
 				}
 				ready = ready && x.visible(s.Role) != nil // it may have been rebuilt from cached blocks
 			}

@@ -14,6 +14,9 @@ import (
 // the next blocks are fetched in long runs before they are requested. These fetches follow the same
 // rules as all others (A.4.6).
 //
+// Hosts also split a single long request into frames or commands. Reading ahead of those would
+// double the disks' work for random reads, so it needs evidence that one request cannot give.
+//
 // Sequences follow the hosts' addresses. If the volume has a block map, that says where the data
 // is. A whole window is then fetched in physical order, and Reads continue through short gaps.
 
@@ -22,6 +25,10 @@ const (
 	aheadBytesMax  = 2 << 20 // the most that is read ahead
 	aheadCachePart = 32      // each sequence gets this part of the cache, so all together at most half
 	longCachePart  = 4       // a sequence is long once it has read this part of the cache
+
+	// A sequence is more than one request if its host has waited for an answer this often, or if it
+	// is this many times longer than Config.AheadAfter: by default, 2 MiB.
+	scanWaits, scanFactor = 2, 64
 )
 
 // sequence is a series of reads that each begin where the last one ended.
@@ -31,7 +38,9 @@ type sequence struct {
 	ahead  uint64 // end of what was read ahead; 0: the cache had everything
 	usedAt uint64 // admission number of its last read
 
-	last raid.Span // of its last read
+	last     raid.Span // of its last read
+	previous uint64    // admission number of the read before that; 0: none
+	waits    int       // how often a read has arrived after the previous one was answered
 
 	locator   raid.Locator // nil: the volume has no block map
 	snapshot  uint32
@@ -74,8 +83,26 @@ func (q *sequences) follow(read raid.Logical, order uint64) *sequence {
 	}
 	s.next = max(s.next, read.Offset+n)
 	s.length += n
+	s.previous = s.usedAt
 	s.usedAt = order
 	return s
+}
+
+// countWait is called after follow, with the unanswered reads in the order of their admission.
+func (s *sequence) countWait(open []*request) {
+	if s.previous == 0 || s.waits >= scanWaits {
+		return
+	}
+	byOrder := func(r *request, order uint64) int { return cmp.Compare(r.order, order) }
+	if _, unanswered := slices.BinarySearchFunc(open, s.previous, byOrder); !unanswered {
+		s.waits++
+	}
+}
+
+// isScan reports whether a sequence is likely to continue.
+func (q *sequences) isScan(s *sequence) bool {
+	severalRequests := s.waits >= scanWaits || s.length > scanFactor*q.after
+	return s.length >= q.after && (severalRequests || rule.Off("AHEAD_EVIDENCE"))
 }
 
 // find returns the sequence that a read continues, or else the one to replace.
@@ -127,7 +154,7 @@ func (s *sequence) wants(window, size uint64) (from, to uint64, due bool) {
 func (l *reader) readAhead(size uint64, budget int) (used int) {
 	q := &l.ahead
 	for _, s := range q.due {
-		if s.length < q.after || (s.ahead == 0 && !l.lacking(s.last)) || len(l.stuck) > 0 || used >= budget {
+		if !q.isScan(s) || (s.ahead == 0 && !l.lacking(s.last)) || len(l.stuck) > 0 || used >= budget {
 			continue
 		}
 		cacheBytes := uint64(l.cache.limit) * raid.BlockBytes

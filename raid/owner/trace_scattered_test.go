@@ -29,9 +29,17 @@ func (w *tracedOwner) beginSpreadRead(block uint64) uint64 {
 	return w.tr.tokens
 }
 
-// startSpreadStream makes the owner read ahead from block 32 on. Block 34 is its first gap.
+// awaitFirstReads shows the owner that a stream begins, and not one long request.
+func (w *tracedOwner) awaitFirstReads() {
+	for block := range uint64(2) {
+		w.beginSpreadRead(block)
+		w.tr.run()
+	}
+}
+
+// startSpreadStream then makes the owner read ahead from block 32 on. Block 34 is its first gap.
 func (w *tracedOwner) startSpreadStream() {
-	for block := range uint64(8) {
+	for block := uint64(2); block < 8; block++ {
 		w.beginSpreadRead(block)
 	}
 	w.tr.run()
@@ -39,6 +47,7 @@ func (w *tracedOwner) startSpreadStream() {
 
 func aRunDoesNotHoldItsGaps(t testing.TB) {
 	_, w := fullCacheTrace(t)
+	w.awaitFirstReads()
 	w.begin(34, 2)
 	w.startSpreadStream()
 	w.mustRead(34, 2)
@@ -55,6 +64,7 @@ func TestAnUnreadableGapDoesNotDisturbAStream(t *testing.T) {
 			}
 			return false
 		}
+		w.awaitFirstReads()
 		w.startSpreadStream()
 		w.held = is[*raid.ReqRead]
 		token := w.beginSpreadRead(9)

@@ -1,0 +1,16 @@
+//go:build mutation
+
+package owner_test
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+)
+
+func TestMutationsOfRandomReads(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"AHEAD_EVIDENCE": "TestRandomReadsTakeOnlyTheirOwnBytes",
+		"FETCH_TOGETHER": "TestTheBlocksOfARowAreReadInOneRoundTrip",
+	})
+}
