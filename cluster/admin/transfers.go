@@ -105,8 +105,11 @@ func (s *Server) receive(w http.ResponseWriter, req *http.Request) {
 	}
 	ctx := context.WithoutCancel(req.Context()) // what has come from a client that is gone is still written
 	got, err := s.work.Copies.Receive(ctx, raid.VolumeID(vol), &flowing{w: w, req: req})
-	s.audit(ctx, raid.VolumeID(vol), fmt.Sprintf("snapshot receive of %q into volume %s", got.Name,
-		s.stateOrEmpty(ctx).VolumeName(raid.VolumeID(vol))), err)
+	command := fmt.Sprintf("snapshot receive of %q", got.Name)
+	if got.Name == lowlevel.ImportSnapshot(got.ID) {
+		command = "volume import"
+	}
+	s.audit(ctx, raid.VolumeID(vol), command+" into volume "+s.stateOrEmpty(ctx).VolumeName(raid.VolumeID(vol)), err)
 	w.Header().Set("Connection", "close") // so that the answer need not wait for the rest of a stream that is of no use
 	if err != nil {
 		failed(w, err)

@@ -30,9 +30,14 @@ func TestImport(t *testing.T) {
 			t.Errorf("%s has %d bytes of data, and the snapshots %q", name, v.WrittenBytes, snapshots)
 		}
 	}
+	sites{script: n.script}.await("n1", "events", "volume import into volume")
+	if events := n.ok(nil, "events"); bytes.Contains(events, []byte("snapshot receive")) {
+		t.Errorf("the events are:\n%s", events)
+	}
 	n.prints("volume import "+raw+" --if-not-exists", "nothing changed")
 	n.prints("volume import "+raw+" bad --dry-run", "is created from")
 	check(os.Truncate(qcow2, 400_000))
+	check(os.WriteFile(n.work+"/page.qcow2", []byte("<html>Not Found</html>"), 0o600))
 	for args, why := range map[string]string{
 		raw:                        "already",
 		raw + " a --if-not-exists": "another origin",
@@ -40,6 +45,7 @@ func TestImport(t *testing.T) {
 		"- bad --size 2MiB":        "larger than --size",
 		qcow2 + " bad":             "truncated",
 		n.work + " bad":            "directory",
+		n.work + "/page.qcow2 bad": "HTML page",
 	} {
 		if _, said, code := n.pipe(image, "volume import "+args); code == 0 || !strings.Contains(said, why) {
 			t.Errorf("import %s: exit %d: %s", args, code, said)

@@ -30,8 +30,10 @@ import (
 	"clade/raid/blockmap/transfer"
 )
 
-// importSnapshot is the name of the snapshot as which a volume receives an image.
-const importSnapshot = "import"
+// importSnapshot returns the name of the snapshot as which a volume receives an image.
+func importSnapshot(image *diskimage.Image) string {
+	return lowlevel.ImportSnapshot(hex.EncodeToString(image.ID[:]))
+}
 
 // importer turns an image into a snapshot stream, which a new volume receives.
 type importer struct {
@@ -47,10 +49,12 @@ func volumeImportCommand(t *Target) *cobra.Command {
 		Use: "import FILE [NAME]", Short: "Create a volume from a disk image or a block device",
 		Long: `Create a thin volume from a raw or qcow2 image, a block device, or standard input (-).
 The data goes through the admin API, so no host or attachment is needed. Holes and zeros
-are neither sent nor stored. The source must not be in use.
+are neither sent nor stored.
 
-Other image formats, compressed files and qcow2 images with a backing file are refused,
-with the command that converts them. --raw copies any file byte for byte.
+A source is refused if it is mounted, if QEMU has it open for writing, or if it is
+damaged or incomplete. Other image formats, compressed files and qcow2 images with a
+backing file are refused with the command that converts them. --raw copies a file byte
+for byte, whatever its name and contents suggest.
 
 Hosts cannot use the volume until the import is complete. If the import fails, the volume
 is deleted. If the command was killed, repeat it with the same file to start over.
@@ -69,7 +73,7 @@ time and first 2 MiB.`,
 	fl.StringVar(&x.format, "format", "", "format of the image: raw or qcow2 (default: detected)")
 	fl.BoolVar(&x.raw, "raw", false, "copy the file's bytes unchanged, like --format raw")
 	fl.BoolVar(&x.progress, "progress", false, "show progress even if stderr is not a terminal")
-	fl.BoolVar(&x.dryRun, "dry-run", false, "check the request and the image's header, but create nothing")
+	fl.BoolVar(&x.dryRun, "dry-run", false, "check the request and the image's metadata, but create nothing")
 	cmd.MarkFlagsMutuallyExclusive("raw", "format")
 	fl.Lookup("name").Usage = "name, like the argument (default: the file's name without its extension)"
 	fl.Lookup("size").Usage = "size of the volume, as in 10GiB (default: that of the image)"
@@ -214,7 +218,8 @@ func (x *importer) fill(cmd *cobra.Command, v *api.Volume, image *diskimage.Imag
 	// The snapshot would keep the space of everything that hosts overwrite.
 	created := &report.VolumeStatus{ID: raid.VolumeID(v.ID), Name: v.Name, Address: v.Address}
 	if err := t.deleteSnapshot(ctx, created, hex.EncodeToString(image.ID[:])); err != nil {
-		warn(cmd, fmt.Sprintf("the import is complete, but its snapshot %s@%s stays: %v", v.Name, importSnapshot, err))
+		warn(cmd, fmt.Sprintf("the import is complete, but its snapshot %s@%s stays: %v",
+			v.Name, importSnapshot(image), err))
 	}
 	return nil
 }
@@ -265,7 +270,7 @@ func (x *importer) send(ctx context.Context, stderr io.Writer, v *api.Volume, im
 func streamImage(w io.Writer, image *diskimage.Image, sizeBytes uint64, progress *cli.Progress) error {
 	buffered := bufio.NewWriterSize(w, 256<<10)
 	stream, err := transfer.NewWriter(buffered,
-		transfer.Header{ID: image.ID, Name: importSnapshot, TimeMs: time.Now().UnixMilli(), Size: sizeBytes})
+		transfer.Header{ID: image.ID, Name: importSnapshot(image), TimeMs: time.Now().UnixMilli(), Size: sizeBytes})
 	if err != nil {
 		return err
 	}

@@ -29,6 +29,7 @@ type Format struct {
 const (
 	inFooter   = -1
 	intoImport = " | clade volume import - NAME"
+	rawAdvice  = "To copy the file's bytes unchanged, add --raw."
 )
 
 var formats = []Format{
@@ -48,12 +49,24 @@ var formats = []Format{
 	{Name: "gzip", magic: "\x1f\x8b\x08", unpack: "gzip -dc FILE" + intoImport},
 	{Name: "xz", magic: "\xfd7zXZ\x00", unpack: "xz -dc FILE" + intoImport},
 	{Name: "zstd", magic: "\x28\xb5\x2f\xfd", unpack: "zstd -dc FILE" + intoImport},
-	{Name: "bzip2", magic: "BZh", unpack: "bzip2 -dc FILE" + intoImport},
+	// pzstd begins with a skippable frame, whose first byte may vary.
+	{Name: "zstd", magic: "\x2a\x4d\x18", offset: 1, unpack: "zstd -dc FILE" + intoImport},
+	{Name: "bzip2", magic: "1AY&SY", offset: 4, unpack: "bzip2 -dc FILE" + intoImport},
 	{Name: "lz4", magic: "\x04\x22\x4d\x18", unpack: "lz4 -dc FILE" + intoImport},
+	{Name: "lz4", magic: "\x02\x21\x4c\x18", unpack: "lz4 -dc FILE" + intoImport},
+	{Name: "lzip", magic: "LZIP\x01", unpack: "lzip -dc FILE" + intoImport},
+	{Name: "lzma", magic: "\x5d\x00\x00\x80\x00", unpack: "xz -dc FILE" + intoImport},
 	{Name: "lzop", magic: "\x89LZO\x00", unpack: "lzop -dc FILE" + intoImport},
 	{Name: "zip", magic: "PK\x03\x04", unpack: "unzip FILE"},
 	{Name: "7z", magic: "7z\xbc\xaf\x27\x1c", unpack: "7z x FILE"},
 	{Name: "tar", magic: "ustar", offset: 257, unpack: "tar -xf FILE"},
+	{Name: "rar", magic: "Rar!\x1a\x07", unpack: "unrar x FILE"},
+	{Name: "Proxmox VMA", magic: "VMA\x00", unpack: "vma extract FILE DIRECTORY"},
+	{Name: "Partclone", magic: "partclone-image", unpack: "partclone.restore -W -s FILE -o disk.raw"},
+	{Name: "sparse Android", magic: "\x3a\xff\x26\xed\x01\x00", unpack: "simg2img FILE disk.raw"},
+	{Name: "Ceph RBD export", magic: "rbd image v2\n", unpack: "rbd import --export-format 2 FILE IMAGE"},
+	{Name: "Ceph RBD diff", magic: "rbd diff v", unpack: "rbd import-diff FILE IMAGE"},
+	{Name: "ZFS stream", magic: "\xac\xcb\xba\xf5\x02\x00\x00\x00", offset: 8, unpack: "zfs receive DATASET < FILE"},
 	{Name: "snapshot stream", magic: "CLADESND", unpack: "clade snapshot receive VOLUME < FILE"},
 }
 
@@ -88,6 +101,5 @@ func (f *Format) Command(path string) string {
 
 // refuse explains what to do with a file that cannot be imported as it is.
 func (f *Format) refuse(path, why string) error {
-	return refusal.Fail(refusal.Refused,
-		"Convert it: "+f.Command(path)+"\nTo copy the file's bytes unchanged, add --raw.", "%s", why)
+	return refuseAsRaw("Convert it: "+f.Command(path), "%s", why)
 }

@@ -1,5 +1,6 @@
 // Package diskimage reads the contents of raw and qcow2 disk images from files, block devices and
-// pipes. It recognizes other formats, so that they are not mistaken for raw images.
+// pipes. It recognizes other formats, so that they are not mistaken for raw images (format.go,
+// raw.go), and refuses sources that are in use (lock_linux.go).
 package diskimage
 
 import (
@@ -15,17 +16,23 @@ import (
 	"github.com/google/uuid"
 
 	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/diskimage/qcow2"
 	"clade/raid"
 )
 
-// chunkBytes is the unit of reading. It is the largest cluster size of qcow2.
-const chunkBytes = 2 << 20
+// chunkBytes is the unit of reading.
+const chunkBytes = qcow2.ClusterBytesMax
 
-var errEmpty = refusal.Fail(refusal.Refused, "", "it is empty")
+var (
+	errEmpty     = refusal.Fail(refusal.Refused, "Check the command that produced it.", "it is empty")
+	errTruncated = errors.New("the image is truncated")
+	errChanged   = refusal.Refuse(refusal.InUse, "Stop the program that writes to it, or wait for it to finish.",
+		"it changed during the import")
+)
 
 // Options say how to read an image.
 type Options struct {
-	Path   string // for the commands that errors suggest
+	Path   string // its extension must fit the contents, and errors suggest commands with it
 	Format string // Raw or Qcow2; empty: detect it
 	// NeedSize copies a raw image from a pipe to a temporary file first, to learn its size.
 	NeedSize bool
@@ -38,23 +45,27 @@ type Image struct {
 	// it is random.
 	ID [16]byte
 
-	pipe     io.Reader // nil: use contents
-	contents io.ReaderAt
+	opt      Options
+	head     []byte    // the first headBytes of the input
+	pipe     io.Reader // nil: use read
+	read     func(chunk []byte, offset int64) error
 	nextData func(offset int64) (int64, error) // skips holes
+	changed  func() bool                       // since the file was opened
+	unlock   func()
 	spooled  *os.File
 }
 
 // Open checks the format of an image. The caller closes the input after the image.
 func Open(input io.Reader, opt Options) (_ *Image, err error) {
-	m := &Image{ID: uuid.New()}
+	m := &Image{ID: uuid.New(), opt: opt, unlock: func() {}}
 	if file, ok := input.(*os.File); ok && seekable(file) {
-		err = m.openFile(file, opt)
+		err = m.openFile(file)
 	} else {
-		err = m.openPipe(bufio.NewReader(input), opt)
+		err = m.openPipe(bufio.NewReaderSize(input, headBytes))
 	}
 	if err != nil {
 		m.Close()
-		return nil, err
+		return nil, adviseOnQcow2(opt.Path, err)
 	}
 	return m, nil
 }
@@ -70,7 +81,8 @@ func seekable(file *os.File) bool {
 }
 
 // choose returns the format of a qcow2 image, or nil for a raw copy.
-func (opt Options) choose(file io.ReaderAt, size int64) (format *Format, _ error) {
+func (m *Image) choose(file io.ReaderAt, size int64) (format *Format, _ error) {
+	opt := m.opt
 	if opt.Format != Raw {
 		format = Detect(file, size)
 	}
@@ -81,17 +93,34 @@ func (opt Options) choose(file io.ReaderAt, size int64) (format *Format, _ error
 		return nil, refusal.Fail(refusal.Refused, "Omit --format.", "it is not a qcow2 image")
 	case format != nil && format.Name != Qcow2:
 		return nil, format.refuse(opt.Path, "it is a "+format.Name+" file, not a raw or qcow2 image")
+	case format == nil && opt.Format != Raw:
+		return nil, checkRaw(opt.Path, m.head)
 	}
 	return format, nil
 }
 
-func (m *Image) openFile(file *os.File, opt Options) error {
-	size, errSeek := file.Seek(0, io.SeekEnd)
-	info, errStat := file.Stat()
-	if err := cmp.Or(errSeek, errStat); err != nil {
+func (m *Image) openFile(file *os.File) error {
+	info, err := file.Stat()
+	if err != nil {
 		return err
 	}
-	format, err := opt.choose(file, size)
+	unlock, err := lock(file, info, m.opt.Path)
+	if err != nil {
+		return err
+	}
+	m.unlock = unlock
+	m.changed = func() bool {
+		now, err := file.Stat()
+		return err == nil && now.Mode().IsRegular() && (now.Size() != info.Size() || now.ModTime() != info.ModTime())
+	}
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return err
+	}
+	if m.head, err = io.ReadAll(io.NewSectionReader(file, 0, headBytes)); err != nil {
+		return err
+	}
+	format, err := m.choose(file, size)
 	if err != nil {
 		return err
 	}
@@ -104,23 +133,34 @@ func (m *Image) openFile(file *os.File, opt Options) error {
 		m.ID = [16]byte(sum.Sum(nil))
 	}
 	if format != nil {
-		return m.openQcow2(file, size, func(why string) error { return format.refuse(opt.Path, why) })
+		return m.openQcow2(file, size)
 	}
-	m.Size, m.contents = size, file
-	m.nextData = func(offset int64) (int64, error) { return seekData(file, offset) }
-	return nil
+	m.Size = size
+	m.read = func(chunk []byte, offset int64) error {
+		n, err := file.ReadAt(chunk, offset)
+		if errors.Is(err, io.EOF) {
+			err = errTruncated
+		}
+		if err != nil {
+			return fmt.Errorf("at byte %d: %w", offset+int64(n), err)
+		}
+		return nil
+	}
+	m.nextData = func(offset int64) (int64, error) { return seekData(file, offset), nil }
+	return m.checkComplete()
 }
 
-func (m *Image) openPipe(pipe *bufio.Reader, opt Options) error {
-	head, err := pipe.Peek(probeBytes)
+func (m *Image) openPipe(pipe *bufio.Reader) error {
+	head, err := pipe.Peek(headBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
-	format, err := opt.choose(bytes.NewReader(head), int64(len(head)))
+	m.head = bytes.Clone(head)
+	format, err := m.choose(bytes.NewReader(head), int64(min(len(head), probeBytes))) // a footer is out of reach
 	if err != nil {
 		return err
 	}
-	if format == nil && !opt.NeedSize {
+	if format == nil && !m.opt.NeedSize {
 		m.pipe = pipe
 		return nil
 	}
@@ -128,7 +168,7 @@ func (m *Image) openPipe(pipe *bufio.Reader, opt Options) error {
 		return refusal.Fail(refusal.Failed, "Set TMPDIR to a directory with enough space. "+
 			"With --size, a raw image needs no temporary file.", "copying it to a temporary file: %w", err)
 	}
-	return m.openFile(m.spooled, opt)
+	return m.openFile(m.spooled)
 }
 
 // spool copies a pipe to a sparse file that has no name, so that a crash leaves nothing behind.
@@ -152,29 +192,38 @@ func (m *Image) spool(pipe io.Reader) (err error) {
 	return m.spooled.Truncate(size)
 }
 
-// Close frees the image's temporary file, if it has one.
+// Close releases the image's locks, and its temporary file if it has one.
 func (m *Image) Close() {
+	m.unlock()
 	if m.spooled != nil {
 		_ = m.spooled.Close() // its contents are no longer needed
 	}
 }
 
 // Walk visits the chunks that may hold data, in ascending order. All others are zeros. The last
-// chunk is padded to whole blocks.
+// chunk is padded to whole blocks. After an error, the visited data must be discarded.
 func (m *Image) Walk(visit func(offset int64, data []byte) error) (err error) {
 	if m.pipe != nil {
 		m.Size, err = walkPipe(m.pipe, visit)
-		return err
+		return cmp.Or(err, m.checkComplete())
 	}
+	err = m.walkFile(visit)
+	if m.changed() {
+		return errChanged
+	}
+	return adviseOnQcow2(m.opt.Path, err)
+}
+
+func (m *Image) walkFile(visit func(offset int64, data []byte) error) (err error) {
 	buffer := make([]byte, chunkBytes)
 	for offset := int64(0); offset < m.Size; offset += chunkBytes {
 		if offset, err = m.nextData(offset); err != nil || offset >= m.Size {
-			return explain(err)
+			return err
 		}
 		offset -= offset % chunkBytes
 		data := buffer[:min(chunkBytes, m.Size-offset)]
-		if n, err := m.contents.ReadAt(data, offset); n < len(data) {
-			return fmt.Errorf("at byte %d: %w", offset+int64(n), explain(err))
+		if err := m.read(data, offset); err != nil {
+			return err
 		}
 		if err := visit(offset, padded(data)); err != nil {
 			return err
@@ -201,13 +250,4 @@ func walkPipe(pipe io.Reader, visit func(offset int64, data []byte) error) (size
 func padded(data []byte) []byte {
 	missing := (raid.BlockBytes - len(data)%raid.BlockBytes) % raid.BlockBytes
 	return append(data, make([]byte, missing)...)
-}
-
-var errTruncated = errors.New("the image is truncated")
-
-func explain(err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errTruncated
-	}
-	return err
 }

@@ -51,7 +51,7 @@ func readAll(input io.Reader, opt Options) ([]byte, error) {
 	defer image.Close()
 	contents := make([]byte, image.Size)
 	return contents, image.Walk(func(offset int64, data []byte) error {
-		copy(contents[offset:], data)
+		copy(contents[min(offset, image.Size):], data)
 		return nil
 	})
 }
@@ -79,12 +79,14 @@ func TestQcow2(t *testing.T) {
 
 func TestOtherFormatsAreRefused(t *testing.T) {
 	newDisk(t)
+	need.Program(t, "pzstd", "zstd")
 	const convert = "qemu-img convert raw out -O "
 	for command, advice := range map[string]string{
 		convert + "vmdk": "-f vmdk", convert + "vdi": "-f vdi", convert + "vhdx": "-f vhdx", convert + "qed": "-f qed",
 		convert + "vpc": "-f vpc", convert + "vpc -o subformat=fixed": "-f vpc", convert + "qcow": "-f qcow ",
 		convert + "qcow2 -o data_file=data": "-f qcow2", "qemu-img create -f qcow2 -b raw -F raw out": "-f qcow2",
 		"gzip -1 < raw > out": "gzip -dc out", "tar -cf out raw": "tar -xf out",
+		"pzstd -1 raw -o out": "zstd -dc out", `printf 'VMA\0\0\0\0\1' | cat - raw > out`: "vma extract out",
 	} {
 		_, err := Open(produce(t, command), Options{Path: "out"})
 		if err == nil || !strings.Contains(err.Error(), advice) {
@@ -102,7 +104,9 @@ func TestHolesAreNotRead(t *testing.T) {
 	}
 	newDisk(t)
 	for _, command := range []string{"cp raw out; truncate -s 10G out",
-		"qemu-img convert -O qcow2 raw out; qemu-img resize out 10G"} {
+		"qemu-img convert -O qcow2 raw out; qemu-img resize out 10G",
+		"qemu-img convert -O qcow2 -o extended_l2=on raw out; qemu-img resize out 100T",
+		"qemu-img create -f qcow2 -o preallocation=metadata out 10G"} {
 		image, err := Open(produce(t, command), Options{})
 		check(t, err)
 		check(t, image.Walk(func(offset int64, _ []byte) error {
