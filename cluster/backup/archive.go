@@ -28,18 +28,20 @@ func (b *bucket) noteClass(cold nameSet, name, class string) {
 
 // confirmArchived tries to read one of the objects, because they may have been retrieved, and some
 // providers serve these classes immediately.
-func (b *bucket) confirmArchived(ctx context.Context, cold nameSet, versions map[string][]string) {
+func (b *bucket) confirmArchived(ctx context.Context, cold nameSet, versions map[string][]string) error {
 	if len(cold) == 0 {
-		return
+		return nil
 	}
 	sample := slices.Max(slices.Collect(maps.Keys(cold)))
-	var options minio.GetObjectOptions
+	version := ""
 	if ids := versions[sample]; len(ids) > 0 {
-		options.VersionID = ids[len(ids)-1]
+		version = ids[len(ids)-1]
 	}
-	body, _, _, err := b.s3.GetObject(ctx, b.name, b.prefix+sample, options)
+	body, err := b.fetch(ctx, sample, version)
 	if err == nil {
 		_ = body.Close()
+	} else if failure := b.explain("read", sample, err); Temporary(failure) && !storageFault(failure) {
+		return failure
 	}
 	refused := minio.ToErrorResponse(err).Code == "InvalidObjectState"
 	for name := range cold {
@@ -49,6 +51,7 @@ func (b *bucket) confirmArchived(ctx context.Context, cold nameSet, versions map
 			b.archived.Delete(name)
 		}
 	}
+	return nil
 }
 
 // isArchived reports whether a listed object is in an archive.

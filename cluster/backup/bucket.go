@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,9 @@ const (
 	stallTimeout   = time.Minute
 )
 
+// blockedAttempts is how often a request is repeated before it counts as blocked by a proxy.
+const blockedAttempts = 3
+
 // bucket is a store on an S3 server. It uses only plain requests, which all servers support (B12).
 type bucket struct {
 	s3           *minio.Core
@@ -36,7 +40,7 @@ type bucket struct {
 	locking  bool
 	versions sync.Map // by object name: the ids of its versions, newest first
 
-	lockingUnknown bool // the credentials may not read the lock configuration
+	lockingUnknown bool // a policy or a proxy hides the lock configuration
 
 	archived sync.Map // the names of objects that the last listing found in an archive
 }
@@ -50,8 +54,13 @@ func openBucket(ctx context.Context, c Config) (*bucket, error) {
 	unproven := c.FailIfUnreachable
 	return b, Retry(ctx, func() error {
 		err := b.readLocking(ctx, c)
-		unproven = unproven && errors.Is(err, errConnection)
-		if waited := time.Since(began); unproven && waited > briefPatience {
+		limit := briefPatience
+		if errors.Is(err, errForeign) { // a proxy is more likely to be the right address
+			limit = busyPatience
+		} else if !errors.Is(err, errConnection) {
+			unproven = false
+		}
+		if waited := time.Since(began); unproven && waited > limit {
 			return &abandonedError{err, waited}
 		}
 		return err
@@ -65,6 +74,14 @@ func (b *bucket) readLocking(ctx context.Context, c Config) error {
 	state, _, _, _, err := b.s3.GetObjectLockConfig(ctx, b.name)
 	if e := minio.ToErrorResponse(err); c.Region == "" && e.Region != "" && e.StatusCode != http.StatusNotFound {
 		state, _, _, _, err = b.s3.GetObjectLockConfig(ctx, b.name) // the library has just learned the region
+	}
+	// A proxy may block this kind of request. Unlike an outage, that persists while the server answers.
+	for attempt := 0; c.Lock == 0 && errors.Is(err, errForeign) && b.serverAnswers(ctx); attempt++ {
+		if attempt == blockedAttempts {
+			b.lockingUnknown = true
+			return nil
+		}
+		state, _, _, _, err = b.s3.GetObjectLockConfig(ctx, b.name)
 	}
 	b.locking = state == "Enabled"
 	reply := minio.ToErrorResponse(err)
@@ -113,9 +130,16 @@ func (b *bucket) put(ctx context.Context, name string, p *payload, lockUntil tim
 	}
 	sum := md5.New()
 	_, _ = io.Copy(sum, p.data.reader()) // neither can fail
-	_, err := b.s3.PutObject(ctx, b.name, b.prefix+name, p, p.data.size,
+	reply, err := b.s3.PutObject(ctx, b.name, b.prefix+name, p, p.data.size,
 		base64.StdEncoding.EncodeToString(sum.Sum(nil)), "", options)
-	return b.explain("write", name, err)
+	if err == nil {
+		err = b.confirmWrite(ctx, name, p.data.size, hex.EncodeToString(sum.Sum(nil)), reply.ETag)
+	}
+	err = b.explain("write", name, err)
+	if errors.Is(err, ErrDenied) && !lockUntil.IsZero() {
+		return fmt.Errorf("%w; object lock needs s3:PutObjectRetention", err)
+	}
+	return err
 }
 
 func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
@@ -123,8 +147,24 @@ func (b *bucket) get(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	body, _, _, err := b.s3.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{VersionID: version})
+	body, err := b.fetch(ctx, name, version)
+	if errors.Is(err, errForeign) && b.confirmMissing(ctx, name) {
+		err = fs.ErrNotExist
+	}
 	return body, b.explain("read", name, err)
+}
+
+// fetch begins a download. It returns the library's errors unexplained.
+func (b *bucket) fetch(ctx context.Context, name, version string) (io.ReadCloser, error) {
+	body, reply, _, err := b.s3.GetObject(ctx, b.name, b.prefix+name, minio.GetObjectOptions{VersionID: version})
+	if err != nil {
+		return nil, err
+	}
+	if err := b.confirmContents(ctx, name, &body, reply); err != nil {
+		_ = body.Close()
+		return nil, err
+	}
+	return body, nil
 }
 
 func (b *bucket) list(ctx context.Context, series string, found func(string, int64)) error {
@@ -155,8 +195,7 @@ func (b *bucket) listPrefix(ctx context.Context, prefix string, found func(strin
 	for name, ids := range versions {
 		b.versions.Store(name, ids)
 	}
-	b.confirmArchived(ctx, cold, versions)
-	return nil
+	return b.confirmArchived(ctx, cold, versions)
 }
 
 // versionsOf returns the ids of an object's versions, newest first. Without locking, the id is "".
@@ -191,43 +230,16 @@ func (b *bucket) delete(ctx context.Context, name string) error {
 		err := b.s3.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{VersionID: id})
 		if err = b.explain("delete", name, err); err == nil || errors.Is(err, fs.ErrNotExist) {
 			continue
-		} else if Temporary(err) {
+		} else if unanswered(err) {
 			return err
 		}
-		if until := b.lockedUntil(ctx, name, id); until.After(time.Now()) {
-			return fmt.Errorf("%s is %w until %s", name, ErrLocked, until.UTC().Format(time.RFC3339))
+		switch has, unknown := b.readLock(ctx, name, id); {
+		case Temporary(unknown) && b.locking:
+			return unknown
+		case has.until.After(time.Now()):
+			return fmt.Errorf("%s is %w until %s", name, ErrLocked, has.until.UTC().Format(time.RFC3339))
 		}
 		return err
 	}
 	return nil
-}
-
-// lockedUntil returns the zero time if no lock is known.
-func (b *bucket) lockedUntil(ctx context.Context, name, version string) time.Time {
-	var until *time.Time
-	err := Retry(ctx, func() (err error) {
-		_, until, err = b.s3.GetObjectRetention(ctx, b.name, b.prefix+name, version)
-		return b.explain("read the lock of", name, err)
-	})
-	if err != nil || until == nil {
-		return time.Time{}
-	}
-	return *until
-}
-
-func (b *bucket) lock(ctx context.Context, name string, until time.Time) error {
-	version, err := b.oldest(ctx, name)
-	if err == nil {
-		options := minio.PutObjectRetentionOptions{Mode: new(minio.Compliance), RetainUntilDate: &until,
-			VersionID: version}
-		err = b.explain("lock", name, b.s3.PutObjectRetention(ctx, b.name, b.prefix+name, options))
-	}
-	if Temporary(err) {
-		return err
-	}
-	// A server refuses to shorten a lock.
-	if err == nil || errors.Is(err, fs.ErrNotExist) || !b.lockedUntil(ctx, name, version).Before(until) {
-		return nil
-	}
-	return err
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"clade/raid/rule"
 )
 
 var (
@@ -79,6 +81,9 @@ func classifyConnection(err error) error {
 	if busy, ok := errors.AsType[*busyError](err); ok {
 		return busy
 	}
+	if foreign, ok := errors.AsType[*foreignError](err); ok {
+		return foreign
+	}
 	switch {
 	case errors.As(err, new(*tls.CertificateVerificationError)):
 		return fmt.Errorf("%w; check --endpoint and --ca-file", err)
@@ -90,7 +95,8 @@ func classifyConnection(err error) error {
 	return err
 }
 
-// faultTransport reports what the S3 library would hide: Retry-After, and replies that break off.
+// faultTransport reports what the S3 library would hide: Retry-After, replies that break off, and
+// replies that are not from S3.
 type faultTransport struct{ http.RoundTripper }
 
 // RoundTrip repeats requests for the later pages of a listing. Under throttling, a long listing
@@ -122,6 +128,10 @@ func (t faultTransport) send(req *http.Request) (*http.Response, error) {
 		return nil, &busyError{fmt.Sprint("status ", resp.StatusCode), retryAfter(resp.Header)}
 	}
 	resp.Body = replyBody{resp.Body}
+	if err := checkReply(req, resp); err != nil && !rule.Off("BACKUP_FOREIGN") {
+		_ = resp.Body.Close()
+		return nil, err
+	}
 	return resp, nil
 }
 

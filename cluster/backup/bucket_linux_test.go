@@ -2,6 +2,7 @@ package backup
 
 import (
 	"encoding/pem"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -26,34 +27,44 @@ import (
 var (
 	s3Port        = flag.Int("s3.port", 0, "run TestS3 against the server on this port of 127.0.0.1")
 	s3Credentials = flag.String("s3.credentials", "", "credentials file for -s3.port")
+	s3Dir         = flag.String("s3.dir", "", "set by TestS3 itself: the directory of the server that it starts")
 )
 
-// withSeaweedFS starts a server in a network namespace, and runs the test again in there.
-func withSeaweedFS(t *testing.T) {
+// inNamespaces runs the test again in a network of its own, where it starts SeaweedFS.
+func inNamespaces(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts an S3 server")
 	}
 	need.Namespaces(t)
 	need.Program(t, "weed", "seaweedfs (conda-forge)")
-	dir := need.ShortDir(t, "s3")
-	keys := []string{"AWS_ACCESS_KEY_ID=test-access", "AWS_SECRET_ACCESS_KEY=test-secret"}
-	must(t, os.WriteFile(dir+"/credentials", []byte(strings.Join(keys, "\n")), 0o600))
+	need.Program(t, "nginx", "nginx-light")
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `ip link set lo up
-		weed -logdir="$1" server -dir="$1" -ip=127.0.0.1 -master.telemetry=false -volume.max=100 \
-			-volume.minFreeSpace=0 -s3 -s3.port.iceberg=0 >"$1/log" 2>&1 &
-		"$0" -test.run '^TestS3$' -test.v -s3.port 8333 -s3.credentials "$1/credentials" || ! tail "$1/log"`,
-		os.Args[0], dir)
-	cmd.Env = append(os.Environ(), keys...)
-	// The server ends with its PID namespace.
+		"$0" -test.run '^TestS3$' -test.v -s3.dir "$1" || ! tail "$1/log"`, os.Args[0], need.ShortDir(t, "s3"))
+	// The servers end with their PID namespace.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID}
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	must(t, err)
 }
 
+// startSeaweedFS returns before the server is ready.
+func startSeaweedFS() (*exec.Cmd, error) {
+	keys := []string{"AWS_ACCESS_KEY_ID=test-access", "AWS_SECRET_ACCESS_KEY=test-secret"}
+	cmd := exec.Command("sh", "-c", `exec weed -logdir="$0" server -dir="$0" -ip=127.0.0.1 -master.telemetry=false \
+		-volume.max=100 -volume.minFreeSpace=0 -s3 -s3.port.iceberg=0 >>"$0/log" 2>&1`, *s3Dir)
+	cmd.Env = append(os.Environ(), keys...)
+	return cmd, errors.Join(os.WriteFile(*s3Credentials, []byte(strings.Join(keys, "\n")), 0o600), cmd.Start())
+}
+
 func TestS3(t *testing.T) {
-	if *s3Port == 0 {
-		withSeaweedFS(t)
+	var server *exec.Cmd
+	if *s3Dir != "" {
+		*s3Port, *s3Credentials = 8333, *s3Dir+"/credentials"
+		var err error
+		server, err = startSeaweedFS()
+		must(t, err)
+	} else if *s3Port == 0 {
+		inNamespaces(t)
 		return
 	}
 	t.Run("backups", testS3Backups)
@@ -61,16 +72,28 @@ func TestS3(t *testing.T) {
 	t.Run("proxy", testS3BehindAProxy)
 	t.Run("lock", testS3Lock)
 	t.Run("rehearsal", testS3Rehearsal)
+	if server != nil {
+		t.Run("restart", func(t *testing.T) { testS3RestartsBehindNginx(t, server) })
+	}
 }
 
+// testS3Rehearsal uses a bucket whose default retention is in governance mode.
 func testS3Rehearsal(t *testing.T) {
-	c, _ := makeBucket(t, true)
-	c.Lock = day
-	f := initialized(t, &c, 1)
-	for range 2 {
-		if warnings, err := f.Rehearse(t.Context()); err != nil || len(warnings) > 0 {
-			t.Fatal(warnings, err)
+	c, b := makeBucket(t, true)
+	must(t, b.s3.SetObjectLockConfig(t.Context(), b.name, new(minio.Governance), new(uint(1)), new(minio.Days)))
+	for _, c.Lock = range []time.Duration{2 * day, 0} {
+		c.URL += "x"
+		f := initialized(t, &c, 1)
+		f.write(0, 1)
+		f.backUp()
+		f.lock = 2 * day
+		for range 2 {
+			if warnings, err := f.Rehearse(t.Context()); err != nil || len(warnings) > 0 {
+				t.Fatal(warnings, err)
+			}
 		}
+		f.backUp()
+		f.wantLockedOnServer()
 	}
 }
 

@@ -44,7 +44,7 @@ func Temporary(err error) bool {
 	if err == nil || is(ErrDamaged) || is(client.ErrNoProof) {
 		return false
 	}
-	return storageFault(err) || is(errConnection) || errors.As(err, new(*busyError)) ||
+	return storageFault(err) || is(errConnection) || is(errForeign) || errors.As(err, new(*busyError)) ||
 		slices.ContainsFunc(mountErrors, is) || client.Temporary(err)
 }
 

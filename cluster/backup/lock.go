@@ -3,9 +3,13 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
 	"slices"
 	"time"
 
+	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
 
 	"clade/raid/rule"
@@ -41,11 +45,14 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 	}
 	needed := nameSet{}
 	needed.add(m)
+	essential := maps.Clone(needed)
 	var names []string
 	var unreadable uint64 // the newest run whose manifest the storage cannot read
 	renews := x.renewsLocks(m)
 	if renews {
-		names = append(names, markerName)
+		if err := x.extendLock(ctx, markerName, x.lockUntil); err != nil {
+			return err
+		}
 		for _, b := range m.Retained {
 			if b.Run == m.Run || !b.Expired.IsZero() {
 				continue
@@ -65,18 +72,44 @@ func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
 		_, number, _ := splitName(name)
 		perhapsNeeded := number > 0 && number <= unreadable
 		if perhapsNeeded || (needed[name] && (renews || x.uncommitted(name))) {
-			names = append(names, x.path(name))
+			names = append(names, name)
 		}
 	}
 	requests, ctx := errgroup.WithContext(ctx)
 	requests.SetLimit(8)
 	for _, name := range names {
 		requests.Go(func() error {
-			x.beat()
-			return Retry(ctx, func() error { return x.store.lock(ctx, name, x.lockUntil) })
+			err := x.extendLock(ctx, x.path(name), x.lockUntil)
+			if errors.Is(err, fs.ErrNotExist) && !essential[name] { // only older backups are affected
+				return nil
+			}
+			return err
 		})
 	}
 	return requests.Wait()
+}
+
+func (r *Repository) extendLock(ctx context.Context, name string, until time.Time) error {
+	r.beat()
+	return Retry(ctx, func() error { return r.store.lock(ctx, name, until) })
+}
+
+// putLocked is putJSON, and checks that the server has applied the lock that came with the upload.
+// That holds for all uploads or for none, so a run checks only its manifest.
+func (r *Repository) putLocked(ctx context.Context, name string, value any, until time.Time) (int64, error) {
+	size, err := r.putJSON(ctx, name, value, until)
+	b, isBucket := r.store.(*bucket)
+	if err != nil || until.IsZero() || !isBucket {
+		return size, err
+	}
+	has, err := b.currentLock(ctx, name)
+	if err == nil && !has.covers(objectLock{minio.Compliance, until}) {
+		err = errors.New("the server ignores the lock of an upload; use another server, or omit --lock")
+	}
+	if err != nil {
+		return 0, fmt.Errorf("cannot lock %s: %w", name, err)
+	}
+	return size, nil
 }
 
 // MayHideBackups reports whether the listed series use object lock, although the credentials cannot

@@ -39,6 +39,11 @@ func TestMutations(t *testing.T) {
 		"BACKUP_ID":              "TestNoBackupGoesIntoAnotherRepository",
 		"BACKUP_SAVED_KEY":       "TestASavedKeyCreatesNoRepositoryUnasked",
 		"BACKUP_EXTEND":          "TestLocksFollowRetention",
+		"BACKUP_FOREIGN":         "TestAProxyMayAnswerAnyRequest",
+		"BACKUP_CONFIRM_WRITE":   "TestAProxyMayAnswerAnyRequest",
+		"BACKUP_CONFIRM_READ":    "TestAProxyMayAnswerAnyRequest",
+		"BACKUP_CONFIRM_LOCK":    "TestAProxyMayAnswerAnyRequest",
+		"BACKUP_CONFIRM_DELETE":  "TestAProxyMayAnswerAnyRequest",
 	}, "-test.failfast")
 }
 

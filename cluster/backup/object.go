@@ -154,7 +154,13 @@ func (r *Repository) delete(ctx context.Context, name string) error {
 		return errReadOnly
 	}
 	r.beat()
-	return Retry(ctx, func() error { return r.store.delete(ctx, name) })
+	return Retry(ctx, func() error {
+		err := r.store.delete(ctx, name)
+		if b, ok := r.store.(*bucket); ok && err == nil && !rule.Off("BACKUP_CONFIRM_DELETE") {
+			return b.confirmDeleted(ctx, name)
+		}
+		return err
+	})
 }
 
 const burstBytes = 256 << 10

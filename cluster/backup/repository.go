@@ -26,7 +26,7 @@ type store interface {
 	list(ctx context.Context, series string, found func(name string, bytes int64)) error
 	// delete succeeds if the object is missing.
 	delete(ctx context.Context, name string) error
-	// lock extends an object's lock. It succeeds if the object is missing.
+	// lock extends an object's lock. It returns fs.ErrNotExist for a missing object.
 	lock(ctx context.Context, name string, until time.Time) error
 }
 

@@ -156,7 +156,7 @@ func (x *run) commit(ctx context.Context, m *Manifest) error {
 	if err := x.extendLocks(ctx, m); err != nil {
 		return err
 	}
-	size, err := x.putJSON(ctx, x.path(manifestName(m.Run)), m, x.lockUntil)
+	size, err := x.putLocked(ctx, x.path(manifestName(m.Run)), m, x.lockUntil)
 	if err != nil {
 		return err
 	}

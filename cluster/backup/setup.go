@@ -11,6 +11,8 @@ import (
 	"path"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"clade/raid/rule"
 )
 
@@ -65,7 +67,8 @@ func (r *Repository) create(ctx context.Context, keyFile string, newKey bool) (e
 			return false, err
 		}
 	}
-	if _, err := r.putJSON(ctx, markerName, versioned{Version}, time.Time{}); err != nil {
+	// Without a lock of its own, the marker would get the mode of the bucket's default retention.
+	if _, err := r.putJSON(ctx, markerName, versioned{Version}, r.briefLock()); err != nil {
 		if newKey && errors.Is(r.present(ctx), ErrNoRepository) {
 			_ = os.Remove(keyFile) // the next attempt would take it for the key of a repository
 		}
@@ -176,10 +179,18 @@ func (r *Repository) Rehearse(ctx context.Context) (warnings []string, err error
 	return warnings, err
 }
 
-// rehearseLock leaves a briefly locked object, and deletes those of earlier rehearsals.
+// briefLock returns the end of the shortest lock that is safe to ask for, or zero without --lock.
+func (r *Repository) briefLock() time.Time {
+	if r.lock == 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(20 * time.Minute).Truncate(time.Second) // S3 accepts clocks that differ by 15 minutes
+}
+
+// rehearseLock takes the steps of a run: it uploads a locked object, extends that lock, and locks
+// the marker. It leaves the object briefly locked, and deletes those of earlier rehearsals.
 func (r *Repository) rehearseLock(ctx context.Context, b *bucket) error {
 	const dir = "lock-probes"
-	const brief = 20 * time.Minute // S3 accepts clocks that differ by 15 minutes
 	var earlier []string
 	if err := r.list(ctx, dir, func(name string, _ int64) { earlier = append(earlier, name) }); err != nil {
 		return err
@@ -188,17 +199,33 @@ func (r *Repository) rehearseLock(ctx context.Context, b *bucket) error {
 		_ = r.delete(ctx, name) // it may still be locked
 	}
 	name := path.Join(dir, randomID())
-	until := time.Now().Add(brief).Truncate(time.Second)
-	if _, err := r.putJSON(ctx, name, versioned{Version}, until); err != nil {
-		return fmt.Errorf("object lock needs s3:PutObjectRetention: %w", err)
-	}
-	until = until.Add(time.Minute)
-	if err := Retry(ctx, func() error { return b.lock(ctx, name, until) }); err != nil {
+	until := r.briefLock()
+	if _, err := r.putLocked(ctx, name, versioned{Version}, until); err != nil {
 		return err
 	}
-	version, err := b.oldest(ctx, name)
-	if err == nil && b.lockedUntil(ctx, name, version).Before(until) {
-		return errors.New("the server does not confirm an object's lock; allow s3:GetObjectRetention, or omit --lock")
+	if err := r.extendLock(ctx, name, until.Add(time.Minute)); err != nil {
+		return err
+	}
+	first := &run{listing: &listing{Repository: r}, previous: &Manifest{},
+		lockUntil: lockDate(time.Time{}, time.Now(), r.lock)}
+	if err := first.extendLocks(ctx, &Manifest{}); err != nil {
+		return err
+	}
+	return r.checkGovernance(ctx, b)
+}
+
+// checkGovernance predicts that a run cannot lock earlier backups: if the marker has remained in
+// governance mode, so will they. Trying it would lock them before the new setting is accepted.
+func (r *Repository) checkGovernance(ctx context.Context, b *bucket) error {
+	marker, err := b.currentLock(ctx, markerName)
+	if err != nil || marker.mode != minio.Governance {
+		return err
+	}
+	all, err := r.List(ctx, "")
+	for _, s := range all {
+		if newest := s.Newest(); newest.Run != "" && newest.LockedUntil.IsZero() {
+			return errGovernance
+		}
 	}
 	return err
 }

@@ -1,9 +1,10 @@
 // Package s3test is an S3 bucket in memory. Tests use it as an HTTP transport, so no request leaves
-// the process. It has neither versions nor authentication. Everything is in s3test.go.
+// the process. It has no authentication, and one version of each object. lock.go adds object lock.
 package s3test
 
 import (
 	"cmp"
+	"crypto/md5"
 	"fmt"
 	"io"
 	"maps"
@@ -22,6 +23,10 @@ type Bucket struct {
 	QuotaBytes int    // 0: none
 	Deny       string // a method that is forbidden
 	Lifecycle  string // XML
+
+	Locks      map[string]Lock // nil: the bucket has no object lock
+	Governance time.Duration   // the default retention; 0: none
+	MayBypass  bool            // the client has s3:BypassGovernanceRetention
 }
 
 // New returns an empty bucket.
@@ -66,7 +71,15 @@ func (b *Bucket) RoundTrip(req *http.Request) (*http.Response, error) {
 	case req.Method == b.Deny:
 		return Failure(http.StatusForbidden, "AccessDenied"), nil
 	case query.Has("list-type"):
-		return Reply(http.StatusOK, b.listing(query.Get("prefix"))), nil
+		return Reply(http.StatusOK, b.listing("ListBucketResult", "Contents", query.Get("prefix"))), nil
+	case query.Has("versions"):
+		return Reply(http.StatusOK, b.listing("ListVersionsResult", "Version", query.Get("prefix"))), nil
+	case query.Has("location"):
+		return Reply(http.StatusOK, "<LocationConstraint/>"), nil
+	case query.Has("object-lock") && b.Locks != nil:
+		return Reply(http.StatusOK, lockEnabled), nil
+	case query.Has("retention") && b.Locks != nil:
+		return b.retention(req, name, data), nil
 	case query.Has("lifecycle") && b.Lifecycle != "":
 		return Reply(http.StatusOK, b.Lifecycle), nil
 	case len(query) > 0:
@@ -75,7 +88,12 @@ func (b *Bucket) RoundTrip(req *http.Request) (*http.Response, error) {
 		return Failure(http.StatusForbidden, "QuotaExceeded"), nil
 	case req.Method == http.MethodPut:
 		b.Objects[name] = data
-		return Reply(http.StatusOK, ""), nil
+		b.lockUpload(req, name)
+		resp := Reply(http.StatusOK, "")
+		resp.Header.Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(data)))
+		return resp, nil
+	case req.Method == http.MethodDelete && b.Locks[name].active():
+		return Failure(http.StatusForbidden, "AccessDenied"), nil
 	case req.Method == http.MethodDelete:
 		delete(b.Objects, name)
 		return Reply(http.StatusNoContent, ""), nil
@@ -87,7 +105,7 @@ func (b *Bucket) RoundTrip(req *http.Request) (*http.Response, error) {
 	return Reply(http.StatusOK, string(b.Objects[name])), nil
 }
 
-func (b *Bucket) listing(prefix string) string {
+func (b *Bucket) listing(root, element, prefix string) string {
 	var out strings.Builder
 	for name, data := range b.Objects {
 		class := "STANDARD"
@@ -95,11 +113,11 @@ func (b *Bucket) listing(prefix string) string {
 			class = "GLACIER"
 		}
 		if strings.HasPrefix(name, prefix) {
-			fmt.Fprintf(&out, "<Contents><Key>%s</Key><Size>%d</Size><StorageClass>%s</StorageClass></Contents>",
-				name, len(data), class)
+			fmt.Fprintf(&out, "<%s><Key>%s</Key><Size>%d</Size><StorageClass>%s</StorageClass></%[1]s>",
+				element, name, len(data), class)
 		}
 	}
-	return "<ListBucketResult>" + out.String() + "</ListBucketResult>"
+	return fmt.Sprintf("<%s>%s</%[1]s>", root, &out)
 }
 
 // Transport returns a transport that calls a function. Unlike the function, it can be compared.
