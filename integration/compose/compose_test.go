@@ -48,6 +48,7 @@ func TestComposeFile(t *testing.T) {
 		{`(?m)^ +cap_drop:\n +- ALL$`, 5},
 		{`(?m)^ +cap_add:\n +- NET_RAW\n +[a-z]`, 4}, // and nothing else
 		{`(?m)^ +healthcheck:$`, 3},
+		{`(?m)^ +- --admin-page\n +- none$`, 3}, // status must not advertise a port that is not published
 		{`privileged: true|network_mode|pid: host|/var/run/docker`, 0},
 		{`(?m)^ +internal: true$`, 2},
 		{`(?m)driver.mtu: ['"]?9000`, 1},

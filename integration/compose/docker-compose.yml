@@ -11,6 +11,7 @@ x-clade: &clade
   security_opt: ["no-new-privileges:true"]
   restart: on-failure
 
+# The nodes turn the local web UI off, because no browser can reach the loopback address of a container.
 x-node: &node
   <<: *clade
   environment: {CLADE_MACHINE: ""} # each container plays a machine
@@ -31,7 +32,8 @@ services:
       dockerfile: integration/compose/Dockerfile
       target: ${CLADE_STAGE:-release}
     command: [init, --serve, --node, n1, --cluster, compose, --shelf, "7", --listen, "0.0.0.0:7770", --advertise, "n1-cluster:7770",
-      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}"]
+      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}",
+      --admin-page, none]
     volumes: ["n1:/var/lib/clade"]
     networks:
       san:
@@ -41,7 +43,8 @@ services:
   n2:
     <<: *node
     command: [join, "n1-cluster:7770", --serve, --node, n2, --listen, "0.0.0.0:7770", --advertise, "n2-cluster:7770",
-      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}"]
+      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}",
+      --admin-page, none]
     volumes: ["n2:/var/lib/clade"]
     networks:
       san:
@@ -52,7 +55,8 @@ services:
   n3:
     <<: *node
     command: [join, "n1-cluster:7770", --serve, --node, n3, --listen, "0.0.0.0:7770", --advertise, "n3-cluster:7770",
-      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}"]
+      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}",
+      --admin-page, none]
     volumes: ["n3:/var/lib/clade"]
     networks:
       san:
