@@ -16,6 +16,9 @@ func (*RepositoryCheck) needs() Capability   { return CapBackupCare }
 func (c *BackupBegin) needs() Capability    { return backupLevel(c.RepositoryID != "") }
 func (c *BackupProgress) needs() Capability { return backupLevel(c.Waiting != "") }
 func (c *BackupRestore) needs() Capability {
+	if c.Group != "" {
+		return CapGroupRestore
+	}
 	return backupLevel(c.Claim != nil && c.Claim.Waiting != "")
 }
 func (c *BackupSchedule) needs() Capability  { return backupLevel(c.Start != "") }

@@ -15,9 +15,10 @@ type BackupRestore struct {
 	Repository string `json:"repository"`
 	Series     string `json:"series,omitempty"`
 	Volume     string `json:"volume"`           // its name in the backup
+	Group      string `json:"group,omitempty"`  // instead of Volume
 	Serial     string `json:"serial,omitempty"` // finds a volume that was renamed after the backup
 	Time       string `json:"time,omitempty"`   // empty: the newest backup
-	Name       string `json:"name"`             // of the new volume
+	Name       string `json:"name"`             // of the new volume or group
 	Stamp
 
 	Attempts uint64 `json:"attempts,omitempty"`
@@ -32,6 +33,9 @@ func (*BackupRestore) CommandType() string { return "backup_restore" }
 
 // Text is the command line.
 func (c *BackupRestore) Text(*State) string {
+	if c.Group != "" {
+		return fmt.Sprintf("backup restore --group %s %s --from %s", c.Group, c.Name, c.Repository)
+	}
 	return fmt.Sprintf("backup restore %s %s --from %s", c.Volume, c.Name, c.Repository)
 }
 
@@ -44,15 +48,19 @@ func (c *BackupRestore) apply(s *State, _ Header) Result {
 	b := s.Backups()
 	_, err := b.Repository(c.Repository)
 	ended := slices.IndexFunc(b.Restores, func(x BackupRestore) bool { return x.Ended })
-	switch err := cmp.Or(err, checkBackupTexts(c.Series, c.Volume, c.Serial, c.Time)); {
+	kind, exists := "volume", slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Name == c.Name })
+	if c.Group != "" {
+		kind, exists = "group", s.Groups.Named(c.Name) != nil
+	}
+	switch err := cmp.Or(err, checkBackupTexts(c.Series, c.Volume, c.Group, c.Serial, c.Time)); {
 	case err != nil || b.Restore(c.ID) != nil:
 		return Result{Err: err}
 	case !validName(c.Name):
-		return void("volume name %.80q: letters, digits, '-', '_' and '.', at most %d: %w",
-			c.Name, MaxNameBytes, ErrInvalid)
-	case slices.ContainsFunc(s.Volumes, func(v *Volume) bool { return v.Name == c.Name }),
-		slices.ContainsFunc(b.Restores, func(x BackupRestore) bool { return x.Name == c.Name && !x.Ended }):
-		return void("volume name %q is %w; a restore creates a new volume, so choose another name", c.Name, ErrExists)
+		return void("%s name %.80q: letters, digits, '-', '_' and '.', at most %d: %w",
+			kind, c.Name, MaxNameBytes, ErrInvalid)
+	case exists, slices.ContainsFunc(b.Restores, func(x BackupRestore) bool { return x.Name == c.Name && !x.Ended }):
+		return void("%s name %q is %w; a restore creates a new %s, so choose another name",
+			kind, c.Name, ErrExists, kind)
 	case len(b.Restores) < maxRestores:
 	case ended < 0:
 		return void("%d restores have not finished: %w; try again later", maxRestores, ErrNoSpace)

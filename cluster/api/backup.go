@@ -160,20 +160,22 @@ type BackupSeriesUpdate struct {
 	Acknowledge bool `json:"acknowledge,omitempty" doc:"Stop reporting the known damage"`
 }
 
-// BackupRestoreSpec asks an agent to restore a backup into a new volume.
+// BackupRestoreSpec asks an agent to restore a backup into a new volume or group.
 type BackupRestoreSpec struct {
 	Repository string `json:"repository"`
-	Volume     string `json:"volume" doc:"The volume that was backed up. It need not exist any more"`
+	Volume     string `json:"volume,omitempty" doc:"The volume that was backed up. It need not exist any more"`
 	Series     string `json:"series,omitempty" doc:"Needed if several series have a volume of that name"`
 	Time       string `json:"time,omitempty" doc:"As clade backup list shows it. Default: the newest backup"`
-	Name       string `json:"name" doc:"Of the new volume"`
+	Name       string `json:"name" doc:"Of the new volume or group"`
+	Group      string `json:"group,omitempty" doc:"Instead of a volume. If renamed, its members become NAME-MEMBER"`
 }
 
 // BackupRestore is the progress of a BackupRestoreSpec.
 type BackupRestore struct {
 	ID         uint64     `json:"id"`
 	Repository string     `json:"repository"`
-	Volume     string     `json:"volume"`
+	Volume     string     `json:"volume" doc:"Empty for a group"`
+	Group      string     `json:"group,omitempty"`
 	Name       string     `json:"name"`
 	Time       string     `json:"time,omitempty" doc:"Of the backup, once an agent has chosen it"`
 	CreatedMs  int64      `json:"created_ms"`

@@ -13,8 +13,9 @@ type Snapshot struct {
 
 	Clones []string `json:"clones" doc:"Names of the clones that depend on it"`
 
-	Temporary bool `json:"temporary,omitempty" doc:"Not a backup: it is deleted with its clone or its transfer"`
-	Received  bool `json:"received,omitempty" doc:"A replica's recovery point, which the link's retention deletes"`
+	Temporary  bool `json:"temporary,omitempty" doc:"Not a backup: it is deleted with its clone or its transfer"`
+	BackupBase bool `json:"backup_base,omitempty" doc:"Backups keep it, as the base of their next increment"`
+	Received   bool `json:"received,omitempty" doc:"A replica's recovery point, which the link's retention deletes"`
 
 	GroupSnapshotID string `json:"group_snapshot_id,omitempty" doc:"Present if it is a member of a group snapshot"`
 	Group           string `json:"group,omitempty" doc:"The group of that group snapshot, if it has one"`

@@ -77,7 +77,13 @@ const listTable = (repository, backups) =>
       { title: "Size", look: "number wide", cell: (b) => b.volume && bytes(b.size_bytes) },
       { title: "Data", look: "number wide", cell: (b) => b.volume && bytes(b.data_bytes) },
       { title: "State", look: "wrap", cell: backupState },
-      actionsColumn((b) => !b.damage && action("Restore", () => restore({ ...b, repository }, []))),
+      actionsColumn(
+        (b) =>
+          !b.damage && [
+            action("Restore", () => restore({ ...b, repository, group: undefined }, [])),
+            Boolean(b.group) && action("Restore group", () => restore({ ...b, repository, volume: undefined }, [])),
+          ],
+      ),
     ],
     {
       key: (b) => `${b.series}/${b.time}/${b.volume}`,
@@ -88,6 +94,9 @@ const listTable = (repository, backups) =>
 
 /** @param {Volume} v @param {api.BackupSeries} x */
 export const restoreVolume = (v, x) => restore({ repository: x.repository, series: x.id, volume: v.name }, []);
+
+/** @param {api.BackupSeries} x */
+export const restoreGroup = (x) => restore({ repository: x.repository, series: x.id, group: x.group }, []);
 
 /** @param {api.BackupRepository[]} repositories */
 export const restoreByName = (repositories) =>
@@ -103,16 +112,20 @@ export const restoreByName = (repositories) =>
 function restore(known, fields) {
   /** @param {Values} i */
   const specOf = (i) => {
-    const { repository, series, volume, time, name } = { ...known, ...i };
-    return { repository, series, volume, time, name };
+    const { repository, series, volume, group, time, name } = { ...known, ...i };
+    return { repository, series, volume, group, time, name };
   };
+  const what = known.group ? `group ${known.group}` : (known.volume ?? "a volume");
   openDialog({
-    title: `Restore ${known.volume ?? "a volume"}${known.time ? `@${known.time}` : ""}`,
+    title: `Restore ${what}${known.time ? `@${known.time}` : ""}`,
     verb: "Restore",
-    text: "The backup becomes a new thin volume, which hosts can use once it is complete. No other volume changes.",
+    text: known.group
+      ? "All members become new thin volumes in a new group, and hosts can use them once all are complete. " +
+        "If the group gets another name, they are called NAME-MEMBER. No other volume changes."
+      : "The backup becomes a new thin volume, which hosts can use once it is complete. No other volume changes.",
     fields: [
       ...fields,
-      { name: "name", label: "Name of the new volume" },
+      { name: "name", label: `Name of the new ${known.group ? "group" : "volume"}` },
       !known.time && {
         name: "time",
         label: "Newest backup up to",
@@ -122,8 +135,15 @@ function restore(known, fields) {
     ].filter(Boolean),
     cli: (i) => {
       const x = specOf(i);
-      const source = `${x.volume || "VOLUME"}${x.time && `@${x.time}`}`;
-      return clade("backup", "restore", source, x.name || "NAME", "--from", x.repository);
+      const source = `${x.group || x.volume || "VOLUME"}${x.time && `@${x.time}`}`;
+      return clade(
+        "backup",
+        "restore",
+        x.group ? ["--group", source] : source,
+        x.name || "NAME",
+        "--from",
+        x.repository,
+      );
     },
     run: async (i) => {
       await request("POST", "/v1/backup-restores", { body: specOf(i) });

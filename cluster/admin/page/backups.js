@@ -1,11 +1,23 @@
 // The Backups page: how each volume is protected. Agents do the work, so it continues without this page.
 import { path, request } from "./api.js";
-import { listPage, restoreByName, restoreVolume, showBackups } from "./backup_restore.js";
+import { listPage, restoreByName, restoreGroup, restoreVolume, showBackups } from "./backup_restore.js";
 import { editSchedule, repositoriesCard, schedulesCard } from "./backup_settings.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { clade, moment, part } from "./format.js";
-import { action, actionsColumn, badge, card, clipped, none, quiet, search, table, volumeLink } from "./widgets.js";
+import {
+  action,
+  actionsColumn,
+  badge,
+  card,
+  clipped,
+  groupLink,
+  none,
+  quiet,
+  search,
+  table,
+  volumeLink,
+} from "./widgets.js";
 
 /**
  * These lists are not in the status. They are fetched again with each new status.
@@ -94,7 +106,7 @@ const seriesTable = (name, volumes) =>
     [
       { title: "Volume", sort: (r) => r.v.name, cell: (r) => volumeLink(r.v) },
       ...seriesColumns,
-      actionsColumn(({ v, series }) => (series ? seriesActions(v, series) : scheduleAction(v))),
+      actionsColumn(({ v, series }) => (series ? seriesActions(v, series) : unprotectedActions(v))),
     ],
     {
       key: (r) => `${r.v.id}/${r.series?.repository}/${r.series?.group}`,
@@ -107,13 +119,33 @@ const seriesTable = (name, volumes) =>
 const seriesActions = (v, series) => [
   !series.paused && action("Back up now", () => backUp(series)),
   series.last_ms > 0 && action("Restore", () => restoreVolume(v, series)),
+  restoreGroupAction(series),
+  !isScheduled(series) &&
+    action("Schedule", () =>
+      editSchedule({ repository: series.repository, volume: series.volume, group: series.group }, []),
+    ),
   acknowledgeAction(series),
 ];
 
+/** @param {api.BackupSeries} x */
+const restoreGroupAction = (x) => Boolean(x.group) && x.last_ms > 0 && action("Restore group", () => restoreGroup(x));
+
 /** @param {Volume} v */
-const scheduleAction = (v) =>
-  fetched.repositories?.length > 0 &&
-  action("Schedule", () => editSchedule(v.group ? { group: v.group } : { volume: v.name }, fetched.repositories));
+function unprotectedActions(v) {
+  const writable = fetched.repositories?.filter((r) => !r.read_only) ?? [];
+  const selection = v.group ? { group: v.group } : { volume: v.name };
+  return (
+    writable.length > 0 && [
+      action("Back up now", () =>
+        backUp(
+          selection,
+          writable.map((r) => r.name),
+        ),
+      ),
+      action("Schedule", () => editSchedule(selection, writable)),
+    ]
+  );
+}
 
 /** @param {api.BackupSeries[]} idle */
 const idleCard = (idle) =>
@@ -127,7 +159,7 @@ const idleCard = (idle) =>
       [
         { title: "Name", sort: (r) => r.name, cell: (r) => clipped(r.name) },
         ...seriesColumns,
-        actionsColumn((r) => acknowledgeAction(r.series)),
+        actionsColumn((r) => [restoreGroupAction(r.series), acknowledgeAction(r.series)]),
       ],
       { key: (r) => r.series.id, text: (r) => [r.name, r.series.id] },
     ),
@@ -188,7 +220,11 @@ function restoreState(x) {
 /** @param {Status} s @param {api.BackupRestore[]} restores */
 function restoresCard(s, restores) {
   /** @param {api.BackupRestore} x */
-  const target = (x) => s.volumes.find((v) => v.name === x.name);
+  const target = (x) => {
+    if (x.group) return s.groups?.some((g) => g.name === x.name) ? groupLink(x.name) : clipped(x.name);
+    const volume = s.volumes.find((v) => v.name === x.name);
+    return volume ? volumeLink(volume) : clipped(x.name);
+  };
   return card(
     "restores",
     "Restores",
@@ -197,11 +233,11 @@ function restoresCard(s, restores) {
       "restores",
       restores.toReversed(),
       [
-        { title: "New volume", cell: (x) => (target(x) ? volumeLink(target(x)) : clipped(x.name)) },
+        { title: "Restored as", cell: target },
         {
           title: "From",
           look: "wide wrap",
-          cell: (x) => `${x.volume}${x.time ? `@${x.time}` : ""} in ${x.repository}`,
+          cell: (x) => `${x.group ? `group ${x.group}` : x.volume}${x.time ? `@${x.time}` : ""} in ${x.repository}`,
         },
         { title: "Requested", look: "wide", cell: (x) => moment(x.created_ms) },
         { title: "State", look: "wrap", cell: restoreState },
@@ -211,15 +247,19 @@ function restoresCard(s, restores) {
   );
 }
 
-/** @param {api.BackupSeries} series */
-const backUp = ({ repository, volume, group }) =>
+/**
+ * @param {Partial<api.BackupSeries>} series
+ * @param {string[]} [choices] the repositories to offer if the volume has no series yet
+ */
+const backUp = ({ repository, volume, group }, choices) =>
   openDialog({
-    title: `Back up ${volume ?? `group ${group}`} to ${repository}`,
+    title: `Back up ${volume ?? `group ${group}`}${repository ? ` to ${repository}` : ""}`,
     verb: "Back up",
     text: "This backup stays until you delete it.",
-    cli: () => clade("backup", "create", volume ?? ["--group", group], "--to", repository),
-    run: async () => {
-      await request("POST", "/v1/backups", { body: { repository, volume, group } });
+    fields: choices ? [{ name: "repository", label: "Repository", value: choices[0], options: choices }] : [],
+    cli: (i) => clade("backup", "create", volume ?? ["--group", group], "--to", repository ?? i.repository),
+    run: async (i) => {
+      await request("POST", "/v1/backups", { body: { repository: repository ?? i.repository, volume, group } });
       return "The backup is requested";
     },
   });

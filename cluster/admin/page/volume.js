@@ -251,7 +251,10 @@ function snapshots(s, v) {
           {
             title: "Name",
             sort: (x) => x.name,
-            cell: (x) => [el("span", { class: "name", title: x.name }, x.name), x.temporary && quiet(" temporary")],
+            cell: (x) => [
+              el("span", { class: "name", title: x.name }, x.name),
+              x.backup_base ? quiet(" backup base") : x.temporary && quiet(" temporary"),
+            ],
           },
           { title: "Created", sort: (x) => x.created_ms, cell: (x) => moment(x.created_ms) },
           {
@@ -283,7 +286,9 @@ function snapshots(s, v) {
             x.export
               ? action("Unexport", () => change.unexport(v, x))
               : hasSAN(s) && action("Export", () => change.exportSnapshot(v, x)),
-            !x.group_snapshot_id && action("Delete", () => change.deleteSnapshot(v, x), "plain danger"),
+            !x.group_snapshot_id &&
+              !x.backup_base &&
+              action("Delete", () => change.deleteSnapshot(v, x), "plain danger"),
           ]),
         ],
         { key: (x) => x.id, empty: "No snapshots yet." },

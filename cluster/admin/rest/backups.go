@@ -101,7 +101,7 @@ func backupRoutes(r *router, s *service.Backups) {
 			return ok(s.Restores(ctx))
 		})
 	handle(r, endpoint{"POST /v1/backup-restores", "restoreBackup",
-		"Have an agent restore a backup into a new volume", statusOK},
+		"Have an agent restore a backup into a new volume or group", statusOK},
 		func(ctx context.Context, in *struct{ Body api.BackupRestoreSpec }) (int, *api.BackupRestore, error) {
 			return ok(s.Restore(ctx, in.Body))
 		})

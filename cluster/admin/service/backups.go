@@ -337,7 +337,7 @@ func (s *Backups) Request(ctx context.Context, spec api.BackupSpec) (*api.Backup
 
 func restoreOf(state *membership.State, x *membership.BackupRestore) api.BackupRestore {
 	out := api.BackupRestore{ID: x.ID, Repository: x.Repository, Volume: x.Volume, Name: x.Name, CreatedMs: x.TimeMs,
-		Time: x.Chosen, Ended: x.Ended, Error: x.Error}
+		Group: x.Group, Time: x.Chosen, Ended: x.Ended, Error: x.Error}
 	if !x.Ended {
 		out.Running = report.RunOf(state, x.Claim)
 	}
@@ -354,14 +354,17 @@ func (s *Backups) Restores(ctx context.Context) ([]api.BackupRestore, error) {
 		func(x *membership.BackupRestore) api.BackupRestore { return restoreOf(state, x) }), nil
 }
 
-// Restore asks the agents to restore a backup into a new volume.
+// Restore asks the agents to restore a backup into a new volume or group.
 func (s *Backups) Restore(ctx context.Context, spec api.BackupRestoreSpec) (*api.BackupRestore, error) {
+	if (spec.Volume == "") == (spec.Group == "") {
+		return nil, invalid("name either a volume or a group")
+	}
 	state, err := s.latest(ctx)
 	if err != nil {
 		return nil, err
 	}
 	c := &membership.BackupRestore{ID: newRequestID(), Repository: spec.Repository, Series: spec.Series,
-		Volume: spec.Volume, Time: spec.Time, Name: spec.Name}
+		Volume: spec.Volume, Group: spec.Group, Time: spec.Time, Name: spec.Name}
 	if x := state.Backups().SeriesByID(spec.Series); x != nil {
 		for _, id := range x.Last.Volumes {
 			if v := state.Volume(id); v != nil && v.Name == spec.Volume {

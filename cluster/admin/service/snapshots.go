@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"clade/cluster/api"
@@ -17,6 +18,7 @@ func snapshotOf(st *Status, v *report.VolumeStatus, x *wire.Snapshot) *api.Snaps
 	out := &api.Snapshot{ID: x.ID, Name: x.Name, Volume: v.Name, CreatedMs: x.CreatedMs,
 		SizeBytes: x.SizeBytes, WrittenBytes: x.WrittenBytes, Scheduled: x.Scheduled,
 		Temporary: x.Temporary, Received: x.Received, GroupSnapshotID: x.Set, Group: x.Group}
+	out.BackupBase = slices.Contains(x.PinnedBy, "backup")
 	out.Clones = append([]string{}, x.Clones...)
 	if x.Slot != nil {
 		out.Export = &api.Export{Slot: *x.Slot, Address: report.SlotsOf(&st.Cluster).Address(*x.Slot)}

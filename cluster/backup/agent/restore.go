@@ -67,7 +67,8 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 	return true
 }
 
-// findBackup returns the backup to restore, and the name that the volume has in it.
+// findBackup returns the backup to restore, and the name that the volume has in it. For a
+// group, that name is empty.
 func (a *Agent) findBackup(ctx context.Context, from *backup.Repository, x *membership.BackupRestore) (
 	b backup.Backup, volume string, _ error) {
 	rows, err := a.Client.Backups().Series(ctx)
@@ -82,8 +83,14 @@ func (a *Agent) findBackup(ctx context.Context, from *backup.Repository, x *memb
 	if x.Serial == "" {
 		q.Volume = x.Volume
 	}
-	if b, err = backup.Find(all, q); err != nil {
+	if x.Series == "" { // a series also finds a group that was renamed after the backup
+		q.Group = x.Group
+	}
+	switch b, err = backup.Find(all, q); {
+	case err != nil, x.Group != "" && b.Group != "":
 		return b, "", err
+	case x.Group != "":
+		return b, "", fmt.Errorf("series %s is not that of a group; see: clade backup list", b.Series)
 	}
 	for _, v := range b.Volumes {
 		if v.Serial == x.Serial || v.Name == q.Volume {

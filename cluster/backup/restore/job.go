@@ -71,6 +71,17 @@ func (j *Job) Add(v *backup.Volume, name string) {
 	j.Members = append(j.Members, m)
 }
 
+// AddAll makes the job restore all volumes of its backup, with a prefix before their names. If the
+// group gets a new name, that is the default prefix.
+func (j *Job) AddAll(prefix string) {
+	if prefix == "" && j.Group != j.Backup.Group {
+		prefix = j.Group + "-"
+	}
+	for i, v := range j.Backup.Volumes {
+		j.Add(&j.Backup.Volumes[i], prefix+v.Name)
+	}
+}
+
 func (j *Job) names() (names []string) {
 	for _, m := range j.Members {
 		names = append(names, m.Name)

@@ -29,13 +29,19 @@ type Hooks struct {
 	Transfer func(*Member) (progress func(backup.Progress), finish func())
 }
 
-// One restores a volume of a backup under a name, or finishes doing so.
+// One restores a volume of a backup under a name, or finishes doing so. Without a volume, it
+// restores the whole group.
 func One(ctx context.Context, c *client.Client, from Source, b backup.Backup, volume, name string, hooks Hooks) error {
 	if err := b.Err(); err != nil {
 		return err
 	}
 	j := &Job{Backup: b}
-	j.Add(b.Volume(volume), name)
+	if volume == "" {
+		j.Group = name
+		j.AddAll("")
+	} else {
+		j.Add(b.Volume(volume), name)
+	}
 	q := Request{Jobs: []*Job{j}}
 	var err error
 	if q.Series, err = from.List(hooks.waitOutOutages(ctx), b.Series); err != nil {
@@ -45,8 +51,10 @@ func One(ctx context.Context, c *client.Client, from Source, b backup.Backup, vo
 	if err != nil {
 		return err
 	}
-	for _, text := range j.Members[0].Differences {
-		hooks.Warn(name + ": " + text)
+	for _, m := range j.Members {
+		for _, text := range m.Differences {
+			hooks.Warn(m.Name + ": " + text)
+		}
 	}
 	err = p.Run(ctx, from, hooks)
 	return cmp.Or(j.Err, err)

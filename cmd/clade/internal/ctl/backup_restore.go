@@ -233,13 +233,7 @@ func (f *restoreFlags) wholeJob(c backup.Choice) *restore.Job {
 	if c.Group != "" {
 		j.Group = cmp.Or(f.newName, f.prefix+c.Group)
 	}
-	prefix := f.prefix
-	if prefix == "" && j.Group != c.Group {
-		prefix = j.Group + "-"
-	}
-	for i, v := range c.Volumes {
-		j.Add(&c.Volumes[i], prefix+v.Name)
-	}
+	j.AddAll(f.prefix)
 	return j
 }
 

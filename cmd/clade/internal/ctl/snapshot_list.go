@@ -144,6 +144,8 @@ func printSnapshots(w io.Writer, slots *report.Slots, rows []listedSnapshot, wit
 			return by == "export" || by == "clone" || by == "group" // these are added with their names below
 		})
 		switch {
+		case slices.Contains(s.PinnedBy, "backup"):
+			kind = "backup base"
 		case s.Temporary:
 			kind = "temporary"
 		case s.Received:
