@@ -75,7 +75,7 @@ func (b *bucket) readLocking(ctx context.Context, c Config) error {
 	if e := minio.ToErrorResponse(err); c.Region == "" && e.Region != "" && e.StatusCode != http.StatusNotFound {
 		state, _, _, _, err = b.s3.GetObjectLockConfig(ctx, b.name) // the library has just learned the region
 	}
-	// A proxy may block this kind of request. Unlike an outage, that persists while the server answers.
+	// A proxy may block this request. Unlike an outage, that persists while the server answers.
 	for attempt := 0; c.Lock == 0 && errors.Is(err, errForeign) && b.serverAnswers(ctx); attempt++ {
 		if attempt == blockedAttempts {
 			b.lockingUnknown = true
