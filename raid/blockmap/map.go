@@ -45,7 +45,7 @@ type Map struct {
 	known   bool // the head has been read
 	space   freeSpace
 	change  change
-	wiped   wiped
+	nonzero nonzeroHints
 	readers map[uint32]int // reads in flight, by snapshot
 
 	Snapshots Keeper
@@ -179,7 +179,7 @@ type reading struct {
 type writing struct {
 	stream     *writeStream
 	behind     uint64   // blocks that the stream had written before
-	unreadable []uint64 // see Map.loadBitmapOf
+	unreadable []uint64 // see Map.doesWithout
 	relocates  bool     // it has relocated blocks that it could overwrite in place
 
 	carrier *op   // the first write of its combined request; nil: it has a request of its own
@@ -304,6 +304,7 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false
 	clear(m.loading)
+	clear(m.nonzero[:])
 	m.Snapshots.Sweep.forget()
 	clear(m.lost)
 	m.space.forgetCounts()

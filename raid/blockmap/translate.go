@@ -142,41 +142,12 @@ func (m *Map) look(o *op) bool {
 		if x.mine && m.space.leaves(x.place) && !rule.Off("V15") {
 			x.mine, x.leaves = false, true
 		}
-		if (!x.mine || m.cfg.Thin()) && !o.keep && isZero(x.data) {
-			if x.zeros, ok = m.wiped.allZeros(m, o, &x); !ok {
-				return false
-			}
+		if x.zeros, ok = m.unmaps(o, &x); !ok {
+			return false
 		}
 		m.change.items = append(m.change.items, x)
 	}
 	return true
-}
-
-// wiped remembers, by number +1, blocks whose first part was recently overwritten with zeros. If
-// frames are smaller than a block, the zeros arrive in parts.
-type wiped [64]uint64
-
-// allZeros reports whether a block is all zeros after a partial write of zeros. ok is false if the
-// rest of the block has to be read first. That read is worthwhile for the last part of a block
-// whose first part was zeros too.
-func (w *wiped) allZeros(m *Map, o *op, x *item) (yes, ok bool) {
-	last := &w[x.l%uint64(len(w))]
-	switch {
-	case len(x.data) == raid.BlockBytes || (!x.has && !x.inherited):
-		return true, true
-	case x.inherited: // the rest has to be fetched in any case
-		ok = o.readOld(m, x)
-		return ok && isZero(o.old[x.old][:x.from]) && isZero(o.old[x.old][x.to:]), ok
-	case x.from == 0:
-		*last = x.l + 1
-		return false, true
-	case x.to < raid.BlockBytes || *last != x.l+1:
-		return false, true
-	}
-	if !o.readOld(m, x) {
-		return false, false
-	}
-	return isZero(o.old[x.old][:x.from]), true
 }
 
 // readOld reports whether the previous contents of a partially written block are known. If not, it
@@ -265,20 +236,25 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 }
 
 // loadBitmapOf makes the bitmap of a block available to a write that frees the block. If neither
-// result is true, the bitmap is unreadable. The write remembers that, or it would read two such
-// bitmaps alternately and forever.
+// result is true, the bitmap is unreadable.
 func (m *Map) loadBitmapOf(o *op, place uint64) (cached, waits bool) {
 	_, bitmap, _ := m.space.page(place)
-	switch {
-	case m.cache.get(bitmap) != nil:
+	if m.cache.get(bitmap) != nil {
 		return true, false
-	case slices.Contains(o.write.unreadable, bitmap) && !rule.Off("BITMAPS_LOST"):
-	case m.lost[bitmap]:
-		o.write.unreadable = append(o.write.unreadable, bitmap)
-	default:
-		return false, m.block(bitmap) == nil
 	}
-	return false, false
+	return false, !m.doesWithout(o, bitmap) && m.block(bitmap) == nil
+}
+
+// doesWithout reports whether a block that a write would like to read is unreadable. The write
+// remembers that, or it would read two such blocks alternately and forever.
+func (m *Map) doesWithout(o *op, place uint64) bool {
+	if slices.Contains(o.write.unreadable, place) && !rule.Off("BITMAPS_LOST") {
+		return true
+	}
+	if m.lost[place] {
+		o.write.unreadable = append(o.write.unreadable, place)
+	}
+	return m.lost[place]
 }
 
 var zeroBlock [raid.BlockBytes]byte
