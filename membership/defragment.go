@@ -59,15 +59,13 @@ func (v *Volume) DefragmentWaitsFor() string {
 	return ""
 }
 
-// DisksFullPercent returns how much of the volume's disks is allocated, to any volume.
-func (v *Volume) DisksFullPercent(s *State) int {
+// FullestDiskPercent returns how much of the volume's fullest disk is allocated, to any volume.
+func (v *Volume) FullestDiskPercent(s *State) (percent int) {
 	space := s.Space()
-	var capacity, free int64
 	for _, m := range v.Data.Members {
 		if d := s.Disk(m.Disk); d != nil {
-			capacity += int64(d.CapacityMiB)
-			free += space.Disk(m.Disk).FreeMiB
+			percent = max(percent, int(100-100*space.Disk(m.Disk).FreeMiB/max(int64(d.CapacityMiB), 1)))
 		}
 	}
-	return int(100 - 100*free/max(capacity, 1))
+	return percent
 }

@@ -45,40 +45,6 @@ func (v *Volume) MayShrink() bool {
 		len(v.Data.InSync()) == len(v.Data.Members)
 }
 
-// FitsInParts reports whether a pool with freeBytes left could do with its first parts if another
-// volume needed the rest. It keeps a sixteenth free, just enough not to be short of space itself.
-func (v *Volume) FitsInParts(parts int, freeBytes uint64) bool {
-	rest, free := v.firstParts(parts, freeBytes)
-	return free > 0 && (!rest.Low(free) || free >= rest.MiB()<<20/16+reserveLeastBytes)
-}
-
-// reserveLeastBytes is what a small pool keeps free for the writes that are in flight.
-const reserveLeastBytes = 512 << 10
-
-// firstParts returns the pool without its later parts, and the space that would be free in it; 0:
-// it would be too small. A thick-provisioned volume keeps the space that it needs without
-// snapshots.
-func (v *Volume) firstParts(parts int, freeBytes uint64) (rest *Pool, free uint64) {
-	p := v.Pool
-	rest, end := &Pool{Home: p.Home, Parts: p.Parts[:parts]}, p.Parts[parts-1]
-	if !v.Thin() && end/blocksPerMiB < v.fullyWrittenMiB() {
-		return rest, 0
-	}
-	return rest, freeBytes - min(freeBytes, (p.Parts[len(p.Parts)-1]-end)*raid.BlockBytes)
-}
-
-// PartsNeeded returns how many parts a pool with freeBytes left should keep. It keeps 50% more free
-// space than necessary, so that it does not alternate between growing and shrinking.
-func (v *Volume) PartsNeeded(freeBytes uint64) int {
-	p := v.Pool
-	for n := 1; n < len(p.Parts); n++ {
-		if rest, free := v.firstParts(n, freeBytes); free > 0 && !rest.Low(free/3*2) {
-			return n
-		}
-	}
-	return len(p.Parts)
-}
-
 // ShrinkPool advances a Shrink to its next stage, or returns from the first stage to ShrinkNone.
 type ShrinkPool struct {
 	Vol   raid.VolumeID `json:"vol"`

@@ -142,7 +142,8 @@ func TestAMappedVolumeGrowsByRoomOfItsOwn(t *testing.T) {
 		m.grown(d)
 	}
 	m.release()
-	if v := m.vol(); v.SizeBytes() != 5<<30 || v.UnreservedMiB() != 0 || v.PartsNeeded(1<<40) != 2 {
+	empty := PoolUse{FreeBytes: 1 << 40}
+	if v := m.vol(); v.SizeBytes() != 5<<30 || v.UnreservedMiB() != 0 || v.PartsNeeded(empty) != 2 {
 		t.Errorf("%d bytes, of which it lacks %d MiB: %+v", v.SizeBytes(), v.UnreservedMiB(), v.Pool)
 	}
 	m.rejects(&Grow{Vol: 1, SizeBytes: MappedBytesMax + 4096}, ErrInvalid) // beyond what a map covers

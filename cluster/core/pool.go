@@ -88,7 +88,7 @@ func planFirstPart(v *volume, s *membership.State, reach raid.DiskSet, out *outl
 	if v.Conf.Growth != nil || !v.pool.due(out.now, v.Conf) {
 		return nil
 	}
-	err := v.pool.planPart(s, v.Conf, reach, 1<<40, out)
+	err := v.pool.planPart(s, v.Conf, reach, membership.UnboundedMiB, out)
 	if err != nil {
 		v.pool.askedNs = 0 // the next request is answered immediately, too
 	}

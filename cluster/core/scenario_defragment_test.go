@@ -78,3 +78,24 @@ func TestHardDisksAreDefragmentedAutomatically(t *testing.T) {
 	l.must(1, &membership.SetAutoDefragment{On: true})
 	l.awaitFragmentation(0)
 }
+
+func TestDefragmentingReturnsWhatItHasBorrowed(t *testing.T) {
+	const blocks = 1536
+	l := runningLab(t, 3)
+	s := l.station(1)
+	l.setWall(1e12)
+	vol := l.createThin(1, blocks*raid.BlockBytes)
+	s.fill(0, blocks, 1)
+	for tooth := uint64(0); tooth < 512; tooth += combStride {
+		s.fill(tooth+1, tooth+combStride, 0)
+	}
+	before := l.space().PoolBytes
+	l.mustSnap(vol, wire.SnapshotDefragment, "")
+	l.awaitFragmentation(0)
+	borrowing := l.space().PoolBytes
+	l.passMinutes(2)
+	if after := l.space().PoolBytes; borrowing <= before || after != before {
+		t.Errorf("the pool had %d bytes, then %d, and keeps %d", before, borrowing, after)
+	}
+	s.expect(44, 45, 1)
+}

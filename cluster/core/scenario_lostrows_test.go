@@ -16,6 +16,30 @@ const (
 	bitmapBlock = 64
 )
 
+// shardOf returns the disk that has a role in the row of a block of a volume's allocated space.
+func (l *lab) shardOf(vol raid.VolumeID, block uint64, role int) (_ *raidtest.Disk, _ raid.RowKey, gen uint64) {
+	geo := raid.NewGeometry(l.conf(vol).Data)
+	row := geo.Spans(nil, block*raid.BlockBytes, raid.BlockBytes)[0].Key
+	p := geo.Placement(row, role)
+	disk := l.box(l.box(1).node.State().Disk(p.Disk).Node).volumes[volumeAt{p.Disk, vol}]
+	disk.ApplyAll(0)
+	return disk, row, p.Gen
+}
+
+// storedBlock returns a block of a volume from createThin, or nil if it was never written.
+func (l *lab) storedBlock(vol raid.VolumeID, block uint64) []byte {
+	disk, row, gen := l.shardOf(vol, block, int(block%2))
+	return disk.Block(row, gen)
+}
+
+// loseBlock spoils such a block and its parity.
+func (l *lab) loseBlock(vol raid.VolumeID, block uint64) {
+	for _, role := range []int{int(block % 2), 2} {
+		disk, row, gen := l.shardOf(vol, block, role)
+		disk.SpoilRow(row, gen)
+	}
+}
+
 // damagedThinVolume writes sevens to 32 blocks of a thin volume. Then it spoils some blocks of its
 // allocated space, and their parities. lost gets the addresses of a used and of a free row.
 func damagedThinVolume(t *testing.T, lost func(data, free uint64) []uint64) (*lab, *station, raid.VolumeID) {
@@ -26,28 +50,15 @@ func damagedThinVolume(t *testing.T, lost func(data, free uint64) []uint64) (*la
 		s.put(1, 8*block, 7)
 	}
 	l.pass(second)
-	geo := raid.NewGeometry(l.conf(vol).Data)
-	locate := func(block uint64, role int) (*raidtest.Disk, raid.RowKey, uint64) {
-		row := geo.Spans(nil, block*raid.BlockBytes, raid.BlockBytes)[0].Key
-		p := geo.Placement(row, role)
-		disk := l.box(l.box(1).node.State().Disk(p.Disk).Node).volumes[volumeAt{p.Disk, vol}]
-		disk.ApplyAll(0)
-		return disk, row, p.Gen
-	}
 	firstRowOf := func(contents []byte) uint64 {
 		for block := uint64(bitmapBlock); ; block += 2 {
-			first, row, firstGen := locate(block, 0)
-			other, _, otherGen := locate(block, 1)
-			if bytes.Equal(first.Block(row, firstGen), contents) && bytes.Equal(other.Block(row, otherGen), contents) {
+			if bytes.Equal(l.storedBlock(vol, block), contents) && bytes.Equal(l.storedBlock(vol, block+1), contents) {
 				return block
 			}
 		}
 	}
 	for _, block := range lost(firstRowOf(bytes.Repeat([]byte{7}, raid.BlockBytes)), firstRowOf(nil)) {
-		for _, role := range []int{int(block % 2), 2} {
-			disk, row, gen := locate(block, role)
-			disk.SpoilRow(row, gen)
-		}
+		l.loseBlock(vol, block)
 	}
 	l.moveTo(vol, 1, l.server(1).id%3+1) // the new owner has cached nothing
 	l.scrubNow(vol)

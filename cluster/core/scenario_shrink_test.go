@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -104,4 +105,47 @@ func TestStatusSaysThatShrinkingNeedsTheUpgrade(t *testing.T) {
 	if after := l.space(); after.PoolBytes != before.PoolBytes-before.Shrinking.Bytes || after.Shrinking != nil {
 		t.Errorf("the pool had %d bytes, and has %+v after the upgrade", before.PoolBytes, after)
 	}
+}
+
+// passMinutes advances the wall clocks, and gives the owners time to act after each minute.
+func (l *lab) passMinutes(n int) {
+	for range n {
+		for _, b := range l.boxes {
+			b.node.Machine().WallNs += 61 * second
+		}
+		l.pass(2 * second)
+	}
+}
+
+func TestALostBlockPinsOnlyThePartsUpToItsOwn(t *testing.T) {
+	l := runningLab(t, 3)
+	s := l.station(1)
+	l.setWall(1e12)
+	vol := l.createThin(1, 4<<20)
+	s.fill(0, 1023, 1)
+	s.fill(1023, 1024, 7)
+	l.mustSnap(vol, wire.SnapshotCreate, "old")
+	s.fill(0, 1023, 2)
+	s.fill(0, 1023, 0)
+	l.mustSnap(vol, wire.SnapshotDelete, "old")
+	l.pass(second)
+	parts := l.conf(vol).Pool.Parts
+	lost := parts[0]
+	for !bytes.Equal(l.storedBlock(vol, lost), bytes.Repeat([]byte{7}, raid.BlockBytes)) {
+		lost++
+	}
+	l.loseBlock(vol, lost)
+	l.moveTo(vol, 1, l.server(1).id%3+1) // the new owner has cached nothing
+
+	l.passMinutes(10)
+	if kept, x := l.conf(vol).Pool.Parts, l.space().Shrinking; len(parts) < 3 || len(kept) != 2 ||
+		x == nil || x.State != "blocked" {
+		t.Fatalf("block %d is lost. The parts were %v, and are %v: %+v", lost, parts, kept, x)
+	}
+	s.fill(1023, 1024, 8)
+	l.pass(2 * second)
+	if kept, x := l.conf(vol).Pool.Parts, l.space().Shrinking; len(kept) != 1 || x != nil {
+		t.Errorf("after the repair, the parts are %v: %+v", kept, x)
+	}
+	s.expect(1023, 1024, 8)
 }

@@ -131,7 +131,7 @@ func (s *Sweep) end(outcome Outcome) {
 
 // reset discards what a run keeps in memory. A step that is in flight plans again.
 func (s *Sweep) reset() {
-	s.pending, s.evacuation = nil, evacuation{}
+	s.pending, s.evacuation, s.borrows = nil, evacuation{}, false
 	s.m.space.evacuate(nil)
 }
 
@@ -161,9 +161,11 @@ func (s *Sweep) Defragment(token uint64, mayGrow bool) {
 		switch {
 		case !h.Lacked: // it has to commit first, because a growth ends the epoch
 			h.Lacked = true
+		case mayGrow && !s.borrows: // likewise
+			h.Borrowed, s.borrows = true, true
 		case mayGrow:
 			return err
-		case h.Futile || !m.canSpare():
+		case h.Futile && s.evacuation.tried != nil, !m.canSpare(): // a takeover forgets what was evacuated
 			h.Phase, h.Ending = concluding, OutOfSpace
 		default:
 			h.Phase, h.Futile, h.EvacuateAt = evacuating, true, 0
@@ -195,7 +197,7 @@ func (s *Sweep) order(token uint64) error {
 		m.space.evacuate(nil)
 	}
 	c := &scan{m: m, cursor: &h.OrderAt, roots: newReferences([]entry{m.head.root}, 0),
-		find: m.sparing(m.findOpen), wholeLeaf: s.gains}
+		find: m.sparing(s.findOrdered), wholeLeaf: s.gains}
 	c.stepped = func(r Result, moved bool) {
 		h.Futile = h.Futile && !moved
 		if r.Skipped != nil {
@@ -224,8 +226,8 @@ func (m *Map) sparing(find finder) finder {
 	}
 }
 
-// gains reports whether a leaf's data is fragmented, and would have at most half as many runs in
-// the next open segments. Without that margin, data could be moved again in every pass.
+// gains reports whether a leaf's data is fragmented, and a move would end that or halve its runs.
+// Without that margin, data could be moved again in every pass.
 func (s *Sweep) gains(leaf *block) (bool, error) {
 	m := s.m
 	places := m.placesIn(leaf)
@@ -235,12 +237,13 @@ func (s *Sweep) gains(leaf *block) (bool, error) {
 	}
 	defer m.space.forgetFound()
 	cursor := m.space.search.nextOpen
-	switch ok, none := m.sparing(m.findOpen)(len(places)); {
+	switch ok, none := m.sparing(s.findOrdered)(len(places)); {
 	case none:
 		return false, ErrFull
 	case !ok:
 		return false, errWait
-	case m.shape.leafGain*m.runs(m.space.found) > runs:
+	}
+	if after := m.runs(m.space.found); m.fragmented(after) && m.shape.leafGain*after > runs {
 		return false, nil
 	}
 	m.space.search.nextOpen = cursor // the moves find the same blocks

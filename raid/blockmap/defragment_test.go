@@ -123,6 +123,79 @@ func TestAnAgedVolumeIsRepairedInItsOwnSpace(t *testing.T) {
 	}
 }
 
+// newOverwritten returns a thick volume of which a share was overwritten under snapshots that are
+// gone. That data is spread over the holes that it has left, and fills the pool.
+func newOverwritten(t testing.TB, leaves uint64, percent int, poolBlocks uint64) *straight {
+	home, mapBlocks := leaves*leafBlocks, leaves+levelsMax-1
+	first := home + 1 + tableBlocks + 1
+	end := first + mapBlocks + poolBlocks
+	s := newStraight(t, Config{Volume: 8, Home: home, Parts: []uint64{end}, K: 2, UnitBlocks: 16})
+	s.owner.initial = func(place uint64) []byte {
+		if place < home {
+			return numberedBlock(place)
+		}
+		return zeroBlock[:]
+	}
+	m, random := s.m, rand.New(rand.NewPCG(1, 2))
+	s.ask(m.Snapshots.List)
+	m.block(m.space.bitmapOf(0))
+	s.settle()
+	m.change.begin()
+	var places []uint64
+	for place := first; place < end; place++ {
+		places = append(places, place)
+	}
+	m.space.found, places = slices.Clone(places[:mapBlocks]), places[mapBlocks:]
+	overwritten := random.Perm(int(home))[:int(home)*percent/100]
+	for _, l := range overwritten {
+		m.flip(uint64(l), -1)
+		places = append(places, uint64(l))
+	}
+	for i, slot := range random.Perm(len(overwritten)) {
+		l := uint64(overwritten[i])
+		m.flip(places[slot], 1)
+		m.set(&m.head.root, m.head.gen, l, at(m.head.gen, places[slot]))
+		s.owner.disk[places[slot]] = numberedBlock(l)
+	}
+	s.ask(func(token uint64) { m.Snapshots.settle(Result{Token: token}, nil) })
+	s.takeOverSweep()
+	return s
+}
+
+// repairsThick defragments such a volume with an eighth of free space. That space is either
+// scattered between the home blocks, or borrowed and then returned.
+func repairsThick(t testing.TB, percent int, borrows bool) string {
+	const leaves, workspace = 32, 32 * leafBlocks / 7
+	var s *straight
+	if borrows {
+		s = newOverwritten(t, leaves, percent, leafBlocks)
+		s.m.cfg.Parts = append(s.m.cfg.Parts, s.m.cfg.Parts[0]+workspace)
+		s.takeOverSweep()
+	} else {
+		s = newOverwritten(t, leaves, percent, workspace)
+	}
+	s.requestDefragment()
+	s.defragment()
+	if borrows {
+		s.m.Confine(1)
+		s.vacate()
+		s.ask(s.m.Snapshots.Sweep.Measure)
+	}
+	state, reads := s.defragmentation(), s.scatteredReads(0, leaves)
+	return unless(state.Outcome == Completed && state.Percent <= 10 && reads <= 16,
+		fmt.Sprintf("%d reads per MiB: %+v", reads, state))
+}
+
+func TestAThickVolumeIsRepairedHoweverMuchWasOverwritten(t *testing.T) {
+	for _, percent := range []int{5, 10, 20, 35, 65, 95} {
+		for _, borrows := range []bool{false, true} {
+			if why := repairsThick(t, percent, borrows); why != "" {
+				t.Errorf("%d %%, borrowing %t: %s", percent, borrows, why)
+			}
+		}
+	}
+}
+
 func TestDefragmentingSettles(t *testing.T) {
 	s := newScattered(t, 8, 24*leafBlocks)
 	for _, want := range []uint64{8 * leafBlocks, 0} {
@@ -172,7 +245,7 @@ func TestDefragmentingWaitsForThePoolToGrow(t *testing.T) {
 }
 
 func TestTheSweepsRegionOfTheHeadIsRestored(t *testing.T) {
-	want := sweepHead{1, 2, 3, -4, 5, 6, true, Cancelled, false, 7, true, concluding, OutOfSpace, false, true}
+	want := sweepHead{1, 2, 3, -4, 5, 6, true, Cancelled, false, 7, true, concluding, OutOfSpace, false, true, true}
 	b := make([]byte, 512)
 	want.encode(b)
 	var got sweepHead
@@ -183,6 +256,7 @@ func TestTheSweepsRegionOfTheHeadIsRestored(t *testing.T) {
 
 func init() {
 	maps.Copy(stories, map[string]func(t testing.TB) string{
+		"DEFRAG_HOLES": func(t testing.TB) string { return repairsThick(t, 20, false) },
 		"DEFRAG_SPARE": func(t testing.TB) string {
 			s := newScattered(t, 8, 1100)
 			s.requestDefragment()

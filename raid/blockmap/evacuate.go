@@ -1,8 +1,12 @@
 package blockmap
 
 import (
+	"cmp"
 	"errors"
 	"maps"
+	"slices"
+
+	"clade/raid/rule"
 )
 
 // Random overwrites leave a little free space in every segment, and none open. An evacuation opens
@@ -22,6 +26,8 @@ type evacuation struct {
 	// A run evacuates no segment twice. It would hold defragmented data by then, or original home
 	// blocks, which cannot move.
 	tried map[segment]bool
+
+	cleared []segment // those of the last evacuation that may still have space, in ascending order
 }
 
 // consider adds a candidate, and keeps the emptiest ones up to a limit.
@@ -71,13 +77,16 @@ func (e *evacuation) choose(m *Map) error {
 		}
 	}
 	*e = evacuation{tried: e.tried}
-	if len(chosen) == 0 {
-		return ErrFull
-	}
 	if e.tried == nil || len(e.tried) > 4*evacuatedMax {
 		e.tried = map[segment]bool{}
 	}
+	if len(chosen) == 0 {
+		return ErrFull
+	}
 	maps.Copy(e.tried, chosen)
+	e.cleared = slices.SortedFunc(maps.Keys(chosen), func(a, b segment) int {
+		return cmp.Or(a.page-b.page, a.index-b.index)
+	})
 	r.evacuate(chosen)
 	return nil
 }
@@ -103,4 +112,51 @@ func (s *Sweep) evacuate(token uint64) error {
 		}
 	}
 	return s.advance(token, c)
+}
+
+// findOrdered finds the new locations for a fragmented leaf's data. Original home blocks cannot
+// move, so an evacuation may open no segment of a thick volume. But the holes between those blocks
+// are then all free, and usually close enough to be read together.
+func (s *Sweep) findOrdered(n int) (ok, none bool) {
+	m, r, e := s.m, &s.m.space, &s.evacuation
+	if ok, none = m.findOpen(n); !none || rule.Off("DEFRAG_HOLES") {
+		return ok, none
+	}
+	for len(e.cleared) > 0 {
+		if m.pauseSearch() {
+			return false, false
+		}
+		visited, err := e.collect(m, n)
+		if errors.Is(err, errWait) {
+			return false, false
+		}
+		if len(r.found) == n && !m.fragmented(m.runs(r.found)) {
+			e.cleared = e.cleared[slices.Index(e.cleared, r.segmentOf(r.found[0])):]
+			return true, false
+		}
+		e.cleared = e.cleared[(visited+1)/2:]
+		r.search.scanned++
+	}
+	return false, true
+}
+
+// collect finds up to n free blocks in the first cleared segments. The error is that of Map.pin.
+func (e *evacuation) collect(m *Map, n int) (visited int, err error) {
+	r := &m.space
+	r.forgetFound()
+	for visited < min(len(e.cleared), segmentsPerPage) && len(r.found) < n {
+		next := e.cleared[visited]
+		visited++
+		if !r.searchable(next.page) {
+			continue
+		}
+		bitmaps, err := m.pin([]uint64{r.bitmapOf(next.page)})
+		if err != nil {
+			return visited, err
+		}
+		p := r.bitmap(next.page, bitmaps[0].data)
+		from, to := p.positions(next.index)
+		r.collect(&p, from, to, n)
+	}
+	return visited, nil
 }

@@ -87,7 +87,7 @@ func (s *discardStep) free() {
 	}
 	m.change.begin()
 	if changed == nil {
-		m.head.clone.base = 0
+		m.head.clone.base, m.head.sweep.Borrowed = 0, true
 	} else {
 		for _, i := range slots {
 			changed.setEntry(i, 0)

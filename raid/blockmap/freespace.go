@@ -146,6 +146,7 @@ func (m *Map) release(place uint64) {
 	}
 	m.flip(place, -1)
 	m.space.rest.add(place)
+	m.Snapshots.Sweep.superseded(place)
 }
 
 // flip changes a block's bit, unless that would violate an invariant.

@@ -1,6 +1,7 @@
 package blockmap
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -52,8 +53,9 @@ func (p *pendingMove) stage(m *Map, places []uint64) {
 			}
 		case rule.Off("MOVE_LOST_DATA"):
 			p.staged[places[0]] = zeroBlock[:]
-		case p.failed == nil:
-			p.failed = ErrUnreadable
+		default:
+			p.failed = cmp.Or(p.failed, ErrUnreadable)
+			m.Snapshots.Sweep.unreadable = max(m.Snapshots.Sweep.unreadable, places[0]+1)
 		}
 	}
 	var read change
@@ -69,7 +71,7 @@ func (p *pendingMove) stage(m *Map, places []uint64) {
 // pending move, which would otherwise publish their previous contents. This also covers a block
 // that was freed and allocated again, because a new block is always written (V10).
 func (s *Sweep) overwritten(io *raid.IO) {
-	if s.pending == nil || rule.Off("MOVE_OVERWRITTEN") {
+	if s.pending == nil && s.unreadable == 0 {
 		return
 	}
 	pieces := io.Pieces
@@ -77,7 +79,18 @@ func (s *Sweep) overwritten(io *raid.IO) {
 		pieces = []raid.Piece{{Offset: io.Offset, Bytes: io.Bytes}}
 	}
 	for place := range blocksOf(pieces) {
-		delete(s.pending.staged, place)
+		s.superseded(place)
+		if s.pending != nil && !rule.Off("MOVE_OVERWRITTEN") {
+			delete(s.pending.staged, place)
+		}
+	}
+}
+
+// superseded is told of a block whose previous contents are no longer needed.
+func (s *Sweep) superseded(place uint64) {
+	if s.unreadable == place+1 {
+		s.unreadable = 0
+		s.status.Repaired++
 	}
 }
 

@@ -172,7 +172,7 @@ func (k *Keeper) replace(to *Snapshot) error {
 	} else {
 		h.parent, h.root, h.copying = 0, 0, Copy{ID: h.copying.ID, Discarded: true}
 	}
-	h.sweep.Measured = false
+	h.sweep.Measured, h.sweep.Borrowed = false, true
 	return nil
 }
 

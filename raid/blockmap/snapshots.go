@@ -500,10 +500,18 @@ type Space struct {
 	Free  uint64 // blocks available for new data, at home and in the pool
 	Full  bool   // the last write that needed space found none; it was dropped, and the host resends it
 	Lost  uint64 // how often blocks were leaked because parts of the map were unreadable
+
+	// Borrowed says that the pool may have grown for work that leaves no data behind: for
+	// defragmenting, or for a copy or flatten that was discarded.
+	Borrowed bool
 }
 
 // Space returns the volume's capacity and free space.
 func (m *Map) Space() Space {
 	return Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.free(), 0)),
-		Full: m.full, Lost: m.head.missed}
+		Full: m.full, Lost: m.head.missed, Borrowed: m.head.sweep.Borrowed}
 }
+
+// KeepBorrowed clears Space.Borrowed, because the volume now needs all of its space. The next
+// change stores that.
+func (m *Map) KeepBorrowed() { m.head.sweep.Borrowed = false }

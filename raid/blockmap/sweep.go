@@ -20,7 +20,10 @@ type Sweep struct {
 	ahead   Range // the addresses whose leaves were last read ahead
 	unsaved int   // steps since the sweep last committed its cursor
 
+	unreadable uint64 // the highest block that a move could not read, +1: it pins the most parts
+
 	automatic  bool // see SetAutomatic
+	borrows    bool // the current run has set sweepHead.Borrowed
 	evacuation evacuation
 }
 
@@ -29,6 +32,7 @@ type SweepStatus struct {
 	Moved    uint64 // blocks that were copied in this epoch
 	Recorded bool   // a move is unfinished, and needs further steps
 	VacateAt uint64 // the logical block that Vacate has reached
+	Repaired uint64 // how often a block that a move could not read was then overwritten or freed
 }
 
 // sweepHead is the sweep's region of the head. It only says where to continue, so it needs no
@@ -50,6 +54,7 @@ type sweepHead struct {
 	Ending     Outcome // of the current run, so far
 	Futile     bool    // no leaf has moved since the last evacuation began
 	Worthwhile bool    // an estimate since the last run has found fragmented data
+	Borrowed   bool    // see Space
 }
 
 // encode writes the region. Every change of the map does that, and reflection is slow.
@@ -63,7 +68,7 @@ func (h *sweepHead) encode(b []byte) {
 	}
 	b = binary.LittleEndian.AppendUint32(b, h.Requests)
 	copy(b[len(b):cap(b)], []byte{byteOf(h.Requested), byte(h.Outcome), byteOf(h.Measured), h.Percent, byteOf(h.Lacked),
-		byte(h.Phase), byte(h.Ending), byteOf(h.Futile), byteOf(h.Worthwhile)})
+		byte(h.Phase), byte(h.Ending), byteOf(h.Futile), byteOf(h.Worthwhile), byteOf(h.Borrowed)})
 }
 
 func byteOf(yes bool) byte {
@@ -155,6 +160,7 @@ func (s *Sweep) commit(r Result) {
 
 // forget discards what may depend on a dropped change. The reads of a pending move never end then.
 func (s *Sweep) forget() {
+	s.borrows = false
 	if !rule.Off("MOVE_FORGET") {
 		s.pending = nil
 	}

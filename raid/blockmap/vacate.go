@@ -1,6 +1,10 @@
 package blockmap
 
-import "clade/raid/rule"
+import (
+	"sort"
+
+	"clade/raid/rule"
+)
 
 // A pool releases its last parts once they are empty. So the map is first confined to the other
 // parts, and then a sweep moves the remaining blocks. No block enters the last parts meanwhile, and
@@ -9,7 +13,7 @@ import "clade/raid/rule"
 // vacating is the state of that work.
 type vacating struct {
 	parts      int // number of parts to which the map is confined; 0: not confined
-	emptyPages int // the first pages of the other parts, as far as they are known to be empty
+	emptyPages int // the last pages of the other parts, as far as they are known to be empty
 }
 
 // Confine restricts allocation to the first parts of the pool; 0 lifts the restriction.
@@ -73,13 +77,14 @@ const vacatedPages = 16384
 func (m *Map) vacated() (empty, ok bool) {
 	r := &m.space
 	for range vacatedPages {
-		page := r.parts[r.vacate.parts].page + r.vacate.emptyPages
-		if page == len(r.pages) {
+		page := len(r.pages) - 1 - r.vacate.emptyPages
+		if page < r.parts[r.vacate.parts].page {
 			return true, true
 		}
 		p, from, to := r.bounds(page)
 		if place := r.bitmapOf(page); r.pages[page] < 0 {
-			m.load(place, min(p.start-place, sweepLoads), func(uint64, []byte) {}, nil)
+			n := min(place+1-p.bitmap, sweepLoads)
+			m.load(place+1-n, n, func(uint64, []byte) {}, nil)
 			return false, false
 		}
 		if uint64(r.pages[page]) != to-clamp(p.start, from, to) && !rule.Off("V17") {
@@ -88,4 +93,10 @@ func (m *Map) vacated() (empty, ok bool) {
 		r.vacate.emptyPages++
 	}
 	return false, false
+}
+
+// OccupiedParts returns the number of parts, without the last ones that Vacate has found empty.
+func (m *Map) OccupiedParts() int {
+	r := &m.space
+	return sort.Search(len(r.parts), func(i int) bool { return r.parts[i].page >= len(r.pages)-r.vacate.emptyPages })
 }

@@ -17,7 +17,7 @@ type defragmenting struct {
 	lackNs   int64 // since when the run waits for the pool to grow; 0: it does not
 	obstacle error // of the last step
 
-	fullPercent int   // of the volume's disks
+	fullPercent int   // of the volume's fullest disk
 	fullUntilNs int64 // when that figure expires
 }
 
@@ -72,12 +72,12 @@ func (v *Volume) defragmented(r blockmap.Result) {
 	}
 }
 
-// disksBelow reports whether the volume's disks are less full than a percentage. Finding out visits
-// all volumes, so the answer is cached.
+// disksBelow reports whether each of the volume's disks is less full than a percentage. Finding out
+// visits all volumes, so the answer is cached.
 func (v *Volume) disksBelow(percent int) bool {
 	d := &v.Map.defragment
 	if v.node.now >= d.fullUntilNs {
-		d.fullPercent, d.fullUntilNs = v.Conf.DisksFullPercent(v.node.Known.State), v.node.now+measureDelayNs
+		d.fullPercent, d.fullUntilNs = v.Conf.FullestDiskPercent(v.node.Known.State), v.node.now+measureDelayNs
 	}
 	return d.fullPercent < percent
 }
@@ -107,15 +107,14 @@ func (v *Volume) withWorkspace(w PoolWant) PoolWant {
 	return PoolWant{MostMiB: v.missingWorkspace() >> 20, Optional: true}
 }
 
-// surplus returns the free bytes that the pool does not keep for defragmenting.
-func (v *Volume) surplus() uint64 {
-	m := v.Map
-	free, state := m.Blocks.Space().Free*raid.BlockBytes, m.Blocks.Snapshots.Sweep.Defragmentation()
-	ages := state.Automatic && len(m.upkeep.have.Snapshots) > 0
+// keptWorkspace returns the free bytes that the pool keeps for defragmenting.
+func (v *Volume) keptWorkspace() uint64 {
+	state := v.Map.Blocks.Snapshots.Sweep.Defragmentation()
+	ages := state.Automatic && len(v.Map.upkeep.have.Snapshots) > 0
 	if state.Lacked && (state.Running || ages) && v.disksBelow(workspaceKeepPercent) {
-		return free - min(free, v.workspace())
+		return v.workspace()
 	}
-	return free
+	return 0
 }
 
 var outcomeNames = map[blockmap.Outcome]string{

@@ -137,7 +137,7 @@ func (v *Volume) offer(list []holding) *holding {
 	m, r, u, nowMs := v.Map, &v.Map.reclaim, &v.Map.upkeep, v.node.nowMs()
 	r.giving = r.giving && (u.deleting || u.busy || m.Flatten.expendable() || m.Evicting())
 	switch {
-	case len(v.Conf.Pool.Parts) == 1 || !v.Conf.MayShrink() || m.shrink.backsOff(nowMs):
+	case v.pinnedParts() == len(v.Conf.Pool.Parts) || !v.Conf.MayShrink():
 		return nil
 	case r.giving:
 		return &holding{Holding: wire.Holding{Kind: wire.HoldUnused}}
@@ -180,8 +180,9 @@ func reportHoldings(v *Volume, out *wire.PoolReport) {
 
 // partsNeededAfter returns the fewest parts that the pool could do with if more blocks were free.
 func (v *Volume) partsNeededAfter(freed uint64) int {
-	free, parts := (v.Map.Blocks.Space().Free+freed)*raid.BlockBytes, 1
-	for parts < len(v.Conf.Pool.Parts) && !v.Conf.FitsInParts(parts, free) {
+	use, parts := v.Map.poolUse(), v.pinnedParts()
+	use.FreeBytes += freed * raid.BlockBytes
+	for parts < len(v.Conf.Pool.Parts) && !v.Conf.FitsInParts(parts, use) {
 		parts++
 	}
 	return parts

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/backoff"
 	"clade/raid/blockmap"
 	"clade/raid/rule"
 )
@@ -15,10 +16,31 @@ import (
 // (membership.Shrink).
 type shrinking struct {
 	sinceMs int64 // since when the pool has parts to spare; 0: it has none
-	restMs  int64 // after it could not vacate them: when it tries again
 	askedNs int64 // its last proposal
 	ver     uint64
+	blocked blockage
 	attempt
+}
+
+// blockage says that blocks which cannot move pin the first parts of a pool. The parts behind them
+// are still returned.
+type blockage struct {
+	parts        int // 0: nothing is pinned
+	wanted       int // the parts that the pool was to keep
+	cause        error
+	atMs, waitMs int64
+	repairs      repairs // at that time
+}
+
+// repairs changes whenever blocks that could not move may have become movable.
+type repairs struct {
+	scrubs, rewrites uint64
+	featureLevel     int
+}
+
+func (v *Volume) repairs() repairs {
+	return repairs{v.Owner.Status().Scrub.Asked, v.Map.Blocks.Snapshots.Sweep.Status().Repaired,
+		v.node.Known.State.FeatureLevel}
 }
 
 // attempt is the latest attempt to vacate the last parts.
@@ -33,15 +55,26 @@ type attempt struct {
 
 const (
 	spareMs   = 60_000 // parts stay unused for this long before they are returned: hosts may be about to write again
-	restMs    = 3600_000
-	passesMax = 3 // the first may be partial. Leaked blocks belong to no tree, so they never leave
+	passesMax = 3      // the first may be partial. Leaked blocks belong to no tree, so they never leave
 
 	// deletionWaitMs bounds the wait for a deletion, which may free blocks that would have to move.
 	deletionWaitMs = 5 * 60_000
 )
 
-// backsOff reports whether the pool has recently failed to vacate its last parts.
-func (s *shrinking) backsOff(nowMs int64) bool { return nowMs < s.restMs && nowMs >= s.restMs-restMs }
+var shrinkRetriesMs = backoff.New[int64](2*spareMs, 3600_000)
+
+// pinnedParts returns how many parts the pool has to keep, however few blocks they hold.
+func (v *Volume) pinnedParts() int { return max(v.Map.shrink.blocked.parts, 1) }
+
+// partsNeeded returns how many parts the pool should keep unless another volume lacks space.
+func (v *Volume) partsNeeded() int {
+	use := v.Map.poolUse()
+	use.FreeBytes -= min(use.FreeBytes, v.keptWorkspace())
+	if v.Map.Flatten.copying() { // it needs a reserve beyond the volume's size
+		use.Unbounded, use.Borrowed = true, false
+	}
+	return v.Conf.PartsNeeded(use)
+}
 
 // confined returns to how many parts of its pool a volume is confined; 0: to none.
 func confined(mv *membership.Volume) int {
@@ -55,31 +88,32 @@ func confined(mv *membership.Volume) int {
 func (v *Volume) shrinkStep() {
 	m, c, s, nowMs := v.Map, v.Conf, &v.Map.shrink, v.node.nowMs()
 	m.Blocks.Confine(confined(c))
-	free := m.Blocks.Space().Free * raid.BlockBytes
+	if !m.upkeep.deleting && c.PoolLacksMiB(m.poolUse()) > 0 {
+		m.Blocks.KeepBorrowed()
+	}
 	switch c.ShrinkStage() {
 	case membership.ShrinkNone:
-		if errors.Is(s.obstacle, blockmap.ErrShared) && v.node.Known.State.Has(membership.CapMoveRecords) {
-			s.restMs = 0
+		if b := &s.blocked; b.parts != 0 && (nowMs < b.atMs || nowMs-b.atMs >= b.waitMs || b.repairs != v.repairs()) {
+			b.parts = 0
 		}
-		switch parts := c.PartsNeeded(v.surplus()); {
+		switch parts := v.partsNeeded(); {
 		case parts == len(c.Pool.Parts) || !c.MayShrink(), m.upkeep.deleting && rule.Off("SHRINK_DELETING"):
 			s.sinceMs = 0
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
 			s.sinceMs = nowMs
 		case m.upkeep.deleting && nowMs-s.sinceMs < deletionWaitMs:
-		case nowMs-s.sinceMs >= spareMs && !s.backsOff(nowMs):
-			v.proposeShrink(parts, membership.ShrinkLeaving)
+		case nowMs-s.sinceMs >= spareMs && v.pinnedParts() < len(c.Pool.Parts):
+			v.proposeShrink(max(parts, v.pinnedParts()), membership.ShrinkLeaving)
 		}
 	case membership.ShrinkLeaving:
-		s.sinceMs = 0
 		if s.current != *c.Pool.Shrink {
 			s.attempt = attempt{current: *c.Pool.Shrink, beganNs: v.node.now, beganAt: v.vacatedShare()}
 		}
 		switch {
-		case s.passes >= passesMax:
-			s.restMs = nowMs + restMs
+		case !c.FitsInParts(c.Pool.Shrink.Parts, m.poolUse()) || !c.MayShrink():
+			s.sinceMs = 0
 			fallthrough
-		case !c.FitsInParts(c.Pool.Shrink.Parts, free) || !c.MayShrink():
+		case s.passes >= passesMax:
 			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkNone)
 		case s.empty:
 			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkEmpty)
@@ -108,8 +142,15 @@ func (v *Volume) vacated(began membership.Shrink, r blockmap.Result) {
 		return
 	}
 	s.obstacle, s.empty = cmp.Or(r.Err, r.Skipped, s.obstacle), r.Empty
-	if !r.More && !r.Empty {
-		s.passes++
+	if r.More || r.Empty {
+		return
+	}
+	s.passes++
+	if s.passes == passesMax {
+		// An obstacle such as an unwritable head must not cause the same attempt again.
+		parts := max(v.Map.Blocks.OccupiedParts(), began.Parts+1)
+		s.blocked = blockage{parts: parts, wanted: began.Parts, cause: s.obstacle, atMs: v.node.nowMs(),
+			waitMs: shrinkRetriesMs.Next(s.blocked.waitMs), repairs: v.repairs()}
 	}
 }
 
@@ -130,7 +171,7 @@ func (v *Volume) vacatedShare() float64 {
 
 func (v *Volume) shrinkReport() (out wire.ShrinkReport) {
 	s, c := &v.Map.shrink, v.Conf
-	parts := cmp.Or(confined(c), c.PartsNeeded(v.surplus()))
+	parts := cmp.Or(confined(c), v.partsNeeded())
 	out.Moving = c.ShrinkStage() != membership.ShrinkNone
 	switch {
 	case v.vacates():
@@ -141,9 +182,12 @@ func (v *Volume) shrinkReport() (out wire.ShrinkReport) {
 		}
 	case out.Moving && (s.empty || c.ShrinkStage() > membership.ShrinkLeaving):
 		out.Percent = 100
-	case !out.Moving && s.backsOff(v.node.nowMs()):
-		parts = min(parts, max(s.current.Parts, v.partsNeededAfter(0))) // another volume may have asked for more
-		out.Obstacle = cmp.Or(errorText(s.obstacle), "it holds blocks that were leaked when its block map was damaged")
+	case !out.Moving && s.blocked.parts != 0:
+		if c.FitsInParts(s.blocked.wanted, v.Map.poolUse()) { // another volume may have asked for more
+			parts = min(parts, s.blocked.wanted)
+		}
+		out.Obstacle = cmp.Or(errorText(s.blocked.cause),
+			"it holds blocks that were leaked when its block map was damaged")
 	}
 	out.Bytes = (c.Pool.Parts[len(c.Pool.Parts)-1] - c.Pool.Parts[parts-1]) * raid.BlockBytes
 	return out

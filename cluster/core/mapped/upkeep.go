@@ -5,6 +5,7 @@ import (
 
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
 	"clade/raid/rule"
@@ -205,25 +206,27 @@ type PoolWant struct {
 	Optional bool   // only a flatten needs it, so it must leave space for other volumes
 }
 
-// PoolWant returns what the pool of a volume that is owned here lacks. Without snapshots a volume
-// needs no more space than its size.
+// PoolWant returns what the pool of a volume that is owned here lacks.
 func (v *Volume) PoolWant() PoolWant {
 	m, p := v.Map, v.Conf.Pool
 	r := m.Blocks.Space()
 	if v.damaged() && m.full() && !rule.Off("DAMAGED_GROWS") { // its free space and snapshots may be unknown
-		return PoolWant{MostMiB: 1 << 40, Urgent: true}
+		return PoolWant{MostMiB: membership.UnboundedMiB, Urgent: true}
 	}
 	if !r.Known || !m.upkeep.known {
 		return PoolWant{}
 	}
-	if !p.Low(r.Free * raid.BlockBytes) {
-		return v.withWorkspace(m.Flatten.poolWant(PoolWant{}))
-	}
-	w := PoolWant{MostMiB: v.Conf.UnreservedMiB(), Urgent: p.Low(2 * r.Free * raid.BlockBytes)}
-	if len(m.upkeep.have.Snapshots) > 0 || (m.full() && !m.upkeep.deleting) {
-		w.MostMiB = 1 << 40
-	}
+	use := m.poolUse()
+	w := PoolWant{MostMiB: v.Conf.PoolLacksMiB(use), Urgent: p.Low(2 * use.FreeBytes)}
 	return v.withWorkspace(m.Flatten.poolWant(w))
+}
+
+// poolUse returns what decides the size of the pool. Without snapshots a volume needs no more space
+// than its size, unless it has leaked blocks.
+func (m *Map) poolUse() membership.PoolUse {
+	space := m.Blocks.Space()
+	return membership.PoolUse{FreeBytes: space.Free * raid.BlockBytes, Borrowed: space.Borrowed,
+		Unbounded: len(m.upkeep.have.Snapshots) > 0 || (m.full() && !m.upkeep.deleting)}
 }
 
 // Cramped says whether the disks have no space for the part that the pool wants.

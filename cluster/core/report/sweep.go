@@ -108,7 +108,7 @@ func sweepNotices(s *Status) {
 		switch {
 		case x == nil:
 		case x.State == shrinkBlocked:
-			do := "it tries again every hour; " + check
+			do := "it tries again after a repair, and at least every hour; " + check
 			if !membership.CapMoveRecords.At(s.FeatureLevel) {
 				do = "upgrade all nodes, then run: clade upgrade finish"
 			}
