@@ -141,7 +141,9 @@ func (a *application) read() {
 		closedFor = g.undoIn(p.node.State())
 	}
 	a.request(1, member, op, func() {
-		if closedFor != nil && closedFor == g.decided.undo {
+		// A salvage stops the grouper, and then ends the rollback by removing the damaged member.
+		ended := a.w.operator.grouper == nil && g.undoIn(a.w.newestState()) != closedFor
+		if closedFor != nil && closedFor == g.decided.undo && !ended {
 			a.w.fail("G13: slot %d is read before all members have been rolled back", member)
 		}
 		value := valueAt(op.Data, op.LBA)

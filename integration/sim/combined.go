@@ -280,4 +280,5 @@ func (w *world) playCombined() {
 	if has(featPredict) {
 		newPredictor(w).round()
 	}
+	w.demandSpace()
 }

@@ -8,7 +8,7 @@ func TestDefragmentSeeds(t *testing.T) {
 	for seed := uint64(0); seed < 8 && total.faults["block moved"] == 0; seed++ {
 		total.run(t, firstSeeds[genSalvage]+seed, options{features: featSnap, only: true})
 	}
-	total.expect(t, "block moved")
+	total.expect(t, "block moved", "volume defragmented at rest")
 }
 
 // TestARunEndsDuringAMove checks the disks while a map's head holds a move record.

@@ -230,7 +230,7 @@ func (w *world) settleMap(mv *membership.Volume) {
 		}
 	}
 	if deleting, missed := le.Uint32(head[48:]), le.Uint64(head[144:]); deleting == 0 {
-		f.checkBitmaps(missed > 0)
+		f.checkBitmaps(w.mayLeak(mv, missed))
 	}
 }
 

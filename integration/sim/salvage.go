@@ -30,6 +30,8 @@ func (w *world) salvage() {
 	w.survey()
 	w.scrubSalvaged()
 	w.deleteDamaged()
+	w.demandSpace()
+	w.rest()
 	w.checks.everything()
 }
 
@@ -38,7 +40,8 @@ func (w *world) awaitAnswers() {
 	w.idleExcept(func(s *session) bool {
 		state := w.newestState()
 		mv := state.Slot(s.vol.slot)
-		return mv == nil || (s.vol.tight && w.anyFull()) || w.rollbackIsStuck(state)
+		writes := slices.ContainsFunc(s.out, func(o *initiator.Op) bool { return o.Kind == initiator.OpWrite })
+		return mv == nil || (writes && s.vol.tight && w.anyFull()) || w.rollbackIsStuck(state)
 	})
 }
 

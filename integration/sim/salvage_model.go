@@ -135,11 +135,17 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 	head := f.image[pool.Home]
 	f.readMoveRecord(head)
 	out.live = f.tree(le.Uint64(head[40:])).lost
+	var hiddenRoots []uint64 // of deleted snapshots, and of a clone's base tree
+	if f.mv.Origin != nil {
+		hiddenRoots = append(hiddenRoots, le.Uint64(head[272:]))
+	}
 	for b := range uint64(le.Uint32(head[160:])) {
 		table := f.image[pool.Home+1+b]
 		out.tableLost = out.tableLost || table == nil
 		for s := range slices.Chunk(table, 128) {
-			if deleted := le.Uint32(s[56:])&4 != 0; le.Uint32(s) != 0 && !deleted {
+			if deleted := le.Uint32(s[56:])&4 != 0; deleted {
+				hiddenRoots = append(hiddenRoots, le.Uint64(s[8:]))
+			} else if le.Uint32(s) != 0 {
 				id := [16]byte(s[16:])
 				out.snapshots[id] = f.tree(le.Uint64(s[8:]))
 				f.judgeSnapshot(h, hex.EncodeToString(id[:]), out.snapshots[id])
@@ -160,6 +166,12 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 		}
 	}
 	out.damaged = out.damaged || out.tableLost
+	if deleting, missed := le.Uint32(head[48:]), le.Uint64(head[144:]); deleting == 0 && !out.damaged {
+		for _, root := range hiddenRoots {
+			f.tree(root)
+		}
+		f.checkBitmaps(f.w.mayLeak(f.mv, missed))
+	}
 	if h.losses.forced {
 		f.w.count.hit("block map survived a force")
 	}

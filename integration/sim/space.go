@@ -1,0 +1,156 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/core"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// demandSpace ends a run with block maps. Whatever their history was, the pools must return the
+// space that they do not need, and each volume can be defragmented without keeping more.
+func (w *world) demandSpace() {
+	if !w.shape.defragments() || len(w.intactPools()) == 0 {
+		return
+	}
+	w.operator.paused = true
+	w.awaitReturnedSpace()
+	pools := w.intactPools()
+	before := pools[w.rnd.IntN(len(pools))]
+	snapshots := w.poolOwner(before).Space.Snapshots
+	w.demandDefragmented(before.ID())
+	w.awaitReturnedSpace()
+	after := w.newestState().Volume(before.ID())
+	o := w.poolOwner(after)
+	if after.Pool.MiB() > before.Pool.MiB() && o.Space.Snapshots <= snapshots && !keepsWorkspace(o) {
+		w.fail("slot %d had %d MiB before it was defragmented, and keeps %d MiB",
+			after.Slot, before.Pool.MiB(), after.Pool.MiB())
+	}
+}
+
+// intactPools returns the volumes that have a block map, and no lost blocks.
+func (w *world) intactPools() []*membership.Volume {
+	return slices.DeleteFunc(slices.Clone(w.newestState().Volumes), func(v *membership.Volume) bool {
+		return v.Pool == nil || v.Data.Holes
+	})
+}
+
+// poolOwner returns the owner of a volume once it has reported on the current pool, or nil.
+func (w *world) poolOwner(mv *membership.Volume) *core.OwnerView {
+	p := w.ownerOf(mv.Data)
+	if p == nil {
+		return nil
+	}
+	for _, o := range p.node.Owners(p.now()) {
+		if o.Vol == mv.ID() && o.Serving && o.Space != nil && o.Space.Parts == len(mv.Pool.Parts) &&
+			o.Map.Blocks.Space().Known {
+			return &o
+		}
+	}
+	return nil
+}
+
+// keepsWorkspace reports whether a volume keeps space for its next automatic defragmenting.
+func keepsWorkspace(o *core.OwnerView) bool {
+	state := o.Map.Blocks.Snapshots.Sweep.Defragmentation()
+	return state.Automatic && state.Lacked && o.Space.Snapshots > 0
+}
+
+// poll runs the cluster until pending returns "".
+func (w *world) poll(pending func() string) {
+	untilNs := w.sched.nowNs + 120*second
+	for why := pending(); why != ""; why = pending() {
+		if w.sched.nowNs > untilNs {
+			w.fail("liveness: after 120 s at rest, %s", why)
+		}
+		w.sleep(50 * ms)
+	}
+}
+
+// awaitReturnedSpace advances the wall clocks, by which pools wait before they shrink.
+func (w *world) awaitReturnedSpace() {
+	w.poll(func() string {
+		for _, h := range w.hosts {
+			if h.proc != nil {
+				m := h.proc.node.Machine()
+				m.WallNs = max(m.WallNs, 1e18) + 10*second
+			}
+		}
+		for _, mv := range w.intactPools() {
+			if why := w.unreturned(mv); why != "" {
+				return fmt.Sprintf("slot %d %s: %+v", mv.Slot, why, *mv.Pool)
+			}
+		}
+		return ""
+	})
+}
+
+// unreturned says why a pool does not have its final size yet, or returns "". Its bounds are
+// independent of the rule by which owners decide.
+func (w *world) unreturned(mv *membership.Volume) string {
+	o := w.poolOwner(mv)
+	if o == nil || mv.Growth != nil || mv.ShrinkStage() != membership.ShrinkNone {
+		return "is being resized, or has no owner"
+	}
+	blocks, parts := o.Map.Blocks, mv.Pool.Parts
+	switch {
+	case o.Space.Deleting:
+		return "is still freeing blocks"
+	case blocks.Snapshots.Sweep.Defragmentation().Running || o.Space.Sweep.Defragment.Running:
+		return fmt.Sprintf("is still being defragmented (%+v)", o.Space.Sweep)
+	case w.history.exempt.when(leakedBlock, w.mayLeak(mv, blocks.Space().Lost)):
+		return ""
+	case o.Space.Sweep.Shrink.Bytes > 0:
+		return fmt.Sprintf("has not returned its unused space (%+v)", o.Space.Sweep)
+	case len(parts) == 1 || keepsWorkspace(o):
+		return ""
+	}
+	const mapBlocks = 3 << 20 / raid.BlockBytes
+	rest, used := parts[len(parts)-2], parts[len(parts)-1]-blocks.Space().Free
+	holdsAll := rest >= max(mv.SizeBytes()/raid.BlockBytes, used)+mapBlocks
+	if (holdsAll && o.Space.Snapshots == 0) || (mv.Thin() && used < rest/5) {
+		return fmt.Sprintf("uses %d blocks, and keeps its last part", used)
+	}
+	return ""
+}
+
+// demandDefragmented requests a run. Only disks that are too full to lend space may prevent it.
+func (w *world) demandDefragmented(id raid.VolumeID) {
+	var request uint32
+	var askedNs int64
+	w.poll(func() string {
+		s := w.newestState()
+		mv := s.Volume(id)
+		o := w.poolOwner(mv)
+		if o == nil {
+			return fmt.Sprintf("slot %d has no owner", mv.Slot)
+		}
+		if request == 0 && (askedNs == 0 || w.sched.nowNs-askedNs > operatorAgainNs) {
+			askedNs = w.sched.nowNs
+			q := &wire.SnapshotRequest{Op: wire.SnapshotDefragment}
+			w.ownerOf(mv.Data).ask(wire.AdminRequest{Kind: "snapshot", Vol: id, Snapshot: q}, func(r wire.AdminReply) {
+				if r.Err == "" {
+					request = r.Snapshots.Defragment
+				}
+			})
+		}
+		switch r := o.Space.Sweep.Defragment; {
+		case request == 0 || r.Requests < request || r.Requested:
+			return fmt.Sprintf("slot %d is not defragmented: %+v", mv.Slot, r)
+		case r.Outcome == "":
+			w.count.hit("volume defragmented at rest")
+		case r.Outcome != wire.DefragmentOutOfSpace || mv.FullestDiskPercent(s) < 70:
+			w.fail("slot %d: defragmenting at rest ends as %s", mv.Slot, r.Outcome)
+		}
+		return ""
+	})
+}
+
+// mayLeak reports whether a map may have leaked blocks. missed is its own count of the blocks that
+// it could not read, which is no excuse unless the volume has really lost some.
+func (w *world) mayLeak(mv *membership.Volume, missed uint64) bool {
+	return missed > 0 && w.history.volume(mv.Slot, uint64(mv.ID())).losses.forced
+}
