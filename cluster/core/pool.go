@@ -71,7 +71,7 @@ func (v *volume) askSnapshot(r wire.AdminRequest, s *membership.State, reach rai
 	if v.Map != nil && r.Snapshot.Op == wire.SnapshotReplicate {
 		v.pool.noteTightness(s, v.Volume)
 	}
-	if v.Map != nil || !mapped.NeedsPool(r.Snapshot) {
+	if v.Map != nil || v.ReadOnly() || !mapped.NeedsPool(r.Snapshot) {
 		v.Snapshot(r)
 		return nil
 	}

@@ -61,6 +61,9 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	}
 	n.front.Change(v.Volume, mv, v.fresh)
 	v.fresh = false
+	if mv.Handoff != 0 { // the next owner tries again
+		v.Stops.Violations = nil
+	}
 	v.followCutover(n.now, old, mv)
 	if !mv.Grows() {
 		v.growsNs = 0
@@ -273,6 +276,7 @@ func (n *Node) runOwner(v *volume) {
 	if v.violation() != nil {
 		n.stopVolume(v)
 	}
+	v.reloadStopped(n.now)
 	if n.front.Wants.Any() {
 		n.takeFront()
 	}

@@ -212,7 +212,7 @@ func (v *volume) heartbeatReport(nowNs int64, san *sanpaths.Watch) *wire.VolumeR
 	if v != nil && v.Conf.Data.Active {
 		v.behind = nil
 	}
-	if v == nil || (v.Owner == nil && v.fence == 0 && v.behind == nil) {
+	if v == nil || (v.Owner == nil && v.fence == 0 && v.behind == nil && v.stoppedBy() == nil) {
 		return nil
 	}
 	r := v.report(nowNs, san)

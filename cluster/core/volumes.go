@@ -106,8 +106,8 @@ func (v *volume) report(nowNs int64, san *sanpaths.Watch) wire.VolumeReport {
 			s.Commit, s.Awaited
 		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.Space
 		r.Move = s.Move
-		r.Halted = v.Owner.Halted()
 		r.Throttle = v.Throttle(nowNs)
 	}
+	v.reportStop(&r)
 	return r
 }

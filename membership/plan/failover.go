@@ -196,7 +196,7 @@ func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume
 			continue
 		}
 		deaf := needed&AoE != 0 && (p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0)
-		rank := [9]int{0, boolRank(n.Draining), boolRank(n.ID != v.Handoff), boolRank(deaf), 0,
+		rank := [9]int{0, boolRank(n.Draining), boolRank(n.ID != h.successor(v)), boolRank(deaf), 0,
 			boolRank(p.weak.shuns(n.ID, nowNs)),
 			elsewhere(n, s.Node(v.Data.Owner)), owned[n.ID], ownedOnMachine(membership.Machines(s.Nodes), n, owned)}
 		if !rule.Off("PATHS_TAKEOVER") {

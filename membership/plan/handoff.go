@@ -407,3 +407,12 @@ func (q search) best(s *membership.State, h *Health, v *membership.Volume, o *me
 	}
 	return out
 }
+
+// successor returns the node that should own a released volume next, or 0. A volume that an
+// invariant has stopped returns to its owner, which reloads it read-only.
+func (h *Health) successor(v *membership.Volume) raid.NodeID {
+	if v.Handoff == 0 && h.volume(v.ID()).Halted && !rule.Off("STOPPED_STAYS") {
+		return v.Data.Owner
+	}
+	return v.Handoff
+}

@@ -149,6 +149,7 @@ func (m *Map) hand(kind Kind, o *op, io raid.IO) {
 	io.Allocated = io.Offset >= m.cfg.Home*raid.BlockBytes
 	io.Background = o.sent.background || o.then != nil
 	if kind == Write {
+		m.cfg.Guard.Require(!m.readOnly(), "a read-only map writes nothing")
 		m.Snapshots.Sweep.overwritten(&io)
 	}
 	if kind == Read {

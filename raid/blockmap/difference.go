@@ -97,9 +97,10 @@ func (d *difference) entries(e entry) (b *block, ok bool) {
 		d.lost = true
 		return nil, false
 	}
-	if b = d.m.block(place); b == nil {
+	if b = d.m.treeBlock(place); b == nil && d.m.unreadable() {
+		d.lost = true
+	} else if b == nil {
 		d.missing = true
-		return nil, false
 	}
-	return b, true
+	return b, b != nil
 }

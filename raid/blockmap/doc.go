@@ -164,5 +164,6 @@
 //
 // translate.go has reads and writes, snapshots.go the snapshot table, and receive.go unfinished
 // copies. sets.go holds writes for a group snapshot, which package cluster/core/groups explains.
-// link.go stores the state of package cluster/core/replication.
+// link.go stores the state of package cluster/core/replication. zeros.go decides when a block is
+// unmapped, and readonly.go checks reads after a violated invariant.
 package blockmap

@@ -346,7 +346,7 @@ func (k *Keeper) fence(r Result, failed *bool) {
 
 // List returns the snapshots and the schedule, once all changes in the answer have committed.
 func (k *Keeper) List(token uint64) {
-	k.do(token, func(*job) bool {
+	k.jobs = append(k.jobs, &job{token: token, readOnly: k.m.readOnly(), run: func(*job) bool {
 		if !k.snapshots() {
 			return false
 		}
@@ -354,7 +354,7 @@ func (k *Keeper) List(token uint64) {
 		r.Token = token
 		k.confirm(r)
 		return true
-	})
+	}})
 }
 
 // confirm answers the operator once the head has been read. The read waits for all changes made so

@@ -303,7 +303,7 @@ func (m *Map) read(o *op) bool {
 	var missing Range
 	for l := o.first; l <= o.last; l++ {
 		s, p, ok := m.resolve(root, l)
-		if !ok {
+		if !ok || (s.has && !m.trusts(s.place)) {
 			return false
 		}
 		if l < m.head.clone.blocks {

@@ -54,7 +54,7 @@ func (m *Map) walk(root entry, l uint64) (p path, ok bool) {
 		if !mapped {
 			break // the whole subtree is in its initial state
 		}
-		b := m.block(place)
+		b := m.treeBlock(place)
 		if b == nil {
 			return p, false
 		}

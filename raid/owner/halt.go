@@ -19,3 +19,7 @@ func (o *Owner) Halt(why string) {
 
 // Halted reports whether the owner is such a placeholder, and still keeps the volume.
 func (o *Owner) Halted() bool { return o.release.withheld }
+
+// mayCopy reports whether the owner resyncs, migrates and scrubs. These protect the data, so they
+// continue in a read-only volume, unless that has stopped a second time.
+func (o *Owner) mayCopy() bool { return len(o.guard.Earlier) < 2 || rule.Off("STOPPED_COPIES") }

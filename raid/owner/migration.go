@@ -266,6 +266,9 @@ func (m *migrator) ended(r *pendingRegion, full bool, nowNs int64) {
 // migrationStep continues to fill the destination shards. A resync has priority, as the volume
 // lacks redundancy until then.
 func (o *Owner) migrationStep() {
+	if !o.mayCopy() {
+		return
+	}
 	m := o.migration
 	if m.recoder != nil {
 		m.recoder.step(o)

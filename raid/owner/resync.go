@@ -12,7 +12,7 @@ import (
 func (o *Owner) resyncStep() {
 	for _, x := range o.disks {
 		outside := !x.inSync && !x.inW && !x.inJ
-		ready := x.link.started && o.now >= x.away.rejoinNs
+		ready := x.link.started && o.now >= x.away.rejoinNs && o.mayCopy()
 		if !outside || !ready || o.joins.of(x) != nil || o.release.on {
 			continue
 		}

@@ -19,7 +19,7 @@ func (o *Owner) scrubStep() {
 	if o.scrub.broken() {
 		o.passEnded(o.scrub.end(o.now, false, 0))
 	}
-	if !o.scrub.due(o.now) || !o.mayScrub() {
+	if !o.scrub.due(o.now) || !o.mayCopy() || !o.mayScrub() {
 		return
 	}
 	do := o.scrub.choose(o.now)

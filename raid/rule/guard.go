@@ -5,7 +5,13 @@ import "fmt"
 // Guard stops a state machine at its first violated invariant. The machine asks Violation before
 // it returns effects, and returns none after a violation. To its disks and peers that looks like a
 // crash just before the violation, which the protocol tolerates. The zero value is ready for use.
-type Guard struct{ first *Violation }
+type Guard struct {
+	// Earlier has what stopped the machine's predecessors, oldest first. The same work would stop
+	// this machine too, so it does less. Set Earlier before the first input.
+	Earlier []*Violation
+
+	first *Violation
+}
 
 // Assert is like the function Assert, and also stops the machine.
 func (g *Guard) Assert(holds bool, invariant string) bool {

@@ -71,6 +71,8 @@ func (g *Member) Obey(from raid.NodeID, o groups.Order) {
 	row := g.state().Begun(o.Set)
 	var err error
 	switch {
+	case g.v.ReadOnly():
+		err = errReadOnly
 	case o.Step == groups.Check:
 		err = g.checkRollback(o)
 	case row == nil || row.Member(g.v.ID) == nil: // nothing would pin the snapshot (G5)

@@ -102,6 +102,10 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 // it is answered by one of Wants.Ended.
 func (v *Volume) Snapshot(r wire.AdminRequest) {
 	c := &snapshotCall{node: v.node, v: v, m: v.Map, req: r, q: r.Snapshot, untilNs: v.node.now + callLifeNs}
+	if v.ReadOnly() && !onlyReads(c.q) {
+		c.end(nil, errReadOnly)
+		return
+	}
 	if c.m != nil {
 		same := func(x *snapshotCall) bool { return x.req.From == r.From && x.req.ID == r.ID }
 		if !v.front.Opened() || !v.Owner.Admitting() || slices.ContainsFunc(c.m.calls, same) {
@@ -259,7 +263,7 @@ func (c *snapshotCall) listAll() {
 				x.PinnedBy = append(x.PinnedBy, "replication")
 			}
 		}
-		if !c.q.Usage || c.m == nil {
+		if !c.q.Usage || c.m == nil || c.v.ReadOnly() {
 			c.end(out, nil)
 			return
 		}

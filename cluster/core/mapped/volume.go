@@ -18,6 +18,7 @@ type Volume struct {
 
 	Map   *Map             // nil: the volume has no pool, or no Owner
 	Space *wire.PoolReport // the map's last report, in this epoch or the previous one; may be nil
+	Stops Stops
 
 	node     *Node
 	front    Frontend
@@ -46,7 +47,8 @@ type Frontend interface {
 
 // Start begins an epoch in which this node owns the volume.
 func (v *Volume) Start(o *owner.Owner) {
-	if v.Conf.Data.Epoch != v.Epoch+1 {
+	o.Guard().Earlier = v.Stops.Violations
+	if v.Conf.Data.Epoch != v.Epoch+1 || len(v.Stops.Violations) > 0 {
 		v.Space = nil
 		v.eviction = Eviction{}
 	}
@@ -95,6 +97,10 @@ func (v *Volume) Admitting(read, ofSnapshot bool) bool {
 // a thin volume as other data does.
 func (v *Volume) Write(io *raid.IO, allocate bool) {
 	defer v.Owner.Guard().Contain()
+	if v.ReadOnly() && !rule.Off("STOPPED_WRITES") {
+		v.refuseWrite(io.Token)
+		return
+	}
 	m := v.Map
 	if m == nil {
 		v.Owner.Write(v.node.now, io)

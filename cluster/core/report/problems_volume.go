@@ -50,7 +50,8 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			}
 		}
 		if v.Halted {
-			do = violationAdvice(v.OwnerName)
+			do = violationAdvice(v.OwnerName) +
+				`. If the volume stops again, copy its data: see "invariant violated" in operate/troubleshooting.md`
 		}
 		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).OrIf(force).
 			urgent().among("volumes are suspended ("+v.Suspended+")", v.Address)
