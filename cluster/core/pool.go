@@ -2,11 +2,13 @@ package core
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/cluster/core/mapped"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/backoff"
 	"clade/raid/rule"
 )
 
@@ -16,6 +18,7 @@ type poolGrowth struct {
 	ver     uint64 // the volume's version then
 	gen     uint64 // of the part that is planned
 	sinceNs int64  // when this node first saw that one
+	planned int    // that part, and those that it has replaced
 
 	reservedMiB uint64 // of the free space, what a copy into this volume leaves to other volumes
 	othersShort bool   // hosts wait, or soon will, for space that another volume cannot get
@@ -27,7 +30,7 @@ type poolGrowth struct {
 
 const (
 	poolAgainNs = second     // between attempts to plan a part, if nothing has changed
-	partWaitNs  = 3 * second // a part that disks have not made by then is planned again
+	partWaitNs  = 3 * second // see partHangs
 	askAgainNs  = 10 * ms    // between attempts of an owner to execute a request about snapshots
 )
 
@@ -114,8 +117,11 @@ func (g *poolGrowth) planPart(s *membership.State, mv *membership.Volume, works 
 // poolStep enlarges the pool of a volume that is owned here before it is used up. A part that is
 // not created, because a disk has gone or refuses its shard, is replaced by a smaller one on other
 // disks.
-func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *outlet) {
+func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, book *peerBook, out *outlet) {
 	c, p := v.Conf, &v.pool
+	if c.Growth == nil {
+		p.planned = 0
+	}
 	if (c.Pool == nil && c.Growth == nil) || !v.Serving() {
 		return
 	}
@@ -128,8 +134,9 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	case g != nil:
 		if p.gen != g.Gen {
 			p.gen, p.sinceNs = g.Gen, out.now
+			p.planned++
 		}
-		cramped = out.now-p.sinceNs > partWaitNs && (len(c.Waits()) > 0 || !c.GrowsOn(reach().And(s.Working())))
+		cramped = out.now-p.sinceNs > partWaitNs && v.partHangs(out.now, reach().And(s.Working()), book)
 		switch {
 		case !cramped || (c.Enlarges() && want.MostMiB == 0):
 		case c.Enlarges() && !p.due(out.now, c):
@@ -155,6 +162,38 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, out *o
 	if v.Map != nil {
 		v.Map.Cramped(cramped && !want.Optional)
 	}
+}
+
+// Waits for a part that disks are still creating. Each replacement gets twice the time. The owner
+// drops a member that hangs, so members are merely busy; of other disks it knows less.
+var (
+	partWaitsForMembers = backoff.New(30*second, 240*second)
+	partWaitsForOthers  = backoff.New(partWaitNs, 240*second)
+)
+
+// partHangs reports whether a growth that has taken partWaitNs should be planned again. On disks
+// that are only slow, that would restart the work, and snapshots would be deleted meanwhile.
+func (v *volume) partHangs(nowNs int64, works raid.DiskSet, book *peerBook) bool {
+	awaited, waits := v.Conf.Waits(), partWaitsForOthers
+	switch {
+	case !v.Conf.GrowsOn(works) || !awaited.SubsetOf(works):
+		return true
+	case len(awaited) == 0:
+		return false
+	case v.shardsRefused(nowNs, book) || rule.Off("SLOW_PART"):
+		return true
+	case awaited.SubsetOf(v.Conf.Data.InSync()):
+		waits = partWaitsForMembers
+	}
+	return nowNs-v.pool.sinceNs > waits.After(v.pool.planned-1)
+}
+
+// shardsRefused reports whether a disk of any node refuses to create shards for the volume.
+func (v *volume) shardsRefused(nowNs int64, book *peerBook) bool {
+	return slices.ContainsFunc(v.making, func(m making) bool { return m.why != "" }) ||
+		slices.ContainsFunc(book.present(nowNs, 0), func(hb *wire.Heartbeat) bool {
+			return slices.ContainsFunc(hb.NoSpace, func(r wire.NoSpaceReport) bool { return r.Vol == v.ID })
+		})
 }
 
 // displaceGrowth reports whether there is space for the part that the pool wants while an

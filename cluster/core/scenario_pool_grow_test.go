@@ -31,3 +31,20 @@ func TestAGrowthThatHangsDoesNotStopThePool(t *testing.T) {
 		t.Errorf("growth %+v, pool %+v", c.Growth, c.Pool)
 	}
 }
+
+func TestAPartIsReplacedIfRefusedButNotIfSlow(t *testing.T) {
+	for _, refusal := range []string{"", "no space"} {
+		l := runningLab(t, 3)
+		vol, s := l.createThin(1, 4<<20), l.station(1)
+		l.backUpMetadata() // from now on, new parts wait for the next backup
+		l.box(l.server(1).id%3 + 1).refuse = refusal
+		for block := uint64(0); l.conf(vol).Growth == nil; block++ {
+			s.fill(block, block+1, 1)
+		}
+		first := l.conf(vol).Growth.Gen
+		l.pass(2 * partWaitNs)
+		if replaced := l.conf(vol).Growth.Gen != first; replaced != (refusal != "") {
+			t.Errorf("with the refusal %q, the part is replaced: %t", refusal, replaced)
+		}
+	}
+}

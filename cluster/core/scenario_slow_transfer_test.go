@@ -1,8 +1,12 @@
 package core
 
-import "testing"
+import (
+	"testing"
 
-// slowDiskNs exceeds the time within which a request about snapshots has to begin its change.
+	"clade/cluster/core/wire"
+)
+
+// slowDiskNs exceeds the life of a request about snapshots that is not repeated.
 const slowDiskNs = 2500 * ms
 
 func TestReplicationAdvancesOnSlowDisks(t *testing.T) {
@@ -14,4 +18,12 @@ func TestReplicationAdvancesOnSlowDisks(t *testing.T) {
 	l.diskDelayNs = slowDiskNs
 	l.pass(10 * second)
 	k.pull(1) // fails the test unless a new point is taken, copied and completed
+}
+
+func TestASnapshotIsDeletedOnSlowDisks(t *testing.T) {
+	l := runningLab(t, 3)
+	vol := l.createThin(1, 1<<20)
+	l.mustSnap(vol, wire.SnapshotCreate, "a")
+	l.diskDelayNs = slowDiskNs
+	l.mustSnap(vol, wire.SnapshotDelete, "a") // a restarted call would no longer find it
 }

@@ -105,7 +105,7 @@ func (n *Node) handOffToGrow(v *volume) {
 	if v.StrictChanged() {
 		v.Owner.Release(n.now)
 	}
-	v.poolStep(n.group.State(), n.reach, &n.ready)
+	v.poolStep(n.group.State(), n.reach, &n.book, &n.ready)
 }
 
 // checkOwners creates and ends owners according to the applied state, and notes when a volume

@@ -111,8 +111,8 @@ func (c *Clone) await(o *op, r Range) {
 		a = attempt{}
 	}
 	in := &o.inherit
-	if !in.waits || a.atNs+resendNs < in.retryNs {
-		in.retryNs = a.atNs + resendNs
+	if retryNs := a.atNs + c.fetches.intervalNs(); !in.waits || retryNs < in.retryNs {
+		in.retryNs = retryNs
 	}
 	in.waits, in.lost = true, in.lost || a.lost
 }
@@ -152,7 +152,7 @@ func (o *op) receive(r Range, data []byte) {
 func (c *Clone) expire() {
 	m := c.m
 	c.fetches.tidy(m.now)
-	for i := 0; i < len(m.waiting) && m.now-m.waiting[i].sent.atNs >= patienceNs && !rule.Off("INHERIT_EXPIRE"); {
+	for i := 0; i < len(m.waiting) && c.fetches.overdue(m.now, m.waiting[i].sent.atNs) && !rule.Off("INHERIT_EXPIRE"); {
 		o, kind := m.waiting[i], raid.DoneDropped
 		if o.kind == Barrier {
 			i++

@@ -124,6 +124,29 @@ var cloneStories = map[string]func(t testing.TB) string{
 		}
 		return ""
 	},
+	"INHERIT_BUSY": func(t testing.TB) string {
+		c := newCloned(t, 4, nil)
+		c.parent = nil
+		queued := c.start(0, nil)
+		for c.done[queued].Kind == 0 && c.nowNs < 2*stuckNs {
+			c.start(2, nil)
+			c.m.Clone.Fetched(c.reply(Fetch{From: 2, To: 3}))
+			c.pass(500e6)
+		}
+		return unless(c.nowNs == stuckNs, "a request does not wait 30 s for a parent that answers others")
+	},
+	"INHERIT_SLOW": func(t testing.TB) string {
+		c := newCloned(t, 4, nil)
+		c.parent = nil
+		var read uint64
+		for _, latencyNs := range []int64{900e6, 3e9} {
+			read = c.start(0, nil)
+			c.pass(latencyNs)
+			c.m.Clone.Fetched(c.reply(Fetch{To: 1}))
+			c.settle()
+		}
+		return unless(c.done[read].Kind == raid.DoneRead, "a slow parent counts as silent")
+	},
 	"INHERIT_DROP": func(t testing.TB) string {
 		c := newCloned(t, 4, map[uint64]byte{0: 1})
 		c.parent = nil

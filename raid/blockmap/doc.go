@@ -145,8 +145,9 @@
 //     (INHERIT_ZEROS), and a partial write fetches the block first (INHERIT_PART).
 //   - After each reply of the parent, a request walks the map again (INHERIT_REWALK). On a strict
 //     volume it then reads from the clone's own disks, which confirm the epoch (INHERIT_STRICT).
-//   - An unavailable parent never reads as zeros (INHERIT_LOST). Requests wait for it for one
-//     second (INHERIT_EXPIRE), and not at all when a host is fenced (INHERIT_DROP).
+//   - An unavailable parent never reads as zeros (INHERIT_LOST). Requests wait while it answers
+//     others (INHERIT_BUSY). They end when a host is fenced (INHERIT_DROP), or after a silence of
+//     one second (INHERIT_EXPIRE), which is longer for a slow parent (INHERIT_SLOW).
 //   - A block that the parent has lost fails only the requests that need it (INHERIT_JOIN).
 //   - Find and a full Changes include inherited blocks (INHERIT_FIND, INHERIT_SEND), and a clone is
 //     never empty (INHERIT_EMPTY).

@@ -17,10 +17,11 @@ var ErrParent = errors.New("the clone's parent snapshot cannot be read; see clad
 const FetchBlocksMax = 16
 
 const (
-	resendNs   = 250e6 // an unanswered fetch is repeated after this, and a failure is remembered
-	patienceNs = 1e9   // a request or job waits this long for the parent
-	silenceNs  = 120e9 // after this, requests fail: Linux gives up a device that is silent for 3 min
-	idleNs     = 30e9  // after this long without a fetch, earlier silence no longer counts
+	resendNs    = 250e6 // see fetchTable.intervalNs
+	resendMaxNs = 2e9
+	stuckNs     = 30e9  // a request or job waits this long for a parent that answers only other fetches
+	silenceNs   = 120e9 // after this, requests fail: Linux gives up a device that is silent for 3 min
+	idleNs      = 30e9  // after this long without a fetch, earlier silence no longer counts
 )
 
 // Fetch asks the owner of a clone's parent for blocks of the origin snapshot. The snapshot never
@@ -45,6 +46,7 @@ type Reply struct {
 
 // attempt is the state of a fetch.
 type attempt struct {
+	firstNs int64 // when it was first sent
 	atNs    int64 // when it was last sent, or has failed
 	lost    bool
 	flatten bool // a flatten step wants the data
@@ -59,13 +61,35 @@ type fetchTable struct {
 
 	unanswered      bool // a fetch was sent since the last reply
 	firstNs, lastNs int64
+	replyNs         int64 // how long the slower of the recent replies have taken
+}
+
+// intervalNs returns when an unanswered fetch is repeated, and how long a failure is remembered.
+// Repeating fetches faster than a busy parent answers them would only add to its load.
+func (t *fetchTable) intervalNs() int64 { return min(max(t.replyNs, resendNs), resendMaxNs) }
+
+// patienceNs returns how long requests and jobs wait for a silent parent.
+func (t *fetchTable) patienceNs() int64 { return 4 * t.intervalNs() }
+
+// answered ends a fetch that has succeeded.
+func (t *fetchTable) answered(nowNs int64, f Fetch) {
+	if !rule.Off("INHERIT_SLOW") {
+		t.replyNs = max(min(nowNs-t.recent[f].firstNs, resendMaxNs), t.replyNs-t.replyNs/8)
+	}
+	delete(t.recent, f)
+}
+
+// overdue reports whether a request or job that began at a time should stop waiting.
+func (t *fetchTable) overdue(nowNs, beganNs int64) bool {
+	silent := (t.unanswered && nowNs-t.firstNs >= t.patienceNs()) || rule.Off("INHERIT_BUSY")
+	return (silent && nowNs-beganNs >= t.patienceNs()) || nowNs-beganNs >= stuckNs
 }
 
 // tidy forgets the fetches that nobody has repeated.
 func (t *fetchTable) tidy(nowNs int64) {
-	if nowNs-t.tidiedNs >= patienceNs {
+	if nowNs-t.tidiedNs >= t.patienceNs() {
 		t.tidiedNs = nowNs
-		maps.DeleteFunc(t.recent, func(_ Fetch, a attempt) bool { return nowNs-a.atNs >= patienceNs })
+		maps.DeleteFunc(t.recent, func(_ Fetch, a attempt) bool { return nowNs-a.atNs >= t.patienceNs() })
 		t.unanswered = t.unanswered && nowNs-t.lastNs < idleNs
 	}
 }
@@ -100,7 +124,10 @@ func (c *Clone) ask(f Fetch, flatten bool) attempt {
 	t, now, sent := &c.fetches, c.m.now, f
 	f.Background, sent.Background = false, f.Background || flatten
 	a, known := t.recent[f]
-	if !known || now-a.atNs >= resendNs {
+	if !known || a.lost {
+		a.firstNs = now
+	}
+	if !known || now-a.atNs >= t.intervalNs() {
 		a.atNs, a.lost = now, false
 		c.m.fx.Fetches = t.queue(c.m.fx.Fetches, sent, !f.Ranges && !flatten && !a.alone)
 		t.lastNs = now
@@ -132,7 +159,7 @@ func (c *Clone) Fetched(r Reply) {
 	case r.Lost:
 		t.recent[r.Fetch] = attempt{atNs: c.m.now, lost: true}
 	case r.Next > r.From:
-		delete(t.recent, r.Fetch)
+		t.answered(c.m.now, r.Fetch)
 		c.remember(window{Range{r.From, r.Next}, r.Allocated})
 	default:
 		return
@@ -151,13 +178,14 @@ func (c *Clone) settle(r Reply) (wanted bool) {
 	for f, a := range t.within(r.Fetch) {
 		switch wanted = true; {
 		case !r.Lost:
-			if delete(t.recent, f); a.flatten {
+			t.answered(c.m.now, f)
+			if a.flatten {
 				c.flatten.stage(r)
 			}
 		case f == r.Fetch || rule.Off("INHERIT_JOIN"):
 			t.recent[f] = attempt{atNs: c.m.now, lost: true, alone: true}
 		case !a.alone:
-			t.recent[f] = attempt{atNs: c.m.now - resendNs, flatten: a.flatten, alone: true}
+			t.recent[f] = attempt{firstNs: c.m.now, atNs: c.m.now - t.intervalNs(), flatten: a.flatten, alone: true}
 		}
 	}
 	return wanted
@@ -185,7 +213,7 @@ func (c *Clone) deliver(r *Reply) {
 // parent has a new owner.
 func (c *Clone) Resend() {
 	for f, a := range c.fetches.recent {
-		a.atNs = min(a.atNs, c.m.now-resendNs)
+		a.firstNs, a.atNs = c.m.now, min(a.atNs, c.m.now-c.fetches.intervalNs())
 		c.fetches.recent[f] = a
 	}
 	for _, o := range c.m.waiting {
@@ -215,7 +243,7 @@ func (c *Clone) SilentNs() int64 {
 // the job may keep waiting.
 func (c *Clone) stall(j *job, beganNs int64, lost bool) bool {
 	switch {
-	case !lost && c.m.now-beganNs < patienceNs:
+	case !lost && !c.fetches.overdue(c.m.now, beganNs):
 		return false
 	case lost || c.SilentNs() >= silenceNs:
 		return j.fail(ErrParent)

@@ -1,34 +1,19 @@
 package mapped
 
-import (
-	"clade/cluster/core/replication"
-	"clade/cluster/core/wire"
-	"clade/raid/rule"
-)
+import "clade/raid/rule"
 
-const (
-	// callLifeNs is how long a call may wait: it must not take effect long after its operator has
-	// given up.
-	callLifeNs = 2 * second
+// callLifeNs is how long a call outlives the last repetition of its request: it must not take
+// effect long after its operator has stopped waiting.
+const callLifeNs = 2 * second
 
-	// diskWaitNs is added for a step of a transfer or of replication that only waits for the disks.
-	// Ending it would undo nothing, and each repetition would take as long again.
-	diskWaitNs = 8 * second
-)
+// repeated notes that the operator still waits. A call that waits for the block map continues,
+// because a new one would take as long again. Any other call expires, and its successor repeats the
+// proposal that may have been lost.
+func (c *snapshotCall) repeated() {
+	if c.next == nil && !rule.Off("SLOW_STEP") {
+		c.untilNs = c.node.now + callLifeNs
+	}
+}
 
 // expired reports whether the call has to end without an answer.
-func (c *snapshotCall) expired() bool {
-	lateNs := c.node.now - c.untilNs
-	awaitsDisks := c.next == nil && !c.closes && !c.m.Blocks.Snapshots.Queued(c.token)
-	if awaitsDisks && isCopyStep(c.q) && !rule.Off("SLOW_STEP") {
-		return lateNs > diskWaitNs
-	}
-	return lateNs > 0
-}
-
-func isCopyStep(q *wire.SnapshotRequest) bool {
-	if q.Op == wire.SnapshotReplicate { // these take a point, and name it in a second commit
-		return q.Replication.Op == replication.OpObserve || q.Replication.Op == replication.OpSync
-	}
-	return q.Op == wire.SnapshotTransfer
-}
+func (c *snapshotCall) expired() bool { return c.node.now > c.untilNs }

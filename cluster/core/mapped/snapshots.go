@@ -108,7 +108,11 @@ func (v *Volume) Snapshot(r wire.AdminRequest) {
 	}
 	if c.m != nil {
 		same := func(x *snapshotCall) bool { return x.req.From == r.From && x.req.ID == r.ID }
-		if !v.front.Opened() || !v.Owner.Admitting() || slices.ContainsFunc(c.m.calls, same) {
+		if i := slices.IndexFunc(c.m.calls, same); i >= 0 {
+			c.m.calls[i].repeated()
+			return
+		}
+		if !v.front.Opened() || !v.Owner.Admitting() {
 			return
 		}
 		c.m.calls = append(c.m.calls, c)
