@@ -240,19 +240,21 @@ func TestADeletionRunsWithoutPauses(t *testing.T) {
 func TestADeletionLeavesTimeForHosts(t *testing.T) {
 	l := runningLab(t, 3)
 	s, vol := l.station(1), l.createThin(1, 1<<40)
-	const leaves, stepLeaves = 640, 64
-	s.scatterAroundSnapshot(vol, leaves)
+	l.moveTo(l.create(2, 2, 1), 2, l.server(1).id)
+	s.scatterAroundSnapshot(vol, 640)
+	l.diskDelayNs = 4 * ms
 	l.mustSnap(vol, wire.SnapshotDelete, "one")
-	blocks := l.server(1).node.vols.of(vol).Map.Blocks
-	undisturbed := 0 // writes during which no step freed blocks
-	for blocks.Snapshots.Deleting() {
-		free := blocks.Space().Free
-		if s.fill(0, 1, 3); blocks.Space().Free == free {
+	keeper := &l.server(1).node.vols.of(vol).Map.Blocks.Snapshots
+	writes, undisturbed := 0, 0 // of a host of the other volume
+	for ; keeper.Deleting(); writes++ {
+		s.got, s.when = nil, nil
+		s.put(2, 0, 3)
+		if !keeper.Stepping() {
 			undisturbed++
 		}
 	}
-	if steps := leaves / stepLeaves; undisturbed < steps || undisturbed > 6*steps {
-		t.Errorf("%d writes ran between the %d steps of the deletion", undisturbed, steps)
+	if undisturbed < writes/3 || undisturbed > writes*9/10 {
+		t.Errorf("%d of %d writes ran between the steps of the deletion", undisturbed, writes)
 	}
 }
 

@@ -63,6 +63,9 @@ func (k *Keeper) Step(whole bool) {
 	}
 }
 
+// Stepping reports whether the last Step has yet to end.
+func (k *Keeper) Stepping() bool { return k.steps }
+
 // Advanced reports whether a deletion has made progress since the last call. The next Step can then
 // follow immediately; after a step that had to wait, that would be a busy loop.
 func (k *Keeper) Advanced() bool {

@@ -109,7 +109,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		o.cfg.Missed = nil
 	}
 	// The status is passed on even if this owner never becomes active.
-	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, turns: &o.cfg.Pace.scrub, passNs: cfg.ScrubNs}
+	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, pace: o.cfg.Pace, passNs: cfg.ScrubNs}
 	o.scrub.Lost = max(o.scrub.Lost, v.LostRows)
 	if v.Swapped && v.Recodes() {
 		o.scrub.restart(o.cfg.Seed)
@@ -392,6 +392,9 @@ func (e *Effects) reset() {
 // activeStep is one turn of an ACTIVE owner. Members first: dropping a disk may let batches commit.
 func (o *Owner) activeStep() {
 	o.cfg.Pace.advance(o.now)
+	if o.suspendedNs == 0 { // otherwise hosts wait for the resync
+		o.queue.noteWaitingHosts(o.now)
+	}
 	o.reads.free.turn()
 	for _, x := range o.disks {
 		if x.link.silent(o.now) && (x.link.stream == 0 || o.now-x.link.askedNs >= o.disks.slackNs(x, &o.clock)) {

@@ -1,13 +1,14 @@
 package owner
 
 import (
+	"cmp"
 	"slices"
 
 	"clade/raid"
 )
 
-// Pace schedules the background copying of one node: rebuilds, migrations, scrubbing and
-// transfers. All owners of the node share it, as they share CPUs and disks. One goroutine calls it.
+// Pace schedules the background work of one node: rebuilds, migrations, and the jobs of
+// pace_jobs.go. Its owners share it, as they share CPUs and disks. One goroutine calls it.
 // The zero value is ready for use.
 //
 // While hosts send requests, copying runs in cycles. Copies start during a burst, and when the last
@@ -24,13 +25,13 @@ type Pace struct {
 	hostUntilNs int64               // hosts count as present until then
 	wantedNs    [urgencyCount]int64 // until then, work of this urgency holds back less urgent work
 	shortest    [urgencyCount]waiter
+	nextScrub   waiter
 	refusedNs   int64 // until then, some owner is waiting for permission
 	wakeNs      int64 // when waiting owners should ask again
 
 	flight   inFlight
 	cycle    cycle
 	throttle throttle
-	scrub    scrubTurns
 	budgets  budgets
 	queues   diskQueues
 }
@@ -45,15 +46,28 @@ const (
 	urgencyCount
 )
 
-// waiter is the refused work that has the fewest regions left. It gets the next permission, so that
-// a short resync does not wait for hours behind the rebuild of a large volume.
+// waiter is the refused work that has the lowest rank. It gets the next permission.
 type waiter struct {
-	left    int
+	rank    int64
 	untilNs int64 // it is forgotten then, unless it asks again
+}
+
+// grants reports whether work of a rank may begin. free says that its window has space.
+func (w *waiter) grants(nowNs, rank int64, free bool) bool {
+	switch {
+	case nowNs < w.untilNs && w.rank < rank:
+	case !free:
+		*w = waiter{rank, nowNs + wantedForNs}
+	default:
+		*w = waiter{}
+		return true
+	}
+	return false
 }
 
 // cycle is one burst and the rest that follows it. The zero value means that no cycle is running.
 type cycle struct {
+	beganNs    int64
 	burstEndNs int64
 	restEndNs  int64 // 0 until the last copy of the burst has ended
 	copyingNs  int64 // how long copies were in flight
@@ -92,8 +106,12 @@ func (p *Pace) stepCycle() {
 		p.wakeNs = c.restEndNs
 	case c.restEndNs != 0 && p.nowNs >= c.restEndNs:
 		p.throttle.adjust(goalsOf(p.Priority), p.flight.takePeak())
-		p.cycle = cycle{burstEndNs: p.nowNs + p.throttle.burstNs()}
+		p.beginCycle()
 	}
+}
+
+func (p *Pace) beginCycle() {
+	p.cycle = cycle{beganNs: p.nowNs, burstEndNs: p.nowNs + p.throttle.burstNs()}
 }
 
 // hostActivity tells the hosts that work on a volume from those that merely check it now and then,
@@ -118,7 +136,6 @@ func (a *hostActivity) admitted(nowNs int64, p *Pace) {
 		a.streak = 0
 	}
 	a.lastNs, a.streak = nowNs, min(a.streak+1, hostStreak)
-	p.scrub.hostUntilNs = nowNs + scrubHostsPresentNs
 	if a.streak < hostStreak {
 		return
 	}
@@ -133,6 +150,19 @@ func (a *hostActivity) admitted(nowNs int64, p *Pace) {
 func (a *hostActivity) served(sinceNs int64, p *Pace) {
 	a.lastNs = max(a.lastNs, p.nowNs)
 	p.served(sinceNs)
+}
+
+// noteWaitingHosts keeps an active host present while slow disks hold all of its requests.
+func (q *queue) noteWaitingHosts(nowNs int64) {
+	if q.hosts.streak < hostStreak || q.pace.hostUntilNs-nowNs > hostsPresentNs/2 {
+		return
+	}
+	ofHost := func(list []*request) bool { return slices.ContainsFunc(list, func(r *request) bool { return r.host }) }
+	committing := slices.ContainsFunc(q.batches, func(b *batch) bool { return ofHost(b.reqs) })
+	if committing || ofHost(q.writes) || ofHost(q.reads) {
+		q.pace.admitted(nowNs)
+		q.pace.Classes.note(nowNs, q.hosts.disks)
+	}
 }
 
 // admitted notes that a request of an active host has arrived.
@@ -171,12 +201,8 @@ func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int, disks raid.Di
 	default:
 		window = p.throttledWindow()
 	}
-	switch w := &p.shortest[u]; {
-	case p.nowNs < w.untilNs && w.left < left:
-	case p.flight.blocks-p.flight.transferBlocks >= window*raid.BlocksPerRegion:
-		*w = waiter{left, p.nowNs + wantedForNs}
-	default:
-		*w = waiter{}
+	// A short resync must not wait for hours behind the rebuild of a large volume.
+	if p.shortest[u].grants(p.nowNs, int64(left), p.flight.jobBlocks[copyJob] < window*raid.BlocksPerRegion) {
 		return true
 	}
 	p.refusedNs = p.nowNs + wantedForNs
@@ -188,28 +214,12 @@ func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int, disks raid.Di
 func (p *Pace) throttledWindow() int {
 	if p.cycle.burstEndNs == 0 {
 		p.throttle = newThrottle(goalsOf(p.Priority))
-		p.cycle.burstEndNs = p.nowNs + p.throttle.burstNs()
+		p.beginCycle()
 	}
 	if p.nowNs >= p.cycle.burstEndNs {
 		return 0
 	}
 	return p.throttle.window
-}
-
-// BeginTransfer asks whether a step of a flatten, of replication or of a snapshot copy may begin.
-// If so, the caller calls end when the step has ended; otherwise it asks again later.
-//
-// Transfers follow the same bursts and rests as rebuilds, so that together they cost the hosts no
-// more. They have a window of their own, because replication cannot wait for hours behind a
-// rebuild, and must not hold one back either.
-func (p *Pace) BeginTransfer(nowNs int64, blocks int) (end func(nowNs int64), ok bool) {
-	p.advance(nowNs)
-	p.wantedNs[urgencyRoutine] = p.nowNs + wantedForNs
-	if p.nowNs < p.hostUntilNs && p.flight.transferBlocks >= p.throttledWindow()*raid.BlocksPerRegion {
-		return nil, false
-	}
-	t := p.flight.add(ticket{beganNs: p.nowNs, blocks: blocks, urgency: urgencyRoutine, transfer: true})
-	return func(nowNs int64) { p.end(nowNs, t, false) }, true // its duration says nothing about regions
 }
 
 // volumeWindow returns how many regions one volume may have in flight. Beside deep queues of hosts,
@@ -237,21 +247,13 @@ func (p *Pace) end(nowNs int64, t ticket, succeeded bool) {
 	p.stepCycle()
 }
 
-// mayScrub reports whether scrubbing may continue. It waits for rebuilds, and does not disturb the
-// rests, in which hosts are measured.
-func (p *Pace) mayScrub(nowNs int64) bool {
-	p.advance(nowNs)
-	rebuilding := slices.ContainsFunc(p.flight.tickets, func(t ticket) bool { return t.urgency != urgencyRoutine })
-	return !rebuilding && !p.heldBack(urgencyRoutine) && p.cycle.restEndNs == 0 && p.scrub.rested(nowNs)
-}
-
 // ticket stands for one copy in flight.
 type ticket struct {
-	id       uint64
-	beganNs  int64
-	blocks   int
-	urgency  urgency
-	transfer bool // see BeginTransfer
+	id      uint64
+	beganNs int64
+	blocks  int
+	urgency urgency
+	job     Job
 }
 
 // inFlight counts the copies in flight. A ticket expires if its copy takes far longer than usual,
@@ -262,9 +264,9 @@ type inFlight struct {
 	blocks  int   // of all tickets
 	peak    int   // the maximum of blocks since takePeak
 	emptyNs int64 // when blocks last fell to 0
-	usualNs int64 // moving average of the duration of successful copies
 
-	transferBlocks int // the part of blocks that transfers have
+	jobBlocks [jobCount]int
+	usualNs   [jobCount]int64 // moving average of the duration of successful copies
 }
 
 // regionsInFlightMax bounds the unthrottled copying of a node, however many volumes it has. More
@@ -273,7 +275,7 @@ const regionsInFlightMax = 16
 
 const (
 	ticketLifeMinNs = 250 * ms
-	ticketLifeMaxNs = 5 * second
+	ticketLifeMaxNs = slackMaxNs
 )
 
 func (f *inFlight) add(t ticket) ticket {
@@ -281,32 +283,37 @@ func (f *inFlight) add(t ticket) ticket {
 	t.id = f.lastID
 	f.tickets = append(f.tickets, t)
 	f.blocks += t.blocks
-	if t.transfer {
-		f.transferBlocks += t.blocks
-	}
+	f.jobBlocks[t.job] += t.blocks
 	f.peak = max(f.peak, f.blocks)
 	return t
 }
 
 func (f *inFlight) remove(nowNs int64, t ticket, succeeded bool) {
 	if succeeded {
-		f.usualNs += (nowNs - t.beganNs - f.usualNs) / 8
+		tookNs := min(nowNs-t.beganNs, 2*f.lifeNs(t.job)) // it may have waited for a missing disk
+		usualNs := cmp.Or(f.usualNs[t.job], tookNs)
+		f.usualNs[t.job] = usualNs + (tookNs-usualNs)/8
 	}
 	if i := slices.Index(f.tickets, t); i >= 0 {
 		f.tickets = slices.Delete(f.tickets, i, i+1)
-		if t.transfer {
-			f.transferBlocks -= t.blocks
-		}
+		f.jobBlocks[t.job] -= t.blocks
 		if f.blocks -= t.blocks; f.blocks == 0 {
 			f.emptyNs = nowNs
 		}
 	}
 }
 
+func (f *inFlight) lifeNs(job Job) int64 {
+	return min(max(4*f.usualNs[job], ticketLifeMinNs), ticketLifeMaxNs)
+}
+
 func (f *inFlight) expire(nowNs int64) {
-	life := min(max(4*f.usualNs, ticketLifeMinNs), ticketLifeMaxNs)
-	for len(f.tickets) > 0 && nowNs-f.tickets[0].beganNs >= life {
-		f.remove(nowNs, f.tickets[0], false)
+	for i := 0; i < len(f.tickets) && nowNs-f.tickets[i].beganNs >= ticketLifeMinNs; {
+		if t := f.tickets[i]; nowNs-t.beganNs >= f.lifeNs(t.job) {
+			f.remove(nowNs, t, false)
+		} else {
+			i++
+		}
 	}
 }
 
@@ -315,39 +322,4 @@ func (f *inFlight) takePeak() int {
 	regions := (f.peak + raid.BlocksPerRegion - 1) / raid.BlocksPerRegion
 	f.peak = f.blocks
 	return regions
-}
-
-// scrubTurns lets the owners of a node scrub one region at a time, because the regions of hundreds
-// of volumes would fill its memory. Scrubbing is never urgent: while hosts are active, each region
-// is followed by a rest of scrubRestFactor times its duration.
-type scrubTurns struct {
-	hostUntilNs int64 // hosts count as active until then
-	restEndNs   int64
-	turnEndNs   int64 // when the next owner may start, unless the current one ends earlier
-	nextNs      int64 // identifies that owner: the time of its last turn, plus 1; 0: none has asked
-}
-
-const (
-	scrubHostsPresentNs = 50 * ms
-	scrubRestFactor     = 5
-	scrubRestMaxNs      = 100 * ms
-)
-
-func (s *scrubTurns) rested(nowNs int64) bool { return nowNs >= s.hostUntilNs || nowNs >= s.restEndNs }
-
-// begin reports whether it is the turn of the owner whose last turn was at lastNs. The owner that
-// has waited longest is next, if it still asks.
-func (s *scrubTurns) begin(nowNs, lastNs int64) bool {
-	if s.nextNs == 0 || lastNs+1 < s.nextNs {
-		s.nextNs = lastNs + 1
-	}
-	if nowNs < s.turnEndNs || (lastNs+1 > s.nextNs && nowNs < s.turnEndNs+scrubRestMaxNs) {
-		return false
-	}
-	s.turnEndNs, s.restEndNs, s.nextNs = nowNs+scrubRestMaxNs, nowNs+scrubRestMaxNs, 0
-	return true
-}
-
-func (s *scrubTurns) end(nowNs, tookNs int64) {
-	s.turnEndNs, s.restEndNs = nowNs, nowNs+min(max(scrubRestFactor*tookNs, 0), scrubRestMaxNs)
 }

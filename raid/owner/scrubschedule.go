@@ -14,7 +14,7 @@ import (
 type scrubber struct {
 	raid.ScrubStatus
 	geo    *raid.Geometry
-	turns  *scrubTurns
+	pace   *Pace
 	passNs int64 // duration of a normal pass; 0: only requested ones
 
 	records    bool // see RecordLostRows
@@ -23,7 +23,8 @@ type scrubber struct {
 	lost       []lostRegion // see TakeLostRows
 
 	dueNs   int64        // when the next region is due, unless a pass was requested
-	turnNs  int64        // when the last region was read: see scrubTurns
+	turnNs  int64        // when the last region was read
+	endTurn func(int64)  // tells Pace that job has ended
 	job     *fillJob     // the region that is being read
 	current *regionScrub // the region of job
 	next    *regionScrub // state of the next region; nil: not read yet
@@ -180,7 +181,7 @@ func (s *scrubber) suspectDue(nowNs int64) *regionScrub {
 // choose returns what to do next. Regions that were never written are skipped.
 func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 	if l := s.suspectDue(nowNs); l != nil {
-		if s.turns.begin(nowNs, s.turnNs) {
+		if s.takeTurn(nowNs) {
 			do.read = s.begin(nowNs, l)
 		}
 		return do
@@ -196,7 +197,7 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 			return do
 		}
 		if s.table.changed[k.Region] > 0 {
-			if s.turns.begin(nowNs, s.turnNs) {
+			if s.takeTurn(nowNs) {
 				if s.next == nil {
 					s.next = s.scrubOf(k)
 					s.next.forWrite = false
@@ -213,6 +214,12 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 		do.ended = s.advance(skip) || do.ended
 	}
 	return do
+}
+
+// takeTurn reports whether Pace lets the scrubber begin to read a region.
+func (s *scrubber) takeTurn(nowNs int64) (ok bool) {
+	s.endTurn, ok = s.pace.beginScrub(nowNs, s.turnNs)
+	return ok
 }
 
 // begin returns the job that reads a region from all its disks.
@@ -247,7 +254,7 @@ func (s *scrubber) count(found raid.ScrubStatus) bool {
 // bad blocks. A damaged region is read again: immediately at first, later with a delay. It reports
 // whether that ends a requested pass.
 func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
-	s.turns.end(nowNs, nowNs-s.turnNs)
+	s.endTurn(nowNs)
 	l := s.current
 	s.job, s.current = nil, nil
 	switch {

@@ -51,7 +51,7 @@ func (v *Volume) defragmentJob() (job sweepJob, ok bool) {
 		return sweepJob{queue: &v.node.defragments, step: sweep.Measure, ended: ended}, true
 	case wanted && v.node.Known.State.Has(membership.CapDefragment) && v.Conf.DefragmentWaitsFor() == "":
 		step := func(token uint64) { sweep.Defragment(token, v.missingWorkspace() > 0) }
-		return sweepJob{queue: &v.node.defragments, step: step, ended: v.defragmented, throttled: true}, true
+		return sweepJob{queue: &v.node.defragments, step: step, ended: v.defragmented}, true
 	}
 	d.lackNs = 0
 	return job, false

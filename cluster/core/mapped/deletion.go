@@ -1,44 +1,45 @@
 package mapped
 
-import "clade/raid/rule"
+import (
+	"clade/raid/owner"
+	"clade/raid/rule"
+)
 
-// deletionPace schedules the steps that free the blocks of deleted snapshots. Deletion has to keep
-// up with the hosts' writes, so on an idle volume each step starts when the previous one commits.
-// A step delays the host requests that arrive during it. Such a step is therefore followed by a
-// pause of the same length, so that hosts run undisturbed for half of the time.
-type deletionPace struct {
-	beganNs  int64 // when the current step began; 0: none is running
-	delaying bool  // a host request has arrived since then
-	ready    bool  // the previous step made progress, so the next one has work to do
-	resumeNs int64 // the end of the pause
+// stepBlocks is what a step of a deletion or a sweep counts in the node's throttle.
+const stepBlocks = 128
+
+// beginStep is Pace.BeginStep. Freeing space does not yield to hosts who wait for that space.
+func (v *Volume) beginStep(job owner.Job) (end func(nowNs int64), ok bool) {
+	m := v.Map
+	awaited := m.short() || v.node.now < m.reclaim.awaitedUntilNs
+	loadsTable := !m.upkeep.known // the first step of an epoch does, and all upkeep waits for that
+	if (job == owner.ReclaimJob && awaited) || loadsTable || rule.Off("DELETE_PAUSE") {
+		return func(int64) {}, true
+	}
+	return v.node.Pace.BeginStep(v.node.now, job, stepBlocks)
 }
 
-// deletionPauseMaxNs bounds a pause: a step may have spent its time waiting for a missing disk.
-const deletionPauseMaxNs = 100 * ms
-
-// continueDeletion starts the next step if the previous one has committed.
-func (v *Volume) continueDeletion(nowNs int64) {
-	m, p := v.Map, &v.Map.upkeep.deletion
-	if m.Blocks.Snapshots.Advanced() {
-		if p.beganNs != 0 && p.delaying && !m.short() && !rule.Off("DELETE_PAUSE") {
-			p.resumeNs = nowNs + min(nowNs-p.beganNs, deletionPauseMaxNs)
-		}
-		p.beganNs, p.ready = 0, true
+// continueDeletion starts the next step as soon as the previous one has committed, because deletion
+// has to keep up with the hosts' writes.
+func (v *Volume) continueDeletion() {
+	k, u := &v.Map.Blocks.Snapshots, &v.Map.upkeep
+	if u.endDeletionStep != nil && !k.Stepping() {
+		u.endDeletionStep(v.node.now)
+		u.endDeletionStep = nil
 	}
-	if p.ready && !v.front.HandingOff() && !v.Owner.Crowded() && !rule.Off("DELETE_PACE") {
-		v.deletionStep(nowNs)
+	if k.Advanced() && k.Deleting() && !v.front.HandingOff() && !v.Owner.Crowded() && !rule.Off("DELETE_PACE") {
+		v.deletionStep()
 	}
 }
 
-// deletionStep frees the next blocks of deleted snapshots, unless it is time for a pause.
-func (v *Volume) deletionStep(nowNs int64) {
-	d, p := v.Conf.Data, &v.Map.upkeep.deletion
-	if nowNs < p.resumeNs {
+// deletionStep frees the next blocks of deleted snapshots, unless it is the hosts' turn.
+func (v *Volume) deletionStep() {
+	d, u := v.Conf.Data, &v.Map.upkeep
+	if u.endDeletionStep != nil {
 		return
 	}
-	if p.beganNs == 0 {
-		p.beganNs, p.delaying = nowNs, false
+	if end, ok := v.beginStep(owner.ReclaimJob); ok {
+		u.endDeletionStep = end
+		v.Map.Blocks.Snapshots.Step(len(d.InSync()) == len(d.Members))
 	}
-	p.ready = false
-	v.Map.Blocks.Snapshots.Step(len(d.InSync()) == len(d.Members))
 }

@@ -130,7 +130,7 @@ func (v *Volume) Pump() bool {
 	m.pumping, m.again = true, false
 	for m.more && guard.Violation() == nil {
 		m.more, m.admits = false, v.Owner.Admitting() && v.node.Lease.Valid(v.node.now) && !v.ReadOnly()
-		v.continueDeletion(v.node.now)
+		v.continueDeletion()
 		m.Fetches.start()
 		fx := m.Blocks.Take(v.node.now, m.admits)
 		m.Origin.forward(fx.Fetches)

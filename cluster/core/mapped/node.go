@@ -29,7 +29,7 @@ type Config struct {
 	Wants   *Wants // only added to here
 	Lease   *lease.Record
 	Backups Backups
-	Pace    *owner.Pace                // throttles transfers and flattening
+	Pace    *owner.Pace                // throttles all background work
 	Lend    func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
 
 	MovedBlocks *uint64 // counts the blocks that sweeps have moved
@@ -112,6 +112,7 @@ type Node struct {
 func NewNode(cfg Config) *Node {
 	n := &Node{Config: cfg, maps: map[raid.VolumeID]*Map{}}
 	n.Groups.node = n
+	n.shrinks.job, n.defragments.job = owner.ReclaimJob, owner.DefragmentJob
 	return n
 }
 

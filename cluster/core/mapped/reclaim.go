@@ -18,7 +18,8 @@ type reclaiming struct {
 	copying bool  // the volume held an unfinished copy at the last look
 	giving  bool  // the deletion in progress is for another volume
 
-	othersTight bool // see SetOthersTight
+	othersTight    bool  // see SetOthersTight
+	awaitedUntilNs int64 // until then, another volume counts as waiting for space from this one
 
 	declinedNs map[wire.ReclaimStep]int64 // when a step turned out to gain nothing
 
@@ -193,6 +194,7 @@ func (v *Volume) partsNeededAfter(freed uint64) int {
 func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
 	v.front.Wake()
 	m, r := v.Map, &v.Map.reclaim
+	r.awaitedUntilNs = v.node.now + second
 	have, ok := v.Map.idleForReclaim()
 	if !ok || v.Conf.ShrinkStage() != membership.ShrinkNone {
 		return

@@ -7,33 +7,26 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid/blockmap"
+	"clade/raid/owner"
 )
 
-// sweeper paces the steps in which a volume's map moves blocks (blockmap.Sweep). As in a deletion,
-// a step that has delayed a host is followed by a pause of at least the same length.
+// sweeper runs the steps in which a volume's map moves blocks (blockmap.Sweep).
 type sweeper struct {
 	queue    *sweepQueue // in which the volume waits or has its turn; nil: none
 	busy     bool        // a step is in flight
-	delaying bool        // a host request has arrived since that step began
 	resumeNs int64       // when the next step may begin
 	stuck    error       // why the last step could not continue an unfinished move
 }
 
 const (
-	sweepTurnNs     = second // how long a volume sweeps while others wait
-	sweepPauseMaxNs = second
-	sweepRetryNs    = 5 * second // after a step has met an obstacle
-
-	sweepStepBlocks = 128 // what a step counts in the node's throttle
-
-	// defragmentPauses lengthens the pauses of defragmenting, for which no volume waits. On hard
-	// disks a request that meets a step takes several times as long as usual.
-	defragmentPauses = 3
+	sweepTurnNs  = second     // how long a volume sweeps while others wait
+	sweepRetryNs = 5 * second // after a step has met an obstacle
 )
 
 // sweepQueue lets a node's volumes sweep in turn. A sweep caches a path through all of a volume's
 // snapshots, which can take 32 MiB, and simultaneous sweeps would make hard disks seek.
 type sweepQueue struct {
+	job     owner.Job
 	volumes []*Volume // the first one has its turn
 	sinceNs int64
 }
@@ -43,8 +36,6 @@ type sweepJob struct {
 	queue *sweepQueue
 	step  func(token uint64)
 	ended func(blockmap.Result)
-
-	throttled bool // it also yields to the hosts of other volumes
 }
 
 // sweepJob returns the most important job that the volume has, if any.
@@ -79,21 +70,19 @@ func (v *Volume) sweepStep() {
 	if !v.hasSweepTurn() {
 		return
 	}
-	endTransfer := func(int64) {}
-	if job.throttled {
-		if endTransfer, ok = v.node.Pace.BeginTransfer(beganNs, sweepStepBlocks); !ok {
-			return
-		}
+	endStep, ok := v.beginStep(job.queue.job)
+	if !ok {
+		return
 	}
 	sweep := &m.Blocks.Snapshots.Sweep
 	sweep.AllowRecords(v.node.Known.State.Has(membership.CapMoveRecords))
 	moved := sweep.Status().Moved
-	s.busy, s.delaying = true, false
+	s.busy = true
 	m.Ask(func(_ *blockmap.Keeper, token uint64) { job.step(token) }, func(r blockmap.Result) {
 		if r.Err == nil {
 			*v.node.MovedBlocks += sweep.Status().Moved - moved
 		}
-		endTransfer(v.node.now)
+		endStep(v.node.now)
 		job.ended(r)
 		v.sweepEnded(beganNs, r.Err)
 	})
@@ -112,10 +101,6 @@ func (v *Volume) sweepEnded(beganNs int64, err error) {
 		s.resumeNs = nowNs + sweepRetryNs
 	case err != nil, nowNs == beganNs, v.Owner.Crowded(): // steps without I/O must not fill the core loop
 		s.resumeNs = nowNs + upkeepNs
-	case s.delaying && s.queue == &v.node.defragments:
-		s.resumeNs = nowNs + defragmentPauses*min(nowNs-beganNs, sweepPauseMaxNs)
-	case s.delaying:
-		s.resumeNs = nowNs + min(nowNs-beganNs, sweepPauseMaxNs)
 	}
 	turnOver := s.queue != nil && len(s.queue.volumes) > 1 && nowNs-s.queue.sinceNs >= sweepTurnNs
 	if err != nil || (turnOver && !recorded) {

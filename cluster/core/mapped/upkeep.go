@@ -19,7 +19,6 @@ type upkeep struct {
 	have       blockmap.Result // the snapshots and the schedule
 	known      bool            // have is
 	deleting   bool
-	deletion   deletionPace
 	busy       bool   // a snapshot is being taken or deleted
 	retryMs    int64  // after a scheduled snapshot has failed: when to try again
 	prune      bool   // a scheduled snapshot was taken: older ones may be surplus
@@ -30,6 +29,8 @@ type upkeep struct {
 	spareBytes uint64       // see SetSpare
 	sending    []sentStream // recent transfers
 	repair     rowRepair
+
+	endDeletionStep func(nowNs int64) // tells the throttle; nil: no step is running
 }
 
 const (
@@ -75,9 +76,7 @@ func (v *Volume) Maintain() {
 	u.deleting = k.Deleting()
 	if u.deleting {
 		delete(m.reclaim.declinedNs, wire.ReclaimUnused) // there will be more to return
-		v.deletionStep(v.node.now)
-	} else {
-		u.deletion = deletionPace{}
+		v.deletionStep()
 	}
 	if !m.full() {
 		u.fullNs = 0

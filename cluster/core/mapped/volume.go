@@ -106,7 +106,6 @@ func (v *Volume) Write(io *raid.IO, allocate bool) {
 		v.Owner.Write(v.node.now, io)
 		return
 	}
-	m.upkeep.deletion.delaying, m.sweep.delaying = true, true
 	m.reclaim.wroteNs = v.node.now
 	if !m.admits {
 		v.Pump()
@@ -130,7 +129,6 @@ func (v *Volume) Read(io *raid.IO) {
 		v.Owner.Read(v.node.now, io)
 		return
 	}
-	v.Map.upkeep.deletion.delaying, v.Map.sweep.delaying = true, true
 	v.Map.Blocks.Read(io, 0)
 }
 
