@@ -13,7 +13,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
-	"clade/cluster/local/config"
+	"clade/cluster/local/proxyurl"
 )
 
 var addressingStyles = map[string]minio.BucketLookupType{
@@ -67,7 +67,7 @@ func (c Config) transport() (http.RoundTripper, error) {
 		}
 	}
 	if c.Proxy != "" {
-		proxy, err := config.ParseProxy(c.Proxy)
+		proxy, err := proxyurl.Parse(c.Proxy)
 		if err != nil {
 			return nil, err
 		}

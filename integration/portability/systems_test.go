@@ -1,4 +1,4 @@
-// Package portability checks that the program builds for systems other than Linux.
+// Package portability checks that the program and the public packages build for other systems.
 package portability
 
 import (
@@ -28,8 +28,9 @@ func TestOtherSystems(t *testing.T) {
 		t.Fatal(err)
 	}
 	own := filepath.Join(strings.TrimSpace(string(root)), "src") + string(filepath.Separator)
-	systems := []string{"darwin", "freebsd", "openbsd"}
-	for _, system := range systems {
+	program := append([]string{"clade/cmd/clade"}, public...)
+	systems := map[string][]string{"darwin": program, "freebsd": program, "openbsd": program, "windows": public}
+	for system, packages := range systems {
 		t.Run(system, func(t *testing.T) {
 			cfg := &sources.Config{Mode: sources.LoadAllSyntax, Env: append(os.Environ(), "CGO_ENABLED=0", "GOARCH=arm64", "GOOS="+system)}
 			cfg.ParseFile = func(set *token.FileSet, name string, src []byte) (*ast.File, error) {
@@ -39,7 +40,7 @@ func TestOtherSystems(t *testing.T) {
 				}
 				return file, err
 			}
-			all, err := sources.Load(cfg, "clade/cmd/clade")
+			all, err := sources.Load(cfg, packages...)
 			if err != nil {
 				t.Fatal(err)
 			}

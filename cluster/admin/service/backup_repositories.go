@@ -11,13 +11,13 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/local/config"
+	"clade/cluster/local/proxyurl"
 	"clade/membership"
 )
 
 func repositoryOf(r *membership.Repository) api.BackupRepository {
 	proxy := r.Secrets.Proxy
-	if parsed, _ := config.ParseProxy(proxy); parsed != nil {
+	if parsed, _ := proxyurl.Parse(proxy); parsed != nil {
 		proxy = parsed.Redacted()
 	}
 	return api.BackupRepository{Name: r.Name, URL: r.URL, Endpoint: r.Endpoint, Region: r.Region, CACert: r.CACert,
@@ -96,7 +96,7 @@ func (s *Backups) setRepository(ctx context.Context, state *membership.State, r 
 	if change.VerifyPercent != nil {
 		r.DailySlices = dailySlices(*change.VerifyPercent)
 	}
-	if _, err := config.ParseProxy(r.Secrets.Proxy); err != nil && r.Secrets.Proxy != "" {
+	if _, err := proxyurl.Parse(r.Secrets.Proxy); err != nil && r.Secrets.Proxy != "" {
 		return nil, invalid("%v", err)
 	}
 	switch s3 := strings.HasPrefix(r.URL, "s3://"); {

@@ -1,4 +1,6 @@
-package config
+// Package proxyurl parses the proxy setting of a backup repository. The public client depends on
+// it, so it imports only the standard library.
+package proxyurl
 
 import (
 	"errors"
@@ -7,9 +9,9 @@ import (
 	"strings"
 )
 
-// ParseProxy parses the setting of an HTTP proxy. It returns nil for "none". Its error does not
+// Parse parses the setting of an HTTP proxy. It returns nil for "none". Its error does not
 // quote the text, which may contain a password.
-func ParseProxy(text string) (proxy *url.URL, err error) {
+func Parse(text string) (proxy *url.URL, err error) {
 	if text == "none" {
 		return nil, nil
 	}
