@@ -7,9 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
-	"time"
 
 	"filippo.io/age"
 
@@ -30,19 +28,6 @@ func ReadKey(file string) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("%s is not a key file: it contains no valid age identity", file)
-}
-
-// freshKey reports whether age-keygen has written a key file within the last day. Such a key was
-// made for a new repository, whereas any other may be the saved key of an existing one.
-func freshKey(file string) bool {
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
-		return false
-	}
-	text, _ := datadir.ReadFile(file, datadir.SmallFileBytes) // ReadKey reports a failure
-	return slices.ContainsFunc(strings.Split(string(text), "\n"), func(line string) bool {
-		created, err := time.Parse("# created: "+time.RFC3339, line)
-		return err == nil && time.Since(created).Abs() < 24*time.Hour
-	})
 }
 
 func generateKey() (string, error) {

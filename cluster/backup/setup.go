@@ -19,6 +19,12 @@ import (
 // Init prepares a repository for use, and returns its key. It creates the repository and the key
 // file if necessary, and overwrites neither (B13). c.Key is ignored.
 func Init(ctx context.Context, c Config, keyFile string) (key string, created bool, err error) {
+	return InitAsking(ctx, c, keyFile, func(missing error) error { return missing })
+}
+
+// InitAsking is Init, but lets confirm decide if the key file exists and the repository does not.
+func InitAsking(ctx context.Context, c Config, keyFile string, confirm func(missing error) error) (
+	key string, created bool, err error) {
 	c.Key, err = ReadKey(keyFile)
 	newKey := errors.Is(err, fs.ErrNotExist) && !c.ReadOnly
 	if newKey {
@@ -33,11 +39,13 @@ func Init(ctx context.Context, c Config, keyFile string) (key string, created bo
 	}
 	err = r.present(ctx)
 	if errors.Is(err, ErrNoRepository) && !c.ReadOnly {
-		if !newKey && !c.Create && !freshKey(keyFile) && !rule.Off("BACKUP_SAVED_KEY") {
+		if !newKey && !c.Create && !rule.Off("BACKUP_SAVED_KEY") {
 			// A saved key belongs to a repository, so an empty location is probably the wrong one.
-			if err := r.tryManifests(ctx); errors.Is(err, ErrNoRepository) {
-				return "", false, fmt.Errorf("%w; to create a new repository with the existing key, add --create", err)
-			} else if err != nil {
+			err := r.tryManifests(ctx)
+			if errors.Is(err, ErrNoRepository) {
+				err = confirm(err)
+			}
+			if err != nil {
 				return "", false, err
 			}
 		}

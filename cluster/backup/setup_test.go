@@ -35,19 +35,6 @@ func TestASavedKeyCreatesNoRepositoryUnasked(t *testing.T) {
 	}
 }
 
-func TestAKeyThatWasJustGeneratedCreatesARepository(t *testing.T) {
-	key, err := generateKey()
-	must(t, err)
-	for age, want := range map[time.Duration]bool{23 * time.Hour: true, 25 * time.Hour: false} {
-		file := t.TempDir() + "/key"
-		text := fmt.Appendf(nil, "# created: %s\n%s\n", time.Now().Add(-age).Format(time.RFC3339), key)
-		must(t, os.WriteFile(file, text, 0o600))
-		if _, created, err := Init(t.Context(), configOf(s3test.New()), file); created != want {
-			t.Errorf("with a key that is %v old: created %t, %v", age, created, err)
-		}
-	}
-}
-
 func TestNoBackupGoesIntoAnotherRepository(t *testing.T) {
 	b := s3test.New()
 	c := configOf(b)

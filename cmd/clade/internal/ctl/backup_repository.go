@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -116,8 +117,8 @@ of a directory that every node has mounted. The bucket must exist.
 
 If the key file does not exist, a new key is written to it. Keep a copy off site: no
 backup can be restored without it. The cluster stores the key and the credentials.
-If the key file exists, so must the repository, unless --create is given or age-keygen
-wrote the file within the last day.
+If the key file exists but the repository does not, the location may be wrong. The command
+then warns, and asks at a terminal, unless --create is given.
 
 This command and all backup agents test the repository. If no agent can use it, it is not
 added.`,
@@ -137,7 +138,7 @@ added.`,
 		},
 	})
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "file with the encryption key; created if it does not exist")
-	cmd.Flags().Bool("create", false, "create a new repository although the key file exists")
+	cmd.Flags().Bool("create", false, "create a new repository with an existing key, without a warning")
 	return t.repeatable(cmd)
 }
 
@@ -160,9 +161,7 @@ func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec
 	if err := t.do(func(c *client.Client) error { return errorOf(c.Backups().AddRepository(ctx, trial)) }); err != nil {
 		return err
 	}
-	answered := cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+spec.URL)
-	key, created, err := backup.Init(ctx, config, keyFile)
-	answered()
+	key, created, err := initRepository(cmd, config, keyFile)
 	if err != nil {
 		return err
 	}
@@ -183,6 +182,19 @@ func (t *Target) addRepository(cmd *cobra.Command, spec api.BackupRepositorySpec
 		fmt.Fprintf(w, "created repository %s at %s\n", r.Name, r.URL)
 		fmt.Fprintf(w, "keep a copy of %s off site: no backup can be restored without it\n", keyFile)
 		fmt.Fprintln(w, "next:", refusal.Command("backup", "schedule", "--all", "--to", r.Name, "--daily", 7))
+	})
+}
+
+// initRepository opens or creates a repository. A saved key usually belongs to an existing one, but
+// scripts also bring their own keys for new repositories.
+func initRepository(cmd *cobra.Command, config backup.Config, keyFile string) (key string, created bool, err error) {
+	answered := sync.OnceFunc(cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+config.URL))
+	defer answered()
+	return backup.InitAsking(cmd.Context(), config, keyFile, func(missing error) error {
+		answered()
+		warn(cmd, fmt.Sprintf("the key file %s exists, but %v. If you want a new repository, --create omits this "+
+			"warning", keyFile, missing))
+		return cli.Confirm(cmd, !atTerminal(cmd.InOrStdin()), "This creates a new, empty repository.")
 	})
 }
 
