@@ -108,6 +108,7 @@ var commands = byName(
 
 	operators[HostAdd]("host_add"),
 	operators[HostRemove]("host_remove"),
+	core[HostKeysExpire]("host_keys_expire"),
 	operators[VolumeAttach]("attach"),
 	operators[VolumeDetach]("detach"),
 	operators[SetDefaultAccess]("set_default_access"),

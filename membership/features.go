@@ -109,6 +109,7 @@ const (
 	CapStopWait       Capability = 14 // NodeStop, Node.Stop
 	CapNamedListeners Capability = 14 // config.toml may have host names in nvme.listen
 	CapGroupRestore   Capability = 14 // BackupRestore.Group
+	CapKeyExpiry      Capability = 14 // HostKeysExpire
 )
 
 // At reports whether a cluster at the given feature level has the capability.

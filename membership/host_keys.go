@@ -39,3 +39,29 @@ func (c *HostAdd) retireKey(s *State, was, h *Host) {
 	keys = slices.DeleteFunc(keys, func(k OldKey) bool { return k.Key == h.NVMe.Key })
 	h.OldKeys = normalise(keys[max(len(keys)-MaxOldKeys, 0):])
 }
+
+// HostKeysExpire ends the old keys of a host that has changed over to its current key. Unlike a
+// revocation, it ends no connection.
+type HostKeysExpire struct {
+	Name       string `json:"name"`
+	LoginIndex uint64 `json:"login_index"` // of the login that the host has used
+}
+
+// CommandType returns the tag on the wire.
+func (*HostKeysExpire) CommandType() string { return "host_keys_expire" }
+
+func (*HostKeysExpire) needs() Capability { return CapKeyExpiry }
+
+func (c *HostKeysExpire) apply(s *State, _ Header) Result {
+	if err := FitsLevel(c, s.FeatureLevel); err != nil {
+		return Result{Err: err}
+	}
+	was := s.Hosts.Named(c.Name)
+	if was == nil || was.LoginIndex != c.LoginIndex {
+		return void("the login of host %q has changed: %w", c.Name, ErrNotFound)
+	}
+	h := *was
+	h.OldKeys = nil
+	s.Hosts = s.Hosts.with(h)
+	return Result{}
+}

@@ -34,3 +34,21 @@ func TestWhichOldKeysStayValid(t *testing.T) {
 	replace("g", false, "f")
 	replace("h", true, "")
 }
+
+func TestALateExpirySparesAKeyThatWasReplacedSince(t *testing.T) {
+	m := withNVMe(t)
+	m.s.FeatureLevel = int(CapKeyExpiry)
+	replace := func(key string) *HostKeysExpire {
+		m.must(1, &HostAdd{Name: "z", NVMe: NVMeLogin{NQN: "nqn.z", Key: key}, Replace: true})
+		return &HostKeysExpire{Name: "z", LoginIndex: m.s.Hosts.Named("z").LoginIndex}
+	}
+	late := replace("a")
+	timely := replace("b")
+	if m.apply(1, late).Err == nil || len(m.s.Hosts.Named("z").OldKeys) == 0 {
+		t.Error("the key that the host uses has expired")
+	}
+	m.must(1, timely)
+	if h := m.s.Hosts.Named("z"); len(h.OldKeys) > 0 || h.NVMe.Key != "b" {
+		t.Errorf("%+v", h)
+	}
+}

@@ -20,10 +20,12 @@ func TestMutations(t *testing.T) {
 		"SILENT_MOVED":   "TestAVolumeWithoutHostsIsSilent",
 		"SILENT_OPEN":    "TestAVolumeWithoutHostsIsSilent",
 
-		"N5_FRAMES":  "TestNoFrameOvertakesADiscard",
-		"N9_RANGE":   "TestANewSizeWaitsForBackups",
-		"N9_PLACED":  "TestANewSizeWaitsForBackups",
-		"N9_GROWING": "TestANewSizeWaitsForBackups",
+		"N5_FRAMES":   "TestNoFrameOvertakesADiscard",
+		"N15_IN_USE":  "TestAnOldKeyExpiresWhenNoPathUsesIt",
+		"N15_NEW_KEY": "TestAnOldKeyStaysUntilTheHostHasUsedTheNewestOne",
+		"N9_RANGE":    "TestANewSizeWaitsForBackups",
+		"N9_PLACED":   "TestANewSizeWaitsForBackups",
+		"N9_GROWING":  "TestANewSizeWaitsForBackups",
 
 		"READ_ANY_OWNER":  "TestAStoppedOwnerAnswersNothingAfterItsLease",
 		"C30_HEARSAY":     "TestAProofOfDeathComesFromItsOwnGuardian",

@@ -33,6 +33,7 @@ type nvmeFront struct {
 	hosts       membership.Hosts  // that the target knows
 	growing     volumes           // whose new size waits for metadata backups
 	barrier     nvmeBarrier
+	keys        keyExpiry
 	informedNs  int64 // from when on logins no longer wait for the peers' reports
 	listenersNs int64 // when NodeListeners may be proposed again
 }

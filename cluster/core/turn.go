@@ -7,6 +7,7 @@ func (n *Node) Turn(nowNs int64) *Effects {
 	n.tick(nowNs)
 	n.Frames(n.now, n.front.Begin(n.ready.sent.mayReuse()))
 	n.nvme.proposeBarrier()
+	n.nvme.expireKeys(&n.lease)
 	n.runOwners()
 	n.ready.Frames = n.front.Turn(nowNs, n.ready.Frames)
 	if valid, changed := n.front.FollowLease(); changed {

@@ -74,6 +74,9 @@ func (t *Target) authenticated(q *conn, l *login) bool {
 		return false
 	}
 	q.key = l.key
+	if l.key.Equal(s.Key) {
+		t.presence.noteKey(s)
+	}
 	if l == q.login {
 		return t.establish(q)
 	}

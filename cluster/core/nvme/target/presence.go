@@ -14,6 +14,7 @@ type presence struct {
 	ended    map[raid.VolumeID][]*subsystem   // until their hosts disconnect
 	shutDown map[raid.VolumeID][]string       // see TakeShutdowns
 	refusals Refusals
+	usedKeys map[string]nvme.Key // see TakeUsedKeys
 }
 
 // Refusals counts failed logins, and describes the last one. It holds no text from the network.
@@ -102,4 +103,19 @@ func (t *Target) TakeRefusals() Refusals {
 	refusals := t.presence.refusals
 	t.presence.refusals = Refusals{}
 	return refusals
+}
+
+func (p *presence) noteKey(s *subsystem) {
+	if p.usedKeys == nil {
+		p.usedKeys = map[string]nvme.Key{}
+	}
+	p.usedKeys[s.HostName] = s.Key
+}
+
+// TakeUsedKeys returns the hosts that have authenticated with their current key since the last
+// call, however briefly they stayed, and that key.
+func (t *Target) TakeUsedKeys() map[string]nvme.Key {
+	used := t.presence.usedKeys
+	t.presence.usedKeys = nil
+	return used
 }

@@ -32,9 +32,10 @@ Adding the same host again succeeds, and prints the same key. With --replace, --
 replaces the addresses, and --nqn replaces the NQN and the key. The previous --from
 still applies, unless you give another one, or --from any.
 
-A replaced key stays valid for the volumes that are already attached, until you run
-'clade host revoke-key'. If the key was exposed, add --revoke: connections that use it
-end immediately, and the host loses those devices.
+A replaced key stays valid for the volumes that are already attached. It expires within
+a minute once the host has used the new key, and no connection uses the old one. If the
+key was exposed, add --revoke: connections that use it end immediately, and the host
+loses those devices.
 
 No volume is affected until you attach it: see 'clade volume attach --help'.`
 

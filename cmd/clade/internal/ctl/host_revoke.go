@@ -16,7 +16,8 @@ import (
 
 const hostRevokeKeyHelp = `Revoke the NVMe/TCP keys that 'clade host add --replace' has replaced. The current key
 stays valid. The command refuses while the host is connected with an old key. It cannot
-know the key of a host that is disconnected.
+know the key of a host that is disconnected. If the old keys have already expired, the
+command succeeds and changes nothing.
 
 If the current key was exposed, replace and revoke it in one step:
 clade host add HOST --nqn NQN --replace --revoke`

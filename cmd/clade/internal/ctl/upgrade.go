@@ -72,11 +72,12 @@ var finishBrings = map[int][]string{
 		"lost backups are reported, idle ones are verified, and short backups do not wait for long ones",
 		"backups can have a start time, a proxy, and a share that is verified daily",
 		"new volumes tell NVMe/TCP hosts that their physical blocks have 4 KiB",
-		"a replaced NVMe/TCP key stays valid until it is revoked: clade host revoke-key",
+		"a replaced NVMe/TCP key stays valid during the changeover: clade host revoke-key",
 		"volumes with many snapshots return their unused space",
 		"ending the drain of a rack or a machine keeps the separate drains of its nodes",
 	},
 	14: {
+		"a replaced NVMe/TCP key expires once the host uses only its new key",
 		"a saturated SSD slows writes down, and is no longer dropped",
 	},
 }
