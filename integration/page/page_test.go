@@ -42,6 +42,7 @@ func TestWebUI(t *testing.T) {
 		{"fits", testFits}, {"urgent first", testUrgentFirst}, {"one sample", testOneSampleIsSeen},
 		{"search and sort", testSearchAndSort}, {"progress", testProgress}, {"snapshots", testSnapshots},
 		{"clones", testClones}, {"stale", testStaleLooksStale}, {"sizes", testSizes}, {"defragment", testDefragment},
+		{"lagging", testLaggingNode},
 		{"text stays text", testTypedTextStaysText}, {"replication states", testReplicationStates},
 		{"thousands of volumes", testThousandsOfVolumes}, {"cluster", testCluster}, {"replication", testReplication},
 		{"backups", testBackups}, {"nvme", testNVMe},

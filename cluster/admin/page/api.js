@@ -23,6 +23,7 @@ export const path = (...segments) => `/v1/${segments.map(encodeURIComponent).joi
  */
 export async function request(method, to, options = {}) {
   const { body, query = {} } = options;
+  if (method !== "GET") await checkUnchanged(method, to);
   /** @type {Record<string, string>} */
   const headers = method === "GET" ? {} : { "Content-Type": "application/json" };
   if (token()) headers.Authorization = `Bearer ${token()}`;
@@ -47,4 +48,36 @@ export async function request(method, to, options = {}) {
   if (!answer) throw failed("The node's answer was incomplete.");
   role = response.headers.get("Clade-Role") ?? role;
   return answer;
+}
+
+/** @type {Volume[]} */
+let drawn = [];
+/** @type {Volume[]} as the user saw them when the dialog opened */
+let seen = [];
+
+/** @param {Status} status */
+export const noteDrawn = (status) => (drawn = status.volumes ?? []);
+export const noteDialog = () => (seen = drawn);
+
+/**
+ * checkUnchanged refuses to change a volume that the user has chosen by an outdated name, or to delete
+ * one with outdated labels. The page may have been drawn from a node that lagged behind its cluster.
+ * @param {string} method
+ * @param {string} to
+ */
+async function checkUnchanged(method, to) {
+  const id = Number(to.match(/^\/v1\/volumes\/id%3A(\d+)/)?.[1]);
+  const was = seen.find((v) => v.id === id);
+  if (!was) return;
+  await request("GET", "/v1/sync").catch((e) => {
+    if (e.status !== 409) throw e; // a node that refuses the barrier refuses the change too
+  });
+  /** @type {Status} */
+  const status = await request("GET", "/v1/status", { query: { volume: `id:${id}` } });
+  const now = status.volumes?.find((v) => v.id === id) ?? was; // the change itself reports a deletion
+  const advice = "Close this dialog, and choose again.";
+  if (now.name !== was.name) throw new Error(`Volume ${was.name} has been renamed to ${now.name}. ${advice}`);
+  if (method === "DELETE" && JSON.stringify(now.labels) !== JSON.stringify(was.labels)) {
+    throw new Error(`The labels of volume ${was.name} have changed. ${advice}`);
+  }
 }

@@ -1,4 +1,5 @@
 // The dialog through which every change is made.
+import { noteDialog } from "./api.js";
 import { $, el, refresh, update } from "./dom.js";
 import { command } from "./widgets.js";
 
@@ -113,6 +114,7 @@ export function openDialog(spec) {
     }
   }
 
+  noteDialog();
   draw();
   dialog.replaceChildren(form);
   dialog.showModal();

@@ -1,5 +1,5 @@
 // The entry point: polls the node's status, and draws the page that the URL's fragment names.
-import { isAdmin, request, setToken, token } from "./api.js";
+import { isAdmin, noteDrawn, request, setToken, token } from "./api.js";
 import { backupsPage } from "./backups.js";
 import { drawCharts } from "./charts.js";
 import { openDialog } from "./dialog.js";
@@ -65,6 +65,7 @@ async function fetchStatus() {
   try {
     status = await request("GET", "/v1/status");
     drawPage();
+    noteDrawn(status);
     [failure, heardMs] = [null, Date.now()];
   } catch (e) {
     [failure, status] = [e, previous];
