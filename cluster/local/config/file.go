@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -102,7 +101,7 @@ func decodeText(text []byte) (c Config, tree map[string]any, err error) {
 			return decodeText(listed)
 		}
 		row, _ := decode.Position()
-		return c, nil, fmt.Errorf(", line %d: %s", row, plainly(decode.Error()))
+		return c, nil, fmt.Errorf(", line %d: %s", row, plainly(decode))
 	}
 	if err == nil {
 		err = toml.Unmarshal(text, &tree)
@@ -144,23 +143,6 @@ func withLists(text []byte) []byte {
 		return nil
 	}
 	return out
-}
-
-var wrongType = regexp.MustCompile(`cannot decode TOML \w+ into struct field \S+ of type (\S+)`)
-
-// plainly says what to write, where the decoder speaks of types and characters.
-func plainly(text string) string {
-	m := wrongType.FindStringSubmatch(text)
-	switch {
-	case m != nil && m[1] == "bool":
-		return "write true or false, without quotes"
-	case m != nil && m[1] == "[]string":
-		return `write a list, as in ["value"] or ["first", "second"]`
-	case m != nil && m[1] == "string", strings.Contains(text, "at start of value"), strings.Contains(text, "expected keyword"),
-		strings.Contains(text, "strings must be quoted"):
-		return `put the value in quotes, as in "n1"`
-	}
-	return text
 }
 
 // decodeMisplaced decodes a configuration in which top-level keys stand below a table. In TOML such a key belongs to the table above it, which few
