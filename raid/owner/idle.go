@@ -79,7 +79,7 @@ func (s *scrubber) idleUntilNs() int64 {
 	case s.job != nil || s.Left > 0 || len(s.suspects) > 0:
 		return 0
 	case s.passNs == 0:
-		return math.MaxInt64
+		return s.repeat.nextNs()
 	}
-	return s.dueNs
+	return min(s.dueNs, s.repeat.nextNs())
 }

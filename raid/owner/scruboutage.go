@@ -1,9 +1,12 @@
 package owner
 
 import (
+	"cmp"
+	"math"
 	"slices"
 
 	"clade/raid"
+	"clade/raid/backoff"
 )
 
 const (
@@ -48,3 +51,17 @@ func (s *scrubber) timeoutNs(k raid.RegionKey, writes []*request) int64 {
 	}
 	return min(copyTimeouts.After(l.unanswered), scrubTimeoutMaxNs)
 }
+
+// scrubRepeat schedules another pass after regions were skipped. Only a complete pass lowers the
+// count of lost rows, or proves a forced volume whole.
+type scrubRepeat struct {
+	dueNs    int64 // 0: no region was skipped
+	attempts int   // since the last complete pass
+}
+
+// The delay doubles, because a pass is expensive, and a disk may stay slow.
+var scrubRepeats = backoff.New(600*second, 14*24*3600*second)
+
+func (r *scrubRepeat) plan(nowNs int64) { r.dueNs = nowNs + scrubRepeats.After(r.attempts) }
+
+func (r *scrubRepeat) nextNs() int64 { return cmp.Or(r.dueNs, math.MaxInt64) }

@@ -33,6 +33,7 @@ type scrubber struct {
 	suspects []*regionScrub // regions that are read first: a read has found a bad block there, or a repair has failed
 	table    regionTable
 	outage   scrubOutage
+	repeat   scrubRepeat
 }
 
 // regionScrub is the state of one region's scrub until the region is undamaged.
@@ -78,6 +79,7 @@ func (s *scrubber) request() {
 	s.ScrubStatus = raid.ScrubStatus{Next: s.Next, Total: s.Total, Left: s.Total, Asked: s.Asked,
 		Lost: s.Lost, Earlier: s.Lost}
 	s.ending, s.outage = false, scrubOutage{}
+	s.repeat.dueNs = 0
 	s.table.forget()
 	for _, l := range s.suspects {
 		l.reset()
@@ -105,6 +107,9 @@ func (s *scrubber) start(nowNs int64, seed uint64) {
 		s.restart(seed)
 	}
 	s.dueNs = nowNs + s.everyNs()
+	if s.Skipped > 0 {
+		s.repeat.plan(nowNs)
+	}
 }
 
 // truncate continues the pass in a volume that has released its last regions. A pool may shrink
@@ -160,7 +165,8 @@ func (s *scrubber) keep(l *regionScrub) bool {
 
 // due reports whether there is anything to do.
 func (s *scrubber) due(nowNs int64) bool {
-	return s.job == nil && nowNs >= s.outage.resumeNs && (s.passDue(nowNs) || s.suspectDue(nowNs) != nil)
+	return s.job == nil && nowNs >= s.outage.resumeNs &&
+		(s.passDue(nowNs) || s.suspectDue(nowNs) != nil || nowNs >= s.repeat.nextNs())
 }
 
 // passDue reports whether the next region of a pass is due.
@@ -180,6 +186,10 @@ func (s *scrubber) suspectDue(nowNs int64) *regionScrub {
 
 // choose returns what to do next. Regions that were never written are skipped.
 func (s *scrubber) choose(nowNs int64) (do scrubTask) {
+	if s.Left == 0 && nowNs >= s.repeat.nextNs() {
+		s.repeat.attempts++
+		s.request()
+	}
 	if l := s.suspectDue(nowNs); l != nil {
 		if s.takeTurn(nowNs) {
 			do.read = s.begin(nowNs, l)
@@ -264,6 +274,7 @@ func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 		return false
 	case (l == s.next || l.reported) && !rule.Off("SCRUB_UNANSWERED"): // a pass reads the other suspects too
 		s.Skipped++
+		s.repeat.plan(nowNs)
 	}
 	l.tries++
 	if wrong > 0 && l.tries < scrubTries {
@@ -308,6 +319,7 @@ func (s *scrubber) endPass() bool {
 	s.ending, s.Left = false, 0
 	if s.Skipped == 0 { // otherwise the rows may be in a skipped region
 		s.Lost -= s.Earlier
+		s.repeat = scrubRepeat{}
 	}
 	s.Earlier = 0
 	s.Asked++

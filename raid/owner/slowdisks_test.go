@@ -172,6 +172,22 @@ func scrubReportsSkippedRegions(t testing.TB) {
 	}
 }
 
+func TestAnIncompleteScrubIsRepeated(t *testing.T) {
+	tr, w := scrubbedTrace(t)
+	tr.disk(diskA).Spoil(0)
+	w = w.restart()
+	w.mute = w.slowReads(0, diskC)
+	first := w.scrubFor(300 * second)
+	if first.Left != 0 || first.Skipped == 0 {
+		t.Fatalf("with a silent disk: %+v", first)
+	}
+	w.mute = nil
+	tr.pass(600 * second)
+	if s := w.o.Status().Scrub; s.Asked != first.Asked+1 || s.Skipped != 0 || tr.disk(diskA).Spoilt() {
+		t.Errorf("ten minutes later: %+v", s)
+	}
+}
+
 func TestAScrubRepairsSlowDisks(t *testing.T) {
 	tr, w := scrubbedTrace(t)
 	tr.disk(diskA).Spoil(0)
