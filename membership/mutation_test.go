@@ -51,8 +51,8 @@ func TestMutationsOfTables(t *testing.T) {
 		"TWINS_SERVED":  "TestDestinationsThatMayHaveServedAreKept",
 
 		"SHOW_LATE":      "TestLateCopiesOfShowAndHideDoNothing",
-		"V14":            "TestAFoundingFindsThePoolOrServesNothing",
-		"REFOUND_SHRUNK": "TestAFoundingFindsThePoolOrServesNothing",
+		"V14":            "TestARecoveryFindsThePoolOrServesNothing",
+		"REFOUND_SHRUNK": "TestARecoveryFindsThePoolOrServesNothing",
 		"POOL_OLD_DATA":  "TestAMappedVolumeIsNotForcedWithOldData",
 
 		"G4":         "TestASetCommitsOnlyInTheEpochsOfItsCuts",

@@ -71,8 +71,8 @@ func poolHistory(t *testing.T) (all []moment, parts [][]uint64) {
 	return all, parts
 }
 
-// TestAFoundingFindsThePoolOrServesNothing: a state that copies had to know finds it. An older one is never taken for the truth.
-func TestAFoundingFindsThePoolOrServesNothing(t *testing.T) {
+// Metadata that is as recent as the backups must be finds the pool. Older metadata is not trusted.
+func TestARecoveryFindsThePoolOrServesNothing(t *testing.T) {
 	all, parts := poolHistory(t)
 	for j, now := range all {
 		for i, was := range all[:j+1] {
@@ -128,8 +128,8 @@ func TestAMappedVolumeIsNotForcedWithOldData(t *testing.T) {
 	}
 }
 
-// TestAMappedVolumeGrowsByRoomOfItsOwn: one that is not thin never lacks room once its snapshots are gone.
-func TestAMappedVolumeGrowsByRoomOfItsOwn(t *testing.T) {
+// A thick volume must never lack space once its snapshots are deleted.
+func TestAMappedVolumeReservesSpaceWhenItGrows(t *testing.T) {
 	m := mapped(t)
 	m.growPool()
 	if r := m.must(1, &Grow{Vol: 1, SizeBytes: 2 << 30}); r.Grows != 0 || m.vol().Growth == nil || m.vol().Enlarges() {

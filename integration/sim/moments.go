@@ -15,22 +15,23 @@ import (
 	"clade/raid"
 )
 
-// To the history a snapshot is one more read of all sectors, between the request and the moment when it was first seen. A rollback is a write of all
-// sectors. At the end the maps are read from the disks, by code of this file alone.
+// The history treats a snapshot as a read of all sectors, at some time between its request and its
+// first sighting. A rollback is a write of all sectors. At the end, this file decodes the block
+// maps from the disks, independently of the product's code.
 
-// moment is a snapshot that was seen.
+// moment is a snapshot that the run has observed.
 type moment struct {
 	id, name     string
 	fromNs, toNs int64
-	values       map[uint64]uint64 // by sector, but for zeros; nil: it was not read
+	values       map[uint64]uint64 // the nonzero sectors; nil until the snapshot is read
 	doomed       bool              // it may be deleted
-	gone         bool              // it was
+	gone         bool              // it has been deleted
 
 	unreadable bool            // a read has failed after a salvage
 	lost       map[uint64]loss // blocks about which values says nothing
 }
 
-// rollback is a request for one, from which on it may have taken effect.
+// rollback is a requested rollback, which may take effect at any time after the request.
 type rollback struct {
 	to           *moment
 	askedNs      int64
@@ -44,9 +45,9 @@ type moments struct {
 	byID      map[string]*moment
 	askedNs   map[string]int64 // by name
 	listedNs  int64            // when the last list was asked for
-	rolling   *rollback        // it is not known to have taken effect
+	rolling   *rollback        // requested, but not known to have taken effect
 	rollbacks []*rollback
-	deleted   bool              // the volume was, and its slot may have stayed empty
+	deleted   bool              // the volume was deleted, and its slot may have stayed empty
 	image     map[uint64][]byte // at the end: the blocks of a mapped volume as the disks have them
 }
 
@@ -84,7 +85,7 @@ func (m *moments) seen(w *world, s *wire.Snapshot) {
 	m.all, m.byID[s.ID] = append(m.all, x), x
 }
 
-// listed checks a list: no snapshot goes unasked, and none comes back.
+// listed checks a list of snapshots: none may vanish unexpectedly, and no deleted one may return.
 func (m *moments) listed(w *world, list []wire.Snapshot, askedNs int64) {
 	for i := range list {
 		m.seen(w, &list[i])
@@ -99,7 +100,7 @@ func (m *moments) listed(w *world, list []wire.Snapshot, askedNs int64) {
 	}
 }
 
-// saw takes what a snapshot holds. That never changes.
+// saw records a snapshot's contents, and checks that they never change.
 func (x *moment) saw(w *world, values map[uint64]uint64, how string) {
 	if x.values == nil {
 		x.values = values
@@ -141,7 +142,8 @@ func (v *volumeHistory) sentBlocks() map[uint64]bool {
 	return out
 }
 
-// addMoments adds snapshots and rollbacks to the operations of all sectors. A snapshot is of one moment: not earlier than any write that it has.
+// addMoments adds snapshots and rollbacks to the operations of all sectors. A snapshot captures a
+// single instant, which cannot precede any write that it contains.
 func (v *volumeHistory) addMoments(h *history) {
 	type written struct{ lba, value uint64 }
 	firstNs := map[written]int64{}
@@ -190,18 +192,18 @@ func (v *volumeHistory) addMoments(h *history) {
 	}
 }
 
-// foundMap is a block map as it lies on the disks.
+// foundMap is a block map as it is stored on the disks.
 type foundMap struct {
 	w     *world
 	mv    *membership.Volume
 	image map[uint64][]byte
-	named map[uint64]bool // blocks that some tree has
+	named map[uint64]bool // blocks that some tree refers to
 
 	moved map[uint64]uint64 // the new entry for each old one, during a recorded move
 }
 
-// settleMap makes what the map of a volume says at the end one more read of the present and of each snapshot. Exactly the blocks that they have must
-// be in use.
+// settleMap records a volume's final block map as one more read of the live volume and of each
+// snapshot. It checks that exactly the blocks that these refer to are allocated.
 func (w *world) settleMap(mv *membership.Volume) {
 	h := w.history.volume(mv.Slot, uint64(mv.ID()))
 	le := binary.LittleEndian
@@ -304,7 +306,8 @@ func (f *foundMap) allocations(yield func(uint64, allocation) bool) {
 	}
 }
 
-// checkBitmaps compares them with the trees. If the map says that it has passed over blocks that it could not read, some may be in use for nothing.
+// checkBitmaps compares the allocation bitmaps with the trees. With leaks, the map has skipped
+// unreadable blocks, so allocated blocks may be unreferenced.
 func (f *foundMap) checkBitmaps(leaks bool) {
 	for b, a := range f.allocations {
 		if a.used != f.named[b] && !f.w.history.exempt.when(leakedBlock, a.used && leaks) {
