@@ -154,7 +154,7 @@ func (d *nvmeDevice) grow(ctx context.Context, wanted int64) (int64, error) {
 }
 
 func (n *node) followPaths(ctx context.Context) {
-	if err := fabrics.Follow(ctx, n.host.nqn, n.log); err != nil {
+	if err := fabrics.Follow(ctx, n.host.nqn, nil, n.log); err != nil {
 		n.log.Error("NVMe paths to new nodes are no longer added: restart the plugin", "err", err)
 	}
 }

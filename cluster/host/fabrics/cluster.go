@@ -26,6 +26,9 @@ var errReplaced = errors.New("all known NVMe addresses now belong to another clu
 // belong to another cluster.
 type Cluster struct {
 	Nodes []netip.AddrPort
+	// Names are values of --nvme. They are resolved again whenever Nodes do not lead to the
+	// cluster.
+	Names []string
 	ID    string // as in its NQNs; empty if unknown
 	// Volumes identify the cluster if its ID is unknown, or if 'clade recover' has changed the ID.
 	// They are spelled as for Locate.
@@ -43,7 +46,11 @@ func ClusterOf(subsystems ...*Subsystem) Cluster {
 
 // Rediscover is Discover for one group of ByLogin. A cluster that is gone has no volumes.
 func Rediscover(ctx context.Context, subsystems ...*Subsystem) ([]*Volume, error) {
-	volumes, err := ClusterOf(subsystems...).Discover(ctx, Host{NQN: subsystems[0].HostNQN})
+	return ClusterOf(subsystems...).rediscover(ctx, subsystems[0].HostNQN)
+}
+
+func (c Cluster) rediscover(ctx context.Context, hostNQN string) ([]*Volume, error) {
+	volumes, err := c.Discover(ctx, Host{NQN: hostNQN})
 	if errors.Is(err, errReplaced) {
 		return nil, nil
 	}
@@ -77,6 +84,22 @@ func discoverAt(ctx context.Context, h Host, at netip.AddrPort) answer {
 // Discover returns a host's volumes, according to the first node of this cluster that answers. No
 // node answers from outdated metadata (N9).
 func (c Cluster) Discover(ctx context.Context, h Host) ([]*Volume, error) {
+	volumes, err := c.askNodes(ctx, h)
+	if err == nil {
+		return volumes, nil
+	}
+	known := len(c.Nodes)
+	for _, name := range c.Names {
+		current, _ := ParseNodes(ctx, []string{name}) // one name that resolves is enough
+		c.Nodes = append(except(current, c.Nodes), c.Nodes...)
+	}
+	if len(c.Nodes) == known {
+		return nil, err
+	}
+	return c.askNodes(ctx, h)
+}
+
+func (c Cluster) askNodes(ctx context.Context, h Host) ([]*Volume, error) {
 	if len(c.Nodes) == 0 {
 		return nil, refusal.Fail(refusal.Failed, "On a node, see: clade status", "no node's NVMe address is known")
 	}

@@ -103,3 +103,20 @@ func TestMultipathWithoutItsParameter(t *testing.T) {
 	put(t, root+parametersDir+"multipath", "N")
 	wantError(t, CheckMultipath(root), "turned off")
 }
+
+func TestANameLeadsToANodeThatHasMoved(t *testing.T) {
+	own := nvmetest.Start(t, targettest.New(1, 1<<20, attachment))
+	addVolume(own, 1, "db")
+	db, err := Locate(t.Context(), web, own.Addresses, "db")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := Cluster{
+		Nodes: []netip.AddrPort{startOtherCluster(t, attachment)},
+		Names: []string{":invalid", fmt.Sprint("localhost:", own.Addresses[0].Port())},
+		ID:    target.ClusterOf(db.NQN),
+	}
+	if v, err := c.Locate(t.Context(), web, "db"); err != nil || v.NQN != db.NQN {
+		t.Error(v, err)
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"clade/cluster/core/nvme"
@@ -39,6 +40,9 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 		return nil, ErrNoKey
 	}
 	if err := removePredecessor(ctx, h, v); err != nil {
+		return nil, err
+	}
+	if err := awaitDeletion(ctx, v.NQN); err != nil {
 		return nil, err
 	}
 	if err := replaceKey(ctx, h, v.NQN); err != nil {
@@ -113,7 +117,7 @@ func except(all, unwanted []netip.AddrPort) []netip.AddrPort {
 // addPaths needs the lock. It tries every listener, and returns the last failure.
 func addPaths(ctx context.Context, h Host, nqn string, listeners []netip.AddrPort) (failure error) {
 	for _, at := range listeners {
-		if err := createController(h, nqn, at); err != nil {
+		if err := addPath(h, nqn, at); err != nil {
 			failure = explain(ctx, h, nqn, at, err)
 		}
 	}
@@ -123,6 +127,21 @@ func addPaths(ctx context.Context, h Host, nqn string, listeners []netip.AddrPor
 		}
 	}
 	return failure
+}
+
+// addPath repeats a connect that Linux has rejected for a duplicate controller ID. The path to a
+// node's previous address keeps its ID, which the restarted node can issue again. Each attempt
+// gets the next ID, so a dead path can spoil only one.
+func addPath(h Host, nqn string, at netip.AddrPort) error {
+	err := createController(h, nqn, at)
+	if s := Find(nqn); s != nil {
+		for _, p := range s.Paths {
+			if !p.Live() && errors.Is(err, syscall.EINVAL) {
+				err = createController(h, nqn, at)
+			}
+		}
+	}
+	return err
 }
 
 // adopt also takes over a path that nvme-cli has made. It fails only if the path has just gone.
@@ -157,15 +176,33 @@ func Disconnect(ctx context.Context, nqn string) error {
 	if Find(nqn) == nil {
 		return nil
 	}
-	return exclusively(ctx, func() error {
+	err := exclusively(ctx, func() error {
 		if s := Find(nqn); s != nil {
 			for _, p := range s.Paths {
 				p.trigger("delete_controller")
 			}
 		}
-		if !poll.Until(ctx, deleteMax, func() bool { return Find(nqn) == nil }) {
-			return fmt.Errorf("the kernel has not deleted the controllers of %s: see dmesg", nqn)
+		begun := func() bool { s := Find(nqn); return s == nil || s.deleting() }
+		if !poll.Until(ctx, deleteMax, begun) {
+			return notDeleted(nqn)
 		}
 		return setDigests(nqn, Digests{})
 	})
+	if err != nil {
+		return err
+	}
+	return awaitDeletion(ctx, nqn)
+}
+
+// awaitDeletion can take a minute if a node is silent, so it must not hold the lock.
+func awaitDeletion(ctx context.Context, nqn string) error {
+	ended := func() bool { s := Find(nqn); return s == nil || !s.deleting() }
+	if !poll.Until(ctx, deleteMax, ended) {
+		return notDeleted(nqn)
+	}
+	return nil
+}
+
+func notDeleted(nqn string) error {
+	return fmt.Errorf("the kernel has not deleted the controllers of %s: see dmesg", nqn)
 }

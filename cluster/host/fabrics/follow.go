@@ -19,13 +19,15 @@ import (
 const (
 	probeEvery    = time.Second
 	discoverEvery = time.Minute // in case a notice was lost
+	outageRounds  = 10          // of probeEvery between two looks at the paths, which a host may have by the thousand
 )
 
 // Follow maintains the paths of the subsystems that Connect has made, until ctx ends. Linux alone
 // never finds a new node, and notices a silent one only after seconds. If hostNQN is not empty,
-// Follow adds and deletes only the paths of that host.
-func Follow(ctx context.Context, hostNQN string, log *slog.Logger) error {
-	f := &follower{log: log, changed: make(chan struct{}, 1)}
+// Follow adds and deletes only the paths of that host. namesOf, which may be nil, returns
+// Cluster.Names for the ID of a cluster.
+func Follow(ctx context.Context, hostNQN string, namesOf func(cluster string) []string, log *slog.Logger) error {
+	f := &follower{log: log, namesOf: namesOf, changed: make(chan struct{}, 1)}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.Go(func() error { return watchUevents(ctx, f.handle) })
 	for ctx.Err() == nil {
@@ -43,6 +45,7 @@ func Follow(ctx context.Context, hostNQN string, log *slog.Logger) error {
 
 type follower struct {
 	log     *slog.Logger
+	namesOf func(cluster string) []string
 	changed chan struct{}
 
 	// Of the last pass:
@@ -78,11 +81,15 @@ func (f *follower) awaitChange(ctx context.Context) {
 		poll.Sleep(ctx, 5*probeEvery)
 		return
 	}
-	for began := time.Now(); time.Since(began) < discoverEvery && poll.Sleep(ctx, probeEvery); {
+	began := time.Now()
+	for round := 1; time.Since(began) < discoverEvery && poll.Sleep(ctx, probeEvery); round++ {
 		select {
 		case <-f.changed:
 			return
 		default:
+		}
+		if round%outageRounds == 0 && slices.ContainsFunc(List(), (*Subsystem).cutOff) {
+			return // no notice can arrive, and the nodes may have moved
 		}
 		for l, listeners := range f.silent {
 			if len(l.answering(ctx, listeners)) > 0 {
@@ -95,7 +102,11 @@ func (f *follower) awaitChange(ctx context.Context) {
 // update compares one group of ByLogin with discovery.
 func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
 	l := loginOf(subsystems[0].HostNQN, subsystems[0].NQN)
-	volumes, err := Rediscover(ctx, subsystems...)
+	cluster := ClusterOf(subsystems...)
+	if f.namesOf != nil {
+		cluster.Names = f.namesOf(cluster.ID)
+	}
+	volumes, err := cluster.rediscover(ctx, l.hostNQN)
 	if err != nil { // the kernel logs the outage
 		f.failed = true
 		return
@@ -143,7 +154,7 @@ func (f *follower) deletePath(s *Subsystem, p Path, reason string) {
 // changePaths adds paths, and deletes those to nodes that have left the cluster.
 func (f *follower) changePaths(ctx context.Context, v *Volume, add []netip.AddrPort) error {
 	s := Find(v.NQN)
-	if s == nil || len(s.Addresses()) == 0 { // it was disconnected meanwhile
+	if s == nil || s.deleting() { // it was disconnected meanwhile
 		return nil
 	}
 	for _, p := range s.Paths {

@@ -133,6 +133,13 @@ func (p Path) Live() bool { return p.State == "live" }
 
 func (p Path) deleting() bool { return strings.HasPrefix(p.State, "deleting") }
 
+// deleting also holds for a path that vanished while it was being listed.
+func (s *Subsystem) deleting() bool {
+	return !slices.ContainsFunc(s.Paths, func(p Path) bool { return !p.deleting() && p.State != "" })
+}
+
+func (s *Subsystem) cutOff() bool { return !slices.ContainsFunc(s.Paths, Path.Live) }
+
 // Serves reports whether I/O completes instead of waiting. If the subsystem has ended, it completes
 // with an error.
 func (s *Subsystem) Serves() bool {

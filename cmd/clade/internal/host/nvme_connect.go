@@ -53,22 +53,41 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 	if err := found.AwaitUnused(ctx, fabrics.Host{NQN: fabrics.LocalNQN()}); err != nil {
 		return row, err
 	}
-	err = exclusively(nvmeLock, func() error {
-		v, err := recordOf(found, o.keyFile)
+	err = exclusively(pathsLock(hex.EncodeToString(found.NGUID[:])), func() error {
+		v, err := o.connectPaths(ctx, found)
 		if err != nil {
 			return err
 		}
-		v.Digests = cmp.Or(o.digests, v.Digests)
-		if err := v.connect(ctx, found, o.timeout); err != nil {
-			return err
-		}
-		if o.persistent || v.persistent() {
-			err = v.persist(ctx)
-		}
-		row = v.describe()
-		return errors.Join(err, v.shareKey(ctx, o.keyFile != ""), updateFollower(ctx))
+		return exclusively(nvmeLock, func() (err error) {
+			if o.persistent || v.persistent() {
+				err = v.persist(ctx)
+			}
+			row = v.describe()
+			return errors.Join(err, v.shareKey(ctx, o.keyFile != ""), updateFollower(ctx))
+		})
 	})
 	return row, err
+}
+
+// connectPaths needs the volume's pathsLock.
+func (o *connectOptions) connectPaths(ctx context.Context, found *fabrics.Volume) (*nvmeVolume, error) {
+	v, err := recordOf(found, o.keyFile)
+	if err != nil {
+		return nil, err
+	}
+	v.Digests = cmp.Or(o.digests, v.Digests)
+	if len(o.nodes) > 0 {
+		v.Names = o.nodes
+	}
+	if err := v.claimName(ctx, o.persistent); err != nil {
+		return nil, err
+	}
+	return v, v.connect(ctx, found, o.timeout, func() error {
+		if other, err := v.namesake(); other != nil || err != nil { // connected in the meantime
+			return cmp.Or(err, v.nameTaken())
+		}
+		return v.save(nvmeConnected)
+	})
 }
 
 // locate asks the nodes of --nvme, or else those that the admin API names.
@@ -126,12 +145,6 @@ func recordOf(found *fabrics.Volume, keyFile string) (*nvmeVolume, error) {
 			v = known
 		}
 	}
-	for _, other := range all {
-		if other != v && other.Name == v.Name {
-			return nil, refusal.Refuse(refusal.Exists, "First disconnect it: "+refusal.Command("host", "disconnect", v),
-				"another volume is connected as %s, with the serial number %q", v, other.Serial)
-		}
-	}
 	v.Address = found.Address
 	v.Serial = found.Serial
 	v.Nodes = found.Ports
@@ -142,8 +155,9 @@ func recordOf(found *fabrics.Volume, keyFile string) (*nvmeVolume, error) {
 	return v, err
 }
 
-// connect needs nvmeLock.
-func (v *nvmeVolume) connect(ctx context.Context, found *fabrics.Volume, timeout time.Duration) error {
+// connect needs the volume's pathsLock. It calls record with nvmeLock, once the device works.
+func (v *nvmeVolume) connect(ctx context.Context, found *fabrics.Volume, timeout time.Duration,
+	record func() error) error {
 	h, err := fabrics.LocalHost(v.KeyFile)
 	if err != nil {
 		return err
@@ -157,7 +171,7 @@ func (v *nvmeVolume) connect(ctx context.Context, found *fabrics.Volume, timeout
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if v.subsystem, err = fabrics.Connect(limited, h, found, v.Digests); err == nil {
-		err = v.save(nvmeConnected)
+		err = exclusively(nvmeLock, record)
 	}
 	if err != nil && isNew {
 		return errors.Join(err, fabrics.Disconnect(context.WithoutCancel(ctx), found.NQN))

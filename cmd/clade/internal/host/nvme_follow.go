@@ -61,7 +61,7 @@ func follow(ctx context.Context, log *slog.Logger, service bool) error {
 	}
 	ctx, cancel := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	workers, ctx := errgroup.WithContext(ctx)
-	workers.Go(func() error { return fabrics.Follow(ctx, "", log) })
+	workers.Go(func() error { return fabrics.Follow(ctx, "", nodeNames, log) })
 	go maintainVolumes(ctx, log) // not awaited: the command that stops the follower holds nvmeLock
 	go reloadKeys(ctx, log)
 	for poll.Sleep(ctx, time.Second) && !follower.StopWanted() {
@@ -156,11 +156,12 @@ func (v *nvmeVolume) maintain(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return exclusively(nvmeLock, func() error {
+	return exclusively(pathsLock(v.NGUID), func() error {
 		if !v.awaited() {
 			return nil
 		}
-		if err := v.connect(ctx, found, blockdev.AnswerMax); err != nil {
+		record := func() error { return v.save(nvmeConnected) }
+		if err := v.connect(ctx, found, blockdev.AnswerMax, record); err != nil {
 			return err
 		}
 		return v.link()
@@ -177,7 +178,7 @@ func (v *nvmeVolume) recordNodes() error {
 		return nil
 	}
 	return exclusively(nvmeLock, func() error {
-		v, err := findNVMe(stableName(v))
+		v, err := v.reload()
 		if v == nil || v.subsystem == nil {
 			return err
 		}

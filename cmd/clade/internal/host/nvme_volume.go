@@ -21,12 +21,15 @@ import (
 )
 
 // A volume that was connected over NVMe since the boot has a file in nvmeConnected. A persistent
-// one also has a file in nvmePersistent. Changes need nvmeLock.
+// one also has a file in nvmePersistent. Changes need nvmeLock. The kernel may take a minute to
+// change paths, so that needs only the volume's own pathsLock, which is taken first.
 const (
 	nvmeConnected  = runDir + "/nvme"
 	nvmePersistent = "/etc/clade-host/nvme"
 	nvmeLock       = "nvme"
 )
+
+func pathsLock(nguid string) string { return "nvme-" + nguid }
 
 // nvmeVolume is the content of those files.
 type nvmeVolume struct {
@@ -37,6 +40,7 @@ type nvmeVolume struct {
 	Serial  string           `json:"serial"`
 	NGUID   string           `json:"nguid"`
 	Nodes   []netip.AddrPort `json:"nodes"`
+	Names   []string         `json:"names,omitempty"` // of nodes, as they were given to --nvme
 	KeyFile string           `json:"key_file,omitempty"`
 	Cluster string           `json:"cluster,omitempty"` // its ID; earlier releases did not record it
 	Digests fabrics.Digests  `json:"digests,omitzero"`
@@ -76,7 +80,19 @@ func (v *nvmeVolume) update() (err error) {
 }
 
 func (v *nvmeVolume) cluster() fabrics.Cluster {
-	return fabrics.Cluster{Nodes: v.Nodes, ID: v.Cluster, Volumes: []string{v.NGUID}}
+	return fabrics.Cluster{Nodes: v.Nodes, Names: nodeNames(v.Cluster), ID: v.Cluster, Volumes: []string{v.NGUID}}
+}
+
+// nodeNames returns the names by which any of a cluster's volumes were connected.
+func nodeNames(cluster string) (names []string) {
+	for _, file := range jsonFiles(nvmePersistent, nvmeConnected) {
+		var v nvmeVolume
+		if blockdev.ReadJSON(file, &v) == nil && v.Cluster == cluster {
+			names = append(names, v.Names...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 func jsonFiles(dirs ...string) (files []string) {
@@ -189,18 +205,38 @@ func (v *nvmeVolume) removeDevice(ctx context.Context, force bool) error {
 	return fabrics.Disconnect(ctx, v.subsystem.NQN)
 }
 
+// reload returns the volume's current record, or nil if it has been disconnected.
+func (v *nvmeVolume) reload() (*nvmeVolume, error) {
+	all, err := nvmeVolumes()
+	for _, current := range all {
+		if current.NGUID == v.NGUID {
+			return current, nil
+		}
+	}
+	return nil, err
+}
+
 func (v *nvmeVolume) disconnect(ctx context.Context, force bool) error {
-	return exclusively(nvmeLock, func() error {
-		v, err := findNVMe(stableName(v)) // the follower may have connected it meanwhile
+	return exclusively(pathsLock(v.NGUID), func() error {
+		v, err := v.reload() // the follower may have connected it meanwhile
 		if v == nil {
 			return err
 		}
 		if err := v.removeDevice(ctx, force); err != nil {
 			return err
 		}
-		if v.persistent() {
-			err = removeLink(v)
-		}
-		return errors.Join(err, removeFiles(v.file(nvmePersistent), v.file(nvmeConnected)), updateFollower(ctx))
+		return exclusively(nvmeLock, func() error { return v.forget(ctx) })
 	})
+}
+
+// forget needs nvmeLock.
+func (v *nvmeVolume) forget(ctx context.Context) error {
+	v, err := v.reload() // it may have been renamed
+	if v == nil {
+		return err
+	}
+	if v.persistent() {
+		err = removeLink(v)
+	}
+	return errors.Join(err, removeFiles(v.file(nvmePersistent), v.file(nvmeConnected)), updateFollower(ctx))
 }
