@@ -61,6 +61,25 @@ func commandLines(page string) (out []string) {
 	return out
 }
 
+// takesArgument also accepts a placeholder, as in "clade volume COMMAND".
+func takesArgument(cmd *cobra.Command, word string) bool {
+	placeholder := word == strings.ToUpper(word) || strings.HasPrefix(word, "[")
+	return placeholder || (cmd.Runnable() && cmd.Args != nil && cmd.ValidateArgs([]string{word}) == nil)
+}
+
+func TestWrongCommandsInTheDocsAreFound(t *testing.T) {
+	for line, want := range map[string]string{
+		"frobnicate db":               "no command frobnicate",
+		"volume frobnicate db":        "no command frobnicate",
+		"volume show db --frobnicate": "no flag --frobnicate",
+		"volume show db --json":       "",
+	} {
+		if got := checkLine(newRootCommand(), line); got != want {
+			t.Errorf("clade %s: got %q, want %q", line, got, want)
+		}
+	}
+}
+
 func checkLine(cmd *cobra.Command, line string) string {
 	named := false // an argument stands where a subcommand could
 	for _, word := range strings.Fields(regexp.MustCompile(`\s+(#|\||&&|;|>|<).*|   .*`).ReplaceAllString(line, "")) {
@@ -87,7 +106,7 @@ func checkLine(cmd *cobra.Command, line string) string {
 						next = c
 					}
 				}
-				if next == nil && !cmd.Runnable() {
+				if next == nil && !takesArgument(cmd, alt) {
 					return "no command " + alt
 				}
 				found = next
