@@ -22,7 +22,7 @@ const (
 	// fetchedBytesMax is the queue length beyond which replies to clones are dropped. Clones repeat
 	// their fetches, so on a slow link replies could otherwise pile up and break the connection.
 	fetchedBytesMax = 16 << 20
-	// batchBytes is about how much data one writev carries, and so how long a heartbeat can wait behind data.
+	// batchBytes is about how much data the writer takes at a time.
 	batchBytes = 512 << 10
 	// inboxBytesMax bounds what one peer has waiting in the core's inbox; its reader then stops reading.
 	inboxBytesMax = 32 << 20
@@ -141,36 +141,6 @@ func (p *Conn) consumed(bytes int) {
 	}
 }
 
-// write is the writer's goroutine: it sends what is queued until the connection ends.
-func (p *Conn) write() {
-	defer p.Kill()
-	var msgs []*wire.PeerMessage
-	for {
-		var ok bool
-		if msgs, ok = p.out.take(msgs[:0], batchBytes, messageBytes); !ok {
-			return
-		}
-		if len(p.rest) > 0 {
-			n, err := p.writeAll(net.Buffers{p.rest})
-			p.txBytes.Add(uint64(n))
-			p.rest = p.rest[:0]
-			if err != nil {
-				p.end(err)
-				return
-			}
-		}
-		bufs := p.encode(msgs)
-		p.encoded.Add(1)
-		n, err := p.sealAll(bufs)
-		p.txBytes.Add(uint64(n))
-		sent(msgs)
-		if err != nil {
-			p.end(err) // the kernel says why only once
-			return
-		}
-	}
-}
-
 // encode returns the frames of msgs, in the form that the peer reads on this connection.
 func (p *Conn) encode(msgs []*wire.PeerMessage) net.Buffers {
 	to := p.reads
@@ -184,32 +154,6 @@ func sent(msgs []*wire.PeerMessage) {
 		m.Sent()
 	}
 	clear(msgs)
-}
-
-// sealAll is writeAll for what is to be sealed, if anything is.
-func (p *Conn) sealAll(bufs net.Buffers) (int, error) {
-	if p.sealer == nil {
-		return p.writeAll(bufs)
-	}
-	all := 0
-	for len(bufs) > 0 {
-		p.sealed, bufs = p.sealer.Seal(p.sealed[:0], bufs, directBytesMax)
-		n, err := p.writeAll(net.Buffers{p.sealed})
-		all += n
-		if err != nil {
-			return all, err
-		}
-	}
-	return all, nil
-}
-
-// writeAll writes all of bufs, and waits where it must.
-func (p *Conn) writeAll(bufs net.Buffers) (int, error) {
-	if p.sock != nil {
-		return p.sock.write(bufs)
-	}
-	n, err := bufs.WriteTo(p.c)
-	return int(n), err
 }
 
 // receive is the reader's goroutine: it returns why the connection ended. Messages that have arrived together go to the core
@@ -244,15 +188,19 @@ func (p *Conn) got(n int) (batch Frames, err error) {
 	p.encoded.Load() // orders what follows after what was sent: only the kernels know how an answer came about
 	if p.opener == nil {
 		p.dec.got(n)
-		err = p.decode(&batch)
+		err = p.dec.decode(&batch)
 	} else {
 		p.opener.Got(n)
 		for err == nil {
-			if n, err = p.opener.Take(p.dec.room()); n == 0 {
+			dec := p.dec
+			if p.opener.Urgent() {
+				dec = dec.forUrgent()
+			}
+			if n, err = p.opener.Take(dec.room()); n == 0 {
 				break
 			}
-			p.dec.got(n)
-			err = p.decode(&batch)
+			dec.got(n)
+			err = dec.decode(&batch)
 		}
 	}
 	p.rxBytes.Add(uint64(batch.Bytes))
@@ -260,9 +208,9 @@ func (p *Conn) got(n int) (batch Frames, err error) {
 	return batch, err
 }
 
-func (p *Conn) decode(batch *Frames) error {
+func (d *decoder) decode(batch *Frames) error {
 	for {
-		m, n, err := p.dec.next()
+		m, n, err := d.next()
 		if err != nil || m == nil {
 			return err
 		}

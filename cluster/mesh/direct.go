@@ -94,7 +94,7 @@ func (p *Conn) Flush() bool {
 		p.rest = append(p.rest, b...)
 	}
 	sent(p.sending)
-	all := len(p.rest) == 0
+	all := len(p.rest) == 0 && !p.windowFull()
 	p.out.release(!all) // what is left is the writer's from here on
 	return all
 }

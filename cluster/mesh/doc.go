@@ -24,7 +24,8 @@
 //	reader     one per connection: reads while the core does not (receiver.go). It blocks when the
 //	           core falls behind, so that TCP slows the peer down.
 //	writer     one per connection: sends what the core could not send without blocking.
-//	           If its queue exceeds queueBytesMax, the connection breaks.
+//	           If its queue exceeds queueBytesMax, the connection breaks. It keeps
+//	           heartbeats from waiting behind data (writer.go, window.go).
 //
 // mesh.go dials other nodes through call.go and transport.go; links.go detects lossy connections.
 package mesh

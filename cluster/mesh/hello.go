@@ -122,7 +122,7 @@ type RefusedError struct {
 // NewHello returns what this process says of itself.
 func NewHello(purpose string, by Self) wire.Hello {
 	reads := wire.ReadsAll
-	reads.Unsummed = true
+	reads.Unsummed, reads.Urgent = true, true
 	return wire.Hello{Magic: wire.HelloMagic, Protocol: wire.ProtocolVersion, Feature: membership.MaxFeatureLevel,
 		Cluster: by.Cluster, Node: by.Node, Name: by.Name, Purpose: purpose, RealNs: link.RealtimeNs(), Reads: reads}
 }

@@ -97,6 +97,23 @@ func (l *Links) note(id raid.NodeID, c *Conn, now tcpCounts) {
 	p.last = now
 }
 
+// Saturated returns the peers whose connections had a queue, and were busy for nearly all of the
+// last span. It also returns what these connections have carried together.
+func (l *Links) Saturated() (peers []raid.NodeID, bytesPerSecond uint64) {
+	const busyUs = uint64(linkSpanNs) / 1000 * 8 / 10
+	for id, p := range l.rows {
+		if len(p.spans) == 0 {
+			continue
+		}
+		if last := p.spans[len(p.spans)-1]; last.full > 0 && last.busyUs >= busyUs && last.bytes >= batchBytes {
+			peers = append(peers, id)
+			bytesPerSecond += last.bytes / uint64(linkSpanNs/1e9)
+		}
+	}
+	slices.Sort(peers)
+	return peers, bytesPerSecond
+}
+
 func (l *Links) bad() (out []wire.LinkReport) {
 	sums, paces := map[raid.NodeID]tcpCounts{}, map[raid.NodeID]uint64{}
 	for id, p := range l.rows {

@@ -67,3 +67,15 @@ func TestAMomentsLossIsForgotten(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestOnlyABusyLinkWithAQueueIsSaturated(t *testing.T) {
+	l := Links{rows: map[raid.NodeID]*linkPast{
+		2: {spans: []tcpCounts{{bytes: 24e6, busyUs: 1.9e6, full: 1}}},
+		3: {spans: []tcpCounts{{bytes: 24e6, busyUs: 1.9e6}}},          // its peer acknowledges late
+		4: {spans: []tcpCounts{{bytes: 24e6, busyUs: 0.5e6, full: 1}}}, // a burst
+		5: {spans: []tcpCounts{{busyUs: 2e6, full: 1}}},                // it is cut
+	}}
+	if got := fmt.Sprint(l.Saturated()); got != "[2] 12000000" {
+		t.Error(got)
+	}
+}

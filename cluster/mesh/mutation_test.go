@@ -16,6 +16,7 @@ func TestMutations(t *testing.T) {
 		"PLAIN_TEXT":     "TestPlainTextIsRefusedOnceTheClusterGoesByKeys",
 		"PLAIN_UNSUMMED": "TestOnlyEncryptedRepliesToNewPeersLackAChecksum",
 		"JOIN_ANY":       "TestOnlyAdjacentBlocksAreSentAsOneBuffer",
+		"URGENT":         "TestAHeartbeatInterruptsALongMessageIfThePeerReadsThat",
 		"TWINS":          "TestASecondProcessOfANodeIsRefused",
 	})
 }

@@ -93,12 +93,7 @@ func (q *lanes[M]) take(dst []M, batchBytes int, size func(M) int) (out []M, ok 
 			<-q.bell
 			continue
 		}
-		for _, m := range q.control {
-			q.bytes -= size(m)
-		}
-		dst = append(dst, q.control...)
-		clear(q.control)
-		q.control = q.control[:0]
+		dst = q.moveControl(dst, size)
 		n, bytes := 0, 0
 		for n < len(q.data) && bytes < batchBytes {
 			bytes += size(q.data[n])
@@ -118,6 +113,23 @@ func (q *lanes[M]) take(dst []M, batchBytes int, size func(M) int) (out []M, ok 
 		}
 		<-q.bell
 	}
+}
+
+// takeControl is for the writer while it sends what it has taken. It never blocks.
+func (q *lanes[M]) takeControl(dst []M, size func(M) int) (out []M, open bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.moveControl(dst, size), !q.closed
+}
+
+func (q *lanes[M]) moveControl(dst []M, size func(M) int) []M {
+	for _, m := range q.control {
+		q.bytes -= size(m)
+	}
+	dst = append(dst, q.control...)
+	clear(q.control)
+	q.control = q.control[:0]
+	return dst
 }
 
 // queued returns the number of queued bytes.

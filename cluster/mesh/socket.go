@@ -17,6 +17,7 @@ import (
 // One goroutine reads; the present sender writes (lanes). Any goroutine may call shutdown before close.
 type socket struct {
 	fd     int
+	window window        // of the present sender
 	iovs   []unix.Iovec  // of write
 	writes atomic.Uint64 // begun: orders what was read for them before what follows an answer. Only the kernels know that it was
 

@@ -25,11 +25,26 @@ func (s *socket) counted() (tcpCounts, bool) {
 		return tcpCounts{}, false
 	}
 	full := uint64(0)
-	if i.Notsent_bytes > 0 || i.Unacked >= muchUnacked {
+	fillsWindow := i.Unacked > 2 && i.Unacked*i.Snd_mss >= windowMin*3/4 // with jumbo frames
+	if i.Notsent_bytes > 0 || i.Unacked >= muchUnacked || fillsWindow {
 		full = 1
 	}
 	return tcpCounts{full: full, segments: uint64(i.Data_segs_out), again: uint64(i.Total_retrans), needless: uint64(i.Dsack_dups), bytes: i.Bytes_acked,
 		busyUs: i.Busy_time - min(i.Busy_time, i.Rwnd_limited+i.Sndbuf_limited)}, true
+}
+
+// unacknowledged returns how many written bytes the peer has not acknowledged, and the shortest
+// round trip. Both are 0 if the kernel does not say.
+func (s *socket) unacknowledged() (bytes uint64, roundTripNs int64) {
+	queued, err := unix.IoctlGetUint32(s.fd, unix.SIOCOUTQ)
+	if err != nil {
+		return 0, 0
+	}
+	info, err := unix.GetsockoptTCPInfo(s.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	if err != nil {
+		return 0, 0
+	}
+	return uint64(queued), int64(info.Min_rtt) * 1000
 }
 
 // DontPace replaces BBR, if that is the system's congestion control. To measure the network, BBR

@@ -9,3 +9,5 @@ func (s *socket) counted() (tcpCounts, bool) { return tcpCounts{}, false }
 
 // DontPace does nothing: only Linux has BBR by default.
 func DontPace(int) {}
+
+func (s *socket) unacknowledged() (bytes uint64, roundTripNs int64) { return 0, 0 }

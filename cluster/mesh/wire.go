@@ -63,9 +63,18 @@ type decoder struct {
 	have          int            // how many bytes of its body have arrived
 	long          bool           // the last message was long
 	authenticated bool           // the bytes come from encrypted records
+	urgent        *decoder       // see forUrgent
 }
 
 func newDecoder() *decoder { return &decoder{buf: make([]byte, readBufferBytes)} }
+
+// forUrgent returns the decoder of urgent records, which may interrupt a message of d.
+func (d *decoder) forUrgent() *decoder {
+	if d.urgent == nil {
+		d.urgent = newDecoder()
+	}
+	return d.urgent
+}
 
 // room returns where to read to; it is never empty after next has returned nil.
 func (d *decoder) room() []byte {
@@ -166,5 +175,6 @@ func messageBytes(m *wire.PeerMessage) int {
 // isControl reports whether a message may overtake data: the lease and Raft must not wait behind megabytes. None of them has
 // an order against requests and replies, which take the way over other nodes as well.
 func isControl(m *wire.PeerMessage) bool {
-	return m.Request == nil && m.Reply == nil && m.TransferBytes() == 0
+	longSnapshot := len(m.Raft.GetSnapshot().GetData()) > batchBytes
+	return m.Request == nil && m.Reply == nil && m.TransferBytes() == 0 && !longSnapshot
 }

@@ -112,6 +112,9 @@ type Reads struct {
 	// Unsummed are disk replies without a checksum. They are sent only on encrypted connections,
 	// whose authentication tags cover the same bytes.
 	Unsummed bool `json:"unsummed"`
+	// Urgent records carry control messages in the middle of another message. Only encrypted
+	// connections have records.
+	Urgent bool `json:"urgent"`
 }
 
 // ReadsAll is what this version reads on any connection.

@@ -30,6 +30,19 @@ const (
 	keyBytes   = 16 << 30
 )
 
+// urgentBit, in the length, marks a record of a second stream, which may interrupt the first one.
+const urgentBit = 1 << 31
+
+var urgentLabel = []byte("urgent")
+
+// associatedData authenticates the urgentBit of a record's head.
+func associatedData(head uint32) []byte {
+	if head&urgentBit == 0 {
+		return nil
+	}
+	return urgentLabel
+}
+
 // ErrRecord says that data were changed between the two nodes, or were not sealed by the other one.
 var ErrRecord = errors.New("a record was altered on the way, left out, repeated or moved")
 
@@ -110,6 +123,15 @@ func newSealer(s suite, secret []byte) *Sealer {
 // Seal appends records with what bufs hold to dst, until that has most bytes or more. It returns dst and what is left of bufs, whose elements
 // it may change.
 func (s *Sealer) Seal(dst []byte, bufs net.Buffers, most int) ([]byte, net.Buffers) {
+	return s.seal(dst, bufs, most, 0)
+}
+
+// SealUrgent is Seal for the urgent stream. Older releases reject its records.
+func (s *Sealer) SealUrgent(dst []byte, bufs net.Buffers, most int) ([]byte, net.Buffers) {
+	return s.seal(dst, bufs, most, urgentBit)
+}
+
+func (s *Sealer) seal(dst []byte, bufs net.Buffers, most int, flag uint32) ([]byte, net.Buffers) {
 	for len(bufs) > 0 && len(dst) < most {
 		head := len(dst)
 		dst = append(dst, 0, 0, 0, 0)
@@ -124,9 +146,9 @@ func (s *Sealer) Seal(dst []byte, bufs net.Buffers, most int) ([]byte, net.Buffe
 			dst = dst[:head]
 			continue
 		}
-		binary.BigEndian.PutUint32(dst[head:], uint32(len(plain)+tagBytes))
+		binary.BigEndian.PutUint32(dst[head:], uint32(len(plain)+tagBytes)|flag)
 		dst = slices.Grow(dst[:head+recordHead], len(plain)+tagBytes)
-		dst = s.d.aead.Seal(dst, s.d.next(), plain, nil)
+		dst = s.d.aead.Seal(dst, s.d.next(), plain, associatedData(flag))
 		s.d.count(len(plain))
 	}
 	return dst, bufs
@@ -163,6 +185,7 @@ type Opener struct {
 	buf      []byte
 	from, to int    // of buf: what has come and is not opened
 	open     []byte // of buf: what was opened and is not taken
+	head     uint32 // of the record that was opened last
 }
 
 const openerBytes = 4 * (recordHead + recordMax + tagBytes)
@@ -179,6 +202,14 @@ func (o *Opener) Room() []byte { return o.buf[o.to:] }
 // Got says that n bytes of Room have been filled.
 func (o *Opener) Got(n int) { o.to += n }
 
+// Urgent reports whether the next Take returns bytes of the urgent stream.
+func (o *Opener) Urgent() bool {
+	if len(o.open) > 0 {
+		return o.head&urgentBit != 0
+	}
+	return o.to-o.from >= recordHead && binary.BigEndian.Uint32(o.buf[o.from:])&urgentBit != 0
+}
+
 // Take moves the contents of records to p, which must not be empty. 0 without an error means that no record has arrived completely. It returns nothing of
 // a record before the whole record is authenticated.
 func (o *Opener) Take(p []byte) (int, error) {
@@ -190,7 +221,7 @@ func (o *Opener) Take(p []byte) (int, error) {
 	have := o.buf[o.from:o.to]
 	length := 0
 	if len(have) >= recordHead {
-		n := binary.BigEndian.Uint32(have)
+		n := binary.BigEndian.Uint32(have) &^ urgentBit
 		if n <= tagBytes || n > recordMax+tagBytes {
 			return 0, ErrRecord
 		}
@@ -210,7 +241,8 @@ func (o *Opener) Take(p []byte) (int, error) {
 	if direct {
 		into = p[:0]
 	}
-	plain, err := o.d.aead.Open(into, o.d.next(), sealed, nil)
+	o.head = binary.BigEndian.Uint32(have)
+	plain, err := o.d.aead.Open(into, o.d.next(), sealed, associatedData(o.head))
 	if err != nil {
 		return 0, ErrRecord
 	}

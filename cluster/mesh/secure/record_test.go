@@ -89,6 +89,11 @@ func TestNothingOfAChangedStreamIsTaken(t *testing.T) {
 			x[i][3]--
 			return x
 		},
+		"one is marked urgent": func(x [][]byte) [][]byte {
+			x[2] = bytes.Clone(x[2])
+			x[2][0] |= urgentBit >> 24
+			return x
+		},
 		"one is left out": func(x [][]byte) [][]byte { return append(x[:2:2], x[3:]...) },
 		"one is repeated": func(x [][]byte) [][]byte { return append(x[:3:3], x[2:]...) },
 		"two have swapped": func(x [][]byte) [][]byte {
