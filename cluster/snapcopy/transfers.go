@@ -39,37 +39,60 @@ const (
 type Runner struct {
 	command func(context.Context, wire.AdminRequest) (wire.AdminReply, error)
 	steps   *semaphore.Weighted
+	windows windows
 }
 
 // New returns a Runner that puts its requests to the cluster by command, which is like daemon.Runtime.Command.
 func New(command func(context.Context, wire.AdminRequest) (wire.AdminReply, error)) *Runner {
-	return &Runner{command: command, steps: semaphore.NewWeighted(nodeAhead)}
+	return &Runner{command: command, steps: semaphore.NewWeighted(nodeAhead),
+		windows: windows{byVolume: map[raid.VolumeID]*window{}}}
 }
 
 // errBusy is why a step fails that the owner has put off for too long.
 var errBusy = errors.New("the volume is not accepting requests now: see clade status")
 
-// Ask repeats a request until it has an answer that counts.
-func (r *Runner) Ask(ctx context.Context, q wire.AdminRequest) (*wire.SnapshotReply, error) {
-	for began, wait := time.Now(), pause; ; wait = backoff.New(pause, time.Second).Next(wait) {
-		if err := r.steps.Acquire(ctx, 1); err != nil {
-			return nil, err
+// Ask repeats a request until it has an answer that counts. It continues to repeat a step of a
+// transfer as long as other steps of the volume succeed.
+func (r *Runner) Ask(ctx context.Context, q wire.AdminRequest) (reply *wire.SnapshotReply, err error) {
+	w, done := r.windows.open(q.Vol)
+	defer done()
+	isStep := q.Snapshot != nil && q.Snapshot.Op == wire.SnapshotTransfer
+	once := func() (err error) {
+		reply, err = r.askOnce(ctx, q)
+		return err
+	}
+	progressed, successes := time.Now(), w.successes.Load()
+	for wait := pause; ; wait = backoff.New(pause, time.Second).Next(wait) {
+		if isStep {
+			err = w.run(ctx, once)
+		} else {
+			err = once()
 		}
-		reply, err := r.command(ctx, q)
-		r.steps.Release(1)
-		if err == nil {
-			err = refused(reply.Failure())
+		if n := w.successes.Load(); isStep && n != successes && !errors.Is(err, errBusy) {
+			progressed, successes = time.Now(), n
 		}
-		if s := reply.Snapshots; err == nil && s != nil && s.Transfer != nil && s.Transfer.Again {
-			err = refusal.WithCode(refusal.NoAnswer, errBusy)
-		}
-		if refusal.CodeOf(err) != refusal.NoAnswer || time.Since(began) > patience {
-			return reply.Snapshots, err
+		if refusal.CodeOf(err) != refusal.NoAnswer || time.Since(progressed) > patience {
+			return reply, err
 		}
 		if err := poll.Pause(ctx, wait); err != nil {
 			return nil, err
 		}
 	}
+}
+
+func (r *Runner) askOnce(ctx context.Context, q wire.AdminRequest) (*wire.SnapshotReply, error) {
+	if err := r.steps.Acquire(ctx, 1); err != nil {
+		return nil, err
+	}
+	reply, err := r.command(ctx, q)
+	r.steps.Release(1)
+	if err == nil {
+		err = refused(reply.Failure())
+	}
+	if s := reply.Snapshots; err == nil && s != nil && s.Transfer != nil && s.Transfer.Again {
+		err = refusal.WithCode(refusal.NoAnswer, errBusy)
+	}
+	return reply.Snapshots, err
 }
 
 // refused marks the error of a reply as a refusal, unless the outcome is unknown.
