@@ -8,7 +8,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 
 	"clade/membership"
@@ -25,7 +24,6 @@ const (
 	maxMessageEntryBytes   = 256 << 10
 	maxUncommittedBytes    = 4 << 20
 	maxPending             = 1024
-	snapshotTimeoutNs      = 5e9
 )
 
 // Options configures a Group; zero fields get the defaults above.
@@ -107,10 +105,11 @@ type Group struct {
 	out     Effects
 	stop    error
 	log     logger
-	sending []sendingSnapshot
-	refused map[raid.NodeID]int // see lostLog
-	decoded decodedSnapshot     // the snapshot that validate decoded last
+	sending map[uint64]sentSnapshot // by follower
+	refused map[raid.NodeID]int     // see lostLog
+	decoded decodedSnapshot         // the snapshot that validate decoded last
 
+	election    electionBackoff
 	lastAtStart uint64 // see Replaying
 }
 
@@ -131,7 +130,8 @@ func NewGroup(nowNs int64, opt Options) (*Group, error) {
 	opt.HeartbeatTicks = cmp.Or(opt.HeartbeatTicks, DefaultHeartbeatTicks)
 	opt.SnapshotEntries = cmp.Or(opt.SnapshotEntries, DefaultSnapshotEntries)
 	opt.KeepEntries = cmp.Or(opt.KeepEntries, DefaultKeepEntries)
-	g := &Group{opt: opt, lastNs: nowNs, state: &membership.State{}, refused: map[raid.NodeID]int{}}
+	g := &Group{opt: opt, lastNs: nowNs, state: &membership.State{}, refused: map[raid.NodeID]int{},
+		sending: map[uint64]sentSnapshot{}}
 	snap, err := opt.Storage.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("membership: read snapshot: %w", err)
@@ -240,7 +240,7 @@ func (g *Group) Tick(nowNs int64) {
 	if g.IsLeader() {
 		most = max(most/3, g.opt.HeartbeatTicks)
 	}
-	g.ticks(min(ticks, int64(most)))
+	g.ticks(min(g.slowedTicks(ticks), int64(most)))
 	g.resendSnapshots(nowNs)
 	g.pump()
 }
@@ -274,44 +274,11 @@ func (g *Group) heard(m *raftpb.Message) {
 
 // countIdle counts the ticks that would change nothing: a follower does not campaign until
 // ElectionTicks have passed without a message from its leader.
-func (g *Group) countIdle() {
+func (g *Group) countIdle(st *raft.BasicStatus) {
 	g.idle = 0
-	if st := g.rn.BasicStatus(); st.RaftState == raft.StateFollower && st.Lead != raft.None {
+	if st.RaftState == raft.StateFollower && st.Lead != raft.None {
 		g.idle = max(0, int64(g.opt.ElectionTicks)-1-g.quiet)
 	}
-}
-
-// resendSnapshots tells Raft to repeat snapshots that have been in flight for too long. Raft itself
-// waits forever, and a loss does not always break the connection.
-func (g *Group) resendSnapshots(nowNs int64) {
-	if !g.IsLeader() {
-		g.sending = nil
-		return
-	}
-	var now []sendingSnapshot
-	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if pr.State != tracker.StateSnapshot {
-			return
-		}
-		s := sendingSnapshot{id, pr.PendingSnapshot, nowNs}
-		if i := slices.IndexFunc(g.sending, func(o sendingSnapshot) bool {
-			return o.to == id && o.index == s.index
-		}); i >= 0 {
-			s.since = g.sending[i].since
-		}
-		now = append(now, s)
-	})
-	g.sending = now
-	for _, s := range now {
-		if nowNs-s.since >= snapshotTimeoutNs {
-			g.rn.ReportSnapshot(s.to, raft.SnapshotFailure)
-		}
-	}
-}
-
-type sendingSnapshot struct {
-	to, index uint64
-	since     int64
 }
 
 // NextTickNs returns when Tick has something to do.
@@ -338,6 +305,7 @@ func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
 		m.Commit = nil
 	}
 	g.lostLog(from, m)
+	g.noteLateVote(m)
 	err := g.rn.Step(m)
 	if t := m.GetType(); t == raftpb.MsgHeartbeat || t == raftpb.MsgApp || t == raftpb.MsgSnap {
 		g.ledNs = nowNs
@@ -450,9 +418,10 @@ func (g *Group) ProposeConf(k ConfKind, n raid.NodeID) error {
 }
 
 // Campaign starts an election now, unless the node is already a candidate that has won the
-// pre-vote.
+// pre-vote, or its slow log may be writing a vote.
 func (g *Group) Campaign() {
-	if g.stop == nil && g.rn.BasicStatus().RaftState != raft.StateCandidate {
+	voting := g.election.doublings() > 0 && len(g.writes) > 0
+	if g.stop == nil && !voting && g.rn.BasicStatus().RaftState != raft.StateCandidate {
 		_ = g.rn.Campaign() // the only error is that this node may not stand
 		g.pump()
 	}
@@ -549,7 +518,11 @@ func (g *Group) pump() {
 		}
 		g.snapshotIfDue()
 	}
-	g.countIdle()
+	st := g.rn.BasicStatus()
+	g.countIdle(&st)
+	if st.Lead != raft.None {
+		g.election.forPeers = 0
+	}
 }
 
 func (g *Group) write(w StorageWrite) {

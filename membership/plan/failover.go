@@ -17,10 +17,11 @@ func (p *Planner) planRevoke(s *membership.State, h *Health, nowNs int64) []Deci
 	var out []Decision
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if !n.Held || n.ID == h.Self {
+		if !n.Held || n.ID == h.Self || p.unheard.awaits(h, n, nowNs) {
 			continue
 		}
 		if why := h.suspicion(s, n, nowNs); why != "" && p.once(nowNs, keyOf("revoke", n.ID, n.Term)) {
+			p.unheard.suspected(h, n)
 			out = append(out, Decision{Revoke: &membership.NodeTerm{Node: n.ID, Term: n.Term}, Why: why})
 		}
 	}

@@ -71,6 +71,8 @@ type Health struct {
 	// InUse reports whether an AoE host has a volume open. If it is nil, none has.
 	InUse func(raid.VolumeID) bool
 
+	LogWriteNs int64 // how long each recent write to this node's Raft log took at least
+
 	byVolume map[raid.VolumeID]VolumeHealth // see indexVolumes
 }
 

@@ -67,6 +67,7 @@ type Planner struct {
 	cutOff      doubts // whether an owner reaches its disks
 	guesses     doubts // which port loses large frames
 	unreached   map[raid.VolumeID][]unreached
+	unheard     unheardTerms
 	stranded    strandedVolumes
 	weak        weakNodes
 	rooms       roomCut
@@ -95,7 +96,7 @@ func New(opt Config) *Planner {
 	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]*made{}, rescanNs: map[int]int64{},
 		holds: map[raid.VolumeID]hold{}, losing: map[raid.VolumeID]bool{}, tries: map[raid.VolumeID][]try{},
 		doubts: doubts{}, cutOff: doubts{}, guesses: doubts{}, unreached: map[raid.VolumeID][]unreached{},
-		staleSinceNs: map[raid.VolumeID]int64{}}
+		staleSinceNs: map[raid.VolumeID]int64{}, unheard: unheardTerms{}}
 }
 
 // Plan returns what to do now, most urgent first. The leader calls it every few ticks and after
