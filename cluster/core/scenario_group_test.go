@@ -463,3 +463,25 @@ func TestScheduledSetsGiveWayAsAWhole(t *testing.T) {
 		t.Errorf("the log says %q", log)
 	}
 }
+
+func TestASlowSealOutlastsItsRequest(t *testing.T) {
+	l := newGroupLab(t)
+	sealTakes := func(ns int64) {
+		cutNs := int64(0)
+		l.box(3).loses = func(m *wire.PeerMessage) bool {
+			r := m.GroupReport
+			if r != nil && r.Order.Step == groups.Cut {
+				cutNs = l.now
+			}
+			return r != nil && r.Order.Step == groups.Release && l.now < cutNs+ns
+		}
+	}
+	sealTakes(4 * second)
+	l.take("slow")
+	sealTakes(18 * second)
+	if r := l.start(2, taking("slower"))(); !strings.Contains(r.Err, "may still do so") {
+		t.Errorf("%+v", r)
+	}
+	l.pass(10 * second)
+	l.stored("slow", "slower")
+}

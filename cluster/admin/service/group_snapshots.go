@@ -138,9 +138,9 @@ func (s Groups) CreateSnapshot(ctx context.Context, spec api.GroupSnapshotSpec) 
 	if err != nil {
 		return nil, false, err
 	}
-	reply, err := s.cluster.execute(ctx, wire.AdminRequest{Kind: wire.KindGroup, Group: q})
+	set, err := s.take(ctx, q)
 	if err == nil {
-		x, err := s.Snapshot(ctx, reply.Set.ID.String())
+		x, err := s.Snapshot(ctx, set.ID.String())
 		return x, true, err
 	}
 	if spec.Exclusive || !rejectedAs(err, refusal.Exists) {

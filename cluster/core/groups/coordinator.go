@@ -90,6 +90,7 @@ type call struct {
 	id      uint64 // 0: the schedule has started it
 	request Request
 	startNs int64
+	lifeNs  int64   // it is abandoned after this time
 	result  *Result // nil: it is in progress
 
 	phase   func() // does what is due, and may enter the next phase
@@ -130,7 +131,7 @@ func (c *Coordinator) Start(now Now, id uint64, q Request, dryRun bool) {
 }
 
 func (c *Coordinator) newCall(id uint64, q Request) *call {
-	x := &call{c: c, id: id, request: q, startNs: c.now.Ns}
+	x := &call{c: c, id: id, request: q, startNs: c.now.Ns, lifeNs: callLifeNs}
 	c.calls = append(c.calls, x)
 	return x
 }
@@ -158,7 +159,7 @@ func (c *Coordinator) Step(now Now) {
 		}
 	}
 	c.calls = slices.DeleteFunc(c.calls, func(x *call) bool {
-		return x.result != nil || now.Ns-x.startNs > callLifeNs
+		return x.result != nil || now.Ns-x.startNs > x.lifeNs
 	})
 	for len(c.expiring) > 0 && now.Ns-c.expiring[0].startNs > callLifeNs {
 		delete(c.ended, c.expiring[0].id)

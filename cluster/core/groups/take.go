@@ -14,8 +14,11 @@ import (
 const (
 	attemptsMax  = 3
 	attemptGapNs = second // hosts recover from a hold before the next one
-	// answerNs is how long an attempt waits for a cut or a seal. Holds expire meanwhile.
+	// answerNs is how long an attempt waits for a cut. Holds expire meanwhile.
 	answerNs = 1500 * ms
+	// A seal waits for the disks, and pauses no host. Another attempt would be no faster, so the
+	// seal continues after its request has timed out. sealNs only ends that of a suspended volume.
+	sealNs = 120 * second
 )
 
 // take takes a set. Each attempt passes through the phases begin, prepare, cut, seal and commit. If
@@ -108,14 +111,15 @@ func (t *take) prepare() {
 // cut waits until all members hold their writes. Only then is any released (G1).
 func (t *take) cut() {
 	answered := slices.ContainsFunc(t.members, func(m member) bool { return m.report != nil })
-	if t.await() || (rule.Off("G1") && t.order.Step == Cut && answered) {
+	if t.await(answerNs) || (rule.Off("G1") && t.order.Step == Cut && answered) {
+		t.lifeNs = callLifeNs + sealNs
 		t.enter(Release, t.seal)
 	}
 }
 
 // seal waits until all snapshots are durable, and no longer change (G6).
 func (t *take) seal() {
-	if !t.await() {
+	if !t.await(sealNs) {
 		return
 	}
 	command := &membership.SetCommit{Set: t.order.Set}
@@ -132,14 +136,14 @@ func (t *take) seal() {
 }
 
 // await reports whether all owners have taken the phase's step. If one cannot, the attempt fails.
-func (t *take) await() bool {
+func (t *take) await(limitNs int64) bool {
 	if t.rowGone() || t.ownerChanged() {
 		return false
 	}
 	silent, err := t.ask()
-	if err == nil && silent != nil && t.c.now.Ns-t.phaseNs > answerNs {
+	if err == nil && silent != nil && t.c.now.Ns-t.phaseNs > limitNs {
 		err = fmt.Errorf("the owner of volume %s did not answer within %d ms",
-			t.c.now.State.VolumeName(silent.vol), answerNs/ms)
+			t.c.now.State.VolumeName(silent.vol), limitNs/ms)
 	}
 	if err != nil {
 		t.abort(err, true)
