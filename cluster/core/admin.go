@@ -240,7 +240,7 @@ func (n *Node) adminStep() {
 	lead, _ := n.group.Leader()
 	for _, a := range slices.Clone(n.admin.open) {
 		if n.now-a.atNs > adminTimeoutNs {
-			n.adminEnd(a.req, wire.AdminReply{Err: whyNoAnswer(n.group.State(), a.req, lead), Code: refusal.NoAnswer})
+			n.adminEnd(a.req, wire.AdminReply{Err: n.whyNoAnswer(a.req, lead), Code: refusal.NoAnswer})
 			continue
 		}
 		if !accessStep(n, &a.req) || (a.sent != 0 && n.now-a.sent < adminRetryNs) || lead == 0 {
@@ -315,11 +315,18 @@ func (n *Node) mayHandOff(r wire.AdminRequest, c *membership.Handoff, lead raid.
 	return why == ""
 }
 
-func whyNoAnswer(s *membership.State, r wire.AdminRequest, lead raid.NodeID) string {
+func (n *Node) whyNoAnswer(r wire.AdminRequest, lead raid.NodeID) string {
+	s := n.group.State()
 	mv := s.Volume(r.Vol)
+	logNs := n.lease.Log.Times(n.now).LastNs
 	switch {
+	case lead == 0 && s.Voters.Majority(func(id raid.NodeID) bool { return id == n.opt.ID || n.Hears(id, n.now) }):
+		return "the cluster has no leader yet, and is electing one: see clade status, then try again"
 	case lead == 0:
 		return "the cluster has no leader, so it has no quorum: start more of its nodes, then try again"
+	case logNs > second:
+		return fmt.Sprintf("no answer in 10 s, because a write to this node's Raft log takes %d ms; "+
+			"the request may still take effect: see clade status", logNs/ms)
 	case r.Kind == wire.KindGroup:
 		return "the group has not finished in 10 s, and may still do so; see clade group list, and clade status"
 	case r.Kind == wire.KindPlanRewind:

@@ -115,7 +115,7 @@ func (d *groupDuty) run(n *Node) {
 			}
 		}
 		for _, c := range fx.Commands {
-			_, _ = n.ready.propose(c) // lost: proposed again
+			n.ready.proposeRepeated(c)
 		}
 		for _, e := range fx.Events {
 			event := Event{Kind: EventVolume, Volume: e.Vol, Text: e.Text, Bad: e.Failed, Deletes: e.Deletes}

@@ -62,7 +62,7 @@ func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *me
 			// It waits (T10): the cluster may have to be recovered from such a backup.
 		case m.made && (m.askedNs == 0 || nowNs-m.askedNs >= grownAgainNs):
 			m.askedNs = nowNs
-			_, _ = t.out.propose(&membership.Grown{Vol: v.ID, Gen: g.Gen, Disk: d, UUID: m.uuid})
+			t.out.proposeRepeated(&membership.Grown{Vol: v.ID, Gen: g.Gen, Disk: d, UUID: m.uuid})
 		case !m.made && m.id == 0 && (m.askedNs == 0 || nowNs-m.askedNs >= makeAgainNs):
 			t.sendShards(s, v.Conf, d) // first deletes leftovers of an earlier growth, which take space
 			t.dropStray(v, d)

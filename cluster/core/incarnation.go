@@ -22,7 +22,7 @@ func (n *Node) bootStep() {
 	}
 	if ask != nil {
 		ask.Info = n.opt.Info.At(n.group.State().FeatureLevel)
-		_, _ = n.ready.propose(ask) // lost: proposed again
+		n.ready.proposeRepeated(ask)
 	}
 	n.book.machine.step(&n.ready, n.front, n.lease.Term(), n.opt.Info.Machine)
 	n.nvme.recordListeners(n.lease.Term(), n.opt.NVMe.Listeners)
@@ -97,7 +97,7 @@ func (n *Node) MetaStored(nowNs int64, id uint64) {
 func (n *Node) beatAfter(ns int64) {
 	beat, end := n.lease.Due(n.now, ns)
 	if end != nil {
-		_, _ = n.ready.propose(end) // lost: proposed again
+		n.ready.proposeRepeated(end)
 	}
 	if !beat || n.standsAside() {
 		return
@@ -110,6 +110,9 @@ func (n *Node) beatAfter(ns int64) {
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	hb.Violations = m.Violations[:min(len(m.Violations), violationsReported)]
+	if hb.Load != nil {
+		hb.Load.Log = n.lease.Log.Times(n.now)
+	}
 	hb.Apart = n.peers.apart(n.group.State())
 	n.book.reportHosts(n.nvme.target, &hb.Sync, &n.ready)
 	hb.Sync.Follows = n.book.followed()

@@ -113,7 +113,7 @@ func (t *localDisks) keepsStep(nowNs int64, s *membership.State) {
 		}
 		if row != nil && row.Node == t.node && row.OrphanedMiB != min(mib, row.CapacityMiB) {
 			t.keepsNs = nowNs
-			_, _ = t.out.propose(&membership.DiskOrphans{Disk: d, Gen: row.AttachGen, MiB: mib})
+			t.out.proposeRepeated(&membership.DiskOrphans{Disk: d, Gen: row.AttachGen, MiB: mib})
 		}
 	}
 }

@@ -459,7 +459,10 @@ func (b *box) store(r *Effects) {
 		if err := b.log.Write(batch); err != nil {
 			b.lab.t.Fatal(err)
 		}
-		b.input(func(now int64) { b.node.RaftStored(now, w.Seq) })
+	}
+	if len(r.Raft) > 0 {
+		seq := r.Raft[len(r.Raft)-1].Seq
+		b.input(func(now int64) { b.node.RaftStored(now, seq) })
 	}
 	for _, m := range r.Meta {
 		if m.Revoked != nil {

@@ -90,6 +90,7 @@ func (n *Node) noteHealth(from raid.NodeID, hb *wire.Heartbeat) {
 func (n *Node) leaderChanged(lead raid.NodeID) {
 	n.ready.event(Event{Kind: EventLeader, Node: lead})
 	n.leader.stoodNs, n.leader.standNs = n.now, standAgainNs
+	n.ready.repeats = repeats{} // the previous leader may have lost them all
 	if lead != 0 {
 		n.lease.AskAgain() // proposals made without a leader are lost
 		n.bootStep()
@@ -157,7 +158,7 @@ func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke b
 				continue
 			}
 			l.peers.out.event(Event{Kind: EventDecision, Text: d.Why})
-			_, _ = l.peers.out.propose(d.Propose)
+			l.peers.out.proposeRepeated(d.Propose)
 		case d.Revoke != nil:
 			l.peers.out.event(Event{Kind: EventDecision, Node: d.Revoke.Node,
 				Text: d.Why + ": its lease is being revoked"})
@@ -218,7 +219,7 @@ func (n *Node) revokeReplyFrom(r lease.RevokeReply) {
 // endTerms proposes the end of the terms that enough voters have revoked.
 func (l *leaderDuty) endTerms(s *membership.State) {
 	for _, c := range l.revoke.Done(s.Voters) {
-		_, _ = l.peers.out.propose(c) // if it is lost it is proposed again, since the answers stay valid
+		l.peers.out.proposeRepeated(c) // if it is lost it is proposed again, since the answers stay valid
 		l.revoke.Stop(func(t membership.NodeTerm) bool { return t.Node != c.Node || t.Term != c.Term })
 	}
 }
@@ -345,7 +346,7 @@ func (l *leaderDuty) deathStep(nowNs int64, g *consensus.Group) {
 	for i := range l.deaths {
 		if d := &l.deaths[i]; d.atNs == 0 || nowNs-d.atNs > 100*ms {
 			d.atNs = nowNs
-			_, _ = l.peers.out.propose(&membership.NodeDead{Node: d.Node, Term: d.Term})
+			l.peers.out.proposeRepeated(&membership.NodeDead{Node: d.Node, Term: d.Term})
 		}
 	}
 }

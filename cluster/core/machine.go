@@ -17,6 +17,8 @@ type Machine struct {
 	Settings *wire.Settings
 	Links    []wire.LinkReport // replaced, never changed
 
+	Saturation wire.Saturation // likewise
+
 	Violations []string // the violated invariants of this process, oldest first; only appended to
 
 	// CacheBytes replaces Options.CacheBytes while the machine has 1, 2, ... nodes; empty: that
@@ -45,7 +47,7 @@ func (m *Machine) step(out *outlet, fr *front.Front, term raid.Term, self member
 	if c := (membership.NodeMachine{Node: out.self, Term: term, Machine: self}); c.Due(s) &&
 		(m.proposedNs == 0 || out.now-m.proposedNs > 200*ms) {
 		m.proposedNs = out.now
-		_, _ = out.propose(new(c)) // lost: proposed again
+		out.proposeRepeated(new(c))
 	}
 	if len(m.CacheBytes) > 0 && m.applied != out.group.Applied() {
 		m.applied = out.group.Applied()

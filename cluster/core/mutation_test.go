@@ -20,6 +20,10 @@ func TestMutations(t *testing.T) {
 		"SILENT_MOVED":   "TestAVolumeWithoutHostsIsSilent",
 		"SILENT_OPEN":    "TestAVolumeWithoutHostsIsSilent",
 
+		"SLOW_ELECTION":   "TestFailoverWithSlowLogs",
+		"FIRST_HEARTBEAT": "TestANodeWithASlowLogGetsALease",
+		"REPEAT_BACKOFF":  "TestRepeatedProposalsBackOff",
+
 		"N5_FRAMES":   "TestNoFrameOvertakesADiscard",
 		"N15_IN_USE":  "TestAnOldKeyExpiresWhenNoPathUsesIt",
 		"N15_NEW_KEY": "TestAnOldKeyStaysUntilTheHostHasUsedTheNewestOne",

@@ -167,7 +167,7 @@ func (n *Node) Tick(nowNs int64) {
 	n.adminStep()
 	n.leader.groups.step(n)
 	for _, c := range n.disks.repairs.due(n.group.State(), n.now) {
-		_, _ = n.ready.propose(c) // lost: proposed again
+		n.ready.proposeRepeated(c)
 	}
 	n.copiesStep()
 	n.disks.keepsStep(n.now, n.group.State())
@@ -189,6 +189,7 @@ func (n *Node) UnknownOn(d raid.DiskID) []raid.VolumeID { return n.disks.unknown
 func (n *Node) RaftStored(nowNs int64, seq uint64) {
 	n.tick(nowNs)
 	n.lease.Log.Ended(n.now, seq)
+	n.group.WriteTook(n.lease.Log.Times(n.now).LastNs)
 	n.group.Stored(seq)
 	n.takeGroup()
 }
@@ -211,6 +212,7 @@ func (n *Node) takeGroup() {
 		for _, e := range fx.Events {
 			n.ready.event(Event{Kind: EventRaft, Text: e})
 		}
+		n.ready.repeats.applied(fx.Applied)
 		if len(fx.Applied) > 0 || fx.Restored {
 			n.syncState(fx.Restored || slices.ContainsFunc(fx.Applied, beyondVolumes))
 		}

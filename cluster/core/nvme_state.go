@@ -24,7 +24,7 @@ func (x *nvmeFront) recordListeners(term raid.Term, listeners membership.Listene
 	c := membership.NodeListeners{Node: x.out.self, Term: term, NVMe: listeners}
 	if x.out.now >= x.listenersNs && c.Due(x.out.group.State()) {
 		x.listenersNs = x.out.now + nvmeRetryNs
-		_, _ = x.out.propose(new(c)) // lost: proposed again
+		x.out.proposeRepeated(new(c))
 	}
 }
 

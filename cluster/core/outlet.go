@@ -15,26 +15,32 @@ type outlet struct {
 	self    raid.NodeID
 	now     int64
 	group   *consensus.Group
+	repeats repeats
 
-	handed  Effects // result of the last Turn; its lists are used again after the next one
-	applied uint64  // index of the state at the last Turn
-	sent    sentFrames
+	last lastTurn
+	sent sentFrames
+}
+
+// lastTurn is what an outlet keeps of the last Turn.
+type lastTurn struct {
+	handed  Effects // its result, whose lists are used again after the next Turn
+	applied uint64  // index of the state
 }
 
 // flush returns the effects since the last Turn, and starts to collect those of the next one.
 func (o *outlet) flush() *Effects {
 	applied := o.group.State().Applied
-	o.Flush = o.Flush || applied != o.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
+	o.Flush = o.Flush || applied != o.last.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
 		slices.ContainsFunc(o.Peers, func(p PeerOut) bool { return p.Msg.AdminReply != nil })
-	o.applied = applied
+	o.last.applied = applied
 	o.sent.endTurn(len(o.Frames))
-	last := o.handed
-	o.handed = o.Effects
+	last := o.last.handed
+	o.last.handed = o.Effects
 	clear(last.Frames) // so that payloads can be freed
 	clear(last.Peers)
 	clear(last.Disk)
 	o.Effects = Effects{Frames: last.Frames[:0], Peers: last.Peers[:0], Disk: last.Disk[:0]}
-	return &o.handed
+	return &o.last.handed
 }
 
 // propose puts a command to the group and returns its id. It may be lost: its part looks at the

@@ -149,6 +149,9 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 		if x.hb != nil {
 			m.Reach, m.Starved, m.Prompt = x.hb.Reach, x.strain.Starving(), x.strain.Prompt()
 			m.Apart = x.hb.Apart
+			if x.id == b.self && x.load != nil {
+				h.LogWriteNs = x.load.Log.LeastNs
+			}
 			m.Controllers, m.Outdated = x.reports.controllers.byVolume, x.reports.unknown
 			for _, p := range x.hb.Paths {
 				m.Paths = append(m.Paths, plan.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,

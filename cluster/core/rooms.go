@@ -125,7 +125,7 @@ func (p *peerTable) proposeFor(s *membership.State, v *volume, proposals []raid.
 	for _, c := range proposals {
 		if !p.abandonsOtherRoom(s, v.Conf, &c) {
 			w.command = nil
-			_, _ = p.out.propose(&membership.VolumeCommand{VolumeCommand: c}) // if it is lost the owner repeats it
+			p.out.proposeRepeated(&membership.VolumeCommand{VolumeCommand: c}) // if it is lost the owner repeats it
 			continue
 		}
 		if w.command == nil {
@@ -134,7 +134,7 @@ func (p *peerTable) proposeFor(s *membership.State, v *volume, proposals []raid.
 		w.command = &c
 	}
 	if w.command != nil && p.mayContinueAlone(s, v) {
-		_, _ = p.out.propose(&membership.VolumeCommand{VolumeCommand: *w.command})
+		p.out.proposeRepeated(&membership.VolumeCommand{VolumeCommand: *w.command})
 		w.command = nil
 	}
 }

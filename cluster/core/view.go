@@ -47,13 +47,14 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead,
 		Stats:      n.front.Stats,
 		LeaseValid: n.lease.Valid(nowNs), LeaseLeastNs: n.lease.LeastNs(),
-		Refused:  whyRefused(n.group.State().Former(n.opt.ID), n.lease.Refused()),
-		LogHangs: n.standsAside(), CopiesLate: n.front.Copies.Late(nowNs, backupsLostNs),
-		Connected: slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()),
+		Refused:    whyRefused(n.group.State().Former(n.opt.ID), n.lease.Refused()),
+		CopiesLate: n.front.Copies.Late(nowNs, backupsLostNs),
+		Connected:  slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()),
 		Notes: slices.Clone(n.disks.notes),
 		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
 	w.WallMs, w.News = n.ClusterTimeMs(nowNs), report.News(n.admin.news)
 	ownAheadMs := n.book.machine.wallMs(nowNs) - w.WallMs
+	w.Log = report.OwnLog{LogTimes: n.lease.Log.Times(nowNs), Hangs: n.standsAside()}
 	w.Conflicts = shelfConflicts(&n.san, nowNs)
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
@@ -61,7 +62,7 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 			Said: x.hb,
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs),
-			Beats: x.strain.Beats(), AheadMs: ownAheadMs + x.aheadMs})
+			Beats: x.strain.Beats(), AheadMs: ownAheadMs + x.aheadMs, Overload: x.strain.Overload})
 	}
 	return w
 }

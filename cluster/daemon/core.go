@@ -36,6 +36,7 @@ func (r *Runtime) core() {
 			r.node.Machine().WallNs = clock.Wall().UnixNano() - began
 			if bad, ok := r.peers.links.Look(began, r.peers.conns); ok {
 				r.node.Machine().Links = bad
+				r.node.Machine().Saturation = r.saturation(began)
 			}
 			r.disks.Tick(began)
 			r.clients.follow(began)
@@ -66,10 +67,8 @@ type coreLoop struct {
 	unblock.Loop
 	offload   offload.Policy
 	allocator offload.Allocator
+	cpus      offload.CPUMeter
 }
-
-// usableCores follows the CPU affinity and the cgroup's quota, unless GOMAXPROCS overrides them.
-func usableCores() int { return goruntime.GOMAXPROCS(0) }
 
 // accountTurn notes the duration of a turn, and starts or stops offloading if that is due.
 func (r *Runtime) accountTurn(beganNs, endedNs int64) {

@@ -37,7 +37,7 @@
 //	admin      those of net/http. A request waits for the core, which takes up to 256 at a time.
 //	watch      checks carrier and MTU a few times a second, opens missing interfaces, and
 //	           stores the peers' addresses for the guardian.
-//	idle       measures once a second how many cores are idle: see offload.IdleMeter.
+//	idle       measures once a second how many cores are idle: see offload.CPUMeter.
 //	allocate   short-lived: allocates blocks for a busy core loop: see offload.Allocator.
 //	clients    stores which hosts have volumes open, at most once a second.
 //	events     store events and exchange them with the other nodes: see package eventlog.

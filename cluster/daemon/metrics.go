@@ -128,7 +128,7 @@ func (c *nodeCollector) Collect(out chan<- prometheus.Metric) {
 	if c.ownedOnly {
 		s = withOwnedVolumes(*s)
 	}
-	for _, m := range slices.Concat(ms, collectCluster(s), collectCapacity(s)) {
+	for _, m := range slices.Concat(ms, collectCluster(s), collectCapacity(s), collectBottlenecks(s)) {
 		out <- m
 	}
 }

@@ -282,9 +282,9 @@ func (r *Runtime) start() {
 	}
 	r.clock.watch.Look()
 	r.clock.lookedNs, r.loop.Resume = clock.NearBootNs(), r.core
-	var idle offload.IdleMeter
-	r.wg.Go(func() { idle.Run(r.quit) })
-	r.loop.offload = offload.Policy{Rule: r.opt.Offload, Cores: usableCores, IdleCores: idle.Cores}
+	cpus := &r.loop.cpus
+	r.wg.Go(func() { cpus.Run(r.quit) })
+	r.loop.offload = offload.Policy{Rule: r.opt.Offload, Cores: cpus.Cores, IdleCores: cpus.IdleCores}
 	go r.core()
 }
 

@@ -43,7 +43,8 @@ const (
 func (g gateway) status(ctx context.Context) (*Status, error) {
 	st, ok, err := g.await(ctx, electionWait, func(st *Status) bool { return st.Cluster.Leader != 0 })
 	if err == nil && !ok {
-		return nil, fail(api.CodeNoAnswer, "ask another node, or start more nodes", "this node has no quorum")
+		return nil, fail(api.CodeNoAnswer, "ask another node, or see clade status",
+			"this node knows no leader: it lacks a quorum, or an election is in progress")
 	}
 	return st, err
 }

@@ -172,7 +172,7 @@ func TestPastOfShortAndLongGaps(t *testing.T) {
 		h.change(1, behind(false))
 		h.step(0)
 	}
-	h.tells(t, "e7.1 created", short, "e7.1 continued without disk 2 of n2", "n3 had no quorum for 5.0 s",
+	h.tells(t, "e7.1 created", short, "e7.1 continued without disk 2 of n2", "n3 had no leader for 5.0 s",
 		"disk 2 of n2 is in sync again")
 }
 

@@ -15,7 +15,12 @@ func (l *Latency) observe(ns int64) {
 }
 
 // Latencies are the latencies of answered requests by kind.
-type Latencies struct{ Read, Write, Flush Latency }
+type Latencies struct {
+	Read, Write, Flush Latency
+	// Expired counts the requests that were dropped after a second or longer. Their hosts repeat
+	// them, and so wait longer than any latency shows.
+	Expired uint64
+}
 
 func (l *Latencies) of(kind Op) *Latency {
 	switch kind {

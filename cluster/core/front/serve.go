@@ -159,7 +159,11 @@ func (fr *Front) finish(v *Volume, c raid.Completion) {
 	if v.queued[t.Host] <= 0 {
 		delete(v.queued, t.Host)
 	}
-	switch status := statusOf(c.Kind); {
+	status := statusOf(c.Kind)
+	if status == hostio.Dropped && t.Op != 0 && fr.now-t.admittedNs >= second {
+		fr.Latencies.Expired++
+	}
+	switch {
 	case t.framed():
 		fr.answerFrames(t, status, c.Data)
 	case status == hostio.Done && t.refusal != 0:

@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"slices"
+
 	"clade/membership"
 	"clade/membership/consensus"
 )
@@ -18,6 +20,30 @@ type Log struct {
 	sinceNs int64  // when the last write ended or the first one began; 0: none in flight
 	slowNs  int64  // when a write last took longer than half of logHangsNs
 	triedNs int64  // see TryLogs
+
+	tookNs  [4]int64 // the last writes, newest first
+	endedNs int64    // when the newest ended
+}
+
+// LogTimes says how long writes to a Raft log take.
+type LogTimes struct {
+	LastNs  int64 `json:"last_ns,omitempty"`  // the last one, or the one in flight if that takes longer
+	LeastNs int64 `json:"least_ns,omitempty"` // the fastest of the last few; 0: none was recent
+}
+
+// logTimesLifeNs is how long a write counts as recent. A stable cluster writes nothing.
+const logTimesLifeNs = 300 * second
+
+// Times returns how long writes take.
+func (g *Log) Times(nowNs int64) LogTimes {
+	t := LogTimes{LastNs: g.tookNs[0]}
+	if g.sinceNs != 0 {
+		t.LastNs = max(t.LastNs, nowNs-g.sinceNs)
+	}
+	if nowNs-g.endedNs < logTimesLifeNs {
+		t.LeastNs = slices.Min(g.tookNs[:])
+	}
+	return t
 }
 
 // Begun takes the writes that begin now.
@@ -33,6 +59,10 @@ func (g *Log) Begun(nowNs int64, writes []consensus.StorageWrite) {
 
 // Ended says that all writes up to seq are durable.
 func (g *Log) Ended(nowNs int64, seq uint64) {
+	if g.sinceNs != 0 {
+		copy(g.tookNs[1:], g.tookNs[:])
+		g.tookNs[0], g.endedNs = nowNs-g.sinceNs, nowNs
+	}
 	g.sinceNs = nowNs
 	if seq >= g.last {
 		g.sinceNs = 0
@@ -56,7 +86,9 @@ func (g *Log) Hangs(nowNs int64) bool { return g.sinceNs != 0 && nowNs-g.sinceNs
 // hangs: otherwise it would not show whether theirs work. nil: none is due.
 func (l *Lease) TryLogs(nowNs int64) *membership.NodeDead {
 	g := &l.Log
-	if g.sinceNs == 0 || l.term == 0 || nowNs-max(g.sinceNs, g.triedNs) < logHangsNs/5 {
+	// On a log that is always slow, each of these writes would otherwise cause the next.
+	usual := nowNs-g.sinceNs < g.Times(nowNs).LeastNs*3/2
+	if g.sinceNs == 0 || l.term == 0 || usual || nowNs-max(g.sinceNs, g.triedNs) < logHangsNs/5 {
 		return nil
 	}
 	g.triedNs = nowNs

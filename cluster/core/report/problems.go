@@ -41,8 +41,10 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 		return
 	}
 	w.violationProblems(out)
+	w.logWrites(out)
 	w.nodeProblems(out)
 	w.dataDirProblems(out)
+	w.bottlenecks(out)
 	w.strainProblems(out, w.linkProblems(out))
 	w.clockNotices(out)
 	w.settingNotices(out)

@@ -13,7 +13,7 @@ const RefusedKey = "refused"
 
 // admissionProblems reports why this node is not a working member.
 func (w *View) admissionProblems(out *Status) {
-	if w.LogHangs {
+	if w.Log.Hangs {
 		out.add("log", "free up space on the file system of its data directory, or repair it; the node then resumes "+
 			"automatically", "this node cannot write its Raft log, so it neither votes nor serves volumes").urgent()
 	}
@@ -24,26 +24,7 @@ func (w *View) admissionProblems(out *Status) {
 
 // nodeProblems reports a missing quorum and missing nodes.
 func (w *View) nodeProblems(out *Status) {
-	moved := false
-	if out.Leader == 0 {
-		there := w.countAnswering(out.Nodes)
-		row := w.State.Node(w.Self)
-		moved = there == 1 && len(out.Nodes) > 1 && row != nil && row.Addr != w.Addr
-		start := "start more nodes; on each: systemctl start clade"
-		if moved {
-			start = "check that this node reaches the others"
-		}
-		out.add("quorum", start+". A majority of the voters must be up; "+
-			"until then no volume is served, and hosts keep trying",
-			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent().
-			OrIf("the data directories of a majority are lost permanently, stop all nodes, then: clade recover")
-		if moved {
-			out.add("moved", "if the other nodes have new addresses, too, "+
-				"add these to config.toml of each node, then restart it: "+peersLine(out),
-				"the address of this node has changed from %s to %s, and no other node answers at its previous address",
-				row.Addr, w.Addr).urgent()
-		}
-	}
+	moved := out.Leader == 0 && w.leaderProblems(out)
 	out.quorumNotices()
 	refused := w.Refused != nil
 	for i := range out.Nodes {
@@ -70,6 +51,32 @@ func (w *View) nodeProblems(out *Status) {
 				x.Name, x.State)
 		}
 	}
+}
+
+// leaderProblems reports why there is no leader, and whether this node's new address may be why.
+func (w *View) leaderProblems(out *Status) (moved bool) {
+	there := w.countAnswering(out.Nodes)
+	if w.majorityAnswers(out.Nodes) {
+		w.electionProblem(out, there)
+		return false
+	}
+	row := w.State.Node(w.Self)
+	moved = there == 1 && len(out.Nodes) > 1 && row != nil && row.Addr != w.Addr
+	start := "start more nodes; on each: systemctl start clade"
+	if moved {
+		start = "check that this node reaches the others"
+	}
+	out.add("quorum", start+". A majority of the voters must be up; "+
+		"until then no volume is served, and hosts keep trying",
+		"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent().
+		OrIf("the data directories of a majority are lost permanently, stop all nodes, then: clade recover")
+	if moved {
+		out.add("moved", "if the other nodes have new addresses, too, "+
+			"add these to config.toml of each node, then restart it: "+peersLine(out),
+			"the address of this node has changed from %s to %s, and no other node answers at its previous address",
+			row.Addr, w.Addr).urgent()
+	}
+	return moved
 }
 
 // countAnswering counts the nodes that answer while there is no leader. Nodes that have just

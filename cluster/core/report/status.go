@@ -45,6 +45,8 @@ type Status struct {
 	Notices []Problem `json:"notices"`
 	Stats   Stats     `json:"stats"`
 
+	Bottlenecks []Bottleneck `json:"bottlenecks,omitempty"`
+
 	Capacity *Capacity       `json:"capacity,omitempty"` // nil: the node's release does not report it
 	Classes  ClassCapacities `json:"classes,omitempty"`  // only if there are several
 
@@ -86,6 +88,8 @@ type NodeStatus struct {
 	Paths    []wire.PathReport `json:"paths"`
 	Owns     int               `json:"owns"`
 	Stop     *StopStatus       `json:"stop,omitempty"` // nil: it is not up, or its release does not report it
+
+	LogWriteNs int64 `json:"log_write_ns,omitempty"` // time of its last write to the Raft log
 
 	NVMe  []string `json:"nvme,omitempty"`   // where hosts connect over NVMe/TCP
 	NoSAN bool     `json:"no_san,omitempty"` // it has no interface for AoE

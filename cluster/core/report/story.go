@@ -26,7 +26,7 @@ const (
 	storyMoved                     // volumes moved to the node name
 	storyDown                      // the node name went down
 	storyWithout                   // volumes continued without disks of the node name, which was up
-	storyNoLeader                  // the node name had no quorum
+	storyNoLeader                  // the node name had no leader
 )
 
 // story is a Story that may still be in progress.
@@ -126,9 +126,9 @@ func (t *story) tell(nowMs int64) string {
 	case storyNoLeader:
 		switch {
 		case t.backMs == 0 && nowMs-t.atMs >= momentMs:
-			return t.name + " has no quorum"
+			return t.name + " has no leader"
 		case t.backMs-t.atMs >= momentMs:
-			return t.name + " had no quorum for " + tookText(t.backMs-t.atMs)
+			return t.name + " had no leader for " + tookText(t.backMs-t.atMs)
 		}
 		return ""
 	}

@@ -22,6 +22,26 @@ type Strain struct {
 	beats  int             // number of heartbeats a second between the last two loads of that kind
 	inRow  int             // number of loads in a row of that kind
 	prompt bool            // between the last two loads it sent nearly all heartbeats
+
+	recent saturations
+	Overload
+}
+
+// Overload says what is or was saturated on a node, and when its hosts last had to wait long.
+type Overload struct {
+	Saturated       wire.Saturation // for several seconds now
+	LastSaturated   wire.Saturation // the last value of Saturated that was not empty
+	LastSaturatedNs int64
+	WaitedNs        int64
+}
+
+func (s *Strain) noteSaturation(nowNs int64, reported wire.Saturation) {
+	copy(s.recent[1:], s.recent[:])
+	s.recent[0] = reported
+	s.Saturated = s.recent.lasting()
+	if x := s.Saturated; len(x.Disks) > 0 || len(x.Peers) > 0 || x.CoreLoop || x.CPUQuota {
+		s.LastSaturated, s.LastSaturatedNs = x, nowNs
+	}
 }
 
 const (
@@ -33,6 +53,7 @@ const (
 
 // Note takes a heartbeat with a load. everyNs is the time between heartbeats when all is well.
 func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
+	s.noteSaturation(nowNs, hb.Load.Saturation)
 	was := s.last
 	old := func(at int64) bool { return nowNs-at > strainNs }
 	s.waited, s.starve = slices.DeleteFunc(s.waited, old), slices.DeleteFunc(s.starve, old)
@@ -46,9 +67,9 @@ func (s *Strain) Note(nowNs int64, hb *wire.Heartbeat, everyNs int64) {
 		served.Add(&was.Load.Requests, &hb.Load.Requests)
 		before := s.moved
 		s.moved = moved(was, hb) // then hosts have waited, which has problems of its own
-		if !before && !s.moved &&
-			slices.ContainsFunc(served[wire.LatencyBucket(longWaitNs):], func(n uint64) bool { return n > 0 }) {
-			s.waited = append(s.waited, nowNs)
+		waited := slices.Max(served[wire.LatencyBucket(longWaitNs):]) > 0 || hb.Load.Expired > was.Load.Expired
+		if waited && !before && !s.moved {
+			s.waited, s.WaitedNs = append(s.waited, nowNs), nowNs
 		}
 		// By the node's own clock: on the way heartbeats may be late, which says nothing of its
 		// CPUs.
@@ -148,13 +169,14 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 			if h.Waited >= strainTimes {
 				say = out.add
 			}
-			say(nodeKey(x)+"-starved",
-				"see what else uses its CPUs (top), and in a virtual machine, how much time its hypervisor gives it; "+
-					"to take its volumes from it: "+refusal.Command("drain", x.Name),
+			p := say(nodeKey(x)+"-starved",
+				"see what else uses its CPUs (top), and in a virtual machine, how much time its hypervisor gives it"+
+					w.drainAdvice(x, "to take its volumes from it"),
 				"node %s gets too little CPU time: it wakes up %d times a second instead of %d", x.Name, h.Beats,
 				w.BeatsPerSecond)
+			out.Bottlenecks = append(out.Bottlenecks, Bottleneck{Resource: ResourceCPU, What: p.What})
 		}
-		if h.Waited >= strainTimes && !starved {
+		if h.Waited >= strainTimes && !starved && !w.saturationExplains(out, h) {
 			out.add(nodeKey(x)+"-waits", w.waitAdvice(out, x),
 				"requests to volumes on node %s wait for more than a second, %d times in the last minute", x.Name,
 				h.Waited).Cause = links[x.ID]
@@ -204,6 +226,17 @@ func (w *View) waitAdvice(out *Status, x *NodeStatus) string {
 			"find the busiest volumes with clade top, and give them a QoS limit or migrate them to SSDs"
 	}
 	return fmt.Sprintf("look for lost packets between %s and the other nodes (ip -s link, "+
-		"nstat TcpRetransSegs), and for other users of its disks; "+
-		"elsewhere the volumes may be faster: %s", x.Name, refusal.Command("drain", x.Name))
+		"nstat TcpRetransSegs), and for other users of its disks; clade top shows the busiest volumes%s",
+		x.Name, w.drainAdvice(x, "elsewhere they may be faster"))
+}
+
+// drainAdvice suggests draining a node only if no other one is strained. Otherwise the cause is
+// probably shared, and a drain would add to the others' load.
+func (w *View) drainAdvice(x *NodeStatus, purpose string) string {
+	for i := range w.Heard {
+		if h := &w.Heard[i]; h.Node != x.ID && max(h.Waited, h.Starved) >= strainTimes {
+			return ""
+		}
+	}
+	return "; " + purpose + ": " + refusal.Command("drain", x.Name)
 }

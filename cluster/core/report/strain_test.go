@@ -115,3 +115,13 @@ func keys(list []Problem) string {
 	}
 	return strings.Join(out, " ")
 }
+
+func TestDroppedRequestsCountAsWaiting(t *testing.T) {
+	var s Strain
+	for i, expired := range []uint64{0, 5, 5, 9} {
+		s.Note(int64(i)*2e9, &wire.Heartbeat{Load: &wire.Load{Expired: expired}}, 50e6)
+	}
+	if got := s.Waited(6e9); got != 2 {
+		t.Errorf("hosts waited in %d intervals, want 2", got)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/cluster/core/lease"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -22,8 +23,8 @@ type View struct {
 	LeaseLeastNs int64 // shortest time that was left when the lease was renewed; 0: never renewed
 	Stats        Stats
 	Refused      *Problem // why the cluster does not admit this node; nil: it does
-	LogHangs     bool     // this node cannot write its Raft log, and the others can
-	CopiesLate   bool     // too few disks accept metadata backups
+	Log          OwnLog
+	CopiesLate   bool // too few disks accept metadata backups
 
 	Heard     []Heard       // sorted by node; of this one too
 	Connected []raid.NodeID // nodes to which there is a connection; sorted
@@ -44,6 +45,12 @@ type View struct {
 	whole *membership.State // nil unless Select has narrowed State
 }
 
+// OwnLog describes this node's Raft log.
+type OwnLog struct {
+	lease.LogTimes
+	Hangs bool // this node cannot write it, and the others can write theirs
+}
+
 // Heard is what a node has heard of another one, or says itself.
 type Heard struct {
 	Node   raid.NodeID
@@ -57,6 +64,7 @@ type Heard struct {
 	Waited, Starved, Starts, Lapses int // see Strain
 	Restarts                        int // see Strain
 	Beats                           int // heartbeats a second while it is starved
+	Overload
 
 	AheadMs int64 // how far its wall clock is ahead of View.WallMs
 }

@@ -3,6 +3,7 @@ package wire
 import (
 	"math/bits"
 
+	"clade/cluster/core/lease"
 	"clade/raid"
 )
 
@@ -15,6 +16,10 @@ type Load struct {
 	ReadBytes  uint64      `json:"read_bytes"`
 	WriteBytes uint64      `json:"write_bytes"`
 	Requests   LoadCounts  `json:"requests"`
+
+	Expired    uint64         `json:"expired,omitempty"` // requests that were dropped after a long wait
+	Saturation Saturation     `json:"saturation,omitzero"`
+	Log        lease.LogTimes `json:"log,omitzero"`
 
 	Volumes []VolumeLoad `json:"volumes,omitempty"` // sorted; those in which the node has no share are left out
 	// Partial says that Volumes has only the shares that have changed since the previous load.

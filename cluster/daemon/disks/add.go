@@ -209,7 +209,8 @@ func (m *Manager) awaitLeader(ctx context.Context) error {
 		return lead != 0 && (s.Node(m.opt.ID.Node) != nil || s.Former(m.opt.ID.Node))
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		return refusal.New("start more of its nodes, then try again", "the cluster has no leader, so it has no quorum; nothing was done")
+		return refusal.New("see clade status, then try again",
+			"the cluster has no leader: it lacks a quorum, or an election is in progress; nothing was done")
 	}
 	return err
 }

@@ -62,6 +62,7 @@ type use struct {
 	convertNs int64  // when to try again to bring it to a newer format
 	format    uint32 // it has this one, or a newer one
 	usage     *usage
+	load      loadSample
 }
 
 // found is what goroutines that probe or recover a disk leave for the core.

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"testing"
 	"time"
+
+	"clade/cluster/local/cgroup"
 )
 
 func TestIdleCoresCountOnlyCPUsOfBothSamples(t *testing.T) {
@@ -21,5 +23,19 @@ func TestIdleCoresCountOnlyCPUsOfBothSamples(t *testing.T) {
 func TestASampleHasEachUsableCPU(t *testing.T) {
 	if got := readCPUs().idleSeconds; len(got) != runtime.NumCPU() {
 		t.Errorf("%v, want %d CPUs", got, runtime.NumCPU())
+	}
+}
+
+func TestOtherProcessesUseUpASharedQuota(t *testing.T) {
+	before := quotaSample{time.Unix(10, 0), map[string]cgroup.CPUQuota{"slice": {}, "unit": {}}}
+	for slice, want := range map[cgroup.CPUQuota]headroom{
+		{Cores: 16, UsedSeconds: 2}:                   {7, 8, false},
+		{Cores: 6, UsedSeconds: 11}:                   {0.5, 6, false},
+		{Cores: 2, Periods: 20, ThrottledPeriods: 11}: {0, 2, true},
+	} {
+		groups := map[string]cgroup.CPUQuota{"slice": slice, "unit": {Cores: 8, UsedSeconds: 2}}
+		if got := *withinQuotas(50, before, quotaSample{time.Unix(12, 0), groups}); got != want {
+			t.Errorf("%+v: got %+v, want %+v", slice, got, want)
+		}
 	}
 }

@@ -13,6 +13,8 @@ const (
 	startAbove = 0.65
 	stopBelow  = 0.30
 
+	saturatedAbove = 0.9
+
 	// coresMin leaves cores for the goroutines. On two, offloading costs 40 % of the small reads.
 	coresMin = 4
 
@@ -42,7 +44,7 @@ type Policy struct {
 	Rule Rule
 	// Cores returns how many CPUs the process may use, which can change while it runs.
 	Cores func() int
-	// IdleCores returns how many CPUs are left over: see IdleMeter.
+	// IdleCores returns how many CPUs are left over: see CPUMeter.
 	IdleCores func() float64
 
 	windowBeganNs int64
@@ -54,6 +56,9 @@ type Policy struct {
 
 // Active reports whether the loop offloads.
 func (p *Policy) Active() bool { return p.switches%2 == 1 }
+
+// Saturated reports whether the loop hardly ever waits for work.
+func (p *Policy) Saturated() bool { return p.utilization > saturatedAbove }
 
 // Switches returns how often Active has changed.
 func (p *Policy) Switches() uint64 { return p.switches }

@@ -21,6 +21,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"clade/cluster/core/lease"
+	"clade/cluster/local/cgroup"
 	"clade/cluster/local/datadir"
 	"clade/membership"
 	"clade/membership/consensus"
@@ -153,7 +154,7 @@ func defaultCache(memory uint64) ByteSize {
 // group or RLIMIT_DATA limits it.
 func MemoryBytes() uint64 { return min(machineBytes(), cgroupLimit(), dataLimitBytes()) }
 
-var cgroupLimit = sync.OnceValue(func() uint64 { return cgroupBytes(os.DirFS("/")) })
+var cgroupLimit = sync.OnceValue(func() uint64 { return cgroup.MemoryBytes(os.DirFS("/")) })
 
 // Error is everything that is wrong with a configuration.
 type Error struct{ Err error }

@@ -22,6 +22,8 @@ import (
 type topSample struct {
 	TimeMs  int64        `json:"time_ms"`
 	Volumes []volumeLoad `json:"volumes"`
+
+	Bottlenecks []report.Bottleneck `json:"bottlenecks,omitempty"`
 }
 
 type volumeLoad struct {
@@ -135,7 +137,7 @@ func screenRows(w io.Writer) int {
 }
 
 func sampleOf(s *report.LocalStatus, order func(*volumeLoad) float64) (topSample, error) {
-	out := topSample{TimeMs: s.NowMs, Volumes: make([]volumeLoad, len(s.Volumes))}
+	out := topSample{TimeMs: s.NowMs, Volumes: make([]volumeLoad, len(s.Volumes)), Bottlenecks: s.Bottlenecks}
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		if v.IO == nil {
@@ -158,7 +160,11 @@ func (s topSample) print(w io.Writer, screen int) {
 	}
 	fmt.Fprintf(w, "%s  %s, %.0f IOPS, %s\n", time.UnixMilli(s.TimeMs).Format(time.TimeOnly),
 		cli.Plural(len(s.Volumes), "volume"), iops, rateText(bytes))
-	const otherLines = 5 // totals, table head, "more", the note on limits, and the cursor
+	otherLines := 5 // totals, table head, "more", the note on limits, and the cursor
+	for _, b := range s.Bottlenecks {
+		fmt.Fprintln(w, "Bottleneck:", b.What)
+		otherLines += 2 // it may wrap
+	}
 	volumes := s.Volumes
 	if screen > 0 {
 		volumes = volumes[:min(len(volumes), max(screen-otherLines, 1))]

@@ -1,4 +1,5 @@
-package config
+// Package cgroup reads the limits that control groups, v1 or v2, put on this process.
+package cgroup
 
 import (
 	"io/fs"
@@ -9,16 +10,16 @@ import (
 	"strings"
 )
 
-// cgroupBytes returns the lowest memory limit of this process's control group and its ancestors, in
+// MemoryBytes returns the lowest memory limit of this process's control group and its ancestors, in
 // cgroup v1 or v2, or math.MaxUint64. Files that cannot be read set no limit.
-func cgroupBytes(root fs.FS) uint64 {
+func MemoryBytes(root fs.FS) uint64 {
 	limit := uint64(math.MaxUint64)
 	lower := func(text string) {
 		if n, err := strconv.ParseUint(text, 10, 64); err == nil { // "max" is no limit
 			limit = min(limit, n)
 		}
 	}
-	for _, dir := range cgroupDirs(root) {
+	for _, dir := range cgroupDirs(root, "memory") {
 		for _, name := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
 			lower(readLines(root, path.Join(dir, name))[0])
 		}
@@ -30,16 +31,17 @@ func cgroupBytes(root fs.FS) uint64 {
 	return limit
 }
 
-// cgroupDirs returns the directories of the control groups that can limit this process's memory.
-func cgroupDirs(root fs.FS) (dirs []string) {
-	hasMemory := func(list string) bool { return slices.Contains(strings.Split(list, ","), "memory") }
+// cgroupDirs returns the directories of the control groups in which a controller can limit this
+// process.
+func cgroupDirs(root fs.FS, controller string) (dirs []string) {
+	controls := func(list string) bool { return slices.Contains(strings.Split(list, ","), controller) }
 	groups := map[string]string{} // by type of file system
 	for _, line := range readLines(root, "/proc/self/cgroup") {
 		switch fields := strings.SplitN(line, ":", 3); { // id, controllers, path
 		case len(fields) < 3:
 		case fields[1] == "":
 			groups["cgroup2"] = fields[2]
-		case hasMemory(fields[1]):
+		case controls(fields[1]):
 			groups["cgroup"] = fields[2]
 		}
 	}
@@ -50,7 +52,7 @@ func cgroupDirs(root fs.FS) (dirs []string) {
 			continue
 		}
 		subtree, mountPoint, kind, options := mount[3], mount[4], system[0], system[2]
-		if groups[kind] == "" || (kind == "cgroup" && !hasMemory(options)) {
+		if groups[kind] == "" || (kind == "cgroup" && !controls(options)) {
 			continue
 		}
 		dirs = append(dirs, mountPoint)

@@ -1,4 +1,4 @@
-package config
+package cgroup
 
 import (
 	"math"
@@ -40,7 +40,7 @@ func TestCgroupLimits(t *testing.T) {
 		for file, text := range c.files {
 			root["cg/"+file] = &fstest.MapFile{Data: []byte(text + "\n")}
 		}
-		if got := cgroupBytes(root); got != c.want {
+		if got := MemoryBytes(root); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}

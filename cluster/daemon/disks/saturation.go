@@ -1,0 +1,28 @@
+package disks
+
+import (
+	"clade/cluster/core/wire"
+	"clade/store"
+)
+
+// loadSample is a disk's load at one time.
+type loadSample struct {
+	store.Load
+	atNs int64
+}
+
+// Saturated returns the disks for which requests wait, with their rates since the last call. A disk
+// that completes nothing hangs, which is another problem. Call it in the core's goroutine.
+func (m *Manager) Saturated(nowNs int64) (out []wire.SaturatedDisk) {
+	for id, x := range m.byID {
+		before, now := x.use.load, loadSample{x.runner.Load(), nowNs}
+		x.use.load = now
+		if !now.Saturated || before.atNs == 0 || now.Requests <= before.Requests {
+			continue
+		}
+		perSecond := func(n uint64) uint64 { return uint64(float64(n) * 1e9 / float64(nowNs-before.atNs)) }
+		out = append(out, wire.SaturatedDisk{Disk: id, IOPS: perSecond(now.Requests - before.Requests),
+			BytesPerSecond: perSecond(now.Bytes - before.Bytes)})
+	}
+	return out
+}
