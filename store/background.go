@@ -57,7 +57,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 		d.busy.ns, d.busy.settled = nowNs, false
 	}
 	quietNs := nowNs - max(d.lastNs, d.busy.ns)
-	idle := quietNs >= hardDiskIdleNs || (quietNs >= idleNs && !d.vols.parks())
+	idle := quietNs >= d.idleAfterNs()
 	reading := d.regionsOn(idle) || making || closing
 	if d.applier.job != nil || nowNs < d.applier.pauseNs {
 		return reading, nil, nil

@@ -12,14 +12,17 @@ import (
 // (parking.go), and releases them at the rate of write-back. Hard disks always park, and use a
 // model of their seeks instead of measurements (replaybudget.go).
 
+// Records for a quarter of Config.ReplayNs may wait in memory, as they may be overwritten. Half as
+// many again are released ahead of write-back.
+func (vs *volumes) lazyNs() int64     { return vs.budget.limitNs / 4 }
+func (vs *volumes) headroomNs() int64 { return vs.lazyNs() / 2 }
+
 // The amounts below are times at the device's measured rate.
 const (
-	lazyNs     = 2_000_000_000 // records that may wait in memory, as they may be overwritten
-	headroomNs = 1_000_000_000 // records that are released beyond those
-	pieceNs    = 500_000_000   // one job of write-back
-	quotasNs   = 500_000_000   // the quotas of all busy volumes
-	blockingNs = 250_000_000   // work that may keep journal writes waiting
-	pageStepNs = 50_000_000    // one step of a checkpoint
+	pieceNs    = 500_000_000 // one job of write-back
+	quotasNs   = 500_000_000 // the quotas of all busy volumes
+	blockingNs = 250_000_000 // work that may keep journal writes waiting
+	pageStepNs = 50_000_000  // one step of a checkpoint
 )
 
 const (
@@ -137,9 +140,10 @@ func (d *Disk) pace() {
 		d.saved.asked = true
 		d.saved.ask()
 	}
-	headroom := min(max(p.writeBack.bytesIn(headroomNs), measuredBytesMin), j.size/16)
+	ahead := p.writeBack.bytesIn(d.vols.headroomNs())
+	headroom := min(max(ahead, measuredBytesMin), j.size/16)
 	limit := d.applier.delayBytes() + headroom
-	threshold := max(limit, p.writeBack.bytesIn(headroomNs))
+	threshold := max(limit, ahead) // a fast disk soon catches up with more
 	if !p.on && d.vols.pinned > threshold && d.releasedBytes() > threshold {
 		p.start(d.clockNs)
 	}
@@ -198,7 +202,7 @@ func (d *Disk) jobStuckFor(ns int64) bool {
 // needs time to complete its region, or it would be written twice.
 func (vs *volumes) lazyBytes(nowNs int64) int64 {
 	p := &vs.pacing
-	n := p.writeBack.bytesIn(lazyNs)
+	n := p.writeBack.bytesIn(vs.lazyNs())
 	if vs.mayPace() && !p.on && nowNs-p.job.lookedNs > remeasureNs && !rule.Off("PACED_REMEASURE") {
 		n = min(n, raid.RegionBytes)
 	}
@@ -283,4 +287,16 @@ func (c *checkpoints) pagesPerSync() int {
 		return pagesWithinDepth(c.pages.writing)
 	}
 	return int(min(max(c.vols.pacing.writeBack.requestsIn(pageStepNs), device.PlacesMax), applyBlocks))
+}
+
+// idleAfterNs returns after how long without requests the disk writes all records in place. Hosts
+// of a saturated disk pause while they wait for the other disks, and streams then continue.
+func (d *Disk) idleAfterNs() int64 {
+	switch {
+	case d.vols.mayPace() && d.Load().Saturated:
+		return saturatedForNs
+	case d.vols.parks():
+		return hardDiskIdleNs
+	}
+	return idleNs
 }

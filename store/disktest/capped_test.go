@@ -122,18 +122,29 @@ func TestACappedDiskStreams(t *testing.T) { cappedDiskStreams(t) }
 
 // Under a cap on bytes, streams are still written only once, and groups become short.
 func cappedDiskStreams(t testing.TB) {
-	c := newCappedRig(t, 64<<20, 2)
+	c := newCappedRig(t, 64<<20, 4)
 	c.caps = device.Caps{IOPS: 100, BytesPerSecond: 1e6}
 	c.load(3*time.Second, c.randomWriter(32)) // so write-back is known to be slow
 	c.drain()
-	first, second := sequential(), sequential()
+	streams := []func() uint32{sequential(), sequential(), sequential(), sequential()}
+	calls := 0
 	write := func() {
-		c.offer(1, 256, first)
-		c.offer(2, 256, second)
+		calls++
+		if calls%32 > 0 { // write-back has time for all that it wants to write
+			return
+		}
+		for i, next := range streams {
+			c.offer(raid.VolumeID(i+1), 256, next)
+		}
 	}
 	c.load(5*time.Second, write)
 	c.blocked = 0
-	blocks := func() int { return len(c.owners[1].newest) + len(c.owners[2].newest) }
+	blocks := func() (n int) {
+		for _, o := range c.owners {
+			n += len(o.newest)
+		}
+		return n
+	}
 	before := blocks()
 	took := c.timed(func() { c.load(30*time.Second, write) })
 	rate := float64((blocks()-before)*raid.BlockBytes) / took.Seconds()
