@@ -72,7 +72,8 @@ func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
 	silent := x.link.started && quietNs > hangNs*x.drive.patience()
 	droppedRecently := x.away.backoffNs != 0 && !x.away.steady(t.now)
 	alsoLate := func(y *disk) bool {
-		return y != x && y.inW && (!y.link.started || y.overdueNs(t) > hangNs/4*y.drive.patience())
+		late := y.overdueNs(t) > hangNs/4*y.drive.patience() || y.drive.queue.lateForAnyVolume(t.now)
+		return y != x && y.inW && (!y.link.started || late)
 	}
 	return silent && !droppedRecently && !slices.ContainsFunc(l, alsoLate)
 }
@@ -137,6 +138,9 @@ func (o *Owner) watchMembers() {
 			continue
 		}
 		overdue := x.overdueNs(&o.clock)
+		if x.link.started && x.chain.quietNs(&o.clock) > o.cfg.HangNs/4*x.drive.patience() {
+			x.drive.queue.lateUntilNs = o.now + queuedNs
+		}
 		timeoutNs := o.cfg.AckTimeoutNs * x.drive.patience()
 		reconnected := x.link.up && x.link.started && overdue < o.cfg.DisconnectNs
 		othersAsSlow := func() bool { return overdue <= o.disks.slackNs(x, &o.clock) }
@@ -231,6 +235,9 @@ func (o *Owner) proposeDrop() {
 // readWaitNs is how long a read waits during a suspension. Until then its initiator keeps repeating
 // it, and can be answered immediately. Later the initiator may have timed out or restarted.
 const readWaitNs = 10 * second
+
+// Suspended reports whether too few disks are left for writes.
+func (o *Owner) Suspended() bool { return o.suspendedNs != 0 }
 
 // suspend suspends the volume while why is not empty, and resumes it.
 func (o *Owner) suspend(why string) {

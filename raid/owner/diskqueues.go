@@ -18,8 +18,8 @@ const (
 	queuedNs = 100 * ms
 	// queueGrainNs is the precision with which queues are followed.
 	queueGrainNs = 10 * ms
-	// gapHalfLifeNs is how quickly a long pause between a disk's replies is forgotten.
-	gapHalfLifeNs = 2 * second
+	// peakHalfLifeNs is how quickly a long delay is forgotten.
+	peakHalfLifeNs = 2 * second
 	// overtakenNs is how long a Read may remain after the device has answered a later one.
 	overtakenNs = second
 )
@@ -31,8 +31,10 @@ type diskQueue struct {
 	late []lateReply
 
 	deviceNs int64 // the last reply to a Read that came from the device
-	gapNs    int64 // the longest recent pause before such a reply
-	gapAtNs  int64
+	gaps     peak  // the pauses before such replies
+
+	writes      peak
+	lateUntilNs int64
 }
 
 type lateReply struct{ sentNs, answeredNs int64 }
@@ -86,16 +88,38 @@ func (q *diskQueue) busy(nowNs int64) bool {
 	return len(q.late) > 0 && nowNs-q.late[len(q.late)-1].answeredNs < second
 }
 
-func (q *diskQueue) recentGapNs(nowNs int64) int64 {
-	return q.gapNs >> (max(nowNs-q.gapAtNs, 0) / gapHalfLifeNs)
+// peak is the longest of some recent durations.
+type peak struct{ ns, atNs int64 }
+
+func (p *peak) at(nowNs int64) int64 { return p.ns >> (max(nowNs-p.atNs, 0) / peakHalfLifeNs) }
+
+func (p *peak) add(ns, nowNs int64) {
+	if ns > p.at(nowNs) {
+		*p = peak{ns, nowNs}
+	}
 }
+
+// acknowledged takes the acknowledgement of a record.
+func (q *diskQueue) acknowledged(sentNs int64, t *clock) {
+	q.answered(sentNs, t.now)
+	q.writes.add(t.now-max(sentNs, t.wokeNs), t.now)
+}
+
+// recentWriteNs returns how long the disk has recently taken for a write. On a saturated disk that
+// varies widely, with the size of the group that a record happens to wait for.
+func (q *diskQueue) recentWriteNs(nowNs int64) int64 {
+	if q == nil || rule.Off("WRITE_PEAK") {
+		return 0
+	}
+	return q.writes.at(nowNs)
+}
+
+// lateForAnyVolume reports whether some owner has just found a write to the disk overdue.
+func (q *diskQueue) lateForAnyVolume(nowNs int64) bool { return q != nil && nowNs < q.lateUntilNs }
 
 // deviceAnswered takes a reply to a Read that came from the device.
 func (q *diskQueue) deviceAnswered(sentNs, nowNs int64) {
-	if gapNs := nowNs - max(sentNs, q.deviceNs); gapNs > q.recentGapNs(nowNs) {
-		q.gapNs = gapNs
-		q.gapAtNs = nowNs
-	}
+	q.gaps.add(nowNs-max(sentNs, q.deviceNs), nowNs)
 	q.deviceNs = nowNs
 }
 
@@ -123,7 +147,7 @@ func (o *Owner) advances(out *readOut) bool {
 	if out.overtakenNs == 0 && out.id < d.newestRead && !rule.Off("READ_OVERTAKEN") {
 		out.overtakenNs = o.now
 	}
-	silenceNs := min(max(slackFactor*d.queue.recentGapNs(o.now), o.cfg.ReadTimeoutNs), o.cfg.AckTimeoutNs)
+	silenceNs := min(max(slackFactor*d.queue.gaps.at(o.now), o.cfg.ReadTimeoutNs), o.cfg.AckTimeoutNs)
 	if out.overtakenNs != 0 && o.now-out.overtakenNs >= max(overtakenNs, silenceNs) {
 		return false
 	}

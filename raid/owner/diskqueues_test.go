@@ -10,7 +10,7 @@ func init() {
 	stories = append(stories, story{"READ_WAITS", queuedReadsAreNotRepeated},
 		story{"READ_OTHERS_BUSY", queuedReadsAreNotRepeated}, story{"READ_OVERTAKEN", aStuckReadGoesElsewhere},
 		story{"READ_FROM_MEMORY", aStuckReadGoesElsewhere}, story{"QUEUE_MOVES", aDiskWithAMovingQueueStays},
-		story{"PACED_HANG", aPacedDiskHangsWhileItOwesCredit})
+		story{"PACED_HANG", aPacedDiskHangsWhileItOwesCredit}, story{"WRITE_PEAK", unevenlySlowDisksStay})
 }
 
 // queued lets some disks send one reply each serviceNs, in order.
@@ -148,5 +148,18 @@ func aPacedDiskHangsWhileItOwesCredit(t testing.TB) {
 	w.mute = silent(diskC)
 	tr.pass(1100 * ms)
 	w.mustAck(token, 0, 3)
+	tr.heal()
+}
+
+// All disks are saturated, but one write happens to be quick on all of them except C.
+func unevenlySlowDisksStay(t testing.TB) {
+	tr, w := writtenTrace(t)
+	tr.pass(second)
+	w.slowDisks(600 * ms)
+	w.waits(0, 2)
+	untilNs := tr.now + 1200*ms
+	w.mute = func(r *DiskReply) bool { return r.Disk == diskC && tr.now < untilNs }
+	w.waits(0, 3)
+	w.mustKeepAllDisks()
 	tr.heal()
 }

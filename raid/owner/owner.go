@@ -285,7 +285,7 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 			return
 		}
 		if sent := x.chain.sent; len(sent) > 0 && sent[0].rec.Seq <= r.Seq {
-			x.drive.queue.answered(sent[0].sentNs, o.now)
+			x.drive.queue.acknowledged(sent[0].sentNs, &o.clock)
 		}
 		x.chain.acknowledge(r.Seq, o.now, &o.forming)
 		repaid := x.credit.repay(r.Commit) // it can apply records up to there, and free their space

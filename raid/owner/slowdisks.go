@@ -31,6 +31,7 @@ func (l disks) slackNs(x *disk, t *clock) int64 {
 	fastestNs, provenNs := slackMaxNs, int64(0)
 	for _, y := range l {
 		last := y.drive.writes
+		last.ns = max(last.ns, y.drive.queue.recentWriteNs(t.now))
 		if y != x && y.inW && y.link.up && (!y.idle() || last.answeredNs >= sinceNs) {
 			fastestNs = min(fastestNs, max(last.ns, y.overdueNs(t)))
 			provenNs = max(provenNs, last.ns)
