@@ -85,11 +85,13 @@ type heldRequest struct {
 	firstNs int64
 	rankNs  int64 // see claimRank
 	size    int   // that it counts as
+	limited bool  // the volume had a limit then; otherwise it waits for the window
 }
 
 // limiter is a volume's limit, and the requests that wait for it.
 type limiter struct {
 	budget
+	window   window
 	held     []*heldRequest // in the order of their arrival
 	reserved []reservation  // oldest first
 	newest   map[repeatKey]*heldRequest
@@ -102,7 +104,9 @@ type limiter struct {
 
 // on reports whether requests have to go through the limiter. After a limit has ended they do until
 // none waits.
-func (l *limiter) on() bool { return l.limit != (membership.Limit{}) || len(l.held) > 0 }
+func (l *limiter) on() bool { return l.limited() || l.window.size > 0 || len(l.held) > 0 }
+
+func (b *budget) limited() bool { return b.limit != membership.Limit{} }
 
 // follow takes the volume's limit. What was spent under another one is forgotten.
 func (l *limiter) follow(limit membership.Limit) {
@@ -116,7 +120,7 @@ func (l *limiter) nextNs() int64 {
 	if len(l.held) == 0 {
 		return 0
 	}
-	return max(l.dueNs(), l.pausedNs+limitPauseNs)
+	return max(l.dueNs(), l.pausedNs+limitPauseNs, l.window.retryNs)
 }
 
 // drop forgets the waiting requests that match.
@@ -173,7 +177,7 @@ func (l *limiter) hold(nowNs int64, r *Request) {
 	if len(l.held) == 0 {
 		l.pausedNs = nowNs
 	}
-	h := &heldRequest{Request: *r, firstNs: nowNs, size: max(r.frame.bytes, heldBytesLeast)}
+	h := &heldRequest{Request: *r, firstNs: nowNs, size: max(r.frame.bytes, heldBytesLeast), limited: l.limited()}
 	if !r.Zeros { // zeros are in a constant buffer
 		h.Data = bytes.Clone(r.Data)
 		h.size = max(h.size, len(h.Data))
@@ -191,7 +195,7 @@ func (l *limiter) hold(nowNs int64, r *Request) {
 func (l *limiter) take(fr *Front, v *Volume, r *Request) {
 	switch {
 	case r.framed() && fr.repeatsUnderLimit(v, r):
-	case (len(l.held) == 0 || rule.Off("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now:
+	case (len(l.held) == 0 || rule.Off("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now && l.window.free(0):
 		l.spend(fr.now, v, r)
 		fr.admit(v, r, r.rxNs)
 	case l.bytes >= heldBytesMax || v.overQuota(r, l.each[r.Host], l.bytes >= heldBytesMax/2):
@@ -213,19 +217,32 @@ func (l *limiter) release(fr *Front, v *Volume, all bool) (some bool) {
 	case fr.now < l.nextNs() && !all:
 		return false
 	}
-	for l.pausedNs = fr.now; len(l.held) > 0 && (all || l.dueNs() <= fr.now); some = true {
+	l.window.review(fr.now, v)
+	retries := 0
+	for l.pausedNs = fr.now; len(l.held) > 0 && (all || (l.dueNs() <= fr.now && l.window.free(retries))); some = true {
 		h := l.held[0]
 		l.held[0], l.held = nil, l.held[1:]
 		l.forget(h)
-		l.delayed, l.delayedNs = l.delayed+1,
-			l.delayedNs+uint64(fr.now-h.firstNs) //nolint:gosec // time does not go back
-		l.admit(fr, v, &h.Request)
+		switch {
+		case l.window.tooLate(fr.now, h):
+			retries++
+			l.window.retryNs = fr.now + retryWaitNs
+			l.reserve(fr.now, h)
+			fr.drop(&h.Request, nil)
+		case h.limited:
+			l.delayed++
+			l.delayedNs += uint64(fr.now - h.firstNs) //nolint:gosec // time does not go back
+			// Latencies tell how well the cluster works, so they leave out the wait for a limit.
+			l.admit(fr, v, &h.Request, fr.now)
+		default:
+			l.admit(fr, v, &h.Request, h.firstNs)
+		}
 	}
 	return some
 }
 
 // admit admits a request that has waited, if its host may still use the volume.
-func (l *limiter) admit(fr *Front, v *Volume, r *Request) {
+func (l *limiter) admit(fr *Front, v *Volume, r *Request, sinceNs int64) {
 	switch {
 	case r.rxNs < fr.doubt.notBefore:
 		fr.drop(r, &fr.Stats.DropOld)
@@ -233,13 +250,16 @@ func (l *limiter) admit(fr *Front, v *Volume, r *Request) {
 		fr.drop(r, &fr.Stats.DropOther)
 	default:
 		l.spend(fr.now, v, r)
-		fr.admit(v, r, fr.now) // latencies tell how well the cluster works, so they leave out the wait
+		fr.admit(v, r, sinceNs)
 	}
 }
 
 // Throttle says how much the volume's limit has held back in this process.
 func (v *Volume) Throttle(nowNs int64) wire.Throttle {
 	l := &v.limiter
+	if !l.limited() && l.window.size > 0 {
+		return wire.Throttle{Delayed: l.delayed, DelayedNs: l.delayedNs}
+	}
 	return wire.Throttle{Waiting: len(l.held), Delayed: l.delayed, DelayedNs: l.delayedNs,
 		Lately: len(l.held) > 0 || (l.delayed > 0 && nowNs-l.pausedNs < second)}
 }

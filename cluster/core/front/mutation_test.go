@@ -15,6 +15,9 @@ func TestMutations(t *testing.T) {
 
 		"LIMIT_POSITION":  "TestARetryKeepsItsPosition",
 		"LIMIT_OVERLAP":   "TestARetryOvertakesNoOverlappingWriteOfAnotherHost",
+		"WINDOW":          "TestTheWindowEndsWithTheOverload",
+		"WINDOW_LATE":     "TestACommandIsNotAdmittedShortlyBeforeItsDeadline",
+		"WINDOW_STUCK":    "TestStuckRequestsDoNotKeepTheWindowClosed",
 		"N5_LIMITER":      "TestAWithdrawnWriteNeverRuns",
 		"YIELD_TAKEOVERS": "TestIdleVolumesYieldToTakeovers",
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",

@@ -14,6 +14,7 @@ type token struct {
 	admittedNs int64    // when it first arrived, or left the limiter: latencies count from then
 	seen       raid.Seq // of a read: what was committed when it was admitted
 	next       int      // free list
+	admission  admission
 
 	// A token without an operation stands for one of these.
 	ctl     *pendingControl // a change of settings, which waits for a barrier
@@ -56,6 +57,7 @@ func (fr *Front) abandon(v *Volume) {
 		fr.tokens.give(i)
 	}
 	v.limiter.clear(fr)
+	v.limiter.window = window{}
 }
 
 // drop ends a request without an outcome. counter may be nil. AoE has no answer for that, and its
@@ -116,6 +118,7 @@ func (fr *Front) admit(v *Volume, r *Request, sinceNs int64) {
 	t.Data = nil
 	t.v = v
 	t.admittedNs = sinceNs
+	t.admission = v.limiter.window.admit(fr.now)
 	io := raid.IO{Token: uint64(i), Offset: r.Offset, Bytes: r.Bytes}
 	switch r.Op {
 	case OpFlush:
@@ -150,6 +153,7 @@ func (fr *Front) finish(v *Volume, c raid.Completion) {
 	}
 	t := &fr.tokens.rows[i]
 	defer fr.tokens.give(i)
+	v.limiter.ended(fr.now, t)
 	if t.ctl != nil {
 		// an operator waits for the answer, and has no tags that could be reused
 		fr.controlSettled(v, t.ctl, c.Kind == raid.DoneBarrier || (c.Kind == raid.DoneMuted && t.ctl.admin != nil))

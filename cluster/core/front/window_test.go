@@ -1,0 +1,85 @@
+package front
+
+import (
+	"testing"
+
+	"clade/cluster/core/hostio"
+	"clade/cluster/core/wire"
+)
+
+// overloaded returns a volume whose window is full, and behind which the write 100 waits.
+func overloaded(t *testing.T) *submitter {
+	s := newSubmitter(t)
+	*s.lease = *leased(t, 100*second)
+	s.write(1, web, 1)
+	s.fr.Tick(s.fr.now + windowShrinkNs + ms)
+	s.pass(5 * ms)
+	s.expect(hostio.Result{Handle: 1, Status: hostio.Done})
+	for i := range uint64(windowMin) {
+		s.write(2+i, web, 2)
+	}
+	s.write(100, web, 3)
+	if len(s.v.limiter.held) != 1 {
+		t.Fatalf("%d requests wait for the window %+v", len(s.v.limiter.held), s.v.limiter.window)
+	}
+	return s
+}
+
+// statuses ends a turn, and returns its results by handle.
+func (s *submitter) statuses() map[uint64]hostio.Status {
+	s.fr.Turn(s.fr.now, nil)
+	byHandle := map[uint64]hostio.Status{}
+	for _, r := range s.fr.Results(nil) {
+		byHandle[r.Handle] = r.Status
+	}
+	return byHandle
+}
+
+func TestTheWindowEndsWithTheOverload(t *testing.T) {
+	s := overloaded(t)
+	for i := range uint64(60) {
+		s.write(200+i, web, byte(i))
+	}
+	s.pass(100 * ms)
+	if got := s.statuses(); len(got) != windowMin+61 || got[259] != hostio.Done {
+		t.Fatalf("results: %v", got)
+	}
+	for range 64 {
+		s.read(300, db)
+		s.pass(ms)
+		s.expect(hostio.Result{Handle: 300, Status: hostio.Done, Data: filled(59)})
+	}
+	if s.v.limiter.on() || s.v.Throttle(s.fr.now) != (wire.Throttle{}) {
+		t.Errorf("window %+v, reported as QoS: %+v", s.v.limiter.window, s.v.Throttle(s.fr.now))
+	}
+}
+
+func TestACommandIsNotAdmittedShortlyBeforeItsDeadline(t *testing.T) {
+	s := overloaded(t)
+	s.fr.Tick(s.fr.now + windowWaitMaxNs + ms)
+	s.pass(50 * ms)
+	if status, found := s.statuses()[100]; !found || status != hostio.Dropped {
+		t.Fatalf("status %d, found: %v", status, found)
+	}
+	s.write(101, web, 3)
+	s.pass(retryWaitNs)
+	s.expect(hostio.Result{Handle: 101, Status: hostio.Done})
+}
+
+func TestStuckRequestsDoNotKeepTheWindowClosed(t *testing.T) {
+	s := overloaded(t)
+	s.fr.Tick(s.fr.now + windowLifeNs + ms)
+	if s.fr.Open(s.v); len(s.v.limiter.held) > 0 {
+		t.Error("a request still waits")
+	}
+}
+
+func TestAFenceDropsWritesThatWaitForTheWindow(t *testing.T) {
+	s := overloaded(t)
+	s.attach("db")
+	s.pass(50 * ms)
+	s.statuses()
+	s.read(101, db)
+	s.pass(20 * ms)
+	s.expect(hostio.Result{Handle: 101, Status: hostio.Done, Data: filled(2)})
+}
