@@ -209,6 +209,9 @@ func (s *session) choose() *initiator.Op {
 	if c.w.operator.paused {
 		return s.writeOf((s.hot[0]%sectors)&^(sectorsEach-1), sectorsEach)
 	}
+	if c.shape.scatters {
+		return s.scattered(uint64(c.shape.sectorsMax), c.shape.reads)
+	}
 	if c.shape.streams && c.w.streaming() && r.chance(0.8) {
 		lba := s.wrote % sectors
 		n := min(streamSectors, sectors-lba)

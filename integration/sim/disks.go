@@ -145,7 +145,8 @@ func (k *diskKeeper) recover(o diskpolicy.Order, d *hostDisk) {
 	d.confess()
 	disk, err := store.Open(d.gate, store.Config{Node: p.h.id(), BootID: p.h.boot, CacheBytes: 256 << 10, LateBytes: p.w.shape.lateBytes,
 		AttachGen: d.gen, Patient: o.Patient, Format: s.DiskFormat(), LongBlocks: longBlocks,
-		HardDisk: p.w.shape.features.has(featHardDisks) && d.number%5 != 0, ReplayNs: int64(1+d.number%3) * 200 * ms})
+		HardDisk: p.w.shape.features.has(featHardDisks) && d.number%5 != 0, ReplayNs: p.w.shape.replayNs(d.number),
+		Pacing: p.w.shape.paces()})
 	if errors.Is(err, errCrashed) {
 		p.h.crashNow()
 		return
@@ -191,13 +192,16 @@ func (p *process) drive(d *hostDisk, disk *store.Disk) {
 	}
 	dr := &driver{p: p, hd: d, disk: disk, id: d.id, gen: d.gen}
 	d.gate.Reads = disktest.Reader{}
-	if p.rnd.chance(0.7) {
+	d.gate.queue = diskQueue{sched: &p.w.sched, caps: d.gate.queue.caps}
+	if p.rnd.chance(0.7) || p.w.shape.scatters() {
 		disk.ReadAsync(0)
 	}
 	p.drivers = append(p.drivers, dr)
 	p.w.checks.opened(dr)
 	if disk.HardDisk() {
 		p.w.count.hit("hard disk opened")
+	}
+	if disk.HardDisk() || disk.PacingAllowed() {
 		dr.tick()
 	}
 	has := disk.Holdings()

@@ -7,7 +7,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
-	"clade/store/device"
 	"clade/store/disktest"
 )
 
@@ -45,6 +44,8 @@ type gate struct {
 	left int // operations until the process dies; -1: it does not
 	gone bool
 	deaf bool // reads fail
+
+	queue diskQueue
 }
 
 func (g *gate) pass() error {
@@ -62,6 +63,11 @@ func (g *gate) pass() error {
 }
 
 func (g *gate) ReadAt(p []byte, off int64) (int, error) {
+	g.queue.access(len(p))
+	return g.read(p, off)
+}
+
+func (g *gate) read(p []byte, off int64) (int, error) {
 	if err := g.pass(); err != nil {
 		return 0, err
 	}
@@ -72,19 +78,14 @@ func (g *gate) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (g *gate) ReadCached(p []byte, off int64) bool {
-	return g.pass() == nil && !g.deaf && g.Device.ReadCached(p, off)
+	return g.pass() == nil && !g.deaf && !g.queue.capped() && g.Device.ReadCached(p, off)
 }
-
-// StartReads starts reads in the background. They fail if the process or the disk fails meanwhile.
-func (g *gate) StartReads(list []*device.Read, _ int) int { return g.Reads.Start(g, list) }
-
-// EndedReads returns some of the reads that have ended.
-func (g *gate) EndedReads(out []*device.Read) []*device.Read { return g.Reads.Ended(g, out) }
 
 func (g *gate) WriteAt(p []byte, off int64) (int, error) {
 	if err := g.pass(); err != nil {
 		return 0, err
 	}
+	g.queue.write(len(p))
 	return g.Device.WriteAt(p, off)
 }
 
@@ -92,6 +93,7 @@ func (g *gate) WriteThrough(p []byte, off int64) (int, error) {
 	if err := g.pass(); err != nil {
 		return 0, err
 	}
+	g.queue.access(len(p))
 	return g.Device.WriteThrough(p, off)
 }
 
@@ -99,6 +101,7 @@ func (g *gate) Sync() error {
 	if err := g.pass(); err != nil {
 		return err
 	}
+	g.queue.sync()
 	return g.Device.Sync()
 }
 
@@ -111,7 +114,7 @@ func diskUUID(number int) membership.UUID {
 func newHostDisk(h *host, number int) *hostDisk {
 	d := &hostDisk{h: h, number: number, slow: 1, uuid: diskUUID(number), cluster: clusterID}
 	d.dev = disktest.New(h.w.shape.disk.sizeMiB<<20, h.w.shape.seed<<8+uint64(number))
-	d.gate = &gate{Device: d.dev, left: -1}
+	d.gate = &gate{Device: d.dev, left: -1, queue: diskQueue{sched: &h.w.sched}}
 	if err := store.Format(d.dev, d.identity(), store.FormatOptions{JournalBytes: journalBytes}); err != nil {
 		panic(err)
 	}
@@ -292,6 +295,9 @@ type driver struct {
 	copied  uint64 // index of the control state that the disk carries
 	failed  bool
 	streams map[raid.VolumeID]*raid.ReqStart // the newest
+
+	unblockedNs int64 // until then its holder waits for a device with caps
+	outbox      []raid.DiskReply
 }
 
 func (d *driver) rnd() random { return d.p.rnd }
@@ -304,7 +310,18 @@ func (d *driver) cost(since int) int64 {
 }
 
 // after runs f unless the process has ended by then; a stopped process does nothing either, until it goes on.
-func (d *driver) after(ns int64, f func()) { d.p.after(ns, f) }
+func (d *driver) after(ns int64, f func()) {
+	d.p.after(ns, func() {
+		if waitNs := d.blockedNs(); waitNs > 0 {
+			d.after(waitNs, f)
+			return
+		}
+		if d.disk.PacingAllowed() {
+			d.disk.Tick(d.p.now())
+		}
+		f()
+	})
+}
 
 func (d *driver) push(reqs ...raid.DiskRequest) {
 	if d.failed {
@@ -352,7 +369,7 @@ func (d *driver) work() {
 			if d.running = false; d.failed {
 				return
 			}
-			d.p.diskReplies(replies)
+			d.reply(replies)
 			d.check()
 			d.kickIfQueued()
 		})
@@ -388,11 +405,11 @@ func (d *driver) kickIfQueued() {
 
 // maybeRead ends background reads a little later, either as the core of a node does or as the disk's own goroutine does.
 func (d *driver) maybeRead() {
-	if d.reading || d.failed || d.hd.gate.Reads.Under() == 0 {
+	if d.reading || d.failed || d.hd.gate.Reads.Under()+len(d.hd.gate.queue.reads) == 0 {
 		return
 	}
 	d.reading = true
-	d.after(d.rnd().delay(200*us)*d.hd.slow, func() {
+	d.after(d.rnd().delay(200*us)*d.hd.slow+d.hd.gate.queue.nextReadNs(), func() {
 		if d.reading = false; d.failed {
 			return
 		}
@@ -408,9 +425,10 @@ func (d *driver) maybeRead() {
 	})
 }
 
-// maybeSync starts a sync unless one is in progress.
+// maybeSync starts a sync unless one is in progress. On a device with caps, a checkpoint's sync
+// runs beside the groups, which never pause there.
 func (d *driver) maybeSync() {
-	if d.syncing || d.failed || !d.disk.SyncWanted() {
+	if (d.syncing && !d.hd.gate.queue.capped()) || d.failed || !d.disk.SyncWanted() {
 		return
 	}
 	job := d.disk.BeginSync()
@@ -419,10 +437,22 @@ func (d *driver) maybeSync() {
 		d.syncing = false
 		return d.endSync(job, err)
 	})
+	d.maybeSync()
 }
 
 // run does a job while the disk goes on: either when it begins or when it ends, because a real device also makes some later writes durable.
 func (d *driver) run(job *store.SyncJob, end func(error) []raid.DiskReply) {
+	ended := func(err error) {
+		if !d.failed {
+			d.deliver(end(err))
+			d.check()
+			d.kickIfQueued()
+		}
+	}
+	if d.hd.gate.queue.capped() {
+		d.runQueued(job, ended)
+		return
+	}
 	var err error
 	early := d.rnd().chance(0.5)
 	if early {
@@ -435,9 +465,7 @@ func (d *driver) run(job *store.SyncJob, end func(error) []raid.DiskReply) {
 		if !early {
 			err = job.Run()
 		}
-		d.deliver(end(err))
-		d.check()
-		d.kickIfQueued()
+		ended(err)
 	})
 }
 
@@ -446,7 +474,7 @@ func (d *driver) deliver(replies []raid.DiskReply) {
 	replies = cloneReplies(replies)
 	d.p.w.checks.promised(d, replies)
 	d.p.w.checks.afterDisk(d)
-	d.p.diskReplies(replies)
+	d.reply(replies)
 }
 
 // endSync ends a job, either as a disk's own goroutine does or as the core does, which leaves long work to others.
@@ -465,8 +493,11 @@ func (d *driver) maybeIdle() {
 	d.after(d.rnd().delay(2*ms), d.idle)
 }
 
-// tick is a node's timer. A hard disk needs it to release parked records while no request arrives.
+// tick is a node's timer. A disk needs it to release parked records while no request arrives.
 func (d *driver) tick() {
+	if d.disk.Paced() && !d.failed {
+		d.p.w.count.hit("disk paced")
+	}
 	if !d.failed {
 		d.maybeIdle()
 		d.after(50*ms, d.tick)

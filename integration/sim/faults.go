@@ -164,6 +164,8 @@ func (j *injector) inject(kind faultKind) {
 		h.pause(d)
 	case faultFreeze, faultClockStands, faultClockSet:
 		j.injectClock(kind, h, d, hit)
+	case faultThrottle:
+		j.injectThrottle(h, d, hit)
 	case faultWitness, faultHandoff, faultDrain, faultJoin, faultLeave, faultRecreate, faultEmpty:
 		j.injectOperation(kind, n, d, hit)
 	default:

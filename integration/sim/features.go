@@ -33,6 +33,7 @@ const (
 	featHardDisks
 	featNVMe
 	featNoSAN
+	featThrottle
 )
 
 // has reports whether the set contains any of some features.
@@ -72,6 +73,7 @@ var features = []feature{
 	{featHardDisks, "hdd", 0.3, nil, []string{"hard disk opened"}},
 	{featNVMe, "nvme", 0.3, addNVMe, []string{"NVMe write"}},
 	{featNoSAN, "nosan", 0.15, removeSAN, []string{"NVMe write"}},
+	{featThrottle, "throttle", 0.25, addFaults(1, faultThrottle), namesOf(faultThrottle)},
 }
 
 // exclusions lists the pairs that cannot run: one with any of others. These are limits of the
@@ -130,6 +132,9 @@ func drawFeatures(seed uint64, required featureSet) featureSet {
 	r := newRandom(seed, "features")
 	set := required
 	known := len(features)
+	if generation(seed) < genThrottle {
+		known = slices.IndexFunc(features, func(x feature) bool { return x.id == featThrottle })
+	}
 	if generation(seed) < genNVMe {
 		known = slices.IndexFunc(features, func(x feature) bool { return x.id == featNVMe })
 	}

@@ -16,6 +16,7 @@ const (
 	genNVMe                     // it may also draw NVMe hosts, and a cluster without a SAN
 	genUnaligned                // streams of writes that begin and end within stripes
 	genSalvage                  // volumes with block maps are forced and rewound
+	genThrottle                 // disks pace their owners; disks, logs and links may be throttled
 )
 
 // firstSeeds holds the first seed of each generation.
@@ -31,6 +32,7 @@ var firstSeeds = [...]uint64{
 	genNVMe:        1_000_000_000,
 	genUnaligned:   10_000_000_000,
 	genSalvage:     100_000_000_000,
+	genThrottle:    1_000_000_000_000,
 }
 
 // generation returns the generation of a seed. It includes all earlier generations.

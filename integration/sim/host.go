@@ -43,6 +43,7 @@ type directory struct {
 	cluster   membership.UUID
 	ancestors []membership.UUID // what the cluster was before it was founded anew
 	log       *raftlog.Memory
+	writeNs   int64 // added to each durable write
 	// The state file, which the process holds the lock of: the term that it last wrote and under which kernel.
 	fileTerm raid.Term
 	fileBoot raid.BootID
@@ -234,6 +235,7 @@ func (h *host) carrier(path int, up bool) {
 
 // heal repairs what is still broken.
 func (h *host) heal() {
+	h.throttle(throttle{})
 	h.thaw()
 	if h.proc != nil && h.proc.paused {
 		h.proc.resume()

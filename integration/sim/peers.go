@@ -26,6 +26,8 @@ type peerNet struct {
 	hooks func(node int) *process // the living process of a node, or nil
 	fail  func(format string, a ...any)
 
+	uplinks []uplink // by node index
+
 	userTimeoutNs int64 // unacknowledged data kills a connection after about this
 	redialNs      int64
 }
@@ -52,6 +54,7 @@ type peerEnd struct {
 
 func newPeerNet(s *scheduler, rnd random, count *faultCount, nodes int, delayNs int64) *peerNet {
 	n := &peerNet{sched: s, rnd: rnd, count: count, userTimeoutNs: 2 * second, redialNs: 50 * ms}
+	n.uplinks = make([]uplink, nodes)
 	n.links = make([][]peerLink, nodes)
 	n.conns = make([][]*peerConn, nodes)
 	for i := range nodes {
@@ -169,11 +172,18 @@ func (n *peerNet) send(from *process, to int, data packet) {
 	if self.proc != from || self.dead || !self.up {
 		return
 	}
-	if n.links[from.index][to].cut {
-		other.held = append(other.held, data)
-		return
+	queued := n.uplinks[from.index].transmit(n.sched, data.msg, len(data.data), func() {
+		switch {
+		case c.broken:
+		case n.links[from.index][to].cut:
+			other.held = append(other.held, data)
+		default:
+			n.deliver(other, data)
+		}
+	})
+	if !queued {
+		n.breakConn(c, true)
 	}
-	n.deliver(other, data)
 }
 
 func (n *peerNet) deliver(e *peerEnd, data packet) {

@@ -74,7 +74,7 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
 		ShelfSearchNs: shelfSearchNs,
 		NVMe:          p.nvmeOptions(),
-		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: 5 * second, Lend: store.Lend,
+		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: w.shape.scrubNs(), Lend: store.Lend,
 			LongBytes: w.shape.longBytes()},
 		Planner: plan.Config{NoOwnerBalance: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs,
 			RebuildNs: w.shape.healNs()},
@@ -478,7 +478,7 @@ func (p *process) raftStart() {
 	}
 	last := ws[len(ws)-1].Seq
 	p.h.log.Begin(batches...)
-	p.after(p.rnd.delay(p.w.shape.disk.syncNs), func() {
+	p.after(p.rnd.delay(p.w.shape.disk.syncNs)+p.h.writeNs, func() {
 		p.complete()
 		p.raftBusy = false
 		p.input(func(now int64) { p.node.RaftStored(now, last) })
@@ -496,7 +496,7 @@ func (p *process) complete() {
 func (p *process) meta(ws []core.MetaWrite) {
 	for _, m := range ws {
 		if m.Term != 0 {
-			p.after(p.rnd.delay(p.w.shape.disk.syncNs), func() {
+			p.after(p.rnd.delay(p.w.shape.disk.syncNs)+p.h.writeNs, func() {
 				p.h.fileTerm, p.h.fileBoot = m.Term, p.h.boot
 				p.input(func(now int64) { p.node.MetaStored(now, m.ID) })
 			})
@@ -504,7 +504,7 @@ func (p *process) meta(ws []core.MetaWrite) {
 		}
 		v := binary.BigEndian.AppendUint64(nil, uint64(m.Revoked.Term))
 		p.h.log.Begin(raftlog.Batch{Meta: []raftlog.KV{{Key: revokedKey(m.Revoked.Node), Value: v}}})
-		p.after(p.rnd.delay(p.w.shape.disk.syncNs), func() {
+		p.after(p.rnd.delay(p.w.shape.disk.syncNs)+p.h.writeNs, func() {
 			p.complete()
 			p.input(func(now int64) { p.node.MetaStored(now, m.ID) })
 		})
@@ -558,7 +558,12 @@ func (p *process) event(e core.Event) {
 			text = fmt.Sprintf("v%d e%d %s", e.Volume, e.Epoch, text)
 		}
 		p.note("%s", text)
-		if e.Owner == raid.EventOdd { // each block is what was written: so something else was written than should have been
+		switch e.Owner {
+		case raid.EventDropped:
+			p.w.stats.drops++
+		case raid.EventSuspended:
+			p.w.stats.suspensions++
+		case raid.EventOdd: // each block is what was written: so the wrong data was written
 			p.w.fail("node %d: %s", p.index+1, text)
 		}
 	}

@@ -40,6 +40,7 @@ type initiatorShape struct {
 	streams    bool    // most of its writes are long ones, from one end of the volume to the other
 	unaligned  bool    // now and then it writes a stream that ends within a stripe
 	scans      bool    // it reads sequentially, and writes just ahead of that
+	scatters   bool    // all requests have sectorsMax sectors, anywhere in the volume
 	nvme       bool    // it uses NVMe/TCP instead of AoE
 }
 
@@ -77,6 +78,7 @@ const (
 	faultDiskFails                     // a disk fails, and comes back as it was
 	faultSlowRecovery                  // a disk takes longer to open
 	faultEmpty                         // an operator has data move, or changes his mind
+	faultThrottle                      // disks, data directories and links get a finite rate
 	faultKinds
 )
 
@@ -84,7 +86,8 @@ var faultNames = [faultKinds]string{"crash", "crash without proof", "power loss 
 	"machine frozen", "machine frozen, clock stands", "wall clock set",
 	"partition of one node", "one-way cut", "connection reset", "SAN port down", "SAN path down", "SAN storm", "slow disk",
 	"bad sectors", "disk gone", "disk that lied", "witness lost", "handoff", "drain", "node joins", "node leaves", "volume made anew",
-	"reads fail", "small frames only", "frames to one MAC lost", "disk fails and comes back", "slow recovery", "command about moves"}
+	"reads fail", "small frames only", "frames to one MAC lost", "disk fails and comes back", "slow recovery", "command about moves",
+	"throttled"}
 
 // shape is what a seed chooses before anything runs.
 type shape struct {

@@ -49,6 +49,8 @@ type stats struct {
 	checks int
 	// diskChecks counts the disks that were checked after a crash.
 	diskChecks int
+
+	drops, suspensions int // of disks, and of volumes
 }
 
 // result is what became of a seed.

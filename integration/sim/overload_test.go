@@ -1,0 +1,172 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"clade/aoe/initiator"
+	"clade/raid"
+	"clade/store/device"
+)
+
+// An overload is a load on equal, healthy hosts, which is raised far beyond their capacity.
+type overload struct {
+	name    string
+	limits  throttle
+	volume  volumeShape
+	volumes int
+	aoe     bool
+	sectors uint64
+	reads   float64
+}
+
+func (o overload) shape(s *shape) {
+	v := o.volume
+	calm(v.k+v.m, v.k, v.m)(s)
+	v.unitBytes, v.sizeMiB, v.extentMiB = 4096, 4*v.k, uint32(4*v.k)
+	s.volumes = slices.Repeat([]volumeShape{v}, o.volumes)
+	for i := range s.volumes[1:] {
+		s.volumes[i+1].slot = s.volumes[i].slot + 1
+	}
+	s.volumes[0].clone = false
+	s.disk.sizeMiB, s.disk.opNs = 512, 5*us
+	s.spares, s.afterNs, s.lateBytes, s.cacheBytes = 0, 0, 32<<20, 64<<10
+	s.initiators = []initiatorShape{{mode: initiator.ModeLinux, nvme: !o.aoe, mtu: 9000, hot: 1, thinkNs: 10 * us,
+		scatters: true, sectorsMax: int(o.sectors), reads: o.reads}}
+}
+
+// begin fills the volumes, and then applies the limits.
+func (o overload) begin(w *world) {
+	w.inject.stopped = true // and with it the operators
+	for _, d := range w.fabric.devices {
+		d.keepAliveNs, d.policy = keepAliveMaxNs, firstPath
+	}
+	for slot, s := range w.clients[0].sessions {
+		s.stopped = true
+		if s.vol.clone {
+			w.operator.cloner.create(w.newestState(), slot)
+			w.await("the clone exists", 5*second, func() bool { return w.newestState().Slot(s.vol.slot) != nil })
+			w.served(5 * second)
+			continue
+		}
+		for lba := uint64(0); lba < uint64(s.vol.sizeMiB)<<20/sectorBytes; lba += streamSectors {
+			s.complete(s.writeOf(lba, streamSectors))
+		}
+	}
+	w.sleep(3 * second)
+	for _, h := range w.hosts {
+		h.throttle(o.limits)
+	}
+}
+
+// offer raises the queue depth of all volumes, and returns the requests completed in each second.
+func (w *world) offer(depth int, warmUpNs, seconds int64) (rate int) {
+	for _, s := range w.clients[0].sessions {
+		s.stopped = false
+		for len(s.out) < depth {
+			s.submit()
+		}
+	}
+	w.sleep(warmUpNs)
+	before := w.stats.ops
+	w.sleep(seconds * second)
+	return (w.stats.ops - before) / int(seconds)
+}
+
+// disruptions changes if a disk is dropped, a volume is suspended, or a lease ends.
+func (w *world) disruptions() string {
+	var terms []raid.Term
+	for _, n := range w.newestState().Nodes {
+		terms = append(terms, n.Term)
+	}
+	return fmt.Sprintf("%d dropped, %d suspended, terms %v", w.stats.drops, w.stats.suspensions, terms)
+}
+
+func (o overload) run(t *testing.T, script func(*world)) {
+	opt := options{quiet: true, nodes: 3, tweak: o.shape, script: func(w *world) {
+		o.begin(w)
+		script(w)
+	}}
+	printRun(t, runSeed(t, firstSeeds[genThrottle], opt))
+}
+
+var (
+	burstless = throttle{disks: device.Caps{IOPS: 100}}
+	plain21   = volumeShape{k: 2, m: 1}
+)
+
+func TestOverloadOnlySlowsHostsDown(t *testing.T) {
+	overloads := []overload{
+		{"writes", burstless, plain21, 1, false, 8, 0},
+		{"reads", burstless, plain21, 3, false, 8, 1},
+		{"thin", burstless, volumeShape{k: 2, m: 1, thin: true}, 2, false, 8, 0.7},
+		{"strict over AoE", burstless, volumeShape{k: 2, m: 1, strict: true}, 2, true, 8, 0},
+		{"4+2 over AoE", burstless, volumeShape{k: 4, m: 2}, 1, true, 8, 0.5},
+		{"boot storm", burstless, volumeShape{k: 2, m: 1, thin: true, snapshots: true, clone: true}, 4, false, 8, 0.95},
+		{"bytes", throttle{disks: device.Caps{BytesPerSecond: 1e6}}, plain21, 3, false, 64, 0},
+		{"links", throttle{linkBytesPerSecond: 500e3}, plain21, 1, false, 64, 0.3},
+	}
+	if testing.Short() {
+		overloads = overloads[:1]
+	}
+	for _, o := range overloads {
+		t.Run(o.name, func(t *testing.T) {
+			o.run(t, func(w *world) {
+				before := w.disruptions()
+				rates := []int{w.offer(8, 4*second, 8), w.offer(127, 20*second, 10)}
+				t.Logf("requests a second at depths 8 and 127: %v", rates)
+				if rates[0] == 0 || rates[1]*10 < rates[0]*8 {
+					t.Error("more load completes less")
+				}
+				w.endBurst(127 * int64(o.volumes) * second / int64(max(rates[1], 1)))
+				if after := w.disruptions(); after != before {
+					t.Errorf("before: %s; after: %s", before, after)
+				}
+			})
+		})
+	}
+}
+
+// endBurst stops a load with queuedNs of work outstanding. Then requests must be quick again.
+func (w *world) endBurst(queuedNs int64) {
+	c := w.clients[0]
+	c.stop()
+	w.await("the queues are empty", 2*queuedNs+5*second, func() bool {
+		return !slices.ContainsFunc(c.sessions, func(s *session) bool { return len(s.out) > 0 })
+	})
+	w.sleep(5 * second)
+	for _, s := range c.sessions {
+		s.begin(s.scattered(sectorsEach, 0))
+		s.begin(s.scattered(sectorsEach, 1))
+		w.await("a request after the burst", second, func() bool { return len(s.out) == 0 })
+	}
+}
+
+func TestAHungDiskIsDroppedUnderOverload(t *testing.T) {
+	o := overload{limits: throttle{disks: device.Caps{IOPS: 200}}, volume: plain21, volumes: 2, sectors: 8}
+	o.run(t, func(w *world) {
+		w.offer(127, 0, 8)
+		d, before := w.others(w.owner())[0].proc.drivers[0], w.stats.drops
+		if !d.disk.Paced() {
+			w.fail("the load does not saturate the disk")
+		}
+		d.hd.gate.queue.enqueue(w.sched.nowNs, 4*second)
+		w.await("the disk is dropped", 1500*ms, func() bool { return w.stats.drops >= before+o.volumes })
+		w.await("it is resynced under the load", 60*second, func() bool {
+			s := w.newestState()
+			return s.Slot(0).Data.Member(d.id).InSync && s.Slot(1).Data.Member(d.id).InSync
+		})
+		if w.stats.drops != before+o.volumes {
+			w.fail("the resync has restarted: %s", w.disruptions())
+		}
+	})
+}
+
+func TestThrottledSeeds(t *testing.T) {
+	var total totals
+	for i := range uint64(3) {
+		total.run(t, firstSeeds[genThrottle]+i, options{features: featThrottle, only: true})
+	}
+	total.expect(t, "throttled", "disk paced")
+}
