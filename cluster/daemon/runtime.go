@@ -59,6 +59,10 @@ type Options struct {
 	VolatileCache bool
 	// HardDisks gives all disks the timing of a hard disk.
 	HardDisks bool
+	// DiskCaps, if set, gives all disks the timing of a cloud disk with these caps.
+	DiskCaps func() device.Caps
+	// LogDelay, if set, returns how much longer a commit of the Raft log takes.
+	LogDelay func() time.Duration
 	// Offload says when the core loop leaves its I/O to other goroutines.
 	Offload offload.Rule
 	// BeginTurn, if set, is called before each turn of the core loop, and its result afterwards.
@@ -196,9 +200,10 @@ func (r *Runtime) open() error {
 	}
 	r.peers = newPeers(r)
 	r.store = newStorage(r.raft, r.state, r.id, r.inbox.Put)
+	r.store.delay = r.opt.LogDelay
 	r.disks = disks.New(disks.Options{Dir: r.opt.Dir, ID: r.id, Config: r.cfg, BootID: r.state.BootID, Log: r.log, Node: r.node, Inbox: &r.inbox, Poller: r.san.Poller(),
-		HardDisks: r.opt.HardDisks,
-		Stats:     r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut, Mesh: r.mesh,
+		HardDisks: r.opt.HardDisks, Caps: r.opt.DiskCaps,
+		Stats: r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut, Mesh: r.mesh,
 		WrapDevice: r.opt.WrapDevice, Faults: r.opt.FaultSocket, VolatileCache: r.opt.VolatileCache, Go: r.loop.Go})
 	if r.opt.Admin == nil {
 		return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"sync"
+	"time"
 
 	"clade/cluster/core"
 	"clade/cluster/core/lease"
@@ -39,6 +40,7 @@ type storage struct {
 	state *guardian.StateFile
 	id    datadir.Identity
 	put   func(any) bool
+	delay func() time.Duration // see Options.LogDelay
 
 	mu      sync.Mutex
 	queued  storageWork
@@ -92,6 +94,9 @@ func (s *storage) run() {
 			continue
 		}
 		began := clock.NearBootNs()
+		if s.delay != nil {
+			time.Sleep(s.delay())
+		}
 		done := s.write(work)
 		done.tookN = clock.NearBootNs() - began
 		s.put(done)

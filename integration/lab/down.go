@@ -59,7 +59,7 @@ func (l *Lab) removeFiles(i int) error {
 	if err := l.unmountSmall(i); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(dir); err != nil {
+	if err := errors.Join(os.RemoveAll(dir), os.RemoveAll(l.speedPath(l.Nodes[i].Name))); err != nil {
 		return fmt.Errorf("lab: %w", err)
 	}
 	return nil

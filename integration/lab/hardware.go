@@ -18,6 +18,11 @@ import (
 type Hardware struct {
 	// HardDisks gives all disks the timing of a hard disk.
 	HardDisks bool `json:"hard_disks,omitempty"`
+	// DiskIOPS and DiskRate, in bytes a second, cap each disk; 0: no cap.
+	DiskIOPS int64  `json:"disk_iops,omitempty"`
+	DiskRate uint64 `json:"disk_bytes_per_second,omitempty"`
+	// CloudDisks lets Lab.CapDisks work although the disks begin without caps.
+	CloudDisks bool `json:"cloud_disks,omitempty"`
 	// LinkRate limits each link of both networks, in each direction; 0: no limit.
 	LinkRate BitRate `json:"link_bits_per_second,omitempty"`
 	// LinkQueueBytes is the queue at each end of a link with a rate; default: 1000 full frames.
@@ -43,6 +48,8 @@ func (s *Spec) HardwareFlags(f *pflag.FlagSet) {
 	f.Var((*sizeFlag)(&s.DiskBytes), "disk-size",
 		"size of each sparse disk; from 1TB on it is a loop device (default: enough for the volumes)")
 	f.BoolVar(&s.HardDisks, "hard-disks", false, "disks have the seek time and throughput of a hard disk")
+	f.Int64Var(&s.DiskIOPS, "disk-iops", 0, "cap on each disk's requests a second, as in a cloud (default: none)")
+	f.Var((*sizeFlag)(&s.DiskRate), "disk-rate", "cap on each disk's bytes a second, as in 125MB (default: none)")
 	f.Var(&s.LinkRate, "link-rate", "rate of every SAN and cluster link, as in 1Gbit (default: unlimited)")
 	f.Var((*sizeFlag)(&s.LinkQueueBytes), "link-queue",
 		"queue at each end of a link with --link-rate (default: 1000 full frames)")
@@ -53,6 +60,7 @@ func (s *Spec) HardwareFlags(f *pflag.FlagSet) {
 // WithHardwareOf returns s with the choices that HardwareFlags has stored in another Spec.
 func (s Spec) WithHardwareOf(chosen Spec) Spec {
 	chosen.Loop, chosen.CacheBytes = s.Loop, s.CacheBytes // no flag chooses them
+	chosen.CloudDisks = s.CloudDisks
 	s.Hardware = chosen.Hardware
 	s.DiskBytes = cmp.Or(chosen.DiskBytes, s.DiskBytes)
 	if chosen.Disks != 1 {

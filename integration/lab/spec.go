@@ -149,7 +149,7 @@ func (s Spec) Validate() error {
 	} else if n := s.machines(); k+m > n && n > 1 {
 		bad("--layout %s needs %d machines, --nodes %d with --per-machine %d gives %d", s.Layout, k+m, s.Nodes, s.PerMachine, n)
 	}
-	if err := errors.Join(s.checkRacks(), s.checkLinks()); err != nil {
+	if err := errors.Join(s.checkRacks(), s.checkLinks(), s.checkDisks()); err != nil {
 		errs = append(errs, err)
 	}
 	if s.SizeBytes < mib || s.SizeBytes > 1<<50 {

@@ -216,7 +216,11 @@ func (l *Lab) Serve(i int) error {
 		return fmt.Errorf("lab: log of %s: %w", n.Name, err)
 	}
 	defer log.Close() //nolint:errcheck // the node has it
+	if err := l.initSpeed(n.Name); err != nil {
+		return err
+	}
 	cmd := l.command(n.Name, l.serveArgs(i))
+	cmd.Env = append(cmd.Env, outside.SpeedVariable+"="+l.speedPath(n.Name))
 	cmd.Env = append(cmd.Env, outside.ClockVariable+"="+l.clockPath(n.Name))
 	cmd.Env = append(cmd.Env, l.Spec.Loop.Environment()...)
 	cmd.Stdout, cmd.Stderr = log, log

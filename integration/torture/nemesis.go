@@ -10,6 +10,7 @@ import (
 	"clade/cluster/poll"
 	"clade/integration/lab"
 	"clade/membership"
+	"clade/store/device"
 )
 
 // exitMax is how long a process may take to end that was killed, or whose child was.
@@ -34,7 +35,7 @@ type struck struct {
 // choose says which node an act hits: one that nothing else happens to.
 func (n *nemesis) choose(ctx context.Context, a act) (struck, error) {
 	s := struck{act: a, node: lab.AllNodes, place: lab.AllNodes, slot: uint8(1 + a.number%n.lab.Spec.Slots), path: a.number % n.lab.Spec.SANPaths}
-	if a.all {
+	if a.all || a.kind == CapDisks || a.kind == SlowLog { // slowness may come beside any other fault
 		return s, nil
 	}
 	if a.kind == DiskFull {
@@ -126,6 +127,12 @@ func (n *nemesis) begin(ctx context.Context, s struck) error {
 		return l.DiskFault(ctx, s.node, 0, false, true, true)
 	case DiskReads:
 		return l.DiskFault(ctx, s.node, 0, true, false, false)
+	case CapDisks:
+		return l.CapDisks(s.node, device.Caps{IOPS: 100, BytesPerSecond: 16e6})
+	case SlowLog:
+		return l.SlowLog(s.node, 200*time.Millisecond)
+	case SlowCluster:
+		return l.SlowCluster(s.node, 100e6)
 	case DiskFull:
 		return l.Fill(s.node)
 	case LoseMost:
@@ -193,8 +200,13 @@ func (n *nemesis) end(ctx context.Context, s struck) error {
 	switch s.kind {
 	case Pause:
 		return l.Do(lab.FaultCont, s.node)
-	case CutSAN, CutSANPath, SmallFrames, MACLost, DeafSAN, MuteSAN, CutCluster, DeafCluster, MuteCluster, CutHosts:
+	case CutSAN, CutSANPath, SmallFrames, MACLost, DeafSAN, MuteSAN, CutCluster, DeafCluster, MuteCluster, CutHosts,
+		SlowCluster:
 		return l.Do(lab.FaultHeal, s.node)
+	case CapDisks:
+		return l.CapDisks(s.node, l.Spec.DiskCaps())
+	case SlowLog:
+		return l.SlowLog(s.node, 0)
 	case Drain:
 		return operator(ctx, func() error { return l.Drain(ctx, s.node, true) })
 	case Handoff:

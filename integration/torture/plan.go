@@ -37,6 +37,9 @@ const (
 	DiskWrites   Kind = "disk: writes and syncs fail"
 	DiskReads    Kind = "disk: reads fail"
 	DiskFull     Kind = "file system full"
+	CapDisks     Kind = "disks fall to 100 IOPS"
+	SlowLog      Kind = "slow data directories"
+	SlowCluster  Kind = "cluster link falls to 100 Mbit/s"
 )
 
 // trait says what a kind does to the budget of nodes that may be out.
@@ -54,6 +57,7 @@ var traits = []trait{
 	{LoseMost, 1, false, true},
 	{SmallFrames, 2, true, false}, {MACLost, 2, true, false}, {DiskWrites, 2, true, false}, {DiskReads, 2, true, false}, {DiskFull, 1, true, false},
 	{CutHosts, 5, true, false},
+	{CapDisks, 4, false, false}, {SlowLog, 2, false, false}, {SlowCluster, 2, true, false},
 }
 
 // Kinds lists all kinds.
@@ -113,7 +117,8 @@ func newPlan(seed uint64, spec lab.Spec, m int) *plan {
 	for _, t := range traits {
 		switch {
 		case t.kind == CutSANPath && spec.SANPaths < 2, t.kind == DiskFull && spec.SmallFS == 0, t.out && m < 1,
-			(t.kind == DiskReads || t.kind == DiskWrites) && !spec.DiskFaults, t.kind == CutHosts && !spec.NVMe:
+			(t.kind == DiskReads || t.kind == DiskWrites) && !spec.DiskFaults, t.kind == CutHosts && !spec.NVMe,
+			t.kind == CapDisks && !spec.HasCloudDisks():
 			continue
 		}
 		p.traits = append(p.traits, t)

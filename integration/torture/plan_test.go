@@ -9,7 +9,7 @@ import (
 
 func everything() lab.Spec {
 	return lab.Spec{Nodes: 5, Layout: "3+2", SANPaths: 2, DiskFaults: true, Slots: 3, NVMe: true,
-		Hardware: lab.Hardware{SmallFS: 1}}
+		Hardware: lab.Hardware{SmallFS: 1, CloudDisks: true}}
 }
 
 // TestPlanKeepsToItsBudget: never more nodes out at a time than the layout bears, nothing beside what hits all, and every kind

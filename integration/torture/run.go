@@ -103,6 +103,7 @@ func Shape(s lab.Spec) string {
 // Run makes a lab, lets the nemesis loose on it for cfg.Duration, checks everything, and takes the lab away. Violations are in
 // the result; an error means that the run itself could not be done, or not to its end. The result is nil if it could not begin.
 func Run(ctx context.Context, cfg Config) (*Result, error) {
+	cfg.Spec.CloudDisks = !cfg.Spec.BlockDevices && !cfg.Spec.HardDisks // the model hides the kernel's AIO
 	r, err := newRun(cfg)
 	if err != nil {
 		return nil, err

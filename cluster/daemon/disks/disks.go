@@ -98,6 +98,7 @@ type Options struct {
 	Faults        bool
 	VolatileCache bool
 	HardDisks     bool
+	Caps          func() device.Caps
 }
 
 // Manager brings this node's disks into use and takes failed ones out. The core's goroutine owns it, but any other may call methods with a context.

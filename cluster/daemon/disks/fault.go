@@ -46,6 +46,9 @@ func (m *Manager) openDevice(path string) (device.Device, error) {
 	if m.opt.HardDisks {
 		dev = device.NewHardDisk(dev)
 	}
+	if m.opt.Caps != nil {
+		dev = device.NewCapped(dev, m.opt.Caps)
+	}
 	return dev, nil
 }
 

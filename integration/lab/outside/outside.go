@@ -1,6 +1,6 @@
 // Package outside is all that a node knows of labs. It serves the node's web UI outside of its
 // network namespace, where the lab's creator has a browser, and applies injected clock jumps, the
-// lab's limit of socket buffers, and its changes to the core loop.
+// lab's limit of socket buffers, its slow storage, and its changes to the core loop.
 package outside
 
 import (

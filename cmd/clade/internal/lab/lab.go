@@ -293,7 +293,14 @@ a stands for all nodes of the first rack.
   mute-san            it receives on the SAN, but what it sends is lost
   mute-cluster        the same on the cluster network
   small-frames        its switch ports on the SAN lose large frames only
-  heal                undo all cuts
+  slow-cluster NODE RATE
+                      limit what it receives on the cluster network, as in 100Mbit
+  heal                undo all cuts, and slow-cluster
+  cap-disks NODE IOPS[,RATE]
+                      change the caps of its disks (lab up --disk-iops), as in 100 or
+                      3000,125MB; 0 removes them
+  slow-log NODE TIME  delay each commit of its Raft log, as a slow system disk does;
+                      0s ends it
   powerloss           SIGKILL of all its processes; with --volatile-cache (lab up) its
                       disks also lose unsynced data
   clock-ahead NODE TIME, clock-behind NODE TIME

@@ -4,6 +4,9 @@ package lab
 
 import (
 	"errors"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +14,7 @@ import (
 	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/integration/lab"
+	"clade/store/device"
 )
 
 // siteFault is a fault whose arguments are not just a node.
@@ -31,6 +35,30 @@ var siteFaults = map[string]siteFault{
 	}},
 	"clock-ahead":  {"clade lab fault clock-ahead NODE TIME", 2, jumpClock(1)},
 	"clock-behind": {"clade lab fault clock-behind NODE TIME", 2, jumpClock(-1)},
+	"cap-disks":    {"clade lab fault cap-disks NODE IOPS[,RATE]", 2, capDisks},
+	"slow-log": {"clade lab fault slow-log NODE TIME", 2, func(l *lab.Lab, args []string) error {
+		return withDuration(args[1], func(d time.Duration) error { return l.SlowLog(args[0], d) })
+	}},
+	"slow-cluster": {"clade lab fault slow-cluster NODE RATE", 2, func(l *lab.Lab, args []string) error {
+		var rate lab.BitRate
+		if err := rate.Set(args[1]); err != nil {
+			return &lab.UsageError{Err: err}
+		}
+		return l.SlowCluster(args[0], rate)
+	}},
+}
+
+func capDisks(l *lab.Lab, args []string) error {
+	iopsText, rateText, hasRate := strings.Cut(args[1], ",")
+	iops, err := strconv.ParseInt(iopsText, 10, 64)
+	var rate uint64
+	if err == nil && hasRate {
+		rate, err = config.ParseSize(strings.TrimSuffix(rateText, "/s"))
+	}
+	if err != nil {
+		return &lab.UsageError{Err: fmt.Errorf("caps %q: write 100 for IOPS, or 3000,125MB with a rate", args[1])}
+	}
+	return l.CapDisks(args[0], device.Caps{IOPS: iops, BytesPerSecond: int64(rate)})
 }
 
 func jumpClock(sign time.Duration) func(*lab.Lab, []string) error {

@@ -256,9 +256,10 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 		return nil
 	}
 	systemd := takeServiceManager()
+	diskCaps, logDelay := outside.FollowSpeed()
 	r, err := daemon.Start(daemon.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
 		HardDisks: f.hardDisks, SocketBytesMax: outside.SocketBytesMax(), Admin: OpenAdmin,
-		Offload: outside.OffloadRule(), BeginTurn: outside.SlowTurns(log)})
+		Offload: outside.OffloadRule(), BeginTurn: outside.SlowTurns(log), DiskCaps: diskCaps, LogDelay: logDelay})
 	if err != nil {
 		return ctl.LocalError(err)
 	}

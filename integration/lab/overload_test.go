@@ -1,0 +1,93 @@
+package lab
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/store/device"
+)
+
+// benchIOPS runs 'clade bench' on the initiator's host.
+func benchIOPS(t *testing.T, l *Lab, args string) float64 {
+	t.Helper()
+	var out, said bytes.Buffer
+	cmd := l.command("bench", strings.Fields("bench --json --destroy --timeout 120s "+args))
+	cmd.Stdout, cmd.Stderr = &out, &said
+	must(t, inside(l.InitiatorNamespace(), cmd.Start))
+	if err := cmd.Wait(); err != nil {
+		t.Fatalf("%s: %v: %s", args, err, &said)
+	}
+	var result struct {
+		IOPS float64 `json:"iops"`
+	}
+	must(t, json.Unmarshal(out.Bytes(), &result))
+	return result.IOPS
+}
+
+// disruptions returns the log lines about dropped disks, suspended volumes and lost leases.
+func disruptions(t *testing.T, l *Lab) (lines []string) {
+	pattern := regexp.MustCompile(`msg="(volume degraded|volume suspended|lease term revoked).*`)
+	for _, name := range l.NodeNames() {
+		log, err := os.ReadFile(l.LogPath(name))
+		must(t, err)
+		lines = append(lines, pattern.FindAllString(string(log), -1)...)
+	}
+	return lines
+}
+
+// The caps are so low that they decide the rates, not the machine.
+func TestOverloadOnlySlowsHostsDown(t *testing.T) {
+	t.Parallel()
+	const iops = 100
+	shapes := []Spec{{Nodes: 3, Layout: "2+1"}, {Nodes: 6, Layout: "4+2"}}
+	for _, spec := range shapes[:rounds(1, 2)] {
+		t.Run(spec.Layout, func(t *testing.T) {
+			spec.Slots, spec.SizeBytes, spec.NVMe = 2, 48*mib, true
+			spec.Hardware = Hardware{CloudDisks: true, CacheBytes: 16 * mib}
+			l := newLab(t, spec)
+			must(t, l.AttachInitiators(within(t, ample)))
+			host := l.nvmeReport()
+			nvme := fmt.Sprintf("--nvme %s --nqn %s --key-file %s e7.1 e7.2", l.nvmeAddr(0), host.NQN, host.KeyFile)
+			benchIOPS(t, l, nvme+" --fill --seconds 0.1")
+			healthyAgain(t, l)
+			before := disruptions(t, l)
+			must(t, l.CapDisks(AllNodes, device.Caps{IOPS: iops}))
+			for _, volumes := range []string{nvme, "-i " + sanNIC(0) + " e7.1 e7.2"} {
+				load := fmt.Sprintf("%s --op mixed --read-percent 70 --warm-up 2 --seconds %d", volumes, rounds(5, 30))
+				shallow, deep := benchIOPS(t, l, load+" --depth 4"), benchIOPS(t, l, load+" --depth 127")
+				t.Logf("%s: %.0f IOPS at depth 4, %.0f at depth 127", volumes, shallow, deep)
+				if deep < 0.8*shallow || deep > float64(4*iops*spec.Nodes) {
+					t.Error("more load completes less, or the caps have no effect")
+				}
+			}
+			if after := disruptions(t, l); len(after) > len(before) {
+				t.Errorf("before the load: %q\nafterwards: %q", before, after)
+			}
+			must(t, l.CapDisks(AllNodes, device.Caps{}))
+			healthyAgain(t, l)
+		})
+	}
+}
+
+func TestASlowLogDelaysCommands(t *testing.T) {
+	t.Parallel()
+	const delay = 300 * time.Millisecond
+	l := newLab(t, Spec{Nodes: 1})
+	if err := l.CapDisks(AllNodes, device.Caps{IOPS: 100}); err == nil {
+		t.Error("disks without a model have accepted caps")
+	}
+	must(t, l.SlowLog(AllNodes, delay))
+	time.Sleep(delay) // until the node has read it
+	start := time.Now()
+	_, err := l.Run(within(t, ample), 0, l.hostArgs("web", []string{"--mac", "02:00:00:00:77:01"}))
+	must(t, err)
+	if took := time.Since(start); took < delay {
+		t.Errorf("a command took only %v", took)
+	}
+}
