@@ -67,9 +67,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	}
 	if idle || full || d.applier.backlogged() || d.vols.batchDue() || d.applier.selectStream() {
 		n := d.applier.piece(idle, full)
-		if d.vols.pacing.on {
-			d.applier.selectOldest()
-		}
+		d.applier.selectVolume(full)
 		if d.applier.memory() { // waking a goroutine would take longer
 			more, err = d.apply(n)
 		} else {

@@ -214,12 +214,23 @@ func (vs *volumes) lazyBytes(nowNs int64) int64 {
 	return n
 }
 
-// selectOldest makes the next job begin with the volume that holds back the journal's tail.
-func (p *applier) selectOldest() {
-	var oldest *record
+// selectVolume chooses the volume with which the next job begins. If streams took turns, the slower
+// ones would be written before their regions are complete, so the largest backlog goes first.
+// Otherwise a paced disk writes the records that hold back the journal's tail.
+func (p *applier) selectVolume(full bool) {
+	var before func(a, b *volume) bool
+	switch {
+	case p.vols.mayPace() && !full && p.vols.streaming() && p.backlogged() && !rule.Off("PACED_FULLEST"):
+		before = func(a, b *volume) bool { return a.logBytes > b.logBytes }
+	case p.vols.pacing.on:
+		before = func(a, b *volume) bool { return a.log[0].lsn < b.log[0].lsn }
+	default:
+		return
+	}
+	var first *volume
 	for i, v := range p.vols.active {
-		if len(v.log) > 0 && p.mayApply(v, v.log[0]) && (oldest == nil || v.log[0].lsn < oldest.lsn) {
-			oldest = v.log[0]
+		if len(v.log) > 0 && p.mayApply(v, v.log[0]) && (first == nil || before(v, first)) {
+			first = v
 			p.turn = i - 1
 		}
 	}

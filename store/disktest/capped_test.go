@@ -120,39 +120,44 @@ func cappedDiskRecoversQuickly(t testing.TB) {
 
 func TestACappedDiskStreams(t *testing.T) { cappedDiskStreams(t) }
 
-// Under a cap on bytes, streams are still written only once, and groups become short.
+// Under a cap on bytes, streams of different speeds are still written only once.
 func cappedDiskStreams(t testing.TB) {
-	c := newCappedRig(t, 64<<20, 4)
-	c.caps = device.Caps{IOPS: 100, BytesPerSecond: 1e6}
+	c := newCappedRig(t, 64<<20, 6)
+	c.caps = device.Caps{IOPS: 100, BytesPerSecond: 2e6}
 	c.load(3*time.Second, c.randomWriter(32)) // so write-back is known to be slow
 	c.drain()
-	streams := []func() uint32{sequential(), sequential(), sequential(), sequential()}
-	calls := 0
+	c.caps.IOPS = 0
+	var next [6]uint32
+	calls, blocks := 0, 0
 	write := func() {
 		calls++
-		if calls%32 > 0 { // write-back has time for all that it wants to write
-			return
-		}
-		for i, next := range streams {
-			c.offer(raid.VolumeID(i+1), 256, next)
+		if i := calls / 8 % 9 % 6; calls%8 == 0 { // write-back has time for all that it wants to write
+			c.offer(raid.VolumeID(i+1), 40, func() uint32 {
+				blocks++
+				next[i]++
+				return next[i] - 1
+			})
 		}
 	}
-	c.load(5*time.Second, write)
-	c.blocked = 0
-	blocks := func() (n int) {
-		for _, o := range c.owners {
-			n += len(o.newest)
-		}
-		return n
-	}
-	before := blocks()
 	took := c.timed(func() { c.load(30*time.Second, write) })
-	rate := float64((blocks()-before)*raid.BlockBytes) / took.Seconds()
-	if rate < 0.8e6 || c.blocked > time.Second {
-		t.Fatalf("%.2f MB/s, and a group takes up to %v", rate/1e6, c.blocked)
+	if rate := float64(blocks*raid.BlockBytes) / took.Seconds(); rate < 1.8e6 {
+		t.Fatalf("%.2f MB/s", rate/1e6)
 	}
 	c.reopen()
 	c.verify()
+}
+
+func TestACappedDiskKeepsGroupsShort(t *testing.T) { cappedDiskKeepsGroupsShort(t) }
+
+func cappedDiskKeepsGroupsShort(t testing.TB) {
+	c, next := newCappedRig(t, 64<<20, 1), sequential()
+	c.caps = device.Caps{BytesPerSecond: 1e6}
+	write := func() { c.offer(1, 256, next) }
+	c.round(write)
+	c.blocked = 0
+	if c.load(3*time.Second, write); c.blocked > 500*time.Millisecond {
+		t.Fatalf("a group takes up to %v", c.blocked)
+	}
 }
 
 func TestHungWriteBackEndsKeepAlives(t *testing.T) { hungWriteBackEndsKeepAlives(t) }
