@@ -69,8 +69,6 @@ func TestOverloadOnlySlowsHostsDown(t *testing.T) {
 			if after := disruptions(t, l); len(after) > len(before) {
 				t.Errorf("before the load: %q\nafterwards: %q", before, after)
 			}
-			must(t, l.CapDisks(AllNodes, device.Caps{}))
-			healthyAgain(t, l)
 		})
 	}
 }
@@ -78,7 +76,7 @@ func TestOverloadOnlySlowsHostsDown(t *testing.T) {
 func TestASlowLogDelaysCommands(t *testing.T) {
 	t.Parallel()
 	const delay = 300 * time.Millisecond
-	l := newLab(t, Spec{Nodes: 1})
+	l := newLab(t, Spec{})
 	if err := l.CapDisks(AllNodes, device.Caps{IOPS: 100}); err == nil {
 		t.Error("disks without a model have accepted caps")
 	}

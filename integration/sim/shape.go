@@ -86,8 +86,8 @@ var faultNames = [faultKinds]string{"crash", "crash without proof", "power loss 
 	"machine frozen", "machine frozen, clock stands", "wall clock set",
 	"partition of one node", "one-way cut", "connection reset", "SAN port down", "SAN path down", "SAN storm", "slow disk",
 	"bad sectors", "disk gone", "disk that lied", "witness lost", "handoff", "drain", "node joins", "node leaves", "volume made anew",
-	"reads fail", "small frames only", "frames to one MAC lost", "disk fails and comes back", "slow recovery", "command about moves",
-	"throttled"}
+	"reads fail", "small frames only", "frames to one MAC lost", "disk fails and comes back", "slow recovery",
+	"command about moves", "throttled"}
 
 // shape is what a seed chooses before anything runs.
 type shape struct {
