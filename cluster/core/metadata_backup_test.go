@@ -9,8 +9,8 @@ import (
 	"clade/cluster/core/report"
 )
 
-// TestADecisionIsToldWhenDisksKnowIt: of three disks one may fail, so two have to have a copy that knows of a config string before anybody is told
-// that it is set, or shown it.
+// One of three disks may fail, so a new config string must be in two metadata backups before it is
+// acknowledged or returned to a reader.
 func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
 	l := runningLab(t, 3)
 	l.create(1, 2, 1)
@@ -18,7 +18,7 @@ func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
 		b.node.Copied(l.now, []uint64{index})
 		l.pass(100 * ms)
 	}
-	for _, b := range l.boxes { // they take copies, and have old ones
+	for _, b := range l.boxes { // every disk starts with an outdated backup
 		copied(b, 1)
 	}
 	owner := l.server(1)
@@ -33,18 +33,18 @@ func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
 	l.transmit(nil, asked)
 	l.pass(100 * ms)
 	if s.answer(set) != nil || reader.answer(asked) != nil {
-		t.Fatal("it was told that no disk knows")
+		t.Fatal("answered before any disk has a backup")
 	}
 	copied(others[0], index)
 	if s.answer(set) != nil {
-		t.Fatal("one disk alone may fail")
+		t.Fatal("answered when only one disk has a backup")
 	}
 	copied(others[1], index)
 	if r := s.answer(set); r == nil || r.Failed {
-		t.Fatalf("two disks know it: %+v", r)
+		t.Fatalf("the reply after two backups: %+v", r)
 	}
 	if r := reader.answer(asked); r == nil || !bytes.Contains(r.Frame, []byte("mine")) {
-		t.Fatalf("a reader is shown it: %+v", r)
+		t.Fatalf("the reply to the reader: %+v", r)
 	}
 	for _, b := range others { // a dead node is not waited for
 		b.kill()
@@ -55,9 +55,9 @@ func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
 	}
 }
 
-// TestDisksWithoutCopiesStopNobody: two of three disks refuse copies. The first answer comes a
-// little late, later ones immediately, and status says why.
-func TestDisksWithoutCopiesStopNobody(t *testing.T) {
+// Two of three disks take no metadata backups. The first reply is delayed, later ones are not, and
+// status reports the problem.
+func TestFailingMetadataBackupsBlockNoRequest(t *testing.T) {
 	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	for _, b := range l.boxes {
@@ -72,24 +72,24 @@ func TestDisksWithoutCopiesStopNobody(t *testing.T) {
 		set := aoe.AppendConfigRequest(nil, s.header(1), aoe.ConfigForceSet, []byte{byte(i)})
 		l.transmit(nil, set)
 		if l.pass(50 * ms); i == 0 && s.answer(set) != nil {
-			t.Fatal("nobody has waited for copies")
+			t.Fatal("the first reply did not wait for backups")
 		}
 		if l.pass(patience); s.answer(set) == nil {
 			t.Fatalf("request %d is not answered", i)
 		}
 	}
 	if l.pass(backupsLostNs); !reported() {
-		t.Error("status does not say that the disks take no copies")
+		t.Error("status does not say that the disks take no backups")
 	}
 	l.backUpMetadata()
 	if l.pass(100 * ms); reported() {
-		t.Error("the disks have copies, and status says that they have not")
+		t.Error("the disks have backups, but status still reports the problem")
 	}
 }
 
-// TestADecisionWaitsForNodesThatHaveJustStarted: nobody knows yet what their disks have, so a reservation may be on none. The only node is no
-// exception.
-func TestADecisionWaitsForNodesThatHaveJustStarted(t *testing.T) {
+// Just after a start, it is unknown which backups the disks hold, so a setting may be on none of
+// them. That also applies to a single node.
+func TestASettingWaitsForNodesThatHaveJustStarted(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		l := runningLab(t, nodes)
 		l.create(1, 1, nodes/2)
@@ -101,7 +101,7 @@ func TestADecisionWaitsForNodesThatHaveJustStarted(t *testing.T) {
 		set := aoe.AppendConfigRequest(nil, s.header(1), aoe.ConfigSet, []byte("mine"))
 		l.transmit(nil, set)
 		if l.pass(100 * ms); s.answer(set) != nil {
-			t.Fatalf("%d nodes: it was told that no disk knows", nodes)
+			t.Fatalf("%d nodes: answered before any disk has a backup", nodes)
 		}
 		l.backUpMetadata()
 		if l.pass(100 * ms); s.answer(set) == nil {
@@ -110,8 +110,7 @@ func TestADecisionWaitsForNodesThatHaveJustStarted(t *testing.T) {
 	}
 }
 
-// TestANewPartIsUsedWhenDisksKnowWhereItLies: else a write to it could be answered, and nobody
-// would find it when the cluster is recovered.
+// Otherwise a recovery could not find an acknowledged write to the new space.
 func TestANewPartIsUsedWhenDisksKnowWhereItLies(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
@@ -126,11 +125,11 @@ func TestANewPartIsUsedWhenDisksKnowWhereItLies(t *testing.T) {
 	}
 	l.pass(100 * ms)
 	if s.answer(write) != nil || s.answer(identify) != nil {
-		t.Fatal("the new part is used, or shown, and no disk knows where it lies")
+		t.Fatal("the new part is used or reported before any backup includes it")
 	}
 	l.backUpMetadata()
 	if l.pass(100 * ms); s.answer(identify) == nil {
-		t.Error("the new size is not told")
+		t.Error("the new size is not reported")
 	}
 	s.put(1, 8<<20/aoe.SectorBytes, 6)
 }

@@ -17,7 +17,8 @@ func showing(name string, slot int) wire.SnapshotRequest {
 	return wire.SnapshotRequest{Op: wire.SnapshotShow, Name: name, Slot: &slot}
 }
 
-// shownLab has a volume in slot 1 whose first block was 1 at the snapshot "one", 2 at "two", and is 3 now. "one" is shown in slot 8.
+// shownLab returns a volume in slot 1 whose first block holds 1 in the snapshot "one", 2 in "two",
+// and 3 now. "one" is exported in slot 8.
 func shownLab(t *testing.T) (*lab, raid.VolumeID, *station) {
 	l := runningLab(t, 3)
 	vol, s := l.create(1, 2, 1), l.station(1)
@@ -27,7 +28,7 @@ func shownLab(t *testing.T) (*lab, raid.VolumeID, *station) {
 	}
 	s.put(1, 0, 3)
 	if r := l.snap(2, vol, showing("one", 8)); r.Err != "" || *r.Snapshots.Snapshots[0].Slot != 8 {
-		t.Fatalf("show: %+v", r)
+		t.Fatalf("export: %+v", r)
 	}
 	return l, vol, s
 }
@@ -36,7 +37,7 @@ func (s *station) identity(slot membership.Slot) []byte {
 	return s.ask(aoe.AppendATARequest(nil, s.header(slot), aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify})).Frame[aoe.ATAHeaderBytes:]
 }
 
-func TestAShownSnapshotIsTheSameDiskAfterATakeover(t *testing.T) {
+func TestAnExportKeepsItsIdentityAfterATakeover(t *testing.T) {
 	l, vol, s := shownLab(t)
 	before := s.identity(8)
 	if id, _ := aoe.ParseIdentify(before); id.Sectors != 8<<20/512 || !aoe.ParseFeatures(before).ReadOnly || bytes.Equal(before[20:40], s.identity(1)[20:40]) {
@@ -66,18 +67,18 @@ func TestAShownSnapshotIsTheSameDiskAfterATakeover(t *testing.T) {
 	l.mustSnap(vol, wire.SnapshotHide, "one")
 	l.mustSnap(vol, wire.SnapshotDelete, "one")
 	if !s.unanswered(s.readRequest(8, 0)) || len(l.server(1).joined) != 1 {
-		t.Errorf("a hidden snapshot answers, or its MAC stays: %v", l.server(1).joined)
+		t.Errorf("an unexported snapshot answers, or its MAC stays: %v", l.server(1).joined)
 	}
 }
 
-// TestAHostDoesNotMixTwoSnapshotsOfASlot: it has the first one in its cache until it closes the device.
+// The host caches the first snapshot until it closes the device.
 func TestAHostDoesNotMixTwoSnapshotsOfASlot(t *testing.T) {
 	l, vol, s := shownLab(t)
 	s.read(8, 0)
 	if c := l.server(1).status().Volumes[0].Shown[0].Clients; len(c) != 1 || !c[0].Open {
 		t.Errorf("its clients are %+v", c)
 	}
-	l.transmit(nil, s.readRequest(8, 800)) // under way while it is hidden
+	l.transmit(nil, s.readRequest(8, 800)) // in flight during the unexport
 	l.mustSnap(vol, wire.SnapshotHide, "one")
 	l.snap(1, vol, showing("two", 8))
 	if got := l.station(2).read(8, 0); got != 2 || !s.unanswered(s.readRequest(8, 0)) {
@@ -93,7 +94,7 @@ func TestAHostDoesNotMixTwoSnapshotsOfASlot(t *testing.T) {
 	l.station(3).put(8, 0, 5)
 }
 
-func TestTheFirstAttachSparesReadersOfAShownSnapshot(t *testing.T) {
+func TestTheFirstAttachSparesReadersOfAnExport(t *testing.T) {
 	l, vol, _ := shownLab(t)
 	l.host(1)
 	l.host(2).read(8, 0)
@@ -113,18 +114,18 @@ func TestAShownSnapshotHasTheMaskOfItsVolume(t *testing.T) {
 		}
 	}
 	control(aoe.ControlRequest{Kind: aoe.ControlReserveForce, MACs: []aoe.MAC{s.mac}})
-	other.read(8, 0) // a reservation keeps writers apart
+	other.read(8, 0) // a reservation does not apply to exports
 	control(aoe.ControlRequest{Kind: aoe.ControlMaskEdit, Directives: []aoe.Directive{{Command: aoe.MaskAdd, MAC: s.mac}}})
 	if s.read(8, 0) != 1 || !other.unanswered(other.readRequest(8, 0)) {
 		t.Error("a host that the mask excludes reads the snapshot")
 	}
 }
 
-// TestASnapshotThatIsBeingShownIsNotDeleted: the deletion comes while Raft decides on the slot.
+// The deletion arrives while Raft is committing the export.
 func TestASnapshotThatIsBeingShownIsNotDeleted(t *testing.T) {
 	l, vol, s := shownLab(t)
 	owner := l.server(1)
-	owner.hung = true // its log: so it applies nothing
+	owner.hung = true // its Raft log hangs, so it applies nothing
 	for i, q := range []wire.SnapshotRequest{showing("two", 9), {Op: wire.SnapshotDelete, Name: "two"}} {
 		owner.input(func(now int64) {
 			owner.node.Admin(now, wire.AdminRequest{ID: 9000 + uint64(i), Kind: "snapshot", Vol: vol, Snapshot: &q})
@@ -134,7 +135,7 @@ func TestASnapshotThatIsBeingShownIsNotDeleted(t *testing.T) {
 	owner.unhang()
 	l.until("both are answered", func() bool { return l.calls[9000] != nil && l.calls[9001] != nil })
 	if show, del := l.calls[9000], l.calls[9001]; show.Err != "" || del.Code != refusal.InUse || s.read(9, 0) != 2 {
-		t.Errorf("show: %q; delete: %q", show.Err, del.Err)
+		t.Errorf("export: %q; delete: %q", show.Err, del.Err)
 	}
 }
 
@@ -163,7 +164,7 @@ func TestZerosNeedNoPayloadOnAThinVolume(t *testing.T) {
 	}
 }
 
-// TestAPieceWithoutRoomIsNotTakenForWritten: a transfer goes faster than the pool grows, until the disks are full.
+// A transfer outpaces the pool's growth, and finally fills the disks.
 func TestAPieceWithoutRoomIsNotTakenForWritten(t *testing.T) {
 	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 2, Name: "rest", SizeBytes: 1936 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}})
@@ -208,7 +209,8 @@ func TestAPieceWithoutRoomIsNotTakenForWritten(t *testing.T) {
 	s.expect(h.From/raid.BlockBytes-2, h.From/raid.BlockBytes, 7)
 }
 
-// A node that has yet to learn of a volume does not say that it is gone: a controller would take that for "deleted".
+// A lagging node must not report a new volume as not found, or a controller would consider it
+// deleted.
 func TestANodeThatIsBehindWaitsForAVolume(t *testing.T) {
 	l := newLab(t, 4)
 	l.boxes[3].witness = true
@@ -220,7 +222,7 @@ func TestANodeThatIsBehindWaitsForAVolume(t *testing.T) {
 		t.Errorf("a volume that it did not know: %+v", r)
 	}
 	if r := l.snap(4, vol+1, wire.SnapshotRequest{Op: wire.SnapshotList}); r.Code != refusal.NotFound {
-		t.Errorf("a volume that there is not: %+v", r)
+		t.Errorf("a volume that does not exist: %+v", r)
 	}
 }
 

@@ -56,8 +56,7 @@ func TestFreedSpaceGoesBackToOtherVolumes(t *testing.T) {
 	s.expect(0, 900, 4)
 }
 
-// TestAPartComesAndGoesWhenCopiesKnowIt: a cluster that is recovered from a metadata backup has to
-// find the pool as that says.
+// A recovery must find the pool as the metadata backup describes it.
 func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
 	l := runningLab(t, 3)
 	s := l.station(1)

@@ -9,8 +9,9 @@ import (
 	"clade/raid"
 )
 
-// TestAFormerReservationRefusesNobody (C18): a machine stands still, and its clock with it, while another host takes the reservation of a
-// strict volume from the next owner. What the machine then says of the reservation, from what it knows, the disks have to confirm.
+// The owner of a strict volume is paused, with its clock, while another host takes over the
+// reservation. When it resumes, it must not answer from its stale reservation without the disks'
+// confirmation (C18).
 func TestAFormerReservationRefusesNobody(t *testing.T) {
 	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}, Strict: true})
@@ -21,7 +22,7 @@ func TestAFormerReservationRefusesNobody(t *testing.T) {
 		t.Fatalf("reserved for another host: failed %v, error %d", r.Failed, r.Error)
 	}
 	if r := y.ask(aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveRead, nil)); r.Failed {
-		t.Fatalf("who has the reservation is not told: error %d", r.Error)
+		t.Fatalf("the reservation cannot be read: error %d", r.Error)
 	}
 	owner := l.server(1)
 	owner.paused = true
@@ -33,8 +34,7 @@ func TestAFormerReservationRefusesNobody(t *testing.T) {
 	l.wakeUnaware(owner, stood, y.readRequest(1, 0), y.write(1, 0, 3), aoe.AppendReserveRequest(nil, y.header(1), aoe.ReserveRead, nil))
 }
 
-// TestAFormerSizeRefusesNobody (C18): the volume grows while the machine stands still, and a host
-// uses the new space.
+// The volume grows while its previous owner is paused, and a host uses the new space (C18).
 func TestAFormerSizeRefusesNobody(t *testing.T) {
 	const sectors = 8 << 20 / 512
 	l := runningLab(t, 3)
@@ -73,15 +73,15 @@ func TestStrictTakesEffectWhileServing(t *testing.T) {
 	l.wakeUnaware(owner, stood, x.readRequest(1, 0))
 }
 
-// wakeUnaware lets a previous owner continue as if no time had passed since it stood still, and
-// gives it requests. It must answer none.
+// wakeUnaware resumes a previous owner as if no time had passed during its pause, and sends it
+// requests. It must answer none.
 func (l *lab) wakeUnaware(owner *box, stoodNs int64, late ...[]byte) {
 	l.t.Helper()
 	now := l.now
 	l.now = stoodNs + ms
 	owner.paused, owner.held = false, nil
 	if !owner.node.leaseValidAt(l.now) {
-		l.t.Fatal("the former owner knows that its lease is over: the scenario tests nothing")
+		l.t.Fatal("the previous owner knows that its lease is over: the scenario tests nothing")
 	}
 	for _, f := range late {
 		owner.node.Frames(l.now, []front.SANFrame{{RxNs: l.now, Data: f}})
@@ -92,7 +92,7 @@ func (l *lab) wakeUnaware(owner *box, stoodNs int64, late ...[]byte) {
 	for _, h := range l.air {
 		for _, f := range late {
 			if h.from == owner.id && [4]byte(h.frame[20:24]) == [4]byte(f[20:24]) {
-				l.t.Errorf("the former owner answers command %d by what it knew: error %d", f[19], h.frame[15])
+				l.t.Errorf("the previous owner answers command %d from stale state: error %d", f[19], h.frame[15])
 			}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"ANY_KEY":        "TestAKeyBelongsToOneNode",
-		"KEEPS_REMOVED":  "TestARemovedNodeIsCutOffAtOnce",
+		"KEEPS_REMOVED":  "TestARemovedNodeIsCutOffImmediately",
 		"PLAIN_TEXT":     "TestPlainTextIsRefusedOnceTheClusterGoesByKeys",
 		"PLAIN_UNSUMMED": "TestOnlyEncryptedRepliesToNewPeersLackAChecksum",
 		"JOIN_ANY":       "TestOnlyAdjacentBlocksAreSentAsOneBuffer",

@@ -50,8 +50,8 @@ func TestPlainTextIsRefusedOnceTheClusterGoesByKeys(t *testing.T) {
 	}
 }
 
-// TestARemovedNodeIsCutOffAtOnce: its connections end with the command that removes it, and no new one is made with its key.
-func TestARemovedNodeIsCutOffAtOnce(t *testing.T) {
+// The removal closes the node's connections, and its key cannot open new ones.
+func TestARemovedNodeIsCutOffImmediately(t *testing.T) {
 	a, b, ca, cb := knowing(t)
 	a.SetPeers([]Peer{{2, b.Addr()}})
 	ca.firstConn(t)

@@ -123,8 +123,8 @@ func TestNothingOfAChangedStreamIsTaken(t *testing.T) {
 	}
 }
 
-// TestBothSidesChangeTheKeyAtOnce: no message tells of it.
-func TestBothSidesChangeTheKeyAtOnce(t *testing.T) {
+// No message announces the change.
+func TestBothSidesChangeTheKeyTogether(t *testing.T) {
 	seal, open := sealed(aesGCM)
 	r := rand.New(rand.NewPCG(5, 6))
 	for _, near := range []func(*direction){
