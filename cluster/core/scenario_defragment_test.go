@@ -85,9 +85,10 @@ func TestDefragmentingReturnsWhatItHasBorrowed(t *testing.T) {
 	s := l.station(1)
 	l.setWall(1e12)
 	vol := l.createThin(1, blocks*raid.BlockBytes)
-	s.fill(0, blocks, 1)
-	for tooth := uint64(0); tooth < 512; tooth += combStride {
-		s.fill(tooth+1, tooth+combStride, 0)
+	for at := uint64(0); at < 512; at += combStride { // all leaves in turn, so that they interleave
+		for leaf := uint64(0); leaf < blocks; leaf += 512 {
+			s.fill(leaf+at, leaf+min(at+combStride, 512), 1)
+		}
 	}
 	before := l.space().PoolBytes
 	l.mustSnap(vol, wire.SnapshotDefragment, "")

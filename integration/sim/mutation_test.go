@@ -43,6 +43,8 @@ var mutations = []mutation{
 		rule: "InSync only when the disk has acknowledged everything (A.4.5, C8)"},
 	{name: "KEEP_UNREACHED", always: true, tweak: stressed,
 		rule: "in-sync after a takeover are the disks that answered (A.4, C1)"},
+	{name: "SHRINK_BORROWED", features: featSnap, first: []uint64{firstSeeds[genSalvage] + 8},
+		rule: "a pool returns the space that defragmenting has borrowed"},
 	{name: "S_ACKED", tweak: stressed, rule: "a disk goes stale as of the commit point (A.4.4, C2)"},
 	{name: "S_END", always: true, tweak: stressed, rule: "who is left out of F is stale as of C0 (A.1, C2)"},
 	{name: "C32", tweak: stressed, rule: "liars are stale as of 0 (A.1, C32)"},

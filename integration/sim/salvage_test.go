@@ -16,6 +16,7 @@ func TestSalvageSeeds(t *testing.T) {
 		{featClone, "damaged volume deleted"},
 		{featGroup, "salvaged set read"},
 		{featFull, "volume rewound"},
+		{featSnap, "block map survived a force"},
 	} {
 		var total totals
 		for n := 0; n < seedsMax && total.faults[c.event] == 0; n++ {

@@ -20,12 +20,14 @@ func (w *world) demandSpace() {
 	w.awaitReturnedSpace()
 	pools := w.intactPools()
 	before := pools[w.rnd.IntN(len(pools))]
-	snapshots := w.poolOwner(before).Space.Snapshots
+	had := w.poolOwner(before).Space
+	// A pool that could not grow may get the space that another one has just returned.
+	sufficed := before.PoolLacksMiB(membership.PoolUse{FreeBytes: had.FreeBytes, Unbounded: had.Snapshots > 0}) == 0
 	w.demandDefragmented(before.ID())
 	w.awaitReturnedSpace()
 	after := w.newestState().Volume(before.ID())
 	o := w.poolOwner(after)
-	if after.Pool.MiB() > before.Pool.MiB() && o.Space.Snapshots <= snapshots && !keepsWorkspace(o) {
+	if after.Pool.MiB() > before.Pool.MiB() && sufficed && o.Space.Snapshots <= had.Snapshots && !keepsWorkspace(o) {
 		w.fail("slot %d had %d MiB before it was defragmented, and keeps %d MiB",
 			after.Slot, before.Pool.MiB(), after.Pool.MiB())
 	}

@@ -70,7 +70,7 @@ func (v *Volume) pinnedParts() int { return max(v.Map.shrink.blocked.parts, 1) }
 func (v *Volume) partsNeeded() int {
 	use := v.Map.poolUse()
 	use.FreeBytes -= min(use.FreeBytes, v.keptWorkspace())
-	if v.Map.Flatten.copying() { // it needs a reserve beyond the volume's size
+	if v.Map.Flatten.copying() || rule.Off("SHRINK_BORROWED") { // a flatten needs a reserve beyond the volume's size
 		use.Unbounded, use.Borrowed = true, false
 	}
 	return v.Conf.PartsNeeded(use)
