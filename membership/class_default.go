@@ -13,6 +13,7 @@ type VolumeDefaults struct {
 	Strict bool      // feature level 13
 
 	ManualDefragment bool // see SetAutoDefragment; feature level 13
+	AwaitedNodes     int  // see AwaitNodes; feature level 14
 }
 
 // SetDefaultClass sets the class that new volumes prefer, unless they name or inherit one. Existing

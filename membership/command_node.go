@@ -126,8 +126,11 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		switch {
-		case c.Key != UUID{} && n.Key == c.Key && n.Name == c.Name && n.Public == c.Public:
+		case c.Repeats(n):
 			return Result{Node: n.ID}
+		case n.Name == c.Name && s.Has(CapReplace):
+			return void("node name %q is %w by node %d at %s; if that is another machine, give this one a name of "+
+				"its own: --node NAME; if that node is lost, add --replace", c.Name, ErrExists, n.ID, n.Addr)
 		case n.Name == c.Name:
 			return void("node name %q is %w by node %d at %s; if that is another machine, give this one a name of its own: --node NAME; %s",
 				c.Name, ErrExists, n.ID, n.Addr, ifLost)
@@ -259,6 +262,8 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	switch {
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
+	case n.Successor != 0 && !rule.Off("REPLACE_BOOT"):
+		return void("node %d was replaced by node %d: %w", n.ID, n.Successor, ErrNotFound)
 	case n.Term != c.Term:
 		return Result{Node: n.ID, Term: n.Term, Err: fmt.Errorf("node %q is at term %d, not %d: %w", n.Name, n.Term, c.Term, ErrTerm)}
 	case n.Held && !c.Proof && !rule.Off("BOOT_NO_PROOF"):
@@ -274,6 +279,9 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 		if o := &s.Nodes[i]; o.ID != n.ID && o.Addr == c.Info.Addr {
 			return void("cluster address %s is %w by node %q", o.Addr, ErrExists, o.Name)
 		}
+	}
+	if n.Term == 0 && s.Defaults.AwaitedNodes > 0 {
+		s.Defaults.AwaitedNodes--
 	}
 	if !c.Proof || !rule.Off("C3") {
 		n.Term++
@@ -338,6 +346,8 @@ type SetDraining struct {
 
 	Machine bool `json:"machine,omitempty"` // all nodes on its machine; feature level 9
 	Rack    bool `json:"rack,omitempty"`    // all nodes in its rack; feature level 11
+
+	Stopping bool `json:"stopping,omitempty"` // the node drains itself until its next start; feature level 14
 }
 
 // CommandType returns the tag on the wire.

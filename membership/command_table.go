@@ -20,6 +20,8 @@ var commands = byName(
 	core[NodeUninvite]("node_uninvite"),
 	operators[NodeKey]("node_key"),
 	operators[NodeLeave]("node_leave"),
+	core[NodeReplace]("node_replace"),
+	core[AwaitNodes]("await_nodes"),
 	core[NodeRemove]("node_remove"),
 	core[NodeBoot]("node_boot"),
 	core[NodeMachine]("node_machine"),

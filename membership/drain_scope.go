@@ -11,6 +11,8 @@ const (
 	drainOfNode DrainScopes = 1 << iota
 	drainOfMachine
 	drainOfRack
+
+	drainOfStop // as narrow as drainOfNode: see SetDraining.Stopping
 )
 
 func (c *SetDraining) scope() DrainScopes {
@@ -19,6 +21,8 @@ func (c *SetDraining) scope() DrainScopes {
 		return drainOfRack
 	case c.Machine:
 		return drainOfMachine
+	case c.Stopping && c.On:
+		return drainOfStop
 	}
 	return drainOfNode
 }
@@ -29,6 +33,9 @@ func (c *SetDraining) scope() DrainScopes {
 func (c *SetDraining) mark(s *State, nodes ...*Node) {
 	scope := c.scope()
 	kept := scope - 1
+	if scope != drainOfNode {
+		kept |= drainOfStop
+	}
 	if !slices.ContainsFunc(nodes, func(n *Node) bool { return !n.Draining || n.Drains&scope != 0 }) {
 		kept = 0
 	}

@@ -110,6 +110,8 @@ const (
 	CapNamedListeners Capability = 14 // config.toml may have host names in nvme.listen
 	CapGroupRestore   Capability = 14 // BackupRestore.Group
 	CapKeyExpiry      Capability = 14 // HostKeysExpire
+	CapReplace        Capability = 14 // NodeReplace, Node.Blocked, SetDraining.Stopping
+	CapAwaitNodes     Capability = 14 // AwaitNodes
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -193,6 +193,8 @@ func (c *NodeKey) apply(s *State, h Header) Result {
 	if err := s.freeKey(c.Public); err != nil {
 		return Result{Err: err}
 	}
+	// Only the node itself knows the private half of a new key.
+	n.Blocked = s.Has(CapReplace) && h.By != n.ID && n.Public != PublicKey{}
 	n.Public = c.Public
 	return Result{Node: c.Node}
 }

@@ -209,6 +209,8 @@ func (n *Node) cloneOf(s *State, m Machine) raid.NodeID {
 
 func (c *SetDraining) needs() Capability {
 	switch {
+	case c.Stopping:
+		return CapReplace
 	case c.Rack:
 		return CapRacks
 	case c.Machine:

@@ -100,6 +100,7 @@ type snapshotJSON struct {
 
 	ManualDefragment bool `json:"manual_defragment,omitempty"` // feature level 13
 	DefaultStrict    bool `json:"default_strict,omitempty"`    // feature level 13
+	AwaitedNodes     int  `json:"awaited_nodes,omitempty"`     // feature level 14
 }
 
 type snapshotVolume struct {
@@ -121,6 +122,7 @@ func (s *State) Snapshot() []byte {
 		DefaultClosed: s.Defaults.Closed, DefaultClass: s.Defaults.Class, Shelves: s.Shelves, Groups: s.Groups,
 		ManualDefragment: s.Defaults.ManualDefragment,
 		DefaultStrict:    s.Defaults.Strict,
+		AwaitedNodes:     s.Defaults.AwaitedNodes,
 	}
 	for _, v := range s.Volumes {
 		d := *v.Data
@@ -208,6 +210,7 @@ func Restore(data []byte) (*State, error) {
 		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, Strict: j.DefaultStrict,
+			AwaitedNodes:     j.AwaitedNodes,
 			ManualDefragment: j.ManualDefragment},
 		Shelves: j.Shelves, Groups: j.Groups,
 		Rooms: j.Rooms,

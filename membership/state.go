@@ -73,7 +73,9 @@ type Node struct {
 
 	Drains DrainScopes `json:"drains,omitempty"` // why it is Draining, if known; feature level 13
 
-	Stop StopRequest `json:"stop,omitzero"` // feature level 14
+	Stop      StopRequest `json:"stop,omitzero"`       // this and the following: feature level 14
+	Blocked   bool        `json:"blocked,omitempty"`   // an operator has revoked its key
+	Successor raid.NodeID `json:"successor,omitempty"` // the node that has replaced it; 0: none
 }
 
 // DiskState says whether a disk can be used.

@@ -258,6 +258,16 @@ func (n *Node) applied(r *membership.Result) {
 	switch r.Type {
 	case "node_boot", "node_dead", "node_revoke":
 		n.termApplied(r)
+	case "node_join":
+		n.book.seen.note(n.now, r.Node)
+	case "node_replace":
+		if r.OK() {
+			n.book.seen.note(n.now, r.Node)
+			for _, id := range n.group.State().DisksOf(r.Node) {
+				n.diskMoved(id)
+			}
+			n.copies.want(n.group.Applied(), &n.ready) // the disks' backups then refuse the old directory
+		}
 	case "node_remove":
 		if r.OK() {
 			n.nodeRemoved(r.Node)

@@ -18,6 +18,7 @@ type peerBook struct {
 	rows    []peerRow // sorted by node
 	sent    sentLoads
 	hosts   recentHosts
+	seen    sightings
 	machine Machine // what this node reports about its own machine
 }
 
@@ -78,6 +79,7 @@ func (b *peerBook) row(id raid.NodeID) *peerRow {
 
 // forget removes a node that has left the cluster.
 func (b *peerBook) forget(id raid.NodeID) {
+	delete(b.seen, id)
 	b.rows = slices.DeleteFunc(b.rows, func(r peerRow) bool { return r.id == id })
 }
 
@@ -95,6 +97,7 @@ func (b *peerBook) heard(nowNs int64, from raid.NodeID, hb *wire.Heartbeat) (bef
 		b.hosts.follow(r, hb)
 		r.reports.take(hb, before != nil)
 	}
+	b.seen.note(nowNs, hb.Peers...) // these include nodes that have no term yet
 	b.hosts.shutDown(nowNs, hb.Sync.ShutDown)
 	if r.hb != nil {
 		r.stall.Note(nowNs, nowNs-r.heard)

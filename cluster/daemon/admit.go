@@ -29,6 +29,8 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 	err := r.mayEnter(ctx, h)
 	switch {
 	case err != nil:
+	case h.Join != nil && h.Replace != nil:
+		reply, err = r.replaceNode(ctx, h, w)
 	case h.Join != nil:
 		reply, err = r.addNode(ctx, h)
 	case h.DiskAdd != nil:
@@ -36,7 +38,8 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 		w.Disk = &reply
 	}
 	if err != nil {
-		w.Temporary = ctx.Err() != nil || errors.Is(err, inbox.ErrStopped) || refusal.CodeOf(err) == refusal.NoAnswer
+		w.Temporary = w.Temporary || ctx.Err() != nil || errors.Is(err, inbox.ErrStopped) ||
+			refusal.CodeOf(err) == refusal.NoAnswer
 		return err
 	}
 	r.recordAdmission(h)
@@ -45,11 +48,10 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 		s := r.node.State()
 		out.Joined = &mesh.Joined{Node: reply.Node, Name: s.Name, Shelf: s.Shelf, SectorCount: s.SectorCount,
 			Keys: s.Keys(), FeatureLevel: s.FeatureLevel, Further: s.Addresses().Numbers()[1:],
-			NoSAN: true, NVMe: len(r.cfg.NVMe.Listen) > 0}
+			NoSAN: true, NVMe: len(r.cfg.NVMe.Listen) > 0, Members: members(s), Predecessor: predecessor(s, h.Succeeds)}
 		for i := range s.Nodes {
 			out.Joined.NoSAN = out.Joined.NoSAN && s.Nodes[i].SANPaths == 0
 			out.Joined.NVMe = out.Joined.NVMe || len(s.Nodes[i].NVMe.List()) > 0
-			out.Joined.Members = append(out.Joined.Members, mesh.Peer{Node: s.Nodes[i].ID, Addr: s.Nodes[i].Addr})
 		}
 		if h.Formats != nil {
 			use := diskformat.UseOf(s, *h.Formats, h.Has)
@@ -57,7 +59,7 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 		}
 		if removed := r.node.Removed(); removed != nil {
 			out.Err = removed.Error()
-		} else if !s.Initialised() {
+		} else if s.Node(r.id.Node) == nil {
 			out.Err, out.Temporary = errStarting.Error(), true
 		}
 	})
@@ -73,7 +75,7 @@ var errStarting = errors.New("this node does not know its cluster yet: try again
 // proveJoinSecret answers a machine's proof that it knows the join secret with this node's proof.
 func (r *Runtime) proveJoinSecret(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) error {
 	invite, err := inbox.Ask(ctx, &r.inbox, func() *membership.Invite {
-		if s := r.node.State(); s.Initialised() {
+		if s := r.node.State(); s.NextNode > r.id.Node {
 			return new(s.Credentials.JoinSecret())
 		}
 		return nil
@@ -123,6 +125,10 @@ func (r *Runtime) completeKey(ctx context.Context, id raid.NodeID, key membershi
 func (r *Runtime) recordAdmission(h *mesh.Hello) {
 	what := ""
 	switch {
+	case h.Replace != nil && h.Replace.DryRun:
+		return
+	case h.Join != nil && h.Replace != nil:
+		what = "join " + h.Join.Name + " --replace"
 	case h.Join != nil && h.Join.Witness:
 		what = "join " + h.Join.Name + " --witness"
 	case h.Join != nil:

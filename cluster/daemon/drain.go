@@ -49,7 +49,7 @@ func (r *Runtime) Drain(ctx context.Context) error {
 		r.log.Warn("this node is being stopped although the cluster needs it", "why", warning)
 	}
 	if others {
-		if err := r.handOver(ctx, draining); err != nil {
+		if err := r.handOver(ctx, p.state, draining); err != nil {
 			return err
 		}
 	}
@@ -74,12 +74,13 @@ func (p *peers) hasSuccessor(s *membership.State) bool {
 }
 
 // handOver drains this node and waits until it owns no volume, or no other node can take them.
-func (r *Runtime) handOver(ctx context.Context, draining bool) error {
+func (r *Runtime) handOver(ctx context.Context, state *membership.State, draining bool) error {
 	if !draining {
 		if err := datadir.WriteDurably(filepath.Join(r.opt.Dir, drainedFileName), []byte("this node drained itself before it stopped; its next start undoes that\n")); err != nil {
 			return err
 		}
-		if _, err := r.proposeCommand(ctx, &membership.SetDraining{Node: r.id.Node, On: true}); err != nil {
+		drain := &membership.SetDraining{Node: r.id.Node, On: true, Stopping: state.Has(membership.CapReplace)}
+		if _, err := r.proposeCommand(ctx, drain); err != nil {
 			return fmt.Errorf("drain: %w", err)
 		}
 	}

@@ -29,6 +29,9 @@ func (r *Runtime) catchUp() (caught bool, err error) {
 		return false, refusal.New(fmt.Sprintf("move %s away, then join the cluster as a new node and attach the disks there: clade join, clade disk attach; if that was a drill, start this node without the disk that was used for it", r.opt.Dir),
 			"cluster %s was recovered after this directory was written (clade recover)", s.Name)
 	}
+	if n := newest.State.NodeNamed(r.id.Name); n != nil && n.ID > r.id.Node {
+		return false, refusal.New(mesh.Superseded.Next, "%s", mesh.Superseded.What)
+	}
 	l, err := membership.ReadLog(r.raft)
 	if err != nil {
 		return false, err
@@ -50,8 +53,9 @@ func damagedLog(dir string, self raid.NodeID, err error) error {
 		return refusal.New("its disks have a metadata backup: clade recover",
 			"the log of this node is damaged: %v", err)
 	}
-	return refusal.New(fmt.Sprintf("move %s away, and join the cluster as a new node, under another name and address: "+
-		"clade node invite on another node prints the command. Then attach this node's disks: clade disk attach. "+
+	return refusal.New(fmt.Sprintf("move %s away, then run clade join --replace, with a token from clade node invite "+
+		"on another node. Before clade upgrade finish, join the cluster as a new node, under another name and "+
+		"address, and attach this node's disks: clade disk attach. "+
 		"If a majority of the nodes cannot start: clade recover", dir), "the log of this node is damaged: %v", err)
 }
 

@@ -27,6 +27,7 @@ import (
 // peers is the core's side of the connections to other nodes, which package mesh makes: which one is current, and what is read and written there. The
 // core's goroutine owns it, but for members.
 type peers struct {
+	self  raid.NodeID
 	mesh  *mesh.Mesh
 	node  *core.Node
 	san   *san.SAN // its poller watches the connections that the core reads itself
@@ -47,6 +48,7 @@ type peers struct {
 
 func newPeers(r *Runtime) *peers {
 	p := &peers{mesh: r.mesh, node: r.node, san: r.san, log: r.log, beats: r.stats.beatSecs, conns: map[raid.NodeID]*mesh.Conn{}, turnover: map[raid.NodeID]*turnover{}}
+	p.self = r.id.Node
 	p.heard = p.frames
 	return p
 }
@@ -193,16 +195,26 @@ func (p *peers) follow(s *membership.State) bool {
 		return false
 	}
 	p.applied = s.Applied
-	all := make([]mesh.Peer, 0, len(s.Nodes))
-	for i := range s.Nodes {
-		all = append(all, mesh.Peer{Node: s.Nodes[i].ID, Addr: s.Nodes[i].Addr})
+	if s.NextNode <= p.self { // it replays the log from before its join, whose members may all be gone
+		return true
 	}
+	all := members(s)
 	if old := p.members.Load(); old == nil || !slices.Equal(*old, all) {
 		p.members.Store(&all)
 		p.mesh.SetPeers(all)
 	}
 	p.mesh.Follow(s)
 	return true
+}
+
+// members omits replaced nodes, which have no address.
+func members(s *membership.State) (all []mesh.Peer) {
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.Successor == 0 {
+			all = append(all, mesh.Peer{Node: n.ID, Addr: n.Addr})
+		}
+	}
+	return all
 }
 
 // problems reports nodes that refuse this one's connections.

@@ -154,7 +154,7 @@ func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 0)
 	n := l.nodes[0]
-	if err := n.r.handOver(l.within(patience), false); err != nil {
+	if err := n.r.handOver(l.within(patience), &membership.State{}, false); err != nil {
 		t.Fatal(err)
 	}
 	l.nodes[1].kill()

@@ -51,6 +51,10 @@ type Hello struct {
 
 	Proof []byte `json:"proof,omitempty"` // see secure.JoinerProof
 
+	Succeeds string       `json:"succeeds,omitempty"` // a node's name: asks for Joined.Predecessor
+	Replace  *Replacement `json:"replace,omitempty"`  // with Join
+	Survey   bool         `json:"survey,omitempty"`   // a machine that is not a member yet may answer too
+
 	Request json.RawMessage `json:"request,omitempty"`
 
 	From membership.PublicKey `json:"-"` // what the connection has proven; zero: it is a plain one, as the former release makes them
@@ -70,8 +74,17 @@ type Welcome struct {
 
 	Proof     []byte `json:"proof,omitempty"`     // see secure.MemberProof
 	Temporary bool   `json:"temporary,omitempty"` // a later attempt to join may not get Err
+	Soon      bool   `json:"soon,omitempty"`      // with Temporary: only some time has to pass
 
 	Reply json.RawMessage `json:"reply,omitempty"` // to Hello.Request
+
+	Applicant *Applicant `json:"applicant,omitempty"` // to Hello.Survey; nil: a member answers
+}
+
+// Applicant describes a machine that is not a member of any cluster.
+type Applicant struct {
+	Peers    []string `json:"peers"`
+	NotBlank string   `json:"not_blank"` // why it may have been one; empty: all its disks are blank
 }
 
 // DiskUse says what a disk is to the cluster.
@@ -98,6 +111,27 @@ type Joined struct {
 
 	NoSAN bool `json:"no_san,omitempty"` // no member has a SAN
 	NVMe  bool `json:"nvme,omitempty"`   // a member serves NVMe/TCP
+
+	Predecessor *Predecessor `json:"predecessor,omitempty"` // nil: there is no node to replace
+}
+
+// Predecessor describes the node that a machine would replace.
+type Predecessor struct {
+	Disks []KnownDisk          `json:"disks"`
+	NVMe  membership.Listeners `json:"nvme"`
+}
+
+// KnownDisk identifies a disk of the cluster.
+type KnownDisk struct {
+	ID   raid.DiskID     `json:"id"`
+	UUID membership.UUID `json:"uuid"`
+	Path string          `json:"path"` // when it was last attached
+}
+
+// Replacement turns a join into the replacement of the node with the same name.
+type Replacement struct {
+	membership.NodeClaim
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // Reason says why a node refuses a peer, and what to do. Next may be empty.
@@ -117,6 +151,7 @@ type RefusedError struct {
 	Reason
 	Duplicate bool // another process lives with the same identity
 	Temporary bool // the member is starting, or has no quorum
+	Soon      bool // see Welcome
 }
 
 // NewHello returns what this process says of itself.
@@ -190,7 +225,7 @@ func greet(c net.Conn, h Hello) (Welcome, error) {
 	}
 	switch {
 	case w.Err != "":
-		return w, &RefusedError{cmp.Or(w.Reason, Reason{What: w.Err}), w.Duplicate, w.Temporary}
+		return w, &RefusedError{cmp.Or(w.Reason, Reason{What: w.Err}), w.Duplicate, w.Temporary, w.Soon}
 	case h.Cluster != membership.UUID{} && w.Cluster != h.Cluster:
 		return w, &RefusedError{Reason: refuse("", "the node there belongs to another cluster")}
 	case h.To != 0 && w.Node != h.To:

@@ -79,6 +79,7 @@ func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
 	if err != nil {
 		w.Err = err.Error()
 		w.Reason, _ = errors.AsType[Reason](err)
+		w.Duplicate = w.Duplicate || w.Reason == Superseded // so that the process exits
 	}
 	if werr := writeHello(said, w); werr != nil || err != nil {
 		return nil, errors.Join(err, werr)
@@ -136,6 +137,8 @@ func (m *Mesh) judge(h *Hello) error {
 			"cluster %q accepts only authenticated nodes", m.opt.Self.ClusterName)
 	case h.Purpose == ForJoin:
 		return nil
+	case m.opt.Self.Node == 0:
+		return errors.New("this machine is not a node yet")
 	case h.Cluster != m.opt.Self.Cluster:
 		return fmt.Errorf("this node belongs to cluster %x, not %x", m.opt.Self.Cluster[:4], h.Cluster[:4])
 	case h.To != 0 && h.To != m.opt.Self.Node:
@@ -145,6 +148,8 @@ func (m *Mesh) judge(h *Hello) error {
 			h.Node, m.opt.Self.Node)
 	case h.Purpose != ForPeer && h.Purpose != ForDeath && h.Purpose != ForRequest:
 		return fmt.Errorf("unknown purpose %q: is the other side newer?", h.Purpose)
+	case m.former(h.Node) && m.nodeNamed(h.Name) > h.Node:
+		return Superseded
 	case m.former(h.Node):
 		return refuse("to use its machine again, join with a new data directory: clade join",
 			"node %d was removed from the cluster", h.Node)
@@ -164,4 +169,14 @@ func (m *Mesh) former(id raid.NodeID) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return uint64(id) < m.next.Load() && m.peers[id] == nil
+}
+
+// Superseded is why a node must not run from the data directory of its predecessor.
+var Superseded = Reason{What: "this data directory is obsolete: another node has taken over its name",
+	Next: "start that node instead; if it is lost too, move this directory away, then: clade join --replace"}
+
+func (m *Mesh) nodeNamed(name string) raid.NodeID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.names[name]
 }

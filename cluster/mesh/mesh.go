@@ -95,6 +95,7 @@ type Mesh struct {
 
 	mu         sync.Mutex
 	peers      map[raid.NodeID]*member
+	names      map[string]raid.NodeID // of the members
 	conns      map[*Conn]bool
 	duplicates map[raid.NodeID]duplicate
 
@@ -104,7 +105,7 @@ type Mesh struct {
 // New returns a mesh that has no connections yet, and takes none.
 func New(o Options) *Mesh {
 	m := &Mesh{opt: o, run: rand.Text(), began: link.BoottimeNs(), peers: map[raid.NodeID]*member{},
-		conns: map[*Conn]bool{}, duplicates: map[raid.NodeID]duplicate{}}
+		conns: map[*Conn]bool{}, duplicates: map[raid.NodeID]duplicate{}, names: map[string]raid.NodeID{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
@@ -127,6 +128,12 @@ func (m *Mesh) Addr() string { return m.opt.Listener.Addr().String() }
 func (m *Mesh) Follow(s *membership.State) {
 	m.applied.Store(s.Applied)
 	m.next.Store(uint64(s.NextNode))
+	m.mu.Lock()
+	clear(m.names)
+	for i := range s.Nodes {
+		m.names[s.Nodes[i].Name] = s.Nodes[i].ID
+	}
+	m.mu.Unlock()
 	if m.opt.Keys != nil && m.opt.Keys.Follow(s, m.opt.Self.Node) {
 		m.cutOff()
 	}

@@ -96,27 +96,43 @@ func (d *door) useJoinSecret(ctx context.Context, secret secure.Secret) error {
 	if secret == (secure.Secret{}) {
 		return nil
 	}
+	_, err := d.exchangeProofs(ctx, secret, mesh.Hello{})
+	return err
+}
+
+func (d *door) exchangeProofs(ctx context.Context, secret secure.Secret, h mesh.Hello) (mesh.Welcome, error) {
 	d.Plain = false
-	w, err := d.call(ctx, mesh.Hello{Proof: secure.JoinerProof(secret.Hash(), d.Key.Public)})
+	h.Proof = secure.JoinerProof(secret.Hash(), d.Key.Public)
+	w, err := d.call(ctx, h)
 	if err != nil {
-		return err
+		return w, err
 	}
 	if !hmac.Equal(w.Proof, secure.MemberProof(secret.Hash(), d.seen, d.Key.Public)) {
-		return refusal.New("check the address; if that node runs an older release, use a token: clade node invite",
+		return w, refusal.New("check the address; if that node runs an older release, use a token: clade node invite",
 			"the node at %s does not know the join secret", d.addr)
 	}
 	d.secret = secret
-	return nil
+	return w, nil
 }
 
 // temporaryError is a member's refusal that may end without the operator's help.
-type temporaryError struct{ error }
+type temporaryError struct {
+	error
+	soon bool
+}
 
 func (e temporaryError) Unwrap() error { return e.error }
 
 // Temporary reports whether a join has failed because the cluster is not up yet.
 func Temporary(err error) bool {
 	return errors.As(err, new(*UnreachableError)) || errors.As(err, new(temporaryError))
+}
+
+// Soon reports whether a join only has to wait until the node that it replaces has been silent for
+// long enough.
+func Soon(err error) bool {
+	temporary, _ := errors.AsType[temporaryError](err)
+	return temporary.soon
 }
 
 // call sends a hello with the purpose join.
@@ -128,7 +144,7 @@ func (d *door) call(ctx context.Context, h mesh.Hello) (mesh.Welcome, error) {
 	case errors.As(err, &refused):
 		err = refusal.New("", "the cluster at %s refuses: %s", d.addr, refused.Error())
 		if refused.Temporary {
-			err = temporaryError{err}
+			err = temporaryError{err, refused.Soon}
 		}
 		return w, err
 	case err != nil:
@@ -137,9 +153,9 @@ func (d *door) call(ctx context.Context, h mesh.Hello) (mesh.Welcome, error) {
 	return w, nil
 }
 
-// ask joins the cluster, or only asks about it if c is nil.
-func (d *door) ask(ctx context.Context, c *membership.NodeJoin) (mesh.Welcome, error) {
-	w, err := d.call(ctx, mesh.Hello{Join: c})
+// ask joins the cluster, or only asks about it if h has no Join.
+func (d *door) ask(ctx context.Context, h mesh.Hello) (mesh.Welcome, error) {
+	w, err := d.call(ctx, h)
 	if err != nil {
 		return w, err
 	}

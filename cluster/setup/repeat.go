@@ -30,6 +30,7 @@ type choices struct {
 	Class    membership.DiskClass `json:"class,omitempty"`
 	SecretID membership.Hash      `json:"secret_id,omitzero"`
 	Strict   bool                 `json:"strict,omitempty"`
+	Disks    []string             `json:"disks,omitempty"`
 }
 
 func saveChoices(dir string, c choices) error {
@@ -88,6 +89,12 @@ func (x *Existing) Racks() (racks []string) {
 	return racks
 }
 
+// HasDisk reports whether a path is one of the node's original or present disks.
+func (x *Existing) HasDisk(path string) bool {
+	original := x.chosen != nil && slices.Contains(x.chosen.Disks, path)
+	return original || slices.ContainsFunc(x.Disks, func(own string) bool { return SameDevice(own, path) })
+}
+
 // HasStrict reports whether on is the original or the present default of new volumes.
 func (x *Existing) HasStrict(on bool) bool {
 	original := x.chosen != nil && x.chosen.Strict
@@ -137,7 +144,7 @@ func (x *Existing) CheckCluster(ctx context.Context, addr string) error {
 		}
 	}
 	d.Want, d.secret = nil, secure.Secret{} // the member may have a new key
-	w, err := d.ask(ctx, nil)
+	w, err := d.ask(ctx, mesh.Hello{})
 	if Temporary(err) {
 		return err
 	}

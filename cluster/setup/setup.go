@@ -32,6 +32,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/membership/consensus"
+	"clade/raid"
 	"clade/store/raftlog"
 )
 
@@ -76,6 +77,8 @@ type InitOptions struct {
 	Strict bool
 	// Secret is the join secret. With one, the cluster is never open, and Init creates no token.
 	Secret secure.Secret
+	// Nodes is the number of machines that the cluster waits for: see membership.AwaitNodes.
+	Nodes int
 }
 
 // Prepared is the result of Init and Join.
@@ -84,6 +87,7 @@ type Prepared struct {
 	Identity datadir.Identity   `json:"identity"`
 	Disks    []diskformat.Added `json:"disks"`
 	Warnings []string           `json:"warnings"`
+	Replaced *Replaced          `json:"replaced,omitempty"` // nil: the node is new
 }
 
 // Init founds a cluster of one node and prepares its data directory, so that Start needs nothing else.
@@ -144,6 +148,9 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 			Feature: membership.MaxFeatureLevel, NodeName: cfg.Node, NodeKey: id.Key, Witness: opt.Witness, Node: cfg.NodeInfo(len(mtus)),
 			Public: keys.Own().Public})
 	}
+	if err == nil && opt.Nodes > 0 {
+		_, err = f.propose(&membership.AwaitNodes{Count: opt.Nodes})
+	}
 	if err == nil && opt.Strict {
 		_, err = f.propose(&membership.SetDefaultStrict{On: true})
 	}
@@ -174,10 +181,11 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	if opt.DryRun {
 		return out.foresee(opt.Disks, probes), nil
 	}
-	if err := saveChoices(opt.Dir, choices{opt.Rack, opt.Class, secretID(opt.Secret.Hash()), opt.Strict}); err != nil {
+	chosen := choices{opt.Rack, opt.Class, secretID(opt.Secret.Hash()), opt.Strict, opt.Disks}
+	if err := saveChoices(opt.Dir, chosen); err != nil {
 		return nil, err
 	}
-	return out, savePrepared(opt.Dir, cfg, id, out.Disks, membership.MaxFeatureLevel,
+	return out, savePrepared(opt.Dir, cfg, id, out.paths(), membership.MaxFeatureLevel,
 		[]membership.KeyOf{{Node: id.Node, Public: keys.Own().Public}})
 }
 
@@ -190,12 +198,8 @@ func appendDisk(done []diskformat.Added, p *diskformat.Device, id datadir.Identi
 }
 
 // savePrepared writes the files that Start reads. The identity comes last, since it turns the directory into a node's.
-func savePrepared(dir string, cfg config.Config, id datadir.Identity, disks []diskformat.Added, level int,
+func savePrepared(dir string, cfg config.Config, id datadir.Identity, paths []string, level int,
 	keys []membership.KeyOf) error {
-	paths := make([]string, 0, len(disks))
-	for _, d := range disks {
-		paths = append(paths, d.Path)
-	}
 	if err := config.SaveAt(dir, cfg, level); err != nil {
 		return err
 	}
@@ -425,6 +429,10 @@ type JoinOptions struct {
 	DryRun bool                 // as in InitOptions
 	Secret secure.Secret        // the cluster's join secret, instead of a token
 
+	// Replace lets the machine take over from a lost node of its name. An Applicant must listen.
+	Replace   bool
+	ReplaceID raid.NodeID // see membership.NodeClaim.Confirmed
+
 	// Complete fills in the settings whose defaults depend on the cluster. It may be nil.
 	Complete func(*config.Config, *mesh.Joined) error
 }
@@ -437,12 +445,12 @@ func Join(ctx context.Context, opt JoinOptions) (*Prepared, error) {
 		return nil, err
 	}
 	return inEmptyDir(opt.Dir, opt.DryRun, func(dir string) (*Prepared, error) {
-		opt.Dir = dir
-		return join(ctx, opt, cfg)
+		return join(ctx, opt, cfg, dir)
 	})
 }
 
-func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, error) {
+// join writes to dir, which is a scratch copy in a dry run.
+func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (*Prepared, error) {
 	if opt.Witness && len(opt.Disks) > 0 {
 		return nil, refusal.New("give the disks to another node", "a witness has no disks")
 	}
@@ -451,7 +459,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, e
 		return nil, err
 	}
 	out := &Prepared{Disks: []diskformat.Added{}, Warnings: advertiseWarnings(ctx, cfg.Advertise)}
-	door, err := newDoor(opt.Transport, opt.Dir, opt.Addr)
+	door, err := newDoor(opt.Transport, dir, opt.Addr)
 	if err != nil {
 		return nil, err
 	}
@@ -459,7 +467,11 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, e
 		return nil, err
 	}
 	// First ask about the cluster, so that anything that cannot work is found before the cluster has a new member.
-	w, err := door.ask(ctx, nil)
+	var question mesh.Hello
+	if opt.Replace {
+		question.Succeeds = cfg.Node
+	}
+	w, err := door.ask(ctx, question)
 	if err != nil {
 		return nil, err
 	}
@@ -480,7 +492,11 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, e
 			return nil, err
 		}
 	}
-	key, err := newNodeKey(opt.Dir)
+	chosen := choices{Rack: opt.Rack, Class: opt.Class, Disks: opt.Disks}
+	key, err := newNodeKey(dir)
+	if err == nil && w.Joined.Predecessor != nil {
+		opt.Disks, err = out.inherit(&opt, &w, key)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -491,14 +507,13 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, e
 		return nil, err
 	}
 	defer diskformat.CloseAll(probes)
+	request := mesh.Hello{Replace: out.Replaced.request(opt.DryRun), Join: &membership.NodeJoin{Name: cfg.Node,
+		Key: key, Witness: opt.Witness, Rack: opt.Rack, Node: cfg.NodeInfo(len(mtus))}}
 	if opt.DryRun {
 		out.Identity.ClusterName = w.Joined.Name
-		out.Warnings = append(out.Warnings, "the cluster checks the node's name and address only when it joins")
-		return out.foresee(opt.Disks, probes), nil
+		return out.foresee(opt.Disks, probes), door.rehearse(ctx, request, out)
 	}
-	w, err = door.ask(ctx, &membership.NodeJoin{Name: cfg.Node, Key: key, Witness: opt.Witness, Rack: opt.Rack,
-		Node: cfg.NodeInfo(len(mtus))})
-	if err != nil {
+	if w, err = door.ask(ctx, request); err != nil {
 		return nil, err
 	}
 	j := w.Joined
@@ -520,11 +535,22 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config) (*Prepared, e
 			return nil, err
 		}
 	}
-	if err := saveChoices(opt.Dir, choices{Rack: opt.Rack, Class: opt.Class}); err != nil {
+	if err := saveChoices(opt.Dir, chosen); err != nil {
 		return nil, err
 	}
 	out.Identity = id
-	return out, savePrepared(opt.Dir, cfg, id, out.Disks, j.FeatureLevel, j.Keys)
+	return out, savePrepared(opt.Dir, cfg, id, out.paths(), j.FeatureLevel, j.Keys)
+}
+
+// rehearse is the cluster's part of a dry run.
+func (d *door) rehearse(ctx context.Context, request mesh.Hello, out *Prepared) (err error) {
+	if request.Replace == nil {
+		out.Warnings = append(out.Warnings, "the cluster checks the node's name and address only when it joins")
+	} else if _, err = d.ask(ctx, request); Soon(err) {
+		out.Warnings = append(out.Warnings, "the command first waits until the node has been silent for a minute")
+		return nil
+	}
+	return err
 }
 
 // checkFit returns an error if the cluster at addr cannot support the new node's settings.
@@ -549,7 +575,8 @@ func (d *door) needed(ctx context.Context, p *diskformat.Device) error {
 		return refusal.New("ask a node of this release, or join without the disk", "disk %s holds %s, and the node at %s is too old to say whether it is needed",
 			p.Path, p.Holds, d.addr)
 	}
-	return p.Judge(*w.Use, "join without it; to use it as it is, start the node, then: "+
+	return p.Judge(*w.Use, "if this machine was reinstalled, join under its previous name with --replace; otherwise "+
+		"join without it; to use it as it is, start the node, then: "+
 		refusal.Command("disk", "attach", w.Use.Disk, p.Path))
 }
 

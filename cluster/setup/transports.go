@@ -26,7 +26,7 @@ func Describe(ctx context.Context, addr string, secret secure.Secret) (*mesh.Joi
 	if err := d.useJoinSecret(ctx, secret); err != nil {
 		return nil, err
 	}
-	w, err := d.ask(ctx, nil)
+	w, err := d.ask(ctx, mesh.Hello{})
 	return w.Joined, err
 }
 

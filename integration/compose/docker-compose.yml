@@ -15,6 +15,11 @@ x-clade: &clade
 x-node: &node
   <<: *clade
   environment: {CLADE_MACHINE: ""} # each container plays a machine
+  entrypoint: [/clade, join, --serve, --peers, "n1-cluster:7770,n2-cluster:7770,n3-cluster:7770",
+    --secret-file, /run/secrets/join, --cluster, compose, --shelf, "7", --listen, "0.0.0.0:7770",
+    --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}",
+    --admin-page, none]
+  secrets: [join]
   stop_grace_period: 20s # a node hands its volumes over first
   cpu_shares: 8192 # eight times what others get where processors are busy: a node that does not run loses its lease
   healthcheck: # of this node, not of the cluster: that the others are gone is no reason to restart it
@@ -31,9 +36,7 @@ services:
       context: ../..
       dockerfile: integration/compose/Dockerfile
       target: ${CLADE_STAGE:-release}
-    command: [init, --serve, --node, n1, --cluster, compose, --shelf, "7", --listen, "0.0.0.0:7770", --advertise, "n1-cluster:7770",
-      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}",
-      --admin-page, none]
+    command: [--node, n1, --advertise, "n1-cluster:7770"]
     volumes: ["n1:/var/lib/clade"]
     networks:
       san:
@@ -42,9 +45,7 @@ services:
 
   n2:
     <<: *node
-    command: [join, "n1-cluster:7770", --serve, --node, n2, --listen, "0.0.0.0:7770", --advertise, "n2-cluster:7770",
-      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}",
-      --admin-page, none]
+    command: [--node, n2, --advertise, "n2-cluster:7770"]
     volumes: ["n2:/var/lib/clade"]
     networks:
       san:
@@ -54,9 +55,7 @@ services:
 
   n3:
     <<: *node
-    command: [join, "n1-cluster:7770", --serve, --node, n3, --listen, "0.0.0.0:7770", --advertise, "n3-cluster:7770",
-      --san, "${CLADE_SAN:-10.78.0.0/24}", --disk, /var/lib/clade/disk, --disk-size, "${CLADE_DISK:-768MiB}",
-      --admin-page, none]
+    command: [--node, n3, --advertise, "n3-cluster:7770"]
     volumes: ["n3:/var/lib/clade"]
     networks:
       san:
@@ -94,6 +93,10 @@ networks:
     ipam:
       config: [{subnet: "${CLADE_CLUSTER:-10.77.0.0/24}"}]
   outside: # to S3 servers
+
+secrets:
+  join:
+    file: ${CLADE_SECRET:-./example.secret}
 
 volumes:
   n1:

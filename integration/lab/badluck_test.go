@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"clade/aoe/initiator"
-	"clade/cluster/core/report"
 	"clade/integration/manual"
 	"clade/integration/wait"
 	"clade/raid"
@@ -35,14 +34,7 @@ var mishaps = []mishap{
 	{heading: "Replace a disk that is about to fail", happens: func(d *dialogue) { d.l.emptyDisk(d.t, "n3", 1) }},
 	{heading: "Replace a failed node", happens: func(d *dialogue) {
 		must(d.t, d.l.Do(FaultKillAll, "n2"))
-		must(d.t, d.l.newMachine(1)) // n4
-	}},
-	{heading: "Rejoin a node that lost its data directory", happens: func(d *dialogue) {
-		must(d.t, d.l.Do(FaultKillAll, "n2"))
 		must(d.t, d.l.loseDirectory("n2"))
-		must(d.t, Await(within(d.t, ample), d.l, "n2 is known to be down: until then its disks are taken for open there", func(s *NodeStatus) bool {
-			return slices.ContainsFunc(s.Nodes, func(n report.NodeStatus) bool { return n.Name == "n2" && n.State == "down" })
-		}))
 	}},
 	{heading: "Recover from a lost quorum", stops: "n3", happens: func(d *dialogue) {
 		must(d.t, d.l.AwaitCopies(within(d.t, ample)))

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 
 	"clade/membership"
 	"clade/membership/placement"
@@ -36,6 +37,10 @@ func NewVolume(s *membership.State, health DiskHealth, wanted membership.Create)
 	if wanted.Layout.K > 0 {
 		offer, _ := offerFor(s, wanted)
 		return offer, nil
+	}
+	if count := membership.AwaitedNodes(s); count > 0 {
+		return Offer{}, &NoLayoutError{What: fmt.Sprintf("the cluster still waits for %d of its machines", count),
+			Next: "start all machines that --peers lists, or choose the layout with --layout"}
 	}
 	choice := layoutChoice{state: s, health: health, racks: true}
 	preferred, err := choice.complete(wanted)

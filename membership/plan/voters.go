@@ -57,6 +57,12 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 				keyOf("remove", n.ID)
 		case n.Leaving && votes && len(s.Voters.Cur) > 1:
 			next := slices.DeleteFunc(slices.Clone(s.Voters.Cur), func(id raid.NodeID) bool { return id == n.ID })
+			if successor := s.Node(n.Successor); successor != nil && awaitsVote(s, successor) {
+				if !mayVote(successor, h, v, nowNs) {
+					continue // meanwhile, status shows that a voter is missing
+				}
+				next = append(next, successor.ID)
+			}
 			if !(membership.Voters{Cur: next}).Majority(func(id raid.NodeID) bool {
 				return alive(s.Node(id), h.node(id), nowNs)
 			}) {
@@ -92,6 +98,11 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 		}
 	}
 	return Decision{}, ""
+}
+
+// awaitsVote reports whether the successor of a replaced voter is to take over its vote.
+func awaitsVote(s *membership.State, successor *membership.Node) bool {
+	return !successor.Leaving && !slices.Contains(s.Voters.Cur, successor.ID) && !rule.Off("REPLACE_SWAP")
 }
 
 // mayVote reports whether a node without a vote is up and has caught up.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"clade/cluster/refusal"
+	"clade/membership"
 )
 
 // RefusedKey is the key of the problem that this node was removed, or is not admitted.
@@ -25,11 +26,18 @@ func (w *View) admissionProblems(out *Status) {
 // nodeProblems reports a missing quorum and missing nodes.
 func (w *View) nodeProblems(out *Status) {
 	moved := out.Leader == 0 && w.leaderProblems(out)
+	if count := membership.AwaitedNodes(w.State); count > 0 {
+		out.add("awaited-nodes", "start all machines that --peers lists; their logs say what they wait for",
+			"the cluster still waits for %d of its machines, so volumes have no default layout", count)
+	}
 	out.quorumNotices()
 	refused := w.Refused != nil
 	for i := range out.Nodes {
 		switch x := &out.Nodes[i]; {
 		case x.State == "up":
+		case w.State.Node(x.ID).Successor != 0:
+			out.add(nodeKey(x), "nothing: it is removed as soon as its successor runs and votes",
+				"node %s was replaced, and has yet to leave the cluster", x.Name)
 		case x.ID != out.Self && moved:
 			out.add(nodeKey(x), "start it, unless it runs at another address", "node %s does not answer at %s", x.Name,
 				x.Addr)

@@ -46,3 +46,19 @@ func UnclearPort(addr string) (host, port string) {
 	}
 	return addr[:i], addr[i+1:]
 }
+
+// MoveTo changes the advertised cluster address, and the listeners that were on its host.
+func (c *Config) MoveTo(advertise string) {
+	advertise = WithPort(advertise)
+	from, _, _ := net.SplitHostPort(c.Advertise)
+	to, _, _ := net.SplitHostPort(advertise) // Validate reports a malformed address
+	if c.Listen == c.Advertise {
+		c.Listen = advertise
+	}
+	c.Advertise = advertise
+	for i, address := range c.NVMe.Listen {
+		if host, port, _ := net.SplitHostPort(address); host == from {
+			c.NVMe.Listen[i] = net.JoinHostPort(to, port)
+		}
+	}
+}

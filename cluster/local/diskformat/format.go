@@ -157,6 +157,25 @@ func (p *Device) begunBefore() bool {
 	return err == nil && n == 0
 }
 
+// Identify returns the UUID of the intact disk of a cluster at a path, or zero. unfinished says
+// that an earlier attempt to prepare the node with this key has formatted the disk.
+func Identify(path string, cluster, key membership.UUID) (id membership.UUID, unfinished bool, err error) {
+	p, err := Probe(path, cluster)
+	if err != nil {
+		return id, false, err
+	}
+	if p.uuid = newDiskUUID(key, path); p.MayBeOf(cluster) && !p.repairable {
+		id, unfinished = p.Ident.UUID, p.begunBefore()
+	}
+	return id, unfinished, p.close()
+}
+
+// IsBlank reports whether a device can be read, and holds nothing.
+func IsBlank(path string) bool {
+	p, err := Probe(path, membership.UUID{})
+	return err == nil && p.close() == nil && p.Holds == ""
+}
+
 // diskFileLeast is the smallest disk file that is made, safely above what store.Format needs. A smaller one would only be in the way of the next
 // attempt.
 const diskFileLeast = 16 << 20

@@ -99,7 +99,9 @@ func saveKeys(path string, keys []*secure.Key) error {
 
 // Begin prepares the keys of a starting node, before its first connection. Members refuse connections of a node that has lost its key.
 func (k *Keyring) Begin(s *membership.State, self raid.NodeID) error {
-	k.Follow(s, self)
+	if s.Node(self) != nil || s.Former(self) { // otherwise the keys from the join are newer
+		k.Follow(s, self)
+	}
 	if k.written != nil {
 		return nil // Save writes what is new
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"net"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,9 @@ func (f *nodeFlags) followCluster(cluster *mesh.Joined) {
 		f.transports.san = []string{noSAN}
 	}
 	f.joins.members = cluster.Members
+	if cluster.Predecessor != nil {
+		f.joins.inherited = cluster.Predecessor.NVMe.List()
+	}
 	f.joins.needsIP = len(cluster.Members) > 0 && !membership.CapNamedListeners.At(cluster.FeatureLevel)
 }
 
@@ -30,10 +34,13 @@ func (f *nodeFlags) defaultListener(cmd *cobra.Command) (err error) {
 	}
 	own := config.Config{Listen: f.listen, Advertise: f.advertise}.WithDefaults()
 	port := config.NVMePort
-	for _, member := range f.joins.members {
-		if member.Addr != own.Advertise && hostOf(member.Addr) == hostOf(own.Advertise) {
+	for _, other := range f.joins.earlier(own.Advertise) {
+		if other != own.Advertise && hostOf(other) == hostOf(own.Advertise) {
 			port++
 		}
+	}
+	if len(f.joins.inherited) > 0 { // hosts keep trying that port
+		port = int(f.joins.inherited[0].Port())
 	}
 	for _, address := range []string{own.Listen, own.Advertise} {
 		host := hostOf(address)
@@ -51,6 +58,18 @@ func (f *nodeFlags) defaultListener(cmd *cobra.Command) (err error) {
 	}
 	return cli.WrongUsage(cmd, "%q has no IP address to serve NVMe/TCP on: give --nvme IP:4420, or --nvme none",
 		own.Advertise)
+}
+
+// earlier returns the addresses of the nodes before this one. Peers join simultaneously, so their
+// order is that of the list.
+func (t *joinTarget) earlier(own string) (addresses []string) {
+	if i := slices.Index(t.peers, own); i >= 0 {
+		return t.peers[:i]
+	}
+	for _, member := range t.members {
+		addresses = append(addresses, member.Addr)
+	}
+	return addresses
 }
 
 // completeTransports is setup.JoinOptions.Complete. For init, cluster is empty.

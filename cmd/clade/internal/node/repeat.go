@@ -31,7 +31,7 @@ func (f *nodeFlags) repeat(cmd *cobra.Command) error {
 	out := &setup.Prepared{Identity: node.Identity, Disks: []diskformat.Added{}}
 	out.Warnings = f.compareMetadata(node, &differences)
 	for _, path := range f.disks {
-		if !slices.ContainsFunc(node.Disks, func(own string) bool { return setup.SameDevice(own, path) }) {
+		if !node.HasDisk(path) {
 			differences = append(differences, path+" is not one of its disks")
 		}
 		differences.Add(setup.CheckFileSize(path, f.diskBytes))
@@ -101,7 +101,7 @@ func (f *nodeFlags) compareMetadata(node *setup.Existing, d *cli.Differences) []
 	compare("--class", node.Classes(), f.class)
 	const advice = " (to set it: clade node invite --secret-file FILE)"
 	switch has, known := node.HasSecret(f.script.secret); {
-	case has || f.script.secretFile == "" || f.joins.addr != "": // a member needs no secret
+	case has || f.script.secretFile == "" || f.joins.addr != "" || len(f.joins.peers) > 0: // a member needs no secret
 	case known:
 		*d = append(*d, "the cluster does not have this join secret"+advice)
 	default:

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -34,6 +35,8 @@ type serveFlags struct {
 	admin                      adminFlags
 	listen, advertise          string
 	transports                 transportFlags
+	peers                      []string
+	listed                     listedDisks
 	stopWait                   time.Duration
 }
 
@@ -80,6 +83,8 @@ it waits for, and SIGINT ends the wait. The packaged service waits for up to 2 m
 	fl.StringVar(&f.logLevel, "log-level", "", "override log.level in config.toml: debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "", "override log.format in config.toml: text or json")
 	f.admin.add(fl, true)
+	fl.StringSliceVar(&f.peers, "peers", nil, "override peers in config.toml; listeners then follow --advertise")
+	f.listed.addFlags(fl)
 	addStopWaitFlag(fl, &f.stopWait)
 	fl.BoolVar(&f.worker, "worker", false, "be the worker, without a guardian")
 	fl.BoolVar(&f.volatileCache, "volatile-cache", false, "lose unsynced writes when killed, as in a power cut")
@@ -105,8 +110,12 @@ func (f *serveFlags) config() (config.Config, error) {
 			*p = v
 		}
 	}
-	set(&c.Listen, f.listen)
-	set(&c.Advertise, f.advertise)
+	if len(f.peers) > 0 {
+		c.Peers = config.Config{Peers: trimmed(f.peers)}.WithDefaults().Peers
+		c.MoveTo(cmp.Or(f.advertise, c.Advertise))
+	}
+	set(&c.Listen, config.WithPort(f.listen))
+	set(&c.Advertise, config.WithPort(f.advertise))
 	set(&c.Log.Level, f.logLevel)
 	set(&c.Log.Format, f.logFormat)
 	f.admin.apply(&c.Admin)
@@ -211,6 +220,8 @@ func (f *serveFlags) workerArgs() []string {
 	add("--san", strings.Join(f.transports.san, ","))
 	add("--nvme", strings.Join(f.transports.nvme, ","))
 	add("--nvme-advertise", strings.Join(f.transports.nvmeAdvertise, ","))
+	add("--peers", strings.Join(f.peers, ","))
+	args = append(args, f.listed.args()...)
 	args = append(args, f.admin.args()...)
 	if f.stopWait != 0 {
 		add("--stop-wait", f.stopWait.String())
@@ -264,6 +275,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 		return ctl.LocalError(err)
 	}
 	systemd.ready(log)
+	go f.listed.add(cmd.Context(), r, f.dir, log)
 	select {
 	case <-r.Done():
 		return ctl.LocalError(r.Err()) // a second process of the same node is refused, not restarted

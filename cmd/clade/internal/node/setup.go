@@ -6,16 +6,17 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
-	"clade/aoe"
 	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/mesh"
@@ -26,6 +27,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
+	"clade/raid"
 )
 
 // joinAgain is the pause between the attempts of a join that waits.
@@ -56,8 +58,13 @@ type nodeFlags struct {
 // joinTarget is the cluster that join asks. For init, it is empty.
 type joinTarget struct {
 	addr    string      // of a member, or a token
+	peers   []string    // instead of addr
 	members []mesh.Peer // once the cluster has answered
 	needsIP bool        // the node may be downgraded to a release without names in nvme.listen
+
+	replace   bool
+	replaceID uint64
+	inherited []netip.AddrPort // the NVMe/TCP addresses of the replaced node
 }
 
 // scriptFlags let init and join run unattended, repeatedly, and in any order.
@@ -112,7 +119,7 @@ func trimmed(list []string) (out []string) {
 func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
 	f.disks = trimmed(f.disks)
 	c := config.Config{Node: f.node, Machine: cmp.Or(f.machine, os.Getenv(config.MachineVariable)),
-		Listen: f.listen, Advertise: f.advertise}
+		Listen: f.listen, Advertise: f.advertise, Peers: f.joins.peers}
 	if err := f.transports.apply(&c); err != nil {
 		return c, err
 	}
@@ -145,8 +152,7 @@ func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
 // NewInitCommand returns 'clade init'.
 func NewInitCommand() *cobra.Command {
 	var f nodeFlags
-	var name string
-	var shelf, sectors uint
+	var cluster clusterFlags
 	var undo bool
 	cmd := &cobra.Command{
 		Use:   "init",
@@ -166,66 +172,35 @@ init prepares the data directory, from which 'clade serve --dir DIR' runs the no
 With --san none, hosts use only NVMe/TCP, and the node needs no privileges. If the
 machines can be paused, as in a cloud, add --strict: see clade volume default-strict.
 
-With --serve, init also runs the node. A container can use this command at every
-start: if the directory is already prepared, the command only runs the node.`,
+With --serve, init also runs the node; if the directory is prepared, it only does that.
+In containers and boot scripts, use 'clade join --peers' instead: on a replaced machine,
+init would create a second cluster.`,
 		Example: `  clade init
   clade init --dir /var/lib/clade --cluster lab --shelf 7 --node n1 \
         --advertise 10.0.0.1:7770 --san eth1 --disk /dev/sdb
   clade init --san none --nvme 10.0.1.11:4420 --strict`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if shelf > 0xFFFF {
-				return cli.WrongUsage(cmd, "--shelf %d: choose a number up to 65534", shelf)
-			}
-			if err := aoe.ValidateAddress(uint16(shelf), 0); err != nil {
-				return cli.WrongUsage(cmd, "%w", err)
-			}
-			if sectors > 255 {
-				return cli.WrongUsage(cmd, "--sectors %d: at most 255", sectors)
+			if err := cluster.check(cmd); err != nil {
+				return err
 			}
 			if undo {
 				return f.undo(cmd)
 			}
-			find := func() error { return f.find(cmd, "", name, &shelf) }
-			return f.run(cmd, find, func(cfg config.Config) error {
-				if err := f.completeTransports(cmd, &cfg, &mesh.Joined{}); err != nil {
-					return err
-				}
-				out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: name, Shelf: uint16(shelf), SectorCount: uint8(sectors),
-					Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
-					Secret: f.script.secret, Strict: f.strict,
-					Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class), DryRun: f.dryRun})
-				if err != nil {
-					return ctl.SayDestroy(cmd, args, err)
-				}
-				if f.dryRun {
-					return f.printDryRun(cmd, out, "Cluster "+name+" is created, with node "+cfg.Node+".")
-				}
-				if len(cfg.SAN) == 0 && len(cfg.NVMe.Listen) > 0 {
-					note := strictAdvice
-					if f.strict {
-						note = "new volumes are strict"
-					}
-					return f.print(cmd, out, "cluster "+name+" is created, for NVMe/TCP hosts only\n"+note)
-				}
-				return f.print(cmd, out, fmt.Sprintf("cluster %s is created: shelf %d, requests of up to %d sectors",
-					name, shelf, out.Identity.SectorCount))
-			})
+			find := func() error { return f.find(cmd, "", cluster.name, &cluster.shelf) }
+			return f.run(cmd, find, func(cfg config.Config) error { return f.create(cmd, &cluster, cfg) })
 		},
 	}
 	f.add(cmd)
-	cmd.Flags().StringVar(&name, "cluster", "clade", "name of the cluster")
-	cmd.Flags().UintVar(&shelf, "shelf", 1, "shelf (AoE major) of the cluster; no other target on the SAN may have it")
-	cmd.Flags().BoolVar(&f.strict, "strict", false, "make new volumes strict by default, for nodes in virtual machines")
-	cli.OtherName(cmd, "default-strict", "strict")
+	cluster.add(cmd, &f.strict)
 	cmd.Flags().BoolVar(&undo, "undo", false, "undo init, for a cluster of one stopped node without volumes")
-	cmd.Flags().UintVar(&sectors, "sectors", 0, "largest request in sectors (default: what the SAN interfaces' MTU carries, at most 16)")
 	return cmd
 }
 
 // NewJoinCommand returns 'clade join'.
 func NewJoinCommand() *cobra.Command {
 	var f nodeFlags
+	var cluster clusterFlags
 	cmd := &cobra.Command{
 		Use:   "join TOKEN",
 		Short: "Join this node to a cluster, with a token from 'clade node invite'",
@@ -243,16 +218,37 @@ without a SAN, the node serves NVMe/TCP by default.
 join prepares the data directory, from which 'clade serve --dir DIR' runs the node.
 It is safe to run the command again after a failure.
 
-With --serve, join waits until the member answers, and then runs the node. A container
-can use this command at every start: if the directory is already prepared, the command
-only runs the node.`,
+With --replace, a reinstalled or new machine takes over from the node with the same name
+and address, once that has been silent for a minute. The node's own disks keep their
+data, and blank disks become spares. If no node has the name, the machine simply joins.
+
+With --serve, join waits until the member answers, and then runs the node. If the
+directory is already prepared, it only runs the node.
+
+With --peers instead of TOKEN, one command suits every machine at every start. It waits,
+and joins through any peer that is a member, as with --replace. Only if all peers answer
+and have blank disks does the first one create the cluster, with --cluster, --shelf,
+--sectors and --strict. --advertise defaults to this machine's entry in the list.`,
 		Example: `  clade join 10.0.0.1:7770/VnJ2wQ...
   clade join - < token-file
+  clade join --serve --peers 10.0.0.1,10.0.0.2,10.0.0.3 --secret-file join.secret \
+        --san none --disk /dev/sdb
   clade join 10.0.0.1:7770 --secret-file join.secret --wait --if-not-exists
   clade join 10.0.0.1:7770/VnJ2wQ... --dir /var/lib/clade --node n2 \
         --advertise 10.0.0.2:7770 --san eth1 --disk /dev/sdb`,
-		Args: cli.ExactArgs(1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("peers") {
+				return cmp.Or(cli.ExactArgs(1)(cmd, args), cluster.refuse(cmd))
+			}
+			if len(args) > 0 {
+				return cli.WrongUsage(cmd, "give either --peers, separated by commas, or a token or address")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return f.joinPeers(cmd, &cluster)
+			}
 			token, err := takeToken(cmd, args)
 			if err != nil {
 				return err
@@ -263,22 +259,25 @@ only runs the node.`,
 			f.joins.addr = token
 			find := func() error { return f.find(cmd, token, "", nil) }
 			return f.run(cmd, find, func(cfg config.Config) error {
-				out, err := f.join(cmd, setup.JoinOptions{Dir: f.dir, Addr: token, Witness: f.witness, Config: cfg, Disks: f.disks, DiskBytes: f.diskBytes,
-					Force: f.force, Destroy: f.destroy, Class: membership.DiskClass(f.class),
-					Rack: f.rack, DryRun: f.dryRun, Secret: f.script.secret})
+				out, err := f.join(cmd, cfg)
 				if err != nil {
 					return ctl.SayDestroy(cmd, args, err)
 				}
 				if f.dryRun {
 					return f.printDryRun(cmd, out, "Node "+cfg.Node+" joins cluster "+out.Identity.ClusterName+".")
 				}
-				return f.print(cmd, out, fmt.Sprintf("node %s is member %d of cluster %s, shelf %d", cfg.Node, out.Identity.Node, out.Identity.ClusterName,
-					out.Identity.Shelf))
+				return f.printJoined(cmd, out)
 			})
 		},
 	}
 	f.add(cmd)
 	f.script.wait.AddFlags(cmd, "the cluster answers")
+	cluster.add(cmd, &f.strict)
+	cmd.Flags().StringSliceVar(&f.joins.peers, "peers", nil,
+		"cluster addresses of all machines, in the same order on each (implies --replace)")
+	cmd.Flags().BoolVar(&f.joins.replace, "replace", false, "take over from a lost node with the same name and address")
+	cmd.Flags().Uint64Var(&f.joins.replaceID, "replace-id", 0,
+		"confirm that the node with this id is gone, and that no disk is a copy (implies --replace)")
 	return cmd
 }
 
@@ -338,45 +337,107 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	if !f.serve {
 		return nil
 	}
+	return f.runNode(cmd)
+}
+
+// runNode replaces this process by 'clade serve'.
+func (f *nodeFlags) runNode(cmd *cobra.Command) error {
 	s := serveFlags{dir: f.dir, listen: f.listen, advertise: f.advertise, transports: f.transports, admin: f.admin,
-		stopWait: f.script.stopWait}
+		stopWait: f.script.stopWait, peers: f.joins.peers}
+	if len(s.peers) > 0 {
+		if _, err := f.config(cmd); err != nil { // it parses the disks' paths and size
+			return err
+		}
+		s.listed = listedDisks{paths: f.disks, bytes: f.diskBytes, class: f.class}
+	}
 	return s.become()
 }
 
-func (f *nodeFlags) join(cmd *cobra.Command, opt setup.JoinOptions) (out *setup.Prepared, _ error) {
+func (f *nodeFlags) printJoined(cmd *cobra.Command, out *setup.Prepared) error {
+	id := out.Identity
+	done := fmt.Sprintf("node %s is member %d of cluster %s, shelf %d", id.Name, id.Node, id.ClusterName, id.Shelf)
+	return f.print(cmd, out, done)
+}
+
+// join returns nothing if this machine is the peer that is to create the cluster.
+func (f *nodeFlags) join(cmd *cobra.Command, cfg config.Config) (out *setup.Prepared, _ error) {
+	opt := setup.JoinOptions{Dir: f.dir, Addr: f.joins.addr, Witness: f.witness, Config: cfg, Rack: f.rack,
+		Disks: f.disks, DiskBytes: f.diskBytes, Class: membership.DiskClass(f.class),
+		Force: f.force, Destroy: f.destroy, DryRun: f.dryRun, Secret: f.script.secret}
 	opt.Complete = func(c *config.Config, cluster *mesh.Joined) error { return f.completeTransports(cmd, c, cluster) }
+	opt.Replace = f.joins.replace || f.joins.replaceID != 0
+	opt.ReplaceID = raid.NodeID(f.joins.replaceID)
+	applicant := setup.Applicant{Dir: opt.Dir, Config: cfg, Secret: opt.Secret}
+	defer applicant.Close()
 	err := f.retry(cmd, func(ctx context.Context) (err error) {
-		out, err = setup.Join(ctx, opt)
+		if opt.Replace && !opt.DryRun {
+			if err := applicant.Listen(); err != nil {
+				return err
+			}
+		}
+		if len(f.joins.peers) > 0 {
+			out, err = joinAny(ctx, &applicant, opt)
+		} else {
+			out, err = setup.Join(ctx, opt)
+		}
 		return err
 	})
 	return out, err
 }
 
-func (f *nodeFlags) waits(cmd *cobra.Command) bool { return f.serve || f.script.wait.Wanted(cmd) }
+func (f *nodeFlags) waits(cmd *cobra.Command) bool {
+	return f.serve || f.script.wait.Wanted(cmd) || len(f.joins.peers) > 0
+}
 
 // retry sends a request to the cluster. With --wait or --serve, it repeats the request until the
 // cluster is up, because all machines may have been started simultaneously.
 func (f *nodeFlags) retry(cmd *cobra.Command, request func(context.Context) error) error {
-	if !f.waits(cmd) {
+	if !f.waits(cmd) && !f.joins.replace {
 		return request(cmd.Context())
+	}
+	waitsFor := setup.Soon
+	if f.waits(cmd) {
+		waitsFor = setup.Temporary
 	}
 	// As process 1 of a container a signal without a handler would not end it.
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
 	waiting, cancel := f.script.wait.Limit(ctx, cmd) // the timeout does not abort a join that has begun
 	defer cancel()
-	for said := false; ; said = true {
+	said := map[string]bool{}
+	for {
 		err := request(ctx)
-		if !setup.Temporary(err) || ctx.Err() != nil {
+		if !waitsFor(err) || ctx.Err() != nil {
 			return err
 		}
-		if !said {
+		if reason := strings.Map(dropDigit, err.Error()); !said[reason] {
+			said[reason] = true
 			fmt.Fprintln(cmd.ErrOrStderr(), "waiting:", err)
 		}
 		if !poll.Sleep(waiting, joinAgain) {
 			return fmt.Errorf("stopped waiting: %w", err)
 		}
 	}
+}
+
+// dropDigit makes errors equal that differ only in a source port.
+func dropDigit(r rune) rune {
+	if unicode.IsDigit(r) {
+		return -1
+	}
+	return r
+}
+
+// inheritance says what a node takes over from the one that it replaces.
+func inheritance(p *setup.Prepared) (lines []string) {
+	if p.Replaced == nil {
+		return nil
+	}
+	lines = append(lines, "It replaces the node of that name, whose key is revoked.")
+	for _, path := range p.Replaced.Kept {
+		lines = append(lines, "Disk "+path+" keeps its data.")
+	}
+	return lines
 }
 
 func printWarnings(cmd *cobra.Command, p *setup.Prepared) {
@@ -394,6 +455,9 @@ func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) er
 	t := ctl.Target{JSON: f.json}
 	return t.Print(cmd, result, func(w io.Writer) {
 		fmt.Fprintln(w, done)
+		for _, line := range inheritance(p) {
+			fmt.Fprintln(w, line)
+		}
 		for i := range p.Disks {
 			ctl.PrintNewDisk(w, cmd.ErrOrStderr(), p.Disks[i])
 		}
@@ -413,6 +477,7 @@ func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) er
 
 func (f *nodeFlags) printDryRun(cmd *cobra.Command, p *setup.Prepared, effect string) error {
 	result := cli.Effects(effect)
+	result.Effects = append(result.Effects, inheritance(p)...)
 	for i := range p.Disks {
 		result.Effects = append(result.Effects, ctl.FormatEffect(&p.Disks[i]))
 	}
