@@ -88,6 +88,15 @@ func (b backend) Barrier(ctx context.Context) error {
 	return err
 }
 
+var _ service.LagChecker = backend{}
+
+func (b backend) UpToDate(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	_, err := outcome(b.s.node.Admin(ctx, wire.AdminRequest{Kind: wire.KindLagCheck}))
+	return err == nil
+}
+
 func (b backend) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

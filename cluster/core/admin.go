@@ -34,6 +34,8 @@ type adminOpen struct {
 	current bool // this node has applied everything that was committed before the request came: see adminStep
 	fence   fenceWait
 	survey  rewindSurvey
+
+	notAhead []raid.NodeID // the nodes that have confirmed a lag check
 }
 
 func (a *adminOpen) is(r *wire.AdminRequest) bool { return a.req.From == r.From && a.req.ID == r.ID }
@@ -169,6 +171,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 				q.Clone.Volume.Slot))
 		}
 	case r.Kind == "delete" || r.Kind == "control" || r.Kind == "scrub" || r.Kind == wire.KindPlanRewind:
+	case r.Kind == wire.KindLagCheck:
 	case r.Kind == kindFence && r.Index != 0:
 	default:
 		err = fmt.Errorf("unknown request %q", r.Kind)
@@ -270,6 +273,8 @@ func (n *Node) adminStep() {
 			n.deleteVolume(a, lead)
 		case "control", "scrub", "snapshot":
 			n.askOwner(a.req)
+		case wire.KindLagCheck:
+			askLogEnds(n, a.req)
 		case wire.KindPlanRewind:
 			n.surveyStep(a.req)
 		case wire.KindGroup:

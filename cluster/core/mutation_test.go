@@ -27,6 +27,7 @@ func TestMutations(t *testing.T) {
 		"N5_FRAMES":   "TestNoFrameOvertakesADiscard",
 		"N15_IN_USE":  "TestAnOldKeyExpiresWhenNoPathUsesIt",
 		"N15_NEW_KEY": "TestAnOldKeyStaysUntilTheHostHasUsedTheNewestOne",
+		"LAG_CHECK":   "TestALagCheckWritesNothingAndNoticesALag",
 		"N9_RANGE":    "TestANewSizeWaitsForBackups",
 		"N9_PLACED":   "TestANewSizeWaitsForBackups",
 		"N9_GROWING":  "TestANewSizeWaitsForBackups",

@@ -277,6 +277,8 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 		n.adminFrom(r)
 	case m.AdminReply != nil:
 		switch r, ok := n.admin.ended(n.opt.ID, *m.AdminReply); {
+		case ok && r.Kind == wire.KindLagCheck:
+			countLogEnd(n, r, from, *m.AdminReply)
 		case ok && m.AdminReply.Applied > n.group.Applied():
 			n.admin.sent(n.now-adminRetryNs+askAgainNs, r, 0) // the leader then repeats its reply
 		case ok:

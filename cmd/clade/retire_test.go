@@ -3,6 +3,8 @@ package main
 import (
 	"strings"
 	"testing"
+
+	"clade/integration/wait"
 )
 
 // A volume that needs every node must not keep the other volumes from being rebuilt.
@@ -34,4 +36,32 @@ func TestAFailedNodeRetiresAlthoughOneVolumeNeedsAllNodes(t *testing.T) {
 		"is being retired")
 	s.until("mirror", func() string { return run("volume list --filter health=healthy") })
 	expect("volume list --filter health=degraded", "wide")
+}
+
+func TestEndedOperationsCanBePolled(t *testing.T) {
+	t.Parallel()
+	s := threeNodes(t)
+	applied := func() uint64 {
+		state, err := s.nodes["n2"].State(t.Context())
+		s.check(err)
+		return state.Applied
+	}
+	get := func(node, id string) string {
+		_, output := s.tryRequest(node, "GET /v1/operations/"+id, false)
+		return output
+	}
+	const done = `"state":"done"`
+	s.expect("n1", "drain n3")
+	wait.Until(t, "polls write nothing to the Raft log", func() bool { // other entries may come between
+		before := applied()
+		for range 3 {
+			s.until(done, func() string { return get("n2", "drain-3") })
+		}
+		return applied() == before
+	})
+
+	s.expect("n1", "node retire n3")
+	s.until(done, func() string { return get("n1", "retire-3") })
+	s.await("n3", "status --json", `"leader": 0`)
+	s.until(done, func() string { return get("n3", "retire-3") })
 }

@@ -77,6 +77,20 @@ func (g gateway) latest(ctx context.Context) (*Status, error) {
 	return g.status(ctx)
 }
 
+// LagChecker is a Backend that can rule out a lag without writing to the Raft log.
+type LagChecker interface {
+	// UpToDate returns true only if the node has applied all that was committed before the call.
+	UpToDate(ctx context.Context) bool
+}
+
+// catchUp is a barrier for requests that clients poll. It writes only if the node may lag.
+func (g gateway) catchUp(ctx context.Context) error {
+	if node, ok := g.node.(LagChecker); ok && node.UpToDate(ctx) {
+		return nil
+	}
+	return g.node.Barrier(ctx)
+}
+
 // OlderBarrier is Backend.Barrier for feature levels without that command. Before a node denies
 // that a volume exists, it catches up with the Raft log.
 func OlderBarrier(ctx context.Context, node Backend) error {

@@ -85,6 +85,9 @@ func (g gateway) operations(ctx context.Context, st *Status) []api.Operation {
 // Operation returns one operation, which may have finished. To a node that lags, an operation that
 // another node has just started looks ended or unknown, so it catches up before saying that.
 func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, error) {
+	if op := s.finishedRetirement(ctx, id); op != nil {
+		return op, nil
+	}
 	op, err := s.knownOperation(ctx, id)
 	switch {
 	case rejectedAs(err, api.CodeNotFound):
@@ -93,10 +96,38 @@ func (s *Service) Operation(ctx context.Context, id string) (*api.Operation, err
 	case op.Kind == api.KindRetire && op.State == api.StateDone:
 		return op, nil // a removal is final, and the removed node cannot catch up
 	}
-	if err := s.node.Barrier(ctx); err != nil {
+	if err := s.cluster.catchUp(ctx); err != nil {
 		return nil, err
 	}
 	return s.knownOperation(ctx, id)
+}
+
+// finishedRetirement returns the retirement of a node that has been removed, or else nil. It needs
+// no quorum, which that node itself no longer has.
+func (s *Service) finishedRetirement(ctx context.Context, id string) *api.Operation {
+	number, err := strconv.ParseUint(strings.TrimPrefix(id, api.KindRetire+"-"), 10, 32)
+	if err != nil || id != operationID(api.KindRetire, number) {
+		return nil
+	}
+	if !s.cluster.removed(ctx, raid.NodeID(number)) {
+		return nil
+	}
+	return new(Status).retireOperation(raid.NodeID(number))
+}
+
+// removed reports whether a node has certainly left the cluster. That node itself may miss the last
+// Raft entry, and only notice that the others refuse it.
+func (g gateway) removed(ctx context.Context, id raid.NodeID) bool {
+	state, err := g.node.State(ctx)
+	if err != nil {
+		return false
+	}
+	if n := state.Node(id); n == nil || !n.Leaving {
+		return state.Former(id)
+	}
+	st, err := g.node.Status(ctx, nil)
+	refused := func(p report.Problem) bool { return p.Key == report.RefusedKey }
+	return err == nil && st.Cluster.Self == id && slices.ContainsFunc(st.Cluster.Problems, refused)
 }
 
 // knownOperation derives an operation from what this node has applied so far.

@@ -26,6 +26,10 @@ type RewindPlan struct {
 	Restored raid.DiskSet `json:"restored,omitempty"` // stale disks that hold an older image
 }
 
+// KindLagCheck succeeds only if the node has applied all that was committed before the request.
+// Another node answers it with the end of its Raft log, in AdminReply.Applied.
+const KindLagCheck = "lag_check"
+
 // AdminRequest is an operator's request. Any node takes it, and passes it on if only the leader or
 // the volume's owner can execute it. Kinds: "propose" proposes the membership command Type, with
 // Body as its JSON; "delete" deletes Vol; "control" changes the config string, mask or reservation
