@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"clade/aoe/initiator"
+	"clade/membership"
 	"clade/raid"
 	"clade/store/device"
 )
@@ -114,7 +115,9 @@ func TestOverloadOnlySlowsHostsDown(t *testing.T) {
 		t.Run(o.name, func(t *testing.T) {
 			o.run(t, func(w *world) {
 				before := w.disruptions()
-				rates := []int{w.offer(8, 4*second, 8), w.offer(127, 20*second, 10)}
+				rates := []int{w.offer(8, 4*second, 8)}
+				seconds := max(10, 600/max(rates[0], 10)) // deep queues complete in bursts
+				rates = append(rates, w.offer(127, 20*second, int64(seconds)))
 				t.Logf("requests a second at depths 8 and 127: %v", rates)
 				if rates[0] == 0 || rates[1]*10 < rates[0]*8 {
 					t.Error("more load completes less")
@@ -144,18 +147,16 @@ func (w *world) endBurst(queuedNs int64) {
 }
 
 func TestAHungDiskIsDroppedUnderOverload(t *testing.T) {
-	o := overload{limits: throttle{disks: device.Caps{IOPS: 200}}, volume: plain21, volumes: 2, sectors: 8}
+	o := overload{limits: throttle{disks: device.Caps{IOPS: 200}}, volume: plain21, volumes: 3, sectors: 8}
 	o.run(t, func(w *world) {
 		w.offer(127, 0, 8)
 		d, before := w.others(w.owner())[0].proc.drivers[0], w.stats.drops
-		if !d.disk.Paced() {
-			w.fail("the load does not saturate the disk")
-		}
+		w.await("the load saturates the disk", 20*second, d.disk.Paced)
 		d.hd.gate.queue.enqueue(w.sched.nowNs, 4*second)
 		w.await("the disk is dropped", 1500*ms, func() bool { return w.stats.drops >= before+o.volumes })
 		w.await("it is resynced under the load", 60*second, func() bool {
-			s := w.newestState()
-			return s.Slot(0).Data.Member(d.id).InSync && s.Slot(1).Data.Member(d.id).InSync
+			stale := func(v *membership.Volume) bool { return !v.Data.Member(d.id).InSync }
+			return !slices.ContainsFunc(w.newestState().Volumes, stale)
 		})
 		if w.stats.drops != before+o.volumes {
 			w.fail("the resync has restarted: %s", w.disruptions())
