@@ -30,7 +30,7 @@ const (
 	pacedForNs = 5_000_000_000
 	// Write-back does not pause for longer, so a new cap is noticed before the backlog is large.
 	remeasureNs = 500_000_000
-	// pacedKeepAliveNs is keepAliveNs for a paced disk, which owners drop after a second of silence.
+	// pacedKeepAliveNs is keepAliveNs for a paced disk, which owners drop after 1 s of silence.
 	pacedKeepAliveNs = 200_000_000
 	// A job without progress for slowJobNs disproves an earlier measurement. After hungJobNs the
 	// disk sends no more keep-alives, so that owners stop waiting for its credit.

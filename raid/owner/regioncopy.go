@@ -164,9 +164,8 @@ func (o *Owner) sendFill(c *fillJob) {
 	if c.kind.bulk() && len(lost) == 0 {
 		o.reportBadSources(c)
 	}
-	c.id = o.newID()
-	c.sentNs = o.now
-	o.ask(c.x, c.id, req)
+	c.sent = sentFill{o.newID(), o.now}
+	o.ask(c.x, c.sent.id, req)
 	c.forgetRead()
 	o.releaseCopy(c)
 }
@@ -233,7 +232,7 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 		return
 	}
 	c.filled = true
-	x.drive.queue.answered(c.sentNs, o.now)
+	x.drive.queue.answered(c.sent.atNs, o.now)
 	if c.loan != nil {
 		c.loan.Done()
 	}

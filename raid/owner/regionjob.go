@@ -48,10 +48,15 @@ type fillJob struct {
 	ended      bool // cancelled
 	filled     bool // the disk has it
 	damage     damage
-	id         uint64
-	sentNs     int64 // of the Fill
+	sent       sentFill
 
 	ticket ticket // jobResync and jobMigrate
+}
+
+// sentFill is the request with which a job writes its blocks.
+type sentFill struct {
+	id   uint64
+	atNs int64
 }
 
 // damage is what a disk has reported about the blocks that a job repairs.
@@ -81,7 +86,7 @@ func (l copies) to(x *disk) (out copies) {
 // sent returns the job whose Fill to x has this id, nil if there is none.
 func (l copies) sent(x *disk, id uint64) *fillJob {
 	// 0: the Fill is not sent yet.
-	i := slices.IndexFunc(l, func(c *fillJob) bool { return c.x == x && c.id == id && id != 0 })
+	i := slices.IndexFunc(l, func(c *fillJob) bool { return c.x == x && c.sent.id == id && id != 0 })
 	if i < 0 {
 		return nil
 	}
