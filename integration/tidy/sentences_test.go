@@ -19,7 +19,7 @@ var textReaders = map[string]string{
 	"cluster/core/events/changes.go":      "audit lines of released nodes that have no events",
 	"cluster/core/report/past.go":         "command names and the volume's name in stored events",
 	"cmd/clade/internal/lab/demo_data.go": "go.mod",
-	"cluster/local/config/file.go":        "errors of the TOML library",
+	"cluster/local/config/wrongtype.go":   "errors of the TOML library",
 	"cluster/backup/bucket_errors.go":     "errors of S3 servers",
 	"cluster/refusal/failure.go":          "shortens an error for printing",
 	"cmd/clade/internal/cli/run.go":       "errors of cobra; prints an error's advice apart",
