@@ -14,6 +14,7 @@ import (
 	"clade/cluster/host/nvmehost"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
+	"clade/cluster/resolve"
 )
 
 // Volume is a discovered volume, which the kernel can connect.
@@ -30,7 +31,7 @@ func ParseNodes(ctx context.Context, texts []string) (nodes []netip.AddrPort, er
 		if err != nil || port == 0 || name == "" {
 			return nil, refusal.UsageError("--nvme %q: give a node's address, as in 10.0.1.11 or 10.0.1.11:4420", text)
 		}
-		addresses, err := net.DefaultResolver.LookupNetIP(ctx, "ip", name)
+		addresses, err := resolve.Lookup(ctx, name)
 		if err != nil {
 			return nil, refusal.UsageError("--nvme %q: %v", text, err)
 		}
