@@ -11,7 +11,7 @@ import (
 
 // One of three disks may fail, so a new config string must be in two metadata backups before it is
 // acknowledged or returned to a reader.
-func TestADecisionIsToldWhenDisksKnowIt(t *testing.T) {
+func TestASettingWaitsForMetadataBackups(t *testing.T) {
 	l := runningLab(t, 3)
 	l.create(1, 2, 1)
 	copied := func(b *box, index uint64) {
@@ -111,7 +111,7 @@ func TestASettingWaitsForNodesThatHaveJustStarted(t *testing.T) {
 }
 
 // Otherwise a recovery could not find an acknowledged write to the new space.
-func TestANewPartIsUsedWhenDisksKnowWhereItLies(t *testing.T) {
+func TestGrownSpaceWaitsForMetadataBackups(t *testing.T) {
 	l := runningLab(t, 3)
 	vol := l.create(1, 2, 1)
 	l.backUpMetadata()

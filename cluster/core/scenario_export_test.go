@@ -106,7 +106,7 @@ func TestTheFirstAttachSparesReadersOfAnExport(t *testing.T) {
 	l.must(1, attach(vol, "h1", "h2"))
 }
 
-func TestAShownSnapshotHasTheMaskOfItsVolume(t *testing.T) {
+func TestAnExportHasTheMaskOfItsVolume(t *testing.T) {
 	l, vol, s := shownLab(t)
 	other, control := l.station(2), func(c aoe.ControlRequest) {
 		if r := l.operate(1, wire.AdminRequest{Kind: "control", Vol: vol, Control: &c}); r.Err != "" {
@@ -122,7 +122,7 @@ func TestAShownSnapshotHasTheMaskOfItsVolume(t *testing.T) {
 }
 
 // The deletion arrives while Raft is committing the export.
-func TestASnapshotThatIsBeingShownIsNotDeleted(t *testing.T) {
+func TestASnapshotBeingExportedIsNotDeleted(t *testing.T) {
 	l, vol, s := shownLab(t)
 	owner := l.server(1)
 	owner.hung = true // its Raft log hangs, so it applies nothing
@@ -165,7 +165,7 @@ func TestZerosNeedNoPayloadOnAThinVolume(t *testing.T) {
 }
 
 // A transfer outpaces the pool's growth, and finally fills the disks.
-func TestAPieceWithoutRoomIsNotTakenForWritten(t *testing.T) {
+func TestAPieceWithoutSpaceIsNotAcknowledged(t *testing.T) {
 	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 2, Name: "rest", SizeBytes: 1936 << 20, Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}})
 	vol := l.createThin(1, 1<<30)

@@ -57,7 +57,7 @@ func TestFreedSpaceGoesBackToOtherVolumes(t *testing.T) {
 }
 
 // A recovery must find the pool as the metadata backup describes it.
-func TestAPartComesAndGoesWhenCopiesKnowIt(t *testing.T) {
+func TestPoolResizesWaitForMetadataBackups(t *testing.T) {
 	l := runningLab(t, 3)
 	s := l.station(1)
 	vol := l.spareParts(s)

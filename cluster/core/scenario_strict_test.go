@@ -12,7 +12,7 @@ import (
 // The owner of a strict volume is paused, with its clock, while another host takes over the
 // reservation. When it resumes, it must not answer from its stale reservation without the disks'
 // confirmation (C18).
-func TestAFormerReservationRefusesNobody(t *testing.T) {
+func TestAStaleReservationRejectsNoRequest(t *testing.T) {
 	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}, Strict: true})
 	l.until("the volume is served", func() bool { return l.server(1) != nil })
@@ -35,7 +35,7 @@ func TestAFormerReservationRefusesNobody(t *testing.T) {
 }
 
 // The volume grows while its previous owner is paused, and a host uses the new space (C18).
-func TestAFormerSizeRefusesNobody(t *testing.T) {
+func TestAStaleSizeRejectsNoRequest(t *testing.T) {
 	const sectors = 8 << 20 / 512
 	l := runningLab(t, 3)
 	l.must(1, &membership.Create{Slot: 1, Name: "v", SizeBytes: 8 << 20, Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Strict: true})
