@@ -301,8 +301,8 @@ func (c *recoder) send(o *Owner, j *recodeJob) {
 			req.Blocks[i] = raid.Block{Extent: k.Extent, Gen: req.Gen, No: first.Block + uint32(i),
 				Sum: raid.ChecksumOf(data), Data: data}
 		}
-		f.id, o.copies = o.newID(), append(o.copies, f)
-		o.ask(f.x, f.id, req)
+		f.sent, o.copies = sentFill{o.newID(), o.now}, append(o.copies, f)
+		o.ask(f.x, f.sent.id, req)
 	}
 	j.fills, j.failed = len(fills), false
 	c.release(o, j)
