@@ -81,22 +81,29 @@ func TestWrongCommandsInTheDocsAreFound(t *testing.T) {
 }
 
 func checkLine(cmd *cobra.Command, line string) string {
-	named := false // an argument stands where a subcommand could
+	named := false   // an argument stands where a subcommand could
+	isValue := false // the next word belongs to a flag
 	for _, word := range strings.Fields(regexp.MustCompile(`\s+(#|\||&&|;|>|<).*|   .*`).ReplaceAllString(line, "")) {
 		word = strings.TrimRight(word, ".,;:")
 		switch {
 		case word == "..." || word == "--" || word == "\\":
 			return ""
+		case isValue && !strings.HasPrefix(word, "-"):
+			isValue = false
+		case word == "help": // a command or a topic follows
 		case word == "-": // standard input
 		case strings.HasPrefix(word, "--"):
-			name, _, _ := strings.Cut(strings.Trim(word, "-[]"), "=")
+			name, _, hasValue := strings.Cut(strings.Trim(word, "-[]"), "=")
 			if name != "help" && name != "version" && cmd.Flag(name) == nil {
 				return "no flag --" + name
 			}
+			isValue = !hasValue && cmd.Flag(name) != nil && cmd.Flag(name).NoOptDefVal == ""
 		case strings.HasPrefix(word, "-"):
 			if cmd.LocalFlags().ShorthandLookup(word[1:2]) == nil && cmd.InheritedFlags().ShorthandLookup(word[1:2]) == nil && word[1:2] != "h" {
 				return "no flag " + word[:2]
 			}
+			short := cmd.Flags().ShorthandLookup(word[1:2])
+			isValue = short != nil && short.NoOptDefVal == ""
 		case cmd.HasSubCommands() && !named:
 			alternatives, found := strings.Split(word, "|"), (*cobra.Command)(nil)
 			for _, alt := range alternatives {
