@@ -59,6 +59,7 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 			return err
 		}
 		return exclusively(nvmeLock, func() (err error) {
+			o.refresh(v)
 			if o.persistent || v.persistent() {
 				err = v.persist(ctx)
 			}
@@ -67,6 +68,19 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 		})
 	})
 	return row, err
+}
+
+// refresh adopts what the connect of another volume may have changed in v's record while this
+// command did not hold nvmeLock.
+func (o *connectOptions) refresh(v *nvmeVolume) {
+	current, _ := v.reload() // the next reader of the records reports the error
+	if current == nil {
+		return
+	}
+	v.Name = current.Name
+	if o.keyFile == "" {
+		v.KeyFile = current.KeyFile
+	}
 }
 
 // connectPaths needs the volume's pathsLock.
@@ -83,6 +97,7 @@ func (o *connectOptions) connectPaths(ctx context.Context, found *fabrics.Volume
 		return nil, err
 	}
 	return v, v.connect(ctx, found, o.timeout, func() error {
+		o.refresh(v)
 		if other, err := v.namesake(); other != nil || err != nil { // connected in the meantime
 			return cmp.Or(err, v.nameTaken())
 		}
