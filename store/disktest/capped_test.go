@@ -104,6 +104,21 @@ func cappedDiskSlowsOwnersDown(t testing.TB) {
 	c.verify()
 }
 
+func TestACappedDiskStaysPacedAfterACrash(t *testing.T) {
+	c := newCappedRig(t, 64<<20, 1)
+	write := c.randomWriter(85)
+	c.load(50*time.Millisecond, write)
+	c.caps = device.Caps{IOPS: 375, BytesPerSecond: 16e6}
+	for range 4 {
+		c.blocked = 0
+		if pause := c.load(5*time.Second, write); pause > 3*time.Second || c.blocked > time.Second {
+			t.Errorf("writes pause for %v, and the journal is blocked for %v", pause, c.blocked)
+		}
+		c.reopen()
+	}
+	c.verify()
+}
+
 func TestACappedDiskRecoversQuickly(t *testing.T) { cappedDiskRecoversQuickly(t) }
 
 func cappedDiskRecoversQuickly(t testing.TB) {
