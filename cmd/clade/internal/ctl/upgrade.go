@@ -79,6 +79,8 @@ var finishBrings = map[int][]string{
 	14: {
 		"a replaced NVMe/TCP key expires once the host uses only its new key",
 		"a saturated SSD slows writes down, and is no longer dropped",
+		"a node that hosts need waits before it stops: clade serve --stop-wait",
+		"a reinstalled machine returns under its name: clade join --replace",
 	},
 }
 
