@@ -2,6 +2,7 @@ package diskimage
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
 	"path/filepath"
 	"strings"
@@ -32,7 +33,7 @@ const (
 	rawAdvice  = "To copy the file's bytes unchanged, add --raw."
 )
 
-var formats = []Format{
+var formats = append(lzmaFormats(), []Format{
 	{Name: "qcow", magic: "QFI\xfb\x00\x00\x00\x01"},
 	{Name: Qcow2, magic: "QFI\xfb"},
 	{Name: "qed", magic: "QED\x00"},
@@ -55,7 +56,6 @@ var formats = []Format{
 	{Name: "lz4", magic: "\x04\x22\x4d\x18", unpack: "lz4 -dc FILE" + intoImport},
 	{Name: "lz4", magic: "\x02\x21\x4c\x18", unpack: "lz4 -dc FILE" + intoImport},
 	{Name: "lzip", magic: "LZIP\x01", unpack: "lzip -dc FILE" + intoImport},
-	{Name: "lzma", magic: "\x5d\x00\x00\x80\x00", unpack: "xz -dc FILE" + intoImport},
 	{Name: "lzop", magic: "\x89LZO\x00", unpack: "lzop -dc FILE" + intoImport},
 	{Name: "zip", magic: "PK\x03\x04", unpack: "unzip FILE"},
 	{Name: "7z", magic: "7z\xbc\xaf\x27\x1c", unpack: "7z x FILE"},
@@ -68,6 +68,16 @@ var formats = []Format{
 	{Name: "Ceph RBD diff", magic: "rbd diff v", unpack: "rbd import-diff FILE IMAGE"},
 	{Name: "ZFS stream", magic: "\xac\xcb\xba\xf5\x02\x00\x00\x00", offset: 8, unpack: "zfs receive DATASET < FILE"},
 	{Name: "snapshot stream", magic: "CLADESND", unpack: "clade snapshot receive VOLUME < FILE"},
+}...)
+
+// lzmaFormats has an entry for each compression level. Such a file has no magic number, but begins
+// with the usual settings, and the size of its dictionary.
+func lzmaFormats() (all []Format) {
+	for size := uint32(256 << 10); size <= 64<<20; size *= 2 {
+		settings := binary.LittleEndian.AppendUint32([]byte{0x5d}, size)
+		all = append(all, Format{Name: "lzma", magic: string(settings), unpack: "xz -dc FILE" + intoImport})
+	}
+	return all
 }
 
 // Detect returns the format of a file, or nil if it seems to be a raw image.

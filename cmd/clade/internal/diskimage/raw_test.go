@@ -30,6 +30,7 @@ func TestRawImages(t *testing.T) {
 		{"a.img", `echo '<?xml version="1.0"?><Error/>' > out`, "XML document"},
 		{"a.img", `echo '{"error": "not found"}' > out`, "text file"},
 		{"a.QCOW2", "cp raw out", "ends in .qcow2"},
+		{"a.img", `printf '\135\0\0\4\0' | cat - raw >out`, "lzma"}, // as from xz -0 -Flzma
 		{"a.img.xz", "cp raw out", "ends in .xz"},
 		{"a.img", "head -c 2M gpt > out", "GPT partition table describes 4194304"},
 		{"a.img", makeMBR + "truncate -s 4095K out", "MBR partition table describes 4194304"},
