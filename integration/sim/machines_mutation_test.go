@@ -10,6 +10,7 @@ import (
 
 func TestMutationsOfStops(t *testing.T) {
 	rules.Noticed(t, map[string]string{
+		"STOP_FRESH":     "TestAStoppingNodeDoesNotCountOnOneThatHasJustDied",
 		"STOP_BASIS":     "TestOnlyTheNodesThatCanBeSparedStop",
 		"STOP_PERMITTED": "TestAPermissionEndsWithItsTerm",
 		"STOP_FINAL":     "TestAPermissionEndsWithItsTerm",

@@ -111,6 +111,19 @@ func TestANodeWaitsThroughAnElectionButNotWithoutAMajority(t *testing.T) {
 	})
 }
 
+func TestAStoppingNodeDoesNotCountOnOneThatHasJustDied(t *testing.T) {
+	for dead := range 3 { // one of them leads
+		scenario(t, lightly(3, 2, 1), func(w *world) {
+			w.sleep(2 * second)
+			w.hosts[dead].halt(false)
+			w.sleep(10 * ms)
+			s := w.hosts[(dead+1)%3].terminate(0)
+			w.expectStopped(2*second, 0, s)
+			w.restartInTurn(s)
+		})
+	}
+}
+
 func TestAPermissionEndsWithItsTerm(t *testing.T) {
 	scenario(t, lightly(3, 2, 1), func(w *world) {
 		w.sleep(2 * second)

@@ -28,6 +28,7 @@ type StopWait struct {
 	Shutdown bool
 
 	quorumNs int64 // when a majority was last connected
+	spareNs  int64 // since when the node has seemed not to be needed; 0: it is needed
 }
 
 // StopStep is the result of StopWait.Step.
@@ -52,10 +53,26 @@ func (x *StopWait) Step(input *StopView) StopStep {
 	}
 	request := membership.StopRequest{Term: input.Term, Waits: x.reason(input)}
 	step := StopStep{Waits: request.Waits}
+	if step.Waits != "" {
+		x.spareNs = 0
+	} else if !x.confirmed(w) && !rule.Off("STOP_FRESH") {
+		return step
+	}
 	if input.Term != 0 && row.Stop != request {
 		step.Propose = &membership.NodeStop{Node: w.Self, StopRequest: request, Basis: membership.StopBasis(s)}
 	}
 	return step
+}
+
+// confirmed reports whether the nodes that count as up have been heard since this one seemed not
+// to be needed. A node that has just died still counts as up for a moment.
+func (x *StopWait) confirmed(w *View) bool {
+	if x.spareNs == 0 {
+		x.spareNs = w.NowNs
+	}
+	return !slices.ContainsFunc(w.Heard, func(h Heard) bool {
+		return h.Node != w.Self && w.alive(h.Node) && h.AtNs <= x.spareNs
+	})
 }
 
 // reason says which volumes in use need this node, and until when. It returns "" if none does.
