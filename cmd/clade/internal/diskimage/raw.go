@@ -65,8 +65,8 @@ func (m *Image) checkComplete() error {
 	whole := make([]byte, headBytes)
 	copy(whole, m.head)
 	if structure, described := describedSize(whole); described > uint64(m.Size) && m.opt.Format != Raw {
-		return refuseAsRaw("Download or copy it again.", "%w: it has %d bytes, but its %s describes %d",
-			errTruncated, m.Size, structure, described)
+		return refuseAsRaw("Download or copy it again, unless it was trimmed on purpose.",
+			"%w: it has %d bytes, but its %s describes %d", errTruncated, m.Size, structure, described)
 	}
 	return nil
 }
