@@ -121,7 +121,7 @@ var unfollowedAdvice = map[string][]string{
 	"the problem needs a third site":                             {"peer remove"},
 	"TestAVolumeJoinsAReplicatedGroup follows it":                {"group remove"},
 	"TestALostHistoryIsReportedUntilItIsAcknowledged follows it": {"backup acknowledge"},
-	"it is an alternative to other advice":                       {"volume create", "replication set"},
+	"it is an alternative to other advice":                       {"volume create", "replication set", "volume limit"},
 	"it needs gigabytes to rebalance":                            {"rebalance on", "rebalance off"},
 	"the problem needs hundreds of volumes, or a foreign target": {"shelf add", "shelf auto", "shelf retire",
 		"volume attach"},
