@@ -148,14 +148,8 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 			Feature: membership.MaxFeatureLevel, NodeName: cfg.Node, NodeKey: id.Key, Witness: opt.Witness, Node: cfg.NodeInfo(len(mtus)),
 			Public: keys.Own().Public})
 	}
-	if err == nil && opt.Nodes > 0 {
-		_, err = f.propose(&membership.AwaitNodes{Count: opt.Nodes})
-	}
-	if err == nil && opt.Strict {
-		_, err = f.propose(&membership.SetDefaultStrict{On: true})
-	}
-	if err == nil && opt.Rack != "" {
-		_, err = f.propose(&membership.SetRack{Node: id.Node, Rack: opt.Rack})
+	if err == nil {
+		err = f.proposeSettings(&opt)
 	}
 	if err == nil && opt.Secret != (secure.Secret{}) {
 		_, err = f.propose(JoinSecretInvite(opt.Secret))
@@ -195,6 +189,20 @@ func appendDisk(done []diskformat.Added, p *diskformat.Device, id datadir.Identi
 		return done, err
 	}
 	return append(done, r), nil
+}
+
+// proposeSettings records the options that differ from a new cluster's defaults.
+func (f *founder) proposeSettings(opt *InitOptions) (err error) {
+	if opt.Nodes > 0 {
+		_, err = f.propose(&membership.AwaitNodes{Count: opt.Nodes})
+	}
+	if err == nil && opt.Strict {
+		_, err = f.propose(&membership.SetDefaultStrict{On: true})
+	}
+	if err == nil && opt.Rack != "" {
+		_, err = f.propose(&membership.SetRack{Node: f.id.Node, Rack: opt.Rack})
+	}
+	return err
 }
 
 // savePrepared writes the files that Start reads. The identity comes last, since it turns the directory into a node's.
@@ -467,11 +475,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 		return nil, err
 	}
 	// First ask about the cluster, so that anything that cannot work is found before the cluster has a new member.
-	var question mesh.Hello
-	if opt.Replace {
-		question.Succeeds = cfg.Node
-	}
-	w, err := door.ask(ctx, question)
+	w, err := door.askBeforeJoin(ctx, &opt, cfg.Node)
 	if err != nil {
 		return nil, err
 	}
@@ -519,16 +523,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 	j := w.Joined
 	id := datadir.Identity{Cluster: w.Cluster, ClusterName: j.Name, Shelf: j.Shelf, SectorCount: j.SectorCount, Node: j.Node, Name: cfg.Node, Key: key,
 		Witness: opt.Witness, Seeds: j.Members}
-	add := func(c *membership.DiskAdd) (wire.AdminReply, error) {
-		w, err := door.call(ctx, mesh.Hello{DiskAdd: c, Key: key})
-		if err != nil {
-			return wire.AdminReply{}, err
-		}
-		if w.Disk == nil {
-			return wire.AdminReply{}, fmt.Errorf("%s answers without a disk", door.addr)
-		}
-		return *w.Disk, nil
-	}
+	add := func(c *membership.DiskAdd) (wire.AdminReply, error) { return door.addDisk(ctx, c, key) }
 	for _, p := range probes {
 		p.Classify(opt.Class, j.FeatureLevel)
 		if out.Disks, err = appendDisk(out.Disks, p, id, add); err != nil {
@@ -540,6 +535,32 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 	}
 	out.Identity = id
 	return out, savePrepared(opt.Dir, cfg, id, out.paths(), j.FeatureLevel, j.Keys)
+}
+
+// askBeforeJoin asks about the cluster, and about the node that this machine may replace.
+func (d *door) askBeforeJoin(ctx context.Context, opt *JoinOptions, name string) (mesh.Welcome, error) {
+	var question mesh.Hello
+	if opt.Replace {
+		question.Succeeds = name
+	}
+	w, err := d.ask(ctx, question)
+	if err == nil && opt.ReplaceID != 0 && w.Joined.Predecessor == nil {
+		err = refusal.New("give --node the lost node's name; on a member, see: clade node list, clade upgrade status",
+			"the cluster has no node %q that can be replaced", name)
+	}
+	return w, err
+}
+
+// addDisk registers a disk of the joining node with this key.
+func (d *door) addDisk(ctx context.Context, c *membership.DiskAdd, key membership.UUID) (wire.AdminReply, error) {
+	w, err := d.call(ctx, mesh.Hello{DiskAdd: c, Key: key})
+	if err != nil {
+		return wire.AdminReply{}, err
+	}
+	if w.Disk == nil {
+		return wire.AdminReply{}, fmt.Errorf("%s answers without a disk", d.addr)
+	}
+	return *w.Disk, nil
 }
 
 // rehearse is the cluster's part of a dry run.

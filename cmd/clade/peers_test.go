@@ -45,6 +45,7 @@ func TestOneCommandSetsUpEveryMachineOnAnyDay(t *testing.T) {
 	s.fails("clone", clone+" --replace", "is running", "[exit 4]")
 	s.loseDirectory("n1")
 	s.await("n1", peerCommand("1")+briefly, "rebooting")
+	s.fails("clone", clone+" --replace-id 1 --node typo", `no node "typo"`, "[exit 4]")
 	s.fails("clone", clone+" --replace-id 1", "does not answer at $HOST:7771", "[exit 4]")
 	s.expect("clone", clone+" --replace --dry-run", "d1 keeps its data")
 	s.expect("n1", peerCommand("1")+" --replace-id 1", "member 4", "d1 keeps its data", "later keeps its data")
