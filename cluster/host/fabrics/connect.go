@@ -134,6 +134,9 @@ func addPaths(ctx context.Context, h Host, nqn string, listeners []netip.AddrPor
 // gets the next ID, so a dead path can spoil only one.
 func addPath(h Host, nqn string, at netip.AddrPort) error {
 	err := createController(h, nqn, at)
+	if err == nil {
+		return nil
+	}
 	if s := Find(nqn); s != nil {
 		for _, p := range s.Paths {
 			if !p.Live() && errors.Is(err, syscall.EINVAL) {
