@@ -29,6 +29,7 @@ type node struct {
 	host       host
 	logins     logins
 	interfaces []string
+	listeners  []string           // of --nvme-nodes
 	transport  blockdev.Transport // of new sessions
 	state      string             // directory of the sessions
 	cgroup     string             // of servers; empty: the plugin's
@@ -44,6 +45,7 @@ func newNode(ctx context.Context, o *Options, log *slog.Logger) (*node, error) {
 	var err error
 	if o.overNVMe() {
 		n.transport = blockdev.NVMe
+		n.listeners = o.NVMeNodes
 		err = n.logins.loadDriver()
 	} else {
 		err = n.findSAN(ctx, o)

@@ -17,6 +17,7 @@ import (
 	"clade/cluster/host/blockdev"
 	"clade/cluster/host/fabrics"
 	"clade/cluster/host/machine"
+	"clade/cluster/local/config"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 )
@@ -24,6 +25,21 @@ import (
 // listenersKey is the key of the nodes' NVMe/TCP addresses in a publish context. The context lacks
 // the subsystem's NQN, which a recovery of the cluster changes.
 const listenersKey = "nvme"
+
+// parseListeners returns the values of --nvme-nodes as IP:PORT.
+func parseListeners(texts []string) (listeners []string, _ error) {
+	for _, text := range texts {
+		text = strings.TrimSpace(text)
+		if ip, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
+			text = netip.AddrPortFrom(ip, config.NVMePort).String()
+		}
+		if at, err := netip.ParseAddrPort(text); err != nil || at.Port() == 0 {
+			return nil, refusal.UsageError("--nvme-nodes %q: give IP addresses, as in 10.0.1.11,10.0.1.12:4420", text)
+		}
+		listeners = append(listeners, text)
+	}
+	return listeners, nil
+}
 
 // nvmeDevice is a session's device of the NVMe/TCP driver. Linux removes it with the last
 // controller, even while it is mounted, so the session remembers it.
@@ -40,7 +56,7 @@ func (n *node) discover(ctx context.Context, volume, listeners, staging string) 
 	// Other volumes know the nodes that have joined since the publish context was made.
 	foreign := func(s *fabrics.Subsystem) bool { return s.HostNQN != n.host.nqn }
 	nodes := fabrics.AddressesOf(slices.DeleteFunc(fabrics.List(), foreign))
-	for text := range strings.SplitSeq(listeners, ",") {
+	for _, text := range slices.Concat(n.listeners, strings.Split(listeners, ",")) {
 		if at, err := netip.ParseAddrPort(text); err == nil && !slices.Contains(nodes, at) {
 			nodes = append(nodes, at)
 		}
@@ -154,7 +170,8 @@ func (d *nvmeDevice) grow(ctx context.Context, wanted int64) (int64, error) {
 }
 
 func (n *node) followPaths(ctx context.Context) {
-	if err := fabrics.Follow(ctx, n.host.nqn, nil, n.log); err != nil {
+	configured := func(string) []string { return n.listeners }
+	if err := fabrics.Follow(ctx, n.host.nqn, configured, n.log); err != nil {
 		n.log.Error("NVMe paths to new nodes are no longer added: restart the plugin", "err", err)
 	}
 }

@@ -40,7 +40,7 @@ type Options struct {
 	Connect func(dir string, apis []string) (*client.Client, error)
 
 	// For the node service.
-	Interfaces                            []string
+	Interfaces, NVMeNodes                 []string
 	NodeName, Transport, StateDir, Cgroup string
 }
 
@@ -82,6 +82,12 @@ func (o *Options) socket() (string, error) {
 			"beginning with a letter or digit", o.NodeName)
 	}
 	if err := blockdev.CheckTransport(&o.Transport); err != nil {
+		return "", err
+	}
+	if len(o.NVMeNodes) > 0 && !o.overNVMe() {
+		return "", refusal.UsageError("--nvme-nodes needs --transport nvme")
+	}
+	if o.NVMeNodes, err = parseListeners(o.NVMeNodes); err != nil {
 		return "", err
 	}
 	if o.overNVMe() && o.Mode != "node" && o.logins() == (logins{}) {

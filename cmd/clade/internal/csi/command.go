@@ -65,6 +65,8 @@ The id of a volume is its serial number. For more than 255 volumes, see 'clade s
 		"file with at least 32 random bytes, from which the keys of NVMe hosts are derived")
 	f.StringVar(&o.NVMeFrom, "nvme-from", "",
 		"admit NVMe hosts only from this IP prefix; without a secret, they do not authenticate")
+	f.StringSliceVar(&o.NVMeNodes, "nvme-nodes", nil,
+		"the nodes' current NVMe/TCP addresses, IP[:PORT], so that attached volumes survive a change of all of them")
 	f.StringVar(&o.StateDir, "state-dir", "/var/lib/clade-csi",
 		"where the node service keeps its notes; they must survive a restart of the host")
 	f.StringVar(&o.Cgroup, "cgroup", "",

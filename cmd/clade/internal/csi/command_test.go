@@ -33,6 +33,8 @@ func TestWrongUsageIsRefusedImmediately(t *testing.T) {
 		at + "--transport=NVMe":                                       {refusal.Usage, "--nvme-secret-file"},
 		at + "--nvme-from=10.0.2.1":                                   {refusal.Usage, "IP prefix"},
 		at + "--nvme-secret-file=" + file:                             {refusal.Failed, "fewer than 32"},
+		at + "--nvme-nodes=127.0.0.1":                                 {refusal.Usage, "--transport nvme"},
+		at + "--transport=nvme --nvme-nodes=::1,127.0.0.1:0":          {refusal.Usage, `"127.0.0.1:0": give IP`},
 		at + "--driver-name=a_b":                                      {refusal.Usage, "--driver-name"},
 		at + "--node-id=a@b":                                          {refusal.Usage, "--node-id"},
 		at + "-i no-such-nic":                                         {refusal.Failed, "no-such-nic"},
