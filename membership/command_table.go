@@ -136,6 +136,9 @@ var commands = byName(
 	operators[SetFeatureLevel]("feature_level"),
 	operators[TokenCreate]("token_create").grantsAccess(),
 	operators[TokenRevoke]("token_revoke").grantsAccess(),
+	core[MountJoinSecret]("mount_join_secret"),
+	core[MountToken]("mount_token"),
+	core[MountedTokenUsed]("mounted_token_used"),
 	nodes[Note]("note"),
 	core[ReplicationEdit]("replication"),
 

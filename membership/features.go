@@ -115,6 +115,7 @@ const (
 	CapReplace        Capability = 14 // NodeReplace, Node.Blocked, SetDraining.Stopping
 	CapAwaitNodes     Capability = 14 // AwaitNodes
 	CapAddressSwap    Capability = 14 // NodeBoot may take the address of a node that is down
+	CapMounted        Capability = 14 // the commands that implement Mount; Fingerprints
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -107,6 +107,9 @@ func (c *NodeInvite) apply(s *State, h Header) Result {
 	if len(left) >= MaxInvites {
 		return void("%d machines are invited and have not joined: %w", len(left), ErrNoSpace)
 	}
+	if c.Reusable {
+		recordJoinSecret(s, c.Secret)
+	}
 	s.Credentials.Invites = append(left, c.Invite)
 	return Result{}
 }

@@ -21,6 +21,10 @@ func TestMutationsOfTables(t *testing.T) {
 		"GROW_MISSING": "TestAVolumeDoesNotGrowOntoMissingDisks",
 		"WON_FOR_EVER": "TestSetIfEmptyHasOneWinner",
 
+		"MOUNT_ONCE":    "TestAMountedValueIsInstalledOnlyOnce",
+		"MOUNT_USED":    "TestAMountedValueIsInstalledOnlyOnce",
+		"MOUNT_HISTORY": "TestASecretThatAnEarlierReleaseReplacedIsNotMounted",
+
 		"REPLICATION_LATE": "TestALateEditDoesNotRestoreAPeer",
 		"RECOVER_PEERS":    "TestRecoverySuspendsPeers",
 

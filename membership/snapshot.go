@@ -82,14 +82,13 @@ type snapshotJSON struct {
 	Disks        []Disk           `json:"disks"`
 	Volumes      []snapshotVolume `json:"volumes"`
 	Dedupe       []Dedupe         `json:"dedupe"`
-	Invites      []Invite         `json:"invites,omitempty"`
-	Tokens       []Token          `json:"tokens,omitempty"`
-	Ancestors    []UUID           `json:"ancestors,omitempty"` // feature level 7
-	Unknown      []Unknown        `json:"unknown,omitempty"`   // feature level 7
-	Founded      uint64           `json:"founded,omitempty"`   // feature level 8
-	Hosts        Hosts            `json:"hosts,omitempty"`     // feature level 9
-	Moving       Moving           `json:"moving,omitzero"`     // feature level 9
-	Rooms        Rooms            `json:"rooms,omitzero"`      // feature level 12
+	Credentials
+	Ancestors []UUID    `json:"ancestors,omitempty"` // feature level 7
+	Unknown   []Unknown `json:"unknown,omitempty"`   // feature level 7
+	Founded   uint64    `json:"founded,omitempty"`   // feature level 8
+	Hosts     Hosts     `json:"hosts,omitempty"`     // feature level 9
+	Moving    Moving    `json:"moving,omitzero"`     // feature level 9
+	Rooms     Rooms     `json:"rooms,omitzero"`      // feature level 12
 
 	Replication   Replication `json:"replication,omitzero"`     // feature level 10
 	DefaultClosed bool        `json:"default_closed,omitempty"` // feature level 11
@@ -116,7 +115,7 @@ func (s *State) Snapshot() []byte {
 		SectorCount: s.SectorCount, TimeMs: s.TimeMs, NextNode: s.NextNode, NextDisk: s.NextDisk, NextVolume: s.NextVolume,
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe),
-		Rooms: s.Rooms, Invites: s.Credentials.Invites, Tokens: s.Credentials.Tokens,
+		Rooms: s.Rooms, Credentials: s.Credentials,
 		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.LastApplied,
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 		DefaultClosed: s.Defaults.Closed, DefaultClass: s.Defaults.Class, Shelves: s.Shelves, Groups: s.Groups,
@@ -206,7 +205,7 @@ func Restore(data []byte) (*State, error) {
 		Applied: j.Applied, Cluster: j.Cluster, Name: j.Name, Shelf: j.Shelf, FeatureLevel: j.FeatureLevel,
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe,
-		Credentials: Credentials{Invites: j.Invites, Tokens: j.Tokens},
+		Credentials: j.Credentials,
 		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, Strict: j.DefaultStrict,

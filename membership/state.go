@@ -270,8 +270,12 @@ type State struct {
 
 // Credentials admit machines and programs. A command replaces the slices.
 type Credentials struct {
-	Invites []Invite // for machines that may join
-	Tokens  []Token  // of the admin API
+	Invites []Invite `json:"invites,omitempty"` // for machines that may join
+	Tokens  []Token  `json:"tokens,omitempty"`  // of the admin API
+
+	// The past and present values. Feature level 14.
+	JoinSecrets   Fingerprints `json:"join_secrets,omitempty"`
+	MountedTokens Fingerprints `json:"mounted_tokens,omitempty"`
 }
 
 // Recoveries is what a cluster knows about the times that `clade recover` has recreated it.

@@ -123,6 +123,7 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, *api.Error) {
 		return caller{}, unauthorized("token %s expired at %s; a new one: clade token create",
 			t.Name, time.UnixMilli(t.ExpiresMs).UTC().Format(time.DateTime))
 	}
+	s.mounted.presented(t)
 	return caller{role: t.Role, name: fmt.Sprintf("token %s, from %s", t.Name, from)}, nil
 }
 

@@ -14,7 +14,7 @@
 //	admin.socket   everything, for root and for the user that runs the node
 //	admin.page     HTTP on a loopback address: reading needs no token, changes need an admin token
 //	admin.https    HTTPS: everything needs a token
-//	admin.metrics  only /metrics and /healthz, without authentication
+//	admin.metrics  only /metrics, /healthz and /readyz, without authentication
 //	admin.tcp      everything but managing tokens, without authentication, for older programs
 //
 // Disk faults can be injected through the unix socket only. On TCP addresses, requests have time

@@ -76,7 +76,8 @@ func foreignHost(req *http.Request, names []string) error {
 		host = h
 	}
 	host = strings.ToLower(strings.TrimSuffix(strings.Trim(host, "[]"), "."))
-	if !strings.Contains(host, ".") || net.ParseIP(host) != nil || req.URL.Path == pathMetrics || req.URL.Path == pathHealth {
+	public := req.URL.Path == pathMetrics || req.URL.Path == pathHealth || req.URL.Path == pathReady
+	if !strings.Contains(host, ".") || net.ParseIP(host) != nil || public {
 		return nil
 	}
 	first, domain, _ := strings.Cut(host, ".")

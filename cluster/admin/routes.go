@@ -36,6 +36,7 @@ const (
 const (
 	pathMetrics = "/metrics"
 	pathHealth  = "/healthz"
+	pathReady   = "/readyz"
 )
 
 // handler returns what an entrance serves.
@@ -52,7 +53,8 @@ func (s *Server) handler(e *entrance) http.Handler {
 		}
 		mux.Handle(pattern, needs(role, rest.Strict(known, h)))
 	}
-	mux.HandleFunc("GET "+pathHealth, s.health)
+	mux.Handle("GET "+pathHealth, healthCheck(s.node.Ready))
+	mux.Handle("GET "+pathReady, healthCheck(s.node.CaughtUp))
 	route("GET "+pathMetrics, membership.RoleMetrics, s.node.Metrics().ServeHTTP)
 	if e.setting != settingMetrics {
 		mux.Handle("GET "+lowlevel.PathStatus,
@@ -371,12 +373,15 @@ func (s *Server) fault(w http.ResponseWriter, req *http.Request) {
 	answer(w, http.StatusOK, struct{}{})
 }
 
-// health answers load balancers and containers: one line, and the status code says everything.
-func (s *Server) health(w http.ResponseWriter, req *http.Request) {
+// healthCheck answers load balancers and containers with a status code and one line.
+type healthCheck func(context.Context) error
+
+// ServeHTTP implements http.Handler.
+func (check healthCheck) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	ctx, cancel := context.WithTimeout(req.Context(), statusTimeout)
 	defer cancel()
 	code, text := http.StatusOK, "ok"
-	if err := s.node.Ready(ctx); err != nil {
+	if err := check(ctx); err != nil {
 		code, text = http.StatusServiceUnavailable, err.Error()
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")

@@ -42,6 +42,7 @@ type Server struct {
 	cert      *certificate // of admin.https; nil: there is none
 	loads     loads
 	known     knownTokens
+	mounted   mounted
 	work      *background.Work
 	resources []rest.Route
 	groups    service.Groups
@@ -56,6 +57,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 	return background.With(log, func(r *daemon.Runtime, work *background.Work) (io.Closer, error) {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &Server{opt: opt, node: r, work: work, log: log, stop: cancel}
+		s.mounted = mounted{s: s, warned: map[string]string{}}
 		manager := service.New(backend{s})
 		manager.EnableReplication(work.Replicator, s.audit)
 		manager.Events = s.listEvents
@@ -75,6 +77,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		}
 		s.wg.Go(func() { s.watchLoad(ctx) })
 		s.wg.Go(func() { s.agents.watch(ctx) })
+		s.wg.Go(func() { s.mounted.watch(ctx) })
 		return s, nil
 	})
 }

@@ -70,6 +70,7 @@ type Options struct {
 	BeginTurn func() (end func(continues bool))
 	// FaultSocket lets the admin API inject faults into disks.
 	FaultSocket bool
+	Mounted     MountedFiles
 	// Admin opens the node's admin API, once the node holds its lock. The result is closed when the node ends.
 	Admin func(*Runtime) (io.Closer, error)
 }

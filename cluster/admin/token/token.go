@@ -12,6 +12,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
+	"fmt"
 
 	"clade/cluster/mesh/tlsauth"
 )
@@ -29,6 +30,15 @@ const (
 func New() (token string, hash []byte) {
 	token = prefix + rand.Text()
 	return token, Hash(token)
+}
+
+// Check returns an error if a token that someone else has generated is too short.
+func Check(token string) error {
+	const shortest = 32 // 128 random bits in hexadecimal digits
+	if len(token) < shortest {
+		return fmt.Errorf("a token has at least %d random characters, not %d", shortest, len(token))
+	}
+	return nil
 }
 
 // Hash returns what the cluster stores in place of a token.

@@ -37,6 +37,7 @@ type serveFlags struct {
 	transports                 transportFlags
 	peers                      []string
 	listed                     listedDisks
+	mounted                    daemon.MountedFiles
 	stopWait                   time.Duration
 }
 
@@ -93,7 +94,10 @@ it waits for, and SIGINT ends the wait. The packaged service waits for up to 2 m
 	fl.BoolVar(&f.volatileCache, "volatile-cache", false, "lose unsynced writes when killed, as in a power cut")
 	fl.BoolVar(&f.faultSocket, "fault-socket", false, "let the admin API inject disk faults")
 	fl.BoolVar(&f.hardDisks, "hard-disks", false, "give all disks the timing of a hard disk")
-	for _, name := range []string{"worker", "hard-disks", "volatile-cache", "fault-socket"} {
+	fl.StringVar(&f.mounted.JoinSecret, "mounted-secret", "", "install the join secret in this file")
+	fl.StringVar(&f.mounted.AdminToken, "mounted-token", "", "install the admin token in this file")
+	for _, name := range []string{"worker", "hard-disks", "volatile-cache", "fault-socket",
+		"mounted-secret", "mounted-token"} {
 		_ = fl.MarkHidden(name) // fails only for a flag that does not exist
 	}
 	return cmd
@@ -224,6 +228,8 @@ func (f *serveFlags) workerArgs() []string {
 	add("--nvme", strings.Join(f.transports.nvme, ","))
 	add("--nvme-advertise", strings.Join(f.transports.nvmeAdvertise, ","))
 	add("--peers", strings.Join(f.peers, ","))
+	add("--mounted-secret", f.mounted.JoinSecret)
+	add("--mounted-token", f.mounted.AdminToken)
 	args = append(args, f.listed.args()...)
 	args = append(args, f.admin.args()...)
 	if f.stopWait != 0 {
@@ -272,7 +278,7 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	systemd := takeServiceManager()
 	diskCaps, logDelay := outside.FollowSpeed()
 	r, err := daemon.Start(daemon.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
-		HardDisks: f.hardDisks, SocketBytesMax: outside.SocketBytesMax(), Admin: OpenAdmin,
+		HardDisks: f.hardDisks, SocketBytesMax: outside.SocketBytesMax(), Admin: OpenAdmin, Mounted: f.mounted,
 		Offload: outside.OffloadRule(), BeginTurn: outside.SlowTurns(log), DiskCaps: diskCaps, LogDelay: logDelay})
 	if err != nil {
 		return ctl.LocalError(err)

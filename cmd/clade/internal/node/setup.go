@@ -72,6 +72,7 @@ type scriptFlags struct {
 	yes, ifNotExists bool
 	wait             cli.Wait
 	stopWait         time.Duration // with --serve
+	tokenFile        string
 	secretFile       string
 	secret           secure.Secret // from secretFile
 }
@@ -228,7 +229,8 @@ directory is already prepared, it only runs the node.
 With --peers instead of TOKEN, one command suits every machine at every start. It waits,
 and joins through any peer that is a member, as with --replace. Only if all peers answer
 and have blank disks does the first one create the cluster, with --cluster, --shelf,
---sectors and --strict. --advertise defaults to this machine's entry in the list.`,
+--sectors and --strict. --advertise defaults to this machine's entry in the list.
+With --serve, a new value in --secret-file replaces the cluster's join secret.`,
 		Example: `  clade join 10.0.0.1:7770/VnJ2wQ...
   clade join - < token-file
   clade join --serve --peers 10.0.0.1,10.0.0.2,10.0.0.3 --secret-file join.secret \
@@ -272,6 +274,8 @@ and have blank disks does the first one create the cluster, with --cluster, --sh
 	cluster.add(cmd, &f.strict)
 	cmd.Flags().StringSliceVar(&f.joins.peers, "peers", nil,
 		"cluster addresses of all machines, in the same order on each (implies --replace)")
+	cmd.Flags().StringVar(&f.script.tokenFile, "admin-token-file", "",
+		"with --peers and --serve: install the admin token in this file, whenever it changes")
 	cmd.Flags().BoolVar(&f.joins.replace, "replace", false, "take over from a lost node with the same name and address")
 	cmd.Flags().Uint64Var(&f.joins.replaceID, "replace-id", 0,
 		"confirm that the node with this id is gone, and that no disk is a copy (implies --replace)")
@@ -291,6 +295,9 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	}
 	if f.script.stopWait != 0 && !f.serve {
 		return cli.WrongUsage(cmd, "--stop-wait needs --serve; otherwise, give it to clade serve")
+	}
+	if err := f.checkTokenFile(cmd); err != nil {
+		return err
 	}
 	f.serve = f.serve && !f.dryRun
 	if f.script.secret, err = ctl.ReadJoinSecret(cmd, f.script.secretFile); err != nil {
@@ -348,6 +355,7 @@ func (f *nodeFlags) runNode(cmd *cobra.Command) error {
 		if _, err := f.config(cmd); err != nil { // it parses the disks' paths and size
 			return err
 		}
+		s.mounted = f.script.mounted()
 		s.listed = listedDisks{paths: f.disks, bytes: f.diskBytes, class: f.class}
 	}
 	return s.become()

@@ -1,0 +1,35 @@
+package report
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// CaughtUp returns an error while a node that has returned cannot yet stand in for another one.
+// open are the disks that it uses. A failed disk does not count, because waiting would not help.
+func CaughtUp(s *membership.State, self raid.NodeID, open []raid.DiskID) error {
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		votes := slices.Contains(s.Voters.Cur, n.ID) || slices.Contains(s.Voters.Prev, n.ID)
+		if n.Successor == self && votes {
+			return errors.New("this node has yet to take over the vote of the node that it replaces")
+		}
+	}
+	for _, id := range s.DisksOf(self) {
+		if d := s.Disk(id); d.State == membership.DiskOK && !slices.Contains(open, id) {
+			return fmt.Errorf("disk %d (%s) is not open", id, membership.LabelText(d.Label))
+		}
+	}
+	for _, v := range s.Volumes {
+		for _, m := range v.Data.Members {
+			if !m.InSync && slices.Contains(open, m.Disk) {
+				return fmt.Errorf("disk %d awaits the resync of volume %s", m.Disk, s.Address(v.Slot))
+			}
+		}
+	}
+	return nil
+}

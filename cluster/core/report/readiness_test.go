@@ -1,0 +1,33 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+func TestReadinessDependsOnlyOnTheNodeItself(t *testing.T) {
+	s := &membership.State{
+		Nodes:  []membership.Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4, Successor: 5}, {ID: 5}},
+		Voters: membership.Voters{Cur: []raid.NodeID{1, 2, 5}, Prev: []raid.NodeID{1, 2, 4}},
+		Disks: []membership.Disk{{ID: 1, Node: 1, State: membership.DiskOK}, {ID: 2, Node: 2, State: membership.DiskOK},
+			{ID: 3, Node: 3, State: membership.DiskFailed}},
+		Volumes: []*membership.Volume{
+			{Data: &raid.Volume{Members: []raid.Member{{Disk: 1, InSync: true}, {Disk: 2}, {Disk: 3}}}}},
+	}
+	for _, c := range []struct {
+		node raid.NodeID
+		open []raid.DiskID
+		want string
+	}{
+		{1, []raid.DiskID{1}, "<nil>"}, {1, nil, "not open"}, {2, []raid.DiskID{2}, "resync"},
+		{3, nil, "<nil>"}, {3, []raid.DiskID{3}, "resync"}, {5, nil, "vote"},
+	} {
+		if err := CaughtUp(s, c.node, c.open); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
