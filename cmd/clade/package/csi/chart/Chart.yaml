@@ -1,6 +1,6 @@
 apiVersion: v2
 name: clade-csi
-description: The CSI driver for Clade, highly available block storage over AoE and NVMe/TCP
+description: The CSI driver and the storage nodes of Clade, highly available block storage over AoE and NVMe/TCP
 type: application
 version: 0.14.0
 appVersion: 0.14.0

@@ -4,6 +4,27 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
+# The machines on which the chart runs storage nodes, by their names in 'kubectl get nodes'. Blank disks are formatted.
+#   h1: {address: 10.0.0.1, disks: [/dev/disk/by-id/nvme-A]}
+#   h2: {address: 10.0.0.2, disks: [/srv/clade/disk], diskSize: 100GiB}  # a file, which is created
+#   h3: {address: 10.0.0.3, witness: true}
+# The keys rack and replaceID apply when a machine joins, like --rack and --replace-id of 'clade join'.
+machines: {}
+
+# These values apply only with machines. The chart then generates the Secrets clade, clade-join and clade-nvme.
+# With Argo CD or 'helm template', create your own under other names, and set tokenSecret, storage.joinSecret and
+# nvme.secret. Otherwise each rendering replaces them.
+storage:
+  clusterName: clade # this and physical apply when the cluster is created
+  physical: false # true: the machines are never paused, so volumes need not be strict, and reads are faster
+  dataDir: /var/lib/clade
+  backupDir: "" # a NAS for backup repositories, mounted at this path on every machine
+  joinSecret: clade-join # a Secret whose key "secret" holds at least 32 random characters
+  tolerations: [] # for your own NoSchedule taints
+  resources: # set no CPU limit: a throttled node loses its lease
+    requests: {cpu: 250m, memory: 1Gi}
+
+# Without machines, the chart installs only the CSI driver, for nodes outside Kubernetes.
 # The admin API (admin.https) of several Clade nodes, such as [https://10.0.0.1:7772, https://10.0.0.2:7772].
 api: []
 # The hosts' SAN interface: a name or an IP prefix on it. For several paths, give a list: [eth1, eth2].

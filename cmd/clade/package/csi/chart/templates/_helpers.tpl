@@ -1,7 +1,14 @@
+{{- define "clade.image" -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
 {{/* The fields that the plugin's containers have in common. */}}
 {{- define "clade.container" -}}
-image: {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+image: {{ include "clade.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- if .Values.machines }}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
 livenessProbe:
   exec:
     command: [clade, csi, ping, "unix:///csi/csi.sock"]
@@ -12,7 +19,13 @@ livenessProbe:
 
 {{/* Empty unless the transport is NVMe/TCP. */}}
 {{- define "clade.nvme" -}}
-{{- if eq (lower .Values.transport) "nvme" }}true{{ end }}
+{{- if or .Values.machines (eq (lower .Values.transport) "nvme") }}true{{ end }}
+{{- end }}
+
+{{/* The Secret from which the hosts' keys are derived. Empty if hosts do not authenticate. */}}
+{{- define "clade.nvmeSecret" -}}
+{{- if (.Values.nvme).secret }}{{ .Values.nvme.secret }}
+{{- else if and .Values.machines (not (.Values.nvme).from) }}clade-nvme{{ end }}
 {{- end }}
 
 {{/* Where a pod runs. The argument is a list: the values, and those of the pod. */}}
@@ -25,7 +38,7 @@ tolerations: {{ toJson $pod.tolerations }}
 
 {{/* The data of the ConfigMap. Pods carry its checksum, so a change restarts them. */}}
 {{- define "clade.config" -}}
-api: {{ join "," .Values.api | quote }}
+api: {{ join "," .Values.api | default (include "clade.addresses" (list .Values.machines "https://%s:7772")) | quote }}
 interface: {{ join "," .Values.interface | quote }}
 {{- end }}
 

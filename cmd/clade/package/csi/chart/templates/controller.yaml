@@ -18,6 +18,10 @@ spec:
     spec:
       serviceAccountName: controller
       priorityClassName: system-cluster-critical
+      {{- if .Values.machines }}
+      securityContext:
+        seLinuxOptions: {type: spc_t} # for the socket's directory
+      {{- end }}
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -33,7 +37,7 @@ spec:
             - --mode=controller
             - --endpoint=unix:///csi/csi.sock
             - --driver-name={{ .Values.driverName }}
-            {{- if (.Values.nvme).secret }}
+            {{- if include "clade.nvmeSecret" . }}
             - --nvme-secret-file=/etc/clade-nvme/secret
             {{- end }}
             {{- with (.Values.nvme).from }}
@@ -48,7 +52,7 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
             - {name: token, mountPath: /etc/clade, readOnly: true}
-            {{- if (.Values.nvme).secret }}
+            {{- if include "clade.nvmeSecret" . }}
             - {name: nvme, mountPath: /etc/clade-nvme, readOnly: true}
             {{- end }}
         - name: provisioner
@@ -82,7 +86,7 @@ spec:
             - {name: tls, mountPath: /tls, readOnly: true}
         {{- end }}
       volumes:
-        {{- with (.Values.nvme).secret }}
+        {{- with include "clade.nvmeSecret" . }}
         - name: nvme
           secret: {secretName: {{ quote . }} }
         {{- end }}
@@ -91,6 +95,12 @@ spec:
           secret: {secretName: {{ .Values.snapshotMetadata.tlsSecret }} }
         {{- end }}
         - name: socket
+          {{- if .Values.machines }}
+          hostPath: # a plain 'kubectl drain' refuses pods with temporary volumes
+            path: {{ .Values.kubeletDir }}/plugins/{{ .Values.driverName }}-controller
+            type: DirectoryOrCreate
+          {{- else }}
           emptyDir: {}
+          {{- end }}
         - name: token
           secret: {secretName: {{ .Values.tokenSecret }} }

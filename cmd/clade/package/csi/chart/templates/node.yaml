@@ -25,9 +25,14 @@ spec:
             - --mode=node
             - --endpoint=unix:///csi/csi.sock
             - --driver-name={{ .Values.driverName }}
+            {{- if .Values.machines }}
+            - --transport=nvme
+            - --nvme-nodes={{ include "clade.nvmeNodes" . }}
+            {{- else }}
             - --transport={{ .Values.transport }}
+            {{- end }}
             - --node-id=$(NODE_NAME)
-            {{- if (.Values.nvme).secret }}
+            {{- if include "clade.nvmeSecret" . }}
             - --nvme-secret-file=/etc/clade-nvme/secret
             {{- end }}
             {{- if not (include "clade.nvme" .) }}
@@ -51,7 +56,7 @@ spec:
             - {name: dev, mountPath: /dev}
             - {name: cgroup, mountPath: /host/cgroup}
             - {name: modules, mountPath: /lib/modules, readOnly: true}
-            {{- if (.Values.nvme).secret }}
+            {{- if include "clade.nvmeSecret" . }}
             - {name: nvme, mountPath: /etc/clade-nvme, readOnly: true}
             {{- end }}
             {{- if include "clade.nvme" . }}
@@ -65,7 +70,7 @@ spec:
             - {name: socket, mountPath: /csi}
             - {name: registry, mountPath: /registration}
       volumes:
-        {{- with (.Values.nvme).secret }}
+        {{- with include "clade.nvmeSecret" . }}
         - name: nvme
           secret: {secretName: {{ quote . }}, defaultMode: 256} # 0400
         {{- end }}

@@ -1,0 +1,73 @@
+{{- /* This file renders nothing. It rejects the values that the schema cannot judge or explain. */}}
+{{- $machines := .Values.machines | default dict }}
+{{- if and $machines (or .Values.api .Values.interface (not (has (lower .Values.transport) (list "auto" "nvme")))) }}
+  {{- fail "with machines, the chart runs its own nodes over NVMe/TCP: remove api, interface and transport" }}
+{{- end }}
+{{- if and $machines (not (include "clade.nvmeNodes" .)) }}
+  {{- fail "machines: all are witnesses; at least one needs disks" }}
+{{- end }}
+
+{{- $byte := "(25[0-5]|2[0-4][0-9]|1[0-9][0-9]|[1-9]?[0-9])" }}
+{{- $groups := "([0-9a-f]{1,4}(:[0-9a-f]{1,4}){0,6})?" }}
+{{- $ip := printf "^(%s(\\.%[1]s){3}|%s::%[2]s|[0-9a-f]{1,4}(:[0-9a-f]{1,4}){7})$" $byte $groups }}
+{{- $owners := dict }}
+{{- range $name, $machine := $machines }}
+  {{- $at := print "machines." $name ": " }}
+  {{- $address := lower .address }}
+  {{- if not (regexMatch "^[a-z0-9][a-z0-9.-]{0,63}$" $name) }}
+    {{- fail (print $at "use a name from 'kubectl get nodes', of at most 64 characters") }}
+  {{- else if or (not (regexMatch $ip $address)) (has $address (list "0.0.0.0" "::")) }}
+    {{- fail (printf "%saddress %q must be the machine's IP address, without a port or prefix length" $at .address) }}
+  {{- else if hasKey $owners $address }}
+    {{- fail (print $at (get $owners $address) " has the same address, " .address) }}
+  {{- else if eq (empty .witness) (empty .disks) }}
+    {{- fail (print $at "give either disks, as in [/dev/disk/by-id/nvme-A], or witness: true") }}
+  {{- end }}
+  {{- $_ := set $owners $address $name }}
+  {{- range .disks }}
+    {{- if or (not (regexMatch "^/[^/]+/." .)) (regexMatch "['\",$[:cntrl:]]" .) (ne . (clean .)) }}
+      {{- fail (printf "%sdisk %q must be an absolute path such as /dev/sdb, without quotes, commas or $" $at .) }}
+    {{- else if regexMatch "^/(bin|etc|lib|proc|sbin|sys|usr)$" (dir .) }}
+      {{- fail (print $at "put the disk file " . " into a directory of its own, such as /srv/clade") }}
+    {{- else if and $machine.diskSize (hasPrefix "/dev/" .) }}
+      {{- fail (print $at "diskSize creates disk files, but " . " is a device") }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- /* The remaining checks need a cluster, so 'helm template' skips them. */}}
+{{- $running := lookup "apps/v1" "Deployment" .Release.Namespace "nodes" }}
+{{- $script := "" }}
+{{- if eq (dig "spec" "selector" "matchLabels" "app" "" $running) "clade-node" }}
+  {{- $container := first $running.spec.template.spec.containers }}
+  {{- $script = trim (last $container.command) }}
+  {{- if not $machines }}
+    {{- fail "without machines, this upgrade would stop all storage nodes: give your values file with -f" }}
+  {{- end }}
+  {{- if gt (int $running.status.readyReplicas) (len $machines) }}
+    {{- fail "machines: this upgrade drops a working node. Run 'clade node retire NAME', and wait until it has left" }}
+  {{- end }}
+  {{- range $container.env }}
+    {{- if and (eq .name "CLADE_DIR") (ne (toString .value) (clean $.Values.storage.dataDir)) }}
+      {{- fail (print "storage.dataDir must remain " .value ", or the nodes would lose their identities") }}
+    {{- end }}
+  {{- end }}
+  {{- $changed := or (ne $script (include "clade.nodeScript" .)) (ne $container.image (include "clade.image" .)) }}
+  {{- if and $changed (not $running.status.readyReplicas) }}
+    {{- fail (print "no storage node is ready, so a rolling update cannot finish. Run 'kubectl -n " .Release.Namespace
+      " delete deployment nodes', which stops all nodes but keeps their data, and repeat this command") }}
+  {{- end }}
+{{- end }}
+{{- if and $machines (lookup "v1" "Namespace" "" "kube-system") }}
+  {{- range $name, $_ := $machines }}
+    {{- /* A machine that is being reinstalled has no Node, and must not prevent an upgrade. */}}
+    {{- if not (or (contains (printf "'%s')" $name) $script) (lookup "v1" "Node" "" $name)) }}
+      {{- fail (print "machines." $name ": Kubernetes has no node with this name; see 'kubectl get nodes'") }}
+    {{- end }}
+  {{- end }}
+  {{- $label := "pod-security.kubernetes.io/enforce" }}
+  {{- if ne (dig "metadata" "labels" $label "privileged" (lookup "v1" "Namespace" "" .Release.Namespace)) "privileged" }}
+    {{- fail (print "the nodes need privileges: kubectl label --overwrite namespace " .Release.Namespace " " $label
+      "=privileged") }}
+  {{- end }}
+{{- end }}
