@@ -148,8 +148,10 @@ arm64: ## Slow checks: a node and the pure tests on emulated arm64 (qemu-user)
 openapi-client: ## Slow checks: use the API from a generated TypeScript client (npm)
 	$(GO) run ./integration/openapi
 
-kubernetes: build ## Slow checks: the CSI driver on Kubernetes (root, micromamba; RUN=TestName)
-	$(GO) test ./integration/kubernetes -count=1 -v -timeout 3h -run '$(RUN)' -exec "$(CURDIR)/integration/kubernetes/cluster.sh" $(ARGS)
+kubernetes: build ## Slow checks: the chart on Kubernetes (root, micromamba; RUN=TestName)
+	for cluster in $(if $(RUN),$(if $(findstring Machines,$(RUN)),plain,cluster),cluster plain); do \
+	  $(GO) test ./integration/kubernetes -count=1 -v -timeout 3h -run '$(RUN)' -exec ./$$cluster.sh $(ARGS) || exit; \
+	done
 
 image: build ## Packaging: the CSI driver's image, bin/clade-csi.tar (root, debootstrap)
 	cmd/clade/package/csi-image.sh bin/clade bin/clade-csi.tar

@@ -19,12 +19,14 @@ type cluster struct {
 	namespace string
 }
 
-// cacheDir returns the directory of cluster.sh, and skips the test if no cluster runs.
+// cacheDir returns the directory of cluster.sh, and skips the test unless its kind of cluster runs.
+// The tests named TestMachines need that of plain.sh.
 func cacheDir(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv("CLADE_KUBERNETES")
-	if dir == "" {
-		t.Skip("needs a Kubernetes cluster: make kubernetes")
+	_, err := os.Stat(dir + "/run/plain")
+	if plain := err == nil; dir == "" || plain != strings.HasPrefix(t.Name(), "TestMachines") {
+		t.Skip("needs its kind of Kubernetes cluster: make kubernetes")
 	}
 	return dir
 }

@@ -1,10 +1,21 @@
 #!/bin/bash
 # The first process in the cluster's namespaces. It starts the networks, three Clade nodes, the
-# control plane and two hosts, and installs the chart as the manual does.
+# control plane and two hosts, and installs the chart as the manual does. For plain.sh, it starts
+# more hosts instead of the nodes and the chart.
 set -eux
-cgroup=$1 here=$(dirname "$0") cache=$CLADE_KUBERNETES
+cgroup=$1 plain=$2 here=$(dirname "$0") cache=$CLADE_KUBERNETES
 logs=$cache/logs api=10.96.0.1
 cd "$cache/run"
+
+nodes="n1 n2 n3" hosts="h1 h2"
+if [ "$plain" ]; then
+	nodes= hosts="h1 h2 h3 h4"
+	touch plain h4.off
+	for disk in h{1..4}.{a,b}; do
+		truncate -s 2G $disk.img
+		ln -s "$(losetup --find --show $disk.img)" $disk
+	done
+fi
 
 await() {
 	local end=$((SECONDS + 600))
@@ -17,7 +28,7 @@ mount -t tmpfs tmpfs /run
 ip link set lo up
 ip link add lan address 02:6b:38:73:ff:01 up type bridge && ip address add $api/16 dev lan
 ip link add san mtu 9000 up type bridge
-for machine in n1 n2 n3 h1 h2; do
+for machine in $nodes $hosts; do
 	i=${machine#?} subnet=$([[ $machine = h? ]] && echo 1 || echo 2)
 	ip netns add $machine
 	ip link add lan-$machine master lan up type veth peer name eth0 netns $machine
@@ -32,7 +43,7 @@ for machine in n1 n2 n3 h1 h2; do
 	EOF
 done
 
-for i in 1 2 3; do
+for i in ${nodes//n/}; do
 	truncate -s 16G n$i.disk
 	role=$([ $i = 1 ] && echo init --shelf 7 || echo join 10.96.2.1:7770)
 	while :; do # like systemd, this restarts a node that a test has killed
@@ -52,8 +63,7 @@ account() { # FILE USER GROUP
 	$config set-context test --cluster test --user test && $config use-context test
 }
 account admin admin system:masters
-account h1 system:node:h1 system:nodes
-account h2 system:node:h2 system:nodes
+for host in $hosts; do account $host system:node:$host system:nodes; done
 
 etcd --data-dir /run/etcd >"$logs/etcd" 2>&1 &
 kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address $api --advertise-address $api --secure-port 443 \
@@ -67,9 +77,11 @@ kube-controller-manager --kubeconfig admin.conf --leader-elect=false --secure-po
 	>"$logs/kube-controller-manager" 2>&1 &
 kube-scheduler --kubeconfig admin.conf --leader-elect=false --secure-port 0 >"$logs/kube-scheduler" 2>&1 &
 
-# A host boots again when its first process is killed, which is how tests reboot it.
-for host in h1 h2; do
+# A host boots again when its first process is killed, which is how tests reboot it. It stays
+# powered off while its file NAME.off exists.
+for host in $hosts; do
 	for ((boot = 1; ; boot++)); do
+		while [ -e $host.off ]; do sleep 2; done 2>/dev/null
 		mkdir -p "$cgroup/$host.$boot"
 		(
 			echo 0 >"$cgroup/$host.$boot/cgroup.procs" && echo $BASHPID >$host.pid
@@ -82,13 +94,15 @@ done
 for crd in "$cache"/tools/crd/{,group}snapshot.*.yaml; do kubectl create -f "$crd"; done
 "$cache/tools/snapshot-controller" --kubeconfig admin.conf --feature-gates CSIVolumeGroupSnapshot=true \
 	>"$logs/snapshot-controller" 2>&1 &
-await kubectl wait --for condition=Ready node/h1 node/h2
+await kubectl wait --for condition=Ready node/h1 node/h2 ${plain:+node/h3}
+[ -z "$plain" ] || { touch ready && wait; }
 
 clade token create csi --role admin >token
 kubectl create namespace clade-csi
 kubectl label namespace clade-csi pod-security.kubernetes.io/enforce=privileged
 kubectl -n clade-csi create secret generic clade --from-file=token
-helm install clade-csi "$here/../../cmd/clade/package/csi/chart" -n clade-csi -f "$here/values.yaml" --wait --timeout 10m
+helm install clade-csi "$here/../../cmd/clade/package/csi/chart" -n clade-csi --wait --timeout 10m \
+	-f "$here/stand-ins.yaml" -f "$here/values.yaml"
 
 touch ready
 wait
