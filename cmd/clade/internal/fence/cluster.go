@@ -23,11 +23,10 @@ type Cluster struct {
 	Dir       string `json:"dir"`
 }
 
-const (
-	// attemptMax is how long one node may take. It answers a request within ten seconds, unless it has stopped.
-	attemptMax = 12 * time.Second
-	againAfter = 300 * time.Millisecond
-)
+const againAfter = 300 * time.Millisecond
+
+// firstAttempt is how long the first node may take for an action. It is a variable for tests.
+var firstAttempt = 12 * time.Second
 
 func (c *Cluster) valid() error {
 	for _, addr := range list(c.API) {
@@ -55,12 +54,18 @@ type step func(ctx context.Context, node *client.Client, s *report.LocalStatus) 
 // the others may be out of date, so it does not count.
 // The step gets a status with the given volumes.
 func (c *Cluster) ask(ctx context.Context, volumes []string, do step) error {
+	return c.askWithin(ctx, new(firstAttempt), volumes, do)
+}
+
+// askWithin is ask with a time limit for each node. An attempt that reaches the limit doubles it:
+// the next one starts again at the first volume, so on a slow cluster none would ever finish.
+func (c *Cluster) askWithin(ctx context.Context, limit *time.Duration, volumes []string, do step) error {
 	nodes, err := ctl.Connect(c.Dir, list(c.API), c.TokenFile)
 	if err != nil {
 		return err
 	}
 	return nodes.Failover(ctx, func(node *client.Client) error {
-		ctx, cancel := context.WithTimeout(ctx, attemptMax)
+		ctx, cancel := context.WithTimeout(ctx, *limit)
 		defer cancel()
 		s, err := ctl.ReadStatus(ctx, node, volumes)
 		if err == nil && (s.Status == nil || s.Leader == 0 || !s.LeaseValid) {
@@ -72,16 +77,21 @@ func (c *Cluster) ask(ctx context.Context, volumes []string, do step) error {
 		if err != nil {
 			return err
 		}
-		return do(ctx, node, s)
+		err = do(ctx, node, s)
+		if ctx.Err() != nil {
+			*limit *= 2
+		}
+		return err
 	})
 }
 
 // insist is ask, again and again until the context ends: an election or a restart takes a moment.
 func (c *Cluster) insist(ctx context.Context, volumes []string, do step) error {
-	err := c.ask(ctx, volumes, do)
+	limit := firstAttempt
+	err := c.askWithin(ctx, &limit, volumes, do)
 	for client.Temporary(err) && poll.Sleep(ctx, againAfter) {
 		// The end of the context is not the cause, so it does not replace the previous error.
-		if next := c.ask(ctx, volumes, do); ctx.Err() == nil || !client.Temporary(next) {
+		if next := c.askWithin(ctx, &limit, volumes, do); ctx.Err() == nil || !client.Temporary(next) {
 			err = next
 		}
 	}

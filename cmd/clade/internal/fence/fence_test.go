@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"clade/aoe"
 	"clade/cluster/admin/lowlevel"
@@ -38,7 +39,8 @@ type node struct {
 	mu       sync.Mutex
 	status   report.Status
 	requests []string
-	silent   bool // it cannot confirm a request
+	silent   bool          // it cannot confirm a request
+	delay    time.Duration // of each request
 }
 
 func newNode(t *testing.T, attached ...string) *node {
@@ -57,6 +59,7 @@ func newNode(t *testing.T, attached ...string) *node {
 		}
 		var answer any = report.LocalStatus{Status: &n.status}
 		if r.URL.Path == lowlevel.PathRequest {
+			time.Sleep(n.delay)
 			var q struct {
 				Type string
 				Body []byte
@@ -139,6 +142,16 @@ func TestOffGoesThroughANodeThatCanConfirmIt(t *testing.T) {
 			t.Errorf("the requests are %q", good.requests)
 		}
 	})
+}
+
+func TestOffFinishesOnASlowCluster(t *testing.T) {
+	defer func(was time.Duration) { firstAttempt = was }(firstAttempt)
+	firstAttempt = 100 * time.Millisecond
+	n := newNode(t, "a")
+	n.with(func() { n.delay = firstAttempt * 2 / 3 })
+	if code, out := run("-o off -n b --self a --volumes e7.1,e7.2 --api "+n.url, ""); code != 0 {
+		t.Errorf("exit %d: %s", code, out)
+	}
 }
 
 // Without "by", a host that has been fenced could fence the survivor.
