@@ -18,7 +18,10 @@ func (p *session) served(st *membership.State) (rows []*membership.Link) {
 	links := st.Replication.Index()
 	for _, v := range p.s.status.Load().Volumes {
 		row := links.ByVolume[v.ID]
-		if p.running(st, row) && row.Started && v.Active && v.Health != "suspended" {
+		if !p.running(st, row) || st.Volume(row.Vol).Resting() {
+			continue
+		}
+		if row.Started && v.Active && v.Health != "suspended" {
 			rows = append(rows, row)
 		}
 	}

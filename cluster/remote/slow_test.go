@@ -25,3 +25,17 @@ func TestASlowVolumeIsReplicated(t *testing.T) {
 	dr.slow.Store(false)
 	dr.expectCurrent(20, image)
 }
+
+func TestASwitchedOffVolumeIsNotPolled(t *testing.T) {
+	waitsLong(t)
+	prod, dr, vol, _, _ := linkedSites(t)
+	p := &session{s: prod.any().Service, id: prod.state().Replication.Link(vol).Peer}
+	if len(p.served(prod.state())) != 1 {
+		t.Fatal("the volume is not polled while it is on")
+	}
+	prod.switchOff()
+	dr.awaitMessage(20, "its site is off")
+	if len(p.served(prod.state())) != 0 {
+		t.Error("the volume would not answer, and count as slow")
+	}
+}
