@@ -51,9 +51,14 @@ func TestStatusNamesTheBottleneck(t *testing.T) {
 	expect("healthy", "") // hosts do not notice it
 
 	l.diskDelayNs = 50 * ms
-	saturate(wire.Saturation{Peers: []raid.NodeID{1}, SentBytesPerSecond: 12e6}, false)
+	saturate(wire.Saturation{Peers: []raid.NodeID{1, 2}, SentBytesPerSecond: 12e6}, false)
 	write(8)
-	expect("healthy", report.ResourceLink, "12.0 MB/s each from n1, n2 and n3", "clade volume limit v2 --mbps N")
+	expect("healthy", report.ResourceLink, "12.0 MB/s each from n1, n2 and n3,", "clade volume limit v2 --mbps N")
+
+	saturate(wire.Saturation{Peers: []raid.NodeID{3}, SentBytesPerSecond: 12e6}, false)
+	l.box(3).node.Machine().Saturation = wire.Saturation{}
+	write(8)
+	expect("healthy", report.ResourceLink, "from n1 and n2 to n3,")
 
 	saturate(wire.Saturation{CoreLoop: true, CPUQuota: true}, false)
 	write(8)

@@ -83,6 +83,7 @@ func (s *saturated) usedBy(v *VolumeStatus) bool {
 func (w *View) saturatedResources(out *Status, of func(*Heard) *wire.Saturation) (list []saturated) {
 	var disks, behindLinks raid.DiskSet
 	var senders, loops, quotas []*NodeStatus
+	var receivers []raid.NodeID
 	var diskSum wire.SaturatedDisk
 	var linkBytes uint64
 	for i := range out.Nodes {
@@ -99,6 +100,7 @@ func (w *View) saturatedResources(out *Status, of func(*Heard) *wire.Saturation)
 		}
 		if len(s.Peers) > 0 {
 			senders = append(senders, x)
+			receivers = append(receivers, s.Peers...)
 			behindLinks = behindLinks.Union(w.State.DisksOf(x.ID))
 			linkBytes += s.SentBytesPerSecond
 		}
@@ -112,8 +114,8 @@ func (w *View) saturatedResources(out *Status, of func(*Heard) *wire.Saturation)
 		list = append(list, saturatedDisks(disks, diskSum))
 	}
 	if n := len(senders); n > 0 {
-		what := fmt.Sprintf("the cluster network is saturated: it carries %s from %s", meanRate(linkBytes, n),
-			nodeNames(senders))
+		what := fmt.Sprintf("the cluster network is saturated: it carries %s from %s%s", meanRate(linkBytes, n),
+			nodeNames(senders), soleReceiver(out, receivers))
 		list = append(list, saturated{ResourceLink, "link", what, "check the speed of its links (ethtool)",
 			behindLinks, senders})
 	}
@@ -126,6 +128,16 @@ func (w *View) saturatedResources(out *Status, of func(*Heard) *wire.Saturation)
 			"spread the busy volumes over more nodes (clade handoff)", nil, loops})
 	}
 	return list
+}
+
+// soleReceiver names the node at the far end of all saturated connections, if there is one. The
+// slow link is then probably that node's, and not the senders'.
+func soleReceiver(out *Status, receivers []raid.NodeID) string {
+	i := slices.IndexFunc(out.Nodes, func(x NodeStatus) bool { return x.ID == receivers[0] })
+	if i < 0 || slices.Min(receivers) != slices.Max(receivers) {
+		return ""
+	}
+	return " to " + out.Nodes[i].Name
 }
 
 // saturatedDisks describes disks by the sum of their rates.
