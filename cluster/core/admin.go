@@ -246,7 +246,7 @@ func (n *Node) adminStep() {
 	lead, _ := n.group.Leader()
 	for _, a := range slices.Clone(n.admin.open) {
 		if a.expired(n) {
-			n.adminEnd(a.req, wire.AdminReply{Err: n.whyNoAnswer(a.req, lead), Code: refusal.NoAnswer})
+			n.adminEnd(a.req, wire.AdminReply{Err: n.whyNoAnswer(&a, lead), Code: refusal.NoAnswer})
 			continue
 		}
 		if !accessStep(n, &a.req) || (a.sent != 0 && n.now-a.sent < adminRetryNs) || lead == 0 {
@@ -323,7 +323,9 @@ func (n *Node) mayHandOff(r wire.AdminRequest, c *membership.Handoff, lead raid.
 	return why == ""
 }
 
-func (n *Node) whyNoAnswer(r wire.AdminRequest, lead raid.NodeID) string {
+func (n *Node) whyNoAnswer(a *adminOpen, lead raid.NodeID) string {
+	r := &a.req
+	waited := fmt.Sprintf("%d s", (n.now-a.atNs)/second)
 	s := n.group.State()
 	mv := s.Volume(r.Vol)
 	logNs := n.lease.Log.Times(n.now).LastNs
@@ -333,22 +335,24 @@ func (n *Node) whyNoAnswer(r wire.AdminRequest, lead raid.NodeID) string {
 	case lead == 0:
 		return "the cluster has no leader, so it has no quorum: start more of its nodes, then try again"
 	case logNs > second:
-		return fmt.Sprintf("no answer in 10 s, because a write to this node's Raft log takes %d ms; "+
-			"the request may still take effect: see clade status", logNs/ms)
+		return fmt.Sprintf("no answer in %s, because a write to this node's Raft log takes %d ms; "+
+			"the request may still take effect: see clade status", waited, logNs/ms)
 	case r.Kind == wire.KindGroup:
-		return "the group has not finished in 10 s, and may still do so; see clade group list, and clade status"
+		return "the group has not finished in " + waited +
+			", and may still do so; see clade group list, and clade status"
 	case r.Kind == wire.KindPlanRewind:
-		return "a disk of the volume has not answered in 10 s; see clade status, and detach the disk if it hangs"
+		return "a disk of the volume has not answered in " + waited +
+			"; see clade status, and detach the disk if it hangs"
 	case r.Kind != "delete" && mv != nil && mv.Resting():
 		return fmt.Sprintf("the site is switched off, so volume %q is not served; to switch it on: clade site on",
 			mv.Name)
 	case r.Kind == "snapshot" && mv != nil && mv.Data.Active:
-		return fmt.Sprintf("volume %q has not answered in 10 s: it may be suspended, or wait for a disk; "+
-			"see clade status, and clade snapshot list", mv.Name)
+		return fmt.Sprintf("volume %q has not answered in %s: it may be suspended, or wait for a disk; "+
+			"see clade status, and clade snapshot list", mv.Name, waited)
 	case (r.Kind == "control" || r.Kind == "scrub" || r.Kind == "snapshot") && mv != nil && !mv.Data.Active:
 		return fmt.Sprintf("volume %q is not served now, and this needs its owner; see clade status", mv.Name)
 	}
-	return "no answer in 10 s: is there a quorum? See clade status"
+	return "no answer in " + waited + ": is there a quorum? See clade status"
 }
 
 // askOwner sends the volume's owner what only the owner can do: a pass of scrubbing, or a change of

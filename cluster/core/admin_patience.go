@@ -30,6 +30,10 @@ func (a *adminOpen) expired(n *Node) bool {
 		awaited = n.now-a.repeatedNs < 2*adminRetryNs
 	}
 	lead, _ := n.group.Leader()
-	progresses := n.front.Pace().Queueing(n.now) || n.lease.Log.SlowWriteEnded(slowLogNs, n.now-adminTimeoutNs/2)
-	return !awaited || !progresses || lead == 0 || ageNs > adminPatienceNs
+	return !awaited || !progressesSlowly(n) || lead == 0 || ageNs > adminPatienceNs
+}
+
+// progressesSlowly reports whether disks or the Raft log are working through a queue.
+func progressesSlowly(n *Node) bool {
+	return n.front.Pace().Queueing(n.now) || n.lease.Log.SlowWriteEnded(slowLogNs, n.now-adminTimeoutNs/2)
 }

@@ -48,6 +48,9 @@ func (d *groupDuty) ask(n *Node, r wire.AdminRequest, lead raid.NodeID) {
 	switch {
 	case d.coordinator != nil:
 		d.coordinator.Start(groupsNow(n.now, &n.book, n.State()), r.ID, *r.Group, r.DryRun)
+		if progressesSlowly(n) {
+			d.coordinator.Renew(r.ID)
+		}
 		d.run(n)
 	case r.From == n.opt.ID:
 		n.peers.control(n.State(), lead, &wire.PeerMessage{Admin: &r})

@@ -98,6 +98,9 @@ func (n *Node) handOffToGrow(v *volume) {
 		v.turnsNs = max(n.now, 1)
 	}
 	grows := v.growsNs != 0 && c.GrowsOn(n.reach().And(n.group.State().Working()))
+	if grows && v.Map != nil && v.Map.Member.DefersGrowth() && progressesSlowly(n) {
+		grows = false // otherwise a repetition of the group snapshot is cheap
+	}
 	turns = turns && n.now-v.turnsNs >= int64(c.Retries)*turnAgainNs
 	if ((grows || turns) && v.Owner.Settled(n.now-max(v.growsNs, v.turnsNs) < growWaitNs)) || v.poolTurns(grows) {
 		v.Owner.Release(n.now)

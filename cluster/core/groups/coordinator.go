@@ -21,6 +21,8 @@ const (
 	// patienceNs is how long a call waits for its members. It leaves time to report the failure
 	// before the operator's request times out.
 	patienceNs = 8 * second
+	// renewalNs spans the pause between two repetitions of a request.
+	renewalNs = 2 * second
 	// callLifeNs is how long a call is remembered, so that a repeated request gets the same result.
 	callLifeNs = 15 * second
 )
@@ -90,11 +92,12 @@ type call struct {
 	id      uint64 // 0: the schedule has started it
 	request Request
 	startNs int64
+	waitNs  int64   // it waits for members, and begins attempts, for this time
 	lifeNs  int64   // it is abandoned after this time
 	result  *Result // nil: it is in progress
 
 	phase   func() // does what is due, and may enter the next phase
-	phaseNs int64  // when the phase began
+	phaseNs int64  // when the phase began, or the call ended
 	againNs int64  // when to repeat its orders or its command
 
 	order   Order // of this phase, without Vol and Epoch
@@ -130,8 +133,20 @@ func (c *Coordinator) Start(now Now, id uint64, q Request, dryRun bool) {
 	}
 }
 
+// Renew gives a group snapshot more time. Call it after each Start while the cluster is slow but
+// makes progress. Attempts thus end with the request: a later cut would contain unexpected writes.
+func (c *Coordinator) Renew(id uint64) {
+	for _, x := range c.calls {
+		if x.id == id && x.request.Op == Take {
+			ageNs := c.now.Ns - x.startNs
+			x.waitNs = max(x.waitNs, ageNs+renewalNs)
+			x.lifeNs = max(x.lifeNs, ageNs+callLifeNs)
+		}
+	}
+}
+
 func (c *Coordinator) newCall(id uint64, q Request) *call {
-	x := &call{c: c, id: id, request: q, startNs: c.now.Ns, lifeNs: callLifeNs}
+	x := &call{c: c, id: id, request: q, startNs: c.now.Ns, waitNs: patienceNs, lifeNs: callLifeNs}
 	c.calls = append(c.calls, x)
 	return x
 }
@@ -161,7 +176,7 @@ func (c *Coordinator) Step(now Now) {
 	c.calls = slices.DeleteFunc(c.calls, func(x *call) bool {
 		return x.result != nil || now.Ns-x.startNs > x.lifeNs
 	})
-	for len(c.expiring) > 0 && now.Ns-c.expiring[0].startNs > callLifeNs {
+	for len(c.expiring) > 0 && now.Ns-c.expiring[0].phaseNs > callLifeNs {
 		delete(c.ended, c.expiring[0].id)
 		c.expiring = c.expiring[1:]
 	}
@@ -267,7 +282,7 @@ func (x *call) due(everyNs int64) bool {
 	return true
 }
 
-func (x *call) impatient() bool { return x.c.now.Ns-x.startNs > patienceNs }
+func (x *call) impatient() bool { return x.c.now.Ns-x.startNs > x.waitNs }
 
 var errSiteOff = errors.New("the site is switched off, so the volumes are not served; to switch it on: clade site on")
 
@@ -284,6 +299,7 @@ func (x *call) notReady(m *member) error {
 func (x *call) end(set *membership.Set, err error) {
 	c := x.c
 	x.result = &Result{x.id, set, err}
+	x.phaseNs = c.now.Ns
 	if x.id == 0 {
 		c.schedule.ended(x.request.Group, err)
 		return

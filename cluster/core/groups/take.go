@@ -112,7 +112,7 @@ func (t *take) prepare() {
 func (t *take) cut() {
 	answered := slices.ContainsFunc(t.members, func(m member) bool { return m.report != nil })
 	if t.await(answerNs) || (rule.Off("G1") && t.order.Step == Cut && answered) {
-		t.lifeNs = callLifeNs + sealNs
+		t.lifeNs = t.waitNs + callLifeNs + sealNs
 		t.enter(Release, t.seal)
 	}
 }

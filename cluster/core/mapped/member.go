@@ -65,6 +65,10 @@ func (g *Member) follow() {
 // idle reports whether the member needs no visit.
 func (g *Member) idle() bool { return !g.rollback.closed && len(g.unverified) == 0 }
 
+// DefersGrowth reports whether the pool's growth should wait for the commit of a set. A cut often
+// makes the pool grow, and the new epoch would void the set (G4). Writes that lack space go first.
+func (g *Member) DefersGrowth() bool { return g.state().Begun(g.cut.set) != nil && !g.v.Map.full() }
+
 // Obey takes an order for this epoch. The volume is being served.
 func (g *Member) Obey(from raid.NodeID, o groups.Order) {
 	g.v.Map.wake()
