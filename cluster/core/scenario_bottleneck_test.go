@@ -60,7 +60,7 @@ func TestStatusNamesTheBottleneck(t *testing.T) {
 	write(8)
 	expect("healthy", report.ResourceLink, "from n1 and n2 to n3,")
 
-	saturate(wire.Saturation{CoreLoop: true, CPUQuota: true}, false)
+	saturate(wire.Saturation{CoreLoop: true, CPUQuota: true}, true)
 	write(8)
 	expect("healthy", report.ResourceCPU, "CPU quota")
 

@@ -93,6 +93,9 @@ func (w *View) saturatedResources(out *Status, of func(*Heard) *wire.Saturation)
 		}
 		s := of(w.heard(x.ID))
 		for _, d := range s.Disks {
+			if s.CPUQuota { // to a throttled process, even an idle disk seems slow
+				break
+			}
 			disks = disks.With(d.Disk)
 			diskSum.IOPS += d.IOPS
 			diskSum.BytesPerSecond += d.BytesPerSecond
