@@ -71,8 +71,9 @@ func (l *Lab) Handoff(ctx context.Context, slot uint8, target string) error {
 
 // Place is Handoff for setting up a test or a measurement. It retries while the cluster is slow or
 // refuses: during another handoff, after a late heartbeat, and just after an NVMe host has left.
+// Those causes end within seconds, so a longer refusal is a fault.
 func (l *Lab) Place(ctx context.Context, slot uint8, target string) (err error) {
-	poll.Until(ctx, 10*time.Minute, func() bool {
+	poll.Until(ctx, time.Minute, func() bool {
 		err = l.Handoff(ctx, slot, target)
 		exit, exited := errors.AsType[*exec.ExitError](err)
 		if !exited {
