@@ -237,7 +237,7 @@ ci: ## Everyday: everything that must pass before a merge
 # With CI=true, a missing prerequisite fails a test. A test that is skipped nevertheless lacks a flag in the table.
 $(SLOW_PHASES): build
 	@set -fo pipefail; grep '^$@ ' .ci/slow-tests | { failed=0; while read -r _ package tests; do \
-	  CI=true $(GO) test -v -vet=off -count=1 -timeout 90m ./$$package -run $$tests </dev/null || failed=1; \
+	  CI=true $(GO) test -v -vet=off -count=1 -timeout 90m ./$$package -run $$tests $(ARGS) </dev/null || failed=1; \
 	done; exit $$failed; } | tee bin/$@.log
 	@! grep -e '^--- SKIP' bin/$@.log
 
