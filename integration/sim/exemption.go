@@ -41,6 +41,9 @@ const (
 	lateRollback
 	fullRack
 	unreadOrigin
+	noWorkspace
+	waitsForSpace
+	stuckRollback
 	exemptionKinds
 )
 
@@ -75,6 +78,9 @@ var exemptionNames = [exemptionKinds]string{
 	lateRollback:         "group rollback fences a predicted write",
 	fullRack:             "shards share a rack because another one is full",
 	unreadOrigin:         "a salvage costs a clone's origin before it is read",
+	noWorkspace:          "disks are too full for defragmenting",
+	waitsForSpace:        "write waits for space after a salvage",
+	stuckRollback:        "group rollback waits for a salvaged member",
 }
 
 // exemptions counts how often each exemption has applied.

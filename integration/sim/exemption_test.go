@@ -8,6 +8,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 	"clade/store"
@@ -175,12 +176,39 @@ var diskExemptions = map[exemption]exemptionCase{
 }
 
 var finalExemptions = map[exemption]exemptionCase{
-	leakedBlock: stateCase("block 96 is in use: false", func(b *badState, legal bool) {
-		bitmap := make([]byte, raid.BlockBytes)
-		bitmap[96/8] = choose[byte](legal, 1, 0)
+	leakedBlock: predicateCase(func(b *badState, legal bool) bool {
 		b.mv.Pool = &membership.Pool{Parts: []uint64{128}}
-		f := &foundMap{w: b.w, mv: b.mv, image: map[uint64][]byte{64: bitmap}, named: map[uint64]bool{96: !legal}}
-		f.checkBitmaps(true)
+		excused := func(allocated byte, referenced bool) bool {
+			bitmap := make([]byte, raid.BlockBytes)
+			bitmap[96/8] = allocated
+			f := &foundMap{w: b.w, mv: b.mv, image: map[uint64][]byte{64: bitmap}}
+			f.named = map[uint64]bool{96: referenced}
+			defer func() { b.w.failure = "" }()
+			return b.outcome(func() { f.checkBitmaps(1) }) == ""
+		}
+		if legal {
+			return excused(0b01, false)
+		}
+		return excused(0b11, false) || excused(0, true)
+	}),
+	noWorkspace: predicateCase(func(b *badState, legal bool) bool {
+		return b.w.lacksWorkspace(wire.DefragmentOutOfSpace, choose(legal, 70, 69)) ||
+			b.w.lacksWorkspace(wire.DefragmentIncomplete, 100)
+	}),
+	waitsForSpace: predicateCase(func(b *badState, legal bool) bool {
+		s := b.w.clients[0].sessions[0]
+		s.out = []*initiator.Op{{Kind: initiator.OpRead}}
+		onlyReads := s.waitsForSpace(true)
+		s.out[0].Kind = initiator.OpWrite
+		return onlyReads || s.waitsForSpace(legal)
+	}),
+	stuckRollback: predicateCase(func(b *badState, legal bool) bool {
+		b.w.history.volume(0, 8).losses.forced = true
+		b.w.history.volume(0, 9)
+		rollback := &membership.Restoration{Pending: []raid.VolumeID{choose[raid.VolumeID](legal, 8, 9)}}
+		var s membership.State
+		s.Groups.All = []*membership.Group{{ID: theGroup, Volumes: []raid.VolumeID{8, 9}, Rollback: rollback}}
+		return b.w.rollbackIsStuck(&s)
 	}),
 	orphanedRegions: stateCase("holds 13 regions", func(b *badState, legal bool) {
 		b.w.checkRegions(b.d.hd, choose[uint64](legal, 12, 13), 10, 2)

@@ -232,7 +232,7 @@ func (w *world) settleMap(mv *membership.Volume) {
 		}
 	}
 	if deleting, missed := le.Uint32(head[48:]), le.Uint64(head[144:]); deleting == 0 {
-		f.checkBitmaps(w.mayLeak(mv, missed))
+		f.checkBitmaps(w.leakLimit(mv, missed))
 	}
 }
 
@@ -306,12 +306,16 @@ func (f *foundMap) allocations(yield func(uint64, allocation) bool) {
 	}
 }
 
-// checkBitmaps compares the allocation bitmaps with the trees. With leaks, the map has skipped
-// unreadable blocks, so allocated blocks may be unreferenced.
-func (f *foundMap) checkBitmaps(leaks bool) {
+// checkBitmaps compares the allocation bitmaps with the trees. Up to leaks allocated blocks may be
+// unreferenced.
+func (f *foundMap) checkBitmaps(leaks uint64) {
 	for b, a := range f.allocations {
-		if a.used != f.named[b] && !f.w.history.exempt.when(leakedBlock, a.used && leaks) {
+		if a.used == f.named[b] {
+			continue
+		}
+		if !f.w.history.exempt.when(leakedBlock, a.used && leaks > 0) {
 			f.w.fail("slot %d: block %d is in use: %t, and some tree has it: %t", f.mv.Slot, b, a.used, f.named[b])
 		}
+		leaks--
 	}
 }

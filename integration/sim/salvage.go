@@ -39,19 +39,27 @@ func (w *world) salvage() {
 func (w *world) awaitAnswers() {
 	w.idleExcept(func(s *session) bool {
 		state := w.newestState()
-		mv := state.Slot(s.vol.slot)
-		writes := slices.ContainsFunc(s.out, func(o *initiator.Op) bool { return o.Kind == initiator.OpWrite })
-		return mv == nil || (writes && s.vol.tight && w.anyFull()) || w.rollbackIsStuck(state)
+		deleted := state.Slot(s.vol.slot) == nil
+		return deleted || (s.vol.tight && s.waitsForSpace(w.anyFull())) || w.rollbackIsStuck(state)
 	})
+}
+
+// waitsForSpace reports whether full disks explain a session's open requests. They never hold up
+// reads alone.
+func (s *session) waitsForSpace(full bool) bool {
+	writes := slices.ContainsFunc(s.out, func(o *initiator.Op) bool { return o.Kind == initiator.OpWrite })
+	return s.c.w.history.exempt.when(waitsForSpace, writes && full)
 }
 
 // rollbackIsStuck reports whether the group's rollback waits for a member that has lost data. All
 // members stay closed until an operator removes that one (G13).
 func (w *world) rollbackIsStuck(s *membership.State) bool {
 	g := s.Groups.Group(theGroup)
-	return g != nil && g.Rollback != nil && slices.ContainsFunc(g.Rollback.Pending, func(id raid.VolumeID) bool {
-		return w.history.withID(uint64(id)).salvaged()
-	})
+	if g == nil || g.Rollback == nil {
+		return false
+	}
+	salvaged := func(id raid.VolumeID) bool { return w.history.withID(uint64(id)).salvaged() }
+	return w.history.exempt.when(stuckRollback, slices.ContainsFunc(g.Rollback.Pending, salvaged))
 }
 
 // restore reads, overwrites and rereads every block that was written or is lost. The history

@@ -170,7 +170,7 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 		for _, root := range hiddenRoots {
 			f.tree(root)
 		}
-		f.checkBitmaps(f.w.mayLeak(f.mv, missed))
+		f.checkBitmaps(f.w.leakLimit(f.mv, missed))
 	}
 	if h.losses.forced {
 		f.w.count.hit("block map survived a force")

@@ -103,7 +103,7 @@ func (w *world) unreturned(mv *membership.Volume) string {
 		return "is still freeing blocks"
 	case blocks.Snapshots.Sweep.Defragmentation().Running || o.Space.Sweep.Defragment.Running:
 		return fmt.Sprintf("is still being defragmented (%+v)", o.Space.Sweep)
-	case w.history.exempt.when(leakedBlock, w.mayLeak(mv, blocks.Space().Lost)):
+	case w.history.exempt.when(leakedBlock, w.leakLimit(mv, blocks.Space().Lost) > 0):
 		return ""
 	case o.Space.Sweep.Shrink.Bytes > 0:
 		return fmt.Sprintf("has not returned its unused space (%+v)", o.Space.Sweep)
@@ -144,15 +144,27 @@ func (w *world) demandDefragmented(id raid.VolumeID) {
 			return fmt.Sprintf("slot %d is not defragmented: %+v", mv.Slot, r)
 		case r.Outcome == "":
 			w.count.hit("volume defragmented at rest")
-		case r.Outcome != wire.DefragmentOutOfSpace || mv.FullestDiskPercent(s) < 70:
+		case !w.lacksWorkspace(r.Outcome, mv.FullestDiskPercent(s)):
 			w.fail("slot %d: defragmenting at rest ends as %s", mv.Slot, r.Outcome)
 		}
 		return ""
 	})
 }
 
-// mayLeak reports whether a map may have leaked blocks. missed is its own count of the blocks that
-// it could not read, which is no excuse unless the volume has really lost some.
-func (w *world) mayLeak(mv *membership.Volume, missed uint64) bool {
-	return missed > 0 && w.history.volume(mv.Slot, uint64(mv.ID())).losses.forced
+// lacksWorkspace reports whether defragmenting has ended because the disks lend it no space.
+func (w *world) lacksWorkspace(outcome string, fullestDiskPercent int) bool {
+	return w.history.exempt.when(noWorkspace, outcome == wire.DefragmentOutOfSpace && fullestDiskPercent >= 70)
+}
+
+// leakLimit returns how many blocks a map may have leaked. missed is its own count of the subtrees
+// that it could not read, which is no excuse unless the volume has really lost blocks. A subtree
+// holds at most one version of each written block, and of the map blocks above it.
+func (w *world) leakLimit(mv *membership.Volume, missed uint64) uint64 {
+	h := w.history.volume(mv.Slot, uint64(mv.ID()))
+	if missed == 0 || !h.losses.forced {
+		return 0
+	}
+	const innerLevels, leafBytes = 3, 512 * raid.BlockBytes
+	leaves := (mv.SizeBytes() + leafBytes - 1) / leafBytes
+	return missed * (uint64(len(h.sentBlocks())) + leaves + innerLevels)
 }
