@@ -118,6 +118,7 @@ func (r *run) check(ctx context.Context) error {
 func (r *run) status(ctx context.Context, node string) error {
 	ctx, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
+	var cause error
 	for {
 		out, err := r.lab.StatusJSON(ctx, node)
 		if err == nil {
@@ -126,8 +127,11 @@ func (r *run) status(ctx context.Context, node string) error {
 		if err == nil {
 			return nil
 		}
+		if cause == nil || ctx.Err() == nil { // the deadline kills the last attempt
+			cause = err
+		}
 		if !poll.Sleep(ctx, 50*time.Millisecond) {
-			return fmt.Errorf("torture: clade status --json of %s: %w", node, err)
+			return fmt.Errorf("torture: clade status --json of %s: %w", node, cause)
 		}
 	}
 }
