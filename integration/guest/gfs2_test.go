@@ -29,11 +29,19 @@ func TestTheGuideToGFS2OverNVMe(t *testing.T) {
 	s.fenceFrozenHost(hosts)
 }
 
+// When Linux replays a journal, it updates the counters for df without their lock, and keeps the
+// block cached. If another host updates them next, that update is later overwritten, and fsck
+// reports it. So the hosts do not update them periodically, and the replaying host goes first.
+const (
+	rareStatfs        = "statfs_quantum=3600"
+	statfsAfterReplay = "if dmesg | grep 'Updated master statfs'; then echo 1 > /sys/fs/gfs2/db:shared/statfs_sync; fi"
+)
+
 // followGFS2Guide uses the agent's options that contain a word. It lengthens corosync's timeout,
 // because an emulated guest may pause for seconds.
 func (s *sharedSite) followGFS2Guide(hosts []*sharedHost, option string) {
 	guide := s.page("gfs2").With("10.0.2.", "10.79.0.", "10.0.0.", "10.78.0.",
-		"version: 2", "version: 2\ntoken: 12000", "mkfs.gfs2", "echo y | mkfs.gfs2")
+		"version: 2", "version: 2\ntoken: 12000", "mkfs.gfs2", "echo y | mkfs.gfs2", "noatime", "noatime,"+rareStatfs)
 	s.each(guide.Script("corosync.conf"), hosts...)
 	s.each(guide.Script(option)+"\n"+guide.Script("dlm.conf"), hosts...)
 	s.each(guide.Script("mkfs"), hosts[0])
@@ -69,6 +77,7 @@ func (s *sharedSite) fenceFrozenHost(hosts []*sharedHost) {
 	victim.awaitRefusal()
 	s.restartNodes(survivors)
 	s.each(stopWriter, survivors...)
+	s.each(statfsAfterReplay, survivors...)
 	verify := verifyFiles("/srv", hosts...)
 	s.each(verify+"md5sum /srv/db3/* | cmp - /run/fenced\n"+probeIsBlank, hosts[0])
 
