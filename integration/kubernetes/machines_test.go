@@ -142,6 +142,7 @@ func (o *operations) reinstall(host string, blank ...string) {
 func (o *operations) replaceFirstMachine() {
 	o.reinstall("h1", "a")
 	o.await(inNode + "disk evacuate 1")
+	o.await(inNode + "disk remove 1 --yes") // it is refused until the rebuild ends
 }
 
 func (o *operations) reinstallMachine() {
