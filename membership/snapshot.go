@@ -82,13 +82,13 @@ type snapshotJSON struct {
 	Disks        []Disk           `json:"disks"`
 	Volumes      []snapshotVolume `json:"volumes"`
 	Dedupe       []Dedupe         `json:"dedupe"`
-	Credentials
-	Ancestors []UUID    `json:"ancestors,omitempty"` // feature level 7
-	Unknown   []Unknown `json:"unknown,omitempty"`   // feature level 7
-	Founded   uint64    `json:"founded,omitempty"`   // feature level 8
-	Hosts     Hosts     `json:"hosts,omitempty"`     // feature level 9
-	Moving    Moving    `json:"moving,omitzero"`     // feature level 9
-	Rooms     Rooms     `json:"rooms,omitzero"`      // feature level 12
+	Credentials  `json:",inline"`
+	Ancestors    []UUID    `json:"ancestors,omitempty"` // feature level 7
+	Unknown      []Unknown `json:"unknown,omitempty"`   // feature level 7
+	Founded      uint64    `json:"founded,omitempty"`   // feature level 8
+	Hosts        Hosts     `json:"hosts,omitempty"`     // feature level 9
+	Moving       Moving    `json:"moving,omitzero"`     // feature level 9
+	Rooms        Rooms     `json:"rooms,omitzero"`      // feature level 12
 
 	Replication   Replication `json:"replication,omitzero"`     // feature level 10
 	DefaultClosed bool        `json:"default_closed,omitempty"` // feature level 11

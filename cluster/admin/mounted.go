@@ -8,8 +8,8 @@ import (
 	"clade/cluster/admin/token"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/datadir"
-	"clade/cluster/mesh/secure"
 	"clade/cluster/poll"
+	"clade/cluster/setup"
 	"clade/membership"
 )
 
@@ -41,10 +41,7 @@ func (m *mounted) watch(ctx context.Context) {
 			continue
 		}
 		pause = mountedEvery
-		m.follow(ctx, "install the join secret", files.JoinSecret, func(text string) (membership.Mount, error) {
-			secret, err := secure.ParseJoinSecret(text)
-			return &membership.MountJoinSecret{Secret: secret.Hash(), NowMs: time.Now().UnixMilli()}, err
-		})
+		m.follow(ctx, "install the join secret", files.JoinSecret, setup.MountJoinSecret)
 		m.follow(ctx, "install the admin token", files.AdminToken, func(text string) (membership.Mount, error) {
 			hash := membership.Hash(token.Hash(text))
 			return &membership.MountToken{Hash: hash, NowMs: time.Now().UnixMilli()}, token.Check(text)

@@ -36,6 +36,12 @@ func JoinSecretInvite(secret secure.Secret) *membership.NodeInvite {
 		Invite: membership.Invite{Secret: secret.Hash(), UntilMs: membership.NeverExpiresMs, Reusable: true}}
 }
 
+// MountJoinSecret returns the command that installs the text of a mounted join secret.
+func MountJoinSecret(text string) (membership.Mount, error) {
+	secret, err := secure.ParseJoinSecret(text)
+	return &membership.MountJoinSecret{Secret: secret.Hash(), NowMs: time.Now().UnixMilli()}, err
+}
+
 // door connects a machine that wants to join to the member that admits it: with a token always to the node that has made it, otherwise always to the node that
 // answered first.
 type door struct {
