@@ -106,7 +106,7 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 	if err := required("volume_id", req.GetVolumeId(), "node_id", req.GetNodeId()); err != nil {
 		return nil, err
 	}
-	u, err := useOf(req.GetVolumeCapability())
+	u, err := useOf(req.GetVolumeCapability(), isEncryptedID(req.GetVolumeId()))
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
@@ -114,6 +114,9 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 	return out, c.change(ctx, req.GetVolumeId(), func(a *api) error {
 		s, v, err := a.latestVolume(ctx, req.GetVolumeId()) // unlike volumes, hosts are attached by name
 		if err != nil {
+			return err
+		}
+		if err := matchEncryption(v, u.encrypted); err != nil {
 			return err
 		}
 		h := c.hostOf(s, req.GetNodeId())
@@ -136,12 +139,30 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 			return err
 		}
 		out.PublishContext = map[string]string{addressKey: v.Address}
+		if u.encrypted && v.Thin {
+			out.PublishContext[discardKey] = "true"
+		}
 		attach := &resources.AccessUpdate{Hosts: []string{name}, Exclusive: !u.shared, NVMe: h.nqn != ""}
 		if attach.NVMe {
 			out.PublishContext[listenersKey] = strings.Join(s.NVMeAddresses(), ",")
 		}
 		return a.changeAccess(ctx, s, v, attach)
 	})
+}
+
+// matchEncryption refuses a volume id that disagrees with the volume's label, as the id in a
+// hand-written PersistentVolume may.
+func matchEncryption(v *report.VolumeStatus, wanted bool) error {
+	switch {
+	case wanted == Encrypted(v.Labels):
+		return nil
+	case wanted:
+		return status.Errorf(codes.FailedPrecondition, "%s is not labeled as encrypted. If it is blank, or a copy of "+
+			"an encrypted volume, run: %s", v.Address,
+			refusal.Command("volume", "label", v.Address, labelEncrypted+"=true"))
+	}
+	return status.Errorf(codes.FailedPrecondition, "%s is encrypted: its PersistentVolume needs the volumeHandle %q, "+
+		"nodeStageSecretRef and nodePublishSecretRef", v.Address, VolumeID(v.Serial, true))
 }
 
 // awaitClosed refuses a host that was fenced and still has the volume open. It may hold writes from before, which the fence has kept off so far.

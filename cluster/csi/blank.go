@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"clade/aoe/initiator"
 	"clade/cluster/host/blockdev"
@@ -44,6 +46,16 @@ func blankChecks(size int64) iter.Seq2[int64, int64] {
 			at = next
 		}
 	}
+}
+
+// checkBlank refuses to format a volume that lacks the expected signature, but holds data.
+func (n *node) checkBlank(ctx context.Context, s *session, expected, advice string) error {
+	at, err := n.firstData(ctx, s)
+	if err != nil || at < 0 {
+		return err
+	}
+	return status.Errorf(codes.FailedPrecondition,
+		"%s has no %s, but holds data near byte %d, and is not formatted: %s", s.Address, expected, at, advice)
 }
 
 // firstData returns an offset near which a volume has something other than zeros, or -1 if it is

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
@@ -25,11 +26,15 @@ type use struct {
 	alone    bool   // at one target path only
 	fs       string // empty: the one that the volume has, or the default
 	options  []string
+
+	encrypted  bool
+	passphrase string // only in the node service
+	discard    bool   // discards pass through the encryption
 }
 
 // useOf checks a capability. Its errors have no code, since ValidateVolumeCapabilities returns them as a message.
-func useOf(c *spec.VolumeCapability) (use, error) {
-	u := use{block: c.GetBlock() != nil, fs: strings.ToLower(c.GetMount().GetFsType())}
+func useOf(c *spec.VolumeCapability, encrypted bool) (use, error) {
+	u := use{block: c.GetBlock() != nil, fs: strings.ToLower(c.GetMount().GetFsType()), encrypted: encrypted}
 	for _, flag := range c.GetMount().GetMountFlags() {
 		u.options = append(u.options, flag)
 		u.readOnly = u.readOnly || slices.Contains(strings.Split(flag, ","), "ro")
@@ -48,6 +53,9 @@ func useOf(c *spec.VolumeCapability) (use, error) {
 		return u, errors.New("a volume capability with a known access mode is needed")
 	}
 	switch {
+	case u.shared && encrypted:
+		return u, errors.New("an encrypted volume needs an access mode for one node, such as ReadWriteOnce: " +
+			"two nodes could format it simultaneously")
 	case u.block:
 	case c.GetMount() == nil:
 		return u, errors.New("the volume capability names neither block nor mount")
@@ -59,15 +67,44 @@ func useOf(c *spec.VolumeCapability) (use, error) {
 	return u, nil
 }
 
+// nodeRequest is a request that may have to stage a volume.
+type nodeRequest interface {
+	GetVolumeId() string
+	GetVolumeCapability() *spec.VolumeCapability
+	GetVolumeContext() map[string]string
+	GetPublishContext() map[string]string
+	GetSecrets() map[string]string
+}
+
+// useOnNode is useOf with what unlocks an encrypted volume. call is "stage" or "publish".
+func useOnNode(req nodeRequest, call string) (use, error) {
+	id := req.GetVolumeId()
+	u, err := useOf(req.GetVolumeCapability(), isEncryptedID(id))
+	if err != nil {
+		return u, err
+	}
+	if u.encrypted {
+		u.discard = req.GetPublishContext()[discardKey] != ""
+		u.passphrase, err = passphraseIn(req.GetSecrets(), call)
+	} else if wanted, _ := strconv.ParseBool(req.GetVolumeContext()[encryptedKey]); wanted {
+		err = fmt.Errorf("the attribute %s requires the volumeHandle %q", encryptedKey, VolumeID(id, true))
+	}
+	return u, err
+}
+
 // kind says in words what a volume is staged as. Two uses of the same kind can share a mount.
 func (u *use) kind() string {
+	article := "a "
+	if u.encrypted {
+		article = "an encrypted "
+	}
 	switch {
 	case u.block:
-		return "a block device"
+		return article + "block device"
 	case u.readOnly:
-		return "a read-only file system"
+		return article + "read-only file system"
 	}
-	return "a file system"
+	return article + "file system"
 }
 
 func (u *use) newFileSystem() string { return cmp.Or(u.fs, fileSystems[0]) }

@@ -72,22 +72,28 @@ const copyMax = 24 * time.Hour
 // measure checks the order's source, notes its class, and makes the order large enough for it.
 func (a *api) measure(ctx context.Context, o *order) error {
 	var least uint64
+	var source *report.VolumeStatus
 	switch {
 	case o.fromSnapshot != "":
 		v, s, err := a.snapshot(ctx, o.fromSnapshot)
 		if err != nil {
 			return err
 		}
-		least, o.sourceClass, o.sourceStrict = s.SizeBytes, v.Class, v.Strict
+		source, least = v, s.usableBytes()
 	case o.fromVolume != "":
 		_, v, err := a.volume(ctx, o.fromVolume)
 		if err != nil {
 			return err
 		}
-		least, o.sourceClass, o.sourceStrict = v.SizeBytes, v.Class, v.Strict
+		source, least = v, usableBytes(v)
 	default:
 		return nil
 	}
+	if encrypted := Encrypted(source.Labels); encrypted != o.encrypts() {
+		return invalid("the source %s has encrypted=%t, and a clone or restore cannot change that: choose a storage "+
+			"class with the same setting, or copy the files into a new volume", source.Address, encrypted)
+	}
+	o.sourceClass, o.sourceStrict = source.Class, source.Strict
 	if o.within.GetRequiredBytes() == 0 {
 		o.size = least
 	}

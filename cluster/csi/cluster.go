@@ -161,6 +161,7 @@ func (a *api) latest(ctx context.Context, volumes ...string) (*report.LocalStatu
 // volume finds a volume by its CSI id. Its absence lets a detach succeed, so that is never concluded from a status that may lag.
 // The status that it returns may list no other volume.
 func (a *api) volume(ctx context.Context, id string) (*report.LocalStatus, *report.VolumeStatus, error) {
+	id = serialOf(id)
 	for _, ask := range []func(context.Context, ...string) (*report.LocalStatus, error){a.status, a.latest} {
 		s, err := ask(ctx, id)
 		if err != nil {
@@ -183,7 +184,7 @@ func (a *api) volume(ctx context.Context, id string) (*report.LocalStatus, *repo
 
 // latestVolume is volume after a barrier.
 func (a *api) latestVolume(ctx context.Context, id string) (*report.LocalStatus, *report.VolumeStatus, error) {
-	if _, err := a.status(ctx, id); err != nil { // without a quorum, this fails sooner than a barrier
+	if _, err := a.status(ctx, serialOf(id)); err != nil { // without a quorum, a barrier fails later
 		return nil, nil, err
 	}
 	if err := a.node.Sync(ctx); err != nil {

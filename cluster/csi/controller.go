@@ -58,7 +58,7 @@ func (c *controller) change(ctx context.Context, id string, job func(*api) error
 	if err := required("volume_id", id); err != nil {
 		return err
 	}
-	unlock, err := c.volumes.lock(ctx, id)
+	unlock, err := c.volumes.lock(ctx, serialOf(id))
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,12 @@ func goneIsDone(err error) error {
 }
 
 func volumeOf(v *report.VolumeStatus) *spec.Volume {
-	return &spec.Volume{VolumeId: v.Serial, CapacityBytes: int64(v.SizeBytes), VolumeContext: map[string]string{addressKey: v.Address}}
+	out := &spec.Volume{VolumeId: VolumeID(v.Serial, Encrypted(v.Labels)), CapacityBytes: int64(usableBytes(v)),
+		VolumeContext: map[string]string{addressKey: v.Address}}
+	if Encrypted(v.Labels) {
+		out.VolumeContext[encryptedKey] = "true"
+	}
+	return out
 }
 
 // users returns the hosts that may write to a volume, and would lose it.
@@ -144,7 +149,7 @@ func (c *controller) ValidateVolumeCapabilities(ctx context.Context, req *spec.V
 	if err := c.cluster.do(ctx, func(a *api) (err error) { _, v, err = a.volume(ctx, req.GetVolumeId()); return err }); err != nil {
 		return nil, err
 	}
-	_, err := usesOf(req.GetVolumeCapabilities())
+	_, err := usesOf(req.GetVolumeCapabilities(), Encrypted(v.Labels))
 	if err == nil {
 		var p *parameters
 		if p, err = parseParameters(req.GetParameters()); err == nil {
@@ -221,7 +226,7 @@ func (c *controller) ControllerExpandVolume(ctx context.Context, req *spec.Contr
 	return out, c.change(ctx, req.GetVolumeId(), func(a *api) error {
 		v, err := a.grow(ctx, req.GetVolumeId(), size, r)
 		if err == nil {
-			out.CapacityBytes = int64(v.SizeBytes)
+			out.CapacityBytes = int64(usableBytes(v))
 		}
 		return err
 	})
@@ -236,12 +241,13 @@ func (a *api) grow(ctx context.Context, id string, size uint64, r *spec.Capacity
 			return nil, err
 		case !steady:
 			return nil, status.Errorf(codes.Unavailable, "%s is not served, or still grows. %s See: clade status", v.Address, v.Growing)
-		case within(v.SizeBytes, r):
+		case within(usableBytes(v), r):
 			return v, nil
-		case v.SizeBytes > size:
-			return nil, status.Errorf(codes.OutOfRange, "%s has %d bytes, and cannot shrink", v.Address, v.SizeBytes)
+		case usableBytes(v) > size:
+			return nil, status.Errorf(codes.OutOfRange, "%s has %d bytes, and cannot shrink", v.Address, usableBytes(v))
 		}
-		err = a.update(ctx, v, resources.VolumeUpdate{SizeBytes: size, FromBytes: v.SizeBytes, NoWait: true})
+		total := size + overhead(Encrypted(v.Labels))
+		err = a.update(ctx, v, resources.VolumeUpdate{SizeBytes: total, FromBytes: v.SizeBytes, NoWait: true})
 		if err != nil && !is(err, refusal.Exists) {
 			return nil, a.tooLarge(ctx, size, err)
 		}

@@ -20,7 +20,7 @@ import (
 // order is a CreateVolume request that was checked.
 type order struct {
 	name   string // in the cluster
-	size   uint64
+	size   uint64 // without a LUKS header
 	within *spec.CapacityRange
 	*parameters
 
@@ -40,6 +40,10 @@ func (o *order) spec(slot *int) resources.VolumeSpec {
 	if o.strict != nil {
 		v.Strict, v.NotStrict = *o.strict, !*o.strict
 	}
+	if o.encrypts() {
+		v.SizeBytes += headerBytes
+		v.Labels = membership.Labels{labelEncrypted: "true"}
+	}
 	if o.layout.K != 0 {
 		v.Layout = o.layout.Shards()
 	}
@@ -47,9 +51,9 @@ func (o *order) spec(slot *int) resources.VolumeSpec {
 }
 
 // usesOf checks capabilities, and returns the least size that suits them all.
-func usesOf(capabilities []*spec.VolumeCapability) (leastBytes int64, err error) {
+func usesOf(capabilities []*spec.VolumeCapability, encrypted bool) (leastBytes int64, err error) {
 	for _, c := range capabilities {
-		u, err := useOf(c)
+		u, err := useOf(c, encrypted)
 		if err != nil {
 			return 0, err
 		}
@@ -67,12 +71,14 @@ func orderOf(req *spec.CreateVolumeRequest) (*order, error) {
 	case len(req.GetMutableParameters()) > 0:
 		return nil, invalid("this plugin has no mutable parameters")
 	}
-	least, err := usesOf(req.GetVolumeCapabilities())
+	p, err := parseParameters(req.GetParameters())
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
-	o := &order{name: cladeName(req.GetName()), within: req.GetCapacityRange()}
-	if o.parameters, err = parseParameters(req.GetParameters()); err != nil {
+	o := &order{name: cladeName(req.GetName()), within: req.GetCapacityRange(), parameters: p}
+	o.encrypted = new(p.encrypts()) // without the parameter, an encrypted volume does not match
+	least, err := usesOf(req.GetVolumeCapabilities(), o.encrypts())
+	if err != nil {
 		return nil, invalid("%v", err)
 	}
 	if o.claim[LabelClaim] != "" {
@@ -132,8 +138,8 @@ func (c *controller) provide(ctx context.Context, o *order, out *spec.CreateVolu
 		if err != nil {
 			return err
 		}
-		if !within(v.SizeBytes, o.within) {
-			return status.Errorf(codes.AlreadyExists, "%s has that name and %d bytes", v.Address, v.SizeBytes)
+		if !within(usableBytes(v), o.within) {
+			return status.Errorf(codes.AlreadyExists, "%s has that name and %d bytes", v.Address, usableBytes(v))
 		}
 		if err := o.match(v); err != nil {
 			return status.Error(codes.AlreadyExists, err.Error())

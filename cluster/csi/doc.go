@@ -9,6 +9,7 @@
 //	create.go, clone.go, parameters.go  new volumes, and the parameters of a storage class
 //	attach.go                           attaching a host, and fencing it
 //	snapshot.go, group.go               snapshots and group snapshots
+//	encrypted.go                        the ids and sizes of encrypted volumes
 //
 // # The node service
 //
@@ -18,6 +19,7 @@
 //
 //	stage.go, publish.go           connecting a volume, and mounting it for a workload
 //	blank.go, filesystem.go        deciding whether to format it, and doing so
+//	luks.go, mapping.go            encrypting it with cryptsetup
 //	server.go                      the process that serves NBD if the kernel has no AoE driver
 //	nvme_device.go, nvme_login.go  sessions and keys for NVMe/TCP
 //	retire.go                      ending sessions

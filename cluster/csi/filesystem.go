@@ -23,7 +23,7 @@ import (
 // mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank. A session that was staged before may
 // still have its file system mounted elsewhere, at a target or in another mount namespace, so that is neither made nor checked again.
 func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
-	device := s.Path()
+	device := s.dataPath()
 	if s.NVMe != nil { // while the device is open, no other volume can get its name
 		held, err := os.Open(device)
 		if err != nil {
@@ -41,7 +41,7 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 	if err != nil {
 		return err
 	}
-	if found == "" && first {
+	if (found == "" && first) || s.newHeader { // noise can resemble a signature
 		found = u.newFileSystem()
 		if err := n.format(ctx, s, u); err != nil {
 			return err
@@ -81,7 +81,7 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 }
 
 func (n *node) format(ctx context.Context, s *session, u *use) error {
-	device := s.Path()
+	device := s.dataPath()
 	fs := u.newFileSystem()
 	if u.readOnly {
 		return status.Errorf(codes.FailedPrecondition, "%s has no file system, and none is made for read-only use", s.Address)
@@ -93,18 +93,18 @@ func (n *node) format(ctx context.Context, s *session, u *use) error {
 	if err != nil {
 		return err
 	}
-	if !interrupted {
-		at, err := n.firstData(ctx, s)
-		if err != nil {
+	if !interrupted && !s.newHeader {
+		const advice = "use it as a block volume, or repair its file system"
+		if s.Encrypted {
+			return status.Errorf(codes.FailedPrecondition, "%s has no file system inside its encryption, but may hold "+
+				"data, and is not formatted: %s", s.Address, advice)
+		}
+		if err := n.checkBlank(ctx, s, "file system", advice); err != nil {
 			return err
 		}
-		if at >= 0 {
-			return status.Errorf(codes.FailedPrecondition, "%s has no file system, but holds data near byte %d, and is not formatted: "+
-				"use it as a block volume, or repair its file system", s.Address, at)
+		if err := n.mark(ctx, s, true); err != nil {
+			return err
 		}
-	}
-	if err := n.mark(ctx, s, true); err != nil {
-		return err
 	}
 	args := []string{"-q", "-F", "-m", "0", "-E", "nodiscard", device}
 	if fs == "xfs" {

@@ -132,7 +132,7 @@ func (a *api) groupSnapshotMessage(ctx context.Context, x *resources.GroupSnapsh
 		if err != nil {
 			return nil, a.translate(err)
 		}
-		member := snapshot{v.Serial,
+		member := snapshot{v.Serial, Encrypted(v.Labels),
 			wire.Snapshot{ID: m.SnapshotID, Set: x.ID, CreatedMs: x.CreatedMs, SizeBytes: m.SizeBytes}}
 		out.Snapshots = append(out.Snapshots, member.message())
 	}

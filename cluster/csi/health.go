@@ -79,7 +79,7 @@ func (n *node) NodeGetVolumeHealth(ctx context.Context, req *spec.NodeGetVolumeH
 	if err := required("volume_id", req.GetVolumeId()); err != nil {
 		return nil, err
 	}
-	all, err := n.sessions(req.GetVolumeId())
+	all, err := n.sessions(serialOf(req.GetVolumeId()))
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (n *node) NodeGetVolumeHealth(ctx context.Context, req *spec.NodeGetVolumeH
 		if !s.Staged || s.Boot != n.boot {
 			continue
 		}
-		health := &spec.VolumeHealth{VolumeId: s.Volume}
+		health := &spec.VolumeHealth{VolumeId: req.GetVolumeId()}
 		if c := n.conditionOf(ctx, s); c.reason != "" {
 			health.HealthStatuses = []*spec.VolumeHealth_VolumeHealthEntry{
 				{Status: spec.VolumeHealthErrorType_INACCESSIBLE, Reason: c.reason, Message: c.message}}

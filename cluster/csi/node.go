@@ -36,6 +36,7 @@ type node struct {
 	boot       string
 	volumes    locks
 	flushing   sync.Mutex // no session begins while a device of the AoE driver is being removed
+	deriving   sync.Mutex // see withPassphrase
 }
 
 func newNode(ctx context.Context, o *Options, log *slog.Logger) (*node, error) {
@@ -117,7 +118,7 @@ func (n *node) at(volume, path string) (*session, error) {
 	if err := required("volume_id", volume, "volume_path", path); err != nil {
 		return nil, err
 	}
-	all, err := n.sessions(volume)
+	all, err := n.sessions(serialOf(volume))
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +158,7 @@ func (n *node) NodeGetVolumeStats(ctx context.Context, req *spec.NodeGetVolumeSt
 	}
 	c := n.conditionOf(ctx, s)
 	stats := &spec.NodeGetVolumeStatsResponse{
-		Usage: []*spec.VolumeUsage{{Unit: spec.VolumeUsage_BYTES, Total: blockdev.Bytes(s.Path())}}}
+		Usage: []*spec.VolumeUsage{{Unit: spec.VolumeUsage_BYTES, Total: blockdev.Bytes(s.dataPath())}}}
 	if c.attachTo(stats); s.Block || c.reason != "" { // statfs could block
 		return stats, nil
 	}
@@ -190,7 +191,7 @@ func (n *node) growDevice(ctx context.Context, s *session, wanted int64) (int64,
 
 // NodeExpandVolume grows the device first, and then the file system if there is one.
 func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeRequest) (*spec.NodeExpandVolumeResponse, error) {
-	unlock, err := n.volumes.lock(ctx, req.GetVolumeId())
+	unlock, err := n.volumes.lock(ctx, serialOf(req.GetVolumeId()))
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +200,10 @@ func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeR
 	if err != nil {
 		return nil, err
 	}
-	size, err := n.growDevice(ctx, s, req.GetCapacityRange().GetRequiredBytes())
+	size, err := n.growDevice(ctx, s, req.GetCapacityRange().GetRequiredBytes()+int64(overhead(s.Encrypted)))
+	if err == nil && s.Encrypted {
+		size, err = s.growMapping()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -211,7 +215,7 @@ func (n *node) NodeExpandVolume(ctx context.Context, req *spec.NodeExpandVolumeR
 		if !s.owns(m) || hasFailed(m, false) {
 			return nil, status.Errorf(codes.FailedPrecondition, "the file system of %s grows only while it is mounted for writing at %s", s.Address, s.Staging)
 		}
-		if err := growFileSystem(m.FSType, s.Path(), s.Staging); err != nil {
+		if err := growFileSystem(m.FSType, s.dataPath(), s.Staging); err != nil {
 			return nil, err
 		}
 	}

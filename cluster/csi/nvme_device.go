@@ -96,11 +96,11 @@ func (n *node) connectNVMe(ctx context.Context, s *session) error {
 	}
 	s.NVMe.Name = subsystem.Device
 	s.NVMe.Number = blockdev.Number(subsystem.Device)
-	if err := s.save(); err != nil || !s.Block {
+	if err := s.save(); err != nil || !s.Block || s.Encrypted {
 		return err
 	}
 	// A container may keep its device file after the device is gone. The read-only view holds the
-	// device open, as a mount does, so that Linux gives its number to no other volume.
+	// device open, like a mount or a mapping, so that no other volume gets its number.
 	_, err = s.source(true)
 	return err
 }
@@ -162,11 +162,7 @@ func (d *nvmeDevice) grow(ctx context.Context, wanted int64) (int64, error) {
 		return 0, status.Errorf(codes.Unavailable, "%s still has %d bytes, not %d: ControllerExpandVolume comes first",
 			d.Name, blockdev.Bytes(d.Name), wanted)
 	}
-	var err error
-	if view := blockdev.ReadOnlyView(d.Name); view != "" {
-		_, err = machine.Run("losetup", "--set-capacity", view)
-	}
-	return blockdev.Bytes(d.Name), err
+	return blockdev.Bytes(d.Name), growView(d.Name)
 }
 
 func (n *node) followPaths(ctx context.Context) {

@@ -22,6 +22,7 @@ type parameters struct {
 	diskClass membership.DiskClass
 	thin      *bool
 	strict    *bool
+	encrypted *bool
 	clone     string // how a volume with a content source gets its data
 	claim     membership.Labels
 
@@ -35,6 +36,7 @@ const defaultUnit = 64 << 10
 
 func parseParameters(given map[string]string) (*parameters, error) {
 	p := &parameters{claim: membership.Labels{}}
+	switches := map[string]**bool{"thin": &p.thin, "strict": &p.strict, encryptedKey: &p.encrypted}
 	for key, value := range given {
 		switch key {
 		case "layout":
@@ -55,18 +57,12 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			if p.diskClass = membership.DiskClass(value); p.diskClass.Specific() && p.diskClass.Valid() != nil {
 				return nil, fmt.Errorf("parameter class: %s", refusal.ForPeople(p.diskClass.Valid().Error()))
 			}
-		case "thin":
-			thin, err := strconv.ParseBool(value)
+		case "thin", "strict", encryptedKey:
+			on, err := strconv.ParseBool(value)
 			if err != nil {
-				return nil, fmt.Errorf("parameter thin %q: write true or false", value)
+				return nil, fmt.Errorf("parameter %s %q: write true or false", key, value)
 			}
-			p.thin = &thin
-		case "strict":
-			strict, err := strconv.ParseBool(value)
-			if err != nil {
-				return nil, fmt.Errorf("parameter strict %q: write true or false", value)
-			}
-			p.strict = &strict
+			*switches[key] = &on
 		case "clone":
 			p.clone = value
 			if value != cloneCopy && value != cloneLinked && value != cloneFlatten {
@@ -83,7 +79,7 @@ func parseParameters(given map[string]string) (*parameters, error) {
 				p.claim[label] = value
 			} else if !strings.HasPrefix(key, kubernetesKeys) {
 				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, class, thin, clone, "+
-					"strict, replicateTo and className", key)
+					"strict, encrypted, replicateTo and className", key)
 			}
 		}
 	}
@@ -94,6 +90,8 @@ func parseParameters(given map[string]string) (*parameters, error) {
 	}
 	return p, nil
 }
+
+func (p *parameters) encrypts() bool { return p.encrypted != nil && *p.encrypted }
 
 // match says how a volume differs from what the parameters ask for.
 func (p *parameters) match(v *report.VolumeStatus) error {
@@ -111,6 +109,9 @@ func (p *parameters) match(v *report.VolumeStatus) error {
 	}
 	if p.strict != nil && *p.strict != v.Strict {
 		return fmt.Errorf("%s has strict=%t", v.Address, v.Strict)
+	}
+	if p.encrypted != nil && *p.encrypted != Encrypted(v.Labels) {
+		return fmt.Errorf("%s has encrypted=%t", v.Address, Encrypted(v.Labels))
 	}
 	if p.thin != nil && *p.thin != v.Thin {
 		return fmt.Errorf("%s has thin=%t", v.Address, v.Thin)

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"github.com/moby/sys/mountinfo"
@@ -17,12 +18,13 @@ import (
 
 	"clade/cluster/host/blockdev"
 	"clade/cluster/host/fabrics"
+	"clade/cluster/host/machine"
 )
 
 // NodePublishVolume makes a staged volume appear at a target path. If the staged mount has died, it is made anew first: an orchestrator that
 // believes a volume to be staged does not stage it again.
 func (n *node) NodePublishVolume(ctx context.Context, req *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
-	volume := req.GetVolumeId()
+	volume := serialOf(req.GetVolumeId())
 	if err := required("volume_id", volume); err != nil {
 		return nil, err
 	}
@@ -30,7 +32,7 @@ func (n *node) NodePublishVolume(ctx context.Context, req *spec.NodePublishVolum
 	if err != nil {
 		return nil, err
 	}
-	u, err := useOf(req.GetVolumeCapability())
+	u, err := useOnNode(req, "publish")
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
@@ -54,7 +56,7 @@ func (n *node) NodePublishVolume(ctx context.Context, req *spec.NodePublishVolum
 		return nil, status.Errorf(codes.FailedPrecondition, "volume %q is not staged at %q: NodeStageVolume comes first", volume, req.GetStagingTargetPath())
 	}
 	readOnly := u.readOnly || req.GetReadonly()
-	if all[i].Kind == (&use{}).kind() { // a writable file system can have read-only targets
+	if all[i].Kind == (&use{encrypted: u.encrypted}).kind() { // a writable file system can have read-only targets
 		u.readOnly, u.options = false, slices.DeleteFunc(u.options, func(o string) bool { return o == "ro" })
 	}
 	if all[i].Kind != u.kind() {
@@ -110,22 +112,30 @@ func (s *session) publish(target string, readOnly bool) error {
 
 // source returns what is bound to a target.
 func (s *session) source(readOnly bool) (string, error) {
-	device := s.Path()
+	device := s.dataPath()
 	switch {
 	case !s.Block:
 		return s.Staging, nil
 	case !readOnly:
 		return device, nil
 	}
-	if view := blockdev.ReadOnlyView(device); view != "" {
+	if view := readOnlyView(device); view != "" {
 		return view, nil
 	}
 	return blockdev.AttachLoop(device, "--read-only")
 }
 
+// growView gives the read-only view of a device, if it has one, the device's size.
+func growView(device string) (err error) {
+	if view := readOnlyView(device); view != "" {
+		_, err = machine.Run("losetup", "--set-capacity", view)
+	}
+	return err
+}
+
 // NodeUnpublishVolume unmounts a target and removes it. It needs no answer from the cluster.
 func (n *node) NodeUnpublishVolume(ctx context.Context, req *spec.NodeUnpublishVolumeRequest) (*spec.NodeUnpublishVolumeResponse, error) {
-	volume := req.GetVolumeId()
+	volume := serialOf(req.GetVolumeId())
 	if err := required("volume_id", volume); err != nil {
 		return nil, err
 	}
@@ -203,11 +213,14 @@ func (n *node) unmountStray(volume, path string) error {
 	return unmount(m, false)
 }
 
-// mayBeOf judges a mount by its device. Only loop and NVMe devices say which volume they have.
+// mayBeOf judges a mount by its device. AoE and NBD devices do not say which volume they have.
 func mayBeOf(m *mountinfo.Info, volume string) bool {
 	device := m.Source
 	if blockdev.Number(m.Mountpoint) != 0 {
 		device = "/dev" + m.Root
+	}
+	if name := mappingNameOf(device); name != "" {
+		return strings.HasPrefix(name, mappingPrefix+sessionPrefix(volume))
 	}
 	isVolume := func(s *fabrics.Subsystem) bool { return s.Device == device && s.Serial == volume }
 	return blockdev.MayBelongTo(device, sessionPrefix(volume)) || slices.ContainsFunc(fabrics.List(), isVolume)

@@ -68,17 +68,14 @@ func (n *node) release(ctx context.Context, s *session) error {
 		clear(s.Targets)
 	} else if err := s.forgetUnmounted(); err != nil {
 		return err
-	} else if len(s.Targets) == 0 && s.NVMe != nil {
-		if err := s.NVMe.release(s.Block); err != nil {
-			return err
-		}
-	} else if len(s.Targets) == 0 && (s.Transport != blockdev.AoE || !followed) {
-		if err := s.Disconnect(ctx); err != nil {
+	} else if len(s.Targets) == 0 {
+		if err := s.releaseDevices(ctx, followed); err != nil {
 			return err
 		}
 	}
 	driver := s.Transport == blockdev.AoE
-	repeats := driver && s.Boot == n.boot && blockdev.AoEIsBusy(s.Address)
+	mapped := s.Encrypted && s.dataPath() != "" // a mapping may hold writes that the driver has not seen
+	repeats := driver && s.Boot == n.boot && (mapped || blockdev.AoEIsBusy(s.Address))
 	s.Closed = s.Closed || followed || s.NVMe != nil
 	if !s.Closed && !repeats {
 		s.Closed = s.EndUse(ctx, driver && s.Boot != n.boot)
@@ -90,6 +87,23 @@ func (n *node) release(ctx context.Context, s *session) error {
 		return s.remove()
 	}
 	return s.save()
+}
+
+// releaseDevices frees the devices of a retired session. If a later session has followed it, the
+// AoE driver's device stays.
+func (s *session) releaseDevices(ctx context.Context, followed bool) error {
+	if s.Encrypted {
+		if err := removeMappings(ctx, s.Dir); err != nil {
+			return err
+		}
+	}
+	switch {
+	case s.NVMe != nil:
+		return s.NVMe.release(s.Block)
+	case s.Transport == blockdev.AoE && followed:
+		return nil
+	}
+	return s.Disconnect(ctx)
 }
 
 // forgetUnmounted drops the targets at which nothing is mounted.

@@ -33,6 +33,9 @@ type session struct {
 	Staged  bool            `json:"staged"`  // the orchestrator was told that the volume is staged, and has not taken that back
 	Targets map[string]bool `json:"targets"` // path -> read-only
 
+	Encrypted bool `json:"encrypted,omitempty"`
+	newHeader bool // the current call has written the LUKS header, so the mapping is empty
+
 	Retired bool `json:"retired"`
 	Closed  bool `json:"closed"` // the cluster has heard that this host has closed the volume
 }
@@ -61,11 +64,11 @@ func (s *session) isDevice(number uint64) bool {
 	if number == 0 {
 		return false
 	}
-	device := s.Path()
-	if device == "" && s.NVMe != nil {
+	device := s.dataPath()
+	if device == "" && s.NVMe != nil && !s.Encrypted {
 		return number == s.NVMe.Number || (s.Block && number == blockdev.Number(s.NVMe.orphanedView()))
 	}
-	return number == blockdev.Number(device) || (s.Block && number == blockdev.Number(blockdev.ReadOnlyView(device)))
+	return number == blockdev.Number(device) || (s.Block && number == blockdev.Number(readOnlyView(device)))
 }
 
 // subsystemNQN is empty unless the session uses NVMe. A fence changes it.

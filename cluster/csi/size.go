@@ -34,6 +34,8 @@ func (u *use) leastBytes() int64 {
 		return raid.BlockBytes
 	case u.fs == "xfs":
 		return 300 * mib // mkfs.xfs refuses less
+	case u.encrypted:
+		return 8 * mib // a journal needs 2,048 blocks, and these have 4 KiB
 	}
 	return 4 * mib // below, ext4 gets no journal
 }
@@ -58,6 +60,8 @@ func sizeIn(r *spec.CapacityRange, usual, least int64) (uint64, error) {
 	return 0, status.Errorf(codes.OutOfRange, "no size from %d to %d bytes is possible: it must be a multiple of 4 KiB from %d to %d bytes",
 		r.GetRequiredBytes(), r.GetLimitBytes(), least, int64(volumeMax))
 }
+
+func usableBytes(v *report.VolumeStatus) uint64 { return UsableBytes(v.SizeBytes, Encrypted(v.Labels)) }
 
 func within(size uint64, r *spec.CapacityRange) bool {
 	return int64(size) >= r.GetRequiredBytes() && int64(size) <= cmp.Or(r.GetLimitBytes(), volumeMax)
@@ -105,7 +109,8 @@ func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityReque
 	none := &spec.GetCapacityResponse{MaximumVolumeSize: wrapperspb.Int64(0)}
 	for _, capability := range req.GetVolumeCapabilities() {
 		// Kubernetes asks with an unknown access mode.
-		if _, err := useOf(capability); err != nil && capability.GetAccessMode().GetMode() != spec.VolumeCapability_AccessMode_UNKNOWN {
+		if _, err := useOf(capability, p.encrypts()); err != nil &&
+			capability.GetAccessMode().GetMode() != spec.VolumeCapability_AccessMode_UNKNOWN {
 			return none, nil
 		}
 	}
@@ -123,9 +128,11 @@ func (c *controller) GetCapacity(ctx context.Context, req *spec.GetCapacityReque
 	if err != nil {
 		return nil, err
 	}
+	offer.FreeBytes = UsableBytes(offer.FreeBytes, p.encrypts())
+	offer.LargestBytes = UsableBytes(offer.LargestBytes, p.encrypts())
 	if p.thin != nil && *p.thin && offer.FreeBytes > 0 { // it may exceed the free space
 		return &spec.GetCapacityResponse{AvailableCapacity: int64(offer.FreeBytes),
-			MaximumVolumeSize: wrapperspb.Int64(thinMax)}, nil
+			MaximumVolumeSize: wrapperspb.Int64(int64(UsableBytes(thinMax, p.encrypts())))}, nil
 	}
 	return &spec.GetCapacityResponse{AvailableCapacity: int64(offer.FreeBytes),
 		MaximumVolumeSize: wrapperspb.Int64(int64(offer.LargestBytes))}, nil

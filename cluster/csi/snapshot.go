@@ -26,7 +26,8 @@ import (
 
 // snapshot is one with the serial number of its volume. It lies in that volume, so its CSI id names both.
 type snapshot struct {
-	volume string
+	volume    string
+	encrypted bool
 	wire.Snapshot
 }
 
@@ -34,8 +35,11 @@ var snapshotID = regexp.MustCompile(`^(.+)@([0-9a-f]{32})$`)
 
 func (s *snapshot) id() string { return s.volume + "@" + s.ID }
 
+func (s *snapshot) usableBytes() uint64 { return UsableBytes(s.SizeBytes, s.encrypted) }
+
 func (s *snapshot) message() *spec.Snapshot {
-	return &spec.Snapshot{SnapshotId: s.id(), SourceVolumeId: s.volume, SizeBytes: int64(s.SizeBytes), ReadyToUse: true,
+	return &spec.Snapshot{SnapshotId: s.id(), SourceVolumeId: VolumeID(s.volume, s.encrypted),
+		SizeBytes: int64(s.usableBytes()), ReadyToUse: true,
 		CreationTime: timestamppb.New(time.UnixMilli(s.CreatedMs)), GroupSnapshotId: s.Set}
 }
 
@@ -69,7 +73,7 @@ func (a *api) snapshots(ctx context.Context, volumes ...report.VolumeStatus) ([]
 			reply, err := a.listSnapshots(ctx, &volumes[i])
 			for _, s := range reply.Snapshots {
 				if !s.Temporary { // it disappears with its clone or its transfer
-					each[i] = append(each[i], snapshot{volumes[i].Serial, s})
+					each[i] = append(each[i], snapshot{volumes[i].Serial, Encrypted(volumes[i].Labels), s})
 				}
 			}
 			return goneIsDone(err)
@@ -182,7 +186,7 @@ func (a *api) takeSnapshot(ctx context.Context, v *report.VolumeStatus, name str
 	// Lists of all volumes skip those whose status shows no snapshot yet.
 	_, _, err = a.watch(ctx, v.Serial, clusterMax, func(v *report.VolumeStatus) bool { return v.Space != nil })
 	made := wire.Snapshot{Name: s.Name, ID: s.ID, CreatedMs: s.CreatedMs, SizeBytes: s.SizeBytes}
-	return &snapshot{v.Serial, made}, err
+	return &snapshot{v.Serial, Encrypted(v.Labels), made}, err
 }
 
 func (a *api) deleteSnapshot(ctx context.Context, v *report.VolumeStatus, id string) error {
@@ -254,7 +258,7 @@ func (c *controller) ListSnapshots(ctx context.Context, req *spec.ListSnapshotsR
 			return err
 		}
 		id := req.GetSnapshotId()
-		source := req.GetSourceVolumeId()
+		source := serialOf(req.GetSourceVolumeId())
 		all, err := a.snapshots(ctx, listedVolumes(s.Volumes, id, source)...)
 		if err != nil {
 			return err

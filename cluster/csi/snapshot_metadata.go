@@ -57,6 +57,7 @@ func (m *snapshotMetadata) GetMetadataDelta(req *spec.GetMetadataDeltaRequest,
 type rangeStream struct {
 	base, target string // CSI ids; base may be empty
 	offset       int64
+	header       uint64 // the bytes before offset 0, which workloads do not see
 	limit        int
 	send         func(size int64, ranges []*spec.BlockMetadata) error
 	sent         bool
@@ -64,7 +65,7 @@ type rangeStream struct {
 
 func (s *rangeStream) run(ctx context.Context, a *api) error {
 	target, base, err := s.find(ctx, a)
-	size := int64(target.Size)
+	size := int64(target.Size - s.header)
 	switch {
 	case err != nil:
 		return err
@@ -74,13 +75,13 @@ func (s *rangeStream) run(ctx context.Context, a *api) error {
 		return status.Errorf(codes.OutOfRange, "starting_offset must be between 0 and %d", size)
 	}
 	for s.offset < size {
-		spans, next, err := target.ChangesFrom(ctx, base, uint64(s.offset-s.offset%raid.BlockBytes))
+		spans, next, err := target.ChangesFrom(ctx, base, s.header+uint64(s.offset-s.offset%raid.BlockBytes))
 		if err != nil {
 			return a.translate(err)
 		}
 		ranges := make([]*spec.BlockMetadata, len(spans))
 		for i, span := range spans {
-			ranges[i] = &spec.BlockMetadata{ByteOffset: int64(span.Offset), SizeBytes: int64(span.Bytes)}
+			ranges[i] = &spec.BlockMetadata{ByteOffset: int64(span.Offset - s.header), SizeBytes: int64(span.Bytes)}
 		}
 		for message := range slices.Chunk(ranges, cmp.Or(s.limit, rangesPerMessage)) {
 			if err := s.send(size, message); err != nil {
@@ -88,7 +89,7 @@ func (s *rangeStream) run(ctx context.Context, a *api) error {
 			}
 			s.sent = true
 		}
-		s.offset = int64(next)
+		s.offset = int64(next - s.header)
 	}
 	if !s.sent {
 		return s.send(size, nil) // the caller still needs the size
@@ -102,6 +103,7 @@ func (s *rangeStream) find(ctx context.Context, a *api) (target blocks.Snapshot,
 		return target, base, err
 	}
 	target = blocks.Snapshot{Client: a.node, Volume: uint64(v.ID), ID: newer.RawID(), Size: newer.SizeBytes}
+	s.header = newer.SizeBytes - newer.usableBytes()
 	if s.base == "" {
 		return target, base, nil
 	}

@@ -34,7 +34,7 @@ func absolute(field, path string) (string, error) {
 
 // NodeStageVolume connects a volume to a device, and mounts its file system at the staging path. A block volume leaves that path empty.
 func (n *node) NodeStageVolume(ctx context.Context, req *spec.NodeStageVolumeRequest) (*spec.NodeStageVolumeResponse, error) {
-	volume := req.GetVolumeId()
+	volume := serialOf(req.GetVolumeId())
 	if err := required("volume_id", volume); err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (n *node) NodeStageVolume(ctx context.Context, req *spec.NodeStageVolumeReq
 	if err != nil {
 		return nil, err
 	}
-	u, err := useOf(req.GetVolumeCapability())
+	u, err := useOnNode(req, "stage")
 	if err != nil {
 		return nil, invalid("%v", err)
 	}
@@ -184,6 +184,7 @@ func (n *node) begin(ctx context.Context, all []*session, s *session, u *use) er
 	}
 	s.Transport, s.Interfaces, s.MACs, s.Boot = n.transport, n.interfaces, n.host.macs, n.boot
 	s.Kind, s.Block, s.Targets = u.kind(), u.block, map[string]bool{}
+	s.Encrypted = u.encrypted
 	n.flushing.Lock()
 	err = n.create(s)
 	n.flushing.Unlock()
@@ -222,6 +223,11 @@ func (n *node) giveUp(ctx context.Context, s *session, why error) error {
 
 // prepare makes a connected volume ready for targets.
 func (n *node) prepare(ctx context.Context, s *session, u *use) error {
+	if s.Encrypted {
+		if err := n.unlock(ctx, s, u); err != nil {
+			return err
+		}
+	}
 	if s.Block {
 		return n.mark(ctx, s, false) // from now on the volume may hold data of any form
 	}
@@ -250,14 +256,15 @@ func (s *session) owns(m *mountinfo.Info) bool {
 
 // NodeUnstageVolume unmounts a volume and gives its device back.
 func (n *node) NodeUnstageVolume(ctx context.Context, req *spec.NodeUnstageVolumeRequest) (*spec.NodeUnstageVolumeResponse, error) {
-	if err := required("volume_id", req.GetVolumeId()); err != nil {
+	volume := serialOf(req.GetVolumeId())
+	if err := required("volume_id", volume); err != nil {
 		return nil, err
 	}
 	staging, err := absolute("staging_target_path", req.GetStagingTargetPath())
 	if err != nil {
 		return nil, err
 	}
-	all, unlock, err := n.lockSessions(ctx, req.GetVolumeId())
+	all, unlock, err := n.lockSessions(ctx, volume)
 	if err != nil {
 		return nil, err
 	}
@@ -276,8 +283,14 @@ func (n *node) NodeUnstageVolume(ctx context.Context, req *spec.NodeUnstageVolum
 			return nil, err
 		}
 	}
-	n.dropUnnoted(req.GetVolumeId())
-	return &spec.NodeUnstageVolumeResponse{}, n.unmountStray(req.GetVolumeId(), staging)
+	n.dropUnnoted(volume)
+	if err := n.unmountStray(volume, staging); err != nil {
+		return nil, err
+	}
+	if len(all) == 0 { // the state directory may have been lost
+		err = removeMappings(ctx, n.ownPrefix(volume))
+	}
+	return &spec.NodeUnstageVolumeResponse{}, err
 }
 
 // quiesce brings everything that was written through a working session onto the volume.
@@ -292,7 +305,7 @@ func (n *node) quiesce(s *session) error {
 	if err != nil {
 		return err
 	}
-	cached := s.Path()
+	cached := s.dataPath()
 	if s.owns(m) {
 		cached = s.Staging
 	}

@@ -78,8 +78,9 @@ func (s *site) bootGuest(features guest.Features, namespace, bridge string) (*ho
 	}
 	self, err := os.Executable()
 	must(s.t, err)
-	if out, err := shell(s.t, fmt.Sprintf("cd %s; [ -e programs ] || { cp %s clade; cp %s csi.test; tar cf programs clade csi.test; "+
-		"truncate -s 16M notes; mkfs.ext4 -q notes; }", s.dir, s.binary, self)); err != nil {
+	if out, err := shell(s.t, fmt.Sprintf("cd %s; [ -e programs ] || { cp %s clade; cp %s csi.test; "+
+		"tar cf programs clade* csi.test; truncate -s 16M notes; mkfs.ext4 -q notes; }",
+		s.dir, s.binary, self)); err != nil {
 		s.t.Fatal(out)
 	}
 	m, err := guest.Boot(s.t.Context(), guest.Spec{Image: image, Dir: s.dir, Name: "g", Space: namespace, MiB: 1024,

@@ -224,7 +224,7 @@ func (s *site) status(id string) *report.VolumeStatus {
 	st, err := s.lab.AskCluster(within(s.t))
 	must(s.t, err)
 	for i := range st.Volumes {
-		if st.Volumes[i].Serial == id {
+		if st.Volumes[i].Serial == strings.TrimPrefix(id, "luks:") {
 			return &st.Volumes[i]
 		}
 	}

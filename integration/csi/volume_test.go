@@ -21,6 +21,7 @@ type volume struct {
 	parameters map[string]string
 	source     *spec.VolumeContentSource
 	context    map[string]string // from ControllerPublishVolume
+	secrets    map[string]string
 	readOnly   bool
 	pod        string // names the target
 }
@@ -88,7 +89,7 @@ func (v *volume) detach(h *host) error {
 
 func (v *volume) stage(h *host) error {
 	_, err := h.api().NodeStageVolume(within(v.t), &spec.NodeStageVolumeRequest{VolumeId: v.id, PublishContext: v.context,
-		StagingTargetPath: v.staging(h), VolumeCapability: v.capability})
+		StagingTargetPath: v.staging(h), VolumeCapability: v.capability, Secrets: v.secrets})
 	return err
 }
 
@@ -99,7 +100,8 @@ func (v *volume) unstage(h *host) error {
 
 func (v *volume) publish(h *host) error {
 	_, err := h.api().NodePublishVolume(within(v.t), &spec.NodePublishVolumeRequest{VolumeId: v.id, PublishContext: v.context,
-		StagingTargetPath: v.staging(h), TargetPath: v.target(h), VolumeCapability: v.capability, Readonly: v.readOnly})
+		StagingTargetPath: v.staging(h), TargetPath: v.target(h), VolumeCapability: v.capability,
+		Readonly: v.readOnly, Secrets: v.secrets})
 	return err
 }
 

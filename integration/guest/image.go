@@ -35,6 +35,7 @@ type Features struct {
 	SMART bool // smartctl, and the drivers of ATA and NVMe disks
 	CSI   bool // what the CSI plugin needs besides that
 	NVMe  bool // the NVMe/TCP driver and nvme-cli
+	LUKS  bool // dm-crypt and cryptsetup
 	NFS   bool // the kernel's NFS client and server
 }
 
@@ -66,6 +67,11 @@ func (f Features) contents() (packages, modules, programs []string) {
 		packages = append(packages, "lvm2")
 		modules = append(modules, "dm_mod")
 		programs = append(programs, "lvm")
+	}
+	if f.LUKS {
+		packages = append(packages, "cryptsetup-bin")
+		modules = append(modules, "dm_crypt", "ecb", "xts", "aesni_intel")
+		programs = append(programs, "cryptsetup", "dmsetup")
 	}
 	if f.MD {
 		packages = append(packages, "mdadm")

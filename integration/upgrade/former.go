@@ -41,10 +41,15 @@ var Newest = releases[len(releases)-1].program
 var NewestSource = releases[len(releases)-1].source
 
 // Source returns a directory with the source of the release with a name.
-func Source(name string) (string, error) {
+func Source(name string) (string, error) { return ofRelease(name, release.source) }
+
+// Program returns the path of the program of the release with a name.
+func Program(name string) (string, error) { return ofRelease(name, release.program) }
+
+func ofRelease(name string, path func(release) (string, error)) (string, error) {
 	for _, r := range releases {
 		if r.name == name {
-			return r.source()
+			return path(r)
 		}
 	}
 	return "", fmt.Errorf("upgrade: there is no release %q", name)

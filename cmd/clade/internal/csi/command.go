@@ -35,7 +35,8 @@ volumes keep working while the plugin is restarted.
 With --transport nvme, a host needs a route to the nodes instead of a SAN. Give both
 services the same --nvme-secret-file, or give the controller --nvme-from.
 
-The id of a volume is its serial number. For more than 255 volumes, see 'clade shelf'.`,
+The id of a volume is its serial number, or luks:SERIAL if the plugin encrypts it.
+For more than 255 volumes, see 'clade shelf'.`,
 		Example: `  clade csi --endpoint unix:///run/csi.sock -i eth1
   clade csi --endpoint unix:///csi/csi.sock --mode node -i 10.7.0.0/24
   CLADE_TOKEN_FILE=token clade csi --endpoint unix:///csi/csi.sock --mode controller \

@@ -33,7 +33,7 @@ type restoreFlags struct {
 	since         time.Duration
 
 	claims bool
-	csi    struct{ driver, storageClass string }
+	csi    struct{ driver, storageClass, secret string }
 }
 
 func backupRestoreCommand(env *commandEnv) *cobra.Command {
@@ -73,6 +73,7 @@ repository that is unavailable. After an interruption, repeat the command to con
 	fl.BoolVar(&f.request.NoShelves, "no-shelves", false, "do not add the original site's shelves, as in a drill")
 	fl.BoolVar(&f.claims, "claims", false, "print Kubernetes manifests for the volumes that held claims")
 	fl.StringVar(&f.csi.driver, "driver-name", "csi.clade", "with --claims: the name of the CSI driver")
+	fl.StringVar(&f.csi.secret, "luks-secret", "luks", "with --claims: "+luksSecretHelp)
 	fl.StringVar(&f.csi.storageClass, "storage-class", "",
 		"with --claims: the storage class (default: the recorded one)")
 	f.confirmation.add(cmd)
@@ -293,7 +294,7 @@ func (f *restoreFlags) printClaims(cmd *cobra.Command, restored []restore.Result
 		if err != nil {
 			return err
 		}
-		switch c, err := claimOf(v, f.csi.driver, f.csi.storageClass); {
+		switch c, err := claimOf(v, f.csi.driver, f.csi.storageClass, f.csi.secret); {
 		case err != nil:
 			warn(cmd, fmt.Sprintf("%s gets no manifest: %v", r.Name, err))
 		case printed[[2]string{c.Namespace, c.Name}]:

@@ -18,6 +18,8 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
+const luksSecretHelp = "the Secret that unlocks an encrypted claim, in its namespace"
+
 // claim is what the manifests say about a volume.
 type claim struct {
 	Name, Namespace, Class string
@@ -26,6 +28,8 @@ type claim struct {
 	AccessModes            []string
 
 	Driver, Serial, Address string
+	Handle                  string
+	Secret                  string // empty: the volume is not encrypted
 	SizeBytes               uint64
 
 	replicated bool
@@ -38,11 +42,16 @@ var (
 )
 
 // claimOf reads a volume's labels. Volumes of earlier releases have no csi.LabelUse.
-func claimOf(v *report.VolumeStatus, driver, class string) (*claim, error) {
+func claimOf(v *report.VolumeStatus, driver, class, secret string) (*claim, error) {
+	encrypted := csi.Encrypted(v.Labels)
 	c := &claim{Name: v.Labels[csi.LabelClaim], Namespace: v.Labels[csi.LabelNamespace],
 		Class:  cmp.Or(class, v.Labels[csi.LabelClass]),
-		Driver: driver, Serial: v.Serial, Address: v.Address, SizeBytes: v.SizeBytes,
+		Driver: driver, Serial: v.Serial, Address: v.Address,
+		Handle: csi.VolumeID(v.Serial, encrypted), SizeBytes: csi.UsableBytes(v.SizeBytes, encrypted),
 		replicated: v.Replication != nil && v.Replication.State != api.ReplicationStopped}
+	if encrypted {
+		c.Secret = secret
+	}
 	use := cmp.Or(v.Labels[csi.LabelUse], csi.UseDefault+" ReadWriteOnce")
 	if !kubernetesName.MatchString(c.Name) || !kubernetesName.MatchString(c.Namespace) ||
 		!kubernetesName.MatchString(cmp.Or(c.Class, "none")) || !kubernetesUse.MatchString(use) {
@@ -97,8 +106,10 @@ spec:
     name: "{{.Name}}"
   csi:
     driver: {{printf "%q" .Driver}}
-    volumeHandle: "{{.Serial}}"{{with .FileSystem}}
-    fsType: "{{.}}"{{end}}
+    volumeHandle: "{{.Handle}}"{{with .FileSystem}}
+    fsType: "{{.}}"{{end}}{{if .Secret}}
+    nodeStageSecretRef: {namespace: "{{.Namespace}}", name: {{printf "%q" .Secret}}}
+    nodePublishSecretRef: {namespace: "{{.Namespace}}", name: {{printf "%q" .Secret}}}{{end}}
     volumeAttributes:
       address: "{{.Address}}"
 ---
@@ -116,11 +127,11 @@ spec:
 `))
 
 func replicationManifestsCommand(env *commandEnv) *cobra.Command {
-	var driver, class string
+	var driver, class, secret string
 	printAll := func(cmd *cobra.Command, volumes []*report.VolumeStatus) error {
 		var claims []*claim
 		for _, v := range volumes {
-			c, err := claimOf(v, driver, class)
+			c, err := claimOf(v, driver, class, secret)
 			switch {
 			case v.Labels[csi.LabelClaim] == "":
 				warn(cmd, fmt.Sprintf("%s (%s) is left out: it holds no Kubernetes claim", v.Address, v.Name))
@@ -165,6 +176,7 @@ and namespaces, so read the output first if that cluster may be compromised.`,
 	}
 	cmd.Flags().StringVar(&driver, "driver-name", "csi.clade", "the name of the CSI driver for this cluster")
 	cmd.Flags().StringVar(&class, "storage-class", "", "the claims' storage class (default: the recorded one, or none)")
+	cmd.Flags().StringVar(&secret, "luks-secret", "luks", luksSecretHelp)
 	orPeer(cmd, func(cmd *cobra.Command, peer string) error {
 		volumes, err := createdByPeer(cmd, env.node, peer)
 		if err != nil {
