@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"clade/cluster/core"
 	"clade/cluster/core/front"
@@ -253,7 +254,9 @@ func (g *grouper) makeRoom(s *membership.State) {
 		g.takenFull = true
 		q := &groups.Request{Op: groups.Take, Group: theGroup, Name: "full"}
 		g.ask(s, "take "+q.Name, wire.AdminRequest{Kind: wire.KindGroup, Group: q}, func(r wire.AdminReply) {
-			if r.Err != "" {
+			if strings.Contains(r.Err, "still starting") { // it has just rejoined a recovered cluster
+				g.takenFull = false
+			} else if r.Err != "" {
 				g.w.fail("G10: on full disks: %s", r.Err)
 			}
 		})
