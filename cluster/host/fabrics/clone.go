@@ -18,7 +18,9 @@ const lingerMax = 20 * time.Second
 // usedByClone reports whether the host's connections to the volume belong to another machine.
 func (v *Volume) usedByClone() bool { return v.InUse && Find(v.NQN) == nil }
 
-func (v *Volume) cloneError() error {
+// refuseClone also renews a copied host ID, so that the nodes refuse an attempt with nvme-cli too.
+func (v *Volume) refuseClone(h Host) error {
+	h.id("/")
 	return refusal.Refuse(refusal.InUse, "On a node, see its address: clade host show HOST\n"+
 		"If this machine is a clone, give it its own /etc/nvme/hostnqn and /etc/nvme/hostid, and register it: "+
 		"clade host add NAME --nqn NQN",
@@ -32,7 +34,7 @@ func (v *Volume) AwaitUnused(ctx context.Context, h Host) error {
 	cluster := Cluster{Nodes: v.Ports, ID: target.ClusterOf(v.NQN)}
 	for v.usedByClone() {
 		if !poll.Sleep(ctx, probeEvery/2) {
-			return v.cloneError()
+			return v.refuseClone(h)
 		}
 		if current, err := cluster.Locate(ctx, h, v.NQN); err == nil {
 			v.InUse = current.InUse

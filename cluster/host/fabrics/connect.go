@@ -29,7 +29,7 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 	}
 	switch {
 	case v.usedByClone():
-		return nil, v.cloneError()
+		return nil, v.refuseClone(h)
 	case !v.NeedsKey:
 		h.Key = nvme.Key{}
 	case !CanAuthenticate(): // such a driver may write the key to the kernel's log
