@@ -40,7 +40,7 @@ func setDigests(nqn string, d Digests) error {
 	switch s := Find(nqn); {
 	case d == digestsOf(nqn):
 		return nil
-	case s != nil:
+	case s != nil && !s.deleting():
 		return refusal.Refuse(refusal.Exists, "Unmount it, then run: "+refusal.Command("host", "disconnect", s.Serial),
 			"the digests of a connected volume cannot be changed")
 	case d == Digests{}:
