@@ -69,7 +69,7 @@ func (m *mounted) follow(ctx context.Context, action, path string, parse func(st
 		delete(m.warned, action)
 	} else if m.warned[action] != err.Error() {
 		m.warned[action] = err.Error()
-		m.s.log.Warn("cannot "+action, "file", path, "err", err)
+		m.s.log.Warn("cannot install a mounted secret", "action", action, "file", path, "err", err)
 	}
 }
 
