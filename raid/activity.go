@@ -18,4 +18,6 @@ type Activity struct {
 type Stall struct {
 	Disk DiskID
 	Ns   int64
+	// GraceNs is how long the disk may take for a write, because it is known to be busy.
+	GraceNs int64 `json:",omitempty"`
 }

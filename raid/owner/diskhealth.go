@@ -139,13 +139,12 @@ func (o *Owner) watchMembers() {
 		}
 		overdue := x.overdueNs(&o.clock)
 		if x.link.started && x.chain.quietNs(&o.clock) > o.cfg.HangNs/4*x.drive.patience() {
-			x.drive.queue.lateUntilNs = o.now + queuedNs
-			x.drive.queue.stalls.add(x.chain.quietNs(&o.clock), o.now)
+			o.noteStall(x)
 		}
 		timeoutNs := o.cfg.AckTimeoutNs * x.drive.patience()
 		reconnected := x.link.up && x.link.started && overdue < o.cfg.DisconnectNs
 		othersAsSlow := func() bool { return overdue <= o.disks.slackNs(x, &o.clock) || o.backlogExplains(x) }
-		excused := func() bool { return othersAsSlow() || x.advances(&o.clock, o.cfg.HangNs) }
+		excused := func() bool { return othersAsSlow() || x.advances(&o.clock, o.cfg.HangNs) || o.withinGrace(x) }
 		switch {
 		case !x.inW:
 			if overdue > timeoutNs/2 && !excused() {

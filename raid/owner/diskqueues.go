@@ -38,6 +38,7 @@ type diskQueue struct {
 
 	// How long writes have been unacknowledged, as seen by this node and by the others.
 	stalls, peerStalls peak
+	grace, peerGrace   grace
 }
 
 type lateReply struct{ sentNs, answeredNs int64 }
@@ -105,7 +106,9 @@ func (p *peak) add(ns, nowNs int64) {
 // acknowledged takes the acknowledgement of a record.
 func (q *diskQueue) acknowledged(sentNs int64, t *clock) {
 	q.answered(sentNs, t.now)
-	q.writes.add(t.now-max(sentNs, t.wokeNs), t.now)
+	tookNs := t.now - max(sentNs, t.wokeNs)
+	q.writes.add(tookNs, t.now)
+	q.grace.extend(slackFactor*tookNs, t.now)
 }
 
 // recentWriteNs returns how long the disk has recently taken for a write. On a saturated disk that

@@ -43,8 +43,9 @@ func (p *Pace) Activity(nowNs int64) *raid.Activity {
 	a.Busy = p.cluster.loadedReports >= busyReports
 	for id, q := range p.queues {
 		a.Queueing = a.Queueing || q.busy(nowNs)
-		if ns := q.stalls.at(nowNs); ns > queuedNs {
-			a.Stalls = append(a.Stalls, raid.Stall{Disk: id, Ns: ns})
+		s := raid.Stall{Disk: id, Ns: q.stalls.at(nowNs), GraceNs: q.grace.at(nowNs)}
+		if s.Ns > queuedNs || s.GraceNs > second {
+			a.Stalls = append(a.Stalls, s)
 		}
 	}
 	slices.SortFunc(a.Stalls, func(x, y raid.Stall) int { return cmp.Compare(x.Disk, y.Disk) })
@@ -71,8 +72,12 @@ func (p *Pace) PeerActivity(nowNs int64, from raid.NodeID, a *raid.Activity) {
 		c.queueingUntilNs = nowNs + queueingLifeNs
 	}
 	for _, s := range a.Stalls {
-		if q := p.queues[s.Disk]; q != nil && !rule.Off("PEER_STALLS") {
+		q := p.queues[s.Disk]
+		if q != nil && !rule.Off("PEER_STALLS") {
 			q.peerStalls.add(s.Ns, nowNs)
+		}
+		if q != nil && !rule.Off("PEER_GRACE") {
+			q.peerGrace.extend(s.GraceNs, nowNs)
 		}
 	}
 	if len(a.Classes) == 0 || rule.Off("PEER_HOSTS") {

@@ -45,16 +45,20 @@ func (l disks) slackNs(x *disk, t *clock) int64 {
 // slowestBytesPerSecond is the lowest rate that a healthy disk is assumed to be throttled to.
 const slowestBytesPerSecond = 1_000_000
 
+// backlogNs returns how long such a disk would need for all that the cluster has in flight.
+func (o *Owner) backlogNs() int64 {
+	return int64(o.cfg.Pace.clusterBytes(o.now)) * (second / slowestBytesPerSecond)
+}
+
 // backlogExplains reports whether x may be late because all disks have just been throttled. They
 // then hold a backlog that was sized for their earlier speed, and answer nothing for seconds, so no
 // reply shows that they are slow.
 func (o *Owner) backlogExplains(x *disk) bool {
 	overdueNs := x.overdueNs(&o.clock)
-	backlogNs := int64(o.cfg.Pace.clusterBytes(o.now)) * (second / slowestBytesPerSecond)
 	prompt := func(y *disk) bool {
 		return y != x && y.inW && y.link.up && slackFactor*y.drive.queue.stalledNs(o.now) < overdueNs
 	}
-	return x.link.up && overdueNs <= min(backlogNs, slackMaxNs) && !slices.ContainsFunc(o.disks, prompt) &&
+	return x.link.up && overdueNs <= min(o.backlogNs(), slackMaxNs) && !slices.ContainsFunc(o.disks, prompt) &&
 		!rule.Off("SUDDEN_CAP")
 }
 
