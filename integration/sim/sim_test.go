@@ -118,6 +118,11 @@ func TestFixedSeeds(t *testing.T) {
 	}
 }
 
+// The operator frees space, and requests defragmenting while the owner remembers full disks.
+func TestDefragmentingSeesFreedSpace(t *testing.T) {
+	printRun(t, runSeed(t, 10000771000557, options{}))
+}
+
 // TestRecoverSeeds founds clusters anew that have lost what made them one: 12 and 1084 lose what was founded as well, before all disks know of it. 1000005 gives up what
 // missing disks may hold.
 func TestRecoverSeeds(t *testing.T) {

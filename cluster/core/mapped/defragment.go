@@ -144,6 +144,7 @@ func defragment(c *snapshotCall) {
 		c.end(&wire.SnapshotReply{}, nil)
 		return
 	}
+	c.m.defragment.fullUntilNs = 0 // the operator may just have freed space
 	c.ask(func(k *blockmap.Keeper, token uint64) { k.Sweep.Request(token, c.q.Cancel) }, func(blockmap.Result) {
 		c.end(&wire.SnapshotReply{Defragment: c.m.Blocks.Snapshots.Sweep.Defragmentation().Requests}, nil)
 	})
