@@ -357,5 +357,46 @@ func prepare(ops []Op) []Op {
 		}
 		out = append(out, o)
 	}
-	return out
+	if len(out) <= openMax {
+		return out
+	}
+	return withoutSpareCopies(out)
+}
+
+// withoutSpareCopies thins out optional writes that have the same value and the same end. One that
+// takes effect matters only if a read sees it, and only the last one can be seen after that end. So
+// one for each concurrent read of the value suffices, and one more. The earliest can do the most.
+func withoutSpareCopies(ops []Op) []Op {
+	type group struct {
+		value uint64
+		end   int64
+	}
+	reads, usable := map[uint64][]Op{}, map[group]int{}
+	for _, o := range ops {
+		if !o.Write {
+			reads[o.Value] = append(reads[o.Value], o)
+		}
+	}
+	slices.SortStableFunc(ops, func(a, b Op) int { return cmp.Compare(a.Start, b.Start) })
+	return slices.DeleteFunc(ops, func(o Op) bool {
+		if !o.Write || !o.Optional {
+			return false
+		}
+		g := group{o.Value, o.End}
+		if _, known := usable[g]; !known {
+			usable[g] = 1 + concurrent(reads[o.Value], &o)
+		}
+		usable[g]--
+		return usable[g] < 0
+	})
+}
+
+// concurrent counts the operations that overlap with o in time.
+func concurrent(ops []Op, o *Op) (n int) {
+	for i := range ops {
+		if ops[i].Start <= o.End && ops[i].End >= o.Start {
+			n++
+		}
+	}
+	return n
 }

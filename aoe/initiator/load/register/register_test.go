@@ -3,6 +3,7 @@ package register
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -50,6 +51,23 @@ func TestUndecidedIsNoPass(t *testing.T) {
 	}
 }
 
+// A host repeats a write for a minute. Each read needs a copy of its own, or has none.
+func TestAWriteThatIsRepeatedVeryOften(t *testing.T) {
+	var ops []Op
+	for i := range int64(2 * openMax) {
+		ops = append(ops, opt(w(i, 5000, 1)))
+	}
+	for _, at := range []int64{2, 20, 3000, 4995} {
+		ops = append(ops, w(at, at+1, 2), r(at+8, at+9, 1))
+	}
+	if v := Check(0, ops); v != nil {
+		t.Errorf("got %+v", v.Op)
+	}
+	if v := Check(0, append(ops, w(6000, 6001, 2), r(6002, 6003, 1))); v == nil || v.Undecided {
+		t.Error("a copy has taken effect after its end")
+	}
+}
+
 // Most of the writes are never read, and their duplicates may arrive late.
 func TestTheCheckerHandlesManyConcurrentWrites(t *testing.T) {
 	for _, bad := range []bool{false, true} {
@@ -93,6 +111,9 @@ func TestAgainstBruteForce(t *testing.T) {
 		want := bruteForce(ops, 0, 0, 0)
 		if got := Check(0, ops) == nil; got != want {
 			t.Fatalf("Check says %v, all orders say %v: %v", got, want, raw(ops))
+		}
+		if fewer := withoutSpareCopies(slices.Clone(ops)); (Check(0, fewer) == nil) != want {
+			t.Fatalf("the answer changes without spare copies: %v", raw(ops))
 		}
 		if !want {
 			bad++
