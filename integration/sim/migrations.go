@@ -80,7 +80,8 @@ func (m *mover) choose(s *membership.State) membership.Command {
 		class := pick(r, membership.ClassSSD, membership.ClassHDD, membership.ClassAny)
 		return &membership.VolumeMove{Vol: v.ID(), Class: class}
 	}
-	stay := m.w.shape.recovers || m.w.shape.loses // these runs already remove disks and nodes
+	// These runs already remove disks and nodes, or need them all for the next volume.
+	stay := m.w.shape.recovers || m.w.shape.loses || m.w.shape.features.has(featRecreate)
 	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, m.layouts}) {
 	case 0:
 		return &membership.DiskEvacuate{Disk: d.ID, Gen: d.AttachGen}
