@@ -7,6 +7,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -41,6 +42,20 @@ func disruptions(t *testing.T, l *Lab) (lines []string) {
 	return lines
 }
 
+// cloudLab starts a lab whose disks take caps, and fills two volumes. It returns the flags with
+// which 'clade bench' uses NVMe/TCP.
+func cloudLab(t *testing.T, spec Spec) (l *Lab, nvme string) {
+	spec.SizeBytes, spec.NVMe = 48*mib, true
+	spec.Hardware = Hardware{CloudDisks: true, CacheBytes: 16 * mib}
+	l = newLab(t, spec)
+	must(t, l.AttachInitiators(within(t, ample)))
+	host := l.nvmeReport()
+	nvme = fmt.Sprintf("--nvme %s --nqn %s --key-file %s", l.nvmeAddr(0), host.NQN, host.KeyFile)
+	benchIOPS(t, l, nvme+" e7.1 e7.2 --fill --seconds 0.1")
+	healthyAgain(t, l)
+	return l, nvme
+}
+
 // The caps are so low that they decide the rates, not the machine.
 func TestOverloadOnlySlowsHostsDown(t *testing.T) {
 	t.Parallel()
@@ -48,17 +63,11 @@ func TestOverloadOnlySlowsHostsDown(t *testing.T) {
 	shapes := []Spec{{Nodes: 3, Layout: "2+1"}, {Nodes: 6, Layout: "4+2"}}
 	for _, spec := range shapes[:rounds(1, 2)] {
 		t.Run(spec.Layout, func(t *testing.T) {
-			spec.Slots, spec.SizeBytes, spec.NVMe = 2, 48*mib, true
-			spec.Hardware = Hardware{CloudDisks: true, CacheBytes: 16 * mib}
-			l := newLab(t, spec)
-			must(t, l.AttachInitiators(within(t, ample)))
-			host := l.nvmeReport()
-			nvme := fmt.Sprintf("--nvme %s --nqn %s --key-file %s e7.1 e7.2", l.nvmeAddr(0), host.NQN, host.KeyFile)
-			benchIOPS(t, l, nvme+" --fill --seconds 0.1")
-			healthyAgain(t, l)
+			spec.Slots = 2
+			l, nvme := cloudLab(t, spec)
 			before := disruptions(t, l)
 			must(t, l.CapDisks(AllNodes, device.Caps{IOPS: iops}))
-			for _, volumes := range []string{nvme, "-i " + sanNIC(0) + " e7.1 e7.2"} {
+			for _, volumes := range []string{nvme + " e7.1 e7.2", "-i " + sanNIC(0) + " e7.1 e7.2"} {
 				load := fmt.Sprintf("%s --op mixed --read-percent 70 --warm-up 2 --seconds %d", volumes, rounds(5, 30))
 				shallow, deep := benchIOPS(t, l, load+" --depth 4"), benchIOPS(t, l, load+" --depth 127")
 				t.Logf("%s: %.0f IOPS at depth 4, %.0f at depth 127", volumes, shallow, deep)
@@ -70,6 +79,26 @@ func TestOverloadOnlySlowsHostsDown(t *testing.T) {
 				t.Errorf("before the load: %q\nafterwards: %q", before, after)
 			}
 		})
+	}
+}
+
+// On five nodes, two greedy volumes share one disk. The quiet volumes also use faster ones.
+func TestUnevenOverloadDropsNoDisk(t *testing.T) {
+	if !*long {
+		t.Skip("takes two minutes: -lab.long")
+	}
+	l, nvme := cloudLab(t, Spec{Nodes: 5, Layout: "2+1", Slots: 5})
+	before := disruptions(t, l)
+	must(t, l.CapDisks(AllNodes, device.Caps{IOPS: 100, BytesPerSecond: 2e6}))
+	var loads sync.WaitGroup
+	for _, load := range []string{"e7.1 e7.2 --depth 127 --size 128KiB", "e7.3 e7.4 e7.5 --depth 1"} {
+		loads.Go(func() {
+			t.Run(load, func(t *testing.T) { benchIOPS(t, l, nvme+" --op write --seconds 40 "+load) })
+		})
+	}
+	loads.Wait()
+	if after := disruptions(t, l); len(after) > len(before) {
+		t.Errorf("before the load: %q\nafterwards: %q", before, after)
 	}
 }
 
