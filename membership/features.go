@@ -106,6 +106,8 @@ const (
 
 	CapPacedDisks Capability = 14 // raid.TraitPaced
 
+	CapGrowSeparating Capability = 14 // a pool grows before its volume has reached its failure domain
+
 	CapReservations Capability = 14 // Reserve, ClearReservation, Rollback.Demotes, Access.Reservation
 
 	CapStopWait       Capability = 14 // NodeStop, Node.Stop

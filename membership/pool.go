@@ -228,9 +228,29 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 			}
 		}
 	}
+	if reached := v.reachedDomain(s); reached != v.Domain {
+		crowded := *v
+		crowded.Domain, crowded.Separating = reached, false
+		return c.place(s, &crowded)
+	}
 	return nil, fmt.Errorf(
 		"volume %q needs %d MiB more for its snapshots, on the disks of %d %ss: %w; add disks, or delete a volume",
 		v.Name, least, v.Data.Layout.Width(), v.Domain, ErrNoSpace)
+}
+
+// reachedDomain returns the failure domain with which a pool grows as a last resort. While shards
+// still share a machine or rack, a new part may do so too and migrate later. Otherwise writes would
+// stop whenever that migration lacks space.
+func (v *Volume) reachedDomain(s *State) FailureDomain {
+	switch {
+	case !v.Separating || !v.Domain.SpansMachines() || !s.Has(CapGrowSeparating):
+		return v.Domain
+	case v.Concentration(s, DomainMachine).Shards > 1:
+		return DomainNode
+	case v.Concentration(s, v.Domain).Shards > 1:
+		return DomainMachine
+	}
+	return v.Domain
 }
 
 // poolChoices returns the sets of disks that may get a part, the best first. A part stays on the
@@ -316,7 +336,7 @@ func (v *Volume) PoolHeadroomMiB(s *State, works raid.DiskSet) uint64 {
 // which visits every volume, only once.
 func (v *Volume) PoolHeadroomIn(s *State, space Space, works raid.DiskSet) uint64 {
 	all := v.poolChoices(s, space, works)
-	return all[len(all)-1].UsableMiB(v.Data.Layout, v.Domain)
+	return all[len(all)-1].UsableMiB(v.Data.Layout, v.reachedDomain(s))
 }
 
 // moreBytes returns the size of the new extents that a volume needs to grow to size. A thin volume

@@ -250,3 +250,26 @@ func TestAMissedDiskReturnsToANodeThatThePoolHasGrownOn(t *testing.T) {
 		t.Errorf("separating: %v, %v", s.Volumes[0].Separating, err)
 	}
 }
+
+// Nodes 1 and 2 share a machine, and hold both copies. The other machine has space only at first.
+func TestAPoolGrowsWhileItsShardsCannotSeparate(t *testing.T) {
+	for level, grows := range map[int]bool{13: false, int(CapGrowSeparating): true} {
+		m := newClusterAt(t, level, 3, 1)
+		m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true, Disks: []raid.DiskID{1, 2},
+			Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Domain: DomainNode})
+		s := m.s
+		for i, name := range []string{"a", "a", "b"} {
+			s.Nodes[i].Machine = Machine{Name: name, Named: true}
+		}
+		applyNext(t, s, &SetDomain{Vol: s.Volumes[0].ID(), Domain: DomainMachine})
+		v, c := s.Volumes[0], &GrowPool{Works: s.Working(), MiB: 64}
+		if extents, err := c.place(s, v); err != nil || !disksOf(extents).Has(3) {
+			t.Errorf("level %d, with space: disks %v, %v", level, disksOf(extents), err)
+		}
+		s.Disk(3).CapacityMiB = 0
+		_, err := c.place(s, v)
+		if headroom := v.PoolHeadroomMiB(s, c.Works); (err == nil) != grows || (headroom > 0) != grows {
+			t.Errorf("level %d: %d MiB of headroom, %v", level, headroom, err)
+		}
+	}
+}
