@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -97,6 +98,7 @@ func (j *injector) powerCircuit(h *host) []*host {
 // the rack may fail. The volumes must be served without it. Unless an operator has moved data or
 // retired nodes, status must say so of every rack.
 func (w *world) outlivesRacks() {
+	w.spreadRecreatedVolumes()
 	for _, h := range w.hosts {
 		if w.shape.topology.rackOf(h.index) == "" || h.rack()[0] != h {
 			continue
@@ -119,6 +121,25 @@ func (w *world) outlivesRacks() {
 		}
 		w.count.hit("rack may fail")
 		w.outlives("rack "+rack.Name, h.rack())
+	}
+}
+
+// spreadRecreatedVolumes follows the advice of status for volumes that were created while spares in
+// another rack had replaced a node's disks. Such a volume has never been spread evenly.
+func (w *world) spreadRecreatedVolumes() {
+	for _, v := range w.newestState().Volumes {
+		parity := v.Data.Layout.M
+		if !w.shape.features.has(featRecreate) || !w.shape.features.has(featSpare) || v.Choice.PerRack <= parity {
+			continue
+		}
+		c, answered := &membership.SetDomain{Vol: v.ID(), Domain: v.Domain}, false
+		w.operator.want(&task{
+			what:    fmt.Sprintf("slot %d is spread over the racks", v.Slot),
+			done:    func(*membership.State) bool { return answered },
+			next:    func(*membership.State) wire.AdminRequest { return proposal(c.CommandType(), c) },
+			replied: func() { answered = true },
+		})
+		w.sleep(w.shape.livenessNs)
 	}
 }
 
