@@ -20,7 +20,7 @@ func (v *Volume) usedByClone() bool { return v.InUse && Find(v.NQN) == nil }
 
 // refuseClone also renews a copied host ID, so that the nodes refuse an attempt with nvme-cli too.
 func (v *Volume) refuseClone(h Host) error {
-	h.id("/")
+	h.id(systemRoot)
 	return refusal.Refuse(refusal.InUse, "On a node, see its address: clade host show HOST\n"+
 		"If this machine is a clone, give it its own /etc/nvme/hostnqn and /etc/nvme/hostid, and register it: "+
 		"clade host add NAME --nqn NQN",

@@ -11,7 +11,7 @@ import (
 )
 
 // digestsDir has a file for each subsystem that uses digests, because sysfs does not show them.
-const digestsDir = "/run/clade-nvme-digests"
+var digestsDir = "/run/clade-nvme-digests"
 
 // Digests selects the checksums that protect a connection's traffic.
 type Digests struct {

@@ -88,7 +88,7 @@ func exclusively(ctx context.Context, change func() error) error {
 func createController(h Host, nqn string, at netip.AddrPort) error {
 	options := fmt.Sprintf("transport=tcp,traddr=%s,trsvcid=%d,nqn=%s,hostnqn=%s,hostid=%s,"+
 		"nr_io_queues=1,reconnect_delay=1,keep_alive_tmo=2,ctrl_loss_tmo=-1",
-		at.Addr(), at.Port(), nqn, h.NQN, h.id("/"))
+		at.Addr(), at.Port(), nqn, h.NQN, h.id(systemRoot))
 	options += digestsOf(nqn).options()
 	if !h.Key.IsZero() {
 		options += ",dhchap_secret=" + h.Key.Reveal()

@@ -17,6 +17,9 @@ import (
 	"clade/cluster/host/machine"
 )
 
+// systemRoot holds the controllers and the host ID. It is a variable for tests.
+var systemRoot = "/"
+
 // Subsystem is what the kernel knew about a connected volume when it was listed.
 type Subsystem struct {
 	NQN     string
@@ -77,7 +80,7 @@ func controllers(root string) (all []controller) {
 }
 
 // List returns Clade's subsystems on this machine, whichever program has connected them.
-func List() []*Subsystem { return ListBelow("/") }
+func List() []*Subsystem { return ListBelow(systemRoot) }
 
 // ListBelow is List for the system below a directory.
 func ListBelow(root string) []*Subsystem {
@@ -87,7 +90,7 @@ func ListBelow(root string) []*Subsystem {
 // Find returns a subsystem, or nil if it has no controller.
 func Find(nqn string) *Subsystem {
 	wanted := func(other string) bool { return other == nqn && target.ClusterOf(nqn) != "" }
-	if found := list("/", wanted); found != nil {
+	if found := list(systemRoot, wanted); found != nil {
 		return found[0]
 	}
 	return nil
