@@ -174,13 +174,13 @@ func TestThirdPartyInitiatorsSurviveFaults(t *testing.T) {
 	}
 }
 
-var measured = flag.Bool("clients.stalls", false, "print how long each host stands still, for docs/dev/initiators.md")
+var allStalls = flag.Bool("clients.stalls", false, "check the stalls of each driver under load")
 
-// TestStallsOfOtherInitiators measures the maximum latency of busy hosts over several faults of
-// each kind.
+// TestStallsOfOtherInitiators holds busy hosts to stallMax over several faults of each kind. -v
+// prints the figures of docs/dev/initiators.md.
 func TestStallsOfOtherInitiators(t *testing.T) {
-	if !*measured {
-		t.Skip("a measurement: -clients.stalls")
+	if !*allStalls {
+		t.Skip("slow: -clients.stalls")
 	}
 	for _, k := range drivers.All() {
 		if k.Name == "openbsd" {
@@ -217,6 +217,9 @@ func TestStallsOfOtherInitiators(t *testing.T) {
 				l.pass(600 * ms)
 			}
 			f.stopped = true
+			if longest > stallMax[k.Name] {
+				t.Errorf("%s: %s stalled for %d ms", fault, k.Name, longest/ms)
+			}
 			line += fmt.Sprintf("  %s %d ms", fault, longest/ms)
 		}
 		t.Log(line)

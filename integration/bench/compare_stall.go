@@ -35,15 +35,29 @@ func (b *bencher) compareStalls(ctx context.Context, c *comparison, turn, rounds
 			// A fixed delay would always meet heartbeats and the driver's tick in the same phase.
 			delay := time.Duration(phases.Int64N(int64(100 * time.Millisecond)))
 			for _, s := range byTurns(turn+round, c.baseline.site, c.current.site) {
-				b.ok(b.measureStall(ctx, s, leads, delay))
+				b.ok(b.killOwner(ctx, s, leads, delay))
 			}
 		}
 	}
 }
 
-func (b *bencher) measureStall(ctx context.Context, s *site, leads bool, delay time.Duration) error {
+func (b *bencher) killOwner(ctx context.Context, s *site, leads bool, delay time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, stepMax)
 	defer cancel()
+	var killed string
+	err := b.measureStall(ctx, s, tableStall, leads, delay, func(owner string) error {
+		killed = owner
+		return s.lab.Do(lab.FaultKillAll, owner)
+	})
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.lab.Do(lab.FaultRestart, killed), lab.AwaitHealthy(ctx, s.lab))
+}
+
+// measureStall records the longest write of each of stallHosts around a fault.
+func (b *bencher) measureStall(ctx context.Context, s *site, table string, leads bool, delay time.Duration,
+	fault func(owner string) error) error {
 	if err := s.placeVolume(ctx, leads); err != nil {
 		return err
 	}
@@ -74,16 +88,16 @@ func (b *bencher) measureStall(ctx context.Context, s *site, leads bool, delay t
 		row = s.row + ", leader"
 	}
 	probers.Reset()
-	if err := errors.Join(s.lab.Do(lab.FaultKillAll, owner), probers.Await(ctx, 10)); err != nil {
+	if err := errors.Join(fault(owner), probers.Await(ctx, 10)); err != nil {
 		return err
 	}
 	for i, host := range stallHosts {
-		b.add(tableStall, row, host.figure, float64(probers[i].Longest().Milliseconds()))
+		b.add(table, row, host.figure, float64(probers[i].Longest().Milliseconds()))
 	}
-	return errors.Join(s.lab.Do(lab.FaultRestart, owner), lab.AwaitHealthy(ctx, s.lab))
+	return nil
 }
 
-// placeVolume has the leader serve the volume, or a follower.
+// placeVolume has the leader serve the volume, or a follower. A witness cannot serve it.
 func (s *site) placeVolume(ctx context.Context, onLeader bool) error {
 	st, err := s.lab.AskCluster(ctx)
 	if err != nil {
@@ -91,7 +105,7 @@ func (s *site) placeVolume(ctx context.Context, onLeader bool) error {
 	}
 	fits := func(node string) bool { return (node == st.LeaderName) == onLeader }
 	for _, n := range st.Nodes {
-		if fits(n.Name) && !fits(lab.OwnerIn(st, 1)) {
+		if fits(n.Name) && !n.Witness && !fits(lab.OwnerIn(st, 1)) {
 			return s.lab.Place(ctx, 1, n.Name)
 		}
 	}

@@ -10,6 +10,7 @@
 //	bench recovery    two builds during resyncs, and takeovers of 4,096 volumes (recovery.go)
 //	bench attachments the cost of idle NVMe/TCP hosts (attachments.go)
 //	bench overload    capped disks, under up to four times their capacity (overload.go)
+//	bench stalls      how long each fault of a volume's owner stalls a host (stalls.go)
 //
 // All of them fill one record (record.go), which report.go renders. docs/dev/performance.md
 // explains the figures.
@@ -65,7 +66,7 @@ var benchmarks = map[string]*benchmark{
 	"targets": &targetsBenchmark, "scale": &scaleBenchmark, "sustained": &sustainedBenchmark,
 	"compare": &compareBenchmark, "manual": &manualBenchmark, "thin": &thinBenchmark,
 	"attachments": &attachmentsBenchmark, "aged": &agedBenchmark, "slowed": &slowedBenchmark,
-	"recovery": &recoveryBenchmark, "overload": &overloadBenchmark,
+	"recovery": &recoveryBenchmark, "overload": &overloadBenchmark, "stalls": &stallsBenchmark,
 }
 
 // bencher is one run of a benchmark.

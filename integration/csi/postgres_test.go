@@ -8,25 +8,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/integration/lab"
 	"clade/integration/need"
 	"clade/integration/wait"
-	"clade/membership"
 )
 
-var (
-	postgresSets = flag.Int("csi.postgres", 0, "restore PostgreSQL from this many group snapshots")
-	pauseSamples = flag.Int("csi.pauses", 0, "measure the pause with this many group snapshots of each size")
-)
+var postgresSets = flag.Int("csi.postgres", 0, "restore PostgreSQL from this many group snapshots")
 
 // database is PostgreSQL on two mounted volumes. It has no TCP port.
 type database struct {
@@ -229,35 +223,6 @@ func separateSnapshotsFail(s *site, d *database) {
 	}
 	s.t.Logf("from separate snapshots, %v", err)
 	s.clade("volume", "delete", "apart-data", "apart-log", "--yes")
-}
-
-// TestGroupPause reports for how long members have held writes, as their owners measure it. Two
-// members are under pgbench, and have different owners.
-func TestGroupPause(t *testing.T) {
-	if *pauseSamples == 0 {
-		t.Skip("a measurement for an idle machine: -csi.pauses 200")
-	}
-	s := newSite(t)
-	d := newDatabase(s)
-	d.separateOwners(s)
-	members := 2
-	for _, size := range []int{2, membership.MaxGroupVolumes} {
-		for ; members < size; members++ {
-			name := fmt.Sprint("idle", members)
-			s.clade("volume", "create", name, "--size", "16MiB", "--thin")
-			s.clade("group", "add", "db", name)
-		}
-		d.progresses()
-		var pauses []time.Duration
-		for range *pauseSamples {
-			x := decoded[api.GroupSnapshot](s, "group", "snapshot", "db", fmt.Sprintf("pause-%d-%d", size, len(pauses)))
-			pauses = append(pauses, time.Duration(x.PauseUs)*time.Microsecond)
-			s.clade("group", "delete-snapshot", x.ID, "--yes")
-		}
-		slices.Sort(pauses)
-		s.t.Logf("pause with %d members in %d group snapshots: median %s, 99th percentile %s, longest %s",
-			size, len(pauses), pauses[len(pauses)/2], pauses[(len(pauses)-1)*99/100], pauses[len(pauses)-1])
-	}
 }
 
 // survivesADisaster kills all nodes during a transfer, and promotes the group at another site.

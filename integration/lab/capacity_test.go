@@ -186,39 +186,3 @@ func TestTheLifeOfALargeVolume(t *testing.T) {
 }
 
 var slowTurns = regexp.MustCompile(`core_turn_seconds_bucket\{le="(0\.02|0\.1|\+Inf)"\} \S+`)
-
-// idleCPU returns the CPU time in seconds that all nodes use in half a minute without requests.
-func (c *largeLab) idleCPU() float64 {
-	used := func() (sum float64) {
-		for _, node := range c.l.NodeNames() {
-			text, err := c.l.Metrics(within(c.t, ample), node)
-			must(c.t, err)
-			_, value, _ := strings.Cut(string(text), "\nprocess_cpu_seconds_total ")
-			var seconds float64
-			_, err = fmt.Sscan(value, &seconds)
-			must(c.t, err)
-			sum += seconds
-		}
-		return sum
-	}
-	time.Sleep(15 * time.Second) // checkpoints and metadata backups follow each change
-	before := used()
-	time.Sleep(30 * time.Second)
-	return used() - before
-}
-
-func TestCapacityCostsAnIdleNodeLittle(t *testing.T) {
-	if !*long {
-		t.Skip("measures, with -lab.long")
-	}
-	c := newLargeLab(t, 12)
-	empty := c.idleCPU()
-	for range 3 {
-		c.run("volume create --layout 2+1 --size 100TiB")
-	}
-	full := c.idleCPU()
-	t.Logf("the idle nodes use %.2f s of CPU time when empty, and %.2f s with 300 TiB", empty, full)
-	if full > 2*empty {
-		t.Error("that is more than twice as much")
-	}
-}

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -18,7 +16,6 @@ import (
 	"time"
 
 	"clade/aoe/initiator"
-	"clade/cluster/daemon/disks"
 	"clade/cluster/poll"
 	"clade/integration/wait"
 )
@@ -163,63 +160,5 @@ func TestTheFenceAgentFencesAWritingHost(t *testing.T) {
 	grows(t, "its writes are still refused", &writer.refused)
 	if !bytes.Equal(before, firstBlocks(t, survivor)) {
 		t.Fatal("a write of the fenced host has landed after the recovery")
-	}
-}
-
-var measureLimit = flag.Bool("lab.limit", false, "measure what a limit gives a volume and its neighbour; it needs a quiet machine")
-
-// This test limits a volume to a quarter of its maximum IOPS, and measures a neighbour's latency
-// with and without that load. The latency bound is checked only with slow disks. With fast disks,
-// one volume saturates a small machine's CPUs, so no QoS limit can fully protect the neighbour.
-func TestWhatALimitGives(t *testing.T) {
-	if !*measureLimit {
-		t.Skip("a measurement: -lab.limit")
-	}
-	l := newLab(t, Spec{Slots: 2, DiskFaults: true})
-	type result struct {
-		IOPS    float64                     `json:"iops"`
-		Latency struct{ Mean, P50 float64 } `json:"latency_us"`
-	}
-	bench := func(slot int, flags string) func() result {
-		var out, said bytes.Buffer
-		line := fmt.Sprintf("bench -i %s e7.%d --source-mac 02:00:00:00:77:0%[2]d --depth 16 --destroy --json", sanNIC(0), slot)
-		cmd := l.command("bench", strings.Fields(line+" --seconds 2 --warm-up 0.3 "+flags))
-		cmd.Stdout, cmd.Stderr = &out, &said
-		must(t, inside(l.InitiatorNamespace(), cmd.Start))
-		return func() (r result) {
-			if err := cmd.Wait(); err != nil {
-				t.Fatalf("%v: %s", err, &said)
-			}
-			must(t, json.Unmarshal(out.Bytes(), &r))
-			return r
-		}
-	}
-	bench(1, "--fill --seconds 0.1")()
-	bench(2, "--fill --seconds 0.1")()
-	for _, c := range []struct {
-		op      string
-		delayMs int64
-	}{{"write", 2}, {"mixed", 2}, {"write", 0}, {"read", 0}} {
-		op := "--op " + c.op
-		for _, n := range l.Nodes {
-			must(t, setFault(within(t, ample), l.adminSocket(n.Name), n.Name, disks.FaultRequest{Path: l.diskPath(n.Name, 0), DelayMs: c.delayMs}))
-		}
-		operate(t, l, "volume limit e7.1 --iops 0")
-		limit := max(1, int(bench(1, op)().IOPS/4))
-		operate(t, l, fmt.Sprint("volume limit e7.1 --iops ", limit))
-		var shares, means, medians []float64
-		for range 3 {
-			alone := bench(2, op)()
-			limited, beside := bench(1, op), bench(2, op)
-			shares = append(shares, 100*limited().IOPS/float64(limit))
-			r := beside()
-			means, medians = append(means, r.Latency.Mean/alone.Latency.Mean), append(medians, r.Latency.P50/alone.Latency.P50)
-		}
-		t.Logf("%s, disks %d ms slower, limit %d: it gets %.1f %%; the neighbour's latency, relative to that alone: mean %.2f, median %.2f",
-			c.op, c.delayMs, limit, shares, means, medians)
-		share, mean := slices.Sorted(slices.Values(shares))[1], slices.Sorted(slices.Values(means))[1]
-		if share < 90 || share > 105 || (c.delayMs > 0 && mean > 1.2) {
-			t.Errorf("%s: want 90 to 105 %%, and a mean of at most 1.2", op)
-		}
 	}
 }

@@ -49,7 +49,7 @@ func newLab(t testing.TB, spec Spec) *Lab {
 		spec.SizeBytes = 64 * mib
 	}
 	// Measurements and long runs keep the default disks.
-	if _, isTest := t.(*testing.T); isTest && !*long && !*measureLimit && *snapshotsFor == 0 {
+	if _, isTest := t.(*testing.T); isTest && !*long && *snapshotsFor == 0 {
 		spec = spec.WithSmallDisks()
 	}
 	l, err := Up(context.Background(), spec, nil)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"clade/aoe/initiator"
 	"clade/cluster/core/report"
 )
 
@@ -40,60 +39,6 @@ func TestTwoRoomsOfTheManual(t *testing.T) {
 	awaitOutput(t, l, "clade status", "any one rack may fail or stop now")
 	v.progress(100)
 	v.stop()
-}
-
-// TestRackStalls measures how long hosts wait when the rack of a volume's owner loses its power,
-// with -lab.long. It asserts that no write is lost, not how soon the volume is back.
-func TestRackStalls(t *testing.T) {
-	if !*long {
-		t.Skip("measures, with -lab.long")
-	}
-	threeRacks := Spec{Nodes: 6, Racks: 3, VolatileCache: true}
-	for _, c := range []struct {
-		name  string
-		spec  Spec
-		delay time.Duration
-	}{
-		{"three-racks", threeRacks, 0},
-		{"two-rooms-1ms", twoRooms, time.Millisecond},
-		{"two-rooms-5ms", twoRooms, 5 * time.Millisecond},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			l := newLab(t, c.spec)
-			must(t, l.DelayRacks(c.delay))
-			v := startLoad(t, openHost(t, l), l, 1, nil)
-			for range 4 {
-				loseOwnersRack(t, l, v)
-			}
-			v.stop()
-		})
-	}
-}
-
-// loseOwnersRack cuts the power of the rack that serves slot 1, logs how long a host with the Linux
-// driver's timing waits, and restores the rack.
-func loseOwnersRack(t *testing.T, l *Lab, v *verifyingLoad) {
-	const beyondLoad = 32 * mib
-	p, err := StartProber(t.Context(), openHost(t, l), l.Spec.Shelf, 1, beyondLoad, initiator.ModeLinux)
-	must(t, err)
-	defer p.Close()
-	began := time.Now()
-	must(t, p.Await(within(t, ample), WarmUpWrites))
-	write := time.Since(began) / WarmUpWrites
-	awaitOutput(t, l, "clade status", "any one rack may fail or stop now")
-	s, err := l.AskCluster(within(t, ample))
-	must(t, err)
-	rackOf := func(node string) string { return l.Nodes[Named(l.Nodes, node)[0]].Rack }
-	rack := rackOf(owner(t, l, 1))
-	p.Reset()
-	// A machine without power resets no connection, as killed processes do.
-	must(t, faults(FaultStop, FaultCutCluster, FaultCutSAN, FaultPowerLoss)(t, l, rack))
-	v.progress(200)
-	must(t, p.Await(within(t, ample), 50))
-	t.Logf("STALL %s without rack %s (it had the leader: %t); a write took %s before",
-		p.Longest().Round(time.Millisecond), rack, rackOf(s.LeaderName) == rack, write.Round(10*time.Microsecond))
-	must(t, faults(FaultHeal, FaultRestart)(t, l, rack))
-	awaitOutput(t, l, "clade status", "any one rack may fail or stop now")
 }
 
 func TestRacksOfASpec(t *testing.T) {
