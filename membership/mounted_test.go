@@ -72,6 +72,16 @@ func TestASecretThatAnEarlierReleaseReplacedIsNotMounted(t *testing.T) {
 	}
 }
 
+// A recovery discards the join secret, so the next one only seems to be the first.
+func TestAnUnrecordedSecretIsNotMountedAfterARecovery(t *testing.T) {
+	s := tokenState(int(CapMounted))
+	s.Recoveries.Ancestors = []UUID{{1}}
+	secretByHand(2).apply(s, Header{})
+	if r := (&MountJoinSecret{Secret: Hash{1}}).apply(s, Header{}); r.OK() || validCredentials(s) != "secret=2" {
+		t.Errorf("%s: %v", validCredentials(s), r.Err)
+	}
+}
+
 func TestMountedValuesAreLimited(t *testing.T) {
 	s := tokenState(int(CapMounted))
 	for i := range MaxFingerprints + 1 {

@@ -127,6 +127,10 @@ func TestLateReservationCommandsHaveNoEffect(t *testing.T) {
 	m.decides(register, ReservationDetached)
 
 	register = m.reservationOfZ(ReservationRegister)
+	register.Rollbacks++
+	m.decides(register, ReservationDetached)
+
+	register = m.reservationOfZ(ReservationRegister)
 	register.Epoch--
 	m.rejects(register, raid.ErrEpoch)
 }

@@ -8,6 +8,7 @@ import (
 
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/membership"
 )
 
@@ -129,4 +130,20 @@ func TestAnNVMeHostCountsUntilItDisconnectsCleanly(t *testing.T) {
 	broken.admin.hangUp()
 	expect("it may still reconnect", hostReturnNs-second, true)
 	expect("it has not reconnected", 2*second, false)
+}
+
+func TestAParentIsInUseThroughItsClone(t *testing.T) {
+	l, parent, _ := nvmeLab(t)
+	l.mustSnap(parent, wire.SnapshotCreate, "base")
+	clone := l.clone(parent, cloning("base", 2))
+	l.must(1, attach(clone, "web"))
+	l.pass(200 * ms)
+	if used := l.box(1).node.StopView(l.now).InUse; len(used) > 0 {
+		t.Fatalf("in use without a host: %v", used)
+	}
+	l.box(1).path(clone)
+	l.pass(200 * ms)
+	if used := l.box(1).node.StopView(l.now).InUse; !used[clone] || !used[parent] {
+		t.Errorf("in use: %v, want volumes %d and %d", used, parent, clone)
+	}
 }

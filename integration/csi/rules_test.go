@@ -31,7 +31,7 @@ func TestRules(t *testing.T) {
 		{"san", aLostSANIsReported}, {"mac", aNodeChangesItsMAC}, {"stats", blockVolumesHaveStats},
 		{"blank", aBlankVolumeIsNotRead}, {"deadline", aCloneOutlivesItsCaller},
 		{"match", requestsMustMatchTheVolume}, {"origin", volumesRememberTheirOrigin}, {"clones", linkedClones},
-		{"encrypted", encryptedVolumes},
+		{"encrypted", encryptedVolumes}, {"header", aLUKSHeaderOverwritesNothing},
 	} {
 		if !t.Run(c.name, func(sub *testing.T) {
 			use := func(t testing.TB) { s.t, one.t, two.t, s.controller.t, one.plugin.t, two.plugin.t = t, t, t, t, t, t }

@@ -323,6 +323,27 @@ func distantDeviceGetsADeepQueue(t testing.TB) {
 	}
 }
 
+// While one read fetches checksums, the others that need them can outnumber the device's depth.
+func TestAllReadsThatWaitForChecksumsAreAnswered(t *testing.T) {
+	const reads = 200
+	d := &queuedDevice{Device: New(64<<20, 1), latencyNs: int64(5 * time.Millisecond)}
+	r := newRig(t, d)
+	d.rig = r
+	r.create(1)
+	r.write(1, 1, 0, 8, 0)
+	r.commit(1, 1)
+	r.rest()
+	r.disk = r.opened(store.Config{}) // with no checksums cached
+	r.disk.ReadAsync(0)
+	r.takeover(1, 1, []raid.HistRange{{From: 0, To: 1, End: 1}}, 1)
+	for i := range uint32(reads) {
+		r.post(readOf(1, i%8))
+	}
+	if replies := d.pass(time.Second)[1]; replies != reads {
+		t.Errorf("%d of %d reads were answered", replies, reads)
+	}
+}
+
 func TestTheReadQueueIsBounded(t *testing.T) {
 	r := withDeepQueue(t, time.Hour, 0).rig
 	for r.disk.Load().QueuedReads < 1<<16 {

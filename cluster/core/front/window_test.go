@@ -115,3 +115,34 @@ func TestARetryTakesOverItsAdmittedWrite(t *testing.T) {
 		})
 	}
 }
+
+func TestAnEqualWriteElsewhereIsNoRetry(t *testing.T) {
+	s := newSubmitter(t)
+	*s.lease = *leased(t, 100*second)
+	s.write(10, web, 7)
+	s.fr.Tick(s.fr.now + windowShrinkNs + ms)
+	s.fr.Withdraw(s.v.ID, 10)
+	r := Request{Host: web, Op: OpWrite, Offset: SubmitBytesMax, Bytes: SubmitBytesMax, Data: filled(7), Handle: 11}
+	s.fr.Submit(s.v.ID, s.v.Epoch, r)
+	s.pass(50 * ms)
+	s.statuses()
+	s.fr.Submit(s.v.ID, s.v.Epoch, Request{Host: db, Op: OpRead, Offset: r.Offset, Bytes: r.Bytes, Handle: 12})
+	s.pass(20 * ms)
+	s.expect(hostio.Result{Handle: 12, Status: hostio.Done, Data: filled(7)})
+}
+
+func TestARetryDoesNotOvertakeAnotherHostsWaitingWrite(t *testing.T) {
+	s := newSubmitter(t)
+	*s.lease = *leased(t, 100*second)
+	s.limit()
+	s.write(1, web, 1)
+	s.write(2, db, 2)
+	s.fr.Tick(s.fr.now + windowShrinkNs + ms)
+	s.fr.Withdraw(s.v.ID, 1)
+	s.write(3, web, 1)
+	s.pass(300 * ms)
+	s.statuses()
+	s.read(4, db)
+	s.pass(200 * ms)
+	s.expect(hostio.Result{Handle: 4, Status: hostio.Done, Data: filled(1)})
+}
