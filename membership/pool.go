@@ -228,14 +228,29 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 			}
 		}
 	}
-	if reached := v.reachedDomain(s); reached != v.Domain {
-		crowded := *v
-		crowded.Domain, crowded.Separating = reached, false
-		return c.place(s, &crowded)
+	if extents := c.placeCrowded(s, v); extents != nil {
+		return extents, nil
 	}
 	return nil, fmt.Errorf(
 		"volume %q needs %d MiB more for its snapshots, on the disks of %d %ss: %w; add disks, or delete a volume",
 		v.Name, least, v.Data.Layout.Width(), v.Domain, ErrNoSpace)
+}
+
+// placeCrowded allocates a part in the reached failure domain, or returns nil. The volume must
+// tolerate the loss of as many machines and racks as before.
+func (c *GrowPool) placeCrowded(s *State, v *Volume) []raid.Extent {
+	w := *v
+	w.Domain, w.Separating = v.reachedDomain(s), false
+	if w.Domain == v.Domain {
+		return nil
+	}
+	extents, err := c.place(s, &w)
+	w.Growth = &Growth{Extents: extents}
+	worse := func(d FailureDomain) bool { return w.Concentration(s, d).Shards > v.Concentration(s, d).Shards }
+	if err != nil || worse(DomainMachine) || worse(v.Domain) {
+		return nil
+	}
+	return extents
 }
 
 // reachedDomain returns the failure domain with which a pool grows as a last resort. While shards

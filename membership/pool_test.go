@@ -273,3 +273,18 @@ func TestAPoolGrowsWhileItsShardsCannotSeparate(t *testing.T) {
 		}
 	}
 }
+
+func TestASeparatingPoolNeverBecomesMoreCrowded(t *testing.T) {
+	m := newClusterAt(t, int(CapGrowSeparating), 5, 1)
+	m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true, Disks: []raid.DiskID{1, 2, 4},
+		Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}, Domain: DomainNode})
+	s := m.s
+	for i, name := range []string{"a", "a", "a", "b", "c"} {
+		s.Nodes[i].Machine = Machine{Name: name, Named: true}
+	}
+	applyNext(t, s, &SetDomain{Vol: s.Volumes[0].ID(), Domain: DomainMachine})
+	s.Disk(4).CapacityMiB, s.Disk(5).CapacityMiB = s.UsedMiB(4), 0
+	if extents, err := (&GrowPool{Works: s.Working(), MiB: 64}).place(s, s.Volumes[0]); err == nil {
+		t.Errorf("all three copies are on machine a: disks %v", disksOf(extents))
+	}
+}
