@@ -128,8 +128,12 @@ func (w *world) outlivesRacks() {
 // another rack had replaced a node's disks. Such a volume has never been spread evenly.
 func (w *world) spreadRecreatedVolumes() {
 	for _, v := range w.newestState().Volumes {
-		parity := v.Data.Layout.M
-		if !w.shape.features.has(featRecreate) || !w.shape.features.has(featSpare) || v.Choice.PerRack <= parity {
+		recreated := int(v.ID()) > len(w.shape.volumes) && w.shape.features.has(featRecreate)
+		if !recreated || !w.shape.features.has(featSpare) || v.Choice.PerRack <= v.Data.Layout.M {
+			continue
+		}
+		asked := w.operator.anyone(w.newestState())
+		if !warnsOfSharedRack(report.Judge(asked.node.View(asked.now())), w.newestState().Address(v.Slot)) {
 			continue
 		}
 		c, answered := &membership.SetDomain{Vol: v.ID(), Domain: v.Domain}, false
