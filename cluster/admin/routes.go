@@ -54,7 +54,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 		mux.Handle(pattern, needs(role, rest.Strict(known, h)))
 	}
 	mux.Handle("GET "+pathHealth, healthCheck(s.node.Ready))
-	mux.Handle("GET "+pathReady, healthCheck(s.node.CaughtUp))
+	mux.HandleFunc("GET "+pathReady, s.readiness)
 	route("GET "+pathMetrics, membership.RoleMetrics, s.node.Metrics().ServeHTTP)
 	if e.setting != settingMetrics {
 		mux.Handle("GET "+lowlevel.PathStatus,
@@ -387,4 +387,9 @@ func (check healthCheck) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(code)
 	fmt.Fprintln(w, text)
+}
+
+func (s *Server) readiness(w http.ResponseWriter, req *http.Request) {
+	rebuilt := req.URL.Query().Has("rebuilt")
+	healthCheck(func(ctx context.Context) error { return s.node.CaughtUp(ctx, rebuilt) }).ServeHTTP(w, req)
 }

@@ -13,8 +13,9 @@ import (
 )
 
 // CaughtUp returns why an orchestrator must wait for this node before it stops the next one, or
-// nil. It ignores the cluster's health, because Kubernetes replaces unready pods first.
-func (r *Runtime) CaughtUp(ctx context.Context) error {
+// nil. It ignores the cluster's health, because Kubernetes replaces unready pods first. With
+// rebuilt, it also waits for the rebuild of the node's lost disks.
+func (r *Runtime) CaughtUp(ctx context.Context, rebuilt bool) error {
 	reason, err := inbox.Ask(ctx, &r.inbox, func() error {
 		if !r.node.Hears(r.id.Node, clock.BootNs()) {
 			return cmp.Or(r.node.Removed(), errors.New("this node has no lease: it is starting, or has no quorum"))
@@ -25,7 +26,10 @@ func (r *Runtime) CaughtUp(ctx context.Context) error {
 				open = append(open, d.Disk)
 			}
 		}
-		return report.CaughtUp(r.node.State(), r.id.Node, open)
+		if err := report.CaughtUp(r.node.State(), r.id.Node, open); err != nil || !rebuilt {
+			return err
+		}
+		return report.Rebuilt(r.node.State(), r.id.Node)
 	})
 	return cmp.Or(err, reason)
 }

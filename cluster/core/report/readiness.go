@@ -33,3 +33,17 @@ func CaughtUp(s *membership.State, self raid.NodeID, open []raid.DiskID) error {
 	}
 	return nil
 }
+
+// Rebuilt returns an error while a volume has shards on a disk that the node has lost. Until they
+// are rebuilt, that volume needs the other nodes as much as if this one were down.
+func Rebuilt(s *membership.State, self raid.NodeID) error {
+	lost := s.DisksOf(self).Minus(s.Eligible(membership.DiskUnusable))
+	for _, v := range s.Volumes {
+		for _, m := range v.Data.Members {
+			if lost.Has(m.Disk) {
+				return fmt.Errorf("disk %d is lost, and volume %s awaits its rebuild", m.Disk, s.Address(v.Slot))
+			}
+		}
+	}
+	return nil
+}

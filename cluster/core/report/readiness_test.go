@@ -31,3 +31,20 @@ func TestReadinessDependsOnlyOnTheNodeItself(t *testing.T) {
 		}
 	}
 }
+
+func TestALostDiskCountsUntilItIsRebuilt(t *testing.T) {
+	data := &raid.Volume{Members: []raid.Member{{Disk: 1, InSync: true}, {Disk: 2}}}
+	s := &membership.State{
+		Nodes: []membership.Node{{ID: 1}, {ID: 2}},
+		Disks: []membership.Disk{{ID: 1, Node: 1, State: membership.DiskOK},
+			{ID: 2, Node: 2, State: membership.DiskFailed}, {ID: 3, Node: 2, State: membership.DiskOK}},
+		Volumes: []*membership.Volume{{Data: data}},
+	}
+	if other, own := Rebuilt(s, 1), Rebuilt(s, 2); other != nil || own == nil {
+		t.Errorf("another node: %v; the disk's node: %v", other, own)
+	}
+	data.Members[1] = raid.Member{Disk: 3, InSync: true}
+	if err := Rebuilt(s, 2); err != nil {
+		t.Errorf("after the rebuild: %v", err)
+	}
+}
