@@ -84,7 +84,7 @@ func (a *Applicant) checkBlank(opt JoinOptions) error {
 	readOnly := diskformat.Consent{DryRun: true}
 	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, membership.UUID{}, key, readOnly, nil)
 	diskformat.CloseAll(probes)
-	return err
+	return diskformat.WithoutForce(err)
 }
 
 func (a *Applicant) ask(ctx context.Context, addr string) peerAnswer {

@@ -25,6 +25,9 @@ func TestOneCommandSetsUpEveryMachineOnAnyDay(t *testing.T) {
 	const briefly = " --timeout 10ms"
 	s.fails("n1", peerCommand("1")+briefly, "no answer from $HOST:7773", "[exit 3]")
 	s.fails("n1", peerCommand("1")+" --force", "never destroys", "[exit 2]")
+	s.check(os.WriteFile(s.work+"/used", []byte(strings.Repeat("data", 1<<18)), 0o600))
+	s.check(os.Truncate(s.work+"/used", 128<<20))
+	s.fails("dry", peerCommand("1")+" --dry-run --disk $WORK/used", "clade disk wipe", "[exit 3]")
 	s.fails("n1", "join $HOST:7771 --shelf 3", "needs --peers", "[exit 2]")
 	s.fails("n1", peerCommand("1")+" --serve --stop-wait -1s", "negative", "[exit 2]")
 	s.fails("n1", "serve --stop-wait -1s", "negative", "[exit 2]")

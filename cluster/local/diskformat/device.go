@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -198,6 +199,16 @@ func (p *Device) Keep(have string) {
 	p.Holds += ", and " + onlyCopy
 }
 
+const forceAdvice = "to destroy that, use --force"
+
+// WithoutForce corrects the advice in an error of Permit, for commands that have no --force.
+func WithoutForce(err error) error {
+	if refused, ok := errors.AsType[*refusal.Error](err); ok {
+		refused.Next = strings.Replace(refused.Next, forceAdvice, "to destroy that: clade disk wipe PATH", 1)
+	}
+	return err
+}
+
 // Permit returns an error if the device holds data that the operator has not agreed to destroy.
 func (p *Device) Permit(may Consent) error {
 	missing := slices.DeleteFunc(slices.Clone(p.dies), func(name string) bool { return slices.Contains(may.Names, name) })
@@ -212,7 +223,7 @@ func (p *Device) Permit(may Consent) error {
 		}
 		return refused
 	case p.Holds != "" && len(p.dies) == 0 && !may.Force:
-		next := "to destroy that, use --force"
+		next := forceAdvice
 		if p.have != "" {
 			next = p.have + "; " + next
 		}
