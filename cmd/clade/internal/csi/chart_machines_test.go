@@ -36,6 +36,7 @@ func TestTheChartRejectsWrongMachines(t *testing.T) {
 		"  h2: {address: 10.0.0.2, disks: [/dev/b], diskSize: 1G}":  "is a device",
 		"  H 2: {address: 10.0.0.2, witness: true}":                 "kubectl get nodes",
 		"transport: aoe": "remove api",
+		"storageClasses: [{name: a}, {name: b, parameters: {encrypted: true}}]": "b is encrypted",
 	} {
 		if out, err := render(t, firstMachine+values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: no %q: %.300s", values, want, out)

@@ -20,6 +20,7 @@ storage:
   dataDir: /var/lib/clade
   backupDir: "" # a NAS for backup repositories, mounted at this path on every machine
   joinSecret: clade-join # a Secret whose key "secret" holds at least 32 random characters
+  maintenance: false # true: the pods start without their nodes, as 'clade recover' requires
   tolerations: [] # for your own NoSchedule taints
   resources: # set no CPU limit: a throttled node loses its lease
     requests: {cpu: 250m, memory: 1Gi}
@@ -40,6 +41,7 @@ transport: auto # aoe, nbd, nbdfuse or nvme; drain each host when you change to 
 stateDir: /var/lib/clade-csi
 kubeletDir: /var/lib/kubelet
 createNamespace: false
+disableLivenessProbe: false # for machines that cannot start the CSI plugin's probe within 15 s
 
 # The transport nvme needs one or both of these. A change applies to a host once it has been drained.
 nvme:

@@ -9,12 +9,14 @@ imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- if .Values.machines }}
 terminationMessagePolicy: FallbackToLogsOnError
 {{- end }}
+{{- if not .Values.disableLivenessProbe }}
 livenessProbe:
   exec:
     command: [clade, csi, ping, "unix:///csi/csi.sock"]
   initialDelaySeconds: 30
   periodSeconds: 30
   timeoutSeconds: 15
+{{- end }}
 {{- end }}
 
 {{/* Empty unless the transport is NVMe/TCP. */}}

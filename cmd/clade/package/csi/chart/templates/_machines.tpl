@@ -33,8 +33,14 @@ case "$NODE_NAME" in
 {{- end }}
 *) echo "$NODE_NAME is not one of the chart's machines" >&2; exit 2 ;;
 esac
+{{- if .Values.storage.maintenance }}
+echo "this node is stopped, because storage.maintenance is set"
+trap 'exit 0' TERM
+sleep infinity & wait
+{{- else }}
 exec clade join --serve --peers '{{ include "clade.addresses" (list .Values.machines "%s:7770") }}' \
   --node "$NODE_NAME" --machine "$NODE_NAME" --cluster '{{ .Values.storage.clusterName }}' \
   --secret-file /etc/clade-join/secret --admin-token-file /etc/clade/token \
   --san none --admin-metrics :7773 --stop-wait 1h{{ if not .Values.storage.physical }} --strict{{ end }} "$@"
+{{- end }}
 {{- end }}

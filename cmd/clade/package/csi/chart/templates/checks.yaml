@@ -35,6 +35,17 @@
   {{- end }}
 {{- end }}
 
+{{- range $class := .Values.storageClasses }}
+  {{- if eq (lower (toString (.parameters).encrypted)) "true" }}
+    {{- range list "stage-secret-name" "stage-secret-namespace" "publish-secret-name" "publish-secret-namespace" }}
+      {{- $key := print "csi.storage.k8s.io/node-" . }}
+      {{- if not (get $class.parameters $key) }}
+        {{- fail (print "storageClasses: " $class.name " is encrypted, so it needs the parameter " $key) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- /* The remaining checks need a cluster, so 'helm template' skips them. */}}
 {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace "nodes" }}
 {{- $script := "" }}
@@ -44,8 +55,15 @@
   {{- if not $machines }}
     {{- fail "without machines, this upgrade would stop all storage nodes: give your values file with -f" }}
   {{- end }}
-  {{- if gt (int $running.status.readyReplicas) (len $machines) }}
-    {{- fail "machines: this upgrade drops a working node. Run 'clade node retire NAME', and wait until it has left" }}
+  {{- range $pod := (lookup "v1" "Pod" .Release.Namespace "").items }}
+    {{- $name := dig "spec" "nodeName" "" $pod }}
+    {{- $dropped := and (eq (dig "metadata" "labels" "app" "" $pod) "clade-node") (not (hasKey $machines $name)) }}
+    {{- range $pod.status.conditions }}
+      {{- if and $dropped (eq .type "Ready") (eq .status "True") }}
+        {{- fail (print "machines: this upgrade drops a working node. Run 'clade node retire " $name
+          "', and wait until it has left") }}
+      {{- end }}
+    {{- end }}
   {{- end }}
   {{- range $container.env }}
     {{- if and (eq .name "CLADE_DIR") (ne (toString .value) (clean $.Values.storage.dataDir)) }}
@@ -53,9 +71,12 @@
     {{- end }}
   {{- end }}
   {{- $changed := or (ne $script (include "clade.nodeScript" .)) (ne $container.image (include "clade.image" .)) }}
+  {{- $stopAll := print "Run 'kubectl -n " .Release.Namespace
+    " delete deployment nodes', which stops all nodes but keeps their data, and repeat this command" }}
   {{- if and $changed (not $running.status.readyReplicas) }}
-    {{- fail (print "no storage node is ready, so a rolling update cannot finish. Run 'kubectl -n " .Release.Namespace
-      " delete deployment nodes', which stops all nodes but keeps their data, and repeat this command") }}
+    {{- fail (print "no storage node is ready, so a rolling update cannot finish. " $stopAll) }}
+  {{- else if and $changed .Values.storage.maintenance }}
+    {{- fail (print "storage.maintenance is for a stopped cluster, but storage nodes are working. " $stopAll) }}
   {{- end }}
 {{- end }}
 {{- if and $machines (lookup "v1" "Namespace" "" "kube-system") }}

@@ -15,7 +15,7 @@ volumeBindingMode: {{ .volumeBindingMode | default "Immediate" }}
 {{- $name := .name }}
 {{- with .parameters }}
 parameters:
-  {{- if and .replicateTo (not .className) }}
+  {{- if and (or .replicateTo $.Values.machines) (not .className) }}
   className: {{ quote $name }}
   {{- end }}
   {{- range $key, $value := . }}

@@ -64,7 +64,10 @@ spec:
             {{- end }}
         - name: registrar
           image: {{ .Values.sidecars.registrar }}
-          args: [--csi-address=/csi/csi.sock, --kubelet-registration-path={{ .Values.kubeletDir }}/plugins/{{ .Values.driverName }}/csi.sock]
+          args:
+            - --csi-address=/csi/csi.sock
+            - --kubelet-registration-path={{ .Values.kubeletDir }}/plugins/{{ .Values.driverName }}/csi.sock
+            - --timeout=1m # after the default of 1 s, it exits on a busy host
           securityContext: {privileged: true} # for SELinux: the socket belongs to a privileged container
           volumeMounts:
             - {name: socket, mountPath: /csi}

@@ -47,7 +47,9 @@ spec:
               {{- range $name, $_ := .Values.machines }}
               - matchFields: [{key: metadata.name, operator: In, values: [{{ quote $name }}]}]
               {{- end }}
-      tolerations: # not the cordon: a drained machine's node stays down
+      # Not the cordon: a drained machine's node stays down. Not not-ready:NoSchedule either: a kubelet
+      # that is shutting down rejects each new pod, and the Deployment would create them in a loop.
+      tolerations:
         - {operator: Exists, effect: NoExecute}
         - {operator: Exists, key: node-role.kubernetes.io/control-plane}
         {{- range list "disk-pressure" "memory-pressure" "pid-pressure" "network-unavailable" }}
@@ -71,12 +73,13 @@ spec:
             - name: NODE_NAME
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
+            - {name: CLADE_MACHINE, value: $(NODE_NAME)} # a recovered data directory lacks --machine
           ports:
             - {name: cluster, containerPort: 7770, hostPort: 7770}
             - {name: api, containerPort: 7772, hostPort: 7772}
             - {name: metrics, containerPort: 7773, hostPort: 7773}
           readinessProbe:
-            httpGet: {path: /readyz, port: 7773}
+            httpGet: {path: "/readyz?rebuilt", port: 7773}
             periodSeconds: 3
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
