@@ -37,6 +37,7 @@ type Features struct {
 	NVMe  bool // the NVMe/TCP driver and nvme-cli
 	LUKS  bool // dm-crypt and cryptsetup
 	NFS   bool // the kernel's NFS client and server
+	Pods  bool // the kernel modules that containerd and its network plugins need
 }
 
 // tools are the host's programs that an image and a machine need, and the Debian package of each.
@@ -101,6 +102,9 @@ func (f Features) contents() (packages, modules, programs []string) {
 		packages = append(packages, "nfs-kernel-server")
 		modules = append(modules, "nfsd", "nfsv4")
 		programs = append(programs, "exportfs", "rpc.mountd")
+	}
+	if f.Pods {
+		modules = append(modules, "overlay", "bridge", "veth")
 	}
 	if f.XFS {
 		packages = append(packages, "xfsprogs")

@@ -25,6 +25,7 @@ await() {
 # Nodes, hosts and pods share one flat network. The API server has the first service address, so
 # no proxy is needed.
 mount -t tmpfs tmpfs /run
+ip netns attach switches $$ # QEMU guests find the bridges under this name
 ip link set lo up
 ip link add lan address 02:6b:38:73:ff:01 up type bridge && ip address add $api/16 dev lan
 ip link add san mtu 9000 up type bridge
@@ -63,7 +64,7 @@ account() { # FILE USER GROUP
 	$config set-context test --cluster test --user test && $config use-context test
 }
 account admin admin system:masters
-for host in $hosts; do account $host system:node:$host system:nodes; done
+for host in $hosts h5; do account $host system:node:$host system:nodes; done # h5: see guest-disk.sh
 
 etcd --data-dir /run/etcd >"$logs/etcd" 2>&1 &
 kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address $api --advertise-address $api --secure-port 443 \

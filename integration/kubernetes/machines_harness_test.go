@@ -50,6 +50,11 @@ func (m *machines) clade(args string) string {
 	return m.sh(inNode + args)
 }
 
+func (m *machines) ownerOf(volume string) string {
+	m.Helper()
+	return m.clade("volume show --json " + volume + ` | grep -oP '"owner_name": "\K[^"]+'`)
+}
+
 func (m *machines) addDisk(host, letter string) {
 	m.disks[host] = append(m.disks[host], m.sh("readlink "+m.run+host+"."+letter))
 }

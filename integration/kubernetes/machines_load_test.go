@@ -27,29 +27,44 @@ type load struct {
 	err      error
 }
 
+const loadNQN = "nqn.2026-01.test.clade:load"
+
 func startLoad(m *machines) *load {
-	opt := nvmehost.Options{NQN: "nqn.2026-01.test.clade:load"}
-	m.clade("host add load --no-auth --from 10.96.0.1/32 --nqn " + opt.NQN)
+	m.clade("host add load --no-auth --from 10.96.0.1/32 --nqn " + loadNQN)
 	m.clade(fmt.Sprint("volume create load --attach load --size ", loadBlocks*blockBytes))
 	m.awaitHealthy()
-	ctx, cancel := context.WithTimeout(m.Context(), ample)
-	defer cancel()
-	volumes, err := nvmehost.Discover(ctx, opt, netip.MustParseAddrPort("10.96.1.1:4420"))
-	if err != nil || len(volumes) != 1 {
-		m.Fatalf("discovered %v: %v", volumes, err)
-	}
 	l := &load{}
-	ports := append(volumes[0].Ports, netip.MustParseAddrPort("10.96.1.4:4420")) // it is added later
-	if l.host, err = nvmehost.Connect(ctx, opt, volumes[0].NQN, ports); err != nil {
-		m.Fatal(err)
-	}
-	m.Cleanup(l.host.Close)
+	l.connect(m)
+	m.Cleanup(func() { l.host.Close() })
 	go func(ctx context.Context) {
 		for random := rand.New(rand.NewPCG(1, 1)); poll.Sleep(ctx, 50*time.Millisecond); {
 			l.step(ctx, random.Uint64N(loadBlocks))
 		}
 	}(m.Context())
 	return l
+}
+
+func (l *load) connect(m *machines) {
+	opt := nvmehost.Options{NQN: loadNQN}
+	ctx, cancel := context.WithTimeout(m.Context(), ample)
+	defer cancel()
+	volumes, err := nvmehost.Discover(ctx, opt, netip.MustParseAddrPort("10.96.1.1:4420"))
+	if err != nil || len(volumes) != 1 {
+		m.Fatalf("discovered %v: %v", volumes, err)
+	}
+	ports := append(volumes[0].Ports, netip.MustParseAddrPort("10.96.1.4:4420")) // it is added later
+	host, err := nvmehost.Connect(ctx, opt, volumes[0].NQN, ports)
+	m.must(err)
+	l.host = host
+}
+
+// reconnectAfter keeps the host disconnected during an outage.
+func (l *load) reconnectAfter(m *machines, outage func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.host.Close()
+	outage()
+	l.connect(m)
 }
 
 func contents(version uint64) []byte {

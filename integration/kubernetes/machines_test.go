@@ -25,6 +25,7 @@ func TestMachinesUnderLoad(t *testing.T) {
 		{"kubectl", o.useKubectl}, {"upgrade", o.upgradeAndRollBack}, {"drain", o.upgradeDuringDrain},
 		{"delete", o.deletePodsDuringDrain}, {"dead", o.loseMachine}, {"replace", o.replaceFirstMachine},
 		{"reinstall", o.reinstallMachine}, {"cold", o.coldStart}, {"uninstall", o.uninstall}, {"grow", o.growAndShrink},
+		{"recover", o.recoverQuorum},
 	} {
 		passed := t.Run(step.name, func(sub *testing.T) {
 			o.T = sub
@@ -55,6 +56,7 @@ func (o *operations) installWithMistakes() {
 	o.upgrade()
 	o.refused("helm upgrade clade ../../cmd/clade/package/csi/chart -n clade -f stand-ins.yaml", "stop all storage")
 	o.refused(o.helm("upgrade", "--set storage.dataDir=/var/lib/other"), "must remain")
+	o.refused(o.helm("upgrade", "--set storage.maintenance=true"), "for a stopped cluster")
 	o.await("[ -e /dev/nvme-fabrics ] || k describe pods -l app=clade-csi-node | grep nvme.tcp")
 }
 
@@ -121,7 +123,7 @@ func (o *operations) awaitNeeded() {
 }
 
 func (o *operations) loseMachine() {
-	owner := o.clade(`volume show --json load | sed -n 's/^ *"owner_name": "\(.*\)".*/\1/p'`)
+	owner := o.ownerOf("load")
 	o.powerOff(owner)
 	o.load.verify(o.machines)
 	o.sh("k wait --timeout -1s --for jsonpath={.status.disruptionsAllowed}=0 pdb/nodes")
@@ -141,6 +143,10 @@ func (o *operations) reinstall(host string, blank ...string) {
 
 func (o *operations) replaceFirstMachine() {
 	o.reinstall("h1", "a")
+	o.await("curl -fsS http://10.96.1.1:7773/readyz")
+	o.sh("sleep 10") // for the kubelet's probes
+	o.refused(drain+"h2 --timeout 10s", "disruption budget")
+	o.sh("kubectl uncordon h2")
 	o.await(inNode + "disk evacuate 1")
 	o.await(inNode + "disk remove 1 --yes") // it is refused until the rebuild ends
 }
@@ -171,8 +177,10 @@ func (o *operations) growAndShrink() {
 	o.addDisk("h2", "b")
 	o.upgrade()
 	o.await(fmt.Sprintf("%s disk list | grep -cw -e %s -e %s | grep -x 2", inNode, o.disks["h4"][0], o.disks["h2"][1]))
+	o.refused("helm rollback clade -n clade", "lacks the machine h4")
+	o.sh("helm rollback clade -n clade") // to the deployed revision, which unlocks the release
 	delete(o.disks, "h4")
-	o.refused(o.helm("upgrade"), "clade node retire")
+	o.refused(o.helm("upgrade"), "clade node retire h4")
 	o.clade("node retire h4 --yes")
 	o.await("nodes=$(" + inNode + "node list); [[ $nodes != *h4* ]]")
 	o.await(o.helm("upgrade")) // once its pod is unready
@@ -180,4 +188,28 @@ func (o *operations) growAndShrink() {
 	o.sh(drain + "h4")
 	o.powerOff("h4")
 	o.sh("kubectl delete node h4")
+}
+
+// recoverQuorum follows the manual after two machines have lost their data directories.
+func (o *operations) recoverQuorum() {
+	o.load.reconnectAfter(o.machines, func() {
+		o.powerOff("h1", "h2")
+		o.erase("h1")
+		o.erase("h2")
+		o.powerOn("h1", "h2")
+		o.await(nodeLogs + " | grep 'clade recover'")
+		page := manual.Page(o, "docs/operate/kubernetes.md").
+			With("helm upgrade clade cmd/clade/package/csi/chart -n clade -f values.yaml", o.helm("upgrade"))
+		o.sh(page.Script("maintenance=true"))
+		o.await("[ $(" + nodeLogs + " | grep -c storage.maintenance) = 3 ]")
+		on := func(host, flags string) string {
+			return fmt.Sprintf("k exec $(k get %s -o name --field-selector spec.nodeName=%s) -- "+
+				"clade recover --token moth --disk %s %s", nodePods, host, strings.Join(o.disks[host], ","), flags)
+		}
+		const with = "--with 10.96.1.3:7770 &\n"
+		o.Log(o.sh(on("h1", with) + on("h2", with) + on("h3", "--confirm clade; wait")))
+		o.sh(page.Script("maintenance=false"))
+		o.awaitHealthy()
+	})
+	o.provision("fifth")
 }

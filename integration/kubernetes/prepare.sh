@@ -53,5 +53,8 @@ step debian containerd runc containernetworking-plugins busybox-static
 step tools "$(checksum "$here"/tools/{go.mod,attacher/*.go,agnhost/*.go})"
 step registrar github.com/kubernetes-csi/node-driver-registrar@v1.3.1-0.20261123145223-94d9281501c9
 step driver "$(checksum "$package"/{csi-image.sh,csi/Dockerfile})"
+if [[ TestMachinesServeAnEncryptedPod =~ $pattern ]]; then
+	go run -C "$here" ./guestimage "${cache%/*}/clade-guest" >guest.json
+fi
 [[ TestExternalSuite =~ $pattern ]] || exit 0 # the suite takes minutes to compile
 step suite "$(checksum "$here"/tools/{go.mod,suite/*.go})"
