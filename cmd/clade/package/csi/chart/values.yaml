@@ -36,7 +36,7 @@ interface: ""
 tokenSecret: clade
 
 # A second Clade cluster needs a second release, with its own namespace, driverName, stateDir and class names.
-driverName: csi.clade
+driverName: csi.clade # never change it while claims exist: their PersistentVolumes name it
 transport: auto # aoe, nbd, nbdfuse or nvme; drain each host when you change to or from nvme
 stateDir: /var/lib/clade-csi
 kubeletDir: /var/lib/kubelet
