@@ -138,10 +138,12 @@ func (p encryptedPod) restartWithWrongKey() {
 	p.startRefused("reader", "", "wrong key")
 }
 
+// verify compares inside the pod, because 'kubectl exec' can truncate a slow host's long output.
 func (p encryptedPod) verify(last string) {
-	p.app.sh("k exec reader -- md5sum -c /data/sum")
-	p.app.sh(fmt.Sprintf(`k exec reader -- cat /data/records | tr -d '\0' | diff - <(seq -f '%s %%g' 0 %s)`,
-		secretWord, last))
+	p.app.sh(fmt.Sprintf(`k exec reader -- sh -ec 'md5sum -c /data/sum; ls -l /data
+		seq 0 %s | sed "s/^/%s /" >/tmp/want
+		tr -d "\0" </data/records | diff /tmp/want -
+		echo identical' | tee /dev/stderr | grep -x identical`, last, secretWord))
 	p.Logf("the records 0 to %s are intact", last)
 }
 
