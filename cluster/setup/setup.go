@@ -504,7 +504,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 	if err != nil {
 		return nil, err
 	}
-	may := diskformat.Consent{Force: opt.Force, Names: opt.Destroy, DryRun: opt.DryRun}
+	may := diskformat.Consent{Force: opt.Force, Names: opt.Destroy, DryRun: opt.DryRun, Listed: len(cfg.Peers) > 0}
 	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, w.Cluster, key, may,
 		func(p *diskformat.Device) error { return door.needed(ctx, p) })
 	if err != nil {

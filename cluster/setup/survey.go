@@ -81,10 +81,10 @@ func (a *Applicant) checkBlank(opt JoinOptions) error {
 	if err != nil {
 		return err
 	}
-	readOnly := diskformat.Consent{DryRun: true}
+	readOnly := diskformat.Consent{DryRun: true, Listed: true}
 	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, membership.UUID{}, key, readOnly, nil)
 	diskformat.CloseAll(probes)
-	return diskformat.WithoutForce(err)
+	return err
 }
 
 func (a *Applicant) ask(ctx context.Context, addr string) peerAnswer {

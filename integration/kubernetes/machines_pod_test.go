@@ -24,7 +24,7 @@ until [ -e /tmp/stop ]; do
 done
 touch /tmp/stopped`
 
-// placement keeps the controller off the slow guest, and the node plugin off hosts without nvme-tcp.
+// placement keeps the controller off the slow guest, and the plugin off hosts without nvme-tcp.
 // The liveness probe would take all of the emulated CPU.
 const placement = `--set 'controller.replicas=1,controller.nodeSelector.kubernetes\.io/hostname=h1,` +
 	`node.nodeSelector.kubernetes\.io/hostname=` + guestHost + `,disableLivenessProbe=true'`
@@ -70,7 +70,7 @@ func (p encryptedPod) setKey(source string) {
 	p.app.sh("k delete --ignore-not-found secret luks; k create secret generic luks " + source)
 }
 
-// startRefused creates a pod that must wait, with an event that says why, until its key is restored.
+// startRefused creates a pod that waits, with an event that says why, until its key is restored.
 func (p encryptedPod) startRefused(name, script, event string) {
 	p.app.create(workload{name: name, claim: "vault", host: guestHost, script: script}.manifest())
 	find := fmt.Sprintf("k events --for pod/%s | grep '%s'", name, event)

@@ -39,6 +39,8 @@ type AddRequest struct {
 	GiveUp []raid.VolumeID `json:"give_up,omitempty"`
 
 	Class membership.DiskClass `json:"class,omitempty"` // empty: the detected one
+
+	Listed bool `json:"-"` // see diskformat.Consent
 }
 
 // Add formats a disk, attaches it to this node, and begins to use it. If it is refused, a file that was made for it is removed: it takes up room,
@@ -156,7 +158,7 @@ func (m *Manager) takeNew(ctx context.Context, q AddRequest, others others) (dis
 		err = m.askOfOwn(ctx, p, raid.DiskID(q.Replace))
 	}
 	if err == nil {
-		err = p.Permit(diskformat.Consent{Force: q.Force, Names: q.Destroy})
+		err = p.Permit(diskformat.Consent{Force: q.Force, Names: q.Destroy, Listed: q.Listed})
 	}
 	if err == nil && !q.Force {
 		err = p.Fits()

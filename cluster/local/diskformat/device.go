@@ -15,7 +15,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -34,6 +33,7 @@ type Consent struct {
 	Names []string // volumes, or the disk's UUID
 
 	DryRun bool // ProbeAll writes nothing, and omits the files that it would create
+	Listed bool // the disk was given to 'join --peers', which has no --force to advise
 }
 
 // Device is an opened device that may be formatted.
@@ -199,16 +199,6 @@ func (p *Device) Keep(have string) {
 	p.Holds += ", and " + onlyCopy
 }
 
-const forceAdvice = "to destroy that, use --force"
-
-// WithoutForce corrects the advice in an error of Permit, for commands that have no --force.
-func WithoutForce(err error) error {
-	if refused, ok := errors.AsType[*refusal.Error](err); ok {
-		refused.Next = strings.Replace(refused.Next, forceAdvice, "to destroy that: clade disk wipe PATH", 1)
-	}
-	return err
-}
-
 // Permit returns an error if the device holds data that the operator has not agreed to destroy.
 func (p *Device) Permit(may Consent) error {
 	missing := slices.DeleteFunc(slices.Clone(p.dies), func(name string) bool { return slices.Contains(may.Names, name) })
@@ -223,7 +213,10 @@ func (p *Device) Permit(may Consent) error {
 		}
 		return refused
 	case p.Holds != "" && len(p.dies) == 0 && !may.Force:
-		next := forceAdvice
+		next := "to destroy that, use --force"
+		if may.Listed {
+			next = "to destroy that: " + refusal.Command("disk", "wipe", p.Path)
+		}
 		if p.have != "" {
 			next = p.have + "; " + next
 		}

@@ -61,9 +61,10 @@ func (l *listedDisks) add(ctx context.Context, r *daemon.Runtime, dir string, lo
 			continue
 		}
 		for _, path := range l.unused(dir) {
-			request := disks.AddRequest{Path: path, SizeBytes: l.bytes, Class: membership.DiskClass(l.class)}
+			request := disks.AddRequest{Path: path, SizeBytes: l.bytes, Class: membership.DiskClass(l.class),
+				Listed: true}
 			if added, err := r.Disks().Add(ctx, request); err != nil {
-				log.Warn("a listed disk was not added", "path", path, "err", diskformat.WithoutForce(err))
+				log.Warn("a listed disk was not added", "path", path, "err", err)
 			} else {
 				log.Info("a listed disk was added", "path", path, "disk", added.Disk)
 			}

@@ -10,7 +10,6 @@ import (
 
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
-	"clade/cluster/local/diskformat"
 	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
@@ -41,7 +40,7 @@ func (f *nodeFlags) joinPeers(cmd *cobra.Command, cluster *clusterFlags) error {
 		out, err := f.join(cmd, cfg)
 		switch {
 		case err != nil:
-			return ctl.LocalError(diskformat.WithoutForce(err))
+			return ctl.LocalError(err)
 		case out == nil:
 			return f.create(cmd, cluster, cfg)
 		}
@@ -60,7 +59,7 @@ func (f *nodeFlags) previewPeers(cmd *cobra.Command, cluster *clusterFlags, cfg 
 	if len(members) > 0 {
 		out, err := joinAny(cmd.Context(), members, opt)
 		if err != nil {
-			return ctl.LocalError(diskformat.WithoutForce(err))
+			return ctl.LocalError(err)
 		}
 		return f.printJoined(cmd, out)
 	}
