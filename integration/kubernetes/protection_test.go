@@ -79,7 +79,8 @@ func (c *cluster) startSite() (flag string) {
 		kubectl label namespace clade-dr pod-security.kubernetes.io/enforce=privileged
 		clade token create csi --role admin` + flag + ` |
 			kubectl -n clade-dr create secret generic clade --from-file=token=/dev/stdin
-		helm install dr ../../cmd/clade/package/csi/chart -n clade-dr -f values.yaml --wait --timeout 7m \
+		helm install dr ../../cmd/clade/package/csi/chart -n clade-dr --wait --timeout 7m \
+			-f stand-ins.yaml -f values.yaml \
 			--set api=https://10.96.3.1:7772,driverName=dr.csi.clade,stateDir=/var/lib/clade-dr,controller.replicas=1 \
 			--set volumeSnapshotClass.create=false,groupSnapshots.enabled=false --set-json 'storageClasses=[]'`)
 	return flag
