@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/membership/placement"
 	"clade/raid"
 )
 
@@ -351,7 +352,16 @@ func (v *Volume) PoolHeadroomMiB(s *State, works raid.DiskSet) uint64 {
 // which visits every volume, only once.
 func (v *Volume) PoolHeadroomIn(s *State, space Space, works raid.DiskSet) uint64 {
 	all := v.poolChoices(s, space, works)
-	return all[len(all)-1].UsableMiB(v.Data.Layout, v.reachedDomain(s))
+	disks, l, reached := all[len(all)-1], v.Data.Layout, v.reachedDomain(s)
+	mib := disks.UsableMiB(l, reached)
+	if reached == v.Domain {
+		return mib
+	}
+	for _, d := range []FailureDomain{DomainMachine, v.Domain} { // the limits of placeCrowded
+		shardMiB := placement.CrowdedCapacity(disks, d.Kind(), l.Width(), v.Concentration(s, d).Shards, 1)
+		mib = min(mib, uint64(l.K)*shardMiB)
+	}
+	return mib
 }
 
 // moreBytes returns the size of the new extents that a volume needs to grow to size. A thin volume

@@ -287,4 +287,10 @@ func TestASeparatingPoolNeverBecomesMoreCrowded(t *testing.T) {
 	if extents, err := (&GrowPool{Works: s.Working(), MiB: 64}).place(s, s.Volumes[0]); err == nil {
 		t.Errorf("all three copies are on machine a: disks %v", disksOf(extents))
 	}
+	for _, freeMiB := range []uint64{0, 7} { // every extent needs a shard outside machine a
+		s.Disk(5).CapacityMiB = freeMiB
+		if mib := s.Volumes[0].PoolHeadroomMiB(s, s.Working()); mib != freeMiB {
+			t.Errorf("%d MiB of headroom, want %d", mib, freeMiB)
+		}
+	}
 }
