@@ -9,14 +9,18 @@ import (
 
 const env = "CLADE_MUTATION"
 
-// Noticed runs the test of each rule twice more, each time in a process of its own: with all rules in force it must pass, and without its rule it
-// must fail. flags are for the test's process.
+// Noticed runs each rule's test in separate processes, with the given flags. The test must pass
+// with all rules in force, and fail without its rule.
 func Noticed(t *testing.T, tests map[string]string, flags ...string) {
 	t.Helper()
+	passed := map[string]bool{} // many rules share a test
 	for rule, test := range tests {
 		t.Run(rule, func(t *testing.T) {
-			if out, err := run("", test, flags); err != nil { // proves nothing about the rule
-				t.Fatalf("%s fails with all rules in force, too:\n%s", test, out)
+			if !passed[test] {
+				if out, err := run("", test, flags); err != nil { // proves nothing about the rule
+					t.Fatalf("%s fails with all rules in force, too:\n%s", test, out)
+				}
+				passed[test] = true
 			}
 			out, err := run(rule, test, flags)
 			if err == nil {
