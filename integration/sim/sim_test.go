@@ -123,6 +123,16 @@ func TestDefragmentingSeesFreedSpace(t *testing.T) {
 	printRun(t, runSeed(t, 10000771000557, options{}))
 }
 
+// A pool must grow while its shards await separation.
+func TestAPoolGrowsDuringSeparation(t *testing.T) {
+	printRun(t, runSeed(t, 10000882000220, options{}))
+}
+
+// A volume is created while spares in another rack have replaced a node's disks.
+func TestARecreatedVolumeIsRebalancedOverRacks(t *testing.T) {
+	printRun(t, runSeed(t, 10000882000337, options{}))
+}
+
 // TestRecoverSeeds founds clusters anew that have lost what made them one: 12 and 1084 lose what was founded as well, before all disks know of it. 1000005 gives up what
 // missing disks may hold.
 func TestRecoverSeeds(t *testing.T) {
