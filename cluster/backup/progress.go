@@ -39,7 +39,16 @@ func (m *meter) wait(cause string) {
 // repository that also reports whenever a request advances.
 func (r *Repository) metered(ctx context.Context, report func(Progress)) (context.Context, *Repository, *meter) {
 	m := &meter{report: report}
+	return WaitOutOutages(ctx, m.wait), r.WithHeartbeat(func() { m.add(0, 0) }), m
+}
+
+// WithHeartbeat returns a view of the repository that calls beat whenever a request advances,
+// possibly from several goroutines.
+func (r *Repository) WithHeartbeat(beat func()) *Repository {
 	view := *r
-	view.beat = func() { m.add(0, 0) }
-	return WaitOutOutages(ctx, m.wait), &view, m
+	view.beat = func() {
+		r.beat()
+		beat()
+	}
+	return &view
 }

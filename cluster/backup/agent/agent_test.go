@@ -136,6 +136,22 @@ func TestVerificationReadsItsShareInTurns(t *testing.T) {
 	})
 }
 
+// Each listing tries to read the archived part, so the restore's two listings outlast stallMax.
+func TestSlowListingsDoNotAbortARestore(t *testing.T) {
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		w.verifyDaily(membership.VerifySlices)
+		w.schedule(w.addVolume("db", 1), daily)
+		w.settle()
+		w.bucket.Archived[w.someObject("/part-")] = true
+		w.nextDay()
+		w.settle()
+		w.network.partTime = stallMax * 2 / 3
+		finish := w.restoreDB("copy")
+		w.settle()
+		finish(false)
+	})
+}
+
 func TestDamageThatARestoreMeetsIsReportedAndRepaired(t *testing.T) {
 	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
 		w.schedule(w.addVolume("db", 1), daily)

@@ -48,6 +48,7 @@ func (a *Agent) restore(ctx context.Context, r *repository, x *membership.Backup
 		if failure != nil {
 			return failure
 		}
+		from = w.observe(from)
 		b, volume, err := a.findBackup(ctx, from, x)
 		if err != nil {
 			return err

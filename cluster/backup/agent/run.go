@@ -71,6 +71,7 @@ func (x *run) try(ctx context.Context, r *repository) (claimed bool) {
 			log.Info("the run has finished")
 		}
 	}
+	x.repository = w.observe(x.repository)
 	w.run(ctx, x.execute)
 	return true
 }

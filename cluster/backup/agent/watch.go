@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -30,24 +29,39 @@ type watch struct {
 	every time.Duration
 	renew func(context.Context, backup.Progress) error
 	end   func(error) // called once, even if the job hangs
+
+	advanced atomic.Bool // since the last renewal
+}
+
+// observe returns a view of a repository whose requests count as progress. A listing reports no
+// bytes, but may take long.
+func (w *watch) observe(r *backup.Repository) *backup.Repository {
+	return r.WithHeartbeat(func() { w.advanced.Store(true) })
 }
 
 // run runs a job. It cancels the job if that stalls, or if another agent has taken over.
-func (w watch) run(ctx context.Context, job func(context.Context, func(backup.Progress)) error) {
+func (w *watch) run(ctx context.Context, job func(context.Context, func(backup.Progress)) error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var latest atomic.Pointer[backup.Progress]
-	var once sync.Once
+	latest.Store(&backup.Progress{})
+	// Waiting in a sync.Once would stop the simulated clock of testing/synctest, which w.end needs.
+	unreported := make(chan struct{}, 1)
+	unreported <- struct{}{}
 	end := func(err error) {
 		cancel(err)
-		once.Do(func() { w.end(err) })
+		if _, first := <-unreported; first {
+			w.end(err)
+			close(unreported)
+		}
 	}
 	go func() {
 		const silent = "the repository or the volume does not respond"
-		var last backup.Progress
 		for moved := time.Now(); poll.Sleep(ctx, w.every); {
-			switch p := latest.Swap(nil); {
-			case p != nil:
-				moved, last = time.Now(), *p
+			advanced := w.advanced.Swap(false)
+			last := *latest.Load()
+			switch {
+			case advanced:
+				moved = time.Now()
 			case time.Since(moved) < stallNoticed:
 				continue
 			case time.Since(moved) < stallMax:
@@ -61,7 +75,10 @@ func (w watch) run(ctx context.Context, job func(context.Context, func(backup.Pr
 			}
 		}
 	}()
-	err := job(ctx, func(p backup.Progress) { latest.Store(&p) })
+	err := job(ctx, func(p backup.Progress) {
+		latest.Store(&p)
+		w.advanced.Store(true)
+	})
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 	}
