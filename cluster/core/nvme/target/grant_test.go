@@ -145,6 +145,18 @@ func TestWhatEndsAGrant(t *testing.T) {
 	}
 }
 
+// The timeout is shorter than the silence after which writes need a new proof in any case.
+func TestAShortKeepAliveTimeoutEndsTheGrant(t *testing.T) {
+	w := newWorld(t)
+	w.keepAliveMs = 2000
+	p := w.connect(web1, 0, 0)
+	p.write(1)
+	w.run(3 * second)
+	p.sendWrite(2)
+	w.expectVersion(1)
+	same(t, p.admin.closed, true)
+}
+
 // The host is reset while its proof and its write are in the sockets of a paused node.
 func TestAPauseEndsAChallenge(t *testing.T) {
 	w := newWorld(t)

@@ -20,7 +20,7 @@ func TestMutations(t *testing.T) {
 		"N3_ONCE":       "TestAReopenedQueueEndsThePreviousOne",
 		"N4_EPOCH":      "TestGhostWriteAfterOwnershipReturns",
 		"N4_LEASE":      "TestWhatEndsAGrant",
-		"N4_KEEP_ALIVE": "TestWhatEndsAGrant",
+		"N4_KEEP_ALIVE": "TestAShortKeepAliveTimeoutEndsTheGrant",
 		"N4_CLOSE":      "TestWhatEndsAGrant",
 		"N4_JUMP":       "TestWhatEndsAGrant",
 		"N4_PAUSE":      "TestWhatEndsAGrant",
