@@ -130,6 +130,7 @@ func TestAPermissionEndsWithItsTerm(t *testing.T) {
 		first := w.hosts[2].terminate(forever / 2)
 		w.expectStopped(300*ms, 1, first)
 		next := w.hosts[1].terminate(0)
+		w.expectStopped(2*second, 0, next)
 		w.hosts[2].pause(2 * second) // with another term, it would seem to be back
 		w.expectStopped(8*second, 0, next)
 		w.hosts[2].crash(false, 100*ms)
