@@ -101,6 +101,7 @@ func TestMutations(t *testing.T) {
 		"B16_WAIT":     "TestBackupsWaitForSpaceAfterGivingWay",
 		"G11":          "TestScheduledSetsGiveWayAsAWhole",
 		"G12":          "TestAGroupIsRolledBackAsAWhole",
+		"G12_ONCE":     "TestANewLeaderIgnoresARollbackThatReachedItAsAFollower",
 		"G13":          "TestAGroupIsRolledBackAsAWhole",
 		"G13_UNDO":     "TestARollbackWaitsForMetadataBackups",
 		"G13_UNCOPIED": "TestARollbackWaitsForMetadataBackups",

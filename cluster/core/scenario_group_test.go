@@ -361,6 +361,23 @@ func TestAGroupIsRolledBackAsAWhole(t *testing.T) {
 	l.expect(2, 1, 2)
 }
 
+// The request was meant for an earlier leadership, so another leader may have refused it since.
+func TestANewLeaderIgnoresARollbackThatReachedItAsAFollower(t *testing.T) {
+	l := newGroupLab(t)
+	l.put(1)
+	q := groups.Request{Op: groups.Rollback, Set: l.take("a").ID, Force: true}
+	l.put(2)
+	leader, others := l.leaderAndOthers()
+	next, sender := others[0], others[1]
+	sender.send(next, &wire.PeerMessage{
+		Admin: &wire.AdminRequest{ID: 4711, From: sender.id, Kind: wire.KindGroup, Group: &q}})
+	l.pass(10 * ms)
+	leader.input(func(int64) { leader.node.group.TransferLeader(next.id) })
+	l.until("the election", func() bool { return next.node.leader.groups.coordinator != nil })
+	l.pass(3 * adminRetryNs)
+	l.expect(2, 1, 2)
+}
+
 func TestARollbackWaitsForMetadataBackups(t *testing.T) {
 	l := newGroupLab(t)
 	set := l.take("a")

@@ -16,14 +16,6 @@ func TestGroupSeeds(t *testing.T) {
 	runUntilSeen(t, modes{group: true, recover: true}, 2, "cluster recovered", "member rolled back")
 }
 
-// In this run, the leader is paused before it reads a forwarded request. The next leader rolls the
-// group back, the undo set is deleted, and the first leader is elected again.
-const repeatedRollbackSeed = 10000899
-
-func TestALaterLeaderDoesNotRepeatARollback(t *testing.T) {
-	printRun(t, runSeed(t, repeatedRollbackSeed, modes{group: true}.apply(options{})))
-}
-
 func runUntilSeen(t *testing.T, m modes, minSeeds uint64, events ...string) {
 	const maxSeeds = 60
 	for seed := uint64(1); seed <= minSeeds || len(events) > 0; seed++ {
