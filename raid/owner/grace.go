@@ -36,7 +36,12 @@ func (o *Owner) noteStall(x *disk) {
 	q := x.drive.queue
 	q.lateUntilNs = o.now + queuedNs
 	q.stalls.add(x.chain.quietNs(&o.clock), o.now)
-	if o.backlogExplains(x) && survivesWithout(o.v, x.id) && !rule.Off("GRACE_SUDDEN") {
-		q.grace.extend(x.overdueNs(&o.clock)+o.cfg.HangNs/2, o.now)
+	if !o.backlogExplains(x) || !survivesWithout(o.v, x.id) || rule.Off("GRACE_SUDDEN") {
+		return
+	}
+	q.grace.extend(x.overdueNs(&o.clock)+o.cfg.HangNs/2, o.now)
+	// The other disks' stalls may be forgotten before x has worked off a larger backlog.
+	if !rule.Off("GRACE_BACKLOG") {
+		q.grace.extend(o.backlogSlackNs(x), o.now)
 	}
 }

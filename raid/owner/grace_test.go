@@ -9,7 +9,8 @@ import (
 
 func init() {
 	stories = append(stories, story{"GRACE", theOnlySaturatedDiskStays}, story{"GRACE_LOAD", aSlowIdleDiskHasNoGrace},
-		story{"PEER_GRACE", graceIsShared}, story{"GRACE_SUDDEN", graceIsShared})
+		story{"PEER_GRACE", graceIsShared}, story{"GRACE_SUDDEN", graceIsShared},
+		story{"GRACE_BACKLOG", theLargestBacklogGetsItsTime})
 }
 
 // writesOnSlowC makes one write for each delay of disk C, while another node reports an activity.
@@ -64,4 +65,30 @@ func graceIsShared(t testing.TB) {
 	stalls := tr.pace.Activity(tr.now).Stalls
 	other, _ := writesOnSlowC(t, &Activity{Bytes: 16 << 20, Stalls: stalls[len(stalls)-1:]}, 2*second)
 	other.mustKeepAllDisks()
+}
+
+// All disks are suddenly throttled. Disk C serves more volumes, so its backlog is the largest.
+func theLargestBacklogGetsItsTime(t testing.TB) {
+	stall := func(othersNs, lastNs int64) (w *tracedOwner, waitedNs int64) {
+		tr := newTrace21(t)
+		tr.pace = &Pace{}
+		w = tr.serve()
+		w.write(0, 1)
+		beganNs := tr.now
+		w.mute = func(r *DiskReply) bool {
+			a := &Activity{Bytes: 64 << 20}
+			ns := tr.now - beganNs
+			if ns < othersNs {
+				a.Stalls = []Stall{{Disk: diskA, Ns: ns}, {Disk: diskB, Ns: ns}}
+			}
+			tr.pace.PeerActivity(tr.now, 9, a)
+			return r.Disk == diskC && ns < lastNs
+		}
+		return w, w.waits(0, 2)
+	}
+	w, _ := stall(2400*ms, 7*second)
+	w.mustKeepAllDisks()
+	if _, waitedNs := stall(second, 20*second); waitedNs > 4600*ms {
+		t.Fatalf("after a common stall of a second, a hung disk stalls writes for %d ms", waitedNs/ms)
+	}
 }

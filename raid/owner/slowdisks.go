@@ -1,8 +1,6 @@
 package owner
 
 import (
-	"slices"
-
 	"clade/raid"
 	"clade/raid/backoff"
 	"clade/raid/rule"
@@ -54,12 +52,18 @@ func (o *Owner) backlogNs() int64 {
 // then hold a backlog that was sized for their earlier speed, and answer nothing for seconds, so no
 // reply shows that they are slow.
 func (o *Owner) backlogExplains(x *disk) bool {
-	overdueNs := x.overdueNs(&o.clock)
-	prompt := func(y *disk) bool {
-		return y != x && y.inW && y.link.up && slackFactor*y.drive.queue.stalledNs(o.now) < overdueNs
+	return x.link.up && x.overdueNs(&o.clock) <= o.backlogSlackNs(x) && !rule.Off("SUDDEN_CAP")
+}
+
+// backlogSlackNs returns how long x may need for its backlog, given the other disks' stalls.
+func (o *Owner) backlogSlackNs(x *disk) int64 {
+	ns := min(o.backlogNs(), slackMaxNs)
+	for _, y := range o.disks {
+		if y != x && y.inW && y.link.up {
+			ns = min(ns, slackFactor*y.drive.queue.stalledNs(o.now))
+		}
 	}
-	return x.link.up && overdueNs <= min(o.backlogNs(), slackMaxNs) && !slices.ContainsFunc(o.disks, prompt) &&
-		!rule.Off("SUDDEN_CAP")
+	return ns
 }
 
 // fenceSlackNs is like slackNs for the reports of a takeover: the fastest report decides. Before
