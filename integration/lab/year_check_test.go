@@ -44,6 +44,8 @@ func (y *year) measure(stage string) (figures []figure) {
 	if *yearFor > 0 && y.rounds > 0 {
 		y.awaitSweeps()
 	}
+	// The scans below fill n1's caches by varying amounts, which would hide a slow leak.
+	add("heap of n1 without caches, MiB", (y.heapBytes("n1")-y.emptyHeapBytes)/mib, 8)
 	for _, v := range y.volumes {
 		reads := y.readsPerMiB(v)
 		// A clone also reads what is left of its origin, which is scattered by its own writes.
