@@ -44,6 +44,7 @@ const (
 	noWorkspace
 	waitsForSpace
 	stuckRollback
+	liarHasLeft
 	exemptionKinds
 )
 
@@ -81,6 +82,7 @@ var exemptionNames = [exemptionKinds]string{
 	noWorkspace:          "disks are too full for defragmenting",
 	waitsForSpace:        "write waits for space after a salvage",
 	stuckRollback:        "group rollback waits for a salvaged member",
+	liarHasLeft:          "disk leaves a volume before its lost writes are noticed",
 }
 
 // exemptions counts how often each exemption has applied.

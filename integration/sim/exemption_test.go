@@ -138,6 +138,13 @@ var diskExemptions = map[exemption]exemptionCase{
 		b.s.left = true
 		b.look(0, 0, legal)
 	}),
+	liarHasLeft: predicateCase(func(b *badState, legal bool) bool {
+		b.c.lying = []*shadow{b.s}
+		b.mv.Data.Members[0].InSync = false // a stale member could return with its old data
+		b.mv.Data.Members = b.mv.Data.Members[choose(legal, 1, 0):]
+		b.c.excuseFormerMember(b.d.hd, b.mv.Data)
+		return len(b.c.lying) == 0
+	}),
 	deletedVolume: stateCase("I6", func(b *badState, legal bool) {
 		b.s.fenceSaid, b.w.operator.doomed[choose[raid.VolumeID](legal, 1, 2)] = 3, true
 		b.c.opened(b.d)

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/raid"
 	"clade/store"
@@ -110,6 +111,11 @@ func blank(x *hostDisk) *disktest.Device {
 // awaitNotice keeps everything calm until the lie is found out.
 func (j *injector) awaitNotice(x *hostDisk, until int64) {
 	j.w.sched.after(10*ms, func() {
+		if st := j.w.newestState(); st != nil {
+			for _, v := range st.Volumes {
+				j.w.checks.excuseFormerMember(x, v.Data)
+			}
+		}
 		open := x.lied == nil && j.w.driverOf(x.id) != nil
 		why := ""
 		for _, s := range j.w.checks.lying {
@@ -128,6 +134,14 @@ func (j *injector) awaitNotice(x *hostDisk, until int64) {
 		default:
 			j.awaitNotice(x, until)
 		}
+	})
+}
+
+// excuseFormerMember ends the wait for a disk that a migration has removed from a volume. No owner
+// contacts it again, and nothing depends on what it has lost.
+func (c *invariants) excuseFormerMember(x *hostDisk, v *raid.Volume) {
+	c.lying = slices.DeleteFunc(c.lying, func(s *shadow) bool {
+		return c.w.history.exempt.when(liarHasLeft, s.disk == x.number && s.vol == v.ID && v.Member(x.id) == nil)
 	})
 }
 
