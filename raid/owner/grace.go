@@ -1,10 +1,14 @@
 package owner
 
-import "clade/raid/rule"
+import (
+	"slices"
+
+	"clade/raid/rule"
+)
 
 // Load is rarely even: a volume may have one saturated disk, and others that answer immediately.
 // So a disk also has a grace period of its own, which follows its recent latency under any volume.
-// A disk that was fast until it hung has none.
+// A disk that was fast until it hung has none, unless the other disks stalled with it.
 
 const (
 	// graceMaxNs is the timeout of a hard disk. It ends a latency that grows step by step.
@@ -41,7 +45,8 @@ func (o *Owner) noteStall(x *disk) {
 	}
 	q.grace.extend(x.overdueNs(&o.clock)+o.cfg.HangNs/2, o.now)
 	// The other disks' stalls may be forgotten before x has worked off a larger backlog.
-	if !rule.Off("GRACE_BACKLOG") {
+	compared := slices.ContainsFunc(o.disks, x.comparesWith) || rule.Off("GRACE_ALONE")
+	if compared && !rule.Off("GRACE_BACKLOG") {
 		q.grace.extend(o.backlogSlackNs(x), o.now)
 	}
 }

@@ -10,7 +10,7 @@ import (
 func init() {
 	stories = append(stories, story{"GRACE", theOnlySaturatedDiskStays}, story{"GRACE_LOAD", aSlowIdleDiskHasNoGrace},
 		story{"PEER_GRACE", graceIsShared}, story{"GRACE_SUDDEN", graceIsShared},
-		story{"GRACE_BACKLOG", theLargestBacklogGetsItsTime})
+		story{"GRACE_BACKLOG", theLargestBacklogGetsItsTime}, story{"GRACE_ALONE", aDisconnectionGivesNoGrace})
 }
 
 // writesOnSlowC makes one write for each delay of disk C, while another node reports an activity.
@@ -90,5 +90,28 @@ func theLargestBacklogGetsItsTime(t testing.TB) {
 	w.mustKeepAllDisks()
 	if _, waitedNs := stall(second, 20*second); waitedNs > 4600*ms {
 		t.Fatalf("after a common stall of a second, a hung disk stalls writes for %d ms", waitedNs/ms)
+	}
+}
+
+// While the other disks are disconnected, nothing shows that they are throttled too.
+func aDisconnectionGivesNoGrace(t testing.TB) {
+	tr := newTrace21(t)
+	tr.pace = &Pace{}
+	w := tr.serve()
+	w.write(0, 1)
+	w.mute = func(r *DiskReply) bool {
+		tr.pace.PeerActivity(tr.now, 9, &Activity{Bytes: 64 << 20})
+		return r.Disk == diskC
+	}
+	token := w.begin(0, 2)
+	tr.pass(300 * ms)
+	w.cut(diskA)
+	w.cut(diskB)
+	tr.pass(50 * ms)
+	w.connect(diskA)
+	w.connect(diskB)
+	tr.pass(second)
+	if !w.acked(token) {
+		t.Fatal("the hung disk still stalls the write")
 	}
 }

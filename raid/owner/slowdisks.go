@@ -20,6 +20,9 @@ type writeLatency struct {
 	answeredNs int64
 }
 
+// comparesWith reports whether the latency of y says what to expect of x.
+func (x *disk) comparesWith(y *disk) bool { return y != x && y.inW && y.link.up }
+
 // slackNs returns for how long x may owe an answer because the other disks of W are slow too. Only
 // those count that have had work since x began to owe it, and the fastest of them decides. Silence
 // alone gives no slack, because the owner may be cut off.
@@ -32,7 +35,7 @@ func (l disks) slackNs(x *disk, t *clock) int64 {
 	for _, y := range l {
 		last := y.drive.writes
 		last.ns = max(last.ns, y.drive.queue.recentWriteNs(t.now))
-		if y != x && y.inW && y.link.up && (!y.idle() || last.answeredNs >= sinceNs) {
+		if x.comparesWith(y) && (!y.idle() || last.answeredNs >= sinceNs) {
 			fastestNs = min(fastestNs, max(last.ns, y.overdueNs(t)))
 			provenNs = max(provenNs, last.ns)
 		}
@@ -59,7 +62,7 @@ func (o *Owner) backlogExplains(x *disk) bool {
 func (o *Owner) backlogSlackNs(x *disk) int64 {
 	ns := min(o.backlogNs(), slackMaxNs)
 	for _, y := range o.disks {
-		if y != x && y.inW && y.link.up {
+		if x.comparesWith(y) {
 			ns = min(ns, slackFactor*y.drive.queue.stalledNs(o.now))
 		}
 	}
