@@ -140,9 +140,12 @@ func (j *injector) awaitNotice(x *hostDisk, until int64) {
 // excuseFormerMember ends the wait for a disk that a migration has removed from a volume. No owner
 // contacts it again, and nothing depends on what it has lost.
 func (c *invariants) excuseFormerMember(x *hostDisk, v *raid.Volume) {
-	c.lying = slices.DeleteFunc(c.lying, func(s *shadow) bool {
-		return c.w.history.exempt.when(liarHasLeft, s.disk == x.number && s.vol == v.ID && v.Member(x.id) == nil)
-	})
+	s := c.shadows[shadowKey{x.number, v.ID}]
+	left := x.id != 0 && v.Member(x.id) == nil
+	if c.w.history.exempt.when(liarHasLeft, left && slices.Contains(c.lying, s)) {
+		c.noticed(s)
+		s.rolled = false // if it becomes a member again, it is checked like any other disk
+	}
 }
 
 // confess is what a disk that lied looks like when it is opened again: rolled back, or blank if its owner's memory is gone.

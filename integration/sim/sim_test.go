@@ -133,6 +133,11 @@ func TestARecreatedVolumeIsRebalancedOverRacks(t *testing.T) {
 	printRun(t, runSeed(t, 10000882000337, options{}))
 }
 
+// A migration is cancelled after its destination has lost acknowledged writes.
+func TestALyingDiskLeavesItsVolume(t *testing.T) {
+	printRun(t, runSeed(t, 37212073, modes{move: true}.apply(options{})))
+}
+
 // TestRecoverSeeds founds clusters anew that have lost what made them one: 12 and 1084 lose what was founded as well, before all disks know of it. 1000005 gives up what
 // missing disks may hold.
 func TestRecoverSeeds(t *testing.T) {
