@@ -60,6 +60,7 @@ func (n *node) start() error {
 		return err
 	}
 	n.r, err = n.cluster.Start(n.dir, func(opt *daemon.Options) {
+		inprocess.RelaxTiming(&opt.Config)
 		n.cfg, n.socket = opt.Config, config.SocketPath(n.dir, opt.Config)
 		opt.Listener, opt.Log, opt.FaultSocket = listener, slog.New(slog.NewTextHandler(&n.log, nil)), true
 		opt.Admin = Serve(Options{Dir: n.dir, Config: n.cfg, Log: opt.Log, Faults: true})
