@@ -102,6 +102,7 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 	_, err := dr.any().local.control.Ask(dr.ctx(), wire.AdminRequest{Kind: "scrub", Vol: replica})
 	check(t, err)
 	prod.awaitState(1, api.ReplicationNeedsResync)
+	dr.awaitState(20, api.ReplicationNeedsResync)
 	_, err = prod.any().Verify(prod.ctx(), vol)
 	expectError(t, err, "the replica is damaged: it has lost blocks after byte 2097152")
 

@@ -98,7 +98,9 @@ func (c *Call) sinkState(peer *View) State {
 // points count, and no other snapshots that happen to have such an id (R9). A damaged replica
 // trusts none of its points, and so receives a full stream (R24).
 func (c *Call) commonPoint(peer *View) *blockmap.Snapshot {
-	// An offered point that has already arrived has to be acknowledged, or no other would follow.
+	// A primary can still offer a point that has arrived, as when it runs an earlier release or was
+	// restored from a backup. It offers no other until that point is the current one. The damage
+	// then remains, and status asks for another resync.
 	if c.has.Link.Damaged && find(c.has, peer.Offered.ID) == nil && !rule.Off("REPL_REPAIR") {
 		return nil
 	}

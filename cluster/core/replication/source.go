@@ -16,6 +16,10 @@ import (
 func (c *Call) offer(peer *View) {
 	l := &c.edit.Link
 	c.acknowledge(peer.Current)
+	// A resync makes the replica's last point its base. A repair needs a newer point than that (R24).
+	if peer.Resync && peer.Damaged && !rule.Off("REPL_REPAIR_ACK") {
+		c.acknowledge(peer.Base.ID)
+	}
 	c.noteRecorded(peer)
 	if peer.Current != none && !peer.Resync && !l.Names(peer.Current) {
 		// The view may only have been overtaken by a later one. The replica knows for sure.

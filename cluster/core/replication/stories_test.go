@@ -213,6 +213,20 @@ var stories = map[string]func(w *world, prod, dr *side){
 		expect(w.covered["full points over others"] == 1, "a resync relies on a damaged point")
 		w.checkCaughtUp(prod)
 	},
+	"REPL_REPAIR_ACK": func(w *world, prod, dr *side) {
+		w.damage(dr)
+		w.direct(prod).write()
+		pull := w.begin(dr)
+		expect(w.direct(dr).transfer(pull) == nil, "the transfer fails")
+		w.must(dr, Request{Op: OpEnd, Link: link, Pull: pull})
+		expect(prod.seen.Link.Offered == dr.seen.Link.Current, "the point is already acknowledged")
+		w.diverge()
+		w.must(dr, Request{Op: OpResync})
+		w.direct(dr).poll()
+		w.rounds(8)
+		expect(w.covered["repairs"] == 1 && w.covered["full points over others"] == 1, "a resync repairs nothing")
+		w.checkCaughtUp(prod)
+	},
 	"REPL_HASH_POINTS": func(w *world, prod, dr *side) {
 		w.replicate()
 		source, replica := w.must(prod, Request{Op: OpView}).View, w.must(dr, Request{Op: OpView}).View
