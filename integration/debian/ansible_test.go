@@ -160,6 +160,8 @@ func TestAnsibleUpgradesUnderLoad(t *testing.T) {
 	c := newController(t)
 	c.installByHand(previousDeb(t))
 	defer c.load()()
+	c.nodes[1].put(filepath.Join(c.dir, "join.secret"), "/root/join.secret")
+	c.nodes[1].run("cd /root; " + c.page.Script("node invite"))
 	c.play("ansible-playbook", 3)
 	c.nodes[0].run("clade upgrade status | grep 'All nodes run the new release'")
 	c.play("clade_finish_upgrade", 1)
