@@ -27,7 +27,7 @@ var (
 func wanted(t *testing.T) string {
 	t.Helper()
 	if !*long {
-		t.Skip("needs -debian.long: make packages-test")
+		t.Skip("needs -debian.long: see .ci/slow-tests")
 	}
 	if os.Geteuid() != 0 {
 		t.Fatal("needs root, for namespaces and mounts")
