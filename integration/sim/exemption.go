@@ -45,6 +45,7 @@ const (
 	waitsForSpace
 	stuckRollback
 	liarHasLeft
+	dueToGrow
 	exemptionKinds
 )
 
@@ -83,6 +84,7 @@ var exemptionNames = [exemptionKinds]string{
 	waitsForSpace:        "write waits for space after a salvage",
 	stuckRollback:        "group rollback waits for a salvaged member",
 	liarHasLeft:          "disk leaves a volume before its lost writes are noticed",
+	dueToGrow:            "pool was due to grow before it was defragmented",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -202,6 +202,11 @@ var finalExemptions = map[exemption]exemptionCase{
 		return b.w.lacksWorkspace(wire.DefragmentOutOfSpace, choose(legal, 70, 69)) ||
 			b.w.lacksWorkspace(wire.DefragmentIncomplete, 100)
 	}),
+	dueToGrow: predicateCase(func(b *badState, legal bool) bool {
+		mv := &membership.Volume{Pool: &membership.Pool{Parts: []uint64{512}}} // it grows below 256 free blocks
+		freeBlocks := choose[uint64](legal, 259, 260)
+		return b.w.wasDueToGrow(mv, &wire.PoolReport{FreeBytes: freeBlocks * raid.BlockBytes, Snapshots: 1})
+	}),
 	waitsForSpace: predicateCase(func(b *badState, legal bool) bool {
 		s := b.w.clients[0].sessions[0]
 		s.out = []*initiator.Op{{Kind: initiator.OpRead}}

@@ -135,7 +135,22 @@ func TestARecreatedVolumeIsRebalancedOverRacks(t *testing.T) {
 
 // A migration is cancelled after its destination has lost acknowledged writes.
 func TestALyingDiskLeavesItsVolume(t *testing.T) {
-	printRun(t, runSeed(t, 37212073, modes{move: true}.apply(options{})))
+	expectExemption(t, runSeed(t, 37212073, modes{move: true}.apply(options{})), liarHasLeft)
+}
+
+// The first seed's pool grows because of a move, and the second keeps a borrowed part.
+func TestAPoolAtItsThresholdIsDefragmented(t *testing.T) {
+	expectExemption(t, runSeed(t, 10000316840518, options{}), dueToGrow)
+	expectExemption(t, runSeed(t, 10000316840698, options{}), dueToGrow)
+}
+
+// expectExemption notices if a change of the product has given a seed another history.
+func expectExemption(t *testing.T, r *result, e exemption) {
+	t.Helper()
+	printRun(t, r)
+	if r.exempt[e] == 0 {
+		t.Errorf("this seed no longer has the situation %q", exemptionNames[e])
+	}
 }
 
 // TestRecoverSeeds founds clusters anew that have lost what made them one: 12 and 1084 lose what was founded as well, before all disks know of it. 1000005 gives up what

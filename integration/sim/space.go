@@ -21,16 +21,24 @@ func (w *world) demandSpace() {
 	pools := w.intactPools()
 	before := pools[w.rnd.IntN(len(pools))]
 	had := w.poolOwner(before).Space
-	// A pool that could not grow may get the space that another one has just returned.
-	sufficed := before.PoolLacksMiB(membership.PoolUse{FreeBytes: had.FreeBytes, Unbounded: had.Snapshots > 0}) == 0
 	w.demandDefragmented(before.ID())
 	w.awaitReturnedSpace()
 	after := w.newestState().Volume(before.ID())
 	o := w.poolOwner(after)
-	if after.Pool.MiB() > before.Pool.MiB() && sufficed && o.Space.Snapshots <= had.Snapshots && !keepsWorkspace(o) {
+	grown := after.Pool.MiB() > before.Pool.MiB()
+	if grown && o.Space.Snapshots <= had.Snapshots && !keepsWorkspace(o) && !w.wasDueToGrow(before, had) {
 		w.fail("slot %d had %d MiB before it was defragmented, and keeps %d MiB",
 			after.Slot, before.Pool.MiB(), after.Pool.MiB())
 	}
+}
+
+// wasDueToGrow reports whether a pool's free space was below its growth threshold, or less than one
+// move above it. Below, the pool may get space that another pool has just returned. Just above, a
+// move can start an ordinary growth, and a borrowed part stays because its bitmap counts as data.
+func (w *world) wasDueToGrow(mv *membership.Volume, had *wire.PoolReport) bool {
+	const moveBytes = 4 * raid.BlockBytes // see Sweep.Stress
+	use := membership.PoolUse{FreeBytes: had.FreeBytes - min(had.FreeBytes, moveBytes), Unbounded: had.Snapshots > 0}
+	return w.history.exempt.when(dueToGrow, mv.PoolLacksMiB(use) > 0)
 }
 
 // intactPools returns the volumes that have a block map, and no lost blocks.
