@@ -59,7 +59,7 @@ func build(t *testing.T, top, version string) (deb string) {
 		text, err := json.Marshal(map[string]map[string]string{"Replace": {path: other}})
 		must(t, err)
 		must(t, os.WriteFile(overlay, text, 0o600))
-		cmd.Env = append(cmd.Env, "GOFLAGS=-trimpath -overlay="+overlay)
+		cmd.Env = append(cmd.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+overlay)
 	}
 	if said, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build.sh: %v\n%s", err, said)

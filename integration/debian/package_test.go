@@ -8,11 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"clade/integration/need"
 )
 
 // TestPackageKeepsData through an upgrade, a removal and a purge.
 func TestPackageKeepsData(t *testing.T) {
 	top := wanted(t)
+	need.Program(t, "lintian", "lintian")
 	first, second := build(t, top, ""), build(t, top, "0.14.1")
 	for _, deb := range []string{first, second} {
 		if out, err := exec.CommandContext(t.Context(), "lintian", "--allow-root", "--fail-on", "error", deb).CombinedOutput(); err != nil {
