@@ -323,6 +323,9 @@ func (o *Owner) NextTickNs() int64 {
 		return o.now
 	}
 	t := o.now + 50*ms
+	if o.queue.verifying.due(o.now) { // Confirm was called after the last Turn
+		t = o.now + ms
+	}
 	if at := o.FormNs(); at != 0 {
 		t = min(t, at)
 	}
@@ -347,7 +350,7 @@ func (o *Owner) NextTickNs() int64 {
 	return t
 }
 
-// Turn does what is due and returns the effects. They are valid until the next call of any method.
+// Turn does what is due and returns the effects. They are valid until the next Turn.
 func (o *Owner) Turn() *Effects {
 	if o.guard.Violation() == nil {
 		o.step()

@@ -9,7 +9,8 @@ import (
 )
 
 func init() {
-	stories = append(stories, story{"ERA", dependentWritesAreDropped}, story{"ADMITTED", aWriteThatWasPutOff})
+	stories = append(stories, story{"ERA", dependentWritesAreDropped}, story{"ADMITTED", aWriteThatWasPutOff},
+		story{"CONFIRM_ERA", dependentWritesAreDropped})
 }
 
 // A dropped change would cost the block map its whole cache.
@@ -167,7 +168,13 @@ func dependentWritesAreDropped(t testing.TB) {
 	relies := write(7, 0)
 	tr.pass(second)
 	late, fresh := write(7, 0), write(7, 1)
+	tr.tokens++
+	confirmation := tr.tokens
+	w.o.Confirm(tr.now, confirmation)
 	tr.pass(second)
+	if got := w.done[confirmation].Kind; got != DoneRead {
+		t.Fatalf("a confirmation of the epoch ends with %d, although it depends on no write", got)
+	}
 	if got := w.done[lost].Stuck; got != 1 {
 		t.Fatalf("Stuck = %d, want 1 for block 0", got)
 	}

@@ -101,7 +101,11 @@ func (v *verifier) confirmed(disks []*disk, k int, round uint64) bool {
 // asked was right.
 func (o *Owner) Confirm(nowNs int64, token uint64) {
 	o.tick(nowNs)
-	if r := o.queue.admit(o.now, &raid.IO{Token: token}, o.AdmittingReads()); r != nil {
+	io := raid.IO{Token: token}
+	if !rule.Off("CONFIRM_ERA") {
+		io.Era = o.queue.era // it relies on no write that has been dropped
+	}
+	if r := o.queue.admit(o.now, &io, o.AdmittingReads()); r != nil {
 		o.queue.verifying.add(r)
 	}
 }
