@@ -144,6 +144,11 @@ func TestAPoolAtItsThresholdIsDefragmented(t *testing.T) {
 	expectExemption(t, runSeed(t, 10000316840698, options{}), dueToGrow)
 }
 
+// A clone is flattened while its previous owner is frozen, which then finds the origin deleted.
+func TestAFrozenOwnerReportsNoReadError(t *testing.T) {
+	printRun(t, runSeed(t, 10000316840892, options{}))
+}
+
 // expectExemption notices if a change of the product has given a seed another history.
 func expectExemption(t *testing.T, r *result, e exemption) {
 	t.Helper()

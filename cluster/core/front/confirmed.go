@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/cluster/core/hostio"
 	"clade/raid/rule"
 )
 
@@ -42,6 +43,16 @@ func (fr *Front) confirm(t *token) bool {
 	fr.tokens.rows[i] = *t
 	v.Owner.Confirm(fr.now, uint64(i))
 	return true
+}
+
+// confirmFailure is confirm for an error. A previous owner's I/O errors can be outdated too: its
+// successor may have rewritten a lost block, or flattened a clone whose origin was then deleted.
+func (fr *Front) confirmFailure(v *Volume, r *Request, status hostio.Status) {
+	t := token{Request: Request{Host: r.Host, Handle: r.Handle, rxNs: r.rxNs, frame: r.frame}, v: v, refusal: status}
+	if !fr.confirm(&t) {
+		fr.drop(r, &fr.Stats.DropInitiator)
+	}
+	v.Wake()
 }
 
 // confirmReply is confirm for the answer to a frame.

@@ -20,6 +20,7 @@ func TestMutations(t *testing.T) {
 		"RETRY_ORDER":     "TestARetryTakesOverItsAdmittedWrite",
 		"WINDOW_LATE":     "TestACommandIsNotAdmittedShortlyBeforeItsDeadline",
 		"WINDOW_STUCK":    "TestStuckRequestsDoNotKeepTheWindowClosed",
+		"FAIL_UNASKED":    "TestAStrictVolumeConfirmsItsErrors",
 		"N5_LIMITER":      "TestAWithdrawnWriteNeverRuns",
 		"YIELD_TAKEOVERS": "TestIdleVolumesYieldToTakeovers",
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",

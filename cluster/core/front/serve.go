@@ -173,11 +173,17 @@ func (fr *Front) finish(v *Volume, c raid.Completion) {
 	if status == hostio.Dropped && t.Op != 0 && fr.now-t.admittedNs >= second {
 		fr.Latencies.Expired++
 	}
+	failed := status != hostio.Done && status != hostio.Dropped
+	if status == hostio.Done && t.refusal != 0 {
+		status = t.refusal
+	}
 	switch {
+	case failed && v.Conf.Strict && v.Serving() && !rule.Off("FAIL_UNASKED"):
+		counted := answer{v: v, counted: t.Op, rxNs: t.admittedNs}
+		counted.observe(fr.now, &fr.Latencies)
+		fr.confirmFailure(v, &t.Request, status)
 	case t.framed():
 		fr.answerFrames(t, status, c.Data)
-	case status == hostio.Done && t.refusal != 0:
-		fr.stageResult(t, t.refusal, nil)
 	default:
 		fr.stageResult(t, status, c.Data)
 	}

@@ -103,12 +103,11 @@ func (v *Volume) valid(r *Request) bool {
 // refuse fails a request because of the volume's mask, reservation or size. A strict volume first
 // lets the disks confirm that these are current: see confirmed.go.
 func (fr *Front) refuse(v *Volume, r *Request, status hostio.Status) {
-	t := token{Request: Request{Host: r.Host, Handle: r.Handle, rxNs: r.rxNs}, v: v, refusal: status}
-	if !v.Conf.Strict {
-		fr.stageResult(&t, status, nil)
-	} else if !fr.confirm(&t) {
-		fr.drop(r, &fr.Stats.DropInitiator)
+	if v.Conf.Strict {
+		fr.confirmFailure(v, r, status)
+		return
 	}
+	fr.stageResult(&token{Request: *r, v: v}, status, nil)
 }
 
 // stagedResult is a Result that has yet to pass the serving rule.
