@@ -16,7 +16,7 @@ import (
 func (c *Call) offer(peer *View) {
 	l := &c.edit.Link
 	c.acknowledge(peer.Current)
-	// A resync makes the replica's last point its base. A repair needs a newer point than that (R24).
+	// A resync makes the replica's last point its base. A repair needs a newer point (R24).
 	if peer.Resync && peer.Damaged && !rule.Off("REPL_REPAIR_ACK") {
 		c.acknowledge(peer.Base.ID)
 	}
