@@ -138,10 +138,12 @@ func TestALyingDiskLeavesItsVolume(t *testing.T) {
 	expectExemption(t, runSeed(t, 37212073, modes{move: true}.apply(options{})), liarHasLeft)
 }
 
-// The first seed's pool grows because of a move, and the second keeps a borrowed part.
+// The first seed's pool grows because of a move, and the second keeps a borrowed part. The third
+// has passed the threshold since its last report.
 func TestAPoolAtItsThresholdIsDefragmented(t *testing.T) {
-	expectExemption(t, runSeed(t, 10000316840518, options{}), dueToGrow)
-	expectExemption(t, runSeed(t, 10000316840698, options{}), dueToGrow)
+	for _, seed := range []uint64{10000316840518, 10000316840698, 10000148492440} {
+		expectExemption(t, runSeed(t, seed, options{}), dueToGrow)
+	}
 }
 
 // A clone is flattened while its previous owner is frozen, which then finds the origin deleted.

@@ -20,13 +20,15 @@ func (w *world) demandSpace() {
 	w.awaitReturnedSpace()
 	pools := w.intactPools()
 	before := pools[w.rnd.IntN(len(pools))]
-	had := w.poolOwner(before).Space
+	first := w.poolOwner(before)
+	had := *first.Space
+	had.FreeBytes = first.Map.Blocks.Space().Free * raid.BlockBytes // the report may predate the last writes
 	w.demandDefragmented(before.ID())
 	w.awaitReturnedSpace()
 	after := w.newestState().Volume(before.ID())
 	o := w.poolOwner(after)
 	grown := after.Pool.MiB() > before.Pool.MiB()
-	if grown && o.Space.Snapshots <= had.Snapshots && !keepsWorkspace(o) && !w.wasDueToGrow(before, had) {
+	if grown && o.Space.Snapshots <= had.Snapshots && !keepsWorkspace(o) && !w.wasDueToGrow(before, &had) {
 		w.fail("slot %d had %d MiB before it was defragmented, and keeps %d MiB",
 			after.Slot, before.Pool.MiB(), after.Pool.MiB())
 	}
