@@ -8,6 +8,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -41,7 +42,9 @@ type heap struct{ spacer, floor []byte }
 // Huge pages are requested for an address range, and Go has no API for that. So the memory that the heap will need is allocated at once, advised, and
 // freed again, without being touched. The heap grows from low to high addresses, so it uses this range first, where the advice stays in force.
 func prepareHeap(cacheBytes int64, log *slog.Logger) heap {
-	runtime.MemProfileRate = profileEachBytes
+	if !strings.Contains(os.Getenv("GODEBUG"), "memprofilerate=") {
+		runtime.MemProfileRate = profileEachBytes
+	}
 	asked := debug.SetGCPercent(-1) // a collection could free memory where room will begin: Go would then clear, and so touch, all of room
 	setPercent := func(percent int) {
 		if os.Getenv("GOGC") != "" {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -117,5 +118,21 @@ func TestAHeapLargerThanTheMachine(t *testing.T) {
 	cmd.Env = append(os.Environ(), inside+"=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%.600s", err, out)
+	}
+}
+
+func TestGODEBUGSetsTheSamplingRateOfHeapProfiles(t *testing.T) {
+	const setting = "memprofilerate=4096"
+	if os.Getenv("GODEBUG") == setting {
+		prepareHeap(0, slog.New(slog.DiscardHandler)).hold()
+		if runtime.MemProfileRate != 4096 {
+			t.Errorf("the rate is %d, despite %s", runtime.MemProfileRate, setting)
+		}
+		return
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "GODEBUG="+setting)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
