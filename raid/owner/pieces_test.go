@@ -171,6 +171,9 @@ func dependentWritesAreDropped(t testing.TB) {
 	tr.tokens++
 	confirmation := tr.tokens
 	w.o.Confirm(tr.now, confirmation)
+	if delay := w.o.NextTickNs() - tr.now; delay > ms {
+		t.Fatalf("the disks are asked for the confirmation only after %d ms", delay/ms)
+	}
 	tr.pass(second)
 	if got := w.done[confirmation].Kind; got != DoneRead {
 		t.Fatalf("a confirmation of the epoch ends with %d, although it depends on no write", got)

@@ -15,7 +15,7 @@ func (s *submitter) failStrictly(r Request, kind raid.DoneKind) {
 	s.change(func(c *membership.Volume) { c.Strict = true })
 	row := s.fr.tokens.take()
 	r.rxNs = s.fr.now
-	s.fr.tokens.rows[row] = token{Request: r, v: s.v}
+	s.fr.tokens.rows[row] = token{Request: r, v: s.v, admittedNs: s.fr.now}
 	s.v.queued[r.Host]++
 	s.fr.finish(s.v, raid.Completion{Token: uint64(row), Kind: kind})
 }
@@ -27,6 +27,9 @@ func TestAStrictVolumeConfirmsItsErrors(t *testing.T) {
 		s.expect()
 		s.work()
 		s.expect(hostio.Result{Handle: 1, Status: statusOf(kind)})
+		if got := s.fr.Latencies.Write.Counts; got != [len(got)]uint64{1} {
+			t.Errorf("the latencies of writes are %v, want one request", got)
+		}
 	}
 }
 
