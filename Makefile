@@ -183,7 +183,8 @@ torture: build ## Slow checks: faults under a verifying load (root; MINUTES=10 S
 
 year: MINUTES = 60
 year: build ## Slow checks: age volumes with snapshots, backups and faults (root; MINUTES=60)
-	cd integration/lab && CI=true $(GO) test -vet=off -v -timeout 0 -run TestAYearInAnHour -lab.year $(MINUTES)m
+	cd integration/lab && CI=true $(GO) test -vet=off -v -timeout 0 -run TestAYearInAnHour -lab.year $(MINUTES)m \
+	  -exec 'env GODEBUG=memprofilerate=32768' $(ARGS)
 
 calm: build ## Slow checks: check that load and lost frames cause no failover (root; MINUTES=10)
 	bin/clade lab calm --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)

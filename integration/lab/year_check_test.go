@@ -3,7 +3,6 @@ package lab
 import (
 	"fmt"
 	"io/fs"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,6 +45,9 @@ func (y *year) measure(stage string) (figures []figure) {
 	}
 	// The scans below fill n1's caches by varying amounts, which would hide a slow leak.
 	add("heap of n1 without caches, MiB", (y.heapBytes("n1")-y.emptyHeapBytes)/mib, 8)
+	if *yearFor > 0 {
+		y.saveHeapProfile(stage)
+	}
 	for _, v := range y.volumes {
 		reads := y.readsPerMiB(v)
 		// A clone also reads what is left of its origin, which is scattered by its own writes.
@@ -164,17 +166,6 @@ func (y *year) metric(node, name string) float64 {
 		y.t.Fatalf("%s has no metric %s", node, name)
 	}
 	return y.firstNumber(rest)
-}
-
-// heapBytes returns a node's live heap. It takes two collections to empty the buffer pools.
-func (y *year) heapBytes(node string) float64 {
-	c := y.clientAt(y.prod, node)
-	for range 2 {
-		response, err := c.Open(within(y.t, ample), http.MethodGet, "/debug/pprof/heap?gc=1", nil)
-		must(y.t, err)
-		must(y.t, response.Body.Close())
-	}
-	return y.metric(node, "go_memstats_heap_alloc_bytes")
 }
 
 // bytesBelow leaves out the event log, which takes longer than a run to reach its limit.
