@@ -107,6 +107,7 @@ func TestPackageKeepsData(t *testing.T) {
 // Go program, and the binary must run outside a checkout.
 func TestReleaseIsReproducible(t *testing.T) {
 	top := wanted(t)
+	need.Program(t, "rpm", "rpm")
 	dir := t.TempDir()
 	run := func(at, script string, args ...string) string {
 		t.Helper()
