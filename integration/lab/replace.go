@@ -136,7 +136,8 @@ func (l *Lab) newMachine(i int) error {
 	}
 	host := 1 + slices.MaxFunc(l.Nodes, func(a, b Member) int { return a.Host - b.Host }).Host
 	l.mu.Lock()
-	l.Nodes[i] = Member{Name: fmt.Sprintf("n%d", host), Witness: old.Witness, Host: host, Rack: old.Rack}
+	l.Nodes[i] = Member{Name: fmt.Sprintf("n%d", host), Witness: old.Witness, Host: host, Rack: old.Rack,
+		Binary: old.Binary} // the cluster may have been upgraded since it started with Spec.Binary
 	err := l.saveNode(i)
 	l.mu.Unlock()
 	if err != nil {
