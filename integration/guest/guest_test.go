@@ -150,7 +150,8 @@ func (s *site) run(m *Machine, script string) string {
 // clade runs a command on the first node, and returns its output.
 func (s *site) clade(line string) string {
 	s.t.Helper()
-	out, err := s.lab.Run(within(s.t, 10*time.Minute), 0, append(strings.Fields(line), "--dir", s.lab.DataDir("n1")))
+	dir := s.lab.DataDir(s.lab.Nodes[0].Name) // n1 may have been replaced
+	out, err := s.lab.Run(within(s.t, 10*time.Minute), 0, append(strings.Fields(line), "--dir", dir))
 	must(s.t, err)
 	return strings.TrimSpace(out)
 }
