@@ -26,7 +26,7 @@ func BenchmarkPorts(b *testing.B) {
 			w := newWire(b, 9000)
 			fast := newBurst(b, w, link.Open, size)
 			defer fast.close()
-			raw := newBurst(b, w, link.OpenRaw, size)
+			raw := newBurst(b, w, link.OpenRawLossless, size)
 			defer raw.close()
 			var ns [2]int64
 			b.ResetTimer()

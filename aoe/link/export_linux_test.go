@@ -1,6 +1,8 @@
 package link
 
 import (
+	"time"
+
 	"github.com/cilium/ebpf"
 	"github.com/cilium/ebpf/link"
 )
@@ -10,3 +12,10 @@ func WithoutTCX() (restore func()) {
 	attachTCX = func(link.TCXOptions) (link.Link, error) { return nil, ebpf.ErrNotSupported }
 	return func() { attachTCX = link.AttachTCX }
 }
+
+// OpenRawLossless is OpenRaw for tests that expect every frame. On a busy machine, OpenRaw
+// discards the frames that arrive while its reader waits for a CPU.
+func OpenRawLossless(cfg Config) (Port, error) { return openRaw(cfg, time.Hour) }
+
+// OnFrame makes the reader of a portable port call do after it has queued a frame.
+func OnFrame(port Port, do func()) { port.(*rawPort).watch(do) }

@@ -184,6 +184,6 @@ func conformance(t *testing.T, open openFunc) {
 
 func TestConformanceRaw(t *testing.T) {
 	runSuite(t, func(t *testing.T) *linktest.Segment {
-		return newWire(t, 9000).segment(link.OpenRaw)
+		return newWire(t, 9000).segment(link.OpenRawLossless)
 	})
 }

@@ -47,7 +47,7 @@ func next(t testing.TB, port link.Port) []byte {
 	return nil
 }
 
-var openers = map[string]openFunc{"sockets": link.Open, "mapped": openMapped, "raw": link.OpenRaw}
+var openers = map[string]openFunc{"sockets": link.Open, "mapped": openMapped, "raw": link.OpenRawLossless}
 
 // openMapped opens a port whose receive queue is in shared memory, and fails if it is not.
 func openMapped(cfg link.Config) (link.Port, error) {

@@ -31,7 +31,8 @@ const (
 // rawPort is the portable port: mdlayher/raw, with one goroutine a socket that
 // reads frame by frame into a queue.
 type rawPort struct {
-	cfg Config
+	cfg   Config
+	stall time.Duration // rawStall, except in tests
 	counters
 	queue     frameQueue
 	inspector inspector
@@ -68,8 +69,11 @@ type rawConns struct {
 // The kernel's receive times are not to be had: TimeNs is when the frame was
 // read, which happens at once, in a goroutine of its own. If that was held up
 // for longer than 50 ms (the process was stopped), all that had queued up is
-// dropped, so a frame is never more than 70 ms older than it says.
-func OpenRaw(cfg Config) (Port, error) {
+// dropped, so a frame is never more than 70 ms older than it says. Frames that
+// arrive in the next 20 ms are lost too, and are not counted.
+func OpenRaw(cfg Config) (Port, error) { return openRaw(cfg, rawStall) }
+
+func openRaw(cfg Config, stall time.Duration) (Port, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
@@ -78,7 +82,7 @@ func OpenRaw(cfg Config) (Port, error) {
 	if err != nil {
 		return nil, fmt.Errorf("link: %s: %w", cfg.Interface, err)
 	}
-	p := &rawPort{cfg: cfg, inspector: eye}
+	p := &rawPort{cfg: cfg, stall: stall, inspector: eye}
 	p.queue.limitBytes = rawQueueBytes
 	if err := p.Reopen(); err != nil {
 		eye.close()
@@ -123,13 +127,21 @@ func (p *rawPort) Reopen() error {
 	return nil
 }
 
-// listen opens the connections for the EtherTypes wanted.
-func (p *rawPort) listen(ifi *net.Interface) (*rawConns, error) {
+// program returns the socket filter for an EtherType.
+func (p *rawPort) program(ifi *net.Interface, etherType uint16) ([]bpf.RawInstruction, error) {
 	var guard []bpf.Instruction
 	if runtime.GOOS == "linux" {
 		guard = append(ownDevice(ifi.Index), ownVLAN()...)
 	}
-	prog, err := assemble(guard, p.cfg.Filter)
+	if etherType == EtherTypeBeacon {
+		return assemble(guard, nil)
+	}
+	return assemble(guard, p.cfg.Filter)
+}
+
+// listen opens the connections for the EtherTypes wanted.
+func (p *rawPort) listen(ifi *net.Interface) (*rawConns, error) {
+	prog, err := p.program(ifi, EtherTypeAoE)
 	if err != nil {
 		return nil, fmt.Errorf("assemble filter: %w", err)
 	}
@@ -140,7 +152,7 @@ func (p *rawPort) listen(ifi *net.Interface) (*rawConns, error) {
 	if !p.cfg.Beacons {
 		return conns, nil
 	}
-	if prog, err = assemble(guard, nil); err == nil {
+	if prog, err = p.program(ifi, EtherTypeBeacon); err == nil {
 		conns.beacon, err = raw.ListenPacket(ifi, EtherTypeBeacon, &raw.Config{Filter: prog})
 	}
 	if err != nil {
@@ -178,29 +190,25 @@ func (p *rawPort) startReader(conns *rawConns, conn *raw.Conn, etherType uint16)
 func (p *rawPort) read(conns *rawConns, conn *raw.Conn, etherType uint16) {
 	buf := make([]byte, mtuMax+HeaderBytes)
 	var deadline time.Time
-	stalled := false
+	now := time.Now()
 	for {
-		began := time.Now()
+		began := now // a stall between two reads counts too
 		if deadline.Sub(began) < rawPatience/2 {
 			deadline = began.Add(rawPatience)
 			_ = conn.SetReadDeadline(deadline)
 		}
 		n, _, err := conn.ReadFrom(buf)
-		now := time.Now()
-		late := now.Sub(began) > rawPatience+rawStall
+		now = time.Now()
+		stalled := now.Sub(began) > rawPatience+p.stall
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			// The queue was empty when this read began. If that is long ago,
-			// it says nothing about now.
-			stalled = late
 		case conns.closing.Load():
 			return
 		case err != nil:
 			if p.readFailed(conns, etherType, err) {
 				return
 			}
-		case stalled || late:
-			stalled = true
+		case stalled:
 			p.rxDropped.Add(1)
 		case etherType == EtherTypeAoE && p.cfg.Filter != nil && !p.cfg.Filter.Accepts(buf[:n]):
 		case n > p.MTU()+HeaderBytes+tagBytes:
@@ -211,7 +219,38 @@ func (p *rawPort) read(conns *rawConns, conn *raw.Conn, etherType uint16) {
 			}
 			p.signal()
 		}
+		for stalled {
+			now, err = p.drain(conns, conn, etherType, buf)
+			stalled = err != nil
+			if stalled && (conns.closing.Load() || p.readFailed(conns, etherType, err)) {
+				return
+			}
+		}
 	}
+}
+
+// drain discards the frames in the socket's queue, and returns a time at which it was empty.
+// The socket rejects new frames meanwhile, or steady traffic would keep the queue from ending.
+func (p *rawPort) drain(conns *rawConns, conn *raw.Conn, etherType uint16, buf []byte) (empty time.Time, _ error) {
+	rejectAll, err := bpf.Assemble([]bpf.Instruction{bpf.RetConstant{Val: 0}})
+	if err == nil {
+		err = conn.SetBPF(rejectAll)
+	}
+	for err == nil {
+		_ = conn.SetReadDeadline(time.Now().Add(rawPatience))
+		if _, _, err = conn.ReadFrom(buf); err == nil {
+			p.rxDropped.Add(1)
+		}
+	}
+	if !errors.Is(err, os.ErrDeadlineExceeded) {
+		return empty, err
+	}
+	prog, err := p.program(conns.ifi, etherType)
+	if err != nil {
+		return empty, err
+	}
+	empty = time.Now()
+	return empty, conn.SetBPF(prog)
 }
 
 // readFailed keeps an error for Receive and reports whether the connection is
