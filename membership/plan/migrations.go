@@ -358,5 +358,21 @@ func (b batchSizes) nextMigrations(s *membership.State, plan *Schedule, avoid ra
 		free.Disk(m.To).FreeMiB -= int64(m.MiB)
 		full[m.Vol] += m.MiB
 	}
+	return acceptedInOrder(s, out)
+}
+
+// acceptedInOrder leaves out the migrations that the cluster would refuse after the earlier ones.
+// A new layout or added parity is placed only when its command is applied, so it can compete with
+// another migration for the same free space.
+func acceptedInOrder(s *membership.State, moves []*membership.Move) (out []*membership.Move) {
+	if !slices.ContainsFunc(moves, func(c *membership.Move) bool { return len(c.Shards) == 0 }) {
+		return moves
+	}
+	for _, c := range moves {
+		if after, r := s.DryRun(c); r.OK() {
+			s = after
+			out = append(out, c)
+		}
+	}
 	return out
 }

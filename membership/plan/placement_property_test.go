@@ -69,8 +69,16 @@ var placementRules = map[string]func(p *placementRun, operation string, was, v *
 
 func TestPlacementProperties(t *testing.T) {
 	succeeded, first := map[string]int{}, need.Seed(t)
+	seeds := []uint64{
+		1164,       // a layout change and rebalancing compete for free space
+		1230,       // a disk gets the class that it has, just before rebalancing starts
+		3302,       // a migration that waits for a resync needs the space in a better rack
+		3578107070, // relabelling gives a waiting evacuation another destination
+	}
 	for i := range uint64(60) {
-		seed := first + i
+		seeds = append(seeds, first+i)
+	}
+	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			p := newPlacementRun(t, seed)
 			for step := range 30 {
@@ -231,6 +239,10 @@ func (p *placementRun) isRebuilt(_ string, _, v *Volume) error {
 // staysWhenRelabelled checks that a new class of a disk moves only shards that were waiting to
 // move.
 func (p *placementRun) staysWhenRelabelled(operation string, was, v *Volume) error {
+	sameClass := func(a, b Disk) bool { return a.Class == b.Class }
+	if slices.EqualFunc(p.before.Disks, p.State.Disks, sameClass) {
+		return nil // setting the class that a disk already has does not suspend rebalancing
+	}
 	if operation != "relabel" || p.wasWaiting() || len(was.Choice.Borrowed) > 0 ||
 		reflect.DeepEqual(was.Data.Extents, v.Data.Extents) {
 		return nil
@@ -239,10 +251,16 @@ func (p *placementRun) staysWhenRelabelled(operation string, was, v *Volume) err
 }
 
 // wasWaiting reports whether migrations were blocked or unfinished before the operation.
+// A requested migration can wait for a resync, which never ends in this test.
 func (p *placementRun) wasWaiting() bool {
-	return len(Migrations(p.before, CurrentOptions(p.before)).Blocked) > 0 ||
+	pending := Migrations(p.before, CurrentOptions(p.before))
+	return len(pending.Blocked) > 0 ||
+		slices.ContainsFunc(pending.Moves, isRequested) ||
 		slices.ContainsFunc(p.before.Volumes, func(v *Volume) bool {
 			crowded := v.Choice.PerRack > 0 && mostInRack(p.before, v.Data.Extents) > v.Choice.PerRack
 			return v.Separating || crowded || len(v.Destinations()) > 0
 		})
 }
+
+// isRequested reports whether an operator has asked for a step.
+func isRequested(m Step) bool { return m.Why == MoveEvacuate || m.Why == MoveChosen }

@@ -40,12 +40,12 @@ func (p *placementRun) keepsRacksApart(_ string, _, v *Volume) error {
 	return nil
 }
 
-// reservedMiB returns the space on a disk for evacuations that wait for their volume's resync.
+// reservedMiB returns the space on a disk for requested migrations that wait for a resync.
 // They have priority, and resyncs never end in this test.
 func (p *placementRun) reservedMiB(disk raid.DiskID) (mib int64) {
 	for _, m := range Migrations(p.State, CurrentOptions(p.State)).Moves {
 		v := p.State.Volume(m.Vol)
-		if m.To == disk && m.Why == MoveEvacuate && len(v.Whole()) < len(v.Data.Members) {
+		if m.To == disk && isRequested(m) && len(v.Whole()) < len(v.Data.Members) {
 			mib += int64(m.MiB)
 		}
 	}
