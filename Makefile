@@ -33,6 +33,8 @@ packages-race = $(SLOW) ./store $$($(GO) list ./... | grep -vxE '$(PURE)|clade/i
 packages-guests = $(addprefix ./integration/,guest compose page)
 packages-labs = $(addprefix ./integration/,lab initiators csi bench upgrade) \
 	$$($(GO) list ./integration/... | grep -vxE '$(PURE)|$(DISK)|clade/integration/(guest|compose|page)')
+# "seeded" is the part of "pure" that depends on CLADE_SEED.
+packages-seeded = $$(git grep -lF need.Seed -- '*.go' | sed 's,^,clade/,' | xargs dirname | grep -xE '$(PURE)')
 flags-disk := -p 2 -parallel 2
 flags-io   := -p 4 -parallel 4
 flags-guests := -p 1
