@@ -230,20 +230,27 @@ func (p *rawPort) read(conns *rawConns, conn *raw.Conn, etherType uint16) {
 }
 
 // drain discards the frames in the socket's queue, and returns a time at which it was empty.
-// The socket rejects new frames meanwhile, or steady traffic would keep the queue from ending.
+// The socket rejects new frames meanwhile, or steady traffic would keep refilling the queue.
 func (p *rawPort) drain(conns *rawConns, conn *raw.Conn, etherType uint16, buf []byte) (empty time.Time, _ error) {
 	rejectAll, err := bpf.Assemble([]bpf.Instruction{bpf.RetConstant{Val: 0}})
-	if err == nil {
-		err = conn.SetBPF(rejectAll)
+	if err != nil {
+		return empty, err
 	}
-	for err == nil {
-		_ = conn.SetReadDeadline(time.Now().Add(rawPatience))
-		if _, _, err = conn.ReadFrom(buf); err == nil {
+	if err := conn.SetBPF(rejectAll); err != nil {
+		return empty, err
+	}
+	// One timeout is not enough: a read that starts after its deadline does not look at the queue.
+	for timeouts := 0; timeouts < 2; {
+		_ = conn.SetReadDeadline(time.Now().Add(rawPatience / 2))
+		switch _, _, err := conn.ReadFrom(buf); {
+		case errors.Is(err, os.ErrDeadlineExceeded):
+			timeouts++
+		case err != nil:
+			return empty, err
+		default:
+			timeouts = 0
 			p.rxDropped.Add(1)
 		}
-	}
-	if !errors.Is(err, os.ErrDeadlineExceeded) {
-		return empty, err
 	}
 	prog, err := p.program(conns.ifi, etherType)
 	if err != nil {

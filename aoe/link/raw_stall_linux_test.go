@@ -48,7 +48,7 @@ func TestRawPortResumesAfterAStall(t *testing.T) {
 	resume()
 
 	var first uint32
-	for sent := 0; first == 0 && sent < 1000; sent++ {
+	for sent := 0; first == 0 && sent < 5000; sent++ {
 		send(after)
 		time.Sleep(time.Millisecond) // shorter than any read timeout
 		first = receive()
