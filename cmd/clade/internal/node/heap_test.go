@@ -47,13 +47,7 @@ func mappings(t *testing.T) (out []mapping) {
 
 // What is allocated later lies in huge pages, and the preparation itself uses no memory. It is the first thing that a process does.
 func TestAHeapIsPrepared(t *testing.T) {
-	const inside = "CLADE_TEST_HEAP"
-	if os.Getenv(inside) == "" {
-		cmd := exec.Command(os.Args[0], "-test.run=^TestAHeapIsPrepared$")
-		cmd.Env = append(os.Environ(), inside+"=1")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%v\n%s", err, out)
-		}
+	if !inOwnProcess(t) {
 		return
 	}
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
@@ -109,30 +103,33 @@ func TestAProcessOfLimitedAddressesReservesNothing(t *testing.T) {
 // A process whose heap may come to more than the machine has starts all the same: Linux refuses a mapping that is larger than memory and swap,
 // and Go ends the process then.
 func TestAHeapLargerThanTheMachine(t *testing.T) {
-	const inside = "CLADE_TEST_LARGE_HEAP"
-	if os.Getenv(inside) != "" {
+	if inOwnProcess(t) {
 		prepareHeap(1<<44, slog.New(slog.DiscardHandler)).hold()
-		return
-	}
-	cmd := exec.Command(os.Args[0], "-test.run=^TestAHeapLargerThanTheMachine$")
-	cmd.Env = append(os.Environ(), inside+"=1")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%.600s", err, out)
 	}
 }
 
 func TestGODEBUGSetsTheSamplingRateOfHeapProfiles(t *testing.T) {
-	const setting = "memprofilerate=4096"
-	if os.Getenv("GODEBUG") == setting {
-		prepareHeap(0, slog.New(slog.DiscardHandler)).hold()
-		if runtime.MemProfileRate != 4096 {
-			t.Errorf("the rate is %d, despite %s", runtime.MemProfileRate, setting)
-		}
+	if !inOwnProcess(t, "GODEBUG=memprofilerate=4096") {
 		return
 	}
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), "GODEBUG="+setting)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+	prepareHeap(0, slog.New(slog.DiscardHandler)).hold()
+	if runtime.MemProfileRate != 4096 {
+		t.Errorf("the rate is %d, want 4096", runtime.MemProfileRate)
 	}
+}
+
+// inOwnProcess reports whether the test has a process to itself. If not, it runs the test in a new
+// process, with additional environment variables.
+func inOwnProcess(t *testing.T, env ...string) bool {
+	t.Helper()
+	const marker = "CLADE_TEST_HEAP"
+	if os.Getenv(marker) != "" {
+		return true
+	}
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	cmd.Env = slices.Concat(os.Environ(), env, []string{marker + "=1"})
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%.600s", err, out)
+	}
+	return false
 }
