@@ -240,27 +240,36 @@ func (p *placementRun) isRebuilt(_ string, _, v *Volume) error {
 // move.
 func (p *placementRun) staysWhenRelabelled(operation string, was, v *Volume) error {
 	sameClass := func(a, b Disk) bool { return a.Class == b.Class }
-	if slices.EqualFunc(p.before.Disks, p.State.Disks, sameClass) {
-		return nil // setting the class that a disk already has does not suspend rebalancing
+	switch {
+	case operation != "relabel" || reflect.DeepEqual(was.Data.Extents, v.Data.Extents):
+	case p.wasWaiting() || len(was.Choice.Borrowed) > 0:
+	case len(awaitingResync(p.before)) > 0:
+		// They can get other destinations, and shards of any volume may then make space for them.
+	case p.before.Moving.Rebalances() && slices.EqualFunc(p.before.Disks, p.State.Disks, sameClass):
+		// Setting the class that a disk already has does not suspend rebalancing.
+	default:
+		return fmt.Errorf("it has moved from %v to %v", was.Data.Disks(), v.Data.Disks())
 	}
-	if operation != "relabel" || p.wasWaiting() || len(was.Choice.Borrowed) > 0 ||
-		reflect.DeepEqual(was.Data.Extents, v.Data.Extents) {
-		return nil
-	}
-	return fmt.Errorf("it has moved from %v to %v", was.Data.Disks(), v.Data.Disks())
+	return nil
 }
 
 // wasWaiting reports whether migrations were blocked or unfinished before the operation.
-// A requested migration can wait for a resync, which never ends in this test.
 func (p *placementRun) wasWaiting() bool {
-	pending := Migrations(p.before, CurrentOptions(p.before))
-	return len(pending.Blocked) > 0 ||
-		slices.ContainsFunc(pending.Moves, isRequested) ||
+	return len(Migrations(p.before, CurrentOptions(p.before)).Blocked) > 0 ||
 		slices.ContainsFunc(p.before.Volumes, func(v *Volume) bool {
 			crowded := v.Choice.PerRack > 0 && mostInRack(p.before, v.Data.Extents) > v.Choice.PerRack
 			return v.Separating || crowded || len(v.Destinations()) > 0
 		})
 }
 
-// isRequested reports whether an operator has asked for a step.
-func isRequested(m Step) bool { return m.Why == MoveEvacuate || m.Why == MoveChosen }
+// awaitingResync returns the migrations that an operator has requested, and that wait for their
+// volume's resync. Resyncs never end in this test.
+func awaitingResync(s *State) (steps []Step) {
+	for _, m := range Migrations(s, CurrentOptions(s)).Moves {
+		v := s.Volume(m.Vol)
+		if (m.Why == MoveEvacuate || m.Why == MoveChosen) && len(v.Whole()) < len(v.Data.Members) {
+			steps = append(steps, m)
+		}
+	}
+	return steps
+}

@@ -41,11 +41,10 @@ func (p *placementRun) keepsRacksApart(_ string, _, v *Volume) error {
 }
 
 // reservedMiB returns the space on a disk for requested migrations that wait for a resync.
-// They have priority, and resyncs never end in this test.
+// They have priority.
 func (p *placementRun) reservedMiB(disk raid.DiskID) (mib int64) {
-	for _, m := range Migrations(p.State, CurrentOptions(p.State)).Moves {
-		v := p.State.Volume(m.Vol)
-		if m.To == disk && isRequested(m) && len(v.Whole()) < len(v.Data.Members) {
+	for _, m := range awaitingResync(p.State) {
+		if m.To == disk {
 			mib += int64(m.MiB)
 		}
 	}
