@@ -15,8 +15,8 @@ import (
 
 const slowTable = ".ci/slow-tests"
 
-// TestEveryTestBelongsToARun requires a phase for each test that CI skips or does not compile.
-// The phases themselves fail if a test is skipped there too.
+// TestEveryTestBelongsToARun requires a phase for each test that CI skips, shortens or does not
+// compile. The phases themselves fail if a test is skipped there too.
 func TestEveryTestBelongsToARun(t *testing.T) {
 	suites := map[string]testSuite{}
 	for name, text := range trackedFiles(t, "*_test.go") {
@@ -56,7 +56,7 @@ func TestEveryTestBelongsToARun(t *testing.T) {
 type testSuite map[string]*testFunction
 
 type testFunction struct {
-	skips bool // unless it gets a flag, a build tag or a special environment
+	skips bool // all or some of its work, unless it gets a flag, a build tag or a special environment
 	calls []string
 }
 
@@ -87,16 +87,31 @@ var (
 	falseInCI = regexp.MustCompile(`^([^|]* && )?(testing\.Short\(\)|testing\.CoverMode\(\) != ""|` +
 		`runtime\.GOOS != "linux")( && [^|]*)?$`)
 	skipCall = regexp.MustCompile(`\b(t|tb)\.Skip(f|Now)?$`)
+	longFlag = regexp.MustCompile(`^!?\*(long|\w+Long)$`)
 )
 
 func (f *testFunction) visit(node ast.Node) bool {
 	switch n := node.(type) {
 	case *ast.IfStmt:
+		if longFlag.MatchString(types.ExprString(n.Cond)) && slices.ContainsFunc(n.Body.List, changesSteps) {
+			f.skips = true
+		}
 		return n.Else != nil || !falseInCI.MatchString(types.ExprString(n.Cond))
 	case *ast.CallExpr:
 		callee := types.ExprString(n.Fun)
 		f.skips = f.skips || skipCall.MatchString(callee)
 		f.calls = append(f.calls, callee[strings.LastIndex(callee, ".")+1:])
+	}
+	return true
+}
+
+// changesSteps reports whether a statement does more than choose a size or a number of rounds.
+func changesSteps(statement ast.Stmt) bool {
+	switch s := statement.(type) {
+	case *ast.AssignStmt:
+		return strings.HasPrefix(types.ExprString(s.Rhs[0]), "append(") // a further case
+	case *ast.ReturnStmt:
+		return len(s.Results) == 0
 	}
 	return true
 }
@@ -129,9 +144,11 @@ func TestWhichTestsAreOutsideCI(t *testing.T) {
 		func TestPlain()         { TestPlain() }
 		func TestShort()         { if testing.Short() { t.Skip() } }
 		func TestShortOrFlag()   { if testing.Short() || !*long { t.Skip() } }
+		func TestShortened()     { if *long { more() } }
+		func TestSmaller()       { if *long { rounds = 5 } }
 		func TestThroughMethod() { newRig().needLong() }`)
 	s.add(t, "//go:build mutation\n\npackage p\nfunc TestTagged() {}\nfunc TestMutations() {}")
-	want := []string{"TestShortOrFlag", "TestTagged", "TestThroughMethod"}
+	want := []string{"TestShortOrFlag", "TestShortened", "TestTagged", "TestThroughMethod"}
 	if got := s.outsideCI(); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
