@@ -46,6 +46,7 @@ const (
 	stuckRollback
 	liarHasLeft
 	dueToGrow
+	lateZeros
 	exemptionKinds
 )
 
@@ -85,6 +86,7 @@ var exemptionNames = [exemptionKinds]string{
 	stuckRollback:        "group rollback waits for a salvaged member",
 	liarHasLeft:          "disk leaves a volume before its lost writes are noticed",
 	dueToGrow:            "pool was due to grow before it was defragmented",
+	lateZeros:            "write of zeros is answered after a reservation's fence",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -207,6 +207,11 @@ var finalExemptions = map[exemption]exemptionCase{
 		freeBlocks := choose[uint64](legal, 259, 260)
 		return b.w.wasDueToGrow(mv, &wire.PoolReport{FreeBytes: freeBlocks * raid.BlockBytes, Snapshots: 1})
 	}),
+	lateZeros: predicateCase(func(b *badState, legal bool) bool {
+		mapped := &membership.Volume{Pool: &membership.Pool{}}
+		return b.w.mayChangeNothing(&dataCopy{values: []uint64{0, choose[uint64](legal, 0, 1)}}, mapped) ||
+			b.w.mayChangeNothing(&dataCopy{values: []uint64{0}}, &membership.Volume{})
+	}),
 	waitsForSpace: predicateCase(func(b *badState, legal bool) bool {
 		s := b.w.clients[0].sessions[0]
 		s.out = []*initiator.Op{{Kind: initiator.OpRead}}

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/aoe/initiator/load/register"
 	"clade/cluster/core/nvme"
@@ -134,7 +135,7 @@ func (q *nvmeConn) judgeSuccess(cmd *nvmeCommand) {
 	switch {
 	case mv == nil || !c.eligible || q.fencedNs() < c.at:
 		q.fail("N10: %s was executed for a fenced host, or not by the owner", label)
-	case q.excludedNs(cmd) < c.at, c.command == nvme.OpWrite && q.excludedNs(cmd) < nowNs:
+	case q.excludedNs(cmd) < c.at, c.write() && q.excludedNs(cmd) < nowNs && !w.mayChangeNothing(c, mv):
 		q.fail("N18: %s has completed behind the fence of a reservation", label)
 	case c.write() && c.hostLimit() < c.at:
 		q.fail("ghost write: %s was executed %d ms too late", label, (c.at-c.hostLimit())/ms)
@@ -166,6 +167,14 @@ func (q *nvmeConn) judgeSuccess(cmd *nvmeCommand) {
 			v.losses.wrote(lba, mv.Data)
 		}
 	}
+}
+
+// mayChangeNothing reports whether a write can have put zeros over unallocated blocks. The owner
+// then only reads the block map, so no fence waits for the answer. The history still requires the
+// write to take effect before the fence.
+func (w *world) mayChangeNothing(c *dataCopy, mv *membership.Volume) bool {
+	hasData := slices.ContainsFunc(c.values, func(value uint64) bool { return value != 0 })
+	return w.history.exempt.when(lateZeros, mv.Pool != nil && !hasData)
 }
 
 var nvmeEvents = map[byte]string{
