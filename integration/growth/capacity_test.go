@@ -22,8 +22,11 @@ func TestWorkDoesNotGrowWithCapacity(t *testing.T) {
 		{"the volume size", "-workload-volume-tib=100", 2},
 		{"the disks", "-workload-disks=60", 30}, // linear, with slack for searches
 	}
-	if *long { // the counts are sums over all nodes, so linear work on each grows a hundred times
-		cases = append(cases, larger{"the nodes", "-workload-nodes=30", 300})
+	if *long {
+		// Every node receives a list of nodes from every other one, and the counts are sums over
+		// all nodes. The limit of 32 nodes keeps that affordable.
+		const cubic = (30 * 29 * 29) / (3 * 2 * 2)
+		cases = append(cases, larger{"the nodes", "-workload-nodes=30", cubic})
 	}
 	for _, c := range cases {
 		large := countStages(t, binary, workload, len(stages), c.flag)
