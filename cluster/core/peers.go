@@ -68,27 +68,27 @@ func (p *peerTable) up(id raid.NodeID) bool {
 // reach returns the disks that this node can use now, as their nodes report. The leader chooses
 // owners by it.
 func (p *peerTable) reach(own raid.DiskSet, s *membership.State) raid.DiskSet {
-	out := own
+	out := slices.Clone(own)
 	for _, id := range p.conn {
 		row := s.Node(id)
 		h := p.book.last(id)
 		if row != nil && row.Held && h != nil && h.hb != nil && h.term == row.Term {
-			out = out.Union(h.hb.Disks)
+			out = append(out, h.hb.Disks...)
 		}
 	}
-	return out
+	return raid.NewDiskSet(out...)
 }
 
 // alive returns the disks of all nodes that answer, open or not. A takeover waits for those (B:
 // L6), and their nodes say immediately which of them are missing.
 func (p *peerTable) alive(own raid.DiskSet, s *membership.State) raid.DiskSet {
-	out := own
+	out := slices.Clone(own)
 	for _, id := range p.conn {
 		if row := s.Node(id); row != nil && row.Held {
-			out = out.Union(s.DisksOf(id))
+			out = append(out, s.DisksOf(id)...)
 		}
 	}
-	return out
+	return raid.NewDiskSet(out...)
 }
 
 // via returns the lowest connected peer that reports a connection to a node, otherwise the lowest
