@@ -14,24 +14,23 @@ func TestWorkDoesNotGrowWithCapacity(t *testing.T) {
 	stages := []string{"a new volume and its snapshot", "ordinary operation", "a failover and a return"}
 	small := countStages(t, binary, workload, len(stages))
 	type larger struct {
-		tenTimes, flag string
-		factor         int
+		tenTimes, flag   string
+		factor, constant int
 	}
 	cases := []larger{
-		{"the disk size", "-workload-disk-tb=150", 2},
-		{"the volume size", "-workload-volume-tib=100", 2},
-		{"the disks", "-workload-disks=60", 30}, // linear, with slack for searches
+		{"the disk size", "-workload-disk-tb=150", 2, 200_000},
+		{"the volume size", "-workload-volume-tib=100", 2, 200_000},
+		{"the disks", "-workload-disks=60", 30, 200_000}, // linear, with slack for searches
 	}
 	if *long {
-		// Every node receives a list of nodes from every other one, and the counts are sums over
-		// all nodes. The limit of 32 nodes keeps that affordable.
-		const cubic = (30 * 29 * 29) / (3 * 2 * 2)
-		cases = append(cases, larger{"the nodes", "-workload-nodes=30", cubic})
+		// The counts are sums over all nodes, so linear work on each grows a hundred times. The
+		// constant allows each node short linear searches for every peer's messages.
+		cases = append(cases, larger{"the nodes", "-workload-nodes=30", 300, 30 * 25_000})
 	}
 	for _, c := range cases {
 		large := countStages(t, binary, workload, len(stages), c.flag)
 		for i, stage := range stages {
-			compare(t, "ten times "+c.tenTimes+": "+stage, small[i], large[i], c.factor, 200_000)
+			compare(t, "ten times "+c.tenTimes+": "+stage, small[i], large[i], c.factor, c.constant)
 		}
 	}
 }
