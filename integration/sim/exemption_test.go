@@ -210,6 +210,7 @@ var finalExemptions = map[exemption]exemptionCase{
 	lateZeros: predicateCase(func(b *badState, legal bool) bool {
 		mapped := &membership.Volume{Pool: &membership.Pool{}}
 		return b.w.mayChangeNothing(&dataCopy{values: []uint64{0, choose[uint64](legal, 0, 1)}}, mapped) ||
+			b.w.mayChangeNothing(&dataCopy{values: []uint64{0}, command: nvme.OpWriteZeroes}, mapped) ||
 			b.w.mayChangeNothing(&dataCopy{values: []uint64{0}}, &membership.Volume{})
 	}),
 	waitsForSpace: predicateCase(func(b *badState, legal bool) bool {

@@ -169,12 +169,12 @@ func (q *nvmeConn) judgeSuccess(cmd *nvmeCommand) {
 	}
 }
 
-// mayChangeNothing reports whether a write can have put zeros over unallocated blocks. The owner
-// then only reads the block map, so no fence waits for the answer. The history still requires the
-// write to take effect before the fence.
+// mayChangeNothing reports whether a write can end by only reading the block map, for which no
+// fence waits. Zeros over unallocated blocks do so, and so does a discard's last search. Write
+// Zeroes always allocates here. The history still requires any effect to precede the fence.
 func (w *world) mayChangeNothing(c *dataCopy, mv *membership.Volume) bool {
 	hasData := slices.ContainsFunc(c.values, func(value uint64) bool { return value != 0 })
-	return w.history.exempt.when(lateZeros, mv.Pool != nil && !hasData)
+	return w.history.exempt.when(lateZeros, mv.Pool != nil && !hasData && c.command != nvme.OpWriteZeroes)
 }
 
 var nvmeEvents = map[byte]string{

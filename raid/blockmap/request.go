@@ -20,6 +20,7 @@ func (m *Map) Read(io *raid.IO, snapshot uint32) {
 }
 
 // Barrier admits a barrier, which completes after all writes that were admitted before it (V12).
+// Zeros over zeros change nothing, and may be answered later.
 func (m *Map) Barrier(token uint64) {
 	o := m.ops.take(Barrier)
 	o.token = token
