@@ -72,7 +72,7 @@ func TestAllDiskHeadersAreRepaired(t *testing.T) {
 	}
 }
 
-var repairAdvice = regexp.MustCompile(`write it back: clade (disk repair \S+[^.\s])`)
+var repairAdvice = regexp.MustCompile(`: clade (disk repair \S+[^.\s])`)
 
 // repairs runs the command look on a node, and then the repair command that it recommends.
 func (d *dialogue) repairs(node, look string) {
