@@ -47,8 +47,13 @@ type rawPort struct {
 	closed  atomic.Bool
 	ring    atomic.Pointer[func()]
 	failed  atomic.Pointer[error] // what a reader died of, until Receive has reported it
-	gather  []byte                // Send's
-	tx      sync.Mutex
+	tx      sendBuffer
+}
+
+// sendBuffer is where Send assembles a frame. Send holds its lock throughout.
+type sendBuffer struct {
+	sync.Mutex
+	frame []byte
 }
 
 // rawConns is one opening of the interface.
@@ -322,10 +327,10 @@ func (p *rawPort) Send(frames []TxFrame) (int, error) {
 			bad++
 			continue
 		}
-		p.gather = frames[i].appendTo(p.gather[:0])
-		_, err := conns.aoe.WriteTo(p.gather, &raw.Addr{HardwareAddr: p.gather[:6]})
+		p.tx.frame = frames[i].appendTo(p.tx.frame[:0])
+		_, err := conns.aoe.WriteTo(p.tx.frame, &raw.Addr{HardwareAddr: p.tx.frame[:6]})
 		if err != nil && isLinkError(err) { // perhaps of the past: ask again
-			_, err = conns.aoe.WriteTo(p.gather, &raw.Addr{HardwareAddr: p.gather[:6]})
+			_, err = conns.aoe.WriteTo(p.tx.frame, &raw.Addr{HardwareAddr: p.tx.frame[:6]})
 		}
 		if err != nil {
 			failure = p.sendError(conns, err)
