@@ -9,7 +9,7 @@ import "fmt"
 // to the previous release.
 const (
 	MinFeatureLevel = 1
-	MaxFeatureLevel = 14
+	MaxFeatureLevel = 15
 	autoLevel       = 6
 )
 
@@ -118,6 +118,12 @@ const (
 	CapAwaitNodes     Capability = 14 // AwaitNodes
 	CapAddressSwap    Capability = 14 // NodeBoot may take the address of a node that is down
 	CapMounted        Capability = 14 // the commands that implement Mount; Fingerprints
+
+	CapCommitFloors  Capability = 15 // Raft records the volumes' commit points
+	CapHistories     Capability = 15 // nodes compare their committed histories
+	CapFenceEvidence Capability = 15 // reservations remember preempted hosts; corrections to Replace
+	CapFenceTokens   Capability = 15 // tokens that are limited to fencing
+	CapDuties        Capability = 15 // nodes record which optional services they run
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -26,6 +26,7 @@ var releases = []release{
 	{"862e91eb", "862e91eb5dda587ff215076d8f0bd36fba0e0a8d", 11, "upgrade it first"},
 	{"dca9ba3e", "dca9ba3e94aa27fd26dca11b5c7a81cfb4206963", 12, "upgrade it first"},
 	{"74760cc7", "74760cc707df930162da58fc04f170aa3836ff72", 13, "upgrade it first"},
+	{"69d3ef89", "69d3ef891623817b6b83e8b993f776c4dfb4f01f", 14, "upgrade it first"},
 }
 
 // ErrNoHistory says that git's history lacks the former release, as in a shallow clone.

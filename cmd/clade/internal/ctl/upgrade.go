@@ -83,6 +83,9 @@ var finishBrings = map[int][]string{
 		"a node that hosts need waits before it stops: clade serve --stop-wait",
 		"a reinstalled machine returns under its name: clade join --replace",
 	},
+	15: {
+		"after a machine is restored from an image, its volumes wait for the disks with the current data",
+	},
 }
 
 // upgradeStatus is what 'clade upgrade status' prints as JSON.

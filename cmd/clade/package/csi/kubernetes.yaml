@@ -114,7 +114,7 @@ spec:
       tolerations: [{"operator":"Exists"}]
       containers:
         - name: clade
-          image: REGISTRY/clade-csi:0.14.0
+          image: REGISTRY/clade-csi:0.15.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             exec:
@@ -203,7 +203,7 @@ spec:
       tolerations: []
       containers:
         - name: clade
-          image: REGISTRY/clade-csi:0.14.0
+          image: REGISTRY/clade-csi:0.15.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             exec:
