@@ -1,4 +1,4 @@
-# Clade. `make` alone prints this help.
+# Clade. `make` alone lists the everyday targets.
 SHELL := /bin/bash
 GO    ?= go
 SEED  ?=
@@ -56,20 +56,20 @@ SLOW_PHASES := $(shell grep -o '^[a-z][^ ]*' .ci/slow-tests | sort -u)
 
 .DEFAULT_GOAL := help
 .PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 openapi-client kubernetes image manifest lint packages release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-slowed bench-compare ci nightly clean
-.PHONY: $(SLOW_PHASES)
+.PHONY: help-all mutate $(SLOW_PHASES)
 
-help: ## Everyday: this list
-	@for group in Everyday Packaging Containers Simulation 'Slow checks' Benchmarks; do echo "$$group"; \
-	  awk -F":.*## $$group: " '/^[a-z0-9-]+:/ && NF == 2 {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST); \
-	done
-	@echo 'Slow tests, each a target (root; see .ci/slow-tests)'; echo '  $(SLOW_PHASES)' | fmt -w 100
+# list-targets prints the targets whose comment begins with the group $1.
+list-targets = awk -F":.*\#\# $1: " '/^[a-z0-9-]+:/ && NF == 2 {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+help:
+	@$(call list-targets,Everyday)
 
 build: ## Everyday: build bin/clade
 	@[ -e bin/clade ] || echo "Building bin/clade. The first build takes one or two minutes."
 	$(GO) build -o bin/clade ./cmd/clade
 
 # Under sudo, go is often not in PATH: then the program of an earlier `make build` is installed.
-install: $(if $(shell command -v $(GO)),build) ## Packaging: install PREFIX/bin/clade (PREFIX=/usr/local DESTDIR=)
+install: $(if $(shell command -v $(GO)),build) ## Everyday: install PREFIX/bin/clade (PREFIX=/usr/local DESTDIR=)
 	install -d "$(DESTDIR)$(PREFIX)/bin"
 	install -m 755 bin/clade "$(DESTDIR)$(PREFIX)/bin/clade"
 
@@ -114,7 +114,7 @@ race-build:
 # MOVE=1 is short for WITH=move, and so on.
 sim-short = $(foreach f,RECOVER FORCE MOVE SNAP CLONE GROUP SHELVES RACKS PREDICT,$(if $($(f)),$(f)))
 sim-flags = $(addprefix -,$(WITH) $(shell echo $(sim-short) | tr A-Z a-z)) $(if $(ONLY),-only) $(if $(PAIRS),-pairs)
-sim: ## Simulation: simulate clusters (SEEDS=200 START=n, or SEED=n; WITH="clone move")
+sim: ## Everyday: simulate clusters (SEEDS=200 START=n, or SEED=n; WITH="clone move")
 	cd integration/sim && $(GO) test -vet=off -timeout 0 $(sim-flags) \
 	  $(if $(SEED),-run 'TestSeed$$' -v -seed $(SEED),-run TestManySeeds -seeds $(SEEDS) -start $(START))
 
@@ -133,6 +133,10 @@ soak: ## Simulation: simulate fresh seeds on all cores (MINUTES=10)
 mutations: ## Simulation: check that a test fails without each protocol rule
 	$(GO) test -tags mutation -count=1 -p 1 -timeout $(TIMEOUT) -vet=off -run Mutation \
 	  $$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
+
+mutate: ## Everyday: list the conditions that no test checks (PKG=./membership, or REF=commit)
+	@[ -n "$(PKG)$(REF)" ] || { echo "which code? make mutate PKG=./membership, or make mutate REF=HEAD"; exit 2; }
+	$(GO) run ./integration/mutate $(if $(REF),-since "$(REF)") $(ARGS) $(PKG)
 
 FUZZED ?= $$(git grep -l '^func Fuzz' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
 fuzz: ## Simulation: run each fuzz target (FUZZTIME=30s FUZZED="./store ./aoe")
@@ -165,7 +169,7 @@ lint: ## Everyday: golangci-lint, and the web UI's types and format
 	$(GOLANGCI) run --allow-parallel-runners ./...
 	GO="$(GO)" integration/page/lint.sh
 
-packages: ## Packaging: deb, rpm and tarball in bin/packages (ARCHS="amd64 arm64", or all)
+packages: ## Everyday: deb, rpm and tarball in bin/packages (ARCHS="amd64 arm64", or all)
 	GO="$(GO)" cmd/clade/package/build.sh bin/packages $(or $(ARCHS),$(shell $(GO) env GOHOSTARCH))
 
 release: ## Packaging: reproducible packages for all systems, in bin/release
@@ -249,3 +253,9 @@ nightly: ## Slow checks: all of them, with what they need (root; many hours)
 
 clean: ## Everyday: remove bin
 	rm -rf bin
+
+help-all: ## Everyday: list all targets: packaging, containers, slow checks and benchmarks
+	@for group in Everyday Packaging Containers Simulation 'Slow checks' Benchmarks; do \
+	  echo "$$group"; $(call list-targets,$$group); \
+	done
+	@echo 'Slow tests, each a target (root; see .ci/slow-tests)'; echo '  $(SLOW_PHASES)' | fmt -w 100

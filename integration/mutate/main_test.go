@@ -1,0 +1,106 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"clade/integration/need"
+)
+
+func TestWhichConditionsAreMutated(t *testing.T) {
+	for body, want := range map[string]string{
+		`if a {}`:                              "false: a",
+		`if a || (b || c) {}`:                  "false: a, false: b, false: c",
+		`if a && b {}`:                         "false: a && b, true: a, true: b",
+		`return a && (b || c)`:                 "true: a, true: (b || c), false: b, false: c",
+		`switch { case a, b: }`:                "false: a, false: b",
+		`switch a { case b: }`:                 "",
+		`const c = a && b`:                     "",
+		`if !g.Assert(a && b, "") {}`:          "",
+		`if a && rule.Off(name) { if b {} }`:   "",
+		`return a || (b && rule.Off(name))`:    "false: a",
+		`return a && !rule.Off(name)`:          "true: a",
+		`if rule.Off(name) {} else if true {}`: "false: true",
+	} {
+		_, mutants, err := instrument("p.go", []byte("package p; func f() {"+body+"}"), 1)
+		var got []string
+		for _, m := range mutants {
+			_, change, _ := strings.Cut(m.String(), "always ")
+			got = append(got, change)
+		}
+		if err != nil || strings.Join(got, ", ") != want {
+			t.Errorf("%s: got %q, %v; want %s", body, got, err, want)
+		}
+	}
+}
+
+func TestSamplesDependOnlyOnTheSeed(t *testing.T) {
+	all := make([]mutant, 100)
+	for i := range all {
+		all[i].id = i
+	}
+	first := sample(all, 10, 1)
+	if len(first) != 10 || !slices.Equal(first, sample(all, 10, 1)) || slices.Equal(first, sample(all, 10, 2)) {
+		t.Errorf("sample: %v", first)
+	}
+}
+
+const (
+	subject = `package p
+func Valid(n int) bool {
+	return n > 0 &&
+		n < 10 &&
+		n != 7
+}
+func Spin(n int) {
+	for ; ; n-- { if n == 0 { return } }
+}
+`
+	subjectTests = `package p
+import "testing"
+func TestLow(t *testing.T)    { if Valid(0) { t.Fail() } }
+func TestHigh(t *testing.T)   { Valid(10) }
+func TestSpin(t *testing.T)   { Spin(1) }
+func TestBroken(t *testing.T) { Valid(7); t.Fail() }
+`
+)
+
+func TestSurvivorsAreListed(t *testing.T) {
+	need.Program(t, "git", "git")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	write := func(name, text string) { must(os.WriteFile(name, []byte(text), 0o600)) }
+	expect := func(since string, want ...string) {
+		t.Helper()
+		var out strings.Builder
+		must(mutate(options{targets: []string{"."}, since: since, run: ".", budget: time.Minute}, &out))
+		if out.String() != strings.Join(want, "\n")+"\n" {
+			t.Errorf("got\n%swant\n%s", &out, strings.Join(want, "\n"))
+		}
+	}
+	module := t.TempDir()
+	must(os.CopyFS(module+"/integration/mutate/probe", os.DirFS("probe")))
+	t.Chdir(module)
+	write("go.mod", "module clade\ngo 1.26\n")
+	write("p.go", subject)
+	write("p_test.go", subjectTests)
+	expect("",
+		"p.go:5:3: always true: n != 7  [never false in a test]",
+		"p.go:4:3: always true: n < 10  [survived 1 of 1 tests]",
+		"caught 2 of 4 mutants (50%); 4 exist")
+
+	tree, err := output("sh", "-c", "git init -q && git add . && git write-tree")
+	must(err)
+	tree = strings.TrimSpace(tree)
+	expect(tree, "no conditions to mutate")
+	write("p.go", strings.Replace(subject, "n > 0", "n >= 1", 1))
+	write("new.go", "package p\nfunc f(b bool) { if b {} }\n")
+	expect(tree, "new.go:2:21: always false: b  [never true in a test]", "caught 1 of 2 mutants (50%); 2 exist")
+}

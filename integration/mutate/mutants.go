@@ -1,0 +1,117 @@
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"regexp"
+	"strings"
+)
+
+// A mutant forces one condition to a constant. The condition is still evaluated.
+type mutant struct {
+	id         int
+	start, end token.Position
+	condition  string
+	forced     bool
+}
+
+func (m mutant) String() string {
+	return fmt.Sprintf("%s: always %v: %s", m.start, m.forced, m.condition)
+}
+
+// Named mutations and assertions have the same value in every passing test.
+var constantInTests = regexp.MustCompile(`^(rule\.(Off|Check)|.*\.(Assert|Require))$`)
+
+func isConstantInTests(node ast.Node) bool {
+	switch n := node.(type) {
+	case *ast.UnaryExpr:
+		return isConstantInTests(n.X)
+	case *ast.CallExpr:
+		return constantInTests.MatchString(types.ExprString(n.Fun))
+	case *ast.GenDecl:
+		return n.Tok == token.CONST
+	}
+	return false
+}
+
+// eachCondition visits the conditions of a file, each with the value that disables it: true for an
+// operand of &&, and false for an operand of || and for the condition of a branch. An expression
+// comes before its operands.
+func eachCondition(file *ast.File, visit func(condition ast.Expr, forced bool)) {
+	disable := func(operator token.Token, conditions ...ast.Expr) {
+		for _, condition := range conditions {
+			chain, ok := ast.Unparen(condition).(*ast.BinaryExpr)
+			if ok && chain.Op == operator {
+				continue // its operands are disabled one by one
+			}
+			if !isConstantInTests(condition) && !needsRuleOff(condition) {
+				visit(condition, operator == token.LAND)
+			}
+		}
+	}
+	ast.Inspect(file, func(node ast.Node) bool {
+		switch n := node.(type) {
+		case *ast.IfStmt:
+			if needsRuleOff(n.Cond) && n.Else == nil {
+				return false
+			}
+			disable(token.LOR, n.Cond)
+		case *ast.SwitchStmt:
+			if n.Tag == nil {
+				for _, clause := range n.Body.List {
+					disable(token.LOR, clause.(*ast.CaseClause).List...)
+				}
+			}
+		case *ast.BinaryExpr:
+			if needsRuleOff(n) {
+				return false
+			}
+			if n.Op == token.LAND || n.Op == token.LOR {
+				disable(n.Op, n.X, n.Y)
+			}
+		}
+		return !isConstantInTests(node)
+	})
+}
+
+// needsRuleOff reports whether a condition can hold only under a named mutation.
+func needsRuleOff(condition ast.Expr) bool {
+	switch e := ast.Unparen(condition).(type) {
+	case *ast.BinaryExpr:
+		return e.Op == token.LAND && (needsRuleOff(e.X) || needsRuleOff(e.Y))
+	case *ast.CallExpr:
+		return types.ExprString(e.Fun) == "rule.Off"
+	}
+	return false
+}
+
+// instrument wraps each condition of a source file in a probe. Line numbers do not change.
+func instrument(name string, source []byte, firstID int) ([]byte, []mutant, error) {
+	positions := token.NewFileSet()
+	file, err := parser.ParseFile(positions, name, source, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, nil, err
+	}
+	var mutants []mutant
+	inserts := map[int]string{} // by offset
+	eachCondition(file, func(condition ast.Expr, forced bool) {
+		start, end := positions.Position(condition.Pos()), positions.Position(condition.End())
+		text := strings.Join(strings.Fields(string(source[start.Offset:end.Offset])), " ")
+		id := firstID + len(mutants)
+		mutants = append(mutants, mutant{id, start, end, text, forced})
+		inserts[start.Offset] += fmt.Sprintf("_probe.Condition(%d, %v, ", id, forced)
+		inserts[end.Offset] += ")"
+	})
+	if len(mutants) > 0 {
+		inserts[positions.Position(file.Name.End()).Offset] = `; import _probe "clade/integration/mutate/probe"`
+	}
+	var out []byte
+	for offset, b := range source {
+		out = append(out, b)
+		out = append(out, inserts[offset+1]...)
+	}
+	return out, mutants, nil
+}

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"clade/integration/mutate/probe"
+)
+
+// A test is a top-level test function, with what it did without a mutant.
+type test struct {
+	binary, dir, name string
+	baseline          result
+	caught            int // mutants so far
+}
+
+type result struct {
+	cpu, elapsed time.Duration
+	failed       bool
+	cutOff       bool // by its CPU limit
+}
+
+// run limits CPU time, so that a busy machine gives the same verdicts. The generous timeout is for
+// deadlocks, and the 4 GiB for endless loops that allocate.
+func (t *test) run(cpu time.Duration, env string) (result, error) {
+	tmp, err := os.MkdirTemp("", "m") // a test that crashes leaves its files behind
+	if err != nil {
+		return result{}, err
+	}
+	limits := fmt.Sprintf(`ulimit -t %d; ulimit -d 4194304; exec "$@"`, (cpu+time.Second-1)/time.Second)
+	timeout := 2*time.Minute + 10*t.baseline.elapsed
+	cmd := exec.Command("sh", "-c", limits, "sh", t.binary,
+		"-test.short", "-test.failfast", "-test.run=^"+t.name+"$", "-test.timeout="+timeout.String())
+	cmd.Dir = t.dir
+	cmd.Env = append(cmd.Environ(), env, "TMPDIR="+tmp)
+	start := time.Now()
+	err = cmd.Run()
+	state := cmd.ProcessState
+	if state == nil {
+		return result{}, errors.Join(err, os.RemoveAll(tmp))
+	}
+	return result{
+		cpu:     state.UserTime() + state.SystemTime(),
+		elapsed: time.Since(start),
+		failed:  state.ExitCode() > 0,
+		cutOff:  !state.Exited(),
+	}, os.RemoveAll(tmp)
+}
+
+// A suite knows which tests can notice each mutant.
+type suite struct {
+	options
+	work     string          // a temporary directory, which contains overlayFile
+	reaching map[int][]*test // by mutant: the tests in which it would change a value
+}
+
+const overlayFile = "overlay.json"
+
+// addPackage compiles the tests in a directory, and runs each of them without a mutant.
+func (s *suite) addPackage(dir string) error {
+	binary := filepath.Join(s.work, strings.ReplaceAll(dir, "/", "-")+".test")
+	overlay := filepath.Join(s.work, overlayFile)
+	if _, err := output("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary, "./"+dir); err != nil {
+		return err
+	}
+	if _, err := os.Stat(binary); errors.Is(err, fs.ErrNotExist) {
+		return nil // the package has no tests
+	}
+	names, err := output(binary, "-test.list", s.run)
+	if err != nil {
+		return err
+	}
+	for name := range strings.FieldsSeq(names) {
+		if err := s.addTest(&test{binary: binary, dir: dir, name: name}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *suite) addTest(t *test) error {
+	reached, err := os.MkdirTemp(s.work, "")
+	if err != nil {
+		return err
+	}
+	if t.baseline, err = t.run(s.budget/2, probe.ReachedEnv+"="+reached); err != nil {
+		return err
+	}
+	if t.baseline.failed {
+		fmt.Fprintf(os.Stderr, "ignoring %s in %s: it fails without a mutant\n", t.name, t.dir)
+		return nil
+	}
+	files, err := os.ReadDir(reached)
+	for _, file := range files {
+		id, _ := strconv.Atoi(file.Name())
+		s.reaching[id] = append(s.reaching[id], t)
+	}
+	return err
+}
+
+// judge runs the tests that reach a mutant, until one fails or the budget is spent. It starts with
+// those that are cheap and have caught other mutants.
+func (s *suite) judge(m mutant) (caught bool, ran int, err error) {
+	tests := s.reaching[m.id]
+	price := func(t *test) time.Duration { return t.baseline.cpu / time.Duration(1+4*t.caught) }
+	slices.SortFunc(tests, func(a, b *test) int { return cmp.Compare(price(a), price(b)) })
+	for spent := time.Duration(0); ran < len(tests) && spent < s.budget; ran++ {
+		t := tests[ran]
+		limit := 5*t.baseline.cpu + time.Second/2
+		if t.baseline.cutOff {
+			limit = s.budget / 2
+		}
+		r, err := t.run(limit, probe.ActiveEnv+"="+strconv.Itoa(m.id))
+		if err != nil {
+			return false, ran, err
+		}
+		loops := r.cutOff && !t.baseline.cutOff
+		if r.failed || loops {
+			t.caught++
+			return true, ran + 1, nil
+		}
+		spent += r.cpu
+	}
+	return false, ran, nil
+}
