@@ -200,3 +200,30 @@ func TestLeakedClustersAreNoDamage(t *testing.T) {
 		t.Error("the copy differs:", err)
 	}
 }
+
+func TestLazyRefcountsOfAKilledWriterAreNoDamage(t *testing.T) {
+	newDisk(t)
+	const killed = "; qemu-io -t writethrough -c 'write 9k 3k' -c 'write 4M 300k' -c 'sigraise 9' out" +
+		"; qemu-img convert -O raw out theirs"
+	const lazy = fromRaw + "-o lazy_refcounts=on"
+	const grow = "; qemu-img resize out 8M"
+	for _, recipe := range []string{lazy, lazy + ",cluster_size=512", lazy + " -c", lazy + snapshot} {
+		stored, errStored := io.ReadAll(produce(t, recipe+grow+killed))
+		disk, errDisk := os.ReadFile("theirs")
+		check(t, errors.Join(errStored, errDisk))
+		if exec.Command("qemu-img", "check", "out").Run() == nil {
+			t.Fatal("the refcounts are not stale:", recipe)
+		}
+		if got, err := readAll(bytes.NewReader(stored), Options{}); err != nil || !bytes.Equal(got, disk) {
+			t.Errorf("%s: the copy differs: %v", recipe, err)
+		}
+		clusterBytes := uint64(1) << binary.BigEndian.Uint32(stored[20:])
+		l1 := binary.BigEndian.Uint64(stored[40:])
+		l2 := uint64(binary.BigEndian.Uint32(stored[l1+4:]))
+		written := stored[l2+9<<10/clusterBytes*8:]
+		copy(written[8:16], written[:8])
+		if _, err := readAll(bytes.NewReader(stored), Options{}); err == nil {
+			t.Error("two clusters of the disk may share their data:", recipe)
+		}
+	}
+}

@@ -18,6 +18,7 @@ type checker struct {
 type l2Use struct {
 	references uint64
 	active     bool // the disk itself uses the table, so its flags must be up to date
+	unshared   bool // the disk's L1 entry says that nothing else uses the table
 }
 
 // checkMetadata also loads the L1 table.
@@ -76,7 +77,11 @@ func (c *checker) checkL1(offset uint64, entries uint32, active bool) (table, er
 			}
 		}
 		use := c.l2Uses[l2Offset]
-		c.l2Uses[l2Offset] = l2Use{use.references + 1, use.active || active}
+		use = l2Use{use.references + 1, use.active || active, use.unshared || (active && word&flagCopied != 0)}
+		if use.unshared && use.references > 1 {
+			return nil, damaged("an L2 table at byte %d is used twice", l2Offset)
+		}
+		c.l2Uses[l2Offset] = use
 	}
 	return l1, nil
 }
@@ -93,7 +98,8 @@ func (c *checker) checkL2(offset uint64, use l2Use) error {
 		if x.bytes == 0 {
 			continue
 		}
-		if err := c.refs.add("a data cluster", x.offset, x.bytes, use.references, false); err != nil {
+		unshared := use.active && x.copied
+		if err := c.refs.add("a data cluster", x.offset, x.bytes, use.references, unshared); err != nil {
 			return err
 		}
 		if use.active && !x.compressed {

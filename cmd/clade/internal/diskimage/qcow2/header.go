@@ -46,7 +46,7 @@ const (
 
 // The bits of header.Incompatible.
 const (
-	featureDirty = 1 << iota // refcounts may be out of date, which the check notices
+	featureDirty = 1 << iota // see Image.dirty
 	featureCorrupt
 	featureDataFile
 	featureCompression
@@ -141,6 +141,10 @@ func Open(file io.ReaderAt, fileBytes int64) (*Image, error) {
 
 // Size returns the size of the disk. Like QEMU, it ignores a partial last sector.
 func (m *Image) Size() int64 { return int64(m.header.Size &^ (sectorBytes - 1)) }
+
+// dirty reports whether the stored refcounts are stale. With lazy refcounts, QEMU updates them only
+// when it closes the image, and rebuilds them after a crash.
+func (m *Image) dirty() bool { return m.header.Incompatible&featureDirty != 0 }
 
 func (m *Image) checkHeader() error {
 	switch h := &m.header; {

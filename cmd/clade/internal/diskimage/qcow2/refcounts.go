@@ -3,7 +3,8 @@ package qcow2
 import "math"
 
 // refcounts compares the references to each cluster of the file with its stored refcount. A
-// refcount may be too high: crashes leak clusters, which harms no data.
+// refcount may be too high: crashes leak clusters, which harms no data. In a dirty image, the
+// references are compared only with each other.
 type refcounts struct {
 	image  *Image
 	table  table
@@ -12,11 +13,11 @@ type refcounts struct {
 
 type refcountBlock struct {
 	stored []byte
-	found  []uint32 // the references to each cluster so far, or holdsMetadata
+	found  []uint32 // the references to each cluster so far, or exclusive
 }
 
-// holdsMetadata marks a cluster that nothing else may use, whatever its refcount allows.
-const holdsMetadata = math.MaxUint32
+// exclusive marks a cluster that nothing else may use, whatever its refcount allows.
+const exclusive = math.MaxUint32
 
 // readRefcounts also counts the references to the refcount structures themselves.
 func (m *Image) readRefcounts() (*refcounts, error) {
@@ -46,17 +47,23 @@ func (r *refcounts) lookUp(what string, offset uint64) (stored uint64, found *ui
 	switch {
 	case offset >= m.fileBytes:
 		return 0, nil, truncated(what)
-	case index >= r.table.words() || r.table.word(index) == 0:
+	case !m.dirty() && (index >= r.table.words() || r.table.word(index) == 0):
 		return 0, nil, damaged("%s at byte %d has no refcount", what, offset)
 	}
 	block := r.blocks[index]
 	if block == nil {
 		counters := min(perBlock, m.fileBytes/m.clusterBytes+1)
-		block = &refcountBlock{stored: make([]byte, m.clusterBytes), found: make([]uint32, counters)}
+		block = &refcountBlock{found: make([]uint32, counters)}
+		r.blocks[index] = block
+	}
+	if m.dirty() {
+		return math.MaxUint64, &block.found[slot], nil
+	}
+	if block.stored == nil {
+		block.stored = make([]byte, m.clusterBytes)
 		if err := m.readFile("a refcount block", r.table.word(index), block.stored); err != nil {
 			return 0, nil, err
 		}
-		r.blocks[index] = block
 	}
 	return block.refcount(slot, width), &block.found[slot], nil
 }
@@ -82,19 +89,19 @@ func (r *refcounts) addMetadata(what string, offset, bytes, references uint64) e
 }
 
 // add counts references to each cluster that a range of the file touches.
-func (r *refcounts) add(what string, offset, bytes, references uint64, metadata bool) error {
+func (r *refcounts) add(what string, offset, bytes, references uint64, unshared bool) error {
 	clusterBytes := r.image.clusterBytes
 	for at := offset - offset%clusterBytes; at < offset+bytes; at += clusterBytes {
 		stored, found, err := r.lookUp(what, at)
 		switch {
 		case err != nil:
 			return err
-		case *found == holdsMetadata, metadata && *found != 0:
+		case *found == exclusive, unshared && *found != 0:
 			return damaged("%s at byte %d overlaps another structure", what, offset)
-		case uint64(*found)+references > min(stored, holdsMetadata-1):
+		case uint64(*found)+references > min(stored, exclusive-1):
 			return damaged("%s at byte %d has more references than its refcount of %d", what, offset, stored)
-		case metadata:
-			*found = holdsMetadata
+		case unshared:
+			*found = exclusive
 		default:
 			*found += uint32(references)
 		}
@@ -105,7 +112,7 @@ func (r *refcounts) add(what string, offset, bytes, references uint64, metadata 
 // checkCopied compares the flag of a table entry with the refcount of its target.
 func (r *refcounts) checkCopied(what string, offset uint64, copied bool) error {
 	stored, _, err := r.lookUp(what, offset)
-	if err == nil && copied != (stored == 1) {
+	if err == nil && !r.image.dirty() && copied != (stored == 1) {
 		return damaged("the entry for %s at byte %d contradicts its refcount of %d", what, offset, stored)
 	}
 	return err
