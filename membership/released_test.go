@@ -30,7 +30,9 @@ var errorKinds = []error{
 // apply the same log. Any difference in their results would split the cluster without an error.
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	effective := map[string]int{}
-	levels := []struct{ level, seeds int }{{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}}
+	levels := []struct{ level, seeds int }{
+		{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}, {14, 60},
+	}
 	for _, c := range levels {
 		var digests []string
 		for seed := range c.seeds {
@@ -54,7 +56,7 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 				}
 				if r.OK() {
 					effective[r.Type]++
-					countMigrations(effective, step)
+					countRareStates(effective, step)
 				}
 			})
 			digests = append(digests, fmt.Sprintf("seed %d %.12x", seed, sum.Sum(nil)))
@@ -64,11 +66,12 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 				"Never regenerate these digests: put the change behind a capability of a new feature level.")
 		})
 	}
-	fields, err := os.ReadFile("testdata/fields-level13.txt")
+	fields, err := os.ReadFile("testdata/fields-level14.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := []string{"cutover", "cutover to a new layout", "added parity", "shrunk pool", "rewound volume"}
+	wanted := []string{"cutover", "cutover to a new layout", "added parity", "shrunk pool", "rewound volume",
+		"NVMe reservation"}
 	for line := range strings.Lines(string(fields)) {
 		wanted = append(wanted, strings.Fields(line)[0])
 	}
@@ -79,10 +82,12 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	}
 }
 
-// countMigrations counts states that only a long sequence of effective commands reaches.
-func countMigrations(counts map[string]int, step statetest.Step) {
+// countRareStates counts states that only a long sequence of effective commands reaches.
+func countRareStates(counts map[string]int, step statetest.Step) {
 	switch v := step.State.Volume(step.Result.Volume); {
 	case v == nil:
+	case v.Access.Reservation.Type != membership.NotReserved:
+		counts["NVMe reservation"]++
 	case v.Data.Swapped && v.Data.Recodes():
 		counts["cutover to a new layout"]++
 	case v.Data.Swapped:

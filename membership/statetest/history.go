@@ -36,6 +36,8 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 	for h.s.Applied < uint64(length) {
 		v := h.volume()
 		switch n := r.IntN(100); {
+		case maxLevel >= 14 && h.oneIn(16):
+			h.apply(h.node().ID, h.level14Command(v))
 		case maxLevel >= 13 && h.oneIn(12):
 			h.apply(h.node().ID, h.level13Command(v))
 		case maxLevel >= 12 && h.oneIn(4):
@@ -81,6 +83,9 @@ func (h *history) apply(by raid.NodeID, b membership.Body) {
 	}
 	if h.s.FeatureLevel >= 13 && h.oneIn(2) {
 		h.addLevel13Fields(b)
+	}
+	if h.s.FeatureLevel >= 14 && h.oneIn(2) {
+		h.addLevel14Fields(b)
 	}
 	h.clockMs += h.r.Int64N(4000)
 	index := h.s.Applied + 1
