@@ -28,6 +28,7 @@
 //	group     groups*.go, application.go
 //	predict   predictions.go
 //	nvme      nvme*.go, also for nosan
+//	restore   restore*.go, image.go
 //	reserve   reservations.go, reservations_check.go
 //
 // Most other features have a file of their name.

@@ -182,7 +182,7 @@ func (d *hostDisk) wasForced(id raid.VolumeID) bool {
 // mayBeHalfFilled reports whether damage is in a shard that was being wiped or resynced: the owner begins that again.
 func (d *hostDisk) mayBeHalfFilled(x store.Damage) bool {
 	s := d.h.w.newestState()
-	if s == nil && d.h.w.shape.recovers {
+	if s == nil && d.h.w.shape.backsUp() {
 		return true // all processes have ended: nobody can tell
 	}
 	if s == nil || s.Volume(x.Volume) == nil || x.Place != "block" && x.Place != "page" {

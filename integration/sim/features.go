@@ -35,6 +35,7 @@ const (
 	featNoSAN
 	featThrottle
 	featReserve
+	featRestore
 )
 
 // has reports whether the set contains any of some features.
@@ -43,8 +44,8 @@ func (f featureSet) has(some featureSet) bool { return f&some != 0 }
 // A feature is a load, an operator or a kind of fault that a seed of genCombined may draw.
 type feature struct {
 	id     featureSet
-	name   string // also its flag
-	chance float64
+	name   string               // also its flag
+	chance float64              // 0: only on request
 	add    func(*shape, random) // never removes another feature's work; nil: playCombined does it all
 	events []string             // a run has exercised the feature if it has counted one of these
 }
@@ -76,6 +77,7 @@ var features = []feature{
 	{featNoSAN, "nosan", 0.15, removeSAN, []string{"NVMe write"}},
 	{featThrottle, "throttle", 0.25, addFaults(1, faultThrottle), namesOf(faultThrottle)},
 	{featReserve, "reserve", 0.3, addReservations, []string{"NVMe reservation conflict"}},
+	{featRestore, "restore", 0, addRestores, []string{imageRestored}},
 }
 
 // exclusions lists the pairs that cannot run: one with any of others. These are limits of the
@@ -100,6 +102,9 @@ var exclusions = []struct {
 	{featReserve, featControl | featSAN, "these need AoE hosts"},
 	{featReserve, featGroup | featForce, "the application and the rewrite do not expect a conflict"},
 	{featReserve, featRecover, "a recovery may forget a decision that no host has seen, but the checker has"},
+	{featRestore,
+		^(featRestore | featMachines | featRacks | featSpare | featMove | featHardDisks | featNVMe | featNoSAN),
+		"their checkers assume a single history"},
 }
 
 // conflict returns why a set cannot run, or nil.
@@ -136,7 +141,7 @@ func (f featureSet) String() string {
 func drawFeatures(seed uint64, required featureSet) featureSet {
 	r := newRandom(seed, "features")
 	set := required
-	known := len(features)
+	known := slices.IndexFunc(features, func(x feature) bool { return x.chance == 0 })
 	if generation(seed) < genReserve {
 		known = slices.IndexFunc(features, func(x feature) bool { return x.id == featReserve })
 	}

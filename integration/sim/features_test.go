@@ -71,7 +71,7 @@ func (m meetings) count(pair featureSet) (n int) {
 func (m meetings) missing() (pairs []featureSet) {
 	for i, a := range features {
 		for _, b := range features[:i] {
-			if pair := a.id | b.id; pair.conflict() == nil && m.count(pair) == 0 {
+			if pair := a.id | b.id; a.chance > 0 && pair.conflict() == nil && m.count(pair) == 0 {
 				pairs = append(pairs, pair)
 			}
 		}

@@ -75,7 +75,7 @@ func (w *world) found() {
 		}
 	}
 	w.await("every volume is served", 20*second, func() bool { return w.unserved() == "" })
-	if at := w.newestState().Applied; w.shape.recovers {
+	if at := w.newestState().Applied; w.shape.backsUp() {
 		w.await("each disk has a copy of the control state", 5*second, func() bool { return w.copied(at) })
 	}
 	w.note("founded")

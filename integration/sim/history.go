@@ -119,7 +119,7 @@ type history struct {
 	uncopied bool               // the sender does not wait for copies of the control state, which take too long
 	sender   *raid.Volume       // the volume as the sender knows it
 	strict   bool               // reads are right whatever the clocks do, so an answer may come out late
-	// rolledBack says that a group was rolled back. The application then judges the reads instead.
+	// rolledBack says that a group or a machine was rolled back. The load then judges the reads.
 	rolledBack bool
 
 	n        uint64

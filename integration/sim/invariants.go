@@ -79,7 +79,7 @@ const (
 // afterStep checks everything after every few steps of any process. After an event it always checks the process's volumes: an epoch may be so short
 // that it would be missed, and its batches be compared with the places of a later one.
 func (c *invariants) afterStep(p *process, event bool) {
-	if !p.current() { // a node of a former cluster may do what it likes, but for serving
+	if !p.judged() { // a node of a former cluster may do what it likes, but for serving
 		c.oneServes()
 		return
 	}
@@ -108,7 +108,7 @@ func (c *invariants) afterStep(p *process, event bool) {
 // oneServes checks I8: at one instant at most one process finds its lease valid and the serving rule true for a volume. A stopped process counts,
 // because it could go on at any moment.
 func (c *invariants) oneServes() {
-	if c.w.history.strict { // clocks that stand make leases worthless: disks are asked instead
+	if c.w.history.strict || c.w.forked { // clocks that stand make leases worthless: disks are asked instead
 		return
 	}
 	seen := map[raid.VolumeID]int{}
@@ -204,13 +204,13 @@ func (c *invariants) closed(k ownerKey, end raid.Seq) {
 
 // request checks what an owner asks of a disk.
 func (c *invariants) request(r raid.DiskRequest) {
-	if r, ok := r.(*raid.ReqPrepare); ok {
+	if r, ok := r.(*raid.ReqPrepare); ok && !c.w.forked {
 		c.sent(r)
 	}
 }
 
 func (c *invariants) processEnded(p *process) {
-	if p.current() {
+	if p.judged() {
 		c.follow(p.node.State())
 		if cloner := c.w.operator.cloner; cloner != nil {
 			cloner.follow(p.node.State())

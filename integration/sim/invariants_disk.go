@@ -66,7 +66,7 @@ func (s *shadow) forget() { *s = shadow{disk: s.disk, vol: s.vol} }
 
 // opened checks a disk that a process has just recovered: nothing that an answer promised may be missing, such as a whole volume.
 func (c *invariants) opened(d *driver) {
-	if !d.p.current() {
+	if !d.p.judged() {
 		return
 	}
 	for k, s := range c.shadows {
@@ -117,7 +117,7 @@ func (c *invariants) noticed(s *shadow) {
 
 // afterDisk checks all volumes of a disk that has done some work.
 func (c *invariants) afterDisk(d *driver) {
-	if d.disk.Failed() != nil || d.failed || !d.p.current() { // what a process still does with a disk that it has opened anew since counts for nothing
+	if d.disk.Failed() != nil || d.failed || !d.p.judged() { // what a process still does with a disk that it has opened anew since counts for nothing
 		return
 	}
 	c.views = d.disk.Inspect(c.views[:0])
@@ -238,7 +238,7 @@ func (c *invariants) beforeStep(d *driver, reqs []raid.DiskRequest) []asked {
 
 // stepped checks I11: no record of a stream older than the one that a disk has started is accepted. It also records what answers promise.
 func (c *invariants) stepped(d *driver, reqs []asked, replies []raid.DiskReply) {
-	if !d.p.current() {
+	if !d.p.judged() {
 		return
 	}
 	for _, q := range reqs {
@@ -293,7 +293,7 @@ func (c *invariants) sentTwice(reqs []asked, q asked, stream raid.Stream) bool {
 // promised notes what a disk has answered: that is durable. What it reports may not lie beyond the end of a closed epoch for good,
 // which reconciliation judges; what it acknowledges is held.
 func (c *invariants) promised(d *driver, replies []raid.DiskReply) {
-	if !d.p.current() {
+	if !d.p.judged() {
 		return
 	}
 	for i := range replies {

@@ -10,7 +10,9 @@ import (
 	"clade/store/raftlog"
 )
 
-// In runs that recover the cluster, nodes write metadata backups to their disks, as real nodes do.
+// backsUp reports whether nodes write metadata backups to their disks, as real nodes do. Only runs
+// that recover the cluster or restore machines need them.
+func (s *shape) backsUp() bool { return s.recovers || s.features.has(featRestore) }
 
 // copyKeeper tracks the metadata backups on the disks of one process.
 type copyKeeper struct {
@@ -21,7 +23,7 @@ type copyKeeper struct {
 
 // keepCopies schedules the next metadata backup for the time that the policy asks for.
 func (p *process) keepCopies() {
-	if !p.w.shape.recovers {
+	if !p.w.shape.backsUp() {
 		return
 	}
 	p.copies.plans++
@@ -137,7 +139,7 @@ func (h *host) newestCopy() (newest *membership.Backup) {
 // catchUp updates the host's data directory if its disks hold newer metadata, as a starting node
 // does. It returns false if the node must not start, because the cluster has since been recovered.
 func (h *host) catchUp() bool {
-	if !h.w.shape.recovers {
+	if !h.w.shape.backsUp() {
 		return true
 	}
 	newest := h.newestCopy()

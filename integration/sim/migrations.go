@@ -81,7 +81,7 @@ func (m *mover) choose(s *membership.State) membership.Command {
 		return &membership.VolumeMove{Vol: v.ID(), Class: class}
 	}
 	// These runs already remove disks and nodes, or need them all for the next volume.
-	stay := m.w.shape.recovers || m.w.shape.loses || m.w.shape.features.has(featRecreate)
+	stay := m.w.shape.backsUp() || m.w.shape.loses || m.w.shape.features.has(featRecreate)
 	switch r.weighted([]float64{4, 4, 1, 1, 3, 0.5, 1, 1, 1.5, m.layouts}) {
 	case 0:
 		return &membership.DiskEvacuate{Disk: d.ID, Gen: d.AttachGen}
@@ -202,7 +202,7 @@ func (m *mover) look() {
 		return
 	}
 	for _, h := range m.w.hosts {
-		if !h.off && s.Former(h.id()) && h.index < m.w.shape.nodes && !m.w.shape.recovers && m.rnd.chance(0.1) {
+		if !h.off && s.Former(h.id()) && h.index < m.w.shape.nodes && !m.w.shape.backsUp() && m.rnd.chance(0.1) {
 			m.w.count.hit("node retired")
 			h.switchOff()
 		}

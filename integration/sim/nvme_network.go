@@ -188,7 +188,9 @@ func (f *fabric) send(p *process, outputs []target.Output) {
 		if cmd == nil {
 			continue
 		}
-		q.judge(cmd)
+		if !f.w.forked {
+			q.judge(cmd)
+		}
 		q.toHost.push(func() {
 			if !lost && !q.controller.abandoned {
 				cmd.then(cmd)

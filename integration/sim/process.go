@@ -79,7 +79,7 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 		Planner: plan.Config{NoOwnerBalance: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs,
 			RebuildNs: w.shape.healNs()},
 	})
-	if err == nil && w.shape.recovers {
+	if err == nil && w.shape.backsUp() {
 		p.node.Copied(p.now(), []uint64{})
 	}
 	return p, err
@@ -326,7 +326,9 @@ func (p *process) ready() {
 	if p.crashInEffects {
 		n = p.rnd.IntN(n + 1)
 	}
-	p.judgeFrames(r.Frames)
+	if !p.w.forked {
+		p.judgeFrames(r.Frames)
+	}
 	p.w.fabric.send(p, r.NVMe)
 	for _, f := range effects[:n] {
 		f()

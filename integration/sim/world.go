@@ -38,6 +38,7 @@ type world struct {
 	script   func(*world)              // instead of random faults
 	cluster  membership.UUID           // as it was founded last
 	recovery *recovery
+	forked   bool // a restore may have begun a second history
 
 	failure string
 }

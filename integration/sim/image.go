@@ -1,0 +1,77 @@
+package sim
+
+import (
+	"slices"
+
+	"clade/raid"
+	"clade/store"
+	"clade/store/disktest"
+)
+
+// machineImage is a crash-consistent copy of a host, such as a hypervisor's snapshot.
+type machineImage struct {
+	host    *host
+	takenNs int64
+	system  *directory // nil: the system disk is not part of the image
+	disks   []diskImage
+}
+
+type diskImage struct {
+	of       *hostDisk
+	number   int
+	identity store.Identity
+	contents *disktest.Device
+}
+
+// takeImage copies a host's system disk and all its data disks. The host may be running.
+func (h *host) takeImage() *machineImage {
+	h.w.note("node %d: image taken", h.index+1)
+	image := &machineImage{host: h, takenNs: h.w.sched.nowNs, system: new(h.directory)}
+	image.system.log = h.log.Clone()
+	for _, d := range h.disks {
+		contents := d.dev.Clone(h.w.rnd.Uint64())
+		contents.Crash()
+		image.disks = append(image.disks, diskImage{d, d.number, d.identity(), contents})
+	}
+	return image
+}
+
+// restore cuts the host's power, and overwrites its disks. The host stays off.
+func (image *machineImage) restore() {
+	h, w := image.host, image.host.w
+	h.halt(true)
+	w.count.hit(imageRestored)
+	w.note("node %d: restored to %.3f s: system disk %t, %d of %d data disks", h.index+1,
+		float64(image.takenNs)/1e9, image.system != nil, len(image.disks), len(h.disks))
+	if image.system != nil {
+		h.directory = *image.system
+		h.log = h.log.Clone()
+	}
+	for _, x := range image.disks {
+		d, id := x.of, x.identity
+		d.number, d.cluster, d.uuid, d.id, d.gen = x.number, id.Cluster, id.UUID, id.Disk, id.AttachGen
+		d.replace(x.contents.Clone(w.rnd.Uint64()))
+		w.checks.forgetDisk(d)
+	}
+}
+
+const imageRestored = "image restored"
+
+// durableCommit returns the commit point of a volume that the disk would show after a power loss.
+func (d *hostDisk) durableCommit(vol raid.VolumeID) raid.Seq {
+	var views []store.VolumeView
+	if p := d.h.proc; p != nil && p.driver(d) != nil {
+		views = p.driver(d).disk.Inspect(nil)
+	} else {
+		disk, err := store.Open(d.dev.Clone(0), store.Config{AttachGen: d.gen, CacheBytes: 256 << 10})
+		if err != nil {
+			d.h.w.fail("a copy of disk %d cannot be opened: %v", d.number, err)
+		}
+		views = disk.Inspect(nil)
+	}
+	i := slices.IndexFunc(views, func(v store.VolumeView) bool { return v.Vol == vol && !v.Damaged })
+	if i < 0 {
+		return 0
+	}
+	return views[i].Commit
+}

@@ -1,0 +1,346 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/store/raftlog"
+)
+
+// With the feature restore, machines are restored from images, and start in any order. One property
+// must hold: a committed write that still exists on some disk is destroyed only by an operator's
+// command, and once the evidence is reachable, no host reads older data without such a command.
+// image.go copies the machines, restore_ledger.go judges the data, and restore_operator.go follows
+// the advice of status.
+
+const (
+	// recordedNs is the age from which the manual promises that Raft knows of a write.
+	recordedNs = 15 * second
+	// meetNs is how long running nodes may take to notice that they have different histories.
+	meetNs = 3 * second
+)
+
+// addRestores replaces the random load by ledgers.
+func addRestores(s *shape, r random) {
+	if s.topology == (topology{}) && r.chance(0.3) { // one disk of a mirror suffices for a takeover
+		s.nodes, s.witness = 3, true
+		s.volumes[0].k, s.volumes[0].m = 1, 1
+	}
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		v.thin = r.chance(0.4)
+		v.resize(max(2/v.k, pick(r, 1, 2)))
+	}
+	for i := range s.initiators {
+		s.initiators[i].depth = 0
+	}
+}
+
+// outage is what happens to the machines that are not restored.
+type outage string
+
+const (
+	keepRunning outage = "others keep running"
+	cutOff      outage = "others are cut off"
+	powerFails  outage = "others lose power"
+	siteOff     outage = "site is off"
+)
+
+// restorePlan is the course of a run.
+type restorePlan struct {
+	restored    []*host
+	reinstalled []*host // after the images
+	order       []*host // in which the machines return
+	gapNs       int64   // between two of them
+	outage      outage
+
+	faults    bool // before the outage; they begin epochs, which make an old disk easy to recognize
+	partial   bool // an image may lack the system disk, or data disks
+	staggered bool // the images are from different moments
+	aged      bool // they lack a write that is recordedNs old
+	healed    bool // the cluster is healthy before the outage
+}
+
+func (w *world) drawRestorePlan() restorePlan {
+	r := newRandom(w.shape.seed, "restore plan")
+	some := func(count int) (hosts []*host) {
+		for _, i := range r.Perm(len(w.hosts))[:count] {
+			hosts = append(hosts, w.hosts[i])
+		}
+		return hosts
+	}
+	all := len(w.hosts)
+	p := restorePlan{
+		restored:  some(pick(r, 1, 1, 1, all/2+1, all-1, all, 1+r.IntN(all))),
+		order:     some(all),
+		gapNs:     pick(r, 0, 100*ms, 3*second, 3*second, 6*second),
+		outage:    pick(r, keepRunning, cutOff, powerFails, powerFails, siteOff),
+		faults:    r.chance(0.5),
+		partial:   r.chance(0.4),
+		staggered: r.chance(0.3),
+		aged:      r.chance(0.4),
+		healed:    r.chance(0.6),
+	}
+	if len(p.restored) == 1 {
+		p.restored, p.staggered = p.restored[0].machine(), false
+	}
+	if r.chance(0.2) {
+		p.reinstalled = some(pick(r, 1, all))
+	}
+	if r.chance(0.6) { // the worst order: the current data comes last
+		s := w.newestState()
+		others := slices.DeleteFunc(p.order, p.restores)
+		shards := func(h *host) int { return len(s.Volumes[0].Data.Disks().And(s.DisksOf(h.id()))) }
+		slices.SortStableFunc(others, func(a, b *host) int { return shards(a) - shards(b) })
+		p.order = slices.Concat(p.restored, others)
+	}
+	p.healed = p.healed || p.aged || p.outage == siteOff || p.reinstalled != nil
+	return p
+}
+
+func (p restorePlan) restores(h *host) bool { return slices.Contains(p.restored, h) }
+
+// restorer carries out a plan.
+type restorer struct {
+	restorePlan
+
+	w        *world
+	rnd      random
+	ledgers  []*ledger
+	images   []*machineImage
+	failedNs int64 // when the outage began
+}
+
+func (w *world) playRestore(plan restorePlan) {
+	r := &restorer{restorePlan: plan, w: w, rnd: newRandom(w.shape.seed, "restore")}
+	for _, v := range w.shape.volumes {
+		r.ledgers = append(r.ledgers, w.startLedger(v))
+	}
+	if r.faults {
+		w.inject.start()
+	}
+	r.takeImages()
+	r.moveOn()
+	harmless := r.harmless()
+	r.beginOutage()
+	for _, image := range r.images {
+		image.restore()
+	}
+	if harmless {
+		w.count.hit("restore that must lose nothing")
+		r.startMachines()
+	} else {
+		r.fork()
+	}
+	oneMoment := len(r.restored) == len(w.hosts) && !r.staggered && !r.partial
+	if !r.repair(!harmless && !oneMoment) {
+		w.count.hit("stopped after a restore")
+		return
+	}
+	for _, l := range r.ledgers {
+		l.paused = true
+	}
+	for _, l := range r.ledgers {
+		l.audit()
+	}
+	w.verifyDisks(false)
+}
+
+func (r *restorer) takeImages() {
+	for i, h := range r.restored {
+		if i == 0 || r.staggered {
+			r.w.sleep(r.rnd.between(1, 1000) * ms)
+		}
+		image := h.takeImage()
+		switch {
+		case !r.partial || len(h.disks) == 0:
+		case r.rnd.chance(0.4):
+			image.disks = nil
+		case r.rnd.chance(0.8):
+			image.system = nil
+			image.disks = image.disks[r.rnd.IntN(len(image.disks)):]
+		}
+		r.images = append(r.images, image)
+	}
+}
+
+// moveOn lets the cluster get ahead of the images.
+func (r *restorer) moveOn() {
+	w := r.w
+	w.sleep(r.rnd.between(100, 2000) * ms)
+	w.inject.stop()
+	w.heal()
+	if !r.healed {
+		return
+	}
+	r.awaitHealth()
+	for _, h := range r.reinstalled {
+		r.reinstall(h)
+		r.awaitHealth()
+	}
+	for _, l := range r.ledgers {
+		l.awaitWrite()
+	}
+	if r.aged {
+		w.sleep(recordedNs)
+	}
+}
+
+// harmless reports whether the restore must go unnoticed by hosts, and need no operator's decision.
+func (r *restorer) harmless() bool {
+	oneMachine := slices.Equal(r.restored, r.restored[0].machine())
+	if !oneMachine || !r.healed {
+		return false
+	}
+	for _, v := range r.w.newestState().Volumes {
+		others := v.Data.InSync()
+		for _, h := range r.restored {
+			others = others.Minus(r.w.newestState().DisksOf(h.id()))
+		}
+		if !v.Data.EveryExtentKeeps(others) {
+			return false
+		}
+	}
+	return r.aged || r.outage == siteOff || r.outage == keepRunning
+}
+
+func (r *restorer) beginOutage() {
+	w := r.w
+	w.note("outage: %s", r.outage)
+	w.count.hit(string(r.outage))
+	if r.outage == siteOff {
+		r.switchSite(true)
+		w.await("the site is off", 30*second, func() bool {
+			return w.operator.busy() == "" && !slices.ContainsFunc(w.newestState().Volumes,
+				func(v *membership.Volume) bool { return w.newestState().OwnerLives(v.Data) })
+		})
+		w.sleep(100 * ms)
+	}
+	r.failedNs = w.sched.nowNs
+	for _, h := range w.hosts {
+		switch {
+		case r.restores(h) || r.outage == powerFails || r.outage == siteOff:
+			h.halt(true)
+		case r.outage == cutOff:
+			w.cutAll(h.index, true)
+		}
+	}
+	w.sleep(2 * second) // no machine is restored within the term of a lease
+}
+
+// switchSite has the operator switch all volumes off or on, unless they already are.
+func (r *restorer) switchSite(off bool) {
+	for _, l := range r.ledgers {
+		r.w.operator.want(&task{
+			what: fmt.Sprintf("volume %d rests: %t", l.vol, off),
+			done: func(s *membership.State) bool { return s.Volume(l.vol) == nil || s.Volume(l.vol).Resting() == off },
+			next: func(s *membership.State) wire.AdminRequest {
+				epoch := s.Volume(l.vol).Data.Epoch
+				return proposal("handoff", &membership.Handoff{Vol: l.vol, Epoch: epoch, Rest: off})
+			},
+		})
+	}
+}
+
+func (r *restorer) startMachines() {
+	w := r.w
+	for i, h := range r.order {
+		h.start()
+		for _, o := range r.order[:i] {
+			w.peers.setCut(h.index, o.index, false)
+			w.peers.setCut(o.index, h.index, false)
+		}
+		if i >= len(r.order)/2 && i < len(r.order)-1 { // a majority is up
+			w.sleep(r.gapNs / 2)
+			r.switchSite(false)
+			w.sleep(r.gapNs / 2)
+		}
+	}
+	w.note("all machines are back")
+}
+
+// fork starts the machines after a restore that may begin a second history. The usual checks assume
+// a single one, so they end here, and only the ledgers judge the rest.
+func (r *restorer) fork() {
+	w := r.w
+	w.history.judge()
+	w.history.rolledBack, w.forked = true, true
+	restoredNs, metNs := w.sched.nowNs, forever
+	for _, l := range r.ledgers {
+		evident := r.evidence(l.vol)
+		l.required = func(e *ledgerEntry) bool {
+			if r.predatesImages(e) {
+				return true
+			}
+			return w.sched.nowNs >= metNs && (e.sentNs > restoredNs || (e.ackedNs <= restoredNs && evident(e)))
+		}
+	}
+	r.startMachines()
+	metNs = w.sched.nowNs + meetNs
+	w.sleep(meetNs)
+}
+
+func (r *restorer) predatesImages(e *ledgerEntry) bool { return e.ackedNs < r.images[0].takenNs }
+
+// evidence returns a test for the writes that some disk or Raft log still knows to be committed.
+func (r *restorer) evidence(vol raid.VolumeID) func(*ledgerEntry) bool {
+	var commit raid.Seq
+	var recordedUntilNs int64
+	for _, h := range r.w.hosts {
+		for _, d := range h.disks {
+			commit = max(commit, d.durableCommit(vol))
+		}
+		oldLog := slices.ContainsFunc(r.images, func(x *machineImage) bool { return x.host == h && x.system != nil })
+		switch {
+		case oldLog:
+		case r.outage == siteOff:
+			recordedUntilNs = r.failedNs
+		case r.aged:
+			recordedUntilNs = r.failedNs - recordedNs
+		}
+	}
+	r.w.note("volume %d: disks prove commit point %d, and logs the writes until %.3f s",
+		vol, commit, float64(recordedUntilNs)/1e9)
+	return func(e *ledgerEntry) bool { return e.commit <= commit || e.ackedNs <= recordedUntilNs }
+}
+
+// reinstall gives a machine an empty system disk, and lets it replace its node.
+func (r *restorer) reinstall(h *host) {
+	w := r.w
+	h.halt(true)
+	join := membership.NodeJoin{Name: fmt.Sprint("n", h.index+1), Key: membership.UUID{'r', byte(w.procs)},
+		Witness: h.witness, Node: w.nodeInfo(h.index), Secret: membership.Hash{'r', byte(w.procs)}}
+	var successor raid.NodeID
+	w.operator.want(&task{
+		what: join.Name + " is reinstalled",
+		done: func(s *membership.State) bool {
+			if n := s.NodeNamed(join.Name); n != nil && n.Key == join.Key {
+				successor = n.ID
+			}
+			return successor != 0
+		},
+		next: func(s *membership.State) wire.AdminRequest {
+			old := s.NodeNamed(join.Name)
+			if old == nil || s.Invited(join.Secret, 0) != nil {
+				invite := membership.Invite{Secret: join.Secret, UntilMs: 1}
+				return proposal("node_invite", &membership.NodeInvite{Invite: invite})
+			}
+			c := &membership.NodeReplace{Old: membership.NodeTerm{Node: old.ID, Term: old.Term}, Join: join}
+			c.Confirmed = old.ID
+			for _, d := range h.disks {
+				c.Disks = append(c.Disks, membership.ClaimedDisk{UUID: d.uuid})
+			}
+			return wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Command: c}
+		},
+	})
+	w.await(join.Name+" has a successor", 30*second, func() bool { return successor != 0 })
+	w.count.hit("machine reinstalled")
+	h.directory = directory{node: successor, cluster: w.cluster, log: raftlog.NewMemory()}
+	h.start()
+}
+
+// judged reports whether the checks that assume a single history apply to a process.
+func (p *process) judged() bool { return p.current() && !p.w.forked }
