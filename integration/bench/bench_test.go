@@ -11,7 +11,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -160,27 +159,6 @@ func TestNothingToMeasure(t *testing.T) {
 	}
 }
 
-func TestFioReport(t *testing.T) {
-	const text = `rbd engine: a complaint
-{"jobs":[{"read":{"total_ios":0,"iops":0,"bw_bytes":0,"clat_ns":{"mean":0,"max":0}},
- "write":{"total_ios":1000,"iops":500.0,"bw_bytes":2048000,"clat_ns":{"mean":2000000,"max":9000000,
- "percentile":{"50.000000":1900000,"90.000000":2500000,"99.000000":4000000,"99.900000":8000000}}},"usr_cpu":10.0,"sys_cpu":5.0}]}`
-	r, err := readFio([]byte(text), 4*time.Second, 3*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := bench.Result{Initiators: 1, Volumes: 1, Ops: 1000, Writes: 1000, IOPS: 500, MBps: 2.048, ClientUsPerIO: 300, TargetUsPerIO: 1500,
-		Latency: bench.Latency{Mean: 2000, P50: 1900, P90: 2500, P99: 4000, P999: 8000, Max: 9000}}
-	if !reflect.DeepEqual(*r, want) {
-		t.Errorf("%+v\nwant %+v", *r, want)
-	}
-	for _, bad := range []string{"", "no JSON", `{"jobs":[]}`, `{"jobs":[{"read":{"total_ios":0}}]}`} {
-		if r, err := readFio([]byte(bad), time.Second, time.Second); err == nil {
-			t.Errorf("%q is %+v", bad, r)
-		}
-	}
-}
-
 func TestNumbers(t *testing.T) {
 	for v, want := range map[float64]string{0: "0.00", 1.5: "1.50", 12.34: "12.3", 123.4: "123", 1234: "1,234", 1234567: "1,234,567", 999.6: "1,000"} {
 		if got := number(v); got != want {
@@ -227,7 +205,7 @@ func TestAutogroup(t *testing.T) {
 }
 
 func TestPictureIsWellFormed(t *testing.T) {
-	measured := len(targetsBenchmark.defaultRows) * len(loads)
+	measured := len(allRows) * len(loads)
 	for want, tab := range map[int]*record{measured: targetsRecord(), 0: {}} {
 		dec := xml.NewDecoder(strings.NewReader(string(picture(tab))))
 		bars := 0

@@ -1,19 +1,15 @@
 package main
 
-import (
-	"fmt"
-	"math"
-)
+import "fmt"
 
-// timesCeph lists the wanted multiples of Ceph's rates. In a run without Ceph, its rate is
-// estimated from that run's ceiling. share is the part of the ceiling that Ceph 16.2 reached
-// on two shared cores.
-var timesCeph = []struct {
-	load         string
-	times, share float64
+// ofCeiling lists the wanted rates, as multiples of each load's ceiling. Deep queues of writes can
+// exceed the disk's rate, because they share journal writes.
+var ofCeiling = []struct {
+	load  string
+	least float64
 }{
-	{"w1", 6, 0.049}, {"w16", 20, 0.034}, {"w64", 40, 0.047}, {"sw", 2, 0.32},
-	{"r1", 24, 0.037}, {"r16", 30, 0.026}, {"r64", 27, 0.039}, {"sr", 2, 0.75},
+	{"w1", 0.294}, {"w16", 0.68}, {"w64", 1.88}, {"sw", 0.64},
+	{"r1", 0.888}, {"r16", 0.78}, {"r64", 1.053}, {"sr", 1.5},
 }
 
 // ceiling returns the rate of what limits a load: the disk for writes, and the network for reads.
@@ -30,15 +26,11 @@ const ofWire = 0.75
 
 // targetGoals judges the benchmark "targets". Each goal is a ratio within one run.
 func targetGoals(r *record) (goals []goal) {
-	for _, c := range timesCeph {
+	for _, c := range ofCeiling {
 		l := findLoad(c.load)
-		ceph, source := r.get(l.title, rowCeph, figIOPS), "in this run"
-		if math.IsNaN(ceph) {
-			limit, name := l.ceiling(r)
-			ceph, source = c.share*limit, "as estimated from "+name
-		}
-		goals = append(goals, atLeast(c.times, r.get(l.title, row21, figIOPS)/ceph, "x",
-			fmt.Sprintf("%s: %s, %g times Ceph's rate %s", row21, l.title, c.times, source)))
+		limit, name := l.ceiling(r)
+		goals = append(goals, atLeast(c.least, r.get(l.title, row21, figIOPS)/limit, "x",
+			fmt.Sprintf("%s: %s, relative to %s", row21, l.title, name)))
 	}
 	share := func(row, reference, load string, least float64) goal {
 		l := findLoad(load)

@@ -13,11 +13,11 @@ func (r *record) set(table, row, figure string, v float64) {
 	r.find(table, row, figure).Values = []float64{v}
 }
 
-// targetsRecord holds everything but Ceph, and meets all goals.
+// targetsRecord meets all goals.
 func targetsRecord() *record {
 	r := &record{}
 	for _, l := range loads {
-		for _, row := range targetsBenchmark.defaultRows {
+		for _, row := range allRows {
 			r.addRun(l.title, row, &bench.Result{IOPS: 100_000, MBps: 2000, TargetUsPerIO: 4,
 				Latency: bench.Latency{P50: 100, P999: 300}})
 		}
@@ -105,11 +105,10 @@ func checkGoals(t *testing.T, good func() *record, judge func(*record) []goal, b
 
 func TestTargetGoals(t *testing.T) {
 	checkGoals(t, targetsRecord, targetGoals, []boundary{
-		{"write, qd 1, 6 times .* from the disk", "w1", row21, figIOPS, 14_701, 14_699},
-		{"write, qd 16, 20 times", "w16", row21, figIOPS, 34_001, 33_999},
-		{"write, qd 16, 20 times .* this run", "w16", rowCeph, figIOPS, 5000, 5001},
-		{"write, qd 64, 40 times", "w64", row21, figIOPS, 94_001, 93_999},
-		{"memory, qd 16, 30 times .* null target", "r16", row21, figIOPS, 78_001, 77_999},
+		{"write, qd 1, relative to the disk", "w1", row21, figIOPS, 14_701, 14_699},
+		{"write, qd 16, relative to the disk", "w16", row21, figIOPS, 34_001, 33_999},
+		{"write, qd 64, relative to the disk", "w64", row21, figIOPS, 94_001, 93_999},
+		{"1: 4 KiB.*memory, qd 16, relative to the null", "r16", row21, figIOPS, 78_001, 77_999},
 		{"sequential write", "sw", row21, figIOPS, 32_001, 31_999},
 		{"sequential read", "sr", row21, figIOPS, 150_000, 149_999},
 		{"repeated stream", loadRepeated, row21, figRead, 1.1, 1.11},

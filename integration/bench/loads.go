@@ -89,12 +89,12 @@ func (l *load) rate() string {
 	return figIOPS
 }
 
-// appliesTo reports whether a row is measured under this load. Ceph's caches cannot be emptied.
+// appliesTo reports whether a row is measured under this load.
 func (l *load) appliesTo(row string) bool {
 	if l.name == loadRepeated && row == row10 { // it needs a second node
 		return false
 	}
-	return !l.cold || !slices.Contains([]string{rowNull, rowVblade, rowCeph, rowCeph3x, rowRAM}, row)
+	return !l.cold || !slices.Contains([]string{rowNull, rowVblade, rowRAM}, row)
 }
 
 // args returns the arguments of `clade bench`.

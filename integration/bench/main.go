@@ -1,6 +1,6 @@
 // Command bench runs Clade's end-to-end benchmarks in network namespaces:
 //
-//	bench [targets]   Clade against a null target, vblade, Ceph and the disk (targets.go)
+//	bench [targets]   Clade against a null target, vblade and the disk (targets.go)
 //	bench scale       more volumes, nodes and initiators; takeover and resync (scale.go)
 //	bench sustained   what snapshots and thin volumes cost in long runs of writes (sustained.go)
 //	bench compare     two builds of Clade by turns (compare.go)

@@ -20,8 +20,7 @@ const (
 	ink         = "#808890"
 )
 
-var rowColours = map[string]string{rowNull: "#8f8f8f", rowVblade: "#c2573b", rowCeph: "#b08a2e", rowCeph3x: "#b08a2e",
-	rowRAM: "#7a5cc2"}
+var rowColours = map[string]string{rowNull: "#8f8f8f", rowVblade: "#c2573b", rowRAM: "#7a5cc2"}
 
 const cladeColour = "#3b8ec2"
 

@@ -84,8 +84,7 @@ func (r *record) addRun(table, row string, res *bench.Result) {
 	add(figOthers, res.Others)
 }
 
-// known turns zero into "not measured". fio reports fewer figures than `clade bench`, and the
-// kernel counts CPU time in steps of 10 ms.
+// known turns zero into "not measured". The kernel counts CPU time in steps of 10 ms.
 func known(v float64) float64 { return cmp.Or(v, math.NaN()) }
 
 // get returns the median of a cell.

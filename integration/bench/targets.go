@@ -10,8 +10,6 @@ import (
 const (
 	rowNull    = "null (wire alone)"
 	rowVblade  = "vblade on tmpfs"
-	rowCeph    = "Ceph RBD"
-	rowCeph3x  = "Ceph RBD 3 copies"
 	rowRAM     = "Clade 1+0 on tmpfs"
 	row10      = "Clade 1+0"
 	row11      = "Clade 1+1"
@@ -23,12 +21,11 @@ const (
 
 var (
 	cladeRows = []string{rowRAM, row10, row11, row21, row21Small, row12, row42} // all but the first on disk
-	allRows   = append([]string{rowNull, rowVblade, rowCeph, rowCeph3x}, cladeRows...)
+	allRows   = append([]string{rowNull, rowVblade}, cladeRows...)
 )
 
 var targetsBenchmark = benchmark{title: "Clade and other targets", each: 2 * time.Second, rounds: 2,
-	rows: allRows, defaultRows: append([]string{rowNull, rowVblade}, cladeRows...), loads: loadNames(),
-	measure: (*bencher).measureTargets, goals: targetGoals}
+	rows: allRows, loads: loadNames(), measure: (*bencher).measureTargets, goals: targetGoals}
 
 // measureTargets measures the targets in memory by turns, so that a disturbance affects them all,
 // and then the others one by one. The disk itself is measured before and after.
@@ -41,11 +38,6 @@ func (b *bencher) measureTargets(ctx context.Context) {
 	}
 	measureDisk((b.rounds + 1) / 2)
 	b.measureRows(ctx, rowNull, rowVblade, rowRAM)
-	for _, row := range []string{rowCeph, rowCeph3x} {
-		if b.wants(row) {
-			b.ok(b.measureCeph(ctx, row))
-		}
-	}
 	for _, row := range onDisk {
 		b.measureRows(ctx, row)
 	}
@@ -102,7 +94,6 @@ func (r *record) addRatios() {
 		for _, row := range allRows {
 			r.add(l.title, row, "of the wire", r.ratio(l.title, row, rowNull, figIOPS))
 			r.add(l.title, row, "of vblade", r.ratio(l.title, row, rowVblade, figIOPS))
-			r.add(l.title, row, "of Ceph", r.ratio(l.title, row, rowCeph, figIOPS))
 			if row != rowNull && row != rowVblade && row != rowRAM {
 				r.add(l.title, row, "of the disk", r.get(l.title, row, figIOPS)/limit)
 			}

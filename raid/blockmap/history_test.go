@@ -16,7 +16,7 @@ import (
 // writes, hits unwritable blocks and crashes. After each crash the checker reads only committed
 // blocks, as the next owner would. The live volume must hold the newest value that was acknowledged
 // or read. Each snapshot must be a point-in-time image that never changes. Exactly the referenced
-// blocks must be allocated. docs/model has the same test without this code.
+// blocks must be allocated.
 
 var (
 	seedFlag = flag.Int64("seed", -1, "run this history alone")
