@@ -22,6 +22,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 var (
@@ -104,11 +105,10 @@ func makeBucket(t *testing.T, locking bool) (Config, *bucket) {
 	must(t, err)
 	b, err := newBucket(c)
 	must(t, err)
-	for start := time.Now(); time.Since(start) < 2*time.Minute; time.Sleep(100 * time.Millisecond) {
-		if _, err := b.s3.ListBuckets(t.Context()); err == nil {
-			break
-		}
-	}
+	wait.NoError(t, func() error {
+		_, err := b.s3.ListBuckets(t.Context())
+		return err
+	})
 	must(t, b.s3.MakeBucket(t.Context(), b.name, minio.MakeBucketOptions{ObjectLocking: locking}))
 	return c, b
 }

@@ -94,7 +94,7 @@ func TestPackageKeepsData(t *testing.T) {
 	same("after root has run the node")
 	m.run(`[ "$(stat -c %U /var/lib/clade/disks.json)" = clade ]`)
 
-	m.run(`apt-get remove -yq clade; ! pgrep clade; test -s /var/lib/clade/node.json`)
+	m.run(`apt-get remove -yq clade; ! pgrep clade || exit 1; test -s /var/lib/clade/node.json`)
 	if out := m.run("apt-get purge -yq clade; test -s /var/lib/clade/node.json"); !strings.Contains(out, "keep their data") {
 		t.Errorf("the purge does not say what stays:\n%s", out)
 	}

@@ -28,7 +28,9 @@ func (i *installed) recipes() {
 	i.t.Helper()
 	i.sh(`set -e # a volume group of one host is left alone by another, which has another name
 host() { echo "global { system_id_source=lvmlocal } local { system_id=$1 }"; }
-vgcreate --config "$(host a)" own /dev/etherd/e7.3; ! vgremove -f --config "$(host b)" own; ! vgchange -ay --config "$(host b)" own
+vgcreate --config "$(host a)" own /dev/etherd/e7.3
+! vgremove -f --config "$(host b)" own || exit 1
+! vgchange -ay --config "$(host b)" own || exit 1
 vgremove -f --config "$(host a)" own`)
 	i.sh(`set -e # a backup that is one moment's
 mount /dev/etherd/e7.1 /mnt; echo before > /mnt/file; fsfreeze -f /mnt

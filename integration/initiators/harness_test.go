@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"clade/integration/need"
+	"clade/integration/wait"
 )
 
 // program is the clade binary.
@@ -103,15 +104,10 @@ func conformance(t testing.TB, netns, nic, volume string, args ...string) ([]res
 // awaitVolume waits until e7.1 answers on an interface: a target that was just started may not listen yet.
 func awaitVolume(t testing.TB, netns, nic string) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); ; {
-		out, err := exec.Command("ip", "netns", "exec", netns, program, "initiator", "discover", "-i", nic, "e7.1").CombinedOutput() // it waits for a second
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("e7.1 does not answer: %v\n%s", err, out)
-		}
-	}
+	wait.Until(t, "e7.1 answers", func() bool {
+		cmd := exec.Command("ip", "netns", "exec", netns, program, "initiator", "discover", "-i", nic, "e7.1")
+		return cmd.Run() == nil
+	})
 }
 
 // checkNames lists the suite.

@@ -27,8 +27,8 @@ type options struct {
 	budget            time.Duration
 }
 
-// defaultTargets only compute, or write to temporary files, so their mutants cannot harm the machine.
-var defaultTargets = []string{"./aoe", "./raid/...", "./store", "./membership/...", "./cluster/core/..."}
+// defaultTargets have mutants that cannot harm the machine.
+var defaultTargets = []string{"./aoe", "./raid/...", "./membership/...", "./cluster/core/..."}
 
 func main() {
 	var o options
@@ -93,7 +93,8 @@ func mutate(o options, out io.Writer) (err error) {
 			fmt.Fprintf(out, "%s  [survived %d of %d tests]\n", m, ran, len(s.reaching[m.id]))
 		}
 	}
-	fmt.Fprintf(out, "caught %d of %d mutants (%d%%); %d exist\n", total, len(mutants), 100*total/len(mutants), len(all))
+	fmt.Fprintf(out, "caught %d of %d mutants (%d%%); %d exist\n",
+		total, len(mutants), 100*total/len(mutants), len(all))
 	return nil
 }
 
