@@ -10,6 +10,7 @@
 //	Status  what runs, who owns what
 //	Fault   kill, stop, cut, heal, power loss
 //	CutLink, DelayLink, JumpClock  faults between connected labs (Spec.Connect), and of clocks
+//	TakeImages, RestoreImages  machines that go back in time
 //	OpenHost  initiators inside the lab, as a library
 //
 // # What belongs to a lab

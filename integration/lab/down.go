@@ -59,7 +59,8 @@ func (l *Lab) removeFiles(i int) error {
 	if err := l.unmountSmall(i); err != nil {
 		return err
 	}
-	if err := errors.Join(os.RemoveAll(dir), os.RemoveAll(l.speedPath(l.Nodes[i].Name))); err != nil {
+	err := errors.Join(os.RemoveAll(dir), os.RemoveAll(l.speedPath(l.Nodes[i].Name)), os.RemoveAll(l.imageDir(i)))
+	if err != nil {
 		return fmt.Errorf("lab: %w", err)
 	}
 	return nil

@@ -140,6 +140,14 @@ func (l *Lab) killWorker(i int) error {
 	return l.signal(n.Name, worker, unix.SIGKILL)
 }
 
+// endRunning cuts the power of those of the nodes that run.
+func (l *Lab) endRunning(nodes []int) error {
+	return l.endAtOnce(slices.DeleteFunc(slices.Clone(nodes), func(i int) bool {
+		n, err := l.Running(l.Nodes[i].Name)
+		return err == nil && n == 0
+	}))
+}
+
 func (l *Lab) endAtOnce(hit []int) error {
 	// All are stopped first: a guardian must not tell of a death that it would not have survived, and no node may go on while
 	// the next one is looked for.

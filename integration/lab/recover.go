@@ -14,15 +14,7 @@ import (
 
 // LoseDirectories ends all nodes at once, as when power fails, and deletes the data directories of some of them for good. Disks stay.
 func (l *Lab) LoseDirectories(nodes ...string) error {
-	var all []int
-	for i := range l.Nodes {
-		if n, err := l.Running(l.Nodes[i].Name); err != nil {
-			return err
-		} else if n > 0 {
-			all = append(all, i)
-		}
-	}
-	if err := l.endAtOnce(all); err != nil {
+	if err := l.endRunning(Named(l.Nodes, AllNodes)); err != nil {
 		return err
 	}
 	for _, name := range nodes {
@@ -49,7 +41,8 @@ func (l *Lab) loseDirectory(name string) error {
 
 // Recover founds the cluster anew on a node, with the remains of the others, as
 // docs/operate/recovery.md describes, and starts all nodes. It returns the commands that it used.
-func (l *Lab) Recover(ctx context.Context, at string) (typed []string, err error) {
+// The flags are for that node's command.
+func (l *Lab) Recover(ctx context.Context, at string, flags ...string) (typed []string, err error) {
 	first, err := l.index(at)
 	if err != nil {
 		return nil, err
@@ -60,6 +53,7 @@ func (l *Lab) Recover(ctx context.Context, at string) (typed []string, err error
 		args := append([]string{"recover"}, l.via(l.Nodes[i].Name)...)
 		if i == first {
 			args = append(args, "--confirm", l.Spec.Name, "--token", token)
+			args = append(args, flags...)
 		} else {
 			args = append(args, "--with", l.clusterAddr(first), "--token", token)
 		}

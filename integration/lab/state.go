@@ -201,7 +201,8 @@ func clearDir(spec Spec) ([]fs.DirEntry, error) {
 		if !nameForm.MatchString(old.Nodes[i].Name) {
 			return nil, fmt.Errorf("%s names a node %q", filepath.Join(spec.Dir, stateFileName), old.Nodes[i].Name)
 		}
-		if err := os.RemoveAll(filepath.Join(spec.Dir, old.Nodes[i].Name)); err != nil {
+		dir := filepath.Join(spec.Dir, old.Nodes[i].Name)
+		if err := errors.Join(os.RemoveAll(dir), os.RemoveAll(dir+machineImageSuffix)); err != nil {
 			return nil, err
 		}
 	}

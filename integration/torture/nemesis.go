@@ -21,6 +21,8 @@ type nemesis struct {
 	lab *lab.Lab
 	log func(format string, args ...any)
 	hit map[string]bool // machines that are hurt now
+
+	tolerated int // how many machines the volumes may lose
 }
 
 // struck is an act with the node or machine that it hit, "all" for all.
@@ -135,6 +137,8 @@ func (n *nemesis) begin(ctx context.Context, s struck) error {
 		return l.SlowCluster(s.node, 100e6)
 	case DiskFull:
 		return l.Fill(s.node)
+	case Restore, RestoreAfterOutage:
+		return n.restore(ctx, s.act)
 	case LoseMost:
 		return l.LoseDirectories(n.most(s)...)
 	}
@@ -225,6 +229,10 @@ func (n *nemesis) end(ctx context.Context, s struck) error {
 			}
 		}
 		return l.Do(lab.FaultRestart, s.node)
+	case Restore:
+		return l.Do(lab.FaultRestart, lab.AllNodes)
+	case RestoreAfterOutage:
+		return n.startRestoredFirst(ctx, s.act)
 	case LoseMost:
 		_, err := l.Recover(ctx, l.Nodes[s.number%l.Spec.Nodes].Name)
 		return err

@@ -40,6 +40,9 @@ const (
 	CapDisks     Kind = "disks fall to 100 IOPS"
 	SlowLog      Kind = "slow data directories"
 	SlowCluster  Kind = "cluster link falls to 100 Mbit/s"
+
+	Restore            Kind = "image restored"
+	RestoreAfterOutage Kind = "power loss of all, image restored"
 )
 
 // trait says what a kind does to the budget of nodes that may be out.
@@ -60,7 +63,7 @@ var traits = []trait{
 	{CapDisks, 4, false, false}, {SlowLog, 2, false, false}, {SlowCluster, 2, true, false},
 }
 
-// Kinds lists all kinds.
+// Kinds lists the kinds that every run may draw.
 func Kinds() []Kind {
 	var out []Kind
 	for i := range traits {
@@ -112,9 +115,9 @@ const (
 )
 
 // newPlan returns the plan for a lab whose volumes bear the loss of m nodes.
-func newPlan(seed uint64, spec lab.Spec, m int) *plan {
+func newPlan(seed uint64, spec lab.Spec, m int, further ...trait) *plan {
 	p := &plan{rnd: rand.New(rand.NewPCG(seed, 0x746f7274757265)), spec: spec, m: m}
-	for _, t := range traits {
+	for _, t := range slices.Concat(traits, further) {
 		switch {
 		case t.kind == CutSANPath && spec.SANPaths < 2, t.kind == DiskFull && spec.SmallFS == 0, t.out && m < 1,
 			(t.kind == DiskReads || t.kind == DiskWrites) && !spec.DiskFaults, t.kind == CutHosts && !spec.NVMe,

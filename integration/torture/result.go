@@ -27,6 +27,7 @@ type Result struct {
 	SANPaths       int         `json:"san_paths"`
 	BlockDevices   bool        `json:"block_devices"`
 	NVMe           bool        `json:"nvme,omitempty"`
+	Restores       bool        `json:"restores,omitempty"`
 	Seed           uint64      `json:"seed"`
 	DurationMs     int64       `json:"duration_ms"`
 	Counts         Counts      `json:"operations"`

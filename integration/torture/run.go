@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ type Config struct {
 	CheckEvents bool
 	// Snapshots takes, clones, verifies and deletes snapshots of one loaded volume.
 	Snapshots bool
+	// Restores adds faults that restore machines from images.
+	Restores bool
 	// Tell, if not nil, is called from time to time with the progress of the run. It must not block.
 	Tell func(Progress)
 }
@@ -136,7 +139,7 @@ func newRun(cfg Config) (*run, error) {
 	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{},
 		switches: map[string]float64{}}
 	r.result = &Result{Shape: Shape(*s), Nodes: s.Nodes, Witnesses: s.Witnesses, Layout: s.Layout, SANPaths: s.SANPaths,
-		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, NVMe: s.NVMe, Seed: cfg.Seed}
+		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, NVMe: s.NVMe, Restores: cfg.Restores, Seed: cfg.Seed}
 	layout, ok := raid.ParseLayout(s.Layout)
 	if !ok {
 		return nil, fmt.Errorf("torture: layout %q: write k+m, as in 2+1", s.Layout)
@@ -144,7 +147,11 @@ func newRun(cfg Config) (*run, error) {
 	if s.Nodes <= s.PerMachine && s.PerMachine > 1 {
 		return nil, &lab.UsageError{Err: fmt.Errorf("--nodes %d with --per-machine %d is one machine, and torture kills machines", s.Nodes, s.PerMachine)}
 	}
-	r.plan = newPlan(cfg.Seed, *s, layout.M)
+	var further []trait
+	if cfg.Restores {
+		further = restoreTraits
+	}
+	r.plan = newPlan(cfg.Seed, *s, layout.M, further...)
 	return r, nil
 }
 
@@ -176,7 +183,7 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 		return err
 	}
 	r.meter, r.began = newMeter(), time.Now()
-	r.nemesis = &nemesis{lab: r.lab, log: r.say, hit: map[string]bool{}}
+	r.nemesis = &nemesis{lab: r.lab, log: r.say, hit: map[string]bool{}, tolerated: r.plan.m}
 
 	calm, end := context.WithCancel(ctx) // of the load: it ends when the last fault is healed
 	defer end()
@@ -274,6 +281,12 @@ func (r *run) round(ctx context.Context, rd round) {
 		defer r.cloning.Unlock()
 		if err := retry(ctx, "wait for metadata backups", r.lab.AwaitCopies); err != nil && ctx.Err() == nil {
 			r.violation("the metadata is not backed up", err, nil)
+			return
+		}
+	}
+	if slices.Contains(restoreTraits, rd.acts[0].trait) {
+		if err := r.takeImages(ctx, rd.acts[0]); err != nil && ctx.Err() == nil {
+			r.violation("taking an image failed", err, nil)
 			return
 		}
 	}

@@ -303,6 +303,10 @@ a stands for all nodes of the first rack.
                       0s ends it
   powerloss           SIGKILL of all its processes; with --volatile-cache (lab up) its
                       disks also lose unsynced data
+  image NODE[,NODE]   copy its data directory and disks, as a hypervisor's snapshot does
+  restore NODE[,NODE] cut its power, and restore its last image; it stays off until
+                      restart. restore-system restores only the data directory, and
+                      restore-disks only the disks
   clock-ahead NODE TIME, clock-behind NODE TIME
                       shift its wall clock, as in 1y; 0s corrects it. The clock of
                       this machine is not changed

@@ -46,6 +46,16 @@ var siteFaults = map[string]siteFault{
 		}
 		return l.SlowCluster(args[0], rate)
 	}},
+	"image": {"clade lab fault image NODE[,NODE]", 1, func(l *lab.Lab, args []string) error {
+		return l.TakeImages(strings.Split(args[0], ",")...)
+	}},
+	"restore":        {"clade lab fault restore NODE[,NODE]", 1, restore(lab.WholeMachine)},
+	"restore-system": {"clade lab fault restore-system NODE[,NODE]", 1, restore(lab.SystemDisk)},
+	"restore-disks":  {"clade lab fault restore-disks NODE[,NODE]", 1, restore(lab.DataDisks)},
+}
+
+func restore(part lab.ImagePart) func(*lab.Lab, []string) error {
+	return func(l *lab.Lab, args []string) error { return l.RestoreImages(part, strings.Split(args[0], ",")...) }
 }
 
 func capDisks(l *lab.Lab, args []string) error {

@@ -33,6 +33,7 @@ type tortureOptions struct {
 	sanPaths   int
 	block      bool
 	nvme       bool
+	restores   bool
 	seed       uint64
 	svg, keep  string
 	hardware   lab.Spec
@@ -79,6 +80,7 @@ witness, and 2+1 on block devices; --minutes is the time for all of them togethe
 	f.IntVar(&t.sanPaths, "san-paths", 2, "SAN switches, and interfaces of each node")
 	f.BoolVar(&t.block, "block-devices", false, "disks are loop devices (with --layout)")
 	f.BoolVar(&t.nvme, "nvme", false, "NVMe/TCP hosts share the loaded volumes with the AoE initiators")
+	f.BoolVar(&t.restores, "restores", false, "also restore machines from images")
 	t.hardware.HardwareFlags(f)
 	f.Uint64Var(&t.seed, "seed", 0, "seed of the fault plan (default: random)")
 	f.StringVar(&t.svg, "svg", "", "write a picture of throughput and faults to this file")
@@ -132,7 +134,7 @@ func (o *labOptions) torture(ctx context.Context, cmd *cobra.Command, t *torture
 		s.NVMe = t.nvme
 		s.Name = fmt.Sprintf("torture-%d", os.Getpid())
 		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell, CheckEvents: true,
-			Snapshots: true}
+			Snapshots: true, Restores: t.restores}
 		if t.keep != "" {
 			cfg.KeepDir = fmt.Sprintf("%s/%d-%s", t.keep, i+1, torture.Shape(s))
 		}
@@ -217,6 +219,9 @@ func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 	}
 	if r.PerMachine > 1 {
 		rerun += fmt.Sprintf(" --per-machine %d", r.PerMachine)
+	}
+	if r.Restores {
+		rerun += " --restores"
 	}
 	if r.NVMe {
 		rerun += " --nvme"
