@@ -6,7 +6,6 @@ package resolve
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"net"
 	"net/netip"
@@ -73,7 +72,13 @@ func (r *resolver) remember(host string, addresses []netip.Addr) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.answers, host)
-	if len(addresses) > 0 && len(r.answers) < answersMax {
+	for other := range r.answers { // deleted names must not keep new ones out
+		if len(r.answers) < answersMax {
+			break
+		}
+		delete(r.answers, other)
+	}
+	if len(addresses) > 0 {
 		r.answers[host] = addresses
 	}
 }
@@ -92,7 +97,7 @@ func Lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	}
 	select {
 	case <-l.done:
-		if l.err == nil || notFound(l.err) || previous == nil {
+		if l.err == nil || previous == nil {
 			return l.found, l.err
 		}
 	case <-slow:
@@ -121,17 +126,13 @@ func (r *resolver) run(host string, l *lookup) {
 	for i := range l.found {
 		l.found[i] = l.found[i].Unmap()
 	}
-	if l.err == nil || notFound(l.err) { // a deleted name's address may belong to another machine by now
+	// Not even "no such host" erases an answer: with a search domain, an outage is reported as that.
+	if l.err == nil {
 		r.remember(host, l.found)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.running, host)
-}
-
-func notFound(err error) bool {
-	failure, ok := errors.AsType[*net.DNSError](err)
-	return ok && failure.IsNotFound
 }
 
 // splitName splits host:port, and reports whether the host is a name.

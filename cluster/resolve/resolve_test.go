@@ -54,8 +54,9 @@ func TestASlowOrDeadNameServer(t *testing.T) {
 			{fakeSystem{answer: "10.0.0.3", delay: 5 * time.Second}, "[10.0.0.2]", freshWait},
 			{fakeSystem{err: dead, delay: 10 * time.Second}, "[10.0.0.3]", freshWait},
 			{fakeSystem{err: dead}, "[10.0.0.3]", 0},
-			{fakeSystem{err: &net.DNSError{IsNotFound: true}}, "[]", 0},
-			{fakeSystem{err: dead}, "[]", 0},
+			{fakeSystem{err: &net.DNSError{IsNotFound: true}}, "[10.0.0.3]", 0},
+			{fakeSystem{err: dead}, "[10.0.0.3]", 0},
+			{fakeSystem{answer: "10.0.0.4"}, "[10.0.0.4]", 0},
 		} {
 			*f = step.server
 			began := time.Now()
@@ -123,5 +124,15 @@ func TestOwnAddress(t *testing.T) {
 		if got := fmt.Sprint(Own(t.Context(), "n1:1", step.use)); !strings.Contains(got, step.want) {
 			t.Errorf("%+v: %s", step, got)
 		}
+	}
+}
+
+func TestOldNamesMakeWayForNewOnes(t *testing.T) {
+	fake(t)
+	for i := range answersMax + 1 {
+		system.remember(fmt.Sprint("n", i), []netip.Addr{placeholder})
+	}
+	if known := Known(); len(known) != answersMax || known[fmt.Sprint("n", answersMax)] == nil {
+		t.Errorf("%d names are known, or the newest is not", len(known))
 	}
 }
