@@ -26,6 +26,7 @@ var commands = byName(
 	core[NodeBoot]("node_boot"),
 	core[NodeMachine]("node_machine"),
 	core[NodeListeners]("node_listeners"),
+	core[NodeDuties]("node_duties"),
 	core[NodeStop]("node_stop"),
 	core[NodeDead]("node_dead"),
 	core[NodeRevoke]("node_revoke"),

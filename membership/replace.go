@@ -119,6 +119,7 @@ func (n *Node) inherit(old *Node) {
 	n.Machine, n.Clone = old.Machine, old.Clone
 	n.Rack, n.NeedsRack = old.Rack, old.NeedsRack
 	n.NVMe = old.NVMe
+	n.LostDuties = old.Duties | old.LostDuties
 	n.Drains = old.Drains &^ drainOfStop
 	n.Draining = old.Draining && old.Drains != drainOfStop
 }

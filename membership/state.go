@@ -76,6 +76,9 @@ type Node struct {
 	Stop      StopRequest `json:"stop,omitzero"`       // this and the following: feature level 14
 	Blocked   bool        `json:"blocked,omitempty"`   // an operator has revoked its key
 	Successor raid.NodeID `json:"successor,omitempty"` // the node that has replaced it; 0: none
+
+	Duties     Duties `json:"duties,omitempty"`      // this and the following: feature level 15
+	LostDuties Duties `json:"lost_duties,omitempty"` // those of the node that it replaced, until it has them too
 }
 
 // DiskState says whether a disk can be used.

@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -52,7 +54,7 @@ func (m *mounted) watch(ctx context.Context) {
 	}
 }
 
-// follow installs the value in a file, and logs each new error.
+// follow installs the value in a file, and reports each new error.
 func (m *mounted) follow(ctx context.Context, action, path string, parse func(string) (membership.Mount, error)) {
 	if path == "" {
 		return
@@ -65,11 +67,14 @@ func (m *mounted) follow(ctx context.Context, action, path string, parse func(st
 	if err == nil {
 		err = m.propose(ctx, action, command)
 	}
+	key := strings.ReplaceAll(action, " ", "-")
 	if err == nil || ctx.Err() != nil {
 		delete(m.warned, action)
+		m.s.node.SetNotice(key, "", "")
 	} else if m.warned[action] != err.Error() {
 		m.warned[action] = err.Error()
 		m.s.log.Warn("cannot install a mounted secret", "action", action, "file", path, "err", err)
+		m.s.node.SetNotice(key, fmt.Sprintf("cannot %s: %v", action, err), "check "+path+"; the node keeps reading it")
 	}
 }
 

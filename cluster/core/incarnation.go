@@ -109,6 +109,7 @@ func (n *Node) beatAfter(ns int64) {
 		Sync: n.book.own.refresh(n.now, n.vols, n.front, &n.san), NoSpace: n.vols.noSpace(n.front),
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
+	hb.Duties, hb.Notices = m.Duties, m.Notices
 	hb.Violations = m.Violations[:min(len(m.Violations), violationsReported)]
 	if hb.Load != nil {
 		hb.Load.Log = n.lease.Log.Times(n.now)

@@ -18,6 +18,9 @@ type Machine struct {
 	Links    []wire.LinkReport // replaced, never changed
 
 	Saturation wire.Saturation // likewise
+	Notices    []wire.Notice   // likewise
+
+	Duties, Declined membership.Duties // see membership.NodeDuties
 
 	Violations []string // the violated invariants of this process, oldest first; only appended to
 
@@ -27,6 +30,7 @@ type Machine struct {
 
 	applied    uint64 // index of Raft's log at which the nodes were last counted
 	proposedNs int64  // when NodeMachine was last proposed
+	dutiesNs   int64  // when NodeDuties may be proposed again
 }
 
 // Machine returns what this node reports about its machine.
@@ -41,13 +45,18 @@ func (m *Machine) wallMs(nowNs int64) int64 {
 }
 
 // step tells the cluster on which machine this node runs, if it could not be told when the node got
-// its term. It also follows the number of nodes that share the machine's memory.
+// its term, and its duties. It also follows the number of nodes that share the machine's memory.
 func (m *Machine) step(out *outlet, fr *front.Front, term raid.Term, self membership.Machine) {
 	s := out.group.State()
 	if c := (membership.NodeMachine{Node: out.self, Term: term, Machine: self}); c.Due(s) &&
 		(m.proposedNs == 0 || out.now-m.proposedNs > 200*ms) {
 		m.proposedNs = out.now
 		out.proposeRepeated(new(c))
+	}
+	duties := membership.NodeDuties{Node: out.self, Term: term, Duties: m.Duties, Declined: m.Declined}
+	if out.now >= m.dutiesNs && duties.Due(s) {
+		m.dutiesNs = out.now + 200*ms
+		out.proposeRepeated(new(duties))
 	}
 	if len(m.CacheBytes) > 0 && m.applied != out.group.Applied() {
 		m.applied = out.group.Applied()

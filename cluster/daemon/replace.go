@@ -24,10 +24,11 @@ func predecessor(s *membership.State, name string) *mesh.Predecessor {
 	if n == nil || !s.Has(membership.CapReplace) {
 		return nil
 	}
-	out := &mesh.Predecessor{NVMe: n.NVMe}
+	out := &mesh.Predecessor{NVMe: n.NVMe, Duties: n.Duties | n.LostDuties}
 	for _, id := range s.DisksOf(n.ID) {
 		d := s.Disk(id)
-		out.Disks = append(out.Disks, mesh.KnownDisk{ID: id, UUID: d.UUID, Path: membership.LabelText(d.Label)})
+		out.Disks = append(out.Disks, mesh.KnownDisk{ID: id, UUID: d.UUID, Path: membership.LabelText(d.Label),
+			Serial: d.Hardware.Serial})
 	}
 	return out
 }

@@ -265,6 +265,7 @@ func (r *Runtime) newNode(caught bool) error {
 	if err == nil {
 		r.node.Machine().Settings = &wire.Settings{Lease: int64(t.Lease), Heartbeat: int64(t.Heartbeat), RaftTick: int64(t.RaftTick),
 			RaftHeartbeat: int64(t.RaftHeartbeat), Election: int64(t.Election), Spare: max(int64(r.cfg.Spare), 0)}
+		r.node.Machine().Duties, r.node.Machine().Declined = r.cfg.Duties(), r.cfg.Declined
 		r.node.Machine().CacheBytes = r.cfg.Caches()
 		r.node.Copied(clock.BootNs(), []uint64{}) // until the copies on the disks have been looked at, no answer may count on them
 	}

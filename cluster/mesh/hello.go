@@ -119,6 +119,8 @@ type Joined struct {
 type Predecessor struct {
 	Disks []KnownDisk          `json:"disks"`
 	NVMe  membership.Listeners `json:"nvme"`
+
+	Duties membership.Duties `json:"duties,omitempty"`
 }
 
 // KnownDisk identifies a disk of the cluster.
@@ -126,6 +128,8 @@ type KnownDisk struct {
 	ID   raid.DiskID     `json:"id"`
 	UUID membership.UUID `json:"uuid"`
 	Path string          `json:"path"` // when it was last attached
+
+	Serial string `json:"serial,omitempty"` // of its drive
 }
 
 // Replacement turns a join into the replacement of the node with the same name.

@@ -38,7 +38,7 @@ func (w *View) nvmeProblems(out *Status, due PathDeadlines) {
 	servers := 0
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
-		if n.Witness {
+		if n.Witness || w.replaced(n) {
 			continue
 		}
 		servers++

@@ -48,6 +48,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.strainProblems(out, w.linkProblems(out))
 	w.clockNotices(out)
 	w.settingNotices(out)
+	w.setupNotices(out)
 	w.sanProblems(out)
 	w.nvmeProblems(out, due)
 	w.diskProblems(out)

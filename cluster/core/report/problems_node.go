@@ -36,7 +36,7 @@ func (w *View) nodeProblems(out *Status) {
 	for i := range out.Nodes {
 		switch x := &out.Nodes[i]; {
 		case x.State == "up":
-		case w.State.Node(x.ID).Successor != 0:
+		case w.replaced(x):
 			out.add(nodeKey(x), "nothing: it is removed as soon as its successor runs and votes",
 				"node %s was replaced, and has yet to leave the cluster", x.Name)
 		case x.ID != out.Self && moved:
@@ -62,6 +62,12 @@ func (w *View) nodeProblems(out *Status) {
 	}
 }
 
+// replaced reports whether a node is only the placeholder that holds a vote for its successor.
+func (w *View) replaced(x *NodeStatus) bool {
+	row := w.State.Node(x.ID)
+	return row != nil && row.Successor != 0
+}
+
 // addressProblems reports running nodes with the same address. One of them has taken it while the
 // other was down, and no node can connect to that one.
 func (s *Status) addressProblems() {
@@ -81,6 +87,11 @@ func (s *Status) addressProblems() {
 
 // leaderProblems reports why there is no leader, and whether this node's new address may be why.
 func (w *View) leaderProblems(out *Status) (moved bool) {
+	if len(out.Nodes) == 0 {
+		out.add("quorum", "wait; if this lasts, check that a majority of the other nodes is up and can reach this one",
+			"this node has joined, but has not received the cluster metadata yet").urgent()
+		return false
+	}
 	there := w.countAnswering(out.Nodes)
 	if w.majorityAnswers(out.Nodes) {
 		w.electionProblem(out, there)
@@ -126,7 +137,7 @@ func (w *View) countAnswering(nodes []NodeStatus) int {
 func peersLine(s *Status) string {
 	var addrs []string
 	for _, x := range s.Nodes {
-		if x.ID != s.Self {
+		if x.ID != s.Self && x.Addr != "" {
 			port := x.Addr[strings.LastIndexByte(x.Addr, ':')+1:]
 			addrs = append(addrs, fmt.Sprintf("%q", "NEW-HOST-OF-"+x.Name+":"+port))
 		}

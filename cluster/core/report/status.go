@@ -99,6 +99,8 @@ type NodeStatus struct {
 	Release    string `json:"release,omitempty"` // release of its program; empty: not reported
 
 	PublicKey membership.PublicKey `json:"public_key,omitzero"` // key with which it proves its identity
+
+	NoAlerts bool `json:"-"` // it has no notify command, or its release does not report that
 }
 
 // DiskStatus is one disk.

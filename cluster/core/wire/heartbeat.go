@@ -42,6 +42,9 @@ type Heartbeat struct {
 	Shelves ShelvesReport `json:",omitzero"`
 
 	Violations []string `json:",omitempty"` // the first invariants that the process found violated
+
+	Duties  membership.Duties `json:",omitempty"`
+	Notices []Notice          `json:",omitempty"`
 }
 
 // Volume returns the report on a volume, or nil if there is none. h may be nil.

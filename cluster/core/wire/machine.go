@@ -19,3 +19,8 @@ type LinkReport struct {
 	MBs    uint32 `json:",omitempty"` // MB a second that the connection carries while it is busy, if that is little
 	Others uint32 `json:",omitempty"` // and what the node's other connections carry
 }
+
+// Notice is a flaw in a node's setup that only that node can detect. Status shows it on all nodes.
+type Notice struct {
+	Key, What, Do string
+}

@@ -130,18 +130,13 @@ func (n *notifier) list(which func(*knownProblem) bool) (out []report.Problem) {
 	return out
 }
 
-// speaks reports whether this node reports the cluster's problems: the leader does, and without one the first node that is up.
+// speaks reports whether this node reports the cluster's problems. Of the running nodes that have a
+// command, the leader does, or else the one with the lowest id.
 func speaks(s *report.Status) bool {
-	if s.Leader != 0 {
-		return s.Leader == s.Self
+	precedes := func(n report.NodeStatus) bool {
+		return n.State == "up" && !n.NoAlerts && (n.ID == s.Leader || n.ID < s.Self)
 	}
-	first := s.Self
-	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.State == "up" {
-			first = min(first, n.ID)
-		}
-	}
-	return first == s.Self
+	return s.Leader == s.Self || !slices.ContainsFunc(s.Nodes, precedes)
 }
 
 // Operator says what to run, and for which node.

@@ -87,6 +87,7 @@ func TestOneCauseIsReportedOnce(t *testing.T) {
 
 func TestWhichNodeNotifies(t *testing.T) {
 	nodes := []report.NodeStatus{{ID: 1, State: "down"}, {ID: 2, State: "up"}, {ID: 3, State: "up"}}
+	mixed := []report.NodeStatus{{ID: 1, State: "up", NoAlerts: true}, nodes[1], nodes[2]}
 	for _, x := range []struct {
 		s    report.Status
 		want bool
@@ -96,6 +97,9 @@ func TestWhichNodeNotifies(t *testing.T) {
 		{report.Status{Self: 2, Nodes: nodes}, true},
 		{report.Status{Self: 3, Nodes: nodes}, false},
 		{report.Status{Self: 1, Nodes: nodes}, true}, // cut off from the others
+		{report.Status{Self: 2, Leader: 1, Nodes: mixed}, true},
+		{report.Status{Self: 3, Leader: 1, Nodes: mixed}, false},
+		{report.Status{Self: 2, Nodes: mixed}, true},
 	} {
 		if speaks(&x.s) != x.want {
 			t.Errorf("node %d, leader %d: speaks %t", x.s.Self, x.s.Leader, !x.want)

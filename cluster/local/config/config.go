@@ -69,6 +69,8 @@ type Config struct {
 	Notes []string `toml:"-"`
 	// Found is the result of FindMachine. It is not saved, as a data directory may move to another machine.
 	Found membership.Machine `toml:"-"`
+	// Declined are the duties whose keys the file explicitly leaves empty.
+	Declined membership.Duties `toml:"-"`
 }
 
 // Cache bounds memory.

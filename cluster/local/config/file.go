@@ -60,6 +60,7 @@ func parse(raw []byte) (Config, error) {
 	if err == nil {
 		c.Notes = append(notes, c.Notes...)
 		c.checkValues(tree)
+		c.Declined = declinedDuties(tree)
 	}
 	return c, err
 }

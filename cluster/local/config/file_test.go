@@ -166,3 +166,11 @@ func TestDurationsAreSavedAsTheClusterCanReadThem(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEmptyKeyDeclinesADuty(t *testing.T) {
+	c, err := parse([]byte("notify = 'true'\n[admin]\nmetrics = ''\ntcp = ''"))
+	has, declined := strings.Join(c.Duties().Keys(), " "), strings.Join(c.Declined.Keys(), " ")
+	if err != nil || has != "notify" || declined != "admin.metrics" {
+		t.Errorf("has %s, declined %s: %v", has, declined, err)
+	}
+}

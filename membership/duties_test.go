@@ -1,0 +1,33 @@
+package membership
+
+import "testing"
+
+func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
+	newClusterAt(t, int(CapDuties)-1, 3, 1).rejects(&NodeDuties{Node: 3}, ErrFeature)
+	m := newClusterAt(t, int(CapDuties), 3, 1)
+	name := m.s.Node(3).Name
+	node := func() *Node { return m.s.NodeNamed(name) }
+	record := func(duties, declined, wantLost Duties) {
+		t.Helper()
+		node().Held = true
+		c := &NodeDuties{Node: node().ID, Term: node().Term, Duties: duties, Declined: declined}
+		m.must(1, c)
+		m.must(1, &NodeDuties{Node: c.Node, Term: c.Term + 1, Declined: AllDuties})
+		if n := node(); n.Duties != duties || n.LostDuties != wantLost || c.Due(m.s) {
+			t.Fatalf("after %+v: has %v, has lost %v", c, n.Duties.Keys(), n.LostDuties.Keys())
+		}
+	}
+	replace := func(key byte) {
+		node().Held = false
+		join := NodeJoin{Name: name, Public: PublicKey{key}, Node: infoAt(3, int(CapDuties))}
+		m.must(1, &NodeReplace{Old: NodeTerm{node().ID, node().Term}, Join: join})
+	}
+	record(AllDuties, 0, 0)
+	record(DutyAlerts|DutyMetrics, 0, 0)
+	replace(8)
+	record(DutyMetrics, 0, DutyAlerts)
+	replace(9)
+	record(0, 0, DutyAlerts|DutyMetrics)
+	record(0, DutyMetrics, DutyAlerts)
+	record(DutyAlerts, 0, 0)
+}
