@@ -1,22 +1,24 @@
 package guardian
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
+	"regexp"
 	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
+const oomScorePath = "/proc/self/oom_score_adj"
+
 // lastKilled is the score by which the kernel spares a node when memory has run out: it ends other programs first.
 const lastKilled = "-900"
 
-// StandShortMemory prepares this process, and those that it starts, for a host that is short of memory. If the host also uses volumes of the
-// cluster, the kernel frees memory by writing to them, and that must not have to wait for a node that waits for memory. The system permits
-// little of it to a node that runs without these rights: see 'clade host setup'. What it refuses is only logged for those who look for it.
+// StandShortMemory prepares this process and its children for low memory. If the machine also uses
+// volumes, the kernel frees memory by writing to them, which must not wait for a node that waits
+// for memory. 'clade host setup' grants the rights; MissingSafeguards reports what was refused.
 //
 // A process that is started inherits all but the locked memory.
 func StandShortMemory(log *slog.Logger) {
@@ -30,12 +32,11 @@ func StandShortMemory(log *slog.Logger) {
 
 // beKilledLast lowers the score, unless it was chosen.
 func beKilledLast() error {
-	const path = "/proc/self/oom_score_adj"
-	now, err := os.ReadFile(path)
+	now, err := os.ReadFile(oomScorePath)
 	if err != nil || strings.TrimSpace(string(now)) != "0" {
 		return err
 	}
-	return os.WriteFile(path, []byte(lastKilled), 0)
+	return os.WriteFile(oomScorePath, []byte(lastKilled), 0)
 }
 
 // beFlusher tells the kernel that other memory is freed through this process: it gets memory without writing to disks first, and is not held
@@ -48,15 +49,37 @@ func beFlusher() error {
 	return nil
 }
 
-// lockMemory keeps what this process has touched, its program above all, from being written out or dropped. It does so where the limit of
-// locked memory was lifted, since the limit counts what is reserved.
+// lockMemory keeps the pages that this process has touched in memory. It needs CAP_IPC_LOCK or an
+// infinite limit: a finite one counts reserved addresses, and would make later allocations fail.
 func lockMemory() error {
 	var limit unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil || limit.Cur != unix.RLIM_INFINITY {
-		return errors.Join(err, errors.New("the limit of locked memory is finite"))
+	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil {
+		return err
+	}
+	if limit.Cur != unix.RLIM_INFINITY { // with a limit of 0, only the capability permits the call
+		if err := unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Max: limit.Max}); err != nil {
+			return err
+		}
+		defer unix.Setrlimit(unix.RLIMIT_MEMLOCK, &limit) //nolint:errcheck // it is within the hard limit
 	}
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
 		return fmt.Errorf("mlockall: %w", err)
 	}
 	return nil
+}
+
+var hasLockedMemory = regexp.MustCompile(`(?m)^VmLck:\s*[1-9]`)
+
+// MissingSafeguards returns the effects of StandShortMemory that the kernel does not confirm.
+func MissingSafeguards() (missing []Safeguard) {
+	if status, _ := os.ReadFile("/proc/self/status"); !hasLockedMemory.Match(status) {
+		missing = append(missing, LockedMemory)
+	}
+	if flusher, _ := unix.PrctlRetInt(unix.PR_GET_IO_FLUSHER, 0, 0, 0, 0); flusher != 1 {
+		missing = append(missing, IOFlusher)
+	}
+	if score, _ := os.ReadFile(oomScorePath); !strings.HasPrefix(string(score), "-") {
+		missing = append(missing, OOMScore)
+	}
+	return missing
 }

@@ -13,3 +13,6 @@ func localFileSystem(int) bool { return false }
 
 // StandShortMemory does nothing here.
 func StandShortMemory(*slog.Logger) {}
+
+// MissingSafeguards is empty here.
+func MissingSafeguards() []Safeguard { return nil }

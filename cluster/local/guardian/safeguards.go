@@ -1,0 +1,24 @@
+package guardian
+
+// Safeguard is a protection that a node needs if its machine also uses volumes.
+type Safeguard struct {
+	Name    string
+	Missing string // completes "node n1 ..."
+}
+
+const (
+	memoryRisk   = ", so I/O can stall when memory is low"
+	shutdownRisk = ", so a shutdown without a drain can lose cached writes"
+)
+
+// The safeguards that a node checks.
+var (
+	LockedMemory     = Safeguard{"locked-memory", "cannot lock its memory (CAP_IPC_LOCK)" + memoryRisk}
+	IOFlusher        = Safeguard{"io-flusher", "is not an I/O flusher (CAP_SYS_RESOURCE, Linux 5.6)" + memoryRisk}
+	OOMScore         = Safeguard{"oom-score", "is not protected from the OOM killer" + memoryRisk}
+	ShutdownSignal   = Safeguard{"shutdown-signal", "cannot reach systemd-logind" + shutdownRisk}
+	GracefulShutdown = Safeguard{"graceful-shutdown", "has a kubelet without graceful shutdown" + shutdownRisk}
+)
+
+// Safeguards lists what both the systemd units and the Helm chart must provide.
+var Safeguards = []Safeguard{LockedMemory, IOFlusher, OOMScore, ShutdownSignal, GracefulShutdown}
