@@ -20,6 +20,10 @@ import (
 	"clade/cluster/host/machine"
 )
 
+// noZeroing keeps ext4 from zeroing unused inode tables. Encrypted zeros would allocate 16 GiB per
+// TiB of a thin volume. The checksummed group descriptors say which inodes are unused.
+const noZeroing = "noinit_itable"
+
 // mountStaging mounts the volume's file system at the staging path. It makes one if the volume is blank. A session that was staged before may
 // still have its file system mounted elsewhere, at a target or in another mount namespace, so that is neither made nor checked again.
 func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
@@ -57,6 +61,9 @@ func (n *node) mountStaging(ctx context.Context, s *session, u *use) error {
 	options := slices.Clone(u.options)
 	if found == "xfs" {
 		options = append(options, "nouuid") // a clone has the UUID of its source, which may be mounted here
+	}
+	if found == "ext4" && s.Encrypted {
+		options = slices.Insert(options, 0, noZeroing)
 	}
 	if u.readOnly {
 		options = append(options, "ro")
@@ -106,7 +113,11 @@ func (n *node) format(ctx context.Context, s *session, u *use) error {
 			return err
 		}
 	}
-	args := []string{"-q", "-F", "-m", "0", "-E", "nodiscard", device}
+	extended := "nodiscard"
+	if s.Encrypted { // under a new key, no old journal entry is readable
+		extended += ",lazy_itable_init=1,lazy_journal_init=1"
+	}
+	args := []string{"-q", "-F", "-m", "0", "-E", extended, device}
 	if fs == "xfs" {
 		args = []string{"-q", "-f", "-K", device}
 	}
@@ -182,9 +193,28 @@ func growFileSystem(fs, device, mounted string) error {
 		_, err := machine.Run("xfs_growfs", "-d", mounted)
 		return err
 	}
-	_, err := machine.Run("resize2fs", device)
+	err := growMountedExt(device, mounted)
 	if held, _ := mayGrowMountedExt(); err != nil && !held {
 		return status.Errorf(codes.FailedPrecondition, "the plugin lacks CAP_SYS_RESOURCE, so %s grows only when the volume is staged again: %v", fs, err)
 	}
 	return err
+}
+
+// growMountedExt suspends noZeroing, under which the kernel would zero all new inode tables.
+func growMountedExt(device, mounted string) error {
+	m, err := mountAt(mounted)
+	if err != nil {
+		return err
+	}
+	remount := func(option string) (err error) {
+		if m != nil && strings.Contains(m.VFSOptions, noZeroing) {
+			_, err = machine.Run("mount", "-o", "remount,"+option, mounted)
+		}
+		return err
+	}
+	if err := remount("init_itable"); err != nil {
+		return err
+	}
+	_, err = machine.Run("resize2fs", device)
+	return errors.Join(err, remount(noZeroing))
 }
