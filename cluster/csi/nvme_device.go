@@ -54,8 +54,7 @@ type nvmeDevice struct {
 // discover returns a new session for the volume's current attachment to this host.
 func (n *node) discover(ctx context.Context, volume, listeners, staging string) (*session, error) {
 	// Other volumes know the nodes that have joined since the publish context was made.
-	foreign := func(s *fabrics.Subsystem) bool { return s.HostNQN != n.host.nqn }
-	nodes := fabrics.AddressesOf(slices.DeleteFunc(fabrics.List(), foreign))
+	nodes := fabrics.AddressesOf(n.ownSubsystems())
 	for _, text := range slices.Concat(n.listeners, strings.Split(listeners, ",")) {
 		if at, err := netip.ParseAddrPort(text); err == nil && !slices.Contains(nodes, at) {
 			nodes = append(nodes, at)

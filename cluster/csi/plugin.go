@@ -25,6 +25,7 @@ import (
 
 	"clade/cluster/client"
 	"clade/cluster/host/blockdev"
+	"clade/cluster/local/logind"
 	"clade/cluster/refusal"
 )
 
@@ -143,6 +144,9 @@ func (o *Options) Run(ctx context.Context, log *slog.Logger) error {
 		if o.overNVMe() {
 			go n.followPaths(ctx)
 		}
+		if logind.Configured() {
+			go n.watchShutdown(ctx)
+		}
 	}
 	log.Info("listening", "endpoint", "unix://"+socket, "driver", o.Driver, "mode", o.Mode)
 	served := make(chan error, 1)
@@ -151,6 +155,9 @@ func (o *Options) Run(ctx context.Context, log *slog.Logger) error {
 	case err := <-served:
 		return err
 	case <-ctx.Done():
+	}
+	if ctx := context.WithoutCancel(ctx); n != nil && logind.ShuttingDown(ctx) {
+		n.releaseForShutdown(ctx)
 	}
 	stopped := make(chan struct{})
 	go func() { server.GracefulStop(); close(stopped) }()

@@ -133,7 +133,8 @@ func growView(device string) (err error) {
 	return err
 }
 
-// NodeUnpublishVolume unmounts a target and removes it. It needs no answer from the cluster.
+// NodeUnpublishVolume flushes a target, unmounts it and removes it. In a shutdown, it is the last
+// call that the kubelet waits for. It also succeeds while the cluster does not answer.
 func (n *node) NodeUnpublishVolume(ctx context.Context, req *spec.NodeUnpublishVolumeRequest) (*spec.NodeUnpublishVolumeResponse, error) {
 	volume := serialOf(req.GetVolumeId())
 	if err := required("volume_id", volume); err != nil {
@@ -149,10 +150,17 @@ func (n *node) NodeUnpublishVolume(ctx context.Context, req *spec.NodeUnpublishV
 	}
 	defer unlock()
 	for _, s := range all {
-		if _, has := s.Targets[target]; has {
-			if err := n.unpublish(context.WithoutCancel(ctx), s, target); err != nil {
+		readOnly, has := s.Targets[target]
+		if !has {
+			continue
+		}
+		if !readOnly && n.works(s) {
+			if err := n.writeBack(ctx, s); err != nil {
 				return nil, err
 			}
+		}
+		if err := n.unpublish(context.WithoutCancel(ctx), s, target); err != nil {
+			return nil, err
 		}
 	}
 	if err := n.unmountStray(volume, target); err != nil {

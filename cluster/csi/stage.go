@@ -301,19 +301,24 @@ func (n *node) quiesce(s *session) error {
 	if len(s.Targets) > 0 {
 		return status.Errorf(codes.FailedPrecondition, "volume %q is still published at %v", s.Volume, slices.Sorted(maps.Keys(s.Targets)))
 	}
-	m, err := mountAt(s.Staging)
+	cached, m, err := s.cachedAt()
 	if err != nil {
 		return err
-	}
-	cached := s.dataPath()
-	if s.owns(m) {
-		cached = s.Staging
 	}
 	if err := flush(cached); err != nil { // as on a fenced host: waiting does not help
 		n.log.Warn("cached writes are lost", "volume", s.Volume, "err", err)
 	}
-	if s.owns(m) {
+	if m != nil {
 		return unmount(m, false)
 	}
 	return nil
+}
+
+// cachedAt returns the path to flush, and the session's staging mount if it has one.
+func (s *session) cachedAt() (string, *mountinfo.Info, error) {
+	m, err := mountAt(s.Staging)
+	if s.owns(m) {
+		return s.Staging, m, nil
+	}
+	return s.dataPath(), nil, err
 }

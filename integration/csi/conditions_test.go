@@ -46,6 +46,7 @@ func aLostSANIsReported(s *site, one, _ *host) {
 		s.t.Fatal(message)
 	}
 	link := "ip -n " + s.lab.SANNamespace() + " link set to-h1 "
+	v.cache(one, 1, "cached")
 	one.sh(link + "down")
 	if message := v.abnormal(one); !strings.Contains(message, "over the SAN") {
 		s.t.Fatalf("without a link: %q", message)
@@ -54,8 +55,11 @@ func aLostSANIsReported(s *site, one, _ *host) {
 	if entries := health.GetVolumeHealth().GetHealthStatuses(); err != nil || len(entries) != 1 {
 		s.t.Fatalf("health without a link: %v, %v", health, err)
 	}
+	must(s.t, v.unpublish(one))
 	wait.Until(s.t, "the log reports it", func() bool { return one.plugin.hasLogged("a volume is unreachable") })
 	one.sh(link + "up")
+	v.on(one, v.publish)
+	v.holds(one, 1, "cached")
 	wait.Until(s.t, "the condition is normal", func() bool { return v.abnormal(one) == "" })
 	v.write(one, 0, "after")
 	v.take(one)

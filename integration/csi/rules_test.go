@@ -32,6 +32,7 @@ func TestRules(t *testing.T) {
 		{"blank", aBlankVolumeIsNotRead}, {"deadline", aCloneOutlivesItsCaller},
 		{"match", requestsMustMatchTheVolume}, {"origin", volumesRememberTheirOrigin}, {"clones", linkedClones},
 		{"encrypted", encryptedVolumes}, {"header", aLUKSHeaderOverwritesNothing},
+		{"flush", unpublishingFlushes}, {"shutdown", aShutdownFlushesAndDisconnects},
 	} {
 		if !t.Run(c.name, func(sub *testing.T) {
 			use := func(t testing.TB) { s.t, one.t, two.t, s.controller.t, one.plugin.t, two.plugin.t = t, t, t, t, t, t }

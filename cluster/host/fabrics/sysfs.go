@@ -169,6 +169,13 @@ func (s *Subsystem) LimitReconnects() (err error) {
 	return err
 }
 
+// ReconnectForever undoes LimitReconnects.
+func (s *Subsystem) ReconnectForever() {
+	for _, p := range s.Paths {
+		p.adopt()
+	}
+}
+
 // Rescan makes the kernel read the volume's size again, in the background.
 func (s *Subsystem) Rescan() (err error) {
 	for _, p := range s.Paths {

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"clade/cluster/daemon"
+	"clade/cluster/local/logind"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -27,10 +28,11 @@ func checkStopWait(cmd *cobra.Command, limit time.Duration) error {
 }
 
 // shuttingDown reports whether the machine is shutting down. systemd forbids logins before it stops
-// remote-fs-pre.target, and so before it stops the node. D-Bus may be gone by then.
+// remote-fs-pre.target, and so before it stops the node. D-Bus may be gone by then. The kubelet
+// stops pods earlier, while only logind knows of the shutdown.
 func shuttingDown() bool {
 	_, err := os.Stat("/run/nologin")
-	return err == nil
+	return err == nil || logind.ShuttingDown(context.Background())
 }
 
 // stopNode waits while the node is needed, hands off its volumes, and stops it. Each of the first
