@@ -54,6 +54,9 @@ func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*pi
 	}
 	view.News = r.looks.decode(view.News)
 	p.status, p.due = report.JudgeAfter(view, r.looks.pathDeadlines())
+	if namespace := chartNamespace(); namespace != "" {
+		report.AdviseKubectl(namespace, p.lists()...)
+	}
 	p.state = view.State
 	p.atNs = view.NowNs
 	if p.partial = view.Partial(); p.partial {
