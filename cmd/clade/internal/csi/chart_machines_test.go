@@ -13,9 +13,11 @@ import (
 	"clade/integration/need"
 )
 
-func render(t *testing.T, values string) (string, error) {
+func render(t *testing.T, values string, flags ...string) (string, error) {
 	need.Program(t, "helm", "kubernetes-helm (conda-forge)")
 	helm := exec.Command("helm", "template", "../../package/csi/chart", "--kube-version", "1.34.0", "-f", "-")
+	helm.Args = append(helm.Args, flags...)
+	helm.Env = append(os.Environ(), "KUBECONFIG="+os.DevNull, "KUBECACHEDIR="+t.TempDir())
 	helm.Stdin = strings.NewReader(values)
 	out, err := helm.CombinedOutput()
 	return string(out), err
@@ -47,7 +49,7 @@ func TestTheChartRejectsWrongMachines(t *testing.T) {
 func TestEachMachineGetsItsOwnFlags(t *testing.T) {
 	out, err := render(t, firstMachine+"  h2: {address: 'fd00::2', disks: [/dev/a, /dev/b], replaceID: 2}\n"+
 		"  h3: {address: 10.0.0.3, witness: true}")
-	if err != nil || strings.Contains(out, "emptyDir") || strings.Count(out, "kind: Secret") != 3 ||
+	if err != nil || strings.Contains(out, "emptyDir") || strings.Contains(out, "kind: Secret") ||
 		!strings.Contains(out, "--nvme-nodes=10.0.0.1:4420,[fd00::2]:4420\n") {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -78,7 +80,7 @@ func TestEachMachineGetsItsOwnFlags(t *testing.T) {
 // Argo CD renders the chart repeatedly, and without a cluster.
 func TestSuppliedSecretsAreNotGenerated(t *testing.T) {
 	out, err := render(t, firstMachine+"tokenSecret: a\nnvme: {secret: b}\nstorage: {joinSecret: c}")
-	if err != nil || strings.Contains(out, "kind: Secret") {
+	if err != nil || strings.Contains(out, "kind: Secret") || strings.Contains(out, "[secrets]") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

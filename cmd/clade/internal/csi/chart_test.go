@@ -23,6 +23,7 @@ func TestTheChartRendersWhatTheClusterNeeds(t *testing.T) {
 		{"--set snapshotMetadata.enabled=true", "Error", "set snapshotMetadata.caCert"},
 		{"--set snapshotMetadata.enabled=true,snapshotMetadata.caCert=PEM", "caCert: UEVN", "csi-snapshot-metadata:",
 			"secretName: snapshot-metadata", "tokenreviews"},
+		{"--api-versions snapshot.storage.k8s.io/v1", "kind: VolumeSnapshotClass"},
 		{"--set transport=nvme", "Error", "needs nvme.secret"},
 		{"--set transport=nvme,nvme.from=10.0.2.0/24,api=https://n1:7772", "--nvme-from=10.0.2.0/24", "path: /sys,"},
 		{"--set transport=nvme,nvme.secret=keys", `secretName: "keys"`, "mountPath: /etc/clade-nvme",

@@ -3,6 +3,7 @@
 package csi
 
 import (
+	"encoding/json"
 	"log/slog"
 	"os"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/csi"
+	"clade/cluster/csi/preflight"
 	"clade/cluster/daemon"
 	"clade/cluster/host/machine"
 	"clade/cmd/clade/internal/cli"
@@ -72,7 +74,7 @@ For more than 255 volumes, see 'clade shelf'.`,
 		"where the node service keeps its notes; they must survive a restart of the host")
 	f.StringVar(&o.Cgroup, "cgroup", "",
 		"put NBD servers into this cgroup (v2) so that they outlive a container, as in /sys/fs/cgroup/clade-csi")
-	cmd.AddCommand(newServerCommand(), newPingCommand())
+	cmd.AddCommand(newServerCommand(), newPingCommand(), newPreflightCommand())
 	return cmd
 }
 
@@ -84,6 +86,24 @@ func newPingCommand() *cobra.Command {
 		Hidden: true, Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return csi.Ping(cmd.Context(), args[0])
+		},
+	}
+}
+
+func newPreflightCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "preflight RELEASE", Short: "Check a change and create Secrets for the Helm chart, which runs this",
+		Hidden: true, Args: cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var release preflight.Release
+			if err := json.Unmarshal([]byte(args[0]), &release); err != nil {
+				return cli.WrongUsage(cmd, "RELEASE is not the chart's JSON: %v", err)
+			}
+			api, err := preflight.InCluster()
+			if err != nil {
+				return err
+			}
+			return release.Run(cmd.Context(), api, cmd.OutOrStdout())
 		},
 	}
 }

@@ -11,14 +11,15 @@ imagePullSecrets: []
 # The keys rack and replaceID apply when a machine joins, like --rack and --replace-id of 'clade join'.
 machines: {}
 
-# These values apply only with machines. The chart then generates the Secrets clade, clade-join and clade-nvme.
-# With Argo CD or 'helm template', create your own under other names, and set tokenSecret, storage.joinSecret and
-# nvme.secret. Otherwise each rendering replaces them.
+# These values apply only with machines. The chart then generates the Secrets clade, clade-join and clade-nvme,
+# unless they exist. To use other Secrets, set tokenSecret, storage.joinSecret and nvme.secret.
 storage:
   clusterName: clade # this and physical apply when the cluster is created
   physical: false # true: the machines are never paused, so volumes need not be strict, and reads are faster
+  noCreate: false # true: never create a cluster. Set it once yours exists; 'helm upgrade' implies it if a node is ready
   dataDir: /var/lib/clade
   backupDir: "" # a NAS for backup repositories, mounted at this path on every machine
+  backupMemory: 1Gi # the memory limit of the backup agent, and of commands in its container
   joinSecret: clade-join # a Secret whose key "secret" holds at least 32 random characters
   maintenance: false # true: the pods start without their nodes, as 'clade recover' requires
   tolerations: [] # for your own NoSchedule taints
@@ -39,8 +40,9 @@ tokenSecret: clade
 driverName: csi.clade # never change it while claims exist: their PersistentVolumes name it
 transport: auto # aoe, nbd, nbdfuse or nvme; drain each host when you change to or from nvme
 stateDir: /var/lib/clade-csi
-kubeletDir: /var/lib/kubelet
+kubeletDir: /var/lib/kubelet # k0s: /var/lib/k0s/kubelet; MicroK8s: /var/snap/microk8s/common/var/lib/kubelet
 createNamespace: false
+disablePreflight: false # true: omit the Jobs that check a change, and that generate the Secrets under Argo CD
 disableLivenessProbe: false # for machines that cannot start the CSI plugin's probe within 15 s
 
 # The transport nvme needs one or both of these. A change applies to a host once it has been drained.
@@ -57,7 +59,7 @@ storageClasses:
     parameters:
       csi.storage.k8s.io/fstype: ext4
 
-# It is left out if the cluster lacks the snapshot CRDs.
+# It is left out if the cluster lacks the snapshot CRDs. 'helm template' needs --api-versions snapshot.storage.k8s.io/v1.
 volumeSnapshotClass:
   create: true
   name: clade

@@ -63,3 +63,35 @@ interface: {{ join "," .Values.interface | quote }}
 {{- end }}
 {{- $image }}
 {{- end }}
+
+{{/* Empty if the chart is rendered without a cluster, as by Argo CD or 'helm template'. */}}
+{{- define "clade.online" -}}
+{{- if lookup "v1" "Namespace" "" "kube-system" }}true{{ end }}
+{{- end }}
+
+{{/*
+The head of a Job that must succeed before anything changes. The argument is a list: the context, and
+a name. Jobs are immutable, so 'kubectl apply' needs a new name for new values.
+*/}}
+{{- define "clade.checkJob" -}}
+{{- $top := first . -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ last . }}-{{ list $top.Chart.Version $top.Values | toJson | sha256sum | trunc 8 }}
+  namespace: {{ $top.Release.Namespace }}
+  labels: {app: clade-preflight}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 3600
+  template:
+    metadata:
+      labels: {app: clade-preflight}
+    spec:
+      restartPolicy: Never
+      enableServiceLinks: false
+{{- end }}

@@ -38,9 +38,52 @@ echo "this node is stopped, because storage.maintenance is set"
 trap 'exit 0' TERM
 sleep infinity & wait
 {{- else }}
+{{- if include "clade.noCreate" . }}
+clade join --no-create --help 2>&1 | grep -q 'unknown flag' || set -- --no-create "$@" # older images lack it
+{{- end }}
 exec clade join --serve --peers '{{ include "clade.addresses" (list .Values.machines "%s:7770") }}' \
   --node "$NODE_NAME" --machine "$NODE_NAME" --cluster '{{ .Values.storage.clusterName }}' \
   --secret-file /etc/clade-join/secret --admin-token-file /etc/clade/token \
   --san none --admin-metrics :7773 --stop-wait 1h{{ if not .Values.storage.physical }} --strict{{ end }} "$@"
 {{- end }}
+{{- end }}
+
+{{/* Empty while the nodes may create a cluster. Once a node has been ready, the cluster exists. */}}
+{{- define "clade.noCreate" -}}
+{{- $running := lookup "apps/v1" "Deployment" .Release.Namespace "nodes" }}
+{{- $forbidden := dig "spec" "template" dict $running | toJson | contains "--no-create" }}
+{{- if or .Values.storage.noCreate $forbidden (dig "status" "readyReplicas" 0 $running) }}true{{ end }}
+{{- end }}
+
+{{/* The Secrets that have their default names, each with its key, as JSON. */}}
+{{- define "clade.generatedSecrets" -}}
+{{- $all := dict }}
+{{- if .Values.machines }}
+{{- if eq .Values.storage.joinSecret "clade-join" }}{{ $_ := set $all "clade-join" "secret" }}{{ end }}
+{{- if eq .Values.tokenSecret "clade" }}{{ $_ := set $all "clade" "token" }}{{ end }}
+{{- if eq (include "clade.nvmeSecret" .) "clade-nvme" }}{{ $_ := set $all "clade-nvme" "secret" }}{{ end }}
+{{- end }}
+{{- toJson $all }}
+{{- end }}
+
+{{/* Schedules a pod on a storage machine. */}}
+{{- define "clade.onMachines" -}}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms:
+        {{- range $name, $_ := .Values.machines }}
+        - matchFields: [{key: metadata.name, operator: In, values: [{{ quote $name }}]}]
+        {{- end }}
+# Not the cordon: a drained machine's node stays down. Not not-ready:NoSchedule either: a kubelet
+# that is shutting down rejects each new pod, and the Deployment would create them in a loop.
+tolerations:
+  - {operator: Exists, effect: NoExecute}
+  - {operator: Exists, key: node-role.kubernetes.io/control-plane}
+  {{- range list "disk-pressure" "memory-pressure" "pid-pressure" "network-unavailable" }}
+  - {operator: Exists, key: node.kubernetes.io/{{ . }} }
+  {{- end }}
+  {{- range .Values.storage.tolerations }}
+  - {{ toJson . }}
+  {{- end }}
 {{- end }}

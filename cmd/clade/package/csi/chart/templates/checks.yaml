@@ -26,7 +26,8 @@
   {{- $_ := set $owners $address $name }}
   {{- range .disks }}
     {{- if or (not (regexMatch "^/[^/]+/." .)) (regexMatch "['\",$[:cntrl:]]" .) (ne . (clean .)) }}
-      {{- fail (printf "%sdisk %q must be an absolute path such as /dev/sdb, without quotes, commas or $" $at .) }}
+      {{- fail (printf "%sdisk %q must be an absolute path such as /dev/disk/by-id/nvme-A, without quotes, commas or $"
+        $at .) }}
     {{- else if regexMatch "^/(bin|etc|lib|proc|sbin|sys|usr)$" (dir .) }}
       {{- fail (print $at "put the disk file " . " into a directory of its own, such as /srv/clade") }}
     {{- else if and $machine.diskSize (hasPrefix "/dev/" .) }}
@@ -46,7 +47,19 @@
   {{- end }}
 {{- end }}
 
-{{- /* The remaining checks need a cluster, so 'helm template' skips them. */}}
+{{- /* The remaining checks need a cluster. Without one, the Job of preflight.yaml makes them. */}}
+{{- $plugin := lookup "apps/v1" "DaemonSet" .Release.Namespace "node" }}
+{{- if eq (dig "spec" "selector" "matchLabels" "app" "" $plugin) "clade-csi-node" }}
+  {{- $args := join " " (first $plugin.spec.template.spec.containers).args }}
+  {{- $driver := regexFind "--driver-name=\\S+" $args | trimPrefix "--driver-name=" }}
+  {{- if and $driver (ne $driver .Values.driverName) }}
+    {{- range (lookup "v1" "PersistentVolume" "" "").items }}
+      {{- if eq (dig "spec" "csi" "driver" "" .) $driver }}
+        {{- fail (print "driverName must remain " $driver ", because PersistentVolumes name it") }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace "nodes" }}
 {{- $script := "" }}
 {{- if eq (dig "spec" "selector" "matchLabels" "app" "" $running) "clade-node" }}
@@ -79,7 +92,7 @@
     {{- fail (print "storage.maintenance is for a stopped cluster, but storage nodes are working. " $stopAll) }}
   {{- end }}
 {{- end }}
-{{- if and $machines (lookup "v1" "Namespace" "" "kube-system") }}
+{{- if and $machines (include "clade.online" .) }}
   {{- range $name, $_ := $machines }}
     {{- /* A machine that is being reinstalled has no Node, and must not prevent an upgrade. */}}
     {{- if not (or (contains (printf "'%s')" $name) $script) (lookup "v1" "Node" "" $name)) }}

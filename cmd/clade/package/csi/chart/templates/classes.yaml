@@ -23,8 +23,9 @@ parameters:
   {{- end }}
 {{- end }}
 {{- end }}
-{{- $offline := not (lookup "v1" "Namespace" "" "kube-system") }}
-{{- if and .Values.volumeSnapshotClass.create (or $offline (.Capabilities.APIVersions.Has "snapshot.storage.k8s.io/v1")) }}
+{{- $served := .Capabilities.APIVersions }}
+{{- $crds := or ($served.Has "snapshot.storage.k8s.io/v1") ($served.Has "snapshot.storage.k8s.io/v1/VolumeSnapshotClass") }}
+{{- if and .Values.volumeSnapshotClass.create $crds }}
 ---
 # Kubernetes rejects this class, and nothing else, if the snapshot CRDs are not installed.
 apiVersion: snapshot.storage.k8s.io/v1

@@ -43,6 +43,7 @@ spec:
             - name: NODE_NAME
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
+            - {name: CLADE_HOST_BUS, value: /host/dbus/system_bus_socket} # to flush before a shutdown
             {{- if not (include "clade.nvme" .) }}
             - name: SAN
               valueFrom:
@@ -55,6 +56,7 @@ spec:
             - {name: state, mountPath: /var/lib/clade-csi}
             - {name: dev, mountPath: /dev}
             - {name: cgroup, mountPath: /host/cgroup}
+            - {name: bus, mountPath: /host/dbus, readOnly: true}
             - {name: modules, mountPath: /lib/modules, readOnly: true}
             {{- if include "clade.nvmeSecret" . }}
             - {name: nvme, mountPath: /etc/clade-nvme, readOnly: true}
@@ -93,5 +95,7 @@ spec:
           hostPath: {path: /dev, type: Directory}
         - name: cgroup
           hostPath: {path: /sys/fs/cgroup, type: Directory}
+        - name: bus
+          hostPath: {path: /run/dbus, type: DirectoryOrCreate}
         - name: modules
           hostPath: {path: /lib/modules}

@@ -7,6 +7,7 @@
 {{- range .disks }}{{ $diskDirs = append $diskDirs (ternary "/dev" (dir .) (hasPrefix "/dev/" .)) }}{{ end }}
 {{- end }}
 {{- $diskDirs = without (uniq $diskDirs) $dataDir }}
+{{- $ownTmp := not (has "/var/tmp" (concat $diskDirs (list $dataDir (clean (toString $storage.backupDir))))) }}
 # Each pod is the storage node of the machine that it runs on; the host ports keep them apart.
 # Drains would skip a DaemonSet, and a StatefulSet's update would stop a second node during a drain.
 apiVersion: apps/v1
@@ -40,24 +41,7 @@ spec:
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       securityContext:
         seLinuxOptions: {type: spc_t} # for the host's directories
-      affinity:
-        nodeAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            nodeSelectorTerms:
-              {{- range $name, $_ := .Values.machines }}
-              - matchFields: [{key: metadata.name, operator: In, values: [{{ quote $name }}]}]
-              {{- end }}
-      # Not the cordon: a drained machine's node stays down. Not not-ready:NoSchedule either: a kubelet
-      # that is shutting down rejects each new pod, and the Deployment would create them in a loop.
-      tolerations:
-        - {operator: Exists, effect: NoExecute}
-        - {operator: Exists, key: node-role.kubernetes.io/control-plane}
-        {{- range list "disk-pressure" "memory-pressure" "pid-pressure" "network-unavailable" }}
-        - {operator: Exists, key: node.kubernetes.io/{{ . }} }
-        {{- end }}
-        {{- range $storage.tolerations }}
-        - {{ toJson . }}
-        {{- end }}
+      {{- include "clade.onMachines" . | nindent 6 }}
       containers:
         # It has no liveness probe, because a restart never restores a quorum.
         - name: clade
@@ -74,6 +58,8 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
             - {name: CLADE_MACHINE, value: $(NODE_NAME)} # a recovered data directory lacks --machine
+            - {name: CLADE_POD_NAMESPACE, value: {{ quote .Release.Namespace }} }
+            - {name: CLADE_HOST_BUS, value: /host/dbus/system_bus_socket}
           ports:
             - {name: cluster, containerPort: 7770, hostPort: 7770}
             - {name: api, containerPort: 7772, hostPort: 7772}
@@ -86,21 +72,22 @@ spec:
           resources: {{ toJson $storage.resources }}
           securityContext:
             readOnlyRootFilesystem: true
-            {{- if has "/dev" $diskDirs }}
-            privileged: true
-            {{- else }}
-            capabilities: {drop: [ALL], add: [SYS_NICE]}
-            {{- end }}
+            privileged: true # for devices, the system bus, and the safeguards against low memory
           volumeMounts:
             - {name: data, mountPath: {{ quote $dataDir }} }
             - {name: join, mountPath: /etc/clade-join, readOnly: true}
             - {name: token, mountPath: /etc/clade, readOnly: true}
+            - {name: bus, mountPath: /host/dbus, readOnly: true}
+            {{- if $ownTmp }}
+            - {name: tmp, mountPath: /var/tmp}
+            {{- end }}
             {{- range $i, $dir := $diskDirs }}
             - {name: disks-{{ $i }}, mountPath: {{ quote $dir }} }
             {{- end }}
         - name: backup
           image: {{ include "clade.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [choom, -n, "500", --, clade] # the pod's priority would give it the node's OOM score
           args: [backup, agent]
           workingDir: /dev/shm # key files that commands create stay in memory
           env:
@@ -108,17 +95,25 @@ spec:
             - {name: GOMEMLIMIT, value: 768MiB}
           resources:
             requests: {cpu: 10m, memory: 128Mi}
+            limits: {memory: {{ $storage.backupMemory | default "1Gi" }} }
           securityContext:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
           volumeMounts:
             - {name: data, mountPath: {{ quote $dataDir }}, readOnly: true}
+            {{- if $ownTmp }}
+            - {name: tmp, mountPath: /var/tmp}
+            {{- end }}
             {{- with $storage.backupDir }}
             - {name: backups, mountPath: {{ quote . }}, mountPropagation: HostToContainer}
             {{- end }}
       volumes:
         - name: data
           hostPath: {path: {{ quote $dataDir }}, type: DirectoryOrCreate}
+        - name: bus
+          hostPath: {path: /run/dbus, type: DirectoryOrCreate}
+        - name: tmp # for piped imports; a plain 'kubectl drain' refuses pods with temporary volumes
+          hostPath: {path: {{ print (clean .Values.stateDir) "-tmp" | quote }}, type: DirectoryOrCreate}
         - name: join
           secret: {secretName: {{ quote $storage.joinSecret }}, defaultMode: 256} # 0400
         - name: token

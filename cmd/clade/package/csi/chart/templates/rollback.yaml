@@ -1,9 +1,9 @@
 {{- /*
 A rollback renders nothing, so checks.yaml cannot stop one that drops a machine. Kubernetes would
-then stop two nodes together, and might never restart a needed one. If no node answers, the rollback
-proceeds, because it may be the repair. 'helm template' has no rollbacks, and omits this hook.
+then stop two nodes together, and might never restart a needed one. 'helm template' has no
+rollbacks, and omits this hook.
 */}}
-{{- if and .Values.machines (lookup "v1" "Namespace" "" "kube-system") }}
+{{- if and .Values.machines (include "clade.online" .) }}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -29,7 +29,13 @@ spec:
         - |
           for api in {{ include "clade.addresses" (list .Values.machines "'https://%s:7772'") | replace "," " " }}; do
             nodes=`timeout 20 clade node list --json --api "$api"` && break
+            nodes=
           done
+          if [ -z "$nodes" ]; then
+            echo "No node answers, so nothing was changed. If this revision lists all of the cluster's" \
+              "machines, roll back to it by its number, with --no-hooks."
+            exit 1
+          fi
           for name in `echo "$nodes" | grep -oP '^    "name": "\K[^"]+'`; do
             case ' {{ keys .Values.machines | sortAlpha | join " " }} ' in *" $name "*) continue ;; esac
             echo "This revision lacks the machine $name, so no node was changed. To unlock the release, roll" \
