@@ -20,8 +20,8 @@ type Header struct {
 	By raid.NodeID // proposer; 0 before ClusterInit
 	// ClockMs is the proposer's own clock (CLOCK_BOOTTIME in ms). Log time is made of it: see State.advanceClock.
 	ClockMs int64
-	// WallMs is the time of the command's events, in Unix milliseconds, or 0. Apply ignores it, and
-	// so do earlier releases.
+	// WallMs is the time of the command's events, in Unix milliseconds, or 0. Apply only copies it
+	// into the History.
 	WallMs int64
 }
 
@@ -140,6 +140,18 @@ func (s *State) Apply(index uint64, data []byte) Result {
 		return Result{Index: index, Err: fmt.Errorf("index %d was applied before: %w", index, ErrInvalid)}
 	}
 	h, b, err := Decode(data)
+	before := s.History()
+	r := s.applyDecoded(index, h, b, err)
+	if r.Stop == nil && s.Has(CapHistories) {
+		s.Recoveries.History = before.extend(index, data, h, b)
+		if r.OK() && (r.Node != 0 || len(before.Marks) == 0) {
+			s.Credentials.Ledger = s.Credentials.Ledger.with(s.Nodes)
+		}
+	}
+	return r
+}
+
+func (s *State) applyDecoded(index uint64, h Header, b Body, err error) Result {
 	r := Result{Index: index, By: h.By, ID: h.ID}
 	switch {
 	case errors.Is(err, errUnknown):

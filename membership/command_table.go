@@ -21,6 +21,7 @@ var commands = byName(
 	operators[NodeKey]("node_key"),
 	operators[NodeLeave]("node_leave"),
 	core[NodeReplace]("node_replace"),
+	core[SignLedger]("sign_ledger"),
 	core[AwaitNodes]("await_nodes"),
 	core[NodeRemove]("node_remove"),
 	core[NodeBoot]("node_boot"),

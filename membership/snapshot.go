@@ -100,6 +100,8 @@ type snapshotJSON struct {
 	ManualDefragment bool `json:"manual_defragment,omitempty"` // feature level 13
 	DefaultStrict    bool `json:"default_strict,omitempty"`    // feature level 13
 	AwaitedNodes     int  `json:"awaited_nodes,omitempty"`     // feature level 14
+
+	History History `json:"history,omitzero"` // feature level 15
 }
 
 type snapshotVolume struct {
@@ -123,6 +125,7 @@ func (s *State) Snapshot() []byte {
 		DefaultStrict:    s.Defaults.Strict,
 		AwaitedNodes:     s.Defaults.AwaitedNodes,
 	}
+	j.History = s.Recoveries.History
 	for _, v := range s.Volumes {
 		d := *v.Data
 		d.Extents = nil
@@ -214,6 +217,7 @@ func Restore(data []byte) (*State, error) {
 		Shelves: j.Shelves, Groups: j.Groups,
 		Rooms: j.Rooms,
 	}
+	s.Recoveries.History = j.History
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume
 		if v.Data == nil {

@@ -279,6 +279,8 @@ type Credentials struct {
 	// The past and present values. Feature level 14.
 	JoinSecrets   Fingerprints `json:"join_secrets,omitempty"`
 	MountedTokens Fingerprints `json:"mounted_tokens,omitempty"`
+
+	Ledger KeyLedger `json:"key_ledger,omitempty"` // feature level 15
 }
 
 // Recoveries is what a cluster knows about the times that `clade recover` has recreated it.
@@ -290,6 +292,8 @@ type Recoveries struct {
 	// LastApplied is the index of the last command that the latest recovery knew of. It is
 	// recorded from feature level 8 on.
 	LastApplied uint64
+	// History reveals that a recovery is needed. Feature level 15.
+	History History
 }
 
 // Clone returns a copy that is independent of later commands: these replace volumes, and change rows in place. It is quick, and another goroutine may

@@ -210,9 +210,12 @@ func mayDryRun(s *membership.State, r *wire.AdminRequest) error {
 	return mayAskSnapshot(s.FeatureLevel, r.Snapshot)
 }
 
-// Removed returns an error if this node was removed from the cluster. The error names members that
-// an operator can ask instead.
+// Removed returns an error if this node was removed from the cluster, or has halted. The error
+// says what an operator can do instead.
 func (n *Node) Removed() error {
+	if n.Divergence() != nil {
+		return fmt.Errorf("%w; see: clade status", membership.ErrDiverged)
+	}
 	s := n.group.State()
 	if !s.Former(n.opt.ID) {
 		return nil

@@ -21,6 +21,8 @@ type MetaWrite struct {
 	ID      uint64
 	Revoked *lease.Revoked // for the voter's table
 	Term    raid.Term      // for the state file whose lock the process holds, if not 0 (A.2 Proof of death)
+
+	Divergence []byte // for Options.Divergence
 }
 
 // Effects are what the driver has to execute. They are valid until the next Turn; see the contract

@@ -31,7 +31,7 @@ func (n *Node) bootStep() {
 // termApplied is called when NodeBoot, NodeDead or NodeRevoke has applied. The id of a NodeBoot
 // tells whether this process proposed it.
 func (n *Node) termApplied(r *membership.Result) {
-	if r.Type == "node_boot" && r.By == n.opt.ID && n.ready.ids.made(r.ID) {
+	if r.Type == "node_boot" && r.By == n.opt.ID && n.ready.ids.made(r.ID) && n.Divergence() == nil {
 		began, refused := n.lease.Booted(r)
 		if refused != nil {
 			n.ready.event(Event{Kind: EventRefused, Text: "the cluster does not admit this node: " + refused.Error()})

@@ -128,6 +128,8 @@ type box struct {
 	events   []Event
 	conns    []raid.NodeID
 
+	divergence []byte // durable
+
 	loses func(*wire.PeerMessage) bool // sees what it sends, and says which messages are lost; nil: none
 }
 
@@ -206,6 +208,7 @@ func (b *box) start(proof bool) {
 		Paths: max(1, b.lab.paths), PathMACs: []aoe.MAC{b.mac}, Group: b.lab.group,
 		Seed: uint64(b.id)<<48 | uint64(b.life+1)<<40, CacheBytes: 1 << 20,
 		Info: b.info(), ShelfSearchNs: b.lab.shelfSearchNs}
+	opt.Divergence = b.divergence
 	opt.Owner.ScrubNs = b.lab.scrubNs
 	if b.lab.nvme != nil {
 		opt.NVMe = NVMeOptions{Listeners: membership.Listeners(fmt.Sprintf("10.0.0.%d:4420", b.id)),
@@ -466,9 +469,12 @@ func (b *box) store(r *Effects) {
 		b.input(func(now int64) { b.node.RaftStored(now, seq) })
 	}
 	for _, m := range r.Meta {
-		if m.Revoked != nil {
+		switch {
+		case m.Revoked != nil:
 			b.revoked = append(b.revoked, *m.Revoked)
-		} else {
+		case m.Divergence != nil:
+			b.divergence = m.Divergence
+		default:
 			b.fileTerm = m.Term
 		}
 		b.input(func(now int64) { b.node.MetaStored(now, m.ID) })

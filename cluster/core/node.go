@@ -35,6 +35,7 @@ type Options struct {
 	Storage     raft.Storage       // reads only; Effects.Raft is executed against the same store
 	Revoked     []lease.Revoked    // durable, from earlier processes
 	Clients     front.KnownClients // the same
+	Divergence  []byte             // the same
 	ProofTerm   raid.Term          // the previous process's term, if its death is proven; 0: none (A.2)
 	Paths       int                // SAN paths
 	PathMACs    []aoe.MAC          // source addresses for node beacons, by path
@@ -73,6 +74,8 @@ type Node struct {
 
 	reclaim reclaimer
 	synced  syncedState
+
+	histories histories
 }
 
 // syncedState is what a node remembers of the state that it has last followed.
@@ -115,6 +118,14 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.front.Known.Beacon = n.san.LastBeacon()
 	n.nvme.init(&opt, n.front, &n.ready, &n.book, &n.vols)
 	n.syncState(true)
+	n.histories.peers = map[raid.NodeID]*wire.History{}
+	divergence, err := membership.DecodeDivergence(opt.Divergence)
+	if err != nil {
+		return nil, fmt.Errorf("cluster: node %d: stored divergence: %w", opt.ID, err)
+	}
+	if divergence != nil {
+		n.halt(divergence)
+	}
 	return n, nil
 }
 
@@ -204,6 +215,9 @@ func (n *Node) ClockSlewed(nowNs, percent int64) {
 func (n *Node) takeGroup() {
 	for {
 		fx := n.group.Take()
+		if len(fx.Applied) > 0 || fx.Restored {
+			n.announceHistory()
+		}
 		for _, m := range fx.Messages {
 			n.peers.control(n.group.State(), raid.NodeID(m.GetTo()), &wire.PeerMessage{Raft: m})
 		}
@@ -239,6 +253,9 @@ func (n *Node) takeGroup() {
 			for i := range n.group.State().Disks {
 				n.diskMoved(n.group.State().Disks[i].ID)
 			}
+		}
+		if len(fx.Applied) > 0 || fx.Restored {
+			n.recheckHistories()
 		}
 		if n.lease.Ended(n.group.State()) {
 			n.termEnded()

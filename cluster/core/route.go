@@ -19,6 +19,7 @@ func (n *Node) PeerUp(nowNs int64, id raid.NodeID) {
 		n.peers.conn = slices.Insert(n.peers.conn, i, id)
 		n.front.Known.Peers = n.peers.conn
 	}
+	n.sendHistory(id)
 	n.vols.connected(n.now, n.group.State().DisksOf(id), true)
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
 	if id == n.leader.silent {
@@ -41,6 +42,7 @@ func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
 	n.vols.connected(n.now, n.group.State().DisksOf(id), false)
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
 	n.group.Unreachable(id)
+	delete(n.histories.peers, id)
 	if reset {
 		if h := n.book.last(id); h != nil { // last does not create a row: that of a removed node would stay forever
 			h.resets = true
@@ -198,6 +200,14 @@ func (n *Node) takeReply(r *raid.DiskReply) {
 // Peer takes a message from a connected peer.
 func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
 	n.tick(nowNs)
+	if m.History != nil && m.Relay == nil {
+		n.compareHistory(from, m.History)
+		n.takeGroup()
+		return
+	}
+	if n.Divergence() != nil && !rule.Off("HISTORY_DEAF") {
+		return
+	}
 	if m.Relay != nil {
 		if m.Request != nil || m.Reply != nil { // a disk's stream must be one ordered connection
 			n.bad("node %d relays a disk's message", from)

@@ -514,7 +514,19 @@ func TestALostVoterDoesNotCountForEver(t *testing.T) {
 // TestWhatAMajorityHasForgottenIsNotLost: one node was away and another one comes from a backup, so both have not heard of the third one's epoch,
 // which is down now. Its writes are on disks that tell of that epoch.
 func TestWhatAMajorityHasForgottenIsNotLost(t *testing.T) {
-	l := runningLab(t, 3)
+	forgetfulMajority(t, int(membership.CapHistories)-1).expectSector(1, 0, 2)
+
+	l := forgetfulMajority(t, membership.MaxFeatureLevel).lab
+	l.until("all nodes have noticed the two histories", func() bool {
+		return !slices.ContainsFunc(l.boxes, func(b *box) bool { return b.node.Divergence() == nil })
+	})
+}
+
+func forgetfulMajority(t *testing.T, level int) *station {
+	t.Helper()
+	l := newLab(t, 3)
+	l.level = level
+	l.found()
 	l.create(1, 2, 1)
 	s := l.station(1)
 	s.put(1, 0, 1)
@@ -539,7 +551,7 @@ func TestWhatAMajorityHasForgottenIsNotLost(t *testing.T) {
 	}
 	now.start(false)
 	l.isolate(now, false)
-	s.expectSector(1, 0, 2)
+	return s
 }
 
 func TestANonVoterReportsALostQuorum(t *testing.T) {

@@ -56,6 +56,9 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 	ownAheadMs := n.book.machine.wallMs(nowNs) - w.WallMs
 	w.Log = report.OwnLog{LogTimes: n.lease.Log.Times(nowNs), Hangs: n.standsAside()}
 	w.Conflicts = shelfConflicts(&n.san, nowNs)
+	if d := n.Divergence(); d != nil {
+		w.Refused = report.Diverged(d)
+	}
 	for i := range n.book.rows {
 		x := &n.book.rows[i]
 		w.Heard = append(w.Heard, report.Heard{Node: x.id, Term: x.term, TermNs: x.termNs, AtNs: x.heard,

@@ -40,6 +40,7 @@ func (r *Runtime) core() {
 			}
 			r.disks.Tick(began)
 			r.clients.follow(began)
+			r.signLedger()
 			r.reportViolations()
 		}
 		end := func(bool) {}
@@ -204,7 +205,11 @@ func (r *Runtime) feed(item any) {
 		r.log.Info("peer process died", "peer", x.Node, "term", x.Term)
 		r.node.Peer(now, x.Node, &wire.PeerMessage{Dead: &membership.NodeTerm{Node: x.Node, Term: x.Term}})
 	case mesh.Copied:
-		r.fail(copied(x))
+		if x.Why.What != mesh.Superseded.What {
+			r.fail(copied(x))
+		} else if r.node.Divergence() == nil { // otherwise its disks may hold writes that no member has
+			r.fail(r.superseded())
+		}
 	case san.State:
 		r.san.Report(x)
 		r.san.SetSectorCount(cmp.Or(r.node.State().SectorCount, r.id.SectorCount))

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/mesh"
 	"clade/cluster/refusal"
 	"clade/membership"
-	"clade/raid"
 	"clade/store/raftlog"
 )
 
@@ -30,7 +29,7 @@ func (r *Runtime) catchUp() (caught bool, err error) {
 			"cluster %s was recovered after this directory was written (clade recover)", s.Name)
 	}
 	if n := newest.State.NodeNamed(r.id.Name); n != nil && n.ID > r.id.Node {
-		return false, refusal.New(mesh.Superseded.Next, "%s", mesh.Superseded.What)
+		return false, r.superseded()
 	}
 	l, err := membership.ReadLog(r.raft)
 	if err != nil {
@@ -46,17 +45,17 @@ func (r *Runtime) catchUp() (caught bool, err error) {
 }
 
 // damagedLog returns the error of a node whose log is damaged. It may have forgotten a vote, so it must not go on under its name.
-func damagedLog(dir string, self raid.NodeID, err error) error {
+func (r *Runtime) damagedLog(err error) error {
 	var known []mesh.Peer
-	rerr := datadir.ReadJSON(filepath.Join(dir, datadir.PeersFile), &known)
-	if rerr == nil && !slices.ContainsFunc(known, func(p mesh.Peer) bool { return p.Node != self }) {
+	rerr := datadir.ReadJSON(filepath.Join(r.opt.Dir, datadir.PeersFile), &known)
+	if rerr == nil && !slices.ContainsFunc(known, func(p mesh.Peer) bool { return p.Node != r.id.Node }) {
 		return refusal.New("its disks have a metadata backup: clade recover",
 			"the log of this node is damaged: %v", err)
 	}
-	return refusal.New(fmt.Sprintf("move %s away, then run clade join --replace, with a token from clade node invite "+
-		"on another node. Before clade upgrade finish, join the cluster as a new node, under another name and "+
+	return refusal.New(r.replaceAdvice()+
+		"\nBefore clade upgrade finish, join the cluster as a new node, under another name and "+
 		"address, and attach this node's disks: clade disk attach. "+
-		"If a majority of the nodes cannot start: clade recover", dir), "the log of this node is damaged: %v", err)
+		"If a majority of the nodes cannot start: clade recover", "the log of this node is damaged: %v", err)
 }
 
 // newestCopy returns the newest control state of a cluster, or of its successor, on the disks that a node knows; nil if there is none. Disks of other

@@ -44,12 +44,16 @@ type peers struct {
 	members  atomic.Pointer[[]mesh.Peer]
 
 	offloading bool // see package offload
+
+	adopted  uint64               // the members are those of this index, if it is not applied yet: see meet
+	obsolete map[string]time.Time // when replaced nodes last tried to connect, by name
 }
 
 func newPeers(r *Runtime) *peers {
 	p := &peers{mesh: r.mesh, node: r.node, san: r.san, log: r.log, beats: r.stats.beatSecs, conns: map[raid.NodeID]*mesh.Conn{}, turnover: map[raid.NodeID]*turnover{}}
 	p.self = r.id.Node
 	p.heard = p.frames
+	p.obsolete = map[string]time.Time{}
 	return p
 }
 
@@ -198,6 +202,9 @@ func (p *peers) follow(s *membership.State) bool {
 	if s.NextNode <= p.self { // it replays the log from before its join, whose members may all be gone
 		return true
 	}
+	if s.Applied < p.adopted {
+		return true
+	}
 	all := members(s)
 	if old := p.members.Load(); old == nil || !slices.Equal(*old, all) {
 		p.members.Store(&all)
@@ -219,6 +226,9 @@ func members(s *membership.State) (all []mesh.Peer) {
 
 // problems reports nodes that refuse this one's connections.
 func (p *peers) problems() (out []report.Problem) {
+	if p.node.Divergence() != nil { // their advice assumes a single history
+		return nil
+	}
 	for why, id := range p.mesh.Refusals() {
 		out = append(out, report.Problem{Key: fmt.Sprintf("refused-by-%d", id),
 			What: fmt.Sprintf("node %d refuses this node: %s", id, why.What), Do: adviceOn(why), Urgent: true})

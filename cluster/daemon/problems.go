@@ -21,7 +21,8 @@ func (r *Runtime) localProblems() []report.Problem {
 
 // localNotices lists weaknesses of this node that its operator chose. Call it in the core's goroutine.
 func (r *Runtime) localNotices() []report.Problem {
-	return slices.Concat(adminNotices(&r.cfg), r.copies.problems(), configNotices(&r.cfg), r.san.Notices())
+	return slices.Concat(adminNotices(&r.cfg), r.copies.problems(), configNotices(&r.cfg), r.san.Notices(),
+		r.peers.obsoleteNotices())
 }
 
 // copied returns the error with which this process ends if its peers take it for a copy of the node. Without any connections it is the copy, and must

@@ -163,7 +163,7 @@ func (r *Runtime) open() error {
 		return err
 	}
 	if r.raft, err = raftlog.Open(filepath.Join(r.opt.Dir, datadir.RaftFile)); errors.Is(err, raftlog.ErrCorrupt) {
-		return damagedLog(r.opt.Dir, r.id.Node, err)
+		return r.damagedLog(err)
 	}
 	if err != nil {
 		return err
@@ -192,7 +192,7 @@ func (r *Runtime) open() error {
 	}
 	r.mesh = mesh.New(mesh.Options{LogEnd: logEnd, Self: r.id.Self(), Transport: r.opt.Transport, Listener: r.opt.Listener, Keys: r.keys.Keys, Log: r.log,
 		Put: r.inbox.Put, Join: r.admit, Direct: r.san.Poller().Watches(),
-		Request: r.events.answerPeer})
+		Lineages: lineages{r}, Request: r.events.answerPeer})
 	if err := r.newNode(caught); err != nil {
 		return err
 	}
@@ -258,6 +258,7 @@ func (r *Runtime) newNode(caught bool) error {
 		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), RebuildNs: max(int64(r.cfg.Spare), 0),
 			Restored: caught},
 	}
+	opt.Divergence, _ = r.raft.Meta(membership.DivergenceKey)
 	r.node, err = core.New(clock.BootNs(), opt)
 	if errors.Is(err, membership.ErrSnapshotLevel) {
 		return refusal.New("install the release that the other nodes run, and restart this node", "this release is too old for the cluster: %v", err)

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/local/clock"
 	"clade/cluster/local/datadir"
 	"clade/cluster/local/guardian"
+	"clade/membership"
 	"clade/membership/consensus"
 	"clade/raid"
 	"clade/store/raftlog"
@@ -124,6 +125,9 @@ func (s *storage) write(work storageWork) storageDone {
 		done.meta = append(done.meta, m.ID)
 		if m.Revoked != nil {
 			meta.Meta = append(meta.Meta, revokedKV(*m.Revoked))
+		}
+		if m.Divergence != nil {
+			meta.Meta = append(meta.Meta, raftlog.KV{Key: membership.DivergenceKey, Value: m.Divergence})
 		}
 		term = max(term, m.Term)
 	}

@@ -118,6 +118,9 @@ func (p *Conn) Kill() {
 
 // Add queues a message, which Flush sends. False: there is no room. The stream lacks a message then, so the connection must end.
 func (p *Conn) Add(m *wire.PeerMessage) bool {
+	if m.History != nil && !p.reads.History {
+		return true
+	}
 	if m.Fetched != nil && p.out.queued() > fetchedBytesMax {
 		return true
 	}

@@ -22,7 +22,7 @@ import (
 // The handshake: each side sends one frame of JSON, first the one that dialled. It is the same for all purposes, so that a
 // connection of any version and any cluster gets an answer that says what is wrong.
 const (
-	helloBytesMax = 64 << 10
+	helloBytesMax = 1 << 20 // a Lineage may be long
 	helloTimeout  = 3 * time.Second
 	joinTimeout   = 15 * time.Second
 )
@@ -33,6 +33,7 @@ const (
 	ForDeath = "guardian" // the guardian's word (A.2); the answer ends the connection
 	ForJoin  = "join"     // a node wants to become a member; the answer ends the connection
 
+	ForLineage = "lineage" // see Lineage; the answer ends the connection
 	ForRequest = "request" // see Mesh.Ask; the answer ends the connection
 )
 
@@ -56,6 +57,7 @@ type Hello struct {
 	Survey   bool         `json:"survey,omitempty"`   // a machine that is not a member yet may answer too
 
 	Request json.RawMessage `json:"request,omitempty"`
+	Lineage *Lineage        `json:"lineage,omitempty"`
 
 	From membership.PublicKey `json:"-"` // what the connection has proven; zero: it is a plain one, as the former release makes them
 	Addr string               `json:"-"` // the address from which the connection comes
@@ -77,6 +79,8 @@ type Welcome struct {
 	Soon      bool   `json:"soon,omitempty"`      // with Temporary: only some time has to pass
 
 	Reply json.RawMessage `json:"reply,omitempty"` // to Hello.Request
+
+	Lineage *Lineage `json:"lineage,omitempty"` // comes with a Reason if the caller cannot be a peer
 
 	Applicant *Applicant `json:"applicant,omitempty"` // to Hello.Survey; nil: a member answers
 }

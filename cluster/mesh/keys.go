@@ -148,7 +148,7 @@ func (k *Keys) Caller(t Transport, to raid.NodeID) Caller {
 		if k.fits(to, public) {
 			return nil
 		}
-		err := fmt.Errorf("the process that answers there does not have the key of node %d", to)
+		err := fmt.Errorf("%w of node %d", errUnknownKey, to)
 		if k.isMember(public) {
 			return fmt.Errorf("%w: %w", err, errOtherMember)
 		}
@@ -156,7 +156,10 @@ func (k *Keys) Caller(t Transport, to raid.NodeID) Caller {
 	}}
 }
 
-var errOtherMember = errors.New("another member has that address now")
+var (
+	errUnknownKey  = errors.New("the process that answers there does not have the key")
+	errOtherMember = errors.New("another member has that address now")
+)
 
 func (k *Keys) isMember(public membership.PublicKey) bool {
 	return slices.ContainsFunc(k.Members(), func(m membership.KeyOf) bool { return m.Public == public })

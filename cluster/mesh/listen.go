@@ -72,6 +72,9 @@ func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
 		w.Reply, err = m.answer(&h)
 		_ = c.SetDeadline(time.Now().Add(helloTimeout))
 	}
+	if err == nil && h.Purpose == ForLineage {
+		err = m.answerLineage(ctx, &h, &w)
+	}
 	if err == nil && h.Purpose == ForPeer {
 		err = m.alone(&h, c.RemoteAddr().String())
 		w.Duplicate = err != nil
@@ -143,11 +146,20 @@ func (m *Mesh) judge(h *Hello) error {
 		return fmt.Errorf("this node belongs to cluster %x, not %x", m.opt.Self.Cluster[:4], h.Cluster[:4])
 	case h.To != 0 && h.To != m.opt.Self.Node:
 		return fmt.Errorf("this is node %d, not %d", m.opt.Self.Node, h.To)
+	case h.Purpose == ForLineage && m.opt.Lineages != nil: // node ids may repeat in another history
+		return nil
 	case h.Node == 0 || h.Node == m.opt.Self.Node:
 		return fmt.Errorf("node %d cannot be the peer of node %d: was a data directory copied?",
 			h.Node, m.opt.Self.Node)
 	case h.Purpose != ForPeer && h.Purpose != ForDeath && h.Purpose != ForRequest:
 		return fmt.Errorf("unknown purpose %q: is the other side newer?", h.Purpose)
+	}
+	return m.judgeMember(h)
+}
+
+// judgeMember says why the sender of a hello is not a member, as far as this node knows.
+func (m *Mesh) judgeMember(h *Hello) error {
+	switch {
 	case m.former(h.Node) && m.nodeNamed(h.Name) > h.Node:
 		return Superseded
 	case m.former(h.Node):
@@ -158,7 +170,7 @@ func (m *Mesh) judge(h *Hello) error {
 			"node %q was away, and has not heard of node %d yet", m.opt.Self.Name, h.Node)
 	case m.opt.Keys != nil && !m.opt.Keys.fits(h.Node, h.From):
 		return refuse("its data directory may be a copy from before an upgrade or 'clade node rekey': "+
-			"start it from the newest one, or join as a new node",
+			"start it from the newest one, or stop it, "+replaceAdvice,
 			"node %d is known here by another key than this one shows", h.Node)
 	}
 	return nil
@@ -173,7 +185,10 @@ func (m *Mesh) former(id raid.NodeID) bool {
 
 // Superseded is why a node must not run from the data directory of its predecessor.
 var Superseded = Reason{What: "this data directory is obsolete: another node has taken over its name",
-	Next: "start that node instead; if it is lost too, move this directory away, then: clade join --replace"}
+	Next: "start that node instead; if it is lost too, " + replaceAdvice}
+
+const replaceAdvice = "get a TOKEN on another node with 'clade node invite', move this directory away, then run: " +
+	"clade join TOKEN --replace"
 
 func (m *Mesh) nodeNamed(name string) raid.NodeID {
 	m.mu.Lock()

@@ -79,6 +79,8 @@ type Options struct {
 	LogEnd    uint64                                        // the last entry of Raft's log when this process started
 
 	Request func(context.Context, json.RawMessage) (json.RawMessage, error) // answers Mesh.Ask
+
+	Lineages Lineages // nil: none are exchanged; needs Keys
 }
 
 // Mesh keeps one connection to every peer. The core owns which connection is current; the mesh makes and accepts them.
@@ -150,6 +152,8 @@ type member struct {
 	small  bool // the last connection was brief: the next one makes do with small segments
 
 	timedOut time.Time // when a new connection with large segments timed out: see suspectMTU
+
+	exchanged time.Time // of the last exchangeLineage; only the dialer uses it
 
 	refusal Reason // what it said last when it refused this node; empty: it did not
 	saidNs  int64  // when the log said so
@@ -227,6 +231,7 @@ func (m *Mesh) dialer(ctx context.Context, p *member) {
 		if errors.Is(err, errOtherMember) {
 			m.swapped.Store(true)
 		}
+		err = m.exchangeLineage(ctx, p, addr, err)
 		var refused *RefusedError
 		if errors.As(err, &refused) {
 			if m.refused(p, addr, refused.Reason); refused.Duplicate {

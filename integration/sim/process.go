@@ -68,10 +68,12 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 	}
 	p.sockets = make([][]front.SANFrame, w.shape.paths)
 	p.joined, p.all = make([][]aoe.MAC, w.shape.paths), make([]bool, w.shape.paths)
+	divergence, _ := h.log.Meta(membership.DivergenceKey)
 	var err error
 	p.node, err = core.New(p.now(), core.Options{
 		ID: h.id(), Cluster: h.cluster, Shelf: simShelf, Info: w.nodeInfo(h.index), Storage: h.log, Revoked: h.revoked(),
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
+		Divergence:    divergence,
 		ShelfSearchNs: shelfSearchNs,
 		NVMe:          p.nvmeOptions(),
 		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: w.shape.scrubNs(), Lend: store.Lend,
@@ -507,8 +509,11 @@ func (p *process) meta(ws []core.MetaWrite) {
 			})
 			continue
 		}
-		v := binary.BigEndian.AppendUint64(nil, uint64(m.Revoked.Term))
-		p.h.log.Begin(raftlog.Batch{Meta: []raftlog.KV{{Key: revokedKey(m.Revoked.Node), Value: v}}})
+		kv := raftlog.KV{Key: membership.DivergenceKey, Value: m.Divergence}
+		if r := m.Revoked; r != nil {
+			kv = raftlog.KV{Key: revokedKey(r.Node), Value: binary.BigEndian.AppendUint64(nil, uint64(r.Term))}
+		}
+		p.h.log.Begin(raftlog.Batch{Meta: []raftlog.KV{kv}})
 		p.after(p.rnd.delay(p.w.shape.disk.syncNs)+p.h.writeNs, func() {
 			p.complete()
 			p.input(func(now int64) { p.node.MetaStored(now, m.ID) })

@@ -111,6 +111,8 @@ type Group struct {
 
 	election    electionBackoff
 	lastAtStart uint64 // see Replaying
+
+	votersApplied map[raid.NodeID]uint64 // see VoterApplied
 }
 
 // Bootstrap returns the initial snapshot of a cluster's first node: one voter and an empty state.
@@ -131,7 +133,7 @@ func NewGroup(nowNs int64, opt Options) (*Group, error) {
 	opt.SnapshotEntries = cmp.Or(opt.SnapshotEntries, DefaultSnapshotEntries)
 	opt.KeepEntries = cmp.Or(opt.KeepEntries, DefaultKeepEntries)
 	g := &Group{opt: opt, lastNs: nowNs, state: &membership.State{}, refused: map[raid.NodeID]int{},
-		sending: map[uint64]sentSnapshot{}}
+		sending: map[uint64]sentSnapshot{}, votersApplied: map[raid.NodeID]uint64{}}
 	snap, err := opt.Storage.Snapshot()
 	if err != nil {
 		return nil, fmt.Errorf("membership: read snapshot: %w", err)
@@ -194,16 +196,26 @@ func (g *Group) snapshotMeta() *raftpb.SnapshotMetadata {
 func (g *Group) State() *membership.State { return g.state }
 
 // Stopped returns why the node must stop (B: L8), or nil. A stopped Group takes no more input.
-func (g *Group) Stopped() error { return g.stop }
+func (g *Group) Stopped() error {
+	if g.halted() {
+		return nil
+	}
+	return g.stop
+}
 
 // Leader returns the leader as far as this node knows, 0 for none, and the Raft term.
 func (g *Group) Leader() (raid.NodeID, uint64) {
 	st := g.rn.BasicStatus()
+	if g.halted() {
+		st.Lead = raft.None
+	}
 	return raid.NodeID(st.Lead), st.HardState.GetTerm()
 }
 
 // IsLeader reports whether this node is the leader.
-func (g *Group) IsLeader() bool { return g.rn.BasicStatus().RaftState == raft.StateLeader }
+func (g *Group) IsLeader() bool {
+	return g.rn.BasicStatus().RaftState == raft.StateLeader && !g.halted()
+}
 
 // LiveLeader is Leader for status. A non-voter never campaigns, so Raft lets it keep a leader that
 // has long lost its quorum.
@@ -229,6 +241,7 @@ func (g *Group) Replaying() bool { return g.applied < min(g.lastAtStart, g.last)
 // would step down before the followers could answer the next one.
 func (g *Group) Tick(nowNs int64) {
 	if g.stop != nil {
+		g.lastNs = nowNs
 		return
 	}
 	ticks := (nowNs - g.lastNs) / g.opt.TickNs
@@ -298,6 +311,9 @@ func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
 	if err := g.validate(from, m); err != nil {
 		return fmt.Errorf("membership: %s from node %d: %w", m.GetType(), from, err)
 	}
+	if g.electsOutdated(m) {
+		return nil
+	}
 	g.catchUp(nowNs)
 	if m.GetType() == raftpb.MsgHeartbeat && m.GetCommit() > g.last {
 		// this node has lost entries (see lostLog), so those that it has now may be invalid
@@ -344,10 +360,7 @@ func (g *Group) lostLog(from raid.NodeID, m *raftpb.Message) {
 	if !g.StepAside(from) {
 		// no other node can lead: step down and be re-elected, which also forgets the
 		// acknowledgements
-		term := g.rn.BasicStatus().HardState.GetTerm() + 1
-		// this message only ends the term
-		_ = g.rn.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: m.From, To: m.To,
-			Term: &term, Reject: m.Reject})
+		g.endTerm(from)
 	}
 }
 
@@ -446,6 +459,7 @@ func (g *Group) TransferLeader(to raid.NodeID) {
 
 // Unreachable says that messages to a peer were lost because its connection broke.
 func (g *Group) Unreachable(n raid.NodeID) {
+	delete(g.votersApplied, n)
 	if g.stop == nil && n != g.opt.Node {
 		g.rn.ReportUnreachable(uint64(n))
 		g.rn.ReportSnapshot(uint64(n), raft.SnapshotFailure)

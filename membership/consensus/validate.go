@@ -11,6 +11,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 const (
@@ -134,6 +135,9 @@ func (g *Group) validateSnapshot(m *raftpb.Message) error {
 	if st.Applied > meta.GetIndex() {
 		return fmt.Errorf("snapshot at index %d holds the state of %d: %w", meta.GetIndex(),
 			st.Applied, membership.ErrInvalid)
+	}
+	if st.History().Diverges(g.state.History()) && !rule.Off("HISTORY_SNAPSHOT") {
+		return membership.ErrDiverged // a third node has relayed it, and has yet to notice
 	}
 	g.decoded = decodedSnapshot{m.GetSnapshot().GetData(), st}
 	return nil

@@ -12,9 +12,14 @@ func TimedName(prefix string, nowMs int64, taken func(name string) bool) string 
 	return name
 }
 
-// stamp writes a time in ms since 1970 as 20261225-183000, in UTC. Package time is out of reach for
-// pure code.
-func stamp(ms int64) string {
+// TimeText writes a Unix time as 2026-12-25 18:30:00 UTC.
+func TimeText(ms int64) string { return formatTime("%d-%02d-%02d %02d:%02d:%02d UTC", ms) }
+
+// stamp writes a time in ms since 1970 as 20261225-183000, in UTC.
+func stamp(ms int64) string { return formatTime("%d%02d%02d-%02d%02d%02d", ms) }
+
+// formatTime prints the fields from year to second. Pure code cannot import package time.
+func formatTime(format string, ms int64) string {
 	days, secs := max(ms, 0)/dayMs, max(ms, 0)%dayMs/1000
 	for year := 1970; ; year++ {
 		lengths := [...]int64{31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31}
@@ -23,7 +28,7 @@ func stamp(ms int64) string {
 		}
 		for month, n := range lengths {
 			if days < n {
-				return fmt.Sprintf("%d%02d%02d-%02d%02d%02d", year, month+1, days+1, secs/3600, secs/60%60, secs%60)
+				return fmt.Sprintf(format, year, month+1, days+1, secs/3600, secs/60%60, secs%60)
 			}
 			days -= n
 		}

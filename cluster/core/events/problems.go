@@ -52,11 +52,11 @@ type Observation struct {
 }
 
 // present returns the problems that this node would report. The leader reports those of the
-// cluster. Without a leader, each node reports only that it lacks one.
+// cluster. Without a leader, each node reports only why it lacks one.
 func (o *Observation) present(self string) map[problemID]report.Problem {
 	out := map[problemID]report.Problem{}
 	for _, x := range o.Status.Alerts() {
-		if x.Key == "quorum" {
+		if x.Key == "quorum" || x.Key == report.HistoriesKey {
 			out[problemID{x.Key + localMark, self}] = x
 		} else {
 			out[problemID{key: x.Key}] = x

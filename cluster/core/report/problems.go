@@ -32,7 +32,7 @@ type Problem struct {
 func (w *View) problems(out *Status, due PathDeadlines) {
 	w.diskPlaces(out)
 	w.admissionProblems(out)
-	if w.State.Former(w.Self) { // other nodes ignore it, so it knows nothing about them
+	if w.State.Former(w.Self) || w.halted() { // other nodes ignore it, so it knows nothing about them
 		out.Health = "down"
 		return
 	}

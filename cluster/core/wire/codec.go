@@ -55,6 +55,7 @@ const (
 	wireFetched
 	wireGroupOrder
 	wireGroupReport
+	wireHistory
 )
 
 const summedBytes = 1 + 4
@@ -115,10 +116,12 @@ type Reads struct {
 	// Urgent records carry control messages in the middle of another message. Only encrypted
 	// connections have records.
 	Urgent bool `json:"urgent"`
+
+	History bool `json:"history"` // PeerMessage.History
 }
 
 // ReadsAll is what this version reads on any connection.
-var ReadsAll = Reads{CBOR: true, Sums: true, Packed: true, Long: true, Raw: true}
+var ReadsAll = Reads{CBOR: true, Sums: true, Packed: true, Long: true, Raw: true, History: true}
 
 // HelloMagic opens every Hello.
 const HelloMagic = "clade-peer"
@@ -180,43 +183,8 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 		w.u8(wireSummed)
 		w.u32(0) // in the end
 	}
-	kind, body := byte(0), any(nil)
-	switch {
-	case m.Raft != nil && to.Packed && len(m.Raft.GetSnapshot().GetData()) >= packBytes:
-		kind = wirePacked
-	case m.Raft != nil:
-		kind = wireRaft
-	case m.Request != nil:
-		kind = wireRequest
-	case m.Reply != nil:
-		kind = wireReply
-	case m.Heartbeat != nil:
-		kind, body = wireHeartbeat, m.Heartbeat
-	case m.HeartbeatAck != nil:
-		kind, body = wireHeartbeatAck, m.HeartbeatAck
-	case m.Revoke != nil:
-		kind, body = wireRevoke, m.Revoke
-	case m.RevokeReply != nil:
-		kind, body = wireRevokeReply, m.RevokeReply
-	case m.Dead != nil:
-		kind, body = wireDead, m.Dead
-	case m.Admin != nil:
-		kind, body = wireAdmin, m.Admin
-	case m.AdminReply != nil:
-		kind, body = wireAdminReply, m.AdminReply
-	case m.ReleaseVolume != nil:
-		kind, body = wireRelease, m.ReleaseVolume
-	case m.Passed != nil:
-		kind, body = wirePassed, m.Passed
-	case m.Fetch != nil:
-		kind = wireFetch
-	case m.Fetched != nil:
-		kind = wireFetched
-	case m.GroupOrder != nil:
-		kind, body = wireGroupOrder, m.GroupOrder
-	case m.GroupReport != nil:
-		kind, body = wireGroupReport, m.GroupReport
-	default:
+	kind, body := m.kind(to)
+	if kind == 0 {
 		return nil, nil, fmt.Errorf("%w: empty", ErrMalformed)
 	}
 	w.u8(kind)
@@ -257,6 +225,49 @@ func EncodeMessage(hdr []byte, blocks [][]byte, m *PeerMessage, to Reads) (head 
 		return w.b, w.payload, putLength(w.b, w.payload, longest)
 	}
 	return w.b, w.payload, seal(w.b, w.payload, longest)
+}
+
+// kind returns the kind of m, or 0 if it is empty. It also returns the body, if that is a document.
+func (m *PeerMessage) kind(to Reads) (kind byte, body any) {
+	switch {
+	case m.Raft != nil && to.Packed && len(m.Raft.GetSnapshot().GetData()) >= packBytes:
+		kind = wirePacked
+	case m.Raft != nil:
+		kind = wireRaft
+	case m.Request != nil:
+		kind = wireRequest
+	case m.Reply != nil:
+		kind = wireReply
+	case m.Heartbeat != nil:
+		kind, body = wireHeartbeat, m.Heartbeat
+	case m.HeartbeatAck != nil:
+		kind, body = wireHeartbeatAck, m.HeartbeatAck
+	case m.Revoke != nil:
+		kind, body = wireRevoke, m.Revoke
+	case m.RevokeReply != nil:
+		kind, body = wireRevokeReply, m.RevokeReply
+	case m.Dead != nil:
+		kind, body = wireDead, m.Dead
+	case m.Admin != nil:
+		kind, body = wireAdmin, m.Admin
+	case m.AdminReply != nil:
+		kind, body = wireAdminReply, m.AdminReply
+	case m.ReleaseVolume != nil:
+		kind, body = wireRelease, m.ReleaseVolume
+	case m.Passed != nil:
+		kind, body = wirePassed, m.Passed
+	case m.Fetch != nil:
+		kind = wireFetch
+	case m.Fetched != nil:
+		kind = wireFetched
+	case m.GroupOrder != nil:
+		kind, body = wireGroupOrder, m.GroupOrder
+	case m.GroupReport != nil:
+		kind, body = wireGroupReport, m.GroupReport
+	case m.History != nil:
+		kind, body = wireHistory, m.History
+	}
+	return kind, body
 }
 
 // document appends the body of m as CBOR, or as JSON for a peer that cannot read that.
@@ -374,6 +385,9 @@ func (m *PeerMessage) newDocument(kind byte) any {
 	case wireGroupReport:
 		m.GroupReport = &groups.Report{}
 		return m.GroupReport
+	case wireHistory:
+		m.History = &History{}
+		return m.History
 	}
 	return nil
 }

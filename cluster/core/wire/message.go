@@ -32,6 +32,7 @@ type PeerMessage struct {
 	Fetched       *Fetched
 	GroupOrder    *groups.Order // this and the following need membership.CapGroups
 	GroupReport   *groups.Report
+	History       *History // only for peers with Reads.History
 
 	Taken func() // called when the receiver no longer uses the message; nil: not needed
 }
@@ -50,6 +51,13 @@ func (m *PeerMessage) Sent() {
 // broken (B: L2).
 type Relay struct {
 	From, To raid.NodeID
+}
+
+// History lets a peer check that it has applied the same commands as the sender.
+type History struct {
+	Own        membership.Side
+	Voter      bool                   // the sender can be elected
+	Divergence *membership.Divergence // why the sender has halted; nil: it has not
 }
 
 // ReleaseVolume asks an owner to release a volume that is to be deleted.

@@ -16,8 +16,9 @@ import (
 
 // Key is what a node proves its identity with.
 type Key struct {
-	Public membership.PublicKey
-	cert   tls.Certificate
+	Public  membership.PublicKey
+	private ed25519.PrivateKey
+	cert    tls.Certificate
 }
 
 // NewKey returns a key that nobody else has.
@@ -28,6 +29,9 @@ func NewKey() (*Key, error) {
 	}
 	return newKey(private)
 }
+
+// Sign signs a message, which must begin with a text that names its purpose.
+func (k *Key) Sign(message []byte) []byte { return ed25519.Sign(k.private, message) }
 
 const keyBlock = "PRIVATE KEY"
 
@@ -63,5 +67,5 @@ func newKey(private ed25519.PrivateKey) (*Key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("key: %w", err)
 	}
-	return &Key{Public: membership.PublicKey(private.Public().(ed25519.PublicKey)), cert: cert}, nil
+	return &Key{Public: membership.PublicKey(private.Public().(ed25519.PublicKey)), private: private, cert: cert}, nil
 }

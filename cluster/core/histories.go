@@ -1,0 +1,137 @@
+package core
+
+import (
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// histories notices when this node and a peer have applied different commands. Nodes send their
+// history first on each connection, and again whenever it gets a mark. So a peer halts before it
+// receives anything that depends on the other history.
+type histories struct {
+	peers      map[raid.NodeID]*wire.History // as last received on the present connections
+	announced  uint64                        // the index of the newest mark that peers were sent
+	divergence *membership.Divergence        // nil: none is known
+}
+
+// Divergence returns why this node has halted, or nil. Only a recovery ends that.
+func (n *Node) Divergence() *membership.Divergence { return n.histories.divergence }
+
+// History returns what this node tells others about its history.
+func (n *Node) History() *wire.History {
+	view := n.group.View()
+	self := view.Member(n.opt.ID)
+	h := &wire.History{Voter: self != nil && !self.Learner, Divergence: n.Divergence()}
+	h.Own.History = n.State().History()
+	if row := n.State().Node(n.opt.ID); row != nil {
+		h.Own.Witness, h.Own.Nodes = row.Public, []string{row.Name}
+	}
+	return h
+}
+
+func (n *Node) sendHistory(to ...raid.NodeID) {
+	if !n.State().Has(membership.CapHistories) && n.Divergence() == nil {
+		return
+	}
+	h := n.History()
+	for _, id := range to {
+		n.peers.send(id, &wire.PeerMessage{History: h})
+	}
+}
+
+// announceHistory is called when commands have applied, before the node sends anything else.
+func (n *Node) announceHistory() {
+	t, own := &n.histories, n.State().History()
+	if last := len(own.Marks) - 1; last >= 0 && own.Marks[last].Index != t.announced && !rule.Off("HISTORY_LATER") {
+		t.announced = own.Marks[last].Index
+		n.sendHistory(n.peers.conn...)
+	}
+}
+
+// recheckHistories is called when this node has advanced. Below CapHistories it announces nothing,
+// so peers that are ahead cannot notice if it takes another course.
+func (n *Node) recheckHistories() {
+	for _, id := range n.peers.conn {
+		if h := n.histories.peers[id]; h != nil && !rule.Off("HISTORY_LATER") {
+			n.compareHistory(id, h)
+		}
+	}
+}
+
+// compareHistory checks a connected peer's history. If the peer is ahead, the check is repeated as
+// this node advances.
+func (n *Node) compareHistory(from raid.NodeID, h *wire.History) {
+	delete(n.histories.peers, from)
+	s := n.State()
+	row := s.Node(from)
+	gone := s.Former(from) || (row != nil && row.Successor != 0)
+	if gone && !rule.Off("HISTORY_REMOVED") {
+		return
+	}
+	n.judgeHistory(h)
+	if h.Own.History.Last.Index > s.Applied {
+		n.histories.peers[from] = h
+		if h.Voter && h.Divergence == nil {
+			n.group.VoterApplied(from, h.Own.History.Last.Index)
+		}
+	}
+}
+
+// MeetHistory checks the history of a node that is no peer, but for which a member has vouched.
+func (n *Node) MeetHistory(nowNs int64, h *wire.History) {
+	n.tick(nowNs)
+	n.judgeHistory(h)
+	n.takeGroup()
+}
+
+// judgeHistory halts this node if another one has a different history, or has evidence of one.
+func (n *Node) judgeHistory(h *wire.History) {
+	s, d := n.State(), n.Divergence()
+	switch told := h.Divergence; {
+	case d != nil:
+	case n.group.Stopped() != nil: // the state may be incomplete
+		return
+	case s.History().Diverges(h.Own.History) && !rule.Off("HISTORY_COMPARE"):
+		d = membership.NewDivergence(n.History().Own, h.Own)
+	case told != nil && !s.Retired(told.Restored.Witness) && !s.Retired(told.Original.Witness) &&
+		!rule.Off("HISTORY_SPREAD"):
+		d = told.With(s.History(), n.History().Own.Nodes...)
+	default:
+		return
+	}
+	d = d.With(h.Own.History, h.Own.Nodes...)
+	if told := h.Divergence; told != nil {
+		d = d.With(told.Restored.History, told.Restored.Nodes...)
+		d = d.With(told.Original.History, told.Original.Nodes...)
+	}
+	if d == n.Divergence() {
+		return
+	}
+	n.halt(d)
+	if !rule.Off("HISTORY_DURABLE") {
+		n.ready.Meta = append(n.ready.Meta, MetaWrite{ID: n.ready.ids.next(), Divergence: d.Encode()})
+	}
+	n.sendHistory(n.peers.conn...)
+}
+
+// halt stops Raft, and gives up the lease and all volumes.
+func (n *Node) halt(d *membership.Divergence) {
+	n.histories.divergence = d
+	n.group.Halt()
+	if n.lease.Term() != 0 {
+		n.termEnded()
+	}
+	n.ready.Flush = true
+	n.ready.event(Event{Kind: EventRefused, Text: report.Diverged(d).What})
+}
+
+// SignLedger proposes this node's signature. The caller repeats it until the state has it.
+func (n *Node) SignLedger(k membership.LedgerKey) {
+	if n.lease.Begun() { // until then, the state may be outdated
+		n.ready.proposeRepeated(&membership.SignLedger{LedgerKey: k})
+		n.takeGroup()
+	}
+}

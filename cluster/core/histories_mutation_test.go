@@ -1,0 +1,22 @@
+//go:build mutation
+
+package core
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+)
+
+func TestMutationsOfHistories(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"HISTORY_COMPARE":  "TestTwoHistoriesHaltAllNodes",
+		"HISTORY_SPREAD":   "TestTwoHistoriesHaltAllNodes",
+		"HISTORY_DURABLE":  "TestTwoHistoriesHaltAllNodes",
+		"HISTORY_DEAF":     "TestTwoHistoriesHaltAllNodes",
+		"HISTORY_LATER":    "TestAForkAfterTheHandshakeIsNoticed",
+		"HISTORY_ELECTION": "TestRestoredNodesElectTheCurrentOne",
+		"HISTORY_SNAPSHOT": "TestARelayedSnapshotOfAnotherHistoryIsRejected",
+		"HISTORY_REMOVED":  "TestARemovedNodeHaltsNoMember",
+	})
+}

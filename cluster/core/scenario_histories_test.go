@@ -1,0 +1,196 @@
+package core
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/membership/consensus"
+	"clade/raid"
+	"clade/raid/raidtest"
+)
+
+// takeImage returns a function that stops the machine, and restores its present log and disks.
+func (b *box) takeImage() (restore func()) {
+	log, revoked, volumes := b.log.Clone(), slices.Clone(b.revoked), map[volumeAt]*raidtest.Disk{}
+	for at, d := range b.volumes {
+		volumes[at] = d.Copy()
+	}
+	return func() {
+		b.kill()
+		b.log, b.revoked, b.volumes = log, revoked, volumes
+	}
+}
+
+// restoredMajority returns a cluster with a three-way mirror. n1 has the newest data, 2. The other
+// nodes are off, and were restored to the data 1.
+func restoredMajority(t *testing.T) (*lab, *station) {
+	t.Helper()
+	l := newLab(t, 3)
+	l.group = consensus.Options{SnapshotEntries: 8, KeepEntries: 2}
+	l.found()
+	l.create(1, 1, 2)
+	host := l.station(1)
+	host.put(1, 0, 1)
+	l.pass(second)
+	restore2, restore3 := l.box(2).takeImage(), l.box(3).takeImage()
+	host.put(1, 0, 2)
+	l.commitBarriers(1, 20)
+	restore2()
+	restore3()
+	l.pass(3 * second)
+	return l, host
+}
+
+func (l *lab) commitBarriers(at raid.NodeID, count int) {
+	for range count {
+		l.must(at, &membership.Barrier{})
+	}
+}
+
+// forkedLab is restoredMajority after n2 and n3 have continued without n1, which is cut off.
+func forkedLab(t *testing.T, commands int) *lab {
+	t.Helper()
+	l, host := restoredMajority(t)
+	l.isolate(l.box(1), true)
+	l.box(2).start(false)
+	l.box(3).start(false)
+	host.put(1, 0, 3)
+	l.commitBarriers(2, commands)
+	return l
+}
+
+func (l *lab) expectHalted() {
+	l.t.Helper()
+	l.pass(5 * second)
+	for _, b := range l.boxes {
+		s := b.status()
+		if len(s.Problems) != 1 || s.Problems[0].Key != report.HistoriesKey || s.Volumes[0].Health != "down" ||
+			!strings.Contains(s.Problems[0].What, "n2, n3 went back") || l.server(1) != nil {
+			l.t.Fatalf("node %d: %+v", b.id, s.Problems)
+		}
+	}
+}
+
+func TestTwoHistoriesHaltAllNodes(t *testing.T) {
+	for _, commands := range []int{0, 100} { // the restored log is shorter, or longer and compacted
+		l := forkedLab(t, commands)
+		n1 := l.box(1)
+		disk := n1.volumes[volumeAt{1, 1}]
+		history, data := n1.node.State().History().Last, disk.String()
+		l.setCut(1, 2, false) // n3 only hears of it
+		l.box(2).send(n1, &wire.PeerMessage{History: l.box(2).node.History()})
+		fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 1, Epoch: 99}}
+		l.box(2).send(n1, &wire.PeerMessage{Request: fence})
+		l.expectHalted()
+		if n1.node.State().History().Last != history || disk.String() != data || disk.Fence() == fence.Epoch {
+			t.Fatal("the other history has changed n1")
+		}
+		if r := l.command(2, &membership.Barrier{}); !strings.Contains(r.Err, "two histories") {
+			t.Errorf("a command gets %q", r.Err)
+		}
+
+		l.isolate(n1, true)
+		for _, b := range l.boxes {
+			b.kill()
+		}
+		for _, b := range l.boxes {
+			b.start(true)
+		}
+		l.expectHalted()
+	}
+}
+
+// The restored nodes are merely old when they connect, and cannot elect n1.
+func TestAForkAfterTheHandshakeIsNoticed(t *testing.T) {
+	l, _ := restoredMajority(t)
+	l.box(1).loses = func(m *wire.PeerMessage) bool {
+		if m.History != nil {
+			m.History.Voter = false
+		}
+		return m.Raft != nil
+	}
+	l.box(2).start(false)
+	l.box(3).start(false)
+	l.until("n1 halts", func() bool { return l.box(1).node.Divergence() != nil })
+}
+
+func TestRestoredNodesElectTheCurrentOne(t *testing.T) {
+	l, _ := restoredMajority(t)
+	n1 := l.box(1)
+	n1.loses = func(m *wire.PeerMessage) bool { return m.Raft != nil } // it is slow to stand
+	l.box(2).start(false)
+	l.box(3).start(false)
+	l.pass(3 * second)
+	n1.loses = nil
+	l.until("all nodes have leases", func() bool {
+		return !slices.ContainsFunc(l.boxes, func(b *box) bool { return !b.node.leaseValidAt(l.now) })
+	})
+}
+
+func TestMerelyOldNodesStopNothing(t *testing.T) {
+	for restored, want := range map[int]byte{1: 2, 3: 1} {
+		l := runningLab(t, 3)
+		l.create(1, 1, 2)
+		host := l.station(1)
+		host.put(1, 0, 1)
+		var restores []func()
+		for _, b := range l.boxes[:restored] {
+			restores = append(restores, b.takeImage())
+		}
+		host.put(1, 0, 2)
+		l.commitBarriers(1, 5)
+		for _, restore := range restores {
+			restore()
+		}
+		l.pass(3 * second)
+		for _, b := range l.boxes[:restored] {
+			b.start(false)
+		}
+		l.until("the cluster is healthy", func() bool { return l.box(1).status().Health == "healthy" })
+		host.expectSector(1, 0, want)
+	}
+}
+
+func TestARelayedSnapshotOfAnotherHistoryIsRejected(t *testing.T) {
+	l := forkedLab(t, 100)
+	snapshot, err := l.box(2).log.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n1 := l.box(1)
+	before := n1.node.State().History().Last
+	m := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(2)), To: new(uint64(1)),
+		Term: new(uint64(99)), Snapshot: snapshot}
+	n1.input(func(now int64) { n1.node.Peer(now, 3, &wire.PeerMessage{Raft: m, Relay: &wire.Relay{From: 2, To: 1}}) })
+	l.pass(second)
+	if n1.node.State().History().Last != before {
+		t.Fatal("the snapshot has replaced the state")
+	}
+}
+
+func TestARemovedNodeHaltsNoMember(t *testing.T) {
+	l := runningLab(t, 4)
+	key := membership.PublicKey{4}
+	l.must(4, &membership.NodeKey{Node: 4, Public: key})
+	l.must(1, &membership.NodeLeave{Node: 4})
+	n1 := l.box(1).node
+	l.until("n4 is removed", func() bool { return n1.State().Former(4) })
+	claim := n1.History()
+	claim.Own.History.Last.Digest++
+	claim.Own.Witness = key
+	n1.Peer(l.now, 4, &wire.PeerMessage{History: claim})
+	hearsay := n1.History() // from a member that does not know of the removal yet
+	for _, d := range []membership.Divergence{{Restored: claim.Own}, {Original: claim.Own}} {
+		hearsay.Divergence = &d
+		n1.Peer(l.now, 2, &wire.PeerMessage{History: hearsay})
+	}
+	if n1.Divergence() != nil {
+		t.Fatal("n1 has halted")
+	}
+}

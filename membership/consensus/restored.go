@@ -1,0 +1,61 @@
+package consensus
+
+import (
+	"errors"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// Raft assumes that no majority forgets committed entries. Machines that are restored from images
+// do, and this file limits the harm.
+
+// Halt makes the Group ignore all further input, so that its log stays as it is.
+func (g *Group) Halt() {
+	if g.stop == nil {
+		g.stop = membership.ErrDiverged
+	}
+}
+
+func (g *Group) halted() bool { return errors.Is(g.stop, membership.ErrDiverged) }
+
+// VoterApplied says that a connected voter has applied the log up to index. That holds until
+// Unreachable. A leader that lacks these entries steps down.
+func (g *Group) VoterApplied(voter raid.NodeID, index uint64) {
+	g.votersApplied[voter] = index
+	if g.stop == nil && g.IsLeader() && g.lacksCommitted(g.last) {
+		g.endTerm(voter)
+		g.pump()
+	}
+}
+
+func (g *Group) lacksCommitted(last uint64) bool {
+	for _, index := range g.votersApplied {
+		if last < index && !rule.Off("HISTORY_ELECTION") {
+			return true
+		}
+	}
+	return false
+}
+
+// electsOutdated reports whether a message would help a candidate that lacks committed entries.
+// Only a restored majority could elect it. Instead, the voter that has the entries wins.
+func (g *Group) electsOutdated(m *raftpb.Message) bool {
+	switch m.GetType() {
+	case raftpb.MsgPreVote, raftpb.MsgVote:
+		return g.lacksCommitted(max(m.GetIndex(), g.last))
+	case raftpb.MsgPreVoteResp, raftpb.MsgVoteResp:
+		return !m.GetReject() && g.lacksCommitted(g.last)
+	}
+	return false
+}
+
+// endTerm makes a leader step down, with a message of a later term in a follower's name.
+func (g *Group) endTerm(follower raid.NodeID) {
+	term := g.rn.BasicStatus().HardState.GetTerm() + 1
+	_ = g.rn.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(follower)),
+		To: new(uint64(g.opt.Node)), Term: &term, Reject: new(true)}) // fails only for an unknown follower
+}

@@ -1,0 +1,85 @@
+package membership
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// DivergenceKey is the key under which a node stores a Divergence beside its Raft log.
+const DivergenceKey = "divergence"
+
+// ErrDiverged says that an operator must choose between two histories.
+var ErrDiverged = errors.New("the cluster has two histories, because machines were restored from older images")
+
+// Divergence is the evidence that a cluster has two histories.
+type Divergence struct {
+	Restored Side `json:"restored"` // the machines that went back in time
+	Original Side `json:"original"`
+}
+
+// Side is one of two histories.
+type Side struct {
+	History History   `json:"history"`
+	Witness PublicKey `json:"witness"` // of the node that has shown History
+	Nodes   []string  `json:"nodes"`   // known to be on this side; sorted, and replaced on a change
+}
+
+// NewDivergence tells which of two diverged sides went back: the one that left the shared history
+// earlier in the log, or else later in time. That only affects messages.
+func NewDivergence(a, b Side) *Divergence {
+	x, y := a.History.firstDifference(b.History)
+	if cmp.Or(cmp.Compare(x.After, y.After), cmp.Compare(y.WallMs, x.WallMs), cmp.Compare(x.Digest, y.Digest)) > 0 {
+		a, b = b, a
+	}
+	return &Divergence{Restored: a, Original: b}
+}
+
+// Fork returns the first command that only the restored side has. Its predecessor is the last
+// command of both histories.
+func (d *Divergence) Fork() Mark {
+	first, _ := d.Restored.History.firstDifference(d.Original.History)
+	return first
+}
+
+// With returns a copy of d that also lists the nodes with the given history, or d itself if that
+// adds nothing. Nodes from before the fork are on neither side.
+func (d *Divergence) With(h History, nodes ...string) *Divergence {
+	out := *d
+	var side *Side
+	switch {
+	case h.Diverges(d.Original.History):
+		side = &out.Restored
+	case h.Diverges(d.Restored.History):
+		side = &out.Original
+	default:
+		return d
+	}
+	all := slices.DeleteFunc(slices.Concat(side.Nodes, nodes), func(name string) bool { return !validName(name) })
+	slices.Sort(all)
+	all = slices.Compact(all)
+	if len(all) <= len(side.Nodes) || len(all) > MaxNodes {
+		return d
+	}
+	side.Nodes = all
+	return &out
+}
+
+// Encode serializes d.
+func (d *Divergence) Encode() []byte {
+	data, err := json.Marshal(d)
+	if err != nil {
+		panic(fmt.Sprintf("membership: a divergence does not encode: %v", err))
+	}
+	return data
+}
+
+// DecodeDivergence reverses Encode. It returns nil for no data.
+func DecodeDivergence(data []byte) (d *Divergence, err error) {
+	if len(data) > 0 {
+		err = json.Unmarshal(data, &d)
+	}
+	return d, err
+}

@@ -1,0 +1,128 @@
+package membership
+
+import (
+	"crypto/ed25519"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+// continued returns h after some steps: 'c' is a command, 'r' a revocation, and 'e' the empty entry
+// of an election. Commands differ by their time.
+func continued(h History, wallMs int64, steps string) History {
+	index := h.Last.Index
+	for _, step := range steps {
+		index++
+		var b Body = &Barrier{}
+		if step == 'r' {
+			b = &NodeRevoke{}
+		}
+		if step != 'e' {
+			h = h.extend(index, []byte{byte(wallMs)}, Header{WallMs: wallMs}, b)
+		}
+	}
+	return h
+}
+
+func TestAPrefixNeverDiverges(t *testing.T) {
+	all := []History{{}, {Last: Position{Index: 7}}}
+	for i := range 2 * MaxMarks {
+		all = append(all, continued(all[len(all)-1], int64(i), []string{"ec", "c", "r", "eecc"}[i%4]))
+	}
+	if last := all[len(all)-1]; len(last.Marks) != MaxMarks {
+		t.Fatalf("%d marks", len(last.Marks))
+	}
+	for i, a := range all {
+		for j, b := range all {
+			if a.Diverges(b) {
+				t.Fatalf("%d diverges from %d", i, j)
+			}
+		}
+	}
+}
+
+func TestForksDiverge(t *testing.T) {
+	image := continued(History{}, 1, "ecccecc")
+	elections := func(n int) string { return string(slices.Repeat([]byte("ec"), n)) }
+	for _, c := range []struct{ original, restored string }{
+		{"c", "ec"}, {"cccccc", "ec"}, {"c", "ecccccc"}, {"ec", "ec"}, {"eccc", "ec"}, {"ccec", "ecec"},
+		{"ccc", "r"}, {"c", elections(MaxMarks)}, {elections(MaxMarks), "ec"},
+	} {
+		a := Side{History: continued(image, 2, c.original), Nodes: []string{"n1"}}
+		b := Side{History: continued(image, 3, c.restored), Nodes: []string{"n3"}}
+		if !a.History.Diverges(b.History) || !b.History.Diverges(a.History) {
+			t.Fatalf("%v is not noticed", c)
+		}
+		for _, d := range []*Divergence{NewDivergence(a, b), NewDivergence(b, a)} {
+			d = d.With(b.History, "n2", "n3").With(image, "n4").With(a.History, "n5", "not a name")
+			if !slices.Equal(d.Restored.Nodes, []string{"n2", "n3"}) ||
+				!slices.Equal(d.Original.Nodes, []string{"n1", "n5"}) || d.Fork().AfterMs != 1 {
+				t.Errorf("%v: %v went back to %d, unlike %v", c, d.Restored.Nodes, d.Fork().AfterMs, d.Original.Nodes)
+			}
+		}
+	}
+	if !continued(image, 2, "cc").Diverges(continued(image, 3, "cc")) {
+		t.Error("different commands at the same index are not noticed")
+	}
+	if continued(image, 2, "c").Diverges(continued(image, 3, elections(MaxMarks+1))) {
+		t.Error("forgotten marks count as evidence")
+	}
+}
+
+// keyHolder is a node with a key that follows from its number.
+type keyHolder byte
+
+func (k keyHolder) private() ed25519.PrivateKey {
+	return ed25519.NewKeyFromSeed(slices.Repeat([]byte{byte(k)}, ed25519.SeedSize))
+}
+
+func (k keyHolder) public() PublicKey { return PublicKey(k.private()[ed25519.SeedSize:]) }
+
+// withMembers returns s with other members, who have all signed the ledger.
+func withMembers(t *testing.T, s *State, members ...keyHolder) *State {
+	t.Helper()
+	s = s.Clone()
+	s.Nodes = nil
+	for _, k := range members {
+		s.Nodes = append(s.Nodes, Node{ID: raid.NodeID(k), Public: k.public()})
+	}
+	l := s.Credentials.Ledger.with(s.Nodes)
+	s.Credentials.Ledger = l
+	for _, k := range members {
+		c := &SignLedger{LedgerKey{Public: k.public(), Signed: len(l)}}
+		if c.apply(s, Header{}).OK() {
+			t.Fatal("a missing signature is recorded")
+		}
+		c.Signature = ed25519.Sign(k.private(), l.Statement())
+		if err := c.apply(s, Header{}).Err; err != nil {
+			t.Fatal(err)
+		}
+	}
+	return s
+}
+
+func TestOnlySuccessorsAreVouchedFor(t *testing.T) {
+	first := withMembers(t, &State{FeatureLevel: MaxFeatureLevel}, 1, 2)
+	image := withMembers(t, first, 1, 3) // node 2 is removed
+	later := withMembers(t, withMembers(t, withMembers(t, image, 3, 4), 4, 5), 5, 6)
+	forged := withMembers(t, image, 9)
+	forged.Credentials.Ledger[0].Signed++
+	for name, c := range map[string]struct {
+		key   keyHolder
+		shows *State
+		want  bool
+	}{
+		"a member":                      {3, first, true},
+		"a successor of successors":     {6, later, true},
+		"a removed node":                {2, later, false},
+		"a removed node's successor":    {7, withMembers(t, first, 2, 7), false},
+		"a stranger with a true ledger": {9, later, false},
+		"a stranger who lists itself":   {9, withMembers(t, later, 9), false},
+		"a forged signature":            {9, forged, false},
+	} {
+		if got := image.Vouched(c.key.public(), c.shows.Credentials.Ledger); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
