@@ -142,6 +142,12 @@ func TestAnsibleInstalls(t *testing.T) {
 	}
 	c.nodes[0].run("blkdiscard --force /dev/sdb")
 	c.sh(ansibleShell+c.page.Script("ansible-playbook")+" | grep 'clade recover'", c.dir)
+
+	t.Log("all machines look blank, but were members")
+	for _, m := range c.nodes {
+		m.run("blkdiscard --force /dev/sdb")
+	}
+	c.sh(ansibleShell+c.page.Script("ansible-playbook")+" | grep clade_create=true", c.dir)
 	c.nodes[0].run("test ! -e /var/lib/clade/node.json")
 }
 

@@ -52,6 +52,17 @@
       when: not existing
       changed_when: false
 
+    # Without their mounts, machines look blank. The marker is outside of those mounts.
+    - name: Look for the marker of an earlier cluster
+      ansible.builtin.stat:
+        path: /etc/clade-member
+      register: marker
+
+    - name: Refuse to create a second cluster
+      ansible.builtin.fail:
+        msg: No machine has a node. Check the mounts. To create a new, empty cluster, add -e clade_create=true
+      when: not existing and not clade_create | default(not marker.stat.exists) | bool
+
     - name: Create the cluster
       ansible.builtin.command: "{{ init }}"
       when: not existing and inventory_hostname == first
@@ -90,6 +101,12 @@
 
         - name: Start the node
           ansible.builtin.systemd: {name: clade, state: started, enabled: true}
+
+    - name: Mark the machine as a member
+      ansible.builtin.copy:
+        content: "While this file exists, Clade's playbook creates no new cluster.\n"
+        dest: /etc/clade-member
+        mode: "0644"
 
 - name: Restart outdated nodes, one at a time
   hosts: clade
