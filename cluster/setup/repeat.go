@@ -51,6 +51,8 @@ type Existing struct {
 	dir    string
 	chosen *choices          // nil: an older release or a recovery has prepared the directory
 	state  *membership.State // from the disks; nil: they have no metadata backup
+
+	replaced bool // a disk or a member has said that a later node has this one's name
 }
 
 // Inspect reads a prepared data directory. It writes nothing, and the node may be running.
@@ -72,7 +74,13 @@ func Inspect(dir string) (_ *Existing, err error) {
 	var newest *membership.Backup
 	for _, path := range x.Disks {
 		_, b, err := diskformat.ReadState(path)
-		if err == nil && b.State.Node(x.Identity.Node) != nil && (newest == nil || b.Newer(newest)) {
+		if err != nil {
+			continue
+		}
+		if n := b.State.NodeNamed(x.Identity.Name); n != nil && b.State.ID() == x.Identity.Cluster {
+			x.replaced = x.replaced || n.ID > x.Identity.Node
+		}
+		if b.State.Node(x.Identity.Node) != nil && (newest == nil || b.Newer(newest)) {
 			newest, x.state = b, b.State
 		}
 	}

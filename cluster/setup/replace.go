@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"clade/cluster/local/datadir"
 	"clade/cluster/local/diskformat"
 	"clade/cluster/mesh"
 	"clade/cluster/refusal"
@@ -28,6 +30,7 @@ func (p *Prepared) inherit(opt *JoinOptions, w *mesh.Welcome, key membership.UUI
 	p.Replaced = r
 	known := w.Joined.Predecessor.Disks
 	found := map[membership.UUID]bool{}
+	renamed := p.keepUnlisted(known, opt.Disks)
 	for _, path := range opt.Disks {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			if opt.DiskBytes > 0 && filepath.Dir(path) == opt.Dir { // it was lost with the data directory
@@ -39,41 +42,72 @@ func (p *Prepared) inherit(opt *JoinOptions, w *mesh.Welcome, key membership.UUI
 			continue
 		}
 		id, unfinished, err := diskformat.Identify(path, w.Cluster, key)
+		own := slices.IndexFunc(known, func(d mesh.KnownDisk) bool { return d.UUID == id })
 		switch {
+		case renamed && id == membership.UUID{}:
+			p.warn("%s is left unused, because device names have changed; list paths in /dev/disk/by-id", path)
 		case err != nil:
 			return nil, err
 		case id == membership.UUID{} || unfinished:
 			fresh = append(fresh, path)
 		case found[id]:
 			return nil, refusal.New("list only the original", "disk %s has the UUID of another listed disk", path)
-		case slices.ContainsFunc(known, func(d mesh.KnownDisk) bool { return d.UUID == id }):
-			r.keep(path, id)
+		case own >= 0 && renamed:
+			r.keep(path, known[own].Path, id)
+		case own >= 0:
+			r.keep(path, path, id)
 		default:
 			p.warn("disk %s is left unused: it was replaced, or belongs to another node", path)
 		}
 		found[id] = true
 	}
-	p.findUnlisted(w, key, found)
+	p.warnOfMissing(known)
+	p.warnOfDuties(opt, w.Joined)
 	return fresh, nil
 }
 
-// findUnlisted looks for the disks that the node got after it was set up, at their last paths.
-func (p *Prepared) findUnlisted(w *mesh.Welcome, key membership.UUID, found map[membership.UUID]bool) {
-	complete := true
-	for _, d := range w.Joined.Predecessor.Disks {
-		if found[d.UUID] {
+// keepUnlisted keeps the disks that are not at a listed path: those that the node got after it was
+// set up, and renamed ones. It returns whether a listed disk is among the latter.
+func (p *Prepared) keepUnlisted(known []mesh.KnownDisk, listed []string) (renamed bool) {
+	for _, d := range known {
+		found := diskformat.Locate(d, listed)
+		if len(found) == 0 || slices.Contains(listed, found[0]) {
 			continue
 		}
-		if id, _, err := diskformat.Identify(d.Path, w.Cluster, key); err == nil && id == d.UUID {
-			p.Replaced.keep(d.Path, id)
-			continue
+		renamed = renamed || slices.Contains(listed, d.Path)
+		if len(found) == 1 || found[0] == d.Path {
+			p.Replaced.keep(found[0], d.Path, d.UUID) // the label tells later starts what the listed path means
 		}
-		complete = false
-		p.warn("the node's disk %d was not found, and counts as failed. Unless it returns, it is rebuilt on a blank "+
-			"disk, by default after 30 minutes. To start sooner: %s", d.ID, refusal.Command("disk", "evacuate", d.ID))
 	}
-	if complete {
-		p.Replaced.absent = nil
+	return renamed
+}
+
+func (p *Prepared) warnOfMissing(known []mesh.KnownDisk) {
+	r := p.Replaced
+	if len(r.Kept) == len(known) {
+		r.absent = nil
+	}
+	for _, d := range known {
+		if !slices.ContainsFunc(r.claim.Disks, func(kept membership.ClaimedDisk) bool { return kept.UUID == d.UUID }) {
+			p.warn("the node's disk %d was not found, and counts as failed. Unless it returns, it is rebuilt on a "+
+				"blank disk, by default after 30 minutes. To start sooner: %s",
+				d.ID, refusal.Command("disk", "evacuate", d.ID))
+		}
+	}
+}
+
+// warnOfDuties names the settings that were lost with the data directory.
+func (p *Prepared) warnOfDuties(opt *JoinOptions, cluster *mesh.Joined) {
+	if _, err := os.Stat(filepath.Join(opt.Dir, keptConfigFile)); err == nil {
+		return
+	}
+	duties, had := cluster.Predecessor.Duties, "had"
+	if !membership.CapDuties.At(cluster.FeatureLevel) {
+		duties, had = membership.AllDuties, "may have had"
+	}
+	if lost := duties &^ opt.Config.Duties(); lost != 0 {
+		p.warn("the replaced node %s these settings, which this one lacks: %s. Set them in %s, and restart the node",
+			had, strings.Join(lost.Keys(), ", "), filepath.Join(opt.Dir, datadir.ConfigFile))
 	}
 }
 
@@ -81,9 +115,9 @@ func (p *Prepared) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
-func (r *Replaced) keep(path string, id membership.UUID) {
+func (r *Replaced) keep(path, label string, id membership.UUID) {
 	r.Kept = append(r.Kept, path)
-	r.claim.Disks = append(r.claim.Disks, membership.ClaimedDisk{UUID: id, Label: membership.DiskLabel(path)})
+	r.claim.Disks = append(r.claim.Disks, membership.ClaimedDisk{UUID: id, Label: membership.DiskLabel(label)})
 }
 
 // request returns nil for a machine that replaces no node.

@@ -208,7 +208,11 @@ func (f *founder) proposeSettings(opt *InitOptions) (err error) {
 // savePrepared writes the files that Start reads. The identity comes last, since it turns the directory into a node's.
 func savePrepared(dir string, cfg config.Config, id datadir.Identity, paths []string, level int,
 	keys []membership.KeyOf) error {
-	if err := config.SaveAt(dir, cfg, level); err != nil {
+	err := os.Rename(filepath.Join(dir, keptConfigFile), filepath.Join(dir, datadir.ConfigFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		err = config.SaveAt(dir, cfg, level)
+	}
+	if err != nil {
 		return err
 	}
 	if err := datadir.WriteJSON(filepath.Join(dir, datadir.DisksFile), paths); err != nil {
@@ -440,6 +444,7 @@ type JoinOptions struct {
 	// Replace lets the machine take over from a lost node of its name. An Applicant must listen.
 	Replace   bool
 	ReplaceID raid.NodeID // see membership.NodeClaim.Confirmed
+	NoCreate  bool        // Applicant.Survey lets no machine create a cluster
 
 	// Complete fills in the settings whose defaults depend on the cluster. It may be nil.
 	Complete func(*config.Config, *mesh.Joined) error

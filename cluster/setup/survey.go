@@ -70,7 +70,11 @@ func (a *Applicant) Preview(ctx context.Context, opt JoinOptions) (members []str
 	return members, waits, err
 }
 
-var errSawCluster = errors.New("it has met a member of an existing cluster")
+var (
+	errSawCluster = errors.New("it has met a member of an existing cluster")
+	errNoCreate   = errors.New("--no-create forbids a new cluster; check that the data directories and disks " +
+		"are mounted, or omit the flag on all machines to create one")
+)
 
 // checkBlank accepts disks that an interrupted attempt of this machine has formatted.
 func (a *Applicant) checkBlank(opt JoinOptions) error {
@@ -84,6 +88,9 @@ func (a *Applicant) checkBlank(opt JoinOptions) error {
 	readOnly := diskformat.Consent{DryRun: true, Listed: true}
 	probes, err := diskformat.ProbeAll(opt.Disks, opt.DiskBytes, membership.UUID{}, key, readOnly, nil)
 	diskformat.CloseAll(probes)
+	if err == nil && opt.NoCreate {
+		return errNoCreate
+	}
 	return err
 }
 

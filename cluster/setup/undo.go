@@ -98,16 +98,22 @@ func Undo(dir string, agreed func(*Undone) error) (*Undone, error) {
 			}
 		}
 	}
-	// Without the identity file the directory no longer holds a node. A new node overwrites whatever is left.
-	for _, name := range []string{datadir.IdentityFile, datadir.RaftFile, datadir.RaftNewest, datadir.DisksFile,
-		datadir.EventsFile, datadir.OldEventsFile, choicesFile,
-		datadir.NamesFile,
-		datadir.HeldFile, datadir.PeersFile, datadir.ClientsFile, datadir.ConfigFile, datadir.KeysFile, datadir.OwnKeyFile, datadir.OtherKeysFile} {
+	return out, removeNodeFiles(dir)
+}
+
+// nodeFiles begins with the identity, without which a directory no longer holds a node. A new node
+// overwrites whatever is left.
+var nodeFiles = []string{datadir.IdentityFile, datadir.RaftFile, datadir.RaftNewest, datadir.DisksFile,
+	datadir.EventsFile, datadir.OldEventsFile, choicesFile, datadir.NamesFile, datadir.HeldFile, datadir.PeersFile,
+	datadir.ClientsFile, datadir.ConfigFile, datadir.KeysFile, datadir.OwnKeyFile, datadir.OtherKeysFile}
+
+func removeNodeFiles(dir string) error {
+	for _, name := range nodeFiles {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("data directory: %w", err)
+			return fmt.Errorf("data directory: %w", err)
 		}
 	}
-	return out, device.SyncDir(dir)
+	return device.SyncDir(dir)
 }
 
 // aloneAndEmpty returns an error if the cluster has more than its first node, or a volume.

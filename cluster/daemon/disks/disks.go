@@ -3,7 +3,8 @@
 // which disks are to be open.
 //
 // Start with disks.go, which carries out the policy's orders. add.go and replace.go have the
-// operators' requests, and status.go and remedy.go what the status says about the disks.
+// operators' requests, and status.go and remedy.go what the status says about the disks. renamed.go
+// finds disks under new device names, and listed.go adds those of 'join --peers'.
 package disks
 
 import (
@@ -188,6 +189,7 @@ func (m *Manager) Start() {
 	for _, path := range append(slices.Clone(m.opt.Config.Disks), managed...) {
 		m.use(path)
 	}
+	go m.followRenames() // Close does not wait for it, because it reads devices that may hang
 }
 
 // use begins to use a path; one that is there already is probed again if it is not in use.

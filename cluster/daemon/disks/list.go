@@ -121,7 +121,11 @@ func (m *Manager) formatting(path string) {
 
 // forget drops the paths of disks that are no longer expected.
 func (m *Manager) forget(s *membership.State) {
-	gone := m.policy.Forget(s, func(path string) bool { return slices.Contains(m.opt.Config.Disks, path) })
+	m.drop(m.policy.Forget(s, func(path string) bool { return slices.Contains(m.opt.Config.Disks, path) })...)
+}
+
+// drop closes and unlists paths that the policy has forgotten.
+func (m *Manager) drop(gone ...*diskpolicy.Disk) {
 	if len(gone) == 0 {
 		return
 	}

@@ -31,16 +31,17 @@ import (
 
 // Names of the files in a data directory.
 const (
-	IdentityFile  = "node.json"       // Identity
-	ConfigFile    = "config.toml"     // see package config
-	RaftFile      = "raft.db"         // Raft's log: see package raftlog
-	RaftNewest    = "raft.db.newest"  // which transaction of it is the newest
-	StateFile     = "state"           // proves the death of a term (A.2 Proof of death)
-	DisksFile     = "disks.json"      // paths of disks that are not in config.toml
-	HeldFile      = "disks-held.json" // which disk each path last held
-	PeersFile     = "peers.json"      // addresses of the other nodes, for the guardian
-	NamesFile     = "names.json"      // the last known addresses of host names
-	ClientsFile   = "clients.json"    // which hosts have volumes open
+	IdentityFile  = "node.json"         // Identity
+	ConfigFile    = "config.toml"       // see package config
+	RaftFile      = "raft.db"           // Raft's log: see package raftlog
+	RaftNewest    = "raft.db.newest"    // which transaction of it is the newest
+	StateFile     = "state"             // proves the death of a term (A.2 Proof of death)
+	DisksFile     = "disks.json"        // paths of disks that are not in config.toml
+	HeldFile      = "disks-held.json"   // which disk each path last held
+	ListedFile    = "disks-listed.json" // which disk each --disk of 'join --peers' stands for
+	PeersFile     = "peers.json"        // addresses of the other nodes, for the guardian
+	NamesFile     = "names.json"        // the last known addresses of host names
+	ClientsFile   = "clients.json"      // which hosts have volumes open
 	OwnKeyFile    = "node.key"
 	OtherKeysFile = "node.key.other" // all keys by which the cluster may know the node: see mesh.Keys
 	KeysFile      = "keys.json"      // keys of all members, once the cluster uses them

@@ -215,7 +215,8 @@ func (p *Device) Permit(may Consent) error {
 	case p.Holds != "" && len(p.dies) == 0 && !may.Force:
 		next := "to destroy that, use --force"
 		if may.Listed {
-			next = "to destroy that: " + refusal.Command("disk", "wipe", p.Path)
+			next = "if device names have changed, list the right disk by its path in /dev/disk/by-id; " +
+				"to destroy that data instead: " + refusal.Command("disk", "wipe", p.Path)
 		}
 		if p.have != "" {
 			next = p.have + "; " + next

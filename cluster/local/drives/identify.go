@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/aoe"
+	"clade/cluster/core/nvme/target"
 	"clade/membership"
 )
 
@@ -137,4 +138,24 @@ func (s System) stablePath(drive string) (numeric string) {
 		}
 	}
 	return numeric
+}
+
+// isDisk tells disks from what is made of disks, of memory, or of another machine's disks,
+// such as an AoE target's.
+func isDisk(name string) bool {
+	for _, kind := range []string{"sd", "vd", "xvd", "hd", "nvme", "mmcblk", "pmem", "loop"} {
+		if rest, ok := strings.CutPrefix(name, kind); ok && rest != "" && !strings.Contains(name, "boot") {
+			return true
+		}
+	}
+	return false
+}
+
+// isVolume reports whether a device is a connected Clade volume: an NVMe or a loop device.
+func (s System) isVolume(drive string) bool {
+	if strings.HasPrefix(s.attribute(drive, "device/subsysnqn"), target.NQNPrefix) {
+		return true
+	}
+	file, limit := s.attribute(drive, "loop/backing_file"), s.attribute(drive, "loop/sizelimit")
+	return strings.HasPrefix(filepath.Base(file), "clade-") && strings.TrimSpace(limit) != "0"
 }

@@ -1,9 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
-	"slices"
 	"strconv"
 	"time"
 
@@ -11,10 +12,8 @@ import (
 
 	"clade/cluster/daemon"
 	"clade/cluster/daemon/disks"
-	"clade/cluster/local/datadir"
-	"clade/cluster/local/diskformat"
 	"clade/cluster/poll"
-	"clade/cluster/setup"
+	"clade/cluster/refusal"
 	"clade/membership"
 )
 
@@ -44,31 +43,37 @@ func (l *listedDisks) args() (args []string) {
 	return append(args, "--listed-disk-bytes", strconv.FormatUint(l.bytes, 10), "--listed-disk-class="+l.class)
 }
 
-// unused returns the listed disks that the node in dir does not have, including blank devices at
-// the paths of its disks. A file that the node has used is never created again.
-func (l *listedDisks) unused(dir string) []string {
-	known, _, err := datadir.Disks(dir)
-	return slices.DeleteFunc(slices.Clone(l.paths), func(path string) bool {
-		has := slices.ContainsFunc(known, func(own string) bool { return setup.SameDevice(own, path) })
-		return err != nil || (has && !diskformat.IsBlank(path))
-	})
-}
-
 // add adds the disks once the node has a quorum. Like 'clade disk add', it refuses any with data.
-func (l *listedDisks) add(ctx context.Context, r *daemon.Runtime, dir string, log *slog.Logger) {
+func (l *listedDisks) add(ctx context.Context, r *daemon.Runtime, log *slog.Logger) {
 	for len(l.paths) > 0 && poll.Sleep(ctx, time.Second) {
 		if s, err := r.Status(ctx); err != nil || !s.LeaseValid {
 			continue
 		}
-		for _, path := range l.unused(dir) {
-			request := disks.AddRequest{Path: path, SizeBytes: l.bytes, Class: membership.DiskClass(l.class),
-				Listed: true}
-			if added, err := r.Disks().Add(ctx, request); err != nil {
-				log.Warn("a listed disk was not added", "path", path, "err", err)
-			} else {
-				log.Info("a listed disk was added", "path", path, "disk", added.Disk)
-			}
+		request := disks.AddRequest{SizeBytes: l.bytes, Class: membership.DiskClass(l.class), Listed: true}
+		skipped, err := r.Disks().AddListed(ctx, l.paths, request)
+		if err != nil {
+			log.Warn("cannot compare the listed disks with those of the node", "err", err)
+		}
+		for path, cause := range skipped {
+			log.Warn("a listed disk was not added", "path", path, "err", cause)
+			go reportSkipped(ctx, r, path, cause)
 		}
 		return
+	}
+}
+
+// reportSkipped shows a listed disk in the status, until an operator has added it.
+func reportSkipped(ctx context.Context, r *daemon.Runtime, path string, cause error) {
+	what, do := cause.Error(), "restart the node to try again"
+	if refused, ok := errors.AsType[*refusal.Error](cause); ok {
+		what, do = refused.What, cmp.Or(refused.Next, do)
+	}
+	key := "listed-" + path
+	r.SetNotice(key, "the listed disk "+path+" was not added: "+what, do)
+	for poll.Sleep(ctx, 2*time.Second) {
+		if r.Disks().Has(ctx, path) {
+			r.SetNotice(key, "", "")
+			return
+		}
 	}
 }

@@ -53,6 +53,11 @@ func (f *nodeFlags) repeat(cmd *cobra.Command) error {
 	if err := differences.Refusal(name, next); err != nil {
 		return err
 	}
+	if f.rejoins() && !f.serve {
+		if err := f.leaveIfReplaced(cmd); err != nil {
+			return err
+		}
+	}
 	printWarnings(cmd, out)
 	printer := cli.Printer{JSON: f.json}
 	return printer.Print(cmd, cli.WithChanged(readablePrepared(out), false), func(w io.Writer) {

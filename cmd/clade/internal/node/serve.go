@@ -284,10 +284,13 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 		return ctl.LocalError(err)
 	}
 	systemd.ready(log)
-	go f.listed.add(cmd.Context(), r, f.dir, log)
+	go f.listed.add(cmd.Context(), r, log)
 	select {
 	case <-r.Done():
 		return ctl.LocalError(r.Err()) // a second process of the same node is refused, not restarted
+	case <-hidden(cmd.Context(), f.dir, r.Identity()):
+		stopNode(r, 0, c.DrainBound(), log)
+		return fmt.Errorf("%s now holds another node, as after a late mount; start the node again", f.dir)
 	case sig := <-signals:
 		log.Info("stopping", "signal", sig.String())
 		if sig == syscall.SIGINT {

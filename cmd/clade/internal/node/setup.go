@@ -4,6 +4,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -64,6 +65,7 @@ type joinTarget struct {
 
 	replace   bool
 	replaceID uint64
+	noCreate  bool
 	inherited []netip.AddrPort // the NVMe/TCP addresses of the replaced node
 }
 
@@ -230,16 +232,20 @@ With --peers instead of TOKEN, one command suits every machine at every start. I
 and joins through any peer that is a member, as with --replace. Only if all peers answer
 and have blank disks does the first one create the cluster, with --cluster, --shelf,
 --sectors and --strict. --advertise defaults to this machine's entry in the list.
+Add --no-create once the cluster exists: without their mounts, machines can look blank.
 With --serve, a new value in --secret-file replaces the cluster's join secret.`,
 		Example: `  clade join 10.0.0.1:7770/VnJ2wQ...
   clade join - < token-file
   clade join --serve --peers 10.0.0.1,10.0.0.2,10.0.0.3 --secret-file join.secret \
-        --san none --disk /dev/sdb
+        --san none --disk /dev/disk/by-id/nvme-A
   clade join 10.0.0.1:7770 --secret-file join.secret --wait --if-not-exists
   clade join 10.0.0.1:7770/VnJ2wQ... --dir /var/lib/clade --node n2 \
         --advertise 10.0.0.2:7770 --san eth1 --disk /dev/sdb`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("peers") {
+				if f.joins.noCreate {
+					return cli.WrongUsage(cmd, "--no-create needs --peers; otherwise join never creates a cluster")
+				}
 				return cmp.Or(cli.ExactArgs(1)(cmd, args), cluster.refuse(cmd))
 			}
 			if len(args) > 0 {
@@ -274,6 +280,8 @@ With --serve, a new value in --secret-file replaces the cluster's join secret.`,
 	cluster.add(cmd, &f.strict)
 	cmd.Flags().StringSliceVar(&f.joins.peers, "peers", nil,
 		"cluster addresses of all machines, in the same order on each (implies --replace)")
+	cmd.Flags().BoolVar(&f.joins.noCreate, "no-create", false,
+		"with --peers: never create a cluster, but wait for one of its members")
 	cmd.Flags().StringVar(&f.script.tokenFile, "admin-token-file", "",
 		"with --peers and --serve: install the admin token in this file, whenever it changes")
 	cmd.Flags().BoolVar(&f.joins.replace, "replace", false, "take over from a lost node with the same name and address")
@@ -301,6 +309,18 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	}
 	f.serve = f.serve && !f.dryRun
 	if f.script.secret, err = ctl.ReadJoinSecret(cmd, f.script.secretFile); err != nil {
+		return err
+	}
+	for {
+		if err := f.start(cmd, find, prepare); !errors.Is(err, errStartOver) {
+			return err
+		}
+	}
+}
+
+// start returns errStartOver if the data directory has changed meanwhile.
+func (f *nodeFlags) start(cmd *cobra.Command, find func() error, prepare func(config.Config) error) (err error) {
+	if err := f.awaitMount(cmd); err != nil {
 		return err
 	}
 	prepared := false
@@ -332,7 +352,7 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 			return err
 		}
 		if err := prepare(cfg); err != nil || f.dryRun {
-			return err
+			return f.unlessMounted(err)
 		}
 		if err := handOver(f.dir, f.disks); err != nil {
 			return err
@@ -347,7 +367,7 @@ func (f *nodeFlags) run(cmd *cobra.Command, find func() error, prepare func(conf
 	return f.runNode(cmd)
 }
 
-// runNode replaces this process by 'clade serve'.
+// runNode continues as 'clade serve'.
 func (f *nodeFlags) runNode(cmd *cobra.Command) error {
 	s := serveFlags{dir: f.dir, listen: f.listen, advertise: f.advertise, transports: f.transports, admin: f.admin,
 		stopWait: f.script.stopWait, peers: f.joins.peers}
@@ -357,6 +377,9 @@ func (f *nodeFlags) runNode(cmd *cobra.Command) error {
 		}
 		s.mounted = f.script.mounted()
 		s.listed = listedDisks{paths: f.disks, bytes: f.diskBytes, class: f.class}
+	}
+	if f.rejoins() {
+		return f.superviseNode(cmd, &s)
 	}
 	return s.become()
 }
@@ -376,6 +399,7 @@ func (f *nodeFlags) joinOptions(cmd *cobra.Command, cfg config.Config) setup.Joi
 		Force: f.force, Destroy: f.destroy, DryRun: f.dryRun, Secret: f.script.secret}
 	opt.Complete = func(c *config.Config, cluster *mesh.Joined) error { return f.completeTransports(cmd, c, cluster) }
 	opt.Replace = f.joins.replace || f.joins.replaceID != 0
+	opt.NoCreate = f.joins.noCreate
 	opt.ReplaceID = raid.NodeID(f.joins.replaceID)
 	return opt
 }
