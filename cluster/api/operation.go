@@ -54,6 +54,10 @@ type Result struct {
 
 	Replication    *Replication `json:"replication,omitempty" doc:"The volume's replication after the action"`
 	DataAgeSeconds *float64     `json:"data_age_seconds,omitempty" doc:"Age of the data of a forced promotion"`
+
+	// Blockers are the warnings that would stop the usual next step: a promotion after a demotion,
+	// or deleting the backups after the removal of a schedule.
+	Blockers []string `json:"blockers,omitzero" doc:"The warnings that would stop the next step, such as a promotion"`
 }
 
 // ActionOptions are the query parameters of an action that has a dry run.

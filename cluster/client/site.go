@@ -68,7 +68,11 @@ func (o olderCommands) Sync(ctx context.Context, ref service.Ref) (*api.Result, 
 }
 
 func (o olderCommands) Demote(ctx context.Context, ref service.Ref, opt api.DemoteOptions) (*api.Result, error) {
-	return o.on(ref).Demote(ctx, ref.Name, opt)
+	result, err := o.on(ref).Demote(ctx, ref.Name, opt)
+	if err == nil && !opt.Force { // these releases send blockers, and nothing else, under that key
+		result.Blockers = result.Warnings
+	}
+	return result, err
 }
 
 func (o olderCommands) Promote(ctx context.Context, ref service.Ref, opt api.PromoteOptions) (*api.Result, error) {

@@ -137,8 +137,10 @@ func (s *Backups) SetSchedule(ctx context.Context, x api.BackupSchedule, opt api
 	default:
 		result.Effects = []string{"There is no such schedule."}
 	}
+	result.Blockers = []string{}
 	if c.Keep.Off() && after.Backups().SeriesOf(c.SeriesKey) != nil {
-		result.Warnings = append(result.Warnings, "Another schedule still backs it up. See: clade backup schedule")
+		result.Blockers = []string{"Another schedule still backs it up. See: clade backup schedule"}
+		result.Warnings = append(result.Warnings, result.Blockers...)
 	}
 	if !c.Keep.Off() && s.Agents.Connected() == 0 {
 		result.Warnings = append(result.Warnings, "No backup agent runs on this node. Unless another node has one, "+

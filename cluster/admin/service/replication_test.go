@@ -92,11 +92,13 @@ func TestTheGuardsOfASite(t *testing.T) {
 	diverged := primary(api.ReplicationNeedsResync)
 	damaged := diverged
 	damaged.Damaged = true
+	reserved := func(f *fakeSite) { f.status.Cluster.Volumes[0].Reservation = &api.Reservation{} }
 	scratch := func(f *fakeSite) { f.volume("scratch", api.Replication{}) }
 	checkDecisions(t, []decision{
 		{"site demote", api.Replication{}, nil, "", "^not_found.*no volume is replicated"},
 		{"site demote", primary(idle), given{scratch}, "demote db", "stay at this site: scratch.*promote --peer dr"},
 		{"site demote", primary(idle), given{stalled}, "", `"error":"it stays primary.*is stalled`},
+		{"site demote", primary(idle), given{reserved}, "demote db", "reservation of volume .* is cleared"},
 		{"site demote force", primary(idle), given{stalled}, "demote db", "is stalled"},
 		{"site demote", primary(stopped), nil, "", `"error":"it stays primary`},
 		{"site demote force", primary(split), nil, "", `"error":"both sides are primary`},

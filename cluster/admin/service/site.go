@@ -208,12 +208,11 @@ func (s Site) demote(ctx context.Context, it *replicated, opt api.DemoteOptions)
 	case opt.Force, it.all(isReplica):
 		return s.each.Demote(ctx, it.ref(), opt)
 	}
-	// Without force, every warning says that the other side could not be promoted.
 	plan, err := s.each.Demote(ctx, it.ref(), api.DemoteOptions{DryRun: true})
 	switch {
-	case err == nil && len(plan.Warnings) > 0:
+	case err == nil && len(plan.Blockers) > 0:
 		return nil, fmt.Errorf("it stays primary, because neither site could serve it. %s To demote it anyway: %s",
-			strings.Join(plan.Warnings, " "), it.command("demote"))
+			strings.Join(plan.Blockers, " "), it.command("demote"))
 	case err != nil, opt.DryRun:
 		return plan, err
 	}

@@ -70,12 +70,13 @@ func (r *Replication) Demote(ctx context.Context, ref Ref, opt api.DemoteOptions
 	if it.all(isReplica) {
 		return unchanged(opt.DryRun, it), nil
 	}
-	warnings, err := r.links.CheckDemote(ctx, it.id, opt.Force)
+	blockers, err := r.links.CheckDemote(ctx, it.id, opt.Force)
 	if err != nil {
 		return nil, err
 	}
 	result := newResult(opt.DryRun, it.subject()+" is demoted, and hosts can no longer use it.")
-	result.Warnings = append(result.Warnings, warnings...)
+	result.Blockers = blockers
+	result.Warnings = append(result.Warnings, blockers...)
 	if x := it.link; x.State != api.ReplicationSplitBrain { // otherwise no promotion can follow
 		result.Effects = append(result.Effects,
 			fmt.Sprintf("To complete the switchover, run on %s: %s", x.Peer, report.PeerCommand(x, "promote")),
