@@ -27,6 +27,10 @@ type Access struct {
 	// removing the holder would readmit the hosts that it has fenced. Feature level 14.
 	Reservation Reservation         `json:"reservation,omitzero"`
 	Decision    ReservationDecision `json:"decision,omitzero"`
+
+	// Feature level 15.
+	Unregistered []Unregistered `json:"unregistered,omitempty"` // oldest first
+	Detached     Hosts          `json:"detached,omitempty"`     // only names; see MayUnfence
 }
 
 // Admits reports whether the host with the given address may use the volume.
@@ -124,7 +128,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	case (was.ShutOut > c.Seen || (c.Everybody && was.LetIn > c.Seen)) && !rule.Off("ATTACH_LATE"):
 		return Result{Err: ErrOvertaken}
 	case c.Everybody: // this also ends the attachments, so it counts in both directions
-		w.Access.Restricted, w.Access.Hosts = false, nil
+		w.Access.Restricted, w.Access.Hosts, w.Access.Detached = false, nil, nil
 		w.Access.ShutOut = s.Applied
 	case c.Exclusive && len(others) > 0:
 		return void("volume %s is %w: it is attached to %s; detach first", s.VolumeName(c.Vol),
@@ -140,6 +144,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 			others = others.with(attached)
 		}
 		w.Access.Restricted, w.Access.Hosts = true, others
+		w.Access.Detached = was.Detached.without(c.Hosts...)
 	}
 	if err := s.checkUnmixed(&w); err != nil {
 		return Result{Err: err}
@@ -210,6 +215,7 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 	if !c.Everybody {
 		w.Access.Hosts = was.Hosts.without(c.Hosts...)
 	}
+	w.Access.Detached = s.unfenceable(v, c)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

@@ -250,6 +250,7 @@ func (c *HostRemove) apply(s *State, _ Header) Result {
 			s.addresses(on[0]), c.Name)
 	}
 	s.Hosts = s.Hosts.without(c.Name)
+	s.forgetDetached(c.Name)
 	return Result{}
 }
 

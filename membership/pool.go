@@ -411,7 +411,7 @@ func (c *Rollback) apply(s *State, _ Header) Result {
 	w := *v
 	w.Pool = v.Pool.rolledBack()
 	if c.Demotes && s.Has(CapReservations) {
-		w.Access.Reservation.clear()
+		s.clearReservation(&w.Access)
 	}
 	s.putVolume(&w)
 	s.Groups.noteFenced(c.Vol)

@@ -71,8 +71,6 @@ func (r *Reservation) valid() bool {
 		r.hasHolder() == (r.Type != NotReserved)
 }
 
-func (r *Reservation) clear() { *r = Reservation{Generation: r.Generation + 1} }
-
 // ReservationAction is what a host asks of a reservation.
 type ReservationAction string
 
@@ -97,6 +95,7 @@ type ReservationRequest struct {
 	Key       uint64            `json:"key,omitempty"`       // the host's current key
 	OtherKey  uint64            `json:"other_key,omitempty"` // its new key, or the key to preempt
 	IgnoreKey bool              `json:"ignore_key,omitempty"`
+	Victim    string            `json:"victim,omitempty"` // of ReservationFence
 }
 
 func (q *ReservationRequest) valid() bool {
@@ -123,8 +122,25 @@ const (
 	ReservationMixed    ReservationOutcome = "mixed"    // a conflict, because the volume is used over AoE
 )
 
-// Apply returns the state after a request, by the rules of the NVMe base specification.
+// Apply returns the state after a request, by the rules of the NVMe base specification. As in SCSI,
+// Replace also unregisters a host if the new key is 0, and registers one if it ignores the old key.
+// Linux's block layer relies on both.
 func (r Reservation) Apply(q ReservationRequest) (Reservation, ReservationOutcome) {
+	switch isNew := q.IgnoreKey && r.Registrant(q.Host) == nil; {
+	case q.Action != ReservationReplace:
+	case isNew && q.OtherKey == 0:
+		r.Generation++
+		return r, ReservationDone
+	case isNew:
+		q.Action = ReservationRegister
+	case q.OtherKey == 0:
+		q.Action = ReservationUnregister
+	}
+	return r.applyLiterally(q)
+}
+
+// applyLiterally is Apply before CapFenceEvidence, where Replace only ever changes a key.
+func (r Reservation) applyLiterally(q ReservationRequest) (Reservation, ReservationOutcome) {
 	next := r
 	next.Registrants = slices.Clone(r.Registrants)
 	if outcome := next.execute(&q); outcome != ReservationDone {

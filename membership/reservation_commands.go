@@ -2,7 +2,9 @@ package membership
 
 import (
 	"fmt"
+	"slices"
 
+	"clade/aoe"
 	"clade/raid"
 	"clade/raid/rule"
 )
@@ -33,7 +35,12 @@ type Reserve struct {
 // CommandType returns the tag on the wire.
 func (*Reserve) CommandType() string { return "reserve" }
 
-func (*Reserve) needs() Capability { return CapReservations }
+func (c *Reserve) needs() Capability {
+	if q := &c.Request; q.Action.joins() || q.Action == ReservationFence || q.Victim != "" {
+		return CapFenceEvidence
+	}
+	return CapReservations
+}
 
 func (c *Reserve) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
@@ -48,26 +55,35 @@ func (c *Reserve) apply(s *State, _ Header) Result {
 	case v.Access.Decision.Index != c.Previous && !rule.Off("N17_ONCE"):
 		return void("volume %q has decided this reservation command before: %w", v.Name, raid.ErrVersion)
 	}
-	next, outcome := c.decide(v)
 	w := *v
-	w.Access.Reservation = next
+	outcome := c.decide(s, &w)
 	w.Access.Decision = ReservationDecision{s.Applied, c.Request.Host, c.Request.Action, outcome}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }
 
-func (c *Reserve) decide(v *Volume) (Reservation, ReservationOutcome) {
-	a := &v.Access
-	h := a.Hosts.Named(c.Request.Host)
+// decide executes the request on a copy of the volume.
+func (c *Reserve) decide(s *State, v *Volume) (outcome ReservationOutcome) {
+	a, q := &v.Access, c.Request
+	h := a.Hosts.Named(q.Host)
 	attached := h != nil && h.OverNVMe() && h.NVMeIndex == c.Attachment && v.Rollbacks() == c.Rollbacks
-	usesAoE := a.AdmitsAoE() || len(v.Control.Mask)+len(v.Control.Reserved) > 0
+	registers := q.Action == ReservationRegister ||
+		(s.Has(CapFenceEvidence) && q.MayRegister() && a.Reservation.Registrant(q.Host) == nil)
 	switch {
 	case !attached && !rule.Off("N17_DETACHED"):
-		return a.Reservation, ReservationDetached
-	case usesAoE && c.Request.Action == ReservationRegister:
-		return a.Reservation, ReservationMixed
+		return ReservationDetached
+	case registers && v.UsesAoE():
+		return ReservationMixed
+	case s.Has(CapFenceEvidence):
+		return a.execute(q)
 	}
-	return a.Reservation.Apply(c.Request)
+	a.Reservation, outcome = a.Reservation.applyLiterally(q)
+	return outcome
+}
+
+// UsesAoE reports whether a volume admits AoE hosts, or has an AoE mask or reservation.
+func (v *Volume) UsesAoE() bool {
+	return v.Access.AdmitsAoE() || len(v.Control.Mask)+len(v.Control.Reserved) > 0
 }
 
 // checkUnmixed rejects an attach that admits AoE hosts, which an NVMe reservation would not fence.
@@ -85,12 +101,20 @@ func (s *State) checkUnmixed(attached *Volume) error {
 type ClearReservation struct {
 	Vol  raid.VolumeID `json:"vol"`
 	Seen uint64        `json:"seen,omitempty"` // see AccessChange
+
+	// AoE also ends the AoE reservation, if exactly these addresses still hold it.
+	AoE []aoe.MAC `json:"aoe,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
 func (*ClearReservation) CommandType() string { return "clear_reservation" }
 
-func (*ClearReservation) needs() Capability { return CapReservations }
+func (c *ClearReservation) needs() Capability {
+	if len(c.AoE) > 0 {
+		return CapFenceEvidence
+	}
+	return CapReservations
+}
 
 // Text is the command line.
 func (c *ClearReservation) Text(s *State) string {
@@ -113,14 +137,23 @@ func (c *ClearReservation) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return Result{Err: err}
 	}
-	switch v := s.Volume(c.Vol); {
+	v := s.Volume(c.Vol)
+	switch {
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
 	case v.Access.Decision.Index > c.Seen && !rule.Off("N17_CLEAR"):
 		return Result{Err: ErrOvertaken}
-	case len(v.Access.Reservation.Registrants) > 0:
+	}
+	endsAoE := len(c.AoE) > 0 && slices.Equal(c.AoE, v.Control.Reserved)
+	if endsAoE && v.Access.LetIn > c.Seen { // a late duplicate must not end the host's next reservation
+		return Result{Err: ErrOvertaken}
+	}
+	if endsAoE || len(v.Access.Reservation.Registrants) > 0 {
 		w := *v
-		w.Access.Reservation.clear()
+		s.clearReservation(&w.Access)
+		if endsAoE {
+			w.Control.Reserved, w.Access.LetIn = nil, s.Applied
+		}
 		s.putVolume(&w)
 	}
 	return Result{Volume: c.Vol}

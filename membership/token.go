@@ -3,6 +3,8 @@ package membership
 import (
 	"bytes"
 	"slices"
+
+	"clade/raid"
 )
 
 // MaxTokens limits the tokens of the admin API.
@@ -21,7 +23,7 @@ const (
 	RoleAdmin   Role = "admin"   // all commands
 )
 
-// Roles lists all roles, the weakest first.
+// Roles lists the general roles, the weakest first.
 var Roles = []Role{RoleMetrics, RoleRead, RoleAdmin}
 
 // Covers reports whether a role includes another one.
@@ -36,6 +38,8 @@ type Token struct {
 	Hash      []byte `json:"hash"`
 	CreatedMs int64  `json:"created_ms"`           // Unix time on the node that created it
 	ExpiresMs int64  `json:"expires_ms,omitempty"` // Unix time; 0: never
+
+	Volumes []raid.VolumeID `json:"volumes,omitempty"` // of RoleFence; feature level 15
 }
 
 // Expired reports whether a token has expired at a Unix time.
@@ -49,7 +53,12 @@ type TokenCreate struct {
 // CommandType returns the tag on the wire.
 func (*TokenCreate) CommandType() string { return "token_create" }
 
-func (*TokenCreate) needs() Capability { return CapTokens }
+func (c *TokenCreate) needs() Capability {
+	if c.Token.Role == RoleFence || len(c.Token.Volumes) > 0 {
+		return CapFenceTokens
+	}
+	return CapTokens
+}
 
 func (c *TokenCreate) apply(s *State, _ Header) Result {
 	t := c.Token
@@ -59,10 +68,13 @@ func (c *TokenCreate) apply(s *State, _ Header) Result {
 	case !validName(t.Name):
 		return void("token name %q: use up to %d letters, digits, dashes and dots: %w", t.Name,
 			MaxNameBytes, ErrInvalid)
-	case !slices.Contains(Roles, t.Role):
-		return void("role %q: choose metrics, read or admin: %w", t.Role, ErrInvalid)
+	case !slices.Contains(Roles, t.Role) && (t.Role != RoleFence || !s.Has(CapFenceTokens)):
+		return void("role %q: choose metrics, read, fence or admin: %w", t.Role, ErrInvalid)
 	case len(t.Hash) != TokenHashBytes || t.CreatedMs < 0 || t.ExpiresMs < 0 || t.Expired(t.CreatedMs):
 		return void("token %q has no hash, or expires before its creation: %w", t.Name, ErrInvalid)
+	}
+	if err := s.checkScope(&t); err != nil {
+		return Result{Err: err}
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.Credentials.Tokens), func(o Token) bool { return o.Expired(t.CreatedMs) })
 	for i := range kept {

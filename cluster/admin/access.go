@@ -16,6 +16,7 @@ import (
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid"
 )
 
 // caller is who makes a request, and what it may do.
@@ -24,6 +25,8 @@ type caller struct {
 	local bool            // the request came through the unix socket, so it may also inject faults
 	open  bool            // the request came through admin.tcp, without authentication, so it must not create tokens
 	name  string          // for the log
+
+	volumes []raid.VolumeID // of a fence token
 }
 
 // tokensFresh is how long a node goes by the tokens that it has looked up, so that guesses cost its core next to nothing. A token that was revoked is
@@ -124,7 +127,7 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, *api.Error) {
 			t.Name, time.UnixMilli(t.ExpiresMs).UTC().Format(time.DateTime))
 	}
 	s.mounted.presented(t)
-	return caller{role: t.Role, name: fmt.Sprintf("token %s, from %s", t.Name, from)}, nil
+	return caller{role: t.Role, volumes: t.Volumes, name: fmt.Sprintf("token %s, from %s", t.Name, from)}, nil
 }
 
 // proof answers a client that is about to send its token. The answer reveals whether a token is
@@ -157,6 +160,8 @@ func needs(role membership.Role, h http.Handler) http.Handler {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			refuse(w, http.StatusUnauthorized, fmt.Errorf("this needs a token for the role %s: %s",
 				role, refusal.Command("token", "create", "NAME", "--role", role)))
+		case c.role == membership.RoleFence && slices.Contains(fenceRoutes, req.Pattern):
+			h.ServeHTTP(w, req) // see withinFenceScope
 		case !c.role.Covers(role):
 			refuse(w, http.StatusForbidden, fmt.Errorf("this needs a token for the role %s, not %s: %s",
 				role, c.role, refusal.Command("token", "create", "NAME", "--role", role)))

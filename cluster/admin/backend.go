@@ -62,7 +62,8 @@ func (b backend) Tokens(ctx context.Context) ([]api.Token, error) {
 	}
 	out := []api.Token{}
 	for _, t := range state.Credentials.Tokens {
-		out = append(out, api.Token{Name: t.Name, Role: string(t.Role), CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs})
+		out = append(out, api.Token{Name: t.Name, Role: string(t.Role), CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs,
+			Scope: scopeOf(state, &t)})
 	}
 	return out, nil
 }

@@ -75,7 +75,7 @@ func (s *Server) handler(e *entrance) http.Handler {
 		route("POST "+lowlevel.PathBackupListing, membership.RoleAdmin, serveJSON(s.agents.listings.receive))
 		route("GET "+lowlevel.PathBackupSecrets, membership.RoleAdmin, s.agents.secrets, "repository")
 		for _, r := range s.resources {
-			mux.Handle(r.Pattern, needs(r.Role, r.Handler))
+			mux.Handle(r.Pattern, needs(r.Role, s.withinFenceScope(r.Handler)))
 		}
 		for pattern, h := range map[string]http.HandlerFunc{
 			"/debug/pprof/": pprof.Index, "/debug/pprof/profile": pprof.Profile,

@@ -99,16 +99,25 @@ type HostUpdate struct {
 // Token describes an access token without its secret.
 type Token struct {
 	Name      string `json:"name"`
-	Role      string `json:"role" doc:"metrics, read or admin"`
+	Role      string `json:"role" doc:"metrics, read, fence or admin"`
 	CreatedMs int64  `json:"created_ms"`
 	ExpiresMs int64  `json:"expires_ms,omitempty" doc:"Omitted if the token never expires"`
+
+	Scope *TokenScope `json:"scope,omitempty" doc:"Of the role fence"`
+}
+
+// TokenScope limits a token with the role fence.
+type TokenScope struct {
+	Volumes []string `json:"volumes" maxItems:"256" doc:"The volumes whose hosts it may detach, and attach again"`
 }
 
 // TokenSpec describes a token to create.
 type TokenSpec struct {
 	Name      string `json:"name"`
-	Role      string `json:"role" enum:"metrics,read,admin"`
+	Role      string `json:"role" enum:"metrics,read,fence,admin"`
 	ExpiresMs int64  `json:"expires_ms,omitempty" doc:"Default: the token never expires"`
+
+	Scope *TokenScope `json:"scope,omitempty" doc:"Required for the role fence"`
 }
 
 // NewToken is a token that has just been created. The cluster stores only a hash of the secret.

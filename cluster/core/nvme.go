@@ -81,6 +81,9 @@ func (x *nvmeFront) turn(vols volumes, term raid.Term) {
 	x.again = false
 	x.results = x.front.Results(x.results[:0])
 	for _, r := range x.results {
+		if r.Hosts != nil {
+			r.Data = nvme.NewFenceReport(r.Hosts.Volume, r.Hosts.Asker, x.out.group.State().Volumes).Bytes()
+		}
 		x.target.Complete(x.out.now, r)
 	}
 	clear(x.results)

@@ -18,7 +18,7 @@ type nvmeView struct {
 	owner bool
 	epoch raid.Epoch
 
-	reservations bool // the feature level has them
+	featureLevel int
 }
 
 // recordListeners proposes the node's addresses until the cluster knows them.
@@ -90,7 +90,7 @@ func (x *nvmeFront) followVolume(v *volume, term raid.Term) {
 		return
 	}
 	v.nvme.known = true
-	v.nvme.reservations = x.out.group.State().Has(membership.CapReservations)
+	v.nvme.featureLevel = x.out.group.State().FeatureLevel
 	v.nvme.bytes = v.BackedUpBytes()
 	// A released volume keeps its owner until the takeover, which often is by the same node.
 	v.nvme.owner = c.Data.Owner == x.out.self && c.Data.OwnerTerm == term && !x.standsBy(v, was.owner)
@@ -131,7 +131,8 @@ func (w *nvmeView) describe(s *membership.State, hosts membership.Hosts) target.
 	out := target.Volume{ID: c.ID(), Origin: s.Cluster, Serial: c.Identity.Serial, Bytes: w.bytes, Thin: c.Thin(),
 		Rollbacks: c.Rollbacks(), Owner: w.owner, Epoch: w.epoch, Name: c.Name, Address: s.Addresses().Text(c.Slot)}
 	out.Physical4K = c.Identity.Physical4K
-	out.Reservations = w.reservations
+	out.Reservations = membership.CapReservations.At(w.featureLevel)
+	out.Fencing = membership.CapFenceEvidence.At(w.featureLevel)
 	out.Fence = uint64(len(c.Control.Mask) + len(c.Control.Reserved))
 	for _, attached := range c.Access.Hosts {
 		h := hosts.Named(attached.Name)

@@ -87,13 +87,13 @@ func (s *nvmeSite) connectToBothTargets() (ours, theirs []*nvmehost.Host) {
 	return ours, theirs
 }
 
-// linuxDeparts reports whether Linux's target does not follow the specification for a command.
+// linuxDeparts reports whether Linux's target is known to treat a command differently.
 func linuxDeparts(r *membership.Reservation, q *membership.ReservationRequest) bool {
 	own := r.Registrant(q.Host)
-	if own == nil { // it registers the host
-		return q.Action == membership.ReservationReplace && q.IgnoreKey
+	if q.Action == membership.ReservationReplace && q.OtherKey == 0 {
+		return true // Clade unregisters the host, as Linux's own block layer expects
 	}
-	if !own.Holder || own.Key != q.Key {
+	if own == nil || !own.Holder || own.Key != q.Key {
 		return false
 	}
 	shared := r.Type >= membership.WriteExclusiveAllRegistrants

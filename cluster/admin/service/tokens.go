@@ -28,9 +28,20 @@ func (s *Service) CreateToken(ctx context.Context, spec api.TokenSpec) (*api.New
 	}
 	secret, hash := token.New()
 	t := api.Token{Name: spec.Name, Role: spec.Role, CreatedMs: time.Now().UnixMilli(), ExpiresMs: spec.ExpiresMs}
-	_, err := s.cluster.propose(ctx, &membership.TokenCreate{Token: membership.Token{
-		Name: t.Name, Role: membership.Role(t.Role), Hash: hash, CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs}})
-	if err != nil {
+	c := &membership.TokenCreate{Token: membership.Token{
+		Name: t.Name, Role: membership.Role(t.Role), Hash: hash, CreatedMs: t.CreatedMs, ExpiresMs: t.ExpiresMs}}
+	if spec.Scope != nil {
+		t.Scope = &api.TokenScope{Volumes: []string{}}
+		for _, name := range spec.Scope.Volumes {
+			_, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
+			if err != nil {
+				return nil, err
+			}
+			c.Token.Volumes = append(c.Token.Volumes, v.ID)
+			t.Scope.Volumes = append(t.Scope.Volumes, v.Name)
+		}
+	}
+	if _, err := s.cluster.propose(ctx, c); err != nil {
 		return nil, err
 	}
 	return &api.NewToken{Token: t, Secret: secret}, nil

@@ -26,7 +26,8 @@ func (d *diff) reservation(was, v *membership.Volume) {
 		add("had its NVMe reservation cleared").By = api.ByOperator
 	case last.Action == membership.ReservationClear:
 		add("had its NVMe reservation cleared by host %s", last.Host).Severity = api.SeverityWarning
-	case last.Action == membership.ReservationPreempt && len(removed) > 0:
+	case (last.Action == membership.ReservationPreempt || last.Action == membership.ReservationFence) &&
+		len(removed) > 0:
 		e := add("had the NVMe reservation key of %s preempted by host %s", strings.Join(removed, ", "), last.Host)
 		e.Severity = api.SeverityWarning
 	case now.Type == before.Type:

@@ -35,13 +35,13 @@ type reservationCall struct {
 	request Request
 	command membership.Reserve
 	stage   reservationStage
-	dueNs   int64 // of its next step; never: it waits for a token or for backups
-	pauseNs int64 // after its last proposal
-	state   membership.Reservation
+	dueNs   int64              // of its next step; never: it waits for a token or for backups
+	pauseNs int64              // after its last proposal
+	state   *membership.Volume // when the command began
 }
 
 func (c *reservationCall) reports() bool {
-	return c.command.Request.Action == membership.ReservationReport
+	return c.command.Request.Action.Reports()
 }
 
 // reservationQueue holds a volume's reservation commands. Only the first one is in progress.
@@ -145,7 +145,7 @@ func (fr *Front) stepReservations(v *Volume) {
 
 func (c *reservationCall) begin(fr *Front, v *Volume) {
 	c.command.Previous = v.Conf.Access.Decision.Index
-	c.state = v.Conf.Access.Reservation
+	c.state = v.Conf
 	switch {
 	case !fr.takesRequests(v, c.command.Epoch):
 		v.reservations.drop(fr, 0)
@@ -208,9 +208,12 @@ func (c *reservationCall) awaitToken(fr *Front, v *Volume) uint64 {
 
 func (c *reservationCall) answer(fr *Front, v *Volume) {
 	result := hostio.Result{Handle: c.request.Handle, Status: hostio.Done}
-	if c.reports() {
-		result.Reservation = &c.state
-	} else {
+	switch q := &c.command.Request; q.Action {
+	case membership.ReservationReport:
+		result.Reservation = &c.state.Access.Reservation
+	case membership.ReservationHosts:
+		result.Hosts = &hostio.Hosts{Volume: c.state, Asker: q.Host}
+	default:
 		result.Status = hostio.ReservationStatus(v.Conf.Access.Decision.Outcome)
 	}
 	fr.tx.staged = append(fr.tx.staged, stagedResult{Result: result, answer: answer{v: v}, rxNs: c.request.rxNs})

@@ -47,6 +47,13 @@ type Result struct {
 	Found Extent
 
 	Reservation *membership.Reservation // answers a reservation report
+	Hosts       *Hosts                  // answers a fence report; the node turns it into Data
+}
+
+// Hosts is the state of a volume in which all fences hold, for the host that has asked.
+type Hosts struct {
+	Volume *membership.Volume
+	Asker  string
 }
 
 // Extent is the bytes from From up to, but not including, To.

@@ -1,6 +1,7 @@
 package nvme
 
 import (
+	"bytes"
 	"slices"
 
 	"clade/membership"
@@ -29,16 +30,20 @@ var reservationActions = map[uint8][]membership.ReservationAction{
 		membership.ReservationReplace},
 	OpReservationAcquire: {membership.ReservationAcquire, membership.ReservationPreempt, membership.ReservationPreempt},
 	OpReservationRelease: {membership.ReservationRelease, membership.ReservationClear},
+	OpFenceChange:        {membership.ReservationJoin, membership.ReservationRejoin, membership.ReservationFence},
 }
 
 // IsReservation reports whether an I/O command changes or reports the reservation.
 func (c *Command) IsReservation() bool {
-	return c.Opcode() == OpReservationReport || reservationActions[c.Opcode()] != nil
+	return c.Opcode() == OpReservationReport || c.IsFencing() || reservationActions[c.Opcode()] != nil
 }
 
 func (c *Command) reservationDataBytes() int {
-	if c.Opcode() == OpReservationRelease {
+	switch c.Opcode() {
+	case OpReservationRelease:
 		return reservationKeyBytes
+	case OpFenceChange:
+		return 2*reservationKeyBytes + victimBytes
 	}
 	return 2 * reservationKeyBytes
 }
@@ -54,6 +59,11 @@ func NewReservation(q membership.ReservationRequest) (Command, []byte) {
 		c.setDataBytes(length)
 		return c, nil
 	}
+	if q.Action == membership.ReservationHosts {
+		c[0] = OpFenceReport
+		c.setDataBytes(DataBytesMax)
+		return c, nil
+	}
 	for opcode, actions := range reservationActions {
 		if code := slices.Index(actions, q.Action); code >= 0 {
 			c[0], c[40] = opcode, byte(code)
@@ -64,7 +74,9 @@ func NewReservation(q membership.ReservationRequest) (Command, []byte) {
 	}
 	c[41] = byte(q.Type)
 	keys := le.AppendUint64(le.AppendUint64(nil, q.Key), q.OtherKey)
-	return c, keys[:c.reservationDataBytes()]
+	data := make([]byte, c.reservationDataBytes())
+	copy(data, append(keys, q.Victim...))
+	return c, data
 }
 
 // Reservation is the reverse of NewReservation. It ignores whether Register asks for persistence
@@ -72,6 +84,12 @@ func NewReservation(q membership.ReservationRequest) (Command, []byte) {
 func (c *Command) Reservation(data []byte) (q membership.ReservationRequest, status Status) {
 	if c.Opcode() == OpReservationReport {
 		return membership.ReservationRequest{Action: membership.ReservationReport}, c.checkReport()
+	}
+	if c.Opcode() == OpFenceReport {
+		if c.DataBytes() != DataBytesMax {
+			status = InvalidDataLength
+		}
+		return membership.ReservationRequest{Action: membership.ReservationHosts}, status
 	}
 	actions, code := reservationActions[c.Opcode()], int(c[40]&reservationActionMask)
 	switch {
@@ -84,6 +102,9 @@ func (c *Command) Reservation(data []byte) (q membership.ReservationRequest, sta
 		Key: le.Uint64(data), IgnoreKey: c[40]&reservationIgnoreKey != 0}
 	if c.Opcode() != OpReservationRelease {
 		q.OtherKey = le.Uint64(data[reservationKeyBytes:])
+	}
+	if q.Action == membership.ReservationFence {
+		q.Victim = string(bytes.TrimRight(data[2*reservationKeyBytes:c.reservationDataBytes()], "\x00"))
 	}
 	return q, Success
 }

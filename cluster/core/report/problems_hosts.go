@@ -14,7 +14,7 @@ func (w *View) hostProblems(out *Status) {
 		slot, title := w.State.Volumes[i].Slot, out.Volumes[i].Title
 		if v := &out.Volumes[i]; len(v.NVMe) > 0 && v.ExcludesNVMe() != "" {
 			out.notice(fmt.Sprintf("volume-%d-excludes-nvme", v.ID),
-				"remove the mask or the reservation from an AoE host, or detach the NVMe/TCP hosts",
+				excludedNVMeAdvice(v),
 				"%s cannot use %s: %s", strings.Join(v.NVMeHosts(), ", "), title(), v.ExcludesNVMe())
 		}
 		for _, c := range w.Volumes[i].Narrow {

@@ -51,3 +51,11 @@ func (s *Status) reservationNotice(v *VolumeStatus) {
 		"no host can write to %s: the NVMe reservation of a detached host excludes %s",
 		v.Address, strings.Join(r.Fenced, ", ")).alerts = true
 }
+
+func excludedNVMeAdvice(v *VolumeStatus) string {
+	if len(v.Mask) > 0 {
+		return "remove the mask from an AoE host, or detach the NVMe/TCP hosts"
+	}
+	return "release the reservation on the AoE host; if that host is dead: " +
+		refusal.Command("volume", "clear-reservation", v.Address, "--force")
+}

@@ -38,6 +38,8 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 		ranges, end, status = decodeRanges(entry, data)
 	}
 	switch {
+	case c.subsystem.detached && entry.IsFencing():
+		status = nvme.HostDetached
 	case c.subsystem.ended:
 		status = nvme.AccessDenied
 	case c.ana == nvme.Inaccessible && !rule.Off("N1_OWNER"):
@@ -114,6 +116,8 @@ func decodeIO(c *controller, entry *nvme.Command, data []byte) (r Request, statu
 		r = Request{Op: OpWrite, Zeros: true, Allocate: !entry.Deallocates()}
 	case op == nvme.OpDataset && v.Thin:
 		return Request{Op: OpWrite, Zeros: true}, nvme.Success
+	case entry.IsFencing() && !v.Fencing:
+		return r, nvme.InvalidOpcode
 	case entry.IsReservation() && v.Reservations:
 		return decodeReservation(c, entry, data)
 	default:
@@ -208,6 +212,9 @@ func (t *Target) Complete(nowNs int64, r hostio.Result) {
 	case r.Reservation != nil:
 		t.forget(cmd)
 		t.respondData(cmd.controller.io, cmd.id, nvme.ReservationReport(r.Reservation, cmd.dataBytes))
+	case r.Hosts != nil:
+		t.forget(cmd)
+		t.respondData(cmd.controller.io, cmd.id, r.Data)
 	case cmd.request.Op != OpRead:
 		t.finish(cmd, nvme.Success)
 	case rule.Assert(len(r.Data) == cmd.request.Bytes, "a read returns all its data"):

@@ -2,7 +2,6 @@ package target
 
 import (
 	"clade/cluster/core/nvme"
-	"clade/membership"
 	"clade/raid/rule"
 )
 
@@ -15,7 +14,7 @@ func (r *Request) needsGrant() bool {
 	if r.Op != OpReservation {
 		return r.Op == OpWrite
 	}
-	if r.Reservation.Action == membership.ReservationReport {
+	if r.Reservation.Action.Reports() {
 		return !rule.Off("N16_REPORT")
 	}
 	return !rule.Off("N16_GRANT")
@@ -37,7 +36,7 @@ func (t *Target) abortPreempted(s *subsystem) {
 	for _, c := range s.controllers {
 		for _, cmd := range c.commands {
 			q := cmd.request.Reservation
-			if cmd.held && (q == nil || q.Action == membership.ReservationRegister) {
+			if cmd.held && (q == nil || q.MayRegister()) {
 				t.drop(cmd)
 			}
 		}

@@ -23,6 +23,7 @@ type Volume struct {
 
 	Physical4K   bool
 	Reservations bool // hosts may use NVMe reservations
+	Fencing      bool // and the commands of the fence agent
 
 	// Fence changes with whatever can exclude an attached host: an AoE mask or reservation.
 	Fence uint64
@@ -89,6 +90,7 @@ type subsystem struct {
 	rivals      rivals
 	rescan      timer
 	ended       bool
+	detached    bool // it has ended with its attachment, not by a rollback
 	superseded  bool // it has ended, and lists no namespace any more
 }
 
@@ -167,6 +169,8 @@ func (t *Target) setAttachments(v *volume, attachments []Attachment) {
 	}
 	for _, s := range previous {
 		if !slices.Contains(v.subsystems, s) {
+			same := func(a Attachment) bool { return a.Host == s.Host && a.Index == s.Index }
+			s.detached = !slices.ContainsFunc(attachments, same)
 			t.endSubsystem(s)
 		}
 	}

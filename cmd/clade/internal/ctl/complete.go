@@ -42,7 +42,7 @@ func AddCompletions(cmd *cobra.Command) {
 		completeFlag(cmd, "from", "VOLUME@NAME")
 	}
 	completeFlag(cmd, "severity", "info|warning|error")
-	completeFlag(cmd, "role", "metrics|read|admin")
+	completeFlag(cmd, "role", "metrics|read|fence|admin")
 	completeFlag(cmd, "domain", "rack|machine|node|disk")
 	completeFlag(cmd, "rack", "RACK")
 	completeFlag(cmd, "sort", "iops|throughput|latency|name")

@@ -92,6 +92,17 @@ func repeatTokenCreate(cmd *cobra.Command, env *commandEnv, spec api.TokenSpec, 
 	}
 	var d cli.Differences
 	d.Compare("--role", token.Role, spec.Role)
+	if spec.Scope != nil {
+		var named api.TokenScope
+		for _, ref := range spec.Scope.Volumes {
+			v, err := ask(env.node, func(c *client.Client) (*api.Volume, error) { return c.Volume(cmd.Context(), ref) })
+			if err != nil {
+				return err
+			}
+			named.Volumes = append(named.Volumes, v.Name)
+		}
+		d.Compare("--volumes", scopeText(token.Scope), scopeText(&named))
+	}
 	has, wanted := max(0, token.ExpiresMs-token.CreatedMs), max(0, spec.ExpiresMs-now.UnixMilli())
 	const slackMs = 60_000 // the node has dated the token, and the command its expiry
 	expired := token.ExpiresMs != 0 && token.ExpiresMs <= now.UnixMilli()

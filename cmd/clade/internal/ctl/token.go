@@ -3,6 +3,7 @@ package ctl
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +28,9 @@ func NewTokenCommand() *cobra.Command {
 With a token, people and programs on other machines can use the web UI, the commands
 and the metrics of every node, at the address in admin.https of its config.toml. The
 role says what the token allows: metrics; read, which adds status and the web UI; or
-admin, which allows everything. The cluster stores only a hash of the token.`,
+admin, which allows everything. The role fence is for fence_clade: it reads the status,
+and fences and unfences the hosts of given volumes. The cluster stores only a hash
+of the token.`,
 		Example: `  clade token create laptop --role admin > ~/.clade-token
   CLADE_TOKEN_FILE=~/.clade-token clade status --api https://10.0.0.1:7772`,
 	}, tokenCreateCommand(env), tokenListCommand(env), tokenRevokeCommand(env))
@@ -35,12 +38,20 @@ admin, which allows everything. The cluster stores only a hash of the token.`,
 
 func tokenCreateCommand(env *commandEnv) *cobra.Command {
 	var role, expires string
+	var volumes []string
 	cmd := &cobra.Command{
 		Use: "create NAME --role ROLE", Short: "Create a token and print it once", Args: cli.ExactArgs(1),
-		Example: "  clade token create grafana --role read --expires 90d",
+		Example: "  clade token create grafana --role read --expires 90d\n" +
+			"  clade token create pacemaker --role fence --volumes shared,logs",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			now := time.Now()
 			spec := api.TokenSpec{Name: args[0], Role: strings.ToLower(role)}
+			if len(volumes) > 0 {
+				spec.Scope = &api.TokenScope{Volumes: volumes}
+			}
+			if (spec.Role == string(membership.RoleFence)) != (spec.Scope != nil) {
+				return cli.WrongUsage(cmd, "--role fence needs --volumes, and no other role takes that flag")
+			}
 			if expires != "" {
 				var d config.Duration
 				if err := d.UnmarshalText([]byte(expires)); err != nil || d <= 0 {
@@ -65,15 +76,25 @@ func tokenCreateCommand(env *commandEnv) *cobra.Command {
 				fmt.Fprintf(cmd.ErrOrStderr(), "Token %s is valid for %s, %s. It is not shown again. Store it in a file, and set CLADE_TOKEN_FILE to the file's name.\n",
 					out.Name, map[membership.Role]string{membership.RoleMetrics: "metrics",
 						membership.RoleRead:  "status and the web UI",
+						membership.RoleFence: "fencing the hosts of " + scopeText(out.Scope),
 						membership.RoleAdmin: "everything"}[membership.Role(out.Role)],
 					expiryText(&out.Token, now))
 			})
 		},
 	}
-	cmd.Flags().StringVar(&role, "role", "", "what the token allows: metrics, read or admin")
+	cmd.Flags().StringVar(&role, "role", "", "what the token allows: metrics, read, fence or admin")
+	cmd.Flags().StringSliceVar(&volumes, "volumes", nil, "with --role fence: the volumes whose hosts it may fence")
 	cmd.Flags().StringVar(&expires, "expires", "", "how long the token is valid, as in 90d (default: until it is revoked)")
 	_ = cmd.MarkFlagRequired("role") // fails only for a flag that does not exist
 	return env.repeat.addFlag(cmd)
+}
+
+// scopeText lists the volumes of a fence token in a fixed order.
+func scopeText(scope *api.TokenScope) string {
+	if scope == nil {
+		return ""
+	}
+	return strings.Join(slices.Compact(slices.Sorted(slices.Values(scope.Volumes))), ",")
 }
 
 func expiryText(t *api.Token, now time.Time) string {
@@ -106,7 +127,12 @@ func tokenListCommand(env *commandEnv) *cobra.Command {
 				tw := cli.PlainTable(w, "TOKEN", "ROLE", "CREATED", "VALID")
 				for i := range tokens {
 					x := &tokens[i]
-					tw.AppendRow(table.Row{x.Name, x.Role, time.UnixMilli(x.CreatedMs).Format(time.DateOnly), expiryText(x, time.Now())})
+					role := x.Role
+					if x.Scope != nil {
+						role += " (" + scopeText(x.Scope) + ")"
+					}
+					tw.AppendRow(table.Row{x.Name, role, time.UnixMilli(x.CreatedMs).Format(time.DateOnly),
+						expiryText(x, time.Now())})
 				}
 				tw.Render()
 			})

@@ -84,6 +84,8 @@ var finishBrings = map[int][]string{
 		"a reinstalled machine returns under its name: clade join --replace",
 	},
 	15: {
+		"fence_clade verifies host names, and tells a fence from a cleared reservation",
+		"tokens that can only fence: clade token create --role fence",
 		"status warns if a replaced node has lost its alert command, metrics or HTTPS API",
 		"after a machine is restored from an image, its volumes wait for the disks with the current data",
 	},

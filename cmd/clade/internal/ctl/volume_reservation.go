@@ -12,14 +12,14 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 const clearReservationHelp = `Remove a volume's NVMe reservation and all registrations, which 'clade volume show'
 lists. Use this if no remaining host can release or preempt the reservation.
 
 Every attached host can then write, including fenced hosts. Power those off or detach
-them first. For AoE reservations, see 'clade initiator reserve'.`
+them first. If the volume has NVMe/TCP hosts, this also ends an AoE reservation, which
+excludes them all. For other AoE reservations, see 'clade initiator reserve'.`
 
 func volumeClearReservationCommand(env *commandEnv) *cobra.Command {
 	var dryRun bool
@@ -33,12 +33,18 @@ func volumeClearReservationCommand(env *commandEnv) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		hadAoE := len(v.Reserved) > 0
 		if v, err = env.node.volumes().changed(ctx, v); err != nil {
 			return err
 		}
 		text := "has no NVMe reservation and no registrants"
 		if v.Reservation != nil {
 			text = "was cleared, but a host has already registered again"
+		}
+		if excluded := v.ExcludesNVMe(); excluded != "" {
+			text += "; " + excluded
+		} else if hadAoE {
+			text += "; its AoE reservation has ended"
 		}
 		return env.out.print(cmd, v, func(w io.Writer) { fmt.Fprintf(w, "volume %s %s\n", named(v), text) })
 	}
@@ -59,7 +65,11 @@ func rehearseClearReservation(cmd *cobra.Command, env *commandEnv, v *report.Vol
 	if r := v.Reservation; r != nil && len(r.Fenced) > 0 {
 		effects = append(effects, "These fenced hosts can write again: "+strings.Join(r.Fenced, ", ")+".")
 	}
-	return env.rehearse(cmd, &membership.ClearReservation{Vol: v.ID}, effects...)
+	c := service.ClearCommand(v)
+	if len(c.AoE) > 0 {
+		effects = append(effects, fmt.Sprintf("The AoE reservation for %v ends.", c.AoE))
+	}
+	return env.rehearse(cmd, c, effects...)
 }
 
 func printReservation(line fieldPrinter, r *api.Reservation) {
