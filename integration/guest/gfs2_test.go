@@ -11,21 +11,14 @@ import (
 	"clade/integration/wait"
 )
 
-func TestTheGuideToGFS2OverAoE(t *testing.T) {
-	s := newSharedSite(t, "o2cb ocfs2 lvm2-monitor")
-	for n := 1; n <= 3; n++ {
-		s.reconfigure(fmt.Sprint("n", n), "\n[admin]\n", fmt.Sprintf("\n[admin]\nhttps = '10.78.0.%d:7772'\n", n))
-	}
-	hosts := s.connectHosts(overAoE, overAoE, overAoE)
-	s.each("umask 077; echo "+s.clade("token create dlm --role admin")+" > /etc/clade.token", hosts...)
-	s.followGFS2Guide(hosts, "token_file=")
-	s.fenceFrozenHost(hosts)
-}
+func TestTheGuideToGFS2OverAoE(t *testing.T) { testGFS2(t, overAoE) }
 
-func TestTheGuideToGFS2OverNVMe(t *testing.T) {
-	s := newSharedSite(t, "o2cb ocfs2 lvm2-monitor")
-	hosts := s.connectHosts(overNVMe, overNVMe, overNVMe)
-	s.followGFS2Guide(hosts, "via=reservation")
+func TestTheGuideToGFS2OverNVMe(t *testing.T) { testGFS2(t, overNVMe) }
+
+func testGFS2(t *testing.T, protocol string) {
+	s := newSharedSite(t, "o2cb ocfs2 lvm2-monitor pacemaker")
+	hosts, options := s.connectFencedHosts(protocol, 3)
+	s.followGFS2Guide(hosts, options)
 	s.fenceFrozenHost(hosts)
 }
 
@@ -37,13 +30,12 @@ const (
 	statfsAfterReplay = "if dmesg | grep 'Updated master statfs'; then echo 1 > /sys/fs/gfs2/db:shared/statfs_sync; fi"
 )
 
-// followGFS2Guide uses the agent's options that contain a word. It lengthens corosync's timeout,
-// because an emulated guest may pause for seconds.
-func (s *sharedSite) followGFS2Guide(hosts []*sharedHost, option string) {
-	guide := s.page("gfs2").With("10.0.2.", "10.79.0.", "10.0.0.", "10.78.0.",
+// followGFS2Guide lengthens corosync's timeout, because an emulated guest may pause for seconds.
+func (s *sharedSite) followGFS2Guide(hosts []*sharedHost, options string) {
+	guide := s.page("gfs2").With("10.0.2.", "10.79.0.",
 		"version: 2", "version: 2\ntoken: 12000", "mkfs.gfs2", "echo y | mkfs.gfs2", "noatime", "noatime,"+rareStatfs)
 	s.each(guide.Script("corosync.conf"), hosts...)
-	s.each(guide.Script(option)+"\n"+guide.Script("dlm.conf"), hosts...)
+	s.each(options+guide.Script("dlm.conf"), hosts...)
 	s.each(guide.Script("mkfs"), hosts[0])
 	s.each(guide.Script("fstab"), hosts...)
 	s.countUnderLock(hosts...)
@@ -61,6 +53,7 @@ func (s *sharedSite) fenceFrozenHost(hosts []*sharedHost) {
 	must(t, victim.m.Start(t.Context(), Load{Name: "probe", Kind: "probe", Path: victim.device(), Bytes: 32 << 10}))
 	s.each("while "+probeIsBlank+"; do sleep 1; done", hosts[0])
 
+	s.each(pauseWatchdog, victim)
 	owner := s.owner()
 	must(t, victim.m.Freeze())
 	s.each("(journalctl -fu dlm 2>&1 &) | grep -m1 'fence request 3'", hosts[0])
@@ -81,13 +74,17 @@ func (s *sharedSite) fenceFrozenHost(hosts []*sharedHost) {
 	verify := verifyFiles("/srv", hosts...)
 	s.each(verify+"md5sum /srv/db3/* | cmp - /run/fenced\n"+probeIsBlank, hosts[0])
 
-	must(t, victim.m.Close())
-	victim.m = nil
+	s.each(resumeWatchdog, victim)
+	victim.awaitReset("was fenced")
 	s.each("ip route del blackhole 10.79.0.13", survivors...)
 	s.reboot(victim)
 	s.each(verify, victim)
 	s.countUnderLock(hosts...)
-	victim.off()
+
+	s.each(s.page("gfs2").Script("systemctl kill"), victim)
+	victim.awaitReset("was fenced")
+	s.countUnderLock(survivors...)
+	s.each(statfsAfterReplay, survivors...)
 	s.each("umount /srv", survivors...)
 	s.each("fsck.gfs2 -n /dev/clade/shared", hosts[0])
 }

@@ -3,9 +3,9 @@ package guest
 import "testing"
 
 // TestTheGuideToSharedLVM: a host of each protocol has a logical volume, and mounts it at boot. Its
-// lock survives a failover, and expires after the host's death.
+// lock survives a failover, and expires after a detach has reset the host.
 func TestTheGuideToSharedLVM(t *testing.T) {
-	s := newSharedSite(t, "corosync dlm o2cb ocfs2")
+	s := newSharedSite(t, "corosync dlm o2cb ocfs2 pacemaker watchdog")
 	hosts := s.connectHosts(overNVMe, overAoE)
 	db1, db2 := hosts[0], hosts[1]
 	guide := s.page("shared-lvm").With("100G", "32M")
@@ -22,8 +22,14 @@ func TestTheGuideToSharedLVM(t *testing.T) {
 	s.reboot(hosts...)
 	s.each("wdmd --dump | grep sanlock_lvm_vg", hosts...) // the watchdog guards the locks
 
-	must(t, db1.m.Close())
+	s.onNode(guide.Script("volume detach"))
 	s.each(lockedOut, db2)
+	s.each("until lvchange -aey vg/data; do sleep 2; done", db2)
+	select {
+	case <-db1.m.exit:
+	default:
+		t.Fatal("db2 has the lock, and db1 has not reset")
+	}
 	s.each(guide.Script("--deltag"), db2)
 	s.each(verify, db2)
 	s.each("umount /mnt /srv; e2fsck -fn /dev/vg/data; e2fsck -fn /dev/vg/other", db2)

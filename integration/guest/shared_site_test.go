@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -67,14 +68,16 @@ func (s *sharedSite) onNode(script string) {
 
 // prepareHost names the system on disk $0, and masks the units in $2. It also removes what only
 // costs boot time, but keeps everything that belongs to the guides' packages.
-const prepareHost = `mkdir $0.mnt; mount -o loop $0 $0.mnt; cd $0.mnt
+const prepareHost = `mkdir $0.mnt; mount -o loop $0 $0.mnt
+install -D -t $0.mnt/usr/share/clade ../../cmd/clade/package/fence_clade_check
+cd $0.mnt
 echo $1 > etc/hostname
 ln -s /usr/local/sbin/clade usr/sbin/fence_clade
 systemctl --root=$PWD mask $2 ifupdown-pre
 find usr/lib/udev/rules.d usr/lib/systemd/system-generators usr/lib/systemd/system-shutdown \
 	usr/lib/systemd/system/*.wants etc/systemd/system/*.wants ! -type d |
 	grep -vE 'udev-default|storage|99-systemd|fstab|sysv|journald|udevd|modules-load|sysctl|remote-fs|networking' |
-	grep -vE 'agent|corosync|dlm|fs2|lvm|-dm|blk-avail' | xargs rm
+	grep -vE 'agent|pacemaker|watchdog|corosync|dlm|fs2|lvm|-dm|blk-avail' | xargs rm
 echo dm_mod > etc/modules
 printf 'Storage=volatile\nReadKMsg=no\n' >> etc/systemd/journald.conf
 cd /; umount $0.mnt`
@@ -85,7 +88,8 @@ func (s *sharedSite) connectHosts(protocols ...string) (hosts []*sharedHost) {
 		h := &sharedHost{number: i + 1, name: fmt.Sprint("db", i+1), protocol: protocol}
 		own := &site{t: s.t, lab: s.lab, dir: filepath.Join(s.dir, h.name)}
 		must(s.t, os.Mkdir(own.dir, 0o700))
-		h.installed = own.install("gfs2-utils", "dlm-controld", "corosync", "ocfs2-tools")
+		h.installed = own.install("gfs2-utils", "dlm-controld", "corosync", "ocfs2-tools",
+			"pacemaker", "pacemaker-cli-utils", "pcs", "resource-agents", "watchdog")
 		_, err := output(s.t.Context(), "", "unshare", "--mount", "sh", "-ec", prepareHost, h.disk, h.name, s.masked)
 		must(s.t, err)
 		s.t.Cleanup(h.logEvidence)
@@ -105,6 +109,47 @@ func (s *sharedSite) connectHosts(protocols ...string) (hosts []*sharedHost) {
 	}
 	s.parallel(hosts, func(h *sharedHost) error { return h.follow(connect[h]) })
 	return hosts
+}
+
+// connectFencedHosts is connectHosts for the fence agent. It also returns the commands that set the
+// agent's options.
+func (s *sharedSite) connectFencedHosts(protocol string, count int) (hosts []*sharedHost, options string) {
+	steps := s.page("shared-volumes").Section("Prepare each host for fencing").With("10.0.0.", "10.78.0.")
+	options = steps.Script("via=reservation") + "\n"
+	storeToken := ""
+	if protocol == overAoE {
+		for n := 1; n <= 3; n++ {
+			s.reconfigure(fmt.Sprint("n", n), "\n[admin]\n", fmt.Sprintf("\n[admin]\nhttps = '10.78.0.%d:7772'\n", n))
+		}
+		token := s.clade(strings.TrimPrefix(steps.Script("token create"), "clade "))
+		storeToken = "echo " + token + " > /etc/clade.token\n"
+		options = steps.Script("token_file=") + "\n"
+	}
+	hosts = s.connectHosts(slices.Repeat([]string{protocol}, count)...)
+	s.each(steps.Script("watchdog.d")+"\n"+storeToken+options+steps.Script("action=monitor"), hosts...)
+	return hosts, options
+}
+
+// These keep a fenced host running for a while. The lock waits for a check that has begun.
+const (
+	pauseWatchdog  = "kill -STOP $(cat /run/watchdog.pid); sleep 2; flock /run/fence_clade true"
+	resumeWatchdog = "(sleep 2; kill -CONT $(cat /run/watchdog.pid)) > /dev/null 2>&1 &"
+)
+
+// awaitReset waits until the guest resets, which ends QEMU, and checks the cause on its console.
+func (h *sharedHost) awaitReset(cause string) {
+	began := time.Now()
+	select {
+	case <-h.m.exit:
+	case <-time.After(5 * time.Minute):
+		h.t.Fatalf("%s does not reset:\n%s", h.name, h.m.console())
+	}
+	if !strings.Contains(h.m.console(), cause) {
+		h.t.Fatalf("%s has reset without %q:\n%s", h.name, cause, h.m.console())
+	}
+	h.t.Logf("%s has reset after %.0f s", h.name, time.Since(began).Seconds())
+	must(h.t, h.m.Close())
+	h.m = nil
 }
 
 func (s *sharedSite) parallel(hosts []*sharedHost, do func(*sharedHost) error) {
@@ -153,7 +198,7 @@ func (s *sharedSite) reboot(hosts ...*sharedHost) {
 	for _, h := range hosts {
 		h.off()
 	}
-	s.powerOn("multi-user", hosts...)
+	s.powerOn("default", hosts...)
 	s.each("until findmnt /srv; do sleep 5; done", hosts...)
 }
 

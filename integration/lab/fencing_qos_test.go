@@ -152,6 +152,8 @@ func TestTheFenceAgentFencesAWritingHost(t *testing.T) {
 		if resets("survivor") {
 			t.Fatal("the watchdog resets the other host")
 		}
+		agent(asked, "victim", "on", "victim", 1)
+		must(t, os.RemoveAll(filepath.Join(state, "victim"))) // as its reset does
 	}
 
 	before := firstBlocks(t, survivor)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
@@ -21,6 +22,8 @@ type Cluster struct {
 	API       string `json:"api"` // addresses; empty: the node in Dir
 	TokenFile string `json:"token_file"`
 	Dir       string `json:"dir"`
+
+	nodes *client.Client // it remembers which node has answered last
 }
 
 const againAfter = 300 * time.Millisecond
@@ -40,7 +43,8 @@ func (c *Cluster) valid() error {
 		}
 		if u.Scheme == "https" && (c.TokenFile != "" || os.Getenv("CLADE_TOKEN") == "") {
 			if _, err := datadir.ReadFile(c.TokenFile, datadir.SmallFileBytes); err != nil {
-				return fmt.Errorf("https needs token_file, a file with a token of 'clade token create NAME --role admin': %w", err)
+				return fmt.Errorf("https needs token_file, a file with a token of "+
+					"'clade token create NAME --role fence --volumes VOLUMES': %w", err)
 			}
 		}
 	}
@@ -60,11 +64,14 @@ func (c *Cluster) ask(ctx context.Context, volumes []string, do step) error {
 // askWithin is ask with a time limit for each node. An attempt that reaches the limit doubles it:
 // the next one starts again at the first volume, so on a slow cluster none would ever finish.
 func (c *Cluster) askWithin(ctx context.Context, limit *time.Duration, volumes []string, do step) error {
-	nodes, err := ctl.Connect(c.Dir, list(c.API), c.TokenFile)
-	if err != nil {
-		return err
+	if c.nodes == nil {
+		nodes, err := ctl.Connect(c.Dir, list(c.API), c.TokenFile)
+		if err != nil {
+			return err
+		}
+		c.nodes = nodes
 	}
-	return nodes.Failover(ctx, func(node *client.Client) error {
+	return c.nodes.Failover(ctx, func(node *client.Client) error {
 		ctx, cancel := context.WithTimeout(ctx, *limit)
 		defer cancel()
 		s, err := ctl.ReadStatus(ctx, node, volumes)
@@ -89,7 +96,7 @@ func (c *Cluster) askWithin(ctx context.Context, limit *time.Duration, volumes [
 func (c *Cluster) insist(ctx context.Context, volumes []string, do step) error {
 	limit := firstAttempt
 	err := c.askWithin(ctx, &limit, volumes, do)
-	for client.Temporary(err) && poll.Sleep(ctx, againAfter) {
+	for (client.Temporary(err) || api.HasCode(err, api.CodeChanged)) && poll.Sleep(ctx, againAfter) {
 		// The end of the context is not the cause, so it does not replace the previous error.
 		if next := c.askWithin(ctx, &limit, volumes, do); ctx.Err() == nil || !client.Temporary(next) {
 			err = next

@@ -44,6 +44,17 @@ func (d device) report() (membership.Reservation, error) {
 	return nvme.ParseReservationReport(data)
 }
 
+func (d device) hosts() (*nvme.FenceReport, error) {
+	c, _ := nvme.NewReservation(membership.ReservationRequest{Action: membership.ReservationHosts})
+	data := make([]byte, c.DataBytes())
+	if err := d.execute(c, data); err != nil {
+		return nil, err
+	}
+	return nvme.ParseFenceReport(data)
+}
+
+func (d device) idle() bool { return blockdev.Number(string(d)) != 0 && !blockdev.Claimed(string(d)) }
+
 // passthrough is the kernel's struct nvme_passthru_cmd.
 type passthrough struct {
 	opcode    uint8

@@ -1,8 +1,9 @@
 // Package fence is fence_clade, a fence agent for Pacemaker and dlm. It revokes and restores a
 // host's access to volumes, through the admin API or through their NVMe reservations.
 //
-// options.go parses the request, and metadata.go describes the options to Pacemaker. agent.go uses
-// the API, and reservation.go the reservations. watchdog.go notices that this host was fenced.
+// options.go parses the request, and metadata.go describes the options to Pacemaker. agent.go has
+// the rules of the actions, above the back ends in api.go and reservation.go. watchdog.go notices
+// that this host was fenced.
 package fence
 
 import (
@@ -56,6 +57,8 @@ With --via reservation, NVMe/TCP hosts need neither the admin API nor a token. T
 must be attached and connected. 'on' registers this machine with their reservations, and
 'off' removes another host's registration, so that it can only read.
 
+A host that was fenced cannot unfence itself until it has restarted.
+
 Actions: on, off, status, monitor, list, validate-all, metadata, and check. check is
 for the watchdog: has this host been fenced since its last 'on'?
 
@@ -72,7 +75,7 @@ Exit codes:
 				return cmd.Help()
 			}
 			if err == nil {
-				err = o.run(cmd.Context(), cmd.OutOrStdout())
+				err = o.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 			}
 			switch {
 			case errors.Is(err, errOff):
@@ -88,7 +91,7 @@ Exit codes:
 }
 
 // run executes the action.
-func (o *options) run(ctx context.Context, out io.Writer) error {
+func (o *options) run(ctx context.Context, out, errOut io.Writer) error {
 	if o.action == actionMetadata {
 		return writeMetadata(out)
 	}
@@ -100,24 +103,33 @@ func (o *options) run(ctx context.Context, out io.Writer) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(o.timeout)*time.Second)
 	defer cancel()
-	if o.via == viaReservation && o.action != actionCheck {
-		return o.runViaReservation(ctx, out)
+	switch o.action {
+	case actionCheck:
+		return records(o.stateDir).check(ctx, out, errOut)
+	case actionList:
+		return o.cluster.list(ctx, o.volumes(), out)
 	}
-	a := &agent{Cluster: o.cluster, host: o.plug, self: o.self, volumes: o.volumes(),
-		records: records(o.stateDir), out: out, transport: o.transport, keyFile: o.keyFile}
+	b, err := o.backend(ctx, errOut)
+	if err != nil {
+		return err
+	}
+	a := &agent{backend: b, host: o.plug, out: out, errOut: errOut}
 	switch o.action {
 	case actionOn:
 		return a.on(ctx)
 	case actionOff:
-		return a.insist(ctx, a.lookups(), a.afterBarrier(a.off))
+		return a.off(ctx)
 	case actionStatus:
-		return a.ask(ctx, a.lookups(), a.afterBarrier(a.status))
+		return a.status(ctx)
 	case actionMonitor:
-		return a.ask(ctx, a.lookups(), a.monitor)
-	case actionList:
-		return a.ask(ctx, a.lookups(), a.list)
-	case actionCheck:
-		return a.records.check(ctx, out)
+		return a.monitor(ctx)
 	}
 	return fmt.Errorf("action %q is not implemented", o.action)
+}
+
+func (o *options) backend(ctx context.Context, errOut io.Writer) (backend, error) {
+	if o.via == viaReservation {
+		return newReservationBackend(ctx, o, errOut)
+	}
+	return newAPIBackend(o)
 }

@@ -41,6 +41,10 @@ type node struct {
 	requests []string
 	silent   bool          // it cannot confirm a request
 	delay    time.Duration // of each request
+
+	// If set, these connect the node to a site.
+	execute func(membership.Body) error
+	update  func(*report.Status)
 }
 
 func newNode(t *testing.T, attached ...string) *node {
@@ -57,6 +61,9 @@ func newNode(t *testing.T, attached ...string) *node {
 			http.NotFound(w, r) // the client then uses these low-level routes
 			return
 		}
+		if n.update != nil {
+			n.update(&n.status)
+		}
 		var answer any = report.LocalStatus{Status: &n.status}
 		if r.URL.Path == lowlevel.PathRequest {
 			time.Sleep(n.delay)
@@ -70,6 +77,12 @@ func newNode(t *testing.T, attached ...string) *node {
 			if n.requests, answer = append(n.requests, q.Type+" "+string(q.Body)), (struct{}{}); n.silent {
 				w.WriteHeader(http.StatusServiceUnavailable)
 				answer = api.Error{Message: "not confirmed", Code: api.CodeNoAnswer}
+			}
+			if c, err := membership.ParseCommand(q.Type, q.Body); err == nil && n.execute != nil {
+				if err := n.execute(c); err != nil {
+					w.WriteHeader(http.StatusConflict)
+					answer = api.Error{Message: err.Error(), Code: api.CodeConflict, Refused: true}
+				}
 			}
 		}
 		_ = json.NewEncoder(w).Encode(answer) // the agent reports what is missing
@@ -105,6 +118,7 @@ func TestActionsAndExitCodes(t *testing.T) {
 		{"-o off -n B --volumes e7.1" + api + " --self B.Example", "", 1, "does not fence itself"},
 		{"-o status -n A --volumes e7.1" + api, "", 0, "Status: ON"},
 		{"-o monitor --volumes e7.1" + api, "", 0, ""},
+		{"-o monitor --volumes e7.3" + api, "", 1, "open to all"},
 		{"-o monitor --volumes e7.9" + api, "", 1, "no volume"},
 		{"-o monitor --dir " + t.TempDir(), "", 1, "does not answer"},
 		{"-o list" + api, "", 0, "a, b,"},

@@ -101,11 +101,11 @@ func explore(seeds uint64, build func() fencing) error {
 	return nil
 }
 
-func TestReservationsReadmitNoFencedHost(t *testing.T) {
-	err := explore(2000, func() fencing {
-		state := &membership.Reservation{}
+func TestStandardReservationsReadmitNoFencedHost(t *testing.T) {
+	err := explore(300, func() fencing {
+		s := newSite(t, viaReservation, int(membership.CapReservations))
 		agent := func(h *contender) *registrant {
-			return &registrant{namespace: connection{state, h.name, h.lost}, host: h.name, unfenced: h.joined}
+			return &registrant{namespace: connection{s, 1, h.name, h.lost}, host: h.name, unfenced: h.joined}
 		}
 		return fencing{
 			on: func(h *contender) bool {
@@ -118,7 +118,31 @@ func TestReservationsReadmitNoFencedHost(t *testing.T) {
 				agent(h).unfence(t.Context()) // Pacemaker also unfences hosts that have not restarted
 				return agent(h).fence(t.Context(), victim.name) == nil
 			},
-			mayWrite: func(h *contender) bool { return state.MayWrite(h.name) },
+			mayWrite: func(h *contender) bool { return s.State.Volume(1).Access.Reservation.MayWrite(h.name) },
+		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestReservationsReadmitNoFencedHost(t *testing.T) {
+	err := explore(300, func() fencing {
+		s := newSite(t, viaReservation, membership.MaxFeatureLevel)
+		open := func(h *contender) *reservedVolume {
+			v := &reservedVolume{}
+			v.registrant = registrant{namespace: connection{s, 1, h.name, h.lost}, host: h.name, unfenced: h.joined}
+			v.refresh(t.Context())
+			return v
+		}
+		return fencing{
+			on: func(h *contender) bool { return open(h).join(t.Context(), true) == nil },
+			off: func(h, victim *contender) bool {
+				v := open(h)
+				v.join(t.Context(), false)
+				return v.fenceHosts(t.Context(), []string{victim.name}) == nil
+			},
+			mayWrite: func(h *contender) bool { return s.State.Volume(1).Access.Reservation.MayWrite(h.name) },
 		}
 	})
 	if err != nil {

@@ -27,7 +27,8 @@ func hasNQN(h *report.HostStatus) bool { return h.NQN != "" && h.NQN == localNQN
 
 // overNVMe returns the transport for 'on'. A detach erases an attachment's transport, so options
 // that would change it after a fence are refused from the first 'on'.
-func (a *agent) overNVMe(s *report.LocalStatus, h *report.HostStatus, volumes []*report.VolumeStatus) (bool, error) {
+func (a *apiBackend) overNVMe(s *report.LocalStatus, h *report.HostStatus, volumes []*report.VolumeStatus) (
+	bool, error) {
 	onlyNVMe := h.NQN != "" && (len(h.MACs) == 0 || !s.HasSAN())
 	if onlyNVMe || a.transport == api.TransportNVMe {
 		return true, nil
@@ -41,18 +42,12 @@ func (a *agent) overNVMe(s *report.LocalStatus, h *report.HostStatus, volumes []
 	return false, nil
 }
 
-// connections are the subsystems that this machine has to connect after it was attached.
-type connections struct {
-	listeners  []string
-	subsystems []string
-}
-
 // connect runs 'clade host connect'. That replaces a device from before the fence, unless it is
 // still in use, and starts the process that maintains the paths.
-func (c *connections) connect(ctx context.Context, keyFile string) error {
-	for _, nqn := range c.subsystems {
+func connect(ctx context.Context, listeners, subsystems []string, keyFile string) error {
+	for _, nqn := range subsystems {
 		cmd := exec.CommandContext(ctx, "/proc/self/exe", "host", "connect", nqn,
-			"--nvme", strings.Join(c.listeners, ","), "--key-file", keyFile)
+			"--nvme", strings.Join(listeners, ","), "--key-file", keyFile)
 		cmd.Args[0] = "clade"
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("%w: %s", cmp.Or(ctx.Err(), err), strings.TrimSpace(string(out)))

@@ -7,6 +7,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/api"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/report"
 	"clade/raid"
 )
@@ -41,8 +42,11 @@ func TestTheAgentKnowsItsMachineByTheNQN(t *testing.T) {
 }
 
 func TestTheWatchdogNoticesAnEndedSubsystem(t *testing.T) {
-	r := record{Host: "a", Subsystems: map[raid.VolumeID]string{1: "first"}}
-	for nqn, lost := range map[string]bool{"first": false, "second": true} {
+	nqn := func(attachment uint64, rollbacks uint32) string {
+		return target.NQN([16]byte{}, &target.Volume{Rollbacks: rollbacks}, &target.Attachment{Index: attachment})
+	}
+	r := record{Host: "a", Subsystems: map[raid.VolumeID]string{1: nqn(5, 0)}}
+	for nqn, lost := range map[string]bool{nqn(5, 0): false, nqn(5, 1): false, nqn(6, 0): true} {
 		v := &report.VolumeStatus{ID: 1, Access: report.AccessHosts, Attached: []string{"a"},
 			NVMe: []api.NVMeAttachment{{Host: "a", NQN: nqn}}}
 		if r.hasLost(v) != lost {

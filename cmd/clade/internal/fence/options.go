@@ -64,7 +64,7 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.via, "via", viaAPI,
 		"how to fence: api, or reservation for NVMe/TCP volumes, given as devices or names in /dev/clade")
 	f.StringVar(&o.cluster.API, "api", "", "admin API of the storage nodes, as https://host:port, separated by commas: any that works is used")
-	f.StringVar(&o.cluster.TokenFile, "token-file", "", "file with a token of the role admin, for https")
+	f.StringVar(&o.cluster.TokenFile, "token-file", "", "file with a token of the role fence or admin, for https")
 	f.StringVar(&o.cluster.Dir, "dir", "", "without api: data directory of the storage node on this machine (default "+machine.DefaultDir+")")
 	f.StringVar(&o.self, "self", "", "name of this machine in 'clade host list' (default: its host name)")
 	f.StringVar(&o.stateDir, "state-dir", "/run/"+Program, "where 'on' tells the watchdog script what to check")
@@ -151,6 +151,8 @@ func (o *options) valid() error {
 		return fmt.Errorf("via %q: choose api or reservation", o.via)
 	case aboutHost && o.plug == "":
 		return errors.New("no host is named: give --plug HOST")
+	case aboutHost && strings.ContainsAny(o.plug, ",; \t"):
+		return fmt.Errorf("there is no host %q: name one host at a time", o.plug)
 	case (aboutHost || o.action == actionValidate) && len(o.volumes()) == 0:
 		return errNoVolume
 	case o.delay > secondsMax || o.timeout > secondsMax:

@@ -1,55 +1,216 @@
 package fence
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
 	"clade/cluster/core/nvme"
 	"clade/cluster/poll"
 	"clade/membership"
 )
 
-// With via=reservation, a host may write while its key is registered. Only the host itself can
-// register, and only a registered host can remove a key. So no command, however late, readmits
-// another host, and of two hosts that fence each other, one survives.
-
-// reservationType lets unregistered hosts read, as udev does at boot before the unfencing.
-const reservationType = membership.WriteExclusiveAllRegistrants
-
-// keyPrefix is the top 16 bits of the agent's keys.
-const keyPrefix = 0xC1AD
-
-// keyOf derives a host's key from its short name. It must never change: an agent would take a host
-// for fenced that has registered with another release.
-func keyOf(host string) uint64 {
-	short, _, _ := strings.Cut(strings.ToLower(host), ".")
-	sum := sha256.Sum256([]byte(short))
-	return keyPrefix<<48 | binary.BigEndian.Uint64(sum[:])>>16
+// reservationBackend is via=reservation. A host may write while its key is registered. A fenced
+// host gets a key only from its own command, and only a registered host can fence. So no command,
+// however late, readmits another host, and of two hosts that fence each other, one survives.
+type reservationBackend struct {
+	volumes []*reservedVolume
+	self    string
 }
 
-func isRegistered(r *membership.Reservation, host string) bool {
-	key := keyOf(host)
-	return slices.ContainsFunc(r.Registrants, func(x membership.Registrant) bool { return x.Key == key })
+// openNamespace is a variable for tests.
+var openNamespace = openDevice
+
+// newReservationBackend sorts the volumes in the same order on all hosts, so that two hosts that
+// fence each other meet at the first one. 'on' waits for the devices, because it runs at boot.
+func newReservationBackend(ctx context.Context, o *options, errOut io.Writer) (backend, error) {
+	b := &reservationBackend{self: o.self}
+	kept, err := readRecords[registration](records(o.stateDir), registrationSuffix)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range list(o.volumeList) {
+		if !filepath.IsAbs(path) {
+			path = "/dev/clade/" + path
+		}
+		ns, nguid, err := openNamespace(path)
+		for errors.Is(err, fs.ErrNotExist) && o.action == actionOn && poll.Sleep(ctx, againAfter) {
+			ns, nguid, err = openNamespace(path)
+		}
+		if err != nil {
+			return nil, err
+		}
+		v := &reservedVolume{registrant: registrant{namespace: ns, host: o.self, pause: againAfter},
+			record: registration{o.self, path, nguid}, records: records(o.stateDir), errOut: errOut}
+		v.unfenced = slices.ContainsFunc(kept, func(x registration) bool { return x.NGUID == nguid })
+		v.pathUsed = slices.ContainsFunc(kept, func(x registration) bool { return x.Device == path })
+		b.volumes = append(b.volumes, v)
+	}
+	slices.SortFunc(b.volumes, func(x, y *reservedVolume) int { return cmp.Compare(x.record.NGUID, y.record.NGUID) })
+	return b, nil
 }
 
-func isFenced(r *membership.Reservation, host string) bool {
-	return r.Type != membership.NotReserved && !isRegistered(r, host)
-}
-
-// checkManaged rejects a reservation that another program uses: its keys may be the victim's.
-func checkManaged(r *membership.Reservation) error {
-	foreign := func(x membership.Registrant) bool { return x.Key>>48 != keyPrefix }
-	if slices.ContainsFunc(r.Registrants, foreign) || (r.Type != membership.NotReserved && r.Type != reservationType) {
-		return errors.New("another program uses the volume's reservation; see: clade volume show VOLUME")
+// validViaReservation checks the options that are special to via=reservation.
+func (o *options) validViaReservation() error {
+	switch {
+	case o.action == actionList:
+		return errors.New("via=reservation has no action list (in Pacemaker: set pcmk_host_list)")
+	case o.action == actionOn && keyOf(o.plug) != keyOf(o.self):
+		return fmt.Errorf("a host can only unfence itself, and this machine is %s, not %s: run this there, "+
+			"or name this machine with --self", o.self, o.plug)
+	case o.action == actionMonitor && len(o.volumes()) == 0:
+		return errNoVolume
 	}
 	return nil
+}
+
+func (b *reservationBackend) each(do func(*reservedVolume) error) error {
+	for _, v := range b.volumes {
+		if err := do(v); err != nil {
+			return fmt.Errorf("%s: %w", v.record.Device, err)
+		}
+	}
+	return nil
+}
+
+// resolve returns Clade's names for a host. A machine registers under its own host name, which
+// Clade need not know, so the key counts first. The key of a detached host may be a leftover from
+// a replaced machine.
+func (b *reservationBackend) resolve(host string) ([]string, error) {
+	var byKey, byName []string
+	attached, complete := false, true
+	for _, v := range b.volumes {
+		if v.last == nil {
+			complete = false
+			continue
+		}
+		for _, h := range v.last.Hosts {
+			if h.Key == keyOf(host) {
+				byKey = append(byKey, h.Name)
+				attached = attached || !h.Detached
+			} else if keyOf(h.Name) == keyOf(host) && !slices.Contains(byName, h.Name) {
+				byName = append(byName, h.Name)
+			}
+		}
+	}
+	switch {
+	case attached:
+		return byKey, nil
+	case slices.Contains(byName, host):
+		return append(byKey, host), nil
+	case len(byName) > 1:
+		return nil, fmt.Errorf("%q may be host %s or host %s: give its whole name", host, byName[0], byName[1])
+	case len(byKey)+len(byName) == 0 && complete:
+		return nil, fmt.Errorf("there is no host %q on these volumes; see: %s",
+			host, showCommand(b.volumes[0].last))
+	}
+	return append(byKey, byName...), nil
+}
+
+func (b *reservationBackend) inspect(ctx context.Context, host string) (all []evidence, err error) {
+	if err := b.each(func(v *reservedVolume) error { return v.refresh(ctx) }); err != nil {
+		return nil, err
+	}
+	host = cmp.Or(host, b.self)
+	isSelf := keyOf(host) == keyOf(b.self)
+	var names []string
+	if !isSelf {
+		if names, err = b.resolve(host); err != nil {
+			return nil, err
+		}
+	}
+	err = b.each(func(v *reservedVolume) error {
+		e := evidence{volume: v.record.Device, isSelf: isSelf, recorded: isSelf && v.unfenced}
+		switch {
+		case v.last == nil:
+			r, err := v.read(ctx)
+			if err != nil {
+				return err
+			}
+			e.mayWrite = !isFenced(r, host)
+			e.fenced = e.recorded && !e.mayWrite
+		case isSelf:
+			e.mayWrite, e.fenced = v.mayWrite(v.last.Self), v.selfIsFenced()
+		default:
+			e.mayWrite, e.isSelf = slices.ContainsFunc(names, v.mayWrite), slices.Contains(names, v.last.Self)
+		}
+		all = append(all, e)
+		return nil
+	})
+	return all, err
+}
+
+func (b *reservationBackend) admit(ctx context.Context, _ string) error {
+	return b.each(func(v *reservedVolume) error {
+		err := v.records.create() // a host without a record must not be admitted
+		switch {
+		case err != nil:
+		case v.last == nil:
+			err = v.unfence(ctx)
+		default:
+			err = v.join(ctx, !v.unfenced)
+		}
+		if err != nil {
+			return err
+		}
+		return v.keepRecord()
+	})
+}
+
+func (b *reservationBackend) exclude(ctx context.Context, host string) error {
+	names, err := b.resolve(host)
+	if err != nil {
+		return err
+	}
+	return b.each(func(v *reservedVolume) error {
+		if v.last == nil {
+			return v.fence(ctx, host)
+		}
+		if !v.hasJoined() && !v.selfIsFenced() { // as after a cleared reservation, or a switchover
+			if err := v.join(ctx, false); err != nil {
+				return err
+			}
+			if err := v.keepRecord(); err != nil {
+				return err
+			}
+		}
+		return v.fenceHosts(ctx, names)
+	})
+}
+
+// ready also fails for a host that has lost its key, because another host may exclude it.
+func (b *reservationBackend) ready(ctx context.Context) error {
+	return b.each(func(v *reservedVolume) error {
+		expected := v.unfenced || v.pathUsed
+		if v.last == nil {
+			r, err := v.read(ctx)
+			if err == nil && expected && !isRegistered(r, v.host) {
+				return v.errUnregistered()
+			}
+			return err
+		}
+		if expected && !v.own().Registered {
+			return errors.New("this machine is not registered any more, as after a cleared reservation or a " +
+				"switchover: run the action on here")
+		}
+		return v.checkName()
+	})
+}
+
+func (b *reservationBackend) unlisted(context.Context) (shared []string) {
+	var listed []string
+	for _, v := range b.volumes {
+		if v.last != nil {
+			listed = append(listed, v.last.Volume)
+			shared = append(shared, v.last.Shared...)
+		}
+	}
+	return slices.DeleteFunc(shared, func(name string) bool { return slices.Contains(listed, name) })
 }
 
 // namespace sends reservation commands to a volume. A command that fails may have taken effect, but
@@ -57,96 +218,7 @@ func checkManaged(r *membership.Reservation) error {
 type namespace interface {
 	reserve(membership.ReservationRequest) error
 	report() (membership.Reservation, error)
-}
-
-// registrant is this host on one volume.
-type registrant struct {
-	namespace
-	host     string
-	unfenced bool          // 'on' has succeeded since the boot, so the host may have cached data
-	pause    time.Duration // before a retry
-}
-
-// read returns the reservation. Linux does not retry the command after a failover.
-func (g *registrant) read(ctx context.Context) (*membership.Reservation, error) {
-	for {
-		r, err := g.report()
-		switch {
-		case err == nil:
-			return &r, checkManaged(&r)
-		case errors.Is(err, nvme.InvalidOpcode):
-			return nil, errors.New("the cluster has no NVMe reservations until its upgrade is finished")
-		case errors.Is(err, fs.ErrPermission):
-			return nil, fmt.Errorf("reservations need root: %w", err)
-		case !poll.Sleep(ctx, g.pause):
-			return nil, fmt.Errorf("cannot read the reservation: %w; see: clade host check", err)
-		}
-	}
-}
-
-// change sends a command that was chosen from the state in r, and updates r. It reports whether the
-// command has succeeded, and returns an error only if a retry is useless.
-func (g *registrant) change(ctx context.Context, r *membership.Reservation, action membership.ReservationAction,
-	subject string) (bool, error) {
-	q := membership.ReservationRequest{Action: action, OtherKey: keyOf(subject)}
-	if action != membership.ReservationRegister {
-		q.Key, q.Type = keyOf(g.host), reservationType
-	}
-	failure := g.reserve(q)
-	if failure != nil && !poll.Sleep(ctx, g.pause) {
-		return false, fmt.Errorf("cannot %s: %w; see: clade host check", action, failure)
-	}
-	now, err := g.read(ctx)
-	if err != nil {
-		return false, err
-	}
-	if errors.Is(failure, nvme.ReservationConflict) && now.Generation == r.Generation {
-		return false, fmt.Errorf("cannot %s as host %s: the volume admits AoE hosts, this machine has registered "+
-			"under another name, or another machine under this name; see: clade volume show VOLUME", action, g.host)
-	}
-	*r = *now
-	return failure == nil, nil
-}
-
-// unfence registers this host. It acquires the reservation even if that exists, which proves that
-// the key in the report is this machine's.
-func (g *registrant) unfence(ctx context.Context) error {
-	r, err := g.read(ctx)
-	for acquired := false; err == nil; {
-		switch {
-		case g.unfenced && isFenced(r, g.host):
-			return fmt.Errorf("host %s was fenced, and may have stale data in its caches: restart it", g.host)
-		case !isRegistered(r, g.host):
-			acquired = false
-			_, err = g.change(ctx, r, membership.ReservationRegister, g.host)
-		case !acquired:
-			acquired, err = g.change(ctx, r, membership.ReservationAcquire, g.host)
-		default:
-			return nil
-		}
-	}
-	return err
-}
-
-// fence removes a host's key. A report shows that only when the host's last writes have ended.
-func (g *registrant) fence(ctx context.Context, victim string) error {
-	r, err := g.read(ctx)
-	for err == nil {
-		switch {
-		case !isRegistered(r, g.host):
-			return g.errUnregistered()
-		case r.Type == membership.NotReserved:
-			_, err = g.change(ctx, r, membership.ReservationAcquire, g.host)
-		case isRegistered(r, victim):
-			_, err = g.change(ctx, r, membership.ReservationPreempt, victim)
-		default:
-			return nil
-		}
-	}
-	return err
-}
-
-func (g *registrant) errUnregistered() error {
-	return fmt.Errorf("this machine, %s, is not registered, so it cannot fence: it needs the action on, "+
-		"after a restart if it was fenced", g.host)
+	hosts() (*nvme.FenceReport, error)
+	// idle reports whether the device is known to be neither mounted nor held by LVM or the like.
+	idle() bool
 }

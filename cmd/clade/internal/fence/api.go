@@ -1,0 +1,360 @@
+package fence
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"clade/aoe"
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/report"
+	"clade/cluster/core/volref"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/ctl"
+	"clade/membership"
+	"clade/raid"
+)
+
+// apiBackend is via=api: it attaches and detaches hosts through the admin API.
+type apiBackend struct {
+	Cluster
+	self    string // what this machine is called
+	volumes []string
+	retries bool // the action waits for a cluster that does not answer
+
+	records records
+	kept    []record // when the action began
+
+	transport string
+	keyFile   string
+
+	// What Clade calls the volumes and the host of the action.
+	names    []string
+	hostName string
+}
+
+func newAPIBackend(o *options) (*apiBackend, error) {
+	kept, err := readRecords[record](records(o.stateDir), recordSuffix)
+	if o.action != actionOn {
+		err = nil // only 'on' must know all records, and other actions need not run as root
+	}
+	return &apiBackend{Cluster: o.cluster, self: o.self, volumes: o.volumes(), records: records(o.stateDir), kept: kept,
+		retries: o.action == actionOn || o.action == actionOff, transport: o.transport, keyFile: o.keyFile}, err
+}
+
+// hostNamed returns the host of a name, or nil. Pacemaker ignores case, so a name in another case
+// counts too, unless it fits several hosts.
+func hostNamed(s *report.LocalStatus, name string) *report.HostStatus {
+	var found []*report.HostStatus
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; h.Name == name {
+			return h
+		} else if strings.EqualFold(h.Name, name) {
+			found = append(found, h)
+		}
+	}
+	if len(found) != 1 {
+		return nil
+	}
+	return found[0]
+}
+
+// ownHost returns the host that this machine is, or nil if it is none. Pacemaker often has the
+// short name of a machine that calls itself by its full one, or the other way round. An ambiguous
+// name is an error: a machine that does not recognize itself could fence the survivor of a split.
+func (a *apiBackend) ownHost(s *report.LocalStatus) (*report.HostStatus, error) {
+	if h := hostNamed(s, a.self); h != nil {
+		return h, nil
+	}
+	for i := range s.Hosts {
+		if h := &s.Hosts[i]; hasNQN(h) {
+			return h, nil
+		}
+	}
+	short, _, _ := strings.Cut(a.self, ".")
+	var found *report.HostStatus
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		hostShort, _, _ := strings.Cut(h.Name, ".")
+		if !strings.EqualFold(h.Name, short) && !strings.EqualFold(hostShort, a.self) &&
+			!strings.EqualFold(h.Name, a.self) {
+			continue
+		}
+		if found != nil {
+			return nil, fmt.Errorf("this machine, %q, may be host %s or host %s: name it with --self",
+				a.self, found.Name, h.Name)
+		}
+		found = h
+	}
+	return found, nil
+}
+
+// lookups returns the agent's volumes as the status spells them.
+func (a *apiBackend) lookups() []string {
+	out := slices.Clone(a.volumes)
+	for i, name := range out {
+		address, err := volref.ParseAddress(name)
+		if err == nil {
+			out[i] = address.String()
+		}
+	}
+	return out
+}
+
+// current gives a step a status with all committed changes. Even a node with a valid lease may
+// lag, and then resolve a name to the wrong volume, or report an attached host as fenced.
+func (a *apiBackend) current(ctx context.Context, do step) error {
+	ask := a.ask
+	if a.retries {
+		ask = a.insist
+	}
+	return ask(ctx, a.lookups(), func(ctx context.Context, node *client.Client, _ *report.LocalStatus) error {
+		if err := node.Sync(ctx); err != nil {
+			return err
+		}
+		s, err := ctl.ReadStatus(ctx, node, a.lookups())
+		if err != nil {
+			return err
+		}
+		return do(ctx, node, s)
+	})
+}
+
+// find returns the agent's volumes, sorted by id: two hosts that fence each other then meet at the
+// same volume first, where one of them loses.
+func (a *apiBackend) find(s *report.LocalStatus) (out []*report.VolumeStatus, _ error) {
+	a.names = nil
+	for _, name := range a.volumes {
+		v, err := ctl.FindVolume(s, name, volref.Commands)
+		if refusal.CodeOf(err) == refusal.NotFound { // its advice assumes that s lists all volumes
+			err = fmt.Errorf("there is no volume %q; see: clade volume list", name)
+		}
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, v)
+		a.names = append(a.names, v.Name)
+	}
+	slices.SortFunc(out, func(x, y *report.VolumeStatus) int { return cmp.Compare(x.ID, y.ID) })
+	return out, nil
+}
+
+// subject returns the host, by its whole name, and the volumes.
+func (a *apiBackend) subject(s *report.LocalStatus, host string) (*report.HostStatus, []*report.VolumeStatus, error) {
+	h := hostNamed(s, host)
+	if h == nil {
+		return nil, nil, fmt.Errorf("there is no host %q; see: clade host list", host)
+	}
+	a.hostName = h.Name
+	volumes, err := a.find(s)
+	return h, volumes, err
+}
+
+// admits reports whether a host may use a volume. Only a node that says that it may not is
+// believed.
+func admits(v *report.VolumeStatus, host string) bool {
+	return v.Access != report.AccessNobody && (v.Access != report.AccessHosts || slices.Contains(v.Attached, host))
+}
+
+// sender returns the host on whose behalf this machine fences, or "" if it is none. 'on' may have
+// recognized the machine by a MAC address alone.
+func (a *apiBackend) sender(s *report.LocalStatus, victim string) (string, error) {
+	self, err := a.ownHost(s)
+	if self != nil {
+		return self.Name, nil
+	}
+	if r := find(a.kept, func(r record) bool { return r.UUID == s.Cluster && r.Host != victim }); r != nil {
+		return r.Host, err
+	}
+	return "", err
+}
+
+func (a *apiBackend) recorded(s *report.LocalStatus, host string, v *report.VolumeStatus) bool {
+	return slices.ContainsFunc(a.kept, func(r record) bool {
+		return r.UUID == s.Cluster && r.Host == host && slices.Contains(r.Volumes, v.ID)
+	})
+}
+
+func (a *apiBackend) inspect(ctx context.Context, host string) (all []evidence, _ error) {
+	err := a.current(ctx, func(_ context.Context, _ *client.Client, s *report.LocalStatus) (err error) {
+		if host == "" {
+			if host, err = a.sender(s, ""); host == "" || err != nil {
+				return err
+			}
+		}
+		h, volumes, err := a.subject(s, host)
+		self, _ := a.ownHost(s) // exclude reports an ambiguous name
+		for _, v := range volumes {
+			all = append(all, evidence{volume: v.Address, isSelf: h == self || hasNQN(h),
+				mayWrite: admits(v, h.Name), fenced: !admits(v, h.Name), recorded: a.recorded(s, h.Name, v)})
+		}
+		return err
+	})
+	return all, err
+}
+
+// admit attaches the host. If that is this machine, it also connects the volumes that use NVMe/TCP.
+// An earlier record stays until then, because it shows that the previous devices are dead.
+func (a *apiBackend) admit(ctx context.Context, host string) error {
+	var own *record
+	var listeners []string
+	err := a.current(ctx, func(ctx context.Context, node *client.Client, s *report.LocalStatus) (err error) {
+		listeners = s.NVMeAddresses()
+		own, err = a.attach(ctx, node, s, host)
+		return err
+	})
+	if err != nil || own == nil {
+		return err
+	}
+	if !slices.ContainsFunc(a.kept, func(r record) bool { return r.fileName() == own.fileName() }) {
+		if err := a.records.keep(*own); err != nil {
+			return err
+		}
+	}
+	if err := connect(ctx, listeners, slices.Sorted(maps.Values(own.Subsystems)), a.keyFile); err != nil {
+		return fmt.Errorf("host %s is attached, but not connected: %w", host, err)
+	}
+	return a.records.keep(*own)
+}
+
+// attach returns a record if the host is this machine. It never forces: a volume that is open to
+// all may have users that Pacemaker does not know.
+func (a *apiBackend) attach(ctx context.Context, node *client.Client, s *report.LocalStatus, host string) (
+	*record, error) {
+	h, volumes, err := a.subject(s, host)
+	if err != nil {
+		return nil, err
+	}
+	overNVMe, err := a.overNVMe(s, h, volumes)
+	if err != nil {
+		return nil, err
+	}
+	self, _ := a.ownHost(s) // exclude reports an ambiguous name
+	local := self == h || hasInterface(h.MACs) || hasNQN(h)
+	if local && overNVMe && !hasNQN(h) {
+		return nil, fmt.Errorf("host %s is registered with the NQN %q, but %s has %q; see: clade host list",
+			h.Name, h.NQN, nqnFile, localNQN())
+	}
+	r := &record{Cluster: a.Cluster, UUID: s.Cluster, Host: h.Name, Subsystems: map[raid.VolumeID]string{}}
+	for _, v := range volumes {
+		opt := api.AttachOptions{NVMe: overNVMe}
+		if a.recorded(s, h.Name, v) {
+			if !admits(v, h.Name) {
+				return nil, errStale(h.Name, v.Address)
+			}
+			opt.Seen = s.Applied // so that the attach cannot undo a later fence
+		}
+		attachment, err := node.Attach(ctx, api.VolumeByID(uint64(v.ID)), h.Name, opt)
+		if err != nil {
+			return nil, err
+		}
+		r.Volumes = append(r.Volumes, v.ID)
+		if overNVMe {
+			r.Subsystems[v.ID] = attachment.NQN
+		}
+	}
+	if !local {
+		return nil, nil
+	}
+	if s, err = ctl.ReadStatus(ctx, node, a.lookups()); err != nil {
+		return nil, err
+	}
+	r.Applied = s.Applied
+	return r, nil
+}
+
+// hasInterface reports whether one of the addresses is this machine's.
+func hasInterface(macs []aoe.MAC) bool {
+	all, _ := net.Interfaces() // then the host name alone decides
+	return slices.ContainsFunc(all, func(i net.Interface) bool {
+		return len(i.HardwareAddr) == len(aoe.MAC{}) && slices.Contains(macs, aoe.MAC(i.HardwareAddr))
+	})
+}
+
+// exclude detaches the host. A machine that is a host itself fences only while it is attached, so
+// one side of a split survives.
+func (a *apiBackend) exclude(ctx context.Context, host string) error {
+	return a.current(ctx, func(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
+		h, volumes, err := a.subject(s, host)
+		if err != nil {
+			return err
+		}
+		by, err := a.sender(s, h.Name)
+		if err != nil {
+			return err
+		}
+		for _, v := range volumes {
+			if err := node.Detach(ctx, api.VolumeByID(uint64(v.ID)), h.Name, api.DetachOptions{By: by}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// noHost is not a valid name. Detaching it tests the token, and changes nothing.
+const noHost = "-"
+
+// ready does not need the volumes to be served, and neither does a detach.
+func (a *apiBackend) ready(ctx context.Context) error {
+	return a.ask(ctx, a.lookups(), func(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
+		if len(a.volumes) == 0 {
+			return errNoVolume
+		}
+		if err := membership.FitsLevel(&membership.VolumeDetach{}, s.FeatureLevel); err != nil {
+			return err
+		}
+		volumes, err := a.find(s)
+		for _, v := range volumes {
+			if v.Access == report.AccessOpen {
+				return fmt.Errorf("volume %s is open to all hosts, so none can be fenced; attach its hosts: %s",
+					v.Address, refusal.Command("volume", "attach", v.Address, "HOST"))
+			}
+			err := node.Detach(ctx, api.VolumeByID(uint64(v.ID)), noHost, api.DetachOptions{})
+			if err != nil && !api.HasCode(err, api.CodeNotFound) {
+				return fmt.Errorf("cannot fence the hosts of %s: %w", v.Address, err)
+			}
+		}
+		return err
+	})
+}
+
+// unlistedTimeout is short, because a takeover waits for the action.
+const unlistedTimeout = 2 * time.Second
+
+func (a *apiBackend) unlisted(ctx context.Context) (shared []string) {
+	ctx, cancel := context.WithTimeout(ctx, unlistedTimeout)
+	defer cancel()
+	hosts, _ := a.nodes.Hosts(ctx) // only a warning depends on it
+	users := map[string]int{}
+	listed := func(name string) bool { return slices.Contains(a.names, name) }
+	for _, h := range hosts {
+		if h.Name != a.hostName && !slices.ContainsFunc(h.Volumes, listed) {
+			continue
+		}
+		for _, name := range h.Volumes {
+			users[name]++
+			if users[name] > 1 && !listed(name) {
+				shared = append(shared, name)
+			}
+		}
+	}
+	return shared
+}
+
+// list prints the hosts that can be fenced, each with an empty alias.
+func (c *Cluster) list(ctx context.Context, volumes []string, out io.Writer) error {
+	return c.ask(ctx, volumes, func(_ context.Context, _ *client.Client, s *report.LocalStatus) error {
+		for _, h := range s.Hosts {
+			fmt.Fprintf(out, "%s,\n", h.Name)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,151 @@
+package fence
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"clade/cluster/core/nvme"
+	"clade/cluster/poll"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+// reservedVolume is a connected volume. It uses Clade's vendor-specific commands, and leaves older
+// clusters to its registrant.
+type reservedVolume struct {
+	registrant
+	last *nvme.FenceReport // nil: the cluster is too old
+
+	record   registration
+	records  records
+	pathUsed bool // 'on' has succeeded for this path since the boot, perhaps at another site
+
+	errOut io.Writer
+	warned bool
+}
+
+const olderNodesWarning = "warning: %s: until the cluster's upgrade is finished, a mistyped host name or a " +
+	"cleared key counts as fenced; see: clade upgrade status\n"
+
+// refresh reads the report. Linux does not retry the command after a failover.
+func (v *reservedVolume) refresh(ctx context.Context) error {
+	for {
+		r, err := v.hosts()
+		switch {
+		case err == nil:
+			v.last = r
+			return checkUsable(r)
+		case errors.Is(err, nvme.InvalidOpcode) && v.last == nil:
+			if !v.warned {
+				fmt.Fprintf(v.errOut, olderNodesWarning, v.record.Device)
+			}
+			v.warned = true
+			return nil
+		case errors.Is(err, nvme.HostDetached):
+			return errors.New("this machine was detached from the volume: attach and connect it again")
+		case errors.Is(err, fs.ErrPermission):
+			return fmt.Errorf("reservations need root: %w", err)
+		case !poll.Sleep(ctx, v.pause):
+			return fmt.Errorf("cannot read the reservation: %w; see: clade host check", err)
+		}
+	}
+}
+
+func showCommand(r *nvme.FenceReport) string { return refusal.Command("volume", "show", r.Volume) }
+
+func checkUsable(r *nvme.FenceReport) error {
+	switch {
+	case r.AoE:
+		return fmt.Errorf("the volume admits AoE hosts, or has an AoE mask or reservation, so it needs via=api; "+
+			"see: %s", showCommand(r))
+	case r.Type != membership.NotReserved && r.Type != membership.FenceType:
+		return fmt.Errorf("another program has reserved the volume; see: %s", showCommand(r))
+	}
+	return nil
+}
+
+func (v *reservedVolume) own() *nvme.FenceHost { return v.last.Host(v.last.Self) }
+
+func (v *reservedVolume) isReserved() bool { return v.last.Type != membership.NotReserved }
+
+func (v *reservedVolume) hasJoined() bool { return v.isReserved() && v.own().Registered }
+
+func (v *reservedVolume) mayWrite(host string) bool {
+	h := v.last.Host(host)
+	return h != nil && !h.Detached && (h.Registered || !v.isReserved())
+}
+
+// selfIsFenced includes a key that has vanished without a trace, as by a fence before the upgrade.
+// That is enough to keep this machine out, but not to reset it.
+func (v *reservedVolume) selfIsFenced() bool {
+	own := v.own()
+	return own.Fenced || (v.unfenced && v.isReserved() && !own.Registered && own.Key == 0)
+}
+
+// checkName keeps two machines from using one name, under which only one might be fenced.
+func (v *reservedVolume) checkName() error {
+	for _, h := range v.last.Hosts {
+		if h.Key == keyOf(v.host) && h.Name != v.last.Self && !h.Detached {
+			return fmt.Errorf("cannot register as %s: Clade knows another machine under this name, its host %s; "+
+				"correct the host name, or the option self", v.host, h.Name)
+		}
+	}
+	return nil
+}
+
+// join registers this machine. Only a machine without cached data may thereby end its own fence.
+func (v *reservedVolume) join(ctx context.Context, endFence bool) error {
+	q := membership.ReservationRequest{Action: membership.ReservationRejoin, OtherKey: keyOf(v.host)}
+	if endFence {
+		q.Action = membership.ReservationJoin
+	}
+	if own := v.own(); own.Registered && own.Key != 0 && !membership.IsFenceKey(own.Key) {
+		q.OtherKey = own.Key // another program needs it
+	}
+	for !v.hasJoined() || v.own().Key != q.OtherKey {
+		if !endFence && v.selfIsFenced() {
+			return errStale(v.host, v.last.Volume)
+		}
+		if err := v.checkName(); err != nil {
+			return err
+		}
+		if err := v.send(ctx, q); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fenceHosts returns when a report shows the fences, which it does only after the hosts' last
+// writes have ended.
+func (v *reservedVolume) fenceHosts(ctx context.Context, names []string) error {
+	for {
+		victim := find(v.last.Hosts, func(h nvme.FenceHost) bool { return !h.Fenced && slices.Contains(names, h.Name) })
+		switch {
+		case !v.hasJoined():
+			return v.errUnregistered()
+		case victim == nil:
+			return nil
+		}
+		q := membership.ReservationRequest{Action: membership.ReservationFence, Victim: victim.Name}
+		if err := v.send(ctx, q); err != nil {
+			return err
+		}
+	}
+}
+
+// send tries a command, and reads the report that shows its outcome.
+func (v *reservedVolume) send(ctx context.Context, q membership.ReservationRequest) error {
+	if err := v.reserve(q); err != nil && !poll.Sleep(ctx, v.pause) {
+		return fmt.Errorf("cannot %s: %w; see: clade host check", q.Action, err)
+	}
+	return v.refresh(ctx)
+}
+
+func (v *reservedVolume) keepRecord() error {
+	return v.records.write(v.record.NGUID+registrationSuffix, v.record)
+}
