@@ -79,6 +79,10 @@ type VolumeCommand struct {
 
 	// Watermarks are those of the disks that an Activate or a Stale leaves out. Level 12.
 	Watermarks map[DiskID]Watermark `json:"watermarks,omitempty"`
+
+	// A Release may record a floor, or request the rewind that resolves a fork. Level 15.
+	Floor    Floor   `json:"floor,omitzero"`
+	RewindTo DiskSet `json:"rewind_to,omitempty"`
 }
 
 // The reasons why a command has no effect.
@@ -105,6 +109,9 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		n.Released = c.Epoch
 		if c.Rewind {
 			n.RewindTo = nil
+		}
+		if len(c.RewindTo) > 0 && c.Ver == v.Ver && v.Forked() {
+			n.RewindTo = NewDiskSet(c.RewindTo...)
 		}
 		return n, nil
 	}
@@ -158,7 +165,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		}
 		n.rewind(c.Disk, m.Stale)
 		m.InSync, m.Since, m.Stale = true, v.Epoch, 0
-		m.Watermark = Watermark{}
+		m.Watermark, m.FloorMs = Watermark{}, 0
 		n.OldData = n.OldData && n.Short()
 	default:
 		return nil, fmt.Errorf("unknown volume command %d", c.Kind)
@@ -172,6 +179,9 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	}
 	if c.Rewind {
 		return v.activateRewound(c)
+	}
+	if v.Forked() {
+		return nil, ErrForked
 	}
 	f, z, may := NewDiskSet(c.F...), NewDiskSet(c.Z...), v.InSync()
 	if v.Unsure {
@@ -192,7 +202,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 		switch {
 		case f.Has(m.Disk):
 			m.InSync, m.Since, m.Stale = true, v.Epoch, 0
-			m.Watermark = Watermark{}
+			m.Watermark, m.FloorMs = Watermark{}, 0
 		case m.InSync || v.Unsure:
 			if m.InSync || m.Stale == 0 {
 				m.Stale = c.C0

@@ -105,6 +105,13 @@ func Void(hist []HistRange, e Epoch) bool {
 	return closed && end == 0
 }
 
+// Discarded reports whether a batch that committed in epoch e is beyond the end of that epoch. A
+// disk may have written it in place, where no resync would look for it.
+func Discarded(hist []HistRange, e Epoch, committed Seq) bool {
+	end, closed := EndOf(hist, e)
+	return closed && end > 0 && committed > end && !rule.Off("DISCARDED")
+}
+
 // FoundedSince reports whether the cluster was recovered after Raft's state was written, and that
 // recovery is lost as well. The recovery may have discarded writes.
 func (v *Volume) FoundedSince(begun []Epoch) bool {

@@ -24,6 +24,8 @@ func (v *Volume) Force(gone DiskSet, oldData bool) (*Volume, error) {
 		left = v.Disks().Minus(gone)
 	}
 	switch {
+	case v.Forked():
+		return nil, ErrForked
 	case !gone.SubsetOf(v.Disks()):
 		return nil, ErrSet
 	case len(gone) == 0, !v.Unsure && v.EveryExtentKeeps(left):

@@ -92,6 +92,7 @@ const (
 	NackGap                           // Prepare whose prev is not EndSeq: send from EndSeq on
 	NackGone                          // the disk is gone, unreadable, has failed a sync, or does not hold the volume
 	NackRefused                       // guard of Fill, Read or Wipe not met, or no space: Err says which
+	NackNewer                         // Start, Shards: the disk keeps protected writes; see DiskReply.Fork
 )
 
 // Report describes the state of a fenced disk (A.3 Fence). Records lists all records > applied, by (seq, epoch).
@@ -135,6 +136,9 @@ type DiskReply struct {
 
 	Done func() // Read: to be called when nobody refers to its blocks any more; nil: nobody waits for that
 }
+
+// Fork returns what a disk has reported with NackNewer.
+func (r *DiskReply) Fork() Fork { return Fork{Disk: r.Disk, Epoch: r.Fence, Commit: r.Commit} }
 
 // TraitHardDisk is set in DiskReply.First by a disk that seeks. It answers more slowly under load,
 // and may report a Commit below its durable commit point until its write-back has caught up.

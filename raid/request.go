@@ -32,14 +32,20 @@ type ReqFence struct {
 // ReqStart begins an active epoch on the disk, or a new stream in it.
 type ReqStart struct {
 	Envelope
-	Since      Epoch      // since[d]
-	Shards     []ShardRef // the live shards of the volume on this disk
-	Acked      Seq        // what the disk has acknowledged in this epoch
-	Hist       []HistRange
-	End        Seq         // end of the previous epoch, committed
-	Forced     bool        // the volume was forced; clears damaged
-	InSyncList *InSyncList // the disks that may be in sync from now on; nil: below feature level 7
-	Watermark  Watermark   // of a stale disk, which is damaged if it has less
+	Since         Epoch      // since[d]
+	Shards        []ShardRef // the live shards of the volume on this disk
+	Acked         Seq        // what the disk has acknowledged in this epoch
+	Hist          []HistRange
+	End           Seq         // end of the previous epoch, committed
+	Forced        bool        // the volume was forced; clears damaged
+	InSyncList    *InSyncList // the disks that may be in sync from now on; nil: below feature level 7
+	Watermark     Watermark   // of a stale disk, which is damaged if it has less
+	ProtectedFrom Epoch       // as in Protection
+}
+
+// Protection returns which committed writes the disk must keep, by refusing the request.
+func (r *ReqStart) Protection() Protection {
+	return Protection{From: r.ProtectedFrom, Since: r.Since, Hist: r.Hist}
 }
 
 // ReqPrepare carries the disk's part of a batch.
@@ -144,6 +150,8 @@ type ReqShards struct {
 	// Active is the last epoch that the state knows as active. A disk that was started in a later
 	// epoch deletes nothing (T8). 0 disables this check.
 	Active Epoch
+
+	Protection Protection // a disk with protected writes refuses the request
 }
 
 // ReqDelete deletes all that the disk holds of a volume.

@@ -17,7 +17,7 @@ func (v *Volume) RewindCandidates() (out DiskSet) {
 		return nil
 	}
 	for _, m := range v.Members {
-		if m.InSync || m.Stale > 0 {
+		if m.InSync || m.Stale > 0 || v.Forked() {
 			out = append(out, m.Disk)
 		}
 	}
@@ -56,10 +56,14 @@ func (v *Volume) activateRewound(c VolumeCommand) (*Volume, error) {
 		return nil, ErrSet
 	}
 	n := v.Clone()
+	if v.Forked() && !rule.Off("FORK_HISTORY") {
+		n = v.OriginalSide()
+	}
+	n.Fork = Fork{}
 	for i := range n.Members {
 		m := &n.Members[i]
 		m.InSync = f.Has(m.Disk)
-		m.Watermark = Watermark{}
+		m.Watermark, m.FloorMs = Watermark{}, 0
 		if m.InSync {
 			m.Since = v.Epoch
 		}

@@ -53,6 +53,8 @@ type Member struct {
 
 	// Watermark is only meaningful while Stale is above 0. Feature level 12.
 	Watermark Watermark `json:"watermark,omitzero"`
+	// FloorMs is Floor.AtMs when a takeover left the disk out; 0: unknown. Feature level 15.
+	FloorMs int64 `json:"floor_ms,omitempty"`
 }
 
 // Volume is the part of a volume's replicated state that the data path obeys (A.1). It is immutable once the data path has it: the control plane
@@ -84,6 +86,11 @@ type Volume struct {
 	// Rewinds counts how often that has happened. Feature level 12.
 	RewindTo DiskSet `json:"rewind_to,omitempty"`
 	Rewinds  uint32  `json:"rewinds,omitempty"`
+
+	// Fork, if set, keeps the volume from being served. ProtectedFrom is the first epoch in which
+	// no operator has accepted a loss of writes; 0: not recorded. Feature level 15.
+	Fork          Fork  `json:"fork,omitzero"`
+	ProtectedFrom Epoch `json:"protected_from,omitempty"`
 
 	// LostRows is ScrubStatus.Lost, so that a restart does not hide the damage. Feature level 12.
 	LostRows uint64 `json:"lost_rows,omitempty"`

@@ -14,6 +14,9 @@ import (
 // volume is deleted.
 func (d *Disk) doShards(out []raid.DiskReply, r *raid.ReqShards) []raid.DiskReply {
 	v := d.vols.find(r.Vol)
+	if d.protects(v, r.Protection) {
+		return d.refuseToDiscard(out, v, r)
+	}
 	if v.ahead(r) {
 		return d.removeUnnamed(out, v, r) // it only answers
 	}

@@ -214,10 +214,14 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	if r.Epoch == v.start && r.Stream <= v.stream {
 		return out
 	}
+	if d.protects(v, r.Protection()) {
+		return d.refuseToDiscard(out, v, r)
+	}
 	d.closing.reopen(v)
 	// It has lost something that it acknowledged in this epoch (B: C26), or knows an epoch that Raft has forgotten (A.4 Unsure).
 	gone := r.Acked > v.endseq() || r.Acked > 0 && r.Epoch > v.start || v.inSyncList.Forgotten(d.super.Disk, r.Since)
 	gone = gone || r.Watermark.Above(v.endseq(), v.inSyncList)
+	gone = gone || raid.Discarded(r.Hist, v.start, min(v.commit, v.endseq()))
 	damaged := (v.damaged || gone || v.liar(r.Since) || v.strayed(r) || v.without(r.Shards)) && (!r.Forced || v.wiping)
 	if damaged {
 		v.held = held{}

@@ -66,6 +66,7 @@ type chain struct {
 	commitSent raid.Seq // commit point that the disk was last sent
 	sent       []sentRecord
 	ackedNs    int64 // when the disk last acknowledged a record
+	wentBack   bool  // its last Started lacked confirmed records, although it is not blank
 }
 
 // part is what a disk gets of one batch.
@@ -167,9 +168,11 @@ func (x *disk) answered(r *raid.DiskReply, next raid.Seq) {
 	x.credit.start(r.Quota)
 	hasUnknownRecord, lostConfirmed := r.EndSeq >= next, r.EndSeq < x.chain.reported
 	x.damaged = r.Damaged || hasUnknownRecord || lostConfirmed
+	restoreUndone := x.chain.wentBack && !x.damaged
+	x.chain.wentBack = x.damaged && r.EndSeq > 0 && r.EndSeq < x.chain.confirmed
 	x.chain.confirmed = max(x.chain.confirmed, r.EndSeq)
 	x.chain.commitSent, x.readFailed = r.Commit, 0
-	if x.away.drop != dropDamaged {
+	if x.away.drop != dropDamaged || restoreUndone {
 		x.away.drop = dropNone
 	}
 }
@@ -267,6 +270,7 @@ func (o *Owner) openStream(x *disk) {
 	m := o.v.Member(x.id)
 	start := &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,
 		Since: m.Since, Shards: x.shards, InSyncList: o.lists.sendTo(x, 0, o.now)}
+	start.ProtectedFrom = o.v.Protection(x.id).From
 	if m.Stale > 0 && !o.v.KeepsOldCopies() {
 		start.Watermark = m.Watermark
 	}

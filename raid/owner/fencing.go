@@ -23,15 +23,24 @@ type fencing struct {
 	since      uint64       // ignore answers to requests up to this id
 	why        string       // why the reports allow no choice yet
 	behind     raid.DiskSet // disks that lack what others know was committed, if these are too many
+	floor      raid.Floor
+	// While only an operator or a returning disk can help, the reports are renewed at this time.
+	recheckNs int64
 
-	cancelsRewind bool // the reports rule out the requested rewind
+	cancelsRewind  bool         // the reports rule out the requested rewind
+	requestsRewind raid.DiskSet // see decideFork
 }
 
 type diskReport struct {
 	disk raid.DiskID
 	gone bool
 	rep  *raid.Report
+
+	restored bool // it is below the floor
 }
+
+// intact reports whether nothing but other disks' reports could show that the disk has lost writes.
+func (r diskReport) intact() bool { return !r.rep.Damaged && !r.restored }
 
 // choice is the result of reconciling the reports: the contents of the Activate.
 type choice struct {
@@ -45,7 +54,10 @@ type choice struct {
 
 // restart forgets the reports: a disk was replaced, and its report describes the lost disk. Answers
 // to requests up to lastID no longer count.
-func (f *fencing) restart(lastID uint64) { f.reports, f.choice, f.since = nil, nil, lastID }
+func (f *fencing) restart(lastID uint64) {
+	f.reports, f.choice, f.since = nil, nil, lastID
+	f.recheckNs = 0
+}
 
 func (f *fencing) of(d raid.DiskID) *diskReport {
 	for i := range f.reports {
@@ -101,10 +113,18 @@ func (f *fencing) lacks(d raid.DiskID) bool {
 // volume should be released.
 func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.DiskID) bool) (c *raid.VolumeCommand,
 	releaseWhy string) {
+	f.markRestored(v)
 	if len(v.RewindTo) > 0 {
-		if current, _ := reconcile(v, f.reports); current == nil || rule.Off("REWIND_RETURN") {
+		if current, _ := reconcile(v, f.reports); current == nil || v.Forked() || rule.Off("REWIND_RETURN") {
 			return f.decideRewind(v, nowNs-f.startNs, waitNs)
 		}
+	}
+	if v.Forked() && !v.Swapped {
+		f.recheckNs = nowNs + second
+		return nil, f.decideFork(v)
+	}
+	if v.Forked() {
+		return nil, raid.ErrForked.Error() // the next epoch undoes the cutover
 	}
 	asked := v.InSync()
 	if v.Unsure {
@@ -150,7 +170,12 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	best, f.why = reconcile(v, f.reports)
 	if best == nil {
 		f.behind = behind(v, f.reports)
-		if waited >= releaseAfterNs {
+		if f.why == lostCommits {
+			f.behind = heard
+		}
+		if f.awaitsCurrentDisks(v, dead) {
+			f.startNs, f.recheckNs = nowNs, nowNs+second
+		} else if waited >= releaseAfterNs {
 			releaseWhy = f.why
 		}
 		return nil, releaseWhy
@@ -158,8 +183,16 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	if !v.CutoverDisks().SubsetOf(best.f) {
 		return nil, "the destination disk of a migration has lost data"
 	}
-	f.choice = best
+	f.choice, f.behind = best, nil
 	return best.command(v), ""
+}
+
+// awaitsCurrentDisks reports whether disks went back in time, and no other node could reach more of
+// the in-sync disks. The owner then keeps the volume, so that no backoff delays its return.
+func (f *fencing) awaitsCurrentDisks(v *raid.Volume, dead func(raid.DiskID) bool) bool {
+	wentBack := f.why == lostCommits || slices.ContainsFunc(f.reports, func(r diskReport) bool { return r.restored })
+	unheard := func(d raid.DiskID) bool { return f.of(d) == nil && !dead(d) }
+	return wentBack && !v.Swapped && !slices.ContainsFunc(v.InSync(), unheard)
 }
 
 // command returns the Activate.
@@ -201,6 +234,8 @@ func chainEnd(v *raid.Volume, rep *raid.Report, end raid.Seq) raid.Seq {
 	return n
 }
 
+const lostCommits = "its in-sync disks lack writes that are known to be committed"
+
 // reconcile decides from the reports which disks are kept and where the previous epoch ends; nil,
 // and why, if fewer than k disks of an extent can be trusted. No batch at or below c0 is ever cut;
 // each batch above is kept whole or dropped whole (B: C1, C2, C15, L6).
@@ -218,7 +253,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 	for _, r := range reports {
 		if !r.gone && r.rep != nil && insync.Has(r.disk) {
 			in = append(in, r)
-			if (c.forced || !r.rep.Damaged) && r.rep.Commit > c.c0 {
+			if (c.forced || r.intact()) && r.rep.Commit > c.c0 {
 				c.c0 = r.rep.Commit
 			}
 		}
@@ -251,6 +286,9 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 			c.f, c.end = f2, end
 		}
 	}
+	if !c.forced && !c.unsure && !c.short && endsTooEarly(v, reports, c.end) {
+		return nil, lostCommits
+	}
 	if v.Unsure {
 		c.begun = begun(reports, c.f)
 		c.liars = c.liars.Union(unplaced(v, reports, insync))
@@ -271,6 +309,8 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 	for _, r := range reports {
 		switch {
 		case r.gone || r.rep == nil || !insync.Has(r.disk):
+		case r.restored && r.rep.Start > 0:
+			out = out.With(r.disk)
 		case !r.rep.Damaged:
 			in, c0 = append(in, r), max(c0, r.rep.Commit)
 		case r.rep.Start > 0 && r.rep.Start < v.Member(r.disk).Since: // its image is of an earlier epoch
@@ -298,7 +338,7 @@ func liars(v *raid.Volume, in []diskReport, c0 raid.Seq) raid.DiskSet {
 	known := v.Unsure && newestList(in) != nil // then the in-sync list tells which disks have missed it
 	for _, r := range in {
 		missed := forgotten > v.LastActive && r.rep.Start < forgotten && !known
-		if r.rep.Damaged || missed || lacksCommitted(v, in, r, c0) || r.outdated(newestList(in)) {
+		if !r.intact() || missed || lacksCommitted(v, in, r, c0) || r.outdated(newestList(in)) {
 			out = append(out, r.disk)
 		}
 	}
@@ -459,13 +499,18 @@ func counts(v *raid.Volume, rep *raid.Report, id raid.RecordID) bool {
 func (o *Owner) sendFence(x *disk) {
 	m := o.v.Member(x.id)
 	x.link.askedNs = o.now
-	o.ask(x, o.newID(), &raid.ReqFence{Since: m.Since, Shards: x.shards})
+	o.ask(x, o.newID(), &raid.ReqFence{Since: o.fence.floor.FenceSince(m), Shards: x.shards})
 }
 
 // fencingStep repeats unanswered requests, and proposes Activate when enough is known.
 func (o *Owner) fencingStep() {
+	if o.now < o.fence.recheckNs {
+		return
+	}
+	recheck := o.fence.recheckNs != 0
+	o.fence.recheckNs = 0
 	for _, x := range o.disks {
-		if x.link.up && o.fence.lacks(x.id) && (x.link.askedNs == 0 || o.now-x.link.askedNs >= retryNs) {
+		if x.link.up && (recheck || o.fence.lacks(x.id)) && (x.link.askedNs == 0 || o.now-x.link.askedNs >= retryNs) {
 			o.sendFence(x)
 		}
 	}
@@ -475,15 +520,16 @@ func (o *Owner) fencingStep() {
 	nodeDead := func(d raid.DiskID) bool { return o.disks.find(d).link.nodeDead }
 	o.fence.hardDisks = o.cfg.Pace.Classes.hardDisks
 	o.fence.slackNs = o.disks.fenceSlackNs(&o.fence)
+	wasBehind := o.fence.behind
 	c, releaseWhy := o.fence.decide(o.v, o.now, max(o.cfg.FenceWaitNs, o.fence.slackNs), nodeDead)
 	o.suspendedFor = o.fence.why
+	if len(o.fence.behind.Minus(wasBehind)) > 0 {
+		o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,
+			Text: "acknowledged writes are missing on " + o.fence.behind.Text() + ", as after a restore from an image"})
+	}
 	switch {
 	case releaseWhy != "":
 		o.die(releaseWhy)
-		if len(o.fence.behind) > 0 {
-			o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,
-				Text: o.fence.behind.Text() + " lack writes that others know of: the disks are from different times"})
-		}
 		return
 	case c == nil:
 		return

@@ -12,7 +12,7 @@ import (
 func goneOf(v *raid.Volume, in []diskReport) raid.DiskSet {
 	gone := v.GoneForGood
 	for _, r := range in {
-		if !r.rep.Damaged {
+		if r.intact() {
 			gone = gone.Without(r.disk)
 		}
 	}

@@ -50,7 +50,7 @@ func (r *inSyncLists) idleUntilNs(commit raid.Seq) int64 {
 	switch {
 	case len(r.forward) > 0 || (aging && r.current.Steps() < r.stepsOwed):
 		return 0
-	case aging && commit != r.steppedAt && !rule.Off("IDLE_STEP"):
+	case aging && r.needsStep(commit) && !rule.Off("IDLE_STEP"):
 		return r.steppedNs + stepEveryNs
 	}
 	return math.MaxInt64

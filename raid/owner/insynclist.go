@@ -32,6 +32,9 @@ type inSyncLists struct {
 	stepsOwed     uint64               // steps that the list needs before a disk is named: see outdate
 	steppedAt     raid.Seq             // commit point at the last step
 	steppedNs     int64
+	stepsDue      int    // steps that have yet to follow the last change of the disks
+	copied        uint32 // progress of the migration at that change
+	floor         raid.Floor
 }
 
 // listDelivery tracks which list one disk was sent, and which it has stored.
@@ -66,14 +69,35 @@ func (r *inSyncLists) change(in raid.DiskSet) {
 	}
 }
 
+// noteChange is called when the disks' contents have changed. Disks may be one step apart, so only
+// two steps tell an image from before the change.
+func (r *inSyncLists) noteChange() {
+	if !rule.Off("SECOND_STEP") {
+		r.stepsDue = 2
+	}
+}
+
+// noteCopied takes the progress of a migration, which changes disks without a commit.
+func (r *inSyncLists) noteCopied(regions uint32) {
+	if regions != r.copied && !rule.Off("COPY_STEPS") {
+		r.copied = regions
+		r.noteChange()
+	}
+}
+
+// needsStep reports whether the list has yet to date the disks' contents.
+func (r *inSyncLists) needsStep(commit raid.Seq) bool { return commit != r.steppedAt || r.stepsDue > 0 }
+
 // stepIfDue adds a step to the list's number while the volume is being written, if all of W has the
 // current list. The disks of W are therefore never two steps apart. A disk that is further behind
 // was restored from an old image (see raid.InSyncList.Outdated).
 func (r *inSyncLists) stepIfDue(l disks, t *progress) bool {
-	due := (t.commit != r.steppedAt && t.now-r.steppedNs >= stepEveryNs) || r.current.Steps() < r.stepsOwed
+	due := (r.needsStep(t.commit) && t.now-r.steppedNs >= stepEveryNs) || r.current.Steps() < r.stepsOwed
 	if !r.enabled || !r.aging || !due || !r.storedByAll(l, r.current.No) {
 		return false
 	}
+	r.raiseFloor(l)
+	r.stepsDue = max(r.stepsDue-1, 0)
 	r.current.No = r.current.NextStep()
 	r.steppedAt, r.steppedNs = t.commit, t.now
 	return true

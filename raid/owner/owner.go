@@ -71,6 +71,9 @@ type release struct {
 	on       bool
 	sinceNs  int64
 	withheld bool // see Halt
+
+	fork         raid.Fork // see stopAtFork
+	finalFloorMs int64     // see RecordFinalFloor; 0: none
 }
 
 // progress is an owner's time and commit point. Its parts read them; only the owner advances them.
@@ -169,6 +172,9 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	if forced || tooEarly {
 		o.die("an operator forced it to continue without permanently lost disks")
 	}
+	if v.Forked() && o.state == raid.OwnerActive {
+		o.die(raid.ErrForked.Error())
+	}
 	if v.Released >= o.epoch && o.state != raid.OwnerDead {
 		o.die("released")
 	}
@@ -256,6 +262,10 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 		// The next takeover then skips an epoch.
 		o.event(raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Report.Start + 1})
 		o.die("a disk has started this epoch before: Raft has forgotten it")
+		return
+	}
+	if fork, ok := forkShownBy(o.v, r); ok {
+		o.stopAtFork(fork)
 		return
 	}
 	if o.state == raid.OwnerFencing {
@@ -409,6 +419,7 @@ func (o *Owner) activeStep() {
 	o.resyncStep()
 	if o.migration != nil {
 		o.migrationStep()
+		o.lists.noteCopied(o.migration.full())
 	}
 	if len(o.lists.forward) > 0 {
 		o.fx.Forward = append(o.fx.Forward, o.lists.answerable(o.disks)...)
@@ -464,10 +475,14 @@ func (o *Owner) deadStep() {
 		o.release.withheld || rule.Off("L9") {
 		return
 	}
+	if _, unrecorded := o.UnrecordedFork(); unrecorded {
+		return
+	}
 	if o.proposal.pending && o.proposal.kind == raid.CmdRelease && o.now-o.proposal.atNs < 300*ms {
 		return
 	}
-	o.propose(raid.VolumeCommand{Kind: raid.CmdRelease, Rewind: o.fence.cancelsRewind})
+	o.propose(raid.VolumeCommand{Kind: raid.CmdRelease, Rewind: o.fence.cancelsRewind,
+		RewindTo: o.fence.requestsRewind, Floor: o.finalFloor()})
 }
 
 // propose sends a command with the epoch and version that the owner knows. At most one is in flight
@@ -488,11 +503,12 @@ func (o *Owner) Release(nowNs int64) {
 	defer o.guard.Contain()
 	o.tick(nowNs)
 	o.release.withheld = false
+	o.release.fork = raid.Fork{}
 	switch {
 	case o.state == raid.OwnerFencing:
 		o.die("released before it was active")
 	case o.state == raid.OwnerActive && !o.release.on:
-		o.release = release{on: true, sinceNs: o.now}
+		o.release.on, o.release.sinceNs = true, o.now
 		o.queue.drop()
 	}
 }
@@ -518,7 +534,7 @@ func (o *Owner) releaseStep() {
 		return
 	}
 	done := o.next == o.commit+1
-	if !done && o.now-o.release.sinceNs < second {
+	if (!done && o.now-o.release.sinceNs < second) || o.awaitsFinalFloor() {
 		return
 	}
 	if o.migration != nil && o.migration.full() < o.v.Copied && !o.v.Swapped {

@@ -29,7 +29,7 @@ func contradicted(v *raid.Volume, reports []diskReport) bool {
 	insync := v.InSync()
 	var in []diskReport
 	for _, r := range reports {
-		if insync.Has(r.disk) {
+		if insync.Has(r.disk) && !r.restored {
 			in = append(in, r)
 		}
 	}

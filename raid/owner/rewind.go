@@ -12,15 +12,19 @@ import (
 // PlanRewind returns the disks that hold the newest consistent state of a volume, by their replies
 // to a Fence, or why no such state is proven. The owner that rewinds repeats the same test.
 func PlanRewind(v *raid.Volume, reports map[raid.DiskID]*raid.Report) (to raid.DiskSet, why string) {
-	var f fencing
-	for _, d := range slices.Sorted(maps.Keys(reports)) {
-		f.take(&raid.DiskReply{Kind: raid.RepReport, Disk: d, Report: reports[d]})
-	}
-	c, why := rewindChoice(v, f.reports, v.RewindCandidates())
+	c, why := rewindChoice(v, sortedReports(reports), v.RewindCandidates())
 	if c == nil {
 		return nil, why
 	}
 	return c.f, ""
+}
+
+func sortedReports(reports map[raid.DiskID]*raid.Report) []diskReport {
+	var f fencing
+	for _, d := range slices.Sorted(maps.Keys(reports)) {
+		f.take(&raid.DiskReply{Kind: raid.RepReport, Disk: d, Report: reports[d]})
+	}
+	return f.reports
 }
 
 // decideRewind is decide for a volume that is to be rewound, and whose in-sync disks are still
@@ -43,11 +47,17 @@ func (f *fencing) decideRewind(v *raid.Volume, waitedNs, waitNs int64) (c *raid.
 }
 
 // rewindChoice finds the newest batch as of which some of the candidates hold the whole volume.
+// After a fork, that batch is on the original side.
 func rewindChoice(v *raid.Volume, reports []diskReport, candidates raid.DiskSet) (best *choice, why string) {
 	why = "too few of the available disks hold old data"
+	shared := v.ForkPoint()
+	if v.Forked() {
+		v = v.OriginalSide()
+		why = "too few of the available disks hold the original data"
+	}
 	var intact []diskReport
 	for _, r := range reports {
-		if r.gone || !candidates.Has(r.disk) {
+		if r.gone || !candidates.Has(r.disk) || (v.Forked() && r.rep.Start != v.Fork.Epoch) {
 			continue
 		}
 		if flaw := rewindFlaw(v, r); flaw != "" {
@@ -61,7 +71,7 @@ func rewindChoice(v *raid.Volume, reports []diskReport, candidates raid.DiskSet)
 	}
 	for _, r := range intact {
 		for _, c := range []*choice{leftTogether(v, intact, r.rep.InSyncList), leftIdle(v, intact, r.rep.Commit)} {
-			if c.end > 0 && c.newerThan(best) && v.EveryExtentKeeps(c.f) {
+			if c.end > shared && c.newerThan(best) && v.EveryExtentKeeps(c.f) {
 				best = c
 			}
 		}
@@ -113,9 +123,10 @@ func leftTogether(v *raid.Volume, intact []diskReport, list *raid.InSyncList) *c
 	}
 	c.f = reporters(in).Minus(liars(v, in, c.c0))
 	c.end = endOf(v, in, c.f, c.c0, false)
-	// The disks must have every write up to the first drop, or one has lost data since.
+	// The disks must have every write up to the first drop, or one has lost data since. Disks
+	// that are all in sync are rewound to only because they have.
 	reached := func(d raid.DiskID) bool { return !v.Member(d).InSync && v.Member(d).Stale <= c.end }
-	if !slices.ContainsFunc(c.f, reached) {
+	if !slices.ContainsFunc(c.f, reached) && !c.f.SubsetOf(v.InSync()) {
 		return &choice{}
 	}
 	return c

@@ -33,6 +33,7 @@ type trace struct {
 	accepted bool  // what missing disks may hold is given up when Raft's state is lost
 	scrubNs  int64 // Config's, as is:
 	scrub    ScrubStatus
+	floor    Floor
 	distance func(DiskID) Distance
 	want     map[int]byte // by block: what the last acknowledged write left there
 }
@@ -112,6 +113,7 @@ func (tr *trace) takeover() *tracedOwner {
 		cfg.Missed = tr.owners[n-1].o.Missed()
 	}
 	w.o = New(cfg, v, tr.now)
+	w.o.SetFloor(tr.floor)
 	if tr.rosters {
 		w.o.KeepInSyncLists(tr.now)
 		w.o.DateInSyncLists()

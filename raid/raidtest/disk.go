@@ -142,7 +142,12 @@ func (m *Disk) report() *raid.Report {
 }
 
 func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
+	if r.Protection().Covers(raid.Fork{Disk: m.id, Epoch: m.start, Commit: m.commit}, m.inSyncList) {
+		rep.Kind, rep.Nack, rep.Fence, rep.Commit = raid.RepNack, raid.NackNewer, m.start, m.commit
+		return rep
+	}
 	upto := m.commit
+	m.damaged = m.damaged || raid.Discarded(r.Hist, m.start, min(m.commit, m.endseq()))
 	m.damaged = m.damaged || m.inSyncList.Forgotten(m.id, r.Since) || r.Watermark.Above(m.endseq(), m.inSyncList)
 	switch {
 	case r.Epoch > m.start:

@@ -66,6 +66,7 @@ func (f *requestForm) take(q raid.DiskRequest) {
 		f.s = q.Watermark.Seq
 		f.r = raid.Seq(q.Watermark.Epoch)
 		f.gen = q.Watermark.Steps
+		f.commit = raid.Seq(q.ProtectedFrom)
 	case *raid.ReqRegions:
 		f.kind, f.s, f.touch, f.extent, f.gen = wireRegions, q.S, q.Touch, q.Extent, q.Gen
 		for _, region := range q.Only { // earlier releases ignore this list, and answer for all regions
@@ -111,7 +112,7 @@ func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 		return &raid.ReqFence{Envelope: f.env, Since: f.since, Shards: f.shards}
 	case wireStart:
 		return &raid.ReqStart{Envelope: f.env, Since: f.since, Shards: f.shards, Acked: f.acked, Hist: f.hist,
-			End: f.end, Forced: f.flag, InSyncList: f.inSyncList,
+			End: f.end, Forced: f.flag, InSyncList: f.inSyncList, ProtectedFrom: raid.Epoch(f.commit),
 			Watermark: raid.Watermark{Seq: f.s, Epoch: raid.Epoch(f.r), Steps: f.gen}}
 	case wireRegions:
 		if f.flag {

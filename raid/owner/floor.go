@@ -1,0 +1,78 @@
+package owner
+
+import (
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// finalFloorWaitNs bounds how long switching a volume off waits for its disks to store a list.
+const finalFloorWaitNs = 5 * second
+
+// SetFloor gives a new owner the floor that Raft has recorded for the volume.
+func (o *Owner) SetFloor(f raid.Floor) { o.fence.floor = f }
+
+// Floor returns a point of this epoch that all in-sync disks have reached, or the zero value.
+func (o *Owner) Floor() raid.Floor {
+	if o.state == raid.OwnerActive {
+		o.lists.raiseFloor(o.disks)
+	}
+	return o.lists.floor
+}
+
+// RecordFinalFloor makes a Release record a floor that covers every answered write. A handoff needs
+// none, because the next epoch follows immediately. wallMs is the Unix time.
+func (o *Owner) RecordFinalFloor(wallMs int64) { o.release.finalFloorMs = max(wallMs, 1) }
+
+// raiseFloor makes the current list the floor if all of W has stored that list.
+func (r *inSyncLists) raiseFloor(l disks) {
+	if r.current.Steps() > r.floor.Steps && (r.storedByAll(l, r.current.No) || rule.Off("FLOOR_STORED")) {
+		r.floor = raid.Floor{Epoch: r.current.Epoch, Steps: r.current.Steps(), Seq: r.steppedAt}
+	}
+}
+
+// awaitsFinalFloor reports whether a Release has to wait for the next step of the in-sync list.
+func (o *Owner) awaitsFinalFloor() bool {
+	return o.release.finalFloorMs != 0 && o.Floor().Seq < o.commit && o.suspendedNs == 0 &&
+		o.now-o.release.sinceNs < finalFloorWaitNs && !rule.Off("FLOOR_FINAL")
+}
+
+// finalFloor returns the floor for a Release, or the zero value.
+func (o *Owner) finalFloor() raid.Floor {
+	floor := o.lists.floor
+	if o.release.finalFloorMs == 0 || floor.Steps == 0 {
+		return raid.Floor{}
+	}
+	floor.AtMs = o.release.finalFloorMs
+	return floor
+}
+
+// markRestored notes which reports are below the floor.
+func (f *fencing) markRestored(v *raid.Volume) {
+	for i := range f.reports {
+		r := &f.reports[i]
+		r.restored = !r.gone && f.floor.Above(v, r.disk, r.rep)
+	}
+}
+
+// endsTooEarly reports whether an epoch would end below a batch that is known to be committed.
+// Stale disks know such batches too. Reports of other epochs may describe discarded writes.
+func endsTooEarly(v *raid.Volume, reports []diskReport, end raid.Seq) bool {
+	otherEpoch := func(r diskReport) bool {
+		return r.gone || r.rep.Start != v.LastActive || r.rep.InSyncList.Forgotten(r.disk, v.Member(r.disk).Since)
+	}
+	return end < knownCommitted(v, slices.DeleteFunc(slices.Clone(reports), otherEpoch)) && !rule.Off("KNOWN_END")
+}
+
+// Behind returns the in-sync disks that keep the volume from being served because they have lost
+// writes.
+func (o *Owner) Behind() raid.DiskSet {
+	switch {
+	case !o.v.Active:
+		return o.fence.behind
+	case o.suspendedNs == 0:
+		return nil
+	}
+	return o.disks.where(func(x *disk) bool { return x.inSync && x.chain.wentBack })
+}
