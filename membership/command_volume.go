@@ -37,6 +37,7 @@ func (c *Delete) apply(s *State, h Header) Result {
 	}
 	s.retireSubject(Subject{Vol: c.Vol})
 	s.Groups.dropVolume(c.Vol)
+	s.Recoveries.Floors = s.Recoveries.Floors.without(c.Vol)
 	i, _ := s.volumeIndex(c.Vol)
 	s.Volumes = slices.Delete(s.Volumes, i, i+1)
 	s.Dedupe = slices.DeleteFunc(s.Dedupe, func(d Dedupe) bool { return d.Vol == c.Vol })
@@ -97,6 +98,8 @@ func (*VolumeCommand) CommandType() string { return "volume" }
 
 func (c *VolumeCommand) needs() Capability {
 	switch {
+	case c.Floor != raid.Floor{} || len(c.RewindTo) > 0:
+		return CapCommitFloors
 	case c.Rewind:
 		return CapRewind
 	case c.Kind == raid.CmdLost || c.LostRows > 0:
@@ -134,8 +137,15 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	w.Data = d
 	switch c.Kind {
 	case raid.CmdRelease:
+		if c.Floor != (raid.Floor{}) {
+			s.raiseFloors(h.By, VolumeFloor{Vol: c.Vol, Floor: c.Floor})
+		}
 		s.passOn(&w)
 	case raid.CmdActivate: // the other disks suffice
+		if s.Has(CapCommitFloors) {
+			s.Floor(c.Vol).MarkAbsent(v.Data, d)
+			d.Protect(v.Data)
+		}
 		if c.Rewind {
 			s.Groups.noteFenced(c.Vol)
 			w.Origin = s.originForRewind(v)

@@ -237,7 +237,8 @@ func (m ShardMove) apart(s *State, v *Volume, node raid.NodeID) error {
 // in sync, or it has lost more disks than it tolerates.
 func (v *Volume) Frozen() bool {
 	d := v.Data
-	return d.Unsure || d.Forced || len(d.GoneForGood) > 0 || len(d.RewindTo) > 0 || d.Holes || len(v.GivenUp) > 0
+	return d.Unsure || d.Forced || len(d.GoneForGood) > 0 || len(d.RewindTo) > 0 || d.Holes || len(v.GivenUp) > 0 ||
+		d.Forked()
 }
 
 // Destinations returns the volume's destination shards, including planned ones. They take space,

@@ -99,6 +99,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		out.Recoveries.LastApplied = s.Applied
 	}
 	out.Nodes = nil
+	out.Recoveries.Floors = nil // Fates has reported the volumes that are below theirs
 	if rule.Off("REFOUND_NODES") {
 		out.NextNode = 1
 	}
@@ -288,6 +289,8 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	case !d.EveryExtentKeeps(in.And(whole)):
 		out.Loss = LossData
 	case len(out.Missing) > 0 && d.MayGoOn(out.Missing) && !rule.Off("RECOVER_ALONE"):
+		out.Loss = LossNewer
+	case d.Forked() || s.Floor(d.ID).AboveList(found.InSyncList):
 		out.Loss = LossNewer
 	case found.InSyncList != nil && found.InSyncList.Epoch > d.LastActive && d.Elsewhere(found.InSyncList.Places):
 		out.Loss = LossMoved

@@ -95,6 +95,8 @@ type snapshotJSON struct {
 	Shelves       Shelves     `json:"shelves,omitzero"`         // feature level 11
 	Groups        Groups      `json:"groups,omitzero"`          // feature level 11
 
+	Floors Floors `json:"floors,omitempty"` // feature level 15
+
 	DefaultClass DiskClass `json:"default_class,omitempty"` // feature level 12
 
 	ManualDefragment bool `json:"manual_defragment,omitempty"` // feature level 13
@@ -117,7 +119,7 @@ func (s *State) Snapshot() []byte {
 		SectorCount: s.SectorCount, TimeMs: s.TimeMs, NextNode: s.NextNode, NextDisk: s.NextDisk, NextVolume: s.NextVolume,
 		Voters: Voters{Cur: normalise(s.Voters.Cur), Prev: normalise(s.Voters.Prev), LV: s.Voters.LV},
 		Nodes:  normalise(s.Nodes), Disks: normalise(s.Disks), Dedupe: normalise(s.Dedupe),
-		Rooms: s.Rooms, Credentials: s.Credentials,
+		Rooms: s.Rooms, Credentials: s.Credentials, Floors: s.Recoveries.Floors,
 		Ancestors: s.Recoveries.Ancestors, Unknown: s.Recoveries.Unknown, Founded: s.Recoveries.LastApplied,
 		Moving: s.Moving, Hosts: s.Hosts, Replication: s.Replication,
 		DefaultClosed: s.Defaults.Closed, DefaultClass: s.Defaults.Class, Shelves: s.Shelves, Groups: s.Groups,
@@ -209,7 +211,7 @@ func Restore(data []byte) (*State, error) {
 		SectorCount: j.SectorCount, TimeMs: j.TimeMs, NextNode: j.NextNode, NextDisk: j.NextDisk, NextVolume: j.NextVolume,
 		Voters: j.Voters, Nodes: j.Nodes, Disks: j.Disks, Dedupe: j.Dedupe,
 		Credentials: j.Credentials,
-		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded},
+		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded, Floors: j.Floors},
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, Strict: j.DefaultStrict,
 			AwaitedNodes:     j.AwaitedNodes,

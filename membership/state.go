@@ -289,6 +289,8 @@ type Recoveries struct {
 	Ancestors []UUID
 	// Unknown has the ids of volumes that may have existed before. A recovery replaces the slice.
 	Unknown []Unknown
+	// Floors reveal disks that went back in time. A recovery discards them. Feature level 15.
+	Floors Floors
 	// LastApplied is the index of the last command that the latest recovery knew of. It is
 	// recorded from feature level 8 on.
 	LastApplied uint64

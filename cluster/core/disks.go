@@ -101,7 +101,7 @@ func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d rai
 	}
 	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(v.Data.ID, d, v.Data.Epoch), Since: m.Since,
 		Shards: v.Data.ShardsOn(d), Gen: gen,
-		Active: max(v.Data.LastActive, 1)})
+		Active: max(v.Data.LastActive, 1), Protection: v.Data.Protection(d)})
 }
 
 // sendKept tells local disks their shards again once the state has caught up with a disk that has

@@ -62,7 +62,7 @@ func (t *localDisks) settle(s *membership.State) {
 		case mv.Data.Ver > o.ver && !mv.AllocatesOn(o.disk):
 			o.ver = mv.Data.Ver
 			t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(o.Vol, o.disk, 0), Gen: o.ver,
-				Active: max(mv.Data.LastActive, 1)})
+				Active: max(mv.Data.LastActive, 1), Protection: mv.Data.Protection(o.disk)})
 		}
 		rest = append(rest, o)
 	}

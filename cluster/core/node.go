@@ -73,6 +73,7 @@ type Node struct {
 	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
 
 	reclaim reclaimer
+	floors  floorKeeper
 	synced  syncedState
 
 	histories histories
@@ -183,6 +184,7 @@ func (n *Node) Tick(nowNs int64) {
 	n.copiesStep()
 	n.disks.keepsStep(n.now, n.group.State())
 	reclaimStep(n)
+	n.floors.step(&n.ready, n.vols, n.book.machine.wallMs(n.now))
 	for v := range n.vols.ready(n.front) {
 		n.disks.growStep(n.now, n.group.State(), v)
 		if v.Owner != nil {
@@ -275,6 +277,8 @@ func (n *Node) applied(r *membership.Result) {
 	switch r.Type {
 	case "node_boot", "node_dead", "node_revoke":
 		n.termApplied(r)
+	case "floors":
+		n.ready.floors.add(r.Index)
 	case "node_join":
 		n.book.seen.note(n.now, r.Node)
 	case "node_replace":
@@ -323,7 +327,8 @@ func (n *Node) applied(r *membership.Result) {
 // volumes. A failover applies a few commands of the other types for each volume, and so does a
 // request of the admin API.
 func beyondVolumes(r membership.Result) bool {
-	return !slices.Contains([]string{"takeover", "handoff", "volume", "barrier", "note", "create", "reserve"}, r.Type)
+	return !slices.Contains([]string{"takeover", "handoff", "volume", "barrier", "note", "create", "reserve",
+		"floors", "fork"}, r.Type)
 }
 
 // syncState brings volumes, voters and disks in line with the applied state. Unless all is set, it

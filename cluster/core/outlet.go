@@ -16,6 +16,7 @@ type outlet struct {
 	now     int64
 	group   *consensus.Group
 	repeats repeats
+	floors  floorRun
 
 	last lastTurn
 	sent sentFrames
@@ -30,7 +31,7 @@ type lastTurn struct {
 // flush returns the effects since the last Turn, and starts to collect those of the next one.
 func (o *outlet) flush() *Effects {
 	applied := o.group.State().Applied
-	o.Flush = o.Flush || applied != o.last.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
+	o.Flush = o.Flush || o.floors.lastChange(applied) > o.last.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
 		slices.ContainsFunc(o.Peers, func(p PeerOut) bool { return p.Msg.AdminReply != nil })
 	o.last.applied = applied
 	o.sent.endTurn(len(o.Frames))
@@ -46,8 +47,13 @@ func (o *outlet) flush() *Effects {
 // propose puts a command to the group and returns its id. It may be lost: its part looks at the
 // applied state, and proposes it again.
 func (o *outlet) propose(b membership.Body) (uint64, error) {
-	id := o.ids.next()
 	o.Flush = true // other nodes may apply it first
+	return o.proposeUnordered(b)
+}
+
+// proposeUnordered is propose for a command that may overtake the queued answers to hosts.
+func (o *outlet) proposeUnordered(b membership.Body) (uint64, error) {
+	id := o.ids.next()
 	return id, o.group.Propose(membership.Header{ID: id, By: o.self, ClockMs: o.now / ms}, b)
 }
 

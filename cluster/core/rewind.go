@@ -42,7 +42,8 @@ func (n *Node) surveyStep(r wire.AdminRequest) {
 		}
 		complete = false
 		if !v.HasDeferredShards(d) {
-			n.routeRequest(&raid.ReqFence{Since: v.Data.Member(d).Since, Shards: v.Data.ShardsOn(d),
+			since := s.Floor(r.Vol).FenceSince(v.Data.Member(d))
+			n.routeRequest(&raid.ReqFence{Since: since, Shards: v.Data.ShardsOn(d),
 				Envelope: raid.Envelope{Vol: r.Vol, Disk: d, Epoch: v.Data.Epoch, ID: survey.id, From: n.opt.ID}})
 		}
 	}
@@ -67,6 +68,15 @@ func (x *rewindSurvey) reply(v *membership.Volume) wire.AdminReply {
 func (x *rewindSurvey) plan(v *membership.Volume) *wire.RewindPlan {
 	out := &wire.RewindPlan{Ver: x.ver}
 	out.Disks, out.Why = owner.PlanRewind(v.Data, x.reports)
+	if v.Data.Forked() {
+		out.Sides = owner.CompareSides(v.Data, x.reports)
+		out.Unheard = slices.DeleteFunc(v.Data.Disks(), func(d raid.DiskID) bool { return x.reports[d] != nil })
+		return out
+	}
+	answering := slices.DeleteFunc(v.Whole(), func(d raid.DiskID) bool { return x.reports[d] == nil })
+	if v.Data.EveryExtentKeeps(answering) { // no disk is lost, but some went back in time
+		return out
+	}
 	for _, d := range v.Whole().Minus(out.Disks) {
 		if len(out.Disks) > 0 && v.Pool == nil && x.reports[d] != nil && !x.reports[d].Damaged {
 			return &wire.RewindPlan{Ver: x.ver, Why: fmt.Sprintf("that would erase the newer writes on disk %d", d)}

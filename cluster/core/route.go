@@ -159,6 +159,10 @@ func (n *Node) DiskReplies(nowNs int64, replies []raid.DiskReply) {
 		r := &replies[i]
 		if r.Kind == raid.RepShards || r.Kind == raid.RepNack {
 			v := n.vols.of(r.Vol)
+			if v != nil && r.Nack == raid.NackNewer {
+				n.floors.noteFork(r.Vol, r.Fork())
+				v.keptTo = max(v.keptTo, v.Conf.Data.LastActive+1)
+			}
 			made, why := n.disks.shardsMade(n.now, n.group.State(), v, r)
 			if why != "" {
 				n.ready.event(Event{Kind: EventVolume, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Conf.Data.Epoch,

@@ -80,6 +80,9 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	if v.Owner != nil {
 		v.Owner.SetVolume(n.now, mv.Data)
 		v.followLate(n.now, old)
+		if mv.Resting() && n.group.State().Has(membership.CapCommitFloors) {
+			v.Owner.RecordFinalFloor(n.book.machine.wallMs(n.now))
+		}
 		n.front.FollowHandoff(v.Volume)
 		n.handOffToGrow(v)
 	}
@@ -173,6 +176,7 @@ func (n *Node) takeOver(v *volume) {
 		v.FreeNs = max(n.now, 1) // this node learns only now, with its own takeover, that the previous owner has ended
 	}
 	n.front.Take(v.Volume, cfg)
+	v.Owner.SetFloor(n.group.State().Floor(v.ID))
 	n.front.Stats.Takeovers++
 	n.ready.event(Event{Kind: EventTakeover, Volume: v.ID, Slot: v.Conf.Slot, Epoch: d.Epoch})
 	for _, x := range n.disks.open {
@@ -293,6 +297,9 @@ func (n *Node) ownerTurn(v *volume) {
 		}
 	}
 	n.peers.proposeFor(n.group.State(), v, fx.Proposals)
+	if fork, ok := v.Owner.UnrecordedFork(); ok {
+		n.floors.noteFork(v.ID, fork)
+	}
 	for _, e := range fx.Events {
 		n.ownerEvent(v, e)
 	}

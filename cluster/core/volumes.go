@@ -106,6 +106,12 @@ func (v *volume) report(nowNs int64, san *sanpaths.Watch) wire.VolumeReport {
 			s.Commit, s.Awaited
 		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.Space
 		r.Move = s.Move
+		if behind := v.Owner.Behind(); len(behind) > 0 {
+			r.Behind = behind
+		}
+		if fork, ok := v.Owner.UnrecordedFork(); ok {
+			r.Fork = fork
+		}
 		r.Throttle = v.Throttle(nowNs)
 	}
 	v.reportStop(&r)

@@ -79,17 +79,19 @@ func (k *copyKeeper) run() {
 // keep has each disk write a copy that lacks the newest state, but for those that are writing one.
 func (k *copyKeeper) keep() {
 	began := clock.BootNs()
-	var applied uint64
+	var applied, lastChange uint64
 	var disks []*runner.Disk
 	alone := map[*runner.Disk]bool{}
 	if err := k.r.inbox.Do(context.Background(), func() { // it may still run when the node stops, so it must not touch the policy
 		applied, disks = k.r.node.Group().Applied(), slices.Collect(k.r.disks.Runners)
+		lastChange = k.r.node.LastChange()
 		for _, w := range disks {
 			alone[w] = len(k.r.node.UnknownOn(w.ID)) > 0
 		}
 	}); err != nil {
 		return
 	}
+	k.policy.Skip(lastChange, applied)
 	behind := k.policy.Look(applied, disks, func(w *runner.Disk) bool { return alone[w] })
 	defer k.count()
 	if len(behind) == 0 {

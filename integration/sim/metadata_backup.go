@@ -44,6 +44,7 @@ func (p *process) hurryCopies() {
 
 func (p *process) writeCopies() {
 	g := p.node.Group()
+	p.copies.policy.Skip(p.node.LastChange(), g.Applied())
 	behind := p.copies.policy.Look(g.Applied(), p.drivers, func(d *driver) bool { return len(p.node.UnknownOn(d.id)) > 0 })
 	if g.State().Initialised() {
 		p.copies.policy.Begin(p.now(), behind)

@@ -60,6 +60,16 @@ func (c *Copies[D]) of(d D) *Copied[D] {
 	return &c.disks[i]
 }
 
+// Skip says that the entries after lastChange, up to applied, need no backup. A backup that has all
+// earlier entries then counts as one up to applied.
+func (c *Copies[D]) Skip(lastChange, applied uint64) {
+	for i := range c.disks {
+		if x := &c.disks[i]; x.Index >= lastChange {
+			x.Index = max(x.Index, applied)
+		}
+	}
+}
+
 // Look takes the disks in use and the applied index. It returns the disks that lack the newest
 // state and are not writing a backup. alone reports whether a disk's old backup is the only record
 // of where some volumes are stored on it, and must be kept.

@@ -212,11 +212,7 @@ func (d *diff) volumes() {
 			d.addVolume(api.EventVolumeCreated, v, "was created").By = api.ByOperator
 		case was != v:
 			d.owner(was, v)
-			if v.Data.Rewinds != was.Data.Rewinds {
-				e := d.addVolume(api.EventVolume, v, "was rewound to the old data on %s", v.Data.InSync().Text())
-				e.Severity = api.SeverityWarning
-				e.By = api.ByOperator
-			}
+			d.history(was, v)
 			d.redundancy(was, v)
 			d.migration(was, v)
 			d.reservation(was, v)
@@ -228,6 +224,24 @@ func (d *diff) volumes() {
 			d.addVolume(api.EventVolumeDeleted, v, "was deleted").By = api.ByOperator
 			delete(d.moved, v.ID())
 		}
+	}
+}
+
+// history adds the events of forks and rewinds.
+func (d *diff) history(was, v *membership.Volume) {
+	switch rewound := v.Data.Rewinds != was.Data.Rewinds; {
+	case v.Data.Forked() && !was.Data.Forked():
+		e := d.addVolume(api.EventVolume, v, "is stopped: it was served from older data than disk %d holds",
+			v.Data.Fork.Disk)
+		e.Severity, e.Outcome = api.SeverityError, api.OutcomeFailed
+	case rewound && was.Data.Forked():
+		e := d.addVolume(api.EventVolume, v, "has returned to its original history on %s; "+
+			"hosts that had it open must unmount it", v.Data.InSync().Text())
+		e.Severity = api.SeverityWarning
+	case rewound:
+		e := d.addVolume(api.EventVolume, v, "was rewound to the old data on %s", v.Data.InSync().Text())
+		e.Severity = api.SeverityWarning
+		e.By = api.ByOperator
 	}
 }
 

@@ -77,6 +77,9 @@ func (s *Status) lacks(v *VolumeStatus, problems map[string]bool, deadPath strin
 	if v.Health == "healthy" || v.Health == "lost" || s.orphanHolder(v.ID, slices.Concat(v.InSync, v.Stale)) != 0 {
 		return ""
 	}
+	if v.WentBack != nil { // a node that is down does not explain that
+		return ""
+	}
 	if v.Forcing != nil && v.Forcing.Resyncing {
 		// It continues without the disks that it has lost, and waits for others.
 		return ""

@@ -28,7 +28,8 @@ func (w *View) outlineVolume(i int, out *VolumeStatus) {
 	out.ID, out.Name, out.Address = d.ID, v.Name, s.Address(v.Slot)
 	out.Active = d.Active
 	out.PossibleOwners = w.possibleOwners(v)
-	if r := w.ownerReport(i); r != nil {
+	r := w.ownerReport(i)
+	if r != nil {
 		out.Suspended, out.Halted = r.Suspended, r.Halted
 	}
 	inCutover := w.Volumes[i].InCutover && w.Up(d.Owner) && d.EveryExtentKeeps(v.Whole().And(w.Working()))
@@ -44,13 +45,14 @@ func (w *View) outlineVolume(i int, out *VolumeStatus) {
 	switch {
 	case v.Lost():
 		out.Health = "lost"
-	case out.Owner == 0 || (!d.Active && !inCutover) || !w.alive(out.Owner):
+	case out.Owner == 0 || (!d.Active && !inCutover) || !w.alive(out.Owner) || d.Forked():
 		out.Health, out.Behind = "down", w.behind(d.ID)
 	case out.Suspended != "", d.Short(): // the owner reports that only with its next heartbeat
-		out.Health = "suspended"
+		out.Health, out.Behind = "suspended", w.behind(d.ID)
 	case len(out.Stale) > 0 && !rule.Off("HEALTHY_STALE"):
 		out.Health = "degraded"
 	default:
 		out.Health = "healthy"
 	}
+	out.WentBack = w.wentBack(d, out.Behind, r)
 }

@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 
-	"clade/cluster/refusal"
 	"clade/raid"
 )
 
@@ -61,15 +60,4 @@ func (w *View) behind(vol raid.VolumeID) (out raid.DiskSet) {
 		}
 	}
 	return out
-}
-
-// differentTimes reports a volume whose disks do not fit together. Machines were restored from
-// copies that were taken one after the other.
-func (s *Status) differentTimes(key string, v *VolumeStatus) {
-	s.add(key, "restore all machines once more, from copies that were taken at the same moment. "+
-		"If there are none: "+refusal.Command("volume", "delete", v.Address)+
-		", create it again, and restore its data from a backup",
-		"volume %s (%s) is not served: %s older than its other disks, "+
-			"as after restoring copies of machines that were taken one after the other",
-		v.Address, v.Name, areText(v.Behind)).urgent()
 }

@@ -25,6 +25,10 @@ func (w *View) volumeProblems(out *Status) {
 }
 
 func (s *Status) volumeProblem(v *VolumeStatus) {
+	if v.WentBack != nil {
+		s.wentBackProblem(v)
+		return
+	}
 	key := volumeKey(v.ID)
 	switch v.Health {
 	case "lost":
@@ -81,10 +85,6 @@ func downProblem(s *Status, v *VolumeStatus) {
 			"see \"Nodes in virtual machines\" in start/planning.md",
 			"no host can reach volume %s (%s): other frames arrive, but no node receives those sent to its MACs",
 			v.Address, v.Name).urgent().among("volumes cannot be reached by any host", v.Address)
-		return
-	}
-	if len(v.Behind) > 0 {
-		s.differentTimes(key, v)
 		return
 	}
 	do, fallback := downAdvice(s, v)

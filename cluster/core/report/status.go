@@ -249,6 +249,8 @@ type VolumeStatus struct {
 	// What clade volume force would do now; nil: the volume is served.
 	Forcing *membership.Forcing `json:"forcing,omitempty"`
 	Rewinds uint32              `json:"rewinds,omitempty"` // how often that command has rewound it
+
+	WentBack *WentBack `json:"went_back,omitempty"`
 }
 
 // NodeDownNs is the time without a heartbeat after which status shows a node as down.

@@ -24,6 +24,9 @@ type RewindPlan struct {
 	Why   string       `json:"why,omitempty"`   // why there are none
 
 	Restored raid.DiskSet `json:"restored,omitempty"` // stale disks that hold an older image
+
+	Sides   raid.Sides   `json:"sides,omitzero"`    // of a fork
+	Unheard raid.DiskSet `json:"unheard,omitempty"` // after a fork: disks that have not answered
 }
 
 // KindLagCheck succeeds only if the node has applied all that was committed before the request.

@@ -150,6 +150,7 @@ type VolumeReport struct {
 	Pool      *PoolReport        `json:",omitempty"`
 	Throttle  Throttle           `json:",omitzero"`
 	Halted    bool               `json:",omitempty"` // it is suspended after a violated invariant
+	Fork      raid.Fork          `json:",omitzero"`  // it is stopped by this fork, which Raft has not recorded
 }
 
 // DiskNote is what heartbeats say about a disk of the node, besides what the cluster has agreed on.

@@ -241,6 +241,9 @@ func (v *Volume) says() string {
 	case membership.LossNone:
 		return all + "; nothing is lost"
 	case membership.LossNewer:
+		if len(v.Missing) == 0 {
+			return all + ", but disks went back to an older state: newer writes would be lost"
+		}
 		return fmt.Sprintf("%s; newer writes may be on %s alone, and would be lost", all, disks)
 	case membership.LossData:
 		return fmt.Sprintf("%s, too few to read the volume: its data is lost unless more are found (%s)", all, disks)

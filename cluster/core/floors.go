@@ -1,0 +1,102 @@
+package core
+
+import (
+	"maps"
+	"slices"
+
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// floorsEveryNs is how often a node notes the floors of its volumes. It proposes them one period
+// later, so that disks that lose their write cache in a power failure, and images that were taken a
+// moment before that of the Raft log, do not stop a volume.
+const floorsEveryNs = 3 * second
+
+// floorKeeper records in Raft what reveals disks that go back in time: floors and forks.
+type floorKeeper struct {
+	notedNs int64
+	noted   []membership.VolumeFloor
+	due     []membership.VolumeFloor
+	forks   map[raid.VolumeID]raid.Fork // found here, and perhaps not recorded yet
+}
+
+// step proposes what is due. A floor whose proposal is lost is noted again.
+func (k *floorKeeper) step(out *outlet, vols volumes, wallMs int64) {
+	s := out.group.State()
+	if !s.Has(membership.CapCommitFloors) {
+		return
+	}
+	k.proposeForks(out)
+	if out.now-k.notedNs >= floorsEveryNs && len(k.due) == 0 {
+		recorded := func(f membership.VolumeFloor) bool { return !f.After(s.Floor(f.Vol)) }
+		k.due = slices.DeleteFunc(k.noted, recorded)
+		k.noted = vols.raisedFloors(s, wallMs)
+		k.notedNs = out.now
+	}
+	if count := min(len(k.due), membership.FloorsPerCommand); count > 0 && !rule.Off("FLOOR_RECORDED") {
+		_, _ = out.proposeUnordered(&membership.RaiseFloors{Floors: k.due[:count]})
+		k.due = k.due[count:]
+	}
+}
+
+// raisedFloors returns the floors of the local owners that are ahead of the state.
+func (l volumes) raisedFloors(s *membership.State, wallMs int64) (out []membership.VolumeFloor) {
+	for _, v := range l {
+		if v.Owner == nil {
+			continue
+		}
+		if floor := v.Owner.Floor(); floor.After(s.Floor(v.id)) {
+			floor.AtMs = wallMs
+			out = append(out, membership.VolumeFloor{Vol: v.id, Floor: floor})
+		}
+	}
+	return out
+}
+
+func (k *floorKeeper) noteFork(vol raid.VolumeID, fork raid.Fork) {
+	if k.forks == nil {
+		k.forks = map[raid.VolumeID]raid.Fork{}
+	}
+	k.forks[vol] = fork
+}
+
+// forksInFlight bounds the proposals when one restored machine has forked thousands of volumes.
+const forksInFlight = 64
+
+func (k *floorKeeper) proposeForks(out *outlet) {
+	if len(k.forks) == 0 {
+		return
+	}
+	vols := slices.Sorted(maps.Keys(k.forks))
+	for _, vol := range vols[:min(len(vols), forksInFlight)] {
+		if c := (&membership.RecordFork{Vol: vol, Fork: k.forks[vol]}); c.Pending(out.group.State()) {
+			out.proposeRepeated(c)
+		} else {
+			delete(k.forks, vol)
+		}
+	}
+}
+
+// floorRun is the latest run of Raft entries that have only raised floors. Nothing that a node
+// sends or backs up depends on those.
+type floorRun struct{ after, last uint64 }
+
+func (r *floorRun) add(index uint64) {
+	if index != r.last+1 {
+		r.after = index - 1
+	}
+	r.last = index
+}
+
+// lastChange returns the last index up to applied that is not in the run.
+func (r floorRun) lastChange(applied uint64) uint64 {
+	if applied == r.last {
+		return r.after
+	}
+	return applied
+}
+
+// LastChange returns the index of the last applied entry that did more than to raise floors.
+func (n *Node) LastChange() uint64 { return n.ready.floors.lastChange(n.group.Applied()) }

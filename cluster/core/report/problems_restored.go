@@ -1,0 +1,110 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// WentBack describes a volume that is not served because some of its disks went back in time.
+type WentBack struct {
+	Disks   raid.DiskSet `json:"disks"`             // hold the older data
+	Awaited raid.DiskSet `json:"awaited,omitempty"` // are in sync, but unavailable
+	// Fork is set if the volume has already been served from the older data.
+	Fork raid.Fork `json:"fork,omitzero"`
+	// AtMs is a Unix time, or 0. After a fork, the older data is from about then. Otherwise the
+	// disks lack writes that were acknowledged before then.
+	AtMs       int64      `json:"at_ms,omitempty"`
+	LastActive raid.Epoch `json:"last_active"`
+}
+
+// Forked reports whether the volume's disks hold two histories.
+func (b *WentBack) Forked() bool { return b.Fork != raid.Fork{} }
+
+// wentBack returns nil unless a volume has a fork, or disks that are behind. r is the report of its
+// owner, or nil.
+func (w *View) wentBack(d *raid.Volume, behind raid.DiskSet, r *wire.VolumeReport) *WentBack {
+	fork := d.Fork
+	if r != nil {
+		fork = cmp.Or(fork, r.Fork)
+	}
+	if len(behind) > 0 {
+		behind = behind.And(w.Working()) // a disk that was removed since counts as lost
+	}
+	if fork.Disk == 0 && len(behind) == 0 {
+		return nil
+	}
+	out := &WentBack{Fork: fork, LastActive: d.LastActive}
+	if !out.Forked() {
+		out.Disks = behind
+		out.Awaited = d.InSync().Minus(behind).Minus(w.Working())
+		out.AtMs = w.State.Floor(d.ID).AtMs
+		return out
+	}
+	out.Disks = d.InSync().Without(fork.Disk)
+	if m := d.Member(fork.Disk); m != nil {
+		out.AtMs = m.FloorMs
+	}
+	return out
+}
+
+// Located names disks with their nodes: "disks 2 and 3 (n2, n3)".
+func (s *Status) Located(disks raid.DiskSet) string {
+	var nodes []string
+	for i := range s.Disks {
+		if d := &s.Disks[i]; disks.Has(d.ID) && d.NodeName != "" && !slices.Contains(nodes, d.NodeName) {
+			nodes = append(nodes, d.NodeName)
+		}
+	}
+	if len(nodes) == 0 {
+		return disks.Text()
+	}
+	return fmt.Sprintf("%s (%s)", disks.Text(), strings.Join(nodes, ", "))
+}
+
+// WentBackText says which disks and machines went back, and to about when.
+func (s *Status) WentBackText(b *WentBack) string {
+	state := "an older state"
+	switch {
+	case b.AtMs != 0 && b.Forked():
+		state = "the data of about " + blockmap.TimeText(b.AtMs)
+	case b.AtMs != 0:
+		state = "an older state than that of " + blockmap.TimeText(b.AtMs)
+	}
+	text := fmt.Sprintf("%s went back to %s, probably after a restore", s.Located(b.Disks), state)
+	if b.Forked() {
+		text += fmt.Sprintf(". The volume continued from there, but %s has later writes of the original history",
+			s.Located(raid.DiskSet{b.Fork.Disk}))
+	}
+	return text
+}
+
+func (s *Status) wentBackProblem(v *VolumeStatus) {
+	b := v.WentBack
+	force := func(flag string) string {
+		command := refusal.Command("volume", "force", v.Address, flag)
+		if !membership.CapCommitFloors.At(s.FeatureLevel) {
+			return "clade upgrade finish, then " + command
+		}
+		return command
+	}
+	do := "put the current disks back, or restore all machines from images of the same moment"
+	fallback := "the newer data is lost permanently, to continue with the older data: " + force("--old-data")
+	switch {
+	case v.Forcing != nil && v.Forcing.Rewinding:
+		do, fallback = "nothing, if its disks are available: the volume is being rewound", ""
+	case b.Forked():
+		do, fallback = "compare the two histories, and keep one: "+force("--dry-run"), ""
+	case len(b.Awaited) > 0:
+		do = fmt.Sprintf("bring back %s: the volume waits for the current data", s.Located(b.Awaited))
+	}
+	s.add(volumeKey(v.ID), do, "volume %s is not served: %s", v.Title(), s.WentBackText(b)).OrIf(fallback).urgent().
+		among("volumes are not served, because "+s.Located(b.Disks)+" went back to older data", v.Address)
+}

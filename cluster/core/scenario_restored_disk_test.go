@@ -1,0 +1,173 @@
+package core
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/raidtest"
+)
+
+// imagedMirror has a mirror on nodes 1 and 2, and a witness. Its first four blocks hold twos, and
+// ones in an image of disk 2.
+type imagedMirror struct {
+	*lab
+	vol   raid.VolumeID
+	host  *station
+	image *raidtest.Disk
+}
+
+func newImagedMirror(t *testing.T, thin bool) *imagedMirror {
+	m := &imagedMirror{lab: runningLab(t, 3, 3)}
+	m.setWall(1e12)
+	m.vol = m.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 4 << 20, Thin: thin,
+		Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}).Volume
+	m.host = m.station(1)
+	m.host.fill(0, 4, 1)
+	m.pass(8 * second)
+	m.image = m.box(2).volumes[volumeAt{2, m.vol}].Copy()
+	m.host.fill(0, 4, 2)
+	m.host.shut()
+	return m
+}
+
+// restore stops both nodes, and starts only the one with the image.
+func (m *imagedMirror) restore() {
+	m.stopNodes(1, 2)
+	m.box(2).volumes[volumeAt{2, m.vol}] = m.image
+	m.box(2).start(true)
+	m.pass(3 * second)
+}
+
+func (m *imagedMirror) data() *raid.Volume { return m.box(3).node.State().Volume(m.vol).Data }
+
+// expectStopped waits until the witness reports the volume with these texts.
+func (m *imagedMirror) expectStopped(what, do string) {
+	m.t.Helper()
+	m.until("status says: "+what, func() bool {
+		return slices.ContainsFunc(m.box(3).status().Alerts(), func(p report.Problem) bool {
+			return p.Urgent && p.Cause == "" && strings.Contains(p.What, what) && strings.Contains(p.Do, do)
+		})
+	})
+	if !m.host.unanswered(m.host.readRequest(1, 0)) {
+		m.t.Fatal("a host reads from the volume")
+	}
+}
+
+// keep chooses the restored side of a fork, or else the rewind that the preview offers.
+func (m *imagedMirror) keep(restored bool) {
+	m.t.Helper()
+	c := &membership.KeepSide{Vol: m.vol, LastActive: m.data().LastActive, Fork: m.data().Fork}
+	if !restored {
+		c.Rewind = m.operate(3, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: m.vol}).Rewind.Disks
+	}
+	m.must(3, c)
+	m.until("the volume is served", func() bool { return m.server(1) != nil })
+}
+
+// expectOnEachDisk reads the first blocks from each disk alone.
+func (m *imagedMirror) expectOnEachDisk(want ...byte) {
+	m.t.Helper()
+	for id := raid.NodeID(1); id <= 2; id++ {
+		m.until("both disks are in sync", func() bool { return m.server(1) != nil && len(m.data().InSync()) == 2 })
+		m.stopNodes(id)
+		m.host.shut()
+		m.host.reads(1, want...)
+		m.box(id).start(true)
+	}
+}
+
+func TestARestoredDiskWaitsForItsMirror(t *testing.T) {
+	for _, siteOff := range []bool{false, true} {
+		m := newImagedMirror(t, siteOff)
+		if siteOff {
+			m.must(3, &membership.Handoff{Vol: m.vol, Epoch: m.data().Epoch, Rest: true})
+			m.until("the volume is off", func() bool { return m.data().Released == m.data().Epoch })
+		} else {
+			m.pass(7 * second)
+		}
+		m.restore()
+		if siteOff {
+			m.must(3, &membership.Handoff{Vol: m.vol, Epoch: m.data().Epoch})
+		}
+		m.expectStopped("disk 2 (n2) went back to an older state than that of 2001-09-09", "bring back disk 1 (n1)")
+		m.box(1).start(true)
+		m.expectOnEachDisk(2, 2, 2, 2)
+	}
+}
+
+func TestAnAcceptedImageOverwritesTheDiskThatReturns(t *testing.T) {
+	m := newImagedMirror(t, true)
+	m.pass(7 * second)
+	m.restore()
+	m.expectStopped("went back", "--old-data")
+	m.keep(false)
+	m.box(1).start(true)
+	m.expectOnEachDisk(1, 1, 1, 1)
+}
+
+func TestAForkWithoutNewWritesNeedsNoOperator(t *testing.T) {
+	for _, thin := range []bool{false, true} {
+		m := newImagedMirror(t, thin)
+		m.restore()
+		m.host.reads(1, 1, 1, 1, 1) // no floor has been recorded yet
+		m.box(1).start(true)
+		m.until("the volume is rewound", func() bool { return m.data().Rewinds == 1 && m.server(1) != nil })
+		if !m.host.unanswered(m.host.write(1, 0, 9)) {
+			t.Fatal("a host that has cached the old data may write")
+		}
+		m.expectOnEachDisk(2, 2, 2, 2)
+	}
+}
+
+func TestAnOperatorKeepsEitherSideOfAFork(t *testing.T) {
+	for restored, want := range map[bool][]byte{true: {1, 1, 1, 3, 3}, false: {2, 2, 2, 2, 0}} {
+		m := newImagedMirror(t, true)
+		m.restore()
+		m.host.fill(3, 5, 3)
+		m.box(1).start(true)
+		m.expectStopped("disk 2 (n2) went back to the data of about 2001-09-09", "--dry-run")
+		m.stopNodes(1, 2)
+		m.box(2).start(true)
+		m.pass(5 * second)
+		m.expectStopped("disk 1 (n1) has later writes", "--dry-run")
+		m.box(1).start(true)
+		m.pass(3 * second)
+		m.keep(restored)
+		m.expectOnEachDisk(want...)
+	}
+}
+
+func TestFloorsCostOneEntryPerPeriodAndNoneWhenIdle(t *testing.T) {
+	l := runningLab(t, 1)
+	const volumes = 20
+	for slot := range membership.Slot(volumes) {
+		l.create(slot, 1, 0)
+	}
+	host := l.station(1)
+	node := l.box(1).node
+	l.pass(second)
+	before, startNs := node.State().Applied, l.now
+	for range 12 {
+		for slot := range membership.Slot(volumes) {
+			host.put(slot, 0, 1)
+		}
+		l.pass(second)
+	}
+	l.pass(8 * second)
+	busy := node.State().Applied
+	if entries := int64(busy - before); entries == 0 || entries > (l.now-startNs)/floorsEveryNs {
+		t.Errorf("%d entries in %d s", entries, (l.now-startNs)/second)
+	}
+	if node.LastChange() != before {
+		t.Errorf("entry %d needs a metadata backup, although only floors followed %d", node.LastChange(), before)
+	}
+	l.pass(20 * second)
+	if idle := node.State().Applied - busy; idle > 0 {
+		t.Errorf("%d entries while idle", idle)
+	}
+}

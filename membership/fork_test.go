@@ -1,0 +1,109 @@
+package membership
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+func floorOf(vol raid.VolumeID, epoch raid.Epoch, steps uint64) *RaiseFloors {
+	return &RaiseFloors{Floors: []VolumeFloor{{Vol: vol, Floor: raid.Floor{Epoch: epoch, Steps: steps, Seq: 9}}}}
+}
+
+// continueOn begins the next epoch of volume 1 on some disks, after batch end.
+func (m *machine) continueOn(end raid.Seq, disks ...raid.DiskID) {
+	epoch := m.s.Volume(1).Data.Epoch
+	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: epoch}))
+	if m.s.Volume(1).Data.Epoch == epoch {
+		m.must(1, &Takeover{Vol: 1, Epoch: epoch, Next: epoch + 1, Node: 1, Term: 1})
+	}
+	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: 1, Epoch: epoch + 1,
+		Ver: m.s.Volume(1).Data.Ver, F: disks, C0: end, End: end}))
+}
+
+func TestOnlyThePresentOwnerRaisesAFloor(t *testing.T) {
+	m := servedAt(t, int(CapCommitFloors))
+	m.must(1, floorOf(1, 1, 4))
+	m.must(1, floorOf(1, 1, 5))
+	m.must(1, floorOf(1, 1, 3))
+	m.must(2, floorOf(1, 1, 6))
+	m.must(1, floorOf(1, 2, 7))
+	m.must(1, floorOf(2, 1, 8))
+	m.continueOn(9, 1, 2)
+	m.must(1, floorOf(1, 1, 9))
+	s, err := Restore(m.s.Snapshot())
+	if err != nil || !slices.Equal(s.Recoveries.Floors, floorOf(1, 1, 5).Floors) {
+		t.Fatalf("the floors are %+v: %v", m.s.Recoveries.Floors, err)
+	}
+	if got := s.Volume(1).Data.Member(3).Watermark; got != (raid.Watermark{Epoch: 1, Steps: 5}) {
+		t.Errorf("the absent disk has the watermark %+v", got)
+	}
+	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: 2}))
+	m.must(1, &Delete{Vol: 1, Epoch: 2, Ver: m.s.Volume(1).Data.Ver})
+	if len(m.s.Recoveries.Floors) > 0 {
+		t.Error("a deleted volume keeps its floor")
+	}
+}
+
+func TestTheLargestFloorsFitACommand(t *testing.T) {
+	const most = math.MaxInt64
+	largest := []VolumeFloor{{Vol: most, Floor: raid.Floor{Epoch: most, Steps: most, Seq: most, AtMs: most}}}
+	if _, err := Encode(Header{}, &RaiseFloors{Floors: slices.Repeat(largest, FloorsPerCommand)}); err != nil {
+		t.Error(err)
+	}
+}
+
+// The history was cut at level 14, and the newer disk returns two epochs after the upgrade.
+func TestAForkIsRecordedUntilAnOperatorDecides(t *testing.T) {
+	m := servedAt(t, int(CapCommitFloors)-1)
+	m.continueOn(5, 1, 2)
+	m.continueOn(20, 1, 2)
+	fork := &RecordFork{Vol: 1, Fork: raid.Fork{Disk: 3, Epoch: 1, Commit: 6}}
+	if r := m.apply(3, fork); !errors.Is(r.Err, ErrNotRelease) || !fork.Pending(m.s) {
+		t.Fatalf("before the upgrade: %v", r.Err)
+	}
+	m.s.FeatureLevel++
+	m.continueOn(30, 1, 2)
+	if m.apply(3, &RecordFork{Vol: 1, Fork: raid.Fork{Disk: 3, Epoch: 1, Commit: 5}}).OK() {
+		t.Fatal("a disk without newer writes stops the volume")
+	}
+	m.must(3, fork)
+	v := m.s.Volume(1).Data
+	for c, want := range map[Body]error{
+		&KeepSide{Vol: 1, LastActive: 3, Fork: fork.Fork}:                             raid.ErrEpoch,
+		&KeepSide{Vol: 1, LastActive: 4, Rewind: raid.DiskSet{1, 2}}:                  raid.ErrEpoch,
+		&KeepSide{Vol: 1, LastActive: 4, Fork: fork.Fork, Rewind: raid.DiskSet{3}}:    raid.ErrTooFew,
+		&KeepSide{Vol: 1, LastActive: 4, Fork: fork.Fork, Rewind: raid.DiskSet{3, 9}}: raid.ErrSet,
+		&Force{Vol: 1, Epoch: v.Epoch, Ver: v.Ver, Gone: raid.DiskSet{1}}:             raid.ErrForked,
+		fork: ErrInvalid,
+	} {
+		if r := m.apply(1, c); !errors.Is(r.Err, want) {
+			t.Errorf("%+v: %v, want %v", c, r.Err, want)
+		}
+	}
+	if !m.s.Volume(1).Frozen() {
+		t.Error("the shards of the newer disk may be rebuilt elsewhere")
+	}
+	m.must(1, &KeepSide{Vol: 1, LastActive: 4, Fork: fork.Fork})
+	if m.apply(3, fork).OK() {
+		t.Error("a delayed proposal stops the volume again")
+	}
+	r := m.apply(1, &KeepSide{Vol: 1, LastActive: 4, Rewind: raid.DiskSet{1, 2}})
+	if !errors.Is(r.Err, raid.ErrActive) {
+		t.Errorf("rewinding a volume that is served: %v", r.Err)
+	}
+}
+
+func TestADiskThatAnOperatorHasDiscardedStopsNothing(t *testing.T) {
+	for _, level := range []int{int(CapCommitFloors) - 1, int(CapCommitFloors)} {
+		m := servedAt(t, level)
+		m.must(1, &Force{Vol: 1, Epoch: 1, Ver: m.s.Volume(1).Data.Ver, Gone: raid.DiskSet{2, 3}})
+		m.continueOn(5, 1)
+		if m.s.Volume(1).Data.Loses(raid.Fork{Disk: 3, Epoch: 1, Commit: 6}) {
+			t.Errorf("at level %d, the disk is still protected", level)
+		}
+	}
+}
