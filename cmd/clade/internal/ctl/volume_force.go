@@ -59,11 +59,47 @@ which is refused for a volume that is thin or has had snapshots. The preview say
 Without a rewind, such a volume may be lost entirely. So if it can be rewound, the command
 requires either --old-data or --no-rewind.
 
+If disks were restored from older images, and the current ones are lost, --old-data rewinds
+the volume to the images. If the volume was already written to after such a restore, it has
+two histories: --dry-run compares them, and --keep chooses one.
+
 Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`
 
+// forceFlags are the flags of clade volume force.
+type forceFlags struct {
+	dryRun, oldData, noRewind bool
+	name, keep                string
+}
+
+func (f forceFlags) check(cmd *cobra.Command) error {
+	switch {
+	case f.oldData && f.noRewind:
+		return cli.WrongUsage(cmd, "give either --old-data or --no-rewind")
+	case f.keep == "":
+	case f.keep != keepOriginal && f.keep != keepRestored:
+		return cli.WrongUsage(cmd, "--keep must be original or restored")
+	case f.oldData || f.noRewind:
+		return cli.WrongUsage(cmd, "--keep cannot be combined with --old-data or --no-rewind")
+	}
+	return nil
+}
+
+// confirm shows the preview and asks for the volume's name, unless --confirm has given it.
+func (f forceFlags) confirm(cmd *cobra.Command, v *report.VolumeStatus, discarded string,
+	preview func(io.Writer)) (err error) {
+	name := f.name
+	if name == "" {
+		preview(cmd.ErrOrStderr())
+		name, err = AskName(cmd, fmt.Sprintf("To discard %s permanently, type %s: ", discarded, v.Name), v.Name)
+	}
+	if err == nil && name != v.Name {
+		return refusal.Fail(refusal.Refused, "", "the volume is called %s, not %s; nothing was done", v.Name, name)
+	}
+	return err
+}
+
 func volumeForceCommand(env *commandEnv) *cobra.Command {
-	var plan, oldData, noRewind bool
-	var name string
+	var flags forceFlags
 	cmd := &cobra.Command{
 		Use: "force VOLUME", Short: "Bring a volume back online after it has permanently lost too many disks",
 		Args:    cli.ExactArgs(1),
@@ -71,20 +107,27 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
 		RunE: about(env, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
 			v *report.VolumeStatus) error {
-			if oldData && noRewind {
-				return cli.WrongUsage(cmd, "give either --old-data or --no-rewind")
-			}
-			if err := mayForce(s, v, oldData); err != nil {
+			if err := flags.check(cmd); err != nil {
 				return err
 			}
 			r := rescue{node: env.node, volume: v}
+			if v.WentBack != nil && v.Forcing != nil {
+				return r.chooseSide(cmd, env.out, s, flags)
+			}
+			if flags.keep != "" {
+				return refusal.Fail(refusal.Refused, "See: clade status",
+					"volume %s has only one history, so there is nothing to choose", named(v))
+			}
+			if err := mayForce(s, v, flags.oldData); err != nil {
+				return err
+			}
 			p := planForce(s, v)
 			rewound := planForce(s, v)
 			switch err := r.planRewind(cmd.Context(), s, rewound); {
-			case !oldData:
+			case !flags.oldData:
 				p.CouldRewind = len(rewound.Rewind) > 0
 				p.Restored = rewound.Restored
-				if err := p.checkNoRewindSaves(v, err); err != nil && !noRewind {
+				if err := p.checkNoRewindSaves(v, err); err != nil && !flags.noRewind {
 					return err
 				}
 			case err != nil:
@@ -96,29 +139,22 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 				}
 			}
 			p.date(r.redundancyEvents(cmd.Context()))
-			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: oldData,
+			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: flags.oldData,
 				Rewind: p.Rewind}
-			if plan && membership.CapDryRun.At(s.FeatureLevel) {
+			if flags.dryRun && membership.CapDryRun.At(s.FeatureLevel) {
 				if _, err := env.node.plan(cmd.Context(), c); err != nil {
 					return err
 				}
 			}
-			if plan {
-				return env.out.print(cmd, p, func(w io.Writer) { p.write(w, oldData) })
+			preview := func(w io.Writer) { p.write(w, flags.oldData) }
+			if flags.dryRun {
+				return env.out.print(cmd, p, preview)
 			}
-			if name == v.Name && p.KeepRunning != "" {
+			if flags.name == v.Name && p.KeepRunning != "" {
 				warn(cmd, p.keepRunningText())
 			}
-			if name == "" {
-				p.write(cmd.ErrOrStderr(), oldData)
-				var err error
-				question := fmt.Sprintf("To discard %s permanently, type %s: ", v.Forcing.Gone.Text(), v.Name)
-				if name, err = AskName(cmd, question, v.Name); err != nil {
-					return err
-				}
-			}
-			if name != v.Name {
-				return refusal.Fail(refusal.Refused, "", "the volume is called %s, not %s; nothing was done", v.Name, name)
+			if err := flags.confirm(cmd, v, v.Forcing.Gone.Text(), preview); err != nil {
+				return err
 			}
 			if err := env.node.propose(cmd.Context(), c); err != nil {
 				return err
@@ -130,12 +166,13 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 			return env.out.print(cmd, v, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns)) })
 		}),
 	}
-	cli.DryRunFlag(cmd, &plan, "show what would be lost, and change nothing")
-	cmd.Flags().StringVar(&name, "confirm", "", "name of the volume, instead of typing it when asked")
-	cmd.Flags().BoolVar(&oldData, "old-data", false,
+	cli.DryRunFlag(cmd, &flags.dryRun, "show what would be lost, and change nothing")
+	cmd.Flags().StringVar(&flags.name, "confirm", "", "name of the volume, instead of typing it when asked")
+	cmd.Flags().BoolVar(&flags.oldData, "old-data", false,
 		"where data is lost, return stale data instead of errors, if a disk has any")
-	cmd.Flags().BoolVar(&noRewind, "no-rewind", false,
+	cmd.Flags().BoolVar(&flags.noRewind, "no-rewind", false,
 		"keep the newest data of a thin or snapshotted volume, at the risk of losing all of it")
+	cmd.Flags().StringVar(&flags.keep, "keep", "", "which of two histories to keep: original or restored")
 	return cmd
 }
 

@@ -14,6 +14,14 @@ import (
 	"clade/membership"
 )
 
+// survey asks the disks of the volume what they hold.
+func (r rescue) survey(ctx context.Context) (*wire.RewindPlan, error) {
+	var reply wire.AdminReply
+	q := wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: r.volume.ID}
+	err := r.node.post(ctx, lowlevel.PathRequest, q, &reply)
+	return cmp.Or(reply.Rewind, &wire.RewindPlan{}), err
+}
+
 // planRewind asks the disks of a volume whether their old data is one consistent state.
 func (r rescue) planRewind(ctx context.Context, s *report.LocalStatus, p *forcePlan) error {
 	v := r.volume
@@ -24,16 +32,15 @@ func (r rescue) planRewind(ctx context.Context, s *report.LocalStatus, p *forceP
 	case p.Unsure:
 		p.NoRewind = "it has not been served since the cluster was recovered"
 	default:
-		var reply wire.AdminReply
-		q := wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: v.ID}
-		if err := r.node.post(ctx, lowlevel.PathRequest, q, &reply); err != nil {
+		survey, err := r.survey(ctx)
+		if err != nil {
 			return err
 		}
-		if reply.Rewind == nil || reply.Rewind.Ver != p.Ver {
+		if survey.Ver != p.Ver {
 			return refusal.Fail(refusal.Refused, "Run the command again.", "volume %s has changed meanwhile", named(v))
 		}
-		p.Rewind, p.NoRewind = reply.Rewind.Disks, reply.Rewind.Why
-		p.Restored = reply.Rewind.Restored
+		p.Rewind, p.NoRewind = survey.Disks, survey.Why
+		p.Restored = survey.Restored
 	}
 	if len(p.Rewind) > 0 {
 		p.Forcing = new(*p.Forcing)

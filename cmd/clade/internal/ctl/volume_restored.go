@@ -1,0 +1,169 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"clade/cluster/core/report"
+	"clade/cluster/poll"
+	"clade/cluster/refusal"
+	"clade/cmd/clade/internal/cli"
+	"clade/membership"
+	"clade/raid"
+)
+
+// The values of clade volume force --keep.
+const (
+	keepOriginal = "original"
+	keepRestored = "restored"
+)
+
+// sidePlan is the preview of clade volume force for a volume whose disks went back in time.
+type sidePlan struct {
+	*forcePlan
+	WentBack *report.WentBack `json:"went_back"`
+	Keep     string           `json:"keep,omitempty"`
+	Batches  raid.Sides       `json:"batches,omitzero"`  // of writes that only one history has
+	Unheard  raid.DiskSet     `json:"unheard,omitempty"` // disks that may hold more of them
+
+	status *report.LocalStatus
+}
+
+// chooseSide is clade volume force for a volume whose disks went back in time.
+func (r rescue) chooseSide(cmd *cobra.Command, out output, s *report.LocalStatus, flags forceFlags) error {
+	v := r.volume
+	p, err := r.planSides(cmd.Context(), s, flags.keep)
+	if err != nil {
+		return err
+	}
+	if flags.dryRun && p.WentBack.Forked() && flags.keep == "" {
+		return out.print(cmd, p, p.write)
+	}
+	c, err := p.command(v, flags.oldData)
+	if err != nil {
+		return err
+	}
+	if flags.dryRun {
+		if _, err := r.node.plan(cmd.Context(), c); err != nil {
+			return err
+		}
+		return out.print(cmd, p, p.write)
+	}
+	if err := flags.confirm(cmd, v, "those writes", p.write); err != nil {
+		return err
+	}
+	if err := r.node.propose(cmd.Context(), c); err != nil {
+		return err
+	}
+	now, text, err := r.awaitSide(cmd.Context(), c)
+	if err != nil {
+		return err
+	}
+	return out.print(cmd, now, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns)) })
+}
+
+func (r rescue) planSides(ctx context.Context, s *report.LocalStatus, keep string) (*sidePlan, error) {
+	v := r.volume
+	if !membership.CapCommitFloors.At(s.FeatureLevel) {
+		return nil, refusal.Fail(refusal.Refused, "Finish the upgrade first: clade upgrade finish",
+			"volume %s cannot be forced at this feature level: %s", named(v), s.WentBackText(v.WentBack))
+	}
+	survey, err := r.survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p := &sidePlan{forcePlan: planForce(s, v), WentBack: v.WentBack, Keep: keep, Batches: survey.Sides,
+		Unheard: survey.Unheard, status: s}
+	p.Forcing, p.KeepRunning = nil, "" // those describe lost disks
+	if p.WentBack.Forked() && keep == keepRestored {
+		return p, nil
+	}
+	p.Rewind, p.NoRewind = survey.Disks, survey.Why
+	if len(p.Rewind) > 0 {
+		p.Effects = rewindEffects(v, p.Clones)
+	}
+	return p, nil
+}
+
+// command returns the decision for Raft, or says why the flags do not make a possible one.
+func (p *sidePlan) command(v *report.VolumeStatus, oldData bool) (*membership.KeepSide, error) {
+	b := p.WentBack
+	force := func(flag string) string { return refusal.Command("volume", "force", v.Address, flag) }
+	switch {
+	case b.Forked() && p.Keep == "":
+		return nil, refusal.Fail(refusal.Refused, "Compare them: "+force("--dry-run"),
+			"volume %s has two histories; choose one with --keep", named(v))
+	case b.Forked() && p.Keep == keepOriginal && len(p.Rewind) == 0:
+		return nil, refusal.Fail(refusal.Refused,
+			"Bring back its other original disks, or keep the other history: "+force("--keep="+keepRestored),
+			"the original history of volume %s cannot be served: %s", named(v), p.NoRewind)
+	case b.Forked():
+	case !oldData && p.Keep != keepRestored:
+		return nil, refusal.Fail(refusal.Refused,
+			"Bring back the current disks. To use the older data instead: "+force("--old-data"),
+			"volume %s: %s", named(v), p.status.WentBackText(b))
+	case len(p.Rewind) == 0:
+		return nil, refusal.Fail(refusal.Refused, fmt.Sprintf("Bring back the current disks, or restore the volume "+
+			"from a backup. To salvage what other disks hold, first run: clade disk detach %d", b.Disks[0]),
+			"volume %s has no consistent older state: %s", named(v), p.NoRewind)
+	}
+	return &membership.KeepSide{Vol: v.ID, LastActive: b.LastActive, Fork: b.Fork, Rewind: p.Rewind}, nil
+}
+
+func (p *sidePlan) write(w io.Writer) {
+	line := func(f string, a ...any) { fmt.Fprintln(w, cli.Wrap(fmt.Sprintf(f, a...), "  ", cli.Columns)) }
+	b, s := p.WentBack, p.status
+	line("%s (%s): %s.", p.Volume, p.Name, s.WentBackText(b))
+	if b.Forked() && len(p.Unheard) > 0 {
+		line("No answer came from %s, so more may be lost than is counted here.", s.Located(p.Unheard))
+	}
+	if b.Forked() && p.Keep != keepOriginal {
+		line("--keep restored continues with the data on %s. It discards what was written between the image and "+
+			"the failure (batches of writes: %d).", s.Located(b.Disks), p.Batches.Original)
+	}
+	switch {
+	case !b.Forked():
+		line("The whole volume will be rewound to the contents of %s, as after a power cut. All later writes are "+
+			"discarded, also on disks that return; their amount is unknown.", s.Located(p.Rewind))
+	case p.Keep == keepRestored:
+	case len(p.Rewind) == 0:
+		line("--keep original is not possible: %s.", p.NoRewind)
+	default:
+		line("--keep original rewinds the volume to the data on %s. It discards what was written since the "+
+			"restore (batches of writes: %d).", s.Located(p.Rewind), p.Batches.Restored)
+	}
+	for _, effect := range p.Effects {
+		line("%s", effect)
+	}
+	if b.Forked() && p.Keep == "" {
+		line("To choose, add one of these flags to: %s", refusal.Command("volume", "force", p.Volume))
+	}
+}
+
+// awaitSide waits until the volume is served, and says with which data.
+func (r rescue) awaitSide(ctx context.Context, c *membership.KeepSide) (now *report.VolumeStatus, text string,
+	err error) {
+	v := r.volume
+	defer r.node.notices.sayIfInterrupted()()
+	served := poll.Until(ctx, forcedWait, func() bool {
+		now, err = r.node.volumes().changed(ctx, v)
+		return err == nil && now.Forcing == nil
+	})
+	switch err = cmp.Or(ctx.Err(), err); {
+	case err != nil:
+		return nil, "", err
+	case !served:
+		return nil, "", refusal.Fail(refusal.Failed, "See: clade status", "volume %s is not served yet", named(v))
+	case len(c.Rewind) == 0:
+		text = "is served with the restored history"
+	case now.Rewinds == v.Rewinds:
+		text = "was not rewound: its current disks are back, and no write is lost"
+	default:
+		text = "is rewound to the data on " + c.Rewind.Text() + ", and is served"
+	}
+	return now, fmt.Sprintf("volume %s %s", named(v), text), nil
+}
