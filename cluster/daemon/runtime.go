@@ -281,6 +281,7 @@ func (r *Runtime) start() {
 	r.disks.Start()
 	r.wg.Go(r.watch)
 	r.wg.Go(r.keepNames)
+	r.wg.Go(r.watchSafeguards)
 	r.wg.Go(r.copies.run)
 	r.wg.Go(r.clients.run)
 	r.wg.Go(r.watchProblems)

@@ -3,7 +3,7 @@ package guardian
 // Safeguard is a protection that a node needs if its machine also uses volumes.
 type Safeguard struct {
 	Name    string
-	Missing string // completes "node n1 ..."
+	Missing string // what status says about a node without it
 }
 
 const (
@@ -13,11 +13,11 @@ const (
 
 // The safeguards that a node checks.
 var (
-	LockedMemory     = Safeguard{"locked-memory", "cannot lock its memory (CAP_IPC_LOCK)" + memoryRisk}
-	IOFlusher        = Safeguard{"io-flusher", "is not an I/O flusher (CAP_SYS_RESOURCE, Linux 5.6)" + memoryRisk}
-	OOMScore         = Safeguard{"oom-score", "is not protected from the OOM killer" + memoryRisk}
-	ShutdownSignal   = Safeguard{"shutdown-signal", "cannot reach systemd-logind" + shutdownRisk}
-	GracefulShutdown = Safeguard{"graceful-shutdown", "has a kubelet without graceful shutdown" + shutdownRisk}
+	LockedMemory     = Safeguard{"locked-memory", "its memory is not locked (CAP_IPC_LOCK)" + memoryRisk}
+	IOFlusher        = Safeguard{"io-flusher", "it is not an I/O flusher (CAP_SYS_RESOURCE, Linux 5.6)" + memoryRisk}
+	OOMScore         = Safeguard{"oom-score", "it is not protected from the OOM killer" + memoryRisk}
+	ShutdownSignal   = Safeguard{"shutdown-signal", "systemd-logind does not answer" + shutdownRisk}
+	GracefulShutdown = Safeguard{"graceful-shutdown", "the kubelet's graceful shutdown is off" + shutdownRisk}
 )
 
 // Safeguards lists what both the systemd units and the Helm chart must provide.

@@ -44,6 +44,14 @@ func (h Host) Volumes(shelves ...uint16) (out []Volume) {
 	return out
 }
 
+// UsesVolumes reports whether the kernel's AoE or NVMe driver has a volume of the cluster.
+func (h Host) UsesVolumes(shelves ...uint16) bool {
+	devices, _ := os.ReadDir(filepath.Join(h.Root, "/sys/block")) // only Linux has it
+	return slices.ContainsFunc(devices, func(d os.DirEntry) bool {
+		return h.under("/sys/block/"+d.Name(), shelves...) != ""
+	})
+}
+
 // RefuseDisk refuses a disk of a node, or a file that is to be one, on a volume of the node's own
 // cluster.
 func RefuseDisk(path string, cluster [16]byte, shelves ...uint16) error {
