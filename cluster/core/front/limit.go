@@ -158,13 +158,13 @@ func (l *limiter) forget(h *heldRequest) {
 	l.bytes -= h.size
 }
 
-// overwritten reports whether another write to some of its sectors waits behind a write.
-func (l *limiter) overwritten(h *heldRequest) bool {
+// overwritten reports whether a write that overlaps r waits behind h, or anywhere if h is nil.
+func (l *limiter) overwritten(r *Request, h *heldRequest) bool {
 	for _, x := range slices.Backward(l.held) {
 		if x == h {
 			break
 		}
-		if x.Op == OpWrite && h.overlaps(&x.Request) {
+		if x.Op == OpWrite && r.overlaps(&x.Request) {
 			return true
 		}
 	}

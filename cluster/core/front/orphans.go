@@ -19,7 +19,7 @@ type orphan struct {
 // noteOrphan notes that a host may retry an admitted write that is slow.
 func (fr *Front) noteOrphan(v *Volume, handle uint64) {
 	l := &v.limiter
-	if v.Conf.Strict || rule.Off("RETRY_ADOPTS") {
+	if rule.Off("RETRY_ADOPTS") {
 		return
 	}
 	for i := range fr.tokens.rows {

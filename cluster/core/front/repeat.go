@@ -90,17 +90,16 @@ func (t *tokenTable) like(v *Volume, r *Request) (row int, found bool) {
 // repeat costs nothing: otherwise a host whose time-out is shorter than the wait would spend its
 // limit on copies.
 func (fr *Front) repeatsUnderLimit(v *Volume, r *Request) bool {
-	if _, admitted := fr.tokens.like(v, r); admitted && fr.repeats(v, r) {
+	// It may be a new write of the same data, which has to follow the writes that wait.
+	overtakes := func(original *heldRequest) bool { return r.Op == OpWrite && v.limiter.overwritten(r, original) }
+	if _, admitted := fr.tokens.like(v, r); admitted && !overtakes(nil) && fr.repeats(v, r) {
 		return true
 	}
 	h := v.limiter.newest[r.repeatKey()]
 	if h == nil || fr.now-h.firstNs < repeatNs || !bytes.Equal(h.Data, r.Data) || rule.Off("LIMIT_REPEATS") {
 		return false
 	}
-	if r.Op == OpWrite && v.limiter.overwritten(h) {
-		return false // it may be a new write of the same data, which has to come last
-	}
-	return fr.merge(v, &h.Request, r)
+	return !overtakes(h) && fr.merge(v, &h.Request, r)
 }
 
 // merge lets a waiting request answer its repeat too, unless it has too many frames already.
