@@ -37,7 +37,7 @@ func main() {
 	flag.StringVar(&o.run, "run", "^(Test|Fuzz|Example)", "run only the tests that match this `pattern`")
 	flag.IntVar(&o.sample, "sample", 0, "try a random sample of `n` mutants (default all)")
 	flag.Uint64Var(&o.seed, "seed", 1, "the seed of the sample")
-	flag.DurationVar(&o.budget, "budget", 10*time.Second, "CPU time for each mutant; one test gets up to half")
+	flag.DurationVar(&o.budget, "budget", 10*time.Second, "CPU time after which a mutant gets no further test")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: go run ./integration/mutate [flags] ./PACKAGE... FILE.go...")
 		flag.PrintDefaults()

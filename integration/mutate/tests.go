@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,7 @@ import (
 	"clade/integration/mutate/probe"
 )
 
-// A test is a top-level test function, with what it did without a mutant.
+// A test is a test function or one of its subtests, with what it did without a mutant.
 type test struct {
 	binary, dir, name string
 	baseline          result
@@ -27,6 +28,7 @@ type result struct {
 	cpu, elapsed time.Duration
 	failed       bool
 	cutOff       bool // by its CPU limit
+	output       string
 }
 
 // run limits CPU time, so that a busy machine gives the same verdicts. The generous timeout is for
@@ -38,12 +40,14 @@ func (t *test) run(cpu time.Duration, env string) (result, error) {
 	}
 	limits := fmt.Sprintf(`ulimit -t %d; ulimit -d 4194304; exec "$@"`, (cpu+time.Second-1)/time.Second)
 	timeout := 2*time.Minute + 10*t.baseline.elapsed
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.name), "/", "$/^") + "$"
 	cmd := exec.Command("sh", "-c", limits, "sh", t.binary,
-		"-test.short", "-test.failfast", "-test.run=^"+t.name+"$", "-test.timeout="+timeout.String())
+		"-test.short", "-test.failfast", "-test.v", "-test.run="+pattern, "-test.timeout="+timeout.String())
 	cmd.Dir = t.dir
 	cmd.Env = append(cmd.Environ(), env, "TMPDIR="+tmp)
+	cmd.WaitDelay = time.Second
 	start := time.Now()
-	err = cmd.Run()
+	out, err := cmd.Output()
 	state := cmd.ProcessState
 	if state == nil {
 		return result{}, errors.Join(err, os.RemoveAll(tmp))
@@ -53,6 +57,7 @@ func (t *test) run(cpu time.Duration, env string) (result, error) {
 		elapsed: time.Since(start),
 		failed:  state.ExitCode() > 0,
 		cutOff:  !state.Exited(),
+		output:  string(out),
 	}, os.RemoveAll(tmp)
 }
 
@@ -87,17 +92,35 @@ func (s *suite) addPackage(dir string) error {
 	return nil
 }
 
+const (
+	baselineLimit = 5 * time.Second
+	// The subtests of a slower test also run separately, because most mutants concern few of them.
+	splitAbove = 300 * time.Millisecond
+)
+
+var subtestStart = regexp.MustCompile(`(?m)^=== RUN +(\w+/[^/\s]+)$`)
+
 func (s *suite) addTest(t *test) error {
 	reached, err := os.MkdirTemp(s.work, "")
 	if err != nil {
 		return err
 	}
-	if t.baseline, err = t.run(s.budget/2, probe.ReachedEnv+"="+reached); err != nil {
+	if t.baseline, err = t.run(max(s.budget, baselineLimit), probe.ReachedEnv+"="+reached); err != nil {
 		return err
 	}
 	if t.baseline.failed {
 		fmt.Fprintf(os.Stderr, "ignoring %s in %s: it fails without a mutant\n", t.name, t.dir)
 		return nil
+	}
+	if t.baseline.cutOff {
+		fmt.Fprintf(os.Stderr, "%s in %s runs only in part: raise -budget\n", t.name, t.dir)
+	}
+	if t.baseline.cpu > splitAbove && !strings.Contains(t.name, "/") {
+		for _, match := range subtestStart.FindAllStringSubmatch(t.baseline.output, -1) {
+			if err := s.addTest(&test{binary: t.binary, dir: t.dir, name: match[1]}); err != nil {
+				return err
+			}
+		}
 	}
 	files, err := os.ReadDir(reached)
 	for _, file := range files {
@@ -116,14 +139,15 @@ func (s *suite) judge(m mutant) (caught bool, ran int, err error) {
 	for spent := time.Duration(0); ran < len(tests) && spent < s.budget; ran++ {
 		t := tests[ran]
 		limit := 5*t.baseline.cpu + time.Second/2
-		if t.baseline.cutOff {
-			limit = s.budget / 2
+		tooSlow := t.baseline.cutOff || t.baseline.cpu > s.budget
+		if tooSlow {
+			limit = s.budget
 		}
 		r, err := t.run(limit, probe.ActiveEnv+"="+strconv.Itoa(m.id))
 		if err != nil {
 			return false, ran, err
 		}
-		loops := r.cutOff && !t.baseline.cutOff
+		loops := r.cutOff && !tooSlow
 		if r.failed || loops {
 			t.caught++
 			return true, ran + 1, nil
