@@ -203,9 +203,15 @@ var finalExemptions = map[exemption]exemptionCase{
 			b.w.lacksWorkspace(wire.DefragmentIncomplete, 100)
 	}),
 	dueToGrow: predicateCase(func(b *badState, legal bool) bool {
-		mv := &membership.Volume{Pool: &membership.Pool{Parts: []uint64{512}}} // it grows below 256 free blocks
-		freeBlocks := choose[uint64](legal, 259, 260)
-		return b.w.wasDueToGrow(mv, &wire.PoolReport{FreeBytes: freeBlocks * raid.BlockBytes, Snapshots: 1})
+		b.mv.Pool = &membership.Pool{Parts: []uint64{512}} // 2 MiB; it grows below 256 free blocks
+		excused := func(freeBlocks, grownToMiB uint64) bool {
+			had := &wire.PoolReport{FreeBytes: freeBlocks * raid.BlockBytes, Snapshots: 1}
+			return b.w.wasDueToGrow(b.mv, had, grownToMiB)
+		}
+		if legal {
+			return excused(259, 4)
+		}
+		return excused(260, 4) || excused(259, 8)
 	}),
 	lateZeros: predicateCase(func(b *badState, legal bool) bool {
 		mapped := &membership.Volume{Pool: &membership.Pool{}}

@@ -145,7 +145,12 @@ func (v *viewer) follow(h *volumeHistory, x *moment, slot membership.Slot, reads
 
 // served reports whether the viewer can expect replies from a slot. mv may predate the export.
 func (v *viewer) served(mv *membership.Volume, slot membership.Slot) bool {
-	if mv == nil || !mv.Control.Allows(v.mac) || !mv.Access.Admits(v.mac) {
+	if mv == nil {
+		return false
+	}
+	isViewer := func(h membership.Host) bool { return slices.Contains(h.MACs, v.mac) }
+	masked := len(mv.Control.Mask) > 0 && !slices.Contains(mv.Control.Mask, v.mac)
+	if masked || (mv.Access.Restricted && !slices.ContainsFunc(mv.Access.Hosts, isViewer)) {
 		return false
 	}
 	_, x := membership.ExportInSlot([]*membership.Volume{mv}, slot)

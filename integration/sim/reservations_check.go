@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bytes"
-	"reflect"
 	"slices"
 
 	"clade/cluster/core/nvme"
@@ -12,8 +11,7 @@ import (
 // The checker reads the order of a volume's reservation states from the nodes. Each state must
 // follow from a command that a host has sent: once, and before that host got a later answer. From
 // the first answer that shows a state, no older state may decide anything, and no write that the
-// state excludes may take effect. The rules of the commands themselves are compared with Linux's
-// target, in integration/guest.
+// state excludes may take effect. reservations_model.go has the rules of the commands.
 
 type reservationCommand struct {
 	request membership.ReservationRequest
@@ -21,7 +19,7 @@ type reservationCommand struct {
 }
 
 type reservationState struct {
-	membership.Reservation
+	reservationModel
 
 	decision  membership.ReservationDecision
 	appliedNs int64 // when the first node applied it
@@ -53,22 +51,21 @@ func (h *reservationHistory) observe(nowNs int64, a *membership.Access) (explain
 	}
 	last, d := &h.states[len(h.states)-1], a.Decision
 	if d.Index <= last.decision.Index {
-		return d.Index < last.decision.Index || reflect.DeepEqual(a.Reservation, last.Reservation)
+		return d.Index < last.decision.Index || last.matches(a.Reservation)
 	}
-	i := slices.IndexFunc(h.pending, func(c *reservationCommand) bool {
-		next, outcome := last.Apply(c.request)
+	for i, c := range h.pending {
+		next, outcome := last.after(c.request)
 		if d.Outcome == membership.ReservationDetached {
-			next, outcome = last.Reservation, d.Outcome
+			next, outcome = last.reservationModel, d.Outcome
 		}
-		return c.request.Host == d.Host && c.request.Action == d.Action && outcome == d.Outcome &&
-			reflect.DeepEqual(next, a.Reservation)
-	})
-	if i < 0 {
-		return false
+		decided := c.request.Host == d.Host && c.request.Action == d.Action && outcome == d.Outcome
+		if decided && next.matches(a.Reservation) {
+			h.pending = slices.Delete(h.pending, i, i+1)
+			h.states = append(h.states, reservationState{next, d, nowNs, forever})
+			return true
+		}
 	}
-	h.pending = slices.Delete(h.pending, i, i+1)
-	h.states = append(h.states, reservationState{a.Reservation, d, nowNs, forever})
-	return true
+	return false
 }
 
 // since returns the states that may decide a command which was sent at a time.
@@ -80,10 +77,6 @@ func (h *reservationHistory) since(ns int64) []reservationState {
 		}
 	}
 	return h.states[first:]
-}
-
-func (s *reservationState) excludes(host string, write bool) bool {
-	return !s.MayWrite(host) && (write || s.Type.ExcludesReads())
 }
 
 // fencedNs returns since when hosts had known of a fence that was still in force when a command
@@ -117,7 +110,7 @@ func (q *nvmeConn) judgeReservation(cmd *nvmeCommand) {
 	states := h.since(c.sentNs)
 	shown := slices.IndexFunc(states, func(s reservationState) bool {
 		if c.request.Action == membership.ReservationReport {
-			return bytes.Equal(cmd.data, nvme.ReservationReport(&s.Reservation, cmd.DataBytes()))
+			return bytes.Equal(cmd.data, s.report(cmd.DataBytes()))
 		}
 		d := s.decision
 		return s.appliedNs >= c.sentNs && d.Host == c.request.Host && d.Action == c.request.Action &&

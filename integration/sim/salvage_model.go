@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/klauspost/reedsolomon"
+
 	"clade/membership"
 	"clade/raid"
 )
@@ -80,14 +82,14 @@ func (w *world) survey() {
 
 // readableBlocks returns the blocks that a volume's disks hold or can rebuild, by address.
 func (w *world) readableBlocks(v *raid.Volume, spared raid.DiskSet) map[uint64][]byte {
-	geo, code, image := raid.NewGeometry(v), raid.NewCoder(v.Layout), map[uint64][]byte{}
+	geo, code, image := raid.NewGeometry(v), w.referenceCode(v.Layout), map[uint64][]byte{}
 	commit := w.commitAtRest(v)
 	for i := range geo.Regions() {
 		region := geo.RegionAt(i)
 		byRole := w.readRegion(v, geo, region, commit)
 		for no := range uint32(raid.BlocksPerRegion) {
 			key := raid.RowKey{Extent: region.Extent, Block: region.Region*raid.BlocksPerRegion + no}
-			for role, block := range decodeRow(code, byRole, no) {
+			for role, block := range decodeRow(code, byRole, no)[:v.Layout.K] {
 				if d := geo.Placement(key, role).Disk; block == nil && (!v.Holes || spared.Has(d)) {
 					w.fail("volume %d has needlessly lost %s on disk %d", v.ID, geo.RowText(key), d)
 				}
@@ -100,22 +102,14 @@ func (w *world) readableBlocks(v *raid.Volume, spared raid.DiskSet) map[uint64][
 	return image
 }
 
-// decodeRow returns the data blocks of a row, with nil for those that are lost.
-func decodeRow(code *raid.Coder, byRole [][][]byte, no uint32) [][]byte {
+// decodeRow returns the blocks of a row, with nil for the data blocks that are lost.
+func decodeRow(code reedsolomon.Encoder, byRole [][][]byte, no uint32) [][]byte {
 	row := make([][]byte, len(byRole))
-	var missing raid.Roles
-	good := 0
 	for role := range row {
-		if row[role] = byRole[role][no]; row[role] != nil {
-			good++
-		} else {
-			missing = missing.With(role)
-		}
+		row[role] = byRole[role][no]
 	}
-	if missing != 0 && good >= code.K {
-		code.Rebuild(row, missing)
-	}
-	return row[:code.K]
+	_ = code.ReconstructData(row) // with too few blocks, it leaves the row as it is
+	return row
 }
 
 func (f *foundMap) survey(h *volumeHistory) *survey {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/klauspost/reedsolomon"
+
 	"clade/aoe/initiator/load/register"
 	"clade/membership"
 	"clade/raid"
@@ -131,7 +133,7 @@ func (w *world) commitAtRest(v *raid.Volume) raid.Seq {
 
 func (w *world) settleVolume(slot membership.Slot, v *raid.Volume) {
 	commit := w.commitAtRest(v)
-	geo, code := raid.NewGeometry(v), raid.NewCoder(v.Layout)
+	geo, code := raid.NewGeometry(v), w.referenceCode(v.Layout)
 	for x := range v.Extents {
 		for region := range v.Extents[x].Regions {
 			w.settleRegion(slot, v, geo, code, uint32(x), region, commit)
@@ -152,8 +154,17 @@ func (w *world) readRegion(v *raid.Volume, geo *raid.Geometry, k raid.RegionKey,
 	return byRole
 }
 
+// referenceCode returns the library's erasure code, without the shortcuts of raid.Coder.
+func (w *world) referenceCode(l raid.Layout) reedsolomon.Encoder {
+	code, err := reedsolomon.New(l.K, l.M, reedsolomon.WithMaxGoroutines(1))
+	if err != nil {
+		w.fail("layout %v: %v", l, err)
+	}
+	return code
+}
+
 // settleRegion compares the parities of one region of all shards and reads its data.
-func (w *world) settleRegion(slot membership.Slot, v *raid.Volume, geo *raid.Geometry, code *raid.Coder, x,
+func (w *world) settleRegion(slot membership.Slot, v *raid.Volume, geo *raid.Geometry, code reedsolomon.Encoder, x,
 	region uint32, commit raid.Seq) {
 	k, width := v.Layout.K, v.Layout.Width()
 	byRole := w.readRegion(v, geo, raid.RegionKey{Extent: x, Region: region}, commit)
@@ -175,7 +186,9 @@ func (w *world) settleRegion(slot membership.Slot, v *raid.Volume, geo *raid.Geo
 				shards[role] = make([]byte, raid.BlockBytes)
 			}
 		}
-		code.Encode(shards)
+		if err := code.Encode(shards); err != nil {
+			w.fail("slot %d: %v", slot, err)
+		}
 		for role := k; role < width; role++ {
 			if !bytes.Equal(shards[role], byRole[role][i]) {
 				w.fail("slot %d extent %d block %d: parity %d does not fit the data (4: never reconstruct from a mix)", slot, x, row, role-k)

@@ -113,9 +113,11 @@ var fixedSeeds = []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 20032, 21006, 1
 
 // TestFixedSeeds runs a small set of seeds, in well under a minute.
 func TestFixedSeeds(t *testing.T) {
+	var total totals
 	for _, seed := range fixedSeeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { printRun(t, runSeed(t, seed, options{})) })
+		total.run(t, seed, options{})
 	}
+	total.checkExemptions(t)
 }
 
 // The operator frees space, and requests defragmenting while the owner remembers full disks.
@@ -227,6 +229,7 @@ func TestManySeeds(t *testing.T) {
 			break
 		}
 	}
+	total.checkExemptions(t)
 	if len(total.met) > 0 {
 		fmt.Fprintln(os.Stderr, total.met)
 	}
@@ -243,6 +246,7 @@ type totals struct {
 	kinds          []string
 	faults         map[string]int
 	exempt         exemptions
+	exemptRuns     exemptions // counts each run at most once
 	failedExamples []uint64
 	met            meetings
 }
@@ -273,6 +277,7 @@ func (total *totals) add(r *result) {
 	total.seeds++
 	for e, n := range r.exempt {
 		total.exempt[e] += n
+		total.exemptRuns[e] += min(n, 1)
 	}
 	total.virtualNs += r.virtualNs
 	total.ops += uint64(r.stats.ops)
@@ -302,5 +307,5 @@ func (total *totals) line(wall time.Duration) string {
 	for _, k := range total.kinds {
 		fmt.Fprintf(&b, " %s %d,", k, total.faults[k])
 	}
-	return b.String() + " exemptions: " + total.exempt.String()
+	return b.String() + " exemptions: " + total.exempt.String() + "; in runs: " + total.exemptRuns.String()
 }

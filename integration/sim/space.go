@@ -28,7 +28,8 @@ func (w *world) demandSpace() {
 	after := w.newestState().Volume(before.ID())
 	o := w.poolOwner(after)
 	grown := after.Pool.MiB() > before.Pool.MiB()
-	if grown && o.Space.Snapshots <= had.Snapshots && !keepsWorkspace(o) && !w.wasDueToGrow(before, &had) {
+	if grown && o.Space.Snapshots <= had.Snapshots && !keepsWorkspace(o) &&
+		!w.wasDueToGrow(before, &had, after.Pool.MiB()) {
 		w.fail("slot %d had %d MiB before it was defragmented, and keeps %d MiB",
 			after.Slot, before.Pool.MiB(), after.Pool.MiB())
 	}
@@ -37,11 +38,20 @@ func (w *world) demandSpace() {
 // wasDueToGrow reports whether a pool's free space was below its growth threshold, or less than one
 // move above it. Below, the pool may get space that another pool has just returned. Just above, a
 // move can start an ordinary growth, and a borrowed part stays because its bitmap counts as data.
-func (w *world) wasDueToGrow(mv *membership.Volume, had *wire.PoolReport) bool {
-	const moveBytes = 4 * raid.BlockBytes // see Sweep.Stress
-	use := membership.PoolUse{FreeBytes: had.FreeBytes - min(had.FreeBytes, moveBytes), Unbounded: had.Snapshots > 0}
-	return w.history.exempt.when(dueToGrow, mv.PoolLacksMiB(use) > 0)
+// That excuses one step of growth, which at most doubles the pool, in whole rows.
+func (w *world) wasDueToGrow(mv *membership.Volume, had *wire.PoolReport, grownToMiB uint64) bool {
+	const moveBlocks = 4 // see Sweep.Stress
+	ends := append([]uint64{0}, mv.Pool.Parts...)
+	blocks := ends[len(ends)-1]
+	lastPart := blocks - ends[len(ends)-2]
+	low := had.FreeBytes/raid.BlockBytes < max(lastPart, blocks/10)/2+moveBlocks
+	holdsAll := had.Snapshots == 0 && blocks >= mv.SizeBytes()/raid.BlockBytes+mapBlocks
+	oneStep := grownToMiB < 2*mv.Pool.MiB()+uint64(mv.Data.Layout.K)
+	return w.history.exempt.when(dueToGrow, low && !holdsAll && oneStep)
 }
+
+// mapBlocks is more than the block map of a simulated volume takes.
+const mapBlocks = 3 << 20 / raid.BlockBytes
 
 // intactPools returns the volumes that have a block map, and no lost blocks.
 func (w *world) intactPools() []*membership.Volume {
@@ -120,7 +130,6 @@ func (w *world) unreturned(mv *membership.Volume) string {
 	case len(parts) == 1 || keepsWorkspace(o):
 		return ""
 	}
-	const mapBlocks = 3 << 20 / raid.BlockBytes
 	rest, used := parts[len(parts)-2], parts[len(parts)-1]-blocks.Space().Free
 	holdsAll := rest >= max(mv.SizeBytes()/raid.BlockBytes, used)+mapBlocks
 	if (holdsAll && o.Space.Snapshots == 0) || (mv.Thin() && used < rest/5) {
