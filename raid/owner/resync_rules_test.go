@@ -1,0 +1,183 @@
+package owner
+
+import (
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+// rejoining returns an active owner whose disk 3 is stale, and has just returned.
+func rejoining() (*Owner, *disk) {
+	v, _, _ := threeDisks(2)
+	v.Epoch, v.Active = 1, true
+	v.Members[2] = raid.Member{Disk: 3, Stale: 5}
+	o := New(Config{}, v, second)
+	o.KeepInSyncLists(second)
+	o.DateInSyncLists()
+	o.state, o.commit, o.next = raid.OwnerActive, 9, 10
+	o.fence.choice = &choice{}
+	o.lists.first(v, v.InSync())
+	for _, x := range o.disks {
+		x.link = diskLink{up: true, started: true}
+		x.inW, x.chain.known = x.inSync, true
+		x.list = listDelivery{named: x.inSync, sentNo: 1, storedNo: 1}
+	}
+	return o, o.disks[2]
+}
+
+func (o *Owner) storeLists() {
+	o.sendInSyncList()
+	for _, x := range o.disks {
+		x.list.stored()
+	}
+}
+
+func TestWhenAResyncBegins(t *testing.T) {
+	for name, prevent := range map[string]func(*Owner, *disk){
+		"":                   func(*Owner, *disk) {},
+		"during a handoff":   func(o *Owner, _ *disk) { o.release.on = true },
+		"after two stops":    func(o *Owner, _ *disk) { o.guard.Earlier = append(o.guard.Earlier, nil, nil) },
+		"without sources":    func(o *Owner, _ *disk) { o.suspendedNs = 1 },
+		"before Raft drops":  func(_ *Owner, x *disk) { x.inSync = true },
+		"while it commits":   func(_ *Owner, x *disk) { x.inW = true },
+		"while it is joined": func(_ *Owner, x *disk) { x.inJ = true },
+	} {
+		o, x := rejoining()
+		prevent(o, x)
+		if o.resyncStep(); (len(o.joins) == 1) != (name == "") {
+			t.Errorf("%q: %d resyncs", name, len(o.joins))
+		}
+	}
+}
+
+func TestWhenAResyncedDiskIsProposedAsInSync(t *testing.T) {
+	unacknowledged := func(seq raid.Seq) func(*Owner, *disk) {
+		p := &prepare{rec: raid.Record{Seq: seq}}
+		return func(_ *Owner, x *disk) { x.chain.sent = []sentRecord{{prepare: p}} }
+	}
+	for name, prevent := range map[string]func(*Owner, *disk){
+		"":                          unacknowledged(10),
+		"lacks a committed batch":   unacknowledged(9),
+		"is being dropped":          func(_ *Owner, x *disk) { x.away.drop = dropDamaged },
+		"has lost its stream":       func(_ *Owner, x *disk) { x.link.started, x.list.storedNo = false, 2 },
+		"another has not started":   func(o *Owner, _ *disk) { o.disks[0].chain.known = false },
+		"another lacks the list":    func(o *Owner, _ *disk) { o.disks[0].link.started = false },
+		"a predecessor looks alike": func(o *Owner, _ *disk) { o.lists.outdate() },
+	} {
+		o, x := rejoining()
+		x.inW = true
+		prevent(o, x)
+		o.proposeInSync(x)
+		o.storeLists()
+		if o.proposeInSync(x); o.proposal.pending != (name == "") {
+			t.Errorf("%q: proposed: %v", name, o.proposal.pending)
+		}
+	}
+}
+
+// Otherwise a lost disk with the same number could pass for the empty one.
+func TestAnEmptyDiskIsNamedOnlyAfterTwoStoredSteps(t *testing.T) {
+	o, x := rejoining()
+	o.v.Member(3).Stale = 0
+	o.resyncStep()
+	for step := range 2 {
+		if !o.lists.stepIfDue(o.disks, &o.progress) || o.lists.stepIfDue(o.disks, &o.progress) {
+			t.Fatalf("step %d is missing, or the next does not wait for the disks", step)
+		}
+		if o.lists.mayName(x, o.disks) {
+			t.Fatalf("the disk is named before step %d is stored", step)
+		}
+		o.storeLists()
+	}
+	if o.KeepInSyncLists(second); !o.lists.mayName(x, o.disks) {
+		t.Error("the disk is never named")
+	}
+}
+
+func TestListsTakeNoStepsBeforeAllNodesKnowThem(t *testing.T) {
+	o, x := rejoining()
+	o.lists.aging = false
+	if o.lists.outdate(); o.lists.stepIfDue(o.disks, &o.progress) || !o.lists.mayName(x, o.disks) {
+		t.Errorf("lists: %+v", o.lists)
+	}
+}
+
+func TestOnlyTheAnswerToTheLastFillEndsAResync(t *testing.T) {
+	o, x := rejoining()
+	o.resyncStep()
+	j := o.joins[0]
+	j.step, j.id = joinWiping, o.newID()
+	earlier := &raid.DiskReply{ID: j.id}
+	o.filledReply(x, earlier)
+	o.lastFill(j)
+	if o.filledReply(x, earlier); x.inW {
+		t.Fatal("an earlier answer has ended the resync")
+	}
+	if o.filledReply(x, &raid.DiskReply{ID: j.id}); !x.inW {
+		t.Error("the resync does not end")
+	}
+}
+
+// A resync keeps these blocks if their sources are unreadable, so each of them must be current.
+func TestWhichBlocksAWriteBringsToAJoiningDisk(t *testing.T) {
+	data := make([]byte, raid.BlockBytes)
+	for name, c := range map[string]struct {
+		parity        []byte
+		joined, wants bool
+	}{
+		"its own block":    {data, true, true},
+		"before it joined": {data, false, false},
+		"another's block":  {nil, true, false},
+		"a lost parity":    {noParity, true, false},
+	} {
+		o, x := rejoining()
+		x.inJ = c.joined
+		j := newJoin(x, 5)
+		joins{j}.touched(&batchRow{row: &row{}, fresh: [][]byte{data, nil, c.parity}}, 10, &o.shards)
+		if got := j.touched[raid.RegionKey{}]; got.written.has(0) != c.wants || got.last != 10 {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestAResyncCopiesWhatItCannotProveUnchanged(t *testing.T) {
+	for name, c := range map[string]struct {
+		sources, doubted raid.DiskSet
+		copies           int
+	}{
+		"all sources":      {sources: raid.DiskSet{1, 2}},
+		"one data disk":    {sources: raid.DiskSet{2}, copies: 1},
+		"a doubted source": {raid.DiskSet{1, 2}, raid.DiskSet{1}, 1},
+	} {
+		_, l, at := threeDisks(1)
+		j := newJoin(l[2], 5)
+		j.asked = map[uint64]regionsAsk{1: j.askHeld(0)[0]}
+		j.answered(&raid.DiskReply{ID: 1, Regions: []raid.Seq{8, 8}}, 0) // of another shard
+		j.enter(10)
+		for _, x := range l {
+			x.inSync = c.sources.Has(x.id)
+		}
+		asks, _ := j.askChanged(9, 0, &at)
+		for _, a := range asks {
+			j.plan(at.geo, c.doubted, 9) // too early
+			j.asked[1] = a
+			j.answered(&raid.DiskReply{ID: 1, Regions: []raid.Seq{5}}, 0)
+		}
+		if j.plan(at.geo, c.doubted, 9); j.total != c.copies {
+			t.Errorf("%s: %d regions are copied", name, j.total)
+		}
+	}
+}
+
+func TestWhichSourcesAreDoubtedAfterAForce(t *testing.T) {
+	v, _, _ := threeDisks(1)
+	v.Epoch = 3
+	v.Member(3).Since = 1
+	for forcedIn, want := range map[raid.Epoch]raid.DiskSet{1: nil, 2: {1, 2, 3}, 3: {2, 3}} {
+		v.ForcedIn = forcedIn
+		if got := doubted(v, 3, raid.DiskSet{1}); !slices.Equal(got, want) {
+			t.Errorf("forced in epoch %d: %v, want %v", forcedIn, got, want)
+		}
+	}
+}

@@ -1,0 +1,316 @@
+package owner
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+// takeoverCase is a new owner of a 2+1 volume in epoch 3. Epoch 1 has ended at batch 3. Unless a
+// test changes that, all three disks report that they have written batch 5 of epoch 2 in place.
+type takeoverCase struct {
+	fencing
+	v        *raid.Volume
+	disk     map[raid.DiskID]*raid.Report // no entry: it is silent; nil: it has lost the volume
+	dead     raid.DiskSet
+	waitedNs int64
+}
+
+func (c *takeoverCase) reset() {
+	*c = takeoverCase{disk: map[raid.DiskID]*raid.Report{}, waitedNs: second}
+	c.v, _, _ = threeDisks(1)
+	c.v.Epoch, c.v.LastActive = 3, 2
+	c.v.Hist = []raid.HistRange{{From: 1, To: 1, End: 3}}
+	for _, d := range c.v.Disks() {
+		c.v.Member(d).Since = 2
+		c.disk[d] = &raid.Report{Start: 2, Commit: 5, Applied: 5}
+	}
+	c.list(2, 0, 1, 2, 3)
+}
+
+// list starts an epoch on some disks, with an in-sync list that names them.
+func (c *takeoverCase) list(epoch raid.Epoch, steps uint64, in ...raid.DiskID) {
+	for _, d := range in {
+		c.disk[d].Start = epoch
+		c.disk[d].InSyncList = &raid.InSyncList{Epoch: epoch, No: uint64(4-len(in))<<32 | steps, In: in}
+	}
+}
+
+// batch adds a batch that was meant for all disks to the journals of some.
+func (c *takeoverCase) batch(epoch raid.Epoch, seq raid.Seq, on ...raid.DiskID) {
+	for _, d := range on {
+		c.disk[d].Records = append(c.disk[d].Records, raid.RecordID{Epoch: epoch, Seq: seq, Parts: c.v.Disks()})
+	}
+}
+
+// committed is batch, on disks that also know of its commit.
+func (c *takeoverCase) committed(seq raid.Seq, on ...raid.DiskID) {
+	c.batch(2, seq, on...)
+	for _, d := range on {
+		c.disk[d].Commit = seq
+	}
+}
+
+func (c *takeoverCase) silence(disks ...raid.DiskID) {
+	for _, d := range disks {
+		delete(c.disk, d)
+	}
+}
+
+func (c *takeoverCase) stale(d raid.DiskID, asOf raid.Seq) {
+	*c.v.Member(d) = raid.Member{Disk: d, Since: 2, Stale: asOf}
+}
+
+func (c *takeoverCase) mirror() { c.v.Layout.K, c.v.Layout.M = 1, 2 }
+
+// cutOver makes disk 3 the destination of a migration from disk 4, which ends with this takeover.
+func (c *takeoverCase) cutOver() {
+	c.v.Swapped = true
+	c.v.Dests = []raid.DestShard{{Position: 2, Placement: raid.Placement{Disk: 4}}}
+	c.v.Members = append(c.v.Members, raid.Member{Disk: 4, InSync: true})
+}
+
+func (c *takeoverCase) decision() (*raid.VolumeCommand, string) {
+	for _, d := range slices.Sorted(maps.Keys(c.disk)) {
+		c.take(&raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Disk: d}) // the node has yet to learn of it
+		c.take(&raid.DiskReply{Kind: raid.RepReport, Report: c.disk[d], Disk: d})
+		c.take(&raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackRefused, Disk: d})
+	}
+	switch command, release := c.decide(c.v, c.waitedNs, second, c.dead.Has); {
+	case release != "":
+		return nil, "release"
+	case command == nil && len(c.behind) > 0:
+		return nil, fmt.Sprintf("%d behind", c.behind)
+	case command == nil:
+		return nil, "wait"
+	case command.Kind == raid.CmdUnsure:
+		return command, "distrust Raft"
+	default:
+		return command, fmt.Sprintf("keep %d, wipe %d, %d to %d", command.F, command.Z, command.C0, command.End)
+	}
+}
+
+type takeoverRow struct {
+	name, want string
+	prepare    func()
+}
+
+func (c *takeoverCase) check(t *testing.T, unsure bool, rows []takeoverRow) {
+	t.Helper()
+	for _, row := range rows {
+		c.reset()
+		c.v.Unsure = unsure
+		row.prepare()
+		if _, got := c.decision(); got != row.want {
+			t.Errorf("%s: %s (%s), want %s", row.name, got, c.why, row.want)
+		}
+	}
+}
+
+const (
+	keepsAll   = "keep [1 2 3], wipe [], 5 to 5"
+	leavesOut3 = "keep [1 2], wipe [], 5 to 5"
+	wipes3     = "keep [1 2], wipe [3], 5 to 5"
+)
+
+func TestForWhichDisksATakeoverWaits(t *testing.T) {
+	var c takeoverCase
+	late3 := func() { c.silence(3); c.waitedNs = 0 }
+	c.check(t, false, []takeoverRow{
+		{"a silent disk", "wait", late3},
+		{"on a living node", "wait", func() { late3(); c.alive, c.aliveKnown = c.v.Disks(), true }},
+		{"on a silent node", leavesOut3, func() { late3(); c.aliveKnown = true }},
+		{"on a dead node", leavesOut3, func() { late3(); c.dead = raid.DiskSet{3} }},
+		{"without the volume", leavesOut3, func() { late3(); c.disk[3] = nil }},
+		{"too few disks", "wait", func() { c.silence(2, 3) }},
+		{"too few for long", "release", func() { c.silence(2, 3); c.waitedNs = releaseAfterNs }},
+		{"a lost disk that may return", "wait", func() {
+			late3()
+			c.silence(2)
+			c.dead, c.v.GoneForGood = raid.DiskSet{2, 3}, raid.DiskSet{2, 3}
+		}},
+		{"an evacuated disk", keepsAll, func() { c.cutOver(); c.waitedNs = 0 }},
+		{"a late destination", "wait", func() { c.cutOver(); late3(); c.dead = raid.DiskSet{3} }},
+		{"a silent destination", "release", func() { c.cutOver(); late3(); c.waitedNs = destinationWaitNs }},
+		{"on a hard disk", "wait", func() { c.cutOver(); c.silence(3); c.hardDisks = raid.DiskSet{3} }},
+		{"a destination without the volume", "wait", func() { c.cutOver(); late3(); c.disk[3] = nil }},
+		{"a damaged destination", "release", func() { c.cutOver(); c.disk[3].Damaged = true }},
+	})
+}
+
+func TestWhereATakeoverEndsTheHistory(t *testing.T) {
+	var c takeoverCase
+	const keeps6 = "keep [1 2 3], wipe [], 5 to 6"
+	void6 := func() { c.v.Hist = append(c.v.Hist, raid.HistRange{From: 2, To: 2, End: 5}) }
+	c.check(t, false, []takeoverRow{
+		{"a complete batch", keeps6, func() { c.batch(2, 6, 1, 2, 3) }},
+		{"an incomplete batch", keepsAll, func() { c.batch(2, 6, 1, 2) }},
+		{"behind a gap", keepsAll, func() { c.batch(2, 7, 1, 2, 3) }},
+		{"another batch with its seq", keepsAll, func() { c.batch(2, 6, 1, 2, 3); c.disk[3].Records[0].BID++ }},
+		{"one of an older epoch", keepsAll, func() { c.batch(2, 6, 1, 2); c.batch(1, 6, 3) }},
+		{"a batch that a Start has kept", keeps6, func() { c.batch(1, 6, 1, 2, 3) }},
+		{"beside older leftovers", keeps6, func() { c.batch(1, 6, 1); c.batch(2, 6, 1, 2, 3); c.batch(1, 6, 3) }},
+		{"a void batch", keepsAll, func() { void6(); c.batch(2, 6, 1, 2, 3) }},
+		{"beside a void batch", keeps6, func() { void6(); c.batch(2, 6, 1); c.batch(1, 6, 1, 2, 3) }},
+		{"before a disk joined", keeps6, func() { c.batch(2, 6, 1, 2); c.v.Member(3).Came = 3 }},
+		{"only on a damaged disk", wipes3, func() {
+			c.batch(2, 6, 3)
+			c.disk[3].Records[0].Parts, c.disk[3].Damaged = raid.DiskSet{3}, true
+		}},
+		{"a damaged disk lacks it", "keep [1 2], wipe [3], 5 to 6", func() {
+			c.batch(2, 6, 1, 2)
+			c.disk[3].Damaged = true
+		}},
+		{"a damaged disk's commit point", "keep [1 2], wipe [3], 5 to 6", func() {
+			c.batch(2, 6, 1, 2)
+			c.disk[3].Commit, c.disk[3].Damaged = 6, true
+		}},
+		{"the same when forced", "keep [1 2 3], wipe [], 6 to 6", func() {
+			c.disk[3].Commit, c.disk[3].Damaged, c.v.Forced = 6, true, true
+		}},
+		{"a rebooted disk", keepsAll, func() { c.disk[3].BootNow[0]++ }},
+		{"two rebooted disks", keepsAll, func() { c.batch(2, 6, 1); c.disk[2].BootNow[0]++; c.disk[3].BootNow[0]++ }},
+	})
+}
+
+func TestWhereATakeoverEndsAfterTooManyLosses(t *testing.T) {
+	var c takeoverCase
+	lose := func() { c.v.GoneForGood = raid.DiskSet{2, 3}; c.disk[2] = nil; c.disk[3].Damaged = true }
+	c.check(t, false, []takeoverRow{
+		{"behind gaps", "keep [1], wipe [3], 5 to 9", func() { lose(); c.batch(2, 7, 3); c.batch(2, 9, 1) }},
+		{"a damaged disk's seq", "keep [1], wipe [3], 8 to 8", func() { lose(); c.disk[3].Commit = 8 }},
+		{"a stale disk's seq", "keep [1], wipe [3], 8 to 8", func() { lose(); c.stale(2, 8); c.v.Member(1).Stale = 9 }},
+		{"an epoch's end", "keep [1], wipe [3], 8 to 8", func() { lose(); c.v.Hist[0].End = 8 }},
+	})
+}
+
+func TestWhichDisksATakeoverDistrusts(t *testing.T) {
+	var c takeoverCase
+	const has6, lacks6 = "keep [1 2 3], wipe [], 6 to 6", "keep [1 2], wipe [3], 6 to 6"
+	noLists := func() { c.disk[1].InSyncList, c.disk[2].InSyncList, c.disk[3].InSyncList = nil, nil, nil }
+	c.check(t, false, []takeoverRow{
+		{"lacks a committed batch", lacks6, func() { c.committed(6, 1, 2) }},
+		{"has another batch", lacks6, func() { c.committed(6, 1, 2, 3); c.disk[3].Records[0].BID++; c.inPlace(1, 2) }},
+		{"has an older batch", lacks6, func() { c.committed(6, 1, 2); c.batch(1, 6, 3); c.inPlace(1, 2) }},
+		{"has it in place", has6, func() { c.committed(6, 1, 2); c.inPlace(3) }},
+		{"got it by a resync", has6, func() { c.committed(6, 1, 2); c.disk[3].Base = 6 }},
+		{"joined later", has6, func() { c.committed(6, 1, 2); c.v.Member(3).Came = 3 }},
+		{"lacks a void batch", has6, func() { c.disk[2].Commit, c.disk[1].Start = 6, 1; c.batch(1, 6, 1) }},
+		{"two lack it", "[2 3] behind", func() { c.committed(6, 1) }},
+		{"one of them is stale", "[2] behind", func() { c.committed(6, 1); c.stale(3, 5) }},
+		{"one has lost the volume", "[2] behind", func() { c.committed(6, 1); c.disk[3] = nil }},
+		{"one is damaged", "[2] behind", func() { c.committed(6, 1); c.disk[3].Damaged = true }},
+		{"one is blank", "[2] behind", func() { c.committed(6, 1); c.disk[3] = &raid.Report{Damaged: true} }},
+		{"has not started yet", keepsAll, func() { c.list(1, 0, 3) }},
+		{"has lost its Start", wipes3, func() { c.list(2, 1, 1, 2, 3); c.list(1, 0, 3) }},
+		{"was added since", keepsAll, func() { c.list(2, 1, 1, 2); c.list(1, 0, 3); c.v.Member(3).Since = 0 }},
+		{"missed a forgotten epoch", wipes3, func() { noLists(); c.disk[1].Start, c.disk[2].Start = 9, 9 }},
+		{"a forgotten epoch", "distrust Raft", func() { c.list(9, 0, 1, 2, 3) }},
+		{"only a stale disk knows it", leavesOut3, func() { c.list(9, 0, 3); c.stale(3, 5) }},
+		{"a forgotten removal", "distrust Raft", func() { c.list(2, 0, 1, 2) }},
+		{"the same when forced", keepsAll, func() { c.list(2, 0, 1, 2); c.v.Forced = true }},
+		{"an older epoch's list", keepsAll, func() { c.list(2, 0, 1, 2); c.v.LastActive = 3 }},
+	})
+}
+
+func (c *takeoverCase) inPlace(disks ...raid.DiskID) {
+	for _, d := range disks {
+		c.disk[d].Applied = 6
+	}
+}
+
+func TestWhichDisksARecoveredVolumeTrusts(t *testing.T) {
+	var c takeoverCase
+	without3 := func() { c.list(2, 0, 1, 2) }
+	migrated := raid.Places{Extents: 1, Moved: 9}
+	c.check(t, true, []takeoverRow{
+		{"a disk that was dropped", wipes3, without3},
+		{"as Raft knows", leavesOut3, func() { without3(); c.stale(3, 4); c.v.Member(3).Since = 0 }},
+		{"as Raft knew earlier", wipes3, func() { without3(); c.v.Member(3).Stale = 4 }},
+		{"and is empty", wipes3, func() { without3(); c.stale(3, 0) }},
+		{"and is damaged", wipes3, func() { without3(); c.stale(3, 4); c.disk[3].Damaged = true }},
+		{"a disk that was added", keepsAll, func() { without3(); c.v.Member(3).Since = 0 }},
+		{"in a later epoch", keepsAll, func() { without3(); c.v.Member(3).Since = 3 }},
+		{"and dropped again", wipes3, func() { c.list(9, 0, 1, 2); c.v.Member(3).Since = 0 }},
+		{"a disk that was resynced", keepsAll, func() { c.stale(3, 4); c.stale(2, 4) }},
+		{"a disk that has not started", keepsAll, func() { c.list(9, 0, 1, 2, 3); c.list(2, 0, 3) }},
+		{"a disk without the volume", leavesOut3, func() { c.disk[3] = nil }},
+		{"an accepted loss", wipes3, func() { c.silence(3); c.v.Forced = true }},
+		{"and a damaged disk", wipes3, func() { c.disk[3].Damaged, c.v.Forced = true, true }},
+		{"a second recovery", wipes3, func() { c.list(1<<21, 0, 1, 2, 3); c.silence(3) }},
+		{"a mirror that may be newer", "wait", func() { c.mirror(); c.silence(3) }},
+		{"that is damaged", "wait", func() { c.mirror(); c.disk[3].Damaged = true }},
+		{"that was dropped", wipes3, func() { c.mirror(); without3(); c.silence(3) }},
+		{"but a newer list is lost", "wait", func() { c.mirror(); without3(); c.silence(3); c.disk[1].Start = 9 }},
+		{"no list at all", leavesOut3, func() { c.stale(3, 4); c.disk[1].Start, c.disk[2].Start = 9, 9 }},
+		{"data that has migrated", "wait", func() { c.list(9, 0, 1, 2, 3); c.disk[1].InSyncList.Places = migrated }},
+		{"as Raft knows", keepsAll, func() { c.disk[1].InSyncList.Places = migrated }},
+		{"only a dropped disk is left", "wait", c.onlyOldData},
+		{"which is stale", "wait", func() { c.onlyOldData(); c.stale(3, 4) }},
+		{"which may hold anything", "wait", func() { c.onlyOldData(); c.v.OldData = true }},
+		{"and is accepted", "keep [], wipe [], 5 to 5", func() { c.onlyOldData(); c.stale(3, 4); c.v.OldData = true }},
+	})
+}
+
+// onlyOldData loses disks 1 and 2 permanently, after they have dropped disk 3.
+func (c *takeoverCase) onlyOldData() {
+	c.v.GoneForGood = raid.DiskSet{1, 2}
+	c.disk[3].InSyncList.In = c.v.GoneForGood
+	c.silence(1, 2)
+}
+
+func TestWhatATakeoverExpectsOfAnAbsentDisk(t *testing.T) {
+	var c takeoverCase
+	for name, row := range map[string]struct {
+		prepare func()
+		want    raid.Watermark
+	}{
+		"took part":    {func() {}, raid.Watermark{Seq: 6}},
+		"took no part": {prepare: func() { c.disk[1].Records[0].Parts = raid.DiskSet{1} }},
+		"joined later": {prepare: func() { c.v.Member(3).Came = 3 }},
+		"a void batch": {prepare: func() { c.disk[1].Start, c.disk[1].Records[0].Epoch = 1, 1 }},
+		"recovered":    {prepare: func() { c.v.Unsure = true }},
+		"forced":       {prepare: func() { c.v.Forced = true }},
+		"listed":       {func() { c.list(2, 4, 1, 2, 3) }, raid.Watermark{Seq: 6, Epoch: 2, Steps: 3}},
+		"not listed":   {func() { c.list(2, 4, 1, 2); c.v.Member(3).Since = 0 }, raid.Watermark{Seq: 6}},
+		"no list":      {func() { c.disk[1].InSyncList, c.disk[2].InSyncList = nil, nil }, raid.Watermark{Seq: 6}},
+	} {
+		c.reset()
+		c.committed(6, 1)
+		c.inPlace(2)
+		c.batch(2, 7, 1, 2)
+		row.prepare()
+		c.silence(3)
+		command, _ := c.decision()
+		if got := c.watermarks(c.v, command)[3]; got != row.want {
+			t.Errorf("%s: %+v, want %+v", name, got, row.want)
+		}
+		if command.Rewind = true; c.watermarks(c.v, command) != nil {
+			t.Errorf("%s: a rewind expects discarded writes", name)
+		}
+	}
+}
+
+func TestATakeoverReliesOnlyOnTheBatchesThatItKeeps(t *testing.T) {
+	var c takeoverCase
+	c.reset()
+	c.stale(3, 3)
+	c.disk[3] = &raid.Report{Start: 1, Applied: 3}
+	c.batch(1, 2, 3)
+	c.batch(1, 4, 3) // void
+	c.batch(2, 6, 1, 2)
+	c.batch(2, 7, 1) // incomplete
+	command, _ := c.decision()
+	if kept := c.keptRecords(c.v, command.F, command.End); len(kept) != 1 || kept[0].Seq != 6 {
+		t.Errorf("it answers the batches %+v", kept)
+	}
+	if ends := c.chainEnds(c.v); !maps.Equal(ends, map[raid.DiskID]raid.Seq{1: 6, 2: 6, 3: 3}) {
+		t.Errorf("it expects the journals to end at %v", ends)
+	}
+	if epochs := begun(c.reports, command.F); !slices.Equal(epochs, []raid.Epoch{2}) {
+		t.Errorf("it claims all writes of the epochs %v", epochs)
+	}
+}
