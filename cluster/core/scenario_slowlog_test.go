@@ -63,9 +63,9 @@ func TestFailoverWithSlowLogs(t *testing.T) {
 		t.Logf("writes of %v ms: served after %d ms", writeMs, (l.now-began)/ms)
 		host.expectSector(1, 0, 7)
 		l.pass(5 * second)
-		applied := others[0].node.group.Applied()
+		applied := others[0].node.LastChange() // the floor of the new epoch may still follow
 		l.pass(4 * second)
-		if more := others[0].node.group.Applied() - applied; more > 0 {
+		if more := others[0].node.LastChange() - applied; more > 0 {
 			t.Errorf("writes of %v ms: %d commands in an idle cluster", writeMs, more)
 		}
 	}
