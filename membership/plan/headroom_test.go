@@ -75,3 +75,33 @@ func TestStarvedPoolNamesBothVolumes(t *testing.T) {
 		t.Errorf("%q does not name the converted volume, its layout, and the thin volume", why)
 	}
 }
+
+// Volume 1 becomes a mirror. Volume 2 loses a disk, and can only be rebuilt where that mirror goes.
+func TestALayoutChangeYieldsToAnotherVolumesRebuild(t *testing.T) {
+	for _, c := range []struct {
+		begun   bool
+		freeMiB uint64 // for the mirror and the rebuild, on each of two disks
+		yields  bool
+	}{{false, 5 << 10, true}, {true, 5 << 10, true}, {true, 8 << 10, false}} {
+		m, now, p := sixNodes(t), int64(10e9), New(Config{})
+		for id, disks := range []raid.DiskSet{{1, 2, 3}, {4, 5, 6}} {
+			m.Must(1, &VolumeMove{Vol: raid.VolumeID(id + 1), Disks: disks})
+		}
+		m.leads(p, &now, 300e9)
+		for i := range m.State.Disks {
+			d := &m.State.Disks[i]
+			if d.CapacityMiB = m.State.UsedMiB(d.ID); d.ID <= 2 {
+				d.CapacityMiB += c.freeMiB
+			}
+		}
+		if m.asksLayout(1, 1); c.begun {
+			m.beginsLayout()
+		}
+		m.lose(6)
+		m.State.Disk(6).Rebuilding = true
+		did := m.leads(New(Config{}), &now, 300e9)
+		if m.State.UsedMiB(6) > 0 || m.vol().Data.Layout.K != 2 || m.vol().Data.Recodes() == c.yields {
+			t.Errorf("%+v: %d MiB are not rebuilt, layout %+v: %v", c, m.State.UsedMiB(6), m.vol().Data.Layout, did)
+		}
+	}
+}

@@ -41,10 +41,19 @@ func RetainedLayoutShards(v *membership.Volume, s *membership.State) []raid.Dest
 	return all
 }
 
+// yield says which space layout changes leave to the rebuilds of other volumes.
+type yield int
+
+const (
+	yieldNothing     yield = iota
+	yieldUnallocated       // they pause
+	yieldAll               // they also discard their destination shards, and restart later
+)
+
 // relayout schedules the shards of a volume's new layout, as one Step per destination disk, and
 // reports whether the layout change goes ahead. The cutover discards all present shards, so they
 // are not migrated otherwise, except those on lost disks.
-func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
+func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet, y yield) bool {
 	if v.ChangingLayout() { // discarded destinations and old shards are deleted shortly
 		for _, t := range v.Destinations() {
 			p.take(t.Disk, -int64(t.MiB(v.Data)))
@@ -56,6 +65,11 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 	kept := RetainedLayoutShards(v, p.s)
 	if !rule.Off("HEAL_FIRST") && p.rebuildFirst(v, lost) {
 		kept = nil
+	}
+	// Unless the volume is readable without them, the destination shards may hold the last copy.
+	if y == yieldAll && !v.Frozen() && v.Data.EveryExtentKeeps(v.Whole().And(p.working)) {
+		kept = nil
+		p.plan.discarded = append(p.plan.discarded, v.ID())
 	}
 	for _, t := range kept {
 		p.take(t.Disk, int64(t.MiB(v.Data)))
@@ -70,6 +84,9 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet) bool {
 	dests := v.PlaceLayout(p.s, from, free)
 	switch {
 	case x.Why.exists():
+	case y != yieldNothing:
+		x.Why = lacksSpace("the rebuild of a lost disk needs the space for the new layout of %s", p.s.Address(v.Slot))
+		x.NoSpace = true
 	case dests == nil:
 		free = free.Only(v.Choice.Within(p.s, p.s.Eligible(0), membership.Fallback))
 		x.Why, x.NoSpace = inClass(&v.Choice, whyLayoutBlocked(v, p.s, free, x.MiB)), true

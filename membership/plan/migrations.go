@@ -102,7 +102,8 @@ func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decisi
 		Rebalancing: s.Moving.RebalancedMiB > 0, Limit: movesAhead})
 	for _, v := range s.Volumes {
 		dests, why := v.CurrentMigration()
-		if len(dests) > 0 && why == membership.MoveLayout && plan.Rebuilds(v.ID()) &&
+		if len(dests) > 0 && why == membership.MoveLayout &&
+			(plan.Rebuilds(v.ID()) || slices.Contains(plan.discarded, v.ID())) &&
 			(!v.ReadyForCutover(s) || v.Retries > 0) {
 			out = append(out, dropMigration(v, "the rebuild of a lost disk has priority"))
 		}

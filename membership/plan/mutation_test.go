@@ -17,6 +17,7 @@ func TestMutations(t *testing.T) {
 		"PARITY_UNTOLD":   "TestARecoveryFindsAddedParity",
 		"T19":             "TestAVolumeGrowsDuringALayoutChange",
 		"POOL_FIRST":      "TestALayoutChangeYieldsToAPool",
+		"REBUILD_SPACE":   "TestALayoutChangeYieldsToAnotherVolumesRebuild",
 		"HEAL_FIRST":      "TestARebuildPreemptsALayoutChange",
 		"DROP_LAST":       "TestDestinationsThatMayHoldTheLastCopyAreKept",
 		"N1":              "TestShardsArePlacedOnDifferentMachines",

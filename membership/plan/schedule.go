@@ -16,7 +16,7 @@ import (
 // layout come first: they are rebuilt and then placed from scratch, whatever else is due for their
 // shards (layout.go). Next come the shards that must leave their disks, each to where a new extent
 // would go, and then those of volumes for which an operator has chosen other disks. Rebalancing
-// comes last (rebalance.go).
+// comes last (rebalance.go). If a rebuild then lacks space, the layout changes yield theirs.
 //
 // Free space is ranked as for new volumes: by machine, then by disk. If only disks counted, every
 // second new cluster would immediately start to migrate data.
@@ -54,6 +54,8 @@ type Schedule struct {
 	Deferred []Deferred
 	// Weakened is true for the volumes that survive the loss of a rack now, but not afterwards.
 	Weakened map[raid.VolumeID]bool
+
+	discarded []raid.VolumeID // rebuilds need the space of these volumes' new layouts
 }
 
 // Rebuilds reports whether the plan rebuilds shards of a volume that are on a lost disk.
@@ -76,6 +78,29 @@ const searchMax = 1 << 20
 
 // Migrations returns the schedule of all migrations that are due.
 func Migrations(s *membership.State, opt Options) *Schedule {
+	best := schedule(s, opt, yieldNothing)
+	if !slices.ContainsFunc(s.Volumes, (*membership.Volume).WantsLayout) || rule.Off("REBUILD_SPACE") {
+		return best
+	}
+	starved := func(x Blocked) bool { return x.Reason == membership.MoveLost && x.NoSpace }
+	for y := yieldUnallocated; y <= yieldAll && slices.ContainsFunc(best.Blocked, starved); y++ {
+		if other := schedule(s, opt, y); other.rebuiltMiB() > best.rebuiltMiB() {
+			best = other
+		}
+	}
+	return best
+}
+
+func (p *Schedule) rebuiltMiB() (mib uint64) {
+	for _, m := range p.Moves {
+		if m.Why == membership.MoveLost {
+			mib += m.MiB
+		}
+	}
+	return mib
+}
+
+func schedule(s *membership.State, opt Options, y yield) *Schedule {
 	p := newScheduler(s, opt.Lost)
 	lost := opt.Lost
 	p.limit = opt.Limit
@@ -86,7 +111,7 @@ func Migrations(s *membership.State, opt Options) *Schedule {
 		p.converting[v] = v.WantsLayout() // their shards do not free space for others
 	}
 	for _, v := range s.Volumes {
-		p.converting[v] = p.relayout(v, lost)
+		p.converting[v] = p.relayout(v, lost, y)
 	}
 	for _, v := range s.Volumes {
 		p.leave(v, lost, membership.MoveLost)
