@@ -178,6 +178,11 @@ func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*Gr
 	}
 	c.MiB = min(c.MiB, mostMiB, max(freeMiB/4, partLeastMiB))
 	_, err := c.place(s, v)
+	// placeCrowded judges only the largest part that fits, but a smaller one may be less crowded.
+	for err != nil && freeMiB > 0 && c.MiB > 1 && v.reachedDomain(s) != v.Domain {
+		c.MiB /= 2
+		_, err = c.place(s, v)
+	}
 	return c, err
 }
 
@@ -343,7 +348,7 @@ func (v *Volume) missingDisks(s *State, space Space) raid.DiskSet {
 }
 
 // PoolHeadroomMiB returns by how much the working disks and the volume's own could still enlarge
-// its pool.
+// its pool, at most: placement prefers fault tolerance to a perfect fit.
 func (v *Volume) PoolHeadroomMiB(s *State, works raid.DiskSet) uint64 {
 	return v.PoolHeadroomIn(s, s.Space(), works)
 }
@@ -352,16 +357,15 @@ func (v *Volume) PoolHeadroomMiB(s *State, works raid.DiskSet) uint64 {
 // which visits every volume, only once.
 func (v *Volume) PoolHeadroomIn(s *State, space Space, works raid.DiskSet) uint64 {
 	all := v.poolChoices(s, space, works)
-	disks, l, reached := all[len(all)-1], v.Data.Layout, v.reachedDomain(s)
-	mib := disks.UsableMiB(l, reached)
-	if reached == v.Domain {
-		return mib
+	disks, l := all[len(all)-1], v.Data.Layout
+	if v.reachedDomain(s) == v.Domain {
+		return disks.UsableMiB(l, v.Domain)
 	}
-	for _, d := range []FailureDomain{DomainMachine, v.Domain} { // the limits of placeCrowded
-		shardMiB := placement.CrowdedCapacity(disks, d.Kind(), l.Width(), v.Concentration(s, d).Shards, 1)
-		mib = min(mib, uint64(l.K)*shardMiB)
+	perMachine, perRack := v.Concentration(s, DomainMachine).Shards, l.Width() // as in placeCrowded
+	if v.Domain == DomainRack {
+		perRack = v.Concentration(s, DomainRack).Shards
 	}
-	return mib
+	return uint64(l.K) * placement.CrowdedCapacity(disks, l.Width(), perMachine, perRack)
 }
 
 // moreBytes returns the size of the new extents that a volume needs to grow to size. A thin volume

@@ -129,23 +129,17 @@ func Shard(candidates []Disk, d Domain, siblings []*Disk, mib int64, spread bool
 
 // Capacity returns how many extents of width shards, each of shardMiB, fit on the disks.
 func Capacity(disks []Disk, d Domain, width int, shardMiB uint64) uint64 {
-	return CrowdedCapacity(disks, d, width, 1, shardMiB)
-}
-
-// CrowdedCapacity is Capacity if up to perDomain shards of an extent may share a domain. It ignores
-// that they need different disks.
-func CrowdedCapacity(disks []Disk, d Domain, width, perDomain int, shardMiB uint64) uint64 {
 	domains, total := newSpace(disks, d, shardMiB).domains, uint64(0)
 	for _, x := range domains {
 		total += x.fits
 	}
-	// A domain that is larger than its share holds perDomain shards of every extent, and its excess
-	// is unusable. Domains are sorted by size.
+	// A domain that is larger than its share holds a shard of every extent, and its excess is
+	// unusable. Domains are sorted by size.
 	for _, x := range domains {
-		if width <= perDomain || x.fits <= total*uint64(perDomain)/uint64(width) {
+		if width <= 1 || x.fits <= total/uint64(width) {
 			return total / uint64(width)
 		}
-		total, width = total-x.fits, width-perDomain
+		total, width = total-x.fits, width-1
 	}
 	return 0
 }
