@@ -111,6 +111,8 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 	expectError(t, dr.promote(replica, api.PromoteOptions{}), "the replica is damaged")
 	check(t, prod.promote(vol, api.PromoteOptions{}))
 
+	damaged, err := dr.any().local.view(dr.ctx(), replica)
+	check(t, err)
 	_, err = dr.any().Resync(dr.ctx(), volume(replica), false)
 	check(t, err)
 	dr.awaitLink(20, "repaired", func(r *api.Replication) bool {
@@ -119,6 +121,13 @@ func TestADamagedReplicaIsRepaired(t *testing.T) {
 		}
 		return !r.Damaged && r.State == api.ReplicationIdle
 	})
+	for at, id := range map[*site]raid.VolumeID{prod: vol, dr: replica} {
+		st, err := at.any().local.latest(at.ctx())
+		check(t, err)
+		late := verification{s: at.any().Service, st: st, row: st.Replication.Link(id), replica: at == dr}
+		late.point.ID = damaged.Current
+		expectError(t, late.record(at.ctx(), true), errOutdated.Error())
+	}
 	_, err = dr.any().Verify(dr.ctx(), replica)
 	check(t, err)
 	dr.expectCurrent(20, image)

@@ -56,6 +56,9 @@ func (s *Service) Verify(ctx context.Context, vol raid.VolumeID) (uint64, error)
 		default:
 			at = mine.ToBytes
 		}
+		if errors.Is(err, errOutdated) {
+			err = x.agree(ctx)
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -64,6 +67,9 @@ func (s *Service) Verify(ctx context.Context, vol raid.VolumeID) (uint64, error)
 }
 
 var errStopped = refusal.New("see clade replication status", "replication has been stopped")
+
+// errOutdated says that the replica has ignored a verdict, so the check must be repeated.
+var errOutdated = errors.New("the damaged point is no longer the replica's current one")
 
 // agree finds the newest common point.
 func (x *verification) agree(ctx context.Context) error {
@@ -164,9 +170,13 @@ func (x *verification) reject(ctx context.Context, at uint64, mine, theirs *hash
 // record tells the replica the verdict.
 func (x *verification) record(ctx context.Context, damaged bool) (err error) {
 	if x.replica {
-		err = x.s.recordVerdict(ctx, x.row, damaged)
+		err = x.s.recordVerdict(ctx, x.row, x.point.ID, damaged)
 	} else {
-		_, err = x.call(ctx, &verifyRequest{Link: replication.ID(x.row.ID), Damaged: &damaged})
+		var answer *hashed
+		answer, err = x.call(ctx, &verifyRequest{Link: replication.ID(x.row.ID), Point: x.point.ID, Damaged: &damaged})
+		if err == nil && answer.Gone {
+			err = errOutdated
+		}
 	}
 	if err != nil {
 		return err
@@ -174,9 +184,15 @@ func (x *verification) record(ctx context.Context, damaged bool) (err error) {
 	return x.s.local.awaitLink(ctx, x.row.Vol, func(r *api.Replication) bool { return r.Damaged == damaged })
 }
 
-func (s *Service) recordVerdict(ctx context.Context, row *membership.Link, damaged bool) error {
+func (s *Service) recordVerdict(ctx context.Context, row *membership.Link, point replication.ID, damaged bool) error {
 	q := replication.Request{Op: replication.OpVerdict, Link: replication.ID(row.ID), Damaged: damaged}
-	_, err := replication.Command(s.local.owner(ctx, row.Vol), q)
+	if damaged {
+		q.Point = point
+	}
+	reply, err := replication.Command(s.local.owner(ctx, row.Vol), q)
+	if err == nil && damaged && !reply.View.Damaged && !reply.View.Shows(q.Link, point) {
+		return errOutdated
+	}
 	return err
 }
 
@@ -201,7 +217,11 @@ func (p *session) answerVerify(ctx context.Context, st *membership.State, q *ver
 		return reply{}, errNoSuchLink
 	}
 	if q.Damaged != nil {
-		return reply{}, p.s.recordVerdict(ctx, row, *q.Damaged)
+		err := p.s.recordVerdict(ctx, row, q.Point, *q.Damaged)
+		if errors.Is(err, errOutdated) {
+			return reply{Hashed: &hashed{Gone: true}}, nil
+		}
+		return reply{}, err
 	}
 	mine, err := p.s.local.view(ctx, row.Vol)
 	switch {
@@ -230,7 +250,9 @@ func (s *Service) checkReadable(ctx context.Context, row *membership.Link) error
 		case err != nil:
 			return err
 		case read.Lost:
-			return s.recordVerdict(ctx, row, true)
+			if err := s.recordVerdict(ctx, row, mine.Current, true); !errors.Is(err, errOutdated) {
+				return err
+			}
 		case !read.Gone:
 			at = read.ToBytes
 		}

@@ -37,6 +37,9 @@ func (c *Call) verdict() error {
 	if l.Role != Replica || l.ID != c.Link {
 		return nil
 	}
+	if mine := c.view(); c.Point != none && !mine.names(c.Point) && !rule.Off("REPL_LATE_VERDICT") {
+		return nil // a resync may have repaired the replica since that point
+	}
 	l.Damaged = c.Damaged && l.Current != none
 	if needsRepair(l) && State(l.State) == Running {
 		c.setState(ReplicaDamaged)

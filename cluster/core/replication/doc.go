@@ -105,7 +105,8 @@
 //     A final point cannot be replaced, so a planned promotion is refused. A base whose map is lost
 //     causes a full transfer (R23).
 //   - A replica that was found damaged says so in its view, and refuses a planned promotion. Its
-//     resync uses no common point, and rewrites what it cannot read (R24).
+//     resync uses no common point, and rewrites what it cannot read. Damage in a point that is no
+//     longer current is ignored, and the check is repeated (R24).
 //
 // # Groups
 //

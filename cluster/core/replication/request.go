@@ -90,7 +90,7 @@ type Request struct {
 	Yield        bool  `json:"yield,omitempty"`         // observe: other links need that capacity (R26)
 	Pull         *Pull `json:"pull,omitempty"`          // end
 
-	Point   ID   `json:"point,omitzero"`    // unreadable
+	Point   ID   `json:"point,omitzero"`    // unreadable; verdict: the damaged point, if known
 	Damaged bool `json:"damaged,omitempty"` // verdict; resync: it may have lost blocks
 	// Rehearse makes a view fail as that operation would. It is not a flag of the operation itself,
 	// because an owner of an earlier release would ignore the flag.

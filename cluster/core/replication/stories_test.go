@@ -213,6 +213,19 @@ var stories = map[string]func(w *world, prod, dr *side){
 		expect(w.covered["full points over others"] == 1, "a resync relies on a damaged point")
 		w.checkCaughtUp(prod)
 	},
+	"REPL_LATE_VERDICT": func(w *world, prod, dr *side) {
+		w.damage(dr)
+		late := Request{Op: OpVerdict, Link: link, Damaged: true, Point: dr.seen.Link.Current}
+		w.diverge()
+		w.must(dr, Request{Op: OpResync})
+		w.rounds(8)
+		w.must(dr, late)
+		expect(!dr.seen.Link.Damaged, "a late verdict marks a repaired replica as damaged")
+		w.checkCaughtUp(prod)
+		late.Point = dr.seen.Link.Current
+		w.must(dr, late)
+		expect(dr.seen.Link.Damaged, "a verdict on the current point is ignored")
+	},
 	"REPL_REPAIR_ACK": func(w *world, prod, dr *side) {
 		w.damage(dr)
 		w.direct(prod).write()
