@@ -1,12 +1,10 @@
-//go:build linux
-
 package fabrics
 
 import (
 	"os"
 	"path/filepath"
 
-	"clade/cluster/host/blockdev"
+	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 )
 
@@ -30,7 +28,7 @@ func (d Digests) options() (text string) {
 }
 
 func digestsOf(nqn string) (d Digests) {
-	_ = blockdev.ReadJSON(filepath.Join(digestsDir, nqn), &d) // without the file there are none
+	_ = datadir.ReadJSON(filepath.Join(digestsDir, nqn), &d) // without the file there are none
 	return d
 }
 
@@ -49,5 +47,5 @@ func setDigests(nqn string, d Digests) error {
 	if err := os.MkdirAll(digestsDir, 0o755); err != nil {
 		return err
 	}
-	return blockdev.WriteJSON(file, d)
+	return datadir.WriteJSON(file, d)
 }

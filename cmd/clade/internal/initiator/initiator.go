@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 	"time"
 
@@ -161,6 +162,9 @@ func (s *session) close() {
 
 // OpenPorts opens the interfaces, and returns them with the source MAC.
 func (o *Options) OpenPorts() ([]link.Port, aoe.MAC, error) {
+	if runtime.GOOS != "linux" { // package raw takes a short silence there for the end of the stream
+		fmt.Fprintf(os.Stderr, "warning: AoE loses frames on %s; use NVMe/TCP instead: --nvme ADDRESS\n", runtime.GOOS)
+	}
 	var mac aoe.MAC
 	if len(o.Interfaces) == 0 {
 		return nil, mac, refusal.UsageError("which network? Name the interface that the storage is on: --interface NAME (see: ip link)")
