@@ -85,9 +85,10 @@ func TestANodeRejoinsWhenItsDirectoryReturns(t *testing.T) {
 	t.Parallel()
 	s := newBootingSite(t, 3)
 	rename := func(from, to string) { s.check(os.Rename(s.work+"/"+from, s.work+"/"+to)) }
+	const disks = listSdb + "--disk $WORK/n3/file --disk-size 64MiB "
 	s.boot("n1", "")
 	witness := s.boot("n2", "--witness")
-	node := s.boot("n3", listSdb+"--admin-metrics "+freeAddress(t))
+	node := s.boot("n3", disks+"--admin-metrics "+freeAddress(t))
 	s.await("n3", "status --nodes 3", "HEALTHY")
 	witness.stop(t)
 	s.boot("n2", "--witness --disk $WORK/unused")
@@ -96,7 +97,7 @@ func TestANodeRejoinsWhenItsDirectoryReturns(t *testing.T) {
 
 	rename("n3", "unmounted")
 	s.nameDevices("scratch", "own")
-	node = s.boot("n3", listSdb+"--replace-id 3")
+	node = s.boot("n3", disks+"--replace-id 3")
 	s.until("admin.metrics", node.out.String)
 	s.await("n1", "status --json", "directory: admin.metrics")
 	s.await("n1", "status --json", "device names have changed")
@@ -105,7 +106,7 @@ func TestANodeRejoinsWhenItsDirectoryReturns(t *testing.T) {
 	rename("n3", "hidden")
 	rename("unmounted", "n3")
 	s.nameDevices("own", "scratch")
-	s.boot("n3", listSdb+"--replace-id 4") // only to skip the minute of silence
+	s.boot("n3", disks+"--replace-id 4") // only to skip the minute of silence
 	s.await("n3", "status --nodes 3", "HEALTHY")
 	s.expectBlank("scratch")
 	if status := s.expect("n1", "status --json"); strings.Contains(status, "admin.metrics") {

@@ -68,8 +68,24 @@ func (m *Manager) AddListed(ctx context.Context, paths []string, q AddRequest) (
 	if l.own, err = m.search(ctx, paths); err != nil {
 		return skipped, err
 	}
+	m.removeStandIns(ctx, &l)
 	l.update(drives.This.Serials())
 	return skipped, datadir.WriteJSON(file, &l)
+}
+
+// removeStandIns removes the empty disk files that were created while the data directory was not
+// mounted. The originals hide them now, so they would count as failed forever.
+func (m *Manager) removeStandIns(ctx context.Context, l *listing) {
+	for _, d := range l.own {
+		original := l.at(d.label)
+		if !d.missing || filepath.Dir(d.label) != m.opt.Dir || original == nil || original.ID > d.ID {
+			continue
+		}
+		// The cluster refuses if a volume uses the disk, which status then reports as failed.
+		if _, err := m.opt.Propose(ctx, &membership.DiskRemove{Disk: d.ID}); err == nil {
+			m.opt.Log.Info("removed an empty disk whose file is hidden by a mount", "disk", d.ID, "path", d.label)
+		}
+	}
 }
 
 // awaitDisks returns the node's disks once all are found, or lateDiskWait has passed.
