@@ -30,4 +30,8 @@ func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
 	record(0, 0, DutyAlerts|DutyMetrics)
 	record(0, DutyMetrics, DutyAlerts)
 	record(DutyAlerts, 0, 0)
+	f := &Recovery{Cluster: UUID{0xEE}, Nodes: []RecoveryNode{{Name: name, Info: infoAt(3, int(CapDuties))}}}
+	if lost := mustRecover(t, m.s, f).Nodes[0].LostDuties; lost != DutyAlerts {
+		t.Errorf("a recovered node may have lost %v", lost.Keys())
+	}
 }

@@ -106,6 +106,9 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	for i, n := range f.Nodes { // with new ids, because terms and votes of the old ones may be in flight
 		out.Nodes = append(out.Nodes, newNode(out.NextNode, n.Name, n.Key, n.Witness, n.Info))
 		out.Nodes[i].Public, out.Nodes[i].Rack = n.Public, Racks(s.Nodes).recovered(&n, f.formerNodes(s, i))
+		if was := s.NodeNamed(n.Name); was != nil { // its config.toml may be lost too
+			out.Nodes[i].LostDuties = was.Duties | was.LostDuties
+		}
 		out.NextNode++
 	}
 	out.Credentials.Invites = nil // their tokens name nodes of the old cluster
