@@ -30,7 +30,7 @@ type evidence struct {
 	isSelf   bool // the host is this machine
 	mayWrite bool
 	fenced   bool // its access was revoked, rather than never granted or merely cleared
-	recorded bool // this machine has unfenced it since the boot, so it may have cached writes
+	used     bool // it is this machine, and may have written to the volume since its boot
 }
 
 // agent has the rules of the actions, for all back ends.
@@ -45,7 +45,7 @@ func (a *agent) on(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if e := find(before, func(e evidence) bool { return e.fenced && e.recorded }); e != nil {
+	if e := find(before, func(e evidence) bool { return e.fenced && e.used }); e != nil {
 		return errStale(a.host, e.volume)
 	}
 	if err := a.admit(ctx, a.host); err != nil {

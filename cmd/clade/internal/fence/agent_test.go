@@ -74,6 +74,17 @@ var stories = []struct{ name, backends, text string }{
 		laptop on -n b => 0
 		b on -n b => 0
 		writers abc`},
+	{"on fails halfway", "api", `
+		refuse-last-volume
+		b on -n b => 1
+		a off -n b => 0
+		b check => 2
+		b on -n b => 1 restart it`},
+	{"a host has mounted the volume without on", "api", `
+		mount
+		a off -n b => 0
+		b on -n b => 1 restart it
+		a on -n b => 0`},
 	{"a fenced host under another name", "api", allOn + `
 		a off -n b => 0
 		b on -n b --self other => 1 restart it

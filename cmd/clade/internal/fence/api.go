@@ -3,6 +3,7 @@ package fence
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -192,8 +193,10 @@ func (a *apiBackend) inspect(ctx context.Context, host string) (all []evidence, 
 		h, volumes, err := a.subject(s, host)
 		self, _ := a.ownHost(s) // exclude reports an ambiguous name
 		for _, v := range volumes {
-			all = append(all, evidence{volume: v.Address, isSelf: h == self || hasNQN(h),
-				mayWrite: admits(v, h.Name), fenced: !admits(v, h.Name), recorded: a.recorded(s, h.Name, v)})
+			e := evidence{volume: v.Address, isSelf: h == self || hasNQN(h), mayWrite: admits(v, h.Name)}
+			e.fenced = !e.mayWrite
+			e.used = a.recorded(s, h.Name, v) || (e.fenced && a.isLocal(s, h) && mountedOverAoE(v))
+			all = append(all, e)
 		}
 		return err
 	})
@@ -203,71 +206,85 @@ func (a *apiBackend) inspect(ctx context.Context, host string) (all []evidence, 
 // admit attaches the host. If that is this machine, it also connects the volumes that use NVMe/TCP.
 // An earlier record stays until then, because it shows that the previous devices are dead.
 func (a *apiBackend) admit(ctx context.Context, host string) error {
-	var own *record
+	own := record{Subsystems: map[raid.VolumeID]string{}}
 	var listeners []string
-	err := a.current(ctx, func(ctx context.Context, node *client.Client, s *report.LocalStatus) (err error) {
+	err := a.current(ctx, func(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
 		listeners = s.NVMeAddresses()
-		own, err = a.attach(ctx, node, s, host)
-		return err
+		return a.attach(ctx, node, s, host, &own)
 	})
-	if err != nil || own == nil {
+	if len(own.Volumes) == 0 {
 		return err
 	}
 	if !slices.ContainsFunc(a.kept, func(r record) bool { return r.fileName() == own.fileName() }) {
-		if err := a.records.keep(*own); err != nil {
-			return err
-		}
+		err = errors.Join(err, a.records.keep(own)) // even if a later volume has failed
+	}
+	if err != nil {
+		return err
 	}
 	if err := connect(ctx, listeners, slices.Sorted(maps.Values(own.Subsystems)), a.keyFile); err != nil {
 		return fmt.Errorf("host %s is attached, but not connected: %w", host, err)
 	}
-	return a.records.keep(*own)
+	return a.records.keep(own)
 }
 
-// attach returns a record if the host is this machine. It never forces: a volume that is open to
-// all may have users that Pacemaker does not know.
-func (a *apiBackend) attach(ctx context.Context, node *client.Client, s *report.LocalStatus, host string) (
-	*record, error) {
+// attach adds each volume to own if the host is this machine. It never forces: a volume that is
+// open to all may have users that Pacemaker does not know.
+func (a *apiBackend) attach(ctx context.Context, node *client.Client, s *report.LocalStatus, host string,
+	own *record) error {
 	h, volumes, err := a.subject(s, host)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	overNVMe, err := a.overNVMe(s, h, volumes)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	self, _ := a.ownHost(s) // exclude reports an ambiguous name
-	local := self == h || hasInterface(h.MACs) || hasNQN(h)
+	local := a.isLocal(s, h)
 	if local && overNVMe && !hasNQN(h) {
-		return nil, fmt.Errorf("host %s is registered with the NQN %q, but %s has %q; see: clade host list",
+		return fmt.Errorf("host %s is registered with the NQN %q, but %s has %q; see: clade host list",
 			h.Name, h.NQN, nqnFile, localNQN())
 	}
-	r := &record{Cluster: a.Cluster, UUID: s.Cluster, Host: h.Name, Subsystems: map[raid.VolumeID]string{}}
+	if local {
+		own.Cluster, own.UUID, own.Host = a.Cluster, s.Cluster, h.Name
+		if err := a.records.create(); err != nil {
+			return err
+		}
+	}
 	for _, v := range volumes {
-		opt := api.AttachOptions{NVMe: overNVMe}
+		id, opt := api.VolumeByID(uint64(v.ID)), api.AttachOptions{NVMe: overNVMe}
 		if a.recorded(s, h.Name, v) {
 			if !admits(v, h.Name) {
-				return nil, errStale(h.Name, v.Address)
+				return errStale(h.Name, v.Address)
 			}
 			opt.Seen = s.Applied // so that the attach cannot undo a later fence
 		}
-		attachment, err := node.Attach(ctx, api.VolumeByID(uint64(v.ID)), h.Name, opt)
+		attachment, err := node.Attach(ctx, id, h.Name, opt)
 		if err != nil {
-			return nil, err
+			return fmt.Errorf("%s: %w", v.Address, err)
 		}
-		r.Volumes = append(r.Volumes, v.ID)
-		if overNVMe {
-			r.Subsystems[v.ID] = attachment.NQN
+		if local {
+			after, err := ctl.ReadStatus(ctx, node, []string{id})
+			if err != nil {
+				return err
+			}
+			own.add(v.ID, attachment.NQN, after.Applied)
 		}
 	}
-	if !local {
-		return nil, nil
-	}
-	if s, err = ctl.ReadStatus(ctx, node, a.lookups()); err != nil {
-		return nil, err
-	}
-	r.Applied = s.Applied
-	return r, nil
+	return nil
+}
+
+func (a *apiBackend) isLocal(s *report.LocalStatus, h *report.HostStatus) bool {
+	self, _ := a.ownHost(s) // exclude reports an ambiguous name
+	return self == h || hasInterface(h.MACs) || hasNQN(h)
+}
+
+// isClaimed is a variable for tests.
+var isClaimed = claimed
+
+// mountedOverAoE finds a volume that is in use although 'on' has never run here, or its record was
+// removed. A host that has booted while fenced cannot mount it.
+func mountedOverAoE(v *report.VolumeStatus) bool {
+	return isClaimed(volref.Etherd+v.Address) || isClaimed("/dev/clade/"+v.Address)
 }
 
 // hasInterface reports whether one of the addresses is this machine's.
@@ -318,8 +335,13 @@ func (a *apiBackend) ready(ctx context.Context) error {
 					v.Address, refusal.Command("volume", "attach", v.Address, "HOST"))
 			}
 			err := node.Detach(ctx, api.VolumeByID(uint64(v.ID)), noHost, api.DetachOptions{})
+			if api.HasCode(err, api.CodeForbidden) {
+				return fmt.Errorf("the token may not fence the hosts of %s; create another: %s", v.Address,
+					refusal.Command("token", "create", "NAME", "--role", "fence",
+						"--volumes", strings.Join(a.names, ",")))
+			}
 			if err != nil && !api.HasCode(err, api.CodeNotFound) {
-				return fmt.Errorf("cannot fence the hosts of %s: %w", v.Address, err)
+				return err
 			}
 		}
 		return err

@@ -53,6 +53,8 @@ func (d device) hosts() (*nvme.FenceReport, error) {
 	return nvme.ParseFenceReport(data)
 }
 
+func claimed(path string) bool { return blockdev.Claimed(path) }
+
 func (d device) idle() bool { return blockdev.Number(string(d)) != 0 && !blockdev.Claimed(string(d)) }
 
 // passthrough is the kernel's struct nvme_passthru_cmd.

@@ -7,3 +7,5 @@ import "errors"
 func openDevice(string) (namespace, string, error) {
 	return nil, "", errors.New("via=reservation needs Linux")
 }
+
+func claimed(string) bool { return false }

@@ -125,7 +125,7 @@ func (b *reservationBackend) inspect(ctx context.Context, host string) (all []ev
 		}
 	}
 	err = b.each(func(v *reservedVolume) error {
-		e := evidence{volume: v.record.Device, isSelf: isSelf, recorded: isSelf && v.unfenced}
+		e := evidence{volume: v.record.Device, isSelf: isSelf, used: isSelf && v.unfenced}
 		switch {
 		case v.last == nil:
 			r, err := v.read(ctx)
@@ -133,7 +133,7 @@ func (b *reservationBackend) inspect(ctx context.Context, host string) (all []ev
 				return err
 			}
 			e.mayWrite = !isFenced(r, host)
-			e.fenced = e.recorded && !e.mayWrite
+			e.fenced = e.used && !e.mayWrite
 		case isSelf:
 			e.mayWrite, e.fenced = v.mayWrite(v.last.Self), v.selfIsFenced()
 		default:

@@ -47,10 +47,13 @@ func (v *reservedVolume) refresh(ctx context.Context) error {
 			return nil
 		case errors.Is(err, nvme.HostDetached):
 			return errors.New("this machine was detached from the volume: attach and connect it again")
+		case errors.Is(err, nvme.AccessDenied):
+			return errors.New("access has ended with a rollback, a demotion or a detach; see: clade host check")
 		case errors.Is(err, fs.ErrPermission):
 			return fmt.Errorf("reservations need root: %w", err)
 		case !poll.Sleep(ctx, v.pause):
-			return fmt.Errorf("cannot read the reservation: %w; see: clade host check", err)
+			return fmt.Errorf("cannot read the reservation, because no node serves the volume to this host (%w); "+
+				"see: clade host check", err)
 		}
 	}
 }

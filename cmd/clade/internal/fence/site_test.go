@@ -22,6 +22,8 @@ type site struct {
 	*statetest.Cluster
 	via  string
 	idle bool // no device is mounted
+
+	refused raid.VolumeID // its attachments fail
 }
 
 func newSite(t *testing.T, via string, level int) *site {
@@ -99,7 +101,12 @@ func (s *site) connect(host string, volume raid.VolumeID) connection {
 // serve returns a node whose API executes commands on the site.
 func (s *site) serve() *node {
 	n := newNode(s.T)
-	n.execute = func(c membership.Body) error { return s.Apply(1, c).Err }
+	n.execute = func(c membership.Body) error {
+		if attach, ok := c.(*membership.VolumeAttach); ok && attach.Vol == s.refused {
+			return membership.ErrInUse
+		}
+		return s.Apply(1, c).Err
+	}
 	n.update = func(st *report.Status) {
 		st.Applied, st.Hosts, st.Volumes = s.State.Applied, nil, nil
 		attached := map[string][]string{}
@@ -143,6 +150,10 @@ func (s *site) event(what, host string) {
 		case "foreign-key":
 			q := membership.ReservationRequest{Action: membership.ReservationRegister, OtherKey: 3}
 			s.connect(host, id).reserve(q)
+		case "refuse-last-volume":
+			s.refused = id
+		case "mount":
+			isClaimed = func(string) bool { return true }
 		case "unmount":
 			s.idle = true
 		case "upgrade":
@@ -156,7 +167,7 @@ func (s *site) event(what, host string) {
 // play runs the lines of a story. A line is an event, or "MACHINE ACTION FLAGS => EXIT-CODE TEXT".
 func (s *site) play(story string) {
 	t, n, dir := s.T, s.serve(), s.T.TempDir()
-	defer func() { openNamespace = openDevice }()
+	defer func() { openNamespace, isClaimed = openDevice, claimed }()
 	for line := range strings.Lines(strings.TrimSpace(story)) {
 		command, want, isAction := strings.Cut(strings.TrimSpace(line), " => ")
 		first, rest, _ := strings.Cut(command, " ")

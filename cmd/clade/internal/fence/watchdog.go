@@ -105,6 +105,17 @@ type record struct {
 	Subsystems map[raid.VolumeID]string `json:"subsystems,omitempty"` // the NQNs of NVMe attachments
 }
 
+// add notes an attachment. nqn is empty for AoE.
+func (r *record) add(id raid.VolumeID, nqn string, applied uint64) {
+	if !slices.Contains(r.Volumes, id) {
+		r.Volumes = append(r.Volumes, id)
+	}
+	if nqn != "" {
+		r.Subsystems[id] = nqn
+	}
+	r.Applied = applied
+}
+
 func (r *record) fileName() string {
 	sum := sha256.Sum256(fmt.Append(nil, r.UUID, r.Host, r.Volumes))
 	return fmt.Sprintf("%x%s", sum[:8], recordSuffix)
