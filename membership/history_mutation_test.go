@@ -10,9 +10,13 @@ import (
 
 func TestMutationsOfHistories(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"HISTORY_DIGEST": "TestForksDiverge",
-		"HISTORY_MARKS":  "TestForksDiverge",
-		"LEDGER_RETIRED": "TestOnlySuccessorsAreVouchedFor",
-		"LEDGER_SIGNED":  "TestOnlySuccessorsAreVouchedFor",
+		"HISTORY_DIGEST":   "TestForksDiverge",
+		"HISTORY_MARKS":    "TestForksDiverge",
+		"LEDGER_RETIRED":   "TestOnlySuccessorsAreVouchedFor",
+		"LEDGER_SIGNED":    "TestOnlySuccessorsAreVouchedFor",
+		"KEEP_SIDES":       "TestKeepingAHistory",
+		"KEEP_FALLBACK":    "TestKeepingAHistory",
+		"KEEP_SHARED":      "TestKeepingAHistory",
+		"HISTORY_CATCH_UP": "TestALogDoesNotCatchUpWithAnotherHistory",
 	})
 }

@@ -71,6 +71,10 @@ func (l *Log) CatchUp(c *Backup, self raid.NodeID) (*raftpb.Snapshot, *raftpb.Ha
 	if l.holds(c.Index, c.Term) || raft.IsEmptySnap(l.Snapshot) || len(c.Voters) == 0 || rule.Off("BACKUP_FORGETS") {
 		return nil, nil
 	}
+	own := l.committedState()
+	if own != nil && own.State.History().Diverges(c.State.History()) && !rule.Off("HISTORY_CATCH_UP") {
+		return nil, nil // the disk is refused when it is opened
+	}
 	hard := &raftpb.HardState{Term: new(l.hard.GetTerm()), Vote: new(l.hard.GetVote()),
 		Commit: new(max(l.Commit, c.Index))}
 	if c.Voted >= l.hard.GetTerm() {

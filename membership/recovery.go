@@ -43,6 +43,7 @@ type FoundVolume struct {
 	Shards     int
 	Gen        uint64           // the highest generation of its shards
 	InSyncList *raid.InSyncList `json:"Roster"`
+	LastSeq    raid.Seq         // the newest batch that it holds, or knows to be committed
 }
 
 // observed combines what the disks report about a volume, and returns which of them are undamaged.
@@ -91,6 +92,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	if !s.Initialised() || len(f.Nodes) == 0 || f.Cluster == s.ID() || f.Cluster == (UUID{}) {
 		return nil, fmt.Errorf("membership: recover: %w", ErrInvalid)
 	}
+	f = f.withoutDiscarded(s)
 	s, forced := f.catchUp(s)
 	out := s.Clone()
 	out.Recoveries.Ancestors = append(s.ancestorsWith(f), f.Cluster)
@@ -252,6 +254,7 @@ const (
 
 // Fates returns the outcome for each volume, sorted by id.
 func (s *State) Fates(f *Recovery) []Fate {
+	f = f.withoutDiscarded(s)
 	s, _ = f.catchUp(s)
 	var out []Fate
 	for _, v := range s.Volumes {

@@ -24,6 +24,10 @@ type Source struct {
 
 	Cluster UUID        // with Log: the cluster of the log's node
 	Node    raid.NodeID // with Log: that node
+
+	Divergence *Divergence // with Log: why that node has halted, or nil
+	Machine    int         // an index into Recovery.Nodes
+	Disk       UUID        // with Copy: the disk that holds it, if any
 }
 
 // Chosen is the newest state that was found.
@@ -31,6 +35,8 @@ type Chosen struct {
 	Copy  *Backup
 	Where string // where it was found
 	Why   string // why it is the newest
+
+	Outcomes []Outcome // only from KeepHistory
 }
 
 // ErrNoSource says that no source holds a cluster's state.

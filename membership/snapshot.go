@@ -103,7 +103,8 @@ type snapshotJSON struct {
 	DefaultStrict    bool `json:"default_strict,omitempty"`    // feature level 13
 	AwaitedNodes     int  `json:"awaited_nodes,omitempty"`     // feature level 14
 
-	History History `json:"history,omitzero"` // feature level 15
+	History  History   `json:"history,omitzero"`   // feature level 15
+	Discards []Discard `json:"discards,omitempty"` // feature level 15
 }
 
 type snapshotVolume struct {
@@ -128,6 +129,7 @@ func (s *State) Snapshot() []byte {
 		AwaitedNodes:     s.Defaults.AwaitedNodes,
 	}
 	j.History = s.Recoveries.History
+	j.Discards = s.Recoveries.Discards
 	for _, v := range s.Volumes {
 		d := *v.Data
 		d.Extents = nil
@@ -220,6 +222,7 @@ func Restore(data []byte) (*State, error) {
 		Rooms: j.Rooms,
 	}
 	s.Recoveries.History = j.History
+	s.Recoveries.Discards = j.Discards
 	for i := range j.Volumes {
 		v := &j.Volumes[i].Volume
 		if v.Data == nil {

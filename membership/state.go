@@ -296,6 +296,8 @@ type Recoveries struct {
 	LastApplied uint64
 	// History reveals that a recovery is needed. Feature level 15.
 	History History
+	// Discards has the data of abandoned histories. A recovery replaces the slice.
+	Discards []Discard
 }
 
 // Clone returns a copy that is independent of later commands: these replace volumes, and change rows in place. It is quick, and another goroutine may

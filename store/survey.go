@@ -24,6 +24,7 @@ type VolumeFound struct {
 	Damaged    bool
 	Shards     []raid.ShardRef
 	InSyncList *raid.InSyncList // the disk's newest in-sync list; nil: it was only used below feature level 7
+	LastSeq    raid.Seq         // the newest batch that the disk holds, or knows to be committed
 }
 
 // Look surveys a disk that is not open, from the newest checkpoint and the journal since. It writes
@@ -41,7 +42,7 @@ func Look(dev device.Device) (*Survey, error) {
 	out.Damaged = !whole
 	for _, v := range d.vols.all {
 		f := VolumeFound{ID: v.id, Fence: v.fence, Damaged: v.damaged || v.wiping || out.Damaged,
-			InSyncList: v.inSyncList}
+			InSyncList: v.inSyncList, LastSeq: max(v.endseq(), v.logged, v.durable)}
 		for _, s := range v.shards {
 			f.Shards = append(f.Shards, s.ShardRef)
 		}
@@ -89,6 +90,10 @@ func (d *Disk) lookAt(e *entry) {
 		return
 	}
 	switch e.kind {
+	case entryRecord: // a survey only needs the newest seq
+		v.logged = max(v.logged, e.rec.Seq)
+	case entryCommit:
+		v.logged = max(v.logged, e.seq)
 	case entryFence:
 		v.redoFence(e)
 	case entryStart:

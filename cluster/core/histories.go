@@ -80,7 +80,7 @@ func (n *Node) compareHistory(from raid.NodeID, h *wire.History) {
 	}
 }
 
-// MeetHistory checks the history of a node that is no peer, but for which a member has vouched.
+// MeetHistory checks the history of a local disk, or of a node for which a member has vouched.
 func (n *Node) MeetHistory(nowNs int64, h *wire.History) {
 	n.tick(nowNs)
 	n.judgeHistory(h)

@@ -18,5 +18,6 @@ func TestMutationsOfHistories(t *testing.T) {
 		"HISTORY_ELECTION": "TestRestoredNodesElectTheCurrentOne",
 		"HISTORY_SNAPSHOT": "TestARelayedSnapshotOfAnotherHistoryIsRejected",
 		"HISTORY_REMOVED":  "TestARemovedNodeHaltsNoMember",
+		"KEEP_DISCARDS":    "TestADiskDeletesADiscardedHistoryFirst",
 	})
 }

@@ -105,6 +105,10 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 		return
 	}
 	for _, h := range has {
+		if n.State().Discarded(d, h.Vol, h.Start) && !rule.Off("KEEP_DISCARDS") {
+			n.disks.deleteOn(d, h.Vol)
+			continue
+		}
 		n.disks.odd = append(n.disks.odd, strayShards{disk: d, Holding: h})
 	}
 	n.disks.sendAll(n.group.State(), d)

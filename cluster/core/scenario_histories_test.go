@@ -194,3 +194,18 @@ func TestARemovedNodeHaltsNoMember(t *testing.T) {
 		t.Fatal("n1 has halted")
 	}
 }
+
+func TestADiskDeletesADiscardedHistoryFirst(t *testing.T) {
+	l := runningLab(t, 1)
+	vol := l.create(1, 1, 0)
+	n := l.box(1).node
+	n.State().Recoveries.Discards = []membership.Discard{
+		{Disks: raid.DiskSet{1}, Volumes: []raid.VolumeID{vol}, Below: 5}}
+	for start, want := range map[raid.Epoch]bool{4: true, 5: false} {
+		n.DiskState(l.now, 1, false, nil, "closed")
+		n.DiskState(l.now, 1, true, []raid.Holding{{Vol: vol, Start: start}}, "opened")
+		if _, deletes := n.Turn(l.now).Disk[0].(*raid.ReqDelete); deletes != want {
+			t.Errorf("started in epoch %d: deleted: %t", start, deletes)
+		}
+	}
+}

@@ -51,6 +51,8 @@ type lab struct {
 	wrapPort func(link.Port) link.Port
 	edit     func(*config.Config) // nil: as they are
 	offload  offload.Rule
+
+	keepHistory bool // in recoveries
 }
 
 // inspect runs look in the core's goroutine.

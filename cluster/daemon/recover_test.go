@@ -54,7 +54,9 @@ func (n *labNode) recovery(at *labNode) recovery.Options {
 // prepareRecovery begins a recovery on a node's machine.
 func (n *labNode) prepareRecovery() *recovery.Recovery {
 	n.lab.t.Helper()
-	r, err := recovery.Prepare(n.recovery(nil), false)
+	opt := n.recovery(nil)
+	opt.KeepHistory = n.lab.keepHistory
+	r, err := recovery.Prepare(opt, false)
 	n.lab.must(err)
 	return r
 }

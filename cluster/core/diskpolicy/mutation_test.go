@@ -9,5 +9,8 @@ import (
 )
 
 func TestMutations(t *testing.T) {
-	rules.Noticed(t, map[string]string{"LATE_DISK": "TestALateRecoveryDoesNotDisplaceTheReplacementDisk"})
+	rules.Noticed(t, map[string]string{
+		"LATE_DISK":    "TestALateRecoveryDoesNotDisplaceTheReplacementDisk",
+		"HISTORY_DISK": "TestADiskOfAnotherHistoryIsNotOpened",
+	})
 }

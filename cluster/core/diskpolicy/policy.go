@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -73,6 +74,8 @@ type Disk struct {
 	Cut   bool           // see Trouble
 	News  bool           // Err is new: the caller that logs it sets this to false
 
+	LastUse LastUse // the caller sets it before Read
+
 	again    bool         // it is tried again: Err and Do stay until that has ended, and the same Err is no news
 	released bool         // it worked, and was released at the cluster's request
 	outage   store.Outage // it cannot be read in part; none since it was open
@@ -95,6 +98,7 @@ type Order struct {
 	Patient  bool                     // Recover: fail instead of discarding what cannot be read now
 	Why      string                   // Release
 	Report   *membership.DiskSetState // Tell
+	Evidence *wire.History            // Halt
 }
 
 // Action is what an order asks for.
@@ -107,6 +111,7 @@ const (
 	Close                     // close the device, which holds no open disk
 	Release                   // take an open disk out of use, and tell the node first
 	Tell                      // tell the cluster about the disk's state
+	Halt                      // pass the Evidence to the node's MeetHistory
 )
 
 // Trouble is why something did not succeed.
@@ -393,6 +398,8 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 			"it says that it is disk %d, generation %d; the cluster knows it as disk %d, generation %d",
 			d.Ident.Disk, d.Ident.AttachGen, row.ID, row.AttachGen)
 		d.retryNs = now + probeAgainNs // a node that has just started may not have heard of it yet
+		return
+	case !p.sharesHistory(s, d, row.ID):
 		return
 	}
 	d.ID, d.Gen, d.State = row.ID, row.AttachGen, Opening

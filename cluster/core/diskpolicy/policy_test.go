@@ -35,7 +35,8 @@ func ident(u byte, id raid.DiskID, gen uint64) store.Identity {
 func (x *table) orders(ns int64) string {
 	x.now += ns
 	var out []string
-	names := map[Action]string{Probe: "probe", Recover: "recover", Close: "close", Release: "release", Tell: "tell"}
+	names := map[Action]string{Probe: "probe", Recover: "recover", Close: "close", Release: "release", Tell: "tell",
+		Halt: "halt"}
 	for _, o := range x.p.Step(x.now, x.s) {
 		word := names[o.Do] + " " + o.Disk.Path
 		if o.Report != nil {

@@ -73,6 +73,7 @@ type found struct {
 	disk  *store.Disk
 	has   []raid.Holding
 	usage *usage
+	used  diskpolicy.LastUse
 	err   error
 }
 
@@ -216,6 +217,8 @@ func (m *Manager) Follow(s *membership.State) {
 			m.closeDevice(x)
 		case diskpolicy.Release:
 			m.release(x, o.ID, o.Why)
+		case diskpolicy.Halt:
+			m.opt.Node.MeetHistory(clock.BootNs(), o.Evidence)
 		case diskpolicy.Tell:
 			m.report(*o.Report)
 		}
@@ -276,6 +279,10 @@ func (m *Manager) probe(x *local) {
 				}
 			}
 		}
+		if out.err == nil {
+			backups, _ := store.ReadCopies(out.dev) // opening the disk reports errors
+			out.used = diskpolicy.LastUseOf(backups)
+		}
 		m.opt.Inbox.Put(func() { m.probed(x) }) // if the node has stopped, Close lets go of the device
 	})
 }
@@ -289,6 +296,7 @@ func (m *Manager) probed(x *local) {
 		x.Ident = headless.left.Identity
 	}
 	s := m.opt.Node.State()
+	x.LastUse = f.used
 	m.policy.Read(clock.BootNs(), s, x.Disk, f.ident, trouble(x.Disk, f.err))
 	m.Follow(s)
 }

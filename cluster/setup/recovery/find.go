@@ -37,6 +37,8 @@ type Options struct {
 	Config    config.Config // fields that are set take precedence over the directory and the disks
 	Witness   bool
 	Transport mesh.Transport
+
+	KeepHistory bool // if the cluster has two histories, keep that of this machine
 }
 
 // remains is what one machine still has of a cluster. It is sent to the others.
@@ -63,6 +65,9 @@ type remainingState struct {
 	Log     []byte          `json:"log,omitempty"`
 	Copy    []byte          `json:"copy,omitempty"`
 	File    bool            `json:"file,omitempty"` // Copy is from a file of clade state export
+
+	Disk       membership.UUID `json:"disk,omitzero"`        // that holds Copy
+	Divergence []byte          `json:"divergence,omitempty"` // stored beside Log
 }
 
 // where names a source among those of all machines.
@@ -202,7 +207,9 @@ func (m *remains) readLog(dir string, id datadir.Identity) {
 	if err == nil {
 		var raw []byte
 		if raw, err = l.Encode(); err == nil {
-			m.Sources = append(m.Sources, remainingState{Where: dir, Cluster: id.Cluster, Node: id.Node, Log: raw})
+			x := remainingState{Where: dir, Cluster: id.Cluster, Node: id.Node, Log: raw}
+			x.Divergence, _ = log.Meta(membership.DivergenceKey)
+			m.Sources = append(m.Sources, x)
 		}
 	}
 	if err = errors.Join(err, log.Close()); err != nil {
@@ -251,7 +258,7 @@ func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*member
 	d := remainingDisk{Path: path, Ident: found.Identity}
 	for _, v := range found.Volumes {
 		x := membership.FoundVolume{ID: v.ID, Fence: v.Fence, Damaged: v.Damaged, InSyncList: v.InSyncList,
-			Shards: len(v.Shards)}
+			Shards: len(v.Shards), LastSeq: v.LastSeq}
 		for _, s := range v.Shards {
 			x.Gen = max(x.Gen, s.Gen)
 		}
@@ -264,7 +271,7 @@ func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*member
 			return nil, refusal.New("install the release that wrote it", "disk %s: %v", path, err)
 		}
 		if err == nil {
-			m.Sources = append(m.Sources, remainingState{Where: path, Copy: raw})
+			m.Sources = append(m.Sources, remainingState{Where: path, Copy: raw, Disk: found.Identity.UUID})
 			return c, nil
 		}
 	}
@@ -307,14 +314,17 @@ func overwritten(path string) bool {
 // sourcesOf returns the control states that the machines have.
 func sourcesOf(machines []*remains) (out []membership.Source, notes []string) {
 	notes = []string{}
-	for _, m := range machines {
+	for i, m := range machines {
 		for _, s := range m.Sources {
-			x := membership.Source{Where: m.where(s), Cluster: s.Cluster, Node: s.Node}
+			x := membership.Source{Where: m.where(s), Cluster: s.Cluster, Node: s.Node, Machine: i, Disk: s.Disk}
 			err := error(nil)
 			if s.Log != nil {
 				x.Log, err = membership.DecodeLog(s.Log)
 			} else {
 				x.Copy, err = membership.DecodeBackup(s.Copy)
+			}
+			if err == nil {
+				x.Divergence, err = membership.DecodeDivergence(s.Divergence)
 			}
 			if err != nil {
 				notes = append(notes, fmt.Sprintf("%s is ignored: %v", x.Where, err))

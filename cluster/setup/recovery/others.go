@@ -183,7 +183,7 @@ func (r *Recovery) begun() bool {
 	if err != nil || r.pending.Cluster != datadir.LoadFounded(r.opt.Dir).Cluster {
 		return false
 	}
-	p, err := planRecovery(r.machines)
+	p, err := planRecovery(r.machines, false)
 	if err != nil || !p.lives {
 		return false
 	}

@@ -27,6 +27,8 @@ type Plan struct {
 	Volumes  []Volume  `json:"volumes"`
 	Notes    []string  `json:"notes"`
 
+	Histories string `json:"histories,omitempty"` // which machines went back; empty: there is one history
+
 	state  *membership.State
 	chosen *membership.Chosen
 	logs   int  // number of the cluster's logs that were found
@@ -67,6 +69,9 @@ type Volume struct {
 
 // Title names the volume for people.
 func (v *Volume) Title() string {
+	if v.Address == "" && v.Name != "" {
+		return v.Name
+	}
 	if v.Address == "" {
 		return fmt.Sprintf("volume %d", v.ID)
 	}
@@ -95,7 +100,7 @@ func (p *Plan) Losses(accepted []string) (lost []string, unknown []string) {
 }
 
 // planRecovery makes the plan for what the machines have.
-func planRecovery(machines []*remains) (*Plan, error) {
+func planRecovery(machines []*remains, keepHistory bool) (*Plan, error) {
 	sources, notes := sourcesOf(machines)
 	chosen, err := membership.Choose(sources)
 	if errors.Is(err, membership.ErrNoSource) {
@@ -111,11 +116,17 @@ func planRecovery(machines []*remains) (*Plan, error) {
 	if err != nil {
 		return nil, refusal.New("", "%v", err)
 	}
+	f := foundingOf(machines, membership.UUID{})
+	divergence := membership.FindDivergence(sources, f)
+	if divergence != nil {
+		if chosen, err = chooseHistory(sources, f, divergence, keepHistory); err != nil {
+			return nil, err
+		}
+	}
 	s := chosen.Copy.State
 	p := &Plan{Missing: []Machine{}, Volumes: []Volume{}, Name: s.Name, Cluster: uuid.UUID(s.ID()).String(), Shelf: s.Shelf, Notes: notes, state: s, chosen: chosen,
 		Newest: Source{Where: chosen.Where, Why: chosen.Why, WallMs: chosen.Copy.WallMs, Index: chosen.Copy.Index}}
 	p.logs, p.lives = chosen.HasQuorum(sources)
-	f := foundingOf(machines, membership.UUID{})
 	var there raid.DiskSet
 	for _, m := range machines {
 		disks := disksOf(s, m)
@@ -147,6 +158,11 @@ func planRecovery(machines []*remains) (*Plan, error) {
 		}
 		p.Volumes = append(p.Volumes, v)
 	}
+	if divergence != nil {
+		p.lives = false
+		p.awaitAllNodes()
+		p.addOutcomes(divergence)
+	}
 	p.inheritLosses()
 	p.noteNVMeHosts()
 	return p, nil
@@ -165,6 +181,9 @@ func (p *Plan) noteNVMeHosts() {
 func (p *Plan) inheritLosses() {
 	for i := range p.Volumes {
 		damaged := &p.Volumes[i]
+		if damaged.Loss == membership.LossOtherWrites || damaged.Loss == membership.LossOtherVolume {
+			continue // no clone of the kept history depends on that data
+		}
 		if damaged.Loss == membership.LossNone || damaged.Loss == membership.LossGrowth {
 			continue // a snapshot from the new part of a volume is unknown to this state, and so are its clones
 		}

@@ -88,7 +88,7 @@ func (r *Recovery) Close() error {
 }
 
 func (r *Recovery) plan() (err error) {
-	if r.Plan, err = planRecovery(r.machines); err == nil {
+	if r.Plan, err = planRecovery(r.machines, r.opt.KeepHistory); err == nil {
 		err = mayRecover(r.Plan)
 	}
 	return err

@@ -94,6 +94,9 @@ func unbroken(words []string, limit int) int {
 		if last < 0 {
 			last = len(words) - 1
 		}
+		if slices.Contains(words[:last], "--dir") { // it is meant to be pasted, however long the path
+			return last + 1
+		}
 		for _, n := range []int{last + 1, min(3, len(words))} {
 			if len(strings.Join(words[:n], " ")) <= limit {
 				return n

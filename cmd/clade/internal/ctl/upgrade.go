@@ -86,6 +86,7 @@ var finishBrings = map[int][]string{
 	15: {
 		"fence_clade verifies host names, and tells a fence from a cleared reservation",
 		"tokens that can only fence: clade token create --role fence",
+		"the cluster stops if restored machines have given it two histories: clade recover --keep-history",
 		"status warns if a replaced node has lost its alert command, metrics or HTTPS API",
 		"after a machine is restored from an image, its volumes wait for the disks with the current data",
 	},

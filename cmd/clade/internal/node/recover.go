@@ -30,7 +30,7 @@ type recoverFlags struct {
 	dir, node, listen, advertise, with, token, confirm, state string
 	transports                                                transportFlags
 	disks, accept                                             []string
-	witness, plan, json                                       bool
+	witness, plan, json, keep                                 bool
 	wait                                                      time.Duration
 }
 
@@ -49,7 +49,10 @@ stall. NVMe/TCP hosts must connect again.
 
 Stop clade on all old nodes first. Run 'clade recover' on one machine, and 'clade
 recover --with HOST:PORT' on each other machine that has disks of the cluster. The
-first one shows what would be lost, and asks before it changes anything.`,
+first one shows what would be lost, and asks before it changes anything.
+
+If restored machines have given the cluster two histories, start on a machine whose
+data you want to keep, with --keep-history. Then --dry-run also waits for the others.`,
 		Example: `  clade recover --dry-run
   clade recover
   clade recover --with 10.0.0.3:7770 --token TOKEN --disk /dev/sdb`,
@@ -66,6 +69,7 @@ first one shows what would be lost, and asks before it changes anything.`,
 	fl.StringSliceVar(&f.disks, "disk", nil,
 		"disk of the cluster, besides those that the data directory names (default: if it names none, all that are found)")
 	fl.StringSliceVar(&f.accept, "accept-loss", nil, "volumes that may lose data, by address or name")
+	fl.BoolVar(&f.keep, "keep-history", false, "of two histories, keep this machine's and discard the other")
 	fl.StringVar(&f.state, "state", "", "also use a file of clade state export, - for standard input")
 	cli.TimeoutFlag(cmd, &f.wait, 10*time.Minute, "how long to wait for machines whose disks are missing")
 	fl.StringVar(&f.node, "node", "", "name of this node (default: its previous name)")
@@ -82,7 +86,7 @@ func (f *recoverFlags) options() (recovery.Options, error) {
 	if f.state == cli.StandardStream {
 		f.state = "/dev/stdin"
 	}
-	opt := recovery.Options{State: f.state, Witness: f.witness,
+	opt := recovery.Options{State: f.state, Witness: f.witness, KeepHistory: f.keep,
 		Config: config.Config{Node: f.node, Listen: f.listen, Advertise: f.advertise}}
 	if err := f.transports.apply(&opt.Config); err != nil {
 		return opt, err
@@ -116,6 +120,9 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 		if f.token == "" {
 			return cli.WrongUsage(cmd, "--with needs the --token that clade recover has printed at %s", f.with)
 		}
+		if f.keep {
+			return cli.WrongUsage(cmd, "--keep-history is for the machine that starts the recovery: leave it out here")
+		}
 		if f.plan {
 			return cli.WrongUsage(cmd, "--dry-run is for this machine alone: leave out --with")
 		}
@@ -135,6 +142,7 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 	switch {
 	case f.with != "":
 		return f.offer(ctx, cmd, r, opt.Dir, say)
+	case f.keep && r.Plan != nil: // the preview needs both histories
 	case f.plan && r.Plan != nil:
 		if err := f.show(cmd, r.Plan); err != nil {
 			return err
@@ -151,7 +159,13 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 		return ctl.LocalError(err)
 	}
 	if r.Plan != nil {
-		if err := f.found(ctx, cmd, r, say); err != nil {
+		if err := f.awaitMachines(ctx, r, say); err != nil {
+			return err
+		}
+		if f.plan {
+			return f.show(cmd, r.Plan)
+		}
+		if err := f.found(ctx, cmd, r); err != nil {
 			return err
 		}
 	}
@@ -178,6 +192,15 @@ func (f *recoverFlags) accepts(p *recovery.Plan) error {
 	if len(unknown) > 0 {
 		return refusal.Fail(refusal.Refused, "", "--accept-loss: the cluster has no volume %s", strings.Join(unknown, ", "))
 	}
+	if len(lost) > 0 && p.Histories != "" {
+		again := refusal.Command("recover", "--keep-history", "--dir", f.dir, "--token", f.token,
+			"--accept-loss", strings.Join(slices.Concat(f.accept, lost), ","))
+		for _, path := range f.disks {
+			again += " --disk " + refusal.Quote(path)
+		}
+		return refusal.Fail(refusal.Refused, "Nothing was changed, and the other machines keep waiting.\n"+
+			"To accept the loss: "+again, "data of %s would be lost", strings.Join(lost, ", "))
+	}
 	if len(lost) > 0 {
 		return refusal.Fail(refusal.Refused, "Run clade recover --with on the machines that have the missing disks.\n"+
 			"If the disks are permanently lost: --accept-loss "+refusal.Quote(strings.Join(lost, ",")),
@@ -198,6 +221,9 @@ func printPlan(w io.Writer, p *recovery.Plan) {
 		newest += ", written " + at
 	}
 	line("Cluster %s, shelf %d. Newest cluster metadata: %s (%s).", p.Name, p.Shelf, newest, p.Newest.Why)
+	if p.Histories != "" {
+		line("Keeping the history of %s; %s.", p.Machines[0].Name, p.Histories)
+	}
 	for _, m := range p.Machines {
 		line("%s: %s%s.", m.Name, cli.Plural(len(m.Disks), "disk"), map[bool]string{true: " and a data directory"}[m.Log])
 	}
@@ -246,8 +272,8 @@ func checkStopped(ctx context.Context, r *recovery.Recovery) error {
 	return nil
 }
 
-// found waits for the machines that the plan names, asks, and founds the cluster.
-func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recovery.Recovery, say func(string)) error {
+// awaitMachines waits for the machines that the plan names.
+func (f *recoverFlags) awaitMachines(ctx context.Context, r *recovery.Recovery, say func(string)) error {
 	if err := checkStopped(ctx, r); err != nil {
 		return err
 	}
@@ -259,7 +285,7 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 		came, err := r.Await(ctx, recoverQuiet)
 		if err == nil && !came {
 			wait, text := f.wait-time.Since(since), "Waiting for "+missingNodes(r.Plan)
-			if f.accepts(r.Plan) == nil {
+			if f.accepts(r.Plan) == nil && !f.keep {
 				wait = min(wait, recoverLate)
 				text += fmt.Sprintf("; nothing would be lost without these machines, so the recovery continues in %s",
 					max(wait, 0).Round(time.Second))
@@ -277,6 +303,11 @@ func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recover
 			break
 		}
 	}
+	return nil
+}
+
+// found shows the plan, asks for confirmation, and recovers the cluster.
+func (f *recoverFlags) found(ctx context.Context, cmd *cobra.Command, r *recovery.Recovery) error {
 	if f.json {
 		if err := f.accepts(r.Plan); err != nil {
 			return err

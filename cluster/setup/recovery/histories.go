@@ -1,0 +1,81 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+
+	"clade/cluster/core/report"
+	"clade/cluster/refusal"
+	"clade/membership"
+	"clade/raid"
+)
+
+const keepAdvice = "on a machine whose data you want to keep, run: clade recover --keep-history"
+
+// chooseHistory returns the state to recover from if the cluster has two histories.
+func chooseHistory(sources []membership.Source, f *membership.Recovery, d *membership.Divergence, keep bool) (
+	*membership.Chosen, error) {
+	if !keep {
+		return nil, refusal.New(keepAdvice, "%s", report.DivergenceText(d))
+	}
+	chosen, err := membership.KeepHistory(sources, f, d)
+	if err != nil {
+		return nil, refusal.New(keepAdvice, "%s; %v", report.DivergenceText(d), err)
+	}
+	return chosen, nil
+}
+
+// awaitAllNodes also lists the absent nodes without data. They stay halted unless they take part.
+func (p *Plan) awaitAllNodes() {
+	for i := range p.state.Nodes {
+		n := &p.state.Nodes[i]
+		named := func(m Machine) bool { return m.Name == n.Name }
+		if !n.Leaving && !slices.ContainsFunc(slices.Concat(p.Machines, p.Missing), named) {
+			p.Missing = append(p.Missing, Machine{Name: n.Name, Addr: n.Addr, Disks: []raid.DiskID{}})
+		}
+	}
+}
+
+// addOutcomes adds what the volumes lose because one of two histories is kept.
+func (p *Plan) addOutcomes(d *membership.Divergence) {
+	p.Histories = report.DivergenceText(d)
+	p.Notes = append(p.Notes, "settings, hosts, nodes and disks that only the other history has are dropped")
+	if len(p.Missing) > 0 {
+		p.Notes = append(p.Notes, "a missing disk may have either history, so it is erased when it is attached")
+	}
+	for _, x := range p.chosen.Outcomes {
+		if x.Loss == membership.LossOtherVolume {
+			p.Volumes = append(p.Volumes, Volume{ID: x.Volume.ID(), Name: x.Volume.Name, Loss: x.Loss,
+				Found: []raid.DiskID{}, Missing: []raid.DiskID{}, Says: outcomeText(x)})
+			continue
+		}
+		v := &p.Volumes[slices.IndexFunc(p.Volumes, func(v Volume) bool { return v.ID == x.Volume.ID() })]
+		// The newer writes that erased disks may hold are those of the other history.
+		explained := v.Loss == membership.LossNewer && !p.state.Volume(v.ID).Data.Forked() &&
+			len(raid.DiskSet(v.Missing).Minus(x.Erased)) == 0
+		if explained || v.Loss == membership.LossNone || x.Loss == membership.LossData {
+			v.Loss, v.Says = x.Loss, outcomeText(x)
+		}
+		if len(x.Erased) > 0 {
+			v.Says += fmt.Sprintf("; its shards on %s will be erased", x.Erased.Text())
+		}
+		if len(x.Erased) > 0 && v.Loss != membership.LossData {
+			v.Says += " and rebuilt"
+		}
+	}
+}
+
+func outcomeText(x membership.Outcome) string {
+	switch x.Loss {
+	case membership.LossOtherWrites:
+		return "keeps this history's data; any writes that only the other history has are lost"
+	case membership.LossOwnWrites:
+		return "too few disks have this history's data, so it gets the OTHER history's; " +
+			"any writes that only this history has are lost"
+	case membership.LossOtherVolume:
+		return "exists only in the other history, and will be deleted"
+	case membership.LossData:
+		return "too few disks have this history's data, so the volume is lost"
+	}
+	return "nothing is lost"
+}

@@ -1,0 +1,201 @@
+package membership
+
+import (
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// Discard says that some disks hold another history of some volumes. Epochs and seqs repeat between
+// histories, so the data path could not tell. Each disk deletes that data when it is opened.
+type Discard struct {
+	Disks   raid.DiskSet    `json:"disks"`
+	Volumes []raid.VolumeID `json:"volumes"` // sorted
+	Below   raid.Epoch      `json:"below"`   // the recovered cluster uses only later epochs
+}
+
+// unseenEpochs is more than a history can have used on disks that were not found.
+const unseenEpochs = 1 << 20
+
+// Discarded reports whether a disk that last knew a volume in the given epoch must delete it.
+func (s *State) Discarded(d raid.DiskID, vol raid.VolumeID, epoch raid.Epoch) bool {
+	return slices.ContainsFunc(s.Recoveries.Discards, func(x Discard) bool {
+		_, listed := slices.BinarySearch(x.Volumes, vol)
+		return listed && x.Disks.Has(d) && epoch != 0 && epoch < x.Below
+	})
+}
+
+// withoutDiscarded returns f as it will be when the disks have deleted their discarded data.
+func (f *Recovery) withoutDiscarded(s *State) *Recovery {
+	out := *f
+	out.Disks = slices.Clone(f.Disks)
+	for i := range out.Disks {
+		disk := &out.Disks[i]
+		if row := s.DiskUUID(disk.UUID); row != nil {
+			disk.Volumes = slices.DeleteFunc(slices.Clone(disk.Volumes), func(v FoundVolume) bool {
+				return s.Discarded(row.ID, v.ID, v.Fence)
+			})
+		}
+	}
+	return &out
+}
+
+// Outcome says what a volume loses when one of two histories is kept.
+type Outcome struct {
+	Volume *Volume
+	Loss   Loss
+	Erased raid.DiskSet // its disks that delete their data
+}
+
+// The losses that only an Outcome has. Besides, it may have LossNone or LossData.
+const (
+	LossOtherWrites Loss = "other_writes" // what the other history has written since the fork
+	LossOwnWrites   Loss = "own_writes"   // too few disks have the kept history, so it uses the other
+	LossOtherVolume Loss = "other_volume" // only the other history has the volume
+)
+
+// reunion makes one cluster of the machines of two histories.
+type reunion struct {
+	kept, other   *branch
+	keepsRestored bool
+	atFork        *Backup // nil: no log reaches back that far
+}
+
+// decide returns the state to recover from, and the outcomes of both histories' volumes.
+func (r *reunion) decide() (s *State, outcomes []Outcome) {
+	s = r.kept.state.Clone()
+	s.FeatureLevel = max(s.FeatureLevel, int(CapHistories)) // older binaries would discard nothing
+	below := max(r.kept.lastEpoch(), r.other.lastEpoch()) + unseenEpochs
+	var discards []Discard
+	for i, v := range s.Volumes {
+		from, shared, loss := r.choose(v)
+		w := *v
+		if from == r.other {
+			w = *r.adopted(v)
+			s.Recoveries.Floors = s.Recoveries.Floors.without(v.ID())
+		}
+		w.Data = w.Data.Clone()
+		w.Data.Epoch = below
+		outcome := Outcome{Volume: v, Loss: loss}
+		if !shared {
+			disks := from.foreignDisks(s)
+			if loss != LossData { // the volume may be forced, and must not start from an outdated disk
+				disks = disks.Union(w.Data.Disks().Minus(from.current(&w)))
+			}
+			discards = withDiscard(discards, disks, v.ID(), below)
+			outcome.Erased = w.Data.Disks().And(disks)
+			forgetContents(&w, outcome.Erased, loss == LossData)
+		}
+		s.Volumes[i] = &w
+		outcomes = append(outcomes, outcome)
+	}
+	s.Recoveries.Discards = slices.Concat(s.Recoveries.Discards, discards)
+	for i := range s.Disks { // all of them confirm their pending shards again
+		s.ungrow(s.Disks[i].ID)
+	}
+	for _, v := range r.other.state.Volumes {
+		if r.kept.volume(v) == nil {
+			outcomes = append(outcomes, Outcome{Volume: v, Loss: LossOtherVolume})
+		}
+	}
+	s.NextVolume = max(s.NextVolume, r.other.state.NextVolume) // so that disks delete those volumes
+	return s, outcomes
+}
+
+// choose returns the history whose data a volume continues with. shared says that the restored side
+// has never served the volume, so that all its disks have the same history.
+func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
+	w := r.other.volume(v)
+	restored, original := r.other, r.kept
+	if r.keepsRestored {
+		restored, original = original, restored
+	}
+	old := restored.volume(v)
+	neverServed := w != nil && restored.complete(old) && !restored.holds(old, restored.own)
+	adoptable := r.adopted(v) != nil && !rule.Off("KEEP_FALLBACK")
+	switch {
+	case r.kept.holds(v, r.kept.own):
+		onlyHere := w == nil && r.other.state.Initialised()
+		return r.kept, false, lossUnless(onlyHere || r.other.unchanged(w, r.atFork), LossOtherWrites)
+	case adoptable && r.other.holds(w, r.other.own):
+		return r.other, false, lossUnless(r.kept.unchanged(v, r.atFork), LossOwnWrites)
+	case neverServed && (adoptable || original == r.kept) && !rule.Off("KEEP_SHARED"):
+		row := original.volume(v)
+		return original, true, lossUnless(original.complete(row) && original.holds(row, row.Whole()), LossData)
+	}
+	return r.kept, false, LossData
+}
+
+func lossUnless(intact bool, loss Loss) Loss {
+	if intact {
+		return LossNone
+	}
+	return loss
+}
+
+// adopted returns a volume with its kept settings and the other history's data, or nil if that data
+// depends on disks or a parent that the kept history lacks.
+func (r *reunion) adopted(v *Volume) *Volume {
+	theirs := r.other.volume(v)
+	if theirs == nil || (theirs.Origin.Pins() && !v.Origin.Pins()) {
+		return nil
+	}
+	for i := range r.other.state.Disks {
+		d := &r.other.state.Disks[i]
+		own := r.kept.state.Disk(d.ID)
+		if theirs.Uses(d.ID) && (own == nil || (own.UUID != d.UUID && theirs.Whole().Has(d.ID))) {
+			return nil
+		}
+	}
+	w := *theirs
+	w.Slot, w.Name, w.Labels, w.Limit, w.Strict = v.Slot, v.Name, v.Labels, v.Limit, v.Strict
+	w.Access, w.Control = v.Access, v.Control
+	if !slices.Equal(w.Exports, v.Exports) {
+		w.Exports = nil
+	}
+	return &w
+}
+
+func (b *branch) lastEpoch() (last raid.Epoch) {
+	for _, v := range b.state.Volumes {
+		last = max(last, v.Data.Epoch)
+	}
+	for _, volumes := range b.found {
+		for _, v := range volumes {
+			last = max(last, v.Fence)
+		}
+	}
+	return last
+}
+
+// foreignDisks returns the disks of s that are not known to have this history.
+func (b *branch) foreignDisks(s *State) (out raid.DiskSet) {
+	for i := range s.Disks {
+		if d := &s.Disks[i]; !b.own.Has(d.ID) || b.state.Disk(d.ID).UUID != d.UUID {
+			out = append(out, d.ID)
+		}
+	}
+	return out
+}
+
+func withDiscard(list []Discard, disks raid.DiskSet, vol raid.VolumeID, below raid.Epoch) []Discard {
+	i := slices.IndexFunc(list, func(x Discard) bool { return slices.Equal(x.Disks, disks) })
+	if i < 0 {
+		return append(list, Discard{Disks: disks, Volumes: []raid.VolumeID{vol}, Below: below})
+	}
+	list[i].Volumes = append(list[i].Volumes, vol)
+	return list
+}
+
+// forgetContents treats disks as if they had been replaced with empty ones.
+func forgetContents(v *Volume, disks raid.DiskSet, lost bool) {
+	for _, d := range disks {
+		m := v.Data.Member(d)
+		if lost && m.InSync {
+			v.GivenUp = v.GivenUp.With(d)
+			continue
+		}
+		*m = raid.Member{Disk: d, Since: m.Since, Came: m.Came}
+	}
+}

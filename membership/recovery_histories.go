@@ -1,0 +1,186 @@
+package membership
+
+import (
+	"errors"
+	"slices"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// A cluster with two histories is recovered from the one that an operator keeps. This file sorts
+// machines and disks by history, and recovery_discard.go decides about each volume.
+
+// ErrNoSide says that a machine has neither of the two histories.
+var ErrNoSide = errors.New("this machine's state is older than both histories")
+
+// committedSources returns the sources of the newest recovery, each with its committed state in
+// Copy. Uncommitted entries may differ within one history.
+func committedSources(sources []Source) (out []Source) {
+	for _, x := range sources {
+		if x.Log != nil {
+			x.Copy = x.Log.committedState()
+		}
+		if x.Copy != nil {
+			out = append(out, x)
+		}
+	}
+	if len(out) > 0 {
+		out, _ = newestRecovery(out) // Choose reports the error
+	}
+	return out
+}
+
+func (l *Log) committedState() *Backup {
+	return l.stateAt(max(l.Commit, l.Snapshot.GetMetadata().GetIndex()))
+}
+
+// stateAt returns the state after the entry at index, or nil if the log cannot tell.
+func (l *Log) stateAt(index uint64) *Backup {
+	first := l.Snapshot.GetMetadata().GetIndex()
+	if index < first || index-first > uint64(len(l.Entries)) {
+		return nil
+	}
+	prefix := &Log{Snapshot: l.Snapshot, Entries: l.Entries[:index-first]}
+	state, _ := prefix.finalState(index)
+	return state
+}
+
+func (x *Source) history() History { return x.Copy.State.History() }
+
+// newestSource returns the matching source with the most commands, or nil.
+func newestSource(sources []Source, matches func(*Source) bool) (newest *Source) {
+	for i := range sources {
+		if x := &sources[i]; matches(x) && (newest == nil || x.Copy.Index > newest.Copy.Index) {
+			newest = x
+		}
+	}
+	return newest
+}
+
+// FindDivergence returns the evidence that the sources have or know of two histories, or nil.
+func FindDivergence(sources []Source, f *Recovery) (d *Divergence) {
+	found := committedSources(sources)
+	newest := newestSource(found, func(*Source) bool { return true })
+	for _, x := range found {
+		if x.Divergence != nil {
+			d = x.Divergence
+			break
+		}
+		if x.history().Diverges(newest.history()) {
+			d = NewDivergence(Side{History: x.history()}, Side{History: newest.history()})
+		}
+	}
+	for i := 0; d != nil && i < len(found); i++ {
+		d = d.With(found[i].history(), f.Nodes[found[i].Machine].Name)
+	}
+	return d
+}
+
+// KeepHistory is Choose for a cluster with two histories. It keeps that of the first source, which
+// must be on the first machine of f.
+func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) {
+	found := committedSources(sources)
+	if len(found) == 0 || found[0].Machine != 0 {
+		return nil, ErrNoSide
+	}
+	own := found[0].history()
+	restored := own.Diverges(d.Original.History)
+	if !restored && !own.Diverges(d.Restored.History) {
+		return nil, ErrNoSide
+	}
+	kept := newestSource(found, func(x *Source) bool { return !x.history().Diverges(own) })
+	other := newestSource(found, func(x *Source) bool { return x.history().Diverges(kept.history()) })
+
+	fork := d.Fork().After
+	r := &reunion{keepsRestored: restored, kept: branchOf(kept, found, f, fork), other: branchOf(other, found, f, fork)}
+	for _, x := range found {
+		if x.Log != nil && r.atFork == nil {
+			r.atFork = x.Log.stateAt(fork)
+		}
+	}
+	c := &Chosen{Copy: new(*kept.Copy), Where: kept.Where, Why: "the newest of this machine's history"}
+	c.Copy.State, c.Outcomes = r.decide()
+	return c, nil
+}
+
+// branch is what was found of one history.
+type branch struct {
+	state *State // empty if none of its machines takes part
+	found map[raid.DiskID]map[raid.VolumeID]*FoundVolume
+	own   raid.DiskSet // the disks that were found, and that no other history has used
+}
+
+func branchOf(head *Source, sources []Source, f *Recovery, fork uint64) *branch {
+	b := &branch{state: &State{}, found: map[raid.DiskID]map[raid.VolumeID]*FoundVolume{}}
+	if head != nil {
+		b.state = head.Copy.State
+	}
+	for _, disk := range f.withoutDiscarded(b.state).Disks {
+		row := b.state.DiskUUID(disk.UUID)
+		if row == nil {
+			continue
+		}
+		b.found[row.ID] = map[raid.VolumeID]*FoundVolume{}
+		for _, v := range disk.Volumes {
+			b.found[row.ID][v.ID] = &v
+		}
+		user := newestSource(sources, func(x *Source) bool {
+			return x.Disk == disk.UUID && x.Copy.State.Applied > fork
+		})
+		if user == nil { // a metadata backup lags behind the data
+			user = newestSource(sources, func(x *Source) bool { return x.Machine == disk.Node })
+		}
+		if user == nil || !user.history().Diverges(head.history()) || rule.Off("KEEP_SIDES") {
+			b.own = b.own.With(row.ID)
+		}
+	}
+	return b
+}
+
+// volume returns this history's row of a volume, or nil. Ids repeat after the fork.
+func (b *branch) volume(v *Volume) *Volume {
+	w := b.state.Volume(v.ID())
+	if w == nil || w.Identity.Serial != v.Identity.Serial || w.CreatedMs != v.CreatedMs {
+		return nil
+	}
+	return w
+}
+
+// holds reports whether the given disks can serve a volume as this history has left it.
+func (b *branch) holds(v *Volume, disks raid.DiskSet) bool {
+	return v.Data.EveryExtentKeeps(b.current(v).And(disks))
+}
+
+// current returns the in-sync disks of a volume whose contents do not contradict this history.
+func (b *branch) current(v *Volume) raid.DiskSet {
+	floor := b.state.Floor(v.ID())
+	outdated := func(d raid.DiskID) bool {
+		x, since := b.found[d][v.ID()], v.Data.Member(d).Since
+		if x == nil {
+			return since != 0
+		}
+		behind := since == floor.Epoch && floor.AboveList(x.InSyncList) && x.LastSeq < floor.Seq
+		ahead := x.InSyncList != nil && x.InSyncList.Epoch > v.Data.LastActive
+		return x.Damaged || x.Fence < since || behind || ahead
+	}
+	return slices.DeleteFunc(slices.Clone(v.Whole()), outdated)
+}
+
+// complete reports whether all in-sync disks of a volume were found undamaged, on either side.
+func (b *branch) complete(v *Volume) bool {
+	return !slices.ContainsFunc(v.Whole(), func(d raid.DiskID) bool {
+		x := b.found[d][v.ID()]
+		return x == nil || x.Damaged
+	})
+}
+
+// unchanged reports whether this history has certainly not written to a volume since the fork.
+func (b *branch) unchanged(v *Volume, atFork *Backup) bool {
+	if atFork == nil || v == nil {
+		return false
+	}
+	shared, witnesses := atFork.State.Floor(v.ID()).Seq, v.Whole().And(b.own)
+	return b.complete(v) && len(witnesses) > 0 && b.state.Floor(v.ID()).Seq <= shared &&
+		!slices.ContainsFunc(witnesses, func(d raid.DiskID) bool { return b.found[d][v.ID()].LastSeq > shared })
+}

@@ -1,0 +1,143 @@
+package membership
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+// forkedCluster has the 2+1 volume db, whose last shared batch is 10. Machine i has disk i+1.
+type forkedCluster struct {
+	original, restored *Log
+	logs               []*Log // by machine; nil: it is missing
+	volumes            []FoundVolume
+}
+
+// newForkedCluster restores the last two machines. Each history then creates its own volume 2.
+func newForkedCluster(t *testing.T) *forkedCluster {
+	t.Helper()
+	s := recoverState(t, 1, "db")
+	db := s.Volumes[0].Data
+	db.Epoch, db.LastActive = 1, 1
+	c := &forkedCluster{}
+	for i := range db.Members {
+		db.Members[i].Since = 1
+		list := &raid.InSyncList{Epoch: 1, In: db.Disks()}
+		c.volumes = append(c.volumes, FoundVolume{ID: 1, Fence: 1, Shards: 1, LastSeq: 10, InSyncList: list})
+	}
+	s.Recoveries.Floors = Floors{{Vol: 1, Floor: raid.Floor{Epoch: 1, Steps: 1, Seq: 10}}}
+	create := func(name string) Body {
+		return &Create{Slot: 2, Name: name, SizeBytes: 1 << 20, Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096},
+			Identity: Identity{Serial: name}}
+	}
+	c.original = logOf(t, s, 1, 1, create("a"))
+	c.restored = logOf(t, s, 2, 2, &Barrier{}, create("b"))
+	c.restored.Entries[0].Data = nil // an election
+	c.logs = []*Log{c.original, c.restored, c.restored}
+	return c
+}
+
+// found returns what a recovery finds that starts on the given machine.
+func (c *forkedCluster) found(first int) (sources []Source, f *Recovery) {
+	f = &Recovery{Cluster: UUID{2}}
+	for n := range c.logs {
+		if i := (first + n) % len(c.logs); c.logs[i] != nil {
+			at := len(f.Nodes)
+			sources = append(sources, Source{Log: c.logs[i], Machine: at})
+			f.Nodes = append(f.Nodes, RecoveryNode{Name: "n" + string(rune('1'+i))})
+			f.Disks = append(f.Disks, FoundDisk{UUID: UUID{0xD, byte(i + 1)}, Node: at, Volumes: c.volumes[i : i+1]})
+		}
+	}
+	return sources, f
+}
+
+func TestKeepingAHistory(t *testing.T) {
+	written := func(i int) func(*forkedCluster) { return func(c *forkedCluster) { c.volumes[i].LastSeq++ } }
+	for name, x := range map[string]struct {
+		change func(*forkedCluster)
+		keep   int
+		loss   Loss
+		erased raid.DiskSet
+	}{
+		"only the kept side has written":  {written(2), 1, LossNone, raid.DiskSet{1}},
+		"the other side has written":      {written(0), 1, LossOtherWrites, raid.DiskSet{1}},
+		"one shard cannot keep its write": {written(0), 0, LossOwnWrites, raid.DiskSet{1}},
+		"one shard without a write":       {written(1), 0, LossNone, raid.DiskSet{1}},
+		"a missing disk is not trusted": {
+			func(c *forkedCluster) { c.logs[2] = nil }, 0, LossData, raid.DiskSet{2, 3}},
+		"a damaged disk": {
+			func(c *forkedCluster) { c.volumes[2].Damaged = true }, 1, LossData, raid.DiskSet{1}},
+		"a disk below the floor": {
+			func(c *forkedCluster) { c.volumes[2].LastSeq-- }, 0, LossNone, nil},
+		"a disk without the epoch": {
+			func(c *forkedCluster) { c.volumes[2].Fence = 0 }, 1, LossNone, nil},
+		"a disk with a later epoch": {
+			func(c *forkedCluster) { c.volumes[2].InSyncList.Epoch++ }, 0, LossNone, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newForkedCluster(t)
+			x.change(c)
+			sources, f := c.found(x.keep)
+			chosen, err := KeepHistory(sources, f, FindDivergence(sources, f))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if db := chosen.Outcomes[0]; db.Loss != x.loss || !slices.Equal(db.Erased, x.erased) {
+				t.Fatalf("loses %q, and erases %v", db.Loss, db.Erased)
+			}
+			own, foreign := chosen.Outcomes[1], chosen.Outcomes[2]
+			if own.Loss != LossNone || foreign.Loss != LossOtherVolume || foreign.Volume.Name != "ba"[x.keep:][:1] {
+				t.Errorf("%+v, %+v", own, foreign)
+			}
+			s, err := Restore(mustRecover(t, chosen.Copy.State, f).Snapshot())
+			if err != nil {
+				t.Fatal(err)
+			}
+			db := s.Volume(1)
+			if db.Lost() != (len(x.erased) > 1) {
+				t.Errorf("lost: %t", db.Lost())
+			}
+			for _, d := range db.Data.Disks() {
+				erased := x.erased.Has(d)
+				if s.Discarded(d, 1, 1) != erased || db.Whole().Has(d) == erased || s.Discarded(d, 1, db.Data.Epoch) {
+					t.Errorf("disk %d: %+v, %+v", d, db.Data.Member(d), s.Recoveries.Discards)
+				}
+			}
+		})
+	}
+}
+
+func TestUncommittedEntriesAreNoHistory(t *testing.T) {
+	c := newForkedCluster(t)
+	d := FindDivergence(c.found(0))
+	c.original.Commit--
+	sources, f := c.found(0)
+	if FindDivergence(sources, f) != nil {
+		t.Fatal("a false alarm")
+	}
+	sources[1].Divergence = d
+	if _, err := KeepHistory(sources, f, FindDivergence(sources, f)); !errors.Is(err, ErrNoSide) {
+		t.Fatal(err)
+	}
+}
+
+func TestALogDoesNotCatchUpWithAnotherHistory(t *testing.T) {
+	c := newForkedCluster(t)
+	backup := c.restored.committedState()
+	backup.Voters = []uint64{1}
+	if snapshot, _ := c.original.CatchUp(backup, 1); snapshot != nil {
+		t.Fatal("the backup replaces the log")
+	}
+}
+
+func TestAnOutdatedDiskOfTheKeptSideIsErased(t *testing.T) {
+	c := newForkedCluster(t)
+	sources, f := c.found(1)
+	f.Disks[1].Volumes = []FoundVolume{{ID: 2, Damaged: true}}
+	chosen, err := KeepHistory(sources, f, FindDivergence(sources, f))
+	if err != nil || !slices.Equal(chosen.Outcomes[1].Erased, raid.DiskSet{1, 3}) {
+		t.Fatalf("%+v, %v", chosen, err)
+	}
+}
