@@ -300,9 +300,11 @@ func (p *process) diskDown(d raid.DiskID, err error) {
 func (p *process) ready() {
 	p.between = false
 	r := p.node.Turn(p.now())
-	p.w.checks.afterStep(p, len(r.Events) > 0)
-	if err := p.node.MissedWork(); err != nil {
-		p.w.fail("node %d: %v", p.index+1, err)
+	if len(r.Events) > 0 || !p.w.sparseChecks {
+		p.w.checks.afterStep(p, len(r.Events) > 0)
+		if err := p.node.MissedWork(); err != nil {
+			p.w.fail("node %d: %v", p.index+1, err)
+		}
 	}
 	for _, e := range r.Events {
 		p.event(e)

@@ -40,6 +40,8 @@ type world struct {
 	recovery *recovery
 	forked   bool // a restore may have begun a second history
 
+	sparseChecks bool // check only steps with events: a check visits every volume
+
 	failure string
 }
 
