@@ -37,6 +37,8 @@ type picture struct {
 	atNs    int64
 	ageNs   int64 // of the parts that were copied from an earlier picture
 	partial bool  // see report.View.Select
+
+	lastChange uint64 // see core.Node.LastChange
 }
 
 // look returns the cluster as this node sees it now. The core only says what it knows, as volumes wait meanwhile. It also runs more, if that is not nil.
@@ -45,6 +47,7 @@ func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*pi
 	p := &picture{}
 	err := r.inbox.Do(ctx, func() {
 		view, p.own, p.notices = r.node.View(clock.BootNs(), volumes...), r.localProblems(), r.localNotices()
+		p.lastChange = r.node.LastChange()
 		if more != nil {
 			more()
 		}

@@ -20,7 +20,7 @@ func (r *Runtime) lookAt(ctx context.Context, volumes []string, more func()) (*p
 	r.looks.mu.Lock()
 	last := r.looks.last
 	r.looks.mu.Unlock()
-	if last == nil || !agree(last.status, part.status) {
+	if last == nil || last.lastChange != part.lastChange || !agree(last.status, part.status) {
 		return r.look(ctx, more)
 	}
 	p := *last
@@ -29,6 +29,7 @@ func (r *Runtime) lookAt(ctx context.Context, volumes []string, more func()) (*p
 	p.status.Nodes = slices.Clone(last.status.Nodes) // the caller changes them
 	p.status.Volumes, p.status.Groups = part.status.Volumes, part.status.Groups
 	p.status.Stats = part.status.Stats
+	p.status.Applied = part.status.Applied
 	for i := range p.status.Volumes {
 		if v := &p.status.Volumes[i]; v.Space != nil {
 			v.Space.DaysLeft = last.status.Volume(v.ID).Space.DaysLeft
@@ -45,7 +46,7 @@ func agree(whole, part *report.Status) bool {
 		before := whole.Volume(v.ID)
 		return before == nil || before.Health != v.Health || before.Condition != v.Condition
 	}
-	return whole.Applied == part.Applied && whole.Leader == part.Leader && whole.LeaseValid == part.LeaseValid &&
+	return whole.Leader == part.Leader && whole.LeaseValid == part.LeaseValid &&
 		slices.EqualFunc(whole.Nodes, part.Nodes, sameNode) && slices.EqualFunc(whole.Disks, part.Disks, sameDisk) &&
 		!slices.ContainsFunc(part.Volumes, changed)
 }
