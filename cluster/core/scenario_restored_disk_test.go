@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/aoe"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
@@ -94,7 +95,7 @@ func TestARestoredDiskWaitsForItsMirror(t *testing.T) {
 		if siteOff {
 			m.must(3, &membership.Handoff{Vol: m.vol, Epoch: m.data().Epoch})
 		}
-		m.expectStopped("disk 2 (n2) went back to an older state than that of 2001-09-09", "bring back disk 1 (n1)")
+		m.expectStopped("(n2) went back to an older state than that of about 2001-09-09", "bring back disk 1 (n1)")
 		m.box(1).start(true)
 		m.expectOnEachDisk(2, 2, 2, 2)
 	}
@@ -134,7 +135,7 @@ func TestAnOperatorKeepsEitherSideOfAFork(t *testing.T) {
 		m.stopNodes(1, 2)
 		m.box(2).start(true)
 		m.pass(5 * second)
-		m.expectStopped("disk 1 (n1) has later writes", "--dry-run")
+		m.expectStopped("disk 1 (n1) has newer writes", "--dry-run")
 		m.box(1).start(true)
 		m.pass(3 * second)
 		m.keep(restored)
@@ -169,5 +170,35 @@ func TestFloorsCostOneEntryPerPeriodAndNoneWhenIdle(t *testing.T) {
 	l.pass(20 * second)
 	if idle := node.State().Applied - busy; idle > 0 {
 		t.Errorf("%d entries while idle", idle)
+	}
+}
+
+func TestFloorsOfTheLargestClusters(t *testing.T) {
+	volumes := 300
+	if *capacityLong {
+		volumes = 4096
+	}
+	l := newLab(t, 3)
+	l.unchecked, l.batching = true, true
+	l.found()
+	first := l.create(0, 2, 1)
+	l.moveTo(first, 0, 1)
+	l.multiply(first, volumes)
+	s, host := l.box(1).node.State(), l.station(1)
+	before := s.Applied
+	for _, v := range s.Volumes {
+		mac := l.box(1).node.vols.of(v.ID()).MACs()[0][0]
+		shelf := new(s.Addresses()).Numbers()[v.Slot.ShelfIndex()]
+		header := aoe.Header{Dst: mac, Src: host.mac, Shelf: shelf, Slot: v.Slot.Minor()}
+		write := aoe.ATA{AFlags: aoe.AFlagExtended | aoe.AFlagWrite, Sectors: 8, Command: aoe.ATAWriteExt}
+		l.transmit(nil, append(aoe.AppendATARequest(nil, header, write), make([]byte, raid.BlockBytes)...))
+	}
+	l.pass(10 * second)
+	if i := slices.IndexFunc(s.Volumes, func(v *membership.Volume) bool { return s.Floor(v.ID()).Seq == 0 }); i >= 0 {
+		t.Errorf("volume %d has no floor ten seconds after a write", i)
+	}
+	// The two steps after a write may fall into two periods.
+	if entries := int(s.Applied - before); entries > 2*(volumes/membership.FloorsPerCommand+1) {
+		t.Errorf("%d entries for %d volumes", entries, volumes)
 	}
 }

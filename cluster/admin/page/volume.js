@@ -364,8 +364,9 @@ function hosts(s, v) {
 /** @param {Status} s @param {Volume} v */
 function disks(s, v) {
   const rows = s.disks.filter((d) => v.in_sync.includes(d.id) || v.stale.includes(d.id));
+  const old = [...v.stale, ...(v.behind ?? [])];
   /** @type {Column<Disk>} */
-  const data = { title: "Data", cell: (d) => (v.stale.includes(d.id) ? badge("degraded", "out of sync") : "in sync") };
+  const data = { title: "Data", cell: (d) => (old.includes(d.id) ? badge("degraded", "out of sync") : "in sync") };
   return card(
     "disks",
     "Disks",

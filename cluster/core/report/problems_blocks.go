@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 
+	"clade/cluster/refusal"
 	"clade/raid"
 )
 
@@ -59,5 +60,19 @@ func (w *View) behind(vol raid.VolumeID) (out raid.DiskSet) {
 			out = out.Union(r.Behind)
 		}
 	}
-	return out
+	if len(out) == 0 {
+		return nil
+	}
+	return out.And(w.Working()) // a disk that was removed since counts as lost
+}
+
+// differentTimes reports a volume whose disks do not fit together, below the feature level at which
+// it could be rewound. Machines were restored from copies that were taken one after the other.
+func (s *Status) differentTimes(key string, v *VolumeStatus) {
+	s.add(key, "restore all machines once more, from copies that were taken at the same moment. "+
+		"If there are none: "+refusal.Command("volume", "delete", v.Address)+
+		", create it again, and restore its data from a backup",
+		"volume %s (%s) is not served: %s older than its other disks, "+
+			"as after restoring copies of machines that were taken one after the other",
+		v.Address, v.Name, areText(v.Behind)).urgent()
 }

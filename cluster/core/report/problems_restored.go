@@ -35,9 +35,6 @@ func (w *View) wentBack(d *raid.Volume, behind raid.DiskSet, r *wire.VolumeRepor
 	if r != nil {
 		fork = cmp.Or(fork, r.Fork)
 	}
-	if len(behind) > 0 {
-		behind = behind.And(w.Working()) // a disk that was removed since counts as lost
-	}
 	if fork.Disk == 0 && len(behind) == 0 {
 		return nil
 	}
@@ -76,17 +73,49 @@ func (s *Status) WentBackText(b *WentBack) string {
 	case b.AtMs != 0 && b.Forked():
 		state = "the data of about " + blockmap.TimeText(b.AtMs)
 	case b.AtMs != 0:
-		state = "an older state than that of " + blockmap.TimeText(b.AtMs)
+		state = "an older state than that of about " + blockmap.TimeText(b.AtMs)
 	}
 	text := fmt.Sprintf("%s went back to %s, probably after a restore", s.Located(b.Disks), state)
 	if b.Forked() {
-		text += fmt.Sprintf(". The volume continued from there, but %s has later writes of the original history",
+		text += fmt.Sprintf("; that data was served, but %s has newer writes of the original history",
 			s.Located(raid.DiskSet{b.Fork.Disk}))
 	}
 	return text
 }
 
-func (s *Status) wentBackProblem(v *VolumeStatus) {
+// mayChooseData reports whether an operator has other choices than to restore the machines again.
+func (s *Status) mayChooseData(b *WentBack) bool {
+	return b != nil && (b.Forked() || len(b.Awaited) > 0 || membership.CapCommitFloors.At(s.FeatureLevel))
+}
+
+// wentBackProblems groups the volumes whose disks are in the same situation, under the time that is
+// closest to that of the images.
+func (s *Status) wentBackProblems(volumes []*VolumeStatus) {
+	situation := func(b *WentBack) string { return fmt.Sprint(b.Disks, b.Awaited, b.Fork.Disk) }
+	closest := map[string]*WentBack{}
+	for _, v := range volumes {
+		if key := situation(v.WentBack); v.WentBack.datesBetterThan(closest[key]) {
+			closest[key] = v.WentBack
+		}
+	}
+	for _, v := range volumes {
+		kind := "volumes are not served (" + s.WentBackText(closest[situation(v.WentBack)]) + ")"
+		s.wentBackProblem(v).among(kind, v.Address)
+	}
+}
+
+// datesBetterThan compares volumes in the same situation. After a fork, AtMs precedes the image.
+func (b *WentBack) datesBetterThan(other *WentBack) bool {
+	switch {
+	case other == nil || other.AtMs == 0:
+		return true
+	case b.Forked():
+		return b.AtMs > other.AtMs
+	}
+	return b.AtMs != 0 && b.AtMs < other.AtMs
+}
+
+func (s *Status) wentBackProblem(v *VolumeStatus) *Problem {
 	b := v.WentBack
 	force := func(flag string) string {
 		command := refusal.Command("volume", "force", v.Address, flag)
@@ -105,6 +134,6 @@ func (s *Status) wentBackProblem(v *VolumeStatus) {
 	case len(b.Awaited) > 0:
 		do = fmt.Sprintf("bring back %s: the volume waits for the current data", s.Located(b.Awaited))
 	}
-	s.add(volumeKey(v.ID), do, "volume %s is not served: %s", v.Title(), s.WentBackText(b)).OrIf(fallback).urgent().
-		among("volumes are not served, because "+s.Located(b.Disks)+" went back to older data", v.Address)
+	return s.add(volumeKey(v.ID), do, "volume %s is not served: %s", v.Title(), s.WentBackText(b)).
+		OrIf(fallback).urgent()
 }

@@ -14,22 +14,28 @@ import (
 // volumeProblems reports the volumes that are not served, or that could not lose as many disks as
 // their layout allows.
 func (w *View) volumeProblems(out *Status) {
+	var wentBack []*VolumeStatus
 	for i := range out.Volumes {
 		if w.State.Volumes[i].Resting() {
 			continue // restProblems reports it
 		}
-		out.volumeProblem(&out.Volumes[i])
+		if v := &out.Volumes[i]; out.mayChooseData(v.WentBack) {
+			wentBack = append(wentBack, v)
+		} else {
+			out.volumeProblem(v)
+		}
 		out.scrubProblem(&out.Volumes[i])
 		out.awaitedProblem(&out.Volumes[i])
 	}
+	out.wentBackProblems(wentBack)
 }
 
 func (s *Status) volumeProblem(v *VolumeStatus) {
-	if v.WentBack != nil {
-		s.wentBackProblem(v)
+	key := volumeKey(v.ID)
+	if len(v.Behind) > 0 {
+		s.differentTimes(key, v)
 		return
 	}
-	key := volumeKey(v.ID)
 	switch v.Health {
 	case "lost":
 		do := refusal.Command("volume", "delete", v.Address) +

@@ -210,7 +210,7 @@ func snapshotsCell(v *report.VolumeStatus) string {
 }
 
 func inSyncCell(v *report.VolumeStatus) string {
-	return fmt.Sprintf("%d/%d", len(v.InSync), len(v.InSync)+len(v.Stale))
+	return fmt.Sprintf("%d/%d", len(v.InSync.Minus(v.Behind)), len(v.InSync)+len(v.Stale))
 }
 
 func yesNo(b bool) string {
