@@ -102,6 +102,8 @@ func (k *diskKeeper) step() {
 			if x := k.p.driver(d); x != nil {
 				k.p.letGo(x, o.Why)
 			}
+		case diskpolicy.Halt:
+			k.p.input(func(now int64) { k.p.node.MeetHistory(now, o.Evidence) })
 		case diskpolicy.Tell:
 			k.p.ask(proposal("disk_state", o.Report), func(wire.AdminReply) {})
 		case diskpolicy.Close: // there is nothing to close
@@ -115,6 +117,10 @@ func (k *diskKeeper) probe(x *diskpolicy.Disk, d *hostDisk) {
 	if errors.Is(err, errCrashed) {
 		k.p.h.crashNow()
 		return
+	}
+	if k.p.w.shape.backsUp() {
+		backups, _ := store.ReadCopies(d.dev) // opening the disk reports errors
+		x.LastUse = diskpolicy.LastUseOf(backups)
 	}
 	k.policy.Read(k.now(), k.p.node.State(), x, id, k.trouble(d, err))
 	k.step()

@@ -93,6 +93,7 @@ func (c *invariants) afterStep(p *process, event bool) {
 		g.afterStep(p, due)
 	}
 	if due || event {
+		c.noSecondHistory(p)
 		c.owner(p)
 	}
 	if due {

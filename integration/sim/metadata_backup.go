@@ -147,7 +147,7 @@ func (h *host) catchUp() bool {
 	if newest == nil {
 		return true
 	}
-	if newest.State.ID() != h.cluster {
+	if newest.State.ID() != h.cluster || h.replacedIn(newest.State) {
 		h.w.count.hit("former node refused")
 		return false
 	}

@@ -90,6 +90,10 @@ func (n *peerNet) dial(a, b int) {
 	if pa == nil || pb == nil || pa.h.cluster != pb.h.cluster || n.links[a][b].cut || n.links[b][a].cut {
 		return
 	}
+	if pa.refuses(pb) || pb.refuses(pa) {
+		n.reset(a, b)
+		return
+	}
 	old := n.conns[a][b]
 	if old != nil && old.alive(pa, pb) {
 		return

@@ -430,6 +430,9 @@ func (p *process) sendPeer(m core.PeerOut) {
 	}
 	reads := wire.ReadsAll
 	reads.Sums = m.To%2 == 1 // the others are of an older version: clusters are upgraded node by node
+	if hb := m.Msg.Heartbeat; hb != nil {
+		p.w.checks.noDiskWentBack(p, hb.Volumes)
+	}
 	if hb := m.Msg.Heartbeat; hb != nil && !p.w.shape.paces() {
 		hb.Sync.Activity = nil // as in older releases
 	}

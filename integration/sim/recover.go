@@ -169,7 +169,13 @@ func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membersh
 		if err != nil {
 			r.w.fail("node %d: %v", h.index+1, err)
 		}
-		out = append(out, membership.Source{Where: fmt.Sprintf("log of node %d", h.index+1), Log: l, Cluster: h.cluster, Node: h.node})
+		stored, _ := h.log.Meta(membership.DivergenceKey)
+		divergence, err := membership.DecodeDivergence(stored)
+		if err != nil {
+			r.w.fail("node %d: %v", h.index+1, err)
+		}
+		out = append(out, membership.Source{Where: fmt.Sprintf("log of node %d", h.index+1), Log: l,
+			Cluster: h.cluster, Node: h.node, Machine: at, Divergence: divergence})
 	}
 	for _, d := range h.disks {
 		found, err := store.Look(d.dev)
@@ -179,7 +185,7 @@ func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membersh
 		x := membership.FoundDisk{UUID: found.Identity.UUID, Cluster: found.Identity.Cluster, Gen: found.Identity.AttachGen, Node: at}
 		for _, v := range found.Volumes {
 			y := membership.FoundVolume{ID: v.ID, Fence: v.Fence, Damaged: v.Damaged,
-				InSyncList: v.InSyncList, Shards: len(v.Shards)}
+				InSyncList: v.InSyncList, Shards: len(v.Shards), LastSeq: v.LastSeq}
 			for _, s := range v.Shards {
 				y.Gen = max(y.Gen, s.Gen)
 			}
@@ -188,12 +194,22 @@ func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membersh
 		f.Disks = append(f.Disks, x)
 		for _, raw := range found.Copies {
 			if c, err := membership.DecodeBackup(raw); err == nil {
-				out = append(out, membership.Source{Where: fmt.Sprintf("disk %d", d.number), Copy: c})
+				out = append(out, membership.Source{Where: fmt.Sprintf("disk %d", d.number), Copy: c,
+					Machine: at, Disk: x.UUID})
 				break
 			}
 		}
 	}
 	return out
+}
+
+// survey returns what clade recover finds on some machines.
+func (r *recovery) survey(there []*host) (f *membership.Recovery, sources []membership.Source) {
+	f = &membership.Recovery{Cluster: membership.UUID{'f', byte(r.founded + 1)}}
+	for i, h := range there {
+		sources = append(sources, r.find(h, i, f)...)
+	}
+	return f, sources
 }
 
 func (r *recovery) key(h *host) membership.UUID {
@@ -206,11 +222,7 @@ func (r *recovery) recover(there []*host) bool {
 	if len(there) == 0 {
 		return false
 	}
-	f := &membership.Recovery{Cluster: membership.UUID{'f', byte(r.founded + 1)}}
-	var sources []membership.Source
-	for i, h := range there {
-		sources = append(sources, r.find(h, i, f)...)
-	}
+	f, sources := r.survey(there)
 	chosen, err := membership.Choose(sources)
 	if drill := (*membership.DrillError)(nil); errors.As(err, &drill) && r.recoveredBefore() {
 		sources = slices.DeleteFunc(sources, func(x membership.Source) bool {
@@ -268,7 +280,7 @@ func (r *recovery) recover(there []*host) bool {
 func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State, snap *raftpb.Snapshot) bool {
 	w := r.w
 	cut := -1
-	if r.rnd.chance(0.3) {
+	if r.rnd.chance(0.3) && !w.forked { // the second attempt would not choose a history
 		cut = r.rnd.IntN(2 * len(there))
 	}
 	step := 0

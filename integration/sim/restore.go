@@ -19,6 +19,8 @@ import (
 const (
 	// recordedNs is the age from which the manual promises that Raft knows of a write.
 	recordedNs = 15 * second
+	// datedNs is the age from which the manual promises that other disks reveal an image.
+	datedNs = second
 	// meetNs is how long running nodes may take to notice that they have different histories.
 	meetNs = 3 * second
 )
@@ -111,7 +113,10 @@ type restorer struct {
 	rnd      random
 	ledgers  []*ledger
 	images   []*machineImage
-	failedNs int64 // when the outage began
+	failedNs int64              // when the outage began
+	original membership.History // at that time
+
+	unattended bool // the restore must need no decision about data
 }
 
 func (w *world) playRestore(plan restorePlan) {
@@ -124,8 +129,9 @@ func (w *world) playRestore(plan restorePlan) {
 	}
 	r.takeImages()
 	r.moveOn()
-	harmless := r.harmless()
 	r.beginOutage()
+	r.surveyOriginal()
+	harmless := r.harmless()
 	for _, image := range r.images {
 		image.restore()
 	}
@@ -136,8 +142,8 @@ func (w *world) playRestore(plan restorePlan) {
 		r.fork()
 	}
 	oneMoment := len(r.restored) == len(w.hosts) && !r.staggered && !r.partial
-	if !r.repair(!harmless && !oneMoment) {
-		w.count.hit("stopped after a restore")
+	r.unattended = harmless || oneMoment
+	if !r.repair() {
 		return
 	}
 	for _, l := range r.ledgers {
@@ -150,9 +156,12 @@ func (w *world) playRestore(plan restorePlan) {
 }
 
 func (r *restorer) takeImages() {
+	r.w.sleep(r.rnd.between(1, 1000) * ms)
 	for i, h := range r.restored {
-		if i == 0 || r.staggered {
-			r.w.sleep(r.rnd.between(1, 1000) * ms)
+		if i > 0 && r.staggered && r.rnd.chance(0.6) {
+			r.w.inject.calm = true
+			r.outdateImages()
+			r.w.inject.calm = false
 		}
 		image := h.takeImage()
 		switch {
@@ -173,6 +182,9 @@ func (r *restorer) moveOn() {
 	w.sleep(r.rnd.between(100, 2000) * ms)
 	w.inject.stop()
 	w.heal()
+	if r.outage != siteOff || len(r.restored) > 1 {
+		r.outdateImages()
+	}
 	if !r.healed {
 		return
 	}
@@ -189,22 +201,41 @@ func (r *restorer) moveOn() {
 	}
 }
 
+// outdateImages continues the load for as long as the manual requires to tell an image from the
+// present disks.
+func (r *restorer) outdateImages() {
+	for range 3 {
+		for _, l := range r.ledgers {
+			l.awaitWrite()
+		}
+		r.w.sleep(datedNs / 2)
+	}
+}
+
+// surveyOriginal notes what the cluster has just before the restore.
+func (r *restorer) surveyOriginal() {
+	var restored raid.DiskSet
+	for _, image := range r.images {
+		for _, d := range image.disks {
+			restored = restored.With(d.of.id)
+		}
+	}
+	for i, v := range r.w.checks.latest {
+		r.ledgers[i].intact = v.Data.EveryExtentKeeps(v.Data.InSync().Minus(restored))
+	}
+}
+
 // harmless reports whether the restore must go unnoticed by hosts, and need no operator's decision.
 func (r *restorer) harmless() bool {
 	oneMachine := slices.Equal(r.restored, r.restored[0].machine())
-	if !oneMachine || !r.healed {
-		return false
-	}
-	for _, v := range r.w.newestState().Volumes {
-		others := v.Data.InSync()
-		for _, h := range r.restored {
-			others = others.Minus(r.w.newestState().DisksOf(h.id()))
-		}
-		if !v.Data.EveryExtentKeeps(others) {
-			return false
-		}
-	}
-	return r.aged || r.outage == siteOff || r.outage == keepRunning
+	tolerated := !slices.ContainsFunc(r.ledgers, func(l *ledger) bool { return !l.intact })
+	recorded := r.aged || r.outage == siteOff || r.outage == keepRunning
+	// Together with the restored node, one that lacks an entry may be a majority that forgets it.
+	lagging := r.losesLog(r.restored[0]) && slices.ContainsFunc(r.w.hosts, func(h *host) bool {
+		last, _ := h.log.LastIndex()
+		return !r.restores(h) && last < r.original.Last.Index
+	})
+	return oneMachine && r.healed && tolerated && recorded && !lagging
 }
 
 func (r *restorer) beginOutage() {
@@ -219,7 +250,7 @@ func (r *restorer) beginOutage() {
 		})
 		w.sleep(100 * ms)
 	}
-	r.failedNs = w.sched.nowNs
+	r.failedNs, r.original = w.sched.nowNs, w.newestState().History()
 	for _, h := range w.hosts {
 		switch {
 		case r.restores(h) || r.outage == powerFails || r.outage == siteOff:
@@ -234,6 +265,10 @@ func (r *restorer) beginOutage() {
 // switchSite has the operator switch all volumes off or on, unless they already are.
 func (r *restorer) switchSite(off bool) {
 	for _, l := range r.ledgers {
+		if s := r.w.newestState(); s == nil || s.Volume(l.vol) == nil || s.Volume(l.vol).Resting() == off ||
+			len(r.w.operator.tasks) > len(r.ledgers) {
+			continue
+		}
 		r.w.operator.want(&task{
 			what: fmt.Sprintf("volume %d rests: %t", l.vol, off),
 			done: func(s *membership.State) bool { return s.Volume(l.vol) == nil || s.Volume(l.vol).Resting() == off },
@@ -268,43 +303,38 @@ func (r *restorer) fork() {
 	w := r.w
 	w.history.judge()
 	w.history.rolledBack, w.forked = true, true
-	restoredNs, metNs := w.sched.nowNs, forever
 	for _, l := range r.ledgers {
-		evident := r.evidence(l.vol)
-		l.required = func(e *ledgerEntry) bool {
-			if r.predatesImages(e) {
-				return true
-			}
-			return w.sched.nowNs >= metNs && (e.sentNs > restoredNs || (e.ackedNs <= restoredNs && evident(e)))
-		}
+		l.fork = r.evidence(l.vol)
+		w.note("volume %d: %+v", l.vol, *l.fork)
 	}
 	r.startMachines()
-	metNs = w.sched.nowNs + meetNs
+	for _, l := range r.ledgers {
+		l.fork.metNs = w.sched.nowNs + meetNs
+	}
 	w.sleep(meetNs)
 }
 
-func (r *restorer) predatesImages(e *ledgerEntry) bool { return e.ackedNs < r.images[0].takenNs }
-
-// evidence returns a test for the writes that some disk or Raft log still knows to be committed.
-func (r *restorer) evidence(vol raid.VolumeID) func(*ledgerEntry) bool {
-	var commit raid.Seq
-	var recordedUntilNs int64
+// evidence finds the writes that some disk or Raft log still knows to be committed.
+func (r *restorer) evidence(vol raid.VolumeID) *ledgerFork {
+	nowNs := r.w.sched.nowNs
+	f := &ledgerFork{imageNs: r.images[0].takenNs, restoredNs: nowNs, keptFromNs: nowNs, metNs: forever}
 	for _, h := range r.w.hosts {
 		for _, d := range h.disks {
-			commit = max(commit, d.durableCommit(vol))
+			f.commit = max(f.commit, d.durableCommit(vol))
 		}
-		oldLog := slices.ContainsFunc(r.images, func(x *machineImage) bool { return x.host == h && x.system != nil })
 		switch {
-		case oldLog:
+		case r.losesLog(h):
 		case r.outage == siteOff:
-			recordedUntilNs = r.failedNs
+			f.recordedNs = r.failedNs
 		case r.aged:
-			recordedUntilNs = r.failedNs - recordedNs
+			f.recordedNs = r.failedNs - recordedNs
 		}
 	}
-	r.w.note("volume %d: disks prove commit point %d, and logs the writes until %.3f s",
-		vol, commit, float64(recordedUntilNs)/1e9)
-	return func(e *ledgerEntry) bool { return e.commit <= commit || e.ackedNs <= recordedUntilNs }
+	return f
+}
+
+func (r *restorer) losesLog(h *host) bool {
+	return slices.ContainsFunc(r.images, func(x *machineImage) bool { return x.host == h && x.system != nil })
 }
 
 // reinstall gives a machine an empty system disk, and lets it replace its node.

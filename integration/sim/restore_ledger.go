@@ -21,9 +21,47 @@ type ledger struct {
 	paused   bool
 	lastNs   int64 // when the newest request began that has succeeded
 
-	// required reports whether a read that begins now must return an acknowledged write.
-	required func(*ledgerEntry) bool
+	intact bool        // the restore has left enough in-sync disks untouched
+	fork   *ledgerFork // nil: every acknowledged write must survive
 }
+
+// ledgerFork divides the writes at a restore that may have lost some.
+type ledgerFork struct {
+	imageNs    int64 // of the oldest image: both histories have the writes before it
+	restoredNs int64
+	metNs      int64 // from then on, the nodes can reach all evidence
+
+	// The evidence: some disk knows this commit point, and some Raft log the writes up to that time.
+	commit     raid.Seq
+	recordedNs int64
+
+	keptFromNs int64 // no operator has discarded the writes that were sent since
+}
+
+// required reports whether a read that begins now must return a write.
+func (l *ledger) required(e *ledgerEntry) bool {
+	switch f := l.fork; {
+	case e.ackedNs == forever:
+		return false
+	case f == nil || e.ackedNs < f.imageNs:
+		return true
+	case l.w.sched.nowNs < f.metNs:
+		return false
+	case e.ackedNs <= f.restoredNs:
+		return e.commit <= f.commit || e.ackedNs <= f.recordedNs
+	default:
+		return e.sentNs > f.keptFromNs
+	}
+}
+
+// discardOriginal notes that an operator gives up the writes between the images and the restore.
+func (l *ledger) discardOriginal() {
+	l.fork.commit, l.fork.recordedNs = 0, 0
+	l.intact = false
+}
+
+// discardRestored notes that an operator gives up the writes since the restore.
+func (l *ledger) discardRestored() { l.fork.keptFromNs = l.w.sched.nowNs }
 
 // ledgerEntry is a range of sectors, and the only write to it.
 type ledgerEntry struct {
@@ -38,14 +76,12 @@ func (e *ledgerEntry) String() string {
 		valueName(e.value), e.lba, e.sectors, float64(e.ackedNs)/1e9, e.commit)
 }
 
-func anyEntry(*ledgerEntry) bool { return true }
-
 // ledgerThinkNs is long, because these runs last about a minute.
 const ledgerThinkNs = 150 * ms
 
 func (w *world) startLedger(v volumeShape) *ledger {
 	l := &ledger{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("ledger", v.slot)),
-		vol: w.newestState().Slot(v.slot).ID(), required: anyEntry}
+		vol: w.newestState().Slot(v.slot).ID()}
 	for lba, end := uint64(0), uint64(v.sizeMiB)<<20/sectorBytes; lba < end; {
 		sectors := pick[uint64](l.rnd, 1, 1, 2, 4, 8)
 		if l.rnd.chance(0.005) {
@@ -73,7 +109,7 @@ func (l *ledger) work(s *session) {
 		l.write(s)
 	default:
 		e := pick(l.rnd, l.entries...)
-		required := e.ackedNs < forever && l.required(e)
+		required := l.required(e)
 		op := s.readOf(e.lba, e.sectors)
 		l.submit(s, op, func() {
 			if !l.holds(op.Data, e) && required && l.required(e) {
@@ -140,7 +176,7 @@ func (l *ledger) audit() {
 	l.submit(s, op, func() {})
 	l.w.idle()
 	for _, e := range slices.Concat(l.entries, l.unused) {
-		if !l.holds(op.Data[e.lba*sectorBytes:], e) && e.ackedNs < forever && l.required(e) {
+		if !l.holds(op.Data[e.lba*sectorBytes:], e) && l.required(e) {
 			l.w.fail("volume %d has lost %s", l.vol, e)
 		}
 	}

@@ -2,10 +2,12 @@ package sim
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/membership"
 )
 
@@ -33,9 +35,7 @@ func (r *restorer) unhealthy() string {
 func (r *restorer) becomesHealthy(withinNs int64) bool {
 	w, fromNs := r.w, r.w.sched.nowNs
 	for ; w.sched.nowNs < fromNs+withinNs; w.sleep(100 * ms) {
-		if s := w.newestState(); s != nil && w.operator.busy() == "" {
-			r.switchSite(false)
-		}
+		r.switchSite(false)
 		if r.unhealthy() == "" && !slices.ContainsFunc(r.ledgers, func(l *ledger) bool { return l.lastNs < fromNs }) {
 			return true
 		}
@@ -44,27 +44,179 @@ func (r *restorer) becomesHealthy(withinNs int64) bool {
 }
 
 func (r *restorer) awaitHealth() {
-	if r.becomesHealthy(60 * second) {
-		return
+	if !r.becomesHealthy(60 * second) {
+		r.fail("liveness: " + cmp.Or(r.unhealthy(), "hosts get no answers"))
 	}
+}
+
+func (r *restorer) fail(why string) {
 	for _, h := range r.w.hosts {
 		if p := h.proc; p != nil {
 			p.note("status: %+v", report.Judge(p.node.View(p.now())).Problems)
 		}
 	}
-	r.w.fail("liveness: %s", cmp.Or(r.unhealthy(), "hosts get no answers"))
+	r.w.fail("%s", why)
 }
 
-// repair returns the cluster to health. If mayStop is false, that must need no decision about data.
-func (r *restorer) repair(mayStop bool) bool {
-	if mayStop {
-		return r.becomesHealthy(10 * second)
-	}
-	for _, h := range r.restored {
-		if s := r.w.newestState(); s.Former(h.id()) {
-			r.reinstall(h)
+// repair follows the advice of status until the cluster is healthy. It returns false if the restore
+// has left no complete copy of some volume.
+func (r *restorer) repair() bool {
+	w := r.w
+	for range 12 {
+		if r.becomesHealthy(4 * second) {
+			return true
+		}
+		leader := w.findProcess(func(p *process) bool { return p.node.Group().IsLeader() })
+		halted := w.findProcess(func(p *process) bool { return p.node.Divergence() != nil })
+		obsolete := slices.IndexFunc(w.hosts, func(h *host) bool { return h.proc == nil })
+		possible := true
+		switch {
+		case halted != nil || leader == nil:
+			possible = r.recoverCluster()
+		case obsolete >= 0:
+			r.reinstall(w.hosts[obsolete])
+		default:
+			possible = r.forceVolumes(leader)
+		}
+		if !possible {
+			return false
 		}
 	}
 	r.awaitHealth()
 	return true
+}
+
+func (w *world) findProcess(matches func(*process) bool) *process {
+	for _, h := range w.hosts {
+		if h.proc != nil && matches(h.proc) {
+			return h.proc
+		}
+	}
+	return nil
+}
+
+// decide is called before a command with which an operator accepts a loss.
+func (r *restorer) decide(what string) {
+	r.w.note("operator: %s", what)
+	r.w.count.hit(what)
+	if r.unattended {
+		r.fail("this restore must need no operator: " + what)
+	}
+}
+
+// giveUp accepts that a volume has to come from a backup, unless one moment of it is left.
+func (r *restorer) giveUp(l *ledger, why string) bool {
+	r.decide("volume needs its backup")
+	if l.intact {
+		r.fail(fmt.Sprintf("enough disks of volume %d were not restored, but %s", l.vol, why))
+	}
+	return false
+}
+
+func (r *restorer) ask(p *process, request wire.AdminRequest) (reply *wire.AdminReply) {
+	p.ask(request, func(x wire.AdminReply) { reply = &x })
+	r.w.await("an answer", operatorAgainNs, func() bool { return reply != nil })
+	return reply
+}
+
+// forceVolumes runs clade volume force for the volumes whose disks went back in time. They may lose
+// only what the preview says.
+func (r *restorer) forceVolumes(p *process) (possible bool) {
+	for i, v := range report.Judge(p.node.View(p.now())).Volumes {
+		l, back := r.ledgers[i], v.WentBack
+		if back == nil {
+			continue
+		}
+		preview := r.ask(p, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: v.ID}).Rewind
+		if preview == nil {
+			continue
+		}
+		r.w.note("volume %d: %+v, preview %+v", v.ID, *back, *preview)
+		c := &membership.KeepSide{Vol: v.ID, LastActive: back.LastActive, Fork: back.Fork, Rewind: preview.Disks}
+		switch {
+		case len(c.Rewind) == 0 && (l.intact || !back.Forked()):
+			return r.giveUp(l, preview.Why)
+		case !back.Forked() && l.intact:
+			return r.giveUp(l, "it is not served")
+		case !back.Forked():
+			r.decide("old data accepted")
+			l.discardOriginal()
+		case len(c.Rewind) == 0 || r.rnd.chance(0.4):
+			r.decide("restored side kept")
+			c.Rewind = nil
+			l.discardOriginal()
+		default:
+			r.decide("original side kept")
+			if preview.Sides.Restored > 0 {
+				l.discardRestored()
+			}
+		}
+		if reply := r.ask(p, proposal(c.CommandType(), c)); reply.Err != "" {
+			r.fail("the previewed command fails: " + reply.Err)
+		}
+	}
+	return true
+}
+
+// recoverCluster runs clade recover with all machines, and keeps the history of a random one. The
+// volumes may lose only what the preview says.
+func (r *restorer) recoverCluster() (possible bool) {
+	w := r.w
+	r.decide("cluster recovered")
+	for _, h := range w.hosts {
+		h.halt(true)
+	}
+	w.recovery = cmp.Or(w.recovery, &recovery{w: w, rnd: r.rnd})
+	for _, first := range r.rnd.Perm(len(w.hosts)) {
+		machines := slices.Concat(w.hosts[first:], w.hosts[:first])
+		f, sources := w.recovery.survey(machines)
+		chosen, err := r.chooseHistory(sources, f)
+		if errors.Is(err, membership.ErrNoSide) {
+			continue
+		} else if err != nil {
+			w.fail("choice of a state: %v", err)
+		}
+		for i, x := range chosen.Copy.State.Fates(f) {
+			w.note("volume %d: loss %q without disks %v", x.ID, x.Loss, x.Missing)
+			lostWithSide := chosen.Outcomes != nil && chosen.Outcomes[i].Loss == membership.LossData
+			if x.Loss == membership.LossData || lostWithSide {
+				return r.giveUp(r.ledgers[i], "the recovery loses it")
+			}
+		}
+		s, snap, err := chosen.Recover(f)
+		if err != nil {
+			w.fail("recovery: %v", err)
+		}
+		w.recovery.founded++
+		w.recovery.settle(machines, f.Cluster, s, snap)
+		w.heal()
+		return true
+	}
+	w.fail("no machine's history can be kept")
+	return false
+}
+
+func (r *restorer) chooseHistory(sources []membership.Source, f *membership.Recovery) (*membership.Chosen, error) {
+	d := membership.FindDivergence(sources, f)
+	if d == nil {
+		return membership.Choose(sources)
+	}
+	chosen, err := membership.KeepHistory(sources, f, d)
+	if err != nil {
+		return nil, err
+	}
+	keepsRestored := chosen.Copy.State.History().Diverges(r.original)
+	r.decide(fmt.Sprintf("history kept, restored: %t", keepsRestored))
+	r.w.note("%s; kept: %s", report.DivergenceText(d), chosen.Where)
+	for i, x := range chosen.Outcomes {
+		r.w.note("volume %d: loss %q, erased disks %v", x.Volume.ID(), x.Loss, x.Erased)
+		switch {
+		case x.Loss != membership.LossOtherWrites && x.Loss != membership.LossOwnWrites:
+		case keepsRestored == (x.Loss == membership.LossOtherWrites):
+			r.ledgers[i].discardOriginal()
+		default:
+			r.ledgers[i].discardRestored()
+		}
+	}
+	return chosen, nil
 }
