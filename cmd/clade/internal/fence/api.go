@@ -17,6 +17,7 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/volref"
+	"clade/cluster/host/machine"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/ctl"
 	"clade/membership"
@@ -273,9 +274,12 @@ func (a *apiBackend) attach(ctx context.Context, node *client.Client, s *report.
 	return nil
 }
 
+// isLocal goes by a MAC address only if no name identifies this machine, because a hypervisor can
+// have the addresses of its guests.
 func (a *apiBackend) isLocal(s *report.LocalStatus, h *report.HostStatus) bool {
 	self, _ := a.ownHost(s) // exclude reports an ambiguous name
-	return self == h || hasInterface(h.MACs) || hasNQN(h)
+	unnamed := self == nil && a.self == machine.HostName()
+	return self == h || hasNQN(h) || (unnamed && hasInterface(h.MACs))
 }
 
 // isClaimed is a variable for tests.
