@@ -2,7 +2,7 @@ package membership
 
 import "clade/raid"
 
-// Duties is a set of the optional services that a node's configuration turns on. The cluster records
+// Duties is a set of optional services that a node's configuration turns on. The cluster records
 // them, because the configuration is lost with the data directory. It does not record their values:
 // those name local files, and may contain secrets.
 type Duties uint8

@@ -40,7 +40,7 @@ func TestAPoolThatCannotGrowHasNoHeadroom(t *testing.T) {
 			}
 		}
 		if left := v.PoolHeadroomMiB(s, s.Working()); left > 0 || allocated > promised {
-			t.Errorf("seed %d has %d MiB of headroom at first, allocates %d, and keeps %d", seed, promised, allocated, left)
+			t.Errorf("seed %d: %d MiB of headroom, %d allocated, %d left", seed, promised, allocated, left)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func (r *resolver) run(host string, l *lookup) {
 	for i := range l.found {
 		l.found[i] = l.found[i].Unmap()
 	}
-	// Not even "no such host" erases an answer: with a search domain, an outage is reported as that.
+	// Not even "no such host" erases an answer: with a search domain, an outage looks like that.
 	if l.err == nil {
 		r.remember(host, l.found)
 	}

@@ -37,16 +37,22 @@ func (x *Existing) ArchiveIfReplaced(ctx context.Context, members []string, opt 
 			continue
 		}
 		x.replaced = true
-		if _, err = Join(ctx, opt); err == nil {
+		rehearsal, err := Join(ctx, opt)
+		if err == nil && rehearsal.Replaced != nil {
+			err = rehearsal.Replaced.early
+		}
+		if err == nil {
 			return x.archive()
 		}
 		refused = cmp.Or(refused, err)
 	}
-	if refused == nil && x.replaced {
-		const what = "this node was replaced, and needs a member of its cluster to join again"
-		return "", temporaryError{error: errors.Join(errors.New(what), unanswered)}
+	if !x.replaced {
+		return "", nil
 	}
-	return "", refused
+	if refused == nil {
+		refused = temporaryError{error: cmp.Or(unanswered, errors.New("no member confirms that yet"))}
+	}
+	return "", fmt.Errorf("this node was replaced; leave its directory in place, it rejoins automatically: %w", refused)
 }
 
 // askIfReplaced asks whether a later node of the same cluster has this node's name.

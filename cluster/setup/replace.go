@@ -22,6 +22,7 @@ type Replaced struct {
 
 	absent []string // paths that do not exist; the node keeps trying them
 	claim  membership.NodeClaim
+	early  error // of a dry run: the node has not been silent for long enough
 }
 
 // inherit sorts the disks of a machine that replaces a node, and returns those to format.

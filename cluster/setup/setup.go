@@ -573,6 +573,7 @@ func (d *door) rehearse(ctx context.Context, request mesh.Hello, out *Prepared) 
 	if request.Replace == nil {
 		out.Warnings = append(out.Warnings, "the cluster checks the node's name and address only when it joins")
 	} else if _, err = d.ask(ctx, request); Soon(err) {
+		out.Replaced.early = err
 		out.Warnings = append(out.Warnings, "the command first waits until the node has been silent for a minute")
 		return nil
 	}

@@ -21,7 +21,7 @@ func newBootingSite(t *testing.T, machines int) bootingSite {
 	for range machines {
 		s.peers = append(s.peers, freeAddress(t))
 	}
-	for _, name := range []string{"own", "scratch"} {
+	for _, name := range []string{"own", "scratch", "new"} {
 		s.check(os.WriteFile(s.work+"/"+name, nil, 0o600))
 		s.check(os.Truncate(s.work+"/"+name, 128<<20))
 	}
@@ -50,6 +50,13 @@ func (s bootingSite) expectBlank(name string) {
 	}
 }
 
+func (s bootingSite) file(name string) func() string {
+	return func() string {
+		text, _ := os.ReadFile(s.work + "/" + name)
+		return string(text)
+	}
+}
+
 const listSdb = "--disk $WORK/sdb "
 
 func TestRenamedDevicesAreFoundAndNotFormatted(t *testing.T) {
@@ -60,6 +67,7 @@ func TestRenamedDevicesAreFoundAndNotFormatted(t *testing.T) {
 	node.stop(t)
 	s.expectBlank("own")
 	node = s.boot("n1", listSdb)
+	s.until("sdb", s.file("n1/disks-listed.json"))
 	s.await("n1", "volume create db --size 8MiB --layout 1+0", "1+0")
 	node.stop(t)
 
@@ -75,9 +83,14 @@ func TestRenamedDevicesAreFoundAndNotFormatted(t *testing.T) {
 	s.await("n1", "disk list", "sdb")
 	s.expect("n1", "status --wait", "HEALTHY")
 	node.stop(t)
+
+	s.nameDevices("scratch", "nothing") // the node's drive is absent, and the next one moves up
+	node = s.boot("n1", listSdb)
+	s.until("fewer drives than before", node.out.String)
+	node.stop(t)
 	s.expectBlank("scratch")
 
-	s.nameDevices("scratch", "nothing") // the drive was exchanged
+	s.nameDevices("new", "scratch")
 	s.until("a listed disk was added", s.boot("n1", listSdb).out.String)
 }
 
@@ -109,7 +122,7 @@ func TestANodeRejoinsWhenItsDirectoryReturns(t *testing.T) {
 	s.boot("n3", disks+"--replace-id 4") // only to skip the minute of silence
 	s.await("n3", "status --nodes 3", "HEALTHY")
 	s.expectBlank("scratch")
-	if status := s.expect("n1", "status --json"); strings.Contains(status, "admin.metrics") {
+	if !strings.Contains(s.file("n3/config.toml")(), "\nmetrics = ") {
 		t.Error("config.toml was not kept")
 	}
 	if logs, _ := filepath.Glob(s.work + "/n3/replaced-3-*/raft.db"); len(logs) != 1 {

@@ -41,6 +41,11 @@ type Heartbeat struct {
 
 	Shelves ShelvesReport `json:",omitzero"`
 
+	ProcessReport
+}
+
+// ProcessReport is what a node's process knows about its own setup and faults.
+type ProcessReport struct {
 	Violations []string `json:",omitempty"` // the first invariants that the process found violated
 
 	Duties  membership.Duties `json:",omitempty"`

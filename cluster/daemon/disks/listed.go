@@ -30,7 +30,8 @@ const lateDiskWait = 10 * time.Second
 type listing struct {
 	Disks map[string]membership.UUID `json:"disks"` // the disk that each path stands for
 	// Unlisted are the serial numbers of the other drives, when all listed disks were last present.
-	Unlisted []string `json:"unlisted"`
+	Unlisted []string       `json:"unlisted"`
+	Alike    map[string]int `json:"alike"` // drives.System.CountAlike of each path, at that time
 
 	paths []string
 	own   []ownDisk
@@ -153,6 +154,9 @@ func (l *listing) check(path, serial string) error {
 		return refusal.New("connect or mount the disk", "%v", err)
 	case meant != nil && slices.Contains(l.Unlisted, serial):
 		doubt = fmt.Sprintf("it is not a replacement for disk %d, but a drive that had another name before", meant.ID)
+	case meant != nil && !stable && drives.This.CountAlike(path) < l.Alike[path]:
+		doubt = fmt.Sprintf("the machine has fewer drives than before, so another may have the name of disk %d",
+			meant.ID)
 	default:
 		return nil
 	}
@@ -175,6 +179,10 @@ func (l *listing) update(serials []string) {
 	}
 	l.Disks = disks
 	if complete {
+		l.Alike = map[string]int{}
+		for _, path := range l.paths {
+			l.Alike[path] = drives.This.CountAlike(path)
+		}
 		l.Unlisted = slices.DeleteFunc(serials, func(serial string) bool {
 			return slices.ContainsFunc(l.paths, func(path string) bool { return drives.This.SerialOf(path) == serial })
 		})

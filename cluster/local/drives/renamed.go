@@ -20,7 +20,7 @@ func (s System) OtherNames(path string) (paths []string) {
 	if !inDev {
 		neighbors, _ := os.ReadDir(s.path(filepath.Dir(path))) // its file system may be unmounted
 		for _, n := range neighbors {
-			if n.Type() == fs.ModeSymlink || n.Type() == fs.ModeDevice {
+			if namesDevice(n) {
 				paths = append(paths, filepath.Join(filepath.Dir(path), n.Name()))
 			}
 		}
@@ -80,3 +80,22 @@ func (s System) Serials() (serials []string) {
 	}
 	return serials
 }
+
+// CountAlike counts the devices that are named like path, as sda and sdc are like sdb. The kernel
+// assigns such names in sequence, so the count falls when a drive is absent and others move up.
+func (s System) CountAlike(path string) (count int) {
+	dir, name := filepath.Split(path)
+	neighbors, _ := os.ReadDir(s.path(dir)) // its file system may be unmounted
+	for _, n := range neighbors {
+		alike := len(n.Name()) == len(name) && strings.HasPrefix(n.Name(), name[:(len(name)+1)/2])
+		if !alike || !namesDevice(n) || s.isVolume(n.Name()) {
+			continue
+		}
+		if _, err := os.Stat(s.path(dir, n.Name())); err == nil {
+			count++
+		}
+	}
+	return count
+}
+
+func namesDevice(e fs.DirEntry) bool { return e.Type() == fs.ModeSymlink || e.Type() == fs.ModeDevice }

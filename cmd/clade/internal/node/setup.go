@@ -278,6 +278,11 @@ With --serve, a new value in --secret-file replaces the cluster's join secret.`,
 	f.add(cmd)
 	f.script.wait.AddFlags(cmd, "the cluster answers")
 	cluster.add(cmd, &f.strict)
+	f.addJoinFlags(cmd)
+	return cmd
+}
+
+func (f *nodeFlags) addJoinFlags(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&f.joins.peers, "peers", nil,
 		"cluster addresses of all machines, in the same order on each (implies --replace)")
 	cmd.Flags().BoolVar(&f.joins.noCreate, "no-create", false,
@@ -287,7 +292,6 @@ With --serve, a new value in --secret-file replaces the cluster's join secret.`,
 	cmd.Flags().BoolVar(&f.joins.replace, "replace", false, "take over from a lost node with the same name and address")
 	cmd.Flags().Uint64Var(&f.joins.replaceID, "replace-id", 0,
 		"confirm that the node with this id is gone, and that no disk is a copy (implies --replace)")
-	return cmd
 }
 
 // run prepares the data directory. With --serve it then runs the node, and if the directory is prepared already, it only does that. find
