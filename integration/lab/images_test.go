@@ -3,6 +3,7 @@ package lab
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +15,8 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/host/nvmehost"
+	"clade/integration/need"
+	"clade/integration/upgrade"
 	"clade/integration/wait"
 )
 
@@ -104,6 +107,16 @@ func (d *restoreDrill) readsNothing() {
 	}
 }
 
+// awaitAlarm waits for a problem in the status, and for the log line that torture looks for.
+func (d *restoreDrill) awaitAlarm(logged, problem string) {
+	d.t.Helper()
+	d.awaitProblem(problem)
+	wait.Until(d.t, "a node logs: "+logged, func() bool {
+		line, _ := d.l.FindInLogs(logged)
+		return line != ""
+	})
+}
+
 func (d *restoreDrill) do(f Fault, nodes ...string) {
 	d.t.Helper()
 	for _, node := range nodes {
@@ -164,7 +177,7 @@ func TestRestoredMirrorWaitsForTheCurrentDisk(t *testing.T) {
 			d := newRestoreDrill(t, c.spec, c.flags)
 			d.imageBetween("n2")
 			if c.siteOff {
-				d.run("site off --yes")
+				d.run("site off --yes --force")
 			} else {
 				time.Sleep(recordedAfter)
 			}
@@ -177,12 +190,53 @@ func TestRestoredMirrorWaitsForTheCurrentDisk(t *testing.T) {
 				must(t, on.Start())
 				defer on.Wait()
 			}
-			d.awaitProblem("restored")
+			d.awaitAlarm(AlarmOldDisk, "(n2) went back")
 			d.readsNothing()
 			d.do(FaultRestart, "n1")
 			d.endsWith('b')
 		})
 	}
+}
+
+// Until an upgrade is finished, Raft has no floors, so the image is served. The newer disk must
+// survive that. Afterwards, a machine that returns to its image from before the upgrade just rejoins.
+func TestRestoredMachineDuringAnUpgrade(t *testing.T) {
+	slowRestoreTest(t)
+	previous, err := upgrade.Program("69d3ef89")
+	if errors.Is(err, upgrade.ErrNoHistory) {
+		t.Skip(err)
+	}
+	must(t, err)
+	d := newRestoreDrill(t, Spec{Nodes: 2, Witnesses: 1, Layout: "1+1", Binary: previous}, "")
+	must(t, d.l.TakeImages("n1"))
+	for _, node := range d.l.NodeNames() {
+		healthyAgain(t, d.l)
+		must(t, d.l.Stop(node))
+		must(t, d.l.Install(node, need.Clade(t)))
+		d.do(FaultRestart, node)
+	}
+	d.l.Spec.Binary = need.Clade(t)
+	healthyAgain(t, d.l)
+	handOff(t, d.l, "n1") // so that the image begins no epoch
+	d.imageBetween("n2")
+	d.do(FaultPowerLoss, AllNodes)
+	must(t, d.l.RestoreImages(DataDisks, "n2"))
+	d.do(FaultRestart, "n2", "n3")
+	d.fill('c')
+	d.do(FaultRestart, "n1")
+	d.awaitAlarm(AlarmNewerDisk, "(n2) went back")
+	d.readsNothing()
+	for _, command := range []string{"upgrade finish --yes", "volume force db --keep original --confirm db"} {
+		must(t, patiently(within(t, time.Minute), func() error {
+			_, err := d.l.Run(t.Context(), 0, append(strings.Fields(command), d.l.via("n1")...))
+			return err
+		}))
+	}
+	d.endsWith('b')
+
+	must(t, d.l.RestoreImages(WholeMachine, "n1"))
+	d.do(FaultRestart, "n1")
+	d.endsWith('b')
 }
 
 // Nothing can prevent the first reads of old data here, but either history can be kept.
@@ -199,7 +253,7 @@ func TestRestoredMajorityStopsWhenItMeetsTheCurrentNode(t *testing.T) {
 			d.do(FaultRestart, "n2", "n3")
 			d.fill('c')
 			d.do(FaultHeal, "n1")
-			d.awaitProblem("n2, n3 went back")
+			d.awaitAlarm(AlarmHistories, "n2, n3 went back")
 			d.readsNothing()
 			d.do(FaultPowerLoss, AllNodes)
 			_, err := d.l.Recover(within(t, ample), kept, "--keep-history")
@@ -224,8 +278,10 @@ func (d *restoreDrill) reinstall(i int) {
 	must(d.t, err)
 	args := append([]string{"join", token, "--replace-id", fmt.Sprint(old.ID), "--disk", l.diskPath(name, 0)},
 		l.memberFlags(i, nil)...)
-	_, err = l.Run(within(d.t, ample), i, args)
-	must(d.t, err)
+	must(d.t, patiently(within(d.t, time.Minute), func() error { // refused until the lease term has ended
+		_, err := l.Run(d.t.Context(), i, args)
+		return err
+	}))
 	d.do(FaultRestart, name)
 	healthyAgain(d.t, l)
 }

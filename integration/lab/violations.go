@@ -41,3 +41,26 @@ func (l *Lab) CheckLogs() error {
 	}
 	return errors.Join(errs...)
 }
+
+// What nodes log when they find that machines went back in time.
+const (
+	AlarmOldDisk   = "disks lack committed writes"
+	AlarmNewerDisk = "holds acknowledged writes that the volume lacks"
+	AlarmHistories = "the cluster has two histories"
+)
+
+// FindInLogs returns the first line of any node's log that contains a text, or "".
+func (l *Lab) FindInLogs(text string) (string, error) {
+	for _, node := range l.NodeNames() {
+		log, err := os.ReadFile(l.LogPath(node))
+		if err != nil {
+			return "", fmt.Errorf("lab: %w", err)
+		}
+		for line := range bytes.Lines(log) {
+			if bytes.Contains(line, []byte(text)) {
+				return string(bytes.TrimSpace(line)), nil
+			}
+		}
+	}
+	return "", nil
+}

@@ -223,6 +223,10 @@ func (w *world) prolong() {
 // the cluster that this history has left.
 func (w *world) playCombined() {
 	has := w.shape.features.has
+	if w.script != nil {
+		w.script(w)
+		return
+	}
 	if has(featRestore) {
 		w.playRestore(w.drawRestorePlan())
 		return

@@ -182,6 +182,9 @@ func (r *restorer) recoverCluster() (possible bool) {
 			if x.Loss == membership.LossData || lostWithSide {
 				return r.giveUp(r.ledgers[i], "the recovery loses it")
 			}
+			if x.Loss == membership.LossNewer && !r.ledgers[i].intact {
+				r.ledgers[i].discardOriginal()
+			}
 		}
 		s, snap, err := chosen.Recover(f)
 		if err != nil {

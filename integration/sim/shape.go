@@ -123,6 +123,7 @@ type shape struct {
 type options struct {
 	shelves  bool // the volumes are on several shelves
 	quiet    bool // no faults at all
+	level    int  // the cluster's feature level; 0: the newest
 	nodes    int
 	safetyNs int64
 	tweak    func(*shape)

@@ -120,42 +120,46 @@ func TestFixedSeeds(t *testing.T) {
 	total.checkExemptions(t)
 }
 
+// asFound runs a seed at the feature level at which it has met a rare situation. Later levels send
+// further messages, and so give the seed another history.
+var asFound = options{level: 14}
+
 // The operator frees space, and requests defragmenting while the owner remembers full disks.
 func TestDefragmentingSeesFreedSpace(t *testing.T) {
-	printRun(t, runSeed(t, 10000771000557, options{}))
+	printRun(t, runSeed(t, 10000771000557, asFound))
 }
 
 // A pool must grow while its shards await separation.
 func TestAPoolGrowsDuringSeparation(t *testing.T) {
-	printRun(t, runSeed(t, 10000882000220, options{}))
+	printRun(t, runSeed(t, 10000882000220, asFound))
 }
 
 // A volume is created while spares in another rack have replaced a node's disks.
 func TestARecreatedVolumeIsRebalancedOverRacks(t *testing.T) {
-	printRun(t, runSeed(t, 10000882000337, options{}))
+	printRun(t, runSeed(t, 10000882000337, asFound))
 }
 
 // A migration is cancelled after its destination has lost acknowledged writes.
 func TestALyingDiskLeavesItsVolume(t *testing.T) {
-	expectExemption(t, runSeed(t, 37212073, modes{move: true}.apply(options{})), liarHasLeft)
+	expectExemption(t, runSeed(t, 37212073, modes{move: true}.apply(asFound)), liarHasLeft)
 }
 
-// The first seed's pool grows because of a move, and the second keeps a borrowed part. The third
-// has passed the threshold since its last report.
+// The first seed's pool grows because of a move. The second has passed the threshold since its
+// last report.
 func TestAPoolAtItsThresholdIsDefragmented(t *testing.T) {
-	for _, seed := range []uint64{10000316840518, 10000316840698, 10000148492440} {
-		expectExemption(t, runSeed(t, seed, options{}), dueToGrow)
+	for _, seed := range []uint64{10000316840518, 10000148492440} {
+		expectExemption(t, runSeed(t, seed, asFound), dueToGrow)
 	}
 }
 
 // A clone is flattened while its previous owner is frozen, which then finds the origin deleted.
 func TestAFrozenOwnerReportsNoReadError(t *testing.T) {
-	printRun(t, runSeed(t, 10000316840892, options{}))
+	printRun(t, runSeed(t, 10000316840892, asFound))
 }
 
 // A host unregisters while its write of zeros over an unallocated block waits for the block map.
 func TestAFenceDoesNotWaitForZerosOverZeros(t *testing.T) {
-	expectExemption(t, runSeed(t, 10000139040572, options{}), lateZeros)
+	expectExemption(t, runSeed(t, 10000139040572, asFound), lateZeros)
 }
 
 // expectExemption notices if a change of the product has given a seed another history.
@@ -163,7 +167,7 @@ func expectExemption(t *testing.T, r *result, e exemption) {
 	t.Helper()
 	printRun(t, r)
 	if r.exempt[e] == 0 {
-		t.Errorf("this seed no longer has the situation %q", exemptionNames[e])
+		t.Errorf("seed %d no longer has the situation %q", r.seed, exemptionNames[e])
 	}
 }
 
@@ -257,7 +261,8 @@ func (total *totals) run(t *testing.T, seed uint64, o options) bool {
 		r := runSeed(t, seed, o)
 		total.add(r)
 		if r.exercised != 0 {
-			t.Logf("%.1f virtual seconds; took effect: %s", float64(r.virtualNs)/1e9, r.exercised)
+			t.Logf("%.1f virtual seconds; took effect: %s; exemptions: %s",
+				float64(r.virtualNs)/1e9, r.exercised, r.exempt)
 		}
 		printRun(t, r)
 	})

@@ -86,3 +86,18 @@ func (n *nemesis) startRestoredFirst(ctx context.Context, a act) error {
 	poll.Sleep(ctx, headStart)
 	return n.lab.Do(lab.FaultRestart, lab.AllNodes)
 }
+
+// checkAlarms checks that no node has reported two histories, nor an old disk without a restore.
+func (r *run) checkAlarms() {
+	alarms := []string{lab.AlarmNewerDisk, lab.AlarmHistories}
+	if !r.cfg.Restores {
+		alarms = append(alarms, lab.AlarmOldDisk)
+	}
+	for _, alarm := range alarms {
+		if line, err := r.lab.FindInLogs(alarm); err != nil {
+			r.note("the nodes' logs", err)
+		} else if line != "" {
+			r.note("a false alarm", errors.New(line))
+		}
+	}
+}

@@ -202,6 +202,7 @@ func (r *run) loaded(parent context.Context, do func(context.Context)) error {
 	if err := r.lab.CheckLogs(); err != nil {
 		r.violation("the nodes' logs", err, nil)
 	}
+	r.checkAlarms()
 	r.finish()
 	if len(r.result.Violations) > 0 || r.cfg.KeepDir != "" {
 		return errors.Join(r.evidence(), parent.Err())

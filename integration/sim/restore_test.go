@@ -1,0 +1,75 @@
+package sim
+
+import (
+	"strings"
+	"testing"
+)
+
+// restoreStory plays a plan on three nodes, with hosts of both protocols. A mirror has a witness.
+func restoreStory(t *testing.T, seed uint64, k, m int, plan func(hosts []*host) restorePlan) *result {
+	tweak := func(s *shape) {
+		s.combine(featRestore | featNVMe)
+		s.nodes, s.witness, s.disksPerNode = 3, k+m == 2, 1
+		s.volumes[0].k, s.volumes[0].m = k, m
+		s.volumes[0].resize(2)
+	}
+	script := func(w *world) {
+		p := plan(w.hosts)
+		p.order, p.gapNs, p.healed = []*host{w.hosts[1], w.hosts[2], w.hosts[0]}, 5*second, true
+		w.playRestore(p)
+	}
+	return runSeed(t, seed, options{tweak: tweak, script: script})
+}
+
+func expectRestores(t *testing.T, seeds []uint64, k, m int, plan func([]*host) restorePlan, events ...string) {
+	t.Helper()
+	var total totals
+	for _, seed := range seeds {
+		r := restoreStory(t, seed, k, m, plan)
+		printRun(t, r)
+		total.add(r)
+	}
+	total.expect(t, events...)
+}
+
+func TestARestoredMirrorNeedsNoOperator(t *testing.T) {
+	for _, x := range []outage{powerFails, siteOff} {
+		expectRestores(t, []uint64{1}, 1, 1, func(hosts []*host) restorePlan {
+			return restorePlan{restored: hosts[1:2], outage: x, aged: x != siteOff}
+		}, "restore that must lose nothing")
+	}
+}
+
+// The image is too recent for Raft to reveal it.
+func TestEitherSideOfAForkedMirrorIsKept(t *testing.T) {
+	expectRestores(t, []uint64{2, 3}, 1, 1, func(hosts []*host) restorePlan {
+		return restorePlan{restored: hosts[1:2], outage: powerFails}
+	}, "original side kept", "restored side kept")
+}
+
+func TestEitherHistoryOfARestoredMajorityIsKept(t *testing.T) {
+	expectRestores(t, []uint64{2, 3}, 1, 2, func(hosts []*host) restorePlan {
+		return restorePlan{restored: hosts[1:], outage: cutOff, aged: true}
+	}, "history kept, restored: true", "history kept, restored: false")
+}
+
+func TestReplacedNodesReturnFromImages(t *testing.T) {
+	expectRestores(t, []uint64{1}, 1, 2, func(hosts []*host) restorePlan {
+		return restorePlan{restored: hosts[1:], reinstalled: hosts, outage: cutOff}
+	}, "cluster recovered")
+}
+
+func TestTheLedgerNoticesALostWrite(t *testing.T) {
+	r := restoreStory(t, 1, 1, 1, func(hosts []*host) restorePlan {
+		w := hosts[0].w
+		l := w.startLedger(w.shape.volumes[0])
+		l.awaitWrite()
+		l.paused = true
+		l.unused[0].value, l.unused[0].ackedNs = 1, w.sched.nowNs
+		l.audit()
+		return restorePlan{}
+	})
+	if !strings.Contains(r.failure, "has lost write") {
+		t.Errorf("the run ends with %q", r.failure)
+	}
+}
