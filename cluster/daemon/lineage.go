@@ -92,5 +92,6 @@ func (r *Runtime) replaceAdvice() string {
 
 // superseded returns the error of a node that has been replaced.
 func (r *Runtime) superseded() error {
-	return refusal.New("start that node instead; if it is lost too, "+r.replaceAdvice(), "%s", mesh.Superseded.What)
+	next := "start that node instead; if it is lost too, " + r.replaceAdvice() + "\nThen start the node"
+	return refusal.New(next, "%s", mesh.Superseded.What)
 }

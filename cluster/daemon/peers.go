@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -225,11 +226,12 @@ func members(s *membership.State) (all []mesh.Peer) {
 }
 
 // problems reports nodes that refuse this one's connections.
-func (p *peers) problems() (out []report.Problem) {
+func (p *peers) problems(replaceAdvice string) (out []report.Problem) {
 	if p.node.Divergence() != nil { // their advice assumes a single history
 		return nil
 	}
 	for why, id := range p.mesh.Refusals() {
+		why.Next = strings.Replace(why.Next, mesh.ReplaceAdvice, replaceAdvice, 1)
 		out = append(out, report.Problem{Key: fmt.Sprintf("refused-by-%d", id),
 			What: fmt.Sprintf("node %d refuses this node: %s", id, why.What), Do: adviceOn(why), Urgent: true})
 	}

@@ -16,7 +16,8 @@ import (
 // localProblems lists problems that only this node's process knows. These are causes; their effects are in
 // report.Status. Call it in the core's goroutine.
 func (r *Runtime) localProblems() []report.Problem {
-	return slices.Concat(r.peers.problems(), r.disks.Problems(), r.san.Problems(func(path int) string { return report.PathKey(r.id.Node, path) }))
+	return slices.Concat(r.peers.problems(r.replaceAdvice()), r.disks.Problems(),
+		r.san.Problems(func(path int) string { return report.PathKey(r.id.Node, path) }))
 }
 
 // localNotices lists weaknesses of this node that its operator chose. Call it in the core's goroutine.

@@ -170,7 +170,7 @@ func (m *Mesh) judgeMember(h *Hello) error {
 			"node %q was away, and has not heard of node %d yet", m.opt.Self.Name, h.Node)
 	case m.opt.Keys != nil && !m.opt.Keys.fits(h.Node, h.From):
 		return refuse("its data directory may be a copy from before an upgrade or 'clade node rekey': "+
-			"start it from the newest one, or stop it, "+replaceAdvice,
+			"start it from the newest one, or stop it, "+ReplaceAdvice,
 			"node %d is known here by another key than this one shows", h.Node)
 	}
 	return nil
@@ -185,9 +185,10 @@ func (m *Mesh) former(id raid.NodeID) bool {
 
 // Superseded is why a node must not run from the data directory of its predecessor.
 var Superseded = Reason{What: "this data directory is obsolete: another node has taken over its name",
-	Next: "start that node instead; if it is lost too, " + replaceAdvice}
+	Next: "start that node instead; if it is lost too, " + ReplaceAdvice}
 
-const replaceAdvice = "get a TOKEN on another node with 'clade node invite', move this directory away, then run: " +
+// ReplaceAdvice lacks the flags that only the refused node knows.
+const ReplaceAdvice = "get a TOKEN on another node with 'clade node invite', move this directory away, then run: " +
 	"clade join TOKEN --replace"
 
 func (m *Mesh) nodeNamed(name string) raid.NodeID {
