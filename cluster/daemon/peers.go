@@ -227,10 +227,14 @@ func members(s *membership.State) (all []mesh.Peer) {
 
 // problems reports nodes that refuse this one's connections.
 func (p *peers) problems(replaceAdvice string) (out []report.Problem) {
-	if p.node.Divergence() != nil { // their advice assumes a single history
-		return nil
-	}
+	halted := p.node.Divergence() != nil
 	for why, id := range p.mesh.Refusals() {
+		if halted && why == mesh.Superseded {
+			why.Next = "if the other nodes still serve, and you do not need this machine's data, they need no " +
+				"recovery: stop this node, " + replaceAdvice
+		} else if halted { // the advice assumes a single history
+			continue
+		}
 		why.Next = strings.Replace(why.Next, mesh.ReplaceAdvice, replaceAdvice, 1)
 		out = append(out, report.Problem{Key: fmt.Sprintf("refused-by-%d", id),
 			What: fmt.Sprintf("node %d refuses this node: %s", id, why.What), Do: adviceOn(why), Urgent: true})

@@ -17,11 +17,16 @@ type LastUse struct {
 	History membership.History
 }
 
+// LastUseIn takes a disk's newest metadata backup.
+func LastUseIn(b *membership.Backup) LastUse {
+	return LastUse{Cluster: b.State.ID(), Node: b.Writer, History: b.State.History()}
+}
+
 // LastUseOf takes a disk's metadata backups, newest first. It returns zero if none is readable.
 func LastUseOf(backups [][]byte) LastUse {
 	for _, raw := range backups {
 		if b, err := membership.DecodeBackup(raw); err == nil {
-			return LastUse{Cluster: b.State.ID(), Node: b.Writer, History: b.State.History()}
+			return LastUseIn(b)
 		}
 	}
 	return LastUse{}

@@ -28,6 +28,7 @@ import (
 	"clade/cluster/local/clock"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
+	"clade/cluster/local/diskformat"
 	"clade/cluster/mesh"
 	"clade/membership"
 	"clade/raid"
@@ -280,8 +281,9 @@ func (m *Manager) probe(x *local) {
 			}
 		}
 		if out.err == nil {
-			backups, _ := store.ReadCopies(out.dev) // opening the disk reports errors
-			out.used = diskpolicy.LastUseOf(backups)
+			if _, backup, err := diskformat.ReadState(x.Path); err == nil { // a new disk has none
+				out.used = diskpolicy.LastUseIn(backup)
+			}
 		}
 		m.opt.Inbox.Put(func() { m.probed(x) }) // if the node has stopped, Close lets go of the device
 	})
