@@ -26,7 +26,7 @@ ln -s "$cache/driver/layer.tar" debian.tar && sha256sum <debian.tar | cut -c-64 
 program clade "$clade" usr/bin/clade
 image clade-csi:test '"Entrypoint": ["/usr/bin/clade"]' debian clade
 
-for path in "$cache"/tools/{csi-*,attacher} "$cache"/registrar/*; do
+for path in "$cache"/{tools,attacher,registrar}/csi-*; do
 	name=${path##*/}
 	program "$name" "$path" sidecar
 	image "$name:test" '"Entrypoint": ["/sidecar"]' "$name"

@@ -36,11 +36,12 @@ compile() {
 module() { go -C "$here/tools" mod download "$1" && go -C "$here/tools" list -m -f '{{.Dir}}' "$1"; }
 
 tools() {
-	compile build "$here/tools" -o "$PWD/" tool ./attacher ./agnhost
+	compile build "$here/tools" -o "$PWD/" tool ./agnhost
 	cp -r --no-preserve=mode "$(module github.com/kubernetes-csi/external-snapshotter/client/v8)/config/crd" .
 }
 
-# The registrar needs newer libraries than the other sidecars, so it is built in its own module.
+# These two need newer libraries than the other sidecars, so each is built in its own module.
+attacher() { compile build "$(module "$1")" -mod=readonly -o "$PWD/" ./cmd/csi-attacher; }
 registrar() { compile build "$(module "$1")" -mod=readonly -o "$PWD/" ./cmd/csi-node-driver-registrar; }
 
 suite() { compile test "$here/tools" -c -vet=off -o "$PWD/suite.test" ./suite; }
@@ -50,7 +51,8 @@ driver() { "$package/csi-image.sh" /bin/false image.tar >/dev/null && tar -xf im
 
 step conda kubernetes-{server,node,client}=1.34 kubernetes-helm=4 etcd
 step debian containerd runc containernetworking-plugins busybox-static
-step tools "$(checksum "$here"/tools/{go.mod,attacher/*.go,agnhost/*.go})"
+step tools "$(checksum "$here"/tools/{go.mod,agnhost/*.go})"
+step attacher "github.com/kubernetes-csi/external-attacher/v4@$(sed -n 's/.*csi-attacher://p' "$package/csi/chart/values.yaml")"
 step registrar github.com/kubernetes-csi/node-driver-registrar@v1.3.1-0.20261123145223-94d9281501c9
 step driver "$(checksum "$package"/{csi-image.sh,csi/Dockerfile})"
 if [[ TestMachinesServeAnEncryptedPod =~ $pattern ]]; then

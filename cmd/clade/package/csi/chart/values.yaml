@@ -90,7 +90,7 @@ node:
 
 sidecars:
   provisioner: registry.k8s.io/sig-storage/csi-provisioner:v5.3.0
-  attacher: registry.k8s.io/sig-storage/csi-attacher:v4.9.0
+  attacher: registry.k8s.io/sig-storage/csi-attacher:v4.13.1
   resizer: registry.k8s.io/sig-storage/csi-resizer:v1.14.0
   snapshotter: "" # default: the release that matches groupSnapshots.apiVersion
   snapshotMetadata: registry.k8s.io/sig-storage/csi-snapshot-metadata:v1.0.0
