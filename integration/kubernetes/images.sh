@@ -25,6 +25,10 @@ image() {
 ln -s "$cache/driver/layer.tar" debian.tar && sha256sum <debian.tar | cut -c-64 >debian.sum
 program clade "$clade" usr/bin/clade
 image clade-csi:test '"Entrypoint": ["/usr/bin/clade"]' debian clade
+if [ -e "$cache/previous" ]; then
+	program previous "$cache/previous/clade" usr/bin/clade
+	image clade-csi:previous '"Entrypoint": ["/usr/bin/clade"]' debian previous
+fi
 
 for path in "$cache"/{tools,attacher,registrar}/csi-*; do
 	name=${path##*/}

@@ -31,7 +31,7 @@ func newMachines(t *testing.T) *machines {
 		}
 		m.sh("k delete pvc --all")
 		m.await(`[ -z "$(kubectl get pv -o name)" ]`)
-		m.sh("helm uninstall clade -n clade; kubectl delete namespace clade")
+		m.sh("helm uninstall --ignore-not-found clade -n clade; kubectl delete namespace clade")
 		for _, host := range []string{"h1", "h2", "h3", "h4"} {
 			m.erase(host, "a", "b")
 		}

@@ -58,5 +58,9 @@ step driver "$(checksum "$package"/{csi-image.sh,csi/Dockerfile})"
 if [[ TestMachinesServeAnEncryptedPod =~ $pattern ]]; then
 	go run -C "$here" ./guestimage "${cache%/*}/clade-guest" >guest.json
 fi
+rm -rf previous
+if [[ TestMachinesUpgradeFromTheLastRelease =~ $pattern ]]; then
+	mkdir previous && go run -C "$here" ./previous "$cache/previous"
+fi
 [[ TestExternalSuite =~ $pattern ]] || exit 0 # the suite takes minutes to compile
 step suite "$(checksum "$here"/tools/{go.mod,suite/*.go})"
